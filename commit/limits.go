@@ -29,9 +29,10 @@ func (l DataLimits) ExceedsMemory() bool { return l.DataBytesMax > l.ResidentByt
 
 // evictAt returns the size of the data above which keys are evicted. That is DataBytesMax, unless
 // the parts of the data that cannot be offloaded, such as key names and members of sets, would fill
-// the memory first.
+// the memory first. A search index is such a part only when it is complete, since it may turn out
+// to be too large.
 func (l DataLimits) evictAt(m mvcc.DataMemory) int64 {
-	index := m.UsedBytes - m.OffloadableBytes - m.HistoryBytes
+	index := m.UsedBytes - m.OffloadableBytes - m.HistoryBytes - m.BuildingSearchBytes
 	if !l.ExceedsMemory() || index <= 0 {
 		return l.DataBytesMax
 	}

@@ -26,6 +26,22 @@ const (
 	batchesPerUpdate  = 16       // of documents that it reads for new indexes
 )
 
+// IndexLimits limit the memory of a node's indexes. An index that would exceed them is not kept.
+type IndexLimits struct {
+	BytesMax int64 // of all indexes
+	// ResidentBytesMax is not 0 if the data may be larger than memory. While an index is built, all
+	// indexes then have to fit into it together with the data that cannot be offloaded.
+	ResidentBytesMax int64
+}
+
+// buildBytesMax returns what all indexes may take while one is built.
+func (l IndexLimits) buildBytesMax(m mvcc.DataMemory) int64 {
+	if l.ResidentBytesMax == 0 {
+		return l.BytesMax
+	}
+	return min(l.BytesMax, l.ResidentBytesMax-max(m.UsedBytes-m.OffloadableBytes-m.HistoryBytes-m.SearchBytes, 0))
+}
+
 // indexer is the node's state of all search indexes. Apply uses it under the store's exclusive
 // lock. All others need the store's read lock and mu.
 type indexer struct {
@@ -33,8 +49,8 @@ type indexer struct {
 	indexedState
 	lastLogged  []byte  // the last name in changeLog, unless an update may have read that key since
 	definitions Indexes // for which byDefinition was made
-	hasWork     bool    // an index is not built yet
-	bytesMax    int64
+	hasWork     bool    // an index is not built yet, or has garbage
+	limits      IndexLimits
 }
 
 // indexedState is a value that stays valid without any lock.
@@ -44,9 +60,10 @@ type indexedState struct {
 	byDefinition map[string]localIndex
 }
 
-// localIndex is this node's state of one index.
+// localIndex is this node's state of one index. It does not keep the parsed definition, which may
+// be many times as large as the stored one.
 type localIndex struct {
-	*search.Index
+	name     string // of an index with this definition
 	inverted search.Inverted
 	state    search.State
 	prefixes []string // disjoint and in order
@@ -59,9 +76,9 @@ type localIndex struct {
 	unscanned []string
 	next      []byte
 
-	// If it is too large: the limit and the number of keys at that time.
-	exceededBytes int64
-	keysThen      int
+	// If it is too large: the limits and the number of keys at that time.
+	limitsThen IndexLimits
+	keysThen   int
 }
 
 func (ix *indexer) state() indexedState {
@@ -119,7 +136,7 @@ func (x *localIndex) covered(sorted [][]byte) (keys [][]byte) {
 
 // IndexesNeedUpdate reports whether UpdateIndexes has anything to do. It needs the store's read
 // lock.
-func (s *Space) IndexesNeedUpdate(bytesMax int64) bool {
+func (s *Space) IndexesNeedUpdate(limits IndexLimits) bool {
 	ix := &s.indexer
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
@@ -129,23 +146,23 @@ func (s *Space) IndexesNeedUpdate(bytesMax int64) bool {
 	case len(s.indexes) == 0:
 		return ix.keyspace != 0
 	}
-	return ix.hasWork || len(ix.changeLog) > 0 || ix.keyspace != s.Store.View().Keyspace(0) || ix.bytesMax != bytesMax
+	return ix.hasWork || len(ix.changeLog) > 0 || ix.keyspace != s.Store.View().Keyspace(0) || ix.limits != limits
 }
 
-// UpdateIndexes does a bounded amount of indexing, and reports whether more was due already. An
-// index that would take the total above bytesMax is not kept. The caller holds the store's read
+// UpdateIndexes does a bounded amount of indexing, and reports whether more was due already. It
+// also returns the indexes that it has found to be too large. The caller holds the store's read
 // lock, which is released most of the time, and calls must not overlap. If stop returns true, the
 // work is abandoned.
-func (s *Space) UpdateIndexes(bytesMax int64, stop func() bool) (more bool) {
+func (s *Space) UpdateIndexes(limits IndexLimits, stop func() bool) (more bool, tooLarge []string) {
 	v := s.View(0, 0, 0, true)
 	v.MayReleaseLock, v.historical = true, true // it follows the current state, but ignores deadlines
 	defer v.Release()
-	u := indexUpdate{documents: Documents{v: &v, seesForeign: true}, revision: v.Revision(), bytesMax: bytesMax, stop: stop,
-		keyCount: v.storeView.Len(v.keyspace), batchesLeft: batchesPerUpdate}
+	u := indexUpdate{documents: Documents{v: &v, seesForeign: true}, revision: v.Revision(), limits: limits, stop: stop,
+		buildBytesMax: limits.buildBytesMax(s.Store.DataMemory()), keyCount: v.storeView.Len(v.keyspace), batchesLeft: batchesPerUpdate}
 	definitions := s.indexes
 	before, definitionsChanged := s.indexer.beginUpdate(v.keyspace, definitions)
 	if !v.awaitPublished() { // searches read the change feed up to u.revision
-		return false
+		return false, nil
 	}
 	changed, size := loggedKeys(before.changeLog, changesPerUpdate)
 	u.documents.runUnlocked(func(*Documents) {
@@ -155,11 +172,11 @@ func (s *Space) UpdateIndexes(bytesMax int64, stop func() bool) (more bool) {
 		u.run(sortedSet(changed))
 	})
 	if stop() {
-		return false
+		return false, nil
 	}
 	s.indexer.finishUpdate(&u, size, definitions)
-	s.Store.SetSearchBytes(u.bytes())
-	return u.isBuilding() || size < len(before.changeLog)
+	s.Store.SetSearchMemory(u.bytes())
+	return u.any(localIndex.isBuilding) || size < len(before.changeLog), u.tooLarge
 }
 
 // beginUpdate starts again if database 0 has another keyspace, or if the log has overflowed.
@@ -176,7 +193,7 @@ func (ix *indexer) beginUpdate(ks mvcc.KeyspaceID, definitions Indexes) (before 
 func (ix *indexer) finishUpdate(u *indexUpdate, size int, definitions Indexes) {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
-	ix.definitions, ix.bytesMax, ix.hasWork = definitions, u.bytesMax, u.isBuilding()
+	ix.definitions, ix.limits, ix.hasWork = definitions, u.limits, u.any(localIndex.isBuilding) || u.any(localIndex.hasGarbage)
 	if len(definitions) == 0 || ix.keyspace == 0 {
 		ix.indexedState, ix.lastLogged, u.indexes = indexedState{}, nil, nil
 		return
@@ -192,93 +209,133 @@ func localIndexesOf(rows Indexes, old map[string]localIndex) map[string]localInd
 	for _, name := range rows.Names() {
 		definition, _ := rows.Definition(name)
 		if x, ok := old[definition]; ok {
+			x.name = name
 			indexes[definition] = x
-		} else if x, err := search.Decode(name, definition); err == nil { // searches report the error
-			indexes[definition] = newLocalIndex(x)
+		} else if x, ok := newLocalIndex(name, definition); ok {
+			indexes[definition] = x
 		}
 	}
 	return indexes
 }
 
-func newLocalIndex(x *search.Index) localIndex {
+// newLocalIndex returns false if the definition is damaged. Searches report that.
+func newLocalIndex(name, definition string) (localIndex, bool) {
+	x, err := search.Decode(name, definition)
+	if err != nil {
+		return localIndex{}, false
+	}
 	prefixes := x.DisjointPrefixes()
-	return localIndex{Index: x, state: search.Building, prefixes: prefixes, unscanned: prefixes, next: []byte(prefixes[0])}
+	return localIndex{name: name, state: search.Building, prefixes: prefixes, unscanned: prefixes, next: []byte(prefixes[0])}, true
 }
 
 // indexUpdate is one call of UpdateIndexes.
 type indexUpdate struct {
-	documents   Documents
-	indexes     map[string]localIndex
-	revision    uint64 // all later changes stay in the log
-	keyCount    int
-	bytesMax    int64
-	batchesLeft int
-	stop        func() bool
+	documents     Documents
+	indexes       map[string]localIndex
+	revision      uint64 // all later changes stay in the log
+	keyCount      int
+	limits        IndexLimits
+	buildBytesMax int64 // see IndexLimits.buildBytesMax
+	batchesLeft   int
+	stop          func() bool
+	tooLarge      []string
 }
 
 func (u *indexUpdate) run(changed [][]byte) {
-	total, _ := u.bytes()
+	total := u.bytes().TotalBytes
 	for _, definition := range slices.Sorted(maps.Keys(u.indexes)) {
 		x := u.indexes[definition]
 		if x.state == search.TooLarge {
-			if u.bytesMax <= x.exceededBytes && u.keyCount >= x.keysThen/2 {
+			if u.limits == x.limitsThen && u.keyCount >= x.keysThen/2 {
 				continue
 			}
-			x = newLocalIndex(x.Index)
+			x, _ = newLocalIndex(x.name, definition)
 		}
 		before, _ := x.inverted.Bytes()
-		u.update(&x, x.covered(changed))
-		after, _ := x.inverted.Bytes()
-		if total += after - before; total > u.bytesMax && after > 0 {
-			x, total = localIndex{Index: x.Index, state: search.TooLarge, exceededBytes: u.bytesMax, keysThen: u.keyCount}, total-after
+		total -= before
+		bytesMax := u.limits.BytesMax
+		if x.state == search.Building {
+			bytesMax = u.buildBytesMax
 		}
-		u.indexes[definition] = x
+		if !u.update(&x, definition, x.covered(changed), bytesMax-total) {
+			x = localIndex{name: x.name, state: search.TooLarge, limitsThen: u.limits, keysThen: u.keyCount}
+			u.tooLarge = append(u.tooLarge, x.name)
+		}
+		after, _ := x.inverted.Bytes()
+		u.indexes[definition], total = x, total+after
 	}
 }
 
-// update reads the changed documents of an index, and the next ones if it is being built.
-func (u *indexUpdate) update(x *localIndex, changed [][]byte) {
-	scans := x.state == search.Building && u.batchesLeft > 0
+// update reads the changed documents of an index, and the next ones if it is being built. It
+// returns false as soon as the index would take more than bytesMax.
+func (u *indexUpdate) update(x *localIndex, definition string, changed [][]byte, bytesMax int64) (fits bool) {
+	size, _ := x.inverted.Bytes()
+	bytesMax = max(bytesMax, 0)
+	newBytesMax := bytesMax // changed documents replace others
 	if x.state == search.Building {
-		changed = slices.DeleteFunc(changed, func(key []byte) bool { return bytes.Compare(key, x.next) >= 0 })
+		changed, newBytesMax = slices.DeleteFunc(changed, func(key []byte) bool { return bytes.Compare(key, x.next) >= 0 }), bytesMax-size
 	}
-	if len(changed) == 0 && !scans || u.stop() {
-		return
+	if scans := x.state == search.Building && u.batchesLeft > 0; len(changed) == 0 && !scans && !x.inverted.HasGarbage() || u.stop() {
+		return size <= bytesMax
 	}
-	d, names, builder := &u.documents, x.StoredNames(), search.NewBuilder(x.Index)
-	d.typ = DocumentType(x.Index)
-	add := func(key []byte, values [][]byte) { builder.Add(key, values, d.deadline) }
+	index, err := search.Decode(x.name, definition)
+	if err != nil || index.ParsedBytes() > search.DefinitionBytesMax { // release 0.4.0 accepted such definitions
+		return false
+	}
+	d, names, builder := &u.documents, index.StoredNames(), search.NewBuilder(index, u.limits.BytesMax)
+	d.typ = DocumentType(index)
+	continues := func() bool { return builder.Bytes() <= newBytesMax && !u.stop() }
+	add := func(key []byte, values [][]byte) {
+		if continues() {
+			builder.Add(key, values, d.deadline)
+		}
+	}
 	for keys := range slices.Chunk(changed, documentsPerBatch) {
-		if !u.stop() {
+		if continues() {
 			d.Probe(keys, names, add)
 		}
 	}
-	for ; x.state == search.Building && u.batchesLeft > 0; u.batchesLeft-- {
-		if x.next = d.walkBatch([]byte(x.unscanned[0]), x.next, names, add); x.next != nil {
-			continue
-		}
-		if x.unscanned = x.unscanned[1:]; len(x.unscanned) == 0 {
-			x.state = search.Ready
-		} else {
-			x.next = []byte(x.unscanned[0])
-		}
+	for ; x.state == search.Building && u.batchesLeft > 0 && continues(); u.batchesLeft-- {
+		x.scan(d, names, add)
+	}
+	if !continues() {
+		return false
 	}
 	x.inverted, x.revision = x.inverted.Update(changed, builder), u.revision
+	size, _ = x.inverted.Bytes()
+	return size <= bytesMax
 }
 
-func (u *indexUpdate) isBuilding() bool {
+// scan visits the next batch of documents of an index that is being built.
+func (x *localIndex) scan(d *Documents, names []string, visit func(key []byte, values [][]byte)) {
+	if x.next = d.walkBatch([]byte(x.unscanned[0]), x.next, names, visit); x.next != nil {
+		return
+	}
+	if x.unscanned = x.unscanned[1:]; len(x.unscanned) == 0 {
+		x.state = search.Ready
+	} else {
+		x.next = []byte(x.unscanned[0])
+	}
+}
+
+func (x localIndex) isBuilding() bool { return x.state == search.Building }
+func (x localIndex) hasGarbage() bool { return x.inverted.HasGarbage() }
+
+func (u *indexUpdate) any(test func(localIndex) bool) bool {
 	for _, x := range u.indexes {
-		if x.state == search.Building {
+		if test(x) {
 			return true
 		}
 	}
 	return false
 }
 
-func (u *indexUpdate) bytes() (total, live int64) {
+func (u *indexUpdate) bytes() (m mvcc.SearchMemory) {
 	for _, x := range u.indexes {
-		t, l := x.inverted.Bytes()
-		total, live = total+t, live+l
+		total, live := x.inverted.Bytes()
+		if m.TotalBytes, m.LiveBytes = m.TotalBytes+total, m.LiveBytes+live; x.state == search.Building {
+			m.BuildingBytes += live
+		}
 	}
-	return total, live
+	return m
 }

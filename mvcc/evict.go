@@ -13,7 +13,8 @@ type DataMemory struct {
 	OffloadableBytes int64 // estimates how much of UsedBytes Offload could free
 	ColdBytes        int64 // additional memory that the cold values would take if they were resident
 
-	SearchBytes int64 // the part of UsedBytes that search indexes take for live documents
+	SearchBytes         int64 // the part of UsedBytes that search indexes take for live documents
+	BuildingSearchBytes int64 // the part of SearchBytes in indexes that are not complete
 
 	// HistoryBytes estimates how much of Size compaction could free: superseded versions, deleted
 	// keys and dropped keyspaces.
@@ -35,7 +36,7 @@ func (s *Store) DataMemory() DataMemory {
 	m := DataMemory{HistoryBytes: history + x.historyValueBytes(), ColdBytes: x.coldBytes.totalBytes}
 	m.OffloadableBytes = x.valueArena.Stats().UsedBytes - x.longKeyBytes - x.elementTrees.NameBytes() - x.coldBytes.largeStringCount*
 		largePrefix + x.elementTrees.OffloadableBytes()
-	m.SearchBytes = s.liveSearchBytes.Load()
+	m.SearchBytes, m.BuildingSearchBytes = s.liveSearchBytes.Load(), s.buildingSearchBytes.Load()
 	m.UsedBytes = cells.UsedBytes + x.valuesAndElements() + tables.UsedBytes + cells.UsedSlots*treeBytes + history + m.SearchBytes
 	if cells.UsedSlots == 0 {
 		return m
@@ -51,11 +52,18 @@ func (s *Store) DataMemory() DataMemory {
 	return m
 }
 
-// SetSearchBytes reports the memory of this node's search indexes, which lies on Go's heap. Only
-// the live part counts as data, so that evicting a document frees its share at once.
-func (s *Store) SetSearchBytes(total, live int64) {
-	s.searchBytes.Store(total)
-	s.liveSearchBytes.Store(live)
+// SearchMemory is the memory of a node's search indexes, which lies on Go's heap.
+type SearchMemory struct {
+	TotalBytes    int64
+	LiveBytes     int64 // only this part counts as data, so that evicting a document frees its share at once
+	BuildingBytes int64 // the part of LiveBytes in indexes that are not complete, and may yet be given up
+}
+
+// SetSearchMemory reports the memory of this node's search indexes.
+func (s *Store) SetSearchMemory(m SearchMemory) {
+	s.searchBytes.Store(m.TotalBytes)
+	s.liveSearchBytes.Store(m.LiveBytes)
+	s.buildingSearchBytes.Store(m.BuildingBytes)
 }
 
 // KeyMemory returns the memory that a key uses now: its cell, its entries in the tree and the

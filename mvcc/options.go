@@ -104,7 +104,7 @@ type MemoryStats struct {
 	OrderedIndexBytes   int64 // ordered index
 	HashIndexBytes      int64 // hash index
 	ChunkDirectoryBytes int64 // where records are on disk
-	SearchBytes         int64 // search indexes: see SetSearchBytes
+	SearchBytes         int64 // search indexes: see SearchMemory
 	UnusedBytes         int64 // allocated from the system and not in use
 	PebbleBytes         int64 // Pebble's block cache, and its memtables as far as they were written to
 	ReservedBytes       int64 // the rest of the memtables: reserved addresses without memory, not in TotalBytes

@@ -45,7 +45,7 @@ type Store struct {
 	chunkDirectoryBytes atomic.Int64 // memory of chunkDirectory, for goroutines other than the applier, which must not access it
 	memtableBytes       atomic.Int64 // bytes written to memtables since ReleaseMemtables
 
-	searchBytes, liveSearchBytes atomic.Int64 // see SetSearchBytes
+	searchBytes, liveSearchBytes, buildingSearchBytes atomic.Int64 // see SearchMemory
 
 	metaMu        sync.Mutex
 	metaRows      map[string][]byte // the committed m rows

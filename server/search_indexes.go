@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"runtime/debug"
 	"time"
+
+	"github.com/redoubt-db/redoubt/internal/memory"
+	"github.com/redoubt-db/redoubt/keyspace"
 )
 
 // This file runs the updates of the node's search indexes. The goroutine exists only while there is
@@ -18,13 +21,18 @@ const (
 	indexesMemoryDivisor = 2 // indexes take at most 1/indexesMemoryDivisor of the process's memory
 )
 
-func (srv *Server) indexBytesMax() int64 {
-	return min(zeroAsUnlimited(srv.conf.Bytes("maxmemory")), zeroAsUnlimited(srv.memoryLimitBytes)/indexesMemoryDivisor)
+func (srv *Server) indexLimits() (l keyspace.IndexLimits) {
+	limit := srv.conf.Bytes("maxmemory")
+	if l.BytesMax = min(zeroAsUnlimited(limit), zeroAsUnlimited(srv.memoryLimitBytes)/indexesMemoryDivisor); srv.offloads() {
+		l.ResidentBytesMax = limit
+	}
+	return l
 }
 
 // startIndexing starts updateIndexes if there is work and it is not running.
 func (c *maintenance) startIndexing() {
-	if !c.indexingRunning.Load() && c.srv.machine.IndexesNeedUpdate(c.srv.indexBytesMax()) {
+	c.srv.reportIndexMemory()
+	if !c.indexingRunning.Load() && c.srv.machine.IndexesNeedUpdate(c.srv.indexLimits()) {
 		c.indexingRunning.Store(true)
 		c.done.Go(c.updateIndexes)
 	}
@@ -38,7 +46,7 @@ func (c *maintenance) updateIndexes() {
 		case <-c.stopping:
 			return
 		}
-		if !c.srv.machine.IndexesNeedUpdate(c.srv.indexBytesMax()) {
+		if !c.srv.machine.IndexesNeedUpdate(c.srv.indexLimits()) {
 			return
 		}
 	}
@@ -55,8 +63,23 @@ func (c *maintenance) updateIndexesOnce() (pause time.Duration) {
 		}
 	}()
 	began := c.srv.mono()
-	if c.srv.machine.UpdateIndexes(c.srv.indexBytesMax(), c.stopping) {
+	more, tooLarge := c.srv.machine.UpdateIndexes(c.srv.indexLimits(), c.stopping)
+	for _, name := range tooLarge {
+		c.srv.log.Warn("A search index is too large for this node's memory, so its searches read all documents; raise maxmemory, or "+
+			"index fewer fields", "index", name)
+	}
+	if c.srv.reportIndexMemory(); more {
 		return 0
 	}
 	return max(indexingPauseMin, time.Duration(c.srv.mono()-began))
+}
+
+// reportIndexMemory keeps the garbage collector from allowing more garbage because of the indexes.
+func (srv *Server) reportIndexMemory() {
+	var bytes int64
+	if srv.machine.RLock() {
+		bytes = srv.machine.Space().Store.DataMemory().SearchBytes
+	}
+	srv.machine.RUnlock()
+	memory.SetHeapDataBytes(bytes)
 }

@@ -1,17 +1,22 @@
 package sm
 
+import "github.com/redoubt-db/redoubt/keyspace"
+
 // IndexesNeedUpdate reports whether UpdateIndexes has anything to do.
-func (m *Machine) IndexesNeedUpdate(bytesMax int64) bool {
+func (m *Machine) IndexesNeedUpdate(limits keyspace.IndexLimits) bool {
 	defer m.RUnlock()
-	return m.RLock() && m.Space().IndexesNeedUpdate(bytesMax)
+	return m.RLock() && m.Space().IndexesNeedUpdate(limits)
 }
 
-// UpdateIndexes does some of the work on this node's search indexes, and reports whether more is
-// due: see keyspace.Space.UpdateIndexes. Calls must not overlap.
-func (m *Machine) UpdateIndexes(bytesMax int64, stop <-chan struct{}) (more bool) {
+// UpdateIndexes does some of the work on this node's search indexes: see
+// keyspace.Space.UpdateIndexes. Calls must not overlap.
+func (m *Machine) UpdateIndexes(limits keyspace.IndexLimits, stop <-chan struct{}) (more bool, tooLarge []string) {
 	defer m.RUnlock()
+	if !m.RLock() {
+		return false, nil
+	}
 	stopped := false
-	return m.RLock() && m.Space().UpdateIndexes(bytesMax, func() bool {
+	return m.Space().UpdateIndexes(limits, func() bool {
 		select {
 		case <-stop:
 			stopped = true

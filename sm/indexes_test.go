@@ -24,10 +24,20 @@ type searchRig struct{ *rig }
 
 func newSearchRig(t *testing.T) searchRig { return searchRig{newTypedRig(t, NewestSemantics)} }
 
-func (r searchRig) catchUp(bytesMax int64) {
-	for r.m.IndexesNeedUpdate(bytesMax) {
-		r.m.UpdateIndexes(bytesMax, nil)
+var noIndexLimits = keyspace.IndexLimits{BytesMax: math.MaxInt64}
+
+// catchUp returns the indexes that have become too large.
+func (r searchRig) catchUp(limits keyspace.IndexLimits) (all []string) {
+	for r.m.IndexesNeedUpdate(limits) {
+		_, tooLarge := r.m.UpdateIndexes(limits, nil)
+		all = append(all, tooLarge...)
 	}
+	return all
+}
+
+func (r searchRig) updateOnce() (more bool) {
+	more, _ = r.m.UpdateIndexes(noIndexLimits, nil)
+	return more
 }
 
 // searchView says on which view a read runs.
@@ -140,7 +150,7 @@ func TestIndexesAgainstWalk(t *testing.T) {
 			r.do(createJSONIndex)
 			r.disturb(rng)
 			if rng.IntN(3) == 0 {
-				r.m.UpdateIndexes(math.MaxInt64, nil)
+				r.updateOnce()
 			}
 			r.write(rng)
 			if r.indexState("h") == "ready" {
@@ -229,7 +239,7 @@ func TestSearchOnScratch(t *testing.T) {
 			ops[2].Args = words("SWAPDB 0 1")
 		}
 		if want.now, got.now = want.now+5, got.now+5; round > rounds/4 && rng.IntN(3) == 0 {
-			got.m.UpdateIndexes(math.MaxInt64, nil)
+			got.m.UpdateIndexes(noIndexLimits, nil)
 		}
 		reply, _ := want.propose(AppendMulti(nil, nil, ops), nil)
 		if other := got.runInBackground(AppendMulti(nil, nil, ops), false); other != reply {
@@ -249,7 +259,7 @@ func TestIndexIsBuiltDuringWrites(t *testing.T) {
 	r.do(fmt.Sprintf("EVAL for--[[]]i=1,(%d)do--[[]]redis.call('HSET','k'..i,'n',1)end 0", count))
 	r.do("FT.CREATE i SCHEMA n NUMERIC")
 	updates := 0
-	for ; r.m.UpdateIndexes(math.MaxInt64, nil); updates++ {
+	for ; r.updateOnce(); updates++ {
 		r.expect(r.indexState("i"), "building")
 		for _, first := range "159" {
 			r.do(fmt.Sprintf("HSET k%c%d n 2", first, updates))
@@ -267,12 +277,12 @@ func TestIndexMemory(t *testing.T) {
 	r := newSearchRig(t)
 	used := func() int64 { return r.m.Space().Store.DataMemory().SearchBytes }
 	r.do("HSET k t fox")
-	if r.m.IndexesNeedUpdate(math.MaxInt64) {
+	if r.m.IndexesNeedUpdate(noIndexLimits) {
 		t.Error("there is work without an index")
 	}
 	r.do("FT.CREATE i SCHEMA t TEXT")
 	before := r.m.Space().Store.DataMemory().Size()
-	r.catchUp(math.MaxInt64)
+	r.catchUp(noIndexLimits)
 	size := used()
 	if grown := r.m.Space().Store.DataMemory().Size() - before; size == 0 || grown != size {
 		t.Errorf("the index takes %d bytes, and the data grew by %d", size, grown)
@@ -281,22 +291,48 @@ func TestIndexMemory(t *testing.T) {
 		limit, used int64
 		state       string
 	}{{size, size, "ready"}, {size - 1, 0, "too large"}, {size, size, "ready"}} {
-		r.catchUp(step.limit)
+		r.catchUp(keyspace.IndexLimits{BytesMax: step.limit})
 		r.expect(fmt.Sprint(used(), r.indexState("i")), fmt.Sprint(step.used, step.state))
 		r.expect(r.search(searchView{}, "FT.SEARCH i fox NOCONTENT"), "*2|:1|$1|k|")
 	}
 	r.do("HSET " + strings.Repeat("k", 32<<20+1) + " t fox")
 	r.expect(r.indexState("i"), "building")
 	r.expect(r.search(searchView{}, "FT.SEARCH i fox LIMIT 0 0"), "*1|:2|")
-	r.catchUp(math.MaxInt64)
+	r.catchUp(noIndexLimits)
 	r.expect(r.indexState("i"), "ready")
 	r.expect(r.search(searchView{}, "FT.SEARCH i fox LIMIT 0 0"), "*1|:2|")
 	r.do("FT.DROPINDEX i")
-	r.catchUp(math.MaxInt64)
+	r.catchUp(noIndexLimits)
 	r.do("HSET k t box")
-	if used() != 0 || r.m.IndexesNeedUpdate(math.MaxInt64) {
+	if used() != 0 || r.m.IndexesNeedUpdate(noIndexLimits) {
 		t.Errorf("without an index, %d bytes are used, or there is work", used())
 	}
+}
+
+// TestIndexIsGivenUpEarly: an index never takes the memory that the keys need, and stops being
+// built when it reaches its limit.
+func TestIndexIsGivenUpEarly(t *testing.T) {
+	r := newSearchRig(t)
+	fill, schema := &batch{}, "FT.CREATE i SCHEMA"
+	for i := range 5000 {
+		fill.command(fmt.Sprintf("HSET k%d t %d,%d,%d", i, i, -i, 7*i))
+	}
+	for i := range 20 {
+		schema += fmt.Sprintf(" t AS t%d TAG", i)
+	}
+	r.run(fill)
+	r.do(schema)
+	store := r.m.Space().Store
+	keys := store.DataMemory()
+	r.updateOnce()
+	building := store.DataMemory()
+	if building.BuildingSearchBytes == 0 || building.BuildingSearchBytes != building.SearchBytes {
+		t.Errorf("while the index is built, the memory is %+v", building)
+	}
+	limits := keyspace.IndexLimits{BytesMax: math.MaxInt64, ResidentBytesMax: building.UsedBytes - keys.OffloadableBytes}
+	r.expect(fmt.Sprint(r.catchUp(limits), r.indexState("i")), "[i]too large")
+	limits.ResidentBytesMax *= 2
+	r.expect(fmt.Sprint(r.catchUp(limits), r.indexState("i"), store.DataMemory().BuildingSearchBytes), "[]ready0")
 }
 
 // TestDropIndexIsRemoval: DD deletes more documents than a request may change, in one revision,

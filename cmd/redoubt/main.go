@@ -112,7 +112,7 @@ func tuneCollector(set *conf.Set) {
 		if limit := set.Bytes("maxmemory"); limit > 0 {
 			percent = min(max(limit/maxmemoryPerGCPercent, gcPercentMin), gcPercent)
 		}
-		debug.SetGCPercent(int(percent))
+		memory.SetGCPercent(percent)
 	}
 	tune()
 	set.Subscribe(func(changed []string) {

@@ -12,7 +12,8 @@
 //	document.go   from stored values to tags, words, numbers, points and vectors
 //	match.go      whether a document matches
 //	search.go     the walk, scores and order
-//	inverted.go   the index, made of segment.go by segment_build.go; quantize.go has its vectors
+//	inverted.go   the index, made of segment.go by segment_build.go and segment_merge.go
+//	quantize.go   the vectors of the index
 //	match_segment.go, search_indexed.go   match.go and search.go for segments
 //	scorers.go    TFIDF and the other scorers besides BM25
 //	highlight.go  HIGHLIGHT and SUMMARIZE

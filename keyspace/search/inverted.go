@@ -39,26 +39,40 @@ const (
 	// segmentDocumentsMax follows from these. Document numbers, plus 1, must fit 16 bits.
 	segmentDocumentsMax uint16 = mergeFactor * (fullSegment - 1)
 
-	deadDivisor = 4 // a segment is rewritten when more than one in this many documents is dead
+	deadDivisor = 8 // a segment is rewritten when more than one in this many documents is dead
 )
 
 // Update returns an Inverted without the documents at some keys, and with those of b. All keys of b
 // must be among them, unless they are new.
+//
+// The old Inverted stays in memory meanwhile. So one call rewrites only one segment for its dead
+// documents, and leaves the others to later calls: see HasGarbage.
 func (v Inverted) Update(keys [][]byte, b *Builder) Inverted {
 	b.finishSegment()
 	v = v.without(keys)
 	v.parts = slices.DeleteFunc(append(v.parts, b.finished...), func(p part) bool { return p.liveCount == 0 })
-	for chosen := v.chooseMerge(); chosen != nil; chosen = v.chooseMerge() {
-		merged := newSegmentBuilder(b.document.index)
-		for _, i := range chosen {
-			merged.addPart(&v.parts[i])
-		}
-		for _, i := range slices.Backward(chosen) {
-			v.parts = slices.Delete(v.parts, i, i+1)
-		}
-		v.parts = append(v.parts, merged.finish())
+	if i := slices.IndexFunc(v.parts, part.hasGarbage); i >= 0 {
+		v.merge(b.document.index, []int{i})
+	}
+	for chosen := v.chooseMerge(b.limits); chosen != nil; chosen = v.chooseMerge(b.limits) {
+		v.merge(b.document.index, chosen)
 	}
 	return v
+}
+
+// HasGarbage reports whether an Update would free memory even without any changes.
+func (v Inverted) HasGarbage() bool { return slices.ContainsFunc(v.parts, part.hasGarbage) }
+
+func (p part) hasGarbage() bool { return p.len()-p.liveCount > p.len()/deadDivisor }
+
+// merge replaces the parts at some positions, which are in order, by one.
+func (v *Inverted) merge(x *Index, chosen []int) {
+	var parts []part
+	for _, i := range slices.Backward(chosen) {
+		parts, v.parts = append(parts, v.parts[i]), slices.Delete(v.parts, i, i+1)
+	}
+	slices.Reverse(parts)
+	v.parts = append(v.parts, mergeParts(x, parts))
 }
 
 // without returns a copy without the documents at some keys.
@@ -95,19 +109,16 @@ func (p *part) remove(doc int) {
 }
 
 // chooseMerge returns the positions of the parts that should become one, in order, or nil.
-func (v Inverted) chooseMerge() []int {
+func (v Inverted) chooseMerge(limits builderLimits) []int {
 	bySize := map[int][]int{}
 	for i := range v.parts {
 		p := &v.parts[i]
-		if size := max(p.liveCount, int(p.liveBytes()/bytesPerUnit)); size < fullSegment {
+		if size := max(p.liveCount, int(p.liveBytes()/bytesPerUnit)); size < fullSegment && p.liveBytes() < limits.fullBytes {
 			class := (bits.Len(uint(size)) - 1) / 2 // the logarithm to the base mergeFactor
 			if bySize[class] = append(bySize[class], i); len(bySize[class]) == mergeFactor {
 				return bySize[class]
 			}
 		}
-	}
-	if i := slices.IndexFunc(v.parts, func(p part) bool { return p.len()-p.liveCount > p.len()/deadDivisor }); i >= 0 {
-		return []int{i}
 	}
 	return nil
 }

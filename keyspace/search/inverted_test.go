@@ -36,7 +36,7 @@ func (m *indexedMemory) changedKeys() [][]byte {
 }
 
 func (m *indexedMemory) update() {
-	b := NewBuilder(m.index)
+	b := NewBuilder(m.index, math.MaxInt64)
 	m.Probe(m.changedKeys(), m.index.StoredNames(), func(key []byte, values [][]byte) { b.Add(key, values, 0) })
 	m.inverted = m.inverted.Update(m.changedKeys(), b)
 	clear(m.changed)

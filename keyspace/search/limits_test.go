@@ -136,3 +136,26 @@ func TestCursorKeepsOnlyItsRows(t *testing.T) {
 		}
 	}
 }
+
+// TestBuildingTakesLittleMemory has only distinct words, whose dictionary is many times as large as
+// their segment.
+func TestBuildingTakesLittleMemory(t *testing.T) {
+	const indexBytesMax = 64 << 20
+	x, before := newIndex(t, "SCHEMA t TEXT NOSTEM"), heapBytes()
+	b := NewBuilder(x, indexBytesMax)
+	for i := range 400 {
+		var text []byte
+		for j := range 1000 {
+			text = fmt.Appendf(text, "%d ", 1000*i+j)
+		}
+		b.Add(fmt.Append(nil, i), [][]byte{text}, 0)
+	}
+	if extra := heapBytes() - before - int(b.Bytes()); extra > indexBytesMax/32 {
+		t.Errorf("the builder takes %d bytes in addition to its segments", extra)
+	}
+	for _, p := range (Inverted{}).Update(nil, b).parts {
+		if p.bytes > indexBytesMax/16 {
+			t.Errorf("a merge has made a segment of %d bytes", p.bytes)
+		}
+	}
+}

@@ -14,6 +14,7 @@ type segmentBuilder struct {
 	segment
 	dictionaries []dictionary // for each field
 	vector       []float64
+	usedBytes    int // about the memory that the new documents take so far
 }
 
 // dictionary collects the terms of one field.
@@ -41,7 +42,9 @@ func newSegmentBuilder(x *Index) *segmentBuilder {
 }
 
 func (b *segmentBuilder) addKey(key []byte, deadline int64, valid bool) (doc int) {
+	const bytesPerDocument, bytesPerField = 32, 8
 	doc = b.len()
+	b.usedBytes += bytesPerDocument + len(key) + bytesPerField*len(b.fields)
 	b.keys.add(key...)
 	b.valid.extend(doc, valid)
 	b.unpositioned.extend(doc, false)
@@ -55,12 +58,13 @@ func (b *segmentBuilder) addValid(d *document, deadline int64, score float64) {
 	b.scores = append(b.scores, score)
 	for i := range b.fields {
 		f, v := &b.index.Fields[i], d.field(i)
+		b.usedBytes += f.columnBytes(v)
 		if b.addField(i, doc, v); f.hasWords() && (len(v.texts) > 1 || len(v.terms) > math.MaxUint16) {
 			b.unpositioned.add(doc)
 		}
 		for position, term := range v.terms {
 			if term != nil || f.Type == Tag {
-				b.dictionaries[i].add(term, posting{uint16(doc), uint16(position)}, f, d.stems)
+				b.usedBytes += b.dictionaries[i].add(term, posting{uint16(doc), uint16(position)}, f, d.stems)
 			}
 		}
 	}
@@ -106,112 +110,42 @@ func (b *segmentBuilder) addField(i, doc int, v *fieldValue) {
 	}
 }
 
+// columnBytes returns the memory that addField needs for the values of a field.
+func (f *Field) columnBytes(v *fieldValue) int {
+	bytes := 8*len(v.numbers) + 16*len(v.points) + len(v.vectors)*(f.Vector.Dimensions+int(unsafe.Sizeof(quantization{})))
+	if f.hasSortTexts() && len(v.texts) > 0 {
+		bytes += len(v.texts[0])
+	}
+	return bytes
+}
+
 func (f *Field) hasSortTexts() bool { return f.Sortable && (f.Type == Text || f.Type == Tag) }
 func (f *Field) hasWords() bool     { return f.Type == Text && !f.NoIndex }
 func (f *Field) hasVectors() bool   { return f.Type == Vector && !f.NoIndex }
 
-// add adds one occurrence of a term in the newest document.
-func (d *dictionary) add(text []byte, p posting, f *Field, stems stemmer) {
+// The memory that a dictionary takes for a term, without its text, and for each occurrence.
+const (
+	dictionaryTermBytes  = 100
+	dictionaryEntryBytes = 16
+)
+
+// add adds one occurrence of a term in the newest document, and returns the memory that it takes.
+func (d *dictionary) add(text []byte, p posting, f *Field, stems stemmer) (bytes int) {
 	term, ok := d.numbers[string(text)]
 	if !ok {
-		var hash uint32
-		if f.Type == Text && f.stems(text) {
-			hash = stemHash(stems.stem(text))
+		if d.numbers == nil {
+			d.numbers = map[string]uint32{}
 		}
-		term = d.addTerm(text, hash)
+		t := dictionaryTerm{text: string(text)}
+		if f.Type == Text && f.stems(text) {
+			t.stemHash = stemHash(stems.stem(text))
+		}
+		term, bytes = uint32(len(d.terms)), dictionaryTermBytes+len(text)
+		d.terms, d.numbers[t.text] = append(d.terms, t), term
 	}
-	d.addPosting(term, p)
-}
-
-func (d *dictionary) addTerm(text []byte, stemHash uint32) (term uint32) {
-	if d.numbers == nil {
-		d.numbers = map[string]uint32{}
-	}
-	term = uint32(len(d.terms))
-	d.terms = append(d.terms, dictionaryTerm{text: string(text), stemHash: stemHash})
-	d.numbers[d.terms[term].text] = term
-	return term
-}
-
-func (d *dictionary) addPosting(term uint32, p posting) {
 	d.terms[term].postings++
 	d.entries = append(d.entries, dictionaryEntry{term, p})
-}
-
-// addPart adds the live documents of another segment.
-func (b *segmentBuilder) addPart(p *part) {
-	numbers := make([]uint16, p.len()) // the new number of each live document
-	for old := range p.live.all() {
-		deadline := int64(never)
-		if p.deadlines != nil {
-			deadline = p.deadlines[old]
-		}
-		doc := b.addKey(p.keys.at(old), deadline, p.valid.has(old))
-		if p.unpositioned.has(old) {
-			b.unpositioned.add(doc)
-		}
-		if numbers[old] = uint16(doc); p.scores != nil {
-			b.scores = append(b.scores, p.scores[old])
-		}
-		for i := range b.fields {
-			b.copyField(i, doc, &p.fields[i], old)
-		}
-	}
-	for _, f := range p.failures {
-		if p.live.has(int(f.doc)) {
-			b.failures = append(b.failures, failure{numbers[f.doc], f.field})
-		}
-	}
-	for _, doc := range p.opaque {
-		if p.live.has(int(doc)) {
-			b.opaque = append(b.opaque, numbers[doc])
-		}
-	}
-	for i := range b.dictionaries {
-		b.dictionaries[i].addLive(&p.fields[i], p.live, numbers)
-	}
-}
-
-func (b *segmentBuilder) copyField(i, doc int, from *segmentField, old int) {
-	f, to := &b.index.Fields[i], &b.fields[i]
-	if f.IndexMissing {
-		to.present.extend(doc, from.present.has(old))
-	}
-	if f.hasSortTexts() {
-		to.sortTexts.add(from.sortTexts.at(old)...)
-	}
-	switch {
-	case f.Type == Numeric:
-		to.numbers.add(from.numbers.at(old)...)
-	case f.Type == Geo:
-		to.points.add(from.points.at(old)...)
-	case f.hasWords():
-		to.wordCounts = append(to.wordCounts, from.wordCounts[old])
-	case f.hasVectors():
-		start, end := from.vectors.bounds(old)
-		to.components = append(to.components, from.components[int(start)*f.Vector.Dimensions:int(end)*f.Vector.Dimensions]...)
-		to.vectors.add(from.vectors.at(old)...)
-	}
-}
-
-// addLive adds the postings of live documents, under their new numbers.
-func (d *dictionary) addLive(from *segmentField, live docSet, numbers []uint16) {
-	stemHashes := make([]uint32, from.terms.len())
-	for _, entry := range from.byStem {
-		stemHashes[uint32(entry)] = uint32(entry >> 32)
-	}
-	for old := range from.terms.len() {
-		term, exists := d.numbers[string(from.terms.at(old))]
-		for _, p := range from.postings.at(old) {
-			if !live.has(int(p.doc)) {
-				continue
-			}
-			if !exists {
-				term, exists = d.addTerm(from.terms.at(old), stemHashes[old]), true
-			}
-			d.addPosting(term, posting{numbers[p.doc], p.position})
-		}
-	}
+	return bytes + dictionaryEntryBytes
 }
 
 // finish returns the segment, with all documents live.
@@ -228,7 +162,6 @@ func (b *segmentBuilder) finish() part {
 	p := part{segment: &s, live: newDocSet(s.len()), liveCount: s.len(), wordTotals: make([]int, len(s.fields))}
 	for i := range s.fields {
 		f := &s.fields[i]
-		b.dictionaries[i].store(f)
 		s.bytes += trim(&f.present) + f.numbers.trim() + f.points.trim() + f.sortTexts.trim() + trim(&f.wordCounts) + f.vectors.trim() +
 			trim(&f.components) + f.terms.trim() + f.postings.trim() + trim(&f.byStem)
 		for _, n := range f.wordCounts {
@@ -243,54 +176,75 @@ func (b *segmentBuilder) finish() part {
 
 // store sorts the terms, and groups the postings by term.
 func (d *dictionary) store(f *segmentField) {
-	order := make([]uint32, len(d.terms))
-	for i := range order {
-		order[i] = uint32(i)
+	order, text, stemmed := make([]uint32, len(d.terms)), 0, 0
+	for i, t := range d.terms {
+		order[i], text, stemmed = uint32(i), text+len(t.text), stemmed+int(t.stemHash&1)
 	}
 	slices.SortFunc(order, func(a, b uint32) int { return strings.Compare(d.terms[a].text, d.terms[b].text) })
+	f.allocateTerms(len(d.terms), text, len(d.entries), stemmed)
 	next := make([]uint32, len(d.terms)) // for each term, where its next posting goes
-	end := uint32(0)
-	for rank, term := range order {
+	for _, term := range order {
 		t := &d.terms[term]
-		next[term], end = end, end+t.postings
-		f.terms.values = append(f.terms.values, t.text...)
-		f.terms.add()
-		if f.postings.ends = append(f.postings.ends, end); t.stemHash != 0 {
-			f.byStem = append(f.byStem, uint64(t.stemHash)<<32|uint64(rank))
-		}
+		next[term] = uint32(len(f.postings.values))
+		f.terms.values, f.postings.values = append(f.terms.values, t.text...), f.postings.values[:next[term]+t.postings]
+		f.endTerm(t.stemHash)
 	}
 	slices.Sort(f.byStem)
-	f.postings.values = make([]posting, end)
 	for _, e := range d.entries {
 		f.postings.values[next[e.term]] = e.posting
 		next[e.term]++
 	}
 }
 
-// Limits of indexing.
-const (
-	// A document that takes more than this is opaque: about 30 MB, or two million words.
-	documentStepsMax = 32 << 20
-	documentBytesMax = 80 << 20
+// allocateTerms makes space for a number of terms, with that many bytes, postings and stems in all.
+func (f *segmentField) allocateTerms(terms, text, postings, stemmed int) {
+	f.terms = lists[byte]{make([]byte, 0, text), make([]uint32, 0, terms)}
+	f.postings = lists[posting]{make([]posting, 0, postings), make([]uint32, 0, terms)}
+	f.byStem = make([]uint64, 0, stemmed)
+}
 
-	// builtStepsMax ends a new segment. It keeps the builder's memory small, and offsets within 32
-	// bits.
-	builtStepsMax = 16 << 20
-)
+// endTerm completes a term whose text and postings have been appended.
+func (f *segmentField) endTerm(stemHash uint32) {
+	if stemHash != 0 {
+		f.byStem = append(f.byStem, uint64(stemHash)<<32|uint64(f.terms.len()))
+	}
+	f.terms.add()
+	f.postings.add()
+}
+
+// documentStepsMax is the work above which a document is opaque: that of a text of about 30 MB.
+const documentStepsMax = 32 << 20
+
+// builderLimits bound the memory that an update needs in addition to the index. They are fractions
+// of what all indexes may take.
+type builderLimits struct {
+	documentBytes int   // a document that needs more is opaque; a word needs about 40 bytes
+	segmentBytes  int   // a new segment ends when building it takes this much
+	fullBytes     int64 // a segment of this size is not merged with others
+}
+
+func builderLimitsOf(indexBytesMax int64) builderLimits {
+	return builderLimits{
+		documentBytes: int(min(max(indexBytesMax/16, 4<<20), 80<<20)),
+		segmentBytes:  int(min(max(indexBytesMax/64, 1<<20), 16<<20)),
+		fullBytes:     max(indexBytesMax/128, 1<<20),
+	}
+}
 
 // Builder collects new versions of documents for Inverted.Update.
 type Builder struct {
-	document *document
-	budget   documentBudget
-	current  *segmentBuilder
-	steps    int // that the documents of current took
-	finished []part
+	limits        builderLimits
+	document      *document
+	budget        documentBudget
+	current       *segmentBuilder
+	finished      []part
+	finishedBytes int64
 }
 
 // documentBudget is the Source of a Builder's document. It only counts.
 type documentBudget struct {
 	Source
-	steps, bytes int
+	steps, bytes, bytesMax int
 }
 
 // overBudget is the panic of a documentBudget.
@@ -303,17 +257,20 @@ func (b *documentBudget) Charge(steps int) {
 }
 
 func (b *documentBudget) Reserve(bytes int) {
-	if b.bytes += bytes; b.bytes > documentBytesMax {
+	if b.bytes += bytes; b.bytes > b.bytesMax {
 		panic(overBudget{})
 	}
 }
 
-// NewBuilder returns an empty Builder.
-func NewBuilder(x *Index) *Builder {
-	b := &Builder{current: newSegmentBuilder(x)}
-	b.document = newDocument(x, &b.budget)
+// NewBuilder returns an empty Builder. indexBytesMax is the memory that all indexes may take.
+func NewBuilder(x *Index, indexBytesMax int64) *Builder {
+	b := &Builder{limits: builderLimitsOf(indexBytesMax), current: newSegmentBuilder(x)}
+	b.document, b.budget.bytesMax = newDocument(x, &b.budget), b.limits.documentBytes
 	return b
 }
+
+// Bytes returns the size of the segments that are complete.
+func (b *Builder) Bytes() int64 { return b.finishedBytes }
 
 // Add adds a document, whose values are those of Index.StoredNames. deadline is when the key or its
 // first field expires, or 0. Each key may be added once.
@@ -327,7 +284,7 @@ func (b *Builder) Add(key []byte, values [][]byte, deadline int64) {
 	default:
 		s.addValid(b.document, deadline, score)
 	}
-	if b.steps += b.budget.steps + len(key); b.steps > builtStepsMax || s.len() == fullSegment {
+	if s.usedBytes > b.limits.segmentBytes || s.len() == fullSegment {
 		b.finishSegment()
 	}
 }
@@ -347,21 +304,25 @@ func (b *Builder) decode(key []byte, values [][]byte) (invalid int, score float6
 	if f := d.invalidField(); f != nil {
 		return d.index.field(f.Name), 0, true
 	}
+	columnBytes := 0
 	for i := range d.fields {
-		f, v := &d.index.Fields[i], d.field(i)
+		f := &d.index.Fields[i]
 		if f.hasWords() || f.Type == Tag {
 			d.terms(i)
 		}
-		if d.spend(len(v.vectors) * (f.Vector.Dimensions + bytesPerStep)); f.hasSortTexts() && len(v.texts) > 0 {
-			d.spend(len(v.texts[0]))
-		}
+		columnBytes += f.columnBytes(d.field(i))
 	}
-	return noField, d.baseScore(), true
+	return noField, d.baseScore(), columnBytes <= b.limits.documentBytes
 }
 
 func (b *Builder) finishSegment() {
-	if b.current.len() > 0 {
-		b.finished = append(b.finished, b.current.finish())
-		b.current, b.steps = newSegmentBuilder(b.document.index), 0
+	s := b.current
+	if s.len() == 0 {
+		return
 	}
+	for i := range s.fields {
+		s.dictionaries[i].store(&s.fields[i])
+	}
+	p := s.finish()
+	b.current, b.finished, b.finishedBytes = newSegmentBuilder(s.index), append(b.finished, p), b.finishedBytes+p.bytes
 }

@@ -126,7 +126,7 @@ const (
 )
 
 // stemsCachedMax is how many stems one search remembers.
-const stemsCachedMax = 1 << 16
+const stemsCachedMax = 1 << 14
 
 // stemmer reduces English words to their stems, such as "running" to "run".
 type stemmer map[string]string
