@@ -340,13 +340,53 @@ func TestBoundsContainDistance(t *testing.T) {
 		scale, noise := math.Pow(10, r.NormFloat64()*[]float64{1, 60}[r.IntN(2)]), math.Pow(10, -float64(r.IntN(18)))
 		for i := range v {
 			q.components[i] = scale * []float64{1, r.NormFloat64()}[round/6%2]
+			if round/12%2 == 1 && r.IntN(10) == 0 { // an outlier
+				q.components[i] *= math.Pow(10, 4*r.Float64())
+			}
 			v[i] = q.components[i] + scale*noise*r.NormFloat64()
 		}
 		_, q.norm = products(q.components, q.components)
 		components := make([]int8, dimensions)
-		stored := quantize(components, v, math.MaxInt8)
+		stored := quantizeStored(components, v)
 		if lo, hi := q.round().boundsOfVector(&stored, components); !(lo <= q.distance(v) && q.distance(v) <= hi) {
 			t.Fatalf("round %d, %v: the distance %v is not from %v to %v", round, o, q.distance(v), lo, hi)
 		}
+	}
+}
+
+// TestLargeComponentsSpareReads has vectors like those of text-embedding-ada-002, and vectors at
+// the same distances without its large components.
+func TestLargeComponentsSpareReads(t *testing.T) {
+	const count, dimensions, shared = 1000, 1536, 512
+	x := newIndex(t, fmt.Sprint("SCHEMA v VECTOR FLAT 6 TYPE FLOAT32 DISTANCE_METRIC COSINE DIM ", dimensions))
+	reads := func(large ...float64) int {
+		r, rest := rand.New(rand.NewPCG(9, 10)), 0.78
+		for _, c := range large {
+			rest -= c * c
+		}
+		vector := func() string {
+			v := make([]float32, dimensions)
+			for i := range v {
+				switch {
+				case i < len(large):
+					v[i] = float32(large[i])
+				case i < shared:
+					v[i] = float32(math.Sqrt(rest / float64(shared-len(large))))
+				default:
+					v[i] = float32(r.NormFloat64() * 0.0146)
+				}
+			}
+			return blob(v...)
+		}
+		documents := map[string][]string{}
+		for i := range count {
+			documents[fmt.Sprint("k", i)] = []string{"v", vector()}
+		}
+		m := newIndexedMemory(x, documents)
+		m.compare(t, argumentsOf("*=>[KNN 10 @v $v]", "PARAMS", "2", "v", vector(), "NOCONTENT"))
+		return m.reads
+	}
+	if got, even := reads(-0.65, 0.2, -0.16), reads(); got > 2*even {
+		t.Errorf("%d documents were read, and %d without large components", got, even)
 	}
 }

@@ -15,6 +15,17 @@ import (
 //	|q·v - Q·V| <= |q| |v-V| + |q-Q| (|v| + |v-V|)        by Cauchy-Schwarz
 //
 // All three metrics follow from q·v and the exact lengths.
+//
+// The rounding error grows with the largest component that has to fit into a byte. In the vectors
+// of some embedding models, a few components are up to thirty times as large as the others. So the
+// largest ones are stored separately, in two bytes each:
+//
+//	v          0.02  -0.65  -0.05  0.01
+//	one scale     4   -127    -10     2
+//	outliers     51      0   -127    25    and -1651 at position 1
+//
+// Subtracting the mean of all vectors would help as well. But the mean changes while documents are
+// added, and segments with different means could not be merged without reading their documents.
 
 // quantization says how the integers of a rounded vector relate to the original.
 type quantization struct {
@@ -23,7 +34,22 @@ type quantization struct {
 	loss   float64 // the length of the difference; infinite if nothing is known
 }
 
+// storedVector is what the index has for a vector, in addition to one byte for each component. That
+// byte is 0 for an outlier.
+type storedVector struct {
+	quantization
+	outliers [outliersMax]outlier
+}
+
+// outlier is one of the largest components of a vector, with the same scale as the others.
+type outlier struct {
+	position uint16
+	value    int16
+}
+
 const (
+	outliersMax = 4
+
 	// Outside these magnitudes of the largest component, products may overflow or lose precision.
 	magnitudeMin = 1e-60
 	magnitudeMax = 1e60
@@ -32,28 +58,68 @@ const (
 	roundingSlack = 1e-9
 )
 
-// quantize rounds a vector to integers from -limit to limit.
-func quantize[T int8 | int16](dst []T, v []float64, limit int) quantization {
-	var largestBits uint64 // compared as integers, which is faster, and makes NaN the largest
-	for _, c := range v {
-		largestBits = max(largestBits, math.Float64bits(c)&^(1<<63))
+// extreme is the position and the magnitude of a component. Magnitudes are compared as integers,
+// which is faster, and makes NaN the largest.
+type extreme struct {
+	position int
+	bits     uint64
+}
+
+func (e extreme) magnitude() float64 { return math.Float64frombits(e.bits) }
+
+// largestComponents returns the components with the largest magnitudes, in descending order. If
+// there are too few that are not 0, the last ones have the magnitude 0.
+func largestComponents(v []float64) (largest [outliersMax + 1]extreme) {
+	for i, c := range v {
+		if bits := math.Float64bits(c) &^ (1 << 63); bits > largest[outliersMax].bits {
+			at := outliersMax
+			for ; at > 0 && bits > largest[at-1].bits; at-- {
+				largest[at] = largest[at-1]
+			}
+			largest[at] = extreme{i, bits}
+		}
 	}
-	largest := math.Float64frombits(largestBits)
-	if largest == 0 {
+	return largest
+}
+
+// quantizeStored rounds a vector for the index.
+func quantizeStored(dst []int8, v []float64) (s storedVector) {
+	largest := largestComponents(v)
+	scale := max(largest[0].magnitude()/math.MaxInt16, largest[outliersMax].magnitude()/math.MaxInt8)
+	if s.quantization = quantize(dst, v, largest[0], scale); s.scale == 0 {
+		return s
+	}
+	for i, e := range largest[:outliersMax] {
+		if e.bits != 0 {
+			s.outliers[i], dst[e.position] = outlier{uint16(e.position), int16(nearestInteger(v[e.position], 1/scale))}, 0
+		}
+	}
+	return s
+}
+
+// quantize rounds a vector to multiples of a scale, of which the largest must fit 16 bits. The
+// caller deals with those that do not fit T.
+func quantize[T int8 | int16](dst []T, v []float64, largest extreme, scale float64) quantization {
+	if largest.bits == 0 {
 		return quantization{}
 	}
-	if !(magnitudeMin <= largest && largest <= magnitudeMax) {
+	if !(magnitudeMin <= largest.magnitude() && largest.magnitude() <= magnitudeMax) {
 		return quantization{loss: math.Inf(1)}
 	}
-	scale, factor, offset := largest/float64(limit), float64(limit)/largest, float64(limit)+0.5
 	var squares, losses float64
-	dst = dst[:len(v)]
+	dst, factor := dst[:len(v)], 1/scale
 	for i, c := range v {
-		n := int(c*factor+offset) - limit
+		n := nearestInteger(c, factor)
 		loss := c - float64(n)*scale
 		dst[i], squares, losses = T(n), squares+c*c, losses+loss*loss
 	}
 	return quantization{scale, math.Sqrt(squares), math.Sqrt(losses)}
+}
+
+// nearestInteger rounds a product that fits 16 bits.
+func nearestInteger(c, factor float64) int {
+	const offset = 1 << 15
+	return int(float64(c*factor)+(offset+0.5)) - offset
 }
 
 // roundedQuery bounds the distances from a queryVector.
@@ -69,7 +135,8 @@ func (q *queryVector) round() *roundedQuery {
 		o := q.options
 		r := &roundedQuery{components: make([]int16, o.Dimensions), isL2: o.Metric == "L2", isCosine: o.Metric == "COSINE",
 			rounds: o.Type != "FLOAT64"}
-		r.quantization = quantize(r.components, q.components, min(math.MaxInt16, math.MaxInt32/(math.MaxInt8*o.Dimensions)))
+		largest, limit := largestComponents(q.components)[0], min(math.MaxInt16, math.MaxInt32/(math.MaxInt8*o.Dimensions))
+		r.quantization = quantize(r.components, q.components, largest, largest.magnitude()/float64(limit))
 		q.rounded = r
 	}
 	return q.rounded
@@ -94,11 +161,15 @@ func (r *roundedQuery) bounds(f *segmentField, doc int) (lo, hi float64, ok bool
 
 // boundsOfVector follows queryVector.distance. Each step from the product to the distance is
 // monotonic, also with rounding.
-func (r *roundedQuery) boundsOfVector(v *quantization, components []int8) (lo, hi float64) {
+func (r *roundedQuery) boundsOfVector(v *storedVector, components []int8) (lo, hi float64) {
 	if r.loss+v.loss > math.MaxFloat64 {
 		return math.Inf(-1), math.Inf(1)
 	}
-	product, lengths := r.scale*v.scale*float64(dot.Product(r.components, components)), r.length*v.length
+	sum := int64(dot.Product(r.components, components))
+	for _, o := range &v.outliers {
+		sum += int64(r.components[o.position]) * int64(o.value)
+	}
+	product, lengths := r.scale*v.scale*float64(sum), r.length*v.length
 	margin := r.length*v.loss + r.loss*(v.length+v.loss) + roundingSlack*lengths
 	switch {
 	case r.isL2:

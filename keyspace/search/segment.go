@@ -49,7 +49,7 @@ type segmentField struct {
 	points     lists[geo.Point]
 	sortTexts  lists[byte] // with SORTABLE: empty for a missing field, or else a zero byte and the text
 	wordCounts []uint32
-	vectors    lists[quantization]
+	vectors    lists[storedVector]
 	components []int8 // of all vectors
 
 	// By term. Terms are words or tags, in the order of their bytes.

@@ -104,7 +104,7 @@ func (b *segmentBuilder) addField(i, doc int, v *fieldValue) {
 			f.Vector.decodeStored(b.vector, stored, b.index.OnJSON)
 			start := len(to.components)
 			to.components = append(to.components, make([]int8, len(b.vector))...)
-			to.vectors.values = append(to.vectors.values, quantize(to.components[start:], b.vector, math.MaxInt8))
+			to.vectors.values = append(to.vectors.values, quantizeStored(to.components[start:], b.vector))
 		}
 		to.vectors.add()
 	}
@@ -112,7 +112,7 @@ func (b *segmentBuilder) addField(i, doc int, v *fieldValue) {
 
 // columnBytes returns the memory that addField needs for the values of a field.
 func (f *Field) columnBytes(v *fieldValue) int {
-	bytes := 8*len(v.numbers) + 16*len(v.points) + len(v.vectors)*(f.Vector.Dimensions+int(unsafe.Sizeof(quantization{})))
+	bytes := 8*len(v.numbers) + 16*len(v.points) + len(v.vectors)*(f.Vector.Dimensions+int(unsafe.Sizeof(storedVector{})))
 	if f.hasSortTexts() && len(v.texts) > 0 {
 		bytes += len(v.texts[0])
 	}
