@@ -169,8 +169,7 @@ func (p *expressionParser) operand() expression {
 		p.require(name)
 		return func(r row, _ Source) Value { return r.get(name) }
 	case c == '"' || c == '\'':
-		p.pos++
-		return literal(textValue(string(unescape(p.quoted(c)))))
+		return literal(textValue(string(unescape(p.quoted()))))
 	case c == '$':
 		return literal(textValue(p.wordOrParameter()))
 	case '0' <= c && c <= '9' || c == '.' || c == '+':
@@ -280,7 +279,7 @@ func numberFunction(name string) func(float64) float64 {
 }
 
 // substring takes a text, an offset and a number of bytes. A negative offset counts from the end,
-// and a negative length leaves out bytes at the end, with -1 for none.
+// and a negative length leaves out that many bytes at the end.
 func substring(args []Value) Value {
 	s := args[0].String()
 	size := float64(len(s))
@@ -293,7 +292,7 @@ func substring(args []Value) Value {
 	}
 	offset = min(max(math.Trunc(offset), 0), size)
 	if length < 0 {
-		length += size - offset + 1
+		length += size - offset
 	}
 	return textValue(s[int(offset):int(min(offset+max(math.Trunc(length), 0), size))])
 }

@@ -1,6 +1,7 @@
 package search
 
 import (
+	"cmp"
 	"math"
 	"strconv"
 	"strings"
@@ -22,7 +23,8 @@ import (
 //	-a @t:{b}    -(a @t:{b})   (-a) @t:{b}
 //	@f:a b | c   @f:(a b | c)  (@f:a b) | c  in dialect 2, only a is restricted to f
 //
-// A stop word gives no condition at all, which the parser returns as nil.
+// A bare stop word gives no condition at all, which the parser returns as nil. Nothing else may do
+// that, since the query would then match more than it says. testdata/syntax.txt has each construct.
 
 // query is a parsed query.
 type query struct {
@@ -144,11 +146,45 @@ func (p *queryParser) expect(s string) {
 	}
 }
 
-// skipPunctuation skips what separates words but has no meaning in a query.
+// skipPunctuation skips what separates words but has no meaning in a query. That includes the
+// hyphen in order-17 and the apostrophe in it's.
 func (p *queryParser) skipPunctuation() {
-	for strings.IndexByte(",./?!'`#&+=<>^\x7f", p.peek()) >= 0 && !p.at("=>") || p.dialect == 1 && p.params == nil && p.at("$") {
+	for {
+		switch c := p.peek(); {
+		case strings.IndexByte(",./?!`#&+=<>^\x7f", c) >= 0 && !p.at("=>"):
+		case c == '$' && p.dialect == 1 && p.params == nil:
+		case c == '-' && p.followsWord() && p.atNegativeNumber():
+		case c == '\'' && !p.atQuote():
+		default:
+			return
+		}
 		p.pos++
 	}
+}
+
+// followsWord reports whether a word ends at the current position.
+func (p *queryParser) followsWord() bool { return p.pos > 0 && isWordByte(p.text[p.pos-1]) }
+
+func (p *queryParser) atNegativeNumber() bool {
+	return p.at("-") && p.pos+1 < len(p.text) && '0' <= p.text[p.pos+1] && p.text[p.pos+1] <= '9'
+}
+
+// atQuote reports whether a quoted text begins at the current position. Single quotes need dialect
+// 2, unless the text is empty.
+func (p *queryParser) atQuote() bool {
+	if p.at("'") && !p.followsWord() {
+		return p.at("''") || p.dialect > 1 && strings.Contains(p.text[p.pos+1:], "'")
+	}
+	return p.at(`"`)
+}
+
+// atWildcard reports whether a pattern such as w'f?x' begins at the current position.
+func (p *queryParser) atWildcard() bool { return p.at("w'") || p.dialect > 1 && p.at(`w"`) }
+
+const isMissingCall = "ismissing("
+
+func (p *queryParser) atIsMissing() bool {
+	return strings.EqualFold(p.text[p.pos:min(p.pos+len(isMissingCall), len(p.text))], isMissingCall)
 }
 
 // atOperand reports whether another operand of an intersection follows.
@@ -193,8 +229,10 @@ func (p *queryParser) wordOrParameter() string {
 	return value
 }
 
-// quoted consumes the text up to a closing quote, and returns it with its backslashes.
-func (p *queryParser) quoted(quote byte) []byte {
+// quoted consumes a text in quotes, and returns its content with the backslashes.
+func (p *queryParser) quoted() []byte {
+	quote := p.text[p.pos]
+	p.pos++
 	for start := p.pos; p.pos < len(p.text); p.pos++ {
 		if p.text[p.pos] == quote {
 			p.pos++
@@ -261,7 +299,7 @@ func (p *queryParser) intersection(operand func() condition, hasMore func() bool
 		return list[0]
 	}
 	if p.slop != anySlop || p.inOrder {
-		return withProximity(list, p.slop, p.inOrder)
+		return withProximity(list, func(near *proximity) { near.slop, near.inOrder = p.slop, p.inOrder })
 	}
 	return list
 }
@@ -269,13 +307,18 @@ func (p *queryParser) intersection(operand func() condition, hasMore func() bool
 // anySlop is the slop of words that may be any distance apart.
 const anySlop = math.MaxInt32
 
-// withProximity makes the words of an intersection a proximity.
-func withProximity(c condition, slop int, inOrder bool) condition {
+// withProximity makes the words of an intersection a proximity, whose options are changed by set.
+func withProximity(c condition, set func(*proximity)) condition {
 	switch c := c.(type) {
 	case *proximity:
-		return &proximity{c.words, c.fields, slop, inOrder}
+		set(c)
+	case weighted:
+		return weighted{withProximity(c.condition, set), c.weight}
 	case allOf:
-		near, others := &proximity{slop: slop, inOrder: inOrder}, allOf{}
+		near, others := &proximity{slop: anySlop}, allOf{}
+		if set(near); near.slop == anySlop && !near.inOrder {
+			return c
+		}
 		for _, operand := range c {
 			if w, ok := operand.(*word); ok {
 				near.add(w)
@@ -314,7 +357,7 @@ func (p *queryParser) unary(fields []int) condition {
 	p.skipPunctuation()
 	p.countCondition()
 	switch {
-	case p.skip("-"):
+	case !p.atNegativeNumber() && p.skip("-"):
 		if c := p.prefixOperand(fields, `-~"`); c != nil {
 			return negation{c}
 		}
@@ -345,42 +388,54 @@ func (p *queryParser) atom(fields []int) condition {
 		c := p.expression(fields)
 		p.expect(")")
 		return c
-	case p.skip(`"`):
-		return p.phrase(fields, p.quoted('"'))
-	case p.skip("''"):
-		return p.phrase(fields, nil)
-	case p.skip("ismissing("):
+	case p.atIsMissing():
+		p.pos += len(isMissingCall)
 		return p.isMissing()
-	case p.skip("w'"):
+	case p.atWildcard():
 		return p.newWord(fields, pattern{kind: wildcard, text: appendLower(nil, p.wildcard())})
 	case p.at("%"):
 		return p.fuzzyWord(fields)
 	case p.dialect == 1 && p.atWord():
 		return p.intersection(func() condition { return p.word(fields) },
-			func() bool { return p.atOperand() && p.atWord() && !p.at("w'") && !p.at("ismissing(") })
+			func() bool { return p.atOperand() && p.atWord() && !p.atWildcard() && !p.atIsMissing() })
 	}
 	return p.word(fields)
 }
 
-// wildcard consumes the rest of a pattern w'...'.
+// wildcard consumes a pattern w'...'.
 func (p *queryParser) wildcard() []byte {
-	if !p.at("$") {
-		return p.quoted('\'')
+	p.skip("w")
+	quote := p.text[p.pos : p.pos+1]
+	if !p.skip(quote + "$") {
+		return p.quoted()
 	}
+	p.pos--
 	text := p.wordOrParameter()
-	p.expect("'")
+	p.expect(quote)
 	return []byte(text)
 }
 
-// word parses a word with optional asterisks, or a single asterisk.
+// word parses a word or a quoted text with optional asterisks, or a single asterisk.
 func (p *queryParser) word(fields []int) condition {
 	before := p.skip("*")
-	if before && !p.atWord() && !p.at("$") {
+	switch {
+	case p.atQuote():
+		text := p.quoted()
+		if after := p.skip("*"); before || after {
+			return p.newWord(fields, affixPattern(appendLower(nil, unescape(text)), before, after))
+		}
+		return p.phrase(fields, text)
+	case before && !p.atWord() && !p.at("$") && !p.atNegativeNumber():
 		return constant(true)
 	}
-	text := appendLower(nil, []byte(p.wordOrParameter()))
+	var text []byte
+	if p.skip("-") { // the sign of a number
+		text = append(text, '-')
+	}
+	isParameter := p.at("$")
+	text = appendLower(text, []byte(p.wordOrParameter()))
 	w := affixPattern(text, before, p.skip("*"))
-	if w.kind == whole && p.stopwords[string(text)] {
+	if w.kind == whole && p.stopwords[string(text)] && !isParameter && !namesNoField(fields) {
 		return nil
 	}
 	if w.kind == whole && !p.verbatim && len(text) <= stemMax {
@@ -388,6 +443,10 @@ func (p *queryParser) word(fields []int) condition {
 	}
 	return p.newWord(fields, w)
 }
+
+// namesNoField reports whether the query names fields for a word, of which none can be searched.
+// The fields are nil if it names none and the index has no text.
+func namesNoField(fields []int) bool { return fields != nil && len(fields) == 0 }
 
 func (p *queryParser) newWord(fields []int, with pattern) *word {
 	w := &word{pattern: with, fields: fields, number: len(p.q.words)}
@@ -422,8 +481,8 @@ func (p *queryParser) phrase(fields []int, text []byte) condition {
 			phrase.add(p.newWord(fields, pattern{kind: whole, text: w}))
 		}
 	}
-	if len(phrase.words) == 0 {
-		return nil
+	if len(phrase.words) == 0 { // no document has stop words or punctuation
+		return constant(false)
 	}
 	return phrase
 }
@@ -448,7 +507,9 @@ func (p *queryParser) attributeList(set func(name, value string)) {
 
 // attributes applies the attributes that follow a condition.
 func (p *queryParser) attributes(c condition) condition {
-	weight, slop, inOrder, hasProximity := 1.0, anySlop, false, false
+	var slop *int // nil keeps what the condition has, as for inOrder
+	var inOrder *bool
+	weight := 1.0
 	r, isRange := c.(*vectorRange)
 	p.attributeList(func(name, value string) {
 		var err error
@@ -458,13 +519,13 @@ func (p *queryParser) attributes(c condition) condition {
 				err = strconv.ErrRange
 			}
 		case name == "SLOP":
-			if slop, err = strconv.Atoi(value); slop < 0 {
-				slop = anySlop
+			slop = new(int)
+			if *slop, err = strconv.Atoi(value); *slop < 0 || *slop > anySlop {
+				*slop = anySlop
 			}
-			hasProximity = true
 		case name == "INORDER":
-			inOrder, err = strconv.ParseBool(value)
-			hasProximity = hasProximity || inOrder
+			inOrder = new(bool)
+			*inOrder, err = strconv.ParseBool(value)
 		case name == "PHONETIC":
 			if value != "false" {
 				panic(unsupported("PHONETIC"))
@@ -478,8 +539,10 @@ func (p *queryParser) attributes(c condition) condition {
 			panic(errorf("Invalid value (%.100s) for `%s`", value, strings.ToLower(name)))
 		}
 	})
-	if hasProximity {
-		c = withProximity(c, slop, inOrder)
+	if slop != nil || inOrder != nil {
+		c = withProximity(c, func(near *proximity) {
+			near.slop, near.inOrder = *cmp.Or(slop, &near.slop), *cmp.Or(inOrder, &near.inOrder)
+		})
 	}
 	if c != nil && weight != 1 {
 		c = weighted{c, weight}

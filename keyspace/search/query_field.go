@@ -43,17 +43,16 @@ func (p *queryParser) fieldName() int {
 	return i
 }
 
-// hasType reports whether a field can be searched as one of type t. From dialect 2 on, another type
-// is an error.
+// hasType reports whether a field can be searched as one of type t. Another type is an error.
 func (p *queryParser) hasType(field int, t FieldType) bool {
 	if field == noField {
 		return false
 	}
 	f := &p.index.Fields[field]
-	if f.Type != t && p.dialect > 1 {
+	if f.Type != t {
 		panic(errorf("Syntax error at offset %d near %.100s: expected a %s field", p.pos, f.Name, t))
 	}
-	return f.Type == t && !f.NoIndex
+	return !f.NoIndex
 }
 
 func (p *queryParser) fieldCondition() condition {
@@ -75,8 +74,6 @@ func (p *queryParser) fieldCondition() condition {
 		return p.tagGroup(named[0])
 	case len(named) == 1 && p.accept("["):
 		return p.brackets(named[0])
-	case p.accept("''"):
-		return p.phrase(p.textFieldsAmong(named), nil)
 	}
 	fields := p.textFieldsAmong(named)
 	if p.dialect == 1 {
@@ -189,7 +186,7 @@ func (p *queryParser) brackets(field int) condition {
 		return r
 	case n == 4:
 		return p.circle(field, tokens)
-	case n == 1 || n == 2:
+	case n == 1 && !strings.HasPrefix(tokens[0], "(") || n == 2:
 		return p.numberRange(field, tokens[0], tokens[n-1])
 	}
 	panic(p.syntaxError())
@@ -267,22 +264,21 @@ func (p *queryParser) tagGroup(field int) condition {
 	return c
 }
 
-// tag parses one tag. Only | and } need a backslash, and * at either end.
+// tag parses one tag. Only |, { and } need a backslash, and * at either end.
 func (p *queryParser) tag() pattern {
-	if p.accept("w'") {
+	if p.peek(); p.atWildcard() {
 		return pattern{kind: wildcard, text: p.wildcard()}
 	}
 	before := p.accept("*")
 	var text []byte
 	switch quote := p.peek(); {
 	case quote == '"' || quote == '\'':
-		p.pos++
-		text = unescape(p.quoted(quote))
-	case quote == '$' && p.params != nil:
+		text = unescape(p.quoted())
+	case quote == '$' && (p.params != nil || p.dialect > 1):
 		text = []byte(p.wordOrParameter())
 	default:
 		start, end := p.pos, p.pos
-		for p.peek() != 0 && !p.at("|") && !p.at("}") && !p.atFinalAsterisk() {
+		for p.peek() != 0 && !p.at("|") && !p.at("{") && !p.at("}") && !p.atFinalAsterisk() {
 			if p.atWord() {
 				p.skip(`\`)
 			}

@@ -51,7 +51,7 @@ func parseReducer(a *arguments) (r reducer) {
 		r.reduce = func(group []row) Value { return numberValue(float64(len(distinctValues(group, input)))) }
 	case function == "FIRST_VALUE" && len(args) == 1:
 		r.reduce = func(group []row) Value { return group[0].get(input) }
-	case function == "FIRST_VALUE" && len(args) >= 3 && strings.EqualFold(args[1], "BY"):
+	case function == "FIRST_VALUE" && len(args) >= 3 && strings.EqualFold(args[1], "BY") && isDirection(args[3:]):
 		by, descending := propertyName(args[2]), len(args) == 4 && strings.EqualFold(args[3], "DESC")
 		r.inputs = append(r.inputs, by)
 		r.reduce = func(group []row) Value {
@@ -61,6 +61,11 @@ func parseReducer(a *arguments) (r reducer) {
 		a.fail(unsupported("REDUCE " + function + " with these arguments"))
 	}
 	return r
+}
+
+// isDirection reports whether a list is empty, or begins with ASC or DESC.
+func isDirection(words []string) bool {
+	return len(words) == 0 || strings.EqualFold(words[0], "ASC") || strings.EqualFold(words[0], "DESC")
 }
 
 // numberReducer returns the function that a reducer computes from numbers, or nil. options are the
