@@ -275,6 +275,9 @@ func aclDryRun(s *Session, args [][]byte) resp.Value {
 	case acl.ChannelPermission:
 		return resp.BulkString("This user has no permissions to access the '" + object + "' channel")
 	}
+	if pattern := s.deniedIndexKeys(rights, e, called); pattern != "" {
+		return resp.BulkString("This user has no permissions to access the '" + pattern + "' key")
+	}
 	return resp.OK()
 }
 

@@ -117,6 +117,20 @@ func (s *Session) checkLeaseRights(rights *acl.Rights, e *commandEntry, args [][
 	return v, e.name
 }
 
+// deniedIndexKeys is command.DeniedIndexKeys for any command, with the definitions that this node
+// has applied.
+func (s *Session) deniedIndexKeys(rights *acl.Rights, e *commandEntry, args [][]byte) string {
+	if e.ACLCategories&acl.Search == 0 {
+		return ""
+	}
+	defer s.svc.machine.RUnlock()
+	if !s.svc.machine.RLock() {
+		return ""
+	}
+	view := s.svc.machine.View(0, s.svc.clock.Estimate(), true)
+	return command.DeniedIndexKeys(&view, rights, e.aclID, args)
+}
+
 // supportsRevokeAs reports whether all members know command.RevokeAs.
 func (svc *Service) supportsRevokeAs() bool {
 	return svc.machine.Semantics() >= uint64(keyspace.SemanticsOfWork)

@@ -2,7 +2,6 @@ package command
 
 import (
 	"errors"
-	"strings"
 
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -14,6 +13,7 @@ import (
 const (
 	errIndexExists      Error = "Index already exists"
 	errIndexUnknown     Error = "Unknown index name"
+	errDropUnknown      Error = "Unknown Index name"
 	errIndexDatabase    Error = "Cannot create index on db != 0"
 	errAliasExists      Error = "Alias already exists"
 	errAliasUnknown     Error = "Alias does not exist"
@@ -158,32 +158,6 @@ func findIndex(all keyspace.Indexes, name string, unknown Error) (*search.Index,
 	return x, searchError(err)
 }
 
-// checkIndex returns an error unless the user may run the named command on all keys of an index.
-func (c *Caller) checkIndex(s *Scripting, name []byte, x *search.Index, need acl.Access) error {
-	if c.Rights == nil {
-		return nil
-	}
-	id, _ := s.CommandTable.ACL().ID(strings.ToLower(string(name)))
-	for _, prefix := range x.DisjointPrefixes() {
-		argv := [][]byte{name, []byte(x.Name), []byte(prefix), prefixEnd(prefix)}
-		if c.Rights.JudgeIn(0, id, argv, []acl.Use{{At: 2, For: need | acl.Span}}).Missing != acl.Nothing {
-			c.Denials = append(c.Denials, ACLDenial{MissingPermission: acl.KeyPermission, DeniedName: prefix + "*"})
-			return errIndexPermissions
-		}
-	}
-	return nil
-}
-
-// prefixEnd returns the first key after all those with a prefix, or nil if there is none.
-func prefixEnd(prefix string) []byte {
-	for end := []byte(prefix); len(end) > 0; end = end[:len(end)-1] {
-		if end[len(end)-1]++; end[len(end)-1] != 0 {
-			return end
-		}
-	}
-	return nil
-}
-
 // index is findIndex, for a user who needs some access to the index's keys.
 func (c *WriteCall) index(name string, unknown Error, need acl.Access) (*search.Index, error) {
 	x, err := findIndex(c.Tx.Indexes(), name, unknown)
@@ -238,7 +212,7 @@ func ftCreate(c *WriteCall) (resp.Value, error) {
 }
 
 func ftAlter(c *WriteCall) (resp.Value, error) {
-	x, err := c.index(string(c.At(1)), errIndexUnknown, acl.ReadKey)
+	x, err := c.index(string(c.At(1)), errIndexUnknown, changeAccess(c.Tx.Semantics()))
 	switch {
 	case err != nil:
 		return resp.None, err
@@ -257,13 +231,13 @@ func ftAlter(c *WriteCall) (resp.Value, error) {
 }
 
 func ftDropIndex(c *WriteCall) (resp.Value, error) {
-	deletes, need := c.Is(2, "DD"), acl.ReadKey
+	deletes, need := c.Is(2, "DD"), changeAccess(c.Tx.Semantics())
 	if deletes {
 		need |= acl.WriteKey
 	} else if c.Len() > 2 && len(c.At(2)) > 0 { // redis-py sends an empty argument in place of DD
 		return resp.None, Error("Unknown argument")
 	}
-	x, err := c.index(string(c.At(1)), errIndexUnknown, need)
+	x, err := c.index(string(c.At(1)), errDropUnknown, need)
 	if err != nil {
 		return resp.None, err
 	}
@@ -296,7 +270,7 @@ func ftAliasUpdate(c *WriteCall) (resp.Value, error) {
 	if _, isIndex := c.Tx.Indexes().Definition(alias); isIndex {
 		return resp.None, errAliasIsIndex
 	}
-	if _, err := c.index(alias, errAliasUnknown, acl.ReadKey); err != nil && err != error(errAliasUnknown) {
+	if _, err := c.index(alias, errAliasUnknown, changeAccess(c.Tx.Semantics())); err != nil && err != error(errAliasUnknown) {
 		return resp.None, err
 	}
 	if _, err := c.index(name, errAliasOfAlias, acl.ReadKey); err != nil {
@@ -310,7 +284,7 @@ func ftAliasDel(c *WriteCall) (resp.Value, error) {
 	if _, exists := c.Tx.Indexes().Alias(alias); !exists {
 		return resp.None, errAliasUnknown
 	}
-	if _, err := c.index(alias, errAliasUnknown, acl.ReadKey); err != nil {
+	if _, err := c.index(alias, errAliasUnknown, changeAccess(c.Tx.Semantics())); err != nil {
 		return resp.None, err
 	}
 	c.Tx.DropAlias(alias)

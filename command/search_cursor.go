@@ -26,7 +26,7 @@ func ftAggregate(c *ReadCall) (resp.Value, error) {
 		rows, err := g.Run(source)
 		switch {
 		case !g.WithCursor:
-			return rowsReply(rows, c.Proto), err
+			return rowsReply(rows, g.Skipped, c.Proto), err
 		case c.Cursors == nil:
 			return pageReply(rows, 0, c.Proto), err
 		}
@@ -49,18 +49,19 @@ func (c *ReadCall) encoded(v resp.Value) resp.Value {
 	return reply.Value()
 }
 
-func rowsReply(rows [][]search.Property, p resp.Protocol) resp.Value {
+// rowsReply reports a total that includes the rows which a LIMIT has skipped.
+func rowsReply(rows [][]search.Property, skipped int, p resp.Protocol) resp.Value {
 	list := make([]resp.Value, len(rows))
 	for i, row := range rows {
 		if list[i] = propertiesReply(row); p == resp.RESP3 {
 			list[i] = resp.Map(resp.Simple("extra_attributes"), list[i], resp.Simple("values"), resp.Array())
 		}
 	}
-	return resultsReply(len(rows), list, p)
+	return resultsReply(len(rows)+skipped, list, p)
 }
 
 func pageReply(rows [][]search.Property, cursor int64, p resp.Protocol) resp.Value {
-	return resp.Array(rowsReply(rows, p), resp.Int(cursor))
+	return resp.Array(rowsReply(rows, 0, p), resp.Int(cursor))
 }
 
 func ftCursor(c *ReadCall) (v resp.Value, err error) {

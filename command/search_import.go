@@ -69,9 +69,14 @@ func CheckDefinition(argv [][]byte) error {
 	if args(argv).Is(0, "FT.ALTER") && len(definition) > 2 {
 		definition = slices.Concat(definition[:1], definition[2:]) // without ADD
 	}
-	if search.DefinitionBytes(definition) > search.DefinitionBytesMax {
-		return errIndexTooComplex
-	}
-	_, err := search.ParseIndex("", definition)
+	_, err := parseDefinition(definition)
 	return err
+}
+
+// parseDefinition parses the arguments of FT.CREATE that follow the name, outside of the log.
+func parseDefinition(definition [][]byte) (*search.Index, error) {
+	if search.DefinitionBytes(definition) > search.DefinitionBytesMax {
+		return nil, errIndexTooComplex
+	}
+	return search.ParseIndex("", definition)
 }

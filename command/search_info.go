@@ -39,7 +39,7 @@ func indexInfo(x *search.Index, census search.Census, p resp.Protocol) resp.Valu
 	var info, gc, cursors, failures infoPairs
 	attributes := make([]resp.Value, len(x.Fields))
 	for i := range x.Fields {
-		attributes[i] = attributeInfo(&x.Fields[i], p)
+		attributes[i] = attributeInfo(x, &x.Fields[i], p)
 	}
 	gc.addZeros(resp.Double(0), "bytes_collected total_ms_run total_cycles average_cycle_time_ms last_run_time_ms "+
 		"gc_numeric_trees_missed gc_blocks_denied")
@@ -94,7 +94,7 @@ func definitionInfo(x *search.Index) resp.Value {
 }
 
 // attributeInfo describes a field. Its flags follow the pairs in RESP2, and are a list in RESP3.
-func attributeInfo(f *search.Field, p resp.Protocol) resp.Value {
+func attributeInfo(x *search.Index, f *search.Field, p resp.Protocol) resp.Value {
 	var info infoPairs
 	info.addText("identifier", f.Identifier)
 	info.addText("attribute", f.Name)
@@ -112,8 +112,8 @@ func attributeInfo(f *search.Field, p resp.Protocol) resp.Value {
 		name string
 		set  bool
 	}{
-		{"CASESENSITIVE", f.CaseSensitive}, {"SORTABLE", f.Sortable}, {"UNF", f.Unnormalized}, {"NOSTEM", f.NoStem}, {"NOINDEX", f.NoIndex},
-		{"WITHSUFFIXTRIE", f.SuffixTrie}, {"INDEXEMPTY", f.IndexEmpty}, {"INDEXMISSING", f.IndexMissing},
+		{"CASESENSITIVE", f.CaseSensitive}, {"SORTABLE", f.Sortable}, {"UNF", f.Sortable && !x.IsNormalized(f)}, {"NOSTEM", f.NoStem},
+		{"NOINDEX", f.NoIndex}, {"WITHSUFFIXTRIE", f.SuffixTrie}, {"INDEXEMPTY", f.IndexEmpty}, {"INDEXMISSING", f.IndexMissing},
 	} {
 		if flag.set {
 			flags = append(flags, resp.Simple(flag.name))

@@ -135,7 +135,7 @@ func mergeAggregate(c *ReadCall, x *search.Index, source search.Source, parts []
 	}
 	rows, err := g.Merge(source, parts)
 	if err != nil || !g.WithCursor {
-		return rowsReply(rows, c.Proto), err
+		return rowsReply(rows, g.Skipped, c.Proto), err
 	}
 	page, id := c.Cursors.Open(x, g.Paging, rows) // a merge reads no keys, so it is never repeated
 	return pageReply(page, id, c.Proto), nil
@@ -177,7 +177,7 @@ func changesDefinitions(write func(*WriteCall) (resp.Value, error)) func(*WriteC
 }
 
 func deleteShardDocuments(c *WriteCall) (resp.Value, error) {
-	x, err := c.index(string(c.At(1)), errIndexUnknown, acl.ReadKey|acl.WriteKey)
+	x, err := c.index(string(c.At(1)), errDropUnknown, acl.ReadKey|acl.WriteKey)
 	if err == nil {
 		err = checkServesAll(c.Tx.Slots())
 	}

@@ -12,6 +12,8 @@ import (
 type Aggregation struct {
 	WithCursor bool // the client reads the rows in pages
 	Paging     Paging
+	// Skipped is set by Run and Merge: the rows that LIMIT and MAX have left out since the last GROUPBY.
+	Skipped int
 
 	queryOptions
 	index     *Index
@@ -147,6 +149,9 @@ func (g *Aggregation) parseLoad(a *arguments) (add func()) {
 
 func (g *Aggregation) load(p projection) {
 	if g.available[p.name] {
+		if i := slices.IndexFunc(g.loader.projections, func(other projection) bool { return other.name == p.name }); i >= 0 {
+			g.loader.projections[i].inLowerCase = false
+		}
 		return
 	}
 	if len(g.loader.projections) == fieldsMax {
@@ -155,12 +160,15 @@ func (g *Aggregation) load(p projection) {
 	g.available[p.name], g.loader.projections = true, append(g.loader.projections, p)
 }
 
-// require makes a property available to the next step. Fields of the schema need no LOAD.
+// require makes a property available to the next step. Fields of the schema need no LOAD. As in
+// Redis, a step then gets the value of a sortable field in the form in which it is sorted.
 func (g *Aggregation) require(name string) {
 	switch {
 	case g.available[name]:
 	case !g.grouped && (g.index.field(name) >= 0 || g.loader.all || name == keyProperty):
-		g.load(g.index.project(name))
+		p, i := g.index.project(name), g.index.field(name)
+		p.inLowerCase = i >= 0 && !g.loader.all && g.index.IsNormalized(&g.index.Fields[i])
+		g.load(p)
 	default:
 		panic(errorf("Property `%.100s` not loaded nor in pipeline", name))
 	}
@@ -191,7 +199,11 @@ func (g *Aggregation) addFilter(text string) {
 }
 
 func (g *Aggregation) addLimit(offset, count int) {
-	g.steps = append(g.steps, func(rows []row, _ Source) []row { return rows[min(offset, len(rows)):min(offset+count, len(rows))] })
+	g.steps = append(g.steps, func(rows []row, _ Source) []row {
+		page := rows[min(offset, len(rows)):min(offset+count, len(rows))]
+		g.Skipped += len(rows) - len(page)
+		return page
+	})
 }
 
 // sortColumn is a property by which rows are sorted.
@@ -268,7 +280,10 @@ func (g *Aggregation) parseGroupBy(a *arguments) (add func()) {
 			produced[r.name] = true
 		}
 		g.available, g.grouped = produced, true
-		g.steps = append(g.steps, func(rows []row, source Source) []row { return groupRows(rows, names, reducers, source) })
+		g.steps = append(g.steps, func(rows []row, source Source) []row {
+			g.Skipped = 0
+			return groupRows(rows, names, reducers, source)
+		})
 	}
 }
 

@@ -260,6 +260,12 @@ func (x *Index) field(name string) int {
 	return -1
 }
 
+// IsNormalized reports whether aggregations see a field in lower case. Other sortable fields have
+// the flag UNF in Redis, even if it was not given.
+func (x *Index) IsNormalized(f *Field) bool {
+	return f.Sortable && !f.Unnormalized && !f.CaseSensitive && f.Type != Numeric && !x.OnJSON
+}
+
 // DisjointPrefixes returns the prefixes in order, without those that another one covers.
 func (x *Index) DisjointPrefixes() (list []string) {
 	for _, prefix := range slices.Sorted(slices.Values(x.Prefixes)) {

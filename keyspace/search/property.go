@@ -99,11 +99,12 @@ type Property struct {
 
 // projection says where a property comes from.
 type projection struct {
-	name       string
-	source     string // as the request names it
-	identifier string // the field of a hash
-	path       *lazyPath
-	isNumber   bool // the schema declares it Numeric
+	name        string
+	source      string // as the request names it
+	identifier  string // the field of a hash
+	path        *lazyPath
+	isNumber    bool // the schema declares it Numeric
+	inLowerCase bool
 }
 
 // propertyName removes the @ that may precede the name of a property.
@@ -204,6 +205,9 @@ func (l *loader) value(i int, values [][]byte) Value {
 	}
 	if i >= len(values) || values[i] == nil {
 		return Value{}
+	}
+	if p.inLowerCase {
+		return textValue(string(appendLower(nil, values[i])))
 	}
 	v := textValue(string(values[i]))
 	if n, ok := v.number(); ok && p.isNumber {

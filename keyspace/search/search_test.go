@@ -1,6 +1,7 @@
 package search
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -224,7 +225,7 @@ func TestAggregate(t *testing.T) {
 * ; APPLY floor(@year/100)+1 AS c FILTER @c>=20·&&·!(@c==21) → (year=1965 c=20)
 * ; FILTER !exists(@year) LOAD 1 title                       → (title=Über Planet)
 emma ; APPLY 2+3*4^2-10%4-(1-2) AS n                         → (n=49)
-emma ; APPLY format("%s:%s%%",upper(@title),substr(@year,1,2)) AS s LIMIT 0 1 → (title=Emma year=1815 s=EMMA:81%)
+emma ; APPLY format("%s:%s%%",upper(@title),substr(@year,1,2)) AS s LIMIT 0 1 → (title=emma year=1815 s=EMMA:81%)
 dune ; APPLY geodistance(@at,13.4,52.5) AS m                 → (at=13.4,52.5 m=0)
 * ; GROUPBY 0 REDUCE COUNT 0 REDUCE AVG 1 @year AS a         → (__generated_aliascount=3 a=1890)
 * ; GROUPBY 0 REDUCE TOLIST 1 @year AS l REDUCE STDDEV 1 @year AS s → (l=1815+1965 s=106.066017178)
@@ -232,11 +233,29 @@ dune ; APPLY geodistance(@at,13.4,52.5) AS m                 → (at=13.4,52.5 m
 @year>0 ; APPLY split(lower(@genre)) AS g GROUPBY 1 @g REDUCE MAX 1 @year AS y → (g=novel y=1965)(g=romance y=1815)(g=science fiction y=1965)
 *=>[KNN 1 @v $v AS d] ; APPLY (2-@d)/2 AS s                  → (d=0 s=1)
 planet ; ADDSCORES SORTBY 2 @__score DESC APPLY floor(@__score*100) AS __score → (__score=63)(__score=46)
+* ; SORTBY 1 @title                                          → (title=dune)(title=emma)(title=über planet)
+* ; SORTBY 1 @title LOAD 1 @title                            → (title=Emma)(title=dune)(title=Über Planet)
+emma ; APPLY substr(@year,1,-1) AS s                         → (year=1815 s=81)
+* ; GROUPBY 0 REDUCE FIRST_VALUE 4 @title BY @year DOWN      → REDUCE FIRST_VALUE with these arguments is not supported
 * ; APPLY @extra AS e                                        → Property `+"`extra`"+` not loaded nor in pipeline
 * ; GROUPBY 1 @year SORTBY 1 @title                          → Property `+"`title`"+` not loaded nor in pipeline
-* ; APPLY @title*2 AS e                                      → Could not convert value `+"`Emma`"+` to a number
+* ; APPLY @title*2 AS e                                      → Could not convert value `+"`emma`"+` to a number
 * ; APPLY unknown(@year) AS e                                → The function unknown with these arguments is not supported
 `, func(request string) string { return aggregateText(x, books(), request) })
+}
+
+func TestAggregateCountsSkippedRows(t *testing.T) {
+	x := newIndex(t, bookSchema)
+	checkLines(t, `
+* ; LIMIT 0 0                                  → 0 of 3
+* ; SORTBY 1 @year MAX 1                       → 1 of 3
+* ; FILTER @year>0 LIMIT 1 5                   → 1 of 2
+* ; LIMIT 0 2 GROUPBY 1 @year LIMIT 0 1        → 1 of 2
+`, func(request string) string {
+		g := parser(t, ParseAggregation, x, request)()
+		rows, _ := g.Run(&memory{documents: books()})
+		return fmt.Sprint(len(rows), " of ", len(rows)+g.Skipped)
+	})
 }
 
 // FuzzRequest checks that no query or option causes a panic other than that of a limit, and that

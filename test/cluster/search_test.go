@@ -39,6 +39,11 @@ func TestSearch(t *testing.T) {
 
 	w.says("ACL SETUSER u on nopass %R~b:* ~own:* +@search +@transaction", "OK")
 	r.untilSays(follower, "own:", "ACL", "LIST")
+	d.says("ACL DRYRUN u FT.SEARCH a *", "OK", "ACL DRYRUN u FT.SEARCH all *", ".* the '\\*' key",
+		"ACL DRYRUN u FT.CREATE j PREFIX 1 b SCHEMA title TEXT", ".* the 'b\\*' key", "ACL DRYRUN u FT.CURSOR READ all 1", ".* key",
+		"ACL DRYRUN u FT.ALIASADD b i", "OK", "ACL DRYRUN u FT.ALIASUPDATE a i", ".* key", "ACL DRYRUN u FT.DROPINDEX i", ".* key")
+	r.dialogue(follower).says("AUTH u x", "OK", "FT.DROPINDEX i", "NOPERM.*", "FT.ALTER i SCHEMA ADD n NUMERIC", "NOPERM.*",
+		"FT.ALIASDEL a", "NOPERM.*", "FT.ALIASUPDATE a i", "NOPERM.*")
 	r.dialogue(follower).says("AUTH u x", "OK", "FT.SEARCH a * NOCONTENT", "<1 b:1>", "FT.SEARCH all *", "NOPERM.*", "FT.INFO all",
 		"NOPERM.*",
 		"FT.AGGREGATE all *", "NOPERM.*", "FT.CREATE j PREFIX 1 b SCHEMA title TEXT", "NOPERM.*", "FT.DROPINDEX i DD", "NOPERM.*",
