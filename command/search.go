@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/redoubt-db/redoubt/acl"
@@ -23,6 +24,8 @@ const (
 	errIndexName        Error = "ERR the name of an index or alias has at most 1024 bytes"
 	errIndexesFull      Error = "ERR there are 10000 indexes and aliases, or their definitions take 16 MB together"
 	errIndexTooComplex  Error = "ERR the parsed definition of an index may take at most 32 MB; use fewer or shorter paths"
+	errIndexOptionsNew  Error = "ERR FILTER and LANGUAGE are not supported until all members run release 0.5.0 or later"
+	errDropFiltered     Error = "ERR DD is not supported for an index with a FILTER; delete its documents, and drop it without DD"
 	errIndexPermissions Error = "NOPERM this user has no permissions to access all keys with the prefixes of the index"
 )
 
@@ -30,10 +33,10 @@ const (
 func Searches() []Spec {
 	const walks = "O(N) where N is the number of documents of the index, or their size while it is being built."
 	declare := func(s Spec) Spec {
-		if s.DocGroup, s.SemanticsMin = "search", keyspace.SemanticsOfRelease4; s.SearchesAllShards() {
+		if s.DocGroup, s.SemanticsMin = "search", cmp.Or(s.SemanticsMin, keyspace.SemanticsOfRelease4); s.SearchesAllShards() {
 			s.Flags |= SingleShardOnly // unlike its two forms for a cluster
 		}
-		if s.SinceVersion, s.ACLCategories = "8.0.0", s.ACLCategories|acl.Search; s.Complexity == "" {
+		if s.SinceVersion, s.ACLCategories = cmp.Or(s.SinceVersion, "8.0.0"), s.ACLCategories|acl.Search; s.Complexity == "" {
 			s.Complexity = "O(1)"
 		}
 		return s
@@ -46,8 +49,8 @@ func Searches() []Spec {
 	}
 	return []Spec{
 		write(Spec{Name: "FT.CREATE",
-			Syntax: "index [ON <HASH | JSON>] [PREFIX count prefix [prefix ...]] [STOPWORDS count [stopword ...]] [SCORE score] " +
-				"[SCORE_FIELD field] SCHEMA attribute [attribute ...]",
+			Syntax: "index [ON <HASH | JSON>] [PREFIX count prefix [prefix ...]] [FILTER expression] [LANGUAGE language] " +
+				"[STOPWORDS count [stopword ...]] [SCORE score] [SCORE_FIELD field] SCHEMA attribute [attribute ...]",
 			Summary:         "Define an index over the hashes or JSON documents with some prefixes.",
 			RedisDifference: "See [search](search.md) for the options.",
 			Arity:           AtLeast(4), Flags: DenyOOM, Write: ftCreate}),
@@ -75,8 +78,8 @@ func Searches() []Spec {
 			Summary: "Remove an alias.",
 			Arity:   Exactly(2), Write: ftAliasDel}),
 		declare(Spec{Name: "FT.SEARCH",
-			Syntax: "index query [NOCONTENT] [VERBATIM] [WITHSCORES] [RETURN count property [property ...]] [SORTBY field [ASC | DESC]] " +
-				"[LIMIT offset count] [PARAMS count name value [name value ...]] [DIALECT n] [FULLSCAN]",
+			Syntax: "index query [NOCONTENT] [VERBATIM] [WITHSCORES] [WITHSORTKEYS] [RETURN count property [property ...]] " +
+				"[SORTBY field [ASC | DESC]] [LIMIT offset count] [PARAMS count name value [name value ...]] [DIALECT n] [FULLSCAN]",
 			Summary:         "Return the documents that match a query.",
 			Complexity:      walks,
 			RedisDifference: "It is exact, sees every acknowledged write, and works with AT. See [search](search.md).",
@@ -87,6 +90,12 @@ func Searches() []Spec {
 			Complexity:      walks,
 			RedisDifference: "All pages of a cursor show one revision. In a transaction, the first page has all rows.",
 			Arity:           AtLeast(3), Flags: LongRead, Read: ftAggregate}),
+		declare(Spec{Name: "FT.HYBRID", SinceVersion: "8.4.0", SemanticsMin: keyspace.SemanticsOfRelease5,
+			Syntax:          "index SEARCH query VSIM field vector [option ...]",
+			Summary:         "Combine the results of a search by text and of a search by vector.",
+			Complexity:      walks,
+			RedisDifference: "It has no WITHCURSOR.",
+			Arity:           AtLeast(7), Flags: LongRead, Read: ftHybrid}),
 		declare(Spec{Name: "FT.CURSOR",
 			Syntax:     "<READ | DEL> index cursor [COUNT count]",
 			Summary:    "Return the next rows of an aggregation, or discard them.",
@@ -190,7 +199,11 @@ func (c *WriteCall) parseIndex() (*search.Index, error) {
 	if err := c.chargeDefinition(0, c.From(2)); err != nil {
 		return nil, err
 	}
-	return search.ParseIndex(string(c.At(1)), c.From(2))
+	x, err := search.ParseIndex(string(c.At(1)), c.From(2))
+	if err == nil && x.NeedsRelease5() && !c.Tx.Since(keyspace.SemanticsOfRelease5) {
+		return nil, errIndexOptionsNew
+	}
+	return x, err
 }
 
 func ftCreate(c *WriteCall) (resp.Value, error) {
@@ -242,17 +255,23 @@ func ftDropIndex(c *WriteCall) (resp.Value, error) {
 		return resp.None, err
 	}
 	if c.Tx.DropIndex(x.Name); deletes {
-		c.deleteDocuments(x)
+		err = c.deleteDocuments(x)
 	}
-	return resp.OK(), nil
+	return resp.OK(), err
 }
 
-func (c *WriteCall) deleteDocuments(x *search.Index) {
+// deleteDocuments refuses an index with a filter. Otherwise the log would depend on how expressions
+// are evaluated.
+func (c *WriteCall) deleteDocuments(x *search.Index) error {
+	if x.Filter != "" {
+		return errDropFiltered
+	}
 	defer c.Tx.Select(c.Tx.Database())
 	c.Tx.Select(0)
 	for _, prefix := range x.DisjointPrefixes() {
 		c.Tx.DeleteDocuments(keyspace.DocumentType(x), []byte(prefix))
 	}
+	return nil
 }
 
 func ftAliasAdd(c *WriteCall) (resp.Value, error) {

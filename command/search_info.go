@@ -87,6 +87,12 @@ func definitionInfo(x *search.Index) resp.Value {
 		info.addText("key_type", "HASH")
 	}
 	info.add("prefixes", resp.Array(bulkStrings(x.Prefixes)...))
+	if x.Filter != "" {
+		info.addText("filter", x.Filter)
+	}
+	if x.Language != search.DefaultLanguage {
+		info.addText("default_language", x.Language)
+	}
 	if info.add("default_score", resp.Double(x.Score)); x.ScoreField != "" {
 		info.addText("score_field", x.ScoreField)
 	}

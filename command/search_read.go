@@ -62,6 +62,9 @@ func resultFields(r *search.Request, result *search.Result, p resp.Protocol) (li
 	if add("id", resp.Bulk(result.Key)); r.WithScores {
 		add("score", resp.Double(result.Score))
 	}
+	if r.WithSortKeys {
+		add("sortkey", sortKeyReply(result.SortKey))
+	}
 	if !r.NoContent {
 		add("extra_attributes", propertiesReply(result.Properties))
 	}
@@ -69,6 +72,17 @@ func resultFields(r *search.Request, result *search.Result, p resp.Protocol) (li
 		add("values", resp.Array())
 	}
 	return list
+}
+
+// sortKeyReply marks a number with # and a text with $.
+func sortKeyReply(v search.Value) resp.Value {
+	switch v.Kind {
+	case search.NumberValue:
+		return resp.BulkString("#" + strconv.FormatFloat(v.Number, 'g', 17, 64))
+	case search.TextValue:
+		return resp.BulkString("$" + v.Text)
+	}
+	return resp.Null()
 }
 
 // resultsReply is the frame of the replies to FT.SEARCH and FT.AGGREGATE.

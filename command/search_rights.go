@@ -25,8 +25,8 @@ func (c *Caller) checkIndex(s *Scripting, name []byte, x *search.Index, need acl
 	return nil
 }
 
-// deniedPattern returns the first prefix of an index to which a user lacks access, with an asterisk,
-// or "".
+// deniedPattern returns the first prefix of an index to which a user lacks access, with an
+// asterisk, or "".
 func deniedPattern(rights *acl.Rights, id int, name []byte, x *search.Index, need acl.Access) string {
 	for _, prefix := range x.DisjointPrefixes() {
 		argv := [][]byte{name, []byte(x.Name), []byte(prefix), prefixEnd(prefix)}

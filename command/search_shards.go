@@ -30,6 +30,7 @@ type splitSearch struct {
 var splitSearches = map[string]splitSearch{
 	"FT.SEARCH":    {"", searchPart, mergeSearch},
 	"FT.AGGREGATE": {"", aggregatePart, mergeAggregate},
+	"FT.HYBRID":    {"", hybridPart, mergeHybrid},
 	"FT.TAGVALS":   {errIndexUnknown, tagValsPart, mergeTagVals},
 	"FT.INFO":      {errIndexUnknown, infoPart, mergeInfo},
 }
@@ -184,6 +185,6 @@ func deleteShardDocuments(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	c.deleteDocuments(x)
-	return partReply(search.Part{}, x, c.Tx.Slots()), nil
+	err = c.deleteDocuments(x)
+	return partReply(search.Part{}, x, c.Tx.Slots()), err
 }

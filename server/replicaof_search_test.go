@@ -77,8 +77,8 @@ func requireLogged(t *testing.T, log *talk.Log, lines ...string) {
 // returned.
 var indexChanges = aof("_FT._CREATEIFNX new SKIPINITIALSCAN PREFIX 1 book: SCHEMA title TEXT", "FT._ALTERIFNX new SCHEMA ADD year NUMERIC",
 	"_FT._ALTERIFNX new SCHEMA ADD year NUMERIC", "_FT._ALIASADDIFNX a new", "_FT._ALIASADDIFNX gone new", "_FT._ALIASDELIFX gone",
-	"_FT._ALIASDELIFX gone", "_FT._CREATEIFNX german LANGUAGE german SCHEMA t TEXT", "_FT.ALIASUPDATE g german",
-	"_FT._DROPINDEXIFX german _FORCEKEEPDOCS", "_FT._CREATEIFNX shapes SCHEMA t TEXT", "_FT._ALTERIFNX shapes SCHEMA ADD s GEOSHAPE",
+	"_FT._ALIASDELIFX gone", "_FT._CREATEIFNX chinese LANGUAGE chinese SCHEMA t TEXT", "_FT.ALIASUPDATE g chinese",
+	"_FT._DROPINDEXIFX chinese _FORCEKEEPDOCS", "_FT._CREATEIFNX shapes SCHEMA t TEXT", "_FT._ALTERIFNX shapes SCHEMA ADD s GEOSHAPE",
 	"_FT.SYNUPDATE new 1 car auto", "_FT.DICTADD words car", "HSET book:2 title Dune year 1965", "HSET old:1 t x", "HSET old:2 t x",
 	"FT._CREATEIFNX old PREFIX 1 old: SCHEMA t TEXT", "MULTI", "DEL old:1", "_FT._DROPINDEXIFX old _FORCEKEEPDOCS", "EXEC",
 	"HSET older:1 t x", "FT._CREATEIFNX older PREFIX 1 older: SCHEMA t TEXT", "FT._DROPIFX older", "REPLCONF GETACK *")
@@ -89,8 +89,8 @@ func checkIndexChanges(t *testing.T, c *wireClient, log *talk.Log) {
 	c.Send("FT.SEARCH", "gone", "*")
 	c.Send("KEYS", "old*")
 	c.Expect("* 1 book:2", "- gone: no such index", "* old:2")
-	requireLogged(t, log, `index="german" because="LANGUAGE GERMAN is not supported"`, `index="shapes" because="GEOSHAPE is not supported"`,
-		`synonyms of a search index, which are not supported" index="new"`)
+	requireLogged(t, log, `index="chinese" because="LANGUAGE CHINESE is not supported"`,
+		`index="shapes" because="GEOSHAPE is not supported"`, `synonyms of a search index, which are not supported" index="new"`)
 }
 
 func TestFollowTakesIndexes(t *testing.T) {
@@ -110,9 +110,10 @@ func TestFollowTakesIndexes(t *testing.T) {
 		"FT.INFO docs": "index_options <> index_definition <key_type JSON prefixes <·>> attributes <" +
 			"<identifier $.g attribute g type TAG SEPARATOR · INDEXMISSING> <identifier $.v attribute v type VECTOR algorithm HNSW " +
 			"data_type FLOAT32 dim 2 distance_metric L2 M 16 ef_construction 200 ef_runtime 10 INDEXMISSING>>",
-		"FT.SYNDUMP docs":  "car <1>",
-		"FT.INFO filtered": "index_definition <key_type HASH filter @a==1> attributes <<identifier a attribute a type NUMERIC>>",
-		"FT.INFO future":   "index_definition <key_type HASH> attributes <<identifier a attribute a type TEXT SOUNDEX>>",
+		"FT.SYNDUMP docs": "car <1>",
+		"FT.INFO filtered": "index_definition <key_type HASH filter @a==1 default_language german> " +
+			"attributes <<identifier a attribute a type NUMERIC>>",
+		"FT.INFO future": "index_definition <key_type HASH> attributes <<identifier a attribute a type TEXT SOUNDEX>>",
 	})
 	r.send(indexChanges)
 	r.awaitAck(len(indexChanges))
@@ -124,17 +125,17 @@ func TestFollowTakesIndexes(t *testing.T) {
 		}
 		return strings.ReplaceAll(reply.String(), `"`, "")
 	}
-	info := ask("FT._LIST") + ask("FT.SEARCH library @genre:{Novel} WITHSCORES RETURN 1 t") + ask("FT.INFO books") + ask("FT.INFO docs")
-	for _, part := range []string{"[books docs new][(integer) 1 book:1 0.5 [t Emma]]", "prefixes [book: b:]",
-		"WEIGHT 2 SORTABLE UNF NOSTEM]", "SEPARATOR ; CASESENSITIVE]", "stopwords_list []",
+	info := ask("FT._LIST") + ask("FT.SEARCH library @genre:{Novel} WITHSCORES RETURN 1 t") + ask("FT.INFO books") + ask("FT.INFO docs") +
+		ask("FT.INFO filtered")
+	for _, part := range []string{"[books docs filtered new][(integer) 1 book:1 0.5 [t Emma]]", "prefixes [book: b:]",
+		"WEIGHT 2 SORTABLE UNF NOSTEM]", "SEPARATOR ; CASESENSITIVE]", "stopwords_list []", "filter @a==1 default_language german",
 		"key_type JSON prefixes [] default_score 0]", "distance_metric L2 M (integer) 16 ef_construction (integer) 200 INDEXMISSING]"} {
 		if !strings.Contains(info, part) {
 			t.Errorf("the replies lack %s: %s", part, info)
 		}
 	}
 	checkIndexChanges(t, w, log)
-	requireLogged(t, log, `index="filtered" because="FILTER is not supported"`,
-		`index="future" because="FT.INFO has the unknown property SOUNDEX`,
+	requireLogged(t, log, `index="future" because="FT.INFO has the unknown property SOUNDEX`,
 		`index="denied" because="NOPERM no"`, `not supported" index="docs"`, "cannot list the aliases")
 
 	// Another full sync replaces the indexes. This time the source refuses FT._LIST.

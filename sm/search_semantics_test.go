@@ -24,6 +24,10 @@ func TestDocumentsOfRelease5(t *testing.T) {
 		{"JSON.DEL j $.a[?(@[*]>5)]", ":0", ":1"},
 		{"FT.CREATE i SCHEMA t TEXT", "+OK", "+OK"},
 		{"reader FT.DROPINDEX i", "+OK", "-NOPERM"},
+		{"FT.CREATE german LANGUAGE german SCHEMA t TEXT", "-ERR FILTER and LANGUAGE", "+OK"},
+		{"FT.CREATE filtered FILTER @n>1 SCHEMA t TEXT", "-ERR FILTER and LANGUAGE", "+OK"},
+		{"FT.DROPINDEX filtered DD", "-", "-ERR DD is not supported"},
+		{"FT.DROPINDEX filtered", "-", "+OK"},
 		{"JSON.MSET j $.no.parent 1", "+OK", "$-1"},
 	} {
 		for i, r := range []*rig{before, after} {

@@ -3,7 +3,6 @@ package memory
 import (
 	"runtime/debug"
 	"runtime/metrics"
-	"sync"
 )
 
 // The garbage collector lets the heap grow by a percentage of its live size. Data that stays on the
@@ -15,42 +14,33 @@ const (
 	otherHeapBytesMin = 16 << 20 // the last collection may not have seen all of the data yet
 )
 
-// collector holds the process-wide settings from which the percentage follows.
-var collector struct {
-	sync.Mutex
-	basePercent    int64 // 0 before SetGCPercent
-	dataBytes      int64
-	appliedPercent int64
-}
-
 // SetGCPercent is debug.SetGCPercent for the part of the heap that is not data.
 func SetGCPercent(percent int64) {
-	collector.Lock()
-	defer collector.Unlock()
-	collector.basePercent = percent
+	heap.Lock()
+	defer heap.Unlock()
+	heap.basePercent = percent
 	applyGCPercent()
 }
 
-// SetHeapDataBytes says how much of the heap is long-lived data without pointers. Call it regularly,
-// since the rest of the heap changes too. It has no effect before SetGCPercent.
+// SetHeapDataBytes says how much of the heap is long-lived data without pointers. Call it
+// regularly, since the rest of the heap changes too. It has no effect before SetGCPercent.
 func SetHeapDataBytes(bytes int64) {
-	collector.Lock()
-	defer collector.Unlock()
-	collector.dataBytes = bytes
+	heap.Lock()
+	defer heap.Unlock()
+	heap.dataBytes = bytes
 	applyGCPercent()
 }
 
 func applyGCPercent() {
-	c := &collector
-	percent := c.basePercent
-	if percent > 0 && c.dataBytes > 0 {
+	percent := heap.basePercent
+	if percent > 0 && heap.dataBytes > 0 {
 		live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 		metrics.Read(live)
-		other := max(int64(live[0].Value.Uint64())-c.dataBytes, otherHeapBytesMin)
-		percent = max(percent*other/(other+c.dataBytes), gcPercentMin)
+		other := max(int64(live[0].Value.Uint64())-heap.dataBytes, otherHeapBytesMin)
+		percent = max(percent*other/(other+heap.dataBytes), gcPercentMin)
 	}
-	if percent != c.appliedPercent {
-		c.appliedPercent = percent
+	if percent != heap.appliedPercent {
+		heap.appliedPercent = percent
 		debug.SetGCPercent(int(percent))
 	}
 }

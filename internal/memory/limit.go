@@ -37,11 +37,15 @@ func BoundHeap() {
 	}
 }
 
-// heap holds the components of the collector's process-wide limit, in bytes.
+// heap holds the components of the collector's process-wide limit in bytes, and of its percentage.
 var heap struct {
 	sync.Mutex
 	bound int64 // 0 before BoundHeap
 	gaps  int64
+
+	basePercent    int64 // 0 before SetGCPercent
+	appliedPercent int64
+	dataBytes      int64 // see SetHeapDataBytes
 }
 
 // MarkUntouched declares that some bytes of an object use no memory, because they are never

@@ -25,11 +25,13 @@ type Work struct {
 	// Check receives the steps taken and the bytes about to be allocated since its last call. If it
 	// returns an error, the running function ends early, and its result is not valid.
 	Check func(steps, bytes int) error
-	// Announce, if it is not nil, receives an amount of memory that is about to be needed at once. It
-	// does not affect the counts, and may panic. It lets the caller apply limits of real memory and
-	// time, which a count alone cannot: counted bytes may not be allocated yet, or be free again.
+	// Announce, if it is not nil, receives an amount of memory that is about to be needed at once.
+	// It does not affect the counts, and may panic. It lets the caller apply limits of real memory
+	// and time, which a count alone cannot: counted bytes may not be allocated yet, or be free
+	// again.
 	Announce func(bytes int)
-	// AsRelease4 makes filters select and count as in release 0.4.0, whose log must keep its meaning.
+	// AsRelease4 makes filters select and count as in release 0.4.0, whose log must keep its
+	// meaning.
 	AsRelease4 bool
 
 	steps, bytes int

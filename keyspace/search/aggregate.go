@@ -1,7 +1,6 @@
 package search
 
 import (
-	"bytes"
 	"encoding/binary"
 	"math"
 	"slices"
@@ -12,7 +11,8 @@ import (
 type Aggregation struct {
 	WithCursor bool // the client reads the rows in pages
 	Paging     Paging
-	// Skipped is set by Run and Merge: the rows that LIMIT and MAX have left out since the last GROUPBY.
+	// Skipped is set by Run and Merge: the rows that LIMIT and MAX have left out since the last
+	// GROUPBY.
 	Skipped int
 
 	queryOptions
@@ -23,8 +23,9 @@ type Aggregation struct {
 	loader    loader
 	steps     []step
 
-	available map[string]bool // while parsing: the properties of the rows after the last step
-	grouped   bool            // while parsing: the rows are no longer documents
+	available  map[string]bool // while parsing: the properties of the rows after the last step
+	grouped    bool            // while parsing: the rows are no longer documents
+	loadsScore bool            // while parsing: the score needs neither ADDSCORES nor LOAD
 }
 
 // row is the properties of a document or a group.
@@ -59,19 +60,10 @@ const (
 // ParseAggregation parses the arguments of FT.AGGREGATE that follow the index.
 func ParseAggregation(x *Index, args [][]byte, account Account) (g *Aggregation, err error) {
 	defer recoverError(&err)
-	g = &Aggregation{queryOptions: defaultQueryOptions(account), index: x, available: map[string]bool{}}
-	g.loader = loader{index: x, aggregates: true}
+	g = newAggregation(x, account)
 	a := requestArgumentsOf(args, account)
 	text := a.text("FT.AGGREGATE")
-	var resolve []func() // steps name the query's distances, and the query needs PARAMS, which may come last
-	for a.more() {
-		if f := g.parseOption(a); f != nil {
-			resolve = append(resolve, f)
-		}
-		if len(resolve) > stepsMax {
-			a.fail(errorf("The pipeline has more than %d steps", stepsMax))
-		}
-	}
+	addSteps := parseSteps(a, g.parseOption)
 	if a.err != nil {
 		return nil, a.err
 	}
@@ -82,11 +74,34 @@ func ParseAggregation(x *Index, args [][]byte, account Account) (g *Aggregation,
 	for _, y := range g.query.yields {
 		g.available[y.name] = true
 	}
-	for _, f := range resolve {
-		f()
-	}
+	addSteps()
 	g.ranks, err = g.chooseRanking(g.query, g.addScores)
 	return g, err
+}
+
+func newAggregation(x *Index, account Account) *Aggregation {
+	return &Aggregation{
+		queryOptions: defaultQueryOptions(account), index: x, loader: loader{index: x, aggregates: true}, available: map[string]bool{},
+	}
+}
+
+// parseSteps parses the remaining arguments, and returns a function that adds their steps. Steps
+// name the query's distances, and the query needs PARAMS, which may come last.
+func parseSteps(a *arguments, parseOption func(*arguments) (add func())) (addAll func()) {
+	var list []func()
+	for a.more() {
+		if add := parseOption(a); add != nil {
+			list = append(list, add)
+		}
+		if len(list) > stepsMax {
+			a.fail(errorf("The pipeline has more than %d steps", stepsMax))
+		}
+	}
+	return func() {
+		for _, add := range list {
+			add()
+		}
+	}
 }
 
 // parseOption parses an option or a step. For a step it returns a function that adds it.
@@ -111,7 +126,8 @@ func (g *Aggregation) parseOption(a *arguments) (add func()) {
 	case "GROUPBY":
 		return g.parseGroupBy(a)
 	case "SORTBY":
-		return g.parseSortBy(a, slices.ContainsFunc(a.rest, func(arg []byte) bool { return bytes.EqualFold(arg, []byte("LIMIT")) }))
+		g.account.Charge(len(a.rest))
+		return g.parseSortBy(a, a.hasKeyword("LIMIT"))
 	case "LIMIT":
 		offset, count := parseLimit(a)
 		addSort := func() {}
@@ -165,7 +181,7 @@ func (g *Aggregation) load(p projection) {
 func (g *Aggregation) require(name string) {
 	switch {
 	case g.available[name]:
-	case !g.grouped && (g.index.field(name) >= 0 || g.loader.all || name == keyProperty):
+	case !g.grouped && (g.index.field(name) >= 0 || g.loader.all || name == keyProperty || name == scoreProperty && g.loadsScore):
 		p, i := g.index.project(name), g.index.field(name)
 		p.inLowerCase = i >= 0 && !g.loader.all && g.index.IsNormalized(&g.index.Fields[i])
 		g.load(p)

@@ -1,7 +1,9 @@
 package search
 
 import (
+	"bytes"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -63,6 +65,11 @@ func (a *arguments) accept(keyword string) bool {
 	}
 	a.rest = a.rest[1:]
 	return true
+}
+
+// hasKeyword reports whether one of the remaining arguments is that keyword.
+func (a *arguments) hasKeyword(keyword string) bool {
+	return slices.ContainsFunc(a.rest, func(arg []byte) bool { return bytes.EqualFold(arg, []byte(keyword)) })
 }
 
 // keyword consumes the next argument, and returns it in upper case.

@@ -6,10 +6,11 @@
 // query. If the Source has an Inverted, the search reads far fewer documents, and gets exactly the
 // same results: see docs/design/search.md.
 //
-//	index.go      FT.CREATE and FT.ALTER
+//	index.go      FT.CREATE and FT.ALTER, with index_filter.go
 //	request.go    the options of FT.SEARCH
 //	query.go      the query language; query_field.go has the conditions on single fields
 //	document.go   from stored values to tags, words, numbers, points and vectors
+//	text.go       words and patterns; stem.go has the languages
 //	match.go      whether a document matches
 //	search.go     the walk, scores and order
 //	inverted.go   the index, made of segment.go by segment_build.go and segment_merge.go
@@ -19,6 +20,7 @@
 //	highlight.go  HIGHLIGHT and SUMMARIZE
 //	explain.go    FT.EXPLAIN
 //	aggregate.go  FT.AGGREGATE, with expression.go, dates.go, reduce.go and cursors.go
+//	hybrid.go     FT.HYBRID, with hybrid_request.go
 //	parts.go      the results of several shards, with parts_encoding.go
 //
 // Definitions are parsed in apply, and stored as their arguments. So ParseIndex and Index.Alter may

@@ -26,6 +26,8 @@ type document struct {
 	json           *jsonSelector
 	steps          int // not charged yet
 
+	filterProjections []projection
+
 	number int // counts the documents of the walk, from 1
 	key    []byte
 	stored [][]byte // see Source; for a hash, the values of index.StoredNames
@@ -53,8 +55,8 @@ type fieldValue struct {
 
 func newDocument(x *Index, source Source) *document {
 	d := &document{
-		index: x, source: source, stopwords: x.stopwordSet(), stems: stemmer{}, json: newJSONSelector(source),
-		fields: make([]fieldValue, len(x.Fields)),
+		index: x, source: source, stopwords: x.stopwordSet(), stems: newStemmer(x.Language), json: newJSONSelector(source),
+		fields: make([]fieldValue, len(x.Fields)), filterProjections: x.filterProjections(),
 	}
 	for word := range d.stopwords {
 		d.stopwordShapes.add([]byte(word))
@@ -62,7 +64,8 @@ func newDocument(x *Index, source Source) *document {
 	return d
 }
 
-// StoredNames returns the fields of a hash that a search needs: the schema's, and the score field.
+// StoredNames returns the fields of a hash that a search needs: the schema's, the score field, and
+// those of the filter.
 func (x *Index) StoredNames() []string {
 	names := make([]string, len(x.Fields), len(x.Fields)+1)
 	for i := range x.Fields {
@@ -70,6 +73,9 @@ func (x *Index) StoredNames() []string {
 	}
 	if x.ScoreField != "" {
 		names = append(names, x.ScoreField)
+	}
+	for _, p := range x.filterProjections() {
+		names = append(names, p.identifier)
 	}
 	return names
 }
@@ -85,8 +91,9 @@ func (d *document) walk(visit func()) {
 // visiting returns a callback for a Source that calls visit while d is each document.
 func (d *document) visiting(visit func()) func(key []byte, values [][]byte) {
 	return func(key []byte, values [][]byte) {
-		d.moveTo(key, values)
-		visit()
+		if d.moveTo(key, values); d.passesFilter() {
+			visit()
+		}
 	}
 }
 

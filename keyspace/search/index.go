@@ -16,10 +16,13 @@ type Index struct {
 	OnJSON     bool     // its documents are JSON values, and not hashes
 	Prefixes   []string // as given; never empty
 	Stopwords  []string // in lower case; nil means the default list
+	Language   string   // of the stemmer, in lower case
+	Filter     string   // an expression that documents have to satisfy; may be empty
 	Score      float64  // of a document that has no ScoreField
 	ScoreField string
 	Fields     []Field
 
+	filter      *indexFilter // nil without FILTER
 	scorePath   *lazyPath
 	definition  []byte // see Encode
 	parsedBytes int    // see DefinitionBytes
@@ -77,7 +80,7 @@ func DefinitionBytes(args [][]byte) (bytes int) {
 func (x *Index) ParsedBytes() int { return x.parsedBytes }
 
 func parseIndex(name string, a *arguments) (*Index, error) {
-	x, args := &Index{Name: name, Score: 1}, a.rest
+	x, args := &Index{Name: name, Language: DefaultLanguage, Score: 1}, a.rest
 	for a.more() && a.peek() != "SCHEMA" {
 		x.parseOption(a)
 	}
@@ -89,6 +92,11 @@ func parseIndex(name string, a *arguments) (*Index, error) {
 	}
 	if x.OnJSON && x.ScoreField != "" {
 		x.scorePath = parseFieldPath(a, x.ScoreField)
+	}
+	if x.filter != nil && a.err == nil {
+		if err := x.filter.parse(x.Filter); err != nil {
+			a.fail(err)
+		}
 	}
 	return x, x.parseFields(a, args)
 }
@@ -116,20 +124,19 @@ func (x *Index) parseOption(a *arguments) {
 	case "SCORE_FIELD":
 		x.ScoreField = a.text(option)
 	case "LANGUAGE":
-		parseLanguage(a)
+		x.Language = parseLanguage(a)
+	case "FILTER":
+		x.Filter, x.filter = a.text(option), &indexFilter{}
 	case "MAXTEXTFIELDS", "NOHL": // they only affect the memory of an index, and highlighting
-	case "FILTER", "LANGUAGE_FIELD", "PAYLOAD_FIELD", "TEMPORARY", "NOOFFSETS", "NOFIELDS", "NOFREQS", "SKIPINITIALSCAN", "INDEXALL":
+	case "LANGUAGE_FIELD", "PAYLOAD_FIELD", "TEMPORARY", "NOOFFSETS", "NOFIELDS", "NOFREQS", "SKIPINITIALSCAN", "INDEXALL":
 		a.fail(unsupported(option))
 	default:
 		a.fail(errorf("Unknown argument `%s`", option))
 	}
 }
 
-func parseLanguage(a *arguments) {
-	if language := a.keyword("LANGUAGE"); language != "ENGLISH" {
-		a.fail(unsupported("LANGUAGE " + language))
-	}
-}
+// NeedsRelease5 reports whether the definition has an option that release 0.4.0 refuses.
+func (x *Index) NeedsRelease5() bool { return x.filter != nil || x.Language != DefaultLanguage }
 
 // parseFields parses the rest of a as fields, and adds all of the command's args to the definition.
 func (x *Index) parseFields(a *arguments, args [][]byte) error {

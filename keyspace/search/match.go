@@ -78,7 +78,7 @@ func (w *word) matches(d *document) bool {
 
 // find returns the position of the first match among some terms of a field, or -1.
 func (w *word) find(d *document, field int, terms [][]byte) int {
-	isWhole := w.kind == whole && len(w.text) > 0
+	isWhole := w.kind == whole && len(w.text) > 0 && (w.stem == "" || d.stems.keepsFirstByte)
 	for i, term := range terms {
 		if isWhole && (len(term) == 0 || term[0] != w.text[0] && (w.stem == "" || term[0] != w.stem[0])) {
 			continue // matchWord would take longer to say so

@@ -12,6 +12,7 @@ import (
 //
 //	FT.SEARCH     each shard returns its first offset+count hits, or its k nearest neighbors
 //	FT.AGGREGATE  each shard returns the loaded rows of its hits; the steps run after the merge
+//	FT.HYBRID     each shard returns the loaded rows of its best hits by text, and then by vector
 //	FT.TAGVALS    each shard returns its tags
 //	FT.INFO       each shard returns its Census
 //
@@ -101,6 +102,16 @@ func (r *Request) Part(source Source, all *Statistics) Part {
 	if c.lacksStatistics(all) {
 		return c.statisticsPart()
 	}
+	hits := r.shardHits(c, all)
+	results := make([]Result, len(hits))
+	if !r.NoContent {
+		r.loadContent(source, hits, results)
+	}
+	return hitsPart(c.total, hits, func(i int) []Property { return results[i].Properties })
+}
+
+// shardHits returns those hits of one shard that may be within the LIMIT of the merged results.
+func (r *Request) shardHits(c *collector, all *Statistics) []*hit {
 	order, needed := r.order(c), r.offset+r.count
 	if r.count == 0 {
 		needed = 0
@@ -116,11 +127,7 @@ func (r *Request) Part(source Source, all *Statistics) Part {
 	if r.query.nearest == nil || r.ordersByDistance() || needed == 0 {
 		hits = hits[:min(needed, len(hits))]
 	}
-	results := make([]Result, len(hits))
-	if !r.NoContent {
-		r.loadContent(source, hits, results)
-	}
-	return hitsPart(c.total, hits, func(i int) []Property { return results[i].Properties })
+	return hits
 }
 
 // ordersByDistance reports whether the results of KNN have the nearest neighbor first.
@@ -131,17 +138,16 @@ func (r *Request) ordersByDistance() bool {
 // Merge is Run for the parts of all shards. It uses source only to count its costs.
 func (r *Request) Merge(source Source, parts []Part) (total int, results []Result, err error) {
 	defer recoverError(&err)
-	total, hits := mergeHits(r.query, source, parts, r.order(&collector{}))
+	total, hits := mergeHits(r.query, source, resultsDecoders(source, parts), r.order(&collector{}))
 	for _, h := range hits[min(r.offset, len(hits)):min(r.offset+r.count, len(hits))] {
-		results = append(results, Result{h.key, h.score, h.properties})
+		results = append(results, Result{h.key, h.score, r.sortKeyOf(&h.hit), h.properties})
 	}
 	return total, results, nil
 }
 
 // mergeHits returns the number of matches in all parts, and their hits in order.
-func mergeHits(q *query, source Source, parts []Part, order func(a, b *hit) int) (total int, hits []*loadedHit) {
-	for _, p := range parts {
-		d := resultsDecoder(source, p)
+func mergeHits(q *query, source Source, parts []*partDecoder, order func(a, b *hit) int) (total int, hits []*loadedHit) {
+	for _, d := range parts {
 		total += d.integer()
 		for range d.length() {
 			hits = append(hits, d.hit(len(q.yields)))
@@ -174,7 +180,7 @@ func (g *Aggregation) Merge(source Source, parts []Part) (result [][]Property, e
 	if g.query.nearest != nil {
 		order = byDistance
 	}
-	_, hits := mergeHits(g.query, source, parts, order)
+	_, hits := mergeHits(g.query, source, resultsDecoders(source, parts), order)
 	rows := make([]row, len(hits))
 	for i, h := range hits {
 		rows[i] = h.properties

@@ -115,6 +115,13 @@ func resultsDecoder(source Source, p Part) *partDecoder {
 	return &partDecoder{p.results, source.Reserve}
 }
 
+func resultsDecoders(source Source, parts []Part) (list []*partDecoder) {
+	for _, p := range parts {
+		list = append(list, resultsDecoder(source, p))
+	}
+	return list
+}
+
 // partIntegerMax keeps the sum over all shards from overflowing.
 const partIntegerMax = 1 << 48
 

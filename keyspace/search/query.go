@@ -439,7 +439,7 @@ func (p *queryParser) word(fields []int) condition {
 		return nil
 	}
 	if w.kind == whole && !p.verbatim && len(text) <= stemMax {
-		w.stem = stemmer{}.stem(text)
+		w.stem = newStemmer(cmp.Or(p.language, p.index.Language)).stem(text)
 	}
 	return p.newWord(fields, w)
 }

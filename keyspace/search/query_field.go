@@ -176,20 +176,23 @@ func (p *queryParser) brackets(field int) condition {
 	}
 	switch n := len(tokens); {
 	case n == 3 && strings.EqualFold(tokens[0], "VECTOR_RANGE"):
-		r := &vectorRange{p.vector(field, tokens[2]), p.number(tokens[1])}
-		if r.radius < 0 {
-			panic(errorf("Error parsing vector similarity query: negative radius (%s) given in a range query", formatNumber(r.radius)))
-		}
-		if p.index.Fields[field].Vector.Type != "FLOAT64" {
-			r.radius = float64(float32(r.radius)) // distances are rounded like this
-		}
-		return r
+		return newVectorRange(p.vector(field, tokens[2]), p.number(tokens[1]))
 	case n == 4:
 		return p.circle(field, tokens)
 	case n == 1 && !strings.HasPrefix(tokens[0], "(") || n == 2:
 		return p.numberRange(field, tokens[0], tokens[n-1])
 	}
 	panic(p.syntaxError())
+}
+
+func newVectorRange(v *queryVector, radius float64) *vectorRange {
+	if radius < 0 {
+		panic(errorf("Error parsing vector similarity query: negative radius (%s) given in a range query", formatNumber(radius)))
+	}
+	if v.options.Type != "FLOAT64" {
+		radius = float64(float32(radius)) // distances are rounded like this
+	}
+	return &vectorRange{v, radius}
 }
 
 func (p *queryParser) numberRange(field int, lo, hi string) condition {

@@ -11,7 +11,8 @@ type queryOptions struct {
 
 	dialect     int
 	params      map[string]string
-	verbatim    bool // words are not stemmed
+	verbatim    bool   // words are not stemmed
+	language    string // of the query, if it is given
 	noStopwords bool
 	fullScan    bool // the search walks, even if there is an Inverted
 	slop        int
@@ -55,7 +56,7 @@ func (o *queryOptions) parse(a *arguments, option string) bool {
 	case "INFIELDS":
 		o.inFields = a.list(option, fieldsMax)
 	case "LANGUAGE":
-		parseLanguage(a)
+		o.language = parseLanguage(a)
 	case "SCORER":
 		o.scorer = a.keyword(option)
 	case "BM25STD_TANH_FACTOR":
@@ -97,8 +98,9 @@ func (o *queryOptions) textFields(x *Index) (list []int) {
 
 // Request is a parsed FT.SEARCH.
 type Request struct {
-	NoContent  bool
-	WithScores bool
+	NoContent    bool
+	WithScores   bool
+	WithSortKeys bool
 
 	queryOptions
 	index         *Index
@@ -143,6 +145,8 @@ func (r *Request) parseOption(a *arguments) {
 		r.NoContent = true
 	case "WITHSCORES":
 		r.WithScores = true
+	case "WITHSORTKEYS":
+		r.WithSortKeys = true
 	case "RETURN":
 		r.returned = parseProjections(a, option, r.index)
 		r.NoContent = r.NoContent || len(r.returned) == 0

@@ -52,7 +52,7 @@ type collector struct {
 	worst           *hit // if not nil, limit hits are known that come no later than this one
 	total           int
 
-	heldBytes, reservedBytes int // the memory of hits, and its highest value so far
+	usedBytes, reservedBytes int // the memory of hits, and its highest value so far
 
 	// Statistics for BM25.
 	documents, lengths float64
@@ -140,9 +140,9 @@ func (c *collector) add(h hit) {
 		})
 		c.query.scorer.weigh(&h, c.query, c.document)
 	}
-	if c.heldBytes += h.size(); c.heldBytes > c.reservedBytes {
-		c.source.Reserve(c.heldBytes - c.reservedBytes)
-		c.reservedBytes = c.heldBytes
+	if c.usedBytes += h.size(); c.usedBytes > c.reservedBytes {
+		c.source.Reserve(c.usedBytes - c.reservedBytes)
+		c.reservedBytes = c.usedBytes
 	}
 	if c.hits = append(c.hits, &h); len(c.hits)/2 >= c.limit {
 		c.truncate()
@@ -155,7 +155,7 @@ func (c *collector) truncate() {
 	slices.SortFunc(c.hits, c.order)
 	n := min(len(c.hits), c.limit)
 	for _, h := range c.hits[n:] {
-		c.heldBytes -= h.size()
+		c.usedBytes -= h.size()
 	}
 	c.hits = slices.Delete(c.hits, n, len(c.hits))
 }
@@ -273,6 +273,7 @@ func (c *collector) wordScore(o occurrence, length float64) float64 {
 type Result struct {
 	Key        []byte
 	Score      float64
+	SortKey    Value      // null without SORTBY
 	Properties []Property // none is null
 }
 
@@ -289,7 +290,7 @@ func (r *Request) Run(source Source) (total int, results []Result) {
 	slices.SortFunc(c.hits, order)
 	hits := c.hits[min(r.offset, len(c.hits)):min(r.offset+r.count, len(c.hits))]
 	for _, h := range hits {
-		results = append(results, Result{Key: h.key, Score: h.score})
+		results = append(results, Result{Key: h.key, Score: h.score, SortKey: r.sortKeyOf(h)})
 	}
 	if !r.NoContent {
 		r.loadContent(source, hits, results)
@@ -316,6 +317,13 @@ func (r *Request) order(c *collector) func(a, b *hit) int {
 		}
 		return bytes.Compare(a.key, b.key)
 	}
+}
+
+func (r *Request) sortKeyOf(h *hit) Value {
+	if y := r.query.yield(r.sortBy); y >= 0 && r.sortBy != "" {
+		return h.distances[y]
+	}
+	return h.sortKey
 }
 
 // loadContent sets the properties of the results. Without RETURN they are, as in Redis, the

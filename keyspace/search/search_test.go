@@ -147,11 +147,65 @@ func TestRequestErrors(t *testing.T) {
 	}
 }
 
+func TestIndexFilter(t *testing.T) {
+	checkLines(t, `
+FILTER @year>1900 SCHEMA year NUMERIC                   → b2, 1 failures
+FILTER @y>1815&&@y<2000 SCHEMA year AS y NUMERIC        → b2, 0 failures
+FILTER @year*1<2000 SCORE_FIELD s SCHEMA title TEXT     → b1 b2, 0 failures
+FILTER !exists(@year) SCHEMA title TEXT                 → b3 b5 c1, 0 failures
+FILTER startswith(@__key,"c") SCHEMA title TEXT         → c1, 0 failures
+ON JSON FILTER @on==1 SCHEMA $.on AS on TAG             → u1, 0 failures
+`, func(definition string) string {
+		x, documents := newIndex(t, definition), books()
+		if x.OnJSON {
+			documents = users()
+		}
+		m := newIndexedMemory(x, documents)
+		m.compareSummaries(t)
+		return fmt.Sprint(m.keysFound(t, argumentsOf("*")), ", ", x.Count(m).Failures, " failures")
+	})
+}
+
+func TestLanguages(t *testing.T) {
+	documents := map[string][]string{"de": {"t", "Äpfel Kinder"}, "es": {"t", "canciones"}, "ru": {"t", "книгами"}, "en": {"t", "running"}}
+	checkLines(t, `
+german apfel                   → de
+german Kindern                 → de
+german run                     → -
+english apfel                  → -
+spanish canción                → es
+russian книга                  → ru
+english runned                 → en
+english runned LANGUAGE german → -
+german kindern VERBATIM        → -
+`, func(line string) string {
+		words := strings.Fields(line)
+		return newIndexedMemory(newIndex(t, "LANGUAGE "+words[0]+" SCHEMA t TEXT"), documents).keysFound(t, argumentsOf(words[1:]...))
+	})
+}
+
+// FuzzStem checks that no word makes a stemmer panic, and what stemmer.keepsFirstByte says.
+func FuzzStem(f *testing.F) {
+	for _, word := range []string{"", "yes", "äpfel", "n-athair", "الكتاب", "книгами", "\xffing"} {
+		f.Add([]byte(word))
+	}
+	f.Fuzz(func(t *testing.T, word []byte) {
+		for language := range stemmingAlgorithms {
+			s := newStemmer(language)
+			if stem := s.stem(word); s.keepsFirstByte && stem != "" && 'a' <= word[0] && stem[0] != word[0] {
+				t.Errorf("the stem of %q is %q", word, stem)
+			}
+		}
+	})
+}
+
 func TestDefinitionErrors(t *testing.T) {
 	for definition, want := range map[string]string{
 		"ON HASH": "No schema found", "SCHEMA": "Fields arguments are missing", "SCHEMA a": "does not have a type",
 		"SCHEMA a WORDS": "Invalid field type", "SCHEMA a TEXT b AS a TAG": "Duplicate field", "ON LIST SCHEMA a TAG": "Invalid rule type",
-		"FILTER x SCHEMA a TAG": "FILTER is not supported", "LANGUAGE german SCHEMA a TAG": "GERMAN is not supported",
+		"FILTER x SCHEMA a TAG": "Syntax error", "LANGUAGE chinese SCHEMA a TAG": "CHINESE is not supported",
+		"FILTER 1" + strings.Repeat("+1", filterBytesMax/2) + " SCHEMA a TAG":                             "longer than",
+		"FILTER " + strings.ReplaceAll(series("@p%d+", filterPropertiesMax), " ", "") + "@q SCHEMA a TAG": "more than 64 properties",
 		"SCHEMA a TEXT PHONETIC dm:en": "PHONETIC is not", "ON JSON SCHEMA $[ TAG": "Invalid JSONPath",
 		"SCHEMA a TAG SEPARATOR ab":                 "single",
 		"SCHEMA v VECTOR FLAT 4 TYPE FLOAT32 DIM 2": "Missing mandatory", "SCHEMA v VECTOR HNSW 2 DIM 32769": "outside acceptable",
@@ -287,6 +341,7 @@ func FuzzRequest(f *testing.F) {
 func FuzzDefinition(f *testing.F) {
 	f.Add(bookSchema)
 	f.Add(userSchema)
+	f.Add(`FILTER @year>1900||startswith(@__key,"b3") LANGUAGE german SCHEMA title TEXT`)
 	f.Add("STOPWORDS 1 a SCORE 0.5 SCORE_FIELD year SCHEMA title TEXT SORTABLE UNF")
 	f.Fuzz(func(t *testing.T, definition string) {
 		Decode("i", definition)

@@ -20,7 +20,7 @@ type segment struct {
 	keys     lists[byte]
 	keyTable []uint32 // open addressing; an entry has 16 bits of the key's hash, and the document plus 1
 
-	valid    docSet    // the documents that are neither failures nor opaque
+	valid    docSet    // the documents that are not failures, opaque, or left out by the filter
 	failures []failure // in the order of their documents
 	opaque   []uint16  // documents that were too expensive to index; each search reads them
 

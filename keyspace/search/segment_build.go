@@ -70,7 +70,7 @@ func (b *segmentBuilder) addValid(d *document, deadline int64, score float64) {
 	}
 }
 
-// addWithoutFields adds a failure or an opaque document.
+// addWithoutFields adds a key that is a failure, opaque, or left out by the filter.
 func (b *segmentBuilder) addWithoutFields(key []byte, deadline int64) (doc uint16) {
 	n := b.addKey(key, deadline, false)
 	b.scores = append(b.scores, 0)
@@ -279,6 +279,8 @@ func (b *Builder) Add(key []byte, values [][]byte, deadline int64) {
 	switch invalid, score, ok := b.decode(key, values); {
 	case !ok:
 		s.opaque = append(s.opaque, s.addWithoutFields(key, deadline))
+	case invalid == failsFilter: // the expiry of a field may change that
+		s.addWithoutFields(key, deadline)
 	case invalid != noField:
 		s.failures = append(s.failures, failure{s.addWithoutFields(key, deadline), uint16(invalid)})
 	default:
@@ -288,6 +290,9 @@ func (b *Builder) Add(key []byte, values [][]byte, deadline int64) {
 		b.finishSegment()
 	}
 }
+
+// failsFilter takes the place of an invalid field for a key that the index's FILTER leaves out.
+const failsFilter = noField - 1
 
 // decode does all that may be expensive for a document. ok is false if it is too expensive.
 func (b *Builder) decode(key []byte, values [][]byte) (invalid int, score float64, ok bool) {
@@ -300,7 +305,9 @@ func (b *Builder) decode(key []byte, values [][]byte) (invalid int, score float6
 		}
 	}()
 	b.budget.steps = 0
-	d.moveTo(key, values)
+	if d.moveTo(key, values); !d.passesFilter() {
+		return failsFilter, 0, true
+	}
 	if f := d.invalidField(); f != nil {
 		return d.index.field(f.Name), 0, true
 	}

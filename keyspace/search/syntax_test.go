@@ -41,7 +41,8 @@ func TestSyntax(t *testing.T) {
 	}
 }
 
-// keysFound returns the sorted keys that a search finds with and without the Inverted, or its error.
+// keysFound returns the sorted keys that a search finds with and without the Inverted, or its
+// error.
 func (m *indexedMemory) keysFound(t *testing.T, args [][]byte) string {
 	m.compare(t, args)
 	r, err := ParseRequest(m.index, args, m)

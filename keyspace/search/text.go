@@ -7,9 +7,6 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
-
-	"github.com/blevesearch/snowballstem"
-	"github.com/blevesearch/snowballstem/english"
 )
 
 // This file splits text into words, and compares words and tags with patterns.
@@ -119,32 +116,6 @@ func appendLower(dst, text []byte) []byte {
 	return dst
 }
 
-// Words of a document with fewer or more bytes than these are not stemmed.
-const (
-	stemMin = 4
-	stemMax = 100
-)
-
-// stemsCachedMax is how many stems one search remembers.
-const stemsCachedMax = 1 << 14
-
-// stemmer reduces English words to their stems, such as "running" to "run".
-type stemmer map[string]string
-
-func (s stemmer) stem(word []byte) string {
-	stem, ok := s[string(word)]
-	if !ok {
-		if len(s) == stemsCachedMax {
-			clear(s)
-		}
-		env := snowballstem.NewEnv(string(word))
-		english.Stem(env)
-		stem = env.Current()
-		s[string(word)] = stem
-	}
-	return stem
-}
-
 // patternKind says how a pattern is compared with a word or tag.
 type patternKind uint8
 
@@ -206,15 +177,11 @@ func (d *document) matchWord(p *pattern, f *Field, word []byte) bool {
 	if d.matchPattern(p, word) {
 		return true
 	}
-	if p.stem == "" || len(word) == 0 || word[0] != p.stem[0] { // stemming never changes the first letter
+	if p.stem == "" || len(word) == 0 || d.stems.keepsFirstByte && word[0] != p.stem[0] {
 		return false
 	}
+	d.spend(stepsPerStem)
 	return string(word) == p.stem || f.stems(word) && d.stems.stem(word) == p.stem
-}
-
-// stems reports whether a word of a text field is stemmed.
-func (f *Field) stems(word []byte) bool {
-	return !f.NoStem && stemMin <= len(word) && len(word) <= stemMax
 }
 
 // matchWildcard compares a word with a pattern in which * stands for any characters and ? for one.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"strings"
 	"sync"
 	"testing"
 )
@@ -15,6 +16,7 @@ var shardedSearches = []string{
 	"FT.SEARCH a @v:[VECTOR_RANGE^400^$v]=>{$YIELD_DISTANCE_AS:d} PARAMS 2 v 7777 DIALECT 2 SORTBY d RETURN 1 d",
 	"FT.AGGREGATE a w1 ADDSCORES GROUPBY 1 @g REDUCE COUNT 0 AS c REDUCE MAX 1 @__score AS s SORTBY 2 @g ASC",
 	"FT.SEARCH a w3 SCORER TFIDF WITHSCORES HIGHLIGHT", "FT.EXPLAIN a w1|w2", "FT.ALIASLIST books",
+	"FT.HYBRID a SEARCH w1|w4 VSIM @v 7777 COMBINE LINEAR 2 WINDOW 9 LOAD 3 __key __score n", "FT.SEARCH a * SORTBY n WITHSORTKEYS",
 	"FT.TAGVALS a g", "FT._LIST", "FT.SEARCH none *", "FT.INFO none", "FT.SEARCH a @n:[1 DIALECT 2", "FT.AGGREGATE a * APPLY @x AS y",
 }
 
@@ -35,7 +37,10 @@ func TestSearchInShards(t *testing.T) {
 		c.says(request, "")
 		reply, err := c.Read()
 		r.must(err)
-		replies[request] = regexp.QuoteMeta(flat(reply))
+		same, _, isTimed := strings.Cut(flat(reply), "execution_time")
+		if replies[request] = regexp.QuoteMeta(same); isTimed {
+			replies[request] += ".*"
+		}
 	}
 	compare := func(d dialogue) {
 		t.Helper()

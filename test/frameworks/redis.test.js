@@ -99,7 +99,7 @@ async function createBooks(client, ft) {
 async function checkDefinitions(ft) {
   await assert.rejects(ft.create('books', { a: 'TEXT' }), /Index already exists/);
   for (const [name, value] of Object.entries({
-    FILTER: '@a', LANGUAGE: 'Chinese', LANGUAGE_FIELD: 'l', TEMPORARY: 9, NOOFFSETS: true, NOFIELDS: true, NOFREQS: true, SKIPINITIALSCAN: true,
+    LANGUAGE: 'Chinese', LANGUAGE_FIELD: 'l', TEMPORARY: 9, NOOFFSETS: true, NOFIELDS: true, NOFREQS: true, SKIPINITIALSCAN: true,
   })) await assert.rejects(ft.create('i', { a: 'TEXT' }, { [name]: value }), unsupported(name));
   await assert.rejects(ft.create('i', { a: 'GEOSHAPE' }), unsupported('GEOSHAPE'));
   await assert.rejects(ft.create('i', { a: { type: 'TEXT', PHONETIC: 'dm:en' } }), unsupported('PHONETIC'));
@@ -145,7 +145,13 @@ async function checkSearch(client, ft) {
   assert.equal((await first('run', { HIGHLIGHT: true })).value.title, '<b>Running</b> of the Dune');
   const marked = { HIGHLIGHT: { FIELDS: 'title', TAGS: { open: '[', close: ']' } }, SUMMARIZE: { FIELDS: 'title', FRAGS: 1, LEN: 2, SEPARATOR: '…' } };
   assert.equal((await first('run', marked)).value.title, '[Running] of…');
-  for (const [name, value] of Object.entries({ EXPLAINSCORE: true, WITHPAYLOADS: true, WITHSORTKEYS: true, EXPANDER: 'e', PAYLOAD: 'p', SCORER: 'HAMMING' })) {
+  assert.equal((await first('dune', { WITHSORTKEYS: true, SORTBY: 'year' })).sortKey, '#1965');
+  const hybrid = await ft.hybrid('books', {
+    SEARCH: { query: 'emma' }, VSIM: { field: '@v', vector: '$v', method: { type: 'KNN', K: 2 } },
+    COMBINE: { method: { type: 'RRF', CONSTANT: 1 }, YIELD_SCORE_AS: 'score' }, LOAD: '@year', PARAMS: { v: floats(0, 1) },
+  });
+  same([hybrid.totalResults, hybrid.results[0], hybrid.executionTime > 0], [2, { score: '1', year: '1815' }, true]);
+  for (const [name, value] of Object.entries({ EXPLAINSCORE: true, WITHPAYLOADS: true, EXPANDER: 'e', PAYLOAD: 'p', SCORER: 'HAMMING' })) {
     await assert.rejects(ft.search('books', 'dune', { [name]: value }), unsupported(name));
   }
   const [inMulti] = await client.multi().ft.search('books', '@genre:{space}').exec();
@@ -189,7 +195,6 @@ async function checkMissingCommands(ft) {
   for (const [name, command, ...args] of [
     ['dictAdd', 'DICTADD', 'w'], ['dictDel', 'DICTDEL', 'w'], ['dictDump', 'DICTDUMP'], ['spellCheck', 'SPELLCHECK', 'w'],
     ['synDump', 'SYNDUMP'], ['synUpdate', 'SYNUPDATE', 'g', 'w'], ['profileSearch', 'PROFILE', '*'], ['profileAggregate', 'PROFILE', '*'],
-    ['hybrid', 'HYBRID', { SEARCH: { query: '*' }, VSIM: { field: '@v', vector: '$v' }, PARAMS: { v: floats(0, 1) } }],
     ['sugAdd', 'SUGADD', 'w', 1], ['sugDel', 'SUGDEL', 'w'], ['sugLen', 'SUGLEN'], ['sugGet', 'SUGGET', 'w'],
     ['sugGetWithPayloads', 'SUGGET', 'w'], ['sugGetWithScores', 'SUGGET', 'w'], ['sugGetWithScoresWithPayloads', 'SUGGET', 'w'],
   ]) await assert.rejects(ft[name]('books', ...args), unknown(`FT.${command}'`));

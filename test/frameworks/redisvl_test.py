@@ -11,6 +11,7 @@ import os
 import subprocess
 import sys
 import tempfile
+import time
 import unittest
 import warnings
 from unittest import mock
@@ -170,8 +171,7 @@ class Test(unittest.TestCase):
                 (MultiVectorQuery([Vector(vector=embed("dog"), field_name="v"), Vector(vector=cat, field_name="v", weight=0.1)],
                                   filter_expression=Num("age") < 2, **text), [1, 0])]:
             self.finds(index, query, want)
-        with self.assertRaisesRegex(Exception, "unknown command 'FT.HYBRID'"):
-            index.query(HybridQuery("cat", "text", cat, "v", stopwords=None))
+        self.check_hybrid(index)
         self.assertEqual(index.query(CountQuery(Tag("kind") == "pet-cat")), 2)
         self.assertEqual([len(page) for page in index.paginate(FilterQuery(**text), page_size=2)], [2, 1])
         self.assertEqual([len(r) for r in index.batch_query([FilterQuery(**text), VectorQuery(cat, "v", num_results=1)])], [3, 1])
@@ -182,6 +182,18 @@ class Test(unittest.TestCase):
         first = index.aggregate(AggregateRequest("*").load("@age").cursor(count=2))
         last = index.aggregate(first.cursor)
         self.assertEqual(([r[1] for r in first.rows], last.rows, last.cursor.cid), ([b"0", b"1"], [[b"age", b"2"]], 0))
+
+    def check_hybrid(self, index):
+        text, cat = {"return_fields": ["text"], "stopwords": None}, embed("cat")
+        for options, want in [
+                ({}, [0, 2, 1]), ({"num_results": 1, "vector_search_method": "KNN"}, [0]),
+                ({"combination_method": "LINEAR", "linear_alpha": 0.9, "text_scorer": "DISMAX"}, [2, 0, 1]),
+                ({"combination_method": "RRF", "rrf_window": 1, "vector_search_method": "RANGE", "range_radius": 0.1}, [0, 2]),
+                ({"filter_expression": Num("age") > 0, "text_weights": {"fish": 2}}, [2, 1])]:
+            self.finds(index, HybridQuery("fish", "text", cat, "v", **options, **text), want)
+        best = index.query(HybridQuery("sleeps", "text", cat, "v", text_scorer="DISMAX", combination_method="LINEAR", linear_alpha=0.5,
+                                       yield_text_score_as="t", yield_vsim_score_as="s", yield_combined_score_as="c", stopwords=None))[0]
+        self.assertEqual((best["__key"], [round(float(best[name]), 4) for name in "tsc"]), ("pet:0", [2, 1, 1.5]))
 
     def check_management(self, index, cls):
         self.assertEqual((index.exists(), index.listall(), index.info()["num_docs"]), (True, ["pets"], 3))
@@ -322,6 +334,20 @@ class RESP2(Test):
         self.assertRegex(rvl("index", "info", "-i", "pets"), r"(?s)pets .*HASH .* v .*VECTOR")
         self.assertRegex(rvl("stats", "-i", "pets"), r"num_docs\W+3")
 
+    def test_hybrid_in_shards(self):
+        first, second = os.environ["SHARD_ADDRESSES"].split()
+        client, other = (self.enterContext(redis.Redis.from_url("redis://" + address)) for address in (first, second))
+        client.execute_command("RAFT", "SHARD", "ADD", second)
+        client.execute_command("RAFT", "SHARD", "MOVE", "0-8191", second)
+        for storage in "hash", "json":
+            index = SearchIndex.from_dict(self.schema(storage), redis_client=client)
+            self.fill(index)
+            deadline = time.monotonic() + 30
+            while not all(node.info("keyspace") for node in (client, other)):  # until both shards have documents
+                self.assertLess(time.monotonic(), deadline)
+                self.check_hybrid(index)
+            self.check_hybrid(index)
+
     def test_raw_resp3(self):
         with redis.Redis.from_url(URL, protocol=3) as client:
             index = SearchIndex.from_dict(self.schema("hash"), redis_client=client)
@@ -352,7 +378,7 @@ class RESP3(Test):
         parse_search = SearchCommands._parse_search
 
         def parse(commands, name, reply, **options):
-            if name == "FT.INFO":
+            if name in ("FT.INFO", "FT.HYBRID"):
                 reply = flatten(reply)
             elif name in ("FT.AGGREGATE", "FT.CURSOR"):
                 reply = [flatten_results(reply[0]), reply[1]] if options["has_cursor"] else flatten_results(reply)

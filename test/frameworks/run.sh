@@ -30,8 +30,11 @@ start() {
 }
 start "$port"
 start $((port + 1)) --cluster-enabled yes
+start $((port + 2))
+start $((port + 3))
 
 export REDIS_URL=redis://127.0.0.1:$port CLUSTER_URL=redis://127.0.0.1:$((port + 1))
+export SHARD_ADDRESSES="127.0.0.1:$((port + 2)) 127.0.0.1:$((port + 3))" # the test makes them one cluster
 status=0
 (cd "$cache/js" && node --test --test-concurrency=1 --test-reporter=spec ./*.test.js) || status=1
 "$cache/py/bin/python" -B "$here/redisvl_test.py" || status=1
