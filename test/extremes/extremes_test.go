@@ -34,7 +34,7 @@ type node struct {
 	line string // that started it
 }
 
-func start(t *testing.T) *node {
+func start(t *testing.T, directives ...string) *node {
 	t.Setenv("GOMEMLIMIT", strconv.Itoa(memory))
 	line, err := strings.ReplaceAll(process.Redoubt, "{redoubt}", *program), error(nil)
 	if *program == "" {
@@ -42,7 +42,7 @@ func start(t *testing.T) *node {
 			t.Fatal(err)
 		}
 	}
-	s, err := process.Serve(line, t.TempDir(), startIn, "--ballast-size", "0")
+	s, err := process.Serve(line, t.TempDir(), startIn, append(directives, "--ballast-size", "0")...)
 	if err != nil {
 		t.Fatal(err)
 	}

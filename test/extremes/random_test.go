@@ -37,6 +37,10 @@ type request struct {
 	what              string
 	commands          [][]string
 	nonReadingClients int // number of clients that send the commands and read nothing; 0 means one client that reads
+
+	// setup is sent before the commands. It leaves large keys or settings, so the node is replaced
+	// afterwards.
+	setup [][]string
 }
 
 // TestMain lets -only select TestExtremes. With -long, the other tests take more than a minute.
@@ -48,7 +52,7 @@ func TestMain(m *testing.M) {
 }
 
 // TestExtremes: whatever a client sends, the node lives within its memory and keeps answering
-// reads. A request that is refused has changed nothing.
+// reads. A request that is refused has changed nothing, and none leaves much memory in use.
 func TestExtremes(t *testing.T) {
 	s := newSubject(t)
 	wanted, end := regexp.MustCompile(*only), time.Now().Add(*duration)
@@ -70,7 +74,7 @@ func TestExtremes(t *testing.T) {
 			t.Logf("round %d: %d requests, %d findings", round, sent, found)
 			reportAt = time.Now().Add(reportEvery)
 		}
-		if sent%roundsPerNode == 0 || s.exhausted() {
+		if sent%roundsPerNode == 0 || s.exhausted() || len(history) > 0 && history[len(history)-1].setup != nil {
 			s.renew(round)
 			history = nil
 		}
@@ -118,9 +122,11 @@ func randomRequest(r *rand.Rand, table []syntax) request {
 	case n < 2:
 		args = strings.Fields(oneOf(r, "get string", "mget string string string", "lrange widelist 0 -1", "getex string persist"))
 		deaf := oneOf(r, 50, 500)
-		return request{fmt.Sprint(deaf, " clients that read nothing: ", shown(args)), slices.Repeat([][]string{args}, 4), deaf}
+		return request{fmt.Sprint(deaf, " clients that read nothing: ", shown(args)), slices.Repeat([][]string{args}, 4), deaf, nil}
 	case n < 3:
 		return longScripts(r)
+	case n >= 92 && *long: // each takes seconds
+		return multipliedRequest(r)
 	case n < 10 && len(args) < 5000:
 		loop := append([]string{"eval", "while true do redis.pcall(unpack(ARGV)) end", "0"}, args...)
 		return request{what: "a script that repeats " + shown(args), commands: [][]string{loop}}

@@ -3,6 +3,7 @@ package extremes
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 )
 
@@ -82,6 +83,11 @@ func randomSearch(r *rand.Rand, name string) []string {
 		}
 		return strings.Fields(fmt.Sprint("ft.create new", r.IntN(3), oneOf(r, "", " ON JSON", " "+counted("PREFIX", "doc%d")), " SCHEMA ",
 			fields))
+	case "ft.hybrid":
+		options = oneOf(r, "", "KNN 2 K 1000000", "RANGE 2 RADIUS 9") + " COMBINE " + oneOf(r, "RRF", "LINEAR") + " 2 WINDOW 1000000 " +
+			oneOf(r, "", "LOAD * LIMIT 0 1000000", counted("GROUPBY", "@text"))
+		return slices.Concat([]string{name, index, "SEARCH", randomQuery(r), "VSIM", "@vec", "$v", "FILTER", randomQuery(r)},
+			strings.Fields(options), []string{"PARAMS", "2", "v", strings.Repeat("AAAA", searchDimensions)})
 	case "ft.tagvals":
 		return []string{name, index, "tag"}
 	case "ft.dropindex":

@@ -131,11 +131,16 @@ func (s *subject) try(q request) (wait time.Duration, err error) {
 	reads, stopReading := readConcurrently(addr)
 	defer stopReading()
 	go func() {
+		if _, err := ask(addr, q.setup...); err != nil {
+			done <- err
+			return
+		}
+		busyAtStart := s.cpuTime()
 		refused, err := q.send(addr)
-		if refused {
+		if refused != "" {
 			s.refused++
 		}
-		done <- err
+		done <- errors.Join(err, s.checkTimeLimit(refused, busyAtStart), s.checkRetained(addr))
 	}()
 	limit := *within * time.Duration(1+q.nonReadingClients/50) // many clients make many requests
 	lastRead, busyThen := time.Now(), s.cpuTime()
@@ -163,6 +168,50 @@ func (s *subject) try(q request) (wait time.Duration, err error) {
 		err = fmt.Errorf("%w: a read waited for %s", errSlow, wait)
 	}
 	return wait, err
+}
+
+// checkTimeLimit returns an error if a request was stopped by request-time-max, but far too late.
+func (s *subject) checkTimeLimit(refusal string, busyAtStart time.Duration) error {
+	var millis time.Duration
+	if _, text, ok := strings.Cut(refusal, "the request took more than "); ok {
+		fmt.Sscan(text, &millis)
+	}
+	// The collector and the indexes may keep a second core busy.
+	if took := s.cpuTime() - busyAtStart; millis > 0 && took > 2*(millis*time.Millisecond+2**within) {
+		return fmt.Errorf("it ran for %s with a limit of %s", took, millis*time.Millisecond)
+	}
+	return nil
+}
+
+// retainedMax is how much a node may keep in addition to its data: 128 MB of cursors, and some
+// caches and buffers.
+const retainedMax = memory / 4
+
+// checkRetained returns an error if much memory stays in use that is neither garbage nor data.
+func (s *subject) checkRetained(addr string) error {
+	if rss, _ := s.RSS(); rss <= retainedMax {
+		return nil
+	}
+	var retained int64
+	for range 3 { // the background may be busy with an index, or with a closed connection
+		info, err := memoryInfo(addr, []string{"MEMORY", "PURGE"})
+		retained = min(info["used_memory_go_heap"], info["used_memory_rss"]) - info["data_size"] + info["data_size_cold"]
+		if err != nil || retained <= retainedMax {
+			return err
+		}
+	}
+	return fmt.Errorf("%d MB stay in use afterwards", retained>>20)
+}
+
+// memoryInfo sends some commands, and then returns the numbers of INFO memory.
+func memoryInfo(addr string, before ...[]string) (map[string]int64, error) {
+	info, err := ask(addr, append(before, []string{"INFO", "memory"})...)
+	numbers := map[string]int64{}
+	for line := range strings.FieldsSeq(info.Text) {
+		name, value, _ := strings.Cut(line, ":")
+		numbers[name], _ = strconv.ParseInt(value, 10, 64)
+	}
+	return numbers, err
 }
 
 // readConcurrently reads a key again and again, and reports each answer. It connects again if a
@@ -223,8 +272,9 @@ func (s *subject) cpuTime() (sum time.Duration) {
 	return sum
 }
 
-// send reports whether the request has exceeded a limit. Then it must have changed nothing.
-func (q request) send(addr string) (refused bool, err error) {
+// send returns the error reply if the request has exceeded a limit. Then it must have changed
+// nothing.
+func (q request) send(addr string) (refused string, err error) {
 	var out []byte
 	for _, args := range q.commands {
 		out = wire.AppendCommand(out, args...)
@@ -232,16 +282,17 @@ func (q request) send(addr string) (refused bool, err error) {
 	out = wire.AppendCommand(wire.AppendCommand(out, "RESET"), "ECHO", endMarker)
 	before, err := ask(addr, []string{"REVISION"})
 	if err != nil {
-		return false, err
+		return "", err
 	}
-	limits := []string{"request-steps-max", "request-time-max", "script-steps-max", "script-memory-max", "max-result-size", "EXECABORT"}
+	limits := []string{"request-steps-max", "request-time-max", "script-steps-max", "script-memory-max", "max-result-size", "EXECABORT",
+		"needs more memory"}
 	if len(q.commands) > 1 { // a single write stays though its reply is too long
 		limits = append(limits, "the reply is larger")
 	}
 	for range max(q.nonReadingClients, 1) {
 		c, err := net.DialTimeout("tcp", addr, replyIn)
 		if err != nil {
-			return false, err
+			return "", err
 		}
 		defer c.Close()
 		c.SetDeadline(time.Now().Add(requestIn))
@@ -251,10 +302,10 @@ func (q request) send(addr string) (refused bool, err error) {
 		}
 		go c.Write(out) // a server that is busy with the first replies reads no more
 		if refused, err = readToEnd(c, limits); err != nil {
-			return false, err
+			return "", err
 		}
 	}
-	if refused {
+	if refused != "" {
 		err = changedNothing(addr, before.Int)
 	}
 	return refused, errors.Join(err, writeConcurrently(addr))
@@ -266,17 +317,19 @@ const requestIn = 3 * time.Minute
 // errorMax is more than the length of an error that names a limit.
 const errorMax = 300
 
-// readToEnd drops replies up to endMarker, and reports whether an error among them names one of the
-// limits. A closed connection counts as an answer.
-func readToEnd(c net.Conn, limits []string) (refused bool, _ error) {
+// readToEnd drops replies up to endMarker, and returns the first error among them that names one of
+// the limits. A closed connection counts as an answer.
+func readToEnd(c net.Conn, limits []string) (refused string, _ error) {
 	buf := make([]byte, 256<<10)
 	for carried := 0; ; {
 		n, err := c.Read(buf[carried:])
 		got := buf[:carried+n]
-		for rest, found := got, true; found && !refused; {
+		for rest, found := got, true; found && refused == ""; {
 			if _, rest, found = bytes.Cut(rest, []byte("-E")); found {
 				text, _, _ := strings.Cut("E"+string(rest[:min(len(rest), errorMax)]), "\r")
-				refused = slices.ContainsFunc(limits, func(name string) bool { return strings.Contains(text, name) })
+				if slices.ContainsFunc(limits, func(name string) bool { return strings.Contains(text, name) }) {
+					refused = text
+				}
 			}
 		}
 		switch {
