@@ -170,12 +170,15 @@ func (p *queryParser) atNegativeNumber() bool {
 }
 
 // atQuote reports whether a quoted text begins at the current position. Single quotes need dialect
-// 2, unless the text is empty.
+// 2 unless the text is empty, and are mere punctuation if they enclose more than words. Redis OM
+// puts them around any query, as in @title:'fo*'.
 func (p *queryParser) atQuote() bool {
-	if p.at("'") && !p.followsWord() {
-		return p.at("''") || p.dialect > 1 && strings.Contains(p.text[p.pos+1:], "'")
+	if !p.at("'") || p.followsWord() {
+		return p.at(`"`)
 	}
-	return p.at(`"`)
+	rest := p.text[p.pos+1:]
+	end := strings.IndexAny(rest, `'"*%|~@:$(){}[]`)
+	return end >= 0 && rest[end] == '\'' && (end == 0 || p.dialect > 1 && isWordByte(rest[0]))
 }
 
 // atWildcard reports whether a pattern such as w'f?x' begins at the current position.
@@ -420,11 +423,12 @@ func (p *queryParser) word(fields []int) condition {
 	before := p.skip("*")
 	switch {
 	case p.atQuote():
+		stems := p.at("'") // Redis OM puts single quotes around words that it wants stemmed
 		text := p.quoted()
 		if after := p.skip("*"); before || after {
 			return p.newWord(fields, affixPattern(appendLower(nil, unescape(text)), before, after))
 		}
-		return p.phrase(fields, text)
+		return p.phrase(fields, text, stems)
 	case before && !p.atWord() && !p.at("$") && !p.atNegativeNumber():
 		return constant(true)
 	}
@@ -438,10 +442,15 @@ func (p *queryParser) word(fields []int) condition {
 	if w.kind == whole && p.stopwords[string(text)] && !isParameter && !namesNoField(fields) {
 		return nil
 	}
-	if w.kind == whole && !p.verbatim && len(text) <= stemMax {
-		w.stem = newStemmer(cmp.Or(p.language, p.index.Language)).stem(text)
+	return p.newWord(fields, p.withStem(w))
+}
+
+// withStem makes a whole word match its other forms too.
+func (p *queryParser) withStem(w pattern) pattern {
+	if w.kind == whole && !p.verbatim && len(w.text) <= stemMax {
+		w.stem = newStemmer(cmp.Or(p.language, p.index.Language)).stem(w.text)
 	}
-	return p.newWord(fields, w)
+	return w
 }
 
 // namesNoField reports whether the query names fields for a word, of which none can be searched.
@@ -467,7 +476,7 @@ func (p *queryParser) fuzzyWord(fields []int) condition {
 	return p.newWord(fields, pattern{kind: fuzzy, text: text, distance: distance})
 }
 
-func (p *queryParser) phrase(fields []int, text []byte) condition {
+func (p *queryParser) phrase(fields []int, text []byte, stems bool) condition {
 	if len(text) == 0 {
 		if len(fields) == 1 {
 			p.requireIndexEmpty(fields[0])
@@ -478,7 +487,11 @@ func (p *queryParser) phrase(fields []int, text []byte) condition {
 	for w, rest := nextWord(appendLower(nil, text)); len(w) > 0; w, rest = nextWord(rest) {
 		if w = unescape(w); !p.stopwords[string(w)] {
 			p.account.Reserve(conditionBytes)
-			phrase.add(p.newWord(fields, pattern{kind: whole, text: w}))
+			with := pattern{kind: whole, text: w}
+			if stems {
+				with = p.withStem(with)
+			}
+			phrase.add(p.newWord(fields, with))
 		}
 	}
 	if len(phrase.words) == 0 { // no document has stop words or punctuation

@@ -4,7 +4,7 @@
 #
 #   test/frameworks/run.sh PROGRAM
 set -euo pipefail
-program=$1 port=${PORT:-24379} here=$(cd "$(dirname "$0")" && pwd)
+program=$1 port=${PORT:-20379} here=$(cd "$(dirname "$0")" && pwd)
 cache=${FRAMEWORKS_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/redoubt-tests/frameworks}
 
 mkdir -p "$cache/js"
