@@ -22,7 +22,7 @@ import (
 // Limits of indexing.
 const (
 	changeLogBytesMax = 32 << 20 // beyond this, all indexes are built again
-	changesPerUpdate  = 4096     // names that one call of UpdateIndexes takes from the log
+	changesPerUpdate  = 1024     // names that one call of UpdateIndexes takes from the log
 	batchesPerUpdate  = 16       // of documents that it reads for new indexes
 )
 
@@ -295,7 +295,7 @@ func (u *indexUpdate) update(x *localIndex, definition string, changed [][]byte,
 			d.Probe(keys, names, add)
 		}
 	}
-	for ; x.state == search.Building && u.batchesLeft > 0 && continues(); u.batchesLeft-- {
+	for ; x.state == search.Building && u.batchesLeft > 0 && !builder.HasFullSegment() && continues(); u.batchesLeft-- {
 		x.scan(d, names, add)
 	}
 	if !continues() {
@@ -333,8 +333,9 @@ func (u *indexUpdate) any(test func(localIndex) bool) bool {
 func (u *indexUpdate) bytes() (m mvcc.SearchMemory) {
 	for _, x := range u.indexes {
 		total, live := x.inverted.Bytes()
-		if m.TotalBytes, m.LiveBytes = m.TotalBytes+total, m.LiveBytes+live; x.state == search.Building {
-			m.BuildingBytes += live
+		counted := search.ExpectedBytes(live)
+		if m.TotalBytes, m.CountedBytes = m.TotalBytes+total, m.CountedBytes+counted; x.isBuilding() {
+			m.BuildingBytes += counted
 		}
 	}
 	return m

@@ -55,14 +55,14 @@ func (s *Store) DataMemory() DataMemory {
 // SearchMemory is the memory of a node's search indexes, which lies on Go's heap.
 type SearchMemory struct {
 	TotalBytes    int64
-	LiveBytes     int64 // only this part counts as data, so that evicting a document frees its share at once
-	BuildingBytes int64 // the part of LiveBytes in indexes that are not complete, and may yet be given up
+	CountedBytes  int64 // what counts as data; it follows the live documents, so that evicting one frees its share at once
+	BuildingBytes int64 // the part of CountedBytes in indexes that are not complete, and may yet be given up
 }
 
 // SetSearchMemory reports the memory of this node's search indexes.
 func (s *Store) SetSearchMemory(m SearchMemory) {
 	s.searchBytes.Store(m.TotalBytes)
-	s.liveSearchBytes.Store(m.LiveBytes)
+	s.liveSearchBytes.Store(m.CountedBytes)
 	s.buildingSearchBytes.Store(m.BuildingBytes)
 }
 

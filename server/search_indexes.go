@@ -7,6 +7,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/memory"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/mvcc"
 )
 
 // This file runs the updates of the node's search indexes. The goroutine exists only while there is
@@ -17,6 +18,9 @@ const (
 	// accumulate meanwhile, so a document that keeps changing is not indexed each time.
 	indexingPauseMin   = 10 * time.Millisecond
 	indexingRetryPause = time.Minute // after a failure, such as an error of the disk
+	// A new index in a full cache displaces values, whose memory is free only after defragmentation.
+	// So it grows there by at most maxmemory in this time.
+	indexGrowthTime = 20 * time.Second
 
 	indexesMemoryDivisor = 2 // indexes take at most 1/indexesMemoryDivisor of the process's memory
 )
@@ -62,24 +66,29 @@ func (c *maintenance) updateIndexesOnce() (pause time.Duration) {
 			pause = indexingRetryPause
 		}
 	}()
-	began := c.srv.mono()
+	began, before := c.srv.mono(), c.srv.reportIndexMemory()
 	more, tooLarge := c.srv.machine.UpdateIndexes(c.srv.indexLimits(), c.stopping)
 	for _, name := range tooLarge {
 		c.srv.log.Warn("A search index is too large for this node's memory, so its searches read all documents; raise maxmemory, or "+
 			"index fewer fields", "index", name)
 	}
-	if c.srv.reportIndexMemory(); more {
+	data, limit := c.srv.reportIndexMemory(), c.srv.conf.Bytes("maxmemory")
+	took, grown := time.Duration(c.srv.mono()-began), data.BuildingSearchBytes-before.BuildingSearchBytes
+	switch {
+	case grown > 0 && limit > 0 && data.UsedBytes > limit/4*3:
+		return time.Duration(min(float64(grown)/float64(limit), 1)*float64(indexGrowthTime)) - took
+	case more:
 		return 0
 	}
-	return max(indexingPauseMin, time.Duration(c.srv.mono()-began))
+	return max(indexingPauseMin, took)
 }
 
 // reportIndexMemory keeps the garbage collector from allowing more garbage because of the indexes.
-func (srv *Server) reportIndexMemory() {
-	var bytes int64
+func (srv *Server) reportIndexMemory() (data mvcc.DataMemory) {
 	if srv.machine.RLock() {
-		bytes = srv.machine.Space().Store.DataMemory().SearchBytes
+		data = srv.machine.Space().Store.DataMemory()
 	}
 	srv.machine.RUnlock()
-	memory.SetHeapDataBytes(bytes)
+	memory.SetHeapDataBytes(data.SearchBytes)
+	return data
 }

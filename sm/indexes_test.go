@@ -14,6 +14,7 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/keyspace/search"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -275,7 +276,7 @@ func TestIndexIsBuiltDuringWrites(t *testing.T) {
 // changes, and FT.DROPINDEX.
 func TestIndexMemory(t *testing.T) {
 	r := newSearchRig(t)
-	used := func() int64 { return r.m.Space().Store.DataMemory().SearchBytes }
+	used := func() int64 { return r.m.Space().Store.MemoryUsed().SearchBytes }
 	r.do("HSET k t fox")
 	if r.m.IndexesNeedUpdate(noIndexLimits) {
 		t.Error("there is work without an index")
@@ -284,7 +285,7 @@ func TestIndexMemory(t *testing.T) {
 	before := r.m.Space().Store.DataMemory().Size()
 	r.catchUp(noIndexLimits)
 	size := used()
-	if grown := r.m.Space().Store.DataMemory().Size() - before; size == 0 || grown != size {
+	if grown := r.m.Space().Store.DataMemory().Size() - before; size == 0 || grown != search.ExpectedBytes(size) {
 		t.Errorf("the index takes %d bytes, and the data grew by %d", size, grown)
 	}
 	for _, step := range []struct {
@@ -329,9 +330,9 @@ func TestIndexIsGivenUpEarly(t *testing.T) {
 	if building.BuildingSearchBytes == 0 || building.BuildingSearchBytes != building.SearchBytes {
 		t.Errorf("while the index is built, the memory is %+v", building)
 	}
-	limits := keyspace.IndexLimits{BytesMax: math.MaxInt64, ResidentBytesMax: building.UsedBytes - keys.OffloadableBytes}
+	limits := keyspace.IndexLimits{BytesMax: math.MaxInt64, ResidentBytesMax: keys.UsedBytes + building.SearchBytes/2}
 	r.expect(fmt.Sprint(r.catchUp(limits), r.indexState("i")), "[i]too large")
-	limits.ResidentBytesMax *= 2
+	limits.ResidentBytesMax += 2 * building.SearchBytes
 	r.expect(fmt.Sprint(r.catchUp(limits), r.indexState("i"), store.DataMemory().BuildingSearchBytes), "[]ready0")
 }
 

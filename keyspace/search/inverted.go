@@ -45,14 +45,14 @@ const (
 // Update returns an Inverted without the documents at some keys, and with those of b. All keys of b
 // must be among them, unless they are new.
 //
-// The old Inverted stays in memory meanwhile. So one call rewrites only one segment for its dead
-// documents, and leaves the others to later calls: see HasGarbage.
+// The old Inverted stays in memory meanwhile. So one call rewrites only about one full segment for
+// its dead documents, and leaves the others to later calls: see HasGarbage.
 func (v Inverted) Update(keys [][]byte, b *Builder) Inverted {
 	b.finishSegment()
 	v = v.without(keys)
 	v.parts = slices.DeleteFunc(append(v.parts, b.finished...), func(p part) bool { return p.liveCount == 0 })
-	if i := slices.IndexFunc(v.parts, part.hasGarbage); i >= 0 {
-		v.merge(b.document.index, []int{i})
+	for left := b.limits.fullBytes; left > 0 && v.HasGarbage(); left -= v.parts[len(v.parts)-1].bytes {
+		v.merge(b.document.index, []int{slices.IndexFunc(v.parts, part.hasGarbage)})
 	}
 	for chosen := v.chooseMerge(b.limits); chosen != nil; chosen = v.chooseMerge(b.limits) {
 		v.merge(b.document.index, chosen)
@@ -147,6 +147,10 @@ type Size struct {
 
 	Postings int // a count
 }
+
+// ExpectedBytes returns the memory that indexes need over time for some bytes of live documents.
+// It includes the dead documents that segments may have before they are rewritten.
+func ExpectedBytes(live int64) int64 { return live + live/(deadDivisor-1) }
 
 // Bytes returns Size.Total and Size.Live.
 func (v Inverted) Bytes() (total, live int64) {

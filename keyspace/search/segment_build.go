@@ -227,7 +227,7 @@ func builderLimitsOf(indexBytesMax int64) builderLimits {
 	return builderLimits{
 		documentBytes: int(min(max(indexBytesMax/16, 4<<20), 80<<20)),
 		segmentBytes:  int(min(max(indexBytesMax/64, 1<<20), 16<<20)),
-		fullBytes:     max(indexBytesMax/128, 1<<20),
+		fullBytes:     min(max(indexBytesMax/128, 1<<20), fullSegment*bytesPerUnit),
 	}
 }
 
@@ -271,6 +271,10 @@ func NewBuilder(x *Index, indexBytesMax int64) *Builder {
 
 // Bytes returns the size of the segments that are complete.
 func (b *Builder) Bytes() int64 { return b.finishedBytes }
+
+// HasFullSegment reports whether the Builder has enough for an Update. Its memory is not counted
+// anywhere until then.
+func (b *Builder) HasFullSegment() bool { return b.finishedBytes >= b.limits.fullBytes }
 
 // Add adds a document, whose values are those of Index.StoredNames. deadline is when the key or its
 // first field expires, or 0. Each key may be added once.

@@ -22,7 +22,7 @@ func TestIndexKeepsMemoryRule(t *testing.T) {
 		documents, vocabulary int
 		words                 int // of a document; each takes 8 bytes
 	}{
-		{"full cache of texts", "v TEXT", 256, 0, 150_000, 50_000, 250},
+		{"full cache of texts", "v TEXT", 256, 0, 140_000, 50_000, 250},
 		{"full cache of vectors", vectorField, 256, 0, 80_000, 1 << 28, 512},
 		{"distinct words on disk", "v TEXT NOSTEM", 64, 4096, 3000, 1 << 28, 12_000},
 		{"vectors on disk", vectorField, 32, 1024, 30_000, 1 << 28, 512},
@@ -56,7 +56,7 @@ func TestIndexKeepsMemoryRule(t *testing.T) {
 				t.Errorf("of %s keys, %s are left", keys, left)
 			}
 			t.Logf("%d MB at most, and %d MB before the index", n.peak()>>20, withoutIndex>>20)
-			if rule := (c.memoryMB*115/100 + 80) << 20; n.peak() > max(rule, withoutIndex)*110/100 { // "about"
+			if rule := (c.memoryMB*115/100 + 80) << 20; n.peak() > max(rule, withoutIndex)*105/100 { // the rule says "about"
 				t.Errorf("the node took %d MB, and the rule allows %d MB", n.peak()>>20, rule>>20)
 			}
 		})
