@@ -131,9 +131,11 @@ func (s *subject) try(q request) (wait time.Duration, err error) {
 	reads, stopReading := readConcurrently(addr)
 	defer stopReading()
 	go func() {
-		if _, err := ask(addr, q.setup...); err != nil {
-			done <- err
-			return
+		for _, args := range q.setup {
+			if reply, err := ask(addr, args); err != nil && reply.Err() == nil { // it may be refused
+				done <- err
+				return
+			}
 		}
 		busyAtStart := s.cpuTime()
 		refused, err := q.send(addr)
