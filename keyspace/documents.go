@@ -17,10 +17,7 @@ const (
 	batchBytesMax     = 512 << 10
 	coldValueBytes    = 32 << 10 // a read from disk counts like this many bytes of a batch
 
-	// If a search needs more than unsharedNamesMax fields of a hash, it copies a value of more than
-	// sharedValueMin bytes only once.
-	unsharedNamesMax = 2
-	sharedValueMin   = 8 << 10
+	sharedValueMin = 8 << 10 // a longer value of a hash is copied once, however often a search names it
 
 	// documentAttempts is how often a search starts, if compaction keeps passing its revision. The
 	// last attempt holds the lock.
@@ -307,7 +304,7 @@ func (d *Documents) addFields(h *HashReader, names []string) {
 				v = value(&e)
 			}
 		}
-		if d.values = append(d.values, v); len(v) > sharedValueMin && len(names) > unsharedNamesMax {
+		if d.values = append(d.values, v); len(v) > sharedValueMin {
 			if long == nil {
 				long = map[string][]byte{}
 			}

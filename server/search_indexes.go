@@ -18,8 +18,8 @@ const (
 	// accumulate meanwhile, so a document that keeps changing is not indexed each time.
 	indexingPauseMin   = 10 * time.Millisecond
 	indexingRetryPause = time.Minute // after a failure, such as an error of the disk
-	// A new index in a full cache displaces values, whose memory is free only after defragmentation.
-	// So it grows there by at most maxmemory in this time.
+	// A new index in a full cache displaces values, whose memory is free only after
+	// defragmentation. So it grows there by at most maxmemory in this time.
 	indexGrowthTime = 20 * time.Second
 
 	indexesMemoryDivisor = 2 // indexes take at most 1/indexesMemoryDivisor of the process's memory

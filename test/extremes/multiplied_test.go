@@ -14,7 +14,8 @@ import (
 func multipliedRequest(r *rand.Rand) request {
 	q := oneOf(r, manyLongFields, manyLongArguments, manyMatches, manyMatches, manyValues, manyCursors, slowPattern)(r)
 	const setLimit = "config set request-time-max"
-	q.setup = slices.Concat([][]string{command(setLimit, "0")}, q.setup, [][]string{command(setLimit, oneOf(r, "200", "1000", "5000", "5000", "0"))})
+	limit := oneOf(r, "200", "1000", "5000", "5000", "0")
+	q.setup = slices.Concat([][]string{command(setLimit, "0")}, q.setup, [][]string{command(setLimit, limit)})
 	q.what = "multiplied: " + q.what + shown(q.commands[0])
 	return q
 }
