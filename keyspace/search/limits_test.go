@@ -150,7 +150,7 @@ func TestBuildingTakesLittleMemory(t *testing.T) {
 		}
 		b.Add(fmt.Append(nil, i), [][]byte{text}, 0)
 	}
-	if extra := heapBytes() - before - int(b.Bytes()); extra > indexBytesMax/32 {
+	if extra := heapBytes() - before - int(b.Bytes()); extra > indexBytesMax/16 {
 		t.Errorf("the builder takes %d bytes in addition to its segments", extra)
 	}
 	for _, p := range (Inverted{}).Update(nil, b).parts {

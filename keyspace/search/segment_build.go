@@ -58,7 +58,7 @@ func (b *segmentBuilder) addValid(d *document, deadline int64, score float64) {
 	b.scores = append(b.scores, score)
 	for i := range b.fields {
 		f, v := &b.index.Fields[i], d.field(i)
-		b.usedBytes += f.columnBytes(v)
+		b.usedBytes += 2 * f.columnBytes(v) // a column is copied as it grows
 		if b.addField(i, doc, v); f.hasWords() && (len(v.texts) > 1 || len(v.terms) > math.MaxUint16) {
 			b.unpositioned.add(doc)
 		}
@@ -226,7 +226,7 @@ type builderLimits struct {
 func builderLimitsOf(indexBytesMax int64) builderLimits {
 	return builderLimits{
 		documentBytes: int(min(max(indexBytesMax/16, 4<<20), 80<<20)),
-		segmentBytes:  int(min(max(indexBytesMax/64, 1<<20), 16<<20)),
+		segmentBytes:  int(min(max(indexBytesMax/32, 1<<20), 32<<20)),
 		fullBytes:     min(max(indexBytesMax/128, 1<<20), fullSegment*bytesPerUnit),
 	}
 }

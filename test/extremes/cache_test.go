@@ -65,7 +65,7 @@ func TestIndexKeepsMemoryRule(t *testing.T) {
 
 // awaitIndexes returns when all indexes are built or given up.
 func (n *node) awaitIndexes() {
-	for deadline, tick := time.Now().Add(requestIn), time.Tick(5*lookEvery); ; <-tick {
+	for deadline, tick := time.Now().Add(3*requestIn), time.Tick(5*lookEvery); ; <-tick {
 		info, err := memoryInfo(n.s.Addr)
 		if err != nil || time.Now().After(deadline) {
 			n.t.Fatalf("the indexes were not built: %v", err)
