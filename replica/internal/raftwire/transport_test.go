@@ -266,7 +266,7 @@ func TestPeerStartsAgain(t *testing.T) {
 	await(func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		return !p.busy && p.conn.clearDeadline() != nil
+		return !p.busy && (p.conn == nil || p.conn.clearDeadline() != nil)
 	})
 	deliver(t, a, open(t, Options{ListenAddress: b.address()}), 2)
 }
