@@ -193,8 +193,8 @@ func (c *Cluster) mergePeerSpans() {
 		}
 	}()
 	c.slotOwnersFromPeers = nil
-	for _, p := range c.peersByShardID {
-		if t := p.lastStatus.Table; t != nil && c.slotOwnersFromPeers == nil {
+	for _, id := range slices.Sorted(maps.Keys(c.peersByShardID)) { // the result keeps Span.Since of the first one
+		if t := c.peersByShardID[id].lastStatus.Table; t != nil && c.slotOwnersFromPeers == nil {
 			c.slotOwnersFromPeers = t.Spans
 		} else if t != nil {
 			c.slotOwnersFromPeers = c.slotOwnersFromPeers.Merge(t.Spans)
