@@ -92,7 +92,7 @@ type Batcher[L any] struct {
 	clock    func() time.Duration // monotonic
 
 	// mu is held between Open and Done. It is the innermost lock of the program: while it is held,
-	// only Now, Seed and NewLocal are called.
+	// only LogTimeMillis, RandomSeed and NewLocal are called.
 	mu              sync.Mutex
 	openBatch       *Batch[L]
 	waitingBatches  []*Batch[L] // full batches, and those whose proposals were invalidated; in order
@@ -275,7 +275,7 @@ func (b *Batcher[L]) repliesReleased() {
 	}
 }
 
-// Incarnated passes on the machine's answer to an entry made by Options.Incarnate. Only the apply
+// Incarnated passes on the machine's answer to an entry made by EncodeIncarnation. Only the apply
 // goroutine may call it, at that entry's position in the log.
 func (b *Batcher[L]) Incarnated(nonce, incarnation uint64) {
 	b.mu.Lock()

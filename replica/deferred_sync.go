@@ -11,14 +11,17 @@ const syncInterval = raftlog.UnsyncedMax / 2
 // StartDeferringSyncs puts Options.DeferSyncs into effect. From then on the machine must call
 // AwaitSync before it writes to its own files. Call it once, before Close.
 func (r *Replica) StartDeferringSyncs() {
-	if !r.opts.DeferSyncs {
-		return
+	if r.opts.DeferSyncs {
+		r.allowDeferredSyncs()
+		r.workers.Go(r.syncPeriodically)
 	}
+}
+
+func (r *Replica) allowDeferredSyncs() {
 	r.mu.Lock()
 	r.core.EnableDeferredSyncs()
 	r.unlock()
 	r.raftLog.AllowDeferredSyncs(func() bool { return int64(r.now()) < r.mayDeferUntil.Load() })
-	r.workers.Go(r.syncPeriodically)
 }
 
 // DefersSyncs reports whether this member currently acknowledges entries before it has synced them.

@@ -11,9 +11,9 @@
 //	<-batcher.Ready()                      // there is a leader, and the log is replayed
 //
 //	batch := batcher.OpenFor(len(request)) // a write, from any goroutine
-//	batch.Body = append(batch.Body, request...)
-//	batch.Requests++
-//	batch.Local.add(client)
+//	batch.EncodedRequests = append(batch.EncodedRequests, request...)
+//	batch.RequestCount++
+//	batch.LocalState.add(client)
 //	batcher.Done()
 //
 //	local, ok := batcher.InFlight(incarnation, number) // the machine applies it

@@ -18,7 +18,7 @@ import (
 //	r.unlock()
 
 // now returns the core's time.
-func (r *Replica) now() time.Duration { return time.Since(r.epoch) + 1 }
+func (r *Replica) now() time.Duration { return r.env.now() }
 
 func (r *Replica) lock() (now time.Duration) {
 	r.mu.Lock()
@@ -105,14 +105,18 @@ func (r *Replica) runTimer() {
 	for {
 		select {
 		case <-r.timer.C:
+			r.onTimer()
 		case <-r.stop:
 			return
 		}
-		now := r.lock()
-		r.timerAt = core.Never
-		r.core.Timer(now)
-		r.unlock()
 	}
+}
+
+func (r *Replica) onTimer() {
+	now := r.lock()
+	r.timerAt = core.Never
+	r.core.Timer(now)
+	r.unlock()
 }
 
 // runSaves writes the log. A single node's save may return when its sync has begun, and with
@@ -171,6 +175,16 @@ func (r *Replica) applyNext() bool {
 	if !ok {
 		return true
 	}
+	if !r.apply(task) {
+		return false
+	}
+	r.core.Applied(r.lock())
+	r.unlock()
+	return true
+}
+
+// apply passes a task to the machine. It returns false if Close interrupted it.
+func (r *Replica) apply(task core.Apply) bool {
 	var err error
 	if task.Snapshot != nil {
 		if err = r.installSnapshot(task.Snapshot); err != nil && stopped(r.stop) {
@@ -182,8 +196,6 @@ func (r *Replica) applyNext() bool {
 	if err != nil {
 		r.fatal(err.Error())
 	}
-	r.core.Applied(r.lock())
-	r.unlock()
 	return true
 }
 

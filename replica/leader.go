@@ -29,6 +29,8 @@ type announcements struct {
 	membersChanged bool
 	leaderHooks    []func(Leader)
 	changed        chan struct{} // closed and replaced at every change of the leader or the members
+
+	lastLeaderID uint64 // only reportChanges uses it, without the lock
 }
 
 // announce publishes changes, and leaves the callbacks to runAnnouncements. The caller holds mu.
@@ -49,31 +51,35 @@ func (r *Replica) announce(leaders []core.Leader, membersChanged bool) {
 }
 
 func (r *Replica) runAnnouncements() {
-	a := &r.announcements
-	var lastLeaderID uint64
 	for {
 		select {
-		case <-a.wake:
+		case <-r.announcements.wake:
+			r.reportChanges()
 		case <-r.stop:
 			return
 		}
-		r.mu.Lock()
-		leaders, membersChanged, hooks := a.leaders, a.membersChanged, a.leaderHooks
-		a.leaders, a.membersChanged = nil, false
-		r.mu.Unlock()
-		for _, leader := range leaders {
-			if leader.Known && leader.ID != lastLeaderID {
-				lastLeaderID = leader.ID
-				r.leaderChanges.Add(1)
-			}
-			r.reportLeader(leader, hooks)
+	}
+}
+
+// reportChanges runs the callbacks for the announced changes. Calls must not overlap.
+func (r *Replica) reportChanges() {
+	a := &r.announcements
+	r.mu.Lock()
+	leaders, membersChanged, hooks := a.leaders, a.membersChanged, a.leaderHooks
+	a.leaders, a.membersChanged = nil, false
+	r.mu.Unlock()
+	for _, leader := range leaders {
+		if leader.Known && leader.ID != a.lastLeaderID {
+			a.lastLeaderID = leader.ID
+			r.leaderChanges.Add(1)
 		}
-		if membersChanged && slices.Contains(r.Membership().Removed, r.identity.nodeID) {
-			r.MarkRemoved()
-		}
-		if membersChanged && r.opts.OnMembershipChange != nil {
-			r.opts.OnMembershipChange()
-		}
+		r.reportLeader(leader, hooks)
+	}
+	if membersChanged && slices.Contains(r.Membership().Removed, r.identity.nodeID) {
+		r.MarkRemoved()
+	}
+	if membersChanged && r.opts.OnMembershipChange != nil {
+		r.opts.OnMembershipChange()
 	}
 }
 

@@ -113,8 +113,7 @@ func (r *Replica) changeMembership(
 		if made, err := isMade(m); made || err != nil {
 			return err
 		}
-		body := raftmsg.Change{BaseIndex: m.ChangeIndex, Kind: kind, Node: node}.Encode()
-		r.proposeEntry(raftmsg.EntryData(raftmsg.EntryChange, r.lastKey.Add(1), 0, body), changeRetry, func(error) {})
+		r.proposeChange(raftmsg.Change{BaseIndex: m.ChangeIndex, Kind: kind, Node: node})
 		retry := make(chan error, 1)
 		timer := time.AfterFunc(changeRetry, func() { retry <- nil })
 		err := r.awaitStep(ctx, retry, changed)
@@ -126,6 +125,10 @@ func (r *Replica) changeMembership(
 			return err
 		}
 	}
+}
+
+func (r *Replica) proposeChange(c raftmsg.Change) {
+	r.proposeEntry(raftmsg.EntryData(raftmsg.EntryChange, r.lastKey.Add(1), 0, c.Encode()), changeRetry, func(error) {})
 }
 
 // awaitStep waits for a result or a change, while a change of the membership can still succeed.

@@ -3,7 +3,6 @@ package replica
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"path/filepath"
 	"time"
 
@@ -20,6 +19,18 @@ const logName = "log"
 // resumes from the last state. It returns when the machine is open and the log is being replayed.
 // AwaitLeader and ReadIndex wait for more.
 func Open(opts Options) (*Replica, error) {
+	r, err := newReplica(opts, processEnvironment())
+	if err != nil {
+		return nil, err
+	}
+	for _, run := range []func(){r.runTimer, r.runSaves, r.runApplies, r.runAnnouncements, r.runPromiseFile, r.compactor.run} {
+		r.workers.Go(run)
+	}
+	return r, nil
+}
+
+// newReplica is Open without starting the replica's own goroutines.
+func newReplica(opts Options, env environment) (*Replica, error) {
 	opts.setDefaults()
 	for _, address := range []string{opts.AdvertisedAddress, opts.ListenAddress} {
 		if !raftwire.ValidAddress(address) {
@@ -30,15 +41,14 @@ func Open(opts Options) (*Replica, error) {
 	if err != nil {
 		return nil, err
 	}
-	now := time.Now()
 	r := &Replica{
-		opts: opts, log: opts.Logger, dir: dir, epoch: now.Add(-time.Duration(now.Nanosecond())), clientID: newID(),
+		opts: opts, log: opts.Logger, dir: dir, env: env, clientID: env.newID(),
 		timer: time.NewTimer(core.Never), timerAt: core.Never,
 		saveWake: make(chan struct{}, 1), applyWake: make(chan struct{}, 1), applyCalls: make(chan func()),
 		announcements: announcements{wake: make(chan struct{}, 1), changed: make(chan struct{})},
 		stop:          make(chan struct{}), removedFromGroup: make(chan struct{}),
 	}
-	r.lastKey.Store(newID())
+	r.lastKey.Store(env.newID())
 	r.compactor = newCompactor(r)
 	if err := r.open(); err != nil {
 		return nil, errors.Join(err, dir.close())
@@ -57,7 +67,7 @@ func (r *Replica) open() (err error) {
 	if err != nil {
 		return err
 	}
-	r.transport = raftwire.New(raftwire.Options{
+	r.transport = r.env.newTransport(raftwire.Options{
 		NodeID: r.identity.nodeID, GroupID: r.identity.groupID, ListenAddress: r.opts.ListenAddress, TLS: r.opts.TLS,
 		ConnectionsMax: r.opts.ConnectionsMax, Logger: r.log, OnMessages: r.receive, OnSnapshot: r.receiveSnapshot,
 	})
@@ -97,7 +107,7 @@ func (r *Replica) openLog(groupDir string) (err error) {
 		return fmt.Errorf("%w: %s holds state up to index %d, but the Raft log in %s is new; restore both from the same backup",
 			ErrDamaged, r.opts.MachineDir, r.machineIndex, r.opts.RaftDir)
 	}
-	r.raftLog, err = raftlog.Open(raftlog.Options{
+	r.raftLog, err = r.env.openLog(raftlog.Options{
 		FS: r.opts.FS, Dir: filepath.Join(groupDir, logName), NodeID: r.identity.nodeID,
 		DeferSyncs: r.opts.DeferSyncs, PageCacheID: r.opts.PageCacheID, SyncDelay: r.opts.SyncDelay,
 	})
@@ -131,12 +141,7 @@ func (r *Replica) start(groupDir string) error {
 	}
 	if r.identity.isFirstStartup() {
 		r.identity.state = r.identity.state.completed()
-		if err := r.dir.save(r.identity); err != nil {
-			return err
-		}
-	}
-	for _, run := range []func(){r.runTimer, r.runSaves, r.runApplies, r.runAnnouncements, r.runPromiseFile, r.compactor.run} {
-		r.workers.Go(run)
+		return r.dir.save(r.identity)
 	}
 	return nil
 }
@@ -198,11 +203,11 @@ func (r *Replica) extendLogToMachine() error {
 func (r *Replica) coreConfig() core.Config {
 	o := &r.opts
 	return core.Config{
-		NodeID: r.identity.nodeID, Seed: rand.Uint64(), Log: r.raftLog, MachineIndex: r.machineIndex,
+		NodeID: r.identity.nodeID, Seed: r.env.newID(), Log: r.raftLog, MachineIndex: r.machineIndex,
 		HeartbeatInterval: o.TickInterval * time.Duration(o.HeartbeatTicks), ElectionTimeout: r.electionTimeout(),
 		ReadTimeout: o.ReadTimeout, UnappliedBytesMax: o.UnappliedBytesMax,
 		LostTerm: r.raftLog.LostTerm(), ResumeAfterLoss: o.ResumeAfterLoss,
-		InheritedPromiseMax: r.promise.stored, LeaseClock: leaseClock, Footprint: r.footprint,
+		InheritedPromiseMax: r.promise.stored, LeaseClock: r.env.leaseClock, Footprint: r.footprint,
 		Logger: r.log, Fatal: r.fatal,
 	}
 }

@@ -138,14 +138,14 @@ func orElse[T comparable](value *T, fallback T) {
 // by any goroutine.
 type Replica struct {
 	opts          Options
+	env           environment
 	log           *slog.Logger
 	dir           *raftDir
 	identity      storedIdentity
 	raftLog       *raftlog.Log
 	snapshotFiles snapshotFiles
-	transport     *raftwire.Transport
+	transport     transport
 	compactor     *logCompactor
-	epoch         time.Time // of the core's clock: a whole second, so that heartbeats coincide with the node's other timers
 
 	// mu guards the core and the fields in this block; see lock and unlock.
 	mu            sync.Mutex

@@ -135,6 +135,7 @@ var mayImport = map[string]string{
 	"test/corpus":    "command keyspace mvcc resp resp/words",
 	"test/redistest": "script/lua",
 	"test/release":   "resp/words",
+	"test/simulate":  "command keyspace mvcc resp sm",
 	"test/talk":      "conf test/corpus test/process test/wire",
 }
 

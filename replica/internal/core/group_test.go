@@ -3,7 +3,6 @@ package core
 import (
 	"container/heap"
 	"fmt"
-	"hash/fnv"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -13,8 +12,8 @@ import (
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
-// This file and member_test.go simulate a group on one goroutine. The core, the tracker of reads,
-// the log and the encodings are the real ones. Clocks, network, disks and the machine are not.
+// This file and member_test.go run a group of cores on one goroutine, for tests that look into a
+// core or count its messages. Random faults are in the simulation of package replica.
 
 const (
 	ms        = time.Millisecond
@@ -40,9 +39,8 @@ type group struct {
 	count   uint64    // of the events so far
 	members []*member // by ID, from 1
 
-	lossRate, jitter float64 // of messages; jitter in latencies
-	cut              map[[2]uint64]bool
-	onMessage        func(m *raftmsg.Message)
+	cut       map[[2]uint64]bool
+	onMessage func(m *raftmsg.Message)
 
 	commands     map[uint64]uint64 // the key of each command that any member has applied, by index
 	lastCommand  uint64            // the highest of those indexes
@@ -52,9 +50,7 @@ type group struct {
 	leaderByTerm map[uint64]uint64
 	lastKey      uint64
 
-	trace     []traceLine
-	traceHash uint64
-	reached   map[string]int // how often each rare state was reached
+	trace []traceLine
 }
 
 type event struct {
@@ -91,7 +87,7 @@ func newGroup(t *testing.T, seed uint64, voters int, o groupOptions) *group {
 	g := &group{
 		T: t, groupOptions: o, seed: seed, rand: rand.New(rand.NewPCG(seed, 0)), now: time.Second, cut: map[[2]uint64]bool{},
 		commands: map[uint64]uint64{}, lastWrite: map[byte]uint64{}, appliedKeys: map[uint64]bool{}, droppedKeys: map[uint64]bool{},
-		leaderByTerm: map[uint64]uint64{}, reached: map[string]int{},
+		leaderByTerm: map[uint64]uint64{},
 	}
 	first := g.addMember()
 	g.mustWrite(first)
@@ -137,9 +133,7 @@ func (g *group) runUntil(d time.Duration, condition func() bool) bool {
 
 func (g *group) note(node uint64, format string, args ...any) {
 	line := traceLine{g.now, node, fmt.Sprintf(format, args...)}
-	h := fnv.New64a()
-	fmt.Fprint(h, g.traceHash, g.count, line)
-	g.trace, g.traceHash = append(g.trace[max(0, len(g.trace)-traceKeep):], line), h.Sum64()
+	g.trace = append(g.trace[max(0, len(g.trace)-traceKeep):], line)
 }
 
 func (g *group) fail(format string, args ...any) {
@@ -157,7 +151,7 @@ func (g *group) fail(format string, args ...any) {
 	g.Fatalf("seed %d, %+v, at %v: %s\n%s", g.seed, g.groupOptions, g.now, fmt.Sprintf(format, args...), &text)
 }
 
-// send delivers a message in its encoded form, unless it is lost. It may arrive twice.
+// send delivers a message in its encoded form, unless its link is cut.
 func (g *group) send(m raftmsg.Message) {
 	if g.onMessage != nil {
 		g.onMessage(&m)
@@ -172,10 +166,8 @@ func (g *group) send(m raftmsg.Message) {
 			to.core.Receive(now, messages)
 		})
 	}
-	for isFirst := true; isFirst || g.rand.Float64() < g.lossRate; isFirst = false {
-		if !g.cut[[2]uint64{m.From, m.To}] && g.rand.Float64() >= g.lossRate {
-			g.after(g.latency+time.Duration(g.jitter*g.rand.ExpFloat64()*float64(g.latency)), deliver)
-		}
+	if !g.cut[[2]uint64{m.From, m.To}] {
+		g.after(g.latency, deliver)
 	}
 }
 

@@ -24,26 +24,23 @@ type member struct {
 	clockRate float64
 
 	// What survives a kill.
-	disk          *memdisk.Disk
-	boots         int
-	syncedMachine machine
-	snapshotFiles map[uint64]machine
-	hasLeft       bool // it has learned of its removal, and never starts again
+	disk    *memdisk.Disk
+	boots   int
+	hasLeft bool // it has learned of its removal, and never starts again
 
-	core       *Core // nil while it is down
-	log        *raftlog.Log
-	machine    machine
-	timerAt    time.Duration
-	isApplying bool
-	onFatal    func()
+	core    *Core // nil while it is down
+	log     *raftlog.Log
+	machine machine
+	timerAt time.Duration
+	onFatal func()
 
-	pausedUntil, diskStalledUntil, applyStalledUntil time.Duration
+	pausedUntil, diskStalledUntil time.Duration
 }
 
 // addMember starts a new node. The first one forms the group.
 func (g *group) addMember() *member {
 	m := &member{
-		group: g, id: uint64(len(g.members) + 1), disk: memdisk.New(), snapshotFiles: map[uint64]machine{},
+		group: g, id: uint64(len(g.members) + 1), disk: memdisk.New(),
 		clockRate: 0.86 + 0.28*g.rand.Float64(), // no clock runs a quarter slower than another
 	}
 	g.members = append(g.members, m)
@@ -74,11 +71,7 @@ func (m *member) start() {
 	if m.id == 1 && m.log.Summary().LastIndex == 0 {
 		m.must(m.log.Save(FirstUpdate(m.id)))
 	}
-	if s := m.log.Summary().Snapshot; s.MachineIndex > m.syncedMachine.index {
-		m.reached["an installation is finished at startup"]++
-		m.syncedMachine = m.snapshotFiles[s.Index]
-	}
-	m.machine, m.timerAt, m.isApplying, m.pausedUntil = m.syncedMachine, Never, false, 0
+	m.machine, m.timerAt, m.pausedUntil = machine{}, Never, 0
 	m.core, err = New(m.clock(), m.config())
 	m.must(err)
 	m.note(m.id, "starts with %+v, lost term %d", m.core.Status(), m.log.LostTerm())
@@ -175,9 +168,6 @@ func (m *member) flush() {
 			m.leaderByTerm[l.Term] = l.ID
 		}
 	}
-	for _, to := range out.SnapshotsFor {
-		m.sendSnapshot(m.member(to))
-	}
 	for _, f := range out.Finished {
 		f.Done(f.Err)
 	}
@@ -218,66 +208,14 @@ func (m *member) startApply() {
 	if !ok {
 		return
 	}
-	m.isApplying = true
-	took := 20 * time.Microsecond
-	if task.Snapshot != nil {
-		took = time.Duration(m.rand.Int64N(int64(election)))
-	}
-	m.later(max(took, m.applyStalledUntil-m.now), func(now time.Duration) {
-		if s := task.Snapshot; s != nil && s.MachineIndex > m.machine.index {
-			m.note(m.id, "installs snapshot %d", s.Index)
-			m.reached["a snapshot is installed"]++
-			m.machine, m.syncedMachine = m.snapshotFiles[s.Index], m.snapshotFiles[s.Index]
-		}
+	m.later(20*time.Microsecond, func(now time.Duration) {
 		for i := range task.Commands {
 			e := &task.Commands[i]
 			m.applied(m, e)
 			command, _ := e.Command()
 			m.machine.index, m.machine.lastWrite[command[0]-'a'] = e.Index, e.Index
 		}
-		m.isApplying = false
 		m.core.Applied(now)
-	})
-}
-
-// betweenApplies calls f when no task is being applied.
-func (m *member) betweenApplies(f func(s raftmsg.Snapshot, ok bool)) {
-	m.later(ms, func(time.Duration) {
-		if m.isApplying {
-			m.betweenApplies(f)
-		} else {
-			f(m.core.AppliedSnapshot())
-		}
-	})
-}
-
-// syncMachine makes the machine durable, and then perhaps records a snapshot and trims the log.
-func (m *member) syncMachine(compact bool) {
-	m.betweenApplies(func(s raftmsg.Snapshot, ok bool) {
-		m.must(m.log.AwaitSync())
-		if m.syncedMachine = m.machine; !ok || !compact {
-			return
-		}
-		m.note(m.id, "compacts its log at %d", s.Index)
-		m.must(m.log.SaveSnapshot(s))
-		m.core.Trim(s.Index - min(s.Index, m.rand.Uint64N(3)))
-		m.must(m.log.Trim(m.core.Status().FirstIndex - 1))
-	})
-}
-
-func (m *member) sendSnapshot(to *member) {
-	m.betweenApplies(func(s raftmsg.Snapshot, ok bool) {
-		state, arrived, took := m.machine, false, time.Duration(m.rand.Int64N(int64(election)))
-		m.note(m.id, "sends snapshot %d to member %d", s.Index, to.id)
-		m.after(took, func() {
-			to.do(func(now time.Duration) {
-				if arrived = ok && !m.cut[[2]uint64{m.id, to.id}] && to.core.AcceptsSnapshotFrom(m.id); arrived {
-					to.snapshotFiles[s.Index], s.HasFile = state, true
-					to.core.ReceiveSnapshot(now, m.id, s)
-				}
-			})
-		})
-		m.later(took+m.latency, func(now time.Duration) { m.core.SnapshotSent(now, to.id, arrived) })
 	})
 }
 
@@ -321,8 +259,6 @@ func (m *member) read(done func(error)) {
 			key := byte('a' + i)
 			if _, current := tracker.IsCurrentFor([][]byte{{key}}); current && index < m.lastWrite[key] {
 				m.fail("member %d reads %c of index %d locally, after %d was applied", m.id, key, index, m.lastWrite[key])
-			} else if current && m.machine.index < seen {
-				m.reached["a read passes entries of other keys"]++
 			}
 		}
 		m.core.Read(now, func(err error) {

@@ -130,17 +130,6 @@ func TestLeaderIsLostAfterPowerLoss(t *testing.T) {
 	}
 }
 
-// TestRecoveringMemberCostsNoElection: the leader hands over instead of stepping down.
-func TestRecoveringMemberCostsNoElection(t *testing.T) {
-	g := newGroup(t, 1, 3, groupOptions{deferSyncs: true})
-	g.mustWrite(g.member(1))
-	g.member(3).cutPower()
-	g.member(3).start()
-	if g.run(election / 2); g.leader() != g.member(2) || g.member(3).core.guard.recovering {
-		g.fail("member 3 has not recovered under member 2")
-	}
-}
-
 func TestSyncsAreDeferredOnlyWhileAllVotersAreHealthy(t *testing.T) {
 	g := newGroup(t, 1, 3, groupOptions{deferSyncs: true})
 	third := g.member(3)
