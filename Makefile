@@ -47,6 +47,17 @@ chaos:
 		-seed $(SEED) -only "$(ONLY)" -work "$(WORK)" -folder "$(FOLDER)" -shards=$(or $(SHARDS),false) -replica=$(or $(REPLICA),false) -large "$(LARGE)" \
 		-backup=$(or $(BACKUP),true) -options "$(OPTIONS)" -mixed "$(MIXED)" -old "$(OLD)"
 
+# Deterministic simulations of a group and of shards; see docs/design/simulation.md. SEED=7 repeats one run and prints its last events.
+# TIME=24h simulates that long, from SEED on. OF=replica or OF=shards chooses one. ARGS="-lines 500"
+.PHONY: simulate simulate-bugs
+simulate:
+	go test $(addprefix ./,$(or $(OF),replica shards)) -run 'TestSimulation$$' -count=1 -cpu 1 -timeout 0 -v \
+		-args -seed $(SEED) -simulated $(or $(TIME),0) $(ARGS)
+
+# Plants bugs, which the simulations must find. ONLY=lease chooses some by name. ARGS="-cpu-time 1m"
+simulate-bugs:
+	go test ./test/simulate -run 'TestPlantedBugs/$(ONLY)' -count=1 -timeout 0 -v -args -plant -seed $(SEED) $(ARGS)
+
 # The larger models of read leases, with the counterexample for each rule. It takes half a minute.
 .PHONY: read-model
 read-model:

@@ -20,7 +20,7 @@ import (
 // of the node.
 func (srv *Server) newShards() *shards.Cluster {
 	return shards.New(shards.Options{
-		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Writer: srv.writer,
+		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Writer: srv.writer, GrowthRefusal: srv.writer.GrowthGuard.Refusal,
 		DescribeGroup: srv.ownShard, IsLeader: srv.isLeader, AddLogBytes: srv.diskSpace.Spend, ReplicateFrom: srv.setReplicationSource,
 		TransferLeader: srv.makeLeader, Alarms: srv.groupAlarms, ReplicaLink: srv.replicaLink,
 		ClientsPaused:  func() bool { return srv.clients.Paused() },

@@ -29,6 +29,7 @@ import (
 	"errors"
 	"log/slog"
 	"math/rand/v2"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -51,12 +52,13 @@ type Options struct {
 	Conf   *conf.Set
 	Log    *slog.Logger
 	Clock  *members.LogClock
-	Writer *commit.Writer
+	Writer Writer
 
 	DescribeGroup  func() Group                  // describes this node's group
 	IsLeader       func() bool                   // whether this node is the group's leader
 	IsNewGroup     func() bool                   // whether this node formed a new group at startup
 	ClientsPaused  func() bool                   // whether CLIENT PAUSE is in force
+	GrowthRefusal  func() resp.Value             // the reply to writes that need more space; resp.None if they are accepted
 	AddLogBytes    func(bytes int)               // is called with the number of bytes that a move is about to add to the log
 	ShardsPassword func() string                 // the password of keyspace.ShardsUser
 	ReplicateFrom  func(address string) error    // makes the group replicate from a Redis server; "" stops replication
@@ -71,6 +73,16 @@ type Options struct {
 	CallRedis func(ctx context.Context, address string, within time.Duration, args ...string) (client.Reply, error)
 }
 
+// Writer is the log of this node's group: a commit.Writer, or that of the simulation.
+type Writer interface {
+	SubmitDurable(db uint32, args [][]byte, done commit.ReplyCallback)
+	Ask(args [][]byte) (string, error)
+	AwaitReadIndex() error
+	AwaitSync()
+	Pin(revision uint64)
+	Timeout() time.Duration
+}
+
 // Cluster is one node's part in a cluster of shards. Any goroutine may use it after SetMachine.
 type Cluster struct {
 	o            Options
@@ -79,6 +91,10 @@ type Cluster struct {
 	ctx          context.Context
 	cancel       context.CancelFunc
 	workers      sync.WaitGroup
+
+	// The simulation replaces these two.
+	connect     func(ctx context.Context, address string) (net.Conn, error)
+	startWorker func(work func())
 
 	operatorCommandMu sync.Mutex // serializes the commands of operators
 	commonSyncMu      sync.Mutex // held while this node copies users, functions and directives
@@ -125,6 +141,10 @@ func New(o Options) *Cluster {
 	c := &Cluster{o: o, peersByShardID: map[uint64]*peerShard{}, idleConnsByAddress: map[string][]*peerConn{},
 		importersByShardID: map[uint64]importingShard{},
 		pingsByAddress:     map[string]pingState{}}
+	c.connect = func(ctx context.Context, address string) (net.Conn, error) {
+		return members.Connect(ctx, o.Conf.View(), address)
+	}
+	c.startWorker = c.workers.Go
 	c.claims.nodeStartedAt = time.Now()
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.periodicJobs = []*periodicJob{
@@ -159,7 +179,7 @@ func (c *Cluster) Go(work func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ctx.Err() == nil {
-		c.workers.Go(work)
+		c.startWorker(work)
 	}
 }
 
@@ -200,17 +220,13 @@ func (c *Cluster) wake() {
 
 func (c *Cluster) runJob(j *periodicJob) {
 	for c.ctx.Err() == nil {
-		var tick <-chan time.Time
-		var err error
-		if t := c.machine.Slots(); t != nil {
-			if (!j.leaderOnly || c.o.IsLeader()) && (j.runsWhileSuspended || !t.Suspended) {
-				err = j.run(t)
-			}
-			tick = time.After(jobEvery)
-		}
-		if c.report(j, err); err != nil {
+		if c.stepJob(j) != nil {
 			c.sleep(rand.N(2 * jobEvery)) // with jitter, so that two shards do not conflict again
 			continue
+		}
+		var tick <-chan time.Time
+		if c.machine.Slots() != nil {
+			tick = time.After(jobEvery)
 		}
 		select {
 		case <-j.wake:
@@ -218,6 +234,15 @@ func (c *Cluster) runJob(j *periodicJob) {
 		case <-c.ctx.Done():
 		}
 	}
+}
+
+// stepJob runs a job once, if it is this node's to run.
+func (c *Cluster) stepJob(j *periodicJob) (err error) {
+	if t := c.machine.Slots(); t != nil && (!j.leaderOnly || c.o.IsLeader()) && (j.runsWhileSuspended || !t.Suspended) {
+		err = j.run(t)
+	}
+	c.report(j, err)
+	return err
 }
 
 // report records the error of a job for RAFT SHARD LIST, and logs the first of a series.

@@ -80,7 +80,7 @@ func (c *Cluster) checkCanImport(semantics uint64) error {
 	if semantics > c.machine.Semantics() {
 		return errors.New("the other shard runs a newer version; the move goes on when this one does")
 	}
-	if r := c.o.Writer.GrowthGuard.Refusal(); !r.IsNone() {
+	if r := c.o.GrowthRefusal(); !r.IsNone() {
 		return fmt.Errorf("this shard refuses writes: %s", r.Text())
 	}
 	return nil

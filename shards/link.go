@@ -81,7 +81,7 @@ type peerConn struct {
 // connection is closed when ctx ends.
 func (c *Cluster) dial(ctx context.Context, address, key string) (*peerConn, error) {
 	view := c.o.Conf.View()
-	conn, err := members.Connect(ctx, view, address)
+	conn, err := c.connect(ctx, address)
 	if err != nil {
 		return nil, err
 	}
