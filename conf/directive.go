@@ -74,6 +74,12 @@ type Directive struct {
 	clampMin, clampMax int64
 	allowsZero         bool // 0 is allowed too, though it is below Min
 
+	allowsPercent bool // a Memory may be a percentage of the memory that Set.SetAvailableMemory reports
+
+	// newerValues is how many of the last Values an error message leaves out, to keep the text of
+	// Redis 7.0.
+	newerValues int
+
 	// isRetention marks a Duration after which data are deleted; 0 deletes none. A small number
 	// needs a unit, and shortening it is protected.
 	isRetention bool
