@@ -2,6 +2,7 @@ package commit
 
 import (
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -37,12 +38,18 @@ const (
 )
 
 // memoryAdmission keeps the data set within its limits (DataLimits) under a policy that evicts.
-// Each node evicts keys before the writes that it proposes, in the same batch. So the limit holds
-// however fast writes arrive. When there are no writes, the leader's maintenance evicts.
+// The rule is that keys are evicted for data that exists. Only apply can tell how much a write
+// adds: it may replace a value, or fail. So each member evicts at most a small window on
+// speculation, and a full cache stays nearly full under any workload:
 //
-// The limit applies to the data set with its history (mvcc.DataMemory.Size), plus the bytes that
-// writes in flight may add. History is freed before keys are evicted. A small share of it is
-// retained, since WATCH needs recent history.
+//   - A member evicts for its writes in flight, in the same batch, but for at most one window.
+//   - Writes wait while those in flight exceed the free space by a window. So the data exceeds the
+//     limit only by about that much and one request, however fast writes arrive.
+//   - All members see an excess of the applied data at the same time. The leader evicts all of it,
+//     also when it has no writes, and each other member at most one window.
+//
+// The limit applies to the data set with its history (mvcc.DataMemory.Size). History is freed
+// before keys are evicted. A small share of it is retained, since WATCH needs recent history.
 //
 // When there is nothing to evict, a write is refused if the applied data exceeds the limit. If only
 // the writes in flight exceed it, the client waits until their outcome is known. So a pipeline that
@@ -53,24 +60,25 @@ type memoryAdmission struct {
 	pinnedRev atomic.Uint64 // the history after this revision is needed by a reader: see pinned.go
 
 	headroomBytes     atomic.Int64 // bytes that writes may add before CheckAdmission measures the data again
-	inFlightBytes     atomic.Int64 // bytes that writes in flight may add, minus those of the keys evicted before them
+	inFlightBytes     atomic.Int64 // bytes that writes in flight may add
 	openReservations  atomic.Int32 // reservations that are not released yet
 	evictionExhausted atomic.Bool  // PlanEvictions found too little to evict, and no reservation was released since
 
 	// mu guards the fields below. Lock order: mu is taken before the machine's lock.
-	mu                sync.Mutex
-	evictionPolicy    keyspace.EvictionPolicy
-	evictionSamples   int
-	evictsBySize      bool
-	mayCompactHistory bool // history may be compacted
-	evictor           keyspace.Evictor
-	wakeByClientID    map[uint64]func() // wakes each client that waits for a reservation to be released
+	mu                  sync.Mutex
+	evictOptions        keyspace.EvictOptions // those that come from directives
+	evictingBytes       int64                 // size of the keys whose eviction is in flight
+	historyDiskBytesMax int64
+	mayCompactHistory   bool // history may be compacted
+	evictor             keyspace.Evictor
+	wakeByClientID      map[uint64]func() // wakes each client that waits for a reservation to be released
 }
 
 // MemoryReservation accounts for the memory of one loop iteration's writes, from when they are
 // staged until their outcome is known.
 type MemoryReservation struct {
-	reservedBytes int64                     // bytes that the writes may add, minus those of evictedKeys
+	reservedBytes int64                     // bytes that the writes may add
+	evictedBytes  int64                     // size of evictedKeys
 	evictedKeys   []keyspace.EvictionVictim // keys evicted before the writes
 	onRelease     func()                    // called after the reservation is released; may be nil
 }
@@ -87,16 +95,18 @@ const (
 // configureAdmission applies the maxmemory directives.
 func (w *Writer) configureAdmission(view *conf.View) {
 	policy, limits := keyspace.ParsePolicy(view.String("maxmemory-policy")), LimitsOf(view)
-	ranksKeys := limits.DataBytesMax > 0 && (policy.LRU() || policy.LFU())
 	w.AccessTracking.Set(keyspace.AccessSettings{
-		Policy: policy, NoSharedIntegers: ranksKeys, SampleReads: ranksKeys,
+		Policy: policy, NoSharedIntegers: limits.DataBytesMax > 0 && (policy.CountsReads() || policy.LRM()),
+		SampleReads: policy.CountsReads(), KeyBytesMax: limits.keyBytesMax(),
 		LFULogFactor: view.Int("lfu-log-factor"), LFUDecayMinutes: view.Int("lfu-decay-time"),
 	})
 	r := &w.admission
 	r.mu.Lock()
-	r.evictionPolicy, r.evictionSamples, r.mayCompactHistory = policy, int(view.Int("maxmemory-samples")),
-		view.String("compaction") != "off"
-	r.evictsBySize = view.Bool("evict-by-size")
+	r.evictOptions = keyspace.EvictOptions{
+		Policy: policy, SamplesPerDB: int(view.Int("maxmemory-samples")), KeysMax: evictPerIteration,
+		PreferLargeKeys: view.Bool("evict-by-size"), Databases: view.EvictDatabases(),
+	}
+	r.mayCompactHistory, r.historyDiskBytesMax = view.String("compaction") != "off", limits.historyDiskBytesMax(view)
 	r.mu.Unlock()
 	r.headroomBytes.Store(0)
 	if policy == keyspace.NoEviction || limits.DataBytesMax == 0 {
@@ -123,6 +133,13 @@ func Growth(e *command.Spec, args [][]byte) int64 {
 	return n
 }
 
+// NeverFits reports whether a command stores an argument that is too large even for an empty cache.
+func (w *Writer) NeverFits(e *command.Spec, args [][]byte) bool {
+	limits := w.admission.limits.Load()
+	return limits != nil && e.Flags&command.DenyOOM != 0 &&
+		slices.ContainsFunc(args[1:], func(a []byte) bool { return int64(len(a)) > limits.keyBytesMax() })
+}
+
 // CheckAdmission decides whether a command may add the given number of bytes. It measures the data
 // only when writes have used up the headroom.
 func (w *Writer) CheckAdmission(growth int64) AdmissionDecision {
@@ -137,29 +154,48 @@ func (w *Writer) CheckAdmission(growth int64) AdmissionDecision {
 	if limits == nil {
 		return Admitted
 	}
-	r.mu.Lock()
-	policy := r.evictionPolicy
-	r.mu.Unlock()
-	applied, limit, evictable := int64(0), limits.DataBytesMax, false
-	if w.machine.RLock() {
-		space := w.machine.Space()
-		m := space.Store.DataMemory()
-		applied, limit, evictable = limits.countedBytes(m), limits.evictAt(m), space.Evictable(policy)
-	}
-	w.machine.RUnlock()
-	over := applied + inFlight - limit
-	r.headroomBytes.Store(-over)
+	o := w.measure(limits)
+	over := o.excess() + inFlight
+	r.headroomBytes.Store(-over - growth)
 	switch {
 	case over <= 0:
 		return Admitted
-	case evictable && !r.evictionExhausted.Load():
+	case inFlight <= o.inFlightMax() && w.canEvict():
 		return Admitted // PlanEvictions evicts keys before the write
 	case pending > 0:
 		return MustWait
-	case applied > limit:
+	case o.excess() > 0 && !w.canEvict():
 		return Refused
 	}
 	return Admitted
+}
+
+func (w *Writer) measure(limits *DataLimits) occupancy {
+	defer w.machine.RUnlock()
+	if !w.machine.RLock() {
+		return limits.occupancy(mvcc.DataMemory{})
+	}
+	return limits.occupancy(w.machine.Space().Store.DataMemory())
+}
+
+func (w *Writer) canEvict() bool {
+	r := &w.admission
+	r.mu.Lock()
+	options := r.evictOptions
+	r.mu.Unlock()
+	defer w.machine.RUnlock()
+	return w.machine.RLock() && !r.evictionExhausted.Load() && w.machine.Space().Evictable(options)
+}
+
+// EvictionDue reports whether this node is the leader, and should call Evict at once because the
+// data exceeds its limit by more than other members evict.
+func (w *Writer) EvictionDue() bool {
+	limits := w.admission.limits.Load()
+	if limits == nil || !w.replica.Leader().IsSelf {
+		return false
+	}
+	o := w.measure(limits)
+	return o.excess() > o.window() && w.canEvict()
 }
 
 // NotifyOnRelease arranges for wake to be called for a client when a reservation is released. It
@@ -209,6 +245,7 @@ func (w *Writer) Reserve(c *MemoryReservation, growth int64) *MemoryReservation 
 func (r *memoryAdmission) release(c *MemoryReservation) {
 	r.mu.Lock()
 	r.evictor.Release(c.evictedKeys)
+	r.evictingBytes -= c.evictedBytes
 	r.inFlightBytes.Add(-c.reservedBytes)
 	r.openReservations.Add(-1)
 	r.evictionExhausted.Store(false)
@@ -228,6 +265,10 @@ type EvictionRequests struct {
 func (f *EvictionRequests) add(db uint32, args [][]byte) {
 	f.encodedRequests = sm.AppendCommand(f.encodedRequests, db, args)
 	f.requestCount++
+}
+
+func (f *EvictionRequests) addCompaction(rev uint64) {
+	f.add(0, [][]byte{[]byte("COMPACT"), strconv.AppendUint(nil, rev, 10)})
 }
 
 // addTo adds the requests to a batch. Their ops have no owner, so their replies are dropped.
@@ -260,34 +301,47 @@ func (w *Writer) PlanEvictions(c *MemoryReservation, writes int) (f EvictionRequ
 	}
 	space := w.machine.Space()
 	m := space.Store.DataMemory()
-	written, limit := c.reservedBytes, limits.evictAt(m)
-	over := limits.countedBytes(m) + r.inFlightBytes.Load() - limit
-	if over > 0 {
-		want := over + limits.ResidentBytesMax/marginShare
-		c.evictedKeys = r.evictor.Choose(space, keyspace.EvictOptions{
-			Policy: r.evictionPolicy, SamplesPerDB: r.evictionSamples, NowMillis: w.clock.Estimate(), RandomSeed: rand.Uint64(),
-			BytesToFree: want, KeysMax: evictPerIteration,
-			PreferLargeKeys: r.evictsBySize,
-		})
-		var freed int64
+	o, inFlight := limits.occupancy(m), r.inFlightBytes.Load()
+	if needed := o.bytesToEvict(inFlight, w.replica.Leader().IsSelf) - r.evictingBytes; needed > 0 {
+		options := r.evictOptions
+		options.NowMillis, options.RandomSeed = w.clock.Estimate(), rand.Uint64()
+		options.BytesToFree, options.IndexOnly = needed+limits.ResidentBytesMax/marginShare, o.indexOnly
+		c.evictedKeys = r.evictor.Choose(space, options)
 		for _, v := range c.evictedKeys {
-			freed += v.SizeBytes
+			c.evictedBytes += v.SizeBytes
 		}
-		c.reservedBytes -= freed
-		r.inFlightBytes.Add(-freed)
-		over -= freed
-		r.evictionExhausted.Store(over > 0 && len(c.evictedKeys) < evictPerIteration)
+		r.evictingBytes += c.evictedBytes
+		r.evictionExhausted.Store(c.evictedBytes < needed && len(c.evictedKeys) < evictPerIteration)
 	}
-	r.headroomBytes.Store(-over)
+	r.headroomBytes.Store(min(r.evictingBytes-o.excess(), o.inFlightMax()) - inFlight)
 	if r.mayCompactHistory {
-		excess := m.Size() + r.inFlightBytes.Load() - min(limit, limits.ResidentBytesMax)
-		if garbage := w.compactHistory(&f, space.Store, m.HistoryBytes, excess, limits.ResidentBytesMax); garbage > 0 {
+		excess := m.Size() + inFlight - r.evictingBytes - min(o.limitBytes, limits.ResidentBytesMax)
+		garbage := w.compactHistory(&f, space.Store, m.HistoryBytes, excess, limits.ResidentBytesMax)
+		if garbage = max(garbage, w.compactDiskHistory(&f, space.Store)); garbage > 0 {
 			f.add(0, CompactStep(freeVersionsBase+freeVersionsPerWrite*(writes+len(c.evictedKeys))+extraVersionsToFree(garbage, excess,
-				written)))
+				c.reservedBytes)))
 		}
 	}
 	f.addVictims(c.evictedKeys)
 	return f
+}
+
+// compactDiskHistory is compactHistory for the size of history on disk. An old version of a string
+// takes a few bytes of memory, whatever its length.
+func (w *Writer) compactDiskHistory(f *EvictionRequests, store *mvcc.Store) (garbage int64) {
+	limit := w.admission.historyDiskBytesMax
+	if store.HistoryDiskBytes() <= limit {
+		return 0
+	}
+	if garbage = int64(store.Garbage()); garbage > 0 { // it is part of the size
+		return garbage
+	}
+	rev := min(store.RevisionBeforeBytes(limit/8*7), w.admission.pinnedRev.Load())
+	if rev <= store.Compacted() {
+		return 0
+	}
+	f.addCompaction(rev)
+	return int64(store.History().VersionCount)
 }
 
 // compactHistory compacts as many bytes of history as the data exceeds its limit by, but retains a
@@ -310,7 +364,7 @@ func (w *Writer) compactHistory(f *EvictionRequests, store *mvcc.Store, historyB
 			rev = min(rev, max(pinned, revisionRetaining(w.pinnedBytesMax(limit))))
 		}
 		if rev > store.Compacted() {
-			f.add(0, [][]byte{[]byte("COMPACT"), strconv.AppendUint(nil, rev, 10)})
+			f.addCompaction(rev)
 			garbage += retained
 		}
 	}

@@ -116,7 +116,17 @@ func (w *Writer) configure([]string) {
 	w.configureAdmission(w.conf.View())
 	if b := w.startedBatcher.Load(); b != nil {
 		b.SetWriteTimeout(w.Timeout())
+		w.limitLog()
 	}
+}
+
+// limitLog keeps the Raft log of a cache in proportion to its data.
+func (w *Writer) limitLog() {
+	var size int64
+	if limits := w.admission.limits.Load(); limits != nil {
+		size = limits.DataBytesMax
+	}
+	w.replica.LimitLog(uint64(size))
 }
 
 // Timeout returns how long a write may wait for a quorum.
@@ -140,6 +150,7 @@ func (w *Writer) Start(machine *sm.Machine, rep *replica.Replica) {
 		BatchDelay:        replica.BatchDelay{CommitTimeFraction: 5, DelayMax: time.Millisecond},
 	})
 	w.startedBatcher.Store(w.Batcher)
+	w.limitLog()
 	w.syncedReplica.Store(rep)
 	rep.StartDeferringSyncs()
 }

@@ -2,6 +2,7 @@ package commit
 
 import (
 	"cmp"
+	"math"
 
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/mvcc"
@@ -10,6 +11,16 @@ import (
 // indexPercentMax is how much of maxmemory the data that cannot be offloaded may take under
 // max-data-size. The rest is for the engine's caches and for values that are in use.
 const indexPercentMax = 75
+
+const (
+	windowShare      = 64        // the divisor of a limit that gives occupancy.window
+	inFlightBytesMin = 256 << 10 // writes that a full cache of any size may have in flight, so that a pipeline shares its syncs
+
+	// By default, the history of a cache takes at most 1/historyDiskShare of its size on disk, or
+	// historyDiskBytesMin if that is more.
+	historyDiskShare    = 4
+	historyDiskBytesMin = 16 << 20
+)
 
 // DataLimits are the limits that maxmemory and max-data-size set. Both are 0 if neither is set.
 type DataLimits struct {
@@ -27,23 +38,58 @@ func LimitsOf(view *conf.View) DataLimits {
 // ExceedsMemory reports whether the data may be larger than memory.
 func (l DataLimits) ExceedsMemory() bool { return l.DataBytesMax > l.ResidentBytesMax }
 
-// evictAt returns the size of the data above which keys are evicted. That is DataBytesMax, unless
-// the parts of the data that cannot be offloaded, such as key names and members of sets, would fill
-// the memory first. A search index is such a part only when it is complete, since it may turn out
-// to be too large.
-func (l DataLimits) evictAt(m mvcc.DataMemory) int64 {
-	index := m.UsedBytes - m.OffloadableBytes - m.HistoryBytes - m.BuildingSearchBytes
-	if !l.ExceedsMemory() || index <= 0 {
-		return l.DataBytesMax
+// keyBytesMax returns the size of the largest key that fits next to the retained history.
+func (l DataLimits) keyBytesMax() int64 { return l.DataBytesMax - l.ResidentBytesMax/historyShare }
+
+// occupancy compares the applied data with one of its limits.
+type occupancy struct {
+	usedBytes, limitBytes int64
+	indexOnly             bool // both count only what cannot be offloaded
+}
+
+// occupancy returns the limit to which the data is closest. That is DataBytesMax, unless the part
+// of the data that cannot be offloaded fills the memory first.
+func (l DataLimits) occupancy(m mvcc.DataMemory) occupancy {
+	data := occupancy{l.countedBytes(m), l.DataBytesMax, false}
+	index := occupancy{m.IndexBytes(), max(1, l.ResidentBytesMax/100*indexPercentMax), true}
+	if l.ExceedsMemory() && ratio(index.usedBytes, index.limitBytes) > ratio(data.usedBytes, data.limitBytes) {
+		return index
 	}
-	if fits := float64(l.countedBytes(m)) * ratio(l.ResidentBytesMax, index) * indexPercentMax / 100; fits < float64(l.DataBytesMax) {
-		return int64(fits)
+	return data
+}
+
+// excess is negative if there is free space.
+func (o occupancy) excess() int64 { return o.usedBytes - o.limitBytes }
+
+// window returns how many bytes a member may evict without knowing that they are needed.
+func (o occupancy) window() int64 { return o.limitBytes / windowShare }
+
+// inFlightMax returns the size of a member's writes in flight above which further ones wait.
+func (o occupancy) inFlightMax() int64 {
+	return max(-o.excess(), 0) + max(o.window(), inFlightBytesMin)
+}
+
+// bytesToEvict returns how many bytes of evictions a member should have in flight, given the size
+// of its writes in flight. The result is negative if there is free space.
+func (o occupancy) bytesToEvict(inFlight int64, isLeader bool) int64 {
+	excess := o.excess()
+	if !isLeader {
+		excess = min(excess, o.window())
 	}
-	return l.DataBytesMax
+	return excess + min(inFlight, o.window())
 }
 
 // countedBytes returns how many bytes of the data count toward the limit: all except the history
 // that compactHistory will free.
 func (l DataLimits) countedBytes(m mvcc.DataMemory) int64 {
 	return m.Size() - m.HistoryBytes + min(m.HistoryBytes, l.ResidentBytesMax/historyShare)
+}
+
+// historyDiskBytesMax returns how much history a cache retains on disk for readers that have not
+// pinned it. It sets no limit if the operator has chosen one.
+func (l DataLimits) historyDiskBytesMax(view *conf.View) int64 {
+	if !view.IsDefault("history-max-bytes") {
+		return math.MaxInt64
+	}
+	return max(l.DataBytesMax/historyDiskShare, historyDiskBytesMin)
 }

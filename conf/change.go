@@ -78,13 +78,31 @@ func (s *Set) change(by changeRequester, pairs [][2]string, review Review) error
 	if err != nil {
 		return err
 	}
+	s.publish(next, changed)
+	return nil
+}
+
+// SetAvailableMemory sets the number of bytes to which a percentage in maxmemory refers.
+func (s *Set) SetAvailableMemory(bytes int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	next := *s.View()
+	next.availableMemory = bytes
+	var changed []string
+	if next.Bytes("maxmemory") != s.Bytes("maxmemory") {
+		changed = []string{"maxmemory"}
+	}
+	s.publish(&next, changed)
+}
+
+// publish puts a view into effect. The caller holds mu.
+func (s *Set) publish(next *View, changed []string) {
 	s.currentView.Store(next)
 	if len(changed) > 0 {
 		for _, f := range s.changeSubscribers {
 			f(slices.Clone(changed))
 		}
 	}
-	return nil
 }
 
 // validate returns the view with pairs applied and the names that changed, if the table and review
@@ -141,7 +159,7 @@ func (v *View) withChanges(by changeRequester, pairs [][2]string) (*View, []stri
 			return nil, nil, setError(pair[0], "duplicate parameter")
 		}
 	}
-	next := &View{catalog: v.catalog, values: slices.Clone(v.values)}
+	next := &View{catalog: v.catalog, values: slices.Clone(v.values), availableMemory: v.availableMemory}
 	var changed []string
 	for i, row := range rows {
 		d := &v.catalog.directives[row]

@@ -38,6 +38,8 @@ type Set struct {
 type View struct {
 	catalog *directiveCatalog
 	values  []directiveValue // indexed like catalog.directives
+
+	availableMemory int64 // bytes: see Set.SetAvailableMemory
 }
 
 // Default returns the configuration of a node without options or a file.
@@ -138,7 +140,23 @@ func (v *View) read(name string, kinds ...Kind) directiveValue {
 	if kind := v.catalog.directives[i].Kind; len(kinds) > 0 && !slices.Contains(kinds, kind) {
 		panic(fmt.Sprintf("conf: directive %s has kind %d", name, kind))
 	}
-	return v.values[i]
+	return v.resolve(v.values[i])
+}
+
+// resolve converts a percentage of the available memory to bytes.
+func (v *View) resolve(value directiveValue) directiveValue {
+	if value.percent > 0 {
+		value.number = v.availableMemory / 100 * value.percent
+		value.canonicalText = strconv.FormatInt(value.number, 10)
+	}
+	return value
+}
+
+// IsDefault reports whether a directive has its default value.
+func (v *View) IsDefault(name string) bool {
+	d, _ := v.Lookup(name)
+	standard, err := d.parseText(d.Default)
+	return err == nil && v.read(name) == standard
 }
 
 // Bool reads a Bool.
@@ -180,10 +198,14 @@ func (v *View) KeyEvents() string {
 }
 
 // Canonical returns a value of any kind as text, without loss. It differs from String for
-// notify-keyspace-events, which CONFIG GET shows as A whether or not the class n is set.
+// notify-keyspace-events, which CONFIG GET shows as A whether or not the class n is set, and for a
+// percentage in maxmemory, which it shows as bytes.
 func (v *View) Canonical(name string) string {
 	if d, ok := v.Lookup(name); ok && d.Kind == KeyEvents {
 		return v.KeyEvents()
+	}
+	if percent := v.read(name).percent; percent > 0 {
+		return strconv.FormatInt(percent, 10) + "%"
 	}
 	return v.String(name)
 }
@@ -253,7 +275,7 @@ func (v *View) Get(patterns ...[]byte) [][2]string {
 	add := func(shown, name string) {
 		if !seen[name] {
 			seen[name] = true
-			found = append(found, [2]string{shown, v.values[v.catalog.indexByName[name]].canonicalText})
+			found = append(found, [2]string{shown, v.String(name)})
 		}
 	}
 	for _, pattern := range patterns {

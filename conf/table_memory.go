@@ -1,6 +1,11 @@
 package conf
 
-import "math"
+import (
+	"errors"
+	"math"
+	"strconv"
+	"strings"
+)
 
 const (
 	whyLazyfree = "No command waits until memory is freed."
@@ -31,14 +36,18 @@ func memoryDirectives() []Directive {
 			Meaning: Active,
 			Summary: "Keys that this node remembers for the caches of clients (CLIENT TRACKING); beyond it, clients are asked to drop " +
 				"some. 0 sets no limit."},
-		{Name: "maxmemory", Kind: Memory, Default: "0", Scope: Cluster, Mutable: true, Meaning: Active,
+		{Name: "maxmemory", Kind: Memory, allowsPercent: true, Default: "0", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Memory for data. Beyond it keys are evicted; with noeviction or a larger max-data-size, values leave memory " +
-				"and stay on disk only. 0 sets no limit."},
+				"and stay on disk only. A percentage such as 70% refers to the container or machine of the member with the " +
+				"least memory. 0 sets no limit."},
 		{Name: "maxmemory-policy", Kind: Enum, Default: "noeviction", Scope: Cluster, Mutable: true, Meaning: Active,
 			Values: []string{"volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl", "allkeys-lru", "allkeys-lfu",
-				"allkeys-random", "noeviction"},
+				"allkeys-random", "noeviction", "volatile-lrm", "allkeys-lrm", "volatile-adaptive", "allkeys-adaptive"}, newerValues: 4,
 			Summary: "Which keys are evicted beyond maxmemory. With noeviction none is: values leave memory, and are read from disk " +
 				"when they are needed."},
+		{Name: "evict-databases", Kind: String, Scope: Cluster, Mutable: true, Meaning: Active,
+			validate: func(text string) error { _, err := parseDatabases(text); return err },
+			Summary:  "Numbers of the databases from which keys may be evicted, separated by commas. Empty means all."},
 		{Name: "maxmemory-samples", Kind: Integer, Min: 1, Max: math.MaxInt32, Default: "5", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Number of keys of each database that are compared for every evicted key."},
 		{Name: "maxmemory-eviction-tenacity", Kind: Integer, Max: 100, Default: "10", Scope: Node, Mutable: true,
@@ -78,4 +87,38 @@ func memoryDirectives() []Directive {
 		{Name: "active-defrag-ignore-bytes", Kind: Memory, Min: 1, Max: math.MaxInt64, Default: "100mb", Scope: Node, Mutable: true,
 			Meaning: AcceptedWithNotice, Why: whyDefrag},
 	}
+}
+
+func parseDatabases(text string) (databases []uint32, err error) {
+	if text == "" {
+		return nil, nil
+	}
+	for word := range strings.SplitSeq(text, ",") {
+		db, err := strconv.ParseUint(word, 10, 31)
+		if err != nil {
+			return nil, errors.New("argument must be database numbers separated by commas, such as 0,2")
+		}
+		databases = append(databases, uint32(db))
+	}
+	return databases, nil
+}
+
+// EvictDatabases reads evict-databases. An empty result means all databases.
+func (v *View) EvictDatabases() []uint32 {
+	databases, _ := parseDatabases(v.String("evict-databases")) // it was validated
+	return databases
+}
+
+// Fallback returns the closest value that releases up to 0.4.0 accept for a canonical value of a
+// directive. extended is false if they accept all values of that directive.
+func (v *View) Fallback(name, value string) (fallback string, extended bool) {
+	switch name {
+	case "maxmemory":
+		d, _ := v.Lookup(name)
+		parsed, _ := d.parseNumber(value) // it is canonical
+		return v.resolve(parsed).canonicalText, true
+	case "maxmemory-policy":
+		return strings.NewReplacer("-lrm", "-lru", "-adaptive", "-lru").Replace(value), true
+	}
+	return value, false
 }

@@ -21,6 +21,8 @@ type directiveValue struct {
 	// of Bool (0, 1), numbers, Duration (milliseconds), MemoryShare (negative: a percentage),
 	// KeyEvents (a bit per letter)
 	number int64
+
+	percent int64 // replaces number for a Memory that is given as a percentage
 }
 
 // The texts are Redis'.
@@ -102,6 +104,11 @@ func needsUnit(millis int64) bool {
 func shortens(old, next int64) bool { return next != 0 && (old == 0 || next < old) }
 
 func (d *Directive) parseNumber(s string) (directiveValue, error) {
+	if digits, found := strings.CutSuffix(s, "%"); found && d.allowsPercent {
+		if percent, ok := parseInteger(digits); ok && percent >= 1 && percent <= 100 {
+			return directiveValue{canonicalText: s, percent: percent}, nil
+		}
+	}
 	n, err := d.readNumber(s)
 	if err != nil {
 		return directiveValue{}, err
@@ -218,7 +225,7 @@ func (d *Directive) parseFlags(words []string) (directiveValue, error) {
 }
 
 func (d *Directive) notOneOf() error {
-	return errors.New("argument(s) must be one of the following: " + strings.Join(d.Values, ", "))
+	return errors.New("argument(s) must be one of the following: " + strings.Join(d.Values[:len(d.Values)-d.newerValues], ", "))
 }
 
 func parseSavePoints(words []string, old directiveValue) (directiveValue, error) {

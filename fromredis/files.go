@@ -146,7 +146,8 @@ func (n *Importer) Fill() func(*mvcc.Store) error {
 			view := n.Conf.View()
 			for _, d := range conf.Directives() {
 				if d.Scope == conf.Cluster {
-					f.Configure(d.Name, view.Canonical(d.Name))
+					value, _ := view.Fallback(d.Name, view.Canonical(d.Name)) // Group.LoadDirectives logs the exact value
+					f.Configure(d.Name, value)
 				}
 			}
 			_, err := source.ReadKeys(now, n.progress(), redisdir.KeyReceiver{OnKey: f.Key, OnString: f.String})

@@ -28,12 +28,14 @@ const (
 // EvictOptions say which keys to evict, and how many.
 type EvictOptions struct {
 	Policy          EvictionPolicy
-	SamplesPerDB    int    // keys sampled per database for each evicted key
-	NowMillis       int64  // this node's estimate of log time
-	RandomSeed      uint64 // for random choices
-	BytesToFree     int64  // to be freed
-	KeysMax         int    // number of keys at most
-	PreferLargeKeys bool   // under an LRU or LFU policy, large keys are evicted sooner
+	SamplesPerDB    int      // keys sampled per database for each evicted key
+	NowMillis       int64    // this node's estimate of log time
+	RandomSeed      uint64   // for random choices
+	BytesToFree     int64    // to be freed
+	KeysMax         int      // number of keys at most
+	PreferLargeKeys bool     // under a policy that scores keys, large keys are evicted sooner
+	IndexOnly       bool     // the size of a key is only the part that cannot be offloaded
+	Databases       []uint32 // from which keys may be evicted; empty means all
 }
 
 // EvictionVictim is a key chosen for eviction.
@@ -42,7 +44,7 @@ type EvictionVictim struct {
 	Key       []byte // a copy
 	KeyHandle mvcc.KeyHandle
 	ModRev    uint64 // the revision seen
-	SizeBytes int64  // its size: see mvcc.Store.KeySize
+	SizeBytes int64  // how much of BytesToFree it frees
 }
 
 // Evictor chooses keys. It belongs to one node, and to one goroutine at a time.
@@ -53,11 +55,12 @@ type Evictor struct {
 }
 
 type evictionCandidate struct {
-	score     int64
-	db        uint32
+	score     float64
 	keyHandle mvcc.KeyHandle
 	modRev    uint64
 }
+
+func compareScores(a, b evictionCandidate) int { return cmp.Compare(a.score, b.score) }
 
 // victimSelection is the state of one call of Choose.
 type victimSelection struct {
@@ -75,28 +78,33 @@ type victimSelection struct {
 // Choose picks keys that free the requested number of bytes, or fewer if there are not enough keys.
 // It does not pick them again until Release is called for them. It needs the store's read lock.
 func (e *Evictor) Choose(s *Space, o EvictOptions) []EvictionVictim {
-	c := victimSelection{Evictor: e, space: s, o: o, lfuDecayMinutes: s.AccessTracking.load().LFUDecayMinutes, random: rng{o.RandomSeed},
-		view: s.Store.View()}
-	for _, b := range c.view.Databases() {
-		if c.count(b.Keyspace) > 0 && !s.exemptFromEviction(o.Policy, b.Database) {
-			c.dbs = append(c.dbs, b)
-		}
-	}
+	c := s.newVictimSelection(e, o)
 	if e.pendingVictimRevs == nil {
 		e.pendingVictimRevs = map[mvcc.KeyHandle]uint64{}
 	}
 	if len(c.dbs) == 0 {
 		return nil
 	}
+	c.chooseOversized()
 	switch o.Policy {
 	case VolatileTTL:
 		c.chooseByDeadline()
 	case AllKeysRandom, VolatileRandom:
 		c.chooseRandom()
-	case AllKeysLRU, AllKeysLFU, VolatileLRU, VolatileLFU:
+	default:
 		c.chooseBySampling()
 	}
 	return c.victims
+}
+
+func (s *Space) newVictimSelection(e *Evictor, o EvictOptions) victimSelection {
+	c := victimSelection{Evictor: e, space: s, o: o, lfuDecayMinutes: s.AccessTracking.load().LFUDecayMinutes, random: rng{o.RandomSeed},
+		view: s.Store.View()}
+	c.dbs = slices.DeleteFunc(c.view.Databases(), func(b mvcc.DatabaseBinding) bool {
+		return o.Policy == NoEviction || c.count(b.Keyspace) == 0 || s.exemptFromEviction(o.Policy, b.Database) ||
+			len(o.Databases) > 0 && !slices.Contains(o.Databases, b.Database)
+	})
+	return c
 }
 
 // Release forgets victims whose request was applied, or never will be.
@@ -106,20 +114,9 @@ func (e *Evictor) Release(victims []EvictionVictim) {
 	}
 }
 
-// Evictable reports whether the policy allows any key to be evicted. It needs the store's read
+// Evictable reports whether the options allow any key to be evicted. It needs the store's read
 // lock.
-func (s *Space) Evictable(p EvictionPolicy) bool {
-	if p == NoEviction {
-		return false
-	}
-	if p.Volatile() {
-		return s.Volatile() > 0
-	}
-	v := s.Store.View()
-	return slices.ContainsFunc(v.Databases(), func(b mvcc.DatabaseBinding) bool {
-		return v.Len(b.Keyspace) > 0 && !s.exemptFromEviction(p, b.Database)
-	})
-}
+func (s *Space) Evictable(o EvictOptions) bool { return len(s.newVictimSelection(nil, o).dbs) > 0 }
 
 // count returns how many keys of the keyspace are evictable under the policy.
 func (c *victimSelection) count(ks mvcc.KeyspaceID) int {
@@ -136,13 +133,14 @@ func (c *victimSelection) enough() bool {
 	return c.victimBytes >= c.o.BytesToFree || len(c.victims) >= c.o.KeysMax
 }
 
-// addVictim makes a key a victim, unless it has changed since it was seen or is a victim already.
-func (c *victimSelection) addVictim(db uint32, ref mvcc.KeyHandle, mod uint64) bool {
-	_, it, ok := c.space.Store.ByRef(ref)
-	if !ok || it.ModRev.Main != mod || c.ineligible(it) || c.space.exemptFromEviction(c.o.Policy, db) {
+// addVictim makes a key a victim, unless it has changed since it was seen or is not evictable.
+func (c *victimSelection) addVictim(ref mvcc.KeyHandle, mod uint64) bool {
+	ks, it, ok := c.space.Store.ByRef(ref)
+	at := slices.IndexFunc(c.dbs, func(b mvcc.DatabaseBinding) bool { return b.Keyspace == ks })
+	if !ok || at < 0 || it.ModRev.Main != mod || c.ineligible(it) || c.o.Policy.Volatile() && !isVolatile(it) {
 		return false
 	}
-	v := EvictionVictim{DB: db, Key: slices.Clone(it.Key), KeyHandle: ref, ModRev: mod, SizeBytes: c.space.Store.KeySize(ref)}
+	v := EvictionVictim{DB: c.dbs[at].Database, Key: slices.Clone(it.Key), KeyHandle: ref, ModRev: mod, SizeBytes: c.size(ref)}
 	c.victims = append(c.victims, v)
 	c.victimBytes += v.SizeBytes
 	c.pendingVictimRevs[ref] = mod
@@ -154,8 +152,33 @@ func (c *victimSelection) ineligible(it mvcc.Item) bool {
 	return chosen && mod == it.ModRev.Main || !c.space.slotTable.ServesKey(it.Key)
 }
 
+// size estimates how many bytes the eviction of a key frees.
+func (c *victimSelection) size(ref mvcc.KeyHandle) int64 {
+	store := c.space.Store
+	if c.o.IndexOnly {
+		return store.KeyIndexBytes(ref) + store.SearchBytesPerKey()
+	}
+	return store.KeySize(ref) + store.SearchBytesPerKey()
+}
+
+// chooseOversized takes a key that would not fit even if all others were evicted.
+func (c *victimSelection) chooseOversized() {
+	limit := c.space.AccessTracking.load().KeyBytesMax
+	if limit == 0 {
+		return
+	}
+	ref := mvcc.KeyHandle(c.space.AccessTracking.oversizedKey.Load())
+	if _, it, ok := c.space.Store.ByRef(ref); ok && c.space.Store.KeySize(ref) > limit {
+		c.addVictim(ref, it.ModRev.Main)
+	}
+}
+
 // chooseBySampling picks victims among sampled keys, in the order of the policy.
 func (c *victimSelection) chooseBySampling() {
+	for i, k := range c.candidates { // they may have been read since the last selection
+		c.candidates[i].score = c.score(k.keyHandle, k.modRev)
+	}
+	slices.SortFunc(c.candidates, compareScores)
 	for tries := 0; !c.enough(); {
 		c.sample()
 		if c.takeBestCandidate() {
@@ -174,7 +197,7 @@ func (c *victimSelection) takeBestCandidate() bool {
 	for n := len(c.candidates); n > 0; n-- {
 		best := c.candidates[n-1]
 		c.candidates = c.candidates[:n-1]
-		if c.addVictim(best.db, best.keyHandle, best.modRev) {
+		if c.addVictim(best.keyHandle, best.modRev) {
 			return true
 		}
 	}
@@ -186,22 +209,22 @@ func (c *victimSelection) sample() {
 	for _, b := range c.dbs {
 		for range c.o.SamplesPerDB {
 			if it, ok := c.pick(b.Keyspace); ok {
-				c.consider(b.Database, it)
+				c.consider(it)
 			}
 		}
 	}
 }
 
 // consider puts a key into the pool if it is among the best candidates.
-func (c *victimSelection) consider(db uint32, it mvcc.Item) {
+func (c *victimSelection) consider(it mvcc.Item) {
 	if c.ineligible(it) {
 		return
 	}
-	k := evictionCandidate{c.score(it), db, it.KeyHandle, it.ModRev.Main}
+	k := evictionCandidate{c.score(it.KeyHandle, it.ModRev.Main), it.KeyHandle, it.ModRev.Main}
 	if slices.ContainsFunc(c.candidates, func(o evictionCandidate) bool { return o.keyHandle == k.keyHandle && o.modRev == k.modRev }) {
 		return
 	}
-	at, _ := slices.BinarySearchFunc(c.candidates, k, func(a, b evictionCandidate) int { return cmp.Compare(a.score, b.score) })
+	at, _ := slices.BinarySearchFunc(c.candidates, k, compareScores)
 	if len(c.candidates) < poolMax {
 		c.candidates = slices.Insert(c.candidates, at, k)
 	} else if at > 0 {
@@ -211,19 +234,24 @@ func (c *victimSelection) consider(db uint32, it mvcc.Item) {
 }
 
 // score returns a number that is higher the sooner the key should be evicted.
-func (c *victimSelection) score(it mvcc.Item) int64 {
-	u := c.space.accessInfoOf(it.KeyHandle, c.o.NowMillis)
-	switch lfu := c.o.Policy.LFU(); {
-	case lfu && c.o.PreferLargeKeys:
-		// The counter grows with the square root of the number of accesses.
-		uses := max(0, int64(u.frequency(c.o.NowMillis, c.lfuDecayMinutes))-lfuCounterInitial) + 1
-		return c.space.Store.KeySize(it.KeyHandle) * lfuCounterMax / (uses * uses)
-	case lfu:
-		return lfuCounterMax - int64(u.frequency(c.o.NowMillis, c.lfuDecayMinutes))
-	case c.o.PreferLargeKeys:
-		return c.space.Store.KeySize(it.KeyHandle) * ((c.o.NowMillis-u.lastAccessMillis)/1000 + 1)
+func (c *victimSelection) score(ref mvcc.KeyHandle, modRev uint64) float64 {
+	u, now, weight := c.space.accessInfoOf(ref, c.o.NowMillis), c.o.NowMillis, 1.0
+	if c.o.PreferLargeKeys {
+		weight = float64(c.size(ref))
 	}
-	return c.o.NowMillis - u.lastAccessMillis
+	switch p := c.o.Policy; {
+	case p.Adaptive():
+		return weight * u.adaptiveScore(now)
+	case p.LRM(): // revisions are exact, the same on all members, and survive a restart
+		return weight * float64(c.view.Revision()-modRev+1)
+	case p.LFU() && c.o.PreferLargeKeys:
+		// The counter grows with the square root of the number of accesses.
+		uses := max(0, int64(u.frequency(now, c.lfuDecayMinutes))-lfuCounterInitial) + 1
+		return weight / float64(uses*uses)
+	case p.LFU():
+		return float64(lfuCounterMax - u.frequency(now, c.lfuDecayMinutes))
+	}
+	return weight * float64((now-u.lastAccessMillis)/1000+1)
 }
 
 // pick returns a random key that is evictable under the policy. It may be a victim already.
@@ -262,7 +290,7 @@ func isVolatile(it mvcc.Item) bool { return it.LeaseID == 0 && it.DeadlineMillis
 func (c *victimSelection) scanCandidates() {
 	for _, b := range c.dbs {
 		c.inOrder(b, func(it mvcc.Item) bool {
-			c.consider(b.Database, it)
+			c.consider(it)
 			return len(c.candidates) < poolMax
 		})
 	}
@@ -286,7 +314,7 @@ func (c *victimSelection) chooseRandom() {
 	for tries := 0; !c.enough(); {
 		b := c.dbs[c.nextDB%len(c.dbs)]
 		c.nextDB++
-		if it, ok := c.pick(b.Keyspace); ok && c.addVictim(b.Database, it.KeyHandle, it.ModRev.Main) {
+		if it, ok := c.pick(b.Keyspace); ok && c.addVictim(it.KeyHandle, it.ModRev.Main) {
 			tries = 0
 		} else if tries++; tries > pickTries*len(c.dbs) {
 			c.candidates = c.candidates[:0]
@@ -304,14 +332,14 @@ func (c *victimSelection) chooseByDeadline() {
 	for _, b := range c.dbs {
 		left, bytes := c.o.KeysMax, int64(0)
 		c.inOrder(b, func(it mvcc.Item) bool {
-			list = append(list, evictionCandidate{it.DeadlineMillis, b.Database, it.KeyHandle, it.ModRev.Main})
-			left, bytes = left-1, bytes+c.space.Store.KeySize(it.KeyHandle)
+			list = append(list, evictionCandidate{float64(it.DeadlineMillis), it.KeyHandle, it.ModRev.Main})
+			left, bytes = left-1, bytes+c.size(it.KeyHandle)
 			return left > 0 && bytes < c.o.BytesToFree
 		})
 	}
-	slices.SortStableFunc(list, func(a, b evictionCandidate) int { return cmp.Compare(a.score, b.score) })
+	slices.SortStableFunc(list, compareScores)
 	for i := 0; i < len(list) && !c.enough(); i++ {
-		c.addVictim(list[i].db, list[i].keyHandle, list[i].modRev)
+		c.addVictim(list[i].keyHandle, list[i].modRev)
 	}
 }
 
@@ -322,6 +350,7 @@ func (tx *Tx) Evict(key []byte, mod uint64) bool {
 	if !ok || it.ModRev.Main != mod {
 		return false
 	}
+	tx.space.rememberEvicted(it.KeyHandle, tx.nowMillis)
 	tx.storeTx.Delete(tx.keyspace, key)
 	tx.space.EvictedKeyCount++
 	tx.Notify(ClassEvicted, "evicted", key)

@@ -12,9 +12,10 @@ import (
 // are available under any policy, and changing the policy loses nothing. The seconds wrap after 97
 // days: a key that is idle for longer looks more recent than it is.
 //
-// None of this is in the log or on disk, and no change in apply may depend on it. Reads are counted
-// by the node that answers them, which sends a sample to the others (evict_reads.go). Writes are
-// counted by every replica, using log time.
+// None of this is in the log or the store, and no change in apply may depend on it. Reads are
+// counted by the node that answers them, which sends a sample to the others (evict_reads.go).
+// Writes are counted by every replica, using log time. Each node saves its records for its next
+// startup (evict_saved.go).
 const (
 	accessClockBits   = 23
 	lfuCounterBits    = 8
@@ -30,9 +31,13 @@ const (
 	NoEviction EvictionPolicy = iota + 1
 	AllKeysLRU
 	AllKeysLFU
+	AllKeysLRM
+	AllKeysAdaptive
 	AllKeysRandom
 	VolatileLRU
 	VolatileLFU
+	VolatileLRM
+	VolatileAdaptive
 	VolatileRandom
 	VolatileTTL
 )
@@ -53,12 +58,20 @@ func (p EvictionPolicy) String() string {
 		return "allkeys-lru"
 	case AllKeysLFU:
 		return "allkeys-lfu"
+	case AllKeysLRM:
+		return "allkeys-lrm"
+	case AllKeysAdaptive:
+		return "allkeys-adaptive"
 	case AllKeysRandom:
 		return "allkeys-random"
 	case VolatileLRU:
 		return "volatile-lru"
 	case VolatileLFU:
 		return "volatile-lfu"
+	case VolatileLRM:
+		return "volatile-lrm"
+	case VolatileAdaptive:
+		return "volatile-adaptive"
 	case VolatileRandom:
 		return "volatile-random"
 	case VolatileTTL:
@@ -70,9 +83,14 @@ func (p EvictionPolicy) String() string {
 // Volatile reports whether only keys with a private deadline may be evicted.
 func (p EvictionPolicy) Volatile() bool { return p >= VolatileLRU }
 
-// LRU and LFU report how the policy orders keys.
-func (p EvictionPolicy) LRU() bool { return p == AllKeysLRU || p == VolatileLRU }
-func (p EvictionPolicy) LFU() bool { return p == AllKeysLFU || p == VolatileLFU }
+// LRU, LFU, LRM and Adaptive report how the policy orders keys.
+func (p EvictionPolicy) LRU() bool      { return p == AllKeysLRU || p == VolatileLRU }
+func (p EvictionPolicy) LFU() bool      { return p == AllKeysLFU || p == VolatileLFU }
+func (p EvictionPolicy) LRM() bool      { return p == AllKeysLRM || p == VolatileLRM }
+func (p EvictionPolicy) Adaptive() bool { return p == AllKeysAdaptive || p == VolatileAdaptive }
+
+// CountsReads reports whether reads of a key delay its eviction.
+func (p EvictionPolicy) CountsReads() bool { return p.LRU() || p.LFU() || p.Adaptive() }
 
 // AccessTracking holds one node's settings for recording and reporting key accesses. Nil means
 // Redis' defaults. It is safe for concurrent use.
@@ -80,6 +98,8 @@ type AccessTracking struct {
 	settings        atomic.Pointer[AccessSettings]
 	startedAtMillis atomic.Int64
 	sampledReads    readKeySample
+	oversizedKey    atomic.Uint32   // handle of the last key that a write has left above KeyBytesMax
+	evictedKeys     evictedKeyTable // used only by the apply goroutine
 }
 
 // AccessSettings are the directives of AccessTracking.
@@ -89,10 +109,16 @@ type AccessSettings struct {
 	SampleReads      bool  // reads are sampled for the other members: see evict_reads.go
 	LFULogFactor     int64 // lfu-log-factor
 	LFUDecayMinutes  int64 // lfu-decay-time; 0 means never
+	KeyBytesMax      int64 // a larger key cannot fit, and is evicted before all others; 0 means no limit
 }
 
 // Set replaces the directives.
-func (u *AccessTracking) Set(s AccessSettings) { u.settings.Store(&s) }
+func (u *AccessTracking) Set(s AccessSettings) {
+	if s.Policy.Adaptive() {
+		s.LFUDecayMinutes = 0 // idle time is part of the score
+	}
+	u.settings.Store(&s)
+}
 
 // Begin sets the log time at which this node started tracking. Keys without a later access count as
 // accessed at that time.
@@ -120,7 +146,10 @@ const accessAheadMax = 3600
 
 // accessInfoOf returns what the node has recorded for a key. now is the current time.
 func (s *Space) accessInfoOf(ref mvcc.KeyHandle, now int64) keyAccessInfo {
-	word := s.Store.Accessed(ref)
+	return s.decodeAccessInfo(s.Store.Accessed(ref), now)
+}
+
+func (s *Space) decodeAccessInfo(word uint32, now int64) keyAccessInfo {
 	if word == 0 {
 		u := keyAccessInfo{lastAccessMillis: now, lfuCounter: lfuCounterInitial}
 		if s.AccessTracking != nil {
@@ -140,15 +169,23 @@ func (s *Space) accessInfoOf(ref mvcc.KeyHandle, now int64) keyAccessInfo {
 // only the store's read lock.
 func (s *Space) recordAccess(ref mvcc.KeyHandle, now int64, seed uint64) (sample bool) {
 	o, last := s.AccessTracking.load(), s.accessInfoOf(ref, now)
-	counter := incrementLFU(last.frequency(now, o.LFUDecayMinutes), o.LFULogFactor, seed^uint64(ref))
+	counter := last.frequency(now, o.LFUDecayMinutes)
+	switch {
+	case !o.Policy.Adaptive():
+		counter = incrementLFU(counter, o.LFULogFactor, seed^uint64(ref))
+	case last.lastAccessMillis != now:
+		counter = adaptiveCounter(last.activeSeconds() + 1)
+	}
 	s.storeAccessInfo(ref, keyAccessInfo{now, counter})
 	return o.SampleReads && (last.lastAccessMillis != now || counter > last.lfuCounter && o.Policy.LFU())
 }
 
-// storeAccessInfo saves u for a key. It never stores 0, which means that there was no access.
-func (s *Space) storeAccessInfo(ref mvcc.KeyHandle, u keyAccessInfo) {
-	word := (uint32(u.lastAccessMillis/1000)<<lfuCounterBits | uint32(u.lfuCounter)) & (1<<(accessClockBits+lfuCounterBits) - 1)
-	s.Store.Access(ref, max(word, 1))
+// storeAccessInfo saves u for a key.
+func (s *Space) storeAccessInfo(ref mvcc.KeyHandle, u keyAccessInfo) { s.Store.Access(ref, u.encode()) }
+
+// encode never returns 0, which means that there was no access.
+func (u keyAccessInfo) encode() uint32 {
+	return max(1, (uint32(u.lastAccessMillis/1000)<<lfuCounterBits|uint32(u.lfuCounter))&(1<<(accessClockBits+lfuCounterBits)-1))
 }
 
 // frequency returns the counter after decay: it drops by one for each decay period since the last
@@ -186,11 +223,14 @@ func (tx *Tx) recordWriteAccess(c *mvcc.Change) {
 	}
 	switch {
 	case c.Kind == mvcc.ChangePut && !c.ExistedBefore:
-		tx.space.storeAccessInfo(c.KeyHandle, keyAccessInfo{tx.nowMillis, lfuCounterInitial})
+		tx.space.storeAccessInfo(c.KeyHandle, keyAccessInfo{tx.nowMillis, tx.space.initialCounter(c.KeyHandle)})
 	case c.KeyHandle != tx.lastAccessedKey:
 		tx.space.recordAccess(c.KeyHandle, tx.nowMillis, c.Rev.Main)
 	}
 	tx.lastAccessedKey = c.KeyHandle
+	if limit := tx.space.AccessTracking.load().KeyBytesMax; limit > 0 && tx.space.Store.KeySize(c.KeyHandle) > limit {
+		tx.space.AccessTracking.oversizedKey.Store(uint32(c.KeyHandle))
+	}
 }
 
 // idleMax is the longest idle time that SetIdle can set, in seconds: 90 days. The access clock
@@ -219,15 +259,17 @@ func (tx *Tx) updateAccessInfo(key []byte, set func(*keyAccessInfo)) {
 
 // recordAccess counts one access to an item, unless it is an old version.
 func (v *View) recordAccess(it mvcc.Item) {
-	if it.KeyHandle != 0 && !v.historical && !v.NoTouch {
-		if v.space.recordAccess(it.KeyHandle, v.estimatedNowMillis, v.RandomSeed) && !v.resultsMayBeStored {
-			v.space.AccessTracking.sampledReads.add(it.KeyHandle, v.RandomSeed)
-		}
+	switch s := v.space; {
+	case it.KeyHandle == 0 || v.historical || v.NoTouch:
+	case s.AccessTracking.load().Policy.LRM():
+		s.Store.Access(it.KeyHandle, s.Store.Accessed(it.KeyHandle)) // only keeps the value in memory
+	case s.recordAccess(it.KeyHandle, v.estimatedNowMillis, v.RandomSeed) && !v.resultsMayBeStored:
+		s.AccessTracking.sampledReads.add(it.KeyHandle, v.RandomSeed)
 	}
 }
 
 // IdleTime returns the milliseconds since the key was last accessed on this node, with a precision
-// of one second. A key that was not accessed since startup counts as accessed at startup.
+// of one second. A key without a recorded access counts as accessed at startup.
 func (v *View) IdleTime(it mvcc.Item) int64 {
 	if it.KeyHandle == 0 || v.resultsMayBeStored {
 		return 0

@@ -17,7 +17,8 @@ const (
 	// readSampleMax is how many keys the sample holds between two calls of TakeReads.
 	readSampleMax = 2048
 
-	sampledReadBytes = 10
+	keyIDBytes       = 9 // of the keyspace and the hash
+	sampledReadBytes = keyIDBytes + 1
 	readsPerLock     = 256 // keys handled per acquisition of the store's lock
 )
 
@@ -50,9 +51,7 @@ func (s *Space) TakeReads(now int64) (reads []byte) {
 		s.yieldAfter(int(i))
 		ref := mvcc.KeyHandle(sample.keyHandles[i].Load())
 		if ks, hash, ok := s.Store.NameHash(ref); ok {
-			reads = binary.BigEndian.AppendUint32(reads, uint32(ks))
-			reads = binary.BigEndian.AppendUint32(append(reads, byte(hash>>32)), uint32(hash))
-			reads = append(reads, s.accessInfoOf(ref, now).frequency(now, decay))
+			reads = append(appendKeyID(reads, ks, hash), s.accessInfoOf(ref, now).frequency(now, decay))
 		}
 	}
 	return reads
@@ -64,11 +63,20 @@ func (s *Space) ApplyReads(reads []byte, now int64) {
 	decay := s.AccessTracking.load().LFUDecayMinutes
 	for i := 0; len(reads) >= sampledReadBytes; i, reads = i+1, reads[sampledReadBytes:] {
 		s.yieldAfter(i)
-		ks, hash := binary.BigEndian.Uint32(reads), uint64(reads[4])<<32|uint64(binary.BigEndian.Uint32(reads[5:]))
-		s.Store.EachWithHash(mvcc.KeyspaceID(ks), hash, func(ref mvcc.KeyHandle) {
-			s.storeAccessInfo(ref, keyAccessInfo{now, max(reads[9], s.accessInfoOf(ref, now).frequency(now, decay))})
+		s.eachWithKeyID(reads, func(ref mvcc.KeyHandle) {
+			s.storeAccessInfo(ref, keyAccessInfo{now, max(reads[keyIDBytes], s.accessInfoOf(ref, now).frequency(now, decay))})
 		})
 	}
+}
+
+func appendKeyID(dst []byte, ks mvcc.KeyspaceID, hash uint64) []byte {
+	dst = binary.BigEndian.AppendUint32(dst, uint32(ks))
+	return binary.BigEndian.AppendUint32(append(dst, byte(hash>>32)), uint32(hash))
+}
+
+// eachWithKeyID calls fn with the live keys that match a result of appendKeyID.
+func (s *Space) eachWithKeyID(id []byte, fn func(mvcc.KeyHandle)) {
+	s.Store.EachWithHash(mvcc.KeyspaceID(binary.BigEndian.Uint32(id)), uint64(id[4])<<32|uint64(binary.BigEndian.Uint32(id[5:])), fn)
 }
 
 func (s *Space) yieldAfter(keys int) {

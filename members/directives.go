@@ -50,7 +50,7 @@ func (g *Group) LoadDirectives() error {
 	logged := map[string]string{}
 	open := g.machine.AwaitRLock() // the leader may be sending a snapshot just now
 	if open {
-		for _, p := range g.machine.Space().Config() {
+		for _, p := range decodeDirectives(g.machine.Space().Config()) {
 			logged[p[0]] = p[1]
 		}
 	}
@@ -90,7 +90,7 @@ func (g *Group) LoadDirectives() error {
 		g.Submit(ConfigRequest(updates), nil) // startup does not wait for it
 	}
 	if len(propose) > 0 {
-		if err := g.SubmitAndWait(ConfigRequest(propose)...); err != nil {
+		if err := g.SubmitAndWait(ConfigRequest(EncodeDirectives(view, propose))...); err != nil {
 			return err
 		}
 	}
@@ -165,9 +165,12 @@ func (g *Group) checkDatabaseCount() error {
 func (g *Group) SyncDirectives() {
 	var logged [][2]string
 	if g.machine.RLock() {
-		logged = g.machine.Space().Config()
+		logged = decodeDirectives(g.machine.Space().Config())
 	}
 	g.machine.RUnlock()
+	if len(logged) > 0 {
+		g.Conf.SetAvailableMemory(g.smallestMemory(logged))
+	}
 	view := g.Conf.View()
 	for _, p := range logged {
 		d, ok := view.Lookup(p[0])
@@ -180,6 +183,21 @@ func (g *Group) SyncDirectives() {
 	}
 }
 
+// smallestMemory returns the bytes of the member with the least memory, or 0 if none knows its own.
+func (g *Group) smallestMemory(logged [][2]string) int64 {
+	smallest := g.MemoryLimitBytes
+	for _, p := range logged {
+		node, ok := keyspace.ParseMemberMemoryDirective(p[0])
+		if !ok || node == g.replica.ID() {
+			continue
+		}
+		if bytes, _ := strconv.ParseInt(p[1], 10, 64); bytes > 0 && (smallest == 0 || bytes < smallest) {
+			smallest = bytes
+		}
+	}
+	return smallest
+}
+
 // adoptGroupSettings adopts the group's memory limits and Raft timing, whatever this node
 // was given. The same file or template may start the first member and one that joins years later,
 // after an operator has changed these values. It does the same for the directives that releases
@@ -188,7 +206,7 @@ func (g *Group) adoptGroupSettings(logged [][2]string) error {
 	view, defaults := g.Conf.View(), conf.Default().View()
 	var adopt [][2]string
 	for _, name := range []string{
-		"maxmemory", "maxmemory-policy", "max-data-size", "evict-by-size", "heartbeat-interval", "election-timeout",
+		"maxmemory", "maxmemory-policy", "max-data-size", "evict-by-size", "evict-databases", "heartbeat-interval", "election-timeout",
 		"list-max-listpack-size", "set-max-listpack-entries", "set-max-listpack-value",
 	} {
 		value := defaults.Canonical(name)

@@ -174,10 +174,11 @@ func isPermanent(err error) bool {
 
 // adoptCluster adopts what a member reported about its group.
 func (g *Group) adoptCluster(o *JoinPlan, h *HelloReply) error {
-	if err := g.adoptGroupSettings(h.SharedDirectives); err != nil {
+	directives := decodeDirectives(h.SharedDirectives)
+	if err := g.adoptGroupSettings(directives); err != nil {
 		return err
 	}
-	if err := errors.Join(g.checkSemantics(h), checkDirectivesMatch(g.Conf.View(), h.SharedDirectives)); err != nil {
+	if err := errors.Join(g.checkSemantics(h), checkDirectivesMatch(g.Conf.View(), directives)); err != nil {
 		return err
 	}
 	o.GroupID, o.ScanSeed, o.Timing = h.GroupID, h.ScanSeed, timingOf(g.Conf.View())

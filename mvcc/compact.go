@@ -253,12 +253,13 @@ func (s *Store) Garbage() int {
 
 // History reports how much history is retained. It needs RLock.
 func (s *Store) History() HistoryStats {
-	return HistoryStats{
-		VersionCount: s.retainedAfter(s.compactedRev),
-		DiskBytes: s.historyDiskBytes + int64(s.tombstones.len)*recordOverhead + int64(s.droppedKeyCount)*s.meanKeyBytes() +
-			s.deletedCollBytes - s.deletedCollBytesFreed + int64(s.droppedElementCount)*elementBytes,
-		OldestRev: s.compactedRev,
-	}
+	return HistoryStats{VersionCount: s.retainedAfter(s.compactedRev), DiskBytes: s.HistoryDiskBytes(), OldestRev: s.compactedRev}
+}
+
+// HistoryDiskBytes returns HistoryStats.DiskBytes. It only adds up counters, and needs RLock.
+func (s *Store) HistoryDiskBytes() int64 {
+	return s.historyDiskBytes + int64(s.tombstones.len)*recordOverhead + int64(s.droppedKeyCount)*s.meanKeyBytes() +
+		s.deletedCollBytes - s.deletedCollBytesFreed + int64(s.droppedElementCount)*elementBytes
 }
 
 // retainedAfter returns how many superseded versions, tombstones, dropped keys and elements of

@@ -3,6 +3,7 @@ package mvcc
 import (
 	"unsafe"
 
+	"github.com/redoubt-db/redoubt/mvcc/internal/ranked"
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
@@ -24,6 +25,13 @@ type DataMemory struct {
 // Size returns the memory that the data would take if all values were resident. It is about the
 // same on all members, so eviction is based on it.
 func (m DataMemory) Size() int64 { return m.UsedBytes + m.ColdBytes }
+
+// IndexBytes returns the memory of the live data that cannot be offloaded, such as key names and
+// members of sets. A search index counts only when it is complete, since it may turn out to be too
+// large.
+func (m DataMemory) IndexBytes() int64 {
+	return m.UsedBytes - m.OffloadableBytes - m.HistoryBytes - m.BuildingSearchBytes
+}
 
 // elementBytes estimates the size of an element's record where nothing has measured it.
 const elementBytes = 48
@@ -96,6 +104,27 @@ func (s *Store) KeySize(ref KeyHandle) int64 {
 	default:
 		return s.KeyMemory(ref) + int64(c.coldBytes())
 	}
+}
+
+// KeyIndexBytes estimates the part of KeyMemory that cannot be offloaded.
+func (s *Store) KeyIndexBytes(ref KeyHandle) int64 {
+	c := s.validCell(ref)
+	if c == nil {
+		return 0
+	}
+	if !c.collection() {
+		return s.KeyMemory(ref) - int64(c.valueBytes())
+	}
+	var values int64
+	if k := s.collection(c.handle()); hasValues(k) {
+		values = s.elementTrees.Bytes(k.elementTree) - int64(s.elementCount(k))*(elementBytes+ranked.ColdMin)
+	}
+	return s.KeyMemory(ref) - max(values, 0)
+}
+
+// SearchBytesPerKey returns the memory that search indexes take for an average key. It needs RLock.
+func (s *Store) SearchBytesPerKey() int64 {
+	return s.liveSearchBytes.Load() / max(1, s.cellArena.Stats().UsedSlots)
 }
 
 // valuesAndElements returns the memory of all values and elements, including those in history.

@@ -37,6 +37,24 @@ func (s *Store) Accessed(ref KeyHandle) uint32 {
 	return 0
 }
 
+// NextKey returns the handle of the first live key after a handle, in the order of memory. The
+// order begins and ends with 0. It needs RLock, which may be released between two calls.
+func (s *Store) NextKey(after KeyHandle) KeyHandle {
+	for {
+		after = KeyHandle(s.cellArena.Next(slab.SlotRef(after)))
+		if after == 0 {
+			return 0
+		}
+		if c := s.cell(uint32(after)); c.flags&cellUsed != 0 && c.live() {
+			return after
+		}
+	}
+}
+
+// KeyCount returns the number of keys in the index, including deleted ones that history retains. It
+// needs RLock.
+func (s *Store) KeyCount() int { return int(s.cellArena.Stats().UsedSlots) }
+
 // NameHash returns the keyspace of a key and the hash of its name, which identify it on all
 // replicas, apart from rare collisions. It returns false if the handle outlived its key. It needs
 // RLock.

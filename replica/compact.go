@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -16,6 +17,8 @@ const (
 	defaultCompactBytes = 256 << 20
 	defaultCompactEvery = 5 * time.Minute
 	defaultKeepBytes    = 64 << 20
+
+	limitedLogBytesMin = 16 << 20 // see LimitLog; the log is removed in segments of this size
 
 	markEvery       = 1 << 20 // bytes of log between two marks
 	unmarkedKeepMax = 10_000  // entries that stay while less than RetainedLogBytesMax was applied
@@ -39,6 +42,7 @@ type logCompactor struct {
 	wakeSent  bool
 	sizeMarks []logSizeMark // ascending; where in the log the last RetainedLogBytesMax begin
 	retention logRetention
+	bytesMax  uint64 // lowers CompactAfterBytes and RetainedLogBytesMax; 0 does not
 }
 
 type logSizeMark struct{ logIndex, appliedBytes uint64 }
@@ -46,6 +50,22 @@ type logSizeMark struct{ logIndex, appliedBytes uint64 }
 func newCompactor(r *Replica) *logCompactor {
 	return &logCompactor{replica: r, wake: make(chan struct{}, 1), freeDiskBytes: r.freeDisk}
 }
+
+// LimitLog keeps the log in proportion to a machine whose state never exceeds stateBytes; 0 means
+// that it has no such limit. A member that is further behind than that catches up faster with a
+// snapshot.
+func (r *Replica) LimitLog(stateBytes uint64) {
+	c := r.compactor
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.bytesMax = 0; stateBytes > 0 {
+		c.bytesMax = max(stateBytes/2, limitedLogBytesMin)
+	}
+	c.wakeIfDue()
+}
+
+// limited applies LimitLog to a size from the options. The caller holds mu.
+func (c *logCompactor) limited(bytes uint64) uint64 { return min(bytes, cmp.Or(c.bytesMax, bytes)) }
 
 // freeDisk returns no limit if the file system does not report one.
 func (r *Replica) freeDisk() uint64 {
@@ -70,7 +90,7 @@ func (c *logCompactor) appliedBatch(last uint64, bytes int) {
 
 // wakeIfDue wakes the compactor if enough was applied. The caller holds mu.
 func (c *logCompactor) wakeIfDue() {
-	if c.wakeSent || c.appliedBytes-c.bytesAtLastCompaction < c.replica.opts.CompactAfterBytes {
+	if c.wakeSent || c.appliedBytes-c.bytesAtLastCompaction < c.limited(c.replica.opts.CompactAfterBytes) {
 		return
 	}
 	c.wakeSent = true
@@ -202,7 +222,7 @@ func (c *logCompactor) trimIndex(snapshotIndex, neededIndex uint64) uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	drop := 0
-	for drop < len(c.sizeMarks) && c.appliedBytes-c.sizeMarks[drop].appliedBytes >= c.replica.opts.RetainedLogBytesMax &&
+	for drop < len(c.sizeMarks) && c.appliedBytes-c.sizeMarks[drop].appliedBytes >= c.limited(c.replica.opts.RetainedLogBytesMax) &&
 		c.sizeMarks[drop].logIndex < neededIndex && c.sizeMarks[drop].logIndex <= snapshotIndex {
 		drop++
 	}

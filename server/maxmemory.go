@@ -67,6 +67,32 @@ func (srv *Server) enforceMaxMemory() {
 		sizeMax > 0 && data.Size()-data.HistoryBytes > sizeMax))
 }
 
+// evictIfDue is called after entries were applied. Fast writers could add much data before the next
+// regular step of maintenance.
+func (srv *Server) evictIfDue() {
+	if !srv.startingUp.Load() && srv.writer.EvictionDue() {
+		srv.maintenance.wake()
+	}
+}
+
+// Even under a light load, a full node needs about processPercent of maxmemory plus processBytes.
+const (
+	processPercent = 110
+	processBytes   = 50 << 20
+)
+
+func (srv *Server) warnIfMaxMemoryTooHigh() {
+	view := srv.conf.View()
+	limit, fits := view.Bytes("maxmemory"), max(0, srv.memoryLimitBytes-processBytes)/processPercent*100
+	switch {
+	case limit == 0 && !view.IsDefault("maxmemory"):
+		srv.log.Warn("maxmemory is a percentage, but the size of this machine's memory is not known. Set it in bytes")
+	case srv.memoryLimitBytes > 0 && limit > fits:
+		srv.log.Warn("maxmemory leaves too little memory for the rest of the process, which may be killed when it is full. Lower maxmemory",
+			"maxmemory", limit, "available", srv.memoryLimitBytes, "at_most", fits)
+	}
+}
+
 // limitStartup is mvcc.Options.StartupLoadLimit, also for the store of a snapshot. The node adopts
 // the group's maxmemory only after it has applied its log, so until then that is taken from the
 // store.

@@ -97,12 +97,13 @@ var _ replica.Footprinter = machineAdapter{}
 // Apply applies committed entries.
 func (a machineAdapter) Apply(entries iter.Seq2[uint64, []byte]) error {
 	defer a.srv.notifyEtcd()
+	defer a.srv.evictIfDue()
 	return a.srv.clients.Apply(entries)
 }
 
 // Recover loads a snapshot.
 func (a machineAdapter) Recover(r io.Reader, stop <-chan struct{}) error {
-	if err := a.Machine.Recover(r, stop); err != nil {
+	if err := a.srv.preservingAccessStats(func() error { return a.Machine.Recover(r, stop) }); err != nil {
 		return err
 	}
 	a.srv.clients.Recovered()

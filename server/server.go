@@ -136,6 +136,7 @@ type Server struct {
 	recentLogLines console.RecentLogLines
 	peakMemory     peakMemoryBytes
 
+	accessStatsMu sync.Mutex  // held while accessStatsFile is written, and while a snapshot replaces the keys
 	defragRunning atomic.Bool // a pass of defragmentMemory is under way
 	maxMemoryMu   sync.Mutex  // so that enforceMaxMemory with old limits cannot finish after a call with new ones
 
@@ -155,6 +156,8 @@ func Open(o Options) (*Server, error) {
 		newestSemantics: cmp.Or(o.Semantics, sm.NewestSemantics), onShutdown: o.Shutdown, onFatal: o.Fatal, clientCapacity: o.ClientRoom,
 		writeErrors: writeErrorThrottle{log: o.Log}}
 	srv.captureLog()
+	srv.conf.SetAvailableMemory(srv.memoryLimitBytes)
+	srv.warnIfMaxMemoryTooHigh()
 	srv.console = console.New(consoleNode{srv}, srv.log)
 	srv.certificates.configChanged = make(chan struct{}, 1)
 	srv.diskSpace.Conf, srv.diskSpace.Log, srv.diskSpace.OnFull = srv.conf, srv.log, srv.onDiskFull
@@ -253,7 +256,9 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	}
 	srv.abortOrphanedJobs()
 	srv.writer.AccessTracking.Begin(srv.clock.Estimate())
+	srv.loadAccessStats()
 	srv.maintenance = startMaintenance(srv)
+	srv.maintenance.done.Go(srv.maintenance.keepAccessStatsSaved)
 	srv.group.CompareContent()
 	srv.group.AwaitTime()
 	srv.group.RaiseSemanticsIfSingleNode()
