@@ -167,6 +167,9 @@ func (s *Session) waitsForAdmission(e *commandEntry, args [][]byte) bool {
 	if !s.svc.writer.Evicts() || !s.authenticated {
 		return false
 	}
+	if s.outOfMemory = s.svc.writer.NeverFits(e.Spec, args); s.outOfMemory {
+		return false
+	}
 	grows := commit.Growth(e.Spec, args)
 	switch {
 	case s.multi != nil && e.name == "exec":

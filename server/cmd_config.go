@@ -75,6 +75,9 @@ func (srv *Server) configSet(s *clients.Session, args [][]byte) resp.Value {
 		if members.ValueBefore4(p[0], p[1]) != p[1] && srv.machine.Semantics() < uint64(keyspace.SemanticsOfRelease4) {
 			return resp.Error("ERR " + p[0] + " can be 0 only when all members run release 0.4.0 or later")
 		}
+		if p[0] == "evict-databases" && p[1] != "" && srv.machine.Semantics() < uint64(keyspace.SemanticsOfRelease5) {
+			return resp.Error("ERR evict-databases can be set only when all members run release 0.5.0 or later")
+		}
 	}
 	if password, ok := passwordOf(srv.conf, pairs); ok && srv.users.GroupSupportsUsers() {
 		return srv.setPassword(s, password, sharedPairs(srv.conf, changed), pairs)
@@ -212,7 +215,7 @@ func sharedPairs(set *conf.Set, pairs [][2]string) (shared [][2]string) {
 // Then all pairs are set on this node.
 func (srv *Server) setShared(s *clients.Session, shared, pairs [][2]string) resp.Value {
 	finish := s.Suspend()
-	srv.submitDirectives(shared, func(reply []byte, _ bool) {
+	srv.submitDirectives(members.EncodeDirectives(srv.conf.View(), shared), func(reply []byte, _ bool) {
 		errReply, failed := strings.CutPrefix(strings.TrimSpace(string(reply)), "-")
 		finish(func() resp.Value {
 			if failed {
@@ -255,6 +258,9 @@ func (srv *Server) applyConf(changed []string) {
 	if srv.maintenance != nil {
 		srv.maintenance.wake()
 	}
+	if slices.Contains(changed, "maxmemory") {
+		srv.warnIfMaxMemoryTooHigh()
+	}
 	if srv.machine != nil && slices.ContainsFunc(changed, limitsData) {
 		srv.enforceMaxMemory()
 	}
@@ -265,7 +271,7 @@ func (srv *Server) applyConf(changed []string) {
 func (srv *Server) setPassword(s *clients.Session, password string, shared, pairs [][2]string) resp.Value {
 	return s.ChangeUsers(func(now accounts.AppliedUsers) ([]keyspace.User, error) { return now.WithPassword(password) }, func() resp.Value {
 		if len(shared) > 0 {
-			srv.submitDirectives(shared, func([]byte, bool) {})
+			srv.submitDirectives(members.EncodeDirectives(srv.conf.View(), shared), func([]byte, bool) {})
 		}
 		return srv.setLocalAfterCommit(s, pairs)
 	})

@@ -86,6 +86,11 @@ func (s *clusterWideSnapshot) encode(users []keyspace.User) {
 		}
 		all.Directives = append(all.Directives, pair(d.Name, value))
 	}
+	for _, p := range s.directives {
+		if strings.HasPrefix(p[0], members.ExtendedPrefix) {
+			all.Directives = append(all.Directives, pair(p[0], p[1]))
+		}
+	}
 	s.encoded = slot.Encode(&all)
 	s.hash = xxhash.Sum64(s.encoded)
 	for i, d := range all.Directives {
