@@ -128,6 +128,7 @@ const (
 	// with ReadKey or WriteKey: all keys from this argument up to the next one; an empty one means
 	// no upper bound
 	Span
+	Prefix // with ReadKey or WriteKey: all keys that begin with this argument
 
 	notKey = Channel | Pattern | EveryKey
 )

@@ -27,6 +27,13 @@ func Generics() []Spec {
 			Arity: AtLeast(2), Keys: KeysFromTo(1, -1, 1).As("RM delete"), Flags: Fast | OnlyRemoves, ACLCategories: acl.Keyspace,
 			Tips:  tipsSum(),
 			Write: del, WriteSize: PerElement(1), ReplyIfNoOp: delNoOp},
+		{Name: "DELPREFIX", SinceVersion: "redoubt", DocGroup: "redoubt", SemanticsMin: keyspace.SemanticsOfRelease5,
+			Syntax:     "prefix",
+			Summary:    "Delete all keys that begin with a prefix, in one revision.",
+			Complexity: "O(log(N)+M) with N being the number of keys and M the number of keys deleted.",
+			Arity:      Exactly(2), Keys: KeyPositions{RangePermissions: writesPrefix}, Flags: OnlyRemoves | Flushes,
+			ACLCategories: acl.Keyspace, Tips: []string{"request_policy:all_shards", "response_policy:agg_sum"},
+			Write: delPrefix, WriteSize: DataDependent()},
 		{Name: "EXISTS", SinceVersion: "1.0.0", DocGroup: "generic",
 			Syntax:     "key [key ...]",
 			Summary:    "Determine if a key exists",
@@ -121,10 +128,29 @@ func Generics() []Spec {
 // tipsSum returns the hints for commands on several keys that reply with a count.
 func tipsSum() []string { return []string{"request_policy:multi_shard", "response_policy:agg_sum"} }
 
-func del(c *WriteCall) (resp.Value, error) {
+func del(c *WriteCall) (resp.Value, error) { return c.deleteKeys(c.From(1)) }
+
+// errEmptyPrefix protects the database from a client that has not set its prefix.
+const errEmptyPrefix Error = "ERR the prefix is empty; use FLUSHDB to delete all keys"
+
+func delPrefix(c *WriteCall) (resp.Value, error) {
+	if len(c.At(1)) == 0 {
+		return resp.None, errEmptyPrefix
+	}
+	return c.deleteKeys(c.Tx.KeysToDelete(c.At(1)))
+}
+
+func writesPrefix(argv [][]byte) []acl.Use {
+	if len(argv) < 2 {
+		return nil
+	}
+	return []acl.Use{{At: 1, For: acl.WriteKey | acl.Prefix}}
+}
+
+func (c *WriteCall) deleteKeys(keys [][]byte) (resp.Value, error) {
 	n := 0
-	c.Tx.ReserveKeys(c.Len() - 1)
-	for _, key := range c.From(1) {
+	c.Tx.ReserveKeys(len(keys))
+	for _, key := range keys {
 		if c.Tx.Delete(key) {
 			c.Tx.Notify(keyspace.ClassGeneric, "del", key)
 			n++

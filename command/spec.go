@@ -168,7 +168,7 @@ const (
 	ReadsStrings   // needs the values of the strings at its keys, so cold ones are loaded before it runs
 	ReturnsAll     // the reply may be as large as the collections at its keys
 	ReturnsRange   // like ReturnsAll if arguments 2 and 3 are the indexes 0 and -1
-	Flushes        // empties whole databases, so it waits while slots move to another shard
+	Flushes        // deletes keys of all slots, so it waits while slots move to another shard
 	AllowOnReplica // a write that leaves the current data alone, so a replica group accepts it
 	AnyType        // may create a key of any type, and so unblock any client
 	BlockOption    // has the arguments of XREAD or XREADGROUP, and blocks only with BLOCK

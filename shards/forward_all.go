@@ -14,7 +14,7 @@ import (
 var ForAll = map[string]func(*Forwarder, *slot.Table, *ForwardedRequest) resp.Value{
 	"dbsize": fanOut(concatReplies), "keys": fanOut(concatReplies), "randomkey": fanOut(anyKey), "scan": (*Forwarder).scan,
 	"flushall": fanOut(firstReply), "flushdb": fanOut(firstReply), "script|load": fanOut(firstReply), "script|flush": fanOut(firstReply),
-	"script|exists": fanOut(andReplies),
+	"script|exists": fanOut(andReplies), "delprefix": fanOut(concatReplies),
 }
 
 // fanOut returns a function that sends a request to each shard, and combines their replies.

@@ -101,6 +101,7 @@ func TestScratchRunsWhatNeedsWholeDatabases(t *testing.T) {
 		"end until c=='0' "
 	for _, script := range []string{
 		"local k=redis.call('KEYS','k*') for i=1,#k do redis.call('DEL',k[i]) end return redis.call('KEYS','*')",
+		"redis.call('SET','k1x',1) local n={} for i,p in ipairs{'k1','go','h','s','k'} do n[i]=redis.call('DELPREFIX',p) end return n",
 		fmt.Sprintf(scan, "redis.call('DEL',k)") + "return {all,redis.call('DBSIZE')}",
 		"for i=1,2000,2 do redis.call('DEL','k'..i) redis.call('SET','k'..i..'x',1) end " + fmt.Sprintf(scan, "") +
 			"return {all,redis.call('DBSIZE')}",

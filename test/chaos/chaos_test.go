@@ -82,7 +82,7 @@ type workload struct {
 func workloads() []workload {
 	// followers records where the round begins
 	return []workload{followers(), counters(), freshReads(), objects(), bank(), queues(), expiry(), leases(), buckets(), caches(),
-		searches(), etcdWatches(), etcdLocks()}
+		prefixes(), searches(), etcdWatches(), etcdLocks()}
 }
 
 func (tr *harness) now() time.Duration { return time.Since(tr.began) }
@@ -128,6 +128,9 @@ func TestChaos(t *testing.T) {
 	tr := &harness{T: t, stop: make(chan struct{}), faultMax: 2 * time.Second, began: time.Now(), trap: &trap{},
 		kinds: tally{}, outcomes: tally{}, faults: tally{}}
 	tr.workloads = slices.DeleteFunc(workloads(), func(w workload) bool { return !named(w.name, *work) })
+	if *mixed != "" || *sharded { // older releases lack DELPREFIX, and it is atomic only within a shard
+		tr.workloads = slices.DeleteFunc(tr.workloads, func(w workload) bool { return w.name == "prefixes" })
+	}
 	tr.form()
 	if tr.shards = []*harness{tr}; *sharded {
 		tr.addShard()

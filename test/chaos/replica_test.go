@@ -53,7 +53,7 @@ func sourceOptions() []string {
 	if !*replicated {
 		return nil
 	}
-	return []string{"--maxmemory", sourceMemory, "--maxmemory-policy", "volatile-lru"}
+	return []string{"--maxmemory", sourceMemory, "--maxmemory-policy", "volatile-adaptive"}
 }
 
 // addReplicaGroup fills the first group until it evicts, and starts the second.
