@@ -1,6 +1,10 @@
 package keyspace
 
-import "github.com/redoubt-db/redoubt/mvcc"
+import (
+	"bytes"
+
+	"github.com/redoubt-db/redoubt/mvcc"
+)
 
 // Reading an element from disk costs a few hundred steps. A write cannot be charged for that,
 // because members differ in what they have in memory. Instead, a request with several commands
@@ -40,6 +44,19 @@ func (b *StepBudget) coldValue(e *mvcc.Element, load func(*mvcc.Element) ([]byte
 	if size := len(value) + coldOverhead; caches && b.coldValueCache.cachedBytes+size <= coldBytesMax {
 		b.coldValueCache.valuesByRecordRev[record], b.coldValueCache.cachedBytes = value[:len(value):len(value)],
 			b.coldValueCache.cachedBytes+size
+	}
+	return value
+}
+
+// loadElement returns the value of a cold element, and adds it to Loaded. The store ignores it if
+// the element is not that of the key which was accessed last.
+func (v *View) loadElement(c *mvcc.Collection, e *mvcc.Element) []byte {
+	value := v.stepMeter.budget.coldValue(e, c.Load)
+	if len(value) < mvcc.LongString && v.loadedFromDisk.accepts(&mvcc.Item{KeyHandle: v.lastAccessedKey, ValueLen: len(value)}) {
+		v.loadedFromDisk = append(v.loadedFromDisk, mvcc.LoadedValue{
+			KeyHandle: v.lastAccessedKey, ModRev: mvcc.Revision{Main: e.RevMain, Sub: e.RevSub}, Value: value,
+			IsElement: true, OrderKey: e.OrderKey, ElementName: bytes.Clone(e.Name),
+		})
 	}
 	return value
 }

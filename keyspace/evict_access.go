@@ -259,8 +259,11 @@ func (tx *Tx) updateAccessInfo(key []byte, set func(*keyAccessInfo)) {
 
 // recordAccess counts one access to an item, unless it is an old version.
 func (v *View) recordAccess(it mvcc.Item) {
+	if it.KeyHandle == 0 || v.historical || v.NoTouch {
+		return
+	}
+	v.lastAccessedKey = it.KeyHandle
 	switch s := v.space; {
-	case it.KeyHandle == 0 || v.historical || v.NoTouch:
 	case s.AccessTracking.load().Policy.LRM():
 		s.Store.Access(it.KeyHandle, s.Store.Accessed(it.KeyHandle)) // only keeps the value in memory
 	case s.recordAccess(it.KeyHandle, v.estimatedNowMillis, v.RandomSeed) && !v.resultsMayBeStored:

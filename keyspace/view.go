@@ -47,6 +47,7 @@ type View struct {
 	pins               *pinSet       // for a view that may pause; nil until it is needed
 	pinnedKeys         *PinnedKeys   // if not nil, the view has only these keys
 	loadedFromDisk     loadedValues
+	lastAccessedKey    mvcc.KeyHandle // the key to which loaded elements are attributed
 	stepMeter          stepMeter
 
 	replyAllowance    *mvcc.ByteAllowance // limits the memory of the reply; nil means no limit

@@ -156,7 +156,8 @@ func (sn *Snapshot) writeUnversioned(out *bufio.Writer, before RowDigests) (RowD
 	return now, nil
 }
 
-func (sn *Snapshot) eachRow(bounds *pebble.IterOptions, fn func(key, value []byte) error) error {
+func (sn *Snapshot) eachRow(bounds *pebble.IterOptions, fn func(key, value []byte) error) (err error) {
+	defer sn.o.reportBlobDamage(&err)
 	it, err := sn.pebbleSnapshot.NewIter(bounds)
 	if err != nil {
 		return err

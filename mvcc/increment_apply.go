@@ -179,7 +179,7 @@ func (a *incrementApplier) begin(rows *snapshotReader) error {
 	if string(magic) != incrementMagic || !more || string(rows.keyBuf) != string(rowHeader) || d.malformed || a.toRev < a.fromRev {
 		return fmt.Errorf("%w: an increment has no header", ErrSnapshot)
 	}
-	current := Snapshot{a.db.NewSnapshot()}
+	current := Snapshot{a.db.NewSnapshot(), &Options{}}
 	defer current.Close()
 	st, err := current.state()
 	switch {

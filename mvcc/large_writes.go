@@ -23,7 +23,7 @@ func (fs bufferedTableFS) Unwrap() vfs.FS { return fs.FS }
 
 // Create implements vfs.FS.
 func (fs bufferedTableFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
-	table := strings.HasSuffix(name, ".sst")
+	table := strings.HasSuffix(name, ".sst") || strings.HasSuffix(name, ".blob")
 	if table && fs.onBeginTable != nil {
 		fs.onBeginTable()
 	}

@@ -130,8 +130,8 @@ func (s *Store) DiskUsed() uint64 { return s.db.Metrics().DiskSpaceUsage() }
 // DiskObsolete returns the part of DiskUsed that is in files which were replaced and not deleted
 // yet.
 func (s *Store) DiskObsolete() uint64 {
-	tables := s.db.Metrics().Table.Local
-	return tables.ObsoleteSize + tables.ZombieSize
+	m := s.db.Metrics()
+	return m.Table.Local.ObsoleteSize + m.Table.Local.ZombieSize + m.BlobFiles.Local.ObsoleteSize + m.BlobFiles.Local.ZombieSize
 }
 
 // IndexMemory is the part of MemoryUsed that is cheap to compute: all but the engine. It needs

@@ -5,6 +5,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/redoubt-db/redoubt/mvcc/internal/ranked"
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
@@ -144,9 +145,35 @@ func (s *Store) offloadElements(steps int) (left int, freed int64) {
 // LoadedValue is a current value that was read from disk.
 type LoadedValue struct {
 	KeyHandle KeyHandle
-	ModRev    Revision
+	ModRev    Revision // of the key, or of the element
 	Value     []byte
+
+	// IsElement means that the value belongs to the key's element at this position.
+	IsElement   bool
+	OrderKey    uint64
+	ElementName []byte
 }
+
+// MakeElementResident is MakeResident for the value of an element.
+func (s *Store) MakeElementResident(l LoadedValue) {
+	c := s.validCell(l.KeyHandle)
+	if c == nil || !c.live() || !c.collection() {
+		return
+	}
+	k := s.collection(c.handle())
+	var at ranked.TreePosition
+	if !s.elementTrees.Seek(k.elementTree, l.OrderKey, l.ElementName, &at) {
+		return
+	}
+	if e := at.Entry; e.ColdValueLen == len(l.Value) && (Revision{e.RevMain, e.RevSub}) == l.ModRev {
+		s.countColdElement(c.handle(), &e, -1)
+		e.Value, e.ColdValueLen = l.Value, 0
+		s.elementTrees.PutAt(&k.elementTree, &at, &e)
+	}
+}
+
+// DiskReads returns how many values of keys and elements were read from disk since Open.
+func (s *Store) DiskReads() uint64 { return s.diskReads.Load() }
 
 // MakeResident puts a value that Load has read back into memory, unless the key has changed since.
 // It copies value and reports whether the value is in memory now. It needs Lock.
@@ -203,6 +230,7 @@ func (tx *Tx) LoadElement(e *Element) ([]byte, error) {
 }
 
 func (s *Store) loadElement(db pebble.Reader, e *Element) ([]byte, error) {
+	s.diskReads.Add(1)
 	rev := Revision{e.RevMain, e.RevSub}
 	r, err := s.readRecordOf(db, rev)
 	if err == nil && (r.kind != kindElement || len(r.element.Value) != e.ColdValueLen) {

@@ -23,7 +23,7 @@ const (
 	streamMetaFormat = 3
 	trimFormat       = 4
 
-	// engineFormat is the version of Pebble's own files.
+	// engineFormat is the version of Pebble's own files, until Store.SeparateValues raises it.
 	engineFormat = pebble.FormatTableFormatV6
 
 	// Two memtables stay in memory once writes have filled them: the active one, and one that
@@ -117,6 +117,7 @@ func openEngineWith(o Options, cache *pebble.Cache) (*pebble.DB, error) {
 	engine.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionFastest })
 	engine.Levels[0].FilterPolicy = bloom.FilterPolicy(filterBitsPerKey) // the other levels inherit it
 	engine.Experimental.SpanPolicyFunc = tableSpans
+	engine.Experimental.ValueSeparationPolicy = separationPolicy
 	db, err := pebble.Open(o.Dir, engine)
 	if err != nil && strings.Contains(err.Error(), "unknown format major version") { // Pebble has no value for this error
 		err = fmt.Errorf("%w: %w", err, ErrNewerFormat)
@@ -127,12 +128,15 @@ func openEngineWith(o Options, cache *pebble.Cache) (*pebble.DB, error) {
 // tableSpans makes Pebble end a table where the rows of one kind end. The chunks of a flush are all
 // above those of the previous flush, but each flush rewrites the metadata rows. Tables with both
 // would overlap everything that was ever flushed, and Pebble would merge level 0 with the lower
-// levels again and again, for no gain. (Pebble's hook is meant for policies by range; ours is the
-// same everywhere.)
+// levels again and again, for no gain. It also keeps all rows except v rows out of blob files.
 //
 //	c1..c9 and m, c10..c19 and m: overlap        c1..c9, m, c10..c19, m: only the small tables overlap
 func tableSpans(start []byte) (pebble.SpanPolicy, []byte, error) {
-	return pebble.SpanPolicy{}, []byte{start[0] + 1}, nil
+	var policy pebble.SpanPolicy
+	if start[0] != 'v' {
+		policy.ValueStoragePolicy = pebble.ValueStorageLowReadLatency
+	}
+	return policy, []byte{start[0] + 1}, nil
 }
 
 // listener passes Pebble's events to the functions in the options.

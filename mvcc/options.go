@@ -29,10 +29,10 @@ type Options struct {
 	// BeforeTableWrite is called before each table is written, on the goroutine that writes it. It
 	// may block, for example to delay the retry after OnError. It may be nil.
 	BeforeTableWrite func()
-	// OnCorruption receives the path of a corrupted file. It may run on any goroutine. The read
-	// that found the corruption fails as well, so nobody gets a wrong answer. But Pebble retries a
-	// compaction of such a file forever, so the store must not be used any more. Nil ignores
-	// corruption.
+	// OnCorruption receives the path of a corrupted file, or Dir for a blob file. It may run on any
+	// goroutine. The read that found the corruption fails as well, so nobody gets a wrong answer.
+	// But Pebble retries a compaction of such a file forever, so the store must not be used any
+	// more. Nil ignores corruption.
 	OnCorruption func(path string, err error)
 	// OnHeavyIO is called on Pebble's goroutines when a flush or a compaction begins, and when it
 	// ends. It may block while it frees resources for that work. It may be nil.

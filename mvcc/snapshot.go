@@ -35,6 +35,7 @@ var (
 // Snapshot has every row as of one moment.
 type Snapshot struct {
 	pebbleSnapshot *pebble.Snapshot
+	o              *Options
 }
 
 // Snapshot returns what is committed to Pebble now. It is cheap and needs no lock, but it keeps
@@ -43,7 +44,7 @@ func (s *Store) Snapshot() (*Snapshot, error) {
 	if s.scratch != nil {
 		return nil, ErrNeedsRealStore
 	}
-	return &Snapshot{s.db.NewSnapshot()}, nil
+	return &Snapshot{s.db.NewSnapshot(), &s.o}, nil
 }
 
 // Close releases the rows.
@@ -59,7 +60,8 @@ func (sn *Snapshot) WriteTo(w io.Writer, stop <-chan struct{}) error {
 }
 
 // write writes the rows that keep selects, with the values that keep returns.
-func (sn *Snapshot) write(w io.Writer, stop <-chan struct{}, keep func(key, value []byte) ([]byte, bool)) error {
+func (sn *Snapshot) write(w io.Writer, stop <-chan struct{}, keep func(key, value []byte) ([]byte, bool)) (err error) {
+	defer sn.o.reportBlobDamage(&err)
 	it, err := sn.pebbleSnapshot.NewIter(nil)
 	if err != nil {
 		return err

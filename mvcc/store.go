@@ -45,6 +45,8 @@ type Store struct {
 	chunkDirectoryBytes atomic.Int64 // memory of chunkDirectory, for goroutines other than the applier, which must not access it
 	memtableBytes       atomic.Int64 // bytes written to memtables since ReleaseMemtables
 
+	diskReads atomic.Uint64 // see DiskReads
+
 	searchBytes, liveSearchBytes, buildingSearchBytes atomic.Int64 // see SearchMemory
 
 	metaMu        sync.Mutex
@@ -192,14 +194,16 @@ func readRow(db pebble.Reader, kind byte, rev Revision) ([]byte, error) {
 // load reads the value of an item from disk.
 func (s *Store) load(it Item) ([]byte, error) { return s.loadFrom(s.db, it) }
 
-func (s *Store) loadFrom(db pebble.Reader, it Item) ([]byte, error) {
+func (s *Store) loadFrom(db pebble.Reader, it Item) (_ []byte, err error) {
 	if !it.ValueOnDisk {
 		return it.Value, nil
 	}
 	if s.scratch != nil {
 		return s.scratch.loadString(&it), nil
 	}
+	s.diskReads.Add(1)
 	if it.ValueLen > inlineMax {
+		defer s.o.reportBlobDamage(&err)
 		b, err := readRow(db, 'v', it.valueRowRev)
 		if err == nil && it.patchCost != 0 {
 			b, err = s.patch(db, b, &it)

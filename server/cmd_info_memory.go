@@ -15,16 +15,17 @@ import (
 type memoryReport struct {
 	store              mvcc.MemoryStats
 	data               mvcc.DataMemory
-	goHeapBytes        int64 // objects on Go's heap: live ones, and dead ones that are not collected yet
-	goRuntimeBytes     int64 // all memory that Go's runtime has from the system
-	raftLogMallocBytes int64 // memory from C's allocator that the store does not use: that of the Raft log
-	mallocFreeBytes    int64 // free memory that C's allocator keeps
-	usedBytes          int64 // the sum of store, goHeapBytes and raftLogMallocBytes
-	peakBytes          int64 // the highest usedBytes of any report so far
-	rssBytes           int64 // resident memory, as the kernel counts it
-	executableRSSBytes int64 // part of rssBytes: pages of the program's file
-	systemMemoryBytes  int64 // memory of the machine
-	keyCount           int64 // number of keys in all databases
+	goHeapBytes        int64  // objects on Go's heap: live ones, and dead ones that are not collected yet
+	goRuntimeBytes     int64  // all memory that Go's runtime has from the system
+	raftLogMallocBytes int64  // memory from C's allocator that the store does not use: that of the Raft log
+	mallocFreeBytes    int64  // free memory that C's allocator keeps
+	usedBytes          int64  // the sum of store, goHeapBytes and raftLogMallocBytes
+	peakBytes          int64  // the highest usedBytes of any report so far
+	rssBytes           int64  // resident memory, as the kernel counts it
+	executableRSSBytes int64  // part of rssBytes: pages of the program's file
+	systemMemoryBytes  int64  // memory of the machine
+	keyCount           int64  // number of keys in all databases
+	diskReads          uint64 // number of values read from disk
 
 	scriptCount, libraryCount, scriptBytes int // numbers of scripts and of function libraries, and the bytes of their texts
 	indexesBuilding                        int
@@ -50,6 +51,7 @@ func (srv *Server) memoryReport() (r memoryReport) {
 		r.store, r.data = space.Store.MemoryUsed(), space.Store.DataMemory()
 		r.scriptCount, r.libraryCount, r.scriptBytes = space.ScriptsInUse()
 		r.functionCount, r.indexesBuilding = srv.machine.Functions(), space.IndexesBuilding()
+		r.diskReads = space.Store.DiskReads()
 		view := space.Store.View()
 		for _, db := range view.Databases() {
 			r.keyCount += int64(view.Len(view.Keyspace(db.Database)))
@@ -126,6 +128,7 @@ func infoMemory(srv *Server, w *infoWriter) {
 	w.size("max_data_size", srv.conf.Bytes("max-data-size"))
 	w.size("data_size", r.data.Size()-r.data.HistoryBytes)
 	w.size("data_size_cold", r.data.ColdBytes)
+	w.field("data_disk_reads", r.diskReads)
 	w.field("mem_not_counted_for_evict", r.usedBytes-r.data.UsedBytes+srv.writer.PinnedBytes(r.data))
 	w.field("mem_fragmentation_ratio", fmt.Sprintf("%.2f", ratio(r.rssBytes, r.usedBytes)))
 	w.field("mem_fragmentation_bytes", r.rssBytes-r.usedBytes)

@@ -42,6 +42,11 @@ func (srv *Server) enforceMaxMemory() {
 	defer srv.maxMemoryMu.Unlock()
 	limit, sizeMax, offloads := srv.conf.Bytes("maxmemory"), srv.conf.Bytes("max-data-size"), srv.offloads()
 	srv.machine.SetCacheBytes(srv.cacheBytes())
+	if srv.writer.Evicts() && srv.machine.Semantics() >= uint64(keyspace.SemanticsOfRelease5) { // no older program opens the store again
+		if err := srv.machine.SeparateValues(); err != nil {
+			srv.log.Debug("could not enable blob files; the next step tries again", "err", err)
+		}
+	}
 	refuses := !srv.writer.Evicts() && (limit > 0 || sizeMax > 0)
 	if !offloads {
 		srv.machine.SetResidentLimit(sm.ResidentLimit{BytesMax: limit})
@@ -70,7 +75,7 @@ func (srv *Server) enforceMaxMemory() {
 // evictIfDue is called after entries were applied. Fast writers could add much data before the next
 // regular step of maintenance.
 func (srv *Server) evictIfDue() {
-	if !srv.startingUp.Load() && srv.writer.EvictionDue() {
+	if !srv.startingUp.Load() && srv.writer.EvictionDue() && !srv.machine.IsReplica() {
 		srv.maintenance.wake()
 	}
 }

@@ -178,6 +178,7 @@ func (srv *Server) collectData(emit emitMetric) {
 	emit("redoubt_data_size_bytes", "Size of the data with the values that are on disk only, data_size of INFO.", gauge,
 		float64(memory.data.Size()-memory.data.HistoryBytes))
 	emit("redoubt_data_cold_bytes", "Size of the values that are on disk only.", gauge, float64(memory.data.ColdBytes))
+	emit("redoubt_data_disk_reads_total", "Values that were read from disk.", counter, float64(memory.diskReads))
 	emit("redoubt_data_max_bytes", "The directive max-data-size; 0 is no limit.", gauge, float64(srv.conf.Bytes("max-data-size")))
 	emit("redoubt_keys", "Keys in all databases.", gauge, float64(memory.keyCount))
 	defer srv.machine.RUnlock()

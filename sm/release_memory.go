@@ -57,6 +57,9 @@ func (m *Machine) SetCacheBytes(bytes int64) {
 	})
 }
 
+// SeparateValues is mvcc.Store.SeparateValues.
+func (m *Machine) SeparateValues() error { return m.withStore((*mvcc.Store).SeparateValues) }
+
 // withLockedStore runs work with the store's lock held. It does nothing if there is no store.
 func (m *Machine) withLockedStore(work func(*mvcc.Store)) {
 	_ = m.withStore(func(store *mvcc.Store) error { // the only error is that there is no store

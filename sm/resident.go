@@ -50,6 +50,8 @@ func (m *Machine) makeResident(store *mvcc.Store, loaded []mvcc.LoadedValue, may
 	for _, l := range loaded {
 		switch {
 		case !limit.admits(store, int64(len(l.Value))):
+		case l.IsElement:
+			store.MakeElementResident(l)
 		case mayPause && len(l.Value) >= mvcc.LongString:
 			store.MakeResidentLong(l)
 		default:
