@@ -260,7 +260,7 @@ func (v *View) ElementValue(c *mvcc.Collection, e *mvcc.Element) []byte {
 		return nil
 	}
 	v.chargeDiskRead(e.ColdValueLen)
-	return v.stepMeter.budget.coldValue(e, c.Load)
+	return v.loadElement(c, e)
 }
 
 // ElementIs reports whether an element has that value. It reads the disk only if the lengths are
