@@ -46,7 +46,8 @@ const (
 //   - Writes wait while those in flight exceed the free space by a window. So the data exceeds the
 //     limit only by about that much and one request, however fast writes arrive.
 //   - All members see an excess of the applied data at the same time. The leader evicts all of it,
-//     also when it has no writes, and each other member at most one window.
+//     also when it has no writes. Each other member evicts at most one window of it, or as much as
+//     it writes, so that it keeps up with its own clients.
 //
 // The limit applies to the data set with its history (mvcc.DataMemory.Size). History is freed
 // before keys are evicted. A small share of it is retained, since WATCH needs recent history.

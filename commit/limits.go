@@ -74,7 +74,7 @@ func (o occupancy) inFlightMax() int64 {
 func (o occupancy) bytesToEvict(inFlight int64, isLeader bool) int64 {
 	excess := o.excess()
 	if !isLeader {
-		excess = min(excess, o.window())
+		excess = min(excess, max(o.window(), inFlight))
 	}
 	return excess + min(inFlight, o.window())
 }

@@ -268,3 +268,60 @@ func FuzzApplyReads(f *testing.F) {
 		r.space.ApplyReads(reads, day)
 	})
 }
+
+// evictFirst evicts the key that the policy chooses among all, and returns its name.
+func (r *rig) evictFirst(e *Evictor, now int64) string {
+	v := e.Choose(r.space, EvictOptions{
+		Policy: r.space.AccessTracking.load().Policy, SamplesPerDB: 200, NowMillis: now, BytesToFree: 1, KeysMax: 1,
+	})[0]
+	r.apply(now, func(tx *Tx) { tx.Evict(v.Key, v.ModRev) })
+	return string(v.Key)
+}
+
+func TestOrderOfEviction(t *testing.T) {
+	// Each step takes a second. + writes a key, ? reads it, and - expects its eviction.
+	for _, c := range []struct {
+		name   string
+		policy EvictionPolicy
+		steps  string
+	}{
+		{"a scan leaves a popular key", AllKeysAdaptive, "+a, ?a, ?a, +b, +c, -b -c -a"},
+		{"a burst counts once", AllKeysAdaptive, "+a ?a ?a ?a, +b, -a"},
+		{"popularity fades", AllKeysAdaptive, "+a, ?a,,,,,,,, +b, -a"},
+		{"an evicted key resumes its count", AllKeysAdaptive, "+a, ?a, -a, +a, +b, -b"},
+		{"a read saves a candidate", AllKeysLRU, "+a, +b, +c,,,,,, -a ?b -c"},
+		{"only writes count", AllKeysLRM, "+a +b +c +a, ?b, -b -c -a"},
+	} {
+		r, evictor := newRig(t, 1), &Evictor{}
+		r.space.AccessTracking = &AccessTracking{}
+		r.space.AccessTracking.Set(AccessSettings{Policy: c.policy})
+		for second, step := range strings.Split(c.steps, ",") {
+			now := day + 1000*int64(second)
+			for word := range strings.FieldsSeq(step) {
+				switch key := word[1:]; word[0] {
+				case '+':
+					r.apply(now, func(tx *Tx) { tx.Put([]byte(key), text(0), nil) })
+				case '?':
+					v := r.space.View(0, now, now, true)
+					v.Touch([]byte(key))
+				case '-':
+					if got := r.evictFirst(evictor, now); got != key {
+						t.Errorf("%s: %s is evicted in second %d, want %s", c.name, got, second, key)
+					}
+				}
+			}
+		}
+	}
+}
+
+// When names fill the memory, the size of a value is no reason to evict its key.
+func TestChooseByIndexSize(t *testing.T) {
+	r := evictionRig(t)
+	r.apply(day+9000, func(tx *Tx) { tx.Put([]byte("plain:9"), text(0), make([]byte, 100_000)) })
+	got := victimNames(new(Evictor).Choose(r.space, EvictOptions{
+		Policy: AllKeysLRU, SamplesPerDB: 400, NowMillis: day + 20_000, BytesToFree: 1, KeysMax: 1, PreferLargeKeys: true, IndexOnly: true,
+	}))
+	if !strings.HasSuffix(got, ":0") {
+		t.Errorf("%s is evicted, want one of the oldest keys", got)
+	}
+}

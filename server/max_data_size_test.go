@@ -174,10 +174,10 @@ func TestPipelinedReadsOfColdValues(t *testing.T) {
 	}
 }
 
-// A member learns of the reads that another member answers.
+// A member learns of the reads that another member answers, also without a maxmemory.
 func TestMembersShareReads(t *testing.T) {
 	t.Parallel()
-	nodes := openThree(t, "--maxmemory", "64mb", "--maxmemory-policy", "allkeys-lfu", "--lfu-log-factor", "0", "--lfu-decay-time", "0")
+	nodes := openThree(t, "--maxmemory-policy", "allkeys-lfu", "--lfu-log-factor", "0", "--lfu-decay-time", "0")
 	nodes[0].do(t, "MSET hot 1 unread 1")
 	for range 10 {
 		nodes[1].do(t, "GET hot")

@@ -1,0 +1,239 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/wire"
+)
+
+const oomReply = "(error) OOM command not allowed when used memory > 'maxmemory'."
+
+// sendPipeline sends count commands at once, none of which may fail.
+func sendPipeline(t *testing.T, addr string, count int, command func(i int) []string) {
+	c, err := wire.Dial(addr, talk.Timeout)
+	if err != nil {
+		t.Error(err)
+		return
+	}
+	defer c.Close()
+	for i := range count {
+		c.Append(command(i)...)
+	}
+	err = c.Flush()
+	for i := 0; i < count && err == nil; i++ {
+		var reply wire.Reply
+		reply, err = c.Read()
+		err = errors.Join(err, reply.Err())
+	}
+	if err != nil {
+		t.Error(err)
+	}
+}
+
+// After any workload with writers at all members, a full cache is nearly full and within its limit.
+func TestFullCacheStaysFull(t *testing.T) {
+	t.Parallel()
+	const limit, valueLen = 16 << 20, 20_000
+	nodes := openThree(t, "--maxmemory", fmt.Sprint(limit), "--maxmemory-policy", "allkeys-adaptive")
+	writeFlood(t, nodes[0].addr(), valueLen, limit)
+	value := strings.Repeat("v", valueLen)
+	kinds := []string{
+		"SET OLD VALUE", "HSET hash OLD VALUE", "SET NEW VALUE XX", "EVAL return 0 VALUE", "SET NEW VALUE", "SETRANGE NEW 9000 x",
+	}
+	for round := range len(kinds) + 1 { // the last round mixes all kinds
+		var writers sync.WaitGroup
+		for id, n := range nodes {
+			writers.Go(func() {
+				rng := rand.New(rand.NewPCG(uint64(round), uint64(id)))
+				sendPipeline(t, n.addr(), 150, func(i int) []string {
+					kind := round
+					if kind == len(kinds) {
+						kind = rng.IntN(len(kinds))
+					}
+					words := strings.NewReplacer("OLD", fmt.Sprint(i%5), "NEW", fmt.Sprint(rng.Uint64()), "VALUE", value)
+					return strings.Split(words.Replace(kinds[kind]), " ")
+				})
+			})
+		}
+		writers.Wait()
+		var size int64
+		talk.Until(t, "the data is within the limit", func() bool {
+			nodes[0].do(t, "DBSIZE") // waits until all writes are applied here
+			size = infoNumber(t, nodes[0].do(t, "INFO memory").Text, "\ndata_size")
+			return size <= limit
+		})
+		if t.Logf("round %d: %d%% full", round, size*100/limit); size < limit*80/100 {
+			t.Errorf("round %d leaves %d of %d bytes", round, size, limit)
+		}
+	}
+}
+
+func TestOversizedKeyEvictsNoOthers(t *testing.T) {
+	t.Parallel()
+	const limit = 1 << 20
+	n := startNode(t, "--maxmemory", fmt.Sprint(limit), "--maxmemory-policy", "allkeys-lru")
+	c := n.dial(t)
+	writeFlood(t, n.addr, 1000, 100*1000)
+	c.Want("SET large "+strings.Repeat("x", limit), oomReply)
+	c.Want("RPUSH large"+strings.Repeat(" "+strings.Repeat("x", limit/4), 5), "(integer) 5")
+	talk.Until(t, "the list is evicted", func() bool { return c.Run("EXISTS large") == "(integer) 0" })
+	c.Want("SET large "+strings.Repeat("x", limit/2), "OK")
+	c.Want("DBSIZE", "(integer) 101")
+}
+
+func TestEvictDatabases(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, "--maxmemory", "1mb", "--maxmemory-policy", "allkeys-lrm", "--evict-databases", "0,2")
+	c := n.dial(t)
+	c.Want("SELECT 1", "OK")
+	c.Want("RPUSH jobs a", "(integer) 1")
+	writeFlood(t, n.addr, 4000, 3<<20)
+	c.Want("LLEN jobs", "(integer) 1")
+	talk.Until(t, "the queue fills the memory", func() bool { return c.Run("RPUSH jobs "+strings.Repeat("x", 200_000)) == oomReply })
+	c.Want("LPOP jobs", `"a"`)
+	c.Contains("CONFIG SET evict-databases 0,x", "database numbers separated by commas")
+}
+
+func TestMaxMemoryPercentage(t *testing.T) {
+	t.Parallel()
+	n, log := newGroupNode(t), new(talk.Log)
+	n.log = log
+	n.open(t, "--maxmemory", "100%")
+	if !strings.Contains(log.String(), "maxmemory") {
+		t.Errorf("there is no warning about maxmemory: %s", log)
+	}
+	for value, accepted := range map[string]bool{"0%": false, "101%": false, "%": false, "70%": true} {
+		if reply := n.do(t, "CONFIG SET maxmemory "+value); (reply.Err() == nil) != accepted {
+			t.Errorf("CONFIG SET maxmemory %s = %v", value, reply)
+		}
+	}
+	n.Close()
+	n.open(t)
+	defer n.Close()
+	if err := n.writer.Await(0, members.ConfigRequest([][2]string{{keyspace.MemberMemoryDirective(99), "100000000"}})...); err != nil {
+		t.Fatal(err)
+	}
+	talk.Until(t, "the smallest member counts", func() bool { return n.do(t, "CONFIG GET maxmemory").Fields()["maxmemory"] == "70000000" })
+}
+
+func TestAccessStatsSurviveRestart(t *testing.T) {
+	t.Parallel()
+	n := newGroupNode(t)
+	options := []string{"--maxmemory-policy", "allkeys-lfu", "--lfu-log-factor", "0", "--lfu-decay-time", "0"}
+	n.open(t, options...)
+	writeFlood(t, n.addr(), 1, 600) // several batches of records
+	n.do(t, "SET hot 1")
+	n.do(t, "MGET hot hot hot")
+	n.Close()
+	for _, want := range []int64{8, 5} { // the second startup finds a damaged file
+		n.open(t, options...)
+		if got := n.do(t, "OBJECT FREQ hot").Int; got != want {
+			t.Errorf("OBJECT FREQ = %d, want %d", got, want)
+		}
+		n.Close()
+		damaged := accessStatsMagic + strings.Repeat("\xff", 30)
+		if err := os.WriteFile(filepath.Join(n.dir, accessStatsFile), []byte(damaged), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestReadElementsReturnToMemory(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	c, value := n.dial(t), strings.Repeat("v", 500)
+	for _, write := range []string{"HSET h f V g V", "RPUSH l V V", "XADD x 1 f V", "SET s V"} {
+		c.Run(strings.ReplaceAll(write, "V", value))
+	}
+	read := func() string {
+		return c.Run("HGETALL h") + c.Run("LRANGE l 0 -1") + c.Run("XRANGE x - +") + c.Run("GET s")
+	}
+	want := read()
+	talk.Until(t, "the values are offloaded", func() bool {
+		n.offload(1 << 20)
+		_, data := n.memoryUsed()
+		return data.OffloadableBytes == 0
+	})
+	var diskReads [2]int64
+	for i := range diskReads {
+		if got := read(); got != want {
+			t.Errorf("read %q, want %q", got, want)
+		}
+		diskReads[i] = c.Field("memory", "data_disk_reads")
+	}
+	if cold := c.Field("memory", "data_size_cold"); diskReads[0] < 6 || diskReads[1] != diskReads[0] || cold != 0 {
+		t.Errorf("disk reads after each round: %v, and %d bytes are cold; want reads in the first round only", diskReads, cold)
+	}
+}
+
+// The store and the log stay within the formula of docs/cache.md, however much is written.
+func TestCacheDiskFollowsItsSize(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short: it writes 300 MB, which takes minutes under the race detector")
+	}
+	const size, valueLen = 8 << 20, 100_000
+	const allowed = 4*size + (600-256-64)<<20 // without free-space-reserve and ballast-size
+	n := newGroupNode(t)
+	n.open(t, "--maxmemory", fmt.Sprint(size), "--maxmemory-policy", "allkeys-lru", "--durability", "replicated", "--ballast-size", "0")
+	defer n.Close()
+	noise := make([]byte, valueLen)
+	for written := 0; written < allowed; written += 50 * valueLen {
+		sendPipeline(t, n.addr(), 50, func(i int) []string {
+			_, _ = rand.NewChaCha8([32]byte{byte(i)}).Read(noise) // never fails
+			return []string{"SET", fmt.Sprint(i), string(noise)}
+		})
+	}
+	talk.Until(t, "the directory is within the formula", func() bool {
+		var used int64
+		err := filepath.Walk(n.dir, func(_ string, info fs.FileInfo, err error) error {
+			if err == nil {
+				used += info.Size()
+			}
+			return err
+		})
+		return err == nil && used <= allowed
+	})
+}
+
+// With a low large-request-changes, the same commands run in the background.
+func TestDelPrefix(t *testing.T) {
+	t.Parallel()
+	for _, changes := range []string{"20000", "3"} {
+		n := startNode(t, "--large-request-changes", changes)
+		c, watcher, tracker := n.dial(t), n.dial(t), n.wire(t)
+		writeFlood(t, n.addr, 1, 1500)
+		c.Want("MSET app:1 1 app:2 2 apple 3", "OK")
+		watcher.Want("WATCH app:1", "OK")
+		for _, line := range []string{"HELLO 3", "CLIENT TRACKING ON", "GET app:2"} {
+			tracker.callLine(line)
+		}
+		c.Want("ACL SETUSER u on nopass +@all ~app:* ~flood* %R~apple* ~a?", "OK")
+		c.Want("AUTH u any", "OK")
+		for _, prefix := range []string{"app", "apple", "ap"} {
+			c.Contains("DELPREFIX "+prefix, "NOPERM")
+			c.Contains(`EVAL "return redis.call('DELPREFIX', ARGV[1])" 0 `+prefix, "(error)")
+		}
+		c.Want("DELPREFIX flood:", "(integer) 1500")
+		c.Want("MULTI", "OK")
+		c.Want("SET app:3 3", "QUEUED")
+		c.Want("DELPREFIX app:", "QUEUED")
+		c.Want("EXEC", "1) OK\n2) (integer) 3")
+		watcher.Want("MULTI", "OK")
+		watcher.Want("EXEC", "(nil)")
+		watcher.Want("KEYS *", `1) "apple"`)
+		if got := tracker.Next(); !strings.Contains(got, "invalidate") {
+			t.Errorf("the tracking client got %s, want an invalidation", got)
+		}
+	}
+}
