@@ -31,6 +31,10 @@ type bench struct {
 	syncDelay time.Duration
 	idleTime  time.Duration
 
+	traceFiles  string // misses: a pattern of file names
+	replayTime  time.Duration
+	keysPercent int
+
 	onlyConfig string // page: the name of one configuration; empty for all
 
 	proxyRoundTrip time.Duration // set by calibrateDelay
@@ -45,6 +49,8 @@ type part struct {
 func parts() []part {
 	return []part{
 		{"memory", (*bench).memory},
+		{"writes", (*bench).writes},
+		{"misses", (*bench).misses},
 		{"drift", (*bench).drift},
 		{"tiered", (*bench).tiered},
 		{"disk", (*bench).disk},
@@ -62,7 +68,7 @@ func main() {
 	var b bench
 	names := flag.String("parts", strings.Join(all, ","), "parts to run")
 	args := flag.String("args", "", "more arguments for every Redoubt node")
-	megabytes := flag.Int64("maxmemory", 256, "maxmemory in MB; the parts tiered and disk use a quarter of it")
+	megabytes := flag.Int64("maxmemory", 256, "maxmemory in MB; the parts writes, tiered and disk use a quarter of it")
 	flag.StringVar(&b.binary, "binary", "", "the program; by default it is built")
 	flag.StringVar(&b.dir, "dir", os.TempDir(), "folder on the disk to use")
 	flag.StringVar(&b.policy, "policy", "allkeys-lru", "maxmemory-policy of both servers")
@@ -72,6 +78,9 @@ func main() {
 	flag.DurationVar(&b.syncDelay, "fsync", 2*time.Millisecond, "page: delay added to each fsync of the Raft log")
 	flag.StringVar(&b.onlyConfig, "config", "", "page: only this configuration, such as leases or both")
 	flag.DurationVar(&b.idleTime, "idle", 10*time.Second, "idle: how long to measure")
+	flag.StringVar(&b.traceFiles, "traces", "", "misses: pattern of files with 4 bytes per request, plain or .xz; default: synthetic")
+	flag.DurationVar(&b.replayTime, "replay", 2*time.Minute, "misses: time over which the requests of a trace are spread")
+	flag.IntVar(&b.keysPercent, "capacity", 10, "misses: percentage of a trace's keys that fit into the cache")
 	flag.Parse()
 	b.args, b.maxmemory = strings.Fields(*args), *megabytes*mb
 	if err := b.run(strings.Split(*names, ",")); err != nil {

@@ -15,10 +15,9 @@ import (
 
 // asideResult is the outcome of the cache-aside workload on a full cache.
 type asideResult struct {
-	residentMB    float64
-	missPercent   float64
-	cpuMicros     float64 // per command
-	amplification float64 // bytes written to disk per byte stored, including the fill
+	residentMB  float64
+	missPercent float64
+	cpuMicros   float64 // per command
 }
 
 func (b *bench) evictAt(bytes int64) []string {
@@ -32,7 +31,7 @@ func (b *bench) runAside(start startFunc, dataBytes int64, args ...string) (r as
 	if err != nil {
 		return r, err
 	}
-	w, keys, empty := newWorkload(), int(dataBytes/valueBytesMean), usageOf(srv)
+	w, keys := newWorkload(), int(dataBytes/valueBytesMean)
 	if err := w.fill(srv, 0, keys, valueSize); err != nil {
 		return r, err
 	}
@@ -50,10 +49,9 @@ func (b *bench) runAside(start startFunc, dataBytes int64, args ...string) (r as
 	awaitIdle(srv) // background work counts toward the requests that caused it
 	end := usageOf(srv)
 	return asideResult{
-		residentMB:    resident,
-		missPercent:   100 * float64(w.misses.Load()) / float64(w.gets.Load()),
-		cpuMicros:     end.since(filled).microsPer(w.gets.Load() + w.sets.Load() - sets),
-		amplification: float64(end.since(empty).diskBytes) / float64(w.bytesStored.Load()),
+		residentMB:  resident,
+		missPercent: 100 * float64(w.misses.Load()) / float64(w.gets.Load()),
+		cpuMicros:   end.since(filled).microsPer(w.gets.Load() + w.sets.Load() - sets),
 	}, nil
 }
 
@@ -74,7 +72,38 @@ func (b *bench) memory() error {
 	printNumbers(fmt.Sprintf("resident memory at maxmemory %d MB", b.maxmemory/mb), "%.0f MB", ours.residentMB, redis.residentMB)
 	printNumbers("misses at equal maxmemory", "%.2f %%", ours.missPercent, redis.missPercent)
 	printNumbers("CPU per request, cache-aside", "%.1f us", ours.cpuMicros, redis.cpuMicros)
-	printNumbers("bytes to disk per byte stored", "%.2f", ours.amplification, redis.amplification)
+	return nil
+}
+
+// writes measures the disk in the steady state. The cache is full, and its content is replaced
+// twice before the measurement, so that the storage engine has to reclaim as much as is written.
+func (b *bench) writes() error {
+	const keysFactor, warmUpTurnovers, turnovers, requestsPerRound = 8, 2, 4, 5000
+	size := b.maxmemory / 4
+	for _, durability := range []string{"fsync", "replicated"} {
+		srv, err := b.startRedoubt(append(b.evictAt(size), "--durability", durability)...)
+		if err != nil {
+			return err
+		}
+		w, keys := newWorkload(), int(size/valueBytesMean)
+		if err := w.fill(srv, 0, keys, valueSize); err != nil {
+			return err
+		}
+		var amplification float64
+		var peak int64
+		for _, n := range []int64{warmUpTurnovers, turnovers} {
+			start := usageOf(srv)
+			for w.bytesStored.Store(0); w.bytesStored.Load() < n*size; peak = max(peak, dirBytes(srv.Dir)) {
+				if err := w.cacheAside(srv, keysFactor*keys, requestsPerRound); err != nil {
+					return err
+				}
+			}
+			amplification = float64(usageOf(srv).since(start).diskBytes) / float64(w.bytesStored.Load())
+		}
+		printRow(fmt.Sprintf("bytes to disk per byte stored, full at %d MB, durability %s", size/mb, durability),
+			fmt.Sprintf("%.2f, on %d MB of disk", amplification, peak/mb), "0")
+		b.stopServers()
+	}
 	return nil
 }
 

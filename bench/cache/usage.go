@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -53,4 +54,15 @@ func procNumber(path, label string) int64 {
 
 func residentMB(srv *process.Server) float64 {
 	return float64(procNumber(fmt.Sprintf("/proc/%d/status", srv.Pid), "VmRSS:")) / 1024
+}
+
+// dirBytes returns the size of the files in a directory. It skips those that are deleted meanwhile.
+func dirBytes(dir string) (bytes int64) {
+	_ = filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
+		if err == nil {
+			bytes += info.Size()
+		}
+		return nil
+	})
+	return bytes
 }

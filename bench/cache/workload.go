@@ -76,15 +76,24 @@ func (c *client) get(key int) (hit bool, err error) {
 // set writes the keys from first up to end in one pipeline.
 func (c *client) set(first, end int, size func(key int) int) error {
 	for key := first; key < end; key++ {
-		name, n := keyName(key), size(key)
-		c.Append("SET", name, c.noise[c.rng.IntN(noiseBytes-n):][:n], "EX", ttlSeconds)
-		c.bytesStored.Add(int64(len(name) + n))
-		c.sets.Add(1)
+		c.appendSet(key, size(key))
 	}
+	return c.awaitReplies(end - first)
+}
+
+func (c *client) appendSet(key, size int) {
+	name := keyName(key)
+	c.Append("SET", name, c.noise[c.rng.IntN(noiseBytes-size):][:size], "EX", ttlSeconds)
+	c.bytesStored.Add(int64(len(name) + size))
+	c.sets.Add(1)
+}
+
+// awaitReplies sends the pipeline, and reads n replies that must not be errors.
+func (c *client) awaitReplies(n int) error {
 	if err := c.Flush(); err != nil {
 		return err
 	}
-	for range end - first {
+	for range n {
 		reply, err := c.Read()
 		if err := errors.Join(err, reply.Err()); err != nil {
 			return err
