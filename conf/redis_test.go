@@ -183,6 +183,9 @@ func TestChangeLikeRedis(t *testing.T) {
 		}
 		for _, name := range append([]string{d.Name}, d.Aliases...) {
 			for _, v := range values {
+				if d.allowsPercent && v == "50%" {
+					continue // Redis takes only bytes
+				}
 				_, want := r.do("CONFIG", "SET", name, v)
 				got := s.ChangeAs(true, [][2]string{{name, v}}, nil)
 				if fmt.Sprint(got) != fmt.Sprint(want) {

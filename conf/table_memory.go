@@ -45,9 +45,6 @@ func memoryDirectives() []Directive {
 				"allkeys-random", "noeviction", "volatile-lrm", "allkeys-lrm", "volatile-adaptive", "allkeys-adaptive"}, newerValues: 4,
 			Summary: "Which keys are evicted beyond maxmemory. With noeviction none is: values leave memory, and are read from disk " +
 				"when they are needed."},
-		{Name: "evict-databases", Kind: String, Scope: Cluster, Mutable: true, Meaning: Active,
-			validate: func(text string) error { _, err := parseDatabases(text); return err },
-			Summary:  "Numbers of the databases from which keys may be evicted, separated by commas. Empty means all."},
 		{Name: "maxmemory-samples", Kind: Integer, Min: 1, Max: math.MaxInt32, Default: "5", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Number of keys of each database that are compared for every evicted key."},
 		{Name: "maxmemory-eviction-tenacity", Kind: Integer, Max: 100, Default: "10", Scope: Node, Mutable: true,

@@ -62,7 +62,8 @@ func redoubtDirectives() []Directive {
 		{Name: "history-max-changes", Kind: Integer, Max: math.MaxInt64, Default: "1000000", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Superseded versions beyond this number are compacted; 0 sets no limit."},
 		{Name: "history-max-bytes", Kind: Memory, Max: math.MaxInt64, Default: "1gb", Scope: Cluster, Mutable: true, Meaning: Active,
-			Summary: "Superseded versions beyond this size are compacted; 0 sets no limit."},
+			Summary: "Superseded versions beyond this size are compacted; 0 sets no limit. With the default, a cache that evicts " +
+				"retains at most a quarter of its size, or 16mb."},
 		{Name: "compaction", Kind: Enum, Values: []string{"auto", "off"}, Default: "auto", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Whether history is compacted by the limits above, or only by COMPACT."},
 		{Name: "content-check-period", Kind: Duration, Max: 1e12, Default: "24h", Scope: Node, Mutable: true, Meaning: Active,
@@ -73,7 +74,11 @@ func redoubtDirectives() []Directive {
 			Summary: "Size of the data, in memory and on disk only, beyond which keys are evicted; with noeviction, writes are refused. " +
 				"maxmemory then decides only how much stays in memory. With 0, keys are evicted beyond maxmemory."},
 		{Name: "evict-by-size", Kind: Bool, Default: "no", Scope: Cluster, Mutable: true, Meaning: Active,
-			Summary: "Whether the LRU and LFU policies evict large keys sooner than small ones. More requests hit, but fewer bytes."},
+			Summary: "Whether the LRU, LFU, LRM and adaptive policies evict large keys sooner than small ones. More requests hit, " +
+				"but fewer bytes."},
+		{Name: "evict-databases", Kind: String, Scope: Cluster, Mutable: true, Meaning: Active,
+			validate: func(text string) error { _, err := parseDatabases(text); return err },
+			Summary:  "Numbers of the databases from which keys may be evicted, separated by commas. Empty means all."},
 		{Name: "quota-bytes", Kind: Memory, Max: math.MaxInt64, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Largest size of this node's data on disk. While they take more, all members refuse writes that grow the data, " +
 				"with -NOSPACE; 0 is no quota."},
