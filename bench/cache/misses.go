@@ -82,7 +82,8 @@ func (b *bench) comparePolicies(name string, trace []int) (change float64, err e
 	}
 	caches := [][]*process.Server{group}
 	for _, policy := range []string{"allkeys-lru", "allkeys-lfu"} {
-		srv, err := b.startRedis("--maxmemory-policy", policy)
+		// The first use of each command would allocate a histogram, which takes the space of keys.
+		srv, err := b.startRedis("--maxmemory-policy", policy, "--latency-tracking", "no")
 		if err != nil {
 			return 0, err
 		}
