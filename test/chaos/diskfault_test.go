@@ -141,7 +141,7 @@ func (l *lane) fillDisk(n *cluster.Node) error {
 		l.Logf("          %s ended: %s", n.Name, lastLine(n.Srv.Tail()))
 		n.Kill()
 		return n.Start()
-	default:
+	case <-time.After(l.faultMax): // a node whose write has just failed takes a moment to exit
 		return nil
 	}
 }
