@@ -30,6 +30,8 @@
 // each holder has it, so a holder's log contains every committed write. The holder reads locally
 // when it has applied its log, or at least those entries that may change the keys of the read.
 //
+// local.go has the reads that may be stale, and need no quorum.
+//
 // Leases are safe if no member's clock runs a quarter slower than another's. The tests
 // TestConfirmationModel, TestLeaseModel and TestFilterModel enumerate the states of the protocols,
 // and show that each rule is necessary. The package starts no goroutine.

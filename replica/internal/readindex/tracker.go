@@ -35,7 +35,7 @@ type Options struct {
 	RequestPoll func()
 }
 
-// Tracker is one member's state. Any goroutine may call HasLease, IsCurrent and IsCurrentFor, so
+// Tracker is one member's state. Any goroutine may call HasLease and the methods named Is..., so
 // that a read under a lease never waits for Raft. Calls of the other methods must not overlap.
 type Tracker struct {
 	o Options
@@ -53,6 +53,7 @@ type Tracker struct {
 	noVotePromise  noVotePromise
 	followerLease  followerLease
 	filter         keyFilter
+	local          localReads
 }
 
 // leaderTermState is what the leader of one term knows.
@@ -94,6 +95,7 @@ func (t *Tracker) Stepped(state raftmsg.HardState, leader uint64, appended []raf
 		l.commitIndex = state.Commit
 		t.observeEntries(appended)
 	}
+	t.observeReceived(appended)
 }
 
 // Saved must be called when the log has saved a snapshot, entries or both, before they are
@@ -121,6 +123,7 @@ func (t *Tracker) Applied(index uint64, m *raftmsg.Membership) {
 		l.peers = slices.DeleteFunc(l.peers, func(p *peerLeaseState) bool { return !m.IsMember(p.id) && p.mayHoldLeaseUntil == 0 })
 	}
 	t.finishReads()
+	t.finishLocalReads()
 }
 
 // Sending must be called before each of Raft's messages leaves. If it returns false, the Tracker
@@ -200,7 +203,8 @@ func (t *Tracker) Poll() bool {
 	now := t.o.Now()
 	t.retryOverdue(now)
 	t.sendVotesIfFree(now)
-	t.polling = len(t.ownReads.pendingReads) > 0 || len(t.noVotePromise.deferredVotes) > 0
+	t.finishLocalReads()
+	t.polling = len(t.ownReads.pendingReads) > 0 || len(t.local.waits) > 0 || len(t.noVotePromise.deferredVotes) > 0
 	return t.polling
 }
 
@@ -219,7 +223,8 @@ func (t *Tracker) Close() {
 	for i := range t.ownReads.pendingReads {
 		t.fallBack(&t.ownReads.pendingReads[i])
 	}
-	t.ownReads.pendingReads = nil
+	t.ownReads.pendingReads, t.leaderID = nil, 0
+	t.finishLocalReads()
 }
 
 // quorum returns the size of a majority.
