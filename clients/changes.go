@@ -69,8 +69,8 @@ func (e *commandEntry) namesFeed(args [][]byte) bool {
 func refuseChangeGroup(*Session, [][]byte) resp.Value { return errChangesGroup }
 
 // afterReadIndex replies with the result of work, which runs on the pool as soon as this node has
-// applied every write that was acknowledged before the call. A READONLY session does not wait for
-// these writes.
+// applied every write that was acknowledged before the call. A READONLY session waits only for
+// those that this node has received.
 func (s *Session) afterReadIndex(work func() resp.Value) resp.Value {
 	s.suspend()
 	s.requestReadIndex(func(err error) {
@@ -79,6 +79,7 @@ func (s *Session) afterReadIndex(work func() resp.Value) resp.Value {
 			return
 		}
 		s.svc.pool.Run(func() {
+			s.svc.machine.AwaitPublished()
 			v, panicked := s.callRecovering(work)
 			s.answer(v)
 			if panicked {
@@ -91,7 +92,7 @@ func (s *Session) afterReadIndex(work func() resp.Value) resp.Value {
 
 func (s *Session) requestReadIndex(then func(error)) {
 	if s.allowsStaleReads {
-		then(nil)
+		s.svc.replica.ReadLocal(then)
 		return
 	}
 	s.svc.replica.ReadIndex(then)

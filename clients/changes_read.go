@@ -85,7 +85,10 @@ func readChangeFeed(s *Session, args [][]byte) resp.Value {
 		f.request.Add(name, key)
 		patterns = append(patterns, name.Pattern())
 	}
-	first := func() error { return l.First(f.request, query.IDs, s.allowsStaleReads) }
+	first := func() error {
+		s.svc.machine.AwaitPublished()
+		return l.First(f.request, query.IDs, s.allowsStaleReads)
+	}
 	if !query.Blocks {
 		return s.afterReadIndex(func() resp.Value {
 			if err := first(); err != nil {

@@ -37,6 +37,7 @@ type loop struct {
 	staleReadBatch       *readBatch     // reads of READONLY sessions, collected since the last iteration ended
 	readIndexRequests    readIndexQueue // read batches whose ReadIndex request is in flight
 	lastReadIndexNanos   int64          // monotonic nanoseconds; when the last of them was sent
+	localReadWaits       readIndexQueue // batches of READONLY reads that wait for received writes
 	freeReadBatches      []*readBatch
 	stagedWrites         stagedWrites
 	lastCommand          *commandEntry // the command that was looked up last
@@ -51,7 +52,7 @@ type loop struct {
 	unsentWriteReplies   []answeredWrites      // oldest first
 	syncChecked          bool                  // hasSynced has already asked the kernel during this flush
 	pollsThisIteration   int                   // polls of the sockets since the last iteration ended
-	unaffectedPass       uint64                // counts the calls of runUnaffectedReads
+	unaffectedPass       uint64                // counts the calls of splitUnaffected
 	eagerWaitsLeft       int                   // remaining waits that last only until the next event
 	lastAnsweredID       uint64                // ID of the session that was answered last
 	servesSingleClient   bool                  // no other session was in the last two flushes

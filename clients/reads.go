@@ -31,6 +31,7 @@ type readOp struct {
 	db                 uint32
 	proto              resp.Protocol
 	discardReply       bool
+	acceptsAnyState    bool         // see queueLocal
 	noTouch            bool         // CLIENT NO-TOUCH: access times are not updated
 	clientCache        *clientCache // tracks the keys; nil if the client does not cache the reply
 	isHistorical       bool         // AT: runs as of historicalRev, and never on the loop
@@ -98,8 +99,11 @@ func (t *readBatch) copyArgs(args [][]byte) [][]byte {
 // session never has reads in both, because READONLY and READWRITE wait for earlier replies.
 func (l *loop) queueRead(s *Session, op readOp) { l.readBatchFor(s).add(s, op) }
 
-// queueLocal adds a read of this node's own state, which needs no ReadIndex.
-func (l *loop) queueLocal(s *Session, op readOp) { l.openReadBatch(&l.staleReadBatch).add(s, op) }
+// queueLocal adds a read of this node's own state, which waits for no write.
+func (l *loop) queueLocal(s *Session, op readOp) {
+	op.acceptsAnyState = true
+	l.openReadBatch(&l.staleReadBatch).add(s, op)
+}
 
 // queueCommand is queueRead for a command of the client. An op is large, so it is written in place.
 func (s *Session) queueCommand(e *commandEntry, args [][]byte) {
@@ -183,12 +187,27 @@ func (l *loop) runReadsNow() {
 	l.runReadBatch(t, nil)
 }
 
-// runLocalReads answers READONLY reads from this node's own state, so it needs no quorum.
+// runLocalReads answers READONLY reads from this node's own state, so it needs no quorum. A read
+// first waits for the received writes that may affect it: see replica.Replica.ReadLocal.
 func (l *loop) runLocalReads() {
-	t := l.staleReadBatch
+	r, t := l.svc.replica, l.staleReadBatch
 	l.staleReadBatch = nil
 	l.eagerWaitsLeft = eagerWaitsMax
-	l.runReadBatch(t, nil)
+	if r.IsFresh() {
+		l.localReadWaits.runAll(l.runReadBatch)
+		l.runReadBatch(t, nil)
+		return
+	}
+	passed, waiting := l.splitUnaffected(t, &l.localReadWaits, r.HasLease())
+	if waiting != nil {
+		request := l.localReadWaits.add(waiting)
+		r.ReadLocal(func(err error) {
+			l.post(func() { l.localReadWaits.complete(request, err, l.runReadBatch) })
+		})
+	}
+	if passed != nil {
+		l.runReadBatch(passed, nil)
+	}
 }
 
 // readFlushBytes is how many bytes of replies a batch builds before they are sent. At that size

@@ -38,7 +38,7 @@ func (s *Session) readLongNoCopy(op readOp) {
 	op.session = s
 	s.pendingReads++
 	s.parsingPaused = true
-	begin := func(err error) {
+	s.requestReadIndex(func(err error) {
 		s.loop.post(func() {
 			if err != nil {
 				s.readDone(&op, commit.NoQuorum)
@@ -47,12 +47,7 @@ func (s *Session) readLongNoCopy(op readOp) {
 			s.deferredReads = append(s.deferredReads, op)
 			s.resumeDeferredReads()
 		})
-	}
-	if s.allowsStaleReads {
-		begin(nil)
-		return
-	}
-	s.svc.replica.ReadIndex(begin)
+	})
 }
 
 // runDeferredReads runs on the pool the reads that the loop could not answer: values on disk, keys
@@ -116,6 +111,9 @@ func (s *Session) popDeferredRead() readOp {
 func (svc *Service) answerOnPool(op *readOp) [][]byte {
 	if op.replyIsReady {
 		return [][]byte{op.readyReply}
+	}
+	if op.isHistorical || op.cmd == nil || op.cmd.Flags&command.Fast == 0 { // it may read at a fixed revision
+		svc.machine.AwaitPublished()
 	}
 	var reply [][]byte
 	if e := op.cmd; e != nil && e.ScriptSource != 0 {

@@ -2,8 +2,8 @@ package clients
 
 import "github.com/redoubt-db/redoubt/sm"
 
-// A follower with a lease may have entries that it has not applied yet, and under constant writes
-// it always has some. This file answers the reads that those entries cannot affect.
+// A follower may have entries that it has not applied yet, and under constant writes it always has
+// some. This file finds the reads that those entries cannot affect, under a lease or READONLY.
 
 // runLeasedReads runs the collected reads that need no ReadIndex, and reports whether those were
 // all.
@@ -22,45 +22,55 @@ func (l *loop) runLeasedReads() (all bool) {
 	return true
 }
 
-// runUnaffectedReads runs the collected reads that no unapplied entry affects, unless an earlier
-// read of the same session has to wait. It reports whether those were all.
+// runUnaffectedReads runs the collected reads that no unapplied entry affects. It reports whether
+// those were all.
 func (l *loop) runUnaffectedReads() (all bool) {
+	passed, waiting := l.splitUnaffected(l.collectedReads, &l.readIndexRequests, true)
+	if l.collectedReads = waiting; passed != nil {
+		l.eagerWaitsLeft = eagerWaitsMax
+		l.runReadBatch(passed, nil)
+	}
+	return waiting == nil
+}
+
+// splitUnaffected takes the reads out of t that no unapplied entry affects, unless an earlier read
+// of the same session has to wait. Either result is nil if it would be empty.
+func (l *loop) splitUnaffected(t *readBatch, earlier *readIndexQueue, leased bool) (passed, waiting *readBatch) {
 	l.unaffectedPass++
-	for _, request := range l.readIndexRequests.requests {
+	for _, request := range earlier.requests {
 		for i := range request.batch.ops {
 			request.batch.ops[i].session.waitsInPass = l.unaffectedPass
 		}
 	}
-	t, waiting := l.collectedReads, 0
-	var passed *readBatch
+	n := 0
 	for i := range t.ops {
 		op := &t.ops[i]
-		if s := op.session; s.waitsInPass != l.unaffectedPass && l.isUnaffected(op) {
+		if s := op.session; s.waitsInPass != l.unaffectedPass && l.isUnaffected(op, leased) {
 			s.pendingReads-- // add counts it again
 			l.openReadBatch(&passed).add(s, *op)
 			continue
 		}
 		op.session.waitsInPass = l.unaffectedPass
-		t.ops[waiting] = *op
-		waiting++
+		t.ops[n] = *op
+		n++
 	}
 	if passed == nil {
-		return false
+		return nil, t
 	}
-	clear(t.ops[waiting:])
-	if t.ops, passed.openedAtNanos = t.ops[:waiting], t.openedAtNanos; waiting == 0 {
-		t.reset()
-		l.collectedReads, l.freeReadBatches = nil, append(l.freeReadBatches, t)
+	clear(t.ops[n:])
+	if t.ops, passed.openedAtNanos = t.ops[:n], t.openedAtNanos; n > 0 {
+		return passed, t
 	}
-	l.eagerWaitsLeft = eagerWaitsMax
-	l.runReadBatch(passed, nil)
-	return waiting == 0
+	t.reset()
+	l.freeReadBatches = append(l.freeReadBatches, t)
+	return passed, nil
 }
 
-// isUnaffected reports whether a read is linearizable on the local state, now and later. A client
-// that caches replies always waits, so that its reads follow the invalidations for earlier writes.
-func (l *loop) isUnaffected(op *readOp) bool {
-	if op.replyIsReady {
+// isUnaffected reports whether a read need not wait. If leased is set, it is then linearizable on
+// the local state, now and later. A client that caches replies always waits, so that its reads
+// follow the invalidations for earlier writes.
+func (l *loop) isUnaffected(op *readOp, leased bool) bool {
+	if op.replyIsReady || op.acceptsAnyState {
 		return true
 	}
 	if op.cmd == nil || op.customRead != nil || op.onReply != nil || op.clientCache != nil {
@@ -70,6 +80,9 @@ func (l *loop) isUnaffected(op *readOp) bool {
 	keys, known := sm.KeysRead(buf[:0], op.cmd.Spec, op.args)
 	if !known {
 		return false
+	}
+	if !leased {
+		return l.svc.replica.IsFreshFor(keys)
 	}
 	logTimeMillis, current := l.svc.replica.IsCurrentFor(keys)
 	if !current {

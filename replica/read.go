@@ -18,6 +18,24 @@ func (r *Replica) ReadIndex(done func(error)) {
 	r.unlock()
 }
 
+// ReadLocal is like ReadIndex, but needs no quorum and never fails. It waits for the writes that
+// this node has received, for at most two heartbeat intervals. While this node holds a lease it
+// waits as long as necessary, and reads are then linearizable.
+func (r *Replica) ReadLocal(done func(error)) {
+	if r.IsFresh() {
+		done(nil)
+		return
+	}
+	r.core.ReadLocal(r.lock(), done)
+	r.unlock()
+}
+
+// IsFresh reports whether ReadLocal has nothing to wait for.
+func (r *Replica) IsFresh() bool { return r.IsSingleNode() || r.core.Tracker().IsFresh() }
+
+// IsFreshFor reports whether this node has applied every write of these keys that it has received.
+func (r *Replica) IsFreshFor(keys [][]byte) bool { return r.core.Tracker().IsFreshFor(keys) }
+
 // IsSingleNode reports whether this node is known to be the only member. A read of the local
 // machine is then linearizable without ReadIndex. The first other member ends this until the
 // process restarts.

@@ -51,6 +51,7 @@ func (srv *Server) backupStart(s *clients.Session, args [][]byte) resp.Value {
 		if !stale && srv.writer.AwaitReadIndex() != nil {
 			return commit.NoQuorum
 		}
+		srv.machine.AwaitPublished()
 		id, b, err := srv.startBackup(rev)
 		if err != nil {
 			return backupErrorReply(err)

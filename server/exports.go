@@ -161,6 +161,7 @@ func (x *rdbExport) create(srv *Server, to clients.Peer, noKeys bool) (*os.File,
 			return nil, err
 		}
 	}
+	srv.machine.AwaitPublished()
 	defer srv.exports.pin(x, 0)
 	return retryExport(func(fields bool) (*os.File, error) {
 		return x.createOnce(srv, to.ClientID, keyspace.ExportOptions{WithFieldDeadlines: fields, OmitKeys: noKeys})

@@ -22,12 +22,14 @@ func (m *Machine) Apply(entries iter.Seq2[uint64, []byte]) error {
 }
 
 func (m *Machine) apply(entries iter.Seq2[uint64, []byte]) error {
+	defer m.publication.setPending(false) // also after an error
 	bytes := 0
 	for index, data := range entries {
 		if index <= m.lastExecutedIndex {
 			return fmt.Errorf("sm: entry %d comes after entry %d", index, m.lastExecutedIndex)
 		}
 		if m.batch == nil {
+			m.publication.setPending(true)
 			m.batch = m.currentStore.Load().store.Begin()
 		}
 		if err := m.applyGuarded(index, data); err != nil {
@@ -63,6 +65,7 @@ func (m *Machine) commit() error {
 	if err := b.Commit(m.lastExecutedIndex); err != nil {
 		return err
 	}
+	m.publication.setPending(false)
 	m.publishSlots()
 	if list, lost := m.currentStore.Load().space.TakeMessages(); len(list) > 0 && m.o.OnPubSubMessages != nil {
 		m.o.OnPubSubMessages(list, lost)

@@ -181,6 +181,7 @@ type Machine struct {
 	offloadStalled     atomic.Bool // offloading freed nothing, and follows only growth until the next SetResidentLimit
 	usedAfterOffload   int64       // mvcc.DataMemory.UsedBytes after the last offloadExcess; guarded by the store's lock
 	counts             applyCounters
+	publication        publication
 	Lookups            LookupCounters // safe for any goroutine
 
 	// Only the goroutine that applies uses the fields below.
