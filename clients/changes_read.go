@@ -24,7 +24,7 @@ func (svc *Service) newChangeFeed() *watch.Feed {
 	return watch.NewFeed(watch.Options{
 		WithSpace: func(read func(*keyspace.Space) error) error {
 			return svc.machine.WithSpace(read)
-		}, ReplyBytesMax: svc.replyMax, MonotonicNanos: svc.mono,
+		}, ReplyBytesMax: svc.replyMax, MonotonicNanos: svc.mono, AppendScore: svc.formatDouble,
 		AppliedChangeCount: svc.writer.Changes, RunInBackground: func(work func()) { svc.pool.Run(work) }, SendReplies: answerConsumers,
 	})
 }

@@ -357,7 +357,8 @@ func aclLogCommand(s *Session, args [][]byte) resp.Value {
 		list = append(list, resp.Map(
 			text("count"), resp.Int(e.Count), text("reason"), text(e.Reason), text("context"), text(e.Context), text("object"),
 			text(e.DeniedName),
-			text("username"), text(e.User), text("age-seconds"), resp.Double(now.Sub(e.LastAt).Truncate(time.Millisecond).Seconds()),
+			text("username"), text(e.User), text("age-seconds"),
+			resp.DoubleText(s.svc.formatDouble(nil, now.Sub(e.LastAt).Truncate(time.Millisecond).Seconds())),
 			text("client-info"), text(e.ClientInfo),
 			text("entry-id"), resp.Int(e.ID), text("timestamp-created"), resp.Int(e.FirstAt.UnixMilli()),
 			text("timestamp-last-updated"), resp.Int(e.LastAt.UnixMilli()),

@@ -56,6 +56,7 @@ func (svc *Service) applyConf([]string) {
 	svc.evictClients(svc.clientMemory.setLimit(clientsMemoryLimit(view), svc.memoryLimitBytes/fallbackLimitShare), nil)
 	svc.latency.Configure(time.Duration(view.Int("latency-monitor-threshold")) * time.Millisecond)
 	svc.stats.CountSlots(view.Bool("cluster-slot-stats-enabled"))
+	svc.longDoubles.Store(hasLongDoubles(view.String("announce-redis-version")))
 	svc.latencyTrackingOn.Store(view.Bool("latency-tracking"))
 	svc.scriptLimiter.setLimit(svc.memoryLimitBytes, cmp.Or(view.Bytes("script-memory-max"), keyspace.DefaultScriptBytes))
 	svc.limitCaches(view.Int("tracking-table-max-keys"))

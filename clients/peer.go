@@ -18,6 +18,7 @@ type Peer struct {
 	Proto            resp.Protocol
 	DB               uint32
 	AllowsStaleReads bool   // READONLY: its reads may be stale
+	LongDoubles      bool   // it expects 17 digits, since the announced version is below 7.2
 	LastWriteRev     uint64 // main revision of its last write
 }
 
@@ -27,6 +28,7 @@ func (s *Session) Peer() Peer {
 		ClientID: s.info.id, ClientName: s.clientName(), RemoteAddr: s.info.remoteAddr, IsLocal: isLocal(s.conn),
 		UsesTLS: s.info.kind == overTLS,
 		Proto:   s.proto, DB: s.db, AllowsStaleReads: s.allowsStaleReads, LastWriteRev: s.lastWriteRev,
+		LongDoubles: s.svc.longDoubles.Load(),
 	}
 }
 

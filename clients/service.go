@@ -103,6 +103,7 @@ type Service struct {
 	users             *accounts.Users
 	aclLog            diagnostics.ACLLog
 	latency           diagnostics.LatencyMonitor
+	longDoubles       atomic.Bool // the announced version is below 7.2
 	latencyTrackingOn atomic.Bool // whether latency-tracking is on
 
 	largeRequestLog, largeReplyLog diagnostics.CommandLog

@@ -15,6 +15,10 @@ type Caller struct {
 	Rights      *acl.Rights // nil: the user may do everything
 	Denials     []ACLDenial
 	CachedReads *CachedReads // nil unless the client caches the reply
+
+	// WantsLongDoubles asks for 17 digits in the reply. It is a setting of the node, so it is never
+	// set for the commands that a script calls.
+	WantsLongDoubles bool
 }
 
 // CachedReads records the positions of a script's first and last read among its writes.

@@ -85,9 +85,9 @@ func (l *listReply) addPair(a, b resp.Value, p resp.Protocol) {
 }
 
 // addMember adds a member of a sorted set, with or without its score.
-func (l *listReply) addMember(m keyspace.ScoredMember, scores bool, p resp.Protocol) {
+func (l *listReply) addMember(m keyspace.ScoredMember, scores bool, n notation, p resp.Protocol) {
 	if scores {
-		l.addPair(resp.Bulk(m.Name), resp.Double(m.Score), p)
+		l.addPair(resp.Bulk(m.Name), n.double(m.Score), p)
 	} else {
 		l.add(resp.Bulk(m.Name))
 	}

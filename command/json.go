@@ -146,11 +146,11 @@ func jsonLen(w *jsondoc.Work, value []byte) int {
 }
 
 // jsonNumber returns a number as an integer or a double.
-func jsonNumber(value []byte) resp.Value {
-	if n, ok := jsondoc.Int(value); ok {
-		return resp.Int(n)
+func (n notation) jsonNumber(value []byte) resp.Value {
+	if i, ok := jsondoc.Int(value); ok {
+		return resp.Int(i)
 	}
-	return resp.Double(jsondoc.Float(value))
+	return n.double(jsondoc.Float(value))
 }
 
 // clampIndex converts an index that may count from the end into the nearest one among n > 0 items.

@@ -328,12 +328,12 @@ func jsonArrIndex(c *ReadCall) (resp.Value, error) {
 }
 
 func jsonResp(c *ReadCall) (resp.Value, error) {
-	return jsonQuery{keyAt: 1, describe: jsonAsReply, noMatch: pathIsMissing}.run(c, c.View.JSONWork())
+	return jsonQuery{keyAt: 1, describe: c.notation().jsonAsReply, noMatch: pathIsMissing}.run(c, c.View.JSONWork())
 }
 
 // jsonAsReply converts a value for JSON.RESP. An array or an object becomes a list that starts with
 // its opening bracket.
-func jsonAsReply(w *jsondoc.Work, value []byte) resp.Value {
+func (n notation) jsonAsReply(w *jsondoc.Work, value []byte) resp.Value {
 	if !w.Scan(len(value)) || !w.Allocate(replyValueBytes) {
 		return resp.Null()
 	}
@@ -348,18 +348,18 @@ func jsonAsReply(w *jsondoc.Work, value []byte) resp.Value {
 		return resp.Bulk(jsondoc.Unquote(value))
 	case jsondoc.Integer, jsondoc.Number:
 		w.CountNumber(value)
-		return jsonNumber(value)
+		return n.jsonNumber(value)
 	case jsondoc.Array:
 		list = append(list, resp.Simple("["))
 		for item := range jsondoc.Items(value) {
-			if list = append(list, jsonAsReply(w, item)); w.Stopped() {
+			if list = append(list, n.jsonAsReply(w, item)); w.Stopped() {
 				break
 			}
 		}
 	case jsondoc.Object:
 		list = append(list, resp.Simple("{"))
 		for name, member := range jsondoc.Members(value) {
-			if list = append(list, jsonAsReply(w, name), jsonAsReply(w, member)); w.Stopped() {
+			if list = append(list, n.jsonAsReply(w, name), n.jsonAsReply(w, member)); w.Stopped() {
 				break
 			}
 		}

@@ -316,7 +316,7 @@ func jsonCompute(c *WriteCall, op jsondoc.Operator, event string) (resp.Value, e
 	case c.Proto == resp.RESP3:
 		for i, v := range list {
 			if !v.IsNull() {
-				list[i] = jsonNumber(v.Text())
+				list[i] = c.notation().jsonNumber(v.Text())
 			}
 		}
 		return resp.Array(list...), nil

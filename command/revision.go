@@ -55,7 +55,7 @@ func history(c *ReadCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	entries := historyEntries{withOrigin: who, origins: c.View.Origins()}
+	entries := historyEntries{withOrigin: who, origins: c.View.Origins(), notation: c.notation()}
 	changes, ok, err := c.View.ElementHistory(c.At(1), r)
 	if ok || err != nil {
 		return entries.elementsReply(changes), err
@@ -78,6 +78,7 @@ type historyEntries struct {
 	entries    []resp.Value
 	withOrigin bool // each entry also has its client, node and second, or null if they are unknown
 	origins    keyspace.OriginReader
+	notation   notation
 }
 
 func (h *historyEntries) add(rev mvcc.Revision, kind string, shown resp.Value, version uint64) {
@@ -117,7 +118,7 @@ func (h *historyEntries) elementsReply(changes []keyspace.ElementChange) resp.Va
 		case c.RemovedCount == 1:
 			kind, shown = "remove", elementName(c)
 		case c.IsElement:
-			kind, shown = "put", elementValue(c)
+			kind, shown = "put", h.notation.elementValue(c)
 		case !c.KeyCreated:
 			kind = "set"
 		}
@@ -136,12 +137,12 @@ func elementName(h *keyspace.ElementChange) resp.Value {
 	return resp.Bulk(h.Element.Name)
 }
 
-func elementValue(h *keyspace.ElementChange) resp.Value {
+func (n notation) elementValue(h *keyspace.ElementChange) resp.Value {
 	switch id, value := keyspace.ElementKinds(h.KeyType); {
 	case value == keyspace.ValueEntry:
 		return entryValue(&h.StreamEntry)
 	case value == keyspace.ValueScore:
-		return resp.Array(resp.Bulk(h.Element.Name), resp.Double(mvcc.Score(h.Element.Value)))
+		return resp.Array(resp.Bulk(h.Element.Name), n.double(mvcc.Score(h.Element.Value)))
 	case value == keyspace.ValueVector:
 		return vectorElementValue(&h.Element)
 	case value == keyspace.ValueNone:

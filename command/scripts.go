@@ -199,6 +199,7 @@ func (c *WriteCall) runWithFlags(r script.RunRequest, flags script.Flags) (resp.
 	db := c.Tx.Database()
 	defer c.Tx.Select(db)
 	r.RandomSeed = uint32(c.Tx.Rand())
+	r.ShortArguments, r.ShortReply = c.Tx.Since(keyspace.SemanticsOfRelease5), c.notation().isShort
 	return c.Scripting.run(r, &c.Caller, c.Tx.ScriptLimits(), !c.DiscardReply, func(e *scriptRunner) {
 		e.Tx, e.readOnly, e.oomErr, e.argv = c.Tx, flags&script.NoWrites != 0, oomErr, c.args
 	})
@@ -263,6 +264,7 @@ func (c *ReadCall) runOnView(r script.RunRequest, pinned bool) (resp.Value, erro
 		c.View.CountWork(nil) // the counter belongs to this run
 	}()
 	r.RandomSeed = uint32(c.View.RandomSeed)
+	r.ShortArguments, r.ShortReply = c.View.Since(keyspace.SemanticsOfRelease5), c.notation().isShort
 	limits, timed := c.View.ScriptLimits(), (*ScriptTimeLimit)(nil)
 	if pinned && c.TimeLimit != nil { // a script that holds the lock delays apply
 		limits, timed = c.View.RelaxedScriptLimits(c.TimeLimit.MemoryLimitBytes), c.TimeLimit

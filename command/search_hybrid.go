@@ -43,7 +43,7 @@ func (c *ReadCall) hybrid(x *search.Index, account search.Account, run func(*sea
 		resp.Simple("total_results"), resp.Int(int64(total)),
 		resp.Simple("results"), resp.Array(results...),
 		resp.Simple("warnings"), resp.Array(),
-		resp.Simple("execution_time"), resp.Double(float64(c.monotonicTime()-began)/float64(time.Millisecond))), err
+		resp.Simple("execution_time"), c.notation().double(float64(c.monotonicTime()-began)/float64(time.Millisecond))), err
 }
 
 // monotonicTime reads the clock of the node's cursors. Transactions and scripts have no clock, and

@@ -16,9 +16,7 @@ func (p *infoPairs) add(name string, v resp.Value) { *p = append(*p, resp.Simple
 func (p *infoPairs) addText(name, text string)     { p.add(name, resp.BulkString(text)) }
 func (p *infoPairs) addCount(name string, n int)   { p.add(name, resp.Int(int64(n))) }
 
-func (p *infoPairs) addMegabytes(name string, bytes int64) {
-	p.add(name, resp.Double(float64(bytes)/(1<<20)))
-}
+func (n notation) megabytes(bytes int64) resp.Value { return n.double(float64(bytes) / (1 << 20)) }
 
 // addZeros adds the same zero for each of several names.
 func (p *infoPairs) addZeros(zero resp.Value, names string) {
@@ -29,17 +27,17 @@ func (p *infoPairs) addZeros(zero resp.Value, names string) {
 
 func ftInfo(c *ReadCall) (resp.Value, error) {
 	return c.readIndex(errIndexUnknown, func(x *search.Index, source search.Source) (resp.Value, error) {
-		return indexInfo(x, x.Count(source), c.Proto), nil
+		return c.notation().indexInfo(x, x.Count(source), c.Proto), nil
 	})
 }
 
 // indexInfo has the fields of RediSearch 2.6 in their order, because node-redis 4 reads them by
 // position. Newer fields follow.
-func indexInfo(x *search.Index, census search.Census, p resp.Protocol) resp.Value {
+func (n notation) indexInfo(x *search.Index, census search.Census, p resp.Protocol) resp.Value {
 	var info, gc, cursors, failures infoPairs
 	attributes := make([]resp.Value, len(x.Fields))
 	for i := range x.Fields {
-		attributes[i] = attributeInfo(x, &x.Fields[i], p)
+		attributes[i] = n.attributeInfo(x, &x.Fields[i], p)
 	}
 	gc.addZeros(resp.Double(0), "bytes_collected total_ms_run total_cycles average_cycle_time_ms last_run_time_ms "+
 		"gc_numeric_trees_missed gc_blocks_denied")
@@ -50,18 +48,18 @@ func indexInfo(x *search.Index, census search.Census, p resp.Protocol) resp.Valu
 
 	info.addText("index_name", x.Name)
 	info.add("index_options", resp.Array())
-	info.add("index_definition", definitionInfo(x))
+	info.add("index_definition", n.definitionInfo(x))
 	info.add("attributes", resp.Array(attributes...))
 	info.addCount("num_docs", census.Documents)
 	info.addCount("max_doc_id", census.Documents)
 	info.addCount("num_terms", 0)
 	info.addCount("num_records", census.Size.Postings)
-	info.addMegabytes("inverted_sz_mb", census.Size.Terms)
-	info.addMegabytes("vector_index_sz_mb", census.Size.Vectors)
+	info.add("inverted_sz_mb", n.megabytes(census.Size.Terms))
+	info.add("vector_index_sz_mb", n.megabytes(census.Size.Vectors))
 	info.addCount("total_inverted_index_blocks", 0)
 	info.addZeros(resp.Double(0), "offset_vectors_sz_mb doc_table_size_mb")
-	info.addMegabytes("sortable_values_size_mb", census.Size.Sorting)
-	info.addMegabytes("key_table_size_mb", census.Size.Keys)
+	info.add("sortable_values_size_mb", n.megabytes(census.Size.Sorting))
+	info.add("key_table_size_mb", n.megabytes(census.Size.Keys))
 	info.addZeros(resp.Double(0), "records_per_doc_avg bytes_per_record_avg offsets_per_term_avg offset_bits_per_record_avg")
 	info.addCount("hash_indexing_failures", census.Failures)
 	info.addCount("indexing", 0) // in Redis, results are incomplete until this is 0; ours never are
@@ -71,7 +69,7 @@ func indexInfo(x *search.Index, census search.Census, p resp.Protocol) resp.Valu
 	if x.Stopwords != nil {
 		info.add("stopwords_list", resp.Array(bulkStrings(x.Stopwords)...))
 	}
-	info.addMegabytes("total_index_memory_sz_mb", census.Size.Total)
+	info.add("total_index_memory_sz_mb", n.megabytes(census.Size.Total))
 	info.add("total_indexing_time", resp.Double(0))
 	info.addZeros(resp.Int(0), "number_of_uses cleaning")
 	info.add("Index Errors", resp.Map(failures...))
@@ -79,7 +77,7 @@ func indexInfo(x *search.Index, census search.Census, p resp.Protocol) resp.Valu
 	return resp.Map(info...)
 }
 
-func definitionInfo(x *search.Index) resp.Value {
+func (n notation) definitionInfo(x *search.Index) resp.Value {
 	var info infoPairs
 	if x.OnJSON {
 		info.addText("key_type", "JSON")
@@ -93,21 +91,21 @@ func definitionInfo(x *search.Index) resp.Value {
 	if x.Language != search.DefaultLanguage {
 		info.addText("default_language", x.Language)
 	}
-	if info.add("default_score", resp.Double(x.Score)); x.ScoreField != "" {
+	if info.add("default_score", n.double(x.Score)); x.ScoreField != "" {
 		info.addText("score_field", x.ScoreField)
 	}
 	return resp.Map(info...)
 }
 
 // attributeInfo describes a field. Its flags follow the pairs in RESP2, and are a list in RESP3.
-func attributeInfo(x *search.Index, f *search.Field, p resp.Protocol) resp.Value {
+func (n notation) attributeInfo(x *search.Index, f *search.Field, p resp.Protocol) resp.Value {
 	var info infoPairs
 	info.addText("identifier", f.Identifier)
 	info.addText("attribute", f.Name)
 	info.addText("type", string(f.Type))
 	switch f.Type {
 	case search.Text:
-		info.add("WEIGHT", resp.Double(f.Weight))
+		info.add("WEIGHT", n.double(f.Weight))
 	case search.Tag:
 		info.addText("SEPARATOR", f.Separator)
 	case search.Vector:

@@ -29,20 +29,21 @@ func (a args) noSuchIndex() Error {
 }
 
 func ftSearch(c *ReadCall) (resp.Value, error) {
+	n := c.notation()
 	return c.readIndex(c.noSuchIndex(), func(x *search.Index, source search.Source) (resp.Value, error) {
 		r, err := search.ParseRequest(x, c.From(2), source)
 		if err != nil {
 			return resp.None, err
 		}
 		total, results := r.Run(source)
-		return searchReply(r, total, results, c.Proto), nil
+		return n.searchReply(r, total, results, c.Proto), nil
 	})
 }
 
-func searchReply(r *search.Request, total int, results []search.Result, p resp.Protocol) resp.Value {
+func (n notation) searchReply(r *search.Request, total int, results []search.Result, p resp.Protocol) resp.Value {
 	var list []resp.Value
 	for _, result := range results {
-		if fields := resultFields(r, &result, p); p == resp.RESP3 {
+		if fields := n.resultFields(r, &result, p); p == resp.RESP3 {
 			list = append(list, resp.Map(fields...))
 		} else {
 			list = append(list, fields...)
@@ -52,7 +53,7 @@ func searchReply(r *search.Request, total int, results []search.Result, p resp.P
 }
 
 // resultFields returns the parts of one result. In RESP3 each follows its name.
-func resultFields(r *search.Request, result *search.Result, p resp.Protocol) (list []resp.Value) {
+func (n notation) resultFields(r *search.Request, result *search.Result, p resp.Protocol) (list []resp.Value) {
 	add := func(name string, v resp.Value) {
 		if p == resp.RESP3 {
 			list = append(list, resp.Simple(name))
@@ -60,7 +61,7 @@ func resultFields(r *search.Request, result *search.Result, p resp.Protocol) (li
 		list = append(list, v)
 	}
 	if add("id", resp.Bulk(result.Key)); r.WithScores {
-		add("score", resp.Double(result.Score))
+		add("score", n.double(result.Score))
 	}
 	if r.WithSortKeys {
 		add("sortkey", sortKeyReply(result.SortKey))

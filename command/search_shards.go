@@ -118,7 +118,7 @@ func mergeSearch(c *ReadCall, x *search.Index, source search.Source, parts []sea
 		return resp.None, err
 	}
 	total, results, err := r.Merge(source, parts)
-	return searchReply(r, total, results, c.Proto), err
+	return c.notation().searchReply(r, total, results, c.Proto), err
 }
 
 func aggregatePart(c *ReadCall, x *search.Index, source search.Source, all *search.Statistics) (search.Part, error) {
@@ -158,7 +158,7 @@ func infoPart(_ *ReadCall, x *search.Index, source search.Source, _ *search.Stat
 
 func mergeInfo(c *ReadCall, x *search.Index, source search.Source, parts []search.Part) (resp.Value, error) {
 	census, err := search.MergeCounts(source, parts)
-	return indexInfo(x, census, c.Proto), err
+	return c.notation().indexInfo(x, census, c.Proto), err
 }
 
 // changesDefinitions returns the handler for a write command of search. In a cluster it runs only

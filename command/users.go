@@ -96,7 +96,7 @@ func runAs(c *WriteCall) (resp.Value, error) {
 		if view.SetBudget(c.ReadBudget); c.ReadBudget != nil {
 			c.ReadBudget.BeginCommand()
 		}
-		read := ReadCall{Scripting: c.Scripting, Caller: Caller{Rights: rights}}
+		read := ReadCall{Scripting: c.Scripting, Caller: Caller{Rights: rights, WantsLongDoubles: c.WantsLongDoubles}}
 		read.Reset(whole[2:], &view, c.Proto)
 		v, err := spec.Read(&read)
 		c.Denials = read.Denials

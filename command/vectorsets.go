@@ -257,19 +257,20 @@ func vEmb(c *ReadCall) (resp.Value, error) {
 		return resp.Null(), err
 	}
 	m, ok := s.Member(rank)
+	n := c.notation()
 	switch q := s.Format.Quantization; {
 	case !ok:
 		return resp.Null(), nil
 	case c.Len() > 3 && q == vectorset.Int8:
-		return resp.Array(resp.Simple(q.String()), resp.Bulk(m.Components), resp.Double(float64(m.Norm)), resp.Double(float64(m.Range))),
+		return resp.Array(resp.Simple(q.String()), resp.Bulk(m.Components), n.double(float64(m.Norm)), n.double(float64(m.Range))),
 			nil
 	case c.Len() > 3:
-		return resp.Array(resp.Simple(q.String()), resp.Bulk(m.Components), resp.Double(float64(m.Norm))), nil
+		return resp.Array(resp.Simple(q.String()), resp.Bulk(m.Components), n.double(float64(m.Norm))), nil
 	case c.View.DeferLongRead(s.Format.Dim):
 		return resp.Null(), nil
 	}
 	vector := s.Format.Vector(m)
-	return c.arrayOf(len(vector), func(i int) resp.Value { return resp.Double(float64(vector[i])) }), nil
+	return c.arrayOf(len(vector), func(i int) resp.Value { return n.double(float64(vector[i])) }), nil
 }
 
 func vGetAttr(c *ReadCall) (resp.Value, error) {

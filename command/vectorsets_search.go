@@ -140,11 +140,11 @@ func (c *ReadCall) matchesReply(s *keyspace.VectorSetReader, matches []keyspace.
 	if c.View.Need() != 0 || c.View.DeferLongRead(len(matches)) {
 		return resp.Array()
 	}
-	list := c.newListReply(len(matches))
+	list, n := c.newListReply(len(matches)), c.notation()
 	c.View.Unlocked(func() {
 		for _, m := range matches {
 			list.add(resp.Bulk(s.Name(m.Rank)))
-			switch score := resp.Double(vectorset.Score(m.Distance)); {
+			switch score := n.double(vectorset.Score(m.Distance)); {
 			case scores && attributes:
 				list.addPair(score, attributesValue(s.Attributes(m.Rank)), c.Proto)
 			case scores:

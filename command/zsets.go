@@ -142,7 +142,7 @@ func addMembers(c *WriteCall, members []keyspace.ScoredMember, o keyspace.ZAddOp
 			return resp.None, errScore
 		}
 		if result != keyspace.Refused {
-			reply = resp.Double(score)
+			reply = c.notation().double(score)
 		}
 		switch result {
 		case keyspace.Inserted:
@@ -198,16 +198,16 @@ func zScore(c *ReadCall) (resp.Value, error) {
 	if !ok {
 		return resp.Null(), err
 	}
-	return scoreOf(z, c.At(2)), nil
+	return c.notation().scoreOf(z, c.At(2)), nil
 }
 
 // scoreOf returns the score of a member, or null.
-func scoreOf(z mvcc.Collection, name []byte) resp.Value {
+func (n notation) scoreOf(z mvcc.Collection, name []byte) resp.Value {
 	e, ok := z.Lookup(name)
 	if !ok {
 		return resp.Null()
 	}
-	return resp.Double(mvcc.Score(e.Value))
+	return n.double(mvcc.Score(e.Value))
 }
 
 func zMScore(c *ReadCall) (resp.Value, error) {
@@ -215,11 +215,12 @@ func zMScore(c *ReadCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
+	n := c.notation()
 	return c.arrayOf(c.Len()-2, func(i int) resp.Value {
 		if !ok {
 			return resp.Null()
 		}
-		return scoreOf(z, c.At(2+i))
+		return n.scoreOf(z, c.At(2+i))
 	}), nil
 }
 
@@ -249,7 +250,7 @@ func rank(c *ReadCall, reverse bool) (resp.Value, error) {
 		n = z.Len() - 1 - n
 	}
 	if withScore {
-		return resp.Array(resp.Int(int64(n)), resp.Double(score)), nil
+		return resp.Array(resp.Int(int64(n)), c.notation().double(score)), nil
 	}
 	return resp.Int(int64(n)), nil
 }

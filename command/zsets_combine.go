@@ -188,9 +188,10 @@ func combinationReply(c *ReadCall, op setOperation) (resp.Value, error) {
 	}
 	members := all.members()
 	list := c.newListReply(len(members))
+	digits := c.notation()
 	c.View.Unlocked(func() {
 		for _, m := range members {
-			list.addMember(m, all.withScores, c.Proto)
+			list.addMember(m, all.withScores, digits, c.Proto)
 		}
 	})
 	return list.array(), nil

@@ -88,11 +88,11 @@ func zPop(c *WriteCall, highest bool) (resp.Value, error) {
 	}
 	list := popMembers(c, &z, c.At(1), highest, int(min(n, math.MaxInt32)))
 	if !many { // a single member is not wrapped in another array
-		return resp.Array(resp.Bulk(list[0].Name), resp.Double(list[0].Score)), nil
+		return resp.Array(resp.Bulk(list[0].Name), c.notation().double(list[0].Score)), nil
 	}
 	reply := c.newListReply(2 * len(list))
 	for _, m := range list {
-		reply.addMember(m, true, c.Proto)
+		reply.addMember(m, true, c.notation(), c.Proto)
 	}
 	return reply.array(), nil
 }
@@ -134,7 +134,7 @@ func zPopFirst(c *WriteCall, keys [][]byte, highest bool, count int) (resp.Value
 			list := popMembers(c, &z, key, highest, count)
 			reply := c.newListReply(len(list))
 			for _, m := range list {
-				reply.addArray(resp.Bulk(m.Name), resp.Double(m.Score))
+				reply.addArray(resp.Bulk(m.Name), c.notation().double(m.Score))
 			}
 			return resp.Array(resp.Bulk(key), reply.array()), true, nil
 		}
@@ -157,7 +157,7 @@ func blockingZPop(c *WriteCall, highest bool) (resp.Value, error) {
 		}
 		if z.Exists() {
 			s := popMembers(c, &z, key, highest, 1)[0]
-			return resp.Array(resp.Bulk(key), resp.Bulk(s.Name), resp.Double(s.Score)), nil
+			return resp.Array(resp.Bulk(key), resp.Bulk(s.Name), c.notation().double(s.Score)), nil
 		}
 	}
 	return resp.NullArray(), ErrBlocked

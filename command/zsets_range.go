@@ -274,7 +274,7 @@ func rangeReply(c *ReadCall, by zRangeKind, reverse bool) (resp.Value, error) {
 	if r.withScores && !pairs {
 		n *= 2
 	}
-	reply := c.startReply()
+	reply, digits := c.startReply(), c.notation()
 	reply.Array(n)
 	r.walk(z, from, to, func(name []byte, score float64) {
 		if pairs {
@@ -282,7 +282,7 @@ func rangeReply(c *ReadCall, by zRangeKind, reverse bool) (resp.Value, error) {
 		}
 		reply.Bulk(name)
 		if r.withScores {
-			reply.Double(score)
+			reply.Put(digits.double(score))
 		}
 	})
 	return reply.Value(), nil

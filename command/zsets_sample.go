@@ -82,10 +82,11 @@ func randomMembers(c *ReadCall) (resp.Value, error) {
 		ranks = c.View.Sample
 	}
 	list := c.newListReply(n)
+	digits := c.notation()
 	c.View.Unlocked(func() {
 		for _, i := range ranks(z.Len(), n) {
 			e, _ := z.At(i)
-			list.addMember(keyspace.ScoredMember{Name: e.Name, Score: mvcc.Score(e.Value)}, scores, c.Proto)
+			list.addMember(keyspace.ScoredMember{Name: e.Name, Score: mvcc.Score(e.Value)}, scores, digits, c.Proto)
 		}
 	})
 	return list.array(), nil
@@ -111,11 +112,11 @@ func zScan(c *ReadCall) (resp.Value, error) {
 	if c.View.DeferLongRead(min(o.count, z.Len())) {
 		return resp.Array(), nil
 	}
-	list := c.newListReply(0)
+	list, digits := c.newListReply(0), c.notation()
 	show := func(name []byte, score float64) {
 		if o.pattern == nil || c.View.Matches(o.pattern, name) {
 			list.add(resp.Bulk(name))
-			list.add(resp.Bulk(scannedScore(score, compact)))
+			list.add(resp.Bulk(digits.scannedScore(score, compact)))
 		}
 	}
 	c.View.ChargeSeek()
@@ -131,8 +132,12 @@ func zScan(c *ReadCall) (resp.Value, error) {
 	return scanReply(next, list), nil
 }
 
-// scannedScore formats a score for ZSCAN. In a compact sorted set, an integer has no exponent.
-func scannedScore(score float64, compact bool) []byte {
+// scannedScore formats a score for ZSCAN. In a compact sorted set, an integer has no exponent. For
+// other sorted sets, Redis 7.4 still writes 17 digits.
+func (n notation) scannedScore(score float64, compact bool) []byte {
+	if compact && n.isShort {
+		return resp.FormatShortDouble(nil, score)
+	}
 	if compact && math.Abs(score) <= math.MaxInt64/2 && score == math.Trunc(score) {
 		return strconv.AppendInt(nil, int64(score), 10)
 	}

@@ -36,8 +36,8 @@ func redoubtDirectives() []Directive {
 			Summary: "A name for people, shown next to the node's id."},
 		{Name: "announce-redis-version", Kind: String, Default: "7.4.0", Scope: Node, Mutable: true, Meaning: Active,
 			validate: validVersion,
-			Summary: "Version of Redis that INFO and HELLO report, for clients that choose features by it. It changes no behaviour, and " +
-				"scripts do not see it."},
+			Summary: "Version of Redis that INFO and HELLO report, for clients that choose features by it. Below 7.2.0, scores and other " +
+				"floating-point replies have 17 digits, as in those versions. Nothing else changes, and scripts do not see it."},
 		{Name: "heartbeat-interval", Kind: Integer, Min: 10, Max: 5000, Default: "50", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Milliseconds between two heartbeats of the leader, about a round trip between members. A member uses a new value " +
 				"from its next restart on."},

@@ -11,6 +11,7 @@
 package resp
 
 import (
+	"bytes"
 	"math"
 	"strconv"
 	"strings"
@@ -42,6 +43,7 @@ const (
 	kindSet
 	kindPush
 	kindDouble
+	kindShortDouble
 	kindDoubleText
 	kindBool
 	kindBigNumber
@@ -122,6 +124,11 @@ func Push(list ...Value) Value { return ofList(kindPush, list) }
 
 // Double is a double in RESP3 and a bulk string in RESP2, in the form of FormatDouble.
 func Double(f float64) Value { return Value{kind: kindDouble, numberOrLen: int64(math.Float64bits(f))} }
+
+// ShortDouble is Double in the form of FormatShortDouble.
+func ShortDouble(f float64) Value {
+	return Value{kind: kindShortDouble, numberOrLen: int64(math.Float64bits(f))}
+}
 
 // DoubleText is Double for a number that is given by its digits, which may be more than a float64
 // holds.
@@ -239,7 +246,7 @@ func (v Value) Append(dst []byte, p Protocol) []byte {
 		return append(dst, v.bytes()...)
 	case kindArray, kindSet, kindPush, kindMap, kindJoined:
 		return v.appendList(dst, p)
-	case kindDouble, kindDoubleText, kindBool, kindBigNumber, kindVerbatim:
+	case kindDouble, kindShortDouble, kindDoubleText, kindBool, kindBigNumber, kindVerbatim:
 		return v.appendTyped(dst, p)
 	}
 	return dst
@@ -284,6 +291,9 @@ func (v Value) appendTyped(dst []byte, p Protocol) []byte {
 	switch v.kind {
 	case kindDouble:
 		return AppendDouble(dst, math.Float64frombits(uint64(v.numberOrLen)), p)
+	case kindShortDouble:
+		var buf [32]byte
+		return appendDigits(dst, FormatShortDouble(buf[:0], math.Float64frombits(uint64(v.numberOrLen))), p)
 	case kindBool:
 		if p == RESP3 {
 			return append(dst, '#', "ft"[v.numberOrLen], '\r', '\n')
@@ -319,7 +329,10 @@ func AppendHeader(dst []byte, mark byte, n int) []byte {
 // AppendDouble writes f as Redis does: a double in RESP3, a bulk string in RESP2.
 func AppendDouble(dst []byte, f float64, p Protocol) []byte {
 	var buf [32]byte
-	digits := FormatDouble(buf[:0], f)
+	return appendDigits(dst, FormatDouble(buf[:0], f), p)
+}
+
+func appendDigits(dst, digits []byte, p Protocol) []byte {
 	if p == RESP3 {
 		return append(append(append(dst, ','), digits...), '\r', '\n')
 	}
@@ -327,7 +340,7 @@ func AppendDouble(dst []byte, f float64, p Protocol) []byte {
 }
 
 // FormatDouble appends f as C's %.17g, which is what Redis 7.0 replies with: 0.1 is
-// 0.10000000000000001. Later versions of Redis send the shortest digits that read back the same.
+// 0.10000000000000001.
 func FormatDouble(dst []byte, f float64) []byte {
 	const (
 		digits   = 17
@@ -344,4 +357,34 @@ func FormatDouble(dst []byte, f float64) []byte {
 		return strconv.AppendInt(dst, int64(f), 10)
 	}
 	return strconv.AppendFloat(dst, f, 'g', digits, 64)
+}
+
+// FormatShortDouble appends the fewest digits that read back as f, laid out as by Redis 7.2 and
+// later:
+//
+//	19.99   0.000015   1.5e-6   0.00123456789   1.234e-4   1.234567812345679e+7   1e+19
+func FormatShortDouble(dst []byte, f float64) []byte {
+	switch {
+	case f == 0 || math.IsInf(f, 0) || math.IsNaN(f):
+		return FormatDouble(dst, f)
+	case f == math.Trunc(f) && math.Abs(f) <= 1<<62:
+		return strconv.AppendInt(dst, int64(f), 10)
+	}
+	const (
+		zerosMax    = 7 // after the last digit of an integer
+		decimalsMax = 6 // more are written only if the exponent is small
+		exponentMax = 3
+	)
+	var buf [32]byte
+	text := strconv.AppendFloat(buf[:0], math.Abs(f), 'e', -1, 64)
+	e := bytes.IndexByte(text, 'e')
+	exponent, _ := strconv.Atoi(string(text[e+1:]))
+	decimals, magnitude := max(0, e-len("0."))-exponent, max(exponent, -exponent)
+	if -zerosMax <= decimals && decimals <= decimalsMax || magnitude <= exponentMax {
+		return strconv.AppendFloat(dst, f, 'f', -1, 64)
+	}
+	if f < 0 {
+		dst = append(dst, '-')
+	}
+	return strconv.AppendInt(append(dst, text[:e+len("e+")]...), int64(magnitude), 10)
 }

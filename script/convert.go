@@ -91,6 +91,9 @@ func (e *Engine) tableToReply(c *lua.Call, t *lua.Table, depth int) resp.Value {
 		return resp.Simple(replyLine(c, s))
 	}
 	if f, ok := t.GetText("double").Number(); ok {
+		if e.currentRun.ShortReply {
+			return resp.ShortDouble(f)
+		}
 		return resp.DoubleText(appendNumber(nil, f))
 	}
 	if m := t.GetText("map").Table(); m != nil {
@@ -283,6 +286,17 @@ func field(c *lua.Call, name string, v lua.Value) lua.Value {
 func length(line []byte) int {
 	n, _ := strconv.Atoi(string(line))
 	return n
+}
+
+// appendArgument formats a number for a command.
+func (e *Engine) appendArgument(dst []byte, f float64) []byte {
+	switch {
+	case !e.currentRun.ShortArguments || math.IsNaN(f):
+		return appendNumber(dst, f)
+	case f == 0:
+		return append(dst, '0') // also for -0
+	}
+	return resp.FormatShortDouble(dst, f)
 }
 
 // appendNumber formats a number as C's %.17g does.

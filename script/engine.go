@@ -60,6 +60,8 @@ type RunRequest struct {
 	Commands     CommandRunner
 	Limits       lua.Limits
 	RandomSeed   uint32 // seed of math.random
+	// Numbers have the fewest digits instead of 17: in the arguments of commands, and in the reply.
+	ShortArguments, ShortReply bool
 	// called about every millisecond, between commands; returns false to abort the script; may be
 	// nil
 	ShouldContinue func() bool

@@ -212,7 +212,7 @@ func (e *Engine) arguments(c *lua.Call) (size int, ok bool) {
 	for _, v := range c.Args() {
 		from := len(e.argsBuf)
 		if f, is := v.Number(); is {
-			e.argsBuf = appendNumber(e.argsBuf, f)
+			e.argsBuf = e.appendArgument(e.argsBuf, f)
 		} else if s, is := v.Text(); is {
 			if from+len(s) > shortArgumentsMax {
 				e.allocArgumentBuffer(c)

@@ -81,11 +81,15 @@ func (srv *Server) memoryPurge(s *clients.Session, _ [][]byte) resp.Value {
 }
 
 // memoryStats implements MEMORY STATS. It uses Redis' names for the values that Redis also has.
-func (srv *Server) memoryStats(_ *clients.Session, _ [][]byte) resp.Value {
+func (srv *Server) memoryStats(s *clients.Session, _ [][]byte) resp.Value {
 	r := srv.memoryReport()
 	var pairs []resp.Value
 	add := func(name string, v resp.Value) { pairs = append(pairs, resp.BulkString(name), v) }
 	number := func(name string, n int64) { add(name, resp.Int(n)) }
+	double := resp.ShortDouble
+	if s.Peer().LongDoubles {
+		double = resp.Double
+	}
 	number("peak.allocated", r.peakBytes)
 	number("total.allocated", r.usedBytes)
 	number("startup.allocated", 0)
@@ -106,12 +110,12 @@ func (srv *Server) memoryStats(_ *clients.Session, _ [][]byte) resp.Value {
 	number("dataset.bytes", r.dataset())
 	number("bounded.bytes", r.data.UsedBytes)
 	number("past.bytes", r.data.HistoryBytes)
-	add("dataset.percentage", resp.Double(100*ratio(r.dataset(), r.usedBytes)))
-	add("peak.percentage", resp.Double(100*ratio(r.usedBytes, r.peakBytes)))
+	add("dataset.percentage", double(100*ratio(r.dataset(), r.usedBytes)))
+	add("peak.percentage", double(100*ratio(r.usedBytes, r.peakBytes)))
 	number("allocator.allocated", r.usedBytes)
 	number("allocator.active", r.accounted()-r.executableRSSBytes)
 	number("allocator.resident", r.rssBytes)
-	add("fragmentation", resp.Double(ratio(r.rssBytes, r.usedBytes)))
+	add("fragmentation", double(ratio(r.rssBytes, r.usedBytes)))
 	number("fragmentation.bytes", r.rssBytes-r.usedBytes)
 	number("index.bytes", r.store.OrderedIndexBytes+r.store.HashIndexBytes)
 	number("history.bytes", r.store.HistoryBytes)

@@ -21,6 +21,7 @@ import (
 // err is the handler's error. For some errors the command blocks instead: see mustBlock.
 func (m *Machine) runWrite(c *command.WriteCall, spec *command.Spec) (v resp.Value, err error) {
 	tx := c.Tx
+	c.WantsLongDoubles = m.wantsLongDoubles()
 	var mark keyspace.Savepoint
 	tx.MarkIn(&mark)
 	// Internal commands that can be rolled back run the scripts of clients.
@@ -98,6 +99,8 @@ func (m *Machine) replyMax() int64 {
 	return m.o.ReplyBytesMax()
 }
 
+func (m *Machine) wantsLongDoubles() bool { return m.o.LongDoubles != nil && m.o.LongDoubles.Load() }
+
 // Errors that replace a command's reply.
 var (
 	errReplyTooLong error = command.ReplyTooLong
@@ -134,7 +137,7 @@ func (m *Machine) runRead(c *command.ReadCall, spec *command.Spec, limit int64) 
 			v = command.ErrorReply(err)
 		}
 	}()
-	c.Scripting = m.scripting
+	c.Scripting, c.WantsLongDoubles = m.scripting, m.wantsLongDoubles()
 	c.StepBudget.BeginCommand()
 	if t := c.View.Slots(); t != nil && !c.View.HasPinnedKeys() { // the shard owned pinned keys when they were pinned
 		v, err = m.readInShard(t, c, spec)

@@ -53,6 +53,9 @@ type Options struct {
 	StoreOptions   mvcc.Options // the Machine sets Dir
 	AccessTracking *keyspace.AccessTracking
 
+	// LongDoubles makes this node's replies keep the 17 digits of Redis 7.0. It may be nil.
+	LongDoubles *atomic.Bool
+
 	NewestSemantics uint64 // the newest version known; by default this program's
 
 	// LoadInitialKeys adds the initial keys to a state that Open creates. The Raft log has

@@ -174,7 +174,7 @@ func (f *ScratchRun) run(parent *Machine) (err error) {
 	m := &Machine{scripting: parent.scripting, runsOnScratchStore: true, o: Options{
 		CommandTable: parent.o.CommandTable, RedirectReply: parent.o.RedirectReply, ReplyBytesMax: parent.o.ReplyBytesMax,
 		CountSubscribers: parent.o.CountSubscribers,
-		RightsOfOp:       parent.o.RightsOfOp,
+		RightsOfOp:       parent.o.RightsOfOp, LongDoubles: parent.o.LongDoubles,
 	}}
 	m.o.OnACLDenied = func(_ *LocalOp, denials []command.ACLDenial) {
 		f.localSideEffects = append(f.localSideEffects, func(op *LocalOp) { parent.notifyDenials(op, &command.Caller{Denials: denials}) })

@@ -25,7 +25,7 @@ func EndOf(main uint64) mvcc.Revision { return mvcc.Revision{Main: main, Sub: ma
 // block without changes.
 func (l *Feed) read(r *keyspace.ChangeReader, after mvcc.Revision) (*ChangeBlock, error) {
 	b := &ChangeBlock{StartsAfterRev: after, HasOldValues: r.WithOldValues}
-	r.AppendScore = resp.FormatDouble
+	r.AppendScore = l.AppendScore
 	textLimit := int64(textMax)
 	if limit := l.ReplyBytesMax(); limit > 0 {
 		textLimit = min(textLimit, limit)

@@ -45,6 +45,7 @@ type Options struct {
 	// WithSpace runs a function that reads the state, concurrently with apply. It returns an error
 	// if there is no state, for example while a snapshot is loaded.
 	WithSpace          func(func(*keyspace.Space) error) error
+	AppendScore        func(dst []byte, score float64) []byte
 	ReplyBytesMax      func() int64 // largest size of a reply in bytes; 0 means no limit
 	MonotonicNanos     func() int64 // monotonic nanoseconds
 	AppliedChangeCount func() int64 // number of changes applied since the node started

@@ -26,8 +26,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/redoubt-db/redoubt/resp"
 )
 
 // Executor answers commands, starting from an empty database.
@@ -167,7 +170,7 @@ func (f *File) Run(e Executor, rewrite bool) ([]Mismatch, error) {
 		if err != nil {
 			return bad, fmt.Errorf("%s:%d: %s: %w", f.Path, s.Line, s.Text, err)
 		}
-		if Match(s.Want, got) {
+		if Match(s.Want, got) || foreign && Match(s.Want, withShortDoubles(got)) {
 			continue
 		}
 		bad = append(bad, Mismatch{f.Path, *s, got})
@@ -176,6 +179,16 @@ func (f *File) Run(e Executor, rewrite bool) ([]Mismatch, error) {
 		}
 	}
 	return bad, nil
+}
+
+var longDouble = regexp.MustCompile(`[\d.]{18,}(e[+-]\d+)?`)
+
+// withShortDoubles rewrites the numbers that Redis 7.0 gives 17 digits, as later versions do.
+func withShortDoubles(reply string) string {
+	return longDouble.ReplaceAllStringFunc(reply, func(text string) string {
+		f, _ := strconv.ParseFloat(text, 64)
+		return string(resp.FormatShortDouble(nil, f))
+	})
 }
 
 // runDirective executes a directive, and reports whether the rest of the file can run.
