@@ -11,7 +11,8 @@ import (
 // XREADGROUP assigns entries to a consumer, so it is a write. But the workers of a quiet queue call
 // it repeatedly, and usually there are no entries. So the server first checks for entries with a
 // read. If there are none, the read registers the client before it releases the store's lock, and
-// nothing enters the log.
+// nothing enters the log. Only one call in a few seconds does, to record that the consumer is
+// alive: see keyspace.StreamReader.MustRecordPoll.
 //
 //	worker   XREADGROUP ... BLOCK 2000 -- ReadIndex -- empty, registered ---- retry in the log: 6-0
 //	apply                                           XADD s 6-0, checkTouched --^
@@ -36,6 +37,7 @@ func (b *waiter) peek() {
 func (b *waiter) nothingToDeliver(view *keyspace.View) bool {
 	var call command.ReadCall
 	call.Reset(b.args, view, b.proto)
+	call.WasBlocked = b.blocked
 	_, idle := b.cmd.ReplyIfNoOp(&call)
 	return idle
 }

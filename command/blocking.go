@@ -8,15 +8,22 @@ import (
 	"strings"
 
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// ErrBlocked is returned together with the reply by a blocking command that found nothing. The
-// command has not changed anything. Inside MULTI, the client gets the reply at once. Otherwise the
-// client waits until one of the BlockingKeys is written, and the command runs again. The client
-// gets the reply when the timeout expires.
+// ErrBlocked is returned together with the reply by a blocking command that found nothing. Inside
+// MULTI, the client gets the reply at once. Otherwise the client waits until one of the
+// BlockingKeys is written, and the command runs again. The client gets the reply when the timeout
+// expires.
 var ErrBlocked = errors.New("command: nothing there yet")
+
+// KeepsChanges reports whether the changes of a write stay although its handler has returned err.
+// That holds only for an XREADGROUP that blocks, which has recorded its consumer.
+func (s *Spec) KeepsChanges(tx *keyspace.Tx, err error) bool {
+	return err == ErrBlocked && s.Flags&BlockOption != 0 && tx.Since(keyspace.SemanticsOfRelease5)
+}
 
 // Errors of timeouts.
 const (

@@ -157,7 +157,7 @@ func (n *ScriptCalls) runWrite(spec *Spec, argv [][]byte, p resp.Protocol) resp.
 	n.Tx.ChargeArguments(len(argv))
 	v, err := spec.Write(&n.writeCall)
 	n.lastCallSteps += n.Tx.Work() - before + n.Tx.WriteSteps(&mark, available)
-	if err != nil {
+	if err != nil && !spec.KeepsChanges(n.Tx, err) {
 		n.Tx.Rollback(mark)
 	}
 	if err == nil {

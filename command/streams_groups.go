@@ -369,8 +369,9 @@ func (p *streamGroupRead) find(c *WriteCall, r *streamReadArgs, key, id []byte) 
 func (p *streamGroupRead) read(c *WriteCall, r *streamReadArgs, key []byte) (v resp.Value, some bool) {
 	var reply resp.Reply
 	reply.Reset(c.Proto)
+	asRedis74 := c.Tx.Since(keyspace.SemanticsOfRelease5) // every call counts as seen, but only a new pending entry as active
 	if !p.readsNewEntries {
-		c.touchConsumer(&p.stream, key, r.group, r.consumer, true)
+		c.touchConsumer(&p.stream, key, r.group, r.consumer, !asRedis74)
 		p.readPending(c, r, &reply)
 		return reply.Value(), true
 	}
@@ -383,6 +384,9 @@ func (p *streamGroupRead) read(c *WriteCall, r *streamReadArgs, key []byte) (v r
 	}
 	first, n := content.After(g.LastDeliveredID)
 	if n = min(n, r.count-len(idle)); n+len(idle) == 0 {
+		if asRedis74 && content.MustRecordPoll(r.group, r.consumer, c.Tx.Now()) {
+			c.touchConsumer(&p.stream, key, r.group, r.consumer, false)
+		}
 		return resp.None, false
 	}
 	reply.Array(len(idle) + n)
@@ -400,7 +404,7 @@ func (p *streamGroupRead) read(c *WriteCall, r *streamReadArgs, key []byte) (v r
 			}
 		})
 	}
-	c.touchConsumer(&p.stream, key, r.group, r.consumer, true)
+	c.touchConsumer(&p.stream, key, r.group, r.consumer, !asRedis74 || !r.noAck || len(idle) > 0)
 	if len(idle) > 0 {
 		c.claimIdle(&p.stream, r, idle)
 	}

@@ -136,6 +136,24 @@ func (s *StreamWriter) TouchConsumer(group, name []byte, active bool) (created b
 	return !existed
 }
 
+// pollResolutionMillis is seenResolutionMillis for an XREADGROUP that finds no entry. Such a call
+// otherwise needs no log entry, so this limits what an idle worker writes.
+const pollResolutionMillis = 3000
+
+// MustRecordPoll reports whether an XREADGROUP that finds no entry has to call TouchConsumer.
+func (c *StreamReader) MustRecordPoll(group, consumer []byte, nowMillis int64) bool {
+	m, exists := c.Consumer(group, consumer)
+	return !exists || nowMillis-m.SeenAtMillis >= pollResolutionMillis
+}
+
+// MustRecordPoll is StreamReader.MustRecordPoll for a key that GroupReady has accepted. It counts
+// no lookup.
+func (v *View) MustRecordPoll(key, group, consumer []byte) bool {
+	it, _ := v.storeView.Lookup(v.keyspace, key)
+	s := StreamReader{collection: v.storeView.Collection(it)}
+	return s.MustRecordPoll(group, consumer, v.Clock())
+}
+
 // DropConsumer removes a consumer with its pending entries, and returns how many there were.
 func (s *StreamWriter) DropConsumer(group, name []byte) (pending int) {
 	c := s.Content()

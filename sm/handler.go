@@ -52,7 +52,7 @@ func (m *Machine) runWrite(c *command.WriteCall, spec *command.Spec) (v resp.Val
 		tx.BeginCommand()
 	}
 	v, err = spec.Write(c)
-	if err != nil {
+	if err != nil && !spec.KeepsChanges(tx, err) {
 		m.rollBack(tx, &mark, err)
 	}
 	if err != nil && err != command.ErrBlocked {
