@@ -36,6 +36,9 @@ func (svc *Service) Hooks(o sm.Options) sm.Options {
 	o.HasSubscribers, o.CountSubscribers = svc.pubSub.hasSubscribers, svc.pubSub.countReceivers
 	o.OnCommit, o.OnCachedRead, o.OnBlocked = svc.onCommit, svc.trackRead, svc.commandBlocked
 	o.OnSlotsChanged, o.RedirectReply, o.RelayPubSub = svc.slotsChanged, svc.node.Shards.Redirect, svc.node.Shards.Relay
+	o.OnUntrackedReads = func(op *sm.LocalOp) {
+		svc.pubSub.clientCaches.Invalidate(op.ClientCache.(*clientCache).ClientCache, nil)
+	}
 	o.LongDoubles = &svc.longDoubles
 	o.OnStagedChanges = svc.writer.Changed
 	o.OnKeyLocks = func(job uint64, keys []mvcc.ReadSetKey, locked bool) {

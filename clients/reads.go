@@ -327,15 +327,18 @@ func (op *readOp) answer(svc *Service, call *command.ReadCall, view *keyspace.Vi
 	call.Reset(op.args, view, op.proto)
 	view.NotifyMisses(svc.pubSub.hasSubscribers(), false)
 	spec := op.cmd.Spec
-	switch {
+	switch call.CachedReads = nil; {
 	case op.clientCache == nil:
-	case readsByScript(spec):
-		spec = svc.trackedScript(op.clientCache, spec)
+	case spec.ScriptSource != 0:
+		call.CachedReads = &command.CachedReads{}
 	default:
 		svc.pubSub.clientCaches.remember(op.clientCache, spec, op.args) // before the read, which may release the lock for a while
 	}
 	call.Rights, call.Cursors = op.session.rights(), &svc.searchCursors
 	v = svc.machine.RunRead(call, spec)
+	if call.CachedReads != nil {
+		svc.pubSub.clientCaches.rememberScriptReads(op.clientCache, call.CachedReads, view)
+	}
 	if call.Denials != nil {
 		op.session.noteDenials(&call.Caller)
 	}

@@ -4,7 +4,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/internal/interest"
 	"github.com/redoubt-db/redoubt/command"
@@ -50,29 +49,21 @@ func (c *clientCaches) remember(own *clientCache, spec *command.Spec, args [][]b
 	c.Remember(own.ClientCache, args, spec.Keys.Positions(buf[:0], args))
 }
 
-// readsByScript reports whether a command runs a read-only script, as EVAL_RO does.
-func readsByScript(spec *command.Spec) bool {
-	return spec.Read != nil && spec.ACLCategories&acl.Scripting != 0 && spec.Keys.NumKeysArgIndex > 0
-}
-
-// trackedScript returns a copy of spec that also remembers the script's keys for a client's cache.
-// It does so before the script runs, since the store's lock may be released meanwhile. If the
-// script has read nothing, the keys are forgotten again.
-func (svc *Service) trackedScript(own *clientCache, spec *command.Spec) *command.Spec {
-	tracked := *spec
-	tracked.Read = func(call *command.ReadCall) (resp.Value, error) {
-		c := &svc.pubSub.clientCaches
-		fresh := c.Untracked(own.ClientCache, call.From(0), spec.Keys.Positions(nil, call.From(0)))
-		c.remember(own, spec, call.From(0))
-		v, err := spec.Read(call)
-		lookups := call.View.TakeLookups()
-		svc.machine.Lookups.Add(lookups)
-		if lookups == (keyspace.LookupCounts{}) && call.View.Need() == 0 {
-			c.Forget(own.ClientCache, fresh)
+// rememberScriptReads notes the keys that a read-only script has read. The caller holds the store's
+// lock, but the script may have released it. Keys that changed meanwhile are invalidated at once.
+func (c *clientCaches) rememberScriptReads(own *clientCache, reads *command.CachedReads, view *keyspace.View) {
+	var unchanged [][]byte
+	var changed []string
+	for _, key := range reads.Keys {
+		if view.MayBeOutdated(key.DB, key.Name) {
+			changed = append(changed, string(key.Name))
+		} else {
+			unchanged = append(unchanged, key.Name)
 		}
-		return v, err
 	}
-	return &tracked
+	if c.RememberKeys(own.ClientCache, unchanged); changed != nil || reads.Overflowed {
+		c.Invalidate(own.ClientCache, changed)
+	}
 }
 
 // limitCaches sets tracking-table-max-keys, and drops the keys beyond that limit: some at once, the

@@ -4,7 +4,6 @@ import (
 	"strings"
 
 	"github.com/redoubt-db/redoubt/acl"
-	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/script"
 )
@@ -19,38 +18,6 @@ type Caller struct {
 	// WantsLongDoubles asks for 17 digits in the reply. It is a setting of the node, so it is never
 	// set for the commands that a script calls.
 	WantsLongDoubles bool
-}
-
-// CachedReads records the positions of a script's first and last read among its writes.
-// FirstReadPos and LastReadPos are results of keyspace.Tx.Progress.
-type CachedReads struct {
-	HasReads                  bool
-	FirstReadPos, LastReadPos int
-}
-
-// record adds a read at the current position of tx. r may be nil.
-func (r *CachedReads) record(tx *keyspace.Tx) {
-	if r == nil {
-		return
-	}
-	if r.LastReadPos = tx.Progress(); !r.HasReads {
-		r.HasReads, r.FirstReadPos = true, r.LastReadPos
-	}
-}
-
-// readTrackingCommands wraps the commands of a script to record its reads for client-side caching.
-type readTrackingCommands struct {
-	script.CommandRunner
-	scriptCalls *ScriptCalls
-	reads       *CachedReads
-}
-
-// Call records the command if it is a read, and runs it.
-func (o *readTrackingCommands) Call(argv [][]byte, p resp.Protocol) resp.Value {
-	if spec, err := o.scriptCalls.find(argv); err == nil && spec.ReadsOnly(argv) {
-		o.reads.record(o.scriptCalls.Tx)
-	}
-	return o.CommandRunner.Call(argv, p)
 }
 
 // ACLDenial is a command that was refused while it ran, since its user lacks a permission.
@@ -77,7 +44,7 @@ func (c *Caller) commands(n *ScriptCalls) script.CommandRunner {
 	if c.Rights != nil {
 		all = &aclCheckedCommands{ScriptCalls: n, caller: c}
 	}
-	if c.CachedReads != nil && n.Tx != nil {
+	if c.CachedReads != nil {
 		all = &readTrackingCommands{all, n, c.CachedReads}
 	}
 	return all

@@ -96,11 +96,11 @@ func runAs(c *WriteCall) (resp.Value, error) {
 		if view.SetBudget(c.ReadBudget); c.ReadBudget != nil {
 			c.ReadBudget.BeginCommand()
 		}
-		read := ReadCall{Scripting: c.Scripting, Caller: Caller{Rights: rights, WantsLongDoubles: c.WantsLongDoubles}}
+		caller := Caller{Rights: rights, CachedReads: c.CachedReads, WantsLongDoubles: c.WantsLongDoubles}
+		read := ReadCall{Scripting: c.Scripting, Caller: caller}
 		read.Reset(whole[2:], &view, c.Proto)
 		v, err := spec.Read(&read)
 		c.Denials = read.Denials
-		c.CachedReads.record(c.Tx)
 		return v, err
 	}
 	c.args, c.Rights = whole[2:], rights

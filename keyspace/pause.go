@@ -55,6 +55,19 @@ func (v *View) YieldLock() {
 // of the view are then wrong.
 func (v *View) IsCompacted() bool { return v.storeView.Err() != nil }
 
+// MayBeOutdated reports whether a key may have changed since the view's fixed revision.
+func (v *View) MayBeOutdated(db uint32, key []byte) bool {
+	now, rev := v.space.Store.View(), v.Revision()
+	if rev == now.Revision() {
+		return false
+	}
+	last, _, _ := now.Last(now.Keyspace(db), key) // includes a deletion, but not changes of elements
+	if it, exists := now.Lookup(now.Keyspace(db), key); exists {
+		last.Main = max(last.Main, it.ModRev.Main)
+	}
+	return last.Main > rev || now.Rebound(db, rev) > 0 || v.IsCompacted()
+}
+
 // pinSet holds the collections and strings that a view has pinned, until Release.
 type pinSet struct {
 	pauseReadLock mvcc.ReadLockPause

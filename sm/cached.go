@@ -35,25 +35,34 @@ func commandKeys(spec *command.Spec, args [][]byte) (keys [][]byte) {
 	return keys
 }
 
-// noteCachedRead handles a read of the keys in x.args that took place at the given progress of tx.
-func (x *batchExecutor) noteCachedRead(tx *keyspace.Tx, op *LocalOp, spec *command.Spec, progress int) {
+// noteCachedRead handles a read of keys that took place at the given progress of tx.
+func (x *batchExecutor) noteCachedRead(tx *keyspace.Tx, op *LocalOp, keys [][]byte, progress int) {
 	progress = min(progress, tx.Progress()) // the changes of an aborted script were rolled back
-	if keys := commandKeys(spec, x.args); x.deferCachedReads {
+	if x.deferCachedReads {
 		x.cachedReads = append(x.cachedReads, clientCachedRead{progress, keys})
 	} else {
 		x.machine.o.OnCachedRead(op, tx.Changes()[:progress], keys)
 	}
 }
 
-// noteCachedReadsOfWrite handles the reads of a command that may write. A script counts as reading
-// all its keys at its first read and at its last.
-func (x *batchExecutor) noteCachedReadsOfWrite(tx *keyspace.Tx, op *LocalOp, spec *command.Spec) {
-	switch r := x.writeCall.CachedReads; {
-	case r.HasReads:
-		x.noteCachedRead(tx, op, spec, r.FirstReadPos)
-		x.noteCachedRead(tx, op, spec, r.LastReadPos)
-	case spec.ReadsOnly(x.args):
-		x.noteCachedRead(tx, op, spec, tx.Progress())
+// noteCachedReads handles the reads of the command in x.args, which has run from the progress start
+// on. Of a script's reads, the first and the last of each key count.
+func (x *batchExecutor) noteCachedReads(tx *keyspace.Tx, op *LocalOp, spec *command.Spec, script *command.CachedReads, start int) {
+	if spec.ScriptSource == 0 && spec.ReadsOnly(x.args) {
+		x.noteCachedRead(tx, op, commandKeys(spec, x.args), tx.Progress())
+	}
+	if script.Overflowed {
+		x.machine.o.OnUntrackedReads(op)
+	}
+	var reads []clientCachedRead
+	for _, key := range script.Keys {
+		if reads = append(reads, clientCachedRead{key.FirstPos, [][]byte{key.Name}}); key.LastPos != key.FirstPos {
+			reads = append(reads, clientCachedRead{key.LastPos, [][]byte{key.Name}})
+		}
+	}
+	slices.SortStableFunc(reads, func(a, b clientCachedRead) int { return a.changesBeforeRead - b.changesBeforeRead })
+	for _, r := range reads {
+		x.noteCachedRead(tx, op, r.keys, max(start, r.changesBeforeRead))
 	}
 }
 

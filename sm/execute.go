@@ -404,14 +404,16 @@ func (x *batchExecutor) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error
 		proto = op.Proto
 		x.writeCall.CountSubscribers = x.machine.o.CountSubscribers
 	}
+	var cached *command.CachedReads
+	var start int
+	if op != nil && op.ClientCache != nil {
+		cached, start = &command.CachedReads{}, tx.Progress()
+	}
 	if spec.Write != nil {
 		x.multiMayHaveWritten = true
 		x.writeCall.Reset(x.args, tx, proto)
 		var v resp.Value
-		if x.writeCall.CachedReads = nil; op != nil && op.ClientCache != nil {
-			x.writeCall.CachedReads = &command.CachedReads{}
-		}
-		x.currentOp, x.writeCall.ReplyDeferrer = op, x
+		x.currentOp, x.writeCall.ReplyDeferrer, x.writeCall.CachedReads = op, x, cached
 		if v, x.handlerErr = x.machine.runWrite(&x.writeCall, spec); x.deferredRead != nil && v.IsError() {
 			x.deferredRead.Unpin()
 			x.deferredRead = nil
@@ -423,8 +425,8 @@ func (x *batchExecutor) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error
 		if x.writeCall.Denials != nil {
 			x.machine.notifyDenials(op, &x.writeCall.Caller)
 		}
-		if x.writeCall.CachedReads != nil {
-			x.noteCachedReadsOfWrite(tx, op, spec)
+		if cached != nil {
+			x.noteCachedReads(tx, op, spec, cached, start)
 		}
 		if op != nil && v.Longer(shortReplyMax) {
 			v = x.limitReply(v)
@@ -434,13 +436,15 @@ func (x *batchExecutor) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error
 	if x.exceedsAttemptReplies(tx, spec) || op == nil {
 		return resp.None, nil // no client waits for this read
 	}
-	if op.ClientCache != nil {
-		x.noteCachedRead(tx, op, spec, tx.Progress())
-	}
 	x.view = tx.View()
 	x.view.NotifyMisses(x.hasSubscribers, true)
 	x.readCall.Reset(x.args, &x.view, proto)
-	return x.queuedRead(spec, op), nil
+	x.readCall.CachedReads = cached
+	v := x.queuedRead(spec, op)
+	if x.readCall.CachedReads = nil; cached != nil {
+		x.noteCachedReads(tx, op, spec, cached, start)
+	}
+	return v, nil
 }
 
 // lookup finds the declaration of a command. Servers propose only commands that they know, so an

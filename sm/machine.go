@@ -63,8 +63,8 @@ type Options struct {
 	LoadInitialKeys func(store *mvcc.Store) error
 
 	// The functions below are called by Apply, on the goroutine that applies, unless they say
-	// otherwise. They must not block. They may be nil, but OnCachedRead only if no op has a
-	// ClientCache.
+	// otherwise. They must not block. They may be nil, but OnCachedRead and OnUntrackedReads only
+	// if no op has a ClientCache.
 
 	// FindLocalBatch returns the destination for the replies to a batch that is about to be
 	// executed. If it returns nil, no replies are built: another node has proposed the batch, or
@@ -94,6 +94,8 @@ type Options struct {
 	// the log and with the store's lock held. before has the changes that the op's own request made
 	// before the read.
 	OnCachedRead func(op *LocalOp, before []mvcc.Change, keys [][]byte)
+	// OnUntrackedReads replaces OnCachedRead for a script that has read too many keys.
+	OnUntrackedReads func(op *LocalOp)
 	// RightsOfOp returns the rights with which the reads of an op run; nil allows everything.
 	RightsOfOp func(op *LocalOp) *acl.Rights
 	// OnStagedChanges gets the number of changes of staged keys, which OnCommit omits.

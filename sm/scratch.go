@@ -179,6 +179,7 @@ func (f *ScratchRun) run(parent *Machine) (err error) {
 	m.o.OnACLDenied = func(_ *LocalOp, denials []command.ACLDenial) {
 		f.localSideEffects = append(f.localSideEffects, func(op *LocalOp) { parent.notifyDenials(op, &command.Caller{Denials: denials}) })
 	}
+	m.o.OnUntrackedReads = func(*LocalOp) { f.localSideEffects = append(f.localSideEffects, parent.o.OnUntrackedReads) }
 	x, op := &m.executor, f.job.Op
 	op.DeferLongReads, x.deferCachedReads = false, true
 	x.machine, x.space, x.decoder, x.local, x.hasSubscribers = m, f.scratch.Space, decoder{b: f.job.EncodedRequest}, &LocalBatch{}, true

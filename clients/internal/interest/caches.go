@@ -170,26 +170,9 @@ func (c *ClientCaches[O]) RememberKeys(cache *ClientCache[O], keys [][]byte) {
 	c.post(dropped)
 }
 
-// Untracked returns those keys at the indexes at of args that are not yet remembered for the
-// client.
-func (c *ClientCaches[O]) Untracked(cache *ClientCache[O], args [][]byte, at []int) (keys [][]byte) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, i := range at {
-		if !c.trackedKeys.Has(cache.id, args[i]) {
-			keys = append(keys, args[i])
-		}
-	}
-	return keys
-}
-
-// Forget undoes Remember for the given keys.
-func (c *ClientCaches[O]) Forget(cache *ClientCache[O], keys [][]byte) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, key := range keys {
-		c.trackedKeys.Remove(cache.id, key)
-	}
+// Invalidate notifies one client that it must not keep these keys; nil stands for all keys.
+func (c *ClientCaches[O]) Invalidate(cache *ClientCache[O], keys []string) {
+	c.post([]Invalidation[O]{{cache, keys}})
 }
 
 // Limit sets the maximum number of remembered keys; 0 means no limit. Limit itself drops no keys:

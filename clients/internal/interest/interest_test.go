@@ -53,13 +53,6 @@ func TestKeysLikeModel(t *testing.T) {
 				if model[c] != nil {
 					model[c][key] = true
 				}
-			case n < 66:
-				c := someone()
-				if got, want := keys.Has(c, []byte(key)), model[c][key]; got != want && model[c] != nil {
-					t.Fatalf("seed %d, step %d: Keeps(%d, %s) = %t, want %t", seed, step, c, key, got, want)
-				}
-				keys.Remove(c, []byte(key))
-				delete(model[c], key)
 			case n < 69 && keys.Len() > 0:
 				dropped, by := keys.Drop()
 				if want := model.take(dropped); !slices.Equal(by, want) {

@@ -84,33 +84,6 @@ func (k *TrackedKeys) Add(c CacheID, key []byte) {
 	}
 }
 
-// Has reports whether a client keeps a key.
-func (k *TrackedKeys) Has(c CacheID, key []byte) bool {
-	i, known := k.indexByKey[string(key)]
-	if !known {
-		return false
-	}
-	_, found := slices.BinarySearch(k.entries[i].clients, c)
-	return found
-}
-
-// Remove undoes Add.
-func (k *TrackedKeys) Remove(c CacheID, key []byte) {
-	i, known := k.indexByKey[string(key)]
-	if !known {
-		return
-	}
-	at, found := slices.BinarySearch(k.entries[i].clients, c)
-	switch {
-	case !found:
-	case len(k.entries[i].clients) == 1:
-		k.remove(i)
-	default:
-		k.entries[i].clients = slices.Delete(k.entries[i].clients, at, at+1)
-		k.keyClientPairs--
-	}
-}
-
 // Take removes a key and returns the clients that keep it.
 func (k *TrackedKeys) Take(key []byte) []CacheID {
 	i, known := k.indexByKey[string(key)]
