@@ -24,6 +24,9 @@ func clientCommands() []sessionCommand {
 	return []sessionCommand{{Spec: client, Subcommands: []sessionCommand{
 		one("CACHING", "<YES | NO>", "Instructs the server whether to track the keys in the next request.", "6.0.0", command.Exactly(3),
 			quiet, clientCaching),
+		declare.Added(keyspace.SemanticsOfRelease5, one("CAPA", "capability [capability ...]",
+			"Announces what the client can handle, as in Valkey. No capability changes a reply.", "8.0.0", command.AtLeast(3),
+			quiet|command.AllowBusy, clientCapa)),
 		one("GETNAME", "", "Returns the name of the connection.", "2.6.9", command.Exactly(2), quiet|command.Immediate, clientGetName),
 		one("GETREDIR", "", "Returns the client ID to which the connection's tracking notifications are redirected.", "6.0.0",
 			command.Exactly(2), quiet, clientGetRedir),
@@ -73,6 +76,10 @@ func onOff(arg []byte) (on, ok bool) {
 	}
 	return false, false
 }
+
+// clientCapa runs CLIENT CAPA. Valkey ignores unknown capabilities, and uses "redirect" to send a
+// client from a replica to its primary. Here every member accepts writes.
+func clientCapa(*Session, [][]byte) resp.Value { return resp.OK() }
 
 func clientID(s *Session, _ [][]byte) resp.Value { return resp.Int(int64(s.info.id)) }
 

@@ -119,7 +119,7 @@ func hello(s *Session, args [][]byte) resp.Value {
 	s.proto = proto
 	s.info.proto.Store(int32(proto))
 	mode, role := s.svc.node.Role()
-	return resp.Map(
+	pairs := []resp.Value{
 		resp.BulkString("server"), resp.BulkString("redis"),
 		resp.BulkString("version"), resp.BulkString(s.svc.conf.String("announce-redis-version")),
 		resp.BulkString("proto"), resp.Int(int64(proto)),
@@ -127,7 +127,11 @@ func hello(s *Session, args [][]byte) resp.Value {
 		resp.BulkString("mode"), resp.BulkString(mode),
 		resp.BulkString("role"), resp.BulkString(role),
 		resp.BulkString("modules"), command.ModuleList(),
-	)
+	}
+	if zone := s.svc.conf.String("availability-zone"); zone != "" {
+		pairs = append(pairs, resp.BulkString("availability_zone"), resp.BulkString(zone))
+	}
+	return resp.Map(pairs...)
 }
 
 // helloOptions carries out the options of HELLO. As in Redis, an option stays in force if a later

@@ -31,8 +31,8 @@ func fieldValues() []Spec {
 			Flags: Fast, ACLCategories: acl.Hash,
 			Write: hGetEx, WriteSize: PerElement(1)},
 		{Name: "HSETEX", SinceVersion: "8.0.0", DocGroup: "hash",
-			Syntax: "key [FNX | FXX] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL] " +
-				"FIELDS numfields field value [field value ...]",
+			Syntax: "key [NX | XX] [FNX | FXX] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | " +
+				"KEEPTTL] FIELDS numfields field value [field value ...]",
 			Summary:    "Set the value of one or more fields of a given hash key, and optionally set their expiration.",
 			Complexity: "O(N) where N is the number of fields being set.",
 			Arity:      AtLeast(6), Keys: KeyAt(1), Flags: DenyOOM | Fast, ACLCategories: acl.Hash,
@@ -57,6 +57,10 @@ type hashFieldOptions struct {
 	onlyIfNoneExist bool   // FNX
 	fields          [][]byte
 	hasDeadline     bool
+
+	takesKeyCondition bool
+	onlyIfKeyExists   bool // XX
+	onlyIfKeyMissing  bool // NX
 }
 
 func (o *hashFieldOptions) read(a args) error {
@@ -90,6 +94,12 @@ func (o *hashFieldOptions) option(a args, i int) (step int, err error) {
 		return 0, o.readWord("PERSIST")
 	case a.Is(i, "KEEPTTL") && o.isHSetEx:
 		return 0, o.readWord("KEEPTTL")
+	case o.takesKeyCondition && (a.Is(i, "XX") || a.Is(i, "NX")):
+		o.onlyIfKeyExists, o.onlyIfKeyMissing = o.onlyIfKeyExists || a.Is(i, "XX"), o.onlyIfKeyMissing || a.Is(i, "NX")
+		if o.onlyIfKeyExists && o.onlyIfKeyMissing {
+			return 0, errSyntax
+		}
+		return 0, nil
 	case o.isHSetEx && (a.Is(i, "FXX") || a.Is(i, "FNX")):
 		if o.onlyIfAllExist || o.onlyIfNoneExist {
 			return 0, errFieldExists
@@ -213,7 +223,8 @@ func hGetDel(c *WriteCall) (resp.Value, error) {
 }
 
 func hSetEx(c *WriteCall) (resp.Value, error) {
-	o := hashFieldOptions{commandName: "hsetex", isHSetEx: true, nowMillis: c.Tx.TTLBase()}
+	o := hashFieldOptions{commandName: "hsetex", isHSetEx: true, nowMillis: c.Tx.TTLBase(),
+		takesKeyCondition: c.Tx.Since(keyspace.SemanticsOfRelease5)}
 	if err := o.read(c.args); err != nil {
 		return resp.None, err
 	}
@@ -250,8 +261,11 @@ func hSetEx(c *WriteCall) (resp.Value, error) {
 	return resp.Int(1), nil
 }
 
-// conditionHolds reports whether the fields meet FXX or FNX, if given.
+// conditionHolds reports whether the key meets XX or NX, and the fields FXX or FNX, if given.
 func (o *hashFieldOptions) conditionHolds(h *keyspace.HashWriter) bool {
+	if o.onlyIfKeyExists && !h.Exists() || o.onlyIfKeyMissing && h.Exists() {
+		return false
+	}
 	if !o.onlyIfAllExist && !o.onlyIfNoneExist {
 		return true
 	}

@@ -74,7 +74,7 @@ func argumentsDiffer() []string {
 	return strings.Fields("bitfield bitcount bitpos flushdb flushall hrandfield hscan linsert lmove lmpop blmove blmpop restore set " +
 		"sort sort_ro " +
 		"bitop geoadd geodist geosearch geosearchstore georadius georadius_ro georadiusbymember georadiusbymember_ro " +
-		"bzmpop zadd zmpop zrandmember zrange zrangestore zrank zrevrank " +
+		"bzmpop zadd zmpop zrandmember zrange zrangestore zrank zrevrank zscan " +
 		"xadd xtrim xsetid xread xreadgroup xpending xclaim")
 }
 

@@ -146,6 +146,8 @@ func TestInfoLikeRedis(t *testing.T) {
 		if flags := &want.list[2]; s.Flags&NoScriptIn70 != 0 { // Redis 7.4 allows it in scripts
 			flags.list = slices.DeleteFunc(flags.list, func(flag node) bool { return flag.text == "noscript" })
 		}
+		// SCRIPT SHOW is from Valkey.
+		got.list[9].list = slices.DeleteFunc(got.list[9].list, func(sub node) bool { return sub.list[0].text == "script|show" })
 		_, differs := infoDiffers[name]
 		same := true
 		for i, element := range elements {

@@ -13,6 +13,7 @@ import (
 // Errors of scripts.
 const (
 	errNoScript     Error = "NOSCRIPT No matching script. Please use EVAL."
+	errNoScriptText Error = "NOSCRIPT No matching script."
 	errNotBusy      Error = "NOTBUSY No scripts in execution right now."
 	errScriptKilled Error = "ERR Script killed by user with SCRIPT KILL..."
 	errBusyScript   Error = "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE."
@@ -38,7 +39,7 @@ func Scripts() []Spec {
 	}
 	sub := func(s Spec) Spec {
 		s.Flags |= RealStoreOnly
-		s.DocGroup, s.ACLCategories, s.SemanticsMin = "scripting", acl.Scripting, keyspace.SemanticsOfScripts
+		s.DocGroup, s.ACLCategories, s.SemanticsMin = "scripting", acl.Scripting, max(s.SemanticsMin, keyspace.SemanticsOfScripts)
 		return s
 	}
 	return []Spec{
@@ -81,6 +82,12 @@ func Scripts() []Spec {
 					Arity:      AtLeast(3), Flags: NoScript,
 					Tips: []string{"request_policy:all_shards", "response_policy:agg_logical_and"},
 					Read: scriptExists}),
+				sub(Spec{Name: "SHOW", SinceVersion: "8.0.0", SemanticsMin: keyspace.SemanticsOfRelease5,
+					Syntax:     "sha1",
+					Summary:    "Return the text of a stored script, as in Valkey.",
+					Complexity: "O(1)",
+					Arity:      Exactly(3), Flags: NoScript | Stale,
+					Read: scriptShow}),
 				sub(Spec{Name: "FLUSH", SinceVersion: "2.6.0",
 					Syntax:     "[ASYNC | SYNC]",
 					Summary:    "Remove all the scripts from the script cache.",
@@ -306,6 +313,15 @@ func scriptExists(c *ReadCall) (resp.Value, error) {
 		list[i] = intOf(ok)
 	}
 	return resp.Array(list...), nil
+}
+
+func scriptShow(c *ReadCall) (resp.Value, error) {
+	var h scriptHash
+	text, ok := c.View.Script(h.normalize(c.At(2)))
+	if !ok {
+		return resp.None, errNoScriptText
+	}
+	return resp.BulkString(text), nil
 }
 
 func scriptFlush(c *WriteCall) (resp.Value, error) {

@@ -29,7 +29,7 @@ func zSetSamples() []Spec {
 			Arity:      AtLeast(2), Keys: KeyAt(1), ACLCategories: acl.SortedSet, Tips: []string{"nondeterministic_output"},
 			Read: zRandMember, SlowReadReason: Samples},
 		{Name: "ZSCAN", SinceVersion: "2.8.0", DocGroup: "sorted-set",
-			Syntax:  "key cursor [MATCH pattern] [COUNT count]",
+			Syntax:  "key cursor [MATCH pattern] [COUNT count] [NOSCORES]",
 			Summary: "Incrementally iterate sorted sets elements and associated scores",
 			Complexity: "O(1) for every call. O(N) for a complete iteration, including enough command calls for the cursor to return " +
 				"back to 0. N is the number of elements inside the collection..",
@@ -101,7 +101,11 @@ func zScan(c *ReadCall) (resp.Value, error) {
 	if !ok {
 		return resp.Array(resp.BulkString("0"), resp.Array()), err
 	}
-	o, err := c.scanOptions(3, false)
+	options, noScores := c.args, false
+	if c.View.Since(keyspace.SemanticsOfRelease5) {
+		options, noScores = c.withoutFlag(3, "NOSCORES")
+	}
+	o, err := options.scanOptions(3, false)
 	if err != nil {
 		return resp.None, err
 	}
@@ -115,8 +119,9 @@ func zScan(c *ReadCall) (resp.Value, error) {
 	list, digits := c.newListReply(0), c.notation()
 	show := func(name []byte, score float64) {
 		if o.pattern == nil || c.View.Matches(o.pattern, name) {
-			list.add(resp.Bulk(name))
-			list.add(resp.Bulk(digits.scannedScore(score, compact)))
+			if list.add(resp.Bulk(name)); !noScores {
+				list.add(resp.Bulk(digits.scannedScore(score, compact)))
+			}
 		}
 	}
 	c.View.ChargeSeek()

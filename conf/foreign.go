@@ -42,7 +42,6 @@ func foreignDirectives() map[string]unsupportedDirective {
 		"dual-channel-replication-enabled":  {"no", whyReplication},
 		"repl-mptcp":                        {"no", whyReplication},
 		"replica-full-sync-buffer-limit":    {"256mb", whyReplication},
-		"availability-zone":                 {"", whyNewer},
 		"events-per-io-thread":              {"2", whyNewer},
 		"prefetch-batch-max-size":           {"16", whyNewer},
 		"max-new-connections-per-cycle":     {"10", whyNewer},

@@ -34,6 +34,8 @@ func redoubtDirectives() []Directive {
 				"others join it."},
 		{Name: "node-name", Kind: String, Unset: true, Scope: Node, Meaning: Active,
 			Summary: "A name for people, shown next to the node's id."},
+		{Name: "availability-zone", Kind: String, Scope: Node, Mutable: true, Meaning: Active,
+			Summary: "Zone of this node, which INFO and HELLO report as in Valkey, for clients that prefer to read in their own zone."},
 		{Name: "announce-redis-version", Kind: String, Default: "7.4.0", Scope: Node, Mutable: true, Meaning: Active,
 			validate: validVersion,
 			Summary: "Version of Redis that INFO and HELLO report, for clients that choose features by it. Below 7.2.0, scores and other " +

@@ -49,6 +49,7 @@ func infoServer(srv *Server, w *infoWriter) {
 	w.field("executable", executable)
 	w.field("config_file", srv.conf.File())
 	w.field("io_threads_active", boolNumber(srv.conf.Int("io-threads") > 1))
+	w.field("availability_zone", strings.NewReplacer("\r", "_", "\n", "_").Replace(view.String("availability-zone")))
 }
 
 // cString returns the text of a zero-terminated buffer.

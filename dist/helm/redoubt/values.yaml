@@ -56,6 +56,9 @@ spread:
   minZones: 1
   minNodes: 3
 
+# The label of a pod whose value becomes its availability-zone, such as topology.kubernetes.io/zone.
+zoneLabel: ""
+
 nodeSelector: {}
 affinity: {}
 tolerations: []

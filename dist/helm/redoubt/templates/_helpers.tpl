@@ -112,6 +112,11 @@ env:
 {{/* The fields that the containers of a member share: the one that restores, and the server. */}}
 {{- define "redoubt.memberContainer" -}}
 {{ include "redoubt.container" . }}
+  {{- with .Values.zoneLabel }}
+  - name: AVAILABILITY_ZONE
+    valueFrom:
+      fieldRef: {fieldPath: "metadata.labels['{{ . }}']"}
+  {{- end }}
   {{- range .Values.extraEnv }}
   - {{ toJson . }}
   {{- end }}

@@ -120,6 +120,9 @@ spec:
             {{- if not (regexMatch `^v?0\.[1-4]\.` $.Values.image.tag) }}
             --reset-removed-directives, "yes",
             {{- end }}
+            {{- if $.Values.zoneLabel }}
+            --availability-zone, "$(AVAILABILITY_ZONE)",
+            {{- end }}
             {{- if $.Values.clusterEnabled }}
             --cluster-enabled, "yes",
             {{- end }}
