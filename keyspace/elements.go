@@ -283,8 +283,9 @@ func (tx *Tx) copyElements(it mvcc.Item, to mvcc.KeyspaceID, dest []byte) {
 	tx.stepMeter.budget.deferSteps(n * stepsPerStoredElement)
 	tx.beginStore(n)
 	made := tx.storeTx.Make(to, dest, it.KeyAttrs)
-	// the field order of a small hash is given by their revisions
-	if tx.storeTx.IsBulkChange(n) && !it.Type.KeepsWriteOrder(n) {
+	// the order of a small hash or set is given by the revisions of its elements
+	isOrdered := it.Type.KeepsWriteOrder(n) && (it.Type != mvcc.Set || tx.Since(SemanticsOfRelease5))
+	if tx.storeTx.IsBulkChange(n) && !isOrdered {
 		tx.storeTx.Collection(it).Ascend(0, func(e *mvcc.Element) bool {
 			tx.countElement(len(e.Name) + e.Len())
 			return true
@@ -295,7 +296,7 @@ func (tx *Tx) copyElements(it mvcc.Item, to mvcc.KeyspaceID, dest []byte) {
 	if it.Type.HasMeta() {
 		tx.copyStreamMeta(it, &made)
 	}
-	batchSize, inWriteOrder := min(n, copyBatchSize), it.Type.KeepsWriteOrder(n) && tx.Since(SemanticsOfRelease4)
+	batchSize, inWriteOrder := min(n, copyBatchSize), isOrdered && tx.Since(SemanticsOfRelease4)
 	if inWriteOrder {
 		batchSize = n
 	}

@@ -40,7 +40,7 @@ const (
 var shapes = [256]storageShape{
 	String: oneValue,
 	List:   positionalElements | withValues,
-	Set:    namedElements,
+	Set:    namedElements | withWriteOrder,
 	ZSet:   namedElements | withScores,
 	Hash:   namedElements | withValues | withDeadlines | withWriteOrder,
 	Stream: positionalElements | withValues | withMeta,
@@ -72,7 +72,12 @@ func (t Type) HasElementDeadlines() bool { return t.has(withDeadlines) }
 
 // KeepsWriteOrder reports whether a collection of n elements has to be copied in the order in which
 // they were written.
-func (t Type) KeepsWriteOrder(n int) bool { return t.has(withWriteOrder) && n <= OrderedFieldsMax }
+func (t Type) KeepsWriteOrder(n int) bool {
+	return t.has(withWriteOrder) && n <= OrderedFieldsMax && (t.has(withValues) || n <= OrderedMembersMax)
+}
+
+// OrderedMembersMax is the size up to which clients see a set in the order of its writes.
+const OrderedMembersMax = 128
 
 // accepts reports whether an element is valid in a collection of the type.
 func (t Type) accepts(value []byte, deadline int64) bool {
