@@ -8,7 +8,8 @@ import (
 )
 
 // A member of a set is an element of that name. If a set has only integers, and not too many, Redis
-// stores it as an intset and returns the members in numerical order. So does this program.
+// stores it as an intset and returns the members in numerical order. It returns other small sets in
+// the order of insertion. So does this program.
 
 // SetWriter is a handle for changing the set at a key.
 type SetWriter struct{ collectionWriter }
@@ -94,7 +95,7 @@ func (s *SetWriter) Members() SetReader {
 	}
 	return SetReader{collection: s.collectionForScan(), keyExists: true, allIntegers: s.item.EncodingHint == HintCompact,
 		stepMeter:            s.tx.stepMeter,
-		usesLinearAlgorithms: s.tx.Since(SemanticsOfWork)}
+		usesLinearAlgorithms: s.tx.Since(SemanticsOfWork), showsWriteOrder: s.tx.Since(SemanticsOfRelease5)}
 }
 
 // StoreSet replaces the value of key by a set of those members, and raises the event. The names
@@ -121,6 +122,7 @@ type SetReader struct {
 	keyExists            bool
 	allIntegers          bool // all are integers, and Redis would return them in numerical order
 	usesLinearAlgorithms bool // use the algorithms of SemanticsOfWork, which give the same results in fewer steps
+	showsWriteOrder      bool // if it is small
 	stepMeter            stepMeter
 }
 
@@ -136,7 +138,7 @@ func (v *View) SetAt(key []byte) (SetReader, error) {
 	}
 	v.recordAccess(it)
 	return SetReader{collection: v.openCollection(it), keyExists: true, allIntegers: it.EncodingHint == HintCompact,
-		stepMeter: v.stepMeter, usesLinearAlgorithms: v.Since(SemanticsOfWork)}, nil
+		stepMeter: v.stepMeter, usesLinearAlgorithms: v.Since(SemanticsOfWork), showsWriteOrder: v.Since(SemanticsOfRelease5)}, nil
 }
 
 // Exists reports whether the key exists.
@@ -181,6 +183,8 @@ func (m *SetReader) All(fn func(name []byte) bool) {
 			return true
 		})
 		inOrder(list, fn)
+	case m.hasWriteOrder():
+		m.eachInWriteOrder(fn)
 	default:
 		m.each(fn)
 	}
@@ -193,6 +197,29 @@ func (m *SetReader) each(fn func(name []byte) bool) {
 			m.stepMeter.chargeName(e.Name)
 			return fn(e.Name)
 		})
+	}
+}
+
+func (m *SetReader) hasWriteOrder() bool {
+	return m.showsWriteOrder && mvcc.Set.KeepsWriteOrder(m.Len())
+}
+
+func (m *SetReader) eachInWriteOrder(fn func(name []byte) bool) {
+	var names [mvcc.OrderedMembersMax][]byte
+	var revisions [mvcc.OrderedMembersMax]mvcc.Revision
+	order := make([]uint8, 0, mvcc.OrderedMembersMax)
+	m.collection.Ascend(0, func(e *mvcc.Element) bool {
+		m.stepMeter.chargeWalk(2) // once for sorting
+		m.stepMeter.chargeName(e.Name)
+		i := uint8(len(order))
+		names[i], revisions[i], order = e.Name, mvcc.Revision{Main: e.RevMain, Sub: e.RevSub}, append(order, i)
+		return true
+	})
+	slices.SortFunc(order, func(a, b uint8) int { return cmp.Or(revisions[a].Compare(revisions[b]), cmp.Compare(a, b)) })
+	for _, i := range order {
+		if !fn(names[i]) {
+			return
+		}
 	}
 }
 
@@ -218,7 +245,7 @@ func inOrder(names [][]byte, fn func(name []byte) bool) {
 // Scan calls fn with about count members from the cursor on, and returns the next cursor, like
 // mvcc.Collection's Scan. A set of integers is returned as a whole.
 func (m *SetReader) Scan(cursor uint64, count int, fn func(name []byte)) (next uint64) {
-	if !m.keyExists || m.allIntegers {
+	if !m.keyExists || m.allIntegers || cursor == 0 && count >= m.Len() && m.hasWriteOrder() {
 		m.All(func(name []byte) bool {
 			fn(name)
 			return true

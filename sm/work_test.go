@@ -120,8 +120,9 @@ func TestScriptsUnderInternalNames(t *testing.T) {
 }
 
 // TestCombinationsStay compares combinations of many random sets with those of the version before.
+// SemanticsOfRelease5 changes the order of small sets.
 func TestCombinationsStay(t *testing.T) {
-	r, old := newTypedRig(t, NewestSemantics), newTypedRig(t, uint64(keyspace.SemanticsOfWork-1))
+	r, old := newTypedRig(t, uint64(keyspace.SemanticsOfRelease4)), newTypedRig(t, uint64(keyspace.SemanticsOfWork-1))
 	chance := rand.New(rand.NewPCG(1, 2))
 	for range 60 {
 		n, keys := 1+chance.IntN(12), ""
