@@ -34,6 +34,7 @@ import (
 type blockedClients struct {
 	registeredCount atomic.Int64 // number of clients in queues; while it is 0, writes skip the lookup
 	blockedCount    atomic.Int64 // clients whose command has found nothing yet: blocked_clients of INFO
+	timedCount      atomic.Int64 // those of them that have a timeout
 
 	mu                  sync.Mutex // innermost; may be locked while the store's lock is held
 	lastWaiterSeq       uint64     // highest waiter.arrivalSeq; tracks the wall clock, so that it is comparable across nodes
@@ -417,4 +418,18 @@ func (w *blockedClients) retriesFor(dst []waiterRetry, id waitQueueKey, n int) [
 		n -= b.elementsMax
 	}
 	return dst
+}
+
+// keyCounts returns for how many keys clients wait, and for how many of those as consumers of a
+// group.
+func (w *blockedClients) keyCounts() (all, withGroups int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	all = len(w.queues)
+	for _, ids := range w.streamQueues {
+		if all -= len(ids) - 1; slices.ContainsFunc(ids, func(id waitQueueKey) bool { return !id.readOnly }) {
+			withGroups++
+		}
+	}
+	return all, withGroups
 }

@@ -199,8 +199,16 @@ func (b *waiter) markBlocked() {
 	if !b.blocked {
 		b.blocked = true
 		b.session.setFlag(flagBlocked, true)
-		b.session.svc.blockedClients.blockedCount.Add(1)
+		b.countBlocked(1)
 	}
+}
+
+func (b *waiter) countBlocked(delta int64) {
+	w := &b.session.svc.blockedClients
+	if !b.deadline.IsZero() {
+		w.timedCount.Add(delta)
+	}
+	w.blockedCount.Add(delta)
 }
 
 // onHalfClose closes the connection of a waiting client that has half-closed it, as Redis does,
@@ -307,7 +315,7 @@ func (b *waiter) cleanUp(canceled bool) {
 	}
 	if b.blocked {
 		b.session.setFlag(flagBlocked, false)
-		svc.blockedClients.blockedCount.Add(-1)
+		b.countBlocked(-1)
 	}
 	for _, t := range [...]*time.Timer{b.timeoutTimer, b.claimTimer, b.reporter.timer} {
 		if t != nil {

@@ -68,3 +68,14 @@ func (c *clientList) largestBuffers() (input, output int64) {
 	}
 	return input, output
 }
+
+func (c *clientList) subscribersAndWatchers() (subscribers, watchers, watchedKeys int) {
+	for _, s := range c.all() {
+		if s.info.clientType() == typePubSub {
+			subscribers++
+		}
+		n := int(s.info.watchedKeyCount.Load())
+		watchers, watchedKeys = watchers+min(n, 1), watchedKeys+n
+	}
+	return subscribers, watchers, watchedKeys
+}

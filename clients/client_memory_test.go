@@ -80,7 +80,8 @@ func TestEvictionOrder(t *testing.T) {
 		}
 		t.Cleanup(func() { client.Close() })
 		fmt.Fprintf(client, "CLIENT SETNAME %s\r\n*2\r\n$%d\r\n%s", name, bytes, strings.Repeat("v", bytes))
-		line := regexp.MustCompile(fmt.Sprintf(`name=%s age=\d+ idle=\d+ flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 qbuf=%d `,
+		line := regexp.MustCompile(fmt.Sprintf(`name=%s age=\d+ idle=\d+ flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 watch=0 `+
+			`qbuf=%d `,
 			name, bytes+len(fmt.Sprintf("*2\r\n$%d\r\n", bytes))))
 		talk.Until(t, name+" is there", func() bool { return line.MatchString(c.Run("CLIENT LIST")) })
 	}

@@ -121,6 +121,7 @@ func (s *Session) appendInfo(b []byte, target *Session, args [][]byte) []byte {
 	number("psub", int64(c.subscriptionCounts[byPattern].Load()))
 	number("ssub", int64(c.subscriptionCounts[byShard].Load()))
 	number("multi", int64(c.multiCommandCount.Load()))
+	number("watch", int64(c.watchedKeyCount.Load()))
 	number("qbuf", query)
 	number("qbuf-free", 0)
 	number("argv-mem", int64(argBytes))

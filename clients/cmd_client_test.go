@@ -25,7 +25,8 @@ func TestClientLine(t *testing.T) {
 	c.Want("CLIENT NO-EVICT on", "OK")
 	c.Want("CLIENT NO-TOUCH on", "OK")
 	line := regexp.MustCompile(`^"id=\d+ addr=127\.0\.0\.1:\d+ laddr=127\.0\.0\.1:\d+ fd=\d+ name=me age=\d idle=\d flags=eT db=3 sub=0 ` +
-		`psub=0 ssub=0 multi=-1 qbuf=26 qbuf-free=0 argv-mem=4 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=\d+ events=r ` +
+		`psub=0 ssub=0 multi=-1 watch=0 ` +
+		`qbuf=26 qbuf-free=0 argv-mem=4 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=\d+ events=r ` +
 		`cmd=client\|info user=default redir=-1 resp=2 lib-name=go lib-ver=\\n"$`)
 	if got := c.Run("CLIENT INFO"); !line.MatchString(got) {
 		t.Errorf("CLIENT INFO = %s", got)
@@ -155,7 +156,7 @@ func TestInfo(t *testing.T) {
 	c.Want("GET c", "\"3\"")
 	c.Run("GET a b")
 	c.Run("NOSUCH")
-	c.Contains("INFO", "# Server\r\nredis_version:7.4.0", "# Keyspace\r\ndb0:keys=3,expires=1,avg_ttl=0\r\n", "# Raft\r\nnode_id:",
+	c.Contains("INFO", "# Server\r\nredis_version:7.4.0", "# Keyspace\r\ndb0:keys=3,expires=1,avg_ttl=", "# Raft\r\nnode_id:",
 		"# Revisions\r\nrevision_current:2\r\n")
 	if strings.Contains(c.Run("INFO"), "cmdstat_") {
 		t.Error("INFO shows commandstats without being asked")

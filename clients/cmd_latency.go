@@ -57,11 +57,11 @@ func latencyReset(s *Session, args [][]byte) resp.Value {
 	if names == nil {
 		s.svc.stats.StageLatencies.ResetRecent(s.svc.clock.Up())
 	}
-	return resp.Int(int64(s.svc.latency.Reset(names)))
+	return resp.Int(int64(s.svc.stats.LatencyEvents.Reset(names)))
 }
 
 func latencyHistory(s *Session, args [][]byte) resp.Value {
-	ev, _ := s.svc.latency.Event(string(args[2]))
+	ev, _ := s.svc.stats.LatencyEvents.Event(string(args[2]))
 	list := make([]resp.Value, len(ev.Samples))
 	for i, sample := range ev.Samples {
 		list[i] = resp.Array(resp.Int(sample.UnixSeconds), resp.Int(sample.Millis))
@@ -71,8 +71,8 @@ func latencyHistory(s *Session, args [][]byte) resp.Value {
 
 func latencyLatest(s *Session, _ [][]byte) resp.Value {
 	var list []resp.Value
-	for _, name := range s.svc.latency.Events() {
-		ev, ok := s.svc.latency.Event(name)
+	for _, name := range s.svc.stats.LatencyEvents.Events() {
+		ev, ok := s.svc.stats.LatencyEvents.Event(name)
 		if !ok {
 			continue
 		}
@@ -84,7 +84,7 @@ func latencyLatest(s *Session, _ [][]byte) resp.Value {
 
 func latencyGraph(s *Session, args [][]byte) resp.Value {
 	name := string(args[2])
-	ev, ok := s.svc.latency.Event(name)
+	ev, ok := s.svc.stats.LatencyEvents.Event(name)
 	if !ok {
 		return resp.Error("ERR No samples available for event '" + argv.Clip(args[2], 128) + "'")
 	}

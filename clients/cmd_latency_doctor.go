@@ -27,7 +27,7 @@ func latencyDoctor(s *Session, _ [][]byte) resp.Value {
 		symptoms := diagnostics.LatencyMeasurements{Group: svc.node.GroupLatency()}
 		symptoms.StageDurations, symptoms.Period = svc.stats.StageLatencies.Recent(svc.clock.Up())
 		symptoms.SlowCommands = s.slowestCommands(time.Now().Add(-symptoms.Period))
-		return resp.Verbatim(symptoms.Report() + "\n" + svc.latency.Report())
+		return resp.Verbatim(symptoms.Report() + "\n" + svc.stats.LatencyEvents.Report())
 	})
 }
 

@@ -16,10 +16,15 @@ import (
 // recordStage counts n requests that spent nanos in a stage. Any goroutine may call it.
 func (svc *Service) recordStage(stage diagnostics.LatencyStage, nanos, n int64) {
 	svc.stats.StageLatencies.Record(stage, nanos, n)
-	if svc.latency.Wants(nanos) {
-		svc.latency.Record(stage.String(), diagnostics.LatencySample{
-			UnixSeconds: time.Now().Unix(), Millis: nanos / int64(time.Millisecond),
-		})
+	svc.stats.LatencyEvents.Observe(stage.String(), nanos)
+}
+
+// delayedSyncMin is the duration from which a sync counts in aof_delayed_fsync, as in Redis.
+const delayedSyncMin = 2 * time.Second
+
+func (svc *Service) recordSync(took time.Duration) {
+	if svc.recordStage(diagnostics.StageFsync, int64(took), 1); took >= delayedSyncMin {
+		svc.stats.DelayedSyncs.Add(1)
 	}
 }
 

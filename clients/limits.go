@@ -54,7 +54,7 @@ func (svc *Service) applyConf([]string) {
 	svc.largeRequestLog.Configure(view.Int("commandlog-request-larger-than"), view.Int("commandlog-large-request-max-len"))
 	svc.largeReplyLog.Configure(view.Int("commandlog-reply-larger-than"), view.Int("commandlog-large-reply-max-len"))
 	svc.evictClients(svc.clientMemory.setLimit(clientsMemoryLimit(view), svc.memoryLimitBytes/fallbackLimitShare), nil)
-	svc.latency.Configure(time.Duration(view.Int("latency-monitor-threshold")) * time.Millisecond)
+	svc.stats.LatencyEvents.Configure(time.Duration(view.Int("latency-monitor-threshold")) * time.Millisecond)
 	svc.stats.CountSlots(view.Bool("cluster-slot-stats-enabled"))
 	svc.longDoubles.Store(hasLongDoubles(view.String("announce-redis-version")))
 	svc.latencyTrackingOn.Store(view.Bool("latency-tracking"))

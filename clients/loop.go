@@ -58,6 +58,8 @@ type loop struct {
 	servesSingleClient   bool                  // no other session was in the last two flushes
 	writesInFlight       int                   // writes submitted since the last delivery; their completion will be posted
 	enterDepth           int                   // nesting depth of enter; replies are sent when it falls to 0
+	enteredAtNanos       int64                 // monotonic nanoseconds; of the outermost enter
+	socketWrites         int64                 // since then
 	shuttingDown         bool                  // the node is shutting down: no session parses more input
 }
 
@@ -183,7 +185,11 @@ func (l *loop) endIteration() (busy bool) {
 }
 
 // enter and leave bracket all work on sessions. The outermost leave writes the replies.
-func (l *loop) enter() { l.enterDepth++ }
+func (l *loop) enter() {
+	if l.enterDepth++; l.enterDepth == 1 {
+		l.enteredAtNanos = l.svc.mono()
+	}
+}
 
 func (l *loop) leave() {
 	if l.enterDepth > 1 {
@@ -195,6 +201,10 @@ func (l *loop) leave() {
 	}
 	l.flush()
 	l.enterDepth--
+	l.svc.stats.LoopCycles.Add(1)
+	l.svc.stats.LoopNanos.Add(l.svc.mono() - l.enteredAtNanos)
+	l.svc.stats.SocketWrites.Add(l.socketWrites)
+	l.socketWrites = 0
 }
 
 // flush writes the replies made so far.

@@ -142,6 +142,7 @@ func (s *Session) checkOutput() {
 	}
 	soft := s.output.overSoftLimitAtNanos != 0 && now-s.output.overSoftLimitAtNanos >= int64(secondsOf(limit.SoftSeconds))
 	if limit.Hard > 0 && n > limit.Hard || soft {
+		s.svc.stats.OutputLimitCloses.Add(1)
 		s.svc.log.Warn("client closed for overcoming of output buffer limits", "client", s.info.id, "bytes", n)
 		s.replyBuf = nil
 		s.close()
@@ -170,6 +171,7 @@ func (s *Session) closeOnOverflow(text []byte) bool {
 	if string(text) != string(command.ReplyTooLong) || s.svc.limits.Load().OutputLimit.Hard == 0 {
 		return false
 	}
+	s.svc.stats.OutputLimitCloses.Add(1)
 	s.svc.log.Warn("client closed for overcoming of output buffer limits",
 		"client", s.info.id, "limit", s.svc.limits.Load().OutputLimit.Hard)
 	s.replyBuf = nil

@@ -43,6 +43,7 @@ func (s *Session) sendLong(n int) {
 		piece := s.longReplies.Take(n)
 		n -= len(piece)
 		s.bytesWritten += int64(len(piece))
+		s.loop.socketWrites++
 		s.svc.stats.OutputBytes.Add(int64(len(piece)))
 		s.conn.Give(piece)
 	}

@@ -102,7 +102,6 @@ type Service struct {
 
 	users             *accounts.Users
 	aclLog            diagnostics.ACLLog
-	latency           diagnostics.LatencyMonitor
 	longDoubles       atomic.Bool // the announced version is below 7.2
 	latencyTrackingOn atomic.Bool // whether latency-tracking is on
 
@@ -161,7 +160,7 @@ func (svc *Service) Changes() *watch.Feed { return svc.changeFeed }
 // Listen opens the client ports, and returns their addresses.
 func (svc *Service) Listen(rep *replica.Replica) (addresses []string, err error) {
 	svc.replica = rep
-	rep.OnSync(func(took time.Duration) { svc.recordStage(diagnostics.StageFsync, int64(took), 1) })
+	rep.OnSync(svc.recordSync)
 	if err := svc.listen(); err != nil {
 		return nil, err
 	}

@@ -174,6 +174,7 @@ func (s *Session) checkQuery() {
 		limit = max(limit, backlogMax)
 	}
 	if limit > 0 && n > limit {
+		s.svc.stats.InputLimitCloses.Add(1)
 		s.svc.log.Warn("closing client that reached max query buffer length", "client", s.info.id, "bytes", n)
 		s.close()
 	}
@@ -270,6 +271,7 @@ func (s *Session) retainArgs(args [][]byte) [][]byte {
 // session.
 func (s *Session) protocolError(err error) {
 	if errors.Is(err, resp.ErrQuery) { // without a reply, as in Redis
+		s.svc.stats.InputLimitCloses.Add(1)
 		s.svc.log.Warn("closing client that reached max query buffer length", "client", s.info.id)
 	} else {
 		s.svc.stats.ProtocolErrors.Add(1)
@@ -409,6 +411,7 @@ func (s *Session) write() {
 func (s *Session) send(replies []byte) {
 	s.conn.Write(replies)
 	s.bytesWritten += int64(len(replies))
+	s.loop.socketWrites++
 	s.svc.stats.OutputBytes.Add(int64(len(replies)))
 }
 

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/command"
-	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -30,12 +29,12 @@ func (svc *Service) countRuns(e *commandEntry, nanos, runs int64) {
 	if svc.latencyTrackingOn.Load() {
 		e.stats.Latency.Record(nanos, runs)
 	}
-	if svc.latency.Wants(nanos) {
+	if svc.stats.LatencyEvents.Wants(nanos) {
 		name := "command"
 		if e.Flags&command.Fast != 0 {
 			name = "fast-command" // Redis' names of the events
 		}
-		svc.latency.Record(name, diagnostics.LatencySample{UnixSeconds: time.Now().Unix(), Millis: nanos / int64(time.Millisecond)})
+		svc.stats.LatencyEvents.Observe(name, nanos)
 	}
 }
 
@@ -92,7 +91,8 @@ func secondsOf(n int64) time.Duration { return time.Duration(n) * time.Second }
 
 // ClientStats describes the clients of a node at one moment.
 type ClientStats struct {
-	ConnectedClients, BlockedClients, PausedClients, TrackingClients int   // clients
+	ConnectedClients, BlockedClients, PausedClients, TrackingClients int // clients
+	BlockedWithTimeout                                               int
 	PubSubChannels, PubSubPatterns, ShardChannels                    int   // names that have subscribers
 	MemoryBytes                                                      int64 // memory of all clients
 	LargeRequestsInBackground, LargeRequestsInApply                  int64 // large requests so far
@@ -101,6 +101,9 @@ type ClientStats struct {
 	LargestBuffers      func() (input, output int64)       // bytes in the largest buffers
 	TrackingTableSizes  func() (keys, items, prefixes int) // what clients have in their caches
 	DescribeSizeClasses func() []byte                      // the reply of DEBUG CLIENT-EVICTION
+
+	SubscribersAndWatchers func() (subscribers, watchers, watchedKeys int)
+	BlockingKeys           func() (all, withGroups int)
 }
 
 // Count returns the current counts. Any goroutine may call it.
@@ -114,7 +117,8 @@ func (svc *Service) Count() ClientStats {
 		LargeRequestsInBackground: svc.largeWriteRunner.JobsRunInBackground.Load(),
 		LargeRequestsInApply:      svc.largeWriteRunner.JobsRunInApply.Load(),
 		LargestBuffers:            svc.clients.largestBuffers, TrackingTableSizes: svc.pubSub.clientCaches.Count,
-		DescribeSizeClasses: svc.clientMemory.debugText,
+		DescribeSizeClasses: svc.clientMemory.debugText, SubscribersAndWatchers: svc.clients.subscribersAndWatchers,
+		BlockingKeys: svc.blockedClients.keyCounts, BlockedWithTimeout: int(svc.blockedClients.timedCount.Load()),
 	}
 }
 

@@ -215,6 +215,7 @@ func (s *Session) noteDenial(m acl.Missing, object string) {
 }
 
 func (s *Session) noteRefusal(reason, context, object, user string) {
+	s.svc.stats.Denial(reason)
 	s.svc.aclLog.Record(diagnostics.ACLLogEntry{Reason: reason, Context: context,
 		DeniedName: argv.Clip([]byte(object), diagnostics.ArgumentMax),
 		User:       user,

@@ -19,6 +19,7 @@ func (h *HashWriter) deleteExpired(max int) int {
 		h.tx.storeTx.DeleteElement(h.item.KeyHandle, mvcc.Element{Name: first.Name})
 	}
 	if n > 0 {
+		h.tx.space.ExpiredFieldCount += uint64(n)
 		h.tx.Notify(ClassHash, "hexpired", h.key)
 	}
 	return n
@@ -35,7 +36,8 @@ func (tx *Tx) allFieldsExpired(it mvcc.Item) bool {
 }
 
 // deleteExpiredHash deletes a hash whose fields have all expired.
-func (tx *Tx) deleteExpiredHash(ks mvcc.KeyspaceID, key []byte) {
+func (tx *Tx) deleteExpiredHash(ks mvcc.KeyspaceID, key []byte, it *mvcc.Item) {
+	tx.space.ExpiredFieldCount += uint64(tx.storeTx.Collection(*it).Len())
 	tx.storeTx.Delete(ks, key)
 	tx.notifyKeyspace(ks, ClassHash, "hexpired", key)
 	tx.notifyKeyspace(ks, ClassGeneric, "del", key)

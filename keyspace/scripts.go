@@ -98,6 +98,7 @@ func (tx *Tx) StoreScript(hash, script string, loaded bool) error {
 	for kind == textFromEval && len(t.evalScriptRows) >= evalScriptsMax || t.totalBytes+len(script)+textOverhead > scriptsBytesMax &&
 		len(t.evalScriptRows) > 0 {
 		tx.dropText(t.evalScriptRows[0])
+		tx.space.EvictedScriptCount++
 	}
 	return tx.putText(row, storedScript{kind: kind, sourceCode: script})
 }

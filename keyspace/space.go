@@ -36,6 +36,8 @@ type Space struct {
 	DatabaseCount uint32       // number of databases, the same on every replica; changes only under the store's lock
 
 	ExpiredKeyCount    uint64 // keys deleted at their deadlines since Open, for INFO; under the store's lock
+	ExpiredFieldCount  uint64 // likewise, fields of hashes
+	EvictedScriptCount uint64 // scripts of EVAL that newer ones have displaced since Open
 	DeletedCollections uint64 // collections deleted since Open; compaction frees their elements later
 	EvictedKeyCount    uint64 // keys evicted for maxmemory since Open
 

@@ -113,7 +113,7 @@ func (tx *Tx) find(it *mvcc.Item, ks mvcc.KeyspaceID, key []byte) bool {
 		return false
 	}
 	if tx.mayHaveExpired && tx.allFieldsExpired(*it) {
-		tx.deleteExpiredHash(ks, key)
+		tx.deleteExpiredHash(ks, key, it)
 		return false
 	}
 	return true

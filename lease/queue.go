@@ -9,6 +9,9 @@ import "cmp"
 type Queue[ID cmp.Ordered] struct {
 	root *deadlineNode[ID]
 	len  int
+	// The sum of all deadlines, in two parts so that it cannot overflow: of their upper and their
+	// lower 32 bits.
+	upperSum, lowerSum int64
 }
 
 // NewQueue returns an empty queue.
@@ -20,7 +23,7 @@ func (q *Queue[ID]) Add(deadline int64, id ID) {
 	if !q.root.add(deadlinePair[ID]{deadline, id}) {
 		return
 	}
-	q.len++
+	q.count(deadline, 1)
 	if r := q.root; len(r.pairs) > nodeMax {
 		q.root = &deadlineNode[ID]{pairs: []deadlinePair[ID]{r.pairs[0]}, children: []*deadlineNode[ID]{r}}
 		q.root.split(0)
@@ -32,10 +35,22 @@ func (q *Queue[ID]) Remove(deadline int64, id ID) {
 	if !q.root.remove(deadlinePair[ID]{deadline, id}) {
 		return
 	}
-	q.len--
+	q.count(deadline, -1)
 	for len(q.root.children) == 1 {
 		q.root = q.root.children[0]
 	}
+}
+
+func (q *Queue[ID]) count(deadline, sign int64) {
+	q.len += int(sign)
+	q.upperSum += sign * (deadline >> 32)
+	q.lowerSum += sign * int64(uint32(deadline))
+}
+
+// Mean returns the average deadline, or 0 if the queue is empty.
+func (q *Queue[ID]) Mean() int64 {
+	n := int64(max(1, q.len))
+	return (q.upperSum/n)<<32 + ((q.upperSum%n)<<32+q.lowerSum)/n
 }
 
 // Due calls fn for each id whose deadline is at or before now, earliest first, until fn returns

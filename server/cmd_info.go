@@ -20,7 +20,7 @@ func (srv *Server) infoCommands() []sessionCommand {
 
 // infoSection is one section of INFO. Names and fields are those of Redis where Redis has them.
 // Fields about features that do not exist here (forks, fragmentation, replication links) are left
-// out, except those that tools expect and for which 0 is true.
+// out, except those that tools expect and for which 0 is true. docs/monitoring.md lists both.
 type infoSection struct {
 	name      string
 	title     string

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
 )
 
 func infoServer(srv *Server, w *infoWriter) {
@@ -36,7 +38,7 @@ func infoServer(srv *Server, w *infoWriter) {
 	w.field("multiplexing_api", "epoll")
 	w.field("go_version", runtime.Version())
 	w.field("process_id", os.Getpid())
-	w.field("process_supervised", "no")
+	w.field("process_supervised", supervisor())
 	w.field("run_id", srv.runID)
 	w.field("tcp_port", port)
 	w.field("server_time_usec", srv.clock.Nanos()/1000)
@@ -50,6 +52,14 @@ func infoServer(srv *Server, w *infoWriter) {
 	w.field("config_file", srv.conf.File())
 	w.field("io_threads_active", boolNumber(srv.conf.Int("io-threads") > 1))
 	w.field("availability_zone", strings.NewReplacer("\r", "_", "\n", "_").Replace(view.String("availability-zone")))
+}
+
+// supervisor returns what INFO calls the service manager that this process reports to.
+func supervisor() string {
+	if os.Getenv("NOTIFY_SOCKET") != "" {
+		return "systemd"
+	}
+	return "no"
 }
 
 // cString returns the text of a zero-terminated buffer.
@@ -88,7 +98,14 @@ func infoClients(srv *Server, w *infoWriter) {
 	w.field("client_recent_max_output_buffer", output)
 	w.field("blocked_clients", n.PausedClients+n.BlockedClients)
 	w.field("tracking_clients", n.TrackingClients)
-	w.field("clients_in_timeout_table", 0)
+	subscribers, watchers, watchedKeys := n.SubscribersAndWatchers()
+	blockingKeys, groupKeys := n.BlockingKeys()
+	w.field("pubsub_clients", subscribers)
+	w.field("watching_clients", watchers)
+	w.field("clients_in_timeout_table", n.BlockedWithTimeout)
+	w.field("total_watched_keys", watchedKeys)
+	w.field("total_blocking_keys", blockingKeys)
+	w.field("total_blocking_keys_on_nokey", groupKeys)
 }
 
 func infoPersistence(srv *Server, w *infoWriter) {
@@ -100,16 +117,25 @@ func infoPersistence(srv *Server, w *infoWriter) {
 	w.field("rdb_last_save_time", p.lastSuccessAt.Unix())
 	w.field("rdb_last_bgsave_status", okOrErr(p.lastSaveOK))
 	w.field("rdb_last_bgsave_time_sec", seconds(p.lastSaveDuration))
-	w.field("rdb_current_bgsave_time_sec", p.currentSeconds())
+	w.field("rdb_current_bgsave_time_sec", p.currentSeconds(p.saveRunning))
 	w.field("rdb_saves", p.saveCount)
 	w.field("aof_enabled", 1)
 	w.field("aof_rewrite_in_progress", boolNumber(p.rewriteRunning))
 	w.field("aof_rewrite_scheduled", 0)
 	w.field("aof_last_rewrite_time_sec", seconds(p.rewriteDuration))
-	w.field("aof_current_rewrite_time_sec", -1)
+	w.field("aof_current_rewrite_time_sec", p.currentSeconds(p.rewriteRunning))
 	w.field("aof_last_bgrewrite_status", okOrErr(p.lastRewriteOK))
 	w.field("aof_rewrites", p.rewriteCount)
+	w.field("aof_rewrites_consecutive_failures", p.rewriteFailures)
 	w.field("aof_last_write_status", "ok")
+	storeBytes := int64(srv.diskUsed())
+	_, backlogBytes := srv.writer.Batcher.Backlog()
+	w.field("aof_current_size", storeBytes+srv.replica.LogBytes())
+	w.field("aof_base_size", storeBytes)
+	w.field("aof_pending_rewrite", 0)
+	w.field("aof_buffer_length", backlogBytes)
+	w.field("aof_pending_bio_fsync", 0)
+	w.field("aof_delayed_fsync", srv.stats.DelayedSyncs.Load())
 	infoBackup(srv, w)
 	srv.infoDurability(w)
 }
@@ -138,6 +164,9 @@ func infoStats(srv *Server, w *infoWriter) {
 	w.field("instantaneous_ops_per_sec", int64(rates.Commands))
 	w.field("total_net_input_bytes", st.InputBytes.Load())
 	w.field("total_net_output_bytes", st.OutputBytes.Load())
+	from, to := srv.replica.Bytes()
+	w.field("total_net_repl_input_bytes", from-st.BytesFromMembersAtReset.Load())
+	w.field("total_net_repl_output_bytes", to-st.BytesToMembersAtReset.Load())
 	w.field("instantaneous_input_kbps", fmt.Sprintf("%.2f", rates.InputBytes/1024))
 	w.field("instantaneous_output_kbps", fmt.Sprintf("%.2f", rates.OutputBytes/1024))
 	w.field("instantaneous_input_repl_kbps", fmt.Sprintf("%.2f", rates.BytesFromMembers/1024))
@@ -146,9 +175,12 @@ func infoStats(srv *Server, w *infoWriter) {
 	w.field("sync_full", st.FullSyncs.Load())
 	w.field("sync_partial_ok", 0)
 	w.field("sync_partial_err", 0)
+	fields, scripts := srv.removedFieldsAndScripts()
+	w.field("expired_subkeys", sinceReset(fields, &st.ExpiredFieldsAtReset))
 	w.field("expired_keys", sinceReset(srv.expiredKeys(), &st.ExpiredKeysAtReset))
 	w.field("evicted_keys", sinceReset(srv.evictedKeys(), &st.EvictedKeysAtReset))
 	w.field("evicted_clients", st.EvictedClients.Load())
+	w.field("evicted_scripts", sinceReset(scripts, &st.EvictedScriptsAtReset))
 	hits, misses := srv.machine.Lookups.Load()
 	w.field("keyspace_hits", hits)
 	w.field("keyspace_misses", misses)
@@ -165,6 +197,14 @@ func infoStats(srv *Server, w *infoWriter) {
 	w.field("unexpected_error_replies", 0)
 	w.field("total_error_replies", st.ErrorReplies.Load())
 	w.field("total_reads_processed", st.SocketReads.Load()-st.SocketReadsAtReset.Load())
+	w.field("total_writes_processed", st.SocketWrites.Load())
+	w.field("client_query_buffer_limit_disconnections", st.InputLimitCloses.Load())
+	w.field("client_output_buffer_limit_disconnections", st.OutputLimitCloses.Load())
+	infoEventLoops(st, rates, w)
+	w.field("acl_access_denied_auth", st.DeniedLogins.Load())
+	w.field("acl_access_denied_cmd", st.DeniedCommands.Load())
+	w.field("acl_access_denied_key", st.DeniedKeys.Load())
+	w.field("acl_access_denied_channel", st.DeniedChannels.Load())
 	m := srv.machine.Stats()
 	w.field("large_requests_beside_log", n.LargeRequestsInBackground)
 	w.field("large_requests_in_apply", n.LargeRequestsInApply)
@@ -173,6 +213,21 @@ func infoStats(srv *Server, w *infoWriter) {
 	w.field("requests_applied", m.ExecutedRequests)
 	w.field("handler_panics", m.HandlerPanics)
 	w.field("protocol_errors", st.ProtocolErrors.Load())
+}
+
+func infoEventLoops(st *diagnostics.Stats, rates diagnostics.TrafficPerSecond, w *infoWriter) {
+	var commandNanos, cycleNanos int64
+	for _, e := range st.ByCommand {
+		commandNanos += e.TotalNanos.Load()
+	}
+	if rates.LoopCycles > 0 {
+		cycleNanos = int64(rates.LoopNanos / rates.LoopCycles)
+	}
+	w.field("eventloop_cycles", st.LoopCycles.Load())
+	w.field("eventloop_duration_sum", st.LoopNanos.Load()/1000)
+	w.field("eventloop_duration_cmd_sum", commandNanos/1000)
+	w.field("instantaneous_eventloop_cycles_per_sec", int64(rates.LoopCycles))
+	w.field("instantaneous_eventloop_duration_usec", cycleNanos/1000)
 }
 
 func infoCPU(_ *Server, w *infoWriter) {
@@ -264,8 +319,7 @@ func infoRevisions(srv *Server, w *infoWriter) {
 	w.field("log_time_msec", srv.machine.LogTime())
 }
 
-// infoKeyspace shows the number of live keys of each database that has any. The server does not
-// know their average time to live, so avg_ttl is 0.
+// infoKeyspace shows the number of live keys of each database that has any.
 func infoKeyspace(srv *Server, w *infoWriter) {
 	if !srv.machine.RLock() {
 		srv.machine.RUnlock()
@@ -276,7 +330,8 @@ func infoKeyspace(srv *Server, w *infoWriter) {
 	for _, db := range srv.machine.Space().Store.View().Databases() {
 		view := srv.machine.View(db.Database, now, false)
 		if keys := view.Len(); keys > 0 {
-			fmt.Fprintf(w, "db%d:keys=%d,expires=%d,avg_ttl=0\r\n", db.Database, keys, view.Volatile())
+			fmt.Fprintf(w, "db%d:keys=%d,expires=%d,avg_ttl=%d,subexpiry=%d\r\n",
+				db.Database, keys, view.Volatile(), view.MeanTTL(), view.HashesWithDeadlines())
 		}
 	}
 }

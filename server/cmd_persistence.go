@@ -60,6 +60,7 @@ type saveStatus struct {
 	lastRewriteOK    bool
 	rewriteDuration  time.Duration // of the last rewrite; negative if there was none
 	rewriteCount     int64
+	rewriteFailures  int64 // since the last success
 }
 
 // init sets the state at startup, when the data of revision has been loaded.
@@ -89,8 +90,8 @@ func (srv *Server) revision() uint64 {
 	return srv.machine.Space().Store.Revision()
 }
 
-func (r *saveStatus) currentSeconds() int64 {
-	if !r.saveRunning {
+func (r *saveStatus) currentSeconds(running bool) int64 {
+	if !running {
 		return -1
 	}
 	return int64(time.Since(r.startedAt) / time.Second)
@@ -116,6 +117,9 @@ func (p *saveTracker) finish(revision uint64, err error) {
 	if p.rewriteRunning {
 		p.lastRewriteOK, p.rewriteDuration = err == nil, took
 		p.rewriteCount++
+		if p.rewriteFailures++; err == nil {
+			p.rewriteFailures = 0
+		}
 	} else {
 		p.lastSaveOK, p.lastSaveDuration = err == nil, took
 		p.saveCount++

@@ -30,7 +30,7 @@ func (srv *Server) sampleLoad() {
 	srv.trafficRates.Record(diagnostics.Traffic{
 		AtNanos: srv.mono(), Commands: st.TotalCommands.Load(), InputBytes: st.InputBytes.Load(), OutputBytes: st.OutputBytes.Load(),
 		BytesFromMembers: from,
-		BytesToMembers:   to,
+		BytesToMembers:   to, LoopCycles: st.LoopCycles.Load(), LoopNanos: st.LoopNanos.Load(),
 	})
 	if srv.loadHistory.Due() {
 		counts := srv.writer.Batcher.Counts()
@@ -49,7 +49,23 @@ func (srv *Server) resetStats() {
 	srv.stats.ExpiredKeysAtReset.Store(srv.expiredKeys())
 	srv.stats.EvictedKeysAtReset.Store(srv.evictedKeys())
 	srv.stats.DeletedCollsAtReset.Store(srv.droppedCollections())
+	fields, scripts := srv.removedFieldsAndScripts()
+	srv.stats.ExpiredFieldsAtReset.Store(fields)
+	srv.stats.EvictedScriptsAtReset.Store(scripts)
+	from, to := srv.replica.Bytes()
+	srv.stats.BytesFromMembersAtReset.Store(from)
+	srv.stats.BytesToMembersAtReset.Store(to)
 	srv.machine.Lookups.Reset()
+}
+
+// removedFieldsAndScripts returns how many hash fields have expired, and how many scripts were
+// evicted, since the process started.
+func (srv *Server) removedFieldsAndScripts() (fields, scripts uint64) {
+	defer srv.machine.RUnlock()
+	if !srv.machine.RLock() {
+		return 0, 0
+	}
+	return srv.machine.Space().ExpiredFieldCount, srv.machine.Space().EvictedScriptCount
 }
 
 // expiredKeys returns how many keys have expired since the process started.

@@ -187,7 +187,11 @@ func (c *maintenance) wakeAfterPause() {
 // time. Apply checks them again, by log time itself. expire reports whether there were any.
 func (c *maintenance) expire() bool {
 	srv := c.srv
-	now := srv.clock.Estimate()
+	now, start := srv.clock.Estimate(), srv.mono()
+	done := func() {
+		srv.stats.LatencyEvents.Observe("expire-cycle", srv.mono()-start)
+		c.wake()
+	}
 	if !srv.machine.RLock() {
 		srv.machine.RUnlock()
 		return false
@@ -198,18 +202,18 @@ func (c *maintenance) expire() bool {
 	leases := space.DueLeases(now, expiredPerEntry)
 	srv.machine.RUnlock()
 	for _, d := range due {
-		c.propose(d.DB, append([][]byte{[]byte(command.ExpireKeys)}, d.Keys...)...)
+		c.proposeThen(done, d.DB, append([][]byte{[]byte(command.ExpireKeys)}, d.Keys...)...)
 	}
 	for _, d := range fields {
 		limit := strconv.AppendInt(nil, expiredPerEntry, 10)
-		c.propose(d.DB, append([][]byte{[]byte(command.ExpireFields), limit}, d.Keys...)...)
+		c.proposeThen(done, d.DB, append([][]byte{[]byte(command.ExpireFields), limit}, d.Keys...)...)
 	}
 	if len(leases) > 0 {
 		args := [][]byte{[]byte(command.RevokeDue)}
 		for _, id := range leases {
 			args = append(args, strconv.AppendUint(nil, id, 10))
 		}
-		c.propose(0, args...)
+		c.proposeThen(done, 0, args...)
 	}
 	return len(due)+len(fields)+len(leases) > 0
 }

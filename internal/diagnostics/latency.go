@@ -45,6 +45,13 @@ func (l *LatencyMonitor) Wants(nanos int64) bool {
 	return t > 0 && nanos >= t
 }
 
+// Observe records an event that has just ended, if it took long enough.
+func (l *LatencyMonitor) Observe(event string, nanos int64) {
+	if l.Wants(nanos) {
+		l.Record(event, LatencySample{UnixSeconds: time.Now().Unix(), Millis: nanos / int64(time.Millisecond)})
+	}
+}
+
 // Record adds a sample of an event. Of several samples within one second it keeps the highest.
 func (l *LatencyMonitor) Record(event string, sample LatencySample) {
 	l.mu.Lock()

@@ -20,10 +20,11 @@ type Traffic struct {
 	OutputBytes int64 // bytes
 
 	BytesFromMembers, BytesToMembers int64 // bytes
+	LoopCycles, LoopNanos            int64
 }
 
-// TrafficPerSecond is the average traffic per second. All but Commands are in bytes.
-type TrafficPerSecond struct{ Commands, InputBytes, OutputBytes, BytesFromMembers, BytesToMembers float64 }
+// TrafficPerSecond is the average traffic per second.
+type TrafficPerSecond struct{ Commands, InputBytes, OutputBytes, BytesFromMembers, BytesToMembers, LoopCycles, LoopNanos float64 }
 
 // Record adds a sample. The caller calls it once a second.
 func (r *TrafficRates) Record(t Traffic) {
@@ -57,5 +58,7 @@ func (r *TrafficRates) Now() TrafficPerSecond {
 
 		BytesFromMembers: float64(last.BytesFromMembers-first.BytesFromMembers) / span,
 		BytesToMembers:   float64(last.BytesToMembers-first.BytesToMembers) / span,
+		LoopCycles:       float64(max(0, last.LoopCycles-first.LoopCycles)) / span,
+		LoopNanos:        float64(max(0, last.LoopNanos-first.LoopNanos)) / span,
 	}
 }

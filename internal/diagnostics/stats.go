@@ -30,9 +30,19 @@ type Stats struct {
 	DeletedCollsAtReset atomic.Uint64 // and for deleted collections
 	SocketReadsAtReset  atomic.Int64  // SocketReads at that time; SocketReads itself is never reset
 
+	ExpiredFieldsAtReset, EvictedScriptsAtReset    atomic.Uint64
+	BytesFromMembersAtReset, BytesToMembersAtReset atomic.Int64
+
+	DeniedLogins, DeniedCommands, DeniedKeys, DeniedChannels atomic.Int64
+	InputLimitCloses, OutputLimitCloses                      atomic.Int64 // clients that exceeded a buffer limit
+	SocketWrites                                             atomic.Int64
+	LoopCycles, LoopNanos                                    atomic.Int64 // work of the event loops
+	DelayedSyncs                                             atomic.Int64 // of the log
+
 	ByCommand      []*CommandStats // sorted by name; fixed before clients are served
 	SlowLog        CommandLog
 	StageLatencies StageHistograms // has its own Reset
+	LatencyEvents  LatencyMonitor  // likewise
 	FailedLogins   FailedLoginLog
 
 	mu                sync.Mutex       // guards errorCountsByCode
@@ -53,6 +63,20 @@ func (st *Stats) ErrorReply(code string) {
 	}
 	if _, known := st.errorCountsByCode[code]; known || len(st.errorCountsByCode) < errorKindsMax {
 		st.errorCountsByCode[strings.Clone(code)]++
+	}
+}
+
+// Denial counts a refusal by the reason that ACL LOG gives for it.
+func (st *Stats) Denial(reason string) {
+	switch reason {
+	case "auth":
+		st.DeniedLogins.Add(1)
+	case "key":
+		st.DeniedKeys.Add(1)
+	case "channel":
+		st.DeniedChannels.Add(1)
+	default:
+		st.DeniedCommands.Add(1)
 	}
 }
 
@@ -81,7 +105,8 @@ func (st *Stats) Reset() {
 	for _, n := range []*atomic.Int64{&st.TotalConnections, &st.RejectedConnections, &st.EvictedClients, &st.FullSyncs, &st.TotalCommands,
 		&st.UnknownCommands,
 		&st.ProtocolErrors,
-		&st.InputBytes, &st.OutputBytes, &st.ErrorReplies} {
+		&st.InputBytes, &st.OutputBytes, &st.ErrorReplies, &st.DeniedLogins, &st.DeniedCommands, &st.DeniedKeys, &st.DeniedChannels,
+		&st.InputLimitCloses, &st.OutputLimitCloses, &st.SocketWrites, &st.LoopCycles, &st.LoopNanos, &st.DelayedSyncs} {
 		n.Store(0)
 	}
 	st.mu.Lock()
