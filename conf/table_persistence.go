@@ -8,7 +8,7 @@ import (
 
 const (
 	whyRDB = "No RDB file is written; the Raft log holds every acknowledged write."
-	whyAOF = "There is no append-only file; the Raft log takes its place. It is always on and always fsynced."
+	whyAOF = "There is no append-only file; the Raft log takes its place. It is always on, and `durability` says when it is synced."
 )
 
 // persistenceDirectives have defaults that describe this server: every write is logged and fsynced
@@ -32,12 +32,16 @@ func persistenceDirectives() []Directive {
 			Mutable: true, Hidden: true, Meaning: AcceptedWithNotice, Why: whyRDB},
 		{Name: "stop-writes-on-bgsave-error", Kind: Bool, Default: "yes", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
 			Why: whyRDB},
-		{Name: "appendonly", Kind: Bool, Default: "yes", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice, Why: whyAOF},
+		{Name: "appendonly", Kind: Bool, Default: "yes", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
+			Why: "The Raft log is always on. This only chooses what the first start imports: Redis' append-only file with yes, its " +
+				"dump with no, and the newer one if it is not set."},
 		{Name: "appendfsync", Kind: Enum, Values: []string{"everysec", "always", "no"}, Default: "always", Scope: Node, Mutable: true,
 			Meaning: AcceptedWithNotice, Why: whyAOF},
-		{Name: "appendfilename", Kind: String, Default: "appendonly.aof", Scope: Node, Meaning: AcceptedWithNotice, Why: whyAOF,
+		{Name: "appendfilename", Kind: String, Default: "appendonly.aof", Scope: Node, Meaning: Active,
+			Summary:  "Name of Redis' append-only file, which the first start imports. None is written.",
 			validate: baseName("appendfilename can't be a path, just a filename", "appendfilename can't be empty")},
-		{Name: "appenddirname", Kind: String, Default: "appendonlydir", Scope: Node, Meaning: AcceptedWithNotice, Why: whyAOF,
+		{Name: "appenddirname", Kind: String, Default: "appendonlydir", Scope: Node, Meaning: Active,
+			Summary:  "Folder in `dir` with the parts of that file.",
 			validate: baseName("appenddirname can't be a path, just a dirname", "appenddirname can't be empty")},
 		{Name: "no-appendfsync-on-rewrite", Kind: Bool, Default: "no", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
 			Why: whyAOF},

@@ -57,7 +57,13 @@ func (n *Importer) Find(dir, given string, hasData bool) error {
 	}
 	names := redisdir.FileNames{
 		RDBFile: view.String("dbfilename"), AppendFile: view.String("appendfilename"), AppendDir: view.String("appenddirname"),
-		AppendOnly: n.Conf.Given("appendonly") && view.Bool("appendonly"), // the default of redis-server is off
+		AppendOnly: view.Bool("appendonly"),
+	}
+	shared := view.String("join") != "" || view.String("initial-cluster") != ""
+	why := "appendonly says so, as for redis-server"
+	if !n.Conf.Given("appendonly") { // redis-server may have got it on its command line, or by CONFIG SET
+		names.AppendOnly = !hasData && !shared && !replicates && !redisdir.IsDumpNewer(dir, names)
+		why = "they are not newer; set appendonly to choose"
 	}
 	var source *redisdir.Source
 	var ignored []string
@@ -78,13 +84,11 @@ func (n *Importer) Find(dir, given string, hasData bool) error {
 	if source == nil && len(ignored) == 0 {
 		return nil
 	}
-	shared := view.String("join") != "" || view.String("initial-cluster") != ""
 	switch {
 	case hasData || shared || replicates || source == nil:
 		if source != nil {
 			ignored = append(ignored, source.Path)
 		}
-		why := "appendonly says so, as for redis-server"
 		if hasData {
 			why = "the data directory has data of its own"
 		} else if replicates {
@@ -94,6 +98,10 @@ func (n *Importer) Find(dir, given string, hasData bool) error {
 		}
 		n.Log.Info("Ignoring the data files of redis-server", "files", strings.Join(ignored, " "), "because", why)
 		return nil
+	}
+	if len(ignored) > 0 {
+		n.Log.Warn("Importing only one of the data files of redis-server", "from", source.Path, "ignored", strings.Join(ignored, " "),
+			"because", why)
 	}
 	source.CommandRenames = n.renames()
 	n.fileImport.source = source

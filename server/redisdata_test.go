@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -10,11 +11,13 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/rdb"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // aof is commands as an append-only file has them, a line each.
@@ -48,6 +51,35 @@ func TestImportOfAppendOnlyFile(t *testing.T) {
 	}
 	if _, err := os.Stat(file); err != nil {
 		t.Errorf("the file did not stay: %v", err)
+	}
+}
+
+func TestImportChoosesBetweenDumpAndLog(t *testing.T) {
+	for _, c := range []struct {
+		dumpAge time.Duration
+		options []string
+		want    string
+	}{
+		{time.Hour, nil, "log"}, {0, nil, "log"}, {-time.Hour, nil, "dump"},
+		{time.Hour, []string{"--appendonly", "no"}, "dump"}, {-time.Hour, []string{"--appendonly", "yes"}, "log"},
+	} {
+		dir, now := t.TempDir(), time.Now()
+		write := func(name, text string, at time.Time) {
+			path := filepath.Join(dir, name)
+			err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600), os.Chtimes(path, at, at))
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		write("dump.rdb", "REDIS0003\xfe\x00\x00\x01k\x04dump\xff", now.Add(-c.dumpAge))
+		write("appendonlydir/appendonly.aof.manifest", "file part seq 1 type i\n", now.Add(-24*time.Hour))
+		write("appendonlydir/part", aof("SET k log"), now)
+		var log talk.Log
+		w := startNodeLogging(t, &log, append(c.options, "--dir", dir)...).wire(t)
+		w.Send("GET", "k")
+		if w.Want("$ " + c.want); !strings.Contains(log.String(), "Importing only one") {
+			t.Errorf("%+v: the log does not name the other file", c)
+		}
 	}
 }
 

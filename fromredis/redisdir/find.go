@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/redoubt-db/redoubt/resp/words"
 )
@@ -76,6 +77,29 @@ func Find(dir string, names FileNames) (source *Source, ignored []string, err er
 		}
 	}
 	return source, ignored, nil
+}
+
+// dumpLeadMin is how much later than the append-only file a dump must have been written to count as
+// newer. Files that were copied together have about the same time.
+const dumpLeadMin = time.Second
+
+// IsDumpNewer reports whether the RDB file was written after all parts of the append-only file.
+func IsDumpNewer(dir string, names FileNames) bool {
+	modified := func(path ...string) time.Time {
+		info, err := os.Stat(filepath.Join(path...))
+		if err != nil || info.IsDir() || info.Size() == 0 { // Find reports errors
+			return time.Time{}
+		}
+		return info.ModTime()
+	}
+	limit := modified(dir, names.RDBFile).Add(-dumpLeadMin)
+	parts, _ := os.ReadDir(filepath.Join(dir, names.AppendDir))
+	for _, part := range parts {
+		if modified(dir, names.AppendDir, part.Name()).After(limit) {
+			return false
+		}
+	}
+	return !modified(dir, names.AppendFile).After(limit)
 }
 
 // SingleFile returns the source for one file: an RDB file, or an append-only file, which may have
