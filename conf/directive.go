@@ -86,6 +86,7 @@ type Directive struct {
 
 	Scope     Scope
 	Mutable   bool // CONFIG SET may change it
+	StartOnly bool // although Mutable, as in Redis, a running server accepts only the present value
 	Protected bool // CONFIG SET may change it only as enable-protected-configs allows
 	Sensitive bool // its value must not reach logs, SLOWLOG or MONITOR
 	Hidden    bool // shown by CONFIG GET only if it is named in full

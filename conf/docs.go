@@ -58,7 +58,7 @@ func (d *Directive) row(b *strings.Builder, sentence string) (paragraph string) 
 	for _, m := range []struct {
 		on   bool
 		name string
-	}{{d.Scope == Cluster, "cluster"}, {!d.Mutable, "start"}, {d.Protected, "protected"}, {d.Hidden, "hidden"}} {
+	}{{d.Scope == Cluster, "cluster"}, {!d.Mutable || d.StartOnly, "start"}, {d.Protected, "protected"}, {d.Hidden, "hidden"}} {
 		if m.on {
 			marks = append(marks, m.name)
 		}

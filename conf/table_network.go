@@ -6,9 +6,9 @@ const permMax = 0o777
 
 func networkDirectives() []Directive {
 	return []Directive{
-		{Name: "bind", Kind: Addresses, Default: "127.0.0.1 -::1", Scope: Node, Mutable: true, Meaning: Active,
+		{Name: "bind", Kind: Addresses, Default: "127.0.0.1 -::1", Scope: Node, Mutable: true, StartOnly: true, Meaning: Active,
 			Summary: "Addresses to listen on; a dash before one allows it to be missing. Redis without a file listens on all."},
-		{Name: "port", Kind: Integer, Max: portMax, Default: "6379", Scope: Node, Mutable: true, Meaning: Active,
+		{Name: "port", Kind: Integer, Max: portMax, Default: "6379", Scope: Node, Mutable: true, StartOnly: true, Meaning: Active,
 			Summary: "Port for clients; 0 is none."},
 		{Name: "unixsocket", Kind: String, Unset: true, Scope: Node, Meaning: Active,
 			Summary: "Path of a unix socket to listen on."},
@@ -29,7 +29,7 @@ func networkDirectives() []Directive {
 
 func tlsDirectives() []Directive {
 	return []Directive{
-		{Name: "tls-port", Kind: Integer, Max: portMax, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
+		{Name: "tls-port", Kind: Integer, Max: portMax, Default: "0", Scope: Node, Mutable: true, StartOnly: true, Meaning: Active,
 			Summary: "Port for clients over TLS; 0 is none."},
 		{Name: "tls-cert-file", Kind: String, Unset: true, Scope: Node, Mutable: true, Volatile: true, Meaning: Active,
 			Summary: "File of the server's certificate."},
@@ -71,7 +71,7 @@ func tlsDirectives() []Directive {
 			Why:     "The life of a session ticket is fixed by Go."},
 		{Name: "tls-dh-params-file", Kind: String, Unset: true, Scope: Node, Mutable: true, Volatile: true, Meaning: AcceptedWithNotice,
 			Why: "Key exchange is by elliptic curves only."},
-		{Name: "tls-cluster", Kind: Bool, Default: "no", Scope: Node, Mutable: true, Meaning: Active,
+		{Name: "tls-cluster", Kind: Bool, Default: "no", Scope: Node, Mutable: true, StartOnly: true, Meaning: Active,
 			Summary: "Whether members speak TLS among themselves."},
 		{Name: "tls-replication", Kind: Bool, Default: "no", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Whether the link to the server of `replicaof` uses TLS. For links between members there is `tls-cluster`."},

@@ -97,16 +97,6 @@ var (
 	errStartupOnly = errors.New("this directive is read when the server starts; change the configuration file and restart")
 )
 
-// isStartupOnly reports whether a directive cannot change at run time, although conf allows it. The
-// sockets, the state machine and the Raft group are created only once, at startup.
-func isStartupOnly(d conf.Directive) bool {
-	switch d.Name {
-	case "port", "bind", "tls-port", "unixsocket", "unixsocketperm", "raft-port", "raft-bind", "tls-cluster", "dir", "io-threads":
-		return true
-	}
-	return false
-}
-
 // reviewConf refuses changes that are not possible at run time. changed leaves out the directives
 // that keep their value, except those that name TLS files.
 func (srv *Server) reviewConf(next *conf.View, changed []string) (culprit string, err error) {
@@ -121,7 +111,7 @@ func (srv *Server) reviewConf(next *conf.View, changed []string) (culprit string
 		case d.Name == "maxclients" && srv.clientCapacity != nil && srv.clientCapacity(next.Int("maxclients")) < next.Int("maxclients"):
 			return name, fmt.Errorf("The operating system is not able to handle the specified number of clients, try with %d",
 				srv.clientCapacity(next.Int("maxclients")))
-		case isStartupOnly(d):
+		case d.StartOnly:
 			return name, errStartupOnly
 		case isTLS(d.Name) && !tlsChecked:
 			if err := srv.reviewTLS(next); err != nil {
