@@ -103,7 +103,9 @@ func (w *blockedClients) register(b *waiter) {
 	}
 	if b.inWaitQueues {
 		w.endRetry(b)
-		if b.elementsMin > 1 { // there may be elements, but too few for this client: others may take them
+		// There may be elements that are too few for this client, but not for others. Or a value of
+		// another type has replaced a consumer's stream, which is an error for it.
+		if b.elementsMin > 1 || b.keyType == mvcc.Stream && !b.readOnly {
 			for i := range b.queueEntries {
 				w.touch(b.queueEntries[i].queue)
 			}

@@ -71,10 +71,11 @@ func TestConsumersAreNotified(t *testing.T) {
 	const noStream = "UNBLOCKED the stream key no longer exists"
 	for _, test := range []struct{ how, reply string }{
 		{"DEL s", noStream}, {"FLUSHALL", noStream}, {"SWAPDB 0 1", noStream}, {"RENAME s t", noStream}, {"SET s 1", noStream},
-		{"PEXPIRE s 1", noStream},
+		{"PEXPIRE s 1", noStream}, {"RENAME list s", noStream}, {"COPY list s REPLACE", noStream},
 		{"XGROUP DESTROY s g", "NOGROUP the consumer group this client was blocked on no longer exists"},
 	} {
 		c.Run("FLUSHALL")
+		c.Run("RPUSH list a")
 		c.Run("XGROUP CREATE s g $ MKSTREAM")
 		w := n.blockClients(t, 1, "XREADGROUP", "GROUP", "g", "c", "BLOCK", "0", "STREAMS", "s", ">")[0]
 		c.Run(test.how)
