@@ -178,3 +178,15 @@ func FuzzAppend(f *testing.F) {
 		}
 	})
 }
+
+// TestFormatShortDouble has replies of Redis 7.4, on both sides of each change of layout.
+func TestFormatShortDouble(t *testing.T) {
+	for _, want := range []string{
+		"0", "-0", "inf", "-inf", "19.99", "0.000001", "1e-7", "0.000015", "-1.5e-6", "0.00123456789", "1.234e-4", "1234.123456789",
+		"1.234567812345679e+7", "4611686018427387904", "4.7e+18", "123456789012340000000", "1.234567890123e+20", "5e-324", "1.5e+105",
+	} {
+		if f, _ := strconv.ParseFloat(want, 64); string(FormatShortDouble(nil, f)) != want {
+			t.Errorf("FormatShortDouble(%s) = %s", want, FormatShortDouble(nil, f))
+		}
+	}
+}

@@ -110,3 +110,14 @@ func TestUsersAreShownAsGiven(t *testing.T) {
 		t.Errorf("ACL LOG = %s", got)
 	}
 }
+
+func TestValkeySubcommands(t *testing.T) {
+	c := startNode(t).dial(t)
+	c.Want("CLIENT CAPA redirect unknown", "OK")
+	c.Contains("CLIENT CAPA", "wrong number of arguments")
+	hash := c.Run(`SCRIPT LOAD "return 1"`)
+	c.Want("SCRIPT SHOW "+strings.ToUpper(hash), `"return 1"`)
+	c.Want("SCRIPT SHOW short", "(error) NOSCRIPT No matching script.")
+	c.Run("SCRIPT FLUSH")
+	c.Want("SCRIPT SHOW "+hash, "(error) NOSCRIPT No matching script.")
+}

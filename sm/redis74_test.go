@@ -53,3 +53,41 @@ func TestScriptsSeeRedis74FromItsVersion(t *testing.T) {
 		r.says(c.line, c.after)
 	}
 }
+
+// TestScriptsSeeRelease5FromItsVersion is the same for what followed in SemanticsOfRelease5.
+func TestScriptsSeeRelease5FromItsVersion(t *testing.T) {
+	r := newRig(t, vfs.NewMem())
+	r.o.CommandTable = command.NewTable(command.Families()...)
+	r.reopen()
+	r.do(fmt.Sprint(" SEMANTICS ", keyspace.SemanticsOfRelease5-1))
+	r.do("ZADD z 19.99 a")
+	r.do("SADD set h g f e d c b a")
+	r.do("XGROUP CREATE stream g $ MKSTREAM")
+	call := func(line string) string {
+		return "EVAL|return redis.pcall('" + strings.ReplaceAll(line, " ", "','") + "')|0"
+	}
+	cases := []struct{ line, before, after string }{
+		{call("ZSCORE z a"), "$18|19.989999999999998|", "$5|19.99|"},
+		{"EVAL|return redis.call('ECHO', 0.1)|0", "$19|0.10000000000000001|", "$3|0.1|"},
+		{"EVAL|return redis.call('ECHO', 1e17)|0", "$5|1e+17|", "$18|100000000000000000|"},
+		{"EVAL|return table.concat(redis.call('SMEMBERS', 'set')) == 'hgfedcba'|0", "$-1|", ":1|"},
+		{call("ZSCAN z 0 NOSCORES"), "-ERR syntax error|", "*2|$1|0|*1|$1|a|"},
+		{call("HSETEX h XX FIELDS 1 f v"), "-ERR...", ":0|"},
+		{call("HSETEX h NX FIELDS 1 f v"), "-ERR...", ":1|"},
+		{call("HSETEX h NX FIELDS 1 g v"), "-ERR...", ":0|"},
+		{call("HSETEX h XX FNX FIELDS 1 g v"), "-ERR...", ":1|"},
+		{call("HSETEX h XX NX FIELDS 1 g v"), "-ERR...", "-ERR syntax error|"},
+		{call("SCRIPT SHOW x"), "-ERR Unknown Redis command...", "-ERR This Redis command is not allowed..."},
+		{call("XREADGROUP GROUP g polls STREAMS stream >"), "$-1|", "$-1|"},
+		{call("XREADGROUP GROUP g blocks BLOCK 0 STREAMS stream >"), "$-1|", "$-1|"},
+		{call("XCLAIM stream g claims 0 1"), "*0|", "*0|"},
+		{"EVAL|return #redis.call('XINFO', 'CONSUMERS', 'stream', 'g')|0", ":0|", ":3|"},
+	}
+	for _, c := range cases {
+		r.says(c.line, c.before)
+	}
+	r.do(fmt.Sprint(" SEMANTICS ", keyspace.SemanticsOfRelease5))
+	for _, c := range cases {
+		r.says(c.line, c.after)
+	}
+}
