@@ -26,6 +26,9 @@
 // applied to the other server (random_test.go). Keys do not expire unexpectedly during a run:
 // deadlines have either passed or are days away.
 //
+// connections_test.go has fixed scenarios with several connections. later.sh runs the comparisons
+// with Redis 7.4 and 8.
+//
 // Commands that the server does not know are skipped with a notice. Intended differences are listed
 // in known_test.go, each with the row of docs/compatibility.md that documents it.
 package differential

@@ -26,26 +26,27 @@ type difference struct {
 
 // Rows of docs/compatibility.md or docs/corner-cases.md.
 const (
-	rowSetBit  = "SETBIT that changes nothing"
-	rowTrim    = "LTRIM that trims nothing"
-	rowSession = "MULTI with commands of the session (CONFIG, CLIENT, INFO, DEBUG ...)"
-	rowExpired = "expired keys"
-	rowSort    = "SORT of a sorted set"
-	rowLater   = "options of later versions"
-	rowSeveral = "a client that waits for several keys, when another one that is served fills one of them"
-	rowZero    = "a score of -0"
-	rowStored  = "distances that STOREDIST stores"
-	rowCount   = "PFCOUNT"
-	rowChannel = "PUBLISH to a channel whose name is empty"
-	rowRadius  = "COMMAND GETKEYS of GEORADIUS with an option given twice"
-	rowMerge   = "COMMAND GETKEYS of a PFMERGE without sources"
-	rowIdle    = "IDLETIME of RESTORE"
-	rowCollate = "SORT ALPHA of strings that differ only after a zero byte"
-	rowFields  = "OBJECT ENCODING of a small hash"
-	rowPacked  = "OBJECT ENCODING of a small list or set"
-	rowLag     = "the lag of a consumer group"
-	rowNodes   = "radix-tree-keys and radix-tree-nodes of XINFO STREAM"
-	rowRoughly = "XADD and XTRIM with `~`"
+	rowSetBit   = "SETBIT that changes nothing"
+	rowTrim     = "LTRIM that trims nothing"
+	rowSession  = "MULTI with commands of the session (CONFIG, CLIENT, INFO, DEBUG ...)"
+	rowExpired  = "expired keys"
+	rowSort     = "SORT of a sorted set"
+	rowLater    = "options of later versions"
+	rowSeveral  = "a client that waits for several keys, when another one that is served fills one of them"
+	rowZero     = "a score of -0"
+	rowStored   = "distances that STOREDIST stores"
+	rowCount    = "PFCOUNT"
+	rowChannel  = "PUBLISH to a channel whose name is empty"
+	rowRadius   = "COMMAND GETKEYS of GEORADIUS with an option given twice"
+	rowMerge    = "COMMAND GETKEYS of a PFMERGE without sources"
+	rowIdle     = "IDLETIME of RESTORE"
+	rowCollate  = "SORT ALPHA of strings that differ only after a zero byte"
+	rowFields   = "OBJECT ENCODING of a small hash"
+	rowPacked   = "OBJECT ENCODING of a small list or set"
+	rowLag      = "the lag of a consumer group"
+	rowNodes    = "radix-tree-keys and radix-tree-nodes of XINFO STREAM"
+	rowConsumer = "a consumer that reads or claims nothing"
+	rowRoughly  = "XADD and XTRIM with `~`"
 )
 
 // differences are all that are allowed.
@@ -60,6 +61,11 @@ var differences = []difference{
 			return named(args, "OBJECT") && want.Text == "quicklist" && got.Text == "listpack"
 		},
 		avoids: func(args []string) bool { return named(args, "CONFIG") && has(args, "SET-MAX-*") }},
+	{of: redis70, row: rowConsumer, why: "the consumer is created first"},
+	{of: redis70, row: "numbers between a script and its commands", why: "scripts that pass such numbers or read scores are not sent",
+		avoids: func(args []string) bool {
+			return slices.ContainsFunc(args, func(a string) bool { return strings.Contains(a, "redis.") && otherNotation.MatchString(a) })
+		}},
 	{row: rowLag, family: "streams", why: "it is not compared", covers: infoBut("lag")},
 	{row: rowNodes, family: "streams", why: "they are not compared", covers: infoBut("radix-tree-keys", "radix-tree-nodes")},
 	{row: rowRoughly, why: "nothing is trimmed so"},

@@ -11,13 +11,14 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-const rowConsumer = "a consumer that reads or claims nothing"
-
 // laterDifferences are those to Redis 7.4, Redis 8 and Valkey 9. Most are changes of theirs since
 // Redis 7.0, whose replies clients still get here.
 var laterDifferences = []difference{
-	{of: later, row: rowConsumer, why: "the consumer is created first"},
-	{of: later, row: "the notation of scores and coordinates", why: "they are compared as numbers", covers: sameNumbers},
+	{of: later, row: "the last digits of a score", why: "those of 16 digits or more are compared as numbers", covers: sameLongNumbers},
+	{of: redis8 | valkey9, row: "the notation of coordinates, and of ZSCAN in a large sorted set", why: "they are compared as numbers",
+		covers: func(args []string, want, got wire.Reply) bool {
+			return strings.HasPrefix(strings.ToUpper(args[0]), "GEO") && sameNumbers(args, want, got)
+		}},
 	{of: later, row: "OBJECT ENCODING", why: "it depends on earlier sizes there, and is not compared",
 		covers: func(args []string, want, got wire.Reply) bool {
 			return named(args, "OBJECT") && has(args, "ENCODING") && shape.same(want, got)
@@ -34,7 +35,8 @@ var laterDifferences = []difference{
 		},
 		avoids: func(args []string) bool {
 			return named(args, "XSETID") || hasScores(args) && slices.ContainsFunc(args, oddNumber.MatchString) ||
-				named(args, "LSET", "LINDEX", "LPOS", "LREM") && has(args, "-9223372036854775808", "9223372036854775807")
+				named(args, "LSET", "LINDEX", "LPOS", "LREM") && has(args, "-9223372036854775808", "9223372036854775807") ||
+				named(args, "EVAL") && slices.ContainsFunc(args, oddIndex.MatchString)
 		}},
 	{of: later, row: "the key flags of SINTERSTORE", why: "they are not compared", covers: func(args []string, _, _ wire.Reply) bool {
 		return named(args, "COMMAND") && has(args, "GETKEYSANDFLAGS") && has(args, "SINTERSTORE")
@@ -51,10 +53,9 @@ var laterDifferences = []difference{
 			return named(args, "PUBLISH", "SPUBLISH") && want.Kind == '$' &&
 				slices.Equal(sorted(strings.Split(want.Text, "\n")), sorted(strings.Split(got.Text, "\n")))
 		}},
-	{of: later, row: "numbers between a script and its commands", why: "scripts that pass such numbers or read scores are not sent",
-		avoids: func(args []string) bool {
-			return slices.ContainsFunc(args, func(a string) bool { return strings.Contains(a, "redis.") && otherNotation.MatchString(a) })
-		}},
+	{of: redis74, row: "RESTORE with a time to live that overflows", why: "it is not sent", avoids: func(args []string) bool {
+		return named(args, "RESTORE") && len(args) > 2 && within(args[2], 1<<62, math.MaxInt64)
+	}},
 	{of: redis74 | redis8, row: "a wrong password in a pipeline", why: "AUTH is not sent", avoids: func(args []string) bool {
 		return has(args, "AUTH")
 	}},
@@ -99,6 +100,7 @@ var laterDifferences = []difference{
 
 var (
 	oddNumber     = regexp.MustCompile(`^\(?( |0x)`)
+	oddIndex      = regexp.MustCompile(`"L(INDEX|REM)".*922337203685477580`)
 	otherNotation = regexp.MustCompile(`(?i)\d{18}|\de\+?\d\d|, -0\b|, -?\d+\.\d|score|zincrby|zpop`)
 )
 
@@ -154,6 +156,14 @@ func commonInfo(r wire.Reply) wire.Reply {
 // are formatted.
 func sameNumbers(args []string, want, got wire.Reply) bool {
 	return hasScores(args) && canon(asNumbers(want)) == canon(asNumbers(got))
+}
+
+// sameLongNumbers reports whether replies differ only in numbers to which the other server has
+// given so many digits that the last one is not determined.
+func sameLongNumbers(args []string, want, got wire.Reply) bool {
+	return want.Kind == got.Kind && want.Nil == got.Nil &&
+		(want.Text == got.Text || len(want.Text) >= max(16, len(got.Text)) && sameNumbers(args, want, got)) &&
+		slices.EqualFunc(want.Elems, got.Elems, func(w, g wire.Reply) bool { return sameLongNumbers(args, w, g) })
 }
 
 func hasScores(args []string) bool {

@@ -29,7 +29,7 @@ var directives = []string{"hash-max-listpack-entries", "16", "hash-max-listpack-
 type endpoint struct {
 	name    string
 	command string
-	like70  bool // configured to keep no set in a listpack, so that encodings and SSCAN can be compared with Redis 7.0
+	like70  bool // keeps no set in a listpack, and writes scores with 17 digits
 	port    int
 	dir     string
 	srv     *process.Server
@@ -105,7 +105,7 @@ func (s *endpoint) configure() error {
 	s.control.Deadline(time.Now().Add(replyMax))
 	request := append([]string{"CONFIG", "SET"}, directives...)
 	if s.like70 {
-		request = append(request, "set-max-listpack-entries", "0")
+		request = append(request, "set-max-listpack-entries", "0", "announce-redis-version", "7.0.15")
 	}
 	if _, err := s.control.Do(request...); err != nil {
 		return fmt.Errorf("%s: CONFIG SET: %w", s.name, err)

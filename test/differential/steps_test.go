@@ -109,7 +109,7 @@ func (d deck) one(g *generator, in where) step {
 		// numbers. Parsing a valid cursor clears it.
 		return step{{args: []string{"SCAN", "0", "COUNT", "1"}, loose: true}, c}
 	}
-	if d.peer&later != 0 {
+	if d.peer == redis70 {
 		return withConsumer(c)
 	}
 	return step{c}

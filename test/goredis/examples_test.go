@@ -24,7 +24,9 @@ const (
 // TestExamples runs the clients of docs/tutorial.md against three nodes. Each client has a counter
 // of its own, so request n must see the value n, whatever has failed in between.
 func TestExamples(t *testing.T) {
-	programs := map[string][]string{"python": pythonExample(t), "node": nodeExample(t), "go": goExample(t)}
+	programs := map[string][]string{
+		"python": pythonExample(t), "node": nodeProgram(t, examplesDir+"/node", "counter.js"), "go": goExample(t),
+	}
 	nodes, addrs := startGroupAs(t, command+" --write-timeout 2000")
 
 	// The first request of each client meets every kind of unknown outcome before it reaches a
@@ -80,16 +82,15 @@ func pythonExample(t *testing.T) []string {
 	return []string{python, examplesDir + "/python/counter.py"}
 }
 
-func nodeExample(t *testing.T) []string {
+// nodeProgram installs a script's packages, and returns its command line.
+func nodeProgram(t *testing.T, source, script string) []string {
 	if _, err := exec.LookPath("npm"); err != nil {
 		t.Skip("npm is not installed")
 	}
 	dir := t.TempDir()
-	for _, name := range []string{"package.json", "package-lock.json", "counter.js"} {
-		runIn(t, examplesDir+"/node", "cp", name, dir)
-	}
+	runIn(t, source, "cp", "package.json", "package-lock.json", script, dir)
 	runIn(t, dir, "npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline")
-	return []string{"node", filepath.Join(dir, "counter.js")}
+	return []string{"node", filepath.Join(dir, script)}
 }
 
 func runIn(t *testing.T, dir string, args ...string) {

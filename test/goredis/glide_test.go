@@ -1,0 +1,95 @@
+package goredis
+
+import (
+	"io"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+)
+
+func glideClient(t *testing.T, mode string, addrs ...string) []*example {
+	t.Helper()
+	program := slices.Concat(nodeProgram(t, "testdata/glide", "client.js"), []string{mode}, addrs)
+	clients := []*example{startExample(t, mode, program)}
+	awaitRequests(t, clients)
+	return clients
+}
+
+// TestGlideStandalone: behind a load balancer the client starts at a follower, and survives the
+// loss of the leader and of its own member.
+func TestGlideStandalone(t *testing.T) {
+	if os.Getenv("REDOUBT_SERVER") != "" {
+		t.Skip("needs a group of nodes")
+	}
+	nodes, addrs := startGroupAs(t, command)
+	leader := leaderOf(t, addrs)
+	followers := slices.DeleteFunc(addrs, func(addr string) bool { return addr == leader })
+	clients := glideClient(t, "standalone", loadBalancer(t, append(followers, leader)))
+	nodes[leader].kill()
+	awaitRequests(t, clients)
+	nodes[leader].run(t)
+	nodes[followers[0]].kill()
+	awaitRequests(t, clients)
+	for _, line := range clients[0].stdout.lines() {
+		if written, read, _ := strings.Cut(line, " "); written != read {
+			t.Errorf("the client wrote %s and read %s", written, read)
+		}
+	}
+}
+
+// TestGlideCluster: the client reads in its own zone, and finds the next leader.
+func TestGlideCluster(t *testing.T) {
+	if os.Getenv("REDOUBT_SERVER") != "" {
+		t.Skip("needs a group of nodes")
+	}
+	nodes, addrs := startGroup(t)
+	far, near := redis.NewClient(&redis.Options{Addr: addrs[1]}), redis.NewClient(&redis.Options{Addr: addrs[2]})
+	defer far.Close()
+	defer near.Close()
+	check(t, near.ConfigSet(t.Context(), "availability-zone", "near"), "OK")
+	term := func() string { return near.InfoMap(t.Context(), "raft").Item("Raft", "term") }
+	hasRead := func(c *redis.Client) bool {
+		return strings.Contains(c.Info(t.Context(), "commandstats").Val(), "cmdstat_hlen")
+	}
+	before, leader := term(), leaderOf(t, addrs)
+	clients := glideClient(t, "cluster", addrs...)
+	// An election on a busy machine changes which members are replicas.
+	if (!hasRead(near) || hasRead(far)) && leader == addrs[0] && term() == before {
+		t.Errorf("reads in the client's zone: %v, in another: %v", hasRead(near), hasRead(far))
+	}
+	nodes[leaderOf(t, addrs)].kill()
+	awaitRequests(t, clients)
+}
+
+// loadBalancer passes each connection to the first address that accepts it.
+func loadBalancer(t *testing.T, addrs []string) string {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	pass := func(to, from net.Conn) {
+		io.Copy(to, from)
+		to.Close()
+	}
+	serve := func(client net.Conn) {
+		for _, addr := range addrs {
+			if node, err := net.Dial("tcp", addr); err == nil {
+				go pass(node, client)
+				pass(client, node)
+				return
+			}
+		}
+		client.Close()
+	}
+	go func() {
+		for client, err := l.Accept(); err == nil; client, err = l.Accept() {
+			go serve(client)
+		}
+	}()
+	return l.Addr().String()
+}
