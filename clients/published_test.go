@@ -13,7 +13,7 @@ func TestRevisionJustSeenIsReadable(t *testing.T) {
 	c, writer := n.dial(t), n.wire(t)
 	c.Run("SET n 0")
 	number := func(line string) (n int) {
-		if _, err := fmt.Sscan(strings.Trim(c.Run(line), `(integer) "`), &n); err != nil {
+		if _, err := fmt.Sscan(strings.Trim(strings.TrimPrefix(c.Run(line), "(integer) "), `"`), &n); err != nil {
 			t.Fatalf("%s: %v", line, err)
 		}
 		return n
