@@ -39,7 +39,7 @@ type Batch[L any] struct {
 // proposalAttempts counts the proposals of the same bytes.
 type proposalAttempts struct {
 	outstandingProposals int           // proposals whose outcome is not known yet
-	hadUnknownOutcome    bool          // at least one proposal finished with an unknown outcome
+	hadUnknownOutcome    bool          // a proposal that has finished may still be applied
 	retryNow             bool          // propose at once, even if others are outstanding
 	leaderTerm           uint64        // of the leader that the last proposal was meant for
 	retryAt              time.Duration // earliest time of the next proposal, unless retryNow is set
@@ -60,7 +60,9 @@ func (a *proposalAttempts) begin(term uint64) {
 func (a *proposalAttempts) end(err error, retryAt time.Duration) {
 	a.outstandingProposals--
 	a.retryAt = retryAt
-	if err == ErrUnknown {
+	// Even if the entry is in the log and the machine has refused it, the network may deliver the
+	// proposal again, and the machine may accept that copy.
+	if err != ErrDropped {
 		a.hadUnknownOutcome = true
 	}
 }

@@ -111,6 +111,18 @@ func halfExpired(t *testing.T, treat treatment) *bench {
 	return x
 }
 
+// TestBatcherGivesUpWhatWasRefused: batch 2 overtakes batch 1, so the machine refuses it. A
+// duplicate of its proposal may still follow batch 1.
+func TestBatcherGivesUpWhatWasRefused(t *testing.T) {
+	x := halfExpired(t, hold)
+	x.release(1, true)
+	x.treat = func() treatment { return drop }
+	x.pass(2 * time.Second)
+	if err := x.decided[1]; err != ErrUnknown {
+		t.Errorf("request 1 was decided with %v, want %v", err, ErrUnknown)
+	}
+}
+
 // TestBatcherDoesNotRepeatWhatASnapshotHides: batches 1 and 2 are proposed. 1 is given up, and with
 // it the incarnation. This node is away while the log takes 1, 2 and the new incarnation, and then
 // receives a snapshot. Its receipt does not mention batch 2. If that were proposed in another

@@ -11,7 +11,7 @@ import (
 var simCampaign = simulate.Campaign{
 	Flags: simulate.NewFlags(), Simulate: simulateGroup,
 	Seeds:       []uint64{1, 2, 3, 4, 5, 16, 23, 27, 32, 39},
-	FailedSeeds: []uint64{3072},
+	FailedSeeds: []uint64{3072, 28148},
 	RareStates: []string{
 		"a batch is in the log twice",
 		"a disk error ends a process",
