@@ -10,8 +10,8 @@ import (
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/slot"
-	"github.com/redoubt-db/redoubt/keyspace/search"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/search"
 	"github.com/redoubt-db/redoubt/shards"
 )
 

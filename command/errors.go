@@ -4,8 +4,8 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/redoubt-db/redoubt/internal/jsondoc"
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/keyspace/jsondoc"
 	"github.com/redoubt-db/redoubt/keyspace/vectorset"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"

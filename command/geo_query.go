@@ -3,8 +3,8 @@ package command
 import (
 	"fmt"
 
+	"github.com/redoubt-db/redoubt/internal/geo"
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/keyspace/geo"
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 

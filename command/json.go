@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/internal/jsondoc"
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/keyspace/jsondoc"
 	"github.com/redoubt-db/redoubt/resp"
 )
 

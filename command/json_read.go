@@ -3,8 +3,8 @@ package command
 import (
 	"bytes"
 
+	"github.com/redoubt-db/redoubt/internal/jsondoc"
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/keyspace/jsondoc"
 	"github.com/redoubt-db/redoubt/resp"
 )
 

@@ -5,8 +5,8 @@ import (
 	"strconv"
 
 	"github.com/redoubt-db/redoubt/acl"
-	"github.com/redoubt-db/redoubt/keyspace/search"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/search"
 )
 
 // Cursors are those of FT.AGGREGATE on one node.

@@ -4,8 +4,8 @@ import (
 	"strings"
 
 	"github.com/redoubt-db/redoubt/acl"
-	"github.com/redoubt-db/redoubt/keyspace/search"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/search"
 )
 
 // This file has the commands of search that read only definitions.

@@ -3,8 +3,8 @@ package command
 import (
 	"time"
 
-	"github.com/redoubt-db/redoubt/keyspace/search"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/search"
 )
 
 func ftHybrid(c *ReadCall) (resp.Value, error) {

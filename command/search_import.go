@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/keyspace/search"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/search"
 )
 
 // ImportIndexChange has the arguments "command [arg ...]": an FT.CREATE, FT.ALTER, FT.DROPINDEX,

@@ -5,8 +5,8 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/glob"
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/keyspace/search"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/search"
 )
 
 // readIndex replies with what answer makes of the index in argument 1. answer may run without the

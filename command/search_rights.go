@@ -6,7 +6,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/keyspace/search"
+	"github.com/redoubt-db/redoubt/search"
 )
 
 // The commands of search name no keys. A user needs access to all keys with the prefixes of the

@@ -4,8 +4,8 @@ import (
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/keyspace/search"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/search"
 )
 
 // In a cluster, a search runs in two forms: ShardForm in each shard, and MergeForm on the client's

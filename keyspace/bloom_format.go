@@ -6,7 +6,7 @@ import (
 	"math"
 
 	"github.com/redoubt-db/redoubt/internal/exact"
-	"github.com/redoubt-db/redoubt/keyspace/jsondoc"
+	"github.com/redoubt-db/redoubt/internal/jsondoc"
 	"github.com/redoubt-db/redoubt/rdb"
 )
 

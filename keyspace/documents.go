@@ -6,8 +6,8 @@ import (
 	"math"
 
 	"github.com/redoubt-db/redoubt/internal/slot"
-	"github.com/redoubt-db/redoubt/keyspace/search"
 	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/search"
 )
 
 // A search runs without the store's lock, on a view with a fixed revision. It takes the lock only

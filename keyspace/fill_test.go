@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/redoubt-db/redoubt/keyspace/jsondoc"
+	"github.com/redoubt-db/redoubt/internal/jsondoc"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/rdb"
 )

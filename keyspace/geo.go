@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/redoubt-db/redoubt/keyspace/geo"
+	"github.com/redoubt-db/redoubt/internal/geo"
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 

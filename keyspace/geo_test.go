@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/keyspace/geo"
+	"github.com/redoubt-db/redoubt/internal/geo"
 )
 
 // slowSearch measures each member exactly, and sorts them all.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/redoubt-db/redoubt/keyspace/search"
 	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/search"
 )
 
 // Each node builds the data structures of the search indexes for itself, in the background. Apply

@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/redoubt-db/redoubt/keyspace/search"
 	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/search"
 )
 
 // This file tells a search how its revision differs from an index: see indexer.go.

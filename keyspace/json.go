@@ -3,7 +3,7 @@ package keyspace
 import (
 	"errors"
 
-	"github.com/redoubt-db/redoubt/keyspace/jsondoc"
+	"github.com/redoubt-db/redoubt/internal/jsondoc"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/rdb"
 )

@@ -14,10 +14,10 @@ import (
 
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/internal/slot"
-	"github.com/redoubt-db/redoubt/keyspace/search"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/resp/words"
+	"github.com/redoubt-db/redoubt/search"
 )
 
 // A node without cluster-enabled serves clients that are not cluster-aware. It sends each of their

@@ -10,10 +10,10 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/keyspace/search"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/resp/words"
+	"github.com/redoubt-db/redoubt/search"
 )
 
 // The node that receives a search forwards it to all shards at once, with the client's user. Each

@@ -43,18 +43,18 @@ var mayImport = map[string]string{
 	"mvcc/internal/slab":   "",
 	"mvcc/internal/ranked": "mvcc/internal/slab",
 
-	"keyspace":                  "internal/slot mvcc lease rdb internal/glob internal/exact keyspace/jsondoc keyspace/vectorset",
+	"keyspace":                  "internal/slot mvcc lease rdb internal/glob internal/exact internal/geo internal/jsondoc search",
 	"keyspace/vectorset":        "internal/dot internal/exact",
-	"keyspace/jsondoc":          "internal/exact",
-	"keyspace/search":           "keyspace/geo keyspace/jsondoc internal/dot internal/exact",
-	"keyspace/geo":              "internal/exact",
+	"internal/jsondoc":          "internal/exact",
+	"search":                    "internal/geo internal/jsondoc internal/dot internal/exact",
+	"internal/geo":              "internal/exact",
 	"keyspace/internal/origins": "",
 
 	"script":     "resp resp/words",
 	"script/lua": "internal/exact",
 
 	"txn": "keyspace mvcc acl resp",
-	"command": "txn internal/slot keyspace keyspace/geo keyspace/jsondoc keyspace/search keyspace/vectorset script script/lua " +
+	"command": "txn internal/slot keyspace internal/geo internal/jsondoc search keyspace/vectorset script script/lua " +
 		"acl resp mvcc " +
 		"internal/glob",
 	"sm": "internal/slot command keyspace mvcc lease acl resp",
@@ -74,7 +74,7 @@ var mayImport = map[string]string{
 	// The parts of a node that do not deal with connections.
 	"watch":  "command keyspace mvcc resp internal/glob",
 	"commit": "members replica replica/aio sm command keyspace mvcc conf resp",
-	"shards": "internal/health internal/slot commit members sm command keyspace keyspace/search mvcc conf resp resp/words internal/client",
+	"shards": "internal/health internal/slot commit members sm command keyspace search mvcc conf resp resp/words internal/client",
 	"backup": "replica sm command mvcc resp internal/client internal/datadir internal/memory",
 	"large":  "commit sm command keyspace mvcc conf resp internal/memory",
 
@@ -91,7 +91,7 @@ var mayImport = map[string]string{
 
 	// The connections, which know nothing of package server.
 	"clients": `shards internal/slot commit large watch members replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
-		keyspace/search internal/client internal/diagnostics internal/glob internal/pool`,
+		search internal/client internal/diagnostics internal/glob internal/pool`,
 
 	"clients/accounts":            "command keyspace acl conf",
 	"clients/argv":                "resp",
@@ -180,7 +180,9 @@ func TestImports(t *testing.T) {
 }
 
 // core is what must be a pure function of the log.
-var core = []string{"mvcc", "lease", "keyspace", "script", "txn", "command", "sm", "internal/slot"}
+var core = []string{
+	"mvcc", "lease", "keyspace", "script", "txn", "command", "sm", "search", "internal/slot", "internal/geo", "internal/jsondoc",
+}
 
 // impureImports are what the core may not even import.
 var impureImports = []string{"math/rand", "math/rand/v2", "crypto/rand", "net"}
@@ -204,7 +206,7 @@ func TestCoreIsPure(t *testing.T) {
 }
 
 // folderOrder lists the top-level folders so that each imports only from those before it.
-const folderOrder = `resp internal rdb lease acl conf mvcc keyspace script txn command sm replica members commit large watch fromredis
+const folderOrder = `resp internal rdb lease acl conf mvcc search keyspace script txn command sm replica members commit large watch fromredis
 	shards clients etcd backup server cmd test bench examples`
 
 func TestFolderOrder(t *testing.T) {

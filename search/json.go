@@ -7,7 +7,7 @@ import (
 	"math/bits"
 	"slices"
 
-	"github.com/redoubt-db/redoubt/keyspace/jsondoc"
+	"github.com/redoubt-db/redoubt/internal/jsondoc"
 )
 
 // This file takes the values of fields from JSON documents.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/redoubt-db/redoubt/keyspace/geo"
+	"github.com/redoubt-db/redoubt/internal/geo"
 )
 
 // segment holds the indexed form of up to segmentDocumentsMax documents, numbered from 0. It never

@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/redoubt-db/redoubt/keyspace/geo"
+	"github.com/redoubt-db/redoubt/internal/geo"
 )
 
 // condition is a node of a parsed query.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unsafe"
 
-	"github.com/redoubt-db/redoubt/keyspace/geo"
+	"github.com/redoubt-db/redoubt/internal/geo"
 )
 
 // Costs, in the steps of keyspace.StepCount.

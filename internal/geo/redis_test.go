@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/keyspace/geo"
+	"github.com/redoubt-db/redoubt/internal/geo"
 	"github.com/redoubt-db/redoubt/test/corpus"
 )
 

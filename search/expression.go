@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/redoubt-db/redoubt/internal/exact"
-	"github.com/redoubt-db/redoubt/keyspace/geo"
+	"github.com/redoubt-db/redoubt/internal/geo"
 )
 
 // This file has the expressions of APPLY and FILTER, such as "@price * 2 > 10 && exists(@name)".

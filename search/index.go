@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/redoubt-db/redoubt/keyspace/jsondoc"
+	"github.com/redoubt-db/redoubt/internal/jsondoc"
 )
 
 // Index is the definition of an index: which keys are its documents, and which fields they have. It
