@@ -15,10 +15,10 @@ import (
 // text is a state that consists of this text and its checksum.
 type text string
 
-func (s text) header() Header { return Header{Cluster: 1, Node: 2, Revision: 3} }
+func (t text) header() Header { return Header{Cluster: 1, Node: 2, Revision: 3} }
 
-func (s text) writeTo(w io.Writer) error {
-	_, err := w.Write(binary.BigEndian.AppendUint64([]byte(s), xxhash.Sum64String(string(s))))
+func (t text) writeTo(w io.Writer) error {
+	_, err := w.Write(binary.BigEndian.AppendUint64([]byte(t), xxhash.Sum64String(string(t))))
 	return err
 }
 

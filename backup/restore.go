@@ -89,12 +89,12 @@ func (t Tool) createGroup(dir string, valueBytes int64, verify func(*offlineNode
 }
 
 // verifyContent compares the state with the backup's header.
-func (s *offlineNode) verifyContent(want *Header, bump uint64) error {
-	store := s.machine.Space().Store
+func (n *offlineNode) verifyContent(want *Header, bump uint64) error {
+	store := n.machine.Space().Store
 	if got := store.Revision() - bump; got != want.Revision {
 		return fmt.Errorf("%w: the state is of revision %d, and the header says %d", ErrFile, got, want.Revision)
 	}
-	sum, err := s.contentHash(want.Revision + bump)
+	sum, err := n.contentHash(want.Revision + bump)
 	if err == nil && sum != want.Content {
 		err = fmt.Errorf("%w: the content at revision %d has the hash %016x, and the header says %016x",
 			ErrFile, want.Revision, sum, want.Content)

@@ -138,41 +138,41 @@ func freeAddress() (string, error) {
 }
 
 // replay applies the entries that are known to be committed, and returns those after them.
-func (s *offlineNode) replay() ([]replica.Entry, error) {
+func (n *offlineNode) replay() ([]replica.Entry, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), replayMax)
 	defer cancel()
-	return s.replica.Replay(ctx)
+	return n.replica.Replay(ctx)
 }
 
 // close closes Raft, and then the state.
-func (s *offlineNode) close() error { return errors.Join(s.replica.Close(), s.machine.Machine.Close()) }
+func (n *offlineNode) close() error { return errors.Join(n.replica.Close(), n.machine.Machine.Close()) }
 
 // beginLog makes the state the base of a log. It commits a first entry and records a snapshot after
 // it, so that new members receive the state and not only later entries.
-func (s *offlineNode) beginLog() error {
-	b := replica.NewBatcher(s.replica, replica.BatcherOptions[struct{}]{
+func (n *offlineNode) beginLog() error {
+	b := replica.NewBatcher(n.replica, replica.BatcherOptions[struct{}]{
 		EncodeEntry: func(dst []byte, h replica.BatchHeader, body []byte) []byte {
 			return sm.SealBatch(dst, sm.BatchHeader(h), body)
 		},
 		EncodeIncarnation: func(node, nonce uint64) []byte { return sm.AppendIncarnate(nil, node, nonce) },
-		LogTimeMillis:     s.machine.LogTime,
+		LogTimeMillis:     n.machine.LogTime,
 		RandomSeed:        rand.Uint64, // for the nonce of the request for an incarnation
 		OnDecided:         func(*replica.Batch[struct{}], error) {},
 	})
 	defer b.Close()
-	s.machine.batcher.Store(b)
-	s.machine.deliverIncarnation()
+	n.machine.batcher.Store(b)
+	n.machine.deliverIncarnation()
 	select {
 	case <-b.Ready():
-		return s.replica.Snapshot()
+		return n.replica.Snapshot()
 	case <-time.After(replayMax):
 		return errors.New("the new log did not begin")
 	}
 }
 
 // contentHash returns the hash of everything visible at a revision.
-func (s *offlineNode) contentHash(rev uint64) (uint64, error) {
-	sum, err := s.machine.ContentHash(rev, nil)
+func (n *offlineNode) contentHash(rev uint64) (uint64, error) {
+	sum, err := n.machine.ContentHash(rev, nil)
 	if err != nil {
 		return 0, fmt.Errorf("revision %d: %w", rev, err)
 	}
@@ -195,20 +195,20 @@ type incarnationGrant struct{ nonce, incarnation uint64 }
 // Apply passes entries to the machine, without the requests of the entry to skip. The state after
 // that entry is synced at once: a client may have sent its command again, and the next run can skip
 // only that later entry.
-func (c *offlineMachine) Apply(entries iter.Seq2[uint64, []byte]) error {
-	if c.skipIndex == 0 || c.entrySkipped {
-		return c.Machine.Apply(entries)
+func (m *offlineMachine) Apply(entries iter.Seq2[uint64, []byte]) error {
+	if m.skipIndex == 0 || m.entrySkipped {
+		return m.Machine.Apply(entries)
 	}
 	for index, data := range entries {
-		if index == c.skipIndex {
-			c.entrySkipped, data = true, c.EmptyEntry(data)
+		if index == m.skipIndex {
+			m.entrySkipped, data = true, m.EmptyEntry(data)
 		}
 		if data == nil {
 			continue
 		}
-		err := c.Machine.Apply(func(yield func(uint64, []byte) bool) { yield(index, data) })
-		if err == nil && index == c.skipIndex {
-			err = c.Sync()
+		err := m.Machine.Apply(func(yield func(uint64, []byte) bool) { yield(index, data) })
+		if err == nil && index == m.skipIndex {
+			err = m.Sync()
 		}
 		if err != nil {
 			return err
@@ -218,24 +218,24 @@ func (c *offlineMachine) Apply(entries iter.Seq2[uint64, []byte]) error {
 }
 
 // Prepare pins the state.
-func (c *offlineMachine) Prepare() (replica.SnapshotSource, error) { return c.Machine.Prepare() }
+func (m *offlineMachine) Prepare() (replica.SnapshotSource, error) { return m.Machine.Prepare() }
 
 // Recover installs a snapshot that had arrived when the node stopped.
-func (c *offlineMachine) Recover(r io.Reader, stop <-chan struct{}) error {
-	return c.Machine.Recover(r, stop)
+func (m *offlineMachine) Recover(r io.Reader, stop <-chan struct{}) error {
+	return m.Machine.Recover(r, stop)
 }
 
 // Close makes the state durable. It does not close the machine: offlineNode.close does.
-func (c *offlineMachine) Close() error { return c.Sync() }
+func (m *offlineMachine) Close() error { return m.Sync() }
 
-func (c *offlineMachine) onIncarnation(_, nonce, incarnation uint64) {
-	c.grantedIncarnation.Store(&incarnationGrant{nonce, incarnation})
-	c.deliverIncarnation()
+func (m *offlineMachine) onIncarnation(_, nonce, incarnation uint64) {
+	m.grantedIncarnation.Store(&incarnationGrant{nonce, incarnation})
+	m.deliverIncarnation()
 }
 
 // deliverIncarnation gives the granted incarnation to the batcher as soon as both exist.
-func (c *offlineMachine) deliverIncarnation() {
-	if b, g := c.batcher.Load(), c.grantedIncarnation.Load(); b != nil && g != nil {
+func (m *offlineMachine) deliverIncarnation() {
+	if b, g := m.batcher.Load(), m.grantedIncarnation.Load(); b != nil && g != nil {
 		b.Incarnated(g.nonce, g.incarnation)
 	}
 }

@@ -89,52 +89,52 @@ type waiterRetry struct {
 	queueID waitQueueKey
 }
 
-func (w *blockedClients) any() bool { return w.registeredCount.Load() > 0 }
+func (bc *blockedClients) any() bool { return bc.registeredCount.Load() > 0 }
 
 // register adds a client whose command found nothing to its queues. If the client is already
 // registered, register ends its latest retry, and the client keeps waiting. Apply calls register at
 // the command's position in the log. Reads that find nothing call it with the store's read lock
 // held.
-func (w *blockedClients) register(b *waiter) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (bc *blockedClients) register(b *waiter) {
+	bc.mu.Lock()
+	defer bc.mu.Unlock()
 	if b.unregistered {
 		return
 	}
 	if b.inWaitQueues {
-		w.endRetry(b)
+		bc.endRetry(b)
 		// There may be elements that are too few for this client, but not for others. Or a value of
 		// another type has replaced a consumer's stream, which is an error for it.
 		if b.elementsMin > 1 || b.keyType == mvcc.Stream && !b.readOnly {
 			for i := range b.queueEntries {
-				w.touch(b.queueEntries[i].queue)
+				bc.touch(b.queueEntries[i].queue)
 			}
 		}
 		return
 	}
-	if w.queues == nil {
-		w.queues, w.queueCountByDB, w.streamQueues = map[waitQueueKey]*waitQueue{}, map[uint32]int{}, map[waitQueueKey][]waitQueueKey{}
+	if bc.queues == nil {
+		bc.queues, bc.queueCountByDB, bc.streamQueues = map[waitQueueKey]*waitQueue{}, map[uint32]int{}, map[waitQueueKey][]waitQueueKey{}
 	}
-	if w.retryLoop == nil {
-		w.retryLoop = b.session.loop
+	if bc.retryLoop == nil {
+		bc.retryLoop = b.session.loop
 	}
-	w.lastWaiterSeq = max(w.lastWaiterSeq+1, uint64(time.Now().UnixNano()), b.seqOnOtherNode)
-	b.arrivalSeq, b.inWaitQueues, b.retryInFlight = cmp.Or(b.seqOnOtherNode, w.lastWaiterSeq), true, false
+	bc.lastWaiterSeq = max(bc.lastWaiterSeq+1, uint64(time.Now().UnixNano()), b.seqOnOtherNode)
+	b.arrivalSeq, b.inWaitQueues, b.retryInFlight = cmp.Or(b.seqOnOtherNode, bc.lastWaiterSeq), true, false
 	b.queueEntries = make([]waitEntry, 0, len(b.keys))
 	for _, key := range b.keys {
-		w.enqueue(b, b.queueOf(key))
+		bc.enqueue(b, b.queueOf(key))
 	}
-	w.registeredCount.Add(1)
+	bc.registeredCount.Add(1)
 }
 
-func (w *blockedClients) enqueue(b *waiter, id waitQueueKey) {
-	l := w.queues[id]
+func (bc *blockedClients) enqueue(b *waiter, id waitQueueKey) {
+	l := bc.queues[id]
 	if l == nil {
 		l = &waitQueue{id: id}
-		w.queues[id] = l
-		w.queueCountByDB[id.db]++
+		bc.queues[id] = l
+		bc.queueCountByDB[id.db]++
 		if id.keyType == mvcc.Stream {
-			w.streamQueues[id.streamKey()] = append(w.streamQueues[id.streamKey()], id)
+			bc.streamQueues[id.streamKey()] = append(bc.streamQueues[id.streamKey()], id)
 		}
 	}
 	prev := l.last
@@ -164,26 +164,26 @@ func (w *blockedClients) enqueue(b *waiter, id waitQueueKey) {
 // unregister removes a client from its queues. recheck is true if the client had a retry in flight
 // for the queue retried, and that queue has other clients to retry. The caller must then call
 // Service.checkQueues for it.
-func (w *blockedClients) unregister(b *waiter) (retried waitQueueKey, recheck bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (bc *blockedClients) unregister(b *waiter) (retried waitQueueKey, recheck bool) {
+	bc.mu.Lock()
+	defer bc.mu.Unlock()
 	b.unregistered = true
 	if !b.inWaitQueues {
 		return waitQueueKey{}, false
 	}
 	retried, recheck = b.retryQueue, b.retryInFlight
-	w.endRetry(b)
+	bc.endRetry(b)
 	b.inWaitQueues = false
-	w.registeredCount.Add(-1)
+	bc.registeredCount.Add(-1)
 	for i := range b.queueEntries {
-		w.dequeue(&b.queueEntries[i])
+		bc.dequeue(&b.queueEntries[i])
 	}
 	b.queueEntries = nil
-	l := w.queues[retried]
+	l := bc.queues[retried]
 	return retried, recheck && l != nil && l.firstIdle != nil
 }
 
-func (w *blockedClients) dequeue(p *waitEntry) {
+func (bc *blockedClients) dequeue(p *waitEntry) {
 	l := p.queue
 	if l.firstIdle == p {
 		l.firstIdle = p.next
@@ -201,27 +201,27 @@ func (w *blockedClients) dequeue(p *waitEntry) {
 	if l.first != nil {
 		return
 	}
-	delete(w.queues, l.id)
+	delete(bc.queues, l.id)
 	if l.id.keyType == mvcc.Stream {
-		w.removeStreamQueue(l.id)
+		bc.removeStreamQueue(l.id)
 	}
-	if w.queueCountByDB[l.id.db]--; w.queueCountByDB[l.id.db] == 0 {
-		delete(w.queueCountByDB, l.id.db)
+	if bc.queueCountByDB[l.id.db]--; bc.queueCountByDB[l.id.db] == 0 {
+		delete(bc.queueCountByDB, l.id.db)
 	}
 }
 
-func (w *blockedClients) removeStreamQueue(id waitQueueKey) {
-	list := w.streamQueues[id.streamKey()]
+func (bc *blockedClients) removeStreamQueue(id waitQueueKey) {
+	list := bc.streamQueues[id.streamKey()]
 	if list = slices.DeleteFunc(list, func(o waitQueueKey) bool { return o == id }); len(list) == 0 {
-		delete(w.streamQueues, id.streamKey())
+		delete(bc.streamQueues, id.streamKey())
 	} else {
-		w.streamQueues[id.streamKey()] = list
+		bc.streamQueues[id.streamKey()] = list
 	}
 }
 
 // beginRetry marks a client as having a retry in flight for a queue. uncertain means that the retry
-// may find nothing. The caller holds w.mu.
-func (w *blockedClients) beginRetry(b *waiter, l *waitQueue, uncertain bool) waiterRetry {
+// may find nothing. The caller holds bc.mu.
+func (bc *blockedClients) beginRetry(b *waiter, l *waitQueue, uncertain bool) waiterRetry {
 	b.retryInFlight, b.retryQueue, b.retryMayFindNothing = true, l.id, uncertain
 	l.retriesInFlight++
 	l.hasLargeRetry = b.mayBeLarge && b.keyType != mvcc.Stream // the order of a group's consumers is not worth waiting for
@@ -234,8 +234,8 @@ func (w *blockedClients) beginRetry(b *waiter, l *waitQueue, uncertain bool) wai
 }
 
 // endRetry marks a client as having no retry in flight, so that it can be retried again. The caller
-// holds w.mu.
-func (w *blockedClients) endRetry(b *waiter) {
+// holds bc.mu.
+func (bc *blockedClients) endRetry(b *waiter) {
 	if !b.retryInFlight {
 		return
 	}
@@ -256,24 +256,24 @@ func (w *blockedClients) endRetry(b *waiter) {
 }
 
 // next returns the first client in the queue that can be retried now, or nil.
-func (l *waitQueue) next() *waiter {
-	for l.firstIdle != nil && (l.firstIdle.waiter.retryInFlight || l.firstIdle.waiter.canceling) {
-		l.firstIdle = l.firstIdle.next
+func (q *waitQueue) next() *waiter {
+	for q.firstIdle != nil && (q.firstIdle.waiter.retryInFlight || q.firstIdle.waiter.canceling) {
+		q.firstIdle = q.firstIdle.next
 	}
-	if l.firstIdle == nil {
+	if q.firstIdle == nil {
 		return nil
 	}
-	return l.firstIdle.waiter
+	return q.firstIdle.waiter
 }
 
 // nextFor returns the first client in the queue that can be retried now and needs no more than n
 // elements, or nil.
-func (l *waitQueue) nextFor(n int) *waiter {
-	b := l.next()
+func (q *waitQueue) nextFor(n int) *waiter {
+	b := q.next()
 	if b == nil || b.elementsMin <= n {
 		return b
 	}
-	for p := l.firstIdle.next; p != nil; p = p.next {
+	for p := q.firstIdle.next; p != nil; p = p.next {
 		if b := p.waiter; b.elementsMin <= n && !b.retryInFlight && !b.canceling {
 			return b
 		}
@@ -284,15 +284,15 @@ func (l *waitQueue) nextFor(n int) *waiter {
 // tryCancel unregisters a client, and reports whether it could. It cannot while a retry is in
 // flight. In that case it only prevents further retries, and the caller must call it again if the
 // current retry finds nothing.
-func (w *blockedClients) tryCancel(b *waiter) bool {
-	w.mu.Lock()
+func (bc *blockedClients) tryCancel(b *waiter) bool {
+	bc.mu.Lock()
 	b.canceling = true
 	retrying := b.retryInFlight
-	w.mu.Unlock()
+	bc.mu.Unlock()
 	if retrying {
 		return false
 	}
-	w.unregister(b)
+	bc.unregister(b)
 	return true
 }
 
@@ -300,10 +300,10 @@ func (w *blockedClients) tryCancel(b *waiter) bool {
 // maxAdded elements for the queue id, and at least minAdded unless it fails. Nothing is appended
 // while a client in the queue has a retry in flight that may find nothing: that client comes first,
 // and may need the new elements.
-func (w *blockedClients) retriesAfterWrite(dst []waiterRetry, id waitQueueKey, maxAdded, minAdded int) []waiterRetry {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	l := w.queues[id]
+func (bc *blockedClients) retriesAfterWrite(dst []waiterRetry, id waitQueueKey, maxAdded, minAdded int) []waiterRetry {
+	bc.mu.Lock()
+	defer bc.mu.Unlock()
+	l := bc.queues[id]
 	if l == nil || l.uncertainRetries > 0 {
 		return dst
 	}
@@ -312,7 +312,7 @@ func (w *blockedClients) retriesAfterWrite(dst []waiterRetry, id waitQueueKey, m
 		if b == nil {
 			break
 		}
-		dst = append(dst, w.beginRetry(b, l, minAdded < b.elementsMin))
+		dst = append(dst, bc.beginRetry(b, l, minAdded < b.elementsMin))
 		maxAdded -= b.elementsMax
 		minAdded -= b.elementsMax
 	}
@@ -322,10 +322,10 @@ func (w *blockedClients) retriesAfterWrite(dst []waiterRetry, id waitQueueKey, m
 // touch marks a queue for the next checkTouched. l may be nil. A queue in which no client can be
 // retried now is skipped: either a retry in flight finds the new elements, or the queue is checked
 // when that retry ends.
-func (w *blockedClients) touch(l *waitQueue) {
+func (bc *blockedClients) touch(l *waitQueue) {
 	if l != nil && !l.keyWasWritten && l.next() != nil {
 		l.keyWasWritten = true
-		w.touchedQueues = append(w.touchedQueues, l)
+		bc.touchedQueues = append(bc.touchedQueues, l)
 	}
 }
 
@@ -356,9 +356,9 @@ func (svc *Service) checkTouched(all bool) {
 }
 
 // queuesOf returns the queues of some databases, or of all. The queue whose first client has waited
-// longest comes first. The caller holds w.mu.
-func (w *blockedClients) queuesOf(dbs []uint32, all bool) (queues []*waitQueue) {
-	for id, l := range w.queues {
+// longest comes first. The caller holds bc.mu.
+func (bc *blockedClients) queuesOf(dbs []uint32, all bool) (queues []*waitQueue) {
+	for id, l := range bc.queues {
 		if all || slices.Contains(dbs, id.db) {
 			queues = append(queues, l)
 		}
@@ -404,10 +404,10 @@ func (svc *Service) checkQueues(ids []waitQueueKey) {
 
 // retriesFor appends retries for a queue that has n elements now. Each retry in flight counts for
 // one element; the remaining elements go to clients without a retry in flight.
-func (w *blockedClients) retriesFor(dst []waiterRetry, id waitQueueKey, n int) []waiterRetry {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	l := w.queues[id]
+func (bc *blockedClients) retriesFor(dst []waiterRetry, id waitQueueKey, n int) []waiterRetry {
+	bc.mu.Lock()
+	defer bc.mu.Unlock()
+	l := bc.queues[id]
 	if l == nil {
 		return dst
 	}
@@ -416,7 +416,7 @@ func (w *blockedClients) retriesFor(dst []waiterRetry, id waitQueueKey, n int) [
 		if b == nil {
 			break
 		}
-		dst = append(dst, w.beginRetry(b, l, true))
+		dst = append(dst, bc.beginRetry(b, l, true))
 		n -= b.elementsMax
 	}
 	return dst
@@ -424,11 +424,11 @@ func (w *blockedClients) retriesFor(dst []waiterRetry, id waitQueueKey, n int) [
 
 // keyCounts returns for how many keys clients wait, and for how many of those as consumers of a
 // group.
-func (w *blockedClients) keyCounts() (all, withGroups int) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	all = len(w.queues)
-	for _, ids := range w.streamQueues {
+func (bc *blockedClients) keyCounts() (all, withGroups int) {
+	bc.mu.Lock()
+	defer bc.mu.Unlock()
+	all = len(bc.queues)
+	for _, ids := range bc.streamQueues {
 		if all -= len(ids) - 1; slices.ContainsFunc(ids, func(id waitQueueKey) bool { return !id.readOnly }) {
 			withGroups++
 		}

@@ -23,35 +23,37 @@ const claimPollInterval = 250 * time.Millisecond
 
 // shouldPeek reports whether the server first checks with a read. If the connection has pending
 // writes, the read would have to wait for them, so the command enters the log after them instead.
-func (b *waiter) shouldPeek() bool { return b.cmd.ReplyIfNoOp != nil && b.session.pendingWrites == 0 }
+func (wa *waiter) shouldPeek() bool {
+	return wa.cmd.ReplyIfNoOp != nil && wa.session.pendingWrites == 0
+}
 
 // peek queues the first read.
-func (b *waiter) peek() {
-	b.keyRead = blockedReadState{inFlight: true}
-	l := b.session.loop
-	l.openReadBatch(&l.collectedReads).add(b.session, readOp{db: b.db, proto: b.proto, customRead: b.runPeek, onReply: b.peekDone})
+func (wa *waiter) peek() {
+	wa.keyRead = blockedReadState{inFlight: true}
+	l := wa.session.loop
+	l.openReadBatch(&l.collectedReads).add(wa.session, readOp{db: wa.db, proto: wa.proto, customRead: wa.runPeek, onReply: wa.peekDone})
 }
 
 // nothingToDeliver reports whether there is nothing for the client now. The caller holds the
 // store's read lock.
-func (b *waiter) nothingToDeliver(view *keyspace.View) bool {
+func (wa *waiter) nothingToDeliver(view *keyspace.View) bool {
 	var call command.ReadCall
-	call.Reset(b.args, view, b.proto)
-	call.WasBlocked = b.blocked
-	_, idle := b.cmd.ReplyIfNoOp(&call)
+	call.Reset(wa.args, view, wa.proto)
+	call.WasBlocked = wa.blocked
+	_, idle := wa.cmd.ReplyIfNoOp(&call)
 	return idle
 }
 
 // runPeek is the first read. It registers the client if there is nothing to deliver. It runs with
 // the store's read lock held, on the loop or on the pool.
-func (b *waiter) runPeek(view *keyspace.View) resp.Value {
-	idle := b.nothingToDeliver(view)
+func (wa *waiter) runPeek(view *keyspace.View) resp.Value {
+	idle := wa.nothingToDeliver(view)
 	if view.Need() != 0 {
 		return resp.None
 	}
-	if b.keyRead.handlerRan, b.keyRead.foundNothing = true, idle; idle {
-		b.session.svc.blockedClients.register(b)
-		b.session.svc.countEmptyGroupRead(b.cmd, b.args)
+	if wa.keyRead.handlerRan, wa.keyRead.foundNothing = true, idle; idle {
+		wa.session.svc.blockedClients.register(wa)
+		wa.session.svc.countEmptyGroupRead(wa.cmd, wa.args)
 	}
 	return resp.None
 }
@@ -66,21 +68,21 @@ func (svc *Service) countEmptyGroupRead(e *commandEntry, args [][]byte) {
 
 // peekDone receives the result of the first read, on the client's loop. Unless there was nothing to
 // deliver, the command enters the log, and apply builds the reply, even if that is an error.
-func (b *waiter) peekDone(v resp.Value) bool {
+func (wa *waiter) peekDone(v resp.Value) bool {
 	var failed []byte
-	if !b.keyRead.handlerRan { // there is no quorum, or no state to read; v is the error
-		failed = v.Append(nil, b.proto)
+	if !wa.keyRead.handlerRan { // there is no quorum, or no state to read; v is the error
+		failed = v.Append(nil, wa.proto)
 	}
-	b.session.loop.post(func() {
-		b.keyRead.inFlight = false
+	wa.session.loop.post(func() {
+		wa.keyRead.inFlight = false
 		switch {
-		case b.done:
+		case wa.done:
 		case failed != nil:
-			b.finish(failed, 0, false)
-		case !b.keyRead.foundNothing:
-			b.stageAsWrite()
+			wa.finish(failed, 0, false)
+		case !wa.keyRead.foundNothing:
+			wa.stageAsWrite()
 		default:
-			b.keepWaiting()
+			wa.keepWaiting()
 		}
 	})
 	return true
@@ -88,57 +90,57 @@ func (b *waiter) peekDone(v resp.Value) bool {
 
 // stageAsWrite stages the command as a write, followed by the retries of other clients that it may
 // serve.
-func (b *waiter) stageAsWrite() {
-	b.session.loop.stageBlocking(b, b.args, false)
-	b.session.loop.stageRetriesAfter(b.cmd, b.args, b.db)
+func (wa *waiter) stageAsWrite() {
+	wa.session.loop.stageBlocking(wa, wa.args, false)
+	wa.session.loop.stageRetriesAfter(wa.cmd, wa.args, wa.db)
 }
 
 // keepWaiting blocks a client after its command found nothing. If the client has disconnected or
 // timed out, the wait ends instead.
-func (b *waiter) keepWaiting() {
-	if !b.blocked {
-		b.saveResolvedIDs()
+func (wa *waiter) keepWaiting() {
+	if !wa.blocked {
+		wa.saveResolvedIDs()
 	}
-	b.markBlocked()
-	b.startReports()
+	wa.markBlocked()
+	wa.startReports()
 	switch {
-	case b.session.inputClosed:
-		b.onHalfClose()
-	case b.timedOutOrUnblocked:
-		b.cancel(nil, nil)
-	case b.keyRead.mustRepeat:
-		b.read(true)
-	case b.claimsIdleEntries && b.claimTimer == nil:
-		b.claimTimer = time.AfterFunc(claimPollInterval, func() { b.session.loop.post(b.pollIdleEntries) })
+	case wa.session.inputClosed:
+		wa.onHalfClose()
+	case wa.timedOutOrUnblocked:
+		wa.cancel(nil, nil)
+	case wa.keyRead.mustRepeat:
+		wa.read(true)
+	case wa.claimsIdleEntries && wa.claimTimer == nil:
+		wa.claimTimer = time.AfterFunc(claimPollInterval, func() { wa.session.loop.post(wa.pollIdleEntries) })
 	}
 }
 
 // pollIdleEntries checks whether entries of other consumers have been idle long enough. If so, it
 // stages the client's command.
-func (b *waiter) pollIdleEntries() {
-	if b.done || b.timedOutOrUnblocked {
+func (wa *waiter) pollIdleEntries() {
+	if wa.done || wa.timedOutOrUnblocked {
 		return
 	}
-	b.claimTimer.Reset(claimPollInterval)
-	if b.keyRead.inFlight {
+	wa.claimTimer.Reset(claimPollInterval)
+	if wa.keyRead.inFlight {
 		return
 	}
-	b.keyRead = blockedReadState{inFlight: true}
+	wa.keyRead = blockedReadState{inFlight: true}
 	run := func(view *keyspace.View) resp.Value {
-		idle := b.nothingToDeliver(view)
+		idle := wa.nothingToDeliver(view)
 		if view.Need() == 0 {
-			b.keyRead.handlerRan, b.keyRead.foundNothing = true, idle
+			wa.keyRead.handlerRan, wa.keyRead.foundNothing = true, idle
 		}
 		return resp.None
 	}
-	b.session.loop.queueLocal(b.session, readOp{db: b.db, proto: b.proto, customRead: run, onReply: func(resp.Value) bool {
-		b.session.loop.post(func() {
-			b.keyRead.inFlight = false
-			if b.done || !b.keyRead.handlerRan || b.keyRead.foundNothing {
+	wa.session.loop.queueLocal(wa.session, readOp{db: wa.db, proto: wa.proto, customRead: run, onReply: func(resp.Value) bool {
+		wa.session.loop.post(func() {
+			wa.keyRead.inFlight = false
+			if wa.done || !wa.keyRead.handlerRan || wa.keyRead.foundNothing {
 				return
 			}
-			if t, ok := b.session.svc.blockedClients.takeRetry(b); ok {
-				retryLoop := b.session.svc.blockedClients.retryLoop
+			if t, ok := wa.session.svc.blockedClients.takeRetry(wa); ok {
+				retryLoop := wa.session.svc.blockedClients.retryLoop
 				retryLoop.post(func() { retryLoop.stageRetries([]waiterRetry{t}) })
 			}
 		})
@@ -148,11 +150,11 @@ func (b *waiter) pollIdleEntries() {
 
 // takeRetry returns a retry of a waiting client, for the caller to stage. ok is false if the
 // client's command is already in the log, or the client is no longer waiting.
-func (w *blockedClients) takeRetry(b *waiter) (t waiterRetry, ok bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (bc *blockedClients) takeRetry(b *waiter) (t waiterRetry, ok bool) {
+	bc.mu.Lock()
+	defer bc.mu.Unlock()
 	if b.unregistered || !b.inWaitQueues || b.retryInFlight || b.canceling || len(b.queueEntries) == 0 {
 		return t, false
 	}
-	return w.beginRetry(b, b.queueEntries[0].queue, true), true
+	return bc.beginRetry(b, b.queueEntries[0].queue, true), true
 }

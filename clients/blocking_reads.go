@@ -41,33 +41,33 @@ func (s *Session) blockRead(e *commandEntry, args [][]byte) {
 
 // read reads the streams. If a write has woken the client, this node's own state is recent enough.
 // Otherwise it is an ordinary read.
-func (b *waiter) read(woken bool) {
-	b.keyRead = blockedReadState{inFlight: true}
-	op := readOp{db: b.db, proto: b.proto, customRead: b.readStreams, onReply: b.readDone}
+func (wa *waiter) read(woken bool) {
+	wa.keyRead = blockedReadState{inFlight: true}
+	op := readOp{db: wa.db, proto: wa.proto, customRead: wa.readStreams, onReply: wa.readDone}
 	if woken {
-		b.session.loop.queueLocal(b.session, op)
+		wa.session.loop.queueLocal(wa.session, op)
 	} else {
-		b.session.loop.queueRead(b.session, op)
+		wa.session.loop.queueRead(wa.session, op)
 	}
 }
 
 // readStreams runs the command, and registers the client if there is nothing for it. It runs with
 // the store's read lock held, on the loop or on the pool.
-func (b *waiter) readStreams(view *keyspace.View) resp.Value {
+func (wa *waiter) readStreams(view *keyspace.View) resp.Value {
 	var call command.ReadCall
-	call.Reset(b.args, view, b.proto)
-	call.WasBlocked = b.blocked
-	if b.clientCache != nil {
-		b.session.svc.pubSub.clientCaches.remember(b.clientCache, b.cmd.Spec, b.args)
+	call.Reset(wa.args, view, wa.proto)
+	call.WasBlocked = wa.blocked
+	if wa.clientCache != nil {
+		wa.session.svc.pubSub.clientCaches.remember(wa.clientCache, wa.cmd.Spec, wa.args)
 	}
-	v := b.session.svc.machine.RunRead(&call, b.cmd.Spec)
+	v := wa.session.svc.machine.RunRead(&call, wa.cmd.Spec)
 	if view.Need() != 0 {
 		return v
 	}
-	b.keyRead.handlerRan, b.keyRead.foundNothing = true, v.IsNull()
-	if b.keyRead.foundNothing {
-		if b.args = call.ResolvedArgs(); view.Need() == 0 {
-			b.session.svc.blockedClients.register(b)
+	wa.keyRead.handlerRan, wa.keyRead.foundNothing = true, v.IsNull()
+	if wa.keyRead.foundNothing {
+		if wa.args = call.ResolvedArgs(); view.Need() == 0 {
+			wa.session.svc.blockedClients.register(wa)
 		}
 	}
 	return v
@@ -75,19 +75,19 @@ func (b *waiter) readStreams(view *keyspace.View) resp.Value {
 
 // readDone receives the result of a read, on the client's loop. The store's lock may still be held,
 // so the result is handled by a function posted to the loop.
-func (b *waiter) readDone(v resp.Value) bool {
+func (wa *waiter) readDone(v resp.Value) bool {
 	var reply []byte
-	if !b.keyRead.handlerRan || !b.keyRead.foundNothing {
-		reply = v.Append(nil, b.proto)
+	if !wa.keyRead.handlerRan || !wa.keyRead.foundNothing {
+		reply = v.Append(nil, wa.proto)
 	}
-	b.session.loop.post(func() {
-		b.keyRead.inFlight = false
+	wa.session.loop.post(func() {
+		wa.keyRead.inFlight = false
 		switch {
-		case b.done:
+		case wa.done:
 		case reply != nil:
-			b.finish(reply, 0, false)
+			wa.finish(reply, 0, false)
 		default:
-			b.keepWaiting()
+			wa.keepWaiting()
 		}
 	})
 	return true
@@ -95,8 +95,8 @@ func (b *waiter) readDone(v resp.Value) bool {
 
 // wake makes all clients that wait to read a stream read it again. If a client's read is in flight,
 // another one follows it.
-func (w *blockedClients) wake(id waitQueueKey) {
-	for l, list := range w.byLoop(id) {
+func (bc *blockedClients) wake(id waitQueueKey) {
+	for l, list := range bc.byLoop(id) {
 		l.post(func() {
 			for _, b := range list {
 				switch {
@@ -112,10 +112,10 @@ func (w *blockedClients) wake(id waitQueueKey) {
 }
 
 // byLoop returns the clients in a queue grouped by loop, each group in queue order.
-func (w *blockedClients) byLoop(id waitQueueKey) map[*loop][]*waiter {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	l := w.queues[id]
+func (bc *blockedClients) byLoop(id waitQueueKey) map[*loop][]*waiter {
+	bc.mu.Lock()
+	defer bc.mu.Unlock()
+	l := bc.queues[id]
 	if l == nil {
 		return nil
 	}
@@ -134,12 +134,12 @@ var (
 
 // failQueue sends an error to the clients in a queue, because their stream or consumer group no
 // longer exists.
-func (w *blockedClients) failQueue(id waitQueueKey, gone error) {
+func (bc *blockedClients) failQueue(id waitQueueKey, gone error) {
 	text := errStreamGone
 	if errors.Is(gone, keyspace.ErrNoGroup) {
 		text = errGroupGone
 	}
-	for l, list := range w.byLoop(id) {
+	for l, list := range bc.byLoop(id) {
 		l.post(func() {
 			for _, b := range list {
 				b.cancel(text.Append(nil, b.proto), nil)
@@ -149,24 +149,24 @@ func (w *blockedClients) failQueue(id waitQueueKey, gone error) {
 }
 
 // touchStreams touches the queues of a stream if the change may concern their clients. The caller
-// holds w.mu.
-func (w *blockedClients) touchStreams(c *mvcc.Change) {
+// holds bc.mu.
+func (bc *blockedClients) touchStreams(c *mvcc.Change) {
 	entry := c.Kind == mvcc.ChangeElementPut && !c.IsStreamMeta && c.NewAttrs.Type == mvcc.Stream
 	if !entry && c.Kind != mvcc.ChangePut && c.Kind != mvcc.ChangeDelete && !keyspace.DeletesGroup(c) {
 		return
 	}
-	for db := range w.queueCountByDB {
-		for _, id := range w.streamQueues[waitQueueKey{key: string(c.Key), db: db, keyType: mvcc.Stream}] {
-			w.touch(w.queues[id])
+	for db := range bc.queueCountByDB {
+		for _, id := range bc.streamQueues[waitQueueKey{key: string(c.Key), db: db, keyType: mvcc.Stream}] {
+			bc.touch(bc.queues[id])
 		}
 	}
 }
 
 // groupQueues returns the queues of a stream's consumer groups.
-func (w *blockedClients) groupQueues(id waitQueueKey) (list []waitQueueKey) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, l := range w.streamQueues[id] {
+func (bc *blockedClients) groupQueues(id waitQueueKey) (list []waitQueueKey) {
+	bc.mu.Lock()
+	defer bc.mu.Unlock()
+	for _, l := range bc.streamQueues[id] {
 		if !l.readOnly {
 			list = append(list, l)
 		}
@@ -193,17 +193,17 @@ func (svc *Service) failLeaderlessReads() {
 	}
 }
 
-func (w *blockedClients) failReads() {
-	w.mu.Lock()
+func (bc *blockedClients) failReads() {
+	bc.mu.Lock()
 	var ids []waitQueueKey
-	for id := range w.queues {
+	for id := range bc.queues {
 		if id.readOnly {
 			ids = append(ids, id)
 		}
 	}
-	w.mu.Unlock()
+	bc.mu.Unlock()
 	for _, id := range ids {
-		for l, list := range w.byLoop(id) {
+		for l, list := range bc.byLoop(id) {
 			l.post(func() {
 				for _, b := range list {
 					if !b.session.allowsStaleReads {

@@ -100,8 +100,8 @@ func (s *Session) newWaiter(e *commandEntry, args [][]byte) *waiter {
 }
 
 // queueOf returns the queue in which the client waits for a key.
-func (b *waiter) queueOf(key string) waitQueueKey {
-	return waitQueueKey{key: key, db: b.db, keyType: b.keyType, consumerGroup: b.consumerGroup, readOnly: b.readOnly}
+func (wa *waiter) queueOf(key string) waitQueueKey {
+	return waitQueueKey{key: key, db: wa.db, keyType: wa.keyType, consumerGroup: wa.consumerGroup, readOnly: wa.readOnly}
 }
 
 // stageBlocking adds a client's command to this loop's writes. The client may belong to another
@@ -140,9 +140,9 @@ func (l *loop) stageRetries(retries []waiterRetry) {
 	}
 }
 
-func (w *blockedClients) isUnregistered(b *waiter) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (bc *blockedClients) isUnregistered(b *waiter) bool {
+	bc.mu.Lock()
+	defer bc.mu.Unlock()
 	return b.unregistered
 }
 
@@ -175,37 +175,37 @@ func (l *loop) stageRetriesAfter(e *commandEntry, args [][]byte, db uint32) {
 }
 
 // handleResult handles the result of one run of the command. It runs on the client's loop.
-func (b *waiter) handleResult(op *sm.LocalOp, reply []byte, errReply resp.Value) {
-	b.applyNanos = op.RunNanos
+func (wa *waiter) handleResult(op *sm.LocalOp, reply []byte, errReply resp.Value) {
+	wa.applyNanos = op.RunNanos
 	switch {
-	case op.LargeState != nil && b.handleLargeResult(op, errReply):
-	case b.done:
+	case op.LargeState != nil && wa.handleLargeResult(op, errReply):
+	case wa.done:
 	case !errReply.IsNone():
-		b.finish(failureOf(op, errReply).Append(nil, b.proto), 0, false)
+		wa.finish(failureOf(op, errReply).Append(nil, wa.proto), 0, false)
 	case op.LongReply != nil:
-		b.finishLong(op)
+		wa.finishLong(op)
 	case !op.Blocked:
-		b.finish(append([]byte(nil), reply...), op.Rev, false)
+		wa.finish(append([]byte(nil), reply...), op.Rev, false)
 	default:
-		if op.IsRetry && len(b.keys) > 1 {
-			b.checkAllKeys() // during the retry for one key, writes to the other keys could not serve it
+		if op.IsRetry && len(wa.keys) > 1 {
+			wa.checkAllKeys() // during the retry for one key, writes to the other keys could not serve it
 		}
-		b.keepWaiting()
+		wa.keepWaiting()
 	}
 }
 
 // markBlocked marks the client as blocked, and counts it in INFO's blocked_clients.
-func (b *waiter) markBlocked() {
-	if !b.blocked {
-		b.blocked = true
-		b.session.setFlag(flagBlocked, true)
-		b.countBlocked(1)
+func (wa *waiter) markBlocked() {
+	if !wa.blocked {
+		wa.blocked = true
+		wa.session.setFlag(flagBlocked, true)
+		wa.countBlocked(1)
 	}
 }
 
-func (b *waiter) countBlocked(delta int64) {
-	w := &b.session.svc.blockedClients
-	if !b.deadline.IsZero() {
+func (wa *waiter) countBlocked(delta int64) {
+	w := &wa.session.svc.blockedClients
+	if !wa.deadline.IsZero() {
 		w.timedCount.Add(delta)
 	}
 	w.blockedCount.Add(delta)
@@ -214,72 +214,72 @@ func (b *waiter) countBlocked(delta int64) {
 // onHalfClose closes the connection of a waiting client that has half-closed it, as Redis does,
 // because the client may be gone. If a retry is in flight, the connection stays open until the
 // retry finishes, so that the elements that it takes are delivered.
-func (b *waiter) onHalfClose() {
-	if b.blocked && b.session.svc.blockedClients.tryCancel(b) {
-		b.session.closeAfterReplies()
+func (wa *waiter) onHalfClose() {
+	if wa.blocked && wa.session.svc.blockedClients.tryCancel(wa) {
+		wa.session.closeAfterReplies()
 	}
 }
 
 // checkAllKeys checks all keys for which the client waits, and retries clients for the elements
 // found there.
-func (b *waiter) checkAllKeys() {
-	ids := make([]waitQueueKey, len(b.keys))
-	for i, key := range b.keys {
-		ids[i] = b.queueOf(key)
+func (wa *waiter) checkAllKeys() {
+	ids := make([]waitQueueKey, len(wa.keys))
+	for i, key := range wa.keys {
+		ids[i] = wa.queueOf(key)
 	}
-	b.session.svc.checkQueues(ids)
+	wa.session.svc.checkQueues(ids)
 }
 
 // cancel ends the wait with cancelReply, or with null if that is nil. A retry in flight finishes
 // first, and the elements that it takes are delivered. onDone, which may be nil, is called when the
 // wait is over; canceled is false if the client was served or has disconnected.
-func (b *waiter) cancel(cancelReply []byte, onDone func(canceled bool)) {
-	if b.done {
+func (wa *waiter) cancel(cancelReply []byte, onDone func(canceled bool)) {
+	if wa.done {
 		if onDone != nil {
 			onDone(false)
 		}
 		return
 	}
 	if onDone != nil {
-		b.onDone = append(b.onDone, onDone)
+		wa.onDone = append(wa.onDone, onDone)
 	}
-	if b.cancelReply == nil {
-		b.cancelReply = cancelReply
+	if wa.cancelReply == nil {
+		wa.cancelReply = cancelReply
 	}
-	b.timedOutOrUnblocked = true
-	if !b.blocked || b.feedRequest != nil && !b.session.svc.changeFeed.CancelWait(b.feedRequest) ||
-		!b.session.svc.blockedClients.tryCancel(b) {
+	wa.timedOutOrUnblocked = true
+	if !wa.blocked || wa.feedRequest != nil && !wa.session.svc.changeFeed.CancelWait(wa.feedRequest) ||
+		!wa.session.svc.blockedClients.tryCancel(wa) {
 		return
 	}
-	reply := b.cancelReply
-	if reply == nil && b.feedRequest != nil {
-		reply = b.session.svc.changeFeed.Reply(b.feedRequest, true) // reports how far the feed was read, if the client asked for that
+	reply := wa.cancelReply
+	if reply == nil && wa.feedRequest != nil {
+		reply = wa.session.svc.changeFeed.Reply(wa.feedRequest, true) // reports how far the feed was read, if the client asked for that
 	}
 	if reply == nil {
-		reply = resp.NullArray().Append(nil, b.proto) // even for commands that reply differently when they cannot block
+		reply = resp.NullArray().Append(nil, wa.proto) // even for commands that reply differently when they cannot block
 	}
-	b.finish(reply, 0, true)
+	wa.finish(reply, 0, true)
 }
 
 // finish replies to the client, and lets its session run the next commands. rev is the revision
 // that the command created, or 0. canceled means that the wait was canceled.
-func (b *waiter) finish(reply []byte, rev uint64, canceled bool) {
-	if b.forwardRedirected(reply) {
+func (wa *waiter) finish(reply []byte, rev uint64, canceled bool) {
+	if wa.forwardRedirected(reply) {
 		return
 	}
-	s := b.session
-	b.cleanUp(canceled)
+	s := wa.session
+	wa.cleanUp(canceled)
 	if s.closed {
 		return
 	}
-	if (b.readOnly || b.feedRequest != nil) && !canceled && !b.allowed() { // the user changed while the read was in flight
-		reply = b.refusal()
+	if (wa.readOnly || wa.feedRequest != nil) && !canceled && !wa.allowed() { // the user changed while the read was in flight
+		reply = wa.refusal()
 	}
 	s.blockingCommand = nil
 	s.lastWriteRev = max(s.lastWriteRev, rev)
 	// the time spent waiting does not count as idle: see the directive timeout
 	s.info.lastUsedNanos.Store(s.svc.mono())
-	s.deferredCmd.startNanos = s.svc.mono() - b.applyNanos // the time spent waiting is not part of the command's duration
+	s.deferredCmd.startNanos = s.svc.mono() - wa.applyNanos // the time spent waiting is not part of the command's duration
 	v := resp.Raw(reply)
 	if len(reply) > 0 && reply[0] == '-' { // so that it counts as an error
 		v = resp.Error(string(bytes.TrimSuffix(reply[1:], []byte("\r\n"))))
@@ -289,9 +289,9 @@ func (b *waiter) finish(reply []byte, rev uint64, canceled bool) {
 }
 
 // finishLong is finish for a reply in pieces, which are not copied.
-func (b *waiter) finishLong(op *sm.LocalOp) {
-	if s := b.session; s.replyMode != replyOn || s.pendingWrites+s.pendingReads > 0 {
-		b.finish(bytes.Join(op.LongReply.Pieces, nil), op.Rev, false)
+func (wa *waiter) finishLong(op *sm.LocalOp) {
+	if s := wa.session; s.replyMode != replyOn || s.pendingWrites+s.pendingReads > 0 {
+		wa.finish(bytes.Join(op.LongReply.Pieces, nil), op.Rev, false)
 		return
 	}
 	// The last byte takes the usual path, which sends the preceding pieces first. A longer tail
@@ -299,33 +299,33 @@ func (b *waiter) finishLong(op *sm.LocalOp) {
 	pieces := op.LongReply.Pieces
 	last := pieces[len(pieces)-1]
 	pieces = append(pieces[:len(pieces)-1], last[:len(last)-1], last[len(last)-1:])
-	b.finish(b.session.queueLongReply(pieces), op.Rev, false)
+	wa.finish(wa.session.queueLongReply(pieces), op.Rev, false)
 }
 
 // cleanUp ends the wait without sending a reply. It is called by finish, and for a client that has
 // disconnected. If the client had a retry in flight, the next client in that queue is retried.
-func (b *waiter) cleanUp(canceled bool) {
-	b.done = true
-	svc := b.session.svc
-	if b.feedRequest != nil {
-		svc.changeFeed.CancelWait(b.feedRequest)
+func (wa *waiter) cleanUp(canceled bool) {
+	wa.done = true
+	svc := wa.session.svc
+	if wa.feedRequest != nil {
+		svc.changeFeed.CancelWait(wa.feedRequest)
 	}
-	if on, recheck := svc.blockedClients.unregister(b); recheck {
+	if on, recheck := svc.blockedClients.unregister(wa); recheck {
 		svc.checkQueues([]waitQueueKey{on})
 	}
-	if b.blocked {
-		b.session.setFlag(flagBlocked, false)
-		b.countBlocked(-1)
+	if wa.blocked {
+		wa.session.setFlag(flagBlocked, false)
+		wa.countBlocked(-1)
 	}
-	for _, t := range [...]*time.Timer{b.timeoutTimer, b.claimTimer, b.reporter.timer} {
+	for _, t := range [...]*time.Timer{wa.timeoutTimer, wa.claimTimer, wa.reporter.timer} {
 		if t != nil {
 			t.Stop()
 		}
 	}
-	for _, onDone := range b.onDone {
+	for _, onDone := range wa.onDone {
 		onDone(canceled)
 	}
-	b.onDone = nil
+	wa.onDone = nil
 }
 
 // errUnblocked is the reply to a client that another client has unblocked by CLIENT UNBLOCK ERROR.

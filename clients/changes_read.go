@@ -157,8 +157,8 @@ func (f *feedConsumer) Look(find func() error) {
 }
 
 // answer sends the reply v to a waiting client, unless the client has its reply already.
-func (b *waiter) answer(v resp.Value) {
-	if !b.done {
-		b.finish(v.Append(nil, b.proto), 0, false)
+func (wa *waiter) answer(v resp.Value) {
+	if !wa.done {
+		wa.finish(v.Append(nil, wa.proto), 0, false)
 	}
 }

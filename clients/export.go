@@ -37,23 +37,23 @@ type rdbTransfer struct {
 
 // run sends the file, on the export's own goroutine. While the file is being written, the client
 // gets newlines as keepalives.
-func (x *rdbTransfer) run(to Peer, noKeys bool) {
-	defer x.cancel()
-	svc := x.session.svc
+func (t *rdbTransfer) run(to Peer, noKeys bool) {
+	defer t.cancel()
+	svc := t.session.svc
 	endPings := repeat(exportKeepaliveInterval, func() {
-		x.session.loop.post(func() { x.session.exportBytes([]byte("\n")) })
+		t.session.loop.post(func() { t.session.exportBytes([]byte("\n")) })
 	})
-	file, errReply := svc.node.ExportRDB(x.ctx, to, noKeys)
+	file, errReply := svc.node.ExportRDB(t.ctx, to, noKeys)
 	endPings()
 	if !errReply.IsNone() {
-		x.session.loop.post(func() { x.session.exportFailed(errReply) })
+		t.session.loop.post(func() { t.session.exportFailed(errReply) })
 		return
 	}
 	defer file.Close()
-	if err := x.send(file); err != nil {
+	if err := t.send(file); err != nil {
 		svc.log.Warn("sending a copy of the data to a client failed", "client", to.ClientID, "err", err)
 	}
-	x.session.loop.post(x.session.exportDone)
+	t.session.loop.post(t.session.exportDone)
 }
 
 // repeat calls do once per period, on its own goroutine, until end is called. end returns only when
@@ -81,7 +81,7 @@ func repeat(period time.Duration, do func()) (end func()) {
 }
 
 // send hands the file to the session's loop piece by piece, at the pace of the client.
-func (x *rdbTransfer) send(file io.ReadSeeker) error {
+func (t *rdbTransfer) send(file io.ReadSeeker) error {
 	size, err := file.Seek(0, io.SeekEnd)
 	if err == nil {
 		_, err = file.Seek(0, io.SeekStart)
@@ -90,13 +90,13 @@ func (x *rdbTransfer) send(file io.ReadSeeker) error {
 		return err
 	}
 	piece := make([]byte, exportPieceBytes)
-	head := append(piece[:0], fmt.Sprintf("%s$%d\r\n", x.replyPrefix, size)...)
+	head := append(piece[:0], fmt.Sprintf("%s$%d\r\n", t.replyPrefix, size)...)
 	for next := head; ; {
-		x.session.loop.post(func() {
-			x.awaitsDrain = true
-			x.session.exportBytes(next)
+		t.session.loop.post(func() {
+			t.awaitsDrain = true
+			t.session.exportBytes(next)
 		})
-		if err := x.awaitDrained(); err != nil {
+		if err := t.awaitDrained(); err != nil {
 			return err
 		}
 		n, err := file.Read(piece)
@@ -112,13 +112,13 @@ func (x *rdbTransfer) send(file io.ReadSeeker) error {
 
 // awaitDrained returns when the client has read nearly all of the last piece. It fails after
 // exportIdleMax.
-func (x *rdbTransfer) awaitDrained() error {
+func (t *rdbTransfer) awaitDrained() error {
 	idle := time.NewTimer(exportIdleMax)
 	defer idle.Stop()
 	select {
-	case <-x.outputDrained:
+	case <-t.outputDrained:
 		return nil
-	case <-x.ctx.Done():
+	case <-t.ctx.Done():
 		return errors.New("the client has gone")
 	case <-idle.C:
 		return fmt.Errorf("the client took less than %d KiB in %v", exportPieceBytes>>10, exportIdleMax)

@@ -120,15 +120,15 @@ func (s *Session) newForwardedRequest(n int, e *commandEntry, args [][]byte) *sh
 
 // onHalfClose is called when the client stops sending. It may be gone, so no blocking command may
 // take elements for it.
-func (h *sessionShardState) onHalfClose() {
-	if h.forwardedMayBlock {
-		h.closeForwarder()
+func (s *sessionShardState) onHalfClose() {
+	if s.forwardedMayBlock {
+		s.closeForwarder()
 	}
 }
 
-func (h *sessionShardState) closeForwarder() {
-	if h.forwarder != nil {
-		h.forwarder.Close()
+func (s *sessionShardState) closeForwarder() {
+	if s.forwarder != nil {
+		s.forwarder.Close()
 	}
 }
 

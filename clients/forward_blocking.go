@@ -33,55 +33,55 @@ func deadlineOf(e *commandEntry, args [][]byte) time.Time {
 }
 
 // startReports is called whenever a command has found nothing.
-func (b *waiter) startReports() {
-	if b.session.sharding.wantsWaitStatus && b.reporter.timer == nil {
-		b.reporter.timer = time.AfterFunc(shards.ReportEvery, func() { b.session.loop.post(b.reportAgain) })
-		b.report()
+func (wa *waiter) startReports() {
+	if wa.session.sharding.wantsWaitStatus && wa.reporter.timer == nil {
+		wa.reporter.timer = time.AfterFunc(shards.ReportEvery, func() { wa.session.loop.post(wa.reportAgain) })
+		wa.report()
 	}
 }
 
-func (b *waiter) reportAgain() {
-	r := &b.reporter
-	if b.done {
+func (wa *waiter) reportAgain() {
+	r := &wa.reporter
+	if wa.done {
 		return
 	}
 	r.timer.Reset(shards.ReportEvery)
-	b.report()
-	if r.leaderlessReports++; b.session.svc.replica.Leader().Known || b.readOnly && b.session.allowsStaleReads {
+	wa.report()
+	if r.leaderlessReports++; wa.session.svc.replica.Leader().Known || wa.readOnly && wa.session.allowsStaleReads {
 		r.leaderlessReports = 0
 	}
 	if r.leaderlessReports >= leaderlessReportsMax {
-		b.cancel(commit.NoQuorum.Append(nil, b.proto), nil)
+		wa.cancel(commit.NoQuorum.Append(nil, wa.proto), nil)
 	}
 }
 
-func (b *waiter) report() {
-	state := b.shardState() // before checking for retries: a later retry is applied after this state
-	w := &b.session.svc.blockedClients
+func (wa *waiter) report() {
+	state := wa.shardState() // before checking for retries: a later retry is applied after this state
+	w := &wa.session.svc.blockedClients
 	w.mu.Lock()
-	if b.inWaitQueues && !b.retryInFlight && state != nil {
-		b.reporter.unserved = state
+	if wa.inWaitQueues && !wa.retryInFlight && state != nil {
+		wa.reporter.unserved = state
 	}
 	w.mu.Unlock()
-	status := b.status()
-	b.session.push(status.Report())
+	status := wa.status()
+	wa.session.push(status.Report())
 }
 
 // shardState returns the current state, from which another member can later determine whether the
 // command may have been served. It returns nil if that cannot be determined.
-func (b *waiter) shardState() *shards.UnservedState {
-	if b.readOnly || b.claimsIdleEntries {
+func (wa *waiter) shardState() *shards.UnservedState {
+	if wa.readOnly || wa.claimsIdleEntries {
 		return nil
 	}
-	m := b.session.svc.machine
+	m := wa.session.svc.machine
 	defer m.RUnlock()
 	if !m.RLock() {
 		return nil
 	}
 	state := &shards.UnservedState{Revision: m.Space().Store.Revision()}
-	if b.keyType == mvcc.Stream {
-		view := m.View(b.db, m.LogTime(), false)
-		if state.Delivered = view.LastDelivered(b.cmd.BlockingKeys(b.args), []byte(b.consumerGroup)); state.Delivered == nil ||
+	if wa.keyType == mvcc.Stream {
+		view := m.View(wa.db, m.LogTime(), false)
+		if state.Delivered = view.LastDelivered(wa.cmd.BlockingKeys(wa.args), []byte(wa.consumerGroup)); state.Delivered == nil ||
 			view.Need() != 0 {
 			return nil
 		}
@@ -89,17 +89,17 @@ func (b *waiter) shardState() *shards.UnservedState {
 	return state
 }
 
-func (b *waiter) status() shards.WaitStatus {
-	w := &b.session.svc.blockedClients
+func (wa *waiter) status() shards.WaitStatus {
+	w := &wa.session.svc.blockedClients
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return shards.WaitStatus{Ticket: b.arrivalSeq, IDs: b.resolvedStreamIDs, Unserved: b.reporter.unserved}
+	return shards.WaitStatus{Ticket: wa.arrivalSeq, IDs: wa.resolvedStreamIDs, Unserved: wa.reporter.unserved}
 }
 
 // saveResolvedIDs saves the IDs of an XREAD that named "$" or "+". No read may be in flight.
-func (b *waiter) saveResolvedIDs() {
-	if b.readOnly && b.resolvedStreamIDs == nil && !slices.EqualFunc(b.args, b.originalArgs, bytes.Equal) {
-		b.resolvedStreamIDs = b.args[len(b.args)-len(b.keys):]
+func (wa *waiter) saveResolvedIDs() {
+	if wa.readOnly && wa.resolvedStreamIDs == nil && !slices.EqualFunc(wa.args, wa.originalArgs, bytes.Equal) {
+		wa.resolvedStreamIDs = wa.args[len(wa.args)-len(wa.keys):]
 	}
 }
 
@@ -107,23 +107,23 @@ func (b *waiter) saveResolvedIDs() {
 // did. A non-cluster client needs this if it started waiting before the group became a shard. A
 // cluster client is redirected only if sending the command again loses nothing: neither the elapsed
 // part of a timeout, nor a position in a stream.
-func (b *waiter) forwardRedirected(reply []byte) bool {
-	s, t := b.session, b.session.svc.machine.Slots()
+func (wa *waiter) forwardRedirected(reply []byte) bool {
+	s, t := wa.session, wa.session.svc.machine.Slots()
 	if !isRedirection(reply) || t == nil || s.sharding.servesForwarded || s.closed || s.inputClosed || s.clientCache != nil ||
-		b.feedRequest != nil || len(b.onDone) > 0 {
+		wa.feedRequest != nil || len(wa.onDone) > 0 {
 		return false
 	}
-	if !s.shouldForward() && (!b.blocked || b.deadline.IsZero() && b.resolvedStreamIDs == nil) {
+	if !s.shouldForward() && (!wa.blocked || wa.deadline.IsZero() && wa.resolvedStreamIDs == nil) {
 		return false
 	}
-	n, err := s.slotOf(b.cmd, b.originalArgs)
+	n, err := s.slotOf(wa.cmd, wa.originalArgs)
 	if err != nil {
 		return false
 	}
-	request := s.newForwardedRequest(n, b.cmd, b.originalArgs)
-	request.BlockingWait.Deadline, request.BlockingWait.Status = b.deadline, b.status()
-	b.cleanUp(false)
+	request := s.newForwardedRequest(n, wa.cmd, wa.originalArgs)
+	request.BlockingWait.Deadline, request.BlockingWait.Status = wa.deadline, wa.status()
+	wa.cleanUp(false)
 	s.blockingCommand, s.deferredCmd = nil, deferredCommand{} // the other shard counts the command
-	s.sendForwarded(t, b.cmd, request)
+	s.sendForwarded(t, wa.cmd, request)
 	return true
 }

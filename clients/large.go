@@ -285,19 +285,19 @@ func (j *largeWriteJob) answer(op *sm.LocalOp, reply []byte, d *replyDelivery, m
 
 // handleLargeResult is deliverLarge for a blocking command. It reports whether the command is still
 // running.
-func (b *waiter) handleLargeResult(op *sm.LocalOp, errReply resp.Value) bool {
-	j, with := b.backgroundJob, op.LargeState
+func (wa *waiter) handleLargeResult(op *sm.LocalOp, errReply resp.Value) bool {
+	j, with := wa.backgroundJob, op.LargeState
 	op.LargeState = nil
 	undone := errReply.IsNone() && with.RolledBack
 	switch {
 	case j != nil:
 		if j.clientAnswered <- !undone; !undone {
-			b.backgroundJob = nil
+			wa.backgroundJob = nil
 		}
-	case undone && !b.done:
-		b.backgroundJob = &largeWriteJob{session: b.session, op: *op, clientAnswered: make(chan bool, 1)}
-		b.session.svc.largeWriteRunner.Start(sm.BackgroundJob{EncodedRequest: with.RequestCopy, Op: *op,
-			SmallChangesMax: b.session.svc.limits.Load().LargeRequestChanges}, b.backgroundJob)
+	case undone && !wa.done:
+		wa.backgroundJob = &largeWriteJob{session: wa.session, op: *op, clientAnswered: make(chan bool, 1)}
+		wa.session.svc.largeWriteRunner.Start(sm.BackgroundJob{EncodedRequest: with.RequestCopy, Op: *op,
+			SmallChangesMax: wa.session.svc.limits.Load().LargeRequestChanges}, wa.backgroundJob)
 	}
 	return undone
 }

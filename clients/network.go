@@ -66,53 +66,53 @@ func (svc *Service) servingLoops() []*loop {
 
 // open binds the TCP and unix addresses one after the other, so that an error names the address
 // that failed.
-func (n *clientListeners) open() error {
-	view := n.svc.conf.View()
+func (cl *clientListeners) open() error {
+	view := cl.svc.conf.View()
 	if port := view.Int("port"); port != 0 {
 		address, err := members.ListenAt(view, port, func(l net.Listener, address string) {
-			n.plainListeners = append(n.plainListeners, l)
-			n.listenAddresses = append(n.listenAddresses, "tcp://"+address)
+			cl.plainListeners = append(cl.plainListeners, l)
+			cl.listenAddresses = append(cl.listenAddresses, "tcp://"+address)
 		})
 		if err != nil {
 			return fmt.Errorf("Could not create server TCP listening socket %s: %w", address, err)
 		}
 	}
 	if path := view.String("unixsocket"); path != "" {
-		ln, err := listenUnix(path, cmp.Or(os.FileMode(view.Int("unixsocketperm")), n.svc.socketPerm))
+		ln, err := listenUnix(path, cmp.Or(os.FileMode(view.Int("unixsocketperm")), cl.svc.socketPerm))
 		if err != nil {
 			return err
 		}
-		n.unixSocketPath = path
-		n.plainListeners = append(n.plainListeners, ln)
-		n.listenAddresses = append(n.listenAddresses, "unix://"+path)
+		cl.unixSocketPath = path
+		cl.plainListeners = append(cl.plainListeners, ln)
+		cl.listenAddresses = append(cl.listenAddresses, "unix://"+path)
 	}
 	return nil
 }
 
 // listenTLS opens tls-port, if it is set. Its connections have a loop of their own.
-func (n *clientListeners) listenTLS() error {
-	view := n.svc.conf.View()
+func (cl *clientListeners) listenTLS() error {
+	view := cl.svc.conf.View()
 	port := view.Int("tls-port")
 	if port == 0 {
 		return nil
 	}
-	if err := n.svc.tls.Prepare(view); err != nil {
+	if err := cl.svc.tls.Prepare(view); err != nil {
 		return err
 	}
-	n.svc.tls.Use()
-	l := newLoop(n.svc, len(n.svc.loops))
+	cl.svc.tls.Use()
+	l := newLoop(cl.svc, len(cl.svc.loops))
 	l.forTLS = true
-	l.startGoroutine(n.stopped)
-	n.svc.loops = append(n.svc.loops, l)
+	l.startGoroutine(cl.stopped)
+	cl.svc.loops = append(cl.svc.loops, l)
 	address, err := members.ListenAt(view, port, func(l net.Listener, address string) {
-		n.tlsListeners = append(n.tlsListeners, n.svc.tls.Listener(l))
-		n.listenAddresses = append(n.listenAddresses, "tls://"+address)
+		cl.tlsListeners = append(cl.tlsListeners, cl.svc.tls.Listener(l))
+		cl.listenAddresses = append(cl.listenAddresses, "tls://"+address)
 	})
 	if err != nil {
 		return fmt.Errorf("Could not create TLS listening socket %s: %w", address, err)
 	}
-	for _, ln := range n.tlsListeners {
-		go n.accept(l, ln, overTLS)
+	for _, ln := range cl.tlsListeners {
+		go cl.accept(l, ln, overTLS)
 	}
 	return nil
 }
@@ -134,13 +134,13 @@ func listenUnix(path string, perm os.FileMode) (net.Listener, error) {
 }
 
 // stopAccepting makes the server answer new connections with an error from now on.
-func (n *clientListeners) stopAccepting() { n.refusesConnections.Store(true) }
+func (cl *clientListeners) stopAccepting() { cl.refusesConnections.Store(true) }
 
 // quiesce waits until every loop has run the functions posted to it so far, or until ctx is done.
 // After that, no session parses further requests. Otherwise clients that never pause would keep the
 // node from shutting down.
-func (n *clientListeners) quiesce(ctx context.Context) {
-	for _, l := range n.svc.loops {
+func (cl *clientListeners) quiesce(ctx context.Context) {
+	for _, l := range cl.svc.loops {
 		done := make(chan struct{})
 		l.post(func() {
 			l.shuttingDown = true
@@ -155,10 +155,10 @@ func (n *clientListeners) quiesce(ctx context.Context) {
 }
 
 // stop closes all connections and stops the loops.
-func (n *clientListeners) stop(ctx context.Context) {
-	close(n.stopped)
-	n.closeListeners()
-	for _, l := range n.svc.loops {
+func (cl *clientListeners) stop(ctx context.Context) {
+	close(cl.stopped)
+	cl.closeListeners()
+	for _, l := range cl.svc.loops {
 		if l.forTLS {
 			continue
 		}
@@ -169,11 +169,11 @@ func (n *clientListeners) stop(ctx context.Context) {
 	}
 }
 
-func (n *clientListeners) closeListeners() {
-	for _, ln := range n.plainListeners {
+func (cl *clientListeners) closeListeners() {
+	for _, ln := range cl.plainListeners {
 		ln.Close() // this also removes the file of a unix socket
 	}
-	for _, ln := range n.tlsListeners {
+	for _, ln := range cl.tlsListeners {
 		ln.Close()
 	}
 }
@@ -194,9 +194,9 @@ func addressText(a net.Addr) string {
 
 // serveInProcess starts a separate loop for the console's connections, so that the console's reads
 // do not delay clients.
-func (n *clientListeners) serveInProcess() {
-	l := newLoop(n.svc, len(n.svc.loops))
-	l.startGoroutine(n.stopped)
-	n.svc.loops = append(n.svc.loops, l)
-	n.inProcessLoop = l
+func (cl *clientListeners) serveInProcess() {
+	l := newLoop(cl.svc, len(cl.svc.loops))
+	l.startGoroutine(cl.stopped)
+	cl.svc.loops = append(cl.svc.loops, l)
+	cl.inProcessLoop = l
 }

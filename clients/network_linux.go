@@ -12,7 +12,7 @@ import (
 
 // serve starts an event loop for each of the loops. The first one accepts connections for all of
 // them.
-func (n *clientListeners) serve(loops []*loop) error {
+func (cl *clientListeners) serve(loops []*loop) error {
 	engines := make([]*evloop.Loop, len(loops))
 	for i, l := range loops {
 		engine, err := evloop.New()
@@ -21,16 +21,16 @@ func (n *clientListeners) serve(loops []*loop) error {
 		}
 		engines[i], l.wake, l.flushSockets = engine, engine.Wake, engine.Flush
 	}
-	if err := n.svc.writer.StartBackgroundSync(func(fd int) error { return engines[0].WatchEventFD(fd, n.svc.onSyncDone) }); err != nil {
+	if err := cl.svc.writer.StartBackgroundSync(func(fd int) error { return engines[0].WatchEventFD(fd, cl.svc.onSyncDone) }); err != nil {
 		return err
 	}
 	next := 0
-	for _, ln := range n.plainListeners {
+	for _, ln := range cl.plainListeners {
 		kind := kindOf(ln)
 		accept := func(fd int) {
 			l, engine := loops[next], engines[next]
 			next = (next + 1) % len(loops)
-			l.post(func() { n.opened(l, engine, fd, kind) })
+			l.post(func() { cl.opened(l, engine, fd, kind) })
 		}
 		if err := withFD(ln, func(fd int) error { return engines[0].Listen(fd, accept) }); err != nil {
 			return err
@@ -43,7 +43,7 @@ func (n *clientListeners) serve(loops []*loop) error {
 		}()
 	}
 	go func() {
-		<-n.stopped
+		<-cl.stopped
 		for _, engine := range engines {
 			engine.Stop()
 		}
@@ -67,18 +67,18 @@ func withFD(ln net.Listener, fn func(fd int) error) error {
 
 // opened makes a session for a new connection. If the server refuses the connection, opened sends
 // the reason and closes it.
-func (n *clientListeners) opened(l *loop, engine *evloop.Loop, fd int, kind transportKind) {
+func (cl *clientListeners) opened(l *loop, engine *evloop.Loop, fd int, kind transportKind) {
 	conn, err := engine.Add(fd)
 	if err != nil {
-		n.svc.log.Warn("accept a connection", "err", err)
+		cl.svc.log.Warn("accept a connection", "err", err)
 		return
 	}
-	c := &eventLoopConn{Conn: conn, kind: kind, remoteAddr: n.unixSocketPath + ":0", localAddr: n.unixSocketPath + ":0"}
+	c := &eventLoopConn{Conn: conn, kind: kind, remoteAddr: cl.unixSocketPath + ":0", localAddr: cl.unixSocketPath + ":0"}
 	if kind == overTCP {
 		c.localAddr, c.remoteAddr = socketAddresses(fd)
-		n.setOptions(fd)
+		cl.setOptions(fd)
 	}
-	if refusal := n.svc.admit(c); !refusal.IsNone() {
+	if refusal := cl.svc.admit(c); !refusal.IsNone() {
 		conn.Write(refusal.Append(nil, resp.RESP2))
 		conn.Close()
 		return
@@ -89,9 +89,9 @@ func (n *clientListeners) opened(l *loop, engine *evloop.Loop, fd int, kind tran
 
 // setOptions sets the options of a TCP socket as Redis does. Errors are ignored, since the
 // connection works without these options.
-func (n *clientListeners) setOptions(fd int) {
+func (cl *clientListeners) setOptions(fd int) {
 	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1)
-	period := int(n.svc.conf.Int("tcp-keepalive"))
+	period := int(cl.svc.conf.Int("tcp-keepalive"))
 	if period <= 0 {
 		return
 	}

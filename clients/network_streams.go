@@ -24,7 +24,7 @@ const (
 
 // accept accepts the connections of a listener, whose sessions run on l. It returns when the
 // listener is closed.
-func (n *clientListeners) accept(l *loop, ln net.Listener, kind transportKind) {
+func (cl *clientListeners) accept(l *loop, ln net.Listener, kind transportKind) {
 	arriving := make(chan struct{}, arrivingMax)
 	for {
 		c, err := ln.Accept()
@@ -32,24 +32,24 @@ func (n *clientListeners) accept(l *loop, ln net.Listener, kind transportKind) {
 			if errors.Is(err, net.ErrClosed) {
 				return
 			}
-			n.svc.log.Warn("accept a connection", "err", err)
+			cl.svc.log.Warn("accept a connection", "err", err)
 			time.Sleep(acceptRetryDelay)
 			continue
 		}
 		arriving <- struct{}{}
-		go n.serveStream(l, newStreamConn(c, kind, n.unixSocketPath), func() { <-arriving })
+		go cl.serveStream(l, newStreamConn(c, kind, cl.unixSocketPath), func() { <-arriving })
 	}
 }
 
 // serveStream reads one connection, and feeds the bytes to its session on the loop. It reads more
 // only after the session has consumed them, so that a client cannot send faster than it is served.
 // It calls arrived when the connection is admitted or refused.
-func (n *clientListeners) serveStream(l *loop, t *goroutineConn, arrived func()) {
+func (cl *clientListeners) serveStream(l *loop, t *goroutineConn, arrived func()) {
 	opened := make(chan *Session)
 	l.post(func() {
 		l.enter()
 		defer l.leave()
-		if refusal := n.svc.admit(t); !refusal.IsNone() {
+		if refusal := cl.svc.admit(t); !refusal.IsNone() {
 			t.Write(refusal.Append(nil, resp.RESP2))
 			opened <- nil
 			return
@@ -57,7 +57,7 @@ func (n *clientListeners) serveStream(l *loop, t *goroutineConn, arrived func())
 		opened <- l.newSession(t)
 	})
 	s := <-opened
-	if s == nil && t.kind == overTLS && n.svc.atMaxClients() {
+	if s == nil && t.kind == overTLS && cl.svc.atMaxClients() {
 		// without the refusal, as in Redis: sending it would wait for the TLS handshake, and
 		// clients that never start one could use up all descriptors
 		t.conn.Close()
@@ -72,7 +72,7 @@ func (n *clientListeners) serveStream(l *loop, t *goroutineConn, arrived func())
 		read, err := t.conn.Read(buf)
 		if read > 0 {
 			l.post(func() {
-				n.svc.stats.InputBytes.Add(int64(read))
+				cl.svc.stats.InputBytes.Add(int64(read))
 				s.feed(buf[:read])
 				fed <- struct{}{}
 			})
@@ -117,69 +117,69 @@ func newStreamConn(c net.Conn, kind transportKind, path string) *goroutineConn {
 
 // Write buffers all of b, and never fails. After a write error it drops the bytes; the goroutine
 // that reads will find the connection broken.
-func (t *goroutineConn) Write(b []byte) (int, error) {
-	t.mu.Lock()
-	if t.outputOverflow.Len() > 0 {
-		t.outputOverflow.Write(b)
-	} else if !t.writeFailed {
-		t.unsentOutput = append(t.unsentOutput, b...)
+func (c *goroutineConn) Write(b []byte) (int, error) {
+	c.mu.Lock()
+	if c.outputOverflow.Len() > 0 {
+		c.outputOverflow.Write(b)
+	} else if !c.writeFailed {
+		c.unsentOutput = append(c.unsentOutput, b...)
 	}
-	t.mu.Unlock()
-	t.hasOutput.Signal()
+	c.mu.Unlock()
+	c.hasOutput.Signal()
 	return len(b), nil
 }
 
 // Give is Write without a copy.
-func (t *goroutineConn) Give(piece []byte) {
-	t.mu.Lock()
-	if !t.writeFailed {
-		t.outputOverflow.Give(piece)
+func (c *goroutineConn) Give(piece []byte) {
+	c.mu.Lock()
+	if !c.writeFailed {
+		c.outputOverflow.Give(piece)
 	}
-	t.mu.Unlock()
-	t.hasOutput.Signal()
+	c.mu.Unlock()
+	c.hasOutput.Signal()
 }
 
 // writeLoop sends the bytes that Write has buffered. It closes the connection after an error, or
 // after Close when all bytes are sent.
-func (t *goroutineConn) writeLoop() {
-	defer t.conn.Close()
+func (c *goroutineConn) writeLoop() {
+	defer c.conn.Close()
 	for {
-		t.mu.Lock()
-		for len(t.unsentOutput)+t.outputOverflow.Len() == 0 && !t.closed {
-			t.hasOutput.Wait()
+		c.mu.Lock()
+		for len(c.unsentOutput)+c.outputOverflow.Len() == 0 && !c.closed {
+			c.hasOutput.Wait()
 		}
-		given := len(t.unsentOutput) == 0 && t.outputOverflow.Len() > 0
+		given := len(c.unsentOutput) == 0 && c.outputOverflow.Len() > 0
 		if given {
-			t.unsentOutput = t.outputOverflow.Take(t.outputOverflow.Len())
+			c.unsentOutput = c.outputOverflow.Take(c.outputOverflow.Len())
 		}
-		if len(t.unsentOutput) == 0 {
-			t.mu.Unlock()
+		if len(c.unsentOutput) == 0 {
+			c.mu.Unlock()
 			return
 		}
-		out := t.unsentOutput
-		t.unsentOutput, t.bytesBeingSent = t.spareBuf[:0], len(out)
-		t.mu.Unlock()
-		if !t.send(out) {
+		out := c.unsentOutput
+		c.unsentOutput, c.bytesBeingSent = c.spareBuf[:0], len(out)
+		c.mu.Unlock()
+		if !c.send(out) {
 			return
 		}
-		if t.spareBuf = out[:0]; given { // it may be part of a far larger array
-			t.spareBuf = nil
+		if c.spareBuf = out[:0]; given { // it may be part of a far larger array
+			c.spareBuf = nil
 		}
 	}
 }
 
 // send writes b in pieces, so that Buffered shows the progress. It returns false after an error,
 // when nothing more can be sent.
-func (t *goroutineConn) send(b []byte) bool {
+func (c *goroutineConn) send(b []byte) bool {
 	for len(b) > 0 {
-		n, err := t.conn.Write(b[:min(len(b), streamWriteBytes)])
+		n, err := c.conn.Write(b[:min(len(b), streamWriteBytes)])
 		b = b[n:]
-		t.mu.Lock()
-		if t.bytesBeingSent = len(b); err != nil {
-			t.writeFailed, t.unsentOutput, t.outputOverflow, t.bytesBeingSent = true, nil, pieces.Queue{}, 0
-			t.mayRead.Signal()
+		c.mu.Lock()
+		if c.bytesBeingSent = len(b); err != nil {
+			c.writeFailed, c.unsentOutput, c.outputOverflow, c.bytesBeingSent = true, nil, pieces.Queue{}, 0
+			c.mayRead.Signal()
 		}
-		t.mu.Unlock()
+		c.mu.Unlock()
 		if err != nil {
 			return false
 		}
@@ -188,47 +188,47 @@ func (t *goroutineConn) send(b []byte) bool {
 }
 
 // Buffered returns how many written bytes the socket has not accepted yet.
-func (t *goroutineConn) Buffered() int {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return len(t.unsentOutput) + t.outputOverflow.Len() + t.bytesBeingSent
+func (c *goroutineConn) Buffered() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.unsentOutput) + c.outputOverflow.Len() + c.bytesBeingSent
 }
 
 // PauseReading stops the goroutine that reads the connection while on is true.
-func (t *goroutineConn) PauseReading(on bool) {
-	t.mu.Lock()
-	t.readPaused = on
-	t.mu.Unlock()
-	t.mayRead.Signal()
+func (c *goroutineConn) PauseReading(on bool) {
+	c.mu.Lock()
+	c.readPaused = on
+	c.mu.Unlock()
+	c.mayRead.Signal()
 }
 
 // awaitResume waits while reading is paused.
-func (t *goroutineConn) awaitResume() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for t.readPaused && !t.closed && !t.writeFailed {
-		t.mayRead.Wait()
+func (c *goroutineConn) awaitResume() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for c.readPaused && !c.closed && !c.writeFailed {
+		c.mayRead.Wait()
 	}
 }
 
 // Close closes the connection after the buffered bytes are sent, or after lingerMax. It does not
 // wait for that.
-func (t *goroutineConn) Close() {
-	t.mu.Lock()
-	t.closed = true
-	t.mu.Unlock()
-	t.mayRead.Signal()
-	t.conn.SetDeadline(time.Now().Add(lingerMax)) // writeLoop must exit even if the client reads nothing, or never starts its TLS handshake
-	t.hasOutput.Signal()
+func (c *goroutineConn) Close() {
+	c.mu.Lock()
+	c.closed = true
+	c.mu.Unlock()
+	c.mayRead.Signal()
+	c.conn.SetDeadline(time.Now().Add(lingerMax)) // writeLoop must exit even if the client reads nothing, or never starts its TLS handshake
+	c.hasOutput.Signal()
 }
 
-func (t *goroutineConn) Kind() transportKind { return t.kind }
-func (t *goroutineConn) Remote() string      { return t.address(t.conn.RemoteAddr()) }
-func (t *goroutineConn) Local() string       { return t.address(t.conn.LocalAddr()) }
+func (c *goroutineConn) Kind() transportKind { return c.kind }
+func (c *goroutineConn) Remote() string      { return c.address(c.conn.RemoteAddr()) }
+func (c *goroutineConn) Local() string       { return c.address(c.conn.LocalAddr()) }
 
-func (t *goroutineConn) address(a net.Addr) string {
-	if t.kind == overUnix {
-		return t.unixSocketPath + ":0"
+func (c *goroutineConn) address(a net.Addr) string {
+	if c.kind == overUnix {
+		return c.unixSocketPath + ":0"
 	}
 	return addressText(a)
 }

@@ -23,17 +23,17 @@ type noopWriteBuffers struct {
 //	SADD of old members: check every command
 type noopCheckBackoff struct{ skipsLeft, skipInterval uint8 }
 
-func (h *noopCheckBackoff) shouldCheck() bool {
-	if h.skipsLeft > 0 {
-		h.skipsLeft--
+func (b *noopCheckBackoff) shouldCheck() bool {
+	if b.skipsLeft > 0 {
+		b.skipsLeft--
 		return false
 	}
 	return true
 }
 
-func (h *noopCheckBackoff) backOff() {
-	h.skipInterval = min(max(1, 2*h.skipInterval), noopSkipMax)
-	h.skipsLeft = h.skipInterval
+func (b *noopCheckBackoff) backOff() {
+	b.skipInterval = min(max(1, 2*b.skipInterval), noopSkipMax)
+	b.skipsLeft = b.skipInterval
 }
 
 // answerNoop answers a write that would change nothing, such as SADD of an existing member, and

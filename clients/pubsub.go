@@ -166,30 +166,30 @@ type subscriberGroup struct {
 	sessions         map[*Session]struct{}
 }
 
-func (e *loopSubscribers) add(s *Session, kind subscriptionKind, name string) {
-	if e.groupsByName[kind] == nil {
-		e.groupsByName[kind] = map[string]*subscriberGroup{}
+func (l *loopSubscribers) add(s *Session, kind subscriptionKind, name string) {
+	if l.groupsByName[kind] == nil {
+		l.groupsByName[kind] = map[string]*subscriberGroup{}
 	}
-	g := e.groupsByName[kind][name]
+	g := l.groupsByName[kind][name]
 	if g == nil {
-		e.groupsCreated++
-		g = &subscriberGroup{channelOrPattern: name, creationSeq: e.groupsCreated, sessions: map[*Session]struct{}{}}
-		e.groupsByName[kind][name] = g
+		l.groupsCreated++
+		g = &subscriberGroup{channelOrPattern: name, creationSeq: l.groupsCreated, sessions: map[*Session]struct{}{}}
+		l.groupsByName[kind][name] = g
 	}
 	g.sessions[s] = struct{}{}
 }
 
-func (e *loopSubscribers) remove(s *Session, kind subscriptionKind, name string) {
-	g := e.groupsByName[kind][name]
+func (l *loopSubscribers) remove(s *Session, kind subscriptionKind, name string) {
+	g := l.groupsByName[kind][name]
 	if delete(g.sessions, s); len(g.sessions) == 0 {
-		delete(e.groupsByName[kind], name)
+		delete(l.groupsByName[kind], name)
 	}
 }
 
 // matching returns the groups whose pattern matches the channel, the oldest first.
-func (e *loopSubscribers) matching(channel []byte) []*subscriberGroup {
+func (l *loopSubscribers) matching(channel []byte) []*subscriberGroup {
 	var found []*subscriberGroup
-	for pattern, g := range e.groupsByName[byPattern] {
+	for pattern, g := range l.groupsByName[byPattern] {
 		if glob.MatchBounded([]byte(pattern), channel) {
 			found = append(found, g)
 		}

@@ -69,14 +69,14 @@ type readBatch struct {
 // arenaKeepMax is the largest arena that is kept for the next batch.
 const arenaKeepMax = 1 << 20
 
-func (t *readBatch) reset() {
-	clear(t.ops)
-	t.ops = t.ops[:0]
-	clear(t.argv)
-	t.argv = t.argv[:0]
-	t.stopwatch.slowLapsNanos = 0
-	if t.argsArena = t.argsArena[:0]; cap(t.argsArena) > arenaKeepMax {
-		t.argsArena = nil
+func (b *readBatch) reset() {
+	clear(b.ops)
+	b.ops = b.ops[:0]
+	clear(b.argv)
+	b.argv = b.argv[:0]
+	b.stopwatch.slowLapsNanos = 0
+	if b.argsArena = b.argsArena[:0]; cap(b.argsArena) > arenaKeepMax {
+		b.argsArena = nil
 	}
 }
 
@@ -85,14 +85,14 @@ var errNoState = resp.Error("LOADING Redoubt is loading a snapshot or shutting d
 
 // copyArgs copies a command into the batch's arena. When the arena grows, earlier arguments stay
 // valid in the old one.
-func (t *readBatch) copyArgs(args [][]byte) [][]byte {
-	from := len(t.argv)
+func (b *readBatch) copyArgs(args [][]byte) [][]byte {
+	from := len(b.argv)
 	for _, a := range args {
-		start := len(t.argsArena)
-		t.argsArena = append(t.argsArena, a...)
-		t.argv = append(t.argv, t.argsArena[start:len(t.argsArena):len(t.argsArena)])
+		start := len(b.argsArena)
+		b.argsArena = append(b.argsArena, a...)
+		b.argv = append(b.argv, b.argsArena[start:len(b.argsArena):len(b.argsArena)])
 	}
-	return t.argv[from:len(t.argv):len(t.argv)]
+	return b.argv[from:len(b.argv):len(b.argv)]
 }
 
 // queueRead adds a read to the loop's linearizable batch, or to the batch of READONLY sessions. A
@@ -139,12 +139,12 @@ func (l *loop) openReadBatch(at **readBatch) *readBatch {
 	return *at
 }
 
-func (t *readBatch) add(s *Session, op readOp) {
+func (b *readBatch) add(s *Session, op readOp) {
 	op.session = s
 	if op.args != nil {
-		op.args = t.copyArgs(op.args)
+		op.args = b.copyArgs(op.args)
 	}
-	t.ops = append(t.ops, op)
+	b.ops = append(b.ops, op)
 	s.pendingReads++
 }
 
@@ -271,19 +271,19 @@ func (l *loop) runUnderLock(t *readBatch, ops []readOp) int {
 }
 
 // prefetch loads the first keys of the next reads into the CPU cache.
-func (t *readBatch) prefetch(m *sm.Machine, ops []readOp) {
+func (b *readBatch) prefetch(m *sm.Machine, ops []readOp) {
 	n := 0
-	for i := 0; i < len(ops) && n < len(t.prefetchKeys); i++ {
+	for i := 0; i < len(ops) && n < len(b.prefetchKeys); i++ {
 		if op := &ops[i]; op.cmd != nil && op.cmd.Keys.First == 1 && len(op.args) > 1 && op.db == ops[0].db {
-			t.prefetchKeys[n] = op.args[1]
+			b.prefetchKeys[n] = op.args[1]
 			n++
 		}
 	}
 	if n > 1 {
 		view := m.Space().Store.View()
-		view.Prefetch(&t.prefetcher, view.Keyspace(ops[0].db), t.prefetchKeys[:n])
+		view.Prefetch(&b.prefetcher, view.Keyspace(ops[0].db), b.prefetchKeys[:n])
 	}
-	clear(t.prefetchKeys[:n])
+	clear(b.prefetchKeys[:n])
 }
 
 // detach copies an op out of its batch's arena.

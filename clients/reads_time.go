@@ -21,45 +21,45 @@ type readStopwatch struct {
 }
 
 // begin is called before a read. e is nil if the read is not a command.
-func (w *readStopwatch) begin(svc *Service, e *commandEntry) {
-	if e != w.lapCommand {
-		w.lap(svc)
-		w.lapCommand = e
+func (s *readStopwatch) begin(svc *Service, e *commandEntry) {
+	if e != s.lapCommand {
+		s.lap(svc)
+		s.lapCommand = e
 	}
 }
 
 // add is called after a read, with its reply.
-func (w *readStopwatch) add(svc *Service, op *readOp, v resp.Value) {
+func (s *readStopwatch) add(svc *Service, op *readOp, v resp.Value) {
 	if v.IsError() {
 		op.cmd.stats.FailedCalls.Add(1)
 	}
-	w.lapReads[w.lapReadCount] = op
-	w.lapReadCount++
+	s.lapReads[s.lapReadCount] = op
+	s.lapReadCount++
 	if stats := svc.stats.Slots.Load(); stats != nil {
-		countReply(stats, op.cmd.Spec, op.args, w.lap(svc), len(v.Encode(op.proto)))
-	} else if w.lapReadCount == lapMax || op.cmd.Flags&command.Fast == 0 {
-		w.lap(svc)
+		countReply(stats, op.cmd.Spec, op.args, s.lap(svc), len(v.Encode(op.proto)))
+	} else if s.lapReadCount == lapMax || op.cmd.Flags&command.Fast == 0 {
+		s.lap(svc)
 	}
 }
 
 // skip is called after a read that is counted elsewhere, such as one that has to run again on the
 // pool.
-func (w *readStopwatch) skip(svc *Service) {
-	if w.lapReadCount > 0 {
-		w.lap(svc)
+func (s *readStopwatch) skip(svc *Service) {
+	if s.lapReadCount > 0 {
+		s.lap(svc)
 		return
 	}
-	w.readClock(svc, 1)
+	s.readClock(svc, 1)
 }
 
 // lap counts the reads since the previous lap, and returns the nanoseconds of each.
-func (w *readStopwatch) lap(svc *Service) (nanos int64) {
-	if w.lapReadCount == 0 {
+func (s *readStopwatch) lap(svc *Service) (nanos int64) {
+	if s.lapReadCount == 0 {
 		return 0
 	}
-	ops := w.lapReads[:w.lapReadCount]
-	nanos, w.lapReadCount = w.readClock(svc, int64(len(ops))), 0
-	svc.countRuns(w.lapCommand, nanos, int64(len(ops)))
+	ops := s.lapReads[:s.lapReadCount]
+	nanos, s.lapReadCount = s.readClock(svc, int64(len(ops))), 0
+	svc.countRuns(s.lapCommand, nanos, int64(len(ops)))
 	if svc.wantsSample(&svc.stats.SlowLog, int(nanos)) {
 		for _, op := range ops {
 			op.session.noteTime(op.cmd, op.args, nanos)
@@ -70,11 +70,11 @@ func (w *readStopwatch) lap(svc *Service) (nanos int64) {
 }
 
 // readClock reads the clock after the given number of reads, and returns the nanoseconds per read.
-func (w *readStopwatch) readClock(svc *Service, reads int64) (nanos int64) {
+func (s *readStopwatch) readClock(svc *Service, reads int64) (nanos int64) {
 	now := svc.mono()
-	if nanos = (now - w.lapStartNanos) / reads; nanos >= slowRead {
-		w.slowLapsNanos += now - w.lapStartNanos
+	if nanos = (now - s.lapStartNanos) / reads; nanos >= slowRead {
+		s.slowLapsNanos += now - s.lapStartNanos
 	}
-	w.lapStartNanos = now
+	s.lapStartNanos = now
 	return nanos
 }

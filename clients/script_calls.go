@@ -20,8 +20,8 @@ const noClient = "?:0"
 type scriptObserver struct{ svc *Service }
 
 // Called implements command.ScriptObserver.
-func (w scriptObserver) Called(spec *command.Spec, db uint32, argv [][]byte, steps int, refused, failed bool) {
-	svc := w.svc
+func (o scriptObserver) Called(spec *command.Spec, db uint32, argv [][]byte, steps int, refused, failed bool) {
+	svc := o.svc
 	e := svc.commandsBySpec[spec]
 	if e == nil {
 		return
@@ -56,7 +56,7 @@ func (w scriptObserver) Called(spec *command.Spec, db uint32, argv [][]byte, ste
 }
 
 // Failed implements command.ScriptObserver.
-func (w scriptObserver) Failed(text []byte) { w.svc.countError(nil, text) }
+func (o scriptObserver) Failed(text []byte) { o.svc.countError(nil, text) }
 
 var _ command.ScriptObserver = scriptObserver{}
 

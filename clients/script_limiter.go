@@ -58,41 +58,41 @@ func (svc *Service) runReadOnlyScript(op *readOp) [][]byte {
 
 // setLimit sets how many scripts run at once, from the node's memory, which may be unknown, and the
 // memory of one script.
-func (t *scriptLimiter) setLimit(memory, perScript int64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.runningMax = 0; memory > 0 && perScript > 0 {
-		t.runningMax = int(max(memory/scriptsShare/perScript, concurrentScriptsMin))
+func (l *scriptLimiter) setLimit(memory, perScript int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.runningMax = 0; memory > 0 && perScript > 0 {
+		l.runningMax = int(max(memory/scriptsShare/perScript, concurrentScriptsMin))
 	}
-	t.admit()
+	l.admit()
 }
 
 // acquire returns nil if a script may run now, or else a channel that is closed when it may. end
 // must follow.
-func (t *scriptLimiter) acquire() <-chan struct{} {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.hasCapacity() {
-		t.runningCount++
+func (l *scriptLimiter) acquire() <-chan struct{} {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.hasCapacity() {
+		l.runningCount++
 		return nil
 	}
 	admitted := make(chan struct{})
-	t.waiters = append(t.waiters, admitted)
+	l.waiters = append(l.waiters, admitted)
 	return admitted
 }
 
-func (t *scriptLimiter) release() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.runningCount--
-	t.admit()
+func (l *scriptLimiter) release() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.runningCount--
+	l.admit()
 }
 
-func (t *scriptLimiter) hasCapacity() bool { return t.runningMax == 0 || t.runningCount < t.runningMax }
+func (l *scriptLimiter) hasCapacity() bool { return l.runningMax == 0 || l.runningCount < l.runningMax }
 
-func (t *scriptLimiter) admit() {
-	for ; len(t.waiters) > 0 && t.hasCapacity(); t.waiters = t.waiters[1:] {
-		t.runningCount++
-		close(t.waiters[0])
+func (l *scriptLimiter) admit() {
+	for ; len(l.waiters) > 0 && l.hasCapacity(); l.waiters = l.waiters[1:] {
+		l.runningCount++
+		close(l.waiters[0])
 	}
 }

@@ -12,19 +12,19 @@ const (
 type spareReplyBuffers struct{ buffers [][]byte }
 
 // put takes a buffer that is no longer in use.
-func (p *spareReplyBuffers) put(b []byte) {
-	if len(p.buffers) < sparesMax && cap(b) <= spareBytesMax {
-		p.buffers = append(p.buffers, b[:0])
+func (s *spareReplyBuffers) put(b []byte) {
+	if len(s.buffers) < sparesMax && cap(b) <= spareBytesMax {
+		s.buffers = append(s.buffers, b[:0])
 	}
 }
 
 // get returns an empty buffer, or nil if there is none.
-func (p *spareReplyBuffers) get() []byte {
-	n := len(p.buffers)
+func (s *spareReplyBuffers) get() []byte {
+	n := len(s.buffers)
 	if n == 0 {
 		return nil
 	}
-	b := p.buffers[n-1]
-	p.buffers[n-1], p.buffers = nil, p.buffers[:n-1]
+	b := s.buffers[n-1]
+	s.buffers[n-1], s.buffers = nil, s.buffers[:n-1]
 	return b
 }

@@ -29,39 +29,39 @@ type loopNotification struct {
 }
 
 // setApplying is called before and after apply.
-func (p *applyNotifications) setApplying(applying bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.applyInProgress = applying
-	p.postCollected()
+func (a *applyNotifications) setApplying(applying bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.applyInProgress = applying
+	a.postCollected()
 }
 
 // flush is called when all replies of a commit were passed to deliver.
-func (p *applyNotifications) flush() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.postCollected()
+func (a *applyNotifications) flush() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.postCollected()
 }
 
 // notify passes each notice to the loop of its client.
-func (p *applyNotifications) notify(notices []interest.Invalidation[*Session]) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (a *applyNotifications) notify(notices []interest.Invalidation[*Session]) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	for _, n := range notices {
-		post := p.postFor(n.To.Owner.loop)
+		post := a.postFor(n.To.Owner.loop)
 		post.invalidations = append(post.invalidations, n)
 	}
-	if !p.applyInProgress {
-		p.postCollected()
+	if !a.applyInProgress {
+		a.postCollected()
 	}
 }
 
 // notifyNow is for a node whose apply may be stuck. It posts the notices that were collected, and
 // keeps them for the replies that apply has yet to deliver.
-func (p *applyNotifications) notifyNow() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for l, post := range p.pendingByLoop {
+func (a *applyNotifications) notifyNow() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for l, post := range a.pendingByLoop {
 		notices := post.invalidations
 		l.post(func() {
 			for _, n := range notices {
@@ -72,12 +72,12 @@ func (p *applyNotifications) notifyNow() {
 }
 
 // deliver passes a completed batch to the loops whose sessions wait for it.
-func (p *applyNotifications) deliver(d *replyDelivery, loops []*loop) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (a *applyNotifications) deliver(d *replyDelivery, loops []*loop) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	for _, l := range loops {
 		// A batch that has failed does not wait for apply, which may be stuck.
-		if post := p.pendingByLoop[l]; post != nil && (d.errReply.IsNone() || len(post.replyDeliveries) > 0) {
+		if post := a.pendingByLoop[l]; post != nil && (d.errReply.IsNone() || len(post.replyDeliveries) > 0) {
 			post.replyDeliveries = append(post.replyDeliveries, d)
 		} else {
 			l.post(func() { l.deliver(d) })
@@ -85,18 +85,18 @@ func (p *applyNotifications) deliver(d *replyDelivery, loops []*loop) {
 	}
 }
 
-func (p *applyNotifications) postFor(l *loop) *loopNotification {
-	if p.pendingByLoop == nil {
-		p.pendingByLoop = map[*loop]*loopNotification{}
+func (a *applyNotifications) postFor(l *loop) *loopNotification {
+	if a.pendingByLoop == nil {
+		a.pendingByLoop = map[*loop]*loopNotification{}
 	}
-	if p.pendingByLoop[l] == nil {
-		p.pendingByLoop[l] = &loopNotification{}
+	if a.pendingByLoop[l] == nil {
+		a.pendingByLoop[l] = &loopNotification{}
 	}
-	return p.pendingByLoop[l]
+	return a.pendingByLoop[l]
 }
 
-func (p *applyNotifications) postCollected() {
-	for l, post := range p.pendingByLoop {
+func (a *applyNotifications) postCollected() {
+	for l, post := range a.pendingByLoop {
 		l.post(func() {
 			for _, d := range post.replyDeliveries {
 				l.deliver(d)
@@ -106,7 +106,7 @@ func (p *applyNotifications) postCollected() {
 			}
 		})
 	}
-	clear(p.pendingByLoop)
+	clear(a.pendingByLoop)
 }
 
 // invalidate tells the client that cached values of some keys are out of date. The replies that

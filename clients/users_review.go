@@ -87,25 +87,25 @@ func (s *Session) reviewWaiting() {
 }
 
 // allowed reports whether the user may still run the command that waits. Any loop may call it.
-func (b *waiter) allowed() bool {
-	rights := b.session.rights()
+func (wa *waiter) allowed() bool {
+	rights := wa.session.rights()
 	if rights == nil {
 		return true
 	}
-	v, _ := b.session.checkRights(rights, b.cmd, b.originalArgs)
-	return v.Missing == acl.Nothing && !slices.ContainsFunc(b.feedKeyPatterns, func(p []byte) bool {
-		return !rights.ReadsAll(b.cmd.aclID, b.originalArgs, p)
+	v, _ := wa.session.checkRights(rights, wa.cmd, wa.originalArgs)
+	return v.Missing == acl.Nothing && !slices.ContainsFunc(wa.feedKeyPatterns, func(p []byte) bool {
+		return !rights.ReadsAll(wa.cmd.aclID, wa.originalArgs, p)
 	})
 }
 
 // refusal returns the reply to a command that waits and is not allowed any more.
-func (b *waiter) refusal() []byte {
-	if rights := b.session.rights(); rights != nil {
-		if v := b.session.checkACL(rights, b.cmd, b.originalArgs); !v.IsNone() {
-			return v.Append(nil, b.proto)
+func (wa *waiter) refusal() []byte {
+	if rights := wa.session.rights(); rights != nil {
+		if v := wa.session.checkACL(rights, wa.cmd, wa.originalArgs); !v.IsNone() {
+			return v.Append(nil, wa.proto)
 		}
 	}
-	return errKeyDenied.Append(nil, b.proto)
+	return errKeyDenied.Append(nil, wa.proto)
 }
 
 // visibleKeys returns those keys that the user may know about. It does not modify keys, which other

@@ -49,19 +49,19 @@ func (s *Spec) hasLegacyAccessCost(argv [][]byte) bool {
 
 // applyRequestLimits gives a run the limits of its scratch store or bounded attempt, and reports
 // whether a bounded attempt has lowered its step limit.
-func (e *scriptRunner) applyRequestLimits(r *script.RunRequest) bool {
-	if e.Tx == nil {
-		e.scratch = e.View.Scratch()
+func (s *scriptRunner) applyRequestLimits(r *script.RunRequest) bool {
+	if s.Tx == nil {
+		s.scratch = s.View.Scratch()
 	} else {
-		e.scratch = e.Tx.Scratch()
+		s.scratch = s.Tx.Scratch()
 	}
-	if e.scratch != nil {
-		r.Limits = script.Limits(e.scratch.RunLimits())
+	if s.scratch != nil {
+		r.Limits = script.Limits(s.scratch.RunLimits())
 	}
-	if e.Tx == nil {
+	if s.Tx == nil {
 		return false
 	}
-	steps := e.Tx.AttemptSteps()
+	steps := s.Tx.AttemptSteps()
 	if steps == 0 || steps >= r.Limits.StepsMax {
 		return false
 	}
@@ -71,14 +71,14 @@ func (e *scriptRunner) applyRequestLimits(r *script.RunRequest) bool {
 
 // failsAttempt reports whether the script of a bounded attempt, which has returned err, will run
 // again.
-func (e *scriptRunner) failsAttempt(err error) bool {
+func (s *scriptRunner) failsAttempt(err error) bool {
 	if err != nil {
 		var limit *script.LimitError
 		if errors.As(err, &limit) && limit.Resource == script.Steps {
-			e.Tx.FailAttempt()
+			s.Tx.FailAttempt()
 		}
 	}
-	return e.Tx.AttemptTooLarge()
+	return s.Tx.AttemptTooLarge()
 }
 
 // IsKilled reports whether err means that SCRIPT KILL or FUNCTION KILL aborted the command.

@@ -59,52 +59,52 @@ type aclCheckedCommands struct {
 
 // Call runs a command if the user is allowed to. Errors in the command itself are reported first,
 // as in Redis.
-func (j *aclCheckedCommands) Call(argv [][]byte, p resp.Protocol) resp.Value {
-	if builtin, arity := j.builtIn(argv); builtin != "" && arity.Allows(len(argv)) {
-		if err := j.checkCommand(strings.ToLower(builtin), nil, argv); err != nil {
+func (c *aclCheckedCommands) Call(argv [][]byte, p resp.Protocol) resp.Value {
+	if builtin, arity := c.builtIn(argv); builtin != "" && arity.Allows(len(argv)) {
+		if err := c.checkCommand(strings.ToLower(builtin), nil, argv); err != nil {
 			return ErrorReply(err)
 		}
-	} else if spec, err := j.find(argv); err == nil && builtin == "" {
-		if err := j.checkCommand(j.fullNameOf(spec, argv), spec, argv); err != nil {
+	} else if spec, err := c.find(argv); err == nil && builtin == "" {
+		if err := c.checkCommand(c.fullNameOf(spec, argv), spec, argv); err != nil {
 			return ErrorReply(err)
 		}
-		if err := j.checkLeases(spec, argv); err != nil {
+		if err := c.checkLeases(spec, argv); err != nil {
 			return ErrorReply(err)
 		}
 		if spec.isSearch() {
-			return j.callSearch(argv, p)
+			return c.callSearch(argv, p)
 		}
 	}
-	return j.ScriptCalls.Call(argv, p)
+	return c.ScriptCalls.Call(argv, p)
 }
 
 // Allowed answers redis.acl_check_cmd. The number of arguments does not matter.
-func (j *aclCheckedCommands) Allowed(argv [][]byte) bool {
+func (c *aclCheckedCommands) Allowed(argv [][]byte) bool {
 	name, spec := "", (*Spec)(nil)
-	if builtin, _ := j.builtIn(argv); builtin != "" {
+	if builtin, _ := c.builtIn(argv); builtin != "" {
 		name = strings.ToLower(builtin)
 	} else {
-		spec = j.Table.Lookup(argv[0])
+		spec = c.Table.Lookup(argv[0])
 		if len(spec.Subcommands) > 0 && len(argv) > 1 {
 			spec = spec.Lookup(argv[1])
 		}
-		name = j.fullNameOf(spec, argv)
+		name = c.fullNameOf(spec, argv)
 	}
-	missing := j.decide(name, spec, argv).Missing
+	missing := c.decide(name, spec, argv).Missing
 	return missing == acl.Nothing || missing == acl.EveryKeyPermission
 }
 
 // Allowed always returns true. aclCheckedCommands overrides it for restricted users.
-func (n *ScriptCalls) Allowed([][]byte) bool { return true }
+func (c *ScriptCalls) Allowed([][]byte) bool { return true }
 
-func (j *aclCheckedCommands) checkCommand(name string, spec *Spec, argv [][]byte) error {
-	v := j.decide(name, spec, argv)
+func (c *aclCheckedCommands) checkCommand(name string, spec *Spec, argv [][]byte) error {
+	v := c.decide(name, spec, argv)
 	object := name
 	if v.At > 0 {
 		object = string(argv[v.At])
 	}
-	if v.Missing != acl.Nothing && v.Missing != acl.EveryKeyPermission && len(j.caller.Denials) < denialsMax {
-		j.caller.Denials = append(j.caller.Denials, ACLDenial{v.Missing, object, true})
+	if v.Missing != acl.Nothing && v.Missing != acl.EveryKeyPermission && len(c.caller.Denials) < denialsMax {
+		c.caller.Denials = append(c.caller.Denials, ACLDenial{v.Missing, object, true})
 	}
 	switch v.Missing {
 	case acl.Nothing:
@@ -121,21 +121,21 @@ func (j *aclCheckedCommands) checkCommand(name string, spec *Spec, argv [][]byte
 	return errUserCommand
 }
 
-func (j *aclCheckedCommands) decide(name string, spec *Spec, argv [][]byte) acl.Verdict {
-	id, _ := j.Table.ACL().ID(name)
+func (c *aclCheckedCommands) decide(name string, spec *Spec, argv [][]byte) acl.Verdict {
+	id, _ := c.Table.ACL().ID(name)
 	var uses []acl.Use
 	if spec != nil {
 		uses = spec.Uses(nil, argv)
 	}
-	if j.Tx != nil {
-		return j.caller.Rights.JudgeIn(j.Tx.Database(), id, argv, uses)
+	if c.Tx != nil {
+		return c.caller.Rights.JudgeIn(c.Tx.Database(), id, argv, uses)
 	}
-	return j.caller.Rights.JudgeIn(j.View.Database(), id, argv, uses)
+	return c.caller.Rights.JudgeIn(c.View.Database(), id, argv, uses)
 }
 
 // fullNameOf returns the full name of a command that a script calls.
-func (j *aclCheckedCommands) fullNameOf(spec *Spec, argv [][]byte) string {
-	container := j.Table.Lookup(argv[0])
+func (c *aclCheckedCommands) fullNameOf(spec *Spec, argv [][]byte) string {
+	container := c.Table.Lookup(argv[0])
 	if spec == container {
 		return fullName("", spec)
 	}

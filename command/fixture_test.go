@@ -40,19 +40,19 @@ func newFixture(t *testing.T) *fixture {
 }
 
 // do runs one command as a request of its own and returns its reply, flat: lists in brackets.
-func (s *fixture) do(line string) string {
-	s.t.Helper()
-	return s.multi(line)[0]
+func (f *fixture) do(line string) string {
+	f.t.Helper()
+	return f.multi(line)[0]
 }
 
 // multi runs several commands in one request, each rolled back if it fails.
-func (s *fixture) multi(lines ...string) []string {
-	s.t.Helper()
-	b := s.store.Begin()
-	s.store.Lock()
-	s.seed++
-	tx := s.space.Begin(b, s.now, s.seed)
-	tx.Select(s.db)
+func (f *fixture) multi(lines ...string) []string {
+	f.t.Helper()
+	b := f.store.Begin()
+	f.store.Lock()
+	f.seed++
+	tx := f.space.Begin(b, f.now, f.seed)
+	tx.Select(f.db)
 	var out []string
 	for _, line := range lines {
 		var args [][]byte
@@ -64,21 +64,21 @@ func (s *fixture) multi(lines ...string) []string {
 			}
 			args = append(args, []byte(strings.Trim(word, `"`)))
 		}
-		out = append(out, flat(s.run(tx, args)))
+		out = append(out, flat(f.run(tx, args)))
 	}
 	tx.Commit()
-	s.store.Unlock()
-	if err := b.Commit(s.store.Applied() + 1); err != nil {
-		s.t.Fatal(err)
+	f.store.Unlock()
+	if err := b.Commit(f.store.Applied() + 1); err != nil {
+		f.t.Fatal(err)
 	}
 	return out
 }
 
-func (s *fixture) run(tx *keyspace.Tx, args [][]byte) []byte {
-	spec := s.table.Lookup(args[0])
+func (f *fixture) run(tx *keyspace.Tx, args [][]byte) []byte {
+	spec := f.table.Lookup(args[0])
 	if strings.HasPrefix(string(args[0]), "_") { // an internal command
 		args[0][0] = ' '
-		spec = s.table.Lookup(args[0])
+		spec = f.table.Lookup(args[0])
 	}
 	if spec != nil && len(spec.Subcommands) > 0 && len(args) > 1 {
 		spec = spec.Lookup(args[1])

@@ -84,20 +84,20 @@ func (g *hllGenerator) command() []string {
 }
 
 // exec runs one command of any bytes as a request of its own and returns its reply as do does.
-func (s *fixture) exec(args ...string) string {
-	s.t.Helper()
-	b := s.store.Begin()
-	s.store.Lock()
-	tx := s.space.Begin(b, s.now, 1)
+func (f *fixture) exec(args ...string) string {
+	f.t.Helper()
+	b := f.store.Begin()
+	f.store.Lock()
+	tx := f.space.Begin(b, f.now, 1)
 	var raw [][]byte
 	for _, arg := range args {
 		raw = append(raw, []byte(arg))
 	}
-	reply := flat(slices.Clone(s.run(tx, raw)))
+	reply := flat(slices.Clone(f.run(tx, raw)))
 	tx.Commit()
-	s.store.Unlock()
-	if err := b.Commit(s.store.Applied() + 1); err != nil {
-		s.t.Fatal(err)
+	f.store.Unlock()
+	if err := b.Commit(f.store.Applied() + 1); err != nil {
+		f.t.Fatal(err)
 	}
 	return reply
 }

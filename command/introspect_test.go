@@ -31,16 +31,16 @@ func startRedis(t *testing.T) *redisConn {
 }
 
 // do sends a command and returns its reply as a node.
-func (o *redisConn) do(args ...string) node {
-	o.t.Helper()
+func (c *redisConn) do(args ...string) node {
+	c.t.Helper()
 	request := resp.AppendHeader(nil, '*', len(args))
 	for _, arg := range args {
 		request = resp.BulkString(arg).Append(request, resp.RESP2)
 	}
-	if _, err := o.conn.Write(request); err != nil {
-		o.t.Fatal(err)
+	if _, err := c.conn.Write(request); err != nil {
+		c.t.Fatal(err)
 	}
-	return readNode(o.t, o.r)
+	return readNode(c.t, c.r)
 }
 
 // node is a reply as read back: a mark and either a text or a list. A map is a list of pairs.

@@ -42,21 +42,21 @@ func leaseAs(c *WriteCall) (resp.Value, error) {
 
 // checkLeases does the same check for a command that a script calls. Each lease is checked once per
 // run, since the script can only add or remove keys that its user may write.
-func (j *aclCheckedCommands) checkLeases(spec *Spec, argv [][]byte) error {
-	if spec.LeaseIDs == nil || j.Tx == nil || !j.Tx.Since(keyspace.SemanticsOfRelease4) {
+func (c *aclCheckedCommands) checkLeases(spec *Spec, argv [][]byte) error {
+	if spec.LeaseIDs == nil || c.Tx == nil || !c.Tx.Since(keyspace.SemanticsOfRelease4) {
 		return nil
 	}
 	for _, id := range spec.LeaseIDs(argv) {
-		allowed, checked := j.leaseAllowed[id]
-		if !checked && j.Tx.HasLease(id) {
-			key, found := forbiddenKey(j.Tx, j.Table, j.caller.Rights, j.fullNameOf(spec, argv), id)
-			if found && len(j.caller.Denials) < denialsMax {
-				j.caller.Denials = append(j.caller.Denials, ACLDenial{acl.KeyPermission, key, true})
+		allowed, checked := c.leaseAllowed[id]
+		if !checked && c.Tx.HasLease(id) {
+			key, found := forbiddenKey(c.Tx, c.Table, c.caller.Rights, c.fullNameOf(spec, argv), id)
+			if found && len(c.caller.Denials) < denialsMax {
+				c.caller.Denials = append(c.caller.Denials, ACLDenial{acl.KeyPermission, key, true})
 			}
-			if j.leaseAllowed == nil {
-				j.leaseAllowed = map[uint64]bool{}
+			if c.leaseAllowed == nil {
+				c.leaseAllowed = map[uint64]bool{}
 			}
-			allowed, checked, j.leaseAllowed[id] = !found, true, !found
+			allowed, checked, c.leaseAllowed[id] = !found, true, !found
 		}
 		if checked && !allowed {
 			return errUserKey

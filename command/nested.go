@@ -50,12 +50,12 @@ type ScriptCalls struct {
 }
 
 // reset drops all state that belongs to one run.
-func (n *ScriptCalls) reset() {
-	n.Tx, n.View, n.viewIsPinned, n.readOnly, n.oomErr = nil, nil, false, false, ""
-	n.usedSlotPlusOne = 0
-	n.readCall.endScript()
-	n.writeCall, n.view = WriteCall{}, keyspace.View{}
-	n.scratch, n.lastCallSteps, n.observer, n.unreportedError = nil, 0, nil, n.unreportedError[:0]
+func (c *ScriptCalls) reset() {
+	c.Tx, c.View, c.viewIsPinned, c.readOnly, c.oomErr = nil, nil, false, false, ""
+	c.usedSlotPlusOne = 0
+	c.readCall.endScript()
+	c.writeCall, c.view = WriteCall{}, keyspace.View{}
+	c.scratch, c.lastCallSteps, c.observer, c.unreportedError = nil, 0, nil, c.unreportedError[:0]
 }
 
 // stepsPerArgument is the cost of each argument, since it may name a key or an element.
@@ -63,83 +63,83 @@ const stepsPerArgument = 10
 
 // Call runs one command. If the command fails, only its own changes are rolled back. The reply is
 // valid until the next call.
-func (n *ScriptCalls) Call(argv [][]byte, p resp.Protocol) resp.Value {
-	n.lastCallSteps = keyspace.StepCount(len(argv) * stepsPerArgument)
-	if n.observer != nil {
-		return n.callObserved(argv, p)
+func (c *ScriptCalls) Call(argv [][]byte, p resp.Protocol) resp.Value {
+	c.lastCallSteps = keyspace.StepCount(len(argv) * stepsPerArgument)
+	if c.observer != nil {
+		return c.callObserved(argv, p)
 	}
-	spec, err := n.admit(argv)
+	spec, err := c.admit(argv)
 	if err != nil {
 		return ErrorReply(err)
 	}
-	return n.run(spec, argv, p)
+	return c.run(spec, argv, p)
 }
 
 // admit returns the command that argv names, if it may run now. It returns nil for a command that
 // runBuiltIn runs.
-func (n *ScriptCalls) admit(argv [][]byte) (*Spec, error) {
-	if name, arity := n.builtIn(argv); name != "" {
+func (c *ScriptCalls) admit(argv [][]byte) (*Spec, error) {
+	if name, arity := c.builtIn(argv); name != "" {
 		if !arity.Allows(len(argv)) {
 			return nil, errNestedArity
 		}
 		return nil, nil
 	}
-	spec, err := n.find(argv)
-	if t := n.slots(); t != nil && err == nil {
-		err = n.admitSlot(t, spec, argv)
+	spec, err := c.find(argv)
+	if t := c.slots(); t != nil && err == nil {
+		err = c.admitSlot(t, spec, argv)
 	}
 	switch {
 	case err != nil || spec.ReadsOnly(argv):
 		return spec, err
-	case n.Tx == nil || n.readOnly:
+	case c.Tx == nil || c.readOnly:
 		return spec, errNestedWrite
-	case n.Tx.ReadOnly() && spec.Writes():
+	case c.Tx.ReadOnly() && spec.Writes():
 		return spec, errNestedReplica
-	case n.oomErr != "" && spec.Flags&DenyOOM != 0:
-		return spec, n.oomErr
+	case c.oomErr != "" && spec.Flags&DenyOOM != 0:
+		return spec, c.oomErr
 	}
 	return spec, nil
 }
 
-func (n *ScriptCalls) run(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
+func (c *ScriptCalls) run(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
 	if spec == nil {
-		return n.runBuiltIn(argv)
+		return c.runBuiltIn(argv)
 	}
-	if spec.ACLCategories&(acl.SortedSet|acl.Geo) != 0 && n.strictLimits {
+	if spec.ACLCategories&(acl.SortedSet|acl.Geo) != 0 && c.strictLimits {
 		for _, arg := range argv[2:] {
-			n.lastCallSteps += keyspace.StepCount(script.NumberSteps(arg))
+			c.lastCallSteps += keyspace.StepCount(script.NumberSteps(arg))
 		}
 	}
-	if n.scratch != nil {
-		spec.BeginOnScratch(n.scratch)
-	} else if n.strictLimits && n.Tx != nil && !n.Tx.Since(keyspace.SemanticsOfRelease4) && spec.hasLegacyAccessCost(argv) {
-		n.lastCallSteps += legacyAccessSteps
+	if c.scratch != nil {
+		spec.BeginOnScratch(c.scratch)
+	} else if c.strictLimits && c.Tx != nil && !c.Tx.Since(keyspace.SemanticsOfRelease4) && spec.hasLegacyAccessCost(argv) {
+		c.lastCallSteps += legacyAccessSteps
 	}
 	if !spec.ReadsOnly(argv) {
-		return n.runWrite(spec, argv, p)
+		return c.runWrite(spec, argv, p)
 	}
-	view, before := n.View, keyspace.StepCount(0)
-	if n.Tx != nil {
-		before = n.Tx.Work()
-		n.view = n.Tx.ReplicatedView()
-		view = &n.view
+	view, before := c.View, keyspace.StepCount(0)
+	if c.Tx != nil {
+		before = c.Tx.Work()
+		c.view = c.Tx.ReplicatedView()
+		view = &c.view
 	} else {
 		view.RandomSeed++
-		view.CountWork(&n.lastCallSteps)
+		view.CountWork(&c.lastCallSteps)
 	}
 	view.Budget().BeginCall()
-	n.readCall.Reset(argv, view, p)
+	c.readCall.Reset(argv, view, p)
 	view.ChargeArguments(len(argv))
 	var v resp.Value
 	var err error
-	if n.Tx == nil && n.viewIsPinned {
-		v, err = n.readPinned(spec)
+	if c.Tx == nil && c.viewIsPinned {
+		v, err = c.readPinned(spec)
 	} else {
-		v, err = spec.Read(&n.readCall)
+		v, err = spec.Read(&c.readCall)
 	}
-	if n.Tx != nil {
-		n.Tx.AdoptLoaded(view)
-		n.lastCallSteps += n.Tx.Work() - before
+	if c.Tx != nil {
+		c.Tx.AdoptLoaded(view)
+		c.lastCallSteps += c.Tx.Work() - before
 	}
 	if err != nil {
 		return ErrorReply(err)
@@ -147,21 +147,21 @@ func (n *ScriptCalls) run(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value
 	return v
 }
 
-func (n *ScriptCalls) runWrite(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
-	n.Tx.Budget().BeginCall()
-	mark, before, available := n.Tx.Mark(), n.Tx.Work(), n.Tx.AllowanceLeft()
+func (c *ScriptCalls) runWrite(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
+	c.Tx.Budget().BeginCall()
+	mark, before, available := c.Tx.Mark(), c.Tx.Work(), c.Tx.AllowanceLeft()
 	if spec.Flags&PubSub != 0 {
-		n.Tx.ChargeMessage(argv[1], argv[2])
+		c.Tx.ChargeMessage(argv[1], argv[2])
 	}
-	n.writeCall.Reset(argv, n.Tx, p)
-	n.Tx.ChargeArguments(len(argv))
-	v, err := spec.Write(&n.writeCall)
-	n.lastCallSteps += n.Tx.Work() - before + n.Tx.WriteSteps(&mark, available)
-	if err != nil && !spec.KeepsChanges(n.Tx, err) {
-		n.Tx.Rollback(mark)
+	c.writeCall.Reset(argv, c.Tx, p)
+	c.Tx.ChargeArguments(len(argv))
+	v, err := spec.Write(&c.writeCall)
+	c.lastCallSteps += c.Tx.Work() - before + c.Tx.WriteSteps(&mark, available)
+	if err != nil && !spec.KeepsChanges(c.Tx, err) {
+		c.Tx.Rollback(mark)
 	}
 	if err == nil {
-		n.oomErr = "" // a script that has started to write may finish its work
+		c.oomErr = "" // a script that has started to write may finish its work
 	}
 	if err != nil && err != ErrBlocked { // a command that would block replies at once
 		return ErrorReply(err)
@@ -170,13 +170,13 @@ func (n *ScriptCalls) runWrite(spec *Spec, argv [][]byte, p resp.Protocol) resp.
 }
 
 // find returns the command that argv names, and an error if scripts may not call it in this way.
-func (n *ScriptCalls) find(argv [][]byte) (*Spec, error) {
-	spec := n.Table.Lookup(argv[0])
-	if spec == nil || spec.Flags&Internal != 0 || !n.isEnabled(spec) {
+func (c *ScriptCalls) find(argv [][]byte) (*Spec, error) {
+	spec := c.Table.Lookup(argv[0])
+	if spec == nil || spec.Flags&Internal != 0 || !c.isEnabled(spec) {
 		return nil, errNestedUnknown
 	}
 	if len(spec.Subcommands) > 0 && len(argv) > 1 {
-		if spec = spec.Lookup(argv[1]); spec == nil || !n.isEnabled(spec) {
+		if spec = spec.Lookup(argv[1]); spec == nil || !c.isEnabled(spec) {
 			return nil, errNestedUnknown
 		}
 	}
@@ -185,9 +185,9 @@ func (n *ScriptCalls) find(argv [][]byte) (*Spec, error) {
 		return spec, errNestedArity
 	case spec.Flags&NoScript != 0 || spec.IsSession():
 		return spec, errNestedRefused
-	case n.Tx != nil && spec.isSearch():
+	case c.Tx != nil && spec.isSearch():
 		return spec, errSearchInLog
-	case n.allowsBlocking():
+	case c.allowsBlocking():
 	case spec.Flags&NoScriptIn70 != 0:
 		return spec, errNestedRefused
 	case spec.Flags&BlockOption != 0:
@@ -199,36 +199,36 @@ func (n *ScriptCalls) find(argv [][]byte) (*Spec, error) {
 }
 
 // isEnabled reports whether the command exists in the log's semantics version.
-func (n *ScriptCalls) isEnabled(spec *Spec) bool {
-	if n.Tx != nil {
-		return n.Tx.Semantics() >= max(spec.SemanticsMin, spec.ScriptSemanticsMin)
+func (c *ScriptCalls) isEnabled(spec *Spec) bool {
+	if c.Tx != nil {
+		return c.Tx.Semantics() >= max(spec.SemanticsMin, spec.ScriptSemanticsMin)
 	}
-	return n.View.Semantics() >= max(spec.SemanticsMin, spec.ScriptSemanticsMin)
+	return c.View.Semantics() >= max(spec.SemanticsMin, spec.ScriptSemanticsMin)
 }
 
 // allowsBlocking reports whether scripts may call all commands that can block, as in Redis 7.4.
 // They never block there.
-func (n *ScriptCalls) allowsBlocking() bool {
-	if n.Tx != nil {
-		return n.Tx.Since(keyspace.SemanticsOfRelease4)
+func (c *ScriptCalls) allowsBlocking() bool {
+	if c.Tx != nil {
+		return c.Tx.Since(keyspace.SemanticsOfRelease4)
 	}
-	return n.View.Since(keyspace.SemanticsOfRelease4)
+	return c.View.Since(keyspace.SemanticsOfRelease4)
 }
 
 // Work returns the steps of the last call, excluding those for its arguments and its reply.
-func (n *ScriptCalls) Work() int { return int(n.lastCallSteps) }
+func (c *ScriptCalls) Work() int { return int(c.lastCallSteps) }
 
 // Known reports whether there is such a command.
-func (n *ScriptCalls) Known(argv [][]byte) bool {
-	if name, _ := n.builtIn(argv); name != "" {
+func (c *ScriptCalls) Known(argv [][]byte) bool {
+	if name, _ := c.builtIn(argv); name != "" {
 		return true
 	}
-	_, err := n.find(argv)
+	_, err := c.find(argv)
 	return err != errNestedUnknown
 }
 
 // builtIn finds the session commands that are built into scripts.
-func (n *ScriptCalls) builtIn(argv [][]byte) (string, Arity) {
+func (c *ScriptCalls) builtIn(argv [][]byte) (string, Arity) {
 	switch name := argv[0]; {
 	case equalFold(name, "PING"):
 		return "PING", Between(1, 2)
@@ -238,9 +238,9 @@ func (n *ScriptCalls) builtIn(argv [][]byte) (string, Arity) {
 		return "SELECT", Exactly(2)
 	case equalFold(name, "TIME"):
 		return "TIME", Exactly(1)
-	case equalFold(name, "WAIT") && n.allowsBlocking():
+	case equalFold(name, "WAIT") && c.allowsBlocking():
 		return "WAIT", Exactly(3)
-	case equalFold(name, "WAITAOF") && n.allowsBlocking():
+	case equalFold(name, "WAITAOF") && c.allowsBlocking():
 		return "WAITAOF", Exactly(4)
 	case len(argv) == 3 && equalFold(name, "DEBUG") && equalFold(argv[1], "PROTOCOL"):
 		return "DEBUG", Exactly(3)
@@ -248,9 +248,9 @@ func (n *ScriptCalls) builtIn(argv [][]byte) (string, Arity) {
 	return "", Arity{}
 }
 
-func (n *ScriptCalls) runBuiltIn(argv [][]byte) resp.Value {
+func (c *ScriptCalls) runBuiltIn(argv [][]byte) resp.Value {
 	a := args(argv)
-	switch name, _ := n.builtIn(argv); name {
+	switch name, _ := c.builtIn(argv); name {
 	case "PING":
 		if a.Len() == 1 {
 			return resp.Simple("PONG")
@@ -263,20 +263,20 @@ func (n *ScriptCalls) runBuiltIn(argv [][]byte) resp.Value {
 	case "WAIT", "WAITAOF":
 		return waitInScript(a)
 	case "TIME":
-		micros := n.micros()
+		micros := c.micros()
 		for i, number := range [2]int64{micros / 1e6, micros % 1e6} {
-			n.timeReply[i] = resp.Bulk(strconv.AppendInt(n.timeDigits[i][:0], number, 10))
+			c.timeReply[i] = resp.Bulk(strconv.AppendInt(c.timeDigits[i][:0], number, 10))
 		}
-		return resp.Array(n.timeReply[:]...)
+		return resp.Array(c.timeReply[:]...)
 	}
 	db, err := a.Int(1)
 	switch {
 	case err != nil:
 		return ErrorReply(err)
-	case n.Tx != nil && 0 <= db && db < int64(n.Tx.Databases()):
-		n.Tx.Select(uint32(db))
-	case n.Tx == nil && 0 <= db && db < int64(n.View.Databases()):
-		n.View.Select(uint32(db))
+	case c.Tx != nil && 0 <= db && db < int64(c.Tx.Databases()):
+		c.Tx.Select(uint32(db))
+	case c.Tx == nil && 0 <= db && db < int64(c.View.Databases()):
+		c.View.Select(uint32(db))
 	default:
 		return ErrorReply(errDBIndex)
 	}
@@ -301,9 +301,9 @@ func waitInScript(a args) resp.Value {
 	return resp.Array(resp.Int(0), resp.Int(0))
 }
 
-func (n *ScriptCalls) micros() int64 {
-	if n.Tx != nil {
-		return n.Tx.Micros()
+func (c *ScriptCalls) micros() int64 {
+	if c.Tx != nil {
+		return c.Tx.Micros()
 	}
-	return n.View.Micros()
+	return c.View.Micros()
 }

@@ -7,11 +7,11 @@ import (
 
 // readPinned runs a read for a script whose view is pinned. A short read keeps the store's lock. A
 // long one runs without it.
-func (n *ScriptCalls) readPinned(spec *Spec) (v resp.Value, err error) {
-	view, work := n.View, n.lastCallSteps
+func (c *ScriptCalls) readPinned(spec *Spec) (v resp.Value, err error) {
+	view, work := c.View, c.lastCallSteps
 	view.Release() // unpin what the previous command read
 	defer func() { view.MayReleaseLock, view.DeferLongScans = false, false }()
-	if spec.Flags&LongRead == 0 && view.TryQuick(func() { v, err = spec.Read(&n.readCall) }) {
+	if spec.Flags&LongRead == 0 && view.TryQuick(func() { v, err = spec.Read(&c.readCall) }) {
 		return v, err
 	}
 	defer func() {
@@ -26,6 +26,6 @@ func (n *ScriptCalls) readPinned(spec *Spec) (v resp.Value, err error) {
 			panic(reason)
 		}
 	}()
-	view.MayReleaseLock, n.lastCallSteps = true, work
-	return spec.Read(&n.readCall)
+	view.MayReleaseLock, c.lastCallSteps = true, work
+	return spec.Read(&c.readCall)
 }

@@ -94,16 +94,16 @@ func TestNoOpRepliesLikeWrite(t *testing.T) {
 }
 
 // noOp returns the reply of ReplyIfNoOp, if there is one.
-func (s *fixture) noOp(line string) (reply string, ok bool) {
+func (f *fixture) noOp(line string) (reply string, ok bool) {
 	var args [][]byte
 	for _, word := range strings.Fields(line) {
 		args = append(args, []byte(word))
 	}
-	spec := s.table.Lookup(args[0])
+	spec := f.table.Lookup(args[0])
 	if spec == nil || spec.ReplyIfNoOp == nil {
 		return "", false
 	}
-	view := s.space.View(0, s.now, s.now, false)
+	view := f.space.View(0, f.now, f.now, false)
 	var c ReadCall
 	c.Reset(args, &view, resp.RESP3)
 	v, ok := spec.ReplyIfNoOp(&c)

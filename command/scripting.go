@@ -60,30 +60,30 @@ const (
 	functionEngine
 )
 
-func (e *scriptRunner) budget() *keyspace.StepBudget {
-	if e.Tx != nil {
-		return e.Tx.Budget()
+func (s *scriptRunner) budget() *keyspace.StepBudget {
+	if s.Tx != nil {
+		return s.Tx.Budget()
 	}
-	return e.View.Budget()
+	return s.View.Budget()
 }
 
 // compacted reports whether compaction has removed the state that the script reads.
-func (e *scriptRunner) compacted() bool { return e.viewIsPinned && e.View.IsCompacted() }
+func (s *scriptRunner) compacted() bool { return s.viewIsPinned && s.View.IsCompacted() }
 
 // pause is called every millisecond while a script runs that is read-only or on a scratch store. It
 // reports whether the script may continue.
-func (e *scriptRunner) pause() bool {
-	e.elapsedMillis.Add(1)
-	if e.viewIsPinned {
-		e.View.YieldLock()
+func (s *scriptRunner) pause() bool {
+	s.elapsedMillis.Add(1)
+	if s.viewIsPinned {
+		s.View.YieldLock()
 	}
-	if e.scratch != nil {
-		e.scratch.Check()
+	if s.scratch != nil {
+		s.scratch.Check()
 	}
-	if e.timeLimit != nil {
-		e.timeLimitErr = e.timeLimit.CheckTime()
+	if s.timeLimit != nil {
+		s.timeLimitErr = s.timeLimit.CheckTime()
 	}
-	return !e.compacted() && !e.killed.Load() && e.timeLimitErr == nil
+	return !s.compacted() && !s.killed.Load() && s.timeLimitErr == nil
 }
 
 // NewScripting returns a Scripting for the commands of a table.

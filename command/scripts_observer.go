@@ -18,45 +18,45 @@ type ScriptObserver interface {
 }
 
 // callObserved is Call with an observer.
-func (n *ScriptCalls) callObserved(argv [][]byte, p resp.Protocol) (v resp.Value) {
-	spec, err := n.admit(argv)
+func (c *ScriptCalls) callObserved(argv [][]byte, p resp.Protocol) (v resp.Value) {
+	spec, err := c.admit(argv)
 	if err != nil {
 		v = ErrorReply(err)
 	} else {
-		v = n.run(spec, argv, p)
+		v = c.run(spec, argv, p)
 	}
 	if spec == nil {
-		spec = n.Table.Lookup(argv[0])
+		spec = c.Table.Lookup(argv[0])
 	}
 	if spec != nil {
-		n.observer.Called(spec, n.database(), argv, int(n.lastCallSteps), err != nil, v.IsError())
+		c.observer.Called(spec, c.database(), argv, int(c.lastCallSteps), err != nil, v.IsError())
 	}
 	if v.IsError() {
-		n.reportError()
-		n.unreportedError = append(n.unreportedError, v.Text()...)
+		c.reportError()
+		c.unreportedError = append(c.unreportedError, v.Text()...)
 	}
 	return v
 }
 
-func (n *ScriptCalls) database() uint32 {
-	if n.Tx != nil {
-		return n.Tx.Database()
+func (c *ScriptCalls) database() uint32 {
+	if c.Tx != nil {
+		return c.Tx.Database()
 	}
-	return n.View.Database()
+	return c.View.Database()
 }
 
 // reportError reports the last error to the observer.
-func (n *ScriptCalls) reportError() {
-	if len(n.unreportedError) > 0 {
-		n.observer.Failed(n.unreportedError)
-		n.unreportedError = n.unreportedError[:0]
+func (c *ScriptCalls) reportError() {
+	if len(c.unreportedError) > 0 {
+		c.observer.Failed(c.unreportedError)
+		c.unreportedError = c.unreportedError[:0]
 	}
 }
 
 // reportReply is called with the script's reply. If a command's error became the reply, it is
 // counted as the reply and not reported again.
-func (n *ScriptCalls) reportReply(v resp.Value) {
-	if n.observer != nil && !(v.IsError() && bytes.HasPrefix(v.Text(), n.unreportedError)) {
-		n.reportError()
+func (c *ScriptCalls) reportReply(v resp.Value) {
+	if c.observer != nil && !(v.IsError() && bytes.HasPrefix(v.Text(), c.unreportedError)) {
+		c.reportError()
 	}
 }

@@ -60,8 +60,8 @@ type readTrackingCommands struct {
 }
 
 // Call records the keys of the command if it is a read, and runs it.
-func (o *readTrackingCommands) Call(argv [][]byte, p resp.Protocol) resp.Value {
-	n := o.scriptCalls
+func (c *readTrackingCommands) Call(argv [][]byte, p resp.Protocol) resp.Value {
+	n := c.scriptCalls
 	if spec, err := n.find(argv); err == nil && spec.ReadsOnly(argv) {
 		pos := 0
 		if n.Tx != nil {
@@ -70,9 +70,9 @@ func (o *readTrackingCommands) Call(argv [][]byte, p resp.Protocol) resp.Value {
 		var buf [8]int
 		for _, at := range spec.Keys.Positions(buf[:0], argv) {
 			if at < len(argv) {
-				o.reads.record(n.database(), argv[at], pos)
+				c.reads.record(n.database(), argv[at], pos)
 			}
 		}
 	}
-	return o.CommandRunner.Call(argv, p)
+	return c.CommandRunner.Call(argv, p)
 }

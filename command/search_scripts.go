@@ -37,13 +37,13 @@ func storeScript(c *WriteCall) (resp.Value, error) {
 func (s *Spec) isSearch() bool { return s.ACLCategories&acl.Search != 0 }
 
 // callSearch runs a search for a restricted user. Only its handler knows which keys it needs.
-func (j *aclCheckedCommands) callSearch(argv [][]byte, p resp.Protocol) resp.Value {
-	j.readCall.Caller = Caller{Rights: j.caller.Rights}
-	defer func() { j.readCall.Caller = Caller{} }()
-	v := j.ScriptCalls.Call(argv, p)
-	for _, denial := range j.readCall.Denials {
-		if denial.FromScript = true; len(j.caller.Denials) < denialsMax {
-			j.caller.Denials = append(j.caller.Denials, denial)
+func (c *aclCheckedCommands) callSearch(argv [][]byte, p resp.Protocol) resp.Value {
+	c.readCall.Caller = Caller{Rights: c.caller.Rights}
+	defer func() { c.readCall.Caller = Caller{} }()
+	v := c.ScriptCalls.Call(argv, p)
+	for _, denial := range c.readCall.Denials {
+		if denial.FromScript = true; len(c.caller.Denials) < denialsMax {
+			c.caller.Denials = append(c.caller.Denials, denial)
 		}
 	}
 	return v

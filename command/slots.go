@@ -67,8 +67,8 @@ func staysInSlot(pattern []byte, n int) bool {
 
 // admitSlot refuses a script's command unless its keys are served by this shard and are in the same
 // slot as the script's earlier keys.
-func (n *ScriptCalls) admitSlot(t *slot.Table, spec *Spec, argv [][]byte) error {
-	of, err := spec.SlotInShard(t, argv, n.usedSlotPlusOne-1)
+func (c *ScriptCalls) admitSlot(t *slot.Table, spec *Spec, argv [][]byte) error {
+	of, err := spec.SlotInShard(t, argv, c.usedSlotPlusOne-1)
 	switch {
 	case err == ErrCrossSlot:
 		return errNestedSlots
@@ -77,13 +77,13 @@ func (n *ScriptCalls) admitSlot(t *slot.Table, spec *Spec, argv [][]byte) error 
 	case of != slot.None && !t.Serves(of):
 		return errNestedForeign
 	}
-	n.usedSlotPlusOne = of + 1
+	c.usedSlotPlusOne = of + 1
 	return nil
 }
 
-func (n *ScriptCalls) slots() *slot.Table {
-	if n.Tx != nil {
-		return n.Tx.Slots()
+func (c *ScriptCalls) slots() *slot.Table {
+	if c.Tx != nil {
+		return c.Tx.Slots()
 	}
-	return n.View.Slots()
+	return c.View.Slots()
 }

@@ -336,13 +336,13 @@ func xReadGroup(c *WriteCall) (resp.Value, error) {
 }
 
 // find looks up the stream and the group, and reads the id.
-func (p *streamGroupRead) find(c *WriteCall, r *streamReadArgs, key, id []byte) (err error) {
-	if p.stream, err = c.readStream(key); err != nil {
+func (s *streamGroupRead) find(c *WriteCall, r *streamReadArgs, key, id []byte) (err error) {
+	if s.stream, err = c.readStream(key); err != nil {
 		return err
 	}
 	known := false
-	if p.stream.Exists() {
-		content := p.stream.Content()
+	if s.stream.Exists() {
+		content := s.stream.Content()
 		_, known = content.Group(r.group)
 	}
 	if !known {
@@ -350,7 +350,7 @@ func (p *streamGroupRead) find(c *WriteCall, r *streamReadArgs, key, id []byte) 
 	}
 	switch string(id) {
 	case ">":
-		p.readsNewEntries = true
+		s.readsNewEntries = true
 		return nil
 	case "$":
 		return errLastInGroup
@@ -360,22 +360,22 @@ func (p *streamGroupRead) find(c *WriteCall, r *streamReadArgs, key, id []byte) 
 		return err
 	}
 	from, ok := after.Next()
-	p.firstPendingID, p.readsNewEntries = from, !ok // Redis treats the largest possible ID as ">"
+	s.firstPendingID, s.readsNewEntries = from, !ok // Redis treats the largest possible ID as ">"
 	return nil
 }
 
 // read returns a stream's entries for the consumer. some is false if the reply leaves the stream
 // out.
-func (p *streamGroupRead) read(c *WriteCall, r *streamReadArgs, key []byte) (v resp.Value, some bool) {
+func (s *streamGroupRead) read(c *WriteCall, r *streamReadArgs, key []byte) (v resp.Value, some bool) {
 	var reply resp.Reply
 	reply.Reset(c.Proto)
 	asRedis74 := c.Tx.Since(keyspace.SemanticsOfRelease5) // every call counts as seen, but only a new pending entry as active
-	if !p.readsNewEntries {
-		c.touchConsumer(&p.stream, key, r.group, r.consumer, !asRedis74)
-		p.readPending(c, r, &reply)
+	if !s.readsNewEntries {
+		c.touchConsumer(&s.stream, key, r.group, r.consumer, !asRedis74)
+		s.readPending(c, r, &reply)
 		return reply.Value(), true
 	}
-	content := p.stream.Content()
+	content := s.stream.Content()
 	g, _ := content.Group(r.group)
 	g.Name = r.group
 	var idle []keyspace.PendingEntry
@@ -385,7 +385,7 @@ func (p *streamGroupRead) read(c *WriteCall, r *streamReadArgs, key []byte) (v r
 	first, n := content.After(g.LastDeliveredID)
 	if n = min(n, r.count-len(idle)); n+len(idle) == 0 {
 		if asRedis74 && content.MustRecordPoll(r.group, r.consumer, c.Tx.Now()) {
-			c.touchConsumer(&p.stream, key, r.group, r.consumer, false)
+			c.touchConsumer(&s.stream, key, r.group, r.consumer, false)
 		}
 		return resp.None, false
 	}
@@ -404,22 +404,22 @@ func (p *streamGroupRead) read(c *WriteCall, r *streamReadArgs, key []byte) (v r
 			}
 		})
 	}
-	c.touchConsumer(&p.stream, key, r.group, r.consumer, !asRedis74 || !r.noAck || len(idle) > 0)
+	c.touchConsumer(&s.stream, key, r.group, r.consumer, !asRedis74 || !r.noAck || len(idle) > 0)
 	if len(idle) > 0 {
-		c.claimIdle(&p.stream, r, idle)
+		c.claimIdle(&s.stream, r, idle)
 	}
 	if n > 0 {
-		p.stream.Deliver(g, r.consumer, ids, !r.noAck)
+		s.stream.Deliver(g, r.consumer, ids, !r.noAck)
 	}
 	return reply.Value(), true
 }
 
 // readPending returns the entries that the consumer has not acknowledged. For those that the stream
 // still has, this counts as another delivery.
-func (p *streamGroupRead) readPending(c *WriteCall, r *streamReadArgs, reply *resp.Reply) {
-	content := p.stream.Content()
+func (s *streamGroupRead) readPending(c *WriteCall, r *streamReadArgs, reply *resp.Reply) {
+	content := s.stream.Content()
 	var list []keyspace.PendingEntry
-	content.Pending(r.group, p.firstPendingID, keyspace.StreamIDMax(), func(q *keyspace.PendingEntry) bool {
+	content.Pending(r.group, s.firstPendingID, keyspace.StreamIDMax(), func(q *keyspace.PendingEntry) bool {
 		if string(q.Consumer) == string(r.consumer) {
 			list = append(list, *q)
 		}
@@ -440,7 +440,7 @@ func (p *streamGroupRead) readPending(c *WriteCall, r *streamReadArgs, reply *re
 		putID(reply, q.ID)
 		reply.Put(resp.NullArray())
 	}
-	e := p.stream.EditPending(r.group)
+	e := s.stream.EditPending(r.group)
 	for _, q := range redelivered {
 		e.Put(q)
 	}

@@ -48,23 +48,23 @@ func newBench(tb testing.TB, line string) *bench {
 }
 
 // once is one request: a transaction of its own for a write.
-func (m *bench) once() {
+func (b *bench) once() {
 	var reply resp.Value
 	var err error
-	if m.spec.ReadsOnly(m.argv) {
-		m.view = m.space.View(0, 1, 1, false)
-		m.read.Reset(m.argv, &m.view, resp.RESP2)
-		reply, err = m.spec.Read(&m.read)
+	if b.spec.ReadsOnly(b.argv) {
+		b.view = b.space.View(0, 1, 1, false)
+		b.read.Reset(b.argv, &b.view, resp.RESP2)
+		reply, err = b.spec.Read(&b.read)
 	} else {
-		tx := m.space.Begin(m.batch, 1, 1)
-		m.write.Reset(m.argv, tx, resp.RESP2)
-		reply, err = m.spec.Write(&m.write)
+		tx := b.space.Begin(b.batch, 1, 1)
+		b.write.Reset(b.argv, tx, resp.RESP2)
+		reply, err = b.spec.Write(&b.write)
 		defer tx.Commit()
 	}
 	if err != nil {
 		panic(err)
 	}
-	m.buf = reply.Append(m.buf[:0], resp.RESP2)
+	b.buf = reply.Append(b.buf[:0], resp.RESP2)
 }
 
 // hotLines returns the commands that are measured; the first ones must not allocate.

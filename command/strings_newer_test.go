@@ -8,16 +8,16 @@ import (
 )
 
 // pushList makes key a list.
-func (s *fixture) pushList(key string) {
-	b := s.store.Begin()
-	s.store.Lock()
-	tx := s.space.Begin(b, s.now, 0)
+func (f *fixture) pushList(key string) {
+	b := f.store.Begin()
+	f.store.Lock()
+	tx := f.space.Begin(b, f.now, 0)
 	list := tx.NewList([]byte(key))
 	list.Push(keyspace.Right, []byte("item"))
 	tx.Commit()
-	s.store.Unlock()
-	if err := b.Commit(s.store.Applied() + 1); err != nil {
-		s.t.Fatal(err)
+	f.store.Unlock()
+	if err := b.Commit(f.store.Applied() + 1); err != nil {
+		f.t.Fatal(err)
 	}
 }
 

@@ -88,12 +88,12 @@ func (e *expiryArg) mode() ttlMode {
 	return ttlPX
 }
 
-// choose sets l, unless another kind was chosen before.
-func (l *ttlMode) choose(to ttlMode) bool {
-	if *l != 0 && *l != to {
+// choose sets m, unless another kind was chosen before.
+func (m *ttlMode) choose(to ttlMode) bool {
+	if *m != 0 && *m != to {
 		return false
 	}
-	*l = to
+	*m = to
 	return true
 }
 

@@ -9,16 +9,16 @@ import (
 )
 
 // putList makes key a list without a list command.
-func (s *fixture) putList(key string) {
-	b := s.store.Begin()
-	s.store.Lock()
-	tx := s.space.Begin(b, s.now, 0)
+func (f *fixture) putList(key string) {
+	b := f.store.Begin()
+	f.store.Lock()
+	tx := f.space.Begin(b, f.now, 0)
 	l := tx.NewList([]byte(key))
 	l.Push(keyspace.Right, []byte("x"))
 	tx.Commit()
-	s.store.Unlock()
-	if err := b.Commit(s.store.Applied() + 1); err != nil {
-		s.t.Fatal(err)
+	f.store.Unlock()
+	if err := b.Commit(f.store.Applied() + 1); err != nil {
+		f.t.Fatal(err)
 	}
 }
 

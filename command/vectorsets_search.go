@@ -83,18 +83,18 @@ func memberVector(s *keyspace.VectorSetReader, rank int) []float32 {
 	return s.Format.Vector(m)
 }
 
-func (q *similarArgs) parseOptions(a args, i int) (err error) {
+func (s *similarArgs) parseOptions(a args, i int) (err error) {
 	for ; i < len(a) && err == nil; i++ {
 		switch {
 		case a.Is(i, "WITHSCORES"):
-			q.withScores = true
+			s.withScores = true
 		case a.Is(i, "WITHATTRIBS"):
-			q.withAttributes = true
+			s.withAttributes = true
 		case a.Is(i, "TRUTH"), a.Is(i, "NOTHREAD"):
 		case i+1 == len(a):
 			err = errSimilarSyntax
 		default:
-			err = q.parseOptionWithValue(a, i)
+			err = s.parseOptionWithValue(a, i)
 			i++
 		}
 	}
@@ -103,16 +103,16 @@ func (q *similarArgs) parseOptions(a args, i int) (err error) {
 
 const errSimilarSyntax Error = "ERR syntax error in VSIM command"
 
-func (q *similarArgs) parseOptionWithValue(a args, i int) (err error) {
+func (s *similarArgs) parseOptionWithValue(a args, i int) (err error) {
 	var ok bool
 	switch {
 	case a.Is(i, "COUNT"):
-		if q.Count, ok = a.intWithin(i+1, 1, math.MaxInt); !ok {
+		if s.Count, ok = a.intWithin(i+1, 1, math.MaxInt); !ok {
 			err = Error("ERR invalid COUNT")
 		}
 	case a.Is(i, "EPSILON"):
 		epsilon, ok := parseFloat(a[i+1])
-		if q.DistanceMax = vectorDistanceMax * float32(min(epsilon, 1)); !ok || epsilon <= 0 {
+		if s.DistanceMax = vectorDistanceMax * float32(min(epsilon, 1)); !ok || epsilon <= 0 {
 			err = Error("ERR invalid EPSILON")
 		}
 	case a.Is(i, "EF"):
@@ -125,7 +125,7 @@ func (q *similarArgs) parseOptionWithValue(a args, i int) (err error) {
 		}
 	case a.Is(i, "FILTER"):
 		var syntax *vectorset.SyntaxError
-		if q.Filter, err = vectorset.ParseFilter(a[i+1]); errors.As(err, &syntax) {
+		if s.Filter, err = vectorset.ParseFilter(a[i+1]); errors.As(err, &syntax) {
 			err = Error("ERR syntax error in FILTER expression near: " + string(a[i+1][syntax.Offset:]))
 		}
 	default:

@@ -216,11 +216,11 @@ func (w *Writer) NotifyOnRelease(client uint64, wake func()) bool {
 }
 
 // wakeWaiters makes the waiting clients check again.
-func (r *memoryAdmission) wakeWaiters() {
-	r.mu.Lock()
-	waiting := r.wakeByClientID
-	r.wakeByClientID = nil
-	r.mu.Unlock()
+func (a *memoryAdmission) wakeWaiters() {
+	a.mu.Lock()
+	waiting := a.wakeByClientID
+	a.wakeByClientID = nil
+	a.mu.Unlock()
 	for _, wake := range waiting {
 		wake()
 	}
@@ -243,15 +243,15 @@ func (w *Writer) Reserve(c *MemoryReservation, growth int64) *MemoryReservation 
 
 // release releases a reservation and wakes the waiting clients. It is called when the outcome of
 // the reservation's writes is known.
-func (r *memoryAdmission) release(c *MemoryReservation) {
-	r.mu.Lock()
-	r.evictor.Release(c.evictedKeys)
-	r.evictingBytes -= c.evictedBytes
-	r.inFlightBytes.Add(-c.reservedBytes)
-	r.openReservations.Add(-1)
-	r.evictionExhausted.Store(false)
-	r.mu.Unlock()
-	r.wakeWaiters()
+func (a *memoryAdmission) release(c *MemoryReservation) {
+	a.mu.Lock()
+	a.evictor.Release(c.evictedKeys)
+	a.evictingBytes -= c.evictedBytes
+	a.inFlightBytes.Add(-c.reservedBytes)
+	a.openReservations.Add(-1)
+	a.evictionExhausted.Store(false)
+	a.mu.Unlock()
+	a.wakeWaiters()
 	if c.onRelease != nil {
 		c.onRelease()
 	}
@@ -263,27 +263,27 @@ type EvictionRequests struct {
 	requestCount    int // requests in encodedRequests
 }
 
-func (f *EvictionRequests) add(db uint32, args [][]byte) {
-	f.encodedRequests = sm.AppendCommand(f.encodedRequests, db, args)
-	f.requestCount++
+func (r *EvictionRequests) add(db uint32, args [][]byte) {
+	r.encodedRequests = sm.AppendCommand(r.encodedRequests, db, args)
+	r.requestCount++
 }
 
-func (f *EvictionRequests) addCompaction(rev uint64) {
-	f.add(0, [][]byte{[]byte("COMPACT"), strconv.AppendUint(nil, rev, 10)})
+func (r *EvictionRequests) addCompaction(rev uint64) {
+	r.add(0, [][]byte{[]byte("COMPACT"), strconv.AppendUint(nil, rev, 10)})
 }
 
 // addTo adds the requests to a batch. Their ops have no owner, so their replies are dropped.
-func (f *EvictionRequests) addTo(batch *Batch) {
-	batch.EncodedRequests = append(batch.EncodedRequests, f.encodedRequests...)
-	batch.RequestCount += f.requestCount
-	for range f.requestCount {
+func (r *EvictionRequests) addTo(batch *Batch) {
+	batch.EncodedRequests = append(batch.EncodedRequests, r.encodedRequests...)
+	batch.RequestCount += r.requestCount
+	for range r.requestCount {
 		batch.LocalState.Ops = append(batch.LocalState.Ops, sm.LocalOp{Kind: sm.OpRequest, Proto: resp.RESP2})
 	}
 }
 
-// addTo adds an op to the batch that releases c when the outcome of the batch is known.
-func (c *MemoryReservation) addTo(batch *Batch) {
-	batch.LocalState.Ops = append(batch.LocalState.Ops, sm.LocalOp{Kind: sm.OpReply, ReplyReceiver: c, Proto: resp.RESP2})
+// addTo adds an op to the batch that releases r when the outcome of the batch is known.
+func (r *MemoryReservation) addTo(batch *Batch) {
+	batch.LocalState.Ops = append(batch.LocalState.Ops, sm.LocalOp{Kind: sm.OpReply, ReplyReceiver: r, Proto: resp.RESP2})
 }
 
 // PlanEvictions returns the requests that free memory for a reservation: they evict keys and free
@@ -383,12 +383,12 @@ func extraVersionsToFree(garbage, excess, written int64) int {
 
 // addVictims adds the requests that evict the victims. Each request names keys of one database, in
 // the order in which they were chosen.
-func (f *EvictionRequests) addVictims(victims []keyspace.EvictionVictim) {
+func (r *EvictionRequests) addVictims(victims []keyspace.EvictionVictim) {
 	byDB := map[uint32][][]byte{}
 	var order []uint32
 	flush := func(db uint32) {
 		if args := byDB[db]; len(args) > 1 {
-			f.add(db, args)
+			r.add(db, args)
 		}
 		byDB[db] = [][]byte{[]byte(command.EvictKeys)}
 	}

@@ -65,10 +65,10 @@ type txnFootprint struct {
 	rangeCount, serializableRanges int // number of Ranges, and how many of them allow stale reads
 }
 
-func (r *txnFootprint) add(o txnFootprint) {
-	r.putKeys, r.deletedSpans = append(r.putKeys, o.putKeys...), append(r.deletedSpans, o.deletedSpans...)
-	r.rangeCount, r.serializableRanges = r.rangeCount+o.rangeCount, r.serializableRanges+o.serializableRanges
-	r.usesLease = r.usesLease || o.usesLease
+func (f *txnFootprint) add(o txnFootprint) {
+	f.putKeys, f.deletedSpans = append(f.putKeys, o.putKeys...), append(f.deletedSpans, o.deletedSpans...)
+	f.rangeCount, f.serializableRanges = f.rangeCount+o.rangeCount, f.serializableRanges+o.serializableRanges
+	f.usesLease = f.usesLease || o.usesLease
 }
 
 // checkTxn allows txnOpsMax compares, and the same number of operations in each branch. The limit
@@ -129,8 +129,8 @@ func (c *caller) checkBranch(ops []*pb.RequestOp, opsMax int) (all txnFootprint,
 // mergeNested adds the footprints of nested Txns to that of a branch's own operations. It rejects a
 // key that one operation puts and another puts or deletes. Like etcd, it ignores open-ended
 // deletions, and deletions in a nested Txn that comes after the nested Txn with the put.
-func (r *txnFootprint) mergeNested(inner []txnFootprint) error {
-	puts, deletes := int64(len(r.putKeys)), int64(len(r.deletedSpans))
+func (f *txnFootprint) mergeNested(inner []txnFootprint) error {
+	puts, deletes := int64(len(f.putKeys)), int64(len(f.deletedSpans))
 	for _, o := range inner {
 		puts, deletes = puts+int64(len(o.putKeys)), deletes+int64(len(o.deletedSpans))
 	}
@@ -139,11 +139,11 @@ func (r *txnFootprint) mergeNested(inner []txnFootprint) error {
 	}
 	put := map[string]bool{}
 	clashes := func(key []byte) bool {
-		return put[string(key)] || slices.ContainsFunc(r.deletedSpans, func(s keyspace.KeySpan) bool {
+		return put[string(key)] || slices.ContainsFunc(f.deletedSpans, func(s keyspace.KeySpan) bool {
 			return (s.SingleKey || len(s.To) > 0) && s.Has(key)
 		})
 	}
-	own := r.putKeys
+	own := f.putKeys
 	for _, o := range inner {
 		if slices.ContainsFunc(o.putKeys, clashes) {
 			return rpctypes.ErrGRPCDuplicateKey
@@ -151,7 +151,7 @@ func (r *txnFootprint) mergeNested(inner []txnFootprint) error {
 		for _, key := range o.putKeys {
 			put[string(key)] = true
 		}
-		r.add(o)
+		f.add(o)
 	}
 	for _, key := range own {
 		if clashes(key) {

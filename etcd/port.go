@@ -243,26 +243,26 @@ func newConnListener(addr net.Addr) *connListener {
 	return &connListener{addr: addr, conns: make(chan net.Conn), done: make(chan struct{})}
 }
 
-func (h *connListener) enqueue(c net.Conn) {
+func (l *connListener) enqueue(c net.Conn) {
 	select {
-	case h.conns <- c:
-	case <-h.done:
+	case l.conns <- c:
+	case <-l.done:
 		c.Close()
 	}
 }
 
-func (h *connListener) Accept() (net.Conn, error) {
+func (l *connListener) Accept() (net.Conn, error) {
 	select {
-	case c := <-h.conns:
+	case c := <-l.conns:
 		return c, nil
-	case <-h.done:
+	case <-l.done:
 		return nil, net.ErrClosed
 	}
 }
 
-func (h *connListener) Addr() net.Addr { return h.addr }
+func (l *connListener) Addr() net.Addr { return l.addr }
 
-func (h *connListener) Close() error {
-	h.once.Do(func() { close(h.done) })
+func (l *connListener) Close() error {
+	l.once.Do(func() { close(l.done) })
 	return nil
 }

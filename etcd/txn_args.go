@@ -54,77 +54,77 @@ type commandArgs [][]byte
 
 func newTxn() commandArgs { return make(commandArgs, 0, 8).add(command.EtcdTxn) }
 
-func (w commandArgs) add(word string) commandArgs { return append(w, []byte(word)) }
+func (a commandArgs) add(word string) commandArgs { return append(a, []byte(word)) }
 
-func (w commandArgs) addIf(condition bool, word string) commandArgs {
+func (a commandArgs) addIf(condition bool, word string) commandArgs {
 	if condition {
-		return w.add(word)
+		return a.add(word)
 	}
-	return w
+	return a
 }
 
-func (w commandArgs) addInt(n int64) commandArgs { return append(w, strconv.AppendInt(nil, n, 10)) }
+func (a commandArgs) addInt(n int64) commandArgs { return append(a, strconv.AppendInt(nil, n, 10)) }
 
-func (w commandArgs) span(one, many string, s keyspace.KeySpan) commandArgs {
+func (a commandArgs) span(one, many string, s keyspace.KeySpan) commandArgs {
 	if s.SingleKey {
-		return append(w.add(one), s.From)
+		return append(a.add(one), s.From)
 	}
-	return append(w.add(many), s.From, s.To)
+	return append(a.add(many), s.From, s.To)
 }
 
-func (w commandArgs) txn(q *pb.TxnRequest) commandArgs {
+func (a commandArgs) txn(q *pb.TxnRequest) commandArgs {
 	for _, compare := range q.Compare {
 		c := compareOf(compare)
-		if w = w.span("IF", "IFRANGE", c.Span).add(string(c.Field)).add(string(c.Relation)); c.Field == txn.Value {
-			w = append(w, c.ValueOperand)
+		if a = a.span("IF", "IFRANGE", c.Span).add(string(c.Field)).add(string(c.Relation)); c.Field == txn.Value {
+			a = append(a, c.ValueOperand)
 		} else {
-			w = w.addInt(c.NumberOperand)
+			a = a.addInt(c.NumberOperand)
 		}
 	}
-	return w.branch("THEN", q.Success).branch("ELSE", q.Failure)
+	return a.branch("THEN", q.Success).branch("ELSE", q.Failure)
 }
 
-func (w commandArgs) branch(name string, ops []*pb.RequestOp) commandArgs {
-	w = w.addIf(len(ops) > 0, name)
+func (a commandArgs) branch(name string, ops []*pb.RequestOp) commandArgs {
+	a = a.addIf(len(ops) > 0, name)
 	for _, op := range ops {
 		switch op := op.Request.(type) {
 		case *pb.RequestOp_RequestRange:
-			w = w.rangeOf(op.RequestRange)
+			a = a.rangeOf(op.RequestRange)
 		case *pb.RequestOp_RequestPut:
-			w = w.put(op.RequestPut)
+			a = a.put(op.RequestPut)
 		case *pb.RequestOp_RequestDeleteRange:
-			w = w.delete(op.RequestDeleteRange)
+			a = a.delete(op.RequestDeleteRange)
 		case *pb.RequestOp_RequestTxn:
-			w = w.add("TXN").txn(op.RequestTxn).add("END")
+			a = a.add("TXN").txn(op.RequestTxn).add("END")
 		}
 	}
-	return w
+	return a
 }
 
-func (w commandArgs) put(q *pb.PutRequest) commandArgs {
-	if w = append(w.add("SET"), q.Key, q.Value); q.Lease != 0 {
-		w = w.add("LEASE").addInt(q.Lease)
+func (a commandArgs) put(q *pb.PutRequest) commandArgs {
+	if a = append(a.add("SET"), q.Key, q.Value); q.Lease != 0 {
+		a = a.add("LEASE").addInt(q.Lease)
 	}
-	return w.addIf(q.IgnoreValue, "KEEPVALUE").addIf(q.IgnoreLease, "KEEPTTL").addIf(q.PrevKv, "PREV")
+	return a.addIf(q.IgnoreValue, "KEEPVALUE").addIf(q.IgnoreLease, "KEEPTTL").addIf(q.PrevKv, "PREV")
 }
 
-func (w commandArgs) delete(q *pb.DeleteRangeRequest) commandArgs {
-	return w.span("DEL", "DELRANGE", spanOf(q.Key, q.RangeEnd)).addIf(q.PrevKv, "PREV")
+func (a commandArgs) delete(q *pb.DeleteRangeRequest) commandArgs {
+	return a.span("DEL", "DELRANGE", spanOf(q.Key, q.RangeEnd)).addIf(q.PrevKv, "PREV")
 }
 
 // rangeOf asks for the needed keys, and for the total count if those may not be all. For an earlier
 // revision it only asks whether that revision is retained: apply cannot read history from its own
 // batch, so the keys are read afterwards.
-func (w commandArgs) rangeOf(q *pb.RangeRequest) commandArgs {
+func (a commandArgs) rangeOf(q *pb.RangeRequest) commandArgs {
 	if q.Revision > 0 {
-		return w.add("KEPT").addInt(q.Revision)
+		return a.add("KEPT").addInt(q.Revision)
 	}
 	s := spanOf(q.Key, q.RangeEnd)
-	w = w.span("GET", "RANGE", s).addIf(q.CountOnly || !needsValues(q), "NOVALUES")
+	a = a.span("GET", "RANGE", s).addIf(q.CountOnly || !needsValues(q), "NOVALUES")
 	if needsCount(q) {
-		w = append(w.add("LIMIT").addInt(max(keysNeeded(q), 1)).add("COUNT"), s.From, s.To)
+		a = append(a.add("LIMIT").addInt(max(keysNeeded(q), 1)).add("COUNT"), s.From, s.To)
 	}
-	return w
+	return a
 }
 
 func needsCount(q *pb.RangeRequest) bool { return len(q.RangeEnd) > 0 && keysNeeded(q) < math.MaxInt64 }
@@ -147,26 +147,26 @@ type historyRange struct {
 }
 
 // readInt reads a line, and returns the integer or the length in it.
-func (a *replyReader) readInt() int64 {
-	end := bytes.IndexByte(a.unparsed, '\r')
-	n, _ := keyspace.ParseInt(a.unparsed[1:end]) // 0 for OK
-	a.unparsed = a.unparsed[end+2:]
+func (rr *replyReader) readInt() int64 {
+	end := bytes.IndexByte(rr.unparsed, '\r')
+	n, _ := keyspace.ParseInt(rr.unparsed[1:end]) // 0 for OK
+	rr.unparsed = rr.unparsed[end+2:]
 	return n
 }
 
-func (a *replyReader) bulk() (b []byte) {
-	if n := a.readInt(); n >= 0 {
-		b, a.unparsed = a.unparsed[:n:n], a.unparsed[n+2:]
+func (rr *replyReader) bulk() (b []byte) {
+	if n := rr.readInt(); n >= 0 {
+		b, rr.unparsed = rr.unparsed[:n:n], rr.unparsed[n+2:]
 	}
 	return b
 }
 
-func (a *replyReader) entries() []*mvccpb.KeyValue {
-	list := make([]*mvccpb.KeyValue, a.readInt())
+func (rr *replyReader) entries() []*mvccpb.KeyValue {
+	list := make([]*mvccpb.KeyValue, rr.readInt())
 	for i := range list {
-		a.readInt()
+		rr.readInt()
 		list[i] = &mvccpb.KeyValue{
-			Key: a.bulk(), Value: a.bulk(), CreateRevision: a.readInt(), ModRevision: a.readInt(), Version: a.readInt(), Lease: a.readInt(),
+			Key: rr.bulk(), Value: rr.bulk(), CreateRevision: rr.readInt(), ModRevision: rr.readInt(), Version: rr.readInt(), Lease: rr.readInt(),
 		}
 	}
 	return list
@@ -174,17 +174,17 @@ func (a *replyReader) entries() []*mvccpb.KeyValue {
 
 // begin reads the reply of a transaction up to its first operation, and reports whether the
 // comparisons succeeded.
-func (a *replyReader) begin() bool {
-	_, succeeded, _ := a.readInt(), a.readInt(), a.readInt()
+func (rr *replyReader) begin() bool {
+	_, succeeded, _ := rr.readInt(), rr.readInt(), rr.readInt()
 	return succeeded == 1
 }
 
 // end reads the revision at the end of the reply, and sets each operation's header to the newest
 // revision after that operation.
-func (a *replyReader) end() uint64 {
-	rev := a.readInt()
-	for i, h := range a.headers {
-		if h.Revision = rev; a.sawChange && i < a.opsBeforeChange {
+func (rr *replyReader) end() uint64 {
+	rev := rr.readInt()
+	for i, h := range rr.headers {
+		if h.Revision = rev; rr.sawChange && i < rr.opsBeforeChange {
 			h.Revision--
 		}
 	}
@@ -192,67 +192,67 @@ func (a *replyReader) end() uint64 {
 }
 
 // header returns the header for an operation of a Txn.
-func (a *replyReader) header(changes bool) *pb.ResponseHeader {
-	if a.sawChange = a.sawChange || changes; !a.sawChange {
-		a.opsBeforeChange++
+func (rr *replyReader) header(changes bool) *pb.ResponseHeader {
+	if rr.sawChange = rr.sawChange || changes; !rr.sawChange {
+		rr.opsBeforeChange++
 	}
-	a.headers = append(a.headers, &pb.ResponseHeader{})
-	return a.headers[len(a.headers)-1]
+	rr.headers = append(rr.headers, &pb.ResponseHeader{})
+	return rr.headers[len(rr.headers)-1]
 }
 
 // txn reads the reply of a transaction up to its revision.
-func (a *replyReader) txn(q *pb.TxnRequest) *pb.TxnResponse {
-	reply := &pb.TxnResponse{Succeeded: a.begin()}
+func (rr *replyReader) txn(q *pb.TxnRequest) *pb.TxnResponse {
+	reply := &pb.TxnResponse{Succeeded: rr.begin()}
 	for _, op := range branchOf(q, reply.Succeeded) {
 		out := &pb.ResponseOp{}
 		switch op := op.Request.(type) {
 		case *pb.RequestOp_RequestRange:
-			r := a.rangeOf(op.RequestRange)
-			r.Header, out.Response = a.header(false), &pb.ResponseOp_ResponseRange{ResponseRange: r}
+			r := rr.rangeOf(op.RequestRange)
+			r.Header, out.Response = rr.header(false), &pb.ResponseOp_ResponseRange{ResponseRange: r}
 		case *pb.RequestOp_RequestPut:
-			r := a.put(op.RequestPut)
-			r.Header, out.Response = a.header(true), &pb.ResponseOp_ResponsePut{ResponsePut: r}
+			r := rr.put(op.RequestPut)
+			r.Header, out.Response = rr.header(true), &pb.ResponseOp_ResponsePut{ResponsePut: r}
 		case *pb.RequestOp_RequestDeleteRange:
-			r := a.delete(op.RequestDeleteRange)
-			r.Header, out.Response = a.header(r.Deleted > 0), &pb.ResponseOp_ResponseDeleteRange{ResponseDeleteRange: r}
+			r := rr.delete(op.RequestDeleteRange)
+			r.Header, out.Response = rr.header(r.Deleted > 0), &pb.ResponseOp_ResponseDeleteRange{ResponseDeleteRange: r}
 		case *pb.RequestOp_RequestTxn:
-			r := a.txn(op.RequestTxn)
-			a.readInt()
-			r.Header, out.Response = a.header(false), &pb.ResponseOp_ResponseTxn{ResponseTxn: r}
+			r := rr.txn(op.RequestTxn)
+			rr.readInt()
+			r.Header, out.Response = rr.header(false), &pb.ResponseOp_ResponseTxn{ResponseTxn: r}
 		}
 		reply.Responses = append(reply.Responses, out)
 	}
 	return reply
 }
 
-func (a *replyReader) put(q *pb.PutRequest) *pb.PutResponse {
+func (rr *replyReader) put(q *pb.PutRequest) *pb.PutResponse {
 	reply := &pb.PutResponse{}
 	if !q.PrevKv {
-		a.readInt()
-	} else if list := a.entries(); len(list) > 0 {
+		rr.readInt()
+	} else if list := rr.entries(); len(list) > 0 {
 		reply.PrevKv = list[0]
 	}
 	return reply
 }
 
-func (a *replyReader) delete(q *pb.DeleteRangeRequest) *pb.DeleteRangeResponse {
+func (rr *replyReader) delete(q *pb.DeleteRangeRequest) *pb.DeleteRangeResponse {
 	if !q.PrevKv {
-		return &pb.DeleteRangeResponse{Deleted: a.readInt()}
+		return &pb.DeleteRangeResponse{Deleted: rr.readInt()}
 	}
-	list := a.entries()
+	list := rr.entries()
 	return &pb.DeleteRangeResponse{Deleted: int64(len(list)), PrevKvs: list}
 }
 
-func (a *replyReader) rangeOf(q *pb.RangeRequest) *pb.RangeResponse {
+func (rr *replyReader) rangeOf(q *pb.RangeRequest) *pb.RangeResponse {
 	reply := &pb.RangeResponse{}
 	if q.Revision > 0 {
-		a.readInt()
-		a.historyRanges = append(a.historyRanges, historyRange{q, reply})
+		rr.readInt()
+		rr.historyRanges = append(rr.historyRanges, historyRange{q, reply})
 		return reply
 	}
-	reply.Kvs = a.entries()
+	reply.Kvs = rr.entries()
 	if reply.Count = int64(len(reply.Kvs)); needsCount(q) {
-		reply.Count = a.readInt()
+		reply.Count = rr.readInt()
 	}
 	if q.CountOnly {
 		reply.Kvs = nil

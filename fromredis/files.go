@@ -41,19 +41,19 @@ type fileImport struct {
 
 // Importing reports whether an import is pending or running. The node serves no clients until it
 // completes.
-func (n *Importer) Importing() bool { return n.fileImport.pending.Load() }
+func (i *Importer) Importing() bool { return i.fileImport.pending.Load() }
 
 // Find decides whether the node imports files of a redis-server. If so, it marks dir as incomplete
 // until the import completes. given is the path of the files; if it is empty, Find looks for them
 // in dir. hasData says that the node already has data or belongs to a group, in which case nothing
 // is imported.
-func (n *Importer) Find(dir, given string, hasData bool) error {
-	view := n.Conf.View()
+func (i *Importer) Find(dir, given string, hasData bool) error {
+	view := i.Conf.View()
 	primary := view.List("replicaof")
 	replicates := len(primary) == 2 && !hasData && view.String("join") == ""
 	if replicates {
 		address := net.JoinHostPort(primary[0], primary[1])
-		n.initialSourceAddress.Store(&address)
+		i.initialSourceAddress.Store(&address)
 	}
 	names := redisdir.FileNames{
 		RDBFile: view.String("dbfilename"), AppendFile: view.String("appendfilename"), AppendDir: view.String("appenddirname"),
@@ -61,15 +61,15 @@ func (n *Importer) Find(dir, given string, hasData bool) error {
 	}
 	shared := view.String("join") != "" || view.String("initial-cluster") != ""
 	why := "appendonly says so, as for redis-server"
-	if !n.Conf.Given("appendonly") { // redis-server may have got it on its command line, or by CONFIG SET
+	if !i.Conf.Given("appendonly") { // redis-server may have got it on its command line, or by CONFIG SET
 		names.AppendOnly = !hasData && !shared && !replicates && !redisdir.IsDumpNewer(dir, names)
 		why = "they are not newer; set appendonly to choose"
 	}
 	var source *redisdir.Source
 	var ignored []string
 	var err error
-	switch n.fileImport.hasExplicitPath = given != ""; {
-	case !n.fileImport.hasExplicitPath:
+	switch i.fileImport.hasExplicitPath = given != ""; {
+	case !i.fileImport.hasExplicitPath:
 		source, ignored, err = redisdir.Find(dir, names)
 	case hasData:
 		ignored = []string{given} // not opened: the file may have been deleted since the first start
@@ -96,16 +96,16 @@ func (n *Importer) Find(dir, given string, hasData bool) error {
 		} else if shared {
 			why = "this node is one of several; `redoubt import` brings them into the running cluster"
 		}
-		n.Log.Info("Ignoring the data files of redis-server", "files", strings.Join(ignored, " "), "because", why)
+		i.Log.Info("Ignoring the data files of redis-server", "files", strings.Join(ignored, " "), "because", why)
 		return nil
 	}
 	if len(ignored) > 0 {
-		n.Log.Warn("Importing only one of the data files of redis-server", "from", source.Path, "ignored", strings.Join(ignored, " "),
+		i.Log.Warn("Importing only one of the data files of redis-server", "from", source.Path, "ignored", strings.Join(ignored, " "),
 			"because", why)
 	}
-	source.CommandRenames = n.renames()
-	n.fileImport.source = source
-	n.fileImport.pending.Store(true)
+	source.CommandRenames = i.renames()
+	i.fileImport.source = source
+	i.fileImport.pending.Store(true)
 	return datadir.BeginImport(dir)
 }
 
@@ -128,12 +128,12 @@ func (e *ImportError) Error() string {
 func (e *ImportError) Unwrap() error { return e.err }
 
 // progress returns a function that logs the progress of reading, at most once per progressLogEvery.
-func (n *Importer) progress() func(redisdir.Report) {
+func (i *Importer) progress() func(redisdir.Report) {
 	lastLog := time.Now()
 	return func(r redisdir.Report) {
 		if time.Since(lastLog) >= progressLogEvery {
 			lastLog = time.Now()
-			n.Log.Info("Importing the data of redis-server", "MB", r.BytesRead>>20, "keys", r.KeyCount, "commands", r.CommandCount)
+			i.Log.Info("Importing the data of redis-server", "MB", r.BytesRead>>20, "keys", r.KeyCount, "commands", r.CommandCount)
 		}
 	}
 }
@@ -141,31 +141,31 @@ func (n *Importer) progress() func(redisdir.Report) {
 // Fill returns a function that writes the keys of the RDB file into the store of a new node. It
 // returns nil if there is nothing to import. The keys do not go through the log, because that takes
 // several times as long. The rest of the data goes through the log: see Import.
-func (n *Importer) Fill() func(*mvcc.Store) error {
-	source := n.fileImport.source
+func (i *Importer) Fill() func(*mvcc.Store) error {
+	source := i.fileImport.source
 	if source == nil {
 		return nil
 	}
 	return func(store *mvcc.Store) error {
-		n.Log.Info("Importing the data of redis-server", "from", source.Path)
-		n.fileImport.startedAt = time.Now()
-		now := n.Clock.WallClock().UnixMilli()
+		i.Log.Info("Importing the data of redis-server", "from", source.Path)
+		i.fileImport.startedAt = time.Now()
+		now := i.Clock.WallClock().UnixMilli()
 		err := keyspace.Fill(store, now, func(f *keyspace.RDBLoader) error {
-			view := n.Conf.View()
+			view := i.Conf.View()
 			for _, d := range conf.Directives() {
 				if d.Scope == conf.Cluster {
 					value, _ := view.Fallback(d.Name, view.Canonical(d.Name)) // Group.LoadDirectives logs the exact value
 					f.Configure(d.Name, value)
 				}
 			}
-			_, err := source.ReadKeys(now, n.progress(), redisdir.KeyReceiver{OnKey: f.Key, OnString: f.String})
+			_, err := source.ReadKeys(now, i.progress(), redisdir.KeyReceiver{OnKey: f.Key, OnString: f.String})
 			return err
 		})
 		if err == nil && source.HasAOF() {
 			err = sm.ReplicateFromFile(store, source.Path)
 		}
 		if err != nil {
-			return &ImportError{source.Path, n.fileImport.hasExplicitPath, err}
+			return &ImportError{source.Path, i.fileImport.hasExplicitPath, err}
 		}
 		return nil
 	}
@@ -174,40 +174,40 @@ func (n *Importer) Fill() func(*mvcc.Store) error {
 // Import sends the rest of the data through the log: the functions, and the commands that follow
 // the RDB file. Fill has already stored the keys. Import then calls persist, which makes all
 // imported data durable, and returns when the import is complete.
-func (n *Importer) Import(persist func() error) error {
-	source := n.fileImport.source
+func (i *Importer) Import(persist func() error) error {
+	source := i.fileImport.source
 	if source == nil {
 		return nil
 	}
-	n.fileImport.source = nil
-	proposer := newCommandProposer(n)
+	i.fileImport.source = nil
+	proposer := newCommandProposer(i)
 	proposer.includesPosition = source.HasAOF()
-	report, err := source.Read(n.Clock.Estimate(), n.progress(), proposer.send)
+	report, err := source.Read(i.Clock.Estimate(), i.progress(), proposer.send)
 	if err = errors.Join(err, proposer.wait()); err == nil && proposer.includesPosition {
-		err = n.control("END")
+		err = i.control("END")
 	}
 	if err != nil {
-		return &ImportError{source.Path, n.fileImport.hasExplicitPath, err}
+		return &ImportError{source.Path, i.fileImport.hasExplicitPath, err}
 	}
 	if report.TruncatedAt != "" {
-		n.Log.Warn("The append-only file ends in the middle of a command, which redis-server never acknowledged as durable",
+		i.Log.Warn("The append-only file ends in the middle of a command, which redis-server never acknowledged as durable",
 			"at", report.TruncatedAt)
 	}
-	n.warnOfIndexes(report.IndexNames)
+	i.warnOfIndexes(report.IndexNames)
 	if report.SkippedModuleKeys > 0 {
-		n.Log.Warn("Skipped values of module types that are not supported",
+		i.Log.Warn("Skipped values of module types that are not supported",
 			"keys", report.SkippedModuleKeys, "among them", strings.Join(printableNames(report.ModuleKeyNames), " "))
 	}
 	if err := persist(); err != nil {
 		return fmt.Errorf("the data of redis-server are not on disk: %w", err)
 	}
-	n.Log.Info("Imported the data of redis-server",
+	i.Log.Info("Imported the data of redis-server",
 		"from", source.Path, "keys", report.KeyCount-report.ExpiredKeys-report.SkippedModuleKeys,
 		"commands", report.CommandCount,
 		"functions", report.FunctionCount, "expired", report.ExpiredKeys,
-		"took", time.Since(n.fileImport.startedAt).Round(time.Millisecond))
-	n.fileImport.pending.Store(false)
-	return datadir.EndImport(n.Conf.String("dir"))
+		"took", time.Since(i.fileImport.startedAt).Round(time.Millisecond))
+	i.fileImport.pending.Store(false)
+	return datadir.EndImport(i.Conf.String("dir"))
 }
 
 func printableNames(names []string) []string {
@@ -235,51 +235,51 @@ func newCommandProposer(n *Importer) *commandProposer {
 
 // send proposes a command, and does not wait until it is applied. The returned error may belong to
 // an earlier command.
-func (i *commandProposer) send(c redisdir.Command) error {
+func (p *commandProposer) send(c redisdir.Command) error {
 	if redisdir.ChangesOnlyIndexes(c.Args) {
-		ops := i.importer.importIndexChange(c.Args)
+		ops := p.importer.importIndexChange(c.Args)
 		for _, op := range ops {
-			if err := i.propose(redisdir.Command{Args: op.Args}); err != nil {
+			if err := p.propose(redisdir.Command{Args: op.Args}); err != nil {
 				return err
 			}
 		}
-		return i.importer.reportSkippedIndexes(&i.inFlightLimiter, ops)
+		return p.importer.reportSkippedIndexes(&p.inFlightLimiter, ops)
 	}
-	if _, err := i.importer.checkCommand(c); err != nil {
+	if _, err := p.importer.checkCommand(c); err != nil {
 		return err
 	}
-	return i.propose(c)
+	return p.propose(c)
 }
 
-func (i *commandProposer) propose(c redisdir.Command) error {
+func (p *commandProposer) propose(c redisdir.Command) error {
 	size := sm.RequestSize(c.Args)
-	if err := i.acquire(size); err != nil {
+	if err := p.acquire(size); err != nil {
 		return err
 	}
-	if i.includesPosition {
-		i.commandsSent++
-		i.importer.proposeReplicated(size+requestOverhead, 1, i.commandsSent-1, i.commandsSent, 0,
+	if p.includesPosition {
+		p.commandsSent++
+		p.importer.proposeReplicated(size+requestOverhead, 1, p.commandsSent-1, p.commandsSent, 0,
 			[]sm.MultiCommand{{DB: uint32(c.DB), Args: c.Args}}, func(
 				reply []byte, failed bool,
 			) {
-				i.release(size, errorOf(reply, failed)) // the error already names the command
+				p.release(size, errorOf(reply, failed)) // the error already names the command
 			})
 		return nil
 	}
-	i.importer.SubmitCommand(sm.OriginImport, uint32(c.DB), c.Args, func(reply []byte, failed bool) {
+	p.importer.SubmitCommand(sm.OriginImport, uint32(c.DB), c.Args, func(reply []byte, failed bool) {
 		err := errorOf(reply, failed)
 		if err != nil && !failed {
 			err = fmt.Errorf("%.40q of the key %.100q: %w", c.Args[0], c.Args[min(1, len(c.Args)-1)], err)
 		}
-		i.release(size, err)
+		p.release(size, err)
 	})
 	return nil
 }
 
 // warnOfIndexes names the search indexes that an import or a full sync has left out.
-func (n *Importer) warnOfIndexes(names []string) {
+func (i *Importer) warnOfIndexes(names []string) {
 	if len(names) > 0 {
-		n.Log.Warn("Skipped the definitions of search indexes; create them again with FT.CREATE",
+		i.Log.Warn("Skipped the definitions of search indexes; create them again with FT.CREATE",
 			"indexes", strings.Join(printableNames(names), " "))
 	}
 }

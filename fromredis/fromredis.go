@@ -55,7 +55,7 @@ func New(o Options) *Importer { return &Importer{Options: o} }
 
 // SetMachine gives the Importer the node's state machine. It must be called before the machine
 // applies any entry.
-func (n *Importer) SetMachine(machine *sm.Machine) { n.machine = machine }
+func (i *Importer) SetMachine(machine *sm.Machine) { i.machine = machine }
 
 // errorOf returns the error of a request from the arguments of commit.ReplyCallback:
 // commit.ErrUndecided, the error reply, or nil.
@@ -72,9 +72,9 @@ func errorOf(reply []byte, failed bool) error {
 func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
 
 // submitAndWait proposes a command and waits for its reply.
-func (n *Importer) submitAndWait(args ...[]byte) (reply string, err error) {
+func (i *Importer) submitAndWait(args ...[]byte) (reply string, err error) {
 	done := make(chan struct{})
-	n.SubmitCommand("", 0, args, func(b []byte, failed bool) {
+	i.SubmitCommand("", 0, args, func(b []byte, failed bool) {
 		reply, err = string(b), errorOf(b, failed)
 		close(done)
 	})
@@ -84,12 +84,12 @@ func (n *Importer) submitAndWait(args ...[]byte) (reply string, err error) {
 
 // control proposes the internal command FOLLOW with args, and waits until it is applied. FOLLOW
 // changes the group's replication source and its progress.
-func (n *Importer) control(args ...string) error {
+func (i *Importer) control(args ...string) error {
 	request := [][]byte{[]byte(" FOLLOW")}
 	for _, a := range args {
 		request = append(request, []byte(a))
 	}
-	_, err := n.submitAndWait(request...)
+	_, err := i.submitAndWait(request...)
 	return err
 }
 
@@ -99,35 +99,35 @@ const requestOverhead = 64
 
 // proposeReplicated proposes the commands between two offsets of the replicated stream or file.
 // They are applied only if the state is exactly at from, and they advance it to to.
-func (n *Importer) proposeReplicated(size int, run, from, to uint64, db uint32, ops []sm.MultiCommand, done commit.ReplyCallback) {
-	n.ProposeRequest(size, func(batch []byte) []byte { return sm.AppendFromSource(batch, run, from, to, db, ops) }, done)
+func (i *Importer) proposeReplicated(size int, run, from, to uint64, db uint32, ops []sm.MultiCommand, done commit.ReplyCallback) {
+	i.ProposeRequest(size, func(batch []byte) []byte { return sm.AppendFromSource(batch, run, from, to, db, ops) }, done)
 }
 
 // checkCommand returns the specification of a command from a redis-server. It returns an error if
 // the command or its database does not exist here, if the command is not a write, or if a member
 // with an older version could not apply it.
-func (n *Importer) checkCommand(c redisdir.Command) (*command.Spec, error) {
-	spec := n.CommandTable.Lookup(c.Args[0])
+func (i *Importer) checkCommand(c redisdir.Command) (*command.Spec, error) {
+	spec := i.CommandTable.Lookup(c.Args[0])
 	if spec != nil && len(spec.Subcommands) > 0 && len(c.Args) > 1 {
 		spec = spec.Lookup(c.Args[1])
 	}
 	if spec == nil || spec.Write == nil || c.Args[0][0] == ' ' {
 		return spec, fmt.Errorf("the command %.40q does not exist here, or writes nothing", c.Args[0])
 	}
-	if !n.machine.InForce(c.Args) {
+	if !i.machine.InForce(c.Args) {
 		return spec, fmt.Errorf("the command %.40q needs a newer version on some members: finish the upgrade first", c.Args[0])
 	}
-	if c.DB < 0 || int64(c.DB) >= n.Conf.Int("databases") {
-		return spec, &keyspace.DatabaseError{DB: c.DB, DatabaseCount: n.Conf.Int("databases")}
+	if c.DB < 0 || int64(c.DB) >= i.Conf.Int("databases") {
+		return spec, &keyspace.DatabaseError{DB: c.DB, DatabaseCount: i.Conf.Int("databases")}
 	}
 	return spec, nil
 }
 
 // renames returns the rename-command directives. The node is expected to have the same ones as the
 // server that it replaces.
-func (n *Importer) renames() redisdir.CommandRenames {
+func (i *Importer) renames() redisdir.CommandRenames {
 	renames := redisdir.CommandRenames{}
-	for _, r := range n.Conf.Renames() {
+	for _, r := range i.Conf.Renames() {
 		renames.Add(r.From, r.To)
 	}
 	return renames
@@ -141,38 +141,38 @@ type inFlightLimiter struct {
 	err            error // the first error of a request
 }
 
-func (u *inFlightLimiter) initCond() { u.requestDecided.L = &u.mu }
+func (l *inFlightLimiter) initCond() { l.requestDecided.L = &l.mu }
 
 // acquire waits until a request of the given size may be proposed, or until an earlier request has
 // failed. It returns the error of that earlier request.
-func (u *inFlightLimiter) acquire(size int) error {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	for u.inFlightBytes > importBytesMax && u.err == nil {
-		u.requestDecided.Wait()
+func (l *inFlightLimiter) acquire(size int) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for l.inFlightBytes > importBytesMax && l.err == nil {
+		l.requestDecided.Wait()
 	}
-	u.inFlightBytes += size
-	return u.err
+	l.inFlightBytes += size
+	return l.err
 }
 
 // release records that a request is decided. It does not block.
-func (u *inFlightLimiter) release(size int, err error) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.inFlightBytes -= size
-	if u.err == nil {
-		u.err = err
+func (l *inFlightLimiter) release(size int, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.inFlightBytes -= size
+	if l.err == nil {
+		l.err = err
 	}
-	u.requestDecided.Signal()
+	l.requestDecided.Signal()
 }
 
 // wait returns nil when all requests are applied and durable. If a request fails, it returns the
 // first error without waiting for the others.
-func (u *inFlightLimiter) wait() error {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	for u.inFlightBytes > 0 && u.err == nil {
-		u.requestDecided.Wait()
+func (l *inFlightLimiter) wait() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for l.inFlightBytes > 0 && l.err == nil {
+		l.requestDecided.Wait()
 	}
-	return u.err
+	return l.err
 }

@@ -118,16 +118,16 @@ func (l *sourceLink) replicateFromGroup(ctx context.Context, source redisrepl.So
 
 // tryOtherMembers returns the error that closed the link. But if the configured member refused the
 // first request, as a member without a quorum does, it tries the other members first.
-func (g *redoubtSourceLink) tryOtherMembers(ctx context.Context, at *sm.ReplicationSource, err error) error {
-	if g.source.Address == g.configuredAddress && client.Refused(err) && g.importer.link.Load() != g.sourceLink {
-		return g.replicateFromOtherMember(ctx, g.source, at, g.result, err)
+func (l *redoubtSourceLink) tryOtherMembers(ctx context.Context, at *sm.ReplicationSource, err error) error {
+	if l.source.Address == l.configuredAddress && client.Refused(err) && l.importer.link.Load() != l.sourceLink {
+		return l.replicateFromOtherMember(ctx, l.source, at, l.result, err)
 	}
 	return err
 }
 
 // fetchPages sends the next request and returns the response, if this group can use it.
-func (g *redoubtSourceLink) fetchPages() (a *pagesResponse, pieces []client.Reply, err error) {
-	r, err := g.conn.Do(g.source.IdleTimeout, "RAFT", "PAGES", encode(&g.nextPagesRequest))
+func (l *redoubtSourceLink) fetchPages() (a *pagesResponse, pieces []client.Reply, err error) {
+	r, err := l.conn.Do(l.source.IdleTimeout, "RAFT", "PAGES", encode(&l.nextPagesRequest))
 	if errors.Is(err, client.ErrLong) {
 		return nil, nil, redisdir.ErrLarge
 	}
@@ -138,34 +138,34 @@ func (g *redoubtSourceLink) fetchPages() (a *pagesResponse, pieces []client.Repl
 		return nil, nil, client.ErrReply
 	}
 	switch {
-	case g.source.Address != g.configuredAddress && a.History != g.importer.sourceMembers.historyID:
-		return nil, nil, errors.New(g.source.Address + " belongs to another group by now")
+	case l.source.Address != l.configuredAddress && a.History != l.importer.sourceMembers.historyID:
+		return nil, nil, errors.New(l.source.Address + " belongs to another group by now")
 	case a.Refusal != "":
 		return nil, nil, errCannotReplicate{fmt.Errorf("that group cannot be followed: %.200s", a.Refusal)}
-	case a.Semantics > g.importer.machine.Semantics():
+	case a.Semantics > l.importer.machine.Semantics():
 		return nil, nil, errors.New("that group runs a newer version; following goes on when this one does")
 	}
-	g.importer.sourceMembers = sourceMembers{g.configuredAddress, a.History, a.Members}
+	l.importer.sourceMembers = sourceMembers{l.configuredAddress, a.History, a.Members}
 	return a, r.List[1:], nil
 }
 
 // proposePages proposes the content of a response.
-func (g *redoubtSourceLink) proposePages(a *pagesResponse, pieces []client.Reply) error {
-	g.connected()
+func (l *redoubtSourceLink) proposePages(a *pagesResponse, pieces []client.Reply) error {
+	l.connected()
 	if a.NeedsFullSync {
-		return g.beginFullSync(a)
+		return l.beginFullSync(a)
 	}
-	if a.Libraries != g.nextPagesRequest.Libraries {
-		g.nextPagesRequest.Libraries = a.Libraries
-		if err := g.send(g.nextPagesRequest.Position.Revision,
+	if a.Libraries != l.nextPagesRequest.Libraries {
+		l.nextPagesRequest.Libraries = a.Libraries
+		if err := l.send(l.nextPagesRequest.Position.Revision,
 			sm.MultiCommand{Args: append([][]byte{[]byte(sm.TakeCommand), []byte("LIBRARIES")}, a.Codes...)}); err != nil {
 			return err
 		}
 	}
 	// A new link does not know which indexes this group has, so it takes them once in any case.
-	if (a.Indexes != g.nextPagesRequest.Indexes || !g.hasIndexes) && a.Semantics >= uint64(keyspace.SemanticsOfRelease4) {
-		g.nextPagesRequest.Indexes, g.hasIndexes = a.Indexes, true
-		if err := g.send(g.nextPagesRequest.Position.Revision,
+	if (a.Indexes != l.nextPagesRequest.Indexes || !l.hasIndexes) && a.Semantics >= uint64(keyspace.SemanticsOfRelease4) {
+		l.nextPagesRequest.Indexes, l.hasIndexes = a.Indexes, true
+		if err := l.send(l.nextPagesRequest.Position.Revision,
 			sm.MultiCommand{Args: append([][]byte{[]byte(sm.TakeCommand), []byte("INDEXES")}, a.IndexRows...)}); err != nil {
 			return err
 		}
@@ -178,64 +178,64 @@ func (g *redoubtSourceLink) proposePages(a *pagesResponse, pieces []client.Reply
 		for _, piece := range pieces[:page.Pieces] {
 			ops = append(ops, sm.MultiCommand{Args: [][]byte{[]byte(sm.TakeCommand), []byte("ROWS"), []byte(piece.Text)}})
 		}
-		if pieces = pieces[page.Pieces:]; !g.nextPagesRequest.Position.Walk.Done {
-			g.consistentAtRev = a.Revision // the scan omits elements that changed up to that revision
+		if pieces = pieces[page.Pieces:]; !l.nextPagesRequest.Position.Walk.Done {
+			l.consistentAtRev = a.Revision // the scan omits elements that changed up to that revision
 		}
-		if len(ops) > 0 || page.Next.Revision != g.nextPagesRequest.Position.Revision || time.Since(g.lastProposalAt) >= heartbeatEvery {
-			if err := g.send(page.Next.Revision, ops...); err != nil {
+		if len(ops) > 0 || page.Next.Revision != l.nextPagesRequest.Position.Revision || time.Since(l.lastProposalAt) >= heartbeatEvery {
+			if err := l.send(page.Next.Revision, ops...); err != nil {
 				return err
 			}
 		}
-		g.nextPagesRequest.Position = page.Next
+		l.nextPagesRequest.Position = page.Next
 	}
-	if pos := &g.nextPagesRequest.Position; g.inFullSync.Load() && pos.Walk.Done && pos.Revision >= g.consistentAtRev {
-		return g.endFullSync()
+	if pos := &l.nextPagesRequest.Position; l.inFullSync.Load() && pos.Walk.Done && pos.Revision >= l.consistentAtRev {
+		return l.endFullSync()
 	}
-	g.result.becameStable = !g.inFullSync.Load() && (!g.result.beganFullSync || time.Since(g.fullSyncChangedAt) >= stableLinkTime)
+	l.result.becameStable = !l.inFullSync.Load() && (!l.result.beganFullSync || time.Since(l.fullSyncChangedAt) >= stableLinkTime)
 	return nil
 }
 
 // send proposes a request that advances the group to a revision of the source. During a full sync,
 // the offset counts requests instead.
-func (g *redoubtSourceLink) send(revision uint64, ops ...sm.MultiCommand) error {
-	if g.lastProposalAt = time.Now(); g.inFullSync.Load() {
-		revision = g.proposedOffset + 1
+func (l *redoubtSourceLink) send(revision uint64, ops ...sm.MultiCommand) error {
+	if l.lastProposalAt = time.Now(); l.inFullSync.Load() {
+		revision = l.proposedOffset + 1
 	}
-	return g.propose(revision, 0, ops, false)
+	return l.propose(revision, 0, ops, false)
 }
 
 // beginFullSync removes all data. A link does at most one full sync, so that replicateLoop can wait
 // between two of them.
-func (g *redoubtSourceLink) beginFullSync(a *pagesResponse) error {
-	if g.result.beganFullSync {
+func (l *redoubtSourceLink) beginFullSync(a *pagesResponse) error {
+	if l.result.beganFullSync {
 		return errors.New("that group has compacted changes that are not here yet; raise its history-max-bytes")
 	}
-	if err := g.wait(); err != nil {
+	if err := l.wait(); err != nil {
 		return err
 	}
-	if err := g.control("COPY"); err != nil {
+	if err := l.control("COPY"); err != nil {
 		return err
 	}
-	g.inFullSync.Store(true)
-	g.importer.lag.dropSamples()
-	g.result.beganFullSync, g.result.becameStable, g.fullSyncChangedAt, g.proposedOffset = true, false, time.Now(), 0
-	g.nextPagesRequest = pagesRequest{Group: g.nextPagesRequest.Group, History: a.History, Position: mvcc.CopyCursor{Revision: a.Revision}}
-	g.importer.Log.Info("Copying the data of the replication source", "server", g.source.Address)
+	l.inFullSync.Store(true)
+	l.importer.lag.dropSamples()
+	l.result.beganFullSync, l.result.becameStable, l.fullSyncChangedAt, l.proposedOffset = true, false, time.Now(), 0
+	l.nextPagesRequest = pagesRequest{Group: l.nextPagesRequest.Group, History: a.History, Position: mvcc.CopyCursor{Revision: a.Revision}}
+	l.importer.Log.Info("Copying the data of the replication source", "server", l.source.Address)
 	return nil
 }
 
-func (g *redoubtSourceLink) endFullSync() error {
-	revision := g.nextPagesRequest.Position.Revision
-	if err := g.wait(); err != nil {
+func (l *redoubtSourceLink) endFullSync() error {
+	revision := l.nextPagesRequest.Position.Revision
+	if err := l.wait(); err != nil {
 		return fmt.Errorf("the copy is not whole: %w", err)
 	}
-	if err := g.control("COPIED", strconv.FormatUint(g.proposedOffset, 10), g.nextPagesRequest.History, strconv.FormatUint(revision, 10),
+	if err := l.control("COPIED", strconv.FormatUint(l.proposedOffset, 10), l.nextPagesRequest.History, strconv.FormatUint(revision, 10),
 		"0"); err != nil {
 		return err
 	}
-	g.importer.Log.Info("Full sync complete; now replicating changes",
-		"server", g.source.Address, "took", time.Since(g.fullSyncChangedAt).Round(time.Millisecond))
-	g.inFullSync.Store(false)
-	g.proposedOffset, g.fullSyncChangedAt = revision, time.Now()
+	l.importer.Log.Info("Full sync complete; now replicating changes",
+		"server", l.source.Address, "took", time.Since(l.fullSyncChangedAt).Round(time.Millisecond))
+	l.inFullSync.Store(false)
+	l.proposedOffset, l.fullSyncChangedAt = revision, time.Now()
 	return nil
 }

@@ -23,36 +23,36 @@ import (
 const definitionTimeout = 10 * time.Second
 
 // ownsIndexes is keyspace.Tx.OwnsIndexes.
-func (n *Importer) ownsIndexes() bool {
-	t := n.machine.Slots()
+func (i *Importer) ownsIndexes() bool {
+	t := i.machine.Slots()
 	return t == nil || t.Self == t.First()
 }
 
 // importIndexChange returns the op for a command of which redisdir.ChangesOnlyIndexes is true. It
 // returns no op for a command that is skipped.
-func (n *Importer) importIndexChange(args [][]byte) []sm.MultiCommand {
+func (i *Importer) importIndexChange(args [][]byte) []sm.MultiCommand {
 	wrapped := append([][]byte{[]byte(command.ImportIndexChange)}, args...)
 	switch name := string(args[0]); {
-	case !n.ownsIndexes():
+	case !i.ownsIndexes():
 	case name == "FT.SYNUPDATE":
-		n.warnOfSynonyms(string(args[1]))
+		i.warnOfSynonyms(string(args[1]))
 	case name == "FT._RESTOREIFNX":
-		n.Log.Warn("Skipped a search index that the source has restored from its internal format; compare FT._LIST with the source")
-	case n.machine.InForce(wrapped):
+		i.Log.Warn("Skipped a search index that the source has restored from its internal format; compare FT._LIST with the source")
+	case i.machine.InForce(wrapped):
 		return []sm.MultiCommand{{Args: wrapped}}
 	case name == "FT.CREATE":
-		n.warnOfIndex(string(args[1]), errors.New("some members run a version without search"))
+		i.warnOfIndex(string(args[1]), errors.New("some members run a version without search"))
 	}
 	return nil
 }
 
-func (n *Importer) warnOfIndex(name string, why error) {
-	n.Log.Warn("Skipped a search index; create it again with FT.CREATE when the group accepts writes",
+func (i *Importer) warnOfIndex(name string, why error) {
+	i.Log.Warn("Skipped a search index; create it again with FT.CREATE when the group accepts writes",
 		"index", printableNames([]string{name})[0], "because", strings.TrimPrefix(oneLine(why.Error()), "ERR "))
 }
 
-func (n *Importer) warnOfSynonyms(index string) {
-	n.Log.Warn("Skipped the synonyms of a search index, which are not supported", "index", printableNames([]string{index})[0])
+func (i *Importer) warnOfSynonyms(index string) {
+	i.Log.Warn("Skipped the synonyms of a search index, which are not supported", "index", printableNames([]string{index})[0])
 }
 
 // definesIndex reports whether an op creates or extends an index.
@@ -62,14 +62,14 @@ func definesIndex(op sm.MultiCommand) bool {
 
 // reportSkippedIndexes names the indexes that some proposed ops should have defined, and that do
 // not exist. If there are such ops, it first waits until all requests are applied.
-func (n *Importer) reportSkippedIndexes(requests *inFlightLimiter, ops []sm.MultiCommand) error {
+func (i *Importer) reportSkippedIndexes(requests *inFlightLimiter, ops []sm.MultiCommand) error {
 	if !slices.ContainsFunc(ops, definesIndex) {
 		return nil
 	}
 	if err := requests.wait(); err != nil {
 		return err
 	}
-	defined := n.currentIndexes()
+	defined := i.currentIndexes()
 	for _, op := range ops {
 		if !definesIndex(op) {
 			continue
@@ -77,18 +77,18 @@ func (n *Importer) reportSkippedIndexes(requests *inFlightLimiter, ops []sm.Mult
 		name := string(op.Args[2])
 		_, isIndex := defined.Definition(name)
 		if _, isAlias := defined.Alias(name); !isIndex && !isAlias {
-			n.warnOfIndex(name, cmp.Or(command.CheckDefinition(op.Args[1:]), errors.New("it exceeds a limit, or was skipped before")))
+			i.warnOfIndex(name, cmp.Or(command.CheckDefinition(op.Args[1:]), errors.New("it exceeds a limit, or was skipped before")))
 		}
 	}
 	return nil
 }
 
-func (n *Importer) currentIndexes() keyspace.Indexes {
-	defer n.machine.RUnlock()
-	if !n.machine.RLock() {
+func (i *Importer) currentIndexes() keyspace.Indexes {
+	defer i.machine.RUnlock()
+	if !i.machine.RLock() {
 		return nil
 	}
-	view := n.machine.View(0, 0, false)
+	view := i.machine.View(0, 0, false)
 	return view.Indexes()
 }
 
@@ -122,7 +122,7 @@ func (l *sourceLink) copyIndexes(ctx context.Context, address string, inFile []s
 }
 
 // queryDefinitions returns the commands that create the indexes and aliases of a server.
-func (n *Importer) queryDefinitions(conn *client.Conn) (commands [][][]byte, err error) {
+func (i *Importer) queryDefinitions(conn *client.Conn) (commands [][][]byte, err error) {
 	names, err := conn.Do(definitionTimeout, "FT._LIST")
 	if err != nil {
 		return nil, err
@@ -138,7 +138,7 @@ func (n *Importer) queryDefinitions(conn *client.Conn) (commands [][][]byte, err
 			definition, err = definitionOf(info)
 		}
 		if err != nil {
-			n.warnOfIndex(name, err)
+			i.warnOfIndex(name, err)
 			continue
 		}
 		commands = append(commands, bytesOf(append([]string{"FT.CREATE", name}, definition...)))
@@ -146,7 +146,7 @@ func (n *Importer) queryDefinitions(conn *client.Conn) (commands [][][]byte, err
 		if err != nil && !client.Refused(err) {
 			return nil, err
 		} else if len(synonyms.List) > 0 {
-			n.warnOfSynonyms(name)
+			i.warnOfSynonyms(name)
 		}
 		aliases, err := conn.Do(definitionTimeout, "FT.ALIASLIST", name)
 		if err != nil && !client.Refused(err) {
@@ -158,7 +158,7 @@ func (n *Importer) queryDefinitions(conn *client.Conn) (commands [][][]byte, err
 		}
 	}
 	if !listsAliases {
-		n.Log.Warn("The replication source cannot list the aliases of its search indexes; repeat FT.ALIASUPDATE there for each alias")
+		i.Log.Warn("The replication source cannot list the aliases of its search indexes; repeat FT.ALIASUPDATE there for each alias")
 	}
 	return commands, nil
 }

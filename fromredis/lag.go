@@ -90,14 +90,14 @@ func (t *lagTracker) lag(now int64, applied uint64) (lag time.Duration, ok bool)
 
 // sampleOffset records that the source was at offset when this node asked it, at the monotonic time
 // at.
-func (n *Importer) sampleOffset(at int64, offset uint64) {
-	state := ReplicationStatus{ReplicationSource: n.machine.ReplicationSource()}
-	n.lag.observe(offsetSample{at, offset}, uint64(state.StreamOffset()))
+func (i *Importer) sampleOffset(at int64, offset uint64) {
+	state := ReplicationStatus{ReplicationSource: i.machine.ReplicationSource()}
+	i.lag.observe(offsetSample{at, offset}, uint64(state.StreamOffset()))
 }
 
 // pollOffset samples the offset of a Redis server over a second connection, until ctx is canceled.
 // It does not ask again after a refusal, which would fill the server's ACL LOG.
-func (n *Importer) pollOffset(ctx context.Context, address string) {
+func (i *Importer) pollOffset(ctx context.Context, address string) {
 	tick := time.NewTicker(offsetPollInterval)
 	defer tick.Stop()
 	for {
@@ -106,9 +106,9 @@ func (n *Importer) pollOffset(ctx context.Context, address string) {
 		case <-ctx.Done():
 			return
 		}
-		err := n.withSourceConn(ctx, address, sourceReplyTimeout, func(conn *client.Conn) error {
+		err := i.withSourceConn(ctx, address, sourceReplyTimeout, func(conn *client.Conn) error {
 			for {
-				if err := n.queryOffset(conn); err != nil {
+				if err := i.queryOffset(conn); err != nil {
 					return err
 				}
 				select {
@@ -119,8 +119,8 @@ func (n *Importer) pollOffset(ctx context.Context, address string) {
 			}
 		})
 		if client.Refused(err) {
-			n.lag.setBlind()
-			n.Log.Warn("The replication source does not report its offset, so the lag is only the time since its last message",
+			i.lag.setBlind()
+			i.Log.Warn("The replication source does not report its offset, so the lag is only the time since its last message",
 				"server", address, "err", err)
 			return
 		}
@@ -130,8 +130,8 @@ func (n *Importer) pollOffset(ctx context.Context, address string) {
 // sourceReplyTimeout limits each command of pollOffset.
 const sourceReplyTimeout = 10 * time.Second
 
-func (n *Importer) queryOffset(conn *client.Conn) error {
-	at := n.Clock.Mono()
+func (i *Importer) queryOffset(conn *client.Conn) error {
+	at := i.Clock.Mono()
 	r, err := conn.Do(sourceReplyTimeout, "INFO", "replication")
 	if err != nil {
 		return err
@@ -140,6 +140,6 @@ func (n *Importer) queryOffset(conn *client.Conn) error {
 	if err != nil {
 		return client.ErrorReply("its INFO has no master_repl_offset")
 	}
-	n.sampleOffset(at, offset)
+	i.sampleOffset(at, offset)
 	return nil
 }

@@ -36,23 +36,23 @@ type sourceLink struct {
 
 // replicate connects to the source and replicates until an error occurs. It returns the number of
 // its run and the error, and fills in result.
-func (n *Importer) replicate(ctx context.Context, result *linkResult) (run uint64, err error) {
-	reply, err := n.submitAndWait([]byte(" FOLLOW"), []byte("RUN"))
+func (i *Importer) replicate(ctx context.Context, result *linkResult) (run uint64, err error) {
+	reply, err := i.submitAndWait([]byte(" FOLLOW"), []byte("RUN"))
 	if err != nil {
 		return 0, err
 	}
 	run, err = strconv.ParseUint(strings.Trim(reply, ":\r\n"), 10, 64)
-	at := n.machine.ReplicationSource()
+	at := i.machine.ReplicationSource()
 	if err != nil || at.LeaderRunNumber != run {
 		return run, errOvertaken
 	}
-	source, err := n.source(at.Address)
+	source, err := i.source(at.Address)
 	if err != nil {
 		return run, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	l := &sourceLink{importer: n, cancel: cancel, replicationRun: run, proposedOffset: at.ReplicationOffset, ackNow: make(chan struct{}, 1)}
+	l := &sourceLink{importer: i, cancel: cancel, replicationRun: run, proposedOffset: at.ReplicationOffset, ackNow: make(chan struct{}, 1)}
 	l.initCond()
 	switch l.redisLink, err = redisrepl.Dial(ctx, source); {
 	case err == nil:

@@ -82,41 +82,41 @@ type replicaGroupProgress struct {
 }
 
 // Pages runs RAFT PAGES, for a connection with or without TLS. It blocks.
-func (n *Importer) Pages(text []byte, secure bool) resp.Value {
+func (i *Importer) Pages(text []byte, secure bool) resp.Value {
 	var q pagesRequest
 	if json.Unmarshal(text, &q) != nil {
 		return resp.Error("ERR the question is not understood")
 	}
-	if n.Writer.AwaitReadIndex() != nil { // a partitioned member would keep answering that nothing is new
+	if i.Writer.AwaitReadIndex() != nil { // a partitioned member would keep answering that nothing is new
 		return commit.NoQuorum
 	}
-	own, addresses := n.DescribeGroup(secure)
+	own, addresses := i.DescribeGroup(secure)
 	a := pagesResponse{History: historyOf(own), Members: addresses}
 	var pieces [][]byte
-	err := n.machine.WithSpace(func(s *keyspace.Space) (err error) {
+	err := i.machine.WithSpace(func(s *keyspace.Space) (err error) {
 		switch {
 		case q.Group == own:
 			a.Refusal = "a group cannot follow itself"
-		case n.machine.Slots() != nil:
+		case i.machine.Slots() != nil:
 			a.Refusal = "it is a shard of a cluster, whose keys may move"
 		case q.History != a.History:
 			a.NeedsFullSync = true
 		default:
-			n.pin(q.Group, q.Position.Revision)
+			i.pin(q.Group, q.Position.Revision)
 			pieces, err = readPages(s, q.Position, &a)
 		}
-		n.pageSource.addLibraries(s, q.Libraries, &a)
-		n.pageSource.addIndexes(s, q.Indexes, &a)
-		a.Revision, a.Semantics = max(a.Revision, s.Store.Revision()), n.machine.Semantics()
+		i.pageSource.addLibraries(s, q.Libraries, &a)
+		i.pageSource.addIndexes(s, q.Indexes, &a)
+		a.Revision, a.Semantics = max(a.Revision, s.Store.Revision()), i.machine.Semantics()
 		if a.NeedsFullSync {
-			n.pin(q.Group, a.Revision)
+			i.pin(q.Group, a.Revision)
 		}
 		return err
 	})
 	if err != nil {
 		return resp.Error("ERR " + oneLine(err.Error()))
 	}
-	n.Writer.AwaitSync() // the response may contain changes that a single node could still lose
+	i.Writer.AwaitSync() // the response may contain changes that a single node could still lose
 	list := []resp.Value{resp.BulkString(encode(&a))}
 	for _, piece := range pieces {
 		list = append(list, resp.Bulk(piece))
@@ -197,9 +197,9 @@ func (p *pageSource) addIndexes(s *keyspace.Space, have uint64, a *pagesResponse
 }
 
 // pin retains the history after a revision for a replica group.
-func (n *Importer) pin(group, revision uint64) {
-	defer n.Writer.Pin(revision)
-	p := &n.pageSource
+func (i *Importer) pin(group, revision uint64) {
+	defer i.Writer.Pin(revision)
+	p := &i.pageSource
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.requestersByGroup == nil {
@@ -211,8 +211,8 @@ func (n *Importer) pin(group, revision uint64) {
 // CompactionLimit returns the oldest revision that a group which replicates from this node still
 // needs. ok is false if there is no such group. A group whose revision is already compacted still
 // counts, because it is about to begin a full sync.
-func (n *Importer) CompactionLimit(compacted uint64) (rev uint64, ok bool) {
-	p := &n.pageSource
+func (i *Importer) CompactionLimit(compacted uint64) (rev uint64, ok bool) {
+	p := &i.pageSource
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	maps.DeleteFunc(p.requestersByGroup, func(_ uint64, a replicaGroupProgress) bool { return time.Since(a.lastRequestAt) > requesterTTL })

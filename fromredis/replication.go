@@ -63,38 +63,38 @@ type replicationState struct {
 
 // IsReplica reports whether the group replicates from a source, or is about to. Clients may not
 // write then.
-func (n *Importer) IsReplica() bool {
-	return n.machine.IsReplica() || n.initialSourceAddress.Load() != nil
+func (i *Importer) IsReplica() bool {
+	return i.machine.IsReplica() || i.initialSourceAddress.Load() != nil
 }
 
 // Tick starts replication when this node becomes the leader, and stops it when the node loses
 // leadership. It must be called regularly, and always by the same goroutine. It starts goroutines
 // through run; they exit when stop is closed.
-func (n *Importer) Tick(isLeader bool, run func(func()), stop <-chan struct{}) {
-	now := n.machine.ReplicationSource()
-	if isNew := now.Address != n.lastSource.Address || !now.Active(); isNew || !isLeader {
-		n.lastLinkUpNanos.Store(n.Clock.Mono())
-		n.lag.reset(n.Clock.Mono())
-	} else if n.link.Load() != nil {
-		n.lastLinkUpNanos.Store(n.Clock.Mono())
+func (i *Importer) Tick(isLeader bool, run func(func()), stop <-chan struct{}) {
+	now := i.machine.ReplicationSource()
+	if isNew := now.Address != i.lastSource.Address || !now.Active(); isNew || !isLeader {
+		i.lastLinkUpNanos.Store(i.Clock.Mono())
+		i.lag.reset(i.Clock.Mono())
+	} else if i.link.Load() != nil {
+		i.lastLinkUpNanos.Store(i.Clock.Mono())
 	}
-	n.lastSource.LeaderRunNumber = now.LeaderRunNumber // each attempt to connect is a new run, which is not progress
-	if received := n.machine.SourceRequests(); now != n.lastSource || received != n.lastReceivedCount {
-		n.lastSource, n.lastReceivedCount = now, received
-		n.lastActivityNanos.Store(n.Clock.Mono())
+	i.lastSource.LeaderRunNumber = now.LeaderRunNumber // each attempt to connect is a new run, which is not progress
+	if received := i.machine.SourceRequests(); now != i.lastSource || received != i.lastReceivedCount {
+		i.lastSource, i.lastReceivedCount = now, received
+		i.lastActivityNanos.Store(i.Clock.Mono())
 	}
-	n.applyReplicaOf(&now, isLeader)
+	i.applyReplicaOf(&now, isLeader)
 	// during an import, the source is a file
-	wanted := isLeader && now.Active() && n.abandonedRun.Load() != now.LeaderRunNumber && !n.Importing()
+	wanted := isLeader && now.Active() && i.abandonedRun.Load() != now.LeaderRunNumber && !i.Importing()
 	switch {
-	case wanted && n.running.CompareAndSwap(false, true):
+	case wanted && i.running.CompareAndSwap(false, true):
 		ctx, cancel := context.WithCancel(context.Background())
-		n.cancel = cancel
-		n.lag.reset(n.lastActivityNanos.Load())
+		i.cancel = cancel
+		i.lag.reset(i.lastActivityNanos.Load())
 		run(func() {
-			defer n.running.Store(false)
+			defer i.running.Store(false)
 			defer cancel()
-			n.replicateLoop(ctx)
+			i.replicateLoop(ctx)
 		})
 		run(func() {
 			select {
@@ -103,30 +103,30 @@ func (n *Importer) Tick(isLeader bool, run func(func()), stop <-chan struct{}) {
 			case <-ctx.Done():
 			}
 		})
-	case !wanted && n.cancel != nil:
-		n.cancel()
-		n.cancel = nil
+	case !wanted && i.cancel != nil:
+		i.cancel()
+		i.cancel = nil
 	}
 }
 
 // applyReplicaOf makes a new group replicate from the server that the replicaof directive names.
 // For any other group the directive has no effect, and a warning is logged once.
-func (n *Importer) applyReplicaOf(now *sm.ReplicationSource, isLeader bool) {
-	first := n.initialSourceAddress.Load()
-	switch primary := n.Conf.View().List("replicaof"); {
+func (i *Importer) applyReplicaOf(now *sm.ReplicationSource, isLeader bool) {
+	first := i.initialSourceAddress.Load()
+	switch primary := i.Conf.View().List("replicaof"); {
 	case first != nil && now.Phase != sm.ReplicationNone:
-		n.initialSourceAddress.Store(nil)
-		n.replicaOfHandled = true
-	case first != nil && isLeader && n.machine.Semantics() >= uint64(keyspace.SemanticsOfReplicaGroups):
-		if err := n.StartReplication(*first); err != nil && !errors.Is(err, commit.ErrUndecided) {
-			n.Log.Error("Cannot replicate from the server named by replicaof", "server", *first, "err", err)
-			n.initialSourceAddress.Store(nil)
-			n.replicaOfHandled = true
+		i.initialSourceAddress.Store(nil)
+		i.replicaOfHandled = true
+	case first != nil && isLeader && i.machine.Semantics() >= uint64(keyspace.SemanticsOfReplicaGroups):
+		if err := i.StartReplication(*first); err != nil && !errors.Is(err, commit.ErrUndecided) {
+			i.Log.Error("Cannot replicate from the server named by replicaof", "server", *first, "err", err)
+			i.initialSourceAddress.Store(nil)
+			i.replicaOfHandled = true
 		}
-	case first == nil && !n.replicaOfHandled:
-		n.replicaOfHandled = true
+	case first == nil && !i.replicaOfHandled:
+		i.replicaOfHandled = true
 		if len(primary) == 2 && !(now.Active() && now.Address == net.JoinHostPort(primary[0], primary[1])) {
-			n.Log.Warn("Ignoring replicaof, because this group already has data or replicates from another server; use REPLICAOF to "+
+			i.Log.Warn("Ignoring replicaof, because this group already has data or replicates from another server; use REPLICAOF to "+
 				"change the source", "replicaof", strings.Join(primary, " "))
 		}
 	}
@@ -134,31 +134,31 @@ func (n *Importer) applyReplicaOf(now *sm.ReplicationSource, isLeader bool) {
 
 // StartReplication makes the group replicate from the server at address, and waits until this is
 // applied.
-func (n *Importer) StartReplication(address string) error { return n.control("BEGIN", address) }
+func (i *Importer) StartReplication(address string) error { return i.control("BEGIN", address) }
 
 // StopReplication makes the group stop replicating, and waits until this is applied.
-func (n *Importer) StopReplication() error { return n.control("END") }
+func (i *Importer) StopReplication() error { return i.control("END") }
 
 // replicateLoop replicates until ctx is canceled, and reconnects after errors. It gives up at a
 // command or a full sync that cannot be applied here.
-func (n *Importer) replicateLoop(ctx context.Context) {
+func (i *Importer) replicateLoop(ctx context.Context) {
 	last, copies := "", 0
 	for ctx.Err() == nil {
 		var result linkResult
-		run, err := n.replicate(ctx, &result)
-		n.link.Store(nil)
+		run, err := i.replicate(ctx, &result)
+		i.link.Store(nil)
 		if ctx.Err() != nil {
 			return
 		}
 		if errors.Is(err, redisdir.ErrLarge) {
-			err = errCannotReplicate{fmt.Errorf("%w; a max-request-size above %d raises the limit", err, n.commandBytesMax())}
+			err = errCannotReplicate{fmt.Errorf("%w; a max-request-size above %d raises the limit", err, i.commandBytesMax())}
 		}
 		text := oneLine(err.Error())
-		n.lastError.Store(&text)
+		i.lastError.Store(&text)
 		var permanent errCannotReplicate
 		if errors.As(err, &permanent) || errors.Is(err, redisrepl.ErrUnreadable) {
-			n.abandonedRun.Store(run)
-			n.Log.Error("Replication stopped before a command that cannot be applied. Use REPLICAOF host port to retry, or REPLICAOF NO "+
+			i.abandonedRun.Store(run)
+			i.Log.Error("Replication stopped before a command that cannot be applied. Use REPLICAOF host port to retry, or REPLICAOF NO "+
 				"ONE to continue without the source", "err", text)
 			return
 		}
@@ -170,11 +170,11 @@ func (n *Importer) replicateLoop(ctx context.Context) {
 			pause = retryAfter(copies)
 		}
 		if text != last || pause > reconnectDelay {
-			n.Log.Warn("The link to the replication source is down",
-				"server", n.machine.ReplicationSource().Address, "next attempt in", pause, "err", text)
+			i.Log.Warn("The link to the replication source is down",
+				"server", i.machine.ReplicationSource().Address, "next attempt in", pause, "err", text)
 			last = text
 		}
-		n.pause(ctx, run, pause)
+		i.pause(ctx, run, pause)
 	}
 }
 
@@ -192,22 +192,22 @@ func retryAfter(copies int) time.Duration {
 
 // pause sleeps for the given time. It returns early if ctx is canceled or REPLICAOF has ended the
 // run.
-func (n *Importer) pause(ctx context.Context, run uint64, left time.Duration) {
+func (i *Importer) pause(ctx context.Context, run uint64, left time.Duration) {
 	for ; left > 0; left -= reconnectDelay {
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(reconnectDelay):
 		}
-		if n.machine.ReplicationSource().LeaderRunNumber != run {
+		if i.machine.ReplicationSource().LeaderRunNumber != run {
 			return
 		}
 	}
 }
 
 // commandBytesMax returns the maximum size of a command, a transaction or a string from the source.
-func (n *Importer) commandBytesMax() int64 {
-	return max(n.Conf.Bytes("max-request-size"), n.MemoryLimitBytes/memoryShare)
+func (i *Importer) commandBytesMax() int64 {
+	return max(i.Conf.Bytes("max-request-size"), i.MemoryLimitBytes/memoryShare)
 }
 
 // errCannotReplicate is the error for a command that the source has executed and that cannot be
@@ -215,12 +215,12 @@ func (n *Importer) commandBytesMax() int64 {
 type errCannotReplicate struct{ error }
 
 // source returns the settings for a connection to the Redis server at address.
-func (n *Importer) source(address string) (from redisrepl.Source, err error) {
-	view := n.Conf.View()
+func (i *Importer) source(address string) (from redisrepl.Source, err error) {
+	view := i.Conf.View()
 	from = redisrepl.Source{
 		Address: address, User: view.String("masteruser"), Password: view.String("masterauth"),
 		AnnouncedPort: int(view.Int("port")), IdleTimeout: time.Duration(view.Int("repl-timeout")) * time.Second,
-		CommandBytesMax: n.commandBytesMax(), CommandRenames: n.renames(),
+		CommandBytesMax: i.commandBytesMax(), CommandRenames: i.renames(),
 	}
 	if port := view.Int("replica-announce-port"); port != 0 {
 		from.AnnouncedPort = int(port)
@@ -233,8 +233,8 @@ func (n *Importer) source(address string) (from redisrepl.Source, err error) {
 
 // QuerySource sends one command to a prospective source. It connects and logs in as the link does,
 // using tls-replication, masteruser and masterauth.
-func (n *Importer) QuerySource(ctx context.Context, address string, within time.Duration, args ...string) (r client.Reply, err error) {
-	err = n.withSourceConn(ctx, address, within, func(conn *client.Conn) (err error) {
+func (i *Importer) QuerySource(ctx context.Context, address string, within time.Duration, args ...string) (r client.Reply, err error) {
+	err = i.withSourceConn(ctx, address, within, func(conn *client.Conn) (err error) {
 		r, err = conn.Do(within, args...)
 		return err
 	})
@@ -242,8 +242,8 @@ func (n *Importer) QuerySource(ctx context.Context, address string, within time.
 }
 
 // withSourceConn calls f with a connection to a source that has logged in within timeout.
-func (n *Importer) withSourceConn(ctx context.Context, address string, timeout time.Duration, f func(*client.Conn) error) error {
-	source, err := n.source(address)
+func (i *Importer) withSourceConn(ctx context.Context, address string, timeout time.Duration, f func(*client.Conn) error) error {
+	source, err := i.source(address)
 	if err != nil {
 		return err
 	}
@@ -277,25 +277,25 @@ type ReplicationStatus struct {
 }
 
 // State returns the current ReplicationStatus.
-func (n *Importer) State(isLeader bool) ReplicationStatus {
-	f := ReplicationStatus{ReplicationSource: n.machine.ReplicationSource(), LinkState: "connect"}
+func (i *Importer) State(isLeader bool) ReplicationStatus {
+	f := ReplicationStatus{ReplicationSource: i.machine.ReplicationSource(), LinkState: "connect"}
 	host, port, err := net.SplitHostPort(f.Address)
 	if err == nil {
 		f.SourceHost = host
 		f.SourcePort, _ = strconv.Atoi(port)
 	}
-	f.LinkIdleTime = n.IdleTime()
-	up, now := n.link.Load() != nil, n.Clock.Mono()
-	lag, known := n.lag.lag(now, uint64(f.StreamOffset()))
+	f.LinkIdleTime = i.IdleTime()
+	up, now := i.link.Load() != nil, i.Clock.Mono()
+	lag, known := i.lag.lag(now, uint64(f.StreamOffset()))
 	if f.Lag = f.LinkIdleTime; isLeader && known {
 		f.Lag = lag
 	}
 	if isLeader && !up {
-		f.LinkDownFor = time.Duration(now - n.lastLinkUpNanos.Load())
+		f.LinkDownFor = time.Duration(now - i.lastLinkUpNanos.Load())
 	}
 	if !isLeader {
-		up = f.LinkIdleTime < time.Duration(n.Conf.Int("repl-timeout"))*time.Second
-	} else if lastErr := n.lastError.Load(); lastErr != nil && !up {
+		up = f.LinkIdleTime < time.Duration(i.Conf.Int("repl-timeout"))*time.Second
+	} else if lastErr := i.lastError.Load(); lastErr != nil && !up {
 		f.LastError = *lastErr
 	}
 	switch {
@@ -309,18 +309,18 @@ func (n *Importer) State(isLeader bool) ReplicationStatus {
 
 // StreamOffset returns the group's offset in the replication stream. It returns 0 until a full sync
 // has completed.
-func (f *ReplicationStatus) StreamOffset() int64 {
-	if f.Phase != sm.ReplicationStreaming {
+func (s *ReplicationStatus) StreamOffset() int64 {
+	if s.Phase != sm.ReplicationStreaming {
 		return 0
 	}
-	return int64(f.ReplicationOffset)
+	return int64(s.ReplicationOffset)
 }
 
 // IdleTime returns the time since the log last received something from the source.
-func (n *Importer) IdleTime() time.Duration {
-	return time.Duration(n.Clock.Mono() - n.lastActivityNanos.Load())
+func (i *Importer) IdleTime() time.Duration {
+	return time.Duration(i.Clock.Mono() - i.lastActivityNanos.Load())
 }
 
 // GaveUp reports whether this node has stopped the given run at a command that cannot be applied
 // here.
-func (n *Importer) GaveUp(run uint64) bool { return n.abandonedRun.Load() == run }
+func (i *Importer) GaveUp(run uint64) bool { return i.abandonedRun.Load() == run }

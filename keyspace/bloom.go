@@ -67,42 +67,42 @@ func (v *View) Bloom(key []byte) (f Bloom, ok bool, err error) {
 	return f, true, nil
 }
 
-func (f *Bloom) byteAt(at int) byte {
-	if b, ok := f.changed[at]; ok || at >= f.value.Len() {
+func (bl *Bloom) byteAt(at int) byte {
+	if b, ok := bl.changed[at]; ok || at >= bl.value.Len() {
 		return b
 	}
-	if f.value.pinnedValue == nil {
-		return f.value.value[at]
+	if bl.value.pinnedValue == nil {
+		return bl.value.value[at]
 	}
 	var b [1]byte
-	f.value.Read(b[:], at)
+	bl.value.Read(b[:], at)
 	return b[0]
 }
 
 // Has reports whether an item may have been added.
-func (f *Bloom) Has(item []byte) bool {
-	f.work.chargeRead(2 * len(item))
-	return f.has(hashForBloom(item))
+func (bl *Bloom) Has(item []byte) bool {
+	bl.work.chargeRead(2 * len(item))
+	return bl.has(hashForBloom(item))
 }
 
-func (f *Bloom) has(h bloomHash) (found bool) {
+func (bl *Bloom) has(h bloomHash) (found bool) {
 	tested := 0
-	for i := len(f.Layers) - 1; i >= 0 && !found; i-- {
-		for at, mask := range f.Layers[i].bitsOf(h) {
+	for i := len(bl.Layers) - 1; i >= 0 && !found; i-- {
+		for at, mask := range bl.Layers[i].bitsOf(h) {
 			tested++
-			if found = f.byteAt(at)&mask != 0; !found {
+			if found = bl.byteAt(at)&mask != 0; !found {
 				break
 			}
 		}
 	}
-	f.work.charge(tested * stepsPerBloomBit)
+	bl.work.charge(tested * stepsPerBloomBit)
 	return found
 }
 
 // locate returns the offset in the value for a position among the bits of all layers, counted in
 // bytes, and how many bytes of that layer remain; 0 if the position is in no layer.
-func (f *BloomInfo) locate(position int64) (at, remaining int) {
-	for _, l := range f.Layers {
+func (bi *BloomInfo) locate(position int64) (at, remaining int) {
+	for _, l := range bi.Layers {
 		if position >= 0 && position < int64(l.Bytes) {
 			return l.at + int(position), int(l.Bytes) - int(position)
 		}
@@ -115,15 +115,15 @@ func (f *BloomInfo) locate(position int64) (at, remaining int) {
 const bloomChunkMax = 4 << 20
 
 // Chunk returns a copy of the bits of one layer, from a position on. It is empty at the end.
-func (f *Bloom) Chunk(position int64) []byte {
-	at, remaining := f.locate(position)
+func (bl *Bloom) Chunk(position int64) []byte {
+	at, remaining := bl.locate(position)
 	remaining = min(remaining, bloomChunkMax)
-	if f.value.view.DeferIfLong(remaining / dumpBytesPerElement) {
+	if bl.value.view.DeferIfLong(remaining / dumpBytesPerElement) {
 		return nil
 	}
-	f.work.charge(remaining / bytesCopiedPerStep)
+	bl.work.charge(remaining / bytesCopiedPerStep)
 	chunk := make([]byte, remaining)
-	f.value.Read(chunk, at)
+	bl.value.Read(chunk, at)
 	return chunk
 }
 
@@ -158,7 +158,7 @@ func (tx *Tx) Bloom(key []byte) (*BloomWriter, error) {
 }
 
 // Exists reports whether the filter exists, or was created.
-func (f *BloomWriter) Exists() bool { return len(f.Layers) > 0 }
+func (w *BloomWriter) Exists() bool { return len(w.Layers) > 0 }
 
 // BloomOptions describe a new filter.
 type BloomOptions struct {
@@ -172,15 +172,15 @@ type BloomOptions struct {
 const bloomErrorRateMax = 0.25
 
 // Create creates a filter that does not exist. The error is ErrBloomSize.
-func (f *BloomWriter) Create(o BloomOptions) error {
-	f.options, f.Expansion = bloomExactSize|bloomHash64, o.Expansion
+func (w *BloomWriter) Create(o BloomOptions) error {
+	w.options, w.Expansion = bloomExactSize|bloomHash64, o.Expansion
 	errorRate := min(o.ErrorRate, bloomErrorRateMax)
 	if o.NonScaling || o.Expansion == 0 {
-		f.options |= bloomNonScaling
+		w.options |= bloomNonScaling
 	} else {
 		errorRate /= 2 // the rates of all layers add up to the requested one
 	}
-	if !f.grow(o.Capacity, errorRate, f.tx.stringMax()) {
+	if !w.grow(o.Capacity, errorRate, w.tx.stringMax()) {
 		return ErrBloomSize
 	}
 	return nil
@@ -188,35 +188,35 @@ func (f *BloomWriter) Create(o BloomOptions) error {
 
 // Add adds an item. It returns false if the item may have been added before. The errors are
 // ErrBloomFull and ErrBloomSize; the items that were added before them remain.
-func (f *BloomWriter) Add(item []byte) (bool, error) {
-	f.work.chargeRead(2 * len(item))
+func (w *BloomWriter) Add(item []byte) (bool, error) {
+	w.work.chargeRead(2 * len(item))
 	h := hashForBloom(item)
-	if f.has(h) {
+	if w.has(h) {
 		return false, nil
 	}
-	l := &f.Layers[len(f.Layers)-1]
+	l := &w.Layers[len(w.Layers)-1]
 	if l.Items >= l.Capacity {
-		if !f.Scales() {
+		if !w.Scales() {
 			return false, ErrBloomFull
 		}
-		if l.Capacity > 1<<32 || !f.grow(l.Capacity*uint64(f.Expansion), l.ErrorRate/2, f.tx.stringMax()) {
+		if l.Capacity > 1<<32 || !w.grow(l.Capacity*uint64(w.Expansion), l.ErrorRate/2, w.tx.stringMax()) {
 			return false, ErrBloomSize
 		}
-		l = &f.Layers[len(f.Layers)-1]
+		l = &w.Layers[len(w.Layers)-1]
 	}
 	const changedByteCost = 32 // its memory in the map
-	f.work.charge(int(l.Hashes) * 2 * stepsPerBloomBit)
-	before := len(f.changed)
+	w.work.charge(int(l.Hashes) * 2 * stepsPerBloomBit)
+	before := len(w.changed)
 	for at, mask := range l.bitsOf(h) {
-		if at < len(f.copied) {
-			f.copied[at] |= mask
-		} else if b := f.byteAt(at); b&mask == 0 {
-			f.changed[at] = b | mask
+		if at < len(w.copied) {
+			w.copied[at] |= mask
+		} else if b := w.byteAt(at); b&mask == 0 {
+			w.changed[at] = b | mask
 		}
 	}
-	f.tx.storeTx.Allowance().Charge((len(f.changed) - before) * changedByteCost)
-	if l.Items++; len(f.changed)*bytesPerBloomPatch > f.size() {
-		f.copyValue()
+	w.tx.storeTx.Allowance().Charge((len(w.changed) - before) * changedByteCost)
+	if l.Items++; len(w.changed)*bytesPerBloomPatch > w.size() {
+		w.copyValue()
 	}
 	return true, nil
 }
@@ -226,89 +226,89 @@ const bytesPerBloomPatch = 1 << 10
 
 // Save stores the changes: the whole value if it is short or has changed in many positions, and
 // otherwise a patch for each changed byte. The writer must not be used afterwards.
-func (f *BloomWriter) Save() {
-	newLayers := f.Layers[f.stored:]
-	if len(f.changed) == 0 && len(newLayers) == 0 && f.copied == nil {
+func (w *BloomWriter) Save() {
+	newLayers := w.Layers[w.stored:]
+	if len(w.changed) == 0 && len(newLayers) == 0 && w.copied == nil {
 		return
 	}
-	if f.size() == len(f.copied) || f.size() < spliceMin+(len(f.changed)+len(newLayers))*bytesPerBloomPatch {
-		f.copyValue()
-		f.put(f.copied)
+	if w.size() == len(w.copied) || w.size() < spliceMin+(len(w.changed)+len(newLayers))*bytesPerBloomPatch {
+		w.copyValue()
+		w.put(w.copied)
 		return
 	}
-	if f.copied != nil { // a long layer was added to it, which is nearly empty
-		f.put(f.copied)
+	if w.copied != nil { // a long layer was added to it, which is nearly empty
+		w.put(w.copied)
 	}
-	tx := f.tx
-	if f.it.ValueLen < spliceMin { // only a long value can be patched
-		start := tx.copyForEdit(f.it, spliceMin)
-		f.appendHeader(start[:0])
-		f.put(start)
+	tx := w.tx
+	if w.it.ValueLen < spliceMin { // only a long value can be patched
+		start := tx.copyForEdit(w.it, spliceMin)
+		w.appendHeader(start[:0])
+		w.put(start)
 	}
-	if f.it.ValueLen < f.size() { // the zeros before it take no memory
-		tx.patchValue(f.key, &f.it, f.size()-1, []byte{0})
+	if w.it.ValueLen < w.size() { // the zeros before it take no memory
+		tx.patchValue(w.key, &w.it, w.size()-1, []byte{0})
 	}
 	for i := range newLayers {
-		tx.patchValue(f.key, &f.it, newLayers[i].at-layerHeaderBytes, newLayers[i].appendHeader(nil))
+		tx.patchValue(w.key, &w.it, newLayers[i].at-layerHeaderBytes, newLayers[i].appendHeader(nil))
 	}
-	if f.stored > 0 {
-		l := &f.Layers[f.stored-1]
-		tx.patchValue(f.key, &f.it, l.at-layerHeaderBytes+layerItemsAt, binary.LittleEndian.AppendUint64(nil, l.Items))
+	if w.stored > 0 {
+		l := &w.Layers[w.stored-1]
+		tx.patchValue(w.key, &w.it, l.at-layerHeaderBytes+layerItemsAt, binary.LittleEndian.AppendUint64(nil, l.Items))
 	}
-	for _, at := range slices.Sorted(maps.Keys(f.changed)) {
-		tx.patchValue(f.key, &f.it, at, []byte{f.changed[at]})
+	for _, at := range slices.Sorted(maps.Keys(w.changed)) {
+		tx.patchValue(w.key, &w.it, at, []byte{w.changed[at]})
 	}
 }
 
 // copyValue makes copied the whole value, with all changes so far.
-func (f *BloomWriter) copyValue() {
-	if size := f.size(); size > len(f.copied) {
-		f.work.chargeRead(size)
-		f.tx.storeTx.Allowance().Charge(size - len(f.copied))
-		if f.copied == nil {
-			f.copied = f.tx.copyForEdit(f.it, size)
+func (w *BloomWriter) copyValue() {
+	if size := w.size(); size > len(w.copied) {
+		w.work.chargeRead(size)
+		w.tx.storeTx.Allowance().Charge(size - len(w.copied))
+		if w.copied == nil {
+			w.copied = w.tx.copyForEdit(w.it, size)
 		} else {
-			f.copied = extendedCopy(f.copied, size)
+			w.copied = extendedCopy(w.copied, size)
 		}
 	}
-	f.appendHeader(f.copied[:0])
-	for i := range f.Layers {
-		f.Layers[i].appendHeader(f.copied[:f.Layers[i].at-layerHeaderBytes])
+	w.appendHeader(w.copied[:0])
+	for i := range w.Layers {
+		w.Layers[i].appendHeader(w.copied[:w.Layers[i].at-layerHeaderBytes])
 	}
-	for at, b := range f.changed {
-		f.copied[at] = b
+	for at, b := range w.changed {
+		w.copied[at] = b
 	}
-	clear(f.changed)
-	f.value, f.stored = StringReader{value: f.copied}, len(f.Layers)
+	clear(w.changed)
+	w.value, w.stored = StringReader{value: w.copied}, len(w.Layers)
 }
 
-func (f *BloomWriter) put(value []byte) {
-	f.tx.Put(f.key, mvcc.KeyAttrs{Type: mvcc.Bloom, DeadlineMillis: f.it.DeadlineMillis, LeaseID: f.it.LeaseID}, value)
-	f.it, _ = f.tx.storeTx.Lookup(f.tx.keyspace, f.key)
+func (w *BloomWriter) put(value []byte) {
+	w.tx.Put(w.key, mvcc.KeyAttrs{Type: mvcc.Bloom, DeadlineMillis: w.it.DeadlineMillis, LeaseID: w.it.LeaseID}, value)
+	w.it, _ = w.tx.storeTx.Lookup(w.tx.keyspace, w.key)
 }
 
 // LoadHeader creates an empty filter from the result of ScanHeader. The error is ErrBloomData.
-func (f *BloomWriter) LoadHeader(header []byte) (err error) {
-	if f.BloomInfo, err = parseScanHeader(header, f.tx.stringMax()); err == nil {
-		f.Save()
+func (w *BloomWriter) LoadHeader(header []byte) (err error) {
+	if w.BloomInfo, err = parseScanHeader(header, w.tx.stringMax()); err == nil {
+		w.Save()
 	}
 	return err
 }
 
 // LoadChunk stores a result of Chunk in an existing filter.
-func (f *BloomWriter) LoadChunk(position int64, chunk []byte) error {
-	switch at, remaining := f.locate(position); {
+func (w *BloomWriter) LoadChunk(position int64, chunk []byte) error {
+	switch at, remaining := w.locate(position); {
 	case remaining == 0:
 		return ErrBloomOffset
 	case len(chunk) > remaining:
 		return ErrBloomChunk
 	case len(chunk) == 0:
-	case f.tx.shouldSplice(&f.it):
-		f.tx.patchValue(f.key, &f.it, at, chunk)
+	case w.tx.shouldSplice(&w.it):
+		w.tx.patchValue(w.key, &w.it, at, chunk)
 	default:
-		value := f.tx.copyForEdit(f.it, f.it.ValueLen)
+		value := w.tx.copyForEdit(w.it, w.it.ValueLen)
 		copy(value[at:], chunk)
-		f.put(value)
+		w.put(value)
 	}
 	return nil
 }

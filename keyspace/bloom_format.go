@@ -59,40 +59,40 @@ type BloomLayer struct {
 }
 
 // Scales reports whether the filter adds a layer when it is full.
-func (f *BloomInfo) Scales() bool { return f.options&bloomNonScaling == 0 }
+func (bi *BloomInfo) Scales() bool { return bi.options&bloomNonScaling == 0 }
 
 // Items returns how many items were added.
-func (f *BloomInfo) Items() (n uint64) {
-	for i := range f.Layers {
-		n += f.Layers[i].Items
+func (bi *BloomInfo) Items() (n uint64) {
+	for i := range bi.Layers {
+		n += bi.Layers[i].Items
 	}
 	return n
 }
 
 // size returns the length of the value.
-func (f *BloomInfo) size() int {
-	if len(f.Layers) == 0 {
+func (bi *BloomInfo) size() int {
+	if len(bi.Layers) == 0 {
 		return bloomHeaderBytes
 	}
-	last := &f.Layers[len(f.Layers)-1]
+	last := &bi.Layers[len(bi.Layers)-1]
 	return last.at + int(last.Bytes)
 }
 
 // add appends a layer. It returns false if the layer is invalid, or the value would be longer than
 // bytesMax.
-func (f *BloomInfo) add(l BloomLayer, bytesMax int) bool {
-	l.at = f.size() + layerHeaderBytes
-	ok := f.options&bloomHash64 != 0 && len(f.Layers) < bloomLayersMax && l.Bytes > 0 && l.Bytes <= uint64(max(bytesMax-l.at, 0)) &&
+func (bi *BloomInfo) add(l BloomLayer, bytesMax int) bool {
+	l.at = bi.size() + layerHeaderBytes
+	ok := bi.options&bloomHash64 != 0 && len(bi.Layers) < bloomLayersMax && l.Bytes > 0 && l.Bytes <= uint64(max(bytesMax-l.at, 0)) &&
 		l.Hashes > 0 && l.Hashes <= bloomHashesMax && l.ErrorRate > 0 && l.ErrorRate < 1 &&
 		l.Capacity > 0 && l.Capacity < 1<<48 && l.Items < 1<<48 && l.log2 < 64 && 1<<l.log2 <= 8*l.Bytes
 	if ok {
-		f.Layers = append(f.Layers, l)
+		bi.Layers = append(bi.Layers, l)
 	}
 	return ok
 }
 
 // grow appends an empty layer, of the size that Redis computes.
-func (f *BloomInfo) grow(capacity uint64, errorRate float64, bytesMax int) bool {
+func (bi *BloomInfo) grow(capacity uint64, errorRate float64, bytesMax int) bool {
 	const ln2, ln2Squared = 0.693147180559945, 0.480453013918201 // with the digits that Redis uses
 	l := BloomLayer{Capacity: capacity, ErrorRate: errorRate, bitsPerItem: -exact.Log(errorRate) / ln2Squared}
 	wanted := float64(float64(capacity) * l.bitsPerItem)
@@ -100,17 +100,17 @@ func (f *BloomInfo) grow(capacity uint64, errorRate float64, bytesMax int) bool 
 		return false
 	}
 	bits := max(uint64(wanted), 1)
-	if f.options&bloomExactSize == 0 {
+	if bi.options&bloomExactSize == 0 {
 		l.log2 = uint8(max(math.Ilogb(wanted), 0) + 1)
 		bits = 1 << l.log2
 		l.Capacity += uint64(math.Floor(float64(bits)-wanted) / l.bitsPerItem)
 	}
 	l.Bytes, l.Hashes = (bits+63)/64*8, uint32(math.Ceil(ln2*l.bitsPerItem))
-	return f.add(l, bytesMax)
+	return bi.add(l, bytesMax)
 }
 
-func (f *BloomInfo) appendHeader(dst []byte) []byte {
-	return binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(dst, f.options), f.Expansion)
+func (bi *BloomInfo) appendHeader(dst []byte) []byte {
+	return binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(dst, bi.options), bi.Expansion)
 }
 
 func (l *BloomLayer) appendHeader(dst []byte) []byte {
@@ -144,10 +144,10 @@ func readBloomInfo(value StringReader) (f BloomInfo) {
 
 // ScanHeader returns the first chunk of BF.SCANDUMP: the numbers of items and of layers, and then
 // all headers.
-func (f *BloomInfo) ScanHeader() []byte {
-	b := f.appendHeader(binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint64(nil, f.Items()), uint32(len(f.Layers))))
-	for i := range f.Layers {
-		b = f.Layers[i].appendHeader(b)
+func (bi *BloomInfo) ScanHeader() []byte {
+	b := bi.appendHeader(binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint64(nil, bi.Items()), uint32(len(bi.Layers))))
+	for i := range bi.Layers {
+		b = bi.Layers[i].appendHeader(b)
 	}
 	return b
 }

@@ -59,14 +59,14 @@ type requestLimits struct {
 
 // withoutDefaults returns the bounds for a scratch store. The default limits protect only apply, so
 // it keeps just those that the operator has set.
-func (b requestLimits) withoutDefaults() requestLimits {
-	if !b.resultLimitSet {
-		b.resultBytesMax = unlimited
+func (l requestLimits) withoutDefaults() requestLimits {
+	if !l.resultLimitSet {
+		l.resultBytesMax = unlimited
 	}
-	if !b.stepLimitSet {
-		b.requestStepsMax, b.multiStepsMax = unlimited, unlimited
+	if !l.stepLimitSet {
+		l.requestStepsMax, l.multiStepsMax = unlimited, unlimited
 	}
-	return b
+	return l
 }
 
 // relaxScriptLimits returns the limits of a script that is bounded by real time on its node. bytes

@@ -55,22 +55,22 @@ type FeedEntryField struct {
 }
 
 // IsSwap reports whether the change exchanged two databases.
-func (c *FeedEntry) IsSwap() bool { return c.OpName == opSwap }
+func (f *FeedEntry) IsSwap() bool { return f.OpName == opSwap }
 
 // AffectsAllDatabases reports whether the change concerns all databases.
-func (c *FeedEntry) AffectsAllDatabases() bool { return c.OpName == opCome || c.OpName == opGone }
+func (f *FeedEntry) AffectsAllDatabases() bool { return f.OpName == opCome || f.OpName == opGone }
 
 // Removes reports whether the change removed its key, or elements of it.
-func (c *FeedEntry) Removes() bool {
-	return c.OpName == opDel || c.OpName == opRemove || c.OpName == opCut
+func (f *FeedEntry) Removes() bool {
+	return f.OpName == opDel || f.OpName == opRemove || f.OpName == opCut
 }
 
-func (c *FeedEntry) addField(name string, value []byte) {
-	c.Fields = append(c.Fields, FeedEntryField{name, value})
+func (f *FeedEntry) addField(name string, value []byte) {
+	f.Fields = append(f.Fields, FeedEntryField{name, value})
 }
 
-func (c *FeedEntry) addIntField(name string, n int64) {
-	c.addField(name, strconv.AppendInt(nil, n, 10))
+func (f *FeedEntry) addIntField(name string, n int64) {
+	f.addField(name, strconv.AppendInt(nil, n, 10))
 }
 
 // ChangeReader reads the change feed. It is not safe for concurrent use.
@@ -157,36 +157,36 @@ func (r *ChangeReader) translate(l *mvcc.FeedChange) {
 	}
 }
 
-func (c *FeedEntry) translateKey(l *mvcc.FeedChange) {
+func (f *FeedEntry) translateKey(l *mvcc.FeedChange) {
 	switch {
 	case l.AttrOnly, !l.Attr.Type.HasValue() && !l.NewCollection && l.RenamedFromKey == nil:
-		c.OpName, c.OldValue = opAttr, nil
+		f.OpName, f.OldValue = opAttr, nil
 	case !l.Attr.Type.HasValue():
-		c.OpName = opCreate
-		c.addField("type", []byte(TypeName(l.Attr.Type)))
+		f.OpName = opCreate
+		f.addField("type", []byte(TypeName(l.Attr.Type)))
 		if l.RenamedFromKey != nil && !l.NewCollection {
-			c.addField("from", l.RenamedFromKey)
+			f.addField("from", l.RenamedFromKey)
 			if l.FromDatabase != l.Database {
-				c.addIntField("from-db", int64(l.FromDatabase))
+				f.addIntField("from-db", int64(l.FromDatabase))
 			}
 		}
 	case l.IsPartialWrite:
-		c.OpName, c.OldValue = opPatch, nil
-		c.addIntField("offset", int64(l.PartialOffset))
-		c.addField("value", l.Value)
-		c.addIntField("length", int64(l.FullValueLen))
+		f.OpName, f.OldValue = opPatch, nil
+		f.addIntField("offset", int64(l.PartialOffset))
+		f.addField("value", l.Value)
+		f.addIntField("length", int64(l.FullValueLen))
 	default:
-		c.OpName = opSet
-		c.addField("value", l.Value)
+		f.OpName = opSet
+		f.addField("value", l.Value)
 	}
-	if (c.OpName == opSet || c.OpName == opPatch) && l.Attr.Type != mvcc.String {
-		c.addField("type", []byte(TypeName(l.Attr.Type)))
+	if (f.OpName == opSet || f.OpName == opPatch) && l.Attr.Type != mvcc.String {
+		f.addField("type", []byte(TypeName(l.Attr.Type)))
 	}
 	if l.Attr.DeadlineMillis != 0 {
-		c.addIntField("expires", l.Attr.DeadlineMillis)
+		f.addIntField("expires", l.Attr.DeadlineMillis)
 	}
 	if l.Attr.LeaseID != 0 {
-		c.addField("lease", strconv.AppendUint(nil, l.Attr.LeaseID, 10))
+		f.addField("lease", strconv.AppendUint(nil, l.Attr.LeaseID, 10))
 	}
 }
 
@@ -213,27 +213,27 @@ func (r *ChangeReader) translateElement(l *mvcc.FeedChange) {
 }
 
 // addVector adds the vector of a member in the form of FP32, and its attributes if it has any.
-func (c *FeedEntry) addVector(e *mvcc.Element) {
+func (f *FeedEntry) addVector(e *mvcc.Element) {
 	vector, attributes := DecodeVector(e)
-	if c.addField("vector", vectorset.AppendFloats(nil, vector...)); len(attributes) > 0 {
-		c.addField("attributes", attributes)
+	if f.addField("vector", vectorset.AppendFloats(nil, vector...)); len(attributes) > 0 {
+		f.addField("attributes", attributes)
 	}
 }
 
 // addElementID adds the fields that identify an element. The positions of list items are encoded so
 // that they sort in list order.
-func (c *FeedEntry) addElementID(l *mvcc.FeedChange) {
+func (f *FeedEntry) addElementID(l *mvcc.FeedChange) {
 	e := &l.Element
 	switch types[l.Attr.Type].elementIDKind {
 	case IDField:
-		c.addField("field", e.Name)
+		f.addField("field", e.Name)
 	case IDMember:
-		c.addField("member", e.Name)
+		f.addField("member", e.Name)
 	case IDPosition:
 		pos := append(binary.BigEndian.AppendUint64(nil, e.OrderKey), e.Name...)
-		c.addField("place", hex.AppendEncode(nil, pos))
+		f.addField("place", hex.AppendEncode(nil, pos))
 	case IDEntry:
-		c.addField("id", entryID(e).Append(nil))
+		f.addField("id", entryID(e).Append(nil))
 	}
 }
 

@@ -77,62 +77,62 @@ func (tx *Tx) newElements(key []byte, t mvcc.Type) collectionWriter {
 
 // collection returns the current collection. The key must exist. Values read from it are valid
 // until the next change.
-func (e *collectionWriter) collection() mvcc.Collection { return e.tx.storeTx.Collection(e.item) }
+func (w *collectionWriter) collection() mvcc.Collection { return w.tx.storeTx.Collection(w.item) }
 
 // collectionForScan is like collection, and adds the steps for visiting all elements to the budget.
-func (e *collectionWriter) collectionForScan() mvcc.Collection {
-	c := e.collection()
-	e.tx.stepMeter.budget.grantCollection(&c)
+func (w *collectionWriter) collectionForScan() mvcc.Collection {
+	c := w.collection()
+	w.tx.stepMeter.budget.grantCollection(&c)
 	return c
 }
 
 // Exists reports whether the key exists.
-func (e *collectionWriter) Exists() bool { return e.keyExists }
+func (w *collectionWriter) Exists() bool { return w.keyExists }
 
 // Len returns the number of elements, 0 when the key does not exist.
-func (e *collectionWriter) Len() int {
-	if !e.keyExists {
+func (w *collectionWriter) Len() int {
+	if !w.keyExists {
 		return 0
 	}
-	return e.tx.storeTx.Count(&e.item)
+	return w.tx.storeTx.Count(&w.item)
 }
 
 // lookup returns the element with that name, or nil. It is valid until the next lookup or change.
-func (e *collectionWriter) lookup(name []byte) *mvcc.Element {
-	if !e.keyExists {
+func (w *collectionWriter) lookup(name []byte) *mvcc.Element {
+	if !w.keyExists {
 		return nil
 	}
-	return e.tx.storeTx.Find(&e.item, name)
+	return w.tx.storeTx.Find(&w.item, name)
 }
 
 // create creates the key, and raises the event "new" unless it replaces another value.
-func (e *collectionWriter) create(hint uint8) {
-	_, was := e.tx.Lookup(e.key)
-	e.item = e.tx.storeTx.Make(e.tx.keyspace, e.key, mvcc.KeyAttrs{Type: e.keyType, EncodingHint: hint})
-	e.keyExists = true
+func (w *collectionWriter) create(hint uint8) {
+	_, was := w.tx.Lookup(w.key)
+	w.item = w.tx.storeTx.Make(w.tx.keyspace, w.key, mvcc.KeyAttrs{Type: w.keyType, EncodingHint: hint})
+	w.keyExists = true
 	if !was {
-		e.tx.Notify(ClassNew, "new", e.key)
+		w.tx.Notify(ClassNew, "new", w.key)
 	}
 }
 
 // Reserve prepares memory for n changes of elements. It saves time if the number is known
 // beforehand.
-func (e *collectionWriter) Reserve(n int) {
+func (w *collectionWriter) Reserve(n int) {
 	if n > 1 {
-		e.tx.storeTx.Reserve(n)
+		w.tx.storeTx.Reserve(n)
 	}
 }
 
 // put adds or replaces an element, and reports whether it added one. It copies the element.
-func (e *collectionWriter) put(el mvcc.Element) bool {
-	if e.replacesOldValue {
-		e.tx.stepMeter.budget.deferSteps(stepsPerStoredElement)
+func (w *collectionWriter) put(el mvcc.Element) bool {
+	if w.replacesOldValue {
+		w.tx.stepMeter.budget.deferSteps(stepsPerStoredElement)
 	}
-	if !e.keyExists {
-		e.create(HintCompact)
+	if !w.keyExists {
+		w.create(HintCompact)
 	}
-	e.tx.countElement(len(el.Name) + len(el.Value))
-	return e.tx.storeTx.PutElement(e.item.KeyHandle, el)
+	w.tx.countElement(len(el.Name) + len(el.Value))
+	return w.tx.storeTx.PutElement(w.item.KeyHandle, el)
 }
 
 // countElement charges the work for storing an element of that many bytes.
@@ -144,26 +144,26 @@ func (tx *Tx) countElement(bytes int) {
 // remove removes an element, and deletes the key if it was the last one. It returns false if there
 // is no such element. A caller that raises an event for the element calls NotifyIfDeleted after
 // that event.
-func (e *collectionWriter) remove(el mvcc.Element) bool {
-	if !e.keyExists {
+func (w *collectionWriter) remove(el mvcc.Element) bool {
+	if !w.keyExists {
 		return false
 	}
-	if e.Len() == 1 {
-		if !e.has(e.collection(), el) {
+	if w.Len() == 1 {
+		if !w.has(w.collection(), el) {
 			return false
 		}
-		e.deleteKey()
+		w.deleteKey()
 		return true
 	}
-	return e.tx.storeTx.DeleteElement(e.item.KeyHandle, el)
+	return w.tx.storeTx.DeleteElement(w.item.KeyHandle, el)
 }
 
 // value returns the value of an element that is in the collection, or was until this request
 // removed it.
-func (e *collectionWriter) value(el *mvcc.Element) []byte { return e.tx.ElementValue(el) }
+func (w *collectionWriter) value(el *mvcc.Element) []byte { return w.tx.ElementValue(el) }
 
-func (e *collectionWriter) has(c mvcc.Collection, el mvcc.Element) (ok bool) {
-	if e.keyType.IsPositional() {
+func (w *collectionWriter) has(c mvcc.Collection, el mvcc.Element) (ok bool) {
+	if w.keyType.IsPositional() {
 		_, ok = c.Find(el.OrderKey, el.Name)
 	} else {
 		_, ok = c.Lookup(el.Name)
@@ -172,28 +172,28 @@ func (e *collectionWriter) has(c mvcc.Collection, el mvcc.Element) (ok bool) {
 }
 
 // deleteKey deletes the key with all remaining elements.
-func (e *collectionWriter) deleteKey() {
-	e.tx.storeTx.Delete(e.tx.keyspace, e.key)
-	e.keyExists = false
+func (w *collectionWriter) deleteKey() {
+	w.tx.storeTx.Delete(w.tx.keyspace, w.key)
+	w.keyExists = false
 }
 
 // NotifyIfDeleted raises the event "del" if the key was deleted with its last element. Call it
 // after the event for the removal.
-func (e *collectionWriter) NotifyIfDeleted() {
-	if !e.keyExists {
-		e.tx.Notify(ClassGeneric, "del", e.key)
+func (w *collectionWriter) NotifyIfDeleted() {
+	if !w.keyExists {
+		w.tx.Notify(ClassGeneric, "del", w.key)
 	}
 }
 
 // markLarge records that the collection has outgrown its compact encoding.
-func (e *collectionWriter) markLarge() {
-	if !e.keyExists {
-		e.create(HintLarge)
-	} else if e.item.EncodingHint == HintCompact {
-		a := e.item.KeyAttrs
+func (w *collectionWriter) markLarge() {
+	if !w.keyExists {
+		w.create(HintLarge)
+	} else if w.item.EncodingHint == HintCompact {
+		a := w.item.KeyAttrs
 		a.EncodingHint = HintLarge
-		e.tx.storeTx.SetAttr(e.tx.keyspace, e.key, a)
-		e.item, _ = e.tx.storeTx.Lookup(e.tx.keyspace, e.key)
+		w.tx.storeTx.SetAttr(w.tx.keyspace, w.key, a)
+		w.item, _ = w.tx.storeTx.Lookup(w.tx.keyspace, w.key)
 	}
 }
 

@@ -119,72 +119,72 @@ func (e *Evictor) Release(victims []EvictionVictim) {
 func (s *Space) Evictable(o EvictOptions) bool { return len(s.newVictimSelection(nil, o).dbs) > 0 }
 
 // count returns how many keys of the keyspace are evictable under the policy.
-func (c *victimSelection) count(ks mvcc.KeyspaceID) int {
-	if !c.o.Policy.Volatile() {
-		return c.view.Len(ks)
+func (s *victimSelection) count(ks mvcc.KeyspaceID) int {
+	if !s.o.Policy.Volatile() {
+		return s.view.Len(ks)
 	}
-	if q := c.space.keyDeadlines.queuesByKeyspace[ks]; q != nil {
+	if q := s.space.keyDeadlines.queuesByKeyspace[ks]; q != nil {
 		return q.Len()
 	}
 	return 0
 }
 
-func (c *victimSelection) enough() bool {
-	return c.victimBytes >= c.o.BytesToFree || len(c.victims) >= c.o.KeysMax
+func (s *victimSelection) enough() bool {
+	return s.victimBytes >= s.o.BytesToFree || len(s.victims) >= s.o.KeysMax
 }
 
 // addVictim makes a key a victim, unless it has changed since it was seen or is not evictable.
-func (c *victimSelection) addVictim(ref mvcc.KeyHandle, mod uint64) bool {
-	ks, it, ok := c.space.Store.ByRef(ref)
-	at := slices.IndexFunc(c.dbs, func(b mvcc.DatabaseBinding) bool { return b.Keyspace == ks })
-	if !ok || at < 0 || it.ModRev.Main != mod || c.ineligible(it) || c.o.Policy.Volatile() && !isVolatile(it) {
+func (s *victimSelection) addVictim(ref mvcc.KeyHandle, mod uint64) bool {
+	ks, it, ok := s.space.Store.ByRef(ref)
+	at := slices.IndexFunc(s.dbs, func(b mvcc.DatabaseBinding) bool { return b.Keyspace == ks })
+	if !ok || at < 0 || it.ModRev.Main != mod || s.ineligible(it) || s.o.Policy.Volatile() && !isVolatile(it) {
 		return false
 	}
-	v := EvictionVictim{DB: c.dbs[at].Database, Key: slices.Clone(it.Key), KeyHandle: ref, ModRev: mod, SizeBytes: c.size(ref)}
-	c.victims = append(c.victims, v)
-	c.victimBytes += v.SizeBytes
-	c.pendingVictimRevs[ref] = mod
+	v := EvictionVictim{DB: s.dbs[at].Database, Key: slices.Clone(it.Key), KeyHandle: ref, ModRev: mod, SizeBytes: s.size(ref)}
+	s.victims = append(s.victims, v)
+	s.victimBytes += v.SizeBytes
+	s.pendingVictimRevs[ref] = mod
 	return true
 }
 
-func (c *victimSelection) ineligible(it mvcc.Item) bool {
-	mod, chosen := c.pendingVictimRevs[it.KeyHandle]
-	return chosen && mod == it.ModRev.Main || !c.space.slotTable.ServesKey(it.Key)
+func (s *victimSelection) ineligible(it mvcc.Item) bool {
+	mod, chosen := s.pendingVictimRevs[it.KeyHandle]
+	return chosen && mod == it.ModRev.Main || !s.space.slotTable.ServesKey(it.Key)
 }
 
 // size estimates how many bytes the eviction of a key frees.
-func (c *victimSelection) size(ref mvcc.KeyHandle) int64 {
-	store := c.space.Store
-	if c.o.IndexOnly {
+func (s *victimSelection) size(ref mvcc.KeyHandle) int64 {
+	store := s.space.Store
+	if s.o.IndexOnly {
 		return store.KeyIndexBytes(ref) + store.SearchBytesPerKey()
 	}
 	return store.KeySize(ref) + store.SearchBytesPerKey()
 }
 
 // chooseOversized takes a key that would not fit even if all others were evicted.
-func (c *victimSelection) chooseOversized() {
-	limit := c.space.AccessTracking.load().KeyBytesMax
+func (s *victimSelection) chooseOversized() {
+	limit := s.space.AccessTracking.load().KeyBytesMax
 	if limit == 0 {
 		return
 	}
-	ref := mvcc.KeyHandle(c.space.AccessTracking.oversizedKey.Load())
-	if _, it, ok := c.space.Store.ByRef(ref); ok && c.space.Store.KeySize(ref) > limit {
-		c.addVictim(ref, it.ModRev.Main)
+	ref := mvcc.KeyHandle(s.space.AccessTracking.oversizedKey.Load())
+	if _, it, ok := s.space.Store.ByRef(ref); ok && s.space.Store.KeySize(ref) > limit {
+		s.addVictim(ref, it.ModRev.Main)
 	}
 }
 
 // chooseBySampling picks victims among sampled keys, in the order of the policy.
-func (c *victimSelection) chooseBySampling() {
-	for i, k := range c.candidates { // they may have been read since the last selection
-		c.candidates[i].score = c.score(k.keyHandle, k.modRev)
+func (s *victimSelection) chooseBySampling() {
+	for i, k := range s.candidates { // they may have been read since the last selection
+		s.candidates[i].score = s.score(k.keyHandle, k.modRev)
 	}
-	slices.SortFunc(c.candidates, compareScores)
-	for tries := 0; !c.enough(); {
-		c.sample()
-		if c.takeBestCandidate() {
+	slices.SortFunc(s.candidates, compareScores)
+	for tries := 0; !s.enough(); {
+		s.sample()
+		if s.takeBestCandidate() {
 			tries = 0
 		} else if tries++; tries > pickTries {
-			if c.scanCandidates(); !c.takeBestCandidate() {
+			if s.scanCandidates(); !s.takeBestCandidate() {
 				return
 			}
 			tries = 0
@@ -193,11 +193,11 @@ func (c *victimSelection) chooseBySampling() {
 }
 
 // takeBestCandidate takes the best candidate of the pool that still exists.
-func (c *victimSelection) takeBestCandidate() bool {
-	for n := len(c.candidates); n > 0; n-- {
-		best := c.candidates[n-1]
-		c.candidates = c.candidates[:n-1]
-		if c.addVictim(best.keyHandle, best.modRev) {
+func (s *victimSelection) takeBestCandidate() bool {
+	for n := len(s.candidates); n > 0; n-- {
+		best := s.candidates[n-1]
+		s.candidates = s.candidates[:n-1]
+		if s.addVictim(best.keyHandle, best.modRev) {
 			return true
 		}
 	}
@@ -205,76 +205,76 @@ func (c *victimSelection) takeBestCandidate() bool {
 }
 
 // sample puts some keys of each database into the pool.
-func (c *victimSelection) sample() {
-	for _, b := range c.dbs {
-		for range c.o.SamplesPerDB {
-			if it, ok := c.pick(b.Keyspace); ok {
-				c.consider(it)
+func (s *victimSelection) sample() {
+	for _, b := range s.dbs {
+		for range s.o.SamplesPerDB {
+			if it, ok := s.pick(b.Keyspace); ok {
+				s.consider(it)
 			}
 		}
 	}
 }
 
 // consider puts a key into the pool if it is among the best candidates.
-func (c *victimSelection) consider(it mvcc.Item) {
-	if c.ineligible(it) {
+func (s *victimSelection) consider(it mvcc.Item) {
+	if s.ineligible(it) {
 		return
 	}
-	k := evictionCandidate{c.score(it.KeyHandle, it.ModRev.Main), it.KeyHandle, it.ModRev.Main}
-	if slices.ContainsFunc(c.candidates, func(o evictionCandidate) bool { return o.keyHandle == k.keyHandle && o.modRev == k.modRev }) {
+	k := evictionCandidate{s.score(it.KeyHandle, it.ModRev.Main), it.KeyHandle, it.ModRev.Main}
+	if slices.ContainsFunc(s.candidates, func(o evictionCandidate) bool { return o.keyHandle == k.keyHandle && o.modRev == k.modRev }) {
 		return
 	}
-	at, _ := slices.BinarySearchFunc(c.candidates, k, compareScores)
-	if len(c.candidates) < poolMax {
-		c.candidates = slices.Insert(c.candidates, at, k)
+	at, _ := slices.BinarySearchFunc(s.candidates, k, compareScores)
+	if len(s.candidates) < poolMax {
+		s.candidates = slices.Insert(s.candidates, at, k)
 	} else if at > 0 {
-		copy(c.candidates, c.candidates[1:at])
-		c.candidates[at-1] = k
+		copy(s.candidates, s.candidates[1:at])
+		s.candidates[at-1] = k
 	}
 }
 
 // score returns a number that is higher the sooner the key should be evicted.
-func (c *victimSelection) score(ref mvcc.KeyHandle, modRev uint64) float64 {
-	u, now, weight := c.space.accessInfoOf(ref, c.o.NowMillis), c.o.NowMillis, 1.0
-	if c.o.PreferLargeKeys {
-		weight = float64(c.size(ref))
+func (s *victimSelection) score(ref mvcc.KeyHandle, modRev uint64) float64 {
+	u, now, weight := s.space.accessInfoOf(ref, s.o.NowMillis), s.o.NowMillis, 1.0
+	if s.o.PreferLargeKeys {
+		weight = float64(s.size(ref))
 	}
-	switch p := c.o.Policy; {
+	switch p := s.o.Policy; {
 	case p.Adaptive():
 		return weight * u.adaptiveScore(now)
 	case p.LRM(): // revisions are exact, the same on all members, and survive a restart
-		return weight * float64(c.view.Revision()-modRev+1)
-	case p.LFU() && c.o.PreferLargeKeys:
+		return weight * float64(s.view.Revision()-modRev+1)
+	case p.LFU() && s.o.PreferLargeKeys:
 		// The counter grows with the square root of the number of accesses.
-		uses := max(0, int64(u.frequency(now, c.lfuDecayMinutes))-lfuCounterInitial) + 1
+		uses := max(0, int64(u.frequency(now, s.lfuDecayMinutes))-lfuCounterInitial) + 1
 		return weight / float64(uses*uses)
 	case p.LFU():
-		return float64(lfuCounterMax - u.frequency(now, c.lfuDecayMinutes))
+		return float64(lfuCounterMax - u.frequency(now, s.lfuDecayMinutes))
 	}
 	return weight * float64((now-u.lastAccessMillis)/1000+1)
 }
 
 // pick returns a random key that is evictable under the policy. It may be a victim already.
-func (c *victimSelection) pick(ks mvcc.KeyspaceID) (it mvcc.Item, ok bool) {
-	if !c.o.Policy.Volatile() {
-		return c.view.Random(ks, c.random.next())
+func (s *victimSelection) pick(ks mvcc.KeyspaceID) (it mvcc.Item, ok bool) {
+	if !s.o.Policy.Volatile() {
+		return s.view.Random(ks, s.random.next())
 	}
-	n := c.count(ks)
+	n := s.count(ks)
 	if n == 0 {
 		return mvcc.Item{}, false
 	}
-	if n > volatileWalkMax || n > c.view.Len(ks)/volatileWalkMax {
+	if n > volatileWalkMax || n > s.view.Len(ks)/volatileWalkMax {
 		for range volatileTries {
-			if it, ok = c.view.Random(ks, c.random.next()); !ok || isVolatile(it) {
+			if it, ok = s.view.Random(ks, s.random.next()); !ok || isVolatile(it) {
 				return it, ok
 			}
 		}
 	}
 	// Keys with a deadline are few or rare, so pick one among the first of the deadline queue.
-	at := int(c.random.next() % uint64(min(n, volatileWalkMax)))
-	c.space.keyDeadlines.queuesByKeyspace[ks].Due(math.MaxInt64, func(_ int64, ref mvcc.KeyHandle) bool {
+	at := int(s.random.next() % uint64(min(n, volatileWalkMax)))
+	s.space.keyDeadlines.queuesByKeyspace[ks].Due(math.MaxInt64, func(_ int64, ref mvcc.KeyHandle) bool {
 		if at--; at < 0 {
-			_, it, ok = c.space.Store.ByRef(ref)
+			_, it, ok = s.space.Store.ByRef(ref)
 		}
 		return at >= 0
 	})
@@ -287,38 +287,38 @@ func isVolatile(it mvcc.Item) bool { return it.LeaseID == 0 && it.DeadlineMillis
 
 // scanCandidates considers keys in order. It is the fallback when random samples find only keys
 // that are victims already.
-func (c *victimSelection) scanCandidates() {
-	for _, b := range c.dbs {
-		c.inOrder(b, func(it mvcc.Item) bool {
-			c.consider(it)
-			return len(c.candidates) < poolMax
+func (s *victimSelection) scanCandidates() {
+	for _, b := range s.dbs {
+		s.inOrder(b, func(it mvcc.Item) bool {
+			s.consider(it)
+			return len(s.candidates) < poolMax
 		})
 	}
 }
 
 // inOrder calls fn with the evictable keys that are not victims yet. Under a volatile policy they
 // are ordered by deadline.
-func (c *victimSelection) inOrder(b mvcc.DatabaseBinding, fn func(mvcc.Item) bool) {
-	if !c.o.Policy.Volatile() {
-		c.view.Ascend(b.Keyspace, nil, func(it mvcc.Item) bool { return c.ineligible(it) || fn(it) })
+func (s *victimSelection) inOrder(b mvcc.DatabaseBinding, fn func(mvcc.Item) bool) {
+	if !s.o.Policy.Volatile() {
+		s.view.Ascend(b.Keyspace, nil, func(it mvcc.Item) bool { return s.ineligible(it) || fn(it) })
 		return
 	}
-	c.space.keyDeadlines.queuesByKeyspace[b.Keyspace].Due(math.MaxInt64, func(_ int64, ref mvcc.KeyHandle) bool {
-		_, it, ok := c.space.Store.ByRef(ref)
-		return !ok || c.ineligible(it) || fn(it)
+	s.space.keyDeadlines.queuesByKeyspace[b.Keyspace].Due(math.MaxInt64, func(_ int64, ref mvcc.KeyHandle) bool {
+		_, it, ok := s.space.Store.ByRef(ref)
+		return !ok || s.ineligible(it) || fn(it)
 	})
 }
 
 // chooseRandom takes random keys, from each database in turn.
-func (c *victimSelection) chooseRandom() {
-	for tries := 0; !c.enough(); {
-		b := c.dbs[c.nextDB%len(c.dbs)]
-		c.nextDB++
-		if it, ok := c.pick(b.Keyspace); ok && c.addVictim(it.KeyHandle, it.ModRev.Main) {
+func (s *victimSelection) chooseRandom() {
+	for tries := 0; !s.enough(); {
+		b := s.dbs[s.nextDB%len(s.dbs)]
+		s.nextDB++
+		if it, ok := s.pick(b.Keyspace); ok && s.addVictim(it.KeyHandle, it.ModRev.Main) {
 			tries = 0
-		} else if tries++; tries > pickTries*len(c.dbs) {
-			c.candidates = c.candidates[:0]
-			if c.scanCandidates(); !c.takeBestCandidate() {
+		} else if tries++; tries > pickTries*len(s.dbs) {
+			s.candidates = s.candidates[:0]
+			if s.scanCandidates(); !s.takeBestCandidate() {
 				return
 			}
 			tries = 0
@@ -327,19 +327,19 @@ func (c *victimSelection) chooseRandom() {
 }
 
 // chooseByDeadline takes the keys with the earliest deadlines.
-func (c *victimSelection) chooseByDeadline() {
+func (s *victimSelection) chooseByDeadline() {
 	var list []evictionCandidate
-	for _, b := range c.dbs {
-		left, bytes := c.o.KeysMax, int64(0)
-		c.inOrder(b, func(it mvcc.Item) bool {
+	for _, b := range s.dbs {
+		left, bytes := s.o.KeysMax, int64(0)
+		s.inOrder(b, func(it mvcc.Item) bool {
 			list = append(list, evictionCandidate{float64(it.DeadlineMillis), it.KeyHandle, it.ModRev.Main})
-			left, bytes = left-1, bytes+c.size(it.KeyHandle)
-			return left > 0 && bytes < c.o.BytesToFree
+			left, bytes = left-1, bytes+s.size(it.KeyHandle)
+			return left > 0 && bytes < s.o.BytesToFree
 		})
 	}
 	slices.SortStableFunc(list, compareScores)
-	for i := 0; i < len(list) && !c.enough(); i++ {
-		c.addVictim(list[i].keyHandle, list[i].modRev)
+	for i := 0; i < len(list) && !s.enough(); i++ {
+		s.addVictim(list[i].keyHandle, list[i].modRev)
 	}
 }
 

@@ -113,20 +113,20 @@ type AccessSettings struct {
 }
 
 // Set replaces the directives.
-func (u *AccessTracking) Set(s AccessSettings) {
+func (t *AccessTracking) Set(s AccessSettings) {
 	if s.Policy.Adaptive() {
 		s.LFUDecayMinutes = 0 // idle time is part of the score
 	}
-	u.settings.Store(&s)
+	t.settings.Store(&s)
 }
 
 // Begin sets the log time at which this node started tracking. Keys without a later access count as
 // accessed at that time.
-func (u *AccessTracking) Begin(now int64) { u.startedAtMillis.Store(now) }
+func (t *AccessTracking) Begin(now int64) { t.startedAtMillis.Store(now) }
 
-func (u *AccessTracking) load() AccessSettings {
-	if u != nil {
-		if s := u.settings.Load(); s != nil {
+func (t *AccessTracking) load() AccessSettings {
+	if t != nil {
+		if s := t.settings.Load(); s != nil {
 			return *s
 		}
 	}
@@ -184,19 +184,19 @@ func (s *Space) recordAccess(ref mvcc.KeyHandle, now int64, seed uint64) (sample
 func (s *Space) storeAccessInfo(ref mvcc.KeyHandle, u keyAccessInfo) { s.Store.Access(ref, u.encode()) }
 
 // encode never returns 0, which means that there was no access.
-func (u keyAccessInfo) encode() uint32 {
-	return max(1, (uint32(u.lastAccessMillis/1000)<<lfuCounterBits|uint32(u.lfuCounter))&(1<<(accessClockBits+lfuCounterBits)-1))
+func (i keyAccessInfo) encode() uint32 {
+	return max(1, (uint32(i.lastAccessMillis/1000)<<lfuCounterBits|uint32(i.lfuCounter))&(1<<(accessClockBits+lfuCounterBits)-1))
 }
 
 // frequency returns the counter after decay: it drops by one for each decay period since the last
 // access, counted in whole clock minutes.
-func (u keyAccessInfo) frequency(now, decayMinutes int64) uint8 {
+func (i keyAccessInfo) frequency(now, decayMinutes int64) uint8 {
 	const minute = 60_000
-	minutes := now/minute - u.lastAccessMillis/minute
+	minutes := now/minute - i.lastAccessMillis/minute
 	if decayMinutes <= 0 || minutes < decayMinutes { // avoids the division for a hot key
-		return u.lfuCounter
+		return i.lfuCounter
 	}
-	return uint8(max(int64(u.lfuCounter)-minutes/decayMinutes, 0))
+	return uint8(max(int64(i.lfuCounter)-minutes/decayMinutes, 0))
 }
 
 // incrementLFU increases a counter with a probability that falls as the counter grows.

@@ -21,8 +21,8 @@ const (
 )
 
 // activeSeconds returns in how many seconds the key was used, from 1 to activeSecondsMax.
-func (u keyAccessInfo) activeSeconds() int {
-	return min(max(int(u.lfuCounter)-lfuCounterInitial+1, 1), activeSecondsMax)
+func (i keyAccessInfo) activeSeconds() int {
+	return min(max(int(i.lfuCounter)-lfuCounterInitial+1, 1), activeSecondsMax)
 }
 
 // adaptiveCounter is the inverse of activeSeconds.
@@ -30,9 +30,9 @@ func adaptiveCounter(activeSeconds int) uint8 {
 	return uint8(lfuCounterInitial - 1 + min(activeSeconds, activeSecondsMax))
 }
 
-func (u keyAccessInfo) adaptiveScore(now int64) float64 {
-	count := u.activeSeconds()
-	return float64(now-u.lastAccessMillis+idleOffsetMillis) / float64(count*count)
+func (i keyAccessInfo) adaptiveScore(now int64) float64 {
+	count := i.activeSeconds()
+	return float64(now-i.lastAccessMillis+idleOffsetMillis) / float64(count*count)
 }
 
 // initialCounter returns the counter of a key that was just created.

@@ -37,9 +37,9 @@ func (tx *Tx) Expire(key []byte, deadline int64, when ExpireIf) bool {
 	return true
 }
 
-func (c ExpireIf) allows(old, deadline int64) bool {
-	return (c&IfNoDeadline == 0 || old == 0) && (c&IfDeadline == 0 || old != 0) &&
-		(c&IfLater == 0 || old != 0 && deadline > old) && (c&IfEarlier == 0 || old == 0 || deadline < old)
+func (i ExpireIf) allows(old, deadline int64) bool {
+	return (i&IfNoDeadline == 0 || old == 0) && (i&IfDeadline == 0 || old != 0) &&
+		(i&IfLater == 0 || old != 0 && deadline > old) && (i&IfEarlier == 0 || old == 0 || deadline < old)
 }
 
 // Persist removes a key's deadline, or detaches the key from its shared lease; false if it has

@@ -95,26 +95,26 @@ func (s *Space) Export(w io.Writer, o ExportOptions) (*RDBExport, error) {
 }
 
 // Revision returns the revision that is written.
-func (x *RDBExport) Revision() uint64 { return x.rev }
+func (r *RDBExport) Revision() uint64 { return r.rev }
 
 // Step reads some keys and reports whether those were the last. It needs the store's read lock.
 // Call Write after each Step.
-func (x *RDBExport) Step() (done bool, err error) {
-	x.smallValues, x.largeKeys, x.smallValueBytes = x.smallValues[:0], x.largeKeys[:0], 0
-	if len(x.remainingDBs) == 0 {
+func (r *RDBExport) Step() (done bool, err error) {
+	r.smallValues, r.largeKeys, r.smallValueBytes = r.smallValues[:0], r.largeKeys[:0], 0
+	if len(r.remainingDBs) == 0 {
 		return true, nil
 	}
-	if !x.dbHeaderWritten {
-		if err := x.beginDatabase(); err != nil {
+	if !r.dbHeaderWritten {
+		if err := r.beginDatabase(); err != nil {
 			return false, err
 		}
 	}
-	if err := x.view.storeView.Err(); err != nil {
+	if err := r.view.storeView.Err(); err != nil {
 		return false, err
 	}
-	x.scanCursor = x.view.storeView.Scan(x.view.keyspace, x.scanCursor, exportKeys, x.collect)
-	if x.scanCursor == 0 {
-		x.remainingDBs, x.dbHeaderWritten = x.remainingDBs[1:], false
+	r.scanCursor = r.view.storeView.Scan(r.view.keyspace, r.scanCursor, exportKeys, r.collect)
+	if r.scanCursor == 0 {
+		r.remainingDBs, r.dbHeaderWritten = r.remainingDBs[1:], false
 	}
 	return false, nil
 }
@@ -122,74 +122,74 @@ func (x *RDBExport) Step() (done bool, err error) {
 // beginDatabase starts the next database. It writes the current number of keys, because counting
 // them at the old revision would take a scan. Readers of the file use the number only to reserve
 // memory.
-func (x *RDBExport) beginDatabase() (err error) {
-	db := x.remainingDBs[0].Database
-	if x.view, err = x.space.At(db, x.rev); err != nil {
+func (r *RDBExport) beginDatabase() (err error) {
+	db := r.remainingDBs[0].Database
+	if r.view, err = r.space.At(db, r.rev); err != nil {
 		return err
 	}
-	x.view.MayReleaseLock, x.dbHeaderWritten = true, true
-	now := x.space.Store.View()
-	if keys := now.Len(x.view.keyspace); keys > 0 {
+	r.view.MayReleaseLock, r.dbHeaderWritten = true, true
+	now := r.space.Store.View()
+	if keys := now.Len(r.view.keyspace); keys > 0 {
 		volatile := 0
-		if q := x.space.keyDeadlines.queuesByKeyspace[x.view.keyspace]; q != nil {
+		if q := r.space.keyDeadlines.queuesByKeyspace[r.view.keyspace]; q != nil {
 			volatile = q.Len()
 		}
-		x.out.Database(int(db), keys, min(volatile, keys))
+		r.out.Database(int(db), keys, min(volatile, keys))
 	}
 	return nil
 }
 
-func (x *RDBExport) collect(it mvcc.Item) {
-	if x.foreignSlots != nil && x.foreignSlots.HasKey(it.Key) {
+func (r *RDBExport) collect(it mvcc.Item) {
+	if r.foreignSlots != nil && r.foreignSlots.HasKey(it.Key) {
 		return
 	}
 	if it.Type == mvcc.VectorSet {
-		if x.onOmitted != nil {
-			x.onOmitted(it.Key)
+		if r.onOmitted != nil {
+			r.onOmitted(it.Key)
 		}
 		return
 	}
-	if !it.Type.HasValue() || !it.ValueOnDisk && len(it.Value) > exportBytesMax || x.smallValueBytes > exportStepBytes {
-		x.largeKeys = append(x.largeKeys, bytes.Clone(it.Key))
+	if !it.Type.HasValue() || !it.ValueOnDisk && len(it.Value) > exportBytesMax || r.smallValueBytes > exportStepBytes {
+		r.largeKeys = append(r.largeKeys, bytes.Clone(it.Key))
 		return
 	}
-	e := exportedValue{keyType: it.Type, key: bytes.Clone(it.Key), deadlineMillis: x.view.Deadline(it)}
+	e := exportedValue{keyType: it.Type, key: bytes.Clone(it.Key), deadlineMillis: r.view.Deadline(it)}
 	if it.ValueOnDisk {
 		e.coldItem, e.coldItem.Key = it, e.key
 	} else {
 		e.value = bytes.Clone(it.Value)
 	}
-	x.smallValueBytes += len(e.key) + len(e.value)
-	x.smallValues = append(x.smallValues, e)
+	r.smallValueBytes += len(e.key) + len(e.value)
+	r.smallValues = append(r.smallValues, e)
 }
 
 // Write writes what the last Step has found. It briefly takes the store's read lock where
 // necessary.
-func (x *RDBExport) Write() error {
-	for i := range x.smallValues {
-		e := &x.smallValues[i]
+func (r *RDBExport) Write() error {
+	for i := range r.smallValues {
+		e := &r.smallValues[i]
 		if e.coldItem.ValueOnDisk {
-			value, err := x.view.storeView.Load(e.coldItem)
+			value, err := r.view.storeView.Load(e.coldItem)
 			if err != nil {
 				return err
 			}
 			e.value = value
 		}
-		if err := x.writeKey(e.key, types[e.keyType].dumpValue(e.value), e.deadlineMillis); err != nil {
+		if err := r.writeKey(e.key, types[e.keyType].dumpValue(e.value), e.deadlineMillis); err != nil {
 			return err
 		}
 		*e = exportedValue{}
 	}
-	for _, name := range x.largeKeys {
-		if err := x.writeLarge(name); err != nil {
+	for _, name := range r.largeKeys {
+		if err := r.writeLarge(name); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (x *RDBExport) writeKey(name []byte, v *rdb.Value, deadline int64) error {
-	err := x.out.Key(rdb.Key{DB: int(x.view.db), Name: name, Deadline: deadline, Value: v})
+func (r *RDBExport) writeKey(name []byte, v *rdb.Value, deadline int64) error {
+	err := r.out.Key(rdb.Key{DB: int(r.view.db), Name: name, Deadline: deadline, Value: v})
 	if errors.Is(err, rdb.ErrVersion) {
 		return fmt.Errorf("key %q: %w", name, ErrFieldDeadlines)
 	}
@@ -198,43 +198,43 @@ func (x *RDBExport) writeKey(name []byte, v *rdb.Value, deadline int64) error {
 
 // writeLarge writes one large key. It pins the collection, so the elements stay unchanged while
 // they are written without the lock.
-func (x *RDBExport) writeLarge(name []byte) error {
-	defer x.view.Release()
-	v, deadline, err := x.readLarge(name)
+func (r *RDBExport) writeLarge(name []byte) error {
+	defer r.view.Release()
+	v, deadline, err := r.readLarge(name)
 	if err != nil || v == nil {
 		return err
 	}
-	return x.writeKey(name, v, deadline)
+	return r.writeKey(name, v, deadline)
 }
 
 // readLarge returns the value of a key, or nil if the key does not exist.
-func (x *RDBExport) readLarge(name []byte) (v *rdb.Value, deadline int64, err error) {
-	x.space.Store.RLock()
-	defer x.space.Store.RUnlock()
-	if err := x.view.storeView.Err(); err != nil {
+func (r *RDBExport) readLarge(name []byte) (v *rdb.Value, deadline int64, err error) {
+	r.space.Store.RLock()
+	defer r.space.Store.RUnlock()
+	if err := r.view.storeView.Err(); err != nil {
 		return nil, 0, err
 	}
-	it, ok := x.view.storeView.Lookup(x.view.keyspace, name)
+	it, ok := r.view.storeView.Lookup(r.view.keyspace, name)
 	if !ok {
 		return nil, 0, nil
 	}
-	it.Key, deadline = name, x.view.Deadline(it)
+	it.Key, deadline = name, r.view.Deadline(it)
 	if it.Type.HasValue() && !it.ValueOnDisk {
-		return types[it.Type].dumpValue(x.view.text(it).Bytes()), deadline, nil
+		return types[it.Type].dumpValue(r.view.text(it).Bytes()), deadline, nil
 	}
 	if it.Type.HasValue() {
 		var stored []byte
-		if x.view.Unlocked(func() { stored, err = x.view.storeView.Load(it) }); err != nil {
+		if r.view.Unlocked(func() { stored, err = r.view.storeView.Load(it) }); err != nil {
 			return nil, 0, err
 		}
 		return types[it.Type].dumpValue(stored), deadline, nil
 	}
-	c, err := x.view.pinCollection(it)
+	c, err := r.view.pinCollection(it)
 	if err != nil {
 		return nil, 0, err
 	}
-	return x.view.dumpCollection(it, c), deadline, nil
+	return r.view.dumpCollection(it, c), deadline, nil
 }
 
 // Close ends the file. Call it after the last Write.
-func (x *RDBExport) Close() error { return x.out.Close() }
+func (r *RDBExport) Close() error { return r.out.Close() }

@@ -38,92 +38,92 @@ func Fill(store *mvcc.Store, now int64, produce func(f *RDBLoader) error) error 
 
 // Configure applies a directive of the group if it affects loading: the limits of the compact
 // encodings, and the number of databases.
-func (f *RDBLoader) Configure(directive, value string) {
-	f.limits.configure(directive, value)
+func (l *RDBLoader) Configure(directive, value string) {
+	l.limits.configure(directive, value)
 	if n, err := strconv.ParseInt(value, 10, 32); err == nil && directive == "databases" {
-		f.databaseCount = n
+		l.databaseCount = n
 	}
 }
 
 // String puts a string, with a deadline in milliseconds, or 0 for none.
-func (f *RDBLoader) String(db int, key []byte, deadline int64, value []byte) error {
-	if int64(db) >= f.databaseCount {
-		return &DatabaseError{db, f.databaseCount}
+func (l *RDBLoader) String(db int, key []byte, deadline int64, value []byte) error {
+	if int64(db) >= l.databaseCount {
+		return &DatabaseError{db, l.databaseCount}
 	}
-	return f.storeFiller.Put(uint32(db), key, mvcc.KeyAttrs{Type: mvcc.String, DeadlineMillis: deadline}, value)
+	return l.storeFiller.Put(uint32(db), key, mvcc.KeyAttrs{Type: mvcc.String, DeadlineMillis: deadline}, value)
 }
 
 // Key puts a key with a value of any type.
-func (f *RDBLoader) Key(k rdb.Key) error {
+func (l *RDBLoader) Key(k rdb.Key) error {
 	v := k.Value
-	if int64(k.DB) >= f.databaseCount {
-		return &DatabaseError{k.DB, f.databaseCount}
+	if int64(k.DB) >= l.databaseCount {
+		return &DatabaseError{k.DB, l.databaseCount}
 	}
 	t := typeOfDump(v)
-	a := mvcc.KeyAttrs{Type: t, EncodingHint: f.limits.hintOfDump(t, v), DeadlineMillis: k.Deadline}
+	a := mvcc.KeyAttrs{Type: t, EncodingHint: l.limits.hintOfDump(t, v), DeadlineMillis: k.Deadline}
 	if t.HasValue() {
 		stored, err := types[t].restoreValue(new(jsondoc.Work), v)
 		if err != nil {
 			return fmt.Errorf("key %.200q: %w", k.Name, err)
 		}
-		return f.storeFiller.Put(uint32(k.DB), k.Name, a, stored)
+		return l.storeFiller.Put(uint32(k.DB), k.Name, a, stored)
 	}
-	if t.HasElementDeadlines() && !f.hasLiveField(v.Hash) {
+	if t.HasElementDeadlines() && !l.hasLiveField(v.Hash) {
 		return nil
 	}
-	if err := f.storeFiller.Make(uint32(k.DB), k.Name, a); err != nil {
+	if err := l.storeFiller.Make(uint32(k.DB), k.Name, a); err != nil {
 		return err
 	}
 	if v.Type == rdb.Stream {
-		s := streamFiller{storeFiller: f.storeFiller}
+		s := streamFiller{storeFiller: l.storeFiller}
 		return s.fill(v.Stream)
 	}
 	if v.Type == rdb.VectorSet {
-		return f.addVectors(v.VectorSet)
+		return l.addVectors(v.VectorSet)
 	}
-	return f.addElements(v)
+	return l.addElements(v)
 }
 
-func (f *RDBLoader) fieldIsLive(field *rdb.Field) bool {
-	return field.Deadline == 0 || field.Deadline > f.nowMillis
+func (l *RDBLoader) fieldIsLive(field *rdb.Field) bool {
+	return field.Deadline == 0 || field.Deadline > l.nowMillis
 }
 
-func (f *RDBLoader) hasLiveField(fields []rdb.Field) bool {
+func (l *RDBLoader) hasLiveField(fields []rdb.Field) bool {
 	for i := range fields {
-		if f.fieldIsLive(&fields[i]) {
+		if l.fieldIsLive(&fields[i]) {
 			return true
 		}
 	}
 	return false
 }
 
-func (f *RDBLoader) addElements(v *rdb.Value) error {
+func (l *RDBLoader) addElements(v *rdb.Value) error {
 	var e mvcc.Element
 	for i, item := range v.List {
 		e.OrderKey, e.Value = listMiddle+uint64(i), item
-		if err := f.storeFiller.Add(&e); err != nil {
+		if err := l.storeFiller.Add(&e); err != nil {
 			return err
 		}
 	}
 	for _, e.Name = range v.Set {
-		if err := f.storeFiller.Add(&e); err != nil {
+		if err := l.storeFiller.Add(&e); err != nil {
 			return err
 		}
 	}
 	for i := range v.Hash {
 		field := &v.Hash[i]
-		if !f.fieldIsLive(field) {
+		if !l.fieldIsLive(field) {
 			continue
 		}
 		e.Name, e.Value, e.DeadlineMillis = field.Name, field.Value, field.Deadline
-		if err := f.storeFiller.Add(&e); err != nil {
+		if err := l.storeFiller.Add(&e); err != nil {
 			return err
 		}
 	}
 	var buf [8]byte
 	for _, m := range v.ZSet {
 		e = scoredElement(ScoredMember{m.Name, m.Score}, &buf)
-		if err := f.storeFiller.Add(&e); err != nil {
+		if err := l.storeFiller.Add(&e); err != nil {
 			return err
 		}
 	}

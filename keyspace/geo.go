@@ -17,7 +17,7 @@ type GeoMatch struct {
 }
 
 // At returns the point.
-func (l *GeoMatch) At() geo.Point { return geo.At(l.Score) }
+func (m *GeoMatch) At() geo.Point { return geo.At(m.Score) }
 
 // GeoSearch looks for the members of a sorted set in an area.
 type GeoSearch struct {

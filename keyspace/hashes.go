@@ -140,31 +140,31 @@ func (v *View) Hash(key []byte) (HashReader, bool, error) {
 
 // countExpired returns how many fields have expired but are still in the store. It sets NeedTick if
 // only a tick can decide that.
-func (f *HashReader) countExpired() int {
-	if f.collection.ExpiringCount == 0 || f.view.historical {
+func (r *HashReader) countExpired() int {
+	if r.collection.ExpiringCount == 0 || r.view.historical {
 		return 0
 	}
-	n := countExpiredAt(f.collection, f.view.estimatedNowMillis)
-	if n > countExpiredAt(f.collection, f.view.appliedTimeMillis) {
-		f.view.unmetNeed |= NeedTick
+	n := countExpiredAt(r.collection, r.view.estimatedNowMillis)
+	if n > countExpiredAt(r.collection, r.view.appliedTimeMillis) {
+		r.view.unmetNeed |= NeedTick
 	}
 	return n
 }
 
-func (f *HashReader) isLive(e *mvcc.Element) bool {
-	return e.DeadlineMillis == 0 || f.view.historical || f.view.notExpired(e.DeadlineMillis)
+func (r *HashReader) isLive(e *mvcc.Element) bool {
+	return e.DeadlineMillis == 0 || r.view.historical || r.view.notExpired(e.DeadlineMillis)
 }
 
 // Len returns the number of fields.
-func (f *HashReader) Len() int { return f.collection.Len() - f.countExpired() }
+func (r *HashReader) Len() int { return r.collection.Len() - r.countExpired() }
 
 // Value returns the value of a field of the hash.
-func (f *HashReader) Value(e *mvcc.Element) []byte { return f.view.ElementValue(&f.collection, e) }
+func (r *HashReader) Value(e *mvcc.Element) []byte { return r.view.ElementValue(&r.collection, e) }
 
 // Lookup returns a field with its deadline.
-func (f *HashReader) Lookup(field []byte) (mvcc.Element, bool) {
-	e, ok := f.collection.Lookup(field)
-	if !ok || !f.isLive(&e) {
+func (r *HashReader) Lookup(field []byte) (mvcc.Element, bool) {
+	e, ok := r.collection.Lookup(field)
+	if !ok || !r.isLive(&e) {
 		return mvcc.Element{}, false
 	}
 	return e, true
@@ -177,22 +177,22 @@ const orderedMax = 512
 
 // All calls fn with each field. Fields of a small hash come in the order in which they were
 // written. The element is valid only until fn returns.
-func (f *HashReader) All(fn func(*mvcc.Element)) {
-	if f.collection.Len() > orderedMax {
-		f.all(fn)
+func (r *HashReader) All(fn func(*mvcc.Element)) {
+	if r.collection.Len() > orderedMax {
+		r.all(fn)
 		return
 	}
-	list := make([]mvcc.Element, 0, f.collection.Len())
-	f.all(func(e *mvcc.Element) { list = append(list, *e) })
+	list := make([]mvcc.Element, 0, r.collection.Len())
+	r.all(func(e *mvcc.Element) { list = append(list, *e) })
 	mvcc.SortByRevision(list)
 	for i := range list {
 		fn(&list[i])
 	}
 }
 
-func (f *HashReader) all(fn func(*mvcc.Element)) {
-	f.collection.Ascend(0, func(e *mvcc.Element) bool {
-		if f.isLive(e) {
+func (r *HashReader) all(fn func(*mvcc.Element)) {
+	r.collection.Ascend(0, func(e *mvcc.Element) bool {
+		if r.isLive(e) {
 			fn(e)
 		}
 		return true
@@ -200,9 +200,9 @@ func (f *HashReader) all(fn func(*mvcc.Element)) {
 }
 
 // Scan is like mvcc.Collection.Scan, but skips expired fields.
-func (f *HashReader) Scan(cursor uint64, count int, fn func(*mvcc.Element)) (next uint64) {
-	return f.collection.Scan(cursor, count, func(e *mvcc.Element) {
-		if f.isLive(e) {
+func (r *HashReader) Scan(cursor uint64, count int, fn func(*mvcc.Element)) (next uint64) {
+	return r.collection.Scan(cursor, count, func(e *mvcc.Element) {
+		if r.isLive(e) {
 			fn(e)
 		}
 	})
@@ -210,18 +210,18 @@ func (f *HashReader) Scan(cursor uint64, count int, fn func(*mvcc.Element)) (nex
 
 // Indexer returns a function that gives the field with an index from 0 to Len()-1. If expired
 // fields are still in the store, it visits all fields first.
-func (f *HashReader) Indexer() func(i int) mvcc.Element {
-	if f.countExpired() == 0 {
+func (r *HashReader) Indexer() func(i int) mvcc.Element {
+	if r.countExpired() == 0 {
 		return func(i int) mvcc.Element {
-			e, _ := f.collection.At(i)
+			e, _ := r.collection.At(i)
 			return e
 		}
 	}
-	if f.view.DeferLongRead(f.collection.Len()) {
+	if r.view.DeferLongRead(r.collection.Len()) {
 		return func(int) mvcc.Element { return mvcc.Element{} }
 	}
 	var list []mvcc.Element
-	f.view.UnlockedFor(f.Len(), func() { list = make([]mvcc.Element, 0, f.Len()) })
-	f.All(func(e *mvcc.Element) { list = append(list, *e) })
+	r.view.UnlockedFor(r.Len(), func() { list = make([]mvcc.Element, 0, r.Len()) })
+	r.All(func(e *mvcc.Element) { list = append(list, *e) })
 	return func(i int) mvcc.Element { return list[i] }
 }

@@ -42,4 +42,4 @@ func (h *HashWriter) Persist(field []byte) FieldTTLResult {
 }
 
 // TTL returns how many milliseconds remain until a field's deadline.
-func (f *HashReader) TTL(deadline int64) int64 { return max(deadline-f.view.estimatedNowMillis, 0) }
+func (r *HashReader) TTL(deadline int64) int64 { return max(deadline-r.view.estimatedNowMillis, 0) }

@@ -159,12 +159,12 @@ func countAfter(list []ElementChange, main uint64) (n int) {
 }
 
 // clip restricts the span to the part within a range, so that it has an end.
-func (t *collectionNameSpan) clip(r *HistoryRange) {
-	if t.firstVersion.Main < r.FromRev {
-		t.firstVersion = mvcc.Revision{Main: r.FromRev}
+func (s *collectionNameSpan) clip(r *HistoryRange) {
+	if s.firstVersion.Main < r.FromRev {
+		s.firstVersion = mvcc.Revision{Main: r.FromRev}
 	}
-	if t.endRev.IsZero() || t.endRev.Main > r.ToRev {
-		t.endRev = mvcc.EndOf(r.ToRev)
+	if s.endRev.IsZero() || s.endRev.Main > r.ToRev {
+		s.endRev = mvcc.EndOf(r.ToRev)
 	}
 }
 

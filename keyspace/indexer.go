@@ -123,8 +123,8 @@ func sortedSet(keys [][]byte) [][]byte {
 }
 
 // covered returns those of some sorted keys that have a prefix of the index.
-func (x *localIndex) covered(sorted [][]byte) (keys [][]byte) {
-	for _, prefix := range x.prefixes {
+func (i *localIndex) covered(sorted [][]byte) (keys [][]byte) {
+	for _, prefix := range i.prefixes {
 		wanted := []byte(prefix)
 		at, _ := slices.BinarySearchFunc(sorted, wanted, bytes.Compare)
 		for ; at < len(sorted) && bytes.HasPrefix(sorted[at], wanted); at++ {
@@ -307,19 +307,19 @@ func (u *indexUpdate) update(x *localIndex, definition string, changed [][]byte,
 }
 
 // scan visits the next batch of documents of an index that is being built.
-func (x *localIndex) scan(d *Documents, names []string, visit func(key []byte, values [][]byte)) {
-	if x.next = d.walkBatch([]byte(x.unscanned[0]), x.next, names, visit); x.next != nil {
+func (i *localIndex) scan(d *Documents, names []string, visit func(key []byte, values [][]byte)) {
+	if i.next = d.walkBatch([]byte(i.unscanned[0]), i.next, names, visit); i.next != nil {
 		return
 	}
-	if x.unscanned = x.unscanned[1:]; len(x.unscanned) == 0 {
-		x.state = search.Ready
+	if i.unscanned = i.unscanned[1:]; len(i.unscanned) == 0 {
+		i.state = search.Ready
 	} else {
-		x.next = []byte(x.unscanned[0])
+		i.next = []byte(i.unscanned[0])
 	}
 }
 
-func (x localIndex) isBuilding() bool { return x.state == search.Building }
-func (x localIndex) hasGarbage() bool { return x.inverted.HasGarbage() }
+func (i localIndex) isBuilding() bool { return i.state == search.Building }
+func (i localIndex) hasGarbage() bool { return i.inverted.HasGarbage() }
 
 func (u *indexUpdate) any(test func(localIndex) bool) bool {
 	for _, x := range u.indexes {

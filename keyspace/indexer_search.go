@@ -25,12 +25,12 @@ var errWalkInstead = errors.New("keyspace: the index is of no use at this revisi
 
 // indexedState returns the real store's state for a keyspace of the scratch store. The keys that
 // the request has used count as changed.
-func (f *ScratchSpace) indexedState(ks mvcc.KeyspaceID) indexedState {
-	if db, ok := f.Source(ks); !ok || db != 0 {
+func (ss *ScratchSpace) indexedState(ks mvcc.KeyspaceID) indexedState {
+	if db, ok := ss.Source(ks); !ok || db != 0 {
 		return indexedState{}
 	}
-	f.RequireLock(0)
-	real := f.realSpace
+	ss.RequireLock(0)
+	real := ss.realSpace
 	real.Store.RLock()
 	state := real.indexer.state()
 	usable := state.keyspace == real.Store.View().Keyspace(0) && len(real.orphanedLeaseKeys[state.keyspace]) == 0
@@ -39,7 +39,7 @@ func (f *ScratchSpace) indexedState(ks mvcc.KeyspaceID) indexedState {
 		return indexedState{}
 	}
 	state.keyspace, state.changeLog = ks, slices.Clip(state.changeLog)
-	for _, key := range f.OwnKeys(ks) {
+	for _, key := range ss.OwnKeys(ks) {
 		state.changeLog = appendLoggedKey(state.changeLog, key)
 	}
 	return state

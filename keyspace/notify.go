@@ -108,21 +108,21 @@ func (s *Space) TakeMessages() (list []PubSubMessage, lost int) {
 }
 
 // rollback drops the messages from index before on, except those about missing keys.
-func (n *pubSubQueue) rollback(before int) {
-	for i := min(before, len(n.messages)); i < len(n.messages); i++ {
-		if n.messages[i].survivesRollback {
-			n.messages[before] = n.messages[i]
+func (q *pubSubQueue) rollback(before int) {
+	for i := min(before, len(q.messages)); i < len(q.messages); i++ {
+		if q.messages[i].survivesRollback {
+			q.messages[before] = q.messages[i]
 			before++
 		}
 	}
-	n.truncate(before)
+	q.truncate(before)
 }
 
 // truncate drops all messages from index before on.
-func (n *pubSubQueue) truncate(before int) {
-	if before < len(n.messages) {
-		clear(n.messages[before:])
-		n.messages = n.messages[:before]
+func (q *pubSubQueue) truncate(before int) {
+	if before < len(q.messages) {
+		clear(q.messages[before:])
+		q.messages = q.messages[:before]
 	}
 }
 
@@ -164,19 +164,19 @@ func (tx *Tx) raise(db uint32, event string, key []byte) {
 }
 
 // addEvent adds an event's messages for the channels selected in classes.
-func (n *pubSubQueue) addEvent(classes EventClass, db uint32, event string, key []byte) {
-	before := len(n.messages)
+func (q *pubSubQueue) addEvent(classes EventClass, db uint32, event string, key []byte) {
+	before := len(q.messages)
 	if classes&toKeyspace != 0 {
-		n.add(false, func(b []byte) []byte { return append(appendChannel(b, "__keyspace@", db), key...) },
+		q.add(false, func(b []byte) []byte { return append(appendChannel(b, "__keyspace@", db), key...) },
 			func(b []byte) []byte { return append(b, event...) })
 	}
 	if classes&toKeyevent != 0 {
-		n.add(false, func(b []byte) []byte { return append(appendChannel(b, "__keyevent@", db), event...) },
+		q.add(false, func(b []byte) []byte { return append(appendChannel(b, "__keyevent@", db), event...) },
 			func(b []byte) []byte { return append(b, key...) })
 	}
 	if event == missEvent {
-		for i := range n.messages[before:] {
-			n.messages[before+i].survivesRollback = true
+		for i := range q.messages[before:] {
+			q.messages[before+i].survivesRollback = true
 		}
 	}
 }
@@ -216,20 +216,20 @@ func (tx *Tx) Publish(channel, payload []byte, sharded bool) {
 }
 
 // add appends a message. Its bytes stay valid when more messages are added.
-func (n *pubSubQueue) add(sharded bool, channel, payload func([]byte) []byte) {
-	if len(n.messages) == messagesMax {
-		n.droppedCount++
+func (q *pubSubQueue) add(sharded bool, channel, payload func([]byte) []byte) {
+	if len(q.messages) == messagesMax {
+		q.droppedCount++
 		return
 	}
-	if cap(n.backingBuf) > messageBufferBytes && len(n.backingBuf) > cap(n.backingBuf)/2 {
-		n.backingBuf = nil // a new array, without copying the old one
+	if cap(q.backingBuf) > messageBufferBytes && len(q.backingBuf) > cap(q.backingBuf)/2 {
+		q.backingBuf = nil // a new array, without copying the old one
 	}
-	from := len(n.backingBuf)
-	n.backingBuf = channel(n.backingBuf)
-	middle := len(n.backingBuf)
-	n.backingBuf = payload(n.backingBuf)
-	end := len(n.backingBuf)
-	n.messages = append(n.messages, PubSubMessage{
-		Channel: n.backingBuf[from:middle:middle], Payload: n.backingBuf[middle:end:end], Sharded: sharded,
+	from := len(q.backingBuf)
+	q.backingBuf = channel(q.backingBuf)
+	middle := len(q.backingBuf)
+	q.backingBuf = payload(q.backingBuf)
+	end := len(q.backingBuf)
+	q.messages = append(q.messages, PubSubMessage{
+		Channel: q.backingBuf[from:middle:middle], Payload: q.backingBuf[middle:end:end], Sharded: sharded,
 	})
 }

@@ -18,23 +18,23 @@ import (
 type orphanedKeys map[mvcc.KeyspaceID]map[mvcc.KeyHandle]struct{}
 
 // addIfOrphaned adds a key if its lease does not exist.
-func (l orphanedKeys) addIfOrphaned(s *Space, ks mvcc.KeyspaceID, ref mvcc.KeyHandle, a mvcc.KeyAttrs) {
+func (k orphanedKeys) addIfOrphaned(s *Space, ks mvcc.KeyspaceID, ref mvcc.KeyHandle, a mvcc.KeyAttrs) {
 	if a.LeaseID == 0 || s.Leases.Lookup(a.LeaseID) != nil {
 		return
 	}
-	if l[ks] == nil {
-		l[ks] = map[mvcc.KeyHandle]struct{}{}
+	if k[ks] == nil {
+		k[ks] = map[mvcc.KeyHandle]struct{}{}
 	}
-	l[ks][ref] = struct{}{}
+	k[ks][ref] = struct{}{}
 }
 
 // remove removes a key that is not attached to its lease any more.
-func (l orphanedKeys) remove(ks mvcc.KeyspaceID, ref mvcc.KeyHandle) { delete(l[ks], ref) }
+func (k orphanedKeys) remove(ks mvcc.KeyspaceID, ref mvcc.KeyHandle) { delete(k[ks], ref) }
 
 // keys returns copies of at most max such keys of a keyspace. The lease of some may have been
 // granted again.
-func (l orphanedKeys) keys(s *Space, ks mvcc.KeyspaceID, max int) (list [][]byte) {
-	for ref := range l[ks] {
+func (k orphanedKeys) keys(s *Space, ks mvcc.KeyspaceID, max int) (list [][]byte) {
+	for ref := range k[ks] {
 		if _, it, ok := s.Store.ByRef(ref); ok && len(list) < max && s.Leases.Lookup(it.LeaseID) == nil {
 			list = append(list, bytes.Clone(it.Key))
 		}

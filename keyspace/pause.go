@@ -85,31 +85,31 @@ func (v *View) pinSet() *pinSet {
 	return v.pins
 }
 
-func (h *pinSet) begin(store *mvcc.Store) {
+func (s *pinSet) begin(store *mvcc.Store) {
 	pause := store.Pause()
 	var relock func() // the same function for every pause
 	resume := func() {
-		h.budget.endPause()
+		s.budget.endPause()
 		relock()
 	}
-	h.pauseReadLock = func() func() {
+	s.pauseReadLock = func() func() {
 		relock = pause()
-		h.budget.beginPause()
+		s.budget.beginPause()
 		return resume
 	}
 }
 
-func (h *pinSet) release() {
-	for _, c := range h.collections {
+func (s *pinSet) release() {
+	for _, c := range s.collections {
 		c.Release()
 	}
-	for _, value := range h.pinnedStrings {
+	for _, value := range s.pinnedStrings {
 		value.Release()
 	}
-	if h.diskSnapshot != nil {
-		h.diskSnapshot.Close()
+	if s.diskSnapshot != nil {
+		s.diskSnapshot.Close()
 	}
-	h.collections, h.pinnedStrings, h.diskSnapshot = nil, nil, nil
+	s.collections, s.pinnedStrings, s.diskSnapshot = nil, nil, nil
 }
 
 // pause briefly releases the lock. Nothing that was read from the store before is valid afterwards,

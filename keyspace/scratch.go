@@ -119,40 +119,40 @@ func (s *Space) NewScratch(opts ScratchOptions, now int64) (*ScratchSpace, error
 }
 
 // MonitorBudget makes b call the Monitor as its steps are spent.
-func (f *ScratchSpace) MonitorBudget(b *StepBudget) { b.scratch = f }
+func (ss *ScratchSpace) MonitorBudget(b *StepBudget) { b.scratch = ss }
 
 // Check panics with AbortError if the request has to be aborted.
-func (f *ScratchSpace) Check() { f.check(ResourceUsage{}) }
+func (ss *ScratchSpace) Check() { ss.check(ResourceUsage{}) }
 
-func (f *ScratchSpace) check(u ResourceUsage) {
-	u.ScratchBytes, u.ScratchBytesMax = f.Bytes(), f.Space.requestLimits.smallestMemberMemory/scratchMemoryDivisor
-	if err := f.opts.Monitor.Check(u); err != nil {
+func (ss *ScratchSpace) check(u ResourceUsage) {
+	u.ScratchBytes, u.ScratchBytesMax = ss.Bytes(), ss.Space.requestLimits.smallestMemberMemory/scratchMemoryDivisor
+	if err := ss.opts.Monitor.Check(u); err != nil {
 		panic(AbortError{err})
 	}
-	if f.opts.HasLockedDB && !f.hasLock() {
+	if ss.opts.HasLockedDB && !ss.hasLock() {
 		panic(AbortError{ErrLockBroken})
 	}
 }
 
-func (f *ScratchSpace) hasLock() bool {
-	f.realSpace.Store.RLock()
-	defer f.realSpace.Store.RUnlock()
-	return f.realSpace.lockOf(f.opts.JobID, f.Tx.nowMillis) != nil
+func (ss *ScratchSpace) hasLock() bool {
+	ss.realSpace.Store.RLock()
+	defer ss.realSpace.Store.RUnlock()
+	return ss.realSpace.lockOf(ss.opts.JobID, ss.Tx.nowMillis) != nil
 }
 
 // Result returns what the request has read, and its effects without the writes. It may panic as
 // mvcc.ScratchStore.Outcome does.
-func (f *ScratchSpace) Result() (ScratchResult, mvcc.ScratchOutcome) {
-	s, outcome := f.Space, f.Outcome()
-	r := ScratchResult{EnvironmentHash: f.environmentHash, LogTimeMillis: f.Tx.nowMillis, ReadSet: outcome.ReadSet,
-		UsedLockedDB: f.opts.HasLockedDB, ScratchEffects: ScratchEffects{
+func (ss *ScratchSpace) Result() (ScratchResult, mvcc.ScratchOutcome) {
+	s, outcome := ss.Space, ss.Outcome()
+	r := ScratchResult{EnvironmentHash: ss.environmentHash, LogTimeMillis: ss.Tx.nowMillis, ReadSet: outcome.ReadSet,
+		UsedLockedDB: ss.opts.HasLockedDB, ScratchEffects: ScratchEffects{
 			Messages: s.pendingMessages.messages,
 		}}
-	if s.lastScriptTimeMicros != f.Tx.scriptMicrosAtStart {
-		r.ScriptTimeMicros, r.StartRevision = s.lastScriptTimeMicros, f.baseRevision
+	if s.lastScriptTimeMicros != ss.Tx.scriptMicrosAtStart {
+		r.ScriptTimeMicros, r.StartRevision = s.lastScriptTimeMicros, ss.baseRevision
 	}
 	for _, row := range s.scriptStore.evalScriptRows {
-		if t := s.scriptStore.scriptsByRowName[row]; t.serial > f.scriptSerialAtStart {
+		if t := s.scriptStore.scriptsByRowName[row]; t.serial > ss.scriptSerialAtStart {
 			r.StoredScripts = append(r.StoredScripts, [2]string{row[len(scriptRow):], t.sourceCode})
 		}
 	}
@@ -174,19 +174,19 @@ func (tx *Tx) RunLimits() ScriptLimits {
 }
 
 // RunLimits returns the limits of one run of a script on the scratch store.
-func (f *ScratchSpace) RunLimits() ScriptLimits {
-	return f.Space.relaxScriptLimits(f.Tx.ScriptLimits(), f.opts.ScriptBytesMax)
+func (ss *ScratchSpace) RunLimits() ScriptLimits {
+	return ss.Space.relaxScriptLimits(ss.Tx.ScriptLimits(), ss.opts.ScriptBytesMax)
 }
 
 // countKeys is View.Len on a scratch store. That has no deadline queues, so it uses those of the
 // base store to find keys that may have expired.
-func (f *ScratchSpace) countKeys(v *View) int {
+func (ss *ScratchSpace) countKeys(v *View) int {
 	n := v.storeView.Len(v.keyspace)
-	db, ok := f.Source(v.keyspace)
+	db, ok := ss.Source(v.keyspace)
 	if !ok {
 		return n
 	}
-	for _, key := range f.expiredKeys(db) {
+	for _, key := range ss.expiredKeys(db) {
 		if it, ok := v.storeView.Lookup(v.keyspace, key); ok && !v.live(&it) {
 			n--
 		}
@@ -196,8 +196,8 @@ func (f *ScratchSpace) countKeys(v *View) int {
 
 // expiredKeys returns the keys in a database of the base store that have expired or have expired
 // fields.
-func (f *ScratchSpace) expiredKeys(db uint32) (keys [][]byte) {
-	s := f.realSpace
+func (ss *ScratchSpace) expiredKeys(db uint32) (keys [][]byte) {
+	s := ss.realSpace
 	s.Store.RLock()
 	defer s.Store.RUnlock()
 	ks, listed := s.Store.View().Keyspace(db), map[mvcc.KeyHandle]bool{}
@@ -205,7 +205,7 @@ func (f *ScratchSpace) expiredKeys(db uint32) (keys [][]byte) {
 		if q == nil {
 			continue
 		}
-		q.Due(f.Tx.nowMillis, func(_ int64, ref mvcc.KeyHandle) bool {
+		q.Due(ss.Tx.nowMillis, func(_ int64, ref mvcc.KeyHandle) bool {
 			if _, it, ok := s.Store.ByRef(ref); ok && !listed[ref] {
 				listed[ref], keys = true, append(keys, bytes.Clone(it.Key))
 			}

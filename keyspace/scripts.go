@@ -74,13 +74,13 @@ func (v *View) Script(hash []byte) (text string, ok bool) { return v.space.scrip
 // Script is View.Script.
 func (tx *Tx) Script(hash []byte) (text string, ok bool) { return tx.space.scriptStore.script(hash) }
 
-func (t *scriptStore) script(hash []byte) (string, bool) {
+func (ss *scriptStore) script(hash []byte) (string, bool) {
 	var row [scriptRowMax]byte
 	name := append(row[:0], scriptRow...)
 	if len(hash) > len(row)-len(name) {
 		return "", false
 	}
-	s, ok := t.scriptsByRowName[string(append(name, hash...))]
+	s, ok := ss.scriptsByRowName[string(append(name, hash...))]
 	return s.sourceCode, ok
 }
 
@@ -117,17 +117,17 @@ func (v *View) Libraries() []FunctionLibrary { return v.space.scriptStore.librar
 func (tx *Tx) Libraries() []FunctionLibrary { return tx.space.scriptStore.libraries }
 
 // replaceLibrary builds a new list in which with replaces the library of a row.
-func (t *scriptStore) replaceLibrary(row string, with ...FunctionLibrary) {
+func (ss *scriptStore) replaceLibrary(row string, with ...FunctionLibrary) {
 	name, ok := strings.CutPrefix(row, libraryRow)
 	if !ok {
 		return
 	}
-	at, exists := slices.BinarySearchFunc(t.libraries, name, func(l FunctionLibrary, name string) int { return cmp.Compare(l.Name, name) })
+	at, exists := slices.BinarySearchFunc(ss.libraries, name, func(l FunctionLibrary, name string) int { return cmp.Compare(l.Name, name) })
 	rest := at
 	if exists {
 		rest++
 	}
-	t.libraries = slices.Concat(t.libraries[:at], with, t.libraries[rest:])
+	ss.libraries = slices.Concat(ss.libraries[:at], with, ss.libraries[rest:])
 }
 
 // DumpLibraries returns all libraries in the format of FUNCTION DUMP.
@@ -243,41 +243,41 @@ func (tx *Tx) addTextUndo(row string) {
 	})
 }
 
-func (t *scriptStore) set(row string, n storedScript) {
-	t.drop(row)
-	t.scriptsByRowName[row] = n
-	t.totalBytes += n.size()
-	t.newestSerial = max(t.newestSerial, n.serial)
-	t.replaceLibrary(row, FunctionLibrary{strings.TrimPrefix(row, libraryRow), n.sourceCode})
+func (ss *scriptStore) set(row string, n storedScript) {
+	ss.drop(row)
+	ss.scriptsByRowName[row] = n
+	ss.totalBytes += n.size()
+	ss.newestSerial = max(ss.newestSerial, n.serial)
+	ss.replaceLibrary(row, FunctionLibrary{strings.TrimPrefix(row, libraryRow), n.sourceCode})
 	if n.kind == textFromEval {
-		t.evalScriptRows = slices.Insert(t.evalScriptRows, t.evalIndex(n.serial), row)
+		ss.evalScriptRows = slices.Insert(ss.evalScriptRows, ss.evalIndex(n.serial), row)
 	}
 }
 
 // evalIndex returns the index of a serial in evalScriptRows, or where it would be inserted.
-func (t *scriptStore) evalIndex(serial uint64) int {
-	at, _ := slices.BinarySearchFunc(t.evalScriptRows, serial, func(row string, serial uint64) int {
-		return cmp.Compare(t.scriptsByRowName[row].serial, serial)
+func (ss *scriptStore) evalIndex(serial uint64) int {
+	at, _ := slices.BinarySearchFunc(ss.evalScriptRows, serial, func(row string, serial uint64) int {
+		return cmp.Compare(ss.scriptsByRowName[row].serial, serial)
 	})
 	return at
 }
 
-func (t *scriptStore) drop(row string) {
-	old, exists := t.scriptsByRowName[row]
+func (ss *scriptStore) drop(row string) {
+	old, exists := ss.scriptsByRowName[row]
 	if !exists {
 		return
 	}
 	if old.kind == textFromEval {
-		at := t.evalIndex(old.serial)
-		t.evalScriptRows = slices.Delete(t.evalScriptRows, at, at+1)
+		at := ss.evalIndex(old.serial)
+		ss.evalScriptRows = slices.Delete(ss.evalScriptRows, at, at+1)
 	}
-	delete(t.scriptsByRowName, row)
-	t.replaceLibrary(row)
-	t.totalBytes -= old.size()
-	if old.serial == t.newestSerial {
-		t.newestSerial = 0
-		for _, s := range t.scriptsByRowName {
-			t.newestSerial = max(t.newestSerial, s.serial)
+	delete(ss.scriptsByRowName, row)
+	ss.replaceLibrary(row)
+	ss.totalBytes -= old.size()
+	if old.serial == ss.newestSerial {
+		ss.newestSerial = 0
+		for _, s := range ss.scriptsByRowName {
+			ss.newestSerial = max(ss.newestSerial, s.serial)
 		}
 	}
 }

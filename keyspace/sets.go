@@ -142,75 +142,75 @@ func (v *View) SetAt(key []byte) (SetReader, error) {
 }
 
 // Exists reports whether the key exists.
-func (m *SetReader) Exists() bool { return m.keyExists }
+func (r *SetReader) Exists() bool { return r.keyExists }
 
 // Len returns the number of members.
-func (m *SetReader) Len() int {
-	if !m.keyExists {
+func (r *SetReader) Len() int {
+	if !r.keyExists {
 		return 0
 	}
-	return m.collection.Len()
+	return r.collection.Len()
 }
 
 // Has reports whether name is a member.
-func (m *SetReader) Has(name []byte) bool {
-	if !m.keyExists {
+func (r *SetReader) Has(name []byte) bool {
+	if !r.keyExists {
 		return false
 	}
-	m.stepMeter.chargeLookups(1)
-	m.stepMeter.chargeName(name)
-	if m.collection.Len() >= longMin { // the tree is deeper, and not in the CPU cache
-		m.stepMeter.chargeBudgeted(stepsPerLookup)
+	r.stepMeter.chargeLookups(1)
+	r.stepMeter.chargeName(name)
+	if r.collection.Len() >= longMin { // the tree is deeper, and not in the CPU cache
+		r.stepMeter.chargeBudgeted(stepsPerLookup)
 	}
-	_, ok := m.collection.Lookup(name)
+	_, ok := r.collection.Lookup(name)
 	return ok
 }
 
 // At returns the member with index i, which must be below Len.
-func (m *SetReader) At(i int) []byte {
-	e, _ := m.collection.At(i)
+func (r *SetReader) At(i int) []byte {
+	e, _ := r.collection.At(i)
 	return e.Name
 }
 
 // All calls fn with the members until fn returns false. Integers come in numerical order.
-func (m *SetReader) All(fn func(name []byte) bool) {
+func (r *SetReader) All(fn func(name []byte) bool) {
 	switch {
-	case !m.keyExists:
-	case m.allIntegers:
-		list := make([][]byte, 0, m.Len())
-		m.each(func(name []byte) bool {
+	case !r.keyExists:
+	case r.allIntegers:
+		list := make([][]byte, 0, r.Len())
+		r.each(func(name []byte) bool {
 			list = append(list, name)
 			return true
 		})
 		inOrder(list, fn)
-	case m.hasWriteOrder():
-		m.eachInWriteOrder(fn)
+	case r.hasWriteOrder():
+		r.eachInWriteOrder(fn)
 	default:
-		m.each(fn)
+		r.each(fn)
 	}
 }
 
-func (m *SetReader) each(fn func(name []byte) bool) {
-	if m.keyExists {
-		m.collection.Ascend(0, func(e *mvcc.Element) bool {
-			m.stepMeter.chargeWalk(1)
-			m.stepMeter.chargeName(e.Name)
+func (r *SetReader) each(fn func(name []byte) bool) {
+	if r.keyExists {
+		r.collection.Ascend(0, func(e *mvcc.Element) bool {
+			r.stepMeter.chargeWalk(1)
+			r.stepMeter.chargeName(e.Name)
 			return fn(e.Name)
 		})
 	}
 }
 
-func (m *SetReader) hasWriteOrder() bool {
-	return m.showsWriteOrder && mvcc.Set.KeepsWriteOrder(m.Len())
+func (r *SetReader) hasWriteOrder() bool {
+	return r.showsWriteOrder && mvcc.Set.KeepsWriteOrder(r.Len())
 }
 
-func (m *SetReader) eachInWriteOrder(fn func(name []byte) bool) {
+func (r *SetReader) eachInWriteOrder(fn func(name []byte) bool) {
 	var names [mvcc.OrderedMembersMax][]byte
 	var revisions [mvcc.OrderedMembersMax]mvcc.Revision
 	order := make([]uint8, 0, mvcc.OrderedMembersMax)
-	m.collection.Ascend(0, func(e *mvcc.Element) bool {
-		m.stepMeter.chargeWalk(2) // once for sorting
-		m.stepMeter.chargeName(e.Name)
+	r.collection.Ascend(0, func(e *mvcc.Element) bool {
+		r.stepMeter.chargeWalk(2) // once for sorting
+		r.stepMeter.chargeName(e.Name)
 		i := uint8(len(order))
 		names[i], revisions[i], order = e.Name, mvcc.Revision{Main: e.RevMain, Sub: e.RevSub}, append(order, i)
 		return true
@@ -244,13 +244,13 @@ func inOrder(names [][]byte, fn func(name []byte) bool) {
 
 // Scan calls fn with about count members from the cursor on, and returns the next cursor, like
 // mvcc.Collection's Scan. A set of integers is returned as a whole.
-func (m *SetReader) Scan(cursor uint64, count int, fn func(name []byte)) (next uint64) {
-	if !m.keyExists || m.allIntegers || cursor == 0 && count >= m.Len() && m.hasWriteOrder() {
-		m.All(func(name []byte) bool {
+func (r *SetReader) Scan(cursor uint64, count int, fn func(name []byte)) (next uint64) {
+	if !r.keyExists || r.allIntegers || cursor == 0 && count >= r.Len() && r.hasWriteOrder() {
+		r.All(func(name []byte) bool {
 			fn(name)
 			return true
 		})
 		return 0
 	}
-	return m.collection.Scan(cursor, count, func(e *mvcc.Element) { fn(e.Name) })
+	return r.collection.Scan(cursor, count, func(e *mvcc.Element) { fn(e.Name) })
 }

@@ -135,24 +135,24 @@ func (h *streamHeader) decode(b []byte) {
 // missing field is read as zero.
 type streamMetaDecoder struct{ unread []byte }
 
-func (r *streamMetaDecoder) number() uint64 {
-	n, size := binary.Uvarint(r.unread)
-	r.unread = r.unread[max(size, 0):]
+func (d *streamMetaDecoder) number() uint64 {
+	n, size := binary.Uvarint(d.unread)
+	d.unread = d.unread[max(size, 0):]
 	return n
 }
 
-func (r *streamMetaDecoder) signed() int64 {
-	n, size := binary.Varint(r.unread)
-	r.unread = r.unread[max(size, 0):]
+func (d *streamMetaDecoder) signed() int64 {
+	n, size := binary.Varint(d.unread)
+	d.unread = d.unread[max(size, 0):]
 	return n
 }
 
-func (r *streamMetaDecoder) id() StreamID { return StreamID{r.number(), r.number()} }
+func (d *streamMetaDecoder) id() StreamID { return StreamID{d.number(), d.number()} }
 
-func (r *streamMetaDecoder) bytes() []byte {
-	n := min(r.number(), uint64(len(r.unread)))
-	s := r.unread[:n:n]
-	r.unread = r.unread[n:]
+func (d *streamMetaDecoder) bytes() []byte {
+	n := min(d.number(), uint64(len(d.unread)))
+	s := d.unread[:n:n]
+	d.unread = d.unread[n:]
 	return s
 }
 

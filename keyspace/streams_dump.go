@@ -14,28 +14,28 @@ import (
 const stepsPerDumpedEntry = 300
 
 // dumpValue returns the stream in the form for dumps and RDB files. Its strings alias the store.
-func (c *StreamReader) dumpValue() *rdb.StreamValue {
+func (s *StreamReader) dumpValue() *rdb.StreamValue {
 	d := &rdb.StreamValue{
-		Last: rdb.StreamID(c.LastID()), First: rdb.StreamID(c.FirstID()),
-		MaxDeleted: rdb.StreamID(c.MaxDeletedID()), Added: c.Added(),
+		Last: rdb.StreamID(s.LastID()), First: rdb.StreamID(s.FirstID()),
+		MaxDeleted: rdb.StreamID(s.MaxDeletedID()), Added: s.Added(),
 	}
-	c.view.stepMeter.chargeScriptOnly(c.Len() * stepsPerDumpedEntry)
-	c.view.UnlockedFor(c.Len(), func() { d.Entries = make([]rdb.Entry, 0, c.Len()) })
-	c.Range(StreamID{}, StreamIDMax(), c.Len(), false, func(e *StreamEntry) {
+	s.view.stepMeter.chargeScriptOnly(s.Len() * stepsPerDumpedEntry)
+	s.view.UnlockedFor(s.Len(), func() { d.Entries = make([]rdb.Entry, 0, s.Len()) })
+	s.Range(StreamID{}, StreamIDMax(), s.Len(), false, func(e *StreamEntry) {
 		d.Entries = append(d.Entries, rdb.Entry{ID: rdb.StreamID(e.ID), Pairs: slices.Clone(e.FieldValuePairs)})
 	})
-	for _, g := range c.Groups() {
+	for _, g := range s.Groups() {
 		out := rdb.Group{Name: g.Name, Last: rdb.StreamID(g.LastDeliveredID), Read: g.EntriesRead}
 		consumerIndex := map[string]int{}
-		members := c.Consumers(g.Name)
-		if _, has := c.Consumer(g.Name, nil); !has && c.hasReleased(g.Name) {
+		members := s.Consumers(g.Name)
+		if _, has := s.Consumer(g.Name, nil); !has && s.hasReleased(g.Name) {
 			members = append([]StreamConsumer{{}}, members...) // the format has no entries without a consumer
 		}
 		for i, m := range members {
 			consumerIndex[string(m.Name)] = i
 			out.Consumers = append(out.Consumers, rdb.Consumer{Name: m.Name, Seen: m.SeenAtMillis, Active: m.ActiveAtMillis})
 		}
-		c.Pending(g.Name, StreamID{}, StreamIDMax(), func(p *PendingEntry) bool {
+		s.Pending(g.Name, StreamID{}, StreamIDMax(), func(p *PendingEntry) bool {
 			out.Pending = appendYielding(out.Pending, rdb.Pending{
 				ID: rdb.StreamID(p.ID), Consumer: consumerIndex[string(p.Consumer)], Delivered: p.DeliveredAtMillis,
 				Deliveries: p.DeliveryCount,

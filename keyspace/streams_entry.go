@@ -89,8 +89,8 @@ func sameNames(shape []byte, pairs [][]byte) bool {
 }
 
 // shape returns the length-prefixed names of a shape, or nil if there is none.
-func (c *StreamReader) shape(number int) []byte {
-	e, ok := c.collection.StreamMeta.Find(metaShape, []byte{byte(number)})
+func (s *StreamReader) shape(number int) []byte {
+	e, ok := s.collection.StreamMeta.Find(metaShape, []byte{byte(number)})
 	if !ok {
 		return nil
 	}
@@ -104,9 +104,9 @@ type StreamEntry struct {
 }
 
 // decodeEntry decodes an entry into a StreamEntry, and reuses its FieldValuePairs slice.
-func (c *StreamReader) decodeEntry(e *mvcc.Element, into *StreamEntry) {
+func (s *StreamReader) decodeEntry(e *mvcc.Element, into *StreamEntry) {
 	into.ID, into.FieldValuePairs = entryID(e), into.FieldValuePairs[:0]
-	r := streamMetaDecoder{c.value(e)}
+	r := streamMetaDecoder{s.value(e)}
 	shape := int(r.number())
 	if shape == 0 {
 		for len(r.unread) > 0 {
@@ -114,14 +114,14 @@ func (c *StreamReader) decodeEntry(e *mvcc.Element, into *StreamEntry) {
 		}
 		return
 	}
-	if shape != c.cachedFieldListID || c.cachedFieldNames == nil {
-		c.cachedFieldListID, c.cachedFieldNames = shape, c.cachedFieldNames[:0]
-		for names := (streamMetaDecoder{c.shape(shape)}); len(names.unread) > 0; {
-			c.cachedFieldNames = append(c.cachedFieldNames, names.bytes())
+	if shape != s.cachedFieldListID || s.cachedFieldNames == nil {
+		s.cachedFieldListID, s.cachedFieldNames = shape, s.cachedFieldNames[:0]
+		for names := (streamMetaDecoder{s.shape(shape)}); len(names.unread) > 0; {
+			s.cachedFieldNames = append(s.cachedFieldNames, names.bytes())
 		}
 	}
-	into.FieldValuePairs = slices.Grow(into.FieldValuePairs, 2*len(c.cachedFieldNames))
-	for _, name := range c.cachedFieldNames {
+	into.FieldValuePairs = slices.Grow(into.FieldValuePairs, 2*len(s.cachedFieldNames))
+	for _, name := range s.cachedFieldNames {
 		into.FieldValuePairs = append(into.FieldValuePairs, name, r.bytes())
 	}
 }

@@ -27,8 +27,8 @@ func (g *StreamGroup) decode(e *mvcc.Element) {
 }
 
 // Group returns the group with that name.
-func (c *StreamReader) Group(name []byte) (g StreamGroup, ok bool) {
-	e, ok := c.collection.StreamMeta.Find(metaGroup, name)
+func (s *StreamReader) Group(name []byte) (g StreamGroup, ok bool) {
+	e, ok := s.collection.StreamMeta.Find(metaGroup, name)
 	if ok {
 		g.decode(&e)
 	}
@@ -36,8 +36,8 @@ func (c *StreamReader) Group(name []byte) (g StreamGroup, ok bool) {
 }
 
 // Groups returns all groups, by name.
-func (c *StreamReader) Groups() (list []StreamGroup) {
-	c.eachMeta(metaGroup, nil, nil, func(_ []byte, e *mvcc.Element) bool {
+func (s *StreamReader) Groups() (list []StreamGroup) {
+	s.eachMeta(metaGroup, nil, nil, func(_ []byte, e *mvcc.Element) bool {
 		list = append(list, StreamGroup{})
 		list[len(list)-1].decode(e)
 		return true
@@ -46,31 +46,31 @@ func (c *StreamReader) Groups() (list []StreamGroup) {
 }
 
 // GroupCount returns how many groups there are.
-func (c *StreamReader) GroupCount() int { return c.countMeta(metaGroup, nil) }
+func (s *StreamReader) GroupCount() int { return s.countMeta(metaGroup, nil) }
 
 // Lag returns how many entries the group has not read yet.
-func (c *StreamReader) Lag(g *StreamGroup) int {
+func (s *StreamReader) Lag(g *StreamGroup) int {
 	next, ok := g.LastDeliveredID.Next()
 	if !ok {
 		return 0
 	}
-	return c.Len() - c.rank(next)
+	return s.Len() - s.rank(next)
 }
 
 // ShownLag is Lag as XINFO shows it. Redis trusts ENTRIESREAD, so a number that is too high lowers
 // the lag, even below zero.
-func (c *StreamReader) ShownLag(g *StreamGroup) int64 {
-	lag, deleted := int64(c.Lag(g)), c.MaxDeletedID()
-	counted := g.EntriesRead != entriesReadUnknown && c.Added() > 0 && (deleted.IsZero() || deleted.Compare(g.LastDeliveredID) < 0)
-	if counted && c.view.Since(SemanticsOfRedis8) {
-		return min(lag, int64(c.Added())-g.EntriesRead)
+func (s *StreamReader) ShownLag(g *StreamGroup) int64 {
+	lag, deleted := int64(s.Lag(g)), s.MaxDeletedID()
+	counted := g.EntriesRead != entriesReadUnknown && s.Added() > 0 && (deleted.IsZero() || deleted.Compare(g.LastDeliveredID) < 0)
+	if counted && s.view.Since(SemanticsOfRedis8) {
+		return min(lag, int64(s.Added())-g.EntriesRead)
 	}
 	return lag
 }
 
 // Consumers returns the consumers of a group, by name.
-func (c *StreamReader) Consumers(group []byte) (list []StreamConsumer) {
-	c.eachMeta(metaConsumer, appendSized(nil, group), nil, func(name []byte, e *mvcc.Element) bool {
+func (s *StreamReader) Consumers(group []byte) (list []StreamConsumer) {
+	s.eachMeta(metaConsumer, appendSized(nil, group), nil, func(name []byte, e *mvcc.Element) bool {
 		r := streamMetaDecoder{e.Value}
 		list = append(list, StreamConsumer{name, r.signed(), r.signed()})
 		return true
@@ -79,13 +79,13 @@ func (c *StreamReader) Consumers(group []byte) (list []StreamConsumer) {
 }
 
 // ConsumerCount returns how many consumers a group has.
-func (c *StreamReader) ConsumerCount(group []byte) int {
-	return c.countMeta(metaConsumer, appendSized(nil, group))
+func (s *StreamReader) ConsumerCount(group []byte) int {
+	return s.countMeta(metaConsumer, appendSized(nil, group))
 }
 
 // Consumer returns the consumer with that name.
-func (c *StreamReader) Consumer(group, name []byte) (found StreamConsumer, ok bool) {
-	e, ok := c.collection.StreamMeta.Find(metaConsumer, append(appendSized(nil, group), name...))
+func (s *StreamReader) Consumer(group, name []byte) (found StreamConsumer, ok bool) {
+	e, ok := s.collection.StreamMeta.Find(metaConsumer, append(appendSized(nil, group), name...))
 	if ok {
 		r := streamMetaDecoder{e.Value}
 		found = StreamConsumer{name, r.signed(), r.signed()}
@@ -141,8 +141,8 @@ func (s *StreamWriter) TouchConsumer(group, name []byte, active bool) (created b
 const pollResolutionMillis = 3000
 
 // MustRecordPoll reports whether an XREADGROUP that finds no entry has to call TouchConsumer.
-func (c *StreamReader) MustRecordPoll(group, consumer []byte, nowMillis int64) bool {
-	m, exists := c.Consumer(group, consumer)
+func (s *StreamReader) MustRecordPoll(group, consumer []byte, nowMillis int64) bool {
+	m, exists := s.Consumer(group, consumer)
 	return !exists || nowMillis-m.SeenAtMillis >= pollResolutionMillis
 }
 
@@ -182,26 +182,26 @@ const entriesReadUnknown = -1
 
 // advance moves a group's position to an entry that it reads. The entry must exist, and deleted is
 // the greatest ID that was ever deleted.
-func (c *StreamReader) advance(g *StreamGroup, id, deleted StreamID) {
+func (s *StreamReader) advance(g *StreamGroup, id, deleted StreamID) {
 	if id.Compare(g.LastDeliveredID) <= 0 {
 		return
 	}
 	if g.EntriesRead != entriesReadUnknown && (deleted.IsZero() || deleted.Compare(id) < 0) {
 		g.EntriesRead = min(g.EntriesRead, math.MaxInt64-1) + 1
 	} else {
-		g.EntriesRead = c.readUpTo(id, deleted)
+		g.EntriesRead = s.readUpTo(id, deleted)
 	}
 	g.LastDeliveredID = id
 }
 
 // readUpTo returns how many entries were ever added up to an existing id, or -1 if that is not
 // known.
-func (c *StreamReader) readUpTo(id, deleted StreamID) int64 {
+func (s *StreamReader) readUpTo(id, deleted StreamID) int64 {
 	switch {
-	case id == c.LastID():
-		return int64(min(c.Added(), math.MaxInt64))
-	case id == c.FirstID() && deleted.Compare(id) < 0:
-		return int64(c.Added()) - int64(c.Len()) + 1
+	case id == s.LastID():
+		return int64(min(s.Added(), math.MaxInt64))
+	case id == s.FirstID() && deleted.Compare(id) < 0:
+		return int64(s.Added()) - int64(s.Len()) + 1
 	}
 	return entriesReadUnknown
 }

@@ -33,8 +33,8 @@ type StreamIdempotency struct {
 
 // Idempotency returns the settings and counters. It returns false, with the default settings, if
 // the stream has none of its own.
-func (c *StreamReader) Idempotency() (o StreamIdempotency, ok bool) {
-	e, ok := c.collection.StreamMeta.Find(metaIdempotency, nil)
+func (s *StreamReader) Idempotency() (o StreamIdempotency, ok bool) {
+	e, ok := s.collection.StreamMeta.Find(metaIdempotency, nil)
 	if !ok {
 		return StreamIdempotency{RetentionSeconds: IdempotencySecondsDefault, IDsPerProducerMax: IdempotencySizeDefault}, false
 	}
@@ -42,8 +42,8 @@ func (c *StreamReader) Idempotency() (o StreamIdempotency, ok bool) {
 	return StreamIdempotency{r.number(), r.number(), r.number(), r.number()}, true
 }
 
-func (o *StreamIdempotency) append(dst []byte) []byte {
-	for _, n := range [...]uint64{o.RetentionSeconds, o.IDsPerProducerMax, o.AddedCount, o.DuplicateCount} {
+func (i *StreamIdempotency) append(dst []byte) []byte {
+	for _, n := range [...]uint64{i.RetentionSeconds, i.IDsPerProducerMax, i.AddedCount, i.DuplicateCount} {
 		dst = binary.AppendUvarint(dst, n)
 	}
 	return dst
@@ -226,15 +226,15 @@ func (s *StreamWriter) deleteMetaPrefix(major uint64, prefix []byte) {
 
 // IdempotencyCounts returns how many producers and ids the stream remembers. Ids that are too old
 // count until they are removed.
-func (c *StreamReader) IdempotencyCounts() (producers, ids int) {
-	ids = c.countMeta(metaProducerID, nil)
-	for rank, _ := c.collection.StreamMeta.Rank(metaProducerID, nil); ; producers++ {
-		e, ok := c.collection.StreamMeta.At(rank)
+func (s *StreamReader) IdempotencyCounts() (producers, ids int) {
+	ids = s.countMeta(metaProducerID, nil)
+	for rank, _ := s.collection.StreamMeta.Rank(metaProducerID, nil); ; producers++ {
+		e, ok := s.collection.StreamMeta.At(rank)
 		if !ok || e.OrderKey != metaProducerID {
 			return producers, ids
 		}
 		r := streamMetaDecoder{e.Name}
 		r.bytes()
-		rank += c.countMeta(metaProducerID, e.Name[:len(e.Name)-len(r.unread)])
+		rank += s.countMeta(metaProducerID, e.Name[:len(e.Name)-len(r.unread)])
 	}
 }

@@ -79,31 +79,31 @@ func readPendingRun(list []PendingEntry, from StreamID, value []byte) []PendingE
 
 // eachRun calls fn with the runs of a group that may have IDs at or after from. The list is the
 // same slice each time.
-func (c *StreamReader) eachRun(group []byte, from StreamID, fn func(list []PendingEntry) bool) {
+func (s *StreamReader) eachRun(group []byte, from StreamID, fn func(list []PendingEntry) bool) {
 	list := make([]PendingEntry, 0, runMax)
-	c.storedRuns(group, from, func(name, value []byte) bool {
+	s.storedRuns(group, from, func(name, value []byte) bool {
 		list = readPendingRun(list[:0], runID(name), value)
-		c.chargeRun(len(list), list[0].Consumer)
+		s.chargeRun(len(list), list[0].Consumer)
 		return fn(list)
 	})
 }
 
-func (c *StreamReader) chargeRun(ids int, consumer []byte) {
-	c.work().chargeBudgeted(ids * (2*stepsPerVisit + len(consumer)/bytesPerStep))
+func (s *StreamReader) chargeRun(ids int, consumer []byte) {
+	s.work().chargeBudgeted(ids * (2*stepsPerVisit + len(consumer)/bytesPerStep))
 }
 
 // storedRuns is eachRun without decoding. The names are without that of the group.
-func (c *StreamReader) storedRuns(group []byte, from StreamID, fn func(name, value []byte) bool) {
+func (s *StreamReader) storedRuns(group []byte, from StreamID, fn func(name, value []byte) bool) {
 	prefix := appendSized(nil, group)
 	begin := appendRunName(prefix[:len(prefix):len(prefix)], from)
-	rank, exact := c.collection.StreamMeta.Rank(metaRun, begin)
+	rank, exact := s.collection.StreamMeta.Rank(metaRun, begin)
 	if !exact && rank > 0 {
-		if e, ok := c.collection.StreamMeta.At(rank - 1); ok && e.OrderKey == metaRun && hasPrefix(e.Name, prefix) {
+		if e, ok := s.collection.StreamMeta.At(rank - 1); ok && e.OrderKey == metaRun && hasPrefix(e.Name, prefix) {
 			rank--
 		}
 	}
-	c.work().chargeBudgeted(stepsPerSortedItem + len(group)/bytesCopiedPerStep)
-	c.collection.StreamMeta.Ascend(rank, func(e *mvcc.Element) bool {
+	s.work().chargeBudgeted(stepsPerSortedItem + len(group)/bytesCopiedPerStep)
+	s.collection.StreamMeta.Ascend(rank, func(e *mvcc.Element) bool {
 		return e.OrderKey == metaRun && hasPrefix(e.Name, prefix) && fn(e.Name[len(prefix):], e.Value)
 	})
 }
@@ -114,8 +114,8 @@ func hasPrefix(b, prefix []byte) bool {
 
 // Pending calls fn with the pending entries of a group from one id to another, both included, in
 // order, until fn returns false.
-func (c *StreamReader) Pending(group []byte, from, to StreamID, fn func(*PendingEntry) bool) {
-	c.eachRun(group, from, func(list []PendingEntry) bool {
+func (s *StreamReader) Pending(group []byte, from, to StreamID, fn func(*PendingEntry) bool) {
+	s.eachRun(group, from, func(list []PendingEntry) bool {
 		for i := range list {
 			switch p := &list[i]; {
 			case p.ID.Compare(from) < 0:
@@ -135,15 +135,15 @@ type PendingSummary struct {
 }
 
 // PendingSummary counts the pending entries of a group.
-func (c *StreamReader) PendingSummary(group []byte) PendingSummary {
+func (s *StreamReader) PendingSummary(group []byte) PendingSummary {
 	sum := PendingSummary{CountByConsumer: map[string]int{}}
 	var lastName, lastValue []byte
-	c.storedRuns(group, StreamID{}, func(name, value []byte) bool {
+	s.storedRuns(group, StreamID{}, func(name, value []byte) bool {
 		if sum.Count == 0 {
 			sum.FirstID = readPendingRun(nil, runID(name), value)[0].ID
 		}
 		consumer, n := countPendingRun(value)
-		c.chargeRun(n, consumer)
+		s.chargeRun(n, consumer)
 		sum.Count, sum.CountByConsumer[string(consumer)] = sum.Count+n, sum.CountByConsumer[string(consumer)]+n
 		lastName, lastValue = name, value
 		return true

@@ -32,20 +32,20 @@ func (s *StreamWriter) RemoveRefs(ids []StreamID) {
 }
 
 // groupNames returns the names of all groups, which stay valid when the stream changes.
-func (c *StreamReader) groupNames() (names [][]byte) {
+func (s *StreamReader) groupNames() (names [][]byte) {
 	var strings byteArena
-	for _, g := range c.Groups() {
+	for _, g := range s.Groups() {
 		names = append(names, strings.copy(g.Name))
 	}
 	return names
 }
 
 // IsReferenced reports whether some group has not read an entry, or has not acknowledged it.
-func (c *StreamReader) IsReferenced(id StreamID) bool {
-	for _, g := range c.Groups() {
+func (s *StreamReader) IsReferenced(id StreamID) bool {
+	for _, g := range s.Groups() {
 		referenced := g.LastDeliveredID.Compare(id) < 0
 		if !referenced {
-			c.Pending(g.Name, id, id, func(*PendingEntry) bool {
+			s.Pending(g.Name, id, id, func(*PendingEntry) bool {
 				referenced = true
 				return false
 			})
@@ -59,9 +59,9 @@ func (c *StreamReader) IsReferenced(id StreamID) bool {
 
 // readByAll returns the ID up to which all groups have read, or the last possible ID if there are
 // no groups.
-func (c *StreamReader) readByAll() StreamID {
+func (s *StreamReader) readByAll() StreamID {
 	lowest := StreamIDMax()
-	for _, g := range c.Groups() {
+	for _, g := range s.Groups() {
 		if g.LastDeliveredID.Compare(lowest) < 0 {
 			lowest = g.LastDeliveredID
 		}
@@ -70,9 +70,9 @@ func (c *StreamReader) readByAll() StreamID {
 }
 
 // pendingUpTo returns the IDs up to last that some group has not acknowledged, in order.
-func (c *StreamReader) pendingUpTo(last StreamID) (ids []StreamID) {
-	for _, g := range c.Groups() {
-		c.Pending(g.Name, StreamID{}, last, func(p *PendingEntry) bool {
+func (s *StreamReader) pendingUpTo(last StreamID) (ids []StreamID) {
+	for _, g := range s.Groups() {
+		s.Pending(g.Name, StreamID{}, last, func(p *PendingEntry) bool {
 			ids = append(ids, p.ID)
 			return true
 		})
@@ -134,16 +134,16 @@ func (s *StreamWriter) trimRefs(t *StreamTrimOptions, n int) int {
 // IdlePending returns at most n pending entries of a group that were delivered at the time until or
 // earlier and are still in the stream. The oldest deliveries come first, after all entries that
 // XNACK has released.
-func (c *StreamReader) IdlePending(group []byte, until int64, n int) (list []PendingEntry) {
+func (s *StreamReader) IdlePending(group []byte, until int64, n int) (list []PendingEntry) {
 	older := func(a, b PendingEntry) int {
 		return cmp.Or(cmp.Compare(a.DeliveredAtMillis, b.DeliveredAtMillis), a.ID.Compare(b.ID))
 	}
-	c.eachRun(group, StreamID{}, func(run []PendingEntry) bool {
+	s.eachRun(group, StreamID{}, func(run []PendingEntry) bool {
 		if run[0].DeliveredAtMillis > until { // all entries of a run were delivered together
 			return true
 		}
 		for _, p := range run {
-			if c.Has(p.ID) {
+			if s.Has(p.ID) {
 				list = append(list, p)
 			}
 		}
@@ -179,8 +179,8 @@ func (v *View) GroupIdle(key, group []byte, millis int64) (found bool) {
 }
 
 // hasReleased reports whether a group has entries that no consumer has.
-func (c *StreamReader) hasReleased(group []byte) (found bool) {
-	c.eachRun(group, StreamID{}, func(run []PendingEntry) bool {
+func (s *StreamReader) hasReleased(group []byte) (found bool) {
+	s.eachRun(group, StreamID{}, func(run []PendingEntry) bool {
 		found = run[0].Released()
 		return !found
 	})

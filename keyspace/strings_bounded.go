@@ -34,18 +34,18 @@ type IntIncrement struct {
 
 // Apply returns n after the increment, and the amount added. ok is false if the result would be out
 // of bounds.
-func (s IntIncrement) Apply(n int64) (sum, added int64, ok bool, err error) {
-	sum = n + s.Delta
-	above, below := s.Delta > 0 && sum < n, s.Delta < 0 && sum > n // the sum does not fit 64 bits
+func (i IntIncrement) Apply(n int64) (sum, added int64, ok bool, err error) {
+	sum = n + i.Delta
+	above, below := i.Delta > 0 && sum < n, i.Delta < 0 && sum > n // the sum does not fit 64 bits
 	switch {
-	case above || !below && sum > s.Max:
-		sum = s.Max
-	case below || sum < s.Min:
-		sum = s.Min
+	case above || !below && sum > i.Max:
+		sum = i.Max
+	case below || sum < i.Min:
+		sum = i.Min
 	default:
-		return sum, s.Delta, true, nil
+		return sum, i.Delta, true, nil
 	}
-	if !s.Saturate {
+	if !i.Saturate {
 		return n, 0, false, nil
 	}
 	added = sum - n
@@ -63,23 +63,23 @@ type FloatIncrement struct {
 }
 
 // Ordered reports whether the lower bound is not above the upper one.
-func (s FloatIncrement) Ordered() bool {
-	return cmp.Or(s.Min, floatLimit(true)).Cmp(cmp.Or(s.Max, floatLimit(false))) <= 0
+func (i FloatIncrement) Ordered() bool {
+	return cmp.Or(i.Min, floatLimit(true)).Cmp(cmp.Or(i.Max, floatLimit(false))) <= 0
 }
 
 // Apply is IntIncrement.Apply.
-func (s FloatIncrement) Apply(x *big.Float) (sum, added *big.Float, ok bool, err error) {
+func (i FloatIncrement) Apply(x *big.Float) (sum, added *big.Float, ok bool, err error) {
 	var bound *big.Float
-	sum = newFloat().Add(x, s.Delta)
-	switch hi, lo := floatBound(s.Max, false), floatBound(s.Min, true); {
+	sum = newFloat().Add(x, i.Delta)
+	switch hi, lo := floatBound(i.Max, false), floatBound(i.Min, true); {
 	case sum.Cmp(hi) > 0:
-		sum, bound = hi, s.Max
+		sum, bound = hi, i.Max
 	case sum.Cmp(lo) < 0:
-		sum, bound = lo, s.Min
+		sum, bound = lo, i.Min
 	default:
 		return sum, newFloat().Sub(sum, x), true, nil
 	}
-	if !s.Saturate {
+	if !i.Saturate {
 		return x, newFloat(), false, nil
 	}
 	if bound != nil && bound.IsInf() {

@@ -15,73 +15,73 @@ type longString struct {
 	want []byte
 }
 
-func (m *longString) reach(n int) {
-	m.want = append(m.want, make([]byte, max(0, n-len(m.want)))...)
+func (s *longString) reach(n int) {
+	s.want = append(s.want, make([]byte, max(0, n-len(s.want)))...)
 }
 
-func (m *longString) step(tx *Tx) {
-	key, at := []byte("s"), m.rand.IntN(len(m.want)+50)
-	switch m.rand.IntN(4) {
+func (s *longString) step(tx *Tx) {
+	key, at := []byte("s"), s.rand.IntN(len(s.want)+50)
+	switch s.rand.IntN(4) {
 	case 0:
-		bit, offset := byte(m.rand.IntN(2)), int64(at*8+m.rand.IntN(8))
-		before := bitOf(m.want, offset)
+		bit, offset := byte(s.rand.IntN(2)), int64(at*8+s.rand.IntN(8))
+		before := bitOf(s.want, offset)
 		if old, err := tx.SetBit(key, offset, bit); err != nil || old != before {
-			m.t.Fatalf("SETBIT %d = %d, %v; want %d", offset, old, err, before)
+			s.t.Fatalf("SETBIT %d = %d, %v; want %d", offset, old, err, before)
 		}
-		m.reach(at + 1)
-		storeBits(m.want, offset, 1, uint64(bit))
+		s.reach(at + 1)
+		storeBits(s.want, offset, 1, uint64(bit))
 	case 1:
-		part := bytes.Repeat([]byte{byte(m.rand.Uint32())}, 1+m.rand.IntN(30))
-		m.reach(at + len(part))
-		copy(m.want[at:], part)
-		if n, err := tx.SetRange(key, int64(at), part); err != nil || n != len(m.want) {
-			m.t.Fatalf("SETRANGE = %d, %v; want %d", n, err, len(m.want))
+		part := bytes.Repeat([]byte{byte(s.rand.Uint32())}, 1+s.rand.IntN(30))
+		s.reach(at + len(part))
+		copy(s.want[at:], part)
+		if n, err := tx.SetRange(key, int64(at), part); err != nil || n != len(s.want) {
+			s.t.Fatalf("SETRANGE = %d, %v; want %d", n, err, len(s.want))
 		}
 	case 2:
-		tail := bytes.Repeat([]byte{byte(m.rand.Uint32())}, m.rand.IntN(90))
-		m.want = append(m.want, tail...)
-		if n, err := tx.Append(key, tail); err != nil || n != len(m.want) {
-			m.t.Fatalf("APPEND = %d, %v; want %d", n, err, len(m.want))
+		tail := bytes.Repeat([]byte{byte(s.rand.Uint32())}, s.rand.IntN(90))
+		s.want = append(s.want, tail...)
+		if n, err := tx.Append(key, tail); err != nil || n != len(s.want) {
+			s.t.Fatalf("APPEND = %d, %v; want %d", n, err, len(s.want))
 		}
 	default:
-		if m.rand.IntN(2) == 0 {
-			m.farFields(tx)
+		if s.rand.IntN(2) == 0 {
+			s.farFields(tx)
 			return
 		}
-		set := BitfieldOp{Action: FieldSet, WidthBits: uint(1 + m.rand.IntN(63)), BitOffset: int64(at*8 + m.rand.IntN(8)), Value: 1}
-		see := BitfieldOp{Action: FieldGet, WidthBits: 20, BitOffset: max(0, set.BitOffset-int64(m.rand.IntN(100)))}
-		before := set.read(m.want)
-		m.reach(int(set.BitOffset+int64(set.WidthBits)+7) / 8)
-		storeBits(m.want, set.BitOffset, set.WidthBits, 1)
+		set := BitfieldOp{Action: FieldSet, WidthBits: uint(1 + s.rand.IntN(63)), BitOffset: int64(at*8 + s.rand.IntN(8)), Value: 1}
+		see := BitfieldOp{Action: FieldGet, WidthBits: 20, BitOffset: max(0, set.BitOffset-int64(s.rand.IntN(100)))}
+		before := set.read(s.want)
+		s.reach(int(set.BitOffset+int64(set.WidthBits)+7) / 8)
+		storeBits(s.want, set.BitOffset, set.WidthBits, 1)
 		out, err := tx.Bitfield(key, []BitfieldOp{set, see})
-		if err != nil || out[0].Value != before || out[1].Value != see.read(m.want) {
-			m.t.Fatalf("BITFIELD = %v, %v; want %d and %d", out, err, before, see.read(m.want))
+		if err != nil || out[0].Value != before || out[1].Value != see.read(s.want) {
+			s.t.Fatalf("BITFIELD = %v, %v; want %d and %d", out, err, before, see.read(s.want))
 		}
 	}
 }
 
 // farFields is a BITFIELD with fields anywhere in the string, or beyond its end.
-func (m *longString) farFields(tx *Tx) {
+func (s *longString) farFields(tx *Tx) {
 	var ops []BitfieldOp
-	for range 1 + m.rand.IntN(5) {
-		ops = append(ops, BitfieldOp{Action: FieldGet + BitfieldAction(m.rand.IntN(2)), WidthBits: uint(1 + m.rand.IntN(63)),
-			BitOffset: int64(m.rand.IntN(8*len(m.want) + 99)), Value: m.rand.Int64N(2)})
+	for range 1 + s.rand.IntN(5) {
+		ops = append(ops, BitfieldOp{Action: FieldGet + BitfieldAction(s.rand.IntN(2)), WidthBits: uint(1 + s.rand.IntN(63)),
+			BitOffset: int64(s.rand.IntN(8*len(s.want) + 99)), Value: s.rand.Int64N(2)})
 	}
 	for _, op := range ops {
 		if op.Action == FieldSet {
-			m.reach(int(op.BitOffset+int64(op.WidthBits)+7) / 8)
+			s.reach(int(op.BitOffset+int64(op.WidthBits)+7) / 8)
 		}
 	}
 	out, err := tx.Bitfield([]byte("s"), ops)
 	if err != nil {
-		m.t.Fatal(err)
+		s.t.Fatal(err)
 	}
 	for i, op := range ops {
-		if before := op.read(m.want); out[i].Value != before {
-			m.t.Fatalf("operation %d of %v = %d, want %d", i, ops, out[i].Value, before)
+		if before := op.read(s.want); out[i].Value != before {
+			s.t.Fatalf("operation %d of %v = %d, want %d", i, ops, out[i].Value, before)
 		}
 		if op.Action == FieldSet {
-			storeBits(m.want, op.BitOffset, op.WidthBits, uint64(op.Value))
+			storeBits(s.want, op.BitOffset, op.WidthBits, uint64(op.Value))
 		}
 	}
 }

@@ -53,19 +53,19 @@ func (v *View) text(it mvcc.Item) StringReader {
 }
 
 // Len returns the length in bytes.
-func (t StringReader) Len() int {
-	if t.pinnedValue != nil {
-		return t.pinnedValue.Len()
+func (r StringReader) Len() int {
+	if r.pinnedValue != nil {
+		return r.pinnedValue.Len()
 	}
-	return len(t.value)
+	return len(r.value)
 }
 
 // Read fills dst with the bytes from an offset on. There must be that many.
-func (t StringReader) Read(dst []byte, at int) {
-	if t.pinnedValue != nil {
-		t.pinnedValue.Read(dst, at)
+func (r StringReader) Read(dst []byte, at int) {
+	if r.pinnedValue != nil {
+		r.pinnedValue.Read(dst, at)
 	} else {
-		copy(dst, t.value[at:])
+		copy(dst, r.value[at:])
 	}
 }
 
@@ -73,35 +73,35 @@ func (t StringReader) Read(dst []byte, at int) {
 const sparseCopyMin = 64 << 20
 
 // Bytes returns all of the text in one slice.
-func (t StringReader) Bytes() (b []byte) {
-	if t.pinnedValue == nil {
-		return t.value
+func (r StringReader) Bytes() (b []byte) {
+	if r.pinnedValue == nil {
+		return r.value
 	}
-	t.view.Unlocked(func() {
-		if t.Len() >= sparseCopyMin {
-			b = t.pinnedValue.Sparse()
+	r.view.Unlocked(func() {
+		if r.Len() >= sparseCopyMin {
+			b = r.pinnedValue.Sparse()
 			return
 		}
-		b = make([]byte, t.Len())
-		t.pinnedValue.Read(b, 0)
+		b = make([]byte, r.Len())
+		r.pinnedValue.Read(b, 0)
 	})
 	return b
 }
 
 // each calls fn with the bytes from..to in pieces, until fn returns false. A view that defers long
 // reads sets NeedLong if that takes too long.
-func (t StringReader) each(from, to int, fn func(piece []byte, at int) bool) {
-	t.view.Unlocked(func() {
+func (r StringReader) each(from, to int, fn func(piece []byte, at int) bool) {
+	r.view.Unlocked(func() {
 		var piece []byte
 		for at := from; at < to; at += len(piece) {
-			if at > from && t.deferIfLong(to-from) {
+			if at > from && r.deferIfLong(to-from) {
 				return
 			}
-			if n := min(textPiece, to-at); t.pinnedValue == nil {
-				piece = t.value[at : at+n]
+			if n := min(textPiece, to-at); r.pinnedValue == nil {
+				piece = r.value[at : at+n]
 			} else {
 				piece = slices.Grow(piece[:0], n)[:n]
-				t.pinnedValue.Read(piece, at)
+				r.pinnedValue.Read(piece, at)
 			}
 			if !fn(piece, at) {
 				return
@@ -110,29 +110,29 @@ func (t StringReader) each(from, to int, fn func(piece []byte, at int) bool) {
 	})
 }
 
-func (t StringReader) deferIfLong(n int) bool {
-	if n <= textQuickMax || !t.view.DefersLongReads() {
+func (r StringReader) deferIfLong(n int) bool {
+	if n <= textQuickMax || !r.view.DefersLongReads() {
 		return false
 	}
-	t.view.DeferRead()
+	r.view.DeferRead()
 	return true
 }
 
 // eachBits is each for the bits from..to, both included. fn gets the number of the piece's first
 // bit, and the range within the piece.
-func (t StringReader) eachBits(from, to int64, fn func(piece []byte, base, from, to int64) bool) {
+func (r StringReader) eachBits(from, to int64, fn func(piece []byte, base, from, to int64) bool) {
 	if from > to {
 		return
 	}
-	t.each(int(from/8), int(to/8)+1, func(piece []byte, at int) bool {
+	r.each(int(from/8), int(to/8)+1, func(piece []byte, at int) bool {
 		base := int64(at) * 8
 		return fn(piece, base, max(from-base, 0), min(to-base, int64(len(piece))*8-1))
 	})
 }
 
 // CountBits is the function CountBits for a text.
-func (t StringReader) CountBits(from, to int64) (n int64) {
-	t.eachBits(from, to, func(piece []byte, _, from, to int64) bool {
+func (r StringReader) CountBits(from, to int64) (n int64) {
+	r.eachBits(from, to, func(piece []byte, _, from, to int64) bool {
 		n += CountBits(piece, from, to)
 		return true
 	})
@@ -140,9 +140,9 @@ func (t StringReader) CountBits(from, to int64) (n int64) {
 }
 
 // FirstBit is the function FirstBit for a text.
-func (t StringReader) FirstBit(bit byte, from, to int64) int64 {
+func (r StringReader) FirstBit(bit byte, from, to int64) int64 {
 	pos := int64(-1)
-	t.eachBits(from, to, func(piece []byte, base, from, to int64) bool {
+	r.eachBits(from, to, func(piece []byte, base, from, to int64) bool {
 		if at := FirstBit(piece, bit, from, to); at >= 0 {
 			pos = base + at
 		}
@@ -152,12 +152,12 @@ func (t StringReader) FirstBit(bit byte, from, to int64) int64 {
 }
 
 // Digest is the function Digest for a text.
-func (t StringReader) Digest() []byte {
-	if t.Len() <= textPiece {
-		return Digest(t.Bytes())
+func (r StringReader) Digest() []byte {
+	if r.Len() <= textPiece {
+		return Digest(r.Bytes())
 	}
 	sum := xxh3.New()
-	t.each(0, t.Len(), func(piece []byte, _ int) bool {
+	r.each(0, r.Len(), func(piece []byte, _ int) bool {
 		sum.Write(piece)
 		return true
 	})

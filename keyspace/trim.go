@@ -9,14 +9,14 @@ import "github.com/redoubt-db/redoubt/mvcc"
 const bulkTrimMin = 128
 
 // popMany removes n elements from one end of a list or stream, which must have that many.
-func (e *collectionWriter) popMany(n int, last bool) {
-	if n >= bulkTrimMin && e.tx.Since(SemanticsOfBulkTrim) {
-		e.tx.storeTx.Trim(&e.item, last, n)
+func (w *collectionWriter) popMany(n int, last bool) {
+	if n >= bulkTrimMin && w.tx.Since(SemanticsOfBulkTrim) {
+		w.tx.storeTx.Trim(&w.item, last, n)
 		return
 	}
-	e.Reserve(n)
+	w.Reserve(n)
 	for range n {
-		e.tx.storeTx.Pop(&e.item, last)
+		w.tx.storeTx.Pop(&w.item, last)
 	}
 }
 

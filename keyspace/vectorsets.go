@@ -136,12 +136,12 @@ func dumpVectorSet(v *View, c *mvcc.Collection, d *rdb.Value) {
 }
 
 // addVectors adds the members of a vector set to the key that was made last.
-func (f *RDBLoader) addVectors(d *rdb.VectorSetValue) error {
+func (l *RDBLoader) addVectors(d *rdb.VectorSetValue) error {
 	format := formatOfDump(d)
 	e := mvcc.Element{OrderKey: format.Pack()}
 	for i := range d.Members {
 		e.Name, e.Value = d.Members[i].Name, format.Append(e.Value[:0], memberOfDump(&d.Members[i]))
-		if err := f.storeFiller.Add(&e); err != nil {
+		if err := l.storeFiller.Add(&e); err != nil {
 			return err
 		}
 	}

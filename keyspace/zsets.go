@@ -204,13 +204,13 @@ func (tx *Tx) StoreZSet(key []byte, members []ScoredMember, event string) int {
 }
 
 // fillScores is put for all members of a large sorted set on a scratch store.
-func (e *collectionWriter) fillScores(members []ScoredMember) {
+func (w *collectionWriter) fillScores(members []ScoredMember) {
 	slices.SortFunc(members, compareScored)
-	e.tx.storeTx.FillScores(&e.item, func(yield func(*mvcc.Element) bool) {
+	w.tx.storeTx.FillScores(&w.item, func(yield func(*mvcc.Element) bool) {
 		var el mvcc.Element
 		for _, m := range members {
-			e.tx.stepMeter.budget.deferSteps(stepsPerStoredElement)
-			e.tx.countElement(len(m.Name) + len(mvcc.ScoreBytes(0)))
+			w.tx.stepMeter.budget.deferSteps(stepsPerStoredElement)
+			w.tx.countElement(len(m.Name) + len(mvcc.ScoreBytes(0)))
 			if el.OrderKey, el.Name = mvcc.ScoreMajor(withoutSignOfZero(m.Score)), m.Name; !yield(&el) {
 				return
 			}

@@ -18,8 +18,8 @@ type deadlinePair[ID cmp.Ordered] struct {
 	id       ID
 }
 
-func (a *deadlinePair[ID]) before(b *deadlinePair[ID]) bool {
-	return a.deadline < b.deadline || a.deadline == b.deadline && a.id < b.id
+func (p *deadlinePair[ID]) before(b *deadlinePair[ID]) bool {
+	return p.deadline < b.deadline || p.deadline == b.deadline && p.id < b.id
 }
 
 // deadlineNode is a leaf or an inner node. In an inner node, pairs[i] is a separator and need not

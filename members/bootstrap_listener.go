@@ -42,40 +42,40 @@ func (g *Group) openBootstrapListener(reply func(args [][]byte) resp.Value) (*bo
 	return a, nil
 }
 
-func (a *bootstrapListener) accept(l net.Listener) {
+func (b *bootstrapListener) accept(l net.Listener) {
 	for {
 		c, err := l.Accept()
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err == nil && a.addConn(c) {
-			a.done.Go(func() { a.serve(c) })
+		if err == nil && b.addConn(c) {
+			b.done.Go(func() { b.serve(c) })
 		}
 	}
 }
 
-func (a *bootstrapListener) addConn(c net.Conn) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.conns == nil {
+func (b *bootstrapListener) addConn(c net.Conn) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.conns == nil {
 		c.Close()
 		return false
 	}
-	a.conns[c] = true
+	b.conns[c] = true
 	return true
 }
 
-func (a *bootstrapListener) serve(c net.Conn) {
+func (b *bootstrapListener) serve(c net.Conn) {
 	defer func() {
-		a.mu.Lock()
-		delete(a.conns, c)
-		a.mu.Unlock()
+		b.mu.Lock()
+		delete(b.conns, c)
+		b.mu.Unlock()
 		c.Close()
 	}()
 	var in resp.Reader
 	var limits resp.Limits
 	var buf []byte
-	authenticated := a.authenticate(nil)
+	authenticated := b.authenticate(nil)
 	piece := make([]byte, bootstrapReadBytes)
 	for {
 		n, err := c.Read(piece)
@@ -91,7 +91,7 @@ func (a *bootstrapListener) serve(c net.Conn) {
 			if used == 0 {
 				break
 			}
-			reply := a.answer(args, &authenticated)
+			reply := b.answer(args, &authenticated)
 			buf = buf[used:]
 			if _, err := c.Write(reply.Append(nil, resp.RESP2)); err != nil {
 				return
@@ -100,10 +100,10 @@ func (a *bootstrapListener) serve(c net.Conn) {
 	}
 }
 
-func (a *bootstrapListener) answer(args [][]byte, authenticated *bool) resp.Value {
+func (b *bootstrapListener) answer(args [][]byte, authenticated *bool) resp.Value {
 	switch {
 	case len(args) >= 2 && strings.EqualFold(string(args[0]), "AUTH"):
-		*authenticated = *authenticated || a.authenticate(args[1:])
+		*authenticated = *authenticated || b.authenticate(args[1:])
 		if !*authenticated {
 			return resp.Error("WRONGPASS invalid username-password pair or user is disabled.")
 		}
@@ -111,7 +111,7 @@ func (a *bootstrapListener) answer(args [][]byte, authenticated *bool) resp.Valu
 	case !*authenticated:
 		return resp.Error("NOAUTH Authentication required.")
 	}
-	return a.handleCommand(args)
+	return b.handleCommand(args)
 }
 
 // isRaft reports whether a command is RAFT with the given subcommand.
@@ -120,15 +120,15 @@ func isRaft(args [][]byte, sub string) bool {
 }
 
 // close closes all connections and frees the port.
-func (a *bootstrapListener) close() {
-	for _, l := range a.listeners {
+func (b *bootstrapListener) close() {
+	for _, l := range b.listeners {
 		l.Close()
 	}
-	a.mu.Lock()
-	for c := range a.conns {
+	b.mu.Lock()
+	for c := range b.conns {
 		c.Close()
 	}
-	a.conns = nil
-	a.mu.Unlock()
-	a.done.Wait()
+	b.conns = nil
+	b.mu.Unlock()
+	b.done.Wait()
 }

@@ -54,10 +54,10 @@ func compareHashes(reported map[uint64][]mvcc.RevisionHash) (f hashComparison) {
 }
 
 // text lists the hashes by node.
-func (f hashComparison) text() string {
-	hashes := make([]string, 0, len(f.hashesByNode))
-	for _, node := range slices.Sorted(maps.Keys(f.hashesByNode)) {
-		hashes = append(hashes, FormatID(node)+"="+FormatID(f.hashesByNode[node]))
+func (c hashComparison) text() string {
+	hashes := make([]string, 0, len(c.hashesByNode))
+	for _, node := range slices.Sorted(maps.Keys(c.hashesByNode)) {
+		hashes = append(hashes, FormatID(node)+"="+FormatID(c.hashesByNode[node]))
 	}
 	return strings.Join(hashes, " ")
 }

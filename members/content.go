@@ -59,78 +59,78 @@ func (g *Group) CompareContent() {
 func (g *Group) ContentPasses() uint64 { return g.contentCheckPasses.Load() }
 
 // interval returns the time until the next part.
-func (w *contentChecker) interval() time.Duration {
-	period := time.Duration(w.Conf.Int("content-check-period")) * time.Millisecond
-	if period == 0 || w.partsLeft == 0 {
+func (cc *contentChecker) interval() time.Duration {
+	period := time.Duration(cc.Conf.Int("content-check-period")) * time.Millisecond
+	if period == 0 || cc.partsLeft == 0 {
 		return contentIdle
 	}
-	return max(period>>w.currentPart.CountLog2, time.Millisecond)
+	return max(period>>cc.currentPart.CountLog2, time.Millisecond)
 }
 
 // checkNextPart compares the next part, if this node is the leader.
-func (w *contentChecker) checkNextPart() {
-	if w.Conf.Int("content-check-period") == 0 || !w.IsLeader() {
-		w.partsLeft = 0
+func (cc *contentChecker) checkNextPart() {
+	if cc.Conf.Int("content-check-period") == 0 || !cc.IsLeader() {
+		cc.partsLeft = 0
 		return
 	}
-	if w.partsLeft == 0 {
-		w.beginPass()
+	if cc.partsLeft == 0 {
+		cc.beginPass()
 	}
-	f := w.compare()
+	f := cc.compare()
 	if len(f.divergentNodes) > 0 {
-		f = w.compare() // at another revision, so that a bug in the comparison itself is not blamed on a member
+		f = cc.compare() // at another revision, so that a bug in the comparison itself is not blamed on a member
 	}
 	if len(f.divergentNodes) > 0 {
-		w.raiseCorrupt(f, &w.loggedDivergentNodes, "part", strconv.FormatUint(w.currentPart.Index, 10)+"/"+
-			strconv.FormatUint(1<<w.currentPart.CountLog2, 10))
+		cc.raiseCorrupt(f, &cc.loggedDivergentNodes, "part", strconv.FormatUint(cc.currentPart.Index, 10)+"/"+
+			strconv.FormatUint(1<<cc.currentPart.CountLog2, 10))
 	}
-	w.currentPart.Index = (w.currentPart.Index + 1) & (1<<w.currentPart.CountLog2 - 1)
-	if w.partsLeft--; w.partsLeft == 0 {
-		w.contentCheckPasses.Add(1)
-		w.Log.Debug("The content of all keys was compared",
-			"parts", uint64(1)<<w.currentPart.CountLog2, "took", time.Since(w.passStart).Round(time.Millisecond))
+	cc.currentPart.Index = (cc.currentPart.Index + 1) & (1<<cc.currentPart.CountLog2 - 1)
+	if cc.partsLeft--; cc.partsLeft == 0 {
+		cc.contentCheckPasses.Add(1)
+		cc.Log.Debug("The content of all keys was compared",
+			"parts", uint64(1)<<cc.currentPart.CountLog2, "took", time.Since(cc.passStart).Round(time.Millisecond))
 	}
 }
 
 // beginPass starts a pass at a random part. A node that leads only briefly would otherwise compare
 // the same parts each time.
-func (w *contentChecker) beginPass() {
+func (cc *contentChecker) beginPass() {
 	keys := 0
-	if w.machine.RLock() {
-		v := w.machine.Space().Store.View()
+	if cc.machine.RLock() {
+		v := cc.machine.Space().Store.View()
 		for _, db := range v.Databases() {
 			keys += v.Len(db.Keyspace)
 		}
 	}
-	w.machine.RUnlock()
-	w.currentPart.CountLog2 = uint8(min(max(bits.Len(uint(keys/contentPartKeys)), contentBitsMin), mvcc.PartBitsMax))
-	w.partsLeft, w.passStart = 1<<w.currentPart.CountLog2, time.Now()
-	w.currentPart.Index = rand.Uint64N(w.partsLeft)
+	cc.machine.RUnlock()
+	cc.currentPart.CountLog2 = uint8(min(max(bits.Len(uint(keys/contentPartKeys)), contentBitsMin), mvcc.PartBitsMax))
+	cc.partsLeft, cc.passStart = 1<<cc.currentPart.CountLog2, time.Now()
+	cc.currentPart.Index = rand.Uint64N(cc.partsLeft)
 }
 
 // compare asks all members that answer for their hash of the part. It asks those again that have
 // not applied the revision yet.
-func (w *contentChecker) compare() hashComparison {
-	rev := w.revision()
-	own, err := w.PartHash(rev, w.currentPart, w.ctx.Done())
+func (cc *contentChecker) compare() hashComparison {
+	rev := cc.revision()
+	own, err := cc.PartHash(rev, cc.currentPart, cc.ctx.Done())
 	if err != nil {
 		return hashComparison{}
 	}
-	reported := map[uint64][]mvcc.RevisionHash{w.replica.ID(): {{Revision: rev, ChainHash: own}}}
+	reported := map[uint64][]mvcc.RevisionHash{cc.replica.ID(): {{Revision: rev, ChainHash: own}}}
 	var waiting []Member
-	for _, m := range w.Members() {
-		if _, ok := w.RecentStatus(m.NodeID); ok && m.NodeID != w.replica.ID() {
+	for _, m := range cc.Members() {
+		if _, ok := cc.RecentStatus(m.NodeID); ok && m.NodeID != cc.replica.ID() {
 			waiting = append(waiting, m)
 		}
 	}
 	for range contentAttempts {
-		waiting = w.requestHashes(waiting, rev, reported)
+		waiting = cc.requestHashes(waiting, rev, reported)
 		if len(waiting) == 0 {
 			break
 		}
 		select {
 		case <-time.After(contentPause):
-		case <-w.ctx.Done():
+		case <-cc.ctx.Done():
 			return hashComparison{}
 		}
 	}
@@ -138,11 +138,11 @@ func (w *contentChecker) compare() hashComparison {
 }
 
 // requestHashes asks all members at the same time, and returns the members to ask again.
-func (w *contentChecker) requestHashes(members []Member, rev uint64, reported map[uint64][]mvcc.RevisionHash) (retry []Member) {
+func (cc *contentChecker) requestHashes(members []Member, rev uint64, reported map[uint64][]mvcc.RevisionHash) (retry []Member) {
 	hashes, errs := make([]uint64, len(members)), make([]error, len(members))
 	var all sync.WaitGroup
 	for i, m := range members {
-		all.Go(func() { hashes[i], errs[i] = w.requestHash(m.ClientAddress, rev) })
+		all.Go(func() { hashes[i], errs[i] = cc.requestHash(m.ClientAddress, rev) })
 	}
 	all.Wait()
 	for i, m := range members {
@@ -152,22 +152,22 @@ func (w *contentChecker) requestHashes(members []Member, rev uint64, reported ma
 			reported[m.NodeID] = []mvcc.RevisionHash{{Revision: rev, ChainHash: hashes[i]}}
 		case errors.As(errs[i], &refused) && strings.HasPrefix(string(refused), "FUTUREREV"):
 			retry = append(retry, m)
-		case w.ctx.Err() == nil: // the member is shutting down, or its version has no such command
-			w.Log.Debug("The content of a member was not compared", "node", FormatID(m.NodeID), "part", w.currentPart.Index, "err", errs[i])
+		case cc.ctx.Err() == nil: // the member is shutting down, or its version has no such command
+			cc.Log.Debug("The content of a member was not compared", "node", FormatID(m.NodeID), "part", cc.currentPart.Index, "err", errs[i])
 		}
 	}
 	return retry
 }
 
-func (w *contentChecker) requestHash(address string, rev uint64) (uint64, error) {
-	c, err := w.Dial(w.ctx, address)
+func (cc *contentChecker) requestHash(address string, rev uint64) (uint64, error) {
+	c, err := cc.Dial(cc.ctx, address)
 	if err != nil {
 		return 0, err
 	}
 	defer c.Close()
-	defer context.AfterFunc(w.ctx, func() { c.Close() })()
+	defer context.AfterFunc(cc.ctx, func() { c.Close() })()
 	number := func(n uint64) string { return strconv.FormatUint(n, 10) }
-	r, err := c.Do(contentRequestTimeout, "RAFT", "HASH", number(rev), number(w.currentPart.Index), number(uint64(w.currentPart.CountLog2)))
+	r, err := c.Do(contentRequestTimeout, "RAFT", "HASH", number(rev), number(cc.currentPart.Index), number(uint64(cc.currentPart.CountLog2)))
 	if err != nil {
 		return 0, err
 	}

@@ -38,8 +38,8 @@ func (g *Group) recordHello(i helloRequest) {
 // the member is a new process, was silent for a while, or says hello for the first time. In the
 // last case this node may have sent messages to an earlier process. An election between two
 // followers needs that connection, and a vote that is lost on it costs half a second or more.
-func (m *receivedHello) mayBeDisconnected(i helloRequest, now int64) bool {
-	return m.nodeID == 0 || m.runID != i.runID || now-m.receivedAtNanos > int64(StatusAgeMax)
+func (h *receivedHello) mayBeDisconnected(i helloRequest, now int64) bool {
+	return h.nodeID == 0 || h.runID != i.runID || now-h.receivedAtNanos > int64(StatusAgeMax)
 }
 
 // recentAddresses returns the addresses that a member recently reported for itself. They take

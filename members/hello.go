@@ -95,10 +95,10 @@ type helloRequest struct {
 	expectedMemberID           uint64 // the member that is expected to answer; 0 for any
 }
 
-func (i helloRequest) args() []string {
-	return []string{"RAFT", "HELLO", strconv.FormatUint(i.groupID, 10), strconv.FormatUint(i.nodeID, 10), i.raftAddress, i.clientAddress,
-		i.runID,
-		strconv.FormatUint(i.expectedMemberID, 10)}
+func (r helloRequest) args() []string {
+	return []string{"RAFT", "HELLO", strconv.FormatUint(r.groupID, 10), strconv.FormatUint(r.nodeID, 10), r.raftAddress, r.clientAddress,
+		r.runID,
+		strconv.FormatUint(r.expectedMemberID, 10)}
 }
 
 // parseIntroduction parses the arguments after RAFT HELLO. Early versions sent four.

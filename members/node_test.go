@@ -46,18 +46,18 @@ func newNodeSite(t *testing.T) nodeSite {
 	return nodeSite{t.TempDir(), port}
 }
 
-func (p nodeSite) addr() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(p.port)) }
+func (s nodeSite) addr() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(s.port)) }
 
 // open starts a node, and returns when the log accepts its requests.
-func (p nodeSite) open(t *testing.T, options ...string) *node {
+func (s nodeSite) open(t *testing.T, options ...string) *node {
 	t.Helper()
-	set, _, err := conf.Load(append([]string{"--port", strconv.Itoa(p.port), "--dir", p.dir}, options...), strings.NewReader(""))
+	set, _, err := conf.Load(append([]string{"--port", strconv.Itoa(s.port), "--dir", s.dir}, options...), strings.NewReader(""))
 	if err != nil {
 		t.Fatal(err)
 	}
 	n := &node{opened: make(chan struct{})}
 	n.Group = New(Options{
-		Conf: set, Log: slog.New(slog.DiscardHandler), Clock: NewClock(nil), DataDir: p.dir, RunID: strconv.FormatUint(rand.Uint64(), 16),
+		Conf: set, Log: slog.New(slog.DiscardHandler), Clock: NewClock(nil), DataDir: s.dir, RunID: strconv.FormatUint(rand.Uint64(), 16),
 		NewestSemantics: sm.NewestSemantics,
 		Submit:          n.submit, SubmitAndWait: n.await,
 		IsLogReplayed: func() bool {
@@ -76,7 +76,7 @@ func (p nodeSite) open(t *testing.T, options ...string) *node {
 		FeedCompactionLimit: func() uint64 { return 0 },
 		OnHelloRound:        func() {},
 		ListenForBootstrap: func() ([]net.Listener, error) {
-			l, err := net.Listen("tcp", p.addr())
+			l, err := net.Listen("tcp", s.addr())
 			return []net.Listener{l}, err
 		},
 	})
@@ -110,8 +110,8 @@ func (p nodeSite) open(t *testing.T, options ...string) *node {
 	})
 	heartbeat, election := n.JoinPlan.Timing.Ticks()
 	rep, err := replica.Open(replica.Options{
-		TickInterval: Tick, HeartbeatTicks: heartbeat, ElectionTicks: election, RaftDir: filepath.Join(p.dir, "raft"),
-		MachineDir:        filepath.Join(p.dir, "data"),
+		TickInterval: Tick, HeartbeatTicks: heartbeat, ElectionTicks: election, RaftDir: filepath.Join(s.dir, "raft"),
+		MachineDir:        filepath.Join(s.dir, "data"),
 		AdvertisedAddress: n.OwnAddresses.RaftAddress, ListenAddress: n.OwnAddresses.RaftListenAddress, JoinGroupID: n.JoinPlan.GroupID,
 		AddressesByNode: n.JoinPlan.RaftAddressesByNode, OnMembershipChange: n.RequestRound,
 		Machine: applier{machine, n}, Logger: n.Log,
@@ -138,7 +138,7 @@ func (p nodeSite) open(t *testing.T, options ...string) *node {
 	select {
 	case <-n.batcher.Ready():
 	case <-time.After(testTimeout):
-		t.Fatalf("the node at %s is no member", p.addr())
+		t.Fatalf("the node at %s is no member", s.addr())
 	}
 	return n
 }

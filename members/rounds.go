@@ -160,18 +160,18 @@ type errorDeduper struct {
 }
 
 // isNew reports whether err should be logged: it differs from the last error of the same operation.
-func (c *errorDeduper) isNew(about string, err error) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (d *errorDeduper) isNew(about string, err error) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	if err == nil {
-		delete(c.lastErrorByOperation, about)
+		delete(d.lastErrorByOperation, about)
 		return false
 	}
-	if c.lastErrorByOperation == nil {
-		c.lastErrorByOperation = map[string]string{}
+	if d.lastErrorByOperation == nil {
+		d.lastErrorByOperation = map[string]string{}
 	}
-	known := c.lastErrorByOperation[about] == err.Error()
-	c.lastErrorByOperation[about] = err.Error()
+	known := d.lastErrorByOperation[about] == err.Error()
+	d.lastErrorByOperation[about] = err.Error()
 	return !known
 }
 

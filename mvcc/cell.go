@@ -104,24 +104,24 @@ func newHeap(o *Options) indexMemory {
 	return h
 }
 
-func (h *indexMemory) release() {
-	for _, a := range []*slab.Arena{h.cellArena, h.valueArena, h.oldVersionArena, h.hashTableArena, h.collectionArena, h.leafArena} {
+func (m *indexMemory) release() {
+	for _, a := range []*slab.Arena{m.cellArena, m.valueArena, m.oldVersionArena, m.hashTableArena, m.collectionArena, m.leafArena} {
 		a.Release()
 	}
 }
 
-func (h *indexMemory) cell(ref uint32) *keyCell {
-	return (*keyCell)(h.cellArena.Pointer(slab.SlotRef(ref)))
+func (m *indexMemory) cell(ref uint32) *keyCell {
+	return (*keyCell)(m.cellArena.Pointer(slab.SlotRef(ref)))
 }
 
 // newCell makes a cell for key. The caller fills in the version.
-func (h *indexMemory) newCell(ks KeyspaceID, key []byte) (uint32, *keyCell) {
+func (m *indexMemory) newCell(ks KeyspaceID, key []byte) (uint32, *keyCell) {
 	inside := len(key)
 	if inside >= longKeyMin {
 		inside = 12
 	}
-	ref := uint32(h.cellArena.Alloc(int(cellHead) + max(inside, 3)))
-	c := h.cell(ref)
+	ref := uint32(m.cellArena.Alloc(int(cellHead) + max(inside, 3)))
+	c := m.cell(ref)
 	*c = keyCell{keyspaceID: uint32(ks), flags: cellUsed, keyLen: uint16(inside)}
 	into := unsafe.Slice((*byte)(unsafe.Add(unsafe.Pointer(c), cellHead)), inside)
 	if len(key) < longKeyMin {
@@ -129,38 +129,38 @@ func (h *indexMemory) newCell(ks KeyspaceID, key []byte) (uint32, *keyCell) {
 		return ref, c
 	}
 	c.flags |= cellLongKey
-	h.longKeyBytes += int64(slab.Size(len(key)))
-	slot := h.valueArena.Alloc(len(key))
-	copy(h.valueArena.Bytes(slot, len(key)), key)
+	m.longKeyBytes += int64(slab.Size(len(key)))
+	slot := m.valueArena.Alloc(len(key))
+	copy(m.valueArena.Bytes(slot, len(key)), key)
 	putUint64(into, uint64(slot))
 	putUint32(into[8:], uint32(len(key)))
 	return ref, c
 }
 
 // key returns the cell's key, which aliases the slab.
-func (h *indexMemory) key(c *keyCell) []byte {
+func (m *indexMemory) key(c *keyCell) []byte {
 	inside := unsafe.Slice((*byte)(unsafe.Add(unsafe.Pointer(c), cellHead)), int(c.keyLen))
 	if c.flags&cellLongKey == 0 {
 		return inside
 	}
-	return h.valueArena.Bytes(slab.SlotRef(getUint64(inside)), int(getUint32(inside[8:])))
+	return m.valueArena.Bytes(slab.SlotRef(getUint64(inside)), int(getUint32(inside[8:])))
 }
 
 // freeCell frees a cell and its value.
-func (h *indexMemory) freeCell(ref uint32) {
-	c := h.cell(ref)
-	h.freeValue(c)
+func (m *indexMemory) freeCell(ref uint32) {
+	c := m.cell(ref)
+	m.freeValue(c)
 	if c.flags&cellLongKey != 0 {
 		inside := unsafe.Slice((*byte)(unsafe.Add(unsafe.Pointer(c), cellHead)), int(c.keyLen))
-		h.longKeyBytes -= int64(slab.Size(len(h.key(c))))
-		h.valueArena.Free(slab.SlotRef(getUint64(inside)))
+		m.longKeyBytes -= int64(slab.Size(len(m.key(c))))
+		m.valueArena.Free(slab.SlotRef(getUint64(inside)))
 	}
 	c.flags = 0
-	if h.lastFoundCell == ref {
-		h.lastFoundCell = 0
+	if m.lastFoundCell == ref {
+		m.lastFoundCell = 0
 	}
-	h.expectedCells = nil
-	h.cellArena.Free(slab.SlotRef(ref))
+	m.expectedCells = nil
+	m.cellArena.Free(slab.SlotRef(ref))
 }
 
 func (c *keyCell) live() bool       { return c.flags&cellTombstone == 0 }
@@ -196,7 +196,7 @@ func (c *keyCell) setAttr(a KeyAttrs) {
 
 // setValue gives the cell a value of its own. The caller frees the old one, which the new value may
 // alias. A large value has its row at rev.
-func (h *indexMemory) setValue(c *keyCell, value []byte, rev Revision) {
+func (m *indexMemory) setValue(c *keyCell, value []byte, rev Revision) {
 	n := len(value)
 	var field uint64
 	switch {
@@ -205,12 +205,12 @@ func (h *indexMemory) setValue(c *keyCell, value []byte, rev Revision) {
 		copy(tiny[:], value)
 		field = nativeUint64(tiny)
 	case n <= inlineMax:
-		slot := h.valueArena.Alloc(n)
-		copy(h.valueArena.Bytes(slot, n), value)
+		slot := m.valueArena.Alloc(n)
+		copy(m.valueArena.Bytes(slot, n), value)
 		field = uint64(slot)
 	default:
-		slot := h.allocValue(n)
-		b := h.valueArena.Bytes(slot, largePrefix+n)
+		slot := m.allocValue(n)
+		b := m.valueArena.Bytes(slot, largePrefix+n)
 		putRevision(b, rev)
 		putUint32(b[patchesAt:], 0)
 		copySparse(b[largePrefix:], value)
@@ -222,13 +222,13 @@ func (h *indexMemory) setValue(c *keyCell, value []byte, rev Revision) {
 
 // setCold gives the cell a value that is on disk: a small one in the record of the cell's revision,
 // a large one in the v row of rev. The caller frees the old value.
-func (h *indexMemory) setCold(c *keyCell, n int, rev Revision) {
+func (m *indexMemory) setCold(c *keyCell, n int, rev Revision) {
 	c.valueOrHandle, c.valueLen = 0, uint32(n)
 	c.flags |= cellCold
-	h.countCold(c, 1)
+	m.countCold(c, 1)
 	if n > inlineMax {
-		slot := h.valueArena.Alloc(largePrefix)
-		b := h.valueArena.Bytes(slot, largePrefix)
+		slot := m.valueArena.Alloc(largePrefix)
+		b := m.valueArena.Bytes(slot, largePrefix)
 		putRevision(b, rev)
 		putUint32(b[patchesAt:], 0)
 		c.valueOrHandle = uint64(slot)
@@ -236,7 +236,7 @@ func (h *indexMemory) setCold(c *keyCell, n int, rev Revision) {
 }
 
 // value returns the cell's value, which aliases the slab; nil if it is cold.
-func (h *indexMemory) value(c *keyCell) []byte {
+func (m *indexMemory) value(c *keyCell) []byte {
 	n := int(c.valueLen)
 	switch {
 	case c.cold():
@@ -244,24 +244,24 @@ func (h *indexMemory) value(c *keyCell) []byte {
 	case n <= tinyMax:
 		return unsafe.Slice((*byte)(unsafe.Pointer(&c.valueOrHandle)), n)
 	case n <= inlineMax:
-		return h.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), n)
+		return m.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), n)
 	}
-	return h.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), largePrefix+n)[largePrefix:]
+	return m.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), largePrefix+n)[largePrefix:]
 }
 
 // valueRow returns the revision of the row that holds the cell's value.
-func (h *indexMemory) valueRow(c *keyCell) Revision {
+func (m *indexMemory) valueRow(c *keyCell) Revision {
 	if !c.large() {
 		return c.mod()
 	}
-	return getRevision(h.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), largePrefix))
+	return getRevision(m.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), largePrefix))
 }
 
 // freeValue frees the slot of the cell's value, if it has one.
-func (h *indexMemory) freeValue(c *keyCell) {
-	h.countCold(c, -1)
-	if c.hasSlot() && (!c.large() || !h.pinnedValues.deferFree(slab.SlotRef(c.valueOrHandle))) {
-		h.valueArena.Free(slab.SlotRef(c.valueOrHandle))
+func (m *indexMemory) freeValue(c *keyCell) {
+	m.countCold(c, -1)
+	if c.hasSlot() && (!c.large() || !m.pinnedValues.deferFree(slab.SlotRef(c.valueOrHandle))) {
+		m.valueArena.Free(slab.SlotRef(c.valueOrHandle))
 	}
 	c.valueOrHandle, c.valueLen = 0, 0
 	c.flags &^= cellCold
@@ -282,21 +282,21 @@ func (c *keyCell) valueBytes() int {
 	return slab.Size(largePrefix + int(c.valueLen))
 }
 
-func (h *indexMemory) item(ref uint32, c *keyCell) (it Item) {
-	h.fill(&it, ref, c)
+func (m *indexMemory) item(ref uint32, c *keyCell) (it Item) {
+	m.fill(&it, ref, c)
 	return it
 }
 
 // fill sets it to the cell's current version. An Item is large, so it is filled in place rather
 // than returned.
-func (h *indexMemory) fill(it *Item, ref uint32, c *keyCell) {
-	it.KeyAttrs, it.KeyHandle, it.Key = c.attr(), KeyHandle(ref), h.key(c)
+func (m *indexMemory) fill(it *Item, ref uint32, c *keyCell) {
+	it.KeyAttrs, it.KeyHandle, it.Key = c.attr(), KeyHandle(ref), m.key(c)
 	it.CreateRev, it.ModRev, it.Version = c.create(), c.mod(), c.version
-	it.ValueLen, it.Value, it.ValueOnDisk, it.valueRowRev, it.collectionHandle = int(c.valueLen), h.value(c), c.cold(), h.valueRow(c), 0
-	it.patchCost = h.patches(c)
+	it.ValueLen, it.Value, it.ValueOnDisk, it.valueRowRev, it.collectionHandle = int(c.valueLen), m.value(c), c.cold(), m.valueRow(c), 0
+	it.patchCost = m.patches(c)
 	if c.collection() {
 		it.collectionHandle = c.handle()
-		k := h.collection(it.collectionHandle)
+		k := m.collection(it.collectionHandle)
 		it.Version += k.changeCount
 		if mod := k.mod(); mod.Compare(it.ModRev) > 0 {
 			it.ModRev = mod

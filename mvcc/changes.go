@@ -227,19 +227,19 @@ func recordRowsFrom(db pebble.Reader, from, last uint64) (*recordRowIterator, er
 }
 
 // each calls fn with the records of the rows, in order, until it returns an error.
-func (w *recordRowIterator) each(fn func(rev Revision, record []byte) error) error {
-	for ok := w.pick(); ok; ok = w.next() {
-		rev, err := rowRevision(w.current.Key())
+func (i *recordRowIterator) each(fn func(rev Revision, record []byte) error) error {
+	for ok := i.pick(); ok; ok = i.next() {
+		rev, err := rowRevision(i.current.Key())
 		if err != nil {
 			return err
 		}
-		if w.current.Key()[0] == 'r' {
-			if err := fn(rev, w.current.Value()); err != nil {
+		if i.current.Key()[0] == 'r' {
+			if err := fn(rev, i.current.Value()); err != nil {
 				return err
 			}
 			continue
 		}
-		r := readChunk(rev, w.current.Value())
+		r := readChunk(rev, i.current.Value())
 		for record, more := r.next(); more; record, more = r.next() {
 			if err := fn(r.rev, record); err != nil {
 				return err
@@ -415,8 +415,8 @@ func (c *ChangeReader) databaseOf(ks KeyspaceID, at Revision) uint32 {
 
 // databaseOf returns the database that was bound to a keyspace at a revision, which must be above
 // the compacted one.
-func (x *keyIndex) databaseOf(ks KeyspaceID, at Revision) uint32 {
-	for db, list := range x.bindingsByDB {
+func (ki *keyIndex) databaseOf(ks KeyspaceID, at Revision) uint32 {
+	for db, list := range ki.bindingsByDB {
 		for i := len(list) - 1; i >= 0; i-- {
 			if list[i].sinceRev.Compare(at) <= 0 {
 				if list[i].keyspace == ks {
@@ -479,7 +479,7 @@ func (c *ChangeReader) loadLarge(db pebble.Reader, l *FeedChange) (err error) {
 	return err
 }
 
-func (p *oldVersion) to() Revision { return Revision{p.toRevMain, p.toRevSub} }
+func (v *oldVersion) to() Revision { return Revision{v.toRevMain, v.toRevSub} }
 
 // item returns the version that the record of a string made.
 func (r *diskRecord) item(rev Revision) Item {

@@ -23,25 +23,25 @@ type changeSim struct {
 }
 
 // request has one new request applied.
-func (m *changeSim) request() {
-	before := m.s.currentRev
-	m.sim.grow(1)
-	if m.s.currentRev == before {
+func (cs *changeSim) request() {
+	before := cs.s.currentRev
+	cs.sim.grow(1)
+	if cs.s.currentRev == before {
 		return
 	}
 	first := true
-	for _, c := range m.s.batch.tx.changes {
+	for _, c := range cs.s.batch.tx.changes {
 		db := uint32(math.MaxUint32)
 		for d := range uint32(4) {
-			if ks, ok := m.bound[d]; ok && ks == c.Keyspace || !ok && originalKeyspace(d) == c.Keyspace {
+			if ks, ok := cs.bound[d]; ok && ks == c.Keyspace || !ok && originalKeyspace(d) == c.Keyspace {
 				db = d
 			}
 		}
 		if c.Kind == ChangeBind {
-			m.bound[c.Database] = c.Keyspace
+			cs.bound[c.Database] = c.Keyspace
 			db = c.Database
-			old := c.Keyspace < firstFlushSpace || m.seen[c.Keyspace] // so two databases are exchanged, which is one change
-			m.seen[c.Keyspace] = true
+			old := c.Keyspace < firstFlushSpace || cs.seen[c.Keyspace] // so two databases are exchanged, which is one change
+			cs.seen[c.Keyspace] = true
 			if old {
 				if first = !first; !first {
 					continue
@@ -49,14 +49,14 @@ func (m *changeSim) request() {
 			}
 		}
 		if !c.IsStreamMeta {
-			m.note(c.Rev, c.Kind, db, c.Key, c.ElementName)
+			cs.note(c.Rev, c.Kind, db, c.Key, c.ElementName)
 		}
 	}
 }
 
-func (m *changeSim) note(rev Revision, kind ChangeKind, db uint32, key, name []byte) {
-	m.revs = append(m.revs, rev)
-	m.noted = append(m.noted, noteOf(rev, kind, db, key, name))
+func (cs *changeSim) note(rev Revision, kind ChangeKind, db uint32, key, name []byte) {
+	cs.revs = append(cs.revs, rev)
+	cs.noted = append(cs.noted, noteOf(rev, kind, db, key, name))
 }
 
 func noteOf(rev Revision, kind ChangeKind, db uint32, key, name []byte) string {
@@ -64,49 +64,49 @@ func noteOf(rev Revision, kind ChangeKind, db uint32, key, name []byte) string {
 }
 
 // check reads the change feed from any position, in steps of any size.
-func (m *changeSim) check() {
-	m.t.Helper()
-	compacted, current := m.s.Compacted(), m.s.Revision()
-	after := Revision{compacted + m.rnd.Uint64N(current-compacted+1), math.MaxUint32}
-	if m.rnd.IntN(3) == 0 {
-		after.Sub = m.rnd.Uint32N(4)
+func (cs *changeSim) check() {
+	cs.t.Helper()
+	compacted, current := cs.s.Compacted(), cs.s.Revision()
+	after := Revision{compacted + cs.rnd.Uint64N(current-compacted+1), math.MaxUint32}
+	if cs.rnd.IntN(3) == 0 {
+		after.Sub = cs.rnd.Uint32N(4)
 	}
-	first, _ := slices.BinarySearchFunc(m.revs, after, func(a, b Revision) int {
+	first, _ := slices.BinarySearchFunc(cs.revs, after, func(a, b Revision) int {
 		if a.Compare(b) <= 0 {
 			return -1
 		}
 		return 1
 	})
 	var got []string
-	r := ChangeReader{Store: m.s, WithOldValues: m.rnd.IntN(2) == 0}
-	at, then := after, rebuildFrom(m.states[after.Main])
+	r := ChangeReader{Store: cs.s, WithOldValues: cs.rnd.IntN(2) == 0}
+	at, then := after, rebuildFrom(cs.states[after.Main])
 	for at != (Revision{current, math.MaxUint32}) {
-		to, err := r.Read(at, 1+m.rnd.IntN(40), 1+m.rnd.IntN(5000), func(l *FeedChange) error {
+		to, err := r.Read(at, 1+cs.rnd.IntN(40), 1+cs.rnd.IntN(5000), func(l *FeedChange) error {
 			got = append(got, noteOf(l.Rev, l.Kind, l.Database, l.Key, l.Element.Name))
 			if after.Sub == math.MaxUint32 {
 				then.apply(l, &r)
 			}
 			return nil
 		})
-		if errors.Is(err, ErrCompacted) && after.Main == compacted && first < len(m.revs) && m.revs[first].Main == compacted {
+		if errors.Is(err, ErrCompacted) && after.Main == compacted && first < len(cs.revs) && cs.revs[first].Main == compacted {
 			return // a part of the compacted revision is wanted
 		}
 		if err != nil || to < at.Main {
-			m.t.Fatalf("changes behind %v of %d..%d: up to %d, %v", at, compacted, current, to, err)
+			cs.t.Fatalf("changes behind %v of %d..%d: up to %d, %v", at, compacted, current, to, err)
 		}
 		at = Revision{to, math.MaxUint32}
 	}
-	if want := m.noted[first:]; !slices.Equal(got, want) {
+	if want := cs.noted[first:]; !slices.Equal(got, want) {
 		for i := range max(len(got), len(want)) {
 			if i >= len(got) || i >= len(want) || got[i] != want[i] {
-				m.t.Fatalf("change %d behind %v, with %d compacted, is\n%v, want\n%v",
+				cs.t.Fatalf("change %d behind %v, with %d compacted, is\n%v, want\n%v",
 					i, after, compacted, got[min(i, len(got)):], want[min(i, len(want)):])
 			}
 		}
 	}
 	if after.Sub == math.MaxUint32 {
-		if want := rebuildFrom(m.states[current]); then.String() != want.String() {
-			m.t.Fatalf("rebuilt from %d to %d:\n%s\nwant\n%s", after.Main, current, then, want)
+		if want := rebuildFrom(cs.states[current]); then.String() != want.String() {
+			cs.t.Fatalf("rebuilt from %d to %d:\n%s\nwant\n%s", after.Main, current, then, want)
 		}
 	}
 }
@@ -205,31 +205,31 @@ func (r *rebuilt) apply(l *FeedChange, reader *ChangeReader) {
 }
 
 // disturb closes, crashes, compacts, or moves the store to another directory.
-func (m *changeSim) disturb() {
-	switch m.rnd.IntN(4) {
+func (cs *changeSim) disturb() {
+	switch cs.rnd.IntN(4) {
 	case 0:
-		if err := m.s.Close(); err != nil {
-			m.t.Fatal(err)
+		if err := cs.s.Close(); err != nil {
+			cs.t.Fatal(err)
 		}
-		m.open()
+		cs.open()
 	case 1:
-		if err := m.s.Flush(); err != nil {
-			m.t.Fatal(err)
+		if err := cs.s.Flush(); err != nil {
+			cs.t.Fatal(err)
 		}
-		for range m.rnd.IntN(20) {
-			m.request()
+		for range cs.rnd.IntN(20) {
+			cs.request()
 		}
-		clone := m.fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: m.rnd.IntN(100), RNG: rand.New(rand.NewPCG(m.rnd.Uint64(), 3))})
-		if err := m.s.Close(); err != nil {
-			m.t.Fatal(err)
+		clone := cs.fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: cs.rnd.IntN(100), RNG: rand.New(rand.NewPCG(cs.rnd.Uint64(), 3))})
+		if err := cs.s.Close(); err != nil {
+			cs.t.Fatal(err)
 		}
-		m.fs = clone
-		m.open()
-		m.catchUp()
+		cs.fs = clone
+		cs.open()
+		cs.catchUp()
 	case 2:
-		m.age()
+		cs.age()
 	case 3:
-		m.compactAll()
+		cs.compactAll()
 	}
 }
 

@@ -337,6 +337,6 @@ func TestFindsChunks(t *testing.T) {
 }
 
 // find returns the chunk that holds the record of a revision, and the record's number in it.
-func (q *chunkDirectory) find(rev Revision) (*recordChunk, int) {
-	return q.containing(rev, q.search([]deletedRow{{'r', rev}})[0])
+func (d *chunkDirectory) find(rev Revision) (*recordChunk, int) {
+	return d.containing(rev, d.search([]deletedRow{{'r', rev}})[0])
 }

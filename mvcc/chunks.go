@@ -52,9 +52,9 @@ const (
 	deletedChunksMin       = 1024
 )
 
-func (q *chunkDirectory) push(c recordChunk) {
-	q.list.push(c)
-	q.recordCount += int(c.recordCount)
+func (d *chunkDirectory) push(c recordChunk) {
+	d.list.push(c)
+	d.recordCount += int(c.recordCount)
 }
 
 // searchMax is how many records are searched for at once. The searches are interleaved, so that
@@ -63,10 +63,10 @@ const searchMax = 16
 
 // search returns for each row the index in list of the last chunk that does not begin above it, or
 // 0. It does not branch on the data, since the CPU would mispredict half of those branches.
-func (q *chunkDirectory) search(rows []deletedRow) (positions [searchMax]int) {
-	for n := q.list.len; n > 1; n -= n >> 1 {
+func (d *chunkDirectory) search(rows []deletedRow) (positions [searchMax]int) {
+	for n := d.list.len; n > 1; n -= n >> 1 {
 		for i := range rows {
-			positions[i] += n >> 1 & (q.list.ref(positions[i]+n>>1).above(rows[i].rev) - 1)
+			positions[i] += n >> 1 & (d.list.ref(positions[i]+n>>1).above(rows[i].rev) - 1)
 		}
 	}
 	return positions
@@ -74,11 +74,11 @@ func (q *chunkDirectory) search(rows []deletedRow) (positions [searchMax]int) {
 
 // containing returns the chunk at an index that search found, and the record's index in that chunk.
 // It returns nil if the record is in no chunk.
-func (q *chunkDirectory) containing(rev Revision, pos int) (*recordChunk, int) {
-	if q.list.len == 0 || q.list.ref(pos).above(rev) == 1 {
+func (d *chunkDirectory) containing(rev Revision, pos int) (*recordChunk, int) {
+	if d.list.len == 0 || d.list.ref(pos).above(rev) == 1 {
 		return nil, 0
 	}
-	c := q.list.ref(pos)
+	c := d.list.ref(pos)
 	i := c.indexOf(rev)
 	if i < 0 {
 		return nil, 0
@@ -88,8 +88,8 @@ func (q *chunkDirectory) containing(rev Revision, pos int) (*recordChunk, int) {
 
 // free marks a record as dead and returns its chunk, or nil if the record has its own row. pos is
 // the result of search.
-func (q *chunkDirectory) free(rev Revision, pos int) *recordChunk {
-	c, i := q.containing(rev, pos)
+func (d *chunkDirectory) free(rev Revision, pos int) *recordChunk {
+	c, i := d.containing(rev, pos)
 	if c == nil {
 		return nil
 	}
@@ -98,50 +98,50 @@ func (q *chunkDirectory) free(rev Revision, pos int) *recordChunk {
 	} else {
 		c.freedRecordBits |= bit
 	}
-	q.deadRecordCount++
+	d.deadRecordCount++
 	return c
 }
 
 // markDeleted removes a chunk that is being deleted from the counts.
-func (q *chunkDirectory) markDeleted(c *recordChunk) {
-	q.deadRecordCount -= bits.OnesCount64(c.freedRecordBits)
-	q.recordCount -= int(c.recordCount)
+func (d *chunkDirectory) markDeleted(c *recordChunk) {
+	d.deadRecordCount -= bits.OnesCount64(c.freedRecordBits)
+	d.recordCount -= int(c.recordCount)
 	c.flags |= chunkDeleted
-	q.deletedChunkCount++
+	d.deletedChunkCount++
 }
 
 // trim drops deleted chunks from the front of the list, and from the whole list if there are too
 // many.
-func (q *chunkDirectory) trim() {
-	for q.list.len > 0 && q.list.ref(0).flags&chunkDeleted != 0 {
-		q.list.pop()
-		q.deletedChunkCount--
+func (d *chunkDirectory) trim() {
+	for d.list.len > 0 && d.list.ref(0).flags&chunkDeleted != 0 {
+		d.list.pop()
+		d.deletedChunkCount--
 	}
-	if q.deletedChunkCount < deletedChunksMin || q.deletedChunkCount < q.list.len/2 {
+	if d.deletedChunkCount < deletedChunksMin || d.deletedChunkCount < d.list.len/2 {
 		return
 	}
 	var list queue[recordChunk]
-	for i := range q.list.len {
-		if c := q.list.at(i); c.flags&chunkDeleted == 0 {
+	for i := range d.list.len {
+		if c := d.list.at(i); c.flags&chunkDeleted == 0 {
 			list.push(c)
 		}
 	}
-	q.list, q.deletedChunkCount = list, 0
+	d.list, d.deletedChunkCount = list, 0
 }
 
 // needsCleaning reports whether the oldest chunk has to be cleaned.
-func (q *chunkDirectory) needsCleaning(o *Options) bool {
-	small := q.list.len - q.deletedChunkCount
-	return q.deadRecordCount > max(o.deadRecordsMin, q.recordCount/deadRecordRatio) ||
-		small > max(o.smallChunksMax, q.recordCount/chunkRecordsMeanMin)
+func (d *chunkDirectory) needsCleaning(o *Options) bool {
+	small := d.list.len - d.deletedChunkCount
+	return d.deadRecordCount > max(o.deadRecordsMin, d.recordCount/deadRecordRatio) ||
+		small > max(o.smallChunksMax, d.recordCount/chunkRecordsMeanMin)
 }
 
 // frontier returns the main revision at which chunks begin.
-func (q *chunkDirectory) frontier() uint64 {
-	if q.list.len == 0 {
+func (d *chunkDirectory) frontier() uint64 {
+	if d.list.len == 0 {
 		return math.MaxUint64
 	}
-	return q.list.ref(0).firstRevMain
+	return d.list.ref(0).firstRevMain
 }
 
 // addRecord adds a record to the batch's open chunk.

@@ -31,37 +31,37 @@ func (c *keyCell) coldBytes() int {
 }
 
 // countCold adds the cell's string to the counts if it is cold, or removes it if sign is -1.
-func (h *indexMemory) countCold(c *keyCell, sign int64) {
+func (m *indexMemory) countCold(c *keyCell, sign int64) {
 	if !c.cold() {
 		return
 	}
-	h.coldBytes.totalBytes += sign * int64(c.coldBytes())
+	m.coldBytes.totalBytes += sign * int64(c.coldBytes())
 	if c.large() {
-		h.coldBytes.largeStringCount += sign
+		m.coldBytes.largeStringCount += sign
 	}
 }
 
 // countColdElement is countCold for an element of a collection.
-func (h *indexMemory) countColdElement(handle uint32, e *Element, sign int64) {
+func (m *indexMemory) countColdElement(handle uint32, e *Element, sign int64) {
 	if e.ColdValueLen != 0 {
-		h.addColdBytes(handle, sign*ranked.ValueBytes(e.ColdValueLen))
+		m.addColdBytes(handle, sign*ranked.ValueBytes(e.ColdValueLen))
 	}
 }
 
-func (h *indexMemory) addColdBytes(handle uint32, bytes int64) {
+func (m *indexMemory) addColdBytes(handle uint32, bytes int64) {
 	if bytes == 0 {
 		return
 	}
-	h.coldBytes.totalBytes += bytes
-	if bytes += h.coldBytes.bytesByCollection[handle]; bytes == 0 {
-		delete(h.coldBytes.bytesByCollection, handle)
+	m.coldBytes.totalBytes += bytes
+	if bytes += m.coldBytes.bytesByCollection[handle]; bytes == 0 {
+		delete(m.coldBytes.bytesByCollection, handle)
 	} else {
-		h.coldBytes.bytesByCollection[handle] = bytes
+		m.coldBytes.bytesByCollection[handle] = bytes
 	}
 }
 
 // moveColdBytes attributes bytes to another collection.
-func (h *indexMemory) moveColdBytes(from, to uint32, bytes int64) {
-	h.addColdBytes(from, -bytes)
-	h.addColdBytes(to, bytes)
+func (m *indexMemory) moveColdBytes(from, to uint32, bytes int64) {
+	m.addColdBytes(from, -bytes)
+	m.addColdBytes(to, bytes)
 }

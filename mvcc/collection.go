@@ -65,14 +65,14 @@ const (
 	collPartial = collBorrowed | collScoresOnly
 )
 
-func (h *indexMemory) collection(handle uint32) *collectionHeader {
-	return (*collectionHeader)(h.collectionArena.Pointer(slab.SlotRef(handle)))
+func (m *indexMemory) collection(handle uint32) *collectionHeader {
+	return (*collectionHeader)(m.collectionArena.Pointer(slab.SlotRef(handle)))
 }
 
 // newCollection makes an empty collection whose id is the revision that creates it.
-func (h *indexMemory) newCollection(t Type, id Revision) uint32 {
-	handle := uint32(h.collectionArena.Alloc(collectionSize))
-	*h.collection(handle) = collectionHeader{
+func (m *indexMemory) newCollection(t Type, id Revision) uint32 {
+	handle := uint32(m.collectionArena.Alloc(collectionSize))
+	*m.collection(handle) = collectionHeader{
 		createRevMain: id.Main, createRevSub: id.Sub, modRevMain: id.Main, modRevSub: id.Sub, keyType: uint8(t), flags: collUsed,
 		elementTree: ranked.Make(layout(t)), secondaryTree: ranked.Make(secondaryLayout(t)),
 	}
@@ -80,10 +80,10 @@ func (h *indexMemory) newCollection(t Type, id Revision) uint32 {
 }
 
 // freeCollection frees a collection that has no elements left.
-func (h *indexMemory) freeCollection(handle uint32) {
-	h.addColdBytes(handle, -h.coldBytes.bytesByCollection[handle])
-	h.collection(handle).flags = 0
-	h.collectionArena.Free(slab.SlotRef(handle))
+func (m *indexMemory) freeCollection(handle uint32) {
+	m.addColdBytes(handle, -m.coldBytes.bytesByCollection[handle])
+	m.collection(handle).flags = 0
+	m.collectionArena.Free(slab.SlotRef(handle))
 }
 
 func layout(t Type) ranked.EntryLayout {
@@ -106,76 +106,76 @@ func (c *keyCell) collection() bool { return Type(c.keyType).HasElements() && c.
 // handle returns the handle of the cell's collection. The cell must have one.
 func (c *keyCell) handle() uint32 { return uint32(c.valueOrHandle) }
 
-func (k *collectionHeader) id() Revision   { return Revision{k.createRevMain, k.createRevSub} }
-func (k *collectionHeader) mod() Revision  { return Revision{k.modRevMain, k.modRevSub} }
-func (k *collectionHeader) base() Revision { return Revision{k.compactedRevMain, k.compactedRevSub} }
+func (h *collectionHeader) id() Revision   { return Revision{h.createRevMain, h.createRevSub} }
+func (h *collectionHeader) mod() Revision  { return Revision{h.modRevMain, h.modRevSub} }
+func (h *collectionHeader) base() Revision { return Revision{h.compactedRevMain, h.compactedRevSub} }
 
 // secondaryMajor returns an element's Major in the secondary tree, or false if the element does not
 // belong there.
-func (k *collectionHeader) secondaryMajor(e *Element) (major uint64, ok bool) {
-	if Type(k.keyType).HasScores() {
+func (h *collectionHeader) secondaryMajor(e *Element) (major uint64, ok bool) {
+	if Type(h.keyType).HasScores() {
 		return binary.BigEndian.Uint64(e.Value), true
 	}
 	return uint64(e.DeadlineMillis), e.DeadlineMillis != 0
 }
 
 // putElement puts an element into the trees. If had is true, it replaces old.
-func (x *keyIndex) putElement(k *collectionHeader, e, old *Element, had bool) {
-	x.putSecondary(k, e, old, had)
-	x.elementTrees.Put(&k.elementTree, e)
+func (ki *keyIndex) putElement(k *collectionHeader, e, old *Element, had bool) {
+	ki.putSecondary(k, e, old, had)
+	ki.elementTrees.Put(&k.elementTree, e)
 }
 
 // putSecondary is the part of putElement that updates the secondary tree.
-func (x *keyIndex) putSecondary(k *collectionHeader, e, old *Element, had bool) {
+func (ki *keyIndex) putSecondary(k *collectionHeader, e, old *Element, had bool) {
 	major, is := k.secondaryMajor(e)
 	if had {
 		was, stands := k.secondaryMajor(old)
 		had = stands && is && was == major
 		if stands && !had {
-			x.elementTrees.Delete(&k.secondaryTree, was, e.Name)
+			ki.elementTrees.Delete(&k.secondaryTree, was, e.Name)
 		}
 	}
 	if is && !had {
-		x.elementTrees.Put(&k.secondaryTree, &Element{OrderKey: major, Name: e.Name})
+		ki.elementTrees.Put(&k.secondaryTree, &Element{OrderKey: major, Name: e.Name})
 	}
 }
 
 // dropElement removes an element from the trees.
-func (x *keyIndex) dropElement(k *collectionHeader, e *Element) {
-	x.dropSecondary(k, e)
-	x.elementTrees.Delete(&k.elementTree, e.OrderKey, e.Name)
+func (ki *keyIndex) dropElement(k *collectionHeader, e *Element) {
+	ki.dropSecondary(k, e)
+	ki.elementTrees.Delete(&k.elementTree, e.OrderKey, e.Name)
 }
 
 // dropSecondary is the part of dropElement that updates the secondary tree.
-func (x *keyIndex) dropSecondary(k *collectionHeader, e *Element) {
+func (ki *keyIndex) dropSecondary(k *collectionHeader, e *Element) {
 	if major, is := k.secondaryMajor(e); is {
-		x.elementTrees.Delete(&k.secondaryTree, major, e.Name)
+		ki.elementTrees.Delete(&k.secondaryTree, major, e.Name)
 	}
 }
 
 // countVolatile updates the number of elements with a deadline.
-func (k *collectionHeader) countVolatile(old, e *Element) {
+func (h *collectionHeader) countVolatile(old, e *Element) {
 	if old != nil && old.DeadlineMillis != 0 {
-		k.expiringElementCount--
+		h.expiringElementCount--
 	}
 	if e != nil && e.DeadlineMillis != 0 {
-		k.expiringElementCount++
+		h.expiringElementCount++
 	}
 }
 
 // supersedeElement records that the change at to superseded an element's version, or its absence.
-func (x *keyIndex) supersedeElement(handle uint32, k *collectionHeader, old *Element, to Revision, deletes bool) {
+func (ki *keyIndex) supersedeElement(handle uint32, k *collectionHeader, old *Element, to Revision, deletes bool) {
 	if old == nil {
-		x.supersedeElementAt(handle, k, Revision{}, 0, to, deletes)
+		ki.supersedeElementAt(handle, k, Revision{}, 0, to, deletes)
 	} else {
-		x.countColdElement(handle, old, -1)
-		x.supersedeElementAt(handle, k, Revision{old.RevMain, old.RevSub}, len(old.Name)+old.Len(), to, deletes)
+		ki.countColdElement(handle, old, -1)
+		ki.supersedeElementAt(handle, k, Revision{old.RevMain, old.RevSub}, len(old.Name)+old.Len(), to, deletes)
 	}
 }
 
 // supersedeElementAt is supersedeElement for a version written at from, whose name and value total
 // size bytes. A zero from means that the element was absent.
-func (x *keyIndex) supersedeElementAt(handle uint32, k *collectionHeader, from Revision, size int, to Revision, deletes bool) {
+func (ki *keyIndex) supersedeElementAt(handle uint32, k *collectionHeader, from Revision, size int, to Revision, deletes bool) {
 	flags := uint8(oldIsElement)
 	if deletes {
 		flags |= oldRemoved
@@ -183,23 +183,23 @@ func (x *keyIndex) supersedeElementAt(handle uint32, k *collectionHeader, from R
 	if from.IsZero() {
 		flags |= oldAbsent
 	}
-	x.addOldElement(uint32(x.oldVersionArena.Alloc(int(unsafe.Sizeof(oldElementVersion{})))), handle, k, flags, from, recordOverhead+size,
+	ki.addOldElement(uint32(ki.oldVersionArena.Alloc(int(unsafe.Sizeof(oldElementVersion{})))), handle, k, flags, from, recordOverhead+size,
 		to)
 }
 
 // addOldElement links a new slot into a collection's history, as its newest old version.
-func (x *keyIndex) addOldElement(made, handle uint32, k *collectionHeader, flags uint8, from Revision, size int, to Revision) {
-	p := x.oldElement(made)
+func (ki *keyIndex) addOldElement(made, handle uint32, k *collectionHeader, flags uint8, from Revision, size int, to Revision) {
+	p := ki.oldElement(made)
 	*p = oldElementVersion{}
 	p.changeNumber, p.ownerKeyCell, p.olderVersion, p.flags, p.packedDiskSize = k.changeCount, handle, k.newestOldElement, flags,
 		packSize(size)
 	p.fromRevMain, p.fromRevSub, p.toRevMain, p.toRevSub = from.Main, from.Sub, to.Main, to.Sub
 	if k.newestOldElement != 0 {
-		x.setJump(&p.oldVersion, x.oldVersion(k.newestOldElement))
+		ki.setJump(&p.oldVersion, ki.oldVersion(k.newestOldElement))
 	}
 	k.newestOldElement = made
-	x.oldVersions.push(made)
-	x.historyDiskBytes += unpackSize(p.packedDiskSize)
+	ki.oldVersions.push(made)
+	ki.historyDiskBytes += unpackSize(p.packedDiskSize)
 }
 
 // oldElementVersion is an old version of an element: to is the change that superseded it, and owner
@@ -210,15 +210,15 @@ type oldElementVersion struct {
 	keyCellAtChange uint32 // the key that owned the collection then; 0 if startup found the change below the compacted revision
 }
 
-func (h *indexMemory) oldElement(ref uint32) *oldElementVersion {
-	return (*oldElementVersion)(h.oldVersionArena.Pointer(slab.SlotRef(ref)))
+func (m *indexMemory) oldElement(ref uint32) *oldElementVersion {
+	return (*oldElementVersion)(m.oldVersionArena.Pointer(slab.SlotRef(ref)))
 }
 
 // older returns the old version before p, or 0 if it has been compacted. p must have been
 // superseded above the compacted revision. Below that, startup may have found only some of the
 // changes (see chunks.go), so the version before p may be gone.
-func (k *collectionHeader) older(p *oldElementVersion) uint32 {
-	if p.changeNumber-1 > k.compactedChangeCount {
+func (h *collectionHeader) older(p *oldElementVersion) uint32 {
+	if p.changeNumber-1 > h.compactedChangeCount {
 		return p.olderVersion
 	}
 	return 0
@@ -229,20 +229,20 @@ func (k *collectionHeader) older(p *oldElementVersion) uint32 {
 //
 // The row of the newest such change stays, even if it is a deletion, because startup may find no
 // other row with the key's mod revision and version.
-func (k *collectionHeader) rebase(to Revision, seq uint64, deletes bool) (row Revision) {
-	if k.base().Compare(to) > 0 { // startup has made a newer change the base
+func (h *collectionHeader) rebase(to Revision, seq uint64, deletes bool) (row Revision) {
+	if h.base().Compare(to) > 0 { // startup has made a newer change the base
 		if deletes {
 			return to
 		}
 		return Revision{}
 	}
-	if k.flags&collBaseIsDeletion != 0 {
-		row = k.base()
+	if h.flags&collBaseIsDeletion != 0 {
+		row = h.base()
 	}
-	k.compactedRevMain, k.compactedRevSub, k.compactedChangeCount = to.Main, to.Sub, seq
-	k.flags &^= collBaseIsDeletion
+	h.compactedRevMain, h.compactedRevSub, h.compactedChangeCount = to.Main, to.Sub, seq
+	h.flags &^= collBaseIsDeletion
 	if deletes {
-		k.flags |= collBaseIsDeletion
+		h.flags |= collBaseIsDeletion
 	}
 	return row
 }
@@ -268,11 +268,11 @@ func (b *Batch) freeOldElement(ref uint32) {
 }
 
 // markUnreachable queues a collection that no view can reach any more, for compaction to free.
-func (x *keyIndex) markUnreachable(handle uint32) {
-	x.unreachableColls.push(handle)
-	k := x.collection(handle)
-	x.unreachableElements += x.elementTrees.Len(k.elementTree) + x.elementTrees.Len(k.secondaryTree)
-	x.unreachableBytes += x.collectionBytes(handle)
+func (ki *keyIndex) markUnreachable(handle uint32) {
+	ki.unreachableColls.push(handle)
+	k := ki.collection(handle)
+	ki.unreachableElements += ki.elementTrees.Len(k.elementTree) + ki.elementTrees.Len(k.secondaryTree)
+	ki.unreachableBytes += ki.collectionBytes(handle)
 }
 
 // emptyCollections removes at most max elements from the unreachable collections. Each emptied
@@ -326,37 +326,37 @@ type deletedCollection struct {
 
 // noteCollectionDeleted counts the elements of a collection that only historical views can reach
 // from now on.
-func (x *keyIndex) noteCollectionDeleted(handle uint32, rev Revision) {
-	x.deletedElements += uint64(x.elementCount(x.collection(handle)))
-	x.deletedCollBytes += x.collectionBytes(handle)
-	x.deletedColls.push(deletedCollection{rev, x.deletedElements, x.deletedCollBytes})
+func (ki *keyIndex) noteCollectionDeleted(handle uint32, rev Revision) {
+	ki.deletedElements += uint64(ki.elementCount(ki.collection(handle)))
+	ki.deletedCollBytes += ki.collectionBytes(handle)
+	ki.deletedColls.push(deletedCollection{rev, ki.deletedElements, ki.deletedCollBytes})
 }
 
-func (x *keyIndex) undoCollectionDeleted() {
-	x.deletedColls.popBack()
-	x.deletedElements, x.deletedCollBytes = x.deletedElementsFreed, x.deletedCollBytesFreed
-	if n := x.deletedColls.len; n > 0 {
-		last := x.deletedColls.at(n - 1)
-		x.deletedElements, x.deletedCollBytes = last.cumulativeElements, last.cumulativeBytes
+func (ki *keyIndex) undoCollectionDeleted() {
+	ki.deletedColls.popBack()
+	ki.deletedElements, ki.deletedCollBytes = ki.deletedElementsFreed, ki.deletedCollBytesFreed
+	if n := ki.deletedColls.len; n > 0 {
+		last := ki.deletedColls.at(n - 1)
+		ki.deletedElements, ki.deletedCollBytes = last.cumulativeElements, last.cumulativeBytes
 	}
 }
 
 // deletedElementsUpTo returns how many elements of deleted collections a compaction to the end of
 // main could free.
-func (x *keyIndex) deletedElementsUpTo(main uint64) int {
-	n := x.deletedColls.before(func(e deletedCollection) bool { return e.deletedAtRev.Main > main })
+func (ki *keyIndex) deletedElementsUpTo(main uint64) int {
+	n := ki.deletedColls.before(func(e deletedCollection) bool { return e.deletedAtRev.Main > main })
 	if n == 0 {
 		return 0
 	}
-	return int(x.deletedColls.at(n-1).cumulativeElements - x.deletedElementsFreed)
+	return int(ki.deletedColls.at(n-1).cumulativeElements - ki.deletedElementsFreed)
 }
 
 // deletedElementsAfter returns how many elements of deleted collections would remain after
 // compaction to rev.
-func (x *keyIndex) deletedElementsAfter(rev uint64) int {
-	gone := x.deletedElementsFreed
-	if n := x.deletedColls.before(func(e deletedCollection) bool { return e.deletedAtRev.Main > rev }); n > 0 {
-		gone = x.deletedColls.at(n - 1).cumulativeElements
+func (ki *keyIndex) deletedElementsAfter(rev uint64) int {
+	gone := ki.deletedElementsFreed
+	if n := ki.deletedColls.before(func(e deletedCollection) bool { return e.deletedAtRev.Main > rev }); n > 0 {
+		gone = ki.deletedColls.at(n - 1).cumulativeElements
 	}
-	return int(x.deletedElements - gone)
+	return int(ki.deletedElements - gone)
 }

@@ -76,21 +76,21 @@ func (tx *Tx) CompactStep(max int) (done int) {
 	return done
 }
 
-func (x *keyIndex) dueOldVersion() bool {
-	return x.oldVersions.len > 0 && x.oldVersion(x.oldVersions.at(0)).toRevMain <= x.compactedRev
+func (ki *keyIndex) dueOldVersion() bool {
+	return ki.oldVersions.len > 0 && ki.oldVersion(ki.oldVersions.at(0)).toRevMain <= ki.compactedRev
 }
 
-func (x *keyIndex) dueDrop() bool {
-	return x.droppedKeyspaces.len > 0 && x.droppedKeyspaces.at(0).rev.Main < x.compactedRev
+func (ki *keyIndex) dueDrop() bool {
+	return ki.droppedKeyspaces.len > 0 && ki.droppedKeyspaces.at(0).rev.Main < ki.compactedRev
 }
 
 // dueBind reports whether the oldest superseded binding can be freed. One that dropped a keyspace
 // stays until the keyspace is gone.
-func (x *keyIndex) dueBind() bool {
-	if x.oldBindings.len == 0 || x.oldBindings.at(0).toRev.Main > x.compactedRev {
+func (ki *keyIndex) dueBind() bool {
+	if ki.oldBindings.len == 0 || ki.oldBindings.at(0).toRev.Main > ki.compactedRev {
 		return false
 	}
-	return x.droppedKeyspaces.len == 0 || x.droppedKeyspaces.at(0).rev.Compare(x.oldBindings.at(0).fromRev) > 0
+	return ki.droppedKeyspaces.len == 0 || ki.droppedKeyspaces.at(0).rev.Compare(ki.oldBindings.at(0).fromRev) > 0
 }
 
 // freeOldVersion frees the oldest superseded version, and its rows.
@@ -121,10 +121,10 @@ func (b *Batch) freeOldVersion(ref uint32) {
 	s.keyIndex.freeOldVersion(ref)
 }
 
-func (x *keyIndex) freeOldVersion(ref uint32) {
-	p := x.oldVersion(ref)
-	x.historyDiskBytes -= unpackSize(p.packedDiskSize)
-	x.indexMemory.oldVersionArena.Free(slab.SlotRef(ref))
+func (ki *keyIndex) freeOldVersion(ref uint32) {
+	p := ki.oldVersion(ref)
+	ki.historyDiskBytes -= unpackSize(p.packedDiskSize)
+	ki.indexMemory.oldVersionArena.Free(slab.SlotRef(ref))
 }
 
 func (b *Batch) freeTombstone(t tombstone) {
@@ -225,12 +225,12 @@ func (s *Store) offloadSpace(max int) (done int) {
 }
 
 // offloadValue drops a value from memory. The value must be on disk.
-func (h *indexMemory) offloadValue(c *keyCell) {
-	n, row, patches := int(c.valueLen), h.valueRow(c), h.patches(c)
-	h.freeValue(c)
-	h.setCold(c, n, row)
+func (m *indexMemory) offloadValue(c *keyCell) {
+	n, row, patches := int(c.valueLen), m.valueRow(c), m.patches(c)
+	m.freeValue(c)
+	m.setCold(c, n, row)
 	if c.large() {
-		h.setPatches(c, patches)
+		m.setPatches(c, patches)
 	}
 }
 

@@ -42,28 +42,28 @@ type overwriter struct {
 	owed      int
 }
 
-func (w *overwriter) run(b *testing.B, n int) {
-	s := w.s
+func (o *overwriter) run(b *testing.B, n int) {
+	s := o.s
 	for n > 0 {
 		batch := s.Begin()
 		s.Lock()
-		for range min(w.batch, n) {
+		for range min(o.batch, n) {
 			tx := batch.Tx()
-			binary.LittleEndian.PutUint64(w.value, w.iteration)
-			tx.Put(1, w.keys[splitMix(w.iteration)%uint64(len(w.keys))], KeyAttrs{Type: String}, w.value)
+			binary.LittleEndian.PutUint64(o.value, o.iteration)
+			tx.Put(1, o.keys[splitMix(o.iteration)%uint64(len(o.keys))], KeyAttrs{Type: String}, o.value)
 			tx.Commit()
-			w.iteration++
-			w.owed++
+			o.iteration++
+			o.owed++
 			n--
 		}
-		if w.owed >= 1024 && s.currentRev > w.history {
+		if o.owed >= 1024 && s.currentRev > o.history {
 			tx := batch.Tx()
-			tx.Compact(s.currentRev - w.history)
+			tx.Compact(s.currentRev - o.history)
 			tx.Commit()
 			tx = batch.Tx()
-			tx.CompactStep(2 * w.owed)
+			tx.CompactStep(2 * o.owed)
 			tx.Commit()
-			w.owed = 0
+			o.owed = 0
 		}
 		s.Unlock()
 		if err := batch.Commit(s.Applied() + 1); err != nil {

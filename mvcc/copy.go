@@ -43,10 +43,10 @@ type KeyFilter struct {
 	WantsKey      func(key []byte) bool // nil means all keys; only then can whole databases be flushed and swapped
 }
 
-func (c KeyFilter) wants(key []byte) bool { return c.WantsKey == nil || c.WantsKey(key) }
+func (f KeyFilter) wants(key []byte) bool { return f.WantsKey == nil || f.WantsKey(key) }
 
-func (c KeyFilter) has(db uint64, key []byte) bool {
-	return db < uint64(c.DatabaseCount) && c.wants(key)
+func (f KeyFilter) has(db uint64, key []byte) bool {
+	return db < uint64(f.DatabaseCount) && f.wants(key)
 }
 
 // CopyCursor is the progress of a copy. A new copy sets only Revision.

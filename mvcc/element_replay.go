@@ -31,26 +31,26 @@ func hashID(id Revision) uint64 {
 	return h ^ h>>32
 }
 
-func (x *keyIndex) ensureCollection(seen *collectionsByID, t Type, id Revision) (uint32, *collectionHeader) {
+func (ki *keyIndex) ensureCollection(seen *collectionsByID, t Type, id Revision) (uint32, *collectionHeader) {
 	if seen.lastID != id || seen.lastHandle == 0 {
-		seen.lastID, seen.lastHandle = id, x.lookupOrCreateCollection(seen, t, id)
+		seen.lastID, seen.lastHandle = id, ki.lookupOrCreateCollection(seen, t, id)
 	}
-	return seen.lastHandle, x.collection(seen.lastHandle)
+	return seen.lastHandle, ki.collection(seen.lastHandle)
 }
 
-func (x *keyIndex) lookupOrCreateCollection(seen *collectionsByID, t Type, id Revision) uint32 {
+func (ki *keyIndex) lookupOrCreateCollection(seen *collectionsByID, t Type, id Revision) uint32 {
 	if 2*seen.count >= len(seen.hashSlots) {
 		seen.grow()
 	}
 	hash, mask := hashID(id), uint64(len(seen.hashSlots)-1)
 	at := hash & mask
 	for ; seen.hashSlots[at] != 0; at = (at + 1) & mask {
-		if s := seen.hashSlots[at]; uint32(s>>32) == uint32(hash) && x.collection(uint32(s)).id() == id {
+		if s := seen.hashSlots[at]; uint32(s>>32) == uint32(hash) && ki.collection(uint32(s)).id() == id {
 			seen.lastSlotIndex = at
 			return uint32(s)
 		}
 	}
-	handle := x.newCollection(t, id)
+	handle := ki.newCollection(t, id)
 	seen.hashSlots[at], seen.lastSlotIndex = hash<<32|uint64(handle), at
 	seen.count++
 	return handle
@@ -144,15 +144,15 @@ func (s *Store) addToRun(p *recordReplayer, r *diskRecord) error {
 }
 
 // replayRun does for each element of a run what replayElement does for one.
-func (x *keyIndex) replayRun(run *bulkElementInsert) {
+func (ki *keyIndex) replayRun(run *bulkElementInsert) {
 	n := run.entries.Len()
 	if n == 0 {
 		return
 	}
-	k := x.collection(run.collectionHandle)
+	k := ki.collection(run.collectionHandle)
 	run.replacedElements = slices.Grow(run.replacedElements[:0], n)[:n]
 	clear(run.replacedElements)
-	x.elementTrees.PutAll(&k.elementTree, &run.entries, func(i, by int, old *Element) {
+	ki.elementTrees.PutAll(&k.elementTree, &run.entries, func(i, by int, old *Element) {
 		o := &run.replacedElements[i]
 		if by >= 0 {
 			run.replacedElements[by].replacedLaterInRun, o.replacedIndexPlusOne = true, by+1
@@ -160,7 +160,7 @@ func (x *keyIndex) replayRun(run *bulkElementInsert) {
 			o.secondaryOrderKey, o.wasInSecondaryTree = k.secondaryMajor(old)
 			o.hadDeadline = old.DeadlineMillis != 0
 		}
-		x.countColdElement(run.collectionHandle, old, -1)
+		ki.countColdElement(run.collectionHandle, old, -1)
 		o.rev, o.sizeBytes = Revision{old.RevMain, old.RevSub}, len(old.Name)+old.Len()
 	})
 	for i := range n {
@@ -172,36 +172,36 @@ func (x *keyIndex) replayRun(run *bulkElementInsert) {
 			o.wasInSecondaryTree, o.secondaryOrderKey, o.hadDeadline = before.wasInSecondaryTree, before.secondaryOrderKey,
 				before.hadDeadline
 		}
-		if !o.rev.IsZero() || rev.Main > x.compactedRev && !run.noHistory {
-			x.supersedeElementAt(run.collectionHandle, k, o.rev, o.sizeBytes, rev, false)
-			x.oldElement(k.newestOldElement).keyCellAtChange = run.ownerKeyCell
+		if !o.rev.IsZero() || rev.Main > ki.compactedRev && !run.noHistory {
+			ki.supersedeElementAt(run.collectionHandle, k, o.rev, o.sizeBytes, rev, false)
+			ki.oldElement(k.newestOldElement).keyCellAtChange = run.ownerKeyCell
 		} else {
-			x.advanceBase(k, rev, false)
+			ki.advanceBase(k, rev, false)
 		}
 		if run.noHistory && o.rev.IsZero() {
 			k.newestOldElement = 0
 		}
 		k.modRevMain, k.modRevSub = rev.Main, rev.Sub
 		if !o.replacedLaterInRun {
-			x.replaySecondary(run, k, e, o)
+			ki.replaySecondary(run, k, e, o)
 		}
 	}
-	x.elementTrees.PutAll(&k.secondaryTree, &run.secondaryEntries, nil)
+	ki.elementTrees.PutAll(&k.secondaryTree, &run.secondaryEntries, nil)
 	run.secondaryEntries.Reset()
 	run.entries.Reset()
 	run.changeNumbers = run.changeNumbers[:0]
 }
 
 // advanceBase records that a collection's newest change, at rev, has no old version.
-func (x *keyIndex) advanceBase(k *collectionHeader, rev Revision, deletes bool) {
+func (ki *keyIndex) advanceBase(k *collectionHeader, rev Revision, deletes bool) {
 	if row := k.rebase(rev, k.changeCount, deletes); !row.IsZero() {
-		x.unneededRows = append(x.unneededRows, row)
+		ki.unneededRows = append(ki.unneededRows, row)
 	}
 }
 
 // replaySecondary updates the secondary tree for an element that stays. Insertions are collected in
 // the run.
-func (x *keyIndex) replaySecondary(run *bulkElementInsert, k *collectionHeader, e *Element, o *replacedElement) {
+func (ki *keyIndex) replaySecondary(run *bulkElementInsert, k *collectionHeader, e *Element, o *replacedElement) {
 	if o.hadDeadline {
 		k.expiringElementCount--
 	}
@@ -213,7 +213,7 @@ func (x *keyIndex) replaySecondary(run *bulkElementInsert, k *collectionHeader, 
 		return
 	}
 	if o.wasInSecondaryTree {
-		x.elementTrees.Delete(&k.secondaryTree, o.secondaryOrderKey, e.Name)
+		ki.elementTrees.Delete(&k.secondaryTree, o.secondaryOrderKey, e.Name)
 	}
 	if stands {
 		run.secondaryEntries.Add(&Element{OrderKey: major, Name: e.Name})
@@ -221,71 +221,71 @@ func (x *keyIndex) replaySecondary(run *bulkElementInsert, k *collectionHeader, 
 }
 
 // leaveCold leaves the value of an element on disk.
-func (x *keyIndex) leaveCold(handle uint32, e *Element) {
+func (ki *keyIndex) leaveCold(handle uint32, e *Element) {
 	if len(e.Value) >= ranked.ColdMin {
 		e.Value, e.ColdValueLen = nil, len(e.Value)
-		x.collection(handle).flags |= collCold
-		x.countColdElement(handle, e, 1)
+		ki.collection(handle).flags |= collCold
+		ki.countColdElement(handle, e, 1)
 	}
 }
 
-func (x *keyIndex) replayElement(p *recordReplayer, r *diskRecord, rev Revision) error {
-	handle, k := x.ensureCollection(&p.collections, r.attr.Type, r.collectionID)
+func (ki *keyIndex) replayElement(p *recordReplayer, r *diskRecord, rev Revision) error {
+	handle, k := ki.ensureCollection(&p.collections, r.attr.Type, r.collectionID)
 	if Type(k.keyType) != r.attr.Type || r.changeCount <= k.changeCount {
 		return errRecord
 	}
 	e := &r.element
 	if !r.attr.Type.IsPositional() {
-		e.OrderKey = x.keyHasher.name(e.Name)
+		e.OrderKey = ki.keyHasher.name(e.Name)
 	}
 	root := &k.elementTree
 	if r.isStreamMeta() {
 		root = &k.secondaryTree
 	}
-	old, had := x.elementTrees.Find(*root, e.OrderKey, e.Name)
+	old, had := ki.elementTrees.Find(*root, e.OrderKey, e.Name)
 	deletes := !r.putsElement()
 	k.changeCount = r.changeCount
 	switch {
 	case had:
 		old.Name, old.Value = e.Name, append([]byte(nil), old.Value...)
-		x.supersedeElement(handle, k, &old, rev, deletes)
-	case rev.Main > x.compactedRev:
-		x.supersedeElement(handle, k, nil, rev, deletes)
+		ki.supersedeElement(handle, k, &old, rev, deletes)
+	case rev.Main > ki.compactedRev:
+		ki.supersedeElement(handle, k, nil, rev, deletes)
 	default:
-		x.advanceBase(k, rev, deletes)
+		ki.advanceBase(k, rev, deletes)
 	}
 	if k.newestOldElement != 0 {
-		x.oldElement(k.newestOldElement).keyCellAtChange = p.collections.ownerCells[p.collections.lastSlotIndex]
+		ki.oldElement(k.newestOldElement).keyCellAtChange = p.collections.ownerCells[p.collections.lastSlotIndex]
 	}
 	k.modRevMain, k.modRevSub = rev.Main, rev.Sub
 	switch {
 	case r.isStreamMeta() && !deletes:
-		x.elementTrees.Put(root, e)
+		ki.elementTrees.Put(root, e)
 	case r.isStreamMeta() && had:
-		x.elementTrees.Delete(root, e.OrderKey, e.Name)
+		ki.elementTrees.Delete(root, e.OrderKey, e.Name)
 	case r.isStreamMeta():
 	case !deletes:
 		if !p.loadValues {
-			x.leaveCold(handle, e)
+			ki.leaveCold(handle, e)
 		}
 		if had {
 			k.countVolatile(&old, e)
 		} else {
 			k.countVolatile(nil, e)
 		}
-		x.putElement(k, e, &old, had)
+		ki.putElement(k, e, &old, had)
 	case had:
 		k.countVolatile(&old, nil)
-		x.dropElement(k, &old)
+		ki.dropElement(k, &old)
 	}
 	return nil
 }
 
 // dropOrphans marks collections without a key as unreachable.
-func (x *keyIndex) dropOrphans() {
-	for ref := x.collectionArena.Next(0); ref != 0; ref = x.collectionArena.Next(ref) {
-		if k := x.collection(uint32(ref)); k.flags&(collUsed|collBound) == collUsed {
-			x.markUnreachable(uint32(ref))
+func (ki *keyIndex) dropOrphans() {
+	for ref := ki.collectionArena.Next(0); ref != 0; ref = ki.collectionArena.Next(ref) {
+		if k := ki.collection(uint32(ref)); k.flags&(collUsed|collBound) == collUsed {
+			ki.markUnreachable(uint32(ref))
 		}
 	}
 }

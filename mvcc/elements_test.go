@@ -14,22 +14,22 @@ import (
 // The model of a collection is a text with one line for each element, sorted by position.
 
 // elements returns that text for a collection, and checks the order of the collection.
-func (m *sim) elements(c Collection, t Type) []byte {
-	m.t.Helper()
+func (si *sim) elements(c Collection, t Type) []byte {
+	si.t.Helper()
 	var lines []string
 	var last Element
 	n := 0
 	c.Ascend(0, func(e *Element) bool {
 		if n > 0 && (last.OrderKey > e.OrderKey || last.OrderKey == e.OrderKey && string(last.Name) >= string(e.Name)) {
-			m.t.Fatalf("element %d %q follows %d %q", e.OrderKey, e.Name, last.OrderKey, last.Name)
+			si.t.Fatalf("element %d %q follows %d %q", e.OrderKey, e.Name, last.OrderKey, last.Name)
 		}
 		if got, ok := c.At(n); !ok || string(got.Name) != string(e.Name) || string(got.Value) != string(e.Value) ||
 			got.ColdValueLen != e.ColdValueLen {
-			m.t.Fatalf("element %d is %q, want %q", n, got.Name, e.Name)
+			si.t.Fatalf("element %d is %q, want %q", n, got.Name, e.Name)
 		}
 		if layout(t) == ranked.Hashed {
 			if got, ok := c.Lookup(e.Name); !ok || got.RevMain != e.RevMain || got.RevSub != e.RevSub {
-				m.t.Fatalf("element %q is %v, want %v", e.Name, got, *e)
+				si.t.Fatalf("element %q is %v, want %v", e.Name, got, *e)
 			}
 		}
 		last = Element{OrderKey: e.OrderKey, Name: slices.Clone(e.Name)}
@@ -37,50 +37,50 @@ func (m *sim) elements(c Collection, t Type) []byte {
 		whole := *e
 		var err error
 		if whole.Value, err = c.Load(e); err != nil {
-			m.t.Fatal(err)
+			si.t.Fatal(err)
 		}
 		lines = append(lines, elementLine(t, &whole))
 		return true
 	})
 	if c.Len() != n {
-		m.t.Fatalf("%d elements, where Len says %d", n, c.Len())
+		si.t.Fatalf("%d elements, where Len says %d", n, c.Len())
 	}
 	switch t {
 	case ZSet:
-		m.checkScores(c)
+		si.checkScores(c)
 	case Stream:
 		c.StreamMeta.Ascend(0, func(e *Element) bool {
 			lines = append(lines, metaMark+elementLine(t, e))
 			return true
 		})
 	default:
-		m.checkDue(c)
+		si.checkDue(c)
 	}
 	slices.Sort(lines)
 	return []byte(strings.Join(lines, ""))
 }
 
-func (m *sim) checkScores(c Collection) {
-	m.t.Helper()
+func (si *sim) checkScores(c Collection) {
+	si.t.Helper()
 	n := 0
 	c.ByScore.Ascend(0, func(s *Element) bool {
 		if e, ok := c.Lookup(s.Name); !ok || Score(e.Value) != MajorScore(s.OrderKey) {
-			m.t.Fatalf("member %q has score %v, by score %v", s.Name, Score(e.Value), MajorScore(s.OrderKey))
+			si.t.Fatalf("member %q has score %v, by score %v", s.Name, Score(e.Value), MajorScore(s.OrderKey))
 		}
 		n++
 		return true
 	})
 	if n != c.Len() {
-		m.t.Fatalf("%d scores of %d members", n, c.Len())
+		si.t.Fatalf("%d scores of %d members", n, c.Len())
 	}
 }
 
-func (m *sim) checkDue(c Collection) {
-	m.t.Helper()
+func (si *sim) checkDue(c Collection) {
+	si.t.Helper()
 	n := 0
 	c.ByDeadline.Ascend(0, func(d *Element) bool {
 		if e, ok := c.Lookup(d.Name); !ok || uint64(e.DeadlineMillis) != d.OrderKey {
-			m.t.Fatalf("element %q has deadline %d, by deadline %d", d.Name, e.DeadlineMillis, d.OrderKey)
+			si.t.Fatalf("element %q has deadline %d, by deadline %d", d.Name, e.DeadlineMillis, d.OrderKey)
 		}
 		n++
 		return true
@@ -93,7 +93,7 @@ func (m *sim) checkDue(c Collection) {
 		return true
 	})
 	if n != volatile || c.ExpiringCount != volatile {
-		m.t.Fatalf("%d deadlines, where %d are by deadline and Volatile says %d", volatile, n, c.ExpiringCount)
+		si.t.Fatalf("%d deadlines, where %d are by deadline and Volatile says %d", volatile, n, c.ExpiringCount)
 	}
 }
 
@@ -110,14 +110,14 @@ func elementLine(t Type, e *Element) string {
 const metaMark = "side "
 
 // elementOp puts or deletes one element of a live collection.
-func (m *sim) elementOp(tx *Tx, rnd *rand.Rand, ks KeyspaceID, key string) {
+func (si *sim) elementOp(tx *Tx, rnd *rand.Rand, ks KeyspaceID, key string) {
 	it, ok := tx.Lookup(ks, []byte(key))
 	if !ok {
-		m.t.Fatalf("collection %q is gone", key)
+		si.t.Fatalf("collection %q is gone", key)
 	}
 	if it.Type == List || it.Type == Stream {
 		if n := tx.Count(&it); n > 0 && rnd.IntN(5) == 0 {
-			m.trimOp(tx, ks, key, it, 1+rnd.IntN(n), rnd.IntN(2) == 0)
+			si.trimOp(tx, ks, key, it, 1+rnd.IntN(n), rnd.IntN(2) == 0)
 			return
 		}
 	}
@@ -135,7 +135,7 @@ func (m *sim) elementOp(tx *Tx, rnd *rand.Rand, ks KeyspaceID, key string) {
 			e.DeadlineMillis = 1 + rnd.Int64N(1<<41)
 		}
 	}
-	rev, was := tx.Revision(), must(m.now.get(ks, key))
+	rev, was := tx.Revision(), must(si.now.get(ks, key))
 	pos := elementLine(it.Type, &Element{OrderKey: e.OrderKey, Name: e.Name})
 	pos = pos[:strings.Index(pos, " = ")+3]
 	meta := it.Type == Stream && rnd.IntN(2) == 0
@@ -157,7 +157,7 @@ func (m *sim) elementOp(tx *Tx, rnd *rand.Rand, ks KeyspaceID, key string) {
 			remove = func() bool { return tx.DeleteStreamMeta(&it, e) }
 		}
 		if got := remove(); got != had {
-			m.t.Fatalf("delete of element %q at %v: %v, want %v", e.Name, rev, got, had)
+			si.t.Fatalf("delete of element %q at %v: %v, want %v", e.Name, rev, got, had)
 		}
 		if !had {
 			return
@@ -168,27 +168,27 @@ func (m *sim) elementOp(tx *Tx, rnd *rand.Rand, ks KeyspaceID, key string) {
 			tx.PutStreamMeta(&it, e)
 			mark = metaMark
 		} else if got := tx.PutElement(it.KeyHandle, e); got == had {
-			m.t.Fatalf("put of element %q at %v added: %v", e.Name, rev, got)
+			si.t.Fatalf("put of element %q at %v added: %v", e.Name, rev, got)
 		}
 		e.RevMain, e.RevSub = rev.Main, rev.Sub
 		lines = append(lines, mark+elementLine(it.Type, &e))
 	}
-	m.changeElements(ks, key, was, lines, rev)
+	si.changeElements(ks, key, was, lines, rev)
 }
 
 // changeElements gives the model of a collection other elements by one change.
-func (m *sim) changeElements(ks KeyspaceID, key string, was modelVersion, lines []string, rev Revision) {
+func (si *sim) changeElements(ks KeyspaceID, key string, was modelVersion, lines []string, rev Revision) {
 	slices.Sort(lines)
 	was.value, was.mod = strings.Join(lines, ""), rev
 	was.version++
-	list := slices.Clone(m.now.keys[ks][key])
+	list := slices.Clone(si.now.keys[ks][key])
 	list[len(list)-1] = was
-	m.now.keys[ks][key] = list
+	si.now.keys[ks][key] = list
 }
 
 // trimOp trims n elements from a live list or stream.
-func (m *sim) trimOp(tx *Tx, ks KeyspaceID, key string, it Item, n int, last bool) {
-	rev, was := tx.Revision(), must(m.now.get(ks, key))
+func (si *sim) trimOp(tx *Tx, ks KeyspaceID, key string, it Item, n int, last bool) {
+	rev, was := tx.Revision(), must(si.now.get(ks, key))
 	lines := strings.SplitAfter(was.value, "\n") // ordered by position, with the metadata at the end
 	lines = lines[:len(lines)-1]
 	count := tx.Count(&it)
@@ -198,13 +198,13 @@ func (m *sim) trimOp(tx *Tx, ks KeyspaceID, key string, it Item, n int, last boo
 	} else {
 		lines = slices.Delete(lines, 0, n)
 	}
-	m.changeElements(ks, key, was, lines, rev)
+	si.changeElements(ks, key, was, lines, rev)
 }
 
 // checkOwned finds collections that no key has and no view reaches, after all garbage is freed.
-func (m *sim) checkOwned() {
-	m.t.Helper()
-	s, owned := m.s, map[uint32]bool{}
+func (si *sim) checkOwned() {
+	si.t.Helper()
+	s, owned := si.s, map[uint32]bool{}
 	for ref := s.cellArena.Next(0); ref != 0; ref = s.cellArena.Next(ref) {
 		if c := s.cell(uint32(ref)); c.flags&cellUsed != 0 && c.collection() {
 			owned[c.handle()] = true
@@ -220,7 +220,7 @@ func (m *sim) checkOwned() {
 	}
 	for ref := s.collectionArena.Next(0); ref != 0; ref = s.collectionArena.Next(ref) {
 		if k := s.collection(uint32(ref)); k.flags&collUsed != 0 && !owned[uint32(ref)] {
-			m.t.Fatalf("collection %v is nobody's", k.id())
+			si.t.Fatalf("collection %v is nobody's", k.id())
 		}
 	}
 }

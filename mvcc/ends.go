@@ -8,29 +8,29 @@ import "fmt"
 // seek returns the handle of a key's cell, or 0 if it has none. A key that was just written is
 // often written again at once, so seek tries the cell found last first, and then the next one that
 // PrefetchWrites has found. Only the applier may call it.
-func (x *keyIndex) seek(sp *keyspaceIndex, key []byte) uint32 {
-	if x.lastFoundCell != 0 && x.isCellOf(x.lastFoundCell, sp, key) {
-		return x.lastFoundCell
+func (ki *keyIndex) seek(sp *keyspaceIndex, key []byte) uint32 {
+	if ki.lastFoundCell != 0 && ki.isCellOf(ki.lastFoundCell, sp, key) {
+		return ki.lastFoundCell
 	}
-	if len(x.expectedCells) > 0 {
-		if ref := x.expectedCells[0]; ref == 0 { // most likely this key, which does not exist
-			x.expectedCells = x.expectedCells[1:]
-		} else if x.isCellOf(ref, sp, key) {
-			x.lastFoundCell, x.expectedCells = ref, x.expectedCells[1:]
+	if len(ki.expectedCells) > 0 {
+		if ref := ki.expectedCells[0]; ref == 0 { // most likely this key, which does not exist
+			ki.expectedCells = ki.expectedCells[1:]
+		} else if ki.isCellOf(ref, sp, key) {
+			ki.lastFoundCell, ki.expectedCells = ref, ki.expectedCells[1:]
 			return ref
 		}
 	}
-	ref := sp.hashTable.find(&x.indexMemory, x.keyHasher.name(key), key)
+	ref := sp.hashTable.find(&ki.indexMemory, ki.keyHasher.name(key), key)
 	if ref == 0 {
-		return x.onMiss(sp, key)
+		return ki.onMiss(sp, key)
 	}
-	x.lastFoundCell = ref
+	ki.lastFoundCell = ref
 	return ref
 }
 
-func (h *indexMemory) isCellOf(ref uint32, sp *keyspaceIndex, key []byte) bool {
-	c := h.cell(ref)
-	return c.keyspaceID == uint32(sp.id) && string(h.key(c)) == string(key)
+func (m *indexMemory) isCellOf(ref uint32, sp *keyspaceIndex, key []byte) bool {
+	c := m.cell(ref)
+	return c.keyspaceID == uint32(sp.id) && string(m.key(c)) == string(key)
 }
 
 // Count returns the current number of elements of an item whose type has elements.

@@ -128,38 +128,38 @@ func (s *Store) SearchBytesPerKey() int64 {
 }
 
 // valuesAndElements returns the memory of all values and elements, including those in history.
-func (x *keyIndex) valuesAndElements() int64 {
-	return x.valueArena.Stats().UsedBytes + x.collectionArena.Stats().UsedBytes + x.leafArena.Stats().UsedBytes + x.elementTrees.Heap()
+func (ki *keyIndex) valuesAndElements() int64 {
+	return ki.valueArena.Stats().UsedBytes + ki.collectionArena.Stats().UsedBytes + ki.leafArena.Stats().UsedBytes + ki.elementTrees.Heap()
 }
 
 // historyValueBytes returns the size of the values and elements that only history retains, whether
 // they are resident or cold.
-func (x *keyIndex) historyValueBytes() int64 {
-	return x.deletedCollBytes - x.deletedCollBytesFreed + x.unreachableBytes + x.droppedKeyspaceBytes
+func (ki *keyIndex) historyValueBytes() int64 {
+	return ki.deletedCollBytes - ki.deletedCollBytesFreed + ki.unreachableBytes + ki.droppedKeyspaceBytes
 }
 
 // estimateSpaceBytes estimates the memory of the values and elements in a keyspace that is being
 // dropped. It is exact if no other keyspace has keys. Otherwise it is proportional to the number of
 // keys, since measuring would add work to every change.
-func (x *keyIndex) estimateSpaceBytes(sp *keyspaceIndex) int64 {
-	keys := max(int(x.cellArena.Stats().UsedSlots)-x.droppedKeyCount-x.tombstones.len, sp.liveKeyCount, 1)
-	return int64(float64(max(0, x.valuesAndElements()+x.coldBytes.totalBytes-x.historyValueBytes())) * float64(sp.liveKeyCount) /
+func (ki *keyIndex) estimateSpaceBytes(sp *keyspaceIndex) int64 {
+	keys := max(int(ki.cellArena.Stats().UsedSlots)-ki.droppedKeyCount-ki.tombstones.len, sp.liveKeyCount, 1)
+	return int64(float64(max(0, ki.valuesAndElements()+ki.coldBytes.totalBytes-ki.historyValueBytes())) * float64(sp.liveKeyCount) /
 		float64(keys))
 }
 
 // releaseDroppedBytes subtracts freed memory from the estimate for a dropped keyspace.
-func (x *keyIndex) releaseDroppedBytes(sp *keyspaceIndex, bytes int64) {
+func (ki *keyIndex) releaseDroppedBytes(sp *keyspaceIndex, bytes int64) {
 	bytes = min(bytes, sp.droppedBytes)
 	sp.droppedBytes -= bytes
-	x.droppedKeyspaceBytes -= bytes
+	ki.droppedKeyspaceBytes -= bytes
 }
 
 // collectionBytes returns the size of a collection and its elements, including cold values.
-func (x *keyIndex) collectionBytes(handle uint32) int64 {
-	return x.residentCollectionBytes(handle) + max(0, x.coldBytes.bytesByCollection[handle])
+func (ki *keyIndex) collectionBytes(handle uint32) int64 {
+	return ki.residentCollectionBytes(handle) + max(0, ki.coldBytes.bytesByCollection[handle])
 }
 
-func (x *keyIndex) residentCollectionBytes(handle uint32) int64 {
-	k := x.collection(handle)
-	return int64(slab.Size(int(unsafe.Sizeof(*k)))) + x.elementTrees.Bytes(k.elementTree) + x.elementTrees.Bytes(k.secondaryTree)
+func (ki *keyIndex) residentCollectionBytes(handle uint32) int64 {
+	k := ki.collection(handle)
+	return int64(slab.Size(int(unsafe.Sizeof(*k)))) + ki.elementTrees.Bytes(k.elementTree) + ki.elementTrees.Bytes(k.secondaryTree)
 }

@@ -68,131 +68,131 @@ func (s *Store) Fill(produce func(f *BulkLoader) error) error {
 
 // run runs produce, and builds the index on another goroutine meanwhile if Options.RunParallel can
 // do that.
-func (f *BulkLoader) run(produce func(f *BulkLoader) error) (err error) {
-	if f.store.o.RunParallel == nil {
-		return errors.Join(produce(f), f.flushPage())
+func (l *BulkLoader) run(produce func(f *BulkLoader) error) (err error) {
+	if l.store.o.RunParallel == nil {
+		return errors.Join(produce(l), l.flushPage())
 	}
-	f.fullBlocks, f.emptyBlocks = make(chan *recordBlock, pagesMax), make(chan *recordBlock, pagesMax)
+	l.fullBlocks, l.emptyBlocks = make(chan *recordBlock, pagesMax), make(chan *recordBlock, pagesMax)
 	for range pagesMax - 1 {
-		f.emptyBlocks <- &recordBlock{}
+		l.emptyBlocks <- &recordBlock{}
 	}
 	var wrong error
-	f.store.o.RunParallel(2, func(job int) {
+	l.store.o.RunParallel(2, func(job int) {
 		if job == 0 {
-			err = errors.Join(produce(f), f.flushPage())
-			close(f.fullBlocks)
+			err = errors.Join(produce(l), l.flushPage())
+			close(l.fullBlocks)
 			return
 		}
-		for page := range f.fullBlocks {
+		for page := range l.fullBlocks {
 			if wrong == nil {
-				wrong = f.index(page)
+				wrong = l.index(page)
 			}
-			f.emptyBlocks <- page
+			l.emptyBlocks <- page
 		}
 	})
 	return errors.Join(err, wrong)
 }
 
 // flushPage passes the records to the index, and their rows to Pebble.
-func (f *BulkLoader) flushPage() error {
-	f.batch.closeChunk()
-	rows := f.batch.pebbleBatch
-	f.batch.pebbleBatch = f.store.db.NewBatch()
-	if err := f.batch.commitRows(rows); err != nil {
+func (l *BulkLoader) flushPage() error {
+	l.batch.closeChunk()
+	rows := l.batch.pebbleBatch
+	l.batch.pebbleBatch = l.store.db.NewBatch()
+	if err := l.batch.commitRows(rows); err != nil {
 		return err
 	}
-	if f.fullBlocks == nil {
-		return f.index(f.pendingRecords)
+	if l.fullBlocks == nil {
+		return l.index(l.pendingRecords)
 	}
-	f.fullBlocks <- f.pendingRecords
-	f.pendingRecords = <-f.emptyBlocks
+	l.fullBlocks <- l.pendingRecords
+	l.pendingRecords = <-l.emptyBlocks
 	return nil
 }
 
 // index puts a block of records into the index.
-func (f *BulkLoader) index(page *recordBlock) error {
-	err := f.store.replayBlock(page, &f.replay)
-	f.replay.collections.forgetOthers()
+func (l *BulkLoader) index(page *recordBlock) error {
+	err := l.store.replayBlock(page, &l.replay)
+	l.replay.collections.forgetOthers()
 	return err
 }
 
 // add adds the record of the next revision.
-func (f *BulkLoader) add() error {
-	f.batch.addRecord(f.nextRev, f.recordBuf)
-	f.pendingRecords.add(f.nextRev, f.recordBuf)
-	f.nextRev.Sub++
-	if len(f.pendingRecords.buf) < blockBytes && f.pendingRecords.recordCount < blockRows {
+func (l *BulkLoader) add() error {
+	l.batch.addRecord(l.nextRev, l.recordBuf)
+	l.pendingRecords.add(l.nextRev, l.recordBuf)
+	l.nextRev.Sub++
+	if len(l.pendingRecords.buf) < blockBytes && l.pendingRecords.recordCount < blockRows {
 		return nil
 	}
-	return f.flushPage()
+	return l.flushPage()
 }
 
 // begin begins the next key.
-func (f *BulkLoader) begin() {
-	if f.nextRev.Sub > 0 {
-		f.nextRev = Revision{Main: f.nextRev.Main + 1}
+func (l *BulkLoader) begin() {
+	if l.nextRev.Sub > 0 {
+		l.nextRev = Revision{Main: l.nextRev.Main + 1}
 	}
 }
 
 // Revision returns the revision of the next record.
-func (f *BulkLoader) Revision() Revision { return f.nextRev }
+func (l *BulkLoader) Revision() Revision { return l.nextRev }
 
 // Put makes a key with a value. If the key was there already, it is replaced, and the index is
 // built a second time.
-func (f *BulkLoader) Put(db uint32, key []byte, a KeyAttrs, value []byte) error {
-	f.begin()
+func (l *BulkLoader) Put(db uint32, key []byte, a KeyAttrs, value []byte) error {
+	l.begin()
 	flags := byte(0)
 	if len(value) > inlineMax {
 		flags = flagRow
-		op := f.batch.newRow('v', f.nextRev, len(value))
+		op := l.batch.newRow('v', l.nextRev, len(value))
 		copy(op.Value, value)
 		finish(op)
 	}
-	f.appendKey(db, key, a, flags)
-	f.recordBuf = binary.AppendUvarint(f.recordBuf, uint64(len(value)))
+	l.appendKey(db, key, a, flags)
+	l.recordBuf = binary.AppendUvarint(l.recordBuf, uint64(len(value)))
 	if flags == 0 {
-		f.recordBuf = append(f.recordBuf, value...)
+		l.recordBuf = append(l.recordBuf, value...)
 	}
-	return f.add()
+	return l.add()
 }
 
 // Make makes a key that has elements. They have to be added next.
-func (f *BulkLoader) Make(db uint32, key []byte, a KeyAttrs) error {
-	f.begin()
-	f.currentCollection = collectionHeader{createRevMain: f.nextRev.Main, keyType: uint8(a.Type)}
-	f.appendKey(db, key, a, 0)
-	f.recordBuf = appendCollection(f.recordBuf, f.nextRev, f.nextRev)
-	return f.add()
+func (l *BulkLoader) Make(db uint32, key []byte, a KeyAttrs) error {
+	l.begin()
+	l.currentCollection = collectionHeader{createRevMain: l.nextRev.Main, keyType: uint8(a.Type)}
+	l.appendKey(db, key, a, 0)
+	l.recordBuf = appendCollection(l.recordBuf, l.nextRev, l.nextRev)
+	return l.add()
 }
 
 // appendKey begins the record of a key: see appendPut.
-func (f *BulkLoader) appendKey(db uint32, key []byte, a KeyAttrs, flags byte) {
+func (l *BulkLoader) appendKey(db uint32, key []byte, a KeyAttrs, flags byte) {
 	flags |= flagCreated
 	if a.DeadlineMillis != 0 {
 		flags |= flagDeadline
 	}
-	f.recordBuf = append(f.recordBuf[:0], recordFormat, kindPut, flags)
-	f.recordBuf = binary.AppendUvarint(f.recordBuf, uint64(originalKeyspace(db)))
-	f.recordBuf = appendBytes(f.recordBuf, key)
-	f.recordBuf = append(f.recordBuf, byte(a.Type), a.EncodingHint)
-	f.recordBuf = binary.AppendUvarint(f.recordBuf, 1)
+	l.recordBuf = append(l.recordBuf[:0], recordFormat, kindPut, flags)
+	l.recordBuf = binary.AppendUvarint(l.recordBuf, uint64(originalKeyspace(db)))
+	l.recordBuf = appendBytes(l.recordBuf, key)
+	l.recordBuf = append(l.recordBuf, byte(a.Type), a.EncodingHint)
+	l.recordBuf = binary.AppendUvarint(l.recordBuf, 1)
 	if a.DeadlineMillis != 0 {
-		f.recordBuf = binary.AppendVarint(f.recordBuf, a.DeadlineMillis)
+		l.recordBuf = binary.AppendVarint(l.recordBuf, a.DeadlineMillis)
 	}
 }
 
 // Add adds an element to the key that was made last. Elements of lists and streams come in their
 // order.
-func (f *BulkLoader) Add(e *Element) error { return f.addElement(e, false) }
+func (l *BulkLoader) Add(e *Element) error { return l.addElement(e, false) }
 
 // AddStreamMeta adds a metadata element to the stream that was made last.
-func (f *BulkLoader) AddStreamMeta(e *Element) error {
-	f.batch.requireFormat(streamMetaFormat)
-	return f.addElement(e, true)
+func (l *BulkLoader) AddStreamMeta(e *Element) error {
+	l.batch.requireFormat(streamMetaFormat)
+	return l.addElement(e, true)
 }
 
-func (f *BulkLoader) addElement(e *Element, meta bool) error {
-	f.currentCollection.changeCount++
-	f.recordBuf = appendElement(f.recordBuf[:0], &f.currentCollection, e, meta, f.nextRev)
-	return f.add()
+func (l *BulkLoader) addElement(e *Element, meta bool) error {
+	l.currentCollection.changeCount++
+	l.recordBuf = appendElement(l.recordBuf[:0], &l.currentCollection, e, meta, l.nextRev)
+	return l.add()
 }

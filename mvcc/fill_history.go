@@ -47,7 +47,7 @@ func (s *Store) FillHistory(produce func(f *HistoryLoader) (newest, compacted ui
 
 // Put writes a version of a string key. Of it, Put uses Key, Value, CreateRev, ModRev, Version and
 // LeaseID. ModRev must be above the revisions of all earlier calls of Put and Delete.
-func (f *HistoryLoader) Put(db uint32, it *Item) error {
+func (l *HistoryLoader) Put(db uint32, it *Item) error {
 	if it.CreateRev.Main == 0 || it.CreateRev.Compare(it.ModRev) > 0 || it.Version == 0 {
 		return fmt.Errorf("%w: version %d at %v of a key that was created at %v", ErrHistory, it.Version, it.ModRev, it.CreateRev)
 	}
@@ -60,12 +60,12 @@ func (f *HistoryLoader) Put(db uint32, it *Item) error {
 	}
 	if len(it.Value) > inlineMax {
 		flags |= flagRow
-		op := f.batch.newRow('v', it.ModRev, len(it.Value))
+		op := l.batch.newRow('v', it.ModRev, len(it.Value))
 		copy(op.Value, it.Value)
 		finish(op)
-		f.uncommittedBytes += len(it.Value)
+		l.uncommittedBytes += len(it.Value)
 	}
-	r := append(f.recordBuf[:0], recordFormat, kindPut, flags)
+	r := append(l.recordBuf[:0], recordFormat, kindPut, flags)
 	r = appendBytes(binary.AppendUvarint(r, uint64(originalKeyspace(db))), it.Key)
 	r = binary.AppendUvarint(append(r, byte(String), 0), it.Version)
 	if flags&flagCreated == 0 {
@@ -74,37 +74,37 @@ func (f *HistoryLoader) Put(db uint32, it *Item) error {
 	if flags&flagLease != 0 {
 		r = binary.AppendUvarint(r, it.LeaseID)
 	}
-	if f.recordBuf = binary.AppendUvarint(r, uint64(len(it.Value))); flags&flagRow == 0 {
-		f.recordBuf = append(f.recordBuf, it.Value...)
+	if l.recordBuf = binary.AppendUvarint(r, uint64(len(it.Value))); flags&flagRow == 0 {
+		l.recordBuf = append(l.recordBuf, it.Value...)
 	}
-	return f.add(it.ModRev)
+	return l.add(it.ModRev)
 }
 
 // Delete writes the deletion of a key. rev must be above the revisions of all earlier calls of Put
 // and Delete.
-func (f *HistoryLoader) Delete(db uint32, key []byte, rev Revision) error {
-	f.recordBuf = appendTombstone(f.recordBuf[:0], uint32(originalKeyspace(db)), key, false)
-	return f.add(rev)
+func (l *HistoryLoader) Delete(db uint32, key []byte, rev Revision) error {
+	l.recordBuf = appendTombstone(l.recordBuf[:0], uint32(originalKeyspace(db)), key, false)
+	return l.add(rev)
 }
 
 // PutLease writes the row of a shared lease.
-func (f *HistoryLoader) PutLease(id uint64, row []byte) error {
-	return f.batch.pebbleBatch.Set(binary.BigEndian.AppendUint64([]byte{'l'}, id), row, nil)
+func (l *HistoryLoader) PutLease(id uint64, row []byte) error {
+	return l.batch.pebbleBatch.Set(binary.BigEndian.AppendUint64([]byte{'l'}, id), row, nil)
 }
 
 // SetMeta writes an m row.
-func (f *HistoryLoader) SetMeta(name string, value []byte) { f.batch.SetMeta(name, value) }
+func (l *HistoryLoader) SetMeta(name string, value []byte) { l.batch.SetMeta(name, value) }
 
-func (f *HistoryLoader) add(rev Revision) error {
-	if rev.Main == 0 || rev.Compare(f.lastRev) <= 0 {
-		return fmt.Errorf("%w: revision %v follows %v", ErrHistory, rev, f.lastRev)
+func (l *HistoryLoader) add(rev Revision) error {
+	if rev.Main == 0 || rev.Compare(l.lastRev) <= 0 {
+		return fmt.Errorf("%w: revision %v follows %v", ErrHistory, rev, l.lastRev)
 	}
-	f.batch.addRecord(rev, f.recordBuf)
-	if f.lastRev, f.uncommittedBytes = rev, f.uncommittedBytes+len(f.recordBuf); f.uncommittedBytes < blockBytes {
+	l.batch.addRecord(rev, l.recordBuf)
+	if l.lastRev, l.uncommittedBytes = rev, l.uncommittedBytes+len(l.recordBuf); l.uncommittedBytes < blockBytes {
 		return nil
 	}
-	f.batch.closeChunk()
-	rows := f.batch.pebbleBatch
-	f.batch.pebbleBatch, f.uncommittedBytes = f.store.db.NewBatch(), 0
-	return f.batch.commitRows(rows)
+	l.batch.closeChunk()
+	rows := l.batch.pebbleBatch
+	l.batch.pebbleBatch, l.uncommittedBytes = l.store.db.NewBatch(), 0
+	return l.batch.commitRows(rows)
 }

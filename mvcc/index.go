@@ -97,58 +97,58 @@ func originalKeyspace(db uint32) KeyspaceID {
 }
 
 // ensureSpace returns the keys of the keyspace, and makes the keyspace if there is none.
-func (x *keyIndex) ensureSpace(ks KeyspaceID) *keyspaceIndex {
-	sp := x.keyspacesByID[ks]
+func (ki *keyIndex) ensureSpace(ks KeyspaceID) *keyspaceIndex {
+	sp := ki.keyspacesByID[ks]
 	if sp == nil {
 		if ks == 0 {
 			panic("mvcc: a change in keyspace 0, which is none")
 		}
-		sp = &keyspaceIndex{id: ks, hashTable: newTable(x.hashTableArena), orderedKeys: newTree(&x.indexMemory, x.btreeFreeList)}
-		x.keyspacesByID[ks] = sp
+		sp = &keyspaceIndex{id: ks, hashTable: newTable(ki.hashTableArena), orderedKeys: newTree(&ki.indexMemory, ki.btreeFreeList)}
+		ki.keyspacesByID[ks] = sp
 	}
 	return sp
 }
 
 // find returns the cell of a key, which may be a tombstone.
-func (x *keyIndex) find(ks KeyspaceID, key []byte) (uint32, *keyCell) {
-	if sp := x.keyspacesByID[ks]; sp != nil {
-		if ref := sp.hashTable.find(&x.indexMemory, x.keyHasher.name(key), key); ref != 0 {
-			return ref, x.cell(ref)
-		} else if ref = x.onMiss(sp, key); ref != 0 {
-			return ref, x.cell(ref)
+func (ki *keyIndex) find(ks KeyspaceID, key []byte) (uint32, *keyCell) {
+	if sp := ki.keyspacesByID[ks]; sp != nil {
+		if ref := sp.hashTable.find(&ki.indexMemory, ki.keyHasher.name(key), key); ref != 0 {
+			return ref, ki.cell(ref)
+		} else if ref = ki.onMiss(sp, key); ref != 0 {
+			return ref, ki.cell(ref)
 		}
 	}
 	return 0, nil
 }
 
 // retireVersion supersedes the cell's version.
-func (x *keyIndex) retireVersion(ref uint32, c *keyCell, to Revision, ownsRow bool) {
-	if x.scratch != nil {
+func (ki *keyIndex) retireVersion(ref uint32, c *keyCell, to Revision, ownsRow bool) {
+	if ki.scratch != nil {
 		return
 	}
 	if ownsRow && c.collection() {
-		x.noteCollectionDeleted(c.handle(), to)
+		ki.noteCollectionDeleted(c.handle(), to)
 	}
-	c.newestOldVersion = x.supersede(ref, c, to, ownsRow)
-	x.oldVersions.push(c.newestOldVersion)
-	x.historyDiskBytes += unpackSize(x.oldVersion(c.newestOldVersion).packedDiskSize)
+	c.newestOldVersion = ki.supersede(ref, c, to, ownsRow)
+	ki.oldVersions.push(c.newestOldVersion)
+	ki.historyDiskBytes += unpackSize(ki.oldVersion(c.newestOldVersion).packedDiskSize)
 }
 
 // makeTombstone turns the cell into a tombstone. The caller must have freed its value or saved it
 // elsewhere.
-func (x *keyIndex) makeTombstone(sp *keyspaceIndex, ref uint32, c *keyCell, rev Revision) {
+func (ki *keyIndex) makeTombstone(sp *keyspaceIndex, ref uint32, c *keyCell, rev Revision) {
 	c.flags = c.flags&^(cellCold|cellLease) | cellTombstone
 	c.valueOrHandle, c.valueLen, c.deadlineOrLeaseID, c.version = 0, 0, 0, 0
 	c.modRevMain, c.modRevSub = rev.Main, rev.Sub
-	if x.scratch == nil {
-		x.tombstones.push(tombstone{rev, ref})
+	if ki.scratch == nil {
+		ki.tombstones.push(tombstone{rev, ref})
 	}
 	sp.liveKeyCount--
 }
 
 // nextVersion makes the cell's next version. It is the first of a generation if the cell is new or
 // a tombstone.
-func (x *keyIndex) nextVersion(sp *keyspaceIndex, c *keyCell, rev Revision, a KeyAttrs) {
+func (ki *keyIndex) nextVersion(sp *keyspaceIndex, c *keyCell, rev Revision, a KeyAttrs) {
 	if c.modRevMain == 0 || !c.live() {
 		c.flags &^= cellTombstone
 		c.createRevMain, c.createRevSub, c.version = rev.Main, rev.Sub, 0
@@ -160,60 +160,60 @@ func (x *keyIndex) nextVersion(sp *keyspaceIndex, c *keyCell, rev Revision, a Ke
 }
 
 // removeCell removes a cell altogether.
-func (x *keyIndex) removeCell(sp *keyspaceIndex, ref uint32, c *keyCell) {
-	sp.hashTable.remove(x.keyHasher.name(x.key(c)), ref)
+func (ki *keyIndex) removeCell(sp *keyspaceIndex, ref uint32, c *keyCell) {
+	sp.hashTable.remove(ki.keyHasher.name(ki.key(c)), ref)
 	sp.orderedKeys.remove(ref)
-	x.freeCell(ref)
+	ki.freeCell(ref)
 }
 
 // keyspace returns the keyspace to which a database is bound at main.
-func (x *keyIndex) keyspace(db uint32, main uint64) KeyspaceID {
-	list := x.bindingsByDB[db]
+func (ki *keyIndex) keyspace(db uint32, main uint64) KeyspaceID {
+	list := ki.bindingsByDB[db]
 	for i := len(list) - 1; i >= 0; i-- {
 		if list[i].sinceRev.Main <= main {
 			return list[i].keyspace
 		}
 	}
-	if x.scratch != nil {
-		x.ensureSpace(originalKeyspace(db)) // lookups reach onMiss only if the keyspace exists
+	if ki.scratch != nil {
+		ki.ensureSpace(originalKeyspace(db)) // lookups reach onMiss only if the keyspace exists
 	}
 	return originalKeyspace(db)
 }
 
 // bind binds a database to a keyspace. If dropped is not 0, it drops that keyspace.
-func (x *keyIndex) bind(db uint32, ks, dropped KeyspaceID, rev Revision) {
-	if list := x.bindingsByDB[db]; len(list) > 0 {
-		x.oldBindings.push(oldKeyspaceBinding{rev, list[len(list)-1].sinceRev, db})
+func (ki *keyIndex) bind(db uint32, ks, dropped KeyspaceID, rev Revision) {
+	if list := ki.bindingsByDB[db]; len(list) > 0 {
+		ki.oldBindings.push(oldKeyspaceBinding{rev, list[len(list)-1].sinceRev, db})
 	}
-	x.bindingsByDB[db] = append(x.bindingsByDB[db], keyspaceBinding{rev, ks})
+	ki.bindingsByDB[db] = append(ki.bindingsByDB[db], keyspaceBinding{rev, ks})
 	if dropped != 0 {
-		x.markDropped(x.ensureSpace(dropped), rev)
+		ki.markDropped(ki.ensureSpace(dropped), rev)
 	}
 }
 
-func (x *keyIndex) markDropped(sp *keyspaceIndex, rev Revision) {
+func (ki *keyIndex) markDropped(sp *keyspaceIndex, rev Revision) {
 	sp.droppedAtRev = rev
-	sp.droppedBytes = x.estimateSpaceBytes(sp)
-	x.droppedKeyspaceBytes += sp.droppedBytes
-	x.droppedKeyCount += sp.liveKeyCount
-	x.droppedKeyspaces.push(droppedKeyspace{rev, sp.id})
-	x.keyspacesToOffload.push(sp.id)
+	sp.droppedBytes = ki.estimateSpaceBytes(sp)
+	ki.droppedKeyspaceBytes += sp.droppedBytes
+	ki.droppedKeyCount += sp.liveKeyCount
+	ki.droppedKeyspaces.push(droppedKeyspace{rev, sp.id})
+	ki.keyspacesToOffload.push(sp.id)
 }
 
 // unbind undoes the newest bind.
-func (x *keyIndex) unbind(db uint32, dropped KeyspaceID) {
-	list := x.bindingsByDB[db][:len(x.bindingsByDB[db])-1]
-	if x.bindingsByDB[db] = list; len(list) > 0 {
-		x.oldBindings.popBack()
+func (ki *keyIndex) unbind(db uint32, dropped KeyspaceID) {
+	list := ki.bindingsByDB[db][:len(ki.bindingsByDB[db])-1]
+	if ki.bindingsByDB[db] = list; len(list) > 0 {
+		ki.oldBindings.popBack()
 	} else {
-		delete(x.bindingsByDB, db)
+		delete(ki.bindingsByDB, db)
 	}
 	if dropped != 0 {
-		sp := x.keyspacesByID[dropped]
+		sp := ki.keyspacesByID[dropped]
 		sp.droppedAtRev = Revision{}
-		x.releaseDroppedBytes(sp, sp.droppedBytes)
-		x.droppedKeyCount -= sp.liveKeyCount
-		x.droppedKeyspaces.popBack()
-		x.keyspacesToOffload.popBack()
+		ki.releaseDroppedBytes(sp, sp.droppedBytes)
+		ki.droppedKeyCount -= sp.liveKeyCount
+		ki.droppedKeyspaces.popBack()
+		ki.keyspacesToOffload.popBack()
 	}
 }

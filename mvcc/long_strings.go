@@ -18,11 +18,11 @@ const (
 
 // allocValue returns a slot for a large value of n bytes. If that is long, the slot can grow in
 // place.
-func (h *indexMemory) allocValue(n int) slab.SlotRef {
+func (m *indexMemory) allocValue(n int) slab.SlotRef {
 	if n < LongString {
-		return h.valueArena.Alloc(largePrefix + n)
+		return m.valueArena.Alloc(largePrefix + n)
 	}
-	return h.valueArena.AllocGrowing(largePrefix+n, largePrefix+stringMax)
+	return m.valueArena.AllocGrowing(largePrefix+n, largePrefix+stringMax)
 }
 
 // MakeResidentLong is MakeResident for a long value. It releases the lock while it copies, so the

@@ -107,14 +107,14 @@ func (s *Store) MemoryUsed() MemoryStats {
 }
 
 // queueBytes returns the memory of the queues of garbage.
-func (x *keyIndex) queueBytes() int64 {
-	return x.oldVersions.bytes() + x.tombstones.bytes() + x.unreachableColls.bytes() + x.deletedColls.bytes() +
-		int64(cap(x.unneededRows))*int64(unsafe.Sizeof(Revision{}))
+func (ki *keyIndex) queueBytes() int64 {
+	return ki.oldVersions.bytes() + ki.tombstones.bytes() + ki.unreachableColls.bytes() + ki.deletedColls.bytes() +
+		int64(cap(ki.unneededRows))*int64(unsafe.Sizeof(Revision{}))
 }
 
 // directoryBytes returns the memory of the tables without their segments.
-func (x *keyIndex) directoryBytes() (n int64) {
-	for _, sp := range x.keyspacesByID {
+func (ki *keyIndex) directoryBytes() (n int64) {
+	for _, sp := range ki.keyspacesByID {
 		for _, d := range sp.hashTable.rootDirectories {
 			if d != nil {
 				n += int64(len(d.segments)) * int64(unsafe.Sizeof(hashSegment{}))

@@ -18,10 +18,10 @@ type revisionHashLog struct {
 	periodicHashes [milestonesRetained]RevisionHash // the multiples of milestoneEvery, each at its number modulo the ring's length
 }
 
-func (m *revisionHashLog) record(rev, chain uint64) {
-	m.newest = RevisionHash{rev, chain}
+func (l *revisionHashLog) record(rev, chain uint64) {
+	l.newest = RevisionHash{rev, chain}
 	if rev%milestoneEvery == 0 {
-		m.periodicHashes[rev/milestoneEvery%milestonesRetained] = m.newest
+		l.periodicHashes[rev/milestoneEvery%milestonesRetained] = l.newest
 	}
 }
 

@@ -83,129 +83,129 @@ func must(v modelVersion, ok bool) modelVersion {
 	return v
 }
 
-func (m *sim) checkItem(v View, it Item, key string, want modelVersion) {
-	m.t.Helper()
+func (si *sim) checkItem(v View, it Item, key string, want modelVersion) {
+	si.t.Helper()
 	value, err := v.Load(it)
 	if err != nil {
-		m.t.Fatalf("load %q at %v: %v", key, it.ModRev, err)
+		si.t.Fatalf("load %q at %v: %v", key, it.ModRev, err)
 	}
 	length := len(want.value)
 	if it.Type.HasElements() {
-		value, length = m.elements(v.Collection(it), it.Type), 0
+		value, length = si.elements(v.Collection(it), it.Type), 0
 	}
 	got := modelVersion{it.KeyAttrs, string(value), it.CreateRev, it.ModRev, want.row, it.Version, false}
 	if got != want || string(it.Key) != key || it.ValueLen != length {
-		m.t.Fatalf("revision %d, key %.20q: got %.20q %+.60v\nwant %+.60v", v.Revision(), key, it.Key, got, want)
+		si.t.Fatalf("revision %d, key %.20q: got %.20q %+.60v\nwant %+.60v", v.Revision(), key, it.Key, got, want)
 	}
 }
 
 // checkView compares everything that a view shows with a state of the model.
-func (m *sim) checkView(v View, want *modelState) {
-	m.t.Helper()
+func (si *sim) checkView(v View, want *modelState) {
+	si.t.Helper()
 	for db := range uint32(4) {
 		ks := v.Keyspace(db)
 		if ks != want.keyspace(db) {
-			m.t.Fatalf("revision %d: database %d has keyspace %d, want %d", v.Revision(), db, ks, want.keyspace(db))
+			si.t.Fatalf("revision %d: database %d has keyspace %d, want %d", v.Revision(), db, ks, want.keyspace(db))
 		}
 		keys := want.live(ks)
 		if got := v.Len(ks); got != len(keys) {
-			m.t.Fatalf("revision %d: database %d has %d keys, want %d", v.Revision(), db, got, len(keys))
+			si.t.Fatalf("revision %d: database %d has %d keys, want %d", v.Revision(), db, got, len(keys))
 		}
 		for _, key := range simKeys {
 			it, ok := v.Lookup(ks, []byte(key))
 			if w, live := want.get(ks, key); ok != live {
-				m.t.Fatalf("revision %d: key %q of %d is there: %v", v.Revision(), key, ks, ok)
+				si.t.Fatalf("revision %d: key %q of %d is there: %v", v.Revision(), key, ks, ok)
 			} else if ok {
-				m.checkItem(v, it, key, w)
+				si.checkItem(v, it, key, w)
 			}
 		}
-		from := simKeys[m.rnd.IntN(len(simKeys))]
+		from := simKeys[si.rnd.IntN(len(simKeys))]
 		var got []string
 		v.Ascend(ks, []byte(from), func(it Item) bool { got = append(got, string(it.Key)); return true })
 		start, _ := slices.BinarySearch(keys, from)
 		if !slices.Equal(got, keys[start:]) {
-			m.t.Fatalf("revision %d: ascend from %q gives %q, want %q", v.Revision(), from, got, keys[start:])
+			si.t.Fatalf("revision %d: ascend from %q gives %q, want %q", v.Revision(), from, got, keys[start:])
 		}
-		m.checkScan(v, ks, keys)
-		it, ok := v.Random(ks, m.rnd.Uint64())
+		si.checkScan(v, ks, keys)
+		it, ok := v.Random(ks, si.rnd.Uint64())
 		if _, found := slices.BinarySearch(keys, string(it.Key)); ok != (len(keys) > 0) || ok && !found {
-			m.t.Fatalf("revision %d: random key %q, %v of %q", v.Revision(), it.Key, ok, keys)
+			si.t.Fatalf("revision %d: random key %q, %v of %q", v.Revision(), it.Key, ok, keys)
 		}
 	}
 }
 
-func (m *sim) checkScan(v View, ks KeyspaceID, keys []string) {
-	m.t.Helper()
+func (si *sim) checkScan(v View, ks KeyspaceID, keys []string) {
+	si.t.Helper()
 	var got []string
 	for cursor, first := uint64(0), true; first || cursor != 0; first = false {
-		cursor = v.Scan(ks, cursor, 1+m.rnd.IntN(5), func(it Item) { got = append(got, string(it.Key)) })
+		cursor = v.Scan(ks, cursor, 1+si.rnd.IntN(5), func(it Item) { got = append(got, string(it.Key)) })
 	}
 	slices.Sort(got)
 	if !slices.Equal(got, keys) {
-		m.t.Fatalf("revision %d: scan gives %q, want %q", v.Revision(), got, keys)
+		si.t.Fatalf("revision %d: scan gives %q, want %q", v.Revision(), got, keys)
 	}
 }
 
 // checkAllRevisions compares every revision that can be read, and the histories.
-func (m *sim) checkAllRevisions() {
-	m.t.Helper()
-	m.s.RLock()
-	defer m.s.RUnlock()
-	compacted, current := m.s.Compacted(), m.s.Revision()
-	if want := uint64(len(m.states) - 1); current != want {
-		m.t.Fatalf("revision %d, want %d", current, want)
+func (si *sim) checkAllRevisions() {
+	si.t.Helper()
+	si.s.RLock()
+	defer si.s.RUnlock()
+	compacted, current := si.s.Compacted(), si.s.Revision()
+	if want := uint64(len(si.states) - 1); current != want {
+		si.t.Fatalf("revision %d, want %d", current, want)
 	}
 	for _, far := range []uint64{compacted - 1, current + 1} {
-		if _, err := m.s.At(far); err == nil && far != compacted-1 || err == nil && compacted > 0 {
-			m.t.Fatalf("revision %d of %d..%d can be read", far, compacted, current)
+		if _, err := si.s.At(far); err == nil && far != compacted-1 || err == nil && compacted > 0 {
+			si.t.Fatalf("revision %d of %d..%d can be read", far, compacted, current)
 		}
 	}
 	for main := compacted; main <= current; main++ {
-		v, err := m.s.At(main)
+		v, err := si.s.At(main)
 		if err != nil {
-			m.t.Fatalf("at %d: %v", main, err)
+			si.t.Fatalf("at %d: %v", main, err)
 		}
-		m.checkView(v, m.states[main])
-		sum := contentHash(m.t, m.s, main, 1+m.rnd.IntN(20))
-		if was, ok := m.hashes[main]; ok && was != sum {
-			m.t.Fatalf("revision %d has content hash %x, had %x", main, sum, was)
+		si.checkView(v, si.states[main])
+		sum := contentHash(si.t, si.s, main, 1+si.rnd.IntN(20))
+		if was, ok := si.hashes[main]; ok && was != sum {
+			si.t.Fatalf("revision %d has content hash %x, had %x", main, sum, was)
 		}
-		m.hashes[main] = sum
-		if parts := partHashes(m.t, m.s, main, uint8(m.rnd.IntN(4)), 1+m.rnd.IntN(20)); parts != sum {
-			m.t.Fatalf("revision %d has content hash %x, and parts of %x", main, sum, parts)
+		si.hashes[main] = sum
+		if parts := partHashes(si.t, si.s, main, uint8(si.rnd.IntN(4)), 1+si.rnd.IntN(20)); parts != sum {
+			si.t.Fatalf("revision %d has content hash %x, and parts of %x", main, sum, parts)
 		}
 	}
-	m.checkHistories(compacted, current)
+	si.checkHistories(compacted, current)
 }
 
-func (m *sim) checkHistories(compacted, current uint64) {
+func (si *sim) checkHistories(compacted, current uint64) {
 	for _, key := range simKeys {
-		ks := m.now.keyspace(uint32(m.rnd.IntN(3)))
-		from, to := compacted+1+m.rnd.Uint64N(10), current-m.rnd.Uint64N(min(current, 10)+1)
+		ks := si.now.keyspace(uint32(si.rnd.IntN(3)))
+		from, to := compacted+1+si.rnd.Uint64N(10), current-si.rnd.Uint64N(min(current, 10)+1)
 		var want []modelVersion
-		for _, v := range m.now.keys[ks][key] {
+		for _, v := range si.now.keys[ks][key] {
 			if row := v.row; v.dead && v.mod.Main >= from && v.mod.Main <= to || !v.dead && row.Main >= from && row.Main <= to {
 				want = append(want, v)
 			}
 		}
-		newest := m.rnd.IntN(2) == 0
+		newest := si.rnd.IntN(2) == 0
 		if newest {
 			slices.Reverse(want)
 		}
 		i := 0
-		m.s.View().History(ks, []byte(key), from, to, newest, func(v KeyVersion) bool {
+		si.s.View().History(ks, []byte(key), from, to, newest, func(v KeyVersion) bool {
 			if i == len(want) || v.IsTombstone != want[i].dead || v.IsTombstone && v.ModRev != want[i].mod ||
 				!v.IsTombstone && v.ModRev != want[i].row {
-				m.t.Fatalf("history of %q, %d..%d: version %d is %v %v", key, from, to, i, v.ModRev, v.IsTombstone)
+				si.t.Fatalf("history of %q, %d..%d: version %d is %v %v", key, from, to, i, v.ModRev, v.IsTombstone)
 			}
 			if !v.IsTombstone && !v.Type.HasElements() {
-				m.checkItem(m.s.View(), v.Item, key, want[i])
+				si.checkItem(si.s.View(), v.Item, key, want[i])
 			}
 			i++
 			return true
 		})
 		if i != len(want) {
-			m.t.Fatalf("history of %q, %d..%d has %d versions, want %d", key, from, to, i, len(want))
+			si.t.Fatalf("history of %q, %d..%d has %d versions, want %d", key, from, to, i, len(want))
 		}
 	}
 }
@@ -228,9 +228,9 @@ func contentHash(t *testing.T, s *Store, main uint64, step int) uint64 {
 }
 
 // checkRows compares the rows on disk with the rows that the index knows.
-func (m *sim) checkRows() {
-	m.t.Helper()
-	s, want := m.s, map[string]bool{}
+func (si *sim) checkRows() {
+	si.t.Helper()
+	s, want := si.s, map[string]bool{}
 	row := func(kind byte, rev Revision) { want[string(appendRowKey(nil, kind, rev))] = true }
 	// rows that may exist: the row of an absence is freed before its old version, and startup frees
 	// the value of a dropped key early
@@ -296,14 +296,14 @@ func (m *sim) checkRows() {
 		}
 		delete(want, k)
 	}
-	for _, rev := range diskRecords(m.t, s) {
+	for _, rev := range diskRecords(si.t, s) {
 		if c, i := s.chunks.find(rev); c == nil || c.freedRecordBits>>i&1 == 0 {
 			found('r', rev)
 		}
 	}
 	values := map[Revision]bool{}
-	scanRows(m.t, s, 'v', func(rev Revision, _ []byte) { values[rev] = true; found('v', rev) })
-	for _, of := range patchedRows(m.t, s) {
+	scanRows(si.t, s, 'v', func(rev Revision, _ []byte) { values[rev] = true; found('v', rev) })
+	for _, of := range patchedRows(si.t, s) {
 		if !values[of] {
 			stray = append(stray, fmt.Sprintf("patches of %v", of))
 		}
@@ -314,6 +314,6 @@ func (m *sim) checkRows() {
 	}
 	slices.SortFunc(stray, cmp.Compare[string])
 	if len(stray) > 0 {
-		m.t.Fatalf("rows on disk differ from the index at compacted %d: %v", s.compactedRev, stray)
+		si.t.Fatalf("rows on disk differ from the index at compacted %d: %v", s.compactedRev, stray)
 	}
 }

@@ -25,14 +25,14 @@ const (
 	namesMax   = 4096
 )
 
-func (n *bulkLoadKeys) add(sp *keyspaceIndex, hash uint64, ref uint32) {
-	if n.lastUsed == nil || n.lastUsed.index != sp {
-		if n.lastUsed = n.byKeyspace[sp.id]; n.lastUsed == nil {
-			n.lastUsed = &bulkLoadKeyspace{index: sp}
-			n.byKeyspace[sp.id] = n.lastUsed
+func (k *bulkLoadKeys) add(sp *keyspaceIndex, hash uint64, ref uint32) {
+	if k.lastUsed == nil || k.lastUsed.index != sp {
+		if k.lastUsed = k.byKeyspace[sp.id]; k.lastUsed == nil {
+			k.lastUsed = &bulkLoadKeyspace{index: sp}
+			k.byKeyspace[sp.id] = k.lastUsed
 		}
 	}
-	blocks := &n.lastUsed.entriesByRootSlot[hash>>tagBits]
+	blocks := &k.lastUsed.entriesByRootSlot[hash>>tagBits]
 	last := len(*blocks) - 1
 	if last < 0 || len((*blocks)[last]) == cap((*blocks)[last]) {
 		size := namesFirst
@@ -46,17 +46,17 @@ func (n *bulkLoadKeys) add(sp *keyspaceIndex, hash uint64, ref uint32) {
 }
 
 // newCellFor is ensureCell for a key that is assumed to be new. buildTables detects if it was not.
-func (x *keyIndex) newCellFor(r *diskRecord) (sp *keyspaceIndex, ref uint32, c *keyCell, made bool) {
-	sp = x.ensureSpace(r.keyspace)
-	ref, c = x.newCell(r.keyspace, r.key)
-	x.bulkLoadKeys.add(sp, x.keyHasher.name(r.key), ref)
+func (ki *keyIndex) newCellFor(r *diskRecord) (sp *keyspaceIndex, ref uint32, c *keyCell, made bool) {
+	sp = ki.ensureSpace(r.keyspace)
+	ref, c = ki.newCell(r.keyspace, r.key)
+	ki.bulkLoadKeys.add(sp, ki.keyHasher.name(r.key), ref)
 	return sp, ref, c, true
 }
 
 // buildTables fills the tables of all keyspaces.
-func (x *keyIndex) buildTables() {
+func (ki *keyIndex) buildTables() {
 	var all []uint64
-	for _, n := range x.bulkLoadKeys.byKeyspace {
+	for _, n := range ki.bulkLoadKeys.byKeyspace {
 		for root, blocks := range n.entriesByRootSlot {
 			all = all[:0]
 			for _, b := range blocks {
@@ -64,17 +64,17 @@ func (x *keyIndex) buildTables() {
 			}
 			n.entriesByRootSlot[root] = nil
 			slices.Sort(all)
-			x.bulkLoadKeys.hasDuplicate = x.bulkLoadKeys.hasDuplicate || x.hasDuplicateKey(all)
+			ki.bulkLoadKeys.hasDuplicate = ki.bulkLoadKeys.hasDuplicate || ki.hasDuplicateKey(all)
 			n.index.hashTable.build(root, all)
 		}
 	}
 }
 
 // hasDuplicateKey reports whether two handles of a sorted list have the same key.
-func (x *keyIndex) hasDuplicateKey(list []uint64) bool {
+func (ki *keyIndex) hasDuplicateKey(list []uint64) bool {
 	for i := 1; i < len(list); i++ {
 		for j := i - 1; j >= 0 && list[j]>>32 == list[i]>>32; j-- {
-			if string(x.key(x.cell(uint32(list[i])))) == string(x.key(x.cell(uint32(list[j])))) {
+			if string(ki.key(ki.cell(uint32(list[i])))) == string(ki.key(ki.cell(uint32(list[j])))) {
 				return true
 			}
 		}

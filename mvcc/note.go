@@ -18,10 +18,10 @@ func (tx *Tx) Note(name string, text []byte) {
 
 // readNote reports whether a change in the staging database is a note, and if so converts it to
 // one.
-func (l *FeedChange) readNote() bool {
-	name, ok := bytes.CutPrefix(l.Key, []byte(notePrefix))
-	if ok && l.Kind == ChangePut {
-		l.IsNote, l.Key, l.Database = true, name, 0
+func (c *FeedChange) readNote() bool {
+	name, ok := bytes.CutPrefix(c.Key, []byte(notePrefix))
+	if ok && c.Kind == ChangePut {
+		c.IsNote, c.Key, c.Database = true, name, 0
 	}
-	return l.IsNote
+	return c.IsNote
 }

@@ -54,29 +54,29 @@ type sharedRowOldVersion struct {
 	valueRowRevSub  uint32
 }
 
-func (p *oldVersion) from() Revision { return Revision{p.fromRevMain, p.fromRevSub} }
+func (v *oldVersion) from() Revision { return Revision{v.fromRevMain, v.fromRevSub} }
 
-func (h *indexMemory) oldVersion(ref uint32) *oldVersion {
-	return (*oldVersion)(h.oldVersionArena.Pointer(slab.SlotRef(ref)))
+func (m *indexMemory) oldVersion(ref uint32) *oldVersion {
+	return (*oldVersion)(m.oldVersionArena.Pointer(slab.SlotRef(ref)))
 }
 
 // row returns the revision of the v row that is freed with this version. It requires oldOwnsRow.
-func (p *oldVersion) row() Revision {
-	if p.flags&oldFarRow == 0 {
-		return p.from()
+func (v *oldVersion) row() Revision {
+	if v.flags&oldFarRow == 0 {
+		return v.from()
 	}
-	far := (*sharedRowOldVersion)(unsafe.Pointer(p))
+	far := (*sharedRowOldVersion)(unsafe.Pointer(v))
 	return Revision{far.valueRowRevMain, far.valueRowRevSub}
 }
 
 // handle returns the collection of this version. It requires oldIsCollection.
-func (p *oldVersion) handle() uint32 {
-	return uint32((*sharedRowOldVersion)(unsafe.Pointer(p)).valueRowRevMain)
+func (v *oldVersion) handle() uint32 {
+	return uint32((*sharedRowOldVersion)(unsafe.Pointer(v)).valueRowRevMain)
 }
 
 // supersede turns the cell's version into an old version that ends at to. ownsRow means that no
 // later version has the same value.
-func (h *indexMemory) supersede(ref uint32, c *keyCell, to Revision, ownsRow bool) uint32 {
+func (m *indexMemory) supersede(ref uint32, c *keyCell, to Revision, ownsRow bool) uint32 {
 	var flags uint8
 	row := c.mod()
 	size := unsafe.Sizeof(oldVersion{})
@@ -91,47 +91,47 @@ func (h *indexMemory) supersede(ref uint32, c *keyCell, to Revision, ownsRow boo
 		size = unsafe.Sizeof(sharedRowOldVersion{})
 	} else if ownsRow && c.large() {
 		flags |= oldOwnsRow
-		if row = h.valueRow(c); row != c.mod() {
+		if row = m.valueRow(c); row != c.mod() {
 			flags |= oldFarRow
 			size = unsafe.Sizeof(sharedRowOldVersion{})
 		}
-		if h.patches(c) != 0 {
+		if m.patches(c) != 0 {
 			flags |= oldPatched
 		}
 	}
-	made := uint32(h.oldVersionArena.Alloc(int(size)))
-	p := h.oldVersion(made)
+	made := uint32(m.oldVersionArena.Alloc(int(size)))
+	p := m.oldVersion(made)
 	*p = oldVersion{}
-	p.ownerKeyCell, p.olderVersion, p.flags, p.packedDiskSize = ref, c.newestOldVersion, flags, packSize(h.diskBytes(c))
+	p.ownerKeyCell, p.olderVersion, p.flags, p.packedDiskSize = ref, c.newestOldVersion, flags, packSize(m.diskBytes(c))
 	p.fromRevMain, p.fromRevSub, p.toRevMain, p.toRevSub = c.modRevMain, c.modRevSub, to.Main, to.Sub
 	if flags&(oldFarRow|oldIsCollection) != 0 {
 		far := (*sharedRowOldVersion)(unsafe.Pointer(p))
 		far.valueRowRevMain, far.valueRowRevSub = row.Main, row.Sub
 	}
 	if c.newestOldVersion != 0 {
-		h.setJump(p, h.oldVersion(c.newestOldVersion))
+		m.setJump(p, m.oldVersion(c.newestOldVersion))
 	}
 	return made
 }
 
 // setJump sets the jump pointer of p, whose next older version is next. A jump to freed versions
 // counts as the end of the list.
-func (h *indexMemory) setJump(p, next *oldVersion) {
+func (m *indexMemory) setJump(p, next *oldVersion) {
 	p.skipLink, p.skipToRevMain = p.olderVersion, next.toRevMain
-	if next.skipLink == 0 || next.skipToRevMain <= h.compactedRev {
+	if next.skipLink == 0 || next.skipToRevMain <= m.compactedRev {
 		return
 	}
-	if over := h.oldVersion(next.skipLink); over.skipRank == next.skipRank {
+	if over := m.oldVersion(next.skipLink); over.skipRank == next.skipRank {
 		p.skipRank, p.skipLink, p.skipToRevMain = next.skipRank+1, over.skipLink, over.skipToRevMain
 	}
 }
 
 // oldVersionAt returns the old version that a view at main sees of a cell whose current version is
 // above the view, or 0 if there is none.
-func (h *indexMemory) oldVersionAt(c *keyCell, main uint64) uint32 {
+func (m *indexMemory) oldVersionAt(c *keyCell, main uint64) uint32 {
 	ref := c.newestOldVersion
 	for ref != 0 {
-		p := h.oldVersion(ref)
+		p := m.oldVersion(ref)
 		switch {
 		case p.fromRevMain <= main:
 			return ref
@@ -146,9 +146,9 @@ func (h *indexMemory) oldVersionAt(c *keyCell, main uint64) uint32 {
 
 // diskBytes estimates what the cell's version takes on disk. A large value counts for the version
 // that wrote it.
-func (h *indexMemory) diskBytes(c *keyCell) int {
+func (m *indexMemory) diskBytes(c *keyCell) int {
 	n := int(c.keyLen) + recordOverhead
-	if h.valueRow(c) == c.mod() {
+	if m.valueRow(c) == c.mod() {
 		n += int(c.valueLen)
 	}
 	return n

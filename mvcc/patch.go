@@ -136,13 +136,13 @@ const growthDivisor = 8
 
 // lengthen gives the cell a slot for a value that grows to that length. The caller fills it, and
 // frees the old slot.
-func (h *indexMemory) lengthen(c *keyCell, had, length int) []byte {
-	row, capacity := h.valueRow(c), length
+func (m *indexMemory) lengthen(c *keyCell, had, length int) []byte {
+	row, capacity := m.valueRow(c), length
 	if length > had {
 		capacity += length / growthDivisor
 	}
-	slot := h.allocValue(capacity)
-	b := h.valueArena.Bytes(slot, largePrefix+length)
+	slot := m.allocValue(capacity)
+	b := m.valueArena.Bytes(slot, largePrefix+length)
 	putRevision(b, row)
 	c.valueOrHandle = uint64(slot)
 	c.flags &^= cellCold
@@ -222,15 +222,15 @@ func (tx *Tx) rollBackPatch(u *undoEntry) {
 }
 
 // patches returns the cost of the patches of the cell's value; 0 if the value equals its row.
-func (h *indexMemory) patches(c *keyCell) uint32 {
+func (m *indexMemory) patches(c *keyCell) uint32 {
 	if !c.large() {
 		return 0
 	}
-	return getUint32(h.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), largePrefix)[patchesAt:])
+	return getUint32(m.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), largePrefix)[patchesAt:])
 }
 
-func (h *indexMemory) setPatches(c *keyCell, n uint32) {
-	putUint32(h.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), largePrefix)[patchesAt:], n)
+func (m *indexMemory) setPatches(c *keyCell, n uint32) {
+	putUint32(m.valueArena.Bytes(slab.SlotRef(c.valueOrHandle), largePrefix)[patchesAt:], n)
 }
 
 const patchKeyLen = 1 + 2*(rowKeyLen-1)

@@ -140,11 +140,11 @@ type collectionPin struct {
 	diskSnapshot     *pebble.Snapshot // preserves cold values, whose records compaction may free meanwhile; nil if there are none
 }
 
-func (h *collectionPin) end() error {
-	if h.diskSnapshot == nil {
+func (p *collectionPin) end() error {
+	if p.diskSnapshot == nil {
 		return nil
 	}
-	return h.diskSnapshot.Close()
+	return p.diskSnapshot.Close()
 }
 
 // Release unpins the collection. It needs no lock, but the store must be open.

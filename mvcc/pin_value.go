@@ -59,56 +59,56 @@ func (v View) PinValue(it Item) *PinnedValue {
 func PinLoaded(value []byte) *PinnedValue { return &PinnedValue{value: value} }
 
 // Len returns the length in bytes.
-func (h *PinnedValue) Len() int { return len(h.value) }
+func (v *PinnedValue) Len() int { return len(v.value) }
 
 // Read fills dst with the bytes from an offset on. There must be that many.
-func (h *PinnedValue) Read(dst []byte, at int) {
+func (v *PinnedValue) Read(dst []byte, at int) {
 	for len(dst) > 0 {
-		h.mu.Lock()
-		page, changed := h.originalPages[at/pinnedPageBytes]
+		v.mu.Lock()
+		page, changed := v.originalPages[at/pinnedPageBytes]
 		if !changed {
-			page = h.page(at / pinnedPageBytes)
+			page = v.page(at / pinnedPageBytes)
 		}
 		n := copy(dst, page[at%pinnedPageBytes:])
-		h.mu.Unlock()
+		v.mu.Unlock()
 		dst, at = dst[n:], at+n
 	}
 }
 
 // Sparse returns a copy whose pages of zeros take no memory.
-func (h *PinnedValue) Sparse() []byte {
-	whole, _ := h.sparse()
+func (v *PinnedValue) Sparse() []byte {
+	whole, _ := v.sparse()
 	return whole
 }
 
 // sparse is Sparse, and returns the bytes of those pages too.
-func (h *PinnedValue) sparse() (whole []byte, gaps int) {
-	whole, gaps = slab.Zeros(h.Len()), h.Len()
+func (v *PinnedValue) sparse() (whole []byte, gaps int) {
+	whole, gaps = slab.Zeros(v.Len()), v.Len()
 	var buf [sparsePage]byte
 	for at := 0; at < len(whole); at += sparsePage {
 		page := buf[:min(sparsePage, len(whole)-at)]
-		if h.Read(page, at); !isZero(page) {
+		if v.Read(page, at); !isZero(page) {
 			gaps -= copy(whole[at:], page)
 		}
 	}
 	return whole, gaps
 }
 
-func (h *PinnedValue) page(number int) []byte {
-	return h.value[number*pinnedPageBytes : min((number+1)*pinnedPageBytes, len(h.value))]
+func (v *PinnedValue) page(number int) []byte {
+	return v.value[number*pinnedPageBytes : min((number+1)*pinnedPageBytes, len(v.value))]
 }
 
 // Release unpins the value.
-func (h *PinnedValue) Release() {
-	all := h.registry
+func (v *PinnedValue) Release() {
+	all := v.registry
 	if all == nil {
 		return
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	all.readersBySlot[h.slot] = slices.DeleteFunc(all.readersBySlot[h.slot], func(r *PinnedValue) bool { return r == h })
-	if len(all.readersBySlot[h.slot]) == 0 {
-		delete(all.readersBySlot, h.slot)
+	all.readersBySlot[v.slot] = slices.DeleteFunc(all.readersBySlot[v.slot], func(r *PinnedValue) bool { return r == v })
+	if len(all.readersBySlot[v.slot]) == 0 {
+		delete(all.readersBySlot, v.slot)
 		all.needsSweep.Store(true)
 	}
 }

@@ -149,12 +149,12 @@ func (p *Prefetcher) find(s *Store, n int) {
 
 // prefetchOwners brings the cells of the oldest superseded versions into the CPU's caches, since
 // freeOldVersion reads them. It returns the number of versions covered.
-func (x *keyIndex) prefetchOwners() int {
+func (ki *keyIndex) prefetchOwners() int {
 	var cells [PrefetchMax]*keyCell
-	n, sink := min(x.oldVersions.len, len(cells)), uint32(0)
+	n, sink := min(ki.oldVersions.len, len(cells)), uint32(0)
 	for i := range n {
-		if p := x.oldVersion(x.oldVersions.at(i)); p.flags&oldIsElement == 0 {
-			cells[i] = x.cell(p.ownerKeyCell)
+		if p := ki.oldVersion(ki.oldVersions.at(i)); p.flags&oldIsElement == 0 {
+			cells[i] = ki.cell(p.ownerKeyCell)
 		}
 	}
 	for _, c := range cells[:n] {

@@ -96,7 +96,7 @@ func rowRevision(key []byte) (Revision, error) {
 }
 
 // appendPut appends the record of the cell's version, without a large value.
-func (h *indexMemory) appendPut(dst []byte, c *keyCell) []byte {
+func (m *indexMemory) appendPut(dst []byte, c *keyCell) []byte {
 	var flags byte
 	mod, create := c.mod(), c.create()
 	if create == mod {
@@ -111,16 +111,16 @@ func (h *indexMemory) appendPut(dst []byte, c *keyCell) []byte {
 	var row Revision
 	if c.large() {
 		flags |= flagRow
-		if row = h.valueRow(c); row != mod {
+		if row = m.valueRow(c); row != mod {
 			flags ^= flagRow | flagFarRow
 		}
-		if h.patches(c) != 0 {
+		if m.patches(c) != 0 {
 			flags |= flagPatched
 		}
 	}
 	dst = append(dst, recordFormat, kindPut, flags)
 	dst = binary.AppendUvarint(dst, uint64(c.keyspaceID))
-	dst = appendBytes(dst, h.key(c))
+	dst = appendBytes(dst, m.key(c))
 	dst = append(dst, c.keyType, c.encodingHint)
 	dst = binary.AppendUvarint(dst, c.version)
 	if flags&flagCreated == 0 {
@@ -132,18 +132,18 @@ func (h *indexMemory) appendPut(dst []byte, c *keyCell) []byte {
 		dst = binary.AppendVarint(dst, int64(c.deadlineOrLeaseID))
 	}
 	if c.collection() {
-		return appendCollection(dst, h.collection(c.handle()).id(), mod)
+		return appendCollection(dst, m.collection(c.handle()).id(), mod)
 	}
 	dst = binary.AppendUvarint(dst, uint64(c.valueLen))
 	switch {
 	case flags&flagPatched != 0:
-		return binary.AppendUvarint(appendBefore(dst, mod, row), uint64(h.patches(c)))
+		return binary.AppendUvarint(appendBefore(dst, mod, row), uint64(m.patches(c)))
 	case flags&flagFarRow != 0:
 		return appendBefore(dst, mod, row)
 	case flags&flagRow != 0:
 		return dst
 	}
-	return append(dst, h.value(c)...)
+	return append(dst, m.value(c)...)
 }
 
 func appendTombstone(dst []byte, ks uint32, key []byte, moved bool) []byte {

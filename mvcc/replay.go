@@ -87,24 +87,24 @@ func (s *Store) recordRows() (*recordRowIterator, error) {
 }
 
 // pick finds the next row, and reports whether there is one.
-func (w *recordRowIterator) pick() bool {
-	w.current = nil
-	for _, it := range w.iterators {
-		if it.Valid() && (w.current == nil || bytes.Compare(it.Key()[1:], w.current.Key()[1:]) < 0) {
-			w.current = it
+func (i *recordRowIterator) pick() bool {
+	i.current = nil
+	for _, it := range i.iterators {
+		if it.Valid() && (i.current == nil || bytes.Compare(it.Key()[1:], i.current.Key()[1:]) < 0) {
+			i.current = it
 		}
 	}
-	return w.current != nil
+	return i.current != nil
 }
 
-func (w *recordRowIterator) next() bool {
-	w.current.Next()
-	return w.pick()
+func (i *recordRowIterator) next() bool {
+	i.current.Next()
+	return i.pick()
 }
 
 // close returns an error if not all rows could be read.
-func (w *recordRowIterator) close() (err error) {
-	for _, it := range w.iterators {
+func (i *recordRowIterator) close() (err error) {
+	for _, it := range i.iterators {
 		err = errors.Join(err, it.Error(), it.Close())
 	}
 	return err
@@ -201,28 +201,28 @@ func (s *Store) replayBlock(b *recordBlock, p *recordReplayer) error {
 
 // ensureCell returns the cell of a record's key. It makes one if necessary, but does not put it in
 // the tree.
-func (x *keyIndex) ensureCell(r *diskRecord) (sp *keyspaceIndex, ref uint32, c *keyCell, made bool) {
-	if x.bulkLoadKeys != nil {
-		return x.newCellFor(r)
+func (ki *keyIndex) ensureCell(r *diskRecord) (sp *keyspaceIndex, ref uint32, c *keyCell, made bool) {
+	if ki.bulkLoadKeys != nil {
+		return ki.newCellFor(r)
 	}
-	sp = x.ensureSpace(r.keyspace)
-	hash := x.keyHasher.name(r.key)
-	if ref = sp.hashTable.find(&x.indexMemory, hash, r.key); ref != 0 {
-		return sp, ref, x.cell(ref), false
+	sp = ki.ensureSpace(r.keyspace)
+	hash := ki.keyHasher.name(r.key)
+	if ref = sp.hashTable.find(&ki.indexMemory, hash, r.key); ref != 0 {
+		return sp, ref, ki.cell(ref), false
 	}
-	ref, c = x.newCell(r.keyspace, r.key)
+	ref, c = ki.newCell(r.keyspace, r.key)
 	sp.hashTable.insert(hash, ref)
 	return sp, ref, c, true
 }
 
-func (x *keyIndex) replayPut(seen *collectionsByID, r *diskRecord, rev Revision, hot bool) {
+func (ki *keyIndex) replayPut(seen *collectionsByID, r *diskRecord, rev Revision, hot bool) {
 	var handle uint32
 	if !r.collectionID.IsZero() {
 		var k *collectionHeader
-		handle, k = x.ensureCollection(seen, r.attr.Type, r.collectionID)
+		handle, k = ki.ensureCollection(seen, r.attr.Type, r.collectionID)
 		k.flags |= collBound
 	}
-	sp, ref, c, made := x.ensureCell(r)
+	sp, ref, c, made := ki.ensureCell(r)
 	if handle != 0 {
 		seen.ownerCells[seen.lastSlotIndex] = ref
 	}
@@ -230,10 +230,10 @@ func (x *keyIndex) replayPut(seen *collectionsByID, r *diskRecord, rev Revision,
 		sp.liveKeyCount++
 	}
 	if !made {
-		same := r.flags&flagFarRow != 0 && c.large() && x.valueRow(c) == r.valueRowRev || handle != 0 && c.collection() &&
+		same := r.flags&flagFarRow != 0 && c.large() && ki.valueRow(c) == r.valueRowRev || handle != 0 && c.collection() &&
 			c.handle() == handle
-		x.retireVersion(ref, c, rev, !same)
-		x.freeValue(c)
+		ki.retireVersion(ref, c, rev, !same)
+		ki.freeValue(c)
 	}
 	c.flags &^= cellTombstone
 	c.modRevMain, c.modRevSub = rev.Main, rev.Sub
@@ -244,17 +244,17 @@ func (x *keyIndex) replayPut(seen *collectionsByID, r *diskRecord, rev Revision,
 		c.valueOrHandle, c.valueLen = uint64(handle), 0
 		c.flags &^= cellCold
 	} else if r.valueLen <= tinyMax || hot && r.valueLen <= inlineMax {
-		x.setValue(c, r.inlineValue, rev)
+		ki.setValue(c, r.inlineValue, rev)
 	} else {
-		x.setCold(c, r.valueLen, r.valueRowRev)
+		ki.setCold(c, r.valueLen, r.valueRowRev)
 		if r.patchCost != 0 {
-			x.setPatches(c, r.patchCost)
+			ki.setPatches(c, r.patchCost)
 		}
 	}
 }
 
-func (x *keyIndex) replayTombstone(r *diskRecord, rev Revision) {
-	sp, ref, c, made := x.ensureCell(r)
+func (ki *keyIndex) replayTombstone(r *diskRecord, rev Revision) {
+	sp, ref, c, made := ki.ensureCell(r)
 	if made {
 		sp.liveKeyCount++ // makeTombstone subtracts it again
 	} else {
@@ -262,10 +262,10 @@ func (x *keyIndex) replayTombstone(r *diskRecord, rev Revision) {
 			sp.liveKeyCount++ // the versions between the two tombstones are compacted
 		}
 		if r.flags&flagMoved != 0 && c.collection() {
-			x.collection(c.handle()).flags &^= collBound // unless the key that it was moved to names it
+			ki.collection(c.handle()).flags &^= collBound // unless the key that it was moved to names it
 		}
-		x.retireVersion(ref, c, rev, r.flags&flagMoved == 0)
-		x.freeValue(c)
+		ki.retireVersion(ref, c, rev, r.flags&flagMoved == 0)
+		ki.freeValue(c)
 	}
-	x.makeTombstone(sp, ref, c, rev)
+	ki.makeTombstone(sp, ref, c, rev)
 }

@@ -123,114 +123,114 @@ func (s *Store) NewScratchStore(o ScratchOptions) *ScratchStore {
 }
 
 // Detach releases the values of the real store. Only the Outcome may be used afterwards.
-func (f *ScratchStore) Detach() {
-	for _, c := range f.pinnedCollections {
+func (ss *ScratchStore) Detach() {
+	for _, c := range ss.pinnedCollections {
 		c.Release()
 	}
-	for _, s := range f.borrowedStrings {
+	for _, s := range ss.borrowedStrings {
 		s.Release()
 	}
-	f.pinnedCollections, f.pinnedColdCollections = nil, nil
+	ss.pinnedCollections, ss.pinnedColdCollections = nil, nil
 }
 
 // Close frees the scratch store's memory.
-func (f *ScratchStore) Close() { f.Store.release() }
+func (ss *ScratchStore) Close() { ss.Store.release() }
 
 // Bytes returns the memory of the scratch store's keys and values.
-func (f *ScratchStore) Bytes() int64 { return f.Store.DataMemory().UsedBytes }
+func (ss *ScratchStore) Bytes() int64 { return ss.Store.DataMemory().UsedBytes }
 
 // Source returns the database whose keys a keyspace of the scratch store shows. It returns false
 // for a keyspace that the request created by a flush.
-func (f *ScratchStore) Source(ks KeyspaceID) (db uint32, ok bool) {
+func (ss *ScratchStore) Source(ks KeyspaceID) (db uint32, ok bool) {
 	return uint32(ks - 1), ks < firstFlushSpace
 }
 
-func (f *ScratchStore) isLocked(db uint32) bool {
-	return f.o.HasLockedDB && (f.o.LockedDB == db || f.o.LockedDB == AllDatabases)
+func (ss *ScratchStore) isLocked(db uint32) bool {
+	return ss.o.HasLockedDB && (ss.o.LockedDB == db || ss.o.LockedDB == AllDatabases)
 }
 
 // RequireLock panics with NeedsLockError unless a database is locked.
-func (f *ScratchStore) RequireLock(db uint32) {
-	if !f.isLocked(db) {
+func (ss *ScratchStore) RequireLock(db uint32) {
+	if !ss.isLocked(db) {
 		panic(NeedsLockError{db})
 	}
 }
 
 // onMiss is called for a key without a cell. It returns the cell that a scratch store imports for
 // it, or 0.
-func (x *keyIndex) onMiss(sp *keyspaceIndex, key []byte) uint32 {
-	if x.scratch == nil {
+func (ki *keyIndex) onMiss(sp *keyspaceIndex, key []byte) uint32 {
+	if ki.scratch == nil {
 		return 0
 	}
-	return x.scratch.importKey(sp, key)
+	return ki.scratch.importKey(sp, key)
 }
 
 // importKey returns the cell for a key that the scratch store does not have, or 0 if the real store
 // did not have the key either when it was first used.
-func (f *ScratchStore) importKey(sp *keyspaceIndex, key []byte) uint32 {
-	db, ok := f.Source(sp.id)
-	locked := f.isLocked(db)
-	if !ok || !locked && f.knownKeys[scratchKey{sp.id, string(key)}] {
+func (ss *ScratchStore) importKey(sp *keyspaceIndex, key []byte) uint32 {
+	db, ok := ss.Source(sp.id)
+	locked := ss.isLocked(db)
+	if !ok || !locked && ss.knownKeys[scratchKey{sp.id, string(key)}] {
 		return 0
 	}
-	if len(f.readSet) == ScratchKeysMax {
-		f.RequireLock(db)
+	if len(ss.readSet) == ScratchKeysMax {
+		ss.RequireLock(db)
 	}
-	ref, mod := f.importCell(sp, db, key)
+	ref, mod := ss.importCell(sp, db, key)
 	if !locked {
-		f.knownKeys[scratchKey{sp.id, string(key)}] = true
-		f.readSet = append(f.readSet, ReadSetKey{db, bytes.Clone(key), mod})
+		ss.knownKeys[scratchKey{sp.id, string(key)}] = true
+		ss.readSet = append(ss.readSet, ReadSetKey{db, bytes.Clone(key), mod})
 	}
 	return ref
 }
 
 // importCell makes the cell for a key of the real store. It returns 0 if there is no such key.
-func (f *ScratchStore) importCell(sp *keyspaceIndex, db uint32, key []byte) (ref uint32, mod Revision) {
+func (ss *ScratchStore) importCell(sp *keyspaceIndex, db uint32, key []byte) (ref uint32, mod Revision) {
 	var borrowed Collection
 	var expired bool
-	s := f.Store
-	f.readReal(func(real View) {
+	s := ss.Store
+	ss.readReal(func(real View) {
 		it, ok := real.Lookup(real.Keyspace(db), key)
 		if !ok {
 			return
 		}
-		f.o.OnImport(&it)
+		ss.o.OnImport(&it)
 		var c *keyCell
 		ref, c = s.create(sp, s.keyHasher.name(key), key)
 		s.nextVersion(sp, c, it.ModRev, it.KeyAttrs)
 		c.createRevMain, c.createRevSub, c.version, mod = it.CreateRev.Main, it.CreateRev.Sub, it.Version, it.ModRev
-		s.Access(KeyHandle(ref), f.realStore.Accessed(it.KeyHandle))
-		f.cells[len(f.cells)-1].existsInRealStore = true
-		f.importedByKeyspace[sp.id]++
-		f.uncheckedCellBytes += int(cellHead) + len(key)
+		s.Access(KeyHandle(ref), ss.realStore.Accessed(it.KeyHandle))
+		ss.cells[len(ss.cells)-1].existsInRealStore = true
+		ss.importedByKeyspace[sp.id]++
+		ss.uncheckedCellBytes += int(cellHead) + len(key)
 		switch {
 		case it.ValueLen > scratchStringMax:
-			f.borrowString(ref, real, it)
+			ss.borrowString(ref, real, it)
 		case it.Type.HasValue():
 			s.setValue(c, orFallBack(real.Load(it)), it.ModRev)
-			f.uncheckedCellBytes += it.ValueLen
+			ss.uncheckedCellBytes += it.ValueLen
 		default:
-			borrowed, expired = orFallBack(real.Pin(it, noPause)), f.allFieldsExpired(real, it)
+			borrowed, expired = orFallBack(real.Pin(it, noPause)), ss.allFieldsExpired(real, it)
 		}
 	})
 	if borrowed.pin != nil {
-		f.importCollection(ref, borrowed, expired)
+		ss.importCollection(ref, borrowed, expired)
 	}
 	return ref, mod
 }
 
 // readReal calls fn with the real store's lock held.
-func (f *ScratchStore) readReal(fn func(real View)) {
-	f.realStore.RLock()
-	defer f.realStore.RUnlock()
-	fn(f.realStore.View())
+func (ss *ScratchStore) readReal(fn func(real View)) {
+	ss.realStore.RLock()
+	defer ss.realStore.RUnlock()
+	fn(ss.realStore.View())
 }
 
 // allFieldsExpired reports whether an item of the real store is a hash whose fields have all
 // expired.
-func (f *ScratchStore) allFieldsExpired(real View, it Item) bool {
+func (ss *ScratchStore) allFieldsExpired(real View, it Item) bool {
 	last := real.LastDeadline(it)
-	return last != 0 && last <= f.o.NowMillis
+	return last != 0 && last <= ss.o.NowMillis
 }
 
 // noPause is the ReadLockPause of a reader that walks without the lock anyway.
@@ -246,9 +246,9 @@ func orFallBack[T any](v T, err error) T {
 
 // load reads the cold value of an element of a pinned collection. The element does not identify its
 // collection, but any snapshot that has the record will do, since each record is written only once.
-func (f *ScratchStore) load(e *Element) []byte {
-	for i := len(f.pinnedColdCollections) - 1; i >= 0; i-- {
-		if value, err := f.pinnedColdCollections[i].Load(e); err == nil {
+func (ss *ScratchStore) load(e *Element) []byte {
+	for i := len(ss.pinnedColdCollections) - 1; i >= 0; i-- {
+		if value, err := ss.pinnedColdCollections[i].Load(e); err == nil {
 			return value
 		}
 	}
@@ -257,8 +257,8 @@ func (f *ScratchStore) load(e *Element) []byte {
 
 // finishElementChange completes the change of an element. It drops the undo entry, so that no list
 // grows with the size of the request.
-func (f *ScratchStore) finishElementChange() {
-	tx := &f.Batch.tx
+func (ss *ScratchStore) finishElementChange() {
+	tx := &ss.Batch.tx
 	tx.store.currentRev++
 	tx.undoLog, tx.elementUndos = tx.undoLog[:len(tx.undoLog)-1], tx.elementUndos[:0]
 	if len(tx.savedElementBuf) > scratchNameBlockBytes-rowSlack {
@@ -267,11 +267,11 @@ func (f *ScratchStore) finishElementChange() {
 }
 
 // NextCommand frees what the commands so far have superseded. Their replies become invalid.
-func (f *ScratchStore) NextCommand() {
-	if f.rolledBack {
+func (ss *ScratchStore) NextCommand() {
+	if ss.rolledBack {
 		panic(ErrNeedsRealStore)
 	}
-	tx := &f.Batch.tx
+	tx := &ss.Batch.tx
 	for i := range tx.changes {
 		c := &tx.changes[i]
 		if c.OldAttrs.Type.HasValue() && tx.allowance != nil {
@@ -280,7 +280,7 @@ func (f *ScratchStore) NextCommand() {
 	}
 	for i := range tx.undoLog {
 		if u := &tx.undoLog[i]; u.freeOldOnCommit && u.previousCell.collection() {
-			f.dropCollection(u.previousCell.handle())
+			ss.dropCollection(u.previousCell.handle())
 		}
 	}
 	tx.store.currentRev += uint64(len(tx.changes))
@@ -289,49 +289,49 @@ func (f *ScratchStore) NextCommand() {
 	tx.reset()
 	tx.allowance = allowance
 	tx.store.sweep()
-	if f.uncheckedCellBytes > scratchUnchangedMax {
-		f.dropUnchanged()
+	if ss.uncheckedCellBytes > scratchUnchangedMax {
+		ss.dropUnchanged()
 	}
 }
 
 // dropUnchanged frees the copies of keys that the request has only read, so that it can read more
 // than fits into memory. Their database is locked, so they can be imported again.
-func (f *ScratchStore) dropUnchanged() {
-	s, stay := f.Store, f.cells[:f.firstUncheckedCell]
-	for _, one := range f.cells[f.firstUncheckedCell:] {
+func (ss *ScratchStore) dropUnchanged() {
+	s, stay := ss.Store, ss.cells[:ss.firstUncheckedCell]
+	for _, one := range ss.cells[ss.firstUncheckedCell:] {
 		c := s.cell(one.keyHandle)
 		sp := s.keyspacesByID[KeyspaceID(c.keyspaceID)]
-		db, _ := f.Source(sp.id)
+		db, _ := ss.Source(sp.id)
 		isBorrowed := c.cold() || c.collection() && s.collection(c.handle()).flags&collBorrowed != 0
-		if !one.existsInRealStore || !f.isLocked(db) || isBorrowed || f.isChanged(one.keyHandle) {
+		if !one.existsInRealStore || !ss.isLocked(db) || isBorrowed || ss.isChanged(one.keyHandle) {
 			stay = append(stay, one)
 			continue
 		}
 		if c.collection() {
-			f.dropCollection(c.handle())
+			ss.dropCollection(c.handle())
 		}
 		sp.liveKeyCount--
-		f.importedByKeyspace[sp.id]--
+		ss.importedByKeyspace[sp.id]--
 		s.removeCell(sp, one.keyHandle, c)
 	}
-	f.cells, f.firstUncheckedCell, f.uncheckedCellBytes = stay, len(stay), 0
+	ss.cells, ss.firstUncheckedCell, ss.uncheckedCellBytes = stay, len(stay), 0
 }
 
 // isChanged reports whether the request has changed a key, or one of its elements.
-func (f *ScratchStore) isChanged(ref uint32) bool {
-	c := f.Store.cell(ref)
-	return c.modRevMain > f.baseRev || c.collection() && f.Store.collection(c.handle()).modRevMain > f.baseRev
+func (ss *ScratchStore) isChanged(ref uint32) bool {
+	c := ss.Store.cell(ref)
+	return c.modRevMain > ss.baseRev || c.collection() && ss.Store.collection(c.handle()).modRevMain > ss.baseRev
 }
 
 // Progress returns the number of changes so far.
-func (f *ScratchStore) Progress() int {
-	return int(f.Store.currentRev-f.baseRev) + len(f.Batch.tx.changes)
+func (ss *ScratchStore) Progress() int {
+	return int(ss.Store.currentRev-ss.baseRev) + len(ss.Batch.tx.changes)
 }
 
 // LastChange returns the Progress right after the last change of a key, or 0 if the scratch store
 // has not changed it. Keys of the same name in several databases count as one.
-func (f *ScratchStore) LastChange(key []byte) (progress int) {
-	s := f.Store
+func (ss *ScratchStore) LastChange(key []byte) (progress int) {
+	s := ss.Store
 	for _, sp := range s.keyspacesByID { // the maximum does not depend on the order
 		ref := sp.hashTable.find(&s.indexMemory, s.keyHasher.name(key), key)
 		if ref == 0 {
@@ -342,8 +342,8 @@ func (f *ScratchStore) LastChange(key []byte) (progress int) {
 		if c.live() {
 			rev = s.item(ref, c).ModRev // includes the changes of elements
 		}
-		if rev.Main > f.baseRev {
-			progress = max(progress, int(rev.Main-f.baseRev)+int(rev.Sub))
+		if rev.Main > ss.baseRev {
+			progress = max(progress, int(rev.Main-ss.baseRev)+int(rev.Sub))
 		}
 	}
 	return progress
@@ -352,8 +352,8 @@ func (f *ScratchStore) LastChange(key []byte) (progress int) {
 // Rollback returns to a mark, which was made at an earlier Progress. That is possible if the
 // present command has only replaced or deleted whole keys since, as it does with expired ones.
 // It is also possible for Progress 0, but then no command may follow.
-func (f *ScratchStore) Rollback(m Savepoint, progress int) {
-	tx, changes := &f.Batch.tx, f.Progress()-progress
+func (ss *ScratchStore) Rollback(m Savepoint, progress int) {
+	tx, changes := &ss.Batch.tx, ss.Progress()-progress
 	if changes == 0 {
 		return
 	}
@@ -365,7 +365,7 @@ func (f *ScratchStore) Rollback(m Savepoint, progress int) {
 	case possible:
 		tx.Rollback(m)
 	case progress == 0:
-		f.rolledBack = true
+		ss.rolledBack = true
 	default:
 		panic(ErrNeedsRealStore)
 	}

@@ -32,42 +32,42 @@ type scratchCollection struct {
 
 // importCollection gives a cell a pinned collection of the real store. A hash whose fields have all
 // expired is copied, since only a copy reveals that.
-func (f *ScratchStore) importCollection(ref uint32, borrowed Collection, expired bool) {
-	s := f.Store
+func (ss *ScratchStore) importCollection(ref uint32, borrowed Collection, expired bool) {
+	s := ss.Store
 	c := s.cell(ref)
 	handle := s.newCollection(Type(c.keyType), borrowed.ID)
 	k, notes := s.collection(handle), &scratchCollection{keyCell: ref}
-	c.valueOrHandle, f.importedCollections[handle] = uint64(handle), notes
+	c.valueOrHandle, ss.importedCollections[handle] = uint64(handle), notes
 	if size := borrowed.Bytes(); expired || size <= scratchEagerCopyMax {
 		defer borrowed.Release()
-		f.uncheckedCellBytes += int(size)
-		f.copyTrees(k, &borrowed, false)
+		ss.uncheckedCellBytes += int(size)
+		ss.copyTrees(k, &borrowed, false)
 		return
 	}
 	pinned := borrowed
 	k.flags |= collBorrowed
-	notes.borrowed, f.pinnedCollections = &pinned, append(f.pinnedCollections, &pinned)
+	notes.borrowed, ss.pinnedCollections = &pinned, append(ss.pinnedCollections, &pinned)
 	if pinned.pin.diskSnapshot != nil {
-		f.pinnedColdCollections = append(f.pinnedColdCollections, &pinned)
+		ss.pinnedColdCollections = append(ss.pinnedColdCollections, &pinned)
 	}
 }
 
 // dropCollection frees a collection that no key has any more.
-func (f *ScratchStore) dropCollection(handle uint32) {
-	s := f.Store
+func (ss *ScratchStore) dropCollection(handle uint32) {
+	s := ss.Store
 	k := s.collection(handle)
 	s.elementTrees.Release(&k.elementTree)
 	s.elementTrees.Release(&k.secondaryTree)
 	s.freeCollection(handle)
-	delete(f.importedCollections, handle)
+	delete(ss.importedCollections, handle)
 }
 
 // record is recordElement and recordElementRemoval for a scratch store.
-func (f *ScratchStore) record(handle uint32, k *collectionHeader, kind ElementEditKind, meta bool, e *Element) {
-	rev := f.Batch.tx.Revision()
+func (ss *ScratchStore) record(handle uint32, k *collectionHeader, kind ElementEditKind, meta bool, e *Element) {
+	rev := ss.Batch.tx.Revision()
 	k.changeCount++
 	k.modRevMain, k.modRevSub, e.RevMain, e.RevSub = rev.Main, rev.Sub, rev.Main, rev.Sub
-	c := f.importedCollections[handle]
+	c := ss.importedCollections[handle]
 	if c == nil || c.needsFullRewrite {
 		return
 	}
@@ -79,18 +79,18 @@ func (f *ScratchStore) record(handle uint32, k *collectionHeader, kind ElementEd
 	if c.editWeight += edit.Weight(); kind == EditRemove {
 		c.removedCount++
 	}
-	if c.editWeight > f.o.NoRewriteWeightMax && f.isWorthRewriting(c, k) {
+	if c.editWeight > ss.o.NoRewriteWeightMax && ss.isWorthRewriting(c, k) {
 		c.needsFullRewrite, c.edits = true, nil
 	}
 }
 
 // isWorthRewriting reports whether a collection has few elements for its changes. Consumers of the
 // change feed see the entries of a rewritten stream again, so that takes more changes.
-func (f *ScratchStore) isWorthRewriting(c *scratchCollection, k *collectionHeader) bool {
-	n := f.Store.elementTrees.Len(k.elementTree)
+func (ss *ScratchStore) isWorthRewriting(c *scratchCollection, k *collectionHeader) bool {
+	n := ss.Store.elementTrees.Len(k.elementTree)
 	switch t := Type(k.keyType); {
 	case t.HasMeta():
-		return c.removedCount > f.o.NoRewriteWeightMax && n <= c.removedCount*rewriteRatio || c.editWeight > OutcomeWeightMax &&
+		return c.removedCount > ss.o.NoRewriteWeightMax && n <= c.removedCount*rewriteRatio || c.editWeight > OutcomeWeightMax &&
 			n <= c.editWeight*9/8
 	case t.IsPositional():
 		return n <= max(c.editWeight*rewriteRatioList, rewriteAlwaysMax)
@@ -99,80 +99,80 @@ func (f *ScratchStore) isWorthRewriting(c *scratchCollection, k *collectionHeade
 }
 
 // trim is Tx.Trim for a scratch store.
-func (f *ScratchStore) trim(handle uint32, k *collectionHeader, last bool, n int) {
-	kind, off := EditTrimFirst, f.Store.splitOff(k, last, n)
+func (ss *ScratchStore) trim(handle uint32, k *collectionHeader, last bool, n int) {
+	kind, off := EditTrimFirst, ss.Store.splitOff(k, last, n)
 	if last {
 		kind = EditTrimLast
 	}
-	f.Store.elementTrees.Discard(&off)
-	f.record(handle, k, kind, false, &Element{OrderKey: uint64(n)})
-	f.Store.currentRev++
+	ss.Store.elementTrees.Discard(&off)
+	ss.record(handle, k, kind, false, &Element{OrderKey: uint64(n)})
+	ss.Store.currentRev++
 }
 
 // stageCollection returns a StagedKey with all elements of a collection.
-func (f *ScratchStore) stageCollection(it *Item) StagedKey {
-	s := f.Store
+func (ss *ScratchStore) stageCollection(it *Item) StagedKey {
+	s := ss.Store
 	k := s.collection(it.collectionHandle)
-	if c := f.importedCollections[it.collectionHandle]; c != nil && !c.needsFullRewrite && !f.o.MayCopyAnySize { // it was renamed
-		if f.Batch.tx.Count(it) > max(c.editWeight*rewriteRatio, rewriteAlwaysMax) {
+	if c := ss.importedCollections[it.collectionHandle]; c != nil && !c.needsFullRewrite && !ss.o.MayCopyAnySize { // it was renamed
+		if ss.Batch.tx.Count(it) > max(c.editWeight*rewriteRatio, rewriteAlwaysMax) {
 			panic(ErrCopyTooLarge)
 		}
 	}
 	if k.flags&collBorrowed != 0 {
-		f.complete(it.collectionHandle, k)
+		ss.complete(it.collectionHandle, k)
 	}
 	return StagedKey{Type: it.Type, collection: s.open(s.elementTrees, k, k.elementTree, k.secondaryTree)}
 }
 
 // elementsOf returns the collection of a handle, for a change or for a lookup that precedes one.
-func (x *keyIndex) elementsOf(handle uint32) *collectionHeader {
-	k := x.collection(handle)
+func (ki *keyIndex) elementsOf(handle uint32) *collectionHeader {
+	k := ki.collection(handle)
 	if k.flags&collPartial != 0 {
-		x.scratch.complete(handle, k)
+		ki.scratch.complete(handle, k)
 	}
 	return k
 }
 
 // complete gives a collection both of its trees.
-func (f *ScratchStore) complete(handle uint32, k *collectionHeader) {
+func (ss *ScratchStore) complete(handle uint32, k *collectionHeader) {
 	if k.flags&collBorrowed == 0 {
-		f.addNames(k)
+		ss.addNames(k)
 		return
 	}
-	c := f.importedCollections[handle]
-	f.checkCopySize(c.borrowed.Len(), c.borrowed.Bytes())
-	f.copyTrees(k, c.borrowed, c.streamMetaCopied)
+	c := ss.importedCollections[handle]
+	ss.checkCopySize(c.borrowed.Len(), c.borrowed.Bytes())
+	ss.copyTrees(k, c.borrowed, c.streamMetaCopied)
 	k.flags &^= collBorrowed
 }
 
 // metaOf is elementsOf for a change of stream metadata.
-func (x *keyIndex) metaOf(handle uint32) *collectionHeader {
-	k := x.collection(handle)
+func (ki *keyIndex) metaOf(handle uint32) *collectionHeader {
+	k := ki.collection(handle)
 	if k.flags&collBorrowed == 0 {
 		return k
 	}
-	if c := x.scratch.importedCollections[handle]; !c.streamMetaCopied {
+	if c := ki.scratch.importedCollections[handle]; !c.streamMetaCopied {
 		meta := c.borrowed.StreamMeta
-		x.scratch.checkCopySize(meta.Len(), meta.forest.Bytes(meta.root))
-		k.secondaryTree, c.streamMetaCopied = x.elementTrees.CopyFrom(meta.forest, meta.root), true
+		ki.scratch.checkCopySize(meta.Len(), meta.forest.Bytes(meta.root))
+		k.secondaryTree, c.streamMetaCopied = ki.elementTrees.CopyFrom(meta.forest, meta.root), true
 	}
 	return k
 }
 
 // checkCopySize panics with ErrCopyTooLarge if the scratch store would copy a lot, and far more
 // than its request changes.
-func (f *ScratchStore) checkCopySize(elements int, size int64) {
-	f.copiedElements, f.copiedBytes = f.copiedElements+elements, f.copiedBytes+size
-	if !f.o.MayCopyAnySize && f.copiedElements > max(f.o.ExpectedChanges*rewriteRatio, rewriteAlwaysMax) &&
-		f.copiedBytes > int64(f.o.NoRewriteWeightMax)*copyBytesPerWeight {
+func (ss *ScratchStore) checkCopySize(elements int, size int64) {
+	ss.copiedElements, ss.copiedBytes = ss.copiedElements+elements, ss.copiedBytes+size
+	if !ss.o.MayCopyAnySize && ss.copiedElements > max(ss.o.ExpectedChanges*rewriteRatio, rewriteAlwaysMax) &&
+		ss.copiedBytes > int64(ss.o.NoRewriteWeightMax)*copyBytesPerWeight {
 		panic(ErrCopyTooLarge)
 	}
-	f.Batch.tx.allowance.NoteAllocation(int(size))
+	ss.Batch.tx.allowance.NoteAllocation(int(size))
 }
 
 // copyTrees gives a collection the elements of another, with all values in memory.
-func (f *ScratchStore) copyTrees(k *collectionHeader, from *Collection, hasSecond bool) {
-	forest := f.Store.elementTrees
+func (ss *ScratchStore) copyTrees(k *collectionHeader, from *Collection, hasSecond bool) {
+	forest := ss.Store.elementTrees
 	k.elementTree, k.expiringElementCount = forest.CopyFrom(from.forest, from.root), uint32(from.ExpiringCount)
 	if second := from.secondaryTree(); !hasSecond {
 		k.secondaryTree = forest.CopyFrom(second.forest, second.root)
@@ -182,7 +182,7 @@ func (f *ScratchStore) copyTrees(k *collectionHeader, from *Collection, hasSecon
 	}
 	from.Ascend(0, func(e *Element) bool {
 		if e.ColdValueLen != 0 {
-			f.Batch.tx.allowance.NoteAllocation(e.Len())
+			ss.Batch.tx.allowance.NoteAllocation(e.Len())
 			own := *e
 			own.Value, own.ColdValueLen = orFallBack(from.Load(e)), 0
 			forest.Put(&k.elementTree, &own)
@@ -192,13 +192,13 @@ func (f *ScratchStore) copyTrees(k *collectionHeader, from *Collection, hasSecon
 }
 
 // partial returns the elements of a collection that lacks a tree, for reading.
-func (f *ScratchStore) partial(handle uint32, k *collectionHeader) Collection {
-	s := f.Store
+func (ss *ScratchStore) partial(handle uint32, k *collectionHeader) Collection {
+	s := ss.Store
 	if k.flags&collBorrowed == 0 {
-		f.addNames(k)
+		ss.addNames(k)
 		return s.open(s.elementTrees, k, k.elementTree, k.secondaryTree)
 	}
-	c := f.importedCollections[handle]
+	c := ss.importedCollections[handle]
 	all := *c.borrowed
 	if c.streamMetaCopied {
 		all.StreamMeta = ElementTree{forest: s.elementTrees, root: k.secondaryTree}
@@ -207,19 +207,19 @@ func (f *ScratchStore) partial(handle uint32, k *collectionHeader) Collection {
 }
 
 // count returns the number of elements of a collection that lacks a tree.
-func (f *ScratchStore) count(handle uint32, k *collectionHeader) int {
+func (ss *ScratchStore) count(handle uint32, k *collectionHeader) int {
 	if k.flags&collBorrowed != 0 {
-		return f.importedCollections[handle].borrowed.Len()
+		return ss.importedCollections[handle].borrowed.Len()
 	}
-	return f.Store.elementTrees.Len(k.secondaryTree)
+	return ss.Store.elementTrees.Len(k.secondaryTree)
 }
 
 // addNames builds the tree by name of a sorted set.
-func (f *ScratchStore) addNames(k *collectionHeader) {
-	s := f.Store
+func (ss *ScratchStore) addNames(k *collectionHeader) {
+	s := ss.Store
 	var score [8]byte
 	s.elementTrees.Ascend(k.secondaryTree, 0, func(e *Element) bool {
-		f.Batch.tx.allowance.NoteAllocation(changeCost)
+		ss.Batch.tx.allowance.NoteAllocation(changeCost)
 		binary.BigEndian.PutUint64(score[:], e.OrderKey)
 		s.elementTrees.Put(&k.elementTree, &Element{
 			OrderKey: s.keyHasher.name(e.Name), Name: e.Name, Value: score[:], RevMain: k.modRevMain, RevSub: k.modRevSub,
@@ -294,11 +294,11 @@ func (tx *Tx) RemoveRanks(it *Item, from, to int) bool {
 }
 
 // changedMany counts changes of a collection that are not recorded one by one.
-func (f *ScratchStore) changedMany(handle uint32, k *collectionHeader, n int) {
-	if c := f.importedCollections[handle]; c != nil {
+func (ss *ScratchStore) changedMany(handle uint32, k *collectionHeader, n int) {
+	if c := ss.importedCollections[handle]; c != nil {
 		c.needsFullRewrite, c.edits = true, nil
 	}
-	rev := f.Batch.tx.Revision()
+	rev := ss.Batch.tx.Revision()
 	k.changeCount, k.modRevMain, k.modRevSub = k.changeCount+uint64(n), rev.Main, rev.Sub
-	f.Store.currentRev += uint64(n)
+	ss.Store.currentRev += uint64(n)
 }

@@ -54,11 +54,11 @@ type ScratchOutcome struct {
 }
 
 // Outcome ends the request. It may panic with ErrNeedsRealStore or ErrCopyTooLarge.
-func (scratch *ScratchStore) Outcome() ScratchOutcome {
-	p := outcomePass{scratch: scratch}
+func (ss *ScratchStore) Outcome() ScratchOutcome {
+	p := outcomePass{scratch: ss}
 	p.run()
-	return ScratchOutcome{ReadSet: scratch.readSet, StagedKeys: p.stagedKeys, WriteWeight: p.editWeight +
-		p.streamMetaEditWeight/metaChangesPerWeight, HasRelease4Writes: p.hasRelease4Writes, scratch: scratch}
+	return ScratchOutcome{ReadSet: ss.readSet, StagedKeys: p.stagedKeys, WriteWeight: p.editWeight +
+		p.streamMetaEditWeight/metaChangesPerWeight, HasRelease4Writes: p.hasRelease4Writes, scratch: ss}
 }
 
 // Writes calls fn with the writes that bring the real store to the state of the scratch store,
@@ -216,35 +216,35 @@ type StagedKey struct {
 
 // Len returns the number of elements, including stream metadata. For a string it returns the cost
 // of its patches.
-func (d StagedKey) Len() int {
+func (k StagedKey) Len() int {
 	switch {
-	case d.Type.HasValue():
-		return d.patchCost
-	case d.Type.HasMeta():
-		return d.collection.Len() + d.collection.StreamMeta.Len()
-	case d.Type.HasScores():
-		return d.collection.ByScore.Len()
+	case k.Type.HasValue():
+		return k.patchCost
+	case k.Type.HasMeta():
+		return k.collection.Len() + k.collection.StreamMeta.Len()
+	case k.Type.HasScores():
+		return k.collection.ByScore.Len()
 	}
-	return d.collection.Len()
+	return k.collection.Len()
 }
 
 // Bytes estimates the memory of the elements.
-func (d StagedKey) Bytes() int64 {
+func (k StagedKey) Bytes() int64 {
 	switch {
-	case d.Type.HasValue():
-		return int64(len(d.stringValue))
-	case d.Type.HasScores() && d.collection.Len() == 0: // its tree by name will be about twice as large
-		return 3 * d.collection.Bytes()
+	case k.Type.HasValue():
+		return int64(len(k.stringValue))
+	case k.Type.HasScores() && k.collection.Len() == 0: // its tree by name will be about twice as large
+		return 3 * k.collection.Bytes()
 	}
-	return d.collection.Bytes()
+	return k.collection.Bytes()
 }
 
 // Cost estimates the time that applying an edit of the staged key takes, in units of one short list
 // item.
-func (d StagedKey) Cost(e *ElementEdit) int {
+func (k StagedKey) Cost(e *ElementEdit) int {
 	const bytesPerCost, slowEditCost = 32, 4
 	cost := 1 + (len(e.Name)+len(e.Value))/bytesPerCost
-	if d.Type.HasScores() || e.IsStreamMeta || e.DeadlineMillis != 0 {
+	if k.Type.HasScores() || e.IsStreamMeta || e.DeadlineMillis != 0 {
 		cost += slowEditCost - 1
 	}
 	return cost
@@ -261,14 +261,14 @@ func SortByRevision(list []Element) {
 
 // Edits yields the changes that fill an empty collection. It reuses one ElementEdit for all of
 // them.
-func (d StagedKey) Edits(yield func(*ElementEdit) bool) {
-	if d.Type.HasValue() {
-		d.stringEdits(yield)
+func (k StagedKey) Edits(yield func(*ElementEdit) bool) {
+	if k.Type.HasValue() {
+		k.stringEdits(yield)
 		return
 	}
 	edit, more := ElementEdit{Kind: EditPut}, true
-	if d.Type.HasScores() { // in score order, since random insertion hurts the tree by name less than the tree by score
-		d.collection.ByScore.Ascend(0, func(e *Element) bool {
+	if k.Type.HasScores() { // in score order, since random insertion hurts the tree by name less than the tree by score
+		k.collection.ByScore.Ascend(0, func(e *Element) bool {
 			edit.Name, edit.Value = e.Name, binary.BigEndian.AppendUint64(edit.Value[:0], e.OrderKey)
 			return yield(&edit)
 		})
@@ -276,21 +276,21 @@ func (d StagedKey) Edits(yield func(*ElementEdit) bool) {
 	}
 	put := func(e *Element) bool {
 		edit.Name, edit.Value, edit.DeadlineMillis = e.Name, e.Value, e.DeadlineMillis
-		if d.Type.IsPositional() {
+		if k.Type.IsPositional() {
 			edit.OrderKey = e.OrderKey
 		}
 		more = yield(&edit)
 		return more
 	}
-	if !d.Type.KeepsWriteOrder(d.Len()) {
-		if d.collection.Ascend(0, put); more && d.Type.HasMeta() {
+	if !k.Type.KeepsWriteOrder(k.Len()) {
+		if k.collection.Ascend(0, put); more && k.Type.HasMeta() {
 			edit.IsStreamMeta = true
-			d.collection.StreamMeta.Ascend(0, put)
+			k.collection.StreamMeta.Ascend(0, put)
 		}
 		return
 	}
 	var list []Element
-	d.collection.Ascend(0, func(e *Element) bool {
+	k.collection.Ascend(0, func(e *Element) bool {
 		list = append(list, *e)
 		return true
 	})

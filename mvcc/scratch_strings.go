@@ -27,32 +27,32 @@ type borrowedString struct {
 
 // borrowString gives a cell the value of an item of the real store. The real store's lock is held,
 // and may be released temporarily.
-func (f *ScratchStore) borrowString(ref uint32, real View, it Item) {
-	c, value := f.Store.cell(ref), &borrowedString{keyCell: ref}
+func (ss *ScratchStore) borrowString(ref uint32, real View, it Item) {
+	c, value := ss.Store.cell(ref), &borrowedString{keyCell: ref}
 	if it.ValueOnDisk {
-		f.realStore.Pause().during(func() { value.fullCopy = orFallBack(real.Load(it)) })
+		ss.realStore.Pause().during(func() { value.fullCopy = orFallBack(real.Load(it)) })
 		value.PinnedValue = &PinnedValue{value: value.fullCopy}
 	} else {
 		value.PinnedValue = real.PinValue(it)
 	}
-	f.Store.setCold(c, it.ValueLen, Revision{Sub: uint32(len(f.borrowedStrings))}) // the row is its index
-	f.borrowedStrings = append(f.borrowedStrings, value)
+	ss.Store.setCold(c, it.ValueLen, Revision{Sub: uint32(len(ss.borrowedStrings))}) // the row is its index
+	ss.borrowedStrings = append(ss.borrowedStrings, value)
 }
 
 // Pinned returns the value of a string that is cold in the scratch store, without copying it.
-func (f *ScratchStore) Pinned(it *Item) *PinnedValue {
-	return f.borrowedStrings[it.valueRowRev.Sub].PinnedValue
+func (ss *ScratchStore) Pinned(it *Item) *PinnedValue {
+	return ss.borrowedStrings[it.valueRowRev.Sub].PinnedValue
 }
 
 // loadString returns the value of a string that is cold in the scratch store.
-func (f *ScratchStore) loadString(it *Item) []byte {
-	s := f.borrowedStrings[it.valueRowRev.Sub]
+func (ss *ScratchStore) loadString(it *Item) []byte {
+	s := ss.borrowedStrings[it.valueRowRev.Sub]
 	if s.fullCopy != nil {
 		return s.fullCopy
 	}
-	f.Batch.tx.allowance.NoteAllocation(it.ValueLen)
+	ss.Batch.tx.allowance.NoteAllocation(it.ValueLen)
 	whole, gaps := s.sparse()
-	f.realStore.notifyGaps(whole, gaps)
+	ss.realStore.notifyGaps(whole, gaps)
 	s.fullCopy = whole
 	return whole
 }
@@ -62,31 +62,31 @@ func isZero(b []byte) bool { return bytes.HasPrefix(zeros[:], b[:min(len(b), spa
 
 // CheckStringRewrite panics with ErrCopyTooLarge if a string of the real store is too long to be
 // written again.
-func (f *ScratchStore) CheckStringRewrite(length int) {
-	if !f.o.MayCopyAnySize && length/rewriteBytesPerWeight > f.o.NoRewriteWeightMax {
+func (ss *ScratchStore) CheckStringRewrite(length int) {
+	if !ss.o.MayCopyAnySize && length/rewriteBytesPerWeight > ss.o.NoRewriteWeightMax {
 		panic(ErrCopyTooLarge)
 	}
 }
 
 // ownString gives a cold cell a copy of its value, which can then be changed in place.
-func (f *ScratchStore) ownString(c *keyCell, whole []byte) {
-	s := f.Store
-	f.CheckStringRewrite(len(whole))
-	f.Batch.tx.allowance.NoteAllocation(len(whole))
-	f.borrowedStrings[s.valueRow(c).Sub].fullCopy = nil
+func (ss *ScratchStore) ownString(c *keyCell, whole []byte) {
+	s := ss.Store
+	ss.CheckStringRewrite(len(whole))
+	ss.Batch.tx.allowance.NoteAllocation(len(whole))
+	ss.borrowedStrings[s.valueRow(c).Sub].fullCopy = nil
 	s.freeValue(c)
 	s.setValue(c, whole, Revision{})
 }
 
 // stageString returns a StagedKey for a long string.
-func (f *ScratchStore) stageString(it *Item) StagedKey {
-	if !f.o.MayStageStrings {
+func (ss *ScratchStore) stageString(it *Item) StagedKey {
+	if !ss.o.MayStageStrings {
 		panic(ErrNeedsRealStore)
 	}
 	d := StagedKey{Type: it.Type, stringValue: it.Value}
 	if it.ValueOnDisk {
-		f.CheckStringRewrite(it.ValueLen)
-		d.stringValue = f.loadString(it)
+		ss.CheckStringRewrite(it.ValueLen)
+		d.stringValue = ss.loadString(it)
 	}
 	for e := range d.stringEdits {
 		d.patchCost += len(e.Value) + patchCost
@@ -95,14 +95,14 @@ func (f *ScratchStore) stageString(it *Item) StagedKey {
 }
 
 // stringEdits is Edits for a string.
-func (d StagedKey) stringEdits(yield func(*ElementEdit) bool) {
-	last := len(d.stringValue) - 1
-	more := yield(&ElementEdit{Kind: EditPut, OrderKey: uint64(last), Value: d.stringValue[last:]})
+func (k StagedKey) stringEdits(yield func(*ElementEdit) bool) {
+	last := len(k.stringValue) - 1
+	more := yield(&ElementEdit{Kind: EditPut, OrderKey: uint64(last), Value: k.stringValue[last:]})
 	for from, to := 0, 0; more && from < last; from = max(to, from+sparsePage) {
-		for to = from; to < last && to-from < stagedEditBytesMax && !isZero(d.stringValue[to:]); {
+		for to = from; to < last && to-from < stagedEditBytesMax && !isZero(k.stringValue[to:]); {
 			to = min(to+sparsePage, last)
 		}
-		more = to == from || yield(&ElementEdit{Kind: EditPut, OrderKey: uint64(from), Value: d.stringValue[from:to]})
+		more = to == from || yield(&ElementEdit{Kind: EditPut, OrderKey: uint64(from), Value: k.stringValue[from:to]})
 	}
 }
 

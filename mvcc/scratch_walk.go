@@ -37,22 +37,22 @@ type scratchWalk struct {
 }
 
 // walk calls fn with the live keys from a name or hash on, until fn returns false.
-func (f *ScratchStore) walk(sp *keyspaceIndex, byHash bool, name []byte, hash uint64, fn func(hash uint64, it Item) bool) {
-	db, hasSource := f.Source(sp.id)
+func (ss *ScratchStore) walk(sp *keyspaceIndex, byHash bool, name []byte, hash uint64, fn func(hash uint64, it Item) bool) {
+	db, hasSource := ss.Source(sp.id)
 	if hasSource {
-		f.RequireLock(db)
+		ss.RequireLock(db)
 	}
-	w := scratchWalk{scratch: f, scratchKeys: sp, db: db, inHashOrder: byHash, visit: fn, nextBatchSize: walkBatchMin,
+	w := scratchWalk{scratch: ss, scratchKeys: sp, db: db, inHashOrder: byHash, visit: fn, nextBatchSize: walkBatchMin,
 		realKeysExhausted: !hasSource, resumeKey: name, resumeHash: hash}
 	more := true
 	w.ascend(sp, func(hash uint64, ref uint32) bool {
-		c := f.Store.cell(ref)
-		key := f.Store.key(c)
+		c := ss.Store.cell(ref)
+		key := ss.Store.key(c)
 		more = w.visitReal(func(k *walkedKey) bool {
 			return k.keyHash < hash || k.keyHash == hash && bytes.Compare(k.item.Key, key) < 0
 		})
 		if more && c.live() {
-			more = fn(hash, f.Store.item(ref, c))
+			more = fn(hash, ss.Store.item(ref, c))
 		}
 		return more
 	})
@@ -116,10 +116,10 @@ func (w *scratchWalk) readBatch(real View) {
 
 // OwnKeys returns the names that the scratch store has used in a keyspace, including deleted keys.
 // They alias the store.
-func (f *ScratchStore) OwnKeys(ks KeyspaceID) (keys [][]byte) {
-	if sp := f.Store.View().space(ks); sp != nil {
+func (ss *ScratchStore) OwnKeys(ks KeyspaceID) (keys [][]byte) {
+	if sp := ss.Store.View().space(ks); sp != nil {
 		sp.orderedKeys.ascend(nil, func(ref uint32) bool {
-			keys = append(keys, f.Store.key(f.Store.cell(ref)))
+			keys = append(keys, ss.Store.key(ss.Store.cell(ref)))
 			return true
 		})
 	}
@@ -127,21 +127,21 @@ func (f *ScratchStore) OwnKeys(ks KeyspaceID) (keys [][]byte) {
 }
 
 // countKeys is View.Len for a scratch store.
-func (f *ScratchStore) countKeys(sp *keyspaceIndex) int {
-	n := sp.liveKeyCount - f.importedByKeyspace[sp.id]
-	if db, ok := f.Source(sp.id); ok {
-		f.RequireLock(db)
-		f.readReal(func(real View) { n += real.Len(real.Keyspace(db)) })
+func (ss *ScratchStore) countKeys(sp *keyspaceIndex) int {
+	n := sp.liveKeyCount - ss.importedByKeyspace[sp.id]
+	if db, ok := ss.Source(sp.id); ok {
+		ss.RequireLock(db)
+		ss.readReal(func(real View) { n += real.Len(real.Keyspace(db)) })
 	}
 	return n
 }
 
 // databases adds each database that has keys in the real store to the scratch store.
-func (f *ScratchStore) databases() {
-	f.RequireLock(AllDatabases)
-	f.readReal(func(real View) {
+func (ss *ScratchStore) databases() {
+	ss.RequireLock(AllDatabases)
+	ss.readReal(func(real View) {
 		for _, b := range real.Databases() {
-			f.Store.ensureSpace(originalKeyspace(b.Database))
+			ss.Store.ensureSpace(originalKeyspace(b.Database))
 		}
 	})
 }

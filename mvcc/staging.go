@@ -224,19 +224,19 @@ type stagedElementCounter struct {
 	nextIsAdoption bool // the next record is an adoption
 }
 
-func (n *stagedElementCounter) add(s *Store, rev Revision, b []byte) error {
+func (sec *stagedElementCounter) add(s *Store, rev Revision, b []byte) error {
 	var r diskRecord
 	if err := r.decode(rev, b); err != nil {
 		return err
 	}
-	if n.nextIsAdoption && r.kind == kindPut && r.attr.Type.HasElements() {
+	if sec.nextIsAdoption && r.kind == kindPut && r.attr.Type.HasElements() {
 		c, _, err := s.pinAdopted(stagedKeyTarget{r.keyspace, bytes.Clone(r.key)}, rev)
 		if err != nil {
 			return err
 		}
-		n.elementCount += uint32(c.Len())
+		sec.elementCount += uint32(c.Len())
 		c.Release()
 	}
-	n.nextIsAdoption = r.leavesStaging()
+	sec.nextIsAdoption = r.leavesStaging()
 	return nil
 }

@@ -78,6 +78,6 @@ func (e *ElementEdit) isPlainPut(t Type) bool {
 }
 
 // isStagedElement reports whether an old version belongs to an element of a staged key.
-func (x *keyIndex) isStagedElement(ref uint32) bool {
-	return x.oldVersion(ref).flags&oldIsElement != 0 && KeyspaceID(x.cell(x.oldElement(ref).keyCellAtChange).keyspaceID) == StagingSpace
+func (ki *keyIndex) isStagedElement(ref uint32) bool {
+	return ki.oldVersion(ref).flags&oldIsElement != 0 && KeyspaceID(ki.cell(ki.oldElement(ref).keyCellAtChange).keyspaceID) == StagingSpace
 }

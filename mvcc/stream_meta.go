@@ -77,10 +77,10 @@ func (b *Batch) streamMetaRemover(k *collectionHeader) func(e *Element) {
 }
 
 // elementCount returns how many elements of a collection have records.
-func (x *keyIndex) elementCount(k *collectionHeader) int {
-	n := x.elementTrees.Len(k.elementTree)
+func (ki *keyIndex) elementCount(k *collectionHeader) int {
+	n := ki.elementTrees.Len(k.elementTree)
 	if Type(k.keyType).HasMeta() {
-		n += x.elementTrees.Len(k.secondaryTree)
+		n += ki.elementTrees.Len(k.secondaryTree)
 	}
 	return n
 }

@@ -82,11 +82,11 @@ func (v View) seesString(c *keyCell) bool {
 
 // Put returns the version that a ChangePut has made. View.Load returns its whole value, even if the
 // change wrote only a part.
-func (l *FeedChange) Put() Item { return l.record.keyVersion(l.Rev) }
+func (c *FeedChange) Put() Item { return c.record.keyVersion(c.Rev) }
 
 // Superseded returns the revision of the version that a change of a key superseded, or zero if the
 // key did not exist.
-func (l *FeedChange) Superseded() Revision { return l.supersededRev }
+func (c *FeedChange) Superseded() Revision { return c.supersededRev }
 
 // VersionAt returns the version of a key that was written at a revision. The error is ErrCompacted
 // if that version is gone. The caller holds no lock of the store.

@@ -21,8 +21,8 @@ type trimHistoryEntry struct {
 	removedCollHandle uint32 // the collection of the removed elements
 }
 
-func (h *indexMemory) oldTrim(ref uint32) *trimHistoryEntry {
-	return (*trimHistoryEntry)(h.oldVersionArena.Pointer(slab.SlotRef(ref)))
+func (m *indexMemory) oldTrim(ref uint32) *trimHistoryEntry {
+	return (*trimHistoryEntry)(m.oldVersionArena.Pointer(slab.SlotRef(ref)))
 }
 
 // trimUndo holds the state that a rollback restores.
@@ -65,31 +65,31 @@ func (tx *Tx) Trim(it *Item, last bool, n int) {
 }
 
 // splitOff removes n elements from one end of a collection's tree and returns them as a tree.
-func (x *keyIndex) splitOff(k *collectionHeader, last bool, n int) ranked.Root {
+func (ki *keyIndex) splitOff(k *collectionHeader, last bool, n int) ranked.Root {
 	if !last {
-		return x.elementTrees.Split(&k.elementTree, n)
+		return ki.elementTrees.Split(&k.elementTree, n)
 	}
-	stays := x.elementTrees.Split(&k.elementTree, x.elementTrees.Len(k.elementTree)-n)
+	stays := ki.elementTrees.Split(&k.elementTree, ki.elementTrees.Len(k.elementTree)-n)
 	off := k.elementTree
 	k.elementTree = stays
 	return off
 }
 
 // recordTrim records that the change at to trimmed elements from a collection.
-func (x *keyIndex) recordTrim(handle uint32, k *collectionHeader, off ranked.Root, to Revision) {
-	removed := x.newCollection(Type(k.keyType), to)
-	h := x.collection(removed)
+func (ki *keyIndex) recordTrim(handle uint32, k *collectionHeader, off ranked.Root, to Revision) {
+	removed := ki.newCollection(Type(k.keyType), to)
+	h := ki.collection(removed)
 	h.elementTree = off
 	h.flags |= collBound
-	k.flags |= collTrimmed | collCold        // historical views need the removed elements, whose values may be offloaded
-	if n := x.elementTrees.Len(off); n > 0 { // an estimate, since counting would take time for each element
-		share := float64(n) / float64(n+x.elementTrees.Len(k.elementTree))
-		x.moveColdBytes(handle, removed, int64(share*float64(x.coldBytes.bytesByCollection[handle])))
+	k.flags |= collTrimmed | collCold         // historical views need the removed elements, whose values may be offloaded
+	if n := ki.elementTrees.Len(off); n > 0 { // an estimate, since counting would take time for each element
+		share := float64(n) / float64(n+ki.elementTrees.Len(k.elementTree))
+		ki.moveColdBytes(handle, removed, int64(share*float64(ki.coldBytes.bytesByCollection[handle])))
 	}
-	x.noteCollectionDeleted(removed, to)
-	made := uint32(x.oldVersionArena.Alloc(int(unsafe.Sizeof(trimHistoryEntry{}))))
-	x.oldTrim(made).removedCollHandle = removed
-	x.addOldElement(made, handle, k, oldIsElement|oldRemoved|oldAbsent|oldIsTrim, Revision{}, recordOverhead, to)
+	ki.noteCollectionDeleted(removed, to)
+	made := uint32(ki.oldVersionArena.Alloc(int(unsafe.Sizeof(trimHistoryEntry{}))))
+	ki.oldTrim(made).removedCollHandle = removed
+	ki.addOldElement(made, handle, k, oldIsElement|oldRemoved|oldAbsent|oldIsTrim, Revision{}, recordOverhead, to)
 }
 
 // rollBackTrim undoes a trim, which is the collection's newest change.
@@ -140,25 +140,25 @@ func (b *Batch) freeTrimmed(ref uint32) {
 }
 
 // replayTrim repeats a trim on the elements that startup has found so far.
-func (x *keyIndex) replayTrim(p *recordReplayer, r *diskRecord, rev Revision) error {
-	handle, k := x.ensureCollection(&p.collections, r.attr.Type, r.collectionID)
+func (ki *keyIndex) replayTrim(p *recordReplayer, r *diskRecord, rev Revision) error {
+	handle, k := ki.ensureCollection(&p.collections, r.attr.Type, r.collectionID)
 	if Type(k.keyType) != r.attr.Type || r.changeCount <= k.changeCount {
 		return errRecord
 	}
 	k.changeCount = r.changeCount
-	n, found := x.elementTrees.Rank(k.elementTree, r.element.OrderKey, r.element.Name)
+	n, found := ki.elementTrees.Rank(k.elementTree, r.element.OrderKey, r.element.Name)
 	last := r.flags&flagLast != 0
 	switch {
 	case last:
-		n = x.elementTrees.Len(k.elementTree) - n
+		n = ki.elementTrees.Len(k.elementTree) - n
 	case found:
 		n++
 	}
-	if n > 0 || rev.Main > x.compactedRev {
-		x.recordTrim(handle, k, x.splitOff(k, last, n), rev)
-		x.oldElement(k.newestOldElement).keyCellAtChange = p.collections.ownerCells[p.collections.lastSlotIndex]
+	if n > 0 || rev.Main > ki.compactedRev {
+		ki.recordTrim(handle, k, ki.splitOff(k, last, n), rev)
+		ki.oldElement(k.newestOldElement).keyCellAtChange = p.collections.ownerCells[p.collections.lastSlotIndex]
 	} else {
-		x.advanceBase(k, rev, true)
+		ki.advanceBase(k, rev, true)
 	}
 	k.modRevMain, k.modRevSub = rev.Main, rev.Sub
 	return nil

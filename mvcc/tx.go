@@ -303,11 +303,11 @@ func (tx *Tx) space(ks KeyspaceID) *keyspaceIndex {
 }
 
 // create makes a cell for a key that has none, and puts it in table and tree.
-func (x *keyIndex) create(sp *keyspaceIndex, hash uint64, key []byte) (uint32, *keyCell) {
-	ref, c := x.newCell(sp.id, key)
+func (ki *keyIndex) create(sp *keyspaceIndex, hash uint64, key []byte) (uint32, *keyCell) {
+	ref, c := ki.newCell(sp.id, key)
 	sp.hashTable.insert(hash, ref)
 	sp.orderedKeys.insert(ref)
-	if f := x.scratch; f != nil {
+	if f := ki.scratch; f != nil {
 		f.cells = append(f.cells, scratchCell{keyHandle: ref})
 	}
 	return ref, c

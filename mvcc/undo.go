@@ -191,15 +191,15 @@ func (tx *Tx) applyUndo(u *undoEntry) {
 
 // dropNewestOldVersion removes the history that the newest change left. That change must have been
 // to this cell.
-func (x *keyIndex) dropNewestOldVersion(c *keyCell) {
+func (ki *keyIndex) dropNewestOldVersion(c *keyCell) {
 	if !c.live() {
-		x.tombstones.popBack()
+		ki.tombstones.popBack()
 	}
-	x.oldVersions.popBack()
-	if p := x.oldVersion(c.newestOldVersion); p.flags&(oldIsCollection|oldOwnsRow) == oldIsCollection|oldOwnsRow {
-		x.undoCollectionDeleted()
+	ki.oldVersions.popBack()
+	if p := ki.oldVersion(c.newestOldVersion); p.flags&(oldIsCollection|oldOwnsRow) == oldIsCollection|oldOwnsRow {
+		ki.undoCollectionDeleted()
 	}
-	x.freeOldVersion(c.newestOldVersion)
+	ki.freeOldVersion(c.newestOldVersion)
 }
 
 // forgetUndo frees the values that only a rollback would need.

@@ -164,16 +164,16 @@ type stringBuffers struct{ name, value []byte }
 // stringBuffersMax is the size up to which the buffers are kept for the next string.
 const stringBuffersMax = 1 << 20
 
-func (r *stringBuffers) read(s *byteSource, key *Key, visit *Visitor) (err error) {
-	if r.name, err = s.appendString(r.name[:0]); err != nil {
+func (b *stringBuffers) read(s *byteSource, key *Key, visit *Visitor) (err error) {
+	if b.name, err = s.appendString(b.name[:0]); err != nil {
 		return err
 	}
-	if r.value, err = s.appendString(r.value[:0]); err != nil {
-		return fmt.Errorf("key %.200q: %w", r.name, err)
+	if b.value, err = s.appendString(b.value[:0]); err != nil {
+		return fmt.Errorf("key %.200q: %w", b.name, err)
 	}
-	err = visit.String(key.DB, r.name, key.Deadline, r.value)
-	if cap(r.name)+cap(r.value) > stringBuffersMax {
-		*r = stringBuffers{}
+	err = visit.String(key.DB, b.name, key.Deadline, b.value)
+	if cap(b.name)+cap(b.value) > stringBuffersMax {
+		*b = stringBuffers{}
 	}
 	return err
 }

@@ -33,28 +33,28 @@ type lzfCompressor struct {
 // slice is valid until the next call. The result equals LibLZF's, byte for byte: compress never
 // refers to the first byte, looks for a match of three bytes only at the last position with the
 // same hash, and ends a match where LibLZF does.
-func (z *lzfCompressor) compress(in []byte) []byte {
+func (c *lzfCompressor) compress(in []byte) []byte {
 	if len(in) < lzfMin || uint64(len(in)) >= 1<<31 {
 		return nil
 	}
-	if z.hashTable == nil {
-		z.hashTable = make([]uint32, 1<<lzfTableBits)
+	if c.hashTable == nil {
+		c.hashTable = make([]uint32, 1<<lzfTableBits)
 	}
-	if z.basePosition > 1<<32-1-uint32(len(in)) {
-		clear(z.hashTable)
-		z.basePosition = 0
+	if c.basePosition > 1<<32-1-uint32(len(in)) {
+		clear(c.hashTable)
+		c.basePosition = 0
 	}
-	base := z.basePosition
-	z.basePosition += uint32(len(in))
+	base := c.basePosition
+	c.basePosition += uint32(len(in))
 
 	end := len(in) - lzfGain
-	if cap(z.out) < end+lzfLiteralMax {
-		z.out = make([]byte, end+lzfLiteralMax)
+	if cap(c.out) < end+lzfLiteralMax {
+		c.out = make([]byte, end+lzfLiteralMax)
 	}
-	out := z.out[:cap(z.out)]
+	out := c.out[:cap(c.out)]
 	at, run, pos := 1, 0, 0 // run is the length of the literal before at; its count goes to at-run-1
 	for pos < len(in)-2 {
-		slot := &z.hashTable[lzfHash(in[pos:])]
+		slot := &c.hashTable[lzfHash(in[pos:])]
 		ref := int(*slot) - int(base)
 		*slot = base + uint32(pos)
 		if ref > 0 && ref < pos && pos-ref <= lzfOffsetMax && in[ref] == in[pos] && in[ref+1] == in[pos+1] && in[ref+2] == in[pos+2] {
@@ -73,7 +73,7 @@ func (z *lzfCompressor) compress(in []byte) []byte {
 				break
 			}
 			for p := pos - 2; p < pos; p++ {
-				z.hashTable[lzfHash(in[p:])] = base + uint32(p)
+				c.hashTable[lzfHash(in[p:])] = base + uint32(p)
 			}
 			continue
 		}

@@ -32,19 +32,19 @@ type memberAcks struct {
 }
 
 // sent is called for each outgoing message.
-func (w *ackTimeTracker) sent(m *raftmsg.Message, now func() time.Time) {
+func (a *ackTimeTracker) sent(m *raftmsg.Message, now func() time.Time) {
 	if m.Type != raftmsg.Append || len(m.Entries) == 0 {
 		return
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if m.Term != w.term || w.acksByMember == nil {
-		w.term, w.acksByMember = m.Term, map[uint64]*memberAcks{}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if m.Term != a.term || a.acksByMember == nil {
+		a.term, a.acksByMember = m.Term, map[uint64]*memberAcks{}
 	}
-	member := w.acksByMember[m.To]
+	member := a.acksByMember[m.To]
 	if member == nil {
 		member = &memberAcks{}
-		w.acksByMember[m.To] = member
+		a.acksByMember[m.To] = member
 	}
 	if member.timedEntryIndex == 0 {
 		member.timedEntryIndex, member.sentAt = m.Entries[len(m.Entries)-1].Index, now()
@@ -52,10 +52,10 @@ func (w *ackTimeTracker) sent(m *raftmsg.Message, now func() time.Time) {
 }
 
 // acknowledged is called when a member reports that it has the log up to index.
-func (w *ackTimeTracker) acknowledged(node, index uint64, now func() time.Time) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	member := w.acksByMember[node]
+func (a *ackTimeTracker) acknowledged(node, index uint64, now func() time.Time) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	member := a.acksByMember[node]
 	if member == nil || member.timedEntryIndex == 0 || index < member.timedEntryIndex {
 		return
 	}
@@ -67,11 +67,11 @@ func (w *ackTimeTracker) acknowledged(node, index uint64, now func() time.Time) 
 	}
 }
 
-func (w *ackTimeTracker) times(node, term uint64, now time.Time) (t AckTimes) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	member := w.acksByMember[node]
-	if member == nil || term != w.term {
+func (a *ackTimeTracker) times(node, term uint64, now time.Time) (t AckTimes) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	member := a.acksByMember[node]
+	if member == nil || term != a.term {
 		return t
 	}
 	t.Median = member.recentAckTimes.median(now)

@@ -48,7 +48,7 @@ type applyCrashMarker struct {
 }
 
 // open maps the file. A node works without it, so an error is only logged.
-func (n *applyCrashMarker) open(o *Options) {
+func (m *applyCrashMarker) open(o *Options) {
 	machine, ok := o.Machine.(EntryDescriber)
 	if !ok || o.FS != (disk.OS{}) {
 		return
@@ -58,11 +58,11 @@ func (n *applyCrashMarker) open(o *Options) {
 		o.Logger.Warn("if a log entry crashes this process, the next startup cannot identify it", "err", err)
 		return
 	}
-	*n = applyCrashMarker{log: o.Logger, machine: machine, mappedFile: mapped}
-	n.suspectIndexes = [2]uint64{
+	*m = applyCrashMarker{log: o.Logger, machine: machine, mappedFile: mapped}
+	m.suspectIndexes = [2]uint64{
 		binary.LittleEndian.Uint64(mapped[applyingCurrentOffset:]), binary.LittleEndian.Uint64(mapped[applyingSuspectOffset:]),
 	}
-	n.store(applyingSuspectOffset, max(n.suspectIndexes[0], n.suspectIndexes[1]))
+	m.store(applyingSuspectOffset, max(m.suspectIndexes[0], m.suspectIndexes[1]))
 }
 
 func mapFile(path string, size int) ([]byte, error) {
@@ -82,44 +82,44 @@ func mapFile(path string, size int) ([]byte, error) {
 }
 
 // begin records the entry that the machine gets next.
-func (n *applyCrashMarker) begin(index uint64, entry []byte) {
-	n.store(applyingCurrentOffset, index)
-	if index == n.suspectIndexes[0] || index == n.suspectIndexes[1] {
-		n.log.Warn("The process ended while it applied this entry, which is now tried again. If it ends or hangs again, see "+
+func (m *applyCrashMarker) begin(index uint64, entry []byte) {
+	m.store(applyingCurrentOffset, index)
+	if index == m.suspectIndexes[0] || index == m.suspectIndexes[1] {
+		m.log.Warn("The process ended while it applied this entry, which is now tried again. If it ends or hangs again, see "+
 			"docs/recovery.md",
-			"entry", index, "requests", n.machine.Describe(entry))
-		n.retryingIndex = index
+			"entry", index, "requests", m.machine.Describe(entry))
+		m.retryingIndex = index
 		time.Sleep(warningWait)
 	}
 }
 
 // end records that the machine is done with the entries up to last.
-func (n *applyCrashMarker) end(last uint64) {
-	n.store(applyingCurrentOffset, 0)
-	if n.retryingIndex != 0 {
-		n.log.Warn("The log goes on behind the entry that was tried again", "entry", n.retryingIndex)
-		n.retryingIndex = 0
+func (m *applyCrashMarker) end(last uint64) {
+	m.store(applyingCurrentOffset, 0)
+	if m.retryingIndex != 0 {
+		m.log.Warn("The log goes on behind the entry that was tried again", "entry", m.retryingIndex)
+		m.retryingIndex = 0
 	}
-	if newest := max(n.suspectIndexes[0], n.suspectIndexes[1]); newest != 0 && newest <= last {
-		n.suspectIndexes = [2]uint64{}
-		n.store(applyingSuspectOffset, 0)
+	if newest := max(m.suspectIndexes[0], m.suspectIndexes[1]); newest != 0 && newest <= last {
+		m.suspectIndexes = [2]uint64{}
+		m.store(applyingSuspectOffset, 0)
 	}
 }
 
 // store writes an index to the file. On a full disk that may cause a memory fault, and the index is
 // lost.
-func (n *applyCrashMarker) store(at int, index uint64) {
-	if n.mappedFile == nil {
+func (m *applyCrashMarker) store(at int, index uint64) {
+	if m.mappedFile == nil {
 		return
 	}
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() { _ = recover() }()
-	binary.LittleEndian.PutUint64(n.mappedFile[at:], index)
+	binary.LittleEndian.PutUint64(m.mappedFile[at:], index)
 }
 
-func (n *applyCrashMarker) close() error {
-	if n.mappedFile == nil {
+func (m *applyCrashMarker) close() error {
+	if m.mappedFile == nil {
 		return nil
 	}
-	return unix.Munmap(n.mappedFile)
+	return unix.Munmap(m.mappedFile)
 }

@@ -38,24 +38,24 @@ func newTrio(t *testing.T, machines ...Machine) *trio {
 	return g
 }
 
-func (g *trio) count(messages []raftmsg.Message) []raftmsg.Message {
+func (tr *trio) count(messages []raftmsg.Message) []raftmsg.Message {
 	for i := range messages {
-		g.sent.Add(int64(messages[i].SizeMax()))
+		tr.sent.Add(int64(messages[i].SizeMax()))
 	}
 	return messages
 }
 
 // readsCost fails if the leader sends the missing entries to the third member for each read.
-func (g *trio) readsCost(t *testing.T) {
+func (tr *trio) readsCost(t *testing.T) {
 	t.Helper()
 	const reads, limit = 500, 100 << 20
-	g.sent.Store(0)
+	tr.sent.Store(0)
 	for range reads {
-		if err := readNow(t, g.replicas[0]); err != nil {
+		if err := readNow(t, tr.replicas[0]); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if sent := g.sent.Load(); sent > limit {
+	if sent := tr.sent.Load(); sent > limit {
 		t.Errorf("the leader sent %d MB for %d reads", sent>>20, reads)
 	}
 }

@@ -197,55 +197,55 @@ func toJSON(m message) []byte {
 	return b
 }
 
-func (x *bench) onDecided(b *Batch[*local], err error) {
+func (be *bench) onDecided(b *Batch[*local], err error) {
 	if applied := b.LocalState.applied; applied != (err == nil) {
-		x.t.Errorf("a batch is decided with %v, and its replies are there: %t", err, applied)
+		be.t.Errorf("a batch is decided with %v, and its replies are there: %t", err, applied)
 	}
 	for _, request := range b.EncodedRequests {
-		if before, twice := x.decided[int(request)]; twice {
-			x.t.Errorf("request %d is decided with %v after %v", request, err, before)
+		if before, twice := be.decided[int(request)]; twice {
+			be.t.Errorf("request %d is decided with %v after %v", request, err, before)
 		}
-		x.decided[int(request)] = err
+		be.decided[int(request)] = err
 	}
 }
 
 // request appends n requests at once.
-func (x *bench) request(n int) {
-	b := x.b.OpenFor(n)
+func (be *bench) request(n int) {
+	b := be.b.OpenFor(n)
 	for range n {
-		b.EncodedRequests = append(b.EncodedRequests, byte(x.next))
+		b.EncodedRequests = append(b.EncodedRequests, byte(be.next))
 		b.RequestCount++
-		x.next++
+		be.next++
 	}
-	x.b.Done()
+	be.b.Done()
 }
 
-func (x *bench) pass(d time.Duration) {
-	x.now += d
-	x.b.tick()
+func (be *bench) pass(d time.Duration) {
+	be.now += d
+	be.b.tick()
 }
 
 // check compares the replies of clients with the requests that the machine applied.
-func (x *bench) check() {
-	x.t.Helper()
-	if !slices.IsSorted(x.applied) {
-		x.t.Errorf("applied in the order %v", x.applied)
+func (be *bench) check() {
+	be.t.Helper()
+	if !slices.IsSorted(be.applied) {
+		be.t.Errorf("applied in the order %v", be.applied)
 	}
-	for request := range x.next {
+	for request := range be.next {
 		times := 0
-		for _, a := range x.applied {
+		for _, a := range be.applied {
 			if a == request {
 				times++
 			}
 		}
-		err, answered := x.decided[request]
+		err, answered := be.decided[request]
 		switch {
 		case !answered:
-			x.t.Errorf("request %d was never decided", request)
+			be.t.Errorf("request %d was never decided", request)
 		case (err == nil || errors.Is(err, ErrReplyLost)) && times != 1,
 			errors.Is(err, ErrNotApplied) && times != 0,
 			errors.Is(err, ErrUnknown) && times > 1:
-			x.t.Errorf("request %d was decided with %v and applied %d times", request, err, times)
+			be.t.Errorf("request %d was decided with %v and applied %d times", request, err, times)
 		}
 	}
 }

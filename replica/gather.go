@@ -40,70 +40,70 @@ type batchDelayer struct {
 	fruitlessWaits    int
 }
 
-func (g *batchDelayer) init(o BatchDelay, wake func()) {
-	g.BatchDelay = o
-	orElse(&g.CommitTimeFraction, defaultGatherFraction)
-	orElse(&g.DelayMax, defaultGatherMax)
-	if g.CommitTimeFraction > 0 {
-		g.timer = time.AfterFunc(time.Hour, wake)
-		g.timer.Stop()
+func (d *batchDelayer) init(o BatchDelay, wake func()) {
+	d.BatchDelay = o
+	orElse(&d.CommitTimeFraction, defaultGatherFraction)
+	orElse(&d.DelayMax, defaultGatherMax)
+	if d.CommitTimeFraction > 0 {
+		d.timer = time.AfterFunc(time.Hour, wake)
+		d.timer.Stop()
 	}
 }
 
 // measure records how long a commit took.
-func (g *batchDelayer) measure(commit time.Duration) {
-	g.averageCommitTime += (commit - g.averageCommitTime) / 8
+func (d *batchDelayer) measure(commit time.Duration) {
+	d.averageCommitTime += (commit - d.averageCommitTime) / 8
 }
 
 // begin starts to gather. The clients of n requests have their replies now, and open requests of
 // other clients are waiting.
-func (g *batchDelayer) begin(n, open int, now time.Duration) {
-	g.expectedRequests = 0
-	if g.CommitTimeFraction <= 0 {
+func (d *batchDelayer) begin(n, open int, now time.Duration) {
+	d.expectedRequests = 0
+	if d.CommitTimeFraction <= 0 {
 		return
 	}
-	if g.batchesToSkip > 0 {
-		g.batchesToSkip--
+	if d.batchesToSkip > 0 {
+		d.batchesToSkip--
 		return
 	}
 	if n+open < gatherRequestsMin {
 		return
 	}
-	g.expectedRequests = n + open - (n+open)/8
+	d.expectedRequests = n + open - (n+open)/8
 	// half of the requests are written to disk while the other half is read, so neither the clients
 	// nor this node are idle
-	if g.syncsInBackground {
-		g.expectedRequests = (n + open) / 2
+	if d.syncsInBackground {
+		d.expectedRequests = (n + open) / 2
 	}
-	g.waitDeadline = now + min(g.DelayMax, time.Duration(float64(g.averageCommitTime)*g.CommitTimeFraction))
-	g.timerArmed = false
+	d.waitDeadline = now + min(d.DelayMax, time.Duration(float64(d.averageCommitTime)*d.CommitTimeFraction))
+	d.timerArmed = false
 }
 
 // enough reports whether a batch of that many requests should be proposed. If not, it sets a timer
 // for the next check.
-func (g *batchDelayer) enough(requests int, now time.Duration) bool {
+func (d *batchDelayer) enough(requests int, now time.Duration) bool {
 	switch {
-	case g.expectedRequests == 0:
+	case d.expectedRequests == 0:
 		return true
-	case requests >= g.expectedRequests:
-		g.fruitlessWaits = 0
-		g.expectedRequests = 0
+	case requests >= d.expectedRequests:
+		d.fruitlessWaits = 0
+		d.expectedRequests = 0
 		return true
-	case now >= g.waitDeadline:
-		g.fruitlessWaits = min(g.fruitlessWaits+1, 6)
-		g.batchesToSkip = min(1<<g.fruitlessWaits, gatherSkipMax)
-		g.expectedRequests = 0
+	case now >= d.waitDeadline:
+		d.fruitlessWaits = min(d.fruitlessWaits+1, 6)
+		d.batchesToSkip = min(1<<d.fruitlessWaits, gatherSkipMax)
+		d.expectedRequests = 0
 		return true
 	}
-	if !g.timerArmed {
-		g.timerArmed = true
-		g.timer.Reset(g.waitDeadline - now)
+	if !d.timerArmed {
+		d.timerArmed = true
+		d.timer.Reset(d.waitDeadline - now)
 	}
 	return false
 }
 
-func (g *batchDelayer) stop() {
-	if g.timer != nil {
-		g.timer.Stop()
+func (d *batchDelayer) stop() {
+	if d.timer != nil {
+		d.timer.Stop()
 	}
 }

@@ -168,24 +168,24 @@ func openRaftDir(fs disk.FS, dir string) (*raftDir, error) {
 	return h, nil
 }
 
-func (h *raftDir) close() error { return h.dirLock.Close() }
+func (d *raftDir) close() error { return d.dirLock.Close() }
 
-func (h *raftDir) path(name string) string { return filepath.Join(h.dir, name) }
+func (d *raftDir) path(name string) string { return filepath.Join(d.dir, name) }
 
 // load returns the identity in the directory, or a new one if the directory is empty; see
 // newIdentity. It also returns a new one if a first start, for another cluster, was never
 // completed.
-func (h *raftDir) load(cluster uint64) (storedIdentity, error) {
-	text, err := h.read(identityName)
+func (d *raftDir) load(cluster uint64) (storedIdentity, error) {
+	text, err := d.read(identityName)
 	if errors.Is(err, os.ErrNotExist) {
-		return h.create(cluster)
+		return d.create(cluster)
 	}
 	if err != nil {
 		return storedIdentity{}, err
 	}
 	id, err := parseIdentity(text)
 	if err != nil {
-		return storedIdentity{}, fmt.Errorf("%w: %s", err, h.path(identityName))
+		return storedIdentity{}, fmt.Errorf("%w: %s", err, d.path(identityName))
 	}
 	if id.state == removed {
 		return storedIdentity{}, ErrRemoved
@@ -193,32 +193,32 @@ func (h *raftDir) load(cluster uint64) (storedIdentity, error) {
 	if !id.isFirstStartup() {
 		return id, nil
 	}
-	if err := h.clear(); err != nil || cluster == 0 || cluster == id.groupID {
+	if err := d.clear(); err != nil || cluster == 0 || cluster == id.groupID {
 		return id, err
 	}
 	id = newIdentity(cluster)
-	return id, h.save(id)
+	return id, d.save(id)
 }
 
 // create gives a new directory its identity.
-func (h *raftDir) create(cluster uint64) (storedIdentity, error) {
-	names, err := h.otherFiles()
+func (d *raftDir) create(cluster uint64) (storedIdentity, error) {
+	names, err := d.otherFiles()
 	if err != nil {
 		return storedIdentity{}, err
 	}
 	if len(names) > 0 {
 		return storedIdentity{}, fmt.Errorf("%w: %s holds %s but no file %s; restore that file, or start with an empty directory",
-			ErrDamaged, h.dir, strings.Join(names, ", "), identityName)
+			ErrDamaged, d.dir, strings.Join(names, ", "), identityName)
 	}
 	id := newIdentity(cluster)
-	return id, h.save(id)
+	return id, d.save(id)
 }
 
-func (h *raftDir) save(id storedIdentity) error { return h.write(identityName, id.text()) }
+func (d *raftDir) save(id storedIdentity) error { return d.write(identityName, id.text()) }
 
 // otherFiles lists the directory without the identity and the lock.
-func (h *raftDir) otherFiles() ([]string, error) {
-	all, err := h.fs.List(h.dir)
+func (d *raftDir) otherFiles() ([]string, error) {
+	all, err := d.fs.List(d.dir)
 	if err != nil {
 		return nil, err
 	}
@@ -232,30 +232,30 @@ func (h *raftDir) otherFiles() ([]string, error) {
 }
 
 // clear removes the files of a first start that was never completed.
-func (h *raftDir) clear() error {
-	names, err := h.otherFiles()
+func (d *raftDir) clear() error {
+	names, err := d.otherFiles()
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
-		if err := h.fs.RemoveAll(h.path(name)); err != nil {
+		if err := d.fs.RemoveAll(d.path(name)); err != nil {
 			return err
 		}
 	}
-	return disk.SyncDir(h.fs, h.dir)
+	return disk.SyncDir(d.fs, d.dir)
 }
 
 // groupDir returns the directory of the log and the snapshots, and makes it if it is missing. It
 // lies in the only subdirectory, whatever that is called: releases before 0.5.0 name it after the
 // host.
-func (h *raftDir) groupDir(groupID uint64) (string, error) {
-	names, err := h.otherFiles()
+func (d *raftDir) groupDir(groupID uint64) (string, error) {
+	names, err := d.otherFiles()
 	if err != nil {
 		return "", err
 	}
 	var dirs []string
 	for _, name := range names {
-		info, err := h.fs.Stat(h.path(name))
+		info, err := d.fs.Stat(d.path(name))
 		if err != nil {
 			return "", err
 		}
@@ -264,24 +264,24 @@ func (h *raftDir) groupDir(groupID uint64) (string, error) {
 		}
 	}
 	if slices.Sort(dirs); len(dirs) > 1 {
-		return "", fmt.Errorf("%w: %s holds more than one log: %s", ErrDamaged, h.dir, strings.Join(dirs, ", "))
+		return "", fmt.Errorf("%w: %s holds more than one log: %s", ErrDamaged, d.dir, strings.Join(dirs, ", "))
 	}
-	dir := filepath.Join(h.dir, append(dirs, nodeDirName)[0], fmt.Sprintf("%020d", groupID))
-	return dir, h.makeDir(dir)
+	dir := filepath.Join(d.dir, append(dirs, nodeDirName)[0], fmt.Sprintf("%020d", groupID))
+	return dir, d.makeDir(dir)
 }
 
 // makeDir makes a directory below the raft directory, durably.
-func (h *raftDir) makeDir(dir string) error {
-	err := h.fs.MkdirAll(dir)
-	for top := filepath.Clean(h.dir); err == nil && dir != top; {
+func (d *raftDir) makeDir(dir string) error {
+	err := d.fs.MkdirAll(dir)
+	for top := filepath.Clean(d.dir); err == nil && dir != top; {
 		dir = filepath.Dir(dir)
-		err = disk.SyncDir(h.fs, dir)
+		err = disk.SyncDir(d.fs, dir)
 	}
 	return err
 }
 
-func (h *raftDir) read(name string) ([]byte, error) {
-	f, err := h.fs.Open(h.path(name))
+func (d *raftDir) read(name string) ([]byte, error) {
+	f, err := d.fs.Open(d.path(name))
 	if err != nil {
 		return nil, err
 	}
@@ -290,8 +290,8 @@ func (h *raftDir) read(name string) ([]byte, error) {
 }
 
 // write replaces a file atomically.
-func (h *raftDir) write(name string, data []byte) error {
-	return replaceFile(h.fs, h.path(name), func(out io.Writer) error {
+func (d *raftDir) write(name string, data []byte) error {
+	return replaceFile(d.fs, d.path(name), func(out io.Writer) error {
 		_, err := out.Write(data)
 		return err
 	})

@@ -55,16 +55,16 @@ func (c *logCompactor) firstNeededIndex() uint64 {
 
 // firstNeeded forgets the members for which keep returns false, and returns the lowest index that
 // the others need.
-func (n *logRetention) firstNeeded(keep func(uint64, retainedRange) bool) uint64 {
+func (r *logRetention) firstNeeded(keep func(uint64, retainedRange) bool) uint64 {
 	from := uint64(math.MaxUint64)
-	for node, x := range n.rangesByNode {
+	for node, x := range r.rangesByNode {
 		if !keep(node, x) {
-			delete(n.rangesByNode, node)
+			delete(r.rangesByNode, node)
 			continue
 		}
 		from = min(from, x.lastIndex)
 	}
-	n.active.Store(len(n.rangesByNode) > 0)
+	r.active.Store(len(r.rangesByNode) > 0)
 	return from
 }
 

@@ -16,10 +16,10 @@ type slowRecovery struct {
 	recovered atomic.Int64
 }
 
-func (d *slowRecovery) Recover(r io.Reader, stop <-chan struct{}) error {
-	d.recovered.Add(1)
-	d.meanwhile()
-	return d.counting.Recover(r, stop)
+func (s *slowRecovery) Recover(r io.Reader, stop <-chan struct{}) error {
+	s.recovered.Add(1)
+	s.meanwhile()
+	return s.counting.Recover(r, stop)
 }
 
 // TestOneSnapshotIsEnough has a member take so long to install a snapshot that the log is truncated

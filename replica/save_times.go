@@ -24,20 +24,20 @@ type saveTiming struct {
 	duration time.Duration
 }
 
-func (w *saveTimeTracker) record(s saveTiming) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.recentSaves[w.nextSaveIndex] = s
-	w.nextSaveIndex = (w.nextSaveIndex + 1) % len(w.recentSaves)
+func (t *saveTimeTracker) record(s saveTiming) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.recentSaves[t.nextSaveIndex] = s
+	t.nextSaveIndex = (t.nextSaveIndex + 1) % len(t.recentSaves)
 }
 
 // median returns the median duration of the saves of the last seconds, or 0 if there were too few.
 // The median ignores single slow saves.
-func (w *saveTimeTracker) median(now time.Time) time.Duration {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (t *saveTimeTracker) median(now time.Time) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	var took []time.Duration
-	for _, s := range w.recentSaves {
+	for _, s := range t.recentSaves {
 		if s.duration > 0 && now.Sub(s.endedAt) < diskSampleAgeMax {
 			took = append(took, s.duration)
 		}

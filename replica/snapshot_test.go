@@ -84,8 +84,8 @@ type endlessRecovery struct {
 	begun chan struct{}
 }
 
-func (m endlessRecovery) Recover(_ io.Reader, stop <-chan struct{}) error {
-	close(m.begun)
+func (r endlessRecovery) Recover(_ io.Reader, stop <-chan struct{}) error {
+	close(r.begun)
 	<-stop
 	return errors.New("stopped")
 }

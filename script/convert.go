@@ -193,24 +193,24 @@ const (
 )
 
 // chargeList charges for a list of n elements.
-func (c replyDecoder) chargeList(n int) {
+func (d replyDecoder) chargeList(n int) {
 	if n <= freeElements {
 		return
 	}
-	c.ChargeStrict((n - freeElements) * workOfElement)
+	d.ChargeStrict((n - freeElements) * workOfElement)
 }
 
 // value returns the first value in b, and what follows it.
-func (c replyDecoder) value(b []byte) (lua.Value, []byte) {
+func (d replyDecoder) value(b []byte) (lua.Value, []byte) {
 	line, rest := head(b)
 	switch b[0] {
 	case ':':
 		n, _ := strconv.ParseInt(string(line), 10, 64)
 		return lua.Number(float64(n)), rest
 	case '+':
-		return field(c.Call, "ok", c.NewCopy(line)), rest
+		return field(d.Call, "ok", d.NewCopy(line)), rest
 	case '-':
-		v := field(c.Call, "err", c.NewCopy(line))
+		v := field(d.Call, "err", d.NewCopy(line))
 		v.Table().SetText("ignore_error_stats_update", lua.True)
 		return v, rest
 	case '$':
@@ -218,63 +218,63 @@ func (c replyDecoder) value(b []byte) (lua.Value, []byte) {
 		if n < 0 {
 			return lua.False, rest
 		}
-		return c.NewCopy(rest[:n]), rest[n+2:]
+		return d.NewCopy(rest[:n]), rest[n+2:]
 	case '=':
 		n := length(line)
-		text := c.NewTable(0, 0)
-		text.SetText("format", c.NewCopy(rest[:3]))
-		text.SetText("string", c.NewCopy(rest[4:n]))
-		return field(c.Call, "verbatim_string", text.Value()), rest[n+2:]
+		text := d.NewTable(0, 0)
+		text.SetText("format", d.NewCopy(rest[:3]))
+		text.SetText("string", d.NewCopy(rest[4:n]))
+		return field(d.Call, "verbatim_string", text.Value()), rest[n+2:]
 	case '_':
 		return lua.Nil, rest
 	case '#':
 		return lua.Bool(line[0] == 't'), rest
 	case ',':
 		f, _ := strconv.ParseFloat(string(line), 64)
-		c.ChargeStrict(lua.ScanSteps(string(line), f))
-		return field(c.Call, "double", lua.Number(f)), rest
+		d.ChargeStrict(lua.ScanSteps(string(line), f))
+		return field(d.Call, "double", lua.Number(f)), rest
 	case '(':
-		return field(c.Call, "big_number", c.NewCopy(line)), rest
+		return field(d.Call, "big_number", d.NewCopy(line)), rest
 	case '*', '>':
 		n := length(line)
 		if n < 0 {
 			return lua.False, rest
 		}
-		c.chargeList(n)
+		d.chargeList(n)
 		var t *lua.Table
-		if c.mayPreallocate {
-			t = c.NewList(n)
+		if d.mayPreallocate {
+			t = d.NewList(n)
 		} else {
-			t = c.NewTable(0, 0)
+			t = d.NewTable(0, 0)
 		}
 		for i := range n {
 			var v lua.Value
-			v, rest = c.value(rest)
+			v, rest = d.value(rest)
 			t.SetInt(i+1, v)
 		}
 		return t.Value(), rest
 	case '%', '~':
-		return c.pairs(b[0], length(line), rest)
+		return d.pairs(b[0], length(line), rest)
 	}
 	panic("script: a reply that begins with " + string(b[:1]))
 }
 
-func (c replyDecoder) pairs(kind byte, n int, rest []byte) (lua.Value, []byte) {
-	c.chargeList(n)
-	t, name := c.NewTable(0, 0), "map"
+func (d replyDecoder) pairs(kind byte, n int, rest []byte) (lua.Value, []byte) {
+	d.chargeList(n)
+	t, name := d.NewTable(0, 0), "map"
 	if kind == '~' {
 		name = "set"
 	}
 	for range n {
 		var key lua.Value
 		v := lua.True
-		key, rest = c.value(rest)
+		key, rest = d.value(rest)
 		if kind == '%' {
-			v, rest = c.value(rest)
+			v, rest = d.value(rest)
 		}
 		t.Set(key, v)
 	}
-	return field(c.Call, name, t.Value()), rest
+	return field(d.Call, name, t.Value()), rest
 }
 
 func field(c *lua.Call, name string, v lua.Value) lua.Value {

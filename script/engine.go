@@ -180,12 +180,12 @@ type runGlobals struct {
 	keysAndArgvLists   [2]lua.StringList
 }
 
-func (v *runGlobals) prepare(s *lua.State, functions bool) {
+func (g *runGlobals) prepare(s *lua.State, functions bool) {
 	globals := s.Globals()
 	if !functions {
 		globals.SetText("KEYS", lua.False)
 		globals.SetText("ARGV", lua.False)
-		v.keysSlot, v.argvSlot = globals.Slot(lua.String("KEYS")), globals.Slot(lua.String("ARGV"))
+		g.keysSlot, g.argvSlot = globals.Slot(lua.String("KEYS")), globals.Slot(lua.String("ARGV"))
 	}
 	rejectUnknownNames(s, globals)
 }
@@ -200,10 +200,10 @@ func rejectUnknownNames(s *lua.State, t *lua.Table) {
 	t.SetMetatable(meta)
 }
 
-func (v *runGlobals) set(s *lua.State, keys, args [][]byte) {
-	*v.keysSlot, *v.argvSlot = lua.Nil, lua.Nil // a memory count must not find those of the last run, which differs between nodes
-	*v.keysSlot = v.keysAndArgvLists[0].Fill(s, keys)
-	*v.argvSlot = v.keysAndArgvLists[1].Fill(s, args)
+func (g *runGlobals) set(s *lua.State, keys, args [][]byte) {
+	*g.keysSlot, *g.argvSlot = lua.Nil, lua.Nil // a memory count must not find those of the last run, which differs between nodes
+	*g.keysSlot = g.keysAndArgvLists[0].Fill(s, keys)
+	*g.argvSlot = g.keysAndArgvLists[1].Fill(s, args)
 }
 
 // uncaught returns the reply for an error that a script did not catch.

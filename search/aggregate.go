@@ -105,95 +105,95 @@ func parseSteps(a *arguments, parseOption func(*arguments) (add func())) (addAll
 }
 
 // parseOption parses an option or a step. For a step it returns a function that adds it.
-func (g *Aggregation) parseOption(a *arguments) (add func()) {
+func (ag *Aggregation) parseOption(a *arguments) (add func()) {
 	switch option := a.keyword(""); option {
 	case "ADDSCORES":
-		g.addScores = true
+		ag.addScores = true
 	case "WITHCURSOR":
-		g.WithCursor, g.Paging = true, parsePaging(a)
+		ag.WithCursor, ag.Paging = true, parsePaging(a)
 	case "LOAD":
-		return g.parseLoad(a)
+		return ag.parseLoad(a)
 	case "APPLY":
 		text := a.text(option)
 		name := text
 		if a.accept("AS") {
 			name = a.text("AS")
 		}
-		return func() { g.addApply(text, name) }
+		return func() { ag.addApply(text, name) }
 	case "FILTER":
 		text := a.text(option)
-		return func() { g.addFilter(text) }
+		return func() { ag.addFilter(text) }
 	case "GROUPBY":
-		return g.parseGroupBy(a)
+		return ag.parseGroupBy(a)
 	case "SORTBY":
-		g.account.Charge(len(a.rest))
-		return g.parseSortBy(a, a.hasKeyword("LIMIT"))
+		ag.account.Charge(len(a.rest))
+		return ag.parseSortBy(a, a.hasKeyword("LIMIT"))
 	case "LIMIT":
 		offset, count := parseLimit(a)
 		addSort := func() {}
 		if a.accept("SORTBY") { // in Redis the two are one step, in either order
-			addSort = g.parseSortBy(a, true)
+			addSort = ag.parseSortBy(a, true)
 		}
 		return func() {
 			addSort()
-			g.addLimit(offset, count)
+			ag.addLimit(offset, count)
 		}
 	default:
-		if !g.parse(a, option) {
+		if !ag.parse(a, option) {
 			a.fail(errorf("Unknown argument `%s`", option))
 		}
 	}
 	return nil
 }
 
-func (g *Aggregation) parseLoad(a *arguments) (add func()) {
+func (ag *Aggregation) parseLoad(a *arguments) (add func()) {
 	var list []projection
 	all := a.accept("*")
 	if !all {
-		list = parseProjections(a, "LOAD", g.index)
+		list = parseProjections(a, "LOAD", ag.index)
 	}
 	return func() {
-		if g.grouped {
+		if ag.grouped {
 			panic(Error("LOAD cannot be applied after projectors or reducers"))
 		}
-		g.loader.all = g.loader.all || all
+		ag.loader.all = ag.loader.all || all
 		for _, p := range list {
-			g.load(p)
+			ag.load(p)
 		}
 	}
 }
 
-func (g *Aggregation) load(p projection) {
-	if g.available[p.name] {
-		if i := slices.IndexFunc(g.loader.projections, func(other projection) bool { return other.name == p.name }); i >= 0 {
-			g.loader.projections[i].inLowerCase = false
+func (ag *Aggregation) load(p projection) {
+	if ag.available[p.name] {
+		if i := slices.IndexFunc(ag.loader.projections, func(other projection) bool { return other.name == p.name }); i >= 0 {
+			ag.loader.projections[i].inLowerCase = false
 		}
 		return
 	}
-	if len(g.loader.projections) == fieldsMax {
+	if len(ag.loader.projections) == fieldsMax {
 		panic(errorf("LOAD takes at most %d properties", fieldsMax))
 	}
-	g.available[p.name], g.loader.projections = true, append(g.loader.projections, p)
+	ag.available[p.name], ag.loader.projections = true, append(ag.loader.projections, p)
 }
 
 // require makes a property available to the next step. Fields of the schema need no LOAD. As in
 // Redis, a step then gets the value of a sortable field in the form in which it is sorted.
-func (g *Aggregation) require(name string) {
+func (ag *Aggregation) require(name string) {
 	switch {
-	case g.available[name]:
-	case !g.grouped && (g.index.field(name) >= 0 || g.loader.all || name == keyProperty || name == scoreProperty && g.loadsScore):
-		p, i := g.index.project(name), g.index.field(name)
-		p.inLowerCase = i >= 0 && !g.loader.all && g.index.IsNormalized(&g.index.Fields[i])
-		g.load(p)
+	case ag.available[name]:
+	case !ag.grouped && (ag.index.field(name) >= 0 || ag.loader.all || name == keyProperty || name == scoreProperty && ag.loadsScore):
+		p, i := ag.index.project(name), ag.index.field(name)
+		p.inLowerCase = i >= 0 && !ag.loader.all && ag.index.IsNormalized(&ag.index.Fields[i])
+		ag.load(p)
 	default:
 		panic(errorf("Property `%.100s` not loaded nor in pipeline", name))
 	}
 }
 
-func (g *Aggregation) addApply(text, name string) {
-	evaluate := parseExpression(text, &g.queryOptions, g.require)
-	g.available[name] = true
-	g.steps = append(g.steps, func(rows []row, source Source) []row {
+func (ag *Aggregation) addApply(text, name string) {
+	evaluate := parseExpression(text, &ag.queryOptions, ag.require)
+	ag.available[name] = true
+	ag.steps = append(ag.steps, func(rows []row, source Source) []row {
 		for i, r := range rows {
 			source.Charge(len(text) * (1 + len(r)/bytesPerStep))
 			v := evaluate(r, source)
@@ -204,9 +204,9 @@ func (g *Aggregation) addApply(text, name string) {
 	})
 }
 
-func (g *Aggregation) addFilter(text string) {
-	evaluate := parseExpression(text, &g.queryOptions, g.require)
-	g.steps = append(g.steps, func(rows []row, source Source) []row {
+func (ag *Aggregation) addFilter(text string) {
+	evaluate := parseExpression(text, &ag.queryOptions, ag.require)
+	ag.steps = append(ag.steps, func(rows []row, source Source) []row {
 		return slices.DeleteFunc(rows, func(r row) bool {
 			source.Charge(len(text) * (1 + len(r)/bytesPerStep))
 			return !isTrue(evaluate(r, source))
@@ -214,10 +214,10 @@ func (g *Aggregation) addFilter(text string) {
 	})
 }
 
-func (g *Aggregation) addLimit(offset, count int) {
-	g.steps = append(g.steps, func(rows []row, _ Source) []row {
+func (ag *Aggregation) addLimit(offset, count int) {
+	ag.steps = append(ag.steps, func(rows []row, _ Source) []row {
 		page := rows[min(offset, len(rows)):min(offset+count, len(rows))]
-		g.Skipped += len(rows) - len(page)
+		ag.Skipped += len(rows) - len(page)
 		return page
 	})
 }
@@ -231,7 +231,7 @@ type sortColumn struct {
 // sortedRowsDefault is how many rows SORTBY keeps without MAX or LIMIT, as in Redis.
 const sortedRowsDefault = 10
 
-func (g *Aggregation) parseSortBy(a *arguments, hasLimit bool) (add func()) {
+func (ag *Aggregation) parseSortBy(a *arguments, hasLimit bool) (add func()) {
 	var columns []sortColumn
 	a.counted("SORTBY", func(l *arguments) {
 		name := propertyName(l.text("SORTBY"))
@@ -243,16 +243,16 @@ func (g *Aggregation) parseSortBy(a *arguments, hasLimit bool) (add func()) {
 	if a.accept("MAX") {
 		count = a.integer("MAX", 0, math.MaxInt32)
 	}
-	if count == 0 && !hasLimit && !g.WithCursor {
+	if count == 0 && !hasLimit && !ag.WithCursor {
 		count = sortedRowsDefault
 	}
 	return func() {
 		for _, c := range columns {
-			g.require(c.name)
+			ag.require(c.name)
 		}
-		g.steps = append(g.steps, func(rows []row, source Source) []row { return sortRows(rows, columns, source) })
+		ag.steps = append(ag.steps, func(rows []row, source Source) []row { return sortRows(rows, columns, source) })
 		if count > 0 {
-			g.addLimit(0, count)
+			ag.addLimit(0, count)
 		}
 	}
 }
@@ -274,7 +274,7 @@ func sortRows(rows []row, columns []sortColumn, source Source) []row {
 	return rows
 }
 
-func (g *Aggregation) parseGroupBy(a *arguments) (add func()) {
+func (ag *Aggregation) parseGroupBy(a *arguments) (add func()) {
 	names := a.list("GROUPBY", fieldsMax)
 	var reducers []reducer
 	for a.accept("REDUCE") {
@@ -286,18 +286,18 @@ func (g *Aggregation) parseGroupBy(a *arguments) (add func()) {
 		produced := map[string]bool{}
 		for i := range names {
 			names[i] = propertyName(names[i])
-			g.require(names[i])
+			ag.require(names[i])
 			produced[names[i]] = true
 		}
 		for _, r := range reducers {
 			for _, input := range r.inputs {
-				g.require(input)
+				ag.require(input)
 			}
 			produced[r.name] = true
 		}
-		g.available, g.grouped = produced, true
-		g.steps = append(g.steps, func(rows []row, source Source) []row {
-			g.Skipped = 0
+		ag.available, ag.grouped = produced, true
+		ag.steps = append(ag.steps, func(rows []row, source Source) []row {
+			ag.Skipped = 0
 			return groupRows(rows, names, reducers, source)
 		})
 	}
@@ -375,20 +375,20 @@ func (v Value) appendKey(dst []byte) []byte {
 
 // Run returns the rows of the last step. The documents enter the pipeline in the order of their
 // keys, or of their distances for KNN.
-func (g *Aggregation) Run(source Source) (result [][]Property, err error) {
+func (ag *Aggregation) Run(source Source) (result [][]Property, err error) {
 	defer recoverError(&err)
-	return g.runSteps(g.documentRows(newCollector(g.index, g.query, source, g.ranks)), source)
+	return ag.runSteps(ag.documentRows(newCollector(ag.index, ag.query, source, ag.ranks)), source)
 }
 
-func (g *Aggregation) runSteps(rows []row, source Source) (result [][]Property, err error) {
-	for _, s := range g.steps {
+func (ag *Aggregation) runSteps(rows []row, source Source) (result [][]Property, err error) {
+	for _, s := range ag.steps {
 		rows = s(rows, source)
 	}
 	if len(rows) > ResultsMax {
 		return nil, errorf("The result has more than %d rows; add a LIMIT", ResultsMax)
 	}
 	for _, r := range rows {
-		if !g.grouped { // a missing field of a document is left out, but a group may be that of null
+		if !ag.grouped { // a missing field of a document is left out, but a group may be that of null
 			r = slices.DeleteFunc(r, func(p Property) bool { return p.Kind == NullValue && p.Array == "" })
 		}
 		result = append(result, r)
@@ -396,18 +396,18 @@ func (g *Aggregation) runSteps(rows []row, source Source) (result [][]Property, 
 	return result, nil
 }
 
-func (g *Aggregation) documentRows(c *collector) []row {
+func (ag *Aggregation) documentRows(c *collector) []row {
 	c.collect()
 	rows := make([]row, 0, len(c.hits))
-	l := g.loader
-	l.source, l.asArrays = c.source, g.dialect >= 3
+	l := ag.loader
+	l.source, l.asArrays = c.source, ag.dialect >= 3
 	l.load(keysOf(c.hits), func(loaded []Property) {
 		h := c.hits[len(rows)]
 		var r row
-		for i, y := range g.query.yields {
+		for i, y := range ag.query.yields {
 			r = append(r, Property{y.name, h.distances[i]})
 		}
-		if g.addScores {
+		if ag.addScores {
 			r = append(r, Property{scoreProperty, numberValue(h.score)})
 		}
 		for i, p := range l.projections {

@@ -66,15 +66,15 @@ func newDocument(x *Index, source Source) *document {
 
 // StoredNames returns the fields of a hash that a search needs: the schema's, the score field, and
 // those of the filter.
-func (x *Index) StoredNames() []string {
-	names := make([]string, len(x.Fields), len(x.Fields)+1)
-	for i := range x.Fields {
-		names[i] = x.Fields[i].Identifier
+func (in *Index) StoredNames() []string {
+	names := make([]string, len(in.Fields), len(in.Fields)+1)
+	for i := range in.Fields {
+		names[i] = in.Fields[i].Identifier
 	}
-	if x.ScoreField != "" {
-		names = append(names, x.ScoreField)
+	if in.ScoreField != "" {
+		names = append(names, in.ScoreField)
 	}
-	for _, p := range x.filterProjections() {
+	for _, p := range in.filterProjections() {
 		names = append(names, p.identifier)
 	}
 	return names

@@ -77,7 +77,7 @@ func DefinitionBytes(args [][]byte) (bytes int) {
 }
 
 // ParsedBytes is DefinitionBytes for the whole definition.
-func (x *Index) ParsedBytes() int { return x.parsedBytes }
+func (in *Index) ParsedBytes() int { return in.parsedBytes }
 
 func parseIndex(name string, a *arguments) (*Index, error) {
 	x, args := &Index{Name: name, Language: DefaultLanguage, Score: 1}, a.rest
@@ -103,30 +103,30 @@ func parseIndex(name string, a *arguments) (*Index, error) {
 
 // Alter adds the fields in the arguments of FT.ALTER that follow SCHEMA ADD. After an error the
 // Index must be discarded.
-func (x *Index) Alter(args [][]byte) error { return x.parseFields(&arguments{rest: args}, args) }
+func (in *Index) Alter(args [][]byte) error { return in.parseFields(&arguments{rest: args}, args) }
 
-func (x *Index) parseOption(a *arguments) {
+func (in *Index) parseOption(a *arguments) {
 	switch option := a.keyword(""); option {
 	case "ON":
 		on := a.keyword(option)
-		if x.OnJSON = on == "JSON"; !x.OnJSON && on != "HASH" {
+		if in.OnJSON = on == "JSON"; !in.OnJSON && on != "HASH" {
 			a.fail(Error("Invalid rule type"))
 		}
 	case "PREFIX":
-		x.Prefixes = a.list(option, prefixesMax)
+		in.Prefixes = a.list(option, prefixesMax)
 	case "STOPWORDS":
-		x.Stopwords = a.list(option, stopwordsMax)
-		for i, word := range x.Stopwords {
-			x.Stopwords[i] = string(appendLower(nil, []byte(word)))
+		in.Stopwords = a.list(option, stopwordsMax)
+		for i, word := range in.Stopwords {
+			in.Stopwords[i] = string(appendLower(nil, []byte(word)))
 		}
 	case "SCORE":
-		x.Score = a.number(option, 0, 1)
+		in.Score = a.number(option, 0, 1)
 	case "SCORE_FIELD":
-		x.ScoreField = a.text(option)
+		in.ScoreField = a.text(option)
 	case "LANGUAGE":
-		x.Language = parseLanguage(a)
+		in.Language = parseLanguage(a)
 	case "FILTER":
-		x.Filter, x.filter = a.text(option), &indexFilter{}
+		in.Filter, in.filter = a.text(option), &indexFilter{}
 	case "MAXTEXTFIELDS", "NOHL": // they only affect the memory of an index, and highlighting
 	case "LANGUAGE_FIELD", "PAYLOAD_FIELD", "TEMPORARY", "NOOFFSETS", "NOFIELDS", "NOFREQS", "SKIPINITIALSCAN", "INDEXALL":
 		a.fail(unsupported(option))
@@ -136,34 +136,34 @@ func (x *Index) parseOption(a *arguments) {
 }
 
 // NeedsRelease5 reports whether the definition has an option that release 0.4.0 refuses.
-func (x *Index) NeedsRelease5() bool { return x.filter != nil || x.Language != DefaultLanguage }
+func (in *Index) NeedsRelease5() bool { return in.filter != nil || in.Language != DefaultLanguage }
 
 // parseFields parses the rest of a as fields, and adds all of the command's args to the definition.
-func (x *Index) parseFields(a *arguments, args [][]byte) error {
+func (in *Index) parseFields(a *arguments, args [][]byte) error {
 	if !a.more() {
 		a.fail(Error("Fields arguments are missing"))
 	}
 	for a.more() {
-		f := x.parseField(a)
-		if x.field(f.Name) >= 0 {
+		f := in.parseField(a)
+		if in.field(f.Name) >= 0 {
 			a.fail(errorf("Duplicate field in schema - %.100s", f.Name))
 		}
-		if x.Fields = append(x.Fields, f); len(x.Fields) > fieldsMax {
+		if in.Fields = append(in.Fields, f); len(in.Fields) > fieldsMax {
 			a.fail(errorf("Schema is limited to %d fields", fieldsMax))
 		}
 	}
 	if a.err != nil {
 		return a.err
 	}
-	x.parsedBytes += DefinitionBytes(args)
-	x.definition = binary.AppendUvarint(x.definition, uint64(len(args)))
+	in.parsedBytes += DefinitionBytes(args)
+	in.definition = binary.AppendUvarint(in.definition, uint64(len(args)))
 	for _, arg := range args {
-		x.definition = append(binary.AppendUvarint(x.definition, uint64(len(arg))), arg...)
+		in.definition = append(binary.AppendUvarint(in.definition, uint64(len(arg))), arg...)
 	}
 	return nil
 }
 
-func (x *Index) parseField(a *arguments) (f Field) {
+func (in *Index) parseField(a *arguments) (f Field) {
 	f.Identifier, f.Weight = a.text("SCHEMA"), 1
 	if f.Name = f.Identifier; a.accept("AS") {
 		f.Name = a.text("AS")
@@ -171,13 +171,13 @@ func (x *Index) parseField(a *arguments) (f Field) {
 	if !a.more() {
 		a.fail(errorf("Field `%.100s` does not have a type", f.Name))
 	}
-	if x.OnJSON {
+	if in.OnJSON {
 		f.path = parseFieldPath(a, f.Identifier)
 	}
 	switch f.Type = FieldType(a.keyword("SCHEMA")); f.Type {
 	case Text, Numeric, Geo:
 	case Tag:
-		if !x.OnJSON {
+		if !in.OnJSON {
 			f.Separator = ","
 		}
 	case Vector:
@@ -258,9 +258,9 @@ func parseVectorOptions(a *arguments) (v VectorOptions) {
 }
 
 // field returns the position of the field that queries call name, or -1.
-func (x *Index) field(name string) int {
-	for i := range x.Fields {
-		if x.Fields[i].Name == name {
+func (in *Index) field(name string) int {
+	for i := range in.Fields {
+		if in.Fields[i].Name == name {
 			return i
 		}
 	}
@@ -269,13 +269,13 @@ func (x *Index) field(name string) int {
 
 // IsNormalized reports whether aggregations see a field in lower case. Other sortable fields have
 // the flag UNF in Redis, even if it was not given.
-func (x *Index) IsNormalized(f *Field) bool {
-	return f.Sortable && !f.Unnormalized && !f.CaseSensitive && f.Type != Numeric && !x.OnJSON
+func (in *Index) IsNormalized(f *Field) bool {
+	return f.Sortable && !f.Unnormalized && !f.CaseSensitive && f.Type != Numeric && !in.OnJSON
 }
 
 // DisjointPrefixes returns the prefixes in order, without those that another one covers.
-func (x *Index) DisjointPrefixes() (list []string) {
-	for _, prefix := range slices.Sorted(slices.Values(x.Prefixes)) {
+func (in *Index) DisjointPrefixes() (list []string) {
+	for _, prefix := range slices.Sorted(slices.Values(in.Prefixes)) {
 		if len(list) == 0 || !strings.HasPrefix(prefix, list[len(list)-1]) {
 			list = append(list, prefix)
 		}
@@ -285,7 +285,7 @@ func (x *Index) DisjointPrefixes() (list []string) {
 
 // Encode returns the definition for storage: the arguments of FT.CREATE, and then those of each
 // FT.ALTER. Each list is a count and the arguments, each with its length; numbers are uvarints.
-func (x *Index) Encode() string { return string(x.definition) }
+func (in *Index) Encode() string { return string(in.definition) }
 
 var errDamaged error = Error("The definition of the index is damaged")
 

@@ -40,10 +40,10 @@ func (f *indexFilter) parse(text string) (err error) {
 }
 
 // filterProjections returns where the properties of the filter come from.
-func (x *Index) filterProjections() (list []projection) {
-	if x.filter != nil {
-		for _, name := range x.filter.properties {
-			list = append(list, x.project(name))
+func (in *Index) filterProjections() (list []projection) {
+	if in.filter != nil {
+		for _, name := range in.filter.properties {
+			list = append(list, in.project(name))
 		}
 	}
 	return list

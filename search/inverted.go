@@ -47,51 +47,51 @@ const (
 //
 // The old Inverted stays in memory meanwhile. So one call rewrites only about one full segment for
 // its dead documents, and leaves the others to later calls: see HasGarbage.
-func (v Inverted) Update(keys [][]byte, b *Builder) Inverted {
+func (in Inverted) Update(keys [][]byte, b *Builder) Inverted {
 	b.finishSegment()
-	v = v.without(keys)
-	v.parts = slices.DeleteFunc(append(v.parts, b.finished...), func(p part) bool { return p.liveCount == 0 })
-	for left := b.limits.fullBytes; left > 0 && v.HasGarbage(); left -= v.parts[len(v.parts)-1].bytes {
-		v.merge(b.document.index, []int{slices.IndexFunc(v.parts, part.hasGarbage)})
+	in = in.without(keys)
+	in.parts = slices.DeleteFunc(append(in.parts, b.finished...), func(p part) bool { return p.liveCount == 0 })
+	for left := b.limits.fullBytes; left > 0 && in.HasGarbage(); left -= in.parts[len(in.parts)-1].bytes {
+		in.merge(b.document.index, []int{slices.IndexFunc(in.parts, part.hasGarbage)})
 	}
-	for chosen := v.chooseMerge(b.limits); chosen != nil; chosen = v.chooseMerge(b.limits) {
-		v.merge(b.document.index, chosen)
+	for chosen := in.chooseMerge(b.limits); chosen != nil; chosen = in.chooseMerge(b.limits) {
+		in.merge(b.document.index, chosen)
 	}
-	return v
+	return in
 }
 
 // HasGarbage reports whether an Update would free memory even without any changes.
-func (v Inverted) HasGarbage() bool { return slices.ContainsFunc(v.parts, part.hasGarbage) }
+func (in Inverted) HasGarbage() bool { return slices.ContainsFunc(in.parts, part.hasGarbage) }
 
 func (p part) hasGarbage() bool { return p.len()-p.liveCount > p.len()/deadDivisor }
 
 // merge replaces the parts at some positions, which are in order, by one.
-func (v *Inverted) merge(x *Index, chosen []int) {
+func (in *Inverted) merge(x *Index, chosen []int) {
 	var parts []part
 	for _, i := range slices.Backward(chosen) {
-		parts, v.parts = append(parts, v.parts[i]), slices.Delete(v.parts, i, i+1)
+		parts, in.parts = append(parts, in.parts[i]), slices.Delete(in.parts, i, i+1)
 	}
 	slices.Reverse(parts)
-	v.parts = append(v.parts, mergeParts(x, parts))
+	in.parts = append(in.parts, mergeParts(x, parts))
 }
 
 // without returns a copy without the documents at some keys.
-func (v Inverted) without(keys [][]byte) Inverted {
-	v.parts = slices.Clone(v.parts)
-	for i := range v.parts {
-		v.parts[i].isPrivate = false
+func (in Inverted) without(keys [][]byte) Inverted {
+	in.parts = slices.Clone(in.parts)
+	for i := range in.parts {
+		in.parts[i].isPrivate = false
 	}
 	for _, key := range keys {
 		hash := xxh3.Hash(key)
-		for i := range v.parts {
-			p := &v.parts[i]
+		for i := range in.parts {
+			p := &in.parts[i]
 			if doc, ok := p.find(key, hash); ok && p.live.has(doc) {
 				p.remove(doc)
 				break
 			}
 		}
 	}
-	return v
+	return in
 }
 
 // remove marks a live document dead.
@@ -109,10 +109,10 @@ func (p *part) remove(doc int) {
 }
 
 // chooseMerge returns the positions of the parts that should become one, in order, or nil.
-func (v Inverted) chooseMerge(limits builderLimits) []int {
+func (in Inverted) chooseMerge(limits builderLimits) []int {
 	bySize := map[int][]int{}
-	for i := range v.parts {
-		p := &v.parts[i]
+	for i := range in.parts {
+		p := &in.parts[i]
 		if size := max(p.liveCount, int(p.liveBytes()/bytesPerUnit)); size < fullSegment && p.liveBytes() < limits.fullBytes {
 			class := (bits.Len(uint(size)) - 1) / 2 // the logarithm to the base mergeFactor
 			if bySize[class] = append(bySize[class], i); len(bySize[class]) == mergeFactor {
@@ -129,9 +129,9 @@ func (p *part) liveBytes() int64 { return p.bytes * int64(p.liveCount) / int64(p
 func (p *part) matchable() docSet { return slices.Clone(p.live).keep(p.valid) }
 
 // Len returns the number of keys.
-func (v Inverted) Len() (n int) {
-	for i := range v.parts {
-		n += v.parts[i].liveCount
+func (in Inverted) Len() (n int) {
+	for i := range in.parts {
+		n += in.parts[i].liveCount
 	}
 	return n
 }
@@ -153,17 +153,17 @@ type Size struct {
 func ExpectedBytes(live int64) int64 { return live + live/(deadDivisor-1) }
 
 // Bytes returns Size.Total and Size.Live.
-func (v Inverted) Bytes() (total, live int64) {
-	for i := range v.parts {
-		total, live = total+v.parts[i].bytes, live+v.parts[i].liveBytes()
+func (in Inverted) Bytes() (total, live int64) {
+	for i := range in.parts {
+		total, live = total+in.parts[i].bytes, live+in.parts[i].liveBytes()
 	}
 	return total, live
 }
 
 // Size measures the Inverted.
-func (v Inverted) Size() (s Size) {
-	s.Total, s.Live = v.Bytes()
-	for _, p := range v.parts {
+func (in Inverted) Size() (s Size) {
+	s.Total, s.Live = in.Bytes()
+	for _, p := range in.parts {
 		s.Keys += p.keys.bytes() + bytesOf(p.keyTable)
 		for i := range p.fields {
 			f := &p.fields[i]

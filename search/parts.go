@@ -163,29 +163,29 @@ func mergeHits(q *query, source Source, parts []*partDecoder, order func(a, b *h
 }
 
 // Part returns the rows of a shard's documents. all is nil in the first round.
-func (g *Aggregation) Part(source Source, all *Statistics) Part {
-	c := newCollector(g.index, g.query, source, g.ranks)
+func (ag *Aggregation) Part(source Source, all *Statistics) Part {
+	c := newCollector(ag.index, ag.query, source, ag.ranks)
 	if c.lacksStatistics(all) {
 		return c.statisticsPart()
 	}
 	c.allShards = all
-	rows := g.documentRows(c)
+	rows := ag.documentRows(c)
 	return hitsPart(c.total, c.hits, func(i int) []Property { return rows[i] })
 }
 
 // Merge is Run for the parts of all shards. It uses source only to count its costs.
-func (g *Aggregation) Merge(source Source, parts []Part) (result [][]Property, err error) {
+func (ag *Aggregation) Merge(source Source, parts []Part) (result [][]Property, err error) {
 	defer recoverError(&err)
 	order := func(a, b *hit) int { return bytes.Compare(a.key, b.key) }
-	if g.query.nearest != nil {
+	if ag.query.nearest != nil {
 		order = byDistance
 	}
-	_, hits := mergeHits(g.query, source, resultsDecoders(source, parts), order)
+	_, hits := mergeHits(ag.query, source, resultsDecoders(source, parts), order)
 	rows := make([]row, len(hits))
 	for i, h := range hits {
 		rows[i] = h.properties
 	}
-	return g.runSteps(rows, source)
+	return ag.runSteps(rows, source)
 }
 
 // TagsPart returns the part for a shard's result of TagValues.

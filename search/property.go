@@ -130,12 +130,12 @@ func parseProjections(a *arguments, option string, x *Index) []projection {
 }
 
 // project returns the projection of a field of the schema, another field of a hash, or a JSON path.
-func (x *Index) project(source string) projection {
+func (in *Index) project(source string) projection {
 	p := projection{name: source, source: source, identifier: source}
-	if i := x.field(source); i >= 0 {
-		f := &x.Fields[i]
+	if i := in.field(source); i >= 0 {
+		f := &in.Fields[i]
 		p.identifier, p.path, p.isNumber = f.Identifier, f.path, f.Type == Numeric
-	} else if x.OnJSON && strings.HasPrefix(source, "$") {
+	} else if in.OnJSON && strings.HasPrefix(source, "$") {
 		p.path = &lazyPath{text: source}
 	}
 	return p

@@ -377,8 +377,8 @@ func (c *Census) addFailure(key []byte, f *Field) {
 }
 
 // Count counts the documents of the index.
-func (x *Index) Count(source Source) (c Census) {
-	d := newDocument(x, source)
+func (in *Index) Count(source Source) (c Census) {
+	d := newDocument(in, source)
 	rest, _ := d.start(func() {
 		if f := d.invalidField(); f != nil {
 			c.addFailure(d.key, f)
@@ -391,27 +391,27 @@ func (x *Index) Count(source Source) (c Census) {
 		c.Documents += p.matchable().count()
 		for _, f := range p.failures {
 			if p.live.has(int(f.doc)) {
-				c.addFailure(p.keys.at(int(f.doc)), &x.Fields[f.field])
+				c.addFailure(p.keys.at(int(f.doc)), &in.Fields[f.field])
 			}
 		}
 	}
 	c.State = Building
 	if source, ok := source.(IndexedSource); ok {
-		c.State, c.Size = source.Status(x)
+		c.State, c.Size = source.Status(in)
 	}
 	return c
 }
 
 // TagValues returns the distinct tags of a field, in order.
-func (x *Index) TagValues(source Source, name string) ([]string, error) {
-	i := x.field(name)
+func (in *Index) TagValues(source Source, name string) ([]string, error) {
+	i := in.field(name)
 	switch {
 	case i < 0:
 		return nil, Error("No such field")
-	case x.Fields[i].Type != Tag:
+	case in.Fields[i].Type != Tag:
 		return nil, Error("Not a tag field")
 	}
-	d, set := newDocument(x, source), map[string]bool{}
+	d, set := newDocument(in, source), map[string]bool{}
 	add := func(tag []byte) {
 		source.Reserve(hitBytes + len(tag))
 		set[string(tag)] = true

@@ -15,8 +15,8 @@ import (
 const defaultStopwords = "a an and are as at be but by for if in into is it no not of on or such that the their then there these " +
 	"they this to was will with"
 
-func (x *Index) stopwordSet() map[string]bool {
-	list := x.Stopwords
+func (in *Index) stopwordSet() map[string]bool {
+	list := in.Stopwords
 	if list == nil {
 		list = strings.Fields(defaultStopwords)
 	}

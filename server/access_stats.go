@@ -38,16 +38,16 @@ func (srv *Server) accessStatsPath() (string, bool) {
 }
 
 // keepAccessStatsSaved saves the statistics at intervals, and once more when maintenance stops.
-func (c *maintenance) keepAccessStatsSaved() {
+func (ma *maintenance) keepAccessStatsSaved() {
 	for size, stopped := 0, false; !stopped; {
 		select {
 		case <-time.After(max(accessStatsIntervalMin, time.Duration(size/accessStatsBytesPerSecond)*time.Second)):
-		case <-c.stopping:
+		case <-ma.stopping:
 			stopped = true
 		}
-		if c.srv.accessStatsMu.TryLock() { // otherwise they were just saved, and a snapshot is being loaded
-			size = c.srv.saveAccessStats()
-			c.srv.accessStatsMu.Unlock()
+		if ma.srv.accessStatsMu.TryLock() { // otherwise they were just saved, and a snapshot is being loaded
+			size = ma.srv.saveAccessStats()
+			ma.srv.accessStatsMu.Unlock()
 		}
 	}
 }

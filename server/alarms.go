@@ -47,14 +47,14 @@ func (srv *Server) onAlarms(list []sm.Alarm) {
 
 // checkQuota raises this node's NOSPACE when its data outgrow quota-bytes, and disarms it when
 // compaction has freed enough. It is called every second, so a lost proposal is soon repeated.
-func (c *maintenance) checkQuota() {
-	srv := c.srv
+func (ma *maintenance) checkQuota() {
+	srv := ma.srv
 	quota := srv.conf.Bytes("quota-bytes")
 	over := quota > 0 && srv.diskUsed() > uint64(quota)
 	raised := slices.Contains(srv.machine.Alarms(), sm.Alarm{Name: members.NoSpace, NodeID: srv.replica.ID()})
 	if over == raised {
 		if over {
-			c.reclaim()
+			ma.reclaim()
 		}
 		return
 	}
@@ -70,33 +70,33 @@ type diskReclaimState struct {
 
 // reclaim starts to free the disk space of data that was deleted and compacted since the last run.
 // The store itself would free it only after many more writes, and NOSPACE refuses those.
-func (c *maintenance) reclaim() {
-	now := c.srv.reclaimState()
-	if now == c.stateAtLastReclaim || c.srv.mono() < c.nextReclaimNanos.Load() || c.releasingMemoryOrDisk.Swap(true) {
+func (ma *maintenance) reclaim() {
+	now := ma.srv.reclaimState()
+	if now == ma.stateAtLastReclaim || ma.srv.mono() < ma.nextReclaimNanos.Load() || ma.releasingMemoryOrDisk.Swap(true) {
 		return
 	}
-	c.stateAtLastReclaim = now
-	c.done.Go(func() {
-		defer c.releasingMemoryOrDisk.Store(false)
-		began := c.srv.mono()
-		if err := c.freeDisk(); err != nil {
+	ma.stateAtLastReclaim = now
+	ma.done.Go(func() {
+		defer ma.releasingMemoryOrDisk.Store(false)
+		began := ma.srv.mono()
+		if err := ma.freeDisk(); err != nil {
 			// expected while a snapshot is loaded, and during shutdown
-			c.srv.log.Debug("could not reclaim the disk space of deleted data", "err", err)
+			ma.srv.log.Debug("could not reclaim the disk space of deleted data", "err", err)
 		}
-		finished := c.srv.mono()
-		c.nextReclaimNanos.Store(finished + max(int64(reclaimPause), reclaimPauseFactor*(finished-began)))
+		finished := ma.srv.mono()
+		ma.nextReclaimNanos.Store(finished + max(int64(reclaimPause), reclaimPauseFactor*(finished-began)))
 	})
 }
 
 // freeDisk merges all files of the store if there is space for a second copy of the data: no old
 // file is removed before all are merged. Otherwise it only flushes, and lets Pebble choose which
 // files to merge.
-func (c *maintenance) freeDisk() error {
-	free, err := diskspace.Free(c.srv.conf.String("dir"))
-	if err == nil && free-c.srv.conf.Bytes("free-space-reserve") > int64(c.srv.diskUsed()) {
-		return c.srv.machine.Reclaim(c.srv.group.Context())
+func (ma *maintenance) freeDisk() error {
+	free, err := diskspace.Free(ma.srv.conf.String("dir"))
+	if err == nil && free-ma.srv.conf.Bytes("free-space-reserve") > int64(ma.srv.diskUsed()) {
+		return ma.srv.machine.Reclaim(ma.srv.group.Context())
 	}
-	return c.srv.machine.ReleaseMemory(c.stopping)
+	return ma.srv.machine.ReleaseMemory(ma.stopping)
 }
 
 func (srv *Server) reclaimState() (f diskReclaimState) {

@@ -86,23 +86,23 @@ func (srv *Server) tryBackup(rev uint64) (uint64, *backupRun, error) {
 
 // add registers a backup, and starts the goroutine that writes it and then closes src. If add
 // fails, the caller closes src.
-func (l *runningBackups) add(b *backupRun, src *sm.SnapshotSource) (id uint64, err error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (r *runningBackups) add(b *backupRun, src *sm.SnapshotSource) (id uint64, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	switch {
-	case l.stopped:
+	case r.stopped:
 		return 0, errShuttingDown
-	case len(l.runsByID) == backupsMax:
+	case len(r.runsByID) == backupsMax:
 		return 0, errTooManyBackups
-	case l.runsByID == nil:
-		l.runsByID = map[uint64]*backupRun{}
+	case r.runsByID == nil:
+		r.runsByID = map[uint64]*backupRun{}
 	}
-	l.lastID++
-	id = l.lastID
-	l.runsByID[id] = b
+	r.lastID++
+	id = r.lastID
+	r.runsByID[id] = b
 	out, in := io.Pipe()
-	b.pipeReader, b.idleTimer = out, time.AfterFunc(backupIdleMax, func() { l.drop(id) })
-	l.done.Go(func() {
+	b.pipeReader, b.idleTimer = out, time.AfterFunc(backupIdleMax, func() { r.drop(id) })
+	r.done.Go(func() {
 		err := src.WriteAt(b.rev, in, b.stop)
 		in.CloseWithError(errors.Join(err, src.Close()))
 	})
@@ -110,10 +110,10 @@ func (l *runningBackups) add(b *backupRun, src *sm.SnapshotSource) (id uint64, e
 }
 
 // read returns the next chunk of a backup. The chunk is empty at the end of the backup.
-func (l *runningBackups) read(id uint64) ([]byte, error) {
-	l.mu.Lock()
-	b := l.runsByID[id]
-	l.mu.Unlock()
+func (r *runningBackups) read(id uint64) ([]byte, error) {
+	r.mu.Lock()
+	b := r.runsByID[id]
+	r.mu.Unlock()
 	if b == nil {
 		return nil, errNoBackup
 	}
@@ -130,7 +130,7 @@ func (l *runningBackups) read(id uint64) ([]byte, error) {
 		err = nil
 	}
 	if n == 0 || err != nil {
-		l.drop(id)
+		r.drop(id)
 	} else {
 		b.idleTimer.Reset(backupIdleMax)
 	}
@@ -138,11 +138,11 @@ func (l *runningBackups) read(id uint64) ([]byte, error) {
 }
 
 // drop aborts and removes a backup, and reports whether it existed.
-func (l *runningBackups) drop(id uint64) bool {
-	l.mu.Lock()
-	b := l.runsByID[id]
-	delete(l.runsByID, id)
-	l.mu.Unlock()
+func (r *runningBackups) drop(id uint64) bool {
+	r.mu.Lock()
+	b := r.runsByID[id]
+	delete(r.runsByID, id)
+	r.mu.Unlock()
 	if b == nil {
 		return false
 	}
@@ -159,13 +159,13 @@ func (b *backupRun) abort() {
 }
 
 // stop aborts all backups. It returns when none of them pins a state any more.
-func (l *runningBackups) stop() {
-	l.mu.Lock()
-	l.stopped = true
-	for _, b := range l.runsByID {
+func (r *runningBackups) stop() {
+	r.mu.Lock()
+	r.stopped = true
+	for _, b := range r.runsByID {
 		b.abort()
 	}
-	l.runsByID = nil
-	l.mu.Unlock()
-	l.done.Wait()
+	r.runsByID = nil
+	r.mu.Unlock()
+	r.done.Wait()
 }

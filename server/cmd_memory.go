@@ -172,14 +172,14 @@ func (srv *Server) memoryMallocStats(_ *clients.Session, _ [][]byte) resp.Value 
 // releaseMemoryWhenIdle returns unneeded memory to the system when the server has been idle for
 // some seconds. It does so on another goroutine, since it may flush the store, which waits for the
 // disk.
-func (c *maintenance) releaseMemoryWhenIdle() {
-	s := c.idleDetector.Tick(c.srv.machine.ReleasableBytes())
-	if s == (memory.ReleasePlan{}) || c.releasingMemoryOrDisk.Swap(true) {
+func (ma *maintenance) releaseMemoryWhenIdle() {
+	s := ma.idleDetector.Tick(ma.srv.machine.ReleasableBytes())
+	if s == (memory.ReleasePlan{}) || ma.releasingMemoryOrDisk.Swap(true) {
 		return
 	}
-	c.done.Go(func() {
-		defer c.releasingMemoryOrDisk.Store(false)
-		c.srv.releaseMemory(s, c.stopping)
+	ma.done.Go(func() {
+		defer ma.releasingMemoryOrDisk.Store(false)
+		ma.srv.releaseMemory(s, ma.stopping)
 	})
 }
 

@@ -64,22 +64,22 @@ type saveStatus struct {
 }
 
 // init sets the state at startup, when the data of revision has been loaded.
-func (p *saveTracker) init(revision uint64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.saveStatus = saveStatus{
+func (t *saveTracker) init(revision uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.saveStatus = saveStatus{
 		lastSuccessAt: time.Now(), lastSavedRev: revision, lastSaveOK: true, lastRewriteOK: true, lastSaveDuration: -1, rewriteDuration: -1,
 	}
 }
 
-func (p *saveTracker) report() saveStatus {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.saveStatus
+func (t *saveTracker) report() saveStatus {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.saveStatus
 }
 
 // changes returns the number of revisions since the last save.
-func (r *saveStatus) changes(srv *Server) uint64 { return srv.revision() - r.lastSavedRev }
+func (s *saveStatus) changes(srv *Server) uint64 { return srv.revision() - s.lastSavedRev }
 
 // revision returns the current main revision, or 0 while the node has no state.
 func (srv *Server) revision() uint64 {
@@ -90,44 +90,44 @@ func (srv *Server) revision() uint64 {
 	return srv.machine.Space().Store.Revision()
 }
 
-func (r *saveStatus) currentSeconds(running bool) int64 {
+func (s *saveStatus) currentSeconds(running bool) int64 {
 	if !running {
 		return -1
 	}
-	return int64(time.Since(r.startedAt) / time.Second)
+	return int64(time.Since(s.startedAt) / time.Second)
 }
 
 // tryStart reports whether the caller may begin a save or a rewrite: only one runs at a time. If
 // so, the caller must call finish.
-func (p *saveTracker) tryStart(rewrite bool) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.saveRunning || p.rewriteRunning {
+func (t *saveTracker) tryStart(rewrite bool) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.saveRunning || t.rewriteRunning {
 		return false
 	}
-	p.startedAt = time.Now()
-	p.saveRunning, p.rewriteRunning = !rewrite, rewrite
+	t.startedAt = time.Now()
+	t.saveRunning, t.rewriteRunning = !rewrite, rewrite
 	return true
 }
 
-func (p *saveTracker) finish(revision uint64, err error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	took := time.Since(p.startedAt)
-	if p.rewriteRunning {
-		p.lastRewriteOK, p.rewriteDuration = err == nil, took
-		p.rewriteCount++
-		if p.rewriteFailures++; err == nil {
-			p.rewriteFailures = 0
+func (t *saveTracker) finish(revision uint64, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	took := time.Since(t.startedAt)
+	if t.rewriteRunning {
+		t.lastRewriteOK, t.rewriteDuration = err == nil, took
+		t.rewriteCount++
+		if t.rewriteFailures++; err == nil {
+			t.rewriteFailures = 0
 		}
 	} else {
-		p.lastSaveOK, p.lastSaveDuration = err == nil, took
-		p.saveCount++
+		t.lastSaveOK, t.lastSaveDuration = err == nil, took
+		t.saveCount++
 		if err == nil {
-			p.lastSuccessAt, p.lastSavedRev = time.Now(), revision
+			t.lastSuccessAt, t.lastSavedRev = time.Now(), revision
 		}
 	}
-	p.saveRunning, p.rewriteRunning = false, false
+	t.saveRunning, t.rewriteRunning = false, false
 }
 
 // flush writes everything applied so far to the store's files, and lets the log be shortened. It

@@ -40,61 +40,61 @@ func (srv *Server) compactionMax(compacted uint64) uint64 {
 
 // freeDiskNow frees the disk space of compacted data. Once begun, the work continues even if ctx is
 // cancelled, since etcdctl waits only five seconds by default.
-func (c *maintenance) freeDiskNow(ctx context.Context) error {
+func (ma *maintenance) freeDiskNow(ctx context.Context) error {
 	result := make(chan error, 1)
-	for requests := c.defragRequests; ; requests = nil {
+	for requests := ma.defragRequests; ; requests = nil {
 		select {
 		case requests <- result:
 		case err := <-result:
 			return err
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-c.stopping:
+		case <-ma.stopping:
 			return errShuttingDown
 		}
 	}
 }
 
 // serveDefrags serves freeDiskNow, one request at a time, until maintenance stops.
-func (c *maintenance) serveDefrags() {
+func (ma *maintenance) serveDefrags() {
 	for {
 		select {
-		case result := <-c.defragRequests:
-			result <- c.defragment()
-		case <-c.stopping:
+		case result := <-ma.defragRequests:
+			result <- ma.defragment()
+		case <-ma.stopping:
 			return
 		}
 	}
 }
 
-func (c *maintenance) defragment() error {
-	srv := c.srv
-	if err := c.poll(garbageWaitMax, func() bool { return srv.reclaimState().garbageVersions == 0 }); err != nil {
+func (ma *maintenance) defragment() error {
+	srv := ma.srv
+	if err := ma.poll(garbageWaitMax, func() bool { return srv.reclaimState().garbageVersions == 0 }); err != nil {
 		return err
 	}
 	// The batch that removed the last garbage may still be open. One more step is applied after it.
 	if err := srv.group.SubmitAndWait(commit.CompactStep(1)...); err != nil {
 		return err
 	}
-	if err := c.poll(math.MaxInt64, func() bool { return !c.releasingMemoryOrDisk.Swap(true) }); err != nil {
+	if err := ma.poll(math.MaxInt64, func() bool { return !ma.releasingMemoryOrDisk.Swap(true) }); err != nil {
 		return err
 	}
-	defer c.releasingMemoryOrDisk.Store(false)
-	if err := c.freeDisk(); err != nil {
+	defer ma.releasingMemoryOrDisk.Store(false)
+	if err := ma.freeDisk(); err != nil {
 		return err
 	}
-	return c.poll(deletionWaitMax, func() bool {
+	return ma.poll(deletionWaitMax, func() bool {
 		defer srv.machine.RUnlock()
 		return !srv.machine.RLock() || srv.machine.Space().Store.DiskObsolete() == 0
 	})
 }
 
 // poll waits until a condition is true or limit has passed. It fails only when maintenance stops.
-func (c *maintenance) poll(limit time.Duration, condition func() bool) error {
+func (ma *maintenance) poll(limit time.Duration, condition func() bool) error {
 	for began := time.Now(); !condition() && time.Since(began) < limit; {
 		select {
 		case <-time.After(defragPollInterval):
-		case <-c.stopping:
+		case <-ma.stopping:
 			return errShuttingDown
 		}
 	}

@@ -64,44 +64,44 @@ type rdbExport struct {
 }
 
 // cancel makes the export stop soon. Any goroutine may call it, more than once.
-func (x *rdbExport) cancel() { x.stopOnce.Do(func() { close(x.stop) }) }
+func (e *rdbExport) cancel() { e.stopOnce.Do(func() { close(e.stop) }) }
 
 // add registers an export. The caller must call remove when the export is done.
-func (l *runningExports) add(x *rdbExport) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (e *runningExports) add(x *rdbExport) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	switch {
-	case l.stopped:
+	case e.stopped:
 		return errShuttingDown
-	case len(l.active) == exportsMax:
+	case len(e.active) == exportsMax:
 		return errTooManyExports
-	case l.active == nil:
-		l.active = map[*rdbExport]struct{}{}
+	case e.active == nil:
+		e.active = map[*rdbExport]struct{}{}
 	}
-	l.active[x] = struct{}{}
-	l.done.Add(1)
+	e.active[x] = struct{}{}
+	e.done.Add(1)
 	return nil
 }
 
-func (l *runningExports) remove(x *rdbExport) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	delete(l.active, x)
-	l.done.Done()
+func (e *runningExports) remove(x *rdbExport) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	delete(e.active, x)
+	e.done.Done()
 }
 
 // pin records the revision that an export is writing, or 0 once the file is written.
-func (l *runningExports) pin(x *rdbExport, rev uint64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (e *runningExports) pin(x *rdbExport, rev uint64) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	x.rev = rev
 }
 
 // oldestPinned returns the earliest revision that an export is writing, or 0 if there is none.
-func (l *runningExports) oldestPinned() (rev uint64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for x := range l.active {
+func (e *runningExports) oldestPinned() (rev uint64) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for x := range e.active {
 		if x.rev != 0 && (rev == 0 || x.rev < rev) {
 			rev = x.rev
 		}
@@ -110,16 +110,16 @@ func (l *runningExports) oldestPinned() (rev uint64) {
 }
 
 // stop cancels all exports and refuses new ones. wait returns when all are done.
-func (l *runningExports) stop() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.stopped = true
-	for x := range l.active {
+func (e *runningExports) stop() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.stopped = true
+	for x := range e.active {
 		x.cancel()
 	}
 }
 
-func (l *runningExports) wait() { l.done.Wait() }
+func (e *runningExports) wait() { e.done.Wait() }
 
 // exportFor writes all data to an unnamed file for a client: see clients.Node.
 func (srv *Server) exportFor(ctx context.Context, to clients.Peer, noKeys bool) (io.ReadSeekCloser, resp.Value) {
@@ -153,18 +153,18 @@ func (f exportedFile) Close() error {
 	return f.File.Close()
 }
 
-func (x *rdbExport) create(srv *Server, to clients.Peer, noKeys bool) (*os.File, error) {
+func (e *rdbExport) create(srv *Server, to clients.Peer, noKeys bool) (*os.File, error) {
 	srv.workerPool.OnHeavyWork(true)
 	defer srv.workerPool.OnHeavyWork(false)
 	if !to.AllowsStaleReads {
-		if err := x.awaitReadIndex(srv); err != nil {
+		if err := e.awaitReadIndex(srv); err != nil {
 			return nil, err
 		}
 	}
 	srv.machine.AwaitPublished()
-	defer srv.exports.pin(x, 0)
+	defer srv.exports.pin(e, 0)
 	return retryExport(func(fields bool) (*os.File, error) {
-		return x.createOnce(srv, to.ClientID, keyspace.ExportOptions{WithFieldDeadlines: fields, OmitKeys: noKeys})
+		return e.createOnce(srv, to.ClientID, keyspace.ExportOptions{WithFieldDeadlines: fields, OmitKeys: noKeys})
 	})
 }
 
@@ -185,7 +185,7 @@ func retryExport(attempt func(fields bool) (*os.File, error)) (*os.File, error) 
 }
 
 // awaitReadIndex returns when this node has applied everything that was committed before the call.
-func (x *rdbExport) awaitReadIndex(srv *Server) error {
+func (e *rdbExport) awaitReadIndex(srv *Server) error {
 	done := make(chan error, 1)
 	srv.replica.ReadIndex(func(err error) { done <- err })
 	select {
@@ -194,12 +194,12 @@ func (x *rdbExport) awaitReadIndex(srv *Server) error {
 			return errNoExportQuorum
 		}
 		return nil
-	case <-x.stop:
+	case <-e.stop:
 		return errExportCancelled
 	}
 }
 
-func (x *rdbExport) createOnce(srv *Server, client uint64, o keyspace.ExportOptions) (_ *os.File, err error) {
+func (e *rdbExport) createOnce(srv *Server, client uint64, o keyspace.ExportOptions) (_ *os.File, err error) {
 	file, err := os.CreateTemp(srv.conf.String("dir"), exportPrefix)
 	if err != nil {
 		return nil, err
@@ -214,7 +214,7 @@ func (x *rdbExport) createOnce(srv *Server, client uint64, o keyspace.ExportOpti
 	}
 	began := time.Now()
 	to := &exportWriter{srv: srv, File: file}
-	if err := x.write(srv, to, o); err != nil {
+	if err := e.write(srv, to, o); err != nil {
 		return nil, err
 	}
 	srv.log.Info("A copy for SYNC is made", "client", client, "bytes", to.writtenBytes, "took", time.Since(began))
@@ -225,7 +225,7 @@ func (x *rdbExport) createOnce(srv *Server, client uint64, o keyspace.ExportOpti
 const omittedNamesMax = 100
 
 // write writes all data as of one revision to a file.
-func (x *rdbExport) write(srv *Server, to *exportWriter, o keyspace.ExportOptions) error {
+func (e *rdbExport) write(srv *Server, to *exportWriter, o keyspace.ExportOptions) error {
 	memory, _ := srv.memoryUsed()
 	now, used := time.Now().Unix(), memory.TotalBytes
 	o.AuxFields = func(rev uint64) []string {
@@ -234,7 +234,7 @@ func (x *rdbExport) write(srv *Server, to *exportWriter, o keyspace.ExportOption
 			"aof-base", "0", "redoubt-ver", srv.version, "redoubt-revision", strconv.FormatUint(rev, 10)}
 	}
 	started := func(rev uint64) {
-		srv.exports.pin(x, rev)
+		srv.exports.pin(e, rev)
 		srv.writer.Pin(rev)
 	}
 	omitted, names := 0, []string(nil)
@@ -243,7 +243,7 @@ func (x *rdbExport) write(srv *Server, to *exportWriter, o keyspace.ExportOption
 			names = append(names, fmt.Sprintf("%.100q", key))
 		}
 	}
-	if err := srv.machine.Export(to, o, started, x.stop); err != nil {
+	if err := srv.machine.Export(to, o, started, e.stop); err != nil {
 		return err
 	}
 	if omitted > 0 {
@@ -263,18 +263,18 @@ type exportWriter struct {
 	unsyncedBytes int // bytes written since the last sync
 }
 
-func (f *exportWriter) Write(b []byte) (int, error) {
-	n, err := f.File.Write(b)
-	f.writtenBytes += int64(n)
-	if f.unsyncedBytes += n; err != nil || f.unsyncedBytes < exportSyncBytes {
+func (w *exportWriter) Write(b []byte) (int, error) {
+	n, err := w.File.Write(b)
+	w.writtenBytes += int64(n)
+	if w.unsyncedBytes += n; err != nil || w.unsyncedBytes < exportSyncBytes {
 		return n, err
 	}
-	f.unsyncedBytes = 0
-	free, err := diskspace.Free(f.srv.conf.String("dir"))
-	if err == nil && free < f.srv.conf.Bytes("free-space-reserve")+exportFreeBytesMin {
+	w.unsyncedBytes = 0
+	free, err := diskspace.Free(w.srv.conf.String("dir"))
+	if err == nil && free < w.srv.conf.Bytes("free-space-reserve")+exportFreeBytesMin {
 		err = errExportSpace
 	}
-	return n, errors.Join(err, f.File.Sync())
+	return n, errors.Join(err, w.File.Sync())
 }
 
 // writeDump writes all data as of one revision to dbfilename in the data directory. The old file

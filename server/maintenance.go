@@ -76,12 +76,12 @@ func startMaintenance(srv *Server) *maintenance {
 // stop prevents further tasks from starting, and wait returns when the running ones are done. The
 // batcher must be closed between the two calls. Otherwise a task that waits for a batch, such as
 // the takeover on a leader without a quorum, could delay wait by write-timeout.
-func (c *maintenance) stop() { close(c.stopping) }
-func (c *maintenance) wait() { c.done.Wait() }
+func (ma *maintenance) stop() { close(ma.stopping) }
+func (ma *maintenance) wait() { ma.done.Wait() }
 
 // run calls task at each tick, and whenever wakeup receives a signal. It returns after stop.
-func (c *maintenance) run(interval time.Duration, wakeup <-chan struct{}, task func()) {
-	defer c.done.Done()
+func (ma *maintenance) run(interval time.Duration, wakeup <-chan struct{}, task func()) {
+	defer ma.done.Done()
 	// Ticks fall on multiples of the interval, so that an idle process wakes once for all its
 	// timers.
 	untilTick := func() time.Duration { return interval - time.Duration(time.Now().UnixNano())%interval }
@@ -94,7 +94,7 @@ func (c *maintenance) run(interval time.Duration, wakeup <-chan struct{}, task f
 			task()
 		case <-wakeup:
 			task()
-		case <-c.stopping:
+		case <-ma.stopping:
 			return
 		}
 	}
@@ -102,50 +102,50 @@ func (c *maintenance) run(interval time.Duration, wakeup <-chan struct{}, task f
 
 // step frees memory. On the leader it then proposes the next piece of expiry, eviction or
 // compaction, unless an earlier proposal is still pending.
-func (c *maintenance) step() {
-	c.srv.enforceMaxMemory()
-	c.defragmentMemory()
-	c.srv.group.SampleReads()
-	c.srv.pinHistory()
-	c.startIndexing()
-	l := c.srv.replica.Leader()
-	leads := l.Known && l.IsSelf && c.ensureTakeover(l)
-	c.srv.importer.Tick(leads, c.done.Go, c.stopping)
+func (ma *maintenance) step() {
+	ma.srv.enforceMaxMemory()
+	ma.defragmentMemory()
+	ma.srv.group.SampleReads()
+	ma.srv.pinHistory()
+	ma.startIndexing()
+	l := ma.srv.replica.Leader()
+	leads := l.Known && l.IsSelf && ma.ensureTakeover(l)
+	ma.srv.importer.Tick(leads, ma.done.Go, ma.stopping)
 	if !leads {
-		c.srv.writer.CountGarbage() // the writer needs the result, on every node that takes writes
+		ma.srv.writer.CountGarbage() // the writer needs the result, on every node that takes writes
 		return
 	}
-	if c.pendingProposals.Load() > 0 || c.abortOrphans() {
+	if ma.pendingProposals.Load() > 0 || ma.abortOrphans() {
 		return
 	}
 	// no key may change during CLIENT PAUSE; in a replica group, the source expires and evicts keys
-	keysFrozen := c.srv.clients.Paused() || c.srv.machine.IsReplica()
-	if c.activeExpireOn.Load() && !keysFrozen && c.expire() {
+	keysFrozen := ma.srv.clients.Paused() || ma.srv.machine.IsReplica()
+	if ma.activeExpireOn.Load() && !keysFrozen && ma.expire() {
 		return
 	}
-	if !keysFrozen && !c.anyLocked() && c.evict() {
+	if !keysFrozen && !ma.anyLocked() && ma.evict() {
 		return
 	}
-	if c.compactStep() {
+	if ma.compactStep() {
 		return
 	}
-	if c.srv.clock.Estimate()-c.srv.machine.LogTime() > logTimeLagMax.Milliseconds() {
-		c.propose(0, []byte(sm.ClockCommand), strconv.AppendInt(nil, c.srv.clock.Estimate(), 10))
+	if ma.srv.clock.Estimate()-ma.srv.machine.LogTime() > logTimeLagMax.Milliseconds() {
+		ma.propose(0, []byte(sm.ClockCommand), strconv.AppendInt(nil, ma.srv.clock.Estimate(), 10))
 	}
 }
 
 // ensureTakeover reports whether this leader has completed Group.TakeOver for its term. If not, it
 // starts that on another goroutine. Only step calls it.
-func (c *maintenance) ensureTakeover(l replica.Leader) bool {
-	if c.completedTakeoverTerm.Load() == l.Term {
+func (ma *maintenance) ensureTakeover(l replica.Leader) bool {
+	if ma.completedTakeoverTerm.Load() == l.Term {
 		return true
 	}
-	if c.takeoverRunning.CompareAndSwap(false, true) {
-		c.done.Go(func() {
-			defer c.takeoverRunning.Store(false)
-			if c.srv.group.TakeOver() {
-				c.completedTakeoverTerm.Store(l.Term)
-				c.wake()
+	if ma.takeoverRunning.CompareAndSwap(false, true) {
+		ma.done.Go(func() {
+			defer ma.takeoverRunning.Store(false)
+			if ma.srv.group.TakeOver() {
+				ma.completedTakeoverTerm.Store(l.Term)
+				ma.wake()
 			}
 		})
 	}
@@ -154,43 +154,43 @@ func (c *maintenance) ensureTakeover(l replica.Leader) bool {
 
 // propose submits a maintenance request. Once its outcome is known, the next step follows at once,
 // so that a backlog does not take a tick per step.
-func (c *maintenance) propose(db uint32, args ...[]byte) { c.proposeThen(c.wake, db, args...) }
+func (ma *maintenance) propose(db uint32, args ...[]byte) { ma.proposeThen(ma.wake, db, args...) }
 
-func (c *maintenance) proposeThen(then func(), db uint32, args ...[]byte) {
-	c.pendingProposals.Add(1)
-	c.srv.writer.Submit(db, args, func([]byte, bool) {
-		c.pendingProposals.Add(-1)
+func (ma *maintenance) proposeThen(then func(), db uint32, args ...[]byte) {
+	ma.pendingProposals.Add(1)
+	ma.srv.writer.Submit(db, args, func([]byte, bool) {
+		ma.pendingProposals.Add(-1)
 		then()
 	})
 }
 
 // wake requests another step now.
-func (c *maintenance) wake() {
+func (ma *maintenance) wake() {
 	select {
-	case c.wakeup <- struct{}{}:
+	case ma.wakeup <- struct{}{}:
 	default:
 	}
 }
 
 // wakeAfterPause requests another step after a short time, which is shorter if nothing was written
 // since the last call.
-func (c *maintenance) wakeAfterPause() {
-	changed := c.srv.writer.Changes()
+func (ma *maintenance) wakeAfterPause() {
+	changed := ma.srv.writer.Changes()
 	pause := compactPause
-	if changed == c.changeCountAtWake.Swap(changed) {
+	if changed == ma.changeCountAtWake.Swap(changed) {
 		pause = compactPauseIdle
 	}
-	time.AfterFunc(pause, c.wake)
+	time.AfterFunc(pause, ma.wake)
 }
 
 // expire proposes to expire the keys, fields and leases that are due by this node's estimate of log
 // time. Apply checks them again, by log time itself. expire reports whether there were any.
-func (c *maintenance) expire() bool {
-	srv := c.srv
+func (ma *maintenance) expire() bool {
+	srv := ma.srv
 	now, start := srv.clock.Estimate(), srv.mono()
 	done := func() {
 		srv.stats.LatencyEvents.Observe("expire-cycle", srv.mono()-start)
-		c.wake()
+		ma.wake()
 	}
 	if !srv.machine.RLock() {
 		srv.machine.RUnlock()
@@ -202,57 +202,57 @@ func (c *maintenance) expire() bool {
 	leases := space.DueLeases(now, expiredPerEntry)
 	srv.machine.RUnlock()
 	for _, d := range due {
-		c.proposeThen(done, d.DB, append([][]byte{[]byte(command.ExpireKeys)}, d.Keys...)...)
+		ma.proposeThen(done, d.DB, append([][]byte{[]byte(command.ExpireKeys)}, d.Keys...)...)
 	}
 	for _, d := range fields {
 		limit := strconv.AppendInt(nil, expiredPerEntry, 10)
-		c.proposeThen(done, d.DB, append([][]byte{[]byte(command.ExpireFields), limit}, d.Keys...)...)
+		ma.proposeThen(done, d.DB, append([][]byte{[]byte(command.ExpireFields), limit}, d.Keys...)...)
 	}
 	if len(leases) > 0 {
 		args := [][]byte{[]byte(command.RevokeDue)}
 		for _, id := range leases {
 			args = append(args, strconv.AppendUint(nil, id, 10))
 		}
-		c.proposeThen(done, 0, args...)
+		ma.proposeThen(done, 0, args...)
 	}
 	return len(due)+len(fields)+len(leases) > 0
 }
 
 // anyLocked reports whether a background request has locked a database. An eviction might break its
 // lock, and would count its staged keys as data.
-func (c *maintenance) anyLocked() bool {
-	m := c.srv.machine
+func (ma *maintenance) anyLocked() bool {
+	m := ma.srv.machine
 	defer m.RUnlock()
-	return m.RLock() && m.Space().AnyLocked(c.srv.clock.Estimate())
+	return m.RLock() && m.Space().AnyLocked(ma.srv.clock.Estimate())
 }
 
 // evict proposes to evict keys while the data exceed maxmemory. It reports whether it did.
-func (c *maintenance) evict() bool {
-	c.pendingProposals.Add(1)
-	proposed := c.srv.writer.Evict(func() {
-		c.pendingProposals.Add(-1)
-		c.wake()
+func (ma *maintenance) evict() bool {
+	ma.pendingProposals.Add(1)
+	proposed := ma.srv.writer.Evict(func() {
+		ma.pendingProposals.Add(-1)
+		ma.wake()
 	})
 	if !proposed {
-		c.pendingProposals.Add(-1)
+		ma.pendingProposals.Add(-1)
 	}
 	return proposed
 }
 
 // compactStep proposes to free a bounded number of the versions that compaction has passed. It
 // reports whether there were any.
-func (c *maintenance) compactStep() bool {
-	garbage := c.srv.writer.CountGarbage()
+func (ma *maintenance) compactStep() bool {
+	garbage := ma.srv.writer.CountGarbage()
 	if garbage == 0 {
 		return false
 	}
-	c.proposeThen(c.wakeAfterPause, 0, commit.CompactStep(min(compactPerEntryMin+garbage/compactBacklogDivisor, compactPerEntryMax))...)
+	ma.proposeThen(ma.wakeAfterPause, 0, commit.CompactStep(min(compactPerEntryMin+garbage/compactBacklogDivisor, compactPerEntryMax))...)
 	return true
 }
 
 // housekeeping is run once a second, on every node.
-func (c *maintenance) housekeeping() {
-	srv := c.srv
+func (ma *maintenance) housekeeping() {
+	srv := ma.srv
 	srv.clients.Maintain()
 	srv.trackPause()
 	srv.group.RaiseSemantics()
@@ -260,12 +260,12 @@ func (c *maintenance) housekeeping() {
 	srv.sampleLoad()
 	srv.checkDir()
 	srv.diskSpace.Check()
-	c.checkQuota()
+	ma.checkQuota()
 	srv.diskSpace.MaintainBallast()
 	srv.group.SyncDirectives()
 	if giveWay := srv.group.CheckSlowDisk(); giveWay != nil {
-		c.done.Go(giveWay)
+		ma.done.Go(giveWay)
 	}
-	c.releaseMemoryWhenIdle()
-	c.enforceRetention()
+	ma.releaseMemoryWhenIdle()
+	ma.enforceRetention()
 }

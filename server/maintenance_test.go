@@ -52,7 +52,7 @@ func TestHistoryAges(t *testing.T) {
 
 // runHousekeeping returns after a complete round of housekeeping that began after the call. The
 // second request is received when the first round is over.
-func (c *maintenance) runHousekeeping() {
-	c.housekeepingRequests <- struct{}{}
-	c.housekeepingRequests <- struct{}{}
+func (ma *maintenance) runHousekeeping() {
+	ma.housekeepingRequests <- struct{}{}
+	ma.housekeepingRequests <- struct{}{}
 }

@@ -189,8 +189,8 @@ type memoryDefragState struct {
 }
 
 // defragmentMemory does a slice of mvcc.Store.Defragment if that is due. Only step calls it.
-func (c *maintenance) defragmentMemory() {
-	srv, d := c.srv, &c.memoryDefrag
+func (ma *maintenance) defragmentMemory() {
+	srv, d := ma.srv, &ma.memoryDefrag
 	limit, now := srv.conf.Bytes("maxmemory"), srv.mono()
 	if now < d.nextPassNanos || limit == 0 && !srv.defragRunning.Load() {
 		return

@@ -35,11 +35,11 @@ func (srv *Server) abortOrphanedJobs() {
 }
 
 // abortOrphans proposes to abort them, and reports whether there were any.
-func (c *maintenance) abortOrphans() bool {
-	jobs := c.srv.orphanedJobs()
+func (ma *maintenance) abortOrphans() bool {
+	jobs := ma.srv.orphanedJobs()
 	for _, job := range jobs {
-		c.pendingProposals.Add(1)
-		large.Abort(c.srv.writer, job, func([]byte, bool) { c.pendingProposals.Add(-1) })
+		ma.pendingProposals.Add(1)
+		large.Abort(ma.srv.writer, job, func([]byte, bool) { ma.pendingProposals.Add(-1) })
 	}
 	return len(jobs) > 0
 }

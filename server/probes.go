@@ -79,11 +79,11 @@ func startProbes(srv *Server) (*monitoringServer, error) {
 }
 
 // registerMetrics adds the metrics of the node to /metrics. The node must be open.
-func (p *monitoringServer) registerMetrics(srv *Server) error {
-	if p == nil {
+func (s *monitoringServer) registerMetrics(srv *Server) error {
+	if s == nil {
 		return nil
 	}
-	return p.metricsRegistry.Register(metricsCollector{srv})
+	return s.metricsRegistry.Register(metricsCollector{srv})
 }
 
 // debugOnly restricts Go's profiles to the clients that enable-debug-command allows to run DEBUG.
@@ -100,20 +100,20 @@ func (srv *Server) debugOnly(handler http.HandlerFunc) http.HandlerFunc {
 }
 
 // serve answers requests until the listener is closed.
-func (p *monitoringServer) serve(l net.Listener, log *slog.Logger) {
-	if err := p.httpServer.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+func (s *monitoringServer) serve(l net.Listener, log *slog.Logger) {
+	if err := s.httpServer.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		log.Warn("the metrics port has stopped serving", "err", err)
 	}
 }
 
 // stop closes the listeners and all connections. It does not wait for requests under way, since a
 // probe can ask again.
-func (p *monitoringServer) stop() {
-	if p == nil {
+func (s *monitoringServer) stop() {
+	if s == nil {
 		return
 	}
-	p.httpServer.Close()
-	for _, l := range p.listeners {
+	s.httpServer.Close()
+	for _, l := range s.listeners {
 		l.Close()
 	}
 }

@@ -36,8 +36,8 @@ func zeroAsUnlimited(limit int64) int64 {
 // enforceRetention proposes to compact history beyond history-max-age, history-max-changes and
 // history-max-bytes. Active exports and consumers of the change feed may delay that, up to limits
 // of their own. Only the leader does this.
-func (c *maintenance) enforceRetention() {
-	srv := c.srv
+func (ma *maintenance) enforceRetention() {
+	srv := ma.srv
 	if srv.conf.String("compaction") == "off" {
 		return
 	}
@@ -56,7 +56,7 @@ func (c *maintenance) enforceRetention() {
 	exportFloor := store.RevisionBefore(exportHistoryFactor * int(min(srv.retainedChangesMax(), math.MaxInt/exportHistoryFactor)))
 	servesEtcd := len(srv.machine.Space().EtcdURLs()) > 0
 	srv.machine.RUnlock()
-	aged := c.revisionAtMaxAge(current)
+	aged := ma.revisionAtMaxAge(current)
 	if servesEtcd && aged > 0 {
 		aged-- // etcd's clients watch from the revision that they read, and its events need the versions before it
 	}
@@ -68,27 +68,27 @@ func (c *maintenance) enforceRetention() {
 		target = max(min(target, pinned), consumerFloor)
 	}
 	if target > compacted && target <= current {
-		c.propose(0, []byte("COMPACT"), strconv.AppendUint(nil, target, 10))
+		ma.propose(0, []byte("COMPACT"), strconv.AppendUint(nil, target, 10))
 	}
 }
 
 // revisionAtMaxAge returns the revision that was current history-max-age ago, or 0 if that is not
 // known or if there is no such limit. It knows only the revisions that this process has sampled.
-func (c *maintenance) revisionAtMaxAge(current uint64) (rev uint64) {
-	now := c.srv.mono()
-	if n := len(c.revisionSamples); n == 0 || c.revisionSamples[n-1].rev != current &&
-		now-c.revisionSamples[n-1].atNanos >= int64(ageSampleInterval) {
-		c.revisionSamples = append(c.revisionSamples, revisionSample{now, current})
+func (ma *maintenance) revisionAtMaxAge(current uint64) (rev uint64) {
+	now := ma.srv.mono()
+	if n := len(ma.revisionSamples); n == 0 || ma.revisionSamples[n-1].rev != current &&
+		now-ma.revisionSamples[n-1].atNanos >= int64(ageSampleInterval) {
+		ma.revisionSamples = append(ma.revisionSamples, revisionSample{now, current})
 	}
-	age := c.srv.conf.Int("history-max-age")
+	age := ma.srv.conf.Int("history-max-age")
 	if age == 0 {
-		c.revisionSamples = nil
+		ma.revisionSamples = nil
 		return 0
 	}
 	limit := now - age*int64(time.Millisecond)
-	for len(c.revisionSamples) > 0 && c.revisionSamples[0].atNanos <= limit {
-		rev = c.revisionSamples[0].rev
-		c.revisionSamples = c.revisionSamples[1:]
+	for len(ma.revisionSamples) > 0 && ma.revisionSamples[0].atNanos <= limit {
+		rev = ma.revisionSamples[0].rev
+		ma.revisionSamples = ma.revisionSamples[1:]
 	}
 	return rev
 }

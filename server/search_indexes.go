@@ -34,23 +34,23 @@ func (srv *Server) indexLimits() (l keyspace.IndexLimits) {
 }
 
 // startIndexing starts updateIndexes if there is work and it is not running.
-func (c *maintenance) startIndexing() {
-	c.srv.reportIndexMemory()
-	if !c.indexingRunning.Load() && c.srv.machine.IndexesNeedUpdate(c.srv.indexLimits()) {
-		c.indexingRunning.Store(true)
-		c.done.Go(c.updateIndexes)
+func (ma *maintenance) startIndexing() {
+	ma.srv.reportIndexMemory()
+	if !ma.indexingRunning.Load() && ma.srv.machine.IndexesNeedUpdate(ma.srv.indexLimits()) {
+		ma.indexingRunning.Store(true)
+		ma.done.Go(ma.updateIndexes)
 	}
 }
 
-func (c *maintenance) updateIndexes() {
-	defer c.indexingRunning.Store(false)
+func (ma *maintenance) updateIndexes() {
+	defer ma.indexingRunning.Store(false)
 	for {
 		select {
-		case <-time.After(c.updateIndexesOnce()):
-		case <-c.stopping:
+		case <-time.After(ma.updateIndexesOnce()):
+		case <-ma.stopping:
 			return
 		}
-		if !c.srv.machine.IndexesNeedUpdate(c.srv.indexLimits()) {
+		if !ma.srv.machine.IndexesNeedUpdate(ma.srv.indexLimits()) {
 			return
 		}
 	}
@@ -58,22 +58,22 @@ func (c *maintenance) updateIndexes() {
 
 // updateIndexesOnce returns how long to wait before the next update. Unless there is a backlog,
 // indexing takes at most half of the time.
-func (c *maintenance) updateIndexesOnce() (pause time.Duration) {
+func (ma *maintenance) updateIndexesOnce() (pause time.Duration) {
 	defer func() {
 		if reason := recover(); reason != nil {
-			c.srv.log.Error("Updating the search indexes failed; searches stay correct, but may be slow", "reason", fmt.Sprint(reason),
+			ma.srv.log.Error("Updating the search indexes failed; searches stay correct, but may be slow", "reason", fmt.Sprint(reason),
 				"stack", string(debug.Stack()))
 			pause = indexingRetryPause
 		}
 	}()
-	began, before := c.srv.mono(), c.srv.reportIndexMemory()
-	more, tooLarge := c.srv.machine.UpdateIndexes(c.srv.indexLimits(), c.stopping)
+	began, before := ma.srv.mono(), ma.srv.reportIndexMemory()
+	more, tooLarge := ma.srv.machine.UpdateIndexes(ma.srv.indexLimits(), ma.stopping)
 	for _, name := range tooLarge {
-		c.srv.log.Warn("A search index is too large for this node's memory, so its searches read all documents; raise maxmemory, or "+
+		ma.srv.log.Warn("A search index is too large for this node's memory, so its searches read all documents; raise maxmemory, or "+
 			"index fewer fields", "index", name)
 	}
-	data, limit := c.srv.reportIndexMemory(), c.srv.conf.Bytes("maxmemory")
-	took, grown := time.Duration(c.srv.mono()-began), data.BuildingSearchBytes-before.BuildingSearchBytes
+	data, limit := ma.srv.reportIndexMemory(), ma.srv.conf.Bytes("maxmemory")
+	took, grown := time.Duration(ma.srv.mono()-began), data.BuildingSearchBytes-before.BuildingSearchBytes
 	switch {
 	case grown > 0 && limit > 0 && data.UsedBytes > limit/4*3:
 		return time.Duration(min(float64(grown)/float64(limit), 1)*float64(indexGrowthTime)) - took

@@ -129,12 +129,12 @@ func restartIfFinal(err error) error {
 
 // step copies one page. If the page has the last change before the handoff, step commits the
 // import.
-func (k *slotImport) step(self uint64, in *slot.Move) error {
+func (s *slotImport) step(self uint64, in *slot.Move) error {
 	if in.Cursor == nil {
 		return restartError{errors.New("only a part of a page was applied")}
 	}
-	if in.CaughtUp && k.handoff == nil {
-		t, err := k.changeAt(in.Peer, slot.Change{
+	if in.CaughtUp && s.handoff == nil {
+		t, err := s.changeAt(in.Peer, slot.Change{
 			Op: slot.HandOff, Shard: self, Number: in.Number, Slots: in.Slots, Epoch: in.Epoch, Revision: in.Revision,
 		})
 		if err != nil {
@@ -143,35 +143,35 @@ func (k *slotImport) step(self uint64, in *slot.Move) error {
 		if t.Handoff == nil || t.Handoff.Number != in.Number {
 			return restartError{slot.ErrOutdated}
 		}
-		k.handoff = t.Handoff
+		s.handoff = t.Handoff
 	}
-	page, err := k.call(in.Peer, pageTimeout, "PAGE", peerRequest{Slots: in.Slots, Data: in.Cursor})
+	page, err := s.call(in.Peer, pageTimeout, "PAGE", peerRequest{Slots: in.Slots, Data: in.Cursor})
 	if err != nil {
 		return restartIfFinal(err)
 	}
-	if err := k.checkCanImport(page.Semantics); err != nil {
+	if err := s.checkCanImport(page.Semantics); err != nil {
 		return restartError{err}
 	}
-	if !page.Next.Walk.Done || k.catchUpStartedAt.IsZero() {
-		k.catchUpStartedAt = time.Now()
+	if !page.Next.Walk.Done || s.catchUpStartedAt.IsZero() {
+		s.catchUpStartedAt = time.Now()
 	}
 	last := slot.Change{Op: slot.ImportPage, Cursor: slot.Encode(page.Next), CaughtUp: page.Newest ||
-		time.Since(k.catchUpStartedAt) > catchUpMax}
-	if k.handoff != nil && page.Next.Walk.Done && page.Next.Revision >= k.handoff.Revision {
-		last = slot.Change{Op: slot.CommitImport, Time: k.handoff.Time}
+		time.Since(s.catchUpStartedAt) > catchUpMax}
+	if s.handoff != nil && page.Next.Walk.Done && page.Next.Revision >= s.handoff.Revision {
+		last = slot.Change{Op: slot.CommitImport, Time: s.handoff.Time}
 	}
-	if err := k.apply(in, page.copyPagePieces, last); err != nil || last.Op != slot.CommitImport {
+	if err := s.apply(in, page.copyPagePieces, last); err != nil || last.Op != slot.CommitImport {
 		return err
 	}
-	k.o.Log.Info("This shard has taken slots", "slots", in.Slots, "from", members.FormatID(in.Peer), "copy-ms", k.handoff.Time-in.Time,
-		"pause-ms", k.o.Clock.Estimate()-k.handoff.Time)
-	_, _ = k.call(in.Peer, helloTimeout, "LOOK", peerRequest{}) // otherwise the source asks within a second
+	s.o.Log.Info("This shard has taken slots", "slots", in.Slots, "from", members.FormatID(in.Peer), "copy-ms", s.handoff.Time-in.Time,
+		"pause-ms", s.o.Clock.Estimate()-s.handoff.Time)
+	_, _ = s.call(in.Peer, helloTimeout, "LOOK", peerRequest{}) // otherwise the source asks within a second
 	return nil
 }
 
 // apply proposes the pieces of a page one by one, so that clients' writes can run in between. The
 // last piece is proposed with the change last.
-func (k *slotImport) apply(in *slot.Move, pieces [][]byte, last slot.Change) error {
+func (s *slotImport) apply(in *slot.Move, pieces [][]byte, last slot.Change) error {
 	if len(pieces) == 0 {
 		pieces = [][]byte{nil}
 	}
@@ -181,8 +181,8 @@ func (k *slotImport) apply(in *slot.Move, pieces [][]byte, last slot.Change) err
 			change = last
 		}
 		change.Number, change.Count = in.Number, in.Pages+uint64(i)
-		k.o.AddLogBytes(len(piece))
-		if err := k.change(change, piece); err != nil {
+		s.o.AddLogBytes(len(piece))
+		if err := s.change(change, piece); err != nil {
 			return restartIfFinal(err)
 		}
 	}

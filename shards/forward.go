@@ -257,17 +257,17 @@ func (f *Forwarder) disconnect(id uint64) {
 	}
 }
 
-func (u *forwardingConn) setCaller(caller []byte) error {
-	if _, err := u.Do(helloTimeout, "RAFT", "SHARD-CALL", "AS", string(caller)); err != nil {
+func (c *forwardingConn) setCaller(caller []byte) error {
+	if _, err := c.Do(helloTimeout, "RAFT", "SHARD-CALL", "AS", string(caller)); err != nil {
 		return err
 	}
-	u.lastSentClientState = caller
-	return u.netConn.SetDeadline(time.Time{}) // a watchdog takes over
+	c.lastSentClientState = caller
+	return c.netConn.SetDeadline(time.Time{}) // a watchdog takes over
 }
 
 // exchange sends commands, and returns their raw replies. It records the reports of a blocking
 // command in wait.
-func (u *forwardingConn) exchange(commands [][][]byte, wait *BlockingWait, guard *silenceWatchdog) (replies [][]byte, err error) {
+func (c *forwardingConn) exchange(commands [][][]byte, wait *BlockingWait, guard *silenceWatchdog) (replies [][]byte, err error) {
 	var out []byte
 	for _, args := range commands {
 		out = resp.AppendHeader(out, '*', len(args))
@@ -275,11 +275,11 @@ func (u *forwardingConn) exchange(commands [][][]byte, wait *BlockingWait, guard
 			out = resp.Bulk(a).Append(out, resp.RESP2)
 		}
 	}
-	if _, err := u.netConn.Write(out); err != nil {
+	if _, err := c.netConn.Write(out); err != nil {
 		return nil, err
 	}
 	for len(replies) < len(commands) {
-		switch reply, err := readReply(u.in); {
+		switch reply, err := readReply(c.in); {
 		case err != nil:
 			return nil, err
 		case wait != nil && wait.takeReport(reply):
@@ -288,7 +288,7 @@ func (u *forwardingConn) exchange(commands [][][]byte, wait *BlockingWait, guard
 			replies = append(replies, reply)
 		}
 	}
-	u.lastUsed = time.Now()
+	c.lastUsed = time.Now()
 	return replies, nil
 }
 

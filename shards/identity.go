@@ -37,7 +37,7 @@ func (c *Cluster) expectedIdentity(t *slot.Table, id uint64) slot.GroupIdentity 
 }
 
 // identity needs a ShardStatus with a table.
-func (h *ShardStatus) identity() slot.GroupIdentity { return h.Table.OwnIdentity(h.ID) }
+func (s *ShardStatus) identity() slot.GroupIdentity { return s.Table.OwnIdentity(s.ID) }
 
 // IsIntendedGroup reports whether this node belongs to the group for which a request is meant. A
 // restored group always does: it serves no slots, and other restored shards have to reach it.

@@ -100,8 +100,8 @@ func (c *Cluster) dial(ctx context.Context, address, key string) (*peerConn, err
 	return l, nil
 }
 
-func (l *peerConn) call(within time.Duration, verb string, q *peerRequest) (*peerResponse, error) {
-	r, err := l.Do(within, "RAFT", "SHARD-CALL", verb, string(slot.Encode(q)))
+func (c *peerConn) call(within time.Duration, verb string, q *peerRequest) (*peerResponse, error) {
+	r, err := c.Do(within, "RAFT", "SHARD-CALL", verb, string(slot.Encode(q)))
 	if err != nil {
 		return nil, err
 	}

@@ -82,20 +82,20 @@ func (c *simClient) send(e ForwardedRequest, words []string, done func(reply []b
 }
 
 // writeManyKeys commits a write that a move copies in several pieces, and one for the next page.
-func (g *simShard) writeManyKeys() {
-	g.setMarkers("{a}many", 1100)
-	g.setMarkers("{a}next", 2)
+func (s *simShard) writeManyKeys() {
+	s.setMarkers("{a}many", 1100)
+	s.setMarkers("{a}next", 2)
 }
 
 // setMarkers sets at least two keys with one write, if the shard serves them.
-func (g *simShard) setMarkers(prefix string, count int) {
+func (s *simShard) setMarkers(prefix string, count int) {
 	words := []string{"MSET"}
 	for i := range count {
 		words = append(words, fmt.Sprint(prefix, i), "x")
 	}
-	g.commit(sm.AppendCommand(nil, 0, simulate.Args(words...)), g.members[0], func(reply []byte) {
+	s.commit(sm.AppendCommand(nil, 0, simulate.Args(words...)), s.members[0], func(reply []byte) {
 		if reply[0] == '+' {
-			g.clients.markers = append(g.clients.markers, &simMarker{key: words[1]}, &simMarker{key: words[len(words)-2]})
+			s.clients.markers = append(s.clients.markers, &simMarker{key: words[1]}, &simMarker{key: words[len(words)-2]})
 		}
 	})
 }

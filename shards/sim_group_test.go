@@ -136,18 +136,18 @@ func (n *simNode) describeGroup() Group {
 	return g
 }
 
-func (g *simShard) commitCommand(words ...string) {
-	g.commit(sm.AppendCommand(nil, 0, simulate.Args(words...)), g.members[0], func(reply []byte) {
+func (s *simShard) commitCommand(words ...string) {
+	s.commit(sm.AppendCommand(nil, 0, simulate.Args(words...)), s.members[0], func(reply []byte) {
 		if reply[0] == '-' {
-			g.Failf("%s: %s", words[0], reply)
+			s.Failf("%s: %s", words[0], reply)
 		}
 	})
 }
 
-func (g *simShard) commit(request []byte, proposer *simNode, onReply func([]byte)) {
-	h := sm.BatchHeader{Node: 1, Incarnation: 1, Number: uint64(len(g.log)), Now: g.Now().Milliseconds(), Seed: g.Rand.Uint64(), Count: 1}
-	g.log = append(g.log, simEntry{sm.SealBatchFor(proposer.machine.Semantics(), nil, h, request), request, proposer, onReply})
-	for _, n := range g.members {
+func (s *simShard) commit(request []byte, proposer *simNode, onReply func([]byte)) {
+	h := sm.BatchHeader{Node: 1, Incarnation: 1, Number: uint64(len(s.log)), Now: s.Now().Milliseconds(), Seed: s.Rand.Uint64(), Count: 1}
+	s.log = append(s.log, simEntry{sm.SealBatchFor(proposer.machine.Semantics(), nil, h, request), request, proposer, onReply})
+	for _, n := range s.members {
 		n.catchUp(func() {})
 	}
 }
@@ -181,32 +181,32 @@ func (n *simNode) applyNext() {
 }
 
 // checkTable checks that no two shards serve one slot.
-func (g *simShard) checkTable(t *slot.Table) {
-	old := g.newestTable
-	g.newestTable = t
+func (s *simShard) checkTable(t *slot.Table) {
+	old := s.newestTable
+	s.newestTable = t
 	if old == t || old == nil {
 		return
 	}
 	if formatMove(t.Import) != formatMove(old.Import) || t.Handoff != old.Handoff || t.Stale != old.Stale {
-		g.Notef("shard %d serves [%v], imports %s, hands off %s, sweeps [%v]", g.id, t.Served(),
+		s.Notef("shard %d serves [%v], imports %s, hands off %s, sweeps [%v]", s.id, t.Served(),
 			formatMove(t.Import), formatMove(t.Handoff), t.Stale)
 	}
 	switch gained := !t.Served().Without(old.Served()).Empty(); {
 	case old.Import != nil && t.Import == nil && gained:
-		g.Reach("an import is committed")
+		s.Reach("an import is committed")
 	case old.Import != nil && t.Import == nil:
-		g.Reach("an import is aborted")
+		s.Reach("an import is aborted")
 	case old.Handoff != nil && gained:
-		g.Reach("a handoff is aborted")
+		s.Reach("a handoff is aborted")
 	case t.Import != nil && t.Import.Cursor == nil:
-		g.Reach("a page has several pieces")
-	case t.Import != nil && t.Import.CaughtUp && t.Import.Slots.HasKey([]byte("a")) && g.clients.wantsLargeWrite:
-		g.clients.wantsLargeWrite = false
-		g.shards[t.Import.Peer-1].writeManyKeys()
+		s.Reach("a page has several pieces")
+	case t.Import != nil && t.Import.CaughtUp && t.Import.Slots.HasKey([]byte("a")) && s.clients.wantsLargeWrite:
+		s.clients.wantsLargeWrite = false
+		s.shards[t.Import.Peer-1].writeManyKeys()
 	}
-	for _, other := range g.shards {
-		if both := t.Served().Intersect(other.newestTable.Served()); other != g && other.newestTable != nil && !both.Empty() {
-			g.Failf("shards %d and %d both serve %v", g.id, other.id, both)
+	for _, other := range s.shards {
+		if both := t.Served().Intersect(other.newestTable.Served()); other != s && other.newestTable != nil && !both.Empty() {
+			s.Failf("shards %d and %d both serve %v", s.id, other.id, both)
 		}
 	}
 }

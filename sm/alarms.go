@@ -54,8 +54,8 @@ func (m *Machine) setAlarms(list []Alarm) {
 }
 
 // alarm executes AlarmCommand. The reply is 1 if it has changed something, and otherwise 0.
-func (x *batchExecutor) alarm() resp.Value {
-	args := x.args[1:]
+func (e *batchExecutor) alarm() resp.Value {
+	args := e.args[1:]
 	if len(args) != 3 {
 		return command.WrongArity(AlarmCommand)
 	}
@@ -64,7 +64,7 @@ func (x *batchExecutor) alarm() resp.Value {
 		return resp.Error("ERR invalid node id")
 	}
 	a := Alarm{string(args[0]), node}
-	list := slices.Clone(x.machine.Alarms())
+	list := slices.Clone(e.machine.Alarms())
 	at, raised := slices.BinarySearchFunc(list, a, Alarm.compare)
 	switch on := string(args[2]) == "1"; {
 	case on == raised:
@@ -76,8 +76,8 @@ func (x *batchExecutor) alarm() resp.Value {
 	default:
 		list = slices.Insert(list, at, a)
 	}
-	x.machine.batch.SetMeta(alarmsName, appendAlarms(nil, list))
-	x.machine.setAlarms(list)
+	e.machine.batch.SetMeta(alarmsName, appendAlarms(nil, list))
+	e.machine.setAlarms(list)
 	return resp.Int(1)
 }
 

@@ -36,23 +36,23 @@ func commandKeys(spec *command.Spec, args [][]byte) (keys [][]byte) {
 }
 
 // noteCachedRead handles a read of keys that took place at the given progress of tx.
-func (x *batchExecutor) noteCachedRead(tx *keyspace.Tx, op *LocalOp, keys [][]byte, progress int) {
+func (e *batchExecutor) noteCachedRead(tx *keyspace.Tx, op *LocalOp, keys [][]byte, progress int) {
 	progress = min(progress, tx.Progress()) // the changes of an aborted script were rolled back
-	if x.deferCachedReads {
-		x.cachedReads = append(x.cachedReads, clientCachedRead{progress, keys})
+	if e.deferCachedReads {
+		e.cachedReads = append(e.cachedReads, clientCachedRead{progress, keys})
 	} else {
-		x.machine.o.OnCachedRead(op, tx.Changes()[:progress], keys)
+		e.machine.o.OnCachedRead(op, tx.Changes()[:progress], keys)
 	}
 }
 
-// noteCachedReads handles the reads of the command in x.args, which has run from the progress start
+// noteCachedReads handles the reads of the command in e.args, which has run from the progress start
 // on. Of a script's reads, the first and the last of each key count.
-func (x *batchExecutor) noteCachedReads(tx *keyspace.Tx, op *LocalOp, spec *command.Spec, script *command.CachedReads, start int) {
-	if spec.ScriptSource == 0 && spec.ReadsOnly(x.args) {
-		x.noteCachedRead(tx, op, commandKeys(spec, x.args), tx.Progress())
+func (e *batchExecutor) noteCachedReads(tx *keyspace.Tx, op *LocalOp, spec *command.Spec, script *command.CachedReads, start int) {
+	if spec.ScriptSource == 0 && spec.ReadsOnly(e.args) {
+		e.noteCachedRead(tx, op, commandKeys(spec, e.args), tx.Progress())
 	}
 	if script.Overflowed {
-		x.machine.o.OnUntrackedReads(op)
+		e.machine.o.OnUntrackedReads(op)
 	}
 	var reads []clientCachedRead
 	for _, key := range script.Keys {
@@ -62,20 +62,20 @@ func (x *batchExecutor) noteCachedReads(tx *keyspace.Tx, op *LocalOp, spec *comm
 	}
 	slices.SortStableFunc(reads, func(a, b clientCachedRead) int { return a.changesBeforeRead - b.changesBeforeRead })
 	for _, r := range reads {
-		x.noteCachedRead(tx, op, r.keys, max(start, r.changesBeforeRead))
+		e.noteCachedRead(tx, op, r.keys, max(start, r.changesBeforeRead))
 	}
 }
 
 // reportAttemptReads reports the reads of a bounded attempt, unless the attempt is about to be
 // rolled back.
-func (x *batchExecutor) reportAttemptReads(tx *keyspace.Tx, op *LocalOp) {
-	reads, changes := x.cachedReads, tx.Changes()
-	x.deferCachedReads, x.cachedReads = false, nil
-	if len(reads) == 0 || x.rolledBack {
+func (e *batchExecutor) reportAttemptReads(tx *keyspace.Tx, op *LocalOp) {
+	reads, changes := e.cachedReads, tx.Changes()
+	e.deferCachedReads, e.cachedReads = false, nil
+	if len(reads) == 0 || e.rolledBack {
 		return
 	}
 	for _, r := range reads {
-		x.machine.o.OnCachedRead(op, changes[:min(r.changesBeforeRead, len(changes))], r.keys)
+		e.machine.o.OnCachedRead(op, changes[:min(r.changesBeforeRead, len(changes))], r.keys)
 	}
 }
 

@@ -29,29 +29,29 @@ func AppendChain(dst []byte, first bool) []byte {
 }
 
 // chained runs or skips a request of a chain.
-func (x *batchExecutor) chained(tx *keyspace.Tx, op *LocalOp, first bool) error {
+func (e *batchExecutor) chained(tx *keyspace.Tx, op *LocalOp, first bool) error {
 	if !tx.Since(keyspace.SemanticsOfRelease4) {
 		return fmt.Errorf("%w: a chain before its semantics version", errDamaged)
 	}
-	if first || !x.skippingChain {
-		x.rolledBack = false
-		err := x.dispatch(tx, op, x.decoder.byte())
-		x.skippingChain = x.rolledBack
+	if first || !e.skippingChain {
+		e.rolledBack = false
+		err := e.dispatch(tx, op, e.decoder.byte())
+		e.skippingChain = e.rolledBack
 		return err
 	}
-	from := x.decoder.offset
-	if x.skipRequest(); x.decoder.malformed {
+	from := e.decoder.offset
+	if e.skipRequest(); e.decoder.malformed {
 		return errDamaged
 	}
 	if op != nil {
-		op.LargeState = &LargeOpState{RolledBack: true, Skipped: true, RequestCopy: bytes.Clone(x.decoder.b[from:x.decoder.offset])}
+		op.LargeState = &LargeOpState{RolledBack: true, Skipped: true, RequestCopy: bytes.Clone(e.decoder.b[from:e.decoder.offset])}
 	}
 	return nil
 }
 
 // skipRequest skips a command, a MULTI block, or a bounded attempt of either.
-func (x *batchExecutor) skipRequest() {
-	d := &x.decoder
+func (e *batchExecutor) skipRequest() {
+	d := &e.decoder
 	kind := d.byte()
 	if kind == requestAttempt {
 		d.number()
@@ -60,14 +60,14 @@ func (x *batchExecutor) skipRequest() {
 	}
 	switch kind {
 	case requestCommand:
-		_, x.args = d.command(x.args[:0])
+		_, e.args = d.command(e.args[:0])
 	case requestMulti:
 		for range d.count(guardSizeMin) {
 			d.guard()
 		}
 		for range d.count(opSizeMin) {
 			if d.byte() == opCommand {
-				_, x.args = d.command(x.args[:0])
+				_, e.args = d.command(e.args[:0])
 			}
 		}
 	default:

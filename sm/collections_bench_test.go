@@ -64,48 +64,48 @@ func newBench(b *testing.B) *bench {
 	return w
 }
 
-func (w *bench) add(args ...[]byte) {
-	w.body = AppendCommand(w.body, 0, args)
-	w.local.Ops = append(w.local.Ops, LocalOp{Kind: OpRequest, Proto: resp.RESP2})
-	w.count++
+func (be *bench) add(args ...[]byte) {
+	be.body = AppendCommand(be.body, 0, args)
+	be.local.Ops = append(be.local.Ops, LocalOp{Kind: OpRequest, Proto: resp.RESP2})
+	be.count++
 }
 
-func (w *bench) flush() {
-	if w.count == 0 {
+func (be *bench) flush() {
+	if be.count == 0 {
 		return
 	}
-	w.index, w.number = w.index+1, w.number+1
-	w.sealed = SealBatch(w.sealed[:0], BatchHeader{
-		Node: testNode, Incarnation: 1, Number: w.number, Now: int64(w.number), Seed: w.number, Count: w.count,
-	}, w.body)
-	if err := w.m.Apply(sequence(entry{w.index, w.sealed})); err != nil {
-		w.b.Fatal(err)
+	be.index, be.number = be.index+1, be.number+1
+	be.sealed = SealBatch(be.sealed[:0], BatchHeader{
+		Node: testNode, Incarnation: 1, Number: be.number, Now: int64(be.number), Seed: be.number, Count: be.count,
+	}, be.body)
+	if err := be.m.Apply(sequence(entry{be.index, be.sealed})); err != nil {
+		be.b.Fatal(err)
 	}
-	if i := slices.Index(w.local.EncodedReplies, '-'); i == 0 {
-		w.b.Fatalf("%q", w.local.EncodedReplies[:min(len(w.local.EncodedReplies), 200)])
+	if i := slices.Index(be.local.EncodedReplies, '-'); i == 0 {
+		be.b.Fatalf("%q", be.local.EncodedReplies[:min(len(be.local.EncodedReplies), 200)])
 	}
-	w.body, w.count = w.body[:0], 0
-	w.local.Reset()
+	be.body, be.count = be.body[:0], 0
+	be.local.Reset()
 }
 
 // paddedName returns a prefix and a twelve-digit number, as redis-benchmark has after key: and
 // element:.
-func (w *bench) paddedName(prefix string, n uint64) []byte {
-	for i := len(w.digits) - 1; i >= 0; i-- {
-		w.digits[i] = '0' + byte(n%10)
+func (be *bench) paddedName(prefix string, n uint64) []byte {
+	for i := len(be.digits) - 1; i >= 0; i-- {
+		be.digits[i] = '0' + byte(n%10)
 		n /= 10
 	}
-	return append([]byte(prefix), w.digits[:]...)
+	return append([]byte(prefix), be.digits[:]...)
 }
 
 // fill applies n commands that words makes.
-func (w *bench) fill(n int, words func(i int) [][]byte) {
+func (be *bench) fill(n int, words func(i int) [][]byte) {
 	for i := range n {
-		if w.add(words(i)...); w.count == benchBatch {
-			w.flush()
+		if be.add(words(i)...); be.count == benchBatch {
+			be.flush()
 		}
 	}
-	w.flush()
+	be.flush()
 }
 
 func threadCPU() int64 {
@@ -205,19 +205,19 @@ func BenchmarkWrites(b *testing.B) {
 }
 
 // measure applies b.N of the commands that words makes, batch of them per entry.
-func (w *bench) measure(batch int, words func(w *bench, n uint64) [][]byte) {
+func (be *bench) measure(batch int, words func(w *bench, n uint64) [][]byte) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	b, seed := w.b, uint64(1)
+	b, seed := be.b, uint64(1)
 	var spent []int64 // by each batch
 	b.ReportAllocs()
 	b.ResetTimer()
 	for i := range b.N {
 		seed = seed*6364136223846793005 + 1442695040888963407
-		w.add(words(w, seed>>33%benchKeys)...)
-		if w.count == batch || i == b.N-1 {
+		be.add(words(be, seed>>33%benchKeys)...)
+		if be.count == batch || i == b.N-1 {
 			before := threadCPU()
-			w.flush()
+			be.flush()
 			spent = append(spent, threadCPU()-before)
 		}
 	}

@@ -25,30 +25,30 @@ func tooLongFor(view *keyspace.View, hurried bool) error {
 	return errReplyTooLong
 }
 
-// readOrPin runs the read in x.read for op. If that takes too long, it returns pinned keys for a
+// readOrPin runs the read in e.read for op. If that takes too long, it returns pinned keys for a
 // later run instead of a reply.
-func (x *batchExecutor) readOrPin(spec *command.Spec, op *LocalOp) (resp.Value, *keyspace.PinnedKeys) {
-	x.view.DeferLongScans = op.DeferLongReads && spec.Flags&command.LongRead == 0
-	x.view.DeferDiskReads = x.view.DeferLongScans && !x.machine.runsOnScratchStore && namesItsKeys(spec)
-	v := x.runReadFor(op, spec)
-	if x.view.Need()&keyspace.NeedLong == 0 {
+func (e *batchExecutor) readOrPin(spec *command.Spec, op *LocalOp) (resp.Value, *keyspace.PinnedKeys) {
+	e.view.DeferLongScans = op.DeferLongReads && spec.Flags&command.LongRead == 0
+	e.view.DeferDiskReads = e.view.DeferLongScans && !e.machine.runsOnScratchStore && namesItsKeys(spec)
+	v := e.runReadFor(op, spec)
+	if e.view.Need()&keyspace.NeedLong == 0 {
 		return v, nil
 	}
-	if pinned := x.pinKeys(spec); pinned != nil {
+	if pinned := e.pinKeys(spec); pinned != nil {
 		return resp.None, pinned
 	}
-	x.view.AllowLongReads()
-	return x.runReadFor(op, spec), nil
+	e.view.AllowLongReads()
+	return e.runReadFor(op, spec), nil
 }
 
-// pinKeys pins the keys of the read in x.readCall for a later run. It returns nil if that is not
+// pinKeys pins the keys of the read in e.readCall for a later run. It returns nil if that is not
 // possible.
-func (x *batchExecutor) pinKeys(spec *command.Spec) *keyspace.PinnedKeys {
+func (e *batchExecutor) pinKeys(spec *command.Spec) *keyspace.PinnedKeys {
 	if !namesItsKeys(spec) {
 		return nil
 	}
-	args := x.readCall.From(0)
-	return x.view.PinKeys(args, spec.Keys.Positions(nil, args))
+	args := e.readCall.From(0)
+	return e.view.PinKeys(args, spec.Keys.Positions(nil, args))
 }
 
 // namesItsKeys reports whether a read uses only keys that are among its arguments. Only such a read
@@ -58,41 +58,41 @@ func namesItsKeys(spec *command.Spec) bool {
 }
 
 // queuedRead runs a read of a MULTI block, or defers it and leaves a gap in the reply.
-func (x *batchExecutor) queuedRead(spec *command.Spec, op *LocalOp) resp.Value {
+func (e *batchExecutor) queuedRead(spec *command.Spec, op *LocalOp) resp.Value {
 	var v resp.Value
 	var pinned *keyspace.PinnedKeys
-	if op.DeferLongReads && spec.Flags&(command.Fast|command.LongRead) == 0 && x.readCall.StepBudget.Spent() > blockReadSteps {
-		pinned = x.pinKeys(spec)
+	if op.DeferLongReads && spec.Flags&(command.Fast|command.LongRead) == 0 && e.readCall.StepBudget.Spent() > blockReadSteps {
+		pinned = e.pinKeys(spec)
 	}
 	if pinned == nil {
-		v, pinned = x.readOrPin(spec, op)
+		v, pinned = e.readOrPin(spec, op)
 	}
 	if pinned != nil {
-		x.deferRead(op, spec, x.args, pinned)
+		e.deferRead(op, spec, e.args, pinned)
 	}
 	return v
 }
 
 // deferRead makes a deferred read build the reply to the current command. That read has the limits
 // of a standalone read.
-func (x *batchExecutor) deferRead(op *LocalOp, spec *command.Spec, args [][]byte, pinned *keyspace.PinnedKeys) {
-	x.deferredRead = &LocalOp{Kind: OpRead, Proto: op.Proto, Spec: spec, Args: x.local.CopyArgs(args), DeferredRead: &DeferredRead{
+func (e *batchExecutor) deferRead(op *LocalOp, spec *command.Spec, args [][]byte, pinned *keyspace.PinnedKeys) {
+	e.deferredRead = &LocalOp{Kind: OpRead, Proto: op.Proto, Spec: spec, Args: e.local.CopyArgs(args), DeferredRead: &DeferredRead{
 		PinnedKeys: pinned,
 	}}
 }
 
 // DeferString implements command.ReplyDeferrer.
-func (x *batchExecutor) DeferString(key []byte, length int) bool {
-	if length <= quickReplyMax || x.currentOp == nil || !x.currentOp.DeferLongReads {
+func (e *batchExecutor) DeferString(key []byte, length int) bool {
+	if length <= quickReplyMax || e.currentOp == nil || !e.currentOp.DeferLongReads {
 		return false
 	}
-	args, view := [][]byte{[]byte("GET"), key}, x.writeCall.Tx.View()
-	view.Reuse(x.writeCall.Tx.Loaded())
+	args, view := [][]byte{[]byte("GET"), key}, e.writeCall.Tx.View()
+	view.Reuse(e.writeCall.Tx.Loaded())
 	if pinned := view.PinKeys(args, []int{1}); pinned != nil {
 		pinned.LookupsCounted = true
-		x.deferRead(x.currentOp, x.machine.o.CommandTable.Lookup(args[0]), args, pinned)
+		e.deferRead(e.currentOp, e.machine.o.CommandTable.Lookup(args[0]), args, pinned)
 	}
-	return x.deferredRead != nil
+	return e.deferredRead != nil
 }
 
 // Unpin releases the keys of the op's deferred reads. Call it if they will never run.

@@ -297,13 +297,13 @@ func (m *Machine) detach() *openStore {
 	return h
 }
 
-func (h *openStore) release() error {
-	if h.refCount.Add(-1) > 0 {
+func (s *openStore) release() error {
+	if s.refCount.Add(-1) > 0 {
 		return nil
 	}
-	err := h.store.Close()
-	if h.replacedBySnapshot {
-		h.removeFiles()
+	err := s.store.Close()
+	if s.replacedBySnapshot {
+		s.removeFiles()
 	}
 	return err
 }

@@ -81,143 +81,143 @@ type batchExecutor struct {
 
 // run executes the batch whose header was just read. It periodically releases the store's lock for
 // readers.
-func (x *batchExecutor) run(h BatchHeader, local *LocalBatch) error {
-	x.space = x.machine.currentStore.Load().space
-	x.header, x.local, x.nextOpIndex = h, local, 0
-	x.clientName, x.proposerName, x.skippingChain = nil, x.machine.nameOf(h.Node), false
-	x.lock()
-	x.machine.advanceLogTime(h.Now, clockStepMax)
-	x.hasSubscribers = x.machine.o.HasSubscribers != nil && x.machine.o.HasSubscribers()
-	x.space.SetHasSubscribers(x.hasSubscribers)
-	x.opsUnderLock, x.bytesAtLock = 0, x.bytesProduced()
-	x.startStopwatch()
-	x.runInlineOps()
+func (e *batchExecutor) run(h BatchHeader, local *LocalBatch) error {
+	e.space = e.machine.currentStore.Load().space
+	e.header, e.local, e.nextOpIndex = h, local, 0
+	e.clientName, e.proposerName, e.skippingChain = nil, e.machine.nameOf(h.Node), false
+	e.lock()
+	e.machine.advanceLogTime(h.Now, clockStepMax)
+	e.hasSubscribers = e.machine.o.HasSubscribers != nil && e.machine.o.HasSubscribers()
+	e.space.SetHasSubscribers(e.hasSubscribers)
+	e.opsUnderLock, e.bytesAtLock = 0, e.bytesProduced()
+	e.startStopwatch()
+	e.runInlineOps()
 	for i := range h.Count {
-		x.yieldLock()
+		e.yieldLock()
 		if i%mvcc.PrefetchMax == 0 {
-			x.prefetch(h.Count - i)
+			e.prefetch(h.Count - i)
 		}
-		if err := x.request(i); err != nil {
-			x.unlock()
+		if err := e.request(i); err != nil {
+			e.unlock()
 			return fmt.Errorf("request %d of %d: %w", i+1, h.Count, err)
 		}
-		x.runInlineOps()
+		e.runInlineOps()
 	}
-	x.makeResident()
-	x.unlock()
-	if x.decoder.remaining() > 0 {
-		return fmt.Errorf("%w: %d bytes behind its %d requests", errDamaged, x.decoder.remaining(), h.Count)
+	e.makeResident()
+	e.unlock()
+	if e.decoder.remaining() > 0 {
+		return fmt.Errorf("%w: %d bytes behind its %d requests", errDamaged, e.decoder.remaining(), h.Count)
 	}
-	if local != nil && x.nextOpIndex < len(local.Ops) {
+	if local != nil && e.nextOpIndex < len(local.Ops) {
 		panic(fmt.Sprintf("sm: batch %d has %d requests, fewer than the replies waited for", h.Number, h.Count))
 	}
-	x.local, x.space, x.decoder.b, x.clientName = nil, nil, nil, nil
-	if cap(x.args) > argsKeepMax {
-		x.args = nil
+	e.local, e.space, e.decoder.b, e.clientName = nil, nil, nil, nil
+	if cap(e.args) > argsKeepMax {
+		e.args = nil
 	}
-	clear(x.args[:cap(x.args)])
+	clear(e.args[:cap(e.args)])
 	return nil
 }
 
 // yieldLock is called before each op. After many ops, or long ones, it briefly releases the store's
 // lock for readers.
-func (x *batchExecutor) yieldLock() {
-	if x.opsUnderLock >= lockRequestsMax || x.bytesProduced()-x.bytesAtLock > lockBytesMax {
-		x.unlock()
-		x.opsUnderLock, x.bytesAtLock = 0, x.bytesProduced()
-		x.lock()
-		x.startStopwatch() // waiting for readers is not part of the next op
+func (e *batchExecutor) yieldLock() {
+	if e.opsUnderLock >= lockRequestsMax || e.bytesProduced()-e.bytesAtLock > lockBytesMax {
+		e.unlock()
+		e.opsUnderLock, e.bytesAtLock = 0, e.bytesProduced()
+		e.lock()
+		e.startStopwatch() // waiting for readers is not part of the next op
 	}
-	x.opsUnderLock++
+	e.opsUnderLock++
 }
 
 // bytesProduced returns how many bytes the batch has written, including its replies.
-func (x *batchExecutor) bytesProduced() int {
-	n := x.machine.batch.Bytes()
-	if x.local != nil {
-		n += len(x.local.EncodedReplies)
+func (e *batchExecutor) bytesProduced() int {
+	n := e.machine.batch.Bytes()
+	if e.local != nil {
+		n += len(e.local.EncodedReplies)
 	}
 	return n
 }
 
-func (x *batchExecutor) lock() {
-	x.space.Store.Lock()
-	x.holdsStoreLock = true
+func (e *batchExecutor) lock() {
+	e.space.Store.Lock()
+	e.holdsStoreLock = true
 }
 
-func (x *batchExecutor) unlock() {
-	if x.holdsStoreLock {
-		x.holdsStoreLock = false
-		x.space.Store.Unlock()
+func (e *batchExecutor) unlock() {
+	if e.holdsStoreLock {
+		e.holdsStoreLock = false
+		e.space.Store.Unlock()
 	}
 }
 
 // runInlineOps builds the replies of the ops that have no request in the entry, up to the next op
 // that has one.
-func (x *batchExecutor) runInlineOps() {
-	l := x.local
+func (e *batchExecutor) runInlineOps() {
+	l := e.local
 	if l == nil {
 		return
 	}
-	for ; x.nextOpIndex < len(l.Ops) && l.Ops[x.nextOpIndex].Kind != OpRequest; x.nextOpIndex++ {
-		if op := &l.Ops[x.nextOpIndex]; x.skippingChain && op.InWriteChain {
+	for ; e.nextOpIndex < len(l.Ops) && l.Ops[e.nextOpIndex].Kind != OpRequest; e.nextOpIndex++ {
+		if op := &l.Ops[e.nextOpIndex]; e.skippingChain && op.InWriteChain {
 			op.LargeState, op.ReplyEndOffset = &LargeOpState{RolledBack: true, Skipped: true}, len(l.EncodedReplies)
 			continue
 		}
-		x.yieldLock()
-		if op := &l.Ops[x.nextOpIndex]; op.ClientCache != nil {
-			x.machine.o.OnCachedRead(op, nil, commandKeys(op.Spec, op.Args))
+		e.yieldLock()
+		if op := &l.Ops[e.nextOpIndex]; op.ClientCache != nil {
+			e.machine.o.OnCachedRead(op, nil, commandKeys(op.Spec, op.Args))
 		}
-		switch op := &l.Ops[x.nextOpIndex]; {
+		switch op := &l.Ops[e.nextOpIndex]; {
 		case op.Kind == OpReply:
 			for _, reply := range op.ReadyReplies {
 				l.EncodedReplies = append(l.EncodedReplies, reply...)
 			}
 		case len(l.EncodedReplies) > inlineReplyBytesMax && !op.Spec.Keys.None(): // replies of commands without keys are short
 			op.DeferredRead = &DeferredRead{
-				Position: ReadPosition{x.space.Store.View().Revision(), x.space.TimeIn(op.DB, x.machine.state.logTimeMillis)},
+				Position: ReadPosition{e.space.Store.View().Revision(), e.space.TimeIn(op.DB, e.machine.state.logTimeMillis)},
 			}
 		default:
-			l.EncodedReplies = x.runInlineRead(op).Append(l.EncodedReplies, op.Proto)
+			l.EncodedReplies = e.runInlineRead(op).Append(l.EncodedReplies, op.Proto)
 		}
-		l.Ops[x.nextOpIndex].ReplyEndOffset, l.Ops[x.nextOpIndex].RunNanos = len(l.EncodedReplies), x.lap()
+		l.Ops[e.nextOpIndex].ReplyEndOffset, l.Ops[e.nextOpIndex].RunNanos = len(l.EncodedReplies), e.lap()
 	}
 }
 
 // runInlineRead runs a read at its position between the requests.
-func (x *batchExecutor) runInlineRead(op *LocalOp) resp.Value {
-	now := x.machine.state.logTimeMillis
-	x.view = x.space.View(op.DB, now, now, true)
-	x.view.RandomSeed, x.view.NoTouch = op.RandomSeed, op.NoTouch
-	x.view.NotifyMisses(x.hasSubscribers, true)
-	x.readCall.Reset(op.Args, &x.view, op.Proto)
-	v, pinned := x.readOrPin(op.Spec, op)
+func (e *batchExecutor) runInlineRead(op *LocalOp) resp.Value {
+	now := e.machine.state.logTimeMillis
+	e.view = e.space.View(op.DB, now, now, true)
+	e.view.RandomSeed, e.view.NoTouch = op.RandomSeed, op.NoTouch
+	e.view.NotifyMisses(e.hasSubscribers, true)
+	e.readCall.Reset(op.Args, &e.view, op.Proto)
+	v, pinned := e.readOrPin(op.Spec, op)
 	if pinned != nil {
 		op.DeferredRead = &DeferredRead{PinnedKeys: pinned}
 	}
 	return v
 }
 
-func (x *batchExecutor) runRead(spec *command.Spec) resp.Value {
-	if !x.isMultiCommand {
-		x.readCall.StepBudget.Reset(x.space.RequestSteps())
+func (e *batchExecutor) runRead(spec *command.Spec) resp.Value {
+	if !e.isMultiCommand {
+		e.readCall.StepBudget.Reset(e.space.RequestSteps())
 	}
-	x.view.Reuse(x.loadedFromDisk)
-	v, err := x.machine.runRead(&x.readCall, spec, x.replyLimit())
-	x.loadedFromDisk = x.view.Loaded()
-	if err != nil && x.view.Need()&keyspace.NeedLong == 0 {
-		if x.machine.abortScratchRun(err); x.readLimitErr == nil && (command.IsLimit(err) || err == errReplyTooLong) {
-			x.readLimitErr = err
+	e.view.Reuse(e.loadedFromDisk)
+	v, err := e.machine.runRead(&e.readCall, spec, e.replyLimit())
+	e.loadedFromDisk = e.view.Loaded()
+	if err != nil && e.view.Need()&keyspace.NeedLong == 0 {
+		if e.machine.abortScratchRun(err); e.readLimitErr == nil && (command.IsLimit(err) || err == errReplyTooLong) {
+			e.readLimitErr = err
 		}
 	}
 	return v
 }
 
 // replyLimit returns how many bytes the reply to the current command may take; 0 means no limit.
-func (x *batchExecutor) replyLimit() int64 {
-	limit := x.machine.replyMax()
-	if limit > 0 && x.isMultiCommand {
-		limit = max(limit-int64(x.multiReplyBytes), 1)
+func (e *batchExecutor) replyLimit() int64 {
+	limit := e.machine.replyMax()
+	if limit > 0 && e.isMultiCommand {
+		limit = max(limit-int64(e.multiReplyBytes), 1)
 	}
 	return limit
 }
@@ -227,10 +227,10 @@ const shortReplyMax = 1 << 10
 
 // limitReply returns the reply to a write, or an error if it is too long for this node. In apply
 // the write still takes effect, as on the other members.
-func (x *batchExecutor) limitReply(v resp.Value) resp.Value {
-	limit, batchMax := x.replyLimit(), x.machine.o.BatchReplyBytesMax
-	if limit > 0 && v.Longer(limit) || batchMax > 0 && int64(len(x.local.EncodedReplies)) > batchMax {
-		x.machine.abortScratchRun(errReplyTooLong)
+func (e *batchExecutor) limitReply(v resp.Value) resp.Value {
+	limit, batchMax := e.replyLimit(), e.machine.o.BatchReplyBytesMax
+	if limit > 0 && v.Longer(limit) || batchMax > 0 && int64(len(e.local.EncodedReplies)) > batchMax {
+		e.machine.abortScratchRun(errReplyTooLong)
 		return command.ErrorReply(errReplyTooLong)
 	}
 	return v
@@ -238,64 +238,64 @@ func (x *batchExecutor) limitReply(v resp.Value) resp.Value {
 
 // request executes the next request as one transaction. It encodes the reply, which may alias the
 // store's memory, before the next request can change that.
-func (x *batchExecutor) request(i int) error {
+func (e *batchExecutor) request(i int) error {
 	var op *LocalOp
-	if l := x.local; l != nil {
-		if x.nextOpIndex == len(l.Ops) {
-			panic(fmt.Sprintf("sm: batch %d has %d requests, more than the replies waited for", x.header.Number, x.header.Count))
+	if l := e.local; l != nil {
+		if e.nextOpIndex == len(l.Ops) {
+			panic(fmt.Sprintf("sm: batch %d has %d requests, more than the replies waited for", e.header.Number, e.header.Count))
 		}
-		op = &l.Ops[x.nextOpIndex]
-		x.nextOpIndex++
+		op = &l.Ops[e.nextOpIndex]
+		e.nextOpIndex++
 	}
-	tx := x.space.Begin(x.machine.batch, x.machine.state.logTimeMillis, x.header.Seed+uint64(i)*seedStep)
-	tx.SetTTLBase(min(x.header.Now, wallMax))
-	if x.machine.replicationSource.Active() {
+	tx := e.space.Begin(e.machine.batch, e.machine.state.logTimeMillis, e.header.Seed+uint64(i)*seedStep)
+	tx.SetTTLBase(min(e.header.Now, wallMax))
+	if e.machine.replicationSource.Active() {
 		tx.SetReadOnly()
 	}
-	slots, loadedEarlier := x.space.Slots(), len(x.loadedFromDisk)
-	err := x.transact(tx, op)
+	slots, loadedEarlier := e.space.Slots(), len(e.loadedFromDisk)
+	err := e.transact(tx, op)
 	if err != nil {
 		tx.Abort()
 		return err
 	}
-	if x.space.Slots() != slots { // a result does not name the keys of a locked database
+	if e.space.Slots() != slots { // a result does not name the keys of a locked database
 		tx.BreakLocks()
 	}
 	changes := tx.Changes()
 	rev, changed := tx.Commit()
-	if users := x.space.TakeUserChanges(); users != nil && x.machine.o.OnUsersChanged != nil {
-		x.machine.o.OnUsersChanged(users, false)
+	if users := e.space.TakeUserChanges(); users != nil && e.machine.o.OnUsersChanged != nil {
+		e.machine.o.OnUsersChanged(users, false)
 	}
-	if len(x.loadedFromDisk) > loadedEarlier { // by the reads of a transaction, which may have been rolled back
-		x.loadedFromDisk = keyspace.LoadedBefore(x.loadedFromDisk, x.space.Store.Revision()+1)
+	if len(e.loadedFromDisk) > loadedEarlier { // by the reads of a transaction, which may have been rolled back
+		e.loadedFromDisk = keyspace.LoadedBefore(e.loadedFromDisk, e.space.Store.Revision()+1)
 	}
-	x.loadedFromDisk = append(x.loadedFromDisk, tx.Loaded()...)
+	e.loadedFromDisk = append(e.loadedFromDisk, tx.Loaded()...)
 	if changed && tx.Since(keyspace.SemanticsOfOrigins) {
-		x.space.RecordOrigin(rev, x.machine.state.logTimeMillis, x.origin(), x.proposerName)
+		e.space.RecordOrigin(rev, e.machine.state.logTimeMillis, e.origin(), e.proposerName)
 	}
-	x.announce(changes, op)
+	e.announce(changes, op)
 	if op != nil {
-		op.ReplyEndOffset = len(x.local.EncodedReplies)
-		x.machine.Lookups.Add(tx.Lookups())
+		op.ReplyEndOffset = len(e.local.EncodedReplies)
+		e.machine.Lookups.Add(tx.Lookups())
 		if changed {
 			op.Rev = rev
 		}
-		x.timeRequest(op)
+		e.timeRequest(op)
 	}
 	return nil
 }
 
 // announce passes on changes that are final. It overwrites the list.
-func (x *batchExecutor) announce(changes []mvcc.Change, op *LocalOp) {
-	if t := x.space.Slots(); t != nil {
-		x.afterShardRequest(t, changes, op)
+func (e *batchExecutor) announce(changes []mvcc.Change, op *LocalOp) {
+	if t := e.space.Slots(); t != nil {
+		e.afterShardRequest(t, changes, op)
 	}
-	if len(changes) > 0 && (x.requestKind == requestResult || x.requestKind == requestLongResult ||
+	if len(changes) > 0 && (e.requestKind == requestResult || e.requestKind == requestLongResult ||
 		changes[0].Keyspace == mvcc.StagingSpace) {
-		changes = x.machine.withoutStagedKeys(changes)
+		changes = e.machine.withoutStagedKeys(changes)
 	}
-	if len(changes) > 0 && x.machine.o.OnCommit != nil {
-		x.machine.o.OnCommit(changes, op)
+	if len(changes) > 0 && e.machine.o.OnCommit != nil {
+		e.machine.o.OnCommit(changes, op)
 	}
 }
 
@@ -303,106 +303,106 @@ func (x *batchExecutor) announce(changes []mvcc.Change, op *LocalOp) {
 // that keyspace uses.
 const seedStep = 0xd1342543de82ef95
 
-func (x *batchExecutor) transact(tx *keyspace.Tx, op *LocalOp) error {
-	kind, client := x.decoder.kind()
+func (e *batchExecutor) transact(tx *keyspace.Tx, op *LocalOp) error {
+	kind, client := e.decoder.kind()
 	if client != nil {
-		x.clientName = client
+		e.clientName = client
 	}
-	x.multiReplyBytes, x.multiReadStringBytes, x.writeLimitErr, x.readLimitErr = 0, 0, nil, nil
-	defer func() { x.isMultiCommand = false }()
+	e.multiReplyBytes, e.multiReadStringBytes, e.writeLimitErr, e.readLimitErr = 0, 0, nil, nil
+	defer func() { e.isMultiCommand = false }()
 	if kind == requestChainFirst || kind == requestChainNext {
-		return x.chained(tx, op, kind == requestChainFirst)
+		return e.chained(tx, op, kind == requestChainFirst)
 	}
-	return x.dispatch(tx, op, kind)
+	return e.dispatch(tx, op, kind)
 }
 
 // dispatch runs the request whose kind was just read.
-func (x *batchExecutor) dispatch(tx *keyspace.Tx, op *LocalOp, kind byte) error {
-	x.requestKind, x.isMultiCommand = kind, kind != requestCommand
+func (e *batchExecutor) dispatch(tx *keyspace.Tx, op *LocalOp, kind byte) error {
+	e.requestKind, e.isMultiCommand = kind, kind != requestCommand
 	switch {
-	case x.decoder.malformed:
+	case e.decoder.malformed:
 		return errDamaged
 	case kind == requestCommand:
-		return x.singleCommand(tx, op)
+		return e.singleCommand(tx, op)
 	case kind == requestMulti:
-		if t := tx.Slots(); t != nil && x.refusesMulti(t, op) {
+		if t := tx.Slots(); t != nil && e.refusesMulti(t, op) {
 			return nil
 		}
-		return x.multi(tx, op)
+		return e.multi(tx, op)
 	case kind == requestFromSource:
-		return x.applyFromSource(tx, op)
+		return e.applyFromSource(tx, op)
 	case requestAttempt <= kind && kind <= requestRemoval:
-		return x.large(tx, op)
+		return e.large(tx, op)
 	}
 	return fmt.Errorf("sm: request of kind %d, which is unknown: %w", kind, ErrNewer)
 }
 
-func (x *batchExecutor) singleCommand(tx *keyspace.Tx, op *LocalOp) error {
+func (e *batchExecutor) singleCommand(tx *keyspace.Tx, op *LocalOp) error {
 	var db uint32
-	db, x.args = x.decoder.command(x.args[:0])
-	if x.decoder.malformed {
+	db, e.args = e.decoder.command(e.args[:0])
+	if e.decoder.malformed {
 		return errDamaged
 	}
 	if db != tx.Database() {
 		tx.Select(db)
 	}
-	v, err := x.command(tx, op)
+	v, err := e.command(tx, op)
 	if err != nil || op == nil {
 		return err
 	}
 	switch {
-	case x.deferredRead != nil:
-		x.flushReplyPiece(op, len(x.local.EncodedReplies))
-	case x.machine.runsOnScratchStore && v.Longer(pieceBytes): // otherwise apply would have to copy it
+	case e.deferredRead != nil:
+		e.flushReplyPiece(op, len(e.local.EncodedReplies))
+	case e.machine.runsOnScratchStore && v.Longer(pieceBytes): // otherwise apply would have to copy it
 		op.LongReply = &LongReply{Pieces: v.Pieces(op.Proto)}
 	default:
-		x.local.EncodedReplies = v.Append(x.local.EncodedReplies, op.Proto)
+		e.local.EncodedReplies = v.Append(e.local.EncodedReplies, op.Proto)
 	}
-	x.notifyBlocked(op, mustBlock(x.handlerErr, op.IsRetry))
+	e.notifyBlocked(op, mustBlock(e.handlerErr, op.IsRetry))
 	return nil
 }
 
-func (x *batchExecutor) notifyBlocked(op *LocalOp, blocked bool) {
-	if op.Blocked = blocked; blocked && x.machine.o.OnBlocked != nil {
-		x.machine.o.OnBlocked(op)
+func (e *batchExecutor) notifyBlocked(op *LocalOp, blocked bool) {
+	if op.Blocked = blocked; blocked && e.machine.o.OnBlocked != nil {
+		e.machine.o.OnBlocked(op)
 	}
 }
 
-// command runs x.args in tx. It returns an error if the entry cannot be applied; errors of the
+// command runs e.args in tx. It returns an error if the entry cannot be applied; errors of the
 // command itself are replies.
-func (x *batchExecutor) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error) {
-	x.handlerErr = nil
-	if name := x.args[0]; len(name) > 0 && name[0] == ' ' {
+func (e *batchExecutor) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error) {
+	e.handlerErr = nil
+	if name := e.args[0]; len(name) > 0 && name[0] == ' ' {
 		if run := machineCommands[string(name)]; run != nil {
-			return run(x, tx)
+			return run(e, tx)
 		}
 	}
-	spec, err := x.lookup(x.args)
+	spec, err := e.lookup(e.args)
 	if err != nil {
 		return resp.None, err
 	}
-	if x.isMultiCommand && spec.Flags&(command.Internal|command.AllowInMulti) == command.Internal {
+	if e.isMultiCommand && spec.Flags&(command.Internal|command.AllowInMulti) == command.Internal {
 		return resp.None, fmt.Errorf("sm: command %q in a MULTI block, where it cannot be applied", spec.Name)
 	}
-	if !spec.Arity.Allows(len(x.args)) {
+	if !spec.Arity.Allows(len(e.args)) {
 		return command.WrongArity(spec.Name), nil
 	}
-	if refusal := x.replicaRefusal(spec); !refusal.IsNone() {
+	if refusal := e.replicaRefusal(spec); !refusal.IsNone() {
 		return refusal, nil
 	}
 	if t := tx.Slots(); t != nil {
-		if refusal := x.slotRefusal(t, tx.Database(), spec); !refusal.IsNone() {
+		if refusal := e.slotRefusal(t, tx.Database(), spec); !refusal.IsNone() {
 			return refusal, nil
 		}
 	}
-	if x.machine.runsOnScratchStore {
+	if e.machine.runsOnScratchStore {
 		spec.BeginOnScratch(tx.Scratch())
 	}
 	proto := resp.RESP2
-	x.writeCall.CountSubscribers, x.writeCall.DiscardReply = nil, op == nil
+	e.writeCall.CountSubscribers, e.writeCall.DiscardReply = nil, op == nil
 	if op != nil {
 		proto = op.Proto
-		x.writeCall.CountSubscribers = x.machine.o.CountSubscribers
+		e.writeCall.CountSubscribers = e.machine.o.CountSubscribers
 	}
 	var cached *command.CachedReads
 	var start int
@@ -410,39 +410,39 @@ func (x *batchExecutor) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error
 		cached, start = &command.CachedReads{}, tx.Progress()
 	}
 	if spec.Write != nil {
-		x.multiMayHaveWritten = true
-		x.writeCall.Reset(x.args, tx, proto)
+		e.multiMayHaveWritten = true
+		e.writeCall.Reset(e.args, tx, proto)
 		var v resp.Value
-		x.currentOp, x.writeCall.ReplyDeferrer, x.writeCall.CachedReads = op, x, cached
-		if v, x.handlerErr = x.machine.runWrite(&x.writeCall, spec); x.deferredRead != nil && v.IsError() {
-			x.deferredRead.Unpin()
-			x.deferredRead = nil
+		e.currentOp, e.writeCall.ReplyDeferrer, e.writeCall.CachedReads = op, e, cached
+		if v, e.handlerErr = e.machine.runWrite(&e.writeCall, spec); e.deferredRead != nil && v.IsError() {
+			e.deferredRead.Unpin()
+			e.deferredRead = nil
 		}
-		if x.currentOp = nil; x.handlerErr != nil && x.writeLimitErr == nil && command.IsLimit(x.handlerErr) &&
-			!x.writeCall.IsReadInWrite(spec) {
-			x.writeLimitErr = x.handlerErr
+		if e.currentOp = nil; e.handlerErr != nil && e.writeLimitErr == nil && command.IsLimit(e.handlerErr) &&
+			!e.writeCall.IsReadInWrite(spec) {
+			e.writeLimitErr = e.handlerErr
 		}
-		if x.writeCall.Denials != nil {
-			x.machine.notifyDenials(op, &x.writeCall.Caller)
+		if e.writeCall.Denials != nil {
+			e.machine.notifyDenials(op, &e.writeCall.Caller)
 		}
 		if cached != nil {
-			x.noteCachedReads(tx, op, spec, cached, start)
+			e.noteCachedReads(tx, op, spec, cached, start)
 		}
 		if op != nil && v.Longer(shortReplyMax) {
-			v = x.limitReply(v)
+			v = e.limitReply(v)
 		}
 		return v, nil
 	}
-	if x.exceedsAttemptReplies(tx, spec) || op == nil {
+	if e.exceedsAttemptReplies(tx, spec) || op == nil {
 		return resp.None, nil // no client waits for this read
 	}
-	x.view = tx.View()
-	x.view.NotifyMisses(x.hasSubscribers, true)
-	x.readCall.Reset(x.args, &x.view, proto)
-	x.readCall.CachedReads = cached
-	v := x.queuedRead(spec, op)
-	if x.readCall.CachedReads = nil; cached != nil {
-		x.noteCachedReads(tx, op, spec, cached, start)
+	e.view = tx.View()
+	e.view.NotifyMisses(e.hasSubscribers, true)
+	e.readCall.Reset(e.args, &e.view, proto)
+	e.readCall.CachedReads = cached
+	v := e.queuedRead(spec, op)
+	if e.readCall.CachedReads = nil; cached != nil {
+		e.noteCachedReads(tx, op, spec, cached, start)
 	}
 	return v, nil
 }
@@ -450,13 +450,13 @@ func (x *batchExecutor) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error
 // lookup finds the declaration of a command. Servers propose only commands that they know, so an
 // unknown one was proposed by a newer version. Consecutive commands often have the same name, so
 // the last result is cached.
-func (x *batchExecutor) lookup(args [][]byte) (*command.Spec, error) {
-	if x.lastCommandSpec == nil || string(args[0]) != string(x.lastCommandName) {
-		if x.lastCommandSpec = x.machine.o.CommandTable.Lookup(args[0]); x.lastCommandSpec != nil {
-			x.lastCommandName = append(x.lastCommandName[:0], args[0]...)
+func (e *batchExecutor) lookup(args [][]byte) (*command.Spec, error) {
+	if e.lastCommandSpec == nil || string(args[0]) != string(e.lastCommandName) {
+		if e.lastCommandSpec = e.machine.o.CommandTable.Lookup(args[0]); e.lastCommandSpec != nil {
+			e.lastCommandName = append(e.lastCommandName[:0], args[0]...)
 		}
 	}
-	spec := x.lastCommandSpec
+	spec := e.lastCommandSpec
 	if spec != nil && len(spec.Subcommands) > 0 && len(args) > 1 {
 		spec = spec.Lookup(args[1])
 	}
@@ -467,18 +467,18 @@ func (x *batchExecutor) lookup(args [][]byte) (*command.Spec, error) {
 }
 
 // clock executes ClockCommand.
-func (x *batchExecutor) clock() resp.Value {
-	x.writeCall.Reset(x.args, nil, resp.RESP2)
-	if x.writeCall.Len() != 2 {
+func (e *batchExecutor) clock() resp.Value {
+	e.writeCall.Reset(e.args, nil, resp.RESP2)
+	if e.writeCall.Len() != 2 {
 		return command.WrongArity(ClockCommand)
 	}
-	wall, err := x.writeCall.Int(1)
+	wall, err := e.writeCall.Int(1)
 	if err != nil {
 		return command.ErrorReply(err)
 	}
 	if wall > wallMax {
 		return resp.Error("ERR no wall clock shows that")
 	}
-	x.machine.advanceLogTime(wall, max(0, wall-x.machine.state.logTimeMillis))
+	e.machine.advanceLogTime(wall, max(0, wall-e.machine.state.logTimeMillis))
 	return resp.OK()
 }

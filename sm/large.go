@@ -25,100 +25,100 @@ type LargeOpState struct {
 }
 
 // large applies a request of one of the kinds in large_codec.go.
-func (x *batchExecutor) large(tx *keyspace.Tx, op *LocalOp) error {
-	if !tx.Since(keyspace.SemanticsOfStagedKeys) || x.requestKind > requestAbortJob && !tx.Since(keyspace.SemanticsOfRelease4) {
-		return fmt.Errorf("%w: request of kind %d before its semantics version", errDamaged, x.requestKind)
+func (e *batchExecutor) large(tx *keyspace.Tx, op *LocalOp) error {
+	if !tx.Since(keyspace.SemanticsOfStagedKeys) || e.requestKind > requestAbortJob && !tx.Since(keyspace.SemanticsOfRelease4) {
+		return fmt.Errorf("%w: request of kind %d before its semantics version", errDamaged, e.requestKind)
 	}
-	switch x.requestKind {
+	switch e.requestKind {
 	case requestAttempt:
-		return x.boundedAttempt(tx, op)
+		return e.boundedAttempt(tx, op)
 	case requestRemoval:
-		if x.decoder.byte() != requestCommand {
+		if e.decoder.byte() != requestCommand {
 			return errDamaged
 		}
-		tx.SpillPeriodically(x.announcer(op))
-		return x.dispatch(tx, op, requestCommand)
+		tx.SpillPeriodically(e.announcer(op))
+		return e.dispatch(tx, op, requestCommand)
 	}
-	switch job := x.decoder.uint64(); x.requestKind {
+	switch job := e.decoder.uint64(); e.requestKind {
 	case requestLockKeys:
-		keys := x.decoder.seen()
+		keys := e.decoder.seen()
 		tx.RenewStaged(job)
 		tx.RenewLock(job)
-		x.machine.notifyKeyLocks(job, keys, true)
+		e.machine.notifyKeyLocks(job, keys, true)
 	case requestPart:
-		for n := x.decoder.count(1); n > 0 && !x.decoder.malformed; n-- {
-			stagedKey, t := x.decoder.number(), mvcc.Type(x.decoder.byte())
-			if x.edits = x.decoder.edits(x.edits[:0]); x.decoder.malformed || !t.HasElements() &&
+		for n := e.decoder.count(1); n > 0 && !e.decoder.malformed; n-- {
+			stagedKey, t := e.decoder.number(), mvcc.Type(e.decoder.byte())
+			if e.edits = e.decoder.edits(e.edits[:0]); e.decoder.malformed || !t.HasElements() &&
 				(!t.HasValue() || !tx.Since(keyspace.SemanticsOfLongStrings)) {
 				return errDamaged
 			}
-			tx.AddToStaged(job, stagedKey, t, x.edits)
-			clear(x.edits)
+			tx.AddToStaged(job, stagedKey, t, e.edits)
+			clear(e.edits)
 		}
 	case requestLockDatabase:
-		x.lockDatabase(tx, op, job)
+		e.lockDatabase(tx, op, job)
 	case requestChunk:
-		if n, chunk := x.decoder.number(), x.decoder.bytes(); !x.decoder.malformed {
+		if n, chunk := e.decoder.number(), e.decoder.bytes(); !e.decoder.malformed {
 			tx.PutChunk(job, n, chunk)
 		}
 	case requestResult, requestLongResult:
-		x.result(tx, op, job)
+		e.result(tx, op, job)
 	case requestAbortJob:
 		tx.DropStaged(job)
 		tx.Unlock(job)
-		x.machine.notifyKeyLocks(job, nil, false)
+		e.machine.notifyKeyLocks(job, nil, false)
 	}
-	if x.decoder.malformed {
+	if e.decoder.malformed {
 		return errDamaged
 	}
 	return nil
 }
 
-func (x *batchExecutor) lockDatabase(tx *keyspace.Tx, op *LocalOp, job uint64) {
-	db := x.decoder.uvarint()
-	if x.decoder.malformed || db > databaseMax && db != mvcc.AllDatabases {
-		x.decoder.fail()
+func (e *batchExecutor) lockDatabase(tx *keyspace.Tx, op *LocalOp, job uint64) {
+	db := e.decoder.uvarint()
+	if e.decoder.malformed || db > databaseMax && db != mvcc.AllDatabases {
+		e.decoder.fail()
 		return
 	}
 	granted := int64(0)
 	if tx.LockDatabase(job, uint32(db)) {
 		granted = 1
 	}
-	if x.machine.o.OnDatabaseLock != nil {
-		x.machine.o.OnDatabaseLock(job, uint32(db))
+	if e.machine.o.OnDatabaseLock != nil {
+		e.machine.o.OnDatabaseLock(job, uint32(db))
 	}
 	if op != nil {
-		x.local.EncodedReplies = resp.Int(granted).Append(x.local.EncodedReplies, op.Proto)
+		e.local.EncodedReplies = resp.Int(granted).Append(e.local.EncodedReplies, op.Proto)
 	}
 }
 
 // boundedAttempt runs a request, and rolls it back if it is too large.
-func (x *batchExecutor) boundedAttempt(tx *keyspace.Tx, op *LocalOp) (err error) {
-	tx.BeginAttempt(int64(x.decoder.number()), int64(x.decoder.number()))
-	from, replies := x.decoder.offset, 0
+func (e *batchExecutor) boundedAttempt(tx *keyspace.Tx, op *LocalOp) (err error) {
+	tx.BeginAttempt(int64(e.decoder.number()), int64(e.decoder.number()))
+	from, replies := e.decoder.offset, 0
 	if op != nil {
-		replies = len(x.local.EncodedReplies)
+		replies = len(e.local.EncodedReplies)
 	}
-	x.deferCachedReads = true
-	switch x.requestKind = x.decoder.byte(); x.requestKind {
+	e.deferCachedReads = true
+	switch e.requestKind = e.decoder.byte(); e.requestKind {
 	case requestCommand:
-		x.isMultiCommand = false
-		err = x.singleCommand(tx, op)
+		e.isMultiCommand = false
+		err = e.singleCommand(tx, op)
 	case requestMulti:
-		if t := tx.Slots(); t == nil || !x.refusesMulti(t, op) {
-			err = x.multi(tx, op)
+		if t := tx.Slots(); t == nil || !e.refusesMulti(t, op) {
+			err = e.multi(tx, op)
 		}
 	default:
 		err = errDamaged
 	}
 	// Only a run on a scratch store can tell whether a limit is real, or just the default for
 	// apply.
-	x.rolledBack = tx.AttemptTooLarge() || x.writeLimitErr != nil && tx.Since(keyspace.SemanticsOfRelease4)
-	if x.reportAttemptReads(tx, op); err != nil || !x.rolledBack {
+	e.rolledBack = tx.AttemptTooLarge() || e.writeLimitErr != nil && tx.Since(keyspace.SemanticsOfRelease4)
+	if e.reportAttemptReads(tx, op); err != nil || !e.rolledBack {
 		return err
 	}
-	if x.rollBackRequest(tx, op, replies); op != nil {
-		op.LargeState = &LargeOpState{RolledBack: true, RequestCopy: bytes.Clone(x.decoder.b[from:x.decoder.offset])}
+	if e.rollBackRequest(tx, op, replies); op != nil {
+		op.LargeState = &LargeOpState{RolledBack: true, RequestCopy: bytes.Clone(e.decoder.b[from:e.decoder.offset])}
 	}
 	return nil
 }
@@ -126,14 +126,14 @@ func (x *batchExecutor) boundedAttempt(tx *keyspace.Tx, op *LocalOp) (err error)
 // exceedsAttemptReplies fails a bounded attempt whose reads return long strings, and reports
 // whether it has. In apply, a reply that is too long could not roll back the writes of its MULTI
 // block, since only one member builds replies. But all members know the lengths.
-func (x *batchExecutor) exceedsAttemptReplies(tx *keyspace.Tx, spec *command.Spec) bool {
+func (e *batchExecutor) exceedsAttemptReplies(tx *keyspace.Tx, spec *command.Spec) bool {
 	if spec.Flags&command.ReturnsStrings == 0 || tx.AttemptSteps() == 0 || !tx.Since(keyspace.SemanticsOfRelease4) {
 		return false
 	}
-	for _, at := range spec.Keys.Positions(nil, x.args) {
-		x.multiReadStringBytes += int64(tx.StringLen(x.args[at]))
+	for _, at := range spec.Keys.Positions(nil, e.args) {
+		e.multiReadStringBytes += int64(tx.StringLen(e.args[at]))
 	}
-	exceeds := x.multiReadStringBytes > tx.AttemptReplyBytes()
+	exceeds := e.multiReadStringBytes > tx.AttemptReplyBytes()
 	if exceeds {
 		tx.FailAttempt()
 	}
@@ -141,14 +141,14 @@ func (x *batchExecutor) exceedsAttemptReplies(tx *keyspace.Tx, spec *command.Spe
 }
 
 // result applies the result of a request that ran on a scratch store.
-func (x *batchExecutor) result(tx *keyspace.Tx, op *LocalOp, job uint64) {
+func (e *batchExecutor) result(tx *keyspace.Tx, op *LocalOp, job uint64) {
 	guardsHold := true
-	for n := x.decoder.count(guardSizeMin); n > 0 && !x.decoder.malformed; n-- {
-		g := x.decoder.guard()
+	for n := e.decoder.count(guardSizeMin); n > 0 && !e.decoder.malformed; n-- {
+		g := e.decoder.guard()
 		guardsHold = guardsHold && tx.Holds(&g)
 	}
-	r := x.decoder.result(x.requestKind == requestLongResult)
-	if x.decoder.malformed {
+	r := e.decoder.result(e.requestKind == requestLongResult)
+	if e.decoder.malformed {
 		return
 	}
 	accepted := guardsHold && tx.ValidateResult(job, &r) && tx.ApplyResult(job, &r)
@@ -156,28 +156,28 @@ func (x *batchExecutor) result(tx *keyspace.Tx, op *LocalOp, job uint64) {
 		for _, effect := range op.LargeState.ScratchRun.localSideEffects {
 			effect(op)
 		}
-		x.machine.reportEarlyReads(op, &op.LargeState.ScratchRun.cachedReads)
+		e.machine.reportEarlyReads(op, &op.LargeState.ScratchRun.cachedReads)
 	}
-	complete := !accepted || x.performChunks(tx, op, job, &r)
+	complete := !accepted || e.performChunks(tx, op, job, &r)
 	rolledBack := guardsHold && !accepted
 	if !accepted || r.EffectChunkCount == 0 { // otherwise performChunks has consumed them all
 		tx.DropStaged(job)
 	}
 	tx.Unlock(job)
-	x.machine.notifyKeyLocks(job, nil, rolledBack)
+	e.machine.notifyKeyLocks(job, nil, rolledBack)
 	switch {
 	case op == nil:
 	case rolledBack:
 		op.LargeState.RolledBack = true
 	case !guardsHold:
-		x.local.EncodedReplies = resp.NullArray().Append(x.local.EncodedReplies, op.Proto)
+		e.local.EncodedReplies = resp.NullArray().Append(e.local.EncodedReplies, op.Proto)
 	case !complete:
-		x.local.EncodedReplies = command.ErrorReply(errInternal).Append(x.local.EncodedReplies, op.Proto)
+		e.local.EncodedReplies = command.ErrorReply(errInternal).Append(e.local.EncodedReplies, op.Proto)
 	default:
 		f := op.LargeState.ScratchRun
-		x.local.EncodedReplies, op.LongReply = append(x.local.EncodedReplies, f.reply...), f.longReply
-		x.machine.reportFinalReads(op, &f.cachedReads, tx.Changes())
-		x.notifyBlocked(op, f.blocked)
+		e.local.EncodedReplies, op.LongReply = append(e.local.EncodedReplies, f.reply...), f.longReply
+		e.machine.reportFinalReads(op, &f.cachedReads, tx.Changes())
+		e.notifyBlocked(op, f.blocked)
 	}
 }
 
@@ -187,25 +187,25 @@ func (x *batchExecutor) result(tx *keyspace.Tx, op *LocalOp, job uint64) {
 // It returns false if a chunk did not match the store. Admit has checked everything that the run
 // depended on, so that would be a bug. All members then continue in the same way, since the entry
 // would otherwise stop them again at each startup.
-func (x *batchExecutor) performChunks(tx *keyspace.Tx, op *LocalOp, job uint64, r *keyspace.ScratchResult) (complete bool) {
+func (e *batchExecutor) performChunks(tx *keyspace.Tx, op *LocalOp, job uint64, r *keyspace.ScratchResult) (complete bool) {
 	complete = true
 	for n := range r.EffectChunkCount {
 		d := decoder{b: tx.TakeChunk(job, len(r.StagedKeys)+n)}
 		if effects := d.effects(); d.malformed || !tx.ApplyEffects(job, &effects, true) {
 			complete = false
 		}
-		tx.Spill(x.announcer(op))
+		tx.Spill(e.announcer(op))
 	}
-	if !complete && x.machine.o.OnPanic != nil {
-		x.machine.o.OnPanic("a large request", "a part of its result does not fit the keys", nil)
+	if !complete && e.machine.o.OnPanic != nil {
+		e.machine.o.OnPanic("a large request", "a part of its result does not fit the keys", nil)
 	}
 	return complete
 }
 
 // announcer returns the function that passes on the changes that a request spills.
-func (x *batchExecutor) announcer(op *LocalOp) func([]mvcc.Change) {
+func (e *batchExecutor) announcer(op *LocalOp) func([]mvcc.Change) {
 	return func(changes []mvcc.Change) {
-		if x.announce(changes, op); op != nil {
+		if e.announce(changes, op); op != nil {
 			op.InvalidatedChanges = 0
 		}
 	}

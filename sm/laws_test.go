@@ -131,12 +131,12 @@ func (r *replicaRig) summary() string {
 	return fmt.Sprintf("revision %d, log time %d, %s", s.Revision(), r.m.LogTime(), r.hashes(s.Revision()))
 }
 
-func (q request) append(dst []byte) []byte {
-	if !q.multi {
-		return AppendCommand(dst, q.ops[0].db, q.ops[0].bytes())
+func (r request) append(dst []byte) []byte {
+	if !r.multi {
+		return AppendCommand(dst, r.ops[0].db, r.ops[0].bytes())
 	}
-	ops := make([]MultiCommand, len(q.ops))
-	for i, o := range q.ops {
+	ops := make([]MultiCommand, len(r.ops))
+	for i, o := range r.ops {
 		ops[i] = MultiCommand{DB: o.db, Args: o.bytes()}
 	}
 	return AppendMulti(dst, nil, ops)

@@ -53,8 +53,8 @@ func (m *Machine) setMembers(list []Member) {
 }
 
 // member executes MemberCommand.
-func (x *batchExecutor) member() resp.Value {
-	args := x.args[1:]
+func (e *batchExecutor) member() resp.Value {
+	args := e.args[1:]
 	if len(args) != 1 && len(args) != 4 {
 		return command.WrongArity(MemberCommand)
 	}
@@ -62,7 +62,7 @@ func (x *batchExecutor) member() resp.Value {
 	if err != nil || node == 0 {
 		return resp.Error("ERR invalid node id")
 	}
-	list := slices.Clone(x.machine.Members())
+	list := slices.Clone(e.machine.Members())
 	at, known := slices.BinarySearchFunc(list, node, func(m Member, node uint64) int { return cmp.Compare(m.NodeID, node) })
 	switch {
 	case len(args) == 1 && known:
@@ -77,8 +77,8 @@ func (x *batchExecutor) member() resp.Value {
 	default:
 		list = slices.Insert(list, at, Member{node, string(args[1]), string(args[2]), string(args[3])})
 	}
-	x.machine.batch.SetMeta(membersName, appendMembers(nil, list))
-	x.machine.setMembers(list)
+	e.machine.batch.SetMeta(membersName, appendMembers(nil, list))
+	e.machine.setMembers(list)
 	return resp.OK()
 }
 

@@ -49,13 +49,13 @@ func newPublisherRig(t *testing.T, listening bool) *publisherRig {
 }
 
 // script runs the same requests on every rig.
-func (s *publisherRig) script() (out string) {
+func (r *publisherRig) script() (out string) {
 	b := &batch{}
 	b.command("PUBLISH one 1").command("PUT a 1").command("SPEAKFAIL").command("SPUBLISH two 2").command("SPEAKBREAK")
-	out = strings.Join(s.run(b), " ")
-	s.received = append(s.received, "next")
-	out += " " + s.multi(nil, "PUBLISH three 3", "SPEAKFAIL", "COUNT a", "PUBLISH four 4")
-	return out + " " + s.multi([]WatchGuard{{Key: []byte("a"), RequiresExactRev: true}}, "PUBLISH never x")
+	out = strings.Join(r.run(b), " ")
+	r.received = append(r.received, "next")
+	out += " " + r.multi(nil, "PUBLISH three 3", "SPEAKFAIL", "COUNT a", "PUBLISH four 4")
+	return out + " " + r.multi([]WatchGuard{{Key: []byte("a"), RequiresExactRev: true}}, "PUBLISH never x")
 }
 
 // TestMessages checks that messages arrive in order, before their batch is reported, and without

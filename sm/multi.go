@@ -11,125 +11,125 @@ import (
 
 // multi runs a MULTI block. If a guard fails, none of its ops runs. A Redis error becomes the reply
 // to its op, and the later ops still run. An exceeded limit rolls back the whole block.
-func (x *batchExecutor) multi(tx *keyspace.Tx, op *LocalOp) error {
+func (e *batchExecutor) multi(tx *keyspace.Tx, op *LocalOp) error {
 	from := 0 // where the reply begins
 	if op != nil {
-		from = len(x.local.EncodedReplies)
+		from = len(e.local.EncodedReplies)
 	}
 	holds := true
-	for n := x.decoder.count(guardSizeMin); n > 0; n-- {
-		g := x.decoder.guard()
-		if x.decoder.malformed {
+	for n := e.decoder.count(guardSizeMin); n > 0; n-- {
+		g := e.decoder.guard()
+		if e.decoder.malformed {
 			return errDamaged
 		}
 		// on a scratch store, the guards are checked when the result is applied
-		holds = holds && (x.machine.runsOnScratchStore || tx.Holds(&g))
+		holds = holds && (e.machine.runsOnScratchStore || tx.Holds(&g))
 	}
-	ops := x.decoder.count(opSizeMin)
-	if x.decoder.malformed {
+	ops := e.decoder.count(opSizeMin)
+	if e.decoder.malformed {
 		return errDamaged
 	}
 	if op != nil {
 		if holds {
-			x.local.EncodedReplies = resp.AppendHeader(x.local.EncodedReplies, '*', ops)
+			e.local.EncodedReplies = resp.AppendHeader(e.local.EncodedReplies, '*', ops)
 		} else {
-			x.local.EncodedReplies = resp.NullArray().Append(x.local.EncodedReplies, op.Proto)
+			e.local.EncodedReplies = resp.NullArray().Append(e.local.EncodedReplies, op.Proto)
 		}
 	}
 	slot := 0
-	x.multiMayHaveWritten = false
+	e.multiMayHaveWritten = false
 	atomicLimits := tx.Since(keyspace.SemanticsOfRelease4) // in earlier versions, a limit was also just the reply to its op
 	tx.BeginMulti()
-	x.readCall.StepBudget.Reset(x.space.MultiSteps())
+	e.readCall.StepBudget.Reset(e.space.MultiSteps())
 	for range ops {
-		kind := x.decoder.byte()
+		kind := e.decoder.byte()
 		switch {
-		case x.decoder.malformed:
+		case e.decoder.malformed:
 			return errDamaged
 		case kind == opSlot:
 			if holds && op != nil {
-				x.appendReadyReply(op, slot)
+				e.appendReadyReply(op, slot)
 			}
 			slot++
 		case kind == opCommand:
-			if err := x.runQueued(tx, op, holds && !(atomicLimits && x.writeLimitErr != nil)); err != nil {
+			if err := e.runQueued(tx, op, holds && !(atomicLimits && e.writeLimitErr != nil)); err != nil {
 				return err
 			}
 		default:
 			return fmt.Errorf("sm: op of kind %d, which is unknown: %w", kind, ErrNewer)
 		}
-		if op != nil && (len(x.local.EncodedReplies)-from >= pieceBytes || x.deferredRead != nil) {
-			x.flushReplyPiece(op, from)
+		if op != nil && (len(e.local.EncodedReplies)-from >= pieceBytes || e.deferredRead != nil) {
+			e.flushReplyPiece(op, from)
 		}
 	}
-	limit := x.writeLimitErr
-	if limit == nil && !x.multiMayHaveWritten { // only the reply has to be discarded, so other members need not know
-		limit = x.readLimitErr
+	limit := e.writeLimitErr
+	if limit == nil && !e.multiMayHaveWritten { // only the reply has to be discarded, so other members need not know
+		limit = e.readLimitErr
 	}
 	if atomicLimits && limit != nil {
-		if x.rollBackRequest(tx, op, from); op != nil {
-			x.local.EncodedReplies = command.ExecAbort(command.ErrorReply(limit)).Append(x.local.EncodedReplies, op.Proto)
+		if e.rollBackRequest(tx, op, from); op != nil {
+			e.local.EncodedReplies = command.ExecAbort(command.ErrorReply(limit)).Append(e.local.EncodedReplies, op.Proto)
 		}
 	}
 	return nil
 }
 
 // rollBackRequest rolls back the current request, and discards its reply, which begins at from.
-func (x *batchExecutor) rollBackRequest(tx *keyspace.Tx, op *LocalOp, from int) {
+func (e *batchExecutor) rollBackRequest(tx *keyspace.Tx, op *LocalOp, from int) {
 	tx.DiscardAttempt()
 	if op != nil {
 		op.Unpin()
-		x.local.EncodedReplies, op.LongReply, op.InvalidatedChanges, op.MultiCommandNanos = x.local.EncodedReplies[:from], nil, 0, nil
+		e.local.EncodedReplies, op.LongReply, op.InvalidatedChanges, op.MultiCommandNanos = e.local.EncodedReplies[:from], nil, 0, nil
 	}
 }
 
 // flushReplyPiece moves the reply so far, which begins at from, out of EncodedReplies, since
 // EncodedReplies would copy it each time it grows. If the transaction has written nothing yet, it
 // briefly releases the store's lock for readers.
-func (x *batchExecutor) flushReplyPiece(op *LocalOp, from int) {
+func (e *batchExecutor) flushReplyPiece(op *LocalOp, from int) {
 	if op.LongReply == nil {
 		op.LongReply = &LongReply{DeferredReadsByPiece: map[int]*LocalOp{}}
 	}
-	if x.deferredRead != nil {
-		op.LongReply.DeferredReadsByPiece[len(op.LongReply.Pieces)], x.deferredRead = x.deferredRead, nil
+	if e.deferredRead != nil {
+		op.LongReply.DeferredReadsByPiece[len(op.LongReply.Pieces)], e.deferredRead = e.deferredRead, nil
 	}
-	op.LongReply.Pieces = append(op.LongReply.Pieces, slices.Clone(x.local.EncodedReplies[from:]))
-	x.local.EncodedReplies = x.local.EncodedReplies[:from]
-	if !x.multiMayHaveWritten {
-		x.unlock()
-		x.lock()
+	op.LongReply.Pieces = append(op.LongReply.Pieces, slices.Clone(e.local.EncodedReplies[from:]))
+	e.local.EncodedReplies = e.local.EncodedReplies[:from]
+	if !e.multiMayHaveWritten {
+		e.unlock()
+		e.lock()
 	}
 }
 
 // runQueued runs the next op of a MULTI block, or skips it.
-func (x *batchExecutor) runQueued(tx *keyspace.Tx, op *LocalOp, run bool) error {
+func (e *batchExecutor) runQueued(tx *keyspace.Tx, op *LocalOp, run bool) error {
 	var db uint32
-	db, x.args = x.decoder.command(x.args[:0])
-	if x.decoder.malformed {
+	db, e.args = e.decoder.command(e.args[:0])
+	if e.decoder.malformed {
 		return errDamaged
 	}
 	if !run || tx.AttemptTooLarge() {
 		return nil
 	}
 	tx.Select(db)
-	v, err := x.command(tx, op)
+	v, err := e.command(tx, op)
 	if err != nil || op == nil {
 		return err
 	}
-	before := len(x.local.EncodedReplies)
-	x.local.EncodedReplies = v.Append(x.local.EncodedReplies, op.Proto)
-	x.multiReplyBytes += len(x.local.EncodedReplies) - before
-	if x.machine.o.MonotonicNanos != nil {
-		op.MultiCommandNanos = append(op.MultiCommandNanos, x.lap())
+	before := len(e.local.EncodedReplies)
+	e.local.EncodedReplies = v.Append(e.local.EncodedReplies, op.Proto)
+	e.multiReplyBytes += len(e.local.EncodedReplies) - before
+	if e.machine.o.MonotonicNanos != nil {
+		op.MultiCommandNanos = append(op.MultiCommandNanos, e.lap())
 	}
 	return nil
 }
 
 // appendReadyReply appends a reply that the server has built.
-func (x *batchExecutor) appendReadyReply(op *LocalOp, i int) {
+func (e *batchExecutor) appendReadyReply(op *LocalOp, i int) {
 	if i >= len(op.ReadyReplies) {
 		panic(fmt.Sprintf("sm: a MULTI block of batch %d has more slots than the %d replies it came with",
-			x.header.Number, len(op.ReadyReplies)))
+			e.header.Number, len(op.ReadyReplies)))
 	}
-	x.local.EncodedReplies = append(x.local.EncodedReplies, op.ReadyReplies[i]...)
+	e.local.EncodedReplies = append(e.local.EncodedReplies, op.ReadyReplies[i]...)
 }

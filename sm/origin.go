@@ -68,25 +68,25 @@ func (m *Machine) nameOf(node uint64) string {
 }
 
 // origin returns the name to which the changes of the current request are attributed.
-func (x *batchExecutor) origin() []byte {
+func (e *batchExecutor) origin() []byte {
 	switch {
-	case x.requestKind == requestFromSource:
-		x.originBuf = append(append(x.originBuf[:0], originReplication...), x.machine.replicationSource.Address...)
-	case x.requestKind == requestCommand && x.args[0][0] == ' ':
-		switch string(x.args[0]) {
+	case e.requestKind == requestFromSource:
+		e.originBuf = append(append(e.originBuf[:0], originReplication...), e.machine.replicationSource.Address...)
+	case e.requestKind == requestCommand && e.args[0][0] == ' ':
+		switch string(e.args[0]) {
 		case command.ExpireKeys, command.ExpireFields, command.RevokeDue:
-			x.originBuf = append(x.originBuf[:0], originExpiry...)
+			e.originBuf = append(e.originBuf[:0], originExpiry...)
 		case command.EvictKeys:
-			x.originBuf = append(x.originBuf[:0], originEviction...)
+			e.originBuf = append(e.originBuf[:0], originEviction...)
 		case SlotsCommand, SweepCommand:
-			x.originBuf = append(x.originBuf[:0], keyspace.OriginMove...)
+			e.originBuf = append(e.originBuf[:0], keyspace.OriginMove...)
 		case FollowCommand:
-			x.originBuf = append(append(x.originBuf[:0], originReplication...), x.machine.replicationSource.Address...)
+			e.originBuf = append(append(e.originBuf[:0], originReplication...), e.machine.replicationSource.Address...)
 		default: // a script of a client
-			return x.clientName
+			return e.clientName
 		}
 	default:
-		return x.clientName
+		return e.clientName
 	}
-	return x.originBuf
+	return e.originBuf
 }

@@ -88,9 +88,9 @@ func (fs diskReads) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
 	return tableReads{f, fs.onRead}, nil
 }
 
-func (f tableReads) ReadAt(b []byte, at int64) (int, error) {
-	f.onRead()
-	return f.File.ReadAt(b, at)
+func (r tableReads) ReadAt(b []byte, at int64) (int, error) {
+	r.onRead()
+	return r.File.ReadAt(b, at)
 }
 
 // TestContentReadsWithoutTheLock checks that the content hash, with which a backup begins, blocks

@@ -32,8 +32,8 @@ func (d *decoder) skipToCommand() bool {
 // prefetch loads the first keys of the next requests into the CPU cache, as many as mvcc takes at
 // once. It stops at a MULTI block and at a different database. It ignores damaged bytes, since
 // request will detect them.
-func (x *batchExecutor) prefetch(left int) {
-	p, d := &x.prefetcher, x.decoder
+func (e *batchExecutor) prefetch(left int) {
+	p, d := &e.prefetcher, e.decoder
 	n, database := 0, uint32(0)
 	for range min(left, len(p.keys)) {
 		if d.malformed || !d.skipToCommand() {
@@ -49,7 +49,7 @@ func (x *batchExecutor) prefetch(left int) {
 		}
 	}
 	if n > 1 {
-		view := x.space.Store.View()
+		view := e.space.Store.View()
 		view.PrefetchWrites(&p.Prefetcher, view.Keyspace(database), p.keys[:n])
 	}
 	clear(p.keys[:n])

@@ -30,13 +30,13 @@ const (
 )
 
 // check decides whether a batch is applied.
-func (r LastAppliedBatch) check(incarnation, number uint64) batchDecision {
+func (b LastAppliedBatch) check(incarnation, number uint64) batchDecision {
 	switch {
-	case incarnation != r.Incarnation || incarnation == 0:
+	case incarnation != b.Incarnation || incarnation == 0:
 		return batchStale
-	case number <= r.BatchNumber:
+	case number <= b.BatchNumber:
 		return batchDuplicate
-	case number > r.BatchNumber+1:
+	case number > b.BatchNumber+1:
 		return batchOutOfOrder
 	}
 	return batchAccepted

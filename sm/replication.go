@@ -50,8 +50,8 @@ type ReplicationSource struct {
 }
 
 // Active reports whether the group is a replica, and therefore refuses writes of its own clients.
-func (f *ReplicationSource) Active() bool {
-	return f.Phase != ReplicationNone && f.Phase != ReplicationEnded
+func (r *ReplicationSource) Active() bool {
+	return r.Phase != ReplicationNone && r.Phase != ReplicationEnded
 }
 
 // ReplicationSource returns the server from which the group replicates. Any goroutine may call it.
@@ -93,12 +93,12 @@ var (
 )
 
 // applyFromSource runs a request from the source: all of its commands or, if one fails, none.
-func (x *batchExecutor) applyFromSource(tx *keyspace.Tx, op *LocalOp) error {
-	run, from, to, db, ops := x.decoder.sourceRequestHead()
-	if x.decoder.malformed {
+func (e *batchExecutor) applyFromSource(tx *keyspace.Tx, op *LocalOp) error {
+	run, from, to, db, ops := e.decoder.sourceRequestHead()
+	if e.decoder.malformed {
 		return errDamaged
 	}
-	f := &x.machine.replicationSource
+	f := &e.machine.replicationSource
 	reply := resp.OK()
 	if run != f.LeaderRunNumber || from != f.ReplicationOffset || f.Phase != ReplicationCopying && f.Phase != ReplicationStreaming {
 		reply = OvertakenReply
@@ -106,47 +106,47 @@ func (x *batchExecutor) applyFromSource(tx *keyspace.Tx, op *LocalOp) error {
 	var mark keyspace.Savepoint
 	tx.MarkFromSource()
 	tx.MarkIn(&mark)
-	x.fromReplicationSource = true
-	defer func() { x.fromReplicationSource = false }()
+	e.fromReplicationSource = true
+	defer func() { e.fromReplicationSource = false }()
 	for range ops {
-		if kind := x.decoder.byte(); kind != opCommand && !x.decoder.malformed {
+		if kind := e.decoder.byte(); kind != opCommand && !e.decoder.malformed {
 			return fmt.Errorf("sm: op of kind %d, which is unknown: %w", kind, ErrNewer)
 		}
 		var in uint32
-		in, x.args = x.decoder.command(x.args[:0])
-		if x.decoder.malformed {
+		in, e.args = e.decoder.command(e.args[:0])
+		if e.decoder.malformed {
 			return errDamaged
 		}
 		if reply.IsError() {
 			continue
 		}
 		tx.Select(in)
-		v, err := x.command(tx, nil) // as if no client waited, so that all members get the same result
+		v, err := e.command(tx, nil) // as if no client waited, so that all members get the same result
 		if err != nil {
 			return err
 		}
 		if v.IsError() {
 			tx.Rollback(mark)
-			reply = x.sourceErrorReply(v)
+			reply = e.sourceErrorReply(v)
 		}
 	}
 	if !reply.IsError() {
 		f.ReplicationOffset, f.SelectedDB = to, db
-		x.machine.sourceChanged = true
-		x.machine.sourceRequestCount.Add(1)
+		e.machine.sourceChanged = true
+		e.machine.sourceRequestCount.Add(1)
 	}
 	if op != nil {
-		x.local.EncodedReplies = reply.Append(x.local.EncodedReplies, op.Proto)
+		e.local.EncodedReplies = reply.Append(e.local.EncodedReplies, op.Proto)
 	}
 	return nil
 }
 
 // sourceErrorReply returns the reply to a request whose current command has failed with v.
-func (x *batchExecutor) sourceErrorReply(v resp.Value) resp.Value {
-	if string(x.args[0]) == TakeCommand {
+func (e *batchExecutor) sourceErrorReply(v resp.Value) resp.Value {
+	if string(e.args[0]) == TakeCommand {
 		return v
 	}
-	return resp.Error(fmt.Sprintf("ERR %.40q of the key %.100q: %s", x.args[0], x.args[min(1, len(x.args)-1)], v.Text()))
+	return resp.Error(fmt.Sprintf("ERR %.40q of the key %.100q: %s", e.args[0], e.args[min(1, len(e.args)-1)], v.Text()))
 }
 
 func (d *decoder) sourceRequestHead() (run, from, to uint64, db uint32, ops int) {
@@ -155,11 +155,11 @@ func (d *decoder) sourceRequestHead() (run, from, to uint64, db uint32, ops int)
 
 // replicaRefusal returns the reply to a command that may not run while the group is a replica, or
 // resp.None.
-func (x *batchExecutor) replicaRefusal(spec *command.Spec) resp.Value {
+func (e *batchExecutor) replicaRefusal(spec *command.Spec) resp.Value {
 	// it does not change the current data
 	keepsData := spec.Flags&(command.Internal|command.AllowInMulti) == command.Internal || spec.Flags&command.AllowOnReplica != 0
-	switch f := &x.machine.replicationSource; {
-	case !f.Active() || x.fromReplicationSource || keepsData:
+	switch f := &e.machine.replicationSource; {
+	case !f.Active() || e.fromReplicationSource || keepsData:
 		return resp.None
 	case f.Phase == ReplicationCopying && spec.Flags&command.Loading == 0:
 		return copyingReply
@@ -186,14 +186,14 @@ var hasDataReply = resp.Error("ERR this group has data of its own, which those o
 	"FLUSHALL and FUNCTION FLUSH first, or start a new group")
 
 // changeSource executes FollowCommand.
-func (x *batchExecutor) changeSource(tx *keyspace.Tx) resp.Value {
-	c, f := &x.writeCall, &x.machine.replicationSource
-	c.Reset(x.args, tx, resp.RESP2)
+func (e *batchExecutor) changeSource(tx *keyspace.Tx) resp.Value {
+	c, f := &e.writeCall, &e.machine.replicationSource
+	c.Reset(e.args, tx, resp.RESP2)
 	args := c.Len() - 2
 	if args < 0 || !tx.Since(keyspace.SemanticsOfReplicaGroups) {
 		return command.WrongArity(FollowCommand)
 	}
-	x.machine.sourceChanged = true
+	e.machine.sourceChanged = true
 	switch {
 	case c.Is(1, "BEGIN") && args == 1:
 		if !f.Active() {
@@ -213,7 +213,7 @@ func (x *batchExecutor) changeSource(tx *keyspace.Tx) resp.Value {
 		}
 		f.Phase = ReplicationEnded
 		f.LeaderRunNumber++
-		x.machine.fullSyncInProgress.Store(false)
+		e.machine.fullSyncInProgress.Store(false)
 		return resp.OK()
 	case c.Is(1, "RUN") && args == 0:
 		f.LeaderRunNumber++
@@ -226,7 +226,7 @@ func (x *batchExecutor) changeSource(tx *keyspace.Tx) resp.Value {
 	case c.Is(1, "COPY") && args == 1:
 		tx.DeleteAllData()
 		f.Phase, f.ReplicationOffset, f.SelectedDB, f.ReplicationID = ReplicationCopying, 0, 0, ""
-		x.machine.fullSyncInProgress.Store(true)
+		e.machine.fullSyncInProgress.Store(true)
 	case c.Is(1, "COPIED") && args == 5:
 		requests, err := c.Unsigned(3)
 		offset, err2 := c.Unsigned(5)
@@ -236,7 +236,7 @@ func (x *batchExecutor) changeSource(tx *keyspace.Tx) resp.Value {
 			return OvertakenReply
 		}
 		f.Phase, f.ReplicationOffset, f.SelectedDB, f.ReplicationID = ReplicationStreaming, offset, uint32(db), string(c.At(4))
-		x.machine.fullSyncInProgress.Store(false)
+		e.machine.fullSyncInProgress.Store(false)
 	case c.Is(1, "HISTORY") && args == 2 && f.Phase == ReplicationStreaming:
 		f.ReplicationID = string(c.At(3))
 	default:
@@ -254,10 +254,10 @@ func (x *batchExecutor) changeSource(tx *keyspace.Tx) resp.Value {
 const TakeCommand = " TAKE"
 
 // take executes TakeCommand.
-func (x *batchExecutor) take(tx *keyspace.Tx) resp.Value {
+func (e *batchExecutor) take(tx *keyspace.Tx) resp.Value {
 	var err error
-	switch args := x.args[1:]; {
-	case !x.fromReplicationSource || !tx.Since(keyspace.SemanticsOfCopies):
+	switch args := e.args[1:]; {
+	case !e.fromReplicationSource || !tx.Since(keyspace.SemanticsOfCopies):
 		return command.WrongArity(TakeCommand)
 	case len(args) == 2 && string(args[0]) == "ROWS":
 		err = tx.ApplyCopiedChanges(args[1], nil)
@@ -314,12 +314,12 @@ func (m *Machine) setSource(f ReplicationSource) {
 	m.fullSyncInProgress.Store(f.Phase == ReplicationCopying)
 }
 
-func (f *ReplicationSource) append(dst []byte) []byte {
-	dst = append(dst, sourceFormat, byte(f.Phase))
-	for _, n := range []uint64{f.LeaderRunNumber, f.ReplicationOffset, uint64(f.SelectedDB)} {
+func (r *ReplicationSource) append(dst []byte) []byte {
+	dst = append(dst, sourceFormat, byte(r.Phase))
+	for _, n := range []uint64{r.LeaderRunNumber, r.ReplicationOffset, uint64(r.SelectedDB)} {
 		dst = binary.AppendUvarint(dst, n)
 	}
-	for _, s := range []string{f.Address, f.ReplicationID} {
+	for _, s := range []string{r.Address, r.ReplicationID} {
 		dst = append(binary.AppendUvarint(dst, uint64(len(s))), s...)
 	}
 	return dst

@@ -96,8 +96,8 @@ func (l *ResidentLimit) admits(store *mvcc.Store, length int64) bool {
 
 // makeResident is Machine.MakeResident at the end of an entry, for the values that it has loaded.
 // The caller holds the store's lock.
-func (x *batchExecutor) makeResident() {
-	x.machine.makeResident(x.space.Store, x.loadedFromDisk, false)
-	clear(x.loadedFromDisk)
-	x.loadedFromDisk = x.loadedFromDisk[:0]
+func (e *batchExecutor) makeResident() {
+	e.machine.makeResident(e.space.Store, e.loadedFromDisk, false)
+	clear(e.loadedFromDisk)
+	e.loadedFromDisk = e.loadedFromDisk[:0]
 }

@@ -120,11 +120,11 @@ type abortOnCloseMonitor struct {
 	machine *Machine
 }
 
-func (l abortOnCloseMonitor) Check(u keyspace.ResourceUsage) error {
-	if l.machine.closing.Load() {
+func (m abortOnCloseMonitor) Check(u keyspace.ResourceUsage) error {
+	if m.machine.closing.Load() {
 		return ErrStateReplaced
 	}
-	return l.ResourceMonitor.Check(u)
+	return m.ResourceMonitor.Check(u)
 }
 
 // RunOnScratch runs a job on the caller's goroutine, concurrently with Apply. The caller must Close
@@ -170,42 +170,42 @@ func (m *Machine) RunOnScratch(j *BackgroundJob, a ScratchRunOptions) (*ScratchR
 }
 
 // run runs the request as apply does, with a Machine that records its callbacks for later.
-func (f *ScratchRun) run(parent *Machine) (err error) {
+func (sr *ScratchRun) run(parent *Machine) (err error) {
 	m := &Machine{scripting: parent.scripting, runsOnScratchStore: true, o: Options{
 		CommandTable: parent.o.CommandTable, RedirectReply: parent.o.RedirectReply, ReplyBytesMax: parent.o.ReplyBytesMax,
 		CountSubscribers: parent.o.CountSubscribers,
 		RightsOfOp:       parent.o.RightsOfOp, LongDoubles: parent.o.LongDoubles,
 	}}
 	m.o.OnACLDenied = func(_ *LocalOp, denials []command.ACLDenial) {
-		f.localSideEffects = append(f.localSideEffects, func(op *LocalOp) { parent.notifyDenials(op, &command.Caller{Denials: denials}) })
+		sr.localSideEffects = append(sr.localSideEffects, func(op *LocalOp) { parent.notifyDenials(op, &command.Caller{Denials: denials}) })
 	}
-	m.o.OnUntrackedReads = func(*LocalOp) { f.localSideEffects = append(f.localSideEffects, parent.o.OnUntrackedReads) }
-	x, op := &m.executor, f.job.Op
+	m.o.OnUntrackedReads = func(*LocalOp) { sr.localSideEffects = append(sr.localSideEffects, parent.o.OnUntrackedReads) }
+	x, op := &m.executor, sr.job.Op
 	op.DeferLongReads, x.deferCachedReads = false, true
-	x.machine, x.space, x.decoder, x.local, x.hasSubscribers = m, f.scratch.Space, decoder{b: f.job.EncodedRequest}, &LocalBatch{}, true
-	x.args, x.writeCall.Scripting, x.writeCall.ReadBudget = f.job.Args, m.scripting, &x.readCall.StepBudget
-	f.scratch.MonitorBudget(&x.readCall.StepBudget)
+	x.machine, x.space, x.decoder, x.local, x.hasSubscribers = m, sr.scratch.Space, decoder{b: sr.job.EncodedRequest}, &LocalBatch{}, true
+	x.args, x.writeCall.Scripting, x.writeCall.ReadBudget = sr.job.Args, m.scripting, &x.readCall.StepBudget
+	sr.scratch.MonitorBudget(&x.readCall.StepBudget)
 	defer func() {
 		if reason := recover(); reason != nil {
 			err = parent.scratchPanicError(reason)
 		}
 	}()
-	if err := x.transact(f.scratch.Tx, &op); err != nil {
+	if err := x.transact(sr.scratch.Tx, &op); err != nil {
 		return mvcc.ErrNeedsRealStore
 	}
-	f.reply, f.longReply, f.blocked = x.local.EncodedReplies, op.LongReply, op.Blocked
-	m.Lookups.Add(f.scratch.Tx.Lookups())
+	sr.reply, sr.longReply, sr.blocked = x.local.EncodedReplies, op.LongReply, op.Blocked
+	m.Lookups.Add(sr.scratch.Tx.Lookups())
 	hits, misses := m.Lookups.Load()
-	f.localSideEffects = append(f.localSideEffects, func(*LocalOp) {
+	sr.localSideEffects = append(sr.localSideEffects, func(*LocalOp) {
 		parent.Lookups.Add(keyspace.LookupCounts{Hits: hits, Misses: misses})
 	})
-	f.cachedReads = splitScratchReads(f.scratch, x.cachedReads)
-	if list := f.scratch.Space.TakeRelayed(); len(list) > 0 && parent.o.RelayPubSub != nil {
-		f.localSideEffects = append(f.localSideEffects, func(*LocalOp) { parent.o.RelayPubSub(list) })
+	sr.cachedReads = splitScratchReads(sr.scratch, x.cachedReads)
+	if list := sr.scratch.Space.TakeRelayed(); len(list) > 0 && parent.o.RelayPubSub != nil {
+		sr.localSideEffects = append(sr.localSideEffects, func(*LocalOp) { parent.o.RelayPubSub(list) })
 	}
-	f.result, f.outcome = f.scratch.Result()
-	f.scratch.Check()
-	return f.chooseForm()
+	sr.result, sr.outcome = sr.scratch.Result()
+	sr.scratch.Check()
+	return sr.chooseForm()
 }
 
 // scratchPanicError returns the error for a panic of a run. After a bug the request runs in apply,
@@ -227,15 +227,15 @@ func (m *Machine) scratchPanicError(reason any) error {
 }
 
 // Seen returns the keys that the job has used outside of a locked database.
-func (f *ScratchRun) Seen() []mvcc.ReadSetKey { return f.result.ReadSet }
+func (sr *ScratchRun) Seen() []mvcc.ReadSetKey { return sr.result.ReadSet }
 
 // Bytes estimates the memory of the staged keys and chunks.
-func (f *ScratchRun) Bytes() (n int64) {
-	if !f.resultHasAllEffects {
-		n = f.scratch.Bytes()
+func (sr *ScratchRun) Bytes() (n int64) {
+	if !sr.resultHasAllEffects {
+		n = sr.scratch.Bytes()
 	}
 	staged := int64(0)
-	for _, d := range f.outcome.StagedKeys {
+	for _, d := range sr.outcome.StagedKeys {
 		staged += d.Bytes()
 	}
 	return max(n, staged)
@@ -248,9 +248,9 @@ func (m *Machine) UpToDate(f *ScratchRun) bool {
 }
 
 // Close frees the memory of the keys. Result, Seen and the reply stay valid.
-func (f *ScratchRun) Close() {
-	if f.scratch != nil {
-		f.scratch.Close()
-		f.scratch, f.outcome, f.result.ScratchEffects = nil, mvcc.ScratchOutcome{}, keyspace.ScratchEffects{}
+func (sr *ScratchRun) Close() {
+	if sr.scratch != nil {
+		sr.scratch.Close()
+		sr.scratch, sr.outcome, sr.result.ScratchEffects = nil, mvcc.ScratchOutcome{}, keyspace.ScratchEffects{}
 	}
 }

@@ -23,21 +23,21 @@ const (
 
 // chooseForm decides whether the result has chunks. It returns mvcc.ErrNeedsRealStore if the result
 // needs a form that not all members know.
-func (f *ScratchRun) chooseForm() error {
+func (sr *ScratchRun) chooseForm() error {
 	size := 0
-	for _, s := range f.result.StoredScripts {
+	for _, s := range sr.result.StoredScripts {
 		size += len(s[1])
 	}
-	for _, m := range f.result.Messages {
+	for _, m := range sr.result.Messages {
 		size += len(m.Channel) + len(m.Payload) + 1
 	}
-	isRelease4 := f.scratch.Tx.Since(keyspace.SemanticsOfRelease4)
+	isRelease4 := sr.scratch.Tx.Since(keyspace.SemanticsOfRelease4)
 	weightMax := mvcc.OutcomeWeightMax
 	if isRelease4 {
-		weightMax = min(weightMax, f.job.SmallChangesMax)
+		weightMax = min(weightMax, sr.job.SmallChangesMax)
 	}
-	f.resultHasAllEffects = f.outcome.WriteWeight <= weightMax && size <= inlineBytesMax
-	if f.isLongResult = !f.resultHasAllEffects || f.result.UsedLockedDB || f.outcome.HasRelease4Writes; f.isLongResult && !isRelease4 {
+	sr.resultHasAllEffects = sr.outcome.WriteWeight <= weightMax && size <= inlineBytesMax
+	if sr.isLongResult = !sr.resultHasAllEffects || sr.result.UsedLockedDB || sr.outcome.HasRelease4Writes; sr.isLongResult && !isRelease4 {
 		return mvcc.ErrNeedsRealStore
 	}
 	return nil
@@ -45,52 +45,52 @@ func (f *ScratchRun) chooseForm() error {
 
 // Parts yields the requests that precede the result. Each request for staged keys has edits of
 // about the given cost. A request is valid until the next one.
-func (f *ScratchRun) Parts(cost int) iter.Seq[[]byte] {
+func (sr *ScratchRun) Parts(cost int) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		if !f.stagedKeyParts(cost, yield) {
+		if !sr.stagedKeyParts(cost, yield) {
 			return
 		}
-		r := f.result
-		if f.resultHasAllEffects {
-			f.outcome.Writes(func(w *mvcc.KeyWrite) bool {
+		r := sr.result
+		if sr.resultHasAllEffects {
+			sr.outcome.Writes(func(w *mvcc.KeyWrite) bool {
 				own := *w
 				own.Edits = slices.Clone(w.Edits)
 				r.Writes = append(r.Writes, own)
 				return true
 			})
-		} else if !f.chunkParts(&r, yield) {
+		} else if !sr.chunkParts(&r, yield) {
 			return
 		}
-		f.ResultRequest = f.appendResult(nil, &r)
+		sr.ResultRequest = sr.appendResult(nil, &r)
 	}
 }
 
-func (f *ScratchRun) appendResult(dst []byte, r *keyspace.ScratchResult) []byte {
+func (sr *ScratchRun) appendResult(dst []byte, r *keyspace.ScratchResult) []byte {
 	kind := byte(requestResult)
-	if f.isLongResult {
+	if sr.isLongResult {
 		kind = requestLongResult
 	}
-	dst = appendNumbers(appendJob(dst, kind, f.job.ID), uint64(len(f.job.watchGuards)))
-	for i := range f.job.watchGuards {
-		dst = appendGuard(dst, &f.job.watchGuards[i])
+	dst = appendNumbers(appendJob(dst, kind, sr.job.ID), uint64(len(sr.job.watchGuards)))
+	for i := range sr.job.watchGuards {
+		dst = appendGuard(dst, &sr.job.watchGuards[i])
 	}
-	if f.isLongResult {
+	if sr.isLongResult {
 		dst = appendLongHead(dst, r)
 	}
 	return appendResult(dst, r)
 }
 
 // stagedKeyParts yields the requests that fill the staged keys. It returns false if yield has.
-func (f *ScratchRun) stagedKeyParts(cost int, yield func([]byte) bool) bool {
+func (sr *ScratchRun) stagedKeyParts(cost int, yield func([]byte) bool) bool {
 	var request, body []byte
 	var count, prevMajor uint64
 	costLeft := cost
 	send := func() bool {
-		request = append(appendNumbers(appendJob(request[:0], requestPart, f.job.ID), count), body...)
+		request = append(appendNumbers(appendJob(request[:0], requestPart, sr.job.ID), count), body...)
 		body, count, costLeft = body[:0], 0, cost
 		return yield(request)
 	}
-	for n, d := range f.outcome.StagedKeys {
+	for n, d := range sr.outcome.StagedKeys {
 		begin := func() { body, count, prevMajor = append(appendNumbers(body, uint64(n)), byte(d.Type)), count+1, 0 }
 		begin()
 		for e := range d.Edits {
@@ -108,14 +108,14 @@ func (f *ScratchRun) stagedKeyParts(cost int, yield func([]byte) bool) bool {
 }
 
 // chunkParts moves the effects of r into chunks. It returns false if yield has.
-func (f *ScratchRun) chunkParts(r *keyspace.ScratchResult, yield func([]byte) bool) bool {
-	for _, d := range f.outcome.StagedKeys {
+func (sr *ScratchRun) chunkParts(r *keyspace.ScratchResult, yield func([]byte) bool) bool {
+	for _, d := range sr.outcome.StagedKeys {
 		r.StagedKeys = append(r.StagedKeys, keyspace.StagedKeyInfo{Type: d.Type, Len: d.Len()})
 	}
-	c := effectsChunker{jobID: f.job.ID, firstChunkStagedIndex: len(r.StagedKeys),
-		chunkBytes: min(chunkBytes, f.job.SmallChangesMax*chunkBytesPerChange),
+	c := effectsChunker{jobID: sr.job.ID, firstChunkStagedIndex: len(r.StagedKeys),
+		chunkBytes: min(chunkBytes, sr.job.SmallChangesMax*chunkBytesPerChange),
 		yield:      yield}
-	f.outcome.Writes(c.addWrite)
+	sr.outcome.Writes(c.addWrite)
 	c.otherEffects.StoredScripts = r.StoredScripts
 	for _, m := range r.Messages {
 		if c.otherEffectsBytes >= c.chunkBytes {

@@ -33,8 +33,8 @@ return allowed`, []string{"100", "10"}},
 // callCounter counts the calls of scripts, as a node with clients does.
 type callCounter struct{ calls int }
 
-func (h *callCounter) Called(*command.Spec, uint32, [][]byte, int, bool, bool) { h.calls++ }
-func (h *callCounter) Failed([]byte)                                           {}
+func (c *callCounter) Called(*command.Spec, uint32, [][]byte, int, bool, bool) { c.calls++ }
+func (c *callCounter) Failed([]byte)                                           {}
 
 func BenchmarkScripts(b *testing.B) {
 	for _, c := range benchScripts {

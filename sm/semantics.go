@@ -88,23 +88,23 @@ func requiredSemantics(table *command.Table, args [][]byte) keyspace.SemanticsVe
 
 // raiseSemantics executes SemanticsCommand. An unknown version stops the node: the version was
 // raised although this node is a member.
-func (x *batchExecutor) raiseSemantics() (resp.Value, error) {
-	if len(x.args) != 2 {
+func (e *batchExecutor) raiseSemantics() (resp.Value, error) {
+	if len(e.args) != 2 {
 		return command.WrongArity(SemanticsCommand), nil
 	}
-	version, err := strconv.ParseUint(string(x.args[1]), 10, 64)
+	version, err := strconv.ParseUint(string(e.args[1]), 10, 64)
 	if err != nil || version < semanticsMin {
 		return resp.Error("ERR invalid semantics version"), nil
 	}
-	if version > x.machine.KnownSemantics() {
-		return resp.None, unknownSemantics(version, x.machine.KnownSemantics())
+	if version > e.machine.KnownSemantics() {
+		return resp.None, unknownSemantics(version, e.machine.KnownSemantics())
 	}
-	if version > x.machine.Semantics() {
-		x.machine.batch.SetMeta(semanticsName, binary.AppendUvarint([]byte{semanticsFormat}, version))
-		x.machine.semantics.Store(version)
-		x.space.SetSemantics(keyspace.SemanticsVersion(version))
+	if version > e.machine.Semantics() {
+		e.machine.batch.SetMeta(semanticsName, binary.AppendUvarint([]byte{semanticsFormat}, version))
+		e.machine.semantics.Store(version)
+		e.space.SetSemantics(keyspace.SemanticsVersion(version))
 	}
-	return resp.Int(int64(x.machine.Semantics())), nil
+	return resp.Int(int64(e.machine.Semantics())), nil
 }
 
 func unknownSemantics(version, known uint64) error {

@@ -64,21 +64,21 @@ func CheckShardEligible(s *keyspace.Space, first, isReplica bool) error {
 }
 
 // changeSlots executes SlotsCommand.
-func (x *batchExecutor) changeSlots(tx *keyspace.Tx) resp.Value {
+func (e *batchExecutor) changeSlots(tx *keyspace.Tx) resp.Value {
 	var c slot.Change
-	if len(x.args) != 3 || x.isMultiCommand || json.Unmarshal(x.args[1], &c) != nil || c.Time > wallMax || c.Revision > sourceRevisionMax {
+	if len(e.args) != 3 || e.isMultiCommand || json.Unmarshal(e.args[1], &c) != nil || c.Time > wallMax || c.Revision > sourceRevisionMax {
 		return command.WrongArity(SlotsCommand)
 	}
 	if !tx.Since(keyspace.SemanticsOfRelease4) { // older members ignore these fields
 		c.GroupIdentity, c.Table = slot.GroupIdentity{}, c.Table.WithoutIdentities()
 	}
-	at := slot.ApplyContext{Revision: x.space.Store.View().Revision(), LogTimeMillis: tx.Now(), Random: tx.Rand()}
+	at := slot.ApplyContext{Revision: e.space.Store.View().Revision(), LogTimeMillis: tx.Now(), Random: tx.Rand()}
 	mark, old := tx.Mark(), tx.Slots()
 	next, err := old.Apply(&c, at)
 	noted := err == nil && old != nil && next != nil && c.Op != slot.ImportPage && tx.Since(keyspace.SemanticsOfCopies) &&
 		tx.RecordSlotChanges(old.Owned(), next.Owned())
 	if err == nil {
-		err = x.applySlotEffects(tx, &c, next, x.args[2])
+		err = e.applySlotEffects(tx, &c, next, e.args[2])
 	}
 	if err == nil && (noted || c.Op == slot.CommitImport && len(tx.Changes()) > 0) { // the history of the slots begins after these changes
 		at.Revision++
@@ -88,18 +88,18 @@ func (x *batchExecutor) changeSlots(tx *keyspace.Tx) resp.Value {
 		tx.Rollback(mark)
 		return resp.Error("ERR " + err.Error())
 	}
-	x.space.SetSlots(next)
+	e.space.SetSlots(next)
 	return resp.OK()
 }
 
 // applySlotEffects applies the effects of a table change on the rest of the state.
-func (x *batchExecutor) applySlotEffects(tx *keyspace.Tx, c *slot.Change, next *slot.Table, data []byte) error {
-	isReplica := x.machine.replicationSource.Active()
+func (e *batchExecutor) applySlotEffects(tx *keyspace.Tx, c *slot.Change, next *slot.Table, data []byte) error {
+	isReplica := e.machine.replicationSource.Active()
 	switch c.Op {
 	case slot.CreateCluster:
-		return CheckShardEligible(x.space, true, isReplica)
+		return CheckShardEligible(e.space, true, isReplica)
 	case slot.JoinCluster:
-		if err := CheckShardEligible(x.space, false, isReplica); err != nil {
+		if err := CheckShardEligible(e.space, false, isReplica); err != nil {
 			return err
 		}
 		return applyCommon(tx, data)
@@ -113,7 +113,7 @@ func (x *batchExecutor) applySlotEffects(tx *keyspace.Tx, c *slot.Change, next *
 			tx.SkipRevisions(next.Import.Revision)
 		}
 	case slot.ImportPage, slot.CommitImport:
-		x.machine.advanceLogTime(c.Time, wallMax) // otherwise a key that has expired in the source could reappear
+		e.machine.advanceLogTime(c.Time, wallMax) // otherwise a key that has expired in the source could reappear
 		return tx.ApplyCopiedChanges(data, &tx.Slots().Import.Slots)
 	}
 	return nil
@@ -128,31 +128,31 @@ func applyCommon(tx *keyspace.Tx, data []byte) error {
 }
 
 // sweep executes SweepCommand.
-func (x *batchExecutor) sweep(tx *keyspace.Tx) resp.Value {
-	for _, key := range x.args[1:] {
+func (e *batchExecutor) sweep(tx *keyspace.Tx) resp.Value {
+	for _, key := range e.args[1:] {
 		tx.Sweep(key)
 	}
 	return resp.OK()
 }
 
 // relayed executes RelayedCommand.
-func (x *batchExecutor) relayed(tx *keyspace.Tx) resp.Value {
-	for i := 2; i < len(x.args); i += 2 {
-		tx.Publish(x.args[i-1], x.args[i], false)
+func (e *batchExecutor) relayed(tx *keyspace.Tx) resp.Value {
+	for i := 2; i < len(e.args); i += 2 {
+		tx.Publish(e.args[i-1], e.args[i], false)
 	}
 	return resp.OK()
 }
 
 // afterShardRequest runs after each request of a shard. A flush also removes imported keys, so it
 // aborts the import.
-func (x *batchExecutor) afterShardRequest(t *slot.Table, changes []mvcc.Change, op *LocalOp) {
-	if list := x.space.TakeRelayed(); len(list) > 0 && op != nil && x.machine.o.RelayPubSub != nil {
-		x.machine.o.RelayPubSub(list)
+func (e *batchExecutor) afterShardRequest(t *slot.Table, changes []mvcc.Change, op *LocalOp) {
+	if list := e.space.TakeRelayed(); len(list) > 0 && op != nil && e.machine.o.RelayPubSub != nil {
+		e.machine.o.RelayPubSub(list)
 	}
 	for i := 0; t.Import != nil && i < len(changes); i++ {
 		if changes[i].Kind == mvcc.ChangeBind {
 			t, _ = t.Apply(&slot.Change{Op: slot.Fence, Shard: t.Import.Peer}, slot.ApplyContext{}) // Fence is never refused
-			x.space.SetSlots(t)
+			e.space.SetSlots(t)
 		}
 	}
 }

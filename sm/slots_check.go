@@ -14,17 +14,17 @@ import (
 // second check prevents two shards from serving one slot.
 
 // slotRefusal returns the reply to a command that this shard may not apply, or resp.None.
-func (x *batchExecutor) slotRefusal(t *slot.Table, db uint32, spec *command.Spec) resp.Value {
+func (e *batchExecutor) slotRefusal(t *slot.Table, db uint32, spec *command.Spec) resp.Value {
 	if spec.Flags&(command.Internal|command.AllowInMulti) == command.Internal { // expiry and eviction name keys of any slots
-		if db != mvcc.StagingDatabase && slices.ContainsFunc(spec.Keys.Positions(nil, x.args), func(i int) bool {
-			return !t.ServesKey(x.args[i])
+		if db != mvcc.StagingDatabase && slices.ContainsFunc(spec.Keys.Positions(nil, e.args), func(i int) bool {
+			return !t.ServesKey(e.args[i])
 		}) {
 			return command.ErrorReply(command.ErrMoving)
 		}
 		return resp.None
 	}
-	n, err := spec.SlotInShard(t, x.args, slot.None)
-	return x.machine.slotReply(t, n, err)
+	n, err := spec.SlotInShard(t, e.args, slot.None)
+	return e.machine.slotReply(t, n, err)
 }
 
 // slotReply returns the error reply to a request whose slot is n, or resp.None if it may run.
@@ -42,8 +42,8 @@ func (m *Machine) slotReply(t *slot.Table, n int, err error) resp.Value {
 
 // refusesMulti checks a MULTI block before any of it runs. If this shard may not apply it,
 // refusesMulti skips it and builds the reply. It leaves a damaged block to multi.
-func (x *batchExecutor) refusesMulti(t *slot.Table, op *LocalOp) bool {
-	d, n := x.decoder, slot.None
+func (e *batchExecutor) refusesMulti(t *slot.Table, op *LocalOp) bool {
+	d, n := e.decoder, slot.None
 	var slotErr error
 	for range d.count(guardSizeMin) {
 		of := slot.Of(d.guard().Key)
@@ -57,19 +57,19 @@ func (x *batchExecutor) refusesMulti(t *slot.Table, op *LocalOp) bool {
 		if kind == opSlot {
 			continue
 		}
-		if _, x.args = d.command(x.args[:0]); d.malformed || kind != opCommand {
+		if _, e.args = d.command(e.args[:0]); d.malformed || kind != opCommand {
 			return false
 		}
-		if spec, err := x.lookup(x.args); slotErr == nil && err == nil && spec.Arity.Allows(len(x.args)) {
-			n, slotErr = spec.SlotInShard(t, x.args, n)
+		if spec, err := e.lookup(e.args); slotErr == nil && err == nil && spec.Arity.Allows(len(e.args)) {
+			n, slotErr = spec.SlotInShard(t, e.args, n)
 		}
 	}
-	refusal := x.machine.slotReply(t, n, slotErr)
+	refusal := e.machine.slotReply(t, n, slotErr)
 	if d.malformed || refusal.IsNone() {
 		return false
 	}
-	if x.decoder = d; op != nil {
-		x.local.EncodedReplies = refusal.Append(x.local.EncodedReplies, op.Proto)
+	if e.decoder = d; op != nil {
+		e.local.EncodedReplies = refusal.Append(e.local.EncodedReplies, op.Proto)
 	}
 	return true
 }

@@ -25,13 +25,13 @@ func (m *Machine) notifyDenials(op *LocalOp, by *command.Caller) {
 }
 
 // runReadFor runs a read with the rights of the client that waits for it.
-func (x *batchExecutor) runReadFor(op *LocalOp, spec *command.Spec) resp.Value {
-	if x.machine.o.RightsOfOp != nil {
-		x.readCall.Rights = x.machine.o.RightsOfOp(op)
+func (e *batchExecutor) runReadFor(op *LocalOp, spec *command.Spec) resp.Value {
+	if e.machine.o.RightsOfOp != nil {
+		e.readCall.Rights = e.machine.o.RightsOfOp(op)
 	}
-	v := x.runRead(spec)
-	if x.readCall.Denials != nil {
-		x.machine.notifyDenials(op, &x.readCall.Caller)
+	v := e.runRead(spec)
+	if e.readCall.Denials != nil {
+		e.machine.notifyDenials(op, &e.readCall.Caller)
 	}
 	return v
 }

@@ -23,14 +23,14 @@ func EndOf(main uint64) mvcc.Revision { return mvcc.Revision{Main: main, Sub: ma
 
 // read reads the next changes after a revision from the store. At the end of the feed it returns a
 // block without changes.
-func (l *Feed) read(r *keyspace.ChangeReader, after mvcc.Revision) (*ChangeBlock, error) {
+func (f *Feed) read(r *keyspace.ChangeReader, after mvcc.Revision) (*ChangeBlock, error) {
 	b := &ChangeBlock{StartsAfterRev: after, HasOldValues: r.WithOldValues}
-	r.AppendScore = l.AppendScore
+	r.AppendScore = f.AppendScore
 	textLimit := int64(textMax)
-	if limit := l.ReplyBytesMax(); limit > 0 {
+	if limit := f.ReplyBytesMax(); limit > 0 {
 		textLimit = min(textLimit, limit)
 	}
-	err := l.WithSpace(func(space *keyspace.Space) (err error) {
+	err := f.WithSpace(func(space *keyspace.Space) (err error) {
 		b.LastMainRev, err = r.Read(space, after, blockChangesMax, blockBytesMax, func(c *keyspace.FeedEntry) error {
 			addChange(b, c)
 			if int64(len(b.EncodedFields)) > textLimit {

@@ -20,18 +20,18 @@ type feedReadUsage struct {
 
 // matches reports whether a key matches a pattern. The result is meaningless if the budget is
 // exhausted afterwards.
-func (e *feedReadUsage) matches(pattern, key []byte) bool {
-	if e.exhausted() {
+func (u *feedReadUsage) matches(pattern, key []byte) bool {
+	if u.exhausted() {
 		return false
 	}
-	matches, left := glob.MatchWithin(pattern, key, budgetSteps-e.extraSteps+budgetStepsPerKey+budgetStepsPerByte*int64(len(key)))
-	e.extraSteps = max(budgetSteps-left, 0)
+	matches, left := glob.MatchWithin(pattern, key, budgetSteps-u.extraSteps+budgetStepsPerKey+budgetStepsPerByte*int64(len(key)))
+	u.extraSteps = max(budgetSteps-left, 0)
 	return matches
 }
 
 // chargeNames charges for comparing a number of names with a number of changes.
-func (e *feedReadUsage) chargeNames(names, changes int) {
-	e.extraSteps += int64(max(names-budgetFreeNames, 0)) * int64(changes)
+func (u *feedReadUsage) chargeNames(names, changes int) {
+	u.extraSteps += int64(max(names-budgetFreeNames, 0)) * int64(changes)
 }
 
-func (e *feedReadUsage) exhausted() bool { return e.extraSteps > budgetSteps }
+func (u *feedReadUsage) exhausted() bool { return u.extraSteps > budgetSteps }

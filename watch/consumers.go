@@ -26,18 +26,18 @@ const sameNamesMax = 16
 // register records a client as a consumer, with its position. If the client passes the same id as
 // before, it continues after the changes that were already read for it. The first client starts the
 // reader.
-func (l *Feed) register(q *Request) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	p := l.positionsByClientID[q.client.ID()]
+func (f *Feed) register(q *Request) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	p := f.positionsByClientID[q.client.ID()]
 	if p == nil {
 		p = &consumerPosition{}
-		l.positionsByClientID[q.client.ID()] = p
-		l.consumerCount.Store(int32(len(l.positionsByClientID)))
+		f.positionsByClientID[q.client.ID()] = p
+		f.consumerCount.Store(int32(len(f.positionsByClientID)))
 	}
-	if !l.readerStarted {
-		l.readerStarted = true
-		l.done.Go(l.run)
+	if !f.readerStarted {
+		f.readerStarted = true
+		f.done.Go(f.run)
 	}
 	before := map[string][]feedKeyPosition{}
 	for _, at := range p.feedKeyPositions {
@@ -48,7 +48,7 @@ func (l *Feed) register(q *Request) {
 	for i := range q.feedKeyReads {
 		v := &q.feedKeyReads[i]
 		if v.WithOldValues {
-			l.wantOldValues.Store(true)
+			f.wantOldValues.Store(true)
 		}
 		for _, at := range before[string(v.rawFeedKey)] {
 			if at.lastReceivedID == v.lastReceivedID && at.readUpToRev.Compare(v.readUpToRev) > 0 {
@@ -56,17 +56,17 @@ func (l *Feed) register(q *Request) {
 			}
 		}
 	}
-	l.savePositionLocked(q)
-	l.wake()
+	f.savePositionLocked(q)
+	f.wake()
 }
 
 // Resumes reports whether the ids continue at the recorded position of the client, and if so, sets
 // the position of the request. The client can then wait at once. The node need not request the read
 // index first, because the reader will send the client all new changes.
-func (l *Feed) Resumes(q *Request, ids [][]byte) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	p := l.positionsByClientID[q.client.ID()]
+func (f *Feed) Resumes(q *Request, ids [][]byte) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	p := f.positionsByClientID[q.client.ID()]
 	if p == nil || len(p.feedKeyPositions) != len(q.feedKeyReads) {
 		return false
 	}
@@ -81,20 +81,20 @@ func (l *Feed) Resumes(q *Request, ids [][]byte) bool {
 }
 
 // savePosition is savePositionLocked for callers that do not hold mu. The client must not be in
-// l.waiting.
-func (l *Feed) savePosition(q *Request) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.savePositionLocked(q)
+// f.waiting.
+func (f *Feed) savePosition(q *Request) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.savePositionLocked(q)
 }
 
 // savePositionLocked records the position of a consumer. The caller holds mu.
-func (l *Feed) savePositionLocked(q *Request) {
-	p := l.positionsByClientID[q.client.ID()]
+func (f *Feed) savePositionLocked(q *Request) {
+	p := f.positionsByClientID[q.client.ID()]
 	if p == nil {
 		return
 	}
-	p.lastActiveNanos = l.MonotonicNanos()
+	p.lastActiveNanos = f.MonotonicNanos()
 	if len(p.feedKeyPositions) != len(q.feedKeyReads) {
 		p.feedKeyPositions = make([]feedKeyPosition, len(q.feedKeyReads))
 	}
@@ -111,21 +111,21 @@ func (l *Feed) savePositionLocked(q *Request) {
 // have been idle for longer than consumerIdleMax. clients returns the ids of the connected clients.
 // Waiting does not count as idle: savePositionLocked updates the time of waiting consumers with
 // each block.
-func (l *Feed) PruneConsumers(clients func() map[uint64]bool) {
-	if l.consumerCount.Load() == 0 {
+func (f *Feed) PruneConsumers(clients func() map[uint64]bool) {
+	if f.consumerCount.Load() == 0 {
 		return
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	here, waits, olds := clients(), map[uint64]bool{}, false
-	for _, list := range l.waitingRequestsByKey {
+	for _, list := range f.waitingRequestsByKey {
 		for _, q := range list {
 			waits[q.client.ID()] = true
 		}
 	}
-	for id, p := range l.positionsByClientID {
-		if !here[id] || !waits[id] && l.MonotonicNanos()-p.lastActiveNanos > int64(consumerIdleMax) {
-			delete(l.positionsByClientID, id)
+	for id, p := range f.positionsByClientID {
+		if !here[id] || !waits[id] && f.MonotonicNanos()-p.lastActiveNanos > int64(consumerIdleMax) {
+			delete(f.positionsByClientID, id)
 			continue
 		}
 		for _, v := range p.feedKeyPositions {
@@ -133,23 +133,23 @@ func (l *Feed) PruneConsumers(clients func() map[uint64]bool) {
 			olds = olds || n.WithOldValues
 		}
 	}
-	l.wantOldValues.Store(olds)
-	if l.consumerCount.Store(int32(len(l.positionsByClientID))); len(l.positionsByClientID) == 0 {
-		l.wake()
+	f.wantOldValues.Store(olds)
+	if f.consumerCount.Store(int32(len(f.positionsByClientID))); len(f.positionsByClientID) == 0 {
+		f.wake()
 	}
 }
 
 // RetainedRevision returns the main revision up to which compaction may go: clients of this node
 // have yet to read the changes after it. ok is false if no client holds compaction back. Clients
 // whose position is older than the compacted revision do not count.
-func (l *Feed) RetainedRevision(compacted uint64) (rev uint64, ok bool) {
-	if l.consumerCount.Load() == 0 {
+func (f *Feed) RetainedRevision(compacted uint64) (rev uint64, ok bool) {
+	if f.consumerCount.Load() == 0 {
 		return 0, false
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	rev = math.MaxUint64
-	for _, p := range l.positionsByClientID {
+	for _, p := range f.positionsByClientID {
 		for _, v := range p.feedKeyPositions {
 			if main := knownMain(v.readUpToRev); main >= compacted {
 				rev = min(rev, main)
@@ -170,12 +170,12 @@ func knownMain(known mvcc.Revision) uint64 {
 
 // AnnouncedRetention returns the result of RetainedRevision as it is sent to other members: 0 if no
 // client holds compaction back, otherwise the revision plus one.
-func (l *Feed) AnnouncedRetention() uint64 {
-	if l.consumerCount.Load() == 0 {
+func (f *Feed) AnnouncedRetention() uint64 {
+	if f.consumerCount.Load() == 0 {
 		return 0
 	}
-	_, compacted := l.Revisions()
-	if rev, ok := l.RetainedRevision(compacted); ok {
+	_, compacted := f.Revisions()
+	if rev, ok := f.RetainedRevision(compacted); ok {
 		return rev + 1
 	}
 	return 0

@@ -90,17 +90,17 @@ func NewFeed(o Options) *Feed {
 }
 
 // Close stops the reader, and returns when it has exited.
-func (l *Feed) Close() {
-	l.mu.Lock()
-	l.readerStarted = true // so that register does not start a reader any more
-	l.mu.Unlock()
-	close(l.stop)
-	l.done.Wait()
+func (f *Feed) Close() {
+	f.mu.Lock()
+	f.readerStarted = true // so that register does not start a reader any more
+	f.mu.Unlock()
+	close(f.stop)
+	f.done.Wait()
 }
 
-func (l *Feed) isClosed() bool {
+func (f *Feed) isClosed() bool {
 	select {
-	case <-l.stop:
+	case <-f.stop:
 		return true
 	default:
 		return false
@@ -109,42 +109,42 @@ func (l *Feed) isClosed() bool {
 
 // NotifyApplied tells the reader that the feed may have new changes. Apply calls it after each
 // batch.
-func (l *Feed) NotifyApplied() {
-	if l.consumerCount.Load() > 0 {
-		l.wake()
+func (f *Feed) NotifyApplied() {
+	if f.consumerCount.Load() > 0 {
+		f.wake()
 	}
 }
 
-func (l *Feed) wake() {
+func (f *Feed) wake() {
 	select {
-	case l.wakeup <- struct{}{}:
+	case f.wakeup <- struct{}{}:
 	default:
 	}
 }
 
 // run is the reader's goroutine.
-func (l *Feed) run() {
+func (f *Feed) run() {
 	var r keyspace.ChangeReader
 	active := false
 	for {
 		select {
-		case <-l.wakeup:
-		case <-l.stop:
+		case <-f.wakeup:
+		case <-f.stop:
 			return
 		}
-		if l.consumerCount.Load() == 0 {
-			l.recentChanges.Reset(0)
+		if f.consumerCount.Load() == 0 {
+			f.recentChanges.Reset(0)
 			active = false
 			continue
 		}
 		if !active {
-			l.resetRing()
+			f.resetRing()
 			active = true
 		}
 		for more := true; more; {
 			var answered int
-			began := l.MonotonicNanos()
-			if answered, more = l.advance(&r); more && !l.throttle(began, answered) {
+			began := f.MonotonicNanos()
+			if answered, more = f.advance(&r); more && !f.throttle(began, answered) {
 				return
 			}
 		}
@@ -153,69 +153,69 @@ func (l *Feed) run() {
 
 // resetRing empties the ring and restarts it after the newest revision. The ring may then lack
 // changes that clients wait for, so all waiting clients read the feed themselves.
-func (l *Feed) resetRing() {
-	now, _ := l.Revisions()
-	l.recentChanges.Reset(now)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, list := range l.waitingRequestsByKey {
+func (f *Feed) resetRing() {
+	now, _ := f.Revisions()
+	f.recentChanges.Reset(now)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, list := range f.waitingRequestsByKey {
 		for _, q := range list {
-			l.scheduleLook(q)
+			f.scheduleLook(q)
 		}
 	}
-	clear(l.waitingRequestsByKey)
+	clear(f.waitingRequestsByKey)
 }
 
 // advance reads the next changes and answers the clients that wait for them. It returns the number
 // of clients answered, and whether there may be more changes.
-func (l *Feed) advance(r *keyspace.ChangeReader) (answered int, more bool) {
-	r.WithOldValues = l.wantOldValues.Load()
-	end := l.recentChanges.End()
-	b, err := l.read(r, EndOf(end))
+func (f *Feed) advance(r *keyspace.ChangeReader) (answered int, more bool) {
+	r.WithOldValues = f.wantOldValues.Load()
+	end := f.recentChanges.End()
+	b, err := f.read(r, EndOf(end))
 	switch {
 	case errors.Is(err, mvcc.ErrCompacted), errors.Is(err, mvcc.ErrFuture), errors.Is(err, command.ReplyTooLong):
-		l.resetRing() // a snapshot was loaded, or a revision is too large for a reply: waiting clients must find out by reading themselves
+		f.resetRing() // a snapshot was loaded, or a revision is too large for a reply: waiting clients must find out by reading themselves
 		return 0, false
 	case err != nil || b.LastMainRev == end: // no new changes, no state at the moment, or a disk error, which is reported elsewhere
 		return 0, false
 	}
-	l.recentChanges.Add(b)
-	return l.serve(b), true
+	f.recentChanges.Add(b)
+	return f.serve(b), true
 }
 
 // serve answers the clients that wait for changes in a block, and returns the number of clients
 // answered. Clients with equal requests share one reply, which is built without holding the lock.
-func (l *Feed) serve(b *ChangeBlock) (answered int) {
-	l.mu.Lock()
-	samples := make([]*Request, 0, len(l.waitingRequestsByKey))
-	for _, list := range l.waitingRequestsByKey {
+func (f *Feed) serve(b *ChangeBlock) (answered int) {
+	f.mu.Lock()
+	samples := make([]*Request, 0, len(f.waitingRequestsByKey))
+	for _, list := range f.waitingRequestsByKey {
 		samples = append(samples, list[0].copyAt(b.StartsAfterRev))
 	}
-	l.mu.Unlock()
+	f.mu.Unlock()
 	found := make(map[string]*Request, len(samples))
 	replies := make(map[string][]byte, len(samples))
 	for _, q := range samples {
-		found[q.dedupKey], replies[q.dedupKey] = q, l.collect(q, b)
+		found[q.dedupKey], replies[q.dedupKey] = q, f.collect(q, b)
 	}
 
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	var answers []Response
-	for key, list := range l.waitingRequestsByKey {
+	for key, list := range f.waitingRequestsByKey {
 		stay := list[:0]
 		for _, q := range list {
 			reply := replies[key]
 			switch {
 			case q.lacksOldValues(b):
-				l.scheduleLook(q)
+				f.scheduleLook(q)
 				continue
 			case q.isAt(b.StartsAfterRev) && found[key] != nil:
 				q.copyPosition(found[key])
 			default: // the client began to wait after the block was read, or knows a part of the block
-				reply = l.collect(q, b)
+				reply = f.collect(q, b)
 			}
 			if !q.replyIsError {
-				l.savePositionLocked(q)
+				f.savePositionLocked(q)
 			}
 			if reply == nil {
 				stay = append(stay, q)
@@ -225,64 +225,64 @@ func (l *Feed) serve(b *ChangeBlock) (answered int) {
 			answers = append(answers, Response{q, reply})
 		}
 		clear(list[len(stay):])
-		if l.waitingRequestsByKey[key] = stay; len(stay) == 0 {
-			delete(l.waitingRequestsByKey, key)
+		if f.waitingRequestsByKey[key] = stay; len(stay) == 0 {
+			delete(f.waitingRequestsByKey, key)
 		}
 	}
-	l.replyPacer.answered(len(answers))
-	l.SendReplies(answers)
+	f.replyPacer.answered(len(answers))
+	f.SendReplies(answers)
 	return len(answers)
 }
 
 // Wait lets a client wait for changes after it found none. If the ring has received newer changes
 // meanwhile, the client reads the feed again instead.
-func (l *Feed) Wait(q *Request) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.replyPacer.clientReturned()
+func (f *Feed) Wait(q *Request) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.replyPacer.clientReturned()
 	if q.dedupKey == "" {
 		q.dedupKey = string(q.dedupKeyBytes)
 	}
-	end := EndOf(l.recentChanges.End())
+	end := EndOf(f.recentChanges.End())
 	for i := range q.feedKeyReads {
 		if q.feedKeyReads[i].readUpToRev.Compare(end) < 0 {
-			l.scheduleLook(q)
+			f.scheduleLook(q)
 			return
 		}
 	}
 	q.readInProgress = false
-	l.savePositionLocked(q)
-	l.waitingRequestsByKey[q.dedupKey] = append(l.waitingRequestsByKey[q.dedupKey], q)
-	l.wake() // the reader may be idle, and then has to call resetRing
+	f.savePositionLocked(q)
+	f.waitingRequestsByKey[q.dedupKey] = append(f.waitingRequestsByKey[q.dedupKey], q)
+	f.wake() // the reader may be idle, and then has to call resetRing
 }
 
 // LookDone records that Client.Look has finished for a request.
-func (l *Feed) LookDone(q *Request) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (f *Feed) LookDone(q *Request) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	q.readInProgress = false
 }
 
 // CancelWait ends the wait of a client. It returns false and does nothing if Client.Look is running
 // or scheduled, or if a reply is on its way.
-func (l *Feed) CancelWait(q *Request) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (f *Feed) CancelWait(q *Request) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	if q.answered || q.readInProgress {
 		return false
 	}
-	list := slices.DeleteFunc(l.waitingRequestsByKey[q.dedupKey], func(o *Request) bool { return o == q })
-	if l.waitingRequestsByKey[q.dedupKey] = list; len(list) == 0 {
-		delete(l.waitingRequestsByKey, q.dedupKey)
+	list := slices.DeleteFunc(f.waitingRequestsByKey[q.dedupKey], func(o *Request) bool { return o == q })
+	if f.waitingRequestsByKey[q.dedupKey] = list; len(list) == 0 {
+		delete(f.waitingRequestsByKey, q.dedupKey)
 	}
 	return true
 }
 
 // Waiting returns the requests of all waiting clients.
-func (l *Feed) Waiting() (all []*Request) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, list := range l.waitingRequestsByKey {
+func (f *Feed) Waiting() (all []*Request) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, list := range f.waitingRequestsByKey {
 		all = append(all, list...)
 	}
 	return all

@@ -83,50 +83,50 @@ func (p *replyPacer) clientReturned() {
 // throttle pauses the reader after a read, so that other clients can work. began is the time at
 // which the read began, and answered the number of clients that it answered. throttle returns false
 // if the feed was closed.
-func (l *Feed) throttle(began int64, answered int) bool {
-	p := &l.replyPacer
-	p.updateRate(l.MonotonicNanos(), l.AppliedChangeCount())
+func (f *Feed) throttle(began int64, answered int) bool {
+	p := &f.replyPacer
+	p.updateRate(f.MonotonicNanos(), f.AppliedChangeCount())
 	pause := time.Duration(1+answered) * pauseMin
 	if p.changesPerSecond.Load() > 0 {
 		if answered > 0 {
 			select {
 			case <-p.halfOfClientsReturned:
 			case <-time.After(returnWaitMax):
-			case <-l.stop:
+			case <-f.stop:
 				return false
 			}
 		}
-		pause = max(pause, p.pauseAfter(2*time.Duration(l.MonotonicNanos()-began)))
+		pause = max(pause, p.pauseAfter(2*time.Duration(f.MonotonicNanos()-began)))
 	}
 	select {
 	case <-time.After(pause):
 		return true
-	case <-l.stop:
+	case <-f.stop:
 		return false
 	}
 }
 
 // scheduleLook schedules a read of the feed for a single client. While writers are busy, such reads
-// are delayed to limit their load. The client must not stay in l.waiting. The caller holds mu.
-func (l *Feed) scheduleLook(q *Request) {
+// are delayed to limit their load. The client must not stay in f.waiting. The caller holds mu.
+func (f *Feed) scheduleLook(q *Request) {
 	q.readInProgress = true
 	look := func() {
-		if l.isClosed() {
+		if f.isClosed() {
 			return
 		}
-		began := l.MonotonicNanos()
-		q.client.Look(func() error { return l.readAll(q) })
-		took := l.MonotonicNanos() - began
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		l.replyPacer.nextReadAtNanos = max(l.replyPacer.nextReadAtNanos, began) + int64(l.replyPacer.pauseAfter(2*time.Duration(took)))
+		began := f.MonotonicNanos()
+		q.client.Look(func() error { return f.readAll(q) })
+		took := f.MonotonicNanos() - began
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.replyPacer.nextReadAtNanos = max(f.replyPacer.nextReadAtNanos, began) + int64(f.replyPacer.pauseAfter(2*time.Duration(took)))
 	}
-	if wait := min(l.replyPacer.nextReadAtNanos-l.MonotonicNanos(), int64(lookDelayMax)); wait > 0 &&
-		l.replyPacer.changesPerSecond.Load() > 0 {
-		time.AfterFunc(time.Duration(wait), func() { l.RunInBackground(look) })
+	if wait := min(f.replyPacer.nextReadAtNanos-f.MonotonicNanos(), int64(lookDelayMax)); wait > 0 &&
+		f.replyPacer.changesPerSecond.Load() > 0 {
+		time.AfterFunc(time.Duration(wait), func() { f.RunInBackground(look) })
 		return
 	}
-	l.RunInBackground(look)
+	f.RunInBackground(look)
 }
 
 // lookDelayMax is the longest delay of a read that scheduleLook schedules.

@@ -17,44 +17,44 @@ type EncodedEntries struct {
 	entryMainRevs   []uint64 // main revision of each entry
 }
 
-func (f *EncodedEntries) add(main uint64, entry []byte) {
-	f.encoded = append(f.encoded, entry...)
-	f.entryMainRevs, f.entryEndOffsets = append(f.entryMainRevs, main), append(f.entryEndOffsets, len(f.encoded))
+func (e *EncodedEntries) add(main uint64, entry []byte) {
+	e.encoded = append(e.encoded, entry...)
+	e.entryMainRevs, e.entryEndOffsets = append(e.entryMainRevs, main), append(e.entryEndOffsets, len(e.encoded))
 }
 
-func (f *EncodedEntries) entry(i int) []byte {
+func (e *EncodedEntries) entry(i int) []byte {
 	from := 0
 	if i > 0 {
-		from = f.entryEndOffsets[i-1]
+		from = e.entryEndOffsets[i-1]
 	}
-	return f.encoded[from:f.entryEndOffsets[i]]
+	return e.encoded[from:e.entryEndOffsets[i]]
 }
 
 // Value returns the entries as an array.
-func (f *EncodedEntries) Value() resp.Value {
-	return resp.Raw(append(resp.AppendHeader(nil, '*', len(f.entryEndOffsets)), f.encoded...))
+func (e *EncodedEntries) Value() resp.Value {
+	return resp.Raw(append(resp.AppendHeader(nil, '*', len(e.entryEndOffsets)), e.encoded...))
 }
 
 // First returns the first entry, or null if there are no entries.
-func (f *EncodedEntries) First() resp.Value {
-	if len(f.entryEndOffsets) == 0 {
+func (e *EncodedEntries) First() resp.Value {
+	if len(e.entryEndOffsets) == 0 {
 		return resp.Null()
 	}
-	return resp.Raw(f.entry(0))
+	return resp.Raw(e.entry(0))
 }
 
 // full reports whether the range ends before an entry of the revision main. It ends after count
 // entries, but never within a revision.
-func (f *EncodedEntries) full(count int, main uint64) bool {
-	n := len(f.entryEndOffsets)
-	return n >= count && f.entryMainRevs[n-1] != main
+func (e *EncodedEntries) full(count int, main uint64) bool {
+	n := len(e.entryEndOffsets)
+	return n >= count && e.entryMainRevs[n-1] != main
 }
 
 // Between returns the entries of the changes from asked.From to asked.To, both included. If reverse
 // is set, the newest entry comes first.
-func (l *Feed) Between(name FeedKey, asked command.XRangeArgs, reverse bool) (*EncodedEntries, error) {
+func (f *Feed) Between(name FeedKey, asked command.XRangeArgs, reverse bool) (*EncodedEntries, error) {
 	v := &feedKeyRead{FeedKey: name}
-	now, compacted := l.Revisions()
+	now, compacted := f.Revisions()
 	if asked.To.Main > now {
 		asked.To = EndOf(now)
 	}
@@ -65,12 +65,12 @@ func (l *Feed) Between(name FeedKey, asked command.XRangeArgs, reverse bool) (*E
 	case asked.From.Compare(asked.To) > 0:
 		return &EncodedEntries{}, nil
 	case reverse:
-		return l.backward(v, asked, &feedReadUsage{})
+		return f.backward(v, asked, &feedReadUsage{})
 	}
-	return l.forward(v, asked, &feedReadUsage{})
+	return f.forward(v, asked, &feedReadUsage{})
 }
 
-func (l *Feed) forward(v *feedKeyRead, asked command.XRangeArgs, e *feedReadUsage) (*EncodedEntries, error) {
+func (f *Feed) forward(v *feedKeyRead, asked command.XRangeArgs, e *feedReadUsage) (*EncodedEntries, error) {
 	var reader keyspace.ChangeReader
 	found := &EncodedEntries{}
 	if v.readUpToRev = asked.From; asked.From.Sub > 0 {
@@ -79,7 +79,7 @@ func (l *Feed) forward(v *feedKeyRead, asked command.XRangeArgs, e *feedReadUsag
 		v.readUpToRev = EndOf(max(asked.From.Main, 1) - 1)
 	}
 	for v.readUpToRev.Compare(asked.To) < 0 {
-		b, err := l.find(&reader, v)
+		b, err := f.find(&reader, v)
 		if err != nil || b == nil {
 			return found, err
 		}
@@ -96,10 +96,10 @@ func (l *Feed) forward(v *feedKeyRead, asked command.XRangeArgs, e *feedReadUsag
 				return nil, keyspace.ErrTooSlow
 			}
 		}
-		if v.readUpToRev = EndOf(b.LastMainRev); l.tooLong(len(found.encoded)) {
+		if v.readUpToRev = EndOf(b.LastMainRev); f.tooLong(len(found.encoded)) {
 			return nil, command.ReplyTooLong
 		}
-		if l.isClosed() {
+		if f.isClosed() {
 			return nil, errClosed
 		}
 	}
@@ -114,7 +114,7 @@ const (
 
 // backward returns the entries of a range, the newest first. The feed can only be read forward, so
 // backward reads it in windows, beginning with the newest.
-func (l *Feed) backward(v *feedKeyRead, asked command.XRangeArgs, e *feedReadUsage) (*EncodedEntries, error) {
+func (f *Feed) backward(v *feedKeyRead, asked command.XRangeArgs, e *feedReadUsage) (*EncodedEntries, error) {
 	found := &EncodedEntries{}
 	part := command.XRangeArgs{To: asked.To, Count: math.MaxInt}
 	for window := uint64(max(reverseWindowMin, min(asked.Count, reverseWindowMax))); ; window = min(2*window, reverseWindowMax) {
@@ -122,7 +122,7 @@ func (l *Feed) backward(v *feedKeyRead, asked command.XRangeArgs, e *feedReadUsa
 		if part.From.Compare(asked.From) < 0 {
 			part.From = asked.From
 		}
-		list, err := l.forward(v, part, e)
+		list, err := f.forward(v, part, e)
 		if err != nil {
 			return nil, err
 		}
@@ -135,10 +135,10 @@ func (l *Feed) backward(v *feedKeyRead, asked command.XRangeArgs, e *feedReadUsa
 		switch {
 		case part.From == asked.From:
 			return found, nil
-		case l.tooLong(len(found.encoded)):
+		case f.tooLong(len(found.encoded)):
 			return nil, command.ReplyTooLong
 		}
-		err = l.WithSpace(func(space *keyspace.Space) error { // a shard skips millions of revisions when it imports slots
+		err = f.WithSpace(func(space *keyspace.Space) error { // a shard skips millions of revisions when it imports slots
 			last, err := space.Store.ChangedUpTo(part.From.Main - 1)
 			part.To = EndOf(max(last, asked.From.Main))
 			return err
@@ -150,15 +150,15 @@ func (l *Feed) backward(v *feedKeyRead, asked command.XRangeArgs, e *feedReadUsa
 }
 
 // tooLong reports whether n bytes exceed the largest size of a reply.
-func (l *Feed) tooLong(n int) bool {
-	limit := l.ReplyBytesMax()
+func (f *Feed) tooLong(n int) bool {
+	limit := f.ReplyBytesMax()
 	return limit > 0 && int64(n) > limit
 }
 
 // Revisions returns the newest main revision and the compacted main revision. Both are 0 if there
 // is no state.
-func (l *Feed) Revisions() (now, compacted uint64) {
-	_ = l.WithSpace(func(space *keyspace.Space) error {
+func (f *Feed) Revisions() (now, compacted uint64) {
+	_ = f.WithSpace(func(space *keyspace.Space) error {
 		now, compacted = space.Store.Revision(), space.Store.Compacted()
 		return nil
 	})
@@ -166,12 +166,12 @@ func (l *Feed) Revisions() (now, compacted uint64) {
 }
 
 // Last returns the revision of the last change in a main revision.
-func (l *Feed) Last(main uint64) (last mvcc.Revision, err error) {
+func (f *Feed) Last(main uint64) (last mvcc.Revision, err error) {
 	last.Main = main
 	if main == 0 {
 		return last, nil
 	}
-	err = l.WithSpace(func(space *keyspace.Space) (err error) {
+	err = f.WithSpace(func(space *keyspace.Space) (err error) {
 		last.Sub, err = space.Store.LastOf(main)
 		return err
 	})

@@ -57,19 +57,19 @@ func NewRequest(client Client, count int, proto resp.Protocol) *Request {
 
 // Add adds a name to the request. text is the name as the client wrote it. The request keeps both
 // without copying them.
-func (q *Request) Add(name FeedKey, text []byte) {
-	q.feedKeyReads = append(q.feedKeyReads, feedKeyRead{FeedKey: name, rawFeedKey: text})
-	q.dedupKeyBytes = append(append(strconv.AppendInt(append(q.dedupKeyBytes, ' '), int64(len(text)), 10), ' '), text...)
+func (r *Request) Add(name FeedKey, text []byte) {
+	r.feedKeyReads = append(r.feedKeyReads, feedKeyRead{FeedKey: name, rawFeedKey: text})
+	r.dedupKeyBytes = append(append(strconv.AppendInt(append(r.dedupKeyBytes, ' '), int64(len(text)), 10), ' '), text...)
 }
 
 // Client returns the client that sent the request.
-func (q *Request) Client() Client { return q.client }
+func (r *Request) Client() Client { return r.client }
 
 // First reads the feed for a new call. It starts after the ids that the client passed. If these are
 // the same as before, it starts after the changes that were already read for the client. stale
 // allows ids of revisions that this node has yet to apply.
-func (l *Feed) First(q *Request, ids [][]byte, stale bool) error {
-	now, _ := l.Revisions()
+func (f *Feed) First(q *Request, ids [][]byte, stale bool) error {
+	now, _ := f.Revisions()
 	for i := range q.feedKeyReads {
 		id, err := command.ParseChangeID(ids[i], now)
 		if err != nil {
@@ -80,13 +80,13 @@ func (l *Feed) First(q *Request, ids [][]byte, stale bool) error {
 		}
 		q.feedKeyReads[i].lastReceivedID, q.feedKeyReads[i].readUpToRev = id, id
 	}
-	l.register(q)
-	return l.readAll(q)
+	f.register(q)
+	return f.readAll(q)
 }
 
 // readAll reads the feed until each name of a request has enough changes for a reply, or has
 // reached the end. The names share each block, so the feed is read once however many they are.
-func (l *Feed) readAll(q *Request) error {
+func (f *Feed) readAll(q *Request) error {
 	var r keyspace.ChangeReader
 	var e feedReadUsage
 	open := make([]*feedKeyRead, len(q.feedKeyReads))
@@ -94,7 +94,7 @@ func (l *Feed) readAll(q *Request) error {
 		open[i] = &q.feedKeyReads[i]
 	}
 	for len(open) > 0 {
-		b, err := l.find(&r, combinedRead(open))
+		b, err := f.find(&r, combinedRead(open))
 		if errors.Is(err, mvcc.ErrFuture) { // a READONLY client may have seen newer revisions on another node
 			return nil
 		}
@@ -103,12 +103,12 @@ func (l *Feed) readAll(q *Request) error {
 		}
 		e.chargeNames(len(open), len(b.Changes))
 		open = slices.DeleteFunc(open, func(v *feedKeyRead) bool {
-			return l.budgetError(&e) == nil && v.readUpToRev.Compare(EndOf(b.LastMainRev)) < 0 && v.collect(b, q.entriesMax, &e)
+			return f.budgetError(&e) == nil && v.readUpToRev.Compare(EndOf(b.LastMainRev)) < 0 && v.collect(b, q.entriesMax, &e)
 		})
-		if err := l.budgetError(&e); err != nil {
+		if err := f.budgetError(&e); err != nil {
 			return err
 		}
-		if l.isClosed() {
+		if f.isClosed() {
 			return errClosed
 		}
 	}
@@ -129,11 +129,11 @@ func combinedRead(names []*feedKeyRead) *feedKeyRead {
 }
 
 // budgetError returns the error for a read that has exceeded its budget, or nil.
-func (l *Feed) budgetError(e *feedReadUsage) error {
+func (f *Feed) budgetError(e *feedReadUsage) error {
 	switch {
 	case e.exhausted():
 		return keyspace.ErrTooSlow
-	case e.entryBytes > 0 && l.tooLong(e.entryBytes):
+	case e.entryBytes > 0 && f.tooLong(e.entryBytes):
 		return command.ReplyTooLong
 	}
 	return nil
@@ -141,12 +141,12 @@ func (l *Feed) budgetError(e *feedReadUsage) error {
 
 // find returns the next changes after the position of v, from the ring if it has them and otherwise
 // from the store. It returns nil at the end of the feed.
-func (l *Feed) find(r *keyspace.ChangeReader, v *feedKeyRead) (*ChangeBlock, error) {
-	if b := l.recentChanges.Find(v.readUpToRev, v.WithOldValues); b != nil {
+func (f *Feed) find(r *keyspace.ChangeReader, v *feedKeyRead) (*ChangeBlock, error) {
+	if b := f.recentChanges.Find(v.readUpToRev, v.WithOldValues); b != nil {
 		return b, nil
 	}
 	r.WithOldValues, r.KeysOnly = v.WithOldValues, v.FeedKey.KeysOnly
-	b, err := l.read(r, v.readUpToRev)
+	b, err := f.read(r, v.readUpToRev)
 	if err != nil || EndOf(b.LastMainRev) == v.readUpToRev {
 		return nil, err
 	}
@@ -155,32 +155,32 @@ func (l *Feed) find(r *keyspace.ChangeReader, v *feedKeyRead) (*ChangeBlock, err
 
 // collect adds the changes of a block that the name selects, and reports whether there are enough
 // for a reply. It stops only at the end of a revision.
-func (v *feedKeyRead) collect(b *ChangeBlock, count int, e *feedReadUsage) (enough bool) {
-	list := b.ChangesAfter(v.readUpToRev)
+func (r *feedKeyRead) collect(b *ChangeBlock, count int, e *feedReadUsage) (enough bool) {
+	list := b.ChangesAfter(r.readUpToRev)
 	for i := range list {
 		c := &list[i]
-		if i > 0 && c.Rev.Main != list[i-1].Rev.Main && (v.unsentCount >= count || len(v.unsentEntries) >= replyBytesMax) {
-			v.readUpToRev = EndOf(list[i-1].Rev.Main)
+		if i > 0 && c.Rev.Main != list[i-1].Rev.Main && (r.unsentCount >= count || len(r.unsentEntries) >= replyBytesMax) {
+			r.readUpToRev = EndOf(list[i-1].Rev.Main)
 			return true
 		}
-		if v.selects(b, c, e) {
-			before := len(v.unsentEntries)
-			v.unsentEntries = appendChange(v.unsentEntries, &v.FeedKey, b, c)
-			e.entryBytes += len(v.unsentEntries) - before
-			v.unsentCount, v.lastUnsentID = v.unsentCount+1, c.Rev
+		if r.selects(b, c, e) {
+			before := len(r.unsentEntries)
+			r.unsentEntries = appendChange(r.unsentEntries, &r.FeedKey, b, c)
+			e.entryBytes += len(r.unsentEntries) - before
+			r.unsentCount, r.lastUnsentID = r.unsentCount+1, c.Rev
 		}
 	}
-	v.readUpToRev = EndOf(b.LastMainRev)
-	return v.unsentCount >= count || len(v.unsentEntries) >= replyBytesMax
+	r.readUpToRev = EndOf(b.LastMainRev)
+	return r.unsentCount >= count || len(r.unsentEntries) >= replyBytesMax
 }
 
 // Reply returns the encoded reply with the changes that First or Client.Look has found, or nil if
 // there is nothing to send. final is set if the call ends now in any case. Then names with the
 // progress option get a progress entry even if no changes were found.
-func (l *Feed) Reply(q *Request, final bool) []byte {
+func (f *Feed) Reply(q *Request, final bool) []byte {
 	reply := q.reply(final)
 	if final || reply != nil {
-		l.savePosition(q)
+		f.savePosition(q)
 	}
 	return reply
 }
@@ -188,10 +188,10 @@ func (l *Feed) Reply(q *Request, final bool) []byte {
 // reply returns the encoded reply with the changes that were found, or nil if there is nothing to
 // send. A progress entry alone is sent only if final is set. reply then forgets these changes, and
 // expects the client to continue after them.
-func (q *Request) reply(final bool) []byte {
+func (r *Request) reply(final bool) []byte {
 	n := 0
-	for i := range q.feedKeyReads {
-		if q.feedKeyReads[i].hasEntries(final) {
+	for i := range r.feedKeyReads {
+		if r.feedKeyReads[i].hasEntries(final) {
 			n++
 		}
 	}
@@ -199,17 +199,17 @@ func (q *Request) reply(final bool) []byte {
 		return nil
 	}
 	var out []byte
-	if q.proto == resp.RESP3 {
+	if r.proto == resp.RESP3 {
 		out = resp.AppendHeader(out, '%', n)
 	} else {
 		out = resp.AppendHeader(out, '*', n)
 	}
-	for i := range q.feedKeyReads {
-		v := &q.feedKeyReads[i]
+	for i := range r.feedKeyReads {
+		v := &r.feedKeyReads[i]
 		if !v.hasEntries(final) {
 			continue
 		}
-		if q.proto != resp.RESP3 {
+		if r.proto != resp.RESP3 {
 			out = resp.AppendHeader(out, '*', 2)
 		}
 		out = resp.AppendBulk(out, v.rawFeedKey)
@@ -224,30 +224,30 @@ func (q *Request) reply(final bool) []byte {
 }
 
 // hasEntries reports whether a reply has entries for the name.
-func (v *feedKeyRead) hasEntries(final bool) bool {
-	return v.unsentCount > 0 || final && v.WithProgress && v.readUpToRev != v.lastReceivedID && v.readUpToRev.Sub == math.MaxUint32
+func (r *feedKeyRead) hasEntries(final bool) bool {
+	return r.unsentCount > 0 || final && r.WithProgress && r.readUpToRev != r.lastReceivedID && r.readUpToRev.Sub == math.MaxUint32
 }
 
 // copyAt returns a copy of the request for a client that has read the feed up to the position
 // known.
-func (q *Request) copyAt(known mvcc.Revision) *Request {
-	c := *q
-	c.feedKeyReads = make([]feedKeyRead, len(q.feedKeyReads))
-	for i := range q.feedKeyReads {
-		c.feedKeyReads[i] = feedKeyRead{FeedKey: q.feedKeyReads[i].FeedKey, rawFeedKey: q.feedKeyReads[i].rawFeedKey, readUpToRev: known}
+func (r *Request) copyAt(known mvcc.Revision) *Request {
+	c := *r
+	c.feedKeyReads = make([]feedKeyRead, len(r.feedKeyReads))
+	for i := range r.feedKeyReads {
+		c.feedKeyReads[i] = feedKeyRead{FeedKey: r.feedKeyReads[i].FeedKey, rawFeedKey: r.feedKeyReads[i].rawFeedKey, readUpToRev: known}
 	}
 	return &c
 }
 
 // collect adds the changes of a block that the names of a waiting request select. It returns the
 // reply, or nil if there is nothing to send.
-func (l *Feed) collect(q *Request, b *ChangeBlock) (reply []byte) {
+func (f *Feed) collect(q *Request, b *ChangeBlock) (reply []byte) {
 	var e feedReadUsage
 	for i := range q.feedKeyReads {
 		if v := &q.feedKeyReads[i]; v.readUpToRev.Compare(EndOf(b.LastMainRev)) < 0 {
 			v.collect(b, q.entriesMax, &e)
 		}
-		if err := l.budgetError(&e); err != nil {
+		if err := f.budgetError(&e); err != nil {
 			q.replyIsError = true
 			return command.ErrorReply(err).Append(nil, q.proto)
 		}
@@ -256,9 +256,9 @@ func (l *Feed) collect(q *Request, b *ChangeBlock) (reply []byte) {
 }
 
 // isAt reports whether the feed was read exactly up to rev for all names of the request.
-func (q *Request) isAt(rev mvcc.Revision) bool {
-	for i := range q.feedKeyReads {
-		if q.feedKeyReads[i].readUpToRev != rev {
+func (r *Request) isAt(rev mvcc.Revision) bool {
+	for i := range r.feedKeyReads {
+		if r.feedKeyReads[i].readUpToRev != rev {
 			return false
 		}
 	}
@@ -266,9 +266,9 @@ func (q *Request) isAt(rev mvcc.Revision) bool {
 }
 
 // lacksOldValues reports whether the request wants previous values and the block has none.
-func (q *Request) lacksOldValues(b *ChangeBlock) bool {
-	for i := range q.feedKeyReads {
-		if q.feedKeyReads[i].WithOldValues && !b.HasOldValues {
+func (r *Request) lacksOldValues(b *ChangeBlock) bool {
+	for i := range r.feedKeyReads {
+		if r.feedKeyReads[i].WithOldValues && !b.HasOldValues {
 			return true
 		}
 	}
@@ -276,10 +276,10 @@ func (q *Request) lacksOldValues(b *ChangeBlock) bool {
 }
 
 // copyPosition sets the position of the request to that of o, which got the same reply.
-func (q *Request) copyPosition(o *Request) {
-	q.replyIsError = o.replyIsError
-	for i := range q.feedKeyReads {
-		v, from := &q.feedKeyReads[i], &o.feedKeyReads[i]
+func (r *Request) copyPosition(o *Request) {
+	r.replyIsError = o.replyIsError
+	for i := range r.feedKeyReads {
+		v, from := &r.feedKeyReads[i], &o.feedKeyReads[i]
 		if v.readUpToRev = from.readUpToRev; from.lastReceivedID != (mvcc.Revision{}) {
 			v.lastReceivedID = from.lastReceivedID
 		}

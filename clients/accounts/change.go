@@ -29,11 +29,11 @@ type AppliedUsers struct {
 }
 
 // User returns the user of a name, or nil. The server's own lines are not users.
-func (s AppliedUsers) User(name string) *acl.User {
+func (a AppliedUsers) User(name string) *acl.User {
 	if strings.HasPrefix(name, " ") {
 		return nil
 	}
-	if u, err := acl.ParseUser(s.space.UserLine(name)); err == nil {
+	if u, err := acl.ParseUser(a.space.UserLine(name)); err == nil {
 		return u
 	}
 	if name == acl.Default {
@@ -47,14 +47,14 @@ func Line(u *acl.User) keyspace.User { return keyspace.User{Name: u.Name, ACLLin
 
 // Replace returns the changes that make the group's users equal to a list. The server's own lines
 // stay.
-func (s AppliedUsers) Replace(list []*acl.User) (changes []keyspace.User) {
+func (a AppliedUsers) Replace(list []*acl.User) (changes []keyspace.User) {
 	next := map[string]bool{}
 	for _, u := range list {
-		if next[u.Name] = true; s.space.UserLine(u.Name) != u.String() {
+		if next[u.Name] = true; a.space.UserLine(u.Name) != u.String() {
 			changes = append(changes, Line(u))
 		}
 	}
-	found, _ := s.space.Users()
+	found, _ := a.space.Users()
 	for _, u := range found {
 		if !next[u.Name] && !strings.HasPrefix(u.Name, " ") {
 			changes = append(changes, keyspace.User{Name: u.Name})

@@ -34,11 +34,11 @@ type startupUsers struct {
 }
 
 // hash is equal for two startups with the same users and password.
-func (g *startupUsers) hash() string {
-	if g.users == nil {
-		return acl.HashPassword([]byte("requirepass " + acl.HashPassword([]byte(g.password))))[:seenHashSize]
+func (u *startupUsers) hash() string {
+	if u.users == nil {
+		return acl.HashPassword([]byte("requirepass " + acl.HashPassword([]byte(u.password))))[:seenHashSize]
 	}
-	return hashOf(g.users)
+	return hashOf(u.users)
 }
 
 func hashOf(list []*acl.User) string {
@@ -234,26 +234,26 @@ func (u *Users) ImportIntoGroup() error {
 }
 
 // differsFrom reports whether changes would do more than drop redundant rules.
-func (s AppliedUsers) differsFrom(changes []keyspace.User) bool {
+func (a AppliedUsers) differsFrom(changes []keyspace.User) bool {
 	return slices.ContainsFunc(changes, func(change keyspace.User) bool {
-		current := s.User(change.Name)
+		current := a.User(change.Name)
 		if current == nil || change.ACLLine == "" {
 			return true
 		}
-		reduced, err := s.Rules.Set(s.Rules.NewUser(current.Name), current.Words()[1:])
+		reduced, err := a.Rules.Set(a.Rules.NewUser(current.Name), current.Words()[1:])
 		return err != nil || Line(reduced).ACLLine != change.ACLLine
 	})
 }
 
-func (s AppliedUsers) changesBy(g *startupUsers) ([]keyspace.User, error) {
+func (a AppliedUsers) changesBy(g *startupUsers) ([]keyspace.User, error) {
 	if g.users != nil {
-		return s.Replace(g.users), nil
+		return a.Replace(g.users), nil
 	}
-	u := s.User(acl.Default)
+	u := a.User(acl.Default)
 	if !u.NoPass && u.Admits([]byte(g.password)) {
 		return nil, nil
 	}
-	next, err := s.Rules.Set(u, passwordRules(g.password))
+	next, err := a.Rules.Set(u, passwordRules(g.password))
 	if err != nil {
 		return nil, err
 	}
@@ -262,41 +262,41 @@ func (s AppliedUsers) changesBy(g *startupUsers) ([]keyspace.User, error) {
 
 // Seen returns the change that records that the group has seen the users in list, which were just
 // read from a file. It returns nil if that is already the newest record.
-func (s AppliedUsers) Seen(list []*acl.User) []keyspace.User {
+func (a AppliedUsers) Seen(list []*acl.User) []keyspace.User {
 	hash := hashOf(list)
-	if strings.HasSuffix(s.space.UserLine(seenLine), hash) {
+	if strings.HasSuffix(a.space.UserLine(seenLine), hash) {
 		return nil
 	}
-	return []keyspace.User{s.recordSeen(hash)}
+	return []keyspace.User{a.recordSeen(hash)}
 }
 
 // Saved is Seen for users that were just written to a file. It notes them as the next start will
 // read them: without the redundant rules that ACL SETUSER keeps. Reading must keep dropping those,
 // or an upgrade would change the hash of an unchanged file, which would then undo later changes.
-func (s AppliedUsers) Saved(list []*acl.User) []keyspace.User {
+func (a AppliedUsers) Saved(list []*acl.User) []keyspace.User {
 	read := slices.Clone(list)
 	for i, u := range list {
-		if reduced, err := s.Rules.Set(s.Rules.NewUser(u.Name), u.Words()[1:]); err == nil {
+		if reduced, err := a.Rules.Set(a.Rules.NewUser(u.Name), u.Words()[1:]); err == nil {
 			read[i] = reduced
 		}
 	}
-	return s.Seen(read)
+	return a.Seen(read)
 }
 
 // recordSeen adds a hash to seenLine, as the newest.
-func (s AppliedUsers) recordSeen(hash string) keyspace.User {
-	old := strings.Fields(s.space.UserLine(seenLine))
+func (a AppliedUsers) recordSeen(hash string) keyspace.User {
+	old := strings.Fields(a.space.UserLine(seenLine))
 	list := append(slices.DeleteFunc(old, func(other string) bool { return other == hash }), hash)
 	return keyspace.User{Name: seenLine, ACLLine: strings.Join(list[max(0, len(list)-seenMax):], " ")}
 }
 
 // WithPassword returns the change by CONFIG SET requirepass, which gives the default user of the
 // whole group another password.
-func (s AppliedUsers) WithPassword(password string) ([]keyspace.User, error) {
-	u, err := s.Rules.Set(s.User(acl.Default), passwordRules(password))
+func (a AppliedUsers) WithPassword(password string) ([]keyspace.User, error) {
+	u, err := a.Rules.Set(a.User(acl.Default), passwordRules(password))
 	if err != nil {
 		return nil, err
 	}
 	g := startupUsers{password: password}
-	return []keyspace.User{Line(u), s.recordSeen(g.hash())}, nil
+	return []keyspace.User{Line(u), a.recordSeen(g.hash())}, nil
 }

@@ -25,8 +25,8 @@ type CertValidity struct {
 }
 
 // NeedsRenewal reports whether the certificate has expired, or will do so soon.
-func (e *CertValidity) NeedsRenewal(now time.Time) bool {
-	return e.NotAfter.Sub(now) < min(renewalNoticeMax, e.NotAfter.Sub(e.NotBefore)/renewalDivisor)
+func (v *CertValidity) NeedsRenewal(now time.Time) bool {
+	return v.NotAfter.Sub(now) < min(renewalNoticeMax, v.NotAfter.Sub(v.NotBefore)/renewalDivisor)
 }
 
 // Expiries returns the validity of the certificates in use, the first to expire first. For a chain,

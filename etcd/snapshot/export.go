@@ -77,14 +77,14 @@ type exporter struct {
 	exportedBytes     int64           // of the keys and values so far
 }
 
-func (x *exporter) copyKeys(ctx context.Context, client pb.KVClient, alive func()) error {
+func (e *exporter) copyKeys(ctx context.Context, client pb.KVClient, alive func()) error {
 	stream, err := client.RangeStream(ctx, &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}})
 	for ; err == nil; alive() {
 		var part *pb.RangeStreamResponse
 		if part, err = stream.Recv(); err == nil {
-			x.Revision = max(x.Revision, uint64(part.RangeResponse.GetHeader().GetRevision()))
-			err = x.db.Update(func(tx *bbolt.Tx) error { return x.putKeys(tx, part.RangeResponse.GetKvs()) })
-			x.onProgress("writing the snapshot", x.exportedBytes, 0)
+			e.Revision = max(e.Revision, uint64(part.RangeResponse.GetHeader().GetRevision()))
+			err = e.db.Update(func(tx *bbolt.Tx) error { return e.putKeys(tx, part.RangeResponse.GetKvs()) })
+			e.onProgress("writing the snapshot", e.exportedBytes, 0)
 		}
 	}
 	if err == io.EOF {
@@ -95,7 +95,7 @@ func (x *exporter) copyKeys(ctx context.Context, client pb.KVClient, alive func(
 
 // putKeys numbers all keys consecutively, and uses those numbers as sub revisions. Clients cannot
 // see sub revisions, so they only have to be distinct.
-func (x *exporter) putKeys(tx *bbolt.Tx, list []*mvccpb.KeyValue) error {
+func (e *exporter) putKeys(tx *bbolt.Tx, list []*mvccpb.KeyValue) error {
 	b, err := tx.CreateBucketIfNotExists([]byte(keyBucket))
 	if err != nil {
 		return err
@@ -103,19 +103,19 @@ func (x *exporter) putKeys(tx *bbolt.Tx, list []*mvccpb.KeyValue) error {
 	for _, kv := range list {
 		value, err := proto.Marshal(kv)
 		if err == nil {
-			err = b.Put(appendRevision(nil, uint64(kv.ModRevision), uint64(x.ChangeCount)), value)
+			err = b.Put(appendRevision(nil, uint64(kv.ModRevision), uint64(e.ChangeCount)), value)
 		}
 		if err != nil {
 			return err
 		}
-		if x.ChangeCount, x.exportedBytes = x.ChangeCount+1, x.exportedBytes+int64(len(value)); kv.Lease != 0 {
-			x.ttlSecondsByLease[kv.Lease] = revokedLeaseTTL
+		if e.ChangeCount, e.exportedBytes = e.ChangeCount+1, e.exportedBytes+int64(len(value)); kv.Lease != 0 {
+			e.ttlSecondsByLease[kv.Lease] = revokedLeaseTTL
 		}
 	}
 	return nil
 }
 
-func (x *exporter) readLeases(ctx context.Context, client pb.LeaseClient, alive func()) error {
+func (e *exporter) readLeases(ctx context.Context, client pb.LeaseClient, alive func()) error {
 	all, err := client.LeaseLeases(ctx, &pb.LeaseLeasesRequest{})
 	if err != nil {
 		return err
@@ -125,27 +125,27 @@ func (x *exporter) readLeases(ctx context.Context, client pb.LeaseClient, alive 
 		if err != nil {
 			return err
 		}
-		x.ttlSecondsByLease[lease.ID] = max(reply.GrantedTTL, revokedLeaseTTL)
+		e.ttlSecondsByLease[lease.ID] = max(reply.GrantedTTL, revokedLeaseTTL)
 		alive()
 	}
 	return nil
 }
 
 // finish writes the leases and the compacted revision, from which etcd also takes its newest one.
-func (x *exporter) finish(tx *bbolt.Tx) (err error) {
+func (e *exporter) finish(tx *bbolt.Tx) (err error) {
 	for _, name := range buckets {
 		if _, err := tx.CreateBucketIfNotExists([]byte(name)); err != nil {
 			return err
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(x.ttlSecondsByLease)) {
+	for _, id := range slices.Sorted(maps.Keys(e.ttlSecondsByLease)) {
 		key := binary.BigEndian.AppendUint64(nil, uint64(id))
-		if err := tx.Bucket([]byte(leaseBucket)).Put(key, appendLease(nil, id, x.ttlSecondsByLease[id])); err != nil {
+		if err := tx.Bucket([]byte(leaseBucket)).Put(key, appendLease(nil, id, e.ttlSecondsByLease[id])); err != nil {
 			return err
 		}
 	}
-	x.LeaseCount, x.CompactedRev = len(x.ttlSecondsByLease), x.Revision+1
-	meta, compacted := tx.Bucket([]byte(metaBucket)), appendRevision(nil, x.CompactedRev, 0)
+	e.LeaseCount, e.CompactedRev = len(e.ttlSecondsByLease), e.Revision+1
+	meta, compacted := tx.Bucket([]byte(metaBucket)), appendRevision(nil, e.CompactedRev, 0)
 	return errors.Join(meta.Put([]byte(scheduledCompaction), compacted), meta.Put([]byte(finishedCompaction), compacted))
 }
 

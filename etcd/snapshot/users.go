@@ -161,8 +161,8 @@ func prefixEnd(prefix []byte) string {
 	return "\x00"
 }
 
-func (g keyPermission) covers(other keyPermission) bool {
-	return g.isPrefix && strings.HasPrefix(other.key, g.key) || g.key == other.key && !other.isPrefix
+func (p keyPermission) covers(other keyPermission) bool {
+	return p.isPrefix && strings.HasPrefix(other.key, p.key) || p.key == other.key && !other.isPrefix
 }
 
 // patternsOf merges grants. A write that returns the previous value needs a single pattern that

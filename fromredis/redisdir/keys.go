@@ -195,27 +195,27 @@ type commandBuilder struct {
 	argsBytes   int
 }
 
-func (p *commandBuilder) add(element ...[]byte) error {
-	if len(p.args) == 0 {
-		p.args = append(p.args, []byte(p.commandName), p.key.Name)
+func (b *commandBuilder) add(element ...[]byte) error {
+	if len(b.args) == 0 {
+		b.args = append(b.args, []byte(b.commandName), b.key.Name)
 	}
-	p.args = append(p.args, element...)
+	b.args = append(b.args, element...)
 	for _, e := range element {
-		p.argsBytes += len(e) + 8
+		b.argsBytes += len(e) + 8
 	}
-	if p.argsBytes < pieceBytes {
+	if b.argsBytes < pieceBytes {
 		return nil
 	}
-	return p.flush()
+	return b.flush()
 }
 
-func (p *commandBuilder) flush() error {
-	if len(p.args) == 0 {
+func (b *commandBuilder) flush() error {
+	if len(b.args) == 0 {
 		return nil
 	}
-	c := Command{p.key.DB, p.args}
-	p.args, p.argsBytes = nil, 0
-	return p.reader.emitCommand(c)
+	c := Command{b.key.DB, b.args}
+	b.args, b.argsBytes = nil, 0
+	return b.reader.emitCommand(c)
 }
 
 // sizeOf returns the approximate size of a collection in bytes.

@@ -142,13 +142,13 @@ type progressReader struct {
 // progressBytes are read between two calls of progress.
 const progressBytes = 16 << 20
 
-func (c *progressReader) Read(b []byte) (int, error) {
-	n, err := c.Reader.Read(b)
-	c.bytesRead += int64(n)
-	c.source.report.BytesRead += int64(n)
-	if c.bytesRead >= c.nextReportAtBytes && c.source.onProgress != nil {
-		c.nextReportAtBytes = c.bytesRead + progressBytes
-		c.source.onProgress(c.source.report)
+func (r *progressReader) Read(b []byte) (int, error) {
+	n, err := r.Reader.Read(b)
+	r.bytesRead += int64(n)
+	r.source.report.BytesRead += int64(n)
+	if r.bytesRead >= r.nextReportAtBytes && r.source.onProgress != nil {
+		r.nextReportAtBytes = r.bytesRead + progressBytes
+		r.source.onProgress(r.source.report)
 	}
 	return n, err
 }

@@ -52,9 +52,9 @@ type SlowCommand struct {
 }
 
 // Report returns the findings, followed by the measurements.
-func (s *LatencyMeasurements) Report() string {
+func (l *LatencyMeasurements) Report() string {
 	var b strings.Builder
-	findings := s.findings()
+	findings := l.findings()
 	if len(findings) == 0 {
 		b.WriteString("Found no slow disk, link, member or command.\n")
 	}
@@ -62,46 +62,46 @@ func (s *LatencyMeasurements) Report() string {
 		b.WriteString("- " + finding + "\n")
 	}
 	const row = "%-18s %10v %10s %10s %10s\n"
-	fmt.Fprintf(&b, "\n"+row, "Last "+s.Period.Round(time.Second).String(), "count", "median", "p99", "max")
-	for stage, d := range s.StageDurations {
+	fmt.Fprintf(&b, "\n"+row, "Last "+l.Period.Round(time.Second).String(), "count", "median", "p99", "max")
+	for stage, d := range l.StageDurations {
 		fmt.Fprintf(&b, row, LatencyStage(stage), d.Count(), millis(d.Percentile(50)), millis(d.Percentile(99)), millis(d.Percentile(100)))
 	}
-	if len(s.Group.OtherMembers) > 0 {
+	if len(l.Group.OtherMembers) > 0 {
 		const row = "%-29s %10s %10s %10s\n"
 		fmt.Fprintf(&b, "\n"+row, "Other members", "round trip", "fsync", "ack")
-		for _, m := range s.Group.OtherMembers {
+		for _, m := range l.Group.OtherMembers {
 			fmt.Fprintf(&b, row, m.title(), millis(m.RoundTrip), millis(m.DiskSaveMedian), millis(m.AckMedian))
 		}
 	}
 	return b.String()
 }
 
-func (s *LatencyMeasurements) findings() (list []string) {
+func (l *LatencyMeasurements) findings() (list []string) {
 	add := func(finding string) {
 		if finding != "" {
 			list = append(list, finding)
 		}
 	}
-	if !s.Group.HasLeader {
+	if !l.Group.HasLeader {
 		add("No leader: writes and linearizable reads wait until a quorum has elected one. See RAFT MEMBERS.")
 	}
-	add(s.diskFinding())
-	for _, m := range s.Group.OtherMembers {
+	add(l.diskFinding())
+	for _, m := range l.Group.OtherMembers {
 		add(m.finding())
 	}
 	explained := len(list) > 0
-	for _, c := range s.SlowCommands {
+	for _, c := range l.SlowCommands {
 		add(c.finding())
 	}
 	if !explained {
-		add(s.unexplainedWait())
+		add(l.unexplainedWait())
 	}
 	return list
 }
 
-func (s *LatencyMeasurements) diskFinding() string {
-	fsync := s.StageDurations[StageFsync]
-	switch typical := max(s.Group.DiskSaveMedian, fsync.Percentile(50)); {
+func (l *LatencyMeasurements) diskFinding() string {
+	fsync := l.StageDurations[StageFsync]
+	switch typical := max(l.Group.DiskSaveMedian, fsync.Percentile(50)); {
 	case typical >= slowTypical:
 		return fmt.Sprintf("Slow disk on this node: an fsync takes %s. Use a faster disk, or one that nothing else writes to.",
 			millis(typical))
@@ -154,7 +154,7 @@ func (c *SlowCommand) finding() string {
 }
 
 // unexplainedWait reports the most specific stage that was slow.
-func (s *LatencyMeasurements) unexplainedWait() string {
+func (l *LatencyMeasurements) unexplainedWait() string {
 	causes := []struct {
 		stage  LatencyStage
 		advice string
@@ -167,7 +167,7 @@ func (s *LatencyMeasurements) unexplainedWait() string {
 		{StageWrite, "The event loop was busy, or the process was short of CPU."},
 	}
 	for _, c := range causes {
-		d := s.StageDurations[c.stage]
+		d := l.StageDurations[c.stage]
 		if d.Percentile(100) >= stall || d.Percentile(50) >= 2*slowTypical {
 			return fmt.Sprintf("The stage %s took up to %s. %s", c.stage, millis(d.Percentile(100)), c.advice)
 		}

@@ -51,31 +51,31 @@ type sampleRing struct {
 }
 
 // Due reports whether the caller must call Record now. The caller calls Due once a second.
-func (f *LoadHistory) Due() bool {
-	f.ticks++
-	return f.ticks%loadSampleEvery == 0
+func (h *LoadHistory) Due() bool {
+	h.ticks++
+	return h.ticks%loadSampleEvery == 0
 }
 
 // Record adds a sample for the interval since the last call.
-func (f *LoadHistory) Record(l LoadReading, at time.Time) {
-	now := loadSample{commandsPerSecond: (l.CommandCount - f.lastReading.CommandCount) / loadSampleEvery, commitMicros: -1,
+func (h *LoadHistory) Record(l LoadReading, at time.Time) {
+	now := loadSample{commandsPerSecond: (l.CommandCount - h.lastReading.CommandCount) / loadSampleEvery, commitMicros: -1,
 		memoryBytes: l.MemoryBytes, diskBytes: l.DiskBytes}
-	if l.CommandCount < f.lastReading.CommandCount {
+	if l.CommandCount < h.lastReading.CommandCount {
 		now.commandsPerSecond = -1 // the counters were reset
 	}
-	if l.BatchCount > f.lastReading.BatchCount {
+	if l.BatchCount > h.lastReading.BatchCount {
 		now.commitMicros = l.CommitLatency.Microseconds()
 	}
-	f.lastReading = l
-	f.add(now, at)
+	h.lastReading = l
+	h.add(now, at)
 }
 
-func (f *LoadHistory) add(now loadSample, at time.Time) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.fineSamples.add(now, at, fineRingSize)
-	if n := len(f.fineSamples.samples); f.ticks/loadSampleEvery%samplesPerMean == 0 && n >= samplesPerMean {
-		f.longTermSamples.add(meanOf(f.fineSamples.samples[n-samplesPerMean:]), at, longRingSize)
+func (h *LoadHistory) add(now loadSample, at time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.fineSamples.add(now, at, fineRingSize)
+	if n := len(h.fineSamples.samples); h.ticks/loadSampleEvery%samplesPerMean == 0 && n >= samplesPerMean {
+		h.longTermSamples.add(meanOf(h.fineSamples.samples[n-samplesPerMean:]), at, longRingSize)
 	}
 }
 
@@ -111,12 +111,12 @@ func meanOf(list []loadSample) loadSample {
 
 // Value returns the reply to RAFT FIGURES: one array for each kind of value, the oldest value
 // first. The values are at equal intervals, and the last one is of the time "now".
-func (f *LoadHistory) Value(span time.Duration) resp.Value {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	ring, step := &f.fineSamples, loadSampleEvery*time.Second
+func (h *LoadHistory) Value(span time.Duration) resp.Value {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	ring, step := &h.fineSamples, loadSampleEvery*time.Second
 	if span > fineRingSize*step {
-		ring, step = &f.longTermSamples, samplesPerMean*step
+		ring, step = &h.longTermSamples, samplesPerMean*step
 	}
 	list := ring.samples[max(0, len(ring.samples)-int(span/step)):]
 	column := func(of func(*loadSample) int64) resp.Value {

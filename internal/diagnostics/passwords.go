@@ -26,22 +26,22 @@ type failedLogins struct {
 
 // Record logs a failed login. If the same host was logged within the last minute, Record only
 // counts the attempt, and the next line includes it. now is in monotonic nanoseconds.
-func (w *FailedLoginLog) Record(log *slog.Logger, from string, now int64) {
+func (l *FailedLoginLog) Record(log *slog.Logger, from string, now int64) {
 	host, _, err := net.SplitHostPort(from)
 	if err != nil {
 		host = from
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	a, known := w.failuresByHost[host]
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	a, known := l.failuresByHost[host]
 	a.unloggedCount++
 	if known && now-a.lastLoggedNanos < int64(wrongPasswordEvery) {
-		w.failuresByHost[host] = a
+		l.failuresByHost[host] = a
 		return
 	}
-	if w.failuresByHost == nil || len(w.failuresByHost) >= wrongPasswordHosts {
-		w.failuresByHost = map[string]failedLogins{}
+	if l.failuresByHost == nil || len(l.failuresByHost) >= wrongPasswordHosts {
+		l.failuresByHost = map[string]failedLogins{}
 	}
-	w.failuresByHost[host] = failedLogins{lastLoggedNanos: now}
+	l.failuresByHost[host] = failedLogins{lastLoggedNanos: now}
 	log.Warn("A client gave a wrong user name or password", "from", from, "attempts", a.unloggedCount)
 }

@@ -26,39 +26,39 @@ func productOf(a, b float64) doubleDouble {
 	return doubleDouble{p, math.FMA(a, b, -p)}
 }
 
-func (a doubleDouble) negative() doubleDouble { return doubleDouble{-a.hi, -a.lo} }
+func (d doubleDouble) negative() doubleDouble { return doubleDouble{-d.hi, -d.lo} }
 
-func (a doubleDouble) plus(b doubleDouble) doubleDouble {
-	s := sumOf(a.hi, b.hi)
-	t := sumOf(a.lo, b.lo)
+func (d doubleDouble) plus(b doubleDouble) doubleDouble {
+	s := sumOf(d.hi, b.hi)
+	t := sumOf(d.lo, b.lo)
 	s = sumOf(s.hi, s.lo+t.hi)
 	return sumOf(s.hi, s.lo+t.lo)
 }
 
-func (a doubleDouble) times(b doubleDouble) doubleDouble {
-	p := productOf(a.hi, b.hi)
-	return sumOf(p.hi, p.lo+float64(float64(a.hi*b.lo)+float64(a.lo*b.hi)))
+func (d doubleDouble) times(b doubleDouble) doubleDouble {
+	p := productOf(d.hi, b.hi)
+	return sumOf(p.hi, p.lo+float64(float64(d.hi*b.lo)+float64(d.lo*b.hi)))
 }
 
-func (a doubleDouble) div(b doubleDouble) doubleDouble {
-	q := a.hi / b.hi
-	rest := a.plus(b.times(doubleDouble{-q, 0}))
+func (d doubleDouble) div(b doubleDouble) doubleDouble {
+	q := d.hi / b.hi
+	rest := d.plus(b.times(doubleDouble{-q, 0}))
 	r := rest.hi / b.hi
 	rest = rest.plus(b.times(doubleDouble{-r, 0}))
 	return sumOf(q, r).plus(doubleDouble{rest.hi / b.hi, 0})
 }
 
 // half is exact, like any division by a power of two.
-func (a doubleDouble) half() doubleDouble { return doubleDouble{a.hi / 2, a.lo / 2} }
+func (d doubleDouble) half() doubleDouble { return doubleDouble{d.hi / 2, d.lo / 2} }
 
 // sqrt returns the square root.
-func (a doubleDouble) sqrt() doubleDouble {
-	if a.hi <= 0 {
+func (d doubleDouble) sqrt() doubleDouble {
+	if d.hi <= 0 {
 		return doubleDouble{}
 	}
-	r := math.Sqrt(a.hi)
+	r := math.Sqrt(d.hi)
 	square := productOf(r, r)
-	rest := a.plus(square.negative())
+	rest := d.plus(square.negative())
 	return sumOf(r, rest.hi/(2*r))
 }
 
@@ -77,26 +77,26 @@ func series(x doubleDouble, near []doubleDouble, far []float64) doubleDouble {
 }
 
 // scaled returns a·2ⁿ, rounded once, even if the result is subnormal.
-func (a doubleDouble) scaled(n int) float64 {
+func (d doubleDouble) scaled(n int) float64 {
 	const smallest = -1022 // the exponent below which numbers are subnormal
-	if a.hi == 0 || math.IsInf(a.hi, 0) || math.IsNaN(a.hi) {
-		return a.hi
+	if d.hi == 0 || math.IsInf(d.hi, 0) || math.IsNaN(d.hi) {
+		return d.hi
 	}
-	if math.Ilogb(a.hi)+n >= smallest {
-		return math.Ldexp(a.hi, n)
+	if math.Ilogb(d.hi)+n >= smallest {
+		return math.Ldexp(d.hi, n)
 	}
 	last := math.Ldexp(1, -1074-n) // the value of the lowest bit that remains
-	if math.IsInf(last, 0) || math.Abs(a.hi) < last/4 {
-		return math.Copysign(0, a.hi)
+	if math.IsInf(last, 0) || math.Abs(d.hi) < last/4 {
+		return math.Copysign(0, d.hi)
 	}
 	const bits = 3 << 51 // adding and then subtracting it rounds to an integer
-	q := a.hi / last
+	q := d.hi / last
 	whole := (q + bits) - bits
 	switch rest := q - whole; {
-	case rest == 0.5 && a.lo > 0:
+	case rest == 0.5 && d.lo > 0:
 		whole++
-	case rest == -0.5 && a.lo < 0:
+	case rest == -0.5 && d.lo < 0:
 		whole--
 	}
-	return math.Copysign(math.Ldexp(whole, -1074), a.hi)
+	return math.Copysign(math.Ldexp(whole, -1074), d.hi)
 }

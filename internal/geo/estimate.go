@@ -21,7 +21,7 @@ const (
 )
 
 // Below reports whether the distance is certainly less than the other one.
-func (e ApproxMeters) Below(other ApproxMeters) bool { return e < other*(1-2*estimateError) }
+func (m ApproxMeters) Below(other ApproxMeters) bool { return m < other*(1-2*estimateError) }
 
 // roughDistance is Distance in the machine's own arithmetic.
 func roughDistance(a, b Point) float64 {

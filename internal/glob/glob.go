@@ -65,15 +65,15 @@ type stepCounter struct {
 	stepsLeft    int64
 }
 
-func (t *stepCounter) add(steps int) {
-	if t == nil {
+func (c *stepCounter) add(steps int) {
+	if c == nil {
 		return
 	}
-	if t.chargeSteps == nil {
-		t.stepsLeft -= int64(steps)
-	} else if t.pendingSteps += steps; t.pendingSteps > countEvery {
-		t.chargeSteps(t.pendingSteps)
-		t.pendingSteps = 0
+	if c.chargeSteps == nil {
+		c.stepsLeft -= int64(steps)
+	} else if c.pendingSteps += steps; c.pendingSteps > countEvery {
+		c.chargeSteps(c.pendingSteps)
+		c.pendingSteps = 0
 	}
 }
 

@@ -30,24 +30,24 @@ func randomTree(r *rand.Rand, depth int) *tree {
 	return n
 }
 
-func (n *tree) String() string {
-	if n.text != "[]" && n.text != "{}" {
-		return n.text
+func (t *tree) String() string {
+	if t.text != "[]" && t.text != "{}" {
+		return t.text
 	}
 	var parts []string
-	for _, c := range n.children {
+	for _, c := range t.children {
 		if !c.removed && c.name != "" {
 			parts = append(parts, fmt.Sprintf("%q:%s", c.name, c))
 		} else if !c.removed {
 			parts = append(parts, c.String())
 		}
 	}
-	return n.text[:1] + strings.Join(parts, ",") + n.text[1:]
+	return t.text[:1] + strings.Join(parts, ",") + t.text[1:]
 }
 
-func (n *tree) withDescendants() []*tree {
-	all := []*tree{n}
-	for _, c := range n.children {
+func (t *tree) withDescendants() []*tree {
+	all := []*tree{t}
+	for _, c := range t.children {
 		all = append(all, c.withDescendants()...)
 	}
 	return all

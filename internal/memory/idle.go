@@ -75,29 +75,29 @@ type IdleDetector struct {
 
 // Tick returns which memory to free now. Most calls return the zero value. engine is roughly how
 // many bytes were written to memtables since their memory was last returned to the system.
-func (c *IdleDetector) Tick(engine int64) ReleasePlan { return c.tick(readGoHeap(), engine) }
+func (d *IdleDetector) Tick(engine int64) ReleasePlan { return d.tick(readGoHeap(), engine) }
 
-func (c *IdleDetector) tick(h goHeapStats, engine int64) (s ReleasePlan) {
-	allocated := h.totalAllocatedBytes - c.allocatedAtLastTick
-	c.allocatedAtLastTick = h.totalAllocatedBytes
-	if c.idleSeconds++; allocated > idleAllocMax {
-		if c.idleSeconds > 1 {
-			c.busyAllocatedBytes = 0
+func (d *IdleDetector) tick(h goHeapStats, engine int64) (s ReleasePlan) {
+	allocated := h.totalAllocatedBytes - d.allocatedAtLastTick
+	d.allocatedAtLastTick = h.totalAllocatedBytes
+	if d.idleSeconds++; allocated > idleAllocMax {
+		if d.idleSeconds > 1 {
+			d.busyAllocatedBytes = 0
 		}
-		c.idleSeconds, c.gcCyclesAfterBusy = 0, h.gcCycles
-		c.busyAllocatedBytes += allocated
+		d.idleSeconds, d.gcCyclesAfterBusy = 0, h.gcCycles
+		d.busyAllocatedBytes += allocated
 	}
 	threshold := max(releaseBytesMin, h.liveBytes/releaseDivisor)
-	if c.idleSeconds < releaseAfterSeconds {
+	if d.idleSeconds < releaseAfterSeconds {
 		// Some objects that the last collection found alive, such as the arguments of a command,
 		// may be dead by now, so h.garbage may be too low. A collection is therefore also
 		// worthwhile if none has run since the busy seconds, and those allocated enough.
-		stale := h.gcCycles == c.gcCyclesAfterBusy && c.busyAllocatedBytes >= threshold
-		return ReleasePlan{CollectGarbage: c.idleSeconds == collectAfterSeconds && (h.garbage() >= threshold || stale)}
+		stale := h.gcCycles == d.gcCyclesAfterBusy && d.busyAllocatedBytes >= threshold
+		return ReleasePlan{CollectGarbage: d.idleSeconds == collectAfterSeconds && (h.garbage() >= threshold || stale)}
 	}
 	s = ReleasePlan{ReturnHeapPages: h.releasable() >= threshold, FreeMemtables: engine >= releaseBytesMin}
 	if s.ReturnHeapPages || s.FreeMemtables {
-		c.idleSeconds = releaseAfterSeconds - collectAfterSeconds // memory that this frees is returned after another collectAfterSeconds
+		d.idleSeconds = releaseAfterSeconds - collectAfterSeconds // memory that this frees is returned after another collectAfterSeconds
 	}
 	return s
 }
@@ -108,19 +108,19 @@ func ReleaseAll(engine int64) ReleasePlan {
 	return ReleasePlan{ReturnHeapPages: true, FreeMemtables: engine >= releaseBytesMin}
 }
 
-// Run frees the memory that s selects. If s.CollectGarbage is set, it only runs a collection.
+// Run frees the memory that p selects. If p.CollectGarbage is set, it only runs a collection.
 // Otherwise it returns memory to the system. It calls flush, which empties the memtables, before it
 // frees the Go heap, because flush leaves garbage there. If flush fails, Run still frees the rest,
 // and returns the error of flush.
-func (s ReleasePlan) Run(flush func() error) (err error) {
-	if s.CollectGarbage {
+func (p ReleasePlan) Run(flush func() error) (err error) {
+	if p.CollectGarbage {
 		runtime.GC()
 		return nil
 	}
-	if s.FreeMemtables {
+	if p.FreeMemtables {
 		err = flush()
 	}
-	if s.ReturnHeapPages {
+	if p.ReturnHeapPages {
 		debug.FreeOSMemory()
 	}
 	malloc.Trim()

@@ -72,17 +72,17 @@ func newBucket(l location.Location, credentialsFile string) (_ Store, err error)
 }
 
 // do runs an operation, and removes the credentials from its error.
-func (b *s3Store) do(operation func(*minio.Core) error) error {
-	c, err := b.loadCredentials()
+func (s *s3Store) do(operation func(*minio.Core) error) error {
+	c, err := s.loadCredentials()
 	if err != nil {
 		return err
 	}
-	client, err := b.clientFor(c)
+	client, err := s.clientFor(c)
 	if err == nil {
 		err = operation(client)
 	}
 	if err != nil {
-		return bucketError{fmt.Sprintf("bucket %s: %s", b.Bucket, c.redact(err.Error())), kindOf(err)}
+		return bucketError{fmt.Sprintf("bucket %s: %s", s.Bucket, c.redact(err.Error())), kindOf(err)}
 	}
 	return nil
 }
@@ -114,50 +114,50 @@ func kindOf(err error) error {
 	return nil
 }
 
-func (b *s3Store) clientFor(c staticCredentials) (*minio.Core, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.client != nil && b.credentials == c {
-		return b.client, nil
+func (s *s3Store) clientFor(c staticCredentials) (*minio.Core, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.client != nil && s.credentials == c {
+		return s.client, nil
 	}
 	lookup := map[location.Addressing]minio.BucketLookupType{location.Path: minio.BucketLookupPath, location.Virtual: minio.BucketLookupDNS}
-	client, err := minio.NewCore(b.Host, &minio.Options{
-		Creds: credentials.NewStaticV4(c.accessKey, c.secretKey, c.sessionToken), Secure: b.TLS, Region: b.Region,
-		MaxRetries: b.requestAttempts, BucketLookup: lookup[b.Addressing],
+	client, err := minio.NewCore(s.Host, &minio.Options{
+		Creds: credentials.NewStaticV4(c.accessKey, c.secretKey, c.sessionToken), Secure: s.TLS, Region: s.Region,
+		MaxRetries: s.requestAttempts, BucketLookup: lookup[s.Addressing],
 	})
 	if err == nil {
-		client.SetS3EnableDualstack(b.DualStack)
-		b.client, b.credentials = client, c
+		client.SetS3EnableDualstack(s.DualStack)
+		s.client, s.credentials = client, c
 	}
 	return client, err
 }
 
-func (b *s3Store) Put(ctx context.Context, name string, r io.Reader) error {
+func (s *s3Store) Put(ctx context.Context, name string, r io.Reader) error {
 	var part bytes.Buffer
-	if _, err := io.CopyN(&part, r, b.partBytes(0)); err == nil {
-		return b.putInParts(ctx, b.Prefix+name, &part, r)
+	if _, err := io.CopyN(&part, r, s.partBytes(0)); err == nil {
+		return s.putInParts(ctx, s.Prefix+name, &part, r)
 	} else if err != io.EOF {
 		return err
 	}
 	md5Sum, shaSum := checksums(part.Bytes())
-	return b.do(func(client *minio.Core) error {
-		_, err := client.PutObject(ctx, b.Bucket, b.Prefix+name, bytes.NewReader(part.Bytes()), int64(part.Len()), md5Sum, shaSum,
-			b.putOptions)
+	return s.do(func(client *minio.Core) error {
+		_, err := client.PutObject(ctx, s.Bucket, s.Prefix+name, bytes.NewReader(part.Bytes()), int64(part.Len()), md5Sum, shaSum,
+			s.putOptions)
 		return err
 	})
 }
 
 // partBytes returns the size of the part that follows count others.
-func (b *s3Store) partBytes(count int) int64 {
-	return cmp.Or(b.PartBytes, partBytesMin<<(count/partsPerDoubling))
+func (s *s3Store) partBytes(count int) int64 {
+	return cmp.Or(s.PartBytes, partBytesMin<<(count/partsPerDoubling))
 }
 
 // putInParts uploads an object that consists of part and the rest of r. Once it has begun, it
 // outlasts a short outage: otherwise a base that takes hours might never be complete.
-func (b *s3Store) putInParts(ctx context.Context, key string, part *bytes.Buffer, r io.Reader) (err error) {
+func (s *s3Store) putInParts(ctx context.Context, key string, part *bytes.Buffer, r io.Reader) (err error) {
 	var id string
-	err = b.do(func(client *minio.Core) (err error) {
-		id, err = client.NewMultipartUpload(ctx, b.Bucket, key, b.putOptions)
+	err = s.do(func(client *minio.Core) (err error) {
+		id, err = client.NewMultipartUpload(ctx, s.Bucket, key, s.putOptions)
 		return err
 	})
 	if err != nil {
@@ -165,18 +165,18 @@ func (b *s3Store) putInParts(ctx context.Context, key string, part *bytes.Buffer
 	}
 	defer func() {
 		if err != nil {
-			b.abortUpload(ctx, key, id)
+			s.abortUpload(ctx, key, id)
 		}
 	}()
 	retry := func(operation func(*minio.Core) error) error {
-		return b.limits.retry(ctx, b.limits.outage, func() error { return b.do(operation) })
+		return s.limits.retry(ctx, s.limits.outage, func() error { return s.do(operation) })
 	}
 	var parts []minio.CompletePart
 	for part.Len() > 0 {
 		md5Sum, shaSum := checksums(part.Bytes())
 		var stored minio.ObjectPart
 		err := retry(func(client *minio.Core) (err error) {
-			stored, err = client.PutObjectPart(ctx, b.Bucket, key, id, len(parts)+1, bytes.NewReader(part.Bytes()), int64(part.Len()),
+			stored, err = client.PutObjectPart(ctx, s.Bucket, key, id, len(parts)+1, bytes.NewReader(part.Bytes()), int64(part.Len()),
 				minio.PutObjectPartOptions{Md5Base64: md5Sum, Sha256Hex: shaSum, DisableContentSha256: true})
 			return err
 		})
@@ -185,21 +185,21 @@ func (b *s3Store) putInParts(ctx context.Context, key string, part *bytes.Buffer
 		}
 		parts = append(parts, minio.CompletePart{PartNumber: len(parts) + 1, ETag: stored.ETag})
 		part.Reset()
-		if _, err := io.CopyN(part, r, b.partBytes(len(parts))); err != nil && err != io.EOF {
+		if _, err := io.CopyN(part, r, s.partBytes(len(parts))); err != nil && err != io.EOF {
 			return err
 		}
 	}
 	return retry(func(client *minio.Core) error {
-		_, err := client.CompleteMultipartUpload(ctx, b.Bucket, key, id, parts, minio.PutObjectOptions{})
+		_, err := client.CompleteMultipartUpload(ctx, s.Bucket, key, id, parts, minio.PutObjectOptions{})
 		return err
 	})
 }
 
 // abortUpload removes the parts of an upload. If that fails, DeleteUnfinished removes them later.
-func (b *s3Store) abortUpload(ctx context.Context, key, id string) {
+func (s *s3Store) abortUpload(ctx context.Context, key, id string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
 	defer cancel()
-	_ = b.do(func(client *minio.Core) error { return client.AbortMultipartUpload(ctx, b.Bucket, key, id) })
+	_ = s.do(func(client *minio.Core) error { return client.AbortMultipartUpload(ctx, s.Bucket, key, id) })
 }
 
 // checksums returns the values of Content-MD5, which buckets with Object Lock require, and of the
@@ -209,15 +209,15 @@ func checksums(data []byte) (md5Base64, sha256Hex string) {
 	return base64.StdEncoding.EncodeToString(md5Sum[:]), hex.EncodeToString(shaSum[:])
 }
 
-func (b *s3Store) Get(ctx context.Context, name string, offset int64) (io.ReadCloser, error) {
+func (s *s3Store) Get(ctx context.Context, name string, offset int64) (io.ReadCloser, error) {
 	var o minio.GetObjectOptions
 	if offset > 0 {
 		o.Set("Range", fmt.Sprintf("bytes=%d-", offset))
 	}
 	var body io.ReadCloser
 	var header http.Header
-	err := b.do(func(client *minio.Core) (err error) {
-		body, _, header, err = client.GetObject(ctx, b.Bucket, b.Prefix+name, o)
+	err := s.do(func(client *minio.Core) (err error) {
+		body, _, header, err = client.GetObject(ctx, s.Bucket, s.Prefix+name, o)
 		return err
 	})
 	if err != nil {
@@ -242,13 +242,13 @@ func (r responseBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (b *s3Store) List(ctx context.Context, folder, after string) (list []Entry, err error) {
-	o := minio.ListObjectsOptions{Prefix: b.Prefix + folder}
+func (s *s3Store) List(ctx context.Context, folder, after string) (list []Entry, err error) {
+	o := minio.ListObjectsOptions{Prefix: s.Prefix + folder}
 	if after != "" {
 		o.StartAfter = o.Prefix + after
 	}
-	err = b.do(func(client *minio.Core) error {
-		for object := range client.ListObjectsIter(ctx, b.Bucket, o) {
+	err = s.do(func(client *minio.Core) error {
+		for object := range client.ListObjectsIter(ctx, s.Bucket, o) {
 			if object.Err != nil {
 				return object.Err
 			}
@@ -262,19 +262,19 @@ func (b *s3Store) List(ctx context.Context, folder, after string) (list []Entry,
 	return list, err
 }
 
-func (b *s3Store) Delete(ctx context.Context, name string) error {
-	return b.do(func(client *minio.Core) error {
-		return client.RemoveObject(ctx, b.Bucket, b.Prefix+name, minio.RemoveObjectOptions{})
+func (s *s3Store) Delete(ctx context.Context, name string) error {
+	return s.do(func(client *minio.Core) error {
+		return client.RemoveObject(ctx, s.Bucket, s.Prefix+name, minio.RemoveObjectOptions{})
 	})
 }
 
 // DeleteUnfinished handles one page of uploads. The next call gets the others.
-func (b *s3Store) DeleteUnfinished(ctx context.Context, folder string, before time.Time) error {
-	return b.do(func(client *minio.Core) error {
-		page, err := client.ListMultipartUploads(ctx, b.Bucket, b.Prefix+folder, "", "", "", 1000)
+func (s *s3Store) DeleteUnfinished(ctx context.Context, folder string, before time.Time) error {
+	return s.do(func(client *minio.Core) error {
+		page, err := client.ListMultipartUploads(ctx, s.Bucket, s.Prefix+folder, "", "", "", 1000)
 		for _, u := range page.Uploads {
 			if err == nil && !u.Initiated.IsZero() && u.Initiated.Before(before) {
-				err = client.AbortMultipartUpload(ctx, b.Bucket, u.Key, u.UploadID)
+				err = client.AbortMultipartUpload(ctx, s.Bucket, u.Key, u.UploadID)
 			}
 		}
 		return err

@@ -77,8 +77,8 @@ func (f *Filter) Matches(attributes []byte) bool {
 }
 
 // apply returns the result of a binary operator. True is 1, and false is 0.
-func (c opcode) apply(a, b *operand) float64 {
-	switch c {
+func (o opcode) apply(a, b *operand) float64 {
+	switch o {
 	case opEqual:
 		return numberOf(a.equals(b))
 	case opNotEqual:
@@ -90,7 +90,7 @@ func (c opcode) apply(a, b *operand) float64 {
 	case opOr:
 		return numberOf(a.isTrue() || b.isTrue())
 	}
-	switch x, y := a.toNumber(), b.toNumber(); c {
+	switch x, y := a.toNumber(), b.toNumber(); o {
 	case opPower:
 		return exact.Pow(x, y)
 	case opMultiply:

@@ -73,8 +73,8 @@ var operators = [...]struct {
 
 // precedence returns how tightly a binary operator binds, or 0 for any other token. Negation binds
 // more tightly than all of them.
-func (c opcode) precedence() int {
-	switch c {
+func (o opcode) precedence() int {
+	switch o {
 	case opOr:
 		return 1
 	case opAnd:

@@ -42,18 +42,18 @@ type RaisedAlarms struct {
 
 // Update takes all alarms that are raised now, in the order of Sort. It logs the new ones and those
 // that were cleared.
-func (b *RaisedAlarms) Update(now []Alarm) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (r *RaisedAlarms) Update(now []Alarm) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	for _, a := range now {
-		if _, known := slices.BinarySearchFunc(b.raised, a, Alarm.compare); !known {
-			b.Log.Warn("Alarm "+a.Name, "member", a.MemberAddress, "reason", a.Reason)
+		if _, known := slices.BinarySearchFunc(r.raised, a, Alarm.compare); !known {
+			r.Log.Warn("Alarm "+a.Name, "member", a.MemberAddress, "reason", a.Reason)
 		}
 	}
-	for _, a := range b.raised {
+	for _, a := range r.raised {
 		if _, lasts := slices.BinarySearchFunc(now, a, Alarm.compare); !lasts {
-			b.Log.Info("The alarm "+a.Name+" has ended", "member", a.MemberAddress)
+			r.Log.Info("The alarm "+a.Name+" has ended", "member", a.MemberAddress)
 		}
 	}
-	b.raised = now
+	r.raised = now
 }

@@ -81,15 +81,15 @@ func (v *Value) setNumber(f float64) {
 	v.bits = math.Float64bits(f)
 }
 
-func (b *functionCompiler) arithmetic(e *binary) eval {
+func (fc *functionCompiler) arithmetic(e *binary) eval {
 	op := e.op
 	left, leftPlain := localRegister(e.left)
 	right, rightPlain := localRegister(e.right)
-	k, rightFixed := b.constantOf(e.right)
-	site := b.site(e.line, operandOf(e.left), operandOf(e.right))
+	k, rightFixed := fc.constantOf(e.right)
+	site := fc.site(e.line, operandOf(e.left), operandOf(e.right))
 	switch {
 	case op == '^':
-		l, r := b.pair(e.left, e.right)
+		l, r := fc.pair(e.left, e.right)
 		return func(c *Call) Value {
 			x, y := evalPair(c, l, r)
 			c.Charge(stepsPower)
@@ -103,7 +103,7 @@ func (b *functionCompiler) arithmetic(e *binary) eval {
 	case leftPlain && rightPlain:
 		return arithmeticLocals(op, left, right, site)
 	}
-	l, r := b.pair(e.left, e.right)
+	l, r := fc.pair(e.left, e.right)
 	slow := func(c *Call, x, y Value) Value { return c.arithmeticSlow(site, op, x, y) }
 	if keep := l.register; l.value != nil && l.spillToRegister && op == '+' {
 		l := l.value
@@ -186,13 +186,13 @@ func arithmeticLocals(op token, l, r uint8, site int32) eval {
 	}
 }
 
-func (b *functionCompiler) unary(e *unary) eval {
-	of := b.expression(e.of)
+func (fc *functionCompiler) unary(e *unary) eval {
+	of := fc.expression(e.of)
 	switch e.op {
 	case tokenNot:
 		return func(c *Call) Value { return Bool(!of(c).Truth()) }
 	case '-':
-		site := b.site(e.line, operandOf(e.of), operandName{})
+		site := fc.site(e.line, operandOf(e.of), operandName{})
 		return func(c *Call) Value {
 			v := of(c)
 			if v.isNumber() {
@@ -201,8 +201,8 @@ func (b *functionCompiler) unary(e *unary) eval {
 			return c.negate(site, v)
 		}
 	}
-	site := b.site(e.line, operandOf(e.of), operandName{})
-	b.codeWeight += weightOfLength
+	site := fc.site(e.line, operandOf(e.of), operandName{})
+	fc.codeWeight += weightOfLength
 	return func(c *Call) Value {
 		v := of(c)
 		switch v.Kind() {

@@ -1,45 +1,45 @@
 package lua
 
 // condition compiles an expression that is only tested for truth.
-func (b *functionCompiler) condition(e expression) test {
-	defer b.nested()()
+func (fc *functionCompiler) condition(e expression) test {
+	defer fc.nested()()
 	switch e := e.(type) {
 	case *constant:
 		yes := e.value.Truth()
 		return func(*Call) bool { return yes }
 	case *unary:
 		if e.op == tokenNot {
-			of := b.condition(e.of)
+			of := fc.condition(e.of)
 			return func(c *Call) bool { return !of(c) }
 		}
 	case *binary:
 		switch e.op {
 		case tokenAnd:
-			left, right := b.condition(e.left), b.condition(e.right)
+			left, right := fc.condition(e.left), fc.condition(e.right)
 			return func(c *Call) bool { return left(c) && right(c) }
 		case tokenOr:
-			left, right := b.condition(e.left), b.condition(e.right)
+			left, right := fc.condition(e.left), fc.condition(e.right)
 			return func(c *Call) bool { return left(c) || right(c) }
 		}
 		if !isArithmetic(e.op) {
-			return b.comparison(e)
+			return fc.comparison(e)
 		}
 	}
 	if r, ok := localRegister(e); ok {
 		return func(c *Call) bool { return c.registers[r].Truth() }
 	}
-	v := b.expression(e)
+	v := fc.expression(e)
 	return func(c *Call) bool { return v(c).Truth() }
 }
 
-func (b *functionCompiler) comparison(e *binary) test {
-	site := b.site(e.line, operandName{}, operandName{})
+func (fc *functionCompiler) comparison(e *binary) test {
+	site := fc.site(e.line, operandName{}, operandName{})
 	r, leftPlain := localRegister(e.left)
-	k, rightFixed := b.constantOf(e.right)
+	k, rightFixed := fc.constantOf(e.right)
 	if leftPlain && rightFixed {
 		return comparisonLocalConst(e.op, r, k, site)
 	}
-	left, right := b.pair(e.left, e.right)
+	left, right := fc.pair(e.left, e.right)
 	switch e.op {
 	case tokenEq:
 		return func(c *Call) bool { x, y := evalPair(c, left, right); return c.equal(site, x, y) }

@@ -70,21 +70,21 @@ func compile(u *compilationUnit, f *body) *functionProto {
 }
 
 // bind gives a local the next register.
-func (b *functionCompiler) bind(l *localVariable) {
-	l.register = b.allocRegs(1)
+func (fc *functionCompiler) bind(l *localVariable) {
+	l.register = fc.allocRegs(1)
 	if l.captured {
-		b.codeWeight += weightOfCell
+		fc.codeWeight += weightOfCell
 	}
 }
 
 // allocRegs returns the first of n new registers.
-func (b *functionCompiler) allocRegs(n int) int {
-	at := b.firstFreeRegister
-	b.firstFreeRegister += n
-	if b.firstFreeRegister > registersMax {
+func (fc *functionCompiler) allocRegs(n int) int {
+	at := fc.firstFreeRegister
+	fc.firstFreeRegister += n
+	if fc.firstFreeRegister > registersMax {
 		panic(&SyntaxError{
 			fmt.Sprintf("%s:%d: function or expression too complex",
-				shownSource(b.unit.sourceName), b.proto.codeSites[len(b.proto.codeSites)-1].line),
+				shownSource(fc.unit.sourceName), fc.proto.codeSites[len(fc.proto.codeSites)-1].line),
 		})
 	}
 	return at
@@ -92,9 +92,9 @@ func (b *functionCompiler) allocRegs(n int) int {
 
 // site records a position in the source and returns its index. Code that may fail there first
 // stores the index in Call.siteIndex.
-func (b *functionCompiler) site(line int, what, other operandName) int32 {
-	b.proto.codeSites = append(b.proto.codeSites, codeSite{int32(line), int32(b.firstFreeRegister), what, other})
-	return int32(len(b.proto.codeSites) - 1)
+func (fc *functionCompiler) site(line int, what, other operandName) int32 {
+	fc.proto.codeSites = append(fc.proto.codeSites, codeSite{int32(line), int32(fc.firstFreeRegister), what, other})
+	return int32(len(fc.proto.codeSites) - 1)
 }
 
 // operandOf returns the name that error messages use for a value.
@@ -118,15 +118,15 @@ func operandOf(e expression) operandName {
 }
 
 // nested counts how deeply the Go functions of the compiled code call each other.
-func (b *functionCompiler) nested() func() {
-	b.nodesCompiled++
-	b.codeWeight++
-	b.unit.descend()
-	b.nestingDepth++
-	b.proto.goStackHeight = max(b.proto.goStackHeight, b.nestingDepth)
+func (fc *functionCompiler) nested() func() {
+	fc.nodesCompiled++
+	fc.codeWeight++
+	fc.unit.descend()
+	fc.nestingDepth++
+	fc.proto.goStackHeight = max(fc.proto.goStackHeight, fc.nestingDepth)
 	return func() {
-		b.nestingDepth--
-		b.unit.recursionDepth--
+		fc.nestingDepth--
+		fc.unit.recursionDepth--
 	}
 }
 
@@ -155,7 +155,7 @@ func localRegister(e expression) (r uint8, ok bool) {
 
 // constantOf returns the value of a constant. In Lua 5.1, 0 and -0 share one constant within a
 // function: the first of them.
-func (b *functionCompiler) constantOf(e expression) (v Value, ok bool) {
+func (fc *functionCompiler) constantOf(e expression) (v Value, ok bool) {
 	c, ok := e.(*constant)
 	if !ok {
 		return Nil, false
@@ -163,10 +163,10 @@ func (b *functionCompiler) constantOf(e expression) (v Value, ok bool) {
 	if !c.value.isNumber() || c.value.float() != 0 {
 		return c.value, true
 	}
-	if b.zero.IsNil() {
-		b.zero = c.value
+	if fc.zero.IsNil() {
+		fc.zero = c.value
 	}
-	return b.zero, true
+	return fc.zero, true
 }
 
 // isMultiValue reports whether an expression may have any number of values.

@@ -3,36 +3,36 @@ package lua
 // assignFunc assigns a value that is held in a register.
 type assignFunc func(c *Call, v Value)
 
-func (b *functionCompiler) assignment(s *assignment) exec {
+func (fc *functionCompiler) assignment(s *assignment) exec {
 	if len(s.targets) == 1 && len(s.values) == 1 {
-		return b.assignOne(s.targets[0], s.values[0], s.line)
+		return fc.assignOne(s.targets[0], s.values[0], s.line)
 	}
 	// The order is: the tables and keys of the targets, then the values, then the assignments from
 	// last to first.
-	free := b.firstFreeRegister
-	defer func() { b.firstFreeRegister = free }()
+	free := fc.firstFreeRegister
+	defer func() { fc.firstFreeRegister = free }()
 	var prepare []exec
 	for _, t := range s.targets {
 		if x, ok := t.(*index); ok {
-			prepare = append(prepare, b.into(b.firstFreeRegister, x.object))
-			b.allocRegs(1)
-			prepare = append(prepare, b.into(b.firstFreeRegister, x.key))
-			b.allocRegs(1)
+			prepare = append(prepare, fc.into(fc.firstFreeRegister, x.object))
+			fc.allocRegs(1)
+			prepare = append(prepare, fc.into(fc.firstFreeRegister, x.key))
+			fc.allocRegs(1)
 		}
 	}
-	at := b.firstFreeRegister
-	values := b.list(s.values, len(s.targets))
-	b.allocRegs(len(s.targets))
-	b.codeWeight += len(s.targets)
+	at := fc.firstFreeRegister
+	values := fc.list(s.values, len(s.targets))
+	fc.allocRegs(len(s.targets))
+	fc.codeWeight += len(s.targets)
 	stores, r := make([]assignFunc, len(s.targets)), uint8(free)
 	for i, t := range s.targets {
 		if x, ok := t.(*index); ok {
 			object, key := r, r+1
 			r += 2
-			site := b.site(s.line, operandOf(x.object), operandName{})
+			site := fc.site(s.line, operandOf(x.object), operandName{})
 			stores[i] = func(c *Call, v Value) { c.set(site, c.registers[object], c.registers[key], v) }
 		} else {
-			stores[i] = b.store(t, s.line)
+			stores[i] = fc.store(t, s.line)
 		}
 	}
 	return func(c *Call) controlFlow {
@@ -48,7 +48,7 @@ func (b *functionCompiler) assignment(s *assignment) exec {
 }
 
 // store compiles the assignment to a variable.
-func (b *functionCompiler) store(target expression, line int) assignFunc {
+func (fc *functionCompiler) store(target expression, line int) assignFunc {
 	switch t := target.(type) {
 	case *localRef:
 		r := uint8(t.local.register)
@@ -61,27 +61,27 @@ func (b *functionCompiler) store(target expression, line int) assignFunc {
 		return func(c *Call, v Value) { c.fn.upvalues[i].value = v }
 	}
 	key := target.(*global).name.value()
-	site := b.site(line, operandName{}, operandName{})
+	site := fc.site(line, operandName{}, operandName{})
 	return func(c *Call, v Value) { c.set(site, c.globals.value(), key, v) }
 }
 
-func (b *functionCompiler) assignOne(target, value expression, line int) exec {
+func (fc *functionCompiler) assignOne(target, value expression, line int) exec {
 	if r, ok := localRegister(target); ok {
-		if run := b.increment(r, value); run != nil {
+		if run := fc.increment(r, value); run != nil {
 			return run
 		}
-		return b.into(int(r), value)
+		return fc.into(int(r), value)
 	}
 	if x, ok := target.(*index); ok {
-		return b.assignField(x, value, line)
+		return fc.assignField(x, value, line)
 	}
-	v, put := b.expression(value), b.store(target, line)
+	v, put := fc.expression(value), fc.store(target, line)
 	return func(c *Call) controlFlow { put(c, v(c)); return flowNext }
 }
 
 // increment compiles x = x + y, where y is an uncaptured local or a number. Most loops have such a
 // statement.
-func (b *functionCompiler) increment(r uint8, value expression) exec {
+func (fc *functionCompiler) increment(r uint8, value expression) exec {
 	e, ok := value.(*binary)
 	if !ok || e.op != '+' {
 		return nil
@@ -89,10 +89,10 @@ func (b *functionCompiler) increment(r uint8, value expression) exec {
 	if l, ok := localRegister(e.left); !ok || l != r {
 		return nil
 	}
-	weight := b.codeWeight
-	slow := b.expression(value)
-	b.codeWeight = weight
-	if k, ok := b.constantOf(e.right); ok && k.isNumber() {
+	weight := fc.codeWeight
+	slow := fc.expression(value)
+	fc.codeWeight = weight
+	if k, ok := fc.constantOf(e.right); ok && k.isNumber() {
 		n := k.float()
 		return func(c *Call) controlFlow {
 			if x := &c.registers[r]; x.isNumber() {
@@ -117,22 +117,22 @@ func (b *functionCompiler) increment(r uint8, value expression) exec {
 }
 
 // assignField compiles object[key] = value.
-func (b *functionCompiler) assignField(x *index, value expression, line int) exec {
-	free := b.firstFreeRegister
-	defer func() { b.firstFreeRegister = free }()
+func (fc *functionCompiler) assignField(x *index, value expression, line int) exec {
+	free := fc.firstFreeRegister
+	defer func() { fc.firstFreeRegister = free }()
 	object, objectPlain := localRegister(x.object)
-	if k, ok := b.constantOf(x.key); ok && k.isString() {
+	if k, ok := fc.constantOf(x.key); ok && k.isString() {
 		if objectPlain {
-			v := b.expression(value)
-			site := b.site(line, operandOf(x.object), operandName{})
+			v := fc.expression(value)
+			site := fc.site(line, operandOf(x.object), operandName{})
 			return func(c *Call) controlFlow {
 				v := v(c)
 				c.setText(site, c.registers[object], k, v)
 				return flowNext
 			}
 		}
-		o, v := b.pair(x.object, value)
-		site := b.site(line, operandOf(x.object), operandName{})
+		o, v := fc.pair(x.object, value)
+		site := fc.site(line, operandOf(x.object), operandName{})
 		return func(c *Call) controlFlow {
 			o, v := evalPair(c, o, v)
 			c.setText(site, o, k, v)
@@ -141,21 +141,21 @@ func (b *functionCompiler) assignField(x *index, value expression, line int) exe
 	}
 	key, keyPlain := localRegister(x.key)
 	if objectPlain && keyPlain {
-		v := b.expression(value)
-		site := b.site(line, operandOf(x.object), operandName{})
+		v := fc.expression(value)
+		site := fc.site(line, operandOf(x.object), operandName{})
 		return func(c *Call) controlFlow {
 			v := v(c)
 			c.set(site, c.registers[object], c.registers[key], v)
 			return flowNext
 		}
 	}
-	at := b.firstFreeRegister
-	first := b.into(at, x.object)
-	b.allocRegs(1)
-	second := b.into(at+1, x.key)
-	b.allocRegs(1)
-	v := b.expression(value)
-	site := b.site(line, operandOf(x.object), operandName{})
+	at := fc.firstFreeRegister
+	first := fc.into(at, x.object)
+	fc.allocRegs(1)
+	second := fc.into(at+1, x.key)
+	fc.allocRegs(1)
+	v := fc.expression(value)
+	site := fc.site(line, operandOf(x.object), operandName{})
 	r := uint8(at)
 	return func(c *Call) controlFlow {
 		first(c)

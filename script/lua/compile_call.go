@@ -7,10 +7,10 @@ type compiledCall func(c *Call) *Call
 
 // call compiles a call. The function goes into a register, and its arguments into the next ones,
 // where the registers of the called function begin.
-func (b *functionCompiler) call(e *call) compiledCall {
-	free := b.firstFreeRegister
-	defer func() { b.firstFreeRegister = free }()
-	prepare, n, site := b.arguments(e)
+func (fc *functionCompiler) call(e *call) compiledCall {
+	free := fc.firstFreeRegister
+	defer func() { fc.firstFreeRegister = free }()
+	prepare, n, site := fc.arguments(e)
 	at, first := uint8(free), free+1
 	if prepare.multiValueLastArg != nil {
 		return func(c *Call) *Call {
@@ -55,52 +55,52 @@ type callSetup struct {
 	multiValueLastArg evalMulti // the last argument, if it may have several values
 }
 
-func (p *callSetup) run(c *Call) {
-	if p.setMethodAndSelf != nil {
-		p.setMethodAndSelf(c)
+func (s *callSetup) run(c *Call) {
+	if s.setMethodAndSelf != nil {
+		s.setMethodAndSelf(c)
 	} else {
-		c.registers[uint8(p.functionRegister)] = p.evalFunction(c)
+		c.registers[uint8(s.functionRegister)] = s.evalFunction(c)
 	}
-	for i, a := range p.args {
-		c.registers[uint8(p.firstArgRegister+i)] = a(c)
+	for i, a := range s.args {
+		c.registers[uint8(s.firstArgRegister+i)] = a(c)
 	}
 }
 
 // arguments compiles the function and the arguments of a call. It leaves their registers allocated,
 // and returns the number of arguments that are in registers.
-func (b *functionCompiler) arguments(e *call) (p *callSetup, n int, site int32) {
+func (fc *functionCompiler) arguments(e *call) (p *callSetup, n int, site int32) {
 	what := operandOf(e.function)
 	if e.method != nil {
 		what = operandName{scopeMethod, e.method.text}
 	}
-	at := b.firstFreeRegister
+	at := fc.firstFreeRegister
 	p = &callSetup{functionRegister: at, firstArgRegister: at + 1}
 	if e.method != nil {
-		p.setMethodAndSelf = b.method(e, at)
-		b.allocRegs(2)
+		p.setMethodAndSelf = fc.method(e, at)
+		fc.allocRegs(2)
 		p.firstArgRegister++
 		n = 1
 	} else {
-		p.evalFunction = b.expression(e.function)
-		b.allocRegs(1)
+		p.evalFunction = fc.expression(e.function)
+		fc.allocRegs(1)
 	}
-	site = b.site(e.line, what, operandName{})
+	site = fc.site(e.line, what, operandName{})
 	for i, a := range e.args {
 		if i == len(e.args)-1 && isMultiValue(a) {
-			p.multiValueLastArg = b.multiValue(a)
+			p.multiValueLastArg = fc.multiValue(a)
 			break
 		}
-		p.args = append(p.args, b.expression(a))
-		b.allocRegs(1)
+		p.args = append(p.args, fc.expression(a))
+		fc.allocRegs(1)
 		n++
 	}
 	return p, n, site
 }
 
 // method finds object:name, and puts the function and the object into registers.
-func (b *functionCompiler) method(e *call, at int) func(c *Call) {
-	object, key := b.expression(e.function), e.method
-	site := b.site(e.line, operandOf(e.function), operandName{})
+func (fc *functionCompiler) method(e *call, at int) func(c *Call) {
+	object, key := fc.expression(e.function), e.method
+	site := fc.site(e.line, operandOf(e.function), operandName{})
 	return func(c *Call) {
 		o := object(c)
 		var f Value
@@ -136,11 +136,11 @@ func (c *Call) collect(site int32, from, n int, more evalMulti) (values []Value,
 }
 
 // function compiles the creation of a closure.
-func (b *functionCompiler) function(e *body) eval {
-	p := compile(b.unit, e)
-	site := b.site(e.endLine, operandName{}, operandName{})
+func (fc *functionCompiler) function(e *body) eval {
+	p := compile(fc.unit, e)
+	site := fc.site(e.endLine, operandName{}, operandName{})
 	size := bytesClosure + bytesUpvalue*len(p.upvalueSources)
-	b.codeWeight += weightPerStep * len(p.upvalueSources)
+	fc.codeWeight += weightPerStep * len(p.upvalueSources)
 	return func(c *Call) Value {
 		s := c.State
 		c.siteIndex = site

@@ -1,11 +1,11 @@
 package lua
 
 // expression compiles an expression for a single value.
-func (b *functionCompiler) expression(e expression) eval {
-	defer b.nested()()
+func (fc *functionCompiler) expression(e expression) eval {
+	defer fc.nested()()
 	switch e := e.(type) {
 	case *constant:
-		v, _ := b.constantOf(e)
+		v, _ := fc.constantOf(e)
 		return func(*Call) Value { return v }
 	case *localRef:
 		r := uint8(e.local.register)
@@ -17,9 +17,9 @@ func (b *functionCompiler) expression(e expression) eval {
 		i := e.index
 		return func(c *Call) Value { return c.fn.upvalues[i].value }
 	case *global:
-		return b.global(e)
+		return fc.global(e)
 	case *single:
-		return b.expression(e.of)
+		return fc.expression(e.of)
 	case *dots:
 		return func(c *Call) Value {
 			if len(c.args) == 0 {
@@ -28,24 +28,24 @@ func (b *functionCompiler) expression(e expression) eval {
 			return c.args[0]
 		}
 	case *index:
-		return b.index(e)
+		return fc.index(e)
 	case *call:
-		run := b.call(e)
+		run := fc.call(e)
 		return func(c *Call) Value { return run(c).firstResult[0] }
 	case *concatChain:
-		return b.chain(e)
+		return fc.chain(e)
 	case *table:
-		return b.table(e)
+		return fc.table(e)
 	case *body:
-		return b.function(e)
+		return fc.function(e)
 	case *unary:
-		return b.unary(e)
+		return fc.unary(e)
 	case *binary:
 		switch {
 		case isArithmetic(e.op):
-			return b.arithmetic(e)
+			return fc.arithmetic(e)
 		case e.op == tokenAnd:
-			left, right := b.expression(e.left), b.expression(e.right)
+			left, right := fc.expression(e.left), fc.expression(e.right)
 			return func(c *Call) Value {
 				if v := left(c); !v.Truth() {
 					return v
@@ -53,7 +53,7 @@ func (b *functionCompiler) expression(e expression) eval {
 				return right(c)
 			}
 		case e.op == tokenOr:
-			left, right := b.expression(e.left), b.expression(e.right)
+			left, right := fc.expression(e.left), fc.expression(e.right)
 			return func(c *Call) Value {
 				if v := left(c); v.Truth() {
 					return v
@@ -61,40 +61,40 @@ func (b *functionCompiler) expression(e expression) eval {
 				return right(c)
 			}
 		}
-		t := b.comparison(e)
+		t := fc.comparison(e)
 		return func(c *Call) Value { return Bool(t(c)) }
 	}
 	panic("lua: an expression that the compiler does not know")
 }
 
 // multiValue compiles an expression with any number of values.
-func (b *functionCompiler) multiValue(e expression) evalMulti {
+func (fc *functionCompiler) multiValue(e expression) evalMulti {
 	if c, ok := e.(*call); ok {
-		defer b.nested()()
-		run := b.call(c)
+		defer fc.nested()()
+		run := fc.call(c)
 		return func(c *Call) []Value { return run(c).values() }
 	}
 	return func(c *Call) []Value { return c.args } // the function's varargs
 }
 
 // into compiles an expression whose value goes into a register.
-func (b *functionCompiler) into(r int, e expression) exec {
+func (fc *functionCompiler) into(r int, e expression) exec {
 	to := uint8(r)
-	b.codeWeight++
-	if k, ok := b.constantOf(e); ok {
+	fc.codeWeight++
+	if k, ok := fc.constantOf(e); ok {
 		return func(c *Call) controlFlow { c.registers[to] = k; return flowNext }
 	}
 	if from, ok := localRegister(e); ok {
 		return func(c *Call) controlFlow { c.registers[to] = c.registers[from]; return flowNext }
 	}
-	v := b.expression(e)
+	v := fc.expression(e)
 	return func(c *Call) controlFlow { c.registers[to] = v(c); return flowNext }
 }
 
-func (b *functionCompiler) global(e *global) eval {
+func (fc *functionCompiler) global(e *global) eval {
 	key := e.name
-	b.codeWeight += weightOfLookup
-	site := b.site(e.line, operandName{}, operandName{})
+	fc.codeWeight += weightOfLookup
+	site := fc.site(e.line, operandName{}, operandName{})
 	return func(c *Call) Value {
 		t := c.globals
 		if v := t.getString(key); v.object != nil || t.metatable == nil {
@@ -106,11 +106,11 @@ func (b *functionCompiler) global(e *global) eval {
 	}
 }
 
-func (b *functionCompiler) index(e *index) eval {
-	b.codeWeight += weightOfLookup
-	site := b.site(e.line, operandOf(e.object), operandName{})
-	if k, ok := b.constantOf(e.key); ok && k.isString() {
-		return b.field(e, k.str(), site)
+func (fc *functionCompiler) index(e *index) eval {
+	fc.codeWeight += weightOfLookup
+	site := fc.site(e.line, operandOf(e.object), operandName{})
+	if k, ok := fc.constantOf(e.key); ok && k.isString() {
+		return fc.field(e, k.str(), site)
 	}
 	slow := func(c *Call, object, key Value) Value {
 		c.siteIndex = site
@@ -131,7 +131,7 @@ func (b *functionCompiler) index(e *index) eval {
 			return slow(c, object, key)
 		}
 	}
-	object, key := b.pair(e.object, e.key)
+	object, key := fc.pair(e.object, e.key)
 	return func(c *Call) Value {
 		object, key := evalPair(c, object, key)
 		if object.isTable() {
@@ -145,7 +145,7 @@ func (b *functionCompiler) index(e *index) eval {
 }
 
 // field is object.name.
-func (b *functionCompiler) field(e *index, key *stringObject, site int32) eval {
+func (fc *functionCompiler) field(e *index, key *stringObject, site int32) eval {
 	slow := func(c *Call, object Value) Value {
 		c.siteIndex = site
 		c.setCurrent()
@@ -163,7 +163,7 @@ func (b *functionCompiler) field(e *index, key *stringObject, site int32) eval {
 			return slow(c, object)
 		}
 	}
-	object := b.expression(e.object)
+	object := fc.expression(e.object)
 	return func(c *Call) Value {
 		object := object(c)
 		if object.isTable() {
@@ -185,25 +185,25 @@ type leftOperand struct {
 
 // pair compiles two operands of one operation. As in Lua, a local is read last: in a + f() it has
 // the value that f gave it.
-func (b *functionCompiler) pair(left, right expression) (leftOperand, eval) {
+func (fc *functionCompiler) pair(left, right expression) (leftOperand, eval) {
 	if l, ok := left.(*localRef); ok {
 		if !l.local.captured {
-			return leftOperand{register: uint8(l.local.register)}, b.expression(right)
+			return leftOperand{register: uint8(l.local.register)}, fc.expression(right)
 		}
-		at := b.firstFreeRegister
-		r := b.expression(right)
-		b.firstFreeRegister = at
+		at := fc.firstFreeRegister
+		r := fc.expression(right)
+		fc.firstFreeRegister = at
 		return leftOperand{register: uint8(l.local.register), value: nil, spillToRegister: true}, r
 	}
-	h := leftOperand{value: b.expression(left)}
+	h := leftOperand{value: fc.expression(left)}
 	if isPure(right) {
-		return h, b.expression(right)
+		return h, fc.expression(right)
 	}
 	h.spillToRegister = true
-	at := b.allocRegs(1)
+	at := fc.allocRegs(1)
 	h.register = uint8(at)
-	r := b.expression(right)
-	b.firstFreeRegister = at
+	r := fc.expression(right)
+	fc.firstFreeRegister = at
 	return h, r
 }
 

@@ -11,19 +11,19 @@ func (c *Call) chargeIteration(steps int64) {
 // priceSince returns the cost of one iteration of a loop. nodes and weight are the builder's values
 // from before the body. The builder's weight is reset to that value, because each iteration pays
 // for itself.
-func (b *functionCompiler) priceSince(nodes, weight int) stepCost {
-	p := stepCost{stepsLoop + int64((b.nodesCompiled-nodes)/nodesPerStep), stepsLoop + int64((b.codeWeight-weight)/weightPerStep)}
-	b.codeWeight = weight
+func (fc *functionCompiler) priceSince(nodes, weight int) stepCost {
+	p := stepCost{stepsLoop + int64((fc.nodesCompiled-nodes)/nodesPerStep), stepsLoop + int64((fc.codeWeight-weight)/weightPerStep)}
+	fc.codeWeight = weight
 	return p
 }
 
-func (b *functionCompiler) whileLoop(s *whileLoop) exec {
-	nodes, weight := b.nodesCompiled, b.codeWeight
-	test := b.condition(s.condition)
-	tested := b.codeWeight
-	body := b.block(s.block)
-	iteration := b.priceSince(nodes, weight)
-	b.codeWeight = tested // the last test belongs to no iteration
+func (fc *functionCompiler) whileLoop(s *whileLoop) exec {
+	nodes, weight := fc.nodesCompiled, fc.codeWeight
+	test := fc.condition(s.condition)
+	tested := fc.codeWeight
+	body := fc.block(s.block)
+	iteration := fc.priceSince(nodes, weight)
+	fc.codeWeight = tested // the last test belongs to no iteration
 	return func(c *Call) controlFlow {
 		steps := c.stepsOf(iteration)
 		for test(c) {
@@ -39,13 +39,13 @@ func (b *functionCompiler) whileLoop(s *whileLoop) exec {
 	}
 }
 
-func (b *functionCompiler) repeatLoop(s *repeatLoop) exec {
-	free := b.firstFreeRegister
-	defer func() { b.firstFreeRegister = free }()
-	nodes, weight := b.nodesCompiled, b.codeWeight
-	body := b.statements(s.block)
-	until := b.condition(s.until)
-	iteration := b.priceSince(nodes, weight)
+func (fc *functionCompiler) repeatLoop(s *repeatLoop) exec {
+	free := fc.firstFreeRegister
+	defer func() { fc.firstFreeRegister = free }()
+	nodes, weight := fc.nodesCompiled, fc.codeWeight
+	body := fc.statements(s.block)
+	until := fc.condition(s.until)
+	iteration := fc.priceSince(nodes, weight)
 	return func(c *Call) controlFlow {
 		steps := c.stepsOf(iteration)
 		for {
@@ -64,21 +64,21 @@ func (b *functionCompiler) repeatLoop(s *repeatLoop) exec {
 	}
 }
 
-func (b *functionCompiler) numericLoop(s *numericLoop) exec {
-	free := b.firstFreeRegister
-	defer func() { b.firstFreeRegister = free }()
+func (fc *functionCompiler) numericLoop(s *numericLoop) exec {
+	free := fc.firstFreeRegister
+	defer func() { fc.firstFreeRegister = free }()
 	step := s.step
 	if step == nil {
 		step = &constant{Int(1)}
 	}
-	site := b.site(s.line, operandName{}, operandName{})
-	prepare := b.list([]expression{s.start, s.stop, step}, 3)
-	weight := b.codeWeight
-	b.bind(s.local)
+	site := fc.site(s.line, operandName{}, operandName{})
+	prepare := fc.list([]expression{s.start, s.stop, step}, 3)
+	weight := fc.codeWeight
+	fc.bind(s.local)
 	r, captured := uint8(s.local.register), s.local.captured
-	nodes := b.nodesCompiled
-	body := b.block(s.block)
-	iteration := b.priceSince(nodes, weight)
+	nodes := fc.nodesCompiled
+	body := fc.block(s.block)
+	iteration := fc.priceSince(nodes, weight)
 	return func(c *Call) controlFlow {
 		steps := c.stepsOf(iteration)
 		prepare(c)
@@ -115,26 +115,26 @@ func (c *Call) loopNumber(v Value, what string) float64 {
 
 // genericLoop keeps the iterator, its state and the last key in three registers, as Lua does. The
 // locals follow.
-func (b *functionCompiler) genericLoop(s *genericLoop) exec {
-	free := b.firstFreeRegister
-	defer func() { b.firstFreeRegister = free }()
-	prepare := b.list(s.values, 3)
-	at := uint8(b.allocRegs(3))
+func (fc *functionCompiler) genericLoop(s *genericLoop) exec {
+	free := fc.firstFreeRegister
+	defer func() { fc.firstFreeRegister = free }()
+	prepare := fc.list(s.values, 3)
+	at := uint8(fc.allocRegs(3))
 	n := len(s.locals)
-	first := b.firstFreeRegister
-	site := b.site(s.line, operandName{}, operandName{"local", "(for generator)"})
-	weight := b.codeWeight
-	b.codeWeight += n / nilsPerWeight
+	first := fc.firstFreeRegister
+	site := fc.site(s.line, operandName{}, operandName{"local", "(for generator)"})
+	weight := fc.codeWeight
+	fc.codeWeight += n / nilsPerWeight
 	for _, l := range s.locals {
-		b.bind(l)
+		fc.bind(l)
 	}
-	b.firstFreeRegister = max(b.firstFreeRegister, first+3) // the registers for calling the iterator
-	b.allocRegs(0)
+	fc.firstFreeRegister = max(fc.firstFreeRegister, first+3) // the registers for calling the iterator
+	fc.allocRegs(0)
 	box := boxed(func(*Call) controlFlow { return flowNext }, s.locals)
-	b.firstFreeRegister = first + n
-	nodes := b.nodesCompiled
-	body := b.block(s.block)
-	iteration := b.priceSince(nodes, weight)
+	fc.firstFreeRegister = first + n
+	nodes := fc.nodesCompiled
+	body := fc.block(s.block)
+	iteration := fc.priceSince(nodes, weight)
 	return func(c *Call) controlFlow {
 		steps := c.stepsOf(iteration)
 		prepare(c)

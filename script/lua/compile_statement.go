@@ -1,16 +1,16 @@
 package lua
 
 // block compiles statements. Their locals end with the block.
-func (b *functionCompiler) block(e *block) exec {
-	free := b.firstFreeRegister
-	defer func() { b.firstFreeRegister = free }()
-	return b.statements(e)
+func (fc *functionCompiler) block(e *block) exec {
+	free := fc.firstFreeRegister
+	defer func() { fc.firstFreeRegister = free }()
+	return fc.statements(e)
 }
 
-func (b *functionCompiler) statements(e *block) exec {
+func (fc *functionCompiler) statements(e *block) exec {
 	all := make([]exec, 0, len(e.statements))
 	for _, s := range e.statements {
-		all = append(all, b.statement(s))
+		all = append(all, fc.statement(s))
 	}
 	switch len(all) {
 	case 0:
@@ -36,20 +36,20 @@ func (b *functionCompiler) statements(e *block) exec {
 	}
 }
 
-func (b *functionCompiler) statement(s statement) exec {
-	defer b.nested()()
+func (fc *functionCompiler) statement(s statement) exec {
+	defer fc.nested()()
 	switch s := s.(type) {
 	case *declaration:
-		return b.declaration(s)
+		return fc.declaration(s)
 	case *functionDeclaration:
 		if !s.local.captured {
-			run := b.into(b.firstFreeRegister, s.body)
-			b.bind(s.local)
+			run := fc.into(fc.firstFreeRegister, s.body)
+			fc.bind(s.local)
 			return run
 		}
-		b.bind(s.local) // the variable exists before the function, which may call itself
+		fc.bind(s.local) // the variable exists before the function, which may call itself
 		r := uint8(s.local.register)
-		f := b.expression(s.body)
+		f := fc.expression(s.body)
 		return func(c *Call) controlFlow {
 			c.registers[r] = newCell(Nil)
 			v := f(c)
@@ -57,40 +57,40 @@ func (b *functionCompiler) statement(s statement) exec {
 			return flowNext
 		}
 	case *assignment:
-		return b.assignment(s)
+		return fc.assignment(s)
 	case *callStatement:
-		run := b.call(s.call)
+		run := fc.call(s.call)
 		return func(c *Call) controlFlow { run(c); return flowNext }
 	case *doStatement:
-		return b.block(s.block)
+		return fc.block(s.block)
 	case *ifStatement:
-		return b.ifStatement(s)
+		return fc.ifStatement(s)
 	case *whileLoop:
-		return b.whileLoop(s)
+		return fc.whileLoop(s)
 	case *repeatLoop:
-		return b.repeatLoop(s)
+		return fc.repeatLoop(s)
 	case *numericLoop:
-		return b.numericLoop(s)
+		return fc.numericLoop(s)
 	case *genericLoop:
-		return b.genericLoop(s)
+		return fc.genericLoop(s)
 	case *breakStatement:
 		return func(*Call) controlFlow { return flowBreak }
 	case *returnStatement:
-		return b.returnStatement(s)
+		return fc.returnStatement(s)
 	}
 	panic("lua: a statement that the compiler does not know")
 }
 
-func (b *functionCompiler) declaration(s *declaration) exec {
-	at := b.firstFreeRegister
+func (fc *functionCompiler) declaration(s *declaration) exec {
+	at := fc.firstFreeRegister
 	var run exec
 	if len(s.locals) == 1 && len(s.values) == 1 {
-		run = b.into(at, s.values[0])
-		b.bind(s.locals[0])
+		run = fc.into(at, s.values[0])
+		fc.bind(s.locals[0])
 	} else {
-		run = b.list(s.values, len(s.locals))
+		run = fc.list(s.values, len(s.locals))
 		for _, l := range s.locals {
-			b.bind(l)
+			fc.bind(l)
 		}
 	}
 	return boxed(run, s.locals)
@@ -118,28 +118,28 @@ func boxed(run exec, locals []*localVariable) exec {
 
 // list puts the values of expressions into the next n registers. It drops extra values, and fills
 // missing ones with nil.
-func (b *functionCompiler) list(values []expression, n int) exec {
-	free := b.firstFreeRegister
-	defer func() { b.firstFreeRegister = free }()
+func (fc *functionCompiler) list(values []expression, n int) exec {
+	free := fc.firstFreeRegister
+	defer func() { fc.firstFreeRegister = free }()
 	end := free + n
-	b.codeWeight += n / nilsPerWeight
+	fc.codeWeight += n / nilsPerWeight
 	var steps []exec
 	for i, e := range values {
-		at := b.firstFreeRegister
+		at := fc.firstFreeRegister
 		if i == len(values)-1 && i < n-1 && isMultiValue(e) {
-			all := b.multiValue(e)
+			all := fc.multiValue(e)
 			steps = append(steps, func(c *Call) controlFlow {
 				got := copy(c.registers[at:end], all(c))
 				clear(c.registers[at+got : end])
 				return flowNext
 			})
-			b.firstFreeRegister = end
+			fc.firstFreeRegister = end
 			break
 		}
-		steps = append(steps, b.into(at, e))
-		b.allocRegs(1)
+		steps = append(steps, fc.into(at, e))
+		fc.allocRegs(1)
 	}
-	if from := b.firstFreeRegister; from < end {
+	if from := fc.firstFreeRegister; from < end {
 		steps = append(steps, func(c *Call) controlFlow { clear(c.registers[from:end]); return flowNext })
 	}
 	if len(steps) == 1 {
@@ -153,19 +153,19 @@ func (b *functionCompiler) list(values []expression, n int) exec {
 	}
 }
 
-func (b *functionCompiler) ifStatement(s *ifStatement) exec {
+func (fc *functionCompiler) ifStatement(s *ifStatement) exec {
 	tests := make([]test, len(s.conditions))
 	blocks := make([]exec, len(s.blocks))
 	for i, e := range s.conditions {
-		tests[i] = b.condition(e)
+		tests[i] = fc.condition(e)
 	}
-	before, heaviest := b.codeWeight, b.codeWeight
+	before, heaviest := fc.codeWeight, fc.codeWeight
 	for i, e := range s.blocks {
-		b.codeWeight = before
-		blocks[i] = b.block(e)
-		heaviest = max(heaviest, b.codeWeight)
+		fc.codeWeight = before
+		blocks[i] = fc.block(e)
+		heaviest = max(heaviest, fc.codeWeight)
 	}
-	b.codeWeight = heaviest
+	fc.codeWeight = heaviest
 	if len(tests) == 1 {
 		test, then := tests[0], blocks[0]
 		if len(blocks) == 1 {
@@ -197,7 +197,7 @@ func (b *functionCompiler) ifStatement(s *ifStatement) exec {
 	}
 }
 
-func (b *functionCompiler) returnStatement(s *returnStatement) exec {
+func (fc *functionCompiler) returnStatement(s *returnStatement) exec {
 	switch {
 	case len(s.values) == 0:
 		return func(c *Call) controlFlow {
@@ -205,15 +205,15 @@ func (b *functionCompiler) returnStatement(s *returnStatement) exec {
 			return flowReturn
 		}
 	case len(s.values) > 1:
-		return b.returnSeveral(s)
+		return fc.returnSeveral(s)
 	}
 	switch e := s.values[0].(type) {
 	case *call:
-		return b.tailCall(e)
+		return fc.tailCall(e)
 	case *dots:
 		return func(c *Call) controlFlow { c.setResults(c.args); return flowReturn }
 	}
-	v := b.expression(s.values[0])
+	v := fc.expression(s.values[0])
 	return func(c *Call) controlFlow {
 		c.firstResult[0] = v(c)
 		c.resultCount = 1
@@ -221,22 +221,22 @@ func (b *functionCompiler) returnStatement(s *returnStatement) exec {
 	}
 }
 
-func (b *functionCompiler) returnSeveral(s *returnStatement) exec {
-	at, n := b.firstFreeRegister, len(s.values)
+func (fc *functionCompiler) returnSeveral(s *returnStatement) exec {
+	at, n := fc.firstFreeRegister, len(s.values)
 	last := s.values[n-1]
 	if !isMultiValue(last) {
-		run := b.list(s.values, n)
+		run := fc.list(s.values, n)
 		return func(c *Call) controlFlow {
 			run(c)
 			c.setResults(c.registers[at : at+n])
 			return flowReturn
 		}
 	}
-	run := b.list(s.values[:n-1], n-1)
-	b.allocRegs(n - 1)
-	more := b.multiValue(last)
-	site := b.site(s.line, operandName{}, operandName{})
-	b.firstFreeRegister = at
+	run := fc.list(s.values[:n-1], n-1)
+	fc.allocRegs(n - 1)
+	more := fc.multiValue(last)
+	site := fc.site(s.line, operandName{}, operandName{})
+	fc.firstFreeRegister = at
 	return func(c *Call) controlFlow {
 		run(c)
 		all, _ := c.collect(site, at, n-1, more)

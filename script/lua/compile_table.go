@@ -8,8 +8,8 @@ const fieldsPerFlush = 50
 
 // table compiles a constructor. As in Lua, the new table is presized for the items in the source,
 // which affects the order of pairs.
-func (b *functionCompiler) table(e *table) eval {
-	site := b.site(e.line, operandName{}, operandName{})
+func (fc *functionCompiler) table(e *table) eval {
+	site := fc.site(e.line, operandName{}, operandName{})
 	if len(e.items) == 0 {
 		return func(c *Call) Value {
 			c.siteIndex = site
@@ -17,9 +17,9 @@ func (b *functionCompiler) table(e *table) eval {
 			return c.NewTable(0, 0).value()
 		}
 	}
-	at := b.allocRegs(1)
-	defer func() { b.firstFreeRegister = at }()
-	filling := b.site(e.line, operandName{}, operandName{}) // the table is in its register
+	at := fc.allocRegs(1)
+	defer func() { fc.firstFreeRegister = at }()
+	filling := fc.site(e.line, operandName{}, operandName{}) // the table is in its register
 	elements, keys := 0, 0
 	var more evalMulti
 	fill := make([]func(c *Call, t *Table), 0, len(e.items))
@@ -27,17 +27,17 @@ func (b *functionCompiler) table(e *table) eval {
 		switch {
 		case it.key != nil:
 			keys++
-			fill = append(fill, b.keyed(it, elements/fieldsPerFlush*fieldsPerFlush, elements))
+			fill = append(fill, fc.keyed(it, elements/fieldsPerFlush*fieldsPerFlush, elements))
 		case i == len(e.items)-1 && isMultiValue(it.value):
-			more = b.multiValue(it.value)
+			more = fc.multiValue(it.value)
 		default:
-			value, n := b.expression(it.value), elements
+			value, n := fc.expression(it.value), elements
 			elements++
 			fill = append(fill, func(c *Call, t *Table) { v := value(c); t.arrayPart[n] = v })
 		}
 	}
 	total := elements
-	b.codeWeight += weightPerStep * len(e.items)
+	fc.codeWeight += weightPerStep * len(e.items)
 	elements, keys = rounded(elements), rounded(keys)
 	return func(c *Call) Value {
 		c.siteIndex = site
@@ -72,17 +72,17 @@ func (t *Table) extend(c *Call, elements int, values []Value) {
 // keyed compiles [key] = value. elements is the number of list elements before it in the
 // constructor, of which the first stored are already in the table. The others are stored later, and
 // overwrite the value if they have the same key.
-func (b *functionCompiler) keyed(it item, stored, elements int) func(c *Call, t *Table) {
-	if k, ok := b.constantOf(it.key); ok && k.isString() {
-		value := b.expression(it.value)
+func (fc *functionCompiler) keyed(it item, stored, elements int) func(c *Call, t *Table) {
+	if k, ok := fc.constantOf(it.key); ok && k.isString() {
+		value := fc.expression(it.value)
 		return func(c *Call, t *Table) {
 			v := value(c)
 			c.setCurrent()
 			*t.slot(k) = v
 		}
 	}
-	site := b.site(0, operandName{}, operandName{})
-	left, right := b.pair(it.key, it.value)
+	site := fc.site(0, operandName{}, operandName{})
+	left, right := fc.pair(it.key, it.value)
 	return func(c *Call, t *Table) {
 		key, v := evalPair(c, left, right)
 		c.siteIndex = site
@@ -106,20 +106,20 @@ func rounded(n int) int {
 	return high << shift
 }
 
-// chain compiles a .. b .. c.
-func (b *functionCompiler) chain(e *concatChain) eval {
-	free := b.firstFreeRegister
-	defer func() { b.firstFreeRegister = free }()
+// chain compiles a .. fc .. c.
+func (fc *functionCompiler) chain(e *concatChain) eval {
+	free := fc.firstFreeRegister
+	defer func() { fc.firstFreeRegister = free }()
 	parts := make([]exec, len(e.parts))
 	for i, part := range e.parts {
-		parts[i] = b.into(free+i, part)
-		b.allocRegs(1)
+		parts[i] = fc.into(free+i, part)
+		fc.allocRegs(1)
 	}
 	var names []operandName
 	for _, part := range e.parts {
 		names = append(names, operandOf(part))
 	}
-	site := b.site(e.line, operandName{}, operandName{})
+	site := fc.site(e.line, operandName{}, operandName{})
 	n := len(parts)
 	return func(c *Call) Value {
 		for _, p := range parts {

@@ -2,10 +2,10 @@ package lua
 
 // tailCall compiles return f(). The called function replaces the one that returns, so such calls
 // use no stack and can repeat forever.
-func (b *functionCompiler) tailCall(e *call) exec {
-	free := b.firstFreeRegister
-	defer func() { b.firstFreeRegister = free }()
-	p, n, site := b.arguments(e)
+func (fc *functionCompiler) tailCall(e *call) exec {
+	free := fc.firstFreeRegister
+	defer func() { fc.firstFreeRegister = free }()
+	p, n, site := fc.arguments(e)
 	at, first := uint8(free), free+1
 	return func(c *Call) controlFlow {
 		p.run(c)

@@ -26,10 +26,10 @@ func FormatFloat(dst []byte, f float64, precision int) []byte {
 
 // pad appends a number and pads it to its width: with blanks on one side, or with zeros after the
 // sign and the 0x.
-func (l formatSpec) pad(dst []byte, prefix string, digits []byte, zeros bool) []byte {
-	fill := max(l.width-len(prefix)-len(digits), 0)
+func (fs formatSpec) pad(dst []byte, prefix string, digits []byte, zeros bool) []byte {
+	fill := max(fs.width-len(prefix)-len(digits), 0)
 	switch {
-	case l.leftAlign:
+	case fs.leftAlign:
 		dst = append(append(dst, prefix...), digits...)
 		return append(dst, bytes.Repeat([]byte{' '}, fill)...)
 	case zeros:
@@ -42,58 +42,58 @@ func (l formatSpec) pad(dst []byte, prefix string, digits []byte, zeros bool) []
 }
 
 // text appends a string for %s.
-func (l formatSpec) text(dst []byte, s string) []byte {
-	if l.precision >= 0 && l.precision < len(s) {
-		s = s[:l.precision]
+func (fs formatSpec) text(dst []byte, s string) []byte {
+	if fs.precision >= 0 && fs.precision < len(s) {
+		s = s[:fs.precision]
 	}
-	return l.pad(dst, "", []byte(s), false)
+	return fs.pad(dst, "", []byte(s), false)
 }
 
-func (l formatSpec) sign(negative bool) string {
+func (fs formatSpec) sign(negative bool) string {
 	switch {
 	case negative:
 		return "-"
-	case l.plusSign:
+	case fs.plusSign:
 		return "+"
-	case l.spaceSign:
+	case fs.spaceSign:
 		return " "
 	}
 	return ""
 }
 
 // integer appends an integer for %d, %u, %x, %X and %o. Only %d shows a sign.
-func (l formatSpec) integer(dst []byte, size uint64, negative bool, verb byte) []byte {
+func (fs formatSpec) integer(dst []byte, size uint64, negative bool, verb byte) []byte {
 	prefix, base := "", 10
 	switch verb {
 	case 'd', 'i':
-		prefix = l.sign(negative)
+		prefix = fs.sign(negative)
 	case 'o':
 		base = 8
 	case 'x', 'X':
 		base = 16
-		if l.alternateForm && size != 0 {
+		if fs.alternateForm && size != 0 {
 			prefix = "0" + string(verb)
 		}
 	}
 	var buf [64]byte
 	digits := strconv.AppendUint(buf[:0], size, base)
-	if size == 0 && l.precision == 0 {
+	if size == 0 && fs.precision == 0 {
 		digits = digits[:0]
 	}
 	if verb == 'X' {
 		digits = bytes.ToUpper(digits)
 	}
-	if missing := l.precision - len(digits); missing > 0 {
+	if missing := fs.precision - len(digits); missing > 0 {
 		digits = append(bytes.Repeat([]byte{'0'}, missing), digits...)
 	}
-	if verb == 'o' && l.alternateForm && (len(digits) == 0 || digits[0] != '0') {
+	if verb == 'o' && fs.alternateForm && (len(digits) == 0 || digits[0] != '0') {
 		digits = append([]byte{'0'}, digits...)
 	}
-	return l.pad(dst, prefix, digits, l.zeroPad && l.precision < 0)
+	return fs.pad(dst, prefix, digits, fs.zeroPad && fs.precision < 0)
 }
 
 // float appends a number for %e, %f and %g, or in capitals for E and G.
-func (l formatSpec) float(dst []byte, f float64, verb byte) []byte {
+func (fs formatSpec) float(dst []byte, f float64, verb byte) []byte {
 	small := verb | 0x20
 	var digits []byte
 	var buf [64]byte
@@ -106,29 +106,29 @@ func (l formatSpec) float(dst []byte, f float64, verb byte) []byte {
 		digits = append(buf[:0], "inf"...)
 	default:
 		finite = true
-		digits = l.digits(buf[:0], math.Abs(f), small)
+		digits = fs.digits(buf[:0], math.Abs(f), small)
 	}
 	if verb != small {
 		digits = bytes.ToUpper(digits)
 	}
-	return l.pad(dst, l.sign(negative), digits, l.zeroPad && finite)
+	return fs.pad(dst, fs.sign(negative), digits, fs.zeroPad && finite)
 }
 
 // digits appends a finite number without its sign.
-func (l formatSpec) digits(dst []byte, f float64, verb byte) []byte {
-	precision := l.precision
+func (fs formatSpec) digits(dst []byte, f float64, verb byte) []byte {
+	precision := fs.precision
 	if precision < 0 {
 		precision = 6
 	}
 	if verb != 'g' {
 		dst = strconv.AppendFloat(dst, f, verb, precision, 64)
-		if l.alternateForm && precision == 0 {
+		if fs.alternateForm && precision == 0 {
 			dst = withPoint(dst)
 		}
 		return dst
 	}
 	precision = max(precision, 1)
-	if !l.alternateForm {
+	if !fs.alternateForm {
 		return strconv.AppendFloat(dst, f, 'g', precision, 64)
 	}
 	// A # keeps the zeros at the end.

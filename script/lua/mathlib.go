@@ -131,15 +131,15 @@ func (s *State) Seed(n uint32) { s.randomSeed = n }
 // rand48 generates the numbers of math.random, which are those of POSIX' lrand48, as in Redis.
 type rand48 uint64
 
-func (q *rand48) seed(n uint32) { *q = rand48(n)<<16 | 0x330e }
+func (ra *rand48) seed(n uint32) { *ra = rand48(n)<<16 | 0x330e }
 
-func (q *rand48) next() uint32 {
-	*q = (*q*0x5deece66d + 0xb) & (1<<48 - 1)
-	return uint32(*q >> 17)
+func (ra *rand48) next() uint32 {
+	*ra = (*ra*0x5deece66d + 0xb) & (1<<48 - 1)
+	return uint32(*ra >> 17)
 }
 
-func (q *rand48) random(c *Call) {
-	r := float64(q.next()%math.MaxInt32) / math.MaxInt32
+func (ra *rand48) random(c *Call) {
+	r := float64(ra.next()%math.MaxInt32) / math.MaxInt32
 	low, high := 1, 0
 	switch c.Len() {
 	case 0:

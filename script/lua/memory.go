@@ -60,104 +60,104 @@ type memoryCounter struct {
 	visitedCount   int
 }
 
-func (w *memoryCounter) value(v Value) {
-	w.visitedCount++
-	if v.object == nil || v.object.memoryCountEpoch == sharedEpoch || v.object.memoryCountMark == w.state.memoryCountMark &&
-		v.object.memoryCountEpoch == w.state.memoryCountEpoch {
+func (m *memoryCounter) value(v Value) {
+	m.visitedCount++
+	if v.object == nil || v.object.memoryCountEpoch == sharedEpoch || v.object.memoryCountMark == m.state.memoryCountMark &&
+		v.object.memoryCountEpoch == m.state.memoryCountEpoch {
 		return
 	}
 	switch v.object.kind {
 	case KindString:
-		w.reachableBytes += bytesString + int64(len(v.str().text))
+		m.reachableBytes += bytesString + int64(len(v.str().text))
 	case KindTable, KindFunction, KindThread:
-		w.unvisited = append(w.unvisited, v)
+		m.unvisited = append(m.unvisited, v)
 	default:
 		return
 	}
-	v.object.memoryCountEpoch, v.object.memoryCountMark = w.state.memoryCountEpoch, w.state.memoryCountMark
+	v.object.memoryCountEpoch, v.object.memoryCountMark = m.state.memoryCountEpoch, m.state.memoryCountMark
 }
 
 // addOnce counts the bytes of an object that is not a value, unless this count has already visited
 // it.
-func (w *memoryCounter) addOnce(h *objectHeader, bytes int) {
-	if s := w.state; s.limits.StrictAccounting && (h.memoryCountMark != s.memoryCountMark || h.memoryCountEpoch != s.memoryCountEpoch) {
+func (m *memoryCounter) addOnce(h *objectHeader, bytes int) {
+	if s := m.state; s.limits.StrictAccounting && (h.memoryCountMark != s.memoryCountMark || h.memoryCountEpoch != s.memoryCountEpoch) {
 		h.memoryCountEpoch, h.memoryCountMark = s.memoryCountEpoch, s.memoryCountMark
-		w.reachableBytes += int64(bytes)
+		m.reachableBytes += int64(bytes)
 	}
 }
 
 // slots counts the memory of a list, without that of its values.
-func (w *memoryCounter) slots(list []Value) {
-	if w.state.limits.StrictAccounting {
-		w.reachableBytes += bytesSlot * int64(len(list))
+func (m *memoryCounter) slots(list []Value) {
+	if m.state.limits.StrictAccounting {
+		m.reachableBytes += bytesSlot * int64(len(list))
 	}
 }
 
-func (w *memoryCounter) values(all []Value) {
+func (m *memoryCounter) values(all []Value) {
 	for _, v := range all {
-		w.value(v)
+		m.value(v)
 	}
 }
 
-func (w *memoryCounter) run() {
-	for len(w.unvisited) > 0 {
-		v := w.unvisited[len(w.unvisited)-1]
-		w.unvisited = w.unvisited[:len(w.unvisited)-1]
+func (m *memoryCounter) run() {
+	for len(m.unvisited) > 0 {
+		v := m.unvisited[len(m.unvisited)-1]
+		m.unvisited = m.unvisited[:len(m.unvisited)-1]
 		switch v.object.kind {
 		case KindTable:
 			t := v.table()
-			w.reachableBytes += bytesTable + bytesSlot*int64(len(t.arrayPart)) + bytesNode*int64(len(t.hashNodes))
-			w.values(t.arrayPart)
+			m.reachableBytes += bytesTable + bytesSlot*int64(len(t.arrayPart)) + bytesNode*int64(len(t.hashNodes))
+			m.values(t.arrayPart)
 			for i := range t.hashNodes {
-				w.value(t.hashNodes[i].key)
-				w.value(t.hashNodes[i].value)
+				m.value(t.hashNodes[i].key)
+				m.value(t.hashNodes[i].value)
 			}
 			if t.metatable != nil {
-				w.value(t.metatable.value())
+				m.value(t.metatable.value())
 			}
 		case KindFunction:
 			f := v.fn()
-			w.reachableBytes += bytesClosure + bytesUpvalue*int64(len(f.upvalues)) + bytesSlot*int64(len(f.referencedValues)) +
+			m.reachableBytes += bytesClosure + bytesUpvalue*int64(len(f.upvalues)) + bytesSlot*int64(len(f.referencedValues)) +
 				int64(f.accountedBytes)
-			w.values(f.referencedValues)
+			m.values(f.referencedValues)
 			if f.proto != nil && f.proto.loaded != nil {
-				w.addOnce(&f.proto.loaded.objectHeader, f.proto.loaded.memoryBytes)
+				m.addOnce(&f.proto.loaded.objectHeader, f.proto.loaded.memoryBytes)
 			}
 			for _, u := range f.upvalues {
-				w.value(u.value)
-				w.addOnce(&u.objectHeader, bytesCell)
+				m.value(u.value)
+				m.addOnce(&u.objectHeader, bytesCell)
 			}
 		case KindThread:
 			t := v.thread()
-			w.reachableBytes += bytesThread + int64(t.stackBytes)
-			w.value(t.bodyFunc)
-			w.values(t.transferredValues)
-			w.slots(t.transferredValues)
+			m.reachableBytes += bytesThread + int64(t.stackBytes)
+			m.value(t.bodyFunc)
+			m.values(t.transferredValues)
+			m.slots(t.transferredValues)
 			if t.status == suspended && t.suspendedCall != nil { // the others are among the callers, which countMemory visits
-				w.calls(t.suspendedCall)
+				m.calls(t.suspendedCall)
 			}
 		}
 	}
 }
 
 // calls visits the registers and arguments of a call and of its callers.
-func (w *memoryCounter) calls(c *Call) {
-	strict := w.state.limits.StrictAccounting
+func (m *memoryCounter) calls(c *Call) {
+	strict := m.state.limits.StrictAccounting
 	for top := c; c != nil; c = c.prev {
 		if c.fn == nil {
 			continue
 		}
-		w.value(Value{object: &c.fn.objectHeader})
+		m.value(Value{object: &c.fn.objectHeader})
 		if c.isLibrary() {
-			w.values(c.args)
+			m.values(c.args)
 			if strict {
-				w.slots(c.args)
-				w.values(c.values())
+				m.slots(c.args)
+				m.values(c.values())
 			}
 			if c.pinnedBytes >= 0 {
-				w.reachableBytes += int64(c.pinnedBytes)
+				m.reachableBytes += int64(c.pinnedBytes)
 			} else {
-				w.reachableBytes += w.allocatedBytes - int64(-1-c.pinnedBytes)
+				m.reachableBytes += m.allocatedBytes - int64(-1-c.pinnedBytes)
 			}
 			continue
 		}
@@ -168,14 +168,14 @@ func (w *memoryCounter) calls(c *Call) {
 		}
 		for _, v := range c.registers[:live] {
 			if v.object != nil && v.object.kind == kindCell {
-				w.addOnce(v.object, bytesCell)
+				m.addOnce(v.object, bytesCell)
 				v = v.cell().value
 			}
-			w.value(v)
+			m.value(v)
 		}
 		if p.variadic {
-			w.values(c.args)
-			w.reachableBytes += bytesSlot * int64(len(c.args))
+			m.values(c.args)
+			m.reachableBytes += bytesSlot * int64(len(c.args))
 		}
 	}
 }

@@ -14,9 +14,9 @@ func (c *Call) restOfSegment() []Value { return unsafe.Slice(&c.registers[0], c.
 
 // segmentsInUse returns how many of a thread's additional stack segments are in use when c is its
 // last call.
-func (t *coroutine) segmentsInUse(c *Call) int {
+func (co *coroutine) segmentsInUse(c *Call) int {
 	last := &c.restOfSegment()[c.stackSlotsLeft-1]
-	return 1 + slices.IndexFunc(t.stackSegments, func(part []Value) bool { return &part[len(part)-1] == last })
+	return 1 + slices.IndexFunc(co.stackSegments, func(part []Value) bool { return &part[len(part)-1] == last })
 }
 
 // nextSegment is newSegment under the strict rules. The segments belong to the thread, so there are

@@ -132,18 +132,18 @@ func (c *Call) convert(b *StringBuilder, l formatSpec, verb string, arg int) {
 }
 
 // steps returns the cost of formatting a float with this spec.
-func (l formatSpec) steps(f float64, verb byte) int {
+func (fs formatSpec) steps(f float64, verb byte) int {
 	const quickMax = 17 // the highest precision that needs no arbitrary-precision arithmetic
-	if verb == 'f' || l.precision > quickMax || l.alternateForm {
-		digits := max(l.precision, 0)
+	if verb == 'f' || fs.precision > quickMax || fs.alternateForm {
+		digits := max(fs.precision, 0)
 		return exactSteps(f, digits) + digits // which are copied several times
 	}
 	return workOfFloat
 }
 
 // lenMax returns the largest number of bytes that f can take with this spec.
-func (l formatSpec) lenMax(f float64) int {
-	size := max(l.width, l.precision, 0) + 32 // a sign, a point, an exponent, and 20 digits without a precision
+func (fs formatSpec) lenMax(f float64) int {
+	size := max(fs.width, fs.precision, 0) + 32 // a sign, a point, an exponent, and 20 digits without a precision
 	if math.Abs(f) >= 1e15 {
 		size += 309 // digits of %f
 	}

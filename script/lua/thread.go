@@ -21,7 +21,7 @@ type coroutine struct {
 	yield               func(struct{}) bool
 }
 
-func (t *coroutine) value() Value { return Value{object: &t.objectHeader} }
+func (co *coroutine) value() Value { return Value{object: &co.objectHeader} }
 
 type coroutineStatus uint8
 
@@ -32,8 +32,8 @@ const (
 	dead
 )
 
-func (t coroutineStatus) String() string {
-	return [...]string{"suspended", "running", "normal", "dead"}[t]
+func (s coroutineStatus) String() string {
+	return [...]string{"suspended", "running", "normal", "dead"}[s]
 }
 
 // coroutineStopPanic is the panic that stops a thread which will never be resumed.
@@ -93,18 +93,18 @@ func (s *State) resume(t *coroutine, args []Value) ([]Value, *Error) {
 
 // run is the thread's goroutine. An uncaught error stays in State.raisedErr for the thread that
 // resumed this one.
-func (t *coroutine) run(yield func(struct{}) bool) {
-	s := t.suspendedCall.State
+func (co *coroutine) run(yield func(struct{}) bool) {
+	s := co.suspendedCall.State
 	defer func() {
-		t.status = dead
-		s.removeThread(t)
+		co.status = dead
+		s.removeThread(co)
 		if s.raisedErr != nil || s.stoppingThreads {
 			recover()
 		}
 	}()
-	t.yield = yield
-	args := t.transferredValues
-	t.transferredValues = append([]Value(nil), t.suspendedCall.callAny(t.bodyFunc, args, 0).values()...)
+	co.yield = yield
+	args := co.transferredValues
+	co.transferredValues = append([]Value(nil), co.suspendedCall.callAny(co.bodyFunc, args, 0).values()...)
 }
 
 func (s *State) removeThread(t *coroutine) {

@@ -89,11 +89,11 @@ type netpollSleeper struct {
 }
 
 // init reports whether the loop can sleep this way.
-func (p *netpollSleeper) init(l *Loop) bool {
-	if p.epollFile != nil || p.unsupported {
-		return !p.unsupported
+func (s *netpollSleeper) init(l *Loop) bool {
+	if s.epollFile != nil || s.unsupported {
+		return !s.unsupported
 	}
-	p.unsupported = true
+	s.unsupported = true
 	fd, err := unix.FcntlInt(uintptr(l.epollFD), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
 		return false
@@ -108,33 +108,33 @@ func (p *netpollSleeper) init(l *Loop) bool {
 		file.Close()
 		return false
 	}
-	p.epollFile, p.rawConn, p.unsupported = file, raw, false
-	p.pollCallback = func(uintptr) bool {
-		p.eventCount = l.poll(0)
-		return p.eventCount > 0 // if there is none, the poller waits for the next event
+	s.epollFile, s.rawConn, s.unsupported = file, raw, false
+	s.pollCallback = func(uintptr) bool {
+		s.eventCount = l.poll(0)
+		return s.eventCount > 0 // if there is none, the poller waits for the next event
 	}
 	return true
 }
 
 // wait returns the number of events. It is 0 after wake, or if the poller refuses the descriptor.
-func (p *netpollSleeper) wait() int {
-	p.eventCount = 0
-	switch err := p.rawConn.Read(p.pollCallback); {
+func (s *netpollSleeper) wait() int {
+	s.eventCount = 0
+	switch err := s.rawConn.Read(s.pollCallback); {
 	case err == nil:
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		_ = p.epollFile.SetReadDeadline(time.Time{}) // cannot fail: the file has had a deadline
+		_ = s.epollFile.SetReadDeadline(time.Time{}) // cannot fail: the file has had a deadline
 	default:
-		p.unsupported = true
+		s.unsupported = true
 	}
-	return p.eventCount
+	return s.eventCount
 }
 
 // wake ends wait, or the next call of it if none is under way. A deadline in the past does that
 // without a system call.
-func (p *netpollSleeper) wake() { _ = p.epollFile.SetReadDeadline(time.Unix(1, 0)) }
+func (s *netpollSleeper) wake() { _ = s.epollFile.SetReadDeadline(time.Unix(1, 0)) }
 
-func (p *netpollSleeper) close() {
-	if p.epollFile != nil {
-		p.epollFile.Close()
+func (s *netpollSleeper) close() {
+	if s.epollFile != nil {
+		s.epollFile.Close()
 	}
 }

@@ -51,49 +51,49 @@ func newExchange(ctx context.Context, w http.ResponseWriter, r *http.Request, li
 
 // beginStream reads a body of known length at once, so that the connection can be reused. Any other
 // body is read while replies are sent.
-func (x *httpGRPCStream) beginStream() error {
-	x.streaming, x.isFullDuplex = true, x.r.ContentLength < 0 || x.r.ContentLength > x.requestBytesMax
-	if x.isFullDuplex {
-		if x.r.ProtoMajor == 1 { // in HTTP/2 other requests share the connection
-			x.w.Header().Set("Connection", "close")
+func (h *httpGRPCStream) beginStream() error {
+	h.streaming, h.isFullDuplex = true, h.r.ContentLength < 0 || h.r.ContentLength > h.requestBytesMax
+	if h.isFullDuplex {
+		if h.r.ProtoMajor == 1 { // in HTTP/2 other requests share the connection
+			h.w.Header().Set("Connection", "close")
 		}
-		return http.NewResponseController(x.w).EnableFullDuplex()
+		return http.NewResponseController(h.w).EnableFullDuplex()
 	}
-	all, err := io.ReadAll(x.r.Body)
-	x.body.R = bytes.NewReader(all)
+	all, err := io.ReadAll(h.r.Body)
+	h.body.R = bytes.NewReader(all)
 	return err
 }
 
 // endStream interrupts a RecvMsg that is still waiting for the client.
-func (x *httpGRPCStream) endStream() {
-	if x.isFullDuplex {
-		_ = http.NewResponseController(x.w).SetReadDeadline(time.Now()) // it fails only if the connection is closed
+func (h *httpGRPCStream) endStream() {
+	if h.isFullDuplex {
+		_ = http.NewResponseController(h.w).SetReadDeadline(time.Now()) // it fails only if the connection is closed
 	}
-	x.readMu.Lock()
-	defer x.readMu.Unlock()
-	x.requestDecoder = nil
+	h.readMu.Lock()
+	defer h.readMu.Unlock()
+	h.requestDecoder = nil
 }
 
-func (x *httpGRPCStream) Context() context.Context   { return x.ctx }
+func (h *httpGRPCStream) Context() context.Context   { return h.ctx }
 func (*httpGRPCStream) SetHeader(metadata.MD) error  { return nil }
 func (*httpGRPCStream) SendHeader(metadata.MD) error { return nil }
 func (*httpGRPCStream) SetTrailer(metadata.MD)       {}
 
 // RecvMsg reads the next request. An empty body is one request without fields.
-func (x *httpGRPCStream) RecvMsg(request any) error {
-	x.readMu.Lock()
-	defer x.readMu.Unlock()
-	if x.requestDecoder == nil {
+func (h *httpGRPCStream) RecvMsg(request any) error {
+	h.readMu.Lock()
+	defer h.readMu.Unlock()
+	if h.requestDecoder == nil {
 		return io.EOF
 	}
 	var text json.RawMessage
-	first := !x.receivedAny
-	x.receivedAny, x.body.N = true, x.requestBytesMax
-	err := x.requestDecoder.Decode(&text)
+	first := !h.receivedAny
+	h.receivedAny, h.body.N = true, h.requestBytesMax
+	err := h.requestDecoder.Decode(&text)
 	switch {
 	case err == nil:
 		err = decode(text, request.(proto.Message))
-	case x.body.N == 0:
+	case h.body.N == 0:
 		return rpctypes.ErrGRPCRequestTooLarge
 	case err == io.EOF && first:
 		return nil
@@ -106,37 +106,37 @@ func (x *httpGRPCStream) RecvMsg(request any) error {
 	return nil
 }
 
-func (x *httpGRPCStream) SendMsg(reply any) error {
+func (h *httpGRPCStream) SendMsg(reply any) error {
 	text, err := encode(reply)
 	if err != nil {
 		return err
 	}
-	return x.sendLine(http.StatusOK, map[string]any{"result": text})
+	return h.sendLine(http.StatusOK, map[string]any{"result": text})
 }
 
 // sendLine sends a line of a stream as one chunk, because some clients parse chunk by chunk.
-func (x *httpGRPCStream) sendLine(code int, body any) error {
-	if !x.replied {
-		x.replied = true
-		writeJSON(x.w, code, body)
-	} else if err := json.NewEncoder(x.w).Encode(body); err != nil {
+func (h *httpGRPCStream) sendLine(code int, body any) error {
+	if !h.replied {
+		h.replied = true
+		writeJSON(h.w, code, body)
+	} else if err := json.NewEncoder(h.w).Encode(body); err != nil {
 		return err
 	}
-	return http.NewResponseController(x.w).Flush()
+	return http.NewResponseController(h.w).Flush()
 }
 
 // fail sends an error, with the fields of both older and newer releases of etcd.
-func (x *httpGRPCStream) fail(err error) {
+func (h *httpGRPCStream) fail(err error) {
 	s := status.Convert(err)
 	code := cmp.Or(statuses[s.Code()], http.StatusInternalServerError)
-	if !x.streaming {
-		writeJSON(x.w, code, map[string]any{"error": s.Message(), "message": s.Message(), "code": s.Code()})
+	if !h.streaming {
+		writeJSON(h.w, code, map[string]any{"error": s.Message(), "message": s.Message(), "code": s.Code()})
 		return
 	}
 	fields := map[string]any{
 		"message": s.Message(), "code": s.Code(), "grpc_code": s.Code(), "http_code": code, "http_status": http.StatusText(code),
 	}
-	_ = x.sendLine(code, map[string]any{"error": fields}) // fails only if the client has disconnected
+	_ = h.sendLine(code, map[string]any{"error": fields}) // fails only if the client has disconnected
 }
 
 // decode ignores unknown fields, as etcd does. Patroni sends some.

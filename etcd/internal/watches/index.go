@@ -32,54 +32,54 @@ func prefixOf(s keyspace.KeySpan) []byte {
 	return s.From[:n]
 }
 
-func (x *watchIndex) add(w *watch) {
-	if x.watchesByPrefix == nil {
-		x.watchesByPrefix, x.countByPrefixLen = map[string]map[*watch]struct{}{}, map[int]int{}
+func (i *watchIndex) add(w *watch) {
+	if i.watchesByPrefix == nil {
+		i.watchesByPrefix, i.countByPrefixLen = map[string]map[*watch]struct{}{}, map[int]int{}
 	}
 	prefix := string(prefixOf(w.keySpan))
-	if x.watchesByPrefix[prefix] == nil {
-		x.watchesByPrefix[prefix] = map[*watch]struct{}{}
+	if i.watchesByPrefix[prefix] == nil {
+		i.watchesByPrefix[prefix] = map[*watch]struct{}{}
 	}
-	x.watchesByPrefix[prefix][w] = struct{}{}
-	if x.watchCount++; !w.keySpan.SingleKey {
-		x.countByPrefixLen[len(prefix)]++
+	i.watchesByPrefix[prefix][w] = struct{}{}
+	if i.watchCount++; !w.keySpan.SingleKey {
+		i.countByPrefixLen[len(prefix)]++
 	}
 }
 
-func (x *watchIndex) has(w *watch) bool {
-	_, ok := x.watchesByPrefix[string(prefixOf(w.keySpan))][w]
+func (i *watchIndex) has(w *watch) bool {
+	_, ok := i.watchesByPrefix[string(prefixOf(w.keySpan))][w]
 	return ok
 }
 
 // remove does nothing if the watch is not in the index.
-func (x *watchIndex) remove(w *watch) {
-	if !x.has(w) {
+func (i *watchIndex) remove(w *watch) {
+	if !i.has(w) {
 		return
 	}
 	prefix := string(prefixOf(w.keySpan))
-	set := x.watchesByPrefix[prefix]
+	set := i.watchesByPrefix[prefix]
 	if delete(set, w); len(set) == 0 {
-		delete(x.watchesByPrefix, prefix)
+		delete(i.watchesByPrefix, prefix)
 	}
-	if x.watchCount--; w.keySpan.SingleKey {
+	if i.watchCount--; w.keySpan.SingleKey {
 		return
 	}
-	if x.countByPrefixLen[len(prefix)]--; x.countByPrefixLen[len(prefix)] == 0 {
-		delete(x.countByPrefixLen, len(prefix))
+	if i.countByPrefixLen[len(prefix)]--; i.countByPrefixLen[len(prefix)] == 0 {
+		delete(i.countByPrefixLen, len(prefix))
 	}
 }
 
 // find appends the watches that want the changes of a key at a revision, in no order.
-func (x *watchIndex) find(dst []*watch, key []byte, rev uint64) []*watch {
+func (i *watchIndex) find(dst []*watch, key []byte, rev uint64) []*watch {
 	look := func(prefix []byte) {
-		for w := range x.watchesByPrefix[string(prefix)] {
+		for w := range i.watchesByPrefix[string(prefix)] {
 			if w.nextRev <= rev && w.keySpan.Has(key) {
 				dst = append(dst, w)
 			}
 		}
 	}
 	look(key)
-	for n := range x.countByPrefixLen {
+	for n := range i.countByPrefixLen {
 		if n < len(key) {
 			look(key[:n])
 		}
@@ -87,8 +87,8 @@ func (x *watchIndex) find(dst []*watch, key []byte, rev uint64) []*watch {
 	return dst
 }
 
-func (x *watchIndex) all() (list []*watch) {
-	for _, set := range x.watchesByPrefix {
+func (i *watchIndex) all() (list []*watch) {
+	for _, set := range i.watchesByPrefix {
 		for w := range set {
 			list = append(list, w)
 		}

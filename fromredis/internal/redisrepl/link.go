@@ -108,11 +108,11 @@ func (s *Source) Login() []string {
 // deadlineReader fails a read when nothing arrives within the link's timeout.
 type deadlineReader struct{ *Link }
 
-func (p deadlineReader) Read(b []byte) (int, error) {
-	if err := p.conn.SetReadDeadline(time.Now().Add(p.timeout)); err != nil {
+func (r deadlineReader) Read(b []byte) (int, error) {
+	if err := r.conn.SetReadDeadline(time.Now().Add(r.timeout)); err != nil {
 		return 0, err
 	}
-	return p.conn.Read(b)
+	return r.conn.Read(b)
 }
 
 // Close closes the link.

@@ -62,33 +62,33 @@ func (f *Forest) dropBlob(ref slab.SlotRef, n int) {
 }
 
 // eachBlob calls fn for all blobs of a leaf.
-func (b leaf) eachBlob(l EntryLayout, fn func(ref slab.SlotRef, n int)) {
-	if !b.blobs() {
+func (le leaf) eachBlob(l EntryLayout, fn func(ref slab.SlotRef, n int)) {
+	if !le.blobs() {
 		return
 	}
-	b.blobsUntil(l, b.used(), fn)
+	le.blobsUntil(l, le.used(), fn)
 }
 
 // blobsUntil calls fn for the blobs of the entries before end.
-func (b leaf) blobsUntil(l EntryLayout, end int, fn func(ref slab.SlotRef, n int)) {
+func (le leaf) blobsUntil(l EntryLayout, end int, fn func(ref slab.SlotRef, n int)) {
 	for off := l.head(); off < end; {
-		out := b.blobsOf(l, off)
+		out := le.blobsOf(l, off)
 		if out.name != 0 {
 			fn(out.name, out.nameLen)
 		}
 		if out.value != 0 {
 			fn(out.value, out.valueLen)
 		}
-		_, off = span(b, off)
+		_, off = span(le, off)
 	}
 }
 
 // eachBlobOf calls fn for the blobs of the entry at off. at is the offset of the blob's reference.
-func (b leaf) eachBlobOf(l EntryLayout, off int, fn func(at int, ref slab.SlotRef, n int, isName bool)) {
-	out := b.blobsOf(l, off)
-	at, _ := span(b, off)
-	_, at = b.majorAt(l, at, 0)
-	_, at = b.nameAt(l, at)
+func (le leaf) eachBlobOf(l EntryLayout, off int, fn func(at int, ref slab.SlotRef, n int, isName bool)) {
+	out := le.blobsOf(l, off)
+	at, _ := span(le, off)
+	_, at = le.majorAt(l, at, 0)
+	_, at = le.nameAt(l, at)
 	if out.name != 0 {
 		fn(at, out.name, out.nameLen, true)
 		at += refBytes

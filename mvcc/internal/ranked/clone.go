@@ -136,6 +136,6 @@ func (f *Forest) Sweep(max int) {
 	}
 }
 
-func (b leaf) shared() bool     { return atomic.LoadUint32(b.refs()) > 1 }
-func (b leaf) setRefs(n uint32) { atomic.StoreUint32(b.refs(), n) }
-func (b leaf) drop() bool       { return atomic.AddUint32(b.refs(), ^uint32(0)) == 0 }
+func (le leaf) shared() bool     { return atomic.LoadUint32(le.refs()) > 1 }
+func (le leaf) setRefs(n uint32) { atomic.StoreUint32(le.refs(), n) }
+func (le leaf) drop() bool       { return atomic.AddUint32(le.refs(), ^uint32(0)) == 0 }

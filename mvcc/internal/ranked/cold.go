@@ -111,13 +111,13 @@ type valueLocation struct {
 }
 
 // valueAt finds the value of the entry at off, in a layout with revisions.
-func (b leaf) valueAt(l EntryLayout, off int) (v valueLocation) {
-	v.bodyOffset, v.endOffset = span(b, off)
-	_, v.tagOffset = b.majorAt(l, v.bodyOffset, 0)
-	tag, p := uvarint(b, v.tagOffset)
-	main, _ := uvarint(b, p)
+func (le leaf) valueAt(l EntryLayout, off int) (v valueLocation) {
+	v.bodyOffset, v.endOffset = span(le, off)
+	_, v.tagOffset = le.majorAt(l, v.bodyOffset, 0)
+	tag, p := uvarint(le, v.tagOffset)
+	main, _ := uvarint(le, p)
 	v.revDelta = unzig(main)
-	_, v.valueOffset = b.nameAt(l, v.tagOffset)
+	_, v.valueOffset = le.nameAt(l, v.tagOffset)
 	if n := int(tag >> flagBits); n > inlineMax {
 		v.nameIsBlob = true
 		v.valueOffset += refBytes
@@ -126,7 +126,7 @@ func (b leaf) valueAt(l EntryLayout, off int) (v valueLocation) {
 	}
 	v.valueLen = v.endOffset - v.valueOffset
 	if tag&valueOut != 0 && v.valueLen >= refBytes {
-		n, _ := uvarint(b, v.valueOffset+refBytes)
+		n, _ := uvarint(le, v.valueOffset+refBytes)
 		v.valueLen, v.valueIsBlob = int(n), true
 	}
 	return v

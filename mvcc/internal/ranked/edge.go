@@ -205,11 +205,11 @@ func (f *Forest) Pop(r *Root, last bool) {
 }
 
 // endSpot finds the first entry, or the last.
-func (b leaf) endSpot(l EntryLayout, last bool) leafPosition {
+func (le leaf) endSpot(l EntryLayout, last bool) leafPosition {
 	s := leafPosition{entryOffset: l.head()}
-	if n := b.count(); last && n > 1 {
-		s.prevEntryOffset = b.skip(s.entryOffset, n-2)
-		_, s.entryOffset = span(b, s.prevEntryOffset)
+	if n := le.count(); last && n > 1 {
+		s.prevEntryOffset = le.skip(s.entryOffset, n-2)
+		_, s.entryOffset = span(le, s.prevEntryOffset)
 	}
 	return s
 }

@@ -148,27 +148,27 @@ func uvarintLong(b []byte, p int) (x uint64, end int) {
 func unzig(x uint64) uint64 { return x>>1 ^ -(x & 1) }
 
 // majorAt returns the major of the entry whose body is at p, and the offset of its tag.
-func (b leaf) majorAt(l EntryLayout, p int, from uint64) (uint64, int) {
+func (le leaf) majorAt(l EntryLayout, p int, from uint64) (uint64, int) {
 	switch l {
 	case Hashed: // of the eight bytes that begin with the length's last byte, the middle five matter
-		return binary.LittleEndian.Uint64(b[p-1:]) >> 8 & (1<<hashBits - 1), p + 5
+		return binary.LittleEndian.Uint64(le[p-1:]) >> 8 & (1<<hashBits - 1), p + 5
 	case Scored:
-		return binary.LittleEndian.Uint64(b[p:]), p + 8
+		return binary.LittleEndian.Uint64(le[p:]), p + 8
 	}
-	x, p := uvarint(b, p)
+	x, p := uvarint(le, p)
 	return from + unzig(x), p
 }
 
 // nameAt returns an entry's tag and the offset of its name. p is the offset of the tag.
-func (b leaf) nameAt(l EntryLayout, p int) (tag uint64, name int) {
-	tag, p = uvarint(b, p)
+func (le leaf) nameAt(l EntryLayout, p int) (tag uint64, name int) {
+	tag, p = uvarint(le, p)
 	if l != Scored {
-		_, p = uvarint(b, p)
+		_, p = uvarint(le, p)
 		if tag&hasSub != 0 {
-			_, p = uvarint(b, p)
+			_, p = uvarint(le, p)
 		}
 		if tag&hasDeadline != 0 {
-			_, p = uvarint(b, p)
+			_, p = uvarint(le, p)
 		}
 	}
 	return tag, p
@@ -184,7 +184,7 @@ func (f *Forest) name(b leaf, l EntryLayout, p int) []byte {
 	return b[p : p+n : p+n]
 }
 
-func (b leaf) ref(p int) slab.SlotRef { return slab.SlotRef(binary.LittleEndian.Uint64(b[p:])) }
+func (le leaf) ref(p int) slab.SlotRef { return slab.SlotRef(binary.LittleEndian.Uint64(le[p:])) }
 
 // unpack unpacks the entry at off into e, which must be zero or of the same layout, and returns
 // where it ends.
@@ -233,20 +233,20 @@ func (f *Forest) unpack(b leaf, l EntryLayout, off int, e *Entry) int {
 }
 
 // blobsOf finds the blobs of the entry at off.
-func (b leaf) blobsOf(l EntryLayout, off int) (out entryBlobs) {
-	p, end := span(b, off)
-	_, p = b.majorAt(l, p, 0)
-	tag, p := b.nameAt(l, p)
+func (le leaf) blobsOf(l EntryLayout, off int) (out entryBlobs) {
+	p, end := span(le, off)
+	_, p = le.majorAt(l, p, 0)
+	tag, p := le.nameAt(l, p)
 	out.nameLen = int(tag >> flagBits)
 	if out.nameLen > inlineMax {
-		out.name = b.ref(p)
+		out.name = le.ref(p)
 		p += 8
 	} else {
 		p += out.nameLen
 	}
 	if tag&valueOut != 0 && end-p >= refBytes {
-		n, _ := uvarint(b, p+refBytes)
-		out.value, out.valueLen = b.ref(p), int(n)
+		n, _ := uvarint(le, p+refBytes)
+		out.value, out.valueLen = le.ref(p), int(n)
 	}
 	return out
 }

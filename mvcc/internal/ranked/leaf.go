@@ -45,17 +45,17 @@ func (l EntryLayout) head() int {
 	return headCommon + 16
 }
 
-func (b leaf) refs() *uint32 { return (*uint32)(unsafe.Pointer(unsafe.SliceData(b))) }
+func (le leaf) refs() *uint32 { return (*uint32)(unsafe.Pointer(unsafe.SliceData(le))) }
 
-func (b leaf) count() int        { return int(binary.LittleEndian.Uint16(b[4:])) }
-func (b leaf) setCount(n int)    { binary.LittleEndian.PutUint16(b[4:], uint16(n)) }
-func (b leaf) used() int         { return int(binary.LittleEndian.Uint16(b[6:])) }
-func (b leaf) setUsed(n int)     { binary.LittleEndian.PutUint16(b[6:], uint16(n)) }
-func (b leaf) last() int         { return int(binary.LittleEndian.Uint16(b[8:])) }
-func (b leaf) setLast(n int)     { binary.LittleEndian.PutUint16(b[8:], uint16(n)) }
-func (b leaf) flags() byte       { return b[10] & leafFlags }
-func (b leaf) blobs() bool       { return b[10]&hasBlobs != 0 }
-func (b leaf) offloadable() bool { return b[10]&hasOffloadable != 0 }
+func (le leaf) count() int        { return int(binary.LittleEndian.Uint16(le[4:])) }
+func (le leaf) setCount(n int)    { binary.LittleEndian.PutUint16(le[4:], uint16(n)) }
+func (le leaf) used() int         { return int(binary.LittleEndian.Uint16(le[6:])) }
+func (le leaf) setUsed(n int)     { binary.LittleEndian.PutUint16(le[6:], uint16(n)) }
+func (le leaf) last() int         { return int(binary.LittleEndian.Uint16(le[8:])) }
+func (le leaf) setLast(n int)     { binary.LittleEndian.PutUint16(le[8:], uint16(n)) }
+func (le leaf) flags() byte       { return le[10] & leafFlags }
+func (le leaf) blobs() bool       { return le[10]&hasBlobs != 0 }
+func (le leaf) offloadable() bool { return le[10]&hasOffloadable != 0 }
 
 // storeSize stores the slot size of a new leaf, next to its flags.
 func (f *Forest) storeSize(b leaf) {
@@ -89,15 +89,15 @@ func (f *Forest) free(ref uint32, b leaf) {
 	f.leafArena.Free(slab.SlotRef(ref))
 }
 
-func (b leaf) baseMain() uint64  { return binary.LittleEndian.Uint64(b[12:]) }
-func (b leaf) baseMajor() uint64 { return binary.LittleEndian.Uint64(b[20:]) }
+func (le leaf) baseMain() uint64  { return binary.LittleEndian.Uint64(le[12:]) }
+func (le leaf) baseMajor() uint64 { return binary.LittleEndian.Uint64(le[20:]) }
 
-func (b leaf) base(l EntryLayout) (from leafDeltaBase) {
+func (le leaf) base(l EntryLayout) (from leafDeltaBase) {
 	if l != Scored {
-		from.mainRev = b.baseMain()
+		from.mainRev = le.baseMain()
 	}
 	if l == Positional {
-		from.orderKey = b.baseMajor()
+		from.orderKey = le.baseMajor()
 	}
 	return from
 }
@@ -202,16 +202,16 @@ func (f *Forest) compare(b leaf, l EntryLayout, off int, major uint64, name []by
 }
 
 // first returns the major of the first entry.
-func (b leaf) first(l EntryLayout) uint64 {
-	p, _ := span(b, l.head())
-	m, _ := b.majorAt(l, p, b.base(l).orderKey)
+func (le leaf) first(l EntryLayout) uint64 {
+	p, _ := span(le, l.head())
+	m, _ := le.majorAt(l, p, le.base(l).orderKey)
 	return m
 }
 
 // skip is where the n-th entry from off on begins.
-func (b leaf) skip(off, n int) int {
+func (le leaf) skip(off, n int) int {
 	for range n {
-		_, off = span(b, off)
+		_, off = span(le, off)
 	}
 	return off
 }
@@ -296,9 +296,9 @@ func (f *Forest) merge(left, right uint32, l EntryLayout) uint32 {
 // would wait for the cache lines one by one. These reads fetch all of them at once.
 //
 //go:noinline
-func (b leaf) prefetch() (x byte) {
-	for i := cacheLine; i < len(b); i += cacheLine {
-		x |= b[i]
+func (le leaf) prefetch() (x byte) {
+	for i := cacheLine; i < len(le); i += cacheLine {
+		x |= le[i]
 	}
 	return x // nobody uses the result, but the compiler must not drop the reads
 }

@@ -47,8 +47,8 @@ func (f *Forest) makeRootNode(r *Root, left, right uint32) {
 }
 
 // flags returns the flags that a leaf needs for an entry with these blobs.
-func (o *entryBlobs) flags(e *Entry) (flags byte) {
-	if o.name != 0 || o.value != 0 {
+func (b *entryBlobs) flags(e *Entry) (flags byte) {
+	if b.name != 0 || b.value != 0 {
 		flags = hasBlobs
 	}
 	if len(e.Value) >= ColdMin {

@@ -41,14 +41,14 @@ var flavours = map[string]flavour{
 	"few":          {majors: 12, names: 2, long: 20, clones: 8},
 }
 
-func (v flavour) entry(rnd *rand.Rand) Entry {
-	e := Entry{OrderKey: 1<<39 + rnd.Uint64N(v.majors), RevMain: rnd.Uint64N(1 << (1 + rnd.UintN(40)))}
-	e.Name = fmt.Appendf(nil, "n%d", rnd.Uint64N(v.names))
-	if v.long > 0 && int(e.OrderKey)%v.long == 0 {
+func (f flavour) entry(rnd *rand.Rand) Entry {
+	e := Entry{OrderKey: 1<<39 + rnd.Uint64N(f.majors), RevMain: rnd.Uint64N(1 << (1 + rnd.UintN(40)))}
+	e.Name = fmt.Appendf(nil, "n%d", rnd.Uint64N(f.names))
+	if f.long > 0 && int(e.OrderKey)%f.long == 0 {
 		e.Name = append(e.Name, strings.Repeat("x", int(e.OrderKey%400))...)
 	}
 	e.Value = make([]byte, rnd.IntN(24))
-	if v.long > 0 && rnd.IntN(v.long) == 0 {
+	if f.long > 0 && rnd.IntN(f.long) == 0 {
 		e.Value = make([]byte, rnd.IntN(700))
 	}
 	if len(e.Value) > 0 {

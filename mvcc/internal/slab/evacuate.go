@@ -50,7 +50,7 @@ func (a *Arena) BeginEvacuation() (gain int64) {
 	return gain
 }
 
-func (k *chunk) usedBytes() int64 { return int64(k.usedSlots) * int64(k.slotBytes) }
+func (c *chunk) usedBytes() int64 { return int64(c.usedSlots) * int64(c.slotBytes) }
 
 // Evacuating reports whether a slot should be moved.
 func (a *Arena) Evacuating(r SlotRef) bool { return a.chunks[r>>chunkBits].evacuating }

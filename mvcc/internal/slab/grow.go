@@ -41,6 +41,6 @@ func (a *Arena) resize(k *chunk, size int) {
 }
 
 // mapping returns all addresses of a chunk with one large slot.
-func (k *chunk) mapping() []byte {
-	return unsafe.Slice((*byte)(k.baseAddress), max(k.slotBytes, k.capacityBytes))
+func (c *chunk) mapping() []byte {
+	return unsafe.Slice((*byte)(c.baseAddress), max(c.slotBytes, c.capacityBytes))
 }

@@ -18,25 +18,25 @@ type unpairedChunks struct {
 	indexByAddress map[unsafe.Pointer]int // index in chunks
 }
 
-func (l *unpairedChunks) add(mem unsafe.Pointer) {
-	if l.indexByAddress == nil {
-		l.indexByAddress = map[unsafe.Pointer]int{}
+func (c *unpairedChunks) add(mem unsafe.Pointer) {
+	if c.indexByAddress == nil {
+		c.indexByAddress = map[unsafe.Pointer]int{}
 	}
-	l.indexByAddress[mem] = len(l.chunks)
-	l.chunks = append(l.chunks, mem)
+	c.indexByAddress[mem] = len(c.chunks)
+	c.chunks = append(c.chunks, mem)
 }
 
 // take removes a chunk; false if it is not there.
-func (l *unpairedChunks) take(mem unsafe.Pointer) bool {
-	i, ok := l.indexByAddress[mem]
+func (c *unpairedChunks) take(mem unsafe.Pointer) bool {
+	i, ok := c.indexByAddress[mem]
 	if !ok {
 		return false
 	}
-	last := len(l.chunks) - 1
-	moved := l.chunks[last]
-	l.chunks[i], l.indexByAddress[moved] = moved, i
-	l.chunks = l.chunks[:last]
-	delete(l.indexByAddress, mem)
+	last := len(c.chunks) - 1
+	moved := c.chunks[last]
+	c.chunks[i], c.indexByAddress[moved] = moved, i
+	c.chunks = c.chunks[:last]
+	delete(c.indexByAddress, mem)
 	return true
 }
 

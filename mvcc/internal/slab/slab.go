@@ -163,12 +163,12 @@ func (a *Arena) Alloc(n int) SlotRef {
 	return SlotRef(id)<<chunkBits | SlotRef(at)
 }
 
-func (k *chunk) full() bool {
-	return k.freeListHead == 0 && int(k.touchedSlots+1)*k.slotBytes > k.capacityBytes
+func (c *chunk) full() bool {
+	return c.freeListHead == 0 && int(c.touchedSlots+1)*c.slotBytes > c.capacityBytes
 }
 
 // mapped returns how much of a chunk was ever touched, in bytes.
-func (k *chunk) mapped() int64 { return int64(k.touchedSlots) * int64(k.slotBytes) }
+func (c *chunk) mapped() int64 { return int64(c.touchedSlots) * int64(c.slotBytes) }
 
 // Free gives a slot back. Its first bytes are overwritten.
 func (a *Arena) Free(r SlotRef) {

@@ -73,71 +73,71 @@ func newLostEntriesGuard(cfg *Config, members *raftmsg.Membership, lastLogTerm u
 func coversLostTail(logTerm, lostTerm uint64) bool { return lostTerm == 0 || logTerm > lostTerm }
 
 // onSaved gets the term of the last saved entry, and reports whether that has ended the recovery.
-func (t *lostEntriesGuard) onSaved(lastLogTerm uint64) (recovered bool) {
-	recovered = t.recovering && coversLostTail(lastLogTerm, t.lostEntriesTerm)
-	t.recovering = t.recovering && !recovered
+func (g *lostEntriesGuard) onSaved(lastLogTerm uint64) (recovered bool) {
+	recovered = g.recovering && coversLostTail(lastLogTerm, g.lostEntriesTerm)
+	g.recovering = g.recovering && !recovered
 	return recovered
 }
 
 // onLeader is called when this member has learned of a leader.
-func (t *lostEntriesGuard) onLeader() {
-	t.campaign, t.blockedSince, t.blockedAt = electionCampaign{}, 0, 0
+func (g *lostEntriesGuard) onLeader() {
+	g.campaign, g.blockedSince, g.blockedAt = electionCampaign{}, 0, 0
 }
 
 // beforeSend adds this member's state to an outgoing message.
-func (t *lostEntriesGuard) beforeSend(m *raftmsg.Message) {
+func (g *lostEntriesGuard) beforeSend(m *raftmsg.Message) {
 	switch m.Type {
 	case raftmsg.PreVote:
-		t.startCampaign(m, raftmsg.PreVoteResp)
+		g.startCampaign(m, raftmsg.PreVoteResp)
 	case raftmsg.Vote:
-		t.startCampaign(m, raftmsg.VoteResp)
+		g.startCampaign(m, raftmsg.VoteResp)
 	case raftmsg.PreVoteResp, raftmsg.VoteResp:
 		// The lost term is sent even after the recovery: Raft may have decided before it.
-		m.LostTerm, m.Recovering, m.Resumes = t.lostEntriesTerm, t.recovering, t.lostEntriesTerm > 0 && t.mayResumeAfterLoss()
+		m.LostTerm, m.Recovering, m.Resumes = g.lostEntriesTerm, g.recovering, g.lostEntriesTerm > 0 && g.mayResumeAfterLoss()
 	case raftmsg.HeartbeatResp, raftmsg.StaleTerm:
-		m.Recovering = t.recovering
+		m.Recovering = g.recovering
 	}
 }
 
-func (t *lostEntriesGuard) startCampaign(request *raftmsg.Message, response raftmsg.Type) {
+func (g *lostEntriesGuard) startCampaign(request *raftmsg.Message, response raftmsg.Type) {
 	request.ChecksLostTerm = true
-	if c := &t.campaign; c.responseType != response || c.term != request.Term || c.lastLogTerm != request.LogTerm {
+	if c := &g.campaign; c.responseType != response || c.term != request.Term || c.lastLogTerm != request.LogTerm {
 		*c = electionCampaign{responseType: response, term: request.Term, lastLogTerm: request.LogTerm}
 	}
 }
 
 // onVoteRequest reports whether Raft may see a request. A candidate of an older version would count
 // any vote.
-func (t *lostEntriesGuard) onVoteRequest(m *raftmsg.Message) bool {
-	return m.ChecksLostTerm || coversLostTail(m.LogTerm, t.lostEntriesTerm)
+func (g *lostEntriesGuard) onVoteRequest(m *raftmsg.Message) bool {
+	return m.ChecksLostTerm || coversLostTail(m.LogTerm, g.lostEntriesTerm)
 }
 
 // onVoteResponse returns the messages that Raft gets in place of a response.
-func (t *lostEntriesGuard) onVoteResponse(now time.Duration, m raftmsg.Message) []raftmsg.Message {
-	c := &t.campaign
+func (g *lostEntriesGuard) onVoteResponse(now time.Duration, m raftmsg.Message) []raftmsg.Message {
+	c := &g.campaign
 	c.recoveringVoters = slices.DeleteFunc(c.recoveringVoters, func(node uint64) bool { return node == m.From })
-	if m.Recovering && t.members.IsVoter(m.From) {
+	if m.Recovering && g.members.IsVoter(m.From) {
 		c.recoveringVoters = append(c.recoveringVoters, m.From)
 	}
-	lostTerm := max(m.LostTerm, t.lostEntriesTerm)
+	lostTerm := max(m.LostTerm, g.lostEntriesTerm)
 	if m.Type != c.responseType || m.Term != c.term || m.Reject {
 		if m.Reject || lostTerm == 0 {
 			return []raftmsg.Message{m}
 		}
 		return nil // a vote in an earlier campaign, whose log is no longer known
 	}
-	if !slices.Contains(c.willingVoters, m.From) && t.members.IsVoter(m.From) {
+	if !slices.Contains(c.willingVoters, m.From) && g.members.IsVoter(m.From) {
 		c.willingVoters = append(c.willingVoters, m.From)
 	}
-	if !coversLostTail(c.lastLogTerm, lostTerm) && len(c.willingVoters)+1 > len(t.members.Voters)/2 {
-		t.blockedSince, t.blockedAt = cmp.Or(t.blockedSince, now), now
+	if !coversLostTail(c.lastLogTerm, lostTerm) && len(c.willingVoters)+1 > len(g.members.Voters)/2 {
+		g.blockedSince, g.blockedAt = cmp.Or(g.blockedSince, now), now
 	}
 	var counted []raftmsg.Message
 	switch {
 	case coversLostTail(c.lastLogTerm, lostTerm):
 		counted = append(counted, m)
-	case !coversLostTail(c.lastLogTerm, m.LostTerm) && !m.Resumes, !coversLostTail(c.lastLogTerm, t.lostEntriesTerm) &&
-		!t.mayResumeAfterLoss():
+	case !coversLostTail(c.lastLogTerm, m.LostTerm) && !m.Resumes, !coversLostTail(c.lastLogTerm, g.lostEntriesTerm) &&
+		!g.mayResumeAfterLoss():
 		return nil
 	case !slices.Contains(c.grantingVoters, m.From):
 		c.withheldVotes = append(c.withheldVotes, m)
@@ -145,7 +145,7 @@ func (t *lostEntriesGuard) onVoteResponse(now time.Duration, m raftmsg.Message) 
 	if !slices.Contains(c.grantingVoters, m.From) {
 		c.grantingVoters = append(c.grantingVoters, m.From)
 	}
-	if len(c.withheldVotes) > 0 && t.isUnanimous() {
+	if len(c.withheldVotes) > 0 && g.isUnanimous() {
 		counted, c.grantingVoters, c.withheldVotes = append(counted, c.withheldVotes...), nil, nil
 	}
 	return counted
@@ -153,22 +153,22 @@ func (t *lostEntriesGuard) onVoteResponse(now time.Duration, m raftmsg.Message) 
 
 // isUnanimous reports whether all members have voted for this one. A learner does not vote, and
 // might have applied entries that the voters lack.
-func (t *lostEntriesGuard) isUnanimous() bool {
-	return len(t.members.Learners) == 0 && !slices.ContainsFunc(t.members.Voters, func(node uint64) bool {
-		return node != t.selfID && !slices.Contains(t.campaign.grantingVoters, node)
+func (g *lostEntriesGuard) isUnanimous() bool {
+	return len(g.members.Learners) == 0 && !slices.ContainsFunc(g.members.Voters, func(node uint64) bool {
+		return node != g.selfID && !slices.Contains(g.campaign.grantingVoters, node)
 	})
 }
 
 // preventsElection reports whether this member's campaigns have found that the rules leave no
 // quorum: a majority is recovering, or the voters that answer are a quorum only with those that
 // are.
-func (t *lostEntriesGuard) preventsElection(now time.Duration) bool {
-	voters, recovering := len(t.members.Voters), len(t.campaign.recoveringVoters)
-	if t.recovering {
+func (g *lostEntriesGuard) preventsElection(now time.Duration) bool {
+	voters, recovering := len(g.members.Voters), len(g.campaign.recoveringVoters)
+	if g.recovering {
 		recovering++
 	}
 	return recovering > 0 && voters > 1 && voters-recovering <= voters/2 ||
-		t.blockedAt-t.blockedSince >= t.blockedWindow && now-t.blockedAt < t.blockedWindow
+		g.blockedAt-g.blockedSince >= g.blockedWindow && now-g.blockedAt < g.blockedWindow
 }
 
 // Recovery reports whether this member may still lack entries that it has lost, and whether such

@@ -22,36 +22,36 @@ type directIOBuffer struct {
 }
 
 // fits reports whether this many more bytes can be written at once.
-func (w *directIOBuffer) fits(more int) bool { return w.usedBytes%aio.Block+more <= blocksMax }
+func (d *directIOBuffer) fits(more int) bool { return d.usedBytes%aio.Block+more <= blocksMax }
 
 // fill appends bytes to those of the last block, and pads them with zeros. It returns how many
 // bytes fit. The previous content must have been written.
-func (w *directIOBuffer) fill(b []byte) int {
-	full := w.usedBytes - w.usedBytes%aio.Block
-	tail := w.buf[full:w.usedBytes]
-	w.fileOffset, w.usedBytes = w.fileOffset+int64(full), len(tail)
-	if need := min(w.usedBytes+len(b), blocksMax); need > len(w.buf) {
+func (d *directIOBuffer) fill(b []byte) int {
+	full := d.usedBytes - d.usedBytes%aio.Block
+	tail := d.buf[full:d.usedBytes]
+	d.fileOffset, d.usedBytes = d.fileOffset+int64(full), len(tail)
+	if need := min(d.usedBytes+len(b), blocksMax); need > len(d.buf) {
 		size := blocksMin
 		for size < need {
 			size *= 2
 		}
-		w.buf = aio.Aligned(size)
+		d.buf = aio.Aligned(size)
 	}
-	copy(w.buf, tail)
-	n := copy(w.buf[w.usedBytes:], b)
-	w.usedBytes += n
-	clear(w.buf[w.usedBytes:len(w.aligned())])
+	copy(d.buf, tail)
+	n := copy(d.buf[d.usedBytes:], b)
+	d.usedBytes += n
+	clear(d.buf[d.usedBytes:len(d.aligned())])
 	return n
 }
 
 // aligned returns the blocks to write at offset at. They must not change until they are written.
-func (w *directIOBuffer) aligned() []byte { return w.buf[:roundUpToBlock(int64(w.usedBytes))] }
+func (d *directIOBuffer) aligned() []byte { return d.buf[:roundUpToBlock(int64(d.usedBytes))] }
 
 // write writes all of b.
-func (w *directIOBuffer) write(f disk.File, b []byte) error {
+func (d *directIOBuffer) write(f disk.File, b []byte) error {
 	for len(b) > 0 {
-		b = b[w.fill(b):]
-		if _, err := f.WriteAt(w.aligned(), w.fileOffset); err != nil {
+		b = b[d.fill(b):]
+		if _, err := f.WriteAt(d.aligned(), d.fileOffset); err != nil {
 			return err
 		}
 	}

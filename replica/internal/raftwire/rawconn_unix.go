@@ -41,20 +41,20 @@ func withRawReads(conn net.Conn) net.Conn {
 	return q
 }
 
-func (q *rawReadConn) Read(b []byte) (int, error) {
+func (c *rawReadConn) Read(b []byte) (int, error) {
 	if len(b) == 0 {
 		return 0, nil
 	}
-	q.readBuf = b
-	err := q.rawConn.Read(q.readCallback)
-	q.readBuf = nil
+	c.readBuf = b
+	err := c.rawConn.Read(c.readCallback)
+	c.readBuf = nil
 	switch {
 	case err != nil:
 		return 0, err
-	case q.err != nil:
-		return 0, &net.OpError{Op: "read", Net: "tcp", Source: q.LocalAddr(), Addr: q.RemoteAddr(), Err: q.err}
-	case q.bytesRead == 0:
+	case c.err != nil:
+		return 0, &net.OpError{Op: "read", Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: c.err}
+	case c.bytesRead == 0:
 		return 0, io.EOF
 	}
-	return q.bytesRead, nil
+	return c.bytesRead, nil
 }

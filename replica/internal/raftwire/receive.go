@@ -43,31 +43,31 @@ type deadlineReader struct {
 
 // expect starts to wait for bytes that may take up to limit. It notices a delay up to two checks
 // later.
-func (p *deadlineReader) expect(limit time.Duration) {
-	p.timeout, p.timeoutStartedAt = limit, time.Time{}
+func (r *deadlineReader) expect(limit time.Duration) {
+	r.timeout, r.timeoutStartedAt = limit, time.Time{}
 }
 
-func (p *deadlineReader) Read(b []byte) (int, error) {
+func (r *deadlineReader) Read(b []byte) (int, error) {
 	for {
-		n, err := p.Conn.Read(b)
+		n, err := r.Conn.Read(b)
 		if n > 0 || err == nil || !errors.Is(err, os.ErrDeadlineExceeded) {
 			return n, err
 		}
-		if err := p.checkDeadline(time.Now()); err != nil {
+		if err := r.checkDeadline(time.Now()); err != nil {
 			return 0, err
 		}
 	}
 }
 
 // checkDeadline checks the time when a deadline has passed.
-func (p *deadlineReader) checkDeadline(now time.Time) error {
-	if p.timeoutStartedAt.IsZero() {
-		p.timeoutStartedAt = now
+func (r *deadlineReader) checkDeadline(now time.Time) error {
+	if r.timeoutStartedAt.IsZero() {
+		r.timeoutStartedAt = now
 	}
-	if now.Sub(p.timeoutStartedAt) >= p.timeout {
+	if now.Sub(r.timeoutStartedAt) >= r.timeout {
 		return errSlow
 	}
-	return p.SetReadDeadline(now.Add(p.checkInterval))
+	return r.SetReadDeadline(now.Add(r.checkInterval))
 }
 
 // frameReader splits a stream into frames.

@@ -17,11 +17,11 @@ type coalescingConn struct {
 	buf       []byte
 }
 
-func (g *coalescingConn) Write(b []byte) (int, error) {
-	if !g.buffering {
-		return g.Conn.Write(b)
+func (c *coalescingConn) Write(b []byte) (int, error) {
+	if !c.buffering {
+		return c.Conn.Write(b)
 	}
-	g.buf = append(g.buf, b...)
+	c.buf = append(c.buf, b...)
 	return len(b), nil
 }
 
@@ -31,26 +31,26 @@ type tlsConn struct {
 	underlying *coalescingConn
 }
 
-func (s *tlsConn) Write(b []byte) (int, error) {
-	sealed, err := s.seal(b)
+func (c *tlsConn) Write(b []byte) (int, error) {
+	sealed, err := c.seal(b)
 	if err != nil {
 		return 0, err
 	}
-	if _, err := s.underlying.Conn.Write(sealed); err != nil {
+	if _, err := c.underlying.Conn.Write(sealed); err != nil {
 		return 0, err
 	}
 	return len(b), nil
 }
 
 // seal returns b in encrypted form. It is good until the next call.
-func (s *tlsConn) seal(b []byte) ([]byte, error) {
-	if cap(s.underlying.buf) > bufferKeep {
-		s.underlying.buf = nil
+func (c *tlsConn) seal(b []byte) ([]byte, error) {
+	if cap(c.underlying.buf) > bufferKeep {
+		c.underlying.buf = nil
 	}
-	s.underlying.buf, s.underlying.buffering = s.underlying.buf[:0], true
-	_, err := s.Conn.Write(b)
-	s.underlying.buffering = false
-	return s.underlying.buf, err
+	c.underlying.buf, c.underlying.buffering = c.underlying.buf[:0], true
+	_, err := c.Conn.Write(b)
+	c.underlying.buffering = false
+	return c.underlying.buf, err
 }
 
 // clientHandshake encrypts conn by performing the client's side of a handshake.

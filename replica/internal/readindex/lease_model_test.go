@@ -136,17 +136,17 @@ type leaseStepper struct {
 	step    func(string, leaseState)
 }
 
-func (x *leaseStepper) do(action string, possible bool, change func(*leaseState)) {
+func (l *leaseStepper) do(action string, possible bool, change func(*leaseState)) {
 	if possible {
-		next := x.leaseState
+		next := l.leaseState
 		change(&next)
-		x.step(action, next)
+		l.step(action, next)
 	}
 }
 
 // unless returns the value that holds with a rule, or the other one if that rule is left out.
-func (x *leaseStepper) unless(rule leaseRule, with, without int8) int8 {
-	if x.without == rule {
+func (l *leaseStepper) unless(rule leaseRule, with, without int8) int8 {
+	if l.without == rule {
 		return without
 	}
 	return with
@@ -178,8 +178,8 @@ func leaseModel(without leaseRule, allowed events, rounds int8) model[leaseState
 	}
 }
 
-func (x *leaseStepper) timeAndElections() {
-	x.do("tick", true, func(s *leaseState) {
+func (l *leaseStepper) timeAndElections() {
+	l.do("tick", true, func(s *leaseState) {
 		for _, timer := range []*int8{&s.lease, &s.ownPromise, &s.waitsForHolder, &s.promise, &s.inherited, &s.holds} {
 			*timer = max(0, *timer-1)
 		}
@@ -188,83 +188,83 @@ func (x *leaseStepper) timeAndElections() {
 			if r.atVoter != nowhere {
 				r.age = min(r.age+1, promiseTicks+1)
 			}
-			r.lease = x.unless(ruleGrantFromStamp, max(0, r.lease-1), r.lease)
+			r.lease = l.unless(ruleGrantFromStamp, max(0, r.lease-1), r.lease)
 		}
 	})
-	x.do("the voter votes", x.unless(ruleKeepPromise, max(x.promise, x.inherited), 0) == 0, func(s *leaseState) { s.voterVoted = true })
-	x.do("the leader votes", x.unless(ruleLeaderPromises, x.ownPromise, 0) == 0, func(s *leaseState) { s.leaderVoted = true })
-	x.do("a later leader writes", x.voterVoted || x.leaderVoted, func(s *leaseState) { s.visible = 2 })
+	l.do("the voter votes", l.unless(ruleKeepPromise, max(l.promise, l.inherited), 0) == 0, func(s *leaseState) { s.voterVoted = true })
+	l.do("the leader votes", l.unless(ruleLeaderPromises, l.ownPromise, 0) == 0, func(s *leaseState) { s.leaderVoted = true })
+	l.do("a later leader writes", l.voterVoted || l.leaderVoted, func(s *leaseState) { s.visible = 2 })
 }
 
-func (x *leaseStepper) renewals() {
-	x.do("revoke", x.waitsForHolder > 0, func(s *leaseState) {
+func (l *leaseStepper) renewals() {
+	l.do("revoke", l.waitsForHolder > 0, func(s *leaseState) {
 		s.round++
 		s.rounds[s.round].atHolder = renewalSent
 	})
 	renew := func(s *leaseState) *roundState {
 		s.round++
-		s.ownPromise, s.releaseWanted, s.lease = promiseTicks, false, x.unless(ruleQuorumPromises, s.lease, promiseTicks)
+		s.ownPromise, s.releaseWanted, s.lease = promiseTicks, false, l.unless(ruleQuorumPromises, s.lease, promiseTicks)
 		s.rounds[s.round] = roundState{atVoter: renewalSent, atHolder: renewalSent}
 		return &s.rounds[s.round]
 	}
-	active := !x.leaderVoted && !x.changing
-	x.do("renew", active, func(s *leaseState) { renew(s) })
+	active := !l.leaderVoted && !l.changing
+	l.do("renew", active, func(s *leaseState) { renew(s) })
 	// The latest possible stamp is the moment of the grant itself.
-	x.do("renew and grant", active && x.lease > 0, func(s *leaseState) {
+	l.do("renew and grant", active && l.lease > 0, func(s *leaseState) {
 		r := renew(s)
 		if s.waitsForHolder == 0 {
 			s.grantIndex = s.last
 		}
-		r.grants, r.lease, r.index = true, x.unless(ruleGrantWithinLease, s.lease, promiseTicks), s.grantIndex
-		s.grantRound, s.waitsForHolder = s.round, max(s.waitsForHolder, x.unless(ruleLengthen, r.lease, r.lease-1))
+		r.grants, r.lease, r.index = true, l.unless(ruleGrantWithinLease, s.lease, promiseTicks), s.grantIndex
+		s.grantRound, s.waitsForHolder = s.round, max(s.waitsForHolder, l.unless(ruleLengthen, r.lease, r.lease-1))
 	})
 }
 
-func (x *leaseStepper) deliveries(i int8) {
-	r := x.rounds[i]
-	x.do("the voter promises", r.atVoter == renewalSent && (!x.voterVoted || x.without == ruleNoPromiseAfterVote), func(s *leaseState) {
+func (l *leaseStepper) deliveries(i int8) {
+	r := l.rounds[i]
+	l.do("the voter promises", r.atVoter == renewalSent && (!l.voterVoted || l.without == ruleNoPromiseAfterVote), func(s *leaseState) {
 		s.promise, s.promiseRound, s.rounds[i].atVoter = promiseTicks, max(s.promiseRound, i), ackSent
 	})
-	x.do("the promise arrives", r.atVoter == ackSent, func(s *leaseState) {
-		if i > x.unless(ruleVoidPromises, s.voidRound, 0) && !s.changing {
-			s.lease = max(s.lease, x.unless(ruleShorten, promiseTicks, promiseTicks+1)-x.unless(ruleLeaseFromSend, r.age, 0))
+	l.do("the promise arrives", r.atVoter == ackSent, func(s *leaseState) {
+		if i > l.unless(ruleVoidPromises, s.voidRound, 0) && !s.changing {
+			s.lease = max(s.lease, l.unless(ruleShorten, promiseTicks, promiseTicks+1)-l.unless(ruleLeaseFromSend, r.age, 0))
 		}
 		s.rounds[i].atVoter, s.rounds[i].age = nowhere, 0
 	})
-	x.do("the holder gets a renewal", r.atHolder == renewalSent && i > x.unless(ruleIgnoreOldRenewals, x.holderRound, 0), func(
+	l.do("the holder gets a renewal", r.atHolder == renewalSent && i > l.unless(ruleIgnoreOldRenewals, l.holderRound, 0), func(
 		s *leaseState,
 	) {
 		s.holderRound, s.holds, s.holderIndex = i, r.lease, r.index
 		s.rounds[i] = roundState{atVoter: r.atVoter, age: r.age}
 		if r.otherProcess { // after a reboot the stamp is a time of another clock
-			s.holds = x.unless(ruleGrantNamesProcess, 0, promiseTicks)
+			s.holds = l.unless(ruleGrantNamesProcess, 0, promiseTicks)
 		}
 		if !r.grants || r.otherProcess && s.holds == 0 {
 			s.rounds[i].atHolder = ackSent
 		}
 	})
-	x.do("the leader learns that it holds none", r.atHolder == ackSent, func(s *leaseState) {
-		if s.rounds[i].atHolder = nowhere; i >= x.unless(ruleIgnoreOldAcks, s.grantRound, 0) {
+	l.do("the leader learns that it holds none", r.atHolder == ackSent, func(s *leaseState) {
+		if s.rounds[i].atHolder = nowhere; i >= l.unless(ruleIgnoreOldAcks, s.grantRound, 0) {
 			s.waitsForHolder = 0
 		}
 	})
 }
 
-func (x *leaseStepper) writes() {
-	x.do("append", x.last == 0, func(s *leaseState) { s.last = 1 })
-	x.do("the holder saves", x.holderLog < x.last, func(s *leaseState) { s.holderLog, s.holderKnowsLog = 1, 1 })
-	x.do("the leader learns that", x.match < x.holderLog, func(s *leaseState) { s.match = 1 })
-	x.do("commit, and the voter applies", x.last == 1 && (x.match == 1 || x.unless(ruleCommitWaitsForHolder, x.waitsForHolder, 0) == 0),
+func (l *leaseStepper) writes() {
+	l.do("append", l.last == 0, func(s *leaseState) { s.last = 1 })
+	l.do("the holder saves", l.holderLog < l.last, func(s *leaseState) { s.holderLog, s.holderKnowsLog = 1, 1 })
+	l.do("the leader learns that", l.match < l.holderLog, func(s *leaseState) { s.match = 1 })
+	l.do("commit, and the voter applies", l.last == 1 && (l.match == 1 || l.unless(ruleCommitWaitsForHolder, l.waitsForHolder, 0) == 0),
 		func(s *leaseState) { s.announced, s.visible = 1, max(s.visible, 1) })
 }
 
-func (x *leaseStepper) restarts() {
-	x.do("the voter restarts", !x.voterRestarted, func(s *leaseState) {
-		s.voterRestarted, s.promise, s.promiseRound, s.inherited = true, 0, 0, x.unless(ruleInheritPromise, promiseTicks, 0)
+func (l *leaseStepper) restarts() {
+	l.do("the voter restarts", !l.voterRestarted, func(s *leaseState) {
+		s.voterRestarted, s.promise, s.promiseRound, s.inherited = true, 0, 0, l.unless(ruleInheritPromise, promiseTicks, 0)
 	})
-	x.do("the holder restarts", !x.holderRestarted, func(s *leaseState) {
+	l.do("the holder restarts", !l.holderRestarted, func(s *leaseState) {
 		s.holderRestarted, s.holds, s.holderRound, s.holderIndex = true, 0, 0, 0
-		s.holderKnowsLog = x.unless(ruleHolderReadsLogAtStart, s.holderLog, 0)
+		s.holderKnowsLog = l.unless(ruleHolderReadsLogAtStart, s.holderLog, 0)
 		for i := range s.rounds {
 			s.rounds[i].otherProcess = s.rounds[i].grants
 		}
@@ -272,15 +272,15 @@ func (x *leaseStepper) restarts() {
 }
 
 // transfers include one that fails, after which the leader renews again.
-func (x *leaseStepper) transfers() {
-	x.do("transfer", !x.transferred && x.round > 0, func(s *leaseState) {
-		s.transferred, s.releaseWanted, s.voidRound, s.lease = true, true, s.round, x.unless(ruleTransferEndsLease, 0, s.lease)
+func (l *leaseStepper) transfers() {
+	l.do("transfer", !l.transferred && l.round > 0, func(s *leaseState) {
+		s.transferred, s.releaseWanted, s.voidRound, s.lease = true, true, s.round, l.unless(ruleTransferEndsLease, 0, s.lease)
 	})
-	x.do("release", x.releaseWanted && x.unless(ruleReleaseWaitsForHolder, x.waitsForHolder, 0) == 0, func(s *leaseState) {
+	l.do("release", l.releaseWanted && l.unless(ruleReleaseWaitsForHolder, l.waitsForHolder, 0) == 0, func(s *leaseState) {
 		s.releaseWanted, s.release, s.ownPromise = false, s.voidRound, 0
 	})
-	x.do("the release arrives", x.release > 0, func(s *leaseState) {
-		if s.release = 0; x.unless(ruleReleaseNamesRound, x.promiseRound, 0) <= x.release {
+	l.do("the release arrives", l.release > 0, func(s *leaseState) {
+		if s.release = 0; l.unless(ruleReleaseNamesRound, l.promiseRound, 0) <= l.release {
 			s.promise = 0
 		}
 	})
@@ -288,11 +288,11 @@ func (x *leaseStepper) transfers() {
 
 // changes assume the worst: once a change is committed, members that have promised nothing can
 // elect a leader. One change that leaves a sole voter has that effect, and so do two of any kind.
-func (x *leaseStepper) changes() {
-	x.do("append a membership change", !x.changing, func(s *leaseState) {
-		s.changing, s.lease = true, x.unless(ruleChangeEndsLease, 0, s.lease)
+func (l *leaseStepper) changes() {
+	l.do("append a membership change", !l.changing, func(s *leaseState) {
+		s.changing, s.lease = true, l.unless(ruleChangeEndsLease, 0, s.lease)
 	})
-	x.do("commit it, and a later leader writes", x.changing && x.unless(ruleChangeWaitsForHolder, x.waitsForHolder, 0) == 0,
+	l.do("commit it, and a later leader writes", l.changing && l.unless(ruleChangeWaitsForHolder, l.waitsForHolder, 0) == 0,
 		func(s *leaseState) { s.visible = 2 })
 }
 

@@ -80,13 +80,13 @@ func readHistory(rows []client.Reply, now string, compacted uint64) *historyRead
 }
 
 // readOrigin reads client, node and second from a row.
-func (w *KeyRevision) readOrigin(row []client.Reply) {
+func (r *KeyRevision) readOrigin(row []client.Reply) {
 	if len(row) < 7 {
 		return
 	}
-	w.Client, w.At = BinarySafeString(row[4].Text), client.Number(row[6].Text)
+	r.Client, r.At = BinarySafeString(row[4].Text), client.Number(row[6].Text)
 	if !strings.HasPrefix(row[4].Text, serverClientPrefix) {
-		w.Node = BinarySafeString(row[5].Text)
+		r.Node = BinarySafeString(row[5].Text)
 	}
 }
 
@@ -183,7 +183,7 @@ func (h *historyReader) writes(more bool) []KeyRevision {
 
 // lookUpPrevious reads from old versions the previous values that this page of history does not
 // contain.
-func (a *commandSender) lookUpPrevious(key string, list []KeyRevision, compacted uint64) {
+func (s *commandSender) lookUpPrevious(key string, list []KeyRevision, compacted uint64) {
 	lookups := 0
 	for i := range list {
 		for j := range list[i].Changes {
@@ -196,7 +196,7 @@ func (a *commandSender) lookUpPrevious(key string, list []KeyRevision, compacted
 				continue
 			}
 			var err error
-			if c.Before, err = a.valueAt(key, list[i].mainRev-1, c.elementName); err != nil {
+			if c.Before, err = s.valueAt(key, list[i].mainRev-1, c.elementName); err != nil {
 				c.BeforeCompacted = true
 			}
 		}
@@ -205,8 +205,8 @@ func (a *commandSender) lookUpPrevious(key string, list []KeyRevision, compacted
 
 // valueAt returns the value of an element at a revision, or that of a string if element is "". It
 // returns nil if there was none.
-func (a *commandSender) valueAt(key string, at uint64, element string) (*Excerpt, error) {
-	t, err := a.doAt(at, "TYPE", key)
+func (s *commandSender) valueAt(key string, at uint64, element string) (*Excerpt, error) {
+	t, err := s.doAt(at, "TYPE", key)
 	if err != nil {
 		return nil, err
 	}
@@ -215,7 +215,7 @@ func (a *commandSender) valueAt(key string, at uint64, element string) (*Excerpt
 	case "string":
 		args = []string{"GETRANGE", key, "0", strconv.Itoa(changeBytesMax)}
 	case typeJSON:
-		if size, err := a.size(at, typeJSON, key); err != nil || size > pageBytesMax {
+		if size, err := s.size(at, typeJSON, key); err != nil || size > pageBytesMax {
 			return nil, err
 		}
 		args = []string{"JSON.GET", key}
@@ -228,7 +228,7 @@ func (a *commandSender) valueAt(key string, at uint64, element string) (*Excerpt
 	default:
 		return nil, nil // a member or an entry has no value
 	}
-	r, err := a.doAt(at, args...)
+	r, err := s.doAt(at, args...)
 	if err != nil || r.Null {
 		return nil, err
 	}

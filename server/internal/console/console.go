@@ -166,7 +166,7 @@ type httpError struct {
 	text   string
 }
 
-func (f httpError) Error() string { return f.text }
+func (e httpError) Error() string { return e.text }
 
 var errBadRequest = httpError{http.StatusBadRequest, "The request is invalid. Reload the page."}
 

@@ -33,31 +33,31 @@ type RecentLogLines struct {
 }
 
 // Newest returns the lines, newest first.
-func (j *RecentLogLines) Newest() []LogLine {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	list := slices.Clone(j.lines)
+func (r *RecentLogLines) Newest() []LogLine {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	list := slices.Clone(r.lines)
 	slices.Reverse(list)
 	return list
 }
 
-func (j *RecentLogLines) add(l LogLine) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	at := slices.IndexFunc(j.lines, func(old LogLine) bool { return old.Text == l.Text && old.Attrs == l.Attrs && old.Level == l.Level })
+func (r *RecentLogLines) add(l LogLine) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	at := slices.IndexFunc(r.lines, func(old LogLine) bool { return old.Text == l.Text && old.Attrs == l.Attrs && old.Level == l.Level })
 	switch {
 	case at >= 0:
-		l.First, l.Count = j.lines[at].First, j.lines[at].Count+1
-		j.lines = slices.Delete(j.lines, at, at+1)
-	case len(j.lines) == journalMax:
-		j.lines = slices.Delete(j.lines, 0, 1)
+		l.First, l.Count = r.lines[at].First, r.lines[at].Count+1
+		r.lines = slices.Delete(r.lines, at, at+1)
+	case len(r.lines) == journalMax:
+		r.lines = slices.Delete(r.lines, 0, 1)
 	}
-	j.lines = append(j.lines, l)
+	r.lines = append(r.lines, l)
 }
 
 // Handler returns a handler that adds records to the journal and passes them on to next.
-func (j *RecentLogLines) Handler(next slog.Handler) slog.Handler {
-	return &recentLogHandler{journal: j, Handler: next}
+func (r *RecentLogLines) Handler(next slog.Handler) slog.Handler {
+	return &recentLogHandler{journal: r, Handler: next}
 }
 
 type recentLogHandler struct {

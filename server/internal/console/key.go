@@ -64,8 +64,8 @@ func (c userConsole) key(ctx context.Context, q keyRequest) (any, error) {
 }
 
 // describe fills in the key's current type, size and time to live.
-func (a *commandSender) describe(k *KeyPage, name string) error {
-	t, err := a.do("TYPE", name)
+func (s *commandSender) describe(k *KeyPage, name string) error {
+	t, err := s.do("TYPE", name)
 	if err != nil {
 		return err
 	}
@@ -73,11 +73,11 @@ func (a *commandSender) describe(k *KeyPage, name string) error {
 	if k.Type == "none" {
 		return nil
 	}
-	if k.Size, err = a.size(0, k.Type, name); err != nil {
+	if k.Size, err = s.size(0, k.Type, name); err != nil {
 		return err
 	}
 	k.Large = k.Type != "string" && k.Type != typeJSON && k.Type != typeBloom && k.Size > oldVersionElementsMax
-	k.TTL, err = a.number(0, "PTTL", name)
+	k.TTL, err = s.number(0, "PTTL", name)
 	return err
 }
 
@@ -85,7 +85,7 @@ func (a *commandSender) describe(k *KeyPage, name string) error {
 const typeJSON, typeBloom, typeVectorSet = "ReJSON-RL", "MBbloom--", "vectorset"
 
 // size is in bytes for a string or a document, else in elements.
-func (a *commandSender) size(at uint64, kind, name string) (int64, error) {
+func (s *commandSender) size(at uint64, kind, name string) (int64, error) {
 	command := map[string]string{
 		"string": "STRLEN", "hash": "HLEN", "list": "LLEN", "set": "SCARD", "zset": "ZCARD", "stream": "XLEN",
 		typeJSON: "JSON.DEBUG MEMORY", typeBloom: "BF.CARD", typeVectorSet: "VCARD",
@@ -93,7 +93,7 @@ func (a *commandSender) size(at uint64, kind, name string) (int64, error) {
 	if command == "" {
 		return 0, nil
 	}
-	return a.number(at, append(strings.Fields(command), name)...)
+	return s.number(at, append(strings.Fields(command), name)...)
 }
 
 // Limits of a page of history.
@@ -105,13 +105,13 @@ const (
 // history returns the newest changes before a revision, or the newest of all for 0. It first
 // fetches two, to see how large they are: fifty versions of a 10 MB value would take half a
 // gigabyte.
-func (a *commandSender) history(name string, before uint64) (rows []client.Reply, more bool, err error) {
+func (s *commandSender) history(name string, before uint64) (rows []client.Reply, more bool, err error) {
 	fetch := func(count int) (bool, error) {
 		args := []string{"HISTORY", name, "REV", "WHO", "COUNT", strconv.Itoa(count)}
 		if before > 1 {
 			args = append(args, "TO", strconv.FormatUint(before-1, 10))
 		}
-		r, err := a.do(args...)
+		r, err := s.do(args...)
 		rows = r.List
 		return len(rows) == count, err
 	}

@@ -133,8 +133,8 @@ func isElsewhere(err error) bool {
 
 // findExact finds the key with exactly that name. With deleted, it also finds a key that exists
 // only in history.
-func (a *commandSender) findExact(at uint64, name string, deleted bool) (*KeyListRow, error) {
-	t, err := a.doAt(at, "TYPE", name)
+func (s *commandSender) findExact(at uint64, name string, deleted bool) (*KeyListRow, error) {
+	t, err := s.doAt(at, "TYPE", name)
 	if isElsewhere(err) {
 		return nil, nil
 	} else if err != nil {
@@ -146,7 +146,7 @@ func (a *commandSender) findExact(at uint64, name string, deleted bool) (*KeyLis
 	if !deleted {
 		return nil, nil
 	}
-	last, err := a.do("HISTORY", name, "REV", "COUNT", "1")
+	last, err := s.do("HISTORY", name, "REV", "COUNT", "1")
 	if err != nil || len(last.List) == 0 {
 		return nil, err
 	}
@@ -154,13 +154,13 @@ func (a *commandSender) findExact(at uint64, name string, deleted bool) (*KeyLis
 }
 
 // scan returns the matching names, and records its progress in answer.
-func (a *commandSender) scan(at uint64, match, cursor string, answer *KeyListPage) (names []string, err error) {
+func (s *commandSender) scan(at uint64, match, cursor string, answer *KeyListPage) (names []string, err error) {
 	if cursor == "" {
 		cursor = "0"
 	}
 	step, _ := strconv.Atoi(scanStep)
 	for began := time.Now(); ; {
-		r, err := a.doAt(at, "SCAN", cursor, "MATCH", match, "COUNT", scanStep)
+		r, err := s.doAt(at, "SCAN", cursor, "MATCH", match, "COUNT", scanStep)
 		if err != nil {
 			return nil, err
 		}

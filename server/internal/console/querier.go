@@ -77,40 +77,40 @@ func (c *Console) connectMember(ctx context.Context, address string) (*commandSe
 	return a, nil
 }
 
-func (a *commandSender) close() { a.conn.Close() }
+func (s *commandSender) close() { s.conn.Close() }
 
-func (a *commandSender) do(args ...string) (client.Reply, error) {
+func (s *commandSender) do(args ...string) (client.Reply, error) {
 	if !isAllowed(args) {
 		return client.Reply{}, fmt.Errorf("the console may not send %s", args[0])
 	}
 	timeout := commandTimeout
-	if end, ok := a.ctx.Deadline(); ok {
+	if end, ok := s.ctx.Deadline(); ok {
 		timeout = min(timeout, time.Until(end))
 	}
-	if a.err == nil {
-		a.err = a.ctx.Err()
+	if s.err == nil {
+		s.err = s.ctx.Err()
 	}
-	if a.err != nil {
-		return client.Reply{}, a.err
+	if s.err != nil {
+		return client.Reply{}, s.err
 	}
-	r, err := a.conn.Do(timeout, args...)
+	r, err := s.conn.Do(timeout, args...)
 	if err != nil && !client.Refused(err) {
-		a.err = err
+		s.err = err
 	}
 	return r, err
 }
 
 // doAt runs a command as of a revision; 0 is the current one.
-func (a *commandSender) doAt(revision uint64, args ...string) (client.Reply, error) {
+func (s *commandSender) doAt(revision uint64, args ...string) (client.Reply, error) {
 	if revision == 0 {
-		return a.do(args...)
+		return s.do(args...)
 	}
-	return a.do(append([]string{"AT", strconv.FormatUint(revision, 10)}, args...)...)
+	return s.do(append([]string{"AT", strconv.FormatUint(revision, 10)}, args...)...)
 }
 
 // number is doAt for a command that returns an integer.
-func (a *commandSender) number(revision uint64, args ...string) (int64, error) {
-	r, err := a.doAt(revision, args...)
+func (s *commandSender) number(revision uint64, args ...string) (int64, error) {
+	r, err := s.doAt(revision, args...)
 	if err != nil {
 		return 0, err
 	}

@@ -59,30 +59,30 @@ func (c *Console) session(r *http.Request) (*browserSession, bool) {
 }
 
 // open returns the session with this ID, and creates it if necessary.
-func (l *browserSessions) open(id, user, password string, now time.Time) *browserSession {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	s := l.byID[id]
+func (b *browserSessions) open(id, user, password string, now time.Time) *browserSession {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	s := b.byID[id]
 	if s == nil {
-		if l.byID == nil {
-			l.byID = map[string]*browserSession{}
+		if b.byID == nil {
+			b.byID = map[string]*browserSession{}
 		}
-		l.prune(now)
+		b.prune(now)
 		s = &browserSession{requestSemaphore: make(chan struct{}, 1), user: user, passwordHash: sha256.Sum256([]byte(password)),
 			createdAt: now}
-		l.byID[id] = s
+		b.byID[id] = s
 	}
 	s.lastUsedAt = now
 	return s
 }
 
 // find returns a session that is still valid. A change of its user's passwords invalidates it.
-func (l *browserSessions) find(id string, password func(user string) string, now time.Time) (*browserSession, bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	s := l.byID[id]
+func (b *browserSessions) find(id string, password func(user string) string, now time.Time) (*browserSession, bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	s := b.byID[id]
 	if s == nil || s.expired(now) || s.passwordHash != sha256.Sum256([]byte(password(s.user))) {
-		delete(l.byID, id)
+		delete(b.byID, id)
 		return nil, false
 	}
 	s.lastUsedAt = now
@@ -94,42 +94,42 @@ func (s *browserSession) expired(now time.Time) bool {
 }
 
 // prune removes expired sessions, and the least recently used one if the table is full.
-func (l *browserSessions) prune(now time.Time) {
+func (b *browserSessions) prune(now time.Time) {
 	oldest := ""
-	for id, s := range l.byID {
+	for id, s := range b.byID {
 		if s.expired(now) {
-			delete(l.byID, id)
-		} else if oldest == "" || s.lastUsedAt.Before(l.byID[oldest].lastUsedAt) {
+			delete(b.byID, id)
+		} else if oldest == "" || s.lastUsedAt.Before(b.byID[oldest].lastUsedAt) {
 			oldest = id
 		}
 	}
-	if len(l.byID) >= sessionsMax {
-		delete(l.byID, oldest)
+	if len(b.byID) >= sessionsMax {
+		delete(b.byID, oldest)
 	}
 }
 
 // allowAttempt allows one wrong password a second for each host. An attempt counts as wrong until
 // forgive is called.
-func (l *browserSessions) allowAttempt(host string, now time.Time) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if now.Sub(l.lastFailedLoginByHost[host]) < loginInterval {
+func (b *browserSessions) allowAttempt(host string, now time.Time) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if now.Sub(b.lastFailedLoginByHost[host]) < loginInterval {
 		return false
 	}
-	if l.lastFailedLoginByHost == nil || len(l.lastFailedLoginByHost) >= hostsMax {
-		l.lastFailedLoginByHost = map[string]time.Time{}
+	if b.lastFailedLoginByHost == nil || len(b.lastFailedLoginByHost) >= hostsMax {
+		b.lastFailedLoginByHost = map[string]time.Time{}
 	}
-	l.lastFailedLoginByHost[host] = now
+	b.lastFailedLoginByHost[host] = now
 	return true
 }
 
 const protectedModeMessage = "This node has no password, so protected mode refuses other machines. Set requirepass, or " +
 	"open the page on the node's own machine or through a tunnel."
 
-func (l *browserSessions) clearAttempt(host string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	delete(l.lastFailedLoginByHost, host)
+func (b *browserSessions) clearAttempt(host string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.lastFailedLoginByHost, host)
 }
 
 // login checks a user and a password, and sets a cookie.

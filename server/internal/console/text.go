@@ -15,24 +15,24 @@ type binaryText struct {
 }
 
 // MarshalJSON loses no byte.
-func (t BinarySafeString) MarshalJSON() ([]byte, error) {
-	if utf8.ValidString(string(t)) {
-		return json.Marshal(string(t))
+func (s BinarySafeString) MarshalJSON() ([]byte, error) {
+	if utf8.ValidString(string(s)) {
+		return json.Marshal(string(s))
 	}
-	return json.Marshal(binaryText{base64.StdEncoding.EncodeToString([]byte(t))})
+	return json.Marshal(binaryText{base64.StdEncoding.EncodeToString([]byte(s))})
 }
 
 // UnmarshalJSON takes both forms.
-func (t *BinarySafeString) UnmarshalJSON(b []byte) error {
+func (s *BinarySafeString) UnmarshalJSON(b []byte) error {
 	if len(b) > 0 && b[0] == '"' {
-		return json.Unmarshal(b, (*string)(t))
+		return json.Unmarshal(b, (*string)(s))
 	}
 	var n binaryText
 	if err := json.Unmarshal(b, &n); err != nil {
 		return err
 	}
 	raw, err := base64.StdEncoding.DecodeString(n.Base64)
-	*t = BinarySafeString(raw)
+	*s = BinarySafeString(raw)
 	return err
 }
 

@@ -81,8 +81,8 @@ func (c userConsole) value(ctx context.Context, q valueRequest) (any, error) {
 }
 
 // view reads a part of a value as of a revision; 0 is now.
-func (a *commandSender) view(at uint64, key, from string) (v *ValueExcerpt, err error) {
-	t, err := a.doAt(at, "TYPE", key)
+func (s *commandSender) view(at uint64, key, from string) (v *ValueExcerpt, err error) {
+	t, err := s.doAt(at, "TYPE", key)
 	if err != nil {
 		return nil, err
 	}
@@ -90,34 +90,34 @@ func (a *commandSender) view(at uint64, key, from string) (v *ValueExcerpt, err 
 	if v.Type == "none" {
 		return v, nil
 	}
-	if v.Size, err = a.size(at, v.Type, key); err != nil {
+	if v.Size, err = s.size(at, v.Type, key); err != nil {
 		return nil, err
 	}
 	v.From, _ = strconv.ParseInt(from, 10, 64)
 	switch v.Type {
 	case "string":
-		return v, a.readString(at, key, v)
+		return v, s.readString(at, key, v)
 	case typeJSON:
-		return v, a.readDocument(at, key, v)
+		return v, s.readDocument(at, key, v)
 	case typeBloom:
-		r, err := a.doAt(at, "BF.INFO", key)
+		r, err := s.doAt(at, "BF.INFO", key)
 		v.addItems(r.List, 2)
 		return v, err
 	case typeVectorSet:
-		return v, a.readVectorSet(at, key, v, from)
+		return v, s.readVectorSet(at, key, v, from)
 	case "hash", "set":
-		return v, a.readByScan(at, key, v, from)
+		return v, s.readByScan(at, key, v, from)
 	case "list", "zset":
-		return v, a.readByRange(at, key, v)
+		return v, s.readByRange(at, key, v)
 	case "stream":
-		return v, a.readStream(at, key, v, from)
+		return v, s.readStream(at, key, v, from)
 	}
 	return v, nil
 }
 
-func (a *commandSender) readString(at uint64, key string, v *ValueExcerpt) error {
+func (s *commandSender) readString(at uint64, key string, v *ValueExcerpt) error {
 	read := func(n int64) (string, error) {
-		r, err := a.doAt(at, "GETRANGE", key, strconv.FormatInt(v.From, 10), strconv.FormatInt(v.From+n-1, 10))
+		r, err := s.doAt(at, "GETRANGE", key, strconv.FormatInt(v.From, 10), strconv.FormatInt(v.From+n-1, 10))
 		return r.Text, err
 	}
 	text, err := read(textMax)
@@ -138,11 +138,11 @@ func (a *commandSender) readString(at uint64, key string, v *ValueExcerpt) error
 
 // readDocument reads a JSON document. No command returns a range of its text, so a very large one
 // is not shown.
-func (a *commandSender) readDocument(at uint64, key string, v *ValueExcerpt) error {
+func (s *commandSender) readDocument(at uint64, key string, v *ValueExcerpt) error {
 	if v.Size > pageBytesMax {
 		return nil
 	}
-	r, err := a.doAt(at, "JSON.GET", key)
+	r, err := s.doAt(at, "JSON.GET", key)
 	v.From = max(0, min(v.From, int64(len(r.Text))))
 	text := r.Text[v.From:]
 	if v.Size > documentMax && len(text) > textMax {
@@ -154,15 +154,15 @@ func (a *commandSender) readDocument(at uint64, key string, v *ValueExcerpt) err
 }
 
 // pageSize returns how many elements to ask for at a time: fewer if they are large.
-func (a *commandSender) pageSize(key string, size int64) int64 {
-	bytes, err := a.number(0, "MEMORY", "USAGE", key)
+func (s *commandSender) pageSize(key string, size int64) int64 {
+	bytes, err := s.number(0, "MEMORY", "USAGE", key)
 	if err != nil {
 		return elementsMax // the key does not exist any more; a broken connection fails the next command
 	}
 	return max(1, min(elementsMax, pageBytesMax/(bytes/max(size, 1)+1)))
 }
 
-func (a *commandSender) readByScan(at uint64, key string, v *ValueExcerpt, cursor string) error {
+func (s *commandSender) readByScan(at uint64, key string, v *ValueExcerpt, cursor string) error {
 	if cursor == "" {
 		cursor = "0"
 	}
@@ -170,7 +170,7 @@ func (a *commandSender) readByScan(at uint64, key string, v *ValueExcerpt, curso
 	if v.Type == "set" {
 		command, width = "SSCAN", 1
 	}
-	r, err := a.doAt(at, command, key, cursor, "COUNT", strconv.FormatInt(a.pageSize(key, v.Size), 10))
+	r, err := s.doAt(at, command, key, cursor, "COUNT", strconv.FormatInt(s.pageSize(key, v.Size), 10))
 	if err != nil || len(r.List) < 2 {
 		return err
 	}
@@ -181,8 +181,8 @@ func (a *commandSender) readByScan(at uint64, key string, v *ValueExcerpt, curso
 	return nil
 }
 
-func (a *commandSender) readByRange(at uint64, key string, v *ValueExcerpt) error {
-	count := a.pageSize(key, v.Size)
+func (s *commandSender) readByRange(at uint64, key string, v *ValueExcerpt) error {
+	count := s.pageSize(key, v.Size)
 	v.From = max(0, min(v.From, v.Size-1))
 	args := []string{"LRANGE", key, strconv.FormatInt(v.From, 10), strconv.FormatInt(v.From+count-1, 10)}
 	width := 1
@@ -190,7 +190,7 @@ func (a *commandSender) readByRange(at uint64, key string, v *ValueExcerpt) erro
 		args[0], width = "ZRANGE", 2
 		args = append(args, "WITHSCORES")
 	}
-	r, err := a.doAt(at, args...)
+	r, err := s.doAt(at, args...)
 	if err != nil {
 		return err
 	}
@@ -201,12 +201,12 @@ func (a *commandSender) readByRange(at uint64, key string, v *ValueExcerpt) erro
 	return nil
 }
 
-func (a *commandSender) readStream(at uint64, key string, v *ValueExcerpt, from string) error {
+func (s *commandSender) readStream(at uint64, key string, v *ValueExcerpt, from string) error {
 	start := "-"
 	if from != "" {
 		start = "(" + from
 	}
-	r, err := a.doAt(at, "XRANGE", key, start, "+", "COUNT", strconv.Itoa(elementsMax))
+	r, err := s.doAt(at, "XRANGE", key, start, "+", "COUNT", strconv.Itoa(elementsMax))
 	if err != nil {
 		return err
 	}
@@ -230,18 +230,18 @@ func (a *commandSender) readStream(at uint64, key string, v *ValueExcerpt, from 
 
 // readVectorSet reads members with their attributes. from is the lowest name of the page, in
 // hexadecimal.
-func (a *commandSender) readVectorSet(at uint64, key string, v *ValueExcerpt, from string) error {
-	start, count := "-", a.pageSize(key, v.Size)
+func (s *commandSender) readVectorSet(at uint64, key string, v *ValueExcerpt, from string) error {
+	start, count := "-", s.pageSize(key, v.Size)
 	if name, _ := hex.DecodeString(from); len(name) > 0 {
 		start = "[" + string(name)
 	}
-	r, err := a.doAt(at, "VRANGE", key, start, "+", strconv.FormatInt(count+1, 10))
+	r, err := s.doAt(at, "VRANGE", key, start, "+", strconv.FormatInt(count+1, 10))
 	if v.From = 0; int64(len(r.List)) > count {
 		r.List, v.Next = r.List[:count], hex.EncodeToString([]byte(r.List[count].Text))
 	}
 	for i := 0; i < len(r.List) && err == nil; i++ {
 		var attributes client.Reply
-		attributes, err = a.doAt(at, "VGETATTR", key, r.List[i].Text)
+		attributes, err = s.doAt(at, "VGETATTR", key, r.List[i].Text)
 		v.addItems([]client.Reply{r.List[i], attributes}, 2)
 	}
 	return err

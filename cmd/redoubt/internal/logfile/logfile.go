@@ -26,48 +26,48 @@ func Open(path string, perm os.FileMode) (*File, error) {
 	return l, err
 }
 
-func (l *File) open() (*os.File, error) {
+func (fi *File) open() (*os.File, error) {
 	const flags = os.O_APPEND | os.O_WRONLY
-	f, err := os.OpenFile(l.path, flags|os.O_CREATE|os.O_EXCL, l.perm)
+	f, err := os.OpenFile(fi.path, flags|os.O_CREATE|os.O_EXCL, fi.perm)
 	if err == nil {
-		_ = f.Chmod(l.perm) // a file system without permissions has none to set
+		_ = f.Chmod(fi.perm) // a file system without permissions has none to set
 		return f, nil
 	}
-	return os.OpenFile(l.path, flags|os.O_CREATE, l.perm)
+	return os.OpenFile(fi.path, flags|os.O_CREATE, fi.perm)
 }
 
 // Write appends b, which must consist of complete lines.
-func (l *File) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if !l.isCurrent() {
-		l.reopen()
+func (fi *File) Write(b []byte) (int, error) {
+	fi.mu.Lock()
+	defer fi.mu.Unlock()
+	if !fi.isCurrent() {
+		fi.reopen()
 	}
-	return l.file.Write(b)
+	return fi.file.Write(b)
 }
 
 // Reopen opens the path again. It is called on a signal.
-func (l *File) Reopen() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.reopen()
+func (fi *File) Reopen() {
+	fi.mu.Lock()
+	defer fi.mu.Unlock()
+	fi.reopen()
 }
 
 // reopen keeps the old file if the new one cannot be opened: a line in the wrong file is better
 // than a lost line.
-func (l *File) reopen() {
-	if next, err := l.open(); err == nil {
-		l.file.Close()
-		l.file = next
+func (fi *File) reopen() {
+	if next, err := fi.open(); err == nil {
+		fi.file.Close()
+		fi.file = next
 	}
 }
 
 // isCurrent reports whether the path still refers to the open file.
-func (l *File) isCurrent() bool {
-	atPath, err := os.Stat(l.path)
+func (fi *File) isCurrent() bool {
+	atPath, err := os.Stat(fi.path)
 	if err != nil {
 		return false
 	}
-	opened, err := l.file.Stat()
+	opened, err := fi.file.Stat()
 	return err == nil && os.SameFile(opened, atPath)
 }

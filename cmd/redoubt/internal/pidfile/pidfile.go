@@ -57,9 +57,9 @@ func refersTo(path string, f *os.File) bool {
 
 // Remove removes the file and releases the lock. If another process has replaced the file, the new
 // one stays.
-func (p *File) Remove() {
-	if refersTo(p.file.Name(), p.file) {
-		os.Remove(p.file.Name())
+func (f *File) Remove() {
+	if refersTo(f.file.Name(), f.file) {
+		os.Remove(f.file.Name())
 	}
-	p.file.Close()
+	f.file.Close()
 }
