@@ -72,7 +72,8 @@ func joinSelectors(words []string) ([]string, error) {
 		if strings.HasPrefix(word, "(") {
 			begin := i
 			for !strings.HasSuffix(word, ")") {
-				if i++; i == len(words) {
+				i++
+				if i == len(words) {
 					return nil, fmt.Errorf("Unmatched parenthesis in acl selector starting at '%s'.", words[begin])
 				}
 				word += " " + words[i]
@@ -131,7 +132,8 @@ func (u *User) setPassword(sign byte, text string) error {
 		u.Passwords = slices.Delete(u.Passwords, at, at+1)
 		return nil
 	}
-	if u.NoPass = false; at < 0 {
+	u.NoPass = false
+	if at < 0 {
 		u.Passwords = append(u.Passwords, hash)
 	}
 	return nil

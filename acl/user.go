@@ -41,7 +41,9 @@ func (u *User) clone() *User {
 	c.Selectors = slices.Clone(u.Selectors)
 	for i := range c.Selectors {
 		s := &c.Selectors[i]
-		s.Commands, s.Keys, s.Channels = slices.Clone(s.Commands), slices.Clone(s.Keys), slices.Clone(s.Channels)
+		s.Commands = slices.Clone(s.Commands)
+		s.Keys = slices.Clone(s.Keys)
+		s.Channels = slices.Clone(s.Channels)
 		s.Databases = slices.Clone(s.Databases)
 	}
 	return &c

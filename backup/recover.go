@@ -118,7 +118,9 @@ func (t Tool) applyWholeLog(dir string, skip uint64) (r Recovered, err error) {
 	})
 	if err == nil {
 		store := node.machine.Space().Store
-		r.Revision, r.Applied, r.Skipped = store.Revision(), store.Applied(), node.machine.entrySkipped
+		r.Revision = store.Revision()
+		r.Applied = store.Applied()
+		r.Skipped = node.machine.entrySkipped
 	}
 	return r, errors.Join(err, node.machine.Machine.Close())
 }

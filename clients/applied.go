@@ -30,12 +30,20 @@ func (svc *Service) Hooks(o sm.Options) sm.Options {
 		onMessages(list, lost)
 		svc.publishCommitted(list, lost)
 	}
-	o.CommandTable, o.OnPanic, o.ReplyBytesMax = svc.commandTable, svc.logPanic, svc.replyMax
+	o.CommandTable = svc.commandTable
+	o.OnPanic = svc.logPanic
+	o.ReplyBytesMax = svc.replyMax
 	o.BatchReplyBytesMax = svc.memoryLimitBytes / (2 * replyShare) // replies are copied once more, to their clients
-	o.OnUsersChanged, o.RightsOfOp, o.OnACLDenied = svc.users.Update, rightsOf, svc.onDenied
+	o.OnUsersChanged = svc.users.Update
+	o.RightsOfOp = rightsOf
+	o.OnACLDenied = svc.onDenied
 	o.HasSubscribers, o.CountSubscribers = svc.pubSub.hasSubscribers, svc.pubSub.countReceivers
-	o.OnCommit, o.OnCachedRead, o.OnBlocked = svc.onCommit, svc.trackRead, svc.commandBlocked
-	o.OnSlotsChanged, o.RedirectReply, o.RelayPubSub = svc.slotsChanged, svc.node.Shards.Redirect, svc.node.Shards.Relay
+	o.OnCommit = svc.onCommit
+	o.OnCachedRead = svc.trackRead
+	o.OnBlocked = svc.commandBlocked
+	o.OnSlotsChanged = svc.slotsChanged
+	o.RedirectReply = svc.node.Shards.Redirect
+	o.RelayPubSub = svc.node.Shards.Relay
 	o.OnUntrackedReads = func(op *sm.LocalOp) {
 		svc.pubSub.clientCaches.Invalidate(op.ClientCache.(*clientCache).ClientCache, nil)
 	}

@@ -113,13 +113,17 @@ func (bc *blockedClients) register(b *waiter) {
 		return
 	}
 	if bc.queues == nil {
-		bc.queues, bc.queueCountByDB, bc.streamQueues = map[waitQueueKey]*waitQueue{}, map[uint32]int{}, map[waitQueueKey][]waitQueueKey{}
+		bc.queues = map[waitQueueKey]*waitQueue{}
+		bc.queueCountByDB = map[uint32]int{}
+		bc.streamQueues = map[waitQueueKey][]waitQueueKey{}
 	}
 	if bc.retryLoop == nil {
 		bc.retryLoop = b.session.loop
 	}
 	bc.lastWaiterSeq = max(bc.lastWaiterSeq+1, uint64(time.Now().UnixNano()), b.seqOnOtherNode)
-	b.arrivalSeq, b.inWaitQueues, b.retryInFlight = cmp.Or(b.seqOnOtherNode, bc.lastWaiterSeq), true, false
+	b.arrivalSeq = cmp.Or(b.seqOnOtherNode, bc.lastWaiterSeq)
+	b.inWaitQueues = true
+	b.retryInFlight = false
 	b.queueEntries = make([]waitEntry, 0, len(b.keys))
 	for _, key := range b.keys {
 		bc.enqueue(b, b.queueOf(key))
@@ -205,7 +209,8 @@ func (bc *blockedClients) dequeue(p *waitEntry) {
 	if l.id.keyType == mvcc.Stream {
 		bc.removeStreamQueue(l.id)
 	}
-	if bc.queueCountByDB[l.id.db]--; bc.queueCountByDB[l.id.db] == 0 {
+	bc.queueCountByDB[l.id.db]--
+	if bc.queueCountByDB[l.id.db] == 0 {
 		delete(bc.queueCountByDB, l.id.db)
 	}
 }
@@ -222,7 +227,9 @@ func (bc *blockedClients) removeStreamQueue(id waitQueueKey) {
 // beginRetry marks a client as having a retry in flight for a queue. uncertain means that the retry
 // may find nothing. The caller holds bc.mu.
 func (bc *blockedClients) beginRetry(b *waiter, l *waitQueue, uncertain bool) waiterRetry {
-	b.retryInFlight, b.retryQueue, b.retryMayFindNothing = true, l.id, uncertain
+	b.retryInFlight = true
+	b.retryQueue = l.id
+	b.retryMayFindNothing = uncertain
 	l.retriesInFlight++
 	l.hasLargeRetry = b.mayBeLarge && b.keyType != mvcc.Stream // the order of a group's consumers is not worth waiting for
 	if uncertain {

@@ -51,7 +51,8 @@ func (wa *waiter) runPeek(view *keyspace.View) resp.Value {
 	if view.Need() != 0 {
 		return resp.None
 	}
-	if wa.keyRead.handlerRan, wa.keyRead.foundNothing = true, idle; idle {
+	wa.keyRead.handlerRan, wa.keyRead.foundNothing = true, idle
+	if idle {
 		wa.session.svc.blockedClients.register(wa)
 		wa.session.svc.countEmptyGroupRead(wa.cmd, wa.args)
 	}

@@ -35,7 +35,10 @@ type blockedReadState struct {
 // blockRead runs a read that may wait. The session runs no other command until the reply.
 func (s *Session) blockRead(e *commandEntry, args [][]byte) {
 	b := s.newWaiter(e, args)
-	b.readOnly, b.elementsMin, b.elementsMax, b.clientCache = true, 1, 1, s.trackingCache()
+	b.readOnly = true
+	b.elementsMin = 1
+	b.elementsMax = 1
+	b.clientCache = s.trackingCache()
 	b.read(false)
 }
 
@@ -66,7 +69,8 @@ func (wa *waiter) readStreams(view *keyspace.View) resp.Value {
 	}
 	wa.keyRead.handlerRan, wa.keyRead.foundNothing = true, v.IsNull()
 	if wa.keyRead.foundNothing {
-		if wa.args = call.ResolvedArgs(); view.Need() == 0 {
+		wa.args = call.ResolvedArgs()
+		if view.Need() == 0 {
 			wa.session.svc.blockedClients.register(wa)
 		}
 	}

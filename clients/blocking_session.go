@@ -93,7 +93,8 @@ func (s *Session) newWaiter(e *commandEntry, args [][]byte) *waiter {
 	s.suspend()
 	s.blockingCommand = b
 	s.deferredCmd = newDeferredCommand(e, own, s.svc.mono())
-	if b.deadline = deadlineOf(e, own); !b.deadline.IsZero() {
+	b.deadline = deadlineOf(e, own)
+	if !b.deadline.IsZero() {
 		b.timeoutTimer = time.AfterFunc(time.Until(b.deadline), func() { s.loop.post(func() { b.cancel(nil, nil) }) })
 	}
 	return b

@@ -51,7 +51,8 @@ func (s *Session) beginRequest() {
 // endRequest adds the op for the request that was just staged: see loop.stageOp.
 func (s *Session) endRequest() *sm.LocalOp {
 	op, c := s.stageOp(sm.OpRequest, s.owner()), &s.largeWrites.writeChain
-	if op.IsBoundedAttempt = s.largeWrites.route == large.BoundedAttempt; op.IsBoundedAttempt && c.hasMoreInput {
+	op.IsBoundedAttempt = s.largeWrites.route == large.BoundedAttempt
+	if op.IsBoundedAttempt && c.hasMoreInput {
 		c.acceptsOps = true
 	}
 	return op
@@ -72,8 +73,11 @@ func (s *Session) chainIsFull() bool {
 // closeChain is called when the session stops parsing.
 func (s *Session) closeChain() {
 	c := &s.largeWrites.writeChain
-	if c.hasMoreInput = false; c.acceptsOps {
-		c.acceptsOps, s.parsingPaused, s.largeWrites.awaitsWrites = false, true, true
+	c.hasMoreInput = false
+	if c.acceptsOps {
+		c.acceptsOps = false
+		s.parsingPaused = true
+		s.largeWrites.awaitsWrites = true
 	}
 }
 
@@ -89,8 +93,11 @@ func (s *Session) saveSkipped(op *sm.LocalOp, request []byte) {
 // stageSkipped stages the skipped ops again, as a new chain. It does so even if the client has
 // disconnected, because Redis would have run them.
 func (s *Session) stageSkipped() {
-	l, skipped, first := s.loop, s.largeWrites.writeChain.skippedOps, true
-	if s.largeWrites.writeChain.skippedOps = nil; l.shuttingDown {
+	l := s.loop
+	skipped := s.largeWrites.writeChain.skippedOps
+	first := true
+	s.largeWrites.writeChain.skippedOps = nil
+	if l.shuttingDown {
 		return
 	}
 	for _, one := range skipped {

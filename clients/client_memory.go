@@ -159,7 +159,9 @@ func (c *clientMemory) unlink(s *Session, class int) {
 	} else {
 		bucket.last = f.prev
 	}
-	f.prev, f.next, f.inSizeClassList = nil, nil, false
+	f.prev = nil
+	f.next = nil
+	f.inSizeClassList = false
 }
 
 // link adds the bytes of s to its class, and appends s to the class's list if it is in none. It
@@ -172,7 +174,8 @@ func (c *clientMemory) link(s *Session) {
 	if class := clientClass(f.countedBytes); !f.inSizeClassList {
 		f.sizeClassIndex, f.inSizeClassList = class, true
 		bucket := &c.sizeClasses[class]
-		if f.prev = bucket.last; f.prev != nil {
+		f.prev = bucket.last
+		if f.prev != nil {
 			f.prev.memoryUse.next = s
 		} else {
 			bucket.first = s

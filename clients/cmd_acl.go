@@ -191,7 +191,8 @@ func aclSetUser(s *Session, args [][]byte) resp.Value {
 func aclDelUser(s *Session, args [][]byte) resp.Value {
 	names := make([]string, len(args)-2)
 	for i, arg := range args[2:] {
-		if names[i] = string(arg); names[i] == acl.Default {
+		names[i] = string(arg)
+		if names[i] == acl.Default {
 			return resp.Error("ERR The 'default' user cannot be removed")
 		}
 	}

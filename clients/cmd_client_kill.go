@@ -108,7 +108,8 @@ func (s *Session) parseKill(args [][]byte) (f clientKillFilter, errReply resp.Va
 		case argv.Is(option, "LADDR"):
 			f.localAddr = string(value)
 		case argv.Is(option, "USER"):
-			if f.user = string(value); s.svc.users.Find(f.user) == nil {
+			f.user = string(value)
+			if s.svc.users.Find(f.user) == nil {
 				return f, resp.Error("ERR No such user '" + argv.Clip(value, 128) + "'")
 			}
 		case argv.Is(option, "SKIPME"):

@@ -91,7 +91,9 @@ func clientListAll(s *Session, args [][]byte) resp.Value {
 // no meaning in this server are 0.
 func (s *Session) appendInfo(b []byte, target *Session, args [][]byte) []byte {
 	c := &target.info
-	query, memory, argBytes := c.unparsedBytes.Load(), c.memoryBytes.Load(), 0
+	query := c.unparsedBytes.Load()
+	memory := c.memoryBytes.Load()
+	argBytes := 0
 	if target == s {
 		query += requestBytes(args)
 		memory += requestBytes(args)

@@ -38,7 +38,8 @@ func (s *Session) trackingOptions(args [][]byte) (o trackingOptions, errReply re
 	for i := 0; i < len(args); i++ {
 		switch remaining := len(args) - i - 1; {
 		case argv.Is(args[i], "REDIRECT") && remaining >= 1:
-			if i++; o.redirectClientID != 0 {
+			i++
+			if o.redirectClientID != 0 {
 				return o, errTwoRedirects
 			}
 			id, ok := keyspace.ParseInt(args[i])
@@ -148,7 +149,9 @@ func (s *Session) track(o *trackingOptions) {
 	}
 	c := s.clientCache
 	s.svc.pubSub.clientCaches.Set(c.ClientCache, o.broadcast, o.noLoop, o.keyPrefixes)
-	c.redirectClientID, c.redirectClientGone, c.optInOutMode = o.redirectClientID, false, optNone
+	c.redirectClientID = o.redirectClientID
+	c.redirectClientGone = false
+	c.optInOutMode = optNone
 	if o.optIn {
 		c.optInOutMode = optIn
 	}

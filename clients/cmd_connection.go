@@ -183,7 +183,9 @@ func reset(s *Session, _ [][]byte) resp.Value {
 	s.endMonitor()
 	s.unsubscribeAll()
 	s.stopTracking()
-	s.db, s.proto, s.replyMode = 0, resp.RESP2, replyOn
+	s.db = 0
+	s.proto = resp.RESP2
+	s.replyMode = replyOn
 	s.allowsStaleReads = s.svc.conf.String("read-consistency") == "stale"
 	s.noTouch = false
 	s.info.db.Store(0)

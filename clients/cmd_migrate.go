@@ -34,7 +34,9 @@ const (
 
 func migrateCommands() []sessionCommand {
 	keys := command.KeysBy(migratedKeys).As("RW access delete")
-	keys.First, keys.Last, keys.Step = 3, 3, 1
+	keys.First = 3
+	keys.Last = 3
+	keys.Step = 1
 	keys = keys.WithSpecs(
 		command.KeySpec{AccessFlags: "RW access delete", BeginIndex: 3},
 		command.KeySpec{AccessFlags: "RW access delete incomplete", BeginKeyword: "KEYS", KeywordSearchFrom: -2, LastKeyOffset: -1})

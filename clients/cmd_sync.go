@@ -106,7 +106,9 @@ func (r *replconfState) filter(list []byte) (errReply resp.Value) {
 	if err != nil {
 		return resp.Error("ERR Missing rdb-filter-only values")
 	}
-	r.hasRDBFilter, r.omitKeys, r.omitFunctions = true, true, true
+	r.hasRDBFilter = true
+	r.omitKeys = true
+	r.omitFunctions = true
 	for _, w := range words {
 		if !argv.Is([]byte(w), "FUNCTIONS") {
 			return resp.Error("ERR Unsupported rdb-filter-only option: " + w)

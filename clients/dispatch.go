@@ -67,7 +67,8 @@ func (s *Session) dispatch(args [][]byte) bool {
 			s.parsingPaused = true
 			return false
 		}
-		if s.sharding.slotWaitStartNanos = 0; outcome == routeAnswered {
+		s.sharding.slotWaitStartNanos = 0
+		if outcome == routeAnswered {
 			return true
 		}
 	}

@@ -73,7 +73,8 @@ func (s *Session) preventsForwarding(q queuedCommand) bool {
 func (s *Session) sendForwarded(t *slot.Table, e *commandEntry, request *shards.ForwardedRequest) {
 	h, forAll := &s.sharding, shards.ForAll[e.name]
 	f := s.forwarder()
-	if h.forwardedMayBlock = request.BlockingWait != nil; s.inputClosed {
+	h.forwardedMayBlock = request.BlockingWait != nil
+	if s.inputClosed {
 		h.onHalfClose()
 	}
 	s.runDeferred(s.svc.node.Shards.Go, func() resp.Value {
@@ -149,7 +150,9 @@ func (s *Session) actFor(t *slot.Table, text []byte) resp.Value {
 	}
 	s.logIn(a)
 	s.setDB(c.DB)
-	s.sharding.servesForwarded, s.proto, s.allowsStaleReads = true, c.Proto, c.Stale
+	s.sharding.servesForwarded = true
+	s.proto = c.Proto
+	s.allowsStaleReads = c.Stale
 	s.sharding.wantsWaitStatus, s.sharding.waitQueueTicket = c.AcceptsReports, c.Ticket
 	s.sharding.searchStatistics = c.SearchStatistics
 	s.info.proto.Store(int32(c.Proto))

@@ -47,7 +47,8 @@ func (wa *waiter) reportAgain() {
 	}
 	r.timer.Reset(shards.ReportEvery)
 	wa.report()
-	if r.leaderlessReports++; wa.session.svc.replica.Leader().Known || wa.readOnly && wa.session.allowsStaleReads {
+	r.leaderlessReports++
+	if wa.session.svc.replica.Leader().Known || wa.readOnly && wa.session.allowsStaleReads {
 		r.leaderlessReports = 0
 	}
 	if r.leaderlessReports >= leaderlessReportsMax {
@@ -81,7 +82,8 @@ func (wa *waiter) shardState() *shards.UnservedState {
 	state := &shards.UnservedState{Revision: m.Space().Store.Revision()}
 	if wa.keyType == mvcc.Stream {
 		view := m.View(wa.db, m.LogTime(), false)
-		if state.Delivered = view.LastDelivered(wa.cmd.BlockingKeys(wa.args), []byte(wa.consumerGroup)); state.Delivered == nil ||
+		state.Delivered = view.LastDelivered(wa.cmd.BlockingKeys(wa.args), []byte(wa.consumerGroup))
+		if state.Delivered == nil ||
 			view.Need() != 0 {
 			return nil
 		}

@@ -69,7 +69,8 @@ func (s *Session) waitsForLarge(e *commandEntry, args [][]byte) bool {
 	if !s.authenticated {
 		return false
 	}
-	if st.awaitsKeyLock = !skipsKeyLocks && s.svc.keyLocks.Any() && slices.ContainsFunc(ops, s.waitsForKeyLock); st.awaitsKeyLock {
+	st.awaitsKeyLock = !skipsKeyLocks && s.svc.keyLocks.Any() && slices.ContainsFunc(ops, s.waitsForKeyLock)
+	if st.awaitsKeyLock {
 		return true
 	}
 	mode := s.modeOf(ops, changesMax)
@@ -81,7 +82,8 @@ func (s *Session) waitsForLarge(e *commandEntry, args [][]byte) bool {
 	if mode == large.BoundedAttempt && st.writeChain.hasMoreInput && !s.svc.hasSemantics(keyspace.SemanticsOfRelease4) {
 		return false
 	}
-	if st.awaitsWrites = mode == large.Background && s.pendingWrites > 0; st.awaitsWrites {
+	st.awaitsWrites = mode == large.Background && s.pendingWrites > 0
+	if st.awaitsWrites {
 		return true
 	}
 	st.route = mode
@@ -141,7 +143,8 @@ func (s *Session) transactionMode(ops []queuedCommand, changesMax int) large.Req
 	}
 	for _, q := range ops {
 		if q.isSlowRead() {
-			if slow++; slow > slowMax || large.MayExceedLimits(q.cmd.Spec, q.args, changesMax) {
+			slow++
+			if slow > slowMax || large.MayExceedLimits(q.cmd.Spec, q.args, changesMax) {
 				return large.Background
 			}
 		}
@@ -197,7 +200,9 @@ type largeWriteJob struct {
 // stageBackground starts a write that is certainly large. Its op is filled in as for a staged
 // write.
 func (s *Session) stageBackground(job sm.BackgroundJob) {
-	job.Op.Kind, job.Op.ReplyReceiver, job.Op.Proto = sm.OpRequest, s.owner(), s.proto
+	job.Op.Kind = sm.OpRequest
+	job.Op.ReplyReceiver = s.owner()
+	job.Op.Proto = s.proto
 	s.pendingWrites++
 	s.startJob(job)
 }
@@ -207,7 +212,9 @@ func (s *Session) startJob(job sm.BackgroundJob) {
 	dropped := max(len(op.Args)-argsShownMax, 0)
 	op.Args = argv.Clone(op.Args[:len(op.Args)-dropped])
 	j := &largeWriteJob{session: s, op: op, droppedArgCount: dropped, startNanos: s.svc.mono(), clientAnswered: make(chan bool, 1)}
-	s.parsingPaused, s.largeWrites.awaitsWrites, s.largeWrites.job = true, true, j
+	s.parsingPaused = true
+	s.largeWrites.awaitsWrites = true
+	s.largeWrites.job = j
 	job.Op, job.SmallChangesMax = op, s.svc.limits.Load().LargeRequestChanges
 	s.loop.post(func() { s.svc.largeWriteRunner.Start(job, j) }) // when the loop is done with the arguments
 }
@@ -226,7 +233,9 @@ func (j *largeWriteJob) Propose(request []byte, with *sm.LargeOpState, isAttempt
 		l.stagedWrites.encodedRequests = append(l.stagedWrites.encodedRequests, request...)
 		op := l.stageOp(sm.OpRequest, nil, 0)
 		*op = j.op
-		op.LargeState, op.IsBoundedAttempt, op.InWriteChain = with, isAttempt, false
+		op.LargeState = with
+		op.IsBoundedAttempt = isAttempt
+		op.InWriteChain = false
 	})
 	select {
 	case answered := <-j.clientAnswered:

@@ -67,9 +67,11 @@ func (l *loop) recordSentWrites() {
 		if n := len(l.repliesAwaitingSync); !w.flushAttempted && n > 0 {
 			w.awaitedSyncNumber = l.repliesAwaitingSync[n-1].syncNumber
 		}
-		if w.flushAttempted = true; i == sent && (len(l.repliesAwaitingSync) == 0 ||
+		w.flushAttempted = true
+		if i == sent && (len(l.repliesAwaitingSync) == 0 ||
 			l.repliesAwaitingSync[0].syncNumber > w.awaitedSyncNumber) {
-			if sent++; now == 0 {
+			sent++
+			if now == 0 {
 				now = l.svc.mono()
 			}
 			l.svc.recordStage(diagnostics.StageWrite, now-w.stagedAtNanos, w.count)

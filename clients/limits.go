@@ -168,7 +168,8 @@ func (s *Session) waitsForAdmission(e *commandEntry, args [][]byte) bool {
 	if !s.svc.writer.Evicts() || !s.authenticated {
 		return false
 	}
-	if s.outOfMemory = s.svc.writer.NeverFits(e.Spec, args); s.outOfMemory {
+	s.outOfMemory = s.svc.writer.NeverFits(e.Spec, args)
+	if s.outOfMemory {
 		return false
 	}
 	grows := commit.Growth(e.Spec, args)

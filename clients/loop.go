@@ -116,7 +116,8 @@ func (l *loop) End() {
 		l.runLeasedReads()
 	}
 	l.leave()
-	if l.pollsThisIteration++; l.pollsThisIteration >= pollsMax {
+	l.pollsThisIteration++
+	if l.pollsThisIteration >= pollsMax {
 		l.endIteration()
 	}
 }
@@ -186,7 +187,8 @@ func (l *loop) endIteration() (busy bool) {
 
 // enter and leave bracket all work on sessions. The outermost leave writes the replies.
 func (l *loop) enter() {
-	if l.enterDepth++; l.enterDepth == 1 {
+	l.enterDepth++
+	if l.enterDepth == 1 {
 		l.enteredAtNanos = l.svc.mono()
 	}
 }
@@ -250,7 +252,8 @@ func (l *loop) startGoroutine(stop <-chan struct{}) {
 			case <-signal:
 				for l.drain() || l.endIteration() {
 					// clients that never pause must not keep the iteration from ending
-					if l.pollsThisIteration++; l.pollsThisIteration >= pollsMax {
+					l.pollsThisIteration++
+					if l.pollsThisIteration >= pollsMax {
 						l.endIteration()
 					}
 				}

@@ -384,7 +384,8 @@ func (s *Session) multiDone(op *sm.LocalOp, reply []byte) {
 	}
 	x := s.stagedMultis[0]
 	s.stagedMultiBytes -= x.queuedBytes
-	if s.stagedMultis = s.stagedMultis[1:]; len(s.stagedMultis) == 0 {
+	s.stagedMultis = s.stagedMultis[1:]
+	if len(s.stagedMultis) == 0 {
 		s.stagedMultis = nil
 	}
 	ran := len(reply) >= 2 && reply[0] == '*' && reply[1] != '-'

@@ -33,7 +33,8 @@ func (c *execCosts) admits(e *commandEntry, now int64) bool {
 	if e.Flags&command.Fast != 0 {
 		return true
 	}
-	if c.slowCommandCount++; c.slowCommandCount == 1 {
+	c.slowCommandCount++
+	if c.slowCommandCount == 1 {
 		c.startNanos = now
 	}
 	took := c.loopNanos

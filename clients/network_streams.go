@@ -162,7 +162,8 @@ func (c *goroutineConn) writeLoop() {
 		if !c.send(out) {
 			return
 		}
-		if c.spareBuf = out[:0]; given { // it may be part of a far larger array
+		c.spareBuf = out[:0]
+		if given { // it may be part of a far larger array
 			c.spareBuf = nil
 		}
 	}
@@ -175,8 +176,12 @@ func (c *goroutineConn) send(b []byte) bool {
 		n, err := c.conn.Write(b[:min(len(b), streamWriteBytes)])
 		b = b[n:]
 		c.mu.Lock()
-		if c.bytesBeingSent = len(b); err != nil {
-			c.writeFailed, c.unsentOutput, c.outputOverflow, c.bytesBeingSent = true, nil, pieces.Queue{}, 0
+		c.bytesBeingSent = len(b)
+		if err != nil {
+			c.writeFailed = true
+			c.unsentOutput = nil
+			c.outputOverflow = pieces.Queue{}
+			c.bytesBeingSent = 0
 			c.mayRead.Signal()
 		}
 		c.mu.Unlock()

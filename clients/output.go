@@ -212,7 +212,8 @@ func (s *Session) setThrottled(throttled bool) {
 		s.loop.markDirty(s)
 		s.flushCacheIfMissed()
 	}
-	if s.output.throttled = throttled; throttled {
+	s.output.throttled = throttled
+	if throttled {
 		s.pollSocketSoon()
 	}
 }
@@ -279,7 +280,8 @@ func (s *Session) finishClosing() {
 	if s.output.lastProgressNanos == 0 || n < s.output.unsentBytesAtClose {
 		s.output.lastProgressNanos = now
 	}
-	if s.output.unsentBytesAtClose = n; now-s.output.lastProgressNanos > int64(lingerMax) {
+	s.output.unsentBytesAtClose = n
+	if now-s.output.lastProgressNanos > int64(lingerMax) {
 		s.close()
 		return
 	}

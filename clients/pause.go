@@ -106,7 +106,9 @@ func (p *clientPauseState) end(now int64, force bool) (wake []*Session) {
 	for s := range p.pausedSessions {
 		wake = append(wake, s)
 	}
-	p.pausedSessions, p.pausesAllCommands, p.untilNanos = nil, false, 0
+	p.pausedSessions = nil
+	p.pausesAllCommands = false
+	p.untilNanos = 0
 	p.isActive.Store(false)
 	return wake
 }

@@ -57,10 +57,12 @@ func (h *pubSubHub) add(l *loop, kind subscriptionKind, name string) {
 func (h *pubSubHub) remove(l *loop, kind subscriptionKind, name string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.subscribersByName[kind][name]--; h.subscribersByName[kind][name] == 0 {
+	h.subscribersByName[kind][name]--
+	if h.subscribersByName[kind][name] == 0 {
 		delete(h.subscribersByName[kind], name)
 	}
-	if h.subscriptionsByLoop[l]--; h.subscriptionsByLoop[l] == 0 {
+	h.subscriptionsByLoop[l]--
+	if h.subscriptionsByLoop[l] == 0 {
 		delete(h.subscriptionsByLoop, l)
 	}
 	h.subscriptionCount.Add(-1)

@@ -32,7 +32,8 @@ func (q *readIndexQueue) complete(a *readIndexRequest, err error, run func(*read
 	if a.batch == nil {
 		return
 	}
-	if a.err = err; err == nil {
+	a.err = err
+	if err == nil {
 		q.run(slices.Index(q.requests, a)+1, nil, run)
 	}
 	for len(q.requests) > 0 && q.requests[0].err != nil {

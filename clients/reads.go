@@ -75,7 +75,8 @@ func (b *readBatch) reset() {
 	clear(b.argv)
 	b.argv = b.argv[:0]
 	b.stopwatch.slowLapsNanos = 0
-	if b.argsArena = b.argsArena[:0]; cap(b.argsArena) > arenaKeepMax {
+	b.argsArena = b.argsArena[:0]
+	if cap(b.argsArena) > arenaKeepMax {
 		b.argsArena = nil
 	}
 }

@@ -26,7 +26,8 @@ func (l *loop) runLeasedReads() (all bool) {
 // those were all.
 func (l *loop) runUnaffectedReads() (all bool) {
 	passed, waiting := l.splitUnaffected(l.collectedReads, &l.readIndexRequests, true)
-	if l.collectedReads = waiting; passed != nil {
+	l.collectedReads = waiting
+	if passed != nil {
 		l.eagerWaitsLeft = eagerWaitsMax
 		l.runReadBatch(passed, nil)
 	}
@@ -58,7 +59,8 @@ func (l *loop) splitUnaffected(t *readBatch, earlier *readIndexQueue, leased boo
 		return nil, t
 	}
 	clear(t.ops[n:])
-	if t.ops, passed.openedAtNanos = t.ops[:n], t.openedAtNanos; n > 0 {
+	t.ops, passed.openedAtNanos = t.ops[:n], t.openedAtNanos
+	if n > 0 {
 		return passed, t
 	}
 	t.reset()

@@ -61,7 +61,8 @@ func (svc *Service) runReadOnlyScript(op *readOp) [][]byte {
 func (l *scriptLimiter) setLimit(memory, perScript int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.runningMax = 0; memory > 0 && perScript > 0 {
+	l.runningMax = 0
+	if memory > 0 && perScript > 0 {
 		l.runningMax = int(max(memory/scriptsShare/perScript, concurrentScriptsMin))
 	}
 	l.admit()

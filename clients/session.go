@@ -116,7 +116,9 @@ func (l *loop) newSession(conn clientTransport) *Session {
 	s := &Session{svc: l.svc, loop: l, conn: conn, proto: resp.RESP2}
 	s.mutedOwner.session = s
 	s.info.id = l.svc.clientIDCounter.Add(1)
-	s.info.remoteAddr, s.info.localAddr, s.info.kind = conn.Remote(), conn.Local(), conn.Kind()
+	s.info.remoteAddr = conn.Remote()
+	s.info.localAddr = conn.Local()
+	s.info.kind = conn.Kind()
 	s.info.fd, s.info.remoteHost = fdOf(conn), hostOf(s.info.remoteAddr)
 	s.info.connectedAt = time.Now()
 	s.info.lastUsedNanos.Store(l.svc.mono())
@@ -212,9 +214,12 @@ func (s *Session) resume() {
 	switch rest := len(s.inputBuf) - s.unparsedOffset; {
 	case s.closed: // by the command itself
 	case s.inputRetained:
-		s.inputBuf, s.unparsedOffset, s.inputRetained = bytes.Clone(s.inputBuf[s.unparsedOffset:]), 0, false
+		s.inputBuf = bytes.Clone(s.inputBuf[s.unparsedOffset:])
+		s.unparsedOffset = 0
+		s.inputRetained = false
 	case rest == 0:
-		if s.inputBuf, s.unparsedOffset = s.inputBuf[:0], 0; cap(s.inputBuf) > bufferKeepMax {
+		s.inputBuf, s.unparsedOffset = s.inputBuf[:0], 0
+		if cap(s.inputBuf) > bufferKeepMax {
 			s.inputBuf = nil
 		}
 	case s.unparsedOffset > rest: // each byte is moved once at most, however often the session waits
@@ -239,7 +244,8 @@ func (s *Session) parse(b []byte) int {
 		if n == 0 {
 			break
 		}
-		if s.loop.currentRequestBytes, s.largeWrites.writeChain.hasMoreInput = n, done+n < len(b); len(args) > 0 && !s.dispatch(args) {
+		s.loop.currentRequestBytes, s.largeWrites.writeChain.hasMoreInput = n, done+n < len(b)
+		if len(args) > 0 && !s.dispatch(args) {
 			break // parked before this command; it is parsed again
 		}
 		if s.clientCache != nil && len(args) > 0 {
@@ -261,7 +267,8 @@ func (s *Session) retainArgs(args [][]byte) [][]byte {
 	if n := s.loop.currentRequestBytes; n < retainInputMin || !s.argsAliasInput || 2*n < len(s.inputBuf)-s.unparsedOffset {
 		return argv.Clone(args)
 	}
-	if s.inputRetained = true; len(args) <= shortReadArgsMax { // the reader may reuse a short list
+	s.inputRetained = true
+	if len(args) <= shortReadArgsMax { // the reader may reuse a short list
 		return slices.Clone(args)
 	}
 	return args
@@ -387,7 +394,8 @@ func (s *Session) write() {
 	if len(s.replyBuf) > 0 {
 		s.sendLong(s.longReplies.Len())
 		s.send(s.replyBuf)
-		if s.replyBuf = s.replyBuf[:0]; cap(s.replyBuf) > bufferKeepMax {
+		s.replyBuf = s.replyBuf[:0]
+		if cap(s.replyBuf) > bufferKeepMax {
 			s.loop.spareReplyBuffers.put(s.replyBuf)
 			s.replyBuf = nil
 		}
@@ -431,7 +439,10 @@ func (s *Session) tearDown() {
 		return
 	}
 	s.closed, s.awaitsDeferredReply = true, false
-	s.inputBuf, s.unparsedOffset, s.multi, s.watchedKeys = nil, 0, nil, nil
+	s.inputBuf = nil
+	s.unparsedOffset = 0
+	s.multi = nil
+	s.watchedKeys = nil
 	s.longReplies = pieces.Queue{}
 	for i := range s.deferredReads {
 		s.deferredReads[i].pinnedKeys.Drop()

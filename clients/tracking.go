@@ -173,7 +173,8 @@ func (s *Session) routeInvalidation(n interest.Invalidation[*Session]) {
 		return
 	}
 	if n.Keys != nil {
-		if n.Keys = s.visibleKeys(n.Keys); len(n.Keys) == 0 {
+		n.Keys = s.visibleKeys(n.Keys)
+		if len(n.Keys) == 0 {
 			return
 		}
 	}

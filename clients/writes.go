@@ -42,7 +42,9 @@ func (l *loop) stageOp(kind sm.OpKind, owner any, proto resp.Protocol) *sm.Local
 	}
 	st.ops = slices.Grow(st.ops, 1)[:len(st.ops)+1] // zero, as submitStage has left it
 	last := &st.ops[len(st.ops)-1]
-	last.Kind, last.ReplyReceiver, last.Proto = kind, owner, proto
+	last.Kind = kind
+	last.ReplyReceiver = owner
+	last.Proto = proto
 	st.requestEndOffsets, st.needsSubmit = append(st.requestEndOffsets, len(st.encodedRequests)), true
 	return last
 }
@@ -63,7 +65,8 @@ func (s *Session) stageCommand(e *commandEntry, args [][]byte) {
 	op := s.endRequest()
 	op.Spec, op.DeferLongReads = e.Spec, true
 	if s.svc.stats.SlowLog.NeedsWriteArgs() || s.svc.stats.Slots.Load() != nil || s.svc.hotKeys.runningSearch.Load() != nil {
-		if op.OwnsArgs = l.currentRequestBytes >= retainInputMin; op.OwnsArgs {
+		op.OwnsArgs = l.currentRequestBytes >= retainInputMin
+		if op.OwnsArgs {
 			op.Args = s.retainArgs(args)
 		} else {
 			op.Args = l.stagedWrites.argsArena.CopyArgs(args)
@@ -117,8 +120,11 @@ func (l *loop) submitStage() {
 	}
 	st.memoryReservation, st.lastClientName = nil, ""
 	clear(st.ops)
-	st.ops, st.requestEndOffsets, st.clientRanges = st.ops[:0], st.requestEndOffsets[:0], st.clientRanges[:0]
-	if st.encodedRequests = st.encodedRequests[:0]; cap(st.encodedRequests) > arenaKeepMax {
+	st.ops = st.ops[:0]
+	st.requestEndOffsets = st.requestEndOffsets[:0]
+	st.clientRanges = st.clientRanges[:0]
+	st.encodedRequests = st.encodedRequests[:0]
+	if cap(st.encodedRequests) > arenaKeepMax {
 		st.encodedRequests = nil
 	}
 	st.argsArena.Reset()

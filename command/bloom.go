@@ -41,8 +41,12 @@ func Blooms() []Spec {
 	}
 	for i := range list {
 		s := &list[i]
-		s.SinceVersion, s.DocGroup, s.ACLCategories, s.Keys = "8.0.0", "bf", acl.Bloom, KeyAt(1)
-		if s.SemanticsMin = keyspace.SemanticsOfRelease4; s.Write != nil {
+		s.SinceVersion = "8.0.0"
+		s.DocGroup = "bf"
+		s.ACLCategories = acl.Bloom
+		s.Keys = KeyAt(1)
+		s.SemanticsMin = keyspace.SemanticsOfRelease4
+		if s.Write != nil {
 			s.Keys = s.Keys.As("RW access update")
 		}
 	}
@@ -174,7 +178,9 @@ func bfMAdd(c *WriteCall) (resp.Value, error) {
 }
 
 func bfInsert(c *WriteCall) (resp.Value, error) {
-	o, create, i := defaultBloomOptions(), true, 2
+	o := defaultBloomOptions()
+	create := true
+	i := 2
 	for ; i < c.Len()-1 && !c.Is(i, "ITEMS"); i++ {
 		n, isInt := parseInt(c.At(i + 1))
 		switch {
@@ -183,12 +189,14 @@ func bfInsert(c *WriteCall) (resp.Value, error) {
 		case c.Is(i, "NONSCALING"):
 			o.NonScaling = true
 		case c.Is(i, "CAPACITY"):
-			if i++; !isInt || n < 1 || n > bloomCapacityMax {
+			i++
+			if !isInt || n < 1 || n > bloomCapacityMax {
 				return resp.None, Error("Bad capacity")
 			}
 			o.Capacity = uint64(n)
 		case c.Is(i, "EXPANSION"):
-			if i++; !isInt || n < 0 || n > bloomExpansionMax {
+			i++
+			if !isInt || n < 0 || n > bloomExpansionMax {
 				return resp.None, Error("Bad expansion")
 			}
 			o.Expansion = uint32(n)
@@ -254,7 +262,9 @@ func bfInfo(c *ReadCall) (resp.Value, error) {
 		return resp.None, err
 	}
 	const filterBytes, layerBytes = 32, 64 // what Redis counts in addition to the bits
-	capacity, size, expansion := uint64(0), uint64(filterBytes), resp.Null()
+	capacity := uint64(0)
+	size := uint64(filterBytes)
+	expansion := resp.Null()
 	for _, l := range f.Layers {
 		capacity, size = capacity+l.Capacity, size+layerBytes+l.Bytes
 	}

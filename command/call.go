@@ -33,7 +33,8 @@ type ReadCall struct {
 // LimitReply limits the memory of the reply; 0 means no limit. A larger reply panics with
 // mvcc.ErrAllowance or resp.ErrTooLong.
 func (c *ReadCall) LimitReply(bytes int64) {
-	if c.reply.Most = bytes; bytes == 0 {
+	c.reply.Most = bytes
+	if bytes == 0 {
 		return
 	}
 	c.memoryAllowance = mvcc.NewAllowance(bytes)
@@ -73,12 +74,16 @@ type ReplyDeferrer interface {
 
 // Reset prepares c to run argv on view, so that one ReadCall can serve many commands.
 func (c *ReadCall) Reset(argv [][]byte, view *keyspace.View, p resp.Protocol) {
-	c.args, c.View, c.Proto = argv, view, p
+	c.args = argv
+	c.View = view
+	c.Proto = p
 }
 
 // Reset prepares c to run argv in tx.
 func (c *WriteCall) Reset(argv [][]byte, tx *keyspace.Tx, p resp.Protocol) {
-	c.args, c.Tx, c.Proto = argv, tx, p
+	c.args = argv
+	c.Tx = tx
+	c.Proto = p
 }
 
 // startReply starts a long reply. Its value is valid until the next call of startReply.

@@ -41,7 +41,9 @@ func ParseXRange(argv [][]byte, reverse bool) (r XRangeArgs, err error) {
 	if err != nil {
 		return r, err
 	}
-	r.From, r.To, r.Count = revisionOfID(from), revisionOfID(to), countAll
+	r.From = revisionOfID(from)
+	r.To = revisionOfID(to)
+	r.Count = countAll
 	for i := 4; i < len(a); i += 2 {
 		if i+1 == len(a) || !a.Is(i, "COUNT") {
 			return r, errSyntax

@@ -29,17 +29,23 @@ const (
 func Functions() []Spec {
 	const notes = "We cannot tell how the keys will be used so we assume the worst, "
 	call := func(s Spec) Spec {
-		s.Syntax, s.SinceVersion, s.DocGroup, s.Complexity = "function numkeys [key [key ...]] [arg [arg ...]]", "7.0.0", "scripting",
-			"Depends on the function that is executed."
-		s.Arity, s.Flags, s.ACLCategories, s.SemanticsMin = AtLeast(3), s.Flags|NoScript|Stale|SkipMonitor|NoMandatoryKeys|Movable,
-			acl.Scripting,
-			keyspace.SemanticsOfScripts
+		s.Syntax = "function numkeys [key [key ...]] [arg [arg ...]]"
+		s.SinceVersion = "7.0.0"
+		s.DocGroup = "scripting"
+		s.Complexity = "Depends on the function that is executed."
+		s.Arity = AtLeast(3)
+		s.Flags = s.Flags | NoScript | Stale | SkipMonitor | NoMandatoryKeys | Movable
+		s.ACLCategories = acl.Scripting
+		s.SemanticsMin = keyspace.SemanticsOfScripts
 		return s
 	}
 	all := []string{"request_policy:all_shards", "response_policy:all_succeeded"}
 	sub := func(s Spec) Spec {
 		s.Flags |= RealStoreOnly
-		s.SinceVersion, s.DocGroup, s.ACLCategories, s.SemanticsMin = "7.0.0", "scripting", acl.Scripting, keyspace.SemanticsOfScripts
+		s.SinceVersion = "7.0.0"
+		s.DocGroup = "scripting"
+		s.ACLCategories = acl.Scripting
+		s.SemanticsMin = keyspace.SemanticsOfScripts
 		return s
 	}
 	return []Spec{
@@ -195,7 +201,8 @@ func functionList(c *ReadCall) (resp.Value, error) {
 		case c.Is(i, "WITHCODE") && !withCode:
 			withCode = true
 		case c.Is(i, "LIBRARYNAME") && pattern == nil:
-			if i++; i == c.Len() {
+			i++
+			if i == c.Len() {
 				return resp.None, errLibraryUnnamed
 			}
 			pattern = c.At(i)

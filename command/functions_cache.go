@@ -186,8 +186,9 @@ func (s *Scripting) function(
 func (c *WriteCall) addLibraries(codes []string, replace bool) (name string, err error) {
 	limits := c.Tx.ScriptLimits()
 	all := *c.Scripting.cachedLibraries(c.Tx.Libraries(), limits)
-	all.librariesByName, all.functionsByName, all.failedLibraryNames = maps.Clone(all.librariesByName), maps.Clone(all.functionsByName),
-		slices.Clone(all.failedLibraryNames)
+	all.librariesByName = maps.Clone(all.librariesByName)
+	all.functionsByName = maps.Clone(all.functionsByName)
+	all.failedLibraryNames = slices.Clone(all.failedLibraryNames)
 	var spent script.CompileCost // includes libraries that later ones replace
 	if limits.StrictAccounting {
 		baseSteps := int64(len(all.functionsByName)) * stepsPerStoredFunction

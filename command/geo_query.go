@@ -187,7 +187,9 @@ func (q *geoQuery) parseBox(a args, i int) (err error) {
 	case w < 0 || h < 0:
 		return errGeoBoxSign
 	}
-	q.width, q.height, q.isBox = w, h, true
+	q.width = w
+	q.height = h
+	q.isBox = true
 	q.unit, err = a.unit(i + 2)
 	return err
 }

@@ -83,7 +83,9 @@ func InfoOf(t *Table, names [][]byte) resp.Value {
 
 // Info returns what COMMAND INFO shows of one command; full is its name as replies show it.
 func Info(s *Spec, full string) resp.Value {
-	first, last, keyStep := s.Keys.First, s.Keys.Last, s.Keys.Step
+	first := s.Keys.First
+	last := s.Keys.Last
+	keyStep := s.Keys.Step
 	var tips, specs, subs []resp.Value
 	for _, tip := range s.Tips {
 		tips = append(tips, resp.BulkString(tip))

@@ -178,7 +178,8 @@ func asBlock(list []argumentDoc) argumentDoc {
 func appendArgument(list []argumentDoc, a argumentDoc) []argumentDoc {
 	if last := len(list) - 1; a.optional && a.repeatable && last >= 0 && list[last].kind == "block" && list[last].token != "" {
 		block := list[last]
-		if block.children = appendArgument(slices.Clone(block.children), a); !block.children[len(block.children)-1].optional {
+		block.children = appendArgument(slices.Clone(block.children), a)
+		if !block.children[len(block.children)-1].optional {
 			block.name = strings.ToLower(block.token)
 			return append(list[:last], block)
 		}
@@ -190,7 +191,9 @@ func appendArgument(list []argumentDoc, a argumentDoc) []argumentDoc {
 	if a.optional && a.repeatable && n <= len(list) {
 		before := asBlock(slices.Clone(list[len(list)-n:]))
 		if before.name == a.name && before.kind == a.kind && (a.token == before.token || a.token == "") {
-			a.optional, a.repeatsToken, a.token = false, a.token != "", before.token
+			a.optional = false
+			a.repeatsToken = a.token != ""
+			a.token = before.token
 			list = list[:len(list)-n]
 		}
 	}

@@ -51,7 +51,8 @@ func encodedListReply(p resp.Protocol, limit int64) listReply {
 func (c *ReadCall) onPool() bool { return c.View.MayReleaseLock && !c.inScript }
 
 func (l *listReply) add(v resp.Value) {
-	if l.count++; l.encoded == nil {
+	l.count++
+	if l.encoded == nil {
 		l.values = append(l.values, v)
 		return
 	}

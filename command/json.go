@@ -16,7 +16,9 @@ import (
 func JSONs() []Spec {
 	read := func(name, syntax, summary string, arity Arity, handler func(*ReadCall) (resp.Value, error)) Spec {
 		s := jsonSpec(name, syntax, summary, arity)
-		s.Read, s.Flags, s.SlowReadReason = handler, ReadsStrings, FollowsPaths
+		s.Read = handler
+		s.Flags = ReadsStrings
+		s.SlowReadReason = FollowsPaths
 		return s
 	}
 	returning := func(s Spec) Spec {
@@ -28,9 +30,15 @@ func JSONs() []Spec {
 	memory := read("MEMORY", "key [path]", "Get the size of JSON values in bytes", Between(3, 4), jsonMemory)
 	memory.Keys, memory.RedisDifference = KeyAt(2), "The size is that of the value's text."
 	help := jsonSpec("HELP", "", "Show helpful text about the different subcommands", Exactly(2))
-	help.Keys, help.Complexity, help.Flags, help.Read = KeyPositions{}, "O(1)", Loading|Stale|Immediate, jsonHelp
+	help.Keys = KeyPositions{}
+	help.Complexity = "O(1)"
+	help.Flags = Loading | Stale | Immediate
+	help.Read = jsonHelp
 	debug := jsonSpec("JSON.DEBUG", "", "A container for commands that inspect JSON documents", AtLeast(2))
-	debug.Keys, debug.ACLCategories, debug.Complexity, debug.Subcommands = KeyPositions{}, 0, "Depends on subcommand.", []Spec{memory, help}
+	debug.Keys = KeyPositions{}
+	debug.ACLCategories = 0
+	debug.Complexity = "Depends on subcommand."
+	debug.Subcommands = []Spec{memory, help}
 	return append(jsonWrites(),
 		returning(read("JSON.GET", "key [INDENT indent] [NEWLINE newline] [SPACE space] [path [path ...]]",
 			"Get the values at one or more paths as JSON text", AtLeast(2), jsonGet)),

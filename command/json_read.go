@@ -37,10 +37,13 @@ func jsonGet(c *ReadCall) (resp.Value, error) {
 			if err != nil {
 				return resp.None, err
 			}
-			names, paths, legacy = append(names, c.At(i)), append(paths, path), legacy && path.Legacy
+			names = append(names, c.At(i))
+			paths = append(paths, path)
+			legacy = legacy && path.Legacy
 			continue
 		}
-		if i++; i == c.Len() {
+		i++
+		if i == c.Len() {
 			return WrongArity("JSON.GET"), nil
 		}
 		*option = c.At(i)
@@ -113,7 +116,8 @@ func selectJSONByName(w *jsondoc.Work, doc []byte, names [][]byte, paths []*json
 		if err != nil {
 			return nil, err
 		}
-		if seen[name] = true; i > 0 {
+		seen[name] = true
+		if i > 0 {
 			text = append(text, ',')
 		}
 		w.Allocate(len(name) + len(value))
@@ -140,7 +144,8 @@ func jsonMGet(c *ReadCall) (resp.Value, error) {
 	})
 	list := make([]resp.Value, len(docs))
 	for i := 0; i < len(docs) && c.View.Need() == 0; i++ {
-		if list[i] = resp.Null(); docs[i].Len() == 0 {
+		list[i] = resp.Null()
+		if docs[i].Len() == 0 {
 			continue
 		}
 		doc := docs[i].Bytes()

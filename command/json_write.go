@@ -13,7 +13,10 @@ import (
 func jsonWrites() []Spec {
 	write := func(name, syntax, summary string, arity Arity, flags Flags, handler func(*WriteCall) (resp.Value, error)) Spec {
 		s := jsonSpec(name, syntax, summary, arity)
-		s.Write, s.Flags, s.WriteSize, s.Keys = handler, flags, DataDependent(), KeyAt(1).As("RW access update")
+		s.Write = handler
+		s.Flags = flags
+		s.WriteSize = DataDependent()
+		s.Keys = KeyAt(1).As("RW access update")
 		return s
 	}
 	set := write("JSON.SET", "key path value [NX | XX]", "Set the JSON values at a path", AtLeast(4), DenyOOM, jsonSet)
@@ -250,7 +253,8 @@ func (j jsonChange) apply(t *jsonTarget) (list []resp.Value, last resp.Value, er
 	list, last = make([]resp.Value, len(matches)), resp.None
 	for i, m := range matches {
 		kind := jsondoc.KindOf(m.In(e.Doc))
-		if list[i] = resp.Null(); kind == j.kind || kind.IsNumber() && j.kind.IsNumber() {
+		list[i] = resp.Null()
+		if kind == j.kind || kind.IsNumber() && j.kind.IsNumber() {
 			if last, err = j.change(e, m); err != nil {
 				return nil, resp.None, err
 			}

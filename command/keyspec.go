@@ -72,7 +72,9 @@ func (s *Spec) keySpecs() []KeySpec {
 	case k.NumKeysArgIndex > 0:
 		derived.BeginIndex, derived.HasKeyCount = k.NumKeysArgIndex, true
 	case k.First > 0:
-		derived.BeginIndex, derived.LastKeyOffset, derived.KeyStep = k.First, k.Last, k.Step
+		derived.BeginIndex = k.First
+		derived.LastKeyOffset = k.Last
+		derived.KeyStep = k.Step
 		if k.Last > 0 {
 			derived.LastKeyOffset -= k.First
 		}

@@ -17,8 +17,10 @@ func Leases() []Spec {
 
 func leaseCommands() []Spec {
 	sub := func(s Spec) Spec {
-		s.SinceVersion, s.DocGroup, s.ACLCategories, s.Flags = "redoubt", "redoubt", s.ACLCategories|acl.Keyspace,
-			s.Flags|NoScript|RealStoreOnly
+		s.SinceVersion = "redoubt"
+		s.DocGroup = "redoubt"
+		s.ACLCategories = s.ACLCategories | acl.Keyspace
+		s.Flags = s.Flags | NoScript | RealStoreOnly
 		return s
 	}
 	return []Spec{

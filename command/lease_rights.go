@@ -16,7 +16,9 @@ import (
 
 // leaseAs is the handler of LeaseAs.
 func leaseAs(c *WriteCall) (resp.Value, error) {
-	whole, inner, table := c.args, c.args[2:], c.Scripting.CommandTable
+	whole := c.args
+	inner := c.args[2:]
+	table := c.Scripting.CommandTable
 	spec, name := table.Lookup(inner[0]), ""
 	if spec != nil && len(spec.Subcommands) > 0 {
 		name, spec = fullName("", spec), spec.Lookup(inner[1])

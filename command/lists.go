@@ -323,9 +323,13 @@ func (o *lPosOptions) find(view *keyspace.View, l *mvcc.Collection, item []byte,
 	case 0:
 		limit = math.MaxInt64
 	}
-	skip, index, step := o.rank-1, int64(0), int64(1)
+	skip := o.rank - 1
+	index := int64(0)
+	step := int64(1)
 	if o.rank < 0 {
-		skip, index, step = -(o.rank + 1), int64(l.Len()-1), -1
+		skip = -(o.rank + 1)
+		index = int64(l.Len() - 1)
+		step = -1
 		if o.rank == math.MinInt64 {
 			skip = 0 // as in Redis, where it cannot be negated
 		}

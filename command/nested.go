@@ -51,11 +51,18 @@ type ScriptCalls struct {
 
 // reset drops all state that belongs to one run.
 func (c *ScriptCalls) reset() {
-	c.Tx, c.View, c.viewIsPinned, c.readOnly, c.oomErr = nil, nil, false, false, ""
+	c.Tx = nil
+	c.View = nil
+	c.viewIsPinned = false
+	c.readOnly = false
+	c.oomErr = ""
 	c.usedSlotPlusOne = 0
 	c.readCall.endScript()
 	c.writeCall, c.view = WriteCall{}, keyspace.View{}
-	c.scratch, c.lastCallSteps, c.observer, c.unreportedError = nil, 0, nil, c.unreportedError[:0]
+	c.scratch = nil
+	c.lastCallSteps = 0
+	c.observer = nil
+	c.unreportedError = c.unreportedError[:0]
 }
 
 // stepsPerArgument is the cost of each argument, since it may name a key or an element.
@@ -149,7 +156,9 @@ func (c *ScriptCalls) run(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value
 
 func (c *ScriptCalls) runWrite(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
 	c.Tx.Budget().BeginCall()
-	mark, before, available := c.Tx.Mark(), c.Tx.Work(), c.Tx.AllowanceLeft()
+	mark := c.Tx.Mark()
+	before := c.Tx.Work()
+	available := c.Tx.AllowanceLeft()
 	if spec.Flags&PubSub != 0 {
 		c.Tx.ChargeMessage(argv[1], argv[2])
 	}

@@ -81,9 +81,13 @@ func setNoOp(c *ReadCall) (resp.Value, bool) {
 	case 4:
 		option = c.At(3)
 	case 6:
-		option, unit, number = c.At(3), c.At(4), c.At(5)
+		option = c.At(3)
+		unit = c.At(4)
+		number = c.At(5)
 		if !isNX(option) {
-			option, unit, number = c.At(5), c.At(3), c.At(4)
+			option = c.At(5)
+			unit = c.At(3)
+			number = c.At(4)
 		}
 		if !isUnit(unit) || !isSmallTTL(number) {
 			return resp.None, false

@@ -112,7 +112,8 @@ func (s *Scripting) script(hash []byte, text string, limits keyspace.ScriptLimit
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.compiledBytes += c.CompileCost.Bytes; s.compiledBytes > compiledBytesMax { // clear all: scripts in use are soon compiled again
+	s.compiledBytes += c.CompileCost.Bytes
+	if s.compiledBytes > compiledBytesMax { // clear all: scripts in use are soon compiled again
 		clear(s.compiledByHash)
 		s.compiledBytes = c.CompileCost.Bytes
 	}
@@ -165,7 +166,11 @@ func (s *Scripting) acquire(kind engineKind) *scriptRunner {
 
 func (s *Scripting) release(e *scriptRunner) {
 	e.reset()
-	e.log, e.functionName, e.argv, e.timeLimit, e.timeLimitErr = scriptLog{}, "", nil, nil, nil
+	e.log = scriptLog{}
+	e.functionName = ""
+	e.argv = nil
+	e.timeLimit = nil
+	e.timeLimitErr = nil
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.idleEngines[e.kind]) < enginesIdleMax {
@@ -188,7 +193,8 @@ func (s *Scripting) run(r script.RunRequest, caller *Caller, limits keyspace.Scr
 	r.Commands, r.Limits = caller.commands(&e.ScriptCalls), script.Limits(limits)
 	bounded := e.applyRequestLimits(&r)
 	var budget *keyspace.StepBudget
-	if e.strictLimits = limits.StrictAccounting; e.strictLimits {
+	e.strictLimits = limits.StrictAccounting
+	if e.strictLimits {
 		e.readCall.reply.Most, budget = r.Limits.BytesMax, e.budget()
 	}
 	if hasClient {
@@ -300,7 +306,9 @@ func (s *Scripting) running() (name string, argv [][]byte, millis int64) {
 	defer s.mu.Unlock()
 	for e := range s.killableScripts {
 		if n := e.elapsedMillis.Load(); e.kind == functionEngine && (name == "" || n > millis) {
-			name, argv, millis = e.functionName, e.argv, n
+			name = e.functionName
+			argv = e.argv
+			millis = n
 		}
 	}
 	return name, argv, millis

@@ -32,14 +32,19 @@ func Scripts() []Spec {
 	const cost = "Depends on the script that is executed."
 	const notes = "We cannot tell how the keys will be used so we assume the worst, "
 	run := func(s Spec) Spec {
-		s.DocGroup, s.Complexity, s.Arity = "scripting", cost, AtLeast(3)
-		s.Flags, s.ACLCategories, s.SemanticsMin = s.Flags|NoScript|Stale|SkipMonitor|NoMandatoryKeys|Movable, acl.Scripting,
-			keyspace.SemanticsOfScripts
+		s.DocGroup = "scripting"
+		s.Complexity = cost
+		s.Arity = AtLeast(3)
+		s.Flags = s.Flags | NoScript | Stale | SkipMonitor | NoMandatoryKeys | Movable
+		s.ACLCategories = acl.Scripting
+		s.SemanticsMin = keyspace.SemanticsOfScripts
 		return s
 	}
 	sub := func(s Spec) Spec {
 		s.Flags |= RealStoreOnly
-		s.DocGroup, s.ACLCategories, s.SemanticsMin = "scripting", acl.Scripting, max(s.SemanticsMin, keyspace.SemanticsOfScripts)
+		s.DocGroup = "scripting"
+		s.ACLCategories = acl.Scripting
+		s.SemanticsMin = max(s.SemanticsMin, keyspace.SemanticsOfScripts)
 		return s
 	}
 	return []Spec{
@@ -208,7 +213,10 @@ func (c *WriteCall) runWithFlags(r script.RunRequest, flags script.Flags) (resp.
 	r.RandomSeed = uint32(c.Tx.Rand())
 	r.ShortArguments, r.ShortReply = c.Tx.Since(keyspace.SemanticsOfRelease5), c.notation().isShort
 	return c.Scripting.run(r, &c.Caller, c.Tx.ScriptLimits(), !c.DiscardReply, func(e *scriptRunner) {
-		e.Tx, e.readOnly, e.oomErr, e.argv = c.Tx, flags&script.NoWrites != 0, oomErr, c.args
+		e.Tx = c.Tx
+		e.readOnly = flags&script.NoWrites != 0
+		e.oomErr = oomErr
+		e.argv = c.args
 	})
 }
 
@@ -255,7 +263,8 @@ func (c *ReadCall) runReadOnly(r script.RunRequest) (resp.Value, error) {
 		return v, err
 	}
 	c.View.Release()
-	if *c.View = before; c.View.IsCompacted() {
+	*c.View = before
+	if c.View.IsCompacted() {
 		return v, err
 	}
 	return c.runOnView(r, false)
@@ -277,7 +286,11 @@ func (c *ReadCall) runOnView(r script.RunRequest, pinned bool) (resp.Value, erro
 		limits, timed = c.View.RelaxedScriptLimits(c.TimeLimit.MemoryLimitBytes), c.TimeLimit
 	}
 	v, err := c.Scripting.run(r, &c.Caller, limits, true, func(e *scriptRunner) {
-		e.View, e.readOnly, e.viewIsPinned, e.argv, e.timeLimit = c.View, true, pinned, c.args, timed
+		e.View = c.View
+		e.readOnly = true
+		e.viewIsPinned = pinned
+		e.argv = c.args
+		e.timeLimit = timed
 	})
 	if timed != nil {
 		timed.ExceededMemory = ExceedsScriptMemory(err)

@@ -21,7 +21,8 @@ type scriptLogLine struct {
 }
 
 func (l *scriptLog) add(level int, text string) {
-	if l.countByLevel[level]++; l.countByLevel[level] <= scriptLinesMax {
+	l.countByLevel[level]++
+	if l.countByLevel[level] <= scriptLinesMax {
 		l.lines = append(l.lines, scriptLogLine{level, text})
 	}
 }

@@ -41,8 +41,11 @@ func (r *CachedReads) record(db uint32, key []byte, pos int) {
 		r.Keys[i].LastPos = pos
 		return
 	}
-	if r.bytes += len(key) + bytesPerCachedKey; r.bytes > cachedReadsBytesMax {
-		r.Keys, r.indexByKey, r.Overflowed = nil, nil, true
+	r.bytes += len(key) + bytesPerCachedKey
+	if r.bytes > cachedReadsBytesMax {
+		r.Keys = nil
+		r.indexByKey = nil
+		r.Overflowed = true
 		return
 	}
 	if r.indexByKey == nil {

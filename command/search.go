@@ -33,16 +33,19 @@ const (
 func Searches() []Spec {
 	const walks = "O(N) where N is the number of documents of the index, or their size while it is being built."
 	declare := func(s Spec) Spec {
-		if s.DocGroup, s.SemanticsMin = "search", cmp.Or(s.SemanticsMin, keyspace.SemanticsOfRelease4); s.SearchesAllShards() {
+		s.DocGroup, s.SemanticsMin = "search", cmp.Or(s.SemanticsMin, keyspace.SemanticsOfRelease4)
+		if s.SearchesAllShards() {
 			s.Flags |= SingleShardOnly // unlike its two forms for a cluster
 		}
-		if s.SinceVersion, s.ACLCategories = cmp.Or(s.SinceVersion, "8.0.0"), s.ACLCategories|acl.Search; s.Complexity == "" {
+		s.SinceVersion, s.ACLCategories = cmp.Or(s.SinceVersion, "8.0.0"), s.ACLCategories|acl.Search
+		if s.Complexity == "" {
 			s.Complexity = "O(1)"
 		}
 		return s
 	}
 	write := func(s Spec) Spec {
-		if s.Flags, s.Write = s.Flags|NoScript|RealStoreOnly|ChecksRights, changesDefinitions(s.Write); s.WriteSize.Kind == 0 {
+		s.Flags, s.Write = s.Flags|NoScript|RealStoreOnly|ChecksRights, changesDefinitions(s.Write)
+		if s.WriteSize.Kind == 0 {
 			s.WriteSize = Bounded()
 		}
 		return declare(s)

@@ -53,7 +53,8 @@ func (c *ReadCall) encoded(v resp.Value) resp.Value {
 func rowsReply(rows [][]search.Property, skipped int, p resp.Protocol) resp.Value {
 	list := make([]resp.Value, len(rows))
 	for i, row := range rows {
-		if list[i] = propertiesReply(row); p == resp.RESP3 {
+		list[i] = propertiesReply(row)
+		if p == resp.RESP3 {
 			list[i] = resp.Map(resp.Simple("extra_attributes"), list[i], resp.Simple("values"), resp.Array())
 		}
 	}

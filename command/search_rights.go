@@ -40,7 +40,8 @@ func deniedPattern(rights *acl.Rights, id int, name []byte, x *search.Index, nee
 // prefixEnd returns the first key after all those with a prefix, or nil if there is none.
 func prefixEnd(prefix string) []byte {
 	for end := []byte(prefix); len(end) > 0; end = end[:len(end)-1] {
-		if end[len(end)-1]++; end[len(end)-1] != 0 {
+		end[len(end)-1]++
+		if end[len(end)-1] != 0 {
 			return end
 		}
 	}

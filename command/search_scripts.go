@@ -42,7 +42,8 @@ func (c *aclCheckedCommands) callSearch(argv [][]byte, p resp.Protocol) resp.Val
 	defer func() { c.readCall.Caller = Caller{} }()
 	v := c.ScriptCalls.Call(argv, p)
 	for _, denial := range c.readCall.Denials {
-		if denial.FromScript = true; len(c.caller.Denials) < denialsMax {
+		denial.FromScript = true
+		if len(c.caller.Denials) < denialsMax {
 			c.caller.Denials = append(c.caller.Denials, denial)
 		}
 	}

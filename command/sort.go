@@ -86,7 +86,9 @@ func (a args) sortOptions(mayStore bool) (s keyspace.SortOptions, store []byte, 
 			}
 			i += 2
 		case a.Is(i, "STORE") && left >= 1 && mayStore:
-			store, s.StoresResult, s.NeedsDefinedOrder = a[i+1], true, true
+			store = a[i+1]
+			s.StoresResult = true
+			s.NeedsDefinedOrder = true
 			i++
 		case a.Is(i, "BY") && left >= 1:
 			s.ByPattern = append([]byte{}, a[i+1]...)

@@ -310,10 +310,15 @@ func (s *Spec) ReadsOnly(argv [][]byte) bool {
 // form is a read, and is allowed when memory is low.
 func (s *Spec) ReadVariant() *Spec {
 	r := *s
-	r.Write, r.WritesIf, r.WriteSize, r.Flags = nil, nil, WriteSize{}, s.Flags&^DenyOOM
+	r.Write = nil
+	r.WritesIf = nil
+	r.WriteSize = WriteSize{}
+	r.Flags = s.Flags &^ DenyOOM
 	switch {
 	case s.RunNoWrites != nil:
-		r.Read, r.RunNoWrites, r.Flags = s.RunNoWrites, nil, r.Flags|LongRead
+		r.Read = s.RunNoWrites
+		r.RunNoWrites = nil
+		r.Flags = r.Flags | LongRead
 	case s.WritesIf == nil:
 		return nil
 	}

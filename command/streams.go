@@ -72,7 +72,8 @@ func Streams() []Spec {
 	list = append(list, newerStreams()...)
 	for i := range list {
 		s := &list[i]
-		if s.DocGroup = streamGroup; s.SemanticsMin == 0 {
+		s.DocGroup = streamGroup
+		if s.SemanticsMin == 0 {
 			s.SemanticsMin = needs
 		}
 		if s.SinceVersion == "" {
@@ -106,7 +107,8 @@ func streamID(b []byte, seq uint64) (id keyspace.StreamID, err error) {
 	if id.Millis, ok = streamNumber(millis); !ok || len(b) > streamIDLenMax {
 		return id, errStreamID
 	}
-	if id.Seq = seq; whole {
+	id.Seq = seq
+	if whole {
 		if id.Seq, ok = streamNumber(rest); !ok {
 			return id, errStreamID
 		}
@@ -310,7 +312,8 @@ func newID(now int64, last, id keyspace.StreamID, auto, autoSeq bool) (keyspace.
 	case !ok:
 		return id, errStreamFull
 	case auto:
-		if id.Millis = uint64(now); id.Compare(last) <= 0 {
+		id.Millis = uint64(now)
+		if id.Compare(last) <= 0 {
 			id = successor
 		}
 	case autoSeq && id.Millis == last.Millis:

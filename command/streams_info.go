@@ -189,21 +189,25 @@ func (c *ReadCall) infoGroup(s *keyspace.StreamReader, g *keyspace.StreamGroup, 
 	for i := range members {
 		index[string(members[i].Name)] = i
 	}
-	byConsumer, counts, total := make([]listReply, len(members)), make([]int64, len(members)), int64(0)
+	byConsumer := make([]listReply, len(members))
+	counts := make([]int64, len(members))
+	total := int64(0)
 	for i := range byConsumer {
 		byConsumer[i] = c.extraListReply()
 	}
 	pending := c.extraListReply()
 	s.Pending(g.Name, keyspace.StreamID{}, keyspace.StreamIDMax(), func(p *keyspace.PendingEntry) bool {
 		delivered, times := resp.Int(p.DeliveredAtMillis), resp.Int(int64(p.DeliveryCount))
-		if total++; total <= count {
+		total++
+		if total <= count {
 			pending.addArray(streamIDBulk(p.ID), resp.Bulk(p.Consumer), delivered, times)
 		}
 		i, owned := index[string(p.Consumer)]
 		if !owned {
 			return true
 		}
-		if counts[i]++; counts[i] <= count {
+		counts[i]++
+		if counts[i] <= count {
 			byConsumer[i].addArray(streamIDBulk(p.ID), delivered, times)
 		}
 		return true

@@ -149,7 +149,9 @@ func xDelEx(c *WriteCall) (resp.Value, error) {
 func (c *WriteCall) deleteEntries(
 	s *keyspace.StreamWriter, ids []keyspace.StreamID, refs keyspace.PendingRefPolicy, acked map[keyspace.StreamID]bool,
 ) resp.Value {
-	list, deleted, asRedis := make([]resp.Value, len(ids)), 0, c.Tx.Since(keyspace.SemanticsOfRedis8)
+	list := make([]resp.Value, len(ids))
+	deleted := 0
+	asRedis := c.Tx.Since(keyspace.SemanticsOfRedis8)
 	var unreferred []keyspace.StreamID
 	for i, id := range ids {
 		code, wanted := entryUnknown, acked == nil || acked[id]
@@ -274,7 +276,9 @@ func xNack(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	content, e, n := s.Content(), s.EditPending(g.Name), int64(0)
+	content := s.Content()
+	e := s.EditPending(g.Name)
+	n := int64(0)
 	for _, id := range ids {
 		q := keyspace.PendingEntry{ID: id}
 		if p := e.Find(id); p != nil {
@@ -301,11 +305,15 @@ func (o *streamAddOptions) newerOption(a args, i int, adds bool) (n int, err err
 	more := len(a) - 1 - i
 	switch {
 	case adds && a.Is(i, "IDMPAUTO") && more > 0:
-		if o.producerID, n = a[i+1], 2; len(o.producerID) == 0 {
+		o.producerID, n = a[i+1], 2
+		if len(o.producerID) == 0 {
 			err = errAutoProducer
 		}
 	case adds && a.Is(i, "IDMP") && more > 1:
-		if o.producerID, o.idempotentID, n = a[i+1], a[i+2], 3; len(o.producerID) == 0 {
+		o.producerID = a[i+1]
+		o.idempotentID = a[i+2]
+		n = 3
+		if len(o.producerID) == 0 {
 			err = errProducer
 		} else if len(o.idempotentID) == 0 {
 			err = errIdempotentID

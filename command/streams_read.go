@@ -192,7 +192,8 @@ func (a args) readArgs(grouped bool) (r streamReadArgs, err error) {
 			if err != nil {
 				return r, err
 			}
-			if r.count = countAll; n > 0 {
+			r.count = countAll
+			if n > 0 {
 				r.count = int(n)
 			}
 		case a.Is(i, "STREAMS") && more > 0:
@@ -271,7 +272,8 @@ func xRead(c *ReadCall) (resp.Value, error) {
 		if p.startID, ok = after.Next(); !ok {
 			continue
 		}
-		if p.count = min(p.content.CountBetween(p.startID, keyspace.StreamIDMax()), r.count); p.count > 0 {
+		p.count = min(p.content.CountBetween(p.startID, keyspace.StreamIDMax()), r.count)
+		if p.count > 0 {
 			total += p.count
 			parts = append(parts, p)
 		}

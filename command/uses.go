@@ -131,7 +131,8 @@ func sortPatterns(dst []acl.Use, argv [][]byte) []acl.Use {
 		case a.Is(i, "STORE") && left >= 1:
 			i++
 		case a.Is(i, "BY") && left >= 1:
-			if i++; bytes.IndexByte(a[i], '*') >= 0 {
+			i++
+			if bytes.IndexByte(a[i], '*') >= 0 {
 				dst = append(dst, acl.Use{At: i, For: acl.EveryKey})
 			}
 		case a.Is(i, "GET") && left >= 1:

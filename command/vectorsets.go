@@ -60,10 +60,14 @@ func VectorSets() []Spec {
 	}
 	for i := range list {
 		s := &list[i]
-		if s.DocGroup, s.ACLCategories, s.Keys = "vectorset", acl.VectorSet, KeyAt(1); s.SinceVersion == "" {
+		s.DocGroup = "vectorset"
+		s.ACLCategories = acl.VectorSet
+		s.Keys = KeyAt(1)
+		if s.SinceVersion == "" {
 			s.SinceVersion = "8.0.0"
 		}
-		if s.SemanticsMin = keyspace.SemanticsOfRelease4; s.Write != nil {
+		s.SemanticsMin = keyspace.SemanticsOfRelease4
+		if s.Write != nil {
 			s.Keys = s.Keys.As("RW access update")
 		}
 	}
@@ -116,7 +120,9 @@ type vectorAddArgs struct {
 }
 
 func (a args) vectorAddArgs() (v vectorAddArgs, err error) {
-	i, reduced, ok := 2, 0, true
+	i := 2
+	reduced := 0
+	ok := true
 	if a.Is(i, "REDUCE") {
 		reduced, ok = a.intWithin(i+1, 1, vectorset.DimMax)
 		i += 2
@@ -140,7 +146,8 @@ func (a args) vectorAddArgs() (v vectorAddArgs, err error) {
 		case a.Is(i, "BIN"):
 			v.format.Quantization = vectorset.Binary
 		case a.Is(i, "SETATTR") && hasValue:
-			if i++; a[i] == nil {
+			i++
+			if a[i] == nil {
 				v.attributes = []byte{}
 			} else {
 				v.attributes = a[i]

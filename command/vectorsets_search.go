@@ -46,7 +46,8 @@ func vSim(c *ReadCall) (resp.Value, error) {
 // similarArgsWeight estimates the work of parsing the arguments of VSIM, as a number of elements.
 func (a args) similarArgsWeight() (n int) {
 	for i := 3; i < len(a); i++ {
-		if n++; a.Is(i-1, "FILTER") {
+		n++
+		if a.Is(i-1, "FILTER") {
 			n += min(len(a[i]), vectorset.FilterBytesMax) / filterBytesPerElement
 		}
 	}
@@ -112,7 +113,8 @@ func (s *similarArgs) parseOptionWithValue(a args, i int) (err error) {
 		}
 	case a.Is(i, "EPSILON"):
 		epsilon, ok := parseFloat(a[i+1])
-		if s.DistanceMax = vectorDistanceMax * float32(min(epsilon, 1)); !ok || epsilon <= 0 {
+		s.DistanceMax = vectorDistanceMax * float32(min(epsilon, 1))
+		if !ok || epsilon <= 0 {
 			err = Error("ERR invalid EPSILON")
 		}
 	case a.Is(i, "EF"):

@@ -398,7 +398,8 @@ func (r *EvictionRequests) addVictims(victims []keyspace.EvictionVictim) {
 			order = append(order, v.DB)
 			flush(v.DB)
 		}
-		if byDB[v.DB] = append(byDB[v.DB], v.Key, strconv.AppendUint(nil, v.ModRev, 10)); len(byDB[v.DB]) > 2*evictPerEntry {
+		byDB[v.DB] = append(byDB[v.DB], v.Key, strconv.AppendUint(nil, v.ModRev, 10))
+		if len(byDB[v.DB]) > 2*evictPerEntry {
 			flush(v.DB)
 		}
 	}

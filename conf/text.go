@@ -32,7 +32,9 @@ func withLineFeeds(text string) string {
 		b.WriteByte(c)
 		switch {
 		case c == '\n':
-			blank, comment, quote = true, false, 0
+			blank = true
+			comment = false
+			quote = 0
 		case comment, c == ' ', c == '\t':
 		case blank && c == '#':
 			comment = true
@@ -67,7 +69,9 @@ func asUTF8(text []byte) (string, error) {
 	case bytes.HasPrefix(text, []byte("\xff\xfe")):
 		text = text[2:]
 	case bytes.HasPrefix(text, []byte("\xfe\xff")):
-		text, low, high = text[2:], 1, 0
+		text = text[2:]
+		low = 1
+		high = 0
 	case len(text) >= 2 && text[0] != 0 && text[1] == 0:
 	case len(text) >= 2 && text[0] == 0 && text[1] != 0:
 		low, high = 1, 0

@@ -101,7 +101,8 @@ func (c *caller) checkBranch(ops []*pb.RequestOp, opsMax int) (all txnFootprint,
 	for _, op := range ops {
 		switch op := op.GetRequest().(type) {
 		case *pb.RequestOp_RequestRange:
-			if all.rangeCount++; op.RequestRange.Serializable {
+			all.rangeCount++
+			if op.RequestRange.Serializable {
 				all.serializableRanges++
 			}
 			err = c.checkRange(op.RequestRange)

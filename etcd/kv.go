@@ -105,7 +105,9 @@ func (a *grpcAPI) Txn(ctx context.Context, q *pb.TxnRequest) (reply *pb.TxnRespo
 		if err != nil {
 			return nil, errReplyLost
 		}
-		p.reply.Kvs, p.reply.Count, p.reply.More = then.Kvs, then.Count, then.More
+		p.reply.Kvs = then.Kvs
+		p.reply.Count = then.Count
+		p.reply.More = then.More
 	}
 	reply.Header = a.header(r.newestRev)
 	return reply, nil

@@ -53,7 +53,8 @@ func (q lockQueue) enqueue(ctx context.Context, lease int64, value []byte) (*mvc
 	if err != nil {
 		return nil, nil, err
 	}
-	if entry.CreateRevision = r.Header.Revision; !r.Succeeded {
+	entry.CreateRevision = r.Header.Revision
+	if !r.Succeeded {
 		existing := r.Responses[0].GetResponseRange().Kvs[0]
 		entry.CreateRevision, entry.Value = existing.CreateRevision, existing.Value
 	}
@@ -204,7 +205,8 @@ func (w *localWatch) Context() context.Context { return w.ctx }
 
 func (w *localWatch) Recv() (*pb.WatchRequest, error) {
 	create := w.createRequest
-	if w.createRequest = nil; create == nil {
+	w.createRequest = nil
+	if create == nil {
 		return nil, io.EOF
 	}
 	return &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}}, nil

@@ -304,10 +304,12 @@ func filterAndSort(q *pb.RangeRequest, reply *pb.RangeResponse) {
 		}
 		return bytes.Compare(a.Key, b.Key)
 	})
-	if reply.More = q.Limit > 0 && int64(len(list)) > q.Limit; reply.More {
+	reply.More = q.Limit > 0 && int64(len(list)) > q.Limit
+	if reply.More {
 		list = list[:q.Limit]
 	}
-	if reply.Kvs = list; q.KeysOnly {
+	reply.Kvs = list
+	if q.KeysOnly {
 		for _, kv := range list {
 			kv.Value = nil
 		}

@@ -56,7 +56,10 @@ func (r *readBatcher) unlockAndSend() {
 	if r.delayTimer != nil {
 		r.delayTimer.Stop()
 	}
-	r.inFlight, r.nextRequest, r.targetReads, r.delayTimer = true, nil, 0, nil
+	r.inFlight = true
+	r.nextRequest = nil
+	r.targetReads = 0
+	r.delayTimer = nil
 	r.mu.Unlock()
 	sentAt := time.Now()
 	r.readIndex(func(err error) { r.complete(q, err, time.Since(sentAt)) })
@@ -65,7 +68,8 @@ func (r *readBatcher) unlockAndSend() {
 func (r *readBatcher) complete(q *readIndexRequest, err error, took time.Duration) {
 	r.mu.Lock()
 	defer r.unlockAndSend()
-	if r.inFlight = false; err != nil {
+	r.inFlight = false
+	if err != nil {
 		q.err = rpctypes.ErrGRPCTimeout
 	}
 	close(q.done)

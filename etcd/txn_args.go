@@ -166,7 +166,8 @@ func (rr *replyReader) entries() []*mvccpb.KeyValue {
 	for i := range list {
 		rr.readInt()
 		list[i] = &mvccpb.KeyValue{
-			Key: rr.bulk(), Value: rr.bulk(), CreateRevision: rr.readInt(), ModRevision: rr.readInt(), Version: rr.readInt(), Lease: rr.readInt(),
+			Key: rr.bulk(), Value: rr.bulk(), CreateRevision: rr.readInt(), ModRevision: rr.readInt(),
+			Version: rr.readInt(), Lease: rr.readInt(),
 		}
 	}
 	return list
@@ -184,7 +185,8 @@ func (rr *replyReader) begin() bool {
 func (rr *replyReader) end() uint64 {
 	rev := rr.readInt()
 	for i, h := range rr.headers {
-		if h.Revision = rev; rr.sawChange && i < rr.opsBeforeChange {
+		h.Revision = rev
+		if rr.sawChange && i < rr.opsBeforeChange {
 			h.Revision--
 		}
 	}
@@ -193,7 +195,8 @@ func (rr *replyReader) end() uint64 {
 
 // header returns the header for an operation of a Txn.
 func (rr *replyReader) header(changes bool) *pb.ResponseHeader {
-	if rr.sawChange = rr.sawChange || changes; !rr.sawChange {
+	rr.sawChange = rr.sawChange || changes
+	if !rr.sawChange {
 		rr.opsBeforeChange++
 	}
 	rr.headers = append(rr.headers, &pb.ResponseHeader{})
@@ -251,7 +254,8 @@ func (rr *replyReader) rangeOf(q *pb.RangeRequest) *pb.RangeResponse {
 		return reply
 	}
 	reply.Kvs = rr.entries()
-	if reply.Count = int64(len(reply.Kvs)); needsCount(q) {
+	reply.Count = int64(len(reply.Kvs))
+	if needsCount(q) {
 		reply.Count = rr.readInt()
 	}
 	if q.CountOnly {

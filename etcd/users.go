@@ -53,7 +53,8 @@ func (s *Service) identify(ctx context.Context, from *clientAddr) (*caller, erro
 		return c, nil
 	}
 	c.authToken = strings.TrimPrefix(tokens[0], "Bearer ")
-	if c.account = s.accountOf(c.authToken); c.account == nil && s.awaitCurrent(ctx) == nil {
+	c.account = s.accountOf(c.authToken)
+	if c.account == nil && s.awaitCurrent(ctx) == nil {
 		c.account = s.accountOf(c.authToken) // the node that issued the token may have been ahead of this one
 	}
 	if c.account == nil {

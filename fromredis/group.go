@@ -61,7 +61,8 @@ func (l *sourceLink) replicateFromOtherMember(
 		return cause
 	}
 	for _, i := range rand.Perm(len(others.addresses)) {
-		if source.Address = others.addresses[i]; source.Address == at.Address {
+		source.Address = others.addresses[i]
+		if source.Address == at.Address {
 			continue
 		}
 		if err := l.replicateFromGroup(ctx, source, at, result); l.importer.link.Load() == l {
@@ -198,7 +199,8 @@ func (l *redoubtSourceLink) proposePages(a *pagesResponse, pieces []client.Reply
 // send proposes a request that advances the group to a revision of the source. During a full sync,
 // the offset counts requests instead.
 func (l *redoubtSourceLink) send(revision uint64, ops ...sm.MultiCommand) error {
-	if l.lastProposalAt = time.Now(); l.inFullSync.Load() {
+	l.lastProposalAt = time.Now()
+	if l.inFullSync.Load() {
 		revision = l.proposedOffset + 1
 	}
 	return l.propose(revision, 0, ops, false)
@@ -218,7 +220,10 @@ func (l *redoubtSourceLink) beginFullSync(a *pagesResponse) error {
 	}
 	l.inFullSync.Store(true)
 	l.importer.lag.dropSamples()
-	l.result.beganFullSync, l.result.becameStable, l.fullSyncChangedAt, l.proposedOffset = true, false, time.Now(), 0
+	l.result.beganFullSync = true
+	l.result.becameStable = false
+	l.fullSyncChangedAt = time.Now()
+	l.proposedOffset = 0
 	l.nextPagesRequest = pagesRequest{Group: l.nextPagesRequest.Group, History: a.History, Position: mvcc.CopyCursor{Revision: a.Revision}}
 	l.importer.Log.Info("Copying the data of the replication source", "server", l.source.Address)
 	return nil

@@ -43,7 +43,9 @@ type lagTracker struct {
 func (t *lagTracker) reset(syncedAt int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.unreachedOffsets, t.syncedAtNanos, t.sourceHidesOffset = nil, syncedAt, false
+	t.unreachedOffsets = nil
+	t.syncedAtNanos = syncedAt
+	t.sourceHidesOffset = false
 }
 
 // dropSamples is called before a full sync, after which offsets have another meaning.

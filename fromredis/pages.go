@@ -147,7 +147,9 @@ func readPages(s *keyspace.Space, at mvcc.CopyCursor, a *pagesResponse) (pieces 
 			size += len(piece)
 		}
 		pieces, a.Pages = append(pieces, p.EncodedPieces...), append(a.Pages, pageHeader{len(p.EncodedPieces), p.NextCursor})
-		at, newest, a.Revision = p.NextCursor, p.CaughtUp, max(a.Revision, p.ConsistentAtRev)
+		at = p.NextCursor
+		newest = p.CaughtUp
+		a.Revision = max(a.Revision, p.ConsistentAtRev)
 	}
 	return pieces, nil
 }

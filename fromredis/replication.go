@@ -287,7 +287,8 @@ func (i *Importer) State(isLeader bool) ReplicationStatus {
 	f.LinkIdleTime = i.IdleTime()
 	up, now := i.link.Load() != nil, i.Clock.Mono()
 	lag, known := i.lag.lag(now, uint64(f.StreamOffset()))
-	if f.Lag = f.LinkIdleTime; isLeader && known {
+	f.Lag = f.LinkIdleTime
+	if isLeader && known {
 		f.Lag = lag
 	}
 	if isLeader && !up {

@@ -215,7 +215,8 @@ func (w *BloomWriter) Add(item []byte) (bool, error) {
 		}
 	}
 	w.tx.storeTx.Allowance().Charge((len(w.changed) - before) * changedByteCost)
-	if l.Items++; len(w.changed)*bytesPerBloomPatch > w.size() {
+	l.Items++
+	if len(w.changed)*bytesPerBloomPatch > w.size() {
 		w.copyValue()
 	}
 	return true, nil

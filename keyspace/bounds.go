@@ -106,7 +106,9 @@ func boundsOf(config map[string]string) requestLimits {
 		b.resultBytesMax, b.resultLimitSet = n, true
 	}
 	if n, err := strconv.ParseInt(config["request-steps-max"], 10, 64); err == nil && n > 0 {
-		b.requestStepsMax, b.multiStepsMax, b.stepLimitSet = n, n, true
+		b.requestStepsMax = n
+		b.multiStepsMax = n
+		b.stepLimitSet = true
 	}
 	isSet := func(name string) bool { return config[name] != "" && config[name] != "0" }
 	b.scriptStepLimitSet, b.scriptMemoryLimitSet = isSet("script-steps-max"), isSet("script-memory-max")

@@ -75,8 +75,14 @@ type stepGrant struct {
 
 // Reset starts a request with a limit of that many steps.
 func (b *StepBudget) Reset(steps int64) {
-	b.spentSteps, b.stepLimit, b.stepsBeforeCall, b.attemptStepsMax = 0, steps, 0, 0
-	b.commandDeferredSteps, b.earlierDeferredSteps, b.commandsStarted, b.pendingGrants = 0, 0, 0, b.pendingGrants[:0]
+	b.spentSteps = 0
+	b.stepLimit = steps
+	b.stepsBeforeCall = 0
+	b.attemptStepsMax = 0
+	b.commandDeferredSteps = 0
+	b.earlierDeferredSteps = 0
+	b.commandsStarted = 0
+	b.pendingGrants = b.pendingGrants[:0]
 	b.readStepCeiling, b.stepsWithoutLock = 0, 0
 	if b.grantedSources != nil || b.coldValueCache != nil {
 		b.grantedSources, b.coldValueCache = nil, nil
@@ -85,9 +91,12 @@ func (b *StepBudget) Reset(steps int64) {
 
 // BeginCommand panics with ErrTooSlow if earlier commands have exceeded the budget.
 func (b *StepBudget) BeginCommand() {
-	b.earlierDeferredSteps, b.commandDeferredSteps, b.commandsStarted = b.earlierDeferredSteps+b.commandDeferredSteps, 0, b.commandsStarted+
+	b.earlierDeferredSteps = b.earlierDeferredSteps + b.commandDeferredSteps
+	b.commandDeferredSteps = 0
+	b.commandsStarted = b.commandsStarted +
 		1
-	if b.stepsBeforeCall = 0; b.spentSteps > b.stepLimit {
+	b.stepsBeforeCall = 0
+	if b.spentSteps > b.stepLimit {
 		b.enforceLimit()
 	}
 }
@@ -126,7 +135,8 @@ func (b *StepBudget) spend(steps int64) {
 	if b == nil || steps <= 0 {
 		return
 	}
-	if b.spentSteps += min(steps, spendMax); b.spentSteps-b.stepsBeforeCall > b.stepLimit {
+	b.spentSteps += min(steps, spendMax)
+	if b.spentSteps-b.stepsBeforeCall > b.stepLimit {
 		b.enforceLimit()
 	}
 	if b.scratch != nil {
@@ -135,7 +145,8 @@ func (b *StepBudget) spend(steps int64) {
 }
 
 func (b *StepBudget) checkMonitor(steps int64) {
-	if b.stepsSinceCheck += min(steps, spendMax); b.stepsSinceCheck >= monitorIntervalSteps {
+	b.stepsSinceCheck += min(steps, spendMax)
+	if b.stepsSinceCheck >= monitorIntervalSteps {
 		b.stepsSinceCheck = 0
 		b.scratch.check(ResourceUsage{UpcomingSteps: steps})
 	}
@@ -160,7 +171,8 @@ func (b *StepBudget) beginPause() {
 	if b == nil {
 		return
 	}
-	if b.pauseDepth++; b.pauseDepth == 1 {
+	b.pauseDepth++
+	if b.pauseDepth == 1 {
 		b.stepsWithoutLock -= b.spentSteps
 	}
 }
@@ -169,7 +181,8 @@ func (b *StepBudget) endPause() {
 	if b == nil {
 		return
 	}
-	if b.pauseDepth--; b.pauseDepth == 0 {
+	b.pauseDepth--
+	if b.pauseDepth == 0 {
 		b.stepsWithoutLock += b.spentSteps
 	}
 }
@@ -185,7 +198,8 @@ func (b *StepBudget) grant(sourceID mvcc.Revision, n int, each int64) {
 	if b == nil || n < grantElementsMin || b.attemptStepsMax > 0 || b.stepLimit == unlimited {
 		return
 	}
-	if b.pendingGrants = append(b.pendingGrants, stepGrant{sourceID, int64(n) * each}); len(b.pendingGrants) == pendingGrantsMax {
+	b.pendingGrants = append(b.pendingGrants, stepGrant{sourceID, int64(n) * each})
+	if len(b.pendingGrants) == pendingGrantsMax {
 		b.addGrants()
 	}
 }
@@ -211,7 +225,8 @@ func (v *View) Budget() *StepBudget { return v.stepMeter.budget }
 
 // SetBudget makes the view's reads count toward b.
 func (v *View) SetBudget(b *StepBudget) {
-	if v.stepMeter.budget = b; v.pins != nil {
+	v.stepMeter.budget = b
+	if v.pins != nil {
 		v.pins.budget = b
 	}
 }

@@ -86,9 +86,11 @@ type ChangeReader struct {
 // Read is like mvcc.ChangeReader.Read, but passes translated changes to fn. It holds the store's
 // read lock only briefly.
 func (r *ChangeReader) Read(s *Space, after mvcc.Revision, n, size int, fn func(*FeedEntry) error) (to uint64, err error) {
-	r.reader.Store, r.reader.WithOldValues, r.reader.KeysOnly, r.reader.StreamFieldNames, r.reader.WithNotes = s.Store, r.WithOldValues,
-		r.KeysOnly,
-		shapeNames, true
+	r.reader.Store = s.Store
+	r.reader.WithOldValues = r.WithOldValues
+	r.reader.KeysOnly = r.KeysOnly
+	r.reader.StreamFieldNames = shapeNames
+	r.reader.WithNotes = true
 	return r.readWithoutSlotMoves(s, after, n, size, func(l *mvcc.FeedChange) error {
 		r.translate(l)
 		return fn(&r.currentEntry)

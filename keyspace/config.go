@@ -31,9 +31,17 @@ func (s *Space) Config() [][2]string {
 func (tx *Tx) Configure(name, value string) {
 	s := tx.space
 	old, existed := s.groupDirectives[name]
-	databases, classes, limits, scripts, bounds := s.DatabaseCount, s.notifyClasses, s.listpackLimits, s.scriptLimits, s.requestLimits
+	databases := s.DatabaseCount
+	classes := s.notifyClasses
+	limits := s.listpackLimits
+	scripts := s.scriptLimits
+	bounds := s.requestLimits
 	tx.undoFuncs = append(tx.undoFuncs, func() {
-		s.DatabaseCount, s.notifyClasses, s.listpackLimits, s.scriptLimits, s.requestLimits = databases, classes, limits, scripts, bounds
+		s.DatabaseCount = databases
+		s.notifyClasses = classes
+		s.listpackLimits = limits
+		s.scriptLimits = scripts
+		s.requestLimits = bounds
 		if existed {
 			s.groupDirectives[name] = old
 		} else {

@@ -127,7 +127,10 @@ func isDiskError(reason any) bool {
 
 // readBatch calls fill under the lock, and then visit for each document that fill has added.
 func (d *Documents) readBatch(fill func(), visit func(key []byte, values [][]byte)) {
-	d.buf, d.values, d.batch, d.weight = d.buf[:0], d.values[:0], d.batch[:0], 0
+	d.buf = d.buf[:0]
+	d.values = d.values[:0]
+	d.batch = d.batch[:0]
+	d.weight = 0
 	func() {
 		if d.relock != nil {
 			d.relock()
@@ -174,7 +177,8 @@ func (d *Documents) walkBatch(prefix, from []byte, names []string, visit func(ke
 					d.add(it, names, false)
 				}
 			}
-			if passed++; changed != nil || passed == documentsPerBatch || d.weight >= batchBytesMax {
+			passed++
+			if changed != nil || passed == documentsPerBatch || d.weight >= batchBytesMax {
 				next = append(bytes.Clone(it.Key), 0) // the first possible key after this one
 			}
 			return next == nil
@@ -304,7 +308,8 @@ func (d *Documents) addFields(h *HashReader, names []string) {
 				v = value(&e)
 			}
 		}
-		if d.values = append(d.values, v); len(v) > sharedValueMin {
+		d.values = append(d.values, v)
+		if len(v) > sharedValueMin {
 			if long == nil {
 				long = map[string][]byte{}
 			}

@@ -79,7 +79,8 @@ func (tx *Tx) ParseDump(payload []byte) (DecodedDump, error) {
 }
 
 func newDumped(w *jsondoc.Work, v *rdb.Value) (d DecodedDump, err error) {
-	if d.rdbValue, d.keyType = v, typeOfDump(v); d.keyType.HasValue() {
+	d.rdbValue, d.keyType = v, typeOfDump(v)
+	if d.keyType.HasValue() {
 		if d.storedValue, err = types[d.keyType].restoreValue(w, v); err != nil {
 			return DecodedDump{}, ErrDump
 		}

@@ -62,8 +62,11 @@ type collectionWriter struct {
 
 // elements finds the collection at key. A missing key is not an error.
 func (tx *Tx) elements(key []byte, t mvcc.Type) (e collectionWriter, err error) {
-	e.tx, e.key, e.keyType = tx, key, t
-	if e.keyExists = tx.find(&e.item, tx.keyspace, key); e.keyExists && e.item.Type != t {
+	e.tx = tx
+	e.key = key
+	e.keyType = t
+	e.keyExists = tx.find(&e.item, tx.keyspace, key)
+	if e.keyExists && e.item.Type != t {
 		return collectionWriter{}, ErrWrongType
 	}
 	return e, nil

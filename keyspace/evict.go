@@ -235,7 +235,9 @@ func (s *victimSelection) consider(it mvcc.Item) {
 
 // score returns a number that is higher the sooner the key should be evicted.
 func (s *victimSelection) score(ref mvcc.KeyHandle, modRev uint64) float64 {
-	u, now, weight := s.space.accessInfoOf(ref, s.o.NowMillis), s.o.NowMillis, 1.0
+	u := s.space.accessInfoOf(ref, s.o.NowMillis)
+	now := s.o.NowMillis
+	weight := 1.0
 	if s.o.PreferLargeKeys {
 		weight = float64(s.size(ref))
 	}
@@ -273,7 +275,8 @@ func (s *victimSelection) pick(ks mvcc.KeyspaceID) (it mvcc.Item, ok bool) {
 	// Keys with a deadline are few or rare, so pick one among the first of the deadline queue.
 	at := int(s.random.next() % uint64(min(n, volatileWalkMax)))
 	s.space.keyDeadlines.queuesByKeyspace[ks].Due(math.MaxInt64, func(_ int64, ref mvcc.KeyHandle) bool {
-		if at--; at < 0 {
+		at--
+		if at < 0 {
 			_, it, ok = s.space.Store.ByRef(ref)
 		}
 		return at >= 0

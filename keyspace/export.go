@@ -100,7 +100,9 @@ func (r *RDBExport) Revision() uint64 { return r.rev }
 // Step reads some keys and reports whether those were the last. It needs the store's read lock.
 // Call Write after each Step.
 func (r *RDBExport) Step() (done bool, err error) {
-	r.smallValues, r.largeKeys, r.smallValueBytes = r.smallValues[:0], r.largeKeys[:0], 0
+	r.smallValues = r.smallValues[:0]
+	r.largeKeys = r.largeKeys[:0]
+	r.smallValueBytes = 0
 	if len(r.remainingDBs) == 0 {
 		return true, nil
 	}

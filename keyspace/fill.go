@@ -115,7 +115,9 @@ func (l *RDBLoader) addElements(v *rdb.Value) error {
 		if !l.fieldIsLive(field) {
 			continue
 		}
-		e.Name, e.Value, e.DeadlineMillis = field.Name, field.Value, field.Deadline
+		e.Name = field.Name
+		e.Value = field.Value
+		e.DeadlineMillis = field.Deadline
 		if err := l.storeFiller.Add(&e); err != nil {
 			return err
 		}

@@ -73,7 +73,8 @@ func (v *View) historyAcrossBindings(key []byte, r HistoryRange, spans []binding
 
 // historyInBinding returns the changes of a key during one binding span.
 func (v *View) historyInBinding(key []byte, r HistoryRange, e *bindingSpan) ([]ElementChange, error) {
-	if r.FromRev = max(r.FromRev, e.startRev.Main); r.FromRev < v.storeView.Compacted() {
+	r.FromRev = max(r.FromRev, e.startRev.Main)
+	if r.FromRev < v.storeView.Compacted() {
 		r.FromRev = 0
 	}
 	if !e.endRev.IsZero() {
@@ -109,7 +110,8 @@ func (v *View) changes(key []byte, r HistoryRange) ([]ElementChange, error) {
 func (v *View) rebindChange(key []byte, old, next *bindingSpan) (c ElementChange, ok bool) {
 	if row, live := v.lastBefore(next.keyspace, key, next.startRev); live {
 		c = v.keyChange(&row, v.versionValue(&row))
-		if c.Rev, c.KeyCreated = next.startRev, false; row.Type.HasElements() {
+		c.Rev, c.KeyCreated = next.startRev, false
+		if row.Type.HasElements() {
 			c.KeyVersion += v.storeView.ChangesBefore(row.Item, next.startRev)
 		}
 		return c, true

@@ -228,7 +228,8 @@ func appendRun(dst []byte, value byte, n int) []byte {
 }
 
 func appendZeros(dst []byte, n int) []byte {
-	if n--; n < hllRunZeroLen {
+	n--
+	if n < hllRunZeroLen {
 		return append(dst, byte(n))
 	}
 	return append(dst, 0x40|byte(n>>8), byte(n))

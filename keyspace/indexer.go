@@ -166,7 +166,8 @@ func (s *Space) UpdateIndexes(limits IndexLimits, stop func() bool) (more bool, 
 	}
 	changed, size := loggedKeys(before.changeLog, changesPerUpdate)
 	u.documents.runUnlocked(func(*Documents) {
-		if u.indexes = maps.Clone(before.byDefinition); definitionsChanged {
+		u.indexes = maps.Clone(before.byDefinition)
+		if definitionsChanged {
 			u.indexes = localIndexesOf(definitions, before.byDefinition)
 		}
 		u.run(sortedSet(changed))
@@ -183,7 +184,8 @@ func (s *Space) UpdateIndexes(limits IndexLimits, stop func() bool) (more bool, 
 func (ix *indexer) beginUpdate(ks mvcc.KeyspaceID, definitions Indexes) (before indexedState, definitionsChanged bool) {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
-	if ix.lastLogged = nil; ix.keyspace != ks {
+	ix.lastLogged = nil
+	if ix.keyspace != ks {
 		ix.indexedState, ix.hasWork = indexedState{keyspace: ks}, true
 	}
 	return ix.indexedState, ix.byDefinition == nil || !slices.Equal(ix.definitions, definitions)
@@ -195,10 +197,13 @@ func (ix *indexer) finishUpdate(u *indexUpdate, size int, definitions Indexes) {
 	defer ix.mu.Unlock()
 	ix.definitions, ix.limits, ix.hasWork = definitions, u.limits, u.any(localIndex.isBuilding) || u.any(localIndex.hasGarbage)
 	if len(definitions) == 0 || ix.keyspace == 0 {
-		ix.indexedState, ix.lastLogged, u.indexes = indexedState{}, nil, nil
+		ix.indexedState = indexedState{}
+		ix.lastLogged = nil
+		u.indexes = nil
 		return
 	}
-	if ix.byDefinition, ix.changeLog = u.indexes, ix.changeLog[size:]; len(ix.changeLog) == 0 {
+	ix.byDefinition, ix.changeLog = u.indexes, ix.changeLog[size:]
+	if len(ix.changeLog) == 0 {
 		ix.changeLog = nil
 	}
 }
@@ -308,10 +313,12 @@ func (u *indexUpdate) update(x *localIndex, definition string, changed [][]byte,
 
 // scan visits the next batch of documents of an index that is being built.
 func (i *localIndex) scan(d *Documents, names []string, visit func(key []byte, values [][]byte)) {
-	if i.next = d.walkBatch([]byte(i.unscanned[0]), i.next, names, visit); i.next != nil {
+	i.next = d.walkBatch([]byte(i.unscanned[0]), i.next, names, visit)
+	if i.next != nil {
 		return
 	}
-	if i.unscanned = i.unscanned[1:]; len(i.unscanned) == 0 {
+	i.unscanned = i.unscanned[1:]
+	if len(i.unscanned) == 0 {
 		i.state = search.Ready
 	} else {
 		i.next = []byte(i.unscanned[0])
@@ -334,7 +341,8 @@ func (u *indexUpdate) bytes() (m mvcc.SearchMemory) {
 	for _, x := range u.indexes {
 		total, live := x.inverted.Bytes()
 		counted := search.ExpectedBytes(live)
-		if m.TotalBytes, m.CountedBytes = m.TotalBytes+total, m.CountedBytes+counted; x.isBuilding() {
+		m.TotalBytes, m.CountedBytes = m.TotalBytes+total, m.CountedBytes+counted
+		if x.isBuilding() {
 			m.BuildingBytes += counted
 		}
 	}

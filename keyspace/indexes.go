@@ -182,7 +182,8 @@ func (tx *Tx) DeleteDocuments(t mvcc.Type, prefix []byte) {
 			if it.Type == t && tx.Slots().ServesKey(it.Key) {
 				names = appendLoggedKey(names, it.Key)
 			}
-			if passed++; passed == documentsPerBatch {
+			passed++
+			if passed == documentsPerBatch {
 				from = append(bytes.Clone(it.Key), 0) // the first possible key after this one
 			}
 			return from == nil

@@ -80,13 +80,17 @@ func backtrack(a, b []byte, dropA []uint64, length int) ([]byte, []LCSMatch) {
 	open := false // the last match continues to the left
 	for i, j := len(a), len(b); i > 0 && j > 0; {
 		if a[i-1] == b[j-1] {
-			i, j, length = i-1, j-1, length-1
+			i = i - 1
+			j = j - 1
+			length = length - 1
 			text[length] = a[i]
 			if !open {
 				matches = append(matches, LCSMatch{AEnd: i, BEnd: j})
 			}
 			last := &matches[len(matches)-1]
-			last.AStart, last.BStart, open = i, j, true
+			last.AStart = i
+			last.BStart = j
+			open = true
 			continue
 		}
 		open = false

@@ -160,7 +160,9 @@ func (tx *Tx) revoke(l *lease.Lease, class EventClass, event string) (keys int) 
 		tx.notifyKeyspace(k.keyspace, class, event, k.Key)
 		tx.storeTx.Delete(k.keyspace, k.Key)
 	}
-	id, ttl, deadline := l.ID, l.TTL, l.Deadline
+	id := l.ID
+	ttl := l.TTL
+	deadline := l.Deadline
 	tx.space.Leases.Delete(id)
 	tx.storeTx.DeleteLease(id)
 	tx.undoFuncs = append(tx.undoFuncs, func() { tx.space.Leases.Put(id, ttl, deadline) })

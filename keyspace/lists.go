@@ -53,7 +53,8 @@ func (l *ListWriter) Push(end ListEnd, items ...[]byte) int {
 		}
 		l.tx.chargeLongElement(len(item))
 		l.tx.storeTx.Push(&l.item, end == Right, mvcc.Element{OrderKey: pos, Value: item})
-		if pos++; end == Left {
+		pos++
+		if end == Left {
 			pos -= 2
 		}
 	}

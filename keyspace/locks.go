@@ -87,7 +87,8 @@ func (tx *Tx) breakLocksBy(changes []mvcc.Change) {
 
 func (tx *Tx) dropLocks(drop func(*databaseLock) bool) {
 	s, before := tx.space, len(tx.space.databaseLocks)
-	if s.databaseLocks = slices.DeleteFunc(s.databaseLocks, func(l databaseLock) bool { return drop(&l) }); len(s.databaseLocks) < before {
+	s.databaseLocks = slices.DeleteFunc(s.databaseLocks, func(l databaseLock) bool { return drop(&l) })
+	if len(s.databaseLocks) < before {
 		tx.saveLocks()
 	}
 }

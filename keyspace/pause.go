@@ -109,7 +109,9 @@ func (s *pinSet) release() {
 	if s.diskSnapshot != nil {
 		s.diskSnapshot.Close()
 	}
-	s.collections, s.pinnedStrings, s.diskSnapshot = nil, nil, nil
+	s.collections = nil
+	s.pinnedStrings = nil
+	s.diskSnapshot = nil
 }
 
 // pause briefly releases the lock. Nothing that was read from the store before is valid afterwards,
@@ -147,7 +149,8 @@ func (v *View) TryQuick(read func()) bool {
 	need, lookups := v.unmetNeed, v.lookups
 	v.DeferLongScans = true
 	read()
-	if v.DeferLongScans = false; v.unmetNeed&NeedLong == 0 {
+	v.DeferLongScans = false
+	if v.unmetNeed&NeedLong == 0 {
 		return true
 	}
 	v.unmetNeed, v.lookups = need, lookups
@@ -157,7 +160,10 @@ func (v *View) TryQuick(read func()) bool {
 // AllowLongReads clears DeferLongScans and Need, so that a view that has set NeedLong can run the
 // read again.
 func (v *View) AllowLongReads() {
-	v.DeferLongScans, v.DeferDiskReads, v.unmetNeed, v.lookups = false, false, 0, LookupCounts{}
+	v.DeferLongScans = false
+	v.DeferDiskReads = false
+	v.unmetNeed = 0
+	v.lookups = LookupCounts{}
 }
 
 // openCollection returns the collection of an item that the view found. If the view may pause, it
@@ -230,7 +236,9 @@ func (v *View) batchesAtFixedRevision(keys [][]byte, fn func(first bool, group [
 	if fixed {
 		panic(&DiskError{mvcc.ErrCompacted})
 	}
-	v.storeView, v.fixedRevision, v.lookups = store.View(), false, LookupCounts{}
+	v.storeView = store.View()
+	v.fixedRevision = false
+	v.lookups = LookupCounts{}
 	v.Select(v.db)
 	return false
 }

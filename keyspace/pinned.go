@@ -93,7 +93,9 @@ func (k *PinnedKeys) add(v *View, it mvcc.Item) (ok bool) {
 		}
 		k.pins.collections = append(k.pins.collections, key.elements)
 	}
-	it.Key, it.Value, it.KeyHandle = bytes.Clone(it.Key), nil, 0
+	it.Key = bytes.Clone(it.Key)
+	it.Value = nil
+	it.KeyHandle = 0
 	key.item = it
 	k.keysByName[string(it.Key)] = key
 	return true
@@ -109,7 +111,9 @@ func (s *Space) Resume(k *PinnedKeys) (View, bool) {
 	}
 	delete(s.pinRegistry.activePins, k)
 	v := s.View(k.db, k.nowMillis, k.nowMillis, true)
-	v.MayReleaseLock, v.pinnedKeys, v.pins = true, k, &k.pins
+	v.MayReleaseLock = true
+	v.pinnedKeys = k
+	v.pins = &k.pins
 	return v, true
 }
 

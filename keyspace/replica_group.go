@@ -9,7 +9,9 @@ package keyspace
 // MarkFromSource marks the request as coming from the replication source: no key or field expires
 // in it.
 func (tx *Tx) MarkFromSource() {
-	tx.expiredUpToMillis, tx.mayHaveExpired, tx.readOnly = 0, false, false
+	tx.expiredUpToMillis = 0
+	tx.mayHaveExpired = false
+	tx.readOnly = false
 }
 
 // fromSource reports whether MarkFromSource was called.

@@ -11,7 +11,9 @@ import "encoding/binary"
 // Call AdoptLoaded afterwards.
 func (tx *Tx) ReplicatedView() View {
 	v := tx.ReadView()
-	v.RandomSeed, v.resultsMayBeStored, v.loadedFromDisk = tx.Rand(), true, tx.loadedFromDisk
+	v.RandomSeed = tx.Rand()
+	v.resultsMayBeStored = true
+	v.loadedFromDisk = tx.loadedFromDisk
 	return v
 }
 
@@ -20,7 +22,8 @@ func (tx *Tx) AdoptLoaded(v *View) { tx.loadedFromDisk = v.loadedFromDisk }
 
 // Select makes db the database of later reads.
 func (v *View) Select(db uint32) {
-	if v.db, v.keyspace = db, v.storeView.Keyspace(db); v.unlockedDBTimes[0] != 0 {
+	v.db, v.keyspace = db, v.storeView.Keyspace(db)
+	if v.unlockedDBTimes[0] != 0 {
 		v.appliedTimeMillis, v.estimatedNowMillis = v.space.TimeIn(db, v.unlockedDBTimes[0]), v.space.TimeIn(db, v.unlockedDBTimes[1])
 	}
 }

@@ -28,7 +28,8 @@ func (v *View) Keys(pattern []byte) [][]byte {
 	if v.MayReleaseLock {
 		if p, ok := v.withFixedRevision(); ok {
 			keys, ok := p.keysInSteps(prefix, pattern)
-			if v.unmetNeed |= p.unmetNeed; ok {
+			v.unmetNeed |= p.unmetNeed
+			if ok {
 				return keys
 			}
 			if v.historical {

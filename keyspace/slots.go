@@ -134,7 +134,9 @@ const (
 
 // TakeRelayed returns what Relay has queued since the last call. Channels and messages alternate.
 func (s *Space) TakeRelayed() (list []string) {
-	list, s.messagesToRelay, s.relayBytes = s.messagesToRelay, nil, 0
+	list = s.messagesToRelay
+	s.messagesToRelay = nil
+	s.relayBytes = 0
 	return list
 }
 
@@ -176,7 +178,8 @@ func (tx *Tx) ApplyCommon(c *ClusterWideState) error {
 	stays := map[string]bool{}
 	for _, u := range c.Users {
 		name, line := string(u[0]), string(u[1])
-		if stays[name] = true; IsCommonUser(name) && tx.UserLine(name) != line {
+		stays[name] = true
+		if IsCommonUser(name) && tx.UserLine(name) != line {
 			changes = append(changes, User{name, line})
 		}
 	}
@@ -199,7 +202,9 @@ func (r *ChangeReader) readWithoutSlotMoves(s *Space, after mvcc.Revision, n, si
 	if !s.wasShard.Load() {
 		return r.reader.Read(after, n, size, fn)
 	}
-	origins, main, moves := s.originLog.Read(), uint64(0), false
+	origins := s.originLog.Read()
+	main := uint64(0)
+	moves := false
 	for shown, skipped := false, true; err == nil && skipped && !shown; after = (mvcc.Revision{Main: to, Sub: math.MaxUint32}) {
 		skipped = false
 		to, err = r.reader.Read(after, n, size, func(l *mvcc.FeedChange) error {

@@ -57,7 +57,8 @@ func (v *View) Sort(key []byte, s SortOptions) ([][]byte, error) {
 	// Other keys are read between pauses, so all reads must be of one revision.
 	if p, ok := v.withFixedRevision(); ok {
 		list, err := p.sort(key, s)
-		if v.unmetNeed, v.lookups = v.unmetNeed|p.unmetNeed, p.lookups; p.storeView.Err() == nil {
+		v.unmetNeed, v.lookups = v.unmetNeed|p.unmetNeed, p.lookups
+		if p.storeView.Err() == nil {
 			return list, err
 		}
 		if v.historical || v.fixedRevision {
@@ -88,7 +89,9 @@ func (v *View) sort(key []byte, s SortOptions) ([][]byte, error) {
 	}
 	unsorted := s.ByPattern != nil && !bytes.ContainsRune(s.ByPattern, '*')
 	if unsorted && it.Type == mvcc.Set && s.NeedsDefinedOrder {
-		unsorted, s.Alpha, s.ByPattern = false, true, nil
+		unsorted = false
+		s.Alpha = true
+		s.ByPattern = nil
 	}
 	var list []sortItem
 	v.UnlockedFor(c.Len(), func() { list = v.sortItems(&c, it.Type, unsorted && s.Descending) })
@@ -227,7 +230,8 @@ func sortFirst[T any](list []T, n int, compare func(a, b T) int) {
 		if compare(rest[i], list[n-1]) >= 0 {
 			continue
 		}
-		if list[have], have = rest[i], have+1; have == 2*n {
+		list[have], have = rest[i], have+1
+		if have == 2*n {
 			slices.SortFunc(list[:have], compare)
 			have = n
 		}

@@ -42,7 +42,8 @@ func (v *View) Strings(from, to []byte, limit int64, fn func(*mvcc.Item)) (beyon
 			if !v.live(it) {
 				return true
 			}
-			if limit--; limit < 0 {
+			limit--
+			if limit < 0 {
 				beyond = bytes.Clone(it.Key)
 				return false
 			}

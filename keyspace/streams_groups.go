@@ -23,7 +23,9 @@ type StreamConsumer struct {
 
 func (g *StreamGroup) decode(e *mvcc.Element) {
 	r := streamMetaDecoder{e.Value}
-	g.Name, g.LastDeliveredID, g.EntriesRead = e.Name, r.id(), r.signed()
+	g.Name = e.Name
+	g.LastDeliveredID = r.id()
+	g.EntriesRead = r.signed()
 }
 
 // Group returns the group with that name.

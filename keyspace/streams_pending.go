@@ -210,7 +210,10 @@ func (e *PendingEntryEditor) seek(id StreamID) {
 	if !exact {
 		rank--
 	}
-	e.hasRun, e.runIsStored, e.nextRunKnown, e.runStartID = true, false, false, id
+	e.hasRun = true
+	e.runIsStored = false
+	e.nextRunKnown = false
+	e.runStartID = id
 	if run, ok := meta.At(rank); ok && run.OrderKey == metaRun && hasPrefix(run.Name, e.runNamePrefix) {
 		e.runIsStored = true
 		e.runName = append(e.runName[:0], run.Name...)
@@ -312,7 +315,8 @@ func (e *PendingEntryEditor) Flush() {
 			e.nameBuf = appendRunName(append(e.nameBuf[:0], e.runNamePrefix...), from)
 			name = e.nameBuf
 		}
-		if e.valueBuf = appendPendingRun(e.valueBuf[:0], from, rest[:n]); !first || string(e.valueBuf) != string(e.storedValue) {
+		e.valueBuf = appendPendingRun(e.valueBuf[:0], from, rest[:n])
+		if !first || string(e.valueBuf) != string(e.storedValue) {
 			e.stream.tx.stepMeter.budget.spend(stepsPerRunWritten)
 			e.stream.putMeta(metaRun, name, e.valueBuf)
 		}
@@ -321,5 +325,7 @@ func (e *PendingEntryEditor) Flush() {
 	if e.runIsStored && len(e.runEntries) == 0 {
 		e.stream.deleteMeta(metaRun, e.runName)
 	}
-	e.hasRun, e.runModified, e.runEntries = false, false, e.runEntries[:0]
+	e.hasRun = false
+	e.runModified = false
+	e.runEntries = e.runEntries[:0]
 }

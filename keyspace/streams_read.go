@@ -224,7 +224,8 @@ func (s *StreamReader) countMeta(major uint64, prefix []byte) int {
 	to := s.collection.StreamMeta.Len()
 	if upper := bytes.Clone(prefix); len(upper) > 0 {
 		for i := len(upper) - 1; i >= 0; i-- {
-			if upper[i]++; upper[i] != 0 {
+			upper[i]++
+			if upper[i] != 0 {
 				to, _ = s.collection.StreamMeta.Rank(major, upper[:i+1])
 				return to - from
 			}

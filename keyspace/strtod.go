@@ -95,7 +95,8 @@ func exponentEnd(b []byte, i int, mark byte) int {
 	if j == len(b) || b[j]|0x20 != mark {
 		return i
 	}
-	if j++; j < len(b) && (b[j] == '-' || b[j] == '+') {
+	j++
+	if j < len(b) && (b[j] == '-' || b[j] == '+') {
 		j++
 	}
 	from := j

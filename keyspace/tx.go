@@ -50,10 +50,16 @@ func (s *Space) Begin(b *mvcc.Batch, now int64, seed uint64) *Tx {
 	tx := &s.reusedTx
 	undo := tx.undoFuncs[:0]
 	*tx = Tx{}
-	tx.space, tx.storeTx, tx.batch, tx.undoFuncs = s, b.Tx(), b, undo
-	tx.nowMillis, tx.expiredUpToMillis, tx.ttlBaseMillis, tx.rng.state, tx.viewSeedRNG.state, tx.messageCountAtStart = now, now, now, seed,
-		^seed,
-		len(s.pendingMessages.messages)
+	tx.space = s
+	tx.storeTx = b.Tx()
+	tx.batch = b
+	tx.undoFuncs = undo
+	tx.nowMillis = now
+	tx.expiredUpToMillis = now
+	tx.ttlBaseMillis = now
+	tx.rng.state = seed
+	tx.viewSeedRNG.state = ^seed
+	tx.messageCountAtStart = len(s.pendingMessages.messages)
 	tx.scriptMicrosAtStart = s.lastScriptTimeMicros
 	s.Store.SetTypeChangeRecreates(tx.Since(SemanticsOfTxn))
 	tx.memoryAllowance = mvcc.NewAllowance(s.requestLimits.resultBytesMax)
@@ -206,8 +212,10 @@ func (tx *Tx) MarkIn(m *Savepoint) {
 	if f := tx.space.scratch; f != nil {
 		m.scratchChangeCount = f.Progress()
 	}
-	m.changeCount, m.undoCount, m.messageCount, m.scriptTimeMicros = len(tx.storeTx.Changes()), len(tx.undoFuncs),
-		len(tx.space.pendingMessages.messages), tx.space.lastScriptTimeMicros
+	m.changeCount = len(tx.storeTx.Changes())
+	m.undoCount = len(tx.undoFuncs)
+	m.messageCount = len(tx.space.pendingMessages.messages)
+	m.scriptTimeMicros = tx.space.lastScriptTimeMicros
 }
 
 // Rollback undoes all changes since m, and drops their messages. The selected database stays

@@ -58,7 +58,8 @@ func (s *VectorSetWriter) Add(name []byte, vector []float32, attributes []byte) 
 		vector = s.Format.Project(vector)
 	}
 	m := s.Format.Quantize(vector)
-	if m.Attributes = attributes; attributes == nil {
+	m.Attributes = attributes
+	if attributes == nil {
 		if old, ok := s.find(name); ok && old.Len() > s.Format.VectorLen() {
 			m.Attributes = s.Format.Decode(s.value(&old)).Attributes
 		}

@@ -119,9 +119,12 @@ func (s *VectorSetReader) Nearest(q VectorSearch) []VectorMatch {
 		if len(q.Vector) != s.Format.Dim {
 			q.Vector = s.Format.Project(q.Vector)
 		}
-		target, vectorLen, rank := s.Format.Target(q.Vector), s.Format.VectorLen(), -1
+		target := s.Format.Target(q.Vector)
+		vectorLen := s.Format.VectorLen()
+		rank := -1
 		s.collection.Ascend(0, func(e *mvcc.Element) bool {
-			if rank++; q.Filter != nil && e.Len() == vectorLen {
+			rank++
+			if q.Filter != nil && e.Len() == vectorLen {
 				return true
 			}
 			stored := v.ElementValue(&s.collection, e)
@@ -161,7 +164,8 @@ func (n *nearestMatches) accepts(distance float32) bool {
 }
 
 func (n *nearestMatches) add(m VectorMatch) {
-	if n.matches = append(n.matches, m); len(n.matches) == 2*n.count {
+	n.matches = append(n.matches, m)
+	if len(n.matches) == 2*n.count {
 		n.trim()
 		n.full = true
 	}

@@ -101,7 +101,10 @@ func (s *Space) At(db uint32, rev uint64) (View, error) {
 // FixedView uses the oldest retained one. The error is mvcc.ErrFuture.
 func (s *Space) FixedView(db uint32, rev uint64, now int64) (View, error) {
 	v, err := s.At(db, max(rev, s.Store.Compacted()))
-	v.historical, v.fixedRevision, v.appliedTimeMillis, v.estimatedNowMillis = false, true, now, now
+	v.historical = false
+	v.fixedRevision = true
+	v.appliedTimeMillis = now
+	v.estimatedNowMillis = now
 	return v, err
 }
 

@@ -211,7 +211,8 @@ func (w *collectionWriter) fillScores(members []ScoredMember) {
 		for _, m := range members {
 			w.tx.stepMeter.budget.deferSteps(stepsPerStoredElement)
 			w.tx.countElement(len(m.Name) + len(mvcc.ScoreBytes(0)))
-			if el.OrderKey, el.Name = mvcc.ScoreMajor(withoutSignOfZero(m.Score)), m.Name; !yield(&el) {
+			el.OrderKey, el.Name = mvcc.ScoreMajor(withoutSignOfZero(m.Score)), m.Name
+			if !yield(&el) {
 				return
 			}
 		}

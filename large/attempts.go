@@ -125,7 +125,8 @@ func (j *job) attempt() error {
 		f.Close()
 	}
 	j.scratchBytes.Add(-j.ownScratchBytes)
-	if j.ownScratchBytes = 0; err == nil && !j.client.Propose(f.ResultRequest, &sm.LargeOpState{ScratchRun: f}, true) {
+	j.ownScratchBytes = 0
+	if err == nil && !j.client.Propose(f.ResultRequest, &sm.LargeOpState{ScratchRun: f}, true) {
 		return errConflict
 	}
 	return err
@@ -157,7 +158,8 @@ func (j *job) acquireLocks() error {
 		if err != nil {
 			return err
 		}
-		if j.fastestCommit, keys = min(j.fastestCommit, time.Since(start)), nil; reply == lockRefused {
+		j.fastestCommit, keys = min(j.fastestCommit, time.Since(start)), nil
+		if reply == lockRefused {
 			rounds = -1
 			time.Sleep(lockRetryDelay)
 		}

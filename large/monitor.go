@@ -97,7 +97,8 @@ func (m *attemptMonitor) fits(u keyspace.ResourceUsage, share int64) bool {
 	resident = cmp.Or(resident, u.ScratchBytes)
 	own := min(u.ScratchBytes, resident) // the gaps of bitmaps take no memory
 	all := j.scratchBytes.Add(own - j.ownScratchBytes)
-	if j.ownScratchBytes = own; own > u.ScratchBytesMax {
+	j.ownScratchBytes = own
+	if own > u.ScratchBytesMax {
 		return false
 	}
 	return resident+all+u.UpcomingBytes <= j.share(share) || resident-m.startResidentBytes+own+u.UpcomingBytes <= j.share(shareGuaranteed)

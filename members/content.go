@@ -85,7 +85,8 @@ func (cc *contentChecker) checkNextPart() {
 			strconv.FormatUint(1<<cc.currentPart.CountLog2, 10))
 	}
 	cc.currentPart.Index = (cc.currentPart.Index + 1) & (1<<cc.currentPart.CountLog2 - 1)
-	if cc.partsLeft--; cc.partsLeft == 0 {
+	cc.partsLeft--
+	if cc.partsLeft == 0 {
 		cc.contentCheckPasses.Add(1)
 		cc.Log.Debug("The content of all keys was compared",
 			"parts", uint64(1)<<cc.currentPart.CountLog2, "took", time.Since(cc.passStart).Round(time.Millisecond))
@@ -153,7 +154,8 @@ func (cc *contentChecker) requestHashes(members []Member, rev uint64, reported m
 		case errors.As(errs[i], &refused) && strings.HasPrefix(string(refused), "FUTUREREV"):
 			retry = append(retry, m)
 		case cc.ctx.Err() == nil: // the member is shutting down, or its version has no such command
-			cc.Log.Debug("The content of a member was not compared", "node", FormatID(m.NodeID), "part", cc.currentPart.Index, "err", errs[i])
+			cc.Log.Debug("The content of a member was not compared",
+				"node", FormatID(m.NodeID), "part", cc.currentPart.Index, "err", errs[i])
 		}
 	}
 	return retry
@@ -167,7 +169,8 @@ func (cc *contentChecker) requestHash(address string, rev uint64) (uint64, error
 	defer c.Close()
 	defer context.AfterFunc(cc.ctx, func() { c.Close() })()
 	number := func(n uint64) string { return strconv.FormatUint(n, 10) }
-	r, err := c.Do(contentRequestTimeout, "RAFT", "HASH", number(rev), number(cc.currentPart.Index), number(uint64(cc.currentPart.CountLog2)))
+	r, err := c.Do(contentRequestTimeout, "RAFT", "HASH", number(rev),
+		number(cc.currentPart.Index), number(uint64(cc.currentPart.CountLog2)))
 	if err != nil {
 		return 0, err
 	}

@@ -59,7 +59,9 @@ func (g *Group) LoadDirectives() error {
 		return errNoState
 	}
 	var propose, adopt [][2]string
-	view, defaults, last := g.Conf.View(), conf.Default().View(), g.readGiven()
+	view := g.Conf.View()
+	defaults := conf.Default().View()
+	last := g.readGiven()
 	for _, d := range conf.Directives() {
 		if !IsShared(&d) {
 			continue

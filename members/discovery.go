@@ -50,7 +50,9 @@ func (g *Group) recentAddresses(node uint64) (addresses helloRequest, ok bool) {
 	defer g.mu.Unlock()
 	at := g.Clock.Mono() - int64(StatusAgeMax)
 	if m, known := g.lastHello[node]; known && m.receivedAtNanos > at && m.raftAddress != "" && m.clientAddress != "" {
-		addresses, at, ok = m.helloRequest, m.receivedAtNanos, true
+		addresses = m.helloRequest
+		at = m.receivedAtNanos
+		ok = true
 	}
 	if h, known := g.peerStatus[node]; known && h.receivedAtNanos > at {
 		for _, m := range h.Members {

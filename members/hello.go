@@ -291,8 +291,9 @@ func (g *Group) hello(requester uint64) *HelloReply {
 	defer g.machine.RUnlock()
 	if g.machine.RLock() {
 		space := g.machine.Space()
-		h.SharedDirectives, h.Revision, h.RevisionHashes = space.Config(), space.Store.Revision(),
-			space.Store.Milestones(milestonesPerHello)
+		h.SharedDirectives = space.Config()
+		h.Revision = space.Store.Revision()
+		h.RevisionHashes = space.Store.Milestones(milestonesPerHello)
 	}
 	return h
 }

@@ -65,7 +65,9 @@ func (g *Group) find() (JoinPlan, error) {
 		WantsToVote: view.String("join-as") != roleLearner}
 	o.MemberClientAddresses = slices.Concat(join, first)
 	if file != nil {
-		o.ScanSeed, o.WantsToVote, o.Timing = file.scanSeed, file.wantsToVote, file.timing
+		o.ScanSeed = file.scanSeed
+		o.WantsToVote = file.wantsToVote
+		o.Timing = file.timing
 		for _, m := range file.members {
 			o.RaftAddressesByNode[m.NodeID] = m.RaftAddress
 			o.MemberClientAddresses = append(o.MemberClientAddresses, m.ClientAddress)
@@ -73,7 +75,8 @@ func (g *Group) find() (JoinPlan, error) {
 	}
 	o.MemberClientAddresses = g.others(o.MemberClientAddresses)
 	if !id.IsFirstStartup || file != nil {
-		if o.GroupID = id.GroupID; id.IsFirstStartup {
+		o.GroupID = id.GroupID
+		if id.IsFirstStartup {
 			o.GroupID = file.groupID
 		}
 		return o, g.checkSameCluster(o.GroupID, join)
@@ -181,7 +184,9 @@ func (g *Group) adoptCluster(o *JoinPlan, h *HelloReply) error {
 	if err := errors.Join(g.checkSemantics(h), checkDirectivesMatch(g.Conf.View(), directives)); err != nil {
 		return err
 	}
-	o.GroupID, o.ScanSeed, o.Timing = h.GroupID, h.ScanSeed, timingOf(g.Conf.View())
+	o.GroupID = h.GroupID
+	o.ScanSeed = h.ScanSeed
+	o.Timing = timingOf(g.Conf.View())
 	file := membersFile{groupID: h.GroupID, scanSeed: h.ScanSeed, wantsToVote: o.WantsToVote, timing: o.Timing}
 	for _, m := range h.Members {
 		o.RaftAddressesByNode[m.NodeID] = m.RaftAddress

@@ -134,7 +134,8 @@ func (g *Group) CheckSlowDisk() func() {
 		w.slowCheckCount = 0
 		return nil
 	}
-	if w.slowCheckCount++; w.slowCheckCount < slowDiskChecks {
+	w.slowCheckCount++
+	if w.slowCheckCount < slowDiskChecks {
 		return nil
 	}
 	w.slowCheckCount, w.nextTransferNanos = 0, now+int64(slowDiskPause)

@@ -76,7 +76,8 @@ func (l *readSampleLog) unsent(node uint64) (reads []byte) {
 // applyReads counts the reads in another member's answer as accesses on this node.
 func (g *Group) applyReads(h *HelloReply) {
 	reads := h.SampledReadKeys
-	if h.SampledReadKeys = ""; reads == "" { // the answer is kept, but its reads are not needed again
+	h.SampledReadKeys = ""
+	if reads == "" { // the answer is kept, but its reads are not needed again
 		return
 	}
 	defer g.machine.RUnlock()

@@ -85,7 +85,8 @@ func (g *Group) sendHello(address string, c *client.Conn) *client.Conn {
 func (g *Group) recordResult(address string, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.helloErrsByAddress[address] = err; err == nil {
+	g.helloErrsByAddress[address] = err
+	if err == nil {
 		delete(g.helloErrsByAddress, address)
 	}
 }

@@ -35,7 +35,8 @@ func (a *ByteAllowance) NoteAllocation(n int) {
 	if a == nil || a.onCheckpoint == nil {
 		return
 	}
-	if a.bytesSinceCheckpoint += n; a.bytesSinceCheckpoint >= checkpointBytes {
+	a.bytesSinceCheckpoint += n
+	if a.bytesSinceCheckpoint >= checkpointBytes {
 		a.bytesSinceCheckpoint = 0
 		a.onCheckpoint(n)
 	}
@@ -80,7 +81,8 @@ func (a *ByteAllowance) Charge(n int) {
 	if a == nil {
 		return
 	}
-	if a.remainingBytes -= int64(n); a.remainingBytes < 0 {
+	a.remainingBytes -= int64(n)
+	if a.remainingBytes < 0 {
 		panic(ErrAllowance)
 	}
 	if a.onCheckpoint != nil {

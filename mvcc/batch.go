@@ -58,7 +58,10 @@ func (s *Store) Begin() *Batch {
 		panic(fmt.Sprintf("mvcc: a batch is open at revision %d", s.currentRev))
 	}
 	b.pebbleBatch = s.db.NewBatch()
-	b.metaRows, b.rowsToDelete, b.recordCount, b.overflowBytes = b.metaRows[:0], b.rowsToDelete[:0], 0, 0
+	b.metaRows = b.metaRows[:0]
+	b.rowsToDelete = b.rowsToDelete[:0]
+	b.recordCount = 0
+	b.overflowBytes = 0
 	return b
 }
 
@@ -275,7 +278,8 @@ func (b *Batch) removeRows() {
 		appendRowKey(op.Key[:0], g.rowKind, g.rev)
 		finish(op)
 	}
-	if b.rowsToDelete = b.rowsToDelete[:0]; cap(b.rowsToDelete) > deletionsReuseMax {
+	b.rowsToDelete = b.rowsToDelete[:0]
+	if cap(b.rowsToDelete) > deletionsReuseMax {
 		b.rowsToDelete = nil
 	}
 }

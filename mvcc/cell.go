@@ -290,8 +290,12 @@ func (m *indexMemory) item(ref uint32, c *keyCell) (it Item) {
 // fill sets it to the cell's current version. An Item is large, so it is filled in place rather
 // than returned.
 func (m *indexMemory) fill(it *Item, ref uint32, c *keyCell) {
-	it.KeyAttrs, it.KeyHandle, it.Key = c.attr(), KeyHandle(ref), m.key(c)
-	it.CreateRev, it.ModRev, it.Version = c.create(), c.mod(), c.version
+	it.KeyAttrs = c.attr()
+	it.KeyHandle = KeyHandle(ref)
+	it.Key = m.key(c)
+	it.CreateRev = c.create()
+	it.ModRev = c.mod()
+	it.Version = c.version
 	it.ValueLen, it.Value, it.ValueOnDisk, it.valueRowRev, it.collectionHandle = int(c.valueLen), m.value(c), c.cold(), m.valueRow(c), 0
 	it.patchCost = m.patches(c)
 	if c.collection() {

@@ -123,9 +123,14 @@ func (c *ChangeReader) Read(after Revision, n, size int, fn func(*FeedChange) er
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, rows.close()) }()
-	c.unresolvedChanges, c.recordBuf, c.previousRecord, c.bindingCached = c.unresolvedChanges[:0], c.recordBuf[:0], diskRecord{}, false
+	c.unresolvedChanges = c.unresolvedChanges[:0]
+	c.recordBuf = c.recordBuf[:0]
+	c.previousRecord = diskRecord{}
+	c.bindingCached = false
 	c.adoptions, c.emittedAny = nil, false
-	seen, used, at := 0, 0, from
+	seen := 0
+	used := 0
+	at := from
 	err = rows.each(func(rev Revision, b []byte) error {
 		if rev.Main < from {
 			return nil
@@ -281,7 +286,9 @@ func (c *ChangeReader) add(rev, after Revision, b []byte) (added bool, err error
 	case kindTombstone:
 		l.Kind, l.MovedToOtherKey = ChangeDelete, r.flags&flagMoved != 0
 	case kindBind:
-		l.Kind, l.Database, l.DatabaseFlushed = ChangeBind, r.database, r.droppedKeyspace != 0
+		l.Kind = ChangeBind
+		l.Database = r.database
+		l.DatabaseFlushed = r.droppedKeyspace != 0
 		if !l.DatabaseFlushed {
 			if prior.kind != kindBind || prior.droppedKeyspace != 0 || prior.flags&flagSecond != 0 {
 				return false, nil // the first record of a swap, which the second one completes
@@ -436,7 +443,8 @@ func (c *ChangeReader) load(db pebble.Reader, l *FeedChange) (err error) {
 	}
 	r := &l.record
 	if l.Kind == ChangePut && l.Attr.Type.HasValue() {
-		if l.Value = r.inlineValue; r.valueLen > inlineMax {
+		l.Value = r.inlineValue
+		if r.valueLen > inlineMax {
 			err = c.loadLarge(db, l)
 		}
 	}
@@ -466,7 +474,10 @@ func (c *ChangeReader) loadLarge(db pebble.Reader, l *FeedChange) (err error) {
 			if n <= 0 {
 				err = fmt.Errorf("patch %v: %w", l.Rev, errRecord)
 			}
-			l.IsPartialWrite, l.FullValueLen, l.PartialOffset, l.Value = true, r.valueLen, int(at), bytes.Clone(part[max(n, 0):])
+			l.IsPartialWrite = true
+			l.FullValueLen = r.valueLen
+			l.PartialOffset = int(at)
+			l.Value = bytes.Clone(part[max(n, 0):])
 			return errors.Join(err, closer.Close())
 		case !errors.Is(err, pebble.ErrNotFound):
 			return err

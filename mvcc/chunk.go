@@ -63,7 +63,9 @@ func (c *recordChunk) indexOf(rev Revision) int {
 	if up > 0 && rev.Sub == 0 && c.newMainRevBits == 1<<c.recordCount-2 { // usually each record has its own main revision
 		return int(up)
 	}
-	left, start, sub := c.newMainRevBits, 0, rev.Sub
+	left := c.newMainRevBits
+	start := 0
+	sub := rev.Sub
 	if up == 0 {
 		if sub < c.firstRevSub {
 			return -1

@@ -191,9 +191,15 @@ func (ki *keyIndex) supersedeElementAt(handle uint32, k *collectionHeader, from 
 func (ki *keyIndex) addOldElement(made, handle uint32, k *collectionHeader, flags uint8, from Revision, size int, to Revision) {
 	p := ki.oldElement(made)
 	*p = oldElementVersion{}
-	p.changeNumber, p.ownerKeyCell, p.olderVersion, p.flags, p.packedDiskSize = k.changeCount, handle, k.newestOldElement, flags,
-		packSize(size)
-	p.fromRevMain, p.fromRevSub, p.toRevMain, p.toRevSub = from.Main, from.Sub, to.Main, to.Sub
+	p.changeNumber = k.changeCount
+	p.ownerKeyCell = handle
+	p.olderVersion = k.newestOldElement
+	p.flags = flags
+	p.packedDiskSize = packSize(size)
+	p.fromRevMain = from.Main
+	p.fromRevSub = from.Sub
+	p.toRevMain = to.Main
+	p.toRevSub = to.Sub
 	if k.newestOldElement != 0 {
 		ki.setJump(&p.oldVersion, ki.oldVersion(k.newestOldElement))
 	}
@@ -239,7 +245,9 @@ func (h *collectionHeader) rebase(to Revision, seq uint64, deletes bool) (row Re
 	if h.flags&collBaseIsDeletion != 0 {
 		row = h.base()
 	}
-	h.compactedRevMain, h.compactedRevSub, h.compactedChangeCount = to.Main, to.Sub, seq
+	h.compactedRevMain = to.Main
+	h.compactedRevSub = to.Sub
+	h.compactedChangeCount = seq
 	h.flags &^= collBaseIsDeletion
 	if deletes {
 		h.flags |= collBaseIsDeletion

@@ -100,7 +100,8 @@ func (p *PartitionHasher) Step(n int, pause ReadLockPause) (done bool, err error
 	if err != nil {
 		return false, err
 	}
-	if p.resumeNameHash = next; next == 0 || next >= p.endNameHash {
+	p.resumeNameHash = next
+	if next == 0 || next >= p.endNameHash {
 		p.hasher.remainingDBs, p.resumeNameHash = p.hasher.remainingDBs[1:], p.startNameHash
 	}
 	for _, k := range p.pendingCollections {

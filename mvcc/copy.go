@@ -184,7 +184,8 @@ func (s *Store) copyElements(p *CopyPage, o copyOp, k *collectionHeader, fits fu
 	}
 	for whole = true; at.Tree == 1 || at.Tree == 2 && o.attr.Type.HasMeta(); at.Tree, at.Major, at.Name = at.Tree+1, 0, nil {
 		tree := c.ElementTree
-		if o.kind = opElement; at.Tree == 2 {
+		o.kind = opElement
+		if at.Tree == 2 {
 			tree, o.kind = c.StreamMeta, opStreamMeta
 		}
 		rank, _ := tree.Rank(at.Major, at.Name)
@@ -192,7 +193,9 @@ func (s *Store) copyElements(p *CopyPage, o copyOp, k *collectionHeader, fits fu
 			if whole = fits(); !whole {
 				at.Major, at.Name = e.OrderKey, bytes.Clone(e.Name)
 			} else if e.RevMain <= at.Revision {
-				o.numericArg, o.name, o.attr.DeadlineMillis = e.OrderKey, e.Name, e.DeadlineMillis
+				o.numericArg = e.OrderKey
+				o.name = e.Name
+				o.attr.DeadlineMillis = e.DeadlineMillis
 				o.value, err = c.Load(e)
 				p.add(o)
 			}
@@ -227,7 +230,9 @@ func (p *CopyPage) addFields(o copyOp, c Collection, fields []Element) (err erro
 	o.kind = opElement
 	for i := range fields {
 		e := &fields[i]
-		o.numericArg, o.name, o.attr.DeadlineMillis = e.OrderKey, e.Name, e.DeadlineMillis
+		o.numericArg = e.OrderKey
+		o.name = e.Name
+		o.attr.DeadlineMillis = e.DeadlineMillis
 		if o.value, err = c.Load(e); err != nil {
 			return err
 		}
@@ -252,9 +257,15 @@ func (p *CopyPage) addChange(l *FeedChange, keys KeyFilter) error {
 	case l.Kind == ChangeDelete:
 		o.kind = opDelete
 	case l.Kind != ChangePut:
-		o.kind, o.numericArg, o.name, o.value, o.attr.DeadlineMillis = elementOpKind(l), e.OrderKey, e.Name, e.Value, e.DeadlineMillis
+		o.kind = elementOpKind(l)
+		o.numericArg = e.OrderKey
+		o.name = e.Name
+		o.value = e.Value
+		o.attr.DeadlineMillis = e.DeadlineMillis
 	case l.fromKeyspace != 0:
-		o.kind, o.numericArg, o.name = opRename, uint64(l.FromDatabase), l.RenamedFromKey
+		o.kind = opRename
+		o.numericArg = uint64(l.FromDatabase)
+		o.name = l.RenamedFromKey
 	case l.AttrOnly, !l.Attr.Type.HasValue() && !l.NewCollection:
 		o.kind = opAttr
 	case l.IsPartialWrite:

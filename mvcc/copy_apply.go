@@ -49,9 +49,13 @@ func (o *copyOp) append(dst []byte) []byte {
 }
 
 func (o *copyOp) decode(d *decoder) {
-	o.kind, o.db, o.key = d.byte(), uint32(d.number(math.MaxUint32)), d.bytes()
+	o.kind = d.byte()
+	o.db = uint32(d.number(math.MaxUint32))
+	o.key = d.bytes()
 	o.attr = KeyAttrs{Type: Type(d.byte()), EncodingHint: d.byte(), DeadlineMillis: d.signed()}
-	o.numericArg, o.name, o.value = d.number(math.MaxUint64), d.bytes(), d.bytes()
+	o.numericArg = d.number(math.MaxUint64)
+	o.name = d.bytes()
+	o.value = d.bytes()
 }
 
 // ErrCopyMismatch means that copy operations are damaged, or do not match the store's keys.

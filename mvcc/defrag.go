@@ -74,7 +74,10 @@ func (s *Store) defragmentCollection(steps int) (left int) {
 	d := &s.defragCursor
 	// The collection may have been freed since the last step.
 	if d.treeIndex == 2 || !s.collectionArena.Valid(d.lastVisitedSlot) || s.collection(uint32(d.lastVisitedSlot)).flags&collUsed == 0 {
-		if d.lastVisitedSlot, d.treeIndex, d.elementRank = s.collectionArena.Next(d.lastVisitedSlot), 0, 0; d.lastVisitedSlot == 0 {
+		d.lastVisitedSlot = s.collectionArena.Next(d.lastVisitedSlot)
+		d.treeIndex = 0
+		d.elementRank = 0
+		if d.lastVisitedSlot == 0 {
 			s.endDefragment()
 		}
 		return steps - 1

@@ -169,8 +169,9 @@ func (ki *keyIndex) replayRun(run *bulkElementInsert) {
 		k.changeCount = run.changeNumbers[i]
 		if o.replacedIndexPlusOne > 0 {
 			before := &run.replacedElements[o.replacedIndexPlusOne-1]
-			o.wasInSecondaryTree, o.secondaryOrderKey, o.hadDeadline = before.wasInSecondaryTree, before.secondaryOrderKey,
-				before.hadDeadline
+			o.wasInSecondaryTree = before.wasInSecondaryTree
+			o.secondaryOrderKey = before.secondaryOrderKey
+			o.hadDeadline = before.hadDeadline
 		}
 		if !o.rev.IsZero() || rev.Main > ki.compactedRev && !run.noHistory {
 			ki.supersedeElementAt(run.collectionHandle, k, o.rev, o.sizeBytes, rev, false)

@@ -138,7 +138,10 @@ func (tx *Tx) saveElementUndo(handle uint32, k *collectionHeader, e, old *Elemen
 	tx.addUndo(undoElement, handle).detailIndex = len(tx.elementUndos)
 	tx.elementUndos = extend(tx.elementUndos)
 	u := &tx.elementUndos[len(tx.elementUndos)-1]
-	u.existedBefore, u.existsAfter, u.isStreamMeta, u.previousModRev = had, false, false, k.mod()
+	u.existedBefore = had
+	u.existsAfter = false
+	u.isStreamMeta = false
+	u.previousModRev = k.mod()
 	u.orderKey, u.elementName = e.OrderKey, tx.copyBytes(e.Name)
 	if had {
 		u.previousElement = *old
@@ -165,10 +168,14 @@ func (tx *Tx) addElementChange(kind ChangeKind, ref KeyHandle, c *keyCell, u *el
 		return
 	}
 	n := tx.addChange(kind, KeyspaceID(c.keyspaceID))
-	n.KeyHandle, n.Key, n.ExistedBefore = ref, tx.store.key(c), true
+	n.KeyHandle = ref
+	n.Key = tx.store.key(c)
+	n.ExistedBefore = true
 	c.attrInto(&n.OldAttrs)
 	c.attrInto(&n.NewAttrs)
-	n.ElementOrderKey, n.ElementName, n.IsStreamMeta = u.orderKey, u.elementName, u.isStreamMeta
+	n.ElementOrderKey = u.orderKey
+	n.ElementName = u.elementName
+	n.IsStreamMeta = u.isStreamMeta
 	tx.store.oldElement(tx.store.collection(c.handle()).newestOldElement).keyCellAtChange = uint32(ref)
 }
 

@@ -74,7 +74,8 @@ func (l *HistoryLoader) Put(db uint32, it *Item) error {
 	if flags&flagLease != 0 {
 		r = binary.AppendUvarint(r, it.LeaseID)
 	}
-	if l.recordBuf = binary.AppendUvarint(r, uint64(len(it.Value))); flags&flagRow == 0 {
+	l.recordBuf = binary.AppendUvarint(r, uint64(len(it.Value)))
+	if flags&flagRow == 0 {
 		l.recordBuf = append(l.recordBuf, it.Value...)
 	}
 	return l.add(it.ModRev)
@@ -100,7 +101,8 @@ func (l *HistoryLoader) add(rev Revision) error {
 		return fmt.Errorf("%w: revision %v follows %v", ErrHistory, rev, l.lastRev)
 	}
 	l.batch.addRecord(rev, l.recordBuf)
-	if l.lastRev, l.uncommittedBytes = rev, l.uncommittedBytes+len(l.recordBuf); l.uncommittedBytes < blockBytes {
+	l.lastRev, l.uncommittedBytes = rev, l.uncommittedBytes+len(l.recordBuf)
+	if l.uncommittedBytes < blockBytes {
 		return nil
 	}
 	l.batch.closeChunk()

@@ -81,7 +81,8 @@ func (v View) BeforeNewest(ks KeyspaceID, key []byte, to uint64, n int) (rev Rev
 		n--
 	}
 	v.store.eachOldVersion(c, end, func(p *oldVersion) bool {
-		if n--; n < 0 {
+		n--
+		if n < 0 {
 			rev = p.from()
 		}
 		return n >= 0

@@ -119,7 +119,8 @@ func (r *IncrementRestorer) endRoundIfDue() error {
 		return nil
 	}
 	limit := r.compactAfterBytes
-	if r.roundsDone = r.revision >= r.finalCompactedRev; r.roundsDone {
+	r.roundsDone = r.revision >= r.finalCompactedRev
+	if r.roundsDone {
 		limit /= shortRoundDivisor
 	}
 	if r.bytesSinceCompaction <= limit {

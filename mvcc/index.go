@@ -138,7 +138,10 @@ func (ki *keyIndex) retireVersion(ref uint32, c *keyCell, to Revision, ownsRow b
 // elsewhere.
 func (ki *keyIndex) makeTombstone(sp *keyspaceIndex, ref uint32, c *keyCell, rev Revision) {
 	c.flags = c.flags&^(cellCold|cellLease) | cellTombstone
-	c.valueOrHandle, c.valueLen, c.deadlineOrLeaseID, c.version = 0, 0, 0, 0
+	c.valueOrHandle = 0
+	c.valueLen = 0
+	c.deadlineOrLeaseID = 0
+	c.version = 0
 	c.modRevMain, c.modRevSub = rev.Main, rev.Sub
 	if ki.scratch == nil {
 		ki.tombstones.push(tombstone{rev, ref})
@@ -151,7 +154,9 @@ func (ki *keyIndex) makeTombstone(sp *keyspaceIndex, ref uint32, c *keyCell, rev
 func (ki *keyIndex) nextVersion(sp *keyspaceIndex, c *keyCell, rev Revision, a KeyAttrs) {
 	if c.modRevMain == 0 || !c.live() {
 		c.flags &^= cellTombstone
-		c.createRevMain, c.createRevSub, c.version = rev.Main, rev.Sub, 0
+		c.createRevMain = rev.Main
+		c.createRevSub = rev.Sub
+		c.version = 0
 		sp.liveKeyCount++
 	}
 	c.version++
@@ -203,7 +208,8 @@ func (ki *keyIndex) markDropped(sp *keyspaceIndex, rev Revision) {
 // unbind undoes the newest bind.
 func (ki *keyIndex) unbind(db uint32, dropped KeyspaceID) {
 	list := ki.bindingsByDB[db][:len(ki.bindingsByDB[db])-1]
-	if ki.bindingsByDB[db] = list; len(list) > 0 {
+	ki.bindingsByDB[db] = list
+	if len(list) > 0 {
 		ki.oldBindings.popBack()
 	} else {
 		delete(ki.bindingsByDB, db)

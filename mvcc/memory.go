@@ -83,9 +83,14 @@ const treeBytes = 10
 
 // MemoryUsed reports the memory that the store takes. It needs RLock.
 func (s *Store) MemoryUsed() MemoryStats {
-	cells, values, history, tables := s.cellArena.Stats(), s.valueArena.Stats(), s.oldVersionArena.Stats(), s.hashTableArena.Stats()
+	cells := s.cellArena.Stats()
+	values := s.valueArena.Stats()
+	history := s.oldVersionArena.Stats()
+	tables := s.hashTableArena.Stats()
 	colls, leaves := s.collectionArena.Stats(), s.leafArena.Stats()
-	nodes, queues, directories := s.elementTrees.Heap(), s.queueBytes(), s.directoryBytes()
+	nodes := s.elementTrees.Heap()
+	queues := s.queueBytes()
+	directories := s.directoryBytes()
 	m := MemoryStats{
 		KeyRecordBytes: cells.UsedBytes + colls.UsedBytes, ValueBytes: values.UsedBytes, ElementBytes: leaves.UsedBytes + nodes,
 		HistoryBytes: history.UsedBytes + queues, HashIndexBytes: tables.UsedBytes + directories,

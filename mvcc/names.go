@@ -27,7 +27,8 @@ const (
 
 func (k *bulkLoadKeys) add(sp *keyspaceIndex, hash uint64, ref uint32) {
 	if k.lastUsed == nil || k.lastUsed.index != sp {
-		if k.lastUsed = k.byKeyspace[sp.id]; k.lastUsed == nil {
+		k.lastUsed = k.byKeyspace[sp.id]
+		if k.lastUsed == nil {
 			k.lastUsed = &bulkLoadKeyspace{index: sp}
 			k.byKeyspace[sp.id] = k.lastUsed
 		}

@@ -21,7 +21,9 @@ func (tx *Tx) Note(name string, text []byte) {
 func (c *FeedChange) readNote() bool {
 	name, ok := bytes.CutPrefix(c.Key, []byte(notePrefix))
 	if ok && c.Kind == ChangePut {
-		c.IsNote, c.Key, c.Database = true, name, 0
+		c.IsNote = true
+		c.Key = name
+		c.Database = 0
 	}
 	return c.IsNote
 }

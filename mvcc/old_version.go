@@ -103,7 +103,10 @@ func (m *indexMemory) supersede(ref uint32, c *keyCell, to Revision, ownsRow boo
 	p := m.oldVersion(made)
 	*p = oldVersion{}
 	p.ownerKeyCell, p.olderVersion, p.flags, p.packedDiskSize = ref, c.newestOldVersion, flags, packSize(m.diskBytes(c))
-	p.fromRevMain, p.fromRevSub, p.toRevMain, p.toRevSub = c.modRevMain, c.modRevSub, to.Main, to.Sub
+	p.fromRevMain = c.modRevMain
+	p.fromRevSub = c.modRevSub
+	p.toRevMain = to.Main
+	p.toRevSub = to.Sub
 	if flags&(oldFarRow|oldIsCollection) != 0 {
 		far := (*sharedRowOldVersion)(unsafe.Pointer(p))
 		far.valueRowRevMain, far.valueRowRevSub = row.Main, row.Sub
@@ -122,7 +125,9 @@ func (m *indexMemory) setJump(p, next *oldVersion) {
 		return
 	}
 	if over := m.oldVersion(next.skipLink); over.skipRank == next.skipRank {
-		p.skipRank, p.skipLink, p.skipToRevMain = next.skipRank+1, over.skipLink, over.skipToRevMain
+		p.skipRank = next.skipRank + 1
+		p.skipLink = over.skipLink
+		p.skipToRevMain = over.skipToRevMain
 	}
 }
 

@@ -121,12 +121,14 @@ func (p ReadLockPause) during(work func()) {
 func (s *Store) Pause() ReadLockPause {
 	depth := 0
 	resume := func() {
-		if depth--; depth == 0 {
+		depth--
+		if depth == 0 {
 			s.RLock()
 		}
 	}
 	return func() func() {
-		if depth++; depth == 1 {
+		depth++
+		if depth == 1 {
 			s.RUnlock()
 		}
 		return resume
@@ -187,7 +189,9 @@ func (s *Store) sweep() {
 
 // walkPinned is Ascend for a step of 1, and Descend for -1.
 func (t ElementTree) walkPinned(rank, step int, fn func(*Element) bool) {
-	n, size, long := 0, 0, false
+	n := 0
+	size := 0
+	long := false
 	t.walk(rank, step, func(e *Element) bool {
 		size += len(e.Name) + e.Len()
 		if long = n == lockedWalkElementsMax || size > lockedWalkBytesMax; long {
@@ -222,8 +226,9 @@ func (s *Store) rebuildCollection(it Item, main uint64, pause ReadLockPause) (Co
 		defer s.releaseTrees(live.root)
 	}
 	r.result = *k
-	r.result.elementTree, r.result.secondaryTree, r.result.expiringElementCount = ranked.Make(layout(it.Type)),
-		ranked.Make(secondaryLayout(it.Type)), 0
+	r.result.elementTree = ranked.Make(layout(it.Type))
+	r.result.secondaryTree = ranked.Make(secondaryLayout(it.Type))
+	r.result.expiringElementCount = 0
 	newestOld := k.newestOldElement
 	var meta ElementTree
 	if it.Type.HasMeta() {
@@ -303,7 +308,8 @@ func (r *collectionRebuild) addOldVersions(ref uint32) error {
 				return ErrRebuildTooLarge
 			}
 		}
-		if n++; n%lockedWalkElementsMax == 0 && r.pauseReadLock != nil {
+		n++
+		if n%lockedWalkElementsMax == 0 && r.pauseReadLock != nil {
 			r.pauseReadLock.during(func() {})
 			if r.targetRev < s.compactedRev {
 				return ErrCompacted

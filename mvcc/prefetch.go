@@ -75,7 +75,8 @@ func (v View) PrefetchWrites(p *Prefetcher, ks KeyspaceID, keys [][]byte) {
 		if next == nil {
 			continue
 		}
-		if p.oldVersions[i] = nil; next.skipLink != 0 && next.skipToRevMain > v.store.compactedRev {
+		p.oldVersions[i] = nil
+		if next.skipLink != 0 && next.skipToRevMain > v.store.compactedRev {
 			p.oldVersions[i] = v.store.oldVersion(next.skipLink)
 		}
 	}

@@ -333,7 +333,9 @@ func (s *storeStateRow) decode(b []byte) error {
 		return errRecord
 	}
 	d := decoder{unread: b[1:]}
-	s.appliedIndex, s.revision, s.compactedRev = d.number(1<<64-1), d.number(1<<64-1), d.number(1<<64-1)
+	s.appliedIndex = d.number(1<<64 - 1)
+	s.revision = d.number(1<<64 - 1)
+	s.compactedRev = d.number(1<<64 - 1)
 	s.flushKeyspaceCount = uint32(d.number(1<<32 - 1))
 	if d.malformed || len(d.unread) != 8 || s.compactedRev > s.revision {
 		return errRecord

@@ -45,7 +45,9 @@ func (s *Store) replay(last uint64) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, rows.close()) }()
-	r, read, apply := &recordReplayer{mainRevMax: last}, &recordBlock{}, &recordBlock{}
+	r := &recordReplayer{mainRevMax: last}
+	read := &recordBlock{}
+	apply := &recordBlock{}
 	more := rows.pick()
 	for more || apply.recordCount > 0 {
 		s.run(2, func(i int) {
@@ -113,7 +115,9 @@ func (i *recordRowIterator) close() (err error) {
 // fill reads the next rows. ok reports whether rows has a current row; fill returns the same for
 // the row after the block.
 func (b *recordBlock) fill(rows *recordRowIterator, ok bool) bool {
-	b.buf, b.recordCount, b.chunks = b.buf[:0], 0, b.chunks[:0]
+	b.buf = b.buf[:0]
+	b.recordCount = 0
+	b.chunks = b.chunks[:0]
 	for ; ok && len(b.buf) < blockBytes && b.recordCount < blockRows; ok = rows.next() {
 		it := rows.current
 		rev, err := rowRevision(it.Key())

@@ -198,7 +198,10 @@ func (ss *ScratchStore) importCell(sp *keyspaceIndex, db uint32, key []byte) (re
 		var c *keyCell
 		ref, c = s.create(sp, s.keyHasher.name(key), key)
 		s.nextVersion(sp, c, it.ModRev, it.KeyAttrs)
-		c.createRevMain, c.createRevSub, c.version, mod = it.CreateRev.Main, it.CreateRev.Sub, it.Version, it.ModRev
+		c.createRevMain = it.CreateRev.Main
+		c.createRevSub = it.CreateRev.Sub
+		c.version = it.Version
+		mod = it.ModRev
 		s.Access(KeyHandle(ref), ss.realStore.Accessed(it.KeyHandle))
 		ss.cells[len(ss.cells)-1].existsInRealStore = true
 		ss.importedByKeyspace[sp.id]++
@@ -314,7 +317,9 @@ func (ss *ScratchStore) dropUnchanged() {
 		ss.importedByKeyspace[sp.id]--
 		s.removeCell(sp, one.keyHandle, c)
 	}
-	ss.cells, ss.firstUncheckedCell, ss.uncheckedCellBytes = stay, len(stay), 0
+	ss.cells = stay
+	ss.firstUncheckedCell = len(stay)
+	ss.uncheckedCellBytes = 0
 }
 
 // isChanged reports whether the request has changed a key, or one of its elements.

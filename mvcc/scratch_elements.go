@@ -66,17 +66,22 @@ func (ss *ScratchStore) dropCollection(handle uint32) {
 func (ss *ScratchStore) record(handle uint32, k *collectionHeader, kind ElementEditKind, meta bool, e *Element) {
 	rev := ss.Batch.tx.Revision()
 	k.changeCount++
-	k.modRevMain, k.modRevSub, e.RevMain, e.RevSub = rev.Main, rev.Sub, rev.Main, rev.Sub
+	k.modRevMain = rev.Main
+	k.modRevSub = rev.Sub
+	e.RevMain = rev.Main
+	e.RevSub = rev.Sub
 	c := ss.importedCollections[handle]
 	if c == nil || c.needsFullRewrite {
 		return
 	}
 	edit := ElementEdit{kind, meta, e.OrderKey, bytes.Clone(e.Name), bytes.Clone(e.Value), e.DeadlineMillis}
-	if c.edits = append(c.edits, edit); meta {
+	c.edits = append(c.edits, edit)
+	if meta {
 		c.streamMetaEditWeight += edit.Weight()
 		return
 	}
-	if c.editWeight += edit.Weight(); kind == EditRemove {
+	c.editWeight += edit.Weight()
+	if kind == EditRemove {
 		c.removedCount++
 	}
 	if c.editWeight > ss.o.NoRewriteWeightMax && ss.isWorthRewriting(c, k) {
@@ -299,6 +304,8 @@ func (ss *ScratchStore) changedMany(handle uint32, k *collectionHeader, n int) {
 		c.needsFullRewrite, c.edits = true, nil
 	}
 	rev := ss.Batch.tx.Revision()
-	k.changeCount, k.modRevMain, k.modRevSub = k.changeCount+uint64(n), rev.Main, rev.Sub
+	k.changeCount = k.changeCount + uint64(n)
+	k.modRevMain = rev.Main
+	k.modRevSub = rev.Sub
 	ss.Store.currentRev += uint64(n)
 }

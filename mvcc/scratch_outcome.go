@@ -126,7 +126,8 @@ func (p *outcomePass) keys(database func(KeyspaceID) (uint32, bool)) {
 
 func (p *outcomePass) emit(w KeyWrite) {
 	p.editWeight += 1 + len(w.Key)/bytesPerWeight
-	if p.currentWrite = w; p.yieldWrite != nil && !p.stopped {
+	p.currentWrite = w
+	if p.yieldWrite != nil && !p.stopped {
 		p.stopped = !p.yieldWrite(&p.currentWrite)
 	}
 }
@@ -159,7 +160,8 @@ func (p *outcomePass) key(db uint32, one scratchCell) {
 		w.Value = it.Value
 		p.editWeight += it.ValueLen / bytesPerWeight
 	case real != nil && !created && real.keyCell == one.keyHandle && !real.needsFullRewrite && it.Version > uint64(len(real.edits)):
-		if w.Kind = WriteAttr; c.modRevMain <= f.baseRev {
+		w.Kind = WriteAttr
+		if c.modRevMain <= f.baseRev {
 			w.Kind = WriteEdits
 		}
 		w.Edits, w.VersionBeforeEdits = real.edits, it.Version-uint64(len(real.edits))
@@ -275,7 +277,9 @@ func (k StagedKey) Edits(yield func(*ElementEdit) bool) {
 		return
 	}
 	put := func(e *Element) bool {
-		edit.Name, edit.Value, edit.DeadlineMillis = e.Name, e.Value, e.DeadlineMillis
+		edit.Name = e.Name
+		edit.Value = e.Value
+		edit.DeadlineMillis = e.DeadlineMillis
 		if k.Type.IsPositional() {
 			edit.OrderKey = e.OrderKey
 		}

@@ -82,7 +82,8 @@ func (w *scratchWalk) visitReal(wanted func(*walkedKey) bool) bool {
 			return true
 		}
 		k := &w.unvisitedRealKeys[0]
-		if w.unvisitedRealKeys = w.unvisitedRealKeys[1:]; !w.visit(k.keyHash, k.item) {
+		w.unvisitedRealKeys = w.unvisitedRealKeys[1:]
+		if !w.visit(k.keyHash, k.item) {
 			return false
 		}
 	}
@@ -90,14 +91,19 @@ func (w *scratchWalk) visitReal(wanted func(*walkedKey) bool) bool {
 
 func (w *scratchWalk) readBatch(real View) {
 	sp := real.space(real.Keyspace(w.db))
-	if w.realKeysExhausted = true; sp == nil {
+	w.realKeysExhausted = true
+	if sp == nil {
 		return
 	}
-	own, passed, last := w.scratch.Store, 0, uint64(0)
+	own := w.scratch.Store
+	passed := 0
+	last := uint64(0)
 	w.unvisitedRealKeys = make([]walkedKey, 0, w.nextBatchSize)
 	w.ascend(sp, func(hash uint64, ref uint32) bool {
 		if passed >= w.nextBatchSize && (!w.inHashOrder || hash != last) { // equal hashes stay together
-			w.resumeKey, w.resumeHash, w.realKeysExhausted = bytes.Clone(real.store.key(real.store.cell(ref))), hash, false
+			w.resumeKey = bytes.Clone(real.store.key(real.store.cell(ref)))
+			w.resumeHash = hash
+			w.realKeysExhausted = false
 			return false
 		}
 		passed, last = passed+1, hash

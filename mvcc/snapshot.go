@@ -72,7 +72,8 @@ func (sn *Snapshot) write(w io.Writer, stop <-chan struct{}, keep func(key, valu
 	buf.WriteString(snapshotMagic)
 	n := 0
 	for ok := it.First(); ok; ok = it.Next() {
-		if n++; n%snapshotStopRow == 0 && closed(stop) {
+		n++
+		if n%snapshotStopRow == 0 && closed(stop) {
 			return ErrStopped
 		}
 		value, wanted := keep(it.Key(), it.Value())

@@ -143,7 +143,8 @@ func (tx *Tx) HasStaged(key []byte, t Type, n int) bool {
 
 // setVersion gives a cell the version that Write asks for.
 func (tx *Tx) setVersion(c *keyCell) {
-	if c.version = tx.nextPutVersion; c.collection() {
+	c.version = tx.nextPutVersion
+	if c.collection() {
 		c.version -= tx.store.collection(c.handle()).changeCount
 	}
 }
@@ -195,7 +196,8 @@ func (c *ChangeReader) emitAdopted(db pebble.Reader, after Revision, fn func(*Fe
 			return n, readErr
 		}
 		show := func(e *Element) bool {
-			if c.lastRecordRev.Sub++; c.lastRecordRev.Compare(after) <= 0 {
+			c.lastRecordRev.Sub++
+			if c.lastRecordRev.Compare(after) <= 0 {
 				return true
 			}
 			l.Rev, l.Element, l.Element.ColdValueLen, n = c.lastRecordRev, *e, 0, n+1

@@ -43,7 +43,9 @@ func (tx *Tx) unlistedElement(k *collectionHeader, edit *ElementEdit) Element {
 // putRun puts named elements all at once, as startup does.
 func (tx *Tx) putRun(it *Item, edits []ElementEdit) {
 	run, counted := &tx.bulkInsert, *tx.store.collection(it.collectionHandle)
-	run.collectionHandle, run.ownerKeyCell, run.noHistory = it.collectionHandle, uint32(it.KeyHandle), true
+	run.collectionHandle = it.collectionHandle
+	run.ownerKeyCell = uint32(it.KeyHandle)
+	run.noHistory = true
 	for i := range edits {
 		e := tx.unlistedElement(&counted, &edits[i])
 		e.OrderKey = tx.store.keyHasher.name(e.Name)
@@ -65,7 +67,9 @@ func (tx *Tx) pushRun(it *Item, edits []ElementEdit) (n int) {
 		}
 		last, some = tx.unlistedElement(k, &edits[n]), true
 		s.elementTrees.Push(&k.elementTree, true, &last)
-		k.modRevMain, k.modRevSub, k.newestOldElement = last.RevMain, last.RevSub, 0
+		k.modRevMain = last.RevMain
+		k.modRevSub = last.RevSub
+		k.newestOldElement = 0
 		s.advanceBase(k, k.mod(), false)
 	}
 	return n

@@ -105,7 +105,8 @@ func (tx *Tx) EditStreamMetaNoUndo(it *Item, edit *ElementEdit) {
 	s.supersedeElement(it.collectionHandle, k, old, rev, removes)
 	s.oldElement(k.newestOldElement).keyCellAtChange = uint32(it.KeyHandle)
 	k.modRevMain, k.modRevSub = rev.Main, rev.Sub
-	if tx.unlistedChangeCount++; removes {
+	tx.unlistedChangeCount++
+	if removes {
 		tx.writeElementRemoval(k, &e, true, rev)
 		s.elementTrees.DeleteAt(&k.secondaryTree, &at)
 	} else {

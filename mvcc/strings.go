@@ -97,7 +97,9 @@ func (s *Store) VersionAt(rev Revision) (Item, error) {
 
 func (r *diskRecord) keyVersion(rev Revision) Item {
 	it := r.item(rev)
-	it.Key, it.CreateRev, it.Version = r.key, r.createRev, r.versionNumber
+	it.Key = r.key
+	it.CreateRev = r.createRev
+	it.Version = r.versionNumber
 	return it
 }
 

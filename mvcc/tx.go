@@ -133,7 +133,9 @@ func (tx *Tx) newVersion(ks KeyspaceID, key []byte, a KeyAttrs) (ref uint32, c *
 			c.version += s.collection(c.handle()).changeCount // the generation continues
 		}
 		if n.OldAttrs.Type != a.Type && s.typeChangeRecreates {
-			c.createRevMain, c.createRevSub, c.version = rev.Main, rev.Sub, 0
+			c.createRevMain = rev.Main
+			c.createRevSub = rev.Sub
+			c.version = 0
 		}
 	}
 	s.nextVersion(sp, c, rev, a)
@@ -228,7 +230,9 @@ func (tx *Tx) Move(from KeyspaceID, key []byte, to KeyspaceID, dest []byte, a Ke
 		tx.Put(to, dest, a, value)
 		return
 	}
-	field, length, cold := c.valueOrHandle, c.valueLen, c.flags&cellCold
+	field := c.valueOrHandle
+	length := c.valueLen
+	cold := c.flags & cellCold
 	tx.charge(1, len(dest))
 	changes := uint64(0)
 	if c.collection() {

@@ -33,9 +33,16 @@ const txReuseMax = 16 << 10
 
 func (tx *Tx) reset() {
 	if cap(tx.changes) > txReuseMax || cap(tx.pendingRows) > txReuseMax || max(cap(tx.rowBuf), cap(tx.savedElementBuf)) > txReuseMax*100 {
-		tx.changes, tx.undoLog, tx.pendingRows, tx.rowBuf, tx.elementUndos, tx.savedElementBuf = nil, nil, nil, nil, nil, nil
+		tx.changes = nil
+		tx.undoLog = nil
+		tx.pendingRows = nil
+		tx.rowBuf = nil
+		tx.elementUndos = nil
+		tx.savedElementBuf = nil
 	}
-	tx.elementUndos, tx.savedElementBuf, tx.lastElementLookup.collectionHandle = tx.elementUndos[:0], tx.savedElementBuf[:0], 0
+	tx.elementUndos = tx.elementUndos[:0]
+	tx.savedElementBuf = tx.savedElementBuf[:0]
+	tx.lastElementLookup.collectionHandle = 0
 	clear(tx.patchUndos)
 	clear(tx.savedRowValues)
 	tx.savedRowValues = tx.savedRowValues[:0]
@@ -49,7 +56,10 @@ func (tx *Tx) reset() {
 func (tx *Tx) addUndo(kind uint8, ref uint32) *undoEntry {
 	tx.undoLog = extend(tx.undoLog)
 	u := &tx.undoLog[len(tx.undoLog)-1]
-	u.kind, u.keyHandle, u.freeOldOnCommit, u.freeNewOnRollback = kind, ref, false, false
+	u.kind = kind
+	u.keyHandle = ref
+	u.freeOldOnCommit = false
+	u.freeNewOnRollback = false
 	return u
 }
 
@@ -60,14 +70,21 @@ func (tx *Tx) addChange(kind ChangeKind, ks KeyspaceID) *Change {
 	tx.changes = extend(tx.changes)
 	n := &tx.changes[len(tx.changes)-1]
 	*n = Change{}
-	n.Kind, n.Rev.Main, n.Rev.Sub, n.Keyspace = kind, rev.Main, rev.Sub, ks
+	n.Kind = kind
+	n.Rev.Main = rev.Main
+	n.Rev.Sub = rev.Sub
+	n.Keyspace = ks
 	return n
 }
 
 // addKeyChange is addChange for a live key.
 func (tx *Tx) addKeyChange(kind ChangeKind, ks KeyspaceID, ref uint32, c *keyCell, old, now KeyAttrs) {
 	n := tx.addChange(kind, ks)
-	n.KeyHandle, n.Key, n.ExistedBefore, n.OldAttrs, n.NewAttrs = KeyHandle(ref), tx.store.key(c), true, old, now
+	n.KeyHandle = KeyHandle(ref)
+	n.Key = tx.store.key(c)
+	n.ExistedBefore = true
+	n.OldAttrs = old
+	n.NewAttrs = now
 }
 
 // extend lengthens a list by one element, which keeps its old content. The elements are large and
@@ -123,8 +140,11 @@ func (tx *Tx) ReserveKeys(n int) int {
 
 // MarkIn stores the current position in m, for Rollback.
 func (tx *Tx) MarkIn(m *Savepoint) {
-	m.changeCount, m.undoCount, m.rowCount, m.rowBufLen, m.savedElementBufLen = len(tx.changes), len(tx.undoLog), len(tx.pendingRows),
-		len(tx.rowBuf), len(tx.savedElementBuf)
+	m.changeCount = len(tx.changes)
+	m.undoCount = len(tx.undoLog)
+	m.rowCount = len(tx.pendingRows)
+	m.rowBufLen = len(tx.rowBuf)
+	m.savedElementBufLen = len(tx.savedElementBuf)
 }
 
 // Rollback undoes everything after the mark.

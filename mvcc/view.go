@@ -244,7 +244,9 @@ func (v View) Scan(ks KeyspaceID, cursor uint64, count int, fn func(Item)) (next
 	if v.store.scratch != nil {
 		return v.ScanReplicated(ks, cursor, count, fn)
 	}
-	shown, seen, last := 0, 0, uint64(0)
+	shown := 0
+	seen := 0
+	last := uint64(0)
 	sp.hashTable.ascend(cursor, func(hash uint64, ref uint32) bool {
 		if seen > 0 && hash != last && (shown >= count || seen >= count*scanDeadMax) {
 			next = hash

@@ -29,7 +29,8 @@ func (v View) Step(w *KeyWalkCursor, databases uint32, wanted func(key []byte) b
 		left, goOn := walkStep, true
 		sp.orderedKeys.ascend(w.Key, func(ref uint32) bool {
 			key, live := v.store.key(v.store.cell(ref)), false
-			if left--; left >= 0 && wanted(key) {
+			left--
+			if left >= 0 && wanted(key) {
 				it, live = v.see(ref)
 			}
 			if goOn = left >= 0 && (!live || fn(&it)); !goOn {

@@ -50,7 +50,11 @@ func (tx *Tx) addRow(rev Revision, from int) {
 	tx.pendingRows = extend(tx.pendingRows)
 	r := &tx.pendingRows[len(tx.pendingRows)-1]
 	*r = pendingRow{}
-	r.kind, r.rev.Main, r.rev.Sub, r.bufStart, r.bufEnd = 'r', rev.Main, rev.Sub, from, len(tx.rowBuf)
+	r.kind = 'r'
+	r.rev.Main = rev.Main
+	r.rev.Sub = rev.Sub
+	r.bufStart = from
+	r.bufEnd = len(tx.rowBuf)
 }
 
 // needsOwnBuffer reports whether that many bytes should be allocated separately, instead of being

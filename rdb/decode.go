@@ -155,7 +155,8 @@ func readPacked(s *byteSource, unpack func([]byte, *keyMemoryBudget) ([][]byte, 
 		return nil, ErrLimit
 	}
 	out, err := unpack(b, &s.keyMemoryBudget)
-	if s.itemsLeft -= min(s.itemsLeft, uint64(len(out))); s.itemsLeft == 0 && len(out) > 0 {
+	s.itemsLeft -= min(s.itemsLeft, uint64(len(out)))
+	if s.itemsLeft == 0 && len(out) > 0 {
 		return nil, ErrLimit
 	}
 	if err == nil && len(out) == 0 {

@@ -273,7 +273,9 @@ func (e *encoder) list(list [][]byte) {
 	for i := 0; i < len(list); nodes++ {
 		i = all.listNode(list, i)
 	}
-	e.streamNodeBuf, e.lzf, e.listpack = all.dst, all.lzf, all.listpack
+	e.streamNodeBuf = all.dst
+	e.lzf = all.lzf
+	e.listpack = all.listpack
 	e.length(nodes)
 	e.dst = append(e.dst, e.streamNodeBuf...)
 }

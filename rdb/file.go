@@ -68,9 +68,13 @@ func readHead(s *byteSource) (version int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	name, first, last := magic, 1, VersionMax-1
+	name := magic
+	first := 1
+	last := VersionMax - 1
 	if string(head[:len(magicValkey)]) == magicValkey {
-		name, first, last = magicValkey, VersionMax, VersionMax
+		name = magicValkey
+		first = VersionMax
+		last = VersionMax
 	}
 	version, err = strconv.Atoi(string(head[len(name):]))
 	if err != nil || string(head[:len(name)]) != name {

@@ -63,7 +63,8 @@ func (r *moduleReader) expect(op uint64) bool {
 		return false
 	}
 	got, err := r.s.length()
-	if r.err = err; err == nil && got != op && !(op == moduleUnsigned && got == moduleSigned) {
+	r.err = err
+	if err == nil && got != op && !(op == moduleUnsigned && got == moduleSigned) {
 		r.err = corrupt("a module's value has a part of the kind %d instead of %d", got, op)
 	}
 	return r.err == nil
@@ -98,7 +99,9 @@ func readModuleValue(s *byteSource, _ encodingByte) (*Value, error) {
 	if err != nil {
 		return nil, err
 	}
-	r, v, known := moduleReader{s: s}, &Value{Type: JSON}, true
+	r := moduleReader{s: s}
+	v := &Value{Type: JSON}
+	known := true
 	switch id {
 	case moduleID(nameJSON, jsonText), moduleID(nameJSON, jsonTextAux):
 		v.String = r.string()
@@ -142,7 +145,9 @@ func (r *moduleReader) bloom() *BloomValue {
 	for ; n > 0 && r.err == nil; n-- {
 		l := BloomLayer{Capacity: r.number(), ErrorRate: r.double(), Hashes: uint32(r.number()), BitsPerItem: r.double()}
 		bits := r.number()
-		l.Log2, l.Bits, l.Items = uint8(r.number()), r.string(), r.number()
+		l.Log2 = uint8(r.number())
+		l.Bits = r.string()
+		l.Items = r.number()
 		if r.err == nil && bits != 8*uint64(len(l.Bits)) && (bits != 0 || l.Log2 == 0) {
 			r.err = corrupt("a Bloom filter has %d bits in %d bytes", bits, len(l.Bits))
 		}

@@ -60,8 +60,13 @@ type VectorMember struct {
 // vectorSet reads a vector set, which has a graph if it is from Redis. It returns nil, and may stop
 // early, if the set is in an unknown form.
 func (r *moduleReader) vectorSet(hasGraph bool) *VectorSetValue {
-	dim, n, config, flags := r.number(), r.number(), r.number(), r.number()
-	inputDim, quantization, links := uint64(0), config&0xff, config>>8
+	dim := r.number()
+	n := r.number()
+	config := r.number()
+	flags := r.number()
+	inputDim := uint64(0)
+	quantization := config & 0xff
+	links := config >> 8
 	if flags&vectorHasProjection != 0 {
 		inputDim = r.number()
 	}
@@ -101,7 +106,8 @@ func (r *moduleReader) vectorSet(hasGraph bool) *VectorSetValue {
 }
 
 func (r *moduleReader) vectorMember(set *VectorSetValue, flags uint64) (m VectorMember, known bool) {
-	if m.Name = r.string(); flags&vectorHasAttributes != 0 {
+	m.Name = r.string()
+	if flags&vectorHasAttributes != 0 {
 		m.Attributes = r.string()
 	}
 	m.Components = r.string()
@@ -115,7 +121,8 @@ func (r *moduleReader) vectorMember(set *VectorSetValue, flags uint64) (m Vector
 			return m, false
 		}
 	}
-	if m.Norm = math.Float32frombits(uint32(last)); set.Quantization == vectorInt8 {
+	m.Norm = math.Float32frombits(uint32(last))
+	if set.Quantization == vectorInt8 {
 		m.Range = math.Float32frombits(uint32(last >> 32))
 	}
 	return m, true

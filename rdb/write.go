@@ -95,7 +95,8 @@ func (w *Writer) flush() {
 	if w.err == nil {
 		_, w.err = w.w.Write(w.encoder.dst)
 	}
-	if w.encoder.dst = w.encoder.dst[:0]; cap(w.encoder.dst) > bufferReuseMax {
+	w.encoder.dst = w.encoder.dst[:0]
+	if cap(w.encoder.dst) > bufferReuseMax {
 		w.encoder.dst = nil
 	}
 }

@@ -54,7 +54,9 @@ func readZiplist(b []byte, mem *keyMemoryBudget) ([][]byte, error) {
 			return nil, err
 		}
 		out = append(out, it.bytes())
-		before, last, at = n, at, at+n
+		before = n
+		last = at
+		at = at + n
 	}
 	if last >= 0 && last != int(tail) {
 		return nil, corrupt("the last item of a ziplist is at %d, not at %d", last, tail)

@@ -68,7 +68,11 @@ func (a *proposalAttempts) end(err error, retryAt time.Duration) {
 }
 
 // invalidate forgets the proposals, since the log guarantees that none of them will be applied.
-func (a *proposalAttempts) invalidate() { a.hadUnknownOutcome, a.retryNow, a.retryAt = false, true, 0 }
+func (a *proposalAttempts) invalidate() {
+	a.hadUnknownOutcome = false
+	a.retryNow = true
+	a.retryAt = 0
+}
 
 // abandonError returns the error for clients whose batch is abandoned.
 func (a *proposalAttempts) abandonError() error {
@@ -88,8 +92,14 @@ func (b *Batch[L]) reset() {
 		b.EncodedRequests, b.sealedEntry = nil, nil
 	}
 	b.EncodedRequests, b.sealedEntry = b.EncodedRequests[:0], b.sealedEntry[:0]
-	b.RequestCount, b.InlineOpCount, b.LocalState, b.header = 0, 0, none, BatchHeader{}
+	b.RequestCount = 0
+	b.InlineOpCount = 0
+	b.LocalState = none
+	b.header = BatchHeader{}
 	b.proposalAttempts = proposalAttempts{}
-	b.RequiresSync, b.sealed, b.applying, b.decided = false, false, false, false
+	b.RequiresSync = false
+	b.sealed = false
+	b.applying = false
+	b.decided = false
 	b.openedAt, b.sentAt = 0, 0
 }

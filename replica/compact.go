@@ -58,7 +58,8 @@ func (r *Replica) LimitLog(stateBytes uint64) {
 	c := r.compactor
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.bytesMax = 0; stateBytes > 0 {
+	c.bytesMax = 0
+	if stateBytes > 0 {
 		c.bytesMax = max(stateBytes/2, limitedLogBytesMin)
 	}
 	c.wakeIfDue()

@@ -65,7 +65,9 @@ func (r *Replica) runAnnouncements() {
 func (r *Replica) reportChanges() {
 	a := &r.announcements
 	r.mu.Lock()
-	leaders, membersChanged, hooks := a.leaders, a.membersChanged, a.leaderHooks
+	leaders := a.leaders
+	membersChanged := a.membersChanged
+	hooks := a.leaderHooks
 	a.leaders, a.membersChanged = nil, false
 	r.mu.Unlock()
 	for _, leader := range leaders {

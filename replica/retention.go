@@ -43,7 +43,9 @@ func (c *logCompactor) firstNeededIndex() uint64 {
 	if !c.retention.active.Load() {
 		return math.MaxUint64
 	}
-	leader, members, limit := c.replica.Leader(), c.replica.Membership(), min(retentionBytesMax, c.freeDiskBytes()/2)
+	leader := c.replica.Leader()
+	members := c.replica.Membership()
+	limit := min(retentionBytesMax, c.freeDiskBytes()/2)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.retention.firstNeeded(func(node uint64, x retainedRange) bool {

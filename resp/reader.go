@@ -152,7 +152,9 @@ func (r *Reader) multibulk(buf []byte, lim *Limits, authenticated bool) ([][]byt
 		if count <= 0 {
 			return nil, r.finish(), nil
 		}
-		r.argsLeft, r.argCount, r.firstArgOffset = count, count, r.parsedOffset
+		r.argsLeft = count
+		r.argCount = count
+		r.firstArgOffset = r.parsedOffset
 	}
 	for r.argsLeft > 0 {
 		if !r.inBulk {
@@ -297,7 +299,8 @@ func (r *Reader) line(buf []byte, lim *Limits, errTooLong error) (line []byte, o
 	r.scannedBytes = i
 	switch {
 	case i < len(rest) && rest[i] == '\r':
-		if r.requestBytesMin = r.parsedOffset + i + lineEnd; r.requestBytesMin > len(buf) {
+		r.requestBytesMin = r.parsedOffset + i + lineEnd
+		if r.requestBytesMin > len(buf) {
 			return nil, false, nil
 		}
 		r.parsedOffset, r.scannedBytes = r.requestBytesMin, 0
@@ -312,7 +315,10 @@ func (r *Reader) line(buf []byte, lim *Limits, errTooLong error) (line []byte, o
 // finish resets the Reader for the next request, and returns the length of the current one.
 func (r *Reader) finish() int {
 	n := r.parsedOffset
-	r.parsedOffset, r.argsLeft, r.scannedBytes, r.requestBytesMin = 0, 0, 0, 0
+	r.parsedOffset = 0
+	r.argsLeft = 0
+	r.scannedBytes = 0
+	r.requestBytesMin = 0
 	if cap(r.args) > argsRetainedMax {
 		r.args = nil
 	}

@@ -39,7 +39,8 @@ var ErrTooLong = errors.New("resp: reply is too long")
 // valid.
 func (r *Reply) Reset(p Protocol) {
 	r.finishedPieces, r.finishedBytes = nil, 0
-	if r.proto, r.buf = p, r.buf[:0]; cap(r.buf) > replyRetainedMax {
+	r.proto, r.buf = p, r.buf[:0]
+	if cap(r.buf) > replyRetainedMax {
 		r.buf = nil
 	}
 }

@@ -62,7 +62,9 @@ func shiftBits(f func(a, n uint32) uint32) lua.Function {
 // bitToHex returns the last hexadecimal digits of a number: eight, or as many as the second
 // argument says. If that is negative, the digits are capital letters.
 func bitToHex(c *lua.Call) {
-	v, n, digits := bitsOf(c, 1), 8, "0123456789abcdef"
+	v := bitsOf(c, 1)
+	n := 8
+	digits := "0123456789abcdef"
 	if c.Len() >= 2 {
 		n = int(int32(bitsOf(c, 2)))
 	}

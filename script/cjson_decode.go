@@ -67,7 +67,9 @@ func (r *jsonReader) fail(expected string) {
 }
 
 func (r *jsonReader) setError(reason string, at int) {
-	r.tokenKind, r.tokenDescription, r.tokenStart = tokenError, reason, at
+	r.tokenKind = tokenError
+	r.tokenDescription = reason
+	r.tokenStart = at
 }
 
 // next reads a token. The text ends at a zero byte.
@@ -106,7 +108,9 @@ func (r *jsonReader) word(word, name string, v lua.Value) bool {
 		return false
 	}
 	r.pos += len(word)
-	r.tokenKind, r.tokenDescription, r.tokenValue = tokenValue, name, v
+	r.tokenKind = tokenValue
+	r.tokenDescription = name
+	r.tokenValue = v
 	return true
 }
 

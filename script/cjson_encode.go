@@ -40,7 +40,8 @@ func (w *jsonWriter) value(v lua.Value, depth int) {
 			w.Add("false")
 		}
 	case lua.KindTable:
-		if depth++; depth > w.settings.encodeDepthMax || w.luaStackSlots+3 > luaStackMax {
+		depth++
+		if depth > w.settings.encodeDepthMax || w.luaStackSlots+3 > luaStackMax {
 			w.Errorf("Cannot serialise, excessive nesting (%d)", depth)
 		}
 		w.ChargeStrict(workOfTable)

@@ -98,7 +98,11 @@ func (e *Engine) prepare(l Limits) {
 // an error if the script was aborted; the caller must then roll back its changes.
 func (e *Engine) Run(r RunRequest) (resp.Value, error) {
 	e.prepare(r.Limits)
-	e.currentRun, e.commands, e.proto, e.killed, e.replyListsUsed = r, r.Commands, resp.RESP2, false, 0
+	e.currentRun = r
+	e.commands = r.Commands
+	e.proto = resp.RESP2
+	e.killed = false
+	e.replyListsUsed = 0
 	defer e.reset()
 	e.luaState.Seed(r.RandomSeed)
 	if e.luaState.OnPause(nil); r.ShouldContinue != nil {
@@ -148,11 +152,15 @@ const (
 // reset drops everything that belongs to the caller of Run.
 func (e *Engine) reset() {
 	steps, allocated := e.luaState.Used()
-	if e.lastRunSteps = steps; allocated+e.codeBytes > reusedStateMax {
+	e.lastRunSteps = steps
+	if allocated+e.codeBytes > reusedStateMax {
 		*e = Engine{runsFunctions: e.runsFunctions, lastRunSteps: steps}
 		return
 	}
-	e.currentRun, e.commands, e.result, e.functionRegistry.functions = RunRequest{}, nil, resp.None, nil
+	e.currentRun = RunRequest{}
+	e.commands = nil
+	e.result = resp.None
+	e.functionRegistry.functions = nil
 	clear(e.argv)
 	clear(e.replyListElements)
 	if cap(e.argsBuf) > idleBufferMax {

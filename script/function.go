@@ -159,7 +159,9 @@ func (e *Engine) addRegistry() {
 // register runs the library's code.
 func (e *Engine) register(c *lua.Call, l *Library) {
 	r, all := &e.functionRegistry, e.luaState.Globals()
-	r.functions, r.libraryLoading, e.codeBytes = nil, true, l.CompileCost.Bytes
+	r.functions = nil
+	r.libraryLoading = true
+	e.codeBytes = l.CompileCost.Bytes
 	e.luaState.SetGlobals(r.globals)
 	defer func() {
 		e.luaState.SetGlobals(all)

@@ -99,7 +99,9 @@ func (d *document) visiting(visit func()) func(key []byte, values [][]byte) {
 
 func (d *document) moveTo(key []byte, values [][]byte) {
 	d.number++
-	d.key, d.stored, d.buf = key, values, d.buf[:0]
+	d.key = key
+	d.stored = values
+	d.buf = d.buf[:0]
 	for i := range d.fields {
 		d.fields[i].decoded = false
 	}
@@ -107,7 +109,8 @@ func (d *document) moveTo(key []byte, values [][]byte) {
 }
 
 func (d *document) spend(steps int) {
-	if d.steps += steps; d.steps >= stepsPerCharge {
+	d.steps += steps
+	if d.steps >= stepsPerCharge {
 		d.source.Charge(d.steps)
 		d.steps = 0
 	}

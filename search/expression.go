@@ -148,7 +148,8 @@ func isTrue(v Value) bool {
 func literal(v Value) expression { return func(row, Source) Value { return v } }
 
 func (p *expressionParser) operand() expression {
-	if p.depth++; p.depth > depthMax {
+	p.depth++
+	if p.depth > depthMax {
 		panic(errorf("The expression is nested more than %d levels deep", depthMax))
 	}
 	defer func() { p.depth-- }()
@@ -207,7 +208,8 @@ func (p *expressionParser) call(name string) expression {
 	return func(r row, source Source) Value {
 		values, bytes := make([]Value, len(args)), 0
 		for i, arg := range args {
-			if values[i] = arg(r, source); values[i].Kind == NullValue {
+			values[i] = arg(r, source)
+			if values[i].Kind == NullValue {
 				return Value{}
 			}
 			source.Charge(stepsPerDistance + len(values[i].Text))

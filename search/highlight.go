@@ -19,14 +19,19 @@ type markup struct {
 }
 
 func (m *markup) parseHighlight(a *arguments) {
-	m.highlighted, m.open, m.close = parseMarkupFields(a), "<b>", "</b>"
+	m.highlighted = parseMarkupFields(a)
+	m.open = "<b>"
+	m.close = "</b>"
 	if a.accept("TAGS") {
 		m.open, m.close = a.text("TAGS"), a.text("TAGS")
 	}
 }
 
 func (m *markup) parseSummarize(a *arguments) {
-	m.summarized, m.passages, m.passageWords, m.separator = parseMarkupFields(a), 3, 20, "... "
+	m.summarized = parseMarkupFields(a)
+	m.passages = 3
+	m.passageWords = 20
+	m.separator = "... "
 	for {
 		switch {
 		case a.accept("FRAGS"):
@@ -172,7 +177,9 @@ func (m *markup) choosePassages(words []textWord) (list []passage) {
 	list = list[:min(len(list), m.passages)]
 	slices.SortFunc(list, func(a, b passage) int { return cmp.Compare(a.from, b.from) })
 	for i := range list { // add context on both sides, up to the neighbors
-		p, lowest, highest := &list[i], 0, len(words)
+		p := &list[i]
+		lowest := 0
+		highest := len(words)
 		if i > 0 {
 			lowest = list[i-1].to
 		}

@@ -113,7 +113,8 @@ func (h *Hybrid) combine(source Source, hits hybridHits) (list []*combinedHit) {
 			if search == byVector {
 				score = h.searches[byVector].query.nearest.options.similarity(found.distances[0].Number)
 			}
-			if c.scores[search] = numberValue(score); h.isLinear {
+			c.scores[search] = numberValue(score)
+			if h.isLinear {
 				c.combined += float64(h.weights[search] * score)
 			} else {
 				c.combined += 1 / (h.constant + float64(i+1))

@@ -147,7 +147,8 @@ func parseVectorFilter(a *arguments) (query string) {
 func (h *Hybrid) parseCombine(a *arguments) {
 	a.accept("COMBINE")
 	method, weights := a.keyword("COMBINE"), 0
-	if h.isLinear = method == "LINEAR"; !h.isLinear && method != "RRF" {
+	h.isLinear = method == "LINEAR"
+	if !h.isLinear && method != "RRF" {
 		a.fail(unsupported("COMBINE " + method))
 	}
 	a.counted(method, func(l *arguments) {
@@ -203,7 +204,8 @@ func (h *Hybrid) newVectorSearch(v vectorClause) *Request {
 	}
 	q := r.query
 	q.nearest, q.neighbors = p.vector(field, blob), min(v.neighbors, h.window)
-	if q.yields = []yield{{"distance", q.nearest}}; v.method == "RANGE" {
+	q.yields = []yield{{"distance", q.nearest}}
+	if v.method == "RANGE" {
 		q.root, q.neighbors = allOf{q.root, newVectorRange(q.nearest, v.radius)}, h.window
 	}
 	return r

@@ -109,7 +109,8 @@ func (in *Index) parseOption(a *arguments) {
 	switch option := a.keyword(""); option {
 	case "ON":
 		on := a.keyword(option)
-		if in.OnJSON = on == "JSON"; !in.OnJSON && on != "HASH" {
+		in.OnJSON = on == "JSON"
+		if !in.OnJSON && on != "HASH" {
 			a.fail(Error("Invalid rule type"))
 		}
 	case "PREFIX":
@@ -148,7 +149,8 @@ func (in *Index) parseFields(a *arguments, args [][]byte) error {
 		if in.field(f.Name) >= 0 {
 			a.fail(errorf("Duplicate field in schema - %.100s", f.Name))
 		}
-		if in.Fields = append(in.Fields, f); len(in.Fields) > fieldsMax {
+		in.Fields = append(in.Fields, f)
+		if len(in.Fields) > fieldsMax {
 			a.fail(errorf("Schema is limited to %d fields", fieldsMax))
 		}
 	}
@@ -165,7 +167,8 @@ func (in *Index) parseFields(a *arguments, args [][]byte) error {
 
 func (in *Index) parseField(a *arguments) (f Field) {
 	f.Identifier, f.Weight = a.text("SCHEMA"), 1
-	if f.Name = f.Identifier; a.accept("AS") {
+	f.Name = f.Identifier
+	if a.accept("AS") {
 		f.Name = a.text("AS")
 	}
 	if !a.more() {
@@ -203,7 +206,8 @@ func (f *Field) parseOption(a *arguments) bool {
 	case f.Type == Text && a.accept("PHONETIC"):
 		a.fail(unsupported("PHONETIC"))
 	case f.Type == Tag && a.accept("SEPARATOR"):
-		if f.Separator = a.text("SEPARATOR"); len(f.Separator) != 1 {
+		f.Separator = a.text("SEPARATOR")
+		if len(f.Separator) != 1 {
 			a.fail(errorf("Tag separator must be a single character. Got `%.100s`", f.Separator))
 		}
 	case f.Type == Tag && a.accept("CASESENSITIVE"):
@@ -227,19 +231,22 @@ func (f *Field) parseOption(a *arguments) bool {
 }
 
 func parseVectorOptions(a *arguments) (v VectorOptions) {
-	if v.Algorithm = a.keyword("VECTOR"); v.Algorithm != "FLAT" && v.Algorithm != "HNSW" && v.Algorithm != "SVS-VAMANA" {
+	v.Algorithm = a.keyword("VECTOR")
+	if v.Algorithm != "FLAT" && v.Algorithm != "HNSW" && v.Algorithm != "SVS-VAMANA" {
 		a.fail(Error("Bad arguments for vector similarity algorithm: Unknown argument"))
 	}
 	a.counted("vector similarity number of parameters", func(l *arguments) {
 		switch option := l.keyword(""); option {
 		case "TYPE":
-			if v.Type = l.keyword(option); componentBytes(v.Type) == 0 {
+			v.Type = l.keyword(option)
+			if componentBytes(v.Type) == 0 {
 				l.fail(errorf("Bad arguments for vector similarity %s index `TYPE`: Unknown argument", v.Algorithm))
 			}
 		case "DIM":
 			v.Dimensions = l.integer(option, 1, dimensionsMax)
 		case "DISTANCE_METRIC":
-			if v.Metric = l.keyword(option); v.Metric != "COSINE" && v.Metric != "L2" && v.Metric != "IP" {
+			v.Metric = l.keyword(option)
+			if v.Metric != "COSINE" && v.Metric != "L2" && v.Metric != "IP" {
 				l.fail(errorf("Bad arguments for vector similarity %s index `DISTANCE_METRIC`: Unknown argument", v.Algorithm))
 			}
 		case "COMPRESSION", "RERANK":

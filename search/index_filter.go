@@ -66,7 +66,8 @@ func (d *document) evaluateFilter() (passes bool, err error) {
 	}
 	r := make(row, len(l.projections))
 	for i, p := range l.projections {
-		if r[i].Name = p.name; p.name == keyProperty {
+		r[i].Name = p.name
+		if p.name == keyProperty {
 			r[i].Value = textValue(string(d.key))
 		} else {
 			r[i].Value = l.value(i, values)

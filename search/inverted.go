@@ -97,7 +97,9 @@ func (in Inverted) without(keys [][]byte) Inverted {
 // remove marks a live document dead.
 func (p *part) remove(doc int) {
 	if !p.isPrivate {
-		p.live, p.wordTotals, p.isPrivate = slices.Clone(p.live), slices.Clone(p.wordTotals), true
+		p.live = slices.Clone(p.live)
+		p.wordTotals = slices.Clone(p.wordTotals)
+		p.isPrivate = true
 	}
 	p.live.remove(doc)
 	p.liveCount--
@@ -115,7 +117,8 @@ func (in Inverted) chooseMerge(limits builderLimits) []int {
 		p := &in.parts[i]
 		if size := max(p.liveCount, int(p.liveBytes()/bytesPerUnit)); size < fullSegment && p.liveBytes() < limits.fullBytes {
 			class := (bits.Len(uint(size)) - 1) / 2 // the logarithm to the base mergeFactor
-			if bySize[class] = append(bySize[class], i); len(bySize[class]) == mergeFactor {
+			bySize[class] = append(bySize[class], i)
+			if len(bySize[class]) == mergeFactor {
 				return bySize[class]
 			}
 		}

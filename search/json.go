@@ -61,7 +61,8 @@ func newJSONSelector(account Account) *jsonSelector {
 	s := &jsonSelector{account: account}
 	s.work.Check = func(steps, bytes int) error {
 		account.Charge(steps)
-		if s.used += bytes; s.used > s.reserved {
+		s.used += bytes
+		if s.used > s.reserved {
 			account.Reserve(s.used - s.reserved)
 			s.reserved = s.used
 		}
@@ -214,7 +215,8 @@ func (o *VectorOptions) decodeJSON(dst []float64, array []byte) {
 		}
 		var item []byte
 		item, items, _ = bytes.Cut(items, []byte(","))
-		if dst[i] = jsondoc.Float(item); rounds {
+		dst[i] = jsondoc.Float(item)
+		if rounds {
 			dst[i] = float64(float32(dst[i]))
 		}
 	}

@@ -145,7 +145,8 @@ func (m segmentMatcher) removeClose(p *proximity, field int, set docSet) {
 			}
 		})
 		d.spend(len(list) * stepsPerPosition)
-		if d.positions[n] = list; len(list) == 0 {
+		d.positions[n] = list
+		if len(list) == 0 {
 			return
 		}
 		slices.Sort(list) // a word may have several forms

@@ -66,7 +66,9 @@ func (c *collector) lacksStatistics(all *Statistics) bool {
 func (c *collector) statisticsPart() Part {
 	counted := *c.query
 	counted.neighbors = 0
-	c.query, c.limit, c.limitWithScores = &counted, 0, 0
+	c.query = &counted
+	c.limit = 0
+	c.limitWithScores = 0
 	c.collect()
 	s := &Statistics{Documents: int(c.documents), Words: c.wordTotals}
 	for _, n := range c.withWord {
@@ -116,7 +118,10 @@ func (r *Request) shardHits(c *collector, all *Statistics) []*hit {
 	if r.count == 0 {
 		needed = 0
 	}
-	if c.order, c.limitWithScores, c.allShards = order, needed, all; !r.ranks || !r.ordersByScore() {
+	c.order = order
+	c.limitWithScores = needed
+	c.allShards = all
+	if !r.ranks || !r.ordersByScore() {
 		c.limit = needed
 	}
 	c.collect()

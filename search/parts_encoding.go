@@ -46,7 +46,9 @@ func DecodePart(b []byte) (p Part, err error) {
 	if d.integer() != partFormat {
 		return p, errPart
 	}
-	p.Slots, p.Index, p.Definition = d.text(), d.text(), d.text()
+	p.Slots = d.text()
+	p.Index = d.text()
+	p.Definition = d.text()
 	if d.integer() == 0 {
 		p.results = d.rest
 		return p, nil

@@ -64,7 +64,9 @@ func (v Value) size() int {
 // detach replaces the texts of a value by copies. A text may be a small part of a long one, all of
 // which it would keep in memory.
 func (v *Value) detach() {
-	v.Text, v.Array, v.List = strings.Clone(v.Text), strings.Clone(v.Array), slices.Clone(v.List)
+	v.Text = strings.Clone(v.Text)
+	v.Array = strings.Clone(v.Array)
+	v.List = slices.Clone(v.List)
 	for i := range v.List {
 		v.List[i].detach()
 	}
@@ -134,7 +136,9 @@ func (in *Index) project(source string) projection {
 	p := projection{name: source, source: source, identifier: source}
 	if i := in.field(source); i >= 0 {
 		f := &in.Fields[i]
-		p.identifier, p.path, p.isNumber = f.Identifier, f.path, f.Type == Numeric
+		p.identifier = f.Identifier
+		p.path = f.path
+		p.isNumber = f.Type == Numeric
 	} else if in.OnJSON && strings.HasPrefix(source, "$") {
 		p.path = &lazyPath{text: source}
 	}

@@ -86,7 +86,8 @@ func largestComponents(v []float64) (largest [outliersMax + 1]extreme) {
 func quantizeStored(dst []int8, v []float64) (s storedVector) {
 	largest := largestComponents(v)
 	scale := max(largest[0].magnitude()/math.MaxInt16, largest[outliersMax].magnitude()/math.MaxInt8)
-	if s.quantization = quantize(dst, v, largest[0], scale); s.scale == 0 {
+	s.quantization = quantize(dst, v, largest[0], scale)
+	if s.scale == 0 {
 		return s
 	}
 	for i, e := range largest[:outliersMax] {
@@ -207,7 +208,8 @@ type neighbor struct {
 func (n *neighbors) add(key []byte, lo, hi float64) {
 	n.candidates = append(n.candidates, neighbor{key, lo})
 	if hi < n.threshold {
-		if n.upperBounds = append(n.upperBounds, hi); len(n.upperBounds)/2 >= n.k {
+		n.upperBounds = append(n.upperBounds, hi)
+		if len(n.upperBounds)/2 >= n.k {
 			n.lowerThreshold()
 		}
 	}

@@ -224,7 +224,8 @@ func (p *queryParser) wordOrParameter() string {
 	if !ok {
 		panic(errorf("No such parameter `%.100s`", name))
 	}
-	if p.paramBytes += len(value); p.paramBytes > paramBytesMax {
+	p.paramBytes += len(value)
+	if p.paramBytes > paramBytesMax {
 		panic(errorf("The parameters of the query expand to more than %d bytes", paramBytesMax))
 	}
 	p.account.Reserve(len(value))
@@ -257,7 +258,8 @@ const (
 func (p *queryParser) countCondition() {
 	p.account.Reserve(conditionBytes)
 	p.account.Charge(stepsPerCondition)
-	if p.conditions++; p.conditions > conditionsMax {
+	p.conditions++
+	if p.conditions > conditionsMax {
 		panic(errorf("The query has more than %d conditions", conditionsMax))
 	}
 }
@@ -353,7 +355,8 @@ func hasWords(c condition) (found bool) {
 }
 
 func (p *queryParser) unary(fields []int) condition {
-	if p.depth++; p.depth > depthMax {
+	p.depth++
+	if p.depth > depthMax {
 		panic(errorf("The query is nested more than %d levels deep", depthMax))
 	}
 	defer func() { p.depth-- }()
@@ -459,7 +462,8 @@ func namesNoField(fields []int) bool { return fields != nil && len(fields) == 0 
 
 func (p *queryParser) newWord(fields []int, with pattern) *word {
 	w := &word{pattern: with, fields: fields, number: len(p.q.words)}
-	if p.q.words = append(p.q.words, w); len(p.q.words) > conditionsMax {
+	p.q.words = append(p.q.words, w)
+	if len(p.q.words) > conditionsMax {
 		panic(errorf("The query has more than %d conditions", conditionsMax))
 	}
 	return w

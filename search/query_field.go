@@ -237,7 +237,8 @@ func (p *queryParser) tags(field int) condition {
 			t.patterns = append(t.patterns, tag)
 			continue
 		}
-		if t.exact[string(tag.text)] = true; len(tag.text) == 0 {
+		t.exact[string(tag.text)] = true
+		if len(tag.text) == 0 {
 			p.requireIndexEmpty(field)
 		}
 	}
@@ -328,7 +329,8 @@ func (p *queryParser) vector(field int, blob string) *queryVector {
 	if field == noField || p.index.Fields[field].Type != Vector || p.index.Fields[field].NoIndex {
 		panic(errorf("Syntax error at offset %d: expected a VECTOR field", p.pos))
 	}
-	if p.vectors++; p.vectors > vectorsMax {
+	p.vectors++
+	if p.vectors > vectorsMax {
 		panic(errorf("The query has more than %d vectors", vectorsMax))
 	}
 	const bytesPerComponent = 8 + 8 + 2 // see queryVector

@@ -48,7 +48,8 @@ func (o *queryOptions) parse(a *arguments, option string) bool {
 	case "FULLSCAN":
 		o.fullScan = true
 	case "SLOP":
-		if o.slop = a.integer(option, -1, anySlop); o.slop < 0 {
+		o.slop = a.integer(option, -1, anySlop)
+		if o.slop < 0 {
 			o.slop = anySlop
 		}
 	case "INORDER":

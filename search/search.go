@@ -117,10 +117,12 @@ func (c *collector) visit() {
 		}
 		h.distances = append(h.distances, v)
 	}
-	if c.total++; c.limit == 0 {
+	c.total++
+	if c.limit == 0 {
 		return
 	}
-	if h.score = c.baseScore(); c.sortField != noField {
+	h.score = c.baseScore()
+	if c.sortField != noField {
 		h.sortKey = c.sortKey(c.sortField)
 	}
 	c.offer(h)
@@ -134,17 +136,20 @@ func (c *collector) offer(h *hit) {
 }
 
 func (c *collector) add(h hit) {
-	if h.key, h.distances = bytes.Clone(h.key), slices.Clone(h.distances); c.ranks {
+	h.key, h.distances = bytes.Clone(h.key), slices.Clone(h.distances)
+	if c.ranks {
 		eachScoringWord(c.query.root, c.document, 1, func(w *word, weight float64) {
 			h.occurrences = append(h.occurrences, occurrence{w.number, c.frequencies[w.number], weight})
 		})
 		c.query.scorer.weigh(&h, c.query, c.document)
 	}
-	if c.usedBytes += h.size(); c.usedBytes > c.reservedBytes {
+	c.usedBytes += h.size()
+	if c.usedBytes > c.reservedBytes {
 		c.source.Reserve(c.usedBytes - c.reservedBytes)
 		c.reservedBytes = c.usedBytes
 	}
-	if c.hits = append(c.hits, &h); len(c.hits)/2 >= c.limit {
+	c.hits = append(c.hits, &h)
+	if len(c.hits)/2 >= c.limit {
 		c.truncate()
 		c.worst = c.hits[c.limit-1]
 	}
@@ -196,7 +201,8 @@ func (c *collector) countWords() (length float64) {
 		}
 	}
 	for i, w := range c.query.words {
-		if c.frequencies[i] = w.frequency(c.document); c.frequencies[i] > 0 && !c.isCounted {
+		c.frequencies[i] = w.frequency(c.document)
+		if c.frequencies[i] > 0 && !c.isCounted {
 			c.withWord[i]++
 		}
 	}
@@ -283,7 +289,8 @@ type Result struct {
 func (r *Request) Run(source Source) (total int, results []Result) {
 	c := newCollector(r.index, r.query, source, r.ranks)
 	order := r.order(c)
-	if c.order, c.limitWithScores = order, r.offset+r.count; !r.ranks || !r.ordersByScore() {
+	c.order, c.limitWithScores = order, r.offset+r.count
+	if !r.ranks || !r.ordersByScore() {
 		c.limit = c.limitWithScores
 	}
 	c.collect()
@@ -371,7 +378,8 @@ type Census struct {
 }
 
 func (c *Census) addFailure(key []byte, f *Field) {
-	if c.Failures++; string(key) >= c.LastKey {
+	c.Failures++
+	if string(key) >= c.LastKey {
 		c.LastKey, c.LastError = string(key), "Invalid "+string(f.Type)+" value in field "+f.Name
 	}
 }

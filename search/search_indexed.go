@@ -97,7 +97,9 @@ func (c *collector) nearestCandidates(v Inverted) [][]byte {
 	q, nearest := c.query.nearest.round(), neighbors{k: c.limit, threshold: math.Inf(1)}
 	for i := range v.parts {
 		p := &v.parts[i]
-		set, f, before := c.decidedMatches(p), &p.fields[c.query.nearest.field], len(nearest.candidates)
+		set := c.decidedMatches(p)
+		f := &p.fields[c.query.nearest.field]
+		before := len(nearest.candidates)
 		segmentMatcher{p.segment, c.document}.spendOnVectors(c.query.nearest, set)
 		for doc := range set.all() {
 			if lo, hi, ok := q.bounds(f, doc); ok && lo <= nearest.threshold {
@@ -124,7 +126,8 @@ func (c *collector) addIndexedHits(v Inverted) {
 		p := &v.parts[i]
 		set := c.decidedMatches(p)
 		n := set.count()
-		if c.total += n; n == 0 || c.limit == 0 {
+		c.total += n
+		if n == 0 || c.limit == 0 {
 			continue
 		}
 		if c.spend(n * stepsPerHit); ranks {
@@ -133,7 +136,8 @@ func (c *collector) addIndexedHits(v Inverted) {
 		h, rank := &c.candidate, 0
 		*h = hit{}
 		for doc := range set.all() {
-			if h.key, h.score = p.keys.at(doc), c.index.Score; p.scores != nil {
+			h.key, h.score = p.keys.at(doc), c.index.Score
+			if p.scores != nil {
 				h.score = p.scores[doc]
 			}
 			if ranks {

@@ -176,7 +176,9 @@ func (b *segmentBuilder) finish() part {
 
 // store sorts the terms, and groups the postings by term.
 func (d *dictionary) store(f *segmentField) {
-	order, text, stemmed := make([]uint32, len(d.terms)), 0, 0
+	order := make([]uint32, len(d.terms))
+	text := 0
+	stemmed := 0
 	for i, t := range d.terms {
 		order[i], text, stemmed = uint32(i), text+len(t.text), stemmed+int(t.stemHash&1)
 	}
@@ -251,13 +253,15 @@ type documentBudget struct {
 type overBudget struct{}
 
 func (b *documentBudget) Charge(steps int) {
-	if b.steps += steps; b.steps > documentStepsMax {
+	b.steps += steps
+	if b.steps > documentStepsMax {
 		panic(overBudget{})
 	}
 }
 
 func (b *documentBudget) Reserve(bytes int) {
-	if b.bytes += bytes; b.bytes > b.bytesMax {
+	b.bytes += bytes
+	if b.bytes > b.bytesMax {
 		panic(overBudget{})
 	}
 }

@@ -42,7 +42,8 @@ func (b *segmentBuilder) addPart(p *part) (numbers []uint16) {
 		if p.unpositioned.has(old) {
 			b.unpositioned.add(doc)
 		}
-		if numbers[old] = uint16(doc); p.scores != nil {
+		numbers[old] = uint16(doc)
+		if p.scores != nil {
 			b.scores = append(b.scores, p.scores[old])
 		}
 		for i := range b.fields {

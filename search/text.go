@@ -186,7 +186,10 @@ func (d *document) matchWord(p *pattern, f *Field, word []byte) bool {
 
 // matchWildcard compares a word with a pattern in which * stands for any characters and ? for one.
 func matchWildcard(pattern, word []byte) bool {
-	p, w, afterStar, starEnd := 0, 0, -1, 0
+	p := 0
+	w := 0
+	afterStar := -1
+	starEnd := 0
 	for w < len(word) {
 		literal := p
 		if p+1 < len(pattern) && pattern[p] == '\\' {

@@ -110,12 +110,22 @@ func (srv *Server) clusterCommands() []sessionCommand {
 // any shard are lost or down.
 func (srv *Server) clusterInfo(_ *clients.Session, _ [][]byte) resp.Value {
 	info := srv.replica.Info()
-	state, assigned, failing, failed, nodes, size := "ok", slot.Count, 0, 0, len(info.Members), 1
+	state := "ok"
+	assigned := slot.Count
+	failing := 0
+	failed := 0
+	nodes := len(info.Members)
+	size := 1
 	if srv.machine.Slots() != nil || srv.shards.ClaimedReply() != nil {
-		assigned, nodes, size = 0, 0, 0
+		assigned = 0
+		nodes = 0
+		size = 0
 		for _, shard := range srv.shards.Map() {
 			n := shard.ServedSlots.Len()
-			if assigned, nodes, size = assigned+n, nodes+len(shard.Nodes), size+min(n, 1); shard.Down {
+			assigned = assigned + n
+			nodes = nodes + len(shard.Nodes)
+			size = size + min(n, 1)
+			if shard.Down {
 				failed += n
 			} else if !shard.HasLeader {
 				failing += n

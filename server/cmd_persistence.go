@@ -117,7 +117,8 @@ func (t *saveTracker) finish(revision uint64, err error) {
 	if t.rewriteRunning {
 		t.lastRewriteOK, t.rewriteDuration = err == nil, took
 		t.rewriteCount++
-		if t.rewriteFailures++; err == nil {
+		t.rewriteFailures++
+		if err == nil {
 			t.rewriteFailures = 0
 		}
 	} else {

@@ -115,9 +115,14 @@ func (srv *Server) raftMembers(_ *clients.Session, _ [][]byte) resp.Value {
 	text := resp.BulkString
 	var list []resp.Value
 	for _, m := range srv.group.Members() {
-		applied, age, disk, silent := int64(-1), int64(-1), int64(-1), int64(0)
+		applied := int64(-1)
+		age := int64(-1)
+		disk := int64(-1)
+		silent := int64(0)
 		if m.NodeID == srv.replica.ID() {
-			applied, age, disk = int64(srv.replica.Applied()), 0, srv.replica.DiskTime().Microseconds()
+			applied = int64(srv.replica.Applied())
+			age = 0
+			disk = srv.replica.DiskTime().Microseconds()
 		} else if h, ok := srv.group.RecentStatus(m.NodeID); ok {
 			applied, age, disk = int64(h.AppliedIndex), h.Age.Milliseconds(), h.DiskSaveMicros
 		} else {

@@ -136,7 +136,9 @@ type replicaStatus struct {
 // true if the client uses TLS.
 func (srv *Server) replicationView(secure bool) (l replicationView) {
 	leader := srv.replica.Leader()
-	l.isLeader, l.leaderKnown, l.sinceLeaderContact = leader.Known && leader.IsSelf, leader.Known, -1
+	l.isLeader = leader.Known && leader.IsSelf
+	l.leaderKnown = leader.Known
+	l.sinceLeaderContact = -1
 	for _, m := range srv.group.Members() {
 		if m.NodeID == srv.replica.ID() {
 			continue

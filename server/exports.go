@@ -239,7 +239,8 @@ func (e *rdbExport) write(srv *Server, to *exportWriter, o keyspace.ExportOption
 	}
 	omitted, names := 0, []string(nil)
 	o.OnOmitted = func(key []byte) {
-		if omitted++; omitted <= omittedNamesMax {
+		omitted++
+		if omitted <= omittedNamesMax {
 			names = append(names, fmt.Sprintf("%.100q", key))
 		}
 	}
@@ -266,7 +267,8 @@ type exportWriter struct {
 func (w *exportWriter) Write(b []byte) (int, error) {
 	n, err := w.File.Write(b)
 	w.writtenBytes += int64(n)
-	if w.unsyncedBytes += n; err != nil || w.unsyncedBytes < exportSyncBytes {
+	w.unsyncedBytes += n
+	if err != nil || w.unsyncedBytes < exportSyncBytes {
 		return n, err
 	}
 	w.unsyncedBytes = 0

@@ -40,7 +40,9 @@ func (srv *Server) offloads() bool {
 func (srv *Server) enforceMaxMemory() {
 	srv.maxMemoryMu.Lock()
 	defer srv.maxMemoryMu.Unlock()
-	limit, sizeMax, offloads := srv.conf.Bytes("maxmemory"), srv.conf.Bytes("max-data-size"), srv.offloads()
+	limit := srv.conf.Bytes("maxmemory")
+	sizeMax := srv.conf.Bytes("max-data-size")
+	offloads := srv.offloads()
 	srv.machine.SetCacheBytes(srv.cacheBytes())
 	if srv.writer.Evicts() && srv.machine.Semantics() >= uint64(keyspace.SemanticsOfRelease5) { // no older program opens the store again
 		if err := srv.machine.SeparateValues(); err != nil {
@@ -197,7 +199,9 @@ func (ma *maintenance) defragmentMemory() {
 	}
 	threshold := max(limit/fragmentationDivisor, fragmentationMin)
 	if !srv.defragRunning.Load() {
-		d.passStartNanos, d.fragmentationAtStart, d.nextPassNanos = now, srv.fragmentation(), now+int64(defragPassPause)
+		d.passStartNanos = now
+		d.fragmentationAtStart = srv.fragmentation()
+		d.nextPassNanos = now + int64(defragPassPause)
 		if d.fragmentationAtStart < threshold || !srv.machine.BeginDefragment(threshold/2) {
 			return
 		}
@@ -211,7 +215,8 @@ func (ma *maintenance) defragmentMemory() {
 	}
 	srv.defragRunning.Store(false)
 	now = srv.mono()
-	if d.nextPassNanos = now + int64(defragPassPause); d.fragmentationAtStart-srv.fragmentation() < threshold/4 {
+	d.nextPassNanos = now + int64(defragPassPause)
+	if d.fragmentationAtStart-srv.fragmentation() < threshold/4 {
 		d.nextPassNanos += defragFutileFactor * (now - d.passStartNanos)
 	}
 }

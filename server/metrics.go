@@ -204,7 +204,9 @@ func (srv *Server) collectCommands(to chan<- prometheus.Metric) {
 	rejected := prometheus.NewDesc("redoubt_commands_rejected_total", "Commands refused before they were run.", labels, nil)
 	latency := prometheus.NewDesc("redoubt_command_latency_seconds", "Run time, while latency-tracking is on.", labels, nil)
 	for _, st := range srv.stats.ByCommand {
-		n, failures, rejections := st.Calls.Load(), st.FailedCalls.Load(), st.RejectedCalls.Load()
+		n := st.Calls.Load()
+		failures := st.FailedCalls.Load()
+		rejections := st.RejectedCalls.Load()
 		if n+failures+rejections == 0 {
 			continue
 		}

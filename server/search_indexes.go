@@ -27,7 +27,8 @@ const (
 
 func (srv *Server) indexLimits() (l keyspace.IndexLimits) {
 	limit := srv.conf.Bytes("maxmemory")
-	if l.BytesMax = min(zeroAsUnlimited(limit), zeroAsUnlimited(srv.memoryLimitBytes)/indexesMemoryDivisor); srv.offloads() {
+	l.BytesMax = min(zeroAsUnlimited(limit), zeroAsUnlimited(srv.memoryLimitBytes)/indexesMemoryDivisor)
+	if srv.offloads() {
 		l.ResidentBytesMax = limit
 	}
 	return l

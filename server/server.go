@@ -160,7 +160,9 @@ func Open(o Options) (*Server, error) {
 	srv.warnIfMaxMemoryTooHigh()
 	srv.console = console.New(consoleNode{srv}, srv.log)
 	srv.certificates.configChanged = make(chan struct{}, 1)
-	srv.diskSpace.Conf, srv.diskSpace.Log, srv.diskSpace.OnFull = srv.conf, srv.log, srv.onDiskFull
+	srv.diskSpace.Conf = srv.conf
+	srv.diskSpace.Log = srv.log
+	srv.diskSpace.OnFull = srv.onDiskFull
 	srv.runID = fmt.Sprintf("%016x%016x%08x", rand.Uint64(), rand.Uint64(), rand.Uint32())
 	if o.Commands == nil {
 		o.Commands = command.Families()

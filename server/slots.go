@@ -72,11 +72,13 @@ func (srv *Server) ownShard() shards.Group {
 		_, n.RaftPort = splitAddress(m.RaftAddress)
 		leads := leader.Known && leader.ID == m.NodeID
 		n.Hostname = srv.conf.String("cluster-announce-hostname")
-		if n.Up = n.Self || leads; !n.Self {
+		n.Up = n.Self || leads
+		if !n.Self {
 			h, responded := srv.group.LastStatus(m.NodeID)
 			n.Hostname = h.Hostname
 			n.Up = n.Up || responded && h.Age < members.StatusAgeMax && h.KnowsCluster()
-			if n.Applied = h.AppliedIndex; responded {
+			n.Applied = h.AppliedIndex
+			if responded {
 				n.LastResponse = srv.clock.WallClock().UnixMilli() - h.Age.Milliseconds()
 			}
 		}
@@ -138,7 +140,9 @@ func slotsNode(n *shards.Node, preferred shards.EndpointType, secure bool) resp.
 }
 
 func (srv *Server) clusterShards(s *clients.Session, _ [][]byte) resp.Value {
-	text, port, secure := resp.BulkString, "port", s.Peer().UsesTLS
+	text := resp.BulkString
+	port := "port"
+	secure := s.Peer().UsesTLS
 	if srv.conf.Bool("tls-cluster") && secure {
 		port = "tls-port"
 	}
@@ -177,9 +181,14 @@ func (srv *Server) clusterShards(s *clients.Session, _ [][]byte) resp.Value {
 // marked fail? and not fail, since that is only one node's view.
 func nodeLine(shard *shards.Shard, i int, secure bool) string {
 	n := &shard.Nodes[i]
-	flags, masterID, link, slots := "slave", clusterID(shard.Nodes[0].ID), "connected", ""
+	flags := "slave"
+	masterID := clusterID(shard.Nodes[0].ID)
+	link := "connected"
+	slots := ""
 	if i == 0 {
-		flags, masterID, slots = "master", "-", strings.ReplaceAll(shard.ServedSlots.String(), ",", " ")
+		flags = "master"
+		masterID = "-"
+		slots = strings.ReplaceAll(shard.ServedSlots.String(), ",", " ")
 	}
 	if n.Self {
 		flags = "myself," + flags

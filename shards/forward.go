@@ -194,7 +194,8 @@ func (f *Forwarder) interpret(id uint64, u *forwardingConn, e *ForwardedRequest,
 	}
 	v = valueOf(replies[len(replies)-1])
 	if e.IsWatch && !v.IsError() {
-		if u.hasWatchedKeys = true; !e.HasWatchedKeys {
+		u.hasWatchedKeys = true
+		if !e.HasWatchedKeys {
 			f.watchConn = u
 		} else if f.watchConn != u {
 			f.watchConn = nil

@@ -88,7 +88,8 @@ func (c *Cluster) serve(verb string, q *peerRequest, a *peerResponse) (err error
 	case "COMMON":
 		var now clusterWideSnapshot
 		now, err = c.ownCommon()
-		if a.Data, a.Serial = now.encoded, now.usersSerial; q.Semantics < uint64(keyspace.SemanticsOfRelease4) {
+		a.Data, a.Serial = now.encoded, now.usersSerial
+		if q.Semantics < uint64(keyspace.SemanticsOfRelease4) {
 			a.Data = now.encodedPreRelease4
 		}
 	case "RUN":

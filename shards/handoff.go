@@ -50,7 +50,10 @@ func (c *Cluster) servePage(q *peerRequest, a *peerResponse) error {
 		keys := mvcc.KeyFilter{DatabaseCount: s.DatabaseCount, WantsKey: q.Slots.HasKey}
 		s.Store.RUnlock()
 		p, copyErr = s.Store.Copy(from, keys)
-		a.copyPagePieces, a.Next, a.Newest, a.Semantics = p.EncodedPieces, p.NextCursor, p.CaughtUp, c.machine.Semantics()
+		a.copyPagePieces = p.EncodedPieces
+		a.Next = p.NextCursor
+		a.Newest = p.CaughtUp
+		a.Semantics = c.machine.Semantics()
 		return nil
 	})
 	c.o.Writer.AwaitSync() // the page may have changes that a single node can still lose
@@ -130,7 +133,9 @@ func (c *Cluster) staleKeys(w *mvcc.KeyWalkCursor, stale *slot.Set) (db uint32, 
 		err = withReadLock(c.machine, func(s *keyspace.Space) {
 			s.Store.View().Step(w, s.DatabaseCount, stale.HasKey, func(it *mvcc.Item) bool {
 				if fits = len(keys) == 0 || w.DB == db && len(keys) < sweepKeysMax && size < sweepBytesMax; fits {
-					db, keys, size = w.DB, append(keys, bytes.Clone(it.Key)), size+len(it.Key)
+					db = w.DB
+					keys = append(keys, bytes.Clone(it.Key))
+					size = size + len(it.Key)
 				}
 				return fits
 			})

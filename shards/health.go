@@ -43,7 +43,9 @@ func (m *slotMoveProgress) update(t *slot.Table, waiting bool, now time.Time) {
 		*m = slotMoveProgress{assignedSlots: m.assignedSlots + max(0, wanted-m.slotsNotArrived), slotsNotArrived: wanted,
 			pagesHighWater: pages, lastProgressAt: now}
 	case pages > m.pagesHighWater || waiting:
-		m.pagesHighWater, m.lastProgressAt, m.lastErr = max(pages, m.pagesHighWater), now, ""
+		m.pagesHighWater = max(pages, m.pagesHighWater)
+		m.lastProgressAt = now
+		m.lastErr = ""
 	}
 }
 

@@ -172,11 +172,15 @@ func (c *Cluster) call(id uint64, within time.Duration, verb string, q peerReque
 	if t == nil {
 		return nil, slot.ErrNotShard
 	}
-	if q.Cluster, q.From, q.To = t.Cluster, t.Self, id; id == t.Self {
+	q.Cluster = t.Cluster
+	q.From = t.Self
+	q.To = id
+	if id == t.Self {
 		return c.handle(verb, &q)
 	}
 	own := c.o.DescribeGroup()
-	if q.Sender, q.Receiver = t.OwnIdentity(own.ID), c.expectedIdentity(t, id); verb == "HELLO" && !t.Suspended {
+	q.Sender, q.Receiver = t.OwnIdentity(own.ID), c.expectedIdentity(t, id)
+	if verb == "HELLO" && !t.Suspended {
 		q.Addresses = own.addresses()
 	}
 	lastErr := errors.New("it is not in the cluster")

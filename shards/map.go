@@ -212,7 +212,8 @@ func (c *Cluster) hello(knownHash uint64) (*ShardStatus, error) {
 		}
 		h.CommonHash = now.hash
 	}
-	if h.TableHash = c.hashTable(h.Table); h.TableHash == knownHash {
+	h.TableHash = c.hashTable(h.Table)
+	if h.TableHash == knownHash {
 		h.Table = nil
 	}
 	link := c.o.ReplicaLink()
@@ -310,7 +311,8 @@ func (c *Cluster) fetchHello(id uint64, linearizable bool) (*ShardStatus, error)
 		return nil, err
 	}
 	h := a.Hello
-	if h.Table = cmp.Or(h.Table, last.Table); h.Table == nil {
+	h.Table = cmp.Or(h.Table, last.Table)
+	if h.Table == nil {
 		return nil, slot.ErrNotShard
 	}
 	c.withPeer(id, func(p *peerShard) {
@@ -318,10 +320,12 @@ func (c *Cluster) fetchHello(id uint64, linearizable bool) (*ShardStatus, error)
 			return
 		}
 		old := p.lastStatus.Table
-		if p.lastPollFailed, p.wrongGroupAddrs = false, nil; h.HasLeader && !h.Table.Suspended {
+		p.lastPollFailed, p.wrongGroupAddrs = false, nil
+		if h.HasLeader && !h.Table.Suspended {
 			p.hadLeaderAt = asked
 		}
-		if p.lastStatus, p.statusRequestedAt = *h, asked; old == nil || !slices.Equal(old.Spans, h.Table.Spans) {
+		p.lastStatus, p.statusRequestedAt = *h, asked
+		if old == nil || !slices.Equal(old.Spans, h.Table.Spans) {
 			c.mergePeerSpans()
 		}
 		if list := h.addresses(); h.HasLeader || h.Table.Suspended {

@@ -28,7 +28,9 @@ var (
 // concern the whole cluster run in the first shard.
 func (c *Cluster) Operate(args [][]byte) resp.Value {
 	var err error
-	verb, t, relocated := strings.ToUpper(string(args[0])), c.machine.Slots(), false
+	verb := strings.ToUpper(string(args[0]))
+	t := c.machine.Slots()
+	relocated := false
 	if verb == "ADD" && len(args) == 2 && t != nil && !t.Suspended {
 		relocated, err = c.relocate(t, string(args[1]))
 	}
@@ -253,7 +255,9 @@ func (c *Cluster) list(t *slot.Table) resp.Value {
 		if t.Suspended || id == t.Self || !c.isSilent(id) {
 			h, err = c.fetchHello(id, false)
 		}
-		state, leader, copying := "silent", "", ""
+		state := "silent"
+		leader := ""
+		copying := ""
 		if err != nil {
 			h = &ShardStatus{Table: &slot.Table{Spans: t.Spans}, Keys: -1, Bytes: -1, LastError: err.Error()}
 		} else {

@@ -38,7 +38,8 @@ func (c *Cluster) rejoin(addresses [][]byte) error {
 			break
 		}
 		generation, err := c.checkOldGroupStopped(t, own.ID)
-		if identity.Generation = generation + 1; err == nil {
+		identity.Generation = generation + 1
+		if err == nil {
 			err = c.changeAll(t, slot.Change{Op: slot.Fence, Shard: t.Self}, t.Self)
 		}
 		if now := c.machine.Slots(); err != nil && now != nil && now.Version == t.Version {

@@ -32,7 +32,9 @@ func (c *Cluster) Relay(list []string) {
 		c.withPeer(s.ID, func(p *peerShard) {
 			if o := &p.pubSubOutbox; s.ID != t.Self && o.queuedBytes < outboxBytesMax {
 				begin = !o.sending
-				o.channelsAndMessages, o.queuedBytes, o.sending = append(o.channelsAndMessages, list...), o.queuedBytes+size, true
+				o.channelsAndMessages = append(o.channelsAndMessages, list...)
+				o.queuedBytes = o.queuedBytes + size
+				o.sending = true
 			}
 		})
 		if begin {
@@ -58,8 +60,9 @@ func (c *Cluster) sendMessages(id uint64) {
 func (o *pubSubOutbox) take() (args [][]byte) {
 	for size := 0; len(o.channelsAndMessages) > 0 && size < relayBatchBytes; o.channelsAndMessages = o.channelsAndMessages[2:] {
 		n := len(o.channelsAndMessages[0]) + len(o.channelsAndMessages[1]) + 2*textOverhead
-		args, size, o.queuedBytes = append(args, []byte(o.channelsAndMessages[0]), []byte(o.channelsAndMessages[1])), size+n,
-			o.queuedBytes-n
+		args = append(args, []byte(o.channelsAndMessages[0]), []byte(o.channelsAndMessages[1]))
+		size = size + n
+		o.queuedBytes = o.queuedBytes - n
 	}
 	if args == nil {
 		*o = pubSubOutbox{}

@@ -153,7 +153,8 @@ func (f *Forwarder) sendToAll(t *slot.Table, e *ForwardedRequest, copyFirst bool
 	replies, branches := make([]resp.Value, len(t.Shards)), make([]*Forwarder, len(t.Shards))
 	_ = forEachShard(t, func(i int, id uint64) (err error) {
 		request := *e
-		if branches[i] = f.branch(id); id != t.Self && f.cluster.isSilent(id) {
+		branches[i] = f.branch(id)
+		if id != t.Self && f.cluster.isSilent(id) {
 			replies[i] = unreachable(id, errSilent)
 			return nil
 		}
@@ -184,7 +185,8 @@ func (f *Forwarder) branch(id uint64) *Forwarder {
 
 // join takes over what another Forwarder has for one shard.
 func (f *Forwarder) join(other *Forwarder, id uint64) {
-	if f.connsByShard[id] = other.connsByShard[id]; f.connsByShard[id] == nil {
+	f.connsByShard[id] = other.connsByShard[id]
+	if f.connsByShard[id] == nil {
 		delete(f.connsByShard, id)
 	}
 	if source, ok := other.readSourcesByShard[id]; ok {

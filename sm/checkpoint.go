@@ -126,7 +126,8 @@ func (c *Checkpoint) KeyCount() (count int64, ok bool) {
 // announceCompaction calls Options.BeforeCompaction if the open batch has compacted.
 func (m *Machine) announceCompaction() {
 	if compacted := m.currentStore.Load().store.Compacted(); compacted != m.committedCompactedRev {
-		if m.committedCompactedRev = compacted; m.o.BeforeCompaction != nil {
+		m.committedCompactedRev = compacted
+		if m.o.BeforeCompaction != nil {
 			m.o.BeforeCompaction(compacted)
 		}
 	}

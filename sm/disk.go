@@ -273,7 +273,9 @@ func (m *Machine) install(h *openStore) {
 	m.lastExecutedIndex, m.committedCompactedRev = h.store.Applied(), h.store.Compacted()
 	m.logTimeMillis.Store(m.state.logTimeMillis)
 	m.semantics.Store(h.semantics)
-	m.batch, m.uncommittedBatches, m.fatalErr = nil, m.uncommittedBatches[:0], nil
+	m.batch = nil
+	m.uncommittedBatches = m.uncommittedBatches[:0]
+	m.fatalErr = nil
 	m.setSource(h.replicationSource)
 	m.mu.Lock()
 	m.currentStore.Store(h)

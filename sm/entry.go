@@ -88,7 +88,9 @@ func (d *decoder) preamble(known uint64) (kind byte, err error) {
 }
 
 func (d *decoder) header() (h BatchHeader, err error) {
-	h.Node, h.Incarnation, h.Number = d.uvarint(), d.uvarint(), d.uvarint()
+	h.Node = d.uvarint()
+	h.Incarnation = d.uvarint()
+	h.Number = d.uvarint()
 	h.Now = d.varint()
 	h.Seed = d.uint64()
 	h.Count = d.count(requestSizeMin)

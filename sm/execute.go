@@ -83,7 +83,9 @@ type batchExecutor struct {
 // readers.
 func (e *batchExecutor) run(h BatchHeader, local *LocalBatch) error {
 	e.space = e.machine.currentStore.Load().space
-	e.header, e.local, e.nextOpIndex = h, local, 0
+	e.header = h
+	e.local = local
+	e.nextOpIndex = 0
 	e.clientName, e.proposerName, e.skippingChain = nil, e.machine.nameOf(h.Node), false
 	e.lock()
 	e.machine.advanceLogTime(h.Now, clockStepMax)
@@ -111,7 +113,10 @@ func (e *batchExecutor) run(h BatchHeader, local *LocalBatch) error {
 	if local != nil && e.nextOpIndex < len(local.Ops) {
 		panic(fmt.Sprintf("sm: batch %d has %d requests, fewer than the replies waited for", h.Number, h.Count))
 	}
-	e.local, e.space, e.decoder.b, e.clientName = nil, nil, nil, nil
+	e.local = nil
+	e.space = nil
+	e.decoder.b = nil
+	e.clientName = nil
 	if cap(e.args) > argsKeepMax {
 		e.args = nil
 	}
@@ -308,7 +313,10 @@ func (e *batchExecutor) transact(tx *keyspace.Tx, op *LocalOp) error {
 	if client != nil {
 		e.clientName = client
 	}
-	e.multiReplyBytes, e.multiReadStringBytes, e.writeLimitErr, e.readLimitErr = 0, 0, nil, nil
+	e.multiReplyBytes = 0
+	e.multiReadStringBytes = 0
+	e.writeLimitErr = nil
+	e.readLimitErr = nil
 	defer func() { e.isMultiCommand = false }()
 	if kind == requestChainFirst || kind == requestChainNext {
 		return e.chained(tx, op, kind == requestChainFirst)
@@ -363,7 +371,8 @@ func (e *batchExecutor) singleCommand(tx *keyspace.Tx, op *LocalOp) error {
 }
 
 func (e *batchExecutor) notifyBlocked(op *LocalOp, blocked bool) {
-	if op.Blocked = blocked; blocked && e.machine.o.OnBlocked != nil {
+	op.Blocked = blocked
+	if blocked && e.machine.o.OnBlocked != nil {
 		e.machine.o.OnBlocked(op)
 	}
 }
@@ -418,7 +427,8 @@ func (e *batchExecutor) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error
 			e.deferredRead.Unpin()
 			e.deferredRead = nil
 		}
-		if e.currentOp = nil; e.handlerErr != nil && e.writeLimitErr == nil && command.IsLimit(e.handlerErr) &&
+		e.currentOp = nil
+		if e.handlerErr != nil && e.writeLimitErr == nil && command.IsLimit(e.handlerErr) &&
 			!e.writeCall.IsReadInWrite(spec) {
 			e.writeLimitErr = e.handlerErr
 		}
@@ -441,7 +451,8 @@ func (e *batchExecutor) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error
 	e.readCall.Reset(e.args, &e.view, proto)
 	e.readCall.CachedReads = cached
 	v := e.queuedRead(spec, op)
-	if e.readCall.CachedReads = nil; cached != nil {
+	e.readCall.CachedReads = nil
+	if cached != nil {
 		e.noteCachedReads(tx, op, spec, cached, start)
 	}
 	return v, nil
@@ -452,7 +463,8 @@ func (e *batchExecutor) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error
 // the last result is cached.
 func (e *batchExecutor) lookup(args [][]byte) (*command.Spec, error) {
 	if e.lastCommandSpec == nil || string(args[0]) != string(e.lastCommandName) {
-		if e.lastCommandSpec = e.machine.o.CommandTable.Lookup(args[0]); e.lastCommandSpec != nil {
+		e.lastCommandSpec = e.machine.o.CommandTable.Lookup(args[0])
+		if e.lastCommandSpec != nil {
 			e.lastCommandName = append(e.lastCommandName[:0], args[0]...)
 		}
 	}

@@ -41,7 +41,8 @@ type runningExport struct {
 func (e *runningExport) begin(w io.Writer, o keyspace.ExportOptions, started func(rev uint64)) (err error) {
 	e.machine.mu.RLock()
 	defer e.machine.mu.RUnlock()
-	if e.storeAtStart = e.machine.currentStore.Load(); e.storeAtStart == nil {
+	e.storeAtStart = e.machine.currentStore.Load()
+	if e.storeAtStart == nil {
 		return errClosed
 	}
 	e.storeAtStart.store.RLock()

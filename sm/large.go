@@ -48,7 +48,8 @@ func (e *batchExecutor) large(tx *keyspace.Tx, op *LocalOp) error {
 	case requestPart:
 		for n := e.decoder.count(1); n > 0 && !e.decoder.malformed; n-- {
 			stagedKey, t := e.decoder.number(), mvcc.Type(e.decoder.byte())
-			if e.edits = e.decoder.edits(e.edits[:0]); e.decoder.malformed || !t.HasElements() &&
+			e.edits = e.decoder.edits(e.edits[:0])
+			if e.decoder.malformed || !t.HasElements() &&
 				(!t.HasValue() || !tx.Since(keyspace.SemanticsOfLongStrings)) {
 				return errDamaged
 			}

@@ -216,9 +216,11 @@ func (d *decoder) result(long bool) (r keyspace.ScratchResult) {
 		}
 		r.EffectChunkCount = d.number()
 	}
-	r.EnvironmentHash, r.LogTimeMillis, r.ScriptTimeMicros, r.StartRevision, r.ReadSet = d.uvarint(), int64(d.uvarint()),
-		int64(d.uvarint()), d.uvarint(),
-		d.seen()
+	r.EnvironmentHash = d.uvarint()
+	r.LogTimeMillis = int64(d.uvarint())
+	r.ScriptTimeMicros = int64(d.uvarint())
+	r.StartRevision = d.uvarint()
+	r.ReadSet = d.seen()
 	r.ScratchEffects = d.effects()
 	return r
 }

@@ -79,7 +79,10 @@ func (e *batchExecutor) rollBackRequest(tx *keyspace.Tx, op *LocalOp, from int) 
 	tx.DiscardAttempt()
 	if op != nil {
 		op.Unpin()
-		e.local.EncodedReplies, op.LongReply, op.InvalidatedChanges, op.MultiCommandNanos = e.local.EncodedReplies[:from], nil, 0, nil
+		e.local.EncodedReplies = e.local.EncodedReplies[:from]
+		op.LongReply = nil
+		op.InvalidatedChanges = 0
+		op.MultiCommandNanos = nil
 	}
 }
 

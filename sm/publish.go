@@ -13,7 +13,8 @@ type publication struct {
 func (p *publication) setPending(pending bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.isPending = pending; p.done != nil {
+	p.isPending = pending
+	if p.done != nil {
 		close(p.done)
 		p.done = nil
 	}

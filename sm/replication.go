@@ -225,7 +225,10 @@ func (e *batchExecutor) changeSource(tx *keyspace.Tx) resp.Value {
 	switch {
 	case c.Is(1, "COPY") && args == 1:
 		tx.DeleteAllData()
-		f.Phase, f.ReplicationOffset, f.SelectedDB, f.ReplicationID = ReplicationCopying, 0, 0, ""
+		f.Phase = ReplicationCopying
+		f.ReplicationOffset = 0
+		f.SelectedDB = 0
+		f.ReplicationID = ""
 		e.machine.fullSyncInProgress.Store(true)
 	case c.Is(1, "COPIED") && args == 5:
 		requests, err := c.Unsigned(3)
@@ -235,7 +238,10 @@ func (e *batchExecutor) changeSource(tx *keyspace.Tx) resp.Value {
 			requests != f.ReplicationOffset {
 			return OvertakenReply
 		}
-		f.Phase, f.ReplicationOffset, f.SelectedDB, f.ReplicationID = ReplicationStreaming, offset, uint32(db), string(c.At(4))
+		f.Phase = ReplicationStreaming
+		f.ReplicationOffset = offset
+		f.SelectedDB = uint32(db)
+		f.ReplicationID = string(c.At(4))
 		e.machine.fullSyncInProgress.Store(false)
 	case c.Is(1, "HISTORY") && args == 2 && f.Phase == ReplicationStreaming:
 		f.ReplicationID = string(c.At(3))
@@ -335,7 +341,9 @@ func decodeSource(row []byte) (f ReplicationSource, err error) {
 		return f, fmt.Errorf("sm: a followed server of format %d, where %d is known: %w", format, sourceFormat, ErrNewer)
 	}
 	f.Phase = ReplicationPhase(d.byte())
-	f.LeaderRunNumber, f.ReplicationOffset, f.SelectedDB = d.uvarint(), d.uvarint(), d.database()
+	f.LeaderRunNumber = d.uvarint()
+	f.ReplicationOffset = d.uvarint()
+	f.SelectedDB = d.database()
 	f.Address, f.ReplicationID = string(d.bytes()), string(d.bytes())
 	if d.malformed || d.remaining() > 0 || f.Phase >= phaseEnd {
 		return f, fmt.Errorf("sm: damaged row of the followed server: % x", row)

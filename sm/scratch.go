@@ -62,8 +62,10 @@ func (m *Machine) Plan(j *BackgroundJob) (keys []mvcc.ReadSetKey, ok bool) {
 		if err != nil || !spec.Arity.Allows(len(x.args)) {
 			return nil, false
 		}
-		if j.argCount += len(x.args); !multi {
-			if j.Command = spec; spec.Name == command.CheckAs {
+		j.argCount += len(x.args)
+		if !multi {
+			j.Command = spec
+			if spec.Name == command.CheckAs {
 				j.Command = m.o.CommandTable.Lookup(x.args[2])
 			}
 		}
@@ -182,8 +184,14 @@ func (sr *ScratchRun) run(parent *Machine) (err error) {
 	m.o.OnUntrackedReads = func(*LocalOp) { sr.localSideEffects = append(sr.localSideEffects, parent.o.OnUntrackedReads) }
 	x, op := &m.executor, sr.job.Op
 	op.DeferLongReads, x.deferCachedReads = false, true
-	x.machine, x.space, x.decoder, x.local, x.hasSubscribers = m, sr.scratch.Space, decoder{b: sr.job.EncodedRequest}, &LocalBatch{}, true
-	x.args, x.writeCall.Scripting, x.writeCall.ReadBudget = sr.job.Args, m.scripting, &x.readCall.StepBudget
+	x.machine = m
+	x.space = sr.scratch.Space
+	x.decoder = decoder{b: sr.job.EncodedRequest}
+	x.local = &LocalBatch{}
+	x.hasSubscribers = true
+	x.args = sr.job.Args
+	x.writeCall.Scripting = m.scripting
+	x.writeCall.ReadBudget = &x.readCall.StepBudget
 	sr.scratch.MonitorBudget(&x.readCall.StepBudget)
 	defer func() {
 		if reason := recover(); reason != nil {
@@ -193,7 +201,9 @@ func (sr *ScratchRun) run(parent *Machine) (err error) {
 	if err := x.transact(sr.scratch.Tx, &op); err != nil {
 		return mvcc.ErrNeedsRealStore
 	}
-	sr.reply, sr.longReply, sr.blocked = x.local.EncodedReplies, op.LongReply, op.Blocked
+	sr.reply = x.local.EncodedReplies
+	sr.longReply = op.LongReply
+	sr.blocked = op.Blocked
 	m.Lookups.Add(sr.scratch.Tx.Lookups())
 	hits, misses := m.Lookups.Load()
 	sr.localSideEffects = append(sr.localSideEffects, func(*LocalOp) {
@@ -251,6 +261,8 @@ func (m *Machine) UpToDate(f *ScratchRun) bool {
 func (sr *ScratchRun) Close() {
 	if sr.scratch != nil {
 		sr.scratch.Close()
-		sr.scratch, sr.outcome, sr.result.ScratchEffects = nil, mvcc.ScratchOutcome{}, keyspace.ScratchEffects{}
+		sr.scratch = nil
+		sr.outcome = mvcc.ScratchOutcome{}
+		sr.result.ScratchEffects = keyspace.ScratchEffects{}
 	}
 }

@@ -37,7 +37,8 @@ func (sr *ScratchRun) chooseForm() error {
 		weightMax = min(weightMax, sr.job.SmallChangesMax)
 	}
 	sr.resultHasAllEffects = sr.outcome.WriteWeight <= weightMax && size <= inlineBytesMax
-	if sr.isLongResult = !sr.resultHasAllEffects || sr.result.UsedLockedDB || sr.outcome.HasRelease4Writes; sr.isLongResult && !isRelease4 {
+	sr.isLongResult = !sr.resultHasAllEffects || sr.result.UsedLockedDB || sr.outcome.HasRelease4Writes
+	if sr.isLongResult && !isRelease4 {
 		return mvcc.ErrNeedsRealStore
 	}
 	return nil
@@ -87,11 +88,17 @@ func (sr *ScratchRun) stagedKeyParts(cost int, yield func([]byte) bool) bool {
 	costLeft := cost
 	send := func() bool {
 		request = append(appendNumbers(appendJob(request[:0], requestPart, sr.job.ID), count), body...)
-		body, count, costLeft = body[:0], 0, cost
+		body = body[:0]
+		count = 0
+		costLeft = cost
 		return yield(request)
 	}
 	for n, d := range sr.outcome.StagedKeys {
-		begin := func() { body, count, prevMajor = append(appendNumbers(body, uint64(n)), byte(d.Type)), count+1, 0 }
+		begin := func() {
+			body = append(appendNumbers(body, uint64(n)), byte(d.Type))
+			count = count + 1
+			prevMajor = 0
+		}
 		begin()
 		for e := range d.Edits {
 			if costLeft <= 0 {
@@ -163,7 +170,9 @@ func (c *effectsChunker) addWrite(w *mvcc.KeyWrite) bool {
 			c.encodedWrites = append(c.encodedWrites, 0)
 			c.send()
 			more := mvcc.KeyWrite{Kind: mvcc.WriteEdits, DB: w.DB, Key: w.Key, Attr: w.Attr}
-			c.encodedWrites, c.writeCount, prevMajor = appendWriteHead(c.encodedWrites, &more), 1, 0
+			c.encodedWrites = appendWriteHead(c.encodedWrites, &more)
+			c.writeCount = 1
+			prevMajor = 0
 		}
 		c.encodedWrites, prevMajor = appendEdit(c.encodedWrites, &w.Edits[i], prevMajor), w.Edits[i].OrderKey
 	}
@@ -179,5 +188,8 @@ func (c *effectsChunker) send() {
 		c.chunksSent++
 		c.stopped = !c.yield(c.requestBuf)
 	}
-	c.encodedWrites, c.writeCount, c.otherEffects, c.otherEffectsBytes = c.encodedWrites[:0], 0, keyspace.ScratchEffects{}, 0
+	c.encodedWrites = c.encodedWrites[:0]
+	c.writeCount = 0
+	c.otherEffects = keyspace.ScratchEffects{}
+	c.otherEffectsBytes = 0
 }

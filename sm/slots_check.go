@@ -68,7 +68,8 @@ func (e *batchExecutor) refusesMulti(t *slot.Table, op *LocalOp) bool {
 	if d.malformed || refusal.IsNone() {
 		return false
 	}
-	if e.decoder = d; op != nil {
+	e.decoder = d
+	if op != nil {
 		e.local.EncodedReplies = refusal.Append(e.local.EncodedReplies, op.Proto)
 	}
 	return true

@@ -78,7 +78,9 @@ func (p *parser) steps(depth int) (list []step) {
 		s := step{spanWordIndex: p.wordIndex + 1}
 		switch {
 		case p.accept("SET"):
-			s.kind, s.span, s.value = set, p.span(true), p.word()
+			s.kind = set
+			s.span = p.span(true)
+			s.value = p.word()
 		case p.accept("GET"):
 			s.kind, s.span = get, p.span(true)
 		case p.accept("RANGE"):
@@ -125,7 +127,8 @@ func (p *parser) span(one bool) keyspace.KeySpan {
 	if one {
 		return keyspace.KeySpan{From: p.word(), SingleKey: true}
 	}
-	if p.rangeCount++; p.rangeCount > spansMax {
+	p.rangeCount++
+	if p.rangeCount > spansMax {
 		p.fail(ErrSpans)
 	}
 	return keyspace.KeySpan{From: p.word(), To: p.word()}
@@ -184,7 +187,8 @@ func (p *parser) positive() int64 {
 }
 
 func (p *parser) fail(err error) {
-	if p.wordIndex = len(p.words); p.err == nil {
+	p.wordIndex = len(p.words)
+	if p.err == nil {
 		p.err = err
 	}
 }

@@ -59,7 +59,8 @@ func addChange(b *ChangeBlock, c *keyspace.FeedEntry) {
 	for _, f := range c.Fields {
 		b.EncodedFields = appendField(b.EncodedFields, f.Name, f.Value)
 	}
-	if w.OldValueOffset = uint32(len(b.EncodedFields)); c.OldValue != nil {
+	w.OldValueOffset = uint32(len(b.EncodedFields))
+	if c.OldValue != nil {
 		w.OldValueFieldCount = 1
 		b.EncodedFields = appendField(b.EncodedFields, "old", c.OldValue)
 	}

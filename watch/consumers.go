@@ -117,7 +117,9 @@ func (f *Feed) PruneConsumers(clients func() map[uint64]bool) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	here, waits, olds := clients(), map[uint64]bool{}, false
+	here := clients()
+	waits := map[uint64]bool{}
+	olds := false
 	for _, list := range f.waitingRequestsByKey {
 		for _, q := range list {
 			waits[q.client.ID()] = true

@@ -225,7 +225,8 @@ func (f *Feed) serve(b *ChangeBlock) (answered int) {
 			answers = append(answers, Response{q, reply})
 		}
 		clear(list[len(stay):])
-		if f.waitingRequestsByKey[key] = stay; len(stay) == 0 {
+		f.waitingRequestsByKey[key] = stay
+		if len(stay) == 0 {
 			delete(f.waitingRequestsByKey, key)
 		}
 	}
@@ -272,7 +273,8 @@ func (f *Feed) CancelWait(q *Request) bool {
 		return false
 	}
 	list := slices.DeleteFunc(f.waitingRequestsByKey[q.dedupKey], func(o *Request) bool { return o == q })
-	if f.waitingRequestsByKey[q.dedupKey] = list; len(list) == 0 {
+	f.waitingRequestsByKey[q.dedupKey] = list
+	if len(list) == 0 {
 		delete(f.waitingRequestsByKey, q.dedupKey)
 	}
 	return true

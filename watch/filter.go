@@ -63,7 +63,9 @@ func Parse(key []byte) (n FeedKey, ok bool) {
 		if !terminated || err != nil {
 			return n, false
 		}
-		n.anyDatabase, n.database, rest = false, uint32(db), after
+		n.anyDatabase = false
+		n.database = uint32(db)
+		rest = after
 	}
 	n.anyKey = len(rest) == 0
 	if !n.anyKey {

@@ -71,7 +71,8 @@ func (p *replyPacer) clientReturned() {
 	if p.clientsNotReturned == 0 {
 		return
 	}
-	if p.clientsNotReturned--; p.clientsNotReturned <= p.halfReturnedThreshold {
+	p.clientsNotReturned--
+	if p.clientsNotReturned <= p.halfReturnedThreshold {
 		p.clientsNotReturned = 0
 		select {
 		case p.halfOfClientsReturned <- struct{}{}:

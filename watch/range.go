@@ -73,7 +73,8 @@ func (f *Feed) Between(name FeedKey, asked command.XRangeArgs, reverse bool) (*E
 func (f *Feed) forward(v *feedKeyRead, asked command.XRangeArgs, e *feedReadUsage) (*EncodedEntries, error) {
 	var reader keyspace.ChangeReader
 	found := &EncodedEntries{}
-	if v.readUpToRev = asked.From; asked.From.Sub > 0 {
+	v.readUpToRev = asked.From
+	if asked.From.Sub > 0 {
 		v.readUpToRev.Sub--
 	} else {
 		v.readUpToRev = EndOf(max(asked.From.Main, 1) - 1)
@@ -96,7 +97,8 @@ func (f *Feed) forward(v *feedKeyRead, asked command.XRangeArgs, e *feedReadUsag
 				return nil, keyspace.ErrTooSlow
 			}
 		}
-		if v.readUpToRev = EndOf(b.LastMainRev); f.tooLong(len(found.encoded)) {
+		v.readUpToRev = EndOf(b.LastMainRev)
+		if f.tooLong(len(found.encoded)) {
 			return nil, command.ReplyTooLong
 		}
 		if f.isClosed() {

@@ -218,7 +218,9 @@ func (r *Request) reply(final bool) []byte {
 			v.unsentEntries = appendProgress(v.unsentEntries, v.readUpToRev)
 		}
 		out = append(resp.AppendHeader(out, '*', v.unsentCount), v.unsentEntries...)
-		v.lastReceivedID, v.unsentEntries, v.unsentCount = v.lastUnsentID, nil, 0
+		v.lastReceivedID = v.lastUnsentID
+		v.unsentEntries = nil
+		v.unsentCount = 0
 	}
 	return out
 }
@@ -280,7 +282,8 @@ func (r *Request) copyPosition(o *Request) {
 	r.replyIsError = o.replyIsError
 	for i := range r.feedKeyReads {
 		v, from := &r.feedKeyReads[i], &o.feedKeyReads[i]
-		if v.readUpToRev = from.readUpToRev; from.lastReceivedID != (mvcc.Revision{}) {
+		v.readUpToRev = from.readUpToRev
+		if from.lastReceivedID != (mvcc.Revision{}) {
 			v.lastReceivedID = from.lastReceivedID
 		}
 	}

@@ -67,7 +67,9 @@ type ChangeRing struct {
 func (r *ChangeRing) Reset(end uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.blocks, r.usedBytes, r.lastMainRev = nil, 0, end
+	r.blocks = nil
+	r.usedBytes = 0
+	r.lastMainRev = end
 }
 
 // End returns the main revision after which the next block must begin.

@@ -82,7 +82,8 @@ func newCatalog(objects []backupObject) *restoreCatalog {
 		case !continues:
 			continue
 		}
-		if r.lastObject = o; o.isBase || !isKnown {
+		r.lastObject = o
+		if o.isBase || !isKnown {
 			c.routesByPoint[o.to] = r
 		}
 		c.restorableRanges[r.rangeIndex].add(o)

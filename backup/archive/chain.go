@@ -154,7 +154,8 @@ func (c *uploadChain) upload(ctx context.Context, cp *checkpoint, s Settings) er
 	if c.tipHeader != nil && cp.CompactedRev > c.tipHeader.To.Revision {
 		c.startOver(fmt.Sprintf("the changes after %s were compacted before they could be uploaded", c.tipHeader.To))
 	}
-	if h.Recipients = recipientsDigest(s.Recipients); c.tipHeader != nil && c.tipHeader.Recipients != h.Recipients {
+	h.Recipients = recipientsDigest(s.Recipients)
+	if c.tipHeader != nil && c.tipHeader.Recipients != h.Recipients {
 		c.requireBase() // so that the newest state needs only the new keys
 	}
 	if c.tipHeader != nil && c.tipHeader.To != h.To {
@@ -209,7 +210,9 @@ func (c *uploadChain) startJob(ctx context.Context, cp *checkpoint, s Settings) 
 // putBase runs on the goroutine of a job.
 func (c *uploadChain) putBase(ctx context.Context, cp *checkpoint, h objectHeader, recipients string) error {
 	defer cp.release()
-	h.From, h.Seconds, h.SlotsChanged = Point{}, nil, false
+	h.From = Point{}
+	h.Seconds = nil
+	h.SlotsChanged = false
 	base := backupObject{isBase: true, to: h.To}
 	if err := c.put(ctx, &base, &h, recipients, cp.WriteBase); err != nil {
 		return fmt.Errorf("cannot upload a base backup: %w", err)
@@ -240,7 +243,9 @@ func (c *uploadChain) collectJob(s Settings) {
 		c.nextBaseAt = now.Add(c.jobPause)
 	case r.chainRestartCount == c.restartCount:
 		c.restartCount++ // a verification that is running does not know this base
-		c.baseTimeMillis, c.nextVerificationAt, c.nextAuditAt = r.baseTimeMillis, now, now
+		c.baseTimeMillis = r.baseTimeMillis
+		c.nextVerificationAt = now
+		c.nextAuditAt = now
 	}
 }
 

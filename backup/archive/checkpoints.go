@@ -97,7 +97,9 @@ func (q *checkpointQueue) addLocked(m *sm.Machine, previous uint64) error {
 // every user, function and search index, and when a member moves.
 func slotsHash(t *slot.Table) uint64 {
 	layout := *t
-	layout.CommonSyncs, layout.FirstUsersSerial, layout.Shards = 0, 0, slices.Clone(t.Shards)
+	layout.CommonSyncs = 0
+	layout.FirstUsersSerial = 0
+	layout.Shards = slices.Clone(t.Shards)
 	for i := range layout.Shards {
 		layout.Shards[i].Addresses = nil
 	}

@@ -146,7 +146,8 @@ type objectHeader struct {
 // writeObject encrypts the body if there are recipients, and sets h.Recipients.
 func writeObject(w io.Writer, h *objectHeader, recipients string, level compress.Level, body func(io.Writer) error) error {
 	magic, outerLevel := objectMagic, level
-	if h.Recipients = recipientsDigest(recipients); h.Recipients != "" {
+	h.Recipients = recipientsDigest(recipients)
+	if h.Recipients != "" {
 		magic, outerLevel = encryptedMagic, compress.Fast
 	}
 	if _, err := io.WriteString(w, magic); err != nil {

@@ -91,7 +91,9 @@ func summarize(ctx context.Context, g groupStore, c *restoreCatalog) Summary {
 	if n := len(c.objects); n == 0 {
 		s.Gaps = []Gap{{}}
 	} else if h, err := g.header(ctx, &c.objects[n-1]); err == nil { // Verify reports errors
-		s.ShardID, s.Slots, s.IsEncrypted = h.Shard, h.Slots, h.Recipients != ""
+		s.ShardID = h.Shard
+		s.Slots = h.Slots
+		s.IsEncrypted = h.Recipients != ""
 	}
 	if c.hasRivalHistories() {
 		s.Histories = c.histories()

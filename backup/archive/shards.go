@@ -46,7 +46,9 @@ func (r Reader) Shards(ctx context.Context, second time.Time) (list []Shard, err
 			return nil, err
 		}
 		if s.ShardID != 0 {
-			list, all, count = append(list, s), all.With(s.Slots), count+s.Slots.Len()
+			list = append(list, s)
+			all = all.With(s.Slots)
+			count = count + s.Slots.Len()
 			fmt.Fprintf(&details, "\ngroup %016x has the slots %q", id, s.Slots)
 		}
 	}

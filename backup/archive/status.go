@@ -55,7 +55,8 @@ func (u *Uploader) Status() Status {
 	if !s.Enabled {
 		return s
 	}
-	if s.Uploading, s.IsVerified = p.isLeader, p.isVerified; p.isLeader {
+	s.Uploading, s.IsVerified = p.isLeader, p.isVerified
+	if p.isLeader {
 		s.UploadedRevision, s.Lag = p.uploadedRevision, time.Since(p.upToDateAt)
 	}
 	if p.baseTimeMillis != 0 {
@@ -119,7 +120,10 @@ func (u *Uploader) reportVerification(v *verification, nextDueAt time.Time) {
 	u.reportOutcome(&u.progress.verifyErr, v.err)
 	u.update(func(p *uploadProgress) {
 		if v.baseTimeMillis > 0 {
-			p.baseTimeMillis, p.lastGapReason, p.isVerified, p.verificationDueAt = v.baseTimeMillis, "", true, nextDueAt
+			p.baseTimeMillis = v.baseTimeMillis
+			p.lastGapReason = ""
+			p.isVerified = true
+			p.verificationDueAt = nextDueAt
 		}
 	})
 }
@@ -132,7 +136,10 @@ func (u *Uploader) reportObservation(isCurrent bool, err error) {
 func (u *Uploader) reportGap(reason string) {
 	u.o.Log.Error("The continuous backup has a gap. A new base backup follows", "reason", reason)
 	u.update(func(p *uploadProgress) {
-		p.lastGapReason, p.baseTimeMillis, p.isVerified, p.gapCount = reason, 0, false, p.gapCount+1
+		p.lastGapReason = reason
+		p.baseTimeMillis = 0
+		p.isVerified = false
+		p.gapCount = p.gapCount + 1
 	})
 }
 
@@ -146,7 +153,8 @@ func (u *Uploader) reportOutcome(field *error, err error) {
 	}
 	var previous error
 	u.update(func(p *uploadProgress) {
-		if previous, *field = *field, err; err != nil {
+		previous, *field = *field, err
+		if err != nil {
 			p.failureCount++
 		}
 	})

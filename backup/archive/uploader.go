@@ -143,13 +143,18 @@ func (u *Uploader) step(ctx context.Context) {
 	leads := s.URL != "" && u.o.IsLeader()
 	if s.URL != u.settings.URL || s.CredentialsFile != u.settings.CredentialsFile || leads != u.isLeader {
 		u.resign()
-		u.store, u.isLeader, u.nextAttemptAt, u.nextProbeAt, u.staleSince = groupStore{}, leads, now, now, time.Time{}
+		u.store = groupStore{}
+		u.isLeader = leads
+		u.nextAttemptAt = now
+		u.nextProbeAt = now
+		u.staleSince = time.Time{}
 		u.reportRole(leads)
 	}
 	if s.UploadInterval < u.settings.UploadInterval {
 		u.nextAttemptAt = now
 	}
-	if u.settings = s; s.URL == "" {
+	u.settings = s
+	if s.URL == "" {
 		return
 	}
 	due := !now.Before(u.nextAttemptAt)
@@ -263,7 +268,8 @@ func (u *Uploader) observe(ctx context.Context) (isCurrent bool, err error) {
 		return false, errors.New("no recent changes are in the backup: the leader cannot upload, has another backup-url or a version " +
 			"before 0.4.0, or the folder is not shared")
 	}
-	if u.staleSince = (time.Time{}); time.Now().After(u.nextProbeAt) {
+	u.staleSince = (time.Time{})
+	if time.Now().After(u.nextProbeAt) {
 		if err := u.store.store.Put(ctx, u.store.path(probeName), strings.NewReader("")); err != nil {
 			return false, fmt.Errorf("this member could not upload after a failover: %w", err)
 		}

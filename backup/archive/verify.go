@@ -34,7 +34,9 @@ func (c *uploadChain) startVerification(ctx context.Context, s Settings) {
 	if c.isStopping || c.verifier.isRunning() || !mayHaveBase || time.Now().Before(c.nextVerificationAt) {
 		return
 	}
-	v, tip, since := verification{chainRestartCount: c.restartCount}, c.tipHeader.To, c.baseTimeMillis
+	v := verification{chainRestartCount: c.restartCount}
+	tip := c.tipHeader.To
+	since := c.baseTimeMillis
 	if !c.isVerified { // what was wrong may be older than the base
 		since = 0
 	}
@@ -44,7 +46,8 @@ func (c *uploadChain) startVerification(ctx context.Context, s Settings) {
 		defer cancel()
 		var base Point
 		base, v.err = c.group.verify(ctx, tip, since, c.uploader.o.Machine.LogTime)
-		if v.baseTimeMillis = base.Time; base.Time > 0 && since == 0 {
+		v.baseTimeMillis = base.Time
+		if base.Time > 0 && since == 0 {
 			h, err := c.group.header(ctx, &backupObject{isBase: true, to: base})
 			v.hasOtherKeys = err == nil && h.Recipients != recipientsDigest(s.Recipients)
 		}

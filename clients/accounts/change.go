@@ -50,7 +50,8 @@ func Line(u *acl.User) keyspace.User { return keyspace.User{Name: u.Name, ACLLin
 func (a AppliedUsers) Replace(list []*acl.User) (changes []keyspace.User) {
 	next := map[string]bool{}
 	for _, u := range list {
-		if next[u.Name] = true; a.space.UserLine(u.Name) != u.String() {
+		next[u.Name] = true
+		if a.space.UserLine(u.Name) != u.String() {
 			changes = append(changes, Line(u))
 		}
 	}

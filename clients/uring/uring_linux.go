@@ -103,7 +103,9 @@ func (r *Ring) mapMemory(p *setupParams) (err error) {
 		return fmt.Errorf("%w: mmap: %w", ErrUnsupported, err)
 	}
 	word := func(offset uint32) *uint32 { return (*uint32)(unsafe.Pointer(&r.ringMmap[offset])) }
-	r.submitTail, r.completeHead, r.completeTail = word(p.submitOffsets.tail), word(p.completeOffsets.head), word(p.completeOffsets.tail)
+	r.submitTail = word(p.submitOffsets.tail)
+	r.completeHead = word(p.completeOffsets.head)
+	r.completeTail = word(p.completeOffsets.tail)
 	r.submissions = unsafe.Slice((*submissionEntry)(unsafe.Pointer(&r.entriesMmap[0])), p.submitEntries)
 	r.completions = unsafe.Slice((*completionEntry)(unsafe.Pointer(&r.ringMmap[p.completeOffsets.first])), p.completeEntries)
 	order := unsafe.Slice(word(p.submitOffsets.array), p.submitEntries)

@@ -136,7 +136,9 @@ func listContinuous(from backup.Continuous) error {
 }
 
 func checkContinuous(from backup.Continuous) error {
-	damagedCount, gapCount, hasRivals := 0, 0, false
+	damagedCount := 0
+	gapCount := 0
+	hasRivals := false
 	err := forEachGroup(from, func(ctx context.Context, r archive.Reader, group uint64) error {
 		s, damaged, err := r.Verify(ctx, group)
 		if err != nil {
@@ -146,7 +148,9 @@ func checkContinuous(from backup.Continuous) error {
 		for _, err := range damaged {
 			fmt.Printf("  DAMAGED: %v\n", err)
 		}
-		damagedCount, gapCount, hasRivals = damagedCount+len(damaged), gapCount+len(s.Gaps), hasRivals || len(s.Histories) > 0
+		damagedCount = damagedCount + len(damaged)
+		gapCount = gapCount + len(s.Gaps)
+		hasRivals = hasRivals || len(s.Histories) > 0
 		return nil
 	})
 	if err != nil {

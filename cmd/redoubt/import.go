@@ -85,7 +85,9 @@ func importToNode(remote backup.Remote, file string, renames redisdir.CommandRen
 		return err
 	}
 	defer pipe.Close()
-	db, lastReport, began := 0, time.Now(), time.Now()
+	db := 0
+	lastReport := time.Now()
+	began := time.Now()
 	indexExists := map[string]bool{} // after the commands so far
 	report, err := source.Read(time.Now().UnixMilli(), func(r redisdir.Report) {
 		if time.Since(lastReport) >= importReportInterval {

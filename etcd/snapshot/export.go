@@ -108,7 +108,8 @@ func (e *exporter) putKeys(tx *bbolt.Tx, list []*mvccpb.KeyValue) error {
 		if err != nil {
 			return err
 		}
-		if e.ChangeCount, e.exportedBytes = e.ChangeCount+1, e.exportedBytes+int64(len(value)); kv.Lease != 0 {
+		e.ChangeCount, e.exportedBytes = e.ChangeCount+1, e.exportedBytes+int64(len(value))
+		if kv.Lease != 0 {
 			e.ttlSecondsByLease[kv.Lease] = revokedLeaseTTL
 		}
 	}

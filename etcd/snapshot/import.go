@@ -145,10 +145,12 @@ func (im *Import) readKeys(tx *bbolt.Tx, f *mvcc.HistoryLoader, leases map[int64
 		if proto.Unmarshal(v, &kv) != nil || sub > math.MaxUint32 {
 			return fmt.Errorf("%w: the change at revision %d cannot be read", ErrDamaged, main)
 		}
-		if im.Revision = max(im.Revision, main); len(kv.Key) == 0 { // etcdutl's --bump-revision writes such a placeholder
+		im.Revision = max(im.Revision, main)
+		if len(kv.Key) == 0 { // etcdutl's --bump-revision writes such a placeholder
 			return nil
 		}
-		if im.ChangeCount++; im.ChangeCount%progressKeys == 0 {
+		im.ChangeCount++
+		if im.ChangeCount%progressKeys == 0 {
 			im.progress(fmt.Sprintf("reading revision %d", main))
 		}
 		rev := mvcc.Revision{Main: main, Sub: uint32(sub)}
@@ -166,7 +168,8 @@ func (im *Import) readKeys(tx *bbolt.Tx, f *mvcc.HistoryLoader, leases map[int64
 		}
 		it := mvcc.Item{Key: kv.Key, Value: kv.Value, Version: uint64(kv.Version), ModRev: rev,
 			CreateRev: mvcc.Revision{Main: uint64(kv.CreateRevision), Sub: createSubs[string(kv.Key)]}}
-		if it.LeaseID = uint64(kv.Lease); kv.Lease != 0 && !leases[kv.Lease] {
+		it.LeaseID = uint64(kv.Lease)
+		if kv.Lease != 0 && !leases[kv.Lease] {
 			orphans[string(kv.Key)] = kv.Lease
 		}
 		return f.Put(database, &it)

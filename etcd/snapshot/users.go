@@ -55,7 +55,9 @@ func (im *Import) readUsers(tx *bbolt.Tx) (users []keyspace.User, err error) {
 	}
 	auth := tx.Bucket([]byte(authBucket))
 	enabled := auth != nil && bytes.Equal(auth.Get([]byte(authEnabled)), []byte{1})
-	defaultUser, hasAdmin, unknown := acl.NewDefault(), false, maps.Clone(im.PasswordsByUser)
+	defaultUser := acl.NewDefault()
+	hasAdmin := false
+	unknown := maps.Clone(im.PasswordsByUser)
 	if enabled {
 		defaultUser = &acl.User{Name: acl.Default, Selectors: []acl.Selector{{Commands: []string{"-@all"}}}}
 	}
@@ -86,7 +88,8 @@ func (im *Import) readUsers(tx *bbolt.Tx) (users []keyspace.User, err error) {
 	for _, name := range slices.Sorted(maps.Keys(unknown)) {
 		im.warn("a password was given for %q, which is not a user of etcd", name)
 	}
-	if im.UserCount = len(users); len(users) == 0 {
+	im.UserCount = len(users)
+	if len(users) == 0 {
 		return nil, nil
 	}
 	return append(users, keyspace.User{Name: acl.Default, ACLLine: defaultUser.String()}), nil

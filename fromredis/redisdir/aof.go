@@ -58,7 +58,9 @@ func (r *sourceReader) readAOF(p sourceFile, in *bufio.Reader, at func() int64) 
 				return fmt.Errorf("%s ends at byte %d in the middle of a command, and it is not the last part", p.path, begins)
 			}
 			r.report.TruncatedAt = fmt.Sprintf("%s, at byte %d", p.path, begins)
-			r.inMulti, r.multiCommands, r.multiBytes = false, nil, 0
+			r.inMulti = false
+			r.multiCommands = nil
+			r.multiBytes = 0
 			return nil
 		case err != nil:
 			return fmt.Errorf("%s, at byte %d: %w; redis-check-aof --fix cuts the file there", p.path, begins, err)
@@ -93,7 +95,9 @@ func (r *sourceReader) findExec(p sourceFile, from int64) error {
 // remaining commands are emitted as they are read.
 func (r *sourceReader) flushTransaction() error {
 	buffered := r.multiCommands
-	r.inMulti, r.multiCommands, r.multiBytes = false, nil, 0
+	r.inMulti = false
+	r.multiCommands = nil
+	r.multiBytes = 0
 	for _, c := range buffered {
 		if err := r.emitCommand(c); err != nil {
 			return err

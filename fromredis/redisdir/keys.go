@@ -85,7 +85,10 @@ func (r *sourceReader) emitRestore(k rdb.Key) error {
 // added one by one.
 func (r *sourceReader) emitStreamEntries(k rdb.Key) error {
 	s, bare := k.Value.Stream, *k.Value.Stream
-	bare.Entries, bare.First, bare.Last, bare.Added = nil, rdb.StreamID{}, rdb.StreamID{}, 0
+	bare.Entries = nil
+	bare.First = rdb.StreamID{}
+	bare.Last = rdb.StreamID{}
+	bare.Added = 0
 	if err := r.emitRestore(rdb.Key{DB: k.DB, Name: k.Name, Value: &rdb.Value{Type: rdb.Stream, Stream: &bare}}); err != nil {
 		return err
 	}

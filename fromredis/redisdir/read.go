@@ -90,7 +90,8 @@ type KeyReceiver struct {
 // have extended their TTL.
 func (s *Source) ReadKeys(now int64, progress func(Report), keys KeyReceiver) (Report, error) {
 	r := sourceReader{nowMillis: now, onProgress: progress, keyReceiver: &keys}
-	if r.report.hasAOF = len(s.files) > 1; r.report.hasAOF {
+	r.report.hasAOF = len(s.files) > 1
+	if r.report.hasAOF {
 		r.nowMillis = 0
 	}
 	r.emitCommand = func(c Command) error {
@@ -282,7 +283,8 @@ func (r *sourceReader) readRDB(in *bufio.Reader) error {
 
 // countKey counts a key, and reports whether it has not expired yet.
 func (r *sourceReader) countKey(deadline int64) bool {
-	if r.report.KeyCount++; r.report.KeyCount%progressKeys == 0 && r.onProgress != nil {
+	r.report.KeyCount++
+	if r.report.KeyCount%progressKeys == 0 && r.onProgress != nil {
 		r.onProgress(r.report)
 	}
 	if deadline != 0 && deadline <= r.nowMillis {

@@ -189,7 +189,8 @@ func (c *Conn) readLine() (string, error) {
 	var line strings.Builder
 	for c.replyBytesLeft -= elementBytes; ; {
 		piece, err := c.in.ReadSlice('\n')
-		if c.replyBytesLeft -= len(piece); c.replyBytesLeft < 0 || line.Len()+len(piece) > lineMax {
+		c.replyBytesLeft -= len(piece)
+		if c.replyBytesLeft < 0 || line.Len()+len(piece) > lineMax {
 			return "", ErrReply
 		}
 		line.Write(piece)

@@ -51,7 +51,8 @@ func (h *HeavyHitters) evictIfFull() {
 	}
 	slices.Sort(credits)
 	for key, w := range h.weightsByKey {
-		if w.credit -= credits[len(credits)/2]; w.credit <= 0 {
+		w.credit -= credits[len(credits)/2]
+		if w.credit <= 0 {
 			delete(h.weightsByKey, key)
 		}
 	}

@@ -35,7 +35,9 @@ func (l *ACLLog) Record(r ACLLogEntry, limit int) {
 	for i, old := range l.entries {
 		if old.Reason == r.Reason && old.Context == r.Context && old.DeniedName == r.DeniedName && old.User == r.User &&
 			r.LastAt.Sub(old.LastAt) <= refusalMergeWindow {
-			r.Count, r.ID, r.FirstAt = old.Count+1, old.ID, old.FirstAt
+			r.Count = old.Count + 1
+			r.ID = old.ID
+			r.FirstAt = old.FirstAt
 			copy(l.entries[1:i+1], l.entries[:i])
 			l.entries[0] = r
 			return

@@ -132,7 +132,8 @@ func match(pattern, s []byte, fold bool, t *stepCounter) bool {
 			if p == len(pattern) {
 				return true
 			}
-			if stars++; stars > starsMax {
+			stars++
+			if stars > starsMax {
 				return false
 			}
 			star, mark = p, i
@@ -217,7 +218,9 @@ func inRange(from, to, b byte, fold bool) bool {
 		from, to = to, from
 	}
 	if fold {
-		from, to, b = lower(from), lower(to), lower(b)
+		from = lower(from)
+		to = lower(to)
+		b = lower(b)
 	}
 	return from <= b && b <= to
 }

@@ -21,7 +21,8 @@ type operand struct {
 }
 
 func (p *pathParser) or() *condition {
-	if p.depth++; p.depth > filterDepthMax {
+	p.depth++
+	if p.depth > filterDepthMax {
 		p.fail("filters are nested too deeply")
 		return nil
 	}

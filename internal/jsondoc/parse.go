@@ -165,7 +165,8 @@ func (p *parser) member(depth int) bool {
 		return p.fail("expected `:`")
 	}
 	p.copyByte()
-	if c.from = len(p.out); !p.value(depth) {
+	c.from = len(p.out)
+	if !p.value(depth) {
 		return false
 	}
 	c.to = len(p.out)
@@ -233,10 +234,12 @@ func (p *parser) string() bool {
 			return p.fail(`control character (\u0000-\u001F) found while parsing a string`)
 		}
 		r, n, reason := readEscape(p.text[at:])
-		if p.at += n; reason != "" {
+		p.at += n
+		if reason != "" {
 			return p.fail(reason)
 		}
-		if p.out = appendRune(p.out, r); !p.w.charge(stepsPerValue, 0) {
+		p.out = appendRune(p.out, r)
+		if !p.w.charge(stepsPerValue, 0) {
 			return false
 		}
 	}

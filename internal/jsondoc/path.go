@@ -83,7 +83,8 @@ func ParsePath(text []byte) (*Path, error) {
 		path.Text = "$." + string(text)
 	}
 	p := pathParser{text: path.Text, at: 1}
-	if path.steps = p.steps(); p.skipSpace() {
+	path.steps = p.steps()
+	if p.skipSpace() {
 		p.fail("expected . or [")
 	}
 	if p.err != nil {

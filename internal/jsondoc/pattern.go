@@ -119,7 +119,8 @@ func (s *selector) compile(quoted []byte) *pattern {
 		return p
 	}
 	if tree, err := syntax.Parse(string(Unquote(quoted)), syntax.Perl); err == nil {
-		if p.size = patternSize(tree); p.size > patternSizeMax {
+		p.size = patternSize(tree)
+		if p.size > patternSizeMax {
 			s.w.fail(ErrPattern)
 		}
 		if s.w.charge(p.size*stepsPerInstruction, 0) {

@@ -89,7 +89,9 @@ func (s *selector) walk(steps []step, at child, depth int, found func(c child, d
 			})
 		}
 	case step.kind == stepSlice && first == '[':
-		start, end, stride := s.absolute(at, step.indexes[0]), s.absolute(at, step.indexes[1]), step.indexes[2]
+		start := s.absolute(at, step.indexes[0])
+		end := s.absolute(at, step.indexes[1])
+		stride := step.indexes[2]
 		s.each(at, func(i int, c child) bool {
 			if start <= i && i < end && (i-start)%stride == 0 {
 				visit(c)

@@ -80,7 +80,8 @@ func (d *IdleDetector) Tick(engine int64) ReleasePlan { return d.tick(readGoHeap
 func (d *IdleDetector) tick(h goHeapStats, engine int64) (s ReleasePlan) {
 	allocated := h.totalAllocatedBytes - d.allocatedAtLastTick
 	d.allocatedAtLastTick = h.totalAllocatedBytes
-	if d.idleSeconds++; allocated > idleAllocMax {
+	d.idleSeconds++
+	if allocated > idleAllocMax {
 		if d.idleSeconds > 1 {
 			d.busyAllocatedBytes = 0
 		}

@@ -63,7 +63,8 @@ func MarkUntouched(object []byte, bytes int) {
 func addGaps(bytes int64) {
 	heap.Lock()
 	defer heap.Unlock()
-	if heap.gaps += bytes; heap.bound > 0 {
+	heap.gaps += bytes
+	if heap.bound > 0 {
 		debug.SetMemoryLimit(heap.bound + heap.gaps)
 	}
 }

@@ -106,7 +106,10 @@ func (d *download) open() error {
 		defer cancel(nil)
 		return cmp.Or(context.Cause(ctx), err)
 	}
-	d.body, d.requestCtx, d.cancel, d.stallTimer = body, ctx, cancel, timer
+	d.body = body
+	d.requestCtx = ctx
+	d.cancel = cancel
+	d.stallTimer = timer
 	return nil
 }
 
@@ -120,7 +123,8 @@ func (d *download) Read(p []byte) (n int, err error) {
 		d.stallTimer.Reset(d.store.limits.stall)
 		n, err = d.body.Read(p)
 		d.stallTimer.Stop()
-		if d.offset += int64(n); err == nil || err == io.EOF {
+		d.offset += int64(n)
+		if err == nil || err == io.EOF {
 			return err
 		}
 		err = cmp.Or(context.Cause(d.requestCtx), err)

@@ -114,7 +114,8 @@ func (t *Table) Apply(c *Change, at ApplyContext) (*Table, error) {
 	if c.Op == Detach {
 		return nil, nil
 	}
-	if next.Suspended = next.Suspended || next.wasForceRemoved(); next.Suspended || !next.IsActive(t.Self) {
+	next.Suspended = next.Suspended || next.wasForceRemoved()
+	if next.Suspended || !next.IsActive(t.Self) {
 		next.Wanted = Set{}
 		next.abortImport()
 	}
@@ -134,10 +135,14 @@ func newTable(c *Change, at ApplyContext) (*Table, error) {
 	t := &Table{Self: c.Shard, Spans: Spans{{Last: Count - 1}}}
 	switch {
 	case c.Op == CreateCluster:
-		t.Cluster, t.Version, t.Shards = at.Random, 1, []Shard{{ID: c.Shard, Addresses: c.Addresses}}
+		t.Cluster = at.Random
+		t.Version = 1
+		t.Shards = []Shard{{ID: c.Shard, Addresses: c.Addresses}}
 		t.Spans[0].Owner, t.Spans[0].Epoch = c.Shard, 1
 	case c.Op == JoinCluster && c.Table != nil && c.Table.IsActive(c.Shard) && c.Table.Spans.Of(c.Shard).Empty():
-		t.Cluster, t.Version, t.Shards = c.Table.Cluster, c.Table.Version, c.Table.Shards
+		t.Cluster = c.Table.Cluster
+		t.Version = c.Table.Version
+		t.Shards = c.Table.Shards
 		t.Spans = t.Spans.Merge(c.Table.Spans)
 	default:
 		return nil, ErrNotShard
@@ -237,7 +242,9 @@ func (t *Table) move(c *Change, at ApplyContext) error {
 		}
 	case c.Op == ImportPage && isImport && c.Count == t.Import.Pages:
 		in := *t.Import
-		in.Pages, in.Cursor, in.CaughtUp = in.Pages+1, c.Cursor, in.CaughtUp || c.CaughtUp
+		in.Pages = in.Pages + 1
+		in.Cursor = c.Cursor
+		in.CaughtUp = in.CaughtUp || c.CaughtUp
 		t.Import = &in
 	case c.Op == HandOff && isHandoff:
 	case c.Op == HandOff && t.Handoff != nil:

@@ -116,7 +116,8 @@ func (s Set) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 // UnmarshalText parses the format that String returns.
 func (s *Set) UnmarshalText(text []byte) error {
-	if *s = (Set{}); len(text) == 0 {
+	*s = (Set{})
+	if len(text) == 0 {
 		return nil
 	}
 	for part := range strings.SplitSeq(string(text), ",") {

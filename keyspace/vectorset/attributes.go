@@ -97,7 +97,8 @@ func valueLen(text []byte) int {
 		case depth == 0 && (c == ',' || c == ']' || c == '}' || isSpace(c)):
 			return i
 		case c == ']' || c == '}':
-			if depth--; depth == 0 {
+			depth--
+			if depth == 0 {
 				return i + 1
 			}
 		}

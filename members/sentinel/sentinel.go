@@ -81,7 +81,9 @@ func (s *Sentinels) Observe(list []keyspace.PubSubMessage, now int64) {
 func (s *Sentinels) Corrections(leader string, isMember func(address string) bool, now int64) (list []keyspace.PubSubMessage) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	byMaster, wrong, epochs := map[string][]helloMessage{}, map[string]bool{}, map[string]uint64{}
+	byMaster := map[string][]helloMessage{}
+	wrong := map[string]bool{}
+	epochs := map[string]uint64{}
 	for _, h := range s.lastHelloBySentinel {
 		if now-h.receivedAtNanos > int64(helloAgeMax) {
 			continue

@@ -91,7 +91,9 @@ func (s *Syncer) submit(file any, c iocb, b []byte) error {
 	if !ok {
 		return fmt.Errorf("%w: not of a %T", ErrUnsupported, file)
 	}
-	c.fd, c.flags, c.eventFD = uint32(f.Fd()), flagEvent, uint32(s.eventFD)
+	c.fd = uint32(f.Fd())
+	c.flags = flagEvent
+	c.eventFD = uint32(s.eventFD)
 	s.request, s.inFlightWriteBuf = c, b
 	s.submitList[0] = &s.request
 	for {

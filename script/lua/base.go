@@ -109,7 +109,9 @@ func baseRawEqual(c *Call) {
 func baseRawGet(c *Call) { c.Return(c.Table(1).Get(c.Any(2))) }
 
 func baseRawSet(c *Call) {
-	t, key, value := c.Table(1), c.Any(2), c.Any(3)
+	t := c.Table(1)
+	key := c.Any(2)
+	value := c.Any(3)
 	c.RawSet(t, key, value)
 	c.Return(t.Value())
 }

@@ -17,7 +17,9 @@ func (c *Call) Protect(f Value, args ...Value) (results []Value, err *Error) {
 		}
 		recover()
 		unwound := max(s.runningCall.goStackHeight-c.goStackHeight, 0)
-		s.raisedErr, s.nativeCallDepth, s.runningCall = nil, levels, c
+		s.raisedErr = nil
+		s.nativeCallDepth = levels
+		s.runningCall = c
 		err = e
 		s.ChargeStrict(unwound * workOfUnwind)
 	}()

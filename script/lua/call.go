@@ -90,7 +90,8 @@ func (c *Call) Want(i int, kind Kind) Value {
 
 // Return sets what the function returns. A second call replaces the first.
 func (c *Call) Return(values ...Value) {
-	if c.resultCount = len(values); c.resultCount == 1 {
+	c.resultCount = len(values)
+	if c.resultCount == 1 {
 		c.firstResult[0] = values[0]
 		return
 	}
@@ -118,7 +119,8 @@ func (c *Call) ArgError(i int, text string) {
 	if o := c.prev.callee(); o.variableKind != "" {
 		name = o.name
 		if o.variableKind == scopeMethod {
-			if i--; i == 0 {
+			i--
+			if i == 0 {
 				c.Errorf("calling '%s' on bad self (%s)", name, text)
 			}
 		}
@@ -158,7 +160,8 @@ func (s *State) invoke(f Value, args ...Value) *Call {
 	if s.limits.StrictAccounting {
 		s.stepsUntilPause -= workOfInvoke // the call checks whether any are left
 	}
-	if s.nativeCallDepth++; s.nativeCallDepth >= levelsMax {
+	s.nativeCallDepth++
+	if s.nativeCallDepth >= levelsMax {
 		s.nativeCallDepth--
 		c.fail("C stack overflow")
 	}

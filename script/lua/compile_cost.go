@@ -35,7 +35,8 @@ type loadedCode struct {
 
 // descend records that the compiler enters a node.
 func (u *compilationUnit) descend() {
-	if u.recursionDepth++; u.recursionDepth > max(u.deepestRecursion, freeLevels) {
+	u.recursionDepth++
+	if u.recursionDepth > max(u.deepestRecursion, freeLevels) {
 		u.deepestRecursion = u.recursionDepth
 		u.meter(stepsOfLevel, bytesOfLevel)
 	}

@@ -3,7 +3,8 @@ package lua
 // chargeIteration charges for one iteration of a loop.
 func (c *Call) chargeIteration(steps int64) {
 	s := c.State
-	if s.stepsUntilPause -= steps; s.stepsUntilPause < 0 {
+	s.stepsUntilPause -= steps
+	if s.stepsUntilPause < 0 {
 		s.stepsExhausted()
 	}
 }
@@ -173,7 +174,8 @@ func (c *Call) iterateInline(at uint8, first, n int, position *int) bool {
 	if !f.isClosure() || f.fn().iterator == 0 || !c.registers[at+1].isTable() {
 		return false
 	}
-	if c.stepsUntilPause -= stepsCall; c.stepsUntilPause < 0 {
+	c.stepsUntilPause -= stepsCall
+	if c.stepsUntilPause < 0 {
 		c.stepsExhausted()
 	}
 	t, last := c.registers[at+1].table(), c.registers[at+2]

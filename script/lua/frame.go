@@ -166,7 +166,8 @@ func (c *Call) call(register uint8, n int) *Call {
 // callLibrary calls a library's function. Its own registers begin at free.
 func (c *Call) callLibrary(fn *function, args []Value, free int) *Call {
 	s := c.State
-	if s.stepsUntilPause -= s.stepsOf(stepCost{stepsCall, stepsCall + workOfLibrary}); s.stepsUntilPause < 0 {
+	s.stepsUntilPause -= s.stepsOf(stepCost{stepsCall, stepsCall + workOfLibrary})
+	if s.stepsUntilPause < 0 {
 		s.stepsExhausted()
 	}
 	n := c.enter(free)
@@ -207,10 +208,12 @@ func (c *Call) callAny(f Value, args []Value, free int) *Call {
 // runScript runs a script's function whose parameters are in its registers.
 func (c *Call) runScript(fn *function, below int) *Call {
 	s, p := c.State, fn.proto
-	if s.stepsUntilPause -= s.stepsOf(p.callCost); s.stepsUntilPause < 0 {
+	s.stepsUntilPause -= s.stepsOf(p.callCost)
+	if s.stepsUntilPause < 0 {
 		s.stepsExhausted()
 	}
-	if c.goStackHeight = below + p.goStackHeight; c.goStackHeight > s.chargedStackHeight {
+	c.goStackHeight = below + p.goStackHeight
+	if c.goStackHeight > s.chargedStackHeight {
 		c.prev.growGoStack(c.goStackHeight)
 	}
 	c.fn, c.tailCallCount = fn, 0
@@ -255,10 +258,12 @@ func (c *Call) runTailCalls(below int) {
 	for again := true; again; {
 		fn, args := c.firstResult[0].fn(), c.results
 		s, p := c.State, fn.proto
-		if s.stepsUntilPause -= s.stepsOf(p.callCost); s.stepsUntilPause < 0 {
+		s.stepsUntilPause -= s.stepsOf(p.callCost)
+		if s.stepsUntilPause < 0 {
 			s.stepsExhausted()
 		}
-		if c.goStackHeight = below + p.goStackHeight; c.goStackHeight > s.chargedStackHeight {
+		c.goStackHeight = below + p.goStackHeight
+		if c.goStackHeight > s.chargedStackHeight {
 			c.growGoStack(c.goStackHeight)
 		}
 		if p.variadic { // the arguments may be in registers that the function will use

@@ -87,7 +87,8 @@ func (s *State) Charge(steps int) {
 // allocate anything whose size a script can choose. NewString, NewTable and Table.Set call it
 // themselves.
 func (s *State) Grow(bytes int) {
-	if s.bytesUntilRecount -= int64(bytes); s.bytesUntilRecount < 0 {
+	s.bytesUntilRecount -= int64(bytes)
+	if s.bytesUntilRecount < 0 {
 		s.countMemory(int64(bytes))
 	}
 }
@@ -113,7 +114,8 @@ func (s *State) refillSteps() {
 // stepsExhausted is called when State.stepsUntilPause is negative. The script continues if
 // stepsAfterPause has more.
 func (s *State) stepsExhausted() {
-	if s.stepsAfterPause += s.stepsUntilPause; s.stepsAfterPause >= 0 {
+	s.stepsAfterPause += s.stepsUntilPause
+	if s.stepsAfterPause >= 0 {
 		if s.refillSteps(); s.onPause() {
 			return
 		}

@@ -13,7 +13,8 @@ const (
 // sets bytesUntilRecount in proportion to the size that it found, so that counting costs a fixed
 // share of the running time.
 func (s *State) countMemory(request int64) {
-	if s.memoryCountMark++; s.memoryCountMark == 0 {
+	s.memoryCountMark++
+	if s.memoryCountMark == 0 {
 		s.memoryCountEpoch = s.memoryCountEpoch%(sharedEpoch-1) + 1
 	}
 	w := memoryCounter{state: s, allocatedBytes: s.totalAllocated() - request, reachableBytes: s.retainedBytes}

@@ -83,7 +83,9 @@ func wordLen(s string) int {
 // digitsLen returns the length of a number without its sign: digits, with at most one point among
 // them, and an exponent. It returns 0 if there is no digit.
 func digitsLen(s string, digit func(byte) bool, exponent byte) int {
-	at, digits, point := 0, 0, false
+	at := 0
+	digits := 0
+	point := false
 	for ; at < len(s); at++ {
 		if digit(s[at]) {
 			digits++

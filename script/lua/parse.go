@@ -46,7 +46,8 @@ func (p *parser) constant(s string) Value {
 }
 
 func (p *parser) enter() {
-	if p.nestingDepth++; p.nestingDepth > nestingMax {
+	p.nestingDepth++
+	if p.nestingDepth > nestingMax {
 		p.failNear("chunk has too many syntax levels", "")
 	}
 }

@@ -108,7 +108,9 @@ func isClass(c byte) bool { return strings.IndexByte("acdlpsuwxz", c|0x20) >= 0 
 // inClass reports whether c belongs to a class, which is named by a small letter. Only ASCII
 // letters count as letters.
 func inClass(c, class byte) bool {
-	lower, upper, digit := c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z', c >= '0' && c <= '9'
+	lower := c >= 'a' && c <= 'z'
+	upper := c >= 'A' && c <= 'Z'
+	digit := c >= '0' && c <= '9'
 	switch class {
 	case 'a':
 		return lower || upper
@@ -196,7 +198,8 @@ func compilePattern(text string) *compiledPattern {
 			if r := strings.IndexByte("?*+-", text[at]); r >= 0 {
 				it.repeat = optional + repetition(r)
 				at++
-				if repeated++; repeated > patternItemsMax {
+				repeated++
+				if repeated > patternItemsMax {
 					p.items = append(p.items, malformed("pattern too complex"))
 					return p
 				}

@@ -136,7 +136,8 @@ func (m *patternMatcher) balanced(it *patternItem, at int) int {
 	for i := at + 1; i < len(m.subject); i++ {
 		switch m.subject[i] {
 		case it.secondOperand:
-			if open--; open == 0 {
+			open--
+			if open == 0 {
 				m.Charge((i - at) / scanBytesPerStep)
 				return i + 1
 			}

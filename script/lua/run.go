@@ -22,7 +22,9 @@ func (s *State) Run(f Value, limits Limits, args ...Value) (results []Value, err
 			return // the run has ended, or the panic is not the engine's
 		}
 		recover()
-		results, err, s.raisedErr = nil, s.raisedErr, nil
+		results = nil
+		err = s.raisedErr
+		s.raisedErr = nil
 	}()
 	return s.invoke(f, args...).values(), nil
 }
@@ -31,9 +33,13 @@ func (s *State) begin(limits Limits) {
 	s.limits, s.stepsAfterPause = limits, limits.StepsMax
 	s.refillSteps()
 	s.initialAllocBudget = min(allocBudgetMin, limits.BytesMax)
-	s.bytesUntilRecount, s.bytesAllocatedBefore, s.sweepDisabled = s.initialAllocBudget, 0, false
+	s.bytesUntilRecount = s.initialAllocBudget
+	s.bytesAllocatedBefore = 0
+	s.sweepDisabled = false
 	s.lastObjectID, s.stackSegmentsUsed = firstSerial, 0
-	s.runningThread, s.runningCall, s.nativeCallDepth = s.mainThread, s.rootCall, 0
+	s.runningThread = s.mainThread
+	s.runningCall = s.rootCall
+	s.nativeCallDepth = 0
 	s.mainThread.status = running
 }
 
@@ -56,7 +62,9 @@ func (s *State) end() {
 	}
 	saved := append([]Value(nil), results.values()...)
 	clear(s.rootCall.stackSegment)
-	s.rootCall.next, s.mainThread.suspendedCall, s.mainThread.stackSegments = nil, nil, nil
+	s.rootCall.next = nil
+	s.mainThread.suspendedCall = nil
+	s.mainThread.stackSegments = nil
 	n := &Call{State: s, prev: s.rootCall, callDepth: 1}
 	n.setResults(saved)
 	s.rootCall.next = n
@@ -65,10 +73,16 @@ func (s *State) end() {
 // disableLimits turns all limits off until the next run, so that the program can create tables and
 // strings for it, such as its arguments.
 func (s *State) disableLimits() {
-	s.runningThread, s.runningCall, s.nativeCallDepth, s.chargedStackHeight, s.lastObjectID = s.mainThread, s.rootCall, 0, heightMax,
-		idleSerial
-	s.stepsUntilPause, s.stepsAfterPause, s.initialAllocBudget, s.bytesUntilRecount, s.bytesAllocatedBefore = math.MaxInt64, 0,
-		math.MaxInt64, math.MaxInt64, 0
+	s.runningThread = s.mainThread
+	s.runningCall = s.rootCall
+	s.nativeCallDepth = 0
+	s.chargedStackHeight = heightMax
+	s.lastObjectID = idleSerial
+	s.stepsUntilPause = math.MaxInt64
+	s.stepsAfterPause = 0
+	s.initialAllocBudget = math.MaxInt64
+	s.bytesUntilRecount = math.MaxInt64
+	s.bytesAllocatedBefore = 0
 }
 
 // OnRun sets a function that runs before each run. Libraries use it to reset their settings, since

@@ -77,7 +77,10 @@ func (s *State) sweepThread(t *coroutine) {
 func (c *Call) sweepBuffers() {
 	clear(c.argBuffer[len(c.argBuffer):cap(c.argBuffer)])
 	args, results := c.args, c.results
-	c.args, c.results, c.resultBuf, c.argBuffer = nil, nil, nil, nil
+	c.args = nil
+	c.results = nil
+	c.resultBuf = nil
+	c.argBuffer = nil
 	if c.isLibrary() || c.fn.proto.variadic {
 		c.args = append(c.args, args...)
 	}

@@ -28,7 +28,9 @@ func (l *StringList) Fill(s *State, texts [][]byte) Value { return l.fill(s, tex
 func (l *StringList) FillWithNulls(s *State, texts [][]byte) Value { return l.fill(s, texts, true) }
 
 func (l *StringList) fill(s *State, texts [][]byte, nulls bool) Value {
-	steps, size, strings := stepsNewTable, 0, 0
+	steps := stepsNewTable
+	size := 0
+	strings := 0
 	for _, t := range texts {
 		if t != nil || !nulls {
 			steps += stepsNewString + len(t)/bytesPerStep

@@ -29,7 +29,8 @@ func stringFormat(c *Call) {
 			format = format[1:]
 			continue
 		}
-		if arg++; arg > c.Len() {
+		arg++
+		if arg > c.Len() {
 			c.ArgError(arg, "no value")
 		}
 		c.Charge(formatSteps)

@@ -368,7 +368,9 @@ func (t *Table) grow(key Value) *Value {
 			all++
 		}
 	}
-	size, inArray, below := 0, 0, 0
+	size := 0
+	inArray := 0
+	below := 0
 	for i := 0; i <= arrayBitsMax && 1<<i/2 < integers; i++ {
 		below += counts[i]
 		if counts[i] > 0 && below > 1<<i/2 {

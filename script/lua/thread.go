@@ -59,7 +59,9 @@ func (s *State) resume(t *coroutine, args []Value) ([]Value, *Error) {
 		s.ChargeStrict(workOfThread + len(s.liveCoroutines)/gapsPerStep) // removeThread searches the list
 	}
 	from := s.runningThread
-	from.suspendedCall, from.status, from.chargedStackHeight = s.runningCall, normal, s.chargedStackHeight
+	from.suspendedCall = s.runningCall
+	from.status = normal
+	from.chargedStackHeight = s.chargedStackHeight
 	t.transferredValues = append([]Value(nil), args...)
 	t.resumer, t.status = from, running
 	levels := s.nativeCallDepth
@@ -69,11 +71,17 @@ func (s *State) resume(t *coroutine, args []Value) ([]Value, *Error) {
 		s.liveCoroutines = append(s.liveCoroutines, t)
 	}
 	t.nativeDepthAtResume = s.nativeCallDepth
-	s.runningThread, s.runningCall, s.chargedStackHeight = t, t.suspendedCall, t.chargedStackHeight
+	s.runningThread = t
+	s.runningCall = t.suspendedCall
+	s.chargedStackHeight = t.chargedStackHeight
 	t.resumeGoroutine()
-	t.suspendedCall, t.resumer, t.chargedStackHeight = s.runningCall, nil, s.chargedStackHeight
+	t.suspendedCall = s.runningCall
+	t.resumer = nil
+	t.chargedStackHeight = s.chargedStackHeight
 	s.chargedStackHeight = from.chargedStackHeight
-	s.runningThread, s.runningCall, s.nativeCallDepth = from, from.suspendedCall, levels
+	s.runningThread = from
+	s.runningCall = from.suspendedCall
+	s.nativeCallDepth = levels
 	from.status = running
 	height := t.suspendedCall.goStackHeight
 	if t.status == dead {

@@ -98,21 +98,26 @@ func (c *Conn) writeOnce(b []byte) (int, bool) {
 
 // fail drops everything written from now on. The loop learns of the error by an event.
 func (c *Conn) fail() {
-	c.writeFailed, c.outputBuf, c.sentOffset, c.outputOverflow = true, nil, 0, pieces.Queue{}
+	c.writeFailed = true
+	c.outputBuf = nil
+	c.sentOffset = 0
+	c.outputOverflow = pieces.Queue{}
 }
 
 // send continues with the bytes that the socket has not accepted.
 func (c *Conn) send() {
 	if c.Buffered() > 0 {
 		n, ok := c.writeOnce(c.outputBuf[c.sentOffset:])
-		if c.sentOffset += n; !ok || n == 0 {
+		c.sentOffset += n
+		if !ok || n == 0 {
 			return
 		}
 	}
 	if c.sentOffset == len(c.outputBuf) && c.outputOverflow.Len() > 0 {
 		c.outputBuf, c.sentOffset = c.outputOverflow.Take(c.outputOverflow.Len()), 0
 	} else if c.Buffered() == 0 {
-		if c.outputBuf, c.sentOffset = c.outputBuf[:0], 0; cap(c.outputBuf) > keepMax {
+		c.outputBuf, c.sentOffset = c.outputBuf[:0], 0
+		if cap(c.outputBuf) > keepMax {
 			c.outputBuf = nil
 		}
 		c.watch(c.epollEventMask &^ unix.EPOLLOUT)
@@ -186,7 +191,9 @@ func (c *Conn) Close() {
 		c.writeOnce(c.outputBuf[c.sentOffset:])
 	}
 	c.closed = true
-	c.outputBuf, c.sentOffset, c.outputOverflow = nil, 0, pieces.Queue{}
+	c.outputBuf = nil
+	c.sentOffset = 0
+	c.outputOverflow = pieces.Queue{}
 	if c.loop.connsByFD[c.fd] == c {
 		c.loop.connsByFD[c.fd] = nil
 	}

@@ -108,7 +108,9 @@ func (s *netpollSleeper) init(l *Loop) bool {
 		file.Close()
 		return false
 	}
-	s.epollFile, s.rawConn, s.unsupported = file, raw, false
+	s.epollFile = file
+	s.rawConn = raw
+	s.unsupported = false
 	s.pollCallback = func(uintptr) bool {
 		s.eventCount = l.poll(0)
 		return s.eventCount > 0 // if there is none, the poller waits for the next event

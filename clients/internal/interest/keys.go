@@ -55,7 +55,9 @@ func (k *TrackedKeys) Leave(c CacheID) {
 // Clear removes all keys.
 func (k *TrackedKeys) Clear() {
 	k.indexByKey, k.entries = map[string]int{}, nil
-	k.keyClientPairs, k.sweepIndex, k.sweepKeysLeft = 0, 0, 0
+	k.keyClientPairs = 0
+	k.sweepIndex = 0
+	k.sweepKeysLeft = 0
 }
 
 // Len returns the number of keys.

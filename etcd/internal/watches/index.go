@@ -41,7 +41,8 @@ func (i *watchIndex) add(w *watch) {
 		i.watchesByPrefix[prefix] = map[*watch]struct{}{}
 	}
 	i.watchesByPrefix[prefix][w] = struct{}{}
-	if i.watchCount++; !w.keySpan.SingleKey {
+	i.watchCount++
+	if !w.keySpan.SingleKey {
 		i.countByPrefixLen[len(prefix)]++
 	}
 }
@@ -61,10 +62,12 @@ func (i *watchIndex) remove(w *watch) {
 	if delete(set, w); len(set) == 0 {
 		delete(i.watchesByPrefix, prefix)
 	}
-	if i.watchCount--; w.keySpan.SingleKey {
+	i.watchCount--
+	if w.keySpan.SingleKey {
 		return
 	}
-	if i.countByPrefixLen[len(prefix)]--; i.countByPrefixLen[len(prefix)] == 0 {
+	i.countByPrefixLen[len(prefix)]--
+	if i.countByPrefixLen[len(prefix)] == 0 {
 		delete(i.countByPrefixLen, len(prefix))
 	}
 }

@@ -69,13 +69,18 @@ type eventReader struct {
 
 // read returns the events of some revisions that follow after.
 func (r *eventReader) read(after uint64, watches *watchIndex) readResult {
-	r.result, r.deliveryIndexByWatch, r.bytesRead, r.eventCount = readResult{readUpToRev: after, err: errNoState}, map[*watch]int{}, 0, 0
+	r.result = readResult{readUpToRev: after, err: errNoState}
+	r.deliveryIndexByWatch = map[*watch]int{}
+	r.bytesRead = 0
+	r.eventCount = 0
 	_ = r.o.Machine.WithSpace(func(space *keyspace.Space) error { // fails only while the node has no state
 		r.result.err = r.readStore(space.Store, watches)
 		return nil
 	})
 	p := r.result
-	r.result, r.deliveryIndexByWatch, r.changes.Store = readResult{}, nil, nil
+	r.result = readResult{}
+	r.deliveryIndexByWatch = nil
+	r.changes.Store = nil
 	if err := r.o.AwaitDurable(); err != nil {
 		return readResult{readUpToRev: after, err: err}
 	}
@@ -117,7 +122,8 @@ func (r *eventReader) readChanges(store *mvcc.Store, watches *watchIndex) error 
 			if err := r.finish(store, r.result.readUpToRev+1); err != nil {
 				return err
 			}
-			if r.result.readUpToRev = before; r.bytesRead >= readBytesMax || r.eventCount >= readEventsMax {
+			r.result.readUpToRev = before
+			if r.bytesRead >= readBytesMax || r.eventCount >= readEventsMax {
 				return errStop
 			}
 		}

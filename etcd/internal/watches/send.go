@@ -43,7 +43,9 @@ func (s *watchStream) drainQueue() []eventDelivery {
 		}
 	}
 	queue := s.pendingDeliveries
-	s.pendingDeliveries, s.queuedBytes, s.newlyUnsynced = nil, 0, nil
+	s.pendingDeliveries = nil
+	s.queuedBytes = 0
+	s.newlyUnsynced = nil
 	return queue
 }
 
@@ -99,7 +101,8 @@ func (s *watchStream) readUnsynced() (p readResult, lost []*watch) {
 		p = s.reader.read(after, &s.unsyncedWatches)
 	}()
 	for _, w := range s.unsyncedWatches.all() {
-		if w.nextRev = max(w.nextRev, p.readUpToRev+1); w.nextRev < p.resumeRev {
+		w.nextRev = max(w.nextRev, p.readUpToRev+1)
+		if w.nextRev < p.resumeRev {
 			s.unsyncedWatches.remove(w)
 			lost = append(lost, w)
 		}
@@ -200,7 +203,8 @@ func (s *watchStream) answerProgress() error {
 		signal(s.wake)
 		return nil
 	}
-	if s.progressTargetRev = 0; len(current) < all {
+	s.progressTargetRev = 0
+	if len(current) < all {
 		return nil
 	}
 	return s.grpcStream.Send(&pb.WatchResponse{Header: s.feed.o.MakeHeader(rev), WatchId: noWatch})

@@ -131,11 +131,13 @@ func (l *Location) setParameter(name, value string) error {
 	case "kms-key":
 		l.KMSKey = value
 	case "credentials":
-		if l.Role = RoleSource(value); l.Role != WebIdentity && l.Role != Container && l.Role != Instance {
+		l.Role = RoleSource(value)
+		if l.Role != WebIdentity && l.Role != Container && l.Role != Instance {
 			return errRole
 		}
 	case "addressing":
-		if l.Addressing = Addressing(value); l.Addressing != Path && l.Addressing != Virtual {
+		l.Addressing = Addressing(value)
+		if l.Addressing != Path && l.Addressing != Virtual {
 			return errAddressing
 		}
 	case "part-size-mb":

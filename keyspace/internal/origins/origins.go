@@ -132,7 +132,9 @@ func (l *Log) record(revision uint64, o Origin, compacted uint64) {
 		g.encoded = binary.AppendUvarint(append(g.encoded, codeFar), uint64(code))
 	}
 	l.totalBytes += len(g.encoded) - before
-	l.newestRev, l.newestOrigin, l.unencodedRepeats = revision, o, 0
+	l.newestRev = revision
+	l.newestOrigin = o
+	l.unencodedRepeats = 0
 }
 
 func (l *Log) openGroup() *originGroup { return &l.groups[len(l.groups)-1] }
@@ -155,7 +157,10 @@ func (l *Log) beginGroup(revision uint64, second int64, compacted uint64) {
 	b = binary.AppendVarint(binary.AppendUvarint(b, revision), second)
 	l.groups = append(l.groups, originGroup{revision, b})
 	l.totalBytes += len(b)
-	l.newestOrigin, l.unencodedRepeats, l.codesByName, l.savedBytes = Origin{UnixSecond: second}, 0, map[string]int{}, 0
+	l.newestOrigin = Origin{UnixSecond: second}
+	l.unencodedRepeats = 0
+	l.codesByName = map[string]int{}
+	l.savedBytes = 0
 }
 
 func (l *Log) drop(g *originGroup) {

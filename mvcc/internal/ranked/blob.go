@@ -53,7 +53,8 @@ func (f *Forest) shareBlob(ref slab.SlotRef, n int) {
 func (f *Forest) dropBlob(ref slab.SlotRef, n int) {
 	f.grownBytes -= blobSize(n)
 	refs := f.blobRefs(ref)
-	if *refs--; *refs&^blobIsName == 0 {
+	*refs--
+	if *refs&^blobIsName == 0 {
 		if *refs == blobIsName {
 			f.nameBlobBytes -= blobSize(n)
 		}
@@ -109,7 +110,8 @@ func (f *Forest) blobBytes(b leaf, l EntryLayout) (n int64) {
 // name or value, its blobs are used again.
 func (f *Forest) addBlobs(e *Entry, old entryBlobs) (out entryBlobs) {
 	if len(e.Name) > inlineMax {
-		if out.name = old.name; out.name == 0 {
+		out.name = old.name
+		if out.name == 0 {
 			out.name = f.addBlob(e.Name, true)
 		}
 	}

@@ -198,7 +198,8 @@ func (f *Forest) putSome(r *Root, b *BulkInsert, positions []bulkKey, onReplace 
 	}
 	if e := &b.entries[positions[0].lastEntryIndex]; n == 1 { // one new entry needs no merge
 		at := TreePosition{path: p, leafHandle: p.leaf()}
-		if at.inLeaf = f.seek(f.leaf(at.leafHandle), l, e.OrderKey, e.Name); !at.inLeaf.found {
+		at.inLeaf = f.seek(f.leaf(at.leafHandle), l, e.OrderKey, e.Name)
+		if !at.inLeaf.found {
 			f.PutAt(r, &at, e)
 			return 1
 		}
@@ -255,11 +256,16 @@ func firstBody(b leaf, l EntryLayout) int {
 func (f *Forest) mergeAll(ref uint32, l EntryLayout, b *BulkInsert, positions []bulkKey, onReplace func(i, by int, old *Entry)) []uint32 {
 	from := baseOf(l, &b.entries[positions[0].lastEntryIndex])
 	var into leaf
-	at, used, flags := 0, 0, byte(0)
+	at := 0
+	used := 0
+	flags := byte(0)
 	if ref != 0 {
 		into = f.leaf(ref)
 		into.prefetch()
-		at, used, from, flags = l.head(), into.used(), into.base(l), into.flags()
+		at = l.head()
+		used = into.used()
+		from = into.base(l)
+		flags = into.flags()
 	}
 	all, copied := f.splitMergeBuf[:0], at // the part of the leaf before copied is in all, or was replaced
 	for i := range positions {

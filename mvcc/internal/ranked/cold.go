@@ -26,7 +26,8 @@ func (f *Forest) Offload(r *Root, rank, steps int, until uint64) (next, left int
 		}
 		for !f.leaf(ref).offloadable() || p.shared() || f.leaf(ref).shared() {
 			rank += f.leaf(ref).count()
-			if steps--; !p.next() {
+			steps--
+			if !p.next() {
 				return 0, steps
 			} else if steps == 0 {
 				return rank, 0
@@ -64,7 +65,9 @@ func (p *treePath) shared() bool {
 func (f *Forest) offloadLeaf(ref uint32, l EntryLayout, until uint64) uint32 {
 	b := f.leaf(ref)
 	from := b.base(l)
-	all, flags, some := f.splitMergeBuf[:0], byte(0), false
+	all := f.splitMergeBuf[:0]
+	flags := byte(0)
+	some := false
 	for off, used := l.head(), b.used(); off < used; {
 		v := b.valueAt(l, off)
 		hot := v.valueLen >= ColdMin // a cold value takes a few bytes

@@ -22,7 +22,10 @@ func (f *Forest) CopyFrom(from *Forest, r Root) Root {
 
 func (f *Forest) copyNode(from *Forest, n *innerNode, l EntryLayout) *innerNode {
 	c := f.newNode(n.children == nil)
-	c.childCount, c.totalEntries, c.entriesPerChild, c.firstOrderKeys = n.childCount, n.totalEntries, n.entriesPerChild, n.firstOrderKeys
+	c.childCount = n.childCount
+	c.totalEntries = n.totalEntries
+	c.entriesPerChild = n.entriesPerChild
+	c.firstOrderKeys = n.firstOrderKeys
 	for i := range n.childCount {
 		if n.children != nil {
 			c.children[i] = f.copyNode(from, n.children[i], l)

@@ -9,7 +9,8 @@ func (f *Forest) Delete(r *Root, major uint64, name []byte) bool {
 	if at.leafHandle == 0 {
 		return false
 	}
-	if at.inLeaf = f.seek(f.leaf(at.leafHandle), r.layout, major, name); !at.inLeaf.found {
+	at.inLeaf = f.seek(f.leaf(at.leafHandle), r.layout, major, name)
+	if !at.inLeaf.found {
 		return false
 	}
 	f.DeleteAt(r, &at)

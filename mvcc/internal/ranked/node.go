@@ -109,7 +109,9 @@ func (n *innerNode) remove(i int) {
 
 // move appends the children of another node, starting at index i.
 func (n *innerNode) move(from *innerNode, i int) {
-	at, end, moved := int(n.childCount), int(from.childCount), uint32(0)
+	at := int(n.childCount)
+	end := int(from.childCount)
+	moved := uint32(0)
 	copy(n.leafHandles[at:], from.leafHandles[i:end])
 	copy(n.entriesPerChild[at:], from.entriesPerChild[i:end])
 	copy(n.firstOrderKeys[at:], from.firstOrderKeys[i:end])

@@ -53,7 +53,9 @@ func (f *Forest) SeekRank(r Root, rank int, at *TreePosition) bool {
 
 // findLeaf finds the leaf that contains a position. It is 0 in an empty tree.
 func (at *TreePosition) findLeaf(f *Forest, r Root, major uint64, name []byte) {
-	at.path.depth, at.leafHandle, at.inLeaf.found = 0, r.leafOrTreeIndex, false
+	at.path.depth = 0
+	at.leafHandle = r.leafOrTreeIndex
+	at.inLeaf.found = false
 	if r.hasInnerNodes {
 		at.path.find(f, f.root(r), r.layout, major, name)
 		at.leafHandle = at.path.leaf()

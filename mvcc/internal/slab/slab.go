@@ -208,7 +208,8 @@ func (a *Arena) Free(r SlotRef) {
 	}
 	a.emptyChunkByClass[k.sizeClass] = id
 	for a.emptyChunkBytes += k.mapped(); a.emptyChunkBytes > idleMax; {
-		if a.lastReleasedClass = (a.lastReleasedClass + 1) % classes; a.emptyChunkByClass[a.lastReleasedClass] != 0 {
+		a.lastReleasedClass = (a.lastReleasedClass + 1) % classes
+		if a.emptyChunkByClass[a.lastReleasedClass] != 0 {
 			a.emptyChunkBytes -= a.chunks[a.emptyChunkByClass[a.lastReleasedClass]].mapped()
 			a.releaseChunk(a.emptyChunkByClass[a.lastReleasedClass])
 			a.emptyChunkByClass[a.lastReleasedClass] = 0
@@ -310,7 +311,10 @@ func (a *Arena) allocLarge(n int) SlotRef {
 	size := Size(n)
 	id := a.allocChunkID()
 	k := &a.chunks[id]
-	k.slotBytes, k.sizeClass, k.usedSlots, k.touchedSlots = size, large, 1, 1
+	k.slotBytes = size
+	k.sizeClass = large
+	k.usedSlots = 1
+	k.touchedSlots = 1
 	a.mapChunk(k, size)
 	a.stats.UsedBytes += int64(size)
 	a.stats.MappedBytes += int64(size)
@@ -321,7 +325,9 @@ func (a *Arena) allocLarge(n int) SlotRef {
 func (a *Arena) newChunk(class int) uint32 {
 	id := a.allocChunkID()
 	k := &a.chunks[id]
-	k.slotBytes, k.sizeClass, k.capacityBytes = sizeOf(class), uint16(class), chunkSize
+	k.slotBytes = sizeOf(class)
+	k.sizeClass = uint16(class)
+	k.capacityBytes = chunkSize
 	k.usesHugePages = a.usesHugePages(class)
 	a.chunkCountByClass[class]++
 	if a.o.Temporary {

@@ -75,7 +75,9 @@ func (c *Core) Applied(now time.Duration) {
 	q := &c.applies
 	for _, it := range q.waiting[:q.taken] {
 		if s := it.snapshot; s != nil {
-			c.appliedIndex, c.appliedTerm, c.machineIndex = s.Index, s.Term, max(c.machineIndex, s.MachineIndex)
+			c.appliedIndex = s.Index
+			c.appliedTerm = s.Term
+			c.machineIndex = max(c.machineIndex, s.MachineIndex)
 			c.setMembers(s.Members)
 			continue
 		}
@@ -85,7 +87,9 @@ func (c *Core) Applied(now time.Duration) {
 		c.deliver(it.committed.Responses)
 	}
 	clear(q.commands)
-	q.waiting, q.taken, q.commands = slices.Delete(q.waiting, 0, q.taken), 0, q.commands[:0]
+	q.waiting = slices.Delete(q.waiting, 0, q.taken)
+	q.taken = 0
+	q.commands = q.commands[:0]
 	c.storage.evict(c.appliedIndex, c.indexOnAllPeers())
 	c.tracker.Applied(c.appliedIndex, &c.members)
 	c.finishReads()

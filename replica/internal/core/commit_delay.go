@@ -58,7 +58,8 @@ func (c *Core) delayNotice(m *raftmsg.Message) bool {
 		n.sendAt = 0 // this message reports the commit
 		return false
 	}
-	if n.delayed = *m; n.sendAt == 0 {
+	n.delayed = *m
+	if n.sendAt == 0 {
 		n.sendAt = c.now + commitDelayMax
 	}
 	return true

@@ -140,7 +140,9 @@ func (c *Core) setMembers(m raftmsg.Membership) {
 	for _, p := range c.peers {
 		c.sendDelayedNotice(p) // so that a removed member learns of its removal
 	}
-	c.members, c.peers, c.Out.MembersChanged = m, peers, true
+	c.members = m
+	c.peers = peers
+	c.Out.MembersChanged = true
 }
 
 func (c *Core) isLeader() bool { return c.role == raft.StateLeader }
@@ -208,7 +210,8 @@ func (c *Core) Timer(now time.Duration) {
 		c.onElectionTimer()
 	}
 	if now >= c.pollAt {
-		if c.pollAt = Never; c.tracker.Poll() {
+		c.pollAt = Never
+		if c.tracker.Poll() {
 			c.pollAt = now + pollInterval
 		}
 	}

@@ -58,7 +58,8 @@ func (c *Core) mayDeferUntil(isSingleNode bool) time.Duration {
 }
 
 func (c *Core) permitDeferring(permitted bool) {
-	if c.deferring.permittedUntil = 0; permitted {
+	c.deferring.permittedUntil = 0
+	if permitted {
 		c.deferring.permittedUntil = c.now + missedHeartbeatsMax*c.cfg.HeartbeatInterval
 	}
 }

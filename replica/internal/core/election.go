@@ -56,7 +56,9 @@ func (c *Core) onElectionTimer() {
 	case c.leader.ID != 0 && !e.hadGrace && c.now-e.forgetAt > c.cfg.HeartbeatInterval:
 		// The timer is late, so this process was paused. The leader's messages may be waiting.
 		grace := c.now + c.cfg.HeartbeatInterval - e.forgetAt
-		e.forgetAt, e.campaignAt, e.hadGrace = e.forgetAt+grace, e.campaignAt+grace, true
+		e.forgetAt = e.forgetAt + grace
+		e.campaignAt = e.campaignAt + grace
+		e.hadGrace = true
 	case c.leader.ID != 0:
 		_ = c.node.ForgetLeader() // it has no error for a follower
 	default:
@@ -109,7 +111,9 @@ func (c *Core) campaignIfAsked() bool {
 // were appended in the same step.
 func (c *Core) onLeaderChange(leader Leader, wasLeader bool, appended []raftmsg.Entry) {
 	if leader.Term != c.leader.Term {
-		c.deferring.permittedUntil, c.reads.lastHeartbeatHint, c.election.withheldAck = 0, 0, nil
+		c.deferring.permittedUntil = 0
+		c.reads.lastHeartbeatHint = 0
+		c.election.withheldAck = nil
 	}
 	if c.isLeader() {
 		c.termStart, c.election.tickAt = appended[len(appended)-1].Index, c.now
@@ -164,7 +168,8 @@ func (c *Core) leaveIfRemoving() {
 // rejectedChange is called when a committed change turns out to have no effect.
 func (c *Core) rejectedChange(index uint64) {
 	if e := &c.election; index == e.removalIndex {
-		if e.removalIndex = 0; e.withheldAck != nil {
+		e.removalIndex = 0
+		if e.withheldAck != nil {
 			c.step(e.withheldAck)
 		}
 	}

@@ -81,7 +81,9 @@ func (g *lostEntriesGuard) onSaved(lastLogTerm uint64) (recovered bool) {
 
 // onLeader is called when this member has learned of a leader.
 func (g *lostEntriesGuard) onLeader() {
-	g.campaign, g.blockedSince, g.blockedAt = electionCampaign{}, 0, 0
+	g.campaign = electionCampaign{}
+	g.blockedSince = 0
+	g.blockedAt = 0
 }
 
 // beforeSend adds this member's state to an outgoing message.
@@ -146,7 +148,9 @@ func (g *lostEntriesGuard) onVoteResponse(now time.Duration, m raftmsg.Message) 
 		c.grantingVoters = append(c.grantingVoters, m.From)
 	}
 	if len(c.withheldVotes) > 0 && g.isUnanimous() {
-		counted, c.grantingVoters, c.withheldVotes = append(counted, c.withheldVotes...), nil, nil
+		counted = append(counted, c.withheldVotes...)
+		c.grantingVoters = nil
+		c.withheldVotes = nil
 	}
 	return counted
 }

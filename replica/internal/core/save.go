@@ -60,7 +60,9 @@ func (q *saveQueue) open() *save {
 // enqueueSave adds what a Ready needs on disk, and returns its entries. A commit index alone causes
 // no save, unless it passes a membership change.
 func (c *Core) enqueueSave(rd *raft.Ready, before raftmsg.HardState) []raftmsg.Entry {
-	q, entries, hasSnapshot := &c.saves, fromRaftEntries(rd.Entries), !raft.IsEmptySnap(rd.Snapshot)
+	q := &c.saves
+	entries := fromRaftEntries(rd.Entries)
+	hasSnapshot := !raft.IsEmptySnap(rd.Snapshot)
 	if hasSnapshot {
 		c.truncated(rd.Snapshot.GetMetadata().GetIndex())
 	}
@@ -79,7 +81,10 @@ func (c *Core) enqueueSave(rd *raft.Ready, before raftmsg.HardState) []raftmsg.E
 	s.State = c.state
 	q.bytes -= s.bytes
 	if hasSnapshot {
-		s.Snapshot, s.Entries, s.raftEntries, s.bytes = c.acceptSnapshot(), nil, nil, 0
+		s.Snapshot = c.acceptSnapshot()
+		s.Entries = nil
+		s.raftEntries = nil
+		s.bytes = 0
 	}
 	s.add(entries, rd.Entries)
 	q.bytes += s.bytes
@@ -91,7 +96,8 @@ func (s *save) add(entries []raftmsg.Entry, raftEntries []*pb.Entry) {
 	if len(entries) == 0 {
 		return
 	}
-	if s.bytes += memoryOf(raftEntries); len(s.Entries) == 0 {
+	s.bytes += memoryOf(raftEntries)
+	if len(s.Entries) == 0 {
 		s.Entries, s.raftEntries = slices.Clip(entries), slices.Clip(raftEntries)
 		return
 	}
@@ -116,7 +122,8 @@ func (c *Core) appended(entries []raftmsg.Entry) {
 	c.truncated(entries[0].Index - 1)
 	for i := range entries {
 		e := &entries[i]
-		if c.lastIndex = e.Index; e.Type() != raftmsg.EntryChange {
+		c.lastIndex = e.Index
+		if e.Type() != raftmsg.EntryChange {
 			continue
 		}
 		c.hadPeers, c.saves.changes = true, append(c.saves.changes, e.Index)
@@ -177,7 +184,10 @@ func (c *Core) Saved(now time.Duration) {
 	c.now = now
 	q := &c.saves
 	s := q.list[0]
-	q.list, q.isSaving, q.bytes, q.state = slices.Delete(q.list, 0, 1), false, q.bytes-s.bytes, s.State
+	q.list = slices.Delete(q.list, 0, 1)
+	q.isSaving = false
+	q.bytes = q.bytes - s.bytes
+	q.state = s.State
 	q.changes = slices.DeleteFunc(q.changes, func(index uint64) bool { return index <= s.State.Commit })
 	var snapshotIndex uint64
 	if s.Snapshot != nil {

@@ -55,7 +55,8 @@ func (c *Core) requestSnapshot(to uint64) {
 func (c *Core) SnapshotSent(now time.Duration, to uint64, succeeded bool) {
 	c.now = now
 	if p := c.peer(to); p != nil {
-		if p.snapshot.reportAt, p.snapshot.status = now+c.cfg.ElectionTimeout, raft.SnapshotFailure; succeeded {
+		p.snapshot.reportAt, p.snapshot.status = now+c.cfg.ElectionTimeout, raft.SnapshotFailure
+		if succeeded {
 			p.snapshot.status = raft.SnapshotFinish
 		}
 	}

@@ -48,7 +48,9 @@ func newStorage(cfg *Config, log *raftlog.Summary, state raftmsg.HardState, memb
 
 // restore replaces all entries by a snapshot.
 func (s *storage) restore(snapshot *raftmsg.Snapshot) {
-	s.baseIndex, s.lastIndex, s.terms = snapshot.Index, snapshot.Index, raftmsg.Terms{{Index: snapshot.Index, Term: snapshot.Term}}
+	s.baseIndex = snapshot.Index
+	s.lastIndex = snapshot.Index
+	s.terms = raftmsg.Terms{{Index: snapshot.Index, Term: snapshot.Term}}
 	s.cache, s.cacheBytes = nil, 0
 }
 

@@ -55,7 +55,12 @@ func toRaft(m *raftmsg.Message) *pb.Message {
 	if out.Type == nil {
 		return nil
 	}
-	out.To, out.From, out.Term, out.LogTerm, out.Index, out.Commit = &a.to, &a.from, &a.term, &a.logTerm, &a.index, &a.commitAt
+	out.To = &a.to
+	out.From = &a.from
+	out.Term = &a.term
+	out.LogTerm = &a.logTerm
+	out.Index = &a.index
+	out.Commit = &a.commitAt
 	if m.Reject {
 		out.Reject = new(true)
 	}
@@ -63,7 +68,8 @@ func toRaft(m *raftmsg.Message) *pb.Message {
 	case raftmsg.Append:
 		out.Entries = toRaftEntries(m.Entries)
 	case raftmsg.AppendResp:
-		if a.logTerm = 0; m.Reject {
+		a.logTerm = 0
+		if m.Reject {
 			out.RejectHint = new(m.Hint)
 		}
 	case raftmsg.StaleTerm:
@@ -105,7 +111,8 @@ func fromRaft(in *pb.Message, self uint64) raftmsg.Message {
 	case raftmsg.Append, raftmsg.Propose:
 		m.Entries = fromRaftEntries(in.Entries)
 	case raftmsg.AppendResp:
-		if m.Hint, m.LogTerm = in.GetRejectHint(), 0; in.Index == nil {
+		m.Hint, m.LogTerm = in.GetRejectHint(), 0
+		if in.Index == nil {
 			m.Type = raftmsg.StaleTerm
 		}
 	case raftmsg.Vote:
@@ -144,7 +151,9 @@ func toRaftEntries(entries []raftmsg.Entry) []*pb.Entry {
 	for i := range entries {
 		e := &entries[i]
 		a := &allocatedEntry{term: e.Term, index: e.Index}
-		a.Term, a.Index, a.Data = &a.term, &a.index, e.Data
+		a.Term = &a.term
+		a.Index = &a.index
+		a.Data = e.Data
 		if e.Type() == raftmsg.EntryChange {
 			change := toRaftChange(changeOf(e))
 			change.Context = e.Data

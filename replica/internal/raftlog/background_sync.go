@@ -51,7 +51,9 @@ func (l *Log) SetBackgroundSyncer(s Syncer, allowed func() bool, onError func(er
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	err := b.finish(true)
-	b.syncer, b.isAllowed, b.onError = s, allowed, onError
+	b.syncer = s
+	b.isAllowed = allowed
+	b.onError = onError
 	return err
 }
 

@@ -41,7 +41,9 @@ func (s entrySpan) last() uint64 { return s.firstIndex + uint64(len(s.entryOffse
 // clone returns a copy that shares nothing that changes.
 func (c *contents) clone() contents {
 	copied := *c
-	copied.terms, copied.changeIndexes, copied.entrySpans = slices.Clone(c.terms), slices.Clone(c.changeIndexes), slices.Clone(c.entrySpans)
+	copied.terms = slices.Clone(c.terms)
+	copied.changeIndexes = slices.Clone(c.changeIndexes)
+	copied.entrySpans = slices.Clone(c.entrySpans)
 	for i := range copied.entrySpans {
 		copied.entrySpans[i].entryOffsets = slices.Clone(copied.entrySpans[i].entryOffsets)
 	}
@@ -91,7 +93,9 @@ func (c *contents) setRange(first, last uint64) {
 	case last < c.lastIndex:
 		c.truncate(last)
 	case last > c.lastIndex:
-		c.entrySpans, c.lastIndex, c.droppedUpToIndex = nil, last, last
+		c.entrySpans = nil
+		c.lastIndex = last
+		c.droppedUpToIndex = last
 	}
 	c.firstIndex = first
 	keep := 0

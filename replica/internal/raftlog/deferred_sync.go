@@ -115,7 +115,8 @@ func (l *Log) putDeferring(s *segment, contentPermits bool) error {
 	if err != nil {
 		return err
 	}
-	if d.deferring = state.defersSyncs; d.deferring {
+	d.deferring = state.defersSyncs
+	if d.deferring {
 		d.entriesAtRisk.Store(true)
 	}
 	d.mu.Lock()
@@ -143,7 +144,10 @@ func (l *Log) syncWritten() error {
 	d.syncMu.Lock()
 	defer d.syncMu.Unlock()
 	d.mu.Lock()
-	s, written, synced, err := d.unsyncedSegment, d.writtenRecordSeq, d.syncedRecordSeq, d.err
+	s := d.unsyncedSegment
+	written := d.writtenRecordSeq
+	synced := d.syncedRecordSeq
+	err := d.err
 	d.mu.Unlock()
 	if err != nil || written == synced {
 		return err
@@ -156,7 +160,8 @@ func (l *Log) syncWritten() error {
 	l.syncTimes.observe(time.Since(start))
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.err = err; err == nil {
+	d.err = err
+	if err == nil {
 		d.syncedRecordSeq, d.oldestUnsyncedAt = written, start
 	}
 	return err

@@ -32,7 +32,9 @@ func (l *Log) begin(previous prevSegmentLink, records ...*recordBuilder) error {
 	if len(l.segments) > 0 {
 		h.segmentNumber = l.active().number + 1
 	}
-	content, seq, end := [][]byte{nil}, previous.lastRecordSeq, int64(segmentHeaderLen)
+	content := [][]byte{nil}
+	seq := previous.lastRecordSeq
+	end := int64(segmentHeaderLen)
 	for _, b := range records {
 		seq++
 		rec, err := b.seal(h.salt, seq, end, syncState{defersSyncs: l.deferredSync.deferring})

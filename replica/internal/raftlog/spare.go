@@ -78,7 +78,9 @@ func (l *Log) makeSpare(direct bool) {
 	}
 	l.spareSegment.mu.Lock()
 	defer l.spareSegment.mu.Unlock()
-	l.spareSegment.beingCreated, l.spareSegment.file, l.spareSegment.fileSize = false, f, size
+	l.spareSegment.beingCreated = false
+	l.spareSegment.file = f
+	l.spareSegment.fileSize = size
 }
 
 // newSpare returns nil if no spare can be made.

@@ -38,7 +38,10 @@ func (r *fieldReader) next() bool {
 		r.malformed = true
 		return false
 	}
-	r.number, r.value, r.bytes, r.rest = number, 0, nil, r.rest[n:]
+	r.number = number
+	r.value = 0
+	r.bytes = nil
+	r.rest = r.rest[n:]
 	switch kind {
 	case protowire.VarintType:
 		r.value, n = protowire.ConsumeVarint(r.rest)

@@ -85,7 +85,9 @@ func (m *Message) unpack() {
 	case Vote, PreVote:
 		m.ChecksLostTerm, m.HintHigh = m.HintHigh&flagChecksLostTerm != 0, 0
 	case VoteResp, PreVoteResp:
-		m.LostTerm, m.Recovering, m.Resumes = m.Hint, m.HintHigh&flagRecovering != 0, m.HintHigh&flagResumes != 0
+		m.LostTerm = m.Hint
+		m.Recovering = m.HintHigh&flagRecovering != 0
+		m.Resumes = m.HintHigh&flagResumes != 0
 		m.Hint, m.HintHigh = 0, 0
 	case Heartbeat:
 		m.MayDefer, m.Reject = m.Reject, false

@@ -159,7 +159,8 @@ func (f *frameReader) readLarge(size int) ([]byte, error) {
 			return nil, unexpectedEOF(err)
 		}
 	}
-	if f.largeFrameBuf = nil; cap(b) <= largeKeep {
+	f.largeFrameBuf = nil
+	if cap(b) <= largeKeep {
 		f.largeFrameBuf = b
 	}
 	return b, nil

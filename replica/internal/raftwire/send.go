@@ -48,7 +48,8 @@ func (w *frameWriter) seal(method uint16, frame []byte) []byte {
 	}
 	h.put(frame)
 	w.sentBytes.Add(int64(len(frame)))
-	if w.buf = frame; cap(frame) > bufferKeep {
+	w.buf = frame
+	if cap(frame) > bufferKeep {
 		w.buf = nil
 	}
 	return frame

@@ -124,7 +124,9 @@ func (t *Tracker) onAnswer(from uint64, m *message) {
 		switch p := &r.pendingReads[i]; {
 		case p.seq == 0:
 		case r.isConfirmed(p.seq):
-			p.seq, p.readIndex, r.lastAttemptConfirmed = 0, r.leaderAnswer.indexToApply, true
+			p.seq = 0
+			p.readIndex = r.leaderAnswer.indexToApply
+			r.lastAttemptConfirmed = true
 		case refused && p.seq <= m.readSeq:
 			t.fallBack(p)
 		}

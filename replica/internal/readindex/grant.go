@@ -88,7 +88,9 @@ func (t *Tracker) Renew() {
 		return
 	}
 	promise := PromiseFor(t.o.ElectionTimeout)
-	l.newestRoundAt, l.promiseRoundAt, l.wantsPromiseRelease = now, now, false
+	l.newestRoundAt = now
+	l.promiseRoundAt = now
+	l.wantsPromiseRelease = false
 	t.promise(now, now+promise)
 	t.countPromises(now)
 	for _, id := range l.members {
@@ -123,8 +125,10 @@ func (t *Tracker) grant(p *peerLeaseState, m *message) {
 	if p.mayHoldLeaseUntil <= now {
 		p.grantLogIndex = t.lastLeadership.lastIndex // entries up to here may be committed without this member
 	}
-	m.processID, m.holderClockAtAck, m.leaseDuration, m.indexToApply = p.processID, p.peerClockAtAck, t.lastLeadership.ownLeaseUntil-now,
-		p.grantLogIndex
+	m.processID = p.processID
+	m.holderClockAtAck = p.peerClockAtAck
+	m.leaseDuration = t.lastLeadership.ownLeaseUntil - now
+	m.indexToApply = p.grantLogIndex
 	p.lastGrantRound, p.mayHoldLeaseUntil = now, max(p.mayHoldLeaseUntil, now+lengthen(m.leaseDuration))
 }
 
@@ -189,7 +193,10 @@ func (t *Tracker) onAck(from uint64, m *message) {
 	if m.roundSentAt < p.ackedRound {
 		return
 	}
-	p.ackedRound, p.wantsLease, p.processID, p.peerClockAtAck = m.roundSentAt, m.flags&flagWants != 0, m.processID, m.holderClockAtAck
+	p.ackedRound = m.roundSentAt
+	p.wantsLease = m.flags&flagWants != 0
+	p.processID = m.processID
+	p.peerClockAtAck = m.holderClockAtAck
 	if m.flags&flagPromised == 0 {
 		return
 	}

@@ -133,7 +133,8 @@ func (l *localReads) touch(key []byte) {
 // to wait, since its entry may have been replaced.
 func (t *Tracker) finishLocalReads() {
 	l := &t.local
-	if l.isLagging = l.isLagging && t.appliedIndex < l.receivedIndex; len(l.waits) == 0 {
+	l.isLagging = l.isLagging && t.appliedIndex < l.receivedIndex
+	if len(l.waits) == 0 {
 		return
 	}
 	now := t.o.Now()
@@ -143,7 +144,8 @@ func (t *Tracker) finishLocalReads() {
 		if !isApplied && (leased || now < w.deadline) {
 			return false
 		}
-		if l.isLagging = !isApplied; w.done != nil {
+		l.isLagging = !isApplied
+		if w.done != nil {
 			t.o.Finish(w.done)
 		}
 		return true

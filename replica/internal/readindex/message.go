@@ -74,9 +74,16 @@ func decode(b []byte) (m message, ok bool) {
 		b = b[size:]
 		return n
 	}
-	m.kind, m.flags, m.term, m.processID, m.readSeq, m.indexToApply = messageKind(next()), ackFlags(next()), next(), next(), next(), next()
-	m.roundSentAt, m.noVoteDuration, m.holderClockAtAck, m.leaseDuration = time.Duration(next()), time.Duration(next()),
-		time.Duration(next()), time.Duration(next())
+	m.kind = messageKind(next())
+	m.flags = ackFlags(next())
+	m.term = next()
+	m.processID = next()
+	m.readSeq = next()
+	m.indexToApply = next()
+	m.roundSentAt = time.Duration(next())
+	m.noVoteDuration = time.Duration(next())
+	m.holderClockAtAck = time.Duration(next())
+	m.leaseDuration = time.Duration(next())
 	count := next()
 	if count > votersMax {
 		return message{}, false

@@ -111,7 +111,9 @@ func (t *Tracker) onRenew(from uint64, m *message) {
 // the current leader could not have been elected.
 func (t *Tracker) promise(round, until time.Duration) {
 	v := &t.noVotePromise
-	v.leaderTerm, v.round, v.expiresAt = t.term, round, max(v.expiresAt, until)
+	v.leaderTerm = t.term
+	v.round = round
+	v.expiresAt = max(v.expiresAt, until)
 }
 
 // onRelease ends a promise that was made in the given round or earlier.

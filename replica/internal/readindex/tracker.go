@@ -88,7 +88,8 @@ func (t *Tracker) Stepped(state raftmsg.HardState, leader uint64, appended []raf
 	if state.Term > t.term {
 		t.term, t.followerLease.expiresAt = state.Term, 0
 	}
-	if t.leaderID = leader; leader == t.o.SelfID && t.lastLeadership.term != t.term {
+	t.leaderID = leader
+	if leader == t.o.SelfID && t.lastLeadership.term != t.term {
 		t.lastLeadership = leaderTermState{term: t.term}
 	}
 	if l := &t.lastLeadership; l.term == t.term {

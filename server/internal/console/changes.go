@@ -98,10 +98,14 @@ func (h *historyReader) add(w *KeyRevision, kind string, payload client.Reply) {
 	c := Change{Kind: kind}
 	switch kind {
 	case "create":
-		h.keyType, h.knowsAllValues, h.valuesByElement = payload.Text, w.mainRev > h.compactedRev, map[string]*Excerpt{}
+		h.keyType = payload.Text
+		h.knowsAllValues = w.mainRev > h.compactedRev
+		h.valuesByElement = map[string]*Excerpt{}
 	case "del":
 		c.Before, c.needsOldValue = h.before("")
-		h.keyType, h.knowsAllValues, h.valuesByElement = "", true, map[string]*Excerpt{}
+		h.keyType = ""
+		h.knowsAllValues = true
+		h.valuesByElement = map[string]*Excerpt{}
 	case "set":
 		if h.keyType != "" && h.keyType != "string" && payload.Text == h.keyType {
 			c.Kind = "touch"
@@ -109,7 +113,9 @@ func (h *historyReader) add(w *KeyRevision, kind string, payload client.Reply) {
 		}
 		c.Before, c.needsOldValue = h.before("")
 		c.After = excerpt(payload.Text, changeBytesMax)
-		h.keyType, h.knowsAllValues, h.valuesByElement = "string", true, map[string]*Excerpt{"": c.After}
+		h.keyType = "string"
+		h.knowsAllValues = true
+		h.valuesByElement = map[string]*Excerpt{"": c.After}
 	case "put":
 		h.put(&c, payload)
 		if n := len(w.Changes); n > 0 && w.Changes[0].Kind == "create" && w.Changes[n-1].Kind == "create" {
@@ -191,7 +197,8 @@ func (s *commandSender) lookUpPrevious(key string, list []KeyRevision, compacted
 			if !c.needsOldValue {
 				continue
 			}
-			if lookups++; list[i].mainRev <= max(compacted, 1) || lookups > lookupsMax {
+			lookups++
+			if list[i].mainRev <= max(compacted, 1) || lookups > lookupsMax {
 				c.BeforeCompacted = list[i].mainRev > 1
 				continue
 			}

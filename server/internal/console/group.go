@@ -120,7 +120,8 @@ func (c *Console) readGroup(ctx context.Context, span time.Duration) (*GroupPage
 		g.Shards = append(g.Shards, shardRow(&shards[i]))
 	}
 	for _, m := range g.Members {
-		if names[m.nodeID] = m.Name; m.replicationLink.Source != "" && (g.replicationLink.Source == "" || m.Role == "leader") {
+		names[m.nodeID] = m.Name
+		if m.replicationLink.Source != "" && (g.replicationLink.Source == "" || m.Role == "leader") {
 			g.replicationLink = m.replicationLink
 		}
 	}
@@ -217,14 +218,16 @@ func (c *Console) queryMember(ctx context.Context, own *commandSender, m *Member
 	}
 	f := client.InfoFields(info.Text)
 	m.Version, m.Uptime = f["redoubt_version"], formatRoughDuration(time.Duration(client.Number(f["uptime_in_seconds"]))*time.Second)
-	m.Clients, m.Memory, m.Disk = groupDigits(f["connected_clients"]), formatSize(client.Number(f["used_memory"])),
-		formatSize(client.Number(f["disk_bytes"]))
+	m.Clients = groupDigits(f["connected_clients"])
+	m.Memory = formatSize(client.Number(f["used_memory"]))
+	m.Disk = formatSize(client.Number(f["disk_bytes"]))
 	if free, ok := f["disk_free_bytes"]; ok {
 		m.Free = formatSize(client.Number(free))
 	}
 	m.backup = health.ParseBackup(f)
 	m.revision, _ = strconv.ParseUint(f["revision_current"], 10, 64)
-	if m.replicationLink = health.ParseLink(f); m.isSelf {
+	m.replicationLink = health.ParseLink(f)
+	if m.isSelf {
 		g.Revision, g.MaxMemory = f["revision_current"], client.Number(f["maxmemory"])
 	}
 	samples, err := a.do("RAFT", "FIGURES", strconv.FormatInt(int64(span/time.Second), 10))

@@ -45,7 +45,8 @@ func (c userConsole) key(ctx context.Context, q keyRequest) (any, error) {
 		return nil, err
 	}
 	k.Compacted, k.Since = strconv.FormatUint(a.compactedRev, 10), c.node.RevisionTime(max(a.compactedRev, 1))
-	if k.NoHistory = c.missingPermissions("history", "at"); k.NoHistory != "" {
+	k.NoHistory = c.missingPermissions("history", "at")
+	if k.NoHistory != "" {
 		return k, nil
 	}
 	rows, more, err := a.history(name, before)

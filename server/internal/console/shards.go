@@ -165,7 +165,8 @@ func mergeKeys(shards []string, parts []KeyListPage, errs []error) *KeyListPage 
 		}
 		all.Exact, all.NoList, all.Stale = cmp.Or(all.Exact, k.Exact), cmp.Or(all.NoList, k.NoList), all.Stale || k.Stale
 		all.More, all.Scanned, lines = all.More+k.More, all.Scanned+k.Scanned, append(lines, k.Lines...)
-		if all.Total += k.Total; k.Total < 0 {
+		all.Total += k.Total
+		if k.Total < 0 {
 			all.Total = -1
 		}
 		if k.Cursor != "" {

@@ -114,7 +114,8 @@ func (c userConsole) slow(ctx context.Context, _ struct{}) (any, error) {
 	}
 	logs, usage := c.querySlowlogs(ctx, own, g, s)
 	s.rank(logs, time.Now().Unix()-s.Span)
-	if s.NoUsage = c.missingPermissions("info"); s.NoUsage == "" {
+	s.NoUsage = c.missingPermissions("info")
+	if s.NoUsage == "" {
 		s.fillUsage(usage)
 	}
 	return s, nil

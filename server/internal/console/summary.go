@@ -61,7 +61,8 @@ func summarize(g *GroupPage) HealthSummary {
 		if m.Role == "learner" {
 			continue
 		}
-		if h.Voters++; m.reachable {
+		h.Voters++
+		if m.reachable {
 			h.ReachableVoters++
 			if g.hasAlarm(&m, health.Stalled) {
 				h.StalledVoters++
@@ -159,7 +160,9 @@ func (s *HealthSummary) addLostMembers(g *GroupPage, unreachable []MemberRow) {
 			break
 		}
 	}
-	s.State, s.Text, s.Help = "warn", text+s.Text, []Advice{
+	s.State = "warn"
+	s.Text = text + s.Text
+	s.Help = []Advice{
 		{"If it can run again", "Start it as before. It catches up automatically."},
 		{"If its disk is lost", "Start it with an empty directory and `--join" + join + "`."},
 		{"If it is lost permanently", "Run `RAFT REMOVE " + first.Name + "`, then start a new node with `--join`."},

@@ -101,10 +101,12 @@ func (c userConsole) filterByPermissions(all *GroupPage) *GroupPage {
 	if c.missingPermissions("raft|shard") != "" {
 		g.Shards = nil
 	}
-	if g.NoLog = c.missingPermissions("monitor"); g.NoLog != "" { // the log may name any key and any client, as MONITOR does
+	g.NoLog = c.missingPermissions("monitor")
+	if g.NoLog != "" { // the log may name any key and any client, as MONITOR does
 		g.Log = nil
 	}
-	if g.NoCharts = c.missingPermissions("raft|figures", "config|get"); g.NoCharts != "" {
+	g.NoCharts = c.missingPermissions("raft|figures", "config|get")
+	if g.NoCharts != "" {
 		g.Quota, g.Members = 0, slices.Clone(g.Members)
 		for i := range g.Members {
 			g.Members[i].LoadHistory = nil

@@ -175,7 +175,8 @@ func (s *commandSender) readByScan(at uint64, key string, v *ValueExcerpt, curso
 		return err
 	}
 	v.addItems(r.List[1].List, width)
-	if v.From = 0; r.List[0].Text != "0" {
+	v.From = 0
+	if r.List[0].Text != "0" {
 		v.Next = r.List[0].Text
 	}
 	return nil
@@ -236,7 +237,8 @@ func (s *commandSender) readVectorSet(at uint64, key string, v *ValueExcerpt, fr
 		start = "[" + string(name)
 	}
 	r, err := s.doAt(at, "VRANGE", key, start, "+", strconv.FormatInt(count+1, 10))
-	if v.From = 0; int64(len(r.List)) > count {
+	v.From = 0
+	if int64(len(r.List)) > count {
 		r.List, v.Next = r.List[:count], hex.EncodeToString([]byte(r.List[count].Text))
 	}
 	for i := 0; i < len(r.List) && err == nil; i++ {

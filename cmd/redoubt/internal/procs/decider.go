@@ -104,7 +104,8 @@ func (d *processorCountDecider) observe(l windowLoad) (one bool) {
 	case d.experimentGapWindows == 0:
 		d.reset(l.expectsOne())
 	case d.predictedOneProcessor != l.expectsOne():
-		if d.mismatchedWindows++; d.mismatchedWindows >= mismatchesMax {
+		d.mismatchedWindows++
+		if d.mismatchedWindows >= mismatchesMax {
 			d.reset(l.expectsOne())
 		}
 	case d.experimenting:
@@ -115,7 +116,9 @@ func (d *processorCountDecider) observe(l windowLoad) (one bool) {
 		d.windowsUntilExperiment--
 		// if one processor has time to spare, more of them will hardly do better
 		if d.windowsUntilExperiment <= 0 && !(d.useOneProcessor && l.fitsOneProcessor) || d.windowsUntilExperiment <= -intervalMax {
-			d.experimenting, d.windowsInExperiment, d.sampleCount = true, 0, [2]int{}
+			d.experimenting = true
+			d.windowsInExperiment = 0
+			d.sampleCount = [2]int{}
 		}
 	}
 	return d.next()
@@ -145,7 +148,8 @@ func (d *processorCountDecider) recordSample(throughput int64) {
 		d.throughputSamples[choice][d.sampleCount[choice]] = throughput
 		d.sampleCount[choice]++
 	}
-	if d.windowsInExperiment++; d.windowsInExperiment < experimentWindows {
+	d.windowsInExperiment++
+	if d.windowsInExperiment < experimentWindows {
 		return
 	}
 	d.experimenting = false

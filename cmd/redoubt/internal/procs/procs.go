@@ -124,7 +124,9 @@ func (t *Tuner) run(counts func() LoadCounters) {
 	defer close(t.done)
 	var d processorCountDecider
 	timer := time.NewTimer(windowTime)
-	before, began, cpuBefore := counts(), time.Now(), processCPUTime()
+	before := counts()
+	began := time.Now()
+	cpuBefore := processCPUTime()
 	limitChecked := began
 	for {
 		select {
@@ -133,7 +135,9 @@ func (t *Tuner) run(counts func() LoadCounters) {
 			t.setChoice(false)
 			return
 		}
-		after, now, cpuAfter := counts(), time.Now(), processCPUTime()
+		after := counts()
+		now := time.Now()
+		cpuAfter := processCPUTime()
 		// The timer may be late, and more so with one processor. So the counts are scaled to a
 		// whole window.
 		scale := float64(windowTime) / float64(max(now.Sub(began), 1))
@@ -147,7 +151,9 @@ func (t *Tuner) run(counts func() LoadCounters) {
 			hadHeavyWork:     t.hadHeavy(),
 			fitsOneProcessor: float64(cpuAfter-cpuBefore) < oneProcessorUsageMax*float64(now.Sub(began)),
 		}
-		before, began, cpuBefore = after, now, cpuAfter
+		before = after
+		began = now
+		cpuBefore = cpuAfter
 		if t.allowedProcessors != nil && now.Sub(limitChecked) >= t.limitCheckInterval {
 			limitChecked = now
 			t.setAvailable(t.allowedProcessors())

@@ -161,8 +161,9 @@ func (m *Member) query(to client.Remote) error {
 	m.ReplicationLink, m.Backup = health.ParseLink(f), health.ParseBackup(f)
 	m.Version = f["redoubt_version"]
 	m.Uptime = time.Duration(client.Number(f["uptime_in_seconds"])) * time.Second
-	m.ClientCount, m.MemoryBytes, m.DiskBytes = client.Number(f["connected_clients"]), client.Number(f["used_memory"]),
-		client.Number(f["disk_bytes"])
+	m.ClientCount = client.Number(f["connected_clients"])
+	m.MemoryBytes = client.Number(f["used_memory"])
+	m.DiskBytes = client.Number(f["disk_bytes"])
 	m.AppliedIndex = max(m.AppliedIndex, client.Number(f["applied_index"]))
 	return nil
 }

@@ -34,7 +34,9 @@ func (m *Manager) Starting(status string) (done func()) {
 	}
 	fields := []string{"STATUS=" + status, fmt.Sprint("EXTEND_TIMEOUT_USEC=", timeoutExtension.Microseconds())}
 	m.notify(fields...)
-	ticker, stop, stopped := time.NewTicker(extendInterval), make(chan struct{}), make(chan struct{})
+	ticker := time.NewTicker(extendInterval)
+	stop := make(chan struct{})
+	stopped := make(chan struct{})
 	go func() {
 		defer close(stopped)
 		defer ticker.Stop()
