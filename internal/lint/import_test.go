@@ -133,7 +133,8 @@ var mayImport = map[string]string{
 
 	// Fixtures for package tests.
 	"test/corpus":    "command keyspace mvcc resp resp/words",
-	"test/redistest": "script/lua",
+	"test/need":      "",
+	"test/redistest": "script/lua test/need",
 	"test/release":   "resp/words",
 	"test/simulate":  "command keyspace mvcc resp sm",
 	"test/talk":      "conf test/corpus test/process test/wire",
@@ -142,7 +143,7 @@ var mayImport = map[string]string{
 // blackBoxes use the server only through its command line and its protocol. Code in these folders
 // may import the listed packages.
 var blackBoxes = map[string][]string{
-	"test": {"test/corpus", "test/certs", "test/link", "test/process", "test/wire"},
+	"test": {"test/corpus", "test/certs", "test/link", "test/need", "test/process", "test/wire"},
 	// clients/uring batches the many system calls of a benchmark's clients.
 	"bench": {"bench/load", "test/cluster", "test/link", "test/process", "test/wire", "clients/uring"},
 }
