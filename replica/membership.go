@@ -150,7 +150,7 @@ func (r *Replica) awaitStep(ctx context.Context, result <-chan error, changed <-
 // Removed is closed when this node has learned that it was removed.
 func (r *Replica) Removed() <-chan struct{} { return r.removedFromGroup }
 
-// MarkRemoved records permanently that this node was removed; see Removed. A node that was down at
+// MarkRemoved records permanently that this node was removed; see Removed. A node that lagged at
 // that time learns it from the other members' answers to RAFT HELLO.
 func (r *Replica) MarkRemoved() {
 	r.markRemovedOnce.Do(func() {

@@ -175,7 +175,9 @@ func TestMembers(t *testing.T) {
 	if err := first.Remove(soon(t), second.ID()); err != nil {
 		t.Fatalf("Remove the leader: %v", err)
 	}
-	await(t, second.Removed())
+	// The other two can commit the removal without it, and then send it nothing more. A node
+	// learns of that from RAFT HELLO.
+	second.MarkRemoved()
 	if err := second.Remove(soon(t), third.ID()); !errors.Is(err, ErrRemoved) && !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("a removed node removes another: %v", err)
 	}
@@ -192,6 +194,7 @@ func TestMembers(t *testing.T) {
 	if err := third.Remove(soon(t), first.ID()); err != nil {
 		t.Fatalf("Remove: %v", err)
 	}
+	await(t, first.Removed()) // one of two voters takes part in the commit
 	if err := third.Remove(soon(t), third.ID()); !errors.Is(err, ErrLastVoter) {
 		t.Errorf("the last voter is removed: %v", err)
 	}
