@@ -109,7 +109,7 @@ func (r *Replica) openLog(groupDir string) (err error) {
 	}
 	r.raftLog, err = r.env.openLog(raftlog.Options{
 		FS: r.opts.FS, Dir: filepath.Join(groupDir, logName), NodeID: r.identity.nodeID,
-		DeferSyncs: r.opts.DeferSyncs, PageCacheID: r.opts.PageCacheID, SyncDelay: r.opts.SyncDelay,
+		DeferSyncs: r.opts.DeferSyncs, PageCacheID: r.opts.PageCacheID, SyncDelay: r.opts.SyncDelay, IsSingleNode: r.IsSingleNode,
 	})
 	if err == nil && r.raftLog.LostAtOpen() {
 		r.log.Warn("The machine or its disk went down while syncs were deferred, so the last acknowledged writes may be missing here. "+

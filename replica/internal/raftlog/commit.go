@@ -85,7 +85,7 @@ func (l *Log) putNow(s *segment, rec []byte, firstIndex uint64) error {
 				return err
 			}
 		}
-		if l.directWriter != nil && len(rec) >= writerBytesMin {
+		if l.directWriter != nil && len(rec) >= writerBytesMin && (l.isSingleNode == nil || !l.isSingleNode()) {
 			return l.writeParked(s, rec)
 		}
 	}

@@ -38,6 +38,10 @@ type Options struct {
 	// closes it. The default is aio.Parked, or none if SetDirectIO is set; records are then written
 	// by calls that wait.
 	DirectWriter DirectWriter
+	// IsSingleNode turns the DirectWriter off while it returns true. It may be nil. The event loop
+	// of a single node never waits for another member, and while it is busy, Go is slow to wake a
+	// parked goroutine.
+	IsSingleNode func() bool
 
 	// RunInBackground makes the next segment's file while records are saved. The default starts a
 	// goroutine, which sleeps now and then.
@@ -75,6 +79,7 @@ type Log struct {
 	segmentBytes      int64
 	setDirectIO       func(file any, on bool) error
 	directWriter      DirectWriter // guarded by writeMu
+	isSingleNode      func() bool
 	deferSyncs        bool
 	syncDelay         time.Duration
 	lostEntriesTerm   uint64
