@@ -85,7 +85,7 @@ func logReset(log *diagnostics.CommandLog, _ [][]byte) resp.Value {
 
 // wantsSample reports whether a size has to be passed to noteSize, or a duration to noteTime.
 func (svc *Service) wantsSample(log *diagnostics.CommandLog, n int) bool {
-	return log.Wants(int64(n)) || svc.hotKeys.runningSearch.Load() != nil
+	return log.Wants(int64(n)) || svc.hotKeys.isCollecting()
 }
 
 // noteSize records the size of a request or a reply, for its command log and for HOTKEYS. e is nil

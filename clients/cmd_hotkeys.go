@@ -1,10 +1,9 @@
 package clients
 
 import (
+	"encoding/json"
 	"math"
 	"slices"
-	"sync/atomic"
-	"time"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/declare"
@@ -27,13 +26,15 @@ func hotKeysCommands() []sessionCommand {
 		return declare.WithTip("request_policy:special", declare.Node(name, syntax, summary, "8.6.0", arity, declare.Operator, 0, f))
 	}
 	const options = "METRICS count [CPU] [NET] [COUNT k] [DURATION seconds] [SAMPLE ratio] [SLOTS count slot [slot ...]]"
-	container := declare.Node("HOTKEYS", "", "A container for commands that find the keys on which this node's clients spend most.",
+	container := declare.Node("HOTKEYS", "", "A container for commands that find the keys on which the group's clients spend most.",
 		"8.6.0", command.AtLeast(2), 0, 0, nil,
 		one("START", options, "Begins to add up time and bytes by key.", command.AtLeast(2), hotStart),
 		one("STOP", "", "Ends the search, and keeps its results.", command.Exactly(2), hotStop),
 		declare.WithTip("response_policy:special", declare.WithTip("nondeterministic_output", one("GET", "", "Returns the results so far.",
 			command.Exactly(2), hotGet))),
 		one("RESET", "", "Drops the results.", command.Exactly(2), hotReset),
+		declare.Added(keyspace.SemanticsOfRelease5, declare.Node("COLLECT", options, "Measures this node's clients for another member.",
+			"redoubt", command.AtLeast(2), declare.Operator|command.NoMulti, 0, hotCollect)),
 		declare.Help[*Session]("8.6.0", "HOTKEYS", 0,
 			"START "+options, "    Begin to add up the time (CPU) and the bytes (NET) of commands by key. GET shows the first k keys, "+
 				"10 by default.",
@@ -44,79 +45,89 @@ func hotKeysCommands() []sessionCommand {
 	return []sessionCommand{declare.Added(keyspace.SemanticsOfWork, container)}
 }
 
-// hotKeysState is the state of HOTKEYS. Any goroutine may use it.
-type hotKeysState struct {
-	runningSearch atomic.Pointer[diagnostics.HotKeys] // nil unless a search runs
-	lastSearch    atomic.Pointer[diagnostics.HotKeys] // the search that GET shows
-	durationTimer atomic.Pointer[time.Timer]          // ends a search with DURATION
-}
-
-// stop ends a search, and reports whether it was running.
-func (h *hotKeysState) stop(search *diagnostics.HotKeys) bool {
-	stops := search != nil && h.runningSearch.CompareAndSwap(search, nil)
-	if stops {
-		search.Stop()
-	}
-	return stops
-}
-
-// add counts what a command has cost, if a search runs.
-func (h *hotKeysState) add(m diagnostics.CostMetric, cost int64, e *commandEntry, args [][]byte) {
-	search := h.runningSearch.Load()
-	if search == nil || !e.Arity.Allows(len(args)) { // a write that was staged before the search began has no args
-		return
-	}
-	if at := e.Keys.Positions(nil, args); len(at) > 0 {
-		search.Add(m, cost, slot.Of(args[at[0]]), args, at)
-	}
-}
-
 func hotStart(s *Session, args [][]byte) resp.Value {
-	o := hotKeysOptions{HotKeysOptions: diagnostics.HotKeysOptions{TopKeyCount: hotCountDefault, SampleOneIn: 1}}
-	if err := o.parse(args[2:], s.svc.conf.Bool("cluster-enabled")); err != nil {
+	o, err := parseHotKeysOptions(args[2:], s.svc.conf.Bool("cluster-enabled"))
+	if err != nil {
 		return command.ErrorReply(err)
 	}
-	h, search := &s.svc.hotKeys, diagnostics.StartHotKeys(o.HotKeysOptions)
-	if !h.runningSearch.CompareAndSwap(nil, search) {
-		return resp.Error("ERR hotkey tracking session already in progress")
+	request := []string{"HOTKEYS", "COLLECT"}
+	for _, arg := range args[2:] {
+		request = append(request, string(arg))
 	}
-	h.lastSearch.Store(search)
-	var timer *time.Timer
-	if o.durationSeconds > 0 {
-		timer = time.AfterFunc(secondsOf(o.durationSeconds), func() { h.stop(search) })
-	}
-	if old := h.durationTimer.Swap(timer); old != nil {
-		old.Stop()
-	}
-	return resp.OK()
+	return s.runHotKeys(func(h *hotKeysState) resp.Value {
+		if h.search.isRunning() {
+			return resp.Error("ERR hotkey tracking session already in progress")
+		}
+		h.search = s.svc.startHotKeySearch(o, request)
+		return resp.OK()
+	})
 }
 
 func hotStop(s *Session, _ [][]byte) resp.Value {
-	if h := &s.svc.hotKeys; !h.stop(h.runningSearch.Load()) {
-		return resp.Null()
-	}
-	return resp.OK()
+	return s.runHotKeys(func(h *hotKeysState) resp.Value {
+		if !h.search.isRunning() {
+			return resp.Null()
+		}
+		h.search.stop()
+		return resp.OK()
+	})
 }
 
 func hotGet(s *Session, _ [][]byte) resp.Value {
-	if search := s.svc.hotKeys.lastSearch.Load(); search != nil {
-		return search.Value(slot.Count)
-	}
-	return resp.Null()
+	return s.runHotKeys(func(h *hotKeysState) resp.Value {
+		if h.search == nil {
+			return resp.Null()
+		}
+		return h.search.results()
+	})
 }
 
 func hotReset(s *Session, _ [][]byte) resp.Value {
-	if s.svc.hotKeys.runningSearch.Load() != nil {
-		return resp.Error("ERR hotkey tracking session in progress, stop tracking first")
+	return s.runHotKeys(func(h *hotKeysState) resp.Value {
+		if h.search.isRunning() {
+			return resp.Error("ERR hotkey tracking session in progress, stop tracking first")
+		}
+		h.search = nil
+		return resp.OK()
+	})
+}
+
+// runHotKeys runs a subcommand on the pool, because it may wait for other members.
+func (s *Session) runHotKeys(run func(*hotKeysState) resp.Value) resp.Value {
+	h := &s.svc.hotKeys
+	return s.RunOnPool(func() resp.Value {
+		h.searchMu.Lock()
+		defer h.searchMu.Unlock()
+		return run(h)
+	})
+}
+
+// hotCollect returns this node's costs since the first call on this connection.
+func hotCollect(s *Session, args [][]byte) resp.Value {
+	if s.hotKeyCollector == nil {
+		o, err := parseHotKeysOptions(args[2:], true)
+		if err != nil {
+			return command.ErrorReply(err)
+		}
+		s.hotKeyCollector = s.svc.hotKeys.startCollector(o)
 	}
-	s.svc.hotKeys.lastSearch.Store(nil)
-	return resp.OK()
+	encoded, err := json.Marshal(s.hotKeyCollector.Costs())
+	if err != nil {
+		return command.ErrorReply(err)
+	}
+	return resp.Bulk(encoded)
 }
 
 // hotKeysOptions are the options of HOTKEYS START.
 type hotKeysOptions struct {
 	diagnostics.HotKeysOptions
 	durationSeconds int64 // 0: until HOTKEYS STOP
+}
+
+func parseHotKeysOptions(args [][]byte, cluster bool) (hotKeysOptions, error) {
+	o := hotKeysOptions{HotKeysOptions: diagnostics.HotKeysOptions{TopKeyCount: hotCountDefault, SampleOneIn: 1}}
+	err := o.parse(args, cluster)
+	return o, err
 }
 
 func (o *hotKeysOptions) parse(args [][]byte, cluster bool) error {

@@ -249,7 +249,7 @@ func (s *Session) closeIdle(before int64) {
 	if s.info.lastUsedNanos.Load() >= before {
 		return
 	}
-	busy := s.awaitsDeferredReply || s.parsingPaused || s.pendingWrites+s.pendingReads > 0
+	busy := s.awaitsDeferredReply || s.parsingPaused || s.pendingWrites+s.pendingReads > 0 || s.hotKeyCollector != nil
 	if buffered := s.conn.Buffered(); buffered > 0 {
 		taken := s.bytesWritten - int64(buffered)
 		busy = busy || taken != s.output.socketAcceptedBytes

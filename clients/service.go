@@ -17,6 +17,7 @@ import (
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/conf/tlsconf"
+	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/internal/pool"
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -56,7 +57,8 @@ type Node struct {
 	Role           func() (mode, role string) // as HELLO shows them
 	OtherConnCount func() int64               // how many connections of other protocols count towards maxclients; may be nil
 
-	GroupLatency func() diagnostics.GroupLatency // for LATENCY DOCTOR
+	GroupLatency func() diagnostics.GroupLatency                                 // for LATENCY DOCTOR
+	DialMember   func(ctx context.Context, address string) (*client.Conn, error) // for HOTKEYS
 
 	// ExportRDB writes all data to a file in the format of Redis, or returns an error reply. It
 	// blocks until it is done or ctx ends.

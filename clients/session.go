@@ -10,6 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/accounts"
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/internal/pieces"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -100,7 +101,8 @@ type Session struct {
 	subscriptions   subscriptions
 	clientCache     *clientCache // the client-side cache; nil without CLIENT TRACKING
 	replconf        replconfState
-	runningExport   *rdbTransfer // SYNC in progress
+	runningExport   *rdbTransfer         // SYNC in progress
+	hotKeyCollector *diagnostics.HotKeys // nil without HOTKEYS COLLECT
 	mutedOwner      mutedReplyOwner
 	lastWriteRev    uint64 // main revision of the last write, for WAIT
 
@@ -455,6 +457,9 @@ func (s *Session) tearDown() {
 	s.unsubscribeAll()
 	s.sharding.closeForwarder()
 	s.stopTracking()
+	if s.hotKeyCollector != nil {
+		s.svc.hotKeys.stopCollector(s.hotKeyCollector)
+	}
 	if s.runningExport != nil {
 		s.runningExport.cancel()
 	}

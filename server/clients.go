@@ -1,6 +1,11 @@
 package server
 
-import "github.com/redoubt-db/redoubt/clients"
+import (
+	"context"
+
+	"github.com/redoubt-db/redoubt/clients"
+	"github.com/redoubt-db/redoubt/internal/client"
+)
 
 // newClients returns the service for clients, and gives it what it needs of the node.
 func (srv *Server) newClients(o Options) (*clients.Service, error) {
@@ -15,6 +20,7 @@ func (srv *Server) newClients(o Options) (*clients.Service, error) {
 			Role:           srv.helloRole,
 			OtherConnCount: srv.etcdConnections,
 			GroupLatency:   srv.groupLatency,
+			DialMember:     func(ctx context.Context, address string) (*client.Conn, error) { return srv.group.Dial(ctx, address) },
 			ExportRDB:      srv.exportFor,
 		},
 	})

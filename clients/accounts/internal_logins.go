@@ -25,7 +25,8 @@ const (
 const keyBytes = 32
 
 func newMembers(c *acl.Commands) *Account {
-	return newInternal(c, "(members)", "+raft|hello", "+raft|hash", "+raft|figures", "+info", "+slowlog|get", "+client|setname")
+	return newInternal(c, "(members)", "+raft|hello", "+raft|hash", "+raft|figures", "+info", "+slowlog|get", "+client|setname",
+		"+hotkeys|collect")
 }
 
 // newInternal returns an account that may run only some commands.
