@@ -170,6 +170,9 @@ func (tx *Tx) ApplyResult(job uint64, r *ScratchResult) bool {
 // It stops and returns false at a write that does not match the state of the store.
 func (tx *Tx) ApplyEffects(job uint64, e *ScratchEffects, final bool) bool {
 	for i := range e.Writes {
+		if i%mvcc.PrefetchMax == 0 {
+			tx.prefetch(e.Writes[i:])
+		}
 		w := &e.Writes[i]
 		var staged []byte
 		if w.Kind == mvcc.WriteStaged {
@@ -195,6 +198,17 @@ func (tx *Tx) ApplyEffects(job uint64, e *ScratchEffects, final bool) bool {
 		tx.Publish(m.Channel, m.Payload, m.Sharded)
 	}
 	return true
+}
+
+// prefetch loads the keys of the next writes into the CPU cache.
+func (tx *Tx) prefetch(writes []mvcc.KeyWrite) {
+	var p mvcc.Prefetcher
+	var keys [mvcc.PrefetchMax][]byte
+	n := min(len(writes), len(keys))
+	for i := range n {
+		keys[i] = writes[i].Key
+	}
+	tx.storeTx.View().Prefetch(&p, tx.storeTx.Keyspace(writes[0].DB), keys[:n])
 }
 
 // UpToDate reports whether a request would read the same data at log time now as it did on its

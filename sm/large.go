@@ -185,14 +185,16 @@ func (e *batchExecutor) result(tx *keyspace.Tx, op *LocalOp, job uint64) {
 // performChunks applies the changes in the chunks of an accepted result. Each chunk is freed
 // together with the undo records of its changes before the next one, so nothing can be rolled back.
 //
-// It returns false if a chunk did not match the store. Admit has checked everything that the run
-// depended on, so that would be a bug. All members then continue in the same way, since the entry
-// would otherwise stop them again at each startup.
+// It returns false if a chunk did not match the store. ValidateResult has checked everything that
+// the run depended on, so that would be a bug. All members then continue in the same way, since the
+// entry would otherwise stop them again at each startup.
 func (e *batchExecutor) performChunks(tx *keyspace.Tx, op *LocalOp, job uint64, r *keyspace.ScratchResult) (complete bool) {
 	complete = true
+	var effects keyspace.ScratchEffects
 	for n := range r.EffectChunkCount {
 		d := decoder{b: tx.TakeChunk(job, len(r.StagedKeys)+n)}
-		if effects := d.effects(); d.malformed || !tx.ApplyEffects(job, &effects, true) {
+		effects = d.effects(effects.Writes)
+		if d.malformed || !tx.ApplyEffects(job, &effects, true) {
 			complete = false
 		}
 		tx.Spill(e.announcer(op))

@@ -221,11 +221,13 @@ func (d *decoder) result(long bool) (r keyspace.ScratchResult) {
 	r.ScriptTimeMicros = int64(d.uvarint())
 	r.StartRevision = d.uvarint()
 	r.ReadSet = d.seen()
-	r.ScratchEffects = d.effects()
+	r.ScratchEffects = d.effects(nil)
 	return r
 }
 
-func (d *decoder) effects() (r keyspace.ScratchEffects) {
+// effects reuses the memory of writes.
+func (d *decoder) effects(writes []mvcc.KeyWrite) (r keyspace.ScratchEffects) {
+	r.Writes = writes[:0]
 	for n := d.count(1); n > 0 && !d.malformed; n-- {
 		r.Writes = append(r.Writes, d.write())
 	}
