@@ -109,9 +109,6 @@ func (s *Session) queue(e *commandEntry, args [][]byte) {
 		s.reply(queuedReply)
 		return
 	}
-	if e.Flags&command.LongRead != 0 && e.Write == nil && e.Read == nil {
-		m.hasRefusedCommand = true
-	}
 	m.commands = append(m.commands, queuedCommand{e, argv.Clone(args)})
 	s.info.multiCommandCount.Store(int32(len(m.commands)))
 	m.queuedBytes += sm.RequestSize(args)

@@ -21,11 +21,11 @@ const shortReadArgsMax = 4096
 
 // isLong reports whether a read goes straight to the pool.
 func (e *commandEntry) isLong(args [][]byte) bool {
-	return e.Flags&command.LongRead != 0 || len(args) > shortReadArgsMax
+	return e.ReadSize.Keys == command.ManyKeys || len(args) > shortReadArgsMax
 }
 
 // mayRunInline reports whether a read may run in apply, after the writes of its session.
-func (e *commandEntry) mayRunInline() bool { return e.Flags&command.NotInline == 0 }
+func (e *commandEntry) mayRunInline() bool { return e.ReadSize.Keys != command.UnnamedKeys }
 
 // readLong runs a scan of many keys on the pool, after its own ReadIndex. The session waits for it.
 func (s *Session) readLong(op readOp) {
@@ -180,7 +180,7 @@ func (op *readOp) answerUnbatched(svc *Service, call *command.ReadCall, view *ke
 // the lock for that.
 func (svc *Service) fetch(op *readOp) []mvcc.LoadedValue {
 	e := op.cmd
-	if e == nil || len(op.args) > shortReadArgsMax || e.Flags&command.ReadsStrings == 0 {
+	if e == nil || len(op.args) > shortReadArgsMax || e.ReadSize.Strings == 0 {
 		return nil
 	}
 	return svc.machine.Space().Fetch(op.db, op.args, e.Keys.Positions(nil, op.args), cmp.Or(svc.replyMax(), math.MaxInt64))

@@ -24,9 +24,9 @@ func Dumps() []Spec {
 			Complexity: "O(1) to access the key and additional O(N*M) to serialize it, where N is the number of Redis objects composing " +
 				"the value and M their average size. For small string values the time complexity is thus O(1)+O(1*M) where M is small, " +
 				"so simply O(1).",
-			Arity: Exactly(2), Keys: KeyAt(1), Flags: ReturnsStrings | ReadsStrings | ReturnsAll, ACLCategories: acl.Keyspace,
+			Arity: Exactly(2), Keys: KeyAt(1), ACLCategories: acl.Keyspace,
 			Tips: []string{"nondeterministic_output"},
-			Read: dump},
+			Read: dump, ReadSize: ReadSize{Strings: ReturnsStrings, Elements: ReturnsAll}},
 		{Name: "RESTORE", SinceVersion: "2.6.0", DocGroup: "generic",
 			Syntax:  "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]",
 			Summary: "Create a key using the provided serialized value, previously obtained using DUMP.",

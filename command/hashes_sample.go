@@ -18,14 +18,14 @@ func hashSamples() []Spec {
 			Summary:    "Get one or multiple random fields from a hash",
 			Complexity: "O(N) where N is the number of fields returned",
 			Arity:      AtLeast(2), Keys: KeyAt(1), ACLCategories: acl.Hash, Tips: tips,
-			Read: hRandField, SlowReadReason: Samples},
+			Read: hRandField, ReadSize: ReadSize{Slow: Samples}},
 		{Name: "HSCAN", SinceVersion: "2.8.0", DocGroup: "hash",
 			Syntax:  "key cursor [MATCH pattern] [COUNT count] [NOVALUES]",
 			Summary: "Incrementally iterate hash fields and associated values",
 			Complexity: "O(1) for every call. O(N) for a complete iteration, including enough command calls for the cursor to return " +
 				"back to 0. N is the number of elements inside the collection..",
 			Arity: AtLeast(3), Keys: KeyAt(1), ACLCategories: acl.Hash, Tips: tips,
-			Read: hScan, SlowReadReason: ScansElements},
+			Read: hScan, ReadSize: ReadSize{Slow: ScansElements}},
 	}
 }
 

@@ -17,12 +17,11 @@ func JSONs() []Spec {
 	read := func(name, syntax, summary string, arity Arity, handler func(*ReadCall) (resp.Value, error)) Spec {
 		s := jsonSpec(name, syntax, summary, arity)
 		s.Read = handler
-		s.Flags = ReadsStrings
-		s.SlowReadReason = FollowsPaths
+		s.ReadSize = ReadSize{Strings: ReadsStrings, Slow: FollowsPaths}
 		return s
 	}
 	returning := func(s Spec) Spec {
-		s.Flags |= ReturnsStrings | ReturnsAll
+		s.ReadSize.Strings, s.ReadSize.Elements = ReturnsStrings, ReturnsAll
 		return s
 	}
 	mGet := returning(read("JSON.MGET", "key [key ...] path", "Get the values at a path from several documents", AtLeast(3), jsonMGet))

@@ -80,8 +80,8 @@ func Lists() []Spec {
 			Summary: "Get a range of elements from a list",
 			Complexity: "O(S+N) where S is the distance of start offset from HEAD for small lists, from nearest end (HEAD or TAIL) for " +
 				"large lists; and N is the number of elements in the specified range.",
-			Arity: Exactly(4), Keys: KeyAt(1), Flags: ReturnsRange, ACLCategories: acl.List,
-			Read: lRange},
+			Arity: Exactly(4), Keys: KeyAt(1), ACLCategories: acl.List,
+			Read: lRange, ReadSize: ReadSize{Elements: ReturnsRange}},
 		{Name: "LTRIM", SinceVersion: "1.0.0", DocGroup: "list",
 			Syntax:     "key start stop",
 			Summary:    "Trim a list to the specified range",

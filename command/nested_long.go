@@ -11,7 +11,7 @@ func (c *ScriptCalls) readPinned(spec *Spec) (v resp.Value, err error) {
 	view, work := c.View, c.lastCallSteps
 	view.Release() // unpin what the previous command read
 	defer func() { view.MayReleaseLock, view.DeferLongScans = false, false }()
-	if spec.Flags&LongRead == 0 && view.TryQuick(func() { v, err = spec.Read(&c.readCall) }) {
+	if spec.ReadSize.Keys != ManyKeys && view.TryQuick(func() { v, err = spec.Read(&c.readCall) }) {
 		return v, err
 	}
 	defer func() {

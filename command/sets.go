@@ -44,10 +44,10 @@ func Sets() []Spec {
 			Syntax:     "key",
 			Summary:    "Get all the members in a set",
 			Complexity: "O(N) where N is the set cardinality.",
-			Arity:      Exactly(2), Keys: KeyAt(1), Flags: ReturnsAll, ACLCategories: acl.Set, Tips: []string{
+			Arity:      Exactly(2), Keys: KeyAt(1), ACLCategories: acl.Set, Tips: []string{
 				"nondeterministic_output_order",
 			},
-			Read: sMembers},
+			Read: sMembers, ReadSize: ReadSize{Elements: ReturnsAll}},
 		{Name: "SISMEMBER", SinceVersion: "1.0.0", DocGroup: "set",
 			Syntax:     "key member",
 			Summary:    "Determine if a given value is a member of a set",
@@ -71,14 +71,14 @@ func Sets() []Spec {
 			Summary:    "Get one or multiple random members from a set",
 			Complexity: "Without the count argument O(1), otherwise O(N) where N is the absolute value of the passed count.",
 			Arity:      AtLeast(2), Keys: KeyAt(1), ACLCategories: acl.Set, Tips: random,
-			Read: sRandMember, SlowReadReason: Samples},
+			Read: sRandMember, ReadSize: ReadSize{Slow: Samples}},
 		{Name: "SSCAN", SinceVersion: "2.8.0", DocGroup: "set",
 			Syntax:  "key cursor [MATCH pattern] [COUNT count]",
 			Summary: "Incrementally iterate Set elements",
 			Complexity: "O(1) for every call. O(N) for a complete iteration, including enough command calls for the cursor to return " +
 				"back to 0. N is the number of elements inside the collection..",
 			Arity: AtLeast(3), Keys: KeyAt(1), ACLCategories: acl.Set, Tips: random,
-			Read: sScan, SlowReadReason: ScansElements},
+			Read: sScan, ReadSize: ReadSize{Slow: ScansElements}},
 	}
 	return append(specs, setCombinations()...)
 }

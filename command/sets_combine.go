@@ -22,9 +22,9 @@ func setCombinations() []Spec {
 			Syntax:     "key [key ...]",
 			Summary:    summary,
 			Complexity: cost,
-			Arity:      AtLeast(2), Keys: KeysFromTo(1, -1, 1), Flags: ReturnsAll, ACLCategories: acl.Set,
+			Arity:      AtLeast(2), Keys: KeysFromTo(1, -1, 1), ACLCategories: acl.Set,
 			Tips: []string{"nondeterministic_output_order"},
-			Read: read, SlowReadReason: CombinesKeys}
+			Read: read, ReadSize: ReadSize{Elements: ReturnsAll, Slow: CombinesKeys}}
 	}
 	store := func(name, access, summary, cost string, write func(*WriteCall) (resp.Value, error)) Spec {
 		return Spec{Name: name, SinceVersion: "1.0.0", DocGroup: "set",
@@ -45,7 +45,7 @@ func setCombinations() []Spec {
 			Summary:    summary,
 			Complexity: cost,
 			Arity:      AtLeast(3), Keys: KeysCounted(1), ACLCategories: acl.Set,
-			Read: read, SlowReadReason: CombinesKeys}
+			Read: read, ReadSize: ReadSize{Slow: CombinesKeys}}
 	}
 	union := card("SUNIONCARD", " [APPROX] [LIMIT limit]", "8.10.0", "Returns the number of members of the union of multiple sets.",
 		totalCost, sUnionCard)

@@ -29,15 +29,16 @@ func Sorts() []Spec {
 			Arity:           AtLeast(2),
 			Keys: KeyPositions{First: 1, Last: 1, Step: 1, FindPositions: sortKeys}.WithSpecs(
 				sorted, unknown, KeySpec{AccessFlags: "OW update", Notes: store}),
-			KeyPatterns: sortPatterns, Flags: DenyOOM | Movable | NotInline | AnyType, ACLCategories: categories,
-			Read: sortRead, Write: sortInto, WriteSize: DataDependent(), WritesIf: sortStores},
+			KeyPatterns: sortPatterns, Flags: DenyOOM | Movable | AnyType, ACLCategories: categories,
+			Read: sortRead, Write: sortInto, WriteSize: DataDependent(), WritesIf: sortStores,
+			ReadSize: ReadSize{Keys: UnnamedKeys}},
 		{Name: "SORT_RO", SinceVersion: "7.0.0", DocGroup: "generic",
 			Syntax:     "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA]",
 			Summary:    "Sort the elements in a list, set or sorted set. Read-only variant of SORT.",
 			Complexity: cost,
-			Arity:      AtLeast(2), Keys: KeyAt(1).WithSpecs(sorted, unknown), KeyPatterns: sortPatterns, Flags: Movable | NotInline,
+			Arity:      AtLeast(2), Keys: KeyAt(1).WithSpecs(sorted, unknown), KeyPatterns: sortPatterns, Flags: Movable,
 			ACLCategories: categories,
-			Read:          sortRead, SlowReadReason: Superlinear},
+			Read:          sortRead, ReadSize: ReadSize{Keys: UnnamedKeys, Slow: Superlinear}},
 	}
 }
 

@@ -70,8 +70,8 @@ type Spec struct {
 
 	// WriteSize says when a write is large. It is required for every write that clients may send.
 	WriteSize WriteSize
-	// SlowReadReason says why a read may take especially long.
-	SlowReadReason SlowReadReason
+	// ReadSize says when a read is long.
+	ReadSize ReadSize
 	// PushedElements returns how many elements the command may add to a key on which clients are
 	// blocked, and how many it certainly adds unless it fails. nil means that only running it can
 	// show.
@@ -135,9 +135,6 @@ const (
 	// Internal marks a command that the server itself proposes. A client that sends it gets the
 	// error for an unknown command.
 	Internal
-	// LongRead marks a read whose cost grows with the number of keys. It never runs on an event
-	// loop.
-	LongRead
 	// WriteFlag marks a session command that counts as a write for COMMAND and ACL.
 	WriteFlag
 	// ReadFlag marks a session command that counts as a read for COMMAND and ACL.
@@ -155,19 +152,10 @@ const (
 	// OnlyRemoves marks a write that adds no data, and returns its errors before its first change.
 	// It may run in apply without limits if there is no memory to run it in the background.
 	OnlyRemoves
-	// ReturnsStrings marks a read whose reply contains the whole strings at its keys. This affects
-	// where a bounded attempt stops, so an existing command gets it only with a semantics version.
-	ReturnsStrings
-	// NotInline marks a read that may turn out to be long but does not name all its keys. Apply
-	// could not defer it, so it never runs inside a write batch.
-	NotInline
 	// ChecksRights marks a write whose keys depend on the state. For a restricted user it is
 	// proposed inside CheckAs, and its handler checks WriteCall.Rights.
 	ChecksRights
 
-	ReadsStrings   // needs the values of the strings at its keys, so cold ones are loaded before it runs
-	ReturnsAll     // the reply may be as large as the collections at its keys
-	ReturnsRange   // like ReturnsAll if arguments 2 and 3 are the indexes 0 and -1
 	Flushes        // deletes keys of all slots, so it waits while slots move to another shard
 	AllowOnReplica // a write that leaves the current data alone, so a replica group accepts it
 	AnyType        // may create a key of any type, and so unblock any client
@@ -318,7 +306,7 @@ func (s *Spec) ReadVariant() *Spec {
 	case s.RunNoWrites != nil:
 		r.Read = s.RunNoWrites
 		r.RunNoWrites = nil
-		r.Flags = r.Flags | LongRead
+		r.ReadSize.Keys = ManyKeys
 	case s.WritesIf == nil:
 		return nil
 	}

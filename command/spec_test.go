@@ -38,8 +38,8 @@ func declarationProblems(s *Spec) (problems []string) {
 	require(s.WriteSize.Kind != WorkString && s.WriteSize.Kind != WorkDump || s.WriteSize.ArgCountOrIndex < s.Arity.Min,
 		"Work names an optional argument")
 	require(s.Flags&OnlyRemoves == 0 || s.Write != nil && s.Flags&DenyOOM == 0, "OnlyRemoves is for writes that add no data")
-	require(s.Flags&(ReadsStrings|ReturnsAll|ReturnsRange|NotInline) == 0 && s.SlowReadReason == 0 || s.Read != nil, "it needs a Read")
-	require(s.Flags&ReturnsStrings == 0 || s.Write == nil && s.Flags&ReadsStrings != 0, "ReturnsStrings is for reads with ReadsStrings")
+	require(s.ReadSize == ReadSize{} || s.Read != nil, "it needs a Read")
+	require(s.ReadSize.Strings != ReturnsStrings || s.Write == nil, "ReturnsStrings is for reads")
 	require((s.ScriptSource != 0) == (s.ACLCategories&acl.Scripting != 0 && !s.Keys.None()), "a command that runs a script needs Script")
 	require(s.Flags&PubSub == 0 || s.ChannelArgs != 0, "a command that publishes needs Channels")
 	if s.Flags&Blocking != 0 {

@@ -54,7 +54,7 @@ func streamReads() []Spec {
 				"with a fixed COUNT is O(1). Note that when the BLOCK option is used, XADD will pay O(M) time in order to serve the M " +
 				"clients blocked on the stream getting new data.",
 			Arity: AtLeast(4), Keys: streamKeys(1), Flags: Blocking | Movable | BlockOption,
-			Read: xRead, SlowReadReason: CombinesKeys},
+			Read: xRead, ReadSize: ReadSize{Slow: CombinesKeys}},
 	}
 }
 

@@ -37,8 +37,8 @@ func NewerStrings() []Spec {
 			Syntax:     "key",
 			Summary:    "Returns the XXH3 hash of a string value.",
 			Complexity: "O(N) where N is the length of the string value.",
-			Arity:      Exactly(2), Keys: KeyAt(1), Flags: Fast | ReadsStrings, ACLCategories: acl.String,
-			Read: digest},
+			Arity:      Exactly(2), Keys: KeyAt(1), Flags: Fast, ACLCategories: acl.String,
+			Read: digest, ReadSize: ReadSize{Strings: ReadsStrings}},
 		{Name: "INCREX", SinceVersion: "8.8.0", DocGroup: "string",
 			Syntax: "key [BYFLOAT float | BYINT integer] [SATURATE] [LBOUND lowerbound] [UBOUND upperbound] [EX seconds | PX " +
 				"milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST] [ENX]",

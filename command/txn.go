@@ -62,9 +62,9 @@ func RevisionRange() Spec {
 		Syntax:     "from to [LIMIT count]",
 		Summary:    "List the strings from one key up to another in order, with their values and revisions.",
 		Complexity: "O(log(N)+M) with N being the number of keys and M the number of keys passed.",
-		Arity:      Between(4, 6), Keys: KeyPositions{RangePermissions: span}, Flags: LongRead | NoMulti | NoScript | RealStoreOnly,
+		Arity:      Between(4, 6), Keys: KeyPositions{RangePermissions: span}, Flags: NoMulti | NoScript | RealStoreOnly,
 		ACLCategories: acl.Keyspace,
-		Read:          revisionRange}
+		Read:          revisionRange, ReadSize: ReadSize{Keys: ManyKeys}}
 }
 
 func runTxn(d txn.ClientProtocol) func(*WriteCall) (resp.Value, error) {

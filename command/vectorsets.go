@@ -33,10 +33,10 @@ func VectorSets() []Spec {
 			Syntax: "key <ELE element | FP32 blob | VALUES num value [value ...]> [WITHSCORES] [WITHATTRIBS] [COUNT count] " +
 				"[EPSILON delta] [EF effort] [FILTER expression] [FILTER-EF filter-effort] [TRUTH] [NOTHREAD]",
 			RedisDifference: "The search is always exact, so EF, FILTER-EF and TRUTH have no effect.",
-			Complexity:      allMembers, Arity: AtLeast(4), Read: vSim, SlowReadReason: ComparesVectors},
+			Complexity:      allMembers, Arity: AtLeast(4), Read: vSim, ReadSize: ReadSize{Slow: ComparesVectors}},
 		{Name: "VLINKS", Syntax: "key element [WITHSCORES]", Summary: "Get the nearest neighbors of a member of a vector set",
 			RedisDifference: "There is one layer, with the 2*M nearest members.",
-			Complexity:      allMembers, Arity: Between(3, 4), Read: vLinks, SlowReadReason: ComparesVectors},
+			Complexity:      allMembers, Arity: Between(3, 4), Read: vLinks, ReadSize: ReadSize{Slow: ComparesVectors}},
 		{Name: "VEMB", Syntax: "key element [RAW]", Summary: "Get the vector of a member of a vector set",
 			Complexity: perMember, Arity: AtLeast(3), Flags: Fast, Read: vEmb},
 		{Name: "VGETATTR", Syntax: "key element", Summary: "Get the attributes of a member of a vector set",
@@ -52,11 +52,11 @@ func VectorSets() []Spec {
 			Complexity:      "O(N) where N is the number of members.", Arity: Exactly(2), Read: vInfo},
 		{Name: "VRANDMEMBER", Syntax: "key [count]", Summary: "Get random members of a vector set",
 			Complexity: "O(M) where M is the number of members returned.", Arity: Between(2, 3), Tips: []string{"nondeterministic_output"},
-			Read: vRandMember, SlowReadReason: Samples},
+			Read: vRandMember, ReadSize: ReadSize{Slow: Samples}},
 		{Name: "VRANGE", SinceVersion: "8.4.0", Syntax: "key start end [count]",
 			Summary:    "Get the members of a vector set in a range of names",
-			Complexity: "O(M*log N) where N is the number of members and M the number returned.", Arity: Between(4, 5), Flags: ReturnsAll,
-			Read: vRange},
+			Complexity: "O(M*log N) where N is the number of members and M the number returned.", Arity: Between(4, 5),
+			Read: vRange, ReadSize: ReadSize{Elements: ReturnsAll}},
 	}
 	for i := range list {
 		s := &list[i]

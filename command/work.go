@@ -72,9 +72,50 @@ func (w *WriteSize) MayBeLargeWithFewArgs() bool {
 	return w.Kind == WorkPops || w.Kind == WorkDump || w.Kind == WorkDataDependent
 }
 
+// ReadSize says what the cost of a read depends on. The zero value is a read of a few elements of
+// the keys that it names, such as HGET.
+type ReadSize struct {
+	Keys     KeysRead
+	Strings  StringsRead
+	Elements ElementsRead
+	Slow     SlowReadReason
+}
+
+// KeysRead says which keys a read visits; 0 means those that it names.
+type KeysRead uint8
+
+const (
+	// UnnamedKeys is a read that may turn out to be long but does not name all its keys, such as
+	// SCAN. Apply could not defer it, so it never runs inside a write batch.
+	UnnamedKeys KeysRead = iota + 1
+	// ManyKeys is a read whose cost grows with the number of keys, such as KEYS. It never runs on
+	// an event loop.
+	ManyKeys
+)
+
+// StringsRead says how a read uses the strings at its keys. Unless it is 0, cold ones are loaded
+// before the read runs.
+type StringsRead uint8
+
+const (
+	// ReadsStrings is a read that needs their values, such as BITCOUNT.
+	ReadsStrings StringsRead = iota + 1
+	// ReturnsStrings is a read whose reply contains them, such as GET. This affects where a bounded
+	// attempt stops, so an existing command gets it only with a semantics version.
+	ReturnsStrings
+)
+
+// ElementsRead says how much of its collections a read returns; 0 means a small part.
+type ElementsRead uint8
+
+const (
+	ReturnsAll   ElementsRead = iota + 1 // the reply may be as large as the collections
+	ReturnsRange                         // like ReturnsAll if arguments 2 and 3 are the indexes 0 and -1
+)
+
 // SlowReadReason says why a read may take longer than one pass over a few keys; 0 means that it
-// does not. A MULTI block with such a read may have to run in the background. Reads with the flag
-// LongRead need no SlowReadReason.
+// does not. A MULTI block with such a read may have to run in the background. Reads of [ManyKeys]
+// need no SlowReadReason.
 type SlowReadReason uint8
 
 const (

@@ -34,8 +34,8 @@ func zSetCombinations() []Spec {
 			Syntax:     keys + syntax,
 			Summary:    summary,
 			Complexity: cost,
-			Arity:      AtLeast(3), Keys: KeysCounted(1), Flags: ReturnsAll, ACLCategories: acl.SortedSet,
-			Read: read, SlowReadReason: CombinesKeys}
+			Arity:      AtLeast(3), Keys: KeysCounted(1), ACLCategories: acl.SortedSet,
+			Read: read, ReadSize: ReadSize{Elements: ReturnsAll, Slow: CombinesKeys}}
 	}
 	store := func(name, since, syntax, summary, cost string, write func(*WriteCall) (resp.Value, error)) Spec {
 		return Spec{Name: name, SinceVersion: since, DocGroup: "sorted-set",
@@ -47,7 +47,7 @@ func zSetCombinations() []Spec {
 	}
 	card := read("ZINTERCARD", " [LIMIT limit]", "Intersect multiple sorted sets and return the cardinality of the result",
 		"O(N*K) worst case with N being the smallest input sorted set, K being the number of input sorted sets.", zInterCard)
-	card.SinceVersion, card.Flags = "7.0.0", 0
+	card.SinceVersion, card.ReadSize.Elements = "7.0.0", 0
 	return []Spec{
 		read("ZUNION", weights+" [WITHSCORES]", "Add multiple sorted sets", unionCost, zUnion),
 		read("ZINTER", weights+" [WITHSCORES]", "Intersect multiple sorted sets", interCost, zInter),

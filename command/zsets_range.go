@@ -36,7 +36,7 @@ func zSetRanges() []Spec {
 			Read: read}
 	}
 	byIndex := func(s Spec) Spec {
-		s.Flags |= ReturnsRange
+		s.ReadSize.Elements = ReturnsRange
 		return s
 	}
 	count := func(name, since, summary string, read func(*ReadCall) (resp.Value, error)) Spec {

@@ -27,14 +27,14 @@ func zSetSamples() []Spec {
 			Summary:    "Get one or multiple random elements from a sorted set",
 			Complexity: "O(N) where N is the number of elements returned",
 			Arity:      AtLeast(2), Keys: KeyAt(1), ACLCategories: acl.SortedSet, Tips: []string{"nondeterministic_output"},
-			Read: zRandMember, SlowReadReason: Samples},
+			Read: zRandMember, ReadSize: ReadSize{Slow: Samples}},
 		{Name: "ZSCAN", SinceVersion: "2.8.0", DocGroup: "sorted-set",
 			Syntax:  "key cursor [MATCH pattern] [COUNT count] [NOSCORES]",
 			Summary: "Incrementally iterate sorted sets elements and associated scores",
 			Complexity: "O(1) for every call. O(N) for a complete iteration, including enough command calls for the cursor to return " +
 				"back to 0. N is the number of elements inside the collection..",
 			Arity: AtLeast(3), Keys: KeyAt(1), ACLCategories: acl.SortedSet, Tips: []string{"nondeterministic_output"},
-			Read: zScan, SlowReadReason: ScansElements},
+			Read: zScan, ReadSize: ReadSize{Slow: ScansElements}},
 	}
 }
 

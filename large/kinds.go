@@ -92,7 +92,7 @@ func MayExceedLimits(s *command.Spec, args [][]byte, changesMax int) bool {
 	if !s.RunsInBackground() {
 		return false
 	}
-	switch s.SlowReadReason {
+	switch s.ReadSize.Slow {
 	case command.Superlinear:
 		return true
 	case command.CombinesKeys:
@@ -117,12 +117,12 @@ func MayExceedLimits(s *command.Spec, args [][]byte, changesMax int) bool {
 	case command.ScansKeys, command.ScansElements:
 		for i := 2; i < len(args); i++ {
 			n, _ := keyspace.ParseInt(args[i])
-			if len(args[i]) > patternBytesMax || s.SlowReadReason == command.ScansKeys && n > SlowReadsMax {
+			if len(args[i]) > patternBytesMax || s.ReadSize.Slow == command.ScansKeys && n > SlowReadsMax {
 				return true
 			}
 		}
 	}
-	return s.Flags&command.LongRead != 0 || len(args) > readArgsMax
+	return s.ReadSize.Keys == command.ManyKeys || len(args) > readArgsMax
 }
 
 // mayMatchRepeatedly reports whether a JSON path may visit a value more than once, or an option of
@@ -135,8 +135,8 @@ func mayMatchRepeatedly(path []byte) bool {
 // ReturnsAllElements reports whether the reply to a read may be as large as the collections at its
 // keys.
 func ReturnsAllElements(s *command.Spec, args [][]byte) bool {
-	return s.Flags&command.ReturnsAll != 0 ||
-		s.Flags&command.ReturnsRange != 0 && len(args) > 3 && string(args[2]) == "0" && string(args[3]) == "-1"
+	return s.ReadSize.Elements == command.ReturnsAll ||
+		s.ReadSize.Elements == command.ReturnsRange && len(args) > 3 && string(args[2]) == "0" && string(args[3]) == "-1"
 }
 
 // stepsPerChange is how many steps a bounded attempt may take for each change that it may make.

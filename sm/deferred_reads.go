@@ -28,7 +28,7 @@ func tooLongFor(view *keyspace.View, hurried bool) error {
 // readOrPin runs the read in e.read for op. If that takes too long, it returns pinned keys for a
 // later run instead of a reply.
 func (e *batchExecutor) readOrPin(spec *command.Spec, op *LocalOp) (resp.Value, *keyspace.PinnedKeys) {
-	e.view.DeferLongScans = op.DeferLongReads && spec.Flags&command.LongRead == 0
+	e.view.DeferLongScans = op.DeferLongReads && spec.ReadSize.Keys != command.ManyKeys
 	e.view.DeferDiskReads = e.view.DeferLongScans && !e.machine.runsOnScratchStore && namesItsKeys(spec)
 	v := e.runReadFor(op, spec)
 	if e.view.Need()&keyspace.NeedLong == 0 {
@@ -61,7 +61,8 @@ func namesItsKeys(spec *command.Spec) bool {
 func (e *batchExecutor) queuedRead(spec *command.Spec, op *LocalOp) resp.Value {
 	var v resp.Value
 	var pinned *keyspace.PinnedKeys
-	if op.DeferLongReads && spec.Flags&(command.Fast|command.LongRead) == 0 && e.readCall.StepBudget.Spent() > blockReadSteps {
+	if op.DeferLongReads && spec.Flags&command.Fast == 0 && spec.ReadSize.Keys != command.ManyKeys &&
+		e.readCall.StepBudget.Spent() > blockReadSteps {
 		pinned = e.pinKeys(spec)
 	}
 	if pinned == nil {

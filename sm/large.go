@@ -128,7 +128,7 @@ func (e *batchExecutor) boundedAttempt(tx *keyspace.Tx, op *LocalOp) (err error)
 // whether it has. In apply, a reply that is too long could not roll back the writes of its MULTI
 // block, since only one member builds replies. But all members know the lengths.
 func (e *batchExecutor) exceedsAttemptReplies(tx *keyspace.Tx, spec *command.Spec) bool {
-	if spec.Flags&command.ReturnsStrings == 0 || tx.AttemptSteps() == 0 || !tx.Since(keyspace.SemanticsOfRelease4) {
+	if spec.ReadSize.Strings != command.ReturnsStrings || tx.AttemptSteps() == 0 || !tx.Since(keyspace.SemanticsOfRelease4) {
 		return false
 	}
 	for _, at := range spec.Keys.Positions(nil, e.args) {
