@@ -24,7 +24,7 @@ const claimPollInterval = 250 * time.Millisecond
 // shouldPeek reports whether the server first checks with a read. If the connection has pending
 // writes, the read would have to wait for them, so the command enters the log after them instead.
 func (wa *waiter) shouldPeek() bool {
-	return wa.cmd.ReplyIfNoOp != nil && wa.session.pendingWrites == 0
+	return wa.cmd.ReplyIfNoOp != nil && wa.session.pending.writes == 0
 }
 
 // peek queues the first read.
@@ -105,7 +105,7 @@ func (wa *waiter) keepWaiting() {
 	wa.markBlocked()
 	wa.startReports()
 	switch {
-	case wa.session.inputClosed:
+	case wa.session.input.closed:
 		wa.onHalfClose()
 	case wa.timedOutOrUnblocked:
 		wa.cancel(nil, nil)

@@ -291,7 +291,7 @@ func (wa *waiter) finish(reply []byte, rev uint64, canceled bool) {
 
 // finishLong is finish for a reply in pieces, which are not copied.
 func (wa *waiter) finishLong(op *sm.LocalOp) {
-	if s := wa.session; s.replyMode != replyOn || s.pendingWrites+s.pendingReads > 0 {
+	if s := wa.session; s.replyMode != replyOn || s.pending.count() > 0 {
 		wa.finish(bytes.Join(op.LongReply.Pieces, nil), op.Rev, false)
 		return
 	}

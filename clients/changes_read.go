@@ -145,7 +145,7 @@ func (f *feedConsumer) Look(find func() error) {
 		}
 		b.markBlocked()
 		switch {
-		case s.inputClosed:
+		case s.input.closed:
 			b.onHalfClose()
 		case b.timedOutOrUnblocked:
 			l.LookDone(f.request)

@@ -82,11 +82,11 @@ type sessionMemoryUse struct {
 // memory returns the memory that the session takes. Writes that wait in a batch are counted with
 // the batch instead.
 func (s *Session) memory() int64 {
-	n := sessionBytes + cap(s.inputBuf) + cap(s.replyBuf) + s.output.unsentBytes + s.output.waitingPieceBytes + s.reader.Room()
+	n := sessionBytes + cap(s.input.buf) + cap(s.replyBuf) + s.output.unsentBytes + s.output.waitingPieceBytes + s.input.reader.Room()
 	if s.multi != nil {
 		n += s.multi.memory()
 	}
-	n += s.stagedMultiBytes + s.deferredCmd.argsBytes + s.watchedKeyBytes + cap(s.watchedKeys)*int(unsafe.Sizeof(sm.WatchGuard{}))
+	n += s.pending.multiBytes + s.deferredCmd.argsBytes + s.watchedKeyBytes + cap(s.watchedKeys)*int(unsafe.Sizeof(sm.WatchGuard{}))
 	if s.clientCache != nil {
 		_, bytes := s.clientCache.Size()
 		n += bytes

@@ -39,7 +39,7 @@ func (s *Session) dispatch(args [][]byte) bool {
 		return true
 	}
 	if e == nil {
-		if s.pendingReads > 0 && endsMulti(args) { // an earlier WATCH has not read its keys yet
+		if s.pending.reads > 0 && endsMulti(args) { // an earlier WATCH has not read its keys yet
 			s.parsingPaused = true
 			return false
 		}
@@ -103,7 +103,7 @@ func isHTTP(name []byte) bool { return argv.Is(name, "POST") || argv.Is(name, "H
 
 // mustPark reports whether the command has to wait for earlier replies, or for CLIENT UNPAUSE.
 func (s *Session) mustPark(e *commandEntry, args [][]byte) bool {
-	if s.window.isFull(s.pendingWrites+s.pendingReads, e.windowBit) {
+	if s.window.isFull(s.pending.count(), e.windowBit) {
 		return true
 	}
 	if s.svc.pause.active() && s.svc.pause.stops(s, e) {
@@ -115,13 +115,13 @@ func (s *Session) mustPark(e *commandEntry, args [][]byte) bool {
 		return false
 	case e.declaresNoWrites: // see storeAndRead
 	case e.Write != nil || e.name == "exec" && (s.multi == nil || !s.multi.readsState):
-		return s.pendingReads > 0
+		return s.pending.reads > 0
 	case e.isBlockingRead:
-		return s.pendingWrites+s.pendingReads > 0 // it could not block inside a batch
+		return s.pending.count() > 0 // it could not block inside a batch
 	case e.Read != nil && !e.isLong(args): // a long read has its own ReadIndex, which would overtake
-		return s.pendingWrites > 0 && !e.mayRunInline()
+		return s.pending.writes > 0 && !e.mayRunInline()
 	}
-	return s.pendingWrites > 0 || s.pendingReads > 0
+	return s.pending.writes > 0 || s.pending.reads > 0
 }
 
 // route adds a command to the write batch or the read batch, or runs it if it is a session command.
@@ -138,7 +138,7 @@ func (s *Session) route(e *commandEntry, args [][]byte) {
 		if !s.answerNoop(e, args) {
 			s.stageCommand(e, args)
 		}
-	case e.Read != nil && s.pendingWrites > 0:
+	case e.Read != nil && s.pending.writes > 0:
 		s.stageRead(e, args)
 	case e.Read != nil && e.isLong(args):
 		var op readOp

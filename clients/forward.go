@@ -30,7 +30,7 @@ func (s *Session) forward(t *slot.Table, n int, e *commandEntry, args [][]byte) 
 		return s.rejectOrDeny(e, args, errForwardedMulti)
 	case queues, n == slot.None && shards.ForAll[e.name] == nil, !s.allowedWhileSubscribed(e):
 		return routeLocal
-	case s.pendingWrites+s.pendingReads > 0:
+	case s.pending.count() > 0:
 		return routeParked
 	case s.clientCache != nil:
 		return s.rejectOrDeny(e, args, errForwardedCache)
@@ -74,7 +74,7 @@ func (s *Session) sendForwarded(t *slot.Table, e *commandEntry, request *shards.
 	h, forAll := &s.sharding, shards.ForAll[e.name]
 	f := s.forwarder()
 	h.forwardedMayBlock = request.BlockingWait != nil
-	if s.inputClosed {
+	if s.input.closed {
 		h.onHalfClose()
 	}
 	s.runDeferred(s.svc.node.Shards.Go, func() resp.Value {

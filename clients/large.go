@@ -82,7 +82,7 @@ func (s *Session) waitsForLarge(e *commandEntry, args [][]byte) bool {
 	if mode == large.BoundedAttempt && st.writeChain.hasMoreInput && !s.svc.hasSemantics(keyspace.SemanticsOfRelease4) {
 		return false
 	}
-	st.awaitsWrites = mode == large.Background && s.pendingWrites > 0
+	st.awaitsWrites = mode == large.Background && s.pending.writes > 0
 	if st.awaitsWrites {
 		return true
 	}
@@ -203,7 +203,7 @@ func (s *Session) stageBackground(job sm.BackgroundJob) {
 	job.Op.Kind = sm.OpRequest
 	job.Op.ReplyReceiver = s.owner()
 	job.Op.Proto = s.proto
-	s.pendingWrites++
+	s.pending.writes++
 	s.startJob(job)
 }
 

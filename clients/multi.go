@@ -161,7 +161,7 @@ func executeMulti(s *Session, _ [][]byte) resp.Value {
 	}
 	s.runningExec = &execState{commands: m.commands, watchGuards: guards, ops: make([]sm.MultiCommand, len(m.commands)),
 		dataGrowthBytes: m.dataGrowthBytes, queuedBytes: m.memory(), dbBeforeExec: s.db}
-	s.stagedMultiBytes += s.runningExec.queuedBytes
+	s.pending.multiBytes += s.runningExec.queuedBytes
 	return s.continueExec()
 }
 
@@ -203,7 +203,7 @@ func (s *Session) continueExec() resp.Value {
 		}
 		start := s.svc.mono()
 		if !x.costs.admits(q.cmd, start) {
-			s.runningExec, s.stagedMultiBytes = nil, s.stagedMultiBytes-x.queuedBytes
+			s.runningExec, s.pending.multiBytes = nil, s.pending.multiBytes-x.queuedBytes
 			s.setDB(x.dbBeforeExec)
 			return command.ExecAbort(errExecTooCostly)
 		}
@@ -219,8 +219,8 @@ func (s *Session) continueExec() resp.Value {
 	}
 	s.runningExec = nil
 	s.awaitsDeferredReply = s.db != x.dbBeforeExec
-	s.stagedMultis = append(s.stagedMultis, stagedMulti{x.commands, x.queuedBytes, s.awaitsDeferredReply, x.dbBeforeExec})
-	if s.largeWrites.route == large.Background || s.pendingReads > 0 {
+	s.pending.multis = append(s.pending.multis, stagedMulti{x.commands, x.queuedBytes, s.awaitsDeferredReply, x.dbBeforeExec})
+	if s.largeWrites.route == large.Background || s.pending.reads > 0 {
 		s.flushQueuedReplies(queuedReply)
 	}
 	if s.largeWrites.route == large.Background {
@@ -236,7 +236,7 @@ func (s *Session) continueExec() resp.Value {
 	op.ReadyReplies, op.DeferLongReads = readyReplies(x.ops), true
 	s.trackOp(op)
 	s.loop.stagedWrites.memoryReservation = s.svc.writer.Reserve(s.loop.stagedWrites.memoryReservation, x.dataGrowthBytes)
-	s.pendingWrites++
+	s.pending.writes++
 	for i, q := range x.commands {
 		s.loop.stageRetriesAfter(q.cmd, q.args, x.ops[i].DB)
 	}
@@ -376,14 +376,14 @@ func unwatch(s *Session, _ [][]byte) resp.Value {
 // of the transaction to the statistics. If there is no reply, or if it is null because a watched
 // key has changed, no command ran.
 func (s *Session) multiDone(op *sm.LocalOp, reply []byte) {
-	if len(s.stagedMultis) == 0 {
+	if len(s.pending.multis) == 0 {
 		return
 	}
-	x := s.stagedMultis[0]
-	s.stagedMultiBytes -= x.queuedBytes
-	s.stagedMultis = s.stagedMultis[1:]
-	if len(s.stagedMultis) == 0 {
-		s.stagedMultis = nil
+	x := s.pending.multis[0]
+	s.pending.multiBytes -= x.queuedBytes
+	s.pending.multis = s.pending.multis[1:]
+	if len(s.pending.multis) == 0 {
+		s.pending.multis = nil
 	}
 	ran := len(reply) >= 2 && reply[0] == '*' && reply[1] != '-'
 	if x.sessionWaits {

@@ -140,7 +140,7 @@ type eventLoopConn struct {
 
 func (c *eventLoopConn) Write(b []byte) (int, error) {
 	c.Conn.Write(b)
-	if c.session.closing || c.session.inputClosed {
+	if c.session.closing || c.session.input.closed {
 		c.Conn.Flush() // the session closes the connection once the socket has accepted everything, so it must know now
 	}
 	return len(b), nil

@@ -41,7 +41,7 @@ func (b *noopCheckBackoff) backOff() {
 // Like the reply to a read, it must be linearizable, so this is faster than the log only if this
 // node can read without asking the other members.
 func (s *Session) answerNoop(e *commandEntry, args [][]byte) bool {
-	if e.ReplyIfNoOp == nil || s.pendingWrites+s.pendingReads > 0 || !s.noopBackoff.shouldCheck() || !s.svc.replica.IsSingleNode() {
+	if e.ReplyIfNoOp == nil || s.pending.count() > 0 || !s.noopBackoff.shouldCheck() || !s.svc.replica.IsSingleNode() {
 		return false
 	}
 	m := s.svc.machine

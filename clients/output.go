@@ -202,7 +202,7 @@ func (s *Session) resumeDeferredReads() {
 
 // hasStalledReads reports whether there are deferred reads that the pool is not working on.
 func (s *Session) hasStalledReads() bool {
-	return len(s.deferredReads) > 0 && !s.deferredReadsRunning && !s.closed
+	return len(s.pending.deferredReads) > 0 && !s.pending.deferredReadsRunning && !s.closed
 }
 
 // setThrottled stops or resumes the session's parsing. A throttled session polls its socket,
@@ -249,7 +249,7 @@ func (s *Session) closeIdle(before int64) {
 	if s.info.lastUsedNanos.Load() >= before {
 		return
 	}
-	busy := s.awaitsDeferredReply || s.parsingPaused || s.pendingWrites+s.pendingReads > 0 || s.hotKeyCollector != nil
+	busy := s.awaitsDeferredReply || s.parsingPaused || s.pending.count() > 0 || s.hotKeyCollector != nil
 	if buffered := s.conn.Buffered(); buffered > 0 {
 		taken := s.bytesWritten - int64(buffered)
 		busy = busy || taken != s.output.socketAcceptedBytes
@@ -266,7 +266,7 @@ func (s *Session) closeIdle(before int64) {
 // read all replies or read nothing for lingerMax.
 func (s *Session) finishClosing() {
 	wait := s.hasStalledReads()
-	if !wait && (s.pendingWrites+s.pendingReads > 0 || !s.closing && (!s.inputClosed || s.mustWait())) {
+	if !wait && (s.pending.count() > 0 || !s.closing && (!s.input.closed || s.mustWait())) {
 		return
 	}
 	n, now := s.conn.Buffered(), s.svc.mono()
@@ -297,7 +297,7 @@ func (s *Session) onInputClosed(err error) {
 		s.conn.Close()
 		return
 	}
-	s.inputClosed = true
+	s.input.closed = true
 	s.sharding.onHalfClose()
 	if s.blockingCommand != nil {
 		s.blockingCommand.onHalfClose()

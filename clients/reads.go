@@ -111,7 +111,7 @@ func (s *Session) queueCommand(e *commandEntry, args [][]byte) {
 	t := s.loop.readBatchFor(s)
 	t.ops = slices.Grow(t.ops, 1)[:len(t.ops)+1] // zero, as reset has left it
 	s.initReadOp(&t.ops[len(t.ops)-1], e, t.copyArgs(args))
-	s.pendingReads++
+	s.pending.reads++
 }
 
 // initReadOp fills in a zero op for a command of the client.
@@ -146,7 +146,7 @@ func (b *readBatch) add(s *Session, op readOp) {
 		op.args = b.copyArgs(op.args)
 	}
 	b.ops = append(b.ops, op)
-	s.pendingReads++
+	s.pending.reads++
 }
 
 // readIndexWaitMax is far longer than a ReadIndex normally takes. New reads wait no longer than
@@ -260,8 +260,8 @@ func (l *loop) runUnderLock(t *readBatch, ops []readOp) int {
 			t.prefetch(m, ops[i:])
 		}
 		s, before := op.session, len(op.session.replyBuf)
-		if s.deferredReads != nil || s.outputFull() || t.stopwatch.slowLapsNanos > slowReadsMax || !s.runRead(t, op) {
-			s.deferredReads = append(s.deferredReads, detach(op))
+		if s.pending.deferredReads != nil || s.outputFull() || t.stopwatch.slowLapsNanos > slowReadsMax || !s.runRead(t, op) {
+			s.pending.deferredReads = append(s.pending.deferredReads, detach(op))
 			s.resumeDeferredReads()
 		}
 		if replyBytes += len(s.replyBuf) - before; replyBytes >= readFlushBytes {
@@ -354,7 +354,7 @@ func (op *readOp) answer(svc *Service, call *command.ReadCall, view *keyspace.Vi
 
 // readDone writes a read's reply; the value may alias the store, whose lock is held.
 func (s *Session) readDone(op *readOp, v resp.Value) {
-	s.pendingReads--
+	s.pending.reads--
 	if s.closed {
 		return
 	}

@@ -36,7 +36,7 @@ func (s *Session) readLong(op readOp) {
 // readLongNoCopy is readLong for arguments that will not be overwritten.
 func (s *Session) readLongNoCopy(op readOp) {
 	op.session = s
-	s.pendingReads++
+	s.pending.reads++
 	s.parsingPaused = true
 	s.requestReadIndex(func(err error) {
 		s.loop.post(func() {
@@ -44,7 +44,7 @@ func (s *Session) readLongNoCopy(op readOp) {
 				s.readDone(&op, commit.NoQuorum)
 				return
 			}
-			s.deferredReads = append(s.deferredReads, op)
+			s.pending.deferredReads = append(s.pending.deferredReads, op)
 			s.resumeDeferredReads()
 		})
 	})
@@ -54,9 +54,9 @@ func (s *Session) readLongNoCopy(op readOp) {
 // whose expiry needs a tick of log time, and scans of many keys. To preserve their order, all later
 // reads of the session take the same path until these are done.
 func (s *Session) runDeferredReads() {
-	s.deferredReadsRunning = true
-	op := s.deferredReads[0]
-	if len(s.deferredReads) == 1 { // the goroutine exits at once, instead of being woken to learn that nothing follows
+	s.pending.deferredReadsRunning = true
+	op := s.pending.deferredReads[0]
+	if len(s.pending.deferredReads) == 1 { // the goroutine exits at once, instead of being woken to learn that nothing follows
 		s.svc.pool.Run(func() {
 			reply := s.svc.answerOnPool(&op)
 			s.loop.post(func() {
@@ -81,29 +81,29 @@ func (s *Session) runDeferredReads() {
 func (s *Session) deferredReadDone(op *readOp, reply [][]byte) bool {
 	s.popDeferredRead()
 	s.readDoneInPieces(op, reply)
-	for len(s.deferredReads) > 0 && s.deferredReads[0].replyIsReady && len(s.replyBuf) < readFlushBytes && !s.closed && !s.outputFull() {
+	for len(s.pending.deferredReads) > 0 && s.pending.deferredReads[0].replyIsReady && len(s.replyBuf) < readFlushBytes && !s.closed && !s.outputFull() {
 		*op = s.popDeferredRead()
 		s.readDone(op, resp.Raw(op.readyReply))
 	}
 	if s.closed {
 		return false
 	}
-	if len(s.deferredReads) > 0 && !s.outputFull() {
-		*op = s.deferredReads[0]
+	if len(s.pending.deferredReads) > 0 && !s.outputFull() {
+		*op = s.pending.deferredReads[0]
 		return true
 	}
-	if len(s.deferredReads) == 0 {
-		s.deferredReads = nil
+	if len(s.pending.deferredReads) == 0 {
+		s.pending.deferredReads = nil
 	}
-	s.deferredReadsRunning = false
+	s.pending.deferredReadsRunning = false
 	s.loop.markDirty(s)
 	return false
 }
 
 func (s *Session) popDeferredRead() readOp {
-	op := s.deferredReads[0]
-	s.deferredReads[0] = readOp{} // so that a large reply is not retained by the slice
-	s.deferredReads = s.deferredReads[1:]
+	op := s.pending.deferredReads[0]
+	s.pending.deferredReads[0] = readOp{} // so that a large reply is not retained by the slice
+	s.pending.deferredReads = s.pending.deferredReads[1:]
 	return op
 }
 

@@ -40,18 +40,18 @@ func (l *loop) splitUnaffected(t *readBatch, earlier *readIndexQueue, leased boo
 	l.unaffectedPass++
 	for _, request := range earlier.requests {
 		for i := range request.batch.ops {
-			request.batch.ops[i].session.waitsInPass = l.unaffectedPass
+			request.batch.ops[i].session.pending.waitsInPass = l.unaffectedPass
 		}
 	}
 	n := 0
 	for i := range t.ops {
 		op := &t.ops[i]
-		if s := op.session; s.waitsInPass != l.unaffectedPass && l.isUnaffected(op, leased) {
-			s.pendingReads-- // add counts it again
+		if s := op.session; s.pending.waitsInPass != l.unaffectedPass && l.isUnaffected(op, leased) {
+			s.pending.reads-- // add counts it again
 			l.openReadBatch(&passed).add(s, *op)
 			continue
 		}
-		op.session.waitsInPass = l.unaffectedPass
+		op.session.pending.waitsInPass = l.unaffectedPass
 		t.ops[n] = *op
 		n++
 	}

@@ -156,7 +156,7 @@ func failureOf(op *sm.LocalOp, err resp.Value) resp.Value {
 
 // takeReply takes one reply of a batch. It keeps a long one without a copy.
 func (s *Session) takeReply(reply []byte, rev uint64, mute bool) {
-	s.pendingWrites--
+	s.pending.writes--
 	if rev > s.lastWriteRev {
 		s.lastWriteRev = rev
 	}
@@ -164,7 +164,7 @@ func (s *Session) takeReply(reply []byte, rev uint64, mute bool) {
 		return
 	}
 	if !mute {
-		if s.pendingReads > 0 { // earlier reads were deferred
+		if s.pending.reads > 0 { // earlier reads were deferred
 			s.appendDeferred(readOp{session: s, replyIsReady: true, readyReply: slices.Clone(reply)})
 			return
 		}
@@ -185,7 +185,7 @@ func (s *Session) takeReply(reply []byte, rev uint64, mute bool) {
 // deferRead takes a read that apply has deferred. It runs on the pool, against the state at its
 // position in the log.
 func (s *Session) deferRead(op *sm.LocalOp, mute bool) {
-	s.pendingWrites--
+	s.pending.writes--
 	if s.closed {
 		return
 	}
@@ -224,7 +224,7 @@ func (s *Session) beginMultiReply(op *sm.LocalOp, reply []byte, mute bool) []byt
 func (s *Session) endMultiReply() {
 	switch {
 	case !s.subscriptions.deferMessages || s.closed:
-	case s.pendingReads == 0:
+	case s.pending.reads == 0:
 		s.sendDeferredMessages()
 	default:
 		s.appendDeferred(readOp{session: s, replyIsReady: true, onReply: func(resp.Value) bool {

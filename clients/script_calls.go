@@ -79,11 +79,11 @@ func (svc *Service) scriptForm(e *commandEntry, args [][]byte) *commandEntry {
 func (s *Session) storeAndRead(e *commandEntry, args [][]byte) {
 	var op readOp
 	s.initReadOp(&op, s.svc.commandsBySpec[e.Spec].readForm, argv.Clone(args))
-	s.pendingReads++
+	s.pending.reads++
 	s.parsingPaused = true
 	s.svc.writer.Submit(0, [][]byte{[]byte(command.StoreScript), op.args[1]}, func([]byte, bool) {
 		s.loop.post(func() {
-			s.pendingReads--
+			s.pending.reads--
 			s.readLongNoCopy(op)
 		})
 	})

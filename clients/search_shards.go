@@ -26,7 +26,7 @@ func (s *Session) routeSearch(t *slot.Table, e *commandEntry, args [][]byte) slo
 		return s.rejectOrDeny(e, args, command.ErrorReply(command.ErrSearchInShards))
 	case s.sharding.servesForwarded && !e.SearchesAllShards():
 		return routeLocal
-	case s.pendingWrites+s.pendingReads > 0:
+	case s.pending.count() > 0:
 		return routeParked
 	}
 	if refusal := s.checkAllowed(e, args); !refusal.IsNone() {

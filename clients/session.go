@@ -11,6 +11,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/internal/pieces"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/internal/invariants"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -43,29 +44,24 @@ const (
 // state that commands such as SELECT and MULTI set.
 //
 // Replies are sent in the order of the commands. A read after pending writes runs inline in their
-// batch; a write after pending reads parks the session until they are answered. So pendingReads and
-// pendingWrites are both positive only when apply has deferred a read in a batch. All later replies
-// are then deferred too.
+// batch; a write after pending reads parks the session until they are answered.
 type Session struct {
 	svc  *Service
 	loop *loop
 	conn clientTransport
 	info clientInfo
 
-	inputBuf       []byte // received input; unparsed from unparsedOffset on
-	unparsedOffset int
-	argsAliasInput bool // the current command's arguments point into inputBuf
-	inputRetained  bool // the current command has taken ownership of inputBuf: see retainArgs
-	reader         resp.Reader
-	replyBuf       []byte       // replies to be written when the event ends
-	longReplies    pieces.Queue // replies that precede replyBuf; if there are any, replyBuf is not empty
-	bytesWritten   int64        // bytes of replies written so far
-	needsFlush     bool         // is in loop.sessionsToFlush
-	readPaused     bool         // the socket is not being read, so the client has to wait
-	window         pipelineWindow
-	noopBackoff    noopCheckBackoff
-	output         outputState
-	largeWrites    largeWriteState
+	input   sessionInput
+	pending pendingReplies
+
+	replyBuf     []byte       // replies to be written when the event ends
+	longReplies  pieces.Queue // replies that precede replyBuf; if there are any, replyBuf is not empty
+	bytesWritten int64        // bytes of replies written so far
+	needsFlush   bool         // is in loop.sessionsToFlush
+	window       pipelineWindow
+	noopBackoff  noopCheckBackoff
+	output       outputState
+	largeWrites  largeWriteState
 
 	proto            resp.Protocol
 	db               uint32
@@ -80,19 +76,11 @@ type Session struct {
 	noTouch          bool
 	outOfMemory      bool // the current command may not add data: see waitsForAdmission
 
-	pendingWrites        int    // ops in batches, including inline reads and replies
-	pendingReads         int    // reads that wait for their view
-	waitsInPass          uint64 // the last loop.unaffectedPass in which one of them had to wait
-	parsingPaused        bool
-	awaitsDeferredReply  bool            // a command's reply is deferred until finish is called
-	deferredCmd          deferredCommand // that command
-	stagedMultis         []stagedMulti   // transactions in flight, oldest first
-	stagedMultiBytes     int             // bytes of their commands
-	closing              bool            // closes once all replies are written; nothing more is parsed
-	inputClosed          bool            // the client has stopped sending; closes once its commands are answered
-	closed               bool
-	deferredReads        []readOp // reads that must run on the pool, and the replies after them
-	deferredReadsRunning bool     // a goroutine of the pool is working on deferredReads
+	parsingPaused       bool
+	awaitsDeferredReply bool            // a command's reply is deferred until finish is called
+	deferredCmd         deferredCommand // that command
+	closing             bool            // closes once all replies are written; nothing more is parsed
+	closed              bool
 
 	blockingCommand *waiter // the blocking command that is waiting
 	multi           *multiState
@@ -144,14 +132,14 @@ func (s *Session) feed(b []byte) {
 	defer s.loop.leave()
 	s.svc.stats.SocketReads.Add(1)
 	s.info.lastUsedNanos.Store(s.svc.mono())
-	if len(s.inputBuf) == 0 && !s.mustWait() {
+	if len(s.input.buf) == 0 && !s.mustWait() {
 		n := s.parse(b)
-		s.inputBuf = append(s.inputBuf, b[n:]...)
+		s.input.buf = append(s.input.buf, b[n:]...)
 	} else {
-		if len(s.inputBuf)+len(b) > cap(s.inputBuf) && len(s.inputBuf) > bufferKeepMax { // append would copy a long request five times
-			s.inputBuf = append(make([]byte, 0, s.nextInputCapacity(len(b))), s.inputBuf...)
+		if len(s.input.buf)+len(b) > cap(s.input.buf) && len(s.input.buf) > bufferKeepMax { // append would copy a long request five times
+			s.input.buf = append(make([]byte, 0, s.nextInputCapacity(len(b))), s.input.buf...)
 		}
-		s.inputBuf = append(s.inputBuf, b...)
+		s.input.buf = append(s.input.buf, b...)
 		s.reportMemory() // a command that uses too much memory does not run
 		s.resume()
 	}
@@ -161,8 +149,8 @@ func (s *Session) feed(b []byte) {
 // nextInputCapacity returns the size of the next input buffer, when more bytes do not fit into the
 // current one.
 func (s *Session) nextInputCapacity(more int) int {
-	need := len(s.inputBuf) + more
-	if whole := s.unparsedOffset + s.reader.Want(); whole > need { // it is in the middle of a request
+	need := len(s.input.buf) + more
+	if whole := s.input.parsedBytes + s.input.reader.Want(); whole > need { // it is in the middle of a request
 		return min(2*need, whole+whole/4)
 	}
 	return need + need/4
@@ -171,7 +159,7 @@ func (s *Session) nextInputCapacity(more int) int {
 // checkQuery closes a client whose command is too long, or that has sent too much without waiting
 // for replies.
 func (s *Session) checkQuery() {
-	n := int64(len(s.inputBuf) - s.unparsedOffset)
+	n := int64(s.input.unparsedBytes())
 	s.info.unparsedBytes.Store(n)
 	limit := s.svc.limits.Load().Query
 	if s.mustWait() {
@@ -189,9 +177,9 @@ func (s *Session) checkQuery() {
 // applyBackpressure stops reading from a client that has sent far more than has been run, until the
 // session catches up.
 func (s *Session) applyBackpressure() {
-	pause := len(s.inputBuf)-s.unparsedOffset > readAheadMax && s.parsingPaused && s.conn.Buffered() == 0
-	if pause != s.readPaused && !s.closed {
-		s.readPaused = pause
+	pause := s.input.unparsedBytes() > readAheadMax && s.parsingPaused && s.conn.Buffered() == 0
+	if pause != s.input.readPaused && !s.closed {
+		s.input.readPaused = pause
 		s.conn.PauseReading(pause)
 	}
 }
@@ -203,32 +191,32 @@ func (s *Session) mustWait() bool {
 
 // resume continues parsing, if the session has nothing more to wait for.
 func (s *Session) resume() {
-	if s.parsingPaused && s.pendingReads == 0 && !s.largeWrites.staysParked(s.pendingWrites) &&
-		s.window.tryReopen(s.pendingWrites, s.svc.writer.ApplyTime()) && !s.svc.pause.isParked(s) {
+	if s.parsingPaused && s.pending.reads == 0 && !s.largeWrites.staysParked(s.pending.writes) &&
+		s.window.tryReopen(s.pending.writes, s.svc.writer.ApplyTime()) && !s.svc.pause.isParked(s) {
 		s.parsingPaused = false
 	}
-	if s.mustWait() || len(s.inputBuf) == s.unparsedOffset {
+	if s.mustWait() || len(s.input.buf) == s.input.parsedBytes {
 		return
 	}
-	s.argsAliasInput = true
-	s.unparsedOffset += s.parse(s.inputBuf[s.unparsedOffset:])
-	s.argsAliasInput = false
-	switch rest := len(s.inputBuf) - s.unparsedOffset; {
+	s.input.argsAliasBuf = true
+	s.input.parsedBytes += s.parse(s.input.buf[s.input.parsedBytes:])
+	s.input.argsAliasBuf = false
+	switch rest := s.input.unparsedBytes(); {
 	case s.closed: // by the command itself
-	case s.inputRetained:
-		s.inputBuf = bytes.Clone(s.inputBuf[s.unparsedOffset:])
-		s.unparsedOffset = 0
-		s.inputRetained = false
+	case s.input.retained:
+		s.input.buf = bytes.Clone(s.input.buf[s.input.parsedBytes:])
+		s.input.parsedBytes = 0
+		s.input.retained = false
 	case rest == 0:
-		s.inputBuf, s.unparsedOffset = s.inputBuf[:0], 0
-		if cap(s.inputBuf) > bufferKeepMax {
-			s.inputBuf = nil
+		s.input.buf, s.input.parsedBytes = s.input.buf[:0], 0
+		if cap(s.input.buf) > bufferKeepMax {
+			s.input.buf = nil
 		}
-	case s.unparsedOffset > rest: // each byte is moved once at most, however often the session waits
-		copy(s.inputBuf, s.inputBuf[s.unparsedOffset:])
-		s.inputBuf, s.unparsedOffset = s.inputBuf[:rest], 0
+	case s.input.parsedBytes > rest: // each byte is moved once at most, however often the session waits
+		copy(s.input.buf, s.input.buf[s.input.parsedBytes:])
+		s.input.buf, s.input.parsedBytes = s.input.buf[:rest], 0
 	}
-	s.info.unparsedBytes.Store(int64(len(s.inputBuf) - s.unparsedOffset))
+	s.info.unparsedBytes.Store(int64(s.input.unparsedBytes()))
 	s.applyBackpressure()
 }
 
@@ -237,7 +225,7 @@ func (s *Session) resume() {
 func (s *Session) parse(b []byte) int {
 	done := 0
 	for done < len(b) && !s.mustWait() {
-		args, n, err := s.reader.Next(b[done:], &s.svc.limits.Load().Limits, s.authenticated)
+		args, n, err := s.input.reader.Next(b[done:], &s.svc.limits.Load().Limits, s.authenticated)
 		if err != nil {
 			s.protocolError(err)
 			done = len(b)
@@ -266,10 +254,10 @@ func (s *Session) parse(b []byte) int {
 // overwritten. A long command would take too long to copy, so it takes ownership of the input
 // buffer.
 func (s *Session) retainArgs(args [][]byte) [][]byte {
-	if n := s.loop.currentRequestBytes; n < retainInputMin || !s.argsAliasInput || 2*n < len(s.inputBuf)-s.unparsedOffset {
+	if n := s.loop.currentRequestBytes; n < retainInputMin || !s.input.argsAliasBuf || 2*n < s.input.unparsedBytes() {
 		return argv.Clone(args)
 	}
-	s.inputRetained = true
+	s.input.retained = true
 	if len(args) <= shortReadArgsMax { // the reader may reuse a short list
 		return slices.Clone(args)
 	}
@@ -309,9 +297,9 @@ func (s *Session) reply(v resp.Value) {
 		s.svc.countError(nil, v.Text())
 	}
 	switch {
-	case s.pendingWrites > 0:
+	case s.pending.writes > 0:
 		s.svc.stageReply(s, v)
-	case s.pendingReads > 0:
+	case s.pending.reads > 0:
 		s.loop.queueRead(s, readOp{readyReply: v.Append(nil, s.proto), replyIsReady: true})
 	default:
 		s.replyBuf = v.Append(s.outBuffer(), s.proto)
@@ -362,8 +350,8 @@ func (s *Session) owner() any {
 
 // appendDeferred adds a read, or a ready reply, after the deferred reads.
 func (s *Session) appendDeferred(op readOp) {
-	s.pendingReads++
-	s.deferredReads = append(s.deferredReads, op)
+	s.pending.reads++
+	s.pending.deferredReads = append(s.pending.deferredReads, op)
 	s.loop.markDirty(s)
 }
 
@@ -382,7 +370,10 @@ func (s *Session) flush() {
 		s.finishClosed()
 		return
 	}
-	if s.parsingPaused || len(s.inputBuf) > s.unparsedOffset {
+	if invariants.Enabled {
+		s.checkInvariants()
+	}
+	if s.parsingPaused || len(s.input.buf) > s.input.parsedBytes {
 		s.resume()
 	}
 	if len(s.replyBuf) > 0 && s.loop.withhold(s) {
@@ -413,7 +404,7 @@ func (s *Session) write() {
 	if s.runningExport != nil {
 		s.checkExportDrained()
 	}
-	if !s.closed && (s.closing || s.inputClosed) {
+	if !s.closed && (s.closing || s.input.closed) {
 		s.finishClosing()
 	}
 }
@@ -441,13 +432,13 @@ func (s *Session) tearDown() {
 		return
 	}
 	s.closed, s.awaitsDeferredReply = true, false
-	s.inputBuf = nil
-	s.unparsedOffset = 0
+	s.input.buf = nil
+	s.input.parsedBytes = 0
 	s.multi = nil
 	s.watchedKeys = nil
 	s.longReplies = pieces.Queue{}
-	for i := range s.deferredReads {
-		s.deferredReads[i].pinnedKeys.Drop()
+	for i := range s.pending.deferredReads {
+		s.pending.deferredReads[i].pinnedKeys.Drop()
 	}
 	delete(s.loop.sessionsByID, s.info.id)
 	s.svc.clients.remove(s)

@@ -140,7 +140,7 @@ func isRedirection(reply []byte) bool {
 
 // changeFunctions runs FUNCTION LOAD and the like in the first shard.
 func (s *Session) changeFunctions(e *commandEntry, args [][]byte) slotRoutingResult {
-	if s.pendingWrites+s.pendingReads > 0 {
+	if s.pending.count() > 0 {
 		return routeParked
 	}
 	if s.multi != nil {

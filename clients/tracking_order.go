@@ -114,7 +114,7 @@ func (a *applyNotifications) postCollected() {
 // be. withReplies says that the same event has delivered replies to writes.
 func (s *Session) invalidate(n interest.Invalidation[*Session], withReplies bool) {
 	readsBlocked := s.blockingCommand != nil && s.blockingCommand.readOnly
-	if (readsBlocked || len(s.deferredReads) > 0) && withReplies && s.needsFlush && len(s.replyBuf) > 0 && !s.subscriptions.deferMessages {
+	if (readsBlocked || len(s.pending.deferredReads) > 0) && withReplies && s.needsFlush && len(s.replyBuf) > 0 && !s.subscriptions.deferMessages {
 		s.routeInvalidation(n) // the reply to the client's own write is sent now, before the reply to the read
 	}
 	if readsBlocked {
@@ -127,7 +127,7 @@ func (s *Session) invalidate(n interest.Invalidation[*Session], withReplies bool
 func (s *Session) invalidateAfterReads(n interest.Invalidation[*Session]) {
 	switch {
 	case s.clientCache == nil || s.clientCache.ClientCache != n.To: // tracking has ended, or was started again
-	case len(s.deferredReads) > 0:
+	case len(s.pending.deferredReads) > 0:
 		s.appendDeferred(readOp{session: s, replyIsReady: true, onReply: func(resp.Value) bool {
 			s.routeInvalidation(n)
 			return true

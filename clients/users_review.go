@@ -75,7 +75,7 @@ func (s *Session) mayStream() bool {
 // access.
 func (s *Session) reviewWaiting() {
 	if s.clientCache != nil {
-		if all := (interest.Invalidation[*Session]{To: s.clientCache.ClientCache}); s.pendingWrites > 0 {
+		if all := (interest.Invalidation[*Session]{To: s.clientCache.ClientCache}); s.pending.writes > 0 {
 			s.svc.applyNotifications.notify([]interest.Invalidation[*Session]{all})
 		} else {
 			s.invalidate(all, false)

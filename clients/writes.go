@@ -78,7 +78,7 @@ func (s *Session) stageCommand(e *commandEntry, args [][]byte) {
 	if e.RunsScript() {
 		s.trackOp(op)
 	}
-	s.pendingWrites++
+	s.pending.writes++
 	l.stageRetriesAfter(e, args, s.db)
 }
 
@@ -90,13 +90,13 @@ func (s *Session) stageRead(e *commandEntry, args [][]byte) {
 		s.skipsTouch(e)
 	op.DeferLongReads = true
 	s.trackOp(op)
-	s.pendingWrites++
+	s.pending.writes++
 }
 
 // stageReply adds a ready reply, which keeps its position after the pending writes.
 func (svc *Service) stageReply(s *Session, v resp.Value) {
 	s.stageOp(sm.OpReply, s).ReadyReplies = [][]byte{v.Append(nil, s.proto)}
-	s.pendingWrites++
+	s.pending.writes++
 }
 
 // submitStage passes the iteration's writes to the open batch.

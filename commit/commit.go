@@ -23,6 +23,21 @@
 //  5. Reply. The batch is now decided, and Writer.onDecided passes it to the event loops. Each loop
 //     appends the replies to its sessions' output, and sends them (clients/replies.go).
 //
+// Step 1 has these branches, in this order. The methods are in package clients.
+//
+//	if                                          the write                      see
+//	earlier reads are pending, the pipeline     is parked, and parsed again    Session.mustPark
+//	  window is full, or clients are paused       later
+//	maxmemory needs evictions first             is parked                      Session.waitsForAdmission
+//	a large request has locked its keys         is parked                      Session.waitsForLarge
+//	its slot moves, or is in another shard      is parked, redirected or       Session.routeBySlot
+//	                                              forwarded
+//	rights, space or limits forbid it           gets an error                  Session.checkAllowed
+//	MULTI is open                               is queued                      Session.queue
+//	it may block                                is retried until it succeeds   Session.block
+//	it changes nothing, on a single node        is answered without the log    Session.answerNoop
+//	it is large                                 runs in the background         Session.stageCommand
+//
 // A single node runs steps 3 and 4 concurrently (background_sync.go). Its loops then withhold
 // replies until the sync has completed (clients/sync_wait.go).
 //

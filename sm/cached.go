@@ -71,7 +71,7 @@ func (e *batchExecutor) noteCachedReads(tx *keyspace.Tx, op *LocalOp, spec *comm
 func (e *batchExecutor) reportAttemptReads(tx *keyspace.Tx, op *LocalOp) {
 	reads, changes := e.cachedReads, tx.Changes()
 	e.deferCachedReads, e.cachedReads = false, nil
-	if len(reads) == 0 || e.rolledBack {
+	if len(reads) == 0 || e.current.rolledBack {
 		return
 	}
 	for _, r := range reads {

@@ -34,9 +34,9 @@ func (e *batchExecutor) chained(tx *keyspace.Tx, op *LocalOp, first bool) error 
 		return fmt.Errorf("%w: a chain before its semantics version", errDamaged)
 	}
 	if first || !e.skippingChain {
-		e.rolledBack = false
+		e.current.rolledBack = false
 		err := e.dispatch(tx, op, e.decoder.byte())
-		e.skippingChain = e.rolledBack
+		e.skippingChain = e.current.rolledBack
 		return err
 	}
 	from := e.decoder.offset

@@ -39,23 +39,13 @@ type batchExecutor struct {
 	local       *LocalBatch // nil if this node builds no replies
 	nextOpIndex int         // index into local.Ops
 
+	current       requestState
+	storeLock     storeLockState
 	lapStartNanos int64 // see lap
 
-	handlerErr            error // the error that the handler of the last command returned
-	writeLimitErr         error // the first limit that a write of the current request has exceeded; the same on all members
-	readLimitErr          error // the same for its reads, which only this node knows
-	rolledBack            bool  // the current request is a bounded attempt that was rolled back
-	skippingChain         bool  // a request of the current chain was rolled back, so the later ones are skipped
-	holdsStoreLock        bool  // the store's lock is held
-	opsUnderLock          int   // ops since the lock was taken
-	bytesAtLock           int   // value of bytesProduced when the lock was taken
-	hasSubscribers        bool  // this node may have subscribers for messages and notifications
-	multiMayHaveWritten   bool  // the current MULTI block may have changed something
-	multiReplyBytes       int   // bytes of replies to the current MULTI block so far
-	fromReplicationSource bool  // the current request is of kind requestFromSource
-	multiReadStringBytes  int64 // bytes of the strings that the reads of the current MULTI block return: see exceedsAttemptReplies
-	requestKind           byte  // kind of the current request
-	isMultiCommand        bool  // the current request may have several commands; commands that cannot be rolled back are not allowed in it
+	handlerErr     error // the error that the handler of the last command returned
+	skippingChain  bool  // a request of the current chain was rolled back, so the later ones are skipped
+	hasSubscribers bool  // this node may have subscribers for messages and notifications
 
 	args            [][]byte
 	lastCommandName []byte        // name of the command that was looked up last
@@ -79,6 +69,30 @@ type batchExecutor struct {
 	cachedReads      []clientCachedRead // collected while deferCachedReads is set
 }
 
+// requestState describes the request that is being applied.
+type requestState struct {
+	kind                  byte
+	isMultiCommand        bool // it may have several commands; commands that cannot be rolled back are not allowed in it
+	fromReplicationSource bool // it is of kind requestFromSource
+	mayHaveWritten        bool // its MULTI block may have changed something
+
+	// Invariant: these are the same on all members, so they may decide what is stored.
+	writeLimitErr   error // the first limit that one of its writes has exceeded
+	readStringBytes int64 // bytes of the strings that its reads return: see exceedsAttemptReplies
+	rolledBack      bool  // it is a bounded attempt that was rolled back
+
+	// Only the member that builds the replies knows these.
+	readLimitErr error // the first limit that one of its reads has exceeded
+	replyBytes   int   // bytes of replies to its MULTI block so far
+}
+
+// storeLockState measures the work under one acquisition of the store's lock: see yieldLock.
+type storeLockState struct {
+	isHeld       bool // Invariant: false between batches.
+	opCount      int  // ops since the lock was taken
+	bytesAtStart int  // value of bytesProduced when the lock was taken
+}
+
 // run executes the batch whose header was just read. It periodically releases the store's lock for
 // readers.
 func (e *batchExecutor) run(h BatchHeader, local *LocalBatch) error {
@@ -91,7 +105,7 @@ func (e *batchExecutor) run(h BatchHeader, local *LocalBatch) error {
 	e.machine.advanceLogTime(h.Now, clockStepMax)
 	e.hasSubscribers = e.machine.o.HasSubscribers != nil && e.machine.o.HasSubscribers()
 	e.space.SetHasSubscribers(e.hasSubscribers)
-	e.opsUnderLock, e.bytesAtLock = 0, e.bytesProduced()
+	e.storeLock.opCount, e.storeLock.bytesAtStart = 0, e.bytesProduced()
 	e.startStopwatch()
 	e.runInlineOps()
 	for i := range h.Count {
@@ -127,13 +141,13 @@ func (e *batchExecutor) run(h BatchHeader, local *LocalBatch) error {
 // yieldLock is called before each op. After many ops, or long ones, it briefly releases the store's
 // lock for readers.
 func (e *batchExecutor) yieldLock() {
-	if e.opsUnderLock >= lockRequestsMax || e.bytesProduced()-e.bytesAtLock > lockBytesMax {
+	if e.storeLock.opCount >= lockRequestsMax || e.bytesProduced()-e.storeLock.bytesAtStart > lockBytesMax {
 		e.unlock()
-		e.opsUnderLock, e.bytesAtLock = 0, e.bytesProduced()
+		e.storeLock.opCount, e.storeLock.bytesAtStart = 0, e.bytesProduced()
 		e.lock()
 		e.startStopwatch() // waiting for readers is not part of the next op
 	}
-	e.opsUnderLock++
+	e.storeLock.opCount++
 }
 
 // bytesProduced returns how many bytes the batch has written, including its replies.
@@ -147,12 +161,12 @@ func (e *batchExecutor) bytesProduced() int {
 
 func (e *batchExecutor) lock() {
 	e.space.Store.Lock()
-	e.holdsStoreLock = true
+	e.storeLock.isHeld = true
 }
 
 func (e *batchExecutor) unlock() {
-	if e.holdsStoreLock {
-		e.holdsStoreLock = false
+	if e.storeLock.isHeld {
+		e.storeLock.isHeld = false
 		e.space.Store.Unlock()
 	}
 }
@@ -204,15 +218,15 @@ func (e *batchExecutor) runInlineRead(op *LocalOp) resp.Value {
 }
 
 func (e *batchExecutor) runRead(spec *command.Spec) resp.Value {
-	if !e.isMultiCommand {
+	if !e.current.isMultiCommand {
 		e.readCall.StepBudget.Reset(e.space.RequestSteps())
 	}
 	e.view.Reuse(e.loadedFromDisk)
 	v, err := e.machine.runRead(&e.readCall, spec, e.replyLimit())
 	e.loadedFromDisk = e.view.Loaded()
 	if err != nil && e.view.Need()&keyspace.NeedLong == 0 {
-		if e.machine.abortScratchRun(err); e.readLimitErr == nil && (command.IsLimit(err) || err == errReplyTooLong) {
-			e.readLimitErr = err
+		if e.machine.abortScratchRun(err); e.current.readLimitErr == nil && (command.IsLimit(err) || err == errReplyTooLong) {
+			e.current.readLimitErr = err
 		}
 	}
 	return v
@@ -221,8 +235,8 @@ func (e *batchExecutor) runRead(spec *command.Spec) resp.Value {
 // replyLimit returns how many bytes the reply to the current command may take; 0 means no limit.
 func (e *batchExecutor) replyLimit() int64 {
 	limit := e.machine.replyMax()
-	if limit > 0 && e.isMultiCommand {
-		limit = max(limit-int64(e.multiReplyBytes), 1)
+	if limit > 0 && e.current.isMultiCommand {
+		limit = max(limit-int64(e.current.replyBytes), 1)
 	}
 	return limit
 }
@@ -295,7 +309,7 @@ func (e *batchExecutor) announce(changes []mvcc.Change, op *LocalOp) {
 	if t := e.space.Slots(); t != nil {
 		e.afterShardRequest(t, changes, op)
 	}
-	if len(changes) > 0 && (e.requestKind == requestResult || e.requestKind == requestLongResult ||
+	if len(changes) > 0 && (e.current.kind == requestResult || e.current.kind == requestLongResult ||
 		changes[0].Keyspace == mvcc.StagingSpace) {
 		changes = e.machine.withoutStagedKeys(changes)
 	}
@@ -313,11 +327,11 @@ func (e *batchExecutor) transact(tx *keyspace.Tx, op *LocalOp) error {
 	if client != nil {
 		e.clientName = client
 	}
-	e.multiReplyBytes = 0
-	e.multiReadStringBytes = 0
-	e.writeLimitErr = nil
-	e.readLimitErr = nil
-	defer func() { e.isMultiCommand = false }()
+	e.current.replyBytes = 0
+	e.current.readStringBytes = 0
+	e.current.writeLimitErr = nil
+	e.current.readLimitErr = nil
+	defer func() { e.current.isMultiCommand = false }()
 	if kind == requestChainFirst || kind == requestChainNext {
 		return e.chained(tx, op, kind == requestChainFirst)
 	}
@@ -326,7 +340,7 @@ func (e *batchExecutor) transact(tx *keyspace.Tx, op *LocalOp) error {
 
 // dispatch runs the request whose kind was just read.
 func (e *batchExecutor) dispatch(tx *keyspace.Tx, op *LocalOp, kind byte) error {
-	e.requestKind, e.isMultiCommand = kind, kind != requestCommand
+	e.current.kind, e.current.isMultiCommand = kind, kind != requestCommand
 	switch {
 	case e.decoder.malformed:
 		return errDamaged
@@ -390,7 +404,7 @@ func (e *batchExecutor) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error
 	if err != nil {
 		return resp.None, err
 	}
-	if e.isMultiCommand && spec.Flags&(command.Internal|command.AllowInMulti) == command.Internal {
+	if e.current.isMultiCommand && spec.Flags&(command.Internal|command.AllowInMulti) == command.Internal {
 		return resp.None, fmt.Errorf("sm: command %q in a MULTI block, where it cannot be applied", spec.Name)
 	}
 	if !spec.Arity.Allows(len(e.args)) {
@@ -419,7 +433,7 @@ func (e *batchExecutor) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error
 		cached, start = &command.CachedReads{}, tx.Progress()
 	}
 	if spec.Write != nil {
-		e.multiMayHaveWritten = true
+		e.current.mayHaveWritten = true
 		e.writeCall.Reset(e.args, tx, proto)
 		var v resp.Value
 		e.currentOp, e.writeCall.ReplyDeferrer, e.writeCall.CachedReads = op, e, cached
@@ -428,9 +442,9 @@ func (e *batchExecutor) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error
 			e.deferredRead = nil
 		}
 		e.currentOp = nil
-		if e.handlerErr != nil && e.writeLimitErr == nil && command.IsLimit(e.handlerErr) &&
+		if e.handlerErr != nil && e.current.writeLimitErr == nil && command.IsLimit(e.handlerErr) &&
 			!e.writeCall.IsReadInWrite(spec) {
-			e.writeLimitErr = e.handlerErr
+			e.current.writeLimitErr = e.handlerErr
 		}
 		if e.writeCall.Denials != nil {
 			e.machine.notifyDenials(op, &e.writeCall.Caller)

@@ -48,7 +48,7 @@ func (m *Machine) runWrite(c *command.WriteCall, spec *command.Spec) (v resp.Val
 		v = command.ErrorReply(err)
 		m.rollBack(tx, &mark, err)
 	}()
-	if bounded && !m.executor.fromReplicationSource { // the replication source has already done the work
+	if bounded && !m.executor.current.fromReplicationSource { // the replication source has already done the work
 		tx.BeginCommand()
 	}
 	v, err = spec.Write(c)

@@ -26,10 +26,10 @@ type LargeOpState struct {
 
 // large applies a request of one of the kinds in large_codec.go.
 func (e *batchExecutor) large(tx *keyspace.Tx, op *LocalOp) error {
-	if !tx.Since(keyspace.SemanticsOfStagedKeys) || e.requestKind > requestAbortJob && !tx.Since(keyspace.SemanticsOfRelease4) {
-		return fmt.Errorf("%w: request of kind %d before its semantics version", errDamaged, e.requestKind)
+	if !tx.Since(keyspace.SemanticsOfStagedKeys) || e.current.kind > requestAbortJob && !tx.Since(keyspace.SemanticsOfRelease4) {
+		return fmt.Errorf("%w: request of kind %d before its semantics version", errDamaged, e.current.kind)
 	}
-	switch e.requestKind {
+	switch e.current.kind {
 	case requestAttempt:
 		return e.boundedAttempt(tx, op)
 	case requestRemoval:
@@ -39,7 +39,7 @@ func (e *batchExecutor) large(tx *keyspace.Tx, op *LocalOp) error {
 		tx.SpillPeriodically(e.announcer(op))
 		return e.dispatch(tx, op, requestCommand)
 	}
-	switch job := e.decoder.uint64(); e.requestKind {
+	switch job := e.decoder.uint64(); e.current.kind {
 	case requestLockKeys:
 		keys := e.decoder.seen()
 		tx.RenewStaged(job)
@@ -101,9 +101,9 @@ func (e *batchExecutor) boundedAttempt(tx *keyspace.Tx, op *LocalOp) (err error)
 		replies = len(e.local.EncodedReplies)
 	}
 	e.deferCachedReads = true
-	switch e.requestKind = e.decoder.byte(); e.requestKind {
+	switch e.current.kind = e.decoder.byte(); e.current.kind {
 	case requestCommand:
-		e.isMultiCommand = false
+		e.current.isMultiCommand = false
 		err = e.singleCommand(tx, op)
 	case requestMulti:
 		if t := tx.Slots(); t == nil || !e.refusesMulti(t, op) {
@@ -114,8 +114,8 @@ func (e *batchExecutor) boundedAttempt(tx *keyspace.Tx, op *LocalOp) (err error)
 	}
 	// Only a run on a scratch store can tell whether a limit is real, or just the default for
 	// apply.
-	e.rolledBack = tx.AttemptTooLarge() || e.writeLimitErr != nil && tx.Since(keyspace.SemanticsOfRelease4)
-	if e.reportAttemptReads(tx, op); err != nil || !e.rolledBack {
+	e.current.rolledBack = tx.AttemptTooLarge() || e.current.writeLimitErr != nil && tx.Since(keyspace.SemanticsOfRelease4)
+	if e.reportAttemptReads(tx, op); err != nil || !e.current.rolledBack {
 		return err
 	}
 	if e.rollBackRequest(tx, op, replies); op != nil {
@@ -132,9 +132,9 @@ func (e *batchExecutor) exceedsAttemptReplies(tx *keyspace.Tx, spec *command.Spe
 		return false
 	}
 	for _, at := range spec.Keys.Positions(nil, e.args) {
-		e.multiReadStringBytes += int64(tx.StringLen(e.args[at]))
+		e.current.readStringBytes += int64(tx.StringLen(e.args[at]))
 	}
-	exceeds := e.multiReadStringBytes > tx.AttemptReplyBytes()
+	exceeds := e.current.readStringBytes > tx.AttemptReplyBytes()
 	if exceeds {
 		tx.FailAttempt()
 	}
@@ -148,7 +148,7 @@ func (e *batchExecutor) result(tx *keyspace.Tx, op *LocalOp, job uint64) {
 		g := e.decoder.guard()
 		guardsHold = guardsHold && tx.Holds(&g)
 	}
-	r := e.decoder.result(e.requestKind == requestLongResult)
+	r := e.decoder.result(e.current.kind == requestLongResult)
 	if e.decoder.malformed {
 		return
 	}

@@ -37,7 +37,7 @@ func (e *batchExecutor) multi(tx *keyspace.Tx, op *LocalOp) error {
 		}
 	}
 	slot := 0
-	e.multiMayHaveWritten = false
+	e.current.mayHaveWritten = false
 	atomicLimits := tx.Since(keyspace.SemanticsOfRelease4) // in earlier versions, a limit was also just the reply to its op
 	tx.BeginMulti()
 	e.readCall.StepBudget.Reset(e.space.MultiSteps())
@@ -52,7 +52,7 @@ func (e *batchExecutor) multi(tx *keyspace.Tx, op *LocalOp) error {
 			}
 			slot++
 		case kind == opCommand:
-			if err := e.runQueued(tx, op, holds && !(atomicLimits && e.writeLimitErr != nil)); err != nil {
+			if err := e.runQueued(tx, op, holds && !(atomicLimits && e.current.writeLimitErr != nil)); err != nil {
 				return err
 			}
 		default:
@@ -62,9 +62,9 @@ func (e *batchExecutor) multi(tx *keyspace.Tx, op *LocalOp) error {
 			e.flushReplyPiece(op, from)
 		}
 	}
-	limit := e.writeLimitErr
-	if limit == nil && !e.multiMayHaveWritten { // only the reply has to be discarded, so other members need not know
-		limit = e.readLimitErr
+	limit := e.current.writeLimitErr
+	if limit == nil && !e.current.mayHaveWritten { // only the reply has to be discarded, so other members need not know
+		limit = e.current.readLimitErr
 	}
 	if atomicLimits && limit != nil {
 		if e.rollBackRequest(tx, op, from); op != nil {
@@ -98,7 +98,7 @@ func (e *batchExecutor) flushReplyPiece(op *LocalOp, from int) {
 	}
 	op.LongReply.Pieces = append(op.LongReply.Pieces, slices.Clone(e.local.EncodedReplies[from:]))
 	e.local.EncodedReplies = e.local.EncodedReplies[:from]
-	if !e.multiMayHaveWritten {
+	if !e.current.mayHaveWritten {
 		e.unlock()
 		e.lock()
 	}
@@ -121,7 +121,7 @@ func (e *batchExecutor) runQueued(tx *keyspace.Tx, op *LocalOp, run bool) error 
 	}
 	before := len(e.local.EncodedReplies)
 	e.local.EncodedReplies = v.Append(e.local.EncodedReplies, op.Proto)
-	e.multiReplyBytes += len(e.local.EncodedReplies) - before
+	e.current.replyBytes += len(e.local.EncodedReplies) - before
 	if e.machine.o.MonotonicNanos != nil {
 		op.MultiCommandNanos = append(op.MultiCommandNanos, e.lap())
 	}

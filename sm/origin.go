@@ -70,9 +70,9 @@ func (m *Machine) nameOf(node uint64) string {
 // origin returns the name to which the changes of the current request are attributed.
 func (e *batchExecutor) origin() []byte {
 	switch {
-	case e.requestKind == requestFromSource:
+	case e.current.kind == requestFromSource:
 		e.originBuf = append(append(e.originBuf[:0], originReplication...), e.machine.replicationSource.Address...)
-	case e.requestKind == requestCommand && e.args[0][0] == ' ':
+	case e.current.kind == requestCommand && e.args[0][0] == ' ':
 		switch string(e.args[0]) {
 		case command.ExpireKeys, command.ExpireFields, command.RevokeDue:
 			e.originBuf = append(e.originBuf[:0], originExpiry...)

@@ -106,8 +106,8 @@ func (e *batchExecutor) applyFromSource(tx *keyspace.Tx, op *LocalOp) error {
 	var mark keyspace.Savepoint
 	tx.MarkFromSource()
 	tx.MarkIn(&mark)
-	e.fromReplicationSource = true
-	defer func() { e.fromReplicationSource = false }()
+	e.current.fromReplicationSource = true
+	defer func() { e.current.fromReplicationSource = false }()
 	for range ops {
 		if kind := e.decoder.byte(); kind != opCommand && !e.decoder.malformed {
 			return fmt.Errorf("sm: op of kind %d, which is unknown: %w", kind, ErrNewer)
@@ -159,7 +159,7 @@ func (e *batchExecutor) replicaRefusal(spec *command.Spec) resp.Value {
 	// it does not change the current data
 	keepsData := spec.Flags&(command.Internal|command.AllowInMulti) == command.Internal || spec.Flags&command.AllowOnReplica != 0
 	switch f := &e.machine.replicationSource; {
-	case !f.Active() || e.fromReplicationSource || keepsData:
+	case !f.Active() || e.current.fromReplicationSource || keepsData:
 		return resp.None
 	case f.Phase == ReplicationCopying && spec.Flags&command.Loading == 0:
 		return copyingReply
@@ -263,7 +263,7 @@ const TakeCommand = " TAKE"
 func (e *batchExecutor) take(tx *keyspace.Tx) resp.Value {
 	var err error
 	switch args := e.args[1:]; {
-	case !e.fromReplicationSource || !tx.Since(keyspace.SemanticsOfCopies):
+	case !e.current.fromReplicationSource || !tx.Since(keyspace.SemanticsOfCopies):
 		return command.WrongArity(TakeCommand)
 	case len(args) == 2 && string(args[0]) == "ROWS":
 		err = tx.ApplyCopiedChanges(args[1], nil)

@@ -24,7 +24,7 @@ const SlowCommandNanos = 1_000_000
 // timeRequest records the duration of the request that has just run.
 func (e *batchExecutor) timeRequest(op *LocalOp) {
 	op.RunNanos = e.lap()
-	if op.RunNanos >= SlowCommandNanos && e.requestKind == requestCommand && op.LargeState == nil && e.machine.o.OnSlowCommand != nil {
+	if op.RunNanos >= SlowCommandNanos && e.current.kind == requestCommand && op.LargeState == nil && e.machine.o.OnSlowCommand != nil {
 		e.machine.o.OnSlowCommand(op, e.args)
 	}
 }

@@ -26,6 +26,7 @@ var mayImport = map[string]string{
 	"internal/exact":       "",
 	"internal/glob":        "",
 	"internal/health":      "internal/client resp",
+	"internal/invariants":  "",
 	"internal/lint":        "",
 	"internal/malloc":      "",
 	"internal/memory":      "internal/malloc",
@@ -40,8 +41,8 @@ var mayImport = map[string]string{
 	"internal/slot": "",
 
 	"mvcc":                 "",
-	"mvcc/internal/slab":   "",
-	"mvcc/internal/ranked": "mvcc/internal/slab",
+	"mvcc/internal/slab":   "internal/invariants",
+	"mvcc/internal/ranked": "mvcc/internal/slab internal/invariants",
 
 	"keyspace":                  "internal/slot mvcc lease rdb internal/glob internal/exact internal/geo internal/jsondoc search",
 	"keyspace/vectorset":        "internal/dot internal/exact",
@@ -91,7 +92,7 @@ var mayImport = map[string]string{
 
 	// The connections, which know nothing of package server.
 	"clients": `shards internal/slot commit large watch members replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
-		search internal/client internal/diagnostics internal/glob internal/pool`,
+		search internal/client internal/diagnostics internal/glob internal/invariants internal/pool`,
 
 	"clients/accounts":            "command keyspace acl conf",
 	"clients/argv":                "resp",

@@ -1,5 +1,11 @@
 package ranked
 
+import (
+	"fmt"
+
+	"github.com/redoubt-db/redoubt/internal/invariants"
+)
+
 // treePath leads from a tree's root to a leaf.
 type treePath struct {
 	depth        int // number of nodes
@@ -93,8 +99,26 @@ func (p *treePath) last(d int) bool {
 	return true
 }
 
+// checkCounts panics if a node of the path has a wrong count of the entries below it.
+func (p *treePath) checkCounts(f *Forest) {
+	below := uint32(f.leaf(p.leaf()).count())
+	for d := p.depth - 1; d >= 0; d-- {
+		n, sum := p.nodes[d], uint32(0)
+		for _, count := range n.entriesPerChild[:n.childCount] {
+			sum += count
+		}
+		if counted := n.entriesPerChild[p.childIndexes[d]]; counted != below || sum != n.totalEntries {
+			panic(fmt.Sprintf("ranked: a node at depth %d counts %d of %d entries, want %d of %d", d, counted, n.totalEntries, below, sum))
+		}
+		below = sum
+	}
+}
+
 // own makes every node of the path writable, and returns the topmost.
 func (p *treePath) own(f *Forest) *innerNode {
+	if invariants.Enabled {
+		p.checkCounts(f)
+	}
 	for d := range p.depth {
 		n := f.own(p.nodes[d])
 		if d > 0 {

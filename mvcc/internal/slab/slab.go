@@ -23,6 +23,8 @@ import (
 	"math/bits"
 	"sync/atomic"
 	"unsafe"
+
+	"github.com/redoubt-db/redoubt/internal/invariants"
 )
 
 const (
@@ -87,11 +89,13 @@ type chunk struct {
 	sizeClass     uint16
 	usesHugePages bool   // its memory is in huge pages
 	evacuating    bool   // it is in no list, and is freed with its last slot: see evacuate.go
-	usedSlots     uint32 // slots handed out
+	usedSlots     uint32 // slots handed out. Invariant: usedSlots <= touchedSlots
 	touchedSlots  uint32 // slots ever handed out; those above were never touched
 	freeListHead  uint32 // first free slot below touchedSlots, as granule offset + 1; 0 is none
 	prevChunkID   uint32 // neighbours in the class' list of chunks with free slots
 	nextChunkID   uint32
+
+	freedSlots []uint64 // with invariants: one bit for each slot, set while it is in the free list
 }
 
 // Arena is a set of chunks.
@@ -148,6 +152,9 @@ func (a *Arena) Alloc(n int) SlotRef {
 	a.stats.UsedSlots++
 	if k.freeListHead != 0 {
 		at := k.freeListHead - 1
+		if invariants.Enabled {
+			k.markFreed(at, false)
+		}
 		k.freeListHead = *(*uint32)(unsafe.Add(k.baseAddress, uintptr(at)*granule))
 		if k.freeListHead == 0 && k.full() {
 			a.unlink(id)
@@ -161,6 +168,21 @@ func (a *Arena) Alloc(n int) SlotRef {
 		a.unlink(id)
 	}
 	return SlotRef(id)<<chunkBits | SlotRef(at)
+}
+
+// markFreed records that the slot at a granule enters or leaves the free list. It panics if a slot
+// is freed twice, or if a write to a free slot has damaged the list.
+func (c *chunk) markFreed(at uint32, freed bool) {
+	if c.freedSlots == nil {
+		c.freedSlots = make([]uint64, c.capacityBytes/c.slotBytes/64+1)
+	}
+	offset := int(at) * granule
+	slot := offset / c.slotBytes
+	bit := uint64(1) << (slot % 64)
+	if offset%c.slotBytes != 0 || slot >= int(c.touchedSlots) || (c.freedSlots[slot/64]&bit != 0) == freed {
+		panic(fmt.Sprintf("slab: offset %d among %d slots of %d bytes cannot become free=%v", offset, c.touchedSlots, c.slotBytes, freed))
+	}
+	c.freedSlots[slot/64] ^= bit
 }
 
 func (c *chunk) full() bool {
@@ -186,6 +208,9 @@ func (a *Arena) Free(r SlotRef) {
 	}
 	wasFull := k.full()
 	at := uint32(r & (1<<chunkBits - 1))
+	if invariants.Enabled {
+		k.markFreed(at, true)
+	}
 	*(*uint32)(unsafe.Add(k.baseAddress, uintptr(at)*granule)) = k.freeListHead
 	k.freeListHead = at + 1
 	k.usedSlots--

@@ -1,0 +1,57 @@
+package clients
+
+import (
+	"fmt"
+
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// sessionInput is what a client has sent and its session has not run yet.
+type sessionInput struct {
+	buf []byte
+	// parsedBytes is where the next command begins. Invariant: 0 <= parsedBytes <= len(buf).
+	parsedBytes int
+	reader      resp.Reader
+	// argsAliasBuf means that the current command's arguments point into buf.
+	argsAliasBuf bool
+	// retained means that the current command has taken ownership of buf: see [Session.retainArgs].
+	// Invariant: retained implies argsAliasBuf.
+	retained   bool
+	readPaused bool // the socket is not being read, so the client has to wait
+	closed     bool // the client has stopped sending; the session closes once its commands are answered
+}
+
+func (in *sessionInput) unparsedBytes() int { return len(in.buf) - in.parsedBytes }
+
+// pendingReplies are the commands of a session that were dispatched and have no reply yet. writes
+// and reads are both positive only when apply has deferred a read in a batch. All later replies are
+// then deferred too.
+type pendingReplies struct {
+	// writes counts the ops in batches, including inline reads and replies. Invariant: writes >= 0.
+	writes int
+	// reads counts the reads that wait for their view. Invariant: reads >= len(deferredReads).
+	reads       int
+	waitsInPass uint64 // the last [loop.unaffectedPass] in which one of the reads had to wait
+
+	deferredReads        []readOp // reads that must run on the pool, and the replies after them
+	deferredReadsRunning bool     // a goroutine of the pool is working on deferredReads
+
+	multis []stagedMulti // transactions in flight, oldest first
+	// multiBytes is the size of the commands of multis and of the running EXEC.
+	// Invariant: multiBytes >= 0.
+	multiBytes int
+}
+
+func (p *pendingReplies) count() int { return p.writes + p.reads }
+
+// checkInvariants panics if an open session violates the invariants of its fields.
+func (s *Session) checkInvariants() {
+	in, p := &s.input, &s.pending
+	if in.parsedBytes < 0 || in.parsedBytes > len(in.buf) || in.retained && !in.argsAliasBuf {
+		panic(fmt.Sprintf("clients: %d of %d bytes are parsed; retained: %v", in.parsedBytes, len(in.buf), in.retained))
+	}
+	if p.writes < 0 || p.reads < len(p.deferredReads) || p.multiBytes < 0 {
+		panic(fmt.Sprintf("clients: pending are %d writes, %d reads of which %d are deferred, and %d bytes of transactions",
+			p.writes, p.reads, len(p.deferredReads), p.multiBytes))
+	}
+}
