@@ -1,12 +1,6 @@
 // Package acl decides what a user may do. It applies the rules of Redis 7 to a given set of
 // commands, and knows nothing of connections, files or time.
 //
-//	commands := acl.NewCommands(list)           the commands that rules can name
-//	user := acl.NewUser("app", false)
-//	err := user.Set(commands, "+@read")         one word of ACL SETUSER
-//	rights := commands.Rights(user)             built once for each change of the user
-//	verdict := rights.Judge(id, args, uses)     called for each command
-//
 // A group stores its users in the log, each as the line that User.String returns. Scripts are
 // checked against these lines when they are applied, so the meaning of a line must never change.
 package acl

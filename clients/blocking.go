@@ -55,7 +55,7 @@ type waitQueue struct {
 	retriesInFlight  int        // number of retries in flight for this queue
 	uncertainRetries int        // clients in this queue whose retry in flight, for any queue, may find nothing
 	hasLargeRetry    bool       // a retry in flight may become a job, which later retries would overtake
-	keyWasWritten    bool       // is in waiters.touchedQueues
+	keyWasWritten    bool       // is in [blockedClients.touchedQueues]
 }
 
 type waitQueueKey struct {

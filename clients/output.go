@@ -47,7 +47,7 @@ type pipelineWindow struct {
 	pendingRepliesMax int
 	largestReplyBytes int    // bytes of the largest recent reply
 	wasFull           bool   // the session parked because the window was full
-	seenCommandBits   uint64 // kinds of commands that the session has sent: see entry.windowBit
+	seenCommandBits   uint64 // kinds of commands that the session has sent: see [commandEntry.windowBit]
 }
 
 // isFull reports whether the pending replies fill the window, and records it if so. A kind of

@@ -6,7 +6,7 @@ import (
 )
 
 // A single node syncs the Raft log while the state machine applies the same entries
-// (replica.SyncBeside), so reads can see writes that are not on disk yet. A reply therefore waits
+// (see package commit), so reads can see writes that are not on disk yet. A reply therefore waits
 // for the sync that was in progress when the reply was built, unless that sync covers only later
 // entries.
 //

@@ -4,7 +4,7 @@ package command
 func Families() [][]Spec {
 	return [][]Spec{
 		withPlainKeys(Strings()),
-		withPlainKeys(NewerStrings()),
+		withPlainKeys(ConditionalStrings()),
 		withPlainKeys(Bitmaps()),
 		withPlainKeys(HyperLogLogs()),
 		withPlainKeys(Lists()),

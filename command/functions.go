@@ -34,7 +34,7 @@ func Functions() []Spec {
 		s.DocGroup = "scripting"
 		s.Complexity = "Depends on the function that is executed."
 		s.Arity = AtLeast(3)
-		s.Flags = s.Flags | NoScript | Stale | SkipMonitor | NoMandatoryKeys | Movable
+		s.Flags |= NoScript | Stale | SkipMonitor | NoMandatoryKeys | Movable
 		s.ACLCategories = acl.Scripting
 		s.SemanticsMin = keyspace.SemanticsOfScripts
 		return s

@@ -19,8 +19,8 @@ func leaseCommands() []Spec {
 	sub := func(s Spec) Spec {
 		s.SinceVersion = "redoubt"
 		s.DocGroup = "redoubt"
-		s.ACLCategories = s.ACLCategories | acl.Keyspace
-		s.Flags = s.Flags | NoScript | RealStoreOnly
+		s.ACLCategories |= acl.Keyspace
+		s.Flags |= NoScript | RealStoreOnly
 		return s
 	}
 	return []Spec{

@@ -35,7 +35,7 @@ func Scripts() []Spec {
 		s.DocGroup = "scripting"
 		s.Complexity = cost
 		s.Arity = AtLeast(3)
-		s.Flags = s.Flags | NoScript | Stale | SkipMonitor | NoMandatoryKeys | Movable
+		s.Flags |= NoScript | Stale | SkipMonitor | NoMandatoryKeys | Movable
 		s.ACLCategories = acl.Scripting
 		s.SemanticsMin = keyspace.SemanticsOfScripts
 		return s

@@ -69,7 +69,7 @@ func Streams() []Spec {
 	list = append(list, streamGroups()...)
 	list = append(list, streamPendings()...)
 	list = append(list, streamInfos()...)
-	list = append(list, newerStreams()...)
+	list = append(list, streamDeliveryCommands()...)
 	for i := range list {
 		s := &list[i]
 		s.DocGroup = streamGroup
@@ -163,7 +163,7 @@ func (a args) streamOptions(isAdd bool) (o streamAddOptions, err error) {
 	i := 2
 	for ; i < len(a); i++ {
 		more := len(a) - 1 - i
-		if n, err := o.newerOption(a, i, isAdd); err != nil {
+		if n, err := o.deliveryOption(a, i, isAdd); err != nil {
 			return o, err
 		} else if n > 0 {
 			i += n - 1

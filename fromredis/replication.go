@@ -42,8 +42,8 @@ const (
 // replicationState is this node's state of replication from a source.
 type replicationState struct {
 	// Only the goroutine that calls Tick uses these fields.
-	lastSource        sm.ReplicationSource // the result of machine.Followed at the last Tick
-	lastReceivedCount uint64               // the result of machine.Heard at the last Tick
+	lastSource        sm.ReplicationSource // the result of [sm.Machine.ReplicationSource] at the last Tick
+	lastReceivedCount uint64               // the result of [sm.Machine.SourceRequests] at the last Tick
 	replicaOfHandled  bool                 // the replicaof directive has taken effect, or a log message has said why not
 	cancel            context.CancelFunc
 

@@ -91,7 +91,7 @@ func (b *StepBudget) Reset(steps int64) {
 
 // BeginCommand panics with ErrTooSlow if earlier commands have exceeded the budget.
 func (b *StepBudget) BeginCommand() {
-	b.earlierDeferredSteps = b.earlierDeferredSteps + b.commandDeferredSteps
+	b.earlierDeferredSteps += b.commandDeferredSteps
 	b.commandDeferredSteps = 0
 	b.commandsStarted = b.commandsStarted +
 		1

@@ -6,7 +6,7 @@ package keyspace
 // applied by an older one. So the behavior of a command may change only with a new version. Its
 // handler, or the code that it calls, checks for that version:
 //
-//	if c.Tx.Since(keyspace.SemanticsOfTries) {
+//	if c.Tx.Since(keyspace.SemanticsOfRelease5) {
 //		// the new way
 //	}
 //	// the old way, which must never change again

@@ -57,7 +57,7 @@ func (v *View) countOwnedKeys() (n int) {
 }
 
 // ApplyCopiedChanges applies changes that another group has sent, for the keys of some slots, or
-// for all keys if slots is nil: see mvcc.Tx.Take. After an error nothing has changed.
+// for all keys if slots is nil: see [mvcc.Tx.ApplyCopy]. After an error nothing has changed.
 func (tx *Tx) ApplyCopiedChanges(piece []byte, slots *slot.Set) error {
 	mark, keys := tx.Mark(), mvcc.KeyFilter{DatabaseCount: tx.Databases()}
 	if slots != nil {
@@ -102,7 +102,7 @@ func (tx *Tx) RecordSlotChanges(before, after slot.Set) bool {
 	return before != after
 }
 
-// SkipRevisions skips the revisions up to main: see mvcc.Tx.Pass.
+// SkipRevisions skips the revisions up to main: see [mvcc.Tx.SkipTo].
 func (tx *Tx) SkipRevisions(main uint64) {
 	if main >= tx.storeTx.Revision().Main {
 		tx.storeTx.SkipTo(main)

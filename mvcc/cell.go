@@ -17,7 +17,7 @@ type keyCell struct {
 	createRevMain     uint64
 	version           uint64
 	deadlineOrLeaseID uint64 // a deadline, or a shared lease when cellLease is set
-	// the value's bytes if they fit (tinyMax), else a reference: see cellCold and cellLarge; for a
+	// the value's bytes if they fit (tinyMax), else a reference: see cellCold and large; for a
 	// collection its handle
 	valueOrHandle    uint64
 	modRevSub        uint32

@@ -17,7 +17,7 @@ import (
 // megabytes along with it.
 const (
 	chunkFormat  = 1
-	chunkRecords = 64   // the width of chunk.newMainRevBits and chunk.freedRecordBits
+	chunkRecords = 64   // the width of [recordChunk.newMainRevBits] and [recordChunk.freedRecordBits]
 	chunkBytes   = 4096 // only a chunk with a single record can be larger
 )
 

@@ -304,7 +304,7 @@ func (ss *ScratchStore) changedMany(handle uint32, k *collectionHeader, n int) {
 		c.needsFullRewrite, c.edits = true, nil
 	}
 	rev := ss.Batch.tx.Revision()
-	k.changeCount = k.changeCount + uint64(n)
+	k.changeCount += uint64(n)
 	k.modRevMain = rev.Main
 	k.modRevSub = rev.Sub
 	ss.Store.currentRev += uint64(n)

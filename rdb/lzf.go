@@ -68,9 +68,9 @@ func (c *lzfCompressor) compress(in []byte) []byte {
 			}
 			n := lzfMatch(in, ref, pos)
 			at = lzfCopy(out, at, pos-ref-1, n)
-			at = at + 1
+			at++
 			run = 0
-			pos = pos + n
+			pos += n
 			if pos >= len(in)-2 {
 				break
 			}
@@ -106,9 +106,9 @@ func lzfHash(b []byte) uint32 {
 // lzfLiteral adds one byte to the literal, and begins another when it is full.
 func lzfLiteral(out, in []byte, at, run, pos int) (int, int, int) {
 	out[at] = in[pos]
-	at = at + 1
-	run = run + 1
-	pos = pos + 1
+	at++
+	run++
+	pos++
 	if run == lzfLiteralMax {
 		out[at-run-1] = byte(run - 1)
 		at, run = at+1, 0

@@ -56,7 +56,7 @@ func readZiplist(b []byte, mem *keyMemoryBudget) ([][]byte, error) {
 		out = append(out, it.bytes())
 		before = n
 		last = at
-		at = at + n
+		at += n
 	}
 	if last >= 0 && last != int(tail) {
 		return nil, corrupt("the last item of a ziplist is at %d, not at %d", last, tail)

@@ -3,7 +3,7 @@ package replica
 import "time"
 
 // BatchHeader is what the batcher knows of a batch. It is part of the entry's bytes,
-// which Options.Seal builds.
+// which [BatcherOptions.EncodeEntry] builds.
 type BatchHeader struct {
 	Node        uint64 // id of the proposing node
 	Incarnation uint64 // of that node, issued through the log

@@ -14,7 +14,7 @@ import (
 // brings an event steps the core and sends the messages, so no other has to be woken for that:
 //
 //	now := r.lock()
-//	r.core.Event(now, ...)
+//	r.core.Timer(now) // or another event
 //	r.unlock()
 
 // now returns the core's time.

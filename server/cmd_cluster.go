@@ -122,8 +122,8 @@ func (srv *Server) clusterInfo(_ *clients.Session, _ [][]byte) resp.Value {
 		size = 0
 		for _, shard := range srv.shards.Map() {
 			n := shard.ServedSlots.Len()
-			assigned = assigned + n
-			nodes = nodes + len(shard.Nodes)
+			assigned += n
+			nodes += len(shard.Nodes)
 			size = size + min(n, 1)
 			if shard.Down {
 				failed += n

@@ -216,7 +216,7 @@ func (srv *Server) collectCommands(to chan<- prometheus.Metric) {
 		to <- prometheus.MustNewConstMetric(failed, counter, float64(failures), name)
 		to <- prometheus.MustNewConstMetric(rejected, counter, float64(rejections), name)
 		if d, ok := st.Latency.Read(); ok {
-			to <- prometheus.MustNewConstHistogram(latency, d.RunCount, float64(d.TotalNanos)/1e9, d.Bounds(), name)
+			to <- prometheus.MustNewConstHistogram(latency, d.RunCount, float64(d.Sum)/1e9, d.Bounds(), name)
 		}
 	}
 }

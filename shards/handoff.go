@@ -135,7 +135,7 @@ func (c *Cluster) staleKeys(w *mvcc.KeyWalkCursor, stale *slot.Set) (db uint32, 
 				if fits = len(keys) == 0 || w.DB == db && len(keys) < sweepKeysMax && size < sweepBytesMax; fits {
 					db = w.DB
 					keys = append(keys, bytes.Clone(it.Key))
-					size = size + len(it.Key)
+					size += len(it.Key)
 				}
 				return fits
 			})

@@ -33,7 +33,7 @@ func (c *Cluster) Relay(list []string) {
 			if o := &p.pubSubOutbox; s.ID != t.Self && o.queuedBytes < outboxBytesMax {
 				begin = !o.sending
 				o.channelsAndMessages = append(o.channelsAndMessages, list...)
-				o.queuedBytes = o.queuedBytes + size
+				o.queuedBytes += size
 				o.sending = true
 			}
 		})
@@ -61,7 +61,7 @@ func (o *pubSubOutbox) take() (args [][]byte) {
 	for size := 0; len(o.channelsAndMessages) > 0 && size < relayBatchBytes; o.channelsAndMessages = o.channelsAndMessages[2:] {
 		n := len(o.channelsAndMessages[0]) + len(o.channelsAndMessages[1]) + 2*textOverhead
 		args = append(args, []byte(o.channelsAndMessages[0]), []byte(o.channelsAndMessages[1]))
-		size = size + n
+		size += n
 		o.queuedBytes = o.queuedBytes - n
 	}
 	if args == nil {

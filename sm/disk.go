@@ -329,7 +329,7 @@ func (m *Machine) FlushAsync() (flushed <-chan struct{}, err error) {
 	return flushed, err
 }
 
-// Close flushes and closes the Machine. All SnapshotSources must be closed first.
+// Close flushes and closes the Machine. Each [SnapshotSource] must be closed first.
 func (m *Machine) Close() error {
 	h := m.detach()
 	if h == nil {

@@ -88,7 +88,7 @@ type requestState struct {
 
 // storeLockState measures the work under one acquisition of the store's lock: see yieldLock.
 type storeLockState struct {
-	isHeld       bool // Invariant: false between batches.
+	isLocked     bool // Invariant: false between batches.
 	opCount      int  // ops since the lock was taken
 	bytesAtStart int  // value of bytesProduced when the lock was taken
 }
@@ -161,12 +161,12 @@ func (e *batchExecutor) bytesProduced() int {
 
 func (e *batchExecutor) lock() {
 	e.space.Store.Lock()
-	e.storeLock.isHeld = true
+	e.storeLock.isLocked = true
 }
 
 func (e *batchExecutor) unlock() {
-	if e.storeLock.isHeld {
-		e.storeLock.isHeld = false
+	if e.storeLock.isLocked {
+		e.storeLock.isLocked = false
 		e.space.Store.Unlock()
 	}
 }

@@ -256,7 +256,7 @@ func (e *batchExecutor) changeSource(tx *keyspace.Tx) resp.Value {
 //
 //	" TAKE" ROWS piece                     a piece of an mvcc.CopyPage
 //	" TAKE" LIBRARIES [name code ...]      these replace all libraries of functions
-//	" TAKE" INDEXES [name value ...]       these keyspace.IndexRows replace all search indexes
+//	" TAKE" INDEXES [name value ...]       these rows replace all search indexes
 const TakeCommand = " TAKE"
 
 // take executes TakeCommand.

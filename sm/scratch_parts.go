@@ -96,7 +96,7 @@ func (sr *ScratchRun) stagedKeyParts(cost int, yield func([]byte) bool) bool {
 	for n, d := range sr.outcome.StagedKeys {
 		begin := func() {
 			body = append(appendNumbers(body, uint64(n)), byte(d.Type))
-			count = count + 1
+			count++
 			prevMajor = 0
 		}
 		begin()

@@ -66,7 +66,8 @@ func CheckShardEligible(s *keyspace.Space, first, isReplica bool) error {
 // changeSlots executes SlotsCommand.
 func (e *batchExecutor) changeSlots(tx *keyspace.Tx) resp.Value {
 	var c slot.Change
-	if len(e.args) != 3 || e.current.isMultiCommand || json.Unmarshal(e.args[1], &c) != nil || c.Time > wallMax || c.Revision > sourceRevisionMax {
+	if len(e.args) != 3 || e.current.isMultiCommand || json.Unmarshal(e.args[1], &c) != nil ||
+		c.Time > wallMax || c.Revision > sourceRevisionMax {
 		return command.WrongArity(SlotsCommand)
 	}
 	if !tx.Since(keyspace.SemanticsOfRelease4) { // older members ignore these fields

@@ -48,7 +48,7 @@ func (r Reader) Shards(ctx context.Context, second time.Time) (list []Shard, err
 		if s.ShardID != 0 {
 			list = append(list, s)
 			all = all.With(s.Slots)
-			count = count + s.Slots.Len()
+			count += s.Slots.Len()
 			fmt.Fprintf(&details, "\ngroup %016x has the slots %q", id, s.Slots)
 		}
 	}

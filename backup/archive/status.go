@@ -139,7 +139,7 @@ func (u *Uploader) reportGap(reason string) {
 		p.lastGapReason = reason
 		p.baseTimeMillis = 0
 		p.isVerified = false
-		p.gapCount = p.gapCount + 1
+		p.gapCount++
 	})
 }
 

@@ -148,8 +148,8 @@ func checkContinuous(from backup.Continuous) error {
 		for _, err := range damaged {
 			fmt.Printf("  DAMAGED: %v\n", err)
 		}
-		damagedCount = damagedCount + len(damaged)
-		gapCount = gapCount + len(s.Gaps)
+		damagedCount += len(damaged)
+		gapCount += len(s.Gaps)
 		hasRivals = hasRivals || len(s.Histories) > 0
 		return nil
 	})

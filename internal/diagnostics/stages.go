@@ -126,7 +126,7 @@ type DurationDistribution struct{ micros histogram.Distribution }
 func (d DurationDistribution) Count() uint64 { return d.micros.RunCount }
 
 // Sum returns their sum in seconds.
-func (d DurationDistribution) Sum() float64 { return float64(d.micros.TotalNanos) / 1e6 }
+func (d DurationDistribution) Sum() float64 { return float64(d.micros.Sum) / 1e6 }
 
 // Percentile returns a duration that p percent did not exceed, or 0 if there are none.
 func (d DurationDistribution) Percentile(p float64) time.Duration {

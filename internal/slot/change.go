@@ -242,7 +242,7 @@ func (t *Table) move(c *Change, at ApplyContext) error {
 		}
 	case c.Op == ImportPage && isImport && c.Count == t.Import.Pages:
 		in := *t.Import
-		in.Pages = in.Pages + 1
+		in.Pages++
 		in.Cursor = c.Cursor
 		in.CaughtUp = in.CaughtUp || c.CaughtUp
 		t.Import = &in

@@ -57,14 +57,6 @@ func (c *Call) Number(i int) float64 {
 	return f
 }
 
-// OptNumber is Number with a default for a missing argument or nil.
-func (c *Call) OptNumber(i int, fallback float64) float64 {
-	if c.Arg(i).IsNil() {
-		return fallback
-	}
-	return c.Number(i)
-}
-
 // Int is an argument that must be a number, converted by ToInt.
 func (c *Call) Int(i int) int { return ToInt(c.Number(i)) }
 

@@ -4,17 +4,7 @@
 // It makes two guarantees that other engines do not: a script takes the same steps and gives the
 // same result on every machine, and no script can exceed its limits on steps and memory.
 //
-// A program creates a State once, adds libraries, and runs many scripts in it:
-//
-//	state := lua.NewState()
-//	state.AddBase() // print and the like are left out
-//	state.Globals().SetText("answer", lua.Int(42))
-//	state.Freeze() // scripts cannot change existing globals
-//
-//	chunk, err := lua.Compile("@user_script", "return answer + ...") // *SyntaxError; many states may run chunk at once
-//	f := state.Load(chunk)
-//	results, err := state.Run(f, lua.DefaultLimits, lua.Int(1)) // *Error or *LimitError
-//	// results are [43], until the next run
+// A program creates a State once, adds libraries, and runs many scripts in it; see the example.
 //
 // A library function reads its arguments from the Call, charges for its loops, and returns:
 //

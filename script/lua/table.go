@@ -47,9 +47,6 @@ func (t *Table) value() Value { return Value{object: &t.objectHeader} }
 // Value is the table as a value.
 func (t *Table) Value() Value { return t.value() }
 
-// Metatable is the table's metatable, or nil.
-func (t *Table) Metatable() *Table { return t.metatable }
-
 // SetMetatable sets the metatable; nil removes it.
 func (t *Table) SetMetatable(meta *Table) { t.metatable = meta }
 

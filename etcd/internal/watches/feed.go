@@ -47,7 +47,7 @@ type Feed struct {
 	watchCount atomic.Int64 // of watches
 	wake       chan struct{}
 
-	// mu is held while the store is read. Lock order: mu, then stream.mu or the locks of the store.
+	// mu is held while the store is read. Lock order: mu, then [watchStream.mu] or the store's.
 	mu            sync.Mutex
 	syncedWatches watchIndex
 	reader        eventReader

@@ -60,7 +60,7 @@ type readResult struct {
 type eventReader struct {
 	o                 *Options
 	changes           mvcc.ChangeReader
-	currentRevChanges revisionChanges // the changes of the revision after result.to
+	currentRevChanges revisionChanges // the changes of the revision after [readResult.readUpToRev]
 
 	result                readResult
 	deliveryIndexByWatch  map[*watch]int // into result.deliveries

@@ -1,4 +1,5 @@
-// Package histogram counts how long things take, in little memory.
+// Package histogram counts how long things take, in little memory. Its comments assume
+// nanoseconds, but all results are in the unit that was recorded.
 package histogram
 
 import (
@@ -24,18 +25,18 @@ type Histogram struct {
 
 type bucketCounts struct {
 	runsByBucket [buckets]atomic.Uint64
-	totalNanos   atomic.Int64 // of all runs together
+	sum          atomic.Int64 // of all runs together
 }
 
 // Record adds n runs of the given duration each.
-func (h *Histogram) Record(nanos, n int64) {
+func (h *Histogram) Record(value, n int64) {
 	b := h.buckets.Load()
 	if b == nil {
 		h.buckets.CompareAndSwap(nil, new(bucketCounts))
 		b = h.buckets.Load()
 	}
-	b.runsByBucket[bucketOf(nanos)].Add(uint64(n))
-	b.totalNanos.Add(nanos * n)
+	b.runsByBucket[bucketOf(value)].Add(uint64(n))
+	b.sum.Add(value * n)
 }
 
 // Reset forgets all runs.
@@ -43,8 +44,8 @@ func (h *Histogram) Reset() { h.buckets.Store(nil) }
 
 // bucketOf is monotonic: 0 to 15 have one bucket each, and after that each power of two has 16
 // equal buckets.
-func bucketOf(nanos int64) int {
-	n := uint64(max(0, min(nanos, 1<<valueBits-1)))
+func bucketOf(value int64) int {
+	n := uint64(max(0, min(value, 1<<valueBits-1)))
 	if n < sub {
 		return int(n)
 	}
@@ -64,7 +65,7 @@ func bucketEnd(i int) int64 {
 // Distribution is a histogram at one moment.
 type Distribution struct {
 	RunCount     uint64 // runs
-	TotalNanos   int64  // of all runs together
+	Sum          int64  // of all runs together
 	runsByBucket []uint64
 }
 
@@ -74,7 +75,7 @@ func (h *Histogram) Read() (d Distribution, ok bool) {
 	if b == nil {
 		return d, false
 	}
-	d.runsByBucket, d.TotalNanos = make([]uint64, buckets), b.totalNanos.Load()
+	d.runsByBucket, d.Sum = make([]uint64, buckets), b.sum.Load()
 	for i := range b.runsByBucket {
 		d.runsByBucket[i] = b.runsByBucket[i].Load()
 		d.RunCount += d.runsByBucket[i]
@@ -128,7 +129,7 @@ func (d *Distribution) Bounds() map[float64]uint64 {
 
 // Since returns the runs that were added after an earlier reading of the same histogram.
 func (d *Distribution) Since(earlier *Distribution) Distribution {
-	added := Distribution{TotalNanos: d.TotalNanos - earlier.TotalNanos, runsByBucket: slices.Clone(d.runsByBucket)}
+	added := Distribution{Sum: d.Sum - earlier.Sum, runsByBucket: slices.Clone(d.runsByBucket)}
 	for i := range added.runsByBucket {
 		if earlier.runsByBucket != nil {
 			added.runsByBucket[i] -= earlier.runsByBucket[i]

@@ -56,8 +56,8 @@ func (c *Core) onElectionTimer() {
 	case c.leader.ID != 0 && !e.hadGrace && c.now-e.forgetAt > c.cfg.HeartbeatInterval:
 		// The timer is late, so this process was paused. The leader's messages may be waiting.
 		grace := c.now + c.cfg.HeartbeatInterval - e.forgetAt
-		e.forgetAt = e.forgetAt + grace
-		e.campaignAt = e.campaignAt + grace
+		e.forgetAt += grace
+		e.campaignAt += grace
 		e.hadGrace = true
 	case c.leader.ID != 0:
 		_ = c.node.ForgetLeader() // it has no error for a follower

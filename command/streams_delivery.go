@@ -22,8 +22,8 @@ const (
 	errClaimNegative Error = "ERR min-idle-time must be a positive integer"
 )
 
-// newerStreams are the commands on streams that Redis 7.0 does not have.
-func newerStreams() []Spec {
+// streamDeliveryCommands delete or release delivered entries, and configure idempotent producers.
+func streamDeliveryCommands() []Spec {
 	return []Spec{
 		{Name: "XDELEX", SinceVersion: "8.2.0", SemanticsMin: keyspace.SemanticsOfNewerStreams,
 			Syntax:     "key [KEEPREF | DELREF | ACKED] IDS numids id [id ...]",
@@ -295,9 +295,9 @@ func xNack(c *WriteCall) (resp.Value, error) {
 	return resp.Int(n), nil
 }
 
-// newerOption reads an option of XADD or XTRIM that Redis 7.0 does not have. It returns how many
+// deliveryOption reads an option of XADD or XTRIM that Redis 7.0 does not have. It returns how many
 // arguments the option has, or 0 for another one.
-func (o *streamAddOptions) newerOption(a args, i int, adds bool) (n int, err error) {
+func (o *streamAddOptions) deliveryOption(a args, i int, adds bool) (n int, err error) {
 	if refs, ok := a.refsOf(i); ok {
 		o.trim.PendingRefPolicy, o.hasNewerOptions = refs, true
 		return 1, nil

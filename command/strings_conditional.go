@@ -16,9 +16,9 @@ const (
 	errPairsNumber Error = "ERR wrong number of key-value pairs"
 )
 
-// NewerStrings are commands on strings that came to Redis and Valkey after version 7: compare and
-// set, compare and delete, counters with bounds, and many keys with one time to live.
-func NewerStrings() []Spec {
+// ConditionalStrings are the commands for compare and set, compare and delete, counters with
+// bounds, and many keys with one time to live.
+func ConditionalStrings() []Spec {
 	return []Spec{
 		{Name: "DELEX", SinceVersion: "8.4.0", DocGroup: "string",
 			Syntax:     "key [IFEQ ifeq-value | IFNE ifne-value | IFDEQ ifdeq-digest | IFDNE ifdne-digest]",
