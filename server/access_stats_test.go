@@ -14,12 +14,10 @@ func TestAccessStatsSurviveSnapshot(t *testing.T) {
 	n.do(t, "SET hot 1")
 	n.do(t, "MGET hot hot hot")
 	n.Close()
-	nodes[0].do(t, "SET other 1")
 	for _, other := range nodes[:2] {
 		talk.Until(t, "the log lacks entries that the stopped member needs", func() bool {
-			other.do(t, "SET other 2")
-			other.do(t, "RAFT SNAPSHOT")
-			return other.replica.Info().FirstLogIndex > n.replica.Info().LastLogIndex+1
+			other.do(t, "SET other 1")
+			return other.replica.Base() == nil && other.replica.Info().FirstLogIndex > n.replica.Info().LastLogIndex+1
 		})
 	}
 	n.open(t, options...)
