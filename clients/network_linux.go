@@ -19,7 +19,9 @@ func (cl *clientListeners) serve(loops []*loop) error {
 		if err != nil {
 			return fmt.Errorf("event loop: %w", err)
 		}
-		engines[i], l.wake, l.flushSockets = engine, engine.Wake, engine.Flush
+		engines[i] = engine
+		l.wake = engine.Wake
+		l.flushSockets = engine.Flush
 	}
 	if err := cl.svc.writer.StartBackgroundSync(func(fd int) error { return engines[0].WatchEventFD(fd, cl.svc.onSyncDone) }); err != nil {
 		return err

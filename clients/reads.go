@@ -116,7 +116,13 @@ func (s *Session) queueCommand(e *commandEntry, args [][]byte) {
 
 // initReadOp fills in a zero op for a command of the client.
 func (s *Session) initReadOp(op *readOp, e *commandEntry, args [][]byte) {
-	op.session, op.cmd, op.args, op.db, op.proto, op.noTouch, op.clientCache = s, e, args, s.db, s.proto, s.skipsTouch(e), s.trackingCache()
+	op.session = s
+	op.cmd = e
+	op.args = args
+	op.db = s.db
+	op.proto = s.proto
+	op.noTouch = s.skipsTouch(e)
+	op.clientCache = s.trackingCache()
 	op.discardReply = s.owner() == any(&s.mutedOwner)
 }
 

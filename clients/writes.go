@@ -86,8 +86,11 @@ func (s *Session) stageCommand(e *commandEntry, args [][]byte) {
 func (s *Session) stageRead(e *commandEntry, args [][]byte) {
 	l := s.loop
 	op := s.stageOp(sm.OpRead, s.owner())
-	op.Spec, op.Args, op.DB, op.RandomSeed, op.NoTouch = e.Spec, l.stagedWrites.argsArena.CopyArgs(args), s.db, rand.Uint64(),
-		s.skipsTouch(e)
+	op.Spec = e.Spec
+	op.Args = l.stagedWrites.argsArena.CopyArgs(args)
+	op.DB = s.db
+	op.RandomSeed = rand.Uint64()
+	op.NoTouch = s.skipsTouch(e)
 	op.DeferLongReads = true
 	s.trackOp(op)
 	s.pending.writes++

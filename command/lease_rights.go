@@ -58,7 +58,9 @@ func (c *aclCheckedCommands) checkLeases(spec *Spec, argv [][]byte) error {
 			if c.leaseAllowed == nil {
 				c.leaseAllowed = map[uint64]bool{}
 			}
-			allowed, checked, c.leaseAllowed[id] = !found, true, !found
+			allowed = !found
+			checked = true
+			c.leaseAllowed[id] = !found
 		}
 		if checked && !allowed {
 			return errUserKey

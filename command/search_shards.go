@@ -80,7 +80,9 @@ func hidesSameKeys(before, after *slot.Table) bool {
 }
 
 func partReply(part search.Part, x *search.Index, t *slot.Table) resp.Value {
-	part.Slots, part.Index, part.Definition = t.Served().String(), x.Name, x.Encode()
+	part.Slots = t.Served().String()
+	part.Index = x.Name
+	part.Definition = x.Encode()
 	return resp.Bulk(part.Encode())
 }
 

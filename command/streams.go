@@ -83,7 +83,9 @@ func Streams() []Spec {
 			s.ACLCategories = acl.Stream
 		}
 		for j := range s.Subcommands {
-			s.Subcommands[j].DocGroup, s.Subcommands[j].ACLCategories, s.Subcommands[j].SemanticsMin = streamGroup, acl.Stream, needs
+			s.Subcommands[j].DocGroup = streamGroup
+			s.Subcommands[j].ACLCategories = acl.Stream
+			s.Subcommands[j].SemanticsMin = needs
 			if s.Subcommands[j].SinceVersion == "" {
 				s.Subcommands[j].SinceVersion = "5.0.0"
 			}

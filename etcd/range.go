@@ -218,7 +218,9 @@ func (r *readView) evalCompare(compare *txn.Compare) (bool, error) {
 		}
 		for _, kv := range list {
 			it := mvcc.Item{Value: kv.Value, Version: uint64(kv.Version)}
-			it.CreateRev.Main, it.ModRev.Main, it.LeaseID = uint64(kv.CreateRevision), uint64(kv.ModRevision), uint64(kv.Lease)
+			it.CreateRev.Main = uint64(kv.CreateRevision)
+			it.ModRev.Main = uint64(kv.ModRevision)
+			it.LeaseID = uint64(kv.Lease)
 			if holds = compare.Holds(&it); !holds {
 				return false, nil
 			}

@@ -195,7 +195,9 @@ func (ix *indexer) beginUpdate(ks mvcc.KeyspaceID, definitions Indexes) (before 
 func (ix *indexer) finishUpdate(u *indexUpdate, size int, definitions Indexes) {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
-	ix.definitions, ix.limits, ix.hasWork = definitions, u.limits, u.any(localIndex.isBuilding) || u.any(localIndex.hasGarbage)
+	ix.definitions = definitions
+	ix.limits = u.limits
+	ix.hasWork = u.any(localIndex.isBuilding) || u.any(localIndex.hasGarbage)
 	if len(definitions) == 0 || ix.keyspace == 0 {
 		ix.indexedState = indexedState{}
 		ix.lastLogged = nil

@@ -30,7 +30,9 @@ func (v *View) withFixedRevision() (View, bool) {
 		if err != nil {
 			return p, false
 		}
-		p.storeView, p.keyspace, p.fixedRevision = mv, mv.Keyspace(v.db), true
+		p.storeView = mv
+		p.keyspace = mv.Keyspace(v.db)
+		p.fixedRevision = true
 	}
 	return p, true
 }

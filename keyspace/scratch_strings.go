@@ -64,7 +64,9 @@ func dropExhausted(texts []StringReader, pieces [][]byte, at int) ([]StringReade
 	n, some := 1, false
 	for i := 1; i < len(texts); i++ {
 		if exhausted := texts[i].Len() <= at; !exhausted || !some {
-			texts[n], pieces[n], some = texts[i], pieces[i], some || exhausted
+			texts[n] = texts[i]
+			pieces[n] = pieces[i]
+			some = some || exhausted
 			n++
 		}
 	}

@@ -212,7 +212,9 @@ func (r *SetReader) eachInWriteOrder(fn func(name []byte) bool) {
 		r.stepMeter.chargeWalk(2) // once for sorting
 		r.stepMeter.chargeName(e.Name)
 		i := uint8(len(order))
-		names[i], revisions[i], order = e.Name, mvcc.Revision{Main: e.RevMain, Sub: e.RevSub}, append(order, i)
+		names[i] = e.Name
+		revisions[i] = mvcc.Revision{Main: e.RevMain, Sub: e.RevSub}
+		order = append(order, i)
 		return true
 	})
 	slices.SortFunc(order, func(a, b uint8) int { return cmp.Or(revisions[a].Compare(revisions[b]), cmp.Compare(a, b)) })

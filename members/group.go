@@ -167,7 +167,9 @@ func New(o Options) *Group {
 
 // Start starts the rounds of RAFT HELLO.
 func (g *Group) Start(r *replica.Replica, m *sm.Machine) {
-	g.replica, g.machine, g.startedAtNanos = r, m, g.Clock.Mono()
+	g.replica = r
+	g.machine = m
+	g.startedAtNanos = g.Clock.Mono()
 	g.running.Store(true)
 	g.SetAddresses(m.Members())
 	g.done.Go(g.run)

@@ -296,7 +296,11 @@ func (m *indexMemory) fill(it *Item, ref uint32, c *keyCell) {
 	it.CreateRev = c.create()
 	it.ModRev = c.mod()
 	it.Version = c.version
-	it.ValueLen, it.Value, it.ValueOnDisk, it.valueRowRev, it.collectionHandle = int(c.valueLen), m.value(c), c.cold(), m.valueRow(c), 0
+	it.ValueLen = int(c.valueLen)
+	it.Value = m.value(c)
+	it.ValueOnDisk = c.cold()
+	it.valueRowRev = m.valueRow(c)
+	it.collectionHandle = 0
 	it.patchCost = m.patches(c)
 	if c.collection() {
 		it.collectionHandle = c.handle()

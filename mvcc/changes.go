@@ -415,7 +415,9 @@ func (c *ChangeReader) cloneKey(b []byte) []byte {
 // databaseOf returns the database that was bound to a keyspace at a revision.
 func (c *ChangeReader) databaseOf(ks KeyspaceID, at Revision) uint32 {
 	if !c.bindingCached || c.cachedKeyspace != ks {
-		c.cachedKeyspace, c.cachedDatabase, c.bindingCached = ks, c.Store.databaseOf(ks, at), true
+		c.cachedKeyspace = ks
+		c.cachedDatabase = c.Store.databaseOf(ks, at)
+		c.bindingCached = true
 	}
 	return c.cachedDatabase
 }

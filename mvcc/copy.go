@@ -83,7 +83,9 @@ func (p *CopyPage) add(o copyOp) {
 	last := &p.EncodedPieces[len(p.EncodedPieces)-1]
 	before := len(*last)
 	*last = o.append(*last)
-	p.opCount, p.opsInPiece, p.totalBytes = p.opCount+1, p.opsInPiece+1, p.totalBytes+len(*last)-before
+	p.opCount++
+	p.opsInPiece++
+	p.totalBytes = p.totalBytes + len(*last) - before
 	p.hasLeasedKeys = p.hasLeasedKeys || o.attr.LeaseID != 0
 }
 

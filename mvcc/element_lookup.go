@@ -25,7 +25,10 @@ func (tx *Tx) seekElement(handle uint32, k *collectionHeader, major uint64, name
 		major = tx.store.keyHasher.name(name)
 	}
 	at.found = tx.store.elementTrees.Seek(k.elementTree, major, name, &at.treePosition)
-	at.collectionHandle, at.changeCount, at.orderKey, at.elementName = handle, k.changeCount, major, append(at.elementName[:0], name...)
+	at.collectionHandle = handle
+	at.changeCount = k.changeCount
+	at.orderKey = major
+	at.elementName = append(at.elementName[:0], name...)
 	return at
 }
 

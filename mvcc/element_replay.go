@@ -83,7 +83,9 @@ func (seen *collectionsByID) forgetOthers() {
 	slot, cell := seen.hashSlots[seen.lastSlotIndex], seen.ownerCells[seen.lastSlotIndex]
 	clear(seen.hashSlots)
 	seen.lastSlotIndex = hashID(seen.lastID) & uint64(len(seen.hashSlots)-1)
-	seen.hashSlots[seen.lastSlotIndex], seen.ownerCells[seen.lastSlotIndex], seen.count = slot, cell, 1
+	seen.hashSlots[seen.lastSlotIndex] = slot
+	seen.ownerCells[seen.lastSlotIndex] = cell
+	seen.count = 1
 }
 
 // bulkElementInsert collects elements of one collection that were put one after the other. The

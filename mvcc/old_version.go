@@ -102,7 +102,10 @@ func (m *indexMemory) supersede(ref uint32, c *keyCell, to Revision, ownsRow boo
 	made := uint32(m.oldVersionArena.Alloc(int(size)))
 	p := m.oldVersion(made)
 	*p = oldVersion{}
-	p.ownerKeyCell, p.olderVersion, p.flags, p.packedDiskSize = ref, c.newestOldVersion, flags, packSize(m.diskBytes(c))
+	p.ownerKeyCell = ref
+	p.olderVersion = c.newestOldVersion
+	p.flags = flags
+	p.packedDiskSize = packSize(m.diskBytes(c))
 	p.fromRevMain = c.modRevMain
 	p.fromRevSub = c.modRevSub
 	p.toRevMain = to.Main

@@ -76,7 +76,9 @@ func Open(o Options) (*Store, error) {
 	o.smallChunksMax, o.deadRecordsMin = cmp.Or(o.smallChunksMax, smallChunksMaxDefault), cmp.Or(o.deadRecordsMin, deadRecordsMinDefault)
 	o.pebbleBatchBytesMax = cmp.Or(o.pebbleBatchBytesMax, pebbleBatchBytesMax)
 	s := &Store{db: db, o: o, metaRows: map[string][]byte{}}
-	s.batch.store, s.batch.tx.store, s.batch.tx.batch = s, s, &s.batch
+	s.batch.store = s
+	s.batch.tx.store = s
+	s.batch.tx.batch = &s.batch
 	s.blockCache.cache = cache
 	s.SetCacheBytes(o.BlockCacheBytes)
 	if err := s.rebuild(errs); err != nil {

@@ -84,7 +84,10 @@ func (v View) Pin(it Item, pause ReadLockPause, pinned ...Collection) (c Collect
 	} else {
 		c = s.open(s.elementTrees, k, s.elementTrees.Clone(k.elementTree), s.elementTrees.Clone(k.secondaryTree))
 	}
-	c.pin, c.ByScore.pin, c.StreamMeta.pin, c.ByDeadline.pin = h, h, h, h
+	c.pin = h
+	c.ByScore.pin = h
+	c.StreamMeta.pin = h
+	c.ByDeadline.pin = h
 	return c, nil
 }
 

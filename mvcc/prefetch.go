@@ -121,7 +121,9 @@ func (p *Prefetcher) collections(s *Store, n int) {
 func (p *Prefetcher) segments(t *keyHashTable, h sipHasher, keys [][]byte) {
 	for i, key := range keys {
 		hash := h.name(key)
-		p.keyHashes[i], p.segmentEntries[i], p.cells[i] = hash, nil, nil
+		p.keyHashes[i] = hash
+		p.segmentEntries[i] = nil
+		p.cells[i] = nil
 		if d := t.rootDirectories[hash>>tagBits]; d != nil {
 			if s := d.at(uint32(hash)); s.entryCount > 0 {
 				p.segmentEntries[i], p.segmentDepths[i] = t.entries(s), s.depthBits

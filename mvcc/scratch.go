@@ -117,8 +117,12 @@ func (s *Store) NewScratchStore(o ScratchOptions) *ScratchStore {
 		importedByKeyspace: map[KeyspaceID]int{}, knownKeys: map[scratchKey]bool{}, importedCollections: map[uint32]*scratchCollection{},
 	}
 	own := &Store{keyIndex: newIndex(s.keyHashSeed, &Options{UseGoHeap: s.o.UseGoHeap}), currentRev: f.baseRev}
-	own.batch.store, own.batch.tx.store, own.batch.tx.batch = own, own, &own.batch
-	own.scratch, f.Store, f.Batch = f, own, &own.batch
+	own.batch.store = own
+	own.batch.tx.store = own
+	own.batch.tx.batch = &own.batch
+	own.scratch = f
+	f.Store = own
+	f.Batch = &own.batch
 	return f
 }
 

@@ -204,7 +204,9 @@ func (p *outcomePass) stage(w *KeyWrite, build func() StagedKey) {
 	} else {
 		p.stagedKeys = p.firstPassStaged[:n+1]
 	}
-	w.Kind, w.StagedKeyIndex, w.StagedKeyLen = WriteStaged, n, p.stagedKeys[n].Len()
+	w.Kind = WriteStaged
+	w.StagedKeyIndex = n
+	w.StagedKeyLen = p.stagedKeys[n].Len()
 }
 
 // StagedKey is a collection or a long string of a scratch store that the real store receives in

@@ -200,7 +200,10 @@ func (c *ChangeReader) emitAdopted(db pebble.Reader, after Revision, fn func(*Fe
 			if c.lastRecordRev.Compare(after) <= 0 {
 				return true
 			}
-			l.Rev, l.Element, l.Element.ColdValueLen, n = c.lastRecordRev, *e, 0, n+1
+			l.Rev = c.lastRecordRev
+			l.Element = *e
+			l.Element.ColdValueLen = 0
+			n++
 			if l.Element.Value, err = elements.Load(e); err != nil {
 				return false
 			}

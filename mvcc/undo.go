@@ -134,7 +134,9 @@ func (tx *Tx) ReserveKeys(n int) int {
 	if tx.allowance != nil {
 		n = int(min(int64(n), tx.allowance.Remaining()/changeCost))
 	}
-	tx.changes, tx.undoLog, tx.pendingRows = ensureCapacity(tx.changes, n), ensureCapacity(tx.undoLog, n), ensureCapacity(tx.pendingRows, n)
+	tx.changes = ensureCapacity(tx.changes, n)
+	tx.undoLog = ensureCapacity(tx.undoLog, n)
+	tx.pendingRows = ensureCapacity(tx.pendingRows, n)
 	return n
 }
 

@@ -176,8 +176,9 @@ func (e *Engine) reset() {
 func (e *Engine) enter(c *lua.Call) {
 	e.env.set(e.luaState, e.currentRun.Keys, e.currentRun.Args)
 	if e.currentRun.Script != e.lastScript {
-		e.lastScript, e.lastScriptFunc, e.codeBytes = e.currentRun.Script, e.luaState.Load(e.currentRun.Script.compiled),
-			e.currentRun.Script.CompileCost.Bytes
+		e.lastScript = e.currentRun.Script
+		e.lastScriptFunc = e.luaState.Load(e.currentRun.Script.compiled)
+		e.codeBytes = e.currentRun.Script.CompileCost.Bytes
 	}
 	e.result = e.resultToReply(c, c.Invoke(e.lastScriptFunc))
 }

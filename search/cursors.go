@@ -134,7 +134,9 @@ func (c *Cursors) Read(id int64, count int) (page [][]Property, next int64, ok b
 		cur.rows = count
 	}
 	n := min(cur.rows, len(cur.rest))
-	page, cur.rest, cur.deadline = cur.rest[:n], cur.rest[n:], c.Now()+cur.idle
+	page = cur.rest[:n]
+	cur.rest = cur.rest[n:]
+	cur.deadline = c.Now() + cur.idle
 	if len(cur.rest) > 0 {
 		return page, id, true
 	}

@@ -51,7 +51,9 @@ func SumStatistics(parts []Part) (sum *Statistics) {
 	for _, p := range parts {
 		if s := p.Statistics; s != nil {
 			sum = cmp.Or(sum, &Statistics{})
-			sum.Documents, sum.Words, sum.WithWord = sum.Documents+s.Documents, add(sum.Words, s.Words), add(sum.WithWord, s.WithWord)
+			sum.Documents += s.Documents
+			sum.Words = add(sum.Words, s.Words)
+			sum.WithWord = add(sum.WithWord, s.WithWord)
 		}
 	}
 	return sum

@@ -112,7 +112,9 @@ func quantize[T int8 | int16](dst []T, v []float64, largest extreme, scale float
 	for i, c := range v {
 		n := nearestInteger(c, factor)
 		loss := c - float64(n)*scale
-		dst[i], squares, losses = T(n), squares+c*c, losses+loss*loss
+		dst[i] = T(n)
+		squares = squares + c*c
+		losses = losses + loss*loss
 	}
 	return quantization{scale, math.Sqrt(squares), math.Sqrt(losses)}
 }

@@ -186,12 +186,18 @@ type scoreSums struct {
 func zeroed[T any](s []T, n int) []T { return append(s[:0], make([]T, n)...) }
 
 func (s *scoreSums) compute(c *collector, seg *segment, hits docSet) {
-	s.segmentMatcher, s.c, s.hits, s.before = segmentMatcher{seg, c.document}, c, hits, zeroed(s.before, len(hits))
+	s.segmentMatcher = segmentMatcher{seg, c.document}
+	s.c = c
+	s.hits = hits
+	s.before = zeroed(s.before, len(hits))
 	n := 0
 	for i, word := range hits {
 		s.before[i], n = n, n+bits.OnesCount64(word)
 	}
-	s.sums, s.lengths, s.frequencies, s.counts = zeroed(s.sums, n), zeroed(s.lengths, n), zeroed(s.frequencies, n), zeroed(s.counts, n)
+	s.sums = zeroed(s.sums, n)
+	s.lengths = zeroed(s.lengths, n)
+	s.frequencies = zeroed(s.frequencies, n)
+	s.counts = zeroed(s.counts, n)
 	for i := range s.fields {
 		if counts, rank := s.fields[i].wordCounts, 0; counts != nil {
 			c.spend(n)

@@ -180,7 +180,9 @@ func (d *dictionary) store(f *segmentField) {
 	text := 0
 	stemmed := 0
 	for i, t := range d.terms {
-		order[i], text, stemmed = uint32(i), text+len(t.text), stemmed+int(t.stemHash&1)
+		order[i] = uint32(i)
+		text += len(t.text)
+		stemmed = stemmed + int(t.stemHash&1)
 	}
 	slices.SortFunc(order, func(a, b uint32) int { return strings.Compare(d.terms[a].text, d.terms[b].text) })
 	f.allocateTerms(len(d.terms), text, len(d.entries), stemmed)
@@ -339,5 +341,7 @@ func (b *Builder) finishSegment() {
 		s.dictionaries[i].store(&s.fields[i])
 	}
 	p := s.finish()
-	b.current, b.finished, b.finishedBytes = newSegmentBuilder(s.index), append(b.finished, p), b.finishedBytes+p.bytes
+	b.current = newSegmentBuilder(s.index)
+	b.finished = append(b.finished, p)
+	b.finishedBytes += p.bytes
 }

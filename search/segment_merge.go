@@ -96,7 +96,9 @@ type termReader struct {
 }
 
 func (r *termReader) reset(f *segmentField) {
-	r.field, r.stemHashes, r.next = f, zeroed(r.stemHashes, f.terms.len()), 0
+	r.field = f
+	r.stemHashes = zeroed(r.stemHashes, f.terms.len())
+	r.next = 0
 	for _, entry := range f.byStem {
 		r.stemHashes[uint32(entry)] = uint32(entry >> 32)
 	}

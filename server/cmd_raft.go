@@ -124,7 +124,9 @@ func (srv *Server) raftMembers(_ *clients.Session, _ [][]byte) resp.Value {
 			age = 0
 			disk = srv.replica.DiskTime().Microseconds()
 		} else if h, ok := srv.group.RecentStatus(m.NodeID); ok {
-			applied, age, disk = int64(h.AppliedIndex), h.Age.Milliseconds(), h.DiskSaveMicros
+			applied = int64(h.AppliedIndex)
+			age = h.Age.Milliseconds()
+			disk = h.DiskSaveMicros
 		} else {
 			silent = srv.group.Silence(m.NodeID).Milliseconds()
 		}

@@ -134,7 +134,9 @@ func (f *Forwarder) sendWithRetries(e *ForwardedRequest, shard uint64) resp.Valu
 
 // send sends a request to one shard. If the shard replies MOVED, the result is resp.None.
 func (f *Forwarder) send(t *slot.Table, id uint64, e *ForwardedRequest) (v resp.Value, retry bool) {
-	e.Caller.Shard, e.Caller.Group, e.Caller.AcceptsReports = id, f.cluster.expectedIdentity(t, id), true
+	e.Caller.Shard = id
+	e.Caller.Group = f.cluster.expectedIdentity(t, id)
+	e.Caller.AcceptsReports = true
 	if e.BlockingWait != nil {
 		e.Caller.Ticket, e.BlockingWait.statusReported = e.BlockingWait.Status.Ticket, false
 	}

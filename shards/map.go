@@ -217,7 +217,9 @@ func (c *Cluster) hello(knownHash uint64) (*ShardStatus, error) {
 		h.Table = nil
 	}
 	link := c.o.ReplicaLink()
-	h.ReplicaOf, h.LinkState, h.LagMillis = link.Source, link.State, link.Lag.Milliseconds()
+	h.ReplicaOf = link.Source
+	h.LinkState = link.State
+	h.LagMillis = link.Lag.Milliseconds()
 	h.MoveTotal, h.Alarms = c.moveProgress().assignedSlots, c.o.Alarms()
 	for _, j := range c.periodicJobs {
 		if text := j.lastErr.Load(); text != nil {

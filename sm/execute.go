@@ -100,7 +100,9 @@ func (e *batchExecutor) run(h BatchHeader, local *LocalBatch) error {
 	e.header = h
 	e.local = local
 	e.nextOpIndex = 0
-	e.clientName, e.proposerName, e.skippingChain = nil, e.machine.nameOf(h.Node), false
+	e.clientName = nil
+	e.proposerName = e.machine.nameOf(h.Node)
+	e.skippingChain = false
 	e.lock()
 	e.machine.advanceLogTime(h.Now, clockStepMax)
 	e.hasSubscribers = e.machine.o.HasSubscribers != nil && e.machine.o.HasSubscribers()
@@ -436,7 +438,9 @@ func (e *batchExecutor) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error
 		e.current.mayHaveWritten = true
 		e.writeCall.Reset(e.args, tx, proto)
 		var v resp.Value
-		e.currentOp, e.writeCall.ReplyDeferrer, e.writeCall.CachedReads = op, e, cached
+		e.currentOp = op
+		e.writeCall.ReplyDeferrer = e
+		e.writeCall.CachedReads = cached
 		if v, e.handlerErr = e.machine.runWrite(&e.writeCall, spec); e.deferredRead != nil && v.IsError() {
 			e.deferredRead.Unpin()
 			e.deferredRead = nil

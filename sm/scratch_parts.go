@@ -107,7 +107,9 @@ func (sr *ScratchRun) stagedKeyParts(cost int, yield func([]byte) bool) bool {
 				}
 				begin()
 			}
-			body, prevMajor, costLeft = appendEdit(body, e, prevMajor), e.OrderKey, costLeft-d.Cost(e)
+			body = appendEdit(body, e, prevMajor)
+			prevMajor = e.OrderKey
+			costLeft = costLeft - d.Cost(e)
 		}
 		body = append(body, 0)
 	}

@@ -82,7 +82,9 @@ func (q *checkpointQueue) addLocked(m *sm.Machine, previous uint64) error {
 		h.Seconds = c.SecondEnds(previous)
 	}
 	if t := c.SlotTable; t != nil {
-		h.Shard, h.Slots, h.SlotsHash = t.Self, t.Owned().String(), slotsHash(t)
+		h.Shard = t.Self
+		h.Slots = t.Owned().String()
+		h.SlotsHash = slotsHash(t)
 	}
 	if count, ok := c.KeyCount(); ok {
 		h.KeyCount = &count
@@ -111,7 +113,9 @@ func (q *checkpointQueue) pop() (c *checkpoint) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.checkpoints) > 0 {
-		c, q.checkpoints[0], q.checkpoints = q.checkpoints[0], nil, q.checkpoints[1:]
+		c = q.checkpoints[0]
+		q.checkpoints[0] = nil
+		q.checkpoints = q.checkpoints[1:]
 	}
 	return c
 }

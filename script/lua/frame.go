@@ -171,7 +171,11 @@ func (c *Call) callLibrary(fn *function, args []Value, free int) *Call {
 		s.stepsExhausted()
 	}
 	n := c.enter(free)
-	n.fn, n.args, n.resultCount, n.firstResult[0], n.pinnedBytes = fn, args, 0, Nil, 0
+	n.fn = fn
+	n.args = args
+	n.resultCount = 0
+	n.firstResult[0] = Nil
+	n.pinnedBytes = 0
 	n.goStackHeight = c.goStackHeight
 	s.runningCall = n
 	fn.goFunc(n)

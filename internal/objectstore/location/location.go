@@ -157,6 +157,8 @@ func (l *Location) setEndpoint(endpoint string) error {
 	if err != nil || e.Scheme != "http" && e.Scheme != "https" || e.Host == "" || endpoint != e.Scheme+"://"+e.Host {
 		return errEndpoint
 	}
-	l.Host, l.TLS, l.DualStack = e.Host, e.Scheme == "https", strings.Contains(e.Host, ".dualstack.")
+	l.Host = e.Host
+	l.TLS = e.Scheme == "https"
+	l.DualStack = strings.Contains(e.Host, ".dualstack.")
 	return nil
 }

@@ -74,7 +74,9 @@ func (f *Forest) freeNode(n *innerNode) {
 
 func (n *innerNode) set(i int, k childInfo) {
 	n.totalEntries += k.entryCount - n.entriesPerChild[i]
-	n.leafHandles[i], n.entriesPerChild[i], n.firstOrderKeys[i] = k.leafHandle, k.entryCount, k.firstOrderKey
+	n.leafHandles[i] = k.leafHandle
+	n.entriesPerChild[i] = k.entryCount
+	n.firstOrderKeys[i] = k.firstOrderKey
 	if n.children != nil {
 		n.children[i] = k.node
 	}
@@ -121,7 +123,9 @@ func (n *innerNode) move(from *innerNode, i int) {
 	}
 	for j := i; j < end; j++ {
 		moved += from.entriesPerChild[j]
-		from.leafHandles[j], from.entriesPerChild[j], from.firstOrderKeys[j] = 0, 0, noMajor
+		from.leafHandles[j] = 0
+		from.entriesPerChild[j] = 0
+		from.firstOrderKeys[j] = noMajor
 	}
 	n.childCount, n.totalEntries = n.childCount+int32(end-i), n.totalEntries+moved
 	from.childCount, from.totalEntries = int32(i), from.totalEntries-moved

@@ -44,7 +44,9 @@ func (a *Arena) BeginEvacuation() (gain int64) {
 			a.unlink(id)
 			k.evacuating = true
 			a.evacuatingChunkIDs = append(a.evacuatingChunkIDs, id)
-			gain, growth, free = gain+k.mapped()-overflow, growth+overflow, max(0, free-k.mapped())
+			gain = gain + k.mapped() - overflow
+			growth += overflow
+			free = max(0, free-k.mapped())
 		}
 	}
 	return gain

@@ -95,7 +95,9 @@ func (g *lostEntriesGuard) beforeSend(m *raftmsg.Message) {
 		g.startCampaign(m, raftmsg.VoteResp)
 	case raftmsg.PreVoteResp, raftmsg.VoteResp:
 		// The lost term is sent even after the recovery: Raft may have decided before it.
-		m.LostTerm, m.Recovering, m.Resumes = g.lostEntriesTerm, g.recovering, g.lostEntriesTerm > 0 && g.mayResumeAfterLoss()
+		m.LostTerm = g.lostEntriesTerm
+		m.Recovering = g.recovering
+		m.Resumes = g.lostEntriesTerm > 0 && g.mayResumeAfterLoss()
 	case raftmsg.HeartbeatResp, raftmsg.StaleTerm:
 		m.Recovering = g.recovering
 	}

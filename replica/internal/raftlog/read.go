@@ -96,7 +96,9 @@ func (l *Log) locate(p *readPlan, low, high uint64) bool {
 	s := c.entrySpans[i]
 	from := low - s.firstIndex
 	to := min(high-s.firstIndex, uint64(len(s.entryOffsets)), from+planMax)
-	p.segment, p.recordsEndOffset, p.entryOffsets = s.segment, s.segment.endOffset, append(p.entryOffsets[:0], s.entryOffsets[from:to]...)
+	p.segment = s.segment
+	p.recordsEndOffset = s.segment.endOffset
+	p.entryOffsets = append(p.entryOffsets[:0], s.entryOffsets[from:to]...)
 	p.buf, p.bufFileOffset = p.buf[:0], 0
 	return true
 }

@@ -92,7 +92,9 @@ func (m *Membership) Apply(c Change, index uint64) (accepted bool) {
 		if m.IsSoleVoter(c.Node) {
 			return false
 		}
-		m.Voters, m.Learners, m.Removed = without(m.Voters, c.Node), without(m.Learners, c.Node), with(m.Removed, c.Node)
+		m.Voters = without(m.Voters, c.Node)
+		m.Learners = without(m.Learners, c.Node)
+		m.Removed = with(m.Removed, c.Node)
 	case slices.Contains(m.Removed, c.Node), m.IsVoter(c.Node), c.Kind == AddLearner && m.IsMember(c.Node):
 		return false
 	case c.Kind == AddVoter:

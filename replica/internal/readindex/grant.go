@@ -216,7 +216,9 @@ func (t *Tracker) countPromises(now time.Duration) {
 	}
 	round := quorumValue(t, l.promiseRoundAt, func(p *peerLeaseState) time.Duration { return p.promisedRound })
 	if round > max(l.voidedUpToRound, l.quorumRoundAt) {
-		l.quorumRoundAt, l.quorumKnownAt, l.ownLeaseUntil = round, now, round+shorten(PromiseFor(t.o.ElectionTimeout))
+		l.quorumRoundAt = round
+		l.quorumKnownAt = now
+		l.ownLeaseUntil = round + shorten(PromiseFor(t.o.ElectionTimeout))
 	}
 }
 

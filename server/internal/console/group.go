@@ -187,8 +187,10 @@ func (c *Console) queryMembers(ctx context.Context, own *commandSender, g *Group
 	for i := range g.Members {
 		m := &g.Members[i]
 		if !m.reachable {
-			m.State, m.LastContact, m.Lag, m.Sync = "unreachable for "+formatDuration(m.unreachableFor),
-				g.queriedAt.Add(-m.unreachableFor).UnixMilli(), formatDuration(m.unreachableFor), ""
+			m.State = "unreachable for " + formatDuration(m.unreachableFor)
+			m.LastContact = g.queriedAt.Add(-m.unreachableFor).UnixMilli()
+			m.Lag = formatDuration(m.unreachableFor)
+			m.Sync = ""
 			continue
 		}
 		wg.Go(func() {

@@ -163,8 +163,12 @@ func mergeKeys(shards []string, parts []KeyListPage, errs []error) *KeyListPage 
 			all.Missing = append(all.Missing, "The keys of shard "+shards[i]+" are missing. "+printable(errs[i].Error()))
 			continue
 		}
-		all.Exact, all.NoList, all.Stale = cmp.Or(all.Exact, k.Exact), cmp.Or(all.NoList, k.NoList), all.Stale || k.Stale
-		all.More, all.Scanned, lines = all.More+k.More, all.Scanned+k.Scanned, append(lines, k.Lines...)
+		all.Exact = cmp.Or(all.Exact, k.Exact)
+		all.NoList = cmp.Or(all.NoList, k.NoList)
+		all.Stale = all.Stale || k.Stale
+		all.More += k.More
+		all.Scanned += k.Scanned
+		lines = append(lines, k.Lines...)
 		all.Total += k.Total
 		if k.Total < 0 {
 			all.Total = -1
