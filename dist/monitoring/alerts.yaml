@@ -26,7 +26,7 @@ groups:
         annotations:
           summary: "The member {{ $labels.member }} does not answer the others"
           description: "Start it again, or remove it and add a new one with an empty directory. Until then the group survives one failure less."
-          runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/operations.md#members-come-and-go
+          runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/members.md#adding-and-removing-members
 
       - alert: RedoubtCriticalAlarm
         expr: max by (job, alarm, member) (redoubt_alarm_raised{alarm=~"POWERLOSS|REMOVED|SLOTS|REPLICALINK|CORRUPT|NOSPACE|FOREIGN|FULLDISK|NOMEMORY|PAUSED"})
@@ -71,7 +71,7 @@ groups:
         annotations:
           summary: "One sync in a hundred on {{ $labels.instance }} takes {{ $value | humanizeDuration }} or more"
           description: "Every write waits for a sync. Look for other programs that use this disk, or move `dir` to a faster one."
-          runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/operations.md#where-to-put-dir
+          runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/install.md#where-to-put-dir
 
       - alert: RedoubtSlowWrites
         # The average stays as it is while no client writes through the node.
