@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/test/process"
@@ -186,10 +187,15 @@ func (s *sandbox) check(e *example, o options) error {
 		}
 		return nil
 	}
-	if o.retry {
-		return process.Until(timeout, attempt)
+	err := attempt()
+	if err == nil || !o.retry {
+		return err
 	}
-	return attempt()
+	pace := time.Tick(retryInterval)
+	return process.Until(timeout, func() error {
+		<-pace
+		return attempt()
+	})
 }
 
 func (s *sandbox) execute(e *example, o options) (output string, err error) {

@@ -24,7 +24,8 @@ import (
 )
 
 const (
-	timeout = time.Minute // for things that take a moment on an idle machine
+	timeout       = time.Minute            // for things that take a moment on an idle machine
+	retryInterval = 200 * time.Millisecond // each attempt starts several processes
 
 	// hosts are the machines that examples may name.
 	hosts = `127\.0\.0\.1|localhost|10\.0\.\d\.\d|OLD|NEW|old-\w+`
