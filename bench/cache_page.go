@@ -1,0 +1,98 @@
+package main
+
+import (
+	"time"
+
+	"github.com/redoubt-db/redoubt/test/cluster"
+	"github.com/redoubt-db/redoubt/test/link"
+)
+
+// A page is what a web application sends for one request, one command after the other.
+const (
+	pageGets       = 20
+	pageSets       = 2
+	pageKeys       = 50
+	pageValueBytes = 1024
+
+	addedRoundTrip = time.Millisecond // between members
+	addedSyncTime  = 2 * time.Millisecond
+)
+
+func (b *bench) cachePage() {
+	redis := b.startNode(redisWithoutLog).Addr()
+	setting, measured := b.calibrateDelay(redis)
+	b.header("Page, with a round trip of "+duration(measured),
+		"At the leader", "With another writer", "At a follower", "With another writer")
+	alone, contended := b.pageTimes(redis, redis)
+	b.row("a single Redis", alone, contended, "", "")
+	for _, config := range []struct{ name, args string }{
+		{"default", ""},
+		{"`read-consistency lease`", leases},
+		{"`durability replicated`", replicated},
+		{"both", leases + replicated},
+	} {
+		b.cleanUp()
+		servers := b.startDelayed(redoubt+config.args, setting)
+		cells := []string{config.name}
+		for _, srv := range servers[:2] {
+			alone, contended := b.pageTimes(srv.Addr, servers[0].Addr)
+			cells = append(cells, alone, contended)
+		}
+		b.row(cells...)
+	}
+}
+
+// pageTimes returns the median time of a page at addr: alone, and while a client of the leader
+// keeps writing another key.
+func (b *bench) pageTimes(addr, leader string) (alone, contended string) {
+	c, writer := b.dial(addr), b.dial(leader)
+	for key := range pageKeys {
+		c.queueSet(key, pageValueBytes)
+	}
+	c.flush()
+	page := func() {
+		for range pageGets {
+			c.do("GET", cacheKey(c.rng.IntN(pageKeys)))
+		}
+		for range pageSets {
+			c.queueSet(c.rng.IntN(pageKeys), pageValueBytes)
+			c.flush()
+		}
+	}
+	pages := b.scaled(30)
+	alone = duration(medianTime(pages, page))
+	repeatDuring(func() { contended = duration(medianTime(pages, page)) }, func() {
+		writer.queueSet(pageKeys, pageValueBytes)
+		writer.flush()
+	})
+	return alone, contended
+}
+
+// calibrateDelay finds the setting with which a proxy adds addedRoundTrip to a PING, and returns
+// the time of such a PING too. The proxy itself takes time, so the setting is lower than that.
+func (b *bench) calibrateDelay(addr string) (setting, measured time.Duration) {
+	const rounds, pings = 3, 200
+	proxy := must(link.Listen(addr))
+	b.onCleanUp(proxy.Close)
+	direct, delayed := b.dial(addr), b.dial(loopback(proxy.Port()))
+	goal := medianTime(pings, func() { direct.do("PING") }) + addedRoundTrip
+	setting, measured = addedRoundTrip, goal
+	for range rounds {
+		setting = max(0, setting+goal-measured)
+		proxy.SetRoundTrip(setting)
+		measured = medianTime(pings, func() { delayed.do("PING") })
+	}
+	return setting, measured
+}
+
+// startDelayed starts three nodes with slow links and fsyncs.
+func (b *bench) startDelayed(command string, roundTrip time.Duration) group {
+	rig := b.newRig(command)
+	proxies, err := rig.FormDelayed(3, func(n *cluster.Node) { n.Prefix = "env REDOUBT_TEST_SYNC_DELAY=" + addedSyncTime.String() })
+	for _, proxy := range proxies {
+		proxy.SetRoundTrip(roundTrip)
+		b.onCleanUp(proxy.Close)
+	}
+	check(err)
+	return b.members(rig)
+}
