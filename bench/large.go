@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strings"
 	"time"
 )
 
@@ -11,6 +12,7 @@ var largeCommandLines = []string{
 	"ZUNIONSTORE union 2 large copy",
 	"ZREMRANGEBYSCORE copy 0 500000",
 	"DEL large",
+	"DELPREFIX page:", // Redis lacks it
 }
 
 func (b *bench) largeCommands() {
@@ -20,10 +22,16 @@ func (b *bench) largeCommands() {
 		b.dial(g[0].Addr).fill(words("ZADD large <number> member:#"), members)
 		g.awaitIdle()
 	}
-	b.header(number(float64(members))+" members", "Redoubt: time", "Longest wait", "Redis: time", "Longest wait")
+	b.dial(servers[0][0].Addr).fill(words("SET page:# value"), members)
+	servers[0].awaitIdle()
+	b.header(number(float64(members))+" members or keys", "Redoubt: time", "Longest wait", "Redis: time", "Longest wait")
 	for _, line := range largeCommandLines {
 		cells := []string{"`" + line + "`"}
-		for _, g := range servers {
+		for i, g := range servers {
+			if i > 0 && strings.HasPrefix(line, "DELPREFIX") {
+				cells = append(cells, "", "")
+				continue
+			}
 			c, other := b.dial(g[0].Addr), b.dial(g[0].Addr)
 			var elapsed, longest time.Duration
 			repeatDuring(func() {

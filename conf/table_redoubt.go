@@ -109,7 +109,7 @@ func redoubtDirectives() []Directive {
 			Summary: "Largest write, or whole MULTI block. A larger one is refused before it is proposed."},
 		{Name: "max-result-size", Kind: Memory, Max: math.MaxInt64, Default: "0", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "How much a command, or a whole MULTI block, may write; 0 is as much as fits into free memory. See [the " +
-				"limits](operations.md#what-one-request-may-take)."},
+				"limits](limits.md)."},
 		{Name: "large-request-changes", Kind: Integer, Max: 10_000_000, Default: "20000", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "A command, script or MULTI block with more changes, or with 100 times as many steps, runs [in the " +
 				"background](guarantees.md#large-commands); 0 is never."},
@@ -122,7 +122,7 @@ func redoubtDirectives() []Directive {
 				"the script."},
 		{Name: "request-steps-max", Kind: Integer, Max: math.MaxInt64, Default: "0", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Steps of about 5 ns that a command, or a whole MULTI block, may take beyond [those for the size of its " +
-				"keys](operations.md#what-one-request-may-take); 0 leaves it to `request-time-max`."},
+				"keys](limits.md); 0 leaves it to `request-time-max`."},
 		{Name: "script-steps-max", Kind: Integer, Min: 100_000, Max: math.MaxInt64, Default: "0", allowsZero: true, Scope: Cluster,
 			Mutable: true, Meaning: Active,
 			Summary: "Steps of about 5 ns that one run of a script may take before it is aborted and rolled back; 0 leaves it to " +

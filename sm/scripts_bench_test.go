@@ -10,7 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/script"
 )
 
-// benchScripts are the scripts of bench/compare, and the command inside the first one. Comparing
+// benchScripts are typical scripts, and the command inside the first one. Comparing
 // their costs shows the overhead of the engine.
 var benchScripts = []struct {
 	name, text string
