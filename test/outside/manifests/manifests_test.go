@@ -17,7 +17,7 @@ import (
 
 func read(t *testing.T, file string) []byte {
 	t.Helper()
-	text, err := os.ReadFile("../../dist/" + file)
+	text, err := os.ReadFile("../../../dist/" + file)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +53,7 @@ func TestKubernetes(t *testing.T) {
 
 func TestCompose(t *testing.T) {
 	project, err := loader.LoadWithContext(t.Context(), types.ConfigDetails{
-		WorkingDir:  "../../dist/container",
+		WorkingDir:  "../../../dist/container",
 		ConfigFiles: []types.ConfigFile{{Filename: "compose.yaml", Content: read(t, "container/compose.yaml")}},
 		Environment: map[string]string{},
 	}, func(o *loader.Options) { o.SetProjectName("redoubt", true) })

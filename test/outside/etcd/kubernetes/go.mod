@@ -1,4 +1,4 @@
-module github.com/redoubt-db/redoubt/test/etcd/kubernetes
+module github.com/redoubt-db/redoubt/test/outside/etcd/kubernetes
 
 go 1.26.0
 

@@ -1,4 +1,4 @@
-package goredis
+package queue
 
 import (
 	"bufio"
@@ -19,7 +19,7 @@ const (
 	readyMax  = time.Minute
 )
 
-// server is the process under test. Its port and directory outlive it, so that it can come back.
+// server is the process under test. Its port and directory stay, so that it can be started again.
 type server struct {
 	command string
 	dir     string
@@ -43,7 +43,7 @@ func buildAndRun(m *testing.M) int {
 		}
 		defer os.RemoveAll(dir)
 		binary := filepath.Join(dir, "redoubt")
-		if out, err := exec.Command("go", "build", "-C", "../..", "-o", binary, "./cmd/redoubt").CombinedOutput(); err != nil {
+		if out, err := exec.Command("go", "build", "-C", "../../..", "-o", binary, "./cmd/redoubt").CombinedOutput(); err != nil {
 			fmt.Fprintf(os.Stderr, "go build: %v\n%s", err, out)
 			return 1
 		}
@@ -55,11 +55,6 @@ func buildAndRun(m *testing.M) int {
 // start starts the server in a fresh directory.
 func start(t *testing.T) *server {
 	t.Helper()
-	return startAs(t, command)
-}
-
-func startAs(t *testing.T, command string) *server {
-	t.Helper()
 	s := &server{command: command, dir: t.TempDir(), port: freePort(t)}
 	s.run(t)
 	t.Cleanup(s.kill)
@@ -69,9 +64,10 @@ func startAs(t *testing.T, command string) *server {
 func (s *server) addr() string { return "127.0.0.1:" + strconv.Itoa(s.port) }
 
 // run starts the process and returns when it is ready.
-func (s *server) run(t *testing.T) {
+func (s *server) run(t *testing.T, more ...string) {
 	t.Helper()
 	args := strings.Fields(strings.NewReplacer("{port}", strconv.Itoa(s.port), "{dir}", s.dir).Replace(s.command))
+	args = append(args, more...)
 	s.cmd = exec.Command(args[0], args[1:]...)
 	s.log = &strings.Builder{}
 	r, w, err := os.Pipe()
@@ -109,8 +105,8 @@ func (s *server) kill() {
 	s.cmd.Wait()
 }
 
-// freePort returns a port below those that kernels lend to outgoing connections, free together with
-// the Raft port above it.
+// freePort returns a port below those that kernels use for outgoing connections. The Raft port
+// above it is free as well.
 func freePort(t *testing.T) int {
 	t.Helper()
 	for range 100 {

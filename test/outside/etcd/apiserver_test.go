@@ -102,7 +102,7 @@ func (a *apiServer) objects() []string {
 func TestKubernetesMoves(t *testing.T) {
 	a, source := newAPIServer(t), startEtcd(t)
 	a.start(source)
-	a.run("", "kubectl", "apply", "-f", "../../dist/kubernetes/redoubt.yaml")
+	a.run("", "kubectl", "apply", "-f", "../../../dist/kubernetes/redoubt.yaml")
 	a.run(`{apiVersion: v1, kind: Event, metadata: {name: with-a-lease}, involvedObject: {namespace: default}}`, "kubectl", "create", "-f",
 		"-")
 	change := func(round string) {

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	examplesDir  = "../../examples"
+	examplesDir  = "../../../examples"
 	timeoutReply = "-TIMEOUT outcome unknown\r\n"
 )
 

@@ -16,7 +16,7 @@ const serviceMonitors = `{apiVersion: apiextensions.k8s.io/v1, kind: CustomResou
 // TestHelmChart installs and upgrades the chart on a real API server, which here stores its objects
 // in Redoubt. No pod runs: test/dist/pods.py tests what they do.
 func TestHelmChart(t *testing.T) {
-	const chart = "../../dist/helm/redoubt"
+	const chart = "../../../dist/helm/redoubt"
 	a := newAPIServer(t)
 	a.start(startRedoubt(t))
 	a.run(serviceMonitors, "kubectl", "create", "-f", "-")
