@@ -46,10 +46,7 @@ func pipelined(t *testing.T, c *wire.Conn, lines ...[]string) (replies []wire.Re
 }
 
 func dialPlain(t *testing.T, node *testNode) *wire.Conn {
-	c, err := wire.Dial(node.addr, time.Minute)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := wire.MustDial(t, node.addr)
 	c.Deadline(time.Now().Add(talk.ConnTimeout))
 	t.Cleanup(func() { c.Close() })
 	return c

@@ -93,10 +93,7 @@ func TestTLSWithABusyClient(t *testing.T) {
 // startSecure starts a node with a port for TLS, and returns a function that connects to that port.
 func startSecure(t *testing.T) (*testNode, func() (*tls.Conn, error)) {
 	t.Helper()
-	port, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
+	port := process.MustPort(t)
 	id := certs.NewAuthority(t).Issue(t, "127.0.0.1")
 	n := startNode(t, "--tls-port", strconv.Itoa(port), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-ca-cert-file",
 		id.By.File)

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/datadriven"
+
+	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/redistest"
 )
 
@@ -228,7 +230,7 @@ func TestLoadMissingFile(t *testing.T) {
 func TestRedisConfLoads(t *testing.T) {
 	text, err := os.ReadFile("/etc/redis/redis.conf")
 	if err != nil {
-		t.Skip("Redis' own redis.conf is not installed")
+		need.Missing(t, "Redis' own redis.conf: %v", err)
 	}
 	if _, _, err := Load([]string{"-"}, strings.NewReader(string(text))); err != nil {
 		t.Error(err)

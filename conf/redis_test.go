@@ -1,28 +1,23 @@
 package conf
 
 import (
-	"bufio"
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/redistest"
+	"github.com/redoubt-db/redoubt/test/wire"
 )
 
 // redis is a real redis-server, the reference for texts and defaults.
 type redis struct {
 	t    *testing.T
-	conn net.Conn
-	r    *bufio.Reader
+	conn *wire.Conn
 	dir  string
 }
 
@@ -31,54 +26,17 @@ type redis struct {
 func startRedis(t *testing.T, args ...string) *redis {
 	t.Helper()
 	server := redistest.Start(t, args...)
-	conn := server.Dial(t)
-	return &redis{t: t, conn: conn, r: bufio.NewReader(conn), dir: server.Dir}
+	return &redis{t: t, conn: wire.New(server.Dial(t)), dir: server.Dir}
 }
 
 // do sends a command and returns the strings of its reply, or its error without the ERR.
 func (r *redis) do(args ...string) ([]string, error) {
 	r.t.Helper()
-	var b bytes.Buffer
-	fmt.Fprintf(&b, "*%d\r\n", len(args))
-	for _, arg := range args {
-		fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(arg), arg)
+	reply := r.conn.Ask(r.t, args...)
+	if reply.Err() != nil {
+		return nil, errors.New(strings.TrimPrefix(reply.Text, "ERR "))
 	}
-	if _, err := r.conn.Write(b.Bytes()); err != nil {
-		r.t.Fatal(err)
-	}
-	return r.reply()
-}
-
-func (r *redis) reply() ([]string, error) {
-	r.t.Helper()
-	line, err := r.r.ReadString('\n')
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	line = strings.TrimRight(line, "\r\n")
-	switch line[0] {
-	case '-':
-		return nil, errors.New(strings.TrimPrefix(line, "-ERR "))
-	case '$':
-		n, _ := strconv.Atoi(line[1:])
-		data := make([]byte, n+2)
-		if _, err := io.ReadFull(r.r, data); err != nil {
-			r.t.Fatal(err)
-		}
-		return []string{string(data[:n])}, nil
-	case '*':
-		n, _ := strconv.Atoi(line[1:])
-		var all []string
-		for range n {
-			one, err := r.reply()
-			if err != nil {
-				r.t.Fatal(err)
-			}
-			all = append(all, one...)
-		}
-		return all, nil
-	}
-	return []string{line[1:]}, nil
+	return reply.Texts(), nil
 }
 
 // get is CONFIG GET as a map.

@@ -1,22 +1,20 @@
 package rdb
 
 import (
-	"bufio"
 	"fmt"
-	"io"
-	"net"
 	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/redistest"
+	"github.com/redoubt-db/redoubt/test/wire"
 )
 
 // redis is a real server and a connection to it.
 type redis struct {
 	t    *testing.T
-	conn net.Conn
-	in   *bufio.Reader
+	conn *wire.Conn
 	dir  string
 }
 
@@ -25,11 +23,10 @@ type redis struct {
 func startRedis(t *testing.T) *redis {
 	t.Helper()
 	server := redistest.Start(t, "--save", "", "--enable-debug-command", "yes")
-	conn := server.Dial(t)
-	r := &redis{t: t, conn: conn, in: bufio.NewReader(conn), dir: server.Dir}
+	r := &redis{t: t, conn: wire.New(server.Dial(t)), dir: server.Dir}
 	r.do("SET", "version", "x")
 	if dump := r.do("DUMP", "version"); dump[len(dump)-footerBytes] != Version {
-		t.Skipf("redis-server writes version %d of the format, not %d", dump[len(dump)-footerBytes], Version)
+		need.Missing(t, "redis-server writes version %d of the format, not %d", dump[len(dump)-footerBytes], Version)
 	}
 	return r
 }
@@ -40,15 +37,11 @@ const failed = "(error) "
 // try sends a command and returns its reply, with the items of arrays in lines.
 func (r *redis) try(args ...string) string {
 	r.t.Helper()
-	var b strings.Builder
-	fmt.Fprintf(&b, "*%d\r\n", len(args))
-	for _, a := range args {
-		fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(a), a)
+	reply := r.conn.Ask(r.t, args...)
+	if reply.Err() != nil {
+		return reply.String()
 	}
-	if _, err := io.WriteString(r.conn, b.String()); err != nil {
-		r.t.Fatal(err)
-	}
-	return r.reply()
+	return strings.Join(reply.Texts(), "\n")
 }
 
 // do is try for commands that must succeed.
@@ -59,36 +52,6 @@ func (r *redis) do(args ...string) string {
 		r.t.Fatalf("%.100q replies %s", args, got)
 	}
 	return got
-}
-
-func (r *redis) reply() string {
-	r.t.Helper()
-	line, err := r.in.ReadString('\n')
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	line = strings.TrimSuffix(line, "\r\n")
-	n, _ := strconv.Atoi(line[1:])
-	switch line[0] {
-	case '-':
-		return failed + line[1:]
-	case '$':
-		if n < 0 {
-			return ""
-		}
-		b := make([]byte, n+2)
-		if _, err := io.ReadFull(r.in, b); err != nil {
-			r.t.Fatal(err)
-		}
-		return string(b[:n])
-	case '*':
-		var items []string
-		for range n {
-			items = append(items, r.reply())
-		}
-		return strings.Join(items, "\n")
-	}
-	return line[1:]
 }
 
 // restored restores a payload into key, and returns its encoding and digest in Redis.

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/test/need"
 )
 
 // TestFileBytes compares a file with one written by hand.
@@ -167,10 +169,7 @@ func TestWriterStopsAtAnError(t *testing.T) {
 
 // TestCheckedByRedis lets Redis' own tool check a file.
 func TestCheckedByRedis(t *testing.T) {
-	check, err := exec.LookPath("redis-check-rdb")
-	if err != nil {
-		t.Skip("redis-check-rdb is not installed")
-	}
+	check := need.Program(t, "redis-check-rdb")
 	keys := append(fileKeys(4, 60), largeKeys()...)
 	path := filepath.Join(t.TempDir(), "dump.rdb")
 	file, err := os.Create(path)

@@ -70,10 +70,7 @@ func TestMovedWhileALeaderIsKnown(t *testing.T) {
 	const id = 77
 	dir := t.TempDir()
 	n := startNode(t, "--dir", dir)
-	nobody, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
+	nobody := process.MustPort(t)
 	was, moved := net.JoinHostPort("127.0.0.1", strconv.Itoa(nobody)), "127.0.0.1:1"
 	if got := n.dial(t).Run("RAFT ADD " + members.FormatID(id) + " " + was + " " + was); got != "OK" {
 		t.Fatal(got)

@@ -364,10 +364,7 @@ func TestConsumerDelaysCompaction(t *testing.T) {
 	do := func(node int, line string) string { return talk.Plain(nodes[node].do(t, line)) }
 	do(0, "SET k 0")
 	start := do(1, "REVISION")
-	r, err := wire.Dial(nodes[1].addr(), talk.Timeout)
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := wire.MustDial(t, nodes[1].addr())
 	defer r.Close()
 	c := &wireClient{&talk.Wire{T: t, Conn: r}}
 	c.callLine("XREAD BLOCK 1 STREAMS __changes__ " + start)

@@ -26,10 +26,7 @@ func TestBackupNeedsQuorum(t *testing.T) {
 	if got := stale.Run("BACKUP START"); !strings.Contains(got, "revision") {
 		t.Errorf("BACKUP START of a READONLY client = %s", got)
 	}
-	c, err := wire.Dial(follower.addr(), talk.Timeout)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := wire.MustDial(t, follower.addr())
 	defer c.Close()
 	c.Deadline(time.Now().Add(time.Second))
 	if r, err := c.Do("BACKUP", "START"); err == nil && !strings.HasPrefix(r.Text, "NOQUORUM") {

@@ -1,13 +1,13 @@
 package server
 
 import (
-	osexec "os/exec"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/corpus"
+	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
@@ -58,19 +58,8 @@ var sameAsRedis = []string{
 // startRedis is a connection to a real redis-server; without one the test is skipped.
 func startRedis(t *testing.T) *testClient {
 	t.Helper()
-	if _, err := osexec.LookPath("redis-server"); err != nil {
-		t.Skip(err)
-	}
-	port, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	redis, err := process.Start("redis-server --port {port} --dir {dir} --enable-debug-command yes --save ''", port, t.TempDir(),
-		talk.Timeout)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { redis.Kill() })
+	need.Program(t, "redis-server")
+	redis := process.MustServe(t, "redis-server --port {port} --dir {dir} --enable-debug-command yes --save ''")
 	theirs, err := corpus.Dial("tcp", redis.Addr)
 	if err != nil {
 		t.Fatal(err)

@@ -15,10 +15,7 @@ import (
 // TestConsoleAsksThisNode sends the page's requests, beginning with the login. The page itself is
 // tested in test/console.
 func TestConsoleAsksThisNode(t *testing.T) {
-	port, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
+	port := process.MustPort(t)
 	var log talk.Log
 	n := startNodeLogging(t, &log, "--metrics-port", fmt.Sprint(port), "--requirepass", "secret", "--node-name", "ams-1")
 	address := fmt.Sprintf("http://127.0.0.1:%d/console/", port)
@@ -98,10 +95,7 @@ func browserOf(t *testing.T, address string) func(name, request string) string {
 }
 
 func TestConsoleEnforcesPermissions(t *testing.T) {
-	port, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
+	port := process.MustPort(t)
 	c := startNode(t, "--metrics-port", fmt.Sprint(port), "--slowlog-log-slower-than", "0").dial(t)
 	ask := browserOf(t, fmt.Sprintf("http://127.0.0.1:%d/console/", port))
 	for _, command := range []string{"SET hidden:1 hidden-value", "SET open:1 plain", "SET open:2 x", "COMPACT 3",

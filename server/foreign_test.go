@@ -118,10 +118,7 @@ func TestInitialClusterByOtherNames(t *testing.T) {
 // TestLivezAtOnce sends /livez to a node that waits for other members and has opened nothing yet.
 func TestLivezAtOnce(t *testing.T) {
 	t.Parallel()
-	port, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
+	port := process.MustPort(t)
 	n, other := newGroupNode(t), newGroupNode(t)
 	list := n.addr() + "," + other.addr()
 	done := make(chan struct{})

@@ -19,10 +19,7 @@ func TestPlainPort(t *testing.T) {
 	var secure []string
 	for i := range 2 {
 		n := newGroupNode(t)
-		port, err := process.FreePort()
-		if err != nil {
-			t.Fatal(err)
-		}
+		port := process.MustPort(t)
 		secure = append(secure, strconv.Itoa(port))
 		options := append(memberOptions(t, ca), "--tls-port", secure[i], "--cluster-enabled", "yes")
 		if nodes = append(nodes, n); i > 0 {

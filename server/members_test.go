@@ -68,10 +68,7 @@ func TestLongReadsNeedQuorum(t *testing.T) {
 	if got := asked.do(t, "KEYS *").String(); got != "[]" {
 		t.Fatalf("KEYS in a group that works = %s", got)
 	}
-	c, err := wire.Dial(asked.addr(), talk.Timeout)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := wire.MustDial(t, asked.addr())
 	defer c.Close()
 	nodes[0].Close()
 	c.Deadline(time.Now().Add(200 * time.Millisecond))

@@ -120,10 +120,7 @@ func TestImportIsForNewNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"$ 1", "$ new"} {
-		port, err := process.FreePort()
-		if err != nil {
-			t.Fatal(err)
-		}
+		port := process.MustPort(t)
 		set, _, err := conf.Load([]string{"--port", strconv.Itoa(port), "--bind", "127.0.0.1", "--dir", dir}, strings.NewReader(""))
 		if err != nil {
 			t.Fatal(err)

@@ -79,10 +79,7 @@ func TestEvictionLeavesPinnedHistory(t *testing.T) {
 
 // startTLSMember starts a node with tls-cluster, and returns its address for TLS too.
 func startTLSMember(t *testing.T, ca *certs.Authority, options ...string) (n *testNode, tlsAddress string) {
-	port, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
+	port := process.MustPort(t)
 	n = startNode(t, slices.Concat(memberOptions(t, ca), options, []string{"--tls-port", strconv.Itoa(port)})...)
 	return n, "127.0.0.1:" + strconv.Itoa(port)
 }

@@ -31,10 +31,7 @@ func TestConsoleInShard(t *testing.T) {
 // TestConsoleCoversAllShards uses the console of the first shard. The second has no metrics-port.
 func TestConsoleCoversAllShards(t *testing.T) {
 	t.Parallel()
-	port, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
+	port := process.MustPort(t)
 	first, second := startNode(t, "--metrics-port", fmt.Sprint(port)), startNode(t, "--node-name", "far")
 	c := first.dial(t)
 	c.Want("RAFT SHARD ADD "+second.addr, "OK")

@@ -1,13 +1,13 @@
 package server
 
 import (
-	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/corpus"
+	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
@@ -66,19 +66,8 @@ var asRedisCluster = []string{
 
 func TestClusterRepliesAreRedis(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("redis-server"); err != nil {
-		t.Skip(err)
-	}
-	port, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	redis, err := process.Start("redis-server --port {port} --dir {dir} --save '' --cluster-enabled yes --cluster-announce-ip 127.0.0.1",
-		port, t.TempDir(), talk.Timeout)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { redis.Kill() })
+	need.Program(t, "redis-server")
+	redis := process.MustServe(t, "redis-server --port {port} --dir {dir} --save '' --cluster-enabled yes --cluster-announce-ip 127.0.0.1")
 	conn, err := corpus.Dial("tcp", redis.Addr)
 	if err != nil {
 		t.Fatal(err)

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/rdb"
+	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/redistest"
 	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
@@ -196,11 +197,10 @@ func TestCopyIsLoadedByRedis(t *testing.T) {
 	if err := os.WriteFile(path, file, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if check, err := exec.LookPath("redis-check-rdb"); err == nil {
-		if out, err := exec.Command(check, path).CombinedOutput(); err != nil ||
-			!strings.Contains(string(out), fmt.Sprintf("%d keys read", len(want))) {
-			t.Errorf("redis-check-rdb: %v\n%s", err, out)
-		}
+	check := need.Program(t, "redis-check-rdb")
+	if out, err := exec.Command(check, path).CombinedOutput(); err != nil ||
+		!strings.Contains(string(out), fmt.Sprintf("%d keys read", len(want))) {
+		t.Errorf("redis-check-rdb: %v\n%s", err, out)
 	}
 	there := wire.New(redis.Dial(t))
 	if r, err := there.Do("DEBUG", "RELOAD", "NOSAVE"); err != nil || r.Kind != '+' {

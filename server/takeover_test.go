@@ -33,10 +33,7 @@ type groupNode struct {
 // newGroupNode is one that is yet to be opened.
 func newGroupNode(t *testing.T) *groupNode {
 	t.Helper()
-	port, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
+	port := process.MustPort(t)
 	return &groupNode{port: port, dir: t.TempDir()}
 }
 
@@ -59,10 +56,7 @@ func (n *groupNode) open(t *testing.T, options ...string) {
 
 func (n *groupNode) do(t *testing.T, line string) wire.Reply {
 	t.Helper()
-	c, err := wire.Dial(n.addr(), talk.Timeout)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := wire.MustDial(t, n.addr())
 	defer c.Close()
 	c.Deadline(time.Now().Add(talk.Timeout))
 	r, _ := c.Do(strings.Fields(line)...)

@@ -120,10 +120,7 @@ func TestInitialClusterOverTLS(t *testing.T) {
 				n.options = append(memberOptions(t, ca), "--tls-port", strconv.Itoa(n.port), "--initial-cluster", strings.Join(all, ","),
 					"--port", "0")
 				if plain {
-					port, err := process.FreePort()
-					if err != nil {
-						t.Fatal(err)
-					}
+					port := process.MustPort(t)
 					n.options = append(n.options, "--port", strconv.Itoa(port))
 				}
 			}
@@ -157,10 +154,7 @@ func TestAllowedNames(t *testing.T) {
 	t.Parallel()
 	ca := certs.NewAuthority(t)
 	for names, taken := range map[string]bool{"127.0.0.1": true, "other.example localhost": true, "other.example 10.0.0.1": false} {
-		port, err := process.FreePort()
-		if err != nil {
-			t.Fatal(err)
-		}
+		port := process.MustPort(t)
 		var log talk.Log
 		n := startNodeLogging(t, &log, append(memberOptions(t, ca), "--tls-port", strconv.Itoa(port), "--tls-cluster-allowed-names",
 			names)...)

@@ -33,10 +33,7 @@ type secureNode struct {
 
 func startSecure(t *testing.T) *secureNode {
 	t.Helper()
-	port, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
+	port := process.MustPort(t)
 	id := certs.NewAuthority(t).Issue(t, loopbackIP)
 	n := startNode(t, "--tls-port", strconv.Itoa(port), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-ca-cert-file",
 		id.By.File)

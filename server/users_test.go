@@ -14,11 +14,7 @@ import (
 // loginAs returns an authenticated connection to the node.
 func (n *groupNode) loginAs(t *testing.T, user, password string) *wire.Conn {
 	t.Helper()
-	c, err := wire.Dial(n.addr(), talk.Timeout)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { c.Close() })
+	c := wire.MustDial(t, n.addr())
 	c.Deadline(time.Now().Add(talk.ConnTimeout))
 	if r, err := c.Do("AUTH", user, password); err != nil {
 		t.Fatalf("AUTH %s: %s, %v", user, r, err)

@@ -36,10 +36,7 @@ func valueTypes() []valueType {
 // groups and slot moves have them in test/backup and test/samekey.
 func TestValueTypes(t *testing.T) {
 	t.Parallel()
-	port, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
+	port := process.MustPort(t)
 	n := startNode(t, "--metrics-port", fmt.Sprint(port))
 	features := []struct {
 		name  string

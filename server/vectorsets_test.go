@@ -126,10 +126,7 @@ func TestVectorChunkLimit(t *testing.T) {
 
 func TestConsoleShowsModuleTypes(t *testing.T) {
 	t.Parallel()
-	port, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
+	port := process.MustPort(t)
 	c := startNode(t, "--metrics-port", fmt.Sprint(port)).dial(t)
 	c.Want("VADD v VALUES 1 1 a SETATTR old", "(integer) 1")
 	c.Want("VSETATTR v a new", "(integer) 1")

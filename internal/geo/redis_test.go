@@ -2,7 +2,6 @@ package geo_test
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/geo"
 	"github.com/redoubt-db/redoubt/test/corpus"
+	"github.com/redoubt-db/redoubt/test/redistest"
 )
 
 // location is a member of the sorted set that Redis has as well.
@@ -25,20 +25,13 @@ type location struct {
 type reference struct {
 	*testing.T
 	*rand.Rand
-	client    *corpus.RedisClient
+	client    *corpus.Client
 	locations []location
 }
 
 func newReference(t *testing.T, points int) *reference {
 	t.Helper()
-	server, err := corpus.StartRedis()
-	if errors.Is(err, corpus.ErrNoRedis) {
-		t.Skip(err)
-	} else if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { server.Close() })
-	client, err := server.Dial()
+	client, err := corpus.Dial("unix", redistest.Start(t, "--save", "").Socket)
 	if err != nil {
 		t.Fatal(err)
 	}

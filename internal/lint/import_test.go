@@ -133,9 +133,9 @@ var mayImport = map[string]string{
 	"examples/go": "",
 
 	// Fixtures for package tests.
-	"test/corpus":    "command keyspace mvcc resp resp/words",
+	"test/corpus":    "command keyspace mvcc resp resp/words test/wire",
 	"test/need":      "",
-	"test/redistest": "script/lua test/need",
+	"test/redistest": "script/lua test/need test/wire",
 	"test/release":   "resp/words",
 	"test/simulate":  "command keyspace mvcc resp sm",
 	"test/talk":      "conf test/corpus test/process test/wire",

@@ -21,12 +21,9 @@ func (c clockFile) set(t *testing.T, offset time.Duration) {
 }
 
 func (c clockFile) start(t *testing.T, dir string, args ...string) *node {
-	port, err := process.FreePort()
-	must(t, err)
-	command := "env REDOUBT_TEST_CLOCK=" + string(c) + " " + strings.ReplaceAll(process.Redoubt, "{redoubt}", program)
-	s, err := process.Start(command, port, dir, startMax, args...)
-	must(t, err)
-	t.Cleanup(s.Kill)
+	port := process.MustPort(t)
+	command := "env REDOUBT_TEST_CLOCK=" + string(c) + " " + process.Command(program)
+	s := process.MustStart(t, command, port, dir, args...)
 	return &node{s, t, dir}
 }
 

@@ -266,8 +266,7 @@ var mixedWrites = []string{
 
 // writeMixed sends a pipeline. Error replies, such as those for missing keys, do not matter.
 func writeMixed(t *testing.T, address string, rng *rand.Rand, count int) {
-	c, err := wire.Dial(address, askMax)
-	must(t, err)
+	c := wire.MustDial(t, address)
 	defer c.Close()
 	for range count {
 		line := mixedWrites[rng.IntN(len(mixedWrites))]
@@ -290,8 +289,7 @@ func writeMixed(t *testing.T, address string, rng *rand.Rand, count int) {
 
 // contentAt describes all keys at a revision.
 func contentAt(t *testing.T, address, revision string) (lines []string) {
-	c, err := wire.Dial(address, askMax)
-	must(t, err)
+	c := wire.MustDial(t, address)
 	defer c.Close()
 	do := func(args ...string) wire.Reply {
 		r, err := c.Do(args...)
@@ -317,11 +315,8 @@ func TestRestoresAfterFailovers(t *testing.T) {
 	if url == "" {
 		url = t.TempDir()
 	}
-	rig, err := cluster.NewRig(t.TempDir(), program, "--backup-url", url, "--backup-interval", "20ms",
+	rig := cluster.MustForm(t, program, 3, "--backup-url", url, "--backup-interval", "20ms",
 		"--backup-base-interval", "2s", "--large-request-changes", "4")
-	must(t, err)
-	defer rig.Close()
-	must(t, rig.Form(3))
 	seed := rand.Uint64()
 	t.Log("seed", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))

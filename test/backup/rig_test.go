@@ -38,16 +38,7 @@ func start(t *testing.T, dir string, args ...string) *node {
 	if dir == "" {
 		dir = t.TempDir()
 	}
-	port, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, err := process.Start(strings.ReplaceAll(process.Redoubt, "{redoubt}", program), port, dir, startMax, args...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(s.Kill)
-	return &node{s, t, dir}
+	return &node{process.MustStart(t, process.Command(program), process.MustPort(t), dir, args...), t, dir}
 }
 
 // stop shuts the node down cleanly.
@@ -81,10 +72,7 @@ func (n *node) send(commands ...string) (last wire.Reply, err error) {
 	defer c.Close()
 	c.Deadline(time.Now().Add(askMax))
 	for _, command := range commands {
-		if last, err = c.Do(strings.Fields(command)...); err == nil {
-			err = last.Err()
-		}
-		if err != nil {
+		if last, err = c.Do(strings.Fields(command)...); err != nil {
 			return last, fmt.Errorf("%s: %w", command, err)
 		}
 	}
@@ -94,13 +82,9 @@ func (n *node) send(commands ...string) (last wire.Reply, err error) {
 // do sends one command, whose arguments may contain spaces.
 func (n *node) do(args ...string) wire.Reply {
 	n.t.Helper()
-	c, err := wire.Dial(n.Addr, askMax)
-	must(n.t, err)
+	c := wire.MustDial(n.t, n.Addr)
 	defer c.Close()
-	c.Deadline(time.Now().Add(askMax))
-	r, err := c.Do(args...)
-	must(n.t, errors.Join(err, r.Err()))
-	return r
+	return c.MustDo(n.t, args...)
 }
 
 // field returns a value in a reply of names and values.
@@ -130,19 +114,13 @@ func (n *node) want(command, reply string) {
 // eventually polls until the reply is the expected one.
 func (n *node) eventually(command, reply string) {
 	n.t.Helper()
-	deadline := time.Now().Add(startMax)
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for {
+	process.Eventually(n.t, func() error {
 		got, err := n.try(command)
-		if err == nil && got == reply {
-			return
+		if err == nil && got != reply {
+			err = fmt.Errorf("%s = %s, want %s", command, got, reply)
 		}
-		if time.Now().After(deadline) {
-			n.t.Fatalf("%s = %s, %v, want %s", command, got, err, reply)
-		}
-		<-tick.C
-	}
+		return err
+	})
 }
 
 // run runs a tool and returns its output.

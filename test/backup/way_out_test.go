@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/process"
@@ -22,10 +21,7 @@ func TestWayOut(t *testing.T) {
 	a.eventually("WAIT 2 1", "(integer) 2")
 	fill(a)
 	a.want("CONFIG SET script-steps-max 1000000000000000 large-request-changes 0", "OK") // without a limit, and not in the background
-	c, err := wire.Dial(a.Addr, askMax)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := wire.MustDial(t, a.Addr)
 	defer c.Close()
 	c.Append("CLIENT", "SETNAME", "nightly")
 	c.Append("EVAL", "redis.call('set', KEYS[1], 1) while true do end", "1", "report")
@@ -36,7 +32,8 @@ func TestWayOut(t *testing.T) {
 		n.Kill()
 	}
 	for _, n := range group {
-		if n.Server, err = process.Launch(strings.ReplaceAll(process.Redoubt, "{redoubt}", program), n.Port, n.dir); err != nil {
+		var err error
+		if n.Server, err = process.Launch(process.Command(program), n.Port, n.dir); err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(n.Server.Kill)

@@ -59,11 +59,7 @@ func newHost(t *testing.T, more ...string) *host {
 
 func serve(t *testing.T, name string, more ...string) *host {
 	t.Helper()
-	srv, err := process.Serve(name, t.TempDir(), startMax, more...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(srv.Kill)
+	srv := process.MustServe(t, name, more...)
 	h := &host{t: t, srv: srv}
 	h.c = h.dial()
 	return h
@@ -71,10 +67,7 @@ func serve(t *testing.T, name string, more ...string) *host {
 
 func (h *host) dial() *wire.Conn {
 	h.t.Helper()
-	c, err := wire.Dial(h.srv.Addr, startMax)
-	if err != nil {
-		h.t.Fatal(err)
-	}
+	c := wire.MustDial(h.t, h.srv.Addr)
 	c.Deadline(time.Now().Add(time.Hour))
 	h.t.Cleanup(func() { c.Close() })
 	return c
@@ -244,21 +237,14 @@ func TestStartWithBigKeys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	port, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
+	port := process.MustPort(t)
 	data := dir + "/data"
 	if err := os.Mkdir(data, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	begin := func(what string) *host {
 		began := time.Now()
-		srv, err := process.Start(command, port, data, startMax)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(srv.Kill)
+		srv := process.MustStart(t, command, port, data)
 		t.Logf("%-28s ready after %s", what, time.Since(began).Round(time.Millisecond))
 		h := &host{t: t, srv: srv}
 		h.c = h.dial()

@@ -6,12 +6,12 @@ import (
 	"flag"
 	"fmt"
 	"net"
-	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
@@ -127,9 +127,10 @@ func newGroup(t *testing.T) *subject {
 
 // newRedis returns nil if there is nothing to compare with.
 func newRedis(t *testing.T) *subject {
-	if _, err := exec.LookPath("redis-server"); err != nil || !*compare {
+	if !*compare {
 		return nil
 	}
+	need.Program(t, "redis-server")
 	return newSubject(serve(t, "redis", "--auto-aof-rewrite-percentage", "0"))
 }
 

@@ -37,9 +37,7 @@ func TestFrozenSource(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := form(t, 1)
-			source, err := process.Serve(command, t.TempDir(), startMax)
-			r.must(err)
-			t.Cleanup(source.Kill)
+			source := process.MustServe(t, command)
 			n := r.Nodes[0]
 			r.expect(n, "OK", "REPLICAOF", "127.0.0.1", strconv.Itoa(source.Port))
 			r.untilStatus(n, ", connected, lag ", "No alarm is raised")

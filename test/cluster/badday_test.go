@@ -53,7 +53,7 @@ func newDay(t *testing.T) *day {
 		strconv.Itoa(clientsMax), "--ballast-size", "0")}
 	for i := range 3 {
 		n, id, log := d.add(), ca.Issue(t, "127.0.0.1"), &logBuffer{}
-		secure, err := d.freePort()
+		secure, err := process.FreePort()
 		d.must(err)
 		port, err := process.FreePort()
 		d.must(err)

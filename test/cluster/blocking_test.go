@@ -21,9 +21,7 @@ func (r *rig) block(n *Node, count int, command ...string) (list []blocked) {
 	r.t.Helper()
 	before := r.blockedClients(n)
 	for i := range count {
-		c, err := wire.Dial(n.Addr(), askMax)
-		r.must(err)
-		r.t.Cleanup(func() { c.Close() })
+		c := wire.MustDial(r.t, n.Addr())
 		c.Append(command...)
 		r.must(c.Flush())
 		r.must(until(startMax, func() error {
@@ -71,8 +69,7 @@ func TestBlockedAcrossNodes(t *testing.T) {
 			from = r.Nodes[1]
 		}
 		list := r.block(n, clients, "BLPOP", "jobs", "0")
-		push, err := wire.Dial(from.Addr(), askMax)
-		r.must(err)
+		push := wire.MustDial(r.t, from.Addr())
 		for i := range clients - 2 {
 			push.Append("RPUSH", "jobs", fmt.Sprint(i))
 		}

@@ -10,20 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
-
-// pythonWithRedis is a Python that has the client library.
-func pythonWithRedis(t *testing.T) string {
-	t.Helper()
-	for _, python := range []string{"python3", "/usr/bin/python3"} {
-		if exec.Command(python, "-c", "import redis").Run() == nil {
-			return python
-		}
-	}
-	t.Skip("there is no Python with the package redis; on Debian it is python3-redis")
-	return ""
-}
 
 // pageProgram writes the first program in Python on a page of docs to a file.
 func pageProgram(t *testing.T, page string) string {
@@ -76,7 +65,7 @@ for line in sys.stdin:
 // node that it reads from is killed meanwhile.
 func TestProgramOfThePage(t *testing.T) {
 	t.Parallel()
-	python, program := pythonWithRedis(t), pageProgram(t, "revisions.md")
+	python, program := need.Python(t, "redis"), pageProgram(t, "revisions.md")
 	r := form(t, 3)
 	write := func(n *Node, from, to int) error { // some commands fail, and then change nothing
 		conn, err := wire.Dial(n.Addr(), askMax)

@@ -168,15 +168,13 @@ func TestReadsWithoutQuorum(t *testing.T) {
 	const readers, apart, readMax = 20, 10 * time.Millisecond, 10 * time.Second
 	conns := make([]*wire.Conn, readers)
 	for i := range conns {
-		c, err := wire.Dial(n.Addr(), askMax)
-		r.must(err)
+		c := wire.MustDial(r.t, n.Addr())
 		defer c.Close()
 		conns[i] = c
 	}
-	local, err := wire.Dial(n.Addr(), askMax)
-	r.must(err)
+	local := wire.MustDial(r.t, n.Addr())
 	defer local.Close()
-	_, err = local.Do("READONLY")
+	_, err := local.Do("READONLY")
 	r.must(err)
 	r.Nodes[1].Kill()
 	r.Nodes[2].Kill()
@@ -220,8 +218,7 @@ func TestNoQuorum(t *testing.T) {
 	n := r.Nodes[0]
 	r.expect(n, "OK", "CONFIG", "SET", "write-timeout", "500")
 	r.expect(n, "OK", "SET", "short", "1", "PX", "1000")
-	c, err := wire.Dial(n.Addr(), askMax)
-	r.must(err)
+	c := wire.MustDial(r.t, n.Addr())
 	defer c.Close()
 	r.Nodes[1].Kill()
 	r.Nodes[2].Kill()

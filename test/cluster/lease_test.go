@@ -19,8 +19,7 @@ func TestLeaseOutlivesOutage(t *testing.T) {
 	for _, other := range r.Nodes[1:] {
 		other.Kill()
 	}
-	c, err := wire.Dial(n.Addr(), askMax)
-	r.must(err)
+	c := wire.MustDial(r.t, n.Addr())
 	defer c.Close()
 	c.Deadline(time.Now().Add(startMax))
 	if _, err := c.Do("READONLY"); err != nil {

@@ -23,29 +23,13 @@ type rig struct {
 
 func newRig(t *testing.T, args ...string) *rig {
 	t.Helper()
-	r, err := NewRig(t.TempDir(), program, args...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if t.Failed() {
-			for _, n := range r.Nodes {
-				if n.Srv != nil {
-					t.Logf("%s ends with\n%s", n.Name, n.Srv.Tail())
-				}
-			}
-		}
-		r.Close()
-	})
-	return &rig{r, t}
+	return &rig{MustRig(t, program, args...), t}
 }
 
 // form returns a group with this many voters.
 func form(t *testing.T, size int, args ...string) *rig {
 	t.Helper()
-	r := newRig(t, args...)
-	r.must(r.Form(size))
-	return r
+	return &rig{MustForm(t, program, size, args...), t}
 }
 
 func (r *rig) must(err error) {

@@ -15,10 +15,9 @@ func TestReadOnlyPipelineKeepsItsOrder(t *testing.T) {
 	r := form(t, 3)
 	r.expect(r.Nodes[0], "OK", "MSET", "n", "0", "quiet", "v")
 	r.expect(r.Nodes[1], `"v"`, "GET", "quiet")
-	c, err := wire.Dial(r.Nodes[1].Addr(), askMax)
-	r.must(err)
+	c := wire.MustDial(r.t, r.Nodes[1].Addr())
 	defer c.Close()
-	_, err = c.Do("READONLY")
+	_, err := c.Do("READONLY")
 	r.must(err)
 	reads := [][]string{{"GET", "quiet"}, {"GET", "n"}, {"ECHO", "v"}, {"GET", "quiet"},
 		{"EVAL_RO", "return redis.call('GET', KEYS[1])", "1", "n"}, {"GET", "n"}}

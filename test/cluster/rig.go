@@ -5,7 +5,6 @@ package cluster
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -66,7 +65,7 @@ func NewRig(dir, binary string, args ...string) (*Rig, error) {
 
 // Add prepares a node and does not start it.
 func (r *Rig) Add() (*Node, error) {
-	port, err := r.freePort()
+	port, err := process.FreePort()
 	if err != nil {
 		return nil, err
 	}
@@ -77,23 +76,6 @@ func (r *Rig) Add() (*Node, error) {
 	}
 	r.Nodes = append(r.Nodes, n)
 	return n, nil
-}
-
-func (r *Rig) freePort() (int, error) {
-	for range 100 {
-		port, err := process.FreePort()
-		if err != nil {
-			return 0, err
-		}
-		taken := false
-		for _, n := range r.Nodes {
-			taken = taken || n.Port == port
-		}
-		if !taken {
-			return port, nil
-		}
-	}
-	return 0, errors.New("cluster: no free port")
 }
 
 // Form starts a first node and lets others join it, until all vote.
@@ -187,7 +169,7 @@ func (n *Node) Addr() string {
 // ChangePort gives a node that does not run another address. Other goroutines may call Addr
 // meanwhile.
 func (n *Node) ChangePort() error {
-	port, err := n.rig.freePort()
+	port, err := process.FreePort()
 	if err == nil {
 		n.portMu.Lock()
 		defer n.portMu.Unlock()

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
@@ -75,18 +76,14 @@ func TestSentinelBehindMappedPorts(t *testing.T) {
 
 // followsLeader checks what a Sentinel says, which reaches the nodes at the ports given.
 func followsLeader(t *testing.T, r *rig, port func(*Node) int) {
-	command, err := exec.LookPath("redis-server")
-	if err != nil {
-		t.Skip("redis-server, which is a Sentinel too, is not installed")
-	}
+	command := need.Program(t, "redis-server")
 	leader, err := r.Leader()
 	r.must(err)
 	follower := r.Nodes[0]
 	if follower == leader {
 		follower = r.Nodes[1]
 	}
-	own, err := process.FreePort()
-	r.must(err)
+	own := process.MustPort(r.t)
 	const downAfter = 5 * time.Second
 	file := filepath.Join(t.TempDir(), "sentinel.conf")
 	r.must(os.WriteFile(file, fmt.Appendf(nil, "port %d\nsentinel monitor m 127.0.0.1 %d 1\nsentinel down-after-milliseconds m %d\n",
@@ -113,8 +110,7 @@ func followsLeader(t *testing.T, r *rig, port func(*Node) int) {
 	finds("from a follower", leader)
 	clients := map[*Node]*wire.Conn{}
 	for _, n := range r.Nodes {
-		c, err := wire.Dial(n.Addr(), askMax)
-		r.must(err)
+		c := wire.MustDial(r.t, n.Addr())
 		defer c.Close()
 		clients[n] = c
 	}

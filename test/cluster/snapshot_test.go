@@ -78,8 +78,7 @@ func TestJoinBySnapshot(t *testing.T) {
 
 func (r *rig) fill(n *Node) {
 	r.t.Helper()
-	c, err := wire.Dial(n.Addr(), askMax)
-	r.must(err)
+	c := wire.MustDial(r.t, n.Addr())
 	defer c.Close()
 	c.Deadline(time.Now().Add(startMax))
 	value := strings.Repeat("x", bigValue)

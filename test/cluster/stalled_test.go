@@ -16,8 +16,7 @@ func TestMemberThatGetsNoEntries(t *testing.T) {
 	}
 	r := form(t, 3)
 	cutOff := r.Nodes[2]
-	closed, err := process.FreePort()
-	r.must(err)
+	closed := process.MustPort(r.t)
 	cutOff.Kill()
 	r.must(cutOff.Launch("--cluster-announce-bus-port", strconv.Itoa(closed)))
 	awaitAlarms := func(stalled bool) {

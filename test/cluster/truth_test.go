@@ -30,8 +30,7 @@ func TestPromotion(t *testing.T) {
 	t.Parallel()
 	r := form(t, 3)
 	for _, n := range r.Nodes {
-		c, err := wire.Dial(n.Addr(), askMax)
-		r.must(err)
+		c := wire.MustDial(r.t, n.Addr())
 		defer c.Close()
 		for _, line := range []struct{ command, want string }{
 			{"MULTI", "OK"}, {"SLAVEOF NO ONE", "QUEUED"}, {"CLIENT KILL TYPE pubsub", "QUEUED"},
@@ -81,9 +80,8 @@ func rolesOf(n, leader *Node) error {
 func (r *rig) waits() {
 	r.t.Helper()
 	for _, n := range r.Nodes {
-		c, err := wire.Dial(n.Addr(), askMax)
-		r.must(err)
-		_, err = c.Do("SET", "w", "1")
+		c := wire.MustDial(r.t, n.Addr())
+		_, err := c.Do("SET", "w", "1")
 		r.must(err)
 		reply, err := c.Do("WAIT", "2", "1000")
 		r.must(err)

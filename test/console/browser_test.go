@@ -14,6 +14,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/redoubt-db/redoubt/test/need"
 )
 
 const (
@@ -57,7 +59,7 @@ func open(t *testing.T) *browser {
 		}
 	}
 	if program == "" {
-		t.Skip("no chromium is installed")
+		need.Missing(t, "chromium is not installed")
 	}
 	ours, theirs, err := os.Pipe()
 	if err != nil {

@@ -22,20 +22,8 @@ type node struct {
 
 func start(t *testing.T, command, name string, args ...string) *node {
 	t.Helper()
-	port, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	metrics, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, err := process.Start(command, port, t.TempDir(), startMax, append(args, "--node-name", name, "--metrics-port",
-		strconv.Itoa(metrics))...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(s.Kill)
+	metrics := process.MustPort(t)
+	s := process.MustServe(t, command, append(args, "--node-name", name, "--metrics-port", strconv.Itoa(metrics))...)
 	return &node{s, fmt.Sprintf("http://localhost:%d/console/", metrics)}
 }
 
@@ -45,11 +33,7 @@ func build(t *testing.T) string {
 	if command := os.Getenv("REDOUBT"); command != "" {
 		return command + " --port {port} --dir {dir}"
 	}
-	command, err := process.Resolve("redoubt", t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return command
+	return process.MustResolve(t, "redoubt")
 }
 
 type client struct {
@@ -59,19 +43,13 @@ type client struct {
 
 func (n *node) dial(t *testing.T) client {
 	t.Helper()
-	c, err := wire.Dial(n.Addr, startMax)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { c.Close() })
+	c := wire.MustDial(t, n.Addr)
 	return client{t, c}
 }
 
 func (c client) do(args ...string) {
 	c.t.Helper()
-	if r, err := c.Do(args...); err != nil || r.Err() != nil {
-		c.t.Fatalf("%.100q: %v %v", args, r, err)
-	}
+	c.MustDo(c.t, args...)
 }
 
 var widths = []int{1280, 390}

@@ -5,11 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
+
+	"github.com/redoubt-db/redoubt/test/wire"
 )
 
 // Client is an Executor on one connection to a server.
@@ -36,12 +35,7 @@ func (c *Client) Close() error { return c.conn.Close() }
 
 // Do sends a command and reads its reply.
 func (c *Client) Do(args []string) (string, error) {
-	var b strings.Builder
-	fmt.Fprintf(&b, "*%d\r\n", len(args))
-	for _, a := range args {
-		fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(a), a)
-	}
-	if _, err := c.conn.Write([]byte(b.String())); err != nil {
+	if _, err := c.conn.Write(wire.AppendCommand(nil, args...)); err != nil {
 		return "", err
 	}
 	r, err := readReply(c.in, 0)
@@ -56,64 +50,3 @@ func (c *Client) Proto(version int) error {
 	}
 	return err
 }
-
-// Redis is a real redis-server, started for a test.
-type Redis struct {
-	dir     string
-	process *exec.Cmd
-}
-
-// ErrNoRedis reports that redis-server is not installed.
-var ErrNoRedis = errors.New("corpus: redis-server is not installed")
-
-// StartRedis starts the installed redis-server, without persistence, on a socket in a directory of
-// its own.
-func StartRedis() (*Redis, error) {
-	path, err := exec.LookPath("redis-server")
-	if err != nil {
-		return nil, ErrNoRedis
-	}
-	dir, err := os.MkdirTemp("", "corpus")
-	if err != nil {
-		return nil, err
-	}
-	r := &Redis{dir: dir}
-	r.process = exec.Command(path, "--port", "0", "--unixsocket", r.socket(), "--save", "", "--appendonly", "no", "--dir", dir,
-		"--enable-debug-command", "yes")
-	out, err := r.process.StdoutPipe()
-	if err != nil {
-		return nil, err
-	}
-	if err := r.process.Start(); err != nil {
-		return nil, err
-	}
-	// The server prints a line when it is ready. After that the pipe need not be read, since the
-	// server writes little more.
-	for scan := bufio.NewScanner(out); scan.Scan(); {
-		if strings.Contains(scan.Text(), "eady to accept connections") {
-			return r, nil
-		}
-	}
-	return nil, errors.Join(errors.New("corpus: redis-server did not start"), r.Close())
-}
-
-func (r *Redis) socket() string { return filepath.Join(r.dir, "socket") }
-
-// Close kills the server and removes its directory.
-func (r *Redis) Close() error {
-	killed := r.process.Process.Kill()
-	_ = r.process.Wait() // reports that it was killed
-	return errors.Join(killed, os.RemoveAll(r.dir))
-}
-
-// Dial opens a new connection to the server, and deletes all keys.
-func (r *Redis) Dial() (*RedisClient, error) {
-	c, err := Dial("unix", r.socket())
-	return &RedisClient{c}, err
-}
-
-// RedisClient is a Client of a real Redis.
-type RedisClient struct{ *Client }
-
-// Foreign marks this Executor as another server's.
-func (*RedisClient) Foreign() {}

@@ -2,11 +2,12 @@ package corpus
 
 import (
 	"bufio"
-	"errors"
 	"flag"
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/test/redistest"
 )
 
 var rewrite = flag.Bool("rewrite", false, "put the replies got in process into the corpus")
@@ -57,24 +58,22 @@ func TestInProcess(t *testing.T) {
 
 // TestRealRedis runs the corpus against Redis, which must give the expected replies.
 func TestRealRedis(t *testing.T) {
-	server, err := StartRedis()
-	if errors.Is(err, ErrNoRedis) {
-		t.Skip(err)
-	} else if err != nil {
-		t.Fatal(err)
-	}
-	defer server.Close()
+	server := redistest.Start(t, "--save", "", "--enable-debug-command", "yes")
 	for _, path := range scripts(t) {
 		t.Run(strings.TrimPrefix(path, root+"/"), func(t *testing.T) {
-			c, err := server.Dial()
+			c, err := Dial("unix", server.Socket)
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer c.Close()
-			run(t, path, c)
+			run(t, path, redisClient{c})
 		})
 	}
 }
+
+type redisClient struct{ *Client }
+
+func (redisClient) Foreign() {}
 
 func TestParseKeepsTheText(t *testing.T) {
 	const text = "# top\n\n> SET k \"a b\" # ours: why\nOK\n! proto 3\n> GET k\n\"a b\"\n\n# end\n"

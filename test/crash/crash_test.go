@@ -83,14 +83,8 @@ func open(t *testing.T) *campaign {
 		*seed = uint64(time.Now().UnixNano())
 	}
 	t.Logf("seed %d", *seed)
-	command, err := process.Resolve(*server, t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	port, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
+	command := process.MustResolve(t, *server)
+	port := process.MustPort(t)
 	dir, err := os.MkdirTemp("", "redoubt-crash-")
 	if err != nil {
 		t.Fatal(err)

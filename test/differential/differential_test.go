@@ -4,12 +4,12 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
@@ -65,10 +65,7 @@ func TestDifferentialBackground(t *testing.T) {
 	if *server != "redoubt" || *commands > 0 || *against != "redis-server" {
 		t.Skip("flags ask for another run; to send that beside the log, put --large-request-changes 3 into -server")
 	}
-	command, err := process.Resolve(*server, t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	command := process.MustResolve(t, *server)
 	p := newPair(t, command+" --large-request-changes 3", *pipeline)
 	p.epochs(t, p.deck(t), run{1, 0, 2 * epochCommands})
 	p.families = familyScripts
@@ -155,9 +152,7 @@ func emptyPair(t *testing.T) *pair {
 
 func needRedis(t *testing.T) {
 	t.Helper()
-	if _, err := exec.LookPath(strings.Fields(*against)[0]); err != nil {
-		t.Skip("there is no redis-server to compare with: ", err)
-	}
+	need.Program(t, strings.Fields(*against)[0])
 }
 
 // deck returns the commands of the requested families that both servers know. It logs those that it

@@ -88,10 +88,7 @@ func TestTablesAreComplete(t *testing.T) {
 func startReal(t *testing.T) *endpoint {
 	t.Helper()
 	needRedis(t)
-	port, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
+	port := process.MustPort(t)
 	s := &endpoint{name: "redis", command: redisCommand(), port: port, dir: t.TempDir()}
 	if err := s.start(); err != nil {
 		t.Fatal(err)

@@ -36,14 +36,8 @@ func newLocalNodes(t *testing.T, n int) []*localNode {
 	t.Helper()
 	var all []*localNode
 	for range n {
-		port, err := process.FreePort()
-		if err != nil {
-			t.Fatal(err)
-		}
-		metrics, err := process.FreePort()
-		if err != nil {
-			t.Fatal(err)
-		}
+		port := process.MustPort(t)
+		metrics := process.MustPort(t)
 		all = append(all, &localNode{port: port, metrics: metrics, dir: t.TempDir()})
 	}
 	return all
@@ -222,10 +216,7 @@ func TestKubernetesManifest(t *testing.T) {
 		t.Fatalf("%+v: want one container, and OrderedReady", set.Spec)
 	}
 	container := set.Spec.Template.Spec.Containers[0]
-	program, err := process.Build(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	program := process.MustBuild(t)
 	password := filepath.Join(t.TempDir(), "password.conf")
 	if err := os.WriteFile(password, []byte("requirepass secret\nmasterauth secret\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -260,10 +251,7 @@ func TestComposeFile(t *testing.T) {
 	if len(names) != 3 {
 		t.Fatalf("the services are %q, want three", names)
 	}
-	program, err := process.Build(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	program := process.MustBuild(t)
 	nodes := newLocalNodes(t, len(names))
 	for i, p := range nodes {
 		p.local(nodes, inImage(t, file.Services[names[i]].Command), func(i int) string { return names[i] })

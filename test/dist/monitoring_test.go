@@ -15,9 +15,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/certs"
-	"github.com/redoubt-db/redoubt/test/process"
 	"gopkg.in/yaml.v3"
+
+	"github.com/redoubt-db/redoubt/test/certs"
+	"github.com/redoubt-db/redoubt/test/need"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 const (
@@ -112,14 +114,8 @@ func TestCheckOfExpressions(t *testing.T) {
 // alarm, and those of a replica group with TLS and a continuous backup.
 func realLabels(t *testing.T) labels {
 	t.Helper()
-	program, err := process.Build(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	tlsPort, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
+	program := process.MustBuild(t)
+	tlsPort := process.MustPort(t)
 	nodes, id := newLocalNodes(t, 4), certs.NewAuthority(t).Issue(t, "127.0.0.1")
 	first, member, shard, replica := nodes[0], nodes[1], nodes[2], nodes[3]
 	member.args = []string{"--join", fmt.Sprintf("127.0.0.1:%d", first.port)}
@@ -256,10 +252,7 @@ func TestAlertsSayWhatToDo(t *testing.T) {
 // recording rules, and test the alerts.
 func TestByPromtool(t *testing.T) {
 	t.Parallel()
-	promtool, err := exec.LookPath("promtool")
-	if err != nil {
-		t.Skip("promtool is not installed; Debian has it in the package prometheus")
-	}
+	promtool := need.Program(t, "promtool")
 	type rule struct{ Record, Expr string }
 	type group struct {
 		Name  string

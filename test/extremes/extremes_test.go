@@ -36,17 +36,11 @@ type node struct {
 
 func start(t *testing.T, directives ...string) *node {
 	t.Setenv("GOMEMLIMIT", strconv.Itoa(memory))
-	line, err := strings.ReplaceAll(process.Redoubt, "{redoubt}", *program), error(nil)
+	line := process.Command(*program)
 	if *program == "" {
-		if line, err = process.Resolve("", t.TempDir()); err != nil {
-			t.Fatal(err)
-		}
+		line = process.MustResolve(t, "redoubt")
 	}
-	s, err := process.Serve(line, t.TempDir(), startIn, append(directives, "--ballast-size", "0")...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(s.Kill)
+	s := process.MustServe(t, line, append(directives, "--ballast-size", "0")...)
 	n := &node{t: t, s: s, line: line}
 	n.dial()
 	t.Cleanup(func() { n.c.Close() })

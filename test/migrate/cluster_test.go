@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
@@ -20,7 +21,7 @@ var masters = []struct{ first, last, key string }{{"0", "5460", "b"}, {"5461", "
 // TestClusterMigration has three shards replicate from a Redis Cluster while its clients write, and
 // take over all that it has acknowledged.
 func TestClusterMigration(t *testing.T) {
-	needsRedis(t)
+	need.Program(t, "redis-server")
 	old := startRedisCluster(t)
 	rig := newRig(t)
 	for i := range masters {
@@ -91,13 +92,9 @@ func startRedisCluster(t *testing.T) (list []master) {
 		port, err := process.FreePort()
 		bus, err2 := process.FreePort()
 		must(t, errors.Join(err, err2))
-		s, err := process.Start(redisServer, port, t.TempDir(), waitMax, "--cluster-enabled", "yes", "--cluster-port", strconv.Itoa(bus),
+		s := process.MustStart(t, redisServer, port, t.TempDir(), "--cluster-enabled", "yes", "--cluster-port", strconv.Itoa(bus),
 			"--bind", "127.0.0.1")
-		must(t, err)
-		t.Cleanup(s.Kill)
-		c, err := wire.Dial(s.Addr, replyMax)
-		must(t, err)
-		t.Cleanup(func() { c.Close() })
+		c := wire.MustDial(t, s.Addr)
 		c.Deadline(time.Now().Add(3 * waitMax))
 		if _, err = c.Do("CLUSTER", "ADDSLOTSRANGE", m.first, m.last); err == nil && meet != nil {
 			_, err = c.Do(meet...)

@@ -14,8 +14,7 @@ import (
 // TestImportByHand brings an append-only file into a directory. A damaged file leaves nothing in
 // the way of the next one.
 func TestImportByHand(t *testing.T) {
-	program, err := process.Build(t.TempDir())
-	must(t, err)
+	program := process.MustBuild(t)
 	file, dir := filepath.Join(t.TempDir(), "old.aof"), filepath.Join(t.TempDir(), "data")
 	bring := func(text, complaint string) {
 		t.Helper()
@@ -34,13 +33,9 @@ func TestImportByHand(t *testing.T) {
 	bring(string(log), "")
 	bring(string(log), "holds data already")
 
-	port, err := process.FreePort()
-	must(t, err)
-	srv, err := process.Start(program+" --port {port} --dir {dir}", port, dir, waitMax)
-	must(t, err)
-	defer srv.Kill()
-	c, err := wire.Dial(srv.Addr, waitMax)
-	must(t, err)
+	port := process.MustPort(t)
+	srv := process.MustStart(t, program+" --port {port} --dir {dir}", port, dir)
+	c := wire.MustDial(t, srv.Addr)
 	defer c.Close()
 	r, err := c.Do("KEYS", "*")
 	must(t, err)
@@ -51,11 +46,8 @@ func TestImportByHand(t *testing.T) {
 
 // TestImportModuleCommands sends a running node what the modules of Redis 8 log.
 func TestImportModuleCommands(t *testing.T) {
-	program, err := process.Build(t.TempDir())
-	must(t, err)
-	srv, err := process.Serve(program+" --port {port} --dir {dir} --ballast-size 0", t.TempDir(), waitMax)
-	must(t, err)
-	defer srv.Kill()
+	program := process.MustBuild(t)
+	srv := process.MustServe(t, program+" --port {port} --dir {dir} --ballast-size 0")
 	var log []byte
 	for _, line := range []string{
 		"FT._CREATEIFNX books SCHEMA title TEXT", "FT._ALIASADDIFNX alias books", "HSET book title Emma",
@@ -71,8 +63,7 @@ func TestImportModuleCommands(t *testing.T) {
 	if want := `create them again with FT.CREATE: ["books"]`; err != nil || !strings.Contains(string(out), want) {
 		t.Fatalf("%v, want %q:\n%s", err, want, out)
 	}
-	c, err := wire.Dial(srv.Addr, waitMax)
-	must(t, err)
+	c := wire.MustDial(t, srv.Addr)
 	defer c.Close()
 	for _, line := range []string{"HLEN book", "BF.CARD full", "LLEN doc", "VCARD vectors"} {
 		if r, err := c.Do(strings.Fields(line)...); err != nil || r.Int != 1 {

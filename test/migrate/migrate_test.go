@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
+	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
@@ -39,15 +40,14 @@ func must(t *testing.T, err error) {
 // TestMigration checks what REPLICAOF promises: nothing that was acknowledged before the switch is
 // missing after it, and nothing counts twice.
 func TestMigration(t *testing.T) {
-	needsRedis(t)
+	need.Program(t, "redis-server")
 	if *seed == 0 {
 		*seed = uint64(time.Now().UnixNano())
 	}
 	t.Logf("seed %d", *seed)
 	rng := rand.New(rand.NewPCG(*seed, 1))
 	dir := t.TempDir()
-	port, err := process.FreePort()
-	must(t, err)
+	port := process.MustPort(t)
 	source, err := process.Start(redisServer, port, dir, waitMax)
 	must(t, err)
 	defer func() { source.Kill() }()
@@ -87,8 +87,7 @@ func TestMigration(t *testing.T) {
 	must(t, err)
 	source.Kill()
 
-	c, err := wire.Dial(rig.Nodes[len(rig.Nodes)-1].Addr(), replyMax)
-	must(t, err)
+	c := wire.MustDial(t, rig.Nodes[len(rig.Nodes)-1].Addr())
 	defer c.Close()
 	c.Deadline(time.Now().Add(waitMax))
 	for _, w := range all.list {

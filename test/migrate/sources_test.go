@@ -4,13 +4,13 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"os/exec"
 	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/certs"
 	"github.com/redoubt-db/redoubt/test/cluster"
+	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
@@ -19,25 +19,9 @@ var binary = flag.String("binary", "", "the server; built if it is not given")
 
 func newRig(t *testing.T) *cluster.Rig {
 	t.Helper()
-	rig, err := cluster.NewRig(t.TempDir(), *binary)
-	must(t, err)
+	rig := cluster.MustRig(t, *binary)
 	rig.Timeout = waitMax
-	t.Cleanup(func() {
-		if t.Failed() {
-			for _, n := range rig.Running() {
-				t.Logf("%s ends with\n%s", n.Name, n.Srv.Tail())
-			}
-		}
-		rig.Close()
-	})
 	return rig
-}
-
-func needsRedis(t *testing.T) {
-	t.Helper()
-	if _, err := exec.LookPath("redis-server"); err != nil {
-		t.Skip("redis-server is not installed")
-	}
 }
 
 // source is a redis-server that a test has started.
@@ -48,13 +32,8 @@ type source struct {
 
 func startSource(t *testing.T, args ...string) *source {
 	t.Helper()
-	needsRedis(t)
-	port, err := process.FreePort()
-	must(t, err)
-	s, err := process.Start("redis-server --port {port} --dir {dir} --save '' --repl-diskless-sync-delay 0", port, t.TempDir(), waitMax,
-		args...)
-	must(t, err)
-	t.Cleanup(s.Kill)
+	need.Program(t, "redis-server")
+	s := process.MustServe(t, "redis-server --port {port} --dir {dir} --save '' --repl-diskless-sync-delay 0", args...)
 	return &source{Server: s}
 }
 
@@ -96,12 +75,11 @@ func has(t *testing.T, n *cluster.Node, key, value string) {
 // TestSources has a group replicate from a redis-server that requires a password, a user, or
 // certificates. The group must report what is wrong as long as it lacks them.
 func TestSources(t *testing.T) {
-	needsRedis(t)
+	need.Program(t, "redis-server")
 	ca := certs.NewAuthority(t)
 	id := ca.Issue(t, "127.0.0.1")
 	tls := []string{"--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-ca-cert-file", ca.File}
-	securePort, err := process.FreePort()
-	must(t, err)
+	securePort := process.MustPort(t)
 	for _, c := range []struct {
 		name      string
 		source    []string

@@ -22,6 +22,18 @@ func Program(t testing.TB, name string) string {
 	return path
 }
 
+// Python returns the path of a Python that can import the modules, which are separated by commas.
+func Python(t testing.TB, modules string) string {
+	t.Helper()
+	for _, python := range []string{"/usr/bin/python3", "python3"} { // only the first knows Debian's packages
+		if exec.Command(python, "-c", "import "+modules).Run() == nil {
+			return python
+		}
+	}
+	Missing(t, "no Python with the modules %s is installed", modules)
+	return ""
+}
+
 // Missing ends a test for which a program, library or file is not installed.
 func Missing(t testing.TB, format string, args ...any) {
 	t.Helper()

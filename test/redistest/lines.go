@@ -2,7 +2,6 @@ package redistest
 
 import (
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -10,8 +9,8 @@ import (
 )
 
 // Lines runs the scripts of a file. Each script follows a >, and its results or its error are on
-// the next line. If redis-server is installed, it must give the same results, except for lines that
-// begin with "ours: ".
+// the next line. redis-server must give the same results, except for lines that begin with
+// "ours: ".
 func Lines(t *testing.T, file string, newState func() *lua.State) {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -33,9 +32,6 @@ func Lines(t *testing.T, file string, newState func() *lua.State) {
 		if got != strings.TrimPrefix(want[i], "ours: ") {
 			t.Errorf("%s\n gives %s\n want  %s", scripts[i], got, want[i])
 		}
-	}
-	if _, err := exec.LookPath("redis-server"); err != nil {
-		return
 	}
 	for i, got := range Eval(t, Start(t).Dial(t), showScript, scripts...) {
 		if got != want[i] && !strings.HasPrefix(want[i], "ours: ") {

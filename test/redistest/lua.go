@@ -1,16 +1,14 @@
 package redistest
 
 import (
-	"bufio"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"net"
-	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/script/lua"
+	"github.com/redoubt-db/redoubt/test/wire"
 )
 
 // Scripts makes random scripts, and compares what they return or raise in a new state and in
@@ -115,33 +113,9 @@ return lines`
 // Eval runs a script with arguments, which returns strings.
 func Eval(t testing.TB, conn net.Conn, script string, args ...string) []string {
 	t.Helper()
-	var b strings.Builder
-	fmt.Fprintf(&b, "*%d\r\n", 3+len(args))
-	for _, s := range append([]string{"EVAL", script, "0"}, args...) {
-		fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(s), s)
+	r := wire.New(conn).MustDo(t, append([]string{"EVAL", script, "0"}, args...)...)
+	if r.Kind != '*' {
+		t.Fatalf("redis-server answered %s, want an array", r)
 	}
-	if _, err := io.WriteString(conn, b.String()); err != nil {
-		t.Fatal(err)
-	}
-	r := bufio.NewReader(conn)
-	length := func(kind byte) int {
-		line, err := r.ReadString('\n')
-		if err != nil || line[0] != kind {
-			t.Fatalf("redis-server answered %q (%v)", line, err)
-		}
-		n, err := strconv.Atoi(strings.TrimSpace(line[1:]))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return n
-	}
-	all := make([]string, length('*'))
-	for i := range all {
-		text := make([]byte, length('$')+2)
-		if _, err := io.ReadFull(r, text); err != nil {
-			t.Fatal(err)
-		}
-		all[i] = string(text[:len(text)-2])
-	}
-	return all
+	return r.Texts()
 }

@@ -4,7 +4,6 @@ package redistest
 
 import (
 	"bufio"
-	"fmt"
 	"io"
 	"net"
 	"os"
@@ -12,9 +11,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/test/need"
+	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-const readyText = "ready to accept connections at"
+const readyText = "eady to accept connections" // versions differ in the first letter
 
 // Server is a redis-server that runs until the test ends.
 type Server struct {
@@ -25,11 +27,7 @@ type Server struct {
 // Path returns the path of redis-server. Without one the test is skipped.
 func Path(t testing.TB) string {
 	t.Helper()
-	path, err := exec.LookPath("redis-server")
-	if err != nil {
-		t.Skip("redis-server is not installed")
-	}
-	return path
+	return need.Program(t, "redis-server")
 }
 
 // Start starts a redis-server with an empty data set and these arguments. It skips the test if
@@ -72,13 +70,9 @@ func (s *Server) Dial(t testing.TB) net.Conn {
 
 // Commands returns commands as a server sends or stores them, one for each line.
 func Commands(lines ...string) string {
-	var b strings.Builder
+	var b []byte
 	for _, line := range lines {
-		words := strings.Fields(line)
-		fmt.Fprintf(&b, "*%d\r\n", len(words))
-		for _, w := range words {
-			fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(w), w)
-		}
+		b = wire.AppendCommand(b, strings.Fields(line)...)
 	}
-	return b.String()
+	return string(b)
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/certs"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -31,7 +32,7 @@ func dialTLS(t *testing.T, port int, config *tls.Config) *tls.Conn {
 // half-closed connection, and clients that stall at every stage while another one is served.
 func TestTLS(t *testing.T) {
 	t.Parallel()
-	id, port := certs.NewAuthority(t).Issue(t, "127.0.0.1"), freePort(t)
+	id, port := certs.NewAuthority(t).Issue(t, "127.0.0.1"), process.MustPort(t)
 	srv := start(t, "", "--tls-port", fmt.Sprint(port), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-auth-clients",
 		"no",
 		"--client-output-buffer-limit", "normal 8mb 0 0")
@@ -119,12 +120,12 @@ func TestTLS(t *testing.T) {
 // TestTLSClients: a client without a certificate is refused if certificates are required.
 func TestTLSClients(t *testing.T) {
 	t.Parallel()
-	id, other, port := certs.NewAuthority(t).Issue(t, "127.0.0.1"), certs.NewAuthority(t).Issue(t, "127.0.0.1"), freePort(t)
+	id, other, port := certs.NewAuthority(t).Issue(t, "127.0.0.1"), certs.NewAuthority(t).Issue(t, "127.0.0.1"), process.MustPort(t)
 	start(t, "", "--tls-port", fmt.Sprint(port), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-ca-cert-file",
 		id.By.File)
 	with := &client{wire.New(dialTLS(t, port, &tls.Config{RootCAs: id.By.Pool, Certificates: []tls.Certificate{id.Pair}})), t}
 	with.want("PONG", "PING")
-	byDir := freePort(t)
+	byDir := process.MustPort(t)
 	start(t, "", "--tls-port", fmt.Sprint(byDir), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-ca-cert-dir",
 		filepath.Dir(id.By.File), "--tls-protocols", "TLSv1.3")
 	with = &client{wire.New(dialTLS(t, byDir, &tls.Config{RootCAs: id.By.Pool, Certificates: []tls.Certificate{id.Pair}})), t}
@@ -162,7 +163,7 @@ func TestTLSClients(t *testing.T) {
 		{"--tls-cert-file " + id.CertFile + " --tls-key-file " + other.KeyFile, "tls-key-file"},
 		{"--tls-cert-file " + id.CertFile + " --tls-key-file " + id.KeyFile + " --tls-ca-cert-file " + id.KeyFile, "tls-ca-cert-file"},
 	} {
-		args := append([]string{"--tls-port", fmt.Sprint(freePort(t))}, strings.Fields(c.args)...)
+		args := append([]string{"--tls-port", fmt.Sprint(process.MustPort(t))}, strings.Fields(c.args)...)
 		if said := refused(t, t.TempDir(), args...); !strings.Contains(lastLine(said), c.want) {
 			t.Errorf("%s: %q", c.args, lastLine(said))
 		}
@@ -173,7 +174,7 @@ func TestTLSClients(t *testing.T) {
 func TestTLSSessions(t *testing.T) {
 	t.Parallel()
 	for caching, want := range map[string]bool{"yes": true, "no": false} {
-		id, port := certs.NewAuthority(t).Issue(t, "127.0.0.1"), freePort(t)
+		id, port := certs.NewAuthority(t).Issue(t, "127.0.0.1"), process.MustPort(t)
 		start(t, "", "--tls-port", fmt.Sprint(port), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-auth-clients",
 			"no",
 			"--tls-session-caching", caching)

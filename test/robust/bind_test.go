@@ -30,7 +30,7 @@ func TestTLSOnEveryAddress(t *testing.T) {
 		}
 		l.Close()
 	}
-	id, port := certs.NewAuthority(t).Issue(t, "127.0.0.1"), freePort(t)
+	id, port := certs.NewAuthority(t).Issue(t, "127.0.0.1"), process.MustPort(t)
 	start(t, "", "--bind", "127.0.0.1", "127.0.0.2", "-203.0.113.7", "-::1", // no machine has the third address
 		"--tls-port", fmt.Sprint(port), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-auth-clients", "no")
 	for _, host := range hosts {
@@ -79,7 +79,7 @@ func TestNoSuchMember(t *testing.T) {
 // TestJoinsItself: a node that is told to join itself reports that.
 func TestJoinsItself(t *testing.T) {
 	t.Parallel()
-	port := freePort(t)
+	port := process.MustPort(t)
 	srv, err := process.Launch(command(), port, t.TempDir(), "--join", fmt.Sprint("127.0.0.1:", port))
 	if err != nil {
 		t.Fatal(err)
@@ -105,10 +105,7 @@ func TestUsersAtStartup(t *testing.T) {
 		}
 	}
 	srv := start(t, "", "--user", "default", "off", "--user", "ada", "on", ">secret", "~*", "+@all")
-	c, err := wire.Dial(srv.Addr, startMax)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := wire.MustDial(t, srv.Addr)
 	defer c.Close()
 	for _, step := range [][2]string{{"GET a", "NOAUTH"}, {"AUTH ada wrong", "WRONGPASS"}, {"AUTH ada secret", "OK"}, {"SET a 1", "OK"}} {
 		r, _ := c.Do(strings.Fields(step[0])...)

@@ -203,10 +203,7 @@ func (m *workload) kill(stop chan struct{}) {
 // settle waits until all clients wait and nothing is left. Then it ends them, and returns the
 // elements that were moved.
 func (m *workload) settle() map[string]bool {
-	c, err := wire.Dial(m.addr, startMax)
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	c := wire.MustDial(m.t, m.addr)
 	defer c.Close()
 	c.Deadline(time.Now().Add(startMax))
 	do := func(args ...string) wire.Reply {

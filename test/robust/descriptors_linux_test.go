@@ -20,13 +20,9 @@ func TestDescriptorsUsedUp(t *testing.T) {
 	if os.Geteuid() == 0 {
 		limited = "setpriv --bounding-set -sys_resource " + limited // otherwise the server would raise the limit
 	}
-	id, secure, metrics := certs.NewAuthority(t).Issue(t, "127.0.0.1"), freePort(t), freePort(t)
-	srv, err := process.Start(limited, freePort(t), t.TempDir(), startMax, "--metrics-port", fmt.Sprint(metrics),
+	id, secure, metrics := certs.NewAuthority(t).Issue(t, "127.0.0.1"), process.MustPort(t), process.MustPort(t)
+	srv := process.MustStart(t, limited, process.MustPort(t), t.TempDir(), "--metrics-port", fmt.Sprint(metrics),
 		"--tls-port", fmt.Sprint(secure), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-auth-clients", "no")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer srv.Kill()
 	c := dial(t, srv.Addr)
 	c.want(`["maxclients" "320"]`, "CONFIG", "GET", "maxclients")
 	c.want("(error) ERR CONFIG SET failed (possibly related to argument 'maxclients') - The operating system is not able to handle the "+

@@ -89,7 +89,7 @@ func TestAnotherNameAndPort(t *testing.T) {
 	srv := start(t, dir)
 	dial(t, srv.Addr).want("(integer) 1", "INCR", "starts")
 	srv.Kill()
-	srv = start(t, dir, "--raft-port", fmt.Sprint(freePort(t)), "--bind", "127.0.0.1 127.0.0.2")
+	srv = start(t, dir, "--raft-port", fmt.Sprint(process.MustPort(t)), "--bind", "127.0.0.1 127.0.0.2")
 	dial(t, srv.Addr).want("(integer) 2", "INCR", "starts")
 	dial(t, fmt.Sprint("127.0.0.2:", srv.Port)).want("(integer) 3", "INCR", "starts")
 	srv.Kill()
@@ -255,7 +255,7 @@ func TestNoPermission(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	srv, err := process.Launch(binary+" --port {port} --dir "+file, freePort(t), filepath.Dir(file))
+	srv, err := process.Launch(binary+" --port {port} --dir "+file, process.MustPort(t), filepath.Dir(file))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,8 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/wire"
 	"golang.org/x/sys/unix"
+
+	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/wire"
 )
 
 // fullPipe is a pipe that takes no byte until somebody reads it.
@@ -38,7 +40,7 @@ func fullPipe(t *testing.T) (read, write *os.File) {
 func TestLogReaderStops(t *testing.T) {
 	for name, more := range map[string][]string{"standard output": nil, "logfile": {"--logfile", "/dev/stdout"}} {
 		t.Run(name, func(t *testing.T) {
-			port := fmt.Sprint(freePort(t))
+			port := fmt.Sprint(process.MustPort(t))
 			log, out := fullPipe(t)
 			cmd := exec.Command(binary, append([]string{"--port", port, "--dir", t.TempDir()}, more...)...)
 			cmd.Stdout, cmd.Stderr = out, out

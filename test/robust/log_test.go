@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -17,7 +18,7 @@ import (
 // log.
 func TestLogReaderEnds(t *testing.T) {
 	t.Parallel()
-	port, dir := freePort(t), t.TempDir()
+	port, dir := process.MustPort(t), t.TempDir()
 	log, out, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -55,7 +56,7 @@ func TestLogReaderEnds(t *testing.T) {
 func TestRotation(t *testing.T) {
 	t.Parallel()
 	name := filepath.Join(t.TempDir(), "log")
-	port := freePort(t)
+	port := process.MustPort(t)
 	cmd := exec.Command(binary, "--port", fmt.Sprint(port), "--dir", t.TempDir(), "--logfile", name)
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

@@ -28,32 +28,13 @@ func TestMain(m *testing.M) { os.Exit(process.BuildAndRun(m, &binary)) }
 
 func command() string { return binary + " --port {port} --dir {dir}" }
 
-func freePort(t *testing.T) int {
-	t.Helper()
-	port, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return port
-}
-
 // start starts a server in a directory of its own, or in dir.
 func start(t *testing.T, dir string, more ...string) *process.Server {
 	t.Helper()
 	if dir == "" {
 		dir = t.TempDir()
 	}
-	srv, err := process.Start(command(), freePort(t), dir, startMax, more...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		srv.Kill()
-		if t.Failed() {
-			t.Logf("last lines of the server's log:\n%s", srv.Tail())
-		}
-	})
-	return srv
+	return process.MustStart(t, command(), process.MustPort(t), dir, more...)
 }
 
 // client is one connection of a test. An error of the connection fails the test.
@@ -64,25 +45,16 @@ type client struct {
 
 func dial(t *testing.T, addr string) *client {
 	t.Helper()
-	c, err := wire.Dial(addr, replyMax)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := wire.MustDial(t, addr)
 	c.Deadline(time.Now().Add(startMax))
-	t.Cleanup(func() { c.Close() })
 	return &client{c, t}
 }
 
 // want runs a command and compares the reply as text.
 func (c *client) want(reply string, args ...string) {
 	c.t.Helper()
-	c.Append(args...)
-	err := c.Flush()
-	var r wire.Reply
-	if err == nil {
-		r, err = c.Read()
-	}
-	if err != nil {
+	r, err := c.Do(args...)
+	if err != nil && r.Err() == nil {
 		c.t.Fatalf("%v: %v", args, err)
 	}
 	if r.String() != reply {

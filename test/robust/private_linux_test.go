@@ -23,7 +23,7 @@ func TestOthersReadNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	public := map[string]fs.FileMode{"log": 0o644, "pid": 0o644, "s": 0o755}
-	srv, err := process.Launch(command(), freePort(t), dir, "--requirepass", "topsecret", "--masterauth", "topsecret",
+	srv, err := process.Launch(command(), process.MustPort(t), dir, "--requirepass", "topsecret", "--masterauth", "topsecret",
 		"--logfile", filepath.Join(run, "log"), "--pidfile", filepath.Join(run, "pid"), "--unixsocket", filepath.Join(run, "s"))
 	if err != nil {
 		t.Fatal(err)
@@ -67,7 +67,7 @@ func TestWildcardOfOneFamily(t *testing.T) {
 	} else {
 		l.Close()
 	}
-	metrics := freePort(t)
+	metrics := process.MustPort(t)
 	srv := start(t, "", "--bind", "0.0.0.0", "--raft-bind", "0.0.0.0", "--metrics-port", fmt.Sprint(metrics))
 	for _, port := range []int{srv.Port, srv.Port + 10000, metrics} {
 		for host, want := range map[string]bool{"127.0.0.1": true, "::1": false} {

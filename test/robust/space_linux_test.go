@@ -88,10 +88,7 @@ func fill(t *testing.T, addr string, connections int) (acked []int64, refused in
 	var count atomic.Int64
 	var all sync.WaitGroup
 	for id := range connections {
-		c, err := wire.Dial(addr, replyMax)
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := wire.MustDial(t, addr)
 		c.Deadline(time.Now().Add(startMax))
 		all.Go(func() {
 			defer c.Close()

@@ -29,10 +29,7 @@ type load struct {
 func (l *load) begin(t *testing.T, addr string) {
 	reached := make(chan struct{})
 	for id := range writers {
-		c, err := wire.Dial(addr, replyMax)
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := wire.MustDial(t, addr)
 		c.Deadline(time.Now().Add(startMax))
 		if _, err := c.Do("PING"); err != nil { // otherwise the server may end before it has accepted the connection, and answer LOADING
 			t.Fatal(err)
@@ -216,7 +213,7 @@ func TestReadyIsTrue(t *testing.T) {
 // have a stack trace.
 func refused(t *testing.T, dir string, more ...string) string {
 	t.Helper()
-	srv, err := process.Launch(command(), freePort(t), dir, more...)
+	srv, err := process.Launch(command(), process.MustPort(t), dir, more...)
 	if err != nil {
 		t.Fatal(err)
 	}

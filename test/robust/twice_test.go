@@ -17,7 +17,7 @@ func TestSecondStart(t *testing.T) {
 	dir := t.TempDir()
 	socket, pidfile := filepath.Join(dir, "s"), filepath.Join(dir, "pid")
 	first := start(t, "", "--unixsocket", socket, "--pidfile", pidfile)
-	second, err := process.Start(command(), freePort(t), t.TempDir(), startMax, "--unixsocket", socket, "--pidfile", pidfile)
+	second, err := process.Start(command(), process.MustPort(t), t.TempDir(), startMax, "--unixsocket", socket, "--pidfile", pidfile)
 	if err == nil {
 		second.Kill()
 		t.Fatal("a second server started on the socket of the first")

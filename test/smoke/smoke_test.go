@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
@@ -29,25 +30,6 @@ var program string
 
 func TestMain(m *testing.M) { os.Exit(process.BuildAndRun(m, &program)) }
 
-func freePort(t *testing.T) int {
-	t.Helper()
-	port, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return port
-}
-
-func start(t *testing.T, command string, port int, dir string, more ...string) *process.Server {
-	t.Helper()
-	srv, err := process.Start(command, port, dir, startMax, more...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(srv.Kill)
-	return srv
-}
-
 // ask runs one command and returns the reply as redis-cli prints it into a pipe.
 func ask(t *testing.T, port int, args ...string) string {
 	t.Helper()
@@ -58,20 +40,7 @@ func ask(t *testing.T, port int, args ...string) string {
 		}
 		return strings.TrimSpace(string(out))
 	}
-	c, err := wire.Dial("127.0.0.1:"+strconv.Itoa(port), replyMax)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	c.Deadline(time.Now().Add(replyMax))
-	r, err := c.Do(args...)
-	if err != nil {
-		t.Fatalf("%v: %v", args, err)
-	}
-	if r.Kind == ':' {
-		return strconv.FormatInt(r.Int, 10)
-	}
-	return r.Text
+	return wire.MustDial(t, "127.0.0.1:"+strconv.Itoa(port)).MustDo(t, args...).Text
 }
 
 func expect(t *testing.T, port int, want string, args ...string) {
@@ -91,25 +60,25 @@ func TestNoFlags(t *testing.T) {
 		l.Close()
 	}
 	command, dir := program, t.TempDir()
-	srv := start(t, command, defaultPort, dir)
+	srv := process.MustStart(t, command, defaultPort, dir)
 	expect(t, defaultPort, "OK", "SET", "greeting", "hello")
 	expect(t, defaultPort, "hello", "GET", "greeting")
 	if _, err := os.Stat(filepath.Join(dir, "redoubt-data")); err != nil {
 		t.Error(err)
 	}
 	srv.Kill()
-	start(t, command, defaultPort, dir)
+	process.MustStart(t, command, defaultPort, dir)
 	expect(t, defaultPort, "hello", "GET", "greeting")
 }
 
 func TestStopIsClean(t *testing.T) {
-	command, dir, port := program+" --port {port} --dir {dir}", t.TempDir(), freePort(t)
-	srv := start(t, command, port, dir)
+	command, dir, port := program+" --port {port} --dir {dir}", t.TempDir(), process.MustPort(t)
+	srv := process.MustStart(t, command, port, dir)
 	expect(t, port, "1", "INCR", "n")
 	if err := srv.Stop(stopMax); err != nil {
 		t.Errorf("SIGTERM: %v, want exit code 0 within %s", err, stopMax)
 	}
-	start(t, command, port, dir)
+	process.MustStart(t, command, port, dir)
 	expect(t, port, "2", "INCR", "n")
 }
 
@@ -118,8 +87,8 @@ func TestStopIsClean(t *testing.T) {
 func TestAnotherAddress(t *testing.T) {
 	command, dir := program+" --port {port} --dir {dir}", t.TempDir()
 	for n := 1; n <= 3; n++ {
-		port := freePort(t)
-		srv := start(t, command, port, dir)
+		port := process.MustPort(t)
+		srv := process.MustStart(t, command, port, dir)
 		expect(t, port, strconv.Itoa(n), "INCR", "starts")
 		srv.Kill()
 	}
@@ -129,7 +98,7 @@ func TestAnotherAddress(t *testing.T) {
 func TestRefusals(t *testing.T) {
 	dir := t.TempDir()
 	command := program + " --port {port} --dir {dir}"
-	start(t, command, freePort(t), dir)
+	process.MustStart(t, command, process.MustPort(t), dir)
 	file := filepath.Join(t.TempDir(), "redis.conf")
 	if err := os.WriteFile(file, []byte("# a comment\nmaxclients 100\nno-such-directive yes\n"), 0o644); err != nil {
 		t.Fatal(err)
@@ -140,7 +109,7 @@ func TestRefusals(t *testing.T) {
 		{"unknown directive", program + " --no-such-directive yes", "no-such-directive"},
 		{"wrong value", program + " --port many", "port"},
 	} {
-		srv, err := process.Launch(c.command, freePort(t), dir)
+		srv, err := process.Launch(c.command, process.MustPort(t), dir)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -154,13 +123,10 @@ func TestRefusals(t *testing.T) {
 
 // TestUnixSocket connects to a server without a port.
 func TestUnixSocket(t *testing.T) {
-	cli, err := exec.LookPath("redis-cli")
-	if err != nil {
-		t.Skip("redis-cli is not installed")
-	}
+	cli := need.Program(t, "redis-cli")
 	dir := t.TempDir()
 	socket := filepath.Join(dir, "s")
-	start(t, program+" --port {port} --dir {dir}", freePort(t), dir, "--unixsocket", socket)
+	process.MustStart(t, program+" --port {port} --dir {dir}", process.MustPort(t), dir, "--unixsocket", socket)
 	out, err := exec.Command(cli, "-s", socket, "SET", "a", "b").CombinedOutput()
 	if err != nil || strings.TrimSpace(string(out)) != "OK" {
 		t.Errorf("SET over the socket: %v, %s", err, out)
@@ -169,12 +135,9 @@ func TestUnixSocket(t *testing.T) {
 
 // TestPassword compares the errors of both servers when a password is missing.
 func TestPassword(t *testing.T) {
-	dir, port := t.TempDir(), freePort(t)
-	start(t, program+" --port {port} --dir {dir}", port, dir, "--requirepass", "secret")
-	c, err := wire.Dial(fmt.Sprintf("127.0.0.1:%d", port), replyMax)
-	if err != nil {
-		t.Fatal(err)
-	}
+	dir, port := t.TempDir(), process.MustPort(t)
+	process.MustStart(t, program+" --port {port} --dir {dir}", port, dir, "--requirepass", "secret")
+	c := wire.MustDial(t, fmt.Sprintf("127.0.0.1:%d", port))
 	defer c.Close()
 	c.Deadline(time.Now().Add(replyMax))
 	for _, x := range []struct {

@@ -29,17 +29,14 @@ const ConnTimeout = 5 * Timeout
 // the command line; the first may be a file.
 func Configure(t *testing.T, options ...string) (set *conf.Set, address string) {
 	t.Helper()
-	port, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
+	port := process.MustPort(t)
 	var args []string
 	if len(options) > 0 && !strings.HasPrefix(options[0], "--") {
 		args, options = options[:1:1], options[1:]
 	}
 	args = append(args, "--port", strconv.Itoa(port), "--bind", "127.0.0.1", "--dir", t.TempDir(), "--enable-debug-command", "yes")
 	args = append(args, options...)
-	set, _, err = conf.Load(args, strings.NewReader(""))
+	set, _, err := conf.Load(args, strings.NewReader(""))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,11 +114,7 @@ type Wire struct {
 // DialWire connects until the end of the test.
 func DialWire(t *testing.T, address string) *Wire {
 	t.Helper()
-	c, err := wire.Dial(address, Timeout)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { c.Close() })
+	c := wire.MustDial(t, address)
 	c.Deadline(time.Now().Add(ConnTimeout))
 	return &Wire{t, c}
 }

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -51,6 +52,17 @@ func (r Reply) String() string {
 		return fmt.Sprint(r.Elems)
 	}
 	return r.Text
+}
+
+// Texts returns the text of a simple reply, or those of all elements at any depth.
+func (r Reply) Texts() (all []string) {
+	if !strings.ContainsRune("*%~>", rune(r.Kind)) {
+		return []string{r.Text}
+	}
+	for _, e := range r.Elems {
+		all = append(all, e.Texts()...)
+	}
+	return all
 }
 
 // Fields returns the values of a reply that alternates names and values, by name.

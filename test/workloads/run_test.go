@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"hash"
 	"hash/fnv"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
@@ -38,13 +38,8 @@ type workload struct {
 }
 
 func TestWorkloads(t *testing.T) {
-	if _, err := exec.LookPath("redis-server"); err != nil {
-		t.Skip("redis-server is not installed")
-	}
-	line, err := process.Resolve(*server, t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	need.Program(t, "redis-server")
+	line := process.MustResolve(t, *server)
 	t.Setenv("GOMEMLIMIT", strconv.Itoa(memory))
 	for _, w := range slices.Concat(jobQueues(), limiters(), caches(), analytics()) {
 		if !w.short && !*all {
@@ -78,10 +73,7 @@ func run(t *testing.T, w workload, line string) (o outcome) {
 		t.Fatal(err)
 	}
 	defer s.Kill()
-	c, err := wire.Dial(s.Addr, startIn)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := wire.MustDial(t, s.Addr)
 	defer c.Close()
 	if w.data != nil {
 		exchange(t, c, w.data(), func(int, wire.Reply) {})

@@ -19,8 +19,7 @@ import (
 // TestGroup manages three nodes with etcdctl, and kills two of them under a watch and a lock.
 func TestGroup(t *testing.T) {
 	t.Parallel()
-	rig := must(cluster.NewRig(t.TempDir(), program, "--bind", "127.0.0.1"))
-	t.Cleanup(rig.Close)
+	rig := cluster.MustRig(t, program, "--bind", "127.0.0.1")
 	var addresses, ids []string
 	for i := range 3 {
 		n, port := must(rig.Add()), must(process.FreePort())
@@ -32,7 +31,7 @@ func TestGroup(t *testing.T) {
 	}
 	says := func(line, want string, times int) {
 		t.Helper()
-		until(t, func() error {
+		process.Eventually(t, func() error {
 			if out, _ := etcdctl(t, strings.Join(addresses, ","), line); strings.Count(out, want) != times {
 				return fmt.Errorf("%s:\n%s\nwant %q %d times", line, out, want, times)
 			}
@@ -58,11 +57,11 @@ func TestGroup(t *testing.T) {
 	leader := slices.Index(rig.Nodes, must(rig.Leader()))
 	holder := session(t, addresses[leader])
 	events, lock := holder.Client().Watch(ctx, "count"), concurrency.NewMutex(holder, "lock")
-	until(t, func() error { return lock.Lock(ctx) })
+	process.Eventually(t, func() error { return lock.Lock(ctx) })
 	holder.Client().SetEndpoints(addresses...)
 	put := func() error { _, err := c.Put(ctx, "count", ""); return err }
 	for i := range 20 {
-		if until(t, put); i == 10 {
+		if process.Eventually(t, put); i == 10 {
 			rig.Nodes[leader].Kill()
 		}
 	}
@@ -85,12 +84,5 @@ func TestGroup(t *testing.T) {
 	}
 	if got := must(alone.Get(ctx, "count", clientv3.WithSerializable())).Count; got != 1 {
 		t.Errorf("a serializable read without a quorum finds %d keys", got)
-	}
-}
-
-func until(t *testing.T, holds func() error) {
-	t.Helper()
-	if err := process.Until(waitTimeout, holds); err != nil {
-		t.Fatal(err)
 	}
 }

@@ -18,6 +18,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.uber.org/zap"
+
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // These tests move data from etcd with redoubt import, and back with redoubt export.
@@ -174,7 +176,7 @@ func TestMoveFromEtcdAndBack(t *testing.T) {
 	address, node = startRedoubtIn(t, dir)
 	compare("the node after writes and a crash", address)
 	second := startRedoubt(t, "--join", node.Addr)
-	until(t, func() error { _, err := dial(t, second).Get(ctx, "ready"); return err })
+	process.Eventually(t, func() error { _, err := dial(t, second).Get(ctx, "ready"); return err })
 	compare("a member that has joined", second)
 
 	back := dial(t, moveBack(t, second))

@@ -10,11 +10,13 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/test/need"
 )
 
 // etcdctl returns what a call prints, and its exit code.
 func etcdctl(t *testing.T, address, line string) (string, int) {
-	need(t, "etcdctl")
+	need.Program(t, "etcdctl")
 	args, input, _ := strings.Cut(line, " < ")
 	cmd := exec.CommandContext(within(t), "etcdctl", strings.Fields("--dial-timeout 1m --command-timeout 1m --endpoints "+address+" "+
 		args)...)
@@ -42,7 +44,7 @@ func TestEtcdctl(t *testing.T) {
 }
 
 func patroni(t *testing.T, args ...string) string {
-	need(t, "patroni")
+	need.Program(t, "patroni")
 	var log bytes.Buffer
 	cmd := exec.CommandContext(within(t), "/usr/bin/python3", append([]string{"testdata/members.py"}, args...)...)
 	cmd.Stderr = &log

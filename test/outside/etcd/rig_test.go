@@ -4,15 +4,14 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/process"
 )
 
@@ -33,12 +32,6 @@ func must[T any](v T, err error) T {
 
 func local(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }
 
-func need(t *testing.T, program string) {
-	if _, err := exec.LookPath(program); err != nil {
-		t.Skipf("%s is not installed", program)
-	}
-}
-
 func within(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	t.Cleanup(cancel)
@@ -53,10 +46,8 @@ func startRedoubt(t *testing.T, more ...string) string {
 
 func startRedoubtIn(t *testing.T, dir string, more ...string) (address string, s *process.Server) {
 	port := must(process.FreePort())
-	command := strings.ReplaceAll(process.Redoubt, "{redoubt}", program)
-	s = must(process.Start(command, must(process.FreePort()), dir, waitTimeout, append(more, "--bind", "127.0.0.1", "--etcd-port",
-		strconv.Itoa(port))...))
-	t.Cleanup(s.Kill)
+	more = append(more, "--bind", "127.0.0.1", "--etcd-port", strconv.Itoa(port))
+	s = process.MustStart(t, process.Command(program), process.MustPort(t), dir, more...)
 	return local(port), s
 }
 
@@ -64,7 +55,7 @@ func startRedoubtIn(t *testing.T, dir string, more ...string) (address string, s
 func startEtcd(t *testing.T) string { return startEtcdIn(t, t.TempDir()) }
 
 func startEtcdIn(t *testing.T, dir string) string {
-	need(t, "etcd")
+	need.Program(t, "etcd")
 	port := must(process.FreePort())
 	client, peer := "http://"+local(port), "http://"+local(must(process.FreePort()))
 	s := must(process.Launch("etcd --data-dir {dir} --name one --bcrypt-cost 4", port, dir,

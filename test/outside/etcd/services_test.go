@@ -19,6 +19,8 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/types/known/emptypb"
+
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // These tests are about the Lock and Election services.
@@ -191,7 +193,7 @@ func TestServiceAndLibraryExcludeEachOther(t *testing.T) {
 	t.Parallel()
 	first, node := startRedoubtIn(t, t.TempDir())
 	addresses := []string{first, startRedoubt(t, "--join", node.Addr)}
-	until(t, func() error { _, err := dial(t, addresses[1]).Get(within(t), "ready"); return err })
+	process.Eventually(t, func() error { _, err := dial(t, addresses[1]).Get(within(t), "ready"); return err })
 	ctx := within(t)
 	var holders atomic.Int32
 	var all sync.WaitGroup

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -12,6 +11,8 @@ import (
 	"time"
 
 	"github.com/redis/rueidis"
+
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 const (
@@ -80,9 +81,6 @@ func write(ctx context.Context, clients []rueidis.Client, at *atomic.Pointer[cou
 // TestClientCaches has clients of three nodes read from their caches while others write, and the
 // leader is killed and comes back.
 func TestClientCaches(t *testing.T) {
-	if os.Getenv("REDOUBT_SERVER") != "" {
-		t.Skip("needs a group of nodes")
-	}
 	ctx := t.Context()
 	nodes, addrs := startGroup(t)
 	var clients []rueidis.Client
@@ -141,9 +139,9 @@ func TestClientCaches(t *testing.T) {
 	}
 	waits := func(d time.Duration) { <-time.After(d) }
 	waits(time.Second)
-	nodes[addrs[0]].kill() // it is the leader
+	nodes[addrs[0]].Kill() // it is the leader
 	waits(3 * time.Second)
-	nodes[addrs[0]].run(t)
+	nodes[addrs[0]].MustStart(t)
 	waits(2 * time.Second)
 	close(written)
 	writers.Wait()
@@ -153,7 +151,7 @@ func TestClientCaches(t *testing.T) {
 	if hits.Load() < reads.Load()/4 {
 		t.Errorf("%d of %d reads came from the cache: the clients keep nothing", hits.Load(), reads.Load())
 	}
-	until(t, func() error { // now each cache converges on the last value
+	process.Eventually(t, func() error { // now each cache converges on the last value
 		for i := range all {
 			for n, client := range clients {
 				c := all[i].Load()

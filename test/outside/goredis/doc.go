@@ -1,7 +1,5 @@
-// Package goredis runs a session of github.com/redis/go-redis, unchanged, against the real binary.
-// It is a module of its own, so that the server's module does not depend on a client:
+// Package goredis runs go-redis and other Redis clients and job queues, unchanged, against the real
+// binary. REDOUBT_SERVER names another server for the tests with a single node:
 //
-//	make goredis
-//	cd test/goredis && go test ./...                                       # builds the server first
-//	REDOUBT_SERVER='redis-server --port {port} --dir {dir} --appendonly yes' go test ./...
+//	REDOUBT_SERVER=redis make suite NAME=outside/goredis
 package goredis

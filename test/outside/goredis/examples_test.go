@@ -14,6 +14,9 @@ import (
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/redoubt-db/redoubt/test/need"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 const (
@@ -25,9 +28,11 @@ const (
 // of its own, so request n must see the value n, whatever has failed in between.
 func TestExamples(t *testing.T) {
 	programs := map[string][]string{
-		"python": pythonExample(t), "node": nodeProgram(t, examplesDir+"/node", "counter.js"), "go": goExample(t),
+		"python": {need.Python(t, "redis"), examplesDir + "/python/counter.py"},
+		"node":   nodeProgram(t, examplesDir+"/node", "counter.js"),
+		"go":     goExample(t),
 	}
-	nodes, addrs := startGroupAs(t, command+" --write-timeout 2000")
+	nodes, addrs := startVoters(t, "--write-timeout", "2000")
 
 	// The first request of each client meets every kind of unknown outcome before it reaches a
 	// node.
@@ -48,14 +53,14 @@ func TestExamples(t *testing.T) {
 	}
 
 	leader := leaderOf(t, addrs)
-	nodes[leader].kill()
+	nodes[leader].Kill()
 	awaitRequests(t, clients)
 
 	// Without a quorum the last node answers TIMEOUT or NOQUORUM, and the clients keep trying.
 	survivors := slices.DeleteFunc(addrs, func(addr string) bool { return addr == leader })
-	nodes[survivors[1]].kill()
+	nodes[survivors[1]].Kill()
 	awaitFailure(t, clients, regexp.QuoteMeta(survivors[0])+": (TIMEOUT|NOQUORUM)")
-	nodes[leader].run(t)
+	nodes[leader].MustStart(t)
 	awaitRequests(t, clients)
 
 	for _, c := range clients {
@@ -74,19 +79,9 @@ func goExample(t *testing.T) []string {
 	return []string{program}
 }
 
-func pythonExample(t *testing.T) []string {
-	const python = "/usr/bin/python3" // another one in PATH does not know Debian's packages
-	if exec.Command(python, "-c", "import redis").Run() != nil {
-		t.Skip("Debian's package python3-redis is not installed")
-	}
-	return []string{python, examplesDir + "/python/counter.py"}
-}
-
 // nodeProgram installs a script's packages, and returns its command line.
 func nodeProgram(t *testing.T, source, script string) []string {
-	if _, err := exec.LookPath("npm"); err != nil {
-		t.Skip("npm is not installed")
-	}
+	need.Program(t, "npm")
 	dir := t.TempDir()
 	runIn(t, source, "cp", "package.json", "package-lock.json", script, dir)
 	runIn(t, dir, "npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline")
@@ -104,7 +99,7 @@ func runIn(t *testing.T, dir string, args ...string) {
 
 func leaderOf(t *testing.T, addrs []string) (leader string) {
 	t.Helper()
-	until(t, func() error {
+	process.Eventually(t, func() error {
 		for _, addr := range addrs {
 			c := redis.NewClient(&redis.Options{Addr: addr})
 			info := c.Info(t.Context(), "replication").Val()
@@ -145,7 +140,7 @@ func awaitRequests(t *testing.T, clients []*example) {
 	t.Helper()
 	for _, c := range clients {
 		want := len(c.stdout.lines()) + 3
-		until(t, func() error {
+		process.Eventually(t, func() error {
 			if got := len(c.stdout.lines()); got < want {
 				return fmt.Errorf("%s: %d requests completed, want %d; its errors:\n%s", c.key, got, want, &c.stderr)
 			}
@@ -159,7 +154,7 @@ func awaitFailure(t *testing.T, clients []*example, pattern string) {
 	t.Helper()
 	re := regexp.MustCompile(pattern)
 	for _, c := range clients {
-		until(t, func() error {
+		process.Eventually(t, func() error {
 			if !re.MatchString(c.stderr.String()) {
 				return fmt.Errorf("%s: no error matches %s:\n%s", c.key, pattern, &c.stderr)
 			}

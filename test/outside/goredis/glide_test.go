@@ -3,7 +3,6 @@ package goredis
 import (
 	"io"
 	"net"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -22,17 +21,14 @@ func glideClient(t *testing.T, mode string, addrs ...string) []*example {
 // TestGlideStandalone: behind a load balancer the client starts at a follower, and survives the
 // loss of the leader and of its own member.
 func TestGlideStandalone(t *testing.T) {
-	if os.Getenv("REDOUBT_SERVER") != "" {
-		t.Skip("needs a group of nodes")
-	}
-	nodes, addrs := startGroupAs(t, command)
+	nodes, addrs := startVoters(t)
 	leader := leaderOf(t, addrs)
 	followers := slices.DeleteFunc(addrs, func(addr string) bool { return addr == leader })
-	clients := glideClient(t, "standalone", loadBalancer(t, append(followers, leader)))
-	nodes[leader].kill()
+	clients := glideClient(t, "standalone", loadBalancer(t, append(followers, leader), 0))
+	nodes[leader].Kill()
 	awaitRequests(t, clients)
-	nodes[leader].run(t)
-	nodes[followers[0]].kill()
+	nodes[leader].MustStart(t)
+	nodes[followers[0]].Kill()
 	awaitRequests(t, clients)
 	for _, line := range clients[0].stdout.lines() {
 		if written, read, _ := strings.Cut(line, " "); written != read {
@@ -43,9 +39,6 @@ func TestGlideStandalone(t *testing.T) {
 
 // TestGlideCluster: the client reads in its own zone, and finds the next leader.
 func TestGlideCluster(t *testing.T) {
-	if os.Getenv("REDOUBT_SERVER") != "" {
-		t.Skip("needs a group of nodes")
-	}
 	nodes, addrs := startGroup(t)
 	far, near := redis.NewClient(&redis.Options{Addr: addrs[1]}), redis.NewClient(&redis.Options{Addr: addrs[2]})
 	defer far.Close()
@@ -61,12 +54,13 @@ func TestGlideCluster(t *testing.T) {
 	if (!hasRead(near) || hasRead(far)) && leader == addrs[0] && term() == before {
 		t.Errorf("reads in the client's zone: %v, in another: %v", hasRead(near), hasRead(far))
 	}
-	nodes[leaderOf(t, addrs)].kill()
+	nodes[leaderOf(t, addrs)].Kill()
 	awaitRequests(t, clients)
 }
 
-// loadBalancer passes each connection to the first address that accepts it.
-func loadBalancer(t *testing.T, addrs []string) string {
+// loadBalancer passes each connection to the first address that accepts it. For each new
+// connection it rotates the addresses by step.
+func loadBalancer(t *testing.T, addrs []string, step int) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -76,7 +70,7 @@ func loadBalancer(t *testing.T, addrs []string) string {
 		io.Copy(to, from)
 		to.Close()
 	}
-	serve := func(client net.Conn) {
+	serve := func(client net.Conn, addrs []string) {
 		for _, addr := range addrs {
 			if node, err := net.Dial("tcp", addr); err == nil {
 				go pass(node, client)
@@ -88,7 +82,8 @@ func loadBalancer(t *testing.T, addrs []string) string {
 	}
 	go func() {
 		for client, err := l.Accept(); err == nil; client, err = l.Accept() {
-			go serve(client)
+			addrs = slices.Concat(addrs[step:], addrs[:step])
+			go serve(client, addrs)
 		}
 	}()
 	return l.Addr().String()

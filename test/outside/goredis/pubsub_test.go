@@ -29,7 +29,7 @@ func TestPubSub(t *testing.T) {
 	for _, protocol := range []int{2, 3} {
 		t.Run(fmt.Sprintf("RESP%d", protocol), func(t *testing.T) {
 			ctx := t.Context()
-			c := redis.NewClient(&redis.Options{Addr: s.addr(), Protocol: protocol})
+			c := redis.NewClient(&redis.Options{Addr: s.Addr, Protocol: protocol})
 			defer c.Close()
 			p := c.Subscribe(ctx, "news")
 			defer p.Close()
@@ -71,7 +71,7 @@ func TestPubSub(t *testing.T) {
 func TestPubSubReconnects(t *testing.T) {
 	s := start(t)
 	ctx := t.Context()
-	c := redis.NewClient(&redis.Options{Addr: s.addr()})
+	c := redis.NewClient(&redis.Options{Addr: s.Addr})
 	defer c.Close()
 	p := c.Subscribe(ctx, "news")
 	defer p.Close()
@@ -95,7 +95,6 @@ func TestPubSubReconnects(t *testing.T) {
 	until("first")
 	check(t, c.ClientKillByFilter(ctx, "TYPE", "pubsub"), int64(1))
 	until("after the cut")
-	s.kill()
-	s.run(t)
+	s = s.MustRestart(t)
 	until("after the crash")
 }

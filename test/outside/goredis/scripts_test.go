@@ -2,11 +2,7 @@ package goredis
 
 import (
 	"errors"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -16,11 +12,13 @@ import (
 	"github.com/go-redsync/redsync/v4"
 	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
 	"github.com/redis/go-redis/v9"
+
+	"github.com/redoubt-db/redoubt/test/need"
 )
 
 // TestLock: only one client holds a lock at a time, and no client releases another's lock.
 func TestLock(t *testing.T) {
-	c := redis.NewClient(&redis.Options{Addr: start(t).addr()})
+	c := redis.NewClient(&redis.Options{Addr: start(t).Addr})
 	defer c.Close()
 	locks := redsync.New(goredis.NewPool(c))
 	var inside, acquisitions atomic.Int32
@@ -67,7 +65,7 @@ func TestLock(t *testing.T) {
 
 // TestRateLimiter: of many concurrent requests, exactly as many pass as the limit allows.
 func TestRateLimiter(t *testing.T) {
-	c := redis.NewClient(&redis.Options{Addr: start(t).addr(), PoolSize: 20})
+	c := redis.NewClient(&redis.Options{Addr: start(t).Addr, PoolSize: 20})
 	defer c.Close()
 	limiter := redis_rate.NewLimiter(c)
 	var allowed atomic.Int32
@@ -93,40 +91,10 @@ func TestRateLimiter(t *testing.T) {
 // TestNPM runs a job queue and a rate limiter of node.js, whose scripts are longer than those
 // above.
 func TestNPM(t *testing.T) {
-	npm, err := exec.LookPath("npm")
-	if err != nil {
-		t.Skip("npm is not installed")
-	}
-	dir := t.TempDir()
-	for _, name := range []string{"package.json", "package-lock.json", "queue.js"} {
-		text, err := os.ReadFile(filepath.Join("..", "npm", name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(filepath.Join(dir, name), text, 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	s := start(t)
-	for _, args := range [][]string{
-		{npm, "ci", "--ignore-scripts", "--no-audit", "--no-fund"}, {"node", "queue.js", strconv.Itoa(s.port)},
-	} {
-		c := exec.CommandContext(t.Context(), args[0], args[1:]...)
-		c.Dir = dir
-		if out, err := c.CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v\n%s", strings.Join(args, " "), err, out)
-		}
-	}
+	runIn(t, ".", append(nodeProgram(t, "../npm", "queue.js"), strconv.Itoa(start(t).Port))...)
 }
 
 // TestCelery runs a job queue and locks of Python, as Debian has them.
 func TestCelery(t *testing.T) {
-	const python = "/usr/bin/python3" // another one in PATH does not know Debian's packages
-	if out, err := exec.CommandContext(t.Context(), python, "-c", "import celery, redis").CombinedOutput(); err != nil {
-		t.Skipf("Debian's packages python3-celery and python3-redis are not installed: %v %s", err, out)
-	}
-	s := start(t)
-	if out, err := exec.CommandContext(t.Context(), python, "../python/jobs.py", strconv.Itoa(s.port)).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	runIn(t, ".", need.Python(t, "celery, redis"), "../python/jobs.py", strconv.Itoa(start(t).Port))
 }

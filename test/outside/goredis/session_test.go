@@ -18,7 +18,7 @@ func TestSession(t *testing.T) {
 	s := start(t)
 	for _, protocol := range []int{2, 3} {
 		t.Run(fmt.Sprintf("RESP%d", protocol), func(t *testing.T) {
-			c := redis.NewClient(&redis.Options{Addr: s.addr(), Protocol: protocol, PoolSize: 20})
+			c := redis.NewClient(&redis.Options{Addr: s.Addr, Protocol: protocol, PoolSize: 20})
 			defer c.Close()
 			if err := c.FlushAll(t.Context()).Err(); err != nil {
 				t.Fatal(err)
@@ -243,14 +243,13 @@ func info(t *testing.T, ctx context.Context, c *redis.Client) {
 func TestReconnect(t *testing.T) {
 	s := start(t)
 	ctx := t.Context()
-	c := redis.NewClient(&redis.Options{Addr: s.addr(), MaxRetries: 10, MaxRetryBackoff: 200 * time.Millisecond})
+	c := redis.NewClient(&redis.Options{Addr: s.Addr, MaxRetries: 10, MaxRetryBackoff: 200 * time.Millisecond})
 	defer c.Close()
 	check(t, c.Set(ctx, "kept", "v", 0), "OK")
 	check(t, c.Set(ctx, "leased", "v", time.Hour), "OK")
 	check(t, c.IncrBy(ctx, "count", 7), int64(7))
 	for range 3 {
-		s.kill()
-		s.run(t)
+		s = s.MustRestart(t)
 		check(t, c.Get(ctx, "kept"), "v")
 		check(t, c.Get(ctx, "count"), "7")
 		if d, err := c.TTL(ctx, "leased").Result(); err != nil || d <= 0 || d > time.Hour {

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 var (
@@ -22,13 +24,10 @@ var (
 // TestGrowAndShrink: a group becomes three shards, and then two, while clients write. They get no
 // error, and each of their writes counts once.
 func TestGrowAndShrink(t *testing.T) {
-	if !strings.Contains(command, "redoubt") {
-		t.Skip("another server has no RAFT SHARD")
-	}
 	var nodes []*redis.Client
 	for range 3 {
 		n := redis.NewClient(&redis.Options{
-			Addr: startAs(t, command+" --cluster-enabled yes").addr(), Protocol: 2, ReadTimeout: time.Minute,
+			Addr: process.MustServe(t, process.Command(program), "--cluster-enabled", "yes").Addr, Protocol: 2, ReadTimeout: time.Minute,
 		})
 		defer n.Close()
 		nodes = append(nodes, n)
@@ -62,7 +61,7 @@ func TestGrowAndShrink(t *testing.T) {
 	all := int64(*shardKeys + *shardWriters)
 	w.phase("compaction", func() {
 		do("COMPACT", nodes[0].Do(t.Context(), "REVISION").Val())
-		until(t, func() error { return holdThirds(t, nodes[0]) })
+		process.Eventually(t, func() error { return holdThirds(t, nodes[0]) })
 	})
 	w.phase("three to two", func() {
 		do("RAFT", "SHARD", "REMOVE", nodes[1].Options().Addr)
@@ -78,7 +77,7 @@ func TestGrowAndShrink(t *testing.T) {
 func awaitShards(t *testing.T, c *redis.Client, count int) {
 	for last := ""; strings.Count(last, "state ok") != count ||
 		strings.Count(last, "state ") != count; <-time.After(200 * time.Millisecond) {
-		until(t, func() error {
+		process.Eventually(t, func() error {
 			list, err := c.Do(t.Context(), "RAFT", "SHARD", "LIST").Result()
 			if err != nil || fmt.Sprint(list) == last {
 				return fmt.Errorf("RAFT SHARD LIST = %v, %v", list, err)

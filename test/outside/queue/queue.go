@@ -2,8 +2,8 @@
 // jobs, sorted sets for delayed jobs and for heartbeats, and transactions, but no scripts. Its test
 // kills workers and the server:
 //
-//	cd test/queue && go test ./...
-//	REDOUBT_SERVER='redis-server --port {port} --dir {dir} --appendonly yes --appendfsync always' go test ./...
+//	make suite NAME=outside/queue
+//	REDOUBT_SERVER='redis-server --port {port} --dir {dir} --appendonly yes --appendfsync always' make suite NAME=outside/queue
 //
 // # The guarantee
 //

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -12,6 +13,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 const (
@@ -116,10 +119,10 @@ func (p *system) move(ctx context.Context) {
 
 // TestQueue puts jobs while workers crash and the server is killed. At the end it checks each job.
 func TestQueue(t *testing.T) {
-	s := start(t)
+	s := process.MustServe(t, os.Getenv("REDOUBT_SERVER"))
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
-	p := &system{T: t, addr: s.addr()}
+	p := &system{T: t, addr: s.Addr}
 	ctx, stop := context.WithTimeout(t.Context(), drainMax)
 	defer stop()
 	var running sync.WaitGroup
@@ -138,8 +141,7 @@ func TestQueue(t *testing.T) {
 			p.due[i] = time.Now().Add(time.Duration(rng.Int64N(int64(longest)))).Truncate(time.Millisecond)
 		}
 		if i > 0 && i%(jobs/(kills+1)) == 0 {
-			s.kill()
-			s.run(t)
+			s = s.MustReprocess.MustServe(t, os.Getenv("REDOUBT_SERVER"))
 		}
 		p.persist(ctx, "Put", func() error { return q.Put(ctx, id(i), fmt.Sprintf("payload %d", i), p.due[i]) })
 	}

@@ -1,4 +1,4 @@
-package probes
+package features
 
 import (
 	"fmt"
@@ -14,33 +14,19 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-const startMax = time.Minute
-
-// node is a server with a port for probes.
-type node struct {
+// probedNode is a server with a port for probes.
+type probedNode struct {
 	*process.Server
 	probes int
 }
 
-func start(t *testing.T, command string, args ...string) *node {
+func startProbed(t *testing.T, args ...string) *probedNode {
 	t.Helper()
-	port, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	probes, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, err := process.Start(command, port, t.TempDir(), startMax, append(args, "--metrics-port", strconv.Itoa(probes))...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(s.Kill)
-	return &node{s, probes}
+	port := process.MustPort(t)
+	return &probedNode{serve(t, append(args, "--metrics-port", strconv.Itoa(port))...), port}
 }
 
-func (n *node) get(path string) (int, string, error) {
+func (n *probedNode) get(path string) (int, string, error) {
 	client := http.Client{Timeout: 10 * time.Second}
 	r, err := client.Get(fmt.Sprintf("http://127.0.0.1:%d%s", n.probes, path))
 	if err != nil {
@@ -51,7 +37,7 @@ func (n *node) get(path string) (int, string, error) {
 	return r.StatusCode, string(body), err
 }
 
-func (n *node) want(t *testing.T, path string, status int, text string) {
+func (n *probedNode) want(t *testing.T, path string, status int, text string) {
 	t.Helper()
 	got, body, err := n.get(path)
 	if err != nil || got != status || !strings.Contains(body, text) {
@@ -59,30 +45,16 @@ func (n *node) want(t *testing.T, path string, status int, text string) {
 	}
 }
 
-func (n *node) do(t *testing.T, commands ...string) {
-	t.Helper()
-	c, err := wire.Dial(n.Addr, startMax)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	for _, command := range commands {
-		if r, err := c.Do(strings.Fields(command)...); err != nil && r.Err() == nil {
-			t.Fatal(err)
-		}
-	}
-}
-
 func TestProbesAndMetrics(t *testing.T) {
-	command, err := process.Resolve("redoubt", t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	a := start(t, command)
+	t.Parallel()
+	a := startProbed(t)
 	a.want(t, "/livez", 200, "ok")
 	a.want(t, "/readyz", 200, "ok")
 	a.want(t, "/other", 404, "")
-	a.do(t, "SET k v", "GET k", "GET k", "INCR k", "GET", "SUBSCRIBE c")
+	c := wire.MustDial(t, a.Addr)
+	for _, line := range []string{"SET k v", "GET k", "GET k", "INCR k", "GET", "SUBSCRIBE c"} {
+		c.Ask(t, strings.Fields(line)...)
+	}
 	_, body, err := a.get("/metrics")
 	if err != nil {
 		t.Fatal(err)
@@ -107,9 +79,9 @@ func TestProbesAndMetrics(t *testing.T) {
 	if t.Failed() {
 		t.Log(body)
 	}
-	b := start(t, command, "--join", a.Addr)
+	b := startProbed(t, "--join", a.Addr)
 	b.want(t, "/readyz", 200, "ok")
-	await(t, func() bool {
+	process.Await(t, "two members", func() bool {
 		_, body, _ := b.get("/metrics")
 		return strings.Contains(body, "redoubt_raft_members 2\n")
 	})
@@ -117,40 +89,26 @@ func TestProbesAndMetrics(t *testing.T) {
 	if err := syscall.Kill(a.Pid, syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	await(t, func() bool { status, _, _ := b.get("/readyz"); return status == 503 })
+	process.Await(t, "not ready", func() bool { status, _, _ := b.get("/readyz"); return status == 503 })
 	b.want(t, "/livez", 200, "ok")
-	await(t, func() bool { status, _, _ := b.get("/readyz?exclude=quorum"); return status == 200 })
+	process.Await(t, "ready except for the quorum", func() bool { status, _, _ := b.get("/readyz?exclude=quorum"); return status == 200 })
 	b.want(t, "/metrics", 200, "redoubt_up_seconds")
 	if err := syscall.Kill(a.Pid, syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
-	await(t, func() bool { status, _, _ := b.get("/readyz"); return status == 200 })
+	process.Await(t, "ready again", func() bool { status, _, _ := b.get("/readyz"); return status == 200 })
 }
 
 // TestProfiles reads the profiles of time and memory. They are available under the same conditions
 // as DEBUG, and never show the command line.
 func TestProfiles(t *testing.T) {
-	command, err := process.Resolve("redoubt", t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	start(t, command).want(t, "/debug/pprof/heap", 403, "enable-debug-command")
-	n := start(t, command, "--enable-debug-command", "local", "--requirepass", "hidden")
+	t.Parallel()
+	startProbed(t).want(t, "/debug/pprof/heap", 403, "enable-debug-command")
+	n := startProbed(t, "--enable-debug-command", "local", "--requirepass", "hidden")
 	n.want(t, "/debug/pprof/", 200, "goroutine")
 	n.want(t, "/debug/pprof/goroutine?debug=1", 200, "evloop")
 	n.want(t, "/debug/pprof/profile?seconds=1", 200, "")
 	if status, body, err := n.get("/debug/pprof/cmdline"); err != nil || status == 200 || strings.Contains(body, "hidden") {
 		t.Errorf("the command line is told: %d %q %v", status, body, err)
-	}
-}
-
-func await(t *testing.T, found func() bool) {
-	t.Helper()
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(startMax); !found(); <-tick.C {
-		if time.Now().After(deadline) {
-			t.Fatal("it did not come about in time")
-		}
 	}
 }

@@ -1,4 +1,4 @@
-package tools
+package features
 
 import (
 	"bufio"
@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -68,9 +69,9 @@ func (s *subject) fill() (names []string) {
 	return names
 }
 
-func TestBigKeys(t *testing.T) {
+func TestCLIBigKeys(t *testing.T) {
 	t.Parallel()
-	s := start(t, "redis-cli")
+	s := startFor(t, "redis-cli")
 	names := s.fill()
 	out := s.run("redis-cli", "", "--bigkeys", "-i", "0")
 	s.contains(out, fmt.Sprintf("Sampled %d keys in the keyspace!", len(names)))
@@ -81,9 +82,9 @@ func TestBigKeys(t *testing.T) {
 	}
 }
 
-func TestMemKeys(t *testing.T) {
+func TestCLIMemKeys(t *testing.T) {
 	t.Parallel()
-	s := start(t, "redis-cli")
+	s := startFor(t, "redis-cli")
 	names := s.fill()
 	for _, args := range [][]string{{"--memkeys"}, {"--memkeys", "--memkeys-samples", "10"}} {
 		out := s.run("redis-cli", "", args...)
@@ -101,9 +102,9 @@ func TestMemKeys(t *testing.T) {
 	}
 }
 
-func TestScan(t *testing.T) {
+func TestCLIScan(t *testing.T) {
 	t.Parallel()
-	s := start(t, "redis-cli")
+	s := startFor(t, "redis-cli")
 	names := s.fill()
 	lines := func(args ...string) []string {
 		got := strings.Fields(s.run("redis-cli", "", args...))
@@ -122,10 +123,10 @@ func TestScan(t *testing.T) {
 	}
 }
 
-// TestStat reads a few rows of --stat, which never ends by itself.
-func TestStat(t *testing.T) {
+// TestCLIStat reads a few rows of --stat, which never ends by itself.
+func TestCLIStat(t *testing.T) {
 	t.Parallel()
-	s := start(t, "redis-cli")
+	s := startFor(t, "redis-cli")
 	names := s.fill()
 	cmd := exec.CommandContext(t.Context(), "redis-cli", "-p", strconv.Itoa(s.port), "--stat", "-i", "0.05")
 	out, err := cmd.StdoutPipe()
@@ -161,8 +162,8 @@ func TestStat(t *testing.T) {
 	}
 }
 
-func TestLatency(t *testing.T) {
-	s := start(t, "redis-cli")
+func TestCLILatency(t *testing.T) {
+	s := startFor(t, "redis-cli")
 	// min max avg count, in milliseconds
 	f := strings.Fields(s.run("redis-cli", "", "--raw", "-i", "0.3", "--latency"))
 	if len(f) != 4 {
@@ -173,11 +174,11 @@ func TestLatency(t *testing.T) {
 	}
 }
 
-// TestPipe sends RESP to --pipe, then lines, then input with an error in the middle.
-func TestPipe(t *testing.T) {
+// TestCLIPipe sends RESP to --pipe, then lines, then input with an error in the middle.
+func TestCLIPipe(t *testing.T) {
 	t.Parallel()
 	const n = 20_000
-	s := start(t, "redis-cli")
+	s := startFor(t, "redis-cli")
 	var resp, lines []byte
 	for i := range n {
 		resp = wire.AppendCommand(resp, "SET", "piped:"+strconv.Itoa(i), "binary \x00\r\n value")
@@ -201,17 +202,14 @@ func TestPipe(t *testing.T) {
 	}
 }
 
-// TestRDB makes a copy as operators do, and checks it with Redis' own tool.
-func TestRDB(t *testing.T) {
+// TestCLIRDB makes a copy as operators do, and checks it with Redis' own tool.
+func TestCLIRDB(t *testing.T) {
 	t.Parallel()
-	s := start(t, "redis-cli")
+	s := startFor(t, "redis-cli")
 	names := s.fill()
 	file := filepath.Join(t.TempDir(), "dump.rdb")
 	s.contains(s.run("redis-cli", "", "--rdb", file), "Transfer finished with success.")
-	check, err := exec.LookPath("redis-check-rdb")
-	if err != nil {
-		t.Skipf("redis-check-rdb is not installed: %v", err)
-	}
+	check := need.Program(t, "redis-check-rdb")
 	out, err := exec.Command(check, file).CombinedOutput()
 	if err != nil {
 		t.Errorf("redis-check-rdb: %v", err)

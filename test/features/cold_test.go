@@ -1,4 +1,4 @@
-package quota
+package features
 
 import (
 	"fmt"
@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -37,28 +36,12 @@ func coldValue(key, i int) string {
 type coldNode struct {
 	t *testing.T
 	c *wire.Conn
-	s *process.Server
-}
-
-func (n *coldNode) start(command string, port int, dir string) {
-	n.t.Helper()
-	s, err := process.Start(command, port, dir, startMax, "--maxmemory", strconv.Itoa(coldLimit))
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	n.t.Cleanup(s.Kill)
-	c, err := wire.Dial(s.Addr, startMax)
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	n.t.Cleanup(func() { c.Close() })
-	n.c, n.s = c, s
 }
 
 // all sends many commands at once and checks each reply.
 func (n *coldNode) all(count int, command func(i int) []string, check func(i int, reply wire.Reply)) {
 	n.t.Helper()
-	n.c.Deadline(time.Now().Add(startMax))
+	n.c.Deadline(time.Now().Add(time.Minute))
 	for i := range count {
 		n.c.Append(command(i)...)
 	}
@@ -89,7 +72,7 @@ func infoNumber(t *testing.T, info, name string) int {
 // part of the log that was applied again.
 func (n *coldNode) fits(when string) {
 	n.t.Helper()
-	info := do(n.t, n.c, "INFO", "memory")
+	info := n.c.Ask(n.t, "INFO", "memory").Text
 	heap := infoNumber(n.t, info, "used_memory_go_heap")
 	used := infoNumber(n.t, info, "used_memory") - heap
 	n.t.Logf("%s: %d MiB used, and %d of Go's heap", when, used>>20, heap>>20)
@@ -151,24 +134,14 @@ func (n *coldNode) check(when string) {
 // Hashes and lists may be several times larger than maxmemory. Their values move to disk, no write
 // is refused, and everything can be read, even after a crash.
 func TestValuesOfElementsGoCold(t *testing.T) {
-	command, err := process.Resolve("redoubt", t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	port, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir := t.TempDir()
-	n := &coldNode{t: t}
-	n.start(command, port, dir)
+	s := serve(t, "--maxmemory", strconv.Itoa(coldLimit))
+	n := &coldNode{t, wire.MustDial(t, s.Addr)}
 	n.load()
 	n.check("loaded")
-	n.s.Kill()
-	n.start(command, port, dir)
+	n.c = wire.MustDial(t, s.MustRestart(t).Addr)
 	n.check("after a crash")
 	for i := range 20 {
-		if got, want := do(t, n.c, "LPOP", "l1"), strconv.Quote(coldValue(1, i)); got != want {
+		if got, want := n.c.Ask(t, "LPOP", "l1").String(), strconv.Quote(coldValue(1, i)); got != want {
 			t.Errorf("item %d popped is %.50s, want %.50s", i, got, want)
 		}
 	}

@@ -1,4 +1,4 @@
-package tools
+package features
 
 import (
 	"encoding/csv"
@@ -23,7 +23,7 @@ var benchmarks = []struct{ name, needs, row string }{
 
 // TestBenchmark runs redis-benchmark with all its tests. It ends itself at the first error reply.
 func TestBenchmark(t *testing.T) {
-	s := start(t, "redis-benchmark")
+	s := startFor(t, "redis-benchmark")
 	var names, rows []string
 	all := true
 	for _, b := range benchmarks {

@@ -1,7 +1,8 @@
-package tools
+package features
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"flag"
 	"os/exec"
@@ -10,52 +11,34 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-const (
-	startMax = time.Minute
-	toolMax  = time.Minute // for one run of a program
-)
+const toolMax = time.Minute // for one run of a program
 
-var server = flag.String("server", "redoubt", "redoubt (built here), redis, or a command line with {port} and {dir}")
+var server = flag.String("server", "", "another server for Redis' tools: redis, or a command line with {port} and {dir}")
 
-// subject is the server under test.
+// subject is the server that redis-cli and redis-benchmark run against.
 type subject struct {
 	*testing.T
 	port int
 	conn *wire.Conn
 }
 
-// start runs the server. It skips the test if the tool is not installed.
-func start(t *testing.T, tool string) *subject {
+// startFor runs the server. It skips the test if the tool is not installed.
+func startFor(t *testing.T, tool string) *subject {
 	t.Helper()
-	if _, err := exec.LookPath(tool); err != nil {
-		t.Skipf("%s is not installed: %v", tool, err)
-	}
-	srv, err := process.Serve(*server, t.TempDir(), startMax)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(srv.Kill)
-	s := &subject{T: t, port: srv.Port}
-	if s.conn, err = wire.Dial(srv.Addr, startMax); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { s.conn.Close() })
-	return s
+	need.Program(t, tool)
+	srv := process.MustServe(t, cmp.Or(*server, process.Command(*binary)))
+	return &subject{t, srv.Port, wire.MustDial(t, srv.Addr)}
 }
 
 // do sends a command that must succeed.
 func (s *subject) do(args ...string) wire.Reply {
 	s.Helper()
-	s.conn.Deadline(time.Now().Add(toolMax))
-	r, err := s.conn.Do(args...)
-	if err != nil {
-		s.Fatalf("%q: %v", args, err)
-	}
-	return r
+	return s.conn.MustDo(s, args...)
 }
 
 // knows reports whether the server has the commands. If one is missing, it logs that.

@@ -1,44 +1,40 @@
-package samekey
+package features
 
 import (
 	"flag"
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
-	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-var (
-	firstSeed = flag.Uint64("seed", 1, "the first seed")
-	seeds     = flag.Uint64("seeds", 1, "how many seeds are tried")
-	binary    = flag.String("binary", "", "server to run; built by default")
-)
+var seeds = flag.Uint64("seeds", 1, "how many seeds are tried")
 
 const (
 	bitmapBytes = 128 << 20 // the length of a bitmap at most; nearly all of it is a gap
 	rssSlack    = 96 << 20  // how much larger than the plain node a process may be; less than any bitmap
 )
 
-func TestMain(m *testing.M) {
-	if flag.Parse(); *binary != "" {
-		os.Exit(m.Run())
-	}
-	os.Exit(process.BuildAndRun(m, binary))
-}
-
 // scenario writes a history. It returns the node that receives the probes, and the node on which
 // they are observed.
 type scenario func(t *testing.T, history []request) (written, observed *cluster.Node)
 
+// TestKeysBehaveTheSame checks that a key behaves the same however it was created: by ordinary
+// writes, by a slot move, by the copy of a replica group, or by writes that ran in the background.
+//
+// A seed chooses keys of all types, the commands that fill them, and further commands as probes.
+// The test records what clients see of each probe: the reply, whether it breaks a WATCH, and which
+// caches are invalidated. At the end it records contents, encoding, deadline and memory. All of
+// that must equal the record of a plain node.
 func TestKeysBehaveTheSame(t *testing.T) {
-	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
+	t.Parallel()
+	for i := range *seeds {
+		seed := *seed + i
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			s := newScript(seed)
 			want := observe(t, plain, s)
@@ -170,15 +166,7 @@ func compare(t *testing.T, got, want []observation) {
 
 func startNode(t *testing.T, args ...string) *cluster.Node {
 	t.Helper()
-	rig, err := cluster.NewRig(t.TempDir(), *binary, append(args, "--ballast-size", "0")...)
-	if err == nil {
-		t.Cleanup(rig.Close)
-		err = rig.Form(1)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return rig.Nodes[0]
+	return cluster.MustForm(t, *binary, 1, append(args, "--ballast-size", "0")...).Nodes[0]
 }
 
 func do(t *testing.T, n *cluster.Node, args ...string) wire.Reply {

@@ -1,4 +1,4 @@
-package samekey
+package features
 
 import (
 	"fmt"

@@ -1,28 +1,21 @@
-package users
+package features
 
 import (
 	"flag"
-	"fmt"
 	"math/rand/v2"
-	"os/exec"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-var (
-	seed   = flag.Uint64("seed", 1, "of rules and commands")
-	number = flag.Int("users", 60, "how many users are tried")
-)
+var number = flag.Int("users", 60, "how many users are tried")
 
 const (
-	startMax = time.Minute
-	replyMax = time.Minute
-	calls    = 25 // commands of each user
-	tooMany  = 10 // differences that end the test
+	calls   = 25 // commands of each user
+	tooMany = 10 // differences that end the test
 )
 
 // endpoint is one of the two servers.
@@ -31,27 +24,10 @@ type endpoint struct {
 	user  *wire.Conn
 }
 
-func start(t *testing.T, command string) *endpoint {
+func newEndpoint(t *testing.T, command string) *endpoint {
 	t.Helper()
-	port, err := process.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	srv, err := process.Start(command, port, t.TempDir(), startMax, "--enable-debug-command", "yes")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(srv.Kill)
-	dial := func() *wire.Conn {
-		c, err := wire.Dial(fmt.Sprintf("127.0.0.1:%d", port), replyMax)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { c.Close() })
-		c.Deadline(time.Now().Add(10 * replyMax))
-		return c
-	}
-	return &endpoint{dial(), dial()}
+	addr := process.MustServe(t, command, "--enable-debug-command", "yes").Addr
+	return &endpoint{wire.MustDial(t, addr), wire.MustDial(t, addr)}
 }
 
 // words of rules. %R, %RW~* and patterns with spaces are not among them: there the servers differ,
@@ -191,24 +167,17 @@ func decision(reply string) string {
 	return "allowed"
 }
 
-func TestLikeRedis(t *testing.T) {
-	if _, err := exec.LookPath("redis-server"); err != nil {
-		t.Skip("there is no redis-server to compare with")
-	}
-	ours, err := process.Resolve("redoubt", t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	sides := []*endpoint{start(t, "redis-server --port {port} --dir {dir} --save ''"), start(t, ours)}
+// TestUsersLikeRedis gives random users random rules, on redis-server and on this server. Both must
+// make the same decisions, in ACL DRYRUN and in the replies to commands of all kinds.
+func TestUsersLikeRedis(t *testing.T) {
+	need.Program(t, "redis-server")
+	t.Parallel()
+	sides := []*endpoint{newEndpoint(t, "redis-server --port {port} --dir {dir} --save ''"), newEndpoint(t, process.Command(*binary))}
 	r := rand.New(rand.NewPCG(*seed, 0))
 	different, refused, allowed := 0, 0, 0
 	both := func(of func(*endpoint) *wire.Conn, args ...string) (replies []string) {
 		for _, s := range sides {
-			reply, err := of(s).Do(args...)
-			if err != nil && reply.Err() == nil {
-				t.Fatalf("%s: %v", args, err)
-			}
-			replies = append(replies, reply.String())
+			replies = append(replies, of(s).Ask(t, args...).String())
 		}
 		return replies
 	}
