@@ -68,7 +68,7 @@ func TestNoOpRepliesLikeWrite(t *testing.T) {
 		func() string { return "XREADGROUP GROUP g c CLAIM 100000000 STREAMS " + key() + " " + key() + " > >" },
 		func() string { return "XREADGROUP GROUP g c CLAIM 0 STREAMS " + key() + " >" },
 	}
-	idle := map[string]int{}
+	noOps := map[string]int{}
 	for range 120_000 {
 		line := lines[r.IntN(len(lines))]()
 		name, _, _ := strings.Cut(line, " ")
@@ -78,17 +78,17 @@ func TestNoOpRepliesLikeWrite(t *testing.T) {
 		if !answered {
 			continue
 		}
-		idle[name]++
+		noOps[name]++
 		if got != want {
-			t.Fatalf("%s: Idle answers %s, Write %s", line, want, got)
+			t.Fatalf("%s: ReplyIfNoOp answers %s, Write %s", line, want, got)
 		}
 		if after := s.store.Revision(); after != before {
-			t.Fatalf("%s: Idle answers %s, and Write takes revision %d", line, want, after)
+			t.Fatalf("%s: ReplyIfNoOp answers %s, and Write takes revision %d", line, want, after)
 		}
 	}
 	for _, spec := range NewTable(Families()...).List() {
-		if spec.ReplyIfNoOp != nil && idle[spec.Name] < 50 {
-			t.Errorf("%s: Idle answered %d times; is it among the lines?", spec.Name, idle[spec.Name])
+		if spec.ReplyIfNoOp != nil && noOps[spec.Name] < 50 {
+			t.Errorf("%s: ReplyIfNoOp answered %d times; is it among the lines?", spec.Name, noOps[spec.Name])
 		}
 	}
 }

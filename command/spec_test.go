@@ -31,20 +31,21 @@ func declarationProblems(s *Spec) (problems []string) {
 		return problems
 	}
 	hasSource := slices.ContainsFunc(s.keySpecs(), func(k KeySpec) bool { return k.AccessFlags == "RO access" })
-	require((s.Write != nil) == (s.WriteSize.Kind != 0), "every write needs Work, and no other command has it")
+	require((s.Write != nil) == (s.WriteSize.Kind != 0), "every write needs WriteSize, and no other command has it")
 	require(s.Write == nil || !hasSource || s.WriteSize.MayBeLargeWithFewArgs(),
 		"it reads one key to write another, so it is DataDependent")
 	require(s.WriteSize.Kind != WorkPerElement || s.WriteSize.ArgCountOrIndex > 0, "PerElement needs at least one argument")
 	require(s.WriteSize.Kind != WorkString && s.WriteSize.Kind != WorkDump || s.WriteSize.ArgCountOrIndex < s.Arity.Min,
-		"Work names an optional argument")
+		"WriteSize names an optional argument")
 	require(s.Flags&OnlyRemoves == 0 || s.Write != nil && s.Flags&DenyOOM == 0, "OnlyRemoves is for writes that add no data")
 	require(s.ReadSize == ReadSize{} || s.Read != nil, "it needs a Read")
 	require(s.ReadSize.Strings != ReturnsStrings || s.Write == nil, "ReturnsStrings is for reads")
-	require((s.ScriptSource != 0) == (s.ACLCategories&acl.Scripting != 0 && !s.Keys.None()), "a command that runs a script needs Script")
-	require(s.Flags&PubSub == 0 || s.ChannelArgs != 0, "a command that publishes needs Channels")
+	require((s.ScriptSource != 0) == (s.ACLCategories&acl.Scripting != 0 && !s.Keys.None()),
+		"a command that runs a script needs ScriptSource")
+	require(s.Flags&PubSub == 0 || s.ChannelArgs != 0, "a command that publishes needs ChannelArgs")
 	if s.Flags&Blocking != 0 {
 		require(len(s.ElementTypes()) == 1, "a blocking command needs the ACL category of one type")
-		require((s.TimeoutArgIndex != 0) != (s.Flags&BlockOption != 0), "a blocking command needs either TimeoutAt or BlockOption")
+		require((s.TimeoutArgIndex != 0) != (s.Flags&BlockOption != 0), "a blocking command needs either TimeoutArgIndex or BlockOption")
 		require(s.Write == nil || !strings.Contains(s.Syntax, "COUNT") || s.WriteSize.popRange != nil, "with COUNT it needs PopsRange")
 	}
 	return problems

@@ -33,7 +33,7 @@ func valueTypes() []valueType {
 }
 
 // TestValueTypes uses documents and filters with the features of a single node. Backups, replica
-// groups and slot moves have them in test/backup and test/samekey.
+// groups and slot moves have them in test/backup and test/features.
 func TestValueTypes(t *testing.T) {
 	t.Parallel()
 	port := process.MustPort(t)

@@ -51,7 +51,7 @@ type campaign struct {
 // fixed as the manual says, the status must become ok.
 func TestOkMeansRestorable(t *testing.T) {
 	if *campaignDuration == 0 {
-		t.Skip("it takes minutes: `make backup-faults` runs it")
+		t.Skip("it takes minutes: use -duration")
 	}
 	seed := cmp.Or(*campaignSeed, uint64(time.Now().UnixNano()))
 	t.Log("seed", seed)

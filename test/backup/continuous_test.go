@@ -20,7 +20,6 @@ import (
 var (
 	bucket   = flag.String("bucket", "", "s3:// URL for TestRestoresAfterFailovers instead of a folder; `make s3` starts a server for it")
 	kills    = flag.Int("kills", 1, "how many leaders TestRestoresAfterFailovers kills")
-	shards   = flag.Bool("shards", false, "run the tests with shards")
 	restores = flag.Int("restores", 2, "how many random revisions it restores")
 )
 

@@ -36,6 +36,6 @@ done
 tests=${TESTS:-TestStores|TestBucket|TestRestoresAfterFailovers|TestShards}
 go test ./internal/objectstore -count=1 -run "$tests" -args -bucket "s3://backups/store?endpoint=$endpoint"
 go test ./test/backup -count=1 -timeout 1h -v -run "$tests" \
-	-args -shards -bucket "s3://backups/prod?endpoint=$endpoint" -kills "${KILLS:-5}" -restores "${RESTORES:-20}" \
+	-args -bucket "s3://backups/prod?endpoint=$endpoint" -kills "${KILLS:-5}" -restores "${RESTORES:-20}" \
 	-s3 "127.0.0.1:$port" -s3-tls "127.0.0.1:$((port + 8))" -s3-ca "$work/s3.crt" \
 	-s3-shell "$WEED shell -master=127.0.0.1:$((port + 1)).$((port + 2)) -filer=127.0.0.1:$((port + 5)).$((port + 6))"

@@ -102,9 +102,6 @@ func (n *node) checkShardsRest(count int) error {
 // TestShardsWhileSlotsMove restores each second of a time in which slots moved to and fro under
 // writes. Every key has a value of that time, or its slot is reported as lost.
 func TestShardsWhileSlotsMove(t *testing.T) {
-	if !*shards {
-		t.Skip("it takes long; `make s3` runs it")
-	}
 	const keys, seconds = 32, 8
 	folder := t.TempDir()
 	args := []string{"--backup-url", folder, "--backup-interval", "300ms"}

@@ -40,7 +40,7 @@ var kinds = []string{"list", "set", "hash", "zset"}
 func needsMachine(t *testing.T) {
 	t.Helper()
 	if !*measure {
-		t.Skip("measures latencies on a machine of its own: make bigkeys")
+		t.Skip("measures latencies on a machine of its own: use -measure")
 	}
 }
 

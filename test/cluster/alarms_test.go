@@ -31,7 +31,7 @@ func (r *rig) untilStatus(n *Node, texts ...string) {
 // TestFrozenSource stops the process of a replica group's source, whose connections stay open.
 func TestFrozenSource(t *testing.T) {
 	if !*slowAlarms {
-		t.Skip("it takes long; `make alarms` runs it")
+		t.Skip("it takes long; use -slow-alarms")
 	}
 	for name, command := range map[string]string{"Redis": process.Redis, "Redoubt": program + " --port {port} --dir {dir}"} {
 		t.Run(name, func(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 // password.
 func TestStatusNamesWhatClientsWaitFor(t *testing.T) {
 	if !*slowAlarms {
-		t.Skip("it takes a quarter of a minute: `make alarms` runs it")
+		t.Skip("it takes a quarter of a minute: use -slow-alarms")
 	}
 	r := newRig(t, "--requirepass", "secret")
 	n := r.add()

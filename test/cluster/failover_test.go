@@ -17,7 +17,7 @@ var (
 	kills   = flag.Int("kills", 3, "how often TestFailover kills the leader")
 	clients = flag.Int("clients", 50, "clients of TestFailover")
 	pause   = flag.Duration("pause", 5*time.Second,
-		"the longest that TestFailover lets a client wait; make failover says 2s, which other work on the machine may spoil")
+		"the longest that TestFailover lets a client wait; 2s suits an idle machine")
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 // The third node announces a Raft port on which nothing listens.
 func TestMemberThatGetsNoEntries(t *testing.T) {
 	if !*slowAlarms {
-		t.Skip("it takes a quarter of a minute: `make alarms` runs it")
+		t.Skip("it takes a quarter of a minute: use -slow-alarms")
 	}
 	r := form(t, 3)
 	cutOff := r.Nodes[2]

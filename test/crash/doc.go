@@ -2,7 +2,7 @@
 // write is lost. It runs the real binary as a process:
 //
 //	go test ./test/crash                              # a few rounds
-//	go test ./test/crash -v -args -rounds 30          # make crash
+//	go test ./test/crash -v -args -rounds 30
 //	go test ./test/crash -v -args -server redis       # the same checks on redis-server
 //
 // # How it is checked

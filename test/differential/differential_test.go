@@ -38,7 +38,7 @@ var (
 	skip     = flag.String("skip", "", "commands to leave out, with commas between, as BLPOP,OBJECT REFCOUNT")
 	small    = flag.Bool("shrink", true, "make the first difference small and stop; false shows the first one of each epoch")
 	pipeline = flag.Int("pipeline", 100, "commands in flight")
-	against  = flag.String("against", "redis-server", "the program to compare with; its version chooses the mode: see later_test.go")
+	against  = flag.String("against", "redis-server", "the program to compare with; its version chooses the mode: see versions_test.go")
 	server   = flag.String("server", "redoubt", "redoubt (built here), redis, or a command line with {port} and {dir}")
 )
 

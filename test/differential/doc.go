@@ -3,11 +3,11 @@
 // and invalid, on few keys, so that types, options and transactions collide.
 //
 //	go test ./test/differential                                  # a few seeds, a few seconds
-//	make differential COMMANDS=1000000                           # one seed from the clock, a million commands
+//	go test ./test/differential -v -args -commands 1000000       # one seed from the clock, a million commands
 //	go test ./test/differential -v -args -seed 7 -epoch 3        # what a failure printed
 //	go test ./test/differential -v -args -families lists,sets -commands 100000
 //	go test ./test/differential -v -args -server redis           # test the harness: redis against redis
-//	make differential AGAINST=/opt/valkey-9.1/valkey-server      # or redis-server 8.6: see later_test.go
+//	go test ./test/differential -args -against valkey-server      # or redis-server 8.6: see versions_test.go
 //
 // # How it works
 //

@@ -30,7 +30,7 @@ type apiServer struct {
 
 func newAPIServer(t *testing.T) *apiServer {
 	if *kubernetesBin == "" {
-		t.Skip("it needs the programs of Kubernetes: make kubernetes-import, make helm")
+		t.Skip("it needs the programs of Kubernetes: make kubernetes, make helm")
 	}
 	a := &apiServer{T: t, dir: t.TempDir(), port: must(process.FreePort())}
 	key := x509.MarshalPKCS1PrivateKey(must(rsa.GenerateKey(rand.Reader, 2048)))

@@ -48,9 +48,7 @@ func TestGrowAndShrink(t *testing.T) {
 	w := startWriters(t, c)
 	defer w.stop()
 	w.phase("before", func() {
-		for w.writes.Load() < int64(*shardKeys/50) && !t.Failed() {
-			<-time.After(writePause)
-		}
+		process.Await(t, "the first writes", func() bool { return w.writes.Load() >= int64(*shardKeys/50) || t.Failed() })
 	})
 	w.phase("one to three", func() {
 		do("RAFT", "SHARD", "ADD", nodes[1].Options().Addr)
@@ -75,8 +73,8 @@ func TestGrowAndShrink(t *testing.T) {
 // awaitShards returns when there are this many shards, and no slots move. It fails if nothing
 // changes for a long time.
 func awaitShards(t *testing.T, c *redis.Client, count int) {
-	for last := ""; strings.Count(last, "state ok") != count ||
-		strings.Count(last, "state ") != count; <-time.After(200 * time.Millisecond) {
+	tick := time.Tick(200 * time.Millisecond)
+	for last := ""; strings.Count(last, "state ok") != count || strings.Count(last, "state ") != count; <-tick {
 		process.Eventually(t, func() error {
 			list, err := c.Do(t.Context(), "RAFT", "SHARD", "LIST").Result()
 			if err != nil || fmt.Sprint(list) == last {

@@ -21,7 +21,7 @@ func (f *fixture) pushList(key string) {
 	}
 }
 
-func TestNewerStringsOnAnotherType(t *testing.T) {
+func TestConditionalStringsOnAnotherType(t *testing.T) {
 	const wrong = string(errWrongType)
 	for _, c := range []struct{ line, want string }{
 		{"SET l v IFEQ v", wrong},
@@ -53,8 +53,8 @@ func TestNewerStringsOnAnotherType(t *testing.T) {
 	}
 }
 
-// TestNewerStringsChangeNothing: a command that has nothing to do gets no revision.
-func TestNewerStringsChangeNothing(t *testing.T) {
+// TestConditionalStringsChangeNothing: a command that has nothing to do gets no revision.
+func TestConditionalStringsChangeNothing(t *testing.T) {
 	for _, line := range []string{
 		"SET word x IFEQ other", "SET word x IFNE abc", "SET none x IFEQ abc", "SET word x IFDEQ 123", "DELEX none", "DELEX word IFEQ x",
 		"DELEX word IFDEQ 123", "DELIFEQ word x", "DELIFEQ none x", "MSETEX 2 none 1 word 2 NX", "MSETEX 2 word 1 none 2 XX",
@@ -73,9 +73,9 @@ func TestNewerStringsChangeNothing(t *testing.T) {
 	}
 }
 
-// TestNewerKeys checks COMMAND GETKEYSANDFLAGS of commands that no installed redis-server has.
-func TestNewerKeys(t *testing.T) {
-	table := NewTable(ConditionalStrings(), Strings())
+// TestKeysOfConditionalStrings checks COMMAND GETKEYSANDFLAGS of commands that no installed redis-server has.
+func TestKeysOfConditionalStrings(t *testing.T) {
+	table := NewTable(NewerStrings(), Strings())
 	for _, c := range []struct{ line, want string }{
 		{"MSETEX 2 a 1 b 2 EX 9", "*[*[$a ~[+OW +update]] *[$b ~[+OW +update]]]"},
 		{"DELEX a", "*[*[$a ~[+RM +delete]]]"},
