@@ -6,8 +6,8 @@
 export CGO_ENABLED = 0
 export GOFLAGS := $(shell go env GOFLAGS) -trimpath
 
-# `make lint` runs vet, with more rules than go test does.
-TEST = go test -vet=off
+# `make lint` runs vet, with more rules than go test does. The tag turns on assertions.
+TEST = go test -vet=off -tags invariants
 CAMPAIGN = $(TEST) -count=1 -timeout 0 -v
 SEED ?= 0
 DURATION ?= 10m
@@ -40,8 +40,8 @@ suites: ## Run all folders of test that `make test` leaves out.
 	@code=0; for module in $(MODULES); do (cd $$module && $(TEST) -count=1 -timeout 20m ./...) || code=1; done; \
 		$(TEST) -timeout 20m $(SUITES) && exit $$code
 
-race: ## Run all packages with the race detector and assertions.
-	CGO_ENABLED=1 $(TEST) -race -tags invariants -short -timeout 1h ./...
+race: ## Run all packages with the race detector.
+	CGO_ENABLED=1 $(TEST) -race -short -timeout 1h ./...
 
 lint: ## Run vet, staticcheck and the project's own rules.
 	for module in . $(MODULES); do go vet -C $$module ./... || exit; done
