@@ -46,6 +46,7 @@ func TestReadersWait(t *testing.T) {
 // TestConsumersWait gives each entry to one consumer of a group, in the order in which they began
 // to wait.
 func TestConsumersWait(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	c := n.dial(t)
 	c.Run("XGROUP CREATE s g $ MKSTREAM")

@@ -97,6 +97,7 @@ func TestBlockedRelease(t *testing.T) {
 
 // TestBlockedInOrder pushes in one pipeline, in one command, in a transaction and one by one.
 func TestBlockedInOrder(t *testing.T) {
+	t.Parallel()
 	const clients = 10
 	push := map[string]func(p *wireClient){
 		"pipeline": func(p *wireClient) {
@@ -145,6 +146,7 @@ func TestBlockedInOrder(t *testing.T) {
 // TestBlockedBeforePop has a push and a pop in one pipeline: a waiting client is served between
 // them.
 func TestBlockedBeforePop(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	for range 50 {
 		w := n.blockClients(t, 1, "BLPOP", "x", "0")[0]
@@ -165,6 +167,7 @@ func TestBlockedBeforePop(t *testing.T) {
 
 // TestBlockedChain moves an element along clients that wait for one another's destination.
 func TestBlockedChain(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	a := n.blockClients(t, 1, "BLMOVE", "a", "b", "LEFT", "LEFT", "0")[0]
 	b := n.blockClients(t, 1, "BRPOPLPUSH", "b", "c", "0")[0]
@@ -191,6 +194,7 @@ func TestBlockedChain(t *testing.T) {
 // TestBlockedForSeveral: a client that waits for a number of items lets others pass while there are
 // fewer, and is served first once there are enough.
 func TestBlockedForSeveral(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	three := n.blockClients(t, 1, "BLMOVEM", "a", "b", "LEFT", "RIGHT", "0", "EXACTLY", "3", "BULK")[0]
 	one := n.blockClients(t, 1, "BLPOP", "a", "0")[0]
@@ -224,6 +228,7 @@ func TestBlockedForSeveral(t *testing.T) {
 
 // TestBlockedWakeUps covers every other way in which a key can get elements.
 func TestBlockedWakeUps(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	c := n.dial(t)
 	c.Want("RPUSH src 1", "(integer) 1")
@@ -264,6 +269,7 @@ func TestBlockedWakeUps(t *testing.T) {
 
 // TestBlockedPassesElementOn: a client that cannot take what came leaves it to the next.
 func TestBlockedPassesElementOn(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	c := n.dial(t)
 	c.Want("SET d s", "OK")
@@ -278,6 +284,7 @@ func TestBlockedPassesElementOn(t *testing.T) {
 // TestBlockedElsewhere: keys of the same name in another database, or of another type, neither
 // serve nor obstruct a waiting client.
 func TestBlockedElsewhere(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	c := n.dial(t)
 	lists := n.blockClients(t, 5, "BLPOP", "x", "0")
@@ -420,6 +427,7 @@ func TestWhereCommandsDoNotBlock(t *testing.T) {
 // TestBlockedPipeline: commands sent after a blocking one run when it is served, and CLIENT REPLY
 // suppresses its reply.
 func TestBlockedPipeline(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	c, w := n.dial(t), n.wire(t)
 	for _, line := range []string{"SET before 1", "CLIENT REPLY SKIP", "BLPOP x 0", "SET after 1", "BLPOP x 0", "GET after",

@@ -61,6 +61,7 @@ func (c *testClient) wantGone() {
 }
 
 func TestClientReply(t *testing.T) {
+	t.Parallel()
 	c := startNode(t).wire(t)
 	c.Send("CLIENT", "REPLY", "SKIP")
 	c.Send("PING", "unheard")
@@ -177,6 +178,7 @@ func TestInfo(t *testing.T) {
 }
 
 func TestMonitor(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	m := n.wire(t)
 	m.Send("MONITOR")
@@ -206,6 +208,7 @@ func TestMonitor(t *testing.T) {
 // TestPasswordTakenAway: a client that connected while a password was set is served once it is
 // removed.
 func TestPasswordTakenAway(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, "--requirepass", "secret")
 	c, other := n.wire(t), n.wire(t)
 	c.Send("AUTH", "secret")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/test/race"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -61,7 +62,7 @@ func TestSenderWaits(t *testing.T) {
 func TestSlowReadsDoNotStarveOthers(t *testing.T) {
 	const repliesMin = 20 // a monopolized loop answers the other client once or twice, however many reads there are
 	reads := 5000
-	if testing.Short() { // with the race detector each takes fifty times as long
+	if race.Enabled { // each takes fifty times as long
 		reads = 200
 	}
 	n := startNode(t, "--io-threads", "1")

@@ -57,6 +57,7 @@ func TestRefusedTransactionKeepsNothing(t *testing.T) {
 // TestSessionCommandsSeeThePipeline: a transaction's session commands run after the earlier writes
 // of the pipeline.
 func TestSessionCommandsSeeThePipeline(t *testing.T) {
+	t.Parallel()
 	w := startNode(t).wire(t)
 	w.Append("SET", "a", "1")
 	w.Append("MULTI")
@@ -74,6 +75,7 @@ func TestSessionCommandsSeeThePipeline(t *testing.T) {
 // TestSelectInTransactions: SELECT applies to the commands after EXEC if the transaction ran, and
 // not if a watched key had changed.
 func TestSelectInTransactions(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	c, w := n.dial(t), n.wire(t)
 	for db, change := range []string{"SET watched 1", "GET watched"} {

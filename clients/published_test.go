@@ -9,6 +9,7 @@ import (
 // TestRevisionJustSeenIsReadable: REVISION and GET see a batch while it is being applied. Reads at
 // a fixed revision must not lag behind them.
 func TestRevisionJustSeenIsReadable(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	c, writer := n.dial(t), n.wire(t)
 	c.Run("SET n 0")

@@ -28,6 +28,7 @@ func TestSnapshotHangsUpSubscribers(t *testing.T) {
 
 // TestSubscriber checks what a subscriber receives and may send, in both protocols.
 func TestSubscriber(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	c := n.dial(t)
 	for mark, hello := range map[string]string{"*": "2", ">": "3"} {
@@ -94,6 +95,7 @@ func TestSubscribeInTransaction(t *testing.T) {
 // TestMessageAfterWrites has a subscriber read what was written before the message on the same
 // connection.
 func TestMessageAfterWrites(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	s, r, w := n.wire(t), n.dial(t), n.wire(t)
 	s.Send("SUBSCRIBE", "news")
@@ -122,6 +124,7 @@ func TestMessageAfterWrites(t *testing.T) {
 
 // TestMessageTakesNoRevision: a message leaves nothing behind.
 func TestMessageTakesNoRevision(t *testing.T) {
+	t.Parallel()
 	c := startNode(t).dial(t)
 	before := c.Run("REVISION")
 	c.Want("PUBLISH a b", "(integer) 0")
@@ -134,6 +137,7 @@ func TestMessageTakesNoRevision(t *testing.T) {
 // TestMessagesOfTransaction: subscribers in the transaction are replies of their own, and messages
 // come before its reply.
 func TestMessagesOfTransaction(t *testing.T) {
+	t.Parallel()
 	w := startNode(t).wire(t)
 	w.Send("HELLO", "3")
 	w.Next()
@@ -150,6 +154,7 @@ func TestMessagesOfTransaction(t *testing.T) {
 
 // TestManySubscribers has every subscriber get every message in order, whatever loop it lives on.
 func TestManySubscribers(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, "--io-threads", "4")
 	const subscribers, messages = 60, 100
 	var all []*wireClient
@@ -246,6 +251,7 @@ func TestNotifications(t *testing.T) {
 
 // TestNotificationsOfRestore: a key that replaces another is a new one.
 func TestNotificationsOfRestore(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	c, s := n.dial(t), n.wire(t)
 	c.Want("CONFIG SET notify-keyspace-events EAn", "OK")
@@ -310,6 +316,7 @@ func TestNotificationsOfExpiredDeadline(t *testing.T) {
 // TestNotificationClassesAreLogged: the classes belong to the group, and change in order with the
 // surrounding writes.
 func TestNotificationClassesAreLogged(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	c, s := n.dial(t), n.wire(t)
 	c.Want("CONFIG SET notify-keyspace-events KEA", "OK")

@@ -9,6 +9,7 @@ import (
 
 // TestScriptsTrackWhatTheyRead runs a script in each place where one can run.
 func TestScriptsTrackWhatTheyRead(t *testing.T) {
+	t.Parallel()
 	const (
 		follow   = "return redis.call('GET', redis.call('GET', KEYS[1]))"
 		overflow = "for i = 1, 5 do redis.call('EXISTS', string.rep(i, 2^20)) end return 'old'"

@@ -268,6 +268,7 @@ func TestCachesAreBounded(t *testing.T) {
 }
 
 func TestManyPrefixes(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	options := []string{"BCAST"}
 	for i := range prefixesMax - 1 {
@@ -316,6 +317,7 @@ func TestNoLoopIsNotifiedOfExpiry(t *testing.T) {
 }
 
 func TestCachingCoversATransaction(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	c := n.caching(t, "OPTIN")
 	c.lines("CLIENT CACHING YES", "MULTI", "GET a", "GET b", "EXEC", "GET c")
@@ -329,6 +331,7 @@ func TestCachingCoversATransaction(t *testing.T) {
 // TestReadsAfterOwnWrites: a client is notified of its own write only if it read the key before,
 // and of another client's later write if it read the key last.
 func TestReadsAfterOwnWrites(t *testing.T) {
+	t.Parallel()
 	t.Run("in apply", func(t *testing.T) { testReadsAfterOwnWrites(t, startNode(t)) })
 	t.Run("in the background", func(t *testing.T) {
 		n := startWithLowThreshold(t)

@@ -87,6 +87,7 @@ func TestRightsTakenJustBeforeAWrite(t *testing.T) {
 }
 
 func TestRightsTakenFromClientsThatListen(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	admin := n.dial(t)
 	for listens, rules := range map[string]string{
@@ -117,6 +118,7 @@ func TestInvalidationsOnlyForAllowedKeys(t *testing.T) {
 }
 
 func TestRightsOnEveryPath(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	admin, c := n.dial(t), n.as(t, "resetkeys ~shop:* resetchannels &a?")
 	admin.Want("MSET secret hidden shop:1 shown", "OK")
@@ -135,6 +137,7 @@ func TestRightsOnEveryPath(t *testing.T) {
 }
 
 func TestUsersChangedAtOnce(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	var all []*wireClient
 	var rules []string

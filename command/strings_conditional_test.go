@@ -73,7 +73,8 @@ func TestConditionalStringsChangeNothing(t *testing.T) {
 	}
 }
 
-// TestKeysOfConditionalStrings checks COMMAND GETKEYSANDFLAGS of commands that no installed redis-server has.
+// TestKeysOfConditionalStrings checks COMMAND GETKEYSANDFLAGS of commands that no installed
+// redis-server has.
 func TestKeysOfConditionalStrings(t *testing.T) {
 	table := NewTable(NewerStrings(), Strings())
 	for _, c := range []struct{ line, want string }{

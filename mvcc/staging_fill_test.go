@@ -79,7 +79,11 @@ func stagedKeyHistory(t *testing.T, seed uint64, quick bool) (shown []string) {
 // Readers and the disk cannot tell FillStaged from single edits, no matter when the store is
 // compacted or restarted.
 func TestFillStagedEqualsEdits(t *testing.T) {
-	for seed := range uint64(60) {
+	seeds := uint64(60)
+	if testing.Short() {
+		seeds = 12
+	}
+	for seed := range seeds {
 		got, want := stagedKeyHistory(t, seed, true), stagedKeyHistory(t, seed, false)
 		for i := range want {
 			if i == len(got) || got[i] != want[i] {

@@ -71,7 +71,7 @@ func TestEdgesAgainstRedis(t *testing.T) {
 	server := startRedis(t)
 	for _, edge := range []int{0, 12, 21, 33, 64, 128, 264, 4096, 8192, 16384, 65536, 2097152} {
 		for n := max(0, edge-9); n <= edge+2; n++ {
-			if edge > 100_000 && n < edge-6 {
+			if edge > 100_000 && (n < edge-6 || testing.Short() && n != edge) {
 				continue
 			}
 			noise := make([]byte, n)

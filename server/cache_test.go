@@ -180,7 +180,7 @@ func TestReadElementsReturnToMemory(t *testing.T) {
 // The store and the log stay within the formula of docs/cache.md, however much is written.
 func TestCacheDiskFollowsItsSize(t *testing.T) {
 	if testing.Short() {
-		t.Skip("-short: it writes 300 MB, which takes minutes under the race detector")
+		t.Skip("it writes too much for -short: use `make test LONG=1`")
 	}
 	const size, valueLen = 8 << 20, 100_000
 	const allowed = 4*size + (600-256-64)<<20 // without free-space-reserve and ballast-size

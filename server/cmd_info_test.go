@@ -64,6 +64,7 @@ func TestExpireCycleIsALatencyEvent(t *testing.T) {
 }
 
 func TestZoneIsAnnounced(t *testing.T) {
+	t.Parallel()
 	c := startNode(t, "--availability-zone", "").dial(t)
 	if got := c.Run("HELLO 2"); strings.Contains(got, "zone") {
 		t.Errorf("HELLO without a zone = %s", got)

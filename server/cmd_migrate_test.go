@@ -87,6 +87,7 @@ func TestMigrateKeepsWhatChanges(t *testing.T) {
 // TestUnsupportedRedisCommands: commands that make no sense for a Raft group are refused with
 // advice.
 func TestUnsupportedRedisCommands(t *testing.T) {
+	t.Parallel()
 	c := startNode(t, "--enable-module-command", "yes").dial(t)
 	c.Contains("MODULE LIST", "ReJSON", "bf")
 	c.Contains("MODULE LOAD x.so", "(error) ERR there are no modules", "FUNCTION LOAD")

@@ -127,6 +127,7 @@ func TestSaveAndDigest(t *testing.T) {
 // TestRewriteIsNoSave: a backup job that waits for LASTSAVE copies dbfilename then, which
 // BGREWRITEAOF does not write.
 func TestRewriteIsNoSave(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	c := n.dial(t)
 	c.Want("SAVE", "OK")
@@ -137,6 +138,7 @@ func TestRewriteIsNoSave(t *testing.T) {
 }
 
 func TestDigestOfElements(t *testing.T) {
+	t.Parallel()
 	c := startNode(t).dial(t)
 	seen := map[string]string{}
 	for _, lines := range []string{
@@ -230,6 +232,7 @@ func TestRole(t *testing.T) {
 }
 
 func TestRenamedCommands(t *testing.T) {
+	t.Parallel()
 	c := startNode(t, "--rename-command", "GET", "FETCH", "--rename-command", "APPEND", "", "--rename-command", "INCR", "MORE").dial(t)
 	c.Want("MORE n", "(integer) 1") // the log knows it as INCR
 	c.Want("MULTI", "OK")

@@ -108,6 +108,7 @@ func TestRotIsFound(t *testing.T) {
 		{"a value on disk, with a checksum that is right", false, onDisk},
 	} {
 		t.Run(c.what, func(t *testing.T) {
+			t.Parallel()
 			nodes := openThree(t, "--content-check-period", "500")
 			fillAll(t, nodes[0])
 			leader := leaderOf(t, nodes)

@@ -138,7 +138,7 @@ func TestFloodStaysInBounds(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(c.policy, c.suffix, " ", c.valueLen), func(t *testing.T) {
 			if testing.Short() && c.valueLen != 10_000 {
-				t.Skip("-short: a flood of large values for each outcome; under -race on a busy machine all take a quarter of an hour")
+				t.Skip("it writes too much for -short: use `make test LONG=1`")
 			}
 			n := startNode(t, "--maxmemory", strconv.Itoa(floodMemory), "--maxmemory-policy", c.policy)
 			watch := n.dial(t)
@@ -220,7 +220,7 @@ func TestBoundOfSmallKeys(t *testing.T) {
 	} {
 		t.Run(policy, func(t *testing.T) {
 			if testing.Short() && policy != "volatile-lru" {
-				t.Skip("-short: under the race detector each policy takes half a minute, and they share all code that runs side by side")
+				t.Skip("it writes too much for -short: use `make test LONG=1`")
 			}
 			t.Parallel()
 			c := startNode(t).dial(t)

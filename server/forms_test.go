@@ -46,6 +46,7 @@ func (n *testNode) position() (applied, revision uint64) {
 // TestReadingForms: the read-only form of a command is a linearizable read. It makes no entry and
 // no revision, works with AT, and is counted.
 func TestReadingForms(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	c := n.dial(t)
 	formKeys(c)
@@ -89,6 +90,7 @@ func TestReadingForms(t *testing.T) {
 // TestReadingFormsInOrder: after a write on their connection, and in a transaction, they see the
 // earlier writes.
 func TestReadingFormsInOrder(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	w := n.wire(t)
 	w.Send("RPUSH", "l", "3")
@@ -140,6 +142,7 @@ func TestReadingFormsWithoutMemory(t *testing.T) {
 
 // TestFormsRenamed: rename-command renames both forms, and the log has the original name.
 func TestFormsRenamed(t *testing.T) {
+	t.Parallel()
 	c := startNode(t, "--rename-command", "sort", "arrange").dial(t)
 	formKeys(c)
 	for i, line := range []string{"ARRANGE l DESC", "ARRANGE l STORE to", "AT 1 ARRANGE l DESC"} {

@@ -38,6 +38,7 @@ func TestMemberWithoutPassword(t *testing.T) {
 // TestLeftoverOfReplication: a single node does not require masterauth, which the configuration of
 // a former Redis replica may contain.
 func TestLeftoverOfReplication(t *testing.T) {
+	t.Parallel()
 	startNode(t, "--masterauth", "secret").dial(t).Want("GET a", "(nil)")
 }
 

@@ -9,6 +9,7 @@ import (
 
 // TestResetForgetsTheUser: the next user of a pooled connection has to authenticate after RESET.
 func TestResetForgetsTheUser(t *testing.T) {
+	t.Parallel()
 	c := startNode(t, "--requirepass", "secret").wire(t)
 	for _, step := range [][2]string{
 		{"AUTH secret", "+ OK"}, {"GET a", "$ "}, {"RESET", "+ RESET"}, {"GET a", "- NOAUTH Authentication required."},

@@ -112,6 +112,7 @@ func TestUsersAreShownAsGiven(t *testing.T) {
 }
 
 func TestValkeySubcommands(t *testing.T) {
+	t.Parallel()
 	c := startNode(t).dial(t)
 	c.Want("CLIENT CAPA redirect unknown", "OK")
 	c.Contains("CLIENT CAPA", "wrong number of arguments")

@@ -34,6 +34,7 @@ func aof(lines ...string) string {
 }
 
 func TestImportOfAppendOnlyFile(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "appendonly.aof")
 	if err := os.WriteFile(file, []byte(aof("SELECT 3", "RPUSH list a b c", "SELECT 0", "SET a 1", "INCR a")), 0o600); err != nil {
@@ -176,6 +177,7 @@ func TestInterruptedImportRestarts(t *testing.T) {
 
 // SAVE writes the file that a backup job copies, and the next start on an empty directory reads it.
 func TestSaveWritesDump(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	c := startNode(t, "--dir", dir).dial(t)
 	c.Want("SET a 1", "OK")

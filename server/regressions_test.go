@@ -5,6 +5,7 @@ import "testing"
 // TestDifferentialRegressions has the findings of the differential test that a corpus file cannot
 // express.
 func TestDifferentialRegressions(t *testing.T) {
+	t.Parallel()
 	c := startNode(t).dial(t)
 	// Seed 802: an item that is moved to where it is has been written.
 	c.Want("RPUSH l a", "(integer) 1")

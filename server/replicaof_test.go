@@ -154,6 +154,7 @@ func TestFollow(t *testing.T) {
 
 // TestReplicaOfInConfiguration: a new group replicates from its source before it accepts any write.
 func TestReplicaOfInConfiguration(t *testing.T) {
+	t.Parallel()
 	p := newPrimary(t)
 	host, port, _ := net.SplitHostPort(p.Addr().String())
 	dir := t.TempDir()

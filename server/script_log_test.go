@@ -9,6 +9,7 @@ import (
 
 // TestScriptLog: the text of a script stays one line of the log, and is not taken for the server's.
 func TestScriptLog(t *testing.T) {
+	t.Parallel()
 	var log talk.Log
 	n := startNodeLogging(t, &log)
 	c := n.dial(t)

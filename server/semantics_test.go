@@ -139,6 +139,7 @@ func startMeanClients(t *testing.T, nodes []*groupNode) (stop func()) {
 // TestNewClusterIsNewest: a new group uses the newest semantics of the program that formed it, from
 // the first client command on.
 func TestNewClusterIsNewest(t *testing.T) {
+	t.Parallel()
 	n := newGroupNode(t)
 	if err := n.openAs(t, 2); err != nil {
 		t.Fatal(err)
@@ -242,6 +243,7 @@ func TestScriptsDoNotSeeNewerCommands(t *testing.T) {
 // An older member stops at a command that it does not know, even if newer members would only refuse
 // it.
 func TestNewerInternalCommandsAreNotProposed(t *testing.T) {
+	t.Parallel()
 	n := openAtRelease2(t)
 	for _, line := range []string{"RAFT SHARD ALONE", `RAFT SHARD-CALL JOIN {"change":{"op":"join"}}`} {
 		if r := n.do(t, line); !strings.Contains(r.Text, "in force when all members") {

@@ -420,6 +420,7 @@ func TestCopyPinsHistory(t *testing.T) {
 // TestRedisReplicasAreRefused: a replica that asks for the command stream is refused before it
 // discards its own data.
 func TestRedisReplicasAreRefused(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	for _, c := range []struct{ line, want string }{
 		{"REPLCONF capa eof capa psync2", "+ OK"},

@@ -73,6 +73,7 @@ func (b *memoryBackup) restore(upTo uint64, roundBytes int64) *replicaRig {
 // A restore to any revision shows what the original showed then. The increments come from two
 // members with different chunks, both compact as far as the backup allows, and so does the restore.
 func TestLawIncrements(t *testing.T) {
+	t.Parallel()
 	someTypedSeeds(t, 1, func(t *testing.T, rng *rand.Rand, log []request) {
 		first, second := newScratchRig(newOffloadingReplica(t, rng)), newOffloadingReplica(t, rng)
 		b, was, applied := &memoryBackup{t: t}, seen{}, 0

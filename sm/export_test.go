@@ -18,6 +18,7 @@ import (
 
 // An export equals the DUMP of each key, whatever is written between its steps.
 func TestLawExport(t *testing.T) {
+	t.Parallel()
 	passed := 0
 	eachTypedSeed(t, func(t *testing.T, rng *rand.Rand, typed []request) {
 		r := newReplica(t)

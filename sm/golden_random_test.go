@@ -35,9 +35,10 @@ var randomGolden = []string{
 // TestGoldenRandom also covers the semantics versions between two releases, at which development
 // builds have written logs.
 func TestGoldenRandom(t *testing.T) {
+	t.Parallel()
 	for i, want := range randomGolden {
 		if testing.Short() && i < len(randomGolden)-1 {
-			continue // with the race detector one version is enough
+			continue
 		}
 		version := uint64(keyspace.SemanticsFirst) + uint64(i)
 		r := newReplica(t)

@@ -72,9 +72,10 @@ func checkGolden(t *testing.T, version uint64, advice string) {
 }
 
 func TestGoldenReleased(t *testing.T) {
+	t.Parallel()
 	for _, r := range release.All() {
 		if testing.Short() && r != release.Last() {
-			continue // with the race detector one release is enough
+			continue
 		}
 		t.Run(r.Version, func(t *testing.T) {
 			t.Parallel()
@@ -101,6 +102,7 @@ func TestGoldenUnreleased(t *testing.T) {
 // TestGoldenHasEveryWrite checks that each write command changes the state in some case. A command
 // that only fails there is not covered.
 func TestGoldenHasEveryWrite(t *testing.T) {
+	t.Parallel()
 	table := command.NewTable(command.Families()...)
 	missing := map[string]bool{}
 	for name := range machineCommands {

@@ -22,6 +22,7 @@ func (r *rig) watch(key string) WatchGuard {
 // A guard is watched after the first lines and checked after the others. "wait" lets 1000 ms pass;
 // "MULTI a; b" is one transaction.
 func TestGuards(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name, before, after string
 		holds               bool

@@ -144,6 +144,7 @@ func randomIndexLine(rng *rand.Rand, lines string) string {
 // TestIndexesAgainstWalk compares searches with and without FULLSCAN, while the indexes lag behind
 // everything that can happen to documents.
 func TestIndexesAgainstWalk(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(*indexSeeds) {
 		r, rng, compared := newSearchRig(t), rand.New(rand.NewPCG(seed, 1)), 0
 		for range 500 {
@@ -227,6 +228,7 @@ func (r searchRig) compareWithWalk(rng *rand.Rand) {
 // TestSearchOnScratch runs transactions with a search in the background, as a node does, and in
 // apply on a replica that builds no index.
 func TestSearchOnScratch(t *testing.T) {
+	t.Parallel()
 	rng := rand.New(rand.NewPCG(1, 2))
 	want := newScratchRig(newReplica(t), createHashIndex, createJSONIndex)
 	got := newScratchRig(newOffloadingReplica(t, rng), createHashIndex, createJSONIndex)

@@ -13,6 +13,7 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/test/race"
 )
 
 // lawSeeds is how many random logs each law is tried on.
@@ -61,7 +62,8 @@ func (r *replicaRig) open() (applied uint64) {
 	r.m = New(Options{
 		CommandTable:    table,
 		NewestSemantics: r.knows,
-		StoreOptions: mvcc.Options{FS: r.fs, KeyHashSeed: 1, UseGoHeap: true, MemTableBytes: 256 << 10, BlockCacheBytes: 1 << 20,
+		// The race detector sees only Go's heap. Mapped chunks are cheaper to create.
+		StoreOptions: mvcc.Options{FS: r.fs, KeyHashSeed: 1, UseGoHeap: race.Enabled, MemTableBytes: 256 << 10, BlockCacheBytes: 1 << 20,
 			StartupLoadBytesMax: r.startupMemory()},
 		FindLocalBatch: func(_, _, number uint64) *LocalBatch { return r.locals[number] },
 		OnPanic: func(name string, reason any, stack []byte) {
@@ -223,6 +225,7 @@ func (r *replicaRig) checkViews(w *world) {
 }
 
 func TestLawModel(t *testing.T) {
+	t.Parallel()
 	eachSeed(t, func(t *testing.T, rng *rand.Rand) {
 		log := randomLog(rng, 400)
 		r, w := newOffloadingReplica(t, rng), newWorld()
@@ -250,6 +253,7 @@ func TestLawModel(t *testing.T) {
 
 // Any split of a log into batches and calls of Apply gives the same state.
 func TestLawSplit(t *testing.T) {
+	t.Parallel()
 	eachSeed(t, func(t *testing.T, rng *rand.Rand) {
 		log := anyLog(rng, randomLog(rng, 100), 300)
 		want := reference(t, log).summary()
@@ -267,6 +271,7 @@ func TestLawSplit(t *testing.T) {
 
 // A crash at any time loses nothing that the log does not restore.
 func TestLawCrash(t *testing.T) {
+	t.Parallel()
 	eachSeed(t, func(t *testing.T, rng *rand.Rand) {
 		log := anyLog(rng, randomLog(rng, 100), 300)
 		want := reference(t, log).summary()
@@ -296,6 +301,7 @@ func TestLawCrash(t *testing.T) {
 // A snapshot is equivalent to the log before it, for a replica that has some of that log or none,
 // and crashes.
 func TestLawSnapshot(t *testing.T) {
+	t.Parallel()
 	eachSeed(t, func(t *testing.T, rng *rand.Rand) {
 		log := anyLog(rng, randomLog(rng, 100), 300)
 		want := reference(t, log)
@@ -339,6 +345,7 @@ func TestLawSnapshot(t *testing.T) {
 
 // Compaction to r, in steps of any size and at any time, changes no view from r on.
 func TestLawCompaction(t *testing.T) {
+	t.Parallel()
 	eachSeed(t, func(t *testing.T, rng *rand.Rand) {
 		plain := randomLog(rng, 400)
 		w := newWorld()

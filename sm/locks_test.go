@@ -92,6 +92,7 @@ func TestTimeStandsStillInLockedDatabase(t *testing.T) {
 
 // Each of these has the same reply and effect on a scratch store as in apply.
 func TestScratchRunsWhatNeedsWholeDatabases(t *testing.T) {
+	t.Parallel()
 	fill := []string{
 		"MSET" + numbered(3000, "k%d v"), "HSET h a 1", "HPEXPIRE h 1 FIELDS 1 a", "SET gone 1 PX 1", "SET long " +
 			strings.Repeat("x", 600_000),
@@ -127,7 +128,8 @@ func TestScratchRunsWhatNeedsWholeDatabases(t *testing.T) {
 		}
 		reply, other = reply+want.messages+want.versions(wantBefore), other+got.messages+got.versions(gotBefore)
 		if other != reply || got.runs != 1 || got.stagedKeysLeft() > 0 {
-			t.Errorf("%s: %d forks (%v), %d drafts left; %s", script, got.runs, got.refusal, got.stagedKeysLeft(), differs(other, reply))
+			t.Errorf("%s: %d runs (%v), %d staged keys left; %s",
+				script, got.runs, got.refusal, got.stagedKeysLeft(), differs(other, reply))
 		}
 	}
 }
@@ -170,6 +172,7 @@ func TestMonitorAbortsScratchRun(t *testing.T) {
 // A removal has no limits, frees its undo notes as it goes, and is one revision that survives a
 // restart.
 func TestRemovalHasNoLimits(t *testing.T) {
+	t.Parallel()
 	fill := []string{
 		"ZADD z" + numbered(5000, "%[1]d m%[1]d"), "RPUSH l" + strings.Repeat(" a b", 2500), "SADD s" + numbered(5000, "m%d"),
 		"MSET" + numbered(5000, "k%d v"),

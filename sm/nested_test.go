@@ -66,6 +66,7 @@ func keepLog(g *grammar, log []request, n int) []request {
 // a script may store them. It compares a replica that has clients, one that was restarted many
 // times, and one that received a snapshot; the last two have cold values.
 func TestLawReplies(t *testing.T) {
+	t.Parallel()
 	eachTypedSeed(t, func(t *testing.T, rng *rand.Rand, log []request) {
 		log = keepLog(newGrammar(t, rng), log, 1000)
 		plain := newReplicaOf(t, program{commands: keep()})

@@ -12,6 +12,7 @@ import (
 // TestNestedWork checks that a command called by a script is charged for the elements that it
 // visits, not for the size of its keys.
 func TestNestedWork(t *testing.T) {
+	t.Parallel()
 	const some, many, bytes = 100, 10_000, 1 << 20
 	r := scripted(t)
 	steps := 0

@@ -18,6 +18,7 @@ import (
 // The parts of a state add up to its content, at any revision that can be read, and are the same on
 // a machine that went through a crash.
 func TestLawParts(t *testing.T) {
+	t.Parallel()
 	eachSeed(t, func(t *testing.T, rng *rand.Rand) {
 		r := newReplica(t)
 		r.apply(batches(anyLog(rng, randomLog(rng, 100), 300), func() int { return 1 + rng.IntN(10) }))

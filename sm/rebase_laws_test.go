@@ -10,6 +10,7 @@ import (
 // After the skipped revisions, the state of a lost group's survivor continues like a state that was
 // restored there.
 func TestLawRecover(t *testing.T) {
+	t.Parallel()
 	eachSeed(t, func(t *testing.T, rng *rand.Rand) {
 		r := newReplica(t)
 		r.apply(batches(anyLog(rng, randomLog(rng, 100), 300), func() int { return 1 + rng.IntN(10) }))

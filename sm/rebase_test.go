@@ -17,6 +17,7 @@ import (
 // A state restored at any readable revision equals the original at that revision, and continues
 // like a machine whose log ended there.
 func TestLawRestore(t *testing.T) {
+	t.Parallel()
 	eachSeed(t, func(t *testing.T, rng *rand.Rand) {
 		log := anyLog(rng, randomLog(rng, 100), 300)
 		from := newReplica(t)

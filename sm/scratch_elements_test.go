@@ -22,6 +22,7 @@ func counting(text string, from, to int) string {
 // The shortcuts that a scratch store takes for large collections give the same results as apply: in
 // the same request, afterwards, and after a restart.
 func TestLargeCollectionsOnScratch(t *testing.T) {
+	t.Parallel()
 	long := strings.Repeat("x", 300)
 	fill := append(strings.Split(counting("XADD x #-1 f #|", 1, 299)+"XADD x 300-1 f "+long, "|"),
 		"XGROUP CREATE x new 0", "XGROUP CREATE x g 0", "XREADGROUP GROUP g c STREAMS x >",
@@ -54,7 +55,7 @@ func TestLargeCollectionsOnScratch(t *testing.T) {
 			reply, _ := want.propose(request, nil)
 			got.smallChangesMax = 50
 			if other := got.runInBackground(request, false); other != reply || got.runs != 1 || got.messages != want.messages {
-				t.Fatalf("%.200q on %d forks, want %.200q", other, got.runs, reply)
+				t.Fatalf("%.200q after %d runs, want %.200q", other, got.runs, reply)
 			}
 			for range 2 {
 				if a, b := got.versions(gotBefore), want.versions(wantBefore); a != b {

@@ -35,9 +35,11 @@ func newScratchRig(r *replicaRig, lines ...string) *scratchRig {
 	f := &scratchRig{replicaRig: r, now: 1000, log: batches(nil, one)}
 	r.m.o.HasSubscribers = func() bool { return true }
 	r.m.o.OnPubSubMessages = func(list []keyspace.PubSubMessage, _ int) {
+		var text []byte
 		for _, m := range list {
-			f.messages += fmt.Sprintf("%s %s\n", m.Channel, m.Payload)
+			text = fmt.Appendf(text, "%s %s\n", m.Channel, m.Payload)
 		}
+		f.messages += string(text)
 	}
 	r.apply(f.log)
 	f.do(fmt.Sprint(" SEMANTICS ", NewestSemantics), " CONFIG notify-keyspace-events KAnm")
@@ -130,15 +132,17 @@ func (r *scratchRig) runInBackground(request []byte, attemptFirst bool) string {
 
 // versions returns the versions of all keys, and which of them the last revision has changed or
 // created.
-func (r *scratchRig) versions(before uint64) (text string) {
+func (r *scratchRig) versions(before uint64) string {
+	var text []byte
 	view := r.m.Space().Store.View()
 	for _, db := range view.Databases() {
 		view.Ascend(db.Keyspace, nil, func(it mvcc.Item) bool {
-			text += fmt.Sprintln(db.Database, string(it.Key), it.KeyAttrs, it.Version, it.ModRev.Main > before, it.CreateRev.Main > before)
+			text = fmt.Appendln(text, db.Database, string(it.Key), it.KeyAttrs, it.Version,
+				it.ModRev.Main > before, it.CreateRev.Main > before)
 			return true
 		})
 	}
-	return text
+	return string(text)
 }
 
 func (r *scratchRig) stagedKeysLeft() int { return r.m.Space().Store.View().Len(mvcc.StagingSpace) }
@@ -167,6 +171,7 @@ func withScripts(rng *rand.Rand, log []request) []request {
 // A request has the same reply, events and effect on a scratch store as in apply. Other members
 // reach the same state, whenever they crash or get a snapshot.
 func TestLawScratch(t *testing.T) {
+	t.Parallel()
 	someTypedSeeds(t, 2, func(t *testing.T, rng *rand.Rand, log []request) {
 		want, got := newScratchRig(newReplica(t)), newScratchRig(newOffloadingReplica(t, rng))
 		for i, q := range withScripts(rng, log) {

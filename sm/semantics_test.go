@@ -147,6 +147,7 @@ func changingLog(rng *rand.Rand) (log []request, rises [2]int) {
 // TestLawUpgrade checks that a member has the same state as the others, whichever programs it ran,
 // however it received the log, and whichever entries a newer program applied again.
 func TestLawUpgrade(t *testing.T) {
+	t.Parallel()
 	eachSeed(t, func(t *testing.T, rng *rand.Rand) {
 		log, rises := changingLog(rng)
 		newest := newReplicaOf(t, changing(3))

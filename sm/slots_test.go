@@ -184,6 +184,7 @@ func TestReplicateGroupUnderWrites(t *testing.T) {
 // TestMoveUnderWrites checks that the target ends with the keys that the source had at the handoff,
 // whatever clients write meanwhile, and whenever it restarts.
 func TestMoveUnderWrites(t *testing.T) {
+	t.Parallel()
 	for seed := range *moveSeeds {
 		rng := rand.New(rand.NewPCG(seed, 5))
 		g := newGrammar(t, rng)

@@ -80,6 +80,7 @@ func (s seen) check(t *testing.T, r *replicaRig) {
 // A view of an old revision gives the replies that it gave while it was current, and the history of
 // elements explains the difference.
 func TestLawTypedHistory(t *testing.T) {
+	t.Parallel()
 	eachTypedSeed(t, func(t *testing.T, rng *rand.Rand, log []request) {
 		r, was := newOffloadingReplica(t, rng), seen{}
 		for i, e := range batches(log, one) {
@@ -96,6 +97,7 @@ func TestLawTypedHistory(t *testing.T) {
 // Any split of a log gives the same state, and so does a crash anywhere, and a snapshot of any
 // moment.
 func TestLawTypedSplitCrashSnapshot(t *testing.T) {
+	t.Parallel()
 	eachTypedSeed(t, func(t *testing.T, rng *rand.Rand, log []request) {
 		log = anyLog(rng, log, 100)
 		want, was := newReplica(t), seen{}
@@ -154,6 +156,7 @@ func (r *replicaRig) handTo(other *replicaRig) {
 // Compaction in steps of any size and at any time changes no view from its revision on, on replicas
 // that crash.
 func TestLawTypedCompaction(t *testing.T) {
+	t.Parallel()
 	eachTypedSeed(t, func(t *testing.T, rng *rand.Rand, plain []request) {
 		var padded []request // placeholders for compaction in the uncompacted log, since random numbers depend on the count of requests
 		for _, q := range plain {
@@ -202,6 +205,7 @@ func TestLawTypedCompaction(t *testing.T) {
 
 // A command that fails in the middle of a MULTI block leaves nothing behind.
 func TestLawTypedRollback(t *testing.T) {
+	t.Parallel()
 	eachTypedSeed(t, func(t *testing.T, rng *rand.Rand, plain []request) {
 		g := newGrammar(t, rng)
 		var log []request

@@ -12,7 +12,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/process"
 )
 
-// TestBackupsDuringUpgrade checks what docs/operations.md says about backups and about the way
+// TestBackupsDuringUpgrade checks what docs/upgrades.md says about backups and about the way
 // back while an upgrade is not complete.
 func TestBackupsDuringUpgrade(t *testing.T) {
 	g := newGroup(t, "--election-timeout", "5000") // the test chooses the leaders

@@ -33,7 +33,7 @@ type rolling struct {
 	memberArgs map[*cluster.Node][]string // what both programs get
 }
 
-// TestRolling follows docs/operations.md under load: two members are upgraded and go back, and then
+// TestRolling follows docs/upgrades.md under load: two members are upgraded and go back, and then
 // all are upgraded. Read leases and deferred syncs are set on every member whose program has them.
 func TestRolling(t *testing.T) {
 	for _, s := range []setup{
@@ -185,7 +185,7 @@ func (r *rolling) replace(n *cluster.Node, program string) {
 	r.t.Helper()
 	r.check(n.Stop(waitMax))
 	if r.leases && !r.hasOptions(program) {
-		<-time.After(electionTimeout) // required by docs/guarantees.md: the old program would vote during a lease
+		<-time.After(electionTimeout) // required by docs/upgrades.md: the old program would vote during a lease
 	}
 	r.configure(n, program)
 	r.check(n.Start())

@@ -119,7 +119,9 @@ func (c *checker) leaf(ref uint32, l EntryLayout) (uint32, uint64) {
 		last = off
 		var e Entry
 		end := c.w.f.unpack(b, l, off, &e)
-		c.that(!c.any || comparePositions(&c.last, &e) < 0, "%s comes behind %s", show(&e), show(&c.last))
+		if c.any && comparePositions(&c.last, &e) >= 0 { // show is too slow to call for every entry
+			c.that(false, "%s comes after %s", show(&e), show(&c.last))
+		}
 		c.last, c.any = e, true
 		out := b.blobsOf(l, off)
 		c.that((out.name != 0) == (len(e.Name) > inlineMax), "a name of %d bytes lies in the wrong place", len(e.Name))

@@ -42,6 +42,7 @@ func master(ctx context.Context, c *redis.ClusterClient) (string, error) {
 // TestClusterClient: with cluster-enabled a client for Redis Cluster finds all nodes, reads from
 // those that follow, and goes on with the next leader when the first is killed.
 func TestClusterClient(t *testing.T) {
+	t.Parallel()
 	ctx := t.Context()
 	nodes, addrs := startGroup(t)
 	c := redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs})

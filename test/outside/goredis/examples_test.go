@@ -27,6 +27,7 @@ const (
 // TestExamples runs the clients of docs/tutorial.md against three nodes. Each client has a counter
 // of its own, so request n must see the value n, whatever has failed in between.
 func TestExamples(t *testing.T) {
+	t.Parallel()
 	programs := map[string][]string{
 		"python": {need.Python(t, "redis"), examplesDir + "/python/counter.py"},
 		"node":   nodeProgram(t, examplesDir+"/node", "counter.js"),

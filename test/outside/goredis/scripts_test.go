@@ -96,5 +96,6 @@ func TestNPM(t *testing.T) {
 
 // TestCelery runs a job queue and locks of Python, as Debian has them.
 func TestCelery(t *testing.T) {
+	t.Parallel()
 	runIn(t, ".", need.Python(t, "celery, redis"), "../python/jobs.py", strconv.Itoa(start(t).Port))
 }

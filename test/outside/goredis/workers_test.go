@@ -61,5 +61,6 @@ func TestWorkersOfBullMQ(t *testing.T) {
 
 // TestWorkersOfRQ: so is each job of a queue of Python, as Debian has it.
 func TestWorkersOfRQ(t *testing.T) {
+	t.Parallel()
 	runWorkers(t, need.Python(t, "rq, redis"), "../python/rqjobs.py")
 }

@@ -141,7 +141,7 @@ func TestQueue(t *testing.T) {
 			p.due[i] = time.Now().Add(time.Duration(rng.Int64N(int64(longest)))).Truncate(time.Millisecond)
 		}
 		if i > 0 && i%(jobs/(kills+1)) == 0 {
-			s = s.MustReprocess.MustServe(t, os.Getenv("REDOUBT_SERVER"))
+			s = s.MustRestart(t)
 		}
 		p.persist(ctx, "Put", func() error { return q.Put(ctx, id(i), fmt.Sprintf("payload %d", i), p.due[i]) })
 	}
