@@ -92,6 +92,7 @@ func TestLockedDatabase(t *testing.T) {
 // expire, and other requests want the same database.
 func TestLargeRequestsSucceedUnderConflicts(t *testing.T) {
 	n := startWithLowThreshold(t)
+	c := n.dial(t) // before the scripts start, since it deletes all keys
 	const rounds = 10
 	done := make(chan string)
 	for client := range 3 {
@@ -110,7 +111,7 @@ func TestLargeRequestsSucceedUnderConflicts(t *testing.T) {
 			done <- failed
 		}()
 	}
-	c, increments := n.dial(t), 0
+	increments := 0
 	for running := 3; running > 0; {
 		select {
 		case failed := <-done:
