@@ -129,6 +129,8 @@ var mayImport = map[string]string{
 	"cmd/redoubt/internal/status":      "internal/client internal/health",
 	"cmd/redoubt/internal/systemd":     "",
 
+	"bench": "test/cluster test/link test/process test/wire",
+
 	// The client of the tutorial, in a module of its own.
 	"examples/go": "",
 
@@ -145,8 +147,6 @@ var mayImport = map[string]string{
 // may import the listed packages.
 var blackBoxes = map[string][]string{
 	"test": {"test/corpus", "test/certs", "test/link", "test/need", "test/process", "test/wire"},
-	// clients/uring batches the many system calls of a benchmark's clients.
-	"bench": {"bench/load", "test/cluster", "test/link", "test/process", "test/wire", "clients/uring"},
 }
 
 // allowed returns what a folder may import.
