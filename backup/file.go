@@ -186,7 +186,7 @@ func createFile(name string) (outputFile, error) {
 // verified.
 func (t Tool) writeFile(from backupSource, file string, create func(name string) (outputFile, error)) error {
 	if _, err := os.Stat(file); err == nil {
-		return fmt.Errorf("%s is there already", file)
+		return fmt.Errorf("%s already exists", file)
 	}
 	partial := file + ".partial"
 	f, err := create(partial)

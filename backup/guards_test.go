@@ -24,7 +24,7 @@ func TestToolsPreserveExistingFiles(t *testing.T) {
 			t.Fatalf("%v, want %q; the backup: %v", err, want, gone)
 		}
 	}
-	refused(Tool{}.writeFile(nil, file, func(string) (outputFile, error) { return nil, errors.New("it is written") }), "is there already")
+	refused(Tool{}.writeFile(nil, file, func(string) (outputFile, error) { return nil, errors.New("it is written") }), "already exists")
 	_, err := Tool{}.Restore(file, dir, 0)
 	refused(err, "is not empty")
 	_, err = Tool{}.Recover(dir, 0, 0)

@@ -62,7 +62,7 @@ func (t Tool) Recover(dir string, skip, bump uint64) (r Recovered, err error) {
 			return r, err
 		}
 		if skip != 0 && !r.Skipped {
-			return r, fmt.Errorf("entry %d was not met: the log holds none of that index that was still to be applied; nothing "+
+			return r, fmt.Errorf("entry %d is not among the unapplied entries; nothing "+
 				"was left out", skip)
 		}
 	}

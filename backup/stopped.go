@@ -84,7 +84,7 @@ func (t Tool) failOnWriteErrors(dir string, undo func(dir string) error) func(er
 			_ = undo(dir) // if files remain, the next run reports them
 		}
 		reason, _, _ := strings.Cut(err.Error(), "\n")
-		t.Fatal(fmt.Sprintf("the disk of %s does not take the data: %s; make room there, or mend it, and run this again", dir, reason))
+		t.Fatal(fmt.Sprintf("cannot write to the disk of %s: %s; free space or repair the disk, and run this again", dir, reason))
 	}
 }
 

@@ -76,7 +76,7 @@ func TestConditionalStringsChangeNothing(t *testing.T) {
 // TestKeysOfConditionalStrings checks COMMAND GETKEYSANDFLAGS of commands that no installed
 // redis-server has.
 func TestKeysOfConditionalStrings(t *testing.T) {
-	table := NewTable(NewerStrings(), Strings())
+	table := NewTable(ConditionalStrings(), Strings())
 	for _, c := range []struct{ line, want string }{
 		{"MSETEX 2 a 1 b 2 EX 9", "*[*[$a ~[+OW +update]] *[$b ~[+OW +update]]]"},
 		{"DELEX a", "*[*[$a ~[+RM +delete]]]"},

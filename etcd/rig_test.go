@@ -20,7 +20,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
-// These tests are about what etcd does not have. test/etcd compares the rest with etcd.
+// These tests are about what etcd does not have. test/outside/etcd compares the rest.
 
 // node is a running node with a client of each kind.
 type node struct {

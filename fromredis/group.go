@@ -144,7 +144,7 @@ func (l *redoubtSourceLink) fetchPages() (a *pagesResponse, pieces []client.Repl
 	case a.Refusal != "":
 		return nil, nil, errCannotReplicate{fmt.Errorf("that group cannot be followed: %.200s", a.Refusal)}
 	case a.Semantics > l.importer.machine.Semantics():
-		return nil, nil, errors.New("that group runs a newer version; following goes on when this one does")
+		return nil, nil, errors.New("that group runs a newer version; replication continues when this one is upgraded")
 	}
 	l.importer.sourceMembers = sourceMembers{l.configuredAddress, a.History, a.Members}
 	return a, r.List[1:], nil

@@ -180,7 +180,7 @@ func (g *Group) SyncDirectives() {
 			continue
 		}
 		if err := g.Conf.Adopt([][2]string{p}); err != nil {
-			g.Log.Warn("a directive kept in the log does not fit this version", "err", err)
+			g.Log.Warn("a directive in the log is not valid in this version", "err", err)
 		}
 	}
 }

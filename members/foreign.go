@@ -48,7 +48,7 @@ func (g *Group) handleForeignClaim(by string) {
 	if known {
 		return // the alarm was raised, and may have been disarmed
 	}
-	g.Log.Error("This node has formed a cluster, and members of another one take it for one of theirs: it refuses growing writes",
+	g.Log.Error("This node has formed a group, but another group counts it as a member: it refuses writes that need more space",
 		"asked by", by)
 	if g.IsLogReplayed() {
 		g.Submit(alarmRequest(Foreign, g.replica.ID(), true), nil)
@@ -88,7 +88,7 @@ func (g *Group) splitGroupAlarms(members []Member) []alarm.Alarm {
 	defer g.mu.Unlock()
 	for _, contact := range addressList(g.Conf.String("initial-cluster")) {
 		if g.helloErrsByAddress[contact] == errForeign {
-			return []alarm.Alarm{{Name: Foreign, Reason: "this node is a cluster of one, and " + contact +
+			return []alarm.Alarm{{Name: Foreign, Reason: "this node is a group with one member, and " + contact +
 				" of its initial-cluster belongs to another: " +
 				"keep the directory of the node whose data count, and start the others with empty directories"}}
 		}

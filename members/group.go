@@ -278,7 +278,7 @@ func (g *Group) promoteSelf() {
 	ctx, cancel := context.WithTimeout(g.ctx, ChangeMax)
 	defer cancel()
 	if err := g.replica.Promote(ctx, g.replica.ID()); err != nil {
-		g.Log.Warn("This node did not become a voter yet; it asks again", "err", err)
+		g.Log.Warn("This node is not a voter yet; retrying", "err", err)
 		return
 	}
 	g.Log.Info("This node has caught up and votes now")

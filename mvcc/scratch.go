@@ -15,7 +15,7 @@ import (
 // A scratch store panics with one of these if its request has to be restarted in another way.
 var (
 	// ErrNeedsRealStore means that the request has to run on the real store.
-	ErrNeedsRealStore = errors.New("the request cannot run on a fork")
+	ErrNeedsRealStore = errors.New("the request cannot run on a scratch store")
 	// ErrCopyTooLarge means that the scratch store would copy far more than the request has
 	// changed, and ScratchOptions.MayCopyAnySize is not set.
 	ErrCopyTooLarge = errors.New("the request would copy a large value for few changes")

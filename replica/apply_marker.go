@@ -85,7 +85,7 @@ func mapFile(path string, size int) ([]byte, error) {
 func (m *applyCrashMarker) begin(index uint64, entry []byte) {
 	m.store(applyingCurrentOffset, index)
 	if index == m.suspectIndexes[0] || index == m.suspectIndexes[1] {
-		m.log.Warn("The process ended while it applied this entry, which is now tried again. If it ends or hangs again, see "+
+		m.log.Warn("The process exited while it applied this entry, which is now retried. If it exits or hangs again, see "+
 			"docs/recovery.md",
 			"entry", index, "requests", m.machine.Describe(entry))
 		m.retryingIndex = index
@@ -97,7 +97,7 @@ func (m *applyCrashMarker) begin(index uint64, entry []byte) {
 func (m *applyCrashMarker) end(last uint64) {
 	m.store(applyingCurrentOffset, 0)
 	if m.retryingIndex != 0 {
-		m.log.Warn("The log goes on behind the entry that was tried again", "entry", m.retryingIndex)
+		m.log.Warn("The retried entry was applied", "entry", m.retryingIndex)
 		m.retryingIndex = 0
 	}
 	if newest := max(m.suspectIndexes[0], m.suspectIndexes[1]); newest != 0 && newest <= last {

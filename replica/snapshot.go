@@ -28,7 +28,7 @@ func (r *Replica) startSnapshot(node uint64) {
 		r.compactor.retainFor(node)
 		err := r.sendSnapshot(node)
 		if err != nil && !stopped(r.stop) {
-			r.log.Warn("The snapshot could not be sent; it is tried again", "to", node, "err", err)
+			r.log.Warn("The snapshot could not be sent; retrying", "to", node, "err", err)
 		}
 		r.core.SnapshotSent(r.lock(), node, err == nil)
 		r.unlock()
@@ -46,7 +46,7 @@ func (r *Replica) sendSnapshot(node uint64) error {
 	if err != nil {
 		return err
 	}
-	r.log.Info("Sending a snapshot to a member that lacks more than the log holds", "to", node, "index", snapshot.Index)
+	r.log.Info("Sending a snapshot to a member that needs entries which the log no longer has", "to", node, "index", snapshot.Index)
 	err = r.transport.SendSnapshot(node, snapshot, func(chunks io.Writer) error {
 		file := snapfile.NewWriter(chunks)
 		if err := source.WriteTo(file, r.stop); err != nil {

@@ -81,7 +81,7 @@ func (srv *Server) checkEtcdData(dir string) error {
 func (srv *Server) checkDir() {
 	dir := srv.conf.String("dir")
 	if !datadir.StillLocked(dir, srv.dirLock) {
-		srv.onFatal("the data directory " + dir + " is not there any more, and what is acknowledged must be on disk")
+		srv.onFatal("the data directory " + dir + " no longer exists, so writes cannot be made durable")
 	}
 }
 

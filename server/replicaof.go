@@ -86,7 +86,7 @@ func (srv *Server) replicaOf(s *clients.Session, args [][]byte) resp.Value {
 		if err := srv.importer.StartReplication(address); err != nil {
 			return proposalErrorReply(err)
 		}
-		srv.log.Info("This group follows another server, and takes no writes until REPLICAOF NO ONE", "server", address, "client", remote)
+		srv.log.Info("This group replicates another server, and refuses writes until REPLICAOF NO ONE", "server", address, "client", remote)
 		return resp.OK()
 	})
 }
@@ -117,7 +117,7 @@ func (srv *Server) promote(s *clients.Session) resp.Value {
 		if err := srv.importer.StopReplication(); err != nil {
 			return proposalErrorReply(err)
 		}
-		srv.log.Info("This group follows no other server any more, and takes writes",
+		srv.log.Info("This group has stopped replicating, and accepts writes",
 			"followed", source.Address, "place", source.ReplicationOffset,
 			"client", remote)
 		if srv.isLeader() {

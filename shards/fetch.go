@@ -78,7 +78,7 @@ func (c *Cluster) isSource(t *slot.Table) bool {
 // version.
 func (c *Cluster) checkCanImport(semantics uint64) error {
 	if semantics > c.machine.Semantics() {
-		return errors.New("the other shard runs a newer version; the move goes on when this one does")
+		return errors.New("the other shard runs a newer version; the move continues when this one is upgraded")
 	}
 	if r := c.o.GrowthRefusal(); !r.IsNone() {
 		return fmt.Errorf("this shard refuses writes: %s", r.Text())

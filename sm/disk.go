@@ -167,7 +167,7 @@ func (m *Machine) removeUnusedStores(current int) error {
 			continue
 		}
 		if current == 0 {
-			return fmt.Errorf("%w: %s is there and no %s", ErrDamaged, storeName(n), currentName)
+			return fmt.Errorf("%w: %s exists without %s", ErrDamaged, storeName(n), currentName)
 		}
 		if err := m.fs().RemoveAll(m.path(n)); err != nil {
 			return fmt.Errorf("remove a store no longer in use: %w", err)

@@ -124,7 +124,7 @@ func (e *batchExecutor) run(h BatchHeader, local *LocalBatch) error {
 	e.makeResident()
 	e.unlock()
 	if e.decoder.remaining() > 0 {
-		return fmt.Errorf("%w: %d bytes behind its %d requests", errDamaged, e.decoder.remaining(), h.Count)
+		return fmt.Errorf("%w: %d bytes after its %d requests", errDamaged, e.decoder.remaining(), h.Count)
 	}
 	if local != nil && e.nextOpIndex < len(local.Ops) {
 		panic(fmt.Sprintf("sm: batch %d has %d requests, fewer than the replies waited for", h.Number, h.Count))

@@ -55,7 +55,7 @@ func restore(dir string, o mvcc.Options, r io.Reader, bump uint64, stop <-chan s
 		return err
 	}
 	if _, err := in.ReadByte(); err != io.EOF {
-		return errors.Join(fmt.Errorf("%w: there is more behind its end", mvcc.ErrSnapshot), err)
+		return errors.Join(fmt.Errorf("%w: there is data after its end", mvcc.ErrSnapshot), err)
 	}
 	if err := update(m.storeOptions(path)); err != nil {
 		return err

@@ -86,7 +86,7 @@ func (r *ChangeRing) Add(b *ChangeBlock) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if b.StartsAfterRev != (mvcc.Revision{Main: r.lastMainRev, Sub: math.MaxUint32}) {
-		panic("watch: a block behind " + b.StartsAfterRev.String() + " does not follow the last one")
+		panic("watch: a block after " + b.StartsAfterRev.String() + " does not follow the last one")
 	}
 	r.blocks, r.lastMainRev = append(r.blocks, b), b.LastMainRev
 	r.usedBytes += b.Size()

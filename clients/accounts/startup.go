@@ -110,7 +110,7 @@ func (u *Users) AdoptPassword() {
 			"requirepass")
 		return
 	}
-	u.Log.Warn("requirepass is not set, and the members of the cluster show each other a password: clients of this node need it, too",
+	u.Log.Warn("requirepass is not set, and the members authenticate with a password: clients of this node need it, too",
 		"directive", "masterauth")
 	_ = u.setLocalPassword(password, true)
 }

@@ -117,7 +117,7 @@ func importToNode(remote backup.Remote, file string, renames redisdir.CommandRen
 		time.Since(began).Round(time.Millisecond),
 		report.ExpiredKeys)
 	if report.SkippedModuleKeys > 0 {
-		fmt.Printf("%d values of modules were passed over, among them those of %.200q\n", report.SkippedModuleKeys, report.ModuleKeyNames)
+		fmt.Printf("%d values of modules were skipped, among them those of %.200q\n", report.SkippedModuleKeys, report.ModuleKeyNames)
 	}
 	if names := remainingIndexes(report.IndexNames, indexExists); len(names) > 0 {
 		fmt.Printf("These search indexes were skipped; create them again with FT.CREATE: %q\n", names)

@@ -290,7 +290,7 @@ Examples:
        redoubt --port 7777 --maxmemory 2gb --requirepass secret
        redoubt --port 7002 --dir b --join 127.0.0.1:7001 (a further node of a cluster)
        redoubt backup --from 127.0.0.1:7001 --out monday.backup
-       redoubt restore --from monday.backup --dir c (a new cluster of one)
+       redoubt restore --from monday.backup --dir c (a new group with one member)
        redoubt restore --from s3://bucket/prod --to-time 2027-01-08T17:03:11Z --dir c
        redoubt recover --dir a (all that is left of a cluster becomes a cluster of one)
 `

@@ -157,7 +157,7 @@ func runRestore(args []string) error {
 	founders := flags.String("initial-cluster", "", "do nothing unless --self is the first of these `addresses`, has no data, and the "+
 		"others wait to form a group")
 	self := remoteFlagsAs(flags, "self", "", "this member's `address` in --initial-cluster")
-	dir := flags.String("dir", "", "data `directory` to be made; it must be empty or not there")
+	dir := flags.String("dir", "", "data `directory` to create; it must be empty or absent")
 	bump := bumpFlag(flags)
 	if err := parseFlags(flags, args); err != nil {
 		return err
@@ -192,7 +192,7 @@ func runRestore(args []string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("Restored revision %d of cluster %016x, content %016x, as a new cluster of one in %s\n",
+	fmt.Printf("Restored revision %d of cluster %016x, content %016x, as a new group with one member in %s\n",
 		h.Revision, h.Cluster, h.Content, *dir)
 	printBump(h.Revision, *bump)
 	return nil
@@ -207,7 +207,7 @@ func bumpFlag(flags *flag.FlagSet) *uint64 {
 
 func printBump(revision, bump uint64) {
 	if bump > 0 {
-		fmt.Printf("It goes on from revision %d; what was before that is compacted\n", revision+bump)
+		fmt.Printf("It continues at revision %d; earlier revisions are compacted\n", revision+bump)
 	}
 }
 
@@ -229,7 +229,7 @@ func runRecover(args []string) error {
 	if err != nil {
 		return fmt.Errorf("recover: %w", err)
 	}
-	fmt.Printf("Recovered up to revision %d as a new cluster of one in %s\n", r.Revision, *dir)
+	fmt.Printf("Recovered up to revision %d as a new group with one member in %s\n", r.Revision, *dir)
 	printBump(r.Revision, *bump)
 	if r.Behind > 0 {
 		fmt.Printf("The last %d entries of the log were kept, though only the lost members knew whether they were committed\n", r.Behind)

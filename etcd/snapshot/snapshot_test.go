@@ -10,7 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/glob"
 )
 
-// test/etcd tests this package against a real etcd.
+// test/outside/etcd tests this package against a real etcd.
 
 func TestParsePasswords(t *testing.T) {
 	got, err := ParsePasswords("\ufeffroot:a:b\r\n\r\napp: c \n")

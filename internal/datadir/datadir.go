@@ -168,7 +168,7 @@ func CheckDamage(dir string) error {
 
 // DamageAdvice says what the operator can do.
 func DamageAdvice(dir string) string {
-	return "check the disk; where there are other members, remove this one with RAFT REMOVE and start it anew with an empty directory, " +
+	return "check the disk; where there are other members, remove this one with RAFT REMOVE and restart it with an empty directory, " +
 		"else restore it from a backup; " +
 		"to start nevertheless, for what can be read still, remove " + filepath.Join(dir, Damaged)
 }

@@ -55,7 +55,7 @@ func TestBackupAndRestore(t *testing.T) {
 	if word(again, "content") != word(said, "content") {
 		t.Errorf("the content of one revision: %q then, %q later", said, again)
 	}
-	refused(t, "is there already", "backup", "--from", n.Addr, "--out", first)
+	refused(t, "already exists", "backup", "--from", n.Addr, "--out", first)
 	refused(t, "FUTUREREV", "backup", "--from", n.Addr, "--revision", "1000", "--out", filepath.Join(dir, "future"))
 	if left := names(t, dir); left != "first past second" {
 		t.Errorf("files left: %s", left)

@@ -27,7 +27,7 @@ func TestRecover(t *testing.T) {
 		n.Kill()
 	}
 	out := run(t, "recover", "--dir", c.dir)
-	if !strings.Contains(out, "new cluster of one") {
+	if !strings.Contains(out, "new group with one member") {
 		t.Errorf("recover says %q", out)
 	}
 	refused(t, "raft.before-recover", "recover", "--dir", c.dir)
@@ -104,7 +104,7 @@ func TestSkipEntry(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(n.dir, "raft.before-recover")); err != nil {
 		t.Fatal(err)
 	}
-	refused(t, "was not met", "recover", "--dir", n.dir, "--skip-entry", "1000000")
+	refused(t, "is not among the unapplied entries", "recover", "--dir", n.dir, "--skip-entry", "1000000")
 }
 
 func next(t *testing.T, index string) string {

@@ -66,7 +66,7 @@ func TestDirectoryTakenAway(t *testing.T) {
 			case <-time.After(startMax):
 				t.Fatal("the node goes on")
 			}
-			if log := srv.Tail(); !strings.Contains(log, "is not there any more") {
+			if log := srv.Tail(); !strings.Contains(log, "no longer exists") {
 				t.Errorf("its log ends with %s", log)
 			}
 		})

@@ -128,7 +128,7 @@ func TestToolsOnFullDisk(t *testing.T) {
 		t.Fatal(said, err)
 	}
 	fresh := filepath.Join(small, "new")
-	if said, err := tool("restore", "--from", file, "--dir", fresh); err == nil || !strings.Contains(said, "does not take the data") &&
+	if said, err := tool("restore", "--from", file, "--dir", fresh); err == nil || !strings.Contains(said, "cannot write to the disk") &&
 		!strings.Contains(said, "no space left") {
 		t.Errorf("restore: %s (%v)", said, err)
 	}

@@ -24,7 +24,7 @@ const (
 var ErrInUse = errors.New("another process listens on it")
 
 // ErrNoSocket means that the path names a file of another kind.
-var ErrNoSocket = errors.New("it is there and is no socket")
+var ErrNoSocket = errors.New("the file exists and is not a socket")
 
 // Listener removes its path when it is closed, unless the path names another socket by then.
 type Listener struct {

@@ -229,7 +229,7 @@ func (l *Link) ReadFullSync(at Position, progress func(redisdir.Report), emit fu
 	if after, ok := strings.CutPrefix(head, "$EOF:"); ok && len(after) == markBytes {
 		mark = after
 	} else if size, err = strconv.ParseUint(strings.TrimPrefix(head, "$"), 10, 63); err != nil || head[0] != '$' {
-		return redisdir.Report{}, fmt.Errorf("%w: %.100q is in front of the copy", errStream, head)
+		return redisdir.Report{}, fmt.Errorf("%w: %.100q precedes the copy", errStream, head)
 	}
 	begins := l.bytesConsumed()
 	report, err := redisdir.ReadDump(l.in, l.commandBytesMax, progress, emit)

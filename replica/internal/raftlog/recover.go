@@ -247,7 +247,7 @@ func (r *logRecovery) damaged(i int, offset int64) error {
 	default: // the beginning of the log is gone
 		return fmt.Errorf("%w; restore the data directory from a copy", broken)
 	}
-	return fmt.Errorf("%w, in front of acknowledged writes; restore the data directory from a copy, or give up the writes from "+
+	return fmt.Errorf("%w, before acknowledged writes; restore the data directory from a copy, or give up the writes from "+
 		"there on by %s",
 		broken, remedy)
 }

@@ -125,11 +125,11 @@ func ReleaseBallast(dir string, log *slog.Logger) error {
 			return fmt.Errorf("the disk of the data directory %s is full; free %d MB and start again, nothing acknowledged is lost",
 				dir, StartupBytes>>20)
 		}
-		log.Warn("the disk is nearly full and there is no ballast to give up", "free", free)
+		log.Warn("the disk is nearly full and there is no ballast file to delete", "free", free)
 	case err != nil:
 		return fmt.Errorf("give up the ballast of a full disk: %w; free some space and start again, nothing acknowledged is lost", err)
 	default:
-		log.Warn("the disk is full: the ballast was given up for the start; delete and compact, or make room", "free", free)
+		log.Warn("the disk is full: the ballast file was deleted at startup; delete keys and compact, or free space", "free", free)
 	}
 	return nil
 }
