@@ -1,13 +1,20 @@
 package goredis
 
 import (
+	"errors"
+	"fmt"
 	"io"
 	"net"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/redoubt-db/redoubt/test/cluster"
+	"github.com/redoubt-db/redoubt/test/need"
 )
 
 func glideClient(t *testing.T, mode string, addrs ...string) []*example {
@@ -34,6 +41,44 @@ func TestGlideStandalone(t *testing.T) {
 		if written, read, _ := strings.Cut(line, " "); written != read {
 			t.Errorf("the client wrote %s and read %s", written, read)
 		}
+	}
+}
+
+// TestGlideStandaloneWithHostName: given one name for three addresses, the client survives the loss
+// of each member, and so also of the leader.
+func TestGlideStandaloneWithHostName(t *testing.T) {
+	wrappers, _ := filepath.Glob("/usr/lib/*/libnss_wrapper.so")
+	if len(wrappers) == 0 {
+		need.Missing(t, "libnss-wrapper is not installed")
+	}
+	rig, hosts := cluster.MustRig(t, program), ""
+	for i := range 3 {
+		n, err := rig.Add()
+		if err != nil {
+			t.Fatal(err)
+		}
+		n.Host, n.Port = fmt.Sprint("127.0.0.", i+1), rig.Nodes[0].Port
+		n.Args = []string{"--bind", n.Host, "--raft-bind", n.Host}
+		if i > 0 {
+			n.Args = append(n.Args, "--join", rig.Nodes[0].Addr())
+		}
+		n.MustStart(t)
+		hosts += n.Host + " group.test\n"
+	}
+	hostsFile := filepath.Join(t.TempDir(), "hosts")
+	if err := errors.Join(rig.AwaitVoters(3), os.WriteFile(hostsFile, []byte(hosts), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	clients := []*example{startExample(t, "standalone", slices.Concat(
+		[]string{"env", "LD_PRELOAD=" + wrappers[0], "NSS_WRAPPER_HOSTS=" + hostsFile},
+		nodeProgram(t, "testdata/glide", "client.js"),
+		[]string{"standalone", fmt.Sprint("group.test:", rig.Nodes[0].Port)},
+	))}
+	awaitRequests(t, clients)
+	for _, n := range rig.Nodes {
+		n.Kill()
+		awaitRequests(t, clients)
+		n.MustStart(t)
 	}
 }
 
