@@ -1,7 +1,10 @@
 package jsondoc
 
 import (
+	"bytes"
 	"fmt"
+	"math"
+	"math/big"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -18,10 +21,14 @@ type tree struct {
 
 func randomTree(r *rand.Rand, depth int) *tree {
 	if depth == 0 || r.IntN(4) == 0 {
-		return &tree{text: []string{`1`, `-2.5`, `null`, `""`, `"],"`, `"\\"`, `"\"{"`}[r.IntN(7)]}
+		return &tree{text: pick(r, fmt.Sprint(pick(r, modelIntegers...)), pick(r, `-2.5`, `null`, `""`, `"],"`, `"\\"`, `"\"{"`))}
 	}
+	return randomContainer(r, depth)
+}
+
+func randomContainer(r *rand.Rand, depth int) *tree {
 	n := &tree{text: []string{"[]", "{}"}[r.IntN(2)]}
-	for _, i := range r.Perm(4)[:r.IntN(5)] {
+	for _, i := range r.Perm(5)[:r.IntN(6)] {
 		n.children = append(n.children, randomTree(r, depth-1))
 		if n.text == "{}" {
 			n.children[len(n.children)-1].name = string(rune('a' + i))
@@ -53,27 +60,83 @@ func (t *tree) withDescendants() []*tree {
 	return all
 }
 
-// modelSteps says for some steps which child they select, given its name, its index and the number
-// of its siblings. An item has no name.
-var modelSteps = []struct {
+// modelIntegers has neighbours that a float64 cannot tell apart.
+var modelIntegers = []int64{math.MinInt64, math.MinInt64 + 1, -1<<53 - 1, -1 << 53, 1, 1 << 53, 1<<53 + 1, math.MaxInt64 - 1, math.MaxInt64}
+
+func pick[T any](r *rand.Rand, list ...T) T { return list[r.IntN(len(list))] }
+
+// items returns those of a slice. Negative bounds count from the end, and stop at the start.
+func (t *tree) items(start, end, stride int) (list []*tree) {
+	for i := t.position(start); t.text == "[]" && i < min(t.position(end), len(t.children)); i += stride {
+		list = append(list, t.children[i])
+	}
+	return list
+}
+
+func (t *tree) position(index int) int {
+	if index < 0 {
+		return max(0, len(t.children)+index)
+	}
+	return index
+}
+
+func (t *tree) item(index int) []*tree { return t.items(index, t.position(index)+1, 1) }
+
+func (t *tree) member(name string) []*tree {
+	return slices.DeleteFunc(slices.Clone(t.children), func(c *tree) bool { return c.name != name })
+}
+
+// modelStep is a step of a path, and what it selects from a value.
+type modelStep struct {
 	text    string
-	selects func(name string, i, n int) bool
-}{
-	{"[*]", func(string, int, int) bool { return true }},
-	{"['a']", func(name string, _, _ int) bool { return name == "a" }},
-	{"[1]", func(name string, i, _ int) bool { return name == "" && i == 1 }},
-	{"[-1]", func(name string, i, n int) bool { return name == "" && i == n-1 }},
-	{"[1:-1]", func(name string, i, n int) bool { return name == "" && 1 <= i && i < n-1 }},
-	{"[::2]", func(name string, i, _ int) bool { return name == "" && i%2 == 0 }},
+	selects func(*tree) []*tree
+}
+
+func randomStep(r *rand.Rand) modelStep {
+	i, j := r.IntN(13)-6, r.IntN(13)-6
+	a, b := pick(r, "a", "b", "c"), pick(r, "a", "d", "z")
+	stride := 1 + r.IntN(3)
+	return pick(r, []modelStep{
+		{"[*]", func(t *tree) []*tree { return t.children }},
+		{fmt.Sprintf("['%s']", a), func(t *tree) []*tree { return t.member(a) }},
+		{fmt.Sprintf("[%q,%q]", a, b), func(t *tree) []*tree { return append(t.member(a), t.member(b)...) }},
+		{fmt.Sprintf("[%d]", i), func(t *tree) []*tree { return t.item(i) }},
+		{fmt.Sprintf("[%d,%d]", i, j), func(t *tree) []*tree { return append(t.item(i), t.item(j)...) }},
+		{fmt.Sprintf("[%d:%d]", i, j), func(t *tree) []*tree { return t.items(i, j, 1) }},
+		{fmt.Sprintf("[%d:%d:%d]", i, j, stride), func(t *tree) []*tree { return t.items(i, j, stride) }},
+		{fmt.Sprintf("[%d::%d]", i, stride), func(t *tree) []*tree { return t.items(i, math.MaxInt, stride) }},
+		{fmt.Sprintf("[:%d:%d]", j, stride), func(t *tree) []*tree { return t.items(0, j, stride) }},
+		randomFilter(r),
+	}...)
+}
+
+// randomFilter compares with an integer, in arbitrary precision.
+func randomFilter(r *rand.Rand) modelStep {
+	operator, bound := pick(r, "<", "<=", "==", "!=", ">=", ">"), pick(r, modelIntegers...)
+	holds := func(t *tree) bool {
+		n, isNumber := new(big.Rat).SetString(t.text)
+		if !isNumber {
+			return operator == "!="
+		}
+		byOrder := [][]string{{"<", "<=", "!="}, {"<=", "==", ">="}, {">", ">=", "!="}}
+		return slices.Contains(byOrder[n.Cmp(big.NewRat(bound, 1))+1], operator)
+	}
+	return modelStep{fmt.Sprintf("[?(@%s%d)]", operator, bound), func(t *tree) []*tree {
+		tested := slices.Clone(t.children)
+		if t.text != "[]" && t.text != "{}" {
+			tested = []*tree{t}
+		}
+		return slices.DeleteFunc(tested, func(c *tree) bool { return !holds(c) })
+	}}
 }
 
 func TestSelectAndEditAgainstTree(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	for range 3000 {
-		root := randomTree(r, 4)
+	for range 6000 {
+		root := randomContainer(r, 4)
 		doc, text, found := []byte(root.String()), "$", []*tree{root}
 		for range 1 + r.IntN(3) {
-			step, parents := modelSteps[r.IntN(len(modelSteps))], found
+			step, parents := randomStep(r), found
 			if found = nil; r.IntN(3) == 0 {
 				text += ".."
 				var all []*tree
@@ -84,11 +147,7 @@ func TestSelectAndEditAgainstTree(t *testing.T) {
 			}
 			text += step.text
 			for _, n := range parents {
-				for i, c := range n.children {
-					if step.selects(c.name, i, len(n.children)) {
-						found = append(found, c)
-					}
-				}
+				found = append(found, step.selects(n)...)
 			}
 		}
 		path, _ := ParsePath([]byte(text))
@@ -118,6 +177,44 @@ func TestSelectAndEditAgainstTree(t *testing.T) {
 		}
 		if got, _, err := e.Result(1 << 20); string(got) != root.String() {
 			t.Fatalf("change %d of %s in %s = %s, %v, want %s", mode, text, doc, got, err, root)
+		}
+	}
+}
+
+// TestEditsAtDepthLimit: an edit succeeds exactly if its result can be parsed again.
+func TestEditsAtDepthLimit(t *testing.T) {
+	edits := []struct {
+		before, after string // the innermost value; V stands for the new one
+		edit          func(e *Editor, m Match, v []byte)
+	}{
+		{`[7]`, `V`, func(e *Editor, m Match, v []byte) { e.Replace(m, v, Depth(v)) }},
+		{`[7]`, `[7,V]`, func(e *Editor, m Match, v []byte) { e.Append(m, v, Depth(v)) }},
+		{`[7]`, `[V,7]`, func(e *Editor, m Match, v []byte) { e.InsertBefore(e.Item(m, 0), v, Depth(v)) }},
+		{`{}`, `{"a":V}`, func(e *Editor, m Match, v []byte) { e.AddMember(m, []byte(`"a"`), v) }},
+		{`{}`, `{"a":V}`, func(e *Editor, m Match, v []byte) { e.Merge([]Match{m}, fmt.Appendf(nil, `{"a":%s}`, v)) }},
+	}
+	r := rand.New(rand.NewPCG(1, 2))
+	for range 500 {
+		c, around := pick(r, edits...), r.IntN(DepthMax-2)
+		wrap := func(inner string) []byte {
+			return []byte(strings.Repeat("[", around) + inner + strings.Repeat("]", around))
+		}
+		text := "$"
+		for range around {
+			text += pick(r, "[0]", "[-1]", "[*]", "[::2]", "[?(@)]")
+		}
+		path, _ := ParsePath([]byte(text))
+		e := Editor{Doc: wrap(c.before), Work: new(Work)}
+		matches, err := path.Select(e.Work, nil, e.Doc)
+		if err != nil || len(matches) != 1 {
+			t.Fatalf("%s in %s = %v, %v", text, e.Doc, matches, err)
+		}
+		depth := DepthMax - around - 2 + r.IntN(4)
+		c.edit(&e, matches[0], []byte(nested(depth)))
+		got, _, err := e.Result(1 << 20)
+		want, tooDeep := Parse(new(Work), wrap(strings.Replace(c.after, "V", nested(depth), 1)))
+		if tooDeep != nil && err != ErrDepth || tooDeep == nil && !bytes.Equal(got, want) {
+			t.Fatalf("%s in %d arrays, with V of depth %d: %v, but parsing gives %v", c.after, around, depth, err, tooDeep)
 		}
 	}
 }
