@@ -1,6 +1,11 @@
 package cluster
 
-import "testing"
+import (
+	"testing"
+	"time"
+
+	"github.com/redoubt-db/redoubt/test/talk"
+)
 
 func TestForwardingRefusals(t *testing.T) {
 	t.Parallel()
@@ -23,6 +28,7 @@ func TestCachesAreFlushedWhenSlotsLeave(t *testing.T) {
 	cache := r.dialogue(two)
 	cache.says("HELLO 3", ".*", "CLIENT TRACKING ON", "OK", "GET {b}missing", "nil") // the move removes no such key
 	r.moveTo(one, "3300")
+	cache.Deadline(time.Now().Add(talk.Timeout))
 	cache.ExpectPlain("invalidate")
 }
 
