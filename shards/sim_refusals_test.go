@@ -2,6 +2,7 @@ package shards
 
 import (
 	"bytes"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -173,4 +174,22 @@ func TestRefusedOperations(t *testing.T) {
 		c.wantReply(slot.ErrSuspended.Error(), func() resp.Value { return c.forwarder.Do(&ForwardedRequest{}) })
 		operate(second, "REJOIN", "+OK")
 	})
+}
+
+func TestOldGroupWithKeysIsNotClaimed(t *testing.T) {
+	m := simulate.NewStandalone(t)
+	c := New(Options{
+		Log: slog.New(slog.DiscardHandler), IsNewGroup: func() bool { return false }, ShardsPassword: func() string { return "" },
+	})
+	c.SetMachine(m.Machine)
+	c.logReplayed.Store(true)
+	if m.Do("SET", "k", "v"); c.acceptClaim(7) == nil || c.ClaimedReply() != nil {
+		t.Error("a group with keys is claimed")
+	}
+	if m.Do("DEL", "k"); c.acceptClaim(7) != nil || c.ClaimedReply() == nil {
+		t.Error("an empty group is not claimed")
+	}
+	if c.rejectClaims(); c.acceptClaim(7) != nil || c.ClaimedReply() != nil {
+		t.Error("a group is claimed after RAFT SHARD ALONE")
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
@@ -176,6 +177,27 @@ func TestCheckpointsAreLimited(t *testing.T) {
 	for i := range checkpointsMax + 1 {
 		if err := u.queue.add(u.o.Machine, 0); err != nil || len(u.queue.checkpoints) != min(i+1, checkpointsMax) {
 			t.Fatalf("%d of %d checkpoints wait: %v", len(u.queue.checkpoints), i+1, err)
+		}
+	}
+}
+
+// An object that is too large to be downloaded ahead is still read to its end.
+func TestLargeObjectIsVerified(t *testing.T) {
+	g, base := storeWith(t, ""), backupObject{isBase: true, to: at(10)}
+	var content bytes.Buffer
+	if err := writeObject(&content, &objectHeader{Group: g.groupID, To: base.to}, "", compress.Fast, func(w io.Writer) error {
+		_, err := io.CopyN(w, rand.NewChaCha8([32]byte{}), 2*prefetchBytesMax)
+		return err
+	}); err != nil {
+		t.Fatal(err)
+	}
+	r := Reader{Store: g.store, OnProgress: func(string, int64, int64) {}}
+	for missing := range 2 {
+		if err := g.store.Put(t.Context(), g.path(base.name()), bytes.NewReader(content.Bytes()[:content.Len()-missing])); err != nil {
+			t.Fatal(err)
+		}
+		if _, damaged, err := r.Verify(t.Context(), g.groupID); err != nil || len(damaged) != missing {
+			t.Errorf("without its last %d bytes: %v, %v", missing, damaged, err)
 		}
 	}
 }

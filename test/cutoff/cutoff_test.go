@@ -96,7 +96,7 @@ func wantRefused(t *testing.T, n *cluster.Node, reads []string) {
 
 func TestReadsAfterLeaseHasExpired(t *testing.T) {
 	t.Parallel()
-	nodes := form(t, 2, "--read-consistency", "lease")
+	nodes := form(t, 2, "--read-consistency", "lease", "--large-request-changes", "100")
 	n := nodes[1]
 	untilReply(t, n, "SET b old", "OK")
 	untilReply(t, n, "INFO raft", "read_lease:1")
@@ -110,7 +110,7 @@ func TestReadsAfterLeaseHasExpired(t *testing.T) {
 	untilReply(t, n, "INFO raft", "read_lease:0")
 	wantRefused(t, n, slices.Concat(keyReads, []string{
 		"SCAN 0", "RANDOMKEY", "CLIENT TRACKING ON; GET b", "REVISION RANGE a z", "LEASE LIST", "XRANGE __changes__ - +", "TXN THEN GET b",
-		"MIGRATE " + strings.Replace(n.Addr(), ":", " ", 1) + " none 1 0",
+		"MIGRATE " + strings.Replace(n.Addr(), ":", " ", 1) + " none 1 0", "RPUSH l" + strings.Repeat(" x", 101), // a large request
 	}))
 	untilReply(t, n, "READONLY; GET b", "$ old")
 }
