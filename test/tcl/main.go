@@ -21,6 +21,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -53,6 +54,10 @@ proc assert_encoding {enc key} {
     assert_exact_encoding $enc $key
 }
 `
+
+// unawaitedBlock finds the cases that change a stream without waiting until the other client is
+// blocked on it. The two commands are concurrent, and here the second may enter the log first.
+var unawaitedBlock = regexp.MustCompile(`(\$rd XREAD.* BLOCK 0 .*)(\n\s*r (?:DEL|SET|MULTI|FLUSHALL|SWAPDB))`)
 
 // flagsForBusy are for this server in the units that have cases about busy scripts. Those wait for
 // BUSY, and for a script that runs for some seconds.
@@ -162,12 +167,12 @@ func prepare(suite, tree string) error {
 	if err := os.CopyFS(filepath.Join(tree, "tests"), os.DirFS(filepath.Join(suite, "tests"))); err != nil {
 		return err
 	}
-	helpers := filepath.Join(tree, "tests", "support", "test.tcl")
-	text, err := os.ReadFile(helpers)
-	if err != nil {
-		return err
-	}
-	if err := os.WriteFile(helpers, append(text, listEncoding...), 0o644); err != nil {
+	if err := errors.Join(
+		editFile(filepath.Join(tree, "tests/support/test.tcl"), func(text string) string { return text + listEncoding }),
+		editFile(filepath.Join(tree, "tests/unit/type/stream-cgroups.tcl"), func(text string) string {
+			return unawaitedBlock.ReplaceAllString(text, "$1; wait_for_blocked_clients_count 1 1000$2")
+		}),
+	); err != nil {
 		return err
 	}
 	for _, dir := range []string{"src", "tests/tmp"} {
@@ -197,6 +202,14 @@ func prepare(suite, tree string) error {
 		}
 	}
 	return nil
+}
+
+func editFile(path string, edit func(text string) string) error {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(path, []byte(edit(string(text))), 0o644)
 }
 
 // runUnit starts a fresh server, unless the unit starts its own, and runs the unit.
