@@ -1,9 +1,12 @@
 package clients
 
 import (
+	"bytes"
 	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/sm"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -105,4 +108,57 @@ func TestRequestOverItsSizeLimit(t *testing.T) {
 		t.Errorf("MSET = %s", got)
 	}
 	c.Want("DBSIZE", "(integer) 0")
+}
+
+func TestRareFormsOfSessionCommands(t *testing.T) {
+	t.Parallel()
+	startNode(t).dial(t).replies(`
+		ACL CAT -> "keyspace"
+		ACL GENPASS 8 8 -> wrong number of arguments
+		ACL GENPASS x -> not an integer
+		ACL SETUSER app on nopass -> OK
+		ACL DRYRUN app AUTH x -> OK
+		AUTH nobody x -> WRONGPASS
+		ACL LOG -> "nobody"
+		ACL LOG RESET -> OK
+		ACL LOG -> (empty array)
+		CLIENT NO-TOUCH maybe -> syntax error
+		CLIENT HELP -> TRACKING
+		CLIENT TRACKING ON NOLOOP -> OK
+		CLIENT TRACKINGINFO -> "noloop"
+		CLIENT TRACKING OFF -> OK
+		COMMAND INFO -> "zadd"
+		REPLCONF IP-ADDRESS 127.0.0.1 -> no stream of commands
+		XRANGE __changes__ - + COUNT 0 -> (nil)
+		ACL SETUSER app +@all ~__changes__ -> OK
+		AUTH app x -> OK
+		XINFO STREAM __changes__ -> NOPERM`)
+}
+
+func TestInvalidJSONRequests(t *testing.T) {
+	t.Parallel()
+	startNode(t, "--proto-max-bulk-len", "1mb").dial(t).replies(`
+		JSON.SET d $ [1] -> OK
+		JSON.GET d INDENT -> wrong number of arguments
+		JSON.ARRPOP d FORMAT EXPAND -> FORMAT
+		JSON.GET d "$.\xff" -> UTF-8
+		JSON.GET d "$['a',]" -> expected a quoted name
+		JSON.SET d $ [` + strings.Repeat("1e15,", 100_000) + `1] -> proto-max-bulk-len
+		JSON.GET d -> "[1]"`)
+}
+
+func TestWatchedKeysOfTwoSlots(t *testing.T) {
+	t.Parallel()
+	s := &Session{multi: &multiState{}, watchedKeys: []sm.WatchGuard{{Key: []byte("a")}, {Key: []byte("b")}}}
+	if _, err := s.slotOf(&commandEntry{name: "exec"}, nil); err != command.ErrCrossSlot {
+		t.Errorf("EXEC: %v, want %v", err, command.ErrCrossSlot)
+	}
+}
+
+func TestLogsShowCommandsAsSent(t *testing.T) {
+	for logged, want := range map[string]string{command.RevokeAs + "|app|7": "LEASE|REVOKE|7", command.RunAs + "|app| EVAL|s": "EVAL|s"} {
+		if got := bytes.Join(asSent(bytes.Split([]byte(logged), []byte("|"))), []byte("|")); string(got) != want {
+			t.Errorf("asSent(%q) = %q, want %q", logged, got, want)
+		}
+	}
 }

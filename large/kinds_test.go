@@ -73,3 +73,21 @@ func TestTimeLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestReadsThatMayExceedLimits(t *testing.T) {
+	table := command.NewTable(command.Families()...)
+	for line, want := range map[string]bool{
+		"JSON.GET d $.a": false, "JSON.GET d $..a": true, "JSON.GET d $[0,0]": true, "JSON.GET d INDENT x": true,
+		"JSON.MGET a,b c,d $.a": false, "JSON.MGET a b $..a": true,
+		"JSON.GET d" + strings.Repeat(" $.a", combinedKeysMax):          false,
+		"JSON.GET d" + strings.Repeat(" $.a", combinedKeysMax+1):        true,
+		"VSIM v ELE a FILTER " + strings.Repeat("x", patternBytesMax):   false,
+		"VSIM v ELE a FILTER " + strings.Repeat("x", patternBytesMax+1): true,
+		"KEYS *": true, "LCS a b": true, "GET a": false,
+	} {
+		args := bytes.Fields([]byte(line))
+		if got := MayExceedLimits(table.Lookup(args[0]), args, 10); got != want {
+			t.Errorf("MayExceedLimits(%.80s) = %v, want %v", line, got, want)
+		}
+	}
+}

@@ -115,9 +115,6 @@ func (r *Ring) mapMemory(p *setupParams) (err error) {
 	return nil
 }
 
-// Capacity returns how many operations may be queued.
-func (r *Ring) Capacity() int { return len(r.submissions) }
-
 // Send queues a send(2) of b, which must not be empty and must not change until Do returns.
 func (r *Ring) Send(fd int, b []byte) { r.queue(opSend, fd, b, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL) }
 
