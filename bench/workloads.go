@@ -43,6 +43,7 @@ var coreWorkloads = []workload{
 	{name: "GET, pipelines of 16", fill: setString, request: getString, pipeline: 16},
 	{name: "SET, one client", request: setString, clients: 1},
 	{name: "LPUSH", request: words("LPUSH list <value>")},
+	{name: "DEL of a missing key", request: words("DEL key:#")},
 	{name: "ZADD", request: words("ZADD zset <number> member:#")},
 	{name: "XADD", request: words("XADD stream * field <value>")},
 	{name: "HGETALL of 1,000 fields", keys: 1000, fill: words("HSET hash field:# <value>"), request: words("HGETALL hash")},
