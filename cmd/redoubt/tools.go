@@ -207,7 +207,7 @@ func bumpFlag(flags *flag.FlagSet) *uint64 {
 
 func printBump(revision, bump uint64) {
 	if bump > 0 {
-		fmt.Printf("It continues at revision %d; earlier revisions are compacted\n", revision+bump)
+		fmt.Printf("It goes on from revision %d; earlier revisions are compacted\n", revision+bump)
 	}
 }
 
