@@ -10,7 +10,7 @@ import (
 
 var simCampaign = simulate.Campaign{
 	Flags: simulate.NewFlags(), Simulate: simulateGroup,
-	Seeds:       []uint64{1, 2, 3, 4, 5, 16, 23, 27, 32, 39},
+	Seeds:       []uint64{1, 2, 3, 4, 5, 16, 23, 27, 32, 39, 56},
 	FailedSeeds: []uint64{3072, 28148},
 	RareStates: []string{
 		"a batch is in the log twice",

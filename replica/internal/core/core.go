@@ -114,7 +114,6 @@ type peer struct {
 	matchIndex      uint64        // the last entry that it has acknowledged in this term
 	heartbeatRespAt time.Duration // when Raft last got one of its heartbeat responses
 	healthyAt       time.Duration // when it last answered a heartbeat while not recovering; 0 if it is recovering
-	notice          commitNotice
 	snapshot        snapshotTransfer
 }
 
@@ -136,9 +135,6 @@ func (c *Core) setMembers(m raftmsg.Membership) {
 		} else if id != c.cfg.NodeID {
 			peers = append(peers, &peer{id: id})
 		}
-	}
-	for _, p := range c.peers {
-		c.sendDelayedNotice(p) // so that a removed member learns of its removal
 	}
 	c.members = m
 	c.peers = peers
@@ -190,7 +186,7 @@ func (c *Core) Deadline() time.Duration {
 		at = min(at, c.proposals[i].deadline)
 	}
 	for _, p := range c.peers {
-		at = min(at, p.notice.deadline(), p.snapshot.deadline())
+		at = min(at, p.snapshot.deadline())
 	}
 	return at
 }
@@ -199,9 +195,6 @@ func (c *Core) Deadline() time.Duration {
 func (c *Core) Timer(now time.Duration) {
 	c.now = now
 	for _, p := range c.peers {
-		if now >= p.notice.deadline() {
-			c.sendDelayedNotice(p)
-		}
 		if now >= p.snapshot.deadline() {
 			c.reportSnapshot(p)
 		}

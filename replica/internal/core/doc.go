@@ -19,6 +19,5 @@
 //	election.go       timers, campaigns and leadership transfers
 //	requests.go       proposals, and reads by Raft's ReadIndex; package readindex has the other reads
 //	snapshot.go       snapshots for members that lack more than the log holds
-//	commit_delay.go   saves messages that only announce a commit
 //	deferred_sync.go  says when syncs may be deferred; lost_tail.go keeps that safe
 package core

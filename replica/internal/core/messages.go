@@ -71,8 +71,6 @@ func (c *Core) observe(m *raftmsg.Message) {
 	}
 	p.contactAt = c.now
 	switch {
-	case m.Type == raftmsg.Propose, m.Type == raftmsg.ReadIndex:
-		c.markActive(p.id)
 	case m.Term != c.state.Term:
 	case m.Type == raftmsg.AppendResp && !m.Reject:
 		p.matchIndex = max(p.matchIndex, m.Index)
@@ -211,7 +209,7 @@ func (c *Core) send(m raftmsg.Message) {
 		m.Index = c.raiseReadIndex(m.Index)
 	}
 	c.guard.beforeSend(&m)
-	if c.tracker.Sending(&m) && !c.delayNotice(&m) {
+	if c.tracker.Sending(&m) {
 		c.emit(m)
 	}
 }

@@ -23,7 +23,7 @@ func TestLocalReadSeesAcknowledgedWrite(t *testing.T) {
 			writer, reader := g.member(pair[0]), g.member(pair[1])
 			for range 500 {
 				g.mustWrite(writer)
-				if took := g.mustReadLocal(reader); reader.machine.index != g.lastCommand || took >= commitDelayMax/2 {
+				if took := g.mustReadLocal(reader); reader.machine.index != g.lastCommand || took >= 3*ms/2 {
 					g.fail("member %d reads index %d of %d, after %v", reader.id, reader.machine.index, g.lastCommand, took)
 				}
 			}

@@ -197,13 +197,13 @@ func TestReadDoesNotWaitForTheNextSave(t *testing.T) {
 }
 
 // TestMessagesPerEntry counts the messages of entries that follow each other closely, and checks
-// that the last commit is still announced soon.
+// that the last commit is announced at once.
 func TestMessagesPerEntry(t *testing.T) {
 	const entries = 100
 	for _, c := range []struct {
 		writer uint64
 		want   int
-	}{{1, 4}, {2, 6}} { // a follower also sends the entry, and is notified at once
+	}{{1, 6}, {2, 7}} { // entry, acknowledgement and commit for each follower; one that writes also sends the entry
 		g := newGroup(t, 1, 3, groupOptions{})
 		messages := 0
 		g.onMessage = func(m *raftmsg.Message) {
@@ -217,7 +217,7 @@ func TestMessagesPerEntry(t *testing.T) {
 		if messages/entries != c.want {
 			t.Errorf("writes at member %d take %d messages for %d entries, want %d each", c.writer, messages, entries, c.want)
 		}
-		if g.run(commitDelayMax + ms); g.member(3).machine.index != g.lastCommand {
+		if g.run(2 * ms); g.member(3).machine.index != g.lastCommand {
 			g.fail("member 3 has not applied the last write")
 		}
 	}

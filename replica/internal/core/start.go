@@ -114,7 +114,6 @@ func (c *Core) startTracker() {
 		Send:              c.emit,
 		Finish:            func(done func(error)) { c.finish(done, nil) },
 		FallbackReadIndex: c.readThroughRaft,
-		OnReader:          c.markActive,
 		RequestPoll:       func() { c.pollAt = c.now + pollInterval },
 	})
 	c.tracker.Stepped(c.state, 0, nil)

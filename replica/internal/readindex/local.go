@@ -22,8 +22,6 @@ const (
 	localWaitHeartbeats = 2
 	// examinedEntries is for how many entries after a local read a follower notes their keys.
 	examinedEntries = 1000
-	// readerNoticeInterval is how often a follower reminds the leader that reads wait for commits.
-	readerNoticeInterval = 50 * time.Millisecond
 )
 
 // localReads is the state of this member's local reads.
@@ -36,7 +34,6 @@ type localReads struct {
 
 	filter            keyFilter // of the received entries
 	examineUntilIndex uint64
-	nextNoticeAt      time.Duration
 }
 
 // localWait is a call of ReadLocal that has not finished.
@@ -103,12 +100,6 @@ func (t *Tracker) ReadLocal(done func(error)) {
 	}
 	l.waits = append(l.waits, localWait{index, now + localWaitHeartbeats*t.o.HeartbeatInterval, done})
 	t.startPolling()
-	if !leased && t.leaderID != t.o.SelfID && now >= l.nextNoticeAt {
-		// The leader announces commits at once to a member that asks for its commit index. This
-		// request belongs to no read, so its answer is ignored.
-		l.nextNoticeAt = now + readerNoticeInterval
-		t.post(t.leaderID, message{kind: kindRequest, flags: flagLeader, processID: t.o.ProcessID})
-	}
 }
 
 // observeReceived records new entries of the log.

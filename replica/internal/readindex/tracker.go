@@ -29,8 +29,6 @@ type Options struct {
 	// Footprint calls touch with each key that an entry may change, and returns a time beyond which
 	// the entry does not advance log time. If known is false, the entry may change any key.
 	Footprint func(e *raftmsg.Entry, touch func(key []byte)) (logTimeMillis int64, known bool)
-	// OnReader is called with a member that holds a lease or asks this one for its commit index.
-	OnReader func(member uint64)
 	// RequestPoll asks for calls of Poll.
 	RequestPoll func()
 }
@@ -159,9 +157,6 @@ func (t *Tracker) Received(list []raftmsg.Message) []raftmsg.Message {
 }
 
 func (t *Tracker) handle(from uint64, m *message) {
-	if m.kind == kindRequest && m.flags&flagLeader != 0 || m.kind == kindAck && m.flags&flagHolds != 0 {
-		t.o.OnReader(from)
-	}
 	switch m.kind {
 	case kindRequest:
 		if t.term != 0 {

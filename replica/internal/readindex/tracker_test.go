@@ -74,7 +74,7 @@ func (g *simGroup) startWithLog(id uint64, earlierPromise time.Duration, lastInd
 		Send:              func(msg raftmsg.Message) { g.inFlight = append(g.inFlight, msg) },
 		FallbackReadIndex: func(func(error)) { m.fallbacks++ },
 		Footprint:         simFootprint,
-		OnReader:          func(uint64) {}, RequestPoll: func() {},
+		RequestPoll:       func() {},
 	})
 	g.members[id] = m
 	return m
