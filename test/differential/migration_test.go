@@ -139,6 +139,10 @@ func (p *pair) caughtUp(t *testing.T) {
 		if fault := here.info(t, "master_link_error"); fault != "" {
 			t.Fatal(fault)
 		}
+		// Until the process that sent the copy has exited, FLUSHALL kills it and closes the link.
+		if !strings.Contains(p.endpoints[0].info(t, "slave0"), "state=online") {
+			return false
+		}
 		return here.info(t, "master_link_status") == "up" && here.info(t, "slave_repl_offset") == p.endpoints[0].info(t,
 			"master_repl_offset")
 	})
