@@ -147,9 +147,9 @@ func ParseAlarms(r client.Reply) (list []Alarm) {
 	return list
 }
 
-// Merge returns the alarms of a group and of all shards, the most urgent first. All members that
+// merge returns the alarms of a group and of all shards, the most urgent first. All members that
 // raise SLOTS for the same reason share one alarm. names has the display names of members, by ID.
-func Merge(own []Alarm, shards []Shard, names map[string]string) (merged []Alarm) {
+func merge(own []Alarm, shards []Shard, names map[string]string) (merged []Alarm) {
 	all := slices.Clone(own)
 	for _, s := range shards {
 		for _, a := range s.Alarms {

@@ -5,15 +5,6 @@ import (
 	"strings"
 )
 
-// Group is what the health of a group depends on.
-type Group struct {
-	Voters, ReachableVoters int
-	HasLeader               bool
-	IsReplica               bool    // the group replicates from a source, and refuses writes
-	Alarms                  []Alarm // from Merge
-	StalledVoters           int     // reachable voters that have the alarm Stalled
-}
-
 // Summary describes the health of a group.
 type Summary struct {
 	Severity     Severity
@@ -22,25 +13,27 @@ type Summary struct {
 	CausingAlarm *Alarm // the alarm that Title describes; nil if there is none
 }
 
-// Summarize returns the summary of a group.
-func Summarize(g Group) Summary {
-	needed := g.Voters/2 + 1
+// Summary returns the health of the group. Call SetShards first.
+func (g *Group) Summary() Summary {
+	reachable, voters := g.CountVoters(func(m *Member) bool { return !m.IsLost() })
+	stalled, _ := g.CountVoters(func(m *Member) bool { return !m.IsLost() && IsRaised(g.Alarms, Stalled, m.ID) })
+	needed := voters/2 + 1
 	s := Summary{Severity: OK, Title: "Reads and writes work"}
-	s.QuorumText = fmt.Sprintf("%d of %d voters answer, %d are needed", g.ReachableVoters, g.Voters, needed)
-	if g.StalledVoters > 0 {
-		s.QuorumText = fmt.Sprintf("%d of %d voters replicate, %d are needed", g.ReachableVoters-g.StalledVoters, g.Voters, needed)
+	s.QuorumText = fmt.Sprintf("%d of %d voters answer, %d are needed", reachable, voters, needed)
+	if stalled > 0 {
+		s.QuorumText = fmt.Sprintf("%d of %d voters replicate, %d are needed", reachable-stalled, voters, needed)
 	}
-	if g.Voters == 1 && g.ReachableVoters == 1 {
+	if voters == 1 && reachable == 1 {
 		s.QuorumText = "the only voter answers, and the group stops without it"
-	} else if g.ReachableVoters-g.StalledVoters == needed {
+	} else if reachable-stalled == needed {
 		s.QuorumText += ", so losing one more would stop the group"
 	}
-	if g.IsReplica {
+	if g.ReplicationLink().Source != "" {
 		s.Title = "This replica group serves reads only"
 	}
 	explained := len(g.Alarms) > 0 && g.Alarms[0].Name == PowerLoss // it says why there is no leader
 	switch {
-	case g.ReachableVoters < needed && !explained:
+	case reachable < needed && !explained:
 		s.Severity, s.Title = Outage, "The group has lost its quorum, so only READONLY reads work"
 	case !g.HasLeader && !explained:
 		s.Severity, s.Title = Outage, "The group has no leader now, so reads and writes wait"

@@ -5,7 +5,6 @@ import (
 	"context"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -36,9 +35,8 @@ type GroupPage struct {
 	NoLog     string         `json:"nolog,omitempty"`    // why the user does not get the log
 	NoCharts  string         `json:"nocharts,omitempty"` // why the user does not get the charts
 
-	queriedAt       time.Time
-	replicationLink health.ReplicationLink // to the replication source; its Source is "" if there is none
-	hasQuorum       bool                   // this node can answer a linearizable read
+	queriedAt time.Time
+	group     health.Group // its HasLeader says whether this node can answer a linearizable read
 }
 
 // MemberRow is a row of the table, and its lines in the charts. Texts are empty where nothing is
@@ -62,13 +60,8 @@ type MemberRow struct {
 
 	LoadHistory *LoadHistory `json:"load,omitempty"`
 
-	nodeID          string
-	isSelf          bool
-	reachable       bool
-	unreachableFor  time.Duration
-	revision        uint64
-	replicationLink health.ReplicationLink
-	backup          health.BackupState
+	isSelf    bool
+	reachable bool
 }
 
 // LoadHistory has the samples that a node recorded at equal intervals, oldest first. A negative
@@ -111,133 +104,86 @@ func (c *Console) readGroup(ctx context.Context, span time.Duration) (*GroupPage
 		g.Summary = startupSummary(printable(c.node.Name()), state)
 		return g, nil
 	}
-	if err := c.queryGroup(ctx, g, span); err != nil {
+	loads, err := c.queryGroup(ctx, g, span)
+	if err != nil {
 		return nil, err
 	}
-	c.computeLag(g)
-	shards, names := c.queryShards(ctx), map[string]string{}
-	for i := range shards {
-		g.Shards = append(g.Shards, shardRow(&shards[i]))
-	}
-	for _, m := range g.Members {
-		names[m.nodeID] = m.Name
-		if m.replicationLink.Source != "" && (g.replicationLink.Source == "" || m.Role == "leader") {
-			g.replicationLink = m.replicationLink
-		}
-	}
-	g.Alarms = health.Merge(g.Alarms, shards, names)
-	g.hasQuorum = state == ""
+	g.group.SetShards(c.queryShards(ctx))
+	g.group.HasLeader = state == ""
+	g.Term, g.Alarms = g.group.Term, g.group.Alarms
 	g.Summary = summarize(g)
-	for i := range g.Members {
-		g.Members[i].setSeverity(g)
+	for _, s := range g.group.Shards {
+		g.Shards = append(g.Shards, shardRow(&s))
+	}
+	for i, m := range g.group.Members {
+		row := c.memberRow(g, &m)
+		row.LoadHistory = loads[i]
+		g.Members = append(g.Members, row)
+		if row.isSelf && m.Responded {
+			g.Revision, g.MaxMemory = strconv.FormatUint(m.Revision, 10), m.MaxMemoryBytes
+		}
 	}
 	c.groupPageBySpan[span] = g
 	return g, nil
 }
 
-func (c *Console) queryGroup(ctx context.Context, g *GroupPage, span time.Duration) error {
-	a, err := c.connect(ctx, 0, true)
+// queryGroup sets g.group and g.Quota, and returns the load history of each member.
+func (c *Console) queryGroup(ctx context.Context, g *GroupPage, span time.Duration) ([]*LoadHistory, error) {
+	own, err := c.connect(ctx, 0, true)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	defer a.close()
-	info, err := a.do("RAFT", "INFO")
+	defer own.close()
+	g.group, err = health.QueryGroup(own.do)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	own := info.Pairs()
-	g.Term = own["term"]
-	members, err := a.do("RAFT", "MEMBERS")
-	if err != nil {
-		return err
-	}
-	for _, r := range members.List {
-		g.Members = append(g.Members, newMember(r.Pairs(), own["node"]))
-	}
-	slices.SortFunc(g.Members, func(a, b MemberRow) int { return strings.Compare(a.Name, b.Name) })
-	alarms, err := a.do("RAFT", "ALARM", "LIST")
-	if err != nil {
-		return err
-	}
-	g.Alarms = health.ParseAlarms(alarms)
-	c.queryMembers(ctx, a, g, span)
-	quota, err := a.do("CONFIG", "GET", "quota-bytes")
+	g.group.NameMembers(func(m health.Member) string { return printable(cmp.Or(m.Name, m.Address, m.ID)) })
+	loads := c.queryMembers(ctx, own, &g.group, span)
+	quota, err := own.do("CONFIG", "GET", "quota-bytes")
 	g.Quota = client.Number(quota.Pairs()["quota-bytes"])
-	return err
-}
-
-func newMember(f map[string]string, own string) MemberRow {
-	m := MemberRow{Name: printable(cmp.Or(f["name"], f["client"], f["node"])), Role: f["role"], Address: f["client"],
-		nodeID: f["node"], isSelf: f["node"] == own, reachable: f["heard-ms"] != "-1",
-		unreachableFor: time.Duration(client.Number(f["silent-ms"])) * time.Millisecond}
-	if f["leader"] == "1" {
-		m.Role = "leader"
-	}
-	if us := client.Number(f["disk-us"]); us > 0 {
-		m.Sync = formatLatency(time.Duration(us) * time.Microsecond)
-	}
-	return m
+	return loads, err
 }
 
 // queryMembers asks each reachable member for its state.
-func (c *Console) queryMembers(ctx context.Context, own *commandSender, g *GroupPage, span time.Duration) {
+func (c *Console) queryMembers(ctx context.Context, own *commandSender, g *health.Group, span time.Duration) []*LoadHistory {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
+	loads := make([]*LoadHistory, len(g.Members))
 	var wg sync.WaitGroup
 	for i := range g.Members {
 		m := &g.Members[i]
-		if !m.reachable {
-			m.State = "unreachable for " + formatDuration(m.unreachableFor)
-			m.LastContact = g.queriedAt.Add(-m.unreachableFor).UnixMilli()
-			m.Lag = formatDuration(m.unreachableFor)
-			m.Sync = ""
+		if !m.Reachable {
 			continue
 		}
 		wg.Go(func() {
-			m.Responding, m.State = true, "healthy"
-			if err := c.queryMember(ctx, own, m, g, span); err != nil {
-				m.Responding, m.State = false, "running, but the query failed: "+printable(errorText(err))
+			sender := own
+			if m.ID != g.QueriedID {
+				sender, m.Err = c.connectMember(ctx, m.Address)
+				if m.Err != nil {
+					return
+				}
+				defer sender.close()
 			}
+			loads[i], m.Err = queryMember(sender, m, span)
 		})
 	}
 	wg.Wait()
+	return loads
 }
 
-func (c *Console) queryMember(ctx context.Context, own *commandSender, m *MemberRow, g *GroupPage, span time.Duration) error {
-	a := own
-	if !m.isSelf {
-		other, err := c.connectMember(ctx, m.Address)
-		if err != nil {
-			return err
-		}
-		defer other.close()
-		a = other
-	}
+func queryMember(sender *commandSender, m *health.Member, span time.Duration) (*LoadHistory, error) {
 	// all sections would take several times as long, on the loop of that member's clients
-	info, err := a.do("INFO", "server", "clients", "memory", "persistence", "replication", "revisions")
+	info, err := sender.do("INFO", "server", "clients", "memory", "persistence", "replication", "revisions")
 	if err != nil {
-		return err
+		return nil, err
 	}
-	f := client.InfoFields(info.Text)
-	m.Version, m.Uptime = f["redoubt_version"], formatRoughDuration(time.Duration(client.Number(f["uptime_in_seconds"]))*time.Second)
-	m.Clients = groupDigits(f["connected_clients"])
-	m.Memory = formatSize(client.Number(f["used_memory"]))
-	m.Disk = formatSize(client.Number(f["disk_bytes"]))
-	if free, ok := f["disk_free_bytes"]; ok {
-		m.Free = formatSize(client.Number(free))
-	}
-	m.backup = health.ParseBackup(f)
-	m.revision, _ = strconv.ParseUint(f["revision_current"], 10, 64)
-	m.replicationLink = health.ParseLink(f)
-	if m.isSelf {
-		g.Revision, g.MaxMemory = f["revision_current"], client.Number(f["maxmemory"])
-	}
-	samples, err := a.do("RAFT", "FIGURES", strconv.FormatInt(int64(span/time.Second), 10))
+	m.SetInfo(info)
+	samples, err := sender.do("RAFT", "FIGURES", strconv.FormatInt(int64(span/time.Second), 10))
 	if client.Refused(err) {
-		return nil // an older version has no such command: its lines are left out of the charts
+		return nil, nil // an older version has no such command: its lines are left out of the charts
 	}
-	m.LoadHistory = parseLoadHistory(samples)
-	return err
+	return parseLoadHistory(samples), err
 }
 
 func parseLoadHistory(r client.Reply) *LoadHistory {
@@ -266,26 +212,47 @@ func parseLoadHistory(r client.Reply) *LoadHistory {
 	return f
 }
 
-// computeLag sets the lag of each member: the age of the first revision that it lacks. The number
-// of revisions would say little, since even a healthy member lacks hundreds between two reports.
-func (c *Console) computeLag(g *GroupPage) {
-	var newest uint64
-	for _, m := range g.Members {
-		newest = max(newest, m.revision)
+func (c *Console) memberRow(g *GroupPage, m *health.Member) MemberRow {
+	row := MemberRow{Name: m.Name, Role: m.Role, Address: m.Address, Responding: m.Responded && m.Err == nil,
+		isSelf: m.ID == g.group.QueriedID, reachable: m.Reachable}
+	row.Severity, row.State = memberState(&g.group, m)
+	if m.IsLeader {
+		row.Role = "leader"
 	}
-	for i := range g.Members {
-		m := &g.Members[i]
-		if !m.Responding {
-			continue
+	if !m.Reachable {
+		row.LastContact = g.queriedAt.Add(-m.UnreachableFor).UnixMilli()
+		row.Lag = formatDuration(m.UnreachableFor)
+		return row
+	}
+	if m.LogSyncTime > 0 {
+		row.Sync = formatLatency(m.LogSyncTime)
+	}
+	if !m.Responded {
+		return row
+	}
+	row.Version = m.Version
+	row.Uptime = formatRoughDuration(m.Uptime)
+	row.Lag = c.lag(g, m)
+	row.Clients = groupDigits(strconv.FormatInt(m.ClientCount, 10))
+	row.Memory = formatSize(m.MemoryBytes)
+	row.Disk = formatSize(m.DiskBytes)
+	if m.DiskFreeBytes >= 0 {
+		row.Free = formatSize(m.DiskFreeBytes)
+	}
+	return row
+}
+
+// lag returns the age of the first revision that a member lacks. The number of revisions would say
+// little, since even a healthy member lacks hundreds between two reports.
+func (c *Console) lag(g *GroupPage, m *health.Member) string {
+	if slices.ContainsFunc(g.group.Members, func(other health.Member) bool { return other.Revision > m.Revision }) {
+		missed := c.node.RevisionTime(m.Revision + 1)
+		if missed == 0 {
+			return ""
 		}
-		m.Lag = "under 1 s"
-		if m.revision >= newest {
-			continue
-		}
-		if missed := c.node.RevisionTime(m.revision + 1); missed == 0 {
-			m.Lag = ""
-		} else if lag := g.queriedAt.Sub(time.Unix(missed+1, 0)); lag >= time.Second {
-			m.Lag = formatDuration(lag)
+		if lag := g.queriedAt.Sub(time.Unix(missed+1, 0)); lag >= time.Second {
+			return formatDuration(lag)
 		}
 	}
+	return "under 1 s"
 }

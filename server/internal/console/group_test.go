@@ -10,35 +10,34 @@ import (
 )
 
 func TestSummary(t *testing.T) {
-	member := func(name, role string, responded bool) MemberRow {
-		return MemberRow{Name: name, Role: role, Address: name + ":6379", reachable: responded, unreachableFor: 621 * time.Second,
-			isSelf: name == "a"}
+	member := func(name, role string, reachable bool) health.Member {
+		return health.Member{Name: name, Role: role, Address: name + ":6379", Reachable: reachable, UnreachableFor: 621 * time.Second}
 	}
-	a, b, c := member("a", "leader", true), member("b", "voter", true), member("c", "voter", true)
+	a, b, c := member("a", "voter", true), member("b", "voter", true), member("c", "voter", true)
 	lostB, lostC, learner := member("b", "voter", false), member("c", "voter", false), member("l", "learner", false)
 	for name, test := range map[string]struct {
-		members     []MemberRow
+		members     []health.Member
 		alarm       string
 		without     bool // a quorum, as the node found out
 		state, says string
 	}{
-		"all":      {[]MemberRow{a, b, c}, "", false, "ok", "Reads and writes work. 3 of 3 voters answer, 2 are needed."},
-		"one node": {[]MemberRow{a}, "", false, "ok", "Reads and writes work. The only voter answers"},
-		"one lost": {[]MemberRow{a, lostB, c}, "LOST", false, "warn", "Reads and writes work, but b is unreachable. " +
+		"all":      {[]health.Member{a, b, c}, "", false, "ok", "Reads and writes work. 3 of 3 voters answer, 2 are needed."},
+		"one node": {[]health.Member{a}, "", false, "ok", "Reads and writes work. The only voter answers"},
+		"one lost": {[]health.Member{a, lostB, c}, "LOST", false, "warn", "Reads and writes work, but b is unreachable. " +
 			"b has been unreachable since 00:00:00, for 10 min 21 s. 2 of 3 voters answer, 2 are needed, so losing one more"},
-		"a lost learner": {[]MemberRow{a, b, c, learner}, "", false, "warn", "Reads and writes work. l has been unreachable"},
-		"two lost": {[]MemberRow{a, lostB, lostC}, "LOST", true, "bad",
+		"a lost learner": {[]health.Member{a, b, c, learner}, "", false, "warn", "Reads and writes work. l has been unreachable"},
+		"two lost": {[]health.Member{a, lostB, lostC}, "LOST", true, "bad",
 			"The group has lost its quorum, so only READONLY reads work. 1 of 3 voters answer, 2 are needed. The Keys screen"},
-		"no leader": {[]MemberRow{a, b, c}, "", true, "bad", "The group has no leader now"},
-		"a full disk": {[]MemberRow{a, b, lostC}, "FULLDISK", false, "bad",
+		"no leader": {[]health.Member{a, b, c}, "", true, "bad", "The group has no leader now"},
+		"a full disk": {[]health.Member{a, b, lostC}, "FULLDISK", false, "bad",
 			"b refuses writes that need more space, because its disk is full. FULLDISK, raised by b: why."},
-		"above the quota": {[]MemberRow{a, b, c}, "NOSPACE", false, "bad", "Writes that need more space are refused"},
-		"a slow link": {[]MemberRow{a, b, c}, "SLOWLINK", false, "warn",
+		"above the quota": {[]health.Member{a, b, c}, "NOSPACE", false, "bad", "Writes that need more space are refused"},
+		"a slow link": {[]health.Member{a, b, c}, "SLOWLINK", false, "warn",
 			"Reads and writes work, but the network link to b is slow. SLOWLINK, raised by b: why."},
 	} {
-		g := &GroupPage{Members: test.members, queriedAt: time.Unix(621, 0), hasQuorum: !test.without}
+		g := &GroupPage{queriedAt: time.Unix(621, 0), group: health.Group{Members: test.members, HasLeader: !test.without}}
 		if test.alarm != "" {
-			g.Alarms = []health.Alarm{{Name: test.alarm, Member: "b", Reason: "why"}}
+			g.group.Alarms = []health.Alarm{{Name: test.alarm, Member: "b", Reason: "why"}}
 		}
 		v := summarize(g)
 		if says := v.Title + " " + v.Text; v.State != test.state || !strings.HasPrefix(says, test.says) {
@@ -52,17 +51,18 @@ func TestSeverities(t *testing.T) {
 		"": "ok ok ok", "NOSPACE:a": "bad bad bad", "FULLDISK:a": "bad ok ok", "FULLDISK:a FULLDISK:b": "bad bad bad",
 		"NOMEMORY:b LOWDISK:c": "ok bad warn", "CORRUPT:c": "ok ok bad", "NOSPACE:of-another-shard": "ok ok ok",
 	} {
-		g := &GroupPage{hasQuorum: true, Members: []MemberRow{
-			{nodeID: "a", Responding: true}, {nodeID: "b", Responding: true}, {nodeID: "c", Responding: true},
-		}}
+		g := &health.Group{HasLeader: true}
+		for _, id := range []string{"a", "b", "c"} {
+			g.Members = append(g.Members, health.Member{ID: id, Role: "voter", Reachable: true})
+		}
 		for a := range strings.FieldsSeq(alarms) {
 			name, member, _ := strings.Cut(a, ":")
 			g.Alarms = append(g.Alarms, health.Alarm{Name: name, Node: member})
 		}
 		var marks []string
 		for _, m := range g.Members {
-			m.setSeverity(g)
-			marks = append(marks, m.Severity)
+			severity, _ := memberState(g, &m)
+			marks = append(marks, severity)
 		}
 		if got := strings.Join(marks, " "); got != want {
 			t.Errorf("%s: %s, want %s", alarms, got, want)
@@ -159,8 +159,9 @@ func TestStoppedGroup(t *testing.T) {
 }
 
 func TestSummaryHasAgeOfBackup(t *testing.T) {
-	leader := MemberRow{Role: "leader", reachable: true, backup: health.BackupState{Status: "err", Age: time.Hour}}
-	if s := summarize(&GroupPage{Members: []MemberRow{leader}, hasQuorum: true}); !strings.HasSuffix(s.Text, "failing, and 1h0m0s old.") {
+	leader := health.Member{Role: "voter", IsLeader: true, Reachable: true, Backup: health.BackupState{Status: "err", Age: time.Hour}}
+	s := summarize(&GroupPage{group: health.Group{Members: []health.Member{leader}, HasLeader: true}})
+	if !strings.HasSuffix(s.Text, "failing, and 1h0m0s old.") {
 		t.Errorf("the summary is %q", s.Text)
 	}
 }

@@ -27,8 +27,8 @@ type Advice struct {
 // startupSummary returns the summary for a node that does not serve clients yet.
 func startupSummary(node, state string) HealthSummary {
 	if state == Stopped {
-		common := health.Summarize(health.Group{Alarms: []health.Alarm{{Name: health.PowerLoss}}})
-		return HealthSummary{State: "bad", Title: sentence(common.Title), Text: sentence(health.Capitalize(health.PowerLossAdvice))}
+		stopped := health.Group{Alarms: []health.Alarm{{Name: health.PowerLoss}}}
+		return HealthSummary{State: "bad", Title: sentence(stopped.Summary().Title), Text: sentence(health.Capitalize(health.PowerLossAdvice))}
 	}
 	if state == Waiting {
 		return HealthSummary{
@@ -52,32 +52,15 @@ func severityClass(s health.Severity) string {
 
 // summarize returns the summary of package health, with details and advice.
 func summarize(g *GroupPage) HealthSummary {
-	h := health.Group{HasLeader: g.hasQuorum, IsReplica: g.replicationLink.Source != "", Alarms: g.Alarms}
-	var unreachable, unreachableVoters []MemberRow
-	for _, m := range g.Members {
-		if !m.reachable {
-			unreachable = append(unreachable, m)
-		}
-		if m.Role == "learner" {
-			continue
-		}
-		h.Voters++
-		if m.reachable {
-			h.ReachableVoters++
-			if g.hasAlarm(&m, health.Stalled) {
-				h.StalledVoters++
-			}
-		} else {
-			unreachableVoters = append(unreachableVoters, m)
-		}
-	}
-	common := health.Summarize(h)
+	unreachable := slices.DeleteFunc(slices.Clone(g.group.Members), func(m health.Member) bool { return m.Reachable })
+	common, link := g.group.Summary(), g.group.ReplicationLink()
 	s := HealthSummary{State: severityClass(common.Severity), Title: sentence(common.Title),
 		Text: sentence(health.Capitalize(common.QuorumText))}
 	switch cause := common.CausingAlarm; {
 	case common.Severity == health.Outage && cause == nil:
 		s.Text += " The Keys screen shows the last known data."
-		if h.ReachableVoters <= h.Voters/2 {
+		if lost, voters := g.group.CountVoters((*health.Member).IsLost); voters-lost <= voters/2 {
+			unreachableVoters := slices.DeleteFunc(unreachable, func(m health.Member) bool { return m.Role != "voter" })
 			s.Help = []Advice{
 				{"If they can run again", "Start " + strings.Join(names(unreachableVoters), " or ") + "."},
 				{"If they are lost permanently", "Run `redoubt recover` on the node with the newest data."},
@@ -87,75 +70,56 @@ func summarize(g *GroupPage) HealthSummary {
 		s.Text = cause.Name + ", raised by " + printable(cause.Member) + ": " + sentence(cause.Reason) + " " + s.Text
 	case len(unreachable) > 0:
 		s.addLostMembers(g, unreachable)
-	case h.IsReplica:
+	case link.Source != "":
 		s.State = "note"
 	}
-	if h.IsReplica {
-		s.Text += " Replica of " + sentence(g.replicationLink.String())
+	if link.Source != "" {
+		s.Text += " Replica of " + sentence(link.String())
 	}
-	for _, m := range g.Members {
-		if m.backup.Status != "" && m.Role == "leader" {
-			s.Text += " " + sentence(m.backup.String())
-		}
+	if backup := g.group.Backup(); backup.Status != "" {
+		s.Text += " " + sentence(backup.String())
 	}
 	return s
 }
 
-// setSeverity sets a member's severity, and its worst problem as its state. A member that responds
-// may still refuse its clients.
-func (m *MemberRow) setSeverity(g *GroupPage) {
-	overQuota := slices.ContainsFunc(g.Members, func(other MemberRow) bool { return g.hasAlarm(&other, health.NoSpace) })
-	own := slices.IndexFunc(g.Alarms, func(a health.Alarm) bool { return a.Node == m.nodeID && a.Name != health.Slots })
+// memberState returns a member's severity, and its worst problem. A member that responds may still
+// refuse its clients.
+func memberState(g *health.Group, m *health.Member) (severity, state string) {
+	has := func(m *health.Member, alarm string) bool { return health.IsRaised(g.Alarms, alarm, m.ID) }
+	overQuota := slices.ContainsFunc(g.Members, func(other health.Member) bool { return has(&other, health.NoSpace) })
+	withSpace, voters := g.CountVoters(func(other *health.Member) bool { return !has(other, health.FullDisk) })
+	own := slices.IndexFunc(g.Alarms, func(a health.Alarm) bool { return a.Node == m.ID && a.Name != health.Slots })
 	switch {
-	case !m.Responding:
-		m.Severity = "warn"
-	case !g.hasQuorum:
-		m.Severity, m.State = "bad", "running, without a quorum"
-	case g.hasAlarm(m, health.Corrupt):
-		m.Severity, m.State = "bad", "data differs from the others"
-	case overQuota, g.hasAlarm(m, health.FullDisk), g.hasAlarm(m, health.NoMemory), g.quorumLacksSpace():
-		m.Severity, m.State = "bad", "out of space"
+	case !m.Reachable:
+		return "warn", "unreachable for " + formatDuration(m.UnreachableFor)
+	case m.Err != nil:
+		return "warn", "running, but the query failed: " + printable(errorText(m.Err))
+	case !g.HasLeader:
+		return "bad", "running, without a quorum"
+	case has(m, health.Corrupt):
+		return "bad", "data differs from the others"
+	case overQuota, has(m, health.FullDisk), has(m, health.NoMemory), withSpace <= voters/2:
+		return "bad", "out of space"
 	case own >= 0:
 		name := g.Alarms[own].Name
-		m.Severity, m.State = severityClass(health.KindOf(name).Severity), "alarm "+printable(name)
-	case g.replicationLink.Source != "":
-		m.Severity, m.State = "ok", "read-only"
-	default:
-		m.Severity = "ok"
+		return severityClass(health.KindOf(name).Severity), "alarm " + printable(name)
+	case g.ReplicationLink().Source != "":
+		return "ok", "read-only"
 	}
-}
-
-func (g *GroupPage) hasAlarm(m *MemberRow, name string) bool {
-	return health.IsRaised(g.Alarms, name, m.nodeID)
-}
-
-// quorumLacksSpace reports whether the voters with free disk space are too few for a quorum. All
-// members then refuse writes that need more space.
-func (g *GroupPage) quorumLacksSpace() bool {
-	voters, full := 0, 0
-	for _, m := range g.Members {
-		if m.Role == "learner" {
-			continue
-		}
-		voters++
-		if g.hasAlarm(&m, health.FullDisk) {
-			full++
-		}
-	}
-	return voters-full <= voters/2
+	return "ok", "healthy"
 }
 
 // addLostMembers says since when members are unreachable, and what to do.
-func (s *HealthSummary) addLostMembers(g *GroupPage, unreachable []MemberRow) {
+func (s *HealthSummary) addLostMembers(g *GroupPage, unreachable []health.Member) {
 	first := unreachable[0]
-	since := g.queriedAt.Add(-first.unreachableFor).UTC().Format(time.TimeOnly)
-	text := fmt.Sprintf("%s has been unreachable since %s, for %s. ", first.Name, since, formatDuration(first.unreachableFor))
+	since := g.queriedAt.Add(-first.UnreachableFor).UTC().Format(time.TimeOnly)
+	text := fmt.Sprintf("%s has been unreachable since %s, for %s. ", first.Name, since, formatDuration(first.UnreachableFor))
 	if len(unreachable) > 1 {
 		text = strings.Join(names(unreachable), " and ") + " are unreachable, the first since " + since + ". "
 	}
 	join := ""
-	for _, m := range g.Members {
-		if m.reachable && m.Address != "" {
+	for _, m := range g.group.Members {
+		if m.Reachable && m.Address != "" {
 			join = " " + m.Address
 			break
 		}
@@ -169,7 +133,7 @@ func (s *HealthSummary) addLostMembers(g *GroupPage, unreachable []MemberRow) {
 	}
 }
 
-func names(members []MemberRow) (list []string) {
+func names(members []health.Member) (list []string) {
 	for _, m := range members {
 		list = append(list, m.Name)
 	}

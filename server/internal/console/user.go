@@ -94,7 +94,7 @@ func (c userConsole) filterByPermissions(all *GroupPage) *GroupPage {
 		g = GroupPage{Log: g.Log, Summary: HealthSummary{
 			State: "note", Title: "This node serves clients.", Text: "Members and alarms are not shown. " + why,
 		}}
-		if !all.hasQuorum { // /readyz reveals this to everybody anyway
+		if !all.group.HasLeader { // /readyz reveals this to everybody anyway
 			g.Summary.State, g.Summary.Title = "bad", "Reads and writes fail on this node."
 		}
 	}

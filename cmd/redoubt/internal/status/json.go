@@ -77,10 +77,10 @@ func (g *Group) WriteJSON(w io.Writer) error {
 	for _, s := range g.Shards {
 		out.Shards = append(out.Shards, shardJSON{s.ID, s.State, s.Leader, s.Slots, known(s.Keys, s.Keys >= 0)})
 	}
-	if b := g.backup(); b.Status != "" {
+	if b := g.Backup(); b.Status != "" {
 		out.Backup = &backupJSON{b.Status, known(b.Age.Milliseconds(), b.Age >= 0), known(b.BaseTime.Unix(), !b.BaseTime.IsZero())}
 	}
-	if l := g.link(); l.Source != "" {
+	if l := g.ReplicationLink(); l.Source != "" {
 		out.Replication = &replicationJSON{l.Source, l.State, known(l.Lag.Milliseconds(), l.Lag >= 0)}
 	}
 	encoder := json.NewEncoder(w)
@@ -88,15 +88,15 @@ func (g *Group) WriteJSON(w io.Writer) error {
 	return encoder.Encode(out)
 }
 
-func (g *Group) memberJSON(m *Member) memberJSON {
-	state, answers := "ok", m.Err == nil
-	if !answers && !m.Reachable {
+func (g *Group) memberJSON(m *health.Member) memberJSON {
+	state := "ok"
+	if m.IsLost() {
 		state = "lost"
 	} else if health.IsRaised(g.Alarms, health.Stalled, m.ID) {
 		state = "stalled"
 	}
 	return memberJSON{m.ID, m.Name, m.Address, m.Role, m.IsLeader, state, known(m.AppliedIndex, m.AppliedIndex >= 0),
-		known(m.Version, answers), known(m.MemoryBytes, answers), known(m.DiskBytes, answers)}
+		known(m.Version, m.Responded), known(m.MemoryBytes, m.Responded), known(m.DiskBytes, m.Responded)}
 }
 
 func number(text string) *int64 {

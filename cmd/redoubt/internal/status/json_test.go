@@ -29,9 +29,9 @@ func TestJSONAndAgeOfBackup(t *testing.T) {
 	leader.Backup = health.ParseBackup(map[string]string{
 		"backup_uploading": "1", "backup_status": "ok", "backup_lag_ms": "2400", "backup_last_base_time": "1800000000",
 	})
-	g := Group{Members: []Member{leader, lost}, Term: "3", Revision: "12",
+	g := Group{Revision: "12", Group: health.Group{Members: []health.Member{leader, lost}, Term: "3", HasLeader: true,
 		Alarms: []health.Alarm{{Name: health.Lost, Node: "2", Member: "b", Reason: "gone"}},
-		Shards: []health.Shard{{ID: "7", State: "ok", Leader: leader.Address, Slots: "0-16383", Keys: 5}}}
+		Shards: []health.Shard{{ID: "7", State: "ok", Leader: leader.Address, Slots: "0-16383", Keys: 5}}}}
 	var indented, compact, text bytes.Buffer
 	if err := errors.Join(g.WriteJSON(&indented), json.Compact(&compact, indented.Bytes()), g.Write(&text)); err != nil {
 		t.Fatal(err)

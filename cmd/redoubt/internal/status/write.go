@@ -13,45 +13,6 @@ import (
 	"github.com/redoubt-db/redoubt/internal/health"
 )
 
-// Summary returns the health of the group.
-func (g *Group) Summary() health.Summary {
-	h := health.Group{Alarms: g.Alarms, IsReplica: g.link().Source != ""}
-	for _, m := range g.Members {
-		h.HasLeader = h.HasLeader || m.IsLeader
-		if m.Role != "voter" {
-			continue
-		}
-		h.Voters++
-		if m.Reachable || m.Err == nil {
-			h.ReachableVoters++
-			if health.IsRaised(g.Alarms, health.Stalled, m.ID) {
-				h.StalledVoters++
-			}
-		}
-	}
-	return health.Summarize(h)
-}
-
-// link returns the link to the replication source as the leader sees it, or else another member.
-func (g *Group) link() (link health.ReplicationLink) {
-	for _, m := range g.Members {
-		if m.ReplicationLink.Source != "" && (link.Source == "" || m.IsLeader) {
-			link = m.ReplicationLink
-		}
-	}
-	return link
-}
-
-// backup returns the state of the continuous backup, as the leader sees it.
-func (g *Group) backup() health.BackupState {
-	for _, m := range g.Members {
-		if m.IsLeader {
-			return m.Backup
-		}
-	}
-	return health.BackupState{}
-}
-
 // Write writes the summary, the alarms, and tables of the members and the shards.
 func (g *Group) Write(w io.Writer) error {
 	summary := g.Summary()
@@ -60,7 +21,7 @@ func (g *Group) Write(w io.Writer) error {
 	} else {
 		fmt.Fprintf(w, "%s. %s.\n", printable(summary.Title), health.Capitalize(summary.QuorumText))
 	}
-	if link := g.link(); link.Source != "" {
+	if link := g.ReplicationLink(); link.Source != "" {
 		fmt.Fprintf(w, "Replica of %s.\n", printable(link.String()))
 	}
 	for _, a := range g.Alarms {
@@ -69,7 +30,7 @@ func (g *Group) Write(w io.Writer) error {
 	if len(g.Alarms) == 0 {
 		fmt.Fprintln(w, "No alarm is raised.")
 	}
-	if b := g.backup(); b.Status != "" {
+	if b := g.Backup(); b.Status != "" {
 		fmt.Fprintf(w, "%s.\n", b)
 	}
 	fmt.Fprintf(w, "Revision %s, term %s, as seen by %s\n\n",
@@ -87,7 +48,7 @@ func (g *Group) Write(w io.Writer) error {
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t", printable(m.Name), printable(role), printable(m.Address))
 		if m.Err != nil {
-			fmt.Fprintf(table, "-\t-\t%s\t-\t-\t-\t-\t%s\n", formatLag(newest-m.AppliedIndex), m.failure())
+			fmt.Fprintf(table, "-\t-\t%s\t-\t-\t-\t-\t%s\n", formatLag(newest-m.AppliedIndex), failure(&m))
 			continue
 		}
 		state := "answers"
@@ -121,7 +82,7 @@ func (g *Group) writeShards(w io.Writer) error {
 
 // failure describes why a member did not reply. It distinguishes a lost member from one that only
 // this machine cannot reach.
-func (m *Member) failure() string {
+func failure(m *health.Member) string {
 	err := m.Err
 	for next := errors.Unwrap(err); next != nil; next = errors.Unwrap(err) {
 		err = next

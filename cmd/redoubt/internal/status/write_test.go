@@ -9,10 +9,10 @@ import (
 	"github.com/redoubt-db/redoubt/internal/health"
 )
 
-func member(name string, responded bool, err error) Member {
-	return Member{Name: name, Role: "voter", Address: "10.0.0.1:6379", Reachable: responded, Err: err, AppliedIndex: 90,
+func member(name string, reachable bool, err error) health.Member {
+	return health.Member{Name: name, Role: "voter", Address: "10.0.0.1:6379", Reachable: reachable, Responded: err == nil, Err: err,
 		Version: "0.1.0", Uptime: 19 * time.Minute, LogSyncTime: 412 * time.Microsecond, ClientCount: 13, MemoryBytes: 92 << 20,
-		DiskBytes: 13 << 20}
+		DiskBytes: 13 << 20, AppliedIndex: 90}
 }
 
 func TestSummary(t *testing.T) {
@@ -22,23 +22,23 @@ func TestSummary(t *testing.T) {
 	learner := member("l", false, gone)
 	learner.Role = "learner"
 	for name, c := range map[string]struct {
-		members []Member
+		members []health.Member
 		says    string
 		works   bool
 	}{
-		"three of three": {[]Member{leads, member("b", true, nil), member("c", true, nil)},
+		"three of three": {[]health.Member{leads, member("b", true, nil), member("c", true, nil)},
 			"Reads and writes work: 3 of 3 voters answer", true},
-		"one lost": {[]Member{leads, member("b", true, nil), member("c", false, gone)},
+		"one lost": {[]health.Member{leads, member("b", true, nil), member("c", false, gone)},
 			"2 of 3 voters answer, 2 are needed, so losing one more would stop the group", true},
-		"not reachable from here": {[]Member{leads, member("b", true, gone), member("c", true, gone)}, "Reads and writes work: 3 of 3",
+		"not reachable from here": {[]health.Member{leads, member("b", true, gone), member("c", true, gone)}, "Reads and writes work: 3 of 3",
 			true},
-		"two lost": {[]Member{leads, member("b", false, gone), member("c", false, gone)}, "lost its quorum", false},
-		"no leader": {[]Member{member("a", true, nil), member("b", true, nil), member("c", true, nil)}, "no leader now",
+		"two lost": {[]health.Member{leads, member("b", false, gone), member("c", false, gone)}, "lost its quorum", false},
+		"no leader": {[]health.Member{member("a", true, nil), member("b", true, nil), member("c", true, nil)}, "no leader now",
 			false},
-		"alone":                    {[]Member{leads}, "the only voter", true},
-		"a learner does not count": {[]Member{leads, member("b", true, nil), member("c", true, nil), learner}, "3 of 3 voters", true},
+		"alone":                    {[]health.Member{leads}, "the only voter", true},
+		"a learner does not count": {[]health.Member{leads, member("b", true, nil), member("c", true, nil), learner}, "3 of 3 voters", true},
 	} {
-		s := (&Group{Members: c.members}).Summary()
+		s := (&health.Group{Members: c.members, HasLeader: c.members[0].IsLeader}).Summary()
 		says, works := s.Title+": "+s.QuorumText, s.Severity != health.Outage
 		if !strings.Contains(says, c.says) || works != c.works {
 			t.Errorf("%s: %q, %t; want %q, %t", name, says, works, c.says, c.works)
@@ -49,10 +49,9 @@ func TestSummary(t *testing.T) {
 func TestWrite(t *testing.T) {
 	leads := member("ams-1", true, nil)
 	leads.IsLeader, leads.AppliedIndex = true, 100
-	g := &Group{QueriedAddress: "10.0.0.1:6379", Term: "2", Revision: "253669", Alarms: []health.Alarm{
-		{Name: "FULLDISK", Member: "a2", Reason: "why"},
-	},
-		Members: []Member{leads, member("red\x1b[31m", true, nil), member("ams-3", false, errors.New("connection refused"))}}
+	g := &Group{QueriedAddress: "10.0.0.1:6379", Revision: "253669", Group: health.Group{Term: "2", HasLeader: true,
+		Alarms:  []health.Alarm{{Name: "FULLDISK", Member: "a2", Reason: "why"}},
+		Members: []health.Member{leads, member("red\x1b[31m", true, nil), member("ams-3", false, errors.New("connection refused"))}}}
 	var b strings.Builder
 	if err := g.Write(&b); err != nil {
 		t.Fatal(err)
