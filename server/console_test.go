@@ -13,7 +13,7 @@ import (
 )
 
 // TestConsoleAsksThisNode sends the page's requests, beginning with the login. The page itself is
-// tested in test/console.
+// tested in test/outside/console.
 func TestConsoleAsksThisNode(t *testing.T) {
 	port := process.MustPort(t)
 	var log talk.Log

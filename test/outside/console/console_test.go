@@ -8,6 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chromedp/cdproto/cdp"
+	"github.com/chromedp/cdproto/network"
+	"github.com/chromedp/chromedp/kb"
+
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
@@ -114,6 +118,18 @@ func oneNode(t *testing.T, b *browser, command string) {
 			b.shot("slow", width)
 		})
 	}
+	b.t = t
+	reportsProblems(b)
+}
+
+// reportsProblems checks that an empty list of problems means something.
+func reportsProblems(b *browser) {
+	b.eval(`setTimeout(() => { document.body.innerHTML = 'markup' })`)
+	var all []string
+	process.Await(b.t, "the exception and the refusal are reported", func() bool {
+		all = append(all, b.takeProblems()...)
+		return strings.Contains(fmt.Sprint(all), "TypeError") && len(all) > 1
+	})
 }
 
 func (b *browser) shot(name string, width int) {
@@ -167,7 +183,7 @@ func byMouse(b *browser, width int) {
 	b.shot("json", width)
 	b.click("document.getElementById('find')")
 	b.write("motd")
-	b.press("Enter")
+	b.press(kb.Enter)
 	b.sees("motd deleted")
 	b.click(link("motd"))
 	b.sees(`deleted, was Sale ends\nSunday`)
@@ -175,7 +191,7 @@ func byMouse(b *browser, width int) {
 	b.click("document.getElementById('find')")
 	b.eval("document.getElementById('find').select()")
 	b.write("confg:*")
-	b.press("Enter")
+	b.press(kb.Enter)
 	b.sees("No key matches confg:*.")
 }
 
@@ -183,14 +199,14 @@ func byMouse(b *browser, width int) {
 // goes.
 func byKeyboard(b *browser, width int) {
 	b.t.Helper()
-	b.press("Escape", "1")
+	b.press(kb.Escape, "1")
 	b.sees("Reads and writes work.")
 	b.press("/")
 	b.until("document.activeElement.id === 'find'")
 	b.write("config:checkout")
-	b.press("Enter")
+	b.press(kb.Enter)
 	b.until("document.querySelectorAll('.names li').length === 1")
-	b.press("Escape", "j")
+	b.press(kb.Escape, "j")
 	b.sees("retries 2 → 5")
 	b.press("[")
 	b.until("document.querySelector('.old-revision') !== null")
@@ -200,12 +216,12 @@ func byKeyboard(b *browser, width int) {
 	b.until("document.getElementById('pause').innerText === 'Resume'")
 	b.press(" ", "?")
 	b.until("document.getElementById('help').open")
-	b.press("Escape")
+	b.press(kb.Escape)
 	b.until("!document.getElementById('help').open")
 	b.awaitDrawn() // again, after the pause
 	seen := map[any]bool{}
 	for range 25 {
-		b.press("Tab")
+		b.press(kb.Tab)
 		at, _ := b.eval(`(() => { const e = document.activeElement, s = getComputedStyle(e); return [e.tagName + e.id + e.innerText, ` +
 			`parseFloat(s.outlineWidth) >= 2 && s.outlineStyle !== 'none' || e === document.body, e.checkVisibility()]; })()`).([]any)
 		if at[1] != true || at[2] != true {
@@ -223,18 +239,18 @@ func password(t *testing.T, b *browser, command string) {
 	n := start(t, command, "ams-1", "--requirepass", "secret")
 	for _, width := range widths {
 		b.resize(width, false)
-		b.do("Network.clearBrowserCookies", nil)
+		call(b, network.ClearBrowserCookies, cdp.Empty{})
 		b.visit(n.console)
 		b.sees("for the default user")
 		b.shot("login", width)
 		b.write("wrong")
-		b.press("Enter")
+		b.press(kb.Enter)
 		b.sees("Wrong user name or password")
 		b.until("document.activeElement.id === 'password'")
 		for b.eval("document.body.innerText.includes('Reads and writes work')") != true {
 			b.eval("document.getElementById('password')?.select()")
 			b.write("secret")
-			b.press("Enter")
+			b.press(kb.Enter)
 			b.until("/Reads and writes work|Only one attempt|Loading/.test(document.body.innerText)")
 		}
 		b.checkPage("after the login")

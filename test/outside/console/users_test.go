@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chromedp/chromedp/kb"
+
 	"github.com/redoubt-db/redoubt/test/process"
 )
 
@@ -27,9 +29,9 @@ func (b *browser) logIn(user, password string) {
 	b.t.Helper()
 	b.click("document.getElementById('user')")
 	b.write(user)
-	b.press("Tab")
+	b.press(kb.Tab)
 	b.write(password)
-	b.press("Enter")
+	b.press(kb.Enter)
 	b.sees(user + ": change user")
 }
 
