@@ -7,6 +7,8 @@ import (
 	"runtime"
 	"runtime/debug"
 	"sync"
+
+	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
 // Limit returns how many bytes of memory this process may use. This is the lowest of the machine's
@@ -14,7 +16,7 @@ import (
 // known.
 func Limit() int64 {
 	lowest := int64(math.MaxInt64)
-	for _, limit := range []int64{OfMachine(), ofContainer(), debug.SetMemoryLimit(-1)} {
+	for _, limit := range []int64{OfMachine(), limitFrom(memlimit.FromCgroup), debug.SetMemoryLimit(-1)} {
 		if limit > 0 {
 			lowest = min(lowest, limit)
 		}
@@ -23,6 +25,18 @@ func Limit() int64 {
 		return 0
 	}
 	return lowest
+}
+
+// OfMachine returns how many bytes of memory the machine has, or 0 if the kernel does not say.
+func OfMachine() int64 { return limitFrom(memlimit.FromSystem) }
+
+// limitFrom returns 0 if there is no limit, or it cannot be read.
+func limitFrom(provider memlimit.Provider) int64 {
+	bytes, err := provider()
+	if err != nil {
+		return 0
+	}
+	return int64(min(bytes, math.MaxInt64))
 }
 
 // BoundHeap makes the garbage collector run before the Go heap reaches five eighths of Limit.

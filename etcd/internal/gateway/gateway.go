@@ -1,5 +1,9 @@
 // Package gateway serves etcd's gRPC services as JSON over HTTP, at etcd's paths. It calls the same
 // handlers, and starts no goroutine.
+//
+// grpc-gateway would need a gRPC connection to this process for watches and keep-alives, since its
+// in-process handlers refuse streams. Its errors also lack the fields that clients of older etcd
+// releases read.
 package gateway
 
 import (

@@ -64,7 +64,7 @@ func (m *Manager) Stopping() {
 }
 
 // notify sends one notification. It ignores errors, since nothing depends on a manager that does
-// not listen.
+// not listen. The library go-systemd sets no deadline, so a full socket would block it.
 func (m *Manager) notify(fields ...string) {
 	if m == nil {
 		return
