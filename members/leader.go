@@ -2,6 +2,7 @@ package members
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strconv"
 	"time"
@@ -18,7 +19,7 @@ const (
 // since their holders could not reach a leader in the meantime. Then it advances log time. The
 // order matters: a lease that a reader has seen expired must not come back, and once log time has
 // advanced, all leases that expired in the meantime look like such a lease. TakeOver reports
-// whether both steps succeeded.
+// whether both steps succeeded. The node must have applied the entries of all earlier terms.
 func (g *Group) TakeOver() bool {
 	now := g.resumeTime()
 	if err := g.extendLeases(now); err != nil {
@@ -31,10 +32,11 @@ func (g *Group) TakeOver() bool {
 
 // extendLeases renews every shared lease to its full TTL from now, a bounded number per entry.
 func (g *Group) extendLeases(now int64) error {
-	var ids []uint64
-	if g.machine.RLock() {
-		ids = g.machine.Space().Leases.IDs()
+	if !g.machine.RLock() {
+		g.machine.RUnlock()
+		return errors.New("the state is not open")
 	}
+	ids := g.machine.Space().Leases.IDs()
 	g.machine.RUnlock()
 	for chunk := range slices.Chunk(ids, leasesPerEntry) {
 		request := [][]byte{[]byte(command.ExtendLease), strconv.AppendInt(nil, now, 10)}

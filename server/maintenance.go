@@ -143,13 +143,26 @@ func (ma *maintenance) ensureTakeover(l replica.Leader) bool {
 	if ma.takeoverRunning.CompareAndSwap(false, true) {
 		ma.done.Go(func() {
 			defer ma.takeoverRunning.Store(false)
-			if ma.srv.group.TakeOver() {
+			if ma.awaitEarlierTerms() && ma.srv.group.TakeOver() {
 				ma.completedTakeoverTerm.Store(l.Term)
 				ma.wake()
 			}
 		})
 	}
 	return false
+}
+
+// awaitEarlierTerms reports whether this node has applied all that earlier leaders have committed.
+// Winning an election only requires having those entries in the log.
+func (ma *maintenance) awaitEarlierTerms() bool {
+	done := make(chan error, 1)
+	ma.srv.replica.ReadIndex(func(err error) { done <- err })
+	select {
+	case err := <-done:
+		return err == nil
+	case <-ma.stopping:
+		return false
+	}
 }
 
 // propose submits a maintenance request. Once its outcome is known, the next step follows at once,

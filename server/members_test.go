@@ -1,7 +1,9 @@
 package server
 
 import (
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -57,6 +59,39 @@ func TestNewLeaderExtendsLeases(t *testing.T) {
 	if got := left(); got < int64(60*time.Second/time.Millisecond)*3/4 {
 		t.Errorf("under the next leader %d ms are left, want nearly 60,000", got)
 	}
+}
+
+// TestLaggingLeaderExtendsLeases: a member may win an election before it has applied the grant of a
+// lease.
+func TestLaggingLeaderExtendsLeases(t *testing.T) {
+	t.Parallel()
+	nodes := openThree(t)
+	old := leaderOf(t, nodes)
+	next := nodes[(slices.Index(nodes, old)+1)%3]
+	deadline := func() int64 {
+		old.do(t, "GET k") // waits for all acknowledged writes
+		old.machine.RLock()
+		defer old.machine.RUnlock()
+		return old.machine.Space().Leases.Lookup(7).Deadline
+	}
+	next.machine.RLock() // stalls apply
+	resume := sync.OnceFunc(next.machine.RUnlock)
+	defer resume()
+	c := wire.MustDial(t, old.addr())
+	for range 40 {
+		_, _ = c.Do("EVAL", "for i = 1, 2e5 do end redis.call('INCR', 'n')", "0") // only a backlog
+	}
+	talk.Until(t, "the lease is granted", func() bool {
+		old.do(t, "LEASE GRANT 600000 ID 7")
+		return old.do(t, "SET k v LEASE 7").Err() == nil
+	})
+	granted := deadline()
+	talk.Until(t, "the lagging member leads", func() bool {
+		_ = old.replica.Transfer(t.Context(), next.replica.ID()) // repeated if it fails
+		return next.isLeader()
+	})
+	resume()
+	talk.Until(t, "the lease is extended", func() bool { return deadline() > granted })
 }
 
 // TestLongReadsNeedQuorum: a member that may have missed writes does not answer KEYS from its own
