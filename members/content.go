@@ -55,9 +55,6 @@ func (g *Group) CompareContent() {
 	})
 }
 
-// ContentPasses returns how often all parts have been compared.
-func (g *Group) ContentPasses() uint64 { return g.contentCheckPasses.Load() }
-
 // interval returns the time until the next part.
 func (cc *contentChecker) interval() time.Duration {
 	period := time.Duration(cc.Conf.Int("content-check-period")) * time.Millisecond
@@ -87,7 +84,6 @@ func (cc *contentChecker) checkNextPart() {
 	cc.currentPart.Index = (cc.currentPart.Index + 1) & (1<<cc.currentPart.CountLog2 - 1)
 	cc.partsLeft--
 	if cc.partsLeft == 0 {
-		cc.contentCheckPasses.Add(1)
 		cc.Log.Debug("The content of all keys was compared",
 			"parts", uint64(1)<<cc.currentPart.CountLog2, "took", time.Since(cc.passStart).Round(time.Millisecond))
 	}

@@ -134,7 +134,6 @@ type Group struct {
 	alarmBoard            alarm.RaisedAlarms
 	announcing, promoting atomic.Bool
 	loggedErrors          errorDeduper
-	contentCheckPasses    atomic.Uint64 // see ContentPasses
 	slowDisk              slowDiskWatch
 	readSamples           readSampleLog
 

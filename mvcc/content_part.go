@@ -28,10 +28,11 @@ type KeyPartition struct {
 func (p KeyPartition) Valid() bool { return p.CountLog2 <= PartBitsMax && p.Index>>p.CountLog2 == 0 }
 
 // PartitionHasher computes the content hash of one part of a view. The sum over all parts of a view
-// is the hash that ContentHasher computes.
+// is the same for any number of parts.
 type PartitionHasher struct {
-	hasher                      ContentHasher
-	resumeNameHash, endNameHash uint64 // name hashes: where to continue in hasher.remainingDBs[0], and where the part ends
+	hasher                      contentHasher
+	remainingDBs                []DatabaseBinding
+	resumeNameHash, endNameHash uint64 // name hashes: where to continue in remainingDBs[0], and where the part ends
 	startNameHash               uint64
 
 	// Items that Step found but has not added yet.
@@ -69,7 +70,7 @@ func (s *Store) PartHasher(main uint64, p KeyPartition) (*PartitionHasher, error
 	}
 	width := uint64(1) << (hashBits - p.CountLog2)
 	startNameHash := p.Index * width
-	return &PartitionHasher{hasher: ContentHasher{view: v, remainingDBs: v.Databases()}, startNameHash: startNameHash,
+	return &PartitionHasher{hasher: contentHasher{view: v}, remainingDBs: v.Databases(), startNameHash: startNameHash,
 		resumeNameHash: startNameHash, endNameHash: startNameHash + width}, nil
 }
 
@@ -81,10 +82,10 @@ func (p *PartitionHasher) Step(n int, pause ReadLockPause) (done bool, err error
 	if err := p.hasher.view.Err(); err != nil {
 		return false, err
 	}
-	if len(p.hasher.remainingDBs) == 0 {
+	if len(p.remainingDBs) == 0 {
 		return true, nil
 	}
-	base := p.hasher.remainingDBs[0]
+	base := p.remainingDBs[0]
 	next := p.hasher.view.Scan(base.Keyspace, p.resumeNameHash, n, func(it Item) {
 		switch {
 		case err != nil || p.hasher.view.store.keyHasher.name(it.Key) >= p.endNameHash:
@@ -102,7 +103,7 @@ func (p *PartitionHasher) Step(n int, pause ReadLockPause) (done bool, err error
 	}
 	p.resumeNameHash = next
 	if next == 0 || next >= p.endNameHash {
-		p.hasher.remainingDBs, p.resumeNameHash = p.hasher.remainingDBs[1:], p.startNameHash
+		p.remainingDBs, p.resumeNameHash = p.remainingDBs[1:], p.startNameHash
 	}
 	for _, k := range p.pendingCollections {
 		if err := p.collection(k, pause); err != nil {
@@ -110,7 +111,7 @@ func (p *PartitionHasher) Step(n int, pause ReadLockPause) (done bool, err error
 		}
 	}
 	p.pendingCollections = p.pendingCollections[:0]
-	return len(p.hasher.remainingDBs) == 0, nil
+	return len(p.remainingDBs) == 0, nil
 }
 
 // collection adds the collection or the long string of a key.

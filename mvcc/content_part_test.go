@@ -83,7 +83,7 @@ func TestPartsDuringApply(t *testing.T) {
 	for i := range 300 {
 		apply(t, s, put(fmt.Sprint(i), strings.Repeat("x", i*3))) // some of them cold
 	}
-	main, want := s.Revision(), contentHash(t, s, s.Revision(), 1000)
+	main, want := s.Revision(), contentHash(t, s, s.Revision())
 	offloadAll(s)
 	n := 0
 	meanwhile := func() {

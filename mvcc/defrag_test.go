@@ -35,7 +35,7 @@ func TestDefragment(t *testing.T) {
 	})
 	rev := apply(t, s, put("other", ""))
 	compact(t, s, rev)
-	want, before := contentHash(t, s, rev, 1000), s.Fragmentation()
+	want, before := contentHash(t, s, rev), s.Fragmentation()
 
 	it, _ := s.View().Lookup(1, []byte("s0"))
 	pinnedString := s.View().PinValue(it)
@@ -63,7 +63,7 @@ func TestDefragment(t *testing.T) {
 	apply(t, s, put("other", ""))
 	pass()
 
-	if got := contentHash(t, s, rev, 1000); got != want {
+	if got := contentHash(t, s, rev); got != want {
 		t.Errorf("the content hash is %x, was %x", got, want)
 	}
 	// What remains is mostly the empty chunks that each arena keeps.

@@ -69,9 +69,9 @@ func TestResetForNewLogSkipsRevisions(t *testing.T) {
 // TestHashHasEverything: all attributes of a key are part of its content hash.
 func TestHashHasEverything(t *testing.T) {
 	sum := func(it Item) uint64 {
-		var h ContentHasher
+		var h contentHasher
 		h.mix(0, it, 0)
-		return h.Sum()
+		return h.hashSum
 	}
 	seen := map[uint64]string{sum(Item{}): "nothing"}
 	for name, it := range map[string]Item{

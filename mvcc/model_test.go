@@ -166,7 +166,7 @@ func (si *sim) checkAllRevisions() {
 			si.t.Fatalf("at %d: %v", main, err)
 		}
 		si.checkView(v, si.states[main])
-		sum := contentHash(si.t, si.s, main, 1+si.rnd.IntN(20))
+		sum := contentHash(si.t, si.s, main)
 		if was, ok := si.hashes[main]; ok && was != sum {
 			si.t.Fatalf("revision %d has content hash %x, had %x", main, sum, was)
 		}
@@ -210,21 +210,33 @@ func (si *sim) checkHistories(compacted, current uint64) {
 	}
 }
 
-func contentHash(t *testing.T, s *Store, main uint64, step int) uint64 {
+// hashInKeyOrder is the simple model of PartitionHasher.
+func hashInKeyOrder(s *Store, main uint64) (uint64, error) {
+	view, err := s.At(main)
+	if err != nil {
+		return 0, err
+	}
+	h := contentHasher{view: view}
+	for _, db := range view.Databases() {
+		if sp := view.space(db.Keyspace); sp != nil && err == nil {
+			sp.orderedKeys.ascend(nil, func(ref uint32) bool {
+				if it, ok := view.see(ref); ok {
+					err = h.add(db.Database, it)
+				}
+				return err == nil
+			})
+		}
+	}
+	return h.hashSum, err
+}
+
+func contentHash(t testing.TB, s *Store, main uint64) uint64 {
 	t.Helper()
-	h, err := s.Hasher(main)
+	sum, err := hashInKeyOrder(s, main)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for {
-		done, err := h.Step(step)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if done {
-			return h.Sum()
-		}
-	}
+	return sum
 }
 
 // checkRows compares the rows on disk with the rows that the index knows.

@@ -85,7 +85,7 @@ func benchOpenCollections(b *testing.B, n int, compacted bool, fill func(*testin
 	if compacted {
 		compactAll(b, s)
 	}
-	hash := s.contentForBench()
+	hash := contentHash(b, s, s.Revision())
 	if err := s.Close(); err != nil {
 		b.Fatal(err)
 	}
@@ -95,7 +95,7 @@ func benchOpenCollections(b *testing.B, n int, compacted bool, fill func(*testin
 		s := openBench(b, dir)
 		spent += processCPU() - before
 		b.StopTimer()
-		if got := s.contentForBench(); got != hash {
+		if got := contentHash(b, s, s.Revision()); got != hash {
 			b.Fatalf("content %x, was %x", got, hash)
 		}
 		b.ReportMetric(float64(s.IndexMemory())/float64(n), "B/record")
@@ -113,20 +113,6 @@ func processCPU() int64 {
 		panic(err)
 	}
 	return u.Utime.Nano() + u.Stime.Nano()
-}
-
-// contentForBench returns the content hash of the whole store.
-func (s *Store) contentForBench() uint64 {
-	h, err := s.Hasher(s.Revision())
-	if err != nil {
-		panic(err)
-	}
-	for done := false; !done; {
-		if done, err = h.Step(1 << 20); err != nil {
-			panic(err)
-		}
-	}
-	return h.Sum()
 }
 
 func compactAll(b *testing.B, s *Store) {

@@ -105,7 +105,7 @@ func TestLongStringWithoutLock(t *testing.T) {
 	for done := false; !done && err == nil; {
 		done, err = h.Step(10, func() func() { return func() { pauses++ } })
 	}
-	if sum := contentHash(t, s, s.Revision(), 10); err != nil || h.Sum() != sum || pauses == 0 {
+	if sum := contentHash(t, s, s.Revision()); err != nil || h.Sum() != sum || pauses == 0 {
 		t.Errorf("hash %x with %d pauses, %v; want %x", h.Sum(), pauses, err, sum)
 	}
 }

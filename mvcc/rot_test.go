@@ -68,14 +68,7 @@ func rotOptions(fs vfs.FS) Options {
 func wholeContent(s *Store) (uint64, error) {
 	s.RLock()
 	defer s.RUnlock()
-	h, err := s.Hasher(s.Revision())
-	for done := false; err == nil && !done; {
-		done, err = h.Step(100)
-	}
-	if err != nil {
-		return 0, err
-	}
-	return h.Sum(), nil
+	return hashInKeyOrder(s, s.Revision())
 }
 
 // flipped copies the files and flips one bit of one of them.

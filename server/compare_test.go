@@ -1,6 +1,7 @@
 package server
 
 import (
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -50,6 +51,7 @@ func openThree(t *testing.T, options ...string) (nodes []*groupNode) {
 	for i := range 3 {
 		n := newGroupNode(t)
 		nodes = append(nodes, n)
+		n.log, n.logLevel = new(talk.Log), slog.LevelDebug
 		own := slices.Clone(options)
 		if i > 0 {
 			own = append(own, "--join", nodes[0].addr())

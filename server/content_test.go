@@ -48,13 +48,19 @@ func fillAll(t *testing.T, n *groupNode) {
 	n.do(t, "DEBUG POPULATE 3000 many")
 }
 
-// awaitPasses returns when the leader has completed that many more comparisons of all content.
-func awaitPasses(t *testing.T, n *groupNode, more uint64, meanwhile func()) {
+// awaitPass returns when the leader has completed another comparison of all content.
+func awaitPass(t *testing.T, nodes []*groupNode, meanwhile func()) {
 	t.Helper()
-	before := n.group.ContentPasses()
+	passes := func() (sum int) {
+		for _, n := range nodes {
+			sum += strings.Count(n.log.(*talk.Log).String(), "The content of all keys was compared")
+		}
+		return sum
+	}
+	before := passes()
 	talk.Until(t, "the content is compared", func() bool {
 		meanwhile()
-		return n.group.ContentPasses() >= before+more
+		return passes() > before
 	})
 }
 
@@ -70,11 +76,11 @@ func TestEqualContentRaisesNoAlarm(t *testing.T) {
 		nodes[i%3].do(t, "HSET h1 f "+strconv.Itoa(i))
 		nodes[i%3].do(t, "SET s"+strconv.Itoa(i%30)+" "+strconv.Itoa(i)+" PX 20")
 	}
-	awaitPasses(t, leaderOf(t, nodes), 1, write)
+	awaitPass(t, nodes, write)
 	if r := nodes[0].do(t, "RAFT TRANSFER"); r.Err() != nil {
 		t.Fatal(r.Text)
 	}
-	awaitPasses(t, leaderOf(t, nodes), 1, write)
+	awaitPass(t, nodes, write)
 	for _, n := range nodes {
 		if alarms := n.machine.Alarms(); len(alarms) > 0 {
 			t.Errorf("alarms %v", alarms)

@@ -27,6 +27,7 @@ type groupNode struct {
 	options     []string      // that openAll gives it
 	clockOffset time.Duration // how far its wall clock is off
 	log         io.Writer     // nil discards the log
+	logLevel    slog.Level
 	recognition time.Duration // Options.Recognition
 }
 
@@ -46,7 +47,8 @@ func (n *groupNode) open(t *testing.T, options ...string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.Server, err = Open(Options{Conf: set, Log: slog.New(slog.NewTextHandler(cmp.Or(n.log, io.Discard), nil)), Version: "test",
+	log := slog.New(slog.NewTextHandler(cmp.Or(n.log, io.Discard), &slog.HandlerOptions{Level: n.logLevel}))
+	n.Server, err = Open(Options{Conf: set, Log: log, Version: "test",
 		Recognition: n.recognition, Fatal: func(reason string) { t.Error(reason) },
 		Wall: func() time.Time { return time.Now().Add(n.clockOffset) }})
 	if err != nil {

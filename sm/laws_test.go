@@ -113,18 +113,13 @@ func (r *replicaRig) startupMemory() int64 {
 func (r *replicaRig) hashes(rev uint64) string {
 	r.t.Helper()
 	store := r.m.Space().Store
+	content, err := r.m.ContentHash(rev, nil)
 	r.m.RLock()
 	defer r.m.RUnlock()
-	h, err := store.Hasher(rev)
 	if err != nil {
 		r.t.Fatalf("hash at %d of %d: %v", rev, store.Revision(), err)
 	}
-	for done := false; !done; {
-		if done, err = h.Step(100); err != nil {
-			r.t.Fatal(err)
-		}
-	}
-	return fmt.Sprintf("chain %x, content at %d %x", store.ChainHash(), rev, h.Sum())
+	return fmt.Sprintf("chain %x, content at %d %x", store.ChainHash(), rev, content)
 }
 
 // summary is what must be the same on every replica.

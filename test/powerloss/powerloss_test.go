@@ -22,7 +22,6 @@ import (
 const (
 	clients     = 16
 	valuesMax   = 4000 // bytes; some are rows of their own, and rounds fill several memtables
-	hashStep    = 1000
 	sharedCount = "shared"
 )
 
@@ -354,14 +353,11 @@ func (tr *harness) compare(n *node) {
 func hash(t *testing.T, m *sm.Machine) (both [3]uint64) {
 	t.Helper()
 	m.RLock()
-	defer m.RUnlock()
-	store := m.Space().Store
-	h, err := store.Hasher(store.Revision())
-	for done := false; err == nil && !done; {
-		done, err = h.Step(hashStep)
-	}
+	chain, rev := m.Space().Store.ChainHash(), m.Space().Store.Revision()
+	m.RUnlock()
+	content, err := m.ContentHash(rev, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return [3]uint64{h.Sum(), store.ChainHash(), store.Revision()}
+	return [3]uint64{content, chain, rev}
 }

@@ -44,13 +44,7 @@ func BulkOf(reply []byte) []byte {
 
 // ContentHash returns the hash of a machine's keys.
 func (r *Run) ContentHash(m *sm.Machine) uint64 {
-	store := m.Space().Store
-	h, err := store.Hasher(store.Revision())
-	for done := false; err == nil && !done; {
-		done, err = h.Step(1000)
-	}
-	if r.Must(err); err != nil {
-		return 0
-	}
-	return h.Sum()
+	sum, err := m.ContentHash(m.Space().Store.Revision(), nil)
+	r.Must(err)
+	return sum
 }
