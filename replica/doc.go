@@ -5,24 +5,7 @@
 // The decisions are made in internal/core, around etcd's Raft library. This package gives the core
 // its clock, its log (internal/raftlog), its network (internal/raftwire) and its machine.
 //
-//	machine := ...                         // Machine: decodes entries, applies them
-//	rep, err := replica.Open(replica.Options{Machine: machine, ...})
-//	batcher := replica.NewBatcher(rep, replica.BatcherOptions[L]{...})
-//	<-batcher.Ready()                      // there is a leader, and the log is replayed
-//
-//	batch := batcher.OpenFor(len(request)) // a write, from any goroutine
-//	batch.EncodedRequests = append(batch.EncodedRequests, request...)
-//	batch.RequestCount++
-//	batch.LocalState.add(client)
-//	batcher.Done()
-//
-//	local, ok := batcher.InFlight(incarnation, number) // the machine applies it
-//	...                                                // replies go to local, if ok
-//	batcher.Applied(number)                            // now OnDecided is called
-//
-//	rep.ReadIndex(func(err error) { ... }) // reads, once per event loop iteration
-//
-//	batcher.Close(); rep.Close()           // in that order
+// Writes go through a [Batcher], and reads wait for [Replica.ReadIndex]. The example shows both.
 //
 // # Goroutines
 //

@@ -6,21 +6,8 @@
 //
 // A program creates a State once, adds libraries, and runs many scripts in it; see the example.
 //
-// A library function reads its arguments from the Call, charges for its loops, and returns:
-//
-//	// repeat is string.rep.
-//	func repeat(c *lua.Call) {
-//		s, n := c.Text(1), max(c.Int(2), 0) // or "bad argument #1 to 'rep' (string expected, got nil)"
-//		if n > 0 && len(s) > math.MaxInt32/n {
-//			c.Errorf("resulting string too large") // "user_script:1: resulting string too large"
-//		}
-//		c.Grow(n * len(s)) // before allocating; a script that exceeds its limit is aborted here
-//		c.Return(c.NewString(strings.Repeat(s, n)))
-//	}
-//
-//	lib := state.NewTable(0, 0)
-//	state.Register(lib, lua.NamedFunction{"rep", repeat}, lua.NamedFunction{"len", length})
-//	state.Globals().SetText("string", lib.Value())
+// A library function reads its arguments from the Call, charges for its loops, and returns; see the
+// example of [State.Register].
 //
 // Further rules for libraries:
 //
