@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
@@ -78,11 +79,12 @@ func (n *observedNode) fetch(method, path string) string {
 func awaitTexts(t *testing.T, view func() string, wants ...string) {
 	t.Helper()
 	for _, want := range wants {
-		for end := time.Now().Add(talk.Timeout); !strings.Contains(view(), want); <-time.After(100 * time.Millisecond) {
-			if time.Now().After(end) {
-				t.Fatalf("no %q in\n%s", want, view())
+		process.Eventually(t, func() error {
+			if text := view(); !strings.Contains(text, want) {
+				return fmt.Errorf("no %q in\n%s", want, text)
 			}
-		}
+			return nil
+		})
 	}
 }
 

@@ -3,6 +3,7 @@ package lint
 import (
 	"go/ast"
 	"go/token"
+	"go/types"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -49,18 +50,57 @@ func TestNoInit(t *testing.T) {
 	}
 }
 
+// maySleep lists the test files in which real time has to pass, with the reason.
+var maySleep = map[string]string{
+	"test/bigkeys/commands_test.go":       "measures other clients for a fixed time after a command",
+	"test/chaos/history_test.go":          "paces retries, each of which enters the history",
+	"test/chaos/leases_test.go":           "paces reads, each of which enters the history",
+	"test/cluster/blocking_test.go":       "pauses a process for longer than its peers wait",
+	"test/cluster/clock_test.go":          "spreads clock jumps over the lifetime of a key",
+	"test/cluster/snapshot_test.go":       "kills a process at an arbitrary moment",
+	"test/outside/goredis/caches_test.go": "runs a load for a fixed time around a failover",
+	"test/outside/goredis/shards_test.go": "paces the load",
+	"test/upgrade/rolling_test.go":        "waits as docs/upgrades.md tells the operator to",
+}
+
+// TestTestsDoNotSleep exempts files that use the simulated clock of testing/synctest.
 func TestTestsDoNotSleep(t *testing.T) {
 	for _, s := range sources(t) {
-		if !s.test {
+		if !s.test || slices.ContainsFunc(s.Imports, func(i *ast.ImportSpec) bool { return i.Path.Value == `"testing/synctest"` }) {
 			continue
 		}
+		var positions []string
 		ast.Inspect(s.File, func(n ast.Node) bool {
-			if selects(n, "time", "Sleep") {
-				t.Errorf("%s: a test sleeps; let it wait for what it needs", s.at(n))
+			if sleeps(n) {
+				positions = append(positions, s.at(n))
 			}
 			return true
 		})
+		if reason := maySleep[s.name]; reason != "" && len(positions) != 1 {
+			t.Errorf("%s sleeps %d times, but maySleep explains one: %s", s.name, len(positions), reason)
+		} else if reason == "" && len(positions) > 0 {
+			t.Errorf("%s: a test sleeps; let it wait for what it needs", strings.Join(positions, ", "))
+		}
 	}
+}
+
+// sleeps reports whether n is time.Sleep, or has <-time.After(...) among its statements.
+func sleeps(n ast.Node) bool {
+	var statements []ast.Stmt
+	switch n := n.(type) {
+	case *ast.BlockStmt:
+		statements = n.List
+	case *ast.CaseClause:
+		statements = n.Body
+	case *ast.CommClause:
+		statements = n.Body
+	case *ast.ForStmt:
+		statements = []ast.Stmt{n.Post}
+	}
+	return selects(n, "time", "Sleep") || slices.ContainsFunc(statements, func(s ast.Stmt) bool {
+		e, ok := s.(*ast.ExprStmt)
+		return ok && strings.HasPrefix(types.ExprString(e.X), "<-time.After(")
+	})
 }
 
 func TestNothingUnfinished(t *testing.T) {

@@ -182,7 +182,7 @@ func (s *subject) run(line string) (o outcome) {
 		n.toggle()
 	}
 	s.exchange(requests, &o)
-	<-time.After(aftermath)
+	time.Sleep(aftermath)
 	for i, n := range s.neighbours {
 		o.waits[i] = n.toggle()
 	}

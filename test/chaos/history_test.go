@@ -86,7 +86,7 @@ func (tr *harness) retryUntilAnswered(h *history, c *client, kind string, comman
 			tr.Errorf("%v has had no answer for %s: %s", command, startMax, o.reply)
 			return o
 		}
-		<-time.After(100 * time.Millisecond)
+		time.Sleep(100 * time.Millisecond)
 	}
 }
 

@@ -77,7 +77,7 @@ func leasesLast(tr *harness, h *history, c *client) {
 			continue
 		}
 		for present(tr.retryUntilAnswered(h, c, "MGET", append([]string{"MGET"}, o.args[3:]...))) > 0 && tr.now() < end {
-			<-time.After(leasePoll)
+			time.Sleep(leasePoll)
 		}
 	}
 }

@@ -132,7 +132,7 @@ func servedBySnapshot(t *testing.T) (served bool) {
 	c := r.block(away, 1, "BLPOP", "none", "jobs", "0")[0]
 	away.Pause()
 	r.fill(leader)
-	<-time.After(connectionEnds)
+	time.Sleep(connectionEnds)
 	r.expect(leader, "(integer) 1", "RPUSH", "jobs", "x") // only now, or it would wait in the socket of the paused node
 	for _, n := range r.Nodes {
 		if n != away {

@@ -64,7 +64,7 @@ func TestWallClocksApart(t *testing.T) {
 			for node := range c {
 				r.must(c.set(node, time.Duration((i+node)%3-1)*time.Duration(round+1)*time.Hour))
 			}
-			<-time.After(keyTTL / 10)
+			time.Sleep(keyTTL / 10)
 		}
 		all.Wait()
 	}

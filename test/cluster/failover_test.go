@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -157,14 +158,15 @@ func TestRollingRestart(t *testing.T) {
 	r.must(r.SameState())
 }
 
-// TestReadsWithoutQuorum checks that reads which join an unanswered ReadIndex request fail together
-// with the first reads, and no later than they would on their own. Reads of a READONLY connection
-// are answered meanwhile.
-func TestReadsWithoutQuorum(t *testing.T) {
+// TestReadsAndLeasesInAnOutage: without a quorum reads fail, except on a READONLY connection. A
+// lease that falls due meanwhile is kept, since its holder could not renew it. The exact times are
+// tested on simulated clocks, in members and replica/internal/core.
+func TestReadsAndLeasesInAnOutage(t *testing.T) {
 	t.Parallel()
 	r := form(t, 3)
 	n := r.Nodes[0]
-	r.expect(n, "OK", "SET", "a", "1")
+	r.expect(n, "(integer) 7", "LEASE", "GRANT", "8000", "ID", "7") // less than readMax
+	r.expect(n, "OK", "SET", "a", "1", "LEASE", "7")
 	const readers, apart, readMax = 20, 10 * time.Millisecond, 10 * time.Second
 	conns := make([]*wire.Conn, readers)
 	for i := range conns {
@@ -200,7 +202,10 @@ func TestReadsWithoutQuorum(t *testing.T) {
 		}
 	}
 	all.Wait()
-	r.must(r.Nodes[1].Start())
+	if left, value := local.MustDo(t, "PTTL", "a"), local.MustDo(t, "GET", "a"); left.Int != 0 || value.Text != "1" {
+		t.Errorf("without a leader PTTL a = %s and GET a = %s, want 0 and 1", left, value)
+	}
+	r.must(r.Nodes[1].Launch())
 	r.must(until(startMax, func() error {
 		reply, err := n.Do("GET", "a")
 		if err == nil && reply.Text != "1" {
@@ -208,6 +213,12 @@ func TestReadsWithoutQuorum(t *testing.T) {
 		}
 		return err
 	}))
+	r.expect(n, "(integer) 8", "LEASE", "GRANT", "1", "ID", "8")
+	process.Await(t, "leases expire again", func() bool {
+		_, err := n.Do("SET", "b", "1", "LEASE", "8")
+		return err != nil && strings.Contains(err.Error(), "NOLEASE")
+	})
+	r.expect(n, `"1"`, "GET", "a")
 }
 
 // TestNoQuorum: without a quorum writes end after write-timeout with the right error, and stale

@@ -35,7 +35,7 @@ func TestAway(t *testing.T) {
 	}
 	for range 2 { // the first time it is killed at once
 		r.must(away.Launch())
-		<-time.After(300 * time.Millisecond) // during the transfer, or before or after it: any moment must work
+		time.Sleep(300 * time.Millisecond) // during the transfer, or before or after it: any moment must work
 		away.Kill()
 	}
 	stop := make(chan struct{})

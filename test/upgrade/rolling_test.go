@@ -185,7 +185,7 @@ func (r *rolling) replace(n *cluster.Node, program string) {
 	r.t.Helper()
 	r.check(n.Stop(waitMax))
 	if r.leases && !r.hasOptions(program) {
-		<-time.After(electionTimeout) // required by docs/upgrades.md: the old program would vote during a lease
+		time.Sleep(electionTimeout) // required by docs/upgrades.md: the old program would vote during a lease
 	}
 	r.configure(n, program)
 	r.check(n.Start())

@@ -223,6 +223,31 @@ func TestMessagesPerEntry(t *testing.T) {
 	}
 }
 
+// TestReadsWithoutQuorum: a read that joins an unanswered request fails no later than it would on
+// its own.
+func TestReadsWithoutQuorum(t *testing.T) {
+	const reads, apart = 20, 10 * time.Millisecond
+	for _, id := range []uint64{1, 2} { // the leader and a follower
+		g := newGroup(t, 1, 3, groupOptions{})
+		m, failed := g.member(id), 0
+		timeout := m.config().ReadTimeout
+		g.isolate(id)
+		for i := range reads {
+			began := m.clock()
+			m.read(func(err error) {
+				if took := m.clock() - began; err != ErrNoQuorum || (took-timeout).Abs() > election {
+					t.Errorf("read %d at member %d: %v after %v, want %v after %v", i, id, err, took, ErrNoQuorum, timeout)
+				}
+				failed++
+			})
+			g.run(apart)
+		}
+		if !g.runUntil(2*timeout, func() bool { return failed == reads }) {
+			g.fail("%d of %d reads have ended", failed, reads)
+		}
+	}
+}
+
 func TestIdleSingleNodeHasNoTimer(t *testing.T) {
 	g := newGroup(t, 1, 1, groupOptions{leases: true})
 	if at := g.member(1).core.Deadline(); at != Never {

@@ -40,7 +40,7 @@ func TestSilence(t *testing.T) {
 				start := time.Now()
 				go func() {
 					for _, p := range c.parts {
-						<-time.After(p.at - time.Since(start)) // on simulated time
+						time.Sleep(p.at - time.Since(start)) // on simulated time
 						_, _ = there.Write(p.bytes)
 					}
 				}()
@@ -81,7 +81,7 @@ func TestSlowReceiver(t *testing.T) {
 						if _, err := there.Read(b); err != nil {
 							return
 						}
-						<-time.After(c.every)
+						time.Sleep(c.every)
 					}
 				}()
 				start := time.Now()
@@ -91,7 +91,7 @@ func TestSlowReceiver(t *testing.T) {
 				}
 				_ = here.Close()
 				_ = there.Close()
-				<-time.After(2 * time.Hour)
+				time.Sleep(2 * time.Hour)
 			})
 		})
 	}

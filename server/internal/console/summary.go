@@ -28,7 +28,8 @@ type Advice struct {
 func startupSummary(node, state string) HealthSummary {
 	if state == Stopped {
 		stopped := health.Group{Alarms: []health.Alarm{{Name: health.PowerLoss}}}
-		return HealthSummary{State: "bad", Title: sentence(stopped.Summary().Title), Text: sentence(health.Capitalize(health.PowerLossAdvice))}
+		return HealthSummary{State: "bad", Title: sentence(stopped.Summary().Title),
+			Text: sentence(health.Capitalize(health.PowerLossAdvice))}
 	}
 	if state == Waiting {
 		return HealthSummary{

@@ -137,7 +137,7 @@ func TestClientCaches(t *testing.T) {
 			}
 		})
 	}
-	waits := func(d time.Duration) { <-time.After(d) }
+	waits := func(d time.Duration) { time.Sleep(d) }
 	waits(time.Second)
 	nodes[addrs[0]].Kill() // it is the leader
 	waits(3 * time.Second)

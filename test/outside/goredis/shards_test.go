@@ -130,7 +130,7 @@ func startWriters(t *testing.T, c *redis.ClusterClient) *writers {
 				w.mu.Lock()
 				w.longest = max(w.longest, time.Since(began))
 				w.mu.Unlock()
-				<-time.After(writePause)
+				time.Sleep(writePause)
 			}
 		})
 	}

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/fstest"
+	"testing/synctest"
 	"time"
 )
 
@@ -39,7 +40,9 @@ func TestQuota(t *testing.T) {
 }
 
 // TestLimitChanges: the process follows a limit that changes, up and down.
-func TestLimitChanges(t *testing.T) {
+func TestLimitChanges(t *testing.T) { synctest.Test(t, testLimitChanges) }
+
+func testLimitChanges(t *testing.T) {
 	var limit, processors atomic.Int64
 	limit.Store(1)
 	tuner := newTuner(func(n int) { processors.Store(int64(n)) }, 4)
@@ -49,7 +52,7 @@ func TestLimitChanges(t *testing.T) {
 	for _, n := range []int64{1, 3, 1, 2} {
 		limit.Store(n)
 		tuner.Heavy(true) // so that nothing else reduces the number
-		for deadline := time.Now().Add(20 * time.Second); processors.Load() != n; <-time.After(time.Millisecond) {
+		for deadline := time.Now().Add(20 * time.Second); processors.Load() != n; time.Sleep(time.Millisecond) {
 			if time.Now().After(deadline) {
 				t.Fatalf("%d processors, want %d", processors.Load(), n)
 			}

@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -174,7 +175,9 @@ func TestProcessorsAreReleasedAfterHeavyWork(t *testing.T) {
 
 // TestTuner: heavy work has all processors before it begins, and a stopped tuner leaves all of
 // them.
-func TestTuner(t *testing.T) {
+func TestTuner(t *testing.T) { synctest.Test(t, testTuner) }
+
+func testTuner(t *testing.T) {
 	var answered, processors atomic.Int64
 	processors.Store(4)
 	tuner := newTuner(func(n int) { processors.Store(int64(n)) }, 4)
@@ -188,7 +191,7 @@ func TestTuner(t *testing.T) {
 			if time.Now().After(deadline) {
 				t.Fatalf("%d processors, want %d", processors.Load(), want)
 			}
-			<-time.After(time.Millisecond)
+			time.Sleep(time.Millisecond)
 		}
 	}
 	for range 3 {

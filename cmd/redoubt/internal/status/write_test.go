@@ -30,13 +30,14 @@ func TestSummary(t *testing.T) {
 			"Reads and writes work: 3 of 3 voters answer", true},
 		"one lost": {[]health.Member{leads, member("b", true, nil), member("c", false, gone)},
 			"2 of 3 voters answer, 2 are needed, so losing one more would stop the group", true},
-		"not reachable from here": {[]health.Member{leads, member("b", true, gone), member("c", true, gone)}, "Reads and writes work: 3 of 3",
-			true},
+		"not reachable from here": {[]health.Member{leads, member("b", true, gone), member("c", true, gone)},
+			"Reads and writes work: 3 of 3", true},
 		"two lost": {[]health.Member{leads, member("b", false, gone), member("c", false, gone)}, "lost its quorum", false},
 		"no leader": {[]health.Member{member("a", true, nil), member("b", true, nil), member("c", true, nil)}, "no leader now",
 			false},
-		"alone":                    {[]health.Member{leads}, "the only voter", true},
-		"a learner does not count": {[]health.Member{leads, member("b", true, nil), member("c", true, nil), learner}, "3 of 3 voters", true},
+		"alone": {[]health.Member{leads}, "the only voter", true},
+		"a learner does not count": {[]health.Member{leads, member("b", true, nil), member("c", true, nil), learner},
+			"3 of 3 voters", true},
 	} {
 		s := (&health.Group{Members: c.members, HasLeader: c.members[0].IsLeader}).Summary()
 		says, works := s.Title+": "+s.QuorumText, s.Severity != health.Outage
