@@ -59,11 +59,7 @@ func (u *Users) LoadConfigured() error {
 	}
 	password := u.Conf.String("requirepass")
 	if list != nil && !slices.ContainsFunc(list, func(user *acl.User) bool { return user.Name == acl.Default }) {
-		defaultUser, err := defaultWith(password)
-		if err != nil {
-			return err
-		}
-		list, password = append(list, defaultUser), ""
+		list, password = append(list, requirePassword(acl.NewDefault(), password)), ""
 	}
 	if i := slices.IndexFunc(list, func(user *acl.User) bool { return user.Name == acl.Default }); i >= 0 && password != "" &&
 		(list[i].NoPass || !list[i].Admits([]byte(password))) {
@@ -75,26 +71,24 @@ func (u *Users) LoadConfigured() error {
 	if list != nil {
 		u.configuredUsers.Store(&startupUsers{users: list})
 	} else if password != "" {
-		return u.SetLocalPassword(password)
+		u.SetLocalPassword(password)
 	}
 	return nil
 }
 
 // SetLocalPassword sets or removes the default user's password on this node, until the group has
 // users.
-func (u *Users) SetLocalPassword(password string) error { return u.setLocalPassword(password, false) }
+func (u *Users) SetLocalPassword(password string) { u.setLocalPassword(password, false) }
 
-func (u *Users) setLocalPassword(password string, keepExisting bool) error {
-	defaultUser, err := defaultWith(password)
-	if err != nil || u.Shared() {
-		return err
+func (u *Users) setLocalPassword(password string, keepExisting bool) {
+	if u.Shared() {
+		return
 	}
-	u.put(defaultUser)
+	u.put(requirePassword(acl.NewDefault(), password))
 	u.OnUsersChanged(nil)
 	if u.configuredUsers.Store(nil); password != "" {
 		u.configuredUsers.Store(&startupUsers{password: password, keepExisting: keepExisting})
 	}
-	return nil
 }
 
 // AdoptPassword is called on a node that joins a group, or restarts in one. It keeps the node from
@@ -112,22 +106,16 @@ func (u *Users) AdoptPassword() {
 	}
 	u.Log.Warn("requirepass is not set, and the members authenticate with a password: clients of this node need it, too",
 		"directive", "masterauth")
-	_ = u.setLocalPassword(password, true)
+	u.setLocalPassword(password, true)
 }
 
-func defaultWith(password string) (*acl.User, error) {
-	if password == "" {
-		return acl.NewDefault(), nil
+// requirePassword changes u as requirepass does, and returns it.
+func requirePassword(u *acl.User, password string) *acl.User {
+	u.NoPass, u.Passwords = password == "", nil
+	if password != "" {
+		u.Passwords = []string{acl.HashPassword([]byte(password))}
 	}
-	return acl.Rules{}.Set(acl.NewDefault(), passwordRules(password))
-}
-
-// passwordRules returns the rules that requirepass stands for.
-func passwordRules(password string) []string {
-	if password == "" {
-		return []string{"nopass"}
-	}
-	return []string{"resetpass", ">" + password}
+	return u
 }
 
 // configured returns the users of user lines or aclfile. It returns nil if there are none, or only
@@ -200,13 +188,10 @@ func (u *Users) ImportIntoGroup() error {
 	}
 	changed, superseded := false, false
 	err := u.Change(func(now AppliedUsers) ([]keyspace.User, error) {
-		changes, err := now.changesBy(g)
+		changes := now.changesBy(g)
 		if slices.Contains(strings.Fields(now.space.UserLine(seenLine)), g.hash()) {
-			superseded = err == nil && !g.keepExisting && now.differsFrom(changes)
+			superseded = !g.keepExisting && now.differsFrom(changes)
 			return nil, nil
-		}
-		if err != nil {
-			return nil, err
 		}
 		if changed = len(changes) > 0; changed && g.keepExisting && now.space.UsersSerial() > 0 {
 			u.Log.Warn("This node was given other users or another password than its cluster has. Those of the cluster count: ACL LOAD, " +
@@ -245,19 +230,15 @@ func (a AppliedUsers) differsFrom(changes []keyspace.User) bool {
 	})
 }
 
-func (a AppliedUsers) changesBy(g *startupUsers) ([]keyspace.User, error) {
+func (a AppliedUsers) changesBy(g *startupUsers) []keyspace.User {
 	if g.users != nil {
-		return a.Replace(g.users), nil
+		return a.Replace(g.users)
 	}
 	u := a.User(acl.Default)
 	if !u.NoPass && u.Admits([]byte(g.password)) {
-		return nil, nil
+		return nil
 	}
-	next, err := a.Rules.Set(u, passwordRules(g.password))
-	if err != nil {
-		return nil, err
-	}
-	return []keyspace.User{Line(next)}, nil
+	return []keyspace.User{Line(requirePassword(u, g.password))}
 }
 
 // Seen returns the change that records that the group has seen the users in list, which were just
@@ -293,10 +274,7 @@ func (a AppliedUsers) recordSeen(hash string) keyspace.User {
 // WithPassword returns the change by CONFIG SET requirepass, which gives the default user of the
 // whole group another password.
 func (a AppliedUsers) WithPassword(password string) ([]keyspace.User, error) {
-	u, err := a.Rules.Set(a.User(acl.Default), passwordRules(password))
-	if err != nil {
-		return nil, err
-	}
+	u := requirePassword(a.User(acl.Default), password)
 	g := startupUsers{password: password}
 	return []keyspace.User{Line(u), a.recordSeen(g.hash())}, nil
 }
