@@ -376,9 +376,6 @@ func unwatch(s *Session, _ [][]byte) resp.Value {
 // of the transaction to the statistics. If there is no reply, or if it is null because a watched
 // key has changed, no command ran.
 func (s *Session) multiDone(op *sm.LocalOp, reply []byte) {
-	if len(s.pending.multis) == 0 {
-		return
-	}
 	x := s.pending.multis[0]
 	s.pending.multiBytes -= x.queuedBytes
 	s.pending.multis = s.pending.multis[1:]

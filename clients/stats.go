@@ -42,8 +42,8 @@ func (svc *Service) countRuns(e *commandEntry, nanos, runs int64) {
 // replies of a batch. Then one call of countRuns serves them all, with their mean duration.
 type commandStatsTally struct {
 	spec        *command.Spec
-	cmd         *commandEntry // nil if the server has no entry for spec
-	totalNanos  int64         // of all runs
+	cmd         *commandEntry
+	totalNanos  int64 // of all runs
 	runCount    int64
 	failedCount int64
 }
@@ -58,9 +58,6 @@ func (l *loop) recordWrite(s *Session, op *sm.LocalOp, failed bool) {
 	if op.Spec != t.spec {
 		l.endTally()
 		t.spec, t.cmd = op.Spec, l.svc.commandsBySpec[op.Spec]
-	}
-	if t.cmd == nil {
-		return
 	}
 	if failed {
 		t.failedCount++

@@ -102,14 +102,8 @@ func (s *netpollSleeper) init(l *Loop) bool {
 		unix.Close(fd)
 		return false
 	}
-	file := os.NewFile(uintptr(fd), "epoll")
-	raw, err := file.SyscallConn()
-	if err != nil {
-		file.Close()
-		return false
-	}
-	s.epollFile = file
-	s.rawConn = raw
+	s.epollFile = os.NewFile(uintptr(fd), "epoll")
+	s.rawConn, _ = s.epollFile.SyscallConn() // fails only for a nil file
 	s.unsupported = false
 	s.pollCallback = func(uintptr) bool {
 		s.eventCount = l.poll(0)
