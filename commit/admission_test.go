@@ -162,3 +162,30 @@ func TestRequestsOfClosedWriterAreNotApplied(t *testing.T) {
 		}
 	}
 }
+
+// The limits may be removed, or a snapshot may be loaded, just after a caller has asked Evicts.
+func TestAdmissionWithoutLimitsOrState(t *testing.T) {
+	w := testWriter{&Writer{machine: sm.New(sm.Options{CommandTable: command.NewTable()})}, t}
+	w.wantDecision("without limits", Admitted)
+	w.admission.limits.Store(&DataLimits{DataBytesMax: 1 << 20, ResidentBytesMax: 1 << 20})
+	w.wantDecision("without state", Admitted)
+	if got := w.PlanEvictions(w.Reserve(nil, 2<<20), 1); got.requestCount > 0 {
+		t.Errorf("without state the cache proposes %q", got.encodedRequests)
+	}
+}
+
+func TestPinnedHistoryFitsMemory(t *testing.T) {
+	const limit = 1 << 30
+	for memory, want := range map[int64]int64{0: limit / pinnedShare, limit - 100: 0, limit + 100: 50, 4 * limit: limit / pinnedShare} {
+		if got := (&Writer{memoryLimitBytes: memory}).pinnedBytesMax(limit); got != want {
+			t.Errorf("with %d bytes of memory %d may be pinned, want %d", memory, got, want)
+		}
+	}
+}
+
+// History without versions gives 0/0, and the conversion of NaN to an integer differs between CPUs.
+func TestRatioOfNothing(t *testing.T) {
+	if got := ratio(0, 0); got != 0 {
+		t.Errorf("ratio(0, 0) = %v", got)
+	}
+}

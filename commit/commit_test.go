@@ -1,8 +1,10 @@
 package commit
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"log/slog"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/replica"
@@ -43,5 +45,23 @@ func TestGarbageOfManyChanges(t *testing.T) {
 	}
 	if freed < 90*many {
 		t.Errorf("batches free for %d changes in 100 times %d", freed, many)
+	}
+}
+
+func TestUndecidedRequestMayBeApplied(t *testing.T) {
+	if got := ErrorReply(ErrUndecided).Text(); !bytes.Equal(got, OutcomeUnknown.Text()) {
+		t.Errorf("the reply is %q", got)
+	}
+}
+
+func TestUnwatchedSyncerIsNotUsed(t *testing.T) {
+	w := &Writer{log: slog.New(slog.DiscardHandler)}
+	var want error // stays nil on a system without asynchronous I/O
+	err := w.StartBackgroundSync(func(int) error {
+		want = errors.New("cannot watch")
+		return want
+	})
+	if err != want || w.syncer != nil {
+		t.Errorf("got %v, want %v; the syncer is used: %v", err, want, w.syncer != nil)
 	}
 }

@@ -1,6 +1,8 @@
 package large
 
 import (
+	"bytes"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +14,7 @@ import (
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 	"github.com/redoubt-db/redoubt/test/simulate"
 )
@@ -107,5 +110,50 @@ func TestMonitorEnforcesLimits(t *testing.T) {
 				t.Errorf("%s: %v, want %v", name, err, c.want)
 			}
 		})
+	}
+}
+
+// newResult returns a job that has run on a scratch store, and whose result has several parts. The
+// node is shutting down, so every proposal ends with context.Canceled.
+func newResult(t *testing.T, options string) (*job, *sm.ScratchRun) {
+	m := simulate.NewStandalone(t)
+	j := newJob(t, m.Machine, options)
+	j.o.EstimateLogTime = m.LogTime
+	j.Op = sm.LocalOp{Kind: sm.OpRequest, Proto: resp.RESP2}
+	j.Args = bytes.Fields([]byte("RPUSH l" + strings.Repeat(" x", 4*partElementsMin)))
+	m.Plan(&j.BackgroundJob)
+	f, err := j.runOnScratch()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(f.Close)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	j.o.Context = ctx
+	return j, f
+}
+
+func TestFailedPartEndsResult(t *testing.T) {
+	j, f := newResult(t, "")
+	if err := j.proposeParts(f); err != context.Canceled || f.ResultRequest != nil {
+		t.Errorf("got %v; the remaining parts were built: %v", err, f.ResultRequest != nil)
+	}
+}
+
+func TestRemovalOverMaxmemoryRunsInApply(t *testing.T) {
+	j, f := newResult(t, "--maxmemory 1kb")
+	j.Command = &command.Spec{Flags: command.OnlyRemoves}
+	if err := j.proposeParts(f); err != mvcc.ErrNeedsRealStore {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestOldMembersGetNoDatabaseLock(t *testing.T) {
+	j, f := newResult(t, "--maxmemory 1gb")
+	j.o.Machine = sm.New(sm.Options{CommandTable: command.NewTable()}) // the oldest version, and no state in which a result fits
+	for _, err := range []error{j.widenLock(0), j.lockIfOverMaxmemory(f)} {
+		if err != mvcc.ErrNeedsRealStore {
+			t.Errorf("got %v", err)
+		}
 	}
 }
