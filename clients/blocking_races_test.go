@@ -5,7 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/test/simulate"
 )
 
 // These tests put a write exactly between two steps of a blocked command. They block the only loop
@@ -122,4 +124,62 @@ func TestFailedRetryKeepsQueuePosition(t *testing.T) {
 		}
 		w.register(first) // the retry found nothing
 	}
+}
+
+func TestBlockedReadOfDueStreamIsRepeated(t *testing.T) {
+	t.Parallel()
+	n, m := stoppedNode(t), simulate.NewStandalone(t)
+	m.Do("XGROUP", "CREATE", "s", "g", "$", "MKSTREAM")
+	m.Do("PEXPIRE", "s", "1")
+	for line, read := range map[string]func(*waiter, *keyspace.View) resp.Value{
+		"XREAD BLOCK 0 STREAMS s $":                (*waiter).readStreams,
+		"XREADGROUP GROUP g c BLOCK 0 STREAMS s >": (*waiter).runPeek,
+	} {
+		args, view := bytes.Fields([]byte(line)), m.View(0, m.NowMillis+2, false)
+		wa := n.stepped(t).newWaiter(n.commandOf(args[0]), args)
+		if read(wa, &view); view.Need() != keyspace.NeedTick || wa.keyRead.handlerRan {
+			t.Errorf("%s has a result before log time has advanced", line)
+		}
+	}
+}
+
+func TestClaimingClientHasOneAttemptAtATime(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	n.write(t, "XGROUP CREATE s g $ MKSTREAM")
+	c := n.stepped(t)
+	wa := c.blockIn("XREADGROUP GROUP g c BLOCK 0 CLAIM 1 STREAMS s >")
+	wa.pollIdleEntries()
+	wa.pollIdleEntries()
+	if c.pending.reads != 1 {
+		t.Errorf("%d polls are in flight", c.pending.reads)
+	}
+	c.runUntil("the poll has ended", func() bool { return !wa.keyRead.inFlight })
+	_, first := n.blockedClients.takeRetry(wa)
+	if _, second := n.blockedClients.takeRetry(wa); !first || second {
+		t.Errorf("first retry: %v, second: %v", first, second)
+	}
+	wa.cancel(nil, nil)
+	if wa.pollIdleEntries(); c.pending.reads != 0 {
+		t.Error("the client polls after its timeout")
+	}
+}
+
+func TestEventsAfterBlockedClientHasLeft(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	c := n.stepped(t)
+	wa := c.blockIn("XREAD BLOCK 0 STREAMS s $")
+	c.close()
+	n.blockedClients.wake(wa.queueOf("s"))
+
+	c = n.stepped(t)
+	wa = c.blockIn("XREAD BLOCK 0 STREAMS __changes__ $")
+	c.close()
+	wa.feedRequest.Client().(*feedConsumer).Look(func() error { return nil })
+	c.loop.drain()
+	if len(n.changeFeed.Waiting()) > 0 {
+		t.Error("the client waits for changes again")
+	}
+	n.wantNoWaiters(t)
 }

@@ -1,6 +1,12 @@
 package clients
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/test/simulate"
+)
 
 // TestPreviousValuesWithOtherReaders: the node has read a change for a client that wants no
 // previous values. A client with +prev still gets them.
@@ -19,4 +25,21 @@ func TestPreviousValuesWithOtherReaders(t *testing.T) {
 	n.untilBlocked(t, 1)
 	w.Want("SET k fourth", "OK")
 	c.gets(`"old" "third"`)
+}
+
+func TestFeedInfoReportsFailedReads(t *testing.T) {
+	t.Parallel()
+	n, m := stoppedNode(t), simulate.NewStandalone(t)
+	n.skipReadIndex()
+	m.Do("SET", "k", "v")
+	c := n.stepped(t)
+	for _, failing := range []int{2, 4} { // the last ID, and the first entry
+		n.changeFeed.WithSpace = func(read func(*keyspace.Space) error) error {
+			if failing--; failing == 0 {
+				return command.Error("ERR unreadable")
+			}
+			return m.WithSpace(read)
+		}
+		c.want("XINFO STREAM __changes__", "-ERR unreadable")
+	}
 }

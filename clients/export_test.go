@@ -1,9 +1,13 @@
 package clients
 
 import (
+	"errors"
+	"os"
 	"runtime"
+	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -26,5 +30,22 @@ func TestKeepalivesStop(t *testing.T) {
 	end()
 	if !ended.Load() {
 		t.Error("a sign of life comes behind the end")
+	}
+}
+
+func TestExportEndsIfClientStopsReading(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		transfer, start := &rdbTransfer{ctx: t.Context(), session: &Session{loop: &loop{wake: func() {}}}}, time.Now()
+		if err := transfer.send(strings.NewReader("REDIS")); err == nil || time.Since(start) != exportIdleMax {
+			t.Errorf("after %v: %v", time.Since(start), err)
+		}
+	})
+}
+
+func TestUnreadableExportIsNotAnnounced(t *testing.T) {
+	l := &loop{wake: func() {}}
+	transfer := &rdbTransfer{ctx: t.Context(), session: &Session{loop: l}}
+	if err := transfer.send((*os.File)(nil)); !errors.Is(err, os.ErrInvalid) || l.Posted() {
+		t.Errorf("got %v; a length was sent: %v", err, l.Posted())
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
@@ -339,6 +340,40 @@ func TestLongReplyNeedsNoOther(t *testing.T) {
 		c.sendAll(line)
 		if r, err := c.Read(); err != nil || talk.Plain(r) != want {
 			t.Fatalf("%s = %.40s, %v", line, talk.Plain(r), err)
+		}
+	}
+}
+
+func TestLongReplyOfBlockingCommandIsSkipped(t *testing.T) {
+	t.Parallel()
+	n := startWithLowThreshold(t)
+	n.write(t, "RPUSH l"+strings.Repeat(" "+strings.Repeat("x", 64<<10), 40))
+	c := n.wire(t)
+	c.sendAll("CLIENT REPLY SKIP", "BLMPOP 0 1 l LEFT COUNT 30", "PING")
+	c.Want("+ PONG")
+	n.ranInBackground(t, 1)
+}
+
+func TestUnauthenticatedWriteWaitsForNoLock(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, "--requirepass", "secret")
+	n.keyLocks.Set(1, []mvcc.ReadSetKey{{Key: []byte("k")}}, true)
+	c := n.stepped(t)
+	if c.receive("SET k v"); c.parsingPaused {
+		t.Fatal("the client waits")
+	}
+	c.gets("-NOAUTH")
+}
+
+func TestOldMembersGetNoChains(t *testing.T) {
+	t.Parallel()
+	n := stoppedNode(t)
+	for version, want := range map[keyspace.SemanticsVersion]bool{keyspace.SemanticsOfLongPops: false, keyspace.SemanticsOfRelease4: true} {
+		n.setSemantics(version)
+		c := n.stepped(t)
+		c.receive("COPY a b; DEL a")
+		if ops := c.loop.stagedWrites.ops; ops[0].IsBoundedAttempt != want || ops[1].InWriteChain != want {
+			t.Errorf("version %d: attempt %v, chain %v", version, ops[0].IsBoundedAttempt, ops[1].InWriteChain)
 		}
 	}
 }

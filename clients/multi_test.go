@@ -133,3 +133,13 @@ func TestWatchOfMany(t *testing.T) {
 	w.Send(args...)
 	w.Want("+ OK")
 }
+
+func TestWatchAndWatchRevOfOneKey(t *testing.T) {
+	t.Parallel()
+	c := startNode(t).stepped(t)
+	c.want("WATCHREV k 0; WATCH k; SET k v; DEL k; MULTI; PING; EXEC", "+QUEUED", "*-1")
+	c.want("WATCHREV k 0; WATCH k; WATCHREV k 0; WATCH k; WATCH k", "+OK")
+	if len(c.watchedKeys) != 3 || c.watchedKeys[0].RequiresExactRev {
+		t.Errorf("the guards are %v, want one of WATCH and then two of WATCHREV", c.watchedKeys)
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/sm"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -367,5 +368,26 @@ func TestTimeoutSparesListeners(t *testing.T) {
 	}
 	if strings.Contains(list, "name=silent") {
 		t.Errorf("a silent client is still there: %s", list)
+	}
+}
+
+func TestReplyOverHardLimitDisconnects(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, "--client-output-buffer-limit", "normal 10kb 0 0")
+	n.write(t, "SET k "+strings.Repeat("x", 20<<10))
+	for _, pipeline := range []string{
+		"GET k",            // on the loop
+		"DEL other; GET k", // in apply
+		"GETDEL k",
+	} {
+		c := n.stepped(t)
+		if c.want(pipeline); !c.closed {
+			t.Errorf("%.20s: the client stays connected", pipeline)
+		}
+	}
+	c := n.stepped(t)
+	c.pending.writes++
+	if c.takeReply(make([]byte, sm.OwnedReplyMin), 0, false); !c.closed || len(c.replyBuf) > 0 {
+		t.Errorf("after a reply in pieces, closed is %v with %d bytes to send", c.closed, len(c.replyBuf))
 	}
 }

@@ -4,6 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/test/simulate"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // TestReadIndexQueue: batches run in the order of their requests, whatever the order of the
@@ -68,5 +71,18 @@ func TestReadIndexQueue(t *testing.T) {
 	q.complete(delayed, nil, func(*readBatch, error) { t.Error("a turn ran twice") })
 	if ran != 2 || len(q.requests) > 0 {
 		t.Errorf("%d of 2 ran, %d are left", ran, len(q.requests))
+	}
+}
+
+func TestReadOfUnnamedKeysWaitsForAllWrites(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	c := n.stepped(t)
+	isUnaffected := func(args ...string) bool {
+		return c.loop.isUnaffected(&readOp{cmd: n.commandsByName[args[0]], args: simulate.Args(args...)}, false)
+	}
+	talk.Until(t, "GET need not wait", func() bool { return isUnaffected("GET", "k") })
+	if isUnaffected("DBSIZE") || isUnaffected("SORT_RO", "k", "BY", "weight*") {
+		t.Error("a read of keys that it does not name may pass received writes")
 	}
 }

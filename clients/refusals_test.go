@@ -36,6 +36,13 @@ func TestInvalidSessionCommands(t *testing.T) {
 		CLIENT KILL UNKNOWN x -> syntax error
 		HELLO 2 SETNAME "a b" -> cannot contain spaces
 		REPLCONF LISTENING-PORT x -> not an integer
+		REPLCONF RDB-FILTER-ONLY "'" -> Missing rdb-filter-only values
+		ACL LOG x -> not an integer
+		REVISION UNKNOWN -> unknown subcommand
+		XRANGE __changes__ x + -> Invalid stream ID
+		XREAD COUNT x STREAMS __changes__ 0 -> not an integer
+		HOTKEYS COLLECT METRICS 1 CPU SLOTS 0 -> SLOTS count must be
+		HOTKEYS COLLECT METRICS 1 CPU SLOTS 1 16384 -> out of range slot
 		MULTI -> OK
 		MONITOR -> QUEUED
 		EXEC -> MONITOR isn't allowed`)

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/certs"
@@ -99,5 +100,36 @@ func startSecure(t *testing.T) (*testNode, func() (*tls.Conn, error)) {
 		id.By.File)
 	return n, func() (*tls.Conn, error) {
 		return tls.Dial("tcp", "127.0.0.1:"+strconv.Itoa(port), &tls.Config{RootCAs: id.By.Pool, Certificates: []tls.Certificate{id.Pair}})
+	}
+}
+
+func TestPausedStreamResumesReading(t *testing.T) {
+	for _, resume := range []func(*goroutineConn){func(c *goroutineConn) { c.PauseReading(false) }, (*goroutineConn).Close} {
+		synctest.Test(t, func(t *testing.T) {
+			server, _ := pipe(t)
+			c, resumed := newStreamConn(server, overTLS, ""), make(chan bool, 1)
+			defer c.Close()
+			c.PauseReading(true)
+			go func() {
+				c.awaitResume()
+				resumed <- true
+			}()
+			if synctest.Wait(); len(resumed) > 0 {
+				t.Error("the reader does not pause")
+			}
+			resume(c)
+			<-resumed
+		})
+	}
+}
+
+// addresslessConn is a connection for which getsockname has failed.
+type addresslessConn struct{ net.Conn }
+
+func (addresslessConn) LocalAddr() net.Addr { return nil }
+
+func TestStreamWithoutAddress(t *testing.T) {
+	if got := (&goroutineConn{conn: addresslessConn{}, kind: overTLS}).Local(); got != "" {
+		t.Errorf("the address is %q", got)
 	}
 }

@@ -2,10 +2,14 @@ package clients
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/test/simulate"
 )
 
 // as connects as the user u, which has all rights except those that rules remove.
@@ -193,4 +197,43 @@ func TestLeaseOfAnotherUser(t *testing.T) {
 	admin.Want("LEASE DETACH secret", "(integer) 1")
 	c.lines(lines...)
 	c.gets("1000000", "(integer) 1", "(integer) 0", `"v"`, "OK", "OK")
+}
+
+func TestCommandJustAfterPasswordIsRemoved(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, "--requirepass", "secret")
+	c := n.stepped(t)
+	c.want("SET k v", "-NOAUTH")
+	n.stepped(t).want("AUTH secret; ACL SETUSER default nopass", "+OK", "+OK")
+	c.want("SET k v", "+OK")
+}
+
+func TestRevokeIsCheckedForOldMembers(t *testing.T) {
+	t.Parallel()
+	n, m := stoppedNode(t, "--user", "app", "on", "+@all", "~app*"), simulate.NewStandalone(t)
+	id := strings.Trim(m.Do("LEASE", "GRANT", "100000"), ":\r\n")
+	m.Do("SET", "secret", "v", "LEASE", id)
+	old := &testNode{Service: &Service{machine: m.Machine, clock: n.clock}}
+	old.setSemantics(keyspace.SemanticsOfUsers)
+	args := simulate.Args("LEASE", "REVOKE", id)
+	e, _ := n.lookup(n.commandOf(args[0]), args)
+	if _, denied := (&Session{svc: old.Service}).checkRights(n.users.Find("app").Rights(), e, args); denied != "secret" {
+		t.Errorf("%q is denied, want the key of the lease", denied)
+	}
+}
+
+func TestMissingACLFileKeepsUsers(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "users.acl")
+	if err := os.WriteFile(file, []byte("user app on nopass\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c := startNode(t, "--aclfile", file).dial(t)
+	if err := os.RemoveAll(filepath.Dir(file)); err != nil {
+		t.Fatal(err)
+	}
+	c.replies(`
+		ACL LOAD -> users.acl
+		ACL SAVE -> error trying to save
+		ACL USERS -> "app"`)
 }

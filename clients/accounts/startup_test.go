@@ -1,13 +1,18 @@
 package accounts
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"strings"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/test/simulate"
 )
 
 func TestAmbiguousUsersPreventStartup(t *testing.T) {
@@ -24,5 +29,82 @@ func TestAmbiguousUsersPreventStartup(t *testing.T) {
 		if !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%q: %v, want %q", text, err, want)
 		}
+	}
+}
+
+// loadUsers returns the users of a node with this configuration, whose proposals fail.
+func loadUsers(t *testing.T, text string, space *keyspace.Space) *Users {
+	set, _, err := conf.Load([]string{"-"}, strings.NewReader(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	u := New(Options{
+		Conf: set, Log: slog.New(slog.DiscardHandler), Commands: command.NewTable(command.Families()...).ACL(),
+		GroupSupportsUsers: func() bool { return true },
+		OnUsersChanged:     func([]string) {},
+		Propose:            func([][]byte) (string, error) { return "", io.ErrClosedPipe },
+		ReadState: func(f func(*keyspace.Space)) bool {
+			f(space)
+			return true
+		},
+	})
+	if err := u.LoadConfigured(); err != nil {
+		t.Fatal(err)
+	}
+	return u
+}
+
+func TestPasswordAtStartup(t *testing.T) {
+	for text, want := range map[string]bool{
+		"masterauth secret":                                       true,
+		"masterauth secret\nmasteruser default":                   true,
+		"masterauth secret\nmasteruser ada":                       false,
+		"requirepass secret\nuser ada on":                         true,
+		"requirepass secret\nuser default on nopass ~* &* +@all":  true, // as CONFIG REWRITE of Redis leaves it
+		"requirepass secret\nuser default on nopass ~* &* +@read": false,
+	} {
+		u := loadUsers(t, text, nil)
+		if u.AdoptPassword(); u.NeedsNoPassword() == want || !u.Default().Admits([]byte("secret")) {
+			t.Errorf("%q: the default user is %q", text, u.Default())
+		}
+	}
+}
+
+func TestLocalPasswordYieldsToGroup(t *testing.T) {
+	u := loadUsers(t, "", nil)
+	u.Update([]keyspace.User{{Name: acl.Default, ACLLine: "default off resetpass -@all"}}, true)
+	if u.SetLocalPassword(""); u.NeedsNoPassword() {
+		t.Error("the group's default user is replaced")
+	}
+}
+
+func TestFailedImportIsRepeated(t *testing.T) {
+	u := loadUsers(t, "user ada on", simulate.NewStandalone(t).Space())
+	for range 2 {
+		if err := u.ImportIntoGroup(); !errors.Is(err, io.ErrClosedPipe) || u.Find("ada") == nil {
+			t.Errorf("got %v, and the users %v", err, u.All())
+		}
+	}
+}
+
+func TestOldMembersGetNoDatabaseRules(t *testing.T) {
+	for text, want := range map[string]error{"user ada on db=1": errDatabases, "user ada on": io.ErrClosedPipe} {
+		if err := loadUsers(t, text, &keyspace.Space{}).ImportIntoGroup(); !errors.Is(err, want) {
+			t.Errorf("%q: %v, want %v", text, err, want)
+		}
+	}
+}
+
+func TestMembersKeyIsNotReplaced(t *testing.T) {
+	m := simulate.NewStandalone(t)
+	u := loadUsers(t, "", m.Space())
+	proposals := 0
+	u.Propose = func(request [][]byte) (string, error) {
+		proposals++
+		m.Do(command.ChangeUsers, string(request[1]), MembersUser, "key of a faster member")
+		return ":0", nil
+	}
+	if u.Review(true, func(work func()) { work() }); proposals != 1 {
+		t.Errorf("a key is proposed %d times", proposals)
 	}
 }

@@ -142,3 +142,22 @@ func BenchmarkSend(b *testing.B) {
 		})
 	}
 }
+
+func TestUnusableRingsAreUnsupported(t *testing.T) {
+	for _, capacity := range []int{0, 3} { // the kernel refuses the first, and rounds the second up
+		if _, err := New(capacity); !errors.Is(err, ErrUnsupported) {
+			t.Errorf("New(%d): %v", capacity, err)
+		}
+	}
+	for _, p := range []setupParams{{}, {completeEntries: 1}} { // the first or the second mapping is empty
+		fd, err := unix.MemfdCreate("ring", 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := &Ring{fd: fd}
+		if err := r.mapMemory(&p); !errors.Is(err, ErrUnsupported) {
+			t.Errorf("mapping %d completions: %v", p.completeEntries, err)
+		}
+		r.Close()
+	}
+}

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/redoubt-db/redoubt/test/fdlimit"
 )
 
 // echo is a user of a loop that sends back the bytes of each connection. Other goroutines post to
@@ -359,5 +361,85 @@ func TestNoDescriptors(t *testing.T) {
 	}
 	if n := e.open.Load(); n != 1 {
 		t.Errorf("%d connections open, want 1", n)
+	}
+}
+
+func TestNewWithoutDescriptors(t *testing.T) {
+	var l *Loop
+	fdlimit.Sweep(t, func() (err error) {
+		if l, err = New(); err == nil && (l.epollFD < 0 || l.wakeFD < 0 || l.spareFD < 0) {
+			t.Error("the loop lacks a descriptor")
+		}
+		return err
+	})
+	l.close()
+}
+
+// newIdleLoop returns a loop that does not run, as on a kernel without io_uring.
+func newIdleLoop(t *testing.T) *Loop {
+	l, err := New()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if l.ring != nil {
+		l.ring.Close()
+	}
+	l.ring = newRing(0) // the kernel refuses it
+	t.Cleanup(l.close)
+	return l
+}
+
+// addPair returns a connection of the loop, and the descriptor of its peer.
+func addPair(t *testing.T, l *Loop) (*Conn, int) {
+	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_NONBLOCK, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { unix.Close(ends[1]) })
+	c, err := l.Add(ends[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c, ends[1]
+}
+
+func TestWriteWithoutRingNeedsNoFlush(t *testing.T) {
+	c, peer := addPair(t, newIdleLoop(t))
+	c.Write([]byte("x"))
+	if n, err := unix.Read(peer, make([]byte, 2)); n != 1 {
+		t.Errorf("the peer reads %d bytes: %v", n, err)
+	}
+}
+
+func TestSecondCloseSparesReusedDescriptor(t *testing.T) {
+	l := newIdleLoop(t)
+	old, _ := addPair(t, l)
+	old.Close()
+	c, _ := addPair(t, l)
+	if old.Close(); !isOpen(c.fd) {
+		t.Error("the next connection is closed")
+	}
+}
+
+func isOpen(fd int) bool {
+	_, err := unix.FcntlInt(uintptr(fd), unix.F_GETFD, 0)
+	return err == nil
+}
+
+func TestUnusableDescriptors(t *testing.T) {
+	fd, err := unix.Open(t.TempDir(), unix.O_PATH, 0) // it can be duplicated, and little else
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, l := range []*Loop{{epollFD: -1}, {epollFD: fd}} {
+		if l.parking.init(l) {
+			t.Errorf("a loop parks on descriptor %d", l.epollFD)
+		}
+		if _, err := epollWait(l.epollFD, l.events[:], 0); err == nil {
+			t.Errorf("a loop polls descriptor %d", l.epollFD)
+		}
+	}
+	if _, err := newIdleLoop(t).Add(fd); err == nil || isOpen(fd) {
+		t.Errorf("Add: %v; the descriptor stays open: %v", err, isOpen(fd))
 	}
 }

@@ -82,6 +82,11 @@ func removeStale(path string) error {
 	case info.Mode()&os.ModeSocket == 0:
 		return fmt.Errorf("%s: %w", path, ErrNoSocket)
 	}
+	return removeIfUnused(path)
+}
+
+// removeIfUnused removes a socket on which no process listens.
+func removeIfUnused(path string) error {
 	conn, err := net.Dial("unix", path)
 	if err == nil {
 		conn.Close()

@@ -81,3 +81,9 @@ func TestNoSocket(t *testing.T) {
 		t.Errorf("the file holds %q, %v", b, err)
 	}
 }
+
+func TestVanishedSocketIsNotInUse(t *testing.T) {
+	if err := removeIfUnused(filepath.Join(t.TempDir(), "s")); err != nil {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,85 @@
+package clients
+
+import (
+	"testing"
+
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+func TestEndingSessionAcceptsNoInput(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	for name, end := range map[string]func(*Session){
+		"closed":  (*Session).close,
+		"closing": (*Session).closeAfterReplies,
+		"killed":  func(s *Session) { s.setFlag(flagKilled, true) },
+	} {
+		c := n.stepped(t)
+		end(c.Session)
+		if c.receive("SET k v"); c.pending.writes > 0 || len(c.input.buf) > 0 {
+			t.Errorf("a %s session accepts a command", name)
+		}
+	}
+}
+
+func TestClosedSessionIgnoresEvents(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	for name, event := range map[string]func(*Session){
+		"another close":    (*Session).close,
+		"a deferred reply": func(s *Session) { s.finish(resp.OK()) },
+		"a deferred read":  func(s *Session) { s.deferRead(&sm.LocalOp{DeferredRead: &sm.DeferredRead{}}, false) },
+		"an invalidation":  func(s *Session) { s.sendInvalidation(nil, true) },
+		"a measurement":    func(s *Session) { n.clientMemory.update(s, 1<<20) },
+		"NO-EVICT OFF":     func(s *Session) { n.clientMemory.setNoEvict(s, false) },
+	} {
+		c := n.stepped(t)
+		c.want("HELLO 3", "proto")
+		c.close()
+		event(c.Session)
+		if c.socket.closeCount != 1 || len(c.replyBuf) > 0 || c.pending.reads > 0 || c.memoryUse.inSizeClassList {
+			t.Errorf("%s has an effect", name)
+		}
+	}
+}
+
+func TestCommandCancelsIdleTimeout(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	c := n.stepped(t)
+	foundIdle := n.mono()
+	c.want("PING", "+PONG")
+	if c.closeIdle(foundIdle); c.closed {
+		t.Error("the client is closed although it has sent a command since")
+	}
+}
+
+func TestClosingSessionLingers(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	c := n.stepped(t)
+	c.closing = true
+	c.appendDeferred(readOp{session: c.Session, replyIsReady: true, readyReply: []byte("+last\r\n")})
+	c.finishClosing()
+	c.gets("+last")
+
+	c = n.stepped(t)
+	c.closing = true
+	for i, unsent := range []int{2, 1, 1} {
+		c.socket.unsentBytes = unsent
+		if c.finishClosing(); c.closed != (i == 2) {
+			t.Errorf("check %d, with %d bytes unsent: closed is %v", i, unsent, c.closed)
+		}
+		c.output.lastProgressNanos -= int64(lingerMax) + 1
+	}
+}
+
+func TestRepeatedMonitorShowsCommandsOnce(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	n.stepped(t).want("MONITOR; MONITOR", "+OK")
+	if count := len(n.monitors.list()); count != 1 {
+		t.Errorf("each command is sent %d times", count)
+	}
+}
