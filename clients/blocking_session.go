@@ -265,14 +265,11 @@ func (wa *waiter) cancel(cancelReply []byte, onDone func(canceled bool)) {
 // finish replies to the client, and lets its session run the next commands. rev is the revision
 // that the command created, or 0. canceled means that the wait was canceled.
 func (wa *waiter) finish(reply []byte, rev uint64, canceled bool) {
-	if wa.forwardRedirected(reply) {
+	if wa.done || wa.forwardRedirected(reply) { // done: a limit has closed the client in finishLong
 		return
 	}
 	s := wa.session
 	wa.cleanUp(canceled)
-	if s.closed {
-		return
-	}
 	if (wa.readOnly || wa.feedRequest != nil) && !canceled && !wa.allowed() { // the user changed while the read was in flight
 		reply = wa.refusal()
 	}

@@ -377,3 +377,16 @@ func TestOldMembersGetNoChains(t *testing.T) {
 		}
 	}
 }
+
+func TestClientClosedByItsReplyIsUnblockedOnce(t *testing.T) {
+	t.Parallel()
+	n := startWithLowThreshold(t, "--client-output-buffer-limit", "normal 4mb 0 0")
+	c := n.stepped(t)
+	c.blockIn("BLMPOP 0 1 l LEFT COUNT 30")
+	c.socket.unsentBytes = 4 << 20
+	n.write(t, "RPUSH l"+strings.Repeat(" "+strings.Repeat("x", 64<<10), 40))
+	c.gets()
+	if blocked := n.blockedClients.blockedCount.Load(); !c.closed || blocked != 0 {
+		t.Errorf("closed is %v, and %d clients are blocked", c.closed, blocked)
+	}
+}
