@@ -62,8 +62,11 @@ func restoreAsking(s *Session, args [][]byte) resp.Value {
 	if s.runningExec != nil {
 		return resp.Error("ERR RESTORE-ASKING is not for transactions; use RESTORE")
 	}
-	args[0] = []byte(restore.Name)
 	e := s.svc.commandsBySpec[restore]
+	if e == nil { // rename-command has disabled RESTORE
+		return unknownCommand(args)
+	}
+	args[0] = []byte(restore.Name)
 	if refusal := s.checkAllowed(e, args); !refusal.IsNone() {
 		return refusal
 	}

@@ -46,6 +46,7 @@ func TestInvalidRenames(t *testing.T) {
 func TestIndirectCallsOfDisabledCommands(t *testing.T) {
 	t.Parallel()
 	startNode(t, "--rename-command", "INCR", "", "--rename-command", "RESTORE", "").dial(t).replies(`
+		RESTORE-ASKING k 0 x -> unknown command
 		INCR k -> unknown command
 		EVAL "return redis.call('INCR', 'k')" 0 -> (integer) 1`)
 }
