@@ -376,8 +376,8 @@ func TestReplyOverHardLimitDisconnects(t *testing.T) {
 	n := startNode(t, "--client-output-buffer-limit", "normal 10kb 0 0")
 	n.write(t, "SET k "+strings.Repeat("x", 20<<10))
 	for _, pipeline := range []string{
-		"GET k",            // on the loop
-		"DEL other; GET k", // in apply
+		"GET k",         // on the loop
+		"INCR n; GET k", // in apply
 		"MGET k" + strings.Repeat(" x", shortReadArgsMax), // on the pool
 		"GETDEL k",
 	} {
