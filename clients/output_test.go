@@ -378,7 +378,6 @@ func TestReplyOverHardLimitDisconnects(t *testing.T) {
 	for _, pipeline := range []string{
 		"GET k",         // on the loop
 		"INCR n; GET k", // in apply
-		"MGET k" + strings.Repeat(" x", shortReadArgsMax), // on the pool
 		"GETDEL k",
 	} {
 		c := n.stepped(t)

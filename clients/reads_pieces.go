@@ -1,18 +1,10 @@
 package clients
 
-import (
-	"bytes"
-
-	"github.com/redoubt-db/redoubt/resp"
-)
+import "github.com/redoubt-db/redoubt/resp"
 
 // readDoneInPieces is readDone for a reply from the pool. Only its last piece is copied. The others
 // go to the transport as they are.
 func (s *Session) readDoneInPieces(op *readOp, reply [][]byte) {
-	isWholeReply := op.cmd != nil && !op.countedInStats && !op.discardReply // not a part of a transaction's reply
-	if text, isError := bytes.CutPrefix(reply[0], []byte("-")); isError && isWholeReply && !s.closed {
-		s.closeOnOverflow(bytes.TrimSpace(text))
-	}
 	last := len(reply) - 1
 	switch {
 	case last == 0 || s.closed:
