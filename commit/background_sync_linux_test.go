@@ -1,0 +1,33 @@
+package commit
+
+import (
+	"errors"
+	"log/slog"
+	"runtime"
+	"testing"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// TestStartWithoutAsynchronousIO refuses io_setup on the test's thread, as some containers do.
+func TestStartWithoutAsynchronousIO(t *testing.T) {
+	runtime.LockOSThread() // never unlocked, so the thread and its filter end with the test
+	filter := []unix.SockFilter{
+		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // the number of the system call
+		{Code: unix.BPF_JMP | unix.BPF_JEQ, K: unix.SYS_IO_SETUP, Jf: 1},
+		{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ERRNO | uint32(unix.ENOSYS)},
+		{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ALLOW},
+	}
+	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
+	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, 0, uintptr(unsafe.Pointer(&program))); errno != 0 {
+		t.Skipf("this kernel has no seccomp filters: %v", errno)
+	}
+	w := &Writer{log: slog.New(slog.DiscardHandler)}
+	if err := w.StartBackgroundSync(func(int) error { return errors.New("a syncer was created") }); err != nil || w.syncer != nil {
+		t.Errorf("StartBackgroundSync = %v with the syncer %v, want neither", err, w.syncer)
+	}
+}
