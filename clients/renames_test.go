@@ -50,3 +50,14 @@ func TestIndirectCallsOfDisabledCommands(t *testing.T) {
 		INCR k -> unknown command
 		EVAL "return redis.call('INCR', 'k')" 0 -> (integer) 1`)
 }
+
+func TestLongRepliesOfWritesWithoutGet(t *testing.T) {
+	t.Parallel()
+	c := dialPlain(t, startNode(t, "--rename-command", "GET", ""))
+	for _, write := range []string{"GETDEL k", "GETEX k EX 100", "GETSET k a", "SET k a GET"} {
+		c.MustDo(t, "SETRANGE", "k", "2999999", "x")
+		if got := c.MustDo(t, strings.Fields(write)...); len(got.Text) != 3000000 {
+			t.Errorf("%s returns %d bytes", write, len(got.Text))
+		}
+	}
+}

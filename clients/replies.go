@@ -2,6 +2,7 @@ package clients
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"sync/atomic"
 
@@ -193,7 +194,9 @@ func (s *Session) deferRead(op *sm.LocalOp, mute bool) {
 }
 
 func (s *Session) deferredReadOp(op *sm.LocalOp, mute bool) readOp {
-	deferred := readOp{session: s, cmd: s.svc.commandsBySpec[op.Spec], args: op.Args, db: op.DB, proto: op.Proto, discardReply: mute,
+	// Apply defers a command that the client has sent, or a GET for the long reply of a write.
+	e := cmp.Or(s.svc.commandsBySpec[op.Spec], s.svc.getCommand)
+	deferred := readOp{session: s, cmd: e, args: op.Args, db: op.DB, proto: op.Proto, discardReply: mute,
 		noTouch:     op.NoTouch,
 		logPosition: op.DeferredRead.Position, pinnedKeys: op.DeferredRead.PinnedKeys}
 	return detach(&deferred)

@@ -87,7 +87,8 @@ type Service struct {
 	commandTable        *command.Table
 	renamedCommandTable *command.Table // table with the names that rename-command gives
 	commandsByName      map[string]*commandEntry
-	commandsBySpec      map[*command.Spec]*commandEntry
+	commandsBySpec      map[*command.Spec]*commandEntry // lacks those that rename-command has disabled
+	getCommand          *commandEntry                   // GET, even if it is disabled
 
 	listeners    *clientListeners
 	loops        []*loop
@@ -132,6 +133,7 @@ func New(o Options) (*Service, error) {
 	}
 	svc.searchCursors.Now, svc.searchCursors.Random = func() time.Duration { return time.Duration(svc.mono()) }, rand.Uint64
 	svc.commandTable, svc.commandsByName = bind(o.KeyCommands, [][]sessionCommand{ownCommands(), o.NodeCommands})
+	svc.getCommand = svc.commandsByName["GET"]
 	svc.users = svc.newUsers()
 	numberCommands(svc.users.Commands, svc.commandsByName)
 	if err := errors.Join(svc.users.LoadConfigured(), svc.rename()); err != nil {
