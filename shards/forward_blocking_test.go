@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/resp"
 )
 
 func TestNextAttemptHasTheRemainingTimeout(t *testing.T) {
@@ -38,5 +40,36 @@ func FuzzReport(f *testing.F) {
 		if next := w.nextAttempt(args); len(next) != len(args) || string(next[0]) != "XREAD" || string(next[4]) != "s" {
 			t.Errorf("after %q the command is %q", reply, next)
 		}
+	})
+}
+
+// blockedPop returns a request that has waited on some member.
+func blockedPop() *ForwardedRequest {
+	e := requestOf("BLPOP k 0")
+	e.BlockingWait = &BlockingWait{
+		Spec: simCommands.Lookup([]byte("BLPOP")), Status: WaitStatus{Ticket: 1, Unserved: &UnservedState{}}, statusReported: true,
+	}
+	return e
+}
+
+func TestElectionDoesNotUseUpRetries(t *testing.T) {
+	playSteps(t, func(first, _, _ stepNode) {
+		began, describe := time.Now(), first.o.DescribeGroup
+		first.o.DescribeGroup = func() Group {
+			g := describe()
+			g.HasLeader = time.Since(began) == 0 || time.Since(began) > 2*simWriteTimeout
+			return g
+		}
+		first.answer("BLPOP", commit.NoQuorum, commit.NoQuorum, resp.BulkString("element"))
+		first.want(first.NewForwarder().Do(blockedPop()), "element")
+	})
+}
+
+func TestPopIsRepeatedOnlyIfMemberIsDead(t *testing.T) {
+	playSteps(t, func(first, second, _ stepNode) {
+		f, member := second.NewForwarder(), first.members[1]
+		second.want(f.canRetry(first.id, blockedPop(), member.address, false), "false")
+		member.process.cluster.Stop()
+		second.want(f.canRetry(first.id, blockedPop(), member.address, false), "true")
 	})
 }

@@ -1,6 +1,8 @@
 package shards
 
 import (
+	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 )
@@ -33,4 +35,17 @@ func TestChooseLeaders(t *testing.T) {
 			t.Errorf("the leaders of %s are %v, want %s", shards, got, want)
 		}
 	}
+}
+
+func TestBalanceOutlastsFailedTransfer(t *testing.T) {
+	playSteps(t, func(first, second, _ stepNode) {
+		var log strings.Builder
+		first.o.Log = slog.New(slog.NewTextHandler(&log, nil))
+		group := second.o.DescribeGroup()
+		group.Nodes[1] = Node{ID: 77, Host: "idle", Up: true, IsVoter: true}
+		second.o.DescribeGroup = func() Group { return group }
+		second.o.TransferLeader = func(node uint64) error { return fmt.Errorf("node %d lags", node) }
+		first.wantOperation("BALANCE", "+OK")
+		first.want(&log, "node 77 lags")
+	})
 }

@@ -38,6 +38,8 @@ type simShard struct {
 
 	newestIndex int // that any member has applied
 	newestTable *slot.Table
+
+	script simScript // guarded by simCluster.mu
 }
 
 type simEntry struct {
@@ -68,7 +70,7 @@ type simProcess struct {
 	isOperating bool // it runs RAFT SHARD
 }
 
-func (s *simCluster) addShard() {
+func (s *simCluster) addShard(semantics uint64) {
 	g := &simShard{simCluster: s, id: uint64(len(s.shards) + 1)}
 	s.shards = append(s.shards, g)
 	g.log = []simEntry{{data: sm.AppendIncarnate(nil, 1, 1)}}
@@ -86,7 +88,7 @@ func (s *simCluster) addShard() {
 		g.members, s.nodes = append(g.members, n), append(s.nodes, n)
 		n.start()
 	}
-	g.commitCommand(sm.SemanticsCommand, fmt.Sprint(sm.NewestSemantics))
+	g.commitCommand(sm.SemanticsCommand, fmt.Sprint(semantics))
 }
 
 func (n *simNode) start() {
@@ -109,7 +111,9 @@ func (n *simNode) start() {
 	for _, j := range p.cluster.periodicJobs {
 		p.cluster.Go(func() {
 			for p.pause(j.description, jobEvery) {
-				_ = p.cluster.stepJob(j) // the next round tries again
+				if !p.jobsStopped {
+					_ = p.cluster.stepJob(j) // the next round tries again
+				}
 			}
 		})
 	}
@@ -220,6 +224,9 @@ func formatMove(m *slot.Move) string {
 
 // propose has all outcomes of a real proposal. One that times out may still be applied, much later.
 func (p *simProcess) propose(request []byte) []byte {
+	if reply := p.scriptedReply(request); !reply.IsNone() {
+		return reply.Encode(resp.RESP2)
+	}
 	replies := make(chan []byte, 2)
 	unknown := commit.OutcomeUnknown.Encode(resp.RESP2)
 	if !p.await(string(request), func(resume func()) {

@@ -124,6 +124,9 @@ func (c *simConn) transmit(what string, request []byte, arrive func()) {
 // serve stands in for packages clients and server. It leaves out their early check of the slot,
 // since only that of the state machine keeps two shards from serving it.
 func (c *simConn) serve(request []byte) (replies []byte) {
+	if reply := c.to.scriptedReply(request); !reply.IsNone() {
+		return reply.Encode(resp.RESP2)
+	}
 	var queued []sm.MultiCommand // not nil after MULTI
 	for p := c.to; len(request) > 0; {
 		args, n, err := new(resp.Reader).Next(request, &resp.Limits{}, true)

@@ -25,6 +25,7 @@ type simCluster struct {
 	lossOneIn      int // of messages; 0 is never
 	failureOneIn   int // of proposals and read indexes
 	delayOneIn     int // of both
+	jobsStopped    bool
 	lastConnection int
 	clients        simClients
 

@@ -94,7 +94,7 @@ func newSimCluster(r *simulate.Run, shards int) *simCluster {
 	s := &simCluster{Run: r, latency: time.Millisecond << r.Rand.IntN(5), hasNewCall: make(chan struct{}, 1)}
 	s.clients = simClients{ledger: simulate.NewLedger(r), list: make([]*simClient, 8)}
 	for range shards {
-		s.addShard()
+		s.addShard(uint64(sm.NewestSemantics))
 	}
 	first := s.nodes[0].describeGroup()
 	create := slot.Change{Op: slot.CreateCluster, Shard: first.ID, Addresses: first.addresses()}

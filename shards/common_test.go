@@ -1,0 +1,69 @@
+package shards
+
+import (
+	"encoding/json"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/rdb"
+	"github.com/redoubt-db/redoubt/test/simulate"
+)
+
+func TestCommonStateWithFailingShard(t *testing.T) {
+	playSteps(t, func(first, second, _ stepNode) {
+		first.answer("COMMON", refused)
+		second.want(errOf(second.RunCommon(argsOf("FUNCTION FLUSH"))), errOutcomeUnknown.Error())
+
+		second.answer("COPY", silence)
+		stopped := first.members[1].process.cluster
+		stopped.Stop()
+		for c, want := range map[*Cluster]time.Duration{first.Cluster: helloTimeout, stopped: 0} {
+			began := time.Now()
+			c.propagateCommon(first.table())
+			if waited := time.Since(began); waited != want {
+				t.Errorf("a change waits %v for a silent shard, want %v", waited, want)
+			}
+		}
+	})
+}
+
+func TestOnlySameLibraryCanBeRestoredAgain(t *testing.T) {
+	playSteps(t, func(first, _, _ stepNode) {
+		restore := func(result int) error {
+			code := fmt.Sprintf("#!lua name=l\nredis.register_function('f', function() return %d end)", result)
+			return errOf(first.RunCommon(append(argsOf("FUNCTION RESTORE"), rdb.AppendFunctions(nil, []string{code}))))
+		}
+		first.succeeds(restore(1))
+		first.succeeds(restore(1))
+		first.want(restore(2), "already exists")
+		first.answer("FUNCTION", refused)
+		first.want(errOf(first.RunCommon(argsOf("FUNCTION LOAD"))), "refused")
+	})
+}
+
+func TestChangeOfOutdatedUsersConflicts(t *testing.T) {
+	playSteps(t, func(_, second, _ stepNode) {
+		reply, err := second.ProposeUsers(simulate.Args(command.ChangeUsers, "99", "u", "user u on"))
+		second.succeeds(err)
+		second.want(reply, usersConflictReply)
+	})
+}
+
+func TestOldShardGetsNoIndexes(t *testing.T) {
+	playSteps(t, func(first, second, spare stepNode) {
+		const create = "FT.CREATE i SCHEMA f TAG"
+		first.wantOperation("ADD "+spare.address, "+OK")
+		first.want(first.NewForwarder().UseDefinitions(first.table(), requestOf(create)), string(command.NotEnabled("ft.create").Text()))
+		first.succeeds(errOf(first.submit(0, argsOf(create)...)))
+		for indexes, n := range []stepNode{spare, second} {
+			var a peerResponse
+			var common keyspace.ClusterWideState
+			first.succeeds(first.serve("COMMON", &peerRequest{Semantics: n.machine.Semantics()}, &a))
+			first.succeeds(json.Unmarshal(a.Data, &common))
+			first.want(len(common.Indexes), fmt.Sprint(indexes))
+		}
+	})
+}

@@ -1,0 +1,55 @@
+package shards
+
+import (
+	"testing"
+
+	"github.com/redoubt-db/redoubt/internal/slot"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// A group of release 0.3.0 answers requests that are meant for its replacement.
+func TestReplacedGroupIsNotBelieved(t *testing.T) {
+	playSteps(t, func(first, second, _ stepNode) {
+		restored := ShardStatus{Group: Group{ID: 99}, Table: second.tableWith(second.id, slot.GroupIdentity{Group: 99, Generation: 1})}
+		second.answer("HELLO", helloReply(restored), helloReply(ShardStatus{Group: Group{ID: second.id}, Table: second.table()}))
+		first.succeeds(errOf(first.fetchHello(second.id, false)))
+		first.want(errOf(first.fetchHello(second.id, false)), errOtherShard.Error())
+	})
+}
+
+func TestGroupThatRejoinsWithoutIdentityGetsOne(t *testing.T) {
+	playSteps(t, func(first, second, _ stepNode) {
+		group := second.o.DescribeGroup()
+		group.ID = 98
+		second.o.DescribeGroup = func() Group { return group }
+		first.succeeds(first.pollPeer(second.id, false))
+		second.answer("HELLO", refused, asUsual)
+		first.want(first.recordPeerState(first.table()), "refused")
+		first.succeeds(first.recordPeerState(first.table()))
+		first.want(first.table().IdentityOf(second.id), "{98 1}")
+
+		group.ID = 99
+		rejoin := slot.Change{Op: slot.SetAddresses, Shard: second.id, Addresses: group.addresses()}
+		for range 2 {
+			second.succeeds(errOf(second.changeAt(first.id, rejoin)))
+			first.want(first.table().IdentityOf(second.id), "{99 2}")
+		}
+	})
+}
+
+// Its log would drop them, so it would propose the same table again and again.
+func TestOldShardProposesNoIdentities(t *testing.T) {
+	playSteps(t, func(first, second, spare stepNode) {
+		first.wantOperation("ADD "+spare.address, "+OK")
+		spare.answer(opText(slot.MergeTable), refused)
+		spare.succeeds(spare.mergeTable(first.tableWith(second.id, slot.GroupIdentity{Group: 99, Generation: 1})))
+	})
+}
+
+func TestNewAddressMustBeRecorded(t *testing.T) {
+	playSteps(t, func(first, second, _ stepNode) {
+		first.markSilent(second.id)
+		second.answer("HELLO", asUsual, resp.Error("ERR not at the old address"), asUsual)
+		first.wantRefusal("ADD "+second.address, first, opText(slot.SetAddresses))
+	})
+}
