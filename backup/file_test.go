@@ -1,13 +1,16 @@
 package backup
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/binary"
 	"errors"
 	"io"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
+	"testing/iotest"
 
 	"github.com/cespare/xxhash/v2"
 )
@@ -91,4 +94,52 @@ func TestWriteIsDurable(t *testing.T) {
 			t.Errorf("on a disk that damages files (%v) the folder holds %v, %v", damage, entries, err)
 		}
 	}
+}
+
+// failingWriter fails once, after a number of calls.
+type failingWriter struct{ callsLeft int }
+
+func (w *failingWriter) Write(p []byte) (int, error) {
+	w.callsLeft--
+	if w.callsLeft == -1 {
+		return 0, syscall.ENOSPC
+	}
+	return len(p), nil
+}
+
+func TestEveryWriteErrorIsReported(t *testing.T) {
+	for calls := 0; ; calls++ {
+		w := &failingWriter{calls}
+		err := Tool{}.write(text("the state"), "", w)
+		if w.callsLeft >= 0 {
+			require(t, err)
+			return
+		}
+		wantError(t, err, syscall.ENOSPC.Error())
+	}
+}
+
+// An error of the system is reported as such, and not as a damaged backup.
+func TestSystemErrors(t *testing.T) {
+	_, _, err := readHeader(bufio.NewReader(iotest.ErrReader(syscall.EIO)))
+	wantError(t, err, syscall.EIO.Error())
+
+	tool, dir := quietTool(t), t.TempDir()
+	missing := filepath.Join(dir, "missing", "backup")
+	for _, err := range []error{
+		errOf(Check(missing)), errOf(tool.Restore(missing, dir, 0)), tool.write(text(""), missing, nil),
+		errOf(tool.TakeDir(missing, 0, "", nil)), errOf(Take(Remote{Address: missing}, 0, "", nil)), markComplete(dir),
+		errOf(tool.RestoreContinuous(Continuous{URL: dir, IdentityFile: missing}, dir, 0)),
+	} {
+		wantError(t, err, syscall.ENOENT.Error())
+	}
+
+	file := backupFile(t, formatPlain, Header{}, nil)
+	wantError(t, errOf(tool.Restore(file, file, 0)), "cannot make the data directory")
+	wantError(t, errOf(tool.TakeDir(file, 0, "", nil)), "not a directory")
+	taken := filepath.Join(dir, "taken")
+	wantError(t, tool.writeFile(text(""), taken, func(name string) (outputFile, error) {
+		require(t, os.Mkdir(taken, 0o700))
+		return createFile(name)
+	}), "rename")
 }

@@ -20,16 +20,19 @@ const (
 // were written, in rows of 64, and a row is read as a whole. Loading the values first ensures that
 // each row is read only once. Long values stay on disk, and the store's cache holds their blocks.
 func valuesMemory() int64 {
+	meminfo, _ := os.ReadFile("/proc/meminfo") // only Linux has it
+	return valuesMemoryOf(string(meminfo), memory.Limit())
+}
+
+func valuesMemoryOf(meminfo string, limit int64) int64 {
 	free := int64(math.MaxInt64)
-	if text, err := os.ReadFile("/proc/meminfo"); err == nil {
-		for line := range strings.Lines(string(text)) {
-			var kib int64
-			if n, _ := fmt.Sscanf(line, "MemAvailable: %d kB", &kib); n == 1 {
-				free = kib << 10
-			}
+	for line := range strings.Lines(meminfo) {
+		var kib int64
+		if n, _ := fmt.Sscanf(line, "MemAvailable: %d kB", &kib); n == 1 {
+			free = kib << 10
 		}
 	}
-	if limit := memory.Limit(); limit > 0 && free != math.MaxInt64 {
+	if limit > 0 && free != math.MaxInt64 {
 		free = min(free, limit)
 	}
 	if free == math.MaxInt64 {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"os"
 	"path/filepath"
 	"time"
@@ -102,20 +103,10 @@ func (t Tool) applyWholeLog(dir string, skip uint64) (r Recovered, err error) {
 		return r, err
 	}
 	uncommitted, err := node.replay()
-	if err != nil {
-		return r, errors.Join(err, node.close())
-	}
 	r.Cluster, r.Behind = id.GroupID, len(uncommitted)
-	if err := node.replica.Close(); err != nil {
-		return r, err
+	if err = errors.Join(err, node.replica.Close()); err == nil {
+		err = node.machine.Apply(entriesOf(uncommitted))
 	}
-	err = node.machine.Apply(func(yield func(uint64, []byte) bool) {
-		for _, e := range uncommitted {
-			if !yield(e.Index, e.Data) {
-				return
-			}
-		}
-	})
 	if err == nil {
 		store := node.machine.Space().Store
 		r.Revision = store.Revision()
@@ -123,6 +114,16 @@ func (t Tool) applyWholeLog(dir string, skip uint64) (r Recovered, err error) {
 		r.Skipped = node.machine.entrySkipped
 	}
 	return r, errors.Join(err, node.machine.Machine.Close())
+}
+
+func entriesOf(list []replica.Entry) iter.Seq2[uint64, []byte] {
+	return func(yield func(uint64, []byte) bool) {
+		for _, e := range list {
+			if !yield(e.Index, e.Data) {
+				return
+			}
+		}
+	}
 }
 
 // startNewLog makes the state the base of a new log. It may be repeated until it succeeds. In that

@@ -3,6 +3,7 @@ package backup
 import (
 	"bytes"
 	"errors"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -10,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/backup/internal/compress"
+	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/test/simulate"
 )
 
@@ -88,4 +91,54 @@ func TestHeaderOfAnotherStateIsRefused(t *testing.T) {
 	wantNoRestore(t, backupFile(t, formatCompressed+1, h, state), "use a newer redoubt")
 	_, err := quietTool(t).Restore(backupFile(t, formatCompressed, h, state), t.TempDir(), 0)
 	require(t, err)
+}
+
+func errOf[T any](_ T, err error) error { return err }
+
+func wantError(t *testing.T, err error, want string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want an error with %q", err, want)
+	}
+}
+
+// replaceFile puts a file with the content in place of whatever is at a path, or a directory if the
+// content is empty.
+func replaceFile(t *testing.T, path, content string) (undo func()) {
+	existed := os.Rename(path, path+".saved") == nil
+	if content == "" {
+		require(t, os.Mkdir(path, 0o700))
+	} else {
+		require(t, os.WriteFile(path, []byte(content), 0o600))
+	}
+	return func() {
+		require(t, os.Remove(path))
+		if existed {
+			require(t, os.Rename(path+".saved", path))
+		}
+	}
+}
+
+func TestDamagedDirectoryCanBeRecoveredAfterRepair(t *testing.T) {
+	t.Parallel()
+	tool, dir := quietTool(t), t.TempDir()
+	wantError(t, errOf(tool.applyWholeLog(dir, 0)), "never belonged to a cluster")
+	require(t, tool.Create(dir, func(*mvcc.Store) error { return nil }))
+	for _, c := range []struct{ name, content, wantTake, wantRecover string }{
+		{"FORMAT", "99", "start a newer redoubt", "start a newer redoubt"},
+		{datadir.Unfinished, "", "half made", "is a directory"},
+		{datadir.Raft + "/identity", "damaged", "identity", "identity"},
+		{datadir.Data, "a file", "not a directory", "not a directory"},
+		{datadir.Unfinished + ".tmp", "", "revision 99: ", "is a directory"},
+	} {
+		undo := replaceFile(t, filepath.Join(dir, c.name), c.content)
+		wantError(t, errOf(tool.TakeDir(dir, 99, "", io.Discard)), c.wantTake)
+		wantError(t, errOf(tool.Recover(dir, 0, 0)), c.wantRecover)
+		undo()
+	}
+	undo := replaceFile(t, filepath.Join(dir, datadir.Data), "a file")
+	wantError(t, tool.startNewLog(dir, 0, new(Recovered)), "not a directory")
+	undo()
+	require(t, errOf(tool.Recover(dir, 0, 0)))
+	require(t, datadir.Check(dir))
 }

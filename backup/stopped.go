@@ -220,11 +220,6 @@ func (m *offlineMachine) Apply(entries iter.Seq2[uint64, []byte]) error {
 // Prepare pins the state.
 func (m *offlineMachine) Prepare() (replica.SnapshotSource, error) { return m.Machine.Prepare() }
 
-// Recover installs a snapshot that had arrived when the node stopped.
-func (m *offlineMachine) Recover(r io.Reader, stop <-chan struct{}) error {
-	return m.Machine.Recover(r, stop)
-}
-
 // Close makes the state durable. It does not close the machine: offlineNode.close does.
 func (m *offlineMachine) Close() error { return m.Sync() }
 

@@ -1,17 +1,23 @@
 package backup
 
 import (
+	"errors"
 	"io"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/server"
+	"github.com/redoubt-db/redoubt/sm"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/simulate"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -77,4 +83,41 @@ func TestProgressCounter(t *testing.T) {
 	if err != nil || string(text) != "seven b" || reported != 7 {
 		t.Errorf("read %q, %v, told of %d bytes", text, err, reported)
 	}
+}
+
+func TestValuesGetHalfOfFreeMemory(t *testing.T) {
+	const meminfo = "MemFree: 1 kB\nMemAvailable: 8 kB\n"
+	got := []int64{valuesMemoryOf(meminfo, 0), valuesMemoryOf(meminfo, 1000), valuesMemoryOf("", 0)}
+	if want := []int64{4096, 500, valuesMemoryDefault}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestOnlyNamedEntryIsSkipped(t *testing.T) {
+	unknown := entriesOf([]replica.Entry{{Index: 3, Data: []byte{0xff}}, {Index: 4, Data: sm.AppendIncarnate(nil, 1, 2)}})
+	for skip, succeeds := range map[uint64]bool{3: true, 4: false} {
+		m := &offlineMachine{Machine: simulate.NewStandalone(t).Machine, skipIndex: skip}
+		if err := m.Apply(unknown); (err == nil) != succeeds || m.entrySkipped != succeeds {
+			t.Errorf("without entry %d: %v, skipped: %v", skip, err, m.entrySkipped)
+		}
+	}
+}
+
+// Raft asks for a snapshot if it has a member to catch up.
+func TestOfflineStateIsPinnedOnlyWhileOpen(t *testing.T) {
+	m := &offlineMachine{Machine: simulate.NewStandalone(t).Machine}
+	source, err := m.Prepare()
+	require(t, err)
+	require(t, errors.Join(source.Close(), m.Machine.Close()))
+	if _, err := pinState(&offlineNode{machine: m}, 0); err == nil {
+		t.Error("a closed state is pinned")
+	}
+}
+
+func TestToolGivesUpOnStuckLog(t *testing.T) {
+	t.Parallel()
+	node, err := quietTool(t).open(t.TempDir(), 0)
+	require(t, err)
+	require(t, node.close())
+	synctest.Test(t, func(t *testing.T) { wantError(t, node.beginLog(), "the new log did not begin") })
 }

@@ -3,7 +3,10 @@ package archive
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -85,4 +88,24 @@ func FuzzEncryptedObject(f *testing.F) {
 			t.Errorf("a changed object is read as %q", text)
 		}
 	})
+}
+
+func TestDamageIsNotTakenForWrongKey(t *testing.T) {
+	object := encryptedObject(t, newIdentity(t).Recipient().String())
+	object[len(object)-1] ^= 1
+	for _, err := range []error{
+		errOf(readEncrypted(object, newIdentity(t))), errOf(decrypt(strings.NewReader("no header\n"), []age.Identity{newIdentity(t)})),
+	} {
+		if !isDamage(err) {
+			t.Errorf("got %v, want damage", err)
+		}
+	}
+}
+
+func TestInvalidKeyIsNotQuoted(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "keys")
+	wantError(t, os.WriteFile(file, []byte(secretText), 0o600), "<nil>")
+	if _, err := loadIdentities(file); fmt.Sprint(err) != file+" must have private keys of age, one per line, without a passphrase" {
+		t.Errorf("loadIdentities = %v", err)
+	}
 }

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/redoubt-db/redoubt/backup/internal/compress"
 	"github.com/redoubt-db/redoubt/internal/objectstore"
 	"github.com/redoubt-db/redoubt/sm"
@@ -199,5 +201,22 @@ func TestLargeObjectIsVerified(t *testing.T) {
 		if _, damaged, err := r.Verify(t.Context(), g.groupID); err != nil || len(damaged) != missing {
 			t.Errorf("without its last %d bytes: %v, %v", missing, damaged, err)
 		}
+	}
+}
+
+func TestRestoreInsideMoveNamesTheIncrement(t *testing.T) {
+	u, g := uploaderAfter(t, 10), storeWith(t, "")
+	wantError(t, u.queue.add(u.o.Machine, 0), "<nil>")
+	base, chain := u.queue.pop(), uploadChain{uploader: u, group: g}
+	base.header.Group = g.groupID
+	wantError(t, chain.putBase(t.Context(), base, base.header, ""), "<nil>")
+	putHeader(t, g.store, objectHeader{Group: g.groupID, From: base.header.To, To: at(20), SlotsChanged: true})
+	r := Reader{Store: g.store, OnProgress: func(string, int64, int64) {}}
+	plan, err := r.Plan(t.Context(), g.groupID, RestoreTarget{Revision: 15})
+	if err == nil {
+		_, err = plan.Run(t.Context(), "/restored", simulate.StoreOptions(vfs.NewMem()), 0)
+	}
+	if text := fmt.Sprint(err); !strings.HasPrefix(text, g.path(changesFolder)) || !strings.Contains(text, "slots were moving") {
+		t.Errorf("the restore ends with %v", err)
 	}
 }
