@@ -97,7 +97,12 @@ func (a *grpcAPI) Txn(ctx context.Context, q *pb.TxnRequest) (reply *pb.TxnRespo
 	if err != nil {
 		return nil, err
 	}
-	reply = got.txn(q)
+	return a.txnReply(ctx, q, &got)
+}
+
+// txnReply builds the reply to a Txn that was applied, and reads its Ranges at earlier revisions.
+func (a *grpcAPI) txnReply(ctx context.Context, q *pb.TxnRequest, got *replyReader) (*pb.TxnResponse, error) {
+	reply := got.txn(q)
 	r := readView{svc: a.Service, ctx: ctx, newestRev: got.end()}
 	defer r.release()
 	for _, p := range got.historyRanges {

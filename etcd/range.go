@@ -150,7 +150,11 @@ func (c *rangeCursor) next(limit int64, values bool) (list []*mvccpb.KeyValue, e
 	if err = cmp.Or(err, c.reserve(size)); err != nil || cold == nil {
 		return list, err
 	}
-	err = errNoState
+	return list, c.loadValues(cold)
+}
+
+func (c *rangeCursor) loadValues(cold map[*mvccpb.KeyValue]mvcc.Item) error {
+	err := errNoState
 	_ = c.svc.o.Machine.WithSpace(func(space *keyspace.Space) error { // fails only while the node has no state
 		for kv, it := range cold {
 			if kv.Value, err = space.Store.View().Load(it); err != nil {
@@ -159,7 +163,7 @@ func (c *rangeCursor) next(limit int64, values bool) (list []*mvccpb.KeyValue, e
 		}
 		return nil
 	})
-	return list, c.translateError(err)
+	return c.translateError(err)
 }
 
 // count skips the remaining string keys, and returns their number.

@@ -1,6 +1,7 @@
 package etcd_test
 
 import (
+	"bufio"
 	"fmt"
 	"io"
 	"net/http"
@@ -37,6 +38,9 @@ func TestInvalidCallsChangeNothing(t *testing.T) {
 		`kv/put {"key":"YQ==","lease":7,"ignore_lease":true}`:       "lease is provided",
 		`kv/put {"key":"YQ==","lease":-7}`:                          "lease not found",
 		`kv/deleterange {"range_end":"AA=="}`:                       "key is not provided",
+		`kv/txn {"success":[{}]}`:                                   "key not found",
+		`lock/lock {"lease":"x"}`:                                   "invalid value",
+		`election/observe {"name":7}`:                               "invalid value",
 		`kv/txn {"compare":[{}]}`:                                   "key is not provided",
 		`kv/txn {"compare":[{"key":"YQ==","target":9}]}`:            "unknown target",
 		`election/proclaim {"leader":{"name":"Yg==","key":"Yg=="}}`: "not leader",
@@ -82,4 +86,37 @@ func TestRefusedWatches(t *testing.T) {
 	n.is(w.next(), "PUT a=2 2/3/2")
 	must(0, w.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}}))
 	n.is(w.next(), "mvcc: duplicate watch ID provided on the WatchStream")
+}
+
+func TestLocksNeedPermissions(t *testing.T) {
+	t.Parallel()
+	n := start(t)
+	n.Run("LEASE GRANT 600000 ID 7")
+	n.Want("ACL SETUSER u on >p %W~a/* ~b/* +@all -lease|grant", "OK")
+	_, token := n.as("u")
+	n.wantJSON(token, map[string]string{
+		`lock/lock {"name":"YQ==","lease":7}`:       permissionDenied,
+		`lock/lock {"name":"Yg=="}`:                 permissionDenied,
+		`lock/unlock {"key":"Yw=="}`:                permissionDenied,
+		`election/resign {"leader":{"key":"Yw=="}}`: permissionDenied,
+		`election/leader {"name":"YQ=="}`:           permissionDenied,
+		`election/observe {"name":"YQ=="}`:          permissionDenied,
+	})
+	n.Want("DBSIZE", "(integer) 0")
+
+	n.Want("SET b/1 first", "OK")
+	url := "http://" + n.address + "/v3/election/observe"
+	request := must(http.NewRequestWithContext(n.ctx, "POST", url, strings.NewReader(`{"name":"Yg=="}`)))
+	request.Header.Set("Authorization", token)
+	response := must(http.DefaultClient.Do(request))
+	defer response.Body.Close()
+	messages := bufio.NewReader(response.Body)
+	must(messages.ReadString('\n'))
+	for _, c := range [][2]string{{"FLUSHALL", `"value":"eA=="`}, {"ACL SETUSER u resetkeys", permissionDenied}} {
+		n.Want(c[0], "OK")
+		n.Want("SET b/2 x", "OK")
+		if got, err := messages.ReadString('\n'); !strings.Contains(got, c[1]) {
+			t.Errorf("after %s the observer gets %s, %v", c[0], got, err)
+		}
+	}
 }

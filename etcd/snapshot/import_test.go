@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.etcd.io/bbolt"
+	"go.etcd.io/etcd/api/v3/authpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
@@ -63,6 +64,9 @@ func TestDamagedRowsAreReported(t *testing.T) {
 		{leaseBucket, garbage, appendLease(nil, -7, 60), "not positive"},
 		{rolesBucket, []byte("r"), garbage, `role "r" cannot be read`},
 		{usersBucket, []byte("u"), garbage, `user "u" cannot be read`},
+		{keyBucket, appendRevision(nil, 1, 0), version(1, 0), ErrDamaged.Error() + ": " + mvcc.ErrHistory.Error()},
+		{leaseBucket, garbage, []byte("\x0a\x01x"), "lease 0 cannot be imported"}, // the ID is a string
+		{usersBucket, []byte("u"), must(proto.Marshal(&authpb.User{Options: &authpb.UserAddOptions{NoPassword: true}})), "a certificate"},
 		{"foreign", garbage, garbage, "another program"},
 	} {
 		store := must(mvcc.Open(mvcc.Options{Dir: "/data", FS: vfs.NewMem()}))
@@ -72,5 +76,20 @@ func TestDamagedRowsAreReported(t *testing.T) {
 			t.Errorf("%s has %x = %x: %s, want %q", c.bucket, c.key, c.value, got, c.want)
 		}
 		store.Close()
+	}
+}
+
+func TestOtherFilesAreNoSnapshots(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "snapshot.db")
+	if err := verifyChecksum(path); Is(path) || !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("a missing file is a snapshot: %v; %v", Is(path), err)
+	}
+	if must(0, os.Mkdir(path, 0o700)); Is(path) {
+		t.Error("a directory is a snapshot")
+	}
+	path = filepath.Join(path, "zeros")
+	must(0, os.WriteFile(path, make([]byte, 1<<16), 0o600))
+	if err := view(path, nil); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "invalid database") {
+		t.Errorf("a file of zeros: %v", err)
 	}
 }
