@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"math"
 	"math/big"
 	"reflect"
@@ -371,5 +372,51 @@ func TestPlainLength(t *testing.T) {
 				t.Fatalf("plainLength(%q) = %d, want %d", b, got, want)
 			}
 		}
+	}
+}
+
+func TestPatternLengthIsLimited(t *testing.T) {
+	for n, want := range map[int]error{-1: nil, 0: nil, 1: ErrPattern} {
+		doc := `[{"s":"","p":"` + strings.Repeat("a", patternBytesMax-len(`""`)+n) + `"}]`
+		if _, err := selected(new(Work), "$[?(@.s=~@.p)]", doc); err != want {
+			t.Errorf("at the limit %+d: %v, want %v", n, err, want)
+		}
+	}
+}
+
+// Scripts are charged for the copy.
+func TestOnlyObjectWithDuplicatesIsCopied(t *testing.T) {
+	const size = 1 << 16
+	charged := func(lastName string) (total int) {
+		text := "{"
+		for i := range pairwiseMax {
+			text += fmt.Sprintf(`"%d":0,`, i)
+		}
+		w := &Work{Check: func(_, n int) error {
+			total += n
+			return nil
+		}}
+		if _, err := Parse(w, fmt.Appendf(nil, `%s%q:"%*s"}`, text, lastName, size, "")); err != nil || w.Err() != nil {
+			t.Fatal(err)
+		}
+		return total
+	}
+	if unique, repeated := charged("x"), charged("0"); repeated < unique+size {
+		t.Errorf("%d bytes are charged without a duplicate, and %d with one", unique, repeated)
+	}
+}
+
+func TestFormatStopsAtLimit(t *testing.T) {
+	f, doc := Format{Indent: make([]byte, checkBytes)}, []byte("[1,2,3]")
+	if text, err := f.Apply(&Work{Check: func(int, int) error { return ErrTooLong }}, doc); text != nil || err != ErrTooLong {
+		t.Errorf("Apply = %d bytes, %v", len(text), err)
+	}
+	parts := 0
+	f.layOut(doc, func([]byte, int) bool {
+		parts++
+		return false
+	})
+	if parts != 1 {
+		t.Errorf("%d parts are laid out although the first is refused", parts)
 	}
 }
