@@ -90,11 +90,17 @@ func TestReadIsRepeatedAfterCompaction(t *testing.T) {
 	}
 }
 
-// stuckSyncer completes no sync.
-type stuckSyncer struct{ fails atomic.Bool }
+// stuckSyncer begins one sync, and never completes it.
+type stuckSyncer struct{ hasBegun, fails atomic.Bool }
 
-func (*stuckSyncer) Begin(any) error                     { return nil }
-func (*stuckSyncer) BeginWrite(any, []byte, int64) error { return nil }
+func (s *stuckSyncer) Begin(any) error {
+	if s.hasBegun.Swap(true) {
+		return syscall.EAGAIN
+	}
+	return nil
+}
+
+func (s *stuckSyncer) BeginWrite(file any, _ []byte, _ int64) error { return s.Begin(file) }
 
 func (s *stuckSyncer) Ended(bool) (bool, error) {
 	if s.fails.Load() {
@@ -113,7 +119,8 @@ func TestNoReplyAfterFailedSync(t *testing.T) {
 		return unsynced
 	})
 	batcher.Close()
-	wantError(t, nil, errOf(r.Replay(s.call)))
+	wantError(t, nil, r.Close()) // its goroutines would panic
+	s.readBatcher.readIndex = func(done func(error)) { done(nil) }
 	syncer.fails.Store(true)
 	func() {
 		defer func() { _ = recover() }() // the first caller ends the process, while others still run

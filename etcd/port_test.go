@@ -53,7 +53,7 @@ func TestSilentClientsDoNotDelayShutdown(t *testing.T) {
 		if p.close(); time.Since(began) != shutdownTimeout {
 			t.Errorf("the shutdown takes %v", time.Since(began))
 		}
-		late := connect(p.httpListener)
-		wantError(t, io.EOF, errOf(web.Read(nil)), errOf(late.Read(nil)))
+		afterClose := connect(p.httpListener)
+		wantError(t, io.EOF, errOf(web.Read(nil)), errOf(afterClose.Read(nil)))
 	})
 }
