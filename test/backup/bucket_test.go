@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/link"
+	"github.com/redoubt-db/redoubt/test/manual"
 	"github.com/redoubt-db/redoubt/test/process"
 )
 
@@ -77,6 +79,23 @@ func TestBucketWithTLS(t *testing.T) {
 
 	t.Setenv("SSL_CERT_FILE", *caFile)
 	startWithBucket(t, url).checkCatchesUp(url)
+}
+
+func TestBucketWithCredentialsFile(t *testing.T) {
+	needS3(t)
+	var replacements []string
+	for _, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"} {
+		replacements = append(replacements, name+"=...", name+"="+os.Getenv(name))
+		t.Setenv(name, "wrong")
+	}
+	file := filepath.Join(t.TempDir(), "credentials")
+	must(t, os.WriteFile(file, []byte(manual.Example(t, "backups.md", "AWS_", replacements...)), 0o600))
+	url := "s3://backups/file?endpoint=http://" + *plainAddress
+	n := start(t, "", "--backup-url", url, "--backup-interval", "200ms", "--backup-credentials-file", file)
+	n.ask("INCR writes")
+	n.awaitBackup()
+	n.Kill()
+	restoreFrom(t, url, "--credentials-file", file).want("GET writes", `"1"`)
 }
 
 func TestBucketThatIsFull(t *testing.T) {

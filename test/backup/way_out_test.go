@@ -6,8 +6,10 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/test/manual"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
@@ -39,7 +41,10 @@ func TestWayOut(t *testing.T) {
 		t.Cleanup(n.Server.Kill)
 	}
 	var named []string
-	line := regexp.MustCompile(`entry=(\d+) requests=".*EVAL \\"report\\" from client \\"nightly\\"`)
+	warning := manual.Example(t, "recovery.md", "level=WARN", "\n  ", " ")
+	// The entry may have other requests too.
+	anyEntry := strings.NewReplacer(`17 requests="`, `(\d+) requests=".*`, "; through", ".*; through", `10\.0\.0\.1:6379`, `\S+`)
+	line := regexp.MustCompile(anyEntry.Replace(regexp.QuoteMeta(strings.TrimSpace(warning))))
 	if err := process.Until(startMax, func() error {
 		if named = line.FindStringSubmatch(a.Tail()); named == nil {
 			return errors.New(a.Tail())
@@ -51,7 +56,8 @@ func TestWayOut(t *testing.T) {
 	for _, n := range group {
 		n.Kill()
 	}
-	run(t, "recover", "--dir", a.dir, "--skip-entry", named[1])
+	command := manual.Example(t, "recovery.md", "redoubt recover", "/var/lib/redoubt", a.dir, "17", named[1])
+	run(t, strings.Fields(command)[1:]...)
 	r := start(t, a.dir)
 	r.want("EXISTS report", "(integer) 0")
 	wantFilled(r)

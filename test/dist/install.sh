@@ -3,8 +3,18 @@
 # kill -9 what it acknowledged. For machines that are made for tests: it needs root, port 6379, and leaves the package removed.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-ARCHS=$(dpkg --print-architecture) bash dist/package.sh
-dpkg -i "$(ls -t dist/out/redoubt_*_"$(dpkg --print-architecture)".deb | head -n 1)"
+
+# example PAGE PREFIX runs the page's command that begins with the prefix. Root needs no sudo.
+example() {
+	local line
+	line=$(grep -m 1 "^$2" "$1") || { echo "$1 has no command $2"; exit 1; }
+	bash -c "${line#sudo }"
+}
+example "README.md" "make build"
+./redoubt --version
+rm -f dist/out/redoubt_*.deb # the page's pattern would match other versions and architectures
+example "README.md" "make package"
+example "README.md" "sudo dpkg"
 unit=/usr/lib/systemd/system/redoubt.service server=
 finish() {
 	[ -z "$server" ] || kill "$server" 2>/dev/null || true

@@ -43,6 +43,11 @@ def run(*args, **options):
     return subprocess.run([str(a) for a in args], check=True, capture_output=True, text=True, **options).stdout
 
 
+def example(page, prefix):
+    """Returns a page's text from the line that begins with the prefix to the end of its block."""
+    return re.search(f"^({re.escape(prefix)}.*?)^```", (DIST.parent / "docs" / page).read_text(), re.M | re.S)[1]
+
+
 def until(what, condition):
     end = time.monotonic() + TIMEOUT
     while not condition():
@@ -103,18 +108,19 @@ class Pod:
 
     def start(self):
         """Runs the containers in order. A shell waits for an init container, and is then replaced by the last one."""
-        env = {}
+        env = self.env = {}
         for source in self.container.get("envFrom", []):
             env |= secrets[source["secretRef"]["name"]]
         for variable in self.container["env"]:
             ref = variable["valueFrom"].get("secretKeyRef")
             env[variable["name"]] = secrets[ref["name"]][ref["key"]] if ref else self.name
         user = "{runAsUser}:{runAsGroup}".format(**self.spec["securityContext"])
+        self.enter = [shutil.which("nsenter"), f"--net=/run/netns/{self.namespace}", shutil.which("chroot"), f"--userspec={user}",
+                      str(self.root)]
 
         def command(container):
             args = [re.sub(r"\$\$|\$\((\w+)\)", lambda m: env[m[1]] if m[1] else "$", a) for a in container["args"]]
-            return shlex.join([shutil.which("nsenter"), f"--net=/run/netns/{self.namespace}", shutil.which("chroot"),
-                               f"--userspec={user}", str(self.root), *ENTRYPOINT, *args])
+            return shlex.join([*self.enter, *ENTRYPOINT, *args])
         script = " && ".join([*map(command, self.spec.get("initContainers", [])), "exec " + command(self.container)])
         with open(WORK / f"{self.name}.log", "a") as log:
             self.process = subprocess.Popen(["/bin/sh", "-c", script], env=env, stdout=log, stderr=log)
@@ -222,6 +228,9 @@ def test_group():
     three = render()
     apply(three)
     check("scaled to three", 3)
+    name, command = re.fullmatch(r"kubectl exec (\S+) -- (.*)\n", example("kubernetes.md", "kubectl exec")).groups()
+    until(f"{command} works in {name}", lambda: "3 of 3 voters answer" in subprocess.run(
+        running[name].enter + command.split(), env=running[name].env, stdout=subprocess.PIPE, text=True).stdout)
     running["db-redoubt-s0-0"].delete(crash=True, volume=True)
     apply(three)
     check("the first pod lost its volume", 3)
@@ -317,12 +326,15 @@ shutil.copy(sys.argv[1], PROGRAM)
 (WORK / "kubeconfig").touch(0o600)
 publish_names()
 TLS.mkdir()
+certificate = yaml.safe_load(example("kubernetes.md", "apiVersion: cert-manager"))["spec"]
+names = ",".join("DNS:" + name.replace(".default.", ".test.") for name in certificate["dnsNames"])
+usages = ",".join(usage.replace(" auth", "Auth") for usage in certificate["usages"])
 run("sh", "-ec", f"""mount -t tmpfs none /run; mount --bind {HOSTS} /etc/hosts; ip link set lo up
     ip link add bridge0 address 02:00:00:00:00:01 type bridge; ip addr add 10.0.0.1/24 dev bridge0; ip link set bridge0 up
     new="openssl req -x509 -days 2 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256"
     $new -subj /CN=ca -keyout {WORK}/ca.key -out {TLS}/ca.crt
     $new -subj /CN=member -keyout {TLS}/tls.key -out {TLS}/tls.crt -CA {TLS}/ca.crt -CAkey {WORK}/ca.key \
-        -addext basicConstraints=CA:FALSE -addext 'subjectAltName=DNS:*.db-redoubt-members.test.svc.cluster.local'""")
+        -addext basicConstraints=CA:FALSE -addext 'subjectAltName={names}' -addext extendedKeyUsage={usages}""")
 test_group()
 uninstall()
 test_shards()

@@ -8,6 +8,8 @@ import datetime
 import inspect
 import logging
 import os
+import pathlib
+import re
 import subprocess
 import sys
 import tempfile
@@ -67,6 +69,12 @@ def setUpModule():
 
 def tearDownModule():
     assert not uncalled, f"methods without a test: {sorted(uncalled)}"
+
+
+def example(page, prefix):
+    """Returns the block of a page that begins with the prefix."""
+    text = (pathlib.Path(__file__).resolve().parents[2] / "docs" / page).read_text()
+    return re.search(f"^({re.escape(prefix)}.*?)^```", text, re.M | re.S)[1]
 
 
 def embed(text, **_):
@@ -324,6 +332,13 @@ class Test(unittest.TestCase):
 class RESP2(Test):
     def test_modules(self):
         self.assertLessEqual({"search", "ReJSON", "bf"}, set(RedisConnectionFactory.get_modules(self.client)))
+
+    def test_manual(self):
+        before, after = example("search.md", "from redisvl").split("redis://localhost:6379")
+        *statements, last = (before + URL + after).splitlines()
+        names = {"vectorizer": CustomVectorizer(lambda text, **_: [float("Raft" in text), 0.01])}
+        exec("\n".join(statements), names)
+        self.assertEqual([hit["response"] for hit in eval(last, names)], ["A consensus algorithm."])
 
     def test_command_line(self):
         def rvl(*args):

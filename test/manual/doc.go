@@ -1,4 +1,4 @@
-// Package manual runs the examples of README.md, SECURITY.md and the manuals in docs. It reads the
+// Package manual runs the examples of README.md, SECURITY.md and all pages in docs. It reads the
 // pages themselves, so a new example is tested without a change here.
 //
 // The examples of a page run in order, by default against one new node:
@@ -13,5 +13,6 @@
 // folder.
 //
 // testdata/setup.txt provides what a page assumes, such as a group with a dead member. An example
-// that cannot run fails the test, unless the table notRun gives the reason.
+// that cannot run fails the test, unless the table exceptions lists it. A test in another package
+// that has the set-up for an example gets its text from [Example].
 package manual

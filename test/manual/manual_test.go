@@ -18,43 +18,10 @@ var program string
 
 func TestMain(m *testing.M) { os.Exit(process.BuildAndRun(m, &program)) }
 
-// notRun lists the examples that this package does not run, by patterns for the page and for the
-// beginning of the example. The reason names the test that covers them, if there is one.
-var notRun = []struct{ page, example, reason string }{
-	{"README|install|tutorial", `make (build|test|package)$`, "builds or tests this source tree"},
-	{"README|install", `sudo dpkg -i`, "needs root; test/dist/cluster.sh installs the package"},
-	{"install", `go install`, "downloads the published module"},
-	{"install|kubernetes", `docker (build|push)`, "needs a container engine and a registry"},
-	{"kubernetes", `kubectl |helm |auth:|backup:`, "needs Kubernetes; make helm installs the chart with such values"},
-	{"kubernetes", `apiVersion: cert-manager`, "needs cert-manager"},
-	{"etcd", `kube-apiserver`, "needs Kubernetes; TestKubernetesMoves runs the API server"},
-	{"etcd", `etcd3:`, "a part of Patroni's configuration; TestPatroni runs its client"},
-	{"backups", `AWS_`, "placeholders for credentials; make s3 uses a real bucket"},
-	{"backups", `age-keygen`, "another project's program; the step age-key uses its library"},
-	{"monitoring", `go tool pprof`, "compiles pprof first; TestProfiles fetches profiles"},
-	{"monitoring", `ssh -L`, "needs an SSH server"},
-	{"recovery", `level=WARN|redoubt recover .* --skip-entry`, "needs an entry that hangs; TestWayOut follows the page"},
-	{"revisions", `import itertools`, "TestProgramOfThePage runs it"},
-	{"search", `from redisvl`, "needs an embedding model; make frameworks tests SemanticCache"},
-	{"search", `FT\.(CREATE|HYBRID) index `, "syntax, not a command"},
-	{"from-redis", `WARN Skipped`, "a log line that needs a Redis with the search module"},
-	{"tutorial", `(python3|go run|npm|node) .*examples/|request \d+:`, "TestExamples runs the clients and checks their output"},
-	{"tutorial", `INCREMENT =|# After TIMEOUT|def main`, "TestQuotes compares them with the client's source"},
-}
-
 func TestManuals(t *testing.T) {
 	examples := readManuals(t)
-	t.Logf("found %s", count(examples))
-	for _, n := range notRun {
-		pattern := regexp.MustCompile(`^(` + n.page + `)\.md (` + n.example + `)`)
-		before := len(examples)
-		examples = slices.DeleteFunc(examples, func(e *example) bool { return pattern.MatchString(e.page + " " + e.text) })
-		if len(examples) == before {
-			t.Errorf("notRun: no example matches %s (%s)", pattern, n.reason)
-		}
-	}
-	t.Logf("running %s", count(examples))
 	attachSetup(t, examples)
+	examples = slices.DeleteFunc(examples, func(e *example) bool { return !runsHere(e) })
 	for len(examples) > 0 {
 		first := examples[0]
 		n := 1
@@ -78,21 +45,43 @@ func TestManuals(t *testing.T) {
 	}
 }
 
-func count(examples []*example) string {
-	blocks := map[string]bool{}
-	kinds := map[kind]int{}
-	for _, e := range examples {
-		blocks[fmt.Sprint(e.page, e.line)] = true
-		kinds[e.kind]++
+// attachSetup gives each example its steps from setup.txt, which describes its own format.
+func attachSetup(t *testing.T, examples []*example) {
+	var page string
+	var position int
+	var steps *[]string
+	for line := range strings.SplitSeq(comment.ReplaceAllString(readFile(t, "testdata/setup.txt"), ""), "\n") {
+		switch verb, text, _ := strings.Cut(line, " "); verb {
+		case "":
+			if text != "" {
+				*steps = append(*steps, strings.TrimSpace(text))
+			}
+		case "page":
+			page = text
+			position = 0
+		case "start", "before", "after":
+			i := slices.IndexFunc(examples[position:], func(e *example) bool { return e.page == page && strings.Contains(e.text, text) })
+			if i < 0 {
+				t.Fatalf("setup.txt: %s has no further example with %q", page, text)
+			}
+			position += i
+			e := examples[position]
+			e.startsSandbox = e.startsSandbox || verb == "start"
+			steps = &e.before
+			if verb == "after" {
+				steps = &e.after
+				position++
+			}
+		default:
+			t.Fatalf("setup.txt: unknown line %q", line)
+		}
 	}
-	return fmt.Sprintf("%d examples in %d blocks, with %d requests and %d shell commands",
-		len(examples), len(blocks), kinds[request], kinds[shell])
 }
 
 // options say how one example runs. Each is set by the step of the same name in setup.txt.
 type options struct {
-	retry, varies, background bool
-	expect, save              string
+	retry, varies, background, logged bool
+	expect, save                      string
 }
 
 // run runs an example with its steps.
@@ -106,6 +95,8 @@ func (s *sandbox) run(e *example) error {
 			o.varies = true
 		case "background":
 			o.background = true
+		case "logged":
+			o.logged = true
 		case "expect":
 			o.expect = text
 		case "save":
@@ -147,8 +138,11 @@ func (s *sandbox) step(step string) error {
 		return last.Stop(timeout)
 	case "certificates":
 		s.writeCertificates()
-	case "age-key":
-		s.writeAgeKey()
+	case "interrupt":
+		s.interrupts[len(s.interrupts)-1]()
+		s.interrupts = s.interrupts[:len(s.interrupts)-1]
+	case "ssh-server":
+		s.serveSSH()
 	default:
 		return errors.New("unknown step")
 	}
@@ -204,6 +198,8 @@ func (s *sandbox) execute(e *example, o options) (output string, err error) {
 	case o.save != "":
 		s.write(o.save, s.localize(text))
 		return "", nil
+	case o.logged:
+		return "", s.findInLog(s.localize(text), o.varies)
 	case e.kind == request:
 		return s.request(text)
 	case e.kind == shell:
@@ -213,7 +209,18 @@ func (s *sandbox) execute(e *example, o options) (output string, err error) {
 		_, _, err := conf.Load([]string{"-"}, strings.NewReader(text))
 		return "", err
 	}
-	return "", errors.New("this block cannot run: check it in testdata/setup.txt, or add it to notRun")
+	return "", errors.New("this block cannot run: check it in testdata/setup.txt, or add it to exceptions")
+}
+
+// findInLog returns an error unless the background processes have printed each line of a text.
+func (s *sandbox) findInLog(text string, ignoreNumbers bool) error {
+	log := strings.Split(readFile(s.t, s.dir+"/log"), "\n")
+	for want := range strings.Lines(text) {
+		if want != "...\n" && !slices.ContainsFunc(log, func(got string) bool { return matches(want, got, ignoreNumbers) }) {
+			return fmt.Errorf("the log lacks %q", want)
+		}
+	}
+	return nil
 }
 
 // number is an ID, or a number with its unit.

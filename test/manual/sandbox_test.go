@@ -14,8 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"filippo.io/age"
-
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/test/certs"
 	"github.com/redoubt-db/redoubt/test/corpus"
@@ -25,10 +23,14 @@ import (
 
 const (
 	timeout       = time.Minute            // for things that take a moment on an idle machine
+	buildTimeout  = 10 * time.Minute       // for go and npm, whose caches may be empty
 	retryInterval = 200 * time.Millisecond // each attempt starts several processes
 
 	// hosts are the machines that examples may name.
 	hosts = `127\.0\.0\.1|localhost|10\.0\.\d\.\d|OLD|NEW|old-\w+`
+
+	// programs are those that a machine may lack.
+	programs = `redis-[a-z-]+|etcd|etcdctl|curl|jq|promtool|age-keygen|ssh|npm|node`
 )
 
 var (
@@ -41,9 +43,9 @@ var (
 
 	// knownCommand keeps a new example from running a program that the sandbox does not redirect.
 	knownCommand = regexp.MustCompile(
-		`^(\w+=\S+ )?(\./)?(redoubt|redis-[a-z-]+|etcd|etcd[cu]tl|curl|promtool|cat|head|grep|printf|sleep|for|kill|rm)( |$)`)
+		`^(\w+=\S+ )?(\./)?(` + programs + `|redoubt|etcdutl|go (build|run|tool)|python3|cat|cp|head|grep|printf|sleep|for|kill|rm)( |$)`)
 	serverCommand    = regexp.MustCompile(`^((?:\w+=\w+ )?(?:\./)?redoubt|redis-server)($| [-/](?s:.*))`)
-	installedProgram = regexp.MustCompile(`(?:^|[ (])(redis-[a-z-]+|etcd|etcdctl|curl|jq|promtool) `)
+	installedProgram = regexp.MustCompile(`(?:^|[ (])(` + programs + `) `)
 )
 
 // sandbox stands for the machines of a page: a folder, loopback ports, and the servers on them.
@@ -53,6 +55,7 @@ type sandbox struct {
 	ports        map[string]string // by the address on the page
 	replacements []string          // pairs of old and new text
 	servers      []*process.Server // those that became ready, and that no step has stopped
+	interrupts   []func()          // each ends a background process
 	client       *corpus.Client    // nil before the first request
 }
 
@@ -64,6 +67,12 @@ func newSandbox(t *testing.T) *sandbox {
 		must(t, os.MkdirAll(filepath.Join(dir, folder), 0o700))
 	}
 	must(t, os.Symlink(program, filepath.Join(dir, "redoubt")))
+	s.write("log", "")
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("background processes:\n%s", readFile(t, dir+"/log"))
+		}
+	})
 	return s
 }
 
@@ -117,7 +126,7 @@ func (s *sandbox) request(line string) (string, error) {
 // shell runs a command to its end, or a server until it is ready. With background it does not wait.
 func (s *sandbox) shell(command string, background bool) (string, error) {
 	if !knownCommand.MatchString(command) {
-		return "", fmt.Errorf("unknown program in %q: add it to knownCommand, or the example to notRun", command)
+		return "", fmt.Errorf("unknown program in %q: add it to knownCommand, or the example to exceptions", command)
 	}
 	for _, m := range installedProgram.FindAllStringSubmatch(command, -1) {
 		need.Program(s.t, m[1])
@@ -130,28 +139,37 @@ func (s *sandbox) shell(command string, background bool) (string, error) {
 			return "", fmt.Errorf("%s is outside the sandbox: add it to hosts", to)
 		}
 	}
-	// The environment has none of the user's proxies or credentials.
-	args := []string{"-i", "PATH=" + s.dir + ":" + os.Getenv("PATH"), "HOME=" + s.dir, s.localize("ETCDCTL_ENDPOINTS=127.0.0.1:2379"),
-		"ETCDCTL_DIAL_TIMEOUT=1m", "ETCDCTL_COMMAND_TIMEOUT=1m", need.Program(s.t, "bash"), "-o", "pipefail", "-c"}
-	if isServer || background {
-		server := s.launch(append(args, "exec env "+command))
-		if background {
-			return "", nil
-		}
-		if err := server.WaitReady(timeout); err != nil {
-			return "", err
-		}
-		s.servers = append(s.servers, server)
-		return "", nil
+	if args, ok := strings.CutPrefix(command, "python3 "); ok {
+		command = need.Python(s.t, "redis") + " " + args
 	}
-	ctx, cancel := context.WithTimeout(s.t.Context(), timeout)
+	args := []string{"PATH=" + s.dir + ":" + os.Getenv("PATH"), "SOURCE=" + sourceRoot(s.t), "PPROF_TMPDIR=" + s.dir,
+		s.localize("ETCDCTL_ENDPOINTS=127.0.0.1:2379"), "ETCDCTL_DIAL_TIMEOUT=1m", "ETCDCTL_COMMAND_TIMEOUT=1m",
+		need.Program(s.t, "bash"), "-o", "pipefail", "-c"}
+	// Only the build tools get the user's environment, with its caches, proxies and credentials.
+	limit := buildTimeout
+	if !strings.HasPrefix(command, "go ") && !strings.HasPrefix(command, "npm ") {
+		args = append([]string{"-i", "HOME=" + s.dir}, args...)
+		limit = timeout
+	}
+	switch {
+	case background:
+		return "", s.launch(append(args, command))
+	case isServer:
+		return "", s.serve(append(args, "exec env "+command))
+	}
+	ctx, cancel := context.WithTimeout(s.t.Context(), limit)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "env", append(args, command)...)
+	output, err := s.command(ctx, append(args, command)).CombinedOutput()
+	return string(output), err
+}
+
+// command returns a call of env that is killed, with its children, when the context ends.
+func (s *sandbox) command(ctx context.Context, args []string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, "env", args...)
 	cmd.Dir = s.dir
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	output, err := cmd.CombinedOutput()
-	return string(output), err
+	return cmd
 }
 
 // withDefaults spells out the addresses that a command uses by default, so that they are mapped
@@ -177,20 +195,38 @@ func withDefaults(command string) string {
 	return strings.NewReplacer("redis-cli ", "redis-cli --no-auth-warning -p 6379 "+format, "curl ", "curl -fsS ").Replace(command)
 }
 
-// launch starts a process that runs until the test ends. Its output is appended to the file log.
-func (s *sandbox) launch(args []string) *process.Server {
-	log, err := os.OpenFile(filepath.Join(s.dir, "log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+// launch starts a background process. Its output is appended to the file log.
+func (s *sandbox) launch(args []string) error {
+	log, err := os.OpenFile(filepath.Join(s.dir, "log"), os.O_WRONLY|os.O_APPEND, 0)
 	must(s.t, err)
-	server, err := process.LaunchLogged(log, "env", 0, s.dir, args...)
+	defer log.Close()
+	ctx, cancel := context.WithCancel(s.t.Context())
+	cmd := s.command(ctx, args)
+	cmd.Stdout, cmd.Stderr = log, log
+	interrupt := func() {
+		cancel()
+		cmd.Wait()
+	}
+	s.interrupts = append(s.interrupts, interrupt)
+	s.t.Cleanup(interrupt)
+	return cmd.Start()
+}
+
+// serve starts a server, and waits until it is ready.
+func (s *sandbox) serve(args []string) error {
+	server, err := process.Launch("env", 0, s.dir, args...)
 	must(s.t, err)
 	s.t.Cleanup(func() {
 		server.Kill()
-		log.Close()
 		if s.t.Failed() {
 			s.t.Logf("%s\n%s", args[len(args)-1], server.Tail())
 		}
 	})
-	return server
+	if err := server.WaitReady(timeout); err != nil {
+		return err
+	}
+	s.servers = append(s.servers, server)
+	return nil
 }
 
 func (s *sandbox) write(name, text string) {
@@ -202,11 +238,4 @@ func (s *sandbox) writeCertificates() {
 	for name, file := range map[string]string{"node.crt": node.CertFile, "node.key": node.KeyFile, "ca.crt": node.By.File} {
 		s.write("etc/redoubt/"+name, readFile(s.t, file))
 	}
-}
-
-func (s *sandbox) writeAgeKey() {
-	key, err := age.GenerateX25519Identity()
-	must(s.t, err)
-	s.write("backup.key", key.String())
-	s.replacements = append(s.replacements, "age1...", key.Recipient().String())
 }

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/certs"
+	"github.com/redoubt-db/redoubt/test/manual"
 	"github.com/redoubt-db/redoubt/test/process"
 )
 
@@ -48,11 +50,13 @@ func newAPIServer(t *testing.T) *apiServer {
 }
 
 // start returns when the server is ready on the store at an address.
-func (a *apiServer) start(store string) {
+func (a *apiServer) start(store string) { a.startWith("--etcd-servers", "http://"+store) }
+
+func (a *apiServer) startWith(args ...string) {
 	a.running = must(process.Launch(filepath.Join(*kubernetesBin, "kube-apiserver")+` --bind-address 127.0.0.1 --secure-port {port}
 		--advertise-address 127.0.0.1 --endpoint-reconciler-type none --cert-dir certs --token-auth-file tokens.csv
 		--service-account-key-file accounts.key --service-account-signing-key-file accounts.key --service-account-issuer test
-		--service-cluster-ip-range 10.96.0.0/16 --disable-admission-plugins ServiceAccount`, a.port, a.dir, "--etcd-servers", "http://"+store))
+		--service-cluster-ip-range 10.96.0.0/16 --disable-admission-plugins ServiceAccount`, a.port, a.dir, args...))
 	a.Cleanup(a.running.Kill)
 	if err := process.Until(waitTimeout, func() error {
 		if strings.Contains(a.running.Tail(), "Error: ") {
@@ -86,6 +90,18 @@ func (a *apiServer) run(input, name string, args ...string) string {
 		a.Fatal(err)
 	}
 	return out
+}
+
+// shell runs a command line with kubectl or helm, in the top folder of the source.
+func (a *apiServer) shell(line string) {
+	a.Helper()
+	cmd := exec.CommandContext(within(a.T), "bash", "-c", line)
+	cmd.Dir = "../../.."
+	cmd.Env = []string{"HOME=" + a.dir, "KUBECONFIG=" + filepath.Join(a.dir, "kubeconfig"),
+		"PATH=" + must(filepath.Abs(*kubernetesBin)) + ":" + os.Getenv("PATH")}
+	if out, err := cmd.CombinedOutput(); err != nil {
+		a.Fatalf("%s: %v\n%s", line, err, out)
+	}
 }
 
 // objects returns a line of JSON for each object. Leases are left out, because each start of the
@@ -132,4 +148,33 @@ func TestKubernetesMoves(t *testing.T) {
 	change("on-redoubt")
 	move("back on etcd", func() string { return moveBack(t, address) })
 	change("on-etcd-again")
+}
+
+// TestKubernetesWithTLS starts three nodes and the API server as docs/etcd.md says. The API server
+// must continue without the first node.
+func TestKubernetesWithTLS(t *testing.T) {
+	a, authority := newAPIServer(t), certs.NewAuthority(t)
+	member, client := authority.Issue(t, "127.0.0.1"), authority.Issue(t, "127.0.0.1")
+	replacements := []string{"ca.crt", authority.File, "apiserver.crt", client.CertFile, "apiserver.key", client.KeyFile,
+		"\\\n", "", " ...", ""}
+	var nodes []*process.Server
+	var join []string
+	for i := range 3 {
+		port, etcdPort := process.MustPort(t), process.MustPort(t)
+		configuration := manual.Example(t, "etcd.md", "bind 10.0.0.1", "10.0.0.1", "127.0.0.1", "6379", fmt.Sprint(port),
+			"2379", fmt.Sprint(etcdPort), "/etc/redoubt/node.crt", member.CertFile, "/etc/redoubt/node.key", member.KeyFile,
+			"/etc/redoubt/ca.crt", authority.File)
+		dir := t.TempDir()
+		must(0, os.WriteFile(filepath.Join(dir, "redoubt.conf"), []byte(configuration), 0o600))
+		nodes = append(nodes, process.MustStart(t, program+" redoubt.conf", port, dir, join...))
+		join = []string{"--join", nodes[0].Addr}
+		replacements = append(replacements, fmt.Sprintf("10.0.0.%d:2379", i+1), local(etcdPort))
+	}
+	a.startWith(strings.Fields(manual.Example(t, "etcd.md", "kube-apiserver", replacements...))[1:]...)
+	a.run("", "kubectl", "create", "configmap", "written")
+	nodes[0].Kill()
+	process.Eventually(t, func() error {
+		_, err := a.attempt("", "kubectl", "label", "--overwrite", "configmap", "written", "after=failover")
+		return err
+	})
 }

@@ -3,7 +3,11 @@ package etcd
 import (
 	"strings"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/test/manual"
 )
+
+const chart = "../../../dist/helm/redoubt"
 
 // serviceMonitors lets the API server store that kind. It checks only the fields that the chart
 // uses.
@@ -16,12 +20,12 @@ const serviceMonitors = `{apiVersion: apiextensions.k8s.io/v1, kind: CustomResou
 // TestHelmChart installs and upgrades the chart on a real API server, which here stores its objects
 // in Redoubt. No pod runs: test/dist/pods.py tests what they do.
 func TestHelmChart(t *testing.T) {
-	const chart = "../../../dist/helm/redoubt"
 	a := newAPIServer(t)
 	a.start(startRedoubt(t))
 	a.run(serviceMonitors, "kubectl", "create", "-f", "-")
 	a.run("", "kubectl", "wait", "--for", "condition=established", "crd", "--all")
 	a.run("", "kubectl", "label", "namespace", "default", "pod-security.kubernetes.io/warn=restricted")
+	followManual(t, a)
 	install := func(release, values, wantObjects string) {
 		t.Helper()
 		a.run(values, "helm", "lint", "--strict", "--set", "auth.secretName=password", "-f", "-", chart)
@@ -81,4 +85,38 @@ func TestHelmChart(t *testing.T) {
 			t.Errorf("helm install %s printed %q, want a failure with %q", args, out, want)
 		}
 	}
+}
+
+// followManual runs the commands of docs/kubernetes.md, and installs the chart with its values.
+func followManual(t *testing.T, a *apiServer) {
+	has := func(object string, texts ...string) {
+		t.Helper()
+		got := a.run("", "kubectl", "get", object, "-o", "yaml")
+		for _, text := range texts {
+			if !strings.Contains(got, text) {
+				t.Errorf("%s lacks %q:\n%s", object, text, got)
+			}
+		}
+	}
+	const set = "statefulset/db-redoubt-s0"
+	a.shell(manual.Example(t, "kubernetes.md", "kubectl create secret generic redoubt "))
+	a.shell(manual.Example(t, "kubernetes.md", "helm install"))
+	has("secret/redoubt", "password: ")
+	has(set, "key: password", manual.Example(t, "kubernetes.md", "docker push", "docker push", "image:"))
+
+	a.shell(manual.Example(t, "kubernetes.md", "kubectl create secret generic redoubt-s3"))
+	a.shell(manual.Example(t, "kubernetes.md", "helm upgrade"))
+	has("secret/redoubt-s3", "AWS_ACCESS_KEY_ID: ", "AWS_SECRET_ACCESS_KEY: ")
+	has(set, "s3://my-bucket/prod", "name: redoubt-s3", "registry.example")
+	a.run("", "helm", "uninstall", "db")
+
+	a.run(manual.Example(t, "kubernetes.md", "auth:"), "helm", "install", "db", chart, "-f", "-")
+	has(set, "storage: 50Gi", "storageClassName: ssd", "memory: 8Gi", "5gb", "30m")
+	has("service/db-redoubt", "port: 2379")
+	has("servicemonitor", "db-redoubt")
+	a.run("", "helm", "uninstall", "db")
+
+	a.run(manual.Example(t, "kubernetes.md", "backup:"), "helm", "install", "db", chart, "--set", "auth.secretName=redoubt", "-f", "-")
+	has(set, "initContainers:", "2027-01-08T17:03:11Z", "secretName: redoubt-key", "name: redoubt-s3")
+	a.run("", "helm", "uninstall", "db")
 }

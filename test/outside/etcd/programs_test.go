@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/test/manual"
 	"github.com/redoubt-db/redoubt/test/need"
 )
 
@@ -43,10 +44,10 @@ func TestEtcdctl(t *testing.T) {
 	})
 }
 
-func patroni(t *testing.T, args ...string) string {
+func patroni(t *testing.T, configuration string) string {
 	need.Program(t, "patroni")
 	var log bytes.Buffer
-	cmd := exec.CommandContext(within(t), "/usr/bin/python3", append([]string{"testdata/members.py"}, args...)...)
+	cmd := exec.CommandContext(within(t), "/usr/bin/python3", "testdata/members.py", configuration)
 	cmd.Stderr = &log
 	out, err := cmd.Output()
 	if err != nil {
@@ -58,14 +59,15 @@ func patroni(t *testing.T, args ...string) string {
 func TestPatroni(t *testing.T) {
 	var calls string
 	same(t, func(address string, note func(...any)) {
-		calls = patroni(t, address)
+		calls = patroni(t, "etcd3:\n  host: "+address)
 		for line := range strings.Lines(calls) {
 			note(line)
 		}
 	})
 	guarded := startRedoubt(t,
 		strings.Fields("--requirepass other --user patroni on >secret ~/service/* +get +set +del +revision +lease")...)
-	if got := patroni(t, guarded, "patroni", "secret"); got != calls {
+	configuration := manual.Example(t, "etcd.md", "etcd3:", "10.0.0.1:2379", guarded, "10.0.0.2:2379", guarded, "10.0.0.3:2379", guarded)
+	if got := patroni(t, configuration); got != calls {
 		t.Errorf("as a user with few rights:\n%s\nwant\n%s", got, calls)
 	}
 }

@@ -1,15 +1,16 @@
-"""Two members of a Patroni cluster call their store, as their loops do. Prints the result of each call. Arguments: host:port [user password]."""
+"""Two members of a Patroni cluster call their store, as their loops do. Prints the result of each call. The argument is their YAML."""
 import os
 import sys
 import threading
 import time
 
+import yaml
 from patroni.dcs.etcd3 import Etcd3
 
 
 def member(name):
-    login = dict(zip(['username', 'password'], sys.argv[2:]))
-    return Etcd3(dict(login, host=sys.argv[1], namespace='/service/', scope='main', name=name, ttl=300, loop_wait=10, retry_timeout=60))
+    section = yaml.safe_load(sys.argv[1])['etcd3']
+    return Etcd3(dict(section, namespace='/service/', scope='main', name=name, ttl=300, loop_wait=10, retry_timeout=60))
 
 
 def seen_by(store, holds):
