@@ -58,11 +58,12 @@ func (a *apiServer) startWith(args ...string) {
 		--service-account-key-file accounts.key --service-account-signing-key-file accounts.key --service-account-issuer test
 		--service-cluster-ip-range 10.96.0.0/16 --disable-admission-plugins ServiceAccount`, a.port, a.dir, args...))
 	a.Cleanup(a.running.Kill)
+	pace := time.Tick(500 * time.Millisecond) // kubectl takes CPU time that the server needs
 	if err := process.Until(waitTimeout, func() error {
 		if strings.Contains(a.running.Tail(), "Error: ") {
 			a.Fatal(a.running.Tail())
 		}
-		<-time.After(500 * time.Millisecond) // kubectl takes CPU time that the server needs
+		<-pace
 		_, err := a.attempt("", "kubectl", "get", "--raw", "/readyz")
 		return err
 	}); err != nil {
