@@ -90,7 +90,7 @@ $(KUBERNETES)/bin/helm:
 
 # Some of the storage tests wait for each other, so they need -parallel.
 kubernetes: build $(KUBERNETES)/bin/helm ## Move kube-apiserver from etcd and back, and run its storage tests. It needs micromamba.
-	$(MAKE) suite NAME=outside/etcd RUN=TestKubernetesMoves ARGS="-kubernetes $(KUBERNETES)/bin"
+	$(MAKE) suite NAME=outside/etcd RUN=TestKubernetes ARGS="-kubernetes $(KUBERNETES)/bin"
 	cd test/outside/etcd/kubernetes && REDOUBT=$(CURDIR)/redoubt $(TEST) -count=1 -timeout 1h -p 1 -parallel 4 \
 		k8s.io/apiserver/pkg/storage/etcd3 k8s.io/apiserver/pkg/storage/cacher
 
