@@ -3,10 +3,13 @@ package chaos
 import (
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
+	"testing"
 )
 
 const tunName = "slow0" // device of the ways through this process
@@ -36,10 +39,40 @@ func ip(words string, more ...any) error {
 	return nil
 }
 
+// freeSubnet returns an N for which no address of this machine is in 10.77.N.0/24. A run that was
+// killed leaves its bridge behind, whose route would take the packets of a later run.
+func freeSubnet(first int, addresses []net.Addr) (int, error) {
+	const subnets = 250
+	for i := range subnets {
+		n := (first + i) % subnets
+		prefix := fmt.Sprintf("10.77.%d.", n)
+		if !slices.ContainsFunc(addresses, func(a net.Addr) bool { return strings.HasPrefix(a.String(), prefix) }) {
+			return n, nil
+		}
+	}
+	return 0, errors.New("all subnets of 10.77.0.0/16 are in use")
+}
+
+func TestSubnetInUseIsSkipped(t *testing.T) {
+	bridge := &net.IPNet{IP: net.IPv4(10, 77, 249, 254), Mask: net.CIDRMask(24, 32)}
+	for first, want := range map[int]int{24: 24, 249: 0, 499: 0} {
+		if got, err := freeSubnet(first, []net.Addr{bridge}); got != want || err != nil {
+			t.Errorf("freeSubnet(%d) = %d, %v; want %d", first, got, err, want)
+		}
+	}
+}
+
 func newNetwork(size int) (*network, error) {
-	pid := os.Getpid()
-	n := &network{name: fmt.Sprintf("rd%d", pid%100000), net: pid % 250, size: size, ways: map[[2]int]way{}}
-	_, err := exec.LookPath("nsenter")
+	addresses, err := net.InterfaceAddrs()
+	if err != nil {
+		return nil, err
+	}
+	subnet, err := freeSubnet(os.Getpid(), addresses)
+	if err != nil {
+		return nil, err
+	}
+	n := &network{name: fmt.Sprintf("rd%dn%d", os.Getpid()%100000, subnet), net: subnet, size: size, ways: map[[2]int]way{}}
+	_, err = exec.LookPath("nsenter")
 	if err != nil {
 		return nil, err
 	}
