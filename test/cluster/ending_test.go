@@ -102,10 +102,13 @@ func TestEndsWithoutOthers(t *testing.T) {
 	before := number(t, old, "log-last")
 	old.Kill()
 	others := r.Running()
+	leads := func(n *Node) bool {
+		log := n.Srv.Tail()
+		return strings.Contains(log[strings.LastIndex(log, "The group has"):], "this=true")
+	}
 	r.must(until(startMax, func() error {
 		for i, n := range others {
-			said := n.Srv.Tail()
-			if last := said[strings.LastIndex(said, "The group has"):]; strings.Contains(last, "this=true") {
+			if leads(n) {
 				others[0], others[i] = others[i], others[0]
 				return nil
 			}
@@ -114,7 +117,9 @@ func TestEndsWithoutOthers(t *testing.T) {
 	}))
 	others[1].Pause()
 	r.must(until(startMax, func() error {
-		if last := number(t, others[0], "log-last"); last < before+2 {
+		// That work begins with a read. If the read gets no quorum, the node proposes nothing, and
+		// steps down while it waits.
+		if last := number(t, others[0], "log-last"); last < before+2 && leads(others[0]) {
 			return fmt.Errorf("the log ends at %d, %d before the election: the first entry of a new leader is Raft's, the second is "+
 				"of that work", last, before)
 		}
