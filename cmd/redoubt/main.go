@@ -68,6 +68,8 @@ func run(args []string, publicPerm os.FileMode) error {
 		return err
 	}
 	defer logQueue.Drain(logDrainMax)
+	signals := make(chan os.Signal, 2)
+	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT) // before the log and the pidfile show the process ID
 	logger.Info("Redoubt is starting", "version", version, "pid", os.Getpid())
 	logNotices(logger, notices)
 	files, err := budgetDescriptors(set, logger)
@@ -85,7 +87,7 @@ func run(args []string, publicPerm os.FileMode) error {
 			defer file.Remove()
 		}
 	}
-	err = serve(set, logger, logQueue, files, publicPerm)
+	err = serve(set, logger, logQueue, files, publicPerm, signals)
 	if err != nil && set.String("logfile") != "" {
 		logger.Error(err.Error()) // the log is where operators look; main prints the error if there is no log
 	}
@@ -122,9 +124,8 @@ func tuneCollector(set *conf.Set) {
 	})
 }
 
-func serve(set *conf.Set, logger *slog.Logger, logQueue *logfile.Queue, files descriptors.Budget, publicPerm os.FileMode) error {
-	signals := make(chan os.Signal, 2)
-	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
+func serve(set *conf.Set, logger *slog.Logger, logQueue *logfile.Queue, files descriptors.Budget, publicPerm os.FileMode,
+	signals <-chan os.Signal) error {
 	shutdown := make(chan string, 1)
 	o := server.Options{Conf: set, Log: logger, Version: version, Recognition: recognitionDelay,
 		Wall:      wallClock(os.Getenv(testClockVariable)),
@@ -209,16 +210,23 @@ func open(o server.Options, signals <-chan os.Signal, shutdown <-chan string) (*
 // openLog returns a logger that writes to logfile, or to standard output, as Redis does. Its lines
 // go through a queue, which must be drained before the process exits.
 func openLog(set *conf.Set, publicPerm os.FileMode) (logger *slog.Logger, logQueue *logfile.Queue, err error) {
+	// Rules of logrotate send these signals, and so does a terminal that is closed. They never
+	// terminate the server, so they are caught before the file exists, and also without a file.
+	rotated := make(chan os.Signal, 1)
+	signal.Notify(rotated, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2)
 	var out io.Writer = os.Stdout
-	reopen := func() {}
 	if path := set.String("logfile"); path != "" {
 		f, err := logfile.Open(path, 0o644&publicPerm)
 		if err != nil {
 			return nil, nil, fmt.Errorf("Can't open the log file: %w", err)
 		}
-		out, reopen = f, f.Reopen
+		out = f
+		go func() {
+			for range rotated {
+				f.Reopen()
+			}
+		}()
 	}
-	reopenOn(reopen, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2)
 	logQueue = logfile.NewQueue(out, droppedLinesNotice)
 	log.SetOutput(logfile.NewQueue(os.Stderr, droppedLinesNotice)) // where libraries log
 	return slog.New(slog.NewTextHandler(logQueue, &slog.HandlerOptions{Level: logLevel{set}})), logQueue, nil
@@ -243,18 +251,6 @@ func droppedLinesNotice(count int) []byte {
 	slog.New(slog.NewTextHandler(&b, nil)).Warn("Lines of this log were dropped here, since it was read or written too slowly",
 		"lines", count)
 	return b.Bytes()
-}
-
-// reopenOn calls reopen on the signals that logrotate rules send. These signals never terminate the
-// server, even if it has no log file. Closing a terminal also sends one of them.
-func reopenOn(reopen func(), signals ...os.Signal) {
-	received := make(chan os.Signal, 1)
-	signal.Notify(received, signals...)
-	go func() {
-		for range received {
-			reopen()
-		}
-	}()
 }
 
 func logNotices(logger *slog.Logger, notices []conf.Notice) {

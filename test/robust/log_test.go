@@ -63,7 +63,10 @@ func TestRotation(t *testing.T) {
 	}
 	defer cmd.Process.Kill()
 	exists := func() bool { _, err := os.Stat(name); return err == nil }
-	until(t, "logging", exists)
+	until(t, "serving", func() bool {
+		b, err := os.ReadFile(name)
+		return err == nil && strings.Contains(string(b), "Ready to accept connections")
+	})
 	for _, sig := range []os.Signal{syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2} {
 		if err := os.Rename(name, name+".1"); err != nil {
 			t.Fatal(err)
@@ -73,14 +76,10 @@ func TestRotation(t *testing.T) {
 		}
 		until(t, "a new log after "+sig.String(), exists)
 	}
-	address := fmt.Sprint("127.0.0.1:", port)
-	until(t, "serving", func() bool {
-		b, err := os.ReadFile(name)
-		return err == nil && strings.Contains(string(b), "Ready to accept connections")
-	})
 	if err := os.Rename(name, name+".1"); err != nil {
 		t.Fatal(err)
 	}
+	address := fmt.Sprint("127.0.0.1:", port)
 	// writes to the log
 	dial(t, address).want("(error) WRONGPASS invalid username-password pair or user is disabled.", "AUTH", "nobody", "guess")
 	until(t, "the wrong password in the new log", func() bool {
