@@ -40,19 +40,23 @@ func (s *Store) BeginDefragment(gainMin int64) bool {
 }
 
 // Defragment continues the pass for about that many keys or leaves, and reports whether it is
-// complete. It needs Lock, and no transaction may be open.
-func (s *Store) Defragment(steps int) (done bool) {
+// complete. If so, freed is the size of the chunks that it has emptied. It needs Lock, and no
+// transaction may be open.
+func (s *Store) Defragment(steps int) (freed int64, done bool) {
 	d := &s.defragCursor
 	for d.active && steps > 0 {
 		if d.cellsDone {
 			steps = s.defragmentCollection(steps)
+			if d.lastVisitedSlot == 0 {
+				return s.endDefragment(), true
+			}
 		} else if d.lastVisitedSlot = s.cellArena.Next(d.lastVisitedSlot); d.lastVisitedSlot == 0 {
 			d.cellsDone, d.treeIndex = true, 2
 		} else {
 			steps -= 1 + s.defragmentValue(s.cell(uint32(d.lastVisitedSlot)))/ranked.MovedBytesPerStep
 		}
 	}
-	return !d.active
+	return 0, !d.active
 }
 
 // defragmentValue returns how many bytes it has moved.
@@ -68,8 +72,8 @@ func (s *Store) defragmentValue(c *keyCell) int {
 	return c.valueBytes()
 }
 
-// defragmentCollection works on the current tree, or advances to the next collection. It returns
-// the steps left.
+// defragmentCollection works on the current tree, or advances to the next collection, which is 0
+// after the last one. It returns the steps left.
 func (s *Store) defragmentCollection(steps int) (left int) {
 	d := &s.defragCursor
 	// The collection may have been freed since the last step.
@@ -77,9 +81,6 @@ func (s *Store) defragmentCollection(steps int) (left int) {
 		d.lastVisitedSlot = s.collectionArena.Next(d.lastVisitedSlot)
 		d.treeIndex = 0
 		d.elementRank = 0
-		if d.lastVisitedSlot == 0 {
-			s.endDefragment()
-		}
 		return steps - 1
 	}
 	k := s.collection(uint32(d.lastVisitedSlot))
@@ -93,8 +94,7 @@ func (s *Store) defragmentCollection(steps int) (left int) {
 	return left
 }
 
-func (s *Store) endDefragment() {
-	s.valueArena.EndEvacuation()
-	s.leafArena.EndEvacuation()
+func (s *Store) endDefragment() (freed int64) {
 	s.defragCursor = defragCursor{}
+	return s.valueArena.EndEvacuation() + s.leafArena.EndEvacuation()
 }

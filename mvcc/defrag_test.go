@@ -49,7 +49,10 @@ func TestDefragment(t *testing.T) {
 		if !s.BeginDefragment(1) {
 			t.Fatal("there is nothing to defragment")
 		}
-		for i := 0; !s.Defragment(50); i++ {
+		for i := 0; ; i++ {
+			if _, done := s.Defragment(50); done {
+				return
+			}
 			apply(t, s, func(tx *Tx) { tx.Put(1, []byte("other"), KeyAttrs{Type: String}, value(i%keys)) })
 		}
 	}

@@ -185,9 +185,8 @@ const (
 
 // memoryDefragState is the state of defragmentMemory.
 type memoryDefragState struct {
-	nextPassNanos        int64 // monotonic nanoseconds
-	passStartNanos       int64
-	fragmentationAtStart int64 // the fragmentation at passStartNanos
+	nextPassNanos  int64 // monotonic nanoseconds
+	passStartNanos int64
 }
 
 // defragmentMemory does a slice of mvcc.Store.Defragment if that is due. Only step calls it.
@@ -200,23 +199,26 @@ func (ma *maintenance) defragmentMemory() {
 	threshold := max(limit/fragmentationDivisor, fragmentationMin)
 	if !srv.defragRunning.Load() {
 		d.passStartNanos = now
-		d.fragmentationAtStart = srv.fragmentation()
 		d.nextPassNanos = now + int64(defragPassPause)
-		if d.fragmentationAtStart < threshold || !srv.machine.BeginDefragment(threshold/2) {
+		if srv.fragmentation() < threshold || !srv.machine.BeginDefragment(threshold/2) {
 			return
 		}
 		srv.defragRunning.Store(true)
 	}
-	for !srv.machine.Defragment(defragStepsPerLock) {
+	freed, done := srv.machine.Defragment(defragStepsPerLock)
+	for !done {
 		if srv.mono()-now > int64(defragSliceTime) {
 			d.nextPassNanos = srv.mono() + int64(defragSlicePause)
 			return
 		}
+		freed, done = srv.machine.Defragment(defragStepsPerLock)
 	}
 	srv.defragRunning.Store(false)
 	now = srv.mono()
 	d.nextPassNanos = now + int64(defragPassPause)
-	if d.fragmentationAtStart-srv.fragmentation() < threshold/4 {
+	// The change in fragmentation does not show what a pass has achieved: eviction may leave new
+	// gaps faster than the pass closes the old ones.
+	if freed < threshold/4 {
 		d.nextPassNanos += defragFutileFactor * (now - d.passStartNanos)
 	}
 }

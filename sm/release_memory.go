@@ -43,10 +43,10 @@ func (m *Machine) BeginDefragment(gainMin int64) (running bool) {
 
 // Defragment calls mvcc.Store.Defragment with the store's lock held. A snapshot that replaces the
 // store ends the pass.
-func (m *Machine) Defragment(steps int) (done bool) {
+func (m *Machine) Defragment(steps int) (freed int64, done bool) {
 	done = true
-	m.withLockedStore(func(store *mvcc.Store) { done = store.Defragment(steps) })
-	return done
+	m.withLockedStore(func(store *mvcc.Store) { freed, done = store.Defragment(steps) })
+	return freed, done
 }
 
 // SetCacheBytes calls mvcc.Store.SetCacheBytes, if there is a store.

@@ -66,8 +66,9 @@ func (a *Arena) Move(r SlotRef) SlotRef {
 	return to
 }
 
-// EndEvacuation allows allocations again from the chunks that have not become empty.
-func (a *Arena) EndEvacuation() {
+// EndEvacuation allows allocations again from the chunks that have not become empty. It returns the
+// bytes of those that were freed.
+func (a *Arena) EndEvacuation() (freed int64) {
 	for _, id := range a.evacuatingChunkIDs {
 		if k := &a.chunks[id]; k.evacuating { // otherwise it was freed
 			k.evacuating = false
@@ -75,4 +76,7 @@ func (a *Arena) EndEvacuation() {
 		}
 	}
 	a.evacuatingChunkIDs = nil
+	freed = a.evacuatedBytes
+	a.evacuatedBytes = 0
+	return freed
 }

@@ -117,6 +117,7 @@ type Arena struct {
 
 	growableSlotCount  int      // large slots that can grow
 	evacuatingChunkIDs []uint32 // the chunks that BeginEvacuation chose
+	evacuatedBytes     int64    // of those that have been freed since
 }
 
 // New returns an empty arena; it takes nothing from the system before the first Alloc.
@@ -217,6 +218,7 @@ func (a *Arena) Free(r SlotRef) {
 	if k.evacuating {
 		if k.usedSlots == 0 {
 			a.stats.MappedBytes -= k.mapped()
+			a.evacuatedBytes += k.mapped()
 			a.drop(id)
 		}
 		return
