@@ -181,3 +181,34 @@ func (b *bench) cacheDisk() {
 		b.cleanUp()
 	}
 }
+
+// cacheSizing measures what the sizing rules of docs/cache.md predict. Random keys are written
+// without a pause: first with the workload's mix of sizes, and then with one size after the other.
+func (b *bench) cacheSizing() {
+	const depth = 64
+	b.header("`maxmemory`", "Peak memory", "Peak memory with changing sizes", "Largest size of the directory")
+	for _, limit := range []int{b.cacheBytes(64), b.cacheBytes(256), b.cacheBytes(1000)} {
+		servers := b.start(fmt.Sprint(redoubt, " --maxmemory-policy allkeys-lru --maxmemory ", limit), 1)
+		c := b.dial(servers[0].Addr)
+		var peakDisk int64
+		store := func(bytes int, size func(key int) int) {
+			for batch := 0; bytes > 0; batch++ {
+				for range depth {
+					key := c.rng.IntN(1 << 30)
+					bytes -= c.queueSet(key, size(key))
+				}
+				c.flush()
+				if batch%16 == 0 {
+					peakDisk = max(peakDisk, dirBytes(servers[0].Dir))
+				}
+			}
+		}
+		store(5*limit, valueSize)
+		steady := servers.peakResidentBytes()
+		for _, size := range []int{500, 20_000, 3000} {
+			store(limit, func(int) int { return size })
+		}
+		b.row(megabytes(int64(limit)), megabytes(steady), megabytes(servers.peakResidentBytes()), megabytes(peakDisk))
+		b.cleanUp()
+	}
+}

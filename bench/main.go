@@ -40,6 +40,7 @@ var benchmarks = []benchmark{
 	{"cache-memory", "resident memory and misses of a full cache", (*bench).cacheMemory, true},
 	{"cache-disk", "bytes written per byte stored in a full cache", (*bench).cacheDisk, true},
 	{"cache-misses", "eviction policies on access traces (not in all)", (*bench).cacheMisses, false},
+	{"sizing", "peak memory and disk space of full caches (not in all)", (*bench).cacheSizing, false},
 	{"json", "JSON and Bloom filters", (*bench).json, true},
 	{"search", "queries with and without an index", (*bench).search, true},
 	{"vector-sets", "VADD and VSIM, compared with -redis8", (*bench).vectorSets, true},

@@ -93,6 +93,8 @@ func (g group) cpu() (sum time.Duration) {
 
 func (g group) residentBytes() int64 { return g.sumProc("status", "VmRSS:") << 10 }
 
+func (g group) peakResidentBytes() int64 { return g.sumProc("status", "VmHWM:") << 10 }
+
 func (g group) writtenBytes() int64 {
 	return g.sumProc("io", "write_bytes:") - g.sumProc("io", "cancelled_write_bytes:")
 }
