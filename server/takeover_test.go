@@ -181,3 +181,21 @@ func TestEstimatesStayTogether(t *testing.T) {
 		t.Errorf("%s ahead of the leader, after so many seconds", off)
 	}
 }
+
+// TestTakeoverEndsAtShutdown: the read that begins a takeover must not delay a shutdown until it
+// times out, which takes ten seconds.
+func TestTakeoverEndsAtShutdown(t *testing.T) {
+	t.Parallel()
+	nodes, _ := formGroup(t, 0, 0)
+	nodes[1].Close()
+	nodes[1].Server = nil
+	ma := &maintenance{srv: nodes[0].Server, stopping: make(chan struct{})}
+	ma.stop()
+	began := time.Now()
+	if ma.awaitEarlierTerms() {
+		t.Error("the read succeeded without a quorum")
+	}
+	if took := time.Since(began); took > 5*time.Second {
+		t.Errorf("the takeover waited for %s after the shutdown", took)
+	}
+}
