@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -50,6 +51,8 @@ type host struct {
 	srv   *process.Server
 	c     *wire.Conn
 	quiet time.Duration // 99th percentile of the latencies without other work
+
+	slowSteps []string // those in which measureDuring found a p99 above the limit
 }
 
 func newHost(t *testing.T, more ...string) *host {
@@ -89,8 +92,8 @@ func (h *host) fill(prefix string) {
 	}
 }
 
-// measureDuring measures the waits of a neighbour while work runs, and compares them with the
-// limit.
+// measureDuring measures the waits of a neighbour while work runs, and records for [checkSteps]
+// whether they exceed the limit.
 func (h *host) measureDuring(what string, work func()) {
 	h.t.Helper()
 	n := newNeighbour(h.t, h.srv.Addr)
@@ -110,7 +113,8 @@ func (h *host) measureDuring(what string, work func()) {
 		h.measureQuiet() // other programs may use the machine by now
 	}
 	if p99 > max(*limit, 3*h.quiet) {
-		h.t.Errorf("%s: the neighbour's p99 is %s; at most %s, or three times the quiet %s", what, p99, *limit, h.quiet)
+		h.t.Logf("%s: the neighbour's p99 is %s; at most %s, or three times the quiet %s", what, p99, *limit, h.quiet)
+		h.slowSteps = append(h.slowSteps, what)
 	}
 }
 
@@ -141,12 +145,33 @@ func (h *host) measureQuiet() {
 	})
 }
 
-// TestChangesOfBigKeys: deleting or moving a big key is quick, and its memory is freed in steps.
-func TestChangesOfBigKeys(t *testing.T) {
+// checkSteps runs steps, which call measureDuring, on a new server. A virtual machine can lose its
+// CPUs for a while, so a step fails the test only if it is slow in every try.
+func checkSteps(t *testing.T, steps func(*host)) {
+	t.Helper()
 	needsMachine(t)
-	h := newHost(t, "--history-max-age", "300ms", "--history-max-changes", "1000")
-	h.do("SET", "neighbour:0", "value")
-	h.measureQuiet()
+	run := func() []string {
+		h := newHost(t, "--history-max-age", "300ms", "--history-max-changes", "1000")
+		defer h.srv.Kill()
+		h.do("SET", "neighbour:0", "value")
+		h.measureQuiet()
+		steps(h)
+		return h.slowSteps
+	}
+	slow := run()
+	for try := 1; len(slow) > 0 && try < *tries; try++ {
+		again := run()
+		slow = slices.DeleteFunc(slow, func(step string) bool { return !slices.Contains(again, step) })
+	}
+	if len(slow) > 0 {
+		t.Errorf("these steps delayed the neighbour in each of %d tries: %q", *tries, slow)
+	}
+}
+
+// TestChangesOfBigKeys: deleting or moving a big key is quick, and its memory is freed in steps.
+func TestChangesOfBigKeys(t *testing.T) { checkSteps(t, changeBigKeys) }
+
+func changeBigKeys(h *host) {
 	h.fill("a:")
 	h.fill("b:")
 	h.settle("compaction behind the fill")
@@ -181,7 +206,7 @@ func TestChangesOfBigKeys(t *testing.T) {
 		h.waitCompacted()
 	})
 	h.fill("c:")
-	h.settle("compaction behind the fill")
+	h.settle("compaction behind the refill")
 	h.measureDuring("FLUSHALL", func() {
 		h.do("FLUSHALL")
 		h.waitCompacted()

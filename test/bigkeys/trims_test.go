@@ -6,11 +6,9 @@ import (
 )
 
 // TestTrims: to cut off most of a list or stream is quick, and its memory is freed in steps.
-func TestTrims(t *testing.T) {
-	needsMachine(t)
-	h := newHost(t, "--history-max-age", "300ms", "--history-max-changes", "1000")
-	h.do("SET", "neighbour:0", "value")
-	h.measureQuiet()
+func TestTrims(t *testing.T) { checkSteps(t, trimBigKeys) }
+
+func trimBigKeys(h *host) {
 	for _, trim := range []struct {
 		add  []string
 		trim []string
@@ -20,7 +18,7 @@ func TestTrims(t *testing.T) {
 		{[]string{"XADD", "stream", "*", "field", ""}, []string{"XADD", "stream", "MAXLEN", "10", "*", "field", "value"}},
 	} {
 		h.each(trim.add)
-		h.settle("compaction behind the fill")
+		h.settle("compaction before " + trim.trim[0])
 		h.measureDuring(trim.trim[0], func() {
 			h.do(trim.trim...)
 			h.waitCompacted()
