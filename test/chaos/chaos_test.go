@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
+	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/process"
 )
 
@@ -131,6 +132,9 @@ func TestChaos(t *testing.T) {
 	if *mixed != "" || *sharded { // older releases lack DELPREFIX, and it is atomic only within a shard
 		tr.workloads = slices.DeleteFunc(tr.workloads, func(w workload) bool { return w.name == "prefixes" })
 	}
+	if word, ok := unmatched(*work, tr.workloads, func(w workload) string { return w.name }); ok {
+		t.Fatalf("-work: %q matches no workload of this run", word)
+	}
 	tr.form()
 	if tr.shards = []*harness{tr}; *sharded {
 		tr.addShard()
@@ -139,6 +143,9 @@ func TestChaos(t *testing.T) {
 		tr.addReplicaGroup()
 	}
 	tr.lanes = tr.newLanes(chosen)
+	if word, ok := unmatched(*only, slices.Concat(tr.lanes[0].faults, tr.lanes[1].faults), func(f fault) string { return f.name }); ok {
+		t.Fatalf("-only: %q matches no fault that is possible on this machine, with these flags", word)
+	}
 	for end := time.Now().Add(*duration); time.Now().Before(end) && !t.Failed(); tr.round++ {
 		tr.oneRound(min(*roundTime, time.Until(end)), chosen)
 	}
@@ -153,6 +160,16 @@ func TestChaos(t *testing.T) {
 // named reports whether a name contains one of the words of a list, or the list is empty.
 func named(name, list string) bool {
 	return list == "" || slices.ContainsFunc(strings.Split(list, ","), func(word string) bool { return strings.Contains(name, word) })
+}
+
+// unmatched returns the first word of a list that selects none of the items.
+func unmatched[T workload | fault](list string, items []T, name func(T) string) (word string, ok bool) {
+	for word := range strings.SplitSeq(list, ",") {
+		if !slices.ContainsFunc(items, func(item T) bool { return named(name(item), word) }) {
+			return word, true
+		}
+	}
+	return "", false
 }
 
 // oneRound lets clients work and faults happen. Then it ends the faults and checks the replies.
@@ -285,10 +302,13 @@ func (tr *harness) form() {
 		nodes += voters + 1
 	}
 	if tr.net, err = newNetwork(nodes); err != nil {
-		tr.Logf("networks are not cut, as there are no namespaces: %v", err)
+		need.Partial(tr, "networks are not cut, as there are no namespaces: %v", err)
 		tr.net = nil
 	} else {
 		tr.Cleanup(tr.net.close)
+		if tr.net.links == nil {
+			need.Partial(tr, "links are not slowed down: %v", tr.net.why)
+		}
 	}
 	tr.startGroup()
 }
@@ -368,7 +388,7 @@ func (tr *harness) makeDisks() {
 	for i, n := range tr.rig.Nodes {
 		d, err := newDisk(filepath.Join(tr.dir, n.Name+".disk"), filepath.Join(tr.dir, n.Name+".mount"))
 		if err != nil {
-			tr.Logf("disks are not disturbed, as there are none of our own: %v", err)
+			need.Partial(tr, "disks are not disturbed, as there are none of our own: %v", err)
 			tr.disks = nil
 			return
 		}

@@ -113,9 +113,6 @@ func (tr *harness) disturb(length time.Duration) {
 		})
 	}
 	lanes.Wait()
-	if len(tr.lanes[0].faults)+len(tr.lanes[1].faults) == 0 {
-		tr.wait(length)
-	}
 }
 
 func (l *lane) choose() fault {

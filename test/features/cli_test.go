@@ -22,23 +22,19 @@ const small = 50 // keys of every type in addition to the largest
 var values = []struct {
 	kind, unit string
 	count      int // of elements, or bytes, in the largest
-	needs      string
 	add        func(key string, i int) []string
 }{
-	{"string", "bytes", 5000, "SET", func(key string, i int) []string { return []string{"SETRANGE", key, strconv.Itoa(i), "v"} }},
-	{"list", "items", 300, "RPUSH", func(key string, i int) []string { return []string{"RPUSH", key, strconv.Itoa(i)} }},
-	{"set", "members", 400, "SADD", func(key string, i int) []string { return []string{"SADD", key, strconv.Itoa(i)} }},
-	{"hash", "fields", 500, "HSET", func(key string, i int) []string { return []string{"HSET", key, strconv.Itoa(i), "v"} }},
-	{"zset", "members", 600, "ZADD", func(key string, i int) []string { return []string{"ZADD", key, strconv.Itoa(i), strconv.Itoa(i)} }},
+	{"string", "bytes", 5000, func(key string, i int) []string { return []string{"SETRANGE", key, strconv.Itoa(i), "v"} }},
+	{"list", "items", 300, func(key string, i int) []string { return []string{"RPUSH", key, strconv.Itoa(i)} }},
+	{"set", "members", 400, func(key string, i int) []string { return []string{"SADD", key, strconv.Itoa(i)} }},
+	{"hash", "fields", 500, func(key string, i int) []string { return []string{"HSET", key, strconv.Itoa(i), "v"} }},
+	{"zset", "members", 600, func(key string, i int) []string { return []string{"ZADD", key, strconv.Itoa(i), strconv.Itoa(i)} }},
 }
 
-// fill makes the values of the types that the server knows and returns the names of all keys.
+// fill makes the values and returns the names of all keys.
 func (s *subject) fill() (names []string) {
 	s.Helper()
 	for _, v := range values {
-		if !s.knows(v.needs) {
-			continue
-		}
 		sent := 0
 		put := func(key string, i int) {
 			s.conn.Append(v.add(key, i)...)
@@ -76,9 +72,7 @@ func TestCLIBigKeys(t *testing.T) {
 	out := s.run("redis-cli", "", "--bigkeys", "-i", "0")
 	s.contains(out, fmt.Sprintf("Sampled %d keys in the keyspace!", len(names)))
 	for _, v := range values {
-		if slices.Contains(names, "big:"+v.kind) {
-			s.contains(out, fmt.Sprintf("Biggest %6s found '\"big:%s\"' has %d %s", v.kind, v.kind, v.count, v.unit))
-		}
+		s.contains(out, fmt.Sprintf("Biggest %6s found '\"big:%s\"' has %d %s", v.kind, v.kind, v.count, v.unit))
 	}
 }
 
@@ -90,9 +84,6 @@ func TestCLIMemKeys(t *testing.T) {
 		out := s.run("redis-cli", "", args...)
 		s.contains(out, fmt.Sprintf("Sampled %d keys in the keyspace!", len(names)))
 		for _, v := range values {
-			if !slices.Contains(names, "big:"+v.kind) {
-				continue
-			}
 			// The largest by elements is also the largest in memory.
 			found := regexp.MustCompile(fmt.Sprintf(`Biggest +%s found '"(.*)"' has (\d+) bytes`, v.kind)).FindStringSubmatch(out)
 			if found == nil || found[1] != "big:"+v.kind {

@@ -41,18 +41,6 @@ func (s *subject) do(args ...string) wire.Reply {
 	return s.conn.MustDo(s, args...)
 }
 
-// knows reports whether the server has the commands. If one is missing, it logs that.
-func (s *subject) knows(commands ...string) bool {
-	s.Helper()
-	for i, e := range s.do(append([]string{"COMMAND", "INFO"}, commands...)...).Elems {
-		if e.Nil || len(e.Elems) == 0 {
-			s.Logf("NOTICE: left out, since the server does not know it: %s", commands[i])
-			return false
-		}
-	}
-	return true
-}
-
 // run runs a program to its end and returns what it printed. It must succeed.
 func (s *subject) run(tool, input string, args ...string) string {
 	s.Helper()

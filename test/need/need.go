@@ -43,3 +43,12 @@ func Missing(t testing.TB, format string, args ...any) {
 	}
 	t.Skip(reason)
 }
+
+// Partial is [Missing] for a test that continues without some of its checks. In CI it fails too.
+func Partial(t testing.TB, format string, args ...any) {
+	t.Helper()
+	if os.Getenv(strictVariable) != "" {
+		Missing(t, format, args...)
+	}
+	t.Logf(format, args...)
+}

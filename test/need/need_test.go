@@ -37,3 +37,16 @@ func TestMissingProgramFailsOnlyInStrictMode(t *testing.T) {
 		}
 	}
 }
+
+func TestPartialFailsOnlyInStrictMode(t *testing.T) {
+	for strict, want := range map[string]string{"": "ran", "1": "failed"} {
+		t.Setenv(strictVariable, strict)
+		r := &recorder{t, "ran"}
+		var test sync.WaitGroup
+		test.Go(func() { Partial(r, "a check is left out") })
+		test.Wait()
+		if r.outcome != want {
+			t.Errorf("with %s=%s, a partial test %s, want %s", strictVariable, strict, r.outcome, want)
+		}
+	}
+}
