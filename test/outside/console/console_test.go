@@ -286,7 +286,7 @@ func withoutQuorum(t *testing.T, b *browser, command string) {
 	b.click(link("Group"))
 	b.sees("lost its quorum")
 	b.click(link("Keys"))
-	b.awaitDrawn()
+	b.until(link("greeting")) // right after a click, the page is not marked as busy yet
 	first.Kill()
 	b.clickWhile(link("greeting"), "location.hash = '#keys&find=other', new Promise(failed => setTimeout(failed, 500))")
 	b.until("location.hash.includes('key=greeting')") // though the node turned out to be gone between press and release

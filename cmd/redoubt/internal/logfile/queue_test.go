@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -19,15 +20,19 @@ func (p *pipe) Write(b []byte) (int, error) {
 }
 
 // TestQueue overfills the queue while the output is blocked.
-func TestQueue(t *testing.T) {
+func TestQueue(t *testing.T) { synctest.Test(t, testQueue) }
+
+func testQueue(t *testing.T) {
 	p := &pipe{read: make(chan struct{})}
 	q := NewQueue(p, func(lines int) []byte { return fmt.Appendf(nil, "%d dropped\n", lines) })
+	defer close(q.wake) // ends its goroutine
 	line := func(i int) string { return fmt.Sprintf("%01023d\n", i) }
 	const all = 3 * queueMax / 1024
 	for i := range all {
 		if n, err := q.Write([]byte(line(i))); n != 1024 || err != nil {
 			t.Fatalf("line %d: %d, %v", i, n, err)
 		}
+		synctest.Wait() // the first line reaches the output before the others arrive
 	}
 	q.Drain(time.Millisecond) // returns, though nothing was written
 	close(p.read)
@@ -35,17 +40,14 @@ func TestQueue(t *testing.T) {
 	fmt.Fprintln(q, "the next")
 	q.Drain(time.Minute)
 	text := p.text.String()
-	retained := strings.Count(text, "\n") - 2 // and the two lines at the end
+	const retained = 1 + queueMax/1024
 	var want strings.Builder
 	for i := range retained {
 		want.WriteString(line(i))
 	}
 	fmt.Fprintf(&want, "%d dropped\nthe next\n", all-retained)
 	if text != want.String() {
-		t.Errorf("of %d lines %d were written, and then %q", all, retained, text[max(0, len(text)-40):])
-	}
-	if lowest := queueMax / 1024; retained < lowest || retained > 2*lowest {
-		t.Errorf("%d lines were kept, want %d to %d", retained, lowest, 2*lowest)
+		t.Errorf("got %d lines, want %d; the log ends with %q", strings.Count(text, "\n"), retained+2, text[max(0, len(text)-40):])
 	}
 	q.Drain(0) // with nothing to write it returns at once
 }
