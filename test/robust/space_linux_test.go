@@ -138,7 +138,12 @@ func TestReserve(t *testing.T) {
 	if left := free(t, dir); left < 20<<20 {
 		t.Errorf("%d MB of the reserve of 80 are left", left>>20)
 	}
+	size := int64(200 << 20)
 	until(t, "redoubt status names the full disk", func() bool {
+		// The writers have stopped close to the reserve, so any space that the node frees would end
+		// the alarm.
+		size -= max(0, free(t, dir)-60<<20)
+		resize(t, dir, fmt.Sprint(size))
 		out, _ := exec.Command(binary, "status", "--from", srv.Addr).CombinedOutput()
 		return strings.Contains(string(out), "because its disk is full")
 	})
