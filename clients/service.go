@@ -201,7 +201,8 @@ func (svc *Service) Maintain() {
 func (svc *Service) CheckCaches() { svc.flushCachesIfCutOff() }
 
 // Close stops accepting commands, and calls drain, which waits for the writes in flight. Then it
-// sends their replies and closes all connections. It stops waiting for the loops when ctx is done.
+// sends their replies and closes all connections. It stops waiting for the loops at the deadline of
+// ctx, or after [lastRepliesTimeMin] if that is later.
 func (svc *Service) Close(ctx context.Context, drain func()) {
 	svc.cancel()
 	if svc.listeners == nil {
@@ -211,11 +212,18 @@ func (svc *Service) Close(ctx context.Context, drain func()) {
 	svc.listeners.stopAccepting()
 	svc.listeners.quiesce(ctx)
 	drain()
+	deadline, _ := ctx.Deadline()
+	ctx, cancel := context.WithTimeout(context.Background(), max(time.Until(deadline), lastRepliesTimeMin))
+	defer cancel()
 	for _, l := range svc.loops {
 		l.post(l.releaseWithheld)
 	}
 	svc.listeners.quiesce(ctx)
 	svc.listeners.stop(ctx)
 }
+
+// lastRepliesTimeMin is the time that the loops get for their last replies, even if the writes in
+// flight have used up the deadline of Close. A loop that is stopped runs no more posted functions.
+const lastRepliesTimeMin = 500 * time.Millisecond
 
 func (svc *Service) mono() int64 { return svc.clock.Mono() }

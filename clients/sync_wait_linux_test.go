@@ -176,6 +176,30 @@ func TestShutdownAwaitsTheDisk(t *testing.T) {
 	c.Want(": 1")
 }
 
+// TestShutdownAfterDrainTimeout: the withheld replies are also sent if the time for requests in
+// flight runs out while their loop is busy.
+func TestShutdownAfterDrainTimeout(t *testing.T) {
+	n, s := startGated(t)
+	c := n.wire(t)
+	s.shut.Store(true)
+	c.sendGated("SET", "k", "v")
+	talk.Until(t, "the reply to wait", func() bool { return n.withheld() == 1 })
+	busy := make(chan struct{})
+	n.loops[0].post(func() {
+		close(busy)
+		// The shutdown completes the sync after that time. The loop continues one tick later.
+		for tick, syncing := time.Tick(20*time.Millisecond), true; syncing; <-tick {
+			_, syncing = n.replica.Unsynced()
+		}
+	})
+	<-busy
+	if err := n.Close(); err != nil {
+		t.Fatal(err)
+	}
+	c.Want("+ OK")
+	c.Want(": 1")
+}
+
 // TestFlushAwaitsTheDisk: the engine writes nothing that the log's disk may not have.
 func TestFlushAwaitsTheDisk(t *testing.T) {
 	n, s := startGated(t)
