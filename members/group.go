@@ -271,6 +271,14 @@ func (g *Group) announce() bool {
 	return false
 }
 
+// AnnounceAndWait writes this node's name and addresses to the log before the node serves clients,
+// since each change is recorded with that name. If it fails, register does it later.
+func (g *Group) AnnounceAndWait() {
+	if self := g.Self(); g.role() != 0 && !slices.Contains(g.machine.Members(), self) {
+		_ = g.SubmitAndWait(memberRequest(self)...)
+	}
+}
+
 // promoteSelf makes this node a voter. It has caught up, since an entry that it proposed came back
 // to it through the log.
 func (g *Group) promoteSelf() {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -72,6 +73,21 @@ func TestHistorySaysWho(t *testing.T) {
 	for key, want := range want {
 		if got := reader.authorOf(key); got != want {
 			t.Errorf("after a restart %s was changed by %s, want %s", key, got, want)
+		}
+	}
+}
+
+// TestNodeIsNamedBeforeItServes: otherwise its first changes would have no name, or its former one.
+func TestNodeIsNamedBeforeItServes(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for _, name := range []string{"ams-1", "ams-2", "ams-3"} {
+		n := startNode(t, "--dir", dir, "--node-name", name)
+		if known := n.machine.Members(); !slices.Contains(known, n.group.Self()) {
+			t.Errorf("%s serves clients while the log has the members %v", name, known)
+		}
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
 		}
 	}
 }

@@ -264,6 +264,7 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	srv.group.CompareContent()
 	srv.group.AwaitTime()
 	srv.group.RaiseSemanticsIfSingleNode()
+	srv.group.AnnounceAndWait()
 	if err := srv.users.ImportIntoGroup(); err != nil {
 		return err
 	}
