@@ -92,6 +92,9 @@ const (
 	// SemanticsOfRelease5 has all changes between the releases 0.4.0 and 0.5.0.
 	SemanticsOfRelease5
 
+	// SemanticsOfRelease6 has all changes between the releases 0.5.0 and 0.6.0.
+	SemanticsOfRelease6
+
 	semanticsEnd
 )
 

@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/release"
@@ -14,14 +13,16 @@ import (
 
 var recordGolden = flag.Bool("record", false, "have each release write its golden file; it needs the history of the repository")
 
-// TestGoldenRecord hands the encoded logs to each release. An overlay adds a recorder to the tests
-// of that release's package sm.
+// TestGoldenRecord hands the encoded logs to each release whose file is not frozen. An overlay adds
+// a recorder to the tests of that release's package sm.
 func TestGoldenRecord(t *testing.T) {
 	if !*recordGolden {
-		t.Skip("it compiles every release: `make golden-released` runs it")
+		t.Skip("it compiles the releases: `make golden-released` runs it")
 	}
 	for _, r := range release.All() {
-		t.Run(r.Version, func(t *testing.T) { record(t, r) })
+		if !r.NeedsBuilder() {
+			t.Run(r.Version, func(t *testing.T) { record(t, r) })
+		}
 	}
 }
 
@@ -55,9 +56,6 @@ func record(t *testing.T, r release.Release) {
 
 	source := must(r.Source())
 	data, err = os.ReadFile("testdata/golden/recorder.go.txt")
-	if rig, _ := os.ReadFile(filepath.Join(source, "sm", "laws_test.go")); strings.Contains(string(rig), "apply(entries []Entry)") {
-		data = []byte(strings.Replace(string(data), "= entry\n", "= Entry\n", 1))
-	}
 	recorder := write("recorder.go", data, err)
 	data, err = json.Marshal(map[string]map[string]string{"Replace": {filepath.Join(source, "sm", "recorder_test.go"): recorder}})
 	overlay := write("overlay.json", data, err)

@@ -44,7 +44,8 @@ func goldenStates(t *testing.T, version uint64) (lines []string) {
 	return lines
 }
 
-func checkGolden(t *testing.T, version uint64, advice string) {
+// checkGolden compares the states with those of a file. A frozen file lacks the newer cases.
+func checkGolden(t *testing.T, version uint64, isFrozen bool, advice string) {
 	text, err := os.ReadFile(goldenPath(version))
 	if err != nil {
 		t.Fatalf("%v\n%s", err, advice)
@@ -56,6 +57,9 @@ func checkGolden(t *testing.T, version uint64, advice string) {
 	}
 	for _, line := range goldenStates(t, version) {
 		name, state, _ := strings.Cut(line, ": ")
+		if want[name] == "" && isFrozen {
+			continue
+		}
 		if want[name] == "" {
 			t.Errorf("%s is not recorded: run `make golden` and `make golden-released`", name)
 		} else if state != want[name] {
@@ -79,8 +83,9 @@ func TestGoldenReleased(t *testing.T) {
 		}
 		t.Run(r.Version, func(t *testing.T) {
 			t.Parallel()
-			checkGolden(t, r.Semantics, "This program would diverge from release "+r.Version+". Make the change depend on the newest "+
-				"semantics version: see keyspace/semantics.go. `make upgrade PREVIOUS="+r.Version+"` shows the replies that differ.")
+			checkGolden(t, r.Semantics, r.NeedsBuilder(), "This program would diverge from release "+r.Version+". Make the change "+
+				"depend on the newest semantics version: see keyspace/semantics.go. "+
+				"`make upgrade PREVIOUS="+r.Version+"` shows the replies that differ.")
 		})
 	}
 }
@@ -90,7 +95,7 @@ func TestGoldenUnreleased(t *testing.T) {
 		t.Skip("the newest semantics version is released, so TestGoldenReleased covers it")
 	}
 	if !*rewriteGolden {
-		checkGolden(t, NewestSemantics, "If the change is intended, run `make golden`.")
+		checkGolden(t, NewestSemantics, false, "If the change is intended, run `make golden`.")
 		return
 	}
 	text := strings.Join(goldenStates(t, NewestSemantics), "\n") + "\n"

@@ -63,7 +63,7 @@ spec:
                   matchLabels: {app: redoubt}
       containers:
         - name: redoubt
-          image: redoubt:0.5.0
+          image: redoubt:0.6.0
           env:
             - name: POD
               valueFrom:

@@ -26,8 +26,13 @@ func All() []Release {
 		{"0.2.0", "8c5ba3fe2758ff1dbacd330d34499d90a4d9d0ab", 17},
 		{"0.3.0", "ca358b984c3c72bcc4d45abb6503430bf967b97a", 26},
 		{"0.4.0", "2235b55067143a6b2546a83f634aeaaf02c01087", 27},
+		{"0.5.0", "7b549f08f8eb1bc068ae4042dfaa8f75e748c1df", 28},
 	}
 }
+
+// NeedsBuilder reports whether the release cannot be built from the repository alone: see
+// BuilderVariable. Its golden file is frozen.
+func (r Release) NeedsBuilder() bool { return r.Semantics <= 27 }
 
 // Last returns the newest release.
 func Last() Release { return All()[len(All())-1] }
@@ -77,7 +82,7 @@ func (r Release) build(dir string) error {
 		return fmt.Errorf("release %s is built from commit %.7s, which the history of this checkout lacks. "+
 			"Use a full clone, or run `git fetch --unshallow`.\n%w", r.Version, r.Commit, err)
 	}
-	if builder := strings.Fields(os.Getenv(BuilderVariable)); len(builder) > 0 {
+	if builder := strings.Fields(os.Getenv(BuilderVariable)); len(builder) > 0 && r.NeedsBuilder() {
 		_, err := run(root, nil, builder[0], append(builder[1:], r.Commit, program, source)...)
 		return err
 	}
