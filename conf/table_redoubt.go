@@ -48,6 +48,19 @@ func redoubtDirectives() []Directive {
 				"them, and is at least five heartbeats. A member uses a new value from its next restart on."},
 		{Name: "write-timeout", Kind: Duration, Min: 1, Max: math.MaxInt32, Default: "10000", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Milliseconds that a write waits for a quorum before it fails."},
+		{Name: "no-leader-timeout", Kind: Duration, Max: math.MaxInt32, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
+			Summary: "Milliseconds without a leader after which this member fails the waiting commands and closes its clients' " +
+				"connections, so that they move to another member; 0 is never."},
+		{Name: "shutdown-delay", Kind: Integer, Max: 3600, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
+			Summary: "Seconds for which a node that was told to stop keeps serving while `/readyz` fails, so that load balancers stop " +
+				"sending it clients first. `SHUTDOWN NOW` skips the delay."},
+		{Name: "sentinel-port", Kind: Integer, Max: portMax, Default: "0", Scope: Node, Meaning: Active,
+			Summary: "Port on the addresses of `bind` at which this member answers like a Redis Sentinel, with the leader as the " +
+				"master; 0 is none. It gives no access to data, uses TLS if `tls-cluster` is set, and does not work with shards."},
+		{Name: "sentinel-master-name", Kind: String, Default: "mymaster", Scope: Node, Meaning: Active, validate: validMasterName,
+			Summary: "Name by which clients ask `sentinel-port` for the group."},
+		{Name: "sentinel-password", Kind: String, Unset: true, Scope: Node, Mutable: true, Sensitive: true, Meaning: Active,
+			Summary: "Password of `sentinel-port`, where `requirepass` and users do not apply."},
 		{Name: "read-consistency", Kind: Enum, Values: []string{"linearizable", "lease", "stale"}, Default: "linearizable",
 			Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Whether reads see every acknowledged write (linearizable), do so without a round trip by relying on the rate of " +
@@ -131,6 +144,14 @@ func redoubtDirectives() []Directive {
 			Mutable: true, Meaning: Active,
 			Summary: "Memory that one run of a script may hold; 0 is a quarter of the node's memory, but at least 128 MB."},
 	}
+}
+
+// validMasterName accepts one word, because clients split Sentinel's events at spaces.
+func validMasterName(value string) error {
+	if value == "" || strings.ContainsFunc(value, func(r rune) bool { return r <= ' ' }) {
+		return errors.New("the name must be one word, without spaces or control characters")
+	}
+	return nil
 }
 
 // validVersion accepts what client libraries can parse: three numbers with dots between them.

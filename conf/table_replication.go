@@ -16,7 +16,9 @@ func replicationDirectives() []Directive {
 		{Name: "replica-serve-stale-data", Aliases: []string{"slave-serve-stale-data"}, Kind: Bool, Default: "yes", Scope: Node,
 			Mutable: true, Meaning: AcceptedWithNotice, Why: "Reads are linearizable on every node; see read-consistency."},
 		{Name: "replica-read-only", Aliases: []string{"slave-read-only"}, Kind: Bool, Default: "yes", Scope: Node, Mutable: true,
-			Meaning: AcceptedWithNotice, Why: "Every node takes writes."},
+			Meaning: Active,
+			Summary: "Every member accepts writes, whatever the value. With no, every member also tells StackExchange.Redis that it " +
+				"is a master, since that library writes nowhere else."},
 		{Name: "replica-priority", Aliases: []string{"slave-priority"}, Kind: Integer, Max: math.MaxInt32, Default: "100", Scope: Node,
 			Mutable: true, Meaning: Active,
 			Summary: "What INFO tells Sentinels; with 0 they never promote this node. It has no effect on elections in the group."},
