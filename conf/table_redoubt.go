@@ -72,6 +72,9 @@ func redoubtDirectives() []Directive {
 		{Name: "resume-after-power-loss", Kind: Bool, Default: "no", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "With durability replicated: whether a group continues after a majority of its machines crashed together, although " +
 				"the last acknowledged writes may be lost. It continues when all voters are running. With no, it stops and reports that."},
+		{Name: "auto-repair", Kind: Bool, Default: "no", Scope: Node, Mutable: true, Meaning: Active,
+			Summary: "Whether a member with damaged files sets them aside and [copies the data from its " +
+				"group](members.md#repairing-a-member) again."},
 		{Name: "history-max-age", Kind: Duration, Max: math.MaxInt64, Default: "600s", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Superseded versions older than this are compacted; 0 sets no limit."},
 		{Name: "history-max-changes", Kind: Integer, Max: math.MaxInt64, Default: "1000000", Scope: Cluster, Mutable: true, Meaning: Active,
