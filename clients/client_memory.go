@@ -287,7 +287,7 @@ func (c *clientMemory) debugText() (b []byte) {
 // self, or self is nil. self is closed at once, and the others on their own loops.
 func (svc *Service) evictClients(e clientEviction, self *Session) {
 	for _, s := range e.victims {
-		svc.log.Info("Evicting client", "client", string((*Session)(nil).appendInfo(nil, s, nil)))
+		svc.log.Info("Disconnected a client to stay within maxmemory-clients", "client", string((*Session)(nil).appendInfo(nil, s, nil)))
 		svc.stats.EvictedClients.Add(1)
 		svc.clients.remove(s)
 		s.setFlag(flagKilled, true)
@@ -298,7 +298,7 @@ func (svc *Service) evictClients(e clientEviction, self *Session) {
 		}
 	}
 	if e.stillOverLimit {
-		svc.log.Warn("Over client maxmemory after evicting all evictable clients")
+		svc.log.Warn("Clients still exceed maxmemory-clients, but none of the remaining ones may be closed")
 	}
 }
 

@@ -14,42 +14,26 @@ func introspection() []sessionCommand {
 	one := func(complexity, name, syntax, summary, since string, arity command.Arity, f run) sessionCommand {
 		return declare.WithComplexity(complexity, declare.Node(name, syntax, summary, since, arity, declare.Anytime, acl.Connection, f))
 	}
-	const all = "O(N) where N is the total number of Redis commands"
-	const some = "O(N) where N is the number of commands to look up"
-	const args = "O(N) where N is the number of arguments to the command"
+	const all = "O(N) for a table of N commands."
+	const some = "O(M) for M described commands."
+	const args = "O(A) for A arguments."
 	return []sessionCommand{declare.WithTip(unordered, declare.WithComplexity(all,
-		declare.Node("COMMAND", "", "Returns detailed information about all commands.", "2.8.13", command.AtLeast(1), declare.Anytime,
+		declare.Node("COMMAND", "", "Describes every command, as COMMAND INFO does.", "2.8.13", command.AtLeast(1), declare.Anytime,
 			acl.Connection, commandAll,
-			one("O(1)", "COUNT", "", "Returns a count of commands.", "2.8.13", command.Exactly(2), commandCount),
+			one("O(1)", "COUNT", "", "Tells how many commands this node knows.", "2.8.13", command.Exactly(2), commandCount),
 			declare.WithTip(unordered, one(some, "DOCS", "[command-name [command-name ...]]",
-				"Returns documentary information about one, multiple or all commands.", "7.0.0", command.AtLeast(2), commandDocs)),
-			one(args, "GETKEYS", "command [arg [arg ...]]", "Extracts the key names from an arbitrary command.", "2.8.13",
+				"Shows the summary, complexity and arguments of the named commands, or of all.", "7.0.0", command.AtLeast(2), commandDocs)),
+			one(args, "GETKEYS", "command [arg [arg ...]]", "Tells which arguments of a command line are keys.", "2.8.13",
 				command.AtLeast(4), commandGetKeys),
-			one(args, "GETKEYSANDFLAGS", "command [arg [arg ...]]", "Extracts the key names and access flags for an arbitrary command.",
+			one(args, "GETKEYSANDFLAGS", "command [arg [arg ...]]",
+				"Tells which arguments of a command line are keys, and how each is used.",
 				"7.0.0", command.AtLeast(4), commandGetKeysAndFlags),
-			declare.Help[*Session]("5.0.0", "COMMAND", acl.Connection,
-				"(no subcommand)",
-				"    Return details about all Redis commands.",
-				"COUNT",
-				"    Return the total number of commands in this Redis server.",
-				"LIST",
-				"    Return a list of all commands in this Redis server.",
-				"INFO [<command-name> ...]",
-				"    Return details about multiple Redis commands.",
-				"    If no command names are given, documentation details for all",
-				"    commands are returned.",
-				"DOCS [<command-name> ...]",
-				"    Return documentation details about multiple Redis commands.",
-				"    If no command names are given, documentation details for all",
-				"    commands are returned.",
-				"GETKEYS <full-command>",
-				"    Return the keys from a full Redis command.",
-				"GETKEYSANDFLAGS <full-command>",
-				"    Return the keys and the access flags from a full Redis command."),
+			declare.Help[*Session]("5.0.0", acl.Connection),
 			declare.WithTip(unordered, one(some, "INFO", "[command-name [command-name ...]]",
-				"Returns information about one, multiple or all commands.", "2.8.13", command.AtLeast(2), commandInfo)),
+				"Shows the arity, flags, key positions and categories of the named commands, or of all.", "2.8.13", command.AtLeast(2),
+				commandInfo)),
 			declare.WithTip(unordered, one(all, "LIST", "[FILTERBY <MODULE module-name | ACLCAT category | PATTERN pattern>]",
-				"Returns a list of command names.", "7.0.0", command.AtLeast(2), commandList)),
+				"Names the commands and subcommands, all or those that pass a filter.", "7.0.0", command.AtLeast(2), commandList)),
 		)))}
 }
 

@@ -23,16 +23,13 @@ func commandLogCommands() []sessionCommand {
 		c.Tips = append([]string{"request_policy:all_nodes"}, tips...)
 		return c
 	}
-	container := declare.Node("COMMANDLOG", "", "A container for the logs of slow commands, large requests and large replies.", "8.1.0",
+	container := declare.Node("COMMANDLOG", "", "Groups the subcommands for the logs of slow commands, large requests and large replies.",
+		"8.1.0",
 		command.AtLeast(2), 0, 0, nil,
 		one("GET", "count "+kinds, "Returns the newest entries of a log.", 4, logEntries, "nondeterministic_output"),
-		one("LEN", kinds, "Returns the number of entries of a log.", 3, logLength, "response_policy:agg_sum", "nondeterministic_output"),
+		one("LEN", kinds, "Counts a log's entries.", 3, logLength, "response_policy:agg_sum", "nondeterministic_output"),
 		one("RESET", kinds, "Empties a log.", 3, logReset, "response_policy:all_succeeded"),
-		declare.Help[*Session]("8.1.0", "COMMANDLOG", 0,
-			"GET <count> "+kinds, "    Return the newest entries, or all for -1: id, time, microseconds or bytes, arguments, address "+
-				"and name of the client.",
-			"LEN "+kinds, "    Return the number of entries.",
-			"RESET "+kinds, "    Empty the log."),
+		declare.Help[*Session]("8.1.0", 0),
 	)
 	return []sessionCommand{declare.Added(keyspace.SemanticsOfWork, container)}
 }

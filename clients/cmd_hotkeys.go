@@ -26,7 +26,7 @@ func hotKeysCommands() []sessionCommand {
 		return declare.WithTip("request_policy:special", declare.Node(name, syntax, summary, "8.6.0", arity, declare.Operator, 0, f))
 	}
 	const options = "METRICS count [CPU] [NET] [COUNT k] [DURATION seconds] [SAMPLE ratio] [SLOTS count slot [slot ...]]"
-	container := declare.Node("HOTKEYS", "", "A container for commands that find the keys on which the group's clients spend most.",
+	container := declare.Node("HOTKEYS", "", "Groups the subcommands that find the keys on which the group's clients spend most.",
 		"8.6.0", command.AtLeast(2), 0, 0, nil,
 		one("START", options, "Begins to add up time and bytes by key.", command.AtLeast(2), hotStart),
 		one("STOP", "", "Ends the search, and keeps its results.", command.Exactly(2), hotStop),
@@ -35,12 +35,7 @@ func hotKeysCommands() []sessionCommand {
 		one("RESET", "", "Drops the results.", command.Exactly(2), hotReset),
 		declare.Added(keyspace.SemanticsOfRelease5, declare.Node("COLLECT", options, "Measures this node's clients for another member.",
 			"redoubt", command.AtLeast(2), declare.Operator|command.NoMulti, 0, hotCollect)),
-		declare.Help[*Session]("8.6.0", "HOTKEYS", 0,
-			"START "+options, "    Begin to add up the time (CPU) and the bytes (NET) of commands by key. GET shows the first k keys, "+
-				"10 by default.",
-			"STOP", "    End the search, and keep its results.",
-			"GET", "    Return the results so far.",
-			"RESET", "    Drop the results of a search that has ended."),
+		declare.Help[*Session]("8.6.0", 0),
 	)
 	return []sessionCommand{declare.Added(keyspace.SemanticsOfWork, container)}
 }

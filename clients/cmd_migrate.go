@@ -40,16 +40,15 @@ func migrateCommands() []sessionCommand {
 	keys = keys.WithSpecs(
 		command.KeySpec{AccessFlags: "RW access delete", BeginIndex: 3},
 		command.KeySpec{AccessFlags: "RW access delete incomplete", BeginKeyword: "KEYS", KeywordSearchFrom: -2, LastKeyOffset: -1})
-	migrate := declare.WithComplexity("This command actually executes a DUMP+DEL in the source instance, and a RESTORE in the target "+
-		"instance. See the pages of these commands for time complexity. Also an O(N) data transfer between the two instances is performed.",
+	migrate := declare.WithComplexity("O(B) for B bytes in the keys, plus the time that the target takes.",
 		declare.WithGroup("generic", declare.WithTip("nondeterministic_output", declare.Node("MIGRATE", "host port <key | \"\"> "+
 			"destination-db timeout [COPY] [REPLACE] [AUTH password | AUTH2 username password] [KEYS key [key ...]]",
-			"Atomically transfer a key from a Redis instance to another one.", "2.6.0", command.AtLeast(6),
+			"Sends keys to another server, and then deletes them here unless COPY is given.", "2.6.0", command.AtLeast(6),
 			command.WriteFlag|command.Movable, acl.Keyspace|acl.Dangerous, migrate))))
 	migrate.Keys = keys
 	restore := declare.WithGroup("generic",
 		declare.Node("RESTORE-ASKING", "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]",
-			"An internal command for migrating keys in a cluster.", "3.0.0",
+			"Acts as RESTORE. A Redis Cluster node sends it during MIGRATE.", "3.0.0",
 			command.AtLeast(4), command.WriteFlag|command.DenyOOM, acl.Keyspace|acl.Dangerous, restoreAsking))
 	restore.Keys = command.KeyAt(1).As("OW update")
 	return []sessionCommand{migrate, restore}

@@ -14,7 +14,7 @@ import (
 
 func monitorCommands() []sessionCommand {
 	return []sessionCommand{
-		declare.WithComplexity("", declare.Node("MONITOR", "", "Listens for all requests received by the server in real-time.", "1.0.0",
+		declare.WithComplexity("", declare.Node("MONITOR", "", "Streams the commands of this node's clients to this connection.", "1.0.0",
 			command.Exactly(1), declare.Operator|declare.Anytime, 0, monitor)),
 	}
 }

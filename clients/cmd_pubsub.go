@@ -21,65 +21,55 @@ func pubsubCommands() []sessionCommand {
 		c.Keys = command.KeysFromTo(1, -1, 1).As("not_key")
 		return c
 	}
-	help := declare.WithGroup("pubsub", declare.Help[*Session]("6.2.0", "PUBSUB", 0,
-		"CHANNELS [<pattern>]",
-		"    Return the currently active channels matching a <pattern> (default: '*').",
-		"NUMPAT",
-		"    Return number of subscriptions to patterns.",
-		"NUMSUB [<channel> ...]",
-		"    Return the number of subscribers for the specified channels, excluding",
-		"    pattern subscriptions(default: no channels).",
-		"SHARDCHANNELS [<pattern>]",
-		"    Return the currently active shard level channels matching a <pattern> (default: '*').",
-		"SHARDNUMSUB [<shardchannel> ...]",
-		"    Return the number of subscribers for the specified shard level channel(s)"))
+	help := declare.WithGroup("pubsub", declare.Help[*Session]("6.2.0", 0))
 	channels := func(which command.ChannelArgs, c sessionCommand) sessionCommand {
 		c.ChannelArgs = which
 		return c
 	}
-	container := declare.Spec("PUBSUB", "", "A container for Pub/Sub commands.", "2.8.0", "pubsub", command.AtLeast(2), 0, 0)
-	container.Complexity = "Depends on subcommand."
+	container := declare.Spec("PUBSUB", "", "Groups the subcommands that show this node's subscriptions.", "2.8.0", "pubsub",
+		command.AtLeast(2), 0, 0)
+	container.Complexity = command.ContainerComplexity
 	container.RedisDifference = "It tells of the node that is asked."
 	return []sessionCommand{
-		channels(command.AllAreChannels, one("SUBSCRIBE", "channel [channel ...]", "Listens for messages published to channels.", "2.0.0",
-			"O(N) where N is the number of channels to subscribe to.", command.AtLeast(2), flags|command.NoScript,
+		channels(command.AllAreChannels, one("SUBSCRIBE", "channel [channel ...]",
+			"Starts delivering the messages of channels to this connection.", "2.0.0",
+			"O(M) for M channels.", command.AtLeast(2), flags|command.NoScript,
 			subscribeHandler(byChannel, "subscribe"))),
-		one("UNSUBSCRIBE", "[channel [channel ...]]", "Stops listening to messages posted to channels.", "2.0.0",
-			"O(N) where N is the number of clients already subscribed to a channel.", command.AtLeast(1), flags|command.NoScript,
+		one("UNSUBSCRIBE", "[channel [channel ...]]", "Ends this connection's subscriptions to the named channels, or to all.", "2.0.0",
+			"O(M) for M channels.", command.AtLeast(1), flags|command.NoScript,
 			unsubscribeHandler(byChannel, "unsubscribe")),
 		channels(command.AllArePatterns, one("PSUBSCRIBE", "pattern [pattern ...]",
-			"Listens for messages published to channels that match one or more patterns.", "2.0.0",
-			"O(N) where N is the number of patterns the client is already subscribed to.", command.AtLeast(2), flags|command.NoScript,
+			"Starts delivering the messages of every channel whose name fits a glob pattern.", "2.0.0",
+			"O(M) for M patterns.", command.AtLeast(2), flags|command.NoScript,
 			subscribeHandler(byPattern, "psubscribe"))),
 		one("PUNSUBSCRIBE", "[pattern [pattern ...]]",
-			"Stops listening to messages published to channels that match one or more patterns.", "2.0.0",
-			"O(N+M) where N is the number of patterns the client is already subscribed and M is the number of total patterns subscribed "+
-				"in the system (by any client).",
+			"Ends this connection's subscriptions to the named patterns, or to all.", "2.0.0",
+			"O(M) for M patterns.",
 			command.AtLeast(1), flags|command.NoScript, unsubscribeHandler(byPattern, "punsubscribe")),
 		channels(command.AllAreChannels,
-			sharded(one("SSUBSCRIBE", "shardchannel [shardchannel ...]", "Listens for messages published to shard channels.", "7.0.0",
-				"O(N) where N is the number of shard channels to subscribe to.", command.AtLeast(2), flags|command.NoScript,
+			sharded(one("SSUBSCRIBE", "shardchannel [shardchannel ...]", "Starts delivering what SPUBLISH sends to these channels.",
+				"7.0.0",
+				"O(M) for M channels.", command.AtLeast(2), flags|command.NoScript,
 				subscribeHandler(byShard, "ssubscribe")))),
-		sharded(one("SUNSUBSCRIBE", "[shardchannel [shardchannel ...]]", "Stops listening to messages posted to shard channels.", "7.0.0",
-			"O(N) where N is the number of clients already subscribed to a shard channel.", command.AtLeast(1), flags|command.NoScript,
+		sharded(one("SUNSUBSCRIBE", "[shardchannel [shardchannel ...]]", "Undoes SSUBSCRIBE for the named channels, or for all.", "7.0.0",
+			"O(M) for M channels.", command.AtLeast(1), flags|command.NoScript,
 			unsubscribeHandler(byShard, "sunsubscribe"))),
 		{Spec: container, Subcommands: []sessionCommand{
-			one("CHANNELS", "[pattern]", "Returns the active channels.", "2.8.0",
-				"O(N) where N is the number of active channels, and assuming constant time pattern matching (relatively short channels "+
-					"and patterns)",
+			one("CHANNELS", "[pattern]", "Names the channels that have a subscriber on this node.", "2.8.0",
+				"O(N) for N channels with subscribers.",
 				command.AtLeast(2), flags, channelsOf(byChannel)),
 			help,
-			one("NUMPAT", "", "Returns a count of unique pattern subscriptions.", "2.8.0", "O(1)", command.Exactly(2), flags,
+			one("NUMPAT", "", "Counts the different patterns that this node's clients subscribe to.", "2.8.0", "O(1)", command.Exactly(2),
+				flags,
 				countPatterns),
-			one("NUMSUB", "[channel [channel ...]]", "Returns a count of subscribers to channels.", "2.8.0",
-				"O(N) for the NUMSUB subcommand, where N is the number of requested channels", command.AtLeast(2), flags,
+			one("NUMSUB", "[channel [channel ...]]", "Counts this node's subscribers of each channel, without those of patterns.", "2.8.0",
+				"O(M) for M channels.", command.AtLeast(2), flags,
 				countSubscribers(byChannel)),
-			one("SHARDCHANNELS", "[pattern]", "Returns the active shard channels.", "7.0.0",
-				"O(N) where N is the number of active shard channels, and assuming constant time pattern matching (relatively short "+
-					"shard channels).",
+			one("SHARDCHANNELS", "[pattern]", "Names the shard channels that have a subscriber on this node.", "7.0.0",
+				"O(N) for N channels with subscribers.",
 				command.AtLeast(2), flags, channelsOf(byShard)),
-			one("SHARDNUMSUB", "[shardchannel [shardchannel ...]]", "Returns the count of subscribers of shard channels.", "7.0.0",
-				"O(N) for the SHARDNUMSUB subcommand, where N is the number of requested shard channels", command.AtLeast(2), flags,
+			one("SHARDNUMSUB", "[shardchannel [shardchannel ...]]", "Counts this node's subscribers of each shard channel.", "7.0.0",
+				"O(M) for M channels.", command.AtLeast(2), flags,
 				countSubscribers(byShard)),
 		}},
 	}

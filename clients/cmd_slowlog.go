@@ -25,23 +25,16 @@ func slowlogCommands() []sessionCommand {
 		return c
 	}
 	const varies = "nondeterministic_output"
-	return []sessionCommand{declare.Node("SLOWLOG", "", "A container for slow log commands.", "2.2.12", command.AtLeast(2), 0, 0, nil,
-		declare.WithTip(varies, everyNode("", declare.WithComplexity("O(N) where N is the number of entries returned",
-			declare.Node("GET", "[count]", "Returns the slow log's entries.", "2.2.12", command.AtLeast(2), flags, 0, slowlogGet)))),
-		declare.Help[*Session]("6.2.0", "SLOWLOG", 0,
-			"GET [<count>]",
-			"    Return top <count> entries from the slowlog (default: 10, -1 mean all).",
-			"    Entries are made of:",
-			"    id, timestamp, time in microseconds, arguments array, client IP and port,",
-			"    client name",
-			"LEN",
-			"    Return the length of the slowlog.",
-			"RESET",
-			"    Reset the slowlog."),
+	return []sessionCommand{declare.Node("SLOWLOG", "", "Groups the subcommands for this node's record of slow commands.", "2.2.12",
+		command.AtLeast(2), 0, 0, nil,
+		declare.WithTip(varies, everyNode("", declare.WithComplexity("O(M) for M returned entries.",
+			declare.Node("GET", "[count]", "Shows the newest slow commands: 10 by default, or all for -1.", "2.2.12", command.AtLeast(2),
+				flags, 0, slowlogGet)))),
+		declare.Help[*Session]("6.2.0", 0),
 		declare.WithTip(varies, everyNode("response_policy:agg_sum",
-			declare.Node("LEN", "", "Returns the number of entries in the slow log.", "2.2.12", command.Exactly(2), flags, 0, slowlogLen))),
-		everyNode("response_policy:all_succeeded", declare.WithComplexity("O(N) where N is the number of entries in the slowlog",
-			declare.Node("RESET", "", "Clears all entries from the slow log.", "2.2.12", command.Exactly(2), flags, 0, slowlogReset))),
+			declare.Node("LEN", "", "Counts the recorded commands.", "2.2.12", command.Exactly(2), flags, 0, slowlogLen))),
+		everyNode("response_policy:all_succeeded", declare.WithComplexity("O(N) for N recorded commands.",
+			declare.Node("RESET", "", "Forgets the recorded commands.", "2.2.12", command.Exactly(2), flags, 0, slowlogReset))),
 	)}
 }
 

@@ -22,10 +22,10 @@ import (
 //	redis-cli --replica     REPLCONF capa eof, REPLCONF rdb-filter-only "", SYNC            refused, since it wants only the stream
 //	redis-server            REPLCONF listening-port, REPLCONF capa, PSYNC                   all refused but REPLCONF capa
 func syncCommands() []sessionCommand {
-	replconf := declare.Node("REPLCONF", "", "An internal command for configuring the replication stream.", "3.0.0", command.AtLeast(1),
+	replconf := declare.Node("REPLCONF", "", "Takes the options that a client sends before SYNC or PSYNC.", "3.0.0", command.AtLeast(1),
 		declare.Operator|declare.Anytime|command.AllowBusy, 0, replicaConf)
 	all := func(c sessionCommand) sessionCommand {
-		return declare.WithComplexity("O(N) with N keys and elements", c)
+		return declare.WithComplexity("O(B) for B bytes of data.", c)
 	}
 	return []sessionCommand{
 		all(declare.Node("SYNC", "", "Sends a copy of all data as a file of Redis.", "1.0.0", command.Exactly(1),

@@ -143,7 +143,7 @@ func (s *Session) checkOutput() {
 	soft := s.output.overSoftLimitAtNanos != 0 && now-s.output.overSoftLimitAtNanos >= int64(secondsOf(limit.SoftSeconds))
 	if limit.Hard > 0 && n > limit.Hard || soft {
 		s.svc.stats.OutputLimitCloses.Add(1)
-		s.svc.log.Warn("client closed for overcoming of output buffer limits", "client", s.info.id, "bytes", n)
+		s.svc.log.Warn("Disconnected a client whose replies exceed client-output-buffer-limit", "client", s.info.id, "bytes", n)
 		s.replyBuf = nil
 		s.close()
 		return
@@ -172,7 +172,7 @@ func (s *Session) closeOnOverflow(text []byte) bool {
 		return false
 	}
 	s.svc.stats.OutputLimitCloses.Add(1)
-	s.svc.log.Warn("client closed for overcoming of output buffer limits",
+	s.svc.log.Warn("Disconnected a client whose replies exceed client-output-buffer-limit",
 		"client", s.info.id, "limit", s.svc.limits.Load().OutputLimit.Hard)
 	s.replyBuf = nil
 	s.close()

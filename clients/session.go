@@ -167,7 +167,7 @@ func (s *Session) checkQuery() {
 	}
 	if limit > 0 && n > limit {
 		s.svc.stats.InputLimitCloses.Add(1)
-		s.svc.log.Warn("closing client that reached max query buffer length", "client", s.info.id, "bytes", n)
+		s.svc.log.Warn("Disconnected a client whose input exceeds client-query-buffer-limit", "client", s.info.id, "bytes", n)
 		s.close()
 	}
 	s.reportMemory()
@@ -269,7 +269,7 @@ func (s *Session) retainArgs(args [][]byte) [][]byte {
 func (s *Session) protocolError(err error) {
 	if errors.Is(err, resp.ErrQuery) { // without a reply, as in Redis
 		s.svc.stats.InputLimitCloses.Add(1)
-		s.svc.log.Warn("closing client that reached max query buffer length", "client", s.info.id)
+		s.svc.log.Warn("Disconnected a client whose input exceeds client-query-buffer-limit", "client", s.info.id)
 	} else {
 		s.svc.stats.ProtocolErrors.Add(1)
 		s.reply(resp.Error(err.Error()))

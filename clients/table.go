@@ -98,6 +98,9 @@ func newEntry(spec *command.Spec, name string, kind uint64, c *sessionCommand) *
 					child.sessionHandler = c.Subcommands[j].Run
 				}
 			}
+			if sub.Name == "HELP" {
+				child.sessionHandler = func(*Session, [][]byte) resp.Value { return command.Help(spec) }
+			}
 		}
 		e.subcommands = append(e.subcommands, child)
 	}

@@ -23,16 +23,13 @@ func (srv *Server) backupCommands() []sessionCommand {
 		return declare.WithGroup("redoubt", declare.WithComplexity(cost, declare.Node(name, syntax, summary, "redoubt", arity,
 			declare.Operator|command.NoMulti, acl.Dangerous, f)))
 	}
-	return []sessionCommand{declare.WithGroup("redoubt", declare.Node("BACKUP", "", "A container for commands that copy all data.",
+	return []sessionCommand{declare.WithGroup("redoubt", declare.Node("BACKUP", "", "Groups the subcommands that copy all data.",
 		"redoubt", command.AtLeast(2), 0, 0, nil,
 		one("START", "[revision]", "Pins all data as of a revision, by default the current one, and tells what it is.",
 			"O(N) with N keys and elements", command.Between(2, 3), srv.backupStart),
 		one("READ", "id", "Returns the next piece of a backup, and null after the last.", "O(1)", command.Exactly(3), srv.backupRead),
 		one("STOP", "id", "Ends a backup before it is read to its end.", "O(1)", command.Exactly(3), srv.backupStop),
-		declare.Help[*clients.Session]("redoubt", "BACKUP", acl.Slow,
-			"START [<revision>]", "    Pin all data as of a revision. Use redoubt backup, which writes and checks a file.",
-			"READ <id>", "    Return the next piece.",
-			"STOP <id>", "    End a backup."),
+		declare.Help[*clients.Session]("redoubt", acl.Slow),
 	))}
 }
 

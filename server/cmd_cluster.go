@@ -45,21 +45,21 @@ func (srv *Server) clusterCommands() []sessionCommand {
 	}
 	const allKeys = "O(N) with N being the number of keys."
 	subcommands := []sessionCommand{
-		one("INFO", "Returns information about the state of a node.", "3.0.0", srv.clusterInfo),
-		one("MYID", "Returns the ID of a node.", "3.0.0", srv.clusterMyID),
-		declare.WithComplexity(allKeys, clusterOnly("COUNTKEYSINSLOT", "slot", "Returns the number of keys in a hash slot.", "3.0.0",
+		one("INFO", "Reports whether the cluster serves, and counts its slots and nodes.", "3.0.0", srv.clusterInfo),
+		one("MYID", "Tells this node's 40-character cluster ID.", "3.0.0", srv.clusterMyID),
+		declare.WithComplexity(allKeys, clusterOnly("COUNTKEYSINSLOT", "slot", "Counts the keys of one slot.", "3.0.0",
 			command.Exactly(3), 0, srv.clusterCountKeysInSlot)),
 		clusterOnly("FAILOVER", "[FORCE | TAKEOVER]", "Makes this node the leader of its group.", "3.0.0", command.AtLeast(2),
 			command.Admin, srv.clusterFailover),
-		declare.WithComplexity(allKeys, clusterOnly("GETKEYSINSLOT", "slot count", "Returns the key names in a hash slot.", "3.0.0",
+		declare.WithComplexity(allKeys, clusterOnly("GETKEYSINSLOT", "slot count", "Names up to count keys of one slot.", "3.0.0",
 			command.Exactly(4), 0, srv.clusterGetKeysInSlot)),
-		clusterOnly("KEYSLOT", "key", "Returns the hash slot for a key.", "3.0.0", command.Exactly(3), 0, clusterKeySlot),
+		clusterOnly("KEYSLOT", "key", "Computes which slot a key belongs to.", "3.0.0", command.Exactly(3), 0, clusterKeySlot),
 		clusterOnly("LINKS", "", "Returns an empty list, as there is no cluster bus.", "7.0.0", command.Exactly(2), 0, func(
 			*clients.Session, [][]byte,
 		) resp.Value {
 			return resp.Array()
 		}),
-		clusterOnly("MYSHARDID", "", "Returns the ID of the group.", "7.2.0", command.Exactly(2), 0, func(
+		clusterOnly("MYSHARDID", "", "Tells the ID of this node's group.", "7.2.0", command.Exactly(2), 0, func(
 			s *clients.Session, _ [][]byte,
 		) resp.Value {
 			return resp.BulkString(srv.replID())
@@ -76,14 +76,7 @@ func (srv *Server) clusterCommands() []sessionCommand {
 					"Returns the keys, memory and load of slots.", "8.2.0", command.AtLeast(4), command.Loading, srv.clusterSlotStats))))),
 		clusterOnly("SLOTS", "", "Returns the ranges of slots with the members that serve them, the leader first.", "3.0.0",
 			command.Exactly(2), 0, srv.clusterSlots),
-		declare.Help[*clients.Session]("5.0.0", "CLUSTER", acl.Slow,
-			"INFO", "    Return information about the cluster.",
-			"MYID", "    Return the node id.",
-			"SLOT-STATS (SLOTSRANGE <start> <end> | ORDERBY <metric> [LIMIT <limit>] [ASC|DESC])",
-			"    Return the keys, memory and load of slots.",
-			"COUNTKEYSINSLOT <slot>, FAILOVER [FORCE|TAKEOVER], GETKEYSINSLOT <slot> <count>,",
-			"KEYSLOT <key>, LINKS, MYSHARDID, NODES, REPLICAS <node-id>, SHARDS, SLOTS",
-			"    Answer as a Redis Cluster does, with cluster-enabled."),
+		declare.Help[*clients.Session]("5.0.0", acl.Slow),
 	}
 	for _, c := range refusedClusterSubcommands {
 		f := func(*clients.Session, [][]byte) resp.Value {
@@ -98,7 +91,8 @@ func (srv *Server) clusterCommands() []sessionCommand {
 	}
 	asking := srv.requireClusterMode(func(*clients.Session, [][]byte) resp.Value { return resp.OK() })
 	return []sessionCommand{
-		declare.WithGroup("cluster", declare.Node("CLUSTER", "", "A container for Redis Cluster commands.", "3.0.0", command.AtLeast(2), 0,
+		declare.WithGroup("cluster", declare.Node("CLUSTER", "", "Groups the subcommands that clients of Redis Cluster use.", "3.0.0",
+			command.AtLeast(2), 0,
 			0, nil, subcommands...)),
 		declare.WithGroup("cluster", declare.Node("ASKING", "", "Does nothing, as a slot moves as a whole. Needs cluster-enabled.",
 			"3.0.0", command.Exactly(1), command.Fast, acl.Connection, asking)),

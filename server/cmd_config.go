@@ -25,26 +25,21 @@ import (
 // configCommands returns the declarations of CONFIG. Package conf has the table of directives.
 func (srv *Server) configCommands() []sessionCommand {
 	const flags = declare.Operator | declare.Anytime
-	return []sessionCommand{declare.Node("CONFIG", "", "A container for server configuration commands.", "2.0.0", command.AtLeast(2), 0, 0,
+	return []sessionCommand{declare.Node("CONFIG", "", "Groups the subcommands for directives.", "2.0.0", command.AtLeast(2), 0, 0,
 		nil,
-		declare.WithComplexity("O(N) when N is the number of configuration parameters provided",
-			declare.Node("GET", "parameter [parameter ...]", "Returns the effective values of configuration parameters.", "2.0.0",
+		declare.WithComplexity("O(D) per pattern, for D known directives.",
+			declare.Node("GET", "parameter [parameter ...]", "Shows the directives whose names fit the glob patterns, with their values.",
+				"2.0.0",
 				command.AtLeast(3), flags, 0, srv.configGet)),
-		declare.Help[*clients.Session]("5.0.0", "CONFIG", 0,
-			"GET <pattern>",
-			"    Return parameters matching the glob-like <pattern> and their values.",
-			"SET <directive> <value>",
-			"    Set the configuration <directive> to <value>.",
-			"RESETSTAT",
-			"    Reset statistics reported by the INFO command.",
-			"REWRITE",
-			"    Rewrite the configuration file."),
-		declare.Node("RESETSTAT", "", "Resets the server's statistics.", "2.0.0", command.Exactly(2), flags, 0, srv.configResetStat),
-		declare.Node("REWRITE", "", "Persists the effective configuration to file.", "2.8.0", command.Exactly(2), flags, 0,
+		declare.Help[*clients.Session]("5.0.0", 0),
+		declare.Node("RESETSTAT", "", "Sets this node's counters in INFO to zero.", "2.0.0", command.Exactly(2), flags, 0,
+			srv.configResetStat),
+		declare.Node("REWRITE", "", "Updates this node's configuration file to the values in use.", "2.8.0", command.Exactly(2), flags, 0,
 			srv.configRewrite),
 		declare.WithTip("response_policy:all_succeeded", declare.WithTip("request_policy:all_nodes",
-			declare.WithComplexity("O(N) when N is the number of configuration parameters provided",
-				declare.Node("SET", "parameter value [parameter value ...]", "Sets configuration parameters in-flight.", "2.0.0",
+			declare.WithComplexity("O(M) for M named directives.",
+				declare.Node("SET", "parameter value [parameter value ...]",
+					"Changes directives without a restart: all of them, or none if one is invalid.", "2.0.0",
 					command.AtLeast(4), flags, 0, srv.configSet)))),
 	)}
 }
@@ -177,10 +172,10 @@ func (srv *Server) rewriteReply(err error) resp.Value {
 	case errors.Is(err, conf.ErrNoFile):
 		return resp.Error("ERR " + err.Error())
 	case err != nil:
-		srv.log.Warn("CONFIG REWRITE failed", "err", err)
+		srv.log.Warn("The configuration file could not be rewritten", "err", err)
 		return resp.Error("ERR " + words.OneLine(err.Error()))
 	}
-	srv.log.Warn("CONFIG REWRITE executed with success.")
+	srv.log.Warn("The configuration file was rewritten")
 	return resp.OK()
 }
 

@@ -18,57 +18,58 @@ import (
 // debugSubcommand is one subcommand of DEBUG. As in Redis, COMMAND and ACL do not know these
 // subcommands.
 type debugSubcommand struct {
-	name     string
-	arity    command.Arity
-	syntax   string // in HELP
-	helpText string
-	run      commandHandler
+	name    string
+	arity   command.Arity
+	syntax  string
+	summary string
+	run     commandHandler
 }
 
 // debugSubcommands returns the subcommands that the tests of Redis and of client libraries need.
 // Some of them do nothing here. Other subcommands that only concern internals of Redis are missing.
 func (srv *Server) debugSubcommands() []debugSubcommand {
 	return []debugSubcommand{
-		{"CHANGE-REPL-ID", command.Exactly(2), "CHANGE-REPL-ID", "Does nothing: the id is that of the cluster.", debugOK},
-		{"CLIENT-EVICTION", command.Exactly(2), "CLIENT-EVICTION", "Show low level client eviction pools info (maxmemory-clients).",
+		{"CHANGE-REPL-ID", command.Exactly(2), "", "Does nothing: the id is that of the cluster.", debugOK},
+		{"CLIENT-EVICTION", command.Exactly(2), "", "Shows the clients that maxmemory-clients may close, by size class.",
 			srv.debugClientEviction},
-		{"DIGEST", command.Exactly(2), "DIGEST", "Output a hex signature representing the current DB content.", srv.debugDigest},
-		{"DIGEST-VALUE", command.AtLeast(3), "DIGEST-VALUE <key> [<key> ...]",
-			"Output a hex signature of the values of all the specified keys.", debugDigestValue},
-		{"ERROR", command.Exactly(3), "ERROR <string>",
-			"Return a Redis protocol error with <string> as message. Useful for clients unit tests to simulate Redis errors.", debugError},
-		{"LOADAOF", command.Exactly(2), "LOADAOF",
-			"Flush the store to disk. Nothing is loaded, as nothing is in memory that is not in the log.", srv.debugFlush},
-		{"LOG", command.Exactly(3), "LOG <message>", "Write <message> to the server log.", srv.debugLog},
-		{"OBJECT", command.AtLeast(3), "OBJECT <key>", "Show low level info about `key` and associated value.", srv.debugObject},
-		{"POPULATE", command.Between(3, 5), "POPULATE <count> [<prefix>] [<size>]",
-			"Create <count> string keys named key:<num>. If <prefix> is specified then it is used instead of the 'key' prefix.",
+		{"DIGEST", command.Exactly(2), "", "Hashes all data, so that two nodes can be compared.", srv.debugDigest},
+		{"DIGEST-VALUE", command.AtLeast(3), "key [key ...]",
+			"Hashes the value of each key.", debugDigestValue},
+		{"ERROR", command.Exactly(3), "string",
+			"Answers with the string as an error.", debugError},
+		{"LOADAOF", command.Exactly(2), "",
+			"Flushes the store to disk. Nothing is loaded, as nothing is in memory that is not in the log.", srv.debugFlush},
+		{"LOG", command.Exactly(3), "message", "Logs the message as a warning.", srv.debugLog},
+		{"OBJECT", command.AtLeast(3), "key", "Shows a key's encoding, length and idle time.", srv.debugObject},
+		{"POPULATE", command.Between(3, 5), "count [prefix] [size]",
+			"Fills the database with numbered test strings.",
 			srv.debugPopulate},
-		{"PROTOCOL", command.Exactly(3), "PROTOCOL <type>", "Reply with a test value of the specified type. <type> can be: string, " +
-			"integer, double, bignum, null, array, set, map, attrib, push, verbatim, true, false.", debugProtocol},
-		{"QUICKLIST-PACKED-THRESHOLD", command.Exactly(3), "QUICKLIST-PACKED-THRESHOLD <size>", "Does nothing: lists are not packed.",
+		{"PROTOCOL", command.Exactly(3), "type",
+			"Answers with a sample of one RESP type: string, integer, double, bignum, null, array, set, map, attrib, push, " +
+				"verbatim, true or false.", debugProtocol},
+		{"QUICKLIST-PACKED-THRESHOLD", command.Exactly(3), "size", "Does nothing: lists are not packed.",
 			debugOK},
-		{"RELOAD", command.AtLeast(2), "RELOAD [option ...]",
-			"Flush the store to disk. Nothing is loaded, as nothing is in memory that is not in the log.", srv.debugFlush},
-		{"REPLYBUFFER", command.Exactly(4), "REPLYBUFFER RESIZING <0|1>",
+		{"RELOAD", command.AtLeast(2), "[option ...]",
+			"Flushes the store to disk. Nothing is loaded, as nothing is in memory that is not in the log.", srv.debugFlush},
+		{"REPLYBUFFER", command.Exactly(4), "RESIZING <0|1>",
 			"Does nothing: reply buffers are given back when they are empty.", debugOK},
-		{"SET-ACTIVE-EXPIRE", command.Exactly(3), "SET-ACTIVE-EXPIRE <0|1>",
-			"Setting it to 0 disables expiring keys in background when they are not accessed. Setting it to 1 reenables it.",
+		{"SET-ACTIVE-EXPIRE", command.Exactly(3), "<0|1>",
+			"Stops (0) or resumes (1) the background removal of expired keys.",
 			srv.debugActiveExpire},
-		{"SET-DISABLE-DENY-SCRIPTS", command.Exactly(3), "SET-DISABLE-DENY-SCRIPTS <0|1>",
+		{"SET-DISABLE-DENY-SCRIPTS", command.Exactly(3), "<0|1>",
 			"Does nothing: scripts may call DEBUG PROTOCOL, and nothing else that is of one node.", debugOK},
-		{"SET-SKIP-CHECKSUM-VALIDATION", command.Exactly(3), "SET-SKIP-CHECKSUM-VALIDATION <0|1>",
+		{"SET-SKIP-CHECKSUM-VALIDATION", command.Exactly(3), "<0|1>",
 			"Does nothing: checksums are always checked.", debugOK},
-		{"SLEEP", command.Exactly(3), "SLEEP <seconds>",
-			"Let this connection wait for <seconds>, as if its command took that long. Others are served meanwhile.", debugSleep},
-		{"STRINGMATCH-LEN", command.Exactly(4), "STRINGMATCH-LEN <pattern> <string>", "Tell whether a glob-style pattern matches.",
+		{"SLEEP", command.Exactly(3), "seconds",
+			"Lets this connection wait, as if its command took that long. Others are served meanwhile.", debugSleep},
+		{"STRINGMATCH-LEN", command.Exactly(4), "pattern string", "Tells whether a glob-style pattern matches.",
 			debugStringMatch},
 	}
 }
 
 func (srv *Server) debugCommands() []sessionCommand {
-	return []sessionCommand{declare.WithComplexity("Depends on subcommand.",
-		declare.Node("DEBUG", "subcommand [arg [arg ...]]", "A container for debugging commands.", "1.0.0", command.AtLeast(2),
+	return []sessionCommand{declare.WithComplexity(command.ContainerComplexity,
+		declare.Node("DEBUG", "subcommand [arg [arg ...]]", "Groups the subcommands that test suites need.", "1.0.0", command.AtLeast(2),
 			declare.Operator|declare.Anytime|command.Protected, 0, srv.debugCommand))}
 }
 
@@ -85,11 +86,11 @@ func (srv *Server) debugCommand(s *clients.Session, args [][]byte) resp.Value {
 }
 
 func (srv *Server) debugHelp() resp.Value {
-	var lines []string
+	debug := command.Spec{Name: "DEBUG"}
 	for _, sub := range srv.debugSubcommands() {
-		lines = append(lines, sub.syntax, "    "+sub.helpText)
+		debug.Subcommands = append(debug.Subcommands, command.Spec{Name: sub.name, Syntax: sub.syntax, Summary: sub.summary})
 	}
-	return declare.HelpText("DEBUG", lines...)
+	return command.Help(&debug)
 }
 
 func debugOK(*clients.Session, [][]byte) resp.Value { return resp.OK() }

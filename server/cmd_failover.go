@@ -18,7 +18,7 @@ import (
 // does the same.
 func (srv *Server) failoverCommands() []sessionCommand {
 	return []sessionCommand{declare.Node("FAILOVER", "[TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]",
-		"Start a coordinated failover between this server and one of its replicas.", "6.2.0",
+		"Hands the leadership of the group to another voter.", "6.2.0",
 		command.AtLeast(1), declare.Operator|command.Stale, 0, srv.failover)}
 }
 

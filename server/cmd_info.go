@@ -12,7 +12,7 @@ import (
 )
 
 func (srv *Server) infoCommands() []sessionCommand {
-	c := declare.Node("INFO", "[section [section ...]]", "Returns information and statistics about the server.", "1.0.0",
+	c := declare.Node("INFO", "[section [section ...]]", "Reports this node's state and counters, by section.", "1.0.0",
 		command.AtLeast(1), declare.Anytime, acl.Dangerous, srv.info)
 	c.Tips = []string{"nondeterministic_output", "request_policy:all_shards", "response_policy:special"}
 	return []sessionCommand{c}

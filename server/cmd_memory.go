@@ -19,34 +19,26 @@ func (srv *Server) memoryCommands() []sessionCommand {
 		return c
 	}
 	slow := func(c sessionCommand) sessionCommand {
-		return declare.WithComplexity("Depends on how much memory is allocated, could be slow", c)
+		return declare.WithComplexity("Grows with the memory of the process.", c)
 	}
 	usage := declare.WithComplexity("O(1)", declare.Node[*clients.Session]("USAGE", "key [SAMPLES count]",
-		"Estimates the memory usage of a key.", "4.0.0", command.AtLeast(3), 0, 0, nil))
+		"Tells how many bytes a key takes.", "4.0.0", command.AtLeast(3), 0, 0, nil))
 	usage.Keys = command.KeyAt(2)
 	usage.Keys.AccessFlags = "RO"
 	usage.Read = memoryUsage
-	purge := slow(declare.Node("PURGE", "", "Asks the allocator to release memory.", "4.0.0", command.Exactly(2), 0, 0, srv.memoryPurge))
+	purge := slow(declare.Node("PURGE", "", "Gives unused memory back to the operating system.", "4.0.0", command.Exactly(2), 0, 0,
+		srv.memoryPurge))
 	purge.Tips = []string{"request_policy:all_shards", "response_policy:all_succeeded"}
-	return []sessionCommand{declare.Node("MEMORY", "", "A container for memory diagnostics commands.", "4.0.0", command.AtLeast(2), 0, 0,
+	return []sessionCommand{declare.Node("MEMORY", "", "Groups the subcommands for this node's memory.", "4.0.0", command.AtLeast(2), 0, 0,
 		nil,
-		special(declare.Node("DOCTOR", "", "Outputs a memory problems report.", "4.0.0", command.Exactly(2), 0, 0, srv.memoryDoctor)),
-		declare.Help[*clients.Session]("4.0.0", "MEMORY", 0,
-			"DOCTOR",
-			"    Return memory problems reports.",
-			"MALLOC-STATS",
-			"    Return internal statistics report from the memory allocator.",
-			"PURGE",
-			"    Attempt to purge dirty pages for reclamation by the allocator.",
-			"STATS",
-			"    Return information about the memory usage of the server.",
-			"USAGE <key> [SAMPLES <count>]",
-			"    Return memory in bytes used by <key> and its value. Nested values are",
-			"    sampled up to <count> times (default: 5, 0 means sample all)."),
-		special(slow(declare.Node("MALLOC-STATS", "", "Returns the allocator statistics.", "4.0.0", command.Exactly(2), 0, 0,
+		special(declare.Node("DOCTOR", "", "Explains in words where this node wastes memory.", "4.0.0", command.Exactly(2), 0, 0,
+			srv.memoryDoctor)),
+		declare.Help[*clients.Session]("4.0.0", 0),
+		special(slow(declare.Node("MALLOC-STATS", "", "Shows the counters of this node's allocators.", "4.0.0", command.Exactly(2), 0, 0,
 			srv.memoryMallocStats))),
 		purge,
-		special(declare.Node("STATS", "", "Returns details about memory usage.", "4.0.0", command.Exactly(2), 0, 0, srv.memoryStats)),
+		special(declare.Node("STATS", "", "Breaks this node's memory down by purpose.", "4.0.0", command.Exactly(2), 0, 0,
+			srv.memoryStats)),
 		usage,
 	)}
 }
@@ -132,9 +124,7 @@ const doctorMin = 5 << 20
 func (srv *Server) memoryDoctor(_ *clients.Session, _ [][]byte) resp.Value {
 	r := srv.memoryReport()
 	if r.usedBytes < doctorMin {
-		return resp.Verbatim("Hi Sam, this instance is empty or is using very little memory, my issue detector can't be used in these " +
-			"conditions. Please, leave for your mission on Earth and fill it with some data. The new Sam and I will be back to our " +
-			"programming as soon as I finished rebooting.\n")
+		return resp.Verbatim("This node uses too little memory for a diagnosis.\n")
 	}
 	var found []string
 	if ratio(r.peakBytes, r.usedBytes) > 1.5 {
@@ -150,9 +140,9 @@ func (srv *Server) memoryDoctor(_ *clients.Session, _ [][]byte) resp.Value {
 			humanBytes(r.store.HistoryBytes)))
 	}
 	if len(found) == 0 {
-		return resp.Verbatim("Hi Sam, I can't find any memory issue in your instance. I can only account for what occurs on this base.\n")
+		return resp.Verbatim("No sign of wasted memory on this node.\n")
 	}
-	return resp.Verbatim("Sam, I detected a few issues in this Redoubt instance memory implants:\n\n * " + strings.Join(found, "\n * ") +
+	return resp.Verbatim("Findings about this node's memory:\n\n * " + strings.Join(found, "\n * ") +
 		"\n")
 }
 

@@ -19,20 +19,19 @@ import (
 // them and then copy that file. They also flush the store to its files, so that the log can be
 // shortened and the next start is quick.
 func (srv *Server) persistenceCommands() []sessionCommand {
-	save := declare.WithComplexity("O(N) where N is the total number of keys in all databases",
-		declare.Node("SAVE", "", "Synchronously saves the database(s) to disk.", "1.0.0", command.Exactly(1),
+	save := declare.WithComplexity("O(B) for B bytes that have to be written.",
+		declare.Node("SAVE", "", "Writes an RDB file on this node, flushes its store, and then answers.", "1.0.0", command.Exactly(1),
 			declare.Operator|command.NoMulti, 0, srv.save))
 	lastSave := declare.WithTip("nondeterministic_output",
-		declare.Node("LASTSAVE", "", "Returns the Unix timestamp of the last successful save to disk.", "1.0.0", command.Exactly(1),
+		declare.Node("LASTSAVE", "", "Tells when this node last completed a save, in Unix seconds.", "1.0.0", command.Exactly(1),
 			declare.Anytime|command.Fast, acl.Admin|acl.Dangerous, srv.lastSave))
-	shutdown := declare.WithComplexity("O(N) when saving, where N is the total number of keys in all databases when saving data, "+
-		"otherwise O(1)",
+	shutdown := declare.WithComplexity("O(B) for B bytes that have to be written.",
 		declare.Node("SHUTDOWN", "[NOSAVE | SAVE] [NOW] [FORCE] [ABORT]",
-			"Synchronously saves the database(s) to disk and shuts down the server.", "1.0.0", command.AtLeast(1),
+			"Stops this node in an orderly way.", "1.0.0", command.AtLeast(1),
 			declare.Operator|declare.Anytime|command.NoMulti|command.AllowBusy, 0, srv.shutDown))
 	return []sessionCommand{
 		save,
-		declare.Node("BGSAVE", "[SCHEDULE]", "Asynchronously saves the database(s) to disk.", "1.0.0", command.AtLeast(1),
+		declare.Node("BGSAVE", "[SCHEDULE]", "Starts what SAVE does, and answers at once.", "1.0.0", command.AtLeast(1),
 			declare.Operator, 0, srv.bgSave),
 		declare.Node("BGREWRITEAOF", "", "Asynchronously shortens the log.", "1.0.0", command.Exactly(1), declare.Operator, 0,
 			srv.bgRewrite),
@@ -213,7 +212,7 @@ func (srv *Server) shutDown(s *clients.Session, args [][]byte) resp.Value {
 	if abort {
 		return resp.Error("ERR No shutdown in progress.")
 	}
-	srv.log.Warn("User requested shutdown...")
+	srv.log.Warn("Stopping because a client sent SHUTDOWN")
 	if srv.onShutdown != nil {
 		srv.onShutdown("SHUTDOWN")
 	}

@@ -28,7 +28,7 @@ func (srv *Server) raftCommands() []sessionCommand {
 	one := func(name, syntax, summary string, arity command.Arity, flags command.Flags, f commandHandler) sessionCommand {
 		return declare.WithGroup("redoubt", declare.Node(name, syntax, summary, "redoubt", arity, declare.Operator|flags, acl.Dangerous, f))
 	}
-	return []sessionCommand{declare.WithGroup("redoubt", declare.Node("RAFT", "", "A container for commands about the group of nodes.",
+	return []sessionCommand{declare.WithGroup("redoubt", declare.Node("RAFT", "", "Groups the subcommands about the group of nodes.",
 		"redoubt", command.AtLeast(2), 0, 0, nil,
 		one("INFO", "", "Returns what this node knows of itself and of the leader.", command.Exactly(2), declare.Anytime, srv.raftInfo),
 		one("MEMBERS", "", "Returns the members, and what this node last heard of each.", command.Exactly(2), declare.Anytime,
@@ -38,7 +38,8 @@ func (srv *Server) raftCommands() []sessionCommand {
 		one("ADD", "node raft-address client-address [name]", "Adds a node that receives all data and does not vote.",
 			command.Between(5, 6), 0, srv.raftAdd),
 		one("PROMOTE", "node", "Makes a learner a voter.", command.Exactly(3), 0, srv.raftPromote),
-		one("REMOVE", "node [FORCE]", "Removes a member for ever.", command.Between(3, 4), 0, srv.raftRemove),
+		one("REMOVE", "node [FORCE]", "Removes a member permanently; with FORCE, even if too few of the others answer.",
+			command.Between(3, 4), 0, srv.raftRemove),
 		one("TRANSFER", "[node]", "Hands the leadership to a voter, by default to any other one.", command.Between(2, 3), 0,
 			srv.raftTransfer),
 		one("SNAPSHOT", "", "Makes this node's state durable and drops the log before it.", command.Exactly(2), 0, srv.raftSnapshot),
@@ -49,7 +50,11 @@ func (srv *Server) raftCommands() []sessionCommand {
 		one("HASH", "revision part bits", "Returns the content hash of one of 2^bits parts of the keys as of a revision.",
 			command.Exactly(5), 0, srv.raftHash),
 		declare.Added(keyspace.SemanticsOfShards,
-			one("SHARD", shards.Syntax, "Shows and changes the shards of a cluster, and moves slots between them.",
+			one("SHARD", shards.Syntax, "Shows and changes the shards of a cluster, and moves slots between them. "+
+				"ADD makes the empty group at that address a shard. BALANCE moves slots until all shards are equally full. "+
+				"STOP ends all moves. REMOVE moves a shard's slots away first; FORCE gives up the keys of a lost shard. "+
+				"FOLLOW follows a Redis Cluster, or takes over from it. "+
+				"REJOIN lets a restored shard serve in its cluster, and ALONE as a group of its own.",
 				command.AtLeast(3), command.NoMulti, srv.raftShard)),
 		declare.Added(keyspace.SemanticsOfShards, one("SHARD-CALL", "verb question", "Answers a node of another shard.",
 			command.Exactly(4), command.NoMulti|command.SkipSlowlog|command.Loading, srv.raftShardCall)),
@@ -58,26 +63,7 @@ func (srv *Server) raftCommands() []sessionCommand {
 		one("ALARM", "LIST | DISARM [name [node]]", "Returns the alarms that are raised, or disarms them.", command.Between(3, 5),
 			command.Loading,
 			srv.raftAlarm),
-		declare.Help[*clients.Session]("redoubt", "RAFT", acl.Slow,
-			"INFO", "    Return what this node knows of itself and of the leader.",
-			"MEMBERS", "    Return the members. Others name them by id, client address or name.",
-			"FIGURES <seconds>", "    Return commands per second, what a write took, memory and disk over that time, up to 6 hours.",
-			"ADD <node> <raft-address> <client-address> [<name>]",
-			"    Add a node as a learner. A node started with --join does it by itself.",
-			"PROMOTE <node>", "    Make a learner a voter.",
-			"REMOVE <node> [FORCE]", "    Remove a member for ever; FORCE even if too few of the others answer.",
-			"TRANSFER [<node>]", "    Hand the leadership over.",
-			"ALARM LIST", "    Return the alarms that are raised, and the nodes that raised them.",
-			"ALARM DISARM [<name> [<node>]]", "    Disarm alarms; one whose reason is still there is raised again.",
-			"SHARD LIST", "    Return the shards, with their slots and moves.",
-			"SHARD ADD <address>", "    Make the empty group at that address a shard of this cluster.",
-			"SHARD BALANCE | MOVE <slots> <shard> | STOP",
-			"    Move slots until all shards are equally full, move some slots, or end all moves.",
-			"SHARD REMOVE <shard> [FORCE]", "    Move its slots to the others, and take it out; FORCE gives up the keys of a lost shard.",
-			"SHARD FOLLOW (<address> | NO ONE)", "    Follow a Redis Cluster, or take over from it.",
-			"SHARD REJOIN [<address> ...] | ALONE", "    Let a restored shard serve in its cluster, or as a group of its own.",
-			"SYNC-CLOCK", "    Advance the group's clock to that of the voters' machines. Keys whose deadline it passes expire.",
-			"SNAPSHOT", "    Make the state durable and shorten the log."),
+		declare.Help[*clients.Session]("redoubt", acl.Slow),
 	))}
 }
 

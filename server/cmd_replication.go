@@ -37,8 +37,9 @@ func (srv *Server) replicationCommands() []sessionCommand {
 	waitAOF.Tips = wait.Tips
 	return []sessionCommand{
 		replicaOf, slaveOf, wait, waitAOF,
-		declare.Node("ROLE", "", "Returns the replication role.", "2.8.12", command.Exactly(1), command.NoScript|declare.Anytime|
-			command.Fast, acl.Admin|acl.Dangerous, srv.role),
+		declare.Node("ROLE", "", "Tells whether this node acts as master or replica, with its offset and peers.", "2.8.12",
+			command.Exactly(1), command.NoScript|declare.Anytime|
+				command.Fast, acl.Admin|acl.Dangerous, srv.role),
 	}
 }
 

@@ -17,7 +17,8 @@ func (srv *Server) miscCommands() []sessionCommand {
 	lolwut := declare.Node("LOLWUT", "[VERSION version]", "Displays the version.", "5.0.0", command.AtLeast(1),
 		command.Fast|command.ReadFlag, 0, srv.lolwut)
 	return []sessionCommand{
-		declare.WithTip("nondeterministic_output", declare.Node("TIME", "", "Returns the server time.", "2.6.0", command.Exactly(1),
+		declare.WithTip("nondeterministic_output", declare.Node("TIME", "", "Reads this node's clock, as Unix seconds and microseconds.",
+			"2.6.0", command.Exactly(1),
 			declare.Anytime|command.Fast, 0, srv.serverTime)),
 		lolwut,
 	}
@@ -56,25 +57,18 @@ func moduleCommands() []sessionCommand {
 		c.RedisDifference = "Refused: modules cannot be loaded or unloaded."
 		return c
 	}
-	list := declare.Node("LIST", "", "List all modules loaded by the server", "4.0.0", command.Exactly(2), declare.Operator, 0, func(
-		*clients.Session, [][]byte,
-	) resp.Value {
-		return command.ModuleList()
-	})
-	return []sessionCommand{declare.Node("MODULE", "", "A container for module commands", "4.0.0", command.AtLeast(2), 0, 0, nil,
-		declare.Help[*clients.Session]("5.0.0", "MODULE", 0,
-			"LIST",
-			"    Return a list of loaded modules.",
-			"LOAD <path> [<arg> ...]",
-			"    Load a module library from <path>, passing to it any optional arguments.",
-			"LOADEX <path> [[CONFIG NAME VALUE] [CONFIG NAME VALUE]] [ARGS ...]",
-			"    Load a module library from <path>, while passing it module configurations and optional arguments.",
-			"UNLOAD <name>",
-			"    Unload a module."),
-		declare.WithTip("nondeterministic_output_order", declare.WithComplexity("O(N) where N is the number of loaded modules.", list)),
-		refused("LOAD", "path [arg [arg ...]]", "Load a module", "4.0.0", command.AtLeast(3)),
+	list := declare.Node("LIST", "", "Names the modules of Redis whose commands are built in.", "4.0.0", command.Exactly(2),
+		declare.Operator, 0, func(
+			*clients.Session, [][]byte,
+		) resp.Value {
+			return command.ModuleList()
+		})
+	return []sessionCommand{declare.Node("MODULE", "", "Groups the subcommands for modules.", "4.0.0", command.AtLeast(2), 0, 0, nil,
+		declare.Help[*clients.Session]("5.0.0", 0),
+		declare.WithTip("nondeterministic_output_order", declare.WithComplexity("O(1)", list)),
+		refused("LOAD", "path [arg [arg ...]]", "Refused: modules cannot be loaded.", "4.0.0", command.AtLeast(3)),
 		refused("LOADEX", "path [CONFIG name value [CONFIG name value ...]] [ARGS arg [arg ...]]",
-			"Load a module with extended parameters", "7.0.0", command.AtLeast(3)),
-		refused("UNLOAD", "name", "Unload a module", "4.0.0", command.Exactly(3)),
+			"Refused: modules cannot be loaded.", "7.0.0", command.AtLeast(3)),
+		refused("UNLOAD", "name", "Refused: the modules are built in.", "4.0.0", command.Exactly(3)),
 	)}
 }

@@ -78,12 +78,12 @@ func TestSlowlog(t *testing.T) {
 func TestLatency(t *testing.T) {
 	c := startNode(t).dial(t)
 	c.Want("CONFIG SET latency-monitor-threshold 250", "OK")
-	c.Contains("LATENCY DOCTOR", "No latency spike")
+	c.Contains("LATENCY DOCTOR", "No event has reached")
 	c.Want("DEBUG SLEEP 0.3", "OK") // a busy machine may make it longer by a tenth of a second
 	c.Contains("LATENCY LATEST", "1) \"command\"")
 	c.Contains("LATENCY HISTORY command", "(integer) 3")
 	c.Contains("LATENCY GRAPH command", "command - high 3", "#")
-	c.Contains("LATENCY DOCTOR", "1. command: 1 latency spikes")
+	c.Contains("LATENCY DOCTOR", "1. command: 1 over the threshold")
 	c.Want("LATENCY RESET fast-command command", "(integer) 1")
 	c.Want("LATENCY LATEST", "(empty array)")
 	c.Contains("LATENCY HISTOGRAM debug", "1) \"debug\"", "1) \"calls\"", "(integer) 1", "(integer) 541065")
@@ -203,7 +203,7 @@ func TestMemory(t *testing.T) {
 	c.Want("SET a 12345", "OK")
 	c.Want("MEMORY USAGE a SAMPLES 0", "(integer) 114")
 	c.Contains("MEMORY STATS", "\"keys.count\"\n", "\"dataset.bytes\"")
-	c.Contains("MEMORY DOCTOR", "Sam")
+	c.Contains("MEMORY DOCTOR", " node")
 	c.Contains("MEMORY MALLOC-STATS", "store: records", "named: ")
 	before := c.Field("memory", "used_memory_dataset")
 	c.Want("SET big "+strings.Repeat("x", 5000), "OK")

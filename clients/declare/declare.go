@@ -40,7 +40,7 @@ func Node[S any](name, syntax, summary, since string, arity command.Arity, flags
 ) resp.Value, sub ...Command[S]) Command[S] {
 	cmd := Command[S]{Spec: Spec(name, syntax, summary, since, "server", arity, flags, c), Run: f, Subcommands: sub}
 	if len(sub) > 0 && f == nil {
-		cmd.Complexity = "Depends on subcommand."
+		cmd.Complexity = command.ContainerComplexity
 	}
 	return cmd
 }
@@ -58,10 +58,10 @@ func Added[S any](version keyspace.SemanticsVersion, c Command[S]) Command[S] {
 	return c
 }
 
-// Help returns the declaration of a HELP subcommand.
-func Help[S any](since, container string, c acl.Category, lines ...string) Command[S] {
-	return Node("HELP", "", "Returns helpful text about the different subcommands.", since, command.Exactly(2), Anytime, c,
-		func(S, [][]byte) resp.Value { return HelpText(container, lines...) })
+// Help returns the declaration of a HELP subcommand. It has no handler, because the reply is
+// generated from the declarations of its container: see command.Help.
+func Help[S any](since string, c acl.Category) Command[S] {
+	return Node[S]("HELP", "", command.HelpSummary, since, command.Exactly(2), Anytime, c, nil)
 }
 
 // WithTip adds a tip to a declaration. COMMAND shows it to clients.
@@ -74,14 +74,4 @@ func WithTip[S any](tip string, c Command[S]) Command[S] {
 func WithComplexity[S any](complexity string, c Command[S]) Command[S] {
 	c.Complexity = complexity
 	return c
-}
-
-// HelpText returns the reply to a HELP subcommand, in the layout of Redis.
-func HelpText(name string, lines ...string) resp.Value {
-	list := make([]resp.Value, 0, len(lines)+3)
-	list = append(list, resp.Simple(name+" <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"))
-	for _, l := range lines {
-		list = append(list, resp.Simple(l))
-	}
-	return resp.Array(append(list, resp.Simple("HELP"), resp.Simple("    Prints this help."))...)
 }

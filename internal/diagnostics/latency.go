@@ -138,12 +138,11 @@ func (ev *LatencyEvent) Graph(name string) string {
 // Report returns the part of LATENCY DOCTOR that lists the events.
 func (l *LatencyMonitor) Report() string {
 	if !l.On() {
-		return "Latency monitoring is disabled in this instance. You may use \"CONFIG SET latency-monitor-threshold <milliseconds>.\" " +
-			"in order to enable it.\n"
+		return "No events are recorded, because latency-monitor-threshold is 0. Set it to the milliseconds from which a delay matters.\n"
 	}
 	names := l.Events()
 	if len(names) == 0 {
-		return "No latency spike was observed during the lifetime of this instance.\n"
+		return "No event has reached latency-monitor-threshold.\n"
 	}
 	var b strings.Builder
 	for i, name := range names {
@@ -155,7 +154,7 @@ func (l *LatencyMonitor) Report() string {
 		for _, sample := range ev.Samples {
 			sum += sample.Millis
 		}
-		fmt.Fprintf(&b, "%d. %s: %d latency spikes (average %dms). Worst all time event %dms.\n",
+		fmt.Fprintf(&b, "%d. %s: %d over the threshold, with %d ms on average, and %d ms at most.\n",
 			i+1, name, len(ev.Samples), sum/int64(len(ev.Samples)), ev.MaxMillis)
 	}
 	return b.String()

@@ -16,7 +16,7 @@ var genericCommands = []command{
 	{line: "OBJECT IDLETIME key", comparison: near, weight: 2},
 	// Redis counts a transaction that holds the value, and a copy is not shared
 	{line: "OBJECT REFCOUNT key", comparison: shape, weight: 2},
-	{line: "OBJECT HELP", weight: 1, notInMulti: true},
+	{line: "OBJECT HELP", comparison: shape, weight: 1, notInMulti: true},
 	{line: "MEMORY USAGE key [ SAMPLES count ]", comparison: shape, weight: 2},
 	{line: "KEYS pattern", comparison: unordered},
 	{line: "SCAN cursor { MATCH pattern | COUNT scans | TYPE type }", comparison: scan, weight: 6},
