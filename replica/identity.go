@@ -207,7 +207,7 @@ func (d *raftDir) create(cluster uint64) (storedIdentity, error) {
 		return storedIdentity{}, err
 	}
 	if len(names) > 0 {
-		return storedIdentity{}, fmt.Errorf("%w: %s holds %s but no file %s; restore that file, or start with an empty directory",
+		return storedIdentity{}, fmt.Errorf("%w: %s holds %s but no file %s",
 			ErrDamaged, d.dir, strings.Join(names, ", "), identityName)
 	}
 	id := newIdentity(cluster)

@@ -104,7 +104,7 @@ func logError(err error) error {
 
 func (r *Replica) openLog(groupDir string) (err error) {
 	if r.machineIndex > 0 && r.identity.isFirstStartup() {
-		return fmt.Errorf("%w: %s holds state up to index %d, but the Raft log in %s is new; restore both from the same backup",
+		return fmt.Errorf("%w: %s holds state up to index %d, but the Raft log in %s is new",
 			ErrDamaged, r.opts.MachineDir, r.machineIndex, r.opts.RaftDir)
 	}
 	r.raftLog, err = r.env.openLog(raftlog.Options{
@@ -155,7 +155,7 @@ func (r *Replica) bootstrap() error {
 		}
 		return r.raftLog.Save(core.FirstUpdate(r.identity.nodeID))
 	case !r.raftLog.Summary().IsBootstrapped:
-		return fmt.Errorf("%w: the Raft log in %s is gone; restore the data directory from a copy", ErrDamaged, r.opts.RaftDir)
+		return fmt.Errorf("%w: the Raft log in %s is gone", ErrDamaged, r.opts.RaftDir)
 	case state == formed && r.raftLog.Summary().LastIndex == 0: // a release before 0.5.0 stopped before its first save
 		return r.raftLog.Save(core.FirstUpdate(r.identity.nodeID))
 	}
@@ -176,7 +176,7 @@ func (r *Replica) resumeFromSnapshot(groupDir string) error {
 			return fmt.Errorf("replica: %w", err)
 		}
 	case s.MachineIndex > r.machineIndex:
-		return fmt.Errorf("%w: the state on disk is older than the Raft log that belongs to it; restore both from the same backup: "+
+		return fmt.Errorf("%w: the state on disk is older than the Raft log that belongs to it: "+
 			"%s ends at entry %d, and the log continues after entry %d", ErrDamaged, r.opts.MachineDir, r.machineIndex, s.MachineIndex)
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -44,9 +45,10 @@ func TestNewerDataAreNotCalledDamaged(t *testing.T) {
 func TestOnlyDamageIsCalledDamage(t *testing.T) {
 	for err, isDamage := range map[error]bool{
 		unix.ENOMEM: false, unix.EINVAL: false, context.DeadlineExceeded: false, errors.New("something new"): false,
-		replica.ErrDamaged: true, unix.EIO: true, unix.ENOENT: true, errors.New("pebble: corrupt manifest"): true,
+		unix.ENOSPC: false, unix.EACCES: false, sm.ErrNewer: false, errors.New("read /srv/damaged/data: interrupted"): false,
+		sm.ErrDamaged: true, replica.ErrDamaged: true, unix.EIO: true, unix.ENOENT: true, errors.New("pebble: corrupt manifest"): true,
 	} {
-		if got := withOpenAdvice("/d", fmt.Errorf("open: %w", err)).Error(); strings.Contains(got, "from a backup") != isDamage {
+		if got := withOpenAdvice("/d", fmt.Errorf("open: %w", err)); errors.Is(got, datadir.ErrDamaged) != isDamage {
 			t.Errorf("the advice for %v is: %s", err, got)
 		}
 	}

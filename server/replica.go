@@ -36,7 +36,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 			OnError:          srv.writeErrors.report,
 			OnSparseCopy:     memory.MarkUntouched,
 			BeforeTableWrite: srv.writeErrors.backOff,
-			OnCorruption:     srv.damageHandler(dir),
+			OnCorruption:     srv.onStoreDamage,
 			OnHeavyIO:        o.Heavy,
 			AwaitLogDurable:  srv.writer.AwaitSync,
 		},
@@ -74,7 +74,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 		DeferSyncs:         srv.mayDeferSyncs(),
 		ResumeAfterLoss:    func() bool { return srv.conf.Bool("resume-after-power-loss") },
 		SyncDelay:          o.SyncDelay,
-		OnFatal:            srv.onFatal,
+		OnFatal:            srv.onReplicaFatal,
 		ConnectionsMax:     o.OwnFiles / 4,
 	})
 	if err != nil {

@@ -144,6 +144,7 @@ type Server struct {
 	onFatal        func(reason string)       // Options.Fatal
 	clientCapacity func(clients int64) int64 // Options.ClientRoom
 	closeOnce      sync.Once
+	damageOnce     sync.Once
 }
 
 // Open starts a node in this order: directory, state machine, Raft, client ports, replay of the
@@ -211,7 +212,9 @@ func (srv *Server) Addresses() []string { return srv.clientAddresses }
 
 // openMember finds out which group this node belongs to, and opens its state and its log.
 func (srv *Server) openMember(dir string, o Options) error {
-	if err := srv.group.Find(); err != nil {
+	if err := srv.group.Find(); errors.Is(err, replica.ErrDamaged) {
+		return withOpenAdvice(dir, err)
+	} else if err != nil {
 		return err
 	}
 	if len(srv.group.JoinPlan.MemberClientAddresses) > 0 {

@@ -36,7 +36,7 @@ const (
 )
 
 // ErrDamaged means that the directory is not as this program left it.
-var ErrDamaged = errors.New("sm: the data directory is damaged; restore it from a copy, or let this node join again with an empty one")
+var ErrDamaged = errors.New("sm: the data directory is damaged")
 
 // ErrNewer is part of each error about a row, an entry or a snapshot that only a newer program can
 // read.

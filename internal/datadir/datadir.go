@@ -31,7 +31,7 @@ const (
 	// finds it restarts the import.
 	Importing = "IMPORTING"
 
-	// Damaged exists once a server has found corruption in the state. It describes the corruption.
+	// Damaged exists once a server has found damage while it ran. It describes the damage.
 	Damaged = "DAMAGED"
 
 	// LostAndFound belongs to the file system if the directory is the root of a volume.
@@ -105,7 +105,7 @@ func CheckFormat(dir string) error {
 	n, err := strconv.Atoi(strings.TrimSpace(string(b)))
 	switch {
 	case err != nil || n < 1:
-		return fmt.Errorf("data directory is damaged: %s does not hold a format number; restore it from a backup", file)
+		return DamageError(dir, "data directory is damaged: "+file+" does not hold a format number")
 	case n > format:
 		return fmt.Errorf("data directory has format %d and this version knows up to %d; start a newer redoubt on it", n, format)
 	}
@@ -146,31 +146,6 @@ func UndoImport(dir string) (undone bool, err error) {
 		}
 	}
 	return true, EndImport(dir)
-}
-
-// MarkDamaged makes CheckDamage refuse the directory from now on, with the reason.
-func MarkDamaged(dir, reason string) error {
-	return WriteAtomic(filepath.Join(dir, Damaged), []byte(reason+"\n"))
-}
-
-// CheckDamage refuses a directory that was found damaged. Otherwise a server would serve from it
-// until a client reads the damaged part, exit, and be restarted by its supervisor, over and over.
-func CheckDamage(dir string) error {
-	reason, err := os.ReadFile(filepath.Join(dir, Damaged))
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("cannot read the data directory: %w; check its owner and permissions", err)
-	}
-	return fmt.Errorf("data directory %s was found damaged: %s; %s", dir, strings.TrimSpace(string(reason)), DamageAdvice(dir))
-}
-
-// DamageAdvice says what the operator can do.
-func DamageAdvice(dir string) string {
-	return "check the disk; where there are other members, remove this one with RAFT REMOVE and restart it with an empty directory, " +
-		"else restore it from a backup; " +
-		"to start nevertheless, for what can be read still, remove " + filepath.Join(dir, Damaged)
 }
 
 // Empty reports whether the directory holds nothing but the lock and LostAndFound.

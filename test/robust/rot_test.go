@@ -56,7 +56,7 @@ func TestRotEndsANode(t *testing.T) {
 	}
 	<-srv.Done()
 	for _, want := range []string{
-		"Redoubt cannot go on: bytes of ", "are not those that were written", "checksum mismatch", "RAFT REMOVE",
+		"Redoubt cannot go on: bytes of ", "are not those that were written", "checksum mismatch", "restore it from a backup",
 	} {
 		if said := lastLine(srv.Tail()); !strings.Contains(said, want) {
 			t.Errorf("the last words are %q, want %q", said, want)

@@ -7,6 +7,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/redoubt-db/redoubt/replica/internal/raftlog"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
@@ -131,9 +132,8 @@ func (c *Core) receiveFromLeader(m *raftmsg.Message) {
 		return
 	}
 	if m.Commit > c.lastIndex {
-		c.cfg.Fatal(fmt.Sprintf("this member's Raft log ends at entry %d, but it has acknowledged entry %d to the leader: its data "+
-			"directory is an older copy, or its disk has lost synced writes. Start it with an empty data directory to join again",
-			c.lastIndex, m.Commit))
+		c.cfg.Fatal(fmt.Sprintf("%v: it ends at entry %d, but this member has acknowledged entry %d to the leader: its data "+
+			"directory is an older copy, or its disk has lost synced writes", raftlog.ErrDamaged, c.lastIndex, m.Commit))
 	}
 	c.lastAck = acknowledgement{}
 	c.step(toRaft(m))

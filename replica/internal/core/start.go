@@ -66,8 +66,8 @@ func MembershipAt(log Log, index uint64) (raftmsg.Membership, error) {
 func New(now time.Duration, cfg Config) (*Core, error) {
 	s := cfg.Log.Summary()
 	if s.FirstIndex > s.Snapshot.Index+1 || s.LastIndex < max(s.Snapshot.Index, s.State.Commit) {
-		return nil, fmt.Errorf("%w: there is a snapshot of index %d, a commit index of %d, and entries from %d to %d; "+
-			"restore the data directory from a copy", raftlog.ErrDamaged, s.Snapshot.Index, s.State.Commit, s.FirstIndex, s.LastIndex)
+		return nil, fmt.Errorf("%w: there is a snapshot of index %d, a commit index of %d, and entries from %d to %d",
+			raftlog.ErrDamaged, s.Snapshot.Index, s.State.Commit, s.FirstIndex, s.LastIndex)
 	}
 	c := &Core{
 		cfg: cfg, now: now, rand: rand.New(rand.NewPCG(cfg.Seed, cfg.NodeID)), pollAt: Never,

@@ -1,0 +1,11 @@
+package replica
+
+import (
+	"strings"
+
+	"github.com/redoubt-db/redoubt/replica/internal/raftlog"
+)
+
+// ReportsDamage reports whether the reason given to Options.OnFatal is that this member's log has
+// lost entries.
+func ReportsDamage(reason string) bool { return strings.Contains(reason, raftlog.ErrDamaged.Error()) }

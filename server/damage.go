@@ -1,0 +1,92 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"regexp"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/redoubt-db/redoubt/fromredis"
+	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/replica"
+	"github.com/redoubt-db/redoubt/resp/words"
+	"github.com/redoubt-db/redoubt/server/internal/diskspace"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// This file decides what counts as damage. Open reports it as datadir.ErrDamaged. A running node
+// calls exitDamaged, after which the next Open does.
+
+// exitDamaged records the damage, so that the next startup refuses this directory, and exits the
+// process, so that clients go to other members. Any goroutine may call it, with any lock held.
+func (srv *Server) exitDamaged(reason string) {
+	srv.damageOnce.Do(func() {
+		dir := srv.conf.String("dir")
+		if err := datadir.MarkDamaged(dir, reason); err != nil {
+			srv.log.Error("could not record that the data is damaged, so the next startup will not know it", "err", err)
+		}
+		srv.onFatal(datadir.DamageError(dir, reason).Error())
+	})
+}
+
+// onStoreDamage is also called while the store is being opened. The error that opening would return
+// has less detail.
+func (srv *Server) onStoreDamage(path string, err error) {
+	what, _, _ := strings.Cut(err.Error(), "\n")
+	srv.exitDamaged("bytes of " + path + " are not those that were written: " + what)
+}
+
+func (srv *Server) onReplicaFatal(reason string) {
+	if replica.ReportsDamage(reason) {
+		srv.exitDamaged(reason)
+		return
+	}
+	srv.onFatal(reason)
+}
+
+// withOpenAdvice returns an error of opening the data directory with advice for the operator, on
+// one line.
+func withOpenAdvice(dir string, err error) error {
+	var data *fromredis.ImportError
+	if errors.As(err, &data) {
+		return data
+	}
+	text := words.OneLine(err.Error())
+	var network *net.OpError
+	for _, other := range []error{
+		replica.ErrInUse, replica.ErrNewer, replica.ErrRemoved, replica.ErrAddress, unix.EMFILE, unix.EADDRINUSE,
+	} {
+		if errors.Is(err, other) {
+			return errors.New(text)
+		}
+	}
+	switch {
+	case errors.Is(err, sm.ErrNewer):
+		return fmt.Errorf("%s; start that version on %s again", text, dir)
+	case errors.Is(err, unix.EACCES), errors.Is(err, unix.EPERM), errors.Is(err, unix.EROFS):
+		return fmt.Errorf("%s; check owner and permissions of all that is in %s", text, dir)
+	case errors.Is(err, unix.ENOSPC):
+		return fmt.Errorf("%s; the disk is full: free %d MB and start again, nothing acknowledged is lost",
+			text, diskspace.StartupBytes>>20)
+	case errors.As(err, &network):
+		return errors.New(text)
+	case errors.Is(err, replica.ErrDamaged), errors.Is(err, sm.ErrDamaged):
+		return datadir.DamageError(dir, text)
+	case reportsDamage(err):
+		return datadir.DamageError(dir, fmt.Sprintf("%v: %s", datadir.ErrDamaged, text))
+	}
+	return fmt.Errorf("%s; %s could not be opened, but this error does not show that its data are damaged: keep the directory, "+
+		"and remove the cause", text, dir)
+}
+
+// reportsDamage reports whether an error says that a file is missing or wrong. It goes by the text
+// too, except for paths, because Pebble has no sentinels for all such errors.
+func reportsDamage(err error) bool {
+	text := regexp.MustCompile(`\S*/\S*`).ReplaceAllString(err.Error(), "")
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.EIO) ||
+		regexp.MustCompile(`(?i)damaged|corrupt|checksum|malformed|size mismatch|does not exist`).MatchString(text)
+}
