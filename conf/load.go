@@ -70,6 +70,7 @@ func (e *FileError) Error() string {
 //	redoubt a.conf --port 7000 --bind 1.2 ::1  a file, then options, which override it
 //	redoubt --port 7000 -                      standard input instead of a file, or after one
 //	redoubt "--port 7000" --save 60 1 --save   name and value in one argument; a bare --save is --save ""
+//	redoubt --port=7000 --requirepass=a=b      the value is everything after the first "="
 //
 // The first value of an option may itself start with dashes. stdin is read only if the arguments
 // ask for it. The error is ready to print. There is at most one notice per directive, in the order
@@ -178,6 +179,10 @@ func parseArgs(args []string) commandLine {
 		case complete && strings.HasPrefix(arg, "--"):
 			if options.Len() > 0 {
 				options.WriteByte('\n')
+			}
+			if name, value, ok := strings.Cut(arg[2:], "="); ok && name != "" && !strings.ContainsAny(name, " \t\r\n") {
+				options.WriteString(name + " " + Quote(value) + " ")
+				continue
 			}
 			options.WriteString(arg[2:] + " ")
 			words, _ := SplitArgs(arg)

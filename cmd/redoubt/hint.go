@@ -43,6 +43,7 @@ func hintFor(args []string) string {
 			continue
 		}
 		name, _, _ = strings.Cut(strings.ToLower(name), " ")
+		name, _, _ = strings.Cut(name, "=")
 		best, bestDistance := "", typosMax+1
 		for _, k := range known {
 			if d := editDistance(name, k); d < bestDistance {

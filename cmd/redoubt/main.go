@@ -45,7 +45,7 @@ const logDrainMax = time.Second
 
 func run(args []string, publicPerm os.FileMode) error {
 	defaults, args := splitDefaults(args)
-	if len(args) == 1 {
+	if args = wordsAsFlags(args); len(args) == 1 {
 		switch args[0] {
 		case "-v", "--version":
 			fmt.Println(versionLine())
@@ -163,9 +163,9 @@ func serve(set *conf.Set, logger *slog.Logger, logQueue *logfile.Queue, files de
 	manager.Ready()
 	select {
 	case sig := <-signals:
-		logger.Info("Received " + strings.ToUpper(sig.String()) + ", scheduling shutdown")
+		logger.Info("Received " + strings.ToUpper(sig.String()) + ", stopping")
 	case by := <-shutdown:
-		logger.Info("User requested shutdown", "by", by)
+		logger.Info("Stopping at a client's request", "by", by)
 	}
 	manager.Stopping()
 	go func() {
@@ -202,7 +202,7 @@ func open(o server.Options, signals <-chan os.Signal, shutdown <-chan string) (*
 	case sig := <-signals:
 		o.Log.Info("Received " + strings.ToUpper(sig.String()) + " during startup, exiting")
 	case <-shutdown:
-		o.Log.Info("User requested shutdown during startup, exiting")
+		o.Log.Info("A client sent SHUTDOWN during startup, exiting")
 	}
 	return nil, nil
 }
@@ -275,14 +275,14 @@ func budgetDescriptors(set *conf.Set, logger *slog.Logger) (descriptors.Budget, 
 const usage = `Usage: redoubt [/path/to/redis.conf] [options] [-]
        redoubt - (read config from stdin)
        redoubt --defaults [options] -- ... (a file and later options win over these)
-       redoubt -v or --version
-       redoubt -h or --help
+       redoubt version (or -v, --version)
+       redoubt help [TOOL] (or -h, --help)
        redoubt status | backup | check | restore | recover | import | export | add-shards [--help]
 
 Examples:
        redoubt (a durable node on 127.0.0.1:6379, data in ./redoubt-data)
        redoubt /etc/redoubt/6379.conf
-       redoubt --port 7777 --dir /var/lib/redoubt
+       redoubt --port=7777 --dir=/var/lib/redoubt
        redoubt --port 7777 --maxmemory 2gb --requirepass secret
        redoubt --port 7002 --dir b --join 127.0.0.1:7001 (a further node of a cluster)
        redoubt backup --from 127.0.0.1:7001 --out monday.backup

@@ -25,6 +25,25 @@ func tools() []subcommand {
 		{"import", runImport}, {"export", runExport}, {"add-shards", runAddShards}}
 }
 
+// wordsAsFlags turns "version" into "--version", and "help TOOL" into "TOOL --help". A
+// configuration file that is called version is still loaded.
+func wordsAsFlags(args []string) []string {
+	if len(args) == 2 && args[0] == "help" {
+		for _, t := range tools() {
+			if t.name == args[1] {
+				return []string{t.name, "--help"}
+			}
+		}
+		return []string{"--help"}
+	}
+	if len(args) == 1 && args[0] == "version" {
+		if info, err := os.Stat(args[0]); err != nil || info.IsDir() {
+			return []string{"--version"}
+		}
+	}
+	return args
+}
+
 // runTool runs the tool that args name, and reports whether they name one.
 func runTool(args []string) (bool, error) {
 	for _, t := range tools() {
