@@ -6,6 +6,25 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
+// A session runs commands as they arrive, until [Session.mustWait] finds it in another state:
+//
+//	state      field                begins with                       ends with
+//	parsing                         a new connection, resume          any of the following
+//	parked     parsingPaused        a command that may not start yet  resume, once the cause is gone
+//	deferred   awaitsDeferredReply  suspend: the command has started  finish, with its reply
+//	blocked    and blockingCommand  BLPOP and the like                data, timeout, CLIENT UNBLOCK
+//	throttled  output.throttled     too many unsent replies           the client reads them
+//	closing    closing              QUIT, a protocol error            the last reply is written
+//
+// The command that parks a session usually stays in the input, and is parsed again. It waits for
+// earlier reads, for space in the pipeline window, for a large write, or for CLIENT PAUSE to end.
+// Pending replies alone stop nothing. For example, the pipeline GET a, SET a 1, BLPOP q 0, QUIT:
+//
+//	GET    waits for its ReadIndex, and parsing continues
+//	SET    parks the session, since GET must not see it; after the reply to GET it joins a batch
+//	BLPOP  blocks the session until q has an item
+//	QUIT   is parsed only then, and the connection closes after the four replies
+
 // sessionInput is what a client has sent and its session has not run yet.
 type sessionInput struct {
 	buf []byte

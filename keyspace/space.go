@@ -1,5 +1,3 @@
-// Package keyspace is Redis' data model without its syntax: databases, keys, types, time to live
-// and leases, built on mvcc and lease. A Tx writes and a View reads. Neither knows RESP or a clock.
 package keyspace
 
 import (

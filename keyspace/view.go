@@ -9,7 +9,7 @@ import (
 // View reads at one revision. It cannot write, and it never waits. If it cannot answer, it records
 // the reason in Need and treats the key as absent. The caller then discards the reply, provides
 // what is needed, and retries. The store's read lock must be held while a View and its results are
-// in use.
+// in use. The package comment shows which flags are set where.
 type View struct {
 	RandomSeed uint64 // for random choices, such as RANDOMKEY; set by the creator of the View
 
