@@ -20,6 +20,7 @@ type memoryReport struct {
 	raftLogMallocBytes int64  // memory from C's allocator that the store does not use: that of the Raft log
 	mallocFreeBytes    int64  // free memory that C's allocator keeps
 	usedBytes          int64  // the sum of store, goHeapBytes and raftLogMallocBytes
+	countedBytes       int64  // the part of usedBytes that maxmemory limits
 	peakBytes          int64  // the highest usedBytes of any report so far
 	rssBytes           int64  // resident memory, as the kernel counts it
 	executableRSSBytes int64  // part of rssBytes: pages of the program's file
@@ -66,6 +67,7 @@ func (srv *Server) memoryReport() (r memoryReport) {
 	r.goRuntimeBytes = int64(samples[1].Value.Uint64() - samples[2].Value.Uint64())
 	r.countNative(malloc.InUse())
 	r.usedBytes = r.store.TotalBytes - r.store.GoHeapBytes + r.goHeapBytes + r.raftLogMallocBytes
+	r.countedBytes = r.data.UsedBytes - srv.writer.PinnedBytes(r.data)
 	r.peakBytes = srv.peakMemory.raise(r.usedBytes)
 	r.rssBytes, r.executableRSSBytes = memory.Resident()
 	r.systemMemoryBytes = memory.OfMachine()
@@ -92,6 +94,9 @@ func (r *memoryReport) accounted() int64 {
 func (r *memoryReport) dataset() int64 {
 	return r.store.KeyRecordBytes + r.store.ValueBytes + r.store.ElementBytes
 }
+
+// dataSize returns what max-data-size limits: the live data, with the values that are on disk only.
+func (r *memoryReport) dataSize() int64 { return r.data.Size() - r.data.HistoryBytes }
 
 // overhead returns the rest of usedBytes: index, history, engine and Go's heap.
 func (r *memoryReport) overhead() int64 { return r.usedBytes - r.dataset() }
@@ -126,10 +131,10 @@ func infoMemory(srv *Server, w *infoWriter) {
 	w.size("maxmemory", srv.conf.Bytes("maxmemory"))
 	w.field("maxmemory_policy", srv.conf.String("maxmemory-policy"))
 	w.size("max_data_size", srv.conf.Bytes("max-data-size"))
-	w.size("data_size", r.data.Size()-r.data.HistoryBytes)
+	w.size("data_size", r.dataSize())
 	w.size("data_size_cold", r.data.ColdBytes)
 	w.field("data_disk_reads", r.diskReads)
-	w.field("mem_not_counted_for_evict", r.usedBytes-r.data.UsedBytes+srv.writer.PinnedBytes(r.data))
+	w.field("mem_not_counted_for_evict", r.usedBytes-r.countedBytes)
 	w.field("mem_fragmentation_ratio", fmt.Sprintf("%.2f", ratio(r.rssBytes, r.usedBytes)))
 	w.field("mem_fragmentation_bytes", r.rssBytes-r.usedBytes)
 	w.field("mem_clients_slaves", 0)

@@ -34,10 +34,13 @@ func (srv *Server) sampleLoad() {
 	})
 	if srv.loadHistory.Due() {
 		counts := srv.writer.Batcher.Counts()
+		memory := srv.memoryReport()
+		hits, misses := srv.machine.Lookups.Load()
 		srv.loadHistory.Record(diagnostics.LoadReading{
 			CommandCount: st.TotalCommands.Load(), BatchCount: counts.AppliedBatches, CommitLatency: counts.CommitLatency,
-			MemoryBytes: srv.memoryReport().usedBytes,
-			DiskBytes:   int64(srv.diskUsed()),
+			MemoryBytes: memory.usedBytes, CountedBytes: memory.countedBytes, DataBytes: memory.dataSize(),
+			Hits: int64(hits), Misses: int64(misses), Evictions: int64(srv.evictedKeys()),
+			DiskBytes: int64(srv.diskUsed()),
 		}, srv.clock.WallClock())
 	}
 }

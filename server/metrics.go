@@ -174,13 +174,17 @@ func (srv *Server) collectData(emit emitMetric) {
 	memory := srv.memoryReport()
 	emit("redoubt_memory_used_bytes", "Memory in use for data and Go's heap, used_memory of INFO.", gauge, float64(memory.usedBytes))
 	emit("redoubt_memory_resident_bytes", "Memory of the process as the kernel counts it.", gauge, float64(memory.rssBytes))
+	emit("redoubt_memory_counted_bytes", "The part of the used memory that maxmemory limits.", gauge, float64(memory.countedBytes))
 	emit("redoubt_memory_max_bytes", "The directive maxmemory; 0 is no limit.", gauge, float64(srv.conf.Bytes("maxmemory")))
 	emit("redoubt_data_size_bytes", "Size of the data with the values that are on disk only, data_size of INFO.", gauge,
-		float64(memory.data.Size()-memory.data.HistoryBytes))
+		float64(memory.dataSize()))
 	emit("redoubt_data_cold_bytes", "Size of the values that are on disk only.", gauge, float64(memory.data.ColdBytes))
 	emit("redoubt_data_disk_reads_total", "Values that were read from disk.", counter, float64(memory.diskReads))
 	emit("redoubt_data_max_bytes", "The directive max-data-size; 0 is no limit.", gauge, float64(srv.conf.Bytes("max-data-size")))
 	emit("redoubt_keys", "Keys in all databases.", gauge, float64(memory.keyCount))
+	hits, misses := srv.machine.Lookups.Load()
+	emit("redoubt_keyspace_hits_total", "Lookups by this node's reads that found the key.", counter, float64(hits))
+	emit("redoubt_keyspace_misses_total", "Lookups by this node's reads that found no key.", counter, float64(misses))
 	defer srv.machine.RUnlock()
 	if !srv.machine.RLock() {
 		return

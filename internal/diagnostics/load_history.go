@@ -34,6 +34,10 @@ type LoadReading struct {
 	CommitLatency time.Duration // average time from the proposal of a write until it is applied
 	MemoryBytes   int64         // bytes in use
 	DiskBytes     int64         // bytes in use
+
+	Hits, Misses, Evictions int64 // counted so far
+	CountedBytes            int64 // what is compared with maxmemory
+	DataBytes               int64 // what is compared with max-data-size
 }
 
 // loadSample describes the load during one interval. A negative number means that the value is
@@ -43,6 +47,9 @@ type loadSample struct {
 	commitMicros      int64 // LoadReading.CommitLatency in microseconds
 	memoryBytes       int64 // bytes
 	diskBytes         int64 // bytes
+
+	hits, misses, evictions int64 // per minute, so that a single one is not rounded away
+	countedBytes, dataBytes int64
 }
 
 type sampleRing struct {
@@ -59,7 +66,9 @@ func (h *LoadHistory) Due() bool {
 // Record adds a sample for the interval since the last call.
 func (h *LoadHistory) Record(l LoadReading, at time.Time) {
 	now := loadSample{commandsPerSecond: (l.CommandCount - h.lastReading.CommandCount) / loadSampleEvery, commitMicros: -1,
-		memoryBytes: l.MemoryBytes, diskBytes: l.DiskBytes}
+		memoryBytes: l.MemoryBytes, diskBytes: l.DiskBytes, countedBytes: l.CountedBytes, dataBytes: l.DataBytes,
+		hits: perMinute(h.lastReading.Hits, l.Hits), misses: perMinute(h.lastReading.Misses, l.Misses),
+		evictions: perMinute(h.lastReading.Evictions, l.Evictions)}
 	if l.CommandCount < h.lastReading.CommandCount {
 		now.commandsPerSecond = -1 // the counters were reset
 	}
@@ -69,6 +78,9 @@ func (h *LoadHistory) Record(l LoadReading, at time.Time) {
 	h.lastReading = l
 	h.add(now, at)
 }
+
+// perMinute returns the rate of a counter between two samples, or -1 if the counter was reset.
+func perMinute(before, now int64) int64 { return max(-1, (now-before)*60/loadSampleEvery) }
 
 func (h *LoadHistory) add(now loadSample, at time.Time) {
 	h.mu.Lock()
@@ -106,6 +118,11 @@ func meanOf(list []loadSample) loadSample {
 		commitMicros:      mean(func(f *loadSample) int64 { return f.commitMicros }),
 		memoryBytes:       mean(func(f *loadSample) int64 { return f.memoryBytes }),
 		diskBytes:         mean(func(f *loadSample) int64 { return f.diskBytes }),
+		hits:              mean(func(f *loadSample) int64 { return f.hits }),
+		misses:            mean(func(f *loadSample) int64 { return f.misses }),
+		evictions:         mean(func(f *loadSample) int64 { return f.evictions }),
+		countedBytes:      mean(func(f *loadSample) int64 { return f.countedBytes }),
+		dataBytes:         mean(func(f *loadSample) int64 { return f.dataBytes }),
 	}
 }
 
@@ -137,5 +154,10 @@ func (h *LoadHistory) Value(span time.Duration) resp.Value {
 		resp.BulkString("write-us"), column(func(f *loadSample) int64 { return f.commitMicros }),
 		resp.BulkString("memory"), column(func(f *loadSample) int64 { return f.memoryBytes }),
 		resp.BulkString("disk"), column(func(f *loadSample) int64 { return f.diskBytes }),
+		resp.BulkString("hits-per-minute"), column(func(f *loadSample) int64 { return f.hits }),
+		resp.BulkString("misses-per-minute"), column(func(f *loadSample) int64 { return f.misses }),
+		resp.BulkString("evictions-per-minute"), column(func(f *loadSample) int64 { return f.evictions }),
+		resp.BulkString("counted-memory"), column(func(f *loadSample) int64 { return f.countedBytes }),
+		resp.BulkString("data-size"), column(func(f *loadSample) int64 { return f.dataBytes }),
 	)
 }

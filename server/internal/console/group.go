@@ -31,6 +31,7 @@ type GroupPage struct {
 	Log       []LogLine      `json:"log"`
 	Span      int64          `json:"span"` // of the charts, in seconds
 	MaxMemory int64          `json:"maxmemory"`
+	MaxData   int64          `json:"maxdata"`
 	Quota     int64          `json:"quota"`
 	NoLog     string         `json:"nolog,omitempty"`    // why the user does not get the log
 	NoCharts  string         `json:"nocharts,omitempty"` // why the user does not get the charts
@@ -73,6 +74,13 @@ type LoadHistory struct {
 	Write    []int64 `json:"write"` // microseconds
 	Memory   []int64 `json:"memory"`
 	Disk     []int64 `json:"disk"`
+
+	// Members before 0.6.0 do not record these. The first three are per minute.
+	Hits      []int64 `json:"hits"`
+	Misses    []int64 `json:"misses"`
+	Evictions []int64 `json:"evictions"`
+	Counted   []int64 `json:"counted"` // the memory that maxmemory limits
+	Data      []int64 `json:"data"`    // the size that max-data-size limits
 }
 
 type groupRequest struct {
@@ -127,7 +135,7 @@ func (c *Console) readGroup(ctx context.Context, span time.Duration) (*GroupPage
 	return g, nil
 }
 
-// queryGroup sets g.group and g.Quota, and returns the load history of each member.
+// queryGroup sets g.group and the limits, and returns the load history of each member.
 func (c *Console) queryGroup(ctx context.Context, g *GroupPage, span time.Duration) ([]*LoadHistory, error) {
 	own, err := c.connect(ctx, 0, true)
 	if err != nil {
@@ -140,8 +148,9 @@ func (c *Console) queryGroup(ctx context.Context, g *GroupPage, span time.Durati
 	}
 	g.group.NameMembers(func(m health.Member) string { return printable(cmp.Or(m.Name, m.Address, m.ID)) })
 	loads := c.queryMembers(ctx, own, &g.group, span)
-	quota, err := own.do("CONFIG", "GET", "quota-bytes")
-	g.Quota = client.Number(quota.Pairs()["quota-bytes"])
+	limits, err := own.do("CONFIG", "GET", "quota-bytes", "max-data-size")
+	g.Quota = client.Number(limits.Pairs()["quota-bytes"])
+	g.MaxData = client.Number(limits.Pairs()["max-data-size"])
 	return loads, err
 }
 
@@ -207,6 +216,16 @@ func parseLoadHistory(r client.Reply) *LoadHistory {
 			f.Memory = list
 		case "disk":
 			f.Disk = list
+		case "hits-per-minute":
+			f.Hits = list
+		case "misses-per-minute":
+			f.Misses = list
+		case "evictions-per-minute":
+			f.Evictions = list
+		case "counted-memory":
+			f.Counted = list
+		case "data-size":
+			f.Data = list
 		}
 	}
 	return f

@@ -107,7 +107,7 @@ func (c userConsole) filterByPermissions(all *GroupPage) *GroupPage {
 	}
 	g.NoCharts = c.missingPermissions("raft|figures", "config|get")
 	if g.NoCharts != "" {
-		g.Quota, g.Members = 0, slices.Clone(g.Members)
+		g.Quota, g.MaxData, g.Members = 0, 0, slices.Clone(g.Members)
 		for i := range g.Members {
 			g.Members[i].LoadHistory = nil
 		}

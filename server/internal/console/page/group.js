@@ -38,7 +38,7 @@ function charts(g, answer, long) {
 	const now = answer.at, from = now - g.span * 1000;
 	const lost = g.members.filter(m => m.lastContact).map(m => ({ name: m.name, at: m.lastContact }));
 	const series = (column, unit) => g.members.map((m, colour) => {
-		const f = m.load, values = (f && f[column]) || [];
+		const f = m.load, values = (f && (column === 'ratio' ? hitRatios(f) : f[column])) || [];
 		return { name: m.name, colour, points: values.map((v, i) => [f.now - (values.length - 1 - i) * f.step, v < 0 ? null : v / unit]) };
 	}).filter(s => s.points.length);
 	const newest = s => s.points.at(-1)[1];
@@ -52,13 +52,24 @@ function charts(g, answer, long) {
 	};
 	const short = n => String(+n.toPrecision(2));
 	const whole = n => n > 0 && n < 10 ? short(n) : grouped(Math.round(n)), MB = 2 ** 20;
+	const total = column => g.members.reduce((sum, m) => sum + Math.max(0, m.load?.[column]?.at(-1) ?? 0), 0);
+	const fill = (title, column, limit) => one(title, 'MB', column, MB, false, v => [whole(Math.max(...v)), limit ? ` of ${whole(limit / MB)}` : ''], limit);
 	return el('section', {},
 		el('h2', {}, spans(long, answer.shard), ' ', el('span', { class: 'dim' }, 'recorded by each node; a line ends when its node became unreachable')),
 		el('div', { class: 'charts' },
 			one('Commands', 'per second', 'commands', 1, true, v => [whole(v.reduce((a, b) => a + b, 0)), ' in total']),
 			one('Write latency', 'ms, mean', 'write', 1000, false, v => [short(Math.max(...v)), ' now']),
-			one('Memory', 'MB', 'memory', MB, false, v => [whole(Math.max(...v)), g.maxmemory ? ` of ${whole(g.maxmemory / MB)}` : ', no limit'], g.maxmemory),
-			one('Data on disk', 'MB', 'disk', MB, false, v => [whole(Math.max(...v)), g.quota ? ` of ${whole(g.quota / MB)}` : ', no quota'], g.quota)));
+			one('Memory', 'MB', 'memory', MB, false, v => [whole(Math.max(...v)), ' with buffers']),
+			one('Data on disk', 'MB', 'disk', MB, false, v => [whole(Math.max(...v)), g.quota ? ` of ${whole(g.quota / MB)}` : ', no quota'], g.quota),
+			one('Hit ratio', '% of lookups', 'ratio', 1, false, () => [(100 * total('hits') / (total('hits') + total('misses'))).toFixed(1), ' overall']),
+			one('Evictions', 'keys per second', 'evictions', 60, false, v => [whole(Math.max(...v)), ' now']),
+			fill('Data in memory', 'counted', g.maxmemory),
+			fill('All data', 'data', g.maxdata)));
+}
+
+// hitRatios returns percentages, with -1 for an interval without lookups.
+function hitRatios({ hits, misses }) {
+	return hits?.map((h, i) => h < 0 || misses[i] < 0 || h + misses[i] === 0 ? -1 : 100 * h / (h + misses[i]));
 }
 
 function spans(long, shard) {
