@@ -19,22 +19,17 @@ const (
 func Dumps() []Spec {
 	return []Spec{
 		{Name: "DUMP", SinceVersion: "2.6.0", DocGroup: "generic",
-			Syntax:  "key",
-			Summary: "Return a serialized version of the value stored at the specified key.",
-			Complexity: "O(1) to access the key and additional O(N*M) to serialize it, where N is the number of Redis objects composing " +
-				"the value and M their average size. For small string values the time complexity is thus O(1)+O(1*M) where M is small, " +
-				"so simply O(1).",
-			Arity: Exactly(2), Keys: KeyAt(1), ACLCategories: acl.Keyspace,
+			Syntax:     "key",
+			Summary:    "Export a key's value in the format that RESTORE takes.",
+			Complexity: "O(B) for a value of B bytes.",
+			Arity:      Exactly(2), Keys: KeyAt(1), ACLCategories: acl.Keyspace,
 			Tips: []string{"nondeterministic_output"},
 			Read: dump, ReadSize: ReadSize{Strings: ReturnsStrings, Elements: ReturnsAll}},
 		{Name: "RESTORE", SinceVersion: "2.6.0", DocGroup: "generic",
-			Syntax:  "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]",
-			Summary: "Create a key using the provided serialized value, previously obtained using DUMP.",
-			Complexity: "O(1) to create the new key and additional O(N*M) to reconstruct the serialized value, where N is the number of " +
-				"Redis objects composing the value and M their average size. For small string values the time complexity is thus " +
-				"O(1)+O(1*M) where M is small, so simply O(1). However for sorted set values the complexity is O(N*M*log(N)) because " +
-				"inserting values into sorted sets is O(log(N)).",
-			Arity: AtLeast(4), Keys: KeyAt(1).As("OW update"), Flags: DenyOOM | AnyType, ACLCategories: acl.Keyspace | acl.Dangerous,
+			Syntax:     "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]",
+			Summary:    "Import a value that DUMP has exported.",
+			Complexity: "O(B + N log N) for B bytes and N elements.",
+			Arity:      AtLeast(4), Keys: KeyAt(1).As("OW update"), Flags: DenyOOM | AnyType, ACLCategories: acl.Keyspace | acl.Dangerous,
 			Write: restore, WriteSize: RestoresDump(3)},
 	}
 }

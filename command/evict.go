@@ -12,7 +12,7 @@ func evictions() []Spec {
 		{Name: EvictKeys, SinceVersion: "redoubt", DocGroup: "redoubt",
 			Syntax:     "key revision [key revision ...]",
 			Summary:    "End keys chosen to make room.",
-			Complexity: "O(N) with N being the number of keys.",
+			Complexity: "O(K) for K keys.",
 			Arity:      AtLeast(3), Keys: KeysFromTo(1, -1, 2), Flags: Internal | Fast | RealStoreOnly, UsesOnlyNamedKeys: true,
 			Write: evictKeys},
 	}

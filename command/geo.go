@@ -15,30 +15,30 @@ const errUnit Error = "ERR unsupported unit provided. please use M, KM, FT, MI"
 
 // Geos are the commands on sorted sets whose scores are points on the earth.
 func Geos() []Spec {
-	const perMember = "O(log(N)) for each member requested, where N is the number of elements in the sorted set."
+	const perMember = "O(M log N) for M given members, of N in the key."
 	return append([]Spec{
 		{Name: "GEOADD", SinceVersion: "3.2.0", DocGroup: "geo",
 			Syntax:     "key [NX | XX] [CH] longitude latitude member [longitude latitude member ...]",
-			Summary:    "Add one or more geospatial items in the geospatial index represented using a sorted set",
-			Complexity: "O(log(N)) for each item added, where N is the number of elements in the sorted set.",
+			Summary:    "Store named positions in a sorted set, with their geohashes as scores.",
+			Complexity: "O(M log N) for M given members, of N in the key.",
 			Arity:      AtLeast(5), Keys: KeyAt(1).As("RW update"), Flags: DenyOOM, ACLCategories: acl.Geo,
 			Write: geoAdd, WriteSize: PerElement(3), PushedElements: pushesMembers(3)},
 		{Name: "GEODIST", SinceVersion: "3.2.0", DocGroup: "geo",
 			Syntax:     "key member1 member2 [M | KM | FT | MI]",
-			Summary:    "Returns the distance between two members of a geospatial index",
-			Complexity: "O(log(N))",
+			Summary:    "Measure how far apart two members are.",
+			Complexity: "O(log N) for N members.",
 			Arity:      AtLeast(4), Keys: KeyAt(1), ACLCategories: acl.Geo,
 			Read: geoDist},
 		{Name: "GEOHASH", SinceVersion: "3.2.0", DocGroup: "geo",
 			Syntax:     "key member [member ...]",
-			Summary:    "Returns members of a geospatial index as standard geohash strings",
+			Summary:    "Read the positions of members as geohashes of 11 characters.",
 			Complexity: perMember,
 			Arity:      AtLeast(2), Keys: KeyAt(1), ACLCategories: acl.Geo,
 			Read: geoHash},
 		{Name: "GEOPOS", SinceVersion: "3.2.0", DocGroup: "geo",
 			Syntax:     "key member [member ...]",
-			Summary:    "Returns longitude and latitude of members of a geospatial index",
-			Complexity: "O(N) where N is the number of members requested.",
+			Summary:    "Read the coordinates of members.",
+			Complexity: "O(M log N) for M given members, of N in the key.",
 			Arity:      AtLeast(2), Keys: KeyAt(1), ACLCategories: acl.Geo,
 			Read: geoPos},
 	}, geoSearches()...)

@@ -11,18 +11,16 @@ import (
 // geoSearches are the commands that search for members in an area.
 func geoSearches() []Spec {
 	const (
-		searchCost = "O(N+log(M)) where N is the number of elements in the grid-aligned bounding box area around the shape provided as " +
-			"the filter and M is the number of items inside the shape"
-		radiusCost = "O(N+log(M)) where N is the number of elements inside the bounding box of the circular area delimited by center " +
-			"and radius and M is the number of items inside the index."
-		area = "<FROMMEMBER member | FROMLONLAT longitude latitude> <BYRADIUS radius <M | KM | FT | MI> | BYBOX width height <M | " +
+		searchCost = "O(log N + C + M log M) for N members, C in the cells that cover the area, and M sorted matches."
+		radiusCost = "O(log N + C + M log M) for N members, C in the cells that cover the area, and M sorted matches."
+		area       = "<FROMMEMBER member | FROMLONLAT longitude latitude> <BYRADIUS radius <M | KM | FT | MI> | BYBOX width height <M | " +
 			"KM | FT | MI>> [ASC | DESC] [COUNT count [ANY]]"
 		shown      = " [WITHCOORD] [WITHDIST] [WITHHASH]"
 		radius     = "radius <M | KM | FT | MI>" + shown + " [COUNT count [ANY]] [ASC | DESC]"
 		stored     = " [STORE key] [STOREDIST key]"
-		near       = "Query a sorted set representing a geospatial index to fetch members inside an area of a box or a circle"
-		nearPoint  = "Query a sorted set representing a geospatial index to fetch members matching a given maximum distance from a point"
-		nearMember = "Query a sorted set representing a geospatial index to fetch members matching a given maximum distance from a member"
+		near       = "Find the members within a circle or a rectangle"
+		nearPoint  = "Find the members around a point, and optionally store them."
+		nearMember = "Find the members around another member, and optionally store them."
 	)
 	return []Spec{
 		{Name: "GEOSEARCH", SinceVersion: "6.2.0", DocGroup: "geo",
@@ -50,7 +48,7 @@ func geoSearches() []Spec {
 			Read: geoRadiusRO, Write: geoRadius, WriteSize: DataDependent(), WritesIf: radiusStores(6)},
 		{Name: "GEORADIUS_RO", SinceVersion: "3.2.10", DocGroup: "geo",
 			Syntax:     "key longitude latitude " + radius,
-			Summary:    "A read-only variant for GEORADIUS",
+			Summary:    "Find the members around a point.",
 			Complexity: radiusCost,
 			Arity:      AtLeast(6), Keys: KeyAt(1), ACLCategories: acl.Geo,
 			Read: geoRadiusRO},
@@ -63,7 +61,7 @@ func geoSearches() []Spec {
 			Read: geoRadiusByMemberRO, Write: geoRadiusByMember, WriteSize: DataDependent(), WritesIf: radiusStores(5)},
 		{Name: "GEORADIUSBYMEMBER_RO", SinceVersion: "3.2.10", DocGroup: "geo",
 			Syntax:     "key member " + radius,
-			Summary:    "A read-only variant for GEORADIUSBYMEMBER",
+			Summary:    "Find the members around another member.",
 			Complexity: radiusCost,
 			Arity:      AtLeast(5), Keys: KeyAt(1), ACLCategories: acl.Geo,
 			Read: geoRadiusByMemberRO},

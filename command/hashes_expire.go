@@ -12,7 +12,7 @@ func fieldExpiryCommands() []Spec {
 		{Name: ExpireFields, SinceVersion: "redoubt", DocGroup: "redoubt",
 			Syntax:     "max key [key ...]",
 			Summary:    "End fields past their deadlines.",
-			Complexity: "O(N) with N being max.",
+			Complexity: "O(M log N) for M expired fields, of N in the hash.",
 			Arity:      AtLeast(3), Keys: KeysFromTo(2, -1, 1), Flags: Internal | RealStoreOnly,
 			Write: expireFields},
 	}

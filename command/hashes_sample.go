@@ -15,16 +15,15 @@ func hashSamples() []Spec {
 	return []Spec{
 		{Name: "HRANDFIELD", SinceVersion: "6.2.0", DocGroup: "hash",
 			Syntax:     "key [count [WITHVALUES]]",
-			Summary:    "Get one or multiple random fields from a hash",
-			Complexity: "O(N) where N is the number of fields returned",
+			Summary:    "Draw fields of a hash at random; a negative count allows repeats.",
+			Complexity: "O(M log N) for M drawn fields, of N in the hash.",
 			Arity:      AtLeast(2), Keys: KeyAt(1), ACLCategories: acl.Hash, Tips: tips,
 			Read: hRandField, ReadSize: ReadSize{Slow: Samples}},
 		{Name: "HSCAN", SinceVersion: "2.8.0", DocGroup: "hash",
-			Syntax:  "key cursor [MATCH pattern] [COUNT count] [NOVALUES]",
-			Summary: "Incrementally iterate hash fields and associated values",
-			Complexity: "O(1) for every call. O(N) for a complete iteration, including enough command calls for the cursor to return " +
-				"back to 0. N is the number of elements inside the collection..",
-			Arity: AtLeast(3), Keys: KeyAt(1), ACLCategories: acl.Hash, Tips: tips,
+			Syntax:     "key cursor [MATCH pattern] [COUNT count] [NOVALUES]",
+			Summary:    "Read the next page of a hash's fields.",
+			Complexity: "O(log N + M) for a page of M elements, of N in the key.",
+			Arity:      AtLeast(3), Keys: KeyAt(1), ACLCategories: acl.Hash, Tips: tips,
 			Read: hScan, ReadSize: ReadSize{Slow: ScansElements}},
 	}
 }

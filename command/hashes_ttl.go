@@ -28,7 +28,7 @@ const fieldTimeMax = 1<<46 - 1
 
 // FieldTTLs are the commands on the time to live of fields.
 func FieldTTLs() []Spec {
-	const each = "O(N) where N is the number of specified fields"
+	const each = "O(M log N) for M given fields, of N in the hash."
 	const fields = "FIELDS numfields field [field ...]"
 	set := func(name, time, summary string, write func(*WriteCall) (resp.Value, error)) Spec {
 		return Spec{Name: name, SinceVersion: "7.4.0", DocGroup: "hash",
@@ -47,18 +47,18 @@ func FieldTTLs() []Spec {
 			Read: read}
 	}
 	specs := []Spec{
-		set("HEXPIRE", "seconds", "Set expiry for hash field using relative time to expire (seconds)", hExpire),
-		set("HPEXPIRE", "milliseconds", "Set expiry for hash field using relative time to expire (milliseconds)", hPExpire),
-		set("HEXPIREAT", "unix-time-seconds", "Set expiry for hash field using an absolute Unix timestamp (seconds)", hExpireAt),
-		set("HPEXPIREAT", "unix-time-milliseconds", "Set expiry for hash field using an absolute Unix timestamp (milliseconds)",
+		set("HEXPIRE", "seconds", "Let fields expire after some seconds.", hExpire),
+		set("HPEXPIRE", "milliseconds", "Let fields expire after some milliseconds.", hPExpire),
+		set("HEXPIREAT", "unix-time-seconds", "Give fields a deadline in Unix seconds.", hExpireAt),
+		set("HPEXPIREAT", "unix-time-milliseconds", "Give fields a deadline in Unix milliseconds.",
 			hPExpireAt),
-		get("HTTL", "Returns the TTL in seconds of a hash field.", hTTL, "nondeterministic_output"),
-		get("HPTTL", "Returns the TTL in milliseconds of a hash field.", hPTTL, "nondeterministic_output"),
-		get("HEXPIRETIME", "Returns the expiration time of a hash field as a Unix timestamp, in seconds.", hExpireTime),
-		get("HPEXPIRETIME", "Returns the expiration time of a hash field as a Unix timestamp, in msec.", hPExpireTime),
+		get("HTTL", "Tell how many seconds fields have left.", hTTL, "nondeterministic_output"),
+		get("HPTTL", "Tell how many milliseconds fields have left.", hPTTL, "nondeterministic_output"),
+		get("HEXPIRETIME", "Read the deadlines of fields in Unix seconds.", hExpireTime),
+		get("HPEXPIRETIME", "Read the deadlines of fields in Unix milliseconds.", hPExpireTime),
 		{Name: "HPERSIST", SinceVersion: "7.4.0", DocGroup: "hash",
 			Syntax:     "key " + fields,
-			Summary:    "Removes the expiration time for each specified field",
+			Summary:    "Keep fields from expiring.",
 			Complexity: each,
 			Arity:      AtLeast(5), Keys: KeyAt(1), Flags: Fast, ACLCategories: acl.Hash,
 			Write: hPersist, WriteSize: PerElement(1)},

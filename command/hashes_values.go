@@ -20,26 +20,26 @@ const (
 
 // fieldValues are the commands that read or write fields together with their time to live.
 func fieldValues() []Spec {
-	const each = "O(N) where N is the number of specified fields"
+	const each = "O(M log N) for M given fields, of N in the hash."
 	return []Spec{
 		{Name: "HGETEX", SinceVersion: "8.0.0", DocGroup: "hash",
 			Syntax: "key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST] FIELDS " +
 				"numfields field [field ...]",
-			Summary:    "Get the value of one or more fields of a given hash key, and optionally set their expiration.",
+			Summary:    "Read fields, and change or remove their deadlines.",
 			Complexity: each,
-			Arity:      AtLeast(5), Keys: KeyAt(1).As("RW access update").WithNotes("RW and UPDATE because it changes the TTL"),
+			Arity:      AtLeast(5), Keys: KeyAt(1).As("RW access update").WithNotes("A new deadline is a write."),
 			Flags: Fast, ACLCategories: acl.Hash,
 			Write: hGetEx, WriteSize: PerElement(1)},
 		{Name: "HSETEX", SinceVersion: "8.0.0", DocGroup: "hash",
 			Syntax: "key [NX | XX] [FNX | FXX] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | " +
 				"KEEPTTL] FIELDS numfields field value [field value ...]",
-			Summary:    "Set the value of one or more fields of a given hash key, and optionally set their expiration.",
-			Complexity: "O(N) where N is the number of fields being set.",
+			Summary:    "Write fields together with a deadline, optionally only if all or none exist.",
+			Complexity: "O(M log N) for M given fields, of N in the hash.",
 			Arity:      AtLeast(6), Keys: KeyAt(1), Flags: DenyOOM | Fast, ACLCategories: acl.Hash,
 			Write: hSetEx, WriteSize: PerElement(2)},
 		{Name: "HGETDEL", SinceVersion: "8.0.0", DocGroup: "hash",
 			Syntax:     "key FIELDS numfields field [field ...]",
-			Summary:    "Returns the value of a field and deletes it from the hash.",
+			Summary:    "Take fields out of a hash, and return what they held.",
 			Complexity: each,
 			Arity:      AtLeast(5), Keys: KeyAt(1).As("RW access delete"), Flags: Fast, ACLCategories: acl.Hash,
 			Write: hGetDel, WriteSize: PerElement(1)},

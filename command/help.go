@@ -1,6 +1,7 @@
 package command
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/redoubt-db/redoubt/resp"
@@ -29,3 +30,12 @@ func Help(container *Spec) resp.Value {
 }
 
 func (s *Spec) usage() string { return strings.TrimSpace(s.Name + " " + s.Syntax) }
+
+// helpOf returns the handler of HELP for a container of a family. It looks the container up when it
+// is called, since the handler is itself a part of that declaration.
+func helpOf(family func() []Spec, name string) func(*ReadCall) (resp.Value, error) {
+	return func(*ReadCall) (resp.Value, error) {
+		specs := family()
+		return Help(&specs[slices.IndexFunc(specs, func(s Spec) bool { return s.Name == name })]), nil
+	}
+}

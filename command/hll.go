@@ -18,19 +18,18 @@ const (
 
 // HyperLogLogs are the commands that estimate the number of distinct elements.
 func HyperLogLogs() []Spec {
-	const countCost = "O(1) with a very small average constant time when called with a single key. O(N) with N being the number of " +
-		"keys, and much bigger constant times, when called with multiple keys."
-	const countNotes = "RW because it may change the internal representation of the key, and propagate to replicas"
+	const countCost = "O(K) for K keys, each of 16,384 registers."
+	const countNotes = "Declared as in Redis, although nothing is written here."
 	return []Spec{
 		{Name: "PFADD", SinceVersion: "2.8.9", DocGroup: "hyperloglog",
 			Syntax:     "key [element [element ...]]",
-			Summary:    "Adds the specified elements to the specified HyperLogLog.",
-			Complexity: "O(1) to add every element.",
+			Summary:    "Record elements in a HyperLogLog.",
+			Complexity: "O(M) for M elements.",
 			Arity:      AtLeast(2), Keys: KeyAt(1).As("RW insert"), Flags: DenyOOM | Fast, ACLCategories: acl.HyperLogLog,
 			Write: pfAdd, WriteSize: PerElement(1)},
 		{Name: "PFCOUNT", SinceVersion: "2.8.9", DocGroup: "hyperloglog",
 			Syntax:          "key [key ...]",
-			Summary:         "Return the approximated cardinality of the set(s) observed by the HyperLogLog at key(s).",
+			Summary:         "Estimate how many different elements the HyperLogLogs have seen together.",
 			Complexity:      countCost,
 			RedisDifference: "It only reads: the count is not kept in the value, as Redis keeps it.",
 			Arity:           AtLeast(2), Keys: KeysFromTo(1, -1, 1).As("RW access").WithNotes(countNotes), Flags: MayReplicate,
@@ -38,8 +37,8 @@ func HyperLogLogs() []Spec {
 			Read:          pfCount},
 		{Name: "PFMERGE", SinceVersion: "2.8.9", DocGroup: "hyperloglog",
 			Syntax:     "destkey sourcekey [sourcekey ...]",
-			Summary:    "Merge N different HyperLogLogs into a single one.",
-			Complexity: "O(N) to merge N HyperLogLogs, but with high constant times.",
+			Summary:    "Fold HyperLogLogs into the destination.",
+			Complexity: "O(K) for K keys, each of 16,384 registers.",
 			Arity:      AtLeast(2),
 			Keys: KeysFromTo(1, -1, 1).WithSpecs(
 				KeySpec{BeginIndex: 1, AccessFlags: "RW access insert"}, KeySpec{
@@ -49,12 +48,12 @@ func HyperLogLogs() []Spec {
 			Write: pfMerge, WriteSize: DataDependent()},
 		{Name: "PFDEBUG", SinceVersion: "2.8.9", DocGroup: "hyperloglog",
 			Syntax:     "subcommand key",
-			Summary:    "Internal commands for debugging HyperLogLog values",
+			Summary:    "Inspect or convert the registers of a HyperLogLog, for tests.",
 			Complexity: "N/A",
 			Arity:      Exactly(3), Keys: KeyAt(2).As("RW access"), Flags: DenyOOM | Admin, ACLCategories: acl.HyperLogLog,
 			Write: pfDebug, WriteSize: Bounded()},
 		{Name: "PFSELFTEST", SinceVersion: "2.8.9", DocGroup: "hyperloglog",
-			Summary:         "An internal command for testing HyperLogLog values",
+			Summary:         "Check the HyperLogLog code against known counts.",
 			Complexity:      "N/A",
 			RedisDifference: "It tests a thousandth as much as Redis does, so that nobody has to wait for it.",
 			Arity:           Exactly(1), Flags: Admin | Immediate, ACLCategories: acl.HyperLogLog,

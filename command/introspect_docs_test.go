@@ -78,7 +78,7 @@ func argumentsDiffer() []string {
 		"xadd xtrim xsetid xread xreadgroup xpending xclaim")
 }
 
-// TestDocsLikeRedis compares COMMAND DOCS of every command that Redis has: the texts, and the
+// TestDocsLikeRedis compares COMMAND DOCS of every command that Redis has: version, group, and the
 // arguments without their history.
 func TestDocsLikeRedis(t *testing.T) {
 	redis := startRedis(t)
@@ -94,7 +94,7 @@ func TestDocsLikeRedis(t *testing.T) {
 			t.Errorf("%s is documented as %s", name, docs.list[0].text)
 		}
 		want, got := reply.list[1], docs.list[1]
-		for _, key := range []string{"summary", "since", "group", "complexity"} {
+		for _, key := range []string{"since", "group"} {
 			g, _ := got.field(key)
 			w, _ := want.field(key)
 			if g.text != w.text {
@@ -140,7 +140,7 @@ func TestMarkdown(t *testing.T) {
 			t.Errorf("%s is missing", s.Name)
 		}
 	}
-	if row := fmt.Sprintf("| `FLUSHDB [ASYNC %s SYNC]` | 1.0.0 | write | Remove all keys from the current database |",
+	if row := fmt.Sprintf("| `FLUSHDB [ASYNC %s SYNC]` | 1.0.0 | write | Empty this database. |",
 		`\|`); !strings.Contains(text, row) {
 		t.Errorf("no row %s", row)
 	}

@@ -95,7 +95,7 @@ func (n node) String() string {
 	}
 	for pair := range slices.Chunk(n.list, by) {
 		item := pair[0].String()
-		if by == 2 {
+		if by == 2 && pair[0].text != "notes" { // each server words its own
 			item += "=" + pair[1].String()
 		}
 		items = append(items, item)

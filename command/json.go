@@ -24,38 +24,40 @@ func JSONs() []Spec {
 		s.ReadSize.Strings, s.ReadSize.Elements = ReturnsStrings, ReturnsAll
 		return s
 	}
-	mGet := returning(read("JSON.MGET", "key [key ...] path", "Get the values at a path from several documents", AtLeast(3), jsonMGet))
+	mGet := returning(read("JSON.MGET", "key [key ...] path", "Read the same path in several documents.", AtLeast(3), jsonMGet))
 	mGet.Keys = KeysFromTo(1, -2, 1)
-	memory := read("MEMORY", "key [path]", "Get the size of JSON values in bytes", Between(3, 4), jsonMemory)
+	memory := read("MEMORY", "key [path]", "Tell how many bytes the matches of a path take.", Between(3, 4), jsonMemory)
 	memory.Keys, memory.RedisDifference = KeyAt(2), "The size is that of the value's text."
-	help := jsonSpec("HELP", "", "Show helpful text about the different subcommands", Exactly(2))
+	help := jsonSpec("HELP", "", HelpSummary, Exactly(2))
 	help.Keys = KeyPositions{}
 	help.Complexity = "O(1)"
 	help.Flags = Loading | Stale | Immediate
-	help.Read = jsonHelp
-	debug := jsonSpec("JSON.DEBUG", "", "A container for commands that inspect JSON documents", AtLeast(2))
+	help.Read = func(*ReadCall) (resp.Value, error) { // the JSON module has a layout of its own
+		return resp.Array(resp.BulkString(memory.usage()+" - "+memory.Summary), resp.BulkString("HELP - "+HelpSummary)), nil
+	}
+	debug := jsonSpec("JSON.DEBUG", "", "Groups the subcommands that inspect JSON documents.", AtLeast(2))
 	debug.Keys = KeyPositions{}
 	debug.ACLCategories = 0
-	debug.Complexity = "Depends on subcommand."
+	debug.Complexity = ContainerComplexity
 	debug.Subcommands = []Spec{memory, help}
 	return append(jsonWrites(),
 		returning(read("JSON.GET", "key [INDENT indent] [NEWLINE newline] [SPACE space] [path [path ...]]",
-			"Get the values at one or more paths as JSON text", AtLeast(2), jsonGet)),
+			"Read a document, or the matches of paths, as JSON text.", AtLeast(2), jsonGet)),
 		mGet,
-		returning(read("JSON.RESP", "key [path]", "Get JSON values as nested replies", Between(2, 3), jsonResp)),
-		read("JSON.TYPE", "key [path]", "Get the types of JSON values", Between(2, 3), jsonType),
-		read("JSON.STRLEN", "key [path]", "Get the lengths of JSON strings", Between(2, 3), jsonStrLen),
-		read("JSON.ARRLEN", "key [path]", "Get the lengths of JSON arrays", Between(2, 3), jsonArrLen),
-		read("JSON.ARRINDEX", "key path value [start [stop]]", "Find a value in JSON arrays", Between(4, 6), jsonArrIndex),
-		read("JSON.OBJLEN", "key [path]", "Get the numbers of members of JSON objects", Between(2, 3), jsonObjLen),
-		returning(read("JSON.OBJKEYS", "key [path]", "Get the member names of JSON objects", Between(2, 3), jsonObjKeys)),
+		returning(read("JSON.RESP", "key [path]", "Read the matches of a path as nested RESP values.", Between(2, 3), jsonResp)),
+		read("JSON.TYPE", "key [path]", "Name the JSON type of each match.", Between(2, 3), jsonType),
+		read("JSON.STRLEN", "key [path]", "Measure each matching string.", Between(2, 3), jsonStrLen),
+		read("JSON.ARRLEN", "key [path]", "Count the elements of each matching array.", Between(2, 3), jsonArrLen),
+		read("JSON.ARRINDEX", "key path value [start [stop]]", "Locate a value in each matching array.", Between(4, 6), jsonArrIndex),
+		read("JSON.OBJLEN", "key [path]", "Count the members of each matching object.", Between(2, 3), jsonObjLen),
+		returning(read("JSON.OBJKEYS", "key [path]", "Name the members of each matching object.", Between(2, 3), jsonObjKeys)),
 		debug,
 	)
 }
 
 func jsonSpec(name, syntax, summary string, arity Arity) Spec {
 	return Spec{Name: name, Syntax: syntax, Summary: summary, SinceVersion: "8.0.0", DocGroup: "json",
-		Complexity: "O(N) where N is the size of the document.", Arity: arity, Keys: KeyAt(1), ACLCategories: acl.JSON,
+		Complexity: "O(B) for a document of B bytes.", Arity: arity, Keys: KeyAt(1), ACLCategories: acl.JSON,
 		SemanticsMin: keyspace.SemanticsOfRelease4}
 }
 

@@ -382,8 +382,3 @@ func jsonMemory(c *ReadCall) (resp.Value, error) {
 			return resp.Array(), nil
 		}}.run(c, c.View.JSONWork())
 }
-
-func jsonHelp(*ReadCall) (resp.Value, error) {
-	return resp.Array(
-		resp.BulkString("MEMORY <key> [path] - reports memory usage"), resp.BulkString("HELP                - this message")), nil
-}

@@ -19,9 +19,11 @@ func jsonWrites() []Spec {
 		s.Keys = KeyAt(1).As("RW access update")
 		return s
 	}
-	set := write("JSON.SET", "key path value [NX | XX]", "Set the JSON values at a path", AtLeast(4), DenyOOM, jsonSet)
-	merge := write("JSON.MERGE", "key path value", "Merge a JSON value into those at a path", AtLeast(4), DenyOOM, jsonMerge)
-	mSet := write("JSON.MSET", "key path value [key path value ...]", "Set JSON values in several documents", AtLeast(4), DenyOOM, jsonMSet)
+	set := write("JSON.SET", "key path value [NX | XX]", "Write a JSON value at a path, creating the document if the path is its root.",
+		AtLeast(4), DenyOOM, jsonSet)
+	merge := write("JSON.MERGE", "key path value", "Apply a merge patch to the matches of a path.", AtLeast(4), DenyOOM, jsonMerge)
+	mSet := write("JSON.MSET", "key path value [key path value ...]", "Write JSON values in several documents, atomically.", AtLeast(4),
+		DenyOOM, jsonMSet)
 	mSet.Keys = KeysFromTo(1, -1, 3).As("RW access update")
 	arithmetic := func(name, summary, event string, op jsondoc.Operator) Spec {
 		return write(name, "key path value", summary, Exactly(4), 0, func(c *WriteCall) (resp.Value, error) {
@@ -30,18 +32,22 @@ func jsonWrites() []Spec {
 	}
 	return []Spec{
 		set, mSet, merge,
-		write("JSON.DEL", "key [path]", "Delete the JSON values at a path", Between(2, 3), 0, jsonDel),
-		write("JSON.FORGET", "key [path]", "Delete the JSON values at a path, like JSON.DEL", Between(2, 3), 0, jsonDel),
-		write("JSON.CLEAR", "key [path]", "Empty JSON arrays and objects, and set numbers to 0", Between(2, 3), 0, jsonClear),
-		write("JSON.TOGGLE", "key path", "Invert JSON booleans", Exactly(3), 0, jsonToggle),
-		arithmetic("JSON.NUMINCRBY", "Add to JSON numbers", "json.numincrby", jsondoc.Add),
-		arithmetic("JSON.NUMMULTBY", "Multiply JSON numbers", "json.nummultby", jsondoc.Multiply),
-		arithmetic("JSON.NUMPOWBY", "Raise JSON numbers to a power", "json.numpowby", jsondoc.Power),
-		write("JSON.STRAPPEND", "key [path] value", "Append to JSON strings", Between(3, 4), DenyOOM, jsonStrAppend),
-		write("JSON.ARRAPPEND", "key path value [value ...]", "Append items to JSON arrays", AtLeast(4), DenyOOM, jsonArrAppend),
-		write("JSON.ARRINSERT", "key path index value [value ...]", "Insert items into JSON arrays", AtLeast(5), DenyOOM, jsonArrInsert),
-		write("JSON.ARRPOP", "key [path [index]]", "Remove and return an item of JSON arrays", Between(2, 4), 0, jsonArrPop),
-		write("JSON.ARRTRIM", "key path start stop", "Trim JSON arrays to a range", Exactly(5), 0, jsonArrTrim),
+		write("JSON.DEL", "key [path]", "Remove the matches of a path; the key goes with the root.", Between(2, 3), 0, jsonDel),
+		write("JSON.FORGET", "key [path]", "Act as JSON.DEL.", Between(2, 3), 0, jsonDel),
+		write("JSON.CLEAR", "key [path]", "Empty the matching arrays and objects, and make the matching numbers 0.", Between(2, 3), 0,
+			jsonClear),
+		write("JSON.TOGGLE", "key path", "Invert each matching boolean.", Exactly(3), 0, jsonToggle),
+		arithmetic("JSON.NUMINCRBY", "Add to each matching number.", "json.numincrby", jsondoc.Add),
+		arithmetic("JSON.NUMMULTBY", "Scale each matching number by a factor.", "json.nummultby", jsondoc.Multiply),
+		arithmetic("JSON.NUMPOWBY", "Raise each matching number to a power.", "json.numpowby", jsondoc.Power),
+		write("JSON.STRAPPEND", "key [path] value", "Extend each matching string.", Between(3, 4), DenyOOM, jsonStrAppend),
+		write("JSON.ARRAPPEND", "key path value [value ...]", "Add values at the end of each matching array.", AtLeast(4), DenyOOM,
+			jsonArrAppend),
+		write("JSON.ARRINSERT", "key path index value [value ...]", "Add values at a position of each matching array.", AtLeast(5), DenyOOM,
+			jsonArrInsert),
+		write("JSON.ARRPOP", "key [path [index]]", "Take one element out of each matching array, by default the last.", Between(2, 4), 0,
+			jsonArrPop),
+		write("JSON.ARRTRIM", "key path start stop", "Keep only a range of each matching array.", Exactly(5), 0, jsonArrTrim),
 	}
 }
 

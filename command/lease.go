@@ -9,8 +9,8 @@ import (
 // Leases are the commands on shared leases.
 func Leases() []Spec {
 	return []Spec{{Name: "LEASE", SinceVersion: "redoubt", DocGroup: "redoubt",
-		Summary:    "A container for commands on shared leases",
-		Complexity: "Depends on subcommand.",
+		Summary:    "Groups the subcommands for shared leases.",
+		Complexity: ContainerComplexity,
 		Arity:      AtLeast(2), Flags: RealStoreOnly,
 		Subcommands: leaseCommands()}}
 }
@@ -27,49 +27,49 @@ func leaseCommands() []Spec {
 		sub(Spec{Name: "GRANT",
 			Syntax:     "ttl-ms [ID id]",
 			Summary:    "Make a lease with a time to live in milliseconds and return its id, which is random unless given.",
-			Complexity: "O(log(N)) with N being the number of leases.",
+			Complexity: "O(log L) for L leases.",
 			Arity:      Between(3, 5), Flags: Fast | DenyOOM | SingleShardOnly,
 			Write: leaseGrant, WriteSize: Bounded()}),
 		sub(Spec{Name: "KEEPALIVE",
 			Syntax:     "id",
 			Summary:    "Give a lease its full time to live again; return that time in milliseconds.",
-			Complexity: "O(log(N)) with N being the number of leases.",
+			Complexity: "O(log L) for L leases.",
 			Arity:      Exactly(3), Flags: Fast,
 			Write: leaseKeepAlive, WriteSize: Bounded(), LeaseIDs: leaseOfSubcommand}),
 		sub(Spec{Name: "REVOKE",
 			Syntax:     "id",
 			Summary:    "End a lease and delete its keys in one revision; return the number of keys.",
-			Complexity: "O(N) with N being the number of keys attached.",
+			Complexity: "O(K) for K attached keys.",
 			Arity:      Exactly(3),
 			Write:      leaseRevoke, WriteSize: Bounded()}),
 		sub(Spec{Name: "TTL",
 			Syntax:     "id [KEYS]",
 			Summary:    "Return the remaining and the granted time of a lease in milliseconds, and the keys attached to it.",
-			Complexity: "O(1), with KEYS O(N) with N being the number of keys attached.",
+			Complexity: "O(1), or O(K) to list K attached keys.",
 			Arity:      Between(3, 4), Flags: NoHistory,
 			Read: leaseTTL}),
 		sub(Spec{Name: "LIST",
 			Summary:    "List the ids of all leases.",
-			Complexity: "O(N) with N being the number of leases.",
+			Complexity: "O(L) for L leases.",
 			Arity:      Exactly(2), Flags: NoHistory,
 			Read: leaseList, ReadSize: ReadSize{Keys: ManyKeys}}),
 		sub(Spec{Name: "ATTACH",
 			Syntax:     "id key [key ...]",
 			Summary:    "Attach keys to a lease, which replaces any other deadline; return how many were not attached before.",
-			Complexity: "O(N) with N being the number of keys.",
+			Complexity: "O(K) for K keys.",
 			Arity:      AtLeast(4), Keys: KeysFromTo(3, -1, 1), Flags: Fast,
 			Write: leaseAttach, WriteSize: Bounded(), LeaseIDs: leaseOfSubcommand}),
 		sub(Spec{Name: "DETACH",
 			Syntax:     "key [key ...]",
 			Summary:    "Detach keys from their lease, so that they stay when it ends; return how many were attached.",
-			Complexity: "O(N) with N being the number of keys.",
+			Complexity: "O(K) for K keys.",
 			Arity:      AtLeast(3), Keys: KeysFromTo(2, -1, 1), Flags: Fast,
 			Write: leaseDetach, WriteSize: Bounded()}),
 		sub(Spec{Name: "HELP",
-			Summary:    "Show helpful text about the different subcommands",
+			Summary:    HelpSummary,
 			Complexity: "O(1)",
 			Arity:      Exactly(2), Flags: Loading | Stale | Immediate,
-			Read: leaseHelp}),
+			Read: helpOf(Leases, "LEASE")}),
 	}
 }
 
@@ -228,23 +228,4 @@ func leaseDetach(c *WriteCall) (resp.Value, error) {
 		}
 	}
 	return resp.Int(int64(n)), nil
-}
-
-func leaseHelp(*ReadCall) (resp.Value, error) {
-	return help("LEASE",
-		"ATTACH <id> <key> [<key> ...]",
-		"    Attach keys to a lease, in place of any other deadline.",
-		"DETACH <key> [<key> ...]",
-		"    Take keys off their lease; they live on.",
-		"GRANT <ttl-ms> [ID <id>]",
-		"    Make a lease and return its id.",
-		"KEEPALIVE <id>",
-		"    Give a lease its full time to live again.",
-		"LIST",
-		"    List the ids of all leases.",
-		"REVOKE <id>",
-		"    End a lease and delete its keys.",
-		"TTL <id> [KEYS]",
-		"    Tell what is left of a lease, and its keys with their databases.",
-	), nil
 }

@@ -26,15 +26,15 @@ func objects() []Spec {
 			Read: read}
 	}
 	return []Spec{
-		object("ENCODING", "2.2.3", "Inspect the internal encoding of a Redis object", objectEncoding),
-		object("FREQ", "4.0.0", "Get the logarithmic access frequency counter of a Redis object", objectFreq),
-		object("IDLETIME", "2.2.3", "Get the time since a Redis object was last accessed", objectIdleTime),
-		object("REFCOUNT", "2.2.3", "Get the number of references to the value of the key", objectRefCount),
+		object("ENCODING", "2.2.3", "Name the encoding that Redis would use for the value.", objectEncoding),
+		object("FREQ", "4.0.0", "Read the usage counter by which LFU policies rank the key.", objectFreq),
+		object("IDLETIME", "2.2.3", "Tell how many seconds ago the key was last used.", objectIdleTime),
+		object("REFCOUNT", "2.2.3", "Answer 1, or the count that Redis shows for a shared integer.", objectRefCount),
 		{Name: "HELP", SinceVersion: "6.2.0", DocGroup: "generic",
-			Summary:    "Show helpful text about the different subcommands",
+			Summary:    HelpSummary,
 			Complexity: "O(1)",
 			Arity:      Exactly(2), Flags: Loading | Stale | Immediate, ACLCategories: acl.Keyspace,
-			Read: objectHelp},
+			Read: helpOf(Generics, "OBJECT")},
 	}
 }
 
@@ -87,30 +87,4 @@ func objectRefCount(c *ReadCall) (resp.Value, error) {
 		}
 	}
 	return resp.Int(1), nil
-}
-
-func objectHelp(*ReadCall) (resp.Value, error) {
-	return help("OBJECT",
-		"ENCODING <key>",
-		"    Return the kind of internal representation used in order to store the value",
-		"    associated with a <key>.",
-		"FREQ <key>",
-		"    Return the access frequency index of the <key>. The returned integer is",
-		"    proportional to the logarithm of the recent access frequency of the key.",
-		"IDLETIME <key>",
-		"    Return the idle time of the <key>, that is the approximated number of",
-		"    seconds elapsed since the last access to the key.",
-		"REFCOUNT <key>",
-		"    Return the number of references of the value associated with the specified",
-		"    <key>.",
-	), nil
-}
-
-// help returns the reply of a container's HELP: the lines, between Redis' usual header and footer.
-func help(container string, lines ...string) resp.Value {
-	list := []resp.Value{resp.Simple(container + " <subcommand> [<arg> [value] [opt] ...]. Subcommands are:")}
-	for _, line := range lines {
-		list = append(list, resp.Simple(line))
-	}
-	return resp.Array(append(list, resp.Simple("HELP"), resp.Simple("    Prints this help."))...)
 }

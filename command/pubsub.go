@@ -12,17 +12,16 @@ func Publishing() []Spec {
 	const flags = PubSub | Loading | Stale | Fast | MayReplicate
 	return []Spec{
 		{Name: "PUBLISH", SinceVersion: "2.0.0", DocGroup: "pubsub",
-			Syntax:  "channel message",
-			Summary: "Post a message to a channel",
-			Complexity: "O(N+M) where N is the number of clients subscribed to the receiving channel and M is the total number of " +
-				"subscribed patterns (by any client).",
+			Syntax:          "channel message",
+			Summary:         "Send a message to a channel's subscribers on every node.",
+			Complexity:      "O(S + P) on each node, for S receivers and P subscribed patterns.",
 			RedisDifference: "Subscribers of all nodes get the message; the reply counts those of the node that was asked.",
 			Arity:           Exactly(3), ChannelArgs: FirstIsChannel, Flags: flags, ACLCategories: acl.PubSub,
 			Write: publish, WriteSize: Bounded()},
 		{Name: "SPUBLISH", SinceVersion: "7.0.0", DocGroup: "pubsub",
 			Syntax:          "shardchannel message",
-			Summary:         "Post a message to a shard channel",
-			Complexity:      "O(N) where N is the number of clients subscribed to the receiving shard channel.",
+			Summary:         "Send a message to those who used SSUBSCRIBE for the channel.",
+			Complexity:      "O(S) on each node, for S receivers.",
 			RedisDifference: "The reply counts the subscribers of the node that was asked.",
 			Arity:           Exactly(3), Keys: KeyAt(1).As("not_key"), ChannelArgs: FirstIsChannel, Flags: flags, ACLCategories: acl.PubSub,
 			Write: publishSharded, WriteSize: Bounded()},

@@ -18,19 +18,17 @@ const scanCountDefault = 10
 func Scans() []Spec {
 	return []Spec{
 		{Name: "KEYS", SinceVersion: "1.0.0", DocGroup: "generic",
-			Syntax:  "pattern",
-			Summary: "Find all keys matching the given pattern",
-			Complexity: "O(N) with N being the number of keys in the database, under the assumption that the key names in the database " +
-				"and the given pattern have limited length.",
-			Arity: Exactly(2), ACLCategories: acl.Keyspace | acl.Dangerous,
+			Syntax:     "pattern",
+			Summary:    "List the keys whose names fit a glob pattern, in order.",
+			Complexity: "O(K) for K keys that begin with the pattern's literal prefix.",
+			Arity:      Exactly(2), ACLCategories: acl.Keyspace | acl.Dangerous,
 			Tips: []string{"request_policy:all_shards", "nondeterministic_output_order"},
 			Read: keys, ReadSize: ReadSize{Keys: ManyKeys}},
 		{Name: "SCAN", SinceVersion: "2.8.0", DocGroup: "generic",
-			Syntax:  "cursor [MATCH pattern] [COUNT count] [TYPE type]",
-			Summary: "Incrementally iterate the keys space",
-			Complexity: "O(1) for every call. O(N) for a complete iteration, including enough command calls for the cursor to return " +
-				"back to 0. N is the number of elements inside the collection.",
-			Arity: AtLeast(2), ACLCategories: acl.Keyspace,
+			Syntax:     "cursor [MATCH pattern] [COUNT count] [TYPE type]",
+			Summary:    "Read the next page of key names; the cursor is valid on every node of the group.",
+			Complexity: "O(M) for M keys visited by the call.",
+			Arity:      AtLeast(2), ACLCategories: acl.Keyspace,
 			Tips: []string{"nondeterministic_output", "request_policy:special"},
 			Read: scan, ReadSize: ReadSize{Keys: UnnamedKeys, Slow: ScansKeys}},
 	}

@@ -29,8 +29,8 @@ const (
 
 // Scripts are the commands that run scripts, and those that manage the stored ones.
 func Scripts() []Spec {
-	const cost = "Depends on the script that is executed."
-	const notes = "We cannot tell how the keys will be used so we assume the worst, "
+	const cost = "That of the script's code and the commands that it calls."
+	const notes = "The script decides what happens to its keys, so all that it may do is declared."
 	run := func(s Spec) Spec {
 		s.DocGroup = "scripting"
 		s.Complexity = cost
@@ -50,40 +50,40 @@ func Scripts() []Spec {
 	return []Spec{
 		run(Spec{Name: "EVAL", SinceVersion: "2.6.0",
 			Syntax:  "script numkeys [key [key ...]] [arg [arg ...]]",
-			Summary: "Execute a Lua script server side",
-			Keys:    KeysCounted(2).As("RW access update").WithNotes(notes + "RW and UPDATE"),
+			Summary: "Run Lua source code atomically.",
+			Keys:    KeysCounted(2).As("RW access update").WithNotes(notes),
 			Write:   eval, WriteSize: DataDependent(), ScriptSource: ScriptText, RunNoWrites: evalRO}),
 		run(Spec{Name: "EVALSHA", SinceVersion: "2.6.0",
 			Syntax:  "sha1 numkeys [key [key ...]] [arg [arg ...]]",
-			Summary: "Execute a Lua script server side",
+			Summary: "Run a stored script, named by its SHA-1.",
 			Keys:    KeysCounted(2).As("RW access update"),
 			Write:   evalSHA, WriteSize: DataDependent(), ScriptSource: ScriptHash, RunNoWrites: evalSHARO}),
 		run(Spec{Name: "EVAL_RO", SinceVersion: "7.0.0",
 			Syntax:  "script numkeys [key [key ...]] [arg [arg ...]]",
-			Summary: "Execute a read-only Lua script server side",
-			Keys:    KeysCounted(2).WithNotes(notes + "RO and ACCESS"),
+			Summary: "Run Lua source code that may only read.",
+			Keys:    KeysCounted(2).WithNotes(notes),
 			Read:    evalRO, ScriptSource: ScriptText, ReadSize: ReadSize{Keys: ManyKeys}}),
 		run(Spec{Name: "EVALSHA_RO", SinceVersion: "7.0.0",
 			Syntax:  "sha1 numkeys [key [key ...]] [arg [arg ...]]",
-			Summary: "Execute a read-only Lua script server side",
+			Summary: "Run a stored script that may only read.",
 			Keys:    KeysCounted(2),
 			Read:    evalSHARO, ScriptSource: ScriptHash, ReadSize: ReadSize{Keys: ManyKeys}}),
 		{Name: "SCRIPT", SinceVersion: "2.6.0", DocGroup: "scripting",
-			Summary:    "A container for Lua scripts management commands",
-			Complexity: "Depends on subcommand.",
+			Summary:    "Groups the subcommands for stored Lua scripts.",
+			Complexity: ContainerComplexity,
 			Arity:      AtLeast(2), Flags: RealStoreOnly,
 			Subcommands: []Spec{
 				sub(Spec{Name: "LOAD", SinceVersion: "2.6.0",
 					Syntax:     "script",
-					Summary:    "Load the specified Lua script into the script cache.",
-					Complexity: "O(N) with N being the length in bytes of the script body.",
+					Summary:    "Store a script in the whole group, and return its SHA-1.",
+					Complexity: "O(B) for B bytes of source code.",
 					Arity:      Exactly(3), Flags: NoScript | Stale,
 					Tips:  []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
 					Write: scriptLoad, WriteSize: Bounded()}),
 				sub(Spec{Name: "EXISTS", SinceVersion: "2.6.0",
 					Syntax:     "sha1 [sha1 ...]",
-					Summary:    "Check existence of scripts in the script cache.",
-					Complexity: "O(N) with N being the number of scripts to check (so checking a single script is an O(1) operation).",
+					Summary:    "Tell for each SHA-1 whether its script is stored.",
+					Complexity: "O(M) for M hashes.",
 					Arity:      AtLeast(3), Flags: NoScript,
 					Tips: []string{"request_policy:all_shards", "response_policy:agg_logical_and"},
 					Read: scriptExists}),
@@ -95,12 +95,12 @@ func Scripts() []Spec {
 					Read: scriptShow}),
 				sub(Spec{Name: "FLUSH", SinceVersion: "2.6.0",
 					Syntax:     "[ASYNC | SYNC]",
-					Summary:    "Remove all the scripts from the script cache.",
-					Complexity: "O(N) with N being the number of scripts in cache",
+					Summary:    "Forget every stored script.",
+					Complexity: "O(N) for N stored scripts.",
 					Arity:      AtLeast(2), Flags: NoScript, Tips: []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
 					Write: scriptFlush, WriteSize: Bounded()}),
 				sub(Spec{Name: "KILL", SinceVersion: "2.6.0",
-					Summary:    "Kill the script currently in execution.",
+					Summary:    "Abort a script that is running too long.",
 					Complexity: "O(1)",
 					RedisDifference: "It also aborts a script that has written, and rolls it back. It reaches only the scripts that this " +
 						"node runs [in the background](guarantees.md#large-commands).",
@@ -109,16 +109,16 @@ func Scripts() []Spec {
 					Read: scriptKill}),
 				sub(Spec{Name: "DEBUG", SinceVersion: "3.2.0",
 					Syntax:          "YES | SYNC | NO",
-					Summary:         "Set the debug mode for executed scripts.",
+					Summary:         "Accept the mode NO; there is no Lua debugger.",
 					Complexity:      "O(1)",
 					RedisDifference: "There is no debugger.",
 					Arity:           Exactly(3), Flags: NoScript,
 					Read: scriptDebug}),
 				sub(Spec{Name: "HELP", SinceVersion: "5.0.0",
-					Summary:    "Show helpful text about the different subcommands",
+					Summary:    HelpSummary,
 					Complexity: "O(1)",
 					Arity:      Exactly(2), Flags: Loading | Stale,
-					Read: scriptHelp}),
+					Read: helpOf(Scripts, "SCRIPT")}),
 			}},
 	}
 }
@@ -365,23 +365,4 @@ func scriptDebug(c *ReadCall) (resp.Value, error) {
 		return resp.None, errNoDebugger
 	}
 	return resp.None, errScriptDebug
-}
-
-func scriptHelp(*ReadCall) (resp.Value, error) {
-	return help("SCRIPT",
-		"DEBUG (YES|SYNC|NO)",
-		"    Set the debug mode for subsequent scripts executed.",
-		"EXISTS <sha1> [<sha1> ...]",
-		"    Return information about the existence of the scripts in the script cache.",
-		"FLUSH [ASYNC|SYNC]",
-		"    Flush the Lua scripts cache. Very dangerous on replicas.",
-		"    When called without the optional mode argument, the behavior is determined by the",
-		"    lazyfree-lazy-user-flush configuration directive. Valid modes are:",
-		"    * ASYNC: Asynchronously flush the scripts cache.",
-		"    * SYNC: Synchronously flush the scripts cache.",
-		"KILL",
-		"    Kill the currently executing Lua script.",
-		"LOAD <script>",
-		"    Load a script into the scripts cache without executing it.",
-	), nil
 }

@@ -21,7 +21,7 @@ func storeScriptCommand() Spec {
 	return Spec{Name: StoreScript, SinceVersion: "redoubt", DocGroup: "redoubt", SemanticsMin: keyspace.SemanticsOfRelease4,
 		Syntax:     "script",
 		Summary:    "Store the text of a script for EVALSHA.",
-		Complexity: "O(N) with N being the length of the script.",
+		Complexity: "O(B) for B bytes of source code.",
 		Arity:      Exactly(2), Flags: Internal | RealStoreOnly,
 		Write: storeScript}
 }

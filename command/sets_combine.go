@@ -14,8 +14,8 @@ const errManyKeys Error = "ERR Number of keys can't be greater than number of ar
 // setCombinations are the commands on several sets.
 func setCombinations() []Spec {
 	const (
-		interCost = "O(N*M) worst case where N is the cardinality of the smallest set and M is the number of sets."
-		totalCost = "O(N) where N is the total number of elements in all given sets."
+		interCost = "O(S*K log N) for K keys, with S members in the smallest and N in the largest."
+		totalCost = "O(T log T) for T members in all keys together."
 	)
 	read := func(name, summary, cost string, read func(*ReadCall) (resp.Value, error)) Spec {
 		return Spec{Name: name, SinceVersion: "1.0.0", DocGroup: "set",
@@ -47,21 +47,21 @@ func setCombinations() []Spec {
 			Arity:      AtLeast(3), Keys: KeysCounted(1), ACLCategories: acl.Set,
 			Read: read, ReadSize: ReadSize{Slow: CombinesKeys}}
 	}
-	union := card("SUNIONCARD", " [APPROX] [LIMIT limit]", "8.10.0", "Returns the number of members of the union of multiple sets.",
+	union := card("SUNIONCARD", " [APPROX] [LIMIT limit]", "8.10.0", "Count the members that are in any of the sets.",
 		totalCost, sUnionCard)
 	union.RedisDifference = "APPROX counts exactly too."
 	return []Spec{
-		read("SINTER", "Intersect multiple sets", interCost, sInter),
-		read("SUNION", "Add multiple sets", totalCost, sUnion),
-		read("SDIFF", "Subtract multiple sets", totalCost, sDiff),
-		store("SINTERSTORE", "RW update", "Intersect multiple sets and store the resulting set in a key", interCost, sInterStore),
-		store("SUNIONSTORE", "OW update", "Add multiple sets and store the resulting set in a key", totalCost, sUnionStore),
-		store("SDIFFSTORE", "OW update", "Subtract multiple sets and store the resulting set in a key", totalCost, sDiffStore),
-		card("SINTERCARD", " [LIMIT limit]", "7.0.0", "Intersect multiple sets and return the cardinality of the result", interCost,
+		read("SINTER", "List the members that all the sets share.", interCost, sInter),
+		read("SUNION", "List the members that are in any of the sets.", totalCost, sUnion),
+		read("SDIFF", "List the members that only the first of the sets has.", totalCost, sDiff),
+		store("SINTERSTORE", "RW update", "Write the result of SINTER to a key.", interCost, sInterStore),
+		store("SUNIONSTORE", "OW update", "Write the result of SUNION to a key.", totalCost, sUnionStore),
+		store("SDIFFSTORE", "OW update", "Write the result of SDIFF to a key.", totalCost, sDiffStore),
+		card("SINTERCARD", " [LIMIT limit]", "7.0.0", "Count the members that all the sets share.", interCost,
 			sInterCard),
 		union,
 		card("SDIFFCARD", " [LIMIT limit]", "8.10.0",
-			"Returns the number of members of the difference between the first set and all successive sets.", totalCost, sDiffCard),
+			"Count the members that only the first of the sets has.", totalCost, sDiffCard),
 	}
 }
 

@@ -11,10 +11,9 @@ const errSortNumber Error = "ERR One or more scores can't be converted into doub
 // Sorts are SORT and SORT_RO.
 func Sorts() []Spec {
 	const (
-		cost = "O(N+M*log(M)) where N is the number of elements in the list or set to sort, and M the number of returned elements. " +
-			"When the elements are not sorted, complexity is O(N)."
-		byGet = "For the optional BY/GET keyword. It is marked 'unknown' because the key names derive from the content of the key we sort"
-		store = "For the optional STORE keyword. It is marked 'unknown' because the keyword can appear anywhere in the argument array"
+		cost  = "O(N log N) for N elements, plus one key lookup per element and pattern."
+		byGet = "BY and GET read keys whose names depend on the data."
+		store = "STORE names a key, at no fixed position."
 	)
 	sorted := KeySpec{BeginIndex: 1, AccessFlags: "RO access"}
 	unknown := KeySpec{AccessFlags: "RO access", Notes: byGet}
@@ -23,7 +22,7 @@ func Sorts() []Spec {
 		{Name: "SORT", SinceVersion: "1.0.0", DocGroup: "generic",
 			Syntax: "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA] [STORE " +
 				"destination]",
-			Summary:         "Sort the elements in a list, set or sorted set",
+			Summary:         "Order a collection's elements by themselves or by other keys, and return or store them.",
 			Complexity:      cost,
 			RedisDifference: servedAsRead("no STORE"),
 			Arity:           AtLeast(2),
@@ -34,7 +33,7 @@ func Sorts() []Spec {
 			ReadSize: ReadSize{Keys: UnnamedKeys}},
 		{Name: "SORT_RO", SinceVersion: "7.0.0", DocGroup: "generic",
 			Syntax:     "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] [ALPHA]",
-			Summary:    "Sort the elements in a list, set or sorted set. Read-only variant of SORT.",
+			Summary:    "Act as SORT without STORE.",
 			Complexity: cost,
 			Arity:      AtLeast(2), Keys: KeyAt(1).WithSpecs(sorted, unknown), KeyPatterns: sortPatterns, Flags: Movable,
 			ACLCategories: categories,

@@ -27,7 +27,7 @@ import (
 type Spec struct {
 	Name            string // upper case; a subcommand's own word only ("SET" of CONFIG SET)
 	Syntax          string // arguments as in Redis' documentation, without the name
-	Summary         string // a sentence
+	Summary         string // in our own words, like Complexity; HELP shows it too
 	SinceVersion    string // version of Redis that has it, or "redoubt" for our own
 	DocGroup        string // Redis' documentation group: "string", "generic", "bitmap", ...; "redoubt" for our own
 	Complexity      string

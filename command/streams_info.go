@@ -8,47 +8,36 @@ import (
 func streamInfos() []Spec {
 	return []Spec{
 		{Name: "XINFO",
-			Summary:    "A container for stream introspection commands",
-			Complexity: "Depends on subcommand.",
+			Summary:    "Groups the subcommands that inspect a stream.",
+			Complexity: ContainerComplexity,
 			Arity:      AtLeast(2),
 			Subcommands: []Spec{
 				{Name: "CONSUMERS",
 					Syntax:     "key group",
-					Summary:    "List the consumers in a consumer group",
-					Complexity: "O(1)",
+					Summary:    "Describe each consumer of a group: pending entries and idle time.",
+					Complexity: "O(C + P) for C consumers and P pending entries.",
 					Arity:      Exactly(4), Keys: KeyAt(2), Tips: []string{"nondeterministic_output"},
 					Read: xInfoConsumers},
 				{Name: "GROUPS",
 					Syntax:          "key",
-					Summary:         "List the consumer groups of a stream",
-					Complexity:      "O(1)",
+					Summary:         "Describe each group of a stream: position, lag and pending entries.",
+					Complexity:      "O(G + P) for G groups and P pending entries.",
 					RedisDifference: "The lag is always a number, also where entries were deleted.",
 					Arity:           Exactly(3), Keys: KeyAt(2),
 					Read: xInfoGroups},
 				{Name: "STREAM",
 					Syntax:     "key [FULL [COUNT count]]",
-					Summary:    "Get information about a stream",
-					Complexity: "O(1)",
+					Summary:    "Describe a stream; FULL adds its entries, groups and consumers.",
+					Complexity: "O(log N) for N entries; with FULL, also the size of the reply.",
 					Arity:      AtLeast(3), Keys: KeyAt(2),
 					Read: xInfoStream},
 				{Name: "HELP",
-					Summary:    "Show helpful text about the different subcommands",
+					Summary:    HelpSummary,
 					Complexity: "O(1)",
 					Arity:      Exactly(2), Flags: Loading | Stale | Immediate,
-					Read: xInfoHelp},
+					Read: helpOf(Streams, "XINFO")},
 			}},
 	}
-}
-
-func xInfoHelp(*ReadCall) (resp.Value, error) {
-	return help("XINFO",
-		"CONSUMERS <key> <groupname>",
-		"    Show consumers of <groupname>.",
-		"GROUPS <key>",
-		"    Show the stream consumer groups.",
-		"STREAM <key> [FULL [COUNT <count>]",
-		"    Show information about the stream.",
-	), nil
 }
 
 // infoStream returns the stream that an XINFO subcommand names. ok is false after an error, or if

@@ -12,28 +12,22 @@ const errClaimCount Error = "ERR COUNT must be > 0"
 func streamPendings() []Spec {
 	return []Spec{
 		{Name: "XPENDING",
-			Syntax: "key group [[IDLE min-idle-time] start end count [consumer]]",
-			Summary: "Return information and entries from a stream consumer group pending entries list, that are messages fetched but " +
-				"never acknowledged.",
-			Complexity: "O(N) with N being the number of elements returned, so asking for a small fixed number of entries per call is " +
-				"O(1). O(M), where M is the total number of entries scanned when used with the IDLE filter. When the command returns " +
-				"just the summary and the list of consumers is small, it runs in O(1) time; otherwise, an additional O(N) time for " +
-				"iterating every consumer.",
-			Arity: AtLeast(3), Keys: KeyAt(1), Tips: []string{"nondeterministic_output"},
+			Syntax:     "key group [[IDLE min-idle-time] start end count [consumer]]",
+			Summary:    "Summarize or list what a group has delivered without an acknowledgment.",
+			Complexity: "O(P) for P visited pending entries.",
+			Arity:      AtLeast(3), Keys: KeyAt(1), Tips: []string{"nondeterministic_output"},
 			Read: xPending},
 		{Name: "XCLAIM",
 			Syntax: "key group consumer min-idle-time id [id ...] [IDLE ms] [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] " +
 				"[JUSTID] [LASTID lastid]",
-			Summary: "Changes (or acquires) ownership of a message in a consumer group, as if the message was delivered to the " +
-				"specified consumer.",
-			Complexity: "O(log N) with N being the number of messages in the PEL of the consumer group.",
+			Summary:    "Hand the named pending entries to a consumer, if they have been idle long enough.",
+			Complexity: "O(M log N) for M given IDs, of N entries.",
 			Arity:      AtLeast(6), Keys: KeyAt(1).As("RW update"), Flags: Fast, Tips: []string{"nondeterministic_output"},
 			Write: xClaim, WriteSize: PerElement(1)},
 		{Name: "XAUTOCLAIM", SinceVersion: "6.2.0",
-			Syntax: "key group consumer min-idle-time start [COUNT count] [JUSTID]",
-			Summary: "Changes (or acquires) ownership of messages in a consumer group, as if the messages were delivered to the " +
-				"specified consumer.",
-			Complexity: "O(1) if COUNT is small.",
+			Syntax:     "key group consumer min-idle-time start [COUNT count] [JUSTID]",
+			Summary:    "Search a group's pending entries for idle ones, and hand them to a consumer.",
+			Complexity: "O(M log N) for M visited entries, of N in the stream.",
 			Arity:      AtLeast(6), Keys: KeyAt(1).As("RW delete"), Flags: Fast, Tips: []string{"nondeterministic_output"},
 			Write: xAutoClaim, WriteSize: Pops(autoClaimCount)},
 	}

@@ -23,37 +23,31 @@ const (
 )
 
 func streamReads() []Spec {
-	const rangeCost = "O(N) with N being the number of elements being returned. If N is constant (e.g. always asking for the first 10 " +
-		"elements with COUNT), you can consider it O(1)."
+	const rangeCost = "O(log N + M) for M returned entries, of N in a stream."
 	return []Spec{
 		{Name: "XLEN",
 			Syntax:     "key",
-			Summary:    "Return the number of entries in a stream",
+			Summary:    "Count a stream's entries.",
 			Complexity: "O(1)",
 			Arity:      Exactly(2), Keys: KeyAt(1).As("RO"), Flags: Fast,
 			Read: xLen},
 		{Name: "XRANGE",
 			Syntax:     "key start end [COUNT count]",
-			Summary:    "Return a range of elements in a stream, with IDs matching the specified IDs interval",
+			Summary:    "Read the entries between two IDs, oldest first.",
 			Complexity: rangeCost,
 			Arity:      AtLeast(4), Keys: KeyAt(1),
 			Read: func(c *ReadCall) (resp.Value, error) { return xRange(c, 2, 3, false) }},
 		{Name: "XREVRANGE",
-			Syntax: "key end start [COUNT count]",
-			Summary: "Return a range of elements in a stream, with IDs matching the specified IDs interval, in reverse order (from " +
-				"greater to smaller IDs) compared to XRANGE",
-			Complexity: "O(N) with N being the number of elements returned. If N is constant (e.g. always asking for the first 10 " +
-				"elements with COUNT), you can consider it O(1).",
-			Arity: AtLeast(4), Keys: KeyAt(1),
+			Syntax:     "key end start [COUNT count]",
+			Summary:    "Read the entries between two IDs, newest first.",
+			Complexity: "O(log N + M) for M returned entries, of N in a stream.",
+			Arity:      AtLeast(4), Keys: KeyAt(1),
 			Read: func(c *ReadCall) (resp.Value, error) { return xRange(c, 3, 2, true) }},
 		{Name: "XREAD",
-			Syntax: "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]",
-			Summary: "Return never seen elements in multiple streams, with IDs greater than the ones reported by the caller for each " +
-				"stream. Can block.",
-			Complexity: "For each stream mentioned: O(N) with N being the number of elements being returned, it means that XREAD-ing " +
-				"with a fixed COUNT is O(1). Note that when the BLOCK option is used, XADD will pay O(M) time in order to serve the M " +
-				"clients blocked on the stream getting new data.",
-			Arity: AtLeast(4), Keys: streamKeys(1), Flags: Blocking | Movable | BlockOption,
+			Syntax:     "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]",
+			Summary:    "Read what streams have after the given IDs; BLOCK waits for it.",
+			Complexity: "O(log N + M) for M returned entries, of N in a stream.",
+			Arity:      AtLeast(4), Keys: streamKeys(1), Flags: Blocking | Movable | BlockOption,
 			Read: xRead, ReadSize: ReadSize{Slow: CombinesKeys}},
 	}
 }

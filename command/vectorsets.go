@@ -12,50 +12,51 @@ import (
 // VectorSets are the commands on vector sets.
 func VectorSets() []Spec {
 	const (
-		perMember  = "O(log N + D) where N is the number of members and D the number of dimensions."
-		lookup     = "O(log N) where N is the number of members."
-		allMembers = "O(N*D) where N is the number of members and D the number of dimensions."
+		perMember  = "O(D + log N) for N members of D dimensions."
+		lookup     = "O(log N) for N members."
+		allMembers = "O(N*D) for N members of D dimensions."
 	)
 	list := []Spec{
-		{Name: "VADD", Summary: "Add a member to a vector set, or replace its vector",
+		{Name: "VADD", Summary: "Store a named vector in a vector set.",
 			Syntax: "key [REDUCE dim] <FP32 blob | VALUES num value [value ...]> element [CAS] [NOQUANT | Q8 | BIN] [EF effort] " +
 				"[SETATTR attributes] [M numlinks]",
 			RedisDifference: "CAS and EF have no effect, since there is no graph.",
 			Complexity:      perMember, Arity: AtLeast(5), Flags: DenyOOM, Write: vAdd, WriteSize: Bounded()},
-		{Name: "VREM", Syntax: "key element", Summary: "Remove a member from a vector set",
+		{Name: "VREM", Syntax: "key element", Summary: "Take a member out of a vector set.",
 			Complexity: lookup, Arity: Exactly(3), Flags: OnlyRemoves, Write: vRem, WriteSize: Bounded()},
-		{Name: "VSETATTR", Syntax: "key element attributes", Summary: "Replace or remove the attributes of a member of a vector set",
+		{Name: "VSETATTR", Syntax: "key element attributes",
+			Summary:    "Replace the JSON attributes of a member; an empty string removes them.",
 			Complexity: perMember, Arity: Exactly(4), Flags: Fast | DenyOOM, Write: vSetAttr, WriteSize: Bounded()},
 		{Name: "VLOADCHUNK", SinceVersion: "redoubt", Syntax: "key serialized-value", Summary: "Add the members of a dump to a vector set",
 			Complexity: "O(N) where N is the size of the dump.", Arity: Exactly(3), Flags: DenyOOM, Write: vLoadChunk,
 			WriteSize: DataDependent()},
-		{Name: "VSIM", Summary: "Find the members of a vector set that are most similar to a vector or a member",
+		{Name: "VSIM", Summary: "Rank the members by their similarity to a vector or to one member.",
 			Syntax: "key <ELE element | FP32 blob | VALUES num value [value ...]> [WITHSCORES] [WITHATTRIBS] [COUNT count] " +
 				"[EPSILON delta] [EF effort] [FILTER expression] [FILTER-EF filter-effort] [TRUTH] [NOTHREAD]",
 			RedisDifference: "The search is always exact, so EF, FILTER-EF and TRUTH have no effect.",
 			Complexity:      allMembers, Arity: AtLeast(4), Read: vSim, ReadSize: ReadSize{Slow: ComparesVectors}},
-		{Name: "VLINKS", Syntax: "key element [WITHSCORES]", Summary: "Get the nearest neighbors of a member of a vector set",
+		{Name: "VLINKS", Syntax: "key element [WITHSCORES]", Summary: "List the members nearest to one member.",
 			RedisDifference: "There is one layer, with the 2*M nearest members.",
 			Complexity:      allMembers, Arity: Between(3, 4), Read: vLinks, ReadSize: ReadSize{Slow: ComparesVectors}},
-		{Name: "VEMB", Syntax: "key element [RAW]", Summary: "Get the vector of a member of a vector set",
+		{Name: "VEMB", Syntax: "key element [RAW]", Summary: "Read a member's vector, as it is after quantization.",
 			Complexity: perMember, Arity: AtLeast(3), Flags: Fast, Read: vEmb},
-		{Name: "VGETATTR", Syntax: "key element", Summary: "Get the attributes of a member of a vector set",
+		{Name: "VGETATTR", Syntax: "key element", Summary: "Read a member's JSON attributes.",
 			Complexity: lookup, Arity: Exactly(3), Flags: Fast, Read: vGetAttr},
-		{Name: "VISMEMBER", Syntax: "key element", Summary: "Check whether a vector set has a member",
+		{Name: "VISMEMBER", Syntax: "key element", Summary: "Tell whether a vector set has a member.",
 			Complexity: lookup, Arity: Exactly(3), Read: vIsMember},
-		{Name: "VCARD", Syntax: "key", Summary: "Get the number of members of a vector set",
+		{Name: "VCARD", Syntax: "key", Summary: "Count a vector set's members.",
 			Complexity: "O(1)", Arity: Exactly(2), Flags: Fast, Read: vCard},
-		{Name: "VDIM", Syntax: "key", Summary: "Get the number of dimensions of a vector set",
+		{Name: "VDIM", Syntax: "key", Summary: "Tell how many components the stored vectors have.",
 			Complexity: "O(1)", Arity: Exactly(2), Flags: Fast, Read: vDim},
-		{Name: "VINFO", Syntax: "key", Summary: "Describe a vector set",
+		{Name: "VINFO", Syntax: "key", Summary: "Show a vector set's quantization, dimensions and size.",
 			RedisDifference: "max-level and vset-uid are 0, and hnsw-max-node-uid is the size.",
 			Complexity:      "O(N) where N is the number of members.", Arity: Exactly(2), Read: vInfo},
-		{Name: "VRANDMEMBER", Syntax: "key [count]", Summary: "Get random members of a vector set",
-			Complexity: "O(M) where M is the number of members returned.", Arity: Between(2, 3), Tips: []string{"nondeterministic_output"},
+		{Name: "VRANDMEMBER", Syntax: "key [count]", Summary: "Draw members of a vector set at random; a negative count allows repeats.",
+			Complexity: "O(M log N) for M drawn members, of N in the key.", Arity: Between(2, 3), Tips: []string{"nondeterministic_output"},
 			Read: vRandMember, ReadSize: ReadSize{Slow: Samples}},
 		{Name: "VRANGE", SinceVersion: "8.4.0", Syntax: "key start end [count]",
-			Summary:    "Get the members of a vector set in a range of names",
-			Complexity: "O(M*log N) where N is the number of members and M the number returned.", Arity: Between(4, 5),
+			Summary:    "List the members of a vector set between two names.",
+			Complexity: "O(log N + M) for M returned members, of N in the key.", Arity: Between(4, 5),
 			Read: vRange, ReadSize: ReadSize{Elements: ReturnsAll}},
 	}
 	for i := range list {

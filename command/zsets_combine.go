@@ -18,16 +18,12 @@ const (
 // zSetCombinations are the commands that combine sorted sets. They accept sets too.
 func zSetCombinations() []Spec {
 	const (
-		unionCost = "O(N)+O(M*log(M)) with N being the sum of the sizes of the input sorted sets, and M being the number of " +
-			"elements in the resulting sorted set."
-		unionStoreCost = "O(N)+O(M log(M)) with N being the sum of the sizes of the input sorted sets, and M being the number of " +
-			"elements in the resulting sorted set."
-		interCost = "O(N*K)+O(M*log(M)) worst case with N being the smallest input sorted set, K being the number of input sorted " +
-			"sets and M being the number of elements in the resulting sorted set."
-		diffCost = "O(L + (N-K)log(N)) worst case where L is the total number of elements in all the sets, N is the size of the " +
-			"first set, and K is the size of the result set."
-		keys    = "numkeys key [key ...]"
-		weights = " [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>]"
+		unionCost      = "O(T log T) for T members in all keys together."
+		unionStoreCost = "O(T log T) for T members in all keys together."
+		interCost      = "O(S*K log N) for K keys, with S members in the smallest and N in the largest."
+		diffCost       = "O(T log T) for T members in all keys together."
+		keys           = "numkeys key [key ...]"
+		weights        = " [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>]"
 	)
 	read := func(name, syntax, summary, cost string, read func(*ReadCall) (resp.Value, error)) Spec {
 		return Spec{Name: name, SinceVersion: "6.2.0", DocGroup: "sorted-set",
@@ -45,18 +41,19 @@ func zSetCombinations() []Spec {
 			Arity:      AtLeast(4), Keys: destinationAndKeys(), Flags: DenyOOM, ACLCategories: acl.SortedSet,
 			Write: write, WriteSize: DataDependent()}
 	}
-	card := read("ZINTERCARD", " [LIMIT limit]", "Intersect multiple sorted sets and return the cardinality of the result",
-		"O(N*K) worst case with N being the smallest input sorted set, K being the number of input sorted sets.", zInterCard)
+	card := read("ZINTERCARD", " [LIMIT limit]", "Count the members that all the sorted sets share.",
+		"O(S*K log N) for K keys, with S members in the smallest and N in the largest.", zInterCard)
 	card.SinceVersion, card.ReadSize.Elements = "7.0.0", 0
 	return []Spec{
-		read("ZUNION", weights+" [WITHSCORES]", "Add multiple sorted sets", unionCost, zUnion),
-		read("ZINTER", weights+" [WITHSCORES]", "Intersect multiple sorted sets", interCost, zInter),
-		read("ZDIFF", " [WITHSCORES]", "Subtract multiple sorted sets", diffCost, zDiff),
-		store("ZUNIONSTORE", "2.0.0", weights, "Add multiple sorted sets and store the resulting sorted set in a new key", unionStoreCost,
+		read("ZUNION", weights+" [WITHSCORES]", "List the members that are in any of the sorted sets, by combined score.", unionCost,
+			zUnion),
+		read("ZINTER", weights+" [WITHSCORES]", "List the members that all the sorted sets share, by combined score.", interCost, zInter),
+		read("ZDIFF", " [WITHSCORES]", "List the members that only the first of the sorted sets has.", diffCost, zDiff),
+		store("ZUNIONSTORE", "2.0.0", weights, "Write the result of ZUNION to a key.", unionStoreCost,
 			zUnionStore),
-		store("ZINTERSTORE", "2.0.0", weights, "Intersect multiple sorted sets and store the resulting sorted set in a new key", interCost,
+		store("ZINTERSTORE", "2.0.0", weights, "Write the result of ZINTER to a key.", interCost,
 			zInterStore),
-		store("ZDIFFSTORE", "6.2.0", "", "Subtract multiple sorted sets and store the resulting sorted set in a new key", diffCost,
+		store("ZDIFFSTORE", "6.2.0", "", "Write the result of ZDIFF to a key.", diffCost,
 			zDiffStore),
 		card,
 	}

@@ -11,10 +11,9 @@ import (
 // zSetPops are the commands that pop members from sorted sets. Some of them can block.
 func zSetPops() []Spec {
 	const (
-		popCost      = "O(log(N)*M) with N being the number of elements in the sorted set, and M being the number of elements popped."
-		blockCost    = "O(log(N)) with N being the number of elements in the sorted set."
-		multiPopCost = "O(K) + O(M*log(N)) where K is the number of provided keys, N being the number of elements in the sorted set, " +
-			"and M being the number of elements popped."
+		popCost      = "O(M log N) for M removed members, of N in the key."
+		blockCost    = "O(K + log N) for K keys, and N elements in the chosen one."
+		multiPopCost = "O(K + M log N) for K keys, and M taken elements of N."
 	)
 	pop := func(name, summary string, write func(*WriteCall) (resp.Value, error)) Spec {
 		return Spec{Name: name, SinceVersion: "5.0.0", DocGroup: "sorted-set",
@@ -35,21 +34,19 @@ func zSetPops() []Spec {
 			Write:           write, WriteSize: Bounded()}
 	}
 	return []Spec{
-		pop("ZPOPMIN", "Remove and return members with the lowest scores in a sorted set", zPopMin),
-		pop("ZPOPMAX", "Remove and return members with the highest scores in a sorted set", zPopMax),
-		block("BZPOPMIN", "Remove and return the member with the lowest score from one or more sorted sets, or block until one "+
-			"is available", bZPopMin),
-		block("BZPOPMAX", "Remove and return the member with the highest score from one or more sorted sets, or block until one "+
-			"is available", bZPopMax),
+		pop("ZPOPMIN", "Take members from the low end of a sorted set.", zPopMin),
+		pop("ZPOPMAX", "Take members from the high end of a sorted set.", zPopMax),
+		block("BZPOPMIN", "Take the lowest member of the first sorted set that has one, waiting if all are empty.", bZPopMin),
+		block("BZPOPMAX", "Take the highest member of the first sorted set that has one, waiting if all are empty.", bZPopMax),
 		{Name: "ZMPOP", SinceVersion: "7.0.0", DocGroup: "sorted-set",
 			Syntax:     "numkeys key [key ...] <MIN | MAX> [COUNT count]",
-			Summary:    "Remove and return members with scores in a sorted set",
+			Summary:    "Take members from one end of the first sorted set that has any.",
 			Complexity: multiPopCost,
 			Arity:      AtLeast(4), Keys: KeysCounted(1).As(popAccess), Flags: OnlyRemoves, ACLCategories: acl.SortedSet,
 			Write: zMPop, WriteSize: PopsRange(multiPopRange)},
 		{Name: "BZMPOP", SinceVersion: "7.0.0", DocGroup: "sorted-set",
 			Syntax:     "timeout numkeys key [key ...] <MIN | MAX> [COUNT count]",
-			Summary:    "Remove and return members with scores in a sorted set or block until one is available",
+			Summary:    "Act as ZMPOP, but wait while all sorted sets are empty.",
 			Complexity: multiPopCost,
 			Arity:      AtLeast(5), Keys: KeysCounted(2).As(popAccess), Flags: Blocking, ACLCategories: acl.SortedSet, TimeoutArgIndex: 1,
 			Write: bZMPop, WriteSize: PopsRange(multiPopRange)},

@@ -20,12 +20,10 @@ const (
 // zSetRanges are the commands on ranges of a sorted set.
 func zSetRanges() []Spec {
 	const (
-		rankCost  = "O(log(N)+M) with N being the number of elements in the sorted set and M the number of elements returned."
-		limitCost = "O(log(N)+M) with N being the number of elements in the sorted set and M the number of elements being returned. If " +
-			"M is constant (e.g. always asking for the first 10 elements with LIMIT), you can consider it O(log(N))."
-		removeCost = "O(log(N)+M) with N being the number of elements in the sorted set and M the number of elements removed by " +
-			"the operation."
-		countCost = "O(log(N)) with N being the number of elements in the sorted set."
+		rankCost   = "O(log N + M) for M returned members, of N in the key."
+		limitCost  = "O(log N + M) for M returned members, of N in the key."
+		removeCost = "O(M log N) for M removed members, of N in the key."
+		countCost  = "O(log N) for N members."
 	)
 	read := func(name, since, syntax, summary, cost string, read func(*ReadCall) (resp.Value, error)) Spec {
 		return Spec{Name: name, SinceVersion: since, DocGroup: "sorted-set",
@@ -57,35 +55,34 @@ func zSetRanges() []Spec {
 	}
 	return []Spec{
 		byIndex(read("ZRANGE", "1.2.0", "key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]",
-			"Return a range of members in a sorted set", rankCost, zRange)),
+			"Read the members between two positions, scores or names.", rankCost, zRange)),
 		byIndex(read("ZREVRANGE", "1.2.0", "key start stop [WITHSCORES]",
-			"Return a range of members in a sorted set, by index, with scores ordered from high to low", rankCost, zRevRange)),
+			"Read the members between two positions, highest first.", rankCost, zRevRange)),
 		read("ZRANGEBYSCORE", "1.0.5", "key min max [WITHSCORES] [LIMIT offset count]",
-			"Return a range of members in a sorted set, by score", limitCost, zRangeByScore),
+			"Read the members between two scores, lowest first.", limitCost, zRangeByScore),
 		read("ZREVRANGEBYSCORE", "2.2.0", "key max min [WITHSCORES] [LIMIT offset count]",
-			"Return a range of members in a sorted set, by score, with scores ordered from high to low", limitCost, zRevRangeByScore),
+			"Read the members between two scores, highest first.", limitCost, zRevRangeByScore),
 		read("ZRANGEBYLEX", "2.8.9", "key min max [LIMIT offset count]",
-			"Return a range of members in a sorted set, by lexicographical range", limitCost, zRangeByLex),
+			"Read the members between two names, where all scores are equal.", limitCost, zRangeByLex),
 		read("ZREVRANGEBYLEX", "2.8.9", "key max min [LIMIT offset count]",
-			"Return a range of members in a sorted set, by lexicographical range, ordered from higher to lower strings.", limitCost,
+			"Read the members between two names backwards, where all scores are equal.", limitCost,
 			zRevRangeByLex),
 		{Name: "ZRANGESTORE", SinceVersion: "6.2.0", DocGroup: "sorted-set",
-			Syntax:  "dst src min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]",
-			Summary: "Store a range of members from sorted set into another key",
-			Complexity: "O(log(N)+M) with N being the number of elements in the sorted set and M the number of elements stored into the " +
-				"destination key.",
-			Arity: AtLeast(5),
+			Syntax:     "dst src min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]",
+			Summary:    "Write the result of ZRANGE to a key.",
+			Complexity: "O(log N + M log M) for M stored members, of N in the source.",
+			Arity:      AtLeast(5),
 			Keys: KeysFromTo(1, 2, 1).WithSpecs(KeySpec{BeginIndex: 1, AccessFlags: "OW update"}, KeySpec{
 				BeginIndex: 2, AccessFlags: "RO access",
 			}),
 			Flags: DenyOOM, ACLCategories: acl.SortedSet,
 			Write: zRangeStore, WriteSize: DataDependent()},
-		count("ZCOUNT", "2.0.0", "Count the members in a sorted set with scores within the given values", zCount),
-		count("ZLEXCOUNT", "2.8.9", "Count the number of members in a sorted set between a given lexicographical range", zLexCount),
-		remove("ZREMRANGEBYRANK", "2.0.0", "key start stop", "Remove all members in a sorted set within the given indexes",
+		count("ZCOUNT", "2.0.0", "Tell how many members lie between two scores.", zCount),
+		count("ZLEXCOUNT", "2.8.9", "Tell how many members lie between two names.", zLexCount),
+		remove("ZREMRANGEBYRANK", "2.0.0", "key start stop", "Delete the members between two positions.",
 			zRemRangeByRank),
-		remove("ZREMRANGEBYSCORE", "1.2.0", "key min max", "Remove all members in a sorted set within the given scores", zRemRangeByScore),
-		remove("ZREMRANGEBYLEX", "2.8.9", "key min max", "Remove all members in a sorted set between the given lexicographical range",
+		remove("ZREMRANGEBYSCORE", "1.2.0", "key min max", "Delete the members between two scores.", zRemRangeByScore),
+		remove("ZREMRANGEBYLEX", "2.8.9", "key min max", "Delete the members between two names.",
 			zRemRangeByLex),
 	}
 }

@@ -24,16 +24,15 @@ func zSetSamples() []Spec {
 	return []Spec{
 		{Name: "ZRANDMEMBER", SinceVersion: "6.2.0", DocGroup: "sorted-set",
 			Syntax:     "key [count [WITHSCORES]]",
-			Summary:    "Get one or multiple random elements from a sorted set",
-			Complexity: "O(N) where N is the number of elements returned",
+			Summary:    "Draw members of a sorted set at random; a negative count allows repeats.",
+			Complexity: "O(M log N) for M drawn members, of N in the key.",
 			Arity:      AtLeast(2), Keys: KeyAt(1), ACLCategories: acl.SortedSet, Tips: []string{"nondeterministic_output"},
 			Read: zRandMember, ReadSize: ReadSize{Slow: Samples}},
 		{Name: "ZSCAN", SinceVersion: "2.8.0", DocGroup: "sorted-set",
-			Syntax:  "key cursor [MATCH pattern] [COUNT count] [NOSCORES]",
-			Summary: "Incrementally iterate sorted sets elements and associated scores",
-			Complexity: "O(1) for every call. O(N) for a complete iteration, including enough command calls for the cursor to return " +
-				"back to 0. N is the number of elements inside the collection..",
-			Arity: AtLeast(3), Keys: KeyAt(1), ACLCategories: acl.SortedSet, Tips: []string{"nondeterministic_output"},
+			Syntax:     "key cursor [MATCH pattern] [COUNT count] [NOSCORES]",
+			Summary:    "Read the next page of a sorted set's members and scores.",
+			Complexity: "O(log N + M) for a page of M elements, of N in the key.",
+			Arity:      AtLeast(3), Keys: KeyAt(1), ACLCategories: acl.SortedSet, Tips: []string{"nondeterministic_output"},
 			Read: zScan, ReadSize: ReadSize{Slow: ScansElements}},
 	}
 }

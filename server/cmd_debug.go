@@ -45,8 +45,7 @@ func (srv *Server) debugSubcommands() []debugSubcommand {
 			"Fills the database with numbered test strings.",
 			srv.debugPopulate},
 		{"PROTOCOL", command.Exactly(3), "type",
-			"Answers with a sample of one RESP type: string, integer, double, bignum, null, array, set, map, attrib, push, " +
-				"verbatim, true or false.", debugProtocol},
+			"Answers with a sample of one RESP type, such as double, map or push.", debugProtocol},
 		{"QUICKLIST-PACKED-THRESHOLD", command.Exactly(3), "size", "Does nothing: lists are not packed.",
 			debugOK},
 		{"RELOAD", command.AtLeast(2), "[option ...]",
