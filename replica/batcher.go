@@ -20,7 +20,7 @@ const (
 	defaultApplyLagMax  = 5000 // entries: several seconds of apply
 
 	attemptTimeout  = 2 * time.Second       // time after which a proposal counts as lost
-	attemptBytes    = 16 << 20              // a second is added to attemptTimeout per this many bytes
+	attemptBytes    = 1 << 20               // a second is added to attemptTimeout per this many bytes
 	retryDelay      = 10 * time.Millisecond // between two proposals of the same bytes
 	batcherTick     = 10 * time.Millisecond
 	batcherIdleTick = 10 * batcherTick // used if the last tick found nothing in progress

@@ -88,7 +88,7 @@ func TestBatcherBoundsBatches(t *testing.T) {
 // TestLargeBatchHasLonger: otherwise a large batch would be proposed again while it is still on its
 // way.
 func TestLargeBatchHasLonger(t *testing.T) {
-	for size, want := range map[int]time.Duration{100: 2 * time.Second, 64 << 20: 6 * time.Second} {
+	for size, want := range map[int]time.Duration{100: 2 * time.Second, 4 << 20: 6 * time.Second} {
 		x := newBench(t, BatcherOptions[*local]{})
 		x.elect(1, true)
 		x.treat = func() treatment { return hold }

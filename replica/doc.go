@@ -11,6 +11,7 @@
 //
 //	runTimer          the core's timer                         Open to Close, which waits
 //	runSaves          writes the log                           likewise
+//	runLogReads       reads it for members that lag            likewise
 //	runApplies        calls Machine, and so Batcher.Applied    likewise
 //	runAnnouncements  reports changes of leader and members    likewise
 //	runPromiseFile    stores the length of read leases         likewise

@@ -47,13 +47,16 @@ func (r *Replica) unlock() {
 	finished := append(buf[:0], out.Finished...)
 	clear(out.Finished)
 	*out = core.Output{Messages: out.Messages[:0], Finished: out.Finished[:0]}
-	hasSave, hasApply := r.core.HasSave(), r.core.HasApply()
+	hasSave, hasApply, hasLogRead := r.core.HasSave(), r.core.HasApply(), r.core.HasLogRead()
 	r.mu.Unlock()
 	if hasSave {
 		signal(r.saveWake)
 	}
 	if hasApply {
 		signal(r.applyWake)
+	}
+	if hasLogRead {
+		signal(r.logReadWake)
 	}
 	for _, f := range finished {
 		f.Done(f.Err)
@@ -101,6 +104,12 @@ func (r *Replica) receive(messages []raftmsg.Message) {
 	r.unlock()
 }
 
+// onDropped is called by the transport.
+func (r *Replica) onDropped(to uint64) {
+	r.core.Dropped(r.lock(), to)
+	r.unlock()
+}
+
 func (r *Replica) runTimer() {
 	for {
 		select {
@@ -144,9 +153,32 @@ func (r *Replica) save(update raftlog.Update) {
 	if err := r.raftLog.Save(update); err != nil {
 		r.fatalLogError(err)
 	}
-	if len(update.Entries) > 0 {
+	if len(update.Entries) > 0 && !r.opts.DeferSyncs { // otherwise see OnSync
 		ended := time.Now()
 		r.diskSaveTimes.record(saveTiming{ended, ended.Sub(start)})
+	}
+}
+
+// runLogReads reads old entries for members that lag.
+func (r *Replica) runLogReads() {
+	for {
+		select {
+		case <-r.logReadWake:
+			r.readLog()
+		case <-r.stop:
+			return
+		}
+	}
+}
+
+func (r *Replica) readLog() {
+	r.mu.Lock()
+	read := r.core.TakeLogRead()
+	r.mu.Unlock()
+	if read != nil {
+		read.Run()
+		r.core.LogReadDone(r.lock(), read)
+		r.unlock()
 	}
 }
 

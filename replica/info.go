@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redoubt-db/redoubt/replica/internal/core"
 	"github.com/redoubt-db/redoubt/replica/internal/raftlog"
 	"github.com/redoubt-db/redoubt/replica/internal/raftwire"
 )
@@ -42,7 +43,24 @@ type SyncTimes = raftlog.SyncTimes
 func (r *Replica) SyncTimes() SyncTimes { return r.raftLog.SyncTimes() }
 
 // OnSync makes the replica call f with the duration of each sync of its log. f must not block.
-func (r *Replica) OnSync(f func(took time.Duration)) { r.raftLog.OnSync(f) }
+func (r *Replica) OnSync(f func(took time.Duration)) {
+	r.raftLog.OnSync(func(took time.Duration) {
+		if r.opts.DeferSyncs { // most saves do not wait for the disk then, however slow it is
+			r.diskSaveTimes.record(saveTiming{time.Now(), took})
+		}
+		f(took)
+	})
+}
+
+// Stall says for how long a save of the log, or the machine, has made no progress. Each time is 0
+// unless it exceeds five seconds.
+type Stall = core.Stall
+
+// Stall reports work of this member that hangs.
+func (r *Replica) Stall() Stall {
+	defer r.mu.Unlock()
+	return r.core.Stall(r.lock())
+}
 
 // LeaderChanges returns how often this node has learned of a leader that differed from the previous
 // one.

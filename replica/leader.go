@@ -137,7 +137,8 @@ func (r *Replica) awaitLeader(ctx context.Context, fits func(Leader) bool) error
 	}
 }
 
-// Transfer makes another voter the leader, if possible.
+// Transfer makes another voter the leader, if possible. Writes continue until that voter has caught
+// up.
 func (r *Replica) Transfer(ctx context.Context, node uint64) error {
 	switch m := r.members.Load(); {
 	case !m.IsMember(node):
@@ -145,8 +146,25 @@ func (r *Replica) Transfer(ctx context.Context, node uint64) error {
 	case !m.IsVoter(node):
 		return ErrNotVoter
 	}
-	for {
-		err := r.tryTransfer(ctx, node, func(l Leader) bool { return l.ID == node })
+	return r.transferUntil(ctx, []uint64{node}, func(l Leader) bool { return l.ID == node })
+}
+
+// TransferToAny replaces the leader by a voter that keeps up with it, if possible.
+func (r *Replica) TransferToAny(ctx context.Context) error {
+	old, successors := r.Leader(), []uint64{core.AnyVoter}
+	if !old.IsSelf {
+		successors = slices.DeleteFunc(slices.Clone(r.members.Load().Voters), func(node uint64) bool { return node == old.ID })
+	}
+	if len(successors) == 0 {
+		return ErrNotMoved
+	}
+	return r.transferUntil(ctx, successors, func(l Leader) bool { return l.Known && l.ID != old.ID })
+}
+
+// transferUntil tries one successor after the other, until there is a leader that fits.
+func (r *Replica) transferUntil(ctx context.Context, successors []uint64, fits func(Leader) bool) error {
+	for i := 0; ; i++ {
+		err := r.tryTransfer(ctx, successors[i%len(successors)], fits)
 		if err == nil || errors.Is(err, ErrClosed) {
 			return err
 		}

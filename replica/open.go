@@ -23,7 +23,9 @@ func Open(opts Options) (*Replica, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, run := range []func(){r.runTimer, r.runSaves, r.runApplies, r.runAnnouncements, r.runPromiseFile, r.compactor.run} {
+	for _, run := range []func(){
+		r.runTimer, r.runSaves, r.runLogReads, r.runApplies, r.runAnnouncements, r.runPromiseFile, r.compactor.run,
+	} {
 		r.workers.Go(run)
 	}
 	return r, nil
@@ -43,7 +45,7 @@ func newReplica(opts Options, env environment) (*Replica, error) {
 	}
 	r := &Replica{
 		opts: opts, log: opts.Logger, dir: dir, env: env, clientID: env.newID(),
-		timer: time.NewTimer(core.Never), timerAt: core.Never,
+		timer: time.NewTimer(core.Never), timerAt: core.Never, logReadWake: make(chan struct{}, 1),
 		saveWake: make(chan struct{}, 1), applyWake: make(chan struct{}, 1), applyCalls: make(chan func()),
 		announcements: announcements{wake: make(chan struct{}, 1), changed: make(chan struct{})},
 		stop:          make(chan struct{}), removedFromGroup: make(chan struct{}),
@@ -69,7 +71,7 @@ func (r *Replica) open() (err error) {
 	}
 	r.transport = r.env.newTransport(raftwire.Options{
 		NodeID: r.identity.nodeID, GroupID: r.identity.groupID, ListenAddress: r.opts.ListenAddress, TLS: r.opts.TLS,
-		ConnectionsMax: r.opts.ConnectionsMax, Logger: r.log, OnMessages: r.receive, OnSnapshot: r.receiveSnapshot,
+		ConnectionsMax: r.opts.ConnectionsMax, Logger: r.log, OnMessages: r.receive, OnSnapshot: r.receiveSnapshot, OnDropped: r.onDropped,
 	})
 	for node, address := range r.opts.AddressesByNode {
 		r.transport.SetAddress(node, address)
@@ -133,6 +135,7 @@ func (r *Replica) start(groupDir string) error {
 	if r.core, err = core.New(r.now(), r.coreConfig()); err != nil {
 		return err
 	}
+	r.OnSync(func(time.Duration) {})
 	r.leader.Store(&Leader{Term: r.raftLog.Summary().State.Term})
 	r.mu.Lock()
 	r.unlock() // publishes the first state

@@ -145,7 +145,8 @@ func (b *Batcher[L]) send(f *Batch[L]) {
 }
 
 // attemptTime returns the time after which a proposal of that size counts as lost. A large one
-// takes long to reach slow disks over slow links.
+// takes long to reach slow disks over slow links, and a second copy would delay all other writes
+// again. A broken connection or a new leader causes a retry sooner.
 func attemptTime(size int) time.Duration {
 	return attemptTimeout + time.Duration(size)*time.Second/attemptBytes
 }

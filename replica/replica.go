@@ -179,6 +179,7 @@ type Replica struct {
 	ackTimes             ackTimeTracker
 
 	saveWake, applyWake chan struct{}
+	logReadWake         chan struct{}
 	applyCalls          chan func() // see betweenApplies
 	stop                chan struct{}
 	workers             sync.WaitGroup
@@ -203,9 +204,8 @@ func (r *Replica) Applied() uint64 { return r.appliedIndex.Load() }
 // data of the replicated machine. So it is called for all of them at start, and when one changes.
 func (r *Replica) SetAddress(node uint64, address string) { r.transport.SetAddress(node, address) }
 
-// Reconnect makes later messages to a node use a new connection. One that lost its packets for a
-// while, or whose other end has vanished, may stay silent for minutes. So call this for a node that
-// was restarted or could not be reached.
+// Reconnect makes later messages to a node use a new connection. The transport needs seconds to
+// notice a dead one, so call this for a node that was restarted or could not be reached.
 func (r *Replica) Reconnect(node uint64) { r.transport.Reconnect(node) }
 
 // Address returns the address of a node's Raft transport, or "" if it is not known.

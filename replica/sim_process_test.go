@@ -171,6 +171,9 @@ func (p *simProcess) scheduleWork() {
 	if isWoken(r.applyWake) {
 		p.startApply()
 	}
+	if isWoken(r.logReadWake) {
+		p.unlessStalled(&p.diskStalledUntil, p.diskTime, r.readLog)
+	}
 	if isWoken(r.announcements.wake) {
 		p.later(p.Around(100*time.Microsecond), r.reportChanges)
 	}

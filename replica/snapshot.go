@@ -71,8 +71,13 @@ func (r *Replica) receiveSnapshot(from uint64, s raftmsg.Snapshot, file io.Reade
 	err := r.snapshotFiles.receive(s.Index, file, func() (needed bool) {
 		r.log.Info("Received a snapshot", "from", from, "index", s.Index)
 		defer r.unlock()
-		return r.core.ReceiveSnapshot(r.lock(), from, s)
+		now := r.lock()
+		accepts = r.core.AcceptsSnapshotFrom(from)
+		return r.core.ReceiveSnapshot(now, from, s)
 	})
+	if err == nil && !accepts {
+		err = errNotLeader
+	}
 	if err != nil {
 		return fmt.Errorf("receive the snapshot of index %d: %w", s.Index, err)
 	}

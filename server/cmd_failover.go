@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"net"
+	"slices"
 	"strconv"
 	"time"
 
@@ -99,15 +100,10 @@ func (srv *Server) clusterFailover(s *clients.Session, args [][]byte) resp.Value
 	return srv.transferWithin(s, 0, srv.replica.ID())
 }
 
-// transferWithin transfers the leadership to a node, or to any other reachable voter if node is 0.
+// transferWithin transfers the leadership to a node, or to any voter that keeps up if node is 0.
 // If timeout is 0, the usual limit for membership changes applies.
 func (srv *Server) transferWithin(s *clients.Session, timeout time.Duration, node uint64) resp.Value {
-	for _, voter := range srv.replica.Membership().Voters {
-		if _, reachable := srv.group.RecentStatus(voter); reachable && node == 0 {
-			node = voter
-		}
-	}
-	if node == 0 {
+	if node == 0 && !srv.hasReachableSuccessor() {
 		return resp.Error("ERR there is no other voter that answers")
 	}
 	return srv.changeMembership(s, func(ctx context.Context) error {
@@ -116,6 +112,16 @@ func (srv *Server) transferWithin(s *clients.Session, timeout time.Duration, nod
 			ctx, cancel = context.WithTimeout(ctx, timeout)
 			defer cancel()
 		}
+		if node == 0 {
+			return srv.replica.TransferToAny(ctx)
+		}
 		return srv.replica.Transfer(ctx, node)
+	})
+}
+
+func (srv *Server) hasReachableSuccessor() bool {
+	return slices.ContainsFunc(srv.replica.Membership().Voters, func(voter uint64) bool {
+		_, reachable := srv.group.RecentStatus(voter)
+		return voter != srv.replica.Leader().ID && (reachable || voter == srv.replica.ID())
 	})
 }

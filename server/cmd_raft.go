@@ -225,15 +225,9 @@ func (srv *Server) raftTransfer(s *clients.Session, args [][]byte) resp.Value {
 		if !ok {
 			return errNoMember
 		}
-		return srv.changeMembership(s, func(ctx context.Context) error { return srv.replica.Transfer(ctx, node) })
+		return srv.transferWithin(s, 0, node)
 	}
-	leader := srv.replica.Leader()
-	for _, voter := range srv.replica.Membership().Voters {
-		if _, ok := srv.group.RecentStatus(voter); voter != leader.ID && (ok || voter == srv.replica.ID()) {
-			return srv.changeMembership(s, func(ctx context.Context) error { return srv.replica.Transfer(ctx, voter) })
-		}
-	}
-	return resp.Error("ERR there is no other voter that answers")
+	return srv.transferWithin(s, 0, 0)
 }
 
 func (srv *Server) raftSnapshot(s *clients.Session, _ [][]byte) resp.Value {

@@ -22,12 +22,28 @@ type applyQueue struct {
 	waiting  []applyItem
 	taken    int // the first items of waiting, which the caller is applying
 	commands []raftmsg.Entry
+	times    taskTimes // also while the caller is busy with something else, such as a sync of the machine
 }
 
-// applyItem has one of its fields.
+func (q *applyQueue) add(now time.Duration, it applyItem) {
+	it.queuedAt = now
+	if q.waiting = append(q.waiting, it); len(q.waiting) == 1 {
+		q.startTiming(now)
+	}
+}
+
+func (q *applyQueue) startTiming(now time.Duration) {
+	q.times = taskTimes{}
+	if len(q.waiting) > 0 && q.waiting[0].snapshot == nil {
+		q.times = taskTimes{index: q.waiting[0].lastIndex(), queuedAt: q.waiting[0].queuedAt, startedAt: now}
+	}
+}
+
+// applyItem has entries or a snapshot.
 type applyItem struct {
 	committed *pb.Message // entries, and the response that reports them as applied
 	snapshot  *raftmsg.Snapshot
+	queuedAt  time.Duration
 }
 
 func (it *applyItem) lastIndex() uint64 {
@@ -59,6 +75,7 @@ func (c *Core) TakeApply() (Apply, bool) {
 			break
 		}
 		q.taken++
+		q.times.index, q.times.followersTook = it.lastIndex(), 0
 		for _, raftEntry := range it.committed.Entries {
 			if e := fromRaftEntry(raftEntry); e.Type() == raftmsg.EntryCommand && e.Index > c.machineIndex {
 				q.commands = append(q.commands, e)
@@ -89,6 +106,7 @@ func (c *Core) Applied(now time.Duration) {
 	clear(q.commands)
 	q.waiting = slices.Delete(q.waiting, 0, q.taken)
 	q.taken = 0
+	q.startTiming(now)
 	q.commands = q.commands[:0]
 	c.storage.evict(c.appliedIndex, c.indexOnAllPeers())
 	c.tracker.Applied(c.appliedIndex, &c.members)

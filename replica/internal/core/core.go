@@ -77,11 +77,12 @@ type Core struct {
 	closed  bool
 
 	// Raft's state, which may not be saved yet.
-	state     raftmsg.HardState
-	role      raft.StateType
-	leader    Leader
-	lastIndex uint64
-	termStart uint64 // of a leader: the index of its term's first entry
+	state        raftmsg.HardState
+	role         raft.StateType
+	leader       Leader
+	termLeaderID uint64 // like leader.ID, but it is forgotten only when the term ends
+	lastIndex    uint64
+	termStart    uint64 // of a leader: the index of its term's first entry
 
 	// The state after the applied entries.
 	appliedIndex, appliedTerm uint64
@@ -96,7 +97,9 @@ type Core struct {
 
 	saves     saveQueue
 	applies   applyQueue
+	logReads  logReadQueue
 	election  electionState
+	transfer  transferState
 	proposals []proposal
 	reads     raftReads
 	pollAt    time.Duration // for the tracker
@@ -110,11 +113,19 @@ type peer struct {
 	id        uint64
 	contactAt time.Duration // of its last message; 0 if there was none
 
-	// Of a leader.
-	matchIndex      uint64        // the last entry that it has acknowledged in this term
+	snapshot snapshotTransfer
+	followerState
+}
+
+// followerState is what a leader has learned about a member in its term.
+type followerState struct {
+	matchIndex      uint64        // the last entry that it has acknowledged
+	droppedAt       time.Duration // when entries for it were first lost since then; 0 if none were
+	appliedIndex    uint64        // 0 if it does not say
+	appliedAt       time.Duration // when that was last seen to rise
 	heartbeatRespAt time.Duration // when Raft last got one of its heartbeat responses
-	healthyAt       time.Duration // when it last answered a heartbeat while not recovering; 0 if it is recovering
-	snapshot        snapshotTransfer
+	healthyAt       time.Duration // when it last answered a heartbeat; 0 if it is recovering, or its disk stalls
+	nextTransferAt  time.Duration // the earliest time of another transfer to it
 }
 
 // peer returns nil for a node that is not a member.
@@ -219,6 +230,9 @@ func (c *Core) process() {
 		c.handleReady(c.node.Ready())
 		c.requestReadIndex()
 	}
+	if c.storage.hasMissed {
+		c.planLogReads()
+	}
 }
 
 func (c *Core) handleReady(rd raft.Ready) {
@@ -243,7 +257,7 @@ func (c *Core) handleReady(rd raft.Ready) {
 		case raft.LocalAppendThread:
 			c.afterSaves(m.Responses...)
 		case raft.LocalApplyThread:
-			c.applies.waiting = append(c.applies.waiting, applyItem{committed: m})
+			c.applies.add(c.now, applyItem{committed: m})
 		default:
 			c.sendFromRaft(m)
 		}

@@ -64,7 +64,8 @@ func (c *Core) permitDeferring(permitted bool) {
 	}
 }
 
-// healthyVoters returns the other voters that answer this leader, and are not recovering.
+// healthyVoters returns the other voters that answer this leader, and are neither recovering nor
+// stalled.
 func (c *Core) healthyVoters() (voters []*peer) {
 	for _, p := range c.peers {
 		if p.healthyAt != 0 && c.now-p.healthyAt < missedHeartbeatsMax*c.cfg.HeartbeatInterval && c.members.IsVoter(p.id) {
@@ -84,7 +85,7 @@ func (c *Core) decideDeferring() {
 	}
 	healthy := c.healthyVoters()
 	allHealthy := len(healthy) == len(c.members.Voters)-1
-	permitted := allHealthy && len(c.members.Voters) >= deferringVotersMin
+	permitted := allHealthy && len(c.members.Voters) >= deferringVotersMin && !c.isDiskStalled()
 	switch c.permitDeferring(permitted); {
 	case permitted:
 		d.permittedTerm, d.endTermAt = c.state.Term, c.now+newTermAfter

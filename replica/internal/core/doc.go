@@ -6,6 +6,7 @@
 //   - acts on Core.Out: messages to send, calls that have finished, changes to announce;
 //   - saves what TakeSave returns, one update at a time, and calls Saved;
 //   - applies what TakeApply returns, one task at a time, and calls Applied;
+//   - runs what TakeLogRead returns, one read at a time, and calls LogReadDone;
 //   - calls Timer at Deadline.
 //
 // Calls must not overlap. Package replica guards them with one mutex.
@@ -16,7 +17,9 @@
 //	start.go          finds where to resume from the log and the machine's index
 //	messages.go       checks and filters messages; translate.go converts them for the library
 //	save.go, apply.go the two queues; storage.go is the log as the library reads it
-//	election.go       timers, campaigns and leadership transfers
+//	election.go       timers and campaigns; transfer.go has leadership transfers
+//	stall.go          notices slow and hung disks, and links that lose entries
+//	log_read.go       reads old entries for members that lag
 //	requests.go       proposals, and reads by Raft's ReadIndex; package readindex has the other reads
 //	snapshot.go       snapshots for members that lack more than the log holds
 //	deferred_sync.go  says when syncs may be deferred; lost_tail.go keeps that safe

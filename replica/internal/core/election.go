@@ -2,6 +2,7 @@ package core
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -21,6 +22,13 @@ type electionState struct {
 	forgetAt, campaignAt time.Duration
 	hadGrace             bool   // the current silence has been extended once
 	replayEnd            uint64 // the last entry at startup
+
+	// Of a candidate.
+	candidateSince time.Duration
+	unanswered     []raftmsg.Message // its requests for votes; none after a rejection
+
+	resignedUntil time.Duration // see isSilent
+	warnedTerm    uint64        // in which the log has said why this leader resigns
 
 	takeOver      Leader // has asked this member to succeed it
 	takeOverUntil time.Duration
@@ -61,6 +69,13 @@ func (c *Core) onElectionTimer() {
 		e.hadGrace = true
 	case c.leader.ID != 0:
 		_ = c.node.ForgetLeader() // it has no error for a follower
+	case c.role == raft.StateCandidate && len(e.unanswered) > 0 && c.now-e.candidateSince < hungAfter:
+		// The voters may still be saving their votes. In a new term they would have to start again.
+		requests := e.unanswered
+		e.unanswered = nil
+		for _, m := range requests {
+			c.send(m)
+		}
 	default:
 		if c.restartElectionTimer(); c.mayCampaign() {
 			_ = c.node.Campaign() // likewise
@@ -68,17 +83,35 @@ func (c *Core) onElectionTimer() {
 	}
 }
 
+// onVoteRequested is called when a request leaves, after this candidate has saved its own vote. The
+// voters probably need as long for theirs.
+func (c *Core) onVoteRequested(m *raftmsg.Message) {
+	if e := &c.election; c.role == raft.StateCandidate && m.Term == c.state.Term {
+		c.restartElectionTimer()
+		e.campaignAt += min(c.saves.lastTook, hungAfter/2)
+		e.unanswered = append(e.unanswered, *m)
+	}
+}
+
+func (c *Core) onVoteAnswered(m *raftmsg.Message) {
+	if e := &c.election; m.Type == raftmsg.VoteResp && m.Term == c.state.Term {
+		e.unanswered = slices.DeleteFunc(e.unanswered, func(request raftmsg.Message) bool { return m.Reject || request.To == m.From })
+	}
+}
+
 func (c *Core) tick() {
 	// At a multiple of the interval, so that an idle process wakes once for all its timers.
 	c.election.tickAt = c.now.Round(c.cfg.HeartbeatInterval) + c.cfg.HeartbeatInterval
-	if c.isDiskStalled() {
-		return
+	if len(c.storage.loaded) > 0 {
+		c.planLogReads()
 	}
 	c.decideDeferring()
 	c.node.Tick()
-	if c.process(); c.isLeader() {
+	if c.process(); c.isLeader() && !c.isSilent() {
 		c.tracker.Renew()
+		c.resumeProposals()
 		c.leaveIfRemoving()
+		c.resignIfImpaired()
 	}
 }
 
@@ -86,7 +119,10 @@ func (c *Core) tick() {
 // while a committed membership change is not applied. To find one, it would read all that is left
 // to replay from the disk.
 func (c *Core) mayCampaign() bool {
-	return !c.isDiskStalled() && c.appliedIndex >= max(c.restoring.index, min(c.state.Commit, c.election.replayEnd))
+	if c.isDiskStalled() || c.isSavingVote() || c.isSilent() || c.Stall(c.now).Store > 0 {
+		return false
+	}
+	return c.appliedIndex >= max(c.restoring.index, min(c.state.Commit, c.election.replayEnd))
 }
 
 // campaignIfAsked starts an election that need not wait for a timeout: that of a sole voter, or of
@@ -114,29 +150,24 @@ func (c *Core) onLeaderChange(leader Leader, wasLeader bool, appended []raftmsg.
 		c.deferring.permittedUntil = 0
 		c.reads.lastHeartbeatHint = 0
 		c.election.withheldAck = nil
+		c.election.candidateSince, c.election.unanswered = c.now, nil
+		c.termLeaderID = 0
 	}
+	c.transfer, c.storage.loaded = transferState{}, nil
 	if c.isLeader() {
 		c.termStart, c.election.tickAt = appended[len(appended)-1].Index, c.now
 		for _, p := range c.peers {
-			p.matchIndex, p.healthyAt = 0, 0
+			p.followerState = followerState{}
 		}
 	} else if wasLeader || c.role == raft.StateCandidate {
 		c.restartElectionTimer()
 	}
 	if leader.ID != 0 {
+		c.termLeaderID = leader.ID
 		c.guard.onLeader()
 		c.reads.retryAt = 0
 	}
 	c.leader, c.Out.Leaders = leader, append(c.Out.Leaders, leader)
-}
-
-// Transfer asks the leader to make a voter its successor. The request may be lost.
-func (c *Core) Transfer(now time.Duration, successor uint64) {
-	c.now = now
-	if c.members.IsVoter(successor) {
-		c.node.TransferLeader(successor)
-	}
-	c.process()
 }
 
 // isRemovingItself reports whether this member is the leader, and its log has its own removal.
@@ -151,7 +182,7 @@ func (c *Core) isRemovingItself() bool {
 
 // leaveIfRemoving transfers the leadership to the responsive voter with the longest log.
 func (c *Core) leaveIfRemoving() {
-	if !c.isRemovingItself() || c.node.BasicStatus().LeadTransferee != 0 {
+	if !c.isRemovingItself() || c.isTransferring() {
 		return
 	}
 	var best *peer

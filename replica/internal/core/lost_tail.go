@@ -99,7 +99,7 @@ func (g *lostEntriesGuard) beforeSend(m *raftmsg.Message) {
 		m.Recovering = g.recovering
 		m.Resumes = g.lostEntriesTerm > 0 && g.mayResumeAfterLoss()
 	case raftmsg.HeartbeatResp, raftmsg.StaleTerm:
-		m.Recovering = g.recovering
+		m.Recovering = m.Recovering || g.recovering
 	}
 }
 

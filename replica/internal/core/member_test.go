@@ -34,7 +34,7 @@ type member struct {
 	timerAt time.Duration
 	onFatal func()
 
-	pausedUntil, diskStalledUntil time.Duration
+	pausedUntil, diskStalledUntil, readStalledUntil, applyStalledUntil time.Duration
 }
 
 // addMember starts a new node. The first one forms the group.
@@ -180,6 +180,12 @@ func (m *member) flush() {
 	}
 	m.startSave()
 	m.startApply()
+	if read := c.TakeLogRead(); read != nil {
+		m.later(max(m.diskTime, m.readStalledUntil-m.now), func(now time.Duration) {
+			read.Run()
+			c.LogReadDone(now, read)
+		})
+	}
 	if at := c.Deadline(); at < m.timerAt {
 		m.timerAt = at
 		m.later(max(0, time.Duration(float64(at)/m.clockRate)-m.now)+time.Microsecond, func(now time.Duration) {
@@ -208,7 +214,7 @@ func (m *member) startApply() {
 	if !ok {
 		return
 	}
-	m.later(20*time.Microsecond, func(now time.Duration) {
+	m.later(max(20*time.Microsecond, m.applyStalledUntil-m.now), func(now time.Duration) {
 		for i := range task.Commands {
 			e := &task.Commands[i]
 			m.applied(m, e)

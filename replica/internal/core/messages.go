@@ -5,11 +5,17 @@ import (
 	"slices"
 	"time"
 
+	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/redoubt-db/redoubt/replica/internal/raftlog"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
+
+// probeBytesMax is the size above which a probe is sent without its entries. Raft repeats a probe
+// at each heartbeat until it is answered, which would fill a slow link with copies.
+const probeBytesMax = 4 << 10
 
 // Receive handles messages from other nodes. It may change the slice.
 func (c *Core) Receive(now time.Duration, messages []raftmsg.Message) {
@@ -26,6 +32,7 @@ func (c *Core) Receive(now time.Duration, messages []raftmsg.Message) {
 		c.receive(&messages[i])
 		c.process() // the checks of the next message need Raft's state
 	}
+	c.transferIfReady()
 	c.process()
 }
 
@@ -73,12 +80,14 @@ func (c *Core) observe(m *raftmsg.Message) {
 	p.contactAt = c.now
 	switch {
 	case m.Term != c.state.Term:
-	case m.Type == raftmsg.AppendResp && !m.Reject:
-		p.matchIndex = max(p.matchIndex, m.Index)
+	case m.Type == raftmsg.AppendResp && !m.Reject && m.Index > p.matchIndex:
+		p.matchIndex, p.droppedAt = m.Index, 0
 	case m.Type == raftmsg.HeartbeatResp && m.Recovering:
 		p.healthyAt = 0
 	case m.Type == raftmsg.HeartbeatResp:
-		p.healthyAt = c.now
+		if p.healthyAt = c.now; m.Commit > p.appliedIndex {
+			p.appliedIndex, p.appliedAt = m.Commit, c.now
+		}
 	}
 }
 
@@ -86,6 +95,8 @@ func (c *Core) receive(m *raftmsg.Message) {
 	switch m.Type {
 	case raftmsg.Append, raftmsg.Heartbeat:
 		c.receiveFromLeader(m)
+	case raftmsg.Propose:
+		c.receiveProposal(m)
 	case raftmsg.HeartbeatResp:
 		if c.isHeartbeatRespNeeded(m) {
 			c.step(toRaft(m))
@@ -95,10 +106,12 @@ func (c *Core) receive(m *raftmsg.Message) {
 			c.step(toRaft(m))
 		}
 	case raftmsg.PreVote, raftmsg.Vote:
-		if c.guard.onVoteRequest(m) {
+		// The answer to a pre-vote would leave together with the vote, and depose its winner.
+		if c.guard.onVoteRequest(m) && (m.Type == raftmsg.Vote || !c.isSavingVote()) {
 			c.step(toRaft(m))
 		}
 	case raftmsg.PreVoteResp, raftmsg.VoteResp:
+		c.onVoteAnswered(m)
 		for _, vote := range c.guard.onVoteResponse(c.now, *m) {
 			c.step(toRaft(&vote))
 		}
@@ -109,9 +122,7 @@ func (c *Core) receive(m *raftmsg.Message) {
 			c.campaignIfAsked()
 		}
 	case raftmsg.Transfer:
-		if c.members.IsVoter(m.Hint) {
-			c.step(toRaft(m))
-		}
+		c.requestTransfer(m.Hint)
 	default:
 		if converted := toRaft(m); converted != nil {
 			c.step(converted)
@@ -150,8 +161,8 @@ func (c *Core) isBacklogFull() bool {
 }
 
 // isHeartbeatRespNeeded drops responses that closely follow another one, unless they confirm a
-// read. A member that was paused answers hundreds of heartbeats at once, and Raft may send it the
-// same megabyte of entries for each.
+// read. A member that was paused answers hundreds of heartbeats at once, and Raft may send it a
+// probe for each.
 func (c *Core) isHeartbeatRespNeeded(m *raftmsg.Message) bool {
 	p := c.peer(m.From)
 	if p == nil {
@@ -188,9 +199,12 @@ func (c *Core) send(m raftmsg.Message) {
 			return
 		}
 	case raftmsg.HeartbeatResp:
-		if c.isDiskStalled() {
+		if c.isSilent() {
 			return
 		}
+		m.Commit, m.Recovering = c.appliedIndex, c.isDiskStalled()
+	case raftmsg.Vote:
+		c.onVoteRequested(&m)
 	case raftmsg.AppendResp:
 		// The answer to a commit notice repeats the last acknowledgement. The leader needs that
 		// only if the first one was lost, and then it asks again after a heartbeat.
@@ -217,7 +231,7 @@ func (c *Core) send(m raftmsg.Message) {
 // prepareLeaderMessage reports whether an Append or a Heartbeat may leave now.
 func (c *Core) prepareLeaderMessage(m *raftmsg.Message) bool {
 	switch limit := c.saves.commitLimit(); {
-	case c.isDiskStalled():
+	case c.isSilent():
 		return false
 	case m.Type == raftmsg.Heartbeat:
 		m.Commit, m.MayDefer = min(m.Commit, limit), c.now < c.deferring.permittedUntil
@@ -225,8 +239,18 @@ func (c *Core) prepareLeaderMessage(m *raftmsg.Message) bool {
 	case m.Commit > limit:
 		c.saves.waitingAppends = append(c.saves.waitingAppends, *m)
 		return false
+	case m.SizeMax() > probeBytesMax && c.isProbing(m.To):
+		m.Entries = nil
 	}
 	return true
+}
+
+// isProbing reports whether this leader is still looking for the end of a member's log.
+func (c *Core) isProbing(node uint64) (isProbing bool) {
+	c.node.WithProgress(func(id uint64, _ raft.ProgressType, progress tracker.Progress) {
+		isProbing = isProbing || id == node && progress.State == tracker.StateProbe
+	})
+	return isProbing
 }
 
 // emit is the only way out for messages.

@@ -24,6 +24,7 @@ type saveQueue struct {
 	isSaving  bool          // the caller has taken list[0]
 	stalledAt time.Duration // when that save counts as stalled
 	bytes     uint64        // of the entries in list
+	lastTook  time.Duration // by the last save that has ended
 
 	state raftmsg.HardState // of the last save that has ended
 
@@ -38,6 +39,7 @@ type save struct {
 	raftlog.Update
 	raftEntries []*pb.Entry // the same as Entries
 	bytes       uint64
+	times       taskTimes
 	responses   []*pb.Message // to send, or to step, when it has ended
 }
 
@@ -75,7 +77,7 @@ func (c *Core) enqueueSave(rd *raft.Ready, before raftmsg.HardState) []raftmsg.E
 	}
 	s := q.open()
 	if s == nil || s.bytes >= mergedBytesMax {
-		s = new(save)
+		s = &save{times: taskTimes{queuedAt: c.now}}
 		q.list = append(q.list, s)
 	}
 	s.State = c.state
@@ -98,6 +100,7 @@ func (s *save) add(entries []raftmsg.Entry, raftEntries []*pb.Entry) {
 	}
 	s.bytes += memoryOf(raftEntries)
 	if len(s.Entries) == 0 {
+		s.times.index = entries[0].Index
 		s.Entries, s.raftEntries = slices.Clip(entries), slices.Clip(raftEntries)
 		return
 	}
@@ -171,13 +174,14 @@ func (c *Core) TakeSave(now time.Duration) (raftlog.Update, bool) {
 		s.State = c.state // the log's last entry is in this save, so the newest commit index is valid for it
 	}
 	q.isSaving, q.stalledAt = true, now+c.cfg.ElectionTimeout+time.Duration(s.bytes*uint64(time.Second)/slowBytesPerSecond)
+	s.times.startedAt = now
 	return s.Update, true
 }
 
-// isDiskStalled reports whether a save has taken too long. The member then falls silent, so that
-// the others treat it as missing: a leader could not apply entries, and a follower not acknowledge
-// them.
-func (c *Core) isDiskStalled() bool { return c.saves.isSaving && c.now > c.saves.stalledAt }
+// isSavingVote reports whether the term or the vote is not on disk yet.
+func (c *Core) isSavingVote() bool {
+	return c.saves.state.Term != c.state.Term || c.saves.state.Vote != c.state.Vote
+}
 
 // Saved reports that the log has saved the update from TakeSave.
 func (c *Core) Saved(now time.Duration) {
@@ -185,7 +189,7 @@ func (c *Core) Saved(now time.Duration) {
 	q := &c.saves
 	s := q.list[0]
 	q.list = slices.Delete(q.list, 0, 1)
-	q.isSaving = false
+	q.isSaving, q.lastTook = false, now-s.times.startedAt
 	q.bytes = q.bytes - s.bytes
 	q.state = s.State
 	q.changes = slices.DeleteFunc(q.changes, func(index uint64) bool { return index <= s.State.Commit })
@@ -193,7 +197,7 @@ func (c *Core) Saved(now time.Duration) {
 	if s.Snapshot != nil {
 		snapshotIndex = s.Snapshot.Index
 		c.storage.restore(s.Snapshot)
-		c.applies.waiting = append(c.applies.waiting, applyItem{snapshot: s.Snapshot})
+		c.applies.add(now, applyItem{snapshot: s.Snapshot})
 	}
 	c.storage.append(s.raftEntries)
 	c.tracker.Saved(snapshotIndex, s.Entries)

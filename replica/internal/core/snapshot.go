@@ -67,10 +67,11 @@ func (c *Core) reportSnapshot(p *peer) {
 	p.snapshot = snapshotTransfer{}
 }
 
-// AcceptsSnapshotFrom reports whether a node is the leader. A snapshot does not name its sender's
-// term, so that of any other node could not be stepped.
+// AcceptsSnapshotFrom reports whether a node is the leader of this term, even if it has been silent
+// for a while. A snapshot does not name its sender's term, so that of any other node could not be
+// stepped.
 func (c *Core) AcceptsSnapshotFrom(node uint64) bool {
-	return node != 0 && node == c.leader.ID && !c.isLeader() && !c.closed
+	return node != 0 && node == c.termLeaderID && !c.isLeader() && !c.closed
 }
 
 // ReceiveSnapshot offers Raft a snapshot whose file is on disk, and reports whether Raft needs it.

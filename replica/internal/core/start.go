@@ -85,6 +85,7 @@ func New(now time.Duration, cfg Config) (*Core, error) {
 	}
 	c.setMembers(members)
 	c.storage = newStorage(&cfg, &s, c.state, &members)
+	c.storage.appliedIndex = c.appliedIndex
 	c.appliedTerm, c.leader.Term = c.storage.terms.At(c.appliedIndex), c.state.Term
 	c.saves.state = c.state
 	c.saves.changes = slices.DeleteFunc(s.ChangeIndexes, func(index uint64) bool { return index <= c.state.Commit })

@@ -30,6 +30,11 @@ type storage struct {
 	terms                raftmsg.Terms // from baseIndex on
 	cache                []*pb.Entry   // the last entries
 	cacheBytes           uint64
+
+	// See log_read.go.
+	appliedIndex uint64
+	loaded       [][]*pb.Entry // older entries that members need next
+	hasMissed    bool          // the current step needed applied entries that are not in memory
 }
 
 var _ raft.Storage = (*storage)(nil)
@@ -77,6 +82,7 @@ func (s *storage) firstCached() uint64 { return s.lastIndex + 1 - uint64(len(s.c
 // evict drops applied entries from memory: those that no member needs, and others while the cache
 // is too large.
 func (s *storage) evict(appliedIndex, unneededIndex uint64) {
+	s.appliedIndex = max(s.appliedIndex, appliedIndex)
 	n := 0
 	for index := s.firstCached(); n < len(s.cache) && index <= appliedIndex; n, index = n+1, index+1 {
 		if index > unneededIndex && s.cacheBytes <= cacheBytesMax {
@@ -113,18 +119,23 @@ func (s *storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
 	return &pb.HardState{Term: &state.Term, Vote: &state.Vote, Commit: &state.Commit}, s.initialMembers, nil
 }
 
-// Entries implements raft.Storage. It reads the disk only for a member that lags, and at startup.
+// Entries implements raft.Storage. It reads the disk only for entries that an earlier process has
+// left unapplied, since the library cannot do without those.
 func (s *storage) Entries(low, high, bytesMax uint64) ([]*pb.Entry, error) {
-	first := s.firstCached()
+	entries := s.inMemory(low)
 	switch {
 	case low <= s.baseIndex:
 		return nil, raft.ErrCompacted
 	case high > s.lastIndex+1:
 		return nil, raft.ErrUnavailable
-	case low < first:
-		return s.read(low, min(high, first), bytesMax), nil
+	case entries == nil && low <= s.appliedIndex:
+		s.hasMissed = true
+		return nil, raft.ErrCompacted
+	case entries == nil:
+		read, err := s.log.Entries(low, min(high, s.firstCached()), bytesMax)
+		return s.checked(low, read, err), nil
 	}
-	entries := s.cache[low-first : high-first]
+	entries = entries[:min(uint64(len(entries)), high-low)]
 	n, size := 1, memoryOf(entries[:1])
 	for ; n < len(entries); n++ {
 		if size += memoryOf(entries[n : n+1]); size > bytesMax {
@@ -134,8 +145,25 @@ func (s *storage) Entries(low, high, bytesMax uint64) ([]*pb.Entry, error) {
 	return slices.Clone(entries[:n]), nil
 }
 
-func (s *storage) read(low, high, bytesMax uint64) []*pb.Entry {
-	entries, err := s.log.Entries(low, high, bytesMax)
+// inMemory returns some entries from an index on, or nil if they have to be read.
+func (s *storage) inMemory(low uint64) []*pb.Entry {
+	entries := entriesFrom(s.cache, low)
+	for i := 0; entries == nil && i < len(s.loaded); i++ {
+		entries = entriesFrom(s.loaded[i], low)
+	}
+	return entries
+}
+
+// entriesFrom returns nil unless one of the entries has that index.
+func entriesFrom(entries []*pb.Entry, index uint64) []*pb.Entry {
+	if len(entries) == 0 || index < entries[0].GetIndex() || index > entries[len(entries)-1].GetIndex() {
+		return nil
+	}
+	return entries[index-entries[0].GetIndex():]
+}
+
+// checked converts the result of a read of the log.
+func (s *storage) checked(low uint64, entries []raftmsg.Entry, err error) []*pb.Entry {
 	if err != nil {
 		s.fatal(fmt.Sprintf("read entry %d of the Raft log: %v", low, err))
 	}
@@ -170,7 +198,7 @@ func (s *storage) LastIndex() (uint64, error) { return s.lastIndex, nil }
 // Snapshot implements raft.Storage. The library needs only a lower bound of the index: the member
 // gets the state that is applied when the transfer begins.
 func (s *storage) Snapshot() (*pb.Snapshot, error) {
-	if s.baseIndex == 0 {
+	if s.baseIndex == 0 || s.hasMissed {
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
 	return &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(s.baseIndex), Term: new(s.terms.At(s.baseIndex))}}, nil

@@ -68,7 +68,6 @@ func toRaft(m *raftmsg.Message) *pb.Message {
 	case raftmsg.Append:
 		out.Entries = toRaftEntries(m.Entries)
 	case raftmsg.AppendResp:
-		a.logTerm = 0
 		if m.Reject {
 			out.RejectHint = new(m.Hint)
 		}
@@ -111,7 +110,7 @@ func fromRaft(in *pb.Message, self uint64) raftmsg.Message {
 	case raftmsg.Append, raftmsg.Propose:
 		m.Entries = fromRaftEntries(in.Entries)
 	case raftmsg.AppendResp:
-		m.Hint, m.LogTerm = in.GetRejectHint(), 0
+		m.Hint = in.GetRejectHint()
 		if in.Index == nil {
 			m.Type = raftmsg.StaleTerm
 		}

@@ -16,11 +16,11 @@ const (
 	Ping          Type = 5  // carries a message of package readindex in Payload
 	Propose       Type = 7  // Entries for the leader
 	Append        Type = 12 // Entries that follow Index and LogTerm, and Commit
-	AppendResp    Type = 13 // the sender has the log up to Index; after a rejection, Hint is where to try next
+	AppendResp    Type = 13 // the sender has the log up to Index; after a rejection, Hint and LogTerm say where to try next
 	Vote          Type = 14 // Index and LogTerm end the candidate's log; Hint is its ID if the leader asked it to take over
 	VoteResp      Type = 15
 	Heartbeat     Type = 17 // Commit; Hint and HintHigh identify the reads that it confirms
-	HeartbeatResp Type = 18 // repeats both hints
+	HeartbeatResp Type = 18 // repeats both hints; from release 0.6.0 on, Commit is the last applied entry
 	ReadIndex     Type = 19 // Hint and HintHigh identify the read
 	ReadIndexResp Type = 20 // repeats both hints, with the Index to apply
 	Transfer      Type = 23 // asks the leader to make Hint its successor
@@ -45,7 +45,7 @@ type Message struct {
 	LostTerm       uint64 // in vote responses: the last term in which the voter may have lost entries
 	MayDefer       bool   // in Heartbeat: the receiver may acknowledge entries before it has synced them
 	ChecksLostTerm bool   // in vote requests: the candidate respects LostTerm
-	Recovering     bool   // in vote responses, HeartbeatResp and StaleTerm: the sender may still lack lost entries
+	Recovering     bool   // in vote responses and StaleTerm: the sender may still lack lost entries; in HeartbeatResp also: its disk stalls
 	Resumes        bool   // in vote responses: the voter agrees to resume without entries that no voter has
 }
 

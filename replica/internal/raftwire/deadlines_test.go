@@ -27,8 +27,9 @@ func TestSilence(t *testing.T) {
 	}{
 		{"a stranger who says nothing", nil, 0, errIdle, frameMax, frameMax + 2*deadlineCheckInterval},
 		{"who does not go on", []part{{0, small[:5]}}, 0, errSlow, frameMax, frameMax + 2*deadlineCheckInterval},
-		{"who does not finish", []part{{0, frame[:len(frame)-1]}}, 0, errSlow, frameMax + 2*time.Second, frameMax + 2*time.Second +
-			2*deadlineCheckInterval},
+		{"who does not finish", []part{{0, frame[:len(frame)-1]}}, 0, errSlow, frameMax, frameMax + 2*deadlineCheckInterval},
+		{"a slow link", []part{{0, frame[:1<<16]}, {5 * time.Second, frame[1<<16 : 2<<16]}, {11 * time.Second, frame[2<<16 : 3<<16]},
+			{15 * time.Second, frame[3<<16:]}}, 1, errIdle, idleMax, idleMax + time.Minute},
 		{"a slow one", []part{{0, frame[:1000]}, {4 * time.Second, frame[1000:]}}, 1, errIdle, idleMax, idleMax + 4*time.Second +
 			2*deadlineCheckInterval},
 		{"one who rests", []part{{0, small}, {2 * time.Minute, small}, {4 * time.Minute, small[:20]}}, 2, errSlow, 4*time.Minute +
@@ -86,7 +87,7 @@ func TestSlowReceiver(t *testing.T) {
 				}()
 				start := time.Now()
 				err := writeTo(here, make([]byte, 5*writePiece))
-				if took := time.Since(start); !errors.Is(err, c.want) || err != nil && took != writeMax {
+				if took := time.Since(start); !errors.Is(err, c.want) || err != nil && took != writeCheckInterval+writeMax {
 					t.Errorf("writeTo = %v after %v, want %v", err, took, c.want)
 				}
 				_ = here.Close()

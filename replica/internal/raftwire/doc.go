@@ -8,6 +8,10 @@
 // travel in one direction per connection. A snapshot has a connection of its own. It ends with
 // 00 00, which the receiver answers with the same bytes.
 //
+// A node has two connections for its messages to another: one for entries, and one for everything
+// else, so that heartbeats, votes and reads do not wait for a large entry. Only receipts travel
+// back on them, which show that the connection works (receipts.go).
+//
 // Without TLS strangers may connect, so nothing received is trusted. Lengths are bounded, and
 // memory grows with the bytes that arrive, not with those announced. A connection with anything but
 // frames is closed, with a line in the log.
@@ -16,8 +20,9 @@
 //
 //	accept    one for each address listened on     Transport.Start to Close
 //	serve     one for each accepted connection     until that ends
-//	peer.run  one for each node that is sent to    until it is idle or reconnected
-//	a reader  one for each of their connections    until that ends
+//	receipts  one for each of those with messages  until that ends
+//	peer.run  two for each node that is sent to    until it is idle or reconnected
+//	watch     one for each of their connections    until that ends
 //
 // Close ends them all, and waits for them.
 package raftwire

@@ -32,7 +32,7 @@ var (
 	errSize        = errors.New("raftwire: a message has no plausible size")
 	errPayload     = errors.New("raftwire: the checksum of a message is wrong")
 	errEncoding    = errors.New("raftwire: a message cannot be decoded")
-	errOtherNode   = errors.New("raftwire: a snapshot is addressed to another node")
+	errOtherNode   = errors.New("raftwire: the sender expects another node at this address")
 	errEndOfStream = errors.New("raftwire: the sender has sent all it had")
 )
 

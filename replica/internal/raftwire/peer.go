@@ -1,9 +1,7 @@
 package raftwire
 
 import (
-	"context"
-	"io"
-	"net"
+	"errors"
 	"sync"
 	"time"
 
@@ -18,16 +16,30 @@ const (
 	peerIdleMax   = time.Minute // an unused connection is closed after one to two of these
 )
 
-// peer is the way to one address.
+var errQueueFull = errors.New("raftwire: too many messages are waiting")
+
+// route names one of the two connections to a node.
+type route struct {
+	nodeID     uint64
+	forEntries bool
+}
+
+// routeOf keeps an Append without entries in order with the others, or Raft would reject it.
+func routeOf(m *raftmsg.Message) route {
+	return route{m.To, m.Type == raftmsg.Append || m.Type == raftmsg.Propose}
+}
+
+// peer sends the messages of one route.
 //
 // Waking a goroutine costs more than writing a message. So the goroutine that produced a message
 // writes it, if the connection takes it at once. Everything that may block is left to the peer's
 // own goroutine: connecting, large messages, and those behind them.
 type peer struct {
 	transport *Transport
-	nodeID    uint64
-	address   string
-	wake      chan struct{}
+	route
+	address  string
+	wake     chan struct{}
+	dialedAt time.Time // belongs to the peer's goroutine
 
 	mu sync.Mutex
 	// busy says that the peer's goroutine owns conn and unwritten. Messages are then queued, which
@@ -37,33 +49,28 @@ type peer struct {
 	unwritten   []byte       // the rest of a frame that the connection did not take
 	queue       []raftmsg.Message
 	queuedBytes int
+	hasDropped  bool // messages, since the last call of Options.OnDropped
 	used        bool // since the last check for idleness
 	retired     bool // it gets no more messages, and its goroutine exits when it has sent the others
 }
 
-// messageConn is a connection for messages.
-type messageConn struct {
-	frameWriter
-	nonblocking nonblockingWriter
-}
-
-// Send sends messages to their receivers, or drops them. It never blocks. The messages of calls
-// that do not overlap arrive in order, if they arrive. Send does not keep the slice, but the
-// entries and payloads must not change.
+// Send sends messages to their receivers, or drops them. It never blocks. The messages of one route
+// arrive in order, unless its connection is replaced. Send does not keep the slice, but the entries
+// and payloads must not change.
 func (t *Transport) Send(messages []raftmsg.Message) {
 	t.peersMu.Lock()
 	defer t.peersMu.Unlock()
 	for i := range messages {
-		to, isFirst := messages[i].To, true
+		to, isFirst := routeOf(&messages[i]), true
 		for j := 0; j < i && isFirst; j++ {
-			isFirst = messages[j].To != to
+			isFirst = routeOf(&messages[j]) != to
 		}
 		if !isFirst {
 			continue
 		}
 		batch := t.batch[:0]
 		for j := i; j < len(messages); j++ {
-			if messages[j].To == to {
+			if routeOf(&messages[j]) == to {
 				batch = append(batch, messages[j])
 			}
 		}
@@ -75,12 +82,12 @@ func (t *Transport) Send(messages []raftmsg.Message) {
 	}
 }
 
-// peer returns the way to a node, or nil if its address is unknown. The caller holds peersMu.
-func (t *Transport) peer(node uint64) *peer {
-	p, address := t.peers[node], t.addresses[node]
+// peer returns nil if the node's address is unknown. The caller holds peersMu.
+func (t *Transport) peer(to route) *peer {
+	p, address := t.peers[to], t.addresses[to.nodeID]
 	if p == nil && address != "" && t.ctx.Err() == nil {
-		p = &peer{transport: t, nodeID: node, address: address, wake: make(chan struct{}, 1)}
-		t.peers[node] = p
+		p = &peer{transport: t, route: to, address: address, wake: make(chan struct{}, 1)}
+		t.peers[to] = p
 		t.workers.Go(p.run)
 	}
 	return p
@@ -92,7 +99,7 @@ func (t *Transport) SetAddress(node uint64, address string) {
 	defer t.peersMu.Unlock()
 	if t.addresses[node] != address {
 		t.addresses[node] = address
-		t.retire(node)
+		t.retireBoth(node)
 	}
 }
 
@@ -107,13 +114,19 @@ func (t *Transport) Address(node uint64) string {
 func (t *Transport) Reconnect(node uint64) {
 	t.peersMu.Lock()
 	defer t.peersMu.Unlock()
-	t.retire(node)
+	t.retireBoth(node)
+}
+
+// retireBoth requires peersMu.
+func (t *Transport) retireBoth(node uint64) {
+	t.retire(route{node, false})
+	t.retire(route{node, true})
 }
 
 // retire requires peersMu.
-func (t *Transport) retire(node uint64) {
-	if p := t.peers[node]; p != nil {
-		delete(t.peers, node)
+func (t *Transport) retire(to route) {
+	if p := t.peers[to]; p != nil {
+		delete(t.peers, to)
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.retired = true
@@ -129,11 +142,13 @@ func (p *peer) send(batch []raftmsg.Message) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.used = true
-	if !p.busy && p.conn != nil && size <= directMax && p.writeNow(batch) {
+	if !p.busy && p.conn != nil && !p.conn.isExpired.Load() && size <= directMax && p.writeNow(batch) {
 		return
 	}
 	if p.queuedBytes < queueBytesMax {
 		p.queue, p.queuedBytes = append(p.queue, batch...), p.queuedBytes+size
+	} else {
+		p.hasDropped = true
 	}
 	p.handOver()
 }
@@ -144,7 +159,8 @@ func (p *peer) writeNow(batch []raftmsg.Message) bool {
 	frame, err := p.conn.encrypt(p.conn.frameMessages(batch))
 	n := 0
 	if err == nil {
-		n, err = p.conn.nonblocking.write(frame)
+		p.conn.awaitsReceipt.Store(true)
+		n, err = p.conn.raw.TryWrite(frame)
 	}
 	if err != nil {
 		p.conn.close()
@@ -174,7 +190,7 @@ func (p *peer) run() {
 		select {
 		case <-p.wake:
 			if retired := p.drain(); retired {
-				p.closeGently()
+				p.disconnect()
 				return
 			}
 		case <-idle.C:
@@ -193,8 +209,8 @@ func (p *peer) retireIfIdle() {
 	used := p.used
 	p.used = false
 	p.mu.Unlock()
-	if !used && t.peers[p.nodeID] == p {
-		t.retire(p.nodeID)
+	if !used && t.peers[p.route] == p {
+		t.retire(p.route)
 	}
 }
 
@@ -202,118 +218,90 @@ func (p *peer) retireIfIdle() {
 func (p *peer) drain() (retired bool) {
 	for {
 		p.mu.Lock()
-		queue := p.queue
-		p.queue, p.queuedBytes = nil, 0
+		queue, hasDropped := p.queue, p.hasDropped
+		p.queue, p.queuedBytes, p.hasDropped = nil, 0, false
 		if len(queue) == 0 && len(p.unwritten) == 0 {
 			defer p.mu.Unlock()
 			p.busy = false
 			return p.retired
 		}
 		p.mu.Unlock()
-		if err := p.write(queue); err != nil {
-			p.transport.log.Debug("Messages to a member were dropped", "address", p.address, "err", err)
-			select {
-			case <-time.After(redialPause):
-			case <-p.transport.ctx.Done():
-			}
+		if hasDropped {
+			p.reportDropped(errQueueFull)
 		}
+		p.write(queue)
 	}
 }
 
 // write sends the unwritten bytes and then messages, on a new connection if necessary.
-func (p *peer) write(messages []raftmsg.Message) error {
+func (p *peer) write(messages []raftmsg.Message) {
 	unwritten := p.unwritten
 	p.unwritten = nil
 	// With a deadline in the past, later writes would fail. This also finds a closed connection.
-	if p.conn != nil && (writeTo(p.conn.tcp, unwritten) != nil || p.conn.clearDeadline() != nil) {
+	if p.conn != nil && (writeTo(p.conn.raw, unwritten) != nil || p.conn.clearDeadline() != nil) {
 		p.conn.close()
 		p.conn = nil
 	}
-	if p.conn == nil {
-		conn, err := p.transport.connectForMessages(p.address)
-		if err != nil {
-			return err
+	if p.conn == nil || p.conn.isExpired.Load() {
+		p.disconnect()
+		if err := p.connect(); err != nil {
+			p.reportDropped(err)
+			return
 		}
-		p.conn = conn
 	}
-	err := p.conn.writeMessages(messages)
-	if err != nil {
-		p.conn.close()
+	if p.conn.writeMessages(messages) != nil {
+		p.conn.close() // watch reports it
 		p.conn = nil
 	}
-	return err
 }
 
-// closeGently closes the connection after the kernel has sent its bytes.
-func (p *peer) closeGently() {
+func (p *peer) disconnect() {
 	if p.conn != nil {
-		_ = p.conn.tcp.SetLinger(-1) // it fails if the connection is closed already
-		p.conn.close()
+		p.conn.closeGently()
+		p.conn = nil
 	}
 }
 
-// connectForMessages returns a connection that closes itself when the other side does. Otherwise
-// only the loss of a message would reveal that a node has restarted, and between two followers that
-// message is the vote that an election needs.
-func (t *Transport) connectForMessages(address string) (*messageConn, error) {
-	w, err := t.connect(t.ctx, address)
-	if err != nil {
-		return nil, err
+func (p *peer) connect() error {
+	t := p.transport
+	select {
+	case <-time.After(time.Until(p.dialedAt.Add(redialPause))):
+	case <-t.ctx.Done():
+	}
+	w, err := t.connect(p.address)
+	if p.dialedAt = time.Now(); err != nil {
+		return err
 	}
 	c := &messageConn{frameWriter: w}
-	if err := c.nonblocking.init(w.tcp); err != nil {
+	// An empty batch starts the receipts, however long the first message takes.
+	if err := c.writeFrame(c.frameMessages(nil)); err != nil {
 		c.close()
-		return nil, err
+		return err
 	}
-	t.workers.Go(func() {
-		_, _ = io.Copy(io.Discard, struct{ net.Conn }{w.tcp}) // the wrapper hides WriteTo, which would allocate more
-		_ = w.tcp.Close()
-	})
-	return c, nil
+	p.conn = c
+	t.workers.Go(func() { p.watch(c) })
+	return nil
 }
 
-// writeMessages returns when the kernel has the messages.
-func (c *messageConn) writeMessages(messages []raftmsg.Message) error {
-	for len(messages) > 0 {
-		n, size := 1, messages[0].SizeMax()
-		for ; n < len(messages) && size+messages[n].SizeMax() <= batchBytesMax; n++ {
-			size += messages[n].SizeMax()
-		}
-		if err := writeTo(c.conn, c.frameMessages(messages[:n])); err != nil {
-			return err
-		}
-		messages = messages[n:]
+// watch closes a connection when the other side does, or when it is dead. Otherwise only the loss
+// of a message would reveal that, and between two followers that message is the vote that an
+// election needs.
+func (p *peer) watch(c *messageConn) {
+	err := c.readReceipts()
+	isExpected := c.isClosing.Load()
+	if c.close(); isExpected {
+		return
 	}
-	return c.clearDeadline()
+	if err == errNoReceipt {
+		p.transport.log.Info("A connection to a member delivers nothing, and is replaced", "address", p.address)
+	}
+	p.reportDropped(err)
 }
 
-// encrypt encrypts a frame if the connection is encrypted.
-func (c *messageConn) encrypt(frame []byte) ([]byte, error) {
-	if s, ok := c.conn.(*tlsConn); ok {
-		return s.seal(frame)
+func (p *peer) reportDropped(err error) {
+	t := p.transport
+	t.log.Debug("Messages to a member may have been dropped", "address", p.address, "err", err)
+	if p.forEntries && t.o.OnDropped != nil && t.ctx.Err() == nil {
+		t.o.OnDropped(p.nodeID)
 	}
-	return frame, nil
-}
-
-// connect opens a connection, which is closed when ctx is done.
-func (t *Transport) connect(ctx context.Context, address string) (frameWriter, error) {
-	config, err := t.clientTLS(address)
-	if err != nil {
-		return frameWriter{}, err
-	}
-	dialer := net.Dialer{Timeout: dialMax, KeepAlive: keepAlive}
-	conn, err := dialer.DialContext(ctx, "tcp", address)
-	if err != nil {
-		return frameWriter{}, err
-	}
-	w := frameWriter{conn: conn, tcp: conn.(*net.TCPConn), groupID: t.o.GroupID, sentBytes: &t.sentBytes, encrypted: config != nil}
-	w.stopWatchingCtx = context.AfterFunc(ctx, func() { _ = conn.Close() })
-	if err = tune(conn); err == nil && config != nil {
-		w.conn, err = clientHandshake(ctx, conn, config)
-	}
-	if err != nil {
-		w.close()
-		return frameWriter{}, err
-	}
-	return w, nil
 }

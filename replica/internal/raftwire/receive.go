@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"sync/atomic"
 	"time"
 )
 
@@ -16,11 +17,11 @@ const (
 	largeFirst = 1 << 20 // initial buffer of a larger payload, before any of it has arrived
 	largeKeep  = 3 << 20 // a larger buffer is not kept for the next one
 
-	// How long to wait for the next frame, and for the rest of one. The sender closes a connection
+	// How long to wait for the next frame, and for more of one. The sender closes a connection
 	// after two minutes without messages.
-	idleMax    = 3 * time.Minute
-	frameMax   = 5 * time.Second
-	frameBytes = 1 << 20 // a second is added to frameMax for each of these
+	idleMax       = 3 * time.Minute
+	frameMax      = 5 * time.Second
+	progressBytes = 16 << 10 // after as many, the time starts again
 
 	deadlineCheckInterval = 2 * time.Second
 )
@@ -39,17 +40,25 @@ type deadlineReader struct {
 	timeout          time.Duration
 	timeoutStartedAt time.Time // when the time was first read since timeout was set; zero if it was not
 	checkInterval    time.Duration
+	bytesRead        int // since the time started
+
+	activity atomic.Uint64 // counts the calls of Read and their returns, so it is odd during one
 }
 
 // expect starts to wait for bytes that may take up to limit. It notices a delay up to two checks
 // later.
 func (r *deadlineReader) expect(limit time.Duration) {
-	r.timeout, r.timeoutStartedAt = limit, time.Time{}
+	r.timeout, r.timeoutStartedAt, r.bytesRead = limit, time.Time{}, 0
 }
 
 func (r *deadlineReader) Read(b []byte) (int, error) {
+	r.activity.Add(1)
+	defer r.activity.Add(1)
 	for {
 		n, err := r.Conn.Read(b)
+		if r.bytesRead += n; r.bytesRead >= progressBytes {
+			r.expect(r.timeout)
+		}
 		if n > 0 || err == nil || !errors.Is(err, os.ErrDeadlineExceeded) {
 			return n, err
 		}
@@ -129,7 +138,6 @@ func (f *frameReader) read() (uint16, []byte, error) {
 
 // payload reads the payload after a header.
 func (f *frameReader) payload(h frameHeader) ([]byte, error) {
-	f.conn.expect(frameMax + time.Duration(h.payloadBytes/frameBytes)*time.Second)
 	if whole := headerSize + int(h.payloadBytes); whole <= f.buf.Size() {
 		frame, err := f.buf.Peek(whole)
 		f.lastFrameBytes = whole

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
+	"sync"
 	"time"
 )
 
@@ -13,16 +14,37 @@ const handshakeMax = 5 * time.Second
 // by itself.
 type coalescingConn struct {
 	net.Conn
-	buffering bool // collect writes instead of passing them on
+	mu        sync.Mutex // a read may make TLS write an alert
+	buffering bool       // collect writes instead of passing them on
 	buf       []byte
 }
 
 func (c *coalescingConn) Write(b []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if !c.buffering {
 		return c.Conn.Write(b)
 	}
 	c.buf = append(c.buf, b...)
 	return len(b), nil
+}
+
+// startBuffering reuses the memory of the previous message.
+func (c *coalescingConn) startBuffering() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if cap(c.buf) > bufferKeep {
+		c.buf = nil
+	}
+	c.buf, c.buffering = c.buf[:0], true
+}
+
+// buffered returns the records since startBuffering. Later ones are alerts, which are never sent:
+// the connection is closed anyway.
+func (c *coalescingConn) buffered() []byte {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.buf
 }
 
 // tlsConn is an encrypted connection to another node. Only one goroutine writes.
@@ -44,13 +66,9 @@ func (c *tlsConn) Write(b []byte) (int, error) {
 
 // seal returns b in encrypted form. It is good until the next call.
 func (c *tlsConn) seal(b []byte) ([]byte, error) {
-	if cap(c.underlying.buf) > bufferKeep {
-		c.underlying.buf = nil
-	}
-	c.underlying.buf, c.underlying.buffering = c.underlying.buf[:0], true
+	c.underlying.startBuffering()
 	_, err := c.Conn.Write(b)
-	c.underlying.buffering = false
-	return c.underlying.buf, err
+	return c.underlying.buffered(), err
 }
 
 // clientHandshake encrypts conn by performing the client's side of a handshake.
@@ -60,8 +78,8 @@ func clientHandshake(ctx context.Context, conn net.Conn, config *tls.Config) (ne
 	return s, handshake(ctx, s.Conn)
 }
 
-// serverHandshake is clientHandshake for the server's side. That side writes nothing but an end
-// marker.
+// serverHandshake is clientHandshake for the server's side. That side writes nothing but receipts,
+// or an end marker.
 func serverHandshake(ctx context.Context, conn net.Conn, config *tls.Config) (net.Conn, error) {
 	s := tls.Server(conn, config)
 	return s, handshake(ctx, s)

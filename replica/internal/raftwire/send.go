@@ -2,8 +2,11 @@ package raftwire
 
 import (
 	"encoding/binary"
+	"errors"
 	"hash/crc32"
 	"net"
+	"os"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -11,16 +14,17 @@ import (
 )
 
 const (
-	writeMax              = 5 * time.Second // for a piece
-	writePiece            = 2 << 20
+	writeMax              = 5 * time.Second // without any progress
+	writeCheckInterval    = time.Second
+	writePiece            = 2 << 20 // is encrypted at once
 	bufferKeep            = 3 << 20 // a larger buffer is not kept for the next message
 	endMarkerWriteTimeout = 2 * time.Second
 )
 
 // frameWriter writes frames to another node. It is used by one goroutine at a time.
 type frameWriter struct {
-	conn            net.Conn     // tcp, or TLS on top of it
-	tcp             *net.TCPConn // closing it never blocks
+	conn            net.Conn // raw, or TLS on top of it
+	raw             Conn
 	groupID         uint64
 	sentBytes       *atomic.Int64 // counts the bytes of frames
 	encrypted       bool
@@ -30,7 +34,7 @@ type frameWriter struct {
 
 func (w *frameWriter) close() {
 	w.stopWatchingCtx()
-	_ = w.tcp.Close()
+	_ = w.raw.Close()
 }
 
 // frameMessages returns the frame of a batch. It is valid until the next frame is made.
@@ -55,22 +59,45 @@ func (w *frameWriter) seal(method uint16, frame []byte) []byte {
 	return frame
 }
 
-// writeTo writes b, for as long as the receiver keeps reading.
-func writeTo(conn net.Conn, b []byte) error {
-	for len(b) > 0 {
-		if err := conn.SetWriteDeadline(time.Now().Add(writeMax)); err != nil {
-			return err
+// encrypt returns b unchanged unless the connection is encrypted.
+func (w *frameWriter) encrypt(b []byte) ([]byte, error) {
+	if s, ok := w.conn.(*tlsConn); ok {
+		return s.seal(b)
+	}
+	return b, nil
+}
+
+func (w *frameWriter) writeFrame(frame []byte) error {
+	for piece := range slices.Chunk(frame, writePiece) {
+		piece, err := w.encrypt(piece)
+		if err == nil {
+			err = writeTo(w.raw, piece)
 		}
-		n, err := conn.Write(b[:min(len(b), writePiece)])
 		if err != nil {
 			return err
 		}
-		b = b[n:]
 	}
 	return nil
 }
 
-func (w *frameWriter) clearDeadline() error { return w.tcp.SetWriteDeadline(time.Time{}) }
+// writeTo writes b, for as long as the receiver keeps reading.
+func writeTo(conn net.Conn, b []byte) error {
+	for waited := time.Duration(0); len(b) > 0; {
+		if err := conn.SetWriteDeadline(time.Now().Add(writeCheckInterval)); err != nil {
+			return err
+		}
+		n, err := conn.Write(b)
+		if waited += writeCheckInterval; n > 0 {
+			b, waited = b[n:], 0
+		}
+		if err != nil && (waited >= writeMax || !errors.Is(err, os.ErrDeadlineExceeded)) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *frameWriter) clearDeadline() error { return w.raw.SetWriteDeadline(time.Time{}) }
 
 // writeEndMarker ends a stream of chunks, or confirms its end.
 func writeEndMarker(conn net.Conn) error {

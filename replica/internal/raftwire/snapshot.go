@@ -10,8 +10,12 @@ import (
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
-// endMarkerAckTimeout bounds the wait for the receiver, which may have gigabytes to sync.
-const endMarkerAckTimeout = time.Minute
+// The wait for the receiver grows with the file, since it may have gigabytes to sync.
+const (
+	confirmationTimeoutMin = 5 * time.Second
+	confirmationTimeoutMax = time.Minute
+	confirmationBytes      = 32 << 10 // a second is added for each of these
+)
 
 var (
 	errNoAddress = errors.New("raftwire: the address of that node is not known")
@@ -25,7 +29,7 @@ func (t *Transport) SendSnapshot(to uint64, s raftmsg.Snapshot, writeFile func(i
 	if address == "" {
 		return errNoAddress
 	}
-	conn, err := t.connect(t.ctx, address)
+	conn, err := t.connect(address)
 	if err != nil {
 		return err
 	}
@@ -38,7 +42,8 @@ func (t *Transport) SendSnapshot(to uint64, s raftmsg.Snapshot, writeFile func(i
 	if _, err := w.Write(nil); err != nil {
 		return err
 	}
-	if err := errors.Join(writeEndMarker(w.conn), w.conn.SetReadDeadline(time.Now().Add(endMarkerAckTimeout))); err != nil {
+	timeout := min(confirmationTimeoutMin+time.Duration(w.fileBytes/confirmationBytes)*time.Second, confirmationTimeoutMax)
+	if err := errors.Join(writeEndMarker(w.conn), w.conn.SetReadDeadline(time.Now().Add(timeout))); err != nil {
 		return err
 	}
 	if _, err := io.ReadFull(w.conn, make([]byte, magicSize)); err != nil {
@@ -49,14 +54,16 @@ func (t *Transport) SendSnapshot(to uint64, s raftmsg.Snapshot, writeFile func(i
 
 type chunkWriter struct {
 	frameWriter
-	chunk raftmsg.Chunk // the next one
+	chunk     raftmsg.Chunk // the next one
+	fileBytes int64
 }
 
 func (w *chunkWriter) Write(b []byte) (int, error) {
 	w.chunk.Data = b
 	frame := w.seal(methodChunk, raftmsg.AppendChunk(w.emptyFrame(), w.groupID, &w.chunk))
 	w.chunk.Number++
-	if err := writeTo(w.conn, frame); err != nil {
+	w.fileBytes += int64(len(b))
+	if err := w.writeFrame(frame); err != nil {
 		return 0, err
 	}
 	return len(b), nil

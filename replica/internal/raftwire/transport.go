@@ -32,12 +32,16 @@ type Options struct {
 	TLS             *TLSFiles // nil: not encrypted
 	ConnectionsMax  int       // lowers the number of connections that are accepted at once, unless it is 0
 	Logger          *slog.Logger
+	Network         Network // TCP by default
 
 	// OnMessages gets the messages for this node, in order for each connection. It may change the
 	// slice, but not keep it.
 	OnMessages func([]raftmsg.Message)
 	// OnSnapshot gets a snapshot for this node. Unless it fails, it must read the file to its end.
 	OnSnapshot func(from uint64, s raftmsg.Snapshot, file io.Reader) error
+	// OnDropped reports that entries for a node may have been lost. It may be nil. Send never calls
+	// it.
+	OnDropped func(to uint64)
 }
 
 // Transport is the transport of one node. Any goroutine may call its methods, except Start and
@@ -58,7 +62,7 @@ type Transport struct {
 
 	peersMu   sync.Mutex // is taken before peer.mu
 	addresses map[uint64]string
-	peers     map[uint64]*peer
+	peers     map[route]*peer
 	batch     []raftmsg.Message // Send's buffer
 
 	tlsRefusals              tlsRefusalLog
@@ -71,8 +75,11 @@ func New(o Options) *Transport {
 	if o.ConnectionsMax <= 0 || o.ConnectionsMax > acceptMax {
 		o.ConnectionsMax = acceptMax
 	}
+	if o.Network == nil {
+		o.Network = tcpNetwork{}
+	}
 	t := &Transport{
-		o: o, log: o.Logger, acceptedConns: map[net.Conn]struct{}{}, addresses: map[uint64]string{}, peers: map[uint64]*peer{},
+		o: o, log: o.Logger, acceptedConns: map[net.Conn]struct{}{}, addresses: map[uint64]string{}, peers: map[route]*peer{},
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t
@@ -92,7 +99,7 @@ func (t *Transport) Start() error {
 		return fmt.Errorf("raftwire: %w", err)
 	}
 	for _, address := range addresses {
-		l, err := net.Listen(family(address), address)
+		l, err := t.o.Network.Listen(address)
 		if err != nil {
 			return fmt.Errorf("raftwire: %w", err)
 		}
@@ -209,8 +216,10 @@ func (t *Transport) serve(conn net.Conn) error {
 	if err != nil {
 		return err
 	}
+	ended := make(chan struct{})
+	defer close(ended)
 	var messages []raftmsg.Message
-	for {
+	for isFirst := true; ; isFirst = false {
 		method, payload, err := in.read()
 		switch {
 		case err == io.EOF:
@@ -225,11 +234,14 @@ func (t *Transport) serve(conn net.Conn) error {
 		if messages, err = t.receiveMessages(messages[:0], payload); err != nil {
 			return err
 		}
+		if isFirst {
+			t.workers.Go(func() { sendReceipts(conn, in.conn, ended) })
+		}
 	}
 }
 
-// receiveMessages delivers a batch, and returns buf for the next one. It drops messages for other
-// nodes, such as one that had this address before.
+// receiveMessages delivers a batch, and returns buf for the next one. A message for another node
+// ends the connection, so that its sender resolves the address again.
 func (t *Transport) receiveMessages(buf []raftmsg.Message, payload []byte) ([]raftmsg.Message, error) {
 	t.receivedBytes.Add(int64(headerSize + len(payload)))
 	messages, groupID, err := raftmsg.DecodeBatch(buf, payload)
@@ -237,7 +249,9 @@ func (t *Transport) receiveMessages(buf []raftmsg.Message, payload []byte) ([]ra
 		return nil, errEncoding
 	}
 	t.receivedMessages.Add(int64(len(messages)))
-	messages = slices.DeleteFunc(messages, func(m raftmsg.Message) bool { return groupID != t.o.GroupID || m.To != t.o.NodeID })
+	if slices.ContainsFunc(messages, func(m raftmsg.Message) bool { return groupID != t.o.GroupID || m.To != t.o.NodeID }) {
+		return nil, errOtherNode
+	}
 	if len(messages) > 0 {
 		t.o.OnMessages(messages)
 	}

@@ -139,7 +139,7 @@ func TestOrderIsPreserved(t *testing.T) {
 	}
 }
 
-// TestMessagesForOthers: a node drops what is meant for another node or group.
+// TestMessagesForOthers: a node ends a connection that is meant for another node or group.
 func TestMessagesForOthers(t *testing.T) {
 	a, b := openPair(t, plain(), plain())
 	a.SetAddress(testNode+1, b.address())
@@ -150,7 +150,10 @@ func TestMessagesForOthers(t *testing.T) {
 	defer other.Close()
 	other.SetAddress(testNode, b.address())
 	other.Send(batchOf(1))
-	await(func() bool { return b.Received() == 2 })
+	await(func() bool { return b.Received() == 2 && b.connections() == 0 })
+	if b.connections() != 0 || !strings.Contains(b.log.String(), errOtherNode.Error()) {
+		t.Errorf("%d connections stay open, and the log says\n%s", b.connections(), b.log)
+	}
 	deliver(t, a, b, 2)
 	if b.Received() != 3 || len(b.messages) > 0 {
 		t.Errorf("%d messages were received, and %d more delivered", b.Received(), len(b.messages))
@@ -262,7 +265,7 @@ func TestPeerStartsAgain(t *testing.T) {
 	a, b := openPair(t, plain(), plain())
 	deliver(t, a, b, 1)
 	b.Close()
-	p := a.peers[testNode]
+	p := a.peers[route{testNode, true}]
 	await(func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -304,7 +307,7 @@ func TestPeerThatDoesNotRead(t *testing.T) {
 	for range 4 * queueBytesMax / (directMax / 2) {
 		a.Send(batch)
 	}
-	p := a.peers[testNode]
+	p := a.peers[route{testNode, true}]
 	p.mu.Lock()
 	if p.queuedBytes > queueBytesMax+directMax {
 		t.Errorf("%d bytes are queued", p.queuedBytes)

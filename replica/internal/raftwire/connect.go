@@ -1,0 +1,116 @@
+package raftwire
+
+import (
+	"context"
+	"net"
+	"sync/atomic"
+
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
+)
+
+// Network makes connections: TCP, or those of a simulation.
+type Network interface {
+	Listen(address string) (net.Listener, error)
+	Dial(ctx context.Context, address string) (Conn, error)
+}
+
+// Conn is an outgoing connection. Close never blocks, and drops the bytes that were not sent.
+type Conn interface {
+	net.Conn
+	// TryWrite writes as many bytes as it can without blocking, perhaps none.
+	TryWrite(b []byte) (int, error)
+	// Shutdown ends the stream after the bytes that were written, even if Close follows.
+	Shutdown() error
+}
+
+type tcpNetwork struct{}
+
+func (tcpNetwork) Listen(address string) (net.Listener, error) {
+	return net.Listen(family(address), address)
+}
+
+func (tcpNetwork) Dial(ctx context.Context, address string) (Conn, error) {
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	c := &tcpConn{TCPConn: conn.(*net.TCPConn)}
+	if err = tune(conn); err == nil {
+		err = c.nonblocking.init(c.TCPConn)
+	}
+	if err != nil {
+		_ = conn.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+type tcpConn struct {
+	*net.TCPConn
+	nonblocking nonblockingWriter
+}
+
+func (c *tcpConn) TryWrite(b []byte) (int, error) { return c.nonblocking.write(b) }
+
+func (c *tcpConn) Shutdown() error {
+	if err := c.SetLinger(-1); err != nil {
+		return err
+	}
+	return c.CloseWrite()
+}
+
+// connect opens a connection, which is closed at the latest when the transport is.
+func (t *Transport) connect(address string) (frameWriter, error) {
+	config, err := t.clientTLS(address)
+	if err != nil {
+		return frameWriter{}, err
+	}
+	ctx, cancel := context.WithTimeout(t.ctx, dialMax)
+	defer cancel()
+	conn, err := t.o.Network.Dial(ctx, address)
+	if err != nil {
+		return frameWriter{}, err
+	}
+	w := frameWriter{conn: conn, raw: conn, groupID: t.o.GroupID, sentBytes: &t.sentBytes, encrypted: config != nil}
+	w.stopWatchingCtx = context.AfterFunc(t.ctx, func() { _ = conn.Close() })
+	if config != nil {
+		if w.conn, err = clientHandshake(t.ctx, conn, config); err != nil {
+			w.close()
+			return frameWriter{}, err
+		}
+	}
+	return w, nil
+}
+
+// messageConn is a connection for messages.
+type messageConn struct {
+	frameWriter
+
+	// Shared with readReceipts.
+	awaitsReceipt atomic.Bool // a frame was written since the last receipt
+	isExpired     atomic.Bool // it got no first receipt in time, so further messages take a new connection
+	isClosing     atomic.Bool // see closeGently
+}
+
+// writeMessages returns when the kernel has the messages.
+func (c *messageConn) writeMessages(messages []raftmsg.Message) error {
+	for len(messages) > 0 {
+		n, size := 1, messages[0].SizeMax()
+		for ; n < len(messages) && size+messages[n].SizeMax() <= batchBytesMax; n++ {
+			size += messages[n].SizeMax()
+		}
+		frame := c.frameMessages(messages[:n])
+		c.awaitsReceipt.Store(true)
+		if err := c.writeFrame(frame); err != nil {
+			return err
+		}
+		messages = messages[n:]
+	}
+	return c.clearDeadline()
+}
+
+// closeGently makes the receiver close the connection when it has read everything.
+func (c *messageConn) closeGently() {
+	c.isClosing.Store(true)
+	_ = c.raw.Shutdown() // it fails if the connection is closed already
+}
