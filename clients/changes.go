@@ -95,7 +95,9 @@ func (s *Session) requestReadIndex(then func(error)) {
 		s.svc.replica.ReadLocal(then)
 		return
 	}
-	s.svc.replica.ReadIndex(then)
+	s.readIndexCallback = &onceCallback{}
+	s.readIndexCallback.fn.Store(&then)
+	s.svc.replica.ReadIndex(s.readIndexCallback.call)
 }
 
 // readableName parses the name of the change feed as a client wrote it. errReply is set if the name

@@ -54,6 +54,10 @@ func (s *Session) dispatch(args [][]byte) bool {
 	if e = e.form(args); e.noWritesForm != nil {
 		e = svc.scriptForm(e, args)
 	}
+	if svc.noLeaderTimedOut.Load() && s.mustMoveFor(e) {
+		s.startDrain(drainReplies)
+		return false
+	}
 	if park := s.mustPark(e, args) || s.waitsForAdmission(e, args) || s.waitsForLarge(e, args); park {
 		s.parsingPaused = true
 		return false
@@ -147,6 +151,9 @@ func (s *Session) route(e *commandEntry, args [][]byte) {
 	case e.Read != nil:
 		s.queueCommand(e, args)
 	default:
+		if e.name == "info" {
+			s.recordRole()
+		}
 		start := s.svc.mono()
 		v := s.runRecovering(e, args)
 		if s.awaitsDeferredReply && s.runningExec == nil { // otherwise it is EXEC, and one of its commands is deferred

@@ -144,6 +144,9 @@ func (s *Session) actFor(t *slot.Table, text []byte) resp.Value {
 	if !s.svc.node.Shards.IsIntendedGroup(t, c.Group) {
 		return resp.Error("ERR a restored group has replaced this one")
 	}
+	if s.svc.noLeaderTimedOut.Load() && !c.Stale {
+		return resp.Error("ERR this member has no leader")
+	}
 	a := s.svc.users.Find(string(c.User))
 	if a == nil {
 		return resp.Error("ERR this shard does not know the user")
@@ -154,7 +157,7 @@ func (s *Session) actFor(t *slot.Table, text []byte) resp.Value {
 	s.proto = c.Proto
 	s.allowsStaleReads = c.Stale
 	s.sharding.wantsWaitStatus, s.sharding.waitQueueTicket = c.AcceptsReports, c.Ticket
-	s.sharding.searchStatistics = c.SearchStatistics
+	s.sharding.searchStatistics, s.sharding.wantsCloseNotice = c.SearchStatistics, c.AcceptsCloseNotice
 	s.info.proto.Store(int32(c.Proto))
 	if s.info.name.Store(nil); c.Name != "" {
 		s.info.name.Store(&c.Name)

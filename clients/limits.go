@@ -81,7 +81,7 @@ func (svc *Service) admit(t clientTransport) resp.Value {
 
 // atMaxClients reports whether the number of clients has reached maxclients.
 func (svc *Service) atMaxClients() bool {
-	n := int64(svc.clients.len())
+	n := int64(svc.clients.len()) + svc.halfClosedConns.Load()
 	if svc.node.OtherConnCount != nil {
 		n += svc.node.OtherConnCount()
 	}

@@ -60,7 +60,9 @@ type loop struct {
 	enterDepth           int                   // nesting depth of enter; replies are sent when it falls to 0
 	enteredAtNanos       int64                 // monotonic nanoseconds; of the outermost enter
 	socketWrites         int64                 // since then
-	shuttingDown         bool                  // the node is shutting down: no session parses more input
+	shuttingDown         bool                  // the node is shutting down: no more writes are staged
+	drainsNewSessions    bool                  // the node is shutting down: new sessions run no command
+	holdsConnections     bool                  // drained sessions stay open: see [Service.Close]
 }
 
 func newLoop(svc *Service, index int) *loop {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"sync"
 	"sync/atomic"
 
 	"github.com/redoubt-db/redoubt/clients/internal/unixsocket"
@@ -25,6 +26,7 @@ type clientListeners struct {
 	inProcessLoop      *loop         // for connections that come from this process: see Service.Dial
 	ready              chan struct{} // closed when listen returns
 	stopped            chan struct{} // closed by stop
+	closeOnce          sync.Once     // of the listeners
 }
 
 // listen opens the client ports. New connections wait until all of them are open, so no command
@@ -133,27 +135,6 @@ func listenUnix(path string, perm os.FileMode) (net.Listener, error) {
 	return nil, fmt.Errorf("Could not create unix socket: %w", err)
 }
 
-// stopAccepting makes the server answer new connections with an error from now on.
-func (cl *clientListeners) stopAccepting() { cl.refusesConnections.Store(true) }
-
-// quiesce waits until every loop has run the functions posted to it so far, or until ctx is done.
-// After that, no session parses further requests. Otherwise clients that never pause would keep the
-// node from shutting down.
-func (cl *clientListeners) quiesce(ctx context.Context) {
-	for _, l := range cl.svc.loops {
-		done := make(chan struct{})
-		l.post(func() {
-			l.shuttingDown = true
-			close(done)
-		})
-		select {
-		case <-done:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
 // stop closes all connections and stops the loops.
 func (cl *clientListeners) stop(ctx context.Context) {
 	close(cl.stopped)
@@ -170,12 +151,14 @@ func (cl *clientListeners) stop(ctx context.Context) {
 }
 
 func (cl *clientListeners) closeListeners() {
-	for _, ln := range cl.plainListeners {
-		ln.Close() // this also removes the file of a unix socket
-	}
-	for _, ln := range cl.tlsListeners {
-		ln.Close()
-	}
+	cl.closeOnce.Do(func() {
+		for _, ln := range cl.plainListeners {
+			ln.Close() // this also removes the file of a unix socket
+		}
+		for _, ln := range cl.tlsListeners {
+			ln.Close()
+		}
+	})
 }
 
 func kindOf(ln net.Listener) transportKind {

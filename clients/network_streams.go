@@ -105,6 +105,7 @@ type goroutineConn struct {
 	bytesBeingSent int          // bytes that writeLoop has taken from unsentOutput and not sent yet
 	readPaused     bool         // the reader waits, so that the client has to wait too
 	writeFailed    bool         // a write has failed, so nothing more can be sent
+	closeWriteDue  bool         // writeLoop has to close the sending half after the buffered bytes
 	closed         bool
 }
 
@@ -145,7 +146,7 @@ func (c *goroutineConn) writeLoop() {
 	defer c.conn.Close()
 	for {
 		c.mu.Lock()
-		for len(c.unsentOutput)+c.outputOverflow.Len() == 0 && !c.closed {
+		for len(c.unsentOutput)+c.outputOverflow.Len() == 0 && !c.closed && !c.closeWriteDue {
 			c.hasOutput.Wait()
 		}
 		given := len(c.unsentOutput) == 0 && c.outputOverflow.Len() > 0
@@ -153,8 +154,13 @@ func (c *goroutineConn) writeLoop() {
 			c.unsentOutput = c.outputOverflow.Take(c.outputOverflow.Len())
 		}
 		if len(c.unsentOutput) == 0 {
+			closed := c.closed
+			c.closeWriteDue = false
 			c.mu.Unlock()
-			return
+			if half, ok := c.conn.(interface{ CloseWrite() error }); closed || !ok || half.CloseWrite() != nil {
+				return
+			}
+			continue
 		}
 		out := c.unsentOutput
 		c.unsentOutput, c.bytesBeingSent = c.spareBuf[:0], len(out)
@@ -214,6 +220,15 @@ func (c *goroutineConn) awaitResume() {
 	for c.readPaused && !c.closed && !c.writeFailed {
 		c.mayRead.Wait()
 	}
+}
+
+// CloseWrite closes the sending half after the buffered bytes; TLS sends close_notify. A connection
+// that cannot do that is closed.
+func (c *goroutineConn) CloseWrite() {
+	c.mu.Lock()
+	c.closeWriteDue = true
+	c.mu.Unlock()
+	c.hasOutput.Signal()
 }
 
 // Close closes the connection after the buffered bytes are sent, or after lingerMax. It does not

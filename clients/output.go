@@ -90,7 +90,7 @@ type outputState struct {
 	throttled            bool  // too much is unsent, so nothing is parsed
 	missedInvalidation   bool  // an invalidation was dropped while throttled: see sendInvalidation
 	waitingPieceBytes    int   // bytes of a transaction's reply that wait for earlier output
-	pollScheduled        bool  // pollSocketSoon has started a timer
+	pollScheduled        bool  // flushSoon has started a timer
 	overSoftLimitAtNanos int64 // monotonic nanoseconds; when the soft limit was exceeded, 0 below it
 	unsentBytes          int   // unsent bytes outside Session.replyBuf, when they were last counted
 	unsentBytesAtClose   int   // unsent bytes at the last check while closing
@@ -231,7 +231,13 @@ func (svc *Service) checkUnread() {
 // pollSocketSoon flushes the session again soon, unless its transport marks it dirty when the
 // socket accepts bytes.
 func (s *Session) pollSocketSoon() {
-	if s.output.pollScheduled || reportsDrained(s.conn) && s.conn.Buffered() > 0 {
+	if !reportsDrained(s.conn) || s.conn.Buffered() == 0 {
+		s.flushSoon()
+	}
+}
+
+func (s *Session) flushSoon() {
+	if s.output.pollScheduled {
 		return
 	}
 	s.output.pollScheduled = true
@@ -295,6 +301,7 @@ func (s *Session) onInputClosed(err error) {
 	if err != nil || s.runningExport != nil || s.closed {
 		s.tearDown()
 		s.conn.Close()
+		s.finishDrain()
 		return
 	}
 	s.input.closed = true

@@ -20,6 +20,7 @@ type Peer struct {
 	AllowsStaleReads bool   // READONLY: its reads may be stale
 	LongDoubles      bool   // it expects 17 digits, since the announced version is below 7.2
 	LastWriteRev     uint64 // main revision of its last write
+	SeesMaster       bool   // INFO shows it a master even if this member is a follower: see failover.go
 }
 
 // Peer describes the client. Only the session's loop may call it.
@@ -28,7 +29,7 @@ func (s *Session) Peer() Peer {
 		ClientID: s.info.id, ClientName: s.clientName(), RemoteAddr: s.info.remoteAddr, IsLocal: isLocal(s.conn),
 		UsesTLS: s.info.kind == overTLS,
 		Proto:   s.proto, DB: s.db, AllowsStaleReads: s.allowsStaleReads, LastWriteRev: s.lastWriteRev,
-		LongDoubles: s.svc.longDoubles.Load(),
+		LongDoubles: s.svc.longDoubles.Load(), SeesMaster: s.reportedRole == reportedMaster,
 	}
 }
 

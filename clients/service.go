@@ -102,6 +102,9 @@ type Service struct {
 	limits            atomic.Pointer[commandLimits]
 	pause             clientPauseState
 	runningMigrations atomic.Int32 // MIGRATE commands in progress
+	halfClosedConns   atomic.Int64 // drained connections whose sockets are still open
+	noLeaderTimedOut  atomic.Bool  // this node has had no leader for no-leader-timeout
+	hasReportedRoles  atomic.Bool  // some session has had a reportedRole
 
 	users             *accounts.Users
 	aclLog            diagnostics.ACLLog
@@ -168,6 +171,7 @@ func (svc *Service) Listen(rep *replica.Replica) (addresses []string, err error)
 	if err := svc.listen(); err != nil {
 		return nil, err
 	}
+	go svc.watchLeader()
 	return svc.listeners.listenAddresses, nil
 }
 
@@ -199,31 +203,5 @@ func (svc *Service) Maintain() {
 // CheckCaches bounds how long client-side caches can be stale. It is called once a second, by a
 // goroutine that waits for neither the disk nor the store.
 func (svc *Service) CheckCaches() { svc.flushCachesIfCutOff() }
-
-// Close stops accepting commands, and calls drain, which waits for the writes in flight. Then it
-// sends their replies and closes all connections. It stops waiting for the loops at the deadline of
-// ctx, or after [lastRepliesTimeMin] if that is later.
-func (svc *Service) Close(ctx context.Context, drain func()) {
-	svc.cancel()
-	if svc.listeners == nil {
-		drain()
-		return
-	}
-	svc.listeners.stopAccepting()
-	svc.listeners.quiesce(ctx)
-	drain()
-	deadline, _ := ctx.Deadline()
-	ctx, cancel := context.WithTimeout(context.Background(), max(time.Until(deadline), lastRepliesTimeMin))
-	defer cancel()
-	for _, l := range svc.loops {
-		l.post(l.releaseWithheld)
-	}
-	svc.listeners.quiesce(ctx)
-	svc.listeners.stop(ctx)
-}
-
-// lastRepliesTimeMin is the time that the loops get for their last replies, even if the writes in
-// flight have used up the deadline of Close. A loop that is stopped runs no more posted functions.
-const lastRepliesTimeMin = 500 * time.Millisecond
 
 func (svc *Service) mono() int64 { return svc.clock.Mono() }

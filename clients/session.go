@@ -82,6 +82,10 @@ type Session struct {
 	closing             bool            // closes once all replies are written; nothing more is parsed
 	closed              bool
 
+	drain             drainState
+	reportedRole      reportedRole
+	readIndexCallback *onceCallback // of the last call of requestReadIndex
+
 	blockingCommand *waiter // the blocking command that is waiting
 	multi           *multiState
 	runningExec     *execState // an EXEC whose session commands are being run
@@ -119,6 +123,9 @@ func (l *loop) newSession(conn clientTransport) *Session {
 	s.allowsStaleReads = l.svc.conf.View().String("read-consistency") == "stale"
 	l.sessionsByID[s.info.id] = s
 	l.svc.clients.add(s)
+	if l.drainsNewSessions {
+		s.startDrain(drainReplies)
+	}
 	s.reportMemory()
 	return s
 }
@@ -130,6 +137,9 @@ func (s *Session) feed(b []byte) {
 	}
 	s.loop.enter()
 	defer s.loop.leave()
+	if s.drain.phase != notDraining && !s.finishesPipeline() {
+		return
+	}
 	s.svc.stats.SocketReads.Add(1)
 	s.info.lastUsedNanos.Store(s.svc.mono())
 	if len(s.input.buf) == 0 && !s.mustWait() {
@@ -186,7 +196,7 @@ func (s *Session) applyBackpressure() {
 
 // mustWait reports whether the next command has to wait. Whatever it waits for calls resume.
 func (s *Session) mustWait() bool {
-	return s.parsingPaused || s.awaitsDeferredReply || s.closing || s.closed || s.output.throttled || s.loop.shuttingDown
+	return s.parsingPaused || s.awaitsDeferredReply || s.closing || s.closed || s.output.throttled || s.drain.phase >= drainReplies
 }
 
 // resume continues parsing, if the session has nothing more to wait for.
@@ -325,6 +335,11 @@ func (s *Session) finish(v resp.Value) {
 		return
 	}
 	s.awaitsDeferredReply = false
+	if s.drain.phase != notDraining && isWithdrawn(v) {
+		s.deferredCmd = deferredCommand{}
+		s.startDrain(drainReplies)
+		return
+	}
 	cmd := s.deferredCmd
 	s.recordDeferred(v)
 	if s.runningExec != nil {
@@ -406,6 +421,9 @@ func (s *Session) write() {
 	}
 	if !s.closed && (s.closing || s.input.closed) {
 		s.finishClosing()
+	}
+	if !s.closed && s.drain.phase != notDraining {
+		s.continueDrain()
 	}
 }
 

@@ -28,6 +28,7 @@ type sessionShardState struct {
 	forwardedMayBlock  bool // the command that is being forwarded may block forever
 
 	wantsWaitStatus       bool   // with servesForwarded: the forwarding node expects the status of blocking commands
+	wantsCloseNotice      bool   // with servesForwarded: the forwarding node understands shards.CloseNotice
 	waitQueueTicket       uint64 // with servesForwarded: the next blocking command's queue position elsewhere, or 0
 	withheldQueuedReplies int    // number of QUEUED replies that are withheld: see multi_slots.go
 

@@ -23,12 +23,14 @@ type fakeSocket struct {
 	bytes.Buffer
 	unsentBytes int
 	closeCount  int
+	writeClosed bool
 }
 
 func (f *fakeSocket) Give(piece []byte)   { f.Write(piece) }
 func (f *fakeSocket) Buffered() int       { return f.unsentBytes }
 func (f *fakeSocket) PauseReading(bool)   {}
 func (f *fakeSocket) Close()              { f.closeCount++ }
+func (f *fakeSocket) CloseWrite()         { f.writeClosed = true }
 func (f *fakeSocket) Remote() string      { return "test:0" }
 func (f *fakeSocket) Local() string       { return "test:0" }
 func (f *fakeSocket) Kind() transportKind { return overUnix }

@@ -9,6 +9,7 @@ type clientTransport interface {
 	Buffered() int               // bytes written and not yet accepted by the socket
 	PauseReading(on bool)        // while on is true, nothing more is read from the client
 	Close()                      // earlier writes are still sent, if the socket accepts them at once
+	CloseWrite()                 // ends the output after all earlier writes; input is still read
 	Remote() string
 	Local() string
 	Kind() transportKind

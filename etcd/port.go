@@ -29,7 +29,7 @@ import (
 const (
 	handshakeTimeout = 10 * time.Second       // for the TLS handshake and the first bytes, and for the header of an HTTP request
 	idleTimeout      = 10 * time.Minute       // between two HTTP requests of a connection
-	shutdownTimeout  = 300 * time.Millisecond // for calls to finish at shutdown
+	shutdownTimeout  = time.Second            // for calls to finish at shutdown
 	acceptPause      = 100 * time.Millisecond // after an accept error, such as too many open files
 	// clients that ping more often are disconnected; gRPC's default of five minutes would hit
 	// etcdctl

@@ -92,6 +92,8 @@ type Options struct {
 	// IsLogReplayed reports whether the log is replayed, so that requests can be proposed.
 	// IsStarting reports whether startup is still in progress.
 	IsLogReplayed, IsStarting func() bool
+	// IsStopping reports whether the node has been told to stop. It may be nil.
+	IsStopping func() bool
 	// MemberUser and MemberPassword are the name and password with which members authenticate at
 	// each other's client ports. The password is "" while they have none.
 	MemberUser     string

@@ -38,6 +38,7 @@ const (
 type HelloReply struct {
 	State              string
 	Loading            bool   // startup is still in progress
+	Stopping           bool   // the node has been told to stop
 	RequesterRole      string // the requesting node's role, as this node knows it
 	RunID              string // the id of the process; "" from early versions
 	GroupID            uint64
@@ -61,8 +62,9 @@ type HelloReply struct {
 	FeedCompactionLimit uint64
 	// the port for clients without TLS, if members use another one; 0: there is none, or the node's
 	// version does not say
-	PlainPort int
-	Hostname  string // cluster-announce-hostname
+	PlainPort    int
+	SentinelPort int    // 0 if there is none
+	Hostname     string // cluster-announce-hostname
 	// a sample of the keys that the node's clients have read since its last answer to the
 	// requesting member: see reads.go
 	SampledReadKeys string
@@ -174,6 +176,8 @@ func (h *HelloReply) Value() resp.Value {
 		text("directives"), resp.Array(directives...),
 		text("alarms"), resp.Array(alarms...),
 		text("plain"), number(uint64(h.PlainPort)),
+		text("sentinel"), number(uint64(h.SentinelPort)),
+		text("stopping"), boolean(h.Stopping),
 		text("hostname"), text(h.Hostname),
 		text("followed"), number(h.FeedCompactionLimit),
 		text("reads"), text(h.SampledReadKeys),
@@ -231,6 +235,8 @@ func parseHello(r client.Reply) (*HelloReply, error) {
 		h.Hostname = name
 	}
 	h.PlainPort, _ = strconv.Atoi(fields["plain"].Text)
+	h.SentinelPort, _ = strconv.Atoi(fields["sentinel"].Text)
+	h.Stopping = fields["stopping"].Text == "1"
 	h.FeedCompactionLimit, _ = strconv.ParseUint(fields["followed"].Text, 10, 64)
 	h.SampledReadKeys, h.BackupPolicy = fields["reads"].Text, fields["backup"].Text
 	return h, bad
@@ -274,6 +280,7 @@ func (g *Group) hello(requester uint64) *HelloReply {
 		WallClockMillis: g.Clock.WallClock().UnixMilli(),
 		DiskSaveMicros:  g.replica.DiskTime().Microseconds(), NewestSemantics: g.NewestSemantics, GroupSemantics: g.machine.Semantics(),
 		Members: g.members(&membership), Alarms: g.LocalAlarms(), PlainPort: g.PlainPort(), FeedCompactionLimit: g.FeedCompactionLimit(),
+		SentinelPort: int(g.Conf.Int("sentinel-port")), Stopping: g.IsStopping != nil && g.IsStopping(),
 		Hostname: g.Conf.String("cluster-announce-hostname"), BackupPolicy: g.BackupPolicy(),
 	}
 	if l := g.replica.Leader(); l.Known {

@@ -50,19 +50,13 @@ func (g *Group) extendLeases(now int64) error {
 	return nil
 }
 
-// HandOver transfers the leadership to the voter that last reported the highest applied index, if
-// this node is the leader. That saves the others an election.
+// HandOver transfers the leadership to another voter, if this node is the leader. That saves the
+// others an election.
 func (g *Group) HandOver() {
 	if !g.IsLeader() {
 		return
 	}
-	var next uint64
-	var highest uint64
-	for _, voter := range g.replica.Membership().Voters {
-		if h, ok := g.RecentStatus(voter); ok && voter != g.replica.ID() && h.AppliedIndex >= highest {
-			next, highest = voter, h.AppliedIndex
-		}
-	}
+	next := bestSuccessor(g.successorCandidates())
 	if next == 0 {
 		return
 	}

@@ -18,7 +18,7 @@ func (srv *Server) newClients(o Options) (*clients.Service, error) {
 			Loading:        &srv.startingUp,
 			IsReplica:      func() bool { return srv.importer.IsReplica() },
 			Role:           srv.helloRole,
-			OtherConnCount: srv.etcdConnections,
+			OtherConnCount: func() int64 { return srv.etcdConnections() + srv.sentinelPort.Load().Connections() },
 			GroupLatency:   srv.groupLatency,
 			DialMember:     func(ctx context.Context, address string) (*client.Conn, error) { return srv.group.Dial(ctx, address) },
 			ExportRDB:      srv.exportFor,

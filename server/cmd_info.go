@@ -53,7 +53,8 @@ func infoSections() []infoSection {
 // infoWriter collects the lines of the reply.
 type infoWriter struct {
 	strings.Builder
-	clientUsesTLS bool // the client that has sent INFO uses TLS
+	clientUsesTLS    bool // the client that has sent INFO uses TLS
+	clientSeesMaster bool // see clients.Peer
 }
 
 func (w *infoWriter) field(name string, value any) {
@@ -68,7 +69,7 @@ func (w *infoWriter) size(name string, n int64) {
 
 func (srv *Server) info(s *clients.Session, args [][]byte) resp.Value {
 	wanted := wantedSections(args[1:])
-	w := infoWriter{clientUsesTLS: s.Peer().UsesTLS}
+	w := infoWriter{clientUsesTLS: s.Peer().UsesTLS, clientSeesMaster: s.Peer().SeesMaster}
 	for _, section := range infoSections() {
 		if !wanted[section.name] {
 			continue

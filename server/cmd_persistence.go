@@ -188,17 +188,19 @@ func (srv *Server) lastSave(_ *clients.Session, _ [][]byte) resp.Value {
 }
 
 // shutDown asks the process to exit. The connection then closes without a reply. NOSAVE loses no
-// data, since the log has every write. NOW and FORCE have no effect: the server waits for no
-// replicas, and exits even if a save fails.
+// data, since the log has every write. NOW skips shutdown-delay. FORCE has no effect: the server
+// exits even if a save fails.
 func (srv *Server) shutDown(s *clients.Session, args [][]byte) resp.Value {
-	var save, noSave, abort, other bool
+	var save, noSave, abort, now, other bool
 	for _, arg := range args[1:] {
 		switch {
 		case argv.Is(arg, "NOSAVE"):
 			noSave = true
 		case argv.Is(arg, "SAVE"):
 			save = true
-		case argv.Is(arg, "NOW"), argv.Is(arg, "FORCE"):
+		case argv.Is(arg, "NOW"):
+			now, other = true, true
+		case argv.Is(arg, "FORCE"):
 			other = true
 		case argv.Is(arg, "ABORT"):
 			abort = true
@@ -209,10 +211,16 @@ func (srv *Server) shutDown(s *clients.Session, args [][]byte) resp.Value {
 	if save && noSave || abort && (save || noSave || other) {
 		return argv.ErrSyntax
 	}
+	if abort && srv.stopping.Load() {
+		return resp.Error("ERR The shutdown cannot be aborted.")
+	}
 	if abort {
 		return resp.Error("ERR No shutdown in progress.")
 	}
 	srv.log.Warn("Stopping because a client sent SHUTDOWN")
+	if now {
+		srv.skipsShutdownDelay.Store(true)
+	}
 	if srv.onShutdown != nil {
 		srv.onShutdown("SHUTDOWN")
 	}

@@ -202,7 +202,7 @@ func infoReplication(srv *Server, w *infoWriter) {
 	l := srv.replicationView(w.clientUsesTLS)
 	if srv.machine.IsReplica() {
 		srv.infoReplicaGroup(w)
-	} else if l.isLeader {
+	} else if l.isLeader || w.clientSeesMaster {
 		w.field("role", "master")
 	} else {
 		w.field("role", "slave")

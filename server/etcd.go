@@ -16,7 +16,9 @@ func (srv *Server) openEtcd() error {
 		Users: srv.users, MemoryLimitBytes: srv.memoryLimitBytes, ClientsPaused: srv.clients.Paused,
 		DatabaseLocked:    srv.clients.IsDatabaseLocked,
 		CompactableRevMax: srv.compactionMax, AwaitDiskReclaimed: srv.maintenance.freeDiskNow,
-		RedisClientCount: func() int64 { return int64(srv.clients.Count().ConnectedClients) },
+		RedisClientCount: func() int64 {
+			return int64(srv.clients.Count().ConnectedClients) + srv.sentinelPort.Load().Connections()
+		},
 		CountCall: func() {
 			srv.stats.TotalCommands.Add(1)
 			srv.stats.SocketReads.Add(1)

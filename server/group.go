@@ -14,8 +14,8 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// removedGrace is the time between a node's removal from the group and the exit of its process. It
-// lets the client that requested the removal get its reply.
+// removedGrace is the minimum time between a node's removal from the group and the exit of its
+// process. It lets the node's last messages and replies arrive.
 const removedGrace = 300 * time.Millisecond
 
 // newGroup returns this node's members.Group, with the server functions that it needs.
@@ -27,6 +27,7 @@ func (srv *Server) newGroup(dir string) *members.Group {
 		SubmitAndWait:       func(request ...[]byte) error { return srv.writer.Await(0, request...) },
 		IsLogReplayed:       srv.logReplayed,
 		IsStarting:          srv.startingUp.Load,
+		IsStopping:          srv.stopping.Load,
 		MemberUser:          accounts.MembersUser,
 		MemberPassword:      srv.users.MembersKey,
 		ListenForBootstrap:  srv.listenForMembers,
@@ -126,7 +127,12 @@ func (srv *Server) exitWhenRemoved() {
 		return
 	}
 	srv.log.Error("This node was removed from its cluster and serves no more")
-	time.Sleep(removedGrace)
+	if srv.startingUp.Load() {
+		time.Sleep(removedGrace)
+	} else {
+		srv.skipsShutdownDelay.Store(true)
+		_ = srv.Close() // drains the clients; the store is not needed again
+	}
 	srv.onFatal(words.OneLine(replica.ErrRemoved.Error()))
 }
 

@@ -157,6 +157,10 @@ func (srv *Server) waitsOnlyForQuorum() bool {
 // Without quorumWaitMin, a rolling update would stop the next pod while the previous one is still
 // rejoining the group.
 func (srv *Server) serveReadyz(w http.ResponseWriter, r *http.Request) {
+	if srv.stopping.Load() {
+		http.Error(w, "stopping", http.StatusServiceUnavailable)
+		return
+	}
 	why := srv.notReadyReason()
 	if why == "" {
 		why = srv.readFailure(r.Context())

@@ -28,6 +28,7 @@ import (
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/server/internal/console"
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
+	"github.com/redoubt-db/redoubt/server/internal/sentinelport"
 	"github.com/redoubt-db/redoubt/shards"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -105,8 +106,9 @@ type Server struct {
 	machine          *sm.Machine
 	replica          *replica.Replica
 	maintenance      *maintenance
-	backupUploader   atomic.Pointer[archive.Uploader] // nil during startup
-	etcd             atomic.Pointer[etcd.Service]     // nil without etcd-port
+	backupUploader   atomic.Pointer[archive.Uploader]     // nil during startup
+	etcd             atomic.Pointer[etcd.Service]         // nil without etcd-port
+	sentinelPort     atomic.Pointer[sentinelport.Service] // nil without sentinel-port
 
 	clientAddresses []string             // at which clients are served
 	clientTLS       tlsconf.ActiveConfig // after startup it changes only under conf.Set's lock
@@ -120,6 +122,9 @@ type Server struct {
 	// monotonic time when a probe first found that the node waits only for other members; 0 if it
 	// does not
 	quorumWaitStartNanos atomic.Int64
+
+	stopping           atomic.Bool // Close was called
+	skipsShutdownDelay atomic.Bool
 
 	pausedSeconds atomic.Int64 // for how many rounds of housekeeping CLIENT PAUSE has been in force
 
@@ -278,6 +283,9 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	srv.shards.CheckMembership()
 	srv.shards.Start()
 	if err := srv.openEtcd(); err != nil {
+		return err
+	}
+	if err := srv.openSentinelPort(); err != nil {
 		return err
 	}
 	srv.startingUp.Store(false)

@@ -3,12 +3,14 @@ package server
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 )
 
 // Limits of Close.
 const (
-	drainTimeout              = 1500 * time.Millisecond // for the commands in flight to finish
+	drainTimeout              = 1500 * time.Millisecond // for the writes in flight to finish
+	disconnectTimeout         = 1800 * time.Millisecond // for clients to read their last replies
 	closeTimeoutOnWriteErrors = 1200 * time.Millisecond // for all of Close, when the store cannot write
 	closeTimeout              = 10 * time.Second        // for all of Close, when the store's disk is slow or hangs
 	closePollInterval         = 20 * time.Millisecond   // between two checks whether the store can write
@@ -18,15 +20,16 @@ const (
 var ErrUnflushed = errors.New("ended without flushing the store, as its disk does not take it; nothing acknowledged is lost: the next " +
 	"start applies it from the log again")
 
-// Close shuts the node down: it accepts no new commands, replies to those in flight, and flushes
-// the store. Further calls do nothing.
+// Close shuts the node down after shutdown-delay: it accepts no new commands, replies to those in
+// flight, and flushes the store. Further calls do nothing.
 //
-// Close takes at most two seconds, unless the disk is slow. Flushing only speeds up the next
-// startup. So if the store cannot write, Close returns ErrUnflushed without flushing. Goroutines
-// that still wait for the store then remain until the process exits.
+// After the delay, Close takes at most two seconds, unless the disk is slow. Flushing only speeds
+// up the next startup. So if the store cannot write, Close returns ErrUnflushed without flushing.
+// Goroutines that still wait for the store then remain until the process exits.
 func (srv *Server) Close() error {
 	var err error
 	srv.closeOnce.Do(func() {
+		srv.delayShutdown()
 		done := make(chan error, 1)
 		go func() { done <- srv.close() }()
 		err = srv.awaitClose(done)
@@ -50,31 +53,49 @@ func (srv *Server) awaitClose(done <-chan error) error {
 	}
 }
 
+// delayShutdown keeps the node serving for shutdown-delay, while /readyz fails.
+func (srv *Server) delayShutdown() {
+	srv.stopping.Store(true)
+	delay := time.Duration(srv.conf.Int("shutdown-delay")) * time.Second
+	if delay == 0 || srv.startingUp.Load() || srv.skipsShutdownDelay.Load() {
+		return
+	}
+	srv.log.Info("Failing /readyz, and serving clients until shutdown-delay is over", "delay", delay)
+	for end := time.Now().Add(delay); time.Now().Before(end) && !srv.skipsShutdownDelay.Load(); {
+		time.Sleep(closePollInterval)
+	}
+}
+
+// close answers the clients, transfers the leadership, and disconnects the clients, in this order.
+// If the transfer came first, clients that learn of a new master would drop connections with writes
+// in flight, and send those again. If it came last, they would reconnect to this node.
 func (srv *Server) close() error {
 	srv.log.Info("Shutting down: refusing new connections, finishing requests in flight")
+	start := time.Now()
 	srv.monitoringServer.stop()
+	var etcdClosed sync.WaitGroup
 	if s := srv.etcd.Load(); s != nil {
-		s.Close()
+		etcdClosed.Go(s.Close)
 	}
-	srv.group.Stop()
-	srv.shards.Stop()
 	if srv.maintenance != nil {
 		srv.maintenance.stop()
 	}
 	srv.exports.stop()
-	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
-	defer cancel()
-	srv.clients.Close(ctx, func() {
-		if err := srv.writer.Batcher.Drain(ctx); err != nil {
-			srv.log.Warn("the outcome of some writes was still unknown at shutdown", "err", err)
-		}
-		srv.writer.StopBackgroundSync()
-	})
 	uploader := srv.backupUploader.Load()
-	if uploader != nil {
-		uploader.Stop(finalUploadTimeout)
-	}
-	srv.writer.Batcher.Close()
+	awaitClients := srv.clients.Close(func() {
+		srv.group.Stop()
+		srv.shards.Stop()
+		etcdClosed.Wait()
+		srv.awaitWrites(start.Add(drainTimeout))
+		if uploader != nil { // only the leader uploads
+			uploader.Stop(finalUploadTimeout)
+		}
+		srv.writer.Batcher.Close()
+		srv.group.HandOver()
+		if s := srv.sentinelPort.Load(); s != nil {
+			s.Close()
+		}
+	})
 	srv.clients.Changes().Close()
 	if srv.maintenance != nil {
 		srv.maintenance.wait()
@@ -85,10 +106,27 @@ func (srv *Server) close() error {
 	}
 	srv.backups.stop()
 	srv.exports.wait()
-	srv.group.HandOver()
+	select {
+	case <-srv.replica.Removed():
+		time.Sleep(removedGrace - time.Since(start))
+	default:
+	}
 	err := srv.replica.Close()
+	ctx, cancel := context.WithDeadline(context.Background(), start.Add(disconnectTimeout))
+	defer cancel()
+	awaitClients(ctx)
 	srv.writer.Close()
 	srv.dirLock.Close()
 	srv.log.Info("Redoubt is now ready to exit, bye bye...")
 	return err
+}
+
+// awaitWrites returns when the writes in flight are decided and synced, or at the deadline.
+func (srv *Server) awaitWrites(deadline time.Time) {
+	ctx, cancel := context.WithDeadline(context.Background(), deadline)
+	defer cancel()
+	if err := srv.writer.Batcher.Drain(ctx); err != nil {
+		srv.log.Warn("the outcome of some writes was still unknown at shutdown", "err", err)
+	}
+	srv.writer.StopBackgroundSync()
 }

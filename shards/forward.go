@@ -38,6 +38,8 @@ type ForwardedClientState struct {
 	AcceptsReports bool               `json:"reports,omitzero"` // the forwarding node understands WaitStatus
 	Ticket         uint64             `json:"ticket,omitzero"`  // WaitStatus.Ticket of the next command, if that has waited elsewhere
 
+	AcceptsCloseNotice bool `json:"closing,omitzero"` // the forwarding node understands CloseNotice
+
 	SearchStatistics *search.Statistics `json:"statistics,omitzero"` // for the second round of a ranked search
 }
 
@@ -60,6 +62,7 @@ type Forwarder struct {
 
 	cluster      *Cluster
 	ctx          context.Context
+	withdrawal   *withdrawal
 	connsByShard map[uint64]*forwardingConn
 	watchConn    *forwardingConn // the connection that watches all of the client's watched keys; nil if there is none
 
@@ -83,6 +86,7 @@ func (c *Cluster) NewForwarder() *Forwarder {
 	ctx, cancel := context.WithCancel(c.ctx)
 	return &Forwarder{Close: cancel, cluster: c, ctx: ctx, connsByShard: map[uint64]*forwardingConn{},
 		readSourcesByShard: map[uint64]readSource{},
+		withdrawal:         &withdrawal{},
 		initialMapVersion:  c.slotMapVersion.Load()}
 }
 
@@ -116,6 +120,9 @@ func (f *Forwarder) sendWithRetries(e *ForwardedRequest, shard uint64) resp.Valu
 		if !retry {
 			return reply
 		}
+		if f.withdrawal.isRequested() {
+			return Withdrawn
+		}
 		waited := e.BlockingWait != nil && (e.BlockingWait.statusReported || reply.IsNone() && time.Since(sent) > timeout)
 		if first.IsZero() || waited {
 			first = time.Now()
@@ -136,7 +143,7 @@ func (f *Forwarder) sendWithRetries(e *ForwardedRequest, shard uint64) resp.Valu
 func (f *Forwarder) send(t *slot.Table, id uint64, e *ForwardedRequest) (v resp.Value, retry bool) {
 	e.Caller.Shard = id
 	e.Caller.Group = f.cluster.expectedIdentity(t, id)
-	e.Caller.AcceptsReports = true
+	e.Caller.AcceptsReports, e.Caller.AcceptsCloseNotice = true, true
 	if e.BlockingWait != nil {
 		e.Caller.Ticket, e.BlockingWait.statusReported = e.BlockingWait.Status.Ticket, false
 	}
@@ -160,16 +167,20 @@ func (f *Forwarder) send(t *slot.Table, id uint64, e *ForwardedRequest) (v resp.
 	if u.hasWatchedKeys && !e.HasWatchedKeys { // the client has ended its watch on this node, with UNWATCH or DISCARD
 		commands, u.hasWatchedKeys = slices.Concat([][][]byte{{[]byte("UNWATCH")}}, commands), false
 	}
+	if !f.withdrawal.begin(u, e) {
+		return Withdrawn, false
+	}
 	guard := f.cluster.startWatchdog(u, e)
 	replies, err := u.exchange(commands, e.BlockingWait, guard)
 	silent := guard.stop()
+	f.withdrawal.end()
 	if err != nil || silent || u.in.Buffered() > 0 { // unexpected bytes would be mistaken for the next reply
 		f.disconnect(id)
 	}
 	switch {
 	case err == nil:
 		return f.interpret(id, u, e, replies)
-	case f.canRetry(id, e, u.address, silent):
+	case err == errCloseNotice, e.BlockingWait != nil && f.withdrawal.isRequested(), f.canRetry(id, e, u.address, silent):
 		return unreachable(id, err), true
 	}
 	return commit.OutcomeUnknown, false
@@ -279,12 +290,17 @@ func (c *forwardingConn) exchange(commands [][][]byte, wait *BlockingWait, guard
 		}
 	}
 	if _, err := c.netConn.Write(out); err != nil {
+		if reply, _ := readReply(c.in); string(reply) == CloseNotice {
+			err = errCloseNotice
+		}
 		return nil, err
 	}
 	for len(replies) < len(commands) {
 		switch reply, err := readReply(c.in); {
 		case err != nil:
 			return nil, err
+		case string(reply) == CloseNotice:
+			return nil, errCloseNotice
 		case wait != nil && wait.takeReport(reply):
 			guard.memberSendsStatus.Store(true)
 		default:

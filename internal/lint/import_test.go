@@ -115,8 +115,9 @@ var mayImport = map[string]string{
 		backup/archive internal/objectstore large replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
 		internal/client internal/datadir internal/diagnostics internal/glob internal/health internal/malloc internal/memory internal/pool`,
 
-	"server/internal/console":   "internal/client internal/health",
-	"server/internal/diskspace": "conf internal/datadir",
+	"server/internal/sentinelport": "conf resp resp/words internal/glob",
+	"server/internal/console":      "internal/client internal/health",
+	"server/internal/diskspace":    "conf internal/datadir",
 
 	"cmd/redoubt": `command internal/slot server backup etcd/snapshot fromredis/redisdir mvcc conf
 		internal/client internal/datadir internal/health internal/malloc internal/memory

@@ -25,6 +25,7 @@ type Conn struct {
 	awaitsFlush    bool         // some output waits for Loop.Flush
 	readClosed     bool         // nothing more is read
 	writeFailed    bool         // nothing more can be written
+	writeClosed    bool         // the sending half is closed as soon as nothing is buffered
 	closed         bool
 }
 
@@ -121,6 +122,9 @@ func (c *Conn) send() {
 			c.outputBuf = nil
 		}
 		c.watch(c.epollEventMask &^ unix.EPOLLOUT)
+		if c.writeClosed {
+			c.CloseWrite()
+		}
 	} else if c.sentOffset > len(c.outputBuf)/2 { // each byte is moved once at most
 		c.outputBuf = c.outputBuf[:copy(c.outputBuf, c.outputBuf[c.sentOffset:])]
 		c.sentOffset = 0
@@ -154,6 +158,17 @@ func (c *Conn) CloseRead() {
 	if !c.readClosed {
 		c.readClosed = true
 		c.watch(c.epollEventMask &^ unix.EPOLLIN)
+	}
+}
+
+// CloseWrite closes the sending half after the buffered bytes. Nothing may be written afterwards.
+func (c *Conn) CloseWrite() {
+	if c.awaitsFlush {
+		c.loop.Flush()
+	}
+	c.writeClosed = true
+	if !c.closed && c.Buffered() == 0 {
+		_ = unix.Shutdown(c.fd, unix.SHUT_WR) // the loop learns of a broken connection by an event
 	}
 }
 

@@ -1,0 +1,143 @@
+package clients
+
+import (
+	"bytes"
+	"time"
+
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/shards"
+)
+
+// Draining closes a connection so that a command has a reply if it was executed. The client can
+// then send the unanswered ones to another member. A plain close does not achieve that: if more
+// input arrives, the kernel resets the connection, and the client drops replies that it has not
+// read yet.
+//
+// A node drains connections when it stops (stop.go), and when the leader changes or is lost
+// (failover.go).
+
+const (
+	// pipelineGrace is how long a draining session may continue with a pipeline or transaction that
+	// it has begun. Many clients repeat a whole pipeline if one of its replies is missing.
+	pipelineGrace = 250 * time.Millisecond
+	// halfClosedMax is how long a client gets to close its end, once all replies are sent.
+	halfClosedMax = 500 * time.Millisecond
+)
+
+type drainPhase uint8
+
+const (
+	notDraining     drainPhase = iota
+	drainPipeline              // runs the rest of the current pipeline or transaction
+	drainReplies               // discards input, and waits for the replies of started commands
+	drainHalfClosed            // the session is closed, and its socket waits for the client's close
+	drainDone
+)
+
+type drainState struct {
+	phase      drainPhase
+	startNanos int64 // monotonic nanoseconds
+}
+
+// startDrain moves the session to a phase, unless it is there or beyond already.
+func (s *Session) startDrain(phase drainPhase) {
+	if s.drain.phase == notDraining {
+		s.drain.startNanos = s.svc.mono()
+	}
+	if s.drain.phase < phase {
+		s.drain.phase = phase
+		s.loop.markDirty(s)
+	}
+}
+
+func (s *Session) drainTime() time.Duration { return time.Duration(s.svc.mono() - s.drain.startNanos) }
+
+// finishesPipeline reports whether a draining session still accepts input. Once it has returned
+// false, the session parses nothing more.
+func (s *Session) finishesPipeline() bool {
+	if s.input.unparsedBytes() == 0 && s.multi == nil || s.drainTime() > pipelineGrace {
+		s.startDrain(drainReplies)
+	}
+	return s.drain.phase == drainPipeline
+}
+
+// continueDrain is called whenever a draining session has written its replies.
+func (s *Session) continueDrain() {
+	if s.blockingCommand != nil {
+		s.blockingCommand.cancel(shards.Withdrawn.Encode(s.proto), nil)
+	}
+	if h := &s.sharding; h.forwarder != nil && (s.awaitsDeferredReply && h.forwardedMayBlock || s.drainTime() > pipelineGrace) {
+		h.forwarder.Withdraw()
+	}
+	switch {
+	case s.runningExport != nil:
+		s.close()
+	case !s.isDrained():
+		s.flushSoon()
+	case !s.loop.holdsConnections || s.sharding.servesForwarded:
+		s.halfClose()
+	}
+}
+
+// isWithdrawn reports whether the result of a suspended command says that it was not executed.
+func isWithdrawn(v resp.Value) bool {
+	return v.IsError() && bytes.Equal(v.Text(), shards.Withdrawn.Text())
+}
+
+// isDrained reports whether a draining session has passed its last reply to the transport.
+func (s *Session) isDrained() bool {
+	return s.awaitsExit() || !s.finishesPipeline() && !s.awaitsDeferredReply && s.pending.count() == 0 && len(s.replyBuf) == 0
+}
+
+// awaitsExit reports whether the client has sent SHUTDOWN. Its connection is closed last, since
+// scripts take that as the end of the process.
+func (s *Session) awaitsExit() bool {
+	return s.deferredCmd.cmd != nil && s.deferredCmd.cmd.name == "shutdown"
+}
+
+// halfClose closes the session and the sending half of its socket. Input is discarded from then on.
+func (s *Session) halfClose() {
+	if s.closed || s.awaitsExit() {
+		return
+	}
+	if s.sharding.wantsCloseNotice && s.isDrained() {
+		s.send([]byte(shards.CloseNotice))
+	}
+	if s.isFromNode() && !s.sharding.servesForwarded { // it would notice only at its next request
+		s.close()
+		return
+	}
+	s.tearDown()
+	s.drain = drainState{drainHalfClosed, s.svc.mono()}
+	s.svc.halfClosedConns.Add(1)
+	s.conn.PauseReading(false)
+	s.conn.CloseWrite()
+	s.expireHalfClosed()
+}
+
+func (s *Session) expireHalfClosed() {
+	time.AfterFunc(halfClosedMax, func() {
+		s.loop.post(func() {
+			if s.conn.Buffered() > 0 && s.drainTime() < lingerMax {
+				s.expireHalfClosed()
+			} else {
+				s.finishDrain()
+			}
+		})
+	})
+}
+
+// finishDrain closes the socket if it is half-closed.
+func (s *Session) finishDrain() {
+	if s.drain.phase == drainHalfClosed {
+		s.drain.phase = drainDone
+		s.conn.Close()
+		s.svc.halfClosedConns.Add(-1)
+	}
+}
+
+// isFromNode reports whether the client is another member, or a node of this cluster of shards.
+func (s *Session) isFromNode() bool {
+	last := s.info.lastCommand.Load()
+	return s.sharding.servesForwarded || s.user() == s.svc.users.ShardsAccount || last != nil && last.name == "raft|hello"
+}

@@ -1,0 +1,126 @@
+package clients
+
+import (
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/redoubt-db/redoubt/replica"
+)
+
+// This file drains the connections whose clients would not notice by themselves that they should
+// reconnect:
+//
+//   - A member without a leader answers PING, so its clients stay although their commands fail.
+//   - StackExchange.Redis writes only where INFO says master, and asks again only once a minute or
+//     after a reconnect. It has a channel for such events, but does not subscribe with RESP3.
+
+const (
+	leaderCheckInterval     = time.Second // for changes of directives and of REPLICAOF
+	leaderlessCheckInterval = 50 * time.Millisecond
+)
+
+// reportedRole is the role that INFO has shown to a StackExchange.Redis client; 0 if none.
+type reportedRole uint8
+
+const (
+	reportedMaster reportedRole = iota + 1
+	reportedReplica
+)
+
+// watchLeader runs until Close.
+func (svc *Service) watchLeader() {
+	var lostAt time.Time // zero while there is a leader
+	for {
+		changed, interval := svc.replica.Changed(), leaderCheckInterval
+		if svc.replica.Leader().Known || svc.node.Loading.Load() {
+			lostAt = time.Time{}
+		} else if interval = leaderlessCheckInterval; lostAt.IsZero() {
+			lostAt = time.Now()
+		}
+		timeout := time.Duration(svc.conf.Int("no-leader-timeout")) * time.Millisecond
+		expired := timeout > 0 && !lostAt.IsZero() && time.Since(lostAt) >= timeout
+		if was := svc.noLeaderTimedOut.Swap(expired); expired && !was {
+			svc.log.Warn("This node has had no leader for no-leader-timeout: disconnecting its clients")
+			svc.onLoops(loopStepTimeMax, (*loop).drainLeaderless)
+			svc.writer.Batcher.AbandonPending()
+		}
+		if svc.hasReportedRoles.Load() {
+			svc.onLoops(loopStepTimeMax, (*loop).drainOutdatedRoles)
+		}
+		select {
+		case <-changed:
+		case <-time.After(interval - time.Duration(time.Now().UnixNano())%interval): // together with the node's other timers
+		case <-svc.ctx.Done():
+			return
+		}
+	}
+}
+
+// drainLeaderless fails the waiting reads, and drains the sessions that need a leader. It submits
+// the staged writes, so that the caller can fail them too.
+func (l *loop) drainLeaderless() {
+	for _, s := range l.sessionsByID {
+		s.readIndexCallback.call(replica.ErrNoQuorum)
+		if l != l.svc.listeners.inProcessLoop && !s.allowsStaleReads && (!s.isFromNode() || s.sharding.servesForwarded) {
+			s.startDrain(drainReplies)
+		}
+	}
+	if l.stagedWrites.needsSubmit {
+		l.submitStage()
+	}
+	if l.collectedReads != nil {
+		l.readIndexRequests.add(l.collectedReads)
+		l.collectedReads = nil
+	}
+	l.readIndexRequests.run(len(l.readIndexRequests.requests), replica.ErrNoQuorum, l.runReadBatch)
+}
+
+// mustMoveFor reports whether the client has to send a command to a member that has a leader.
+func (s *Session) mustMoveFor(e *commandEntry) bool {
+	switch {
+	case s.loop == s.svc.listeners.inProcessLoop:
+		return false
+	case e.Write != nil:
+		return true
+	case s.allowsStaleReads:
+		return false
+	}
+	return e.Read != nil || !e.Keys.None() || e.name == "multi" || e.name == "subscribe" || e.name == "psubscribe"
+}
+
+// onceCallback passes on only the first result of a ReadIndex. A nil one does nothing.
+type onceCallback struct{ fn atomic.Pointer[func(error)] }
+
+func (c *onceCallback) call(err error) {
+	if c == nil {
+		return
+	}
+	if fn := c.fn.Swap(nil); fn != nil {
+		(*fn)(err)
+	}
+}
+
+// recordRole is called before INFO runs.
+func (s *Session) recordRole() {
+	if s.reportedRole == 0 && strings.HasPrefix(stringOr(s.info.libName.Load(), ""), "SE.Redis") && !s.svc.conf.Bool("cluster-enabled") {
+		s.svc.hasReportedRoles.Store(true)
+		s.reportedRole = s.svc.roleToReport()
+	}
+}
+
+func (svc *Service) roleToReport() reportedRole {
+	if !svc.machine.IsReplica() && (svc.replica.Leader().IsSelf || !svc.conf.Bool("replica-read-only")) {
+		return reportedMaster
+	}
+	return reportedReplica
+}
+
+func (l *loop) drainOutdatedRoles() {
+	role := l.svc.roleToReport()
+	for _, s := range l.sessionsByID {
+		if s.reportedRole != 0 && s.reportedRole != role {
+			s.startDrain(drainPipeline)
+		}
+	}
+}

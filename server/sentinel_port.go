@@ -1,0 +1,59 @@
+package server
+
+import (
+	"fmt"
+	"net"
+
+	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/server/internal/sentinelport"
+)
+
+// openSentinelPort serves the clients of Redis Sentinel, if sentinel-port is set.
+func (srv *Server) openSentinelPort() error {
+	view := srv.conf.View()
+	port := view.Int("sentinel-port")
+	if port == 0 {
+		return nil
+	}
+	var listeners []net.Listener
+	_, err := members.ListenAt(view, port, func(l net.Listener, _ string) {
+		if view.Bool("tls-cluster") {
+			l = srv.clientTLS.Listener(l)
+		}
+		listeners = append(listeners, l)
+	})
+	if err != nil {
+		for _, l := range listeners {
+			l.Close()
+		}
+		return fmt.Errorf("Could not create the listening socket of sentinel-port: %w", err)
+	}
+	isShard := func() bool { return srv.machine.Slots() != nil }
+	if isShard() { // a group may become a shard while it runs, and must still be able to restart
+		srv.log.Warn("sentinel-port refuses all queries, since this group is one of several shards")
+	}
+	srv.sentinelPort.Store(sentinelport.Serve(sentinelport.Options{
+		Conf: srv.conf, RunID: srv.runID, Members: srv.sentinelMembers, Changed: srv.replica.Changed, IsShard: isShard,
+		DataHasPassword:  func() bool { return !srv.users.Default().NoPass },
+		OtherClientCount: func() int64 { return int64(srv.clients.Count().ConnectedClients) + srv.etcdConnections() },
+	}, listeners))
+	return nil
+}
+
+// sentinelMembers returns the members whose addresses are known.
+func (srv *Server) sentinelMembers() (list []sentinelport.Member) {
+	leader := srv.replica.Leader()
+	for _, m := range srv.group.Members() {
+		status, recent := srv.group.RecentStatus(m.NodeID)
+		member := sentinelport.Member{SentinelPort: status.SentinelPort, RunID: status.RunID, AppliedIndex: status.AppliedIndex,
+			IsDown: !recent || status.Loading}
+		if m.NodeID == srv.replica.ID() {
+			member = sentinelport.Member{IsSelf: true, RunID: srv.runID, AppliedIndex: srv.replica.Applied()}
+		}
+		member.IsLeader = leader.Known && leader.ID == m.NodeID
+		if member.Host, member.Port = splitAddress(m.ClientAddress); member.Host != "" {
+			list = append(list, member)
+		}
+	}
+	return list
+}
