@@ -6,11 +6,12 @@ cd "$(dirname "$0")/../.."
 
 # example PAGE PREFIX runs the page's command that begins with the prefix. Root needs no sudo.
 example() {
-	local line
-	line=$(grep -m 1 "^$2" "$1") || { echo "$1 has no command $2"; exit 1; }
+	local line page=$1
+	[ -f "$page" ] || page=docs/$page
+	line=$(grep -m 1 "^$2" "$page") || { echo "$1 has no command $2"; exit 1; }
 	bash -c "${line#sudo }"
 }
-example "README.md" "make build"
+example "install.md" "make build"
 ./redoubt --version
 rm -f dist/out/redoubt_*.deb # the page's pattern would match other versions and architectures
 example "README.md" "make package"
@@ -27,6 +28,9 @@ trap finish EXIT
 man -l /usr/share/man/man1/redoubt.1.gz >/dev/null 2>&1 || ! command -v man >/dev/null || { echo "the man page cannot be shown"; exit 1; }
 bash -n /usr/share/bash-completion/completions/redoubt
 redoubt --version | grep -q 'commit=' || { echo "--version does not name the commit"; exit 1; }
+for module in Go $(go version -m /usr/bin/redoubt | awk '$1 == "dep" { print $2 "@" $3 }'); do
+	grep -qF "==== $module: " /usr/share/doc/redoubt/copyright || { echo "the package lacks the license of $module"; exit 1; }
+done
 
 serve() {
 	local command began=$SECONDS
