@@ -9,6 +9,27 @@ import (
 	"testing"
 )
 
+// slowSender calls a function after it has pinned the state for a snapshot, before it sends it.
+type slowSender struct {
+	*counting
+	meanwhile func()
+}
+
+func (s slowSender) Prepare() (SnapshotSource, error) {
+	source, err := s.counting.Prepare()
+	return slowSource{source, s.meanwhile}, err
+}
+
+type slowSource struct {
+	SnapshotSource
+	meanwhile func()
+}
+
+func (s slowSource) WriteTo(w io.Writer, stop <-chan struct{}) error {
+	s.meanwhile()
+	return s.SnapshotSource.WriteTo(w, stop)
+}
+
 // slowRecovery calls a function while it installs a snapshot.
 type slowRecovery struct {
 	*counting
@@ -22,12 +43,20 @@ func (s *slowRecovery) Recover(r io.Reader, stop <-chan struct{}) error {
 	return s.counting.Recover(r, stop)
 }
 
-// TestOneSnapshotIsEnough has a member take so long to install a snapshot that the log is truncated
-// many times in the meantime. The entries that it needs next must still be there. Otherwise it
-// would need one snapshot after another.
+// TestOneSnapshotIsEnough takes so long to send and to install a snapshot that the log is truncated
+// many times in the meantime. The entries that the member needs next must still be there. Otherwise
+// it would need one snapshot after another.
 func TestOneSnapshotIsEnough(t *testing.T) {
-	const enough = 3 // snapshots, after which the test ends
-	o := testOptions(t, newCounting())
+	begun, proceed := make(chan struct{}), make(chan struct{})
+	pause := func() {
+		select {
+		case begun <- struct{}{}:
+			<-proceed
+		case <-t.Context().Done():
+		}
+	}
+	defer close(proceed)
+	o := testOptions(t, slowSender{newCounting(), pause})
 	o.CompactAfterBytes, o.RetainedLogBytesMax = 1<<20, 1<<20
 	r := mustOpen(t, o)
 	written := 0
@@ -48,16 +77,16 @@ func TestOneSnapshotIsEnough(t *testing.T) {
 	write()
 	awaitFirst(t, r, 4)
 
-	begun, proceed := make(chan struct{}), make(chan struct{})
-	m := &slowRecovery{counting: newCounting(), meanwhile: func() { begun <- struct{}{}; <-proceed }}
+	m := &slowRecovery{counting: newCounting(), meanwhile: pause}
 	r2 := openJoiner(t, r, testOptions(t, m))
 	if err := r.AddLearner(soon(t), r2.ID()); err != nil {
 		t.Fatal(err)
 	}
+	pauses := 0
 	until(t, func() error {
 		select {
 		case <-begun:
-			if m.recovered.Load() < enough {
+			if pauses++; pauses <= 2 {
 				write()
 			}
 			proceed <- struct{}{}

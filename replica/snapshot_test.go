@@ -12,8 +12,20 @@ import (
 	"github.com/redoubt-db/redoubt/test/memdisk"
 )
 
+// observedSyncs calls a function before each sync of the machine.
+type observedSyncs struct {
+	*counting
+	before func()
+}
+
+func (m observedSyncs) Sync() error {
+	m.before()
+	return m.counting.Sync()
+}
+
 // TestPowerLossWhileReceivingASnapshot cuts a learner's power before each of its disk operations,
-// from the first chunk until it has caught up. It must start, and get everything.
+// from the first chunk until it has caught up, and once after that. The machine's sync is one of
+// them. It must start, and get everything.
 func TestPowerLossWhileReceivingASnapshot(t *testing.T) {
 	leader := mustOpen(t, testOptions(t, newCounting()))
 	want := numbers(3)
@@ -21,13 +33,13 @@ func TestPowerLossWhileReceivingASnapshot(t *testing.T) {
 	if err := leader.Base(); err != nil {
 		t.Fatal(err)
 	}
-	for operation := int64(1); ; operation++ {
+	for operation, isLast := int64(1), false; !isLast; operation++ {
 		m, files := newCounting(), memdisk.New()
 		var left atomic.Int64
 		var isDead atomic.Bool
 		var after *memdisk.Disk
 		var cutting sync.Mutex // no operation begins while the power goes
-		files.Before = func(memdisk.Op) error {
+		step := func() {
 			cutting.Lock()
 			defer cutting.Unlock()
 			if left.Add(-1) == 0 {
@@ -35,9 +47,9 @@ func TestPowerLossWhileReceivingASnapshot(t *testing.T) {
 				m.freeze()
 				after = files.AfterPowerLoss()
 			}
-			return nil
 		}
-		o := testOptions(t, m)
+		files.Before = func(memdisk.Op) error { step(); return nil }
+		o := testOptions(t, observedSyncs{m, step})
 		o.RaftDir, o.FS = "/raft", files
 		o.filterMessages = dropWhen(isDead.Load)
 		learner := openJoiner(t, leader, o)
@@ -51,12 +63,12 @@ func TestPowerLossWhileReceivingASnapshot(t *testing.T) {
 			}
 			return nil
 		})
-		left.Store(-1)
-		if mustClose(t, learner); after == nil {
-			if operation < 10 {
-				t.Errorf("a snapshot takes only %d operations", operation)
-			}
-			return
+		for !isDead.Load() {
+			isLast = true
+			step()
+		}
+		if mustClose(t, learner); isLast && operation < 10 {
+			t.Errorf("a snapshot takes only %d operations", operation)
 		}
 		o.FS, o.Machine, o.filterMessages = after, &counting{disk: m.disk}, nil
 		learner = openJoiner(t, leader, o)

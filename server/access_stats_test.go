@@ -1,6 +1,8 @@
 package server
 
 import (
+	"bytes"
+	"errors"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/talk"
@@ -23,5 +25,28 @@ func TestAccessStatsSurviveSnapshot(t *testing.T) {
 	n.open(t, options...)
 	if got := n.do(t, "OBJECT FREQ hot").Int; got != 8 {
 		t.Errorf("OBJECT FREQ = %d, want 8", got)
+	}
+
+	// A running member has statistics that are in no file yet. Without a leader it applies nothing,
+	// so the test can take the place of the applier.
+	n.do(t, "MGET hot hot")
+	nodes[0].Close()
+	nodes[1].Close()
+	talk.Until(t, "the member has no leader", func() bool { return !n.replica.Info().Leader.Known })
+	source, err := n.machine.Prepare()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var stream bytes.Buffer
+	adapter := machineAdapter{Machine: n.machine, srv: n.Server}
+	if err := errors.Join(source.WriteTo(&stream, nil), source.Close(), adapter.Recover(&stream, nil)); err != nil {
+		t.Fatal(err)
+	}
+	now := n.machine.LogTime()
+	n.machine.RLock()
+	defer n.machine.RUnlock()
+	view := n.machine.Space().View(0, now, now, true)
+	if it, _ := view.Find([]byte("hot")); view.Frequency(it) != 10 {
+		t.Errorf("after a snapshot the frequency is %d, want 10", view.Frequency(it))
 	}
 }

@@ -63,6 +63,7 @@ func TestProbesAndMetrics(t *testing.T) {
 		`redoubt_commands_total{command="get"} 2`, `redoubt_commands_total{command="set"} 1`,
 		`redoubt_commands_failed_total{command="incr"} 1`,
 		`redoubt_commands_rejected_total{command="get"} 1`, `redoubt_command_latency_seconds_count{command="get"} 2`,
+		"redoubt_keyspace_hits_total 2", "redoubt_keyspace_misses_total 0",
 		"redoubt_keys 1", "redoubt_revision 1", "redoubt_ready 1", "redoubt_raft_is_leader 1", "redoubt_raft_members 1",
 		"redoubt_alarm_nospace 0",
 		"# TYPE redoubt_commands_total counter", "# TYPE redoubt_command_latency_seconds histogram",
