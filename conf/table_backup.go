@@ -23,7 +23,8 @@ func backupDirectives() []Directive {
 		{Name: "backup-credentials-file", Kind: String, Unset: true, Scope: Node, Mutable: true, Protected: true, Meaning: Active,
 			Summary: "File with the credentials of that bucket. If it is not set, they come from the environment."},
 		{Name: "backup-recipients", Kind: String, Unset: true, Scope: Node, Mutable: true, Protected: true, Sensitive: true,
-			Summary: "Public keys of age, separated by spaces, for which the continuous backup is [encrypted](backups.md#encryption).",
+			Summary: "Public keys of age, separated by spaces, for which the continuous backup is [encrypted](backups.md#encryption). " +
+				"`none` ends the encryption.",
 			Meaning: Active, validate: validRecipients},
 		{Name: "backup-interval", Kind: Duration, Min: 10, Max: 3600 * 1000, Default: "5s", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Time between two uploads of changes."},
@@ -46,7 +47,7 @@ func validBackupURL(value string) error {
 
 // validRecipients does not quote the value, which may be a private key by mistake.
 func validRecipients(value string) error {
-	if value == "" {
+	if value == "" || value == "none" {
 		return nil
 	}
 	keys, err := age.ParseRecipients(strings.NewReader(strings.Join(strings.Fields(value), "\n")))

@@ -28,6 +28,7 @@ func (srv *Server) startContinuousBackup() {
 		Machine: srv.machine, GroupID: srv.replica.Cluster(), Log: srv.log, Settings: srv.backupSettings,
 		ReadIndex: srv.replica.ReadIndex, AwaitSync: srv.writer.AwaitSync, OpenStore: objectstore.Open,
 		HostName: host, HasDiverged: func() bool { return len(srv.divergedAlarms()) > 0 }, SetDiverged: srv.setDiverged,
+		OtherShards: srv.otherShardsWithSlots,
 		IsLeader: func() bool {
 			l := srv.replica.Leader()
 			return l.Known && l.IsSelf
@@ -35,6 +36,13 @@ func (srv *Server) startContinuousBackup() {
 	})
 	u.Start()
 	srv.backupUploader.Store(u)
+}
+
+func (srv *Server) otherShardsWithSlots() (list []archive.OtherShard) {
+	for name, status := range srv.shards.OtherOwners() {
+		list = append(list, archive.OtherShard{GroupID: status.ID, Name: name, LogTimeMillis: status.Now})
+	}
+	return list
 }
 
 func (srv *Server) divergedAlarms() []sm.Alarm {
@@ -82,11 +90,15 @@ func (srv *Server) otherVoters() iter.Seq2[string, members.PeerStatus] {
 func (srv *Server) ownBackupSettings() *archive.Settings {
 	view := srv.conf.View()
 	duration := func(name string) time.Duration { return time.Duration(view.Int(name)) * time.Millisecond }
-	return &archive.Settings{
+	s := &archive.Settings{
 		URL: view.String("backup-url"), CredentialsFile: view.String("backup-credentials-file"),
 		UploadInterval: duration("backup-interval"), BaseInterval: duration("backup-base-interval"),
 		Retention: duration("backup-retention"), Recipients: view.String("backup-recipients"),
 	}
+	if s.Recipients == "none" {
+		s.Recipients, s.EndsEncryption = "", true
+	}
+	return s
 }
 
 func (srv *Server) beforeCompaction(compacted uint64) {
@@ -125,12 +137,15 @@ func (srv *Server) backupReason() string { return words.OneLine(srv.backupStatus
 // baseSecond returns the time of the newest base backup in Unix seconds, or 0.
 func baseSecond(s *archive.Status) int64 { return max(0, s.NewestBaseTime.Unix()) }
 
-// backupStatusWord returns the state of the whole group's backup: a problem of any voter counts.
+// backupStatusWord returns the state of the whole backup: a problem of any voter or shard counts.
 func (srv *Server) backupStatusWord(s *archive.Status) string {
 	works := s.Problem == ""
 	for _, peer := range srv.otherVoters() {
 		hasAlarm := slices.ContainsFunc(peer.Alarms, func(a alarm.Alarm) bool { return a.Name == health.Backup })
 		works = works && !(hasAlarm && peer.Age < members.StatusAgeMax)
+	}
+	for _, shard := range srv.shards.OtherOwners() {
+		works = works && !slices.ContainsFunc(shard.Alarms, func(a health.Alarm) bool { return a.Name == health.Backup })
 	}
 	if works && !s.IsVerified {
 		return "pending"

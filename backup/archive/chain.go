@@ -44,6 +44,7 @@ type uploadChain struct {
 	isVerified         bool  // the last verification has found nothing wrong
 	nextVerificationAt time.Time
 	verifier           task[verification]
+	contentChecker     contentChecker
 
 	nextAuditAt time.Time
 	nextBaseAt  time.Time // no base starts before
@@ -67,8 +68,11 @@ func resumeChain(ctx context.Context, u *Uploader, g groupStore) (*uploadChain, 
 	if newest == nil && err == nil {
 		newest, err = g.newest(ctx, 0)
 	}
-	if newest == nil || err != nil {
-		return c, err
+	if err != nil {
+		return nil, err
+	}
+	if newest == nil {
+		return c, c.checkEncryption(ctx)
 	}
 	if err := u.awaitReadIndex(ctx); err != nil { // so that this node has all that an earlier leader had
 		return nil, err
@@ -82,11 +86,14 @@ func resumeChain(ctx context.Context, u *Uploader, g groupStore) (*uploadChain, 
 		return nil, err
 	}
 	if isUnreadable {
+		if err := c.checkEncryption(ctx); err != nil {
+			return nil, err
+		}
 		c.startOver(fmt.Sprintf("%s cannot be continued: %v", g.path(newest.name()), err))
 		return c, nil
 	}
 	c.tipHeader, c.baseTimeMillis = &tip, unknownBase
-	return c, nil
+	return c, c.checkEncryption(ctx)
 }
 
 // checkHistory returns errDiverged unless this group may have been at the point where the backup

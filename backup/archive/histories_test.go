@@ -64,7 +64,7 @@ func TestVerify(t *testing.T) {
 		{"", 0, nil},
 		{"15 15-20 99", at(15).Time, errNewerObjects},
 	} {
-		base, err := storeWith(t, c.objects).verify(t.Context(), at(20), at(15).Time, func() int64 { return at(21).Time })
+		base, _, err := storeWith(t, c.objects).verify(t.Context(), at(20), at(15).Time, func() int64 { return at(21).Time })
 		if base.Time != c.base || !errors.Is(err, c.err) {
 			t.Errorf("%q: verify = %d, %v; want %d, %v", c.objects, base.Time, err, c.base, c.err)
 		}

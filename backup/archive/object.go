@@ -8,7 +8,8 @@
 //	histories.go          the objects of a copy of the group
 //	policy.go             what members must agree on
 //	reader.go             listing, verifying and restoring, with shards.go
-//	uploader.go           the node's part, with checkpoints.go, chain.go, verify.go and status.go
+//	uploader.go           the node's part: also checkpoints.go, chain.go, stay_encrypted.go, status.go
+//	verify.go             whether the newest state can be restored, with content.go and coverage.go
 //
 // # Goroutines
 //
@@ -93,9 +94,9 @@ func parsePoint(name string) (p Point, ok bool) {
 
 // backupObject is a base or an increment.
 type backupObject struct {
-	isBase    bool
-	from, to  Point // a base has only to
-	sizeBytes int64
+	isBase                   bool
+	from, to                 Point // a base has only to
+	sizeBytes, modifiedNanos int64
 }
 
 // name returns the object's name within its group's folder.
@@ -108,7 +109,7 @@ func (o *backupObject) name() string {
 
 // parseObject reports false for files that are not ours.
 func parseObject(folder string, e objectstore.Entry) (o backupObject, ok bool) {
-	o = backupObject{isBase: folder == baseFolder, sizeBytes: e.SizeBytes}
+	o = backupObject{isBase: folder == baseFolder, sizeBytes: e.SizeBytes, modifiedNanos: e.ModifiedAt.UnixNano()}
 	if o.isBase {
 		o.to, ok = parsePoint(e.Name)
 		return o, ok

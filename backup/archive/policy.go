@@ -32,8 +32,9 @@ func ParsePolicy(text string) (p Policy) {
 }
 
 // Respect lengthens the retention to that of another member. So one member with a wrong value
-// deletes nothing when it becomes the leader.
+// deletes nothing when it becomes the leader. It also notes whether that member encrypts.
 func (s *Settings) Respect(p Policy) {
+	s.otherVoterEncrypts = s.otherVoterEncrypts || p.IsEnabled && p.Recipients != ""
 	if p.IsEnabled && s.Retention != 0 && (p.Retention == 0 || p.Retention > s.Retention) {
 		s.Retention = p.Retention
 	}

@@ -122,10 +122,7 @@ func (r Reader) Verify(ctx context.Context, group uint64) (s Summary, damaged []
 	var results []error // of each object
 	for d := range r.download(ctx, g, all, "verifying") {
 		d.skipsDecryption = len(r.identities) == 0
-		err := d.read(func(_ *objectHeader, body io.Reader) error {
-			_, err := io.Copy(io.Discard, body)
-			return err
-		})
+		err := d.read(discardBody)
 		if err != nil && !isDamage(err) && !errors.Is(err, fs.ErrNotExist) {
 			return s, nil, fmt.Errorf("an object cannot be read, so it is not known whether it is intact: %w", err)
 		}

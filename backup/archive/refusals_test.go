@@ -40,7 +40,7 @@ func uploaderAfter(t *testing.T, seconds ...int64) *Uploader {
 		m.Do("INCR", "n")
 	}
 	u := NewUploader(Options{
-		Machine: m.Machine, Log: slog.New(slog.DiscardHandler), AwaitSync: func() {},
+		Machine: m.Machine, Log: slog.New(slog.DiscardHandler), AwaitSync: func() {}, OtherShards: func() []OtherShard { return nil },
 		ReadIndex: func(done func(error)) { done(nil) }, HasDiverged: func() bool { return false },
 	})
 	t.Cleanup(u.resign)
@@ -157,6 +157,14 @@ func TestBaseForOtherKeysIsReplaced(t *testing.T) {
 	<-u.wakeup
 	if c.collectVerification(s); c.isVerified || c.baseTimeMillis != 0 {
 		t.Errorf("the chain relies on the base of %d; verified: %v", c.baseTimeMillis, c.isVerified)
+	}
+}
+
+func TestEmptyLocationFollowsOtherVoters(t *testing.T) {
+	u := uploaderAfter(t, 10)
+	u.settings.Respect(Policy{IsEnabled: true, Recipients: "a-digest"})
+	if _, err := resumeChain(t.Context(), u, storeWith(t, "")); !errors.Is(err, errNoRecipients) {
+		t.Errorf("a leader without recipients would begin a backup in plain text: %v", err)
 	}
 }
 

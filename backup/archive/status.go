@@ -39,6 +39,7 @@ type uploadProgress struct {
 	isVerified        bool
 	verificationDueAt time.Time // when the next one should be complete
 	verifyErr         error
+	shardsErr         error
 
 	attemptErr, jobErr     error  // of the last upload or observation, and of the last base or audit
 	lastGapReason          string // reason for the last gap, until a verified base ends it
@@ -71,6 +72,8 @@ func (u *Uploader) Status() Status {
 		s.Problem = p.jobErr.Error()
 	case p.lastGapReason != "":
 		s.Problem = "the backup has a gap, which ends with the next base backup: " + p.lastGapReason
+	case p.shardsErr != nil:
+		s.Problem = p.shardsErr.Error()
 	case s.Lag > settings.UploadInterval+overdueAfter:
 		s.Problem = fmt.Sprintf("the store is slow: changes have waited for their upload for more than %s",
 			settings.UploadInterval+overdueAfter)
@@ -118,6 +121,7 @@ func (u *Uploader) reportUpload(c *checkpoint) {
 
 func (u *Uploader) reportVerification(v *verification, nextDueAt time.Time) {
 	u.reportOutcome(&u.progress.verifyErr, v.err)
+	u.reportOutcome(&u.progress.shardsErr, v.shardsErr)
 	u.update(func(p *uploadProgress) {
 		if v.baseTimeMillis > 0 {
 			p.baseTimeMillis = v.baseTimeMillis

@@ -28,9 +28,12 @@ type Settings struct {
 	URL             string // empty if there is no continuous backup
 	CredentialsFile string
 	Recipients      string // public keys of age, separated by spaces; empty if nothing is encrypted
+	EndsEncryption  bool   // there are no Recipients on purpose
 	UploadInterval  time.Duration
 	BaseInterval    time.Duration
 	Retention       time.Duration // 0 deletes nothing
+
+	otherVoterEncrypts bool
 }
 
 // Options are what an Uploader needs of its node. Any goroutine may call the functions.
@@ -44,6 +47,8 @@ type Options struct {
 	ReadIndex func(done func(error))
 	AwaitSync func() // returns when the log entries of everything applied are on disk
 	OpenStore func(url, credentialsFile string) (objectstore.Store, error)
+
+	OtherShards func() []OtherShard
 
 	// The group remembers in its log whether it has found another history in its backup.
 	HasDiverged func() bool
@@ -70,6 +75,8 @@ type Uploader struct {
 	nextAttemptAt time.Time
 	staleSince    time.Time // since when a follower has found no recent object; zero if it has
 	nextProbeAt   time.Time
+
+	recipientsWereCleared bool // while the node ran, which is as deliberate as Settings.EndsEncryption
 
 	mu       sync.Mutex
 	progress uploadProgress
@@ -153,6 +160,7 @@ func (u *Uploader) step(ctx context.Context) {
 	if s.UploadInterval < u.settings.UploadInterval {
 		u.nextAttemptAt = now
 	}
+	u.recipientsWereCleared = s.Recipients == "" && (u.recipientsWereCleared || u.settings.Recipients != "")
 	u.settings = s
 	if s.URL == "" {
 		return
@@ -236,7 +244,9 @@ func (u *Uploader) resume(ctx context.Context) error {
 	}
 	c, err := resumeChain(ctx, u, u.store)
 	hasDiverged := errors.Is(err, errDiverged)
-	if err != nil && !hasDiverged {
+	if errors.Is(err, errNoRecipients) {
+		return err
+	} else if err != nil && !hasDiverged {
 		return fmt.Errorf("cannot read the backup: %w", err)
 	}
 	if hasDiverged != u.o.HasDiverged() {

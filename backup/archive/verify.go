@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,10 +23,12 @@ var errNewerObjects = errors.New("the backup has objects that are newer than thi
 
 type verification struct {
 	chainRestartCount int
-	baseTimeMillis    int64 // as in uploadChain
-	hasOtherKeys      bool  // that base is not encrypted for the current recipients
-	took              time.Duration
+	baseTimeMillis    int64  // as in uploadChain
+	hasOtherKeys      bool   // that base is not encrypted for the current recipients
+	damage            string // describes a damaged object that the tip needs
+	listingTook, took time.Duration
 	err               error
+	shardsErr         error // about other shards, so it does not stop retention here
 }
 
 // startVerification starts one if it is due.
@@ -45,11 +48,19 @@ func (c *uploadChain) startVerification(ctx context.Context, s Settings) {
 		ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 		defer cancel()
 		var base Point
-		base, v.err = c.group.verify(ctx, tip, since, c.uploader.o.Machine.LogTime)
+		var path []*backupObject
+		base, path, v.err = c.group.verify(ctx, tip, since, c.uploader.o.Machine.LogTime)
 		v.baseTimeMillis = base.Time
 		if base.Time > 0 && since == 0 {
 			h, err := c.group.header(ctx, &backupObject{isBase: true, to: base})
 			v.hasOtherKeys = err == nil && h.Recipients != recipientsDigest(s.Recipients)
+		}
+		v.listingTook = time.Since(began)
+		if base.Time > 0 && v.err == nil {
+			if v.damage, v.err = c.contentChecker.check(ctx, c.group, path); v.damage != "" {
+				v.baseTimeMillis = 0
+			}
+			v.shardsErr = c.group.checkOtherShards(ctx, c.uploader.o.OtherShards(), s)
 		}
 		v.took = time.Since(began)
 		return v
@@ -66,7 +77,7 @@ func (c *uploadChain) collectVerification(s Settings) {
 		c.requireBase()
 		return
 	}
-	pause := max(min(uploadsPerVerification*s.UploadInterval, verifyPauseMax), verifyPauseMin, verifyPauseFactor*v.took)
+	pause := max(min(uploadsPerVerification*s.UploadInterval, verifyPauseMax), verifyPauseMin, verifyPauseFactor*v.listingTook)
 	c.isVerified, c.nextVerificationAt = v.err == nil && v.baseTimeMillis != 0, time.Now().Add(pause)
 	if v.baseTimeMillis == unknownBase { // the listing has failed
 		c.nextVerificationAt = time.Now().Add(max(min(s.UploadInterval, verifyPauseMax), verifyPauseMin))
@@ -74,17 +85,20 @@ func (c *uploadChain) collectVerification(s Settings) {
 		c.baseTimeMillis = v.baseTimeMillis
 	}
 	if v.baseTimeMillis == 0 {
-		c.uploader.reportGap("the store lacks a base or an increment that the newest changes depend on")
+		c.uploader.reportGap(cmp.Or(v.damage, "the store lacks a base or an increment that the newest changes depend on"))
 	}
 	c.uploader.reportVerification(&v, c.nextVerificationAt.Add(v.took))
 }
 
-// verify returns the base from which the tip is restored; its Time is like baseTimeMillis. It first
-// lists only the objects from since on. logTime returns the group's current time.
-func (g groupStore) verify(ctx context.Context, tip Point, since int64, logTime func() int64) (base Point, err error) {
+// verify returns the base from which the tip is restored, and the objects from there on. The base's
+// Time is like baseTimeMillis. It first lists only the objects from since on. logTime returns the
+// group's current time.
+func (g groupStore) verify(ctx context.Context, tip Point, since int64, logTime func() int64) (
+	base Point, path []*backupObject, err error,
+) {
 	c, err := g.catalogSince(ctx, since)
 	if err != nil {
-		return Point{Time: unknownBase}, fmt.Errorf("cannot list the backup: %w", err)
+		return Point{Time: unknownBase}, nil, fmt.Errorf("cannot list the backup: %w", err)
 	}
 	route, ok := c.routesByPoint[tip]
 	switch {
@@ -95,7 +109,10 @@ func (g groupStore) verify(ctx context.Context, tip Point, since int64, logTime 
 	case ok && c.objects[len(c.objects)-1].to.Time > logTime():
 		err = errNewerObjects
 	}
-	return route.basePoint, err
+	if ok {
+		path = c.path(tip)
+	}
+	return route.basePoint, path, err
 }
 
 // task runs one function at a time in the background. The zero value is idle.

@@ -139,6 +139,7 @@ func checkContinuous(from backup.Continuous) error {
 	damagedCount := 0
 	gapCount := 0
 	hasRivals := false
+	var groups []archive.Summary
 	err := forEachGroup(from, func(ctx context.Context, r archive.Reader, group uint64) error {
 		s, damaged, err := r.Verify(ctx, group)
 		if err != nil {
@@ -148,6 +149,7 @@ func checkContinuous(from backup.Continuous) error {
 		for _, err := range damaged {
 			fmt.Printf("  DAMAGED: %v\n", err)
 		}
+		groups = append(groups, s)
 		damagedCount += len(damaged)
 		gapCount += len(s.Gaps)
 		hasRivals = hasRivals || len(s.Histories) > 0
@@ -163,6 +165,9 @@ func checkContinuous(from backup.Continuous) error {
 		return errors.New("check: all objects are intact, but several copies of a group have uploaded them")
 	}
 	fmt.Println("All objects are intact, and there is no gap")
+	if missing := archive.MissingSlots(groups); from.Group == 0 && !missing.Empty() {
+		fmt.Printf("WARNING: no backup here ends with the slots %s: they are moving, or their shard lacks this backup-url\n", missing)
+	}
 	return nil
 }
 

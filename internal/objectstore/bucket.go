@@ -253,7 +253,7 @@ func (s *s3Store) List(ctx context.Context, folder, after string) (list []Entry,
 				return object.Err
 			}
 			if name := strings.TrimPrefix(object.Key, o.Prefix); name > after {
-				list = append(list, Entry{name, object.Size})
+				list = append(list, Entry{name, object.Size, object.LastModified})
 			}
 		}
 		return ctx.Err() // the iterator may just end when ctx is done

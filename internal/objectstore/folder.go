@@ -77,7 +77,7 @@ func (f folderStore) Get(_ context.Context, name string, offset int64) (io.ReadC
 
 func (f folderStore) List(_ context.Context, dir, after string) (list []Entry, err error) {
 	err = f.eachFile(dir, func(name string) bool { return name > after && !strings.HasPrefix(name, ".") }, func(info fs.FileInfo) error {
-		e := Entry{info.Name(), info.Size()}
+		e := Entry{info.Name(), info.Size(), info.ModTime()}
 		if info.IsDir() {
 			e = Entry{Name: info.Name() + "/"}
 		}

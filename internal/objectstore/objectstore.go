@@ -29,8 +29,9 @@ type Store interface {
 
 // Entry is an object or a folder.
 type Entry struct {
-	Name      string // within its folder; that of a folder ends with a slash
-	SizeBytes int64
+	Name       string // within its folder; that of a folder ends with a slash
+	SizeBytes  int64
+	ModifiedAt time.Time
 }
 
 // Open returns the store at an address: see package location. It does no I/O. A bucket uses the

@@ -79,10 +79,11 @@ func checkListing(t *testing.T, s Store) {
 	for i := range count {
 		must(t, s.Put(ctx, fmt.Sprintf("list/many/%04d", i), strings.NewReader("xy")))
 	}
-	if list, err := s.List(ctx, "list/many/", "0000"); err != nil || len(list) != count-1 || list[0] != (Entry{"0001", 2}) {
+	if list, err := s.List(ctx, "list/many/", "0000"); err != nil || len(list) != count-1 ||
+		list[0].Name != "0001" || list[0].SizeBytes != 2 || list[0].ModifiedAt.IsZero() {
 		t.Errorf("%d entries after the first one, %v; want %d", len(list), err, count-1)
 	}
-	if list, err := s.List(ctx, "list/", ""); err != nil || fmt.Sprint(list) != "[{many/ 0}]" {
+	if list, err := s.List(ctx, "list/", ""); err != nil || len(list) != 1 || list[0].Name != "many/" {
 		t.Errorf("the parent has %v, %v", list, err)
 	}
 }
