@@ -150,6 +150,7 @@ func (p *PartitionHasher) Load(max int) (err error) {
 	if len(p.pendingColdItems) == 0 {
 		return nil
 	}
+	defer p.hasher.view.store.o.reportBlobDamage(&err)
 	// the lowest row goes last, where the loop takes it first
 	slices.SortFunc(p.pendingColdItems, func(a, b coldItem) int { return b.valueRow().Compare(a.valueRow()) })
 	rows, err := p.hasher.view.store.db.NewIter(&pebble.IterOptions{LowerBound: []byte{'v'}, UpperBound: []byte{'v' + 1}})

@@ -2,7 +2,6 @@ package mvcc
 
 import (
 	"errors"
-	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -23,7 +22,7 @@ func (fs bufferedTableFS) Unwrap() vfs.FS { return fs.FS }
 
 // Create implements vfs.FS.
 func (fs bufferedTableFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
-	table := strings.HasSuffix(name, ".sst") || strings.HasSuffix(name, ".blob")
+	table := isTableOrBlob(name)
 	if table && fs.onBeginTable != nil {
 		fs.onBeginTable()
 	}

@@ -58,6 +58,7 @@ var (
 func Open(o Options) (*Store, error) {
 	errs, onError := make(chan error, 1), o.OnError
 	o.OnError = func(err error) {
+		o.reportIfDamage(err)
 		select {
 		case errs <- err:
 		default: // flushFirst is not running, or has not read the previous error yet
@@ -107,7 +108,8 @@ func openEngineWith(o Options, cache *pebble.Cache) (*pebble.DB, error) {
 		o.Logger = discardLogger{}
 	}
 	engine := &pebble.Options{
-		FS: bufferedTableFS{o.FS, o.BeforeTableWrite}, Cache: cache, MemTableSize: o.MemTableBytes, Logger: o.Logger,
+		FS:    bufferedTableFS{checkedFS{o.FS, o.OnCorruption}, o.BeforeTableWrite},
+		Cache: cache, MemTableSize: o.MemTableBytes, Logger: o.Logger,
 		DisableWAL:                  true, // the Raft log is the WAL
 		FormatMajorVersion:          engineFormat,
 		MemTableStopWritesThreshold: memTablesMax,
@@ -115,16 +117,23 @@ func openEngineWith(o Options, cache *pebble.Cache) (*pebble.DB, error) {
 		L0StopWritesThreshold:       100,
 		EventListener:               listener(o),
 		MaxOpenFiles:                o.OpenFilesMax,
+		ErrorIfNotExists:            o.MustExist,
 	}
 	engine.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionFastest })
 	engine.Levels[0].FilterPolicy = bloom.FilterPolicy(filterBitsPerKey) // the other levels inherit it
 	engine.Experimental.SpanPolicyFunc = tableSpans
-	engine.Experimental.ValueSeparationPolicy = separationPolicy
+	engine.Experimental.ValueSeparationPolicy = o.separationPolicy
 	db, err := pebble.Open(o.Dir, engine)
 	if err != nil && strings.Contains(err.Error(), "unknown format major version") { // Pebble has no value for this error
 		err = fmt.Errorf("%w: %w", err, ErrNewerFormat)
 	}
-	return db, err
+	if err != nil {
+		return nil, err
+	}
+	if err := checkBlobFiles(db, &o); err != nil {
+		return nil, errors.Join(err, db.Close())
+	}
+	return db, nil
 }
 
 // tableSpans makes Pebble end a table where the rows of one kind end. The chunks of a flush are all

@@ -15,6 +15,10 @@ type Options struct {
 	OpenFilesMax    int           // about how many files Pebble keeps open; 0 is its own default
 	Logger          pebble.Logger // Pebble's own log; nil drops it
 
+	// MustExist refuses to make a new store. That would delete the tables of one that has only lost
+	// the name of its manifest.
+	MustExist bool
+
 	// RestoreRoundBytes is how much history an IncrementRestorer adds between two compactions. By
 	// default it depends on the size of the data.
 	RestoreRoundBytes int64
@@ -34,6 +38,9 @@ type Options struct {
 	// But Pebble retries a compaction of such a file forever, so the store must not be used any
 	// more. Nil ignores corruption.
 	OnCorruption func(path string, err error)
+	// IsDiskScarce reports whether disk space is worth more writes now. It runs on any goroutine,
+	// and must not block. It may be nil.
+	IsDiskScarce func() bool
 	// OnHeavyIO is called on Pebble's goroutines when a flush or a compaction begins, and when it
 	// ends. It may block while it frees resources for that work. It may be nil.
 	OnHeavyIO func(begins bool)

@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Damage anywhere in a blob file is reported, by a read and by a snapshot.
+// Damage anywhere in a blob file is reported, by a read, a snapshot and the content check.
 func TestDamagedBlobFile(t *testing.T) {
 	value := make([]byte, 5000)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(value)  // never fails
@@ -50,7 +50,10 @@ func TestDamagedBlobFile(t *testing.T) {
 		snapshot, _ := s.Snapshot() // fails only for a scratch store
 		snapshotErr := snapshot.WriteTo(io.Discard, nil)
 		snapshot.Close()
-		if damaged := fromEnd > 0; (readErr != nil) != damaged || (snapshotErr != nil) != damaged || (reports == 2) != damaged ||
+		check := PartitionHasher{pendingColdItems: []coldItem{{item: it}}}
+		check.hasher.view = s.View()
+		readErr = errors.Join(readErr, check.Load(1))
+		if damaged := fromEnd > 0; (readErr != nil) != damaged || (snapshotErr != nil) != damaged || (reports == 3) != damaged ||
 			!damaged && !bytes.Equal(got, value) {
 			t.Errorf("byte %d from the end: read %v, snapshot %v, %d reports", fromEnd, readErr, snapshotErr, reports)
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// While NOSPACE is raised, disk space is reclaimed repeatedly. The pause after a run is
+// While the quota or the disk is full, space is reclaimed repeatedly. The pause after a run is
 // reclaimPause, or reclaimPauseFactor times the duration of the run if that is longer: each run may
 // rewrite the whole store.
 const (
@@ -52,30 +52,23 @@ func (ma *maintenance) checkQuota() {
 	quota := srv.conf.Bytes("quota-bytes")
 	over := quota > 0 && srv.diskUsed() > uint64(quota)
 	raised := slices.Contains(srv.machine.Alarms(), sm.Alarm{Name: members.NoSpace, NodeID: srv.replica.ID()})
-	if over == raised {
-		if over {
-			ma.reclaim()
-		}
-		return
+	if over != raised {
+		srv.group.SetAlarmAsync(members.NoSpace, srv.replica.ID(), over)
+	} else if over || srv.writer.GrowthGuard.DiskSpaceLow.Load() {
+		ma.reclaim()
 	}
-	srv.group.SetAlarmAsync(members.NoSpace, srv.replica.ID(), over)
 }
 
-// diskReclaimState is the progress of deletion and compaction. While it stays the same, there is no
-// more disk space to free.
-type diskReclaimState struct {
-	revision, compactedRev uint64
-	garbageVersions        int
+func (srv *Server) isDiskScarce() bool {
+	return srv.writer.GrowthGuard.OverQuota.Load() || srv.writer.GrowthGuard.DiskSpaceLow.Load()
 }
 
 // reclaim starts to free the disk space of data that was deleted and compacted since the last run.
-// The store itself would free it only after many more writes, and NOSPACE refuses those.
+// The store itself would free it only after many more writes, and those are refused.
 func (ma *maintenance) reclaim() {
-	now := ma.srv.reclaimState()
-	if now == ma.stateAtLastReclaim || ma.srv.mono() < ma.nextReclaimNanos.Load() || ma.releasingMemoryOrDisk.Swap(true) {
+	if ma.srv.mono() < ma.nextReclaimNanos.Load() || ma.releasingMemoryOrDisk.Swap(true) {
 		return
 	}
-	ma.stateAtLastReclaim = now
 	ma.done.Go(func() {
 		defer ma.releasingMemoryOrDisk.Store(false)
 		began := ma.srv.mono()
@@ -88,24 +81,19 @@ func (ma *maintenance) reclaim() {
 	})
 }
 
-// freeDisk merges all files of the store if there is space for a second copy of the data: no old
-// file is removed before all are merged. Otherwise it only flushes, and lets Pebble choose which
-// files to merge.
 func (ma *maintenance) freeDisk() error {
-	free, err := diskspace.Free(ma.srv.conf.String("dir"))
-	if err == nil && free-ma.srv.conf.Bytes("free-space-reserve") > int64(ma.srv.diskUsed()) {
-		return ma.srv.machine.Reclaim(ma.srv.group.Context())
-	}
-	return ma.srv.machine.ReleaseMemory(ma.stopping)
+	return ma.srv.machine.Reclaim(ma.srv.group.Context(), func() uint64 {
+		free, _ := diskspace.Free(ma.srv.conf.String("dir")) // 0 after an error
+		return uint64(max(0, free))
+	})
 }
 
-func (srv *Server) reclaimState() (f diskReclaimState) {
+func (srv *Server) garbageVersions() int {
 	defer srv.machine.RUnlock()
-	if srv.machine.RLock() {
-		store := srv.machine.Space().Store
-		f = diskReclaimState{store.Revision(), store.Compacted(), store.Garbage()}
+	if !srv.machine.RLock() {
+		return 0
 	}
-	return f
+	return srv.machine.Space().Store.Garbage()
 }
 
 func (srv *Server) diskUsed() uint64 {

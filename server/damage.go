@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 
@@ -12,6 +14,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/fromredis"
 	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/resp/words"
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
@@ -46,6 +49,21 @@ func (srv *Server) onReplicaFatal(reason string) {
 		return
 	}
 	srv.onFatal(reason)
+}
+
+// checkLastPanic marks the directory as damaged if that is why the last process has panicked.
+func checkLastPanic(dir string) error {
+	path := filepath.Join(dir, datadir.PanicLog)
+	output, _ := os.ReadFile(path) // it may not exist
+	if len(output) == 0 {
+		return nil
+	}
+	if mvcc.CrashedOnDamage(string(output)) {
+		if err := datadir.MarkDamaged(dir, "bytes of a blob file are not those that were written"); err != nil {
+			return err
+		}
+	}
+	return os.Truncate(path, 0)
 }
 
 // withOpenAdvice returns an error of opening the data directory with advice for the operator, on
@@ -88,5 +106,5 @@ func withOpenAdvice(dir string, err error) error {
 func reportsDamage(err error) bool {
 	text := regexp.MustCompile(`\S*/\S*`).ReplaceAllString(err.Error(), "")
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.EIO) ||
-		regexp.MustCompile(`(?i)damaged|corrupt|checksum|malformed|size mismatch|does not exist`).MatchString(text)
+		regexp.MustCompile(`(?i)damaged|corrupt|checksum|malformed|size mismatch|does not exist|not pristine`).MatchString(text)
 }

@@ -69,7 +69,7 @@ func (ma *maintenance) serveDefrags() {
 
 func (ma *maintenance) defragment() error {
 	srv := ma.srv
-	if err := ma.poll(garbageWaitMax, func() bool { return srv.reclaimState().garbageVersions == 0 }); err != nil {
+	if err := ma.poll(garbageWaitMax, func() bool { return srv.garbageVersions() == 0 }); err != nil {
 		return err
 	}
 	// The batch that removed the last garbage may still be open. One more step is applied after it.

@@ -24,6 +24,9 @@ func (srv *Server) openDir(dir string) error {
 		err = datadir.Check(dir)
 	}
 	if err == nil {
+		err = checkLastPanic(dir)
+	}
+	if err == nil {
 		err = datadir.CheckDamage(dir)
 	}
 	if err == nil {

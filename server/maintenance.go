@@ -52,8 +52,7 @@ type maintenance struct {
 	// both flush the store
 	releasingMemoryOrDisk atomic.Bool
 
-	stateAtLastReclaim diskReclaimState // the state of the store when reclaim last began
-	nextReclaimNanos   atomic.Int64     // monotonic nanoseconds; reclaim may begin again from then on
+	nextReclaimNanos atomic.Int64 // monotonic nanoseconds; reclaim may begin again from then on
 }
 
 type revisionSample struct {

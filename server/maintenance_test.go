@@ -21,13 +21,13 @@ func TestFollowerWritesFreeGarbage(t *testing.T) {
 	if got := follower.do(t, "COMPACT 10").String(); got != "OK" {
 		t.Fatal(got)
 	}
-	if follower.reclaimState().garbageVersions == 0 {
+	if follower.garbageVersions() == 0 {
 		t.Fatal("there is no garbage to free")
 	}
 	some := "MSET" + strings.Repeat(" k v", 256)
 	talk.Until(t, "its writes free it", func() bool {
 		follower.do(t, some)
-		return follower.reclaimState().garbageVersions == 0
+		return follower.garbageVersions() == 0
 	})
 }
 

@@ -37,6 +37,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 			OnSparseCopy:     memory.MarkUntouched,
 			BeforeTableWrite: srv.writeErrors.backOff,
 			OnCorruption:     srv.onStoreDamage,
+			IsDiskScarce:     srv.isDiskScarce,
 			OnHeavyIO:        o.Heavy,
 			AwaitLogDurable:  srv.writer.AwaitSync,
 		},

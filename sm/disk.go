@@ -74,11 +74,7 @@ func (m *Machine) Open(dir string) (applied uint64, err error) {
 	if err := m.removeUnusedStores(number); err != nil {
 		return 0, err
 	}
-	fill := m.o.LoadInitialKeys
-	if number != 0 {
-		fill = nil
-	}
-	h, err := m.loadStore(max(number, storeFirst), fill)
+	h, err := m.loadStore(max(number, storeFirst), number == 0)
 	if err != nil {
 		return 0, err
 	}
@@ -217,15 +213,16 @@ func (m *Machine) fs() vfs.FS {
 
 func (m *Machine) path(number int) string { return m.fs().PathJoin(m.dir, storeName(number)) }
 
-// loadStore opens a store, calls fill if that is not nil, and reads the Machine's meta rows.
-func (m *Machine) loadStore(number int, fill func(*mvcc.Store) error) (*openStore, error) {
+// loadStore opens a store, fills it if it is new, and reads the Machine's meta rows.
+func (m *Machine) loadStore(number int, isNew bool) (*openStore, error) {
 	o := m.o.StoreOptions
 	o.Dir, o.FS = m.path(number), m.fs()
+	o.MustExist = !isNew
 	store, err := mvcc.Open(o)
 	if err != nil {
 		return nil, err
 	}
-	if fill != nil {
+	if fill := m.o.LoadInitialKeys; isNew && fill != nil {
 		if err := fill(store); err != nil {
 			return nil, errors.Join(err, store.Close())
 		}

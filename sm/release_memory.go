@@ -24,8 +24,8 @@ func (m *Machine) ReleaseMemory(stop <-chan struct{}) error {
 }
 
 // Reclaim frees disk space: see mvcc.Store.Reclaim. It may run whenever ReleaseMemory may.
-func (m *Machine) Reclaim(ctx context.Context) error {
-	return m.withStore(func(store *mvcc.Store) error { return store.Reclaim(ctx) })
+func (m *Machine) Reclaim(ctx context.Context, freeBytes func() uint64) error {
+	return m.withStore(func(store *mvcc.Store) error { return store.Reclaim(ctx, freeBytes) })
 }
 
 // Offload drops values from memory, with the store's lock held: see mvcc.Store.Offload. It may run

@@ -63,7 +63,7 @@ func (m *Machine) Recover(r io.Reader, stop <-chan struct{}) error {
 	if err := old.release(); err != nil {
 		return fmt.Errorf("close the store that a snapshot replaced: %w", err)
 	}
-	h, err := m.loadStore(next, nil)
+	h, err := m.loadStore(next, false)
 	if err != nil {
 		return fmt.Errorf("open the store of a snapshot: %w", err)
 	}

@@ -150,11 +150,13 @@ func serve(set *conf.Set, logger *slog.Logger, logQueue *logfile.Queue, files de
 	o.Heavy, o.Long = tuner.Heavy, tuner.Long
 	manager := systemd.New(os.Getenv("NOTIFY_SOCKET"))
 	started := manager.Starting("Loading the data, or waiting for a quorum of the cluster")
+	recordPanics(set.String("dir"))
 	srv, err := open(o, signals, shutdown)
 	started()
 	if srv == nil || err != nil {
 		return err
 	}
+	recordPanics(set.String("dir")) // after the first startup
 	tuner.Start(func() procs.LoadCounters { return procs.LoadCounters(srv.Traffic()) })
 	defer tuner.Stop()
 	memory.BoundHeap()

@@ -34,6 +34,9 @@ const (
 	// Damaged exists once a server has found damage while it ran. It describes the damage.
 	Damaged = "DAMAGED"
 
+	// PanicLog has the output of a panic that has ended the last process, and is empty otherwise.
+	PanicLog = "panic.log"
+
 	// LostAndFound belongs to the file system if the directory is the root of a volume.
 	LostAndFound = "lost+found"
 
