@@ -20,6 +20,9 @@ MODULES = $(dir $(wildcard test/*/go.mod))
 build: ## Build ./redoubt.
 	go build -o redoubt ./cmd/redoubt
 
+run: build ## Build ./redoubt, and run a node on 127.0.0.1:6379. ARGS="--port 7000"
+	./redoubt $(ARGS)
+
 help: ## List the targets.
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-16s %s\n", $$1, $$2 }' Makefile
 
@@ -71,6 +74,9 @@ chaos: ## Inject faults of processes, networks, disks and clocks into real nodes
 
 simulate: ## Simulate faults deterministically; see docs/design/simulation.md. OF=replica SEED=7 TIME=24h
 	$(CAMPAIGN) $(addprefix ./,$(or $(OF),replica shards)) -run 'TestSimulation$$' -cpu 1 -args -seed $(SEED) -simulated $(or $(TIME),0) $(ARGS)
+
+mutate: ## Plant random bugs, and list those that no test notices. It takes hours. SEED=7 COUNT=40 OF="commit eviction"
+	go run ./test/mutate -seed $(SEED) -count $(or $(COUNT),40) -of "$(OF)" $(ARGS)
 
 extremes: ## Send random requests with extreme arguments to a node with 1 GB. DURATION=1h SEED=7 ARGS="-tries 5"
 	$(CAMPAIGN) ./test/extremes -args -long -duration $(DURATION) -seed $(SEED) $(ARGS)

@@ -117,7 +117,7 @@ func (srv *Server) close() error {
 	awaitClients(ctx)
 	srv.writer.Close()
 	srv.dirLock.Close()
-	srv.log.Info("Redoubt is now ready to exit, bye bye...")
+	srv.log.Info("Redoubt has stopped")
 	return err
 }
 

@@ -1,6 +1,7 @@
 # Values for a replicated cache of 1 GB. ../cache.conf explains the directives, and what they give up.
 #   helm install cache dist/helm/redoubt -f dist/helm/cache.yaml --set auth.secretName=redoubt,image.repository=...
 
+# The chart itself turns on sentinel-port, shutdown-delay and no-leader-timeout.
 config:
   maxmemory: 1gb
   maxmemory-policy: allkeys-adaptive
@@ -8,8 +9,6 @@ config:
   durability: replicated
   resume-after-power-loss: "yes"
   auto-repair: "yes"
-  shutdown-delay: 10
-  no-leader-timeout: 2000
   replica-read-only: "no"
 
 # 1.35 times maxmemory plus 100 MB.

@@ -54,7 +54,7 @@ var exceptions = []exception{
 
 	// The source must have everything that these name: see references.
 	{"install|kubernetes", `docker `, notRun, ""},                       // needs a container engine
-	{"install", `go install`, notRun, ""},                               // needs the published module
+	{"README", `make run$`, notRun, ""},                                 // would take port 6379
 	{"README", `make test$`, notRun, ""},                                // would run itself
 	{"design/.*", `make |(\w+=\d+ )?go test|server=|test/`, notRun, ""}, // starts other tests, for up to a day
 
@@ -118,8 +118,6 @@ func textsReadBy(t *testing.T, file string, examples []*example) (texts []string
 var references = []struct{ match, files, definition string }{
 	{`^docker build -f (\S+) -t \S+ \.$`, "$1", `\nFROM `},
 	{`^docker .*redoubt:(\S+)`, "cmd/redoubt/version.go", `version = "$1"`},
-	{`^go install (\S+)/cmd/`, "go.mod", `^module $1\n`},
-	{`^go install \S+/(cmd/\w+)@latest$`, "$1/main.go", `\npackage main\n`},
 	{`^make (\S+)`, "Makefile", `\n$1:`},
 	{` ([A-Z]+)=`, "Makefile", `[( ]$1\)`},
 	{` NAME=(\S+)(?: RUN=(\w+))?`, "test/$1/*_test.go", `func $2`},
