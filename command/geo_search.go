@@ -18,20 +18,19 @@ func geoSearches() []Spec {
 		shown      = " [WITHCOORD] [WITHDIST] [WITHHASH]"
 		radius     = "radius <M | KM | FT | MI>" + shown + " [COUNT count [ANY]] [ASC | DESC]"
 		stored     = " [STORE key] [STOREDIST key]"
-		near       = "Find the members within a circle or a rectangle"
 		nearPoint  = "Find the members around a point, and optionally store them."
 		nearMember = "Find the members around another member, and optionally store them."
 	)
 	return []Spec{
 		{Name: "GEOSEARCH", SinceVersion: "6.2.0", DocGroup: "geo",
 			Syntax:     "key " + area + shown,
-			Summary:    near + ".",
+			Summary:    "Find the members within a circle or a rectangle.",
 			Complexity: searchCost,
 			Arity:      AtLeast(7), Keys: KeyAt(1), ACLCategories: acl.Geo,
 			Read: geoSearch},
 		{Name: "GEOSEARCHSTORE", SinceVersion: "6.2.0", DocGroup: "geo",
 			Syntax:     "destination source " + area + " [STOREDIST]",
-			Summary:    near + ", and store the result in another key.",
+			Summary:    "Write the result of GEOSEARCH to a key.",
 			Complexity: searchCost,
 			Arity:      AtLeast(8),
 			Keys: KeysFromTo(1, 2, 1).WithSpecs(KeySpec{BeginIndex: 1, AccessFlags: "OW update"}, KeySpec{

@@ -15,7 +15,7 @@ func Revisions() []Spec {
 		{Name: "HISTORY", SinceVersion: "redoubt", DocGroup: "redoubt",
 			Syntax:     "key [FROM rev] [TO rev] [COUNT n] [REV] [WHO]",
 			Summary:    "List the versions of a key that are kept: revision, kind, value and version of each, and who made it.",
-			Complexity: "O(N) with N being the number of versions of the key.",
+			Complexity: "O(V) for V versions of the key.",
 			Arity:      AtLeast(2), Keys: KeyAt(1), Flags: NoMulti | NoScript | RealStoreOnly, ACLCategories: acl.Keyspace,
 			Read: history, ReadSize: ReadSize{Keys: ManyKeys}},
 		{Name: "COMPACT", SinceVersion: "redoubt", DocGroup: "redoubt",

@@ -31,7 +31,7 @@ const (
 
 // Searches are the commands on search indexes.
 func Searches() []Spec {
-	const walks = "O(N) where N is the number of documents of the index, or their size while it is being built."
+	const walks = "O(D) for D documents that are visited, at most all of the index."
 	declare := func(s Spec) Spec {
 		s.DocGroup, s.SemanticsMin = "search", cmp.Or(s.SemanticsMin, keyspace.SemanticsOfRelease4)
 		if s.SearchesAllShards() {
@@ -64,7 +64,7 @@ func Searches() []Spec {
 		write(Spec{Name: "FT.DROPINDEX",
 			Syntax:          "index [DD]",
 			Summary:         "Remove an index and, with DD, its documents.",
-			Complexity:      "O(1), with DD O(N) where N is the number of documents.",
+			Complexity:      "O(1), or with DD O(D) for D documents.",
 			RedisDifference: "DD also deletes the documents that have an invalid field.",
 			Arity:           Between(2, 3), Flags: OnlyRemoves, ACLCategories: acl.Dangerous,
 			Write: ftDropIndex, WriteSize: DataDependent()}),
@@ -102,7 +102,7 @@ func Searches() []Spec {
 		declare(Spec{Name: "FT.CURSOR",
 			Syntax:     "<READ | DEL> index cursor [COUNT count]",
 			Summary:    "Read the next page of an aggregation, or close its cursor.",
-			Complexity: "O(N) where N is the number of rows returned.",
+			Complexity: "O(M) for M rows in the page.",
 			Arity:      Between(4, 6), Flags: NoHistory | NoScript, Read: ftCursor, ReadSize: ReadSize{Keys: ManyKeys}}),
 		declare(Spec{Name: "FT.EXPLAIN",
 			Syntax:          "index query [PARAMS count name value [name value ...]] [DIALECT n]",
@@ -116,7 +116,7 @@ func Searches() []Spec {
 		declare(Spec{Name: "FT.ALIASLIST",
 			Syntax:     "index",
 			Summary:    "Name the aliases of an index.",
-			Complexity: "O(N) where N is the number of indexes and aliases.",
+			Complexity: "O(A) for A aliases.",
 			Arity:      Exactly(2), Flags: NoHistory, Read: ftAliasList}),
 		declare(Spec{Name: "FT.TAGVALS",
 			Syntax:     "index field",
@@ -131,7 +131,7 @@ func Searches() []Spec {
 			Arity:           Exactly(2), Read: ftInfo, ReadSize: ReadSize{Keys: ManyKeys}}),
 		declare(Spec{Name: "FT._LIST",
 			Summary:    "Name every index.",
-			Complexity: "O(N) where N is the number of indexes.",
+			Complexity: "O(I) for I indexes.",
 			Arity:      Exactly(1), Flags: NoHistory, Read: ftList}),
 		declare(Spec{Name: "FT.CONFIG",
 			Syntax:          "GET option",

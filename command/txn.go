@@ -19,7 +19,7 @@ const (
 
 // txns are the commands that come from etcd: see package txn.
 func txns() []Spec {
-	const cost = "O(N) with N being the number of keys that are named or lie in the ranges."
+	const cost = "O(K) for K keys that are named or lie in the ranges."
 	return []Spec{
 		{Name: "TXN", SinceVersion: "redoubt", DocGroup: "redoubt", SemanticsMin: keyspace.SemanticsOfTxn,
 			Syntax:     "[compare [compare ...]] [THEN step [step ...]] [ELSE step [step ...]]",
@@ -61,7 +61,7 @@ func RevisionRange() Spec {
 	return Spec{Name: "RANGE", SinceVersion: "redoubt", DocGroup: "redoubt", ScriptSemanticsMin: keyspace.SemanticsOfTxn,
 		Syntax:     "from to [LIMIT count]",
 		Summary:    "List the strings from one key up to another in order, with their values and revisions.",
-		Complexity: "O(log(N)+M) with N being the number of keys and M the number of keys passed.",
+		Complexity: "O(log N + M) for M visited keys, of N in the database.",
 		Arity:      Between(4, 6), Keys: KeyPositions{RangePermissions: span}, Flags: NoMulti | NoScript | RealStoreOnly,
 		ACLCategories: acl.Keyspace,
 		Read:          revisionRange, ReadSize: ReadSize{Keys: ManyKeys}}

@@ -46,7 +46,7 @@ func userCommands() []Spec {
 		{Name: LeaseAs, SinceVersion: "redoubt", DocGroup: "redoubt", SemanticsMin: keyspace.SemanticsOfRelease4,
 			Syntax:     "user command [arg ...]",
 			Summary:    "Use leases with the permissions of a user.",
-			Complexity: "O(N) with N being the number of keys attached.",
+			Complexity: "O(K) for K attached keys.",
 			Arity:      AtLeast(4), Flags: Internal | AllowInMulti | RealStoreOnly,
 			Write: leaseAs},
 		{Name: CheckAs, SinceVersion: "redoubt", DocGroup: "redoubt", SemanticsMin: keyspace.SemanticsOfRelease4,

@@ -28,7 +28,7 @@ func VectorSets() []Spec {
 			Summary:    "Replace the JSON attributes of a member; an empty string removes them.",
 			Complexity: perMember, Arity: Exactly(4), Flags: Fast | DenyOOM, Write: vSetAttr, WriteSize: Bounded()},
 		{Name: "VLOADCHUNK", SinceVersion: "redoubt", Syntax: "key serialized-value", Summary: "Add the members of a dump to a vector set",
-			Complexity: "O(N) where N is the size of the dump.", Arity: Exactly(3), Flags: DenyOOM, Write: vLoadChunk,
+			Complexity: "O(M log N) for M members in the chunk, and N in the key.", Arity: Exactly(3), Flags: DenyOOM, Write: vLoadChunk,
 			WriteSize: DataDependent()},
 		{Name: "VSIM", Summary: "Rank the members by their similarity to a vector or to one member.",
 			Syntax: "key <ELE element | FP32 blob | VALUES num value [value ...]> [WITHSCORES] [WITHATTRIBS] [COUNT count] " +
@@ -50,7 +50,7 @@ func VectorSets() []Spec {
 			Complexity: "O(1)", Arity: Exactly(2), Flags: Fast, Read: vDim},
 		{Name: "VINFO", Syntax: "key", Summary: "Show a vector set's quantization, dimensions and size.",
 			RedisDifference: "max-level and vset-uid are 0, and hnsw-max-node-uid is the size.",
-			Complexity:      "O(N) where N is the number of members.", Arity: Exactly(2), Read: vInfo},
+			Complexity:      "O(N) for N members.", Arity: Exactly(2), Read: vInfo},
 		{Name: "VRANDMEMBER", Syntax: "key [count]", Summary: "Draw members of a vector set at random; a negative count allows repeats.",
 			Complexity: "O(M log N) for M drawn members, of N in the key.", Arity: Between(2, 3), Tips: []string{"nondeterministic_output"},
 			Read: vRandMember, ReadSize: ReadSize{Slow: Samples}},

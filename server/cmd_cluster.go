@@ -43,7 +43,7 @@ func (srv *Server) clusterCommands() []sessionCommand {
 		return declare.WithGroup("cluster", declare.Node(name, syntax, summary+" Needs cluster-enabled.", since, arity,
 			flags|command.Stale, 0, srv.requireClusterMode(f)))
 	}
-	const allKeys = "O(N) with N being the number of keys."
+	const allKeys = "O(K) for K keys in the database."
 	subcommands := []sessionCommand{
 		one("INFO", "Reports whether the cluster serves, and counts its slots and nodes.", "3.0.0", srv.clusterInfo),
 		one("MYID", "Tells this node's 40-character cluster ID.", "3.0.0", srv.clusterMyID),
