@@ -44,7 +44,7 @@ var (
 	// knownCommand keeps a new example from running a program that the sandbox does not redirect.
 	knownCommand = regexp.MustCompile(
 		`^(\w+=\S+ )?(\./)?(` + programs + `|redoubt|etcdutl|go (build|run|tool)|python3|cat|cp|head|grep|printf|sleep|for|kill|rm)( |$)`)
-	serverCommand    = regexp.MustCompile(`^((?:\w+=\w+ )?(?:\./)?redoubt|redis-server)($| [-/$](?s:.*))`)
+	serverCommand    = regexp.MustCompile(`^((?:\w+=\w+ )?(?:\./)?redoubt|redis-server)($| (?:[-/]|dist/)(?s:.*))`)
 	installedProgram = regexp.MustCompile(`(?:^|[ (])(` + programs + `) `)
 )
 
