@@ -52,11 +52,11 @@ func run() error {
 	if err != nil {
 		return err
 	}
-	*seed = cmp.Or(*seed, rand.Uint64())
-	fmt.Println("seed", *seed)
+	seed := cmp.Or(*seed, rand.Uint64())
+	fmt.Println("seed", seed)
 	noticed := 0
 	for i, a := range chosen[:max(0, min(len(chosen), *count))] {
-		n, err := a.sample((*count + len(chosen) - 1 - i) / len(chosen))
+		n, err := a.sample(seed, (*count+len(chosen)-1-i)/len(chosen))
 		if err != nil {
 			return fmt.Errorf("%s: %w", a.name, err)
 		}
@@ -81,12 +81,12 @@ func chooseAreas() (chosen []area, err error) {
 }
 
 // sample tests n changes that compile, and returns how many were noticed.
-func (a area) sample(n int) (noticed int, err error) {
+func (a area) sample(seed uint64, n int) (noticed int, err error) {
 	changes, err := changesIn(strings.Fields(a.files))
 	if err != nil {
 		return 0, err
 	}
-	rand.New(rand.NewPCG(*seed, 0)).Shuffle(len(changes), func(i, j int) { changes[i], changes[j] = changes[j], changes[i] })
+	rand.New(rand.NewPCG(seed, 0)).Shuffle(len(changes), func(i, j int) { changes[i], changes[j] = changes[j], changes[i] })
 	if failure := a.test(""); failure != "" {
 		return 0, fmt.Errorf("the tests fail without a change: %s", failure)
 	}
