@@ -12,6 +12,7 @@ spec:
   selector: {app: redoubt}
   ports:
     - {name: redis, port: 6379}
+    - {name: sentinel, port: 26379}
 ---
 # The names by which the members find each other, also before they serve clients.
 apiVersion: v1
@@ -78,6 +79,13 @@ spec:
             - "*"
             - --metrics-port
             - "9121"
+            - --sentinel-port
+            - "26379"
+            - --shutdown-delay
+            - "10"
+            - --no-leader-timeout
+            - "2000"
+            # StackExchange.Redis also needs --replica-read-only no: see docs/connecting.md.
             - --cluster-announce-ip
             - $(POD).redoubt-members
             - --initial-cluster
@@ -86,6 +94,7 @@ spec:
             - {name: redis, containerPort: 6379}
             - {name: raft, containerPort: 16379}
             - {name: metrics, containerPort: 9121}
+            - {name: sentinel, containerPort: 26379}
           livenessProbe:
             httpGet: {path: /livez, port: metrics}
             periodSeconds: 10

@@ -25,10 +25,10 @@ const readyMax = time.Minute
 // localNode is one node of a manifest, as the test runs it. Its names and ports are replaced by
 // ports of the loopback interface.
 type localNode struct {
-	port, metrics int
-	dir           string
-	args          []string
-	server        *process.Server
+	port, metrics, sentinel int
+	dir                     string
+	args                    []string
+	server                  *process.Server
 }
 
 // newLocalNodes finds ports and folders for nodes.
@@ -38,7 +38,7 @@ func newLocalNodes(t *testing.T, n int) []*localNode {
 	for range n {
 		port := process.MustPort(t)
 		metrics := process.MustPort(t)
-		all = append(all, &localNode{port: port, metrics: metrics, dir: t.TempDir()})
+		all = append(all, &localNode{port: port, metrics: metrics, sentinel: process.MustPort(t), dir: t.TempDir()})
 	}
 	return all
 }
@@ -46,7 +46,7 @@ func newLocalNodes(t *testing.T, n int) []*localNode {
 // local sets a node's arguments, with the manifest's addresses, folders and ports replaced by the
 // node's own. host returns the name of node i.
 func (p *localNode) local(all []*localNode, args []string, host func(i int) string, replace ...string) {
-	pairs := append(replace, "/data", p.dir, "9121", strconv.Itoa(p.metrics))
+	pairs := append(replace, "/data", p.dir, "9121", strconv.Itoa(p.metrics), "26379", strconv.Itoa(p.sentinel))
 	for i, other := range all {
 		pairs = append(pairs, host(i)+":6379", fmt.Sprintf("127.0.0.1:%d", other.port))
 	}

@@ -17,8 +17,11 @@ auth:
   key: password
 
 tls:
-  secretName: ""    # a Secret with tls.crt, tls.key and ca.crt; the client, Raft and etcd ports then speak only TLS
+  secretName: ""    # a Secret with tls.crt, tls.key and ca.crt; all ports except the metrics port then speak only TLS
   authClients: true # clients need a certificate of that CA
+
+sentinel:
+  enabled: true # answer clients of Redis Sentinel on port 26379; with several shards it refuses their queries
 
 etcd:
   enabled: false # serve etcd's API on port 2379; it needs a single shard
@@ -37,6 +40,7 @@ restore:
   identitySecretName: "" # a Secret whose key "identity" has the private key of an encrypted backup
 
 # Further directives, such as maxmemory: 2gb. Put yes and no in quotes.
+# They override the chart's shutdown-delay: 10 and no-leader-timeout: 2000. StackExchange.Redis needs replica-read-only: "no".
 config: {}
 
 # Kubernetes does not allow changing these after the installation.

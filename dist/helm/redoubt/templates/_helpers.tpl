@@ -49,6 +49,11 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{ ternary (int64 .) . (kindIs "float64" .) | toString | replace "$" "$$" | quote }}
 {{- end -}}
 
+{{/* Not empty if the members serve sentinel-port, which releases before 0.6.0 do not know. */}}
+{{- define "redoubt.hasSentinel" -}}
+{{ if and (.Values.sentinel).enabled (not (regexMatch `^v?0\.[1-5]\.` .Values.image.tag)) }}yes{{ end }}
+{{- end -}}
+
 {{/* The fields that the pods of the members and of the Job share. */}}
 {{- define "redoubt.pod" -}}
 automountServiceAccountToken: false

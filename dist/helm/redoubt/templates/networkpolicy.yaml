@@ -20,7 +20,7 @@ spec:
       from:
         - podSelector:
             matchLabels: {{- include "redoubt.instance" . | nindent 14 }}
-    - ports: [{port: 6379}{{ if .Values.etcd.enabled }}, {port: 2379}{{ end }}]
+    - ports: [{port: 6379}{{ if .Values.etcd.enabled }}, {port: 2379}{{ end }}{{ if include "redoubt.hasSentinel" . }}, {port: 26379}{{ end }}]
       {{- with .Values.networkPolicy.clientsFrom }}
       from: {{ toJson . }}
       {{- end }}

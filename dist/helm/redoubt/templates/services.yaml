@@ -9,6 +9,9 @@ spec:
   selector: {{- include "redoubt.shard" (list . 0) | nindent 4 }}
   ports:
     - {name: redis, port: 6379}
+    {{- if include "redoubt.hasSentinel" . }}
+    - {name: sentinel, port: 26379}
+    {{- end }}
     {{- if .Values.etcd.enabled }}
     - {name: etcd, port: 2379}
     {{- end }}

@@ -11,6 +11,7 @@
 {{- end }}
 {{- $hasIdentity := and $restore.url $restore.identitySecretName }}
 {{- range $shard := until (int .Values.shards) }}
+{{- $hasSentinel := and (eq $shard 0) (include "redoubt.hasSentinel" $) }}
 {{- $selector := include "redoubt.shard" (list $ $shard) }}
 {{- /* The list ends at three, so that further replicas join without a restart of the others. */}}
 {{- $founders := list }}
@@ -120,6 +121,13 @@ spec:
             {{- if not (regexMatch `^v?0\.[1-4]\.` $.Values.image.tag) }}
             --reset-removed-directives, "yes",
             {{- end }}
+            {{- if not (regexMatch `^v?0\.[1-5]\.` $.Values.image.tag) }}
+            --shutdown-delay, "10",
+            --no-leader-timeout, "2000",
+            {{- end }}
+            {{- if $hasSentinel }}
+            --sentinel-port, "26379",
+            {{- end }}
             {{- if $.Values.zoneLabel }}
             --availability-zone, "$(AVAILABILITY_ZONE)",
             {{- end }}
@@ -155,6 +163,9 @@ spec:
             - {name: redis, containerPort: 6379}
             - {name: raft, containerPort: 16379}
             - {name: metrics, containerPort: 9121}
+            {{- if $hasSentinel }}
+            - {name: sentinel, containerPort: 26379}
+            {{- end }}
             {{- if $.Values.etcd.enabled }}
             - {name: etcd, containerPort: 2379}
             {{- end }}
