@@ -26,6 +26,8 @@ import (
 //	timing 50 500
 const membersFileFormat = 1
 
+var errMembersDamaged = errors.New("is damaged")
+
 type membersFile struct {
 	groupID     uint64
 	scanSeed    uint64
@@ -44,7 +46,7 @@ func readMembersFile(dir string) (*membersFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	damaged := fmt.Errorf("%s is damaged; remove it and start with --join", path)
+	damaged := fmt.Errorf("%s %w; remove it and start with --join", path, errMembersDamaged)
 	in := bufio.NewReader(bytes.NewReader(b))
 	var f membersFile
 	var format int

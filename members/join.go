@@ -58,7 +58,9 @@ func (g *Group) find() (JoinPlan, error) {
 		return JoinPlan{}, err
 	}
 	file, err := readMembersFile(g.DataDir)
-	if err != nil {
+	if errors.Is(err, errMembersDamaged) && !id.IsFirstStartup {
+		g.Log.Warn("The file MEMBERS is damaged, and will be written again with the addresses from the log")
+	} else if err != nil {
 		return JoinPlan{}, err
 	}
 	o := JoinPlan{IsFirstStartup: id.IsFirstStartup, ScanSeed: rand.Uint64(), RaftAddressesByNode: map[uint64]string{},
