@@ -98,6 +98,11 @@ func (t Tool) applyWholeLog(dir string, skip uint64) (r Recovered, err error) {
 	if !known || id.IsFirstStartup {
 		return r, fmt.Errorf("the node in %s never belonged to a cluster: there is nothing to recover", dir)
 	}
+	if t.isRecovering = true; t.TruncateLog { // the node must not return to its group with the shorter log
+		if err := datadir.MarkDamaged(dir, "redoubt recover --truncate-log has not finished"); err != nil {
+			return r, err
+		}
+	}
 	node, err := t.open(dir, skip)
 	if err != nil {
 		return r, err
@@ -149,6 +154,9 @@ func (t Tool) startNewLog(dir string, bump uint64, r *Recovered) error {
 	}
 	if err == nil {
 		err = os.RemoveAll(path(datadir.Members))
+	}
+	if err == nil { // damage that remains is found again
+		err = os.RemoveAll(path(datadir.Damaged))
 	}
 	if err != nil {
 		return err

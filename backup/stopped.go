@@ -37,6 +37,10 @@ type Tool struct {
 	Progress func(step string, done, total int64)
 	// ResetClock makes Recover set the group's clock back to this machine's, if it is ahead.
 	ResetClock bool
+	// TruncateLog makes Recover give up a damaged log from the first damaged record on.
+	TruncateLog bool
+
+	isRecovering bool
 }
 
 func (t Tool) reportProgress(step string, done, total int64) {
@@ -121,6 +125,7 @@ func (t Tool) openWith(dir string, skip uint64, valueBytes int64, fill func(*mvc
 	s.replica, err = replica.Open(replica.Options{
 		RaftDir: filepath.Join(dir, datadir.Raft), MachineDir: filepath.Join(dir, datadir.Data),
 		AdvertisedAddress: address, Machine: s.machine, Logger: t.Log, OnFatal: t.Fatal,
+		TruncateLogAtDamage: t.TruncateLog && t.isRecovering,
 	})
 	if err != nil {
 		return nil, err

@@ -6,6 +6,6 @@ import (
 	"github.com/redoubt-db/redoubt/replica/internal/raftlog"
 )
 
-// ReportsDamage reports whether the reason given to Options.OnFatal is that this member's log has
-// lost entries.
+// ReportsDamage reports whether the text of an error, or the reason given to Options.OnFatal, says
+// that this member's log has lost entries.
 func ReportsDamage(reason string) bool { return strings.Contains(reason, raftlog.ErrDamaged.Error()) }

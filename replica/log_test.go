@@ -61,12 +61,11 @@ func writtenLog(t *testing.T) (Options, []string) {
 	return o, o.Machine.(*counting).log()
 }
 
-// TestFlippedByte starts a node with a damaged log. The node refuses, and its advice works.
+// TestFlippedByte starts a node with a damaged log. The node refuses, unless it may truncate it.
 func TestFlippedByte(t *testing.T) {
 	o, acknowledged := writtenLog(t)
 	path, content := newestSegment(t, o.RaftDir)
 	chance := rand.New(rand.NewPCG(9, 10))
-	var refusal error
 	for range 40 {
 		spoilt := bytes.Clone(content)
 		at := len(spoilt)/2 + chance.IntN(len(spoilt)/2)
@@ -81,16 +80,8 @@ func TestFlippedByte(t *testing.T) {
 		if !errors.Is(err, ErrDamaged) {
 			t.Fatalf("byte %d: %v", at, err)
 		}
-		refusal = err
 	}
-	var keep int64
-	_, advice, _ := strings.Cut(refusal.Error(), "give up the writes from there on by ")
-	if _, err := fmt.Sscanf(advice, "cutting the file to %d bytes", &keep); err != nil {
-		t.Fatalf("%v: %v", refusal, err)
-	}
-	if err := os.Truncate(path, keep); err != nil {
-		t.Fatal(err)
-	}
+	o.TruncateLogAtDamage = true
 	startsWith(t, o, acknowledged)
 }
 
@@ -120,7 +111,7 @@ func TestTornTailStarts(t *testing.T) {
 		if err := os.Truncate(path, int64(len(content)-chance.IntN(min(len(content)-2000, 40<<10)))); err != nil {
 			t.Fatal(err)
 		}
-		l, err := raftlog.Open(raftlog.Options{Dir: logDir(t, o.RaftDir), NodeID: id.NodeID})
+		l, err := raftlog.Open(raftlog.Options{Dir: logDir(t, o.RaftDir), NodeID: id.NodeID, TruncateAtDamage: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -142,7 +133,7 @@ func TestLogThatEndsBeforeTheState(t *testing.T) {
 	if err := os.Truncate(path, int64(len(content)/2)); err != nil {
 		t.Fatal(err)
 	}
-	for range 2 {
+	for _, o.TruncateLogAtDamage = range []bool{true, false} {
 		r := mustOpen(t, o)
 		proposeAll(t, r, []string{"new"})
 		acknowledged = append(acknowledged, "new")

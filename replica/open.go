@@ -110,7 +110,7 @@ func (r *Replica) openLog(groupDir string) (err error) {
 			ErrDamaged, r.opts.MachineDir, r.machineIndex, r.opts.RaftDir)
 	}
 	r.raftLog, err = r.env.openLog(raftlog.Options{
-		FS: r.opts.FS, Dir: filepath.Join(groupDir, logName), NodeID: r.identity.nodeID,
+		FS: r.opts.FS, Dir: filepath.Join(groupDir, logName), NodeID: r.identity.nodeID, TruncateAtDamage: r.opts.TruncateLogAtDamage,
 		DeferSyncs: r.opts.DeferSyncs, PageCacheID: r.opts.PageCacheID, SyncDelay: r.opts.SyncDelay, IsSingleNode: r.IsSingleNode,
 	})
 	if err == nil && r.raftLog.LostAtOpen() {

@@ -64,6 +64,10 @@ type Options struct {
 	// OnMembershipChange is called for membership changes that this node has applied. It must not
 	// block.
 	OnMembershipChange func()
+	// TruncateLogAtDamage gives up the log from its first damaged record on. The node forgets
+	// entries and votes, so it must never take part in its group again.
+	TruncateLogAtDamage bool
+
 	// OnFatal is called with the reason just before the process panics because the log or the
 	// machine failed. A program may log the reason and exit there, so that it is the last line that
 	// the user reads.

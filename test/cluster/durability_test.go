@@ -47,6 +47,7 @@ func (r *rig) deferringPosition(n *Node) (p logPosition) {
 func (r *rig) loseTail(p logPosition) {
 	r.t.Helper()
 	r.must(os.Truncate(p.segment, p.size))
+	r.must(os.Truncate(filepath.Join(filepath.Dir(p.segment), "extent"), 0)) // it knows that more was synced
 	marker := filepath.Join(filepath.Dir(p.segment), "deferred-syncs")
 	text, err := os.ReadFile(marker)
 	r.must(err)

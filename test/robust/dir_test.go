@@ -154,7 +154,7 @@ func TestDirectoryRefusals(t *testing.T) {
 		{"no files of the log", func(dir string) { eachFile(t, dir, "raft", ".raftlog", func(p string) { remove(t, p) }) }, "restore"},
 		{"a byte of the log", func(dir string) {
 			eachFile(t, dir, "raft", "1.raftlog", func(p string) { flip(t, p, 3000) })
-		}, "cutting the file to"},
+		}, "holds other bytes"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := copied(t, whole)

@@ -40,7 +40,7 @@ func (l *Log) applyItem(s *segment, at uint32, it recordItem) error {
 			return errItem
 		}
 		if node != l.nodeID {
-			return fmt.Errorf("%w: %s belongs to node %016x, not to %016x; restore the data directory from a copy",
+			return fmt.Errorf("%w: %s belongs to node %016x, not to %016x",
 				ErrDamaged, l.dir, node, l.nodeID)
 		}
 	case kindState:

@@ -39,7 +39,9 @@ type backgroundSync struct {
 	onError       func(error)
 	err           error     // of a sync; after it nothing is written
 	syncStartedAt time.Time // of the sync in progress
+	syncingExtent logExtent // of the log after that sync
 	syncTimes     *syncHistogram
+	extentFile    *extentFile
 }
 
 // SetBackgroundSyncer makes s sync entries while the machine applies them, as long as allowed
@@ -112,6 +114,9 @@ func (b *backgroundSync) finish(wait bool) error {
 		return b.err
 	}
 	ended, err := b.syncer.Ended(wait)
+	if ended && err == nil {
+		err = b.extentFile.storeIfGrown(b.syncingExtent)
+	}
 	switch {
 	case err != nil:
 		b.err = fmt.Errorf("sync: %w", err)
@@ -135,25 +140,25 @@ func (b *backgroundSync) write(s *segment, rec []byte, first uint64) (bool, erro
 	if b.syncer.BeginWrite(s.writeFile, s.directIOBuf.aligned(), s.directIOBuf.fileOffset) != nil {
 		return true, s.writeFilled()
 	}
-	return true, b.markStarted(first)
+	return true, b.markStarted(first, s.extentWith(len(rec)))
 }
 
-// sync syncs a segment, or starts to.
-func (b *backgroundSync) sync(s *segment, first uint64) error {
+// sync syncs a record of that length, or starts to.
+func (b *backgroundSync) sync(s *segment, length int, first uint64) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.syncer == nil || !b.isAllowed() || b.syncer.Begin(s.writeFile) != nil {
 		return s.syncFile()
 	}
-	return b.markStarted(first)
+	return b.markStarted(first, s.extentWith(length))
 }
 
 // markStarted records that a sync is in progress. Then it checks isAllowed again: a goroutine that
 // is about to send to another node first makes isAllowed false, and then waits for the sync that it
 // sees. The caller holds mu.
-func (b *backgroundSync) markStarted(first uint64) error {
+func (b *backgroundSync) markStarted(first uint64, extent logExtent) error {
 	b.firstUnsyncedIndex.Store(first) // a reader may pair this index with the previous sync, which has ended
-	b.syncStartedAt = time.Now()
+	b.syncStartedAt, b.syncingExtent = time.Now(), extent
 	b.syncsBegun.Add(1)
 	if b.isAllowed() {
 		return nil

@@ -72,8 +72,9 @@ func (l *Log) put(s *segment, firstIndex uint64) error {
 	}
 	startTime, before := time.Now(), l.backgroundSync.syncsBegun.Load()
 	err = l.putNow(s, rec, firstIndex)
-	if err == nil && l.backgroundSync.syncsBegun.Load() == before { // otherwise backgroundSync.finish records the time
+	if err == nil && l.backgroundSync.syncsBegun.Load() == before { // otherwise backgroundSync.finish does this
 		l.syncTimes.observe(time.Since(startTime))
+		err = l.extent.storeIfGrown(s.extentWith(len(rec)))
 	}
 	return err
 }
@@ -93,7 +94,7 @@ func (l *Log) putNow(s *segment, rec []byte, firstIndex uint64) error {
 		return err
 	}
 	if firstIndex > 0 && l.syncDelay == 0 {
-		return l.backgroundSync.sync(s, firstIndex)
+		return l.backgroundSync.sync(s, len(rec), firstIndex)
 	}
 	return s.syncFile()
 }

@@ -78,13 +78,13 @@ func recordsOf(t *testing.T, content []byte) []int64 {
 	}
 }
 
-// refusedOrWhole opens a damaged log. It must be refused with a sentence, or be complete.
+// refusedOrWhole opens a damaged log. It must be refused, or be complete.
 func refusedOrWhole(d *testDisk, m *model) (refused bool, err error) {
 	l, err := Open(d.options())
 	if err == nil {
 		return false, m.check(l, false)
 	}
-	if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "restore") {
+	if !errors.Is(err, ErrDamaged) {
 		return true, fmt.Errorf("refused without a good reason: %w", err)
 	}
 	return true, nil
@@ -165,6 +165,7 @@ func TestTornTail(t *testing.T) {
 	chance := rand.New(rand.NewPCG(5, 6))
 	for seed := range uint64(8) {
 		d, _ := written(t, seed, 10)
+		d = d.copied(extentName, nil) // it says that the last record was synced
 		name := newest(d)
 		content := d.segments()[name].data
 		starts := recordsOf(t, content)
@@ -211,42 +212,74 @@ func TestTornTail(t *testing.T) {
 	}
 }
 
-// TestAdvice follows the advice that the refusal of a damaged log gives.
-func TestAdvice(t *testing.T) {
-	var d *testDisk
-	for seed := uint64(0); d == nil || d.segments()[segmentName(1)] == nil; seed++ { // a cut cannot undo the removal of a segment
-		d, _ = written(t, seed, 60)
+func TestTruncateAtDamage(t *testing.T) {
+	d := newDisk()
+	l, holders := openOn(t, d), []logExtent{} // where each entry ends
+	for index := range uint64(100) {
+		mustSave(t, l, update(1, 0, 0, entryOf(index+1, 1, bytes.Repeat([]byte{1}, 1500))))
+		holders = append(holders, l.active().extentWith(0))
 	}
 	for name, n := range d.segments() {
+		number, _ := segmentNumber(name)
 		starts := recordsOf(t, n.data)
-		for _, at := range []int64{3, starts[0] + 5, starts[len(starts)/2] + 40} {
-			spoilt := bytes.Clone(n.data)
-			spoilt[at] ^= 0x10
-			c := d.copied(name, spoilt)
-			_, err := Open(Options{FS: c, Dir: "/log"})
-			if err == nil {
-				t.Fatalf("%s: byte %d was not noticed", name, at)
+		for _, at := range []int64{-1, 3, starts[0] + 5, starts[len(starts)/2] + 40} {
+			var spoilt []byte // -1 removes the file
+			if at >= 0 {
+				spoilt = bytes.Clone(n.data)
+				spoilt[at] ^= 0x10
 			}
-			_, advice, ok := strings.Cut(err.Error(), "from there on by ")
-			if !ok {
-				if name != "0000000001.raftlog" {
-					t.Errorf("%s: byte %d: no advice: %v", name, at, err)
-				}
-				continue
-			}
-			remove, cut, _ := strings.Cut(advice, "cutting the file to ")
-			for p := range d.names {
-				if strings.Contains(remove, p) {
-					delete(c.names, p)
+			want := slices.IndexFunc(holders, func(e logExtent) bool { return e.segmentNumber == number && e.endOffset > at })
+			o := d.copied(name, spoilt).options()
+			for _, o.TruncateAtDamage = range []bool{true, false} {
+				l, err := Open(o)
+				if (err != nil) != (want == 0) || err == nil && l.Summary().LastIndex != uint64(want) {
+					t.Fatalf("%s, byte %d: %v, want a log of %d entries", name, at, err, want)
 				}
 			}
-			var keep int64
-			if _, err := fmt.Sscan(cut, &keep); err == nil {
-				f := c.segments()[name]
-				f.data = f.data[:keep]
+		}
+	}
+}
+
+func TestTruncatedNewestSegment(t *testing.T) {
+	for _, mode := range []string{"killed", "closed", "deferring"} {
+		for _, size := range []int{100, zeroSkip} {
+			d := newDisk()
+			o := d.options()
+			o.SegmentBytes, o.DeferSyncs = 1<<20, mode == "deferring"
+			l, err := Open(o)
+			if err != nil {
+				t.Fatal(err)
 			}
-			if _, err := Open(Options{FS: c, Dir: "/log"}); err != nil {
-				t.Errorf("%s: byte %d: after %q: %v", name, at, advice, err)
+			for index := range uint64(5) {
+				mustSave(t, l, update(1, 0, 0, entryOf(index+1, 1, bytes.Repeat([]byte{1}, size))))
+			}
+			if mode == "closed" && l.Close() != nil {
+				t.Fatal("the log was not closed")
+			}
+			content := d.segments()[newest(d)].data
+			starts := recordsOf(t, content)
+			for _, end := range starts[:len(starts)-1] {
+				rest := bytes.Clone(content[:end])
+				if mode == "closed" { // then zeros are noticed too
+					rest = append(rest, make([]byte, len(content)-len(rest))...)
+				}
+				if _, err := Open(d.copied(newest(d), rest).options()); !errors.Is(err, ErrDamaged) {
+					t.Errorf("%s, entries of %d bytes, nothing after offset %d: %v", mode, size, end, err)
+				}
+			}
+		}
+	}
+}
+
+func TestDamagedExtentIsIgnored(t *testing.T) {
+	d, m := written(t, 1, 30)
+	content := d.names["/log/"+extentName].data
+	for at := range content {
+		spoilt := bytes.Clone(content)
+		spoilt[at] ^= 0x40
+		for _, other := range [][]byte{nil, content[:at], spoilt} {
+			if refused, err := refusedOrWhole(d.copied(extentName, other), m); refused || err != nil {
+				t.Fatalf("% x: refused %t, %v", other, refused, err)
 			}
 		}
 	}
@@ -255,12 +288,8 @@ func TestAdvice(t *testing.T) {
 // TestMissingSegment removes files of the log.
 func TestMissingSegment(t *testing.T) {
 	d, m := written(t, 11, 200)
-	last := newest(d)
 	refusals := 0
 	for name := range d.segments() {
-		if name == last {
-			continue
-		}
 		refused, err := refusedOrWhole(d.copied(name, nil), m)
 		if err != nil {
 			t.Errorf("without %s: %v", name, err)

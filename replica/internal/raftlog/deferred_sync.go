@@ -34,6 +34,7 @@ type deferredSync struct {
 
 	mu                                sync.Mutex
 	unsyncedSegment                   *segment  // has the unsynced records
+	writtenExtent                     logExtent // with them
 	writtenRecordSeq, syncedRecordSeq uint64    // record numbers; equal if everything is on disk
 	oldestUnsyncedAt                  time.Time // no unsynced record was written before this time
 	err                               error     // of a sync; every later one fails too
@@ -124,6 +125,7 @@ func (l *Log) putDeferring(s *segment, contentPermits bool) error {
 		d.syncedRecordSeq, d.oldestUnsyncedAt = seq-1, time.Now()
 	}
 	d.unsyncedSegment, d.writtenRecordSeq = s, seq
+	d.writtenExtent = s.extentWith(len(rec))
 	d.mu.Unlock()
 	if mayDefer && contentPermits {
 		return nil
@@ -144,7 +146,7 @@ func (l *Log) syncWritten() error {
 	d.syncMu.Lock()
 	defer d.syncMu.Unlock()
 	d.mu.Lock()
-	s := d.unsyncedSegment
+	s, extent := d.unsyncedSegment, d.writtenExtent
 	written := d.writtenRecordSeq
 	synced := d.syncedRecordSeq
 	err := d.err
@@ -156,6 +158,8 @@ func (l *Log) syncWritten() error {
 	if err = s.syncFile(); err != nil {
 		err = fmt.Errorf("sync: %w", err)
 		l.invalidateMarker() // the kernel may now drop the records from its cache
+	} else {
+		err = l.extent.storeIfGrown(extent)
 	}
 	l.syncTimes.observe(time.Since(start))
 	d.mu.Lock()

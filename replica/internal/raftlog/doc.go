@@ -52,8 +52,8 @@
 // A record is written only after the previous one is synced. So only the last record can be partly
 // on disk; it is discarded at the next startup. Damage to an earlier record is detected because a
 // later record follows. Damage to the last record is detected because a power loss drops whole
-// sectors, which read as zeros; scan.go explains how. A damaged log is rejected, with advice on
-// what to do.
+// sectors, which read as zeros; scan.go explains how. A damaged log is rejected, and so is one that
+// is shorter than it was (extent.go).
 //
 // The last record may also be complete but not on disk: the process died before the sync, or the
 // sync failed, and the bytes are read from the kernel's memory. So opening a log writes that record
@@ -83,5 +83,6 @@
 //	apply.go    applies the record's items to the in-memory index, which is in contents.go
 //	rotate.go   creates and removes segments; spare.go prepares the next one's file
 //	recover.go  reads the segments at startup; scan.go distinguishes a torn record from a damaged one
+//	salvage.go  keeps the intact beginning of a damaged log
 //	read.go     returns entries to Raft
 package raftlog

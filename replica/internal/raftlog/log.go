@@ -53,6 +53,10 @@ type Options struct {
 	// PageCacheID identifies the kernel's cache for a directory. The default is aio.CacheID.
 	PageCacheID func(dir string) string
 
+	// TruncateAtDamage gives up everything from the first damaged record on. The node forgets
+	// entries and votes, so it must never take part in its group again.
+	TruncateAtDamage bool
+
 	// SyncDelay is added to the sync of every record, to simulate a slow disk.
 	SyncDelay time.Duration
 }
@@ -100,6 +104,7 @@ type Log struct {
 	deferredSync    deferredSync
 	syncTimes       syncHistogram
 	spareSegment    spareSegment
+	extent          extentFile
 	runInBackground func(work func())
 	sleep           func(time.Duration)
 	readPlanPool    sync.Pool // of *plan
@@ -126,10 +131,13 @@ func (l *Log) Close() error {
 		err = l.commit()
 	}
 	err = errors.Join(err, l.syncWritten()) // after a failure, no sync may still use the file
+	if err == nil {
+		err = l.extent.storeDurably(l.active().extentWith(0))
+	}
 	l.writeErr = errClosed
 	l.filesMu.Lock()
 	defer l.filesMu.Unlock()
-	errs := []error{err, l.closeSpare(err == nil)}
+	errs := []error{err, l.closeSpare(err == nil), l.extent.close()}
 	for _, s := range l.segments {
 		errs = append(errs, s.close())
 	}

@@ -37,9 +37,9 @@ func Open(o Options) (*Log, error) {
 		runInBackground: o.RunInBackground, sleep: o.Sleep, isSingleNode: o.IsSingleNode,
 		nodeID: o.NodeID, contents: contents{firstIndex: 1}, zeroBuf: aio.Aligned(zeroBuffer), deferSyncs: o.DeferSyncs,
 		syncDelay: o.SyncDelay}
-	l.backgroundSync.syncTimes = &l.syncTimes
+	l.backgroundSync.syncTimes, l.backgroundSync.extentFile = &l.syncTimes, &l.extent
 	l.readPlanPool.New = func() any { return new(readPlan) }
-	if err := l.open(o.PageCacheID); err != nil {
+	if err := l.open(&o); err != nil {
 		if l.directWriter != nil {
 			l.directWriter.Close()
 		}
@@ -63,7 +63,7 @@ func (o *Options) setDefaultWriter() error {
 	return nil
 }
 
-func (l *Log) open(cacheID func(dir string) string) error {
+func (l *Log) open(o *Options) error {
 	if err := l.makeDir(); err != nil {
 		return err
 	}
@@ -71,24 +71,33 @@ func (l *Log) open(cacheID func(dir string) string) error {
 	if err != nil {
 		return err
 	}
-	if err := r.replay(); err != nil {
-		return err
+	var term uint64
+	if o.TruncateAtDamage {
+		term, err = r.salvage()
+	} else if term, err = r.read(); err == nil {
+		err = r.checkExtent()
 	}
-	term, err := r.checkComplete()
 	if err != nil {
 		return err
 	}
 	if err := l.sweep(r.unfinishedFiles); err != nil {
 		return err
 	}
-	if err := l.detectLostTail(r, term, cacheID(l.dir)); err != nil {
+	if err := l.detectLostTail(r, term, o.PageCacheID(l.dir)); err != nil {
 		return fmt.Errorf("raftlog: %s: %w", l.dir, err)
 	}
 	if err := l.begin(r.linkToNewest, append([]*recordBuilder{l.head()}, r.maybeUnsyncedRecords...)...); err != nil {
 		return fmt.Errorf("raftlog: write %s: %w", l.dir, err)
 	}
-	if err := errors.Join(l.sweep(r.leftoverFiles), l.leaveLostTerm()); err != nil {
-		return errors.Join(err, l.active().close())
+	var leftovers []string
+	for _, number := range r.leftoverNumbers {
+		leftovers = append(leftovers, segmentName(number))
+	}
+	if err = l.createExtent(); err == nil {
+		err = errors.Join(l.sweep(leftovers), l.leaveLostTerm())
+	}
+	if err != nil {
+		return errors.Join(err, l.active().close(), l.extent.close())
 	}
 	return nil
 }

@@ -3,7 +3,10 @@ package raftlog
 import (
 	"cmp"
 	"encoding/binary"
+	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 	"slices"
 
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
@@ -135,6 +138,9 @@ func (l *Log) item(p *readPlan, offset, want int64) ([]byte, error) {
 		}
 		if err != nil {
 			p.buf = p.buf[:0]
+			if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, fs.ErrNotExist) {
+				err = fmt.Errorf("%w: %w", ErrDamaged, err)
+			}
 			return nil, fmt.Errorf("raftlog: read %s: %w", p.segment.path, err)
 		}
 	}

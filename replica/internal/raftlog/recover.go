@@ -15,11 +15,13 @@ type logRecovery struct {
 	segmentNumbers []uint64 // of the segments, without a gap
 
 	unfinishedFiles []string // segments that were never renamed
-	leftoverFiles   []string // segments whose removal was interrupted
+	leftoverNumbers []uint64 // segments whose removal was interrupted
 
 	headers       []segmentHeader
 	newestSegment *segment        // the newest
 	linkToNewest  prevSegmentLink // how the next segment continues it
+	foundExtent   logExtent
+	newestSizeMax int64 // if it is not 0, the rest of the newest segment is ignored
 
 	// maybeUnsyncedRecords has the last records, which no later record proves to be synced: one at
 	// most, unless syncs were deferred. They may not be on the disk: the process may have died
@@ -47,32 +49,32 @@ func (l *Log) list() (*logRecovery, error) {
 		}
 	}
 	slices.Sort(r.segmentNumbers)
-	for i := len(r.segmentNumbers) - 1; i > 0; i-- {
-		if r.segmentNumbers[i-1] == r.segmentNumbers[i]-1 {
-			continue
-		}
-		for _, number := range r.segmentNumbers[:i] {
-			r.leftoverFiles = append(r.leftoverFiles, segmentName(number))
-		}
-		r.segmentNumbers = r.segmentNumbers[i:]
-		break
-	}
+	r.setSegments(r.segmentNumbers)
 	return r, nil
 }
 
-// replay reads all segments.
-func (r *logRecovery) replay() error {
+// setSegments divides ascending numbers at their last gap.
+func (r *logRecovery) setSegments(numbers []uint64) {
+	first := max(0, len(numbers)-1)
+	for first > 0 && numbers[first-1] == numbers[first]-1 {
+		first--
+	}
+	r.leftoverNumbers, r.segmentNumbers = numbers[:first], numbers[first:]
+}
+
+// read reads all segments, and returns the highest term.
+func (r *logRecovery) read() (term uint64, err error) {
 	for i := range r.segmentNumbers {
 		if err := r.open(i, r.header); err != nil {
-			return err
+			return 0, err
 		}
 	}
 	for i := range r.segmentNumbers {
 		if err := r.open(i, r.segment); err != nil {
-			return err
+			return 0, err
 		}
 	}
-	return nil
+	return r.checkComplete()
 }
 
 // open calls f with the file of a segment.
@@ -108,7 +110,7 @@ func (r *logRecovery) header(i int, s *segment, in *segmentScanner) error {
 	case err != nil:
 		return fmt.Errorf("%w: %s", err, s.path)
 	case h.segmentNumber != s.number || i > 0 && h.previous.salt != r.headers[i-1].salt || i > 0 && h.previous.endOffset < segmentHeaderLen:
-		return fmt.Errorf("%w: %s does not continue the segment before it; restore the data directory from a copy", ErrDamaged, s.path)
+		return fmt.Errorf("%w: %s does not continue the segment before it", ErrDamaged, s.path)
 	}
 	r.headers = append(r.headers, h)
 	return nil
@@ -156,6 +158,9 @@ func (r *logRecovery) records(i int, s *segment, in *segmentScanner, end int64) 
 // newest reads the newest segment, which may end anywhere after its head.
 func (r *logRecovery) newest(i int, s *segment, in *segmentScanner) error {
 	r.newestSegment = s
+	if r.newestSizeMax > 0 {
+		in.fileSize = min(in.fileSize, r.newestSizeMax)
+	}
 	offset := int64(segmentHeaderLen)
 	initialEnd := max(r.headers[i].initialEndOffset, segmentHeaderLen+1) // the head at least
 	for {
@@ -166,6 +171,7 @@ func (r *logRecovery) newest(i int, s *segment, in *segmentScanner) error {
 		case v == damaged || v == torn && offset == segmentHeaderLen:
 			return r.damaged(i, offset)
 		case v == torn:
+			r.foundExtent = logExtent{s.number, in.fileSize, offset}
 			r.linkToNewest = prevSegmentLink{salt: s.salt, endOffset: s.endOffset, lastRecordSeq: r.log.lastRecordSeq}
 			return nil
 		}
@@ -222,32 +228,12 @@ func (r *logRecovery) checkComplete() (term uint64, err error) {
 	}
 	c := &scratch.log.contents
 	if c.hasMissing() {
-		return 0, fmt.Errorf("%w: %s does not hold the entries from %d to %d any more; restore the data directory from a copy",
+		return 0, fmt.Errorf("%w: %s does not hold the entries from %d to %d any more",
 			ErrDamaged, r.log.dir, c.firstIndex, min(c.droppedUpToIndex, c.lastIndex))
 	}
 	return c.state.Term, nil
 }
 
-// damaged describes wrong bytes at an offset of a segment, where a record should begin, and says
-// what the operator can do.
 func (r *logRecovery) damaged(i int, offset int64) error {
-	var paths []string
-	for _, number := range r.segmentNumbers[i:] {
-		paths = append(paths, filepath.Join(r.log.dir, segmentName(number)))
-	}
-	broken := fmt.Errorf("%w: %s holds other bytes than were written at offset %d", ErrDamaged, paths[0], offset)
-	var remedy string
-	switch {
-	case offset > segmentHeaderLen && len(paths) == 1:
-		remedy = fmt.Sprintf("cutting the file to %d bytes", offset)
-	case offset > segmentHeaderLen:
-		remedy = fmt.Sprintf("removing %s and cutting the file to %d bytes", strings.Join(paths[1:], ", "), offset)
-	case i > 0:
-		remedy = "removing " + strings.Join(paths, ", ")
-	default: // the beginning of the log is gone
-		return fmt.Errorf("%w; restore the data directory from a copy", broken)
-	}
-	return fmt.Errorf("%w, before acknowledged writes; restore the data directory from a copy, or give up the writes from "+
-		"there on by %s",
-		broken, remedy)
+	return &recordError{filepath.Join(r.log.dir, segmentName(r.segmentNumbers[i])), r.segmentNumbers[i], offset}
 }

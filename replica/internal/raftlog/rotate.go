@@ -22,7 +22,10 @@ func (l *Log) rotate() error {
 	if err := out.Close(); err != nil {
 		return err
 	}
-	return l.begin(prevSegmentLink{salt: s.salt, endOffset: s.endOffset, lastRecordSeq: l.lastRecordSeq}, l.head())
+	if err := l.begin(prevSegmentLink{salt: s.salt, endOffset: s.endOffset, lastRecordSeq: l.lastRecordSeq}, l.head()); err != nil {
+		return err
+	}
+	return l.extent.storeDurably(l.active().extentWith(0))
 }
 
 // begin makes the next segment and writes to it from now on. The segment begins with the head, and
