@@ -56,13 +56,17 @@ func (g *Group) HandOver() {
 	if !g.IsLeader() {
 		return
 	}
-	next := bestSuccessor(g.successorCandidates())
-	if next == 0 {
+	candidates := g.successorCandidates()
+	if len(candidates) == 0 {
 		return
+	}
+	transfer := g.replica.TransferToAny // Raft knows best who keeps up, but not who is about to stop
+	if slices.ContainsFunc(candidates, func(c successorCandidate) bool { return !c.isServing }) {
+		transfer = func(ctx context.Context) error { return g.replica.Transfer(ctx, bestSuccessor(candidates)) }
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), handOverMax)
 	defer cancel()
-	if err := g.replica.Transfer(ctx, next); err != nil {
+	if err := transfer(ctx); err != nil {
 		g.Log.Warn("the leadership was not handed over; the others elect a leader", "err", err)
 	}
 }

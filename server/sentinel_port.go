@@ -3,10 +3,15 @@ package server
 import (
 	"fmt"
 	"net"
+	"time"
 
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/server/internal/sentinelport"
 )
+
+// sentinelLinger is how long sentinel-port stays open after the node has disconnected its clients.
+// They ask it for the master next, and some take seconds to give up on a Sentinel.
+const sentinelLinger = 500 * time.Millisecond
 
 // openSentinelPort serves the clients of Redis Sentinel, if sentinel-port is set.
 func (srv *Server) openSentinelPort() error {
@@ -40,15 +45,25 @@ func (srv *Server) openSentinelPort() error {
 	return nil
 }
 
+// closeSentinelPort returns after sentinelLinger, or at the deadline.
+func (srv *Server) closeSentinelPort(deadline time.Time) {
+	if s := srv.sentinelPort.Load(); s != nil {
+		if s.Connections() > 0 {
+			time.Sleep(min(sentinelLinger, time.Until(deadline)))
+		}
+		s.Close()
+	}
+}
+
 // sentinelMembers returns the members whose addresses are known.
 func (srv *Server) sentinelMembers() (list []sentinelport.Member) {
 	leader := srv.replica.Leader()
 	for _, m := range srv.group.Members() {
-		status, recent := srv.group.RecentStatus(m.NodeID)
+		status, _ := srv.group.LastStatus(m.NodeID)
 		member := sentinelport.Member{SentinelPort: status.SentinelPort, RunID: status.RunID, AppliedIndex: status.AppliedIndex,
-			IsDown: !recent || status.Loading}
+			IsDown: !srv.group.IsServing(m)}
 		if m.NodeID == srv.replica.ID() {
-			member = sentinelport.Member{IsSelf: true, RunID: srv.runID, AppliedIndex: srv.replica.Applied()}
+			member = sentinelport.Member{IsSelf: true, RunID: srv.runID, AppliedIndex: srv.replica.Applied(), IsDown: srv.stopping.Load()}
 		}
 		member.IsLeader = leader.Known && leader.ID == m.NodeID
 		if member.Host, member.Port = splitAddress(m.ClientAddress); member.Host != "" {

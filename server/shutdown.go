@@ -62,6 +62,10 @@ func (srv *Server) delayShutdown() {
 	}
 	srv.log.Info("Failing /readyz, and serving clients until shutdown-delay is over", "delay", delay)
 	for end := time.Now().Add(delay); time.Now().Before(end) && !srv.skipsShutdownDelay.Load(); {
+		// Cluster clients ignore /readyz, and move when they next read the slot map.
+		if srv.clusterEnabled() && srv.group.HasServingSuccessor() {
+			srv.group.HandOver()
+		}
 		time.Sleep(closePollInterval)
 	}
 }
@@ -92,10 +96,8 @@ func (srv *Server) close() error {
 		}
 		srv.writer.Batcher.Close()
 		srv.group.HandOver()
-		if s := srv.sentinelPort.Load(); s != nil {
-			s.Close()
-		}
 	})
+	srv.closeSentinelPort(start.Add(drainTimeout))
 	srv.clients.Changes().Close()
 	if srv.maintenance != nil {
 		srv.maintenance.wait()

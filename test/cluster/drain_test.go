@@ -154,6 +154,16 @@ func TestShutdownDelay(t *testing.T) {
 	wantClosed(t, sending(t, n.Addr(), "SHUTDOWN NOW"))
 }
 
+func TestClusterModeTransfersBeforeShutdownDelay(t *testing.T) {
+	t.Parallel()
+	r := form(t, 2, "--shutdown-delay", "3600", "--cluster-enabled", "yes")
+	leader, err := r.Leader()
+	r.must(err)
+	r.must(syscall.Kill(leader.Srv.Pid, syscall.SIGTERM))
+	r.untilContains(leader, "role:slave", "INFO", "replication")
+	r.expect(leader, "OK", "SET", "a", "1")
+}
+
 func TestNoLeaderTimeout(t *testing.T) {
 	t.Parallel()
 	r := form(t, 2, "--write-timeout", "3600000")
