@@ -67,7 +67,6 @@ type harness struct {
 	clients   sync.WaitGroup
 
 	kinds, outcomes, faults tally
-	undecided               int
 }
 
 // workload is something that clients do, and the check of their replies.
@@ -153,8 +152,8 @@ func TestChaos(t *testing.T) {
 	if t.Failed() {
 		summary = "FAILED; all is kept in " + tr.dir
 	}
-	t.Logf("seed %d, %s, %d rounds\n%d operations: %s\noutcomes: %s; histories that were not decided: %d\n%d faults: %s\n%s", chosen,
-		tr.now().Round(time.Second), tr.round, tr.kinds.total(), tr.kinds, tr.outcomes, tr.undecided, tr.faults.total(), tr.faults, summary)
+	t.Logf("seed %d, %s, %d rounds\n%d operations: %s\noutcomes: %s\n%d faults: %s\n%s", chosen,
+		tr.now().Round(time.Second), tr.round, tr.kinds.total(), tr.kinds, tr.outcomes, tr.faults.total(), tr.faults, summary)
 }
 
 // named reports whether a name contains one of the words of a list, or the list is empty.
@@ -190,6 +189,7 @@ func (tr *harness) oneRound(length time.Duration, seed uint64) {
 				tr.clients.Go(func() {
 					defer c.close()
 					w.run(tr, h, c)
+					tr.checkErrors(c)
 				})
 			}
 		}
@@ -202,6 +202,7 @@ func (tr *harness) oneRound(length time.Duration, seed uint64) {
 	for _, g := range tr.shards {
 		g.settle()
 	}
+	tr.awaitProgress(histories)
 	close(tr.stop)
 	tr.clients.Wait()
 	tr.finishRound(histories)
@@ -213,6 +214,7 @@ func (tr *harness) withSeparateClient(h *history, ask func(*harness, *history, *
 	c := &client{id: -1, node: tr.rig.Nodes[0]}
 	defer c.close()
 	ask(tr, h, c)
+	tr.checkErrors(c)
 }
 
 // finishRound sends the last requests and compares the nodes.
@@ -248,13 +250,7 @@ func (tr *harness) check(histories []*history) {
 				tr.outcomes[o.result.String()]++
 			}
 		}
-		tr.checkErrors(histories[i].ops)
 		for _, text := range w.check(histories[i].ops) {
-			if strings.HasPrefix(text, undecided) {
-				tr.undecided++
-				tr.Log(text)
-				continue
-			}
 			tr.Errorf("%s: %s", w.name, clip(text))
 		}
 	}

@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"strings"
 	"time"
@@ -33,6 +34,8 @@ type client struct {
 	conns int  // connections so far
 	moved bool // it has got MOVED
 
+	unexpected error // the last one that no fault explains: see checkErrors
+
 	onPush func(wire.Reply) // gets the messages of RESP3 that come before a reply
 }
 
@@ -59,7 +62,7 @@ func (c *client) do(commands ...[]string) (wire.Reply, outcome) {
 	}
 	var last wire.Reply
 	result := done
-	for range commands {
+	for _, args := range commands {
 		r, err := c.conn.Read()
 		for ; err == nil && r.Kind == '>'; r, err = c.conn.Read() {
 			c.onPush(r)
@@ -68,6 +71,9 @@ func (c *client) do(commands ...[]string) (wire.Reply, outcome) {
 			return c.lost()
 		}
 		if r.Err() != nil {
+			if result == done && !isExpectedError(args[0], r.Text) { // later errors may follow from the first
+				c.unexpected = fmt.Errorf("%s, for %q", r.Text, args)
+			}
 			result = max(result, errorOutcome(r.Text))
 			c.moved = c.moved || strings.HasPrefix(r.Text, "MOVED")
 		}

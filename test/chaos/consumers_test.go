@@ -132,9 +132,12 @@ func (f *copies) follow(tr *harness, h *history, c *client) {
 	for tr.running() {
 		count := strconv.Itoa(1 + c.rng.IntN(100))
 		r, result := c.do([]string{"XREAD", "COUNT", count, "BLOCK", "200", "STREAMS", tr.changes(), own.position})
+		if own.lost = strings.HasPrefix(r.Text, "COMPACTED"); own.lost {
+			result = done // a correct answer, and this client's last
+		}
+		h.add(op{kind: "XREAD", client: c.id, result: result, begin: tr.now(), end: tr.now()})
 		switch {
-		case strings.HasPrefix(r.Text, "COMPACTED"):
-			own.lost = true
+		case own.lost:
 			return
 		case result != done || c.rng.IntN(100) == 0:
 			c.close()

@@ -18,7 +18,8 @@
 // etcd's API watch a key and take a lock. After each round the faults stop, and the replies are
 // checked: for linearizability by porcupine, or by a rule of their own. The nodes' states must have
 // the same hash, and with make chaos so must a restore of the continuous backup. If something is
-// wrong, histories, logs and disks are kept, and the run says where.
+// wrong, histories, logs and disks are kept, and the run says where. An error that no fault
+// explains, an operation that hardly ever succeeds, and a check that times out are failures too.
 //
 // Networks are kernel namespaces. Slow links are network devices whose other end is this process.
 // Disks are images on loop devices, and lose power through an ioctl of ext4. All that needs root

@@ -16,7 +16,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
 
 	"github.com/redoubt-db/redoubt/test/wire"
 )
@@ -58,6 +60,9 @@ func (e *etcdClient) call(kind string, args []string, do func(context.Context) (
 	n, err := do(ctx)
 	if o.reply, o.end = (wire.Reply{Kind: ':', Int: n}), e.tr.now(); err != nil {
 		o.result = unknown
+		if slices.Contains([]codes.Code{codes.Unimplemented, codes.InvalidArgument, codes.PermissionDenied}, status.Code(err)) {
+			e.unexpected = fmt.Errorf("%w, for %s", err, kind)
+		}
 		e.move()
 	}
 	e.h.add(o)

@@ -66,6 +66,7 @@ func (tr *harness) ask(h *history, c *client, kind string, commands ...[]string)
 	o.reply, o.result = c.do(commands...)
 	o.conn, o.end = c.conns, tr.now()
 	h.add(o)
+	tr.checkErrors(c)
 	tr.checkForwarded(c, o)
 	tr.follow(c)
 	if o.result != done {

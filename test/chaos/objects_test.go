@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -17,23 +18,44 @@ const (
 	objectKeys  = 2               // of each type
 	objectEpoch = 3 * time.Second // after which other keys are used, so that each history is short
 	objectPause = 4 * time.Millisecond
-	checkMax    = 30 * time.Second // for one key
+	checkMax    = 2 * time.Minute // for one key
+
+	// Each write with an unknown outcome multiplies the orders that the check has to try. After
+	// this many, a key is only read.
+	unknownWritesMax = 4
 )
 
 // Objects are strings, hashes, sets, sorted sets, lists, JSON documents, Bloom filters and vector
 // sets that all clients write and read. porcupine checks that each key is linearizable with the
 // semantics of Redis.
 func objects() workload {
-	return workload{name: "objects", clientsPerNode: 4, run: handle, check: checkObjects}
+	return workload{name: "objects", clientsPerNode: 4, run: (&objectClients{unknownWrites: tally{}}).run, check: checkObjects}
 }
 
-func handle(tr *harness, h *history, c *client) {
+type objectClients struct {
+	mu            sync.Mutex
+	unknownWrites tally // by key
+}
+
+// addUnknown adds to the number of a key's writes with an unknown outcome, and returns it.
+func (o *objectClients) addUnknown(key string, n int) int {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.unknownWrites[key] += n
+	return o.unknownWrites[key]
+}
+
+func (o *objectClients) run(tr *harness, h *history, c *client) {
 	kinds := []string{"string", "hash", "set", "zset", "list", "json", "bloom", "vectorset"}
 	for n := c.id; tr.running(); n++ {
 		kind := kinds[n%len(kinds)]
 		key := tr.key(kind, int(tr.now()/objectEpoch), c.rng.IntN(objectKeys))
 		args := c.request(kind, key, fmt.Sprintf("%d.%d", c.id, n))
-		tr.ask(h, c, args[0], args)
+		if reads(args[0]) {
+			tr.ask(h, c, args[0], args)
+		} else if o.addUnknown(key, 0) < unknownWritesMax && tr.ask(h, c, args[0], args).result == unknown {
+			o.addUnknown(key, 1)
+		}
 		tr.wait(objectPause)
 	}
 }
@@ -117,14 +139,11 @@ func checkObjects(ops []op) (wrong []string) {
 			}
 			wrong = append(wrong, key+" is not linearizable:\n"+lines.String())
 		case porcupine.Unknown:
-			wrong = append(wrong, undecided+key)
+			wrong = append(wrong, fmt.Sprintf("%s could not be checked in %s", key, checkMax))
 		}
 	}
 	return wrong
 }
-
-// undecided begins a message that is no violation: porcupine found no answer in time.
-const undecided = "not decided: "
 
 // operations are the requests that porcupine has to order. Refused requests and unanswered reads
 // are left out. After an unanswered request a client gets another number, since porcupine's clients

@@ -5,7 +5,6 @@ import (
 	"flag"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync/atomic"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
@@ -136,15 +135,4 @@ func (l *lane) cutShards() (err error) {
 	}
 	l.sleepUpTo(3 * l.faultMax)
 	return err
-}
-
-// checkErrors fails for errors that docs/guarantees.md and docs/shards.md do not name.
-func (tr *harness) checkErrors(ops []op) {
-	named := strings.Fields("NOQUORUM LOADING BUSY NOSPACE EXECABORT TIMEOUT APPLIED MOVED TRYAGAIN CLUSTERDOWN")
-	for _, o := range ops {
-		if code, _, _ := strings.Cut(o.reply.Text, " "); *sharded && o.reply.Err() != nil && !slices.Contains(named, code) {
-			tr.Errorf("%s: %s", o, o.reply.Text)
-			return
-		}
-	}
 }
