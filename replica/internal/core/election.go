@@ -119,7 +119,7 @@ func (c *Core) tick() {
 // while a committed membership change is not applied. To find one, it would read all that is left
 // to replay from the disk.
 func (c *Core) mayCampaign() bool {
-	if c.isDiskStalled() || c.isSavingVote() || c.isSilent() || c.Stall(c.now).Store > 0 {
+	if c.isDiskStalled() || c.isSavingVote() || c.isSilent() {
 		return false
 	}
 	return c.appliedIndex >= max(c.restoring.index, min(c.state.Commit, c.election.replayEnd))
@@ -156,6 +156,7 @@ func (c *Core) onLeaderChange(leader Leader, wasLeader bool, appended []raftmsg.
 	c.transfer, c.storage.loaded = transferState{}, nil
 	if c.isLeader() {
 		c.termStart, c.election.tickAt = appended[len(appended)-1].Index, c.now
+		c.applies.times.queuedAt, c.applies.times.followersTook = c.now, 0 // it has not watched the others before
 		for _, p := range c.peers {
 			p.followerState = followerState{}
 		}

@@ -37,6 +37,18 @@ func TestLeaderIsComparedWithFollowers(t *testing.T) {
 	}
 }
 
+func TestMemberWithHungStorePassesTheLeadershipOn(t *testing.T) {
+	g := newGroup(t, 1, 3, groupOptions{})
+	m := g.member(2)
+	m.applyStalledUntil = g.now + time.Hour
+	g.mustWrite(g.member(1))
+	g.run(2 * hungAfter)
+	m.do(func(now time.Duration) { m.core.Transfer(now, m.id) })
+	if !g.runUntil(election, m.core.isLeader) || !g.runUntil(election, func() bool { return !m.core.isLeader() }) {
+		g.fail("the member does not get the leadership, or keeps it")
+	}
+}
+
 func TestIsolatedLeaderWithHungDiskStepsDown(t *testing.T) {
 	g := newGroup(t, 1, 3, groupOptions{})
 	m := g.member(1)

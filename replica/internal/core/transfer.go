@@ -56,8 +56,8 @@ func (c *Core) transferIfReady() {
 	var best *peer
 	for _, p := range c.healthyVoters() {
 		isApplying := p.appliedIndex == 0 || p.appliedIndex >= t.index || c.now-p.appliedAt < c.cfg.ElectionTimeout
-		isReady := isApplying && p.matchIndex >= t.index && c.now >= p.nextTransferAt
-		if isReady && (t.successor == AnyVoter || t.successor == p.id) && (best == nil || p.matchIndex > best.matchIndex) {
+		isWanted := t.successor == p.id || t.successor == AnyVoter && isApplying
+		if isWanted && p.matchIndex >= t.index && c.now >= p.nextTransferAt && (best == nil || p.matchIndex > best.matchIndex) {
 			best = p
 		}
 	}
