@@ -75,7 +75,7 @@ func (g *Group) Alarms() (list []alarm.Alarm) {
 		if m.NodeID != own {
 			list = append(list, withNode(m.NodeID, g.alarmsOf(m))...)
 		}
-		list = append(list, g.stalledAlarms(m)...)
+		list = append(list, g.stalledAlarms(m, list)...)
 		for i := range list {
 			if list[i].NodeID == m.NodeID {
 				list[i].MemberAddress = m.ClientAddress

@@ -2,6 +2,7 @@ package members
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/health"
@@ -48,7 +49,11 @@ func (g *Group) trackProgress() {
 	g.progressByNode = next
 }
 
-func (g *Group) stalledAlarms(m Member) []alarm.Alarm {
+// stalledAlarms suspects the network, unless the member has raised an alarm with the cause itself.
+func (g *Group) stalledAlarms(m Member, raised []alarm.Alarm) []alarm.Alarm {
+	if slices.ContainsFunc(raised, func(a alarm.Alarm) bool { return a.NodeID == m.NodeID && a.Name == health.Stalled }) {
+		return nil
+	}
 	g.mu.Lock()
 	p := g.progressByNode[m.NodeID]
 	g.mu.Unlock()

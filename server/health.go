@@ -30,6 +30,7 @@ func alarmSources() []alarmDetector {
 		{alarmName: health.NoMemory, describeProblem: (*Server).noMemoryReason, runsDuringStartup: true},
 		{alarmName: health.Paused, describeProblem: (*Server).pausedReason},
 		{alarmName: health.SlowRequest, describeProblem: (*Server).slowRequestReason},
+		{alarmName: health.Stalled, describeProblem: (*Server).stalledReason},
 		{alarmName: health.Slots, describeProblem: func(srv *Server) string { return srv.shards.DownReason() }},
 		{alarmName: health.Removed, describeProblem: func(srv *Server) string { return srv.shards.RemovedReason() }},
 		{alarmName: health.StuckMove, describeProblem: func(srv *Server) string { return srv.shards.StuckMoveReason() }},
