@@ -8,6 +8,7 @@ import (
 	"unsafe"
 
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/sm"
 )
 
@@ -289,6 +290,7 @@ func (svc *Service) evictClients(e clientEviction, self *Session) {
 	for _, s := range e.victims {
 		svc.log.Info("Disconnected a client to stay within maxmemory-clients", "client", string((*Session)(nil).appendInfo(nil, s, nil)))
 		svc.stats.EvictedClients.Add(1)
+		svc.stats.Failures.Count(diagnostics.ClientEvicted)
 		svc.clients.remove(s)
 		s.setFlag(flagKilled, true)
 		if s == self {

@@ -8,6 +8,7 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/large"
 	"github.com/redoubt-db/redoubt/resp"
@@ -71,6 +72,7 @@ func (svc *Service) admit(t clientTransport) resp.Value {
 		return resp.Error("LOADING Redoubt is not ready to accept connections")
 	case svc.atMaxClients():
 		svc.stats.RejectedConnections.Add(1)
+		svc.stats.Failures.Count(diagnostics.TooManyClients)
 		return resp.Error("ERR max number of clients reached")
 	case !svc.protectedModeAllows(t):
 		svc.stats.RejectedConnections.Add(1)
@@ -164,12 +166,12 @@ var (
 // waitsForAdmission reports whether a command has to wait because its data may not fit under
 // maxmemory. If it need not wait, s.outOfMemory says whether it must be refused.
 func (s *Session) waitsForAdmission(e *commandEntry, args [][]byte) bool {
-	s.outOfMemory = false
+	s.outOfMemory, s.neverFits = false, false
 	if !s.svc.writer.Evicts() || !s.authenticated {
 		return false
 	}
-	s.outOfMemory = s.svc.writer.NeverFits(e.Spec, args)
-	if s.outOfMemory {
+	if s.svc.writer.NeverFits(e.Spec, args) {
+		s.outOfMemory, s.neverFits = true, true
 		return false
 	}
 	grows := commit.Growth(e.Spec, args)

@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"github.com/redoubt-db/redoubt/clients/internal/evloop"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/resp"
 	"golang.org/x/sys/unix"
 )
@@ -20,6 +21,7 @@ func (cl *clientListeners) serve(loops []*loop) error {
 			return fmt.Errorf("event loop: %w", err)
 		}
 		engines[i] = engine
+		engine.OnRejected = func() { cl.svc.stats.Failures.Count(diagnostics.NoDescriptor) }
 		l.wake = engine.Wake
 		l.flushSockets = engine.Flush
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/internal/pieces"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -32,6 +33,7 @@ func (cl *clientListeners) accept(l *loop, ln net.Listener, kind transportKind) 
 			if errors.Is(err, net.ErrClosed) {
 				return
 			}
+			cl.svc.stats.Failures.Count(diagnostics.NoDescriptor)
 			cl.svc.log.Warn("accept a connection", "err", err)
 			time.Sleep(acceptRetryDelay)
 			continue

@@ -298,6 +298,7 @@ func (s *Session) finishClosing() {
 // as in `printf ... | nc`. Its commands are then run and answered, up to the first one that would
 // block.
 func (s *Session) onInputClosed(err error) {
+	s.countIfGaveUp()
 	if err != nil || s.runningExport != nil || s.closed {
 		s.tearDown()
 		s.conn.Close()

@@ -75,6 +75,7 @@ type Session struct {
 	sentReplicaOf    bool // the client has sent REPLICAOF: see kill
 	noTouch          bool
 	outOfMemory      bool // the current command may not add data: see waitsForAdmission
+	neverFits        bool // its data would not even fit into an empty cache
 
 	parsingPaused       bool
 	awaitsDeferredReply bool            // a command's reply is deferred until finish is called
@@ -304,7 +305,7 @@ func (s *Session) reply(v resp.Value) {
 		return
 	}
 	if v.IsError() {
-		s.svc.countError(nil, v.Text())
+		s.countErrorReply(v.Text())
 	}
 	switch {
 	case s.pending.writes > 0:

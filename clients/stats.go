@@ -119,9 +119,15 @@ func (svc *Service) Count() ClientStats {
 	}
 }
 
-// countError counts an error reply by its code; spec may be nil. A text without a code counts as
-// ERR. Scripts invent their own codes, so for them any first word is one, as in Redis.
+// countError counts an error reply for INFO and for the node's health; spec may be nil.
 func (svc *Service) countError(spec *command.Spec, text []byte) {
+	svc.stats.Failures.CountReply(text)
+	svc.countErrorCode(spec, text)
+}
+
+// countErrorCode counts an error reply by its code. A text without a code counts as ERR. Scripts
+// invent their own codes, so for them any first word is one, as in Redis.
+func (svc *Service) countErrorCode(spec *command.Spec, text []byte) {
 	code := resp.ErrorCode(string(text))
 	if code == "" || code == "EOF" { // "EOF while parsing" is about a JSON text
 		code = "ERR"

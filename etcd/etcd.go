@@ -40,6 +40,7 @@ import (
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/etcd/internal/watches"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/replica"
@@ -64,6 +65,7 @@ type Options struct {
 	Writer           *commit.Writer
 	Group            *members.Group
 	Users            *accounts.Users
+	Failures         *diagnostics.Failures
 	MemoryLimitBytes int64 // bytes that this process may use; 0 if unknown
 
 	TLS           func() *tls.Config // returns the configuration for a new connection; nil without TLS

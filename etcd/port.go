@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"github.com/redoubt-db/redoubt/etcd/internal/gateway"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/members"
 )
 
@@ -120,6 +121,7 @@ func (p *portServer) accept(l net.Listener) {
 				p.svc.o.Log.Warn("etcd-port closes new connections, since the node has as many as maxclients allows")
 			}
 			full = true
+			p.svc.o.Failures.Count(diagnostics.TooManyClients)
 		default:
 			full = false
 			p.openConns.Add(1)

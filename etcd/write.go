@@ -8,6 +8,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/sm"
 )
 
@@ -35,6 +36,7 @@ func (s *Service) start(ctx context.Context, adds int, w commandArgs) (writeRepl
 	grows, admission := int64(0), commit.Admitted
 	if adds > 0 {
 		if refusal := writer.GrowthGuard.Refusal(); !refusal.IsNone() {
+			s.o.Failures.CountReply(refusal.Text())
 			return nil, errorOfReply(string(refusal.Text()))
 		}
 		grows = size + int64(adds)*entryBytes
@@ -50,8 +52,10 @@ func (s *Service) start(ctx context.Context, adds int, w commandArgs) (writeRepl
 	case err != nil:
 		return nil, err
 	case admission == commit.Refused:
+		s.o.Failures.Count(diagnostics.OutOfMemory)
 		return nil, rpctypes.ErrGRPCNoSpace
 	case writer.Batcher.Busy():
+		s.o.Failures.Count(diagnostics.Overloaded)
 		return nil, rpctypes.ErrGRPCRequestTooManyRequests
 	}
 	return s.submit(callerOf(ctx).clientName, grows, w), nil
@@ -61,6 +65,7 @@ func (s *Service) submit(client string, grows int64, w commandArgs) writeReplyCh
 	o := make(writeReplyChan, 1)
 	s.o.Writer.SubmitGrowing(client, s.db, w, grows, func(reply []byte, failed bool) {
 		if failed {
+			s.o.Failures.Count(diagnostics.UnknownOutcome)
 			reply = nil
 		}
 		o <- bytes.Clone(reply)

@@ -58,7 +58,7 @@ func (g *Group) Alarms() (list []alarm.Alarm) {
 		reason := "the data exceeds quota-bytes: all members refuse writes that need more space; delete and compact, or raise the quota"
 		switch a.Name {
 		case Corrupt:
-			reason = "this member's data differs from that of the others: replace it"
+			reason = "this member's data differs from that of the others: replace it, or stop it and run redoubt repair"
 		case Foreign:
 			reason = ClaimedReason
 		case health.Diverged:

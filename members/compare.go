@@ -66,9 +66,17 @@ func (c hashComparison) text() string {
 // It blames no node until all of them can be compared, since two that differ need a third to
 // decide.
 func (g *Group) compare() {
+	reported := g.reportedMilestones()
+	if f := compareHashes(reported); len(f.hashesByNode) == len(reported) && len(f.divergentNodes) > 0 {
+		g.raiseCorrupt(f, &g.loggedDivergentNodes)
+	}
+}
+
+// reportedMilestones returns those of this node and of the members that answer, by node.
+func (g *Group) reportedMilestones() map[uint64][]mvcc.RevisionHash {
 	own := g.milestones()
 	if len(own) == 0 {
-		return
+		return nil
 	}
 	reported := map[uint64][]mvcc.RevisionHash{g.replica.ID(): own}
 	for _, m := range g.Members() {
@@ -76,9 +84,7 @@ func (g *Group) compare() {
 			reported[m.NodeID] = h.RevisionHashes
 		}
 	}
-	if f := compareHashes(reported); len(f.hashesByNode) == len(reported) && len(f.divergentNodes) > 0 {
-		g.raiseCorrupt(f, &g.loggedDivergentNodes)
-	}
+	return reported
 }
 
 // milestones returns all milestones of this node.

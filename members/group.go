@@ -32,7 +32,7 @@
 // vote. When an entry that it proposed comes back through the log, it has caught up, and promotes
 // itself to voter. Remove removes a member permanently: its id is never reused, and its process
 // exits. A new node at the address of a member that is certainly gone replaces that member
-// (members.go).
+// (members.go). A member with damaged files becomes such a new node (repair.go).
 //
 // # What a leader does
 //
@@ -57,6 +57,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/client"
+	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/members/alarm"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/sm"
@@ -139,6 +140,9 @@ type Group struct {
 	slowDisk              slowDiskWatch
 	readSamples           readSampleLog
 
+	lastRepair                  atomic.Pointer[datadir.Repair] // nil without the alarm REPAIRED; set by Start
+	retiringOldID, oldIDRetired atomic.Bool
+
 	mu                  sync.Mutex
 	peerStatus          map[uint64]PeerStatus
 	helloErrsByAddress  map[string]error         // why there was no answer from a client address in the last round
@@ -171,6 +175,7 @@ func (g *Group) Start(r *replica.Replica, m *sm.Machine) {
 	g.replica = r
 	g.machine = m
 	g.startedAtNanos = g.Clock.Mono()
+	g.lastRepair.Store(datadir.LastRepair(g.DataDir))
 	g.running.Store(true)
 	g.SetAddresses(m.Members())
 	g.done.Go(g.run)
@@ -241,6 +246,9 @@ func (g *Group) register() bool {
 		return false
 	}
 	g.writeFile()
+	if !g.finishRepair() {
+		return false
+	}
 	announced, promoted := g.announce(), role == replica.Voter || !g.JoinPlan.WantsToVote
 	if !promoted && g.promoting.CompareAndSwap(false, true) {
 		g.done.Go(func() {

@@ -122,7 +122,8 @@ func (srv *Server) disarm(s *clients.Session, which [][]byte) resp.Value {
 	name, node := "", uint64(0)
 	if len(which) > 0 {
 		name = strings.ToUpper(string(which[0]))
-		if name != members.NoSpace && name != members.Corrupt && name != members.Foreign && name != health.Diverged {
+		if name != members.NoSpace && name != members.Corrupt && name != members.Foreign && name != health.Diverged &&
+			name != health.Repaired {
 			return resp.Error("ERR the alarms are " + members.NoSpace + ", " + members.Corrupt + " and " + members.Foreign +
 				"; others end with their reason")
 		}
@@ -132,6 +133,9 @@ func (srv *Server) disarm(s *clients.Session, which [][]byte) resp.Value {
 		if node, ok = srv.group.Lookup(string(which[1])); !ok {
 			return errNoMember
 		}
+	}
+	if name == health.Repaired {
+		return srv.disarmRepaired(s, node)
 	}
 	return s.RunOnPool(func() resp.Value {
 		disarmed := int64(0)

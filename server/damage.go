@@ -31,6 +31,8 @@ func (srv *Server) exitDamaged(reason string) {
 		dir := srv.conf.String("dir")
 		if err := datadir.MarkDamaged(dir, reason); err != nil {
 			srv.log.Error("could not record that the data is damaged, so the next startup will not know it", "err", err)
+		} else if srv.onRestart != nil && srv.conf.Bool("auto-repair") && datadir.IsMember(dir) {
+			srv.onRestart(reason)
 		}
 		srv.onFatal(datadir.DamageError(dir, reason).Error())
 	})

@@ -21,6 +21,9 @@ func (srv *Server) openDir(dir string) error {
 	}
 	err = diskspace.ReleaseBallast(dir, srv.log)
 	if err == nil {
+		err = resumeRepair(dir, srv.conf, srv.log)
+	}
+	if err == nil {
 		err = datadir.Check(dir)
 	}
 	if err == nil {

@@ -13,7 +13,7 @@ import (
 func (srv *Server) openEtcd() error {
 	o := etcd.Options{
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Machine: srv.machine, Replica: srv.replica, Writer: srv.writer, Group: srv.group,
-		Users: srv.users, MemoryLimitBytes: srv.memoryLimitBytes, ClientsPaused: srv.clients.Paused,
+		Users: srv.users, MemoryLimitBytes: srv.memoryLimitBytes, ClientsPaused: srv.clients.Paused, Failures: &srv.stats.Failures,
 		DatabaseLocked:    srv.clients.IsDatabaseLocked,
 		CompactableRevMax: srv.compactionMax, AwaitDiskReclaimed: srv.maintenance.freeDiskNow,
 		RedisClientCount: func() int64 {

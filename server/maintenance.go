@@ -65,10 +65,11 @@ func startMaintenance(srv *Server) *maintenance {
 	c.activeExpireOn.Store(true)
 	c.defragRequests = make(chan chan error)
 	c.done.Go(c.serveDefrags)
-	c.done.Add(3)
+	c.done.Add(4)
 	go c.run(maintenanceInterval, c.wakeup, c.step)
 	go c.run(housekeepingInterval, c.housekeepingRequests, c.housekeeping)
 	go c.run(housekeepingInterval, nil, srv.clients.CheckCaches)
+	go c.run(housekeepingInterval, nil, srv.sampleOutcomes)
 	return c
 }
 

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/http/pprof"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -148,8 +149,8 @@ func (srv *Server) waitsOnlyForQuorum() bool {
 	return srv.mono()-srv.quorumWaitStartNanos.Load() >= int64(quorumWaitMin)
 }
 
-// serveReadyz answers 200 if a linearizable read is possible on this node, and otherwise 503 with
-// the reason.
+// serveReadyz answers 200 if a linearizable read is possible on this node and its writes do not
+// hang, and otherwise 503 with the reason. With exclude=disk it ignores writes.
 //
 // With exclude=quorum it also answers 200 once the node has waited only for the other members for
 // quorumWaitMin. Kubernetes needs this: it starts the next pod of a StatefulSet when the previous
@@ -165,10 +166,14 @@ func (srv *Server) serveReadyz(w http.ResponseWriter, r *http.Request) {
 	if why == "" {
 		why = srv.readFailure(r.Context())
 	}
+	excluded := r.URL.Query()["exclude"]
 	switch {
 	case why == "":
 		srv.quorumWaitStartNanos.Store(0)
-	case r.URL.Query().Get("exclude") == "quorum" && srv.waitsOnlyForQuorum():
+		if !slices.Contains(excluded, "disk") {
+			why = srv.waitingReason()
+		}
+	case slices.Contains(excluded, "quorum") && srv.waitsOnlyForQuorum():
 		why = ""
 	}
 	if why != "" {

@@ -41,6 +41,10 @@ type Options struct {
 	// or broken. It should log the reason and exit the process. If it is nil, the reason is only
 	// logged.
 	Fatal func(reason string)
+	// Restart is called when auto-repair needs a new process with the same configuration. It
+	// should replace this one. If it is nil or returns, Fatal is called or Open fails, and the next
+	// Open continues the repair.
+	Restart func(reason string)
 	// Shutdown is called when a client asks the process to exit, possibly before Open returns. It
 	// must not block.
 	Shutdown func(by string)
@@ -136,6 +140,7 @@ type Server struct {
 	exports       runningExports
 
 	stats          diagnostics.Stats
+	outcomes       clientOutcomes
 	trafficRates   diagnostics.TrafficRates
 	loadHistory    diagnostics.LoadHistory
 	recentLogLines console.RecentLogLines
@@ -147,6 +152,7 @@ type Server struct {
 
 	onShutdown     func(by string)           // Options.Shutdown
 	onFatal        func(reason string)       // Options.Fatal
+	onRestart      func(reason string)       // Options.Restart
 	clientCapacity func(clients int64) int64 // Options.ClientRoom
 	closeOnce      sync.Once
 	damageOnce     sync.Once
@@ -160,7 +166,7 @@ func Open(o Options) (*Server, error) {
 	}
 	srv := &Server{memoryLimitBytes: memory.Limit(), conf: o.Conf, log: o.Log, version: o.Version, clock: members.NewClock(o.Wall),
 		newestSemantics: cmp.Or(o.Semantics, sm.NewestSemantics), onShutdown: o.Shutdown, onFatal: o.Fatal, clientCapacity: o.ClientRoom,
-		writeErrors: writeErrorThrottle{log: o.Log}}
+		writeErrors: writeErrorThrottle{log: o.Log}, onRestart: o.Restart}
 	srv.captureLog()
 	srv.conf.SetAvailableMemory(srv.memoryLimitBytes)
 	srv.warnIfMaxMemoryTooHigh()
@@ -188,7 +194,7 @@ func Open(o Options) (*Server, error) {
 	srv.conf.Subscribe(srv.applyConf)
 	dir := o.Conf.String("dir")
 	if err := srv.openDir(dir); err != nil {
-		return nil, err
+		return nil, srv.repairIfDamaged(dir, err)
 	}
 	srv.startingUp.Store(true)
 	srv.group = srv.newGroup(dir)
@@ -202,7 +208,7 @@ func Open(o Options) (*Server, error) {
 	if err := srv.openMember(dir, o); err != nil {
 		srv.monitoringServer.stop()
 		srv.dirLock.Close()
-		return nil, err
+		return nil, srv.repairIfDamaged(dir, err)
 	}
 	srv.group.Start(srv.replica, srv.machine)
 	if err := errors.Join(srv.monitoringServer.registerMetrics(srv), srv.beginServing(o.Recognition)); err != nil {
@@ -270,6 +276,7 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	srv.maintenance = startMaintenance(srv)
 	srv.maintenance.done.Go(srv.maintenance.keepAccessStatsSaved)
 	srv.group.CompareContent()
+	srv.group.WatchForCorruption(srv.exitDamaged)
 	srv.group.AwaitTime()
 	srv.group.RaiseSemanticsIfSingleNode()
 	srv.group.AnnounceAndWait()

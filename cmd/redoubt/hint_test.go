@@ -12,8 +12,8 @@ func TestHints(t *testing.T) {
 		{[]string{"--port", "many"}, ""},
 		{[]string{"--nothing-like-any", "1"}, ""},
 		{[]string{"/no/such/file.conf"}, ""},
-		{[]string{"statsu"}, `"statsu" is neither a file nor a tool: the tools are status, backup, check, restore, recover, import, ` +
-			`export, add-shards. See redoubt --help`},
+		{[]string{"statsu"}, `"statsu" is neither a file nor a tool: the tools are status, backup, check, restore, recover, repair, ` +
+			`import, export, add-shards. See redoubt --help`},
 		{[]string{"--prot=7000"}, "There is no --prot; did you mean --port?"},
 		{[]string{"--port=x"}, ""},
 		{nil, ""},

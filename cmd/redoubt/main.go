@@ -1,5 +1,5 @@
 // Command redoubt is the server, redoubt [redis.conf] [--directive value ...], and its tools:
-// status, backup, check, restore, recover, import, export and add-shards.
+// status, backup, check, restore, recover, repair, import, export and add-shards.
 package main
 
 import (
@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -44,6 +45,7 @@ func main() {
 const logDrainMax = time.Second
 
 func run(args []string, publicPerm os.FileMode) error {
+	commandLine := slices.Clone(args)
 	defaults, args := splitDefaults(args)
 	if args = wordsAsFlags(args); len(args) == 1 {
 		switch args[0] {
@@ -87,7 +89,7 @@ func run(args []string, publicPerm os.FileMode) error {
 			defer file.Remove()
 		}
 	}
-	err = serve(set, logger, logQueue, files, publicPerm, signals)
+	err = serve(set, logger, logQueue, files, publicPerm, signals, restarter(commandLine, set, publicPerm))
 	if err != nil && set.String("logfile") != "" {
 		logger.Error(err.Error()) // the log is where operators look; main prints the error if there is no log
 	}
@@ -125,13 +127,22 @@ func tuneCollector(set *conf.Set) {
 }
 
 func serve(set *conf.Set, logger *slog.Logger, logQueue *logfile.Queue, files descriptors.Budget, publicPerm os.FileMode,
-	signals <-chan os.Signal) error {
+	signals <-chan os.Signal, restart func() error) error {
 	shutdown := make(chan string, 1)
 	o := server.Options{Conf: set, Log: logger, Version: version, Recognition: recognitionDelay,
 		Wall:      wallClock(os.Getenv(testClockVariable)),
 		SyncDelay: testSyncDelay(),
 		OwnFiles:  int(files.ReservedFDs), ClientRoom: files.ClientCapacity, SocketPerm: publicPerm}
+	var exiting sync.Mutex // further errors from the same damage must not exit before the restart
+	o.Restart = func(reason string) {
+		exiting.Lock()
+		defer exiting.Unlock()
+		logger.Warn("Redoubt restarts to repair this member: " + reason)
+		logQueue.Drain(logDrainMax)
+		logger.Error("Redoubt cannot restart itself: start it again to continue the repair", "err", restart())
+	}
 	o.Fatal = func(reason string) {
+		exiting.Lock()
 		var last bytes.Buffer
 		slog.New(slog.NewTextHandler(&last, nil)).Error("Redoubt cannot go on: " + reason)
 		logQueue.CloseWith(last.Bytes(), logDrainMax)
@@ -279,7 +290,7 @@ const usage = `Usage: redoubt [/path/to/redis.conf] [options] [-]
        redoubt --defaults [options] -- ... (a file and later options win over these)
        redoubt version (or -v, --version)
        redoubt help [TOOL] (or -h, --help)
-       redoubt status | backup | check | restore | recover | import | export | add-shards [--help]
+       redoubt status | backup | check | restore | recover | repair | import | export | add-shards [--help]
 
 Examples:
        redoubt (a durable node on 127.0.0.1:6379, data in ./redoubt-data)

@@ -22,7 +22,7 @@ type subcommand struct {
 
 func tools() []subcommand {
 	return []subcommand{{"status", runStatus}, {"backup", runBackup}, {"check", runCheck}, {"restore", runRestore}, {"recover", runRecover},
-		{"import", runImport}, {"export", runExport}, {"add-shards", runAddShards}}
+		{"repair", runRepair}, {"import", runImport}, {"export", runExport}, {"add-shards", runAddShards}}
 }
 
 // wordsAsFlags turns "version" into "--version", and "help TOOL" into "TOOL --help". A

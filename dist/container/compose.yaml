@@ -12,19 +12,19 @@ services:
   node1:
     <<: *node
     hostname: node1
-    command: ["--raft-bind", "*", "--protected-mode", "no", "--no-leader-timeout", "2000", "--cluster-announce-ip", "node1", "--initial-cluster", "node1:6379,node2:6379,node3:6379"]
+    command: ["--raft-bind", "*", "--protected-mode", "no", "--auto-repair", "yes", "--no-leader-timeout", "2000", "--cluster-announce-ip", "node1", "--initial-cluster", "node1:6379,node2:6379,node3:6379"]
     ports: ["127.0.0.1:7001:6379"]
     volumes: ["data1:/data"]
   node2:
     <<: *node
     hostname: node2
-    command: ["--raft-bind", "*", "--protected-mode", "no", "--no-leader-timeout", "2000", "--cluster-announce-ip", "node2", "--initial-cluster", "node1:6379,node2:6379,node3:6379"]
+    command: ["--raft-bind", "*", "--protected-mode", "no", "--auto-repair", "yes", "--no-leader-timeout", "2000", "--cluster-announce-ip", "node2", "--initial-cluster", "node1:6379,node2:6379,node3:6379"]
     ports: ["127.0.0.1:7002:6379"]
     volumes: ["data2:/data"]
   node3:
     <<: *node
     hostname: node3
-    command: ["--raft-bind", "*", "--protected-mode", "no", "--no-leader-timeout", "2000", "--cluster-announce-ip", "node3", "--initial-cluster", "node1:6379,node2:6379,node3:6379"]
+    command: ["--raft-bind", "*", "--protected-mode", "no", "--auto-repair", "yes", "--no-leader-timeout", "2000", "--cluster-announce-ip", "node3", "--initial-cluster", "node1:6379,node2:6379,node3:6379"]
     ports: ["127.0.0.1:7003:6379"]
     volumes: ["data3:/data"]
 

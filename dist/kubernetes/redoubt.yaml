@@ -77,6 +77,8 @@ spec:
             - "*"
             - --raft-bind
             - "*"
+            - --auto-repair
+            - "yes"
             - --metrics-port
             - "9121"
             - --sentinel-port

@@ -12,9 +12,9 @@ import (
 // permissions, a full disk and a newer format are not damage: the data is still there.
 var ErrDamaged = errors.New("the data directory is damaged")
 
-type damageError string
+type damageError struct{ reason, advice string }
 
-func (e damageError) Error() string { return string(e) }
+func (e damageError) Error() string { return e.reason + "; " + e.advice }
 func (damageError) Unwrap() error   { return ErrDamaged }
 
 // DamageError returns an ErrDamaged with the reason, and with what the operator can do.
@@ -23,7 +23,16 @@ func DamageError(dir, reason string) error {
 	if IsMember(dir) {
 		advice = "run redoubt repair, which gets the data from the other members; restore it from a backup only if they are lost too"
 	}
-	return damageError(fmt.Sprintf("%s; check the disk of %s, and %s", reason, dir, advice))
+	return damageError{reason, fmt.Sprintf("check the disk of %s, and %s", dir, advice)}
+}
+
+// DamageReason returns the text of an ErrDamaged without the advice.
+func DamageReason(err error) string {
+	var damage damageError
+	if errors.As(err, &damage) {
+		return damage.reason
+	}
+	return err.Error()
 }
 
 // IsMember reports whether the node in dir knows of other members.

@@ -13,6 +13,7 @@ import (
 type Stats struct {
 	Slots        atomic.Pointer[SlotStats] // nil unless they are counted
 	LongRequests LongRequests
+	Failures     Failures // is never reset
 
 	TotalConnections    atomic.Int64
 	RejectedConnections atomic.Int64

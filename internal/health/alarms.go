@@ -28,6 +28,9 @@ const (
 	FullDisk    = "FULLDISK"
 	NoMemory    = "NOMEMORY"
 	Paused      = "PAUSED"
+	Waiting     = "WAITING"
+	Refusing    = "REFUSING"
+	Repaired    = "REPAIRED"
 	SlowRequest = "SLOWREQUEST"
 	Lost        = "LOST"
 	Stalled     = "STALLED"
@@ -83,6 +86,8 @@ func Kinds() []AlarmKind {
 		{FullDisk, Critical, "{member} refuses writes that need more space, because its disk is full"},
 		{NoMemory, Critical, "{member} refuses writes that need more space, because it has reached maxmemory"},
 		{Paused, Critical, "{member} makes its clients wait, because of CLIENT PAUSE"},
+		{Waiting, Critical, "{member} completes no writes"},
+		{Refusing, Critical, "{member} keeps failing requests or connections"},
 		{Lost, Warning, "{member} is unreachable"},
 		{Stalled, Warning, "{member} does not replicate"},
 		{Recovering, Warning, "{member} is recovering from a power loss"},
@@ -97,6 +102,7 @@ func Kinds() []AlarmKind {
 		{TLSReload, Warning, "{member} cannot load its changed TLS files"},
 		{LowDisk, Warning, "the disk of {member} is nearly full"},
 		{SlowLink, Warning, "the network link to {member} is slow"},
+		{Repaired, Warning, "{member} has needed a repair"},
 	}
 }
 

@@ -104,7 +104,7 @@ var mayImport = map[string]string{
 	"clients/uring":               "",
 
 	// etcd's clients, which know nothing of package server either.
-	"etcd":                  "clients/accounts commit members replica sm command txn keyspace mvcc acl conf",
+	"etcd":                  "clients/accounts commit members replica sm command txn keyspace mvcc acl conf internal/diagnostics",
 	"etcd/internal/gateway": "",
 	"etcd/internal/lockpb":  "",
 	"etcd/snapshot":         "keyspace mvcc acl internal/datadir",

@@ -20,13 +20,13 @@ const (
 )
 
 func memberFaults() []fault {
-	return []fault{
+	return append(damageFaults(), []fault{
 		{"add or remove a member", nothing, (*lane).changeMembers},
 		{"replace a member", nothing, (*lane).replace},
 		{"a snapshot is needed", minutes, (*lane).away},
 		{"a snapshot overtakes a write", minutesAndCuts, (*lane).overtakeWrite},
 		{"the leader is cut off and told to remove the others", cuts, (*lane).removeQuorumWhileIsolated},
-	}
+	}...)
 }
 
 // changeMembers adds the fourth node, or removes it for ever.

@@ -28,6 +28,10 @@ type ConnOwner interface {
 
 // Loop is one goroutine's connections.
 type Loop struct {
+	// OnRejected is called for a connection for which there is no descriptor. It may be set before
+	// Run.
+	OnRejected func()
+
 	epollFD    int
 	wakeFD     int           // an eventfd that wakes the loop from sleep
 	spareFD    int           // a descriptor that rejectOne can release
@@ -57,7 +61,7 @@ func New() (*Loop, error) {
 		unix.Close(l.epollFD)
 		return nil, fmt.Errorf("eventfd: %w", err)
 	}
-	if l.spareFD, err = unix.Dup(l.wakeFD); err == nil {
+	if l.spareFD, err = l.openSpare(); err == nil {
 		err = l.watch(unix.EPOLL_CTL_ADD, l.wakeFD, 0, unix.EPOLLIN)
 	}
 	if err != nil {
@@ -258,5 +262,12 @@ func (l *Loop) rejectOne(listener int) {
 	if fd, _, err := unix.Accept4(listener, unix.SOCK_CLOEXEC); err == nil {
 		unix.Close(fd)
 	}
-	l.spareFD, _ = unix.Dup(l.wakeFD)
+	l.spareFD, _ = l.openSpare()
+	if l.OnRejected != nil {
+		l.OnRejected()
+	}
+}
+
+func (l *Loop) openSpare() (int, error) {
+	return unix.FcntlInt(uintptr(l.wakeFD), unix.F_DUPFD_CLOEXEC, 0)
 }

@@ -128,6 +128,9 @@ spec:
             {{- if $hasSentinel }}
             --sentinel-port, "26379",
             {{- end }}
+            {{- if not (regexMatch `^v?0\.[1-5]\.` $.Values.image.tag) }}
+            --auto-repair, "yes",
+            {{- end }}
             {{- if $.Values.zoneLabel }}
             --availability-zone, "$(AVAILABILITY_ZONE)",
             {{- end }}

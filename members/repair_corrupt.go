@@ -1,0 +1,71 @@
+package members
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// The alarm CORRUPT is not enough for a repair. It names all members if there is no majority, and
+// the majority of those that answered need not be a quorum. So a member with the alarm compares its
+// data again, and gives it up only if a quorum of the voters agree on another hash.
+
+// corruptRecheckFactor limits the cost of an alarm that leads to no repair: the pause after a
+// comparison is this many times its duration.
+const corruptRecheckFactor = 20
+
+// WatchForCorruption calls onOutvoted when this node should be repaired because its data differs
+// from that of a quorum. It watches until then, or until Stop.
+func (g *Group) WatchForCorruption(onOutvoted func(reason string)) {
+	g.done.Go(func() {
+		timer := time.NewTimer(roundInterval)
+		defer timer.Stop()
+		for {
+			select {
+			case <-timer.C:
+			case <-g.ctx.Done():
+				return
+			}
+			began := time.Now()
+			if g.Conf.Bool("auto-repair") && slices.Contains(g.Corrupted(), g.replica.ID()) &&
+				checkRepairInterval(g.lastRepair.Load(), g.Clock.WallClock()) == nil {
+				if c, found := g.findDifferenceFromQuorum(); found {
+					g.HandOver()
+					onOutvoted(fmt.Sprintf("its data differs from that of a quorum at revision %d (%s)", c.revision, c.text()))
+					return
+				}
+			}
+			timer.Reset(max(roundInterval, corruptRecheckFactor*time.Since(began)))
+		}
+	})
+}
+
+// findDifferenceFromQuorum compares the chain hashes, and then the content of all keys.
+func (g *Group) findDifferenceFromQuorum() (hashComparison, bool) {
+	isOutvoted := func(c hashComparison) bool { return c.isOutvoted(g.replica.ID(), g.replica.Membership().Voters) }
+	if c := compareHashes(g.reportedMilestones()); isOutvoted(c) {
+		return c, true
+	}
+	cc := &contentChecker{Group: g}
+	cc.beginPass()
+	for cc.currentPart.Index = 0; cc.currentPart.Index < cc.partsLeft && g.ctx.Err() == nil; cc.currentPart.Index++ {
+		if c := cc.compare(); isOutvoted(c) && isOutvoted(cc.compare()) { // twice, as in checkNextPart
+			return c, true
+		}
+	}
+	return hashComparison{}, false
+}
+
+// isOutvoted reports whether a quorum of the voters have the same hash, and a node has another.
+func (c hashComparison) isOutvoted(node uint64, voters []uint64) bool {
+	own, compared := c.hashesByNode[node]
+	votes := map[uint64]int{}
+	for _, voter := range voters {
+		if hash, ok := c.hashesByNode[voter]; ok && compared && hash != own {
+			if votes[hash]++; votes[hash] > len(voters)/2 {
+				return true
+			}
+		}
+	}
+	return false
+}
