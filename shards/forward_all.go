@@ -2,8 +2,10 @@ package shards
 
 import (
 	"bytes"
+	"fmt"
 	"math/rand/v2"
 	"strconv"
+	"strings"
 
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/resp"
@@ -23,6 +25,9 @@ func fanOut(combine func(replies [][]byte) []byte) func(*Forwarder, *slot.Table,
 		var replies [][]byte
 		for _, s := range t.Shards {
 			v := f.sendWithRetries(e, s.ID)
+			if v.IsError() && !e.ReadOnly && len(replies) > 0 {
+				return partlyApplied(v, fmt.Sprintf("the command was applied on %d of %d shards", len(replies), len(t.Shards)))
+			}
 			if v.IsError() {
 				return v
 			}
@@ -31,6 +36,20 @@ func fanOut(combine func(replies [][]byte) []byte) func(*Forwarder, *slot.Table,
 		return resp.Raw(combine(replies))
 	}
 }
+
+// partlyApplied turns the error of one shard into that of a command which has had an effect on
+// others. Clients take codes such as NOQUORUM and TRYAGAIN to mean that nothing was applied, so
+// those become CLUSTERDOWN.
+func partlyApplied(cause resp.Value, effect string) resp.Value {
+	code, text, _ := strings.Cut(strings.Replace(string(cause.Text()), notApplied, "", 1), " ")
+	if isUnavailable(cause) && code != "TIMEOUT" || code == "BUSY" {
+		code = "CLUSTERDOWN"
+	}
+	return resp.Error(code + " " + text + "; " + effect)
+}
+
+// notApplied is part of each error which promises that a command had no effect.
+const notApplied = "; the command was not applied"
 
 // splitHeader returns the number in the first line of a reply, and the other lines.
 func splitHeader(reply []byte) (n int, rest []byte) {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -20,6 +21,25 @@ func TestWatchesInTwoShardsAbortTransaction(t *testing.T) {
 		exec := requestOf("SET k v")
 		exec.IsTransaction, exec.HasWatchedKeys = true, true
 		first.want(f.Do(exec), "*-1")
+	})
+}
+
+// TestFanOutAdmitsPartialEffect fails each command for all shards in the first shard, and then in
+// the second.
+func TestFanOutAdmitsPartialEffect(t *testing.T) {
+	playSteps(t, func(first, second, _ stepNode) {
+		for _, name := range []string{"flushall", "flushdb", "delprefix", "script|load", "script|flush"} {
+			line := strings.ToUpper(strings.ReplaceAll(name, "|", " "))
+			word, _, _ := strings.Cut(line, " ")
+			run := func() resp.Value {
+				return ForAll[name](first.NewForwarder(), first.machine.Slots(), requestOf(line+" k"))
+			}
+			first.answer(word, commit.NoQuorum)
+			first.want(run(), string(commit.NoQuorum.Text()))
+			first.answer(word, resp.OK())
+			second.answer(word, commit.NoQuorum)
+			first.want(run(), "CLUSTERDOWN no quorum of nodes answered in time; the command was applied on 1 of ")
+		}
 	})
 }
 

@@ -206,7 +206,7 @@ func (c *Cluster) call(id uint64, within time.Duration, verb string, q peerReque
 			return a, err
 		}
 		c.recordFailure(id, address, err)
-		lastErr = err
+		lastErr = errors.New(strings.Replace(err.Error(), notApplied, "", 1)) // an earlier member may have applied it
 	}
 	if restored != nil {
 		return restored, nil

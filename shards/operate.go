@@ -61,6 +61,14 @@ func (c *Cluster) operate(args [][]byte) error {
 	if c.o.Writer.AwaitReadIndex() != nil {
 		return errNoQuorum
 	}
+	err := c.runOperation(args)
+	if err != nil && strings.Contains(err.Error(), notApplied) { // that holds only for one step in one shard
+		return errors.New(string(partlyApplied(ErrorReply(err), "the command may have been applied in part, so repeat it").Text()))
+	}
+	return err
+}
+
+func (c *Cluster) runOperation(args [][]byte) error {
 	// argsAre reports whether the arguments are these words; "" matches any word.
 	argsAre := func(words ...string) bool {
 		return slices.EqualFunc(words, args, func(w string, a []byte) bool { return w == "" || strings.EqualFold(w, string(a)) })

@@ -197,7 +197,7 @@ func (f *Forwarder) join(other *Forwarder, id uint64) {
 // UseDefinitions runs a command that lists or changes the definitions of indexes, in the first
 // shard. It blocks.
 func (f *Forwarder) UseDefinitions(t *slot.Table, e *ForwardedRequest) resp.Value {
-	args := e.Commands[0]
+	args, hasDeleted := e.Commands[0], false
 	switch name := strings.ToUpper(string(args[0])); {
 	case name == "FT.CREATE" && f.cluster.hasShardWithoutSearch(t):
 		return command.NotEnabled("ft.create")
@@ -208,9 +208,12 @@ func (f *Forwarder) UseDefinitions(t *slot.Table, e *ForwardedRequest) resp.Valu
 		if refusal := f.deleteDocuments(e); !refusal.IsNone() {
 			return refusal
 		}
-		e.Commands = [][][]byte{args[:2]}
+		e.Commands, hasDeleted = [][][]byte{args[:2]}, true
 	}
 	reply := f.sendWithRetries(e, t.First())
+	if hasDeleted && reply.IsError() {
+		return partlyApplied(reply, "the documents of the index were deleted")
+	}
 	if !e.ReadOnly && !reply.IsError() {
 		f.cluster.propagateCommon(t)
 	}
@@ -243,11 +246,11 @@ func (f *Forwarder) deleteDocuments(e *ForwardedRequest) (refusal resp.Value) {
 			return resp.None
 		}
 		switch i := slices.IndexFunc(round.replies, resp.Value.IsError); {
-		case i == 0 && !isUnavailable(round.replies[0]):
+		case i == 0 && !isUnavailable(round.replies[0]) && done.Empty():
 			return round.replies[0]
 		case i >= 0:
-			cause := strings.Replace(string(round.replies[i].Text()), "; the command was not applied", "", 1)
-			return resp.Error(cause + " (shard " + members.FormatID(t.Shards[i].ID) + "); " + partlyDeleted)
+			cause := string(round.replies[i].Text()) + " (shard " + members.FormatID(t.Shards[i].ID) + ")"
+			return partlyApplied(resp.Error(cause), partlyDeleted)
 		case !retry.wait():
 			return resp.Error("TRYAGAIN slots are changing their shard; " + partlyDeleted)
 		}
