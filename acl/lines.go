@@ -124,7 +124,7 @@ func (r Rules) ReadFile(path, text string) ([]*User, error) {
 			continue
 		}
 		seen[name] = true
-		u := r.NewUser(name)
+		u, r := r.NewUser(name), r.forWords(rules)
 		for _, rule := range rules { // one by one, so that the error lists all wrong ones
 			next, err := r.Set(u, []string{rule})
 			if err == nil {

@@ -19,6 +19,7 @@ type Rights struct {
 // compiledSelector is a selector in the form that Rights uses.
 type compiledSelector struct {
 	allowedCommands    bitset
+	allowedSteps       bitset           // see steps.go
 	firstArgsByCommand map[int][]string // by command, in lower case; nil if there are none
 	keyPatterns        []patternMatcher
 	channelPatterns    []patternMatcher
@@ -100,6 +101,7 @@ func (c *Commands) Rights(u *User) *Rights {
 func (c *Commands) compile(s *Selector) compiledSelector {
 	allowed := c.allowed(s)
 	out := compiledSelector{allowedCommands: allowed.commands, allowsAllKeys: s.allKeys(), allowsAllChannels: s.allChannels()}
+	out.allowedSteps = c.allowedSteps(s)
 	for f := range allowed.firstArgs {
 		if out.firstArgsByCommand == nil {
 			out.firstArgsByCommand = map[int][]string{}

@@ -41,6 +41,10 @@ type Rules struct {
 	// KeepRedundant keeps rules about commands that have no effect, so that ACL GETUSER shows what
 	// was given, as in Redis 7.4.
 	KeepRedundant bool
+
+	// KeepWithTxn is KeepRedundant for definitions with the rule +txn. There, a rule that changes
+	// no command may still allow or deny a step of TXN.
+	KeepWithTxn bool
 }
 
 // NewUser returns a user that is disabled and has no permissions.
@@ -54,7 +58,7 @@ func (r Rules) Set(u *User, words []string) (*User, error) {
 	if err != nil {
 		return nil, err
 	}
-	u = u.clone()
+	u, r = u.clone(), r.forWords(words)
 	for _, word := range words {
 		if err := r.set(u, word); err != nil {
 			return nil, &RuleError{word, err}

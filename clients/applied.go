@@ -136,12 +136,12 @@ func (svc *Service) invalidateCaches(changes []mvcc.Change, op *sm.LocalOp) {
 	svc.pubSub.clientCaches.Changed(changes, by, svc.machine.LogTime())
 }
 
-// rightsOf returns the rights of the client that waits for an op.
-func rightsOf(op *sm.LocalOp) *acl.Rights {
+// rightsOf returns the rights and the command names of the client that waits for an op.
+func rightsOf(op *sm.LocalOp) (*acl.Rights, command.Renames) {
 	if s := sessionOf(op.ReplyReceiver); s != nil {
-		return s.rights()
+		return s.rights(), s.renames()
 	}
-	return nil
+	return nil, nil
 }
 
 // commandBlocked registers the client of a command that found nothing. Apply calls it with the

@@ -191,7 +191,7 @@ func reset(s *Session, _ [][]byte) resp.Value {
 	s.db = 0
 	s.proto = resp.RESP2
 	s.replyMode = replyOn
-	s.allowsStaleReads = s.svc.conf.String("read-consistency") == "stale"
+	s.allowsStaleReads, s.hasChosenReads = s.svc.limits.Load().AllowsStaleReads, false
 	s.noTouch = false
 	s.info.db.Store(0)
 	s.info.proto.Store(int32(resp.RESP2))
@@ -221,11 +221,11 @@ func (s *Session) setDB(db uint32) {
 }
 
 func readOnly(s *Session, _ [][]byte) resp.Value {
-	s.allowsStaleReads = true
+	s.chooseStaleReads(true)
 	return resp.OK()
 }
 
 func readWrite(s *Session, _ [][]byte) resp.Value {
-	s.allowsStaleReads = false
+	s.chooseStaleReads(false)
 	return resp.OK()
 }

@@ -54,6 +54,10 @@ func (s *Session) dispatch(args [][]byte) bool {
 	if e = e.form(args); e.noWritesForm != nil {
 		e = svc.scriptForm(e, args)
 	}
+	if s.waitsForReadMode() {
+		s.parsingPaused = true
+		return false
+	}
 	if svc.noLeaderTimedOut.Load() && s.mustMoveFor(e) {
 		s.startDrain(drainReplies)
 		return false
@@ -185,6 +189,11 @@ func (s *Session) checkAllowed(e *commandEntry, args [][]byte) resp.Value {
 	}
 	if scripts := svc.machine.Scripting(); scripts.AnyKillable() {
 		if r := svc.refuseAsBusy(scripts, e); !r.IsNone() {
+			return r
+		}
+	}
+	if e.name == "txn" {
+		if r := s.refuseDisabledSteps(args); !r.IsNone() {
 			return r
 		}
 	}

@@ -97,7 +97,7 @@ func (s *Session) forwarder() *shards.Forwarder {
 func (s *Session) newForwardedRequest(n int, e *commandEntry, args [][]byte) *shards.ForwardedRequest {
 	request := &shards.ForwardedRequest{
 		Caller: shards.ForwardedClientState{User: []byte(s.user().Name), Name: stringOr(s.info.name.Load(), ""), DB: s.db, Proto: s.proto,
-			Stale: s.allowsStaleReads},
+			Stale: s.allowsStaleReads, Renames: s.renames()},
 		Slot: n, IsTransaction: e.name == "exec", IsWatch: e.name == "watch" ||
 			e.name == "watchrev", HasWatchedKeys: len(s.watchedKeys) > 0,
 	}
@@ -155,7 +155,8 @@ func (s *Session) actFor(t *slot.Table, text []byte) resp.Value {
 	s.setDB(c.DB)
 	s.sharding.servesForwarded = true
 	s.proto = c.Proto
-	s.allowsStaleReads = c.Stale
+	s.chooseStaleReads(c.Stale)
+	s.setForwardedRenames(c.Renames)
 	s.sharding.wantsWaitStatus, s.sharding.waitQueueTicket = c.AcceptsReports, c.Ticket
 	s.sharding.searchStatistics, s.sharding.wantsCloseNotice = c.SearchStatistics, c.AcceptsCloseNotice
 	s.info.proto.Store(int32(c.Proto))

@@ -94,10 +94,7 @@ func (svc *Service) onSlowCommand(op *sm.LocalOp, args [][]byte) {
 // asSent undoes what asUser and dispatch have done to a command's arguments. It does not modify
 // args.
 func asSent(args [][]byte) [][]byte {
-	switch string(args[0]) {
-	case command.RunAs, command.LeaseAs, command.CheckAs:
-		args = args[2:]
-	case command.RevokeAs:
+	if args = command.Unwrap(args); string(args[0]) == command.RevokeAs {
 		return [][]byte{[]byte("LEASE"), []byte("REVOKE"), args[2]}
 	}
 	if name := bytes.TrimLeft(args[0], " "); len(name) < len(args[0]) {

@@ -24,7 +24,8 @@ type commandLimits struct {
 	OutputLimit         conf.OutputLimit
 	PubSubOutputLimit   conf.OutputLimit // replaces OutputLimit for clients with a subscription
 
-	HasStepLimit bool // request-steps-max is not 0
+	HasStepLimit     bool // request-steps-max is not 0
+	AllowsStaleReads bool // read-consistency is stale
 }
 
 // spaceRefusal returns the guard's refusal of writes that need more space. If there is none, it
@@ -49,7 +50,8 @@ func (svc *Service) applyConf([]string) {
 		OutputLimit:         view.OutputLimit("normal"),
 		PubSubOutputLimit:   view.OutputLimit("pubsub"),
 
-		HasStepLimit: view.Int("request-steps-max") > 0,
+		HasStepLimit:     view.Int("request-steps-max") > 0,
+		AllowsStaleReads: view.String("read-consistency") == "stale",
 	})
 	svc.stats.SlowLog.Configure(view.Int("slowlog-log-slower-than")*int64(time.Microsecond), view.Int("slowlog-max-len"))
 	svc.largeRequestLog.Configure(view.Int("commandlog-request-larger-than"), view.Int("commandlog-large-request-max-len"))

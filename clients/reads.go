@@ -341,6 +341,7 @@ func (op *readOp) answer(svc *Service, call *command.ReadCall, view *keyspace.Vi
 	default:
 		svc.pubSub.clientCaches.remember(op.clientCache, spec, op.args) // before the read, which may release the lock for a while
 	}
+	call.Renames = op.session.renames()
 	call.Rights, call.Cursors = op.session.rights(), &svc.searchCursors
 	v = svc.machine.RunRead(call, spec)
 	if call.CachedReads != nil {

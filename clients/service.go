@@ -85,7 +85,8 @@ type Service struct {
 	forwardsToShards bool // in a shard, clients are not redirected: see forward.go
 
 	commandTable        *command.Table
-	renamedCommandTable *command.Table // table with the names that rename-command gives
+	renamedCommandTable *command.Table  // table with the names that rename-command gives
+	scriptRenames       command.Renames // the renames that concern scripts
 	commandsByName      map[string]*commandEntry
 	commandsBySpec      map[*command.Spec]*commandEntry // lacks those that rename-command has disabled
 	getCommand          *commandEntry                   // GET, even if it is disabled

@@ -72,6 +72,7 @@ type Session struct {
 	closeAfterReply  bool // the command deleted this session's own user, or revoked rights that it is using
 	replyMode        replyMode
 	allowsStaleReads bool // READONLY: reads are local
+	hasChosenReads   bool // the client has set allowsStaleReads: see read_mode.go
 	sentReplicaOf    bool // the client has sent REPLICAOF: see kill
 	noTouch          bool
 	outOfMemory      bool // the current command may not add data: see waitsForAdmission

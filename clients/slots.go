@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
@@ -31,6 +32,8 @@ type sessionShardState struct {
 	wantsCloseNotice      bool   // with servesForwarded: the forwarding node understands shards.CloseNotice
 	waitQueueTicket       uint64 // with servesForwarded: the next blocking command's queue position elsewhere, or 0
 	withheldQueuedReplies int    // number of QUEUED replies that are withheld: see multi_slots.go
+
+	renames atomic.Pointer[command.Renames] // with servesForwarded: those of both nodes; nil if the other has none
 
 	searchStatistics *search.Statistics // with servesForwarded: for the next search; may be nil
 }

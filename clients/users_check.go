@@ -67,7 +67,7 @@ func (s *Session) checkACL(rights *acl.Rights, e *commandEntry, args [][]byte) r
 	return resp.Error("NOPERM this user has no permissions to run the '" + object + "' command")
 }
 
-// checkRights checks whether rights allow a command. It also checks the command that AT runs.
+// checkRights checks whether rights allow a command. It also checks the commands inside AT and TXN.
 // object is the command, key or channel that is not allowed.
 func (s *Session) checkRights(rights *acl.Rights, e *commandEntry, args [][]byte) (v acl.Verdict, object string) {
 	var buf [usesOnStack]acl.Use
@@ -80,6 +80,20 @@ func (s *Session) checkRights(rights *acl.Rights, e *commandEntry, args [][]byte
 	case v.Missing == acl.Nothing && e.name == "at" && len(args) > 2:
 		if inner, _ := s.svc.lookup(s.svc.commandOf(args[2]), args[2:]); inner != nil && inner.name != "at" {
 			return s.checkRights(rights, inner.form(args[2:]), args[2:])
+		}
+	case v.Missing == acl.Nothing && e.name == "txn":
+		for _, name := range command.TxnCommands(args) {
+			id, _ := s.svc.users.Commands.ID(name)
+			if rights = rights.ForStep(id); rights.JudgeIn(s.info.db.Load(), e.aclID, args, uses).Missing != acl.Nothing {
+				return acl.Verdict{Missing: acl.CommandPermission}, name
+			}
+		}
+	case v.Missing == acl.Nothing && (e.name == "raft|disarm" || e.name == "raft|alarm" && argv.Is(args[2], "DISARM")):
+		for _, name := range []string{"raft|alarm", "raft|disarm"} { // the first alone is for viewers
+			id, _ := s.svc.users.Commands.ID(name)
+			if v = rights.Judge(id, args, nil); v.Missing != acl.Nothing {
+				return v, name
+			}
 		}
 	case v.Missing == acl.CommandPermission, v.Missing == acl.DatabasePermission:
 		return v, e.name
@@ -175,9 +189,16 @@ func (s *Session) mayReadAll(e *commandEntry, args [][]byte, pattern []byte) boo
 
 // asUser returns the arguments of a command as they are proposed. If the command runs a script and
 // its user has limited rights, they begin with the user's name, since every replica checks the
-// commands that the script calls. The same goes for the keys of a lease that it uses.
+// commands that the script calls. The same goes for the keys of a lease that it uses, and for
+// this node's renames.
 func (s *Session) asUser(e *commandEntry, args [][]byte) [][]byte {
 	switch {
+	case e.ScriptSource != 0 && len(s.renames()) > 0 && s.svc.hasSemantics(keyspace.SemanticsOfRelease6):
+		user := command.Unrestricted
+		if s.rights() != nil {
+			user = s.user().Name
+		}
+		return append([][]byte{[]byte(command.RunRenamed), s.renames(), []byte(user)}, args...)
 	case s.rights() == nil:
 		return args
 	case e.name == "lease|revoke" && s.svc.supportsRevokeAs():

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/redoubt-db/redoubt/acl"
@@ -12,6 +13,7 @@ import (
 // denied.
 type Caller struct {
 	Rights      *acl.Rights // nil: the user may do everything
+	Renames     Renames     // of the node to which the user is connected
 	Denials     []ACLDenial
 	CachedReads *CachedReads // nil unless the client caches the reply
 
@@ -46,6 +48,9 @@ func (c *Caller) commands(n *ScriptCalls) script.CommandRunner {
 	}
 	if c.CachedReads != nil {
 		all = &readTrackingCommands{all, n, c.CachedReads}
+	}
+	if len(c.Renames) > 0 {
+		all = &renamedCommands{all, c.Renames}
 	}
 	return all
 }
@@ -145,4 +150,10 @@ func (c *aclCheckedCommands) fullNameOf(spec *Spec, argv [][]byte) string {
 // builtInNames returns the commands that are built into scripts, independent of the table.
 func builtInNames() []string {
 	return []string{"PING", "ECHO", "SELECT", "TIME", "DEBUG", "WAIT", "WAITAOF"}
+}
+
+// ScriptsMayCall reports whether a script can call the command, or one of its subcommands.
+func (s *Spec) ScriptsMayCall() bool {
+	return s.Flags&NoScript == 0 && (s.Read != nil || s.Write != nil) || slices.Contains(builtInNames(), s.Name) ||
+		slices.ContainsFunc(s.Subcommands, func(sub Spec) bool { return sub.ScriptsMayCall() })
 }

@@ -37,6 +37,12 @@ func userCommands() []Spec {
 			Complexity: "That of the script.",
 			Arity:      AtLeast(4), Keys: KeysCounted(4), Flags: Internal | AllowInMulti, ACLCategories: acl.Scripting,
 			Write: runAs},
+		{Name: RunRenamed, SinceVersion: "redoubt", DocGroup: "redoubt", SemanticsMin: keyspace.SemanticsOfRelease6,
+			Syntax:     "renames user command [arg ...]",
+			Summary:    "Run a script with the command names of a node.",
+			Complexity: "That of the script.",
+			Arity:      AtLeast(6), Keys: KeysCounted(5), Flags: Internal | AllowInMulti, ACLCategories: acl.Scripting,
+			Write: runRenamed},
 		{Name: RevokeAs, SinceVersion: "redoubt", DocGroup: "redoubt", SemanticsMin: keyspace.SemanticsOfWork,
 			Syntax:     "user id",
 			Summary:    "Revoke a lease with the permissions of a user.",
@@ -81,12 +87,16 @@ func changeUsers(c *WriteCall) (resp.Value, error) {
 // runAs runs a script for a user. It uses the user's permissions at this position of the log, so
 // that every member allows the script the same commands.
 func runAs(c *WriteCall) (resp.Value, error) {
+	return c.runScriptWith(c.Scripting.rights(c.Tx.UserLine(string(c.At(1)))), c.From(2))
+}
+
+// runScriptWith runs inner, which is a command such as EVAL.
+func (c *WriteCall) runScriptWith(rights *acl.Rights, inner [][]byte) (resp.Value, error) {
 	whole := c.args
-	spec := c.Scripting.CommandTable.Lookup(whole[2])
+	spec := c.Scripting.CommandTable.Lookup(inner[0])
 	if spec == nil || spec.Keys.NumKeysArgIndex != 2 {
 		return resp.None, errSyntax
 	}
-	rights := c.Scripting.rights(c.Tx.UserLine(string(whole[1])))
 	if spec.Write == nil { // EVAL_RO in a transaction has no Write
 		if c.DiscardReply {
 			return resp.None, nil
@@ -96,14 +106,14 @@ func runAs(c *WriteCall) (resp.Value, error) {
 		if view.SetBudget(c.ReadBudget); c.ReadBudget != nil {
 			c.ReadBudget.BeginCommand()
 		}
-		caller := Caller{Rights: rights, CachedReads: c.CachedReads, WantsLongDoubles: c.WantsLongDoubles}
+		caller := Caller{Rights: rights, Renames: c.Renames, CachedReads: c.CachedReads, WantsLongDoubles: c.WantsLongDoubles}
 		read := ReadCall{Scripting: c.Scripting, Caller: caller}
-		read.Reset(whole[2:], &view, c.Proto)
+		read.Reset(inner, &view, c.Proto)
 		v, err := spec.Read(&read)
 		c.Denials = read.Denials
 		return v, err
 	}
-	c.args, c.Rights = whole[2:], rights
+	c.args, c.Rights = inner, rights
 	defer func() { c.args, c.Rights = whole, nil }()
 	return spec.Write(c)
 }
@@ -146,12 +156,24 @@ func (s *Scripting) rights(line string) *acl.Rights {
 	return r
 }
 
-// IsReadInWrite reports whether a write is RunAs of a read-only script, which only the node that
-// replies runs.
+// IsReadInWrite reports whether a write is RunAs or RunRenamed of a read-only script, which only
+// the node that replies runs.
 func (c *WriteCall) IsReadInWrite(spec *Spec) bool {
-	if spec.Name != RunAs {
+	if spec.Name != RunAs && spec.Name != RunRenamed {
 		return false
 	}
-	script := c.Scripting.CommandTable.Lookup(c.At(2))
+	script := c.Scripting.CommandTable.Lookup(Unwrap(c.args)[0])
 	return script != nil && script.Write == nil
+}
+
+// Unwrap returns the command inside RunAs, RunRenamed, LeaseAs or CheckAs. It returns any other
+// command as it is.
+func Unwrap(argv [][]byte) [][]byte {
+	switch string(argv[0]) {
+	case RunAs, LeaseAs, CheckAs:
+		return argv[min(2, len(argv)-1):]
+	case RunRenamed:
+		return argv[min(3, len(argv)-1):]
+	}
+	return argv
 }

@@ -133,7 +133,7 @@ func (a *grpcAPI) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse
 func (a *grpcAPI) Alarm(ctx context.Context, q *pb.AlarmRequest) (*pb.AlarmResponse, error) {
 	disarms := q.Action == pb.AlarmRequest_DEACTIVATE
 	if disarms {
-		if err := callerOf(ctx).mayRun("raft|alarm"); err != nil {
+		if err := cmp.Or(callerOf(ctx).mayRun("raft|alarm"), callerOf(ctx).mayRun("raft|disarm")); err != nil {
 			return nil, err
 		}
 	} else if q.Action != pb.AlarmRequest_GET {

@@ -63,6 +63,9 @@ func (srv *Server) raftCommands() []sessionCommand {
 		one("ALARM", "LIST | DISARM [name [node]]", "Returns the alarms that are raised, or disarms them.", command.Between(3, 5),
 			command.Loading,
 			srv.raftAlarm),
+		declare.Added(keyspace.SemanticsOfRelease6, one("DISARM", "[name [node]]",
+			"Disarms alarms. Like ALARM DISARM, it needs the permissions for both ALARM and DISARM.", command.Between(2, 4), 0,
+			func(s *clients.Session, args [][]byte) resp.Value { return srv.disarm(s, args[2:]) })),
 		declare.Help[*clients.Session]("redoubt", acl.Slow),
 	))}
 }

@@ -37,6 +37,7 @@ type ForwardedClientState struct {
 	Group          slot.GroupIdentity `json:"group,omitzero"`   // the group that is expected to be that shard
 	AcceptsReports bool               `json:"reports,omitzero"` // the forwarding node understands WaitStatus
 	Ticket         uint64             `json:"ticket,omitzero"`  // WaitStatus.Ticket of the next command, if that has waited elsewhere
+	Renames        []byte             `json:"renames,omitzero"` // the command.Renames of the forwarding node
 
 	AcceptsCloseNotice bool `json:"closing,omitzero"` // the forwarding node understands CloseNotice
 

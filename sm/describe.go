@@ -121,9 +121,7 @@ func (s *logEntrySummary) command() {
 	if s.decoder.malformed {
 		return
 	}
-	if name := string(args[0]); (name == command.RunAs || name == command.LeaseAs) && len(args) > 2 {
-		args = args[2:]
-	}
+	args = command.Unwrap(args)
 	spec := s.commandTable.Lookup(args[0])
 	if spec == nil {
 		s.add(fmt.Sprintf("%.32q", args[0]), nil)

@@ -97,7 +97,7 @@ type Options struct {
 	// OnUntrackedReads replaces OnCachedRead for a script that has read too many keys.
 	OnUntrackedReads func(op *LocalOp)
 	// RightsOfOp returns the rights with which the reads of an op run; nil allows everything.
-	RightsOfOp func(op *LocalOp) *acl.Rights
+	RightsOfOp func(op *LocalOp) (*acl.Rights, command.Renames)
 	// OnStagedChanges gets the number of changes of staged keys, which OnCommit omits.
 	OnStagedChanges func(changes int)
 	// OnKeyLocks is called when a job of any node locks more keys, renews its locks, or releases

@@ -27,7 +27,7 @@ func (m *Machine) notifyDenials(op *LocalOp, by *command.Caller) {
 // runReadFor runs a read with the rights of the client that waits for it.
 func (e *batchExecutor) runReadFor(op *LocalOp, spec *command.Spec) resp.Value {
 	if e.machine.o.RightsOfOp != nil {
-		e.readCall.Rights = e.machine.o.RightsOfOp(op)
+		e.readCall.Rights, e.readCall.Renames = e.machine.o.RightsOfOp(op)
 	}
 	v := e.runRead(spec)
 	if e.readCall.Denials != nil {

@@ -232,3 +232,22 @@ func (t *Txn) Leases(dst []uint64) []uint64 {
 	}
 	return dst
 }
+
+// Commands appends the commands that the steps of any branch stand for, each once, and named as in
+// ACL rules.
+func (t *Txn) Commands(dst []string) []string {
+	add := func(name string, isUsed bool) {
+		if isUsed && !slices.Contains(dst, name) {
+			dst = append(dst, name)
+		}
+	}
+	for _, s := range slices.Concat(t.successSteps, t.failureSteps) {
+		if s.kind == nested {
+			dst = s.nestedTxn.Commands(dst)
+		}
+		add("get", s.kind == get || s.kind == count)
+		add("set", s.kind == set)
+		add("del", s.kind == del)
+	}
+	return dst
+}
