@@ -278,6 +278,7 @@ func aclLoad(s *Session, _ [][]byte) resp.Value {
 			return nil, err
 		}
 		list = withDefault(list)
+		s.svc.users.SetWritten(list)
 		return append(now.Replace(list), now.Seen(list)...), nil
 	}, resp.OK)
 }
@@ -303,6 +304,7 @@ func aclSave(s *Session, _ [][]byte) resp.Value {
 			s.svc.log.Warn("The users were not saved", "err", err)
 			return resp.Error("ERR There was an error trying to save the ACLs. Please check the server logs for more information")
 		}
+		s.svc.users.SetWritten(list)
 		return resp.OK()
 	})
 }

@@ -71,13 +71,14 @@ func (h *hotKeysState) add(m diagnostics.CostMetric, cost int64, e *commandEntry
 
 // hotKeySearch is one search. Its methods need [hotKeysState.searchMu].
 type hotKeySearch struct {
-	svc        *Service
-	request    []string // HOTKEYS COLLECT with the options
-	local      *diagnostics.HotKeys
-	remotes    map[string]*remoteCollector // by the member's address
-	closeConns context.CancelFunc
-	timer      *time.Timer // nil without DURATION
-	stopped    bool
+	svc         *Service
+	request     []string // HOTKEYS COLLECT with the options
+	local       *diagnostics.HotKeys
+	remotes     map[string]*remoteCollector // by the member's address
+	closeConns  context.CancelFunc
+	timer       *time.Timer // nil without DURATION
+	stopped     bool
+	coversGroup bool // hotkeys-scope was group at the start
 }
 
 // remoteCollector is the collector at another member.
@@ -89,6 +90,7 @@ type remoteCollector struct {
 func (svc *Service) startHotKeySearch(o hotKeysOptions, request []string) *hotKeySearch {
 	ctx, cancel := context.WithCancel(svc.ctx)
 	s := &hotKeySearch{svc: svc, request: request, remotes: map[string]*remoteCollector{}, closeConns: cancel}
+	s.coversGroup = svc.conf.String("hotkeys-scope") == "group"
 	s.forEachRemote(func(address string, r *remoteCollector) {
 		if conn, err := svc.node.DialMember(ctx, address); err == nil {
 			context.AfterFunc(ctx, func() { conn.Close() })
@@ -113,7 +115,7 @@ func (svc *Service) startHotKeySearch(o hotKeysOptions, request []string) *hotKe
 // left during the search.
 func (s *hotKeySearch) forEachRemote(f func(address string, r *remoteCollector)) {
 	for _, m := range s.svc.machine.Members() {
-		if m.NodeID != s.svc.replica.ID() && s.remotes[m.ClientAddress] == nil {
+		if s.coversGroup && m.NodeID != s.svc.replica.ID() && s.remotes[m.ClientAddress] == nil {
 			s.remotes[m.ClientAddress] = new(remoteCollector)
 		}
 	}

@@ -1,40 +1,40 @@
 package conf
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"filippo.io/age"
 )
 
-func TestRetentionNeedsUnit(t *testing.T) {
-	for value, accepted := range map[string]bool{
-		"30": false, "720": false, "604800": false, "3599999": false,
-		"0": true, "30d": true, "30ms": true, "1800000": true, "3600000": true, "3600001": true,
-	} {
-		_, _, err := Load([]string{"--backup-retention", value}, nil)
-		if (err == nil) != accepted || err != nil && !strings.Contains(err.Error(), value+"d for days") {
-			t.Errorf("backup-retention %s: %v", value, err)
-		}
-	}
-}
-
-func TestShorterRetentionIsProtected(t *testing.T) {
+// TestShorterRetentionWaits also rewrites the file and loads it again, which must change nothing.
+func TestShorterRetentionWaits(t *testing.T) {
+	const day = 24 * time.Hour
 	for _, c := range []struct {
 		from, to, enabled string
-		accepted          bool
+		now, later        time.Duration
 	}{
-		{"7d", "1s", "no", false}, {"0", "30d", "no", false},
-		{"7d", "7d", "no", true}, {"7d", "30d", "no", true}, {"7d", "0", "no", true}, {"7d", "1s", "yes", true},
+		{"7d", "1s", "no", 0, time.Second}, {"0", "30d", "no", 0, 30 * day}, {"7d", "1s", "yes", time.Second, time.Second},
+		{"7d", "7d", "no", 7 * day, 7 * day}, {"7d", "30d", "no", 30 * day, 30 * day}, {"7d", "0", "no", 0, 0},
+		{"30d", "30", "yes", 0, 7 * day}, {"604800", "604800", "no", 0, 7 * day}, {"3600000", "1h", "no", time.Hour, time.Hour},
 	} {
-		set, _, err := Load([]string{"--backup-retention", c.from, "--enable-protected-configs", c.enabled}, nil)
+		set := loadNewFile(t, "backup-retention "+c.from+"\nenable-protected-configs "+c.enabled)
+		if err := errors.Join(set.ChangeAs(true, [][2]string{{"backup-retention", c.to}}, nil), set.Rewrite()); err != nil {
+			t.Fatalf("%+v: %v", c, err)
+		}
+		restarted, _, err := Load([]string{set.File()}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := set.ChangeAs(true, [][2]string{{"backup-retention", c.to}}, nil); (err == nil) != c.accepted {
-			t.Errorf("%+v: %v", c, err)
+		for _, v := range []*View{set.View(), restarted.View()} {
+			now, later := v.BackupRetention(time.Now().Add(day-time.Hour)), v.BackupRetention(time.Now().Add(day+time.Hour))
+			if now != c.now || later != c.later {
+				t.Errorf("%+v: the retention is %s, and after a day %s", c, now, later)
+			}
 		}
 	}
 }

@@ -167,13 +167,14 @@ func (v *View) withChanges(by changeRequester, pairs [][2]string) (*View, []stri
 		if err != nil {
 			return nil, nil, setError(names[i], err.Error())
 		}
-		if d.isRetention && shortens(v.values[row].number, parsed.number) && !v.mayChangeProtected(by) {
-			return nil, nil, setError(names[i], "can't set protected config")
-		}
+		parsed.lacksUnit = parsed.lacksUnit && by != byLog // the log has milliseconds
 		if (d.Volatile || parsed != next.values[row]) && !slices.Contains(changed, d.Name) {
 			changed = append(changed, d.Name)
 		}
 		next.values[row] = parsed
+	}
+	if v.mustPostponeDeletion(next, by) {
+		next.postponeDeletion()
 	}
 	return next, changed, nil
 }

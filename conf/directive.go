@@ -45,7 +45,7 @@ type Scope int
 // The scopes.
 const (
 	Node    Scope = iota + 1 // each node has its own
-	Cluster                  // all nodes agree: a change goes through the log, a mismatch at join is refused
+	Cluster                  // all nodes agree: a change goes through the log, and a joining node adopts the value
 )
 
 // Meaning says whether a value has any effect.
@@ -79,10 +79,6 @@ type Directive struct {
 	// newerValues is how many of the last Values an error message leaves out, to keep the text of
 	// Redis 7.0.
 	newerValues int
-
-	// isRetention marks a Duration after which data are deleted; 0 deletes none. A small number
-	// needs a unit, and shortening it is protected.
-	isRetention bool
 
 	Scope     Scope
 	Mutable   bool // CONFIG SET may change it

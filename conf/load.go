@@ -116,6 +116,7 @@ func LoadOver(defaults, args []string, stdin io.Reader) (*Set, []Notice, error) 
 		}
 		appendLines(&text, input)
 	}
+	l.firstOptionLine = strings.Count(text.String(), "\n") + 2
 	text.WriteString("\n" + line.optionLines)
 	if err := l.load(FileError{}, text.String(), 0); err != nil {
 		return nil, nil, err
@@ -126,7 +127,12 @@ func LoadOver(defaults, args []string, stdin io.Reader) (*Set, []Notice, error) 
 	if line.configFile != "" || line.readsStdin {
 		l.defaultBindToAll()
 	}
-	return s, l.notices, l.absolutePaths()
+	if l.view.read("backup-retention").lacksUnit {
+		l.view.postponeDeletion()
+	}
+	err := l.absolutePaths()
+	s.recordWritten()
+	return s, l.notices, err
 }
 
 // allAddresses is the value of bind that redis-server uses if none is given.
@@ -258,6 +264,7 @@ type configLoader struct {
 	view                 *View
 	notices              []Notice
 	noticedDirectives    map[string]bool
+	firstOptionLine      int        // the line at which the command line begins; 0 while it is not known
 	sawSave              bool       // a save line was read; the first replaces the default
 	sawLoadModule        bool       // a loadmodule line was read
 	firstModuleDirective *FileError // the first directive of a module
@@ -297,6 +304,7 @@ func (includeError) Is(target error) bool { return target == errInclude }
 
 func (l *configLoader) directive(at FileError, name string, args []string, depth int) error {
 	if i, ok := l.view.catalog.find(name); ok {
+		l.set.givenAsOption[l.view.catalog.directives[i].Name] = depth == 0 && l.firstOptionLine > 0 && at.Line >= l.firstOptionLine
 		return l.setValue(i, args)
 	}
 	switch {
@@ -371,7 +379,11 @@ func (l *configLoader) setValue(i int, args []string) error {
 func (l *configLoader) notice(name, why string) {
 	if !l.noticedDirectives[name] {
 		l.noticedDirectives[name] = true
-		l.notices = append(l.notices, Notice{Directive: name, Text: "Directive '" + name + "' is accepted and has no effect: " + why})
+		n := Notice{Directive: name, Text: noEffect(name, why)}
+		l.notices = append(l.notices, n)
+		if _, isInTable := l.view.catalog.find(name); !isInTable {
+			l.set.foreignNotices = append(l.set.foreignNotices, Notice{name, n.Text + removeAdvice})
+		}
 	}
 }
 

@@ -46,6 +46,7 @@ func (s *Set) rewrite(users [][]string) error {
 	if err != nil {
 		return fmt.Errorf("Rewriting config file: %s", systemErrorText(err))
 	}
+	s.recordWritten()
 	return nil
 }
 
@@ -190,7 +191,7 @@ func (d *Directive) lines(v directiveValue) []fileLine {
 		}
 		text = quoteWords(v.canonicalText)
 	case Duration:
-		if text = v.canonicalText; d.isRetention && needsUnit(v.number) {
+		if text = v.canonicalText; d.needsUnit(v.number) && !v.lacksUnit {
 			text += "ms"
 		}
 	case String, Path, KeyEvents:

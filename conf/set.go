@@ -24,6 +24,9 @@ type Set struct {
 	commandRenames  []Rename   // of rename-command, in order
 	userDirectives  [][]string // the words of each user directive, in order
 	givenDirectives map[string]bool
+	givenAsOption   map[string]bool                   // on the command line
+	foreignNotices  []Notice                          // about ignored directives that are not in the table
+	written         atomic.Pointer[map[string]string] // see Written
 
 	mu                sync.Mutex // held through Change and Rewrite. A subscriber runs under it and must call neither.
 	changeSubscribers []func(changed []string)
@@ -54,7 +57,7 @@ func Default() *Set {
 		}
 		values[i] = v
 	}
-	s := &Set{givenDirectives: make(map[string]bool)}
+	s := &Set{givenDirectives: make(map[string]bool), givenAsOption: make(map[string]bool)}
 	s.currentView.Store(&View{catalog: c, values: values})
 	return s
 }

@@ -31,9 +31,10 @@ func backupDirectives() []Directive {
 		{Name: "backup-base-interval", Kind: Duration, Min: 100, Max: backupPeriodMax, Default: "24h", Scope: Node, Mutable: true,
 			Meaning: Active, Summary: "Time between two base backups, which have all data."},
 		{Name: "backup-retention", Kind: Duration, Max: backupPeriodMax, Default: "7d", Scope: Node, Mutable: true, Meaning: Active,
-			isRetention: true,
 			Summary: "How far back the continuous backup can be restored. Objects that this does not need are deleted; 0 deletes none. " +
-				"Give a unit, as in `30d`. `CONFIG SET` shortens it only if `enable-protected-configs` allows that."},
+				"Give a unit, as in `30d`. Deletion may [wait for a day](backups.md#continuous-backup) after a change."},
+		{Name: "backup-keep-until", Kind: Integer, Max: 1 << 37, Default: "0", Scope: Node, Mutable: true, Protected: true, Meaning: Active,
+			Summary: "Unix time in seconds before which `backup-retention` deletes nothing."},
 	}
 }
 

@@ -22,7 +22,8 @@ type directiveValue struct {
 	// KeyEvents (a bit per letter)
 	number int64
 
-	percent int64 // replaces number for a Memory that is given as a percentage
+	percent   int64 // replaces number for a Memory that is given as a percentage
+	lacksUnit bool  // a Duration was given as a number, and probably not meant as milliseconds
 }
 
 // The texts are Redis'.
@@ -93,16 +94,6 @@ func parseBool(s string) (directiveValue, error) {
 	return directiveValue{}, errNotBool
 }
 
-// needsUnit reports whether a retention in milliseconds is more likely a number of days, hours or
-// seconds. Whole minutes are not: that is how CONFIG GET and CONFIG REWRITE show a value like 30m.
-func needsUnit(millis int64) bool {
-	const minute = 60 * 1000
-	return millis < 60*minute && millis%minute != 0
-}
-
-// shortens reports whether a new retention deletes data that the old one keeps.
-func shortens(old, next int64) bool { return next != 0 && (old == 0 || next < old) }
-
 func (d *Directive) parseNumber(s string) (directiveValue, error) {
 	if digits, found := strings.CutSuffix(s, "%"); found && d.allowsPercent {
 		if percent, ok := parseInteger(digits); ok && percent >= 1 && percent <= 100 {
@@ -116,14 +107,11 @@ func (d *Directive) parseNumber(s string) (directiveValue, error) {
 	if err := d.inBounds(n); err != nil {
 		return directiveValue{}, err
 	}
-	if d.isRetention && needsUnit(n) && strings.Trim(s, "0123456789") == "" {
-		return directiveValue{}, fmt.Errorf("a number without a unit means milliseconds; write %[1]dd for days, %[1]dh for hours, "+
-			"%[1]ds for seconds or %[1]dms", n)
-	}
 	if d.clampMax != 0 {
 		n = min(max(n, d.clampMin), d.clampMax)
 	}
-	return directiveValue{canonicalText: d.formatNumber(n), number: n}, nil
+	lacksUnit := d.needsUnit(n) && strings.Trim(s, "0123456789") == ""
+	return directiveValue{canonicalText: d.formatNumber(n), number: n, lacksUnit: lacksUnit}, nil
 }
 
 func (d *Directive) readNumber(s string) (int64, error) {

@@ -99,6 +99,9 @@ func (f *membersFile) write(dir string) error {
 func (g *Group) writeFile() {
 	list := g.machine.Members()
 	now := timingOf(g.Conf.View())
+	if g.IsStarting() { // the configuration may not have the group's values yet
+		now = g.JoinPlan.Timing
+	}
 	if len(list) < 2 || slices.Equal(list, g.writtenMembersFile.members) && now == g.writtenMembersFile.timing {
 		return
 	}

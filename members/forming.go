@@ -53,6 +53,7 @@ func (g *Group) formTogether(o *JoinPlan, all []string) error {
 				return err
 			}
 		}
+		o.IsInitialMember = o.IsInitialMember || len(f.silentAddresses) == 0 // no group forms before this node has had such a round
 		current.Store(f.hello())
 		missing := f.missing()
 		if missing == "" && f.isFounder(all, g.isSelf) {

@@ -7,63 +7,138 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"sync"
 
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/datadir"
 )
 
-// A default value in a configuration file is ambiguous. Stock files list the defaults, and must not
-// undo CONFIG SET at each restart. But an operator who edits a line back to its default means it.
-// So the file DIRECTIVES records what the last startup was given, and a default counts if it is
-// new.
+// A line of a configuration is ambiguous. It may be years old, and must then not undo CONFIG SET at
+// each restart. But an operator who has just edited it means it. So the file DIRECTIVES records
+// what the last startup was given.
 
 // givenDirectives has the shared directives of a node's configuration, with canonical values.
 type givenDirectives map[string]string
+
+// Further entries of the file, which release 0.5.0 ignores.
+const (
+	rewrittenPrefix = "rewritten/"   // before the name of a directive: the value that CONFIG REWRITE wrote
+	usersEntry      = "node/users"   // identifies the users of the configuration
+	joiningEntry    = "node/joining" // present until the first startup in a group is complete
+)
 
 // givenIn must be called before the configuration adopts any value of the group.
 func givenIn(set *conf.Set) givenDirectives {
 	given := givenDirectives{}
 	for _, d := range conf.Directives() {
-		if IsShared(&d) && set.Given(d.Name) {
+		if IsShared(&d) && (set.Given(d.Name) || !set.View().IsDefault(d.Name)) {
 			given[d.Name] = set.View().Canonical(d.Name)
 		}
 	}
 	return given
 }
 
-// resets reports whether a change of the configuration sets a directive back to its default. last
-// is nil if it is not known. groupValue is the value in force.
-func (now givenDirectives) resets(last givenDirectives, name, defaultValue, groupValue string, resetsRemoved bool) bool {
-	value, isGiven := now[name]
-	lastValue, wasGiven := last[name]
-	switch {
-	case last == nil || groupValue == defaultValue:
-		return false
-	case isGiven:
-		return value == defaultValue && (!wasGiven || lastValue != defaultValue)
-	}
-	return resetsRemoved && wasGiven && lastValue == groupValue // otherwise CONFIG SET has chosen the value
+// configHistory is what this startup and the last one were given.
+type configHistory struct {
+	// These do not change after Find.
+	now  givenDirectives
+	last givenDirectives // nil if it is not known
+	path string
+
+	mu    sync.Mutex
+	saved givenDirectives // the content of the file
 }
 
-// readGiven returns nil if there is no usable file.
-func (g *Group) readGiven() (last givenDirectives) {
-	text, err := os.ReadFile(filepath.Join(g.DataDir, datadir.Directives))
+// load reads the file. A missing one is no error.
+func (h *configHistory) load(dir string, set *conf.Set) error {
+	h.now, h.path = givenIn(set), filepath.Join(dir, datadir.Directives)
+	text, err := os.ReadFile(h.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	var last givenDirectives
 	if err == nil {
 		err = json.Unmarshal(text, &last)
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		g.Log.Warn("The file DIRECTIVES cannot be read, so this start sets no directive back to its default", "err", err)
-		return nil
+	if err == nil {
+		h.last, h.saved = last, last
 	}
-	return last
+	return err
 }
 
-func (g *Group) writeGiven(last givenDirectives) {
-	if last != nil && maps.Equal(last, g.givenDirectives) {
-		return
+// save changes the file.
+func (h *configHistory) save(change func(entries givenDirectives)) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	entries := givenDirectives{}
+	maps.Copy(entries, h.saved)
+	if change(entries); h.saved != nil && maps.Equal(entries, h.saved) {
+		return nil
 	}
-	text, _ := json.Marshal(g.givenDirectives)
-	if err := datadir.WriteAtomic(filepath.Join(g.DataDir, datadir.Directives), append(text, '\n')); err != nil {
-		g.Log.Warn("The file DIRECTIVES was not written", "err", err)
+	text, _ := json.Marshal(entries)
+	if err := datadir.WriteAtomic(h.path, append(text, '\n')); err != nil {
+		return err
+	}
+	h.saved = entries
+	return nil
+}
+
+// beginJoin marks the node as joining, also for a startup that resumes an interrupted one.
+func (h *configHistory) beginJoin() error {
+	h.last = givenDirectives{joiningEntry: "yes"}
+	return h.save(func(entries givenDirectives) { maps.Copy(entries, h.last) })
+}
+
+func (h *configHistory) isJoining() bool { return h.last[joiningEntry] != "" }
+
+// isEdited reports whether an operator has added or changed a line since the last startup.
+func (h *configHistory) isEdited(name string) bool {
+	value, isGiven := h.now[name]
+	had := func(entry string) bool {
+		old, found := h.last[entry]
+		return found && old == value
+	}
+	return isGiven && h.last != nil && !h.isJoining() && !had(name) && !had(rewrittenPrefix+name)
+}
+
+// isRemoved reports whether the last startup had a line with this value, and this one has none.
+func (h *configHistory) isRemoved(name, value string) bool {
+	_, isGiven := h.now[name]
+	old, wasGiven := h.last[name]
+	return !isGiven && wasGiven && old == value
+}
+
+// IsJoining reports whether this is the node's first startup in a group that existed without it.
+func (g *Group) IsJoining() bool { return g.configHistory.isJoining() && !g.JoinPlan.IsInitialMember }
+
+// LastUsers returns what the last startup has passed to RecordStartup, or "" if that is not known.
+func (g *Group) LastUsers() string { return g.configHistory.last[usersEntry] }
+
+// RecordStartup records this startup's directives and users, after the group has taken the changed
+// ones.
+func (g *Group) RecordStartup(users string) {
+	g.record(func(entries givenDirectives) {
+		clear(entries)
+		maps.Copy(entries, g.configHistory.now)
+		entries[usersEntry] = users
+	})
+}
+
+// RecordRewrite records the lines that CONFIG REWRITE has written, so that the next startup does
+// not take them for edits.
+func (g *Group) RecordRewrite() {
+	written := g.Conf.Written()
+	g.record(func(entries givenDirectives) {
+		for _, d := range conf.Directives() {
+			if value, found := written[d.Name]; found && IsShared(&d) {
+				entries[rewrittenPrefix+d.Name] = value
+			}
+		}
+	})
+}
+
+func (g *Group) record(change func(entries givenDirectives)) {
+	if err := g.configHistory.save(change); err != nil {
+		g.Log.Warn("The file DIRECTIVES was not written, so the next start may propose the same lines again", "err", err)
 	}
 }

@@ -122,7 +122,8 @@ type Group struct {
 	OwnAddresses Addresses // of this node; set by Find
 	JoinPlan     JoinPlan  // how this node finds its group; set by Find
 
-	givenDirectives givenDirectives // set by Find
+	configHistory    configHistory // set by Find
+	syncDirectivesMu sync.Mutex    // so that SyncDirectives cannot adopt older values after newer ones
 
 	// These are set by Start.
 	replica        *replica.Replica

@@ -67,8 +67,9 @@ type HelloReply struct {
 	Hostname     string // cluster-announce-hostname
 	// a sample of the keys that the node's clients have read since its last answer to the
 	// requesting member: see reads.go
-	SampledReadKeys string
-	BackupPolicy    string // see Options.BackupPolicy; "" before release 0.5.0
+	SampledReadKeys   string
+	BackupPolicy      string      // see Options.BackupPolicy; "" before release 0.5.0
+	UniformDirectives [][2]string // the node's values of uniformDirectives; none before release 0.6.0
 }
 
 // KnowsCluster reports whether another node can join based on this answer. A node that is still
@@ -143,12 +144,15 @@ func (h *HelloReply) Value() resp.Value {
 	for i, m := range h.Members {
 		members[i] = resp.Array(number(m.NodeID), text(RoleName(m.Role)), text(m.RaftAddress), text(m.ClientAddress), text(m.Name))
 	}
-	var hashes, directives, alarms []resp.Value
+	var hashes, directives, uniform, alarms []resp.Value
 	for _, m := range h.RevisionHashes {
 		hashes = append(hashes, number(m.Revision), number(m.ChainHash))
 	}
 	for _, d := range h.SharedDirectives {
 		directives = append(directives, text(d[0]), text(d[1]))
+	}
+	for _, d := range h.UniformDirectives {
+		uniform = append(uniform, text(d[0]), text(d[1]))
 	}
 	for _, a := range h.Alarms {
 		alarms = append(alarms, text(a.Name), text(a.Reason))
@@ -182,6 +186,7 @@ func (h *HelloReply) Value() resp.Value {
 		text("followed"), number(h.FeedCompactionLimit),
 		text("reads"), text(h.SampledReadKeys),
 		text("backup"), text(h.BackupPolicy),
+		text("uniform"), resp.Array(uniform...),
 	)
 }
 
@@ -211,7 +216,7 @@ func parseHello(r client.Reply) (*HelloReply, error) {
 		AppliedIndex: field("applied"), Revision: field("revision"), LeaderID: field("leader"), LogTimeMillis: int64(field("estimate")),
 		ContinuesGroupTime: field("live") == 1, WallClockMillis: int64(field("wall")),
 		DiskSaveMicros: int64(field("disk")), NewestSemantics: field("semantics"), GroupSemantics: field("semantics-used"),
-		SharedDirectives: pairs(fields["directives"]),
+		SharedDirectives: pairs(fields["directives"]), UniformDirectives: pairs(fields["uniform"]),
 	}
 	for _, p := range pairs(fields["hashes"]) {
 		h.RevisionHashes = append(h.RevisionHashes, mvcc.RevisionHash{Revision: number(p[0]), ChainHash: number(p[1])})
@@ -289,6 +294,7 @@ func (g *Group) hello(requester uint64) *HelloReply {
 	if _, ok := membership.Role(h.NodeID); !ok {
 		h.State = stateJoining
 	}
+	h.UniformDirectives = g.ownUniformDirectives()
 	h.ScanSeed, _ = g.machine.Seed()
 	if role, ok := membership.Role(requester); ok {
 		h.RequesterRole, h.SampledReadKeys = RoleName(role), string(g.readSamples.unsent(requester))

@@ -31,18 +31,21 @@ type JoinPlan struct {
 	MemberClientAddresses []string          // client addresses of members
 	Timing                RaftTiming        // for Raft
 	WantsToVote           bool              // this node wants to vote when it has caught up
+	IsInitialMember       bool              // this startup has formed the group together with the others of initial-cluster
 }
 
 // Find decides how this node finds its group. It inspects the data directory, and queries the
 // members that --join or --initial-cluster name until it knows.
 func (g *Group) Find() (err error) {
-	g.givenDirectives = givenIn(g.Conf)
+	if err := g.configHistory.load(g.DataDir, g.Conf); err != nil {
+		g.Log.Warn("The file DIRECTIVES cannot be read, so all lines of the configuration count as unchanged", "err", err)
+	}
 	if g.OwnAddresses, err = ownAddresses(g.Conf.View()); err != nil {
 		return err
 	}
 	g.warnAboutTLS()
 	o, err := g.find()
-	o.Timing = startTiming(g.Conf.View(), o.Timing)
+	o.Timing = startTiming(g.Conf.View(), o.Timing, &g.configHistory)
 	g.JoinPlan = o
 	return err
 }
@@ -83,6 +86,7 @@ func (g *Group) find() (JoinPlan, error) {
 		}
 		return o, g.checkSameCluster(o.GroupID, join)
 	}
+	g.configHistory.last = nil // an interrupted join may have left the file
 	if err := g.checkReach(o.MemberClientAddresses); err != nil {
 		return o, err
 	}
@@ -179,11 +183,10 @@ func isPermanent(err error) bool {
 
 // adoptCluster adopts what a member reported about its group.
 func (g *Group) adoptCluster(o *JoinPlan, h *HelloReply) error {
-	directives := decodeDirectives(h.SharedDirectives)
-	if err := g.adoptGroupSettings(directives); err != nil {
+	if err := g.checkSemantics(h); err != nil {
 		return err
 	}
-	if err := errors.Join(g.checkSemantics(h), checkDirectivesMatch(g.Conf.View(), directives)); err != nil {
+	if err := errors.Join(g.adopt(newLoggedDirectives(h.SharedDirectives)), g.configHistory.beginJoin()); err != nil {
 		return err
 	}
 	o.GroupID = h.GroupID

@@ -76,17 +76,6 @@ func TestJoinNeedsPasswordWhileForming(t *testing.T) {
 	}
 }
 
-func TestJoinTakesTheClustersMemory(t *testing.T) {
-	set, _, err := conf.Load(strings.Fields("--maxmemory 1gb --maxmemory-policy allkeys-lru"), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	err = New(Options{Conf: set, Log: slog.New(slog.DiscardHandler)}).adoptGroupSettings([][2]string{{"maxmemory", "5000"}})
-	if got := set.String("maxmemory") + " " + set.String("maxmemory-policy"); err != nil || got != "5000 noeviction" {
-		t.Errorf("%s, %v", got, err)
-	}
-}
-
 func TestContactsThatAreThisNode(t *testing.T) {
 	contacts := []string{"127.0.0.1:7001", "localhost:7001", "127.0.0.2:7001", "127.0.0.3:7001", "127.0.0.1:7002"}
 	for bind, want := range map[string][]string{

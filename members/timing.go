@@ -19,8 +19,8 @@ const (
 
 // RaftTiming is how long the members of a group wait for each other: the directives
 // heartbeat-interval and election-timeout. They belong to the group and are stored in its log, but
-// Raft needs them before it can read the log. So startup takes them from the configuration,
-// or else from the file MEMBERS.
+// Raft needs them before it can read the log. So startup takes them from an edited line of the
+// configuration, or else from the file MEMBERS.
 type RaftTiming struct{ HeartbeatInterval, ElectionTimeout time.Duration }
 
 func timingOf(view *conf.View) RaftTiming {
@@ -30,12 +30,12 @@ func timingOf(view *conf.View) RaftTiming {
 
 // startTiming returns the timing to start with. last is the timing in the file MEMBERS, or zero if
 // there is none.
-func startTiming(view *conf.View, last RaftTiming) RaftTiming {
-	t, standard := timingOf(view), timingOf(conf.Default().View())
-	if t.HeartbeatInterval == standard.HeartbeatInterval && last.HeartbeatInterval > 0 {
+func startTiming(view *conf.View, last RaftTiming, history *configHistory) RaftTiming {
+	t := timingOf(view)
+	if !history.isEdited("heartbeat-interval") && last.HeartbeatInterval > 0 {
 		t.HeartbeatInterval = last.HeartbeatInterval
 	}
-	if t.ElectionTimeout == standard.ElectionTimeout && last.ElectionTimeout > 0 {
+	if !history.isEdited("election-timeout") && last.ElectionTimeout > 0 {
 		t.ElectionTimeout = last.ElectionTimeout
 	}
 	return t

@@ -19,13 +19,16 @@ func TestTiming(t *testing.T) {
 		{"", RaftTiming{100 * ms, 1000 * ms}, 10, 100},
 		{"--heartbeat-interval 200 --election-timeout 2000", RaftTiming{100 * ms, 1000 * ms}, 20, 200},
 		{"--election-timeout 3000", RaftTiming{100 * ms, 1000 * ms}, 10, 300},
-		{"--heartbeat-interval 400", RaftTiming{}, 40, 200}, // not less than five heartbeats
+		{"--election-timeout 4000", RaftTiming{100 * ms, 1000 * ms}, 10, 100}, // the line is unchanged
+		{"--heartbeat-interval 400", RaftTiming{}, 40, 200},                   // not less than five heartbeats
 	} {
 		set, _, err := conf.Load(strings.Fields(c.options), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if heartbeat, election := startTiming(set.View(), c.last).Ticks(); heartbeat != c.heartbeat || election != c.election {
+		history := &configHistory{now: givenIn(set), last: givenDirectives{"election-timeout": "4000"}}
+		heartbeat, election := startTiming(set.View(), c.last, history).Ticks()
+		if heartbeat != c.heartbeat || election != c.election {
 			t.Errorf("%q behind %v: %d and %d ticks, want %d and %d", c.options, c.last, heartbeat, election, c.heartbeat, c.election)
 		}
 	}

@@ -61,6 +61,7 @@ func (srv *Server) configSet(s *clients.Session, args [][]byte) resp.Value {
 	for i := 2; i < len(args); i += 2 {
 		pairs = append(pairs, [2]string{string(args[i]), string(args[i+1])})
 	}
+	srv.syncDirectives()
 	// Every pair is checked before any enters the log, from which all members would take it.
 	changed, err := srv.conf.CheckWith(s.Peer().IsLocal, pairs, srv.reviewConf)
 	if err != nil {
@@ -157,14 +158,26 @@ func canListen(next *conf.View) bool {
 // configRewrite runs CONFIG REWRITE. It also writes the group's replicated users, unless they are
 // stored in aclfile.
 func (srv *Server) configRewrite(s *clients.Session, _ [][]byte) resp.Value {
+	srv.syncDirectives()
 	if srv.conf.File() == "" || srv.users.File() != "" || !srv.users.Shared() {
 		return srv.rewriteReply(srv.conf.Rewrite())
 	}
 	list := srv.users.All()
 	markSaved := func(now accounts.AppliedUsers) ([]keyspace.User, error) { return now.Saved(list), nil }
 	return s.ChangeUsers(markSaved, func() resp.Value {
-		return srv.rewriteReply(srv.conf.RewriteUsers(userWords(list)))
+		err := srv.conf.RewriteUsers(userWords(list))
+		if err == nil {
+			srv.users.SetWritten(list)
+		}
+		return srv.rewriteReply(err)
 	})
+}
+
+// syncDirectives adopts what other members have set since the last round of housekeeping.
+func (srv *Server) syncDirectives() {
+	if !srv.startingUp.Load() {
+		srv.group.SyncDirectives()
+	}
 }
 
 func (srv *Server) rewriteReply(err error) resp.Value {
@@ -175,6 +188,7 @@ func (srv *Server) rewriteReply(err error) resp.Value {
 		srv.log.Warn("The configuration file could not be rewritten", "err", err)
 		return resp.Error("ERR " + words.OneLine(err.Error()))
 	}
+	srv.group.RecordRewrite()
 	srv.log.Warn("The configuration file was rewritten")
 	return resp.OK()
 }
@@ -200,7 +214,7 @@ func sharedPairs(set *conf.Set, pairs [][2]string) (shared [][2]string) {
 // Then all pairs are set on this node.
 func (srv *Server) setShared(s *clients.Session, shared, pairs [][2]string) resp.Value {
 	finish := s.Suspend()
-	srv.submitDirectives(members.EncodeDirectives(srv.conf.View(), shared), func(reply []byte, _ bool) {
+	srv.submitDirectives(srv.group.EncodeChange(shared), func(reply []byte, _ bool) {
 		errReply, failed := strings.CutPrefix(strings.TrimSpace(string(reply)), "-")
 		finish(func() resp.Value {
 			if failed {
@@ -243,9 +257,6 @@ func (srv *Server) applyConf(changed []string) {
 	if srv.maintenance != nil {
 		srv.maintenance.wake()
 	}
-	if slices.Contains(changed, "maxmemory") {
-		srv.warnIfMaxMemoryTooHigh()
-	}
 	if srv.machine != nil && slices.ContainsFunc(changed, limitsData) {
 		srv.enforceMaxMemory()
 	}
@@ -256,7 +267,7 @@ func (srv *Server) applyConf(changed []string) {
 func (srv *Server) setPassword(s *clients.Session, password string, shared, pairs [][2]string) resp.Value {
 	return s.ChangeUsers(func(now accounts.AppliedUsers) ([]keyspace.User, error) { return now.WithPassword(password) }, func() resp.Value {
 		if len(shared) > 0 {
-			srv.submitDirectives(members.EncodeDirectives(srv.conf.View(), shared), func([]byte, bool) {})
+			srv.submitDirectives(srv.group.EncodeChange(shared), func([]byte, bool) {})
 		}
 		return srv.setLocalAfterCommit(s, pairs)
 	})

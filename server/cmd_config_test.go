@@ -109,12 +109,12 @@ func leaderFirst(nodes []*groupNode) (leader, follower *groupNode) {
 // TestIgnoredConfigurationIsLogged restarts a node with other options each time.
 func TestIgnoredConfigurationIsLogged(t *testing.T) {
 	t.Parallel()
-	const superseded, overridden, ignored = "are not in force", "directive=history-max-changes given=", "requirepass is ignored"
+	const superseded, overridden, ignored = "are not in force", "history-max-changes is ", "requirepass is ignored"
 	dir := t.TempDir()
 	for _, start := range []struct{ options, warning string }{
 		{"--requirepass first --history-max-changes 5", ""},
-		{"--requirepass second", ""},
-		{"--requirepass first", superseded},
+		{"--requirepass second --history-max-changes 5", ""},
+		{"--requirepass first", ""},
 		{"--requirepass second --history-max-changes 1000000", ""},         // the default, which is new
 		{"--requirepass second --history-max-changes 1000000", overridden}, // the same line, after CONFIG SET
 		{"--requirepass third --user default on nopass +@read", ignored},
@@ -122,12 +122,13 @@ func TestIgnoredConfigurationIsLogged(t *testing.T) {
 	} {
 		var log talk.Log
 		n := startNodeLogging(t, &log, append(strings.Fields(start.options), "--dir", dir)...)
+		atStartup := log.String()
 		if err := n.writer.Await(0, members.ConfigRequest([][2]string{{"history-max-changes", "5"}})...); err != nil {
 			t.Fatal(err)
 		}
 		n.Close()
 		for _, warning := range []string{superseded, overridden, ignored} {
-			if strings.Contains(log.String(), warning) != (warning == start.warning) {
+			if strings.Contains(atStartup, warning) != (warning == start.warning) {
 				t.Errorf("%s: the log is wrong about %q:\n%s", start.options, warning, log.String())
 			}
 		}

@@ -88,6 +88,7 @@ func (srv *Server) raftInfo(_ *clients.Session, _ [][]byte) resp.Value {
 		text("leader"), text(leader), text("term"), resp.Int(int64(info.Term)), text("applied"), resp.Int(int64(info.AppliedIndex)),
 		text("log-first"), resp.Int(int64(info.FirstLogIndex)), text("log-last"), resp.Int(int64(info.LastLogIndex)),
 		text("raft"), text(srv.group.OwnAddresses.RaftAddress), text("client"), text(srv.group.OwnAddresses.ClientAddress),
+		text("warnings"), text(srv.configWarnings.text()),
 	)
 }
 

@@ -93,7 +93,7 @@ func (srv *Server) ownBackupSettings() *archive.Settings {
 	s := &archive.Settings{
 		URL: view.String("backup-url"), CredentialsFile: view.String("backup-credentials-file"),
 		UploadInterval: duration("backup-interval"), BaseInterval: duration("backup-base-interval"),
-		Retention: duration("backup-retention"), Recipients: view.String("backup-recipients"),
+		Retention: view.BackupRetention(time.Now()), Recipients: view.String("backup-recipients"),
 	}
 	if s.Recipients == "none" {
 		s.Recipients, s.EndsEncryption = "", true

@@ -24,8 +24,11 @@ func TestHotKeysCoverTheGroup(t *testing.T) {
 		n.do(t, "GET a") // 25 bytes with its reply
 	}
 	want(nodes[1], "HOTKEYS START METRICS 1 NET", "OK")
+	want(nodes[2], "CONFIG SET hotkeys-scope node", "OK")
+	want(nodes[2], "HOTKEYS START METRICS 1 NET", "OK")
 	nodes[2].do(t, "GET b")
-	nodes[2].do(t, "GET b")
+	nodes[0].do(t, "GET b")
+	want(nodes[2], "HOTKEYS GET", `"by-net-bytes" ["b" (integer) 25]]]`)
 	want(nodes[1], "HOTKEYS STOP", "OK")
 	want(nodes[0], "HOTKEYS GET", `(integer) 125 "by-net-bytes" ["a" (integer) 75]]]`)
 

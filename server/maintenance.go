@@ -276,6 +276,9 @@ func (ma *maintenance) housekeeping() {
 	ma.checkQuota()
 	srv.diskSpace.MaintainBallast()
 	srv.group.SyncDirectives()
+	if !srv.startingUp.Load() {
+		srv.reviewSettings()
+	}
 	if giveWay := srv.group.CheckSlowDisk(); giveWay != nil {
 		ma.done.Go(giveWay)
 	}

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"strconv"
 	"time"
@@ -88,26 +89,34 @@ const (
 	processBytes   = 50 << 20
 )
 
-func (srv *Server) warnIfMaxMemoryTooHigh() {
+// memoryWarning says why this node may run out of memory, or returns "".
+func (srv *Server) memoryWarning() string {
 	view := srv.conf.View()
 	limit, fits := view.Bytes("maxmemory"), max(0, srv.memoryLimitBytes-processBytes)/processPercent*100
+	remedy := fmt.Sprintf("Give this node more than %d bytes of memory, or set maxmemory to at most %d", srv.memoryLimitBytes, fits)
 	switch {
 	case limit == 0 && !view.IsDefault("maxmemory"):
-		srv.log.Warn("maxmemory is a percentage, but the size of this machine's memory is not known. Set it in bytes")
-	case srv.memoryLimitBytes > 0 && limit > fits:
-		srv.log.Warn("maxmemory leaves too little memory for the rest of the process, which may be killed when it is full. Lower maxmemory",
-			"maxmemory", limit, "available", srv.memoryLimitBytes, "at_most", fits)
+		return "maxmemory is a percentage, but the size of this machine's memory is not known. Set it in bytes"
+	case srv.memoryLimitBytes == 0:
+	case limit > fits:
+		return "maxmemory leaves too little memory for the rest of the process, which may be killed when it is full. " + remedy
+	case limit == 0 && srv.machine != nil:
+		if _, data := srv.memoryUsed(); data.UsedBytes > fits {
+			return "This node cannot hold the data in its memory, and may be killed. " + remedy
+		}
 	}
+	return ""
 }
 
 // limitStartup is mvcc.Options.StartupLoadLimit, also for the store of a snapshot. The node adopts
 // the group's maxmemory only after it has applied its log, so until then that is taken from the
 // store.
 func (srv *Server) limitStartup(store *mvcc.Store) int64 {
-	if own := srv.conf.Bytes("maxmemory"); own > 0 {
+	stored, _ := strconv.ParseInt(keyspace.StoredDirective(store, "maxmemory"), 10, 64)
+	keepsLarger := stored > srv.conf.Bytes("maxmemory") && srv.startingUp.Load() && srv.group.KeepsGroupValue("maxmemory")
+	if own := srv.conf.Bytes("maxmemory"); own > 0 && !keepsLarger {
 		return own
 	}
-	stored, _ := strconv.ParseInt(keyspace.StoredDirective(store, "maxmemory"), 10, 64)
 	if stored > 0 {
 		srv.machine.SetResidentLimit(sm.ResidentLimit{BytesMax: stored, OffloadsValues: true})
 	}

@@ -144,6 +144,7 @@ type Server struct {
 	trafficRates   diagnostics.TrafficRates
 	loadHistory    diagnostics.LoadHistory
 	recentLogLines console.RecentLogLines
+	configWarnings warningList
 	peakMemory     peakMemoryBytes
 
 	accessStatsMu sync.Mutex  // held while accessStatsFile is written, and while a snapshot replaces the keys
@@ -169,7 +170,6 @@ func Open(o Options) (*Server, error) {
 		writeErrors: writeErrorThrottle{log: o.Log}, onRestart: o.Restart}
 	srv.captureLog()
 	srv.conf.SetAvailableMemory(srv.memoryLimitBytes)
-	srv.warnIfMaxMemoryTooHigh()
 	srv.console = console.New(consoleNode{srv}, srv.log)
 	srv.certificates.configChanged = make(chan struct{}, 1)
 	srv.diskSpace.Conf = srv.conf
@@ -228,6 +228,9 @@ func (srv *Server) openMember(dir string, o Options) error {
 	} else if err != nil {
 		return err
 	}
+	if warning := srv.memoryWarning(); warning != "" { // before the data are loaded, which the process may not survive
+		srv.configWarnings.update(srv.log, []string{warning}, nil)
+	}
 	if len(srv.group.JoinPlan.MemberClientAddresses) > 0 {
 		srv.users.AdoptPassword()
 	}
@@ -280,9 +283,11 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	srv.group.AwaitTime()
 	srv.group.RaiseSemanticsIfSingleNode()
 	srv.group.AnnounceAndWait()
-	if err := srv.users.ImportIntoGroup(); err != nil {
+	usersHash, err := srv.users.Start(accounts.Startup{IsJoining: srv.group.IsJoining(), LastHash: srv.group.LastUsers()})
+	if err != nil {
 		return err
 	}
+	srv.group.RecordStartup(usersHash)
 	if err := srv.importer.Import(srv.replica.Base); err != nil {
 		return err
 	}
@@ -295,6 +300,7 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	if err := srv.openSentinelPort(); err != nil {
 		return err
 	}
+	srv.reviewSettings()
 	srv.startingUp.Store(false)
 	srv.group.RequestRound()
 	srv.replica.ReadIndex(func(error) {}) // a single node needs one confirmed read before it can read without Raft: see IsSingleNode

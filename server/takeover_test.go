@@ -24,6 +24,7 @@ type groupNode struct {
 	*Server
 	port        int
 	dir         string
+	file        string        // of the configuration; may be empty
 	options     []string      // that openAll gives it
 	clockOffset time.Duration // how far its wall clock is off
 	log         io.Writer     // nil discards the log
@@ -42,8 +43,11 @@ func (n *groupNode) addr() string { return "127.0.0.1:" + strconv.Itoa(n.port) }
 
 func (n *groupNode) open(t *testing.T, options ...string) {
 	t.Helper()
-	set, _, err := conf.Load(append([]string{"--port", strconv.Itoa(n.port), "--bind", "127.0.0.1", "--dir", n.dir}, options...),
-		strings.NewReader(""))
+	args := append([]string{"--port", strconv.Itoa(n.port), "--bind", "127.0.0.1", "--dir", n.dir}, options...)
+	if n.file != "" {
+		args = append([]string{n.file}, args...)
+	}
+	set, _, err := conf.Load(args, strings.NewReader(""))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,7 +6,7 @@
 // unrestricted user costs one comparison.
 //
 // While the group has no users, each node uses those in its own configuration. They are imported
-// into the group once (startup.go).
+// into the group when they are new (import.go).
 package accounts
 
 import (
@@ -68,6 +68,11 @@ type Users struct {
 	configuredUsers                atomic.Pointer[startupUsers] // the configured users, until the group has seen them
 	reviewRunning                  atomic.Bool                  // Review is running
 	usesGroupUsers                 atomic.Bool                  // the accounts are the group's, not the configuration's
+
+	startup          Startup                      // set by Start
+	writtenUsers     atomic.Pointer[startupUsers] // what the configuration defines; nil if nothing
+	warning          string                       // the last result of Warning
+	warningIsCurrent atomic.Bool
 
 	mu               sync.RWMutex // held for a few instructions
 	accountsByName   map[string]*Account
@@ -171,6 +176,7 @@ func (u *Users) Update(changed []keyspace.User, all bool) {
 	if all && len(changed) == 0 && !u.usesGroupUsers.Load() {
 		return // a state without users: those of the configuration stay
 	}
+	defer u.warningIsCurrent.Store(false)
 	wasOpen := u.NeedsNoPassword()
 	if u.usesGroupUsers.Store(true); all {
 		changed = u.withRemovals(changed)

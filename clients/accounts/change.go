@@ -104,5 +104,5 @@ func limitsDatabases(line keyspace.User) bool {
 
 // Rules returns this node's interpreter for ACL rules.
 func (u *Users) Rules() acl.Rules {
-	return acl.Rules{Commands: u.Commands, Channels: u.Conf.String("acl-pubsub-default") == "allchannels"}
+	return acl.Rules{Commands: u.Commands, Channels: u.Conf.String("acl-pubsub-default") == "allchannels", KeepWithTxn: true}
 }

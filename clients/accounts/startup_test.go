@@ -24,7 +24,7 @@ func TestAmbiguousUsersPreventStartup(t *testing.T) {
 	} {
 		set, _, err := conf.Load([]string{"-"}, strings.NewReader(text))
 		if err == nil {
-			_, err = New(Options{Conf: set, Log: slog.New(slog.DiscardHandler), Commands: acl.NewCommands(nil)}).configured()
+			err = New(Options{Conf: set, Log: slog.New(slog.DiscardHandler), Commands: acl.NewCommands(nil)}).LoadConfigured()
 		}
 		if !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%q: %v, want %q", text, err, want)
@@ -106,5 +106,17 @@ func TestMembersKeyIsNotReplaced(t *testing.T) {
 	}
 	if u.Review(true, func(work func()) { work() }); proposals != 1 {
 		t.Errorf("a key is proposed %d times", proposals)
+	}
+}
+
+// TestFileKeepsRulesAboutSteps also checks that an upgrade does not take such a file for a new one.
+func TestFileKeepsRulesAboutSteps(t *testing.T) {
+	u := loadUsers(t, "user ada on -del +txn", nil)
+	if got := u.Find("ada").User().String(); !strings.HasSuffix(got, "-del +txn") {
+		t.Errorf("the user is %q", got)
+	}
+	seenBefore := loadUsers(t, "user ada on +txn", nil).configuredUsers.Load().hash()
+	if (Startup{}).imports(u.configuredUsers.Load(), []string{seenBefore}) {
+		t.Error("the unchanged file is imported again")
 	}
 }

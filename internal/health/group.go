@@ -44,6 +44,7 @@ type Member struct {
 	DiskFreeBytes   int64 // negative if unknown
 	ReplicationLink ReplicationLink
 	Backup          BackupState
+	Warnings        []string // about its configuration, from RAFT INFO
 }
 
 // QueryGroup asks one node what it knows about its group. do sends a command to that node.

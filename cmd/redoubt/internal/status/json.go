@@ -3,6 +3,7 @@ package status
 import (
 	"encoding/json"
 	"io"
+	"slices"
 	"strconv"
 
 	"github.com/redoubt-db/redoubt/internal/health"
@@ -17,6 +18,7 @@ type groupJSON struct {
 	Revision    *int64           `json:"revision"`
 	Term        *int64           `json:"term"`
 	Alarms      []alarmJSON      `json:"alarms"`
+	Warnings    []warningJSON    `json:"warnings"`
 	Members     []memberJSON     `json:"members"`
 	Shards      []shardJSON      `json:"shards"`
 	Backup      *backupJSON      `json:"backup"`
@@ -28,6 +30,11 @@ type alarmJSON struct {
 	Severity string `json:"severity"`
 	Member   string `json:"member"`
 	Reason   string `json:"reason"`
+}
+
+type warningJSON struct {
+	Members []string `json:"members"`
+	Text    string   `json:"text"`
 }
 
 type memberJSON struct {
@@ -67,7 +74,7 @@ type replicationJSON struct {
 func (g *Group) WriteJSON(w io.Writer) error {
 	summary := g.Summary()
 	out := groupJSON{Health: summary.Severity.String(), Summary: summary.Title, Revision: number(g.Revision), Term: number(g.Term),
-		Alarms: []alarmJSON{}, Members: []memberJSON{}, Shards: []shardJSON{}}
+		Alarms: []alarmJSON{}, Warnings: g.warnings(), Members: []memberJSON{}, Shards: []shardJSON{}}
 	for _, a := range g.Alarms {
 		out.Alarms = append(out.Alarms, alarmJSON{a.Name, health.KindOf(a.Name).Severity.String(), a.Member, a.Reason})
 	}
@@ -86,6 +93,21 @@ func (g *Group) WriteJSON(w io.Writer) error {
 	encoder := json.NewEncoder(w)
 	encoder.SetIndent("", "  ")
 	return encoder.Encode(out)
+}
+
+// warnings returns each warning about the configuration once, with the members that have it.
+func (g *Group) warnings() []warningJSON {
+	list := []warningJSON{}
+	for _, m := range g.Members {
+		for _, text := range m.Warnings {
+			if i := slices.IndexFunc(list, func(w warningJSON) bool { return w.Text == text }); i >= 0 {
+				list[i].Members = append(list[i].Members, m.Name)
+			} else {
+				list = append(list, warningJSON{[]string{m.Name}, text})
+			}
+		}
+	}
+	return list
 }
 
 func (g *Group) memberJSON(m *health.Member) memberJSON {

@@ -97,6 +97,7 @@ func queryMember(m *health.Member, to client.Remote) error {
 	if raftInfo.Pairs()["node"] != m.ID {
 		return errReplaced
 	}
+	m.Warnings = strings.FieldsFunc(raftInfo.Pairs()["warnings"], func(r rune) bool { return r == '\n' })
 	r, err := c.Do(replyTimeout, "INFO", "all")
 	if err != nil {
 		return err

@@ -33,6 +33,9 @@ func (g *Group) Write(w io.Writer) error {
 	if b := g.Backup(); b.Status != "" {
 		fmt.Fprintf(w, "%s.\n", b)
 	}
+	for _, warning := range g.warnings() {
+		fmt.Fprintf(w, "WARNING from %s: %s.\n", printable(strings.Join(warning.Members, ", ")), printable(warning.Text))
+	}
 	fmt.Fprintf(w, "Revision %s, term %s, as seen by %s\n\n",
 		printable(cmp.Or(g.Revision, "unknown")), printable(g.Term), printable(g.QueriedAddress))
 	var newest int64

@@ -1,0 +1,101 @@
+package conf
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Warnings returns a sentence, with its remedy, for each directive whose value differs from the
+// configuration, has no effect, or probably lacks a unit. It includes the notices of Load.
+func (s *Set) Warnings() (list []Notice) {
+	view, written := s.View(), s.Written()
+	for i := range view.catalog.directives {
+		d, value := &view.catalog.directives[i], view.values[i]
+		warn := func(text string) { list = append(list, Notice{d.Name, text}) }
+		switch given, isGiven := written[d.Name]; {
+		case d.Meaning == AcceptedWithNotice && !view.IsDefault(d.Name):
+			warn(noEffect(d.Name, d.Why) + removeAdvice)
+		case d.Meaning == Active && isGiven && given != view.Canonical(d.Name):
+			warn(d.differenceWarning(given, view.Canonical(d.Name)))
+		}
+		if value.lacksUnit {
+			warn(fmt.Sprintf("%[1]s %[2]d has no unit, so it means milliseconds. Write %[2]ds, %[2]dm, %[2]dh, %[2]dd or %[2]dms",
+				d.Name, value.number))
+		}
+		if needed := prerequisites(d.Name); d.Meaning == Active && len(needed) > 0 && !view.IsDefault(d.Name) &&
+			!slices.ContainsFunc(needed, func(name string) bool { return !view.IsDefault(name) }) {
+			warn(fmt.Sprintf("%s has no effect on its own. Also set %s", d.Name, strings.Join(needed, " or ")))
+		}
+	}
+	return append(list, s.foreignNotices...)
+}
+
+const removeAdvice = " You can remove it"
+
+func noEffect(name, why string) string {
+	return "Directive '" + name + "' is accepted and has no effect: " + why
+}
+
+func (d *Directive) differenceWarning(given, inForce string) string {
+	text := fmt.Sprintf("%s is %q, but this node's configuration says %q.", d.Name, inForce, given)
+	if d.Sensitive {
+		text = d.Name + " differs from this node's configuration."
+	}
+	text += " To keep the value, correct the configuration, for example with CONFIG REWRITE."
+	if d.Mutable {
+		return text + " To change it, use CONFIG SET"
+	}
+	return text + " To change it, edit the line on a member that has the group's value, and restart that member"
+}
+
+// prerequisites returns the directives of which at least one must be set for this one to have an
+// effect.
+func prerequisites(name string) []string {
+	switch name {
+	case "maxmemory-policy":
+		return []string{"maxmemory", "max-data-size"}
+	case "evict-by-size", "evict-databases":
+		return []string{"maxmemory-policy"}
+	case "resume-after-power-loss":
+		return []string{"durability"}
+	case "tls-cluster-allowed-names":
+		return []string{"tls-cluster"}
+	case "unixsocketperm":
+		return []string{"unixsocket"}
+	case "backup-url", "etcd-port", "etcd-database", "sentinel-port":
+		return nil
+	}
+	switch family, _, _ := strings.Cut(name, "-"); family {
+	case "backup":
+		return []string{"backup-url"}
+	case "etcd", "sentinel":
+		return []string{family + "-port"}
+	}
+	return nil
+}
+
+// Written returns the directives of the configuration file and the command line, with canonical
+// values: as Load has read them, or as Rewrite has changed them since. The caller must not modify
+// the map.
+func (s *Set) Written() map[string]string {
+	if written := s.written.Load(); written != nil {
+		return *written
+	}
+	return nil
+}
+
+// recordWritten notes that the file has the current values. Options of the command line override
+// the file, so they keep theirs.
+func (s *Set) recordWritten() {
+	view, before, written := s.View(), s.Written(), map[string]string{}
+	for _, d := range view.catalog.directives {
+		switch value, wasWritten := before[d.Name]; {
+		case wasWritten && s.givenAsOption[d.Name]:
+			written[d.Name] = value
+		case wasWritten, s.Given(d.Name), !view.IsDefault(d.Name):
+			written[d.Name] = view.Canonical(d.Name)
+		}
+	}
+	s.written.Store(&written)
+}

@@ -1,0 +1,217 @@
+package members
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/redoubt-db/redoubt/conf"
+)
+
+// A joining node adopts the group's directives. A restart proposes the lines that were edited. An
+// unchanged line that differs from the group's value is only noted in the log, and takes effect
+// when every voter has such a note. With maxmemory 10 in all files:
+//
+//	CONFIG SET maxmemory 100
+//	member 1 restarts            restarted/maxmemory/1 = "10" instead of "100"
+//	member 2 restarts            restarted/maxmemory/2 = "10" instead of "100"
+//	member 3 restarts            maxmemory = 10, and the notes are cleared
+//
+// Each member logs its note before it reads those of the others, so the last one sees them all.
+// Any change of the directive clears its notes. Older members do not clear them, which is why a
+// note also has the value that it would replace.
+//
+// Stock files list the defaults, so an unchanged line with the default value never counts.
+
+func restartNotePrefix(name string) string { return "restarted/" + name + "/" }
+
+func restartNoteName(name string, node uint64) string {
+	return restartNotePrefix(name) + strconv.FormatUint(node, 10)
+}
+
+// loggedDirectives has the decoded pairs of the log.
+type loggedDirectives map[string]string
+
+func newLoggedDirectives(pairs [][2]string) loggedDirectives {
+	logged := loggedDirectives{}
+	for _, p := range decodeDirectives(pairs) {
+		logged[p[0]] = p[1]
+	}
+	return logged
+}
+
+// inForce returns the group's value of each shared directive.
+func (l loggedDirectives) inForce() (pairs [][2]string) {
+	defaults := conf.Default().View()
+	for _, d := range conf.Directives() {
+		if value, isLogged := l[d.Name]; IsShared(&d) && isLogged {
+			pairs = append(pairs, [2]string{d.Name, value})
+		} else if IsShared(&d) {
+			pairs = append(pairs, [2]string{d.Name, defaults.Canonical(d.Name)})
+		}
+	}
+	return pairs
+}
+
+// encodeChange returns the pairs that set directives and clear their notes.
+func (l loggedDirectives) encodeChange(view *conf.View, changes [][2]string) [][2]string {
+	pairs := EncodeDirectives(view, changes)
+	for _, entry := range slices.Sorted(maps.Keys(l)) {
+		isNoteOf := func(p [2]string) bool { return strings.HasPrefix(entry, restartNotePrefix(p[0])) }
+		if l[entry] != "" && slices.ContainsFunc(changes, isNoteOf) {
+			pairs = append(pairs, [2]string{entry, ""})
+		}
+	}
+	return pairs
+}
+
+// directiveStartup decides what one startup writes to the log.
+type directiveStartup struct {
+	history       *configHistory
+	node          uint64
+	voters        []uint64
+	resetsRemoved bool // reset-removed-directives
+}
+
+// plan returns the directives to change for the whole group, and this node's notes that the log
+// lacks.
+func (s *directiveStartup) plan(logged loggedDirectives) (changes, notes [][2]string) {
+	if s.history.isJoining() {
+		return nil, nil
+	}
+	defaults := conf.Default().View()
+	for _, p := range logged.inForce() {
+		name, value, standard := p[0], p[1], defaults.Canonical(p[0])
+		given, isGiven := s.history.now[name]
+		note := ""
+		if isGiven && given != value && given != standard {
+			note = fmt.Sprintf("%q instead of %q", given, value)
+		}
+		disagrees := func(voter uint64) bool { return voter != s.node && logged[restartNoteName(name, voter)] != note }
+		switch {
+		case s.history.isEdited(name) && given != value,
+			note != "" && slices.Contains(s.voters, s.node) && !slices.ContainsFunc(s.voters, disagrees):
+			changes = append(changes, [2]string{name, given})
+		case s.resetsRemoved && s.history.isRemoved(name, value) && value != standard:
+			changes = append(changes, [2]string{name, standard})
+		case logged[restartNoteName(name, s.node)] != note:
+			notes = append(notes, [2]string{restartNoteName(name, s.node), note})
+		}
+	}
+	return changes, notes
+}
+
+// LoadDirectives reconciles this node's configuration with the log's at startup.
+func (g *Group) LoadDirectives() error {
+	logged, err := g.awaitLogged()
+	if err != nil {
+		return err
+	}
+	// Other shards copy the directives of the first, so a change here would last only for a moment.
+	if t := g.machine.Slots(); t == nil || t.Suspended || t.Self == t.First() {
+		if logged, err = g.proposeDirectives(logged); err != nil {
+			return err
+		}
+	}
+	if updates := g.memoryUpdates(logged); len(updates) > 0 {
+		g.Submit(ConfigRequest(updates), nil) // startup does not wait for it
+	}
+	g.Conf.SetAvailableMemory(g.percentageBase(logged))
+	return g.adopt(logged)
+}
+
+// proposeDirectives writes the plan of this startup to the log, and returns the result.
+func (g *Group) proposeDirectives(logged loggedDirectives) (_ loggedDirectives, err error) {
+	s := directiveStartup{history: &g.configHistory, node: g.replica.ID(), voters: g.replica.Membership().Voters,
+		resetsRemoved: g.Conf.Bool("reset-removed-directives")}
+	if _, notes := s.plan(logged); len(notes) > 0 {
+		if logged, err = g.logDirectives(notes); err != nil {
+			return nil, err
+		}
+	}
+	changes, _ := s.plan(logged)
+	if len(changes) == 0 {
+		return logged, nil
+	}
+	if slices.ContainsFunc(changes, func(p [2]string) bool { return p[0] == "databases" }) {
+		if err := g.checkDatabaseCount(); err != nil {
+			return nil, err
+		}
+	}
+	next, err := g.logDirectives(logged.encodeChange(g.Conf.View(), changes))
+	if err == nil {
+		g.logChanged(changes, logged)
+	}
+	return next, err
+}
+
+func (g *Group) logDirectives(pairs [][2]string) (loggedDirectives, error) {
+	if err := g.SubmitAndWait(ConfigRequest(pairs)...); err != nil {
+		return nil, err
+	}
+	return g.awaitLogged()
+}
+
+func (g *Group) awaitLogged() (loggedDirectives, error) {
+	defer g.machine.RUnlock()
+	if !g.machine.AwaitRLock() { // the leader may be sending a snapshot just now
+		return nil, errNoState
+	}
+	return newLoggedDirectives(g.machine.Space().Config()), nil
+}
+
+// adopt gives this node's configuration the group's values.
+func (g *Group) adopt(logged loggedDirectives) error {
+	view := g.Conf.View()
+	differing := slices.DeleteFunc(logged.inForce(), func(p [2]string) bool { return view.Canonical(p[0]) == p[1] })
+	if err := g.Conf.Adopt(differing); err != nil {
+		return fmt.Errorf("directives kept in the log do not fit this version: %w", err)
+	}
+	return nil
+}
+
+// KeepsGroupValue reports whether this startup will probably adopt a directive, whatever its own
+// line says. It is for decisions that come before the log is read.
+func (g *Group) KeepsGroupValue(name string) bool {
+	return len(g.JoinPlan.RaftAddressesByNode) > 1 && !g.configHistory.isEdited(name)
+}
+
+// logChanged warns about directives that this startup has changed on all members. The initial
+// directives of a new group do not count as changes.
+func (g *Group) logChanged(changed [][2]string, before map[string]string) {
+	defaults := conf.Default().View()
+	for _, p := range changed {
+		was, known := before[p[0]]
+		if !known {
+			was = defaults.Canonical(p[0])
+		}
+		if known || g.revision() > 0 {
+			g.Log.Warn("This start changed a directive of the whole cluster. To keep values that CONFIG SET has set, start without "+
+				"this directive", "directive", p[0], "was", was, "is", p[1])
+		}
+	}
+}
+
+// checkDatabaseCount refuses to lower the number of databases if a database beyond the new number
+// has keys, as Redis does.
+func (g *Group) checkDatabaseCount() error {
+	defer g.machine.RUnlock()
+	if !g.machine.AwaitRLock() {
+		return errNoState
+	}
+	count, space := g.Conf.Int("databases"), g.machine.Space()
+	if count >= int64(space.DatabaseCount) {
+		return nil
+	}
+	for _, db := range space.Store.View().Databases() {
+		view := g.machine.View(db.Database, g.Clock.Estimate(), false)
+		if int64(db.Database) >= count && view.Len() > 0 {
+			return fmt.Errorf("Data file was created with a Redis server configured to handle more than %d databases: number %d has "+
+				"keys; start without databases to keep the cluster's %d",
+				count, db.Database, space.DatabaseCount)
+		}
+	}
+	return nil
+}

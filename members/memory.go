@@ -1,0 +1,84 @@
+package members
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/redoubt-db/redoubt/keyspace"
+)
+
+// The log has the memory of each member. The smallest limits what one request may write, and a
+// percentage in maxmemory refers to it. But a join must not shrink the cache. So a node that joins
+// with less memory than the others is marked as undersized, and the percentage ignores it as long
+// as the others are larger.
+
+func undersizedName(node uint64) string { return "member-undersized/" + strconv.FormatUint(node, 10) }
+
+// memoryUpdates returns what the log does not know yet about the members' memory: the size for this
+// node, and 0 for nodes that are no longer members.
+func (g *Group) memoryUpdates(logged loggedDirectives) (updates [][2]string) {
+	update := func(name, value string) {
+		if logged[name] != value {
+			updates = append(updates, [2]string{name, value})
+		}
+	}
+	self, members := g.replica.ID(), g.replica.Membership()
+	for _, name := range slices.Sorted(maps.Keys(logged)) {
+		node, ok := keyspace.ParseMemberMemoryDirective(name)
+		if _, is := members.Role(node); ok && !is && node != self {
+			update(name, "0")
+		}
+	}
+	bytes, mark := g.MemoryLimitBytes, ""
+	if g.isUndersized(logged) {
+		mark = "yes"
+		if g.machine.Semantics() < uint64(keyspace.SemanticsOfRelease6) { // older members ignore the mark
+			bytes = 0
+		}
+	}
+	update(undersizedName(self), mark)
+	update(keyspace.MemberMemoryDirective(self), strconv.FormatInt(bytes, 10))
+	return updates
+}
+
+// isUndersized reports whether this node has the mark, or is about to get it.
+func (g *Group) isUndersized(logged loggedDirectives) bool {
+	self := g.replica.ID()
+	_, isLogged := logged[keyspace.MemberMemoryDirective(self)]
+	wouldShrinkCache := !isLogged && g.IsJoining() && strings.HasSuffix(logged["maxmemory"], "%")
+	return (wouldShrinkCache || logged[undersizedName(self)] != "") && g.MemoryLimitBytes < logged.smallestMemory(self)
+}
+
+// clearObsoleteMark removes this node's mark once the larger members have left.
+func (g *Group) clearObsoleteMark(logged loggedDirectives) {
+	if name := undersizedName(g.replica.ID()); logged[name] != "" && !g.isUndersized(logged) {
+		g.Submit(ConfigRequest([][2]string{{name, ""}}), nil)
+	}
+}
+
+// percentageBase returns the bytes to which a percentage in maxmemory refers, or 0 if no member
+// knows its memory.
+func (g *Group) percentageBase(logged loggedDirectives) int64 {
+	others := logged.smallestMemory(g.replica.ID())
+	if g.isUndersized(logged) {
+		return others
+	}
+	return minKnown(others, g.MemoryLimitBytes)
+}
+
+// smallestMemory returns the smallest memory of the other members that are not undersized.
+func (l loggedDirectives) smallestMemory(self uint64) (smallest int64) {
+	for name, value := range l { // the minimum does not depend on the order
+		if node, ok := keyspace.ParseMemberMemoryDirective(name); ok && node != self && l[undersizedName(node)] == "" {
+			bytes, _ := strconv.ParseInt(value, 10, 64)
+			smallest = minKnown(smallest, bytes)
+		}
+	}
+	return smallest
+}
+
+// minKnown is min for sizes of which 0 means unknown.
+func minKnown(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }

@@ -1,0 +1,280 @@
+package server
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/wire"
+)
+
+// variant selects a value of each group-wide directive: see sampleValue.
+type variant int
+
+const (
+	noLine variant = iota - 1
+	defaultValue
+	firstValue
+	secondValue // the default, if the directive has only two values
+)
+
+func sharedDirectives() []conf.Directive {
+	return slices.DeleteFunc(conf.Directives(), func(d conf.Directive) bool { return !members.IsShared(&d) })
+}
+
+// sampleValue returns a canonical value with which a node works.
+func sampleValue(t *testing.T, d conf.Directive, v variant) string {
+	standard := conf.Default().View().Canonical(d.Name)
+	number, _ := strconv.Atoi(standard)
+	switch {
+	case v == defaultValue:
+		return standard
+	case d.Kind == conf.Bool:
+		d.Values = []string{"yes", "no"}
+		fallthrough
+	case d.Kind == conf.Enum:
+		return d.Values[(slices.Index(d.Values, standard)+int(v))%len(d.Values)]
+	case d.Kind == conf.KeyEvents:
+		return []string{"g", "l"}[v-1]
+	case d.Kind == conf.Memory, d.Kind == conf.Duration:
+		return strconv.Itoa(number + int(v)*600_000_000)
+	case d.Kind == conf.Integer, d.Kind == conf.String:
+		return strconv.Itoa(max(number, int(d.Min)) + int(v))
+	}
+	t.Fatalf("sampleValue needs a case for the kind of %s", d.Name)
+	return ""
+}
+
+// settingsGroup restarts its members with new configuration files.
+type settingsGroup struct {
+	t     *testing.T
+	nodes []*groupNode
+}
+
+func (g *settingsGroup) writeFile(path, text string) string {
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		g.t.Fatal(err)
+	}
+	return path
+}
+
+// start restarts member i with a file, or lets it join if it is new.
+func (g *settingsGroup) start(i int, text string) {
+	g.t.Helper()
+	if i == len(g.nodes) {
+		g.nodes = append(g.nodes, newGroupNode(g.t))
+		g.t.Cleanup(func() {
+			if g.nodes[i].Server != nil {
+				g.nodes[i].Close()
+			}
+		})
+		if i > 0 {
+			text += "\njoin " + g.nodes[0].addr()
+		}
+	} else {
+		g.nodes[i].Close()
+	}
+	n := g.nodes[i]
+	n.file = g.writeFile(filepath.Join(g.t.TempDir(), "redoubt.conf"), text+"\nballast-size 0\n")
+	if n.open(g.t); g.t.Failed() {
+		g.t.FailNow()
+	}
+	talk.Until(g.t, "the member has its role", func() bool {
+		return !n.group.JoinPlan.WantsToVote || slices.Contains(n.replica.Membership().Voters, n.replica.ID())
+	})
+}
+
+// catchUp returns when all members have applied everything that was acknowledged.
+func (g *settingsGroup) catchUp() {
+	for _, n := range g.nodes {
+		talk.Until(g.t, "a quorum", func() bool { return n.writer.AwaitReadIndex() == nil })
+		n.group.SyncDirectives()
+	}
+}
+
+func (g *settingsGroup) lines(v variant) (text string) {
+	for _, d := range sharedDirectives() {
+		if v != noLine {
+			text += d.Name + " " + conf.Quote(sampleValue(g.t, d, v)) + "\n"
+		}
+	}
+	return text
+}
+
+// set is CONFIG SET at the first member, also for the directives that it cannot change.
+func (g *settingsGroup) set(v variant) {
+	g.catchUp()
+	args, immutable := []string{"CONFIG", "SET"}, [][2]string(nil)
+	for _, d := range sharedDirectives() {
+		if d.Mutable {
+			args = append(args, d.Name, sampleValue(g.t, d, v))
+		} else {
+			immutable = append(immutable, [2]string{d.Name, sampleValue(g.t, d, v)})
+		}
+	}
+	n := g.nodes[0]
+	c := wire.MustDial(g.t, n.addr())
+	defer c.Close()
+	c.MustDo(g.t, args...)
+	if err := n.writer.Await(0, members.ConfigRequest(n.group.EncodeChange(immutable))...); err != nil {
+		g.t.Fatal(err)
+	}
+	g.catchUp()
+}
+
+// step starts member i with a line for each directive. It checks the values on all members, and the
+// warnings of that one.
+func (g *settingsGroup) step(what string, i int, given, want variant, more ...string) {
+	g.t.Helper()
+	g.start(i, g.lines(given)+strings.Join(more, "\n"))
+	g.catchUp()
+	warnings := "\n" + g.nodes[i].do(g.t, "RAFT INFO").Fields()["warnings"]
+	for _, d := range sharedDirectives() {
+		value := sampleValue(g.t, d, want)
+		for j, n := range g.nodes {
+			if got := n.conf.View().Canonical(d.Name); got != value {
+				g.t.Fatalf("%s: member %d has %s %q, want %q", what, j, d.Name, got, value)
+			}
+		}
+		if differs := given != noLine && sampleValue(g.t, d, given) != value; differs != strings.Contains(warnings, "\n"+d.Name+" is \"") {
+			g.t.Fatalf("%s: the warnings are wrong about %s:%s", what, d.Name, warnings)
+		}
+	}
+}
+
+func TestRulesForEveryDirective(t *testing.T) {
+	t.Parallel()
+	g := &settingsGroup{t: t}
+	g.step("a new group", 0, firstValue, firstValue)
+	g.set(secondValue)
+	g.step("a single node restarts", 0, firstValue, firstValue)
+	g.set(secondValue)
+	g.step("a voter joins with old lines", 1, firstValue, secondValue)
+	g.step("a voter joins without lines", 2, noLine, secondValue)
+	g.step("a learner joins", 3, firstValue, secondValue, "join-as learner")
+	g.step("the learner restarts", 3, firstValue, secondValue)
+	g.step("lines are added", 2, firstValue, firstValue)
+
+	g.set(secondValue)
+	g.step("one voter restarts", 1, firstValue, secondValue)
+	g.step("two voters have restarted", 2, firstValue, secondValue)
+	g.set(firstValue)
+	g.set(secondValue)
+	g.step("restarts before CONFIG SET do not count", 0, firstValue, secondValue)
+	g.step("two voters have restarted since", 1, firstValue, secondValue)
+	g.step("all voters have restarted", 2, firstValue, firstValue)
+	g.set(secondValue)
+	g.step("earlier restarts count only once", 2, firstValue, secondValue)
+
+	if got := g.nodes[2].do(t, "CONFIG REWRITE").Text; got != "OK" {
+		t.Fatal(got)
+	}
+	g.set(firstValue)
+	g.step("a rewritten line is no edit", 2, secondValue, firstValue)
+	g.step("lines are changed", 1, secondValue, secondValue)
+	g.step("lines are changed back", 1, firstValue, firstValue)
+	g.step("lines are removed", 1, noLine, firstValue)
+	g.step("lines are removed, and reset", 3, noLine, defaultValue, "reset-removed-directives yes")
+	g.set(firstValue)
+	g.step("defaults are added", 1, defaultValue, defaultValue)
+}
+
+func TestRulesForUsers(t *testing.T) {
+	t.Parallel()
+	for _, directive := range []string{"requirepass", "user", "aclfile"} {
+		t.Run(directive, func(t *testing.T) {
+			g, inForce := &settingsGroup{t: t}, ""
+			line := func(password string) string {
+				user := "user default on >" + password + " ~* &* +@all"
+				switch {
+				case password == "":
+					return ""
+				case directive == "requirepass":
+					return "requirepass " + password
+				case directive == "aclfile":
+					return "aclfile " + g.writeFile(filepath.Join(t.TempDir(), "users.acl"), user)
+				}
+				return user
+			}
+			for _, step := range []struct {
+				what                 string
+				member               int
+				given, want, thenSet string
+			}{
+				{"a new group", 0, "", "", ""},
+				{"a node joins an open group", 1, "a", "", ""},
+				{"it restarts", 1, "a", "", ""},
+				{"the line is added", 0, "a", "a", ""},
+				{"a node joins with another line", 2, "b", "a", ""},
+				{"the line is changed to that of the joiner", 1, "b", "b", ""},
+				{"it is changed back", 1, "a", "a", ""},
+				{"it is changed", 1, "c", "c", "d"},
+				{"the same change reaches another member", 2, "c", "d", ""},
+				{"it is unchanged", 1, "c", "d", ""},
+				{"it is removed", 1, "", "d", ""},
+			} {
+				g.start(step.member, fmt.Sprintf("%s\nmasterauth %q", line(step.given), inForce))
+				g.catchUp()
+				for i, n := range g.nodes {
+					if u := n.users.Default(); u.NoPass != (step.want == "") || !u.Admits([]byte(step.want)) {
+						t.Fatalf("%s: member %d does not have the password %q", step.what, i, step.want)
+					}
+				}
+				if got := g.nodes[step.member].configWarnings.text(); strings.Contains(got, "the users") != (step.given != step.want) {
+					t.Fatalf("%s: the warnings are %q", step.what, got)
+				}
+				if inForce = step.want; step.thenSet != "" {
+					c := wire.MustDial(t, g.nodes[0].addr())
+					c.MustDo(t, "AUTH", inForce)
+					c.MustDo(t, "CONFIG", "SET", "requirepass", step.thenSet)
+					c.Close()
+					inForce = step.thenSet
+				}
+			}
+		})
+	}
+}
+
+func TestSmallJoinerKeepsPercentage(t *testing.T) {
+	t.Parallel()
+	g := &settingsGroup{t: t}
+	g.start(0, "maxmemory 50%")
+	first := g.nodes[0]
+	huge := [][2]string{{keyspace.MemberMemoryDirective(first.replica.ID()), "2000000000000000"}}
+	if err := first.writer.Await(0, members.ConfigRequest(huge)...); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 { // the join, and a restart
+		g.start(1, "join-as learner")
+		g.catchUp()
+		n := g.nodes[1]
+		if got := n.conf.Bytes("maxmemory"); got != 1e15 || !strings.Contains(n.configWarnings.text(), "too little memory") {
+			t.Errorf("maxmemory is %d, with the warnings %q", got, n.configWarnings.text())
+		}
+	}
+}
+
+func TestReadConsistencyReachesConnections(t *testing.T) {
+	t.Parallel()
+	g := &settingsGroup{t: t}
+	g.start(0, "")
+	g.start(1, "")
+	n := g.nodes[1]
+	pooled, chosen := talk.Dial(t, n.addr()), talk.Dial(t, n.addr())
+	pooled.Want("SET k v", "OK")
+	chosen.Want("READONLY", "OK")
+	g.nodes[0].Close()
+	n.do(t, "CONFIG SET read-consistency stale write-timeout 100")
+	pooled.Want("GET k", `"v"`)
+	n.do(t, "CONFIG SET read-consistency linearizable")
+	pooled.Contains("GET k", "NOQUORUM")
+	chosen.Want("GET k", `"v"`)
+}
