@@ -58,7 +58,7 @@ spread:
   nodes: DoNotSchedule
   # With DoNotSchedule: while there are fewer zones or nodes than this, each gets only one member of a shard.
   minZones: 1
-  minNodes: 3
+  minNodes: 1
 
 # The label of a pod whose value becomes its availability-zone, such as topology.kubernetes.io/zone.
 zoneLabel: ""

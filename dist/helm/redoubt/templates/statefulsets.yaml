@@ -50,8 +50,8 @@ spec:
           maxSkew: 1
           nodeTaintsPolicy: Honor
           whenUnsatisfiable: {{ $.Values.spread.zones }}
-          {{- if eq $.Values.spread.zones "DoNotSchedule" }}
-          minDomains: {{ default 1 $.Values.spread.minZones }}
+          {{- if and (eq $.Values.spread.zones "DoNotSchedule") (gt (int $.Values.spread.minZones) 1) }}
+          minDomains: {{ $.Values.spread.minZones }}
           {{- end }}
           labelSelector:
             matchLabels: {{- $selector | nindent 14 }}
@@ -59,8 +59,8 @@ spec:
           maxSkew: 1
           nodeTaintsPolicy: Honor
           whenUnsatisfiable: {{ $.Values.spread.nodes }}
-          {{- if eq $.Values.spread.nodes "DoNotSchedule" }}
-          minDomains: {{ default 3 $.Values.spread.minNodes }}
+          {{- if and (eq $.Values.spread.nodes "DoNotSchedule") (gt (int $.Values.spread.minNodes) 1) }}
+          minDomains: {{ $.Values.spread.minNodes }}
           {{- end }}
           labelSelector:
             matchLabels: {{- $selector | nindent 14 }}
