@@ -18,9 +18,6 @@ func observabilityDirectives() []Directive {
 		{Name: "busy-reply-threshold", Aliases: []string{"lua-time-limit"}, Kind: Integer, Max: math.MaxInt64, Default: "5000",
 			Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Milliseconds of a script's work after which `busy-replies` applies; 0 is never."},
-		{Name: "hotkeys-scope", Kind: Enum, Values: []string{"group", "node"}, Default: "group", Scope: Node, Mutable: true,
-			Meaning: Active,
-			Summary: "Whose clients HOTKEYS START on this node measures: those of all members, or only its own, as in Redis."},
 		{Name: "notify-keyspace-events", Kind: KeyEvents, Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Classes of key events that subscribers receive, as letters of KEg$lshzxetdmnA. Without K or E they receive none."},
 	}

@@ -114,6 +114,9 @@ func redoubtDirectives() []Directive {
 		{Name: "commandlog-large-reply-max-len", Kind: Integer, Max: math.MaxInt64, Default: "128", Scope: Node, Mutable: true,
 			Meaning: Active,
 			Summary: "Number of large replies that COMMANDLOG remembers."},
+		{Name: "hotkeys-scope", Kind: Enum, Values: []string{"group", "node"}, Default: "group", Scope: Node, Mutable: true,
+			Meaning: Active,
+			Summary: "Whose clients HOTKEYS START on this node measures: those of all members, or only its own, as in Redis."},
 		{Name: "cluster-slot-stats-enabled", Kind: Bool, Default: "no", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Whether this node counts time and traffic by hash slot, for CLUSTER SLOT-STATS, and commands with keys of several " +
 				"slots, for INFO cluster."},

@@ -45,6 +45,9 @@ func (g *Group) Find() (err error) {
 	}
 	g.warnAboutTLS()
 	o, err := g.find()
+	if err == nil && o.IsFirstStartup && o.GroupID != 0 {
+		err = g.configHistory.beginJoin()
+	}
 	o.Timing = startTiming(g.Conf.View(), o.Timing, &g.configHistory)
 	g.JoinPlan = o
 	return err
@@ -186,7 +189,7 @@ func (g *Group) adoptCluster(o *JoinPlan, h *HelloReply) error {
 	if err := g.checkSemantics(h); err != nil {
 		return err
 	}
-	if err := errors.Join(g.adopt(newLoggedDirectives(h.SharedDirectives)), g.configHistory.beginJoin()); err != nil {
+	if err := g.adopt(newLoggedDirectives(h.SharedDirectives)); err != nil {
 		return err
 	}
 	o.GroupID = h.GroupID
