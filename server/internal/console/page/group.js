@@ -61,7 +61,7 @@ function charts(g, answer, long) {
 			one('Write latency', 'ms, mean', 'write', 1000, false, v => [short(Math.max(...v)), ' now']),
 			one('Memory', 'MB', 'memory', MB, false, v => [whole(Math.max(...v)), ' with buffers']),
 			one('Data on disk', 'MB', 'disk', MB, false, v => [whole(Math.max(...v)), g.quota ? ` of ${whole(g.quota / MB)}` : ', no quota'], g.quota),
-			one('Hit ratio', '% of lookups', 'ratio', 1, false, () => [(100 * total('hits') / (total('hits') + total('misses'))).toFixed(1), ' overall']),
+			one('Hit ratio', '% of lookups', 'ratio', 1, false, () => [(100 * total('hits') / (total('hits') + total('misses'))).toFixed(1), ' now']),
 			one('Evictions', 'keys per second', 'evictions', 60, false, v => [whole(Math.max(...v)), ' now']),
 			fill('Data in memory', 'counted', g.maxmemory),
 			fill('All data', 'data', g.maxdata)));
