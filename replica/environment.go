@@ -19,7 +19,7 @@ type environment struct {
 	openLog      func(raftlog.Options) (*raftlog.Log, error)
 }
 
-// transport is a raftwire.Transport, or the simulated network.
+// transport is a raftwire.Transport, which the simulation wraps.
 type transport interface {
 	Start() error
 	Close()

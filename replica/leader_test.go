@@ -38,3 +38,17 @@ func TestHandOverToOneThatApplies(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+// TestDiskTimeWithDeferredSyncs: most saves do not wait for the slow disk.
+func TestDiskTimeWithDeferredSyncs(t *testing.T) {
+	o := testOptions(t, newCounting())
+	o.DeferSyncs, o.SyncDelay = true, 20*time.Millisecond
+	r := mustOpen(t, o)
+	r.StartDeferringSyncs()
+	for end := r.SyncTimes().Count + diskSamplesMin; r.SyncTimes().Count < end || r.DiskTime() == 0; {
+		proposeAll(t, r, []string{"x"})
+	}
+	if got := r.DiskTime(); got < o.SyncDelay {
+		t.Errorf("DiskTime = %v, want at least %v", got, o.SyncDelay)
+	}
+}

@@ -36,6 +36,10 @@ var simFaults = []simFault{
 		m.Notef("the network loses 1/%d, duplicates 1/%d, holds back 1/%d; jitter %v",
 			n.lossOneIn, n.duplicateOneIn, n.delayOneIn, n.jitter)
 	},
+	func(m *simMember, _ time.Duration) { m.stallConns(simulate.Pick(m.Run, 1, 4, 16)) },
+	func(m *simMember, d time.Duration) { m.misroute(m.anyMember(), d) },
+	func(m *simMember, _ time.Duration) { m.limitLinks(simulate.Pick(m.Run, 0, 0, 20_000, 200_000)) },
+	func(m *simMember, d time.Duration) { m.slowDisk(simulate.Pick(m.Run, 0, 0, d/4)) },
 	func(m *simMember, d time.Duration) { // between two operations of the disk, perhaps of a startup
 		m.opsBeforeFault = m.Rand.IntN(1 << m.Rand.IntN(6))
 		m.diskFault = simulate.Pick(m.Run, (*simProcess).failDisk,
@@ -127,6 +131,11 @@ func (m *simMember) stall(what string, d time.Duration) (until time.Duration) {
 	return m.Now() + d
 }
 
+func (m *simMember) slowDisk(delay time.Duration) {
+	m.notef("takes %v longer for each save", delay)
+	m.saveDelay = delay
+}
+
 func (m *simMember) losePower(d time.Duration) { m.cutPower(d, simulate.Pick(m.Run, 0, 2)) }
 
 // shutDown closes a follower. Close would make a leader wait for a transfer, and any member for
@@ -168,10 +177,10 @@ func (m *simMember) changeMembers(time.Duration) {
 // endFaults repairs everything, and starts all members.
 func (g *simGroup) endFaults() {
 	g.Notef("the faults end")
-	g.network = simNetwork{cutUntil: map[simLink]time.Duration{}}
+	g.network = newSimNetwork()
 	for _, m := range g.members {
 		m.diskFault = nil
-		m.downUntil, m.diskStalledUntil = 0, 0
+		m.downUntil, m.diskStalledUntil, m.applyStalledUntil, m.saveDelay = 0, 0, 0, 0
 		m.start()
 	}
 }

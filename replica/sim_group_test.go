@@ -2,6 +2,7 @@ package replica
 
 import (
 	"slices"
+	"testing/synctest"
 	"time"
 
 	"github.com/redoubt-db/redoubt/command"
@@ -35,10 +36,12 @@ type simOptions struct {
 type simGroup struct {
 	*simulate.Run
 	simOptions
-	members []*simMember // by ID, from 1
-	network simNetwork
-	history simHistory
-	clients simClients
+	members  []*simMember // by ID, from 1
+	network  simNetwork
+	sockets  simSockets
+	outgoing []simOutgoing
+	history  simHistory
+	clients  simClients
 
 	// onMoment is called when a member reaches a state that lasts only milliseconds.
 	onMoment func(*simMember)
@@ -49,7 +52,7 @@ func newSimGroup(r *simulate.Run, o simOptions) *simGroup {
 	orElse(&o.latency, time.Millisecond)
 	orElse(&o.diskTime, time.Millisecond)
 	g := &simGroup{Run: r, simOptions: o, onMoment: func(*simMember) {}}
-	g.network.cutUntil = map[simLink]time.Duration{}
+	g.network, g.sockets.freeAt = newSimNetwork(), map[simLink]time.Duration{}
 	g.history.leaders = map[uint64]*simProcess{}
 	g.clients.ledger = simulate.NewLedger(r)
 	g.Notef("%d voters, leases %v, deferred syncs %v, resume %v, latency %v, disk %v",
@@ -81,7 +84,11 @@ func (g *simGroup) run(d time.Duration) { g.runUntil(d, func() bool { return fal
 // runUntil reports whether a condition came true within a time.
 func (g *simGroup) runUntil(d time.Duration, condition func() bool) bool {
 	for end := g.Now() + d; !condition(); {
-		g.Advance(min(g.NextEventAt(), end) - g.Now())
+		g.flushNetwork()
+		if wait := min(g.NextEventAt(), end) - g.Now(); wait > 0 {
+			g.Advance(wait)
+			g.flushNetwork() // what the timers of the transports have caused
+		}
 		if g.Failed() {
 			g.Advance(end - g.Now())
 			return false
@@ -89,6 +96,7 @@ func (g *simGroup) runUntil(d time.Duration, condition func() bool) bool {
 		if !g.RunDueEvent() {
 			return false
 		}
+		synctest.Wait()
 		g.checkLeases()
 	}
 	return true

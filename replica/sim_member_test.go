@@ -31,6 +31,8 @@ type simMember struct {
 
 	downUntil, pausedUntil, diskStalledUntil, syncStalledUntil, applyStalledUntil time.Duration
 
+	saveDelay time.Duration // is added to each save
+
 	// diskFault happens after opsBeforeFault more operations of the disks. Its error is theirs.
 	diskFault      func(*simProcess) error
 	opsBeforeFault int
@@ -113,7 +115,7 @@ func (p *simProcess) environment() environment {
 		leaseClock: func() time.Duration { return p.clockSince(p.bootedAt) },
 		newID:      func() uint64 { return 1 + p.Rand.Uint64N(1<<nodeIDBits) },
 		newTransport: func(o raftwire.Options) transport {
-			p.transport = &simTransport{transport: raftwire.New(o), process: p}
+			p.transport = newSimTransport(p, o)
 			return p.transport
 		},
 		openLog: func(o raftlog.Options) (*raftlog.Log, error) {

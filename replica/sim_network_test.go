@@ -1,28 +1,34 @@
 package replica
 
 import (
-	"bytes"
-	"cmp"
-	"errors"
-	"flag"
-	"io"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
-var traceMessages = flag.Bool("messages", false, "show Raft's messages in the trace of a simulation")
-
 type simLink struct{ from, to uint64 }
 
 // simNetwork has the current faults of the network. A rate of 0 means never.
 type simNetwork struct {
+	// Of messages.
 	cutUntil                              map[simLink]time.Duration
 	lossOneIn, duplicateOneIn, delayOneIn int
 	jitter                                time.Duration               // reorders messages
 	drops                                 func(*raftmsg.Message) bool // for scenarios; it may be nil
+
+	// Of connections.
+	bytesPerSecond   map[simLink]int
+	misrouted        map[uint64]uint64        // the member to which another one's address leads
+	dialsHangUntil   map[uint64]time.Duration // by the member that is dialed
+	smallPacketsFrom uint64                   // a member whose connections stall at the first full segment
+}
+
+func newSimNetwork() simNetwork {
+	return simNetwork{
+		cutUntil: map[simLink]time.Duration{}, bytesPerSecond: map[simLink]int{}, misrouted: map[uint64]uint64{},
+		dialsHangUntil: map[uint64]time.Duration{},
+	}
 }
 
 func (g *simGroup) isCut(from, to uint64) bool {
@@ -47,91 +53,39 @@ func (g *simGroup) partition(d time.Duration, side ...*simMember) {
 	}
 }
 
-// simTransport is one process's end of the network.
-type simTransport struct {
-	transport // the real one, which is never started, keeps the addresses
-	process   *simProcess
-
-	mu        sync.Mutex
-	transfers []simTransfer // that have no event yet
+// limitLinks sets the bandwidth of a member's links. 0 means no limit.
+func (m *simMember) limitLinks(bytesPerSecond int) {
+	m.notef("has links of %d bytes per second", bytesPerSecond)
+	for _, other := range m.members {
+		m.network.bytesPerSecond[simLink{m.id, other.id}] = bytesPerSecond
+		m.network.bytesPerSecond[simLink{other.id, m.id}] = bytesPerSecond
+	}
 }
 
-// simTransfer is a snapshot whose sender waits for the result.
-type simTransfer struct {
-	to       uint64
-	snapshot raftmsg.Snapshot
-	file     []byte
-	result   chan error
-}
-
-func (t *simTransport) Start() error { return nil }
-
-func (t *simTransport) Send(messages []raftmsg.Message) {
-	p, n := t.process, &t.process.network
-	for i, m := range messages {
-		if p.isDead || p.isCut(p.id, m.To) || p.OneIn(n.lossOneIn) || n.drops != nil && n.drops(&messages[i]) {
-			continue
-		}
-		payload := raftmsg.AppendBatch(nil, simGroupID, messages[i:i+1])
-		p.Record(payload)
-		for isFirst := true; isFirst || p.OneIn(n.duplicateOneIn); isFirst = false {
-			delay := p.latency + time.Duration(p.Rand.ExpFloat64()*float64(n.jitter))
-			if p.OneIn(n.delayOneIn) {
-				delay += p.faultDuration()
-			}
-			to := p.member(m.To)
-			p.After(delay, func() { to.do(func(p *simProcess) { p.receive(payload) }) })
+// eachConn visits both ends of the connections from and to a member.
+func (m *simMember) eachConn(visit func(*simConn)) {
+	for _, c := range m.sockets.dialed {
+		if c.link.from == m.id || c.link.to == m.id {
+			visit(c)
+			visit(c.other)
 		}
 	}
 }
 
-func (p *simProcess) receive(payload []byte) {
-	messages, _, err := raftmsg.DecodeBatch(nil, payload)
-	p.Must(err)
-	if m := &messages[0]; *traceMessages {
-		p.notef("gets type %d from %d: term %d, index %d of term %d, %d entries, commit %d, reject %v",
-			m.Type, m.From, m.Term, m.Index, m.LogTerm, len(m.Entries), m.Commit, m.Reject)
-	}
-	p.replica.receive(messages)
+// stallConns makes directions of a member's connections drop everything for good.
+func (m *simMember) stallConns(oneIn int) {
+	m.notef("has 1/%d of its connections stalled", oneIn)
+	m.eachConn(func(c *simConn) { c.isStalled = c.isStalled || m.OneIn(oneIn) })
 }
 
-// SendSnapshot runs on a goroutine of the replica, so it leaves all random choices to an event.
-func (t *simTransport) SendSnapshot(to uint64, s raftmsg.Snapshot, writeFile func(io.Writer) error) error {
-	var file bytes.Buffer
-	if err := writeFile(&file); err != nil {
-		return err
-	}
-	chunk, _, err := raftmsg.DecodeChunk(raftmsg.AppendChunk(nil, simGroupID, &raftmsg.Chunk{To: to, From: t.process.id, Snapshot: s}))
-	if err != nil {
-		return err
-	}
-	result := make(chan error, 1)
-	t.mu.Lock()
-	t.transfers = append(t.transfers, simTransfer{to, chunk.Snapshot, file.Bytes(), result})
-	t.mu.Unlock()
-	select {
-	case err := <-result:
-		return err
-	case <-t.process.replica.stop:
-		return ErrClosed
-	}
-}
-
-// scheduleTransfers must be called while the replica's goroutines wait.
-func (t *simTransport) scheduleTransfers() {
-	p := t.process
-	slices.SortFunc(t.transfers, func(a, b simTransfer) int { return cmp.Compare(a.to, b.to) })
-	for _, x := range t.transfers {
-		p.notef("sends snapshot %d to member %d", x.snapshot.Index, x.to)
-		took, err := p.latency+p.faultDuration()/4, errors.New("the receiver does not answer")
-		p.After(took, func() {
-			if p.isCut(p.id, x.to) || p.OneIn(p.network.lossOneIn) {
-				p.Reach("the transfer of a snapshot breaks off")
-				x.file = x.file[:len(x.file)/2]
-			}
-			p.member(x.to).do(func(to *simProcess) { err = to.replica.receiveSnapshot(p.id, x.snapshot, bytes.NewReader(x.file)) })
-		})
-		p.later(took+p.latency, func() { x.result <- err })
-	}
-	t.transfers = nil
+// misroute resets a member's connections, and leads new ones to another member for a time.
+func (m *simMember) misroute(to *simMember, d time.Duration) {
+	m.notef("has the address of member %d for %v", to.id, d)
+	m.network.misrouted[m.id] = to.id
+	m.After(d, func() { delete(m.network.misrouted, m.id) })
+	m.eachConn(func(c *simConn) {
+		if !c.isClosed {
+			m.After(m.Around(m.latency), func() { c.update(func() { c.isReset = true }) })
+		}
+	})
 }

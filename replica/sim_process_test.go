@@ -14,8 +14,8 @@ import (
 // simProcess is a running replica with its batcher and machine. Their loops do not run. Instead,
 // each step of a loop is an event, so the seed decides how they interleave.
 //
-// Sending a snapshot and compacting the log do keep their goroutines, as does Pebble. An event ends
-// when all of those wait again.
+// Sending a snapshot and compacting the log do keep their goroutines, as do the transport and
+// Pebble. An event ends when all of those wait again.
 type simProcess struct {
 	*simMember
 	startedAt time.Duration
@@ -97,15 +97,18 @@ func (p *simProcess) unlessStalled(until *time.Duration, d time.Duration, event 
 // release frees the goroutines and the memory of a process.
 func (p *simProcess) release() {
 	p.isDead = true
+	if synctest.Wait(); p.transport != nil {
+		defer p.transport.Close()
+	}
 	r := p.replica
 	if r == nil || stopped(r.stop) {
 		return
 	}
-	synctest.Wait()
 	r.mu.TryLock() // a panic may have left it locked
 	r.closed = true
 	r.mu.Unlock()
 	close(r.stop)
+	p.transport.Close()
 	r.workers.Wait()
 	p.Must(p.machine.Close())
 }
@@ -164,7 +167,6 @@ func (p *simProcess) serveApplyCall() bool {
 // scheduleWork adds an event for each goroutine that the last event would have woken.
 func (p *simProcess) scheduleWork() {
 	r, isWoken := p.replica, stopped
-	p.transport.scheduleTransfers()
 	if isWoken(r.saveWake) {
 		p.startSave()
 	}
@@ -206,7 +208,7 @@ func (p *simProcess) startSave() {
 		return
 	}
 	p.isSaving = true
-	p.unlessStalled(&p.diskStalledUntil, p.Around(p.diskTime/2), func() {
+	p.unlessStalled(&p.diskStalledUntil, p.Around(p.diskTime/2+p.saveDelay/4)+p.saveDelay*3/4, func() {
 		if len(update.Entries) > 0 {
 			orElse(&p.unsyncedSince, p.Now())
 			if update.Entries[0].Index <= r.status.LastIndex {

@@ -9,8 +9,8 @@ import (
 )
 
 var simCampaign = simulate.Campaign{
-	Flags: simulate.NewFlags(), Simulate: simulateGroup,
-	Seeds:       []uint64{1, 2, 3, 4, 5, 16, 23, 27, 32, 39, 56},
+	Package: "replica", Flags: simulate.NewFlags(), Simulate: simulateGroup,
+	Seeds:       []uint64{1, 2, 3, 4, 12, 27, 44, 62, 77},
 	FailedSeeds: []uint64{3072, 28148},
 	RareStates: []string{
 		"a batch is in the log twice",
@@ -61,7 +61,11 @@ func simulateGroup(r *simulate.Run) {
 	if !g.servesAgain() {
 		return
 	}
-	g.loseOneVoter()
+	if g.OneIn(3) {
+		g.loseOneVoter()
+	} else {
+		g.outlast(simulate.Pick(r, simLastingFaults...))
+	}
 	g.endFaults()
 	if g.servesAgain() {
 		g.compareMembers()
@@ -118,7 +122,6 @@ func (g *simGroup) servesAgain() bool {
 
 // loseOneVoter checks that the group outlasts a fault that does not end.
 func (g *simGroup) loseOneVoter() {
-	const forever = time.Hour
 	g.run(simElection)
 	if len(g.history.members.Voters) < 3 {
 		return

@@ -14,7 +14,7 @@ import (
 )
 
 var simCampaign = simulate.Campaign{
-	Flags: simulate.NewFlags(), Simulate: simulateCluster,
+	Package: "shards", Flags: simulate.NewFlags(), Simulate: simulateCluster,
 	Seeds: []uint64{1, 2, 3},
 	RareStates: []string{
 		"a handoff is aborted",

@@ -35,12 +35,13 @@ func NewFlags() *Flags {
 
 // Campaign is a simulation with its seeds.
 type Campaign struct {
+	Package  string
 	Flags    *Flags
 	Simulate func(*Run) // is called in a bubble of package synctest
 
 	// The fixed seeds: some that reach the rare states, and all that have ever failed.
 	Seeds, FailedSeeds []uint64
-	// RareStates must all be reached by the fixed seeds, and by any long campaign.
+	// RareStates must all be reached by a long campaign. If the fixed seeds miss one, others run.
 	RareStates []string
 }
 
@@ -50,9 +51,15 @@ func (c *Campaign) Test(t *testing.T) {
 	f, start := c.Flags, cpuTime()
 	reached := map[string]stateCount{}
 	var simulated time.Duration
-	var count uint64
+	var count, runningSeed uint64
+	measured := map[string][]time.Duration{}
 	run := func(seed uint64) *Run {
+		runningSeed = seed
 		r := c.Play(t, seed, c.Simulate)
+		runningSeed = 0
+		for name, d := range r.measured {
+			measured[name] = append(measured[name], d.Round(time.Millisecond))
+		}
 		count++
 		simulated += r.duration
 		for state, n := range r.reached {
@@ -61,6 +68,13 @@ func (c *Campaign) Test(t *testing.T) {
 		return r
 	}
 	defer func() {
+		for _, name := range slices.Sorted(maps.Keys(measured)) {
+			times := slices.Sorted(slices.Values(measured[name]))
+			t.Logf("%9d  %-46s median %v, longest %v", len(times), name, times[len(times)/2], times[len(times)-1])
+		}
+		if runningSeed != 0 {
+			t.Logf("to repeat the failure: make simulate OF=%s SEED=%d", c.Package, runningSeed)
+		}
 		cpu := (cpuTime() - start).Seconds()
 		t.Logf("%d seeds, %v simulated in %.1f s of CPU time: %.0f times as fast", count, simulated.Round(time.Second), cpu,
 			simulated.Seconds()/cpu)
@@ -78,6 +92,12 @@ func (c *Campaign) Test(t *testing.T) {
 	default:
 		for _, seed := range slices.Concat(c.Seeds, c.FailedSeeds) {
 			run(seed)
+		}
+		// Any change of the timing gives the fixed seeds other runs.
+		for seed := uint64(1); seed <= longCampaignSeeds && len(reached) < len(c.RareStates); seed++ {
+			if !slices.Contains(c.Seeds, seed) {
+				run(seed)
+			}
 		}
 		c.checkReached(t, reached, true)
 	}

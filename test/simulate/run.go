@@ -26,6 +26,7 @@ type Run struct {
 	events   []event       // the next one is last
 	failed   bool
 	reached  map[string]int
+	measured map[string]time.Duration
 	hash     *xxhash.Digest
 	lines    []string // the last ones of the trace
 	linesMax int
@@ -39,7 +40,8 @@ type event struct {
 func newRun(t *testing.T, seed uint64, traceLines int) *Run {
 	return &Run{
 		Seed: seed, Rand: rand.New(rand.NewPCG(seed, 0)),
-		t: t, start: time.Now(), reached: map[string]int{}, hash: xxhash.New(), linesMax: traceLines,
+		t: t, start: time.Now(), reached: map[string]int{}, measured: map[string]time.Duration{},
+		hash: xxhash.New(), linesMax: traceLines,
 	}
 }
 
@@ -104,6 +106,9 @@ func (r *Run) Record(event []byte) {
 
 // Reach counts one of Campaign.RareStates.
 func (r *Run) Reach(state string) { r.reached[state]++ }
+
+// Measure records a time, whose median and maximum the campaign prints.
+func (r *Run) Measure(name string, d time.Duration) { r.measured[name] = d }
 
 // Failf reports the first violation of a run, with the trace. It returns, since its caller may be a
 // callback of the simulated code that holds locks.
