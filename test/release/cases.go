@@ -113,12 +113,13 @@ const (
 
 // Stored returns an EVAL that calls a command and stores its reply, so that a different reply makes
 // a different state.
-//
-// The reply of a HELP subcommand is not stored. It is documentation, which each version words for
-// itself: see docs/upgrades.md.
 func Stored(mode Mode, args []string) []string {
-	if len(args) == 2 && strings.EqualFold(args[1], "HELP") {
+	if IsHelp(args) {
 		return slices.Concat([]string{"EVAL", "redis.pcall(unpack(ARGV))", "0"}, args)
 	}
 	return slices.Concat([]string{"EVAL", store, "0", string(mode)}, args)
 }
+
+// IsHelp reports whether a command is a HELP subcommand. Its reply and its cost are not compared:
+// it is documentation, which each version words for itself. See docs/upgrades.md.
+func IsHelp(args []string) bool { return len(args) == 2 && strings.EqualFold(args[1], "HELP") }

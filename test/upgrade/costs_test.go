@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
+	"github.com/redoubt-db/redoubt/test/release"
 )
 
 // callAll calls the commands in ARGV, each of which follows its number of words. The loop uses up
@@ -31,7 +32,7 @@ func (g *group) sendCosts(n *cluster.Node) {
 	usual := c.do("CONFIG", "GET", "script-steps-max").Fields()["script-steps-max"]
 	for _, one := range g.cases() {
 		script := []string{"EVAL", callAll, "0"}
-		for _, line := range clientLines(one) {
+		for _, line := range slices.DeleteFunc(clientLines(one), release.IsHelp) {
 			script = slices.Concat(script, []string{strconv.Itoa(len(line))}, line)
 		}
 		if len(script) > argumentsMax {
