@@ -1,0 +1,120 @@
+package restarts
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/wire"
+)
+
+// machine is where one server runs, and its Sentinel if it needs one.
+type machine struct {
+	host, dir                       string
+	namespace                       string // "" on the loopback interface
+	port, sentinelPort, metricsPort int
+	processes                       []*process.Server
+}
+
+func loopbackMachines(t *testing.T) (list []*machine) {
+	for range 3 {
+		list = append(list, &machine{host: "127.0.0.1", dir: t.TempDir(), port: process.MustPort(t), sentinelPort: process.MustPort(t),
+			metricsPort: process.MustPort(t)})
+	}
+	return list
+}
+
+// separateMachines returns machines with network namespaces of their own, on a bridge. Their
+// addresses are in the range that is reserved for benchmarks.
+func separateMachines(t *testing.T) []*machine {
+	list := loopbackMachines(t)
+	bridge, subnet := fmt.Sprint("rs", list[0].port), fmt.Sprint("198.18.", os.Getpid()%256)
+	ip(t, "link add %s up type bridge", bridge)
+	t.Cleanup(func() { ip(t, "link del %s", bridge) })
+	ip(t, "addr add %s.254/24 dev %s", subnet, bridge)
+	for i, m := range list {
+		m.host, m.namespace = fmt.Sprintf("%s.%d", subnet, i+1), fmt.Sprintf("%s-%d", bridge, i)
+		ip(t, "netns add %s", m.namespace)
+		t.Cleanup(func() { ip(t, "netns del %s", m.namespace) })
+		ip(t, "link add %s up master %s type veth peer name eth0 netns %[1]s", m.namespace, bridge)
+		ip(t, "-n %s addr add %s/24 dev eth0", m.namespace, m.host)
+		ip(t, "-n %s link set eth0 up", m.namespace)
+		ip(t, "-n %s link set lo up", m.namespace)
+	}
+	return list
+}
+
+// changeBlackholes adds or deletes the routes that separate m from the other machines.
+func (m *machine) changeBlackholes(t *testing.T, verb string, all []*machine) {
+	for _, other := range all {
+		if other != m {
+			ip(t, "-n %s route %s blackhole %s", m.namespace, verb, other.host)
+			ip(t, "-n %s route %s blackhole %s", other.namespace, verb, m.host)
+		}
+	}
+}
+
+func (m *machine) address(port int) string { return net.JoinHostPort(m.host, strconv.Itoa(port)) }
+
+// launch starts a command line, in which {port} and {dir} are replaced.
+func (m *machine) launch(t *testing.T, command string) *process.Server {
+	if m.namespace != "" {
+		command = "nsenter --net=/run/netns/" + m.namespace + " " + command
+	}
+	p, err := process.Launch(command, m.port, m.dir)
+	check(t, err)
+	t.Cleanup(p.Kill)
+	m.processes = append(m.processes, p)
+	return p
+}
+
+func (m *machine) terminate(t *testing.T) {
+	for _, p := range m.processes {
+		check(t, p.Stop(time.Minute))
+	}
+	m.processes = nil
+}
+
+func (m *machine) kill() {
+	for _, p := range m.processes {
+		p.Kill()
+	}
+	m.processes = nil
+}
+
+// ask returns the reply to a command line, or an empty one.
+func (m *machine) ask(port int, line string) wire.Reply {
+	c, err := wire.Dial(m.address(port), time.Minute)
+	if err != nil {
+		return wire.Reply{}
+	}
+	defer c.Close()
+	c.Deadline(time.Now().Add(time.Minute))
+	reply, _ := c.Do(strings.Fields(line)...)
+	return reply
+}
+
+func ip(t *testing.T, format string, args ...any) {
+	t.Helper()
+	run(t, "ip", strings.Fields(fmt.Sprintf(format, args...))...)
+}
+
+func run(t *testing.T, program string, args ...string) {
+	t.Helper()
+	if out, err := exec.Command(program, args...).CombinedOutput(); err != nil {
+		t.Fatalf("%s %v: %v\n%s", program, args, err, out)
+	}
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

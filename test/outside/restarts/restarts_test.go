@@ -1,0 +1,163 @@
+package restarts
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"text/tabwriter"
+	"time"
+
+	"github.com/redis/go-redis/v9/logging"
+
+	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/wire"
+)
+
+var (
+	rounds  = flag.Int("rounds", 0, "how often TestCampaign repeats each fault")
+	only    = flag.String("only", "", "the deployment that TestCampaign measures: group, cluster or redis")
+	program = flag.String("program", "", "absolute path of the server; by default it is built")
+	python  = flag.String("python", "", "a Python with another version of redis-py than the system's")
+)
+
+// faultDuration is how long a machine is cut off, and how long a killed one may stay down.
+const faultDuration = 8 * time.Second
+
+func TestMain(m *testing.M) {
+	logging.Disable()
+	if flag.Parse(); *program != "" {
+		os.Exit(m.Run())
+	}
+	os.Exit(process.BuildAndRun(m, program))
+}
+
+// TestLeaderRestart is the short form. An overloaded machine may cause an election or a client's
+// timeout at any moment, so one of three restarts has to go unnoticed. No write may ever be lost.
+func TestLeaderRestart(t *testing.T) {
+	d := &deployment{t: t, routes: []string{viaHAProxy, viaSentinel}, machines: loopbackMachines(t)}
+	d.start(installLibraries(t))
+	for attempt := 1; ; attempt++ {
+		noticed := d.measure("restart of the leader", 1, func() { d.restart(d.awaitLeader(nil)) })
+		if len(noticed) == 0 {
+			break
+		}
+		if attempt == 3 {
+			t.Fatalf("errors or doubled writes: %v", noticed)
+		}
+	}
+	d.measure("leader killed", 1, func() {
+		leader := d.awaitLeader(nil)
+		leader.kill()
+		d.mustServeClients()
+		d.bringBack(leader)
+	})
+}
+
+func TestCampaign(t *testing.T) {
+	if *rounds == 0 {
+		t.Skip("it takes minutes and needs root: make restarts")
+	}
+	libraries := installLibraries(t)
+	for _, name := range []string{"group", "cluster", "redis"} {
+		if *only != "" && *only != name {
+			continue
+		}
+		t.Run(name, func(t *testing.T) {
+			d := &deployment{t: t, isRedis: name == "redis", routes: []string{viaHAProxy, viaSentinel}, machines: separateMachines(t)}
+			if name == "cluster" {
+				d.routes = []string{viaCluster}
+			}
+			d.start(libraries)
+			if noticed := d.measure("rolling restart", *rounds, d.restartAll); len(noticed) > 0 && !d.isRedis {
+				t.Errorf("errors or doubled writes in rolling restarts: %v", noticed)
+			}
+			d.measure("leader killed", *rounds, d.killLeader)
+			d.measure("leader cut off", *rounds, d.cutOffLeader)
+		})
+	}
+}
+
+func (d *deployment) restartAll() {
+	for _, m := range d.machines {
+		d.restart(m)
+	}
+}
+
+// restart is a planned restart. A master of Redis first stops its writes and has itself replaced.
+func (d *deployment) restart(m *machine) {
+	if d.isRedis && m == d.awaitLeader(nil) {
+		other := d.machines[(slices.Index(d.machines, m)+1)%len(d.machines)]
+		m.ask(m.port, "CLIENT PAUSE 60000 WRITE")
+		process.Await(d.t, "the failover starts", func() bool {
+			return other.ask(other.sentinelPort, "SENTINEL FAILOVER mymaster").Text == "OK"
+		})
+		d.awaitLeader(m)
+	}
+	m.terminate(d.t)
+	d.bringBack(m)
+}
+
+func (d *deployment) killLeader() {
+	leader := d.awaitLeader(nil)
+	leader.kill()
+	d.bringBack(leader)
+}
+
+// cutOffLeader separates the leader from the other machines. Clients still reach all of them.
+func (d *deployment) cutOffLeader() {
+	leader, healed := d.awaitLeader(nil), time.NewTimer(faultDuration)
+	leader.changeBlackholes(d.t, "add", d.machines)
+	d.awaitLeader(leader)
+	<-healed.C
+	leader.changeBlackholes(d.t, "del", d.machines)
+	d.settle()
+}
+
+// bringBack starts a server again, once the clients have had time to continue without it.
+func (d *deployment) bringBack(m *machine) {
+	_ = d.awaitClients(faultDuration) // a client that waits for this server shows a long pause
+	d.startServer(m, d.awaitLeader(m))
+	d.settle()
+}
+
+func (d *deployment) settle() {
+	d.awaitHealthy()
+	if err := d.awaitClients(faultDuration); err != nil {
+		d.t.Log(err)
+	}
+}
+
+// measure repeats a fault and prints the outcome. It returns the clients with a doubled write, or
+// with an error although they send commands again.
+func (d *deployment) measure(title string, times int, fault func()) (noticed []string) {
+	from := time.Now()
+	for range times {
+		fault()
+	}
+	to, leader := time.Now(), d.awaitLeader(nil)
+	var text strings.Builder
+	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "client\twrites\terrors\tdoubled\tlost\tlongest pause\tfirst error")
+	for _, c := range d.clients {
+		var stored wire.Reply
+		process.Await(d.t, "the list is read", func() bool {
+			stored = leader.ask(leader.port, "LRANGE "+c.key()+" 0 -1")
+			return stored.Kind == '*'
+		})
+		o := outcomeOf(c.history(), from, to, stored.Texts())
+		fmt.Fprintf(table, "%s\t%d\t%d\t%d\t%d\t%.2f s\t%.70s\n", c.key(), o.writes, o.errors, o.doubled, o.lost, o.longestPause.Seconds(),
+			o.firstError)
+		if o.lost > 0 && !d.isRedis {
+			d.t.Errorf("%s: %s has lost %d acknowledged writes", title, c.key(), o.lost)
+		}
+		if o.doubled > 0 || o.errors > 0 && slices.Contains(c.resendsVia, c.route) {
+			noticed = append(noticed, c.key())
+		}
+	}
+	table.Flush()
+	d.t.Logf("%s, %d times:\n%s", title, times, &text)
+	return noticed
+}
