@@ -3,7 +3,6 @@ package mvcc
 import (
 	"bytes"
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -21,13 +20,11 @@ import (
 // take whole, for files that are not deleted yet, and for the Raft log.
 const reclaimStepDivisor = 4
 
-var errNoSpaceToReclaim = errors.New("mvcc: too little disk space is free to merge tables")
-
 // Reclaim frees the disk space of deleted and compacted data. It flushes, and merges tables until
 // none contains deleted rows. On its own Pebble does that only after many more writes, and decides
 // by the number of deletions rather than by the space that they free. Reclaim may read and write
-// the whole store, in steps that fit into what freeBytes returns. It may run concurrently with
-// everything except Close, and gives up when ctx is done.
+// the whole store, in steps that fit into what freeBytes returns, and stops at one that does not.
+// It may run concurrently with everything except Close, and gives up when ctx is done.
 func (s *Store) Reclaim(ctx context.Context, freeBytes func() uint64) error {
 	flushed, err := s.db.AsyncFlush()
 	if err != nil {
@@ -45,8 +42,8 @@ func (s *Store) Reclaim(ctx context.Context, freeBytes func() uint64) error {
 		}
 		free := freeBytes()
 		last, size := nextStep(tables, free/reclaimStepDivisor)
-		if size > free {
-			return errNoSpaceToReclaim
+		if size > free-free/reclaimStepDivisor {
+			return nil
 		}
 		if last == nil {
 			return s.db.Compact(ctx, start, []byte{0xff}, true)

@@ -51,9 +51,6 @@ func TestReclaimNeedsNoSecondCopy(t *testing.T) {
 				}
 				err = errors.Join(err, s.db.Flush())
 			}
-			if err := s.Reclaim(t.Context(), func() uint64 { return 100 }); !errors.Is(err, errNoSpaceToReclaim) {
-				t.Errorf("without free space: %v", err)
-			}
 			store.Store(s)
 			if err := errors.Join(err, s.Reclaim(t.Context(), func() uint64 { return freeBytes })); err != nil {
 				t.Fatal(err)
