@@ -231,10 +231,11 @@ func printBump(revision, bump uint64) {
 }
 
 func runRecover(args []string) error {
-	flags := toolFlags("recover", "recover --dir DIR [--bump-revision N] [--skip-entry N] [--reset-clock]")
+	flags := toolFlags("recover", "recover --dir DIR [--bump-revision N] [--skip-entry N] [--reset-clock] [--truncate-log]")
 	dir := flags.String("dir", "", "data `directory` of a node that is not running")
 	skip := flags.Uint64("skip-entry", 0, "leave out the entry of this `index`: the last resort when a node stops at it")
 	resetClock := flags.Bool("reset-clock", false, "set the group's clock back to this machine's, if it is ahead")
+	truncateLog := flags.Bool("truncate-log", false, "give up the writes from the first damaged record of the log on")
 	bump := bumpFlag(flags)
 	if err := parseFlags(flags, args); err != nil {
 		return err
@@ -243,7 +244,7 @@ func runRecover(args []string) error {
 		return errors.New("give --dir; see redoubt recover --help")
 	}
 	tool := newBackupTool()
-	tool.ResetClock = *resetClock
+	tool.ResetClock, tool.TruncateLog = *resetClock, *truncateLog
 	r, err := tool.Recover(*dir, *skip, *bump)
 	if err != nil {
 		return fmt.Errorf("recover: %w", err)

@@ -1,12 +1,15 @@
 package backup
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // Two of three nodes are permanently lost. The third one becomes a single-node group, which others
@@ -40,6 +43,43 @@ func TestRecover(t *testing.T) {
 		t.Error("the recovered node belongs to the old cluster")
 	}
 	joinAndCompare(t, r)
+}
+
+// A member whose log is damaged is told to repair itself. It can give up the rest of its log only
+// by leaving its group, which might otherwise elect it and lose those writes too.
+func TestRecoverDamagedLog(t *testing.T) {
+	t.Parallel()
+	a := start(t, "")
+	b := start(t, "", "--join", a.Addr)
+	a.eventually("WAIT 1 1", "(integer) 1")
+	a.ask("SET before 1", "SET k damage-this", "SET after 1")
+	b.want("GET after", `"1"`)
+	group := b.field("RAFT INFO", "cluster")
+	process.Await(t, "both know that they are members", func() bool {
+		return strings.Contains(names(t, a.dir), "MEMBERS") && strings.Contains(names(t, b.dir), "MEMBERS")
+	})
+	b.stop() // its state is ahead of the damage
+	a.Kill()
+	for _, n := range []*node{a, b} {
+		segments, _ := filepath.Glob(filepath.Join(n.dir, "raft", "*", "*", "log", "*.raftlog"))
+		content, err := os.ReadFile(segments[0])
+		must(t, err)
+		must(t, os.WriteFile(segments[0], bytes.Replace(content, []byte("damage-this"), []byte("damaged-now"), 1), 0o600))
+		_, err = tool("--dir", n.dir, "--port", strconv.Itoa(n.Port))
+		if said := fmt.Sprint(err); !strings.Contains(said, "redoubt repair") || strings.Contains(said, "truncat") {
+			t.Errorf("the startup says %s", said)
+		}
+		refused(t, "the Raft log is damaged", "recover", "--dir", n.dir)
+		run(t, "recover", "--dir", n.dir, "--truncate-log")
+		r := start(t, n.dir)
+		r.want("INCR before", "(integer) 2")
+		if n == b {
+			r.want("GET after", `"1"`)
+		}
+		if r.field("RAFT INFO", "cluster") == group {
+			t.Error("the node still belongs to the old group")
+		}
+	}
 }
 
 // TestRecoverFlushed: the state on disk may be ahead of the commit index in the log on disk, since
