@@ -22,6 +22,9 @@ func objects(t *testing.T, folder, kind string) []string {
 func TestEveryObject(t *testing.T) {
 	recipient, key := newKey(t)
 	for kind, recipients := range map[string]string{"plain": "none", "encrypted": recipient} {
+		if kind == "plain" && !damage.All() {
+			continue
+		}
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			n, folder := startWithBackup(t, "--backup-recipients", recipients)

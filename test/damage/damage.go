@@ -13,6 +13,11 @@ import (
 
 var changedBytes = flag.Int("changed-bytes", 1, "at how many offsets each file is changed, one at a time")
 
+var all = flag.Bool("all-damage", false, "damage the files of every kind of directory, which takes minutes")
+
+// All reports whether the long form of the tests is wanted.
+func All() bool { return *all }
+
 // EachFile runs a subtest for each file below intact and each kind of damage: the file is removed,
 // emptied, cut in half, and changed in one byte. check gets a copy of the directory, and the name
 // of the file in it.
@@ -49,16 +54,16 @@ func EachFile(t *testing.T, intact string, check func(t *testing.T, dir, name st
 // variants returns the damaged contents by their descriptions. nil is no file. Zeros at the end do
 // not count, since they may be preallocated space.
 func variants(content []byte) map[string][]byte {
-	all := map[string][]byte{"removed": nil}
+	byName := map[string][]byte{"removed": nil}
 	if len(content) == 0 {
-		return all
+		return byName
 	}
 	used := len(bytes.TrimRight(content, "\x00"))
-	all["emptied"], all["halved"] = []byte{}, content[:used/2]
+	byName["emptied"], byName["halved"] = []byte{}, content[:used/2]
 	for i := range *changedBytes {
 		at, changed := used*(2*i+1)/(2**changedBytes), bytes.Clone(content)
 		changed[at] ^= 1
-		all[fmt.Sprint("changed at ", at)] = changed
+		byName[fmt.Sprint("changed at ", at)] = changed
 	}
-	return all
+	return byName
 }

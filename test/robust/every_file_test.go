@@ -1,0 +1,193 @@
+package robust
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redoubt-db/redoubt/test/damage"
+	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/wire"
+)
+
+const keysPerRound = 30
+
+func cacheArgs() []string {
+	return []string{"--maxmemory", "200mb", "--maxmemory-policy", "allkeys-lru", "--ballast-size", "4kb"}
+}
+
+// valueOf returns short and long values in turn. They cannot be compressed.
+func valueOf(key int) string {
+	value := make([]byte, []int{20, 9000}[key%2])
+	_, _ = rand.NewChaCha8([32]byte{byte(key)}).Read(value) // never fails
+	return string(value)
+}
+
+// inThreeRounds makes a directory in which some keys are only in the store, some in the store and
+// the log, and after a kill some only in the newest segment of the log.
+func inThreeRounds(t *testing.T, kill bool, args []string) string {
+	dir := t.TempDir()
+	for round := range 3 {
+		srv := start(t, dir, args...)
+		c := dial(t, srv.Addr)
+		for key := round * keysPerRound; key < (round+1)*keysPerRound; key++ {
+			c.want("OK", "SET", fmt.Sprint(key), valueOf(key))
+		}
+		if round == 0 {
+			c.want("OK", "RAFT", "SNAPSHOT")
+		}
+		if kill && round == 2 {
+			srv.Kill()
+		} else if err := srv.Stop(startMax); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return dir
+}
+
+// Whatever happens to one file, a node has every acknowledged write, or says that it is damaged.
+func TestEveryFile(t *testing.T) {
+	for kind, args := range map[string][]string{"store": {"--ballast-size", "4kb"}, "cache": cacheArgs()} {
+		for _, ending := range []string{"stopped", "killed"} {
+			if !damage.All() && (kind != "cache" || ending != "killed") { // that one has all kinds of files
+				continue
+			}
+			t.Run(kind+" "+ending, func(t *testing.T) {
+				t.Parallel()
+				intact := inThreeRounds(t, ending == "killed", args)
+				if kind == "cache" {
+					eachFile(t, intact, "data", ".blob", func(string) {})
+				}
+				port := process.MustPort(t)
+				damage.EachFile(t, intact, func(t *testing.T, dir, _ string) { checkWholeOrDamaged(t, dir, port, args) })
+			})
+		}
+	}
+}
+
+// The member has got a snapshot and later entries. The other one is intact, and starts too.
+func TestEveryFileOfAMember(t *testing.T) {
+	t.Parallel()
+	args := []string{"--ballast-size", "0"}
+	first, second := inThreeRounds(t, false, args), t.TempDir()
+	a := start(t, first, args...)
+	b := start(t, second, "--join", a.Addr, "--ballast-size", "0")
+	c := dial(t, b.Addr)
+	c.want("(integer) 1", "DEL", "0")
+	c.want("OK", "SET", "0", valueOf(0))
+	a.Kill()
+	b.Kill()
+	damage.EachFile(t, second, func(t *testing.T, dir, name string) {
+		if name != "MEMBERS" && !damage.All() {
+			return
+		}
+		other, err := process.Launch(command(), a.Port, copied(t, first), args...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer other.Kill()
+		checkWholeOrDamaged(t, dir, b.Port, args)
+	})
+}
+
+func checkWholeOrDamaged(t *testing.T, dir string, port int, args []string) {
+	srv, err := process.Launch(command(), port, dir, args...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer srv.Kill()
+	if srv.WaitReady(startMax) == nil && readsAll(t, srv) {
+		return
+	}
+	awaitExit(t, srv)
+	if said := lastLine(srv.Tail()); !strings.Contains(said, "check the disk of "+dir) {
+		t.Errorf("the node does not report damage: %s", srv.Tail())
+	}
+}
+
+// readsAll returns false if a read fails. A wrong answer fails the test.
+func readsAll(t *testing.T, srv *process.Server) bool {
+	c, err := wire.Dial(srv.Addr, startMax)
+	if err != nil {
+		return false
+	}
+	defer c.Close()
+	c.Deadline(time.Now().Add(replyMax))
+	for key := range 3 * keysPerRound {
+		r, err := c.Do("GET", fmt.Sprint(key))
+		if err != nil {
+			return false
+		}
+		if r.Text != valueOf(key) {
+			t.Fatalf("GET %d = %.40s", key, r)
+		}
+	}
+	return true
+}
+
+func awaitExit(t *testing.T, srv *process.Server) {
+	t.Helper()
+	select {
+	case <-srv.Done():
+	case <-time.After(startMax):
+		t.Fatalf("the node keeps running: %s", srv.Tail())
+	}
+}
+
+// Blob files are damaged in ways that no client's read finds.
+func TestBlobFiles(t *testing.T) {
+	t.Parallel()
+	intact := inThreeRounds(t, false, cacheArgs())
+	t.Run("counted after a restart", func(t *testing.T) {
+		r, err := dial(t, start(t, copied(t, intact), cacheArgs()...).Addr).Do("INFO", "everything")
+		if !regexp.MustCompile(`\ndisk_bytes:[4-9]\d{5}\r`).MatchString(r.Text) {
+			t.Errorf("the values take 405,000 bytes, but INFO has %s, %v", regexp.MustCompile(`\ndisk_bytes.*`).FindString(r.Text), err)
+		}
+	})
+	t.Run("missing at startup", func(t *testing.T) {
+		dir := copied(t, intact)
+		eachFile(t, dir, "data", ".blob", func(path string) { remove(t, path) })
+		if said := lastLine(refused(t, dir)); !strings.Contains(said, "is damaged") {
+			t.Errorf("the startup says %q", said)
+		}
+	})
+	t.Run("truncated while open", func(t *testing.T) {
+		dir := copied(t, intact)
+		srv := start(t, dir, cacheArgs()...)
+		for round := range 3 {
+			dial(t, srv.Addr).Do("GET", fmt.Sprint(round*keysPerRound+1))
+		}
+		eachFile(t, dir, "data", ".blob", truncate)
+		if readsAll(t, srv) {
+			t.Fatal("the values were in memory")
+		}
+		awaitExit(t, srv)
+		wantFoundDamaged(t, dir)
+	})
+	t.Run("rewritten", func(t *testing.T) {
+		dir := copied(t, intact)
+		eachFile(t, dir, "data", ".blob", func(path string) { flip(t, path, 100) }) // in the first long value
+		srv := start(t, dir, cacheArgs()...)
+		c := dial(t, srv.Addr)
+		for key := range 3 * keysPerRound {
+			if key%keysPerRound != 1 {
+				c.want("(integer) 1", "DEL", fmt.Sprint(key))
+			}
+		}
+		revision, _ := c.Do("REVISION")
+		c.Do("COMPACT", strings.TrimPrefix(revision.String(), "(integer) "))
+		c.Do("CONFIG", "SET", "quota-bytes", "1")
+		awaitExit(t, srv)
+		wantFoundDamaged(t, dir)
+	})
+}
+
+func wantFoundDamaged(t *testing.T, dir string) {
+	t.Helper()
+	if said := lastLine(refused(t, dir)); !strings.Contains(said, "was found damaged") {
+		t.Errorf("the next startup says %q", said)
+	}
+}
