@@ -19,6 +19,13 @@ func diskFaults() []fault {
 		{"the disk of one fails", disks, func(l *lane) error { return l.failDisk(l.any()) }},
 		{"the leader's disk is stuck", disks, func(l *lane) error { return l.stick(l.leader()) }},
 		{"the disk of one is stuck", disks, func(l *lane) error { return l.stick(l.any()) }},
+		{"the leader's disk is slow", disks, func(l *lane) error { return l.slowDisks(l.leader()) }},
+		{"all disks are slow", disks, func(l *lane) error { return l.slowDisks(l.voters()...) }},
+		{"the leader is killed while all disks are slow", disks, func(l *lane) error {
+			leader := l.leader()
+			leader.Kill()
+			return errors.Join(l.slowDisks(l.voters()...), leader.Start())
+		}},
 		{"the disk of one is full", disks, func(l *lane) error { return l.fillDisk(l.any()) }},
 		{"the leader's disk is full", disks, func(l *lane) error { return l.fillDisk(l.leader()) }},
 	}
@@ -123,6 +130,21 @@ func (l *lane) stick(n *cluster.Node) error {
 	}
 	l.sleepUpTo(3 * l.faultMax)
 	return d.thaw()
+}
+
+// slowDisks lets disks write only for a moment, every 100 to 700 ms.
+func (l *lane) slowDisks(nodes ...*cluster.Node) (err error) {
+	delay := time.Duration(100+l.rng.IntN(600)) * time.Millisecond
+	for end := time.Now().Add(3 * l.faultMax); time.Now().Before(end) && err == nil; l.wait(time.Millisecond) {
+		for _, n := range nodes {
+			err = errors.Join(err, l.disk(n).freeze())
+		}
+		l.wait(delay)
+		for _, n := range nodes {
+			err = errors.Join(err, l.disk(n).thaw())
+		}
+	}
+	return err
 }
 
 // fillDisk fills the disk. The process may refuse writes, or end.

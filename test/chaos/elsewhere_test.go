@@ -14,6 +14,8 @@ var errLinuxOnly = errors.New("only Linux has them")
 type quality struct {
 	delay, jitter             time.Duration
 	lost, doubled, overtaking float64
+	bytesPerSecond            int
+	dropsOldFlows             bool
 }
 
 func (q quality) String() string { return "" }

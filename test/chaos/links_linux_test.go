@@ -13,14 +13,17 @@ import (
 )
 
 const (
-	packetMax = 64 << 10
-	queueMax  = 4096 // packets on their way on one link; more are lost
+	packetMax  = 64 << 10
+	queueMax   = 4096                   // packets on their way on one link; more are lost
+	backlogMax = 100 * time.Millisecond // likewise, on a link with limited bandwidth
 )
 
 // quality describes how bad a link is.
 type quality struct {
 	delay, jitter             time.Duration
 	lost, doubled, overtaking float64 // of one packet
+	bytesPerSecond            int     // 0: no limit
+	dropsOldFlows             bool    // like a firewall that has lost its table
 }
 
 func (q quality) String() string {
@@ -37,9 +40,13 @@ type links struct {
 	done  chan struct{}
 	all   sync.WaitGroup
 
-	mu  sync.Mutex
-	bad quality
+	mu       sync.Mutex
+	bad      quality
+	newFlows map[tcpFlow]bool // that have begun since bad was set
 }
+
+// tcpFlow is one direction of a TCP connection: its addresses and ports.
+type tcpFlow [12]byte
 
 type packet struct {
 	at    time.Time // not delivered earlier
@@ -112,7 +119,7 @@ func openTun(space string) (f *os.File, err error) {
 
 // read reads the packets of node i, and passes them on or drops them.
 func (l *links) read(i int) {
-	buffer := make([]byte, packetMax)
+	buffer, freeAt := make([]byte, packetMax), make([]time.Time, len(l.ways))
 	for {
 		n, err := l.files[i].Read(buffer)
 		if err != nil {
@@ -127,9 +134,31 @@ func (l *links) read(i int) {
 		}
 		l.mu.Lock()
 		q := l.bad
+		isDropped := q.dropsOldFlows && l.isOldFlow(buffer[:n])
 		l.mu.Unlock()
+		backlog := max(0, time.Until(freeAt[to]))
+		if isDropped || backlog > backlogMax {
+			continue
+		}
+		if q.bytesPerSecond > 0 {
+			backlog += time.Duration(n) * time.Second / time.Duration(q.bytesPerSecond)
+			freeAt[to], q.delay = time.Now().Add(backlog), q.delay+backlog
+		}
 		l.send(l.ways[i][to], l.files[to], q, append([]byte(nil), buffer[:n]...))
 	}
+}
+
+// isOldFlow looks at an IP packet without options. The caller holds mu.
+func (l *links) isOldFlow(packet []byte) bool {
+	const protocolAt, flowAt, flagsAt, flagSYN = 9, 12, 33, 2
+	if len(packet) <= flagsAt || packet[protocolAt] != unix.IPPROTO_TCP {
+		return false
+	}
+	f := tcpFlow(packet[flowAt:])
+	if packet[flagsAt]&flagSYN != 0 {
+		l.newFlows[f] = true
+	}
+	return !l.newFlows[f]
 }
 
 func (l *links) send(way chan packet, to *os.File, q quality, bytes []byte) {
@@ -175,7 +204,7 @@ func (l *links) deliver(way chan packet, to *os.File) {
 
 func (l *links) set(q quality) {
 	l.mu.Lock()
-	l.bad = q
+	l.bad, l.newFlows = q, map[tcpFlow]bool{}
 	l.mu.Unlock()
 }
 

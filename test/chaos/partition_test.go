@@ -100,6 +100,10 @@ func secondaryFaults() []fault {
 			i, k := l.index(l.any()), l.index(l.any())
 			return l.slow(func(from, to int) bool { return from == i && to == k })
 		}},
+		{"slow links with little bandwidth", slow, func(l *lane) error {
+			return l.impairAll(quality{bytesPerSecond: 250_000 << l.rng.IntN(6)})
+		}},
+		{"a firewall drops established connections", slow, func(l *lane) error { return l.impairAll(quality{dropsOldFlows: true}) }},
 		{"clients are cut off", nothing, (*lane).hangUp},
 		{"compact the past", nothing, (*lane).compactHistory},
 		{"hand over the leadership", nothing, (*lane).handOver},
@@ -116,6 +120,14 @@ func (l *lane) slow(which func(from, to int) bool) error {
 		q = quality{delay: q.delay, jitter: q.jitter} // slow, and nothing else
 	}
 	l.Logf("          %s", q)
+	return l.impair(q, which)
+}
+
+func (l *lane) impairAll(q quality) error {
+	return l.impair(q, func(from, to int) bool { return true })
+}
+
+func (l *lane) impair(q quality, which func(from, to int) bool) error {
 	defer l.net.restore()
 	if err := l.net.impair(q, which); err != nil {
 		return err
