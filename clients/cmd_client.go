@@ -26,7 +26,7 @@ func clientCommands() []sessionCommand {
 		one("CACHING", "<YES | NO>", "Includes the next command's keys in tracking (OPTIN mode), or leaves them out (OPTOUT mode).",
 			"6.0.0", command.Exactly(3),
 			quiet, clientCaching),
-		declare.Added(keyspace.SemanticsOfRelease5, one("CAPA", "capability [capability ...]",
+		declare.Added(keyspace.SemanticsOfValkeyOptions, one("CAPA", "capability [capability ...]",
 			"Announces what the client can handle, as in Valkey. No capability changes a reply.", "8.0.0", command.AtLeast(3),
 			quiet|command.AllowBusy, clientCapa)),
 		one("GETNAME", "", "Returns what SETNAME has set, or null.", "2.6.9", command.Exactly(2), quiet|command.Immediate, clientGetName),

@@ -16,7 +16,7 @@ func hasLongDoubles(version string) bool {
 
 // formatDouble appends a number in the notation of this node's replies.
 func (svc *Service) formatDouble(dst []byte, f float64) []byte {
-	if svc.longDoubles.Load() || !svc.hasSemantics(keyspace.SemanticsOfRelease5) {
+	if svc.longDoubles.Load() || !svc.hasSemantics(keyspace.SemanticsOfShortDoubles) {
 		return resp.FormatDouble(dst, f)
 	}
 	return resp.FormatShortDouble(dst, f)

@@ -79,7 +79,7 @@ func (s *Session) waitsForLarge(e *commandEntry, args [][]byte) bool {
 		return false
 	}
 	// not all members support chains
-	if mode == large.BoundedAttempt && st.writeChain.hasMoreInput && !s.svc.hasSemantics(keyspace.SemanticsOfRelease4) {
+	if mode == large.BoundedAttempt && st.writeChain.hasMoreInput && !s.svc.hasSemantics(keyspace.SemanticsOfWriteChains) {
 		return false
 	}
 	st.awaitsWrites = mode == large.Background && s.pending.writes > 0

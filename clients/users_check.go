@@ -152,7 +152,7 @@ func (svc *Service) supportsRevokeAs() bool {
 
 // supportsLeaseAs reports whether all members know command.LeaseAs. A shard has no leases.
 func (svc *Service) supportsLeaseAs() bool {
-	return svc.machine.Semantics() >= uint64(keyspace.SemanticsOfRelease4) && svc.machine.Slots() == nil
+	return svc.machine.Semantics() >= uint64(keyspace.SemanticsOfLeaseRights) && svc.machine.Slots() == nil
 }
 
 // stillAllowed checks the permissions for a queued command again when EXEC runs it. It returns None
@@ -193,7 +193,7 @@ func (s *Session) mayReadAll(e *commandEntry, args [][]byte, pattern []byte) boo
 // this node's renames.
 func (s *Session) asUser(e *commandEntry, args [][]byte) [][]byte {
 	switch {
-	case e.ScriptSource != 0 && len(s.renames()) > 0 && s.svc.hasSemantics(keyspace.SemanticsOfRelease6):
+	case e.ScriptSource != 0 && len(s.renames()) > 0 && s.svc.hasSemantics(keyspace.SemanticsOfScriptRenames):
 		user := command.Unrestricted
 		if s.rights() != nil {
 			user = s.user().Name

@@ -23,7 +23,8 @@ func (s *Spec) BeginOnScratch(f *keyspace.ScratchSpace) {
 }
 
 // legacyAccessSteps is the extra cost that a script was charged for each command that could not run
-// on a scratch store, from keyspace.SemanticsOfScriptCosts until keyspace.SemanticsOfRelease4.
+// on a scratch store, from keyspace.SemanticsOfScriptCosts until
+// keyspace.SemanticsOfBackgroundLimits.
 const legacyAccessSteps = 120
 
 // hasLegacyAccessCost reports whether the command was charged legacyAccessSteps. It describes

@@ -22,7 +22,7 @@ var ErrBlocked = errors.New("command: nothing there yet")
 // KeepsChanges reports whether the changes of a write stay although its handler has returned err.
 // That holds only for an XREADGROUP that blocks, which has recorded its consumer.
 func (s *Spec) KeepsChanges(tx *keyspace.Tx, err error) bool {
-	return err == ErrBlocked && s.Flags&BlockOption != 0 && tx.Since(keyspace.SemanticsOfRelease5)
+	return err == ErrBlocked && s.Flags&BlockOption != 0 && tx.Since(keyspace.SemanticsOfIdleConsumers)
 }
 
 // Errors of timeouts.

@@ -49,7 +49,7 @@ func Blooms() []Spec {
 		s.DocGroup = "bf"
 		s.ACLCategories = acl.Bloom
 		s.Keys = KeyAt(1)
-		s.SemanticsMin = keyspace.SemanticsOfRelease4
+		s.SemanticsMin = keyspace.SemanticsOfDocuments
 		if s.Write != nil {
 			s.Keys = s.Keys.As("RW access update")
 		}

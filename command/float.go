@@ -33,9 +33,9 @@ func (n notation) double(f float64) resp.Value {
 }
 
 func (c *ReadCall) notation() notation {
-	return notation{c.View.Since(keyspace.SemanticsOfRelease5) && !c.WantsLongDoubles}
+	return notation{c.View.Since(keyspace.SemanticsOfShortDoubles) && !c.WantsLongDoubles}
 }
 
 func (c *WriteCall) notation() notation {
-	return notation{c.Tx.Since(keyspace.SemanticsOfRelease5) && !c.WantsLongDoubles}
+	return notation{c.Tx.Since(keyspace.SemanticsOfShortDoubles) && !c.WantsLongDoubles}
 }

@@ -224,7 +224,7 @@ func hGetDel(c *WriteCall) (resp.Value, error) {
 
 func hSetEx(c *WriteCall) (resp.Value, error) {
 	o := hashFieldOptions{commandName: "hsetex", isHSetEx: true, nowMillis: c.Tx.TTLBase(),
-		takesKeyCondition: c.Tx.Since(keyspace.SemanticsOfRelease5)}
+		takesKeyCondition: c.Tx.Since(keyspace.SemanticsOfValkeyOptions)}
 	if err := o.read(c.args); err != nil {
 		return resp.None, err
 	}

@@ -58,7 +58,7 @@ func JSONs() []Spec {
 func jsonSpec(name, syntax, summary string, arity Arity) Spec {
 	return Spec{Name: name, Syntax: syntax, Summary: summary, SinceVersion: "8.0.0", DocGroup: "json",
 		Complexity: "O(B) for a document of B bytes.", Arity: arity, Keys: KeyAt(1), ACLCategories: acl.JSON,
-		SemanticsMin: keyspace.SemanticsOfRelease4}
+		SemanticsMin: keyspace.SemanticsOfDocuments}
 }
 
 // Errors of JSON commands.

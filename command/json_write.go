@@ -133,7 +133,7 @@ func jsonMSet(c *WriteCall) (resp.Value, error) {
 		if err != nil {
 			return resp.None, err
 		}
-		if !done && c.Tx.Since(keyspace.SemanticsOfRelease5) {
+		if !done && c.Tx.Since(keyspace.SemanticsOfJSONFilters) {
 			reply = resp.Null()
 		}
 	}

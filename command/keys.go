@@ -25,7 +25,7 @@ func Generics() []Spec {
 			Arity:      AtLeast(2), Keys: KeysFromTo(1, -1, 1).As("RM delete"), Flags: Fast | OnlyRemoves, ACLCategories: acl.Keyspace,
 			Tips:  tipsSum(),
 			Write: del, WriteSize: PerElement(1), ReplyIfNoOp: delNoOp},
-		{Name: "DELPREFIX", SinceVersion: "redoubt", DocGroup: "redoubt", SemanticsMin: keyspace.SemanticsOfRelease5,
+		{Name: "DELPREFIX", SinceVersion: "redoubt", DocGroup: "redoubt", SemanticsMin: keyspace.SemanticsOfDelPrefix,
 			Syntax:     "prefix",
 			Summary:    "Delete all keys that begin with a prefix, in one revision.",
 			Complexity: "O(K) for K keys with the prefix.",

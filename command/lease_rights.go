@@ -45,7 +45,7 @@ func leaseAs(c *WriteCall) (resp.Value, error) {
 // checkLeases does the same check for a command that a script calls. Each lease is checked once per
 // run, since the script can only add or remove keys that its user may write.
 func (c *aclCheckedCommands) checkLeases(spec *Spec, argv [][]byte) error {
-	if spec.LeaseIDs == nil || c.Tx == nil || !c.Tx.Since(keyspace.SemanticsOfRelease4) {
+	if spec.LeaseIDs == nil || c.Tx == nil || !c.Tx.Since(keyspace.SemanticsOfLeaseRights) {
 		return nil
 	}
 	for _, id := range spec.LeaseIDs(argv) {

@@ -119,7 +119,7 @@ func (c *ScriptCalls) run(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value
 	}
 	if c.scratch != nil {
 		spec.BeginOnScratch(c.scratch)
-	} else if c.strictLimits && c.Tx != nil && !c.Tx.Since(keyspace.SemanticsOfRelease4) && spec.hasLegacyAccessCost(argv) {
+	} else if c.strictLimits && c.Tx != nil && !c.Tx.Since(keyspace.SemanticsOfBackgroundLimits) && spec.hasLegacyAccessCost(argv) {
 		c.lastCallSteps += legacyAccessSteps
 	}
 	if !spec.ReadsOnly(argv) {
@@ -219,9 +219,9 @@ func (c *ScriptCalls) isEnabled(spec *Spec) bool {
 // They never block there.
 func (c *ScriptCalls) allowsBlocking() bool {
 	if c.Tx != nil {
-		return c.Tx.Since(keyspace.SemanticsOfRelease4)
+		return c.Tx.Since(keyspace.SemanticsOfRedis74Scripts)
 	}
-	return c.View.Since(keyspace.SemanticsOfRelease4)
+	return c.View.Since(keyspace.SemanticsOfRedis74Scripts)
 }
 
 // Work returns the steps of the last call, excluding those for its arguments and its reply.

@@ -87,7 +87,7 @@ func Scripts() []Spec {
 					Arity:      AtLeast(3), Flags: NoScript,
 					Tips: []string{"request_policy:all_shards", "response_policy:agg_logical_and"},
 					Read: scriptExists}),
-				sub(Spec{Name: "SHOW", SinceVersion: "8.0.0", SemanticsMin: keyspace.SemanticsOfRelease5,
+				sub(Spec{Name: "SHOW", SinceVersion: "8.0.0", SemanticsMin: keyspace.SemanticsOfValkeyOptions,
 					Syntax:     "sha1",
 					Summary:    "Return the text of a stored script, as in Valkey.",
 					Complexity: "O(1)",
@@ -211,7 +211,7 @@ func (c *WriteCall) runWithFlags(r script.RunRequest, flags script.Flags) (resp.
 	db := c.Tx.Database()
 	defer c.Tx.Select(db)
 	r.RandomSeed = uint32(c.Tx.Rand())
-	r.ShortArguments, r.ShortReply = c.Tx.Since(keyspace.SemanticsOfRelease5), c.notation().isShort
+	r.ShortArguments, r.ShortReply = c.Tx.Since(keyspace.SemanticsOfShortDoubles), c.notation().isShort
 	return c.Scripting.run(r, &c.Caller, c.Tx.ScriptLimits(), !c.DiscardReply, func(e *scriptRunner) {
 		e.Tx = c.Tx
 		e.readOnly = flags&script.NoWrites != 0
@@ -280,7 +280,7 @@ func (c *ReadCall) runOnView(r script.RunRequest, pinned bool) (resp.Value, erro
 		c.View.CountWork(nil) // the counter belongs to this run
 	}()
 	r.RandomSeed = uint32(c.View.RandomSeed)
-	r.ShortArguments, r.ShortReply = c.View.Since(keyspace.SemanticsOfRelease5), c.notation().isShort
+	r.ShortArguments, r.ShortReply = c.View.Since(keyspace.SemanticsOfShortDoubles), c.notation().isShort
 	limits, timed := c.View.ScriptLimits(), (*ScriptTimeLimit)(nil)
 	if pinned && c.TimeLimit != nil { // a script that holds the lock delays apply
 		limits, timed = c.View.RelaxedScriptLimits(c.TimeLimit.MemoryLimitBytes), c.TimeLimit

@@ -33,7 +33,7 @@ const (
 func Searches() []Spec {
 	const walks = "O(D) for D documents that are visited, at most all of the index."
 	declare := func(s Spec) Spec {
-		s.DocGroup, s.SemanticsMin = "search", cmp.Or(s.SemanticsMin, keyspace.SemanticsOfRelease4)
+		s.DocGroup, s.SemanticsMin = "search", cmp.Or(s.SemanticsMin, keyspace.SemanticsOfDocuments)
 		if s.SearchesAllShards() {
 			s.Flags |= SingleShardOnly // unlike its two forms for a cluster
 		}
@@ -93,7 +93,7 @@ func Searches() []Spec {
 			Complexity:      walks,
 			RedisDifference: "All pages of a cursor show one revision. In a transaction, the first page has all rows.",
 			Arity:           AtLeast(3), Read: ftAggregate, ReadSize: ReadSize{Keys: ManyKeys}}),
-		declare(Spec{Name: "FT.HYBRID", SinceVersion: "8.4.0", SemanticsMin: keyspace.SemanticsOfRelease5,
+		declare(Spec{Name: "FT.HYBRID", SinceVersion: "8.4.0", SemanticsMin: keyspace.SemanticsOfIndexOptions,
 			Syntax:          "index SEARCH query VSIM field vector [option ...]",
 			Summary:         "Rank documents by a text query and a vector query together.",
 			Complexity:      walks,
@@ -186,7 +186,7 @@ const parseCostFactor = 10
 // chargeDefinition counts the cost of parsing arguments that extend a definition of some size, or
 // refuses them.
 func (c *WriteCall) chargeDefinition(size int, args [][]byte) error {
-	if !c.Tx.Since(keyspace.SemanticsOfRelease5) {
+	if !c.Tx.Since(keyspace.SemanticsOfIndexOptions) {
 		return nil
 	}
 	more := search.DefinitionBytes(args)
@@ -203,7 +203,7 @@ func (c *WriteCall) parseIndex() (*search.Index, error) {
 		return nil, err
 	}
 	x, err := search.ParseIndex(string(c.At(1)), c.From(2))
-	if err == nil && x.NeedsRelease5() && !c.Tx.Since(keyspace.SemanticsOfRelease5) {
+	if err == nil && x.NeedsRelease5() && !c.Tx.Since(keyspace.SemanticsOfIndexOptions) {
 		return nil, errIndexOptionsNew
 	}
 	return x, err

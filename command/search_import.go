@@ -19,7 +19,7 @@ import (
 const ImportIndexChange = " FT-IMPORT"
 
 func importIndexChangeCommand() Spec {
-	return Spec{Name: ImportIndexChange, SinceVersion: "redoubt", DocGroup: "redoubt", SemanticsMin: keyspace.SemanticsOfRelease4,
+	return Spec{Name: ImportIndexChange, SinceVersion: "redoubt", DocGroup: "redoubt", SemanticsMin: keyspace.SemanticsOfDocuments,
 		Syntax:     "command name [arg ...]",
 		Summary:    "Change a search index as a Redis server did.",
 		Complexity: "O(1)",

@@ -51,7 +51,7 @@ func prefixEnd(prefix string) []byte {
 // changeAccess returns what a user needs to change or remove an index or alias, on which the
 // searches of other users may depend.
 func changeAccess(version keyspace.SemanticsVersion) acl.Access {
-	if version >= keyspace.SemanticsOfRelease5 {
+	if version >= keyspace.SemanticsOfIndexOptions {
 		return acl.ReadKey | acl.WriteKey
 	}
 	return acl.ReadKey

@@ -18,7 +18,7 @@ const errSearchInLog Error = "ERR search commands are allowed only in read-only 
 const StoreScript = " STORE-SCRIPT"
 
 func storeScriptCommand() Spec {
-	return Spec{Name: StoreScript, SinceVersion: "redoubt", DocGroup: "redoubt", SemanticsMin: keyspace.SemanticsOfRelease4,
+	return Spec{Name: StoreScript, SinceVersion: "redoubt", DocGroup: "redoubt", SemanticsMin: keyspace.SemanticsOfDocuments,
 		Syntax:     "script",
 		Summary:    "Store the text of a script for EVALSHA.",
 		Complexity: "O(B) for B bytes of source code.",

@@ -144,7 +144,7 @@ const (
 	NoHistory       // reads something that has no history, such as leases: not allowed with AT
 	AllowInMulti    // Internal, but allowed in a MULTI block
 	SingleShardOnly // refused in a cluster of several shards
-	NoScriptIn70    // like NoScript before keyspace.SemanticsOfRelease4; from then on a script gets the timeout reply at once
+	NoScriptIn70    // like NoScript before keyspace.SemanticsOfRedis74Scripts; from then on a script gets the timeout reply at once
 
 	// RealStoreOnly marks a command that cannot run in the background, because it uses something
 	// that a scratch store lacks: see RunsInBackground.

@@ -394,7 +394,7 @@ func xReadGroupNoOp(c *ReadCall) (resp.Value, bool) {
 		if n, err := c.View.GroupReady(key, r.group); err != nil || n > 0 {
 			return resp.None, false
 		}
-		if !c.WasBlocked && c.View.Since(keyspace.SemanticsOfRelease5) && c.View.MustRecordPoll(key, r.group, r.consumer) {
+		if !c.WasBlocked && c.View.Since(keyspace.SemanticsOfIdleConsumers) && c.View.MustRecordPoll(key, r.group, r.consumer) {
 			return resp.None, false
 		}
 		if r.claimsIdleEntries && c.View.GroupIdle(key, r.group, r.claimMinIdleMillis) {

@@ -345,7 +345,7 @@ func (s *streamGroupRead) find(c *WriteCall, r *streamReadArgs, key, id []byte) 
 func (s *streamGroupRead) read(c *WriteCall, r *streamReadArgs, key []byte) (v resp.Value, some bool) {
 	var reply resp.Reply
 	reply.Reset(c.Proto)
-	asRedis74 := c.Tx.Since(keyspace.SemanticsOfRelease5) // every call counts as seen, but only a new pending entry as active
+	asRedis74 := c.Tx.Since(keyspace.SemanticsOfIdleConsumers) // every call counts as seen, but only a new pending entry as active
 	if !s.readsNewEntries {
 		c.touchConsumer(&s.stream, key, r.group, r.consumer, !asRedis74)
 		s.readPending(c, r, &reply)

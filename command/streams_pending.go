@@ -259,7 +259,7 @@ func (c *WriteCall) claimOptions(at int, o *claimOptions) (last keyspace.StreamI
 // claimReply returns the claimed entries for the reply, and records that the consumer was active.
 func (c *WriteCall) claimReply(s *keyspace.StreamWriter, group []byte, got []keyspace.StreamID, justID bool) resp.Value {
 	content := s.Content()
-	if _, had := content.Consumer(group, c.At(3)); had || len(got) > 0 || c.Tx.Since(keyspace.SemanticsOfRelease5) {
+	if _, had := content.Consumer(group, c.At(3)); had || len(got) > 0 || c.Tx.Since(keyspace.SemanticsOfIdleConsumers) {
 		c.touchConsumer(s, c.At(1), group, c.At(3), len(got) > 0)
 	}
 	var reply resp.Reply

@@ -67,7 +67,7 @@ func VectorSets() []Spec {
 		if s.SinceVersion == "" {
 			s.SinceVersion = "8.0.0"
 		}
-		s.SemanticsMin = keyspace.SemanticsOfRelease4
+		s.SemanticsMin = keyspace.SemanticsOfDocuments
 		if s.Write != nil {
 			s.Keys = s.Keys.As("RW access update")
 		}

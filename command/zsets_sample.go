@@ -101,7 +101,7 @@ func zScan(c *ReadCall) (resp.Value, error) {
 		return resp.Array(resp.BulkString("0"), resp.Array()), err
 	}
 	options, noScores := c.args, false
-	if c.View.Since(keyspace.SemanticsOfRelease5) {
+	if c.View.Since(keyspace.SemanticsOfValkeyOptions) {
 		options, noScores = c.withoutFlag(3, "NOSCORES")
 	}
 	o, err := options.scanOptions(3, false)

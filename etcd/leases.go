@@ -33,7 +33,7 @@ func leaseCommand(subcommand string, id int64) commandArgs {
 // it unless the caller may write all keys of those leases.
 func (s *Service) withLeaseCheck(ctx context.Context, w commandArgs) commandArgs {
 	user := callerOf(ctx).account
-	if user.Rights() == nil || s.o.Machine.Semantics() < uint64(keyspace.SemanticsOfRelease4) {
+	if user.Rights() == nil || s.o.Machine.Semantics() < uint64(keyspace.SemanticsOfLeaseRights) {
 		return w
 	}
 	return append(commandArgs{}.add(command.LeaseAs).add(user.Name), w...)

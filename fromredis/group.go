@@ -164,7 +164,7 @@ func (l *redoubtSourceLink) proposePages(a *pagesResponse, pieces []client.Reply
 		}
 	}
 	// A new link does not know which indexes this group has, so it takes them once in any case.
-	if (a.Indexes != l.nextPagesRequest.Indexes || !l.hasIndexes) && a.Semantics >= uint64(keyspace.SemanticsOfRelease4) {
+	if (a.Indexes != l.nextPagesRequest.Indexes || !l.hasIndexes) && a.Semantics >= uint64(keyspace.SemanticsOfDocuments) {
 		l.nextPagesRequest.Indexes, l.hasIndexes = a.Indexes, true
 		if err := l.send(l.nextPagesRequest.Position.Revision,
 			sm.MultiCommand{Args: append([][]byte{[]byte(sm.TakeCommand), []byte("INDEXES")}, a.IndexRows...)}); err != nil {

@@ -46,8 +46,8 @@ type StepBudget struct {
 	// steps spent before a script's current command; the script's own limit covers the total
 	stepsBeforeCall                            int64
 	commandDeferredSteps, earlierDeferredSteps int64 // deferred steps of the current command and of earlier ones; see deferSteps
-	// deferSteps is enabled: entries from before SemanticsOfRelease4 must stop at the same point as
-	// they did then
+	// deferSteps is enabled: entries from before SemanticsOfBackgroundLimits must stop at the
+	// same point as they did then
 	defersSteps     bool
 	attemptStepsMax int64 // see Tx.BeginAttempt; 0 outside a bounded attempt, whose limit collections do not raise
 

@@ -51,7 +51,7 @@ func (tx *Tx) ParseDump(payload []byte) (DecodedDump, error) {
 		limits.Expanded, limits.Items = min(dumpBytesMax, free/3), free/dumpItemScratchBytes
 	}
 	decode := rdb.DecodeWithin
-	if tx.Since(SemanticsOfRelease4) {
+	if tx.Since(SemanticsOfDocuments) {
 		decode = rdb.DecodeWithModules
 	}
 	v, err := decode(limits, payload)
@@ -63,7 +63,7 @@ func (tx *Tx) ParseDump(payload []byte) (DecodedDump, error) {
 	}
 	switch {
 	case errors.Is(err, rdb.ErrLimit) && tx.Since(SemanticsOfBounds) && left < dumpBytesMax:
-		if tx.Since(SemanticsOfRelease4) { // a script must not catch it
+		if tx.Since(SemanticsOfAtomicLimits) { // a script must not catch it
 			panic(mvcc.ErrAllowance)
 		}
 		return DecodedDump{}, ErrTooMuch

@@ -287,7 +287,7 @@ func (tx *Tx) copyElements(it mvcc.Item, to mvcc.KeyspaceID, dest []byte) {
 	tx.beginStore(n)
 	made := tx.storeTx.Make(to, dest, it.KeyAttrs)
 	// the order of a small hash or set is given by the revisions of its elements
-	isOrdered := it.Type.KeepsWriteOrder(n) && (it.Type != mvcc.Set || tx.Since(SemanticsOfRelease5))
+	isOrdered := it.Type.KeepsWriteOrder(n) && (it.Type != mvcc.Set || tx.Since(SemanticsOfSetOrder))
 	if tx.storeTx.IsBulkChange(n) && !isOrdered {
 		tx.storeTx.Collection(it).Ascend(0, func(e *mvcc.Element) bool {
 			tx.countElement(len(e.Name) + e.Len())
@@ -299,7 +299,7 @@ func (tx *Tx) copyElements(it mvcc.Item, to mvcc.KeyspaceID, dest []byte) {
 	if it.Type.HasMeta() {
 		tx.copyStreamMeta(it, &made)
 	}
-	batchSize, inWriteOrder := min(n, copyBatchSize), isOrdered && tx.Since(SemanticsOfRelease4)
+	batchSize, inWriteOrder := min(n, copyBatchSize), isOrdered && tx.Since(SemanticsOfCopyOrder)
 	if inWriteOrder {
 		batchSize = n
 	}

@@ -29,7 +29,7 @@ func (v *View) Encoding(it mvcc.Item) string {
 		return stringEncoding(it.EncodingHint, v.Peek(it))
 	case it.Type == mvcc.Hash && it.EncodingHint == HintCompact && v.openCollection(it).ExpiringCount > 0:
 		return "listpackex" // the encoding that supports field deadlines
-	case !v.Since(SemanticsOfRelease4):
+	case !v.Since(SemanticsOfListpacks):
 	case it.Type == mvcc.List && v.listIsListpack(v.openCollection(it)):
 		return "listpack"
 	case it.Type == mvcc.Set && it.EncodingHint == HintLarge && v.setIsListpack(v.openCollection(it)):
@@ -44,7 +44,7 @@ func (v *View) Encoding(it mvcc.Item) string {
 // ScansWhole reports whether SSCAN returns all members of an existing set at once, whatever COUNT
 // says. An iteration that began while the set was larger continues at its cursor.
 func (v *View) ScansWhole(m *SetReader, cursor uint64) bool {
-	return m.allIntegers || cursor == 0 && v.Since(SemanticsOfRelease4) && v.setIsListpack(m.collection)
+	return m.allIntegers || cursor == 0 && v.Since(SemanticsOfListpacks) && v.setIsListpack(m.collection)
 }
 
 // setIsListpack reports whether a set is within set-max-listpack-entries and -value.

@@ -304,7 +304,7 @@ func (v *View) MemoryUsage(it mvcc.Item) int64 {
 	switch {
 	case it.KeyHandle == 0:
 		return int64(len(it.Key) + it.ValueLen)
-	case v.resultsMayBeStored && v.Since(SemanticsOfRelease4):
+	case v.resultsMayBeStored && v.Since(SemanticsOfReplicatedUsage):
 		return v.replicatedMemoryUsage(it)
 	}
 	return v.space.Store.KeyMemory(it.KeyHandle)

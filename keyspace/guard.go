@@ -68,7 +68,7 @@ func (s *Space) watchRevision(mv mvcc.View, it *mvcc.Item) mvcc.Revision {
 	rev := mv.OwnRevision(*it)
 	c := StreamReader{collection: mv.Collection(*it)}
 	h := c.head()
-	if s.semantics >= SemanticsOfRelease4 {
+	if s.semantics >= SemanticsOfStreamRestamping {
 		// Release 0.3.0 stored the head of a copied stream with a revision of the other group. That
 		// may be in this group's future, where it would hide all changes.
 		e, _ := c.collection.StreamMeta.Find(metaHead, nil)

@@ -43,7 +43,7 @@ func (tx *Tx) JSONWork() *jsondoc.Work {
 }
 
 func (s *Space) jsonWork(check func(steps, bytes int) error) *jsondoc.Work {
-	w := &jsondoc.Work{Check: check, AsRelease4: s.semantics < SemanticsOfRelease5}
+	w := &jsondoc.Work{Check: check, AsRelease4: s.semantics < SemanticsOfJSONFilters}
 	if f := s.scratch; f != nil { // it has no allowance
 		w.Announce = func(bytes int) { f.check(ResourceUsage{UpcomingBytes: int64(bytes)}) }
 	}

@@ -312,7 +312,7 @@ func decodeText(row []byte) (n storedScript, err error) {
 type ScriptLimits struct {
 	StepsMax, BytesMax int64
 	StrictAccounting   bool // all work and memory count: SemanticsOfScriptCosts is in force
-	ReportsRedis74     bool // redis.REDIS_VERSION is 7.4: SemanticsOfRelease4 is in force
+	ReportsRedis74     bool // redis.REDIS_VERSION is 7.4: SemanticsOfRedis74Scripts is in force
 }
 
 // The limits for running a script in apply, and for compiling one, while the directives are 0.
@@ -339,14 +339,14 @@ func (l *ScriptLimits) configure(name, value string) {
 // ScriptLimits returns the current limits.
 func (tx *Tx) ScriptLimits() ScriptLimits {
 	l := tx.space.scriptLimits
-	l.StrictAccounting, l.ReportsRedis74 = tx.Since(SemanticsOfScriptCosts), tx.Since(SemanticsOfRelease4)
+	l.StrictAccounting, l.ReportsRedis74 = tx.Since(SemanticsOfScriptCosts), tx.Since(SemanticsOfRedis74Scripts)
 	return l
 }
 
 // ScriptLimits returns the current limits.
 func (v *View) ScriptLimits() ScriptLimits {
 	l := v.space.scriptLimits
-	l.StrictAccounting, l.ReportsRedis74 = v.Since(SemanticsOfScriptCosts), v.Since(SemanticsOfRelease4)
+	l.StrictAccounting, l.ReportsRedis74 = v.Since(SemanticsOfScriptCosts), v.Since(SemanticsOfRedis74Scripts)
 	return l
 }
 

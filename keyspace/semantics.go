@@ -6,7 +6,7 @@ package keyspace
 // applied by an older one. So the behavior of a command may change only with a new version. Its
 // handler, or the code that it calls, checks for that version:
 //
-//	if c.Tx.Since(keyspace.SemanticsOfRelease5) {
+//	if c.Tx.Since(keyspace.SemanticsOfSetOrder) {
 //		// the new way
 //	}
 //	// the old way, which must never change again
@@ -96,6 +96,100 @@ const (
 	SemanticsOfRelease6
 
 	semanticsEnd
+)
+
+// The changes of the releases that have one version each. A check names the change, not its
+// release.
+const (
+	// SemanticsOfDocuments adds JSON, Bloom filters, vector sets and search indexes. Before, their
+	// commands are unknown, and neither RESTORE nor a copy from another group accepts them.
+	SemanticsOfDocuments = SemanticsOfRelease4
+
+	// SemanticsOfLeaseRights lets a user renew a lease or attach to it only if the user may write
+	// all its keys. Before, the permission for the command was enough.
+	SemanticsOfLeaseRights = SemanticsOfRelease4
+
+	// SemanticsOfRedis74Scripts lets scripts call blocking commands and WAIT, and gives them the
+	// version 7.4. Before, they behave as in Redis 7.0.
+	SemanticsOfRedis74Scripts = SemanticsOfRelease4
+
+	// SemanticsOfListpacks gives small lists and sets the encoding listpack, and SSCAN returns such
+	// a set whole. Before, they have the encodings of Redis 7.0.
+	SemanticsOfListpacks = SemanticsOfRelease4
+
+	// SemanticsOfAtomicLimits rolls back a whole MULTI block or script at a limit. Before, the
+	// limit was only the reply to one command.
+	SemanticsOfAtomicLimits = SemanticsOfRelease4
+
+	// SemanticsOfWriteChains lets a pipeline continue after a write that may turn out large.
+	// Before, such a write runs in the log.
+	SemanticsOfWriteChains = SemanticsOfRelease4
+
+	// SemanticsOfBackgroundLimits moves a request that reaches a default limit to the background,
+	// where it may use whole databases and is bounded by real time. Before, it fails at that limit,
+	// which cannot be set to 0, and steps are counted differently.
+	SemanticsOfBackgroundLimits = SemanticsOfRelease4
+
+	// SemanticsOfCopyOrder makes COPY keep the order of a small hash's fields, which it lost
+	// before.
+	SemanticsOfCopyOrder = SemanticsOfRelease4
+
+	// SemanticsOfReplicatedUsage gives a script the same MEMORY USAGE on all members. Before, it
+	// got the node's own figure.
+	SemanticsOfReplicatedUsage = SemanticsOfRelease4
+
+	// SemanticsOfStreamRestamping gives a stream from another group a revision of this one. Before,
+	// it kept the other group's, which could hide changes from WATCH.
+	SemanticsOfStreamRestamping = SemanticsOfRelease4
+
+	// SemanticsOfShardIdentities records which group is each shard. Before, the table of slots
+	// ignores those fields.
+	SemanticsOfShardIdentities = SemanticsOfRelease4
+
+	// SemanticsOfShortDoubles writes floating-point numbers in the shortest notation. Before, they
+	// have 17 digits.
+	SemanticsOfShortDoubles = SemanticsOfRelease5
+
+	// SemanticsOfSetOrder shows the members of a small set in the order in which they were added.
+	// Before, that order is not visible.
+	SemanticsOfSetOrder = SemanticsOfRelease5
+
+	// SemanticsOfIdleConsumers records a consumer of a stream even if it gets no entry, as Redis
+	// 7.4 does. Before, such a call may leave no trace.
+	SemanticsOfIdleConsumers = SemanticsOfRelease5
+
+	// SemanticsOfJSONFilters lets a filter in a path compare several values, and JSON.MSET reports
+	// a path that it could not set. Before, such a filter selects nothing, and the reply is OK.
+	SemanticsOfJSONFilters = SemanticsOfRelease5
+
+	// SemanticsOfIndexOptions adds FT.HYBRID, and FILTER and LANGUAGE of an index. A definition has
+	// a cost, and changing it needs write access to its keys; before, read access was enough.
+	SemanticsOfIndexOptions = SemanticsOfRelease5
+
+	// SemanticsOfCacheStorage allows evict-databases and blob files, which older programs do not
+	// know.
+	SemanticsOfCacheStorage = SemanticsOfRelease5
+
+	// SemanticsOfDelPrefix adds DELPREFIX.
+	SemanticsOfDelPrefix = SemanticsOfRelease5
+
+	// SemanticsOfValkeyOptions adds CLIENT CAPA, SCRIPT SHOW, NOSCORES of ZSCAN, and the conditions
+	// of HSETEX on its key. Before, they are errors.
+	SemanticsOfValkeyOptions = SemanticsOfRelease5
+
+	// SemanticsOfGroupCommands adds HOTKEYS COLLECT and RAFT SYNC-CLOCK.
+	SemanticsOfGroupCommands = SemanticsOfRelease5
+
+	// SemanticsOfScriptRenames makes a script in the log follow the rename-command lines of its
+	// node. Before, it may call every command by its usual name.
+	SemanticsOfScriptRenames = SemanticsOfRelease6
+
+	// SemanticsOfDisarmPermission adds RAFT DISARM.
+	SemanticsOfDisarmPermission = SemanticsOfRelease6
+
+	// SemanticsOfUndersizedMembers lets a percentage in maxmemory ignore a small member that has
+	// joined. Older members would count it, so until then it does not log its memory.
+	SemanticsOfUndersizedMembers = SemanticsOfRelease6
 )
 
 // SemanticsNewest is the newest version that this program knows.

@@ -95,7 +95,7 @@ func (s *SetWriter) Members() SetReader {
 	}
 	return SetReader{collection: s.collectionForScan(), keyExists: true, allIntegers: s.item.EncodingHint == HintCompact,
 		stepMeter:            s.tx.stepMeter,
-		usesLinearAlgorithms: s.tx.Since(SemanticsOfWork), showsWriteOrder: s.tx.Since(SemanticsOfRelease5)}
+		usesLinearAlgorithms: s.tx.Since(SemanticsOfWork), showsWriteOrder: s.tx.Since(SemanticsOfSetOrder)}
 }
 
 // StoreSet replaces the value of key by a set of those members, and raises the event. The names
@@ -138,7 +138,7 @@ func (v *View) SetAt(key []byte) (SetReader, error) {
 	}
 	v.recordAccess(it)
 	return SetReader{collection: v.openCollection(it), keyExists: true, allIntegers: it.EncodingHint == HintCompact,
-		stepMeter: v.stepMeter, usesLinearAlgorithms: v.Since(SemanticsOfWork), showsWriteOrder: v.Since(SemanticsOfRelease5)}, nil
+		stepMeter: v.stepMeter, usesLinearAlgorithms: v.Since(SemanticsOfWork), showsWriteOrder: v.Since(SemanticsOfSetOrder)}, nil
 }
 
 // Exists reports whether the key exists.

@@ -76,7 +76,7 @@ func (tx *Tx) ApplyCopiedChanges(piece []byte, slots *slot.Set) error {
 // restampHead gives the head of a stream from another group a revision of this one, since WATCH
 // compares it with those of the entries.
 func (tx *Tx) restampHead(stream *mvcc.Item, e *mvcc.Element) {
-	if e.OrderKey != metaHead || !tx.Since(SemanticsOfRelease4) {
+	if e.OrderKey != metaHead || !tx.Since(SemanticsOfStreamRestamping) {
 		return
 	}
 	var h streamHeader
@@ -171,7 +171,7 @@ func (tx *Tx) ApplyCommon(c *ClusterWideState) error {
 			}
 		}
 	}
-	if tx.Since(SemanticsOfRelease4) {
+	if tx.Since(SemanticsOfDocuments) {
 		tx.ReplaceIndexes(indexesOf(c.Indexes))
 	}
 	var changes []User

@@ -24,7 +24,7 @@ type ScratchResult struct {
 	StartRevision    uint64 // set if ScriptTimeMicros is: the revision at the start; a key changed after it may contain a later time
 	ReadSet          []mvcc.ReadSetKey
 
-	// These are in the log from SemanticsOfRelease4 on.
+	// These are in the log from SemanticsOfBackgroundLimits on.
 	UsedLockedDB     bool            // the result also depends on the database that its job has kept locked since LogTimeMillis
 	StagedKeys       []StagedKeyInfo // set if there are chunks, so that ValidateResult can check the staged keys beforehand
 	EffectChunkCount int             // number of staged strings after StagedKeys that hold further ScratchEffects

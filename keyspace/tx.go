@@ -65,7 +65,7 @@ func (s *Space) Begin(b *mvcc.Batch, now int64, seed uint64) *Tx {
 	tx.memoryAllowance = mvcc.NewAllowance(s.requestLimits.resultBytesMax)
 	tx.stepMeter.scriptSteps = &tx.steps
 	s.txBudget.Reset(s.requestLimits.requestStepsMax)
-	s.txBudget.defersSteps = !tx.Since(SemanticsOfRelease4)
+	s.txBudget.defersSteps = !tx.Since(SemanticsOfBackgroundLimits)
 	tx.mayHaveExpired = s.keyDeadlines.reached(now) || s.fieldDeadlines.reached(now)
 	if s.hasSubscribers {
 		tx.notifyClasses = s.notifyClasses

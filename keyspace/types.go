@@ -82,15 +82,15 @@ var types = [mvcc.TypeEnd]keyTypeInfo{
 		elementIDKind: IDEntry, elementValueKind: ValueEntry, dumpElements: dumpStream, restoreElements: restoreStream,
 	},
 	mvcc.JSON: {
-		name: "ReJSON-RL", semanticsMin: SemanticsOfRelease4, rdbType: rdb.JSON, compactEncoding: "raw", largeEncoding: "raw",
+		name: "ReJSON-RL", semanticsMin: SemanticsOfDocuments, rdbType: rdb.JSON, compactEncoding: "raw", largeEncoding: "raw",
 		dumpValue: dumpJSON, restoreValue: restoreJSON,
 	},
 	mvcc.Bloom: {
-		name: "MBbloom--", semanticsMin: SemanticsOfRelease4, rdbType: rdb.Bloom, compactEncoding: "raw", largeEncoding: "raw",
+		name: "MBbloom--", semanticsMin: SemanticsOfDocuments, rdbType: rdb.Bloom, compactEncoding: "raw", largeEncoding: "raw",
 		dumpValue: dumpBloom, restoreValue: restoreBloom,
 	},
 	mvcc.VectorSet: {
-		name: "vectorset", semanticsMin: SemanticsOfRelease4, rdbType: rdb.VectorSet, compactEncoding: "raw", largeEncoding: "raw",
+		name: "vectorset", semanticsMin: SemanticsOfDocuments, rdbType: rdb.VectorSet, compactEncoding: "raw", largeEncoding: "raw",
 		elementIDKind: IDMember, elementValueKind: ValueVector, dumpElements: dumpVectorSet, restoreElements: restoreVectorSet,
 	},
 }

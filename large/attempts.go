@@ -103,7 +103,7 @@ func (j *job) prepareRetry(reason error) (answered bool, err error) {
 
 // widenLock makes the next attempts lock a database, in addition to what they already lock.
 func (j *job) widenLock(db uint32) error {
-	if !j.isRelease4() {
+	if !j.hasBackgroundLimits() {
 		return mvcc.ErrNeedsRealStore
 	}
 	if j.locksDB && j.dbToLock != db {
@@ -210,7 +210,7 @@ func (j *job) lockIfOverMaxmemory(f *sm.ScratchRun) error {
 	switch {
 	case j.fitsMaxmemory(f.Bytes()):
 		return nil
-	case j.onlyRemoves() || !j.isRelease4():
+	case j.onlyRemoves() || !j.hasBackgroundLimits():
 		return mvcc.ErrNeedsRealStore
 	case j.locksDB: // a new lock would hide changes made since the scratch store was created
 		return nil

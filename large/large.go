@@ -201,9 +201,9 @@ func (j *job) runInApply() {
 // onlyRemoves reports whether the job may run as a removal: see sm.AppendRemoval.
 func (j *job) onlyRemoves() bool {
 	limited := j.o.Conf.Bytes("max-result-size") > 0 || j.o.Conf.Int("request-steps-max") > 0
-	return j.Command != nil && j.Command.Flags&command.OnlyRemoves != 0 && !limited && j.isRelease4()
+	return j.Command != nil && j.Command.Flags&command.OnlyRemoves != 0 && !limited && j.hasBackgroundLimits()
 }
 
-func (j *job) isRelease4() bool {
-	return j.o.Machine.Semantics() >= uint64(keyspace.SemanticsOfRelease4)
+func (j *job) hasBackgroundLimits() bool {
+	return j.o.Machine.Semantics() >= uint64(keyspace.SemanticsOfBackgroundLimits)
 }

@@ -35,7 +35,7 @@ func (g *Group) memoryUpdates(logged loggedDirectives) (updates [][2]string) {
 	bytes, mark := g.MemoryLimitBytes, ""
 	if g.isUndersized(logged) {
 		mark = "yes"
-		if g.machine.Semantics() < uint64(keyspace.SemanticsOfRelease6) { // older members ignore the mark
+		if g.machine.Semantics() < uint64(keyspace.SemanticsOfUndersizedMembers) { // older members ignore the mark
 			bytes = 0
 		}
 	}

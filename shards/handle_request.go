@@ -89,7 +89,7 @@ func (c *Cluster) serve(verb string, q *peerRequest, a *peerResponse) (err error
 		var now clusterWideSnapshot
 		now, err = c.ownCommon()
 		a.Data, a.Serial = now.encoded, now.usersSerial
-		if q.Semantics < uint64(keyspace.SemanticsOfRelease4) {
+		if q.Semantics < uint64(keyspace.SemanticsOfBackgroundLimits) {
 			a.Data = now.encodedPreRelease4
 		}
 	case "RUN":

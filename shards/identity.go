@@ -23,7 +23,7 @@ var errReplaced = errors.New("a restored group has replaced the group that asks"
 
 // recordsIdentities reports whether this group's log keeps slot.GroupIdentity.
 func (c *Cluster) recordsIdentities() bool {
-	return c.machine.Semantics() >= uint64(keyspace.SemanticsOfRelease4)
+	return c.machine.Semantics() >= uint64(keyspace.SemanticsOfShardIdentities)
 }
 
 // expectedIdentity returns the identity that another shard must present. A newer one may be known

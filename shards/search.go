@@ -223,11 +223,11 @@ func (f *Forwarder) UseDefinitions(t *slot.Table, e *ForwardedRequest) resp.Valu
 // hasShardWithoutSearch reports whether a shard is known to have members of an older release.
 func (c *Cluster) hasShardWithoutSearch(t *slot.Table) bool {
 	return slices.ContainsFunc(t.Shards, func(s slot.Shard) bool {
-		if h, _ := c.lastHello(s.ID); s.ID == t.Self || h.Semantics >= uint64(keyspace.SemanticsOfRelease4) || c.isSilent(s.ID) {
+		if h, _ := c.lastHello(s.ID); s.ID == t.Self || h.Semantics >= uint64(keyspace.SemanticsOfDocuments) || c.isSilent(s.ID) {
 			return false
 		}
 		h, err := c.fetchHello(s.ID, false)
-		return err == nil && h.Semantics < uint64(keyspace.SemanticsOfRelease4)
+		return err == nil && h.Semantics < uint64(keyspace.SemanticsOfDocuments)
 	})
 }
 

@@ -20,7 +20,8 @@ import (
 
 // AppendChain makes the command, MULTI block or bounded attempt that is appended next the first
 // request of a chain, or adds it to the current chain. The ops after the first one, including
-// inline reads, must set LocalOp.InWriteChain. The state has to be at keyspace.SemanticsOfRelease4.
+// inline reads, must set LocalOp.InWriteChain. The state has to be at
+// keyspace.SemanticsOfWriteChains.
 func AppendChain(dst []byte, first bool) []byte {
 	if first {
 		return append(dst, requestChainFirst)
@@ -30,7 +31,7 @@ func AppendChain(dst []byte, first bool) []byte {
 
 // chained runs or skips a request of a chain.
 func (e *batchExecutor) chained(tx *keyspace.Tx, op *LocalOp, first bool) error {
-	if !tx.Since(keyspace.SemanticsOfRelease4) {
+	if !tx.Since(keyspace.SemanticsOfWriteChains) {
 		return fmt.Errorf("%w: a chain before its semantics version", errDamaged)
 	}
 	if first || !e.skippingChain {

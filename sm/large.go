@@ -26,7 +26,7 @@ type LargeOpState struct {
 
 // large applies a request of one of the kinds in large_codec.go.
 func (e *batchExecutor) large(tx *keyspace.Tx, op *LocalOp) error {
-	if !tx.Since(keyspace.SemanticsOfStagedKeys) || e.current.kind > requestAbortJob && !tx.Since(keyspace.SemanticsOfRelease4) {
+	if !tx.Since(keyspace.SemanticsOfStagedKeys) || e.current.kind > requestAbortJob && !tx.Since(keyspace.SemanticsOfBackgroundLimits) {
 		return fmt.Errorf("%w: request of kind %d before its semantics version", errDamaged, e.current.kind)
 	}
 	switch e.current.kind {
@@ -114,7 +114,7 @@ func (e *batchExecutor) boundedAttempt(tx *keyspace.Tx, op *LocalOp) (err error)
 	}
 	// Only a run on a scratch store can tell whether a limit is real, or just the default for
 	// apply.
-	e.current.rolledBack = tx.AttemptTooLarge() || e.current.writeLimitErr != nil && tx.Since(keyspace.SemanticsOfRelease4)
+	e.current.rolledBack = tx.AttemptTooLarge() || e.current.writeLimitErr != nil && tx.Since(keyspace.SemanticsOfBackgroundLimits)
 	if e.reportAttemptReads(tx, op); err != nil || !e.current.rolledBack {
 		return err
 	}
@@ -128,7 +128,7 @@ func (e *batchExecutor) boundedAttempt(tx *keyspace.Tx, op *LocalOp) (err error)
 // whether it has. In apply, a reply that is too long could not roll back the writes of its MULTI
 // block, since only one member builds replies. But all members know the lengths.
 func (e *batchExecutor) exceedsAttemptReplies(tx *keyspace.Tx, spec *command.Spec) bool {
-	if spec.ReadSize.Strings != command.ReturnsStrings || tx.AttemptSteps() == 0 || !tx.Since(keyspace.SemanticsOfRelease4) {
+	if spec.ReadSize.Strings != command.ReturnsStrings || tx.AttemptSteps() == 0 || !tx.Since(keyspace.SemanticsOfBackgroundLimits) {
 		return false
 	}
 	for _, at := range spec.Keys.Positions(nil, e.args) {

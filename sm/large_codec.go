@@ -22,7 +22,7 @@ import (
 //	edit       kind with flags, and those of major, name, value and deadline that the flags name.
 //	           A zero byte ends a list of edits
 //
-// keyspace.SemanticsOfRelease4 adds
+// keyspace.SemanticsOfBackgroundLimits adds
 //
 //	lock database  job, db
 //	chunk          job, staged key, and as one byte string: writes, scripts, messages

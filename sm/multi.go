@@ -38,7 +38,7 @@ func (e *batchExecutor) multi(tx *keyspace.Tx, op *LocalOp) error {
 	}
 	slot := 0
 	e.current.mayHaveWritten = false
-	atomicLimits := tx.Since(keyspace.SemanticsOfRelease4) // in earlier versions, a limit was also just the reply to its op
+	atomicLimits := tx.Since(keyspace.SemanticsOfAtomicLimits) // in earlier versions, a limit was also just the reply to its op
 	tx.BeginMulti()
 	e.readCall.StepBudget.Reset(e.space.MultiSteps())
 	for range ops {

@@ -272,7 +272,7 @@ func (e *batchExecutor) take(tx *keyspace.Tx) resp.Value {
 		for i := 1; i < len(args) && err == nil; i += 2 {
 			err = tx.PutLibrary(keyspace.FunctionLibrary{Name: string(args[i]), Code: string(args[i+1])})
 		}
-	case len(args)%2 == 1 && string(args[0]) == "INDEXES" && tx.Since(keyspace.SemanticsOfRelease4):
+	case len(args)%2 == 1 && string(args[0]) == "INDEXES" && tx.Since(keyspace.SemanticsOfDocuments):
 		tx.DropAllIndexes()
 		for i := 1; i < len(args) && err == nil; i += 2 {
 			err = tx.PutIndexRow(keyspace.IndexRow{Name: string(args[i]), Value: string(args[i+1])})

@@ -31,14 +31,14 @@ func (sr *ScratchRun) chooseForm() error {
 	for _, m := range sr.result.Messages {
 		size += len(m.Channel) + len(m.Payload) + 1
 	}
-	isRelease4 := sr.scratch.Tx.Since(keyspace.SemanticsOfRelease4)
+	hasBackgroundLimits := sr.scratch.Tx.Since(keyspace.SemanticsOfBackgroundLimits)
 	weightMax := mvcc.OutcomeWeightMax
-	if isRelease4 {
+	if hasBackgroundLimits {
 		weightMax = min(weightMax, sr.job.SmallChangesMax)
 	}
 	sr.resultHasAllEffects = sr.outcome.WriteWeight <= weightMax && size <= inlineBytesMax
 	sr.isLongResult = !sr.resultHasAllEffects || sr.result.UsedLockedDB || sr.outcome.HasRelease4Writes
-	if sr.isLongResult && !isRelease4 {
+	if sr.isLongResult && !hasBackgroundLimits {
 		return mvcc.ErrNeedsRealStore
 	}
 	return nil

@@ -70,7 +70,7 @@ func (e *batchExecutor) changeSlots(tx *keyspace.Tx) resp.Value {
 		c.Time > wallMax || c.Revision > sourceRevisionMax {
 		return command.WrongArity(SlotsCommand)
 	}
-	if !tx.Since(keyspace.SemanticsOfRelease4) { // older members ignore these fields
+	if !tx.Since(keyspace.SemanticsOfShardIdentities) { // older members ignore these fields
 		c.GroupIdentity, c.Table = slot.GroupIdentity{}, c.Table.WithoutIdentities()
 	}
 	at := slot.ApplyContext{Revision: e.space.Store.View().Revision(), LogTimeMillis: tx.Now(), Random: tx.Rand()}

@@ -12,19 +12,20 @@ import (
 // The file with the list of semantics versions, its first and last entries, and the calls with
 // which the core checks for a version.
 const (
-	semanticsFile   = "keyspace/semantics.go"
-	semanticsPrefix = "Semantics"
-	semanticsFirst  = "SemanticsFirst"
-	semanticsNewest = "SemanticsNewest"
-	semanticsAsk    = "Since"
-	semanticsNeeds  = "SemanticsMin"
-	semanticsPut    = "PutInForce"
+	semanticsFile    = "keyspace/semantics.go"
+	semanticsPrefix  = "Semantics"
+	semanticsFirst   = "SemanticsFirst"
+	semanticsNewest  = "SemanticsNewest"
+	semanticsAsk     = "Since"
+	semanticsNeeds   = "SemanticsMin"
+	semanticsPut     = "SetSemantics"
+	semanticsRelease = "SemanticsOfRelease"
 )
 
 // semanticsRules validates the checks for semantics versions. A check names a listed version, but
 // not the first, which is always in force. Each version documents what it changed, and is checked
-// somewhere, except for the newest: it is added when work on a release begins. Only the state
-// machine puts a version in force.
+// somewhere. The version of a release is checked only through aliases that name its changes. Only
+// the state machine puts a version in force.
 type semanticsRules struct {
 	listed []string
 	used   map[string]bool
@@ -47,7 +48,7 @@ func (r *semanticsRules) list(s *source) (wrong []string) {
 				if v.Doc == nil && v.Comment == nil {
 					wrong = append(wrong, s.at(name)+": "+name.Name+" does not say what it changed")
 				}
-				if len(r.listed) > 1 && len(v.Values) > 0 {
+				if len(r.listed) > 1 && len(v.Values) > 0 && !namesRelease(v.Values[0]) {
 					wrong = append(wrong, s.at(name)+": "+name.Name+" has a number of its own; it is the list that counts")
 				}
 			}
@@ -56,21 +57,31 @@ func (r *semanticsRules) list(s *source) (wrong []string) {
 	return wrong
 }
 
-// checkFile returns what is wrong with the version checks in a file of the core.
+func namesRelease(n ast.Node) bool {
+	name, ok := n.(*ast.Ident)
+	return ok && strings.HasPrefix(name.Name, semanticsRelease)
+}
+
+// checkFile returns what is wrong with the version checks in a file.
 func (r *semanticsRules) checkFile(s *source) (wrong []string) {
 	named := func(e ast.Expr) {
+		if !under(s.dir, core) { // there, Since may be that of package time
+			return
+		}
 		if sel, ok := e.(*ast.SelectorExpr); ok {
 			e = sel.Sel
 		}
 		name, ok := e.(*ast.Ident)
 		if !ok || name.Name == semanticsFirst || !slices.Contains(r.listed, name.Name) {
 			wrong = append(wrong, s.at(e)+": a gate names a version of "+semanticsFile+" behind the first")
-			return
 		}
-		r.used[name.Name] = true
 	}
 	ast.Inspect(s.File, func(n ast.Node) bool {
 		switch n := n.(type) {
+		case *ast.Ident:
+			if r.used[n.Name] = true; namesRelease(n) {
+				wrong = append(wrong, s.at(n)+": name the change instead of its release, with an alias in "+semanticsFile)
+			}
 		case *ast.CallExpr:
 			sel, ok := n.Fun.(*ast.SelectorExpr)
 			switch {
@@ -99,8 +110,8 @@ func (r *semanticsRules) checkFile(s *source) (wrong []string) {
 }
 
 func (r *semanticsRules) unused() (wrong []string) {
-	for i, name := range r.listed {
-		if name != semanticsFirst && i < len(r.listed)-1 && !r.used[name] {
+	for _, name := range r.listed {
+		if name != semanticsFirst && !strings.HasPrefix(name, semanticsRelease) && !r.used[name] {
 			wrong = append(wrong, semanticsFile+": nobody asks for "+name)
 		}
 	}
@@ -114,7 +125,7 @@ func TestSemanticsAreGated(t *testing.T) {
 	for _, s := range sources(t) {
 		if s.name == semanticsFile {
 			files = append([]*source{s}, files...)
-		} else if !s.test && under(s.dir, core) {
+		} else if !s.test {
 			files = append(files, s)
 		}
 	}
@@ -138,7 +149,7 @@ func (r *semanticsRules) check(files []*source) (wrong []string) {
 // TestSemanticsRules tries the rules on code that they must reject.
 func TestSemanticsRules(t *testing.T) {
 	const list = "const (\n\tSemanticsFirst Semantics = iota + 1 // the first\n\tSemanticsOfTries // tries are counted\n" +
-		"\tSemanticsOfNext // the next release\n\tend\n)\nconst SemanticsNewest = end - 1\n"
+		"\tSemanticsOfRelease2 // the next release\n\tend\n)\nconst SemanticsNewest = end - 1\n"
 	const asked = "func f() { c.Tx.Since(keyspace.SemanticsOfTries) }\n"
 	for _, c := range []struct{ list, code, wrong string }{
 		{list, asked, ""},
@@ -148,7 +159,10 @@ func TestSemanticsRules(t *testing.T) {
 		{list, asked + "func g() { v.Since(keyspace.SemanticsFirst) }\n", "a gate names a version"},
 		{list, asked + "func g() { v.Since(keyspace.Semantics(n)) }\n", "a gate names a version"},
 		{list, asked + "var s = Spec{SemanticsMin: 2}\n", "a gate names a version"},
-		{list, asked + "func g() { space.PutInForce(2) }\n", "only the state machine"},
+		{list, asked + "func g() { space.SetSemantics(2) }\n", "only the state machine"},
+		{list, asked + "var old = version < keyspace.SemanticsOfRelease2\n", "name the change"},
+		{list + "const SemanticsOfX = SemanticsOfRelease2 // x\n", asked + "func g() { v.Since(SemanticsOfX) }\n", ""},
+		{list + "const SemanticsOfX = SemanticsOfRelease2 // x\n", asked, "nobody asks for SemanticsOfX"},
 		{list, "", "nobody asks for SemanticsOfTries"},
 		{strings.Replace(list, " // tries are counted", "", 1), asked, "does not say what it changed"},
 		{strings.Replace(list, "SemanticsOfTries", "SemanticsOfTries Semantics = 7", 1), asked, "has a number of its own"},
