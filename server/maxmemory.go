@@ -45,7 +45,7 @@ func (srv *Server) enforceMaxMemory() {
 	sizeMax := srv.conf.Bytes("max-data-size")
 	offloads := srv.offloads()
 	srv.machine.SetCacheBytes(srv.cacheBytes())
-	if srv.writer.Evicts() && srv.machine.Semantics() >= uint64(keyspace.SemanticsOfCacheStorage) { // no older program opens the store again
+	if srv.writer.Evicts() && srv.machine.Semantics() >= uint64(keyspace.SemanticsOfCacheStorage) { // no older program will open the store
 		if err := srv.machine.SeparateValues(); err != nil {
 			srv.log.Debug("could not enable blob files; the next step tries again", "err", err)
 		}

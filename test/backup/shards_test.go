@@ -74,7 +74,8 @@ func TestShardsToTheSameSecond(t *testing.T) {
 func TestShardToARevisionNextToNewUsers(t *testing.T) {
 	t.Parallel()
 	folder := t.TempDir()
-	one, two := start(t, ""), start(t, "", "--backup-url", folder, "--backup-interval", "50ms")
+	args := []string{"--backup-url", folder, "--backup-interval", "50ms"}
+	one, two := start(t, "", args...), start(t, "", args...)
 	one.ask("RAFT SHARD ADD "+two.Addr, "RAFT SHARD MOVE 3300 "+two.Addr) // the slot of b
 	must(t, process.Until(startMax, func() error { return one.checkShardsRest(2) }))
 	two.ask("SET b 1")
@@ -85,7 +86,8 @@ func TestShardToARevisionNextToNewUsers(t *testing.T) {
 	two.eventually("ACL DRYRUN new PING", `"This user has no permissions to run the 'ping' command"`)
 	two.ask("INCR b", "CONFIG SET backup-interval 50ms")
 	two.awaitBackup()
-	out := run(t, "restore", "--from", folder, "--dir", t.TempDir(), "--to-revision", revision)
+	out := run(t, "restore", "--from", folder, "--group", two.field("RAFT INFO", "cluster"), "--dir", t.TempDir(),
+		"--to-revision", revision)
 	if word(out, "Restored revision") != revision {
 		t.Errorf("restore of revision %s: %s", revision, out)
 	}

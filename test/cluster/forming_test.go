@@ -186,16 +186,14 @@ func TestForeign(t *testing.T) {
 	n.Srv = nil
 }
 
-// TestDisagreement refuses a node whose value for a directive of the whole cluster differs.
+// TestDisagreement joins a node whose value for a group-wide directive differs.
 func TestDisagreement(t *testing.T) {
 	t.Parallel()
 	r := form(t, 1)
-	n := r.add()
-	r.must(n.Launch("--join", r.Nodes[0].Addr(), "--databases", "32"))
-	if err := n.Srv.WaitReady(startMax); err == nil || !strings.Contains(err.Error(), "databases") {
-		t.Errorf("a node with other databases joins: %v", err)
+	r.must(r.add().Start("--join", r.Nodes[0].Addr(), "--databases", "32"))
+	for _, n := range r.Nodes {
+		r.refused(n, "ERR DB index is out of range", "SELECT", "16")
 	}
-	n.Srv = nil
 }
 
 // TestPassword joins a cluster that asks for a password. The new node then asks its clients for it,

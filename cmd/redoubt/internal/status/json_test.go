@@ -13,7 +13,8 @@ import (
 // Scripts depend on this text. It may get more fields, and must not lose any.
 const stableJSON = `{"health":"warning","summary":"This replica group serves reads only, but b is unreachable",` +
 	`"revision":12,"term":3,` +
-	`"alarms":[{"name":"LOST","severity":"warning","member":"b","reason":"gone"}],"members":[` +
+	`"alarms":[{"name":"LOST","severity":"warning","member":"b","reason":"gone"}],` +
+	`"warnings":[{"members":["a","b"],"text":"x has no effect"}],"members":[` +
 	`{"id":"1","name":"a","address":"10.0.0.1:6379","role":"voter","leader":true,"state":"ok","applied_index":90,"version":"0.1.0",` +
 	`"memory_bytes":96468992,"disk_bytes":13631488},` +
 	`{"id":"2","name":"b","address":"10.0.0.1:6379","role":"learner","leader":false,"state":"lost","applied_index":null,"version":null,` +
@@ -29,6 +30,7 @@ func TestJSONAndAgeOfBackup(t *testing.T) {
 	leader.Backup = health.ParseBackup(map[string]string{
 		"backup_uploading": "1", "backup_status": "ok", "backup_lag_ms": "2400", "backup_last_base_time": "1800000000",
 	})
+	leader.Warnings, lost.Warnings = []string{"x has no effect"}, []string{"x has no effect"}
 	g := Group{Revision: "12", Group: health.Group{Members: []health.Member{leader, lost}, Term: "3", HasLeader: true,
 		Alarms: []health.Alarm{{Name: health.Lost, Node: "2", Member: "b", Reason: "gone"}},
 		Shards: []health.Shard{{ID: "7", State: "ok", Leader: leader.Address, Slots: "0-16383", Keys: 5}}}}
@@ -39,7 +41,8 @@ func TestJSONAndAgeOfBackup(t *testing.T) {
 	if got := compact.String(); got != stableJSON {
 		t.Errorf("the JSON is\n%s\nwant\n%s", got, stableJSON)
 	}
-	if !strings.Contains(text.String(), "The continuous backup is verified, and 2s old; its base is from 2027-01-15T08:00:00Z.\n") {
+	if !strings.Contains(text.String(), "The continuous backup is verified, and 2s old; its base is from 2027-01-15T08:00:00Z.\n"+
+		"WARNING from a, b: x has no effect.\n") {
 		t.Errorf("the text is\n%s", &text)
 	}
 }
