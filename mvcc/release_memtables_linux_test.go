@@ -20,6 +20,9 @@ func TestReleaseMemtables(t *testing.T) {
 		atLeast = 9 << 20
 	)
 	malloc.SetMmapThreshold()
+	// Go clears a new memtable, and so makes it resident, if it overlaps pages that a collection
+	// has just freed. Only anonymous collects here, and it returns those pages to the system.
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	s, err := Open(Options{Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
