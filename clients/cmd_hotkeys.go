@@ -34,7 +34,8 @@ func hotKeysCommands() []sessionCommand {
 			command.Exactly(2), hotGet))),
 		one("RESET", "", "Drops the results.", command.Exactly(2), hotReset),
 		declare.Added(keyspace.SemanticsOfGroupCommands, declare.Node("COLLECT", options,
-			"Measures this node's clients for another member.", "redoubt", command.AtLeast(2), declare.Operator|command.NoMulti, 0, hotCollect)),
+			"Measures this node's clients for another member.",
+			"redoubt", command.AtLeast(2), declare.Operator|command.NoMulti, 0, hotCollect)),
 		declare.Help[*Session]("8.6.0", 0),
 	)
 	return []sessionCommand{declare.Added(keyspace.SemanticsOfWork, container)}
