@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -33,6 +34,10 @@ func inThreeRounds(t *testing.T, kill bool, args []string) string {
 	for round := range 3 {
 		srv := start(t, dir, args...)
 		c := dial(t, srv.Addr)
+		if slices.Equal(args, cacheArgs()) {
+			// A new policy enables blob files at once. Maintenance may not do so before the round ends.
+			c.want("OK", "CONFIG", "SET", "maxmemory-policy", "allkeys-random")
+		}
 		for key := round * keysPerRound; key < (round+1)*keysPerRound; key++ {
 			c.want("OK", "SET", fmt.Sprint(key), valueOf(key))
 		}
