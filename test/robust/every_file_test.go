@@ -35,7 +35,7 @@ func inThreeRounds(t *testing.T, kill bool, args []string) string {
 		srv := start(t, dir, args...)
 		c := dial(t, srv.Addr)
 		if slices.Equal(args, cacheArgs()) {
-			// A new policy enables blob files at once. Maintenance may not do so before the round ends.
+			// A new policy enables blob files at once. Maintenance may come too late.
 			c.want("OK", "CONFIG", "SET", "maxmemory-policy", "allkeys-random")
 		}
 		for key := round * keysPerRound; key < (round+1)*keysPerRound; key++ {
