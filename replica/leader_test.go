@@ -31,6 +31,13 @@ func TestHandOverToOneThatApplies(t *testing.T) {
 	t.Cleanup(func() { _ = second.Close() })
 	introduce(first, second)
 	addVoter(t, first, second.ID())
+	// Otherwise the promotion may be in the same batch as the entry that hangs, and never take effect.
+	until(t, func() error {
+		if role, _ := new(second.Membership()).Role(second.ID()); role != Voter {
+			return ErrNotVoter
+		}
+		return nil
+	})
 	proposeAll(t, first, []string{"x"})
 	await(t, reached)
 	defer close(proceed)
