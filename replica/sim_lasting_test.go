@@ -72,6 +72,18 @@ var simLastingFaults = []simLastingFault{
 		simulate.Pick(leader.Run, leader, follower).writeLarge(simLargeWrite)
 		return nil
 	}},
+	{name: "too many writes for the leader's link", inject: func(m, _ *simMember) *simMember {
+		m.limitLinks(simSlowLink / 4)
+		m.writeLargeSeries(simLargeWrite / 8)
+		return m
+	}},
+	{name: "too many writes for all links", keepsLeader: true, inject: func(leader, _ *simMember) *simMember {
+		for _, m := range leader.currentMembers() {
+			m.limitLinks(simSlowLink)
+		}
+		leader.writeLargeSeries(simLargeWrite / 4)
+		return nil
+	}},
 	{name: "slow follower", pauseMax: 3 * simElection, keepsLeader: true, inject: func(_, m *simMember) *simMember {
 		m.limitLinks(simSlowLink / 50)
 		m.slowDisk(time.Second)
@@ -116,6 +128,13 @@ func (g *simGroup) slowDisks(delay time.Duration) {
 
 func (m *simMember) writeLarge(bytes int) {
 	m.do(func(p *simProcess) { p.submitInternal("SET", "large", strings.Repeat("x", bytes)) })
+}
+
+// writeLargeSeries writes four times a second, for five seconds.
+func (m *simMember) writeLargeSeries(bytes int) {
+	for i := range time.Duration(20) {
+		m.After(i*time.Second/4, func() { m.writeLarge(bytes) })
+	}
 }
 
 // outlast injects a fault, and checks how long clients wait.

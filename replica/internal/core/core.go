@@ -100,6 +100,7 @@ type Core struct {
 	logReads  logReadQueue
 	election  electionState
 	transfer  transferState
+	link      linkState
 	proposals []proposal
 	reads     raftReads
 	pollAt    time.Duration // for the tracker
@@ -113,6 +114,7 @@ type peer struct {
 	id        uint64
 	contactAt time.Duration // of its last message; 0 if there was none
 
+	probes   probeTimes
 	snapshot snapshotTransfer
 	followerState
 }

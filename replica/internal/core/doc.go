@@ -19,6 +19,7 @@
 //	save.go, apply.go the two queues; storage.go is the log as the library reads it
 //	election.go       timers and campaigns; transfer.go has leadership transfers
 //	stall.go          notices slow and hung disks, and links that lose entries
+//	slow_link.go      replaces a leader whose link is much slower than another voter's
 //	log_read.go       reads old entries for members that lag
 //	requests.go       proposals, and reads by Raft's ReadIndex; package readindex has the other reads
 //	snapshot.go       snapshots for members that lack more than the log holds

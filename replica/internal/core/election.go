@@ -112,6 +112,7 @@ func (c *Core) tick() {
 		c.resumeProposals()
 		c.leaveIfRemoving()
 		c.resignIfImpaired()
+		c.checkLink()
 	}
 }
 
@@ -154,6 +155,7 @@ func (c *Core) onLeaderChange(leader Leader, wasLeader bool, appended []raftmsg.
 		c.termLeaderID = 0
 	}
 	c.transfer, c.storage.loaded = transferState{}, nil
+	c.resetProbes()
 	if c.isLeader() {
 		c.termStart, c.election.tickAt = appended[len(appended)-1].Index, c.now
 		c.applies.times.queuedAt, c.applies.times.followersTook = c.now, 0 // it has not watched the others before

@@ -40,6 +40,7 @@ type group struct {
 	members []*member // by ID, from 1
 
 	cut       map[[2]uint64]bool
+	delay     map[uint64]time.Duration // of the messages from and to a member
 	onMessage func(m *raftmsg.Message)
 
 	commands     map[uint64]uint64 // the key of each command that any member has applied, by index
@@ -167,7 +168,7 @@ func (g *group) send(m raftmsg.Message) {
 		})
 	}
 	if !g.cut[[2]uint64{m.From, m.To}] {
-		g.after(g.latency, deliver)
+		g.after(g.latency+max(g.delay[m.From], g.delay[m.To]), deliver)
 	}
 }
 

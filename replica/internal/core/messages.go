@@ -79,6 +79,8 @@ func (c *Core) observe(m *raftmsg.Message) {
 	}
 	p.contactAt = c.now
 	switch {
+	case m.Type == raftmsg.Ping:
+		c.receiveLinkMessage(p, m)
 	case m.Term != c.state.Term:
 	case m.Type == raftmsg.AppendResp && !m.Reject && m.Index > p.matchIndex:
 		p.matchIndex, p.droppedAt = m.Index, 0

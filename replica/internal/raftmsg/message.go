@@ -13,7 +13,7 @@ type Type uint8
 // The types that members handle. They ignore all others.
 const (
 	StaleTerm     Type = 4  // answers a message of an earlier term, and only reports the sender's term
-	Ping          Type = 5  // carries a message of package readindex in Payload
+	Ping          Type = 5  // carries a message of package readindex in Payload, unless it has a Hint
 	Propose       Type = 7  // Entries for the leader
 	Append        Type = 12 // Entries that follow Index and LogTerm, and Commit
 	AppendResp    Type = 13 // the sender has the log up to Index; after a rejection, Hint and LogTerm say where to try next
@@ -27,6 +27,15 @@ const (
 	TimeoutNow    Type = 24 // asks the successor to start an election
 	PreVote       Type = 26
 	PreVoteResp   Type = 27
+)
+
+// The Hint of a Ping with which members compare their links. Its Payload is only padding, which
+// package readindex cannot decode, so releases before 0.6.0 ignore these messages.
+const (
+	LinkProbe   = iota + 1 // travels with the entries; Index is the time at its sender
+	LinkEcho               // repeats that Index
+	LinkRequest            // asks a voter to probe the others with Index bytes, within Commit nanoseconds
+	LinkOffer              // a quorum has answered in that time; LogTerm is the sender's term
 )
 
 // Message is a message between two members.

@@ -26,7 +26,7 @@ type route struct {
 
 // routeOf keeps an Append without entries in order with the others, or Raft would reject it.
 func routeOf(m *raftmsg.Message) route {
-	return route{m.To, m.Type == raftmsg.Append || m.Type == raftmsg.Propose}
+	return route{m.To, m.Type == raftmsg.Append || m.Type == raftmsg.Propose || m.Type == raftmsg.Ping && m.Hint == raftmsg.LinkProbe}
 }
 
 // peer sends the messages of one route.
