@@ -5,11 +5,9 @@ import (
 	"fmt"
 	"math/bits"
 	"sync"
-	"unsafe"
 
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
-	"github.com/redoubt-db/redoubt/sm"
 )
 
 // This file measures the memory of each client. While all clients together use more than
@@ -84,20 +82,12 @@ type sessionMemoryUse struct {
 // the batch instead.
 func (s *Session) memory() int64 {
 	n := sessionBytes + cap(s.input.buf) + cap(s.replyBuf) + s.output.unsentBytes + s.output.waitingPieceBytes + s.input.reader.Room()
-	if s.multi != nil {
-		n += s.multi.memory()
-	}
-	n += s.pending.multiBytes + s.deferredCmd.argsBytes + s.watchedKeyBytes + cap(s.watchedKeys)*int(unsafe.Sizeof(sm.WatchGuard{}))
+	n += s.transaction.memory() + s.pending.multiBytes + s.deferredCmd.argsBytes
 	if s.clientCache != nil {
 		_, bytes := s.clientCache.Size()
 		n += bytes
 	}
 	return int64(n + s.subscriptions.memoryBytes + cap(s.subscriptions.deferredMessages))
-}
-
-// memory returns the memory of the queued commands: their bytes, and the slices that hold them.
-func (m *multiState) memory() int {
-	return m.queuedBytes + m.argCount*int(unsafe.Sizeof([]byte{})) + cap(m.commands)*int(unsafe.Sizeof(queuedCommand{}))
 }
 
 // reportMemory updates clientMemory if the session's memory has changed. That may close s at once,

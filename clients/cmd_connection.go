@@ -117,7 +117,7 @@ func hello(s *Session, args [][]byte) resp.Value {
 			return errReply
 		}
 	}
-	if !s.authenticated && !s.svc.users.NeedsNoPassword() {
+	if !s.login.isAuthenticated() && !s.svc.users.NeedsNoPassword() {
 		return resp.Error("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> " +
 			"<pass> option can be used to authenticate the client and select the RESP protocol version at the same time")
 	}

@@ -58,7 +58,7 @@ func migrateCommands() []sessionCommand {
 // keys to another server.
 func restoreAsking(s *Session, args [][]byte) resp.Value {
 	restore := s.svc.commandTable.Lookup([]byte("RESTORE"))
-	if s.runningExec != nil {
+	if s.transaction.running != nil {
 		return resp.Error("ERR RESTORE-ASKING is not for transactions; use RESTORE")
 	}
 	e := s.svc.commandsBySpec[restore]

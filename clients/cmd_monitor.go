@@ -65,7 +65,7 @@ func (m *monitorSessions) list() []*Session {
 }
 
 func monitor(s *Session, _ [][]byte) resp.Value {
-	if s.runningExec != nil {
+	if s.transaction.running != nil {
 		return resp.Error("ERR MONITOR isn't allowed for DENY BLOCKING client")
 	}
 	s.setFlag(flagMonitor, true)
@@ -85,8 +85,8 @@ func (svc *Service) feedMonitors(s *Session, e *commandEntry, args [][]byte) {
 	if svc.monitors.count.Load() == 0 || e.Flags&command.Admin != 0 {
 		return
 	}
-	if e.name == "exec" && s.multi != nil && !s.multi.hasRefusedCommand {
-		for _, q := range s.multi.commands {
+	if e.name == "exec" && s.transaction.canExecute() {
+		for _, q := range s.transaction.queued.commands {
 			svc.feedMonitors(s, q.cmd, q.args)
 		}
 	}

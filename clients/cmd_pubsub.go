@@ -78,7 +78,7 @@ func pubsubCommands() []sessionCommand {
 // subscribeHandler returns the handler of SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE.
 func subscribeHandler(kind subscriptionKind, word string) run {
 	return func(s *Session, args [][]byte) resp.Value {
-		if s.runningExec != nil && kind == byShard {
+		if s.transaction.running != nil && kind == byShard {
 			return resp.Error("ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client")
 		}
 		var pushes []byte

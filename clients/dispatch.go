@@ -43,7 +43,7 @@ func (s *Session) dispatch(args [][]byte) bool {
 			s.parsingPaused = true
 			return false
 		}
-		s.abortMulti()
+		s.transaction.abort()
 		svc.stats.UnknownCommands.Add(1)
 		s.reply(s.refusalReply(args, errReply))
 		return true
@@ -81,7 +81,7 @@ func (s *Session) dispatch(args [][]byte) bool {
 		}
 	}
 	if refusal := s.checkAllowed(e, args); !refusal.IsNone() {
-		s.abortMulti()
+		s.transaction.abort()
 		e.stats.RejectedCalls.Add(1)
 		s.reply(s.refusalReply(args, refusal))
 		return true
@@ -97,7 +97,7 @@ func (s *Session) dispatch(args [][]byte) bool {
 			args[0] = []byte(e.OOMName(!bytes.HasPrefix(r.Text(), []byte("OOM"))))
 		}
 	}
-	if s.multi != nil && !runsInMulti(e) {
+	if s.transaction.queued != nil && !runsInMulti(e) {
 		s.queue(e, args)
 		return true
 	}
@@ -117,12 +117,12 @@ func (s *Session) mustPark(e *commandEntry, args [][]byte) bool {
 	if s.svc.pause.active() && s.svc.pause.stops(s, e) {
 		return true
 	}
-	queued := s.multi != nil && !runsInMulti(e)
+	queued := s.transaction.queued != nil && !runsInMulti(e)
 	switch {
 	case queued || e.Flags&command.Immediate != 0:
 		return false
 	case e.declaresNoWrites: // see storeAndRead
-	case e.Write != nil || e.name == "exec" && (s.multi == nil || !s.multi.readsState):
+	case e.Write != nil || e.name == "exec" && (s.transaction.queued == nil || !s.transaction.queued.readsState):
 		return s.pending.reads > 0
 	case e.isBlockingRead:
 		return s.pending.count() > 0 // it could not block inside a batch
@@ -160,7 +160,7 @@ func (s *Session) route(e *commandEntry, args [][]byte) {
 		}
 		start := s.svc.mono()
 		v := s.runRecovering(e, args)
-		if s.awaitsDeferredReply && s.runningExec == nil { // otherwise it is EXEC, and one of its commands is deferred
+		if s.awaitsDeferredReply && s.transaction.running == nil { // otherwise it is EXEC, and one of its commands is deferred
 			s.deferredCmd = newDeferredCommand(e, argv.Clone(args), start)
 			return
 		}
@@ -200,7 +200,7 @@ func (s *Session) checkAllowed(e *commandEntry, args [][]byte) resp.Value {
 	if e.Flags&command.Protected != 0 && !svc.allowsProtected(s, e) {
 		return protectedReply(e)
 	}
-	if e.Flags&command.NoMulti != 0 && s.multi != nil {
+	if e.Flags&command.NoMulti != 0 && s.transaction.queued != nil {
 		return resp.Error("ERR Command not allowed inside a transaction")
 	}
 	if e.Flags&command.DenyOOM != 0 {

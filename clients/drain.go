@@ -55,7 +55,7 @@ func (s *Session) drainTime() time.Duration { return time.Duration(s.svc.mono() 
 // finishesPipeline reports whether a draining session still accepts input. Once it has returned
 // false, the session parses nothing more.
 func (s *Session) finishesPipeline() bool {
-	if s.input.unparsedBytes() == 0 && s.multi == nil || s.drainTime() > pipelineGrace {
+	if s.input.unparsedBytes() == 0 && s.transaction.queued == nil || s.drainTime() > pipelineGrace {
 		s.startDrain(drainReplies)
 	}
 	return s.drain.phase == drainPipeline

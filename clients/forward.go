@@ -25,7 +25,7 @@ var (
 // forward sends a command whose slot is n to its shard. Other commands of the session wait for the
 // reply.
 func (s *Session) forward(t *slot.Table, n int, e *commandEntry, args [][]byte) slotRoutingResult {
-	switch queues := s.multi != nil && e.name != "exec"; {
+	switch queues := s.transaction.queued != nil && e.name != "exec"; {
 	case queues && !runsInMulti(e) && !forwardableInMulti(e, n):
 		return s.rejectOrDeny(e, args, errForwardedMulti)
 	case queues, n == slot.None && shards.ForAll[e.name] == nil, !s.allowedWhileSubscribed(e):
@@ -38,7 +38,8 @@ func (s *Session) forward(t *slot.Table, n int, e *commandEntry, args [][]byte) 
 	if denial := s.denial(e, args); !denial.IsNone() {
 		return s.reject(e, denial)
 	}
-	if e.name == "exec" && slices.ContainsFunc(s.multi.commands, s.preventsForwarding) { // queued before the group became a shard
+	// Such a command was queued before the group became a shard.
+	if e.name == "exec" && s.transaction.hasQueued(s.preventsForwarding) {
 		return s.reject(e, s.refusalReply(args, errForwardedMulti))
 	}
 	s.sendForwarded(t, e, s.newForwardedRequest(n, e, args))
@@ -99,10 +100,10 @@ func (s *Session) newForwardedRequest(n int, e *commandEntry, args [][]byte) *sh
 		Caller: shards.ForwardedClientState{User: []byte(s.user().Name), Name: stringOr(s.info.name.Load(), ""), DB: s.db, Proto: s.proto,
 			Stale: s.allowsStaleReads, Renames: s.renames()},
 		Slot: n, IsTransaction: e.name == "exec", IsWatch: e.name == "watch" ||
-			e.name == "watchrev", HasWatchedKeys: len(s.watchedKeys) > 0,
+			e.name == "watchrev", HasWatchedKeys: len(s.transaction.watchedKeys) > 0,
 	}
 	if request.IsTransaction {
-		for _, q := range s.multi.commands {
+		for _, q := range s.transaction.queued.commands {
 			q.args[0] = bytes.TrimLeft(q.args[0], " ") // the other node decides for itself whether it is out of memory
 			request.Commands = append(request.Commands, q.args)
 		}

@@ -52,21 +52,21 @@ func (s *Session) waitsForLarge(e *commandEntry, args [][]byte) bool {
 	st, changesMax := &s.largeWrites, s.svc.limits.Load().LargeRequestChanges
 	skipsKeyLocks := st.skipsKeyLocks
 	st.route, st.skipsKeyLocks = 0, false
-	if st.writeChain.acceptsOps && (e.Flags&command.Blocking != 0 && s.multi == nil || s.chainIsFull()) {
+	if st.writeChain.acceptsOps && (e.Flags&command.Blocking != 0 && s.transaction.queued == nil || s.chainIsFull()) {
 		return true
 	}
 	var ops []queuedCommand
 	switch {
-	case s.multi == nil && e.Write != nil &&
+	case s.transaction.queued == nil && e.Write != nil &&
 		(e.work().MayBeLargeWithFewArgs() || max(len(args), s.loop.currentRequestBytes/large.StringBytesPerChange) > changesMax ||
 			s.svc.keyLocks.Any()):
 		ops = []queuedCommand{{e, args}}
-	case s.multi != nil && e.name == "exec":
-		ops = s.multi.commands
+	case s.transaction.queued != nil && e.name == "exec":
+		ops = s.transaction.queued.commands
 	default:
 		return false
 	}
-	if !s.authenticated {
+	if !s.login.isAuthenticated() {
 		return false
 	}
 	st.awaitsKeyLock = !skipsKeyLocks && s.svc.keyLocks.Any() && slices.ContainsFunc(ops, s.waitsForKeyLock)
@@ -120,8 +120,8 @@ func (s *Session) modeOf(ops []queuedCommand, changesMax int) (mode large.Reques
 		return 0
 	}
 	size := s.loop.currentRequestBytes
-	if s.multi != nil {
-		mode, size = s.transactionMode(ops, changesMax), s.multi.queuedBytes
+	if s.transaction.queued != nil {
+		mode, size = s.transactionMode(ops, changesMax), s.transaction.queued.queuedBytes
 	}
 	for _, q := range ops {
 		mode = max(mode, large.RouteOf(q.cmd.work(), q.args, changesMax))

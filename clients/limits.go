@@ -169,7 +169,7 @@ var (
 // maxmemory. If it need not wait, s.outOfMemory says whether it must be refused.
 func (s *Session) waitsForAdmission(e *commandEntry, args [][]byte) bool {
 	s.outOfMemory, s.neverFits = false, false
-	if !s.svc.writer.Evicts() || !s.authenticated {
+	if !s.svc.writer.Evicts() || !s.login.isAuthenticated() {
 		return false
 	}
 	if s.svc.writer.NeverFits(e.Spec, args) {
@@ -178,9 +178,9 @@ func (s *Session) waitsForAdmission(e *commandEntry, args [][]byte) bool {
 	}
 	grows := commit.Growth(e.Spec, args)
 	switch {
-	case s.multi != nil && e.name == "exec":
-		grows = s.multi.dataGrowthBytes
-	case s.multi != nil:
+	case s.transaction.queued != nil && e.name == "exec":
+		grows = s.transaction.queued.dataGrowthBytes
+	case s.transaction.queued != nil:
 		grows = min(grows, 1) // the command is only queued: EXEC counts its bytes
 	}
 	if grows == 0 {

@@ -1,8 +1,6 @@
 package clients
 
 import (
-	"bytes"
-	"cmp"
 	"slices"
 	"strings"
 
@@ -15,21 +13,6 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
-
-// multiState is a transaction between MULTI and EXEC, whose commands are being queued.
-type multiState struct {
-	commands          []queuedCommand
-	queuedBytes       int
-	argCount          int
-	dataGrowthBytes   int64 // bytes that its commands may add to the data
-	readsState        bool  // commands includes a session command that may read data, so EXEC waits for earlier writes
-	hasRefusedCommand bool  // a command was refused, so EXEC aborts
-}
-
-type queuedCommand struct {
-	cmd  *commandEntry
-	args [][]byte
-}
 
 // transactions returns the declarations of MULTI, EXEC and the commands that go with them.
 func transactions() []sessionCommand {
@@ -75,20 +58,11 @@ func runsInMulti(e *commandEntry) bool {
 }
 
 func startMulti(s *Session, _ [][]byte) resp.Value {
-	if s.multi != nil {
+	if !s.transaction.begin() {
 		return resp.Error("ERR MULTI calls can not be nested")
 	}
-	s.multi = &multiState{}
 	s.info.multiCommandCount.Store(0)
 	return resp.OK()
-}
-
-// abortMulti is called when a command was refused. If a transaction is being queued, its EXEC will
-// fail.
-func (s *Session) abortMulti() {
-	if s.multi != nil {
-		s.multi.hasRefusedCommand = true
-	}
 }
 
 // endsMulti reports whether a command ends the transaction even if it is refused. EXEC does, for
@@ -107,7 +81,7 @@ func (s *Session) refusalReply(args [][]byte, errReply resp.Value) resp.Value {
 
 // queue adds a command to the transaction and replies.
 func (s *Session) queue(e *commandEntry, args [][]byte) {
-	m := s.multi
+	m := s.transaction.queued
 	if m.hasRefusedCommand { // EXEC will abort. Queuing nothing more limits the memory of a client that ignores the replies
 		s.reply(queuedReply)
 		return
@@ -119,7 +93,7 @@ func (s *Session) queue(e *commandEntry, args [][]byte) {
 	s.info.multiBytes.Store(int64(m.queuedBytes))
 	m.dataGrowthBytes += commit.Growth(e.Spec, args)
 	m.readsState = m.readsState || e.IsSession() && e.Flags&command.Immediate == 0
-	if limit := s.svc.limits.Load().RequestBytesMax; limit > 0 && int64(m.queuedBytes+s.watchedKeyBytes) > limit {
+	if limit := s.svc.limits.Load().RequestBytesMax; limit > 0 && int64(m.queuedBytes+s.transaction.watchedKeyBytes) > limit {
 		m.hasRefusedCommand = true
 		s.reply(resp.Error("ERR transaction is larger than max-request-size"))
 		return
@@ -128,15 +102,14 @@ func (s *Session) queue(e *commandEntry, args [][]byte) {
 }
 
 func (s *Session) endMulti() {
-	s.multi, s.watchedKeys = nil, nil
+	s.transaction.end()
 	s.info.multiCommandCount.Store(-1)
 	s.info.multiBytes.Store(0)
-	s.watchedKeyBytes = 0
 	s.info.watchedKeyCount.Store(0)
 }
 
 func discard(s *Session, _ [][]byte) resp.Value {
-	if s.multi == nil {
+	if s.transaction.queued == nil {
 		return resp.Error("ERR DISCARD without MULTI")
 	}
 	s.endMulti()
@@ -146,7 +119,7 @@ func discard(s *Session, _ [][]byte) resp.Value {
 // executeMulti turns the queued commands into one request. Session commands run now, and their
 // replies keep their positions in the transaction's reply. SELECT applies to the commands after it.
 func executeMulti(s *Session, _ [][]byte) resp.Value {
-	m := s.multi
+	m := s.transaction.queued
 	switch {
 	case m == nil:
 		return resp.Error("ERR EXEC without MULTI")
@@ -154,7 +127,7 @@ func executeMulti(s *Session, _ [][]byte) resp.Value {
 		s.endMulti()
 		return errExecAbort
 	}
-	guards := s.watchedKeys
+	guards := s.transaction.watchedKeys
 	s.endMulti()
 	if len(m.commands) == 0 && len(guards) == 0 {
 		return resp.Array()
@@ -162,9 +135,9 @@ func executeMulti(s *Session, _ [][]byte) resp.Value {
 	if r := s.refuseTransaction(m); !r.IsNone() {
 		return r
 	}
-	s.runningExec = &execState{commands: m.commands, watchGuards: guards, ops: make([]sm.MultiCommand, len(m.commands)),
+	s.transaction.running = &execState{commands: m.commands, watchGuards: guards, ops: make([]sm.MultiCommand, len(m.commands)),
 		dataGrowthBytes: m.dataGrowthBytes, queuedBytes: m.memory(), dbBeforeExec: s.db}
-	s.pending.multiBytes += s.runningExec.queuedBytes
+	s.pending.multiBytes += s.transaction.running.queuedBytes
 	return s.continueExec()
 }
 
@@ -193,7 +166,7 @@ type stagedMulti struct {
 // continueExec runs the transaction's session commands until one has to wait. When all are done, it
 // stages the request. It returns None, unless the transaction is aborted.
 func (s *Session) continueExec() resp.Value {
-	x := s.runningExec
+	x := s.transaction.running
 	for ; x.nextCommandIndex < len(x.commands); x.nextCommandIndex++ {
 		q := x.commands[x.nextCommandIndex]
 		if r := s.stillAllowed(q); !r.IsNone() {
@@ -206,7 +179,7 @@ func (s *Session) continueExec() resp.Value {
 		}
 		start := s.svc.mono()
 		if !x.costs.admits(q.cmd, start) {
-			s.runningExec, s.pending.multiBytes = nil, s.pending.multiBytes-x.queuedBytes
+			s.transaction.running, s.pending.multiBytes = nil, s.pending.multiBytes-x.queuedBytes
 			s.setDB(x.dbBeforeExec)
 			return command.ExecAbort(errExecTooCostly)
 		}
@@ -220,7 +193,7 @@ func (s *Session) continueExec() resp.Value {
 		x.costs.replyBytes += len(x.ops[x.nextCommandIndex].ReadyReply)
 		x.costs.loopNanos += s.svc.mono() - start
 	}
-	s.runningExec = nil
+	s.transaction.running = nil
 	s.awaitsDeferredReply = s.db != x.dbBeforeExec
 	s.pending.multis = append(s.pending.multis, stagedMulti{x.commands, x.queuedBytes, s.awaitsDeferredReply, x.dbBeforeExec})
 	if s.largeWrites.route == large.Background || s.pending.reads > 0 {
@@ -249,7 +222,7 @@ func (s *Session) continueExec() resp.Value {
 // sessionCommandDone takes the deferred reply of a session command in a transaction, and continues
 // with the next command.
 func (s *Session) sessionCommandDone(v resp.Value) {
-	x := s.runningExec
+	x := s.transaction.running
 	x.ops[x.nextCommandIndex].ReadyReply = v.Append([]byte{}, s.proto)
 	x.costs.replyBytes += len(x.ops[x.nextCommandIndex].ReadyReply)
 	x.nextCommandIndex++
@@ -286,7 +259,7 @@ func readyReplies(ops []sm.MultiCommand) (raw [][]byte) {
 
 // watchKeys runs WATCH. It notes the revisions of the keys in a linearizable view.
 func watchKeys(s *Session, args [][]byte) resp.Value {
-	if s.multi != nil {
+	if s.transaction.queued != nil {
 		return resp.Error("ERR WATCH inside MULTI is not allowed")
 	}
 	keys := argv.Clone(args[1:])
@@ -309,45 +282,13 @@ func watchKeys(s *Session, args [][]byte) resp.Value {
 	return resp.None
 }
 
-// watch adds guards to the session. If WATCH names a key again, the key's first guard stays. Guards
-// of WATCHREV are all kept.
 func (s *Session) watch(guards []sm.WatchGuard) {
-	if len(guards) == 1 { // if each of thousands of WATCHes sorted all guards again, they would take seconds
-		s.watchOne(guards[0])
-	} else {
-		s.watchedKeys = append(s.watchedKeys, guards...)
-		slices.SortStableFunc(s.watchedKeys, compareGuards)
-		s.watchedKeys = slices.CompactFunc(s.watchedKeys, func(a, b sm.WatchGuard) bool {
-			return !a.RequiresExactRev && compareGuards(a, b) == 0
-		})
-	}
-	s.watchedKeyBytes = 0
-	for i := range s.watchedKeys {
-		s.watchedKeyBytes += len(s.watchedKeys[i].Key)
-	}
-	s.info.watchedKeyCount.Store(int32(len(s.watchedKeys)))
-}
-
-func (s *Session) watchOne(g sm.WatchGuard) {
-	at, found := slices.BinarySearchFunc(s.watchedKeys, g, compareGuards)
-	if !found || g.RequiresExactRev {
-		s.watchedKeys = slices.Insert(s.watchedKeys, at, g)
-	}
-}
-
-func compareGuards(a, b sm.WatchGuard) int {
-	order := cmp.Or(cmp.Compare(a.DB, b.DB), bytes.Compare(a.Key, b.Key))
-	switch {
-	case order != 0 || a.RequiresExactRev == b.RequiresExactRev:
-		return order
-	case a.RequiresExactRev:
-		return 1
-	}
-	return -1
+	s.transaction.watch(guards)
+	s.info.watchedKeyCount.Store(int32(len(s.transaction.watchedKeys)))
 }
 
 func watchRevisions(s *Session, args [][]byte) resp.Value {
-	if s.multi != nil {
+	if s.transaction.queued != nil {
 		return resp.Error("ERR WATCHREV inside MULTI is not allowed")
 	}
 	if len(args)%2 == 0 {
@@ -368,9 +309,8 @@ func watchRevisions(s *Session, args [][]byte) resp.Value {
 }
 
 func unwatch(s *Session, _ [][]byte) resp.Value {
-	if s.multi == nil {
-		s.watchedKeys, s.watchedKeyBytes = nil, 0
-		s.info.watchedKeyCount.Store(0)
+	if s.transaction.queued == nil {
+		s.endMulti()
 	}
 	return resp.OK()
 }

@@ -139,7 +139,7 @@ func TestWatchAndWatchRevOfOneKey(t *testing.T) {
 	c := startNode(t).stepped(t)
 	c.want("WATCHREV k 0; WATCH k; SET k v; DEL k; MULTI; PING; EXEC", "+QUEUED", "*-1")
 	c.want("WATCHREV k 0; WATCH k; WATCHREV k 0; WATCH k; WATCH k", "+OK")
-	if len(c.watchedKeys) != 3 || c.watchedKeys[0].RequiresExactRev {
-		t.Errorf("the guards are %v, want one of WATCH and then two of WATCHREV", c.watchedKeys)
+	if len(c.transaction.watchedKeys) != 3 || c.transaction.watchedKeys[0].RequiresExactRev {
+		t.Errorf("the guards are %v, want one of WATCH and then two of WATCHREV", c.transaction.watchedKeys)
 	}
 }

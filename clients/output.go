@@ -131,7 +131,7 @@ func (s *Session) checkOutput() {
 	if s.runningExport != nil { // an export is sent no faster than the client reads it
 		limit = conf.OutputLimit{}
 	}
-	if !s.authenticated {
+	if !s.login.isAuthenticated() {
 		limit = conf.OutputLimit{Hard: unauthenticatedUnsentMax}
 	}
 	now := s.svc.mono()

@@ -29,11 +29,8 @@ func (p *clientPauseState) stops(s *Session, e *commandEntry) bool {
 	switch {
 	case s.svc.mono() >= p.untilNanos, reportsHealth(e):
 		return false
-	case p.pausesAllCommands, mayWrite(e), e.name == "exec" && s.multi != nil && slices.ContainsFunc(s.multi.commands, func(
-		q queuedCommand,
-	) bool {
-		return mayWrite(q.cmd)
-	}):
+	case p.pausesAllCommands, mayWrite(e),
+		e.name == "exec" && s.transaction.hasQueued(func(q queuedCommand) bool { return mayWrite(q.cmd) }):
 		if p.pausedSessions == nil {
 			p.pausedSessions = map[*Session]struct{}{}
 		}

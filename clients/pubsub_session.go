@@ -33,7 +33,7 @@ func (s *Session) subscribe(kind subscriptionKind, name string) int {
 		s.subscriptions.memoryBytes += subscriptionBytes + len(name)
 		s.subscriptions.seqByName[kind][name] = s.subscriptions.lastSeq
 		// a RESP2 client would mistake an earlier message for EXEC's reply
-		s.subscriptions.deferMessages = s.subscriptions.deferMessages || s.runningExec != nil
+		s.subscriptions.deferMessages = s.subscriptions.deferMessages || s.transaction.running != nil
 		s.loop.subscribers.add(s, kind, name)
 		s.svc.pubSub.add(s.loop, kind, name)
 		s.updateSubscriptionInfo(kind)
@@ -117,7 +117,7 @@ func (s *Session) allowedWhileSubscribed(e *commandEntry) bool {
 // name. CLIENT REPLY does not suppress them. In a transaction they replace the command's reply, as
 // in Redis.
 func (s *Session) confirm(pushes []byte) resp.Value {
-	if s.runningExec != nil {
+	if s.transaction.running != nil {
 		return resp.Raw(pushes)
 	}
 	if s.replyMode == replySkip {

@@ -417,7 +417,7 @@ func (s *Session) Read(run func(view *keyspace.View) resp.Value) {
 // sessionRead prepares op as the read of a session command. Inside a transaction, the result
 // becomes the command's element of the transaction's reply.
 func (s *Session) sessionRead(op readOp) readOp {
-	if s.runningExec == nil {
+	if s.transaction.running == nil {
 		op.discardReply = s.owner() == any(&s.mutedOwner)
 		return op
 	}

@@ -156,7 +156,9 @@ func TestInvalidJSONRequests(t *testing.T) {
 
 func TestWatchedKeysOfTwoSlots(t *testing.T) {
 	t.Parallel()
-	s := &Session{multi: &multiState{}, watchedKeys: []sm.WatchGuard{{Key: []byte("a")}, {Key: []byte("b")}}}
+	s := &Session{}
+	s.transaction.begin()
+	s.transaction.watch([]sm.WatchGuard{{Key: []byte("a")}, {Key: []byte("b")}})
 	if _, err := s.slotOf(&commandEntry{name: "exec"}, nil); err != command.ErrCrossSlot {
 		t.Errorf("EXEC: %v, want %v", err, command.ErrCrossSlot)
 	}

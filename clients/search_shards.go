@@ -22,7 +22,7 @@ func (e *commandEntry) usesIndexes() bool {
 // routeSearch is routeBySlot for the commands on indexes.
 func (s *Session) routeSearch(t *slot.Table, e *commandEntry, args [][]byte) slotRoutingResult {
 	switch {
-	case s.multi != nil:
+	case s.transaction.queued != nil:
 		return s.rejectOrDeny(e, args, command.ErrorReply(command.ErrSearchInShards))
 	case s.sharding.servesForwarded && !e.SearchesAllShards():
 		return routeLocal

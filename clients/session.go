@@ -4,16 +4,13 @@ import (
 	"bytes"
 	"errors"
 	"slices"
-	"sync/atomic"
 	"time"
 
-	"github.com/redoubt-db/redoubt/clients/accounts"
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/internal/pieces"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/internal/invariants"
 	"github.com/redoubt-db/redoubt/resp"
-	"github.com/redoubt-db/redoubt/sm"
 )
 
 // Limits of one connection.
@@ -65,9 +62,7 @@ type Session struct {
 
 	proto            resp.Protocol
 	db               uint32
-	authenticated    bool
-	account          atomic.Pointer[accounts.Account]
-	implicitLogin    bool // logged in as the default user without AUTH or HELLO
+	login            login
 	changingUsers    bool // the suspended command changes users
 	closeAfterReply  bool // the command deleted this session's own user, or revoked rights that it is using
 	replyMode        replyMode
@@ -89,9 +84,7 @@ type Session struct {
 	readIndexCallback *onceCallback // of the last call of requestReadIndex
 
 	blockingCommand *waiter // the blocking command that is waiting
-	multi           *multiState
-	runningExec     *execState // an EXEC whose session commands are being run
-	watchedKeys     []sm.WatchGuard
+	transaction     transaction
 	subscriptions   subscriptions
 	clientCache     *clientCache // the client-side cache; nil without CLIENT TRACKING
 	replconf        replconfState
@@ -100,9 +93,8 @@ type Session struct {
 	mutedOwner      mutedReplyOwner
 	lastWriteRev    uint64 // main revision of the last write, for WAIT
 
-	watchedKeyBytes int // size of the keys in watchedKeys
-	memoryUse       sessionMemoryUse
-	sharding        sessionShardState
+	memoryUse sessionMemoryUse
+	sharding  sessionShardState
 }
 
 // mutedReplyOwner is the owner of an op whose reply is dropped.
@@ -237,7 +229,7 @@ func (s *Session) resume() {
 func (s *Session) parse(b []byte) int {
 	done := 0
 	for done < len(b) && !s.mustWait() {
-		args, n, err := s.input.reader.Next(b[done:], &s.svc.limits.Load().Limits, s.authenticated)
+		args, n, err := s.input.reader.Next(b[done:], &s.svc.limits.Load().Limits, s.login.isAuthenticated())
 		if err != nil {
 			s.protocolError(err)
 			done = len(b)
@@ -344,7 +336,7 @@ func (s *Session) finish(v resp.Value) {
 	}
 	cmd := s.deferredCmd
 	s.recordDeferred(v)
-	if s.runningExec != nil {
+	if s.transaction.running != nil {
 		s.sessionCommandDone(v)
 	} else {
 		s.replyCounted(cmd.cmd, cmd.args, v)
@@ -454,8 +446,7 @@ func (s *Session) tearDown() {
 	s.closed, s.awaitsDeferredReply = true, false
 	s.input.buf = nil
 	s.input.parsedBytes = 0
-	s.multi = nil
-	s.watchedKeys = nil
+	s.transaction.end()
 	s.longReplies = pieces.Queue{}
 	for i := range s.pending.deferredReads {
 		s.pending.deferredReads[i].pinnedKeys.Drop()

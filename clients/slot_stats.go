@@ -12,18 +12,18 @@ import (
 // slotOf returns the slot of a command's keys, or slot.None. The keys of EXEC are those that its
 // transaction has watched and queued.
 func (s *Session) slotOf(e *commandEntry, args [][]byte) (n int, err error) {
-	if e.name != "exec" || s.multi == nil {
+	if e.name != "exec" || s.transaction.queued == nil {
 		return s.svc.slotWith(e, args, slot.None)
 	}
 	n = slot.None
-	for i := range s.watchedKeys {
-		of := slot.Of(s.watchedKeys[i].Key)
+	for i := range s.transaction.watchedKeys {
+		of := slot.Of(s.transaction.watchedKeys[i].Key)
 		if n != slot.None && of != n {
 			return slot.None, command.ErrCrossSlot
 		}
 		n = of
 	}
-	for _, q := range s.multi.commands {
+	for _, q := range s.transaction.queued.commands {
 		if n, err = s.svc.slotWith(q.cmd, q.args, n); err != nil {
 			break
 		}

@@ -51,10 +51,10 @@ var errCommonInMulti = resp.Error("ERR functions cannot be changed inside a tran
 
 // routeBySlot decides where a command runs.
 func (s *Session) routeBySlot(t *slot.Table, e *commandEntry, args [][]byte) slotRoutingResult {
-	if e.name == "sunsubscribe" && s.multi != nil && (s.shouldForward() || s.sharding.servesForwarded) {
+	if e.name == "sunsubscribe" && s.transaction.queued != nil && (s.shouldForward() || s.sharding.servesForwarded) {
 		return s.rejectOrDeny(e, args, errForwardedMulti)
 	}
-	if s.svc.node.Loading.Load() || e.name == "sunsubscribe" || e.name == "exec" && (s.multi == nil || s.multi.hasRefusedCommand) {
+	if s.svc.node.Loading.Load() || e.name == "sunsubscribe" || e.name == "exec" && !s.transaction.canExecute() {
 		return routeLocal
 	}
 	if e.usesIndexes() {
@@ -91,7 +91,7 @@ func (s *Session) awaitSlot(e *commandEntry, args [][]byte) slotRoutingResult {
 	h, now := &s.sharding, s.svc.mono()
 	h.slotWaitStartNanos = cmp.Or(h.slotWaitStartNanos, now)
 	waited := time.Duration(now - h.slotWaitStartNanos)
-	if waited > s.svc.writer.Timeout() || !s.authenticated {
+	if waited > s.svc.writer.Timeout() || !s.login.isAuthenticated() {
 		return s.rejectOrDeny(e, args, command.ErrorReply(command.ErrMoving))
 	}
 	if !h.retryScheduled {
@@ -125,7 +125,7 @@ func (s *Session) denial(e *commandEntry, args [][]byte) resp.Value {
 // reject replies with an error. For EXEC it is not wrapped in EXECABORT, since cluster clients look
 // for MOVED, unless the commands before it can still get the redirection.
 func (s *Session) reject(e *commandEntry, reply resp.Value) slotRoutingResult {
-	if s.abortMulti(); e.name == "exec" {
+	if s.transaction.abort(); e.name == "exec" {
 		s.endMulti()
 		if s.sharding.withheldQueuedReplies > 0 && isRedirection(reply.Encode(s.proto)) {
 			s.flushQueuedReplies(reply)
@@ -147,7 +147,7 @@ func (s *Session) changeFunctions(e *commandEntry, args [][]byte) slotRoutingRes
 	if s.pending.count() > 0 {
 		return routeParked
 	}
-	if s.multi != nil {
+	if s.transaction.queued != nil {
 		return s.rejectOrDeny(e, args, errCommonInMulti)
 	}
 	if refusal := s.checkAllowed(e, args); !refusal.IsNone() {

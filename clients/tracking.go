@@ -150,7 +150,7 @@ func (s *Session) trackOp(op *sm.LocalOp) {
 // afterCommand is called after each command, and ends the effect of CLIENT CACHING. Commands of
 // CLIENT do not end it, and in a transaction it lasts to the end.
 func (c *clientCache) afterCommand(name []byte) {
-	if c.nextCachingChoice != cachingUnset && c.Owner.multi == nil && c.Owner.runningExec == nil && !argv.Is(name, "CLIENT") {
+	if c.nextCachingChoice != cachingUnset && !c.Owner.transaction.isActive() && !argv.Is(name, "CLIENT") {
 		c.nextCachingChoice = cachingUnset
 	}
 }

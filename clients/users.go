@@ -39,15 +39,14 @@ func (svc *Service) usersSupported() bool {
 }
 
 // user returns the account under which the session runs its commands. Any goroutine may call it.
-func (s *Session) user() *accounts.Account { return s.account.Load() }
+func (s *Session) user() *accounts.Account { return s.login.account.Load() }
 
 // rights returns what the user may do, or nil if the user may do everything.
-func (s *Session) rights() *acl.Rights { return s.account.Load().Rights() }
+func (s *Session) rights() *acl.Rights { return s.login.account.Load().Rights() }
 
 // logIn makes a the session's user.
 func (s *Session) logIn(a *accounts.Account) {
-	s.authenticated, s.implicitLogin = true, false
-	s.account.Store(a)
+	s.login.set(a, explicitLogin)
 	s.info.user.Store(&a.Name)
 }
 
@@ -55,12 +54,12 @@ func (s *Session) logIn(a *accounts.Account) {
 // password, otherwise none.
 func (s *Session) logOut() {
 	if s.svc.users.NeedsNoPassword() {
-		s.logIn(s.svc.users.DefaultAccount())
-		s.implicitLogin = true
+		a := s.svc.users.DefaultAccount()
+		s.login.set(a, implicitLogin)
+		s.info.user.Store(&a.Name)
 		return
 	}
-	s.authenticated, s.implicitLogin = false, false
-	s.account.Store(s.svc.users.Unauthenticated)
+	s.login.set(s.svc.users.Unauthenticated, noLogin)
 	s.info.user.Store(nil)
 }
 

@@ -32,7 +32,7 @@ func (s *Session) checkACL(rights *acl.Rights, e *commandEntry, args [][]byte) r
 	if s.sharding.servesForwarded && (e.name == "multi" || e.name == "unwatch") {
 		return resp.None
 	}
-	if !s.authenticated {
+	if !s.login.isAuthenticated() {
 		if !s.svc.users.NeedsNoPassword() {
 			return noAuth
 		}
@@ -42,11 +42,11 @@ func (s *Session) checkACL(rights *acl.Rights, e *commandEntry, args [][]byte) r
 		}
 	}
 	v, object := s.checkRights(rights, e, args)
-	if v.Missing == acl.EveryKeyPermission && s.multi != nil && !runsInMulti(e) {
+	if v.Missing == acl.EveryKeyPermission && s.transaction.queued != nil && !runsInMulti(e) {
 		return resp.None // as in Redis, the error comes when the command runs
 	}
-	if v.Missing == acl.DatabasePermission && s.multi != nil && !runsInMulti(e) && e.name != "select" &&
-		slices.ContainsFunc(s.multi.commands, func(q queuedCommand) bool { return q.cmd.name == "select" }) {
+	if v.Missing == acl.DatabasePermission && s.transaction.queued != nil && !runsInMulti(e) && e.name != "select" &&
+		s.transaction.hasQueued(func(q queuedCommand) bool { return q.cmd.name == "select" }) {
 		return resp.None // it will run in another database, and EXEC checks it there
 	}
 	switch v.Missing {
@@ -229,7 +229,7 @@ func denialReason(m acl.Missing) string {
 // noteDenial records for ACL LOG that a command of this session was refused.
 func (s *Session) noteDenial(m acl.Missing, object string) {
 	context := "toplevel"
-	if s.multi != nil || s.runningExec != nil {
+	if s.transaction.isActive() {
 		context = "multi"
 	}
 	s.noteRefusal(denialReason(m), context, object, s.user().Name)

@@ -23,15 +23,11 @@ func (svc *Service) reviewSessions(names []string) {
 // reviewSessions applies a change of users to the sessions of this loop. names lists the changed
 // users. A session is closed if its user was removed, or may no longer receive what the session is
 // subscribed to.
-//
-// If the default user no longer needs a password, sessions that have not logged in get the default
-// user. During startup, clients may have connected without a password before the node had the
-// group's users. If the group requires a password, these sessions have to log in now.
 func (l *loop) reviewSessions(names []string, starting bool) {
-	open := l.svc.users.NeedsNoPassword()
+	needsPassword := !l.svc.users.NeedsNoPassword()
 	for _, s := range l.sessionsByID {
 		switch a := s.user(); {
-		case open && !s.authenticated, !open && starting && s.implicitLogin:
+		case s.login.isOutdated(needsPassword, starting):
 			s.logOut()
 		case a.User() == nil && a != l.svc.users.Unauthenticated, slices.Contains(names, a.Name) && !(s.maySubscribe() && s.mayStream()):
 			if s.changingUsers { // a command of this session made the change: its reply must be sent first

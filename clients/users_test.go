@@ -81,7 +81,7 @@ func TestRightsTakenJustBeforeAWrite(t *testing.T) {
 		admin.Want("ACL SETUSER keyless +@all", "OK")
 		for _, s := range n.clients.all() {
 			if s.info.flags.Load()&flagBlocked != 0 {
-				s.account.Store(n.users.Find("keyless"))
+				s.login.account.Store(n.users.Find("keyless"))
 			}
 		}
 		admin.Run(x[1])
