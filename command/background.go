@@ -22,32 +22,6 @@ func (s *Spec) BeginOnScratch(f *keyspace.ScratchSpace) {
 	f.NextCommand()
 }
 
-// legacyAccessSteps is the extra cost that a script was charged for each command that could not run
-// on a scratch store, from keyspace.SemanticsOfScriptCosts until
-// keyspace.SemanticsOfBackgroundLimits.
-const legacyAccessSteps = 120
-
-// hasLegacyAccessCost reports whether the command was charged legacyAccessSteps. It describes
-// released versions, so its lists never change.
-func (s *Spec) hasLegacyAccessCost(argv [][]byte) bool {
-	if s.DocGroup != "generic" && s.DocGroup != "server" {
-		return !s.RunsInBackground()
-	}
-	switch s.Name {
-	case "RESTORE":
-		for i := 4; i < len(argv); i++ {
-			if args(argv).Is(i, "IDLETIME") || args(argv).Is(i, "FREQ") {
-				return true
-			}
-		}
-		return false
-	case "COPY", "SORT", "SORT_RO", "DEL", "UNLINK", "EXISTS", "TYPE", "RENAME", "RENAMENX", "MOVE", "DUMP",
-		"EXPIRE", "PEXPIRE", "EXPIREAT", "PEXPIREAT", "PERSIST", "TTL", "PTTL", "EXPIRETIME", "PEXPIRETIME":
-		return false
-	}
-	return true
-}
-
 // applyRequestLimits gives a run the limits of its scratch store or bounded attempt, and reports
 // whether a bounded attempt has lowered its step limit.
 func (s *scriptRunner) applyRequestLimits(r *script.RunRequest) bool {

@@ -2,9 +2,37 @@ package command
 
 import "github.com/redoubt-db/redoubt/keyspace"
 
+// This file has behavior that only logs of earlier releases still need. Nothing here may change.
+
+// legacyAccessSteps is the extra cost that a script was charged for each command that could not run
+// on a scratch store, from keyspace.SemanticsOfScriptCosts until
+// keyspace.SemanticsOfBackgroundLimits.
+const legacyAccessSteps = 120
+
+// hasLegacyAccessCost reports whether the command was charged legacyAccessSteps. It describes
+// released versions, so its lists never change.
+func (s *Spec) hasLegacyAccessCost(argv [][]byte) bool {
+	if s.DocGroup != "generic" && s.DocGroup != "server" {
+		return !s.RunsInBackground()
+	}
+	switch s.Name {
+	case "RESTORE":
+		for i := 4; i < len(argv); i++ {
+			if args(argv).Is(i, "IDLETIME") || args(argv).Is(i, "FREQ") {
+				return true
+			}
+		}
+		return false
+	case "COPY", "SORT", "SORT_RO", "DEL", "UNLINK", "EXISTS", "TYPE", "RENAME", "RENAMENX", "MOVE", "DUMP",
+		"EXPIRE", "PEXPIRE", "EXPIREAT", "PEXPIREAT", "PERSIST", "TTL", "PTTL", "EXPIRETIME", "PEXPIRETIME":
+		return false
+	}
+	return true
+}
+
 // Release 0.2.0 had its own error texts for the stream commands that came after Redis 7.0, and
 // checked their arguments before their keys. A script can store an error text, so a log from before
-// SemanticsOfRedis8 must get exactly these errors. Nothing here may change.
+// SemanticsOfRedis8 must get exactly these errors.
 
 const (
 	errRelease2IDsNumber  Error = "ERR Parameter `numids` should be greater than 0"
