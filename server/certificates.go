@@ -1,10 +1,13 @@
 package server
 
 import (
+	"context"
 	"fmt"
+	"log/slog"
 	"sync/atomic"
 	"time"
 
+	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/conf/tlsconf"
 )
 
@@ -12,33 +15,40 @@ import (
 // longer.
 const expiryCheckInterval = time.Minute
 
-// certificateStatus is what watchCertificates has found.
-type certificateStatus struct {
-	configChanged chan struct{} // the TLS configuration has changed
+// certificateReloader keeps the TLS configuration of the client ports up to date with its files,
+// and knows when the node's certificates expire.
+type certificateReloader struct {
+	conf          *conf.Set
+	log           *slog.Logger
+	clientTLS     tlsconf.ActiveConfig // after startup, Prepare and Use are only called under conf.Set's lock
+	configChanged chan struct{}        // the TLS configuration has changed
 	expiries      atomic.Pointer[[]tlsconf.CertValidity]
 	reloadErr     atomic.Pointer[string] // why the changed files cannot be loaded; nil if they can
 }
 
-func (c *certificateStatus) wake() {
+func newCertificateReloader(set *conf.Set, log *slog.Logger) *certificateReloader {
+	return &certificateReloader{conf: set, log: log, configChanged: make(chan struct{}, 1)}
+}
+
+func (c *certificateReloader) wake() {
 	select {
 	case c.configChanged <- struct{}{}:
 	default:
 	}
 }
 
-// watchCertificates reloads the TLS files of the client ports when they change, and reads the
+// run reloads the TLS files of the client ports when they change, and reads the
 // expiry times. Connections to other members and to a replication source read the files each time.
 // It also runs during startup, since a node with an expired certificate may wait for a quorum until
-// the certificate is renewed. It returns when the group stops.
-func (srv *Server) watchCertificates() {
-	c := &srv.certificates
+// the certificate is renewed. It returns when ctx is done.
+func (c *certificateReloader) run(ctx context.Context) {
 	lastReload, failures := time.Now(), 0
 	for {
-		interval := time.Duration(srv.conf.Int("tls-auto-reload-interval")) * time.Second
+		interval := time.Duration(c.conf.Int("tls-auto-reload-interval")) * time.Second
 		if failures > 0 || interval > 0 && time.Since(lastReload) >= interval {
-			lastReload, failures = time.Now(), srv.reloadCertificates(failures)
+			lastReload, failures = time.Now(), c.reload(failures)
 		}
-		expiries := srv.clientTLS.Expiries(srv.conf.View())
+		expiries := c.clientTLS.Expiries(c.conf.View())
 		c.expiries.Store(&expiries)
 		pause := expiryCheckInterval
 		if failures > 0 {
@@ -49,47 +59,46 @@ func (srv *Server) watchCertificates() {
 		select {
 		case <-time.After(pause):
 		case <-c.configChanged:
-		case <-srv.group.Context().Done():
+		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// reloadCertificates reloads the changed files, and returns the new number of consecutive failures.
+// reload reloads the changed files, and returns the new number of consecutive failures.
 // A single failure is normal, because the certificate and its key are not replaced at the same
 // moment.
-func (srv *Server) reloadCertificates(failures int) int {
-	reloaded, err := srv.clientTLS.Reload()
+func (c *certificateReloader) reload(failures int) int {
+	reloaded, err := c.clientTLS.Reload()
 	if err != nil {
 		if text := err.Error(); failures > 0 {
-			srv.certificates.reloadErr.Store(&text)
+			c.reloadErr.Store(&text)
 		}
 		return failures + 1
 	}
-	if srv.certificates.reloadErr.Store(nil); reloaded {
-		srv.log.Info("The TLS files have changed, and new connections use them")
+	if c.reloadErr.Store(nil); reloaded {
+		c.log.Info("The TLS files have changed, and new connections use them")
 	}
 	return 0
 }
 
-func (c *certificateStatus) list() []tlsconf.CertValidity {
+func (c *certificateReloader) list() []tlsconf.CertValidity {
 	if list := c.expiries.Load(); list != nil {
 		return *list
 	}
 	return nil
 }
 
-func (srv *Server) tlsReloadReason() string {
-	if text := srv.certificates.reloadErr.Load(); text != nil {
+func (c *certificateReloader) reloadReason() string {
+	if text := c.reloadErr.Load(); text != nil {
 		return "the TLS files have changed and cannot be loaded, so clients still get the previous certificate: " + *text
 	}
 	return ""
 }
 
-// tlsExpiryReason names the certificate that expires first, among those that need renewal.
-func (srv *Server) tlsExpiryReason() string {
-	now := srv.clock.WallClock()
-	for _, e := range srv.certificates.list() {
+// expiryReason names the certificate that expires first, among those that need renewal.
+func (c *certificateReloader) expiryReason(now time.Time) string {
+	for _, e := range c.list() {
 		if !e.NeedsRenewal(now) {
 			continue
 		}

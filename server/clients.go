@@ -10,7 +10,8 @@ import (
 // newClients returns the service for clients, and gives it what it needs of the node.
 func (srv *Server) newClients(o Options) (*clients.Service, error) {
 	return clients.New(clients.Options{
-		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Writer: srv.writer, Pool: srv.workerPool, Stats: &srv.stats, TLS: &srv.clientTLS,
+		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Writer: srv.writer, Pool: srv.workerPool, Stats: &srv.stats,
+		TLS:         &srv.certificates.clientTLS,
 		KeyCommands: o.Commands, NodeCommands: srv.commands(), MemoryLimitBytes: srv.memoryLimitBytes, SocketPerm: o.SocketPerm,
 		RunID: srv.runID,
 		Node: clients.Node{

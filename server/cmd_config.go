@@ -129,7 +129,7 @@ func (srv *Server) reviewTLS(next *conf.View) error {
 	if next.Int("tls-port") == 0 && !etcdHasTLS(next) {
 		return nil
 	}
-	err := srv.clientTLS.Prepare(next)
+	err := srv.certificates.clientTLS.Prepare(next)
 	if err == nil {
 		err = tlsconf.Check(next)
 	}
@@ -240,7 +240,7 @@ func (srv *Server) setLocalAfterCommit(s *clients.Session, pairs [][2]string) re
 func (srv *Server) applyConf(changed []string) {
 	view := srv.conf.View()
 	if slices.ContainsFunc(changed, isTLS) && (view.Int("tls-port") != 0 || etcdHasTLS(view)) {
-		srv.clientTLS.Use()
+		srv.certificates.clientTLS.Use()
 	}
 	if slices.ContainsFunc(changed, isTLS) {
 		srv.certificates.wake()

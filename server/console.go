@@ -49,7 +49,7 @@ func (c consoleNode) Name() string {
 func (c consoleNode) State(ctx context.Context) string {
 	srv := c.srv
 	if srv.startingUp.Load() {
-		if srv.isLoadingData() || !srv.group.Running() || len(srv.replica.Membership().Voters) < 2 {
+		if srv.readiness.isLoadingData() || !srv.group.Running() || len(srv.replica.Membership().Voters) < 2 {
 			return console.Loading
 		}
 		if srv.replica.Recovery().GroupCannotElect {
@@ -57,10 +57,10 @@ func (c consoleNode) State(ctx context.Context) string {
 		}
 		return console.Waiting
 	}
-	if why := srv.notReadyReason(); why != "" {
+	if why := srv.readiness.notReadyReason(); why != "" {
 		return why
 	}
-	return srv.readFailure(ctx)
+	return srv.readiness.readFailure(ctx)
 }
 
 // Dial connects to this server by a pipe inside the process, and logs in as the console's user.

@@ -14,5 +14,6 @@
 //   - The metrics port has one for each listener and each connection, until monitoringServer.stop.
 //     The console queries other members on further ones, for a second at most.
 //   - Nothing waits for these: reportStartup exits when Open returns, exitWhenRemoved and
-//     watchCertificates when the group stops, and that of onDiskFull when the log is compacted.
+//     certificateReloader.run when the group stops, and that of onDiskFull when the log is
+//     compacted.
 package server

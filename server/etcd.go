@@ -29,7 +29,7 @@ func (srv *Server) openEtcd() error {
 		return nil
 	}
 	if etcdHasTLS(srv.conf.View()) {
-		o.TLS = srv.clientTLS.Config
+		o.TLS = srv.certificates.clientTLS.Config
 	}
 	return etcd.Open(o, srv.etcd.Store)
 }
@@ -40,8 +40,8 @@ func (srv *Server) prepareEtcd() error {
 	if !etcdHasTLS(view) {
 		return nil
 	}
-	err := srv.clientTLS.Prepare(view)
-	srv.clientTLS.Use()
+	err := srv.certificates.clientTLS.Prepare(view)
+	srv.certificates.clientTLS.Use()
 	return err
 }
 
@@ -72,7 +72,7 @@ func (srv *Server) localCompactionLimit(compacted uint64) (rev uint64, ok bool) 
 	}
 	lowerTo(srv.clients.Changes().RetainedRevision(compacted))
 	lowerTo(srv.importer.CompactionLimit(compacted))
-	lowerTo(srv.backupCompactionLimit(compacted))
+	lowerTo(srv.continuousBackup.compactionLimit(compacted))
 	moving := srv.shards.RetainedRevision() // a shard that copies slots reads the changes too
 	lowerTo(max(moving, compacted), moving != math.MaxUint64)
 	if s := srv.etcd.Load(); s != nil {

@@ -34,7 +34,7 @@ func (srv *Server) newGroup(dir string) *members.Group {
 		Authenticate:        srv.users.Admits,
 		LocalAlarms:         srv.localAlarms,
 		FeedCompactionLimit: srv.advertisedCompactionLimit,
-		BackupPolicy:        func() string { return srv.ownBackupSettings().Policy() },
+		BackupPolicy:        func() string { return srv.continuousBackup.ownSettings().Policy() },
 		OnHelloRound: func() {
 			srv.writer.GrowthGuard.QuorumDiskFull.Store(!srv.group.QuorumHasDiskSpace())
 			srv.notifySentinels()

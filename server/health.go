@@ -40,10 +40,13 @@ func alarmSources() []alarmDetector {
 		{alarmName: health.StuckMove, describeProblem: func(srv *Server) string { return srv.shards.StuckMoveReason() }},
 		{alarmName: health.ReplicaLink, describeProblem: (*Server).replicaLinkReason},
 		{alarmName: health.ReplicaLag, describeProblem: (*Server).replicaLagReason},
-		{alarmName: health.Backup, describeProblem: (*Server).backupReason},
+		{alarmName: health.Backup, describeProblem: func(srv *Server) string { return srv.continuousBackup.problem() }},
 		{alarmName: health.Clock, describeProblem: func(srv *Server) string { return srv.clock.Problem() }},
-		{alarmName: health.TLSExpiry, describeProblem: (*Server).tlsExpiryReason, runsDuringStartup: true},
-		{alarmName: health.TLSReload, describeProblem: (*Server).tlsReloadReason, runsDuringStartup: true},
+		{alarmName: health.TLSExpiry,
+			describeProblem:   func(srv *Server) string { return srv.certificates.expiryReason(srv.clock.WallClock()) },
+			runsDuringStartup: true},
+		{alarmName: health.TLSReload, describeProblem: func(srv *Server) string { return srv.certificates.reloadReason() },
+			runsDuringStartup: true},
 	}
 }
 

@@ -34,7 +34,7 @@ func nodeMetrics() []metricSpec {
 		{"redoubt_ready", "1 if this node has started and knows a leader; /readyz asks a quorum as well.", gauge, func(
 			srv *Server,
 		) float64 {
-			return float64(boolNumber(srv.notReadyReason() == ""))
+			return float64(boolNumber(srv.readiness.notReadyReason() == ""))
 		}},
 		{"redoubt_connections", "Client connections that are open.", gauge, func(srv *Server) float64 {
 			return float64(srv.clients.Count().ConnectedClients)
@@ -120,7 +120,7 @@ func (c metricsCollector) Collect(to chan<- prometheus.Metric) {
 	srv.collectRaft(emit)
 	srv.collectData(emit)
 	srv.collectEtcd(emit)
-	srv.collectBackup(emit)
+	srv.continuousBackup.collect(emit)
 	srv.collectCommands(to)
 	srv.collectStages(to)
 }

@@ -25,7 +25,7 @@ func (srv *Server) collectHealth(to chan<- prometheus.Metric) {
 			"alarm", a.Name, "member", cmp.Or(a.Member, a.Node))
 		severity = max(severity, health.KindOf(a.Name).Severity)
 	}
-	if srv.notReadyReason() != "" {
+	if srv.readiness.notReadyReason() != "" {
 		severity = health.Outage
 	}
 	labeled("redoubt_health", "The group's most urgent problem: 0 is none, 1 a warning, 2 critical, 3 an outage.",

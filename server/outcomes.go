@@ -52,7 +52,7 @@ func (q *queueProgress) overdue(current func() (position uint64, isWaiting bool)
 func (srv *Server) sampleOutcomes() {
 	o := &srv.outcomes
 	applied, isWaiting := srv.writer.Batcher.Progress()
-	if srv.notReadyReason() != "" { // that is reported as an outage, and must leave no alarm behind
+	if srv.readiness.notReadyReason() != "" { // that is reported as an outage, and must leave no alarm behind
 		srv.stats.Failures.Discard()
 		isWaiting = false
 	}

@@ -25,7 +25,7 @@ func TestNodeWhoseWritesHangIsNotReady(t *testing.T) {
 	defer n.Close()
 	probe := func(query string) int {
 		w := httptest.NewRecorder()
-		n.serveReadyz(w, httptest.NewRequest(http.MethodGet, "/readyz"+query, nil))
+		n.readiness.serveReadyz(w, httptest.NewRequest(http.MethodGet, "/readyz"+query, nil))
 		return w.Code
 	}
 	talk.Until(t, "the node reads without Raft", n.replica.IsSingleNode)

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -10,7 +9,6 @@ import (
 	"net/http"
 	"net/http/pprof"
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -19,7 +17,6 @@ import (
 	"golang.org/x/net/netutil"
 
 	"github.com/redoubt-db/redoubt/members"
-	"github.com/redoubt-db/redoubt/resp/words"
 	"github.com/redoubt-db/redoubt/server/internal/console"
 )
 
@@ -53,7 +50,7 @@ func startProbes(srv *Server) (*monitoringServer, error) {
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok\n") })
-	mux.HandleFunc("GET /readyz", srv.serveReadyz)
+	mux.HandleFunc("GET /readyz", srv.readiness.serveReadyz)
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: scrapesMax}))
 	for path, profile := range map[string]http.HandlerFunc{
 		"": pprof.Index, "profile": pprof.Profile, "trace": pprof.Trace, "symbol": pprof.Symbol,
@@ -119,83 +116,15 @@ func (s *monitoringServer) stop() {
 	}
 }
 
-// notReadyReason returns the reason why clients are not served now, or "" if they are.
-func (srv *Server) notReadyReason() string {
-	switch {
-	case srv.startingUp.Load():
-		return "loading"
-	case !srv.replica.Leader().Known:
-		return "no leader"
-	}
-	return ""
-}
-
-// isLoadingData reports whether the node still opens its store or imports the data of a
-// redis-server. It cannot serve before that is done.
-func (srv *Server) isLoadingData() bool { return srv.openingStore.Load() || srv.importer.Importing() }
-
-// quorumWaitMin is how long a node must have waited for the other members before
-// /readyz?exclude=quorum counts it as ready.
-const quorumWaitMin = 5 * time.Second
-
-// waitsOnlyForQuorum reports whether the node has waited for the other members, and for nothing
-// else, for quorumWaitMin.
-func (srv *Server) waitsOnlyForQuorum() bool {
-	if srv.isLoadingData() {
-		srv.quorumWaitStartNanos.Store(0)
-		return false
-	}
-	srv.quorumWaitStartNanos.CompareAndSwap(0, srv.mono())
-	return srv.mono()-srv.quorumWaitStartNanos.Load() >= int64(quorumWaitMin)
-}
-
-// serveReadyz answers 200 if a linearizable read is possible on this node and its writes do not
-// hang, and otherwise 503 with the reason. With exclude=disk it ignores writes.
-//
-// With exclude=quorum it also answers 200 once the node has waited only for the other members for
-// quorumWaitMin. Kubernetes needs this: it starts the next pod of a StatefulSet when the previous
-// one is ready. If readiness required a quorum, the first pod would wait for the second for ever.
-// Without quorumWaitMin, a rolling update would stop the next pod while the previous one is still
-// rejoining the group.
-func (srv *Server) serveReadyz(w http.ResponseWriter, r *http.Request) {
-	if srv.stopping.Load() {
-		http.Error(w, "stopping", http.StatusServiceUnavailable)
-		return
-	}
-	why := srv.notReadyReason()
-	if why == "" {
-		why = srv.readFailure(r.Context())
-	}
-	excluded := r.URL.Query()["exclude"]
-	switch {
-	case why == "":
-		srv.quorumWaitStartNanos.Store(0)
-		if !slices.Contains(excluded, "disk") {
-			why = srv.waitingReason()
-		}
-	case slices.Contains(excluded, "quorum") && srv.waitsOnlyForQuorum():
-		why = ""
-	}
-	if why != "" {
-		http.Error(w, why, http.StatusServiceUnavailable)
-		return
-	}
-	io.WriteString(w, "ok\n")
-}
-
-// readFailure returns the reason why a linearizable read fails now, or "" if it succeeds.
-func (srv *Server) readFailure(ctx context.Context) string {
-	ctx, cancel := context.WithTimeout(ctx, probeQuorumTimeout)
-	defer cancel()
-	done := make(chan error, 1)
-	srv.replica.ReadIndex(func(err error) { done <- err })
-	select {
-	case err := <-done:
-		if err != nil {
-			return words.OneLine(err.Error())
-		}
-		return ""
-	case <-ctx.Done():
-		return "no quorum"
+// newReadiness may be called before the parts of the node exist.
+func (srv *Server) newReadiness() *readiness {
+	return &readiness{
+		startingUp:   &srv.startingUp,
+		mono:         srv.clock.Mono,
+		isStopping:   srv.stopping.Load,
+		isImporting:  func() bool { return srv.importer.Importing() },
+		hasLeader:    func() bool { return srv.replica.Leader().Known },
+		readIndex:    func(done func(error)) { srv.replica.ReadIndex(done) },
+		writeProblem: srv.waitingReason,
 	}
 }

@@ -47,7 +47,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 		FindLocalBatch:   srv.writer.Local,
 		OnBatchApplied:   srv.writer.Applied,
 		OnIncarnation:    srv.writer.Incarnated,
-		BeforeCompaction: srv.beforeCompaction,
+		BeforeCompaction: srv.continuousBackup.beforeCompaction,
 		OnAlarmsChanged:  srv.onAlarms,
 		OnMembersChanged: srv.onMembers,
 		OnPubSubMessages: func(list []keyspace.PubSubMessage, _ int) { srv.sentinels.Observe(list, srv.mono()) },

@@ -23,7 +23,7 @@ func (srv *Server) openSentinelPort() error {
 	var listeners []net.Listener
 	_, err := members.ListenAt(view, port, func(l net.Listener, _ string) {
 		if view.Bool("tls-cluster") {
-			l = srv.clientTLS.Listener(l)
+			l = srv.certificates.clientTLS.Listener(l)
 		}
 		listeners = append(listeners, l)
 	})

@@ -11,13 +11,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/redoubt-db/redoubt/backup/archive"
 	"github.com/redoubt-db/redoubt/clients"
 	"github.com/redoubt-db/redoubt/clients/accounts"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
-	"github.com/redoubt-db/redoubt/conf/tlsconf"
 	"github.com/redoubt-db/redoubt/etcd"
 	"github.com/redoubt-db/redoubt/fromredis"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
@@ -100,6 +98,7 @@ type Server struct {
 	workerPool       *pool.Pool
 	writer           *commit.Writer
 	shards           *shards.Cluster
+	continuousBackup *continuousBackup
 	slotKeyCounter   shards.SlotKeyCounter
 	clients          *clients.Service
 	users            *accounts.Users
@@ -110,22 +109,17 @@ type Server struct {
 	machine          *sm.Machine
 	replica          *replica.Replica
 	maintenance      *maintenance
-	backupUploader   atomic.Pointer[archive.Uploader]     // nil during startup
 	etcd             atomic.Pointer[etcd.Service]         // nil without etcd-port
 	sentinelPort     atomic.Pointer[sentinelport.Service] // nil without sentinel-port
 
-	clientAddresses []string             // at which clients are served
-	clientTLS       tlsconf.ActiveConfig // after startup it changes only under conf.Set's lock
+	clientAddresses []string // at which clients are served
 	sentinels       sentinel.Sentinels
 
-	certificates certificateStatus
+	readiness    *readiness
+	certificates *certificateReloader
 	console      *console.Console // without metrics-port it serves only the consoles of other shards
 
-	startingUp   atomic.Bool // Open has not finished
-	openingStore atomic.Bool // startup is reading the store
-	// monotonic time when a probe first found that the node waits only for other members; 0 if it
-	// does not
-	quorumWaitStartNanos atomic.Int64
+	startingUp atomic.Bool // Open has not finished
 
 	stopping           atomic.Bool // Close was called
 	skipsShutdownDelay atomic.Bool
@@ -171,7 +165,8 @@ func Open(o Options) (*Server, error) {
 	srv.captureLog()
 	srv.conf.SetAvailableMemory(srv.memoryLimitBytes)
 	srv.console = console.New(consoleNode{srv}, srv.log)
-	srv.certificates.configChanged = make(chan struct{}, 1)
+	srv.readiness = srv.newReadiness()
+	srv.certificates = newCertificateReloader(srv.conf, srv.log)
 	srv.diskSpace.Conf = srv.conf
 	srv.diskSpace.Log = srv.log
 	srv.diskSpace.OnFull = srv.onDiskFull
@@ -185,6 +180,7 @@ func Open(o Options) (*Server, error) {
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, ReserveLogSpace: srv.diskSpace.Spend, MemoryLimitBytes: srv.memoryLimitBytes,
 	})
 	srv.shards = srv.newShards()
+	srv.continuousBackup = srv.newContinuousBackup()
 	var err error
 	if srv.clients, err = srv.newClients(o); err != nil {
 		return nil, err
@@ -237,8 +233,8 @@ func (srv *Server) openMember(dir string, o Options) error {
 	if err := srv.importer.Find(dir, o.Import, !srv.group.JoinPlan.IsFirstStartup || srv.group.JoinPlan.GroupID != 0); err != nil {
 		return err
 	}
-	srv.openingStore.Store(true)
-	defer srv.openingStore.Store(false)
+	srv.readiness.openingStore.Store(true)
+	defer srv.readiness.openingStore.Store(false)
 	if err := srv.openReplica(dir, o); err != nil {
 		return withOpenAdvice(dir, err)
 	}
@@ -258,7 +254,7 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 		return err
 	}
 	go srv.exitWhenRemoved()
-	go srv.watchCertificates()
+	go srv.certificates.run(srv.group.Context())
 	recognized := time.After(recognition)
 	<-srv.writer.Batcher.Ready()
 	if srv.group.FormedNewGroup() {

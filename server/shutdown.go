@@ -85,15 +85,12 @@ func (srv *Server) close() error {
 		srv.maintenance.stop()
 	}
 	srv.exports.stop()
-	uploader := srv.backupUploader.Load()
 	awaitClients := srv.clients.Close(func() {
 		srv.group.Stop()
 		srv.shards.Stop()
 		etcdClosed.Wait()
 		srv.awaitWrites(start.Add(drainTimeout))
-		if uploader != nil { // only the leader uploads
-			uploader.Stop(finalUploadTimeout)
-		}
+		srv.continuousBackup.stop()
 		srv.writer.Batcher.Close()
 		srv.group.HandOver()
 	})
@@ -103,9 +100,7 @@ func (srv *Server) close() error {
 		srv.maintenance.wait()
 	}
 	srv.shards.Wait()
-	if uploader != nil {
-		uploader.Wait()
-	}
+	srv.continuousBackup.wait()
 	srv.backups.stop()
 	srv.exports.wait()
 	select {

@@ -21,7 +21,7 @@ func (srv *Server) reportStartup(done <-chan struct{}) {
 			return
 		}
 		switch {
-		case srv.openingStore.Load():
+		case srv.readiness.openingStore.Load():
 			srv.log.Info("Loading the data", "for", time.Since(began).Round(time.Second))
 		case srv.group.Running():
 			applied, last := srv.replica.Applied(), srv.group.HighestKnownIndex()

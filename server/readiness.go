@@ -1,0 +1,110 @@
+package server
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/redoubt-db/redoubt/resp/words"
+)
+
+// readiness knows how far startup has come, and decides whether the node can serve clients.
+type readiness struct {
+	mono        func() int64 // monotonic nanoseconds
+	isStopping  func() bool
+	isImporting func() bool // the data of a redis-server are being loaded
+	// These three are not called during startup.
+	hasLeader    func() bool
+	readIndex    func(done func(error))
+	writeProblem func() string // why writes hang, or ""
+
+	startingUp   *atomic.Bool // Open has not finished
+	openingStore atomic.Bool  // startup is reading the store
+	// monotonic time when a probe first found that the node waits only for other members; 0 if it
+	// does not
+	quorumWaitStartNanos atomic.Int64
+}
+
+// notReadyReason returns the reason why clients are not served now, or "" if they are.
+func (r *readiness) notReadyReason() string {
+	switch {
+	case r.startingUp.Load():
+		return "loading"
+	case !r.hasLeader():
+		return "no leader"
+	}
+	return ""
+}
+
+// isLoadingData reports whether the node still opens its store or imports the data of a
+// redis-server. It cannot serve before that is done.
+func (r *readiness) isLoadingData() bool { return r.openingStore.Load() || r.isImporting() }
+
+// quorumWaitMin is how long a node must have waited for the other members before
+// /readyz?exclude=quorum counts it as ready.
+const quorumWaitMin = 5 * time.Second
+
+// waitsOnlyForQuorum reports whether the node has waited for the other members, and for nothing
+// else, for quorumWaitMin.
+func (r *readiness) waitsOnlyForQuorum() bool {
+	if r.isLoadingData() {
+		r.quorumWaitStartNanos.Store(0)
+		return false
+	}
+	r.quorumWaitStartNanos.CompareAndSwap(0, r.mono())
+	return r.mono()-r.quorumWaitStartNanos.Load() >= int64(quorumWaitMin)
+}
+
+// serveReadyz answers 200 if a linearizable read is possible on this node and its writes do not
+// hang, and otherwise 503 with the reason. With exclude=disk it ignores writes.
+//
+// With exclude=quorum it also answers 200 once the node has waited only for the other members for
+// quorumWaitMin. Kubernetes needs this: it starts the next pod of a StatefulSet when the previous
+// one is ready. If readiness required a quorum, the first pod would wait for the second for ever.
+// Without quorumWaitMin, a rolling update would stop the next pod while the previous one is still
+// rejoining the group.
+func (r *readiness) serveReadyz(w http.ResponseWriter, req *http.Request) {
+	if r.isStopping() {
+		http.Error(w, "stopping", http.StatusServiceUnavailable)
+		return
+	}
+	why := r.notReadyReason()
+	if why == "" {
+		why = r.readFailure(req.Context())
+	}
+	excluded := req.URL.Query()["exclude"]
+	switch {
+	case why == "":
+		r.quorumWaitStartNanos.Store(0)
+		if !slices.Contains(excluded, "disk") {
+			why = r.writeProblem()
+		}
+	case slices.Contains(excluded, "quorum") && r.waitsOnlyForQuorum():
+		why = ""
+	}
+	if why != "" {
+		http.Error(w, why, http.StatusServiceUnavailable)
+		return
+	}
+	io.WriteString(w, "ok\n")
+}
+
+// readFailure returns the reason why a linearizable read fails now, or "" if it succeeds.
+func (r *readiness) readFailure(ctx context.Context) string {
+	ctx, cancel := context.WithTimeout(ctx, probeQuorumTimeout)
+	defer cancel()
+	done := make(chan error, 1)
+	r.readIndex(func(err error) { done <- err })
+	select {
+	case err := <-done:
+		if err != nil {
+			return words.OneLine(err.Error())
+		}
+		return ""
+	case <-ctx.Done():
+		return "no quorum"
+	}
+}

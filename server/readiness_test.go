@@ -1,0 +1,51 @@
+package server
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+func TestReadinessFromStartupToShutdown(t *testing.T) {
+	now, hasLeader, isStopping, writeProblem := time.Second, false, false, ""
+	r := &readiness{
+		startingUp:   new(atomic.Bool),
+		mono:         func() int64 { return int64(now) },
+		isStopping:   func() bool { return isStopping },
+		isImporting:  func() bool { return false },
+		hasLeader:    func() bool { return hasLeader },
+		readIndex:    func(done func(error)) { done(nil) },
+		writeProblem: func() string { return writeProblem },
+	}
+	expect := func(exclude, want string) {
+		t.Helper()
+		w := httptest.NewRecorder()
+		r.serveReadyz(w, httptest.NewRequest(http.MethodGet, "/readyz?exclude="+exclude, nil))
+		if got := strings.TrimSpace(w.Body.String()); got != want || (w.Code == http.StatusOK) != (want == "ok") {
+			t.Errorf("exclude=%s: %d %s, want %s", exclude, w.Code, got, want)
+		}
+	}
+	r.startingUp.Store(true)
+	r.openingStore.Store(true)
+	expect("quorum", "loading")
+	now += quorumWaitMin // opening the store is not waiting for a quorum
+	r.openingStore.Store(false)
+	expect("quorum", "loading")
+	now += quorumWaitMin
+	expect("quorum", "ok")
+	expect("", "loading")
+
+	r.startingUp.Store(false)
+	hasLeader, writeProblem = true, "writes hang"
+	expect("", "writes hang")
+	expect("disk", "ok")
+	hasLeader = false
+	expect("quorum", "no leader") // the wait begins again
+	now += quorumWaitMin
+	expect("quorum", "ok")
+	isStopping = true
+	expect("quorum", "stopping")
+}
