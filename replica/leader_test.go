@@ -31,7 +31,7 @@ func TestHandOverToOneThatApplies(t *testing.T) {
 	t.Cleanup(func() { _ = second.Close() })
 	introduce(first, second)
 	addVoter(t, first, second.ID())
-	// Otherwise the promotion may be in the same batch as the entry that hangs, and never take effect.
+	// In one batch with the entry that hangs, the promotion would never take effect.
 	until(t, func() error {
 		if role, _ := new(second.Membership()).Role(second.ID()); role != Voter {
 			return ErrNotVoter

@@ -18,15 +18,15 @@ import (
 const (
 	linkCheckInterval = time.Second
 	slowLink          = 100 * time.Millisecond // less is not worth an interruption
-	// slowLinkFactor leaves room for the leader sending more copies, and sharing its link with clients.
+	// slowLinkFactor allows for the leader's additional copy, and for its clients' traffic.
 	slowLinkFactor = 8
 
 	slowChecksMin       = 3
 	checksPerComparison = 5
 	paddingBytesMax     = 1 << 20 // for a larger backlog, the time is shortened instead
 
-	// offerPause is how long a member that has resigned makes no offer. Some load follows the leader,
-	// such as a backup, and must not pass the leadership around forever.
+	// offerPause is how long a member that has resigned makes no offer. Some load follows the
+	// leader, such as a backup, and must not pass the leadership around forever.
 	offerPause = 10 * time.Minute
 )
 
