@@ -22,10 +22,14 @@ func (r *rig) nodeID(n *Node) string {
 // addresses.
 func formRepairable(t *testing.T, size int) *rig {
 	t.Helper()
-	r := form(t, size, "--auto-repair", "yes")
+	return form(t, size, "--auto-repair", "yes").makeRepairable()
+}
+
+func (r *rig) makeRepairable() *rig {
+	size := len(r.Nodes)
 	r.expect(r.Nodes[0], "OK", "SET", "k", "v")
 	for _, n := range r.Nodes {
-		process.Await(t, "MEMBERS is complete", func() bool {
+		process.Await(r.t, "MEMBERS is complete", func() bool {
 			text, _ := os.ReadFile(filepath.Join(n.Dir, "MEMBERS"))
 			return size == 1 || bytes.Count(text, []byte("\nmember ")) == size
 		})
@@ -97,6 +101,16 @@ func TestDamagedMemberRepairsItself(t *testing.T) {
 	if left := n.DamagedCopies(); len(left) > 0 {
 		t.Errorf("%v are still there", left)
 	}
+}
+
+func TestRepairWithTLS(t *testing.T) {
+	t.Parallel()
+	r := newDay(t).makeRepairable()
+	n := r.Nodes[1]
+	id := r.nodeID(n)
+	r.loseIdentity(n)
+	r.must(n.Start("--auto-repair", "yes"))
+	r.expectRepaired(n, id)
 }
 
 func TestTwoDamagedMembersDiscardNothing(t *testing.T) {
