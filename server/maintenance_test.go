@@ -12,9 +12,11 @@ import (
 func TestFollowerWritesFreeGarbage(t *testing.T) {
 	t.Parallel()
 	nodes, _ := formGroup(t, 0, 0)
-	leader, follower := nodes[0], nodes[1]
-	leader.maintenance.pendingProposals.Add(1) // so that it proposes no maintenance
-	defer leader.maintenance.pendingProposals.Add(-1)
+	for _, n := range nodes {
+		n.maintenance.pendingProposals.Add(1) // so that it proposes no maintenance, whichever leads
+		defer n.maintenance.pendingProposals.Add(-1)
+	}
+	follower := nodes[1]
 	for range 10 {
 		follower.do(t, "SET k v")
 	}

@@ -3,6 +3,7 @@ package server
 import (
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/members/alarm"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
@@ -33,17 +35,14 @@ func TestNodeWhoseWritesHangIsNotReady(t *testing.T) {
 	release := sync.OnceFunc(n.machine.RUnlock)
 	defer release()
 	go n.writer.Submit(0, [][]byte{[]byte("SET"), []byte("k"), []byte("v")}, nil)
-	talk.Until(t, "the node is not ready", func() bool {
+	// A batch that was applied before the lock may complete at any time, and restarts the count.
+	talk.Until(t, "the node has the alarm WAITING, and is ready only with exclude=disk", func() bool {
 		n.outcomes.writes.sample(n.writer.Batcher.Progress()) // faster than once a second
-		return probe("") == http.StatusServiceUnavailable
+		return probe("") == http.StatusServiceUnavailable &&
+			probe("?exclude=disk") == http.StatusOK && probe("?exclude=quorum&exclude=disk") == http.StatusOK &&
+			probe("?exclude=quorum") == http.StatusServiceUnavailable &&
+			slices.ContainsFunc(n.localAlarms(), func(a alarm.Alarm) bool { return a.Name == "WAITING" })
 	})
-	if probe("?exclude=disk") != http.StatusOK || probe("?exclude=quorum&exclude=disk") != http.StatusOK ||
-		probe("?exclude=quorum") == http.StatusOK {
-		t.Error("exclude=disk, and nothing else, must ignore writes that hang")
-	}
-	if alarms := n.localAlarms(); len(alarms) == 0 || alarms[0].Name != "WAITING" {
-		t.Errorf("the alarms are %v", alarms)
-	}
 	release()
 	talk.Until(t, "the node is ready", func() bool { return probe("") == http.StatusOK })
 }

@@ -55,9 +55,12 @@ func TestRecoverDamagedLog(t *testing.T) {
 	a.ask("SET before 1", "SET k damage-this", "SET after 1")
 	b.want("GET after", `"1"`)
 	group := b.field("RAFT INFO", "cluster")
-	process.Await(t, "both know that they are members", func() bool {
-		return strings.Contains(names(t, a.dir), "MEMBERS") && strings.Contains(names(t, b.dir), "MEMBERS")
-	})
+	for _, n := range []*node{a, b} {
+		process.Await(t, "MEMBERS lists both", func() bool {
+			text, _ := os.ReadFile(filepath.Join(n.dir, "MEMBERS"))
+			return bytes.Count(text, []byte("\nmember ")) == 2
+		})
+	}
 	b.stop() // its state is ahead of the damage
 	a.Kill()
 	for _, n := range []*node{a, b} {
