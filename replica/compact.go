@@ -159,16 +159,16 @@ func (c *logCompactor) grown() bool {
 func (c *logCompactor) compact(trimIndex func(snapshotIndex uint64) uint64) error {
 	c.running.Lock()
 	defer c.running.Unlock()
-	if err := c.flush(); err != nil {
-		return err
-	}
 	r := c.replica
 	var snapshot raftmsg.Snapshot
 	var appliedBytes uint64
 	err := r.betweenApplies(func(s raftmsg.Snapshot) error {
 		snapshot, appliedBytes = s, c.appliedBytes // only this goroutine changes them
-		return r.opts.Machine.Sync()
+		return nil
 	})
+	if err == nil {
+		err = c.flush()
+	}
 	if err == errNoSnapshot { // there is nothing to remove
 		err = nil
 	} else if err == nil {
@@ -199,11 +199,11 @@ func (r *Replica) trimLog(s raftmsg.Snapshot, index uint64) error {
 	return r.snapshotFiles.removeBefore(s.Index)
 }
 
-// flush makes the machine write its memory to disk. The machine can apply entries meanwhile.
+// flush returns when everything applied so far is durable. A Flusher can apply entries meanwhile.
 func (c *logCompactor) flush() error {
 	flusher, ok := c.replica.opts.Machine.(Flusher)
 	if !ok {
-		return nil
+		return c.replica.betweenApplies(func(raftmsg.Snapshot) error { return c.replica.opts.Machine.Sync() })
 	}
 	flushed, err := flusher.FlushAsync()
 	if err != nil {

@@ -91,7 +91,7 @@ func (c *counting) FlushAsync() (<-chan struct{}, error) {
 	c.mu.Unlock()
 	done := make(chan struct{})
 	go close(done)
-	return done, nil
+	return done, c.Sync()
 }
 
 func (c *counting) Prepare() (SnapshotSource, error) {

@@ -37,9 +37,9 @@ type SnapshotSource interface {
 }
 
 // Flusher is implemented by machines that can write their memory to disk without stalling Apply.
-// Before the log is compacted the replica waits for such a flush. The Sync that follows, which does
-// stall Apply, is then short.
+// Others are synced before the log is compacted, which does stall it.
 type Flusher interface {
+	// FlushAsync closes the channel when everything applied before the call is durable.
 	FlushAsync() (<-chan struct{}, error)
 }
 

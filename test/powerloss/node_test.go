@@ -208,11 +208,11 @@ func (n *node) Apply(entries iter.Seq2[uint64, []byte]) error {
 // Prepare adapts the machine's method to replica.Machine.
 func (n *node) Prepare() (replica.SnapshotSource, error) { return n.Machine.Prepare() }
 
-// Sync flushes. The replica calls it at the beginning of a snapshot, which it records in the log
+// FlushAsync is called at the beginning of a snapshot, which the replica records in the log
 // afterwards.
-func (n *node) Sync() error {
+func (n *node) FlushAsync() (<-chan struct{}, error) {
 	n.moment.flush()
-	return n.Machine.Sync()
+	return n.Machine.FlushAsync()
 }
 
 var errGone = errors.New("powerloss: the node has gone")

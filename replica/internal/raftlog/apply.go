@@ -62,6 +62,7 @@ func (l *Log) applyItem(s *segment, at uint32, it recordItem) error {
 			return err
 		}
 		c.encodedSnapshot, c.snapshot = slices.Clone(it.payload), snapshot
+		c.hasUnsavedSnapshot = false
 	case kindRange:
 		var first, last uint64
 		if !decodeWords(it.payload, &first, &last) || first == 0 || first > last+1 {

@@ -8,8 +8,11 @@ import (
 	"github.com/redoubt-db/redoubt/replica/aio"
 )
 
-// beginRecord begins a record.
+// beginRecord begins a record. It may release writeMu for a while: see overgrowthFactor.
 func (l *Log) beginRecord() error {
+	for l.rotation.inProgress && l.active().endOffset >= overgrowthFactor*l.segmentBytes {
+		l.rotationEnded.Wait()
+	}
 	l.recordBuilder.reset()
 	return l.writeErr
 }
@@ -19,6 +22,13 @@ func (l *Log) fail(err error) error {
 	if l.writeErr == nil {
 		l.writeErr = fmt.Errorf("raftlog: write %s: %w", l.dir, err)
 	}
+	return l.writeErr
+}
+
+// failure returns the error of fail, if any. It takes writeMu.
+func (l *Log) failure() error {
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	return l.writeErr
 }
 
@@ -35,12 +45,6 @@ func (l *Log) commitTo(firstIndex uint64, mayDefer bool) error {
 		return l.fail(err)
 	}
 	size := recordSize(int64(len(l.recordBuilder.body())))
-	if s := l.active(); s.endOffset > s.initialEndOffset && (s.endOffset+size > l.segmentBytes || s.endOffset+size > s.zeroedUpToOffset &&
-		l.spareSegment.exists()) {
-		if err := l.rotate(); err != nil {
-			return l.fail(err)
-		}
-	}
 	s := l.active()
 	var err error
 	if l.deferSyncs {
@@ -63,6 +67,14 @@ func (l *Log) commitTo(firstIndex uint64, mayDefer bool) error {
 
 // put writes the staged record and syncs it or, if firstIndex is not zero, may only start the sync.
 func (l *Log) put(s *segment, firstIndex uint64) error {
+	if next := l.rotation.successor; next != nil {
+		if err := l.copyRecord(syncState{}); err != nil {
+			return err
+		}
+		if err := next.syncFile(); err != nil {
+			return err
+		}
+	}
 	rec, err := l.recordBuilder.seal(s.salt, l.lastRecordSeq+1, s.endOffset, syncState{})
 	if err == nil {
 		err = s.preallocate(int64(len(rec)), l.segmentBytes, l.zeroBuf)

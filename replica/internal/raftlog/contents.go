@@ -10,9 +10,10 @@ import (
 // contents is the in-memory index of the log: everything that its records say, except the entries'
 // data.
 type contents struct {
-	encodedBootstrap []byte // nil if it was never saved
-	encodedSnapshot  []byte // of the newest one; nil if there is none
-	snapshot         raftmsg.Snapshot
+	encodedBootstrap   []byte // nil if it was never saved
+	encodedSnapshot    []byte // of the newest one; nil if there is none
+	snapshot           raftmsg.Snapshot
+	hasUnsavedSnapshot bool // no record has it yet
 
 	savedState raftmsg.HardState // what is on disk
 	state      raftmsg.HardState // the newest; a higher commit index may wait for the next record

@@ -25,6 +25,7 @@ func written(t *testing.T, seed uint64, acts int) (*testDisk, *model) {
 		}
 		a.note(m)
 	}
+	l.runInBackground = func(func()) {} // no segment follows the last record
 	last := r.saving(r.appending(m))
 	if err := last.run(l); err != nil {
 		t.Fatal(err)
@@ -216,8 +217,9 @@ func TestTruncateAtDamage(t *testing.T) {
 	d := newDisk()
 	l, holders := openOn(t, d), []logExtent{} // where each entry ends
 	for index := range uint64(100) {
+		holder := l.active()
 		mustSave(t, l, update(1, 0, 0, entryOf(index+1, 1, bytes.Repeat([]byte{1}, 1500))))
-		holders = append(holders, l.active().extentWith(0))
+		holders = append(holders, holder.extentWith(0))
 	}
 	for name, n := range d.segments() {
 		number, _ := segmentNumber(name)

@@ -34,7 +34,8 @@ type deferredSync struct {
 
 	mu                                sync.Mutex
 	unsyncedSegment                   *segment  // has the unsynced records
-	writtenExtent                     logExtent // with them
+	unsyncedSuccessor                 *segment  // has copies of them; nil outside a rotation
+	writtenExtent                     logExtent // of unsyncedSegment
 	writtenRecordSeq, syncedRecordSeq uint64    // record numbers; equal if everything is on disk
 	oldestUnsyncedAt                  time.Time // no unsynced record was written before this time
 	err                               error     // of a sync; every later one fails too
@@ -109,6 +110,11 @@ func (l *Log) mayDeferSync(u *Update) bool {
 func (l *Log) putDeferring(s *segment, contentPermits bool) error {
 	d, seq := &l.deferredSync, l.lastRecordSeq+1
 	state, mayDefer := d.next(seq)
+	if l.rotation.successor != nil {
+		if err := l.copyRecord(state); err != nil {
+			return err
+		}
+	}
 	rec, err := l.recordBuilder.seal(s.salt, seq, s.endOffset, state)
 	if err == nil {
 		err = s.write(rec, s.endOffset)
@@ -125,6 +131,7 @@ func (l *Log) putDeferring(s *segment, contentPermits bool) error {
 		d.syncedRecordSeq, d.oldestUnsyncedAt = seq-1, time.Now()
 	}
 	d.unsyncedSegment, d.writtenRecordSeq = s, seq
+	d.unsyncedSuccessor = l.rotation.successor
 	d.writtenExtent = s.extentWith(len(rec))
 	d.mu.Unlock()
 	if mayDefer && contentPermits {
@@ -147,6 +154,7 @@ func (l *Log) syncWritten() error {
 	defer d.syncMu.Unlock()
 	d.mu.Lock()
 	s, extent := d.unsyncedSegment, d.writtenExtent
+	successor := d.unsyncedSuccessor
 	written := d.writtenRecordSeq
 	synced := d.syncedRecordSeq
 	err := d.err
@@ -155,7 +163,10 @@ func (l *Log) syncWritten() error {
 		return err
 	}
 	start := time.Now()
-	if err = s.syncFile(); err != nil {
+	if err = s.syncFile(); err == nil && successor != nil {
+		err = successor.syncFile()
+	}
+	if err != nil {
 		err = fmt.Errorf("sync: %w", err)
 		l.invalidateMarker() // the kernel may now drop the records from its cache
 	} else {

@@ -61,9 +61,9 @@
 // From then on the rest of the previous segment is ignored. The following startup leaves the record
 // where it now is, since the records that a segment was created with are on disk.
 //
-// Files get their names only after they are synced, and nothing more is written to a file before
-// its name is synced. So a name guarantees a complete header and a complete first record. A file is
-// removed only when the synced state makes it unnecessary, and any removal may be lost.
+// Files get their names only after they are synced, so a name guarantees a complete header and a
+// complete first record. Until the name is synced, records also go to the previous segment. A file
+// is removed only when the synced state makes it unnecessary, and any removal may be lost.
 //
 // # What is not synced
 //
@@ -81,7 +81,8 @@
 //	commit.go   writes and syncs the record; background_sync.go does so while the machine applies it
 //	deferred_sync.go  syncs records later; lost_tail.go notices at startup that some may be lost
 //	apply.go    applies the record's items to the in-memory index, which is in contents.go
-//	rotate.go   creates and removes segments; spare.go prepares the next one's file
+//	rotate.go   begins the next segment in the background; spare.go prepares its file
+//	trim.go     records snapshots and removes segments, while saves continue
 //	recover.go  reads the segments at startup; scan.go distinguishes a torn record from a damaged one
 //	salvage.go  keeps the intact beginning of a damaged log
 //	read.go     returns entries to Raft

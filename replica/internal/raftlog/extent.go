@@ -112,8 +112,9 @@ func (f *extentFile) storeIfGrown(e logExtent) error {
 // storeDurably records an extent that has been synced.
 func (f *extentFile) storeDurably(e logExtent) error {
 	f.mu.Lock()
-	defer f.mu.Unlock()
-	if err := f.store(e); err != nil {
+	err := f.store(e)
+	f.mu.Unlock() // saves need it
+	if err != nil {
 		return err
 	}
 	return f.file.SyncData()

@@ -43,8 +43,8 @@ type Options struct {
 	// parked goroutine.
 	IsSingleNode func() bool
 
-	// RunInBackground makes the next segment's file while records are saved. The default starts a
-	// goroutine, which sleeps now and then.
+	// RunInBackground prepares and begins the next segment while records are saved. The default
+	// starts a goroutine, for which Close waits. Only housekeeping calls Sleep.
 	RunInBackground func(work func())
 	Sleep           func(time.Duration)
 
@@ -91,7 +91,7 @@ type Log struct {
 
 	// Locks are taken in the order writeMu, filesMu, mu.
 	writeMu sync.Mutex   // held while a record is made, written and synced
-	filesMu sync.RWMutex // shared by readers of files; held to remove some
+	filesMu sync.RWMutex // shared by readers of files; held to close some
 	mu      sync.RWMutex // guards the fields below when they change; a goroutine that holds writeMu may read them
 
 	contents        contents
@@ -103,6 +103,8 @@ type Log struct {
 	backgroundSync  backgroundSync
 	deferredSync    deferredSync
 	syncTimes       syncHistogram
+	rotation        rotation
+	rotationEnded   sync.Cond // with writeMu
 	spareSegment    spareSegment
 	extent          extentFile
 	runInBackground func(work func())
@@ -117,6 +119,9 @@ func (l *Log) active() *segment { return l.segments[len(l.segments)-1] }
 func (l *Log) Close() error {
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()
+	for l.rotation.inProgress {
+		l.rotationEnded.Wait()
+	}
 	if errors.Is(l.writeErr, errClosed) {
 		return nil
 	}
@@ -140,6 +145,9 @@ func (l *Log) Close() error {
 	errs := []error{err, l.closeSpare(err == nil), l.extent.close()}
 	for _, s := range l.segments {
 		errs = append(errs, s.close())
+	}
+	if next := l.rotation.successor; next != nil { // of a rotation that failed
+		errs = append(errs, next.close())
 	}
 	if l.directWriter != nil {
 		l.directWriter.Close()

@@ -38,6 +38,7 @@ func Open(o Options) (*Log, error) {
 		nodeID: o.NodeID, contents: contents{firstIndex: 1}, zeroBuf: aio.Aligned(zeroBuffer), deferSyncs: o.DeferSyncs,
 		syncDelay: o.SyncDelay}
 	l.backgroundSync.syncTimes, l.backgroundSync.extentFile = &l.syncTimes, &l.extent
+	l.rotationEnded.L = &l.writeMu
 	l.readPlanPool.New = func() any { return new(readPlan) }
 	if err := l.open(&o); err != nil {
 		if l.directWriter != nil {

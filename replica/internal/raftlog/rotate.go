@@ -11,57 +11,156 @@ import (
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
-// rotate closes the segment that is written and begins the next.
-func (l *Log) rotate() error {
-	if err := l.syncWritten(); err != nil {
-		return err
-	}
-	s := l.active()
-	out := s.writeFile
-	s.writeFile, s.directIOBuf = nil, nil
-	if err := out.Close(); err != nil {
-		return err
-	}
-	if err := l.begin(prevSegmentLink{salt: s.salt, endOffset: s.endOffset, lastRecordSeq: l.lastRecordSeq}, l.head()); err != nil {
-		return err
-	}
-	return l.extent.storeDurably(l.active().extentWith(0))
+// A new segment takes a file, a rename and three syncs, and no save waits for those. But its header
+// has to say where the previous segment ends, and it counts only once its name is on disk. So in
+// between, records are written to both files:
+//
+//	0000000007.raftlog       ... a b | c d
+//	0000000008.raftlog.new      head   c d        its header says that 7 ends after b
+//	0000000008.raftlog          head   c d e f    from e on, 7 is no longer written
+//
+// After a crash, startup finds c and d in 8 if that has its name, and otherwise in 7.
+//
+// Naming the file in advance would avoid the copies. But earlier releases would reject a segment
+// without a header, and a header that was lost would look like one that was never written.
+const (
+	// A rotation begins when only this part of the segment is left, for the saves in the meantime.
+	rotationMarginDivisor = 64
+	// Saves do wait when a segment has reached this multiple of its size, since offsets have 32
+	// bits.
+	overgrowthFactor = 64
+)
+
+// rotation is the change to the next segment. It is guarded by Log.writeMu.
+type rotation struct {
+	inProgress bool
+	successor  *segment // gets a copy of each record; nil until its header is written
 }
 
-// begin makes the next segment and writes to it from now on. The segment begins with the head, and
-// with the records at the end of the log that startup has to write again.
-func (l *Log) begin(previous prevSegmentLink, records ...*recordBuilder) error {
-	h := segmentHeader{segmentNumber: 1, salt: newSalt(), previous: previous}
-	if len(l.segments) > 0 {
-		h.segmentNumber = l.active().number + 1
+// unlockWrites releases writeMu, and starts a rotation if one is due.
+func (l *Log) unlockWrites() {
+	starts := !l.rotation.inProgress && l.writeErr == nil && l.isRotationDue()
+	if starts {
+		l.rotation.inProgress = true
 	}
-	content := [][]byte{nil}
-	seq := previous.lastRecordSeq
-	end := int64(segmentHeaderLen)
-	for _, b := range records {
-		seq++
-		rec, err := b.seal(h.salt, seq, end, syncState{defersSyncs: l.deferredSync.deferring})
-		if err != nil {
-			return err
-		}
-		content, end = append(content, rec), end+int64(len(rec))
+	l.writeMu.Unlock()
+	if starts {
+		l.runInBackground(l.rotate)
 	}
-	h.initialEndOffset = end
-	content[0] = h.encode()
-	s, err := l.create(h.segmentNumber, h.salt, content)
+}
+
+func (l *Log) isRotationDue() bool {
+	s := l.active()
+	soon := s.endOffset + l.segmentBytes/rotationMarginDivisor
+	return s.endOffset > s.initialEndOffset && (soon > l.segmentBytes || soon > s.zeroedUpToOffset && l.spareSegment.exists())
+}
+
+// rotate begins the next segment, concurrently with saves. If that fails, so does the next save.
+func (l *Log) rotate() {
+	next, path, err := l.createNext()
+	if err == nil {
+		err = l.changeTo(next, path)
+	}
+	l.writeMu.Lock()
+	defer l.unlockWrites()
+	if err != nil {
+		_ = l.fail(err)
+	}
+	l.rotation.inProgress = false
+	l.rotationEnded.Broadcast()
+}
+
+// changeTo makes next the active segment. Its file is still at a temporary path.
+func (l *Log) changeTo(next *segment, path string) error {
+	initial, err := l.startCopying(next)
 	if err != nil {
 		return err
 	}
+	// The kernel reports a write error to only one sync, which may be that of a save.
+	if err := errors.Join(next.writeFile.Sync(), l.AwaitSync(), l.failure()); err != nil {
+		return err
+	}
+	if err := l.nameDurably(next, path); err != nil {
+		return err
+	}
+	if err := l.extent.storeDurably(initial); err != nil {
+		return err
+	}
+	previous, withCopies := l.stopCopying()
+	if err := errors.Join(l.AwaitSync(), previous.Close()); err != nil {
+		return err
+	}
+	return l.extent.storeIfGrown(withCopies)
+}
+
+// startCopying lets next continue the log from its current end, and returns the extent of next.
+func (l *Log) startCopying(next *segment) (logExtent, error) {
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
+	l.rotation.successor = next // also after a failure, so that Close finds it
+	if l.writeErr != nil {
+		return logExtent{}, l.writeErr
+	}
+	s := l.active()
+	if err := l.writeFirst(next, prevSegmentLink{s.salt, s.endOffset, l.lastRecordSeq}, l.head()); err != nil {
+		return logExtent{}, l.fail(err)
+	}
+	return next.extentWith(0), nil
+}
+
+// copyRecord writes the staged record to the successor, where the head has taken one number.
+func (l *Log) copyRecord(state syncState) error {
+	next := l.rotation.successor
+	rec, err := l.recordBuilder.seal(next.salt, l.lastRecordSeq+2, next.endOffset, state)
+	if err == nil {
+		err = next.write(rec, next.endOffset)
+	}
+	if err == nil {
+		next.endOffset += int64(len(rec))
+	}
+	return err
+}
+
+// stopCopying makes the successor the active segment. It returns the previous one's file, which a
+// sync may still use. The entries that are in both files are still read from the previous one.
+func (l *Log) stopCopying() (previous disk.File, withCopies logExtent) {
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	l.mu.Lock()
-	l.segments = append(l.segments, s)
-	l.lastRecordSeq = previous.lastRecordSeq
-	l.mu.Unlock()
-	offset := int64(segmentHeaderLen)
-	for i, b := range records {
-		if err := l.apply(s, offset, b.body()); err != nil {
+	defer l.mu.Unlock()
+	s, next := l.active(), l.rotation.successor
+	previous = s.writeFile
+	s.writeFile, s.directIOBuf = nil, nil
+	l.segments, l.rotation.successor = append(l.segments, next), nil
+	l.lastRecordSeq++
+	if l.writeErr != nil { // the last copy may not be on disk
+		return previous, logExtent{}
+	}
+	return previous, next.extentWith(0)
+}
+
+// begin makes the first segment of this process. It begins with the head, and with the records at
+// the end of the log that startup has to write again.
+func (l *Log) begin(previous prevSegmentLink, records ...*recordBuilder) error {
+	s, path, err := l.createNext()
+	if err != nil {
+		return err
+	}
+	if err = l.writeFirst(s, previous, records...); err == nil {
+		err = s.writeFile.Sync()
+	}
+	if err == nil {
+		err = l.nameDurably(s, path)
+	}
+	if err != nil {
+		return errors.Join(err, s.close())
+	}
+	l.segments, l.lastRecordSeq = append(l.segments, s), previous.lastRecordSeq
+	s.endOffset = segmentHeaderLen
+	for _, b := range records {
+		if err := l.apply(s, s.endOffset, b.body()); err != nil {
 			return err
 		}
-		offset += int64(len(content[i+1]))
 	}
 	return nil
 }
@@ -84,45 +183,42 @@ func (l *Log) head() *recordBuilder {
 	return b
 }
 
-// create makes a segment with its first records. It gets its name only when all of that is on disk,
-// so a segment without a whole header is damaged.
-func (l *Log) create(number, salt uint64, content [][]byte) (*segment, error) {
-	s := &segment{number: number, salt: salt, path: filepath.Join(l.dir, segmentName(number))}
-	from := filepath.Join(l.dir, spareName)
-	f, zeroed := l.spareSegment.take()
-	if f == nil {
-		var err error
-		from = s.path + newSuffix
-		if f, err = l.fs.Create(from); err != nil {
-			return nil, err
+// createNext returns the next segment, and the temporary path of its file, which has no header yet.
+func (l *Log) createNext() (s *segment, path string, err error) {
+	s = &segment{number: 1, salt: newSalt()}
+	l.mu.RLock()
+	if len(l.segments) > 0 {
+		s.number = l.active().number + 1
+	}
+	l.mu.RUnlock()
+	s.path, path = filepath.Join(l.dir, segmentName(s.number)), filepath.Join(l.dir, spareName)
+	if s.writeFile, s.zeroedUpToOffset = l.spareSegment.take(); s.writeFile == nil {
+		path = s.path + newSuffix
+		if s.writeFile, err = l.fs.Create(path); err != nil {
+			return nil, "", err
 		}
 	}
-	s.writeFile, s.syncFile = f, f.SyncData
+	s.syncFile = s.writeFile.SyncData
 	if sync := s.syncFile; l.syncDelay > 0 {
 		s.syncFile = func() error {
 			time.Sleep(l.syncDelay)
 			return sync()
 		}
 	}
-	err := l.writeFirst(s, content)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err == nil {
-		err = l.fs.Rename(from, s.path)
-	}
-	if err == nil {
-		err = l.syncDir()
-	}
-	if err != nil {
-		return nil, errors.Join(err, s.writeFile.Close())
-	}
-	s.initialEndOffset, s.zeroedUpToOffset = s.endOffset, max(s.endOffset, zeroed)
-	return s, nil
+	return s, path, nil
 }
 
-// writeFirst writes the first records of a segment, with direct I/O if possible.
-func (l *Log) writeFirst(s *segment, content [][]byte) error {
+// writeFirst writes the header and the first records of a segment, with direct I/O if possible.
+func (l *Log) writeFirst(s *segment, previous prevSegmentLink, records ...*recordBuilder) error {
+	content, end := [][]byte{nil}, int64(segmentHeaderLen)
+	for i, b := range records {
+		rec, err := b.seal(s.salt, previous.lastRecordSeq+1+uint64(i), end, syncState{defersSyncs: l.deferredSync.deferring})
+		if err != nil {
+			return err
+		}
+		content, end = append(content, rec), end+int64(len(rec))
+	}
+	content[0] = segmentHeader{segmentNumber: s.number, salt: s.salt, previous: previous, initialEndOffset: end}.encode()
 	all := slices.Concat(content...)
 	if !l.deferSyncs && l.syncDelay == 0 && l.setDirectIO(s.writeFile, true) == nil {
 		s.directIOBuf = new(directIOBuffer)
@@ -134,37 +230,18 @@ func (l *Log) writeFirst(s *segment, content [][]byte) error {
 			err = s.write(all, 0)
 		}
 	}
-	s.endOffset = int64(len(all))
+	s.initialEndOffset, s.endOffset = end, end
+	s.zeroedUpToOffset = max(end, s.zeroedUpToOffset)
 	return err
 }
 
-// drop removes the leading segments that hold no live entry. The range of the log must be on disk.
-func (l *Log) drop() error {
-	n := l.droppable()
-	if n == 0 {
-		return nil
-	}
-	l.filesMu.Lock()
-	defer l.filesMu.Unlock()
-	l.mu.Lock()
-	gone := slices.Clone(l.segments[:n])
-	l.segments = slices.Delete(l.segments, 0, n)
-	l.mu.Unlock()
-	for _, s := range gone {
-		if err := errors.Join(s.close(), l.fs.Remove(s.path)); err != nil {
-			return err
-		}
+// nameDurably gives a segment its name. Its first records must be on disk, and so must the part of
+// the previous segment that they continue. So a segment without a whole header is damaged.
+func (l *Log) nameDurably(s *segment, from string) error {
+	if err := l.fs.Rename(from, s.path); err != nil {
+		return err
 	}
 	return l.syncDir()
-}
-
-// droppable counts the leading segments that hold no live entry.
-func (l *Log) droppable() int {
-	needed := l.active().number
-	if s := l.contents.oldest(); s != nil {
-		needed = s.number
-	}
-	return slices.IndexFunc(l.segments, func(s *segment) bool { return s.number >= needed })
 }
 
 func (l *Log) syncDir() error { return disk.SyncDir(l.fs, l.dir) }

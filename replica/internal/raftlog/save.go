@@ -16,7 +16,7 @@ type Update struct {
 // Save saves an update in one record. A commit index alone usually waits for the next record.
 func (l *Log) Save(u Update) error {
 	l.writeMu.Lock()
-	defer l.writeMu.Unlock()
+	defer l.unlockWrites()
 	if err := l.beginRecord(); err != nil {
 		return err
 	}
@@ -49,12 +49,16 @@ func (l *Log) setState(s raftmsg.HardState) {
 	l.contents.state = s
 }
 
-// stageState begins the items of a record with the state and the range, if they are not on disk.
+// stageState begins the items of a record with the state, the snapshot and the range, if they are
+// not on disk.
 func (l *Log) stageState(s raftmsg.HardState) {
 	c := &l.contents
 	l.recordBuilder.node(l.nodeID)
 	if s != c.savedState {
 		l.recordBuilder.state(s)
+	}
+	if c.hasUnsavedSnapshot {
+		l.recordBuilder.bytes(kindSnapshot, c.encodedSnapshot)
 	}
 	if c.hasUnsavedTrim {
 		l.recordBuilder.words(kindRange, c.firstIndex, c.lastIndex)
@@ -63,7 +67,7 @@ func (l *Log) stageState(s raftmsg.HardState) {
 
 // stageUnsaved adds what waits for a record, if anything does.
 func (l *Log) stageUnsaved() {
-	if c := &l.contents; c.state != c.savedState || c.hasUnsavedTrim {
+	if c := &l.contents; c.state != c.savedState || c.hasUnsavedSnapshot || c.hasUnsavedTrim {
 		l.stageState(c.state)
 	}
 }
@@ -96,49 +100,4 @@ func (l *Log) Bootstrap(joined bool) error {
 	l.recordBuilder.node(l.nodeID)
 	l.recordBuilder.bytes(kindBootstrap, raftmsg.EncodeBootstrap(l.nodeID, joined))
 	return l.commit()
-}
-
-// SaveSnapshot records that the machine has synced the entries up to a snapshot, unless a later one
-// is recorded. The entries stay. Applied entries are committed, so the same record raises the
-// commit index to the snapshot's.
-func (l *Log) SaveSnapshot(s raftmsg.Snapshot) error {
-	l.writeMu.Lock()
-	defer l.writeMu.Unlock()
-	if err := l.beginRecord(); err != nil || s.Index <= l.contents.snapshot.Index {
-		return err
-	}
-	state := l.contents.state
-	state.Commit = max(state.Commit, s.Index)
-	l.stageState(state)
-	l.recordBuilder.bytes(kindSnapshot, s.Encode())
-	return l.commit()
-}
-
-// Trim removes the entries up to an index, and the segments that hold only such entries. If there
-// are no such segments, the next record says where the log begins. If that record is lost, the
-// entries come back, which is harmless.
-func (l *Log) Trim(index uint64) error {
-	l.writeMu.Lock()
-	defer l.writeMu.Unlock()
-	if err := l.beginRecord(); err != nil {
-		return err
-	}
-	c := &l.contents
-	if first := min(index, c.lastIndex) + 1; first > c.firstIndex {
-		l.mu.Lock()
-		c.setRange(first, c.lastIndex)
-		c.hasUnsavedTrim = true
-		l.mu.Unlock()
-	}
-	if l.droppable() == 0 {
-		return nil
-	}
-	l.stageUnsaved() // the state that makes the segments unnecessary
-	if err := l.commit(); err != nil {
-		return err
-	}
-	if err := l.drop(); err != nil {
-		return l.fail(err)
-	}
-	return nil
 }

@@ -35,9 +35,10 @@ type spareSegment struct {
 	fileSize     int64
 }
 
-// prepareNext starts to make a spare if it is time. The caller holds writeMu.
+// prepareNext starts to make a spare if it is time. The caller holds writeMu. During a rotation
+// the previous spare may still have its name.
 func (l *Log) prepareNext(s *segment, record int) {
-	if s.spareStarted || s.endOffset < l.segmentBytes/spareStartDivisor || record >= zeroSkip {
+	if s.spareStarted || l.rotation.inProgress || s.endOffset < l.segmentBytes/spareStartDivisor || record >= zeroSkip {
 		return
 	}
 	s.spareStarted = true

@@ -55,7 +55,7 @@ func TestSpareFails(t *testing.T) {
 	l := openOn(t, d)
 	making := false
 	l.runInBackground = func(work func()) {
-		making = true
+		making = !l.rotation.inProgress
 		work()
 		making = false
 	}
@@ -86,7 +86,13 @@ func TestSpareFails(t *testing.T) {
 func TestSlowSpare(t *testing.T) {
 	l := openOn(t, newDisk())
 	var making []func()
-	l.runInBackground = func(work func()) { making = append(making, work) }
+	l.runInBackground = func(work func()) {
+		if l.rotation.inProgress {
+			work()
+		} else {
+			making = append(making, work)
+		}
+	}
 	index := uint64(0)
 	fill := func(segments uint64) {
 		t.Helper()
