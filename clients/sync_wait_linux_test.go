@@ -279,3 +279,28 @@ func TestWriteLatencyAwaitsTheDisk(t *testing.T) {
 	s.release(t)
 	talk.Until(t, "both writes to be recorded", func() bool { return recorded(diagnostics.StageWrite) == 2 })
 }
+
+// The end of a sync releases only the part of a pipeline that has waited for it.
+func TestLaterRepliesStayWithheld(t *testing.T) {
+	n, s := startGated(t)
+	c := n.wire(t)
+	s.shut.Store(true)
+	c.sendGated("SET", "k", "v")
+	talk.Until(t, "the replies to wait", func() bool { return n.withheld() == 1 })
+	c.Send("GET", "k")
+	talk.Until(t, "the read to wait", func() bool { return n.withheld() == 2 })
+	l, sent := n.loops[0], make(chan int64)
+	l.post(func() {
+		before := n.stats.OutputBytes.Load()
+		l.repliesAwaitingSync[0].syncNumber-- // which has ended
+		l.releaseWithheld()
+		sent <- n.stats.OutputBytes.Load() - before
+	})
+	if got, want := <-sent, len("+OK\r\n:1\r\n"); got != int64(want) {
+		t.Errorf("%d bytes were sent, but only %d are synced", got, want)
+	}
+	s.release(t)
+	c.Want("+ OK")
+	c.Want(": 1")
+	c.Want("$ v")
+}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -177,5 +178,17 @@ func TestErrors(t *testing.T) {
 	f := newFile(t)
 	if err := syncFile(t, s, f); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// Only a power loss would show that a write was not synced, so this looks at the request.
+func TestWriteIncludesItsSync(t *testing.T) {
+	s := newSyncer(t)
+	if err := s.BeginWrite(newFile(t), Aligned(Block), 0); err != nil {
+		t.Fatal(err)
+	}
+	// In both byte orders, aio_rw_flags is the upper half of the second word of struct iocb.
+	if got := (*[2]uint64)(unsafe.Pointer(s.submitList[0]))[1] >> 32; got != unix.RWF_DSYNC {
+		t.Errorf("the write has the flags %#x, want RWF_DSYNC", got)
 	}
 }
