@@ -81,7 +81,8 @@ type sessionMemoryUse struct {
 // memory returns the memory that the session takes. Writes that wait in a batch are counted with
 // the batch instead.
 func (s *Session) memory() int64 {
-	n := sessionBytes + cap(s.input.buf) + cap(s.replyBuf) + s.output.unsentBytes + s.output.waitingPieceBytes + s.input.reader.Room()
+	n := sessionBytes + cap(s.input.buf) + s.replies.bufferCapacity() + s.output.unsentBytes + s.output.waitingPieceBytes +
+		s.input.reader.Room()
 	n += s.transaction.memory() + s.pending.multiBytes + s.deferredCmd.argsBytes
 	if s.clientCache != nil {
 		_, bytes := s.clientCache.Size()

@@ -108,9 +108,9 @@ func (s *Session) noteTime(e *commandEntry, args [][]byte, nanos int64) {
 // replyCounted is reply, and also records the reply's size. A reply that has to wait for earlier
 // ones is not counted.
 func (s *Session) replyCounted(e *commandEntry, args [][]byte, v resp.Value) {
-	before := len(s.replyBuf)
+	before := s.replies.bufferedBytes()
 	s.reply(v)
-	if size := len(s.replyBuf) - before; size > 0 && s.svc.wantsSample(&s.svc.largeReplyLog, size) {
+	if size := s.replies.bufferedBytes() - before; size > 0 && s.svc.wantsSample(&s.svc.largeReplyLog, size) {
 		s.noteSize(&s.svc.largeReplyLog, e, args, size)
 	}
 }

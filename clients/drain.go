@@ -86,7 +86,7 @@ func isWithdrawn(v resp.Value) bool {
 
 // isDrained reports whether a draining session has passed its last reply to the transport.
 func (s *Session) isDrained() bool {
-	return s.awaitsExit() || !s.finishesPipeline() && !s.awaitsDeferredReply && s.pending.count() == 0 && len(s.replyBuf) == 0
+	return s.awaitsExit() || !s.finishesPipeline() && !s.awaitsDeferredReply && s.pending.count() == 0 && s.replies.isEmpty()
 }
 
 // awaitsExit reports whether the client has sent SHUTDOWN. Its connection is closed last, since
@@ -101,7 +101,8 @@ func (s *Session) halfClose() {
 		return
 	}
 	if s.sharding.wantsCloseNotice && s.isDrained() {
-		s.send([]byte(shards.CloseNotice))
+		s.replies.addEncoded([]byte(shards.CloseNotice))
+		s.send(s.replies.end())
 	}
 	if s.isFromNode() && !s.sharding.servesForwarded { // it would notice only at its next request
 		s.close()

@@ -132,7 +132,7 @@ func (s *Session) exportBytes(b []byte) {
 	if s.closed {
 		return
 	}
-	s.replyBuf = append(s.outBuffer(), b...)
+	s.replies.addEncoded(b)
 	s.loop.markDirty(s)
 }
 

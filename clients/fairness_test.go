@@ -124,7 +124,7 @@ func TestMessagesAreSentIncrementally(t *testing.T) {
 		l.deliverMessages(list)
 		largest := 0
 		for _, s := range l.sessionsByID {
-			largest = max(largest, len(s.replyBuf))
+			largest = max(largest, s.replies.bufferedBytes())
 		}
 		waits <- largest
 	})

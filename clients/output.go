@@ -92,7 +92,7 @@ type outputState struct {
 	waitingPieceBytes    int   // bytes of a transaction's reply that wait for earlier output
 	pollScheduled        bool  // flushSoon has started a timer
 	overSoftLimitAtNanos int64 // monotonic nanoseconds; when the soft limit was exceeded, 0 below it
-	unsentBytes          int   // unsent bytes outside Session.replyBuf, when they were last counted
+	unsentBytes          int   // unsent bytes outside replyQueue.buf, when they were last counted
 	unsentBytesAtClose   int   // unsent bytes at the last check while closing
 	lastProgressNanos    int64 // monotonic nanoseconds; when unsentBytesAtClose last decreased
 	socketAcceptedBytes  int64 // bytes that the socket had accepted when closeIdle last found unsent output
@@ -107,7 +107,7 @@ func (s *Session) recordReply(bytes int) {
 // checkOutputIfLarge checks the limits once many bytes of replies have accumulated. It may then
 // close or throttle the client.
 func (s *Session) checkOutputIfLarge() {
-	if len(s.replyBuf) >= outputCheckBytes {
+	if s.replies.bufferedBytes() >= outputCheckBytes {
 		s.checkOutput()
 		s.reportMemory()
 	}
@@ -116,8 +116,8 @@ func (s *Session) checkOutputIfLarge() {
 // checkOutput compares the replies that the client has not read with client-output-buffer-limit and
 // unsentMax.
 func (s *Session) checkOutput() {
-	s.output.unsentBytes = s.conn.Buffered() + s.longReplies.Len()
-	n := int64(len(s.replyBuf) + len(s.subscriptions.deferredMessages) + s.output.unsentBytes)
+	s.output.unsentBytes = s.conn.Buffered() + s.replies.longBytes()
+	n := int64(s.replies.bufferedBytes() + len(s.subscriptions.deferredMessages) + s.output.unsentBytes)
 	s.info.unsentBytes.Store(n)
 	if n == 0 {
 		s.output.overSoftLimitAtNanos = 0
@@ -144,7 +144,6 @@ func (s *Session) checkOutput() {
 	if limit.Hard > 0 && n > limit.Hard || soft {
 		s.svc.stats.OutputLimitCloses.Add(1)
 		s.svc.log.Warn("Disconnected a client whose replies exceed client-output-buffer-limit", "client", s.info.id, "bytes", n)
-		s.replyBuf = nil
 		s.close()
 		return
 	}
@@ -174,7 +173,6 @@ func (s *Session) closeOnOverflow(text []byte) bool {
 	s.svc.stats.OutputLimitCloses.Add(1)
 	s.svc.log.Warn("Disconnected a client whose replies exceed client-output-buffer-limit",
 		"client", s.info.id, "limit", s.svc.limits.Load().OutputLimit.Hard)
-	s.replyBuf = nil
 	s.close()
 	return true
 }
@@ -185,7 +183,7 @@ func (s *Session) closeOnOverflow(text []byte) bool {
 // client-output-buffer-limit has a hard limit, that closes the connection instead, and no read
 // waits.
 func (s *Session) outputFull() bool {
-	return len(s.replyBuf)+s.output.unsentBytes > windowBytesMax && s.svc.limits.Load().OutputLimit.Hard == 0
+	return s.replies.bufferedBytes()+s.output.unsentBytes > windowBytesMax && s.svc.limits.Load().OutputLimit.Hard == 0
 }
 
 // resumeDeferredReads starts the deferred reads on the pool. If they have to wait for the client to
@@ -257,7 +255,7 @@ func (s *Session) closeIdle(before int64) {
 	}
 	busy := s.awaitsDeferredReply || s.parsingPaused || s.pending.count() > 0 || s.hotKeyCollector != nil
 	if buffered := s.conn.Buffered(); buffered > 0 {
-		taken := s.bytesWritten - int64(buffered)
+		taken := s.replies.sentBytes - int64(buffered)
 		busy = busy || taken != s.output.socketAcceptedBytes
 		s.output.socketAcceptedBytes = taken
 	}

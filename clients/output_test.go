@@ -387,7 +387,7 @@ func TestReplyOverHardLimitDisconnects(t *testing.T) {
 	}
 	c := n.stepped(t)
 	c.pending.writes++
-	if c.takeReply(make([]byte, sm.OwnedReplyMin), 0, false); !c.closed || len(c.replyBuf) > 0 {
-		t.Errorf("after a reply in pieces, closed is %v with %d bytes to send", c.closed, len(c.replyBuf))
+	if c.takeReply(make([]byte, sm.OwnedReplyMin), 0, false); !c.closed || !c.replies.isEmpty() {
+		t.Errorf("after a reply in pieces, closed is %v with %d bytes to send", c.closed, c.replies.bufferedBytes())
 	}
 }

@@ -15,7 +15,7 @@ import (
 // messages of committed requests to the hub in log order. The hub posts them to the loops that have
 // subscribers, so apply never waits for a client. Each loop then finds its own sessions:
 //
-//	PUBLISH -> entry -> apply -> hub.publish -> loop.deliverMessages -> each subscriber's Session.replyBuf
+//	PUBLISH -> entry -> apply -> hub.publish -> loop.deliverMessages -> each subscriber's Session.replies
 //
 // A subscriber that does not read is closed by client-output-buffer-limit, as in Redis.
 
@@ -259,10 +259,10 @@ func (s *Session) sendMessage(message []byte) {
 	if s.subscriptions.deferMessages {
 		s.subscriptions.deferredMessages = append(s.subscriptions.deferredMessages, message...)
 	} else {
-		s.replyBuf = append(s.outBuffer(), message...)
+		s.replies.addEncoded(message)
 		s.loop.markDirty(s)
 	}
-	if len(s.replyBuf)+len(s.subscriptions.deferredMessages) >= outputCheckBytes {
+	if s.replies.bufferedBytes()+len(s.subscriptions.deferredMessages) >= outputCheckBytes {
 		s.checkOutput()
 	}
 }

@@ -265,12 +265,12 @@ func (l *loop) runUnderLock(t *readBatch, ops []readOp) int {
 		if i%mvcc.PrefetchMax == 0 {
 			t.prefetch(m, ops[i:])
 		}
-		s, before := op.session, len(op.session.replyBuf)
+		s, before := op.session, op.session.replies.bufferedBytes()
 		if s.pending.deferredReads != nil || s.outputFull() || t.stopwatch.slowLapsNanos > slowReadsMax || !s.runRead(t, op) {
 			s.pending.deferredReads = append(s.pending.deferredReads, detach(op))
 			s.resumeDeferredReads()
 		}
-		if replyBytes += len(s.replyBuf) - before; replyBytes >= readFlushBytes {
+		if replyBytes += s.replies.bufferedBytes() - before; replyBytes >= readFlushBytes {
 			return i + 1
 		}
 	}
@@ -375,16 +375,14 @@ func (s *Session) readDone(op *readOp, v resp.Value) {
 				return
 			}
 		}
-		before := len(s.replyBuf)
+		before := s.replies.bufferedBytes()
 		if op.ownsReply {
 			s.output.waitingPieceBytes -= len(op.readyReply)
-		}
-		if op.ownsReply && before == 0 {
-			s.replyBuf = op.readyReply
+			s.replies.addOwned(op.readyReply)
 		} else {
-			s.replyBuf = v.Append(s.outBuffer(), s.protoOf(op))
+			s.replies.add(v, s.protoOf(op))
 		}
-		size := len(s.replyBuf) - before
+		size := s.replies.bufferedBytes() - before
 		if s.svc.wantsSample(&s.svc.largeReplyLog, op.earlierPiecesBytes+size) {
 			s.noteSize(&s.svc.largeReplyLog, op.cmd, op.args, op.earlierPiecesBytes+size)
 		}

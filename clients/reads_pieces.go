@@ -26,25 +26,9 @@ func (s *Session) readDoneInPieces(op *readOp, reply [][]byte) {
 // queueLongReply appends the pieces of a reply to the session's output, except the last one, which
 // it returns for the caller to append. It may close the session.
 func (s *Session) queueLongReply(reply [][]byte) (last []byte) {
-	s.longReplies.Give(s.replyBuf)
-	s.replyBuf = nil
-	for _, piece := range reply[:len(reply)-1] {
-		s.longReplies.Give(piece)
-	}
-	s.window.recordReply(s.longReplies.Len())
+	s.replies.addPieces(reply[:len(reply)-1])
+	s.window.recordReply(s.replies.longBytes())
 	s.checkOutput()
 	s.reportMemory()
 	return reply[len(reply)-1]
-}
-
-// sendLong hands n bytes of long replies to the transport.
-func (s *Session) sendLong(n int) {
-	for n > 0 {
-		piece := s.longReplies.Take(n)
-		n -= len(piece)
-		s.bytesWritten += int64(len(piece))
-		s.loop.socketWrites++
-		s.svc.stats.OutputBytes.Add(int64(len(piece)))
-		s.conn.Give(piece)
-	}
 }

@@ -177,7 +177,7 @@ func (s *Session) takeReply(reply []byte, rev uint64, mute bool) {
 				return
 			}
 		}
-		s.replyBuf = append(s.outBuffer(), reply...)
+		s.replies.addEncoded(reply)
 		s.recordReply(len(reply))
 	}
 	s.loop.markDirty(s)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
-	"github.com/redoubt-db/redoubt/clients/internal/pieces"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/internal/invariants"
 	"github.com/redoubt-db/redoubt/resp"
@@ -51,14 +50,12 @@ type Session struct {
 	input   sessionInput
 	pending pendingReplies
 
-	replyBuf     []byte       // replies to be written when the event ends
-	longReplies  pieces.Queue // replies that precede replyBuf; if there are any, replyBuf is not empty
-	bytesWritten int64        // bytes of replies written so far
-	needsFlush   bool         // is in loop.sessionsToFlush
-	window       pipelineWindow
-	noopBackoff  noopCheckBackoff
-	output       outputState
-	largeWrites  largeWriteState
+	replies     replyQueue // written when the event ends
+	needsFlush  bool       // is in loop.sessionsToFlush
+	window      pipelineWindow
+	noopBackoff noopCheckBackoff
+	output      outputState
+	largeWrites largeWriteState
 
 	proto            resp.Protocol
 	db               uint32
@@ -103,6 +100,7 @@ type mutedReplyOwner struct{ session *Session }
 func (l *loop) newSession(conn clientTransport) *Session {
 	s := &Session{svc: l.svc, loop: l, conn: conn, proto: resp.RESP2}
 	s.mutedOwner.session = s
+	s.replies.spares = &l.spareReplyBuffers
 	s.info.id = l.svc.clientIDCounter.Add(1)
 	s.info.remoteAddr = conn.Remote()
 	s.info.localAddr = conn.Local()
@@ -306,7 +304,7 @@ func (s *Session) reply(v resp.Value) {
 	case s.pending.reads > 0:
 		s.loop.queueRead(s, readOp{readyReply: v.Append(nil, s.proto), replyIsReady: true})
 	default:
-		s.replyBuf = v.Append(s.outBuffer(), s.proto)
+		s.replies.add(v, s.proto)
 		s.checkOutputIfLarge()
 		s.loop.markDirty(s)
 		s.loop.eagerWaitsLeft = eagerWaitsMax
@@ -315,7 +313,7 @@ func (s *Session) reply(v resp.Value) {
 
 // push sends an out-of-band message at once.
 func (s *Session) push(v resp.Value) {
-	s.replyBuf = v.Append(s.outBuffer(), s.proto)
+	s.replies.add(v, s.proto)
 	s.loop.markDirty(s)
 }
 
@@ -364,19 +362,11 @@ func (s *Session) appendDeferred(op readOp) {
 	s.loop.markDirty(s)
 }
 
-// outBuffer returns the buffer to which the next reply is appended.
-func (s *Session) outBuffer() []byte {
-	if s.replyBuf == nil {
-		s.replyBuf = s.loop.spareReplyBuffers.get()
-	}
-	return s.replyBuf
-}
-
 // flush resumes a parked session, writes the replies unless they have to wait (see withhold), and
 // closes the session if it is done.
 func (s *Session) flush() {
 	if s.closed {
-		s.finishClosed()
+		s.replies.discard()
 		return
 	}
 	if invariants.Enabled {
@@ -385,7 +375,7 @@ func (s *Session) flush() {
 	if s.parsingPaused || len(s.input.buf) > s.input.parsedBytes {
 		s.resume()
 	}
-	if len(s.replyBuf) > 0 && s.loop.withhold(s) {
+	if !s.replies.isEmpty() && s.loop.withhold(s) {
 		return
 	}
 	s.write()
@@ -393,14 +383,8 @@ func (s *Session) flush() {
 
 // write is the part of flush after withhold: the replies may be sent.
 func (s *Session) write() {
-	if len(s.replyBuf) > 0 {
-		s.sendLong(s.longReplies.Len())
-		s.send(s.replyBuf)
-		s.replyBuf = s.replyBuf[:0]
-		if cap(s.replyBuf) > bufferKeepMax {
-			s.loop.spareReplyBuffers.put(s.replyBuf)
-			s.replyBuf = nil
-		}
+	if !s.replies.isEmpty() {
+		s.send(s.replies.end())
 		s.checkOutput()
 	} else if s.info.unsentBytes.Load() != 0 {
 		s.checkOutput()
@@ -421,11 +405,11 @@ func (s *Session) write() {
 	}
 }
 
-func (s *Session) send(replies []byte) {
-	s.conn.Write(replies)
-	s.bytesWritten += int64(len(replies))
-	s.loop.socketWrites++
-	s.svc.stats.OutputBytes.Add(int64(len(replies)))
+// send writes the replies up to an offset.
+func (s *Session) send(end int64) {
+	writes, size := s.replies.sendUpTo(end, s.conn)
+	s.loop.socketWrites += writes
+	s.svc.stats.OutputBytes.Add(size)
 }
 
 // close closes the connection from the server's end.
@@ -447,7 +431,7 @@ func (s *Session) tearDown() {
 	s.input.buf = nil
 	s.input.parsedBytes = 0
 	s.transaction.end()
-	s.longReplies = pieces.Queue{}
+	s.replies.discard()
 	for i := range s.pending.deferredReads {
 		s.pending.deferredReads[i].pinnedKeys.Drop()
 	}
@@ -469,6 +453,3 @@ func (s *Session) tearDown() {
 		s.blockingCommand.cleanUp(false)
 	}
 }
-
-// finishClosed frees the replies of a closed session.
-func (s *Session) finishClosed() { s.replyBuf = nil }

@@ -62,7 +62,9 @@ func (c *steppedClient) runUntil(what string, holds func() bool) {
 // gets runs the loop until every command is answered, and expects these parts in this order.
 func (c *steppedClient) gets(parts ...string) {
 	c.t.Helper()
-	c.runUntil("all commands are answered", func() bool { return c.closed || !c.mustWait() && c.pending.count()+len(c.replyBuf) == 0 })
+	c.runUntil("all commands are answered", func() bool {
+		return c.closed || !c.mustWait() && c.pending.count() == 0 && c.replies.isEmpty()
+	})
 	rest, found := c.socket.String(), false
 	for _, part := range parts {
 		if _, rest, found = strings.Cut(rest, part); !found {

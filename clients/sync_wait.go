@@ -18,7 +18,7 @@ import (
 type repliesAwaitingSync struct {
 	session        *Session
 	syncNumber     uint64 // number of the sync: see replica.Unsynced
-	endOffset      int64  // offset after the last of these replies, on the scale of Session.bytesWritten
+	endOffset      int64  // offset after the last of these replies: see replyQueue
 	waitStartNanos int64  // when the wait began, in monotonic nanoseconds
 }
 
@@ -46,9 +46,7 @@ func (l *loop) withhold(s *Session) bool {
 	if !inProgress || l.hasSynced(sync) {
 		return false
 	}
-	l.repliesAwaitingSync = append(l.repliesAwaitingSync, repliesAwaitingSync{
-		s, sync, s.bytesWritten + int64(s.longReplies.Len()+len(s.replyBuf)), l.svc.mono(),
-	})
+	l.repliesAwaitingSync = append(l.repliesAwaitingSync, repliesAwaitingSync{s, sync, s.replies.end(), l.svc.mono()})
 	return true
 }
 
@@ -117,16 +115,11 @@ func (l *loop) releaseWithheld() {
 // sendUpTo writes the replies up to the offset end. If no replies remain, it continues as flush
 // does.
 func (s *Session) sendUpTo(end int64) {
-	n := int(end - s.bytesWritten)
-	if s.closed || n <= 0 {
-		return
-	}
-	long := min(n, s.longReplies.Len())
-	s.sendLong(long)
-	if n -= long; n >= len(s.replyBuf) {
+	switch {
+	case s.closed || end <= s.replies.sentBytes:
+	case end < s.replies.end():
+		s.send(end)
+	default:
 		s.write()
-		return
 	}
-	s.send(s.replyBuf[:n])
-	s.replyBuf = s.replyBuf[:copy(s.replyBuf, s.replyBuf[n:])]
 }
