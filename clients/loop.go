@@ -54,8 +54,6 @@ type loop struct {
 	pollsThisIteration   int                   // polls of the sockets since the last iteration ended
 	unaffectedPass       uint64                // counts the calls of splitUnaffected
 	eagerWaitsLeft       int                   // remaining waits that last only until the next event
-	lastAnsweredID       uint64                // ID of the session that was answered last
-	servesSingleClient   bool                  // no other session was in the last two flushes
 	writesInFlight       int                   // writes submitted since the last delivery; their completion will be posted
 	enterDepth           int                   // nesting depth of enter; replies are sent when it falls to 0
 	enteredAtNanos       int64                 // monotonic nanoseconds; of the outermost enter
@@ -128,10 +126,6 @@ func (l *loop) End() {
 // anyway, it leaves them in their sockets. They are read together later, which saves most of their
 // cost, and they do not wake the loop one by one. Requests that need no other member are not
 // delayed by those that do.
-//
-// The loop blocks its thread only for a single client, because that is the fastest way to see the
-// next request or the end of a write. With more clients, the thread would occupy a processor that
-// their work needs, until Go's sysmon takes it away.
 func (l *loop) WaitMode() evloop.WaitMode {
 	singleNode := l.svc.replica.IsSingleNode()
 	pace := l.svc.writer.Batcher.Pace()
@@ -144,14 +138,12 @@ func (l *loop) WaitMode() evloop.WaitMode {
 		// the end of a sync is an event, not a wake-up
 		return evloop.WaitBriefly
 	}
-	if singleNode && l.servesSingleClient {
-		return evloop.WaitInSyscall
-	}
 	return evloop.WaitParked
 }
 
 // Idle ends the iteration: no socket has anything to read.
 func (l *loop) Idle() bool {
+	l.svc.replica.PollSave()
 	busy := l.drain()
 	return l.endIteration() || busy
 }
@@ -215,8 +207,6 @@ func (l *loop) leave() {
 func (l *loop) flush() {
 	l.syncChecked = false
 	for len(l.sessionsToFlush) > 0 {
-		first := l.sessionsToFlush[0].info.id
-		l.servesSingleClient, l.lastAnsweredID = len(l.sessionsToFlush) == 1 && first == l.lastAnsweredID, first
 		for i := 0; i < len(l.sessionsToFlush); i++ { // a flush may make another session dirty
 			s := l.sessionsToFlush[i]
 			s.needsFlush = false

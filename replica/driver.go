@@ -159,6 +159,10 @@ func (r *Replica) save(update raftlog.Update) {
 	}
 }
 
+// PollSave wakes runSaves if the disk has completed its write. It does not block. A busy event loop
+// calls it before it yields, since Go would notice the completion only milliseconds later.
+func (r *Replica) PollSave() { r.raftLog.PollWrite() }
+
 // runLogReads reads old entries for members that lag.
 func (r *Replica) runLogReads() {
 	for {

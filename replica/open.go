@@ -111,7 +111,7 @@ func (r *Replica) openLog(groupDir string) (err error) {
 	}
 	r.raftLog, err = r.env.openLog(raftlog.Options{
 		FS: r.opts.FS, Dir: filepath.Join(groupDir, logName), NodeID: r.identity.nodeID, TruncateAtDamage: r.opts.TruncateLogAtDamage,
-		DeferSyncs: r.opts.DeferSyncs, PageCacheID: r.opts.PageCacheID, SyncDelay: r.opts.SyncDelay, IsSingleNode: r.IsSingleNode,
+		DeferSyncs: r.opts.DeferSyncs, PageCacheID: r.opts.PageCacheID, SyncDelay: r.opts.SyncDelay,
 	})
 	if err == nil && r.raftLog.LostAtOpen() {
 		r.log.Warn("The machine or its disk went down while syncs were deferred, so the last acknowledged writes may be missing here. "+

@@ -97,9 +97,9 @@ func (s *Syncer) submit(file any, c iocb, b []byte) error {
 	s.request, s.inFlightWriteBuf = c, b
 	s.submitList[0] = &s.request
 	for {
-		// RawSyscall keeps Go from handing the processor to another thread: io_submit takes tens of
-		// microseconds and does not block.
-		n, _, errno := unix.RawSyscall(unix.SYS_IO_SUBMIT, s.aioContext, 1, uintptr(unsafe.Pointer(&s.submitList)))
+		// RawSyscall would be cheaper, but io_submit blocks while the file system is frozen, or its
+		// journal or the disk's queue is full. That would stop the whole process.
+		n, _, errno := unix.Syscall(unix.SYS_IO_SUBMIT, s.aioContext, 1, uintptr(unsafe.Pointer(&s.submitList)))
 		switch {
 		case errno == 0 && n == 1:
 			return nil

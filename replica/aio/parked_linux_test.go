@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"errors"
 	"os"
+	"runtime"
 	"sync"
+	"sync/atomic"
 	"testing"
 )
 
@@ -15,13 +17,21 @@ func newParked(t *testing.T) *Parked {
 }
 
 // TestParked lets several goroutines write blocks, each with a Parked of its own. The blocks can be
-// read when WriteSync returns.
+// read when WriteSync returns, also if Poll notices the end first.
 func TestParked(t *testing.T) {
 	var all sync.WaitGroup
-	for range 4 {
+	for writer := range 4 {
 		p := newParked(t)
 		f := directFile(t)
+		var done atomic.Bool
 		all.Go(func() {
+			for writer == 0 && !done.Load() {
+				p.Poll()
+				runtime.Gosched()
+			}
+		})
+		all.Go(func() {
+			defer done.Store(true)
 			b := Aligned(3 * Block)
 			for i := range 100 {
 				part := b[:(1+i%3)*Block]

@@ -11,5 +11,8 @@ func NewParked() (*Parked, error) { return nil, ErrUnsupported }
 // WriteSync returns ErrUnsupported.
 func (*Parked) WriteSync(any, []byte, int64) error { return ErrUnsupported }
 
+// Poll does nothing.
+func (*Parked) Poll() {}
+
 // Close does nothing.
 func (*Parked) Close() {}

@@ -85,6 +85,9 @@ func (l *Log) Synced(sync uint64) bool {
 // ReapSync records the completion of a sync, if one has completed. Call it when the Syncer signals.
 // It waits only for other calls of this kind.
 func (l *Log) ReapSync() {
+	if _, _, inProgress := l.Unsynced(); !inProgress {
+		return // the next sync may be starting, which takes long on a disk that hangs
+	}
 	l.backgroundSync.mu.Lock()
 	defer l.backgroundSync.mu.Unlock()
 	_ = l.backgroundSync.finish(false)

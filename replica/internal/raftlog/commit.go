@@ -98,7 +98,7 @@ func (l *Log) putNow(s *segment, rec []byte, firstIndex uint64) error {
 				return err
 			}
 		}
-		if l.directWriter != nil && len(rec) >= writerBytesMin && (l.isSingleNode == nil || !l.isSingleNode()) {
+		if l.directWriter != nil {
 			return l.writeParked(s, rec)
 		}
 	}
@@ -119,4 +119,11 @@ func (l *Log) writeParked(s *segment, rec []byte) error {
 		return s.writeFilled()
 	}
 	return err
+}
+
+// PollWrite is aio.Parked.Poll for the record that is being written.
+func (l *Log) PollWrite() {
+	if l.directWriter != nil {
+		l.directWriter.Poll()
+	}
 }

@@ -34,14 +34,9 @@ type Options struct {
 	// aio.Direct. If it fails, files are written through the cache.
 	SetDirectIO func(file any, on bool) error
 
-	// DirectWriter writes records of a kilobyte or more to files that bypass the cache. The log
-	// closes it. The default is aio.Parked, or none if SetDirectIO is set; records are then written
-	// by calls that wait.
+	// DirectWriter writes records to files that bypass the cache. The log closes it. The default is
+	// aio.Parked, or none if SetDirectIO is set; records are then written by calls that wait.
 	DirectWriter DirectWriter
-	// IsSingleNode turns the DirectWriter off while it returns true. It may be nil. The event loop
-	// of a single node never waits for another member, and while it is busy, Go is slow to wake a
-	// parked goroutine.
-	IsSingleNode func() bool
 
 	// RunInBackground prepares and begins the next segment while records are saved. The default
 	// starts a goroutine, for which Close waits. Only housekeeping calls Sleep.
@@ -66,12 +61,9 @@ type Options struct {
 // nothing was written.
 type DirectWriter interface {
 	WriteSync(file any, blocks []byte, offset int64) error
+	Poll() // at any time
 	Close()
 }
-
-// writerBytesMin is the size from which a record goes to the DirectWriter. Shorter records come
-// from single clients, and blocking calls are faster for them.
-const writerBytesMin = 1 << 10
 
 // Log is a Raft log. Any goroutine may call its methods; those that write exclude each other. After
 // one write has failed, all fail: the content of the disk is then unknown, and only a restart can
@@ -82,8 +74,7 @@ type Log struct {
 	nodeID            uint64
 	segmentBytes      int64
 	setDirectIO       func(file any, on bool) error
-	directWriter      DirectWriter // guarded by writeMu
-	isSingleNode      func() bool
+	directWriter      DirectWriter // guarded by writeMu, except for Poll
 	deferSyncs        bool
 	syncDelay         time.Duration
 	lostEntriesTerm   uint64

@@ -34,7 +34,7 @@ func Open(o Options) (*Log, error) {
 		o.SegmentBytes = defaultSegmentBytes
 	}
 	l := &Log{fs: o.FS, dir: o.Dir, segmentBytes: o.SegmentBytes, setDirectIO: o.SetDirectIO, directWriter: o.DirectWriter,
-		runInBackground: o.RunInBackground, sleep: o.Sleep, isSingleNode: o.IsSingleNode,
+		runInBackground: o.RunInBackground, sleep: o.Sleep,
 		nodeID: o.NodeID, contents: contents{firstIndex: 1}, zeroBuf: aio.Aligned(zeroBuffer), deferSyncs: o.DeferSyncs,
 		syncDelay: o.SyncDelay}
 	l.backgroundSync.syncTimes, l.backgroundSync.extentFile = &l.syncTimes, &l.extent

@@ -27,10 +27,12 @@ func (w *diskWriter) WriteSync(f any, b []byte, at int64) error {
 	return f.(*file).Sync()
 }
 
+func (w *diskWriter) Poll() {}
+
 func (w *diskWriter) Close() { w.closed++ }
 
-// TestWriter: long records go to the DirectWriter. Short ones, and those that it refuses, are
-// written by calls that wait. If it fails, the log accepts nothing more.
+// TestWriter: records go to the DirectWriter. Those that it refuses are written by calls that
+// wait. If it fails, the log accepts nothing more.
 func TestWriter(t *testing.T) {
 	d, w := newDisk(), new(diskWriter)
 	d.writer = w
@@ -40,19 +42,16 @@ func TestWriter(t *testing.T) {
 		what     string
 		from, to uint64
 		refuses  bool
-		single   bool
 		writes   int
 	}{
-		{"one entry", 201, 201, false, false, 0},
-		{"many", 202, 301, false, false, 1},
-		{"many, of which it wants nothing", 302, 401, true, false, 0},
-		{"many on a single node", 302, 401, false, true, 0},
-		{"many again", 402, 501, false, false, 1},
+		{"one entry", 201, 201, false, 1},
+		{"many", 202, 301, false, 1},
+		{"many, of which it wants nothing", 302, 401, true, 0},
+		{"many again", 402, 501, false, 1},
 	} {
 		if w.fails = nil; step.refuses {
 			w.fails = fmt.Errorf("%w: not today", aio.ErrUnsupported)
 		}
-		l.isSingleNode = func() bool { return step.single }
 		before := w.writes
 		mustSave(t, l, update(1, 1, 0, entries(step.from, step.to, 1)...))
 		if got := w.writes - before; got != step.writes {

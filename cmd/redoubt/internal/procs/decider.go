@@ -8,7 +8,7 @@ import (
 // Limits of a decider. A window is a period of windowTime in which requests are counted. An
 // experiment measures the throughput with one processor and with all of them.
 const (
-	repliesMin        = 100 // replies per window; with fewer there is nothing to gain
+	repliesMin        = 100 // replies per window; fewer are too few for an experiment
 	repliesPerMessage = 20  // weight of a Raft message on a node that has few requests of its own
 	// up to which one processor is expected to suffice on a node that only replicates; each batch
 	// is one message
@@ -28,6 +28,8 @@ const (
 	// CPU time per socket read, including its requests, up to which one processor is expected to
 	// suffice
 	cpuTimePerReadMax = 75 * time.Microsecond
+	// the same for a light load, whose requests wake threads and find cold caches
+	lightCPUTimePerReadMax = time.Millisecond
 )
 
 // windowLoad is what happened in a window.
@@ -53,6 +55,14 @@ func (l windowLoad) throughput() int64 {
 // onlyReplicates reports whether nearly all work comes from other members.
 func (l windowLoad) onlyReplicates() bool { return l.replies < repliesMin }
 
+// isLight reports whether one processor has time to spare, and no work could be done in parallel:
+// requests are short, and not pipelined. A write passes through three goroutines, and with more
+// processors each of them wakes a thread, which costs more than the write itself.
+func (l windowLoad) isLight() bool {
+	return l.fitsOneProcessor && (l.cpuTime <= idleCPUTimeMax ||
+		l.replies <= 2*l.socketReads && l.cpuTime < lightCPUTimePerReadMax*time.Duration(l.socketReads))
+}
+
 // expectsOne predicts, without an experiment, whether one processor is enough. The event loop's
 // thread reads each socket and sends the replies. Waking other threads for the rest costs a few
 // microseconds each time, so there must be enough work for them. On a node that only replicates,
@@ -64,7 +74,7 @@ func (l windowLoad) expectsOne() (one bool) {
 	if l.onlyReplicates() {
 		return l.appliedRequests < requestsPerMessageMax*l.memberMessages
 	}
-	return l.cpuTime < cpuTimePerReadMax*time.Duration(l.socketReads)
+	return l.isLight() || l.cpuTime < cpuTimePerReadMax*time.Duration(l.socketReads)
 }
 
 // processorCountDecider chooses between one processor and all of them, from the kind of load and
@@ -83,9 +93,7 @@ type processorCountDecider struct {
 	idleWindows            int // consecutive windows without a request
 }
 
-// isIdle reports whether the node has no requests. Then only timers run, which wake a thread a
-// hundred times a second for a few microseconds. With more processors, each of them would wake a
-// second thread that looks for work.
+// isIdle reports whether the node has no requests. Its windows are then longer.
 func (d *processorCountDecider) isIdle() bool { return d.idleWindows >= idleWindowsMin }
 
 // observe takes the load of the window that has just ended, and returns whether the next window
@@ -99,8 +107,7 @@ func (d *processorCountDecider) observe(l windowLoad) (one bool) {
 		if l.replies > 0 || l.cpuTime > idleCPUTimeMax {
 			idle = 0
 		}
-		*d = processorCountDecider{idleWindows: idle}
-		return d.isIdle()
+		*d = processorCountDecider{idleWindows: idle, useOneProcessor: l.isLight()}
 	case d.experimentGapWindows == 0:
 		d.reset(l.expectsOne())
 	case d.predictedOneProcessor != l.expectsOne():

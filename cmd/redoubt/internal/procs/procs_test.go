@@ -88,7 +88,6 @@ func TestMemberThatOnlyReplicates(t *testing.T) {
 		{"requests that come alone, for the leader's clients", windowLoad{memberMessages: 60, appliedRequests: 1200}, true},
 		{"reads, of which a follower sees only that it is asked", windowLoad{memberMessages: 80}, true},
 		{"large batches", windowLoad{memberMessages: 60, appliedRequests: 6000}, false},
-		{"heartbeats", windowLoad{memberMessages: 2}, false},
 		{"a client that looks now and then", windowLoad{replies: 3, socketReads: 3, memberMessages: 60, appliedRequests: 1200}, true},
 		{"clients of its own, each read of which brings much to do", windowLoad{replies: 3000, socketReads: 200, memberMessages: 60,
 			appliedRequests: 3000,
@@ -105,18 +104,44 @@ func TestMemberThatOnlyReplicates(t *testing.T) {
 	}
 }
 
-// TestIdleNode: a node without requests has one processor after a second, until the first request.
+// TestIdleNode: a node without requests has one processor, and is idle after a second,
+// until the first request.
 func TestIdleNode(t *testing.T) {
 	var d processorCountDecider
+	quiet := windowLoad{memberMessages: 2, fitsOneProcessor: true}
 	for round := range 3 {
 		for i := range 2 * idleWindowsMin {
-			if one, want := d.observe(windowLoad{memberMessages: 2}), i >= idleWindowsMin-1; one != want || d.isIdle() != want {
+			if one, want := d.observe(quiet), i >= idleWindowsMin-1; !one || d.isIdle() != want {
 				t.Fatalf("round %d, quiet window %d: one = %v, rests = %v", round, i+1, one, d.isIdle())
 			}
 		}
 		work := []windowLoad{{replies: 1, socketReads: 1}, {memberMessages: 2, cpuTime: windowTime}}[round%2]
 		if d.observe(work) || d.isIdle() {
 			t.Fatalf("round %d: the node rests with %+v", round, work)
+		}
+	}
+}
+
+func TestLightLoad(t *testing.T) {
+	for _, test := range []struct {
+		name           string
+		replies, reads int64
+		usage          float64
+		one            bool
+	}{
+		{"a request now and then", 1, 1, 0.02, true},
+		{"one client that writes", 50, 50, 0.7, true},
+		{"a few clients", 150, 150, 0.8, true},
+		{"more than one processor can do", 150, 150, 1.2, false},
+		{"slow requests", 5, 5, 0.7, false},
+		{"pipelines", 3000, 50, 0.8, false},
+		{"work without requests", 0, 0, 0.5, false},
+	} {
+		var d processorCountDecider
+		l := windowLoad{replies: test.replies, socketReads: test.reads, cpuTime: time.Duration(test.usage * float64(windowTime)),
+			fitsOneProcessor: test.usage < oneProcessorUsageMax}
+		if one := d.observe(l); one != test.one {
+			t.Errorf("%s: one = %v", test.name, one)
 		}
 	}
 }
