@@ -165,7 +165,11 @@ func (s *Session) route(e *commandEntry, args [][]byte) {
 			return
 		}
 		s.svc.recordCommand(s, e, args, s.svc.mono()-start, v.IsError())
+		replyStart := s.replies.end()
 		s.replyCounted(e, args, v)
+		if e.name == "ping" {
+			s.replies.exemptFrom(replyStart)
+		}
 	}
 }
 

@@ -18,6 +18,12 @@ type replyQueue struct {
 	long   pieces.Queue
 	buf    []byte
 	spares *spareReplyBuffers // of the session's loop
+
+	// exemptEnd is the offset up to which replies reveal no write, and so need not wait for a sync.
+	exemptEnd int64
+	// neverExempt is set once the client has turned replies off. It may then take any later reply
+	// as the acknowledgement of its writes.
+	neverExempt bool
 }
 
 // replyWriter is the part of a clientTransport that takes replies.
@@ -66,6 +72,16 @@ func (q *replyQueue) buffer() []byte {
 	}
 	return q.buf
 }
+
+// exemptFrom lets the replies from an offset on leave before a sync, unless earlier ones wait.
+func (q *replyQueue) exemptFrom(start int64) {
+	if !q.neverExempt && start == max(q.sentBytes, q.exemptEnd) {
+		q.exemptEnd = q.end()
+	}
+}
+
+// mayRevealWrites reports whether the replies have to wait for a sync that is in progress.
+func (q *replyQueue) mayRevealWrites() bool { return !q.isEmpty() && q.end() > q.exemptEnd }
 
 // sendUpTo passes on the replies before an offset, and returns the number of writes and bytes.
 func (q *replyQueue) sendUpTo(end int64, to replyWriter) (writes, bytes int64) {

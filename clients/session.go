@@ -375,7 +375,7 @@ func (s *Session) flush() {
 	if s.parsingPaused || len(s.input.buf) > s.input.parsedBytes {
 		s.resume()
 	}
-	if !s.replies.isEmpty() && s.loop.withhold(s) {
+	if s.replies.mayRevealWrites() && s.loop.withhold(s) {
 		return
 	}
 	s.write()

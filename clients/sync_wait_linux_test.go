@@ -304,3 +304,24 @@ func TestLaterRepliesStayWithheld(t *testing.T) {
 	c.Want(": 1")
 	c.Want("$ v")
 }
+
+// PING is answered while a sync hangs, unless its reply could acknowledge a write.
+func TestPingDuringHungSync(t *testing.T) {
+	n, s := startGated(t)
+	writer, muted, other := n.wire(t), n.wire(t), n.wire(t)
+	muted.Append("CLIENT", "REPLY", "SKIP")
+	muted.Append("ECHO", "skipped")
+	muted.Send("PING")
+	muted.Want("+ PONG")
+	s.shut.Store(true)
+	writer.sendGated("SET", "k", "v")
+	talk.Until(t, "the replies to wait", func() bool { return n.withheld() == 1 })
+	writer.Send("PING")
+	muted.Send("PING")
+	talk.Until(t, "both PINGs to wait", func() bool { return n.withheld() == 3 })
+	other.Send("PING")
+	other.Want("+ PONG")
+	s.release(t)
+	muted.Want("+ PONG")
+	writer.Want("+ OK")
+}
