@@ -126,7 +126,7 @@ func Generics() []Spec {
 // tipsSum returns the hints for commands on several keys that reply with a count.
 func tipsSum() []string { return []string{"request_policy:multi_shard", "response_policy:agg_sum"} }
 
-func del(c *WriteCall) (resp.Value, error) { return c.deleteKeys(c.From(1)) }
+func del(c *WriteCall) (resp.Value, error) { return resp.Int(int64(c.Tx.DeleteKeys(c.From(1)))), nil }
 
 // errEmptyPrefix protects the database from a client that has not set its prefix.
 const errEmptyPrefix Error = "ERR the prefix is empty; use FLUSHDB to delete all keys"
@@ -135,7 +135,7 @@ func delPrefix(c *WriteCall) (resp.Value, error) {
 	if len(c.At(1)) == 0 {
 		return resp.None, errEmptyPrefix
 	}
-	return c.deleteKeys(c.Tx.KeysToDelete(c.At(1)))
+	return resp.Int(int64(c.Tx.DeletePrefix(c.At(1)))), nil
 }
 
 func writesPrefix(argv [][]byte) []acl.Use {
@@ -143,18 +143,6 @@ func writesPrefix(argv [][]byte) []acl.Use {
 		return nil
 	}
 	return []acl.Use{{At: 1, For: acl.WriteKey | acl.Prefix}}
-}
-
-func (c *WriteCall) deleteKeys(keys [][]byte) (resp.Value, error) {
-	n := 0
-	c.Tx.ReserveKeys(len(keys))
-	for _, key := range keys {
-		if c.Tx.Delete(key) {
-			c.Tx.Notify(keyspace.ClassGeneric, "del", key)
-			n++
-		}
-	}
-	return resp.Int(int64(n)), nil
 }
 
 func exists(c *ReadCall) (resp.Value, error) {

@@ -45,6 +45,9 @@ type EvictionVictim struct {
 	KeyHandle mvcc.KeyHandle
 	ModRev    uint64 // the revision seen
 	SizeBytes int64  // how much of BytesToFree it frees
+
+	IsExpired     bool // the key has expired, so it must be expired and not evicted
+	ExpiredFields int  // if not 0, only this many of its fields are to be expired
 }
 
 // Evictor chooses keys. It belongs to one node, and to one goroutine at a time.
@@ -72,6 +75,7 @@ type victimSelection struct {
 	view            mvcc.View
 	dbs             []mvcc.DatabaseBinding
 	victims         []EvictionVictim
+	names           byteArena // of victims
 	victimBytes     int64
 }
 
@@ -82,8 +86,9 @@ func (e *Evictor) Choose(s *Space, o EvictOptions) []EvictionVictim {
 	if e.pendingVictimRevs == nil {
 		e.pendingVictimRevs = map[mvcc.KeyHandle]uint64{}
 	}
+	c.chooseExpired()
 	if len(c.dbs) == 0 {
-		return nil
+		return c.victims
 	}
 	c.chooseOversized()
 	switch o.Policy {
@@ -140,11 +145,16 @@ func (s *victimSelection) addVictim(ref mvcc.KeyHandle, mod uint64) bool {
 	if !ok || at < 0 || it.ModRev.Main != mod || s.ineligible(it) || s.o.Policy.Volatile() && !isVolatile(it) {
 		return false
 	}
-	v := EvictionVictim{DB: s.dbs[at].Database, Key: slices.Clone(it.Key), KeyHandle: ref, ModRev: mod, SizeBytes: s.size(ref)}
+	s.take(&it, EvictionVictim{DB: s.dbs[at].Database, SizeBytes: s.size(ref)})
+	return true
+}
+
+// take completes v with the identity of an item, and adds it to the victims.
+func (s *victimSelection) take(it *mvcc.Item, v EvictionVictim) {
+	v.Key, v.KeyHandle, v.ModRev = s.names.copy(it.Key), it.KeyHandle, it.ModRev.Main
 	s.victims = append(s.victims, v)
 	s.victimBytes += v.SizeBytes
-	s.pendingVictimRevs[ref] = mod
-	return true
+	s.pendingVictimRevs[v.KeyHandle] = v.ModRev
 }
 
 func (s *victimSelection) ineligible(it mvcc.Item) bool {

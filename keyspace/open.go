@@ -46,13 +46,11 @@ func (s *Space) loadLeases() {
 	})
 }
 
-// loadDeadlines collects the deadlines and leases of all keys, in one walk.
-func (s *Space) loadDeadlines() {
-	s.Store.EachExpiring(func(ks mvcc.KeyspaceID, ref mvcc.KeyHandle, a mvcc.KeyAttrs) {
-		s.registerExpiry(ks, ref, a)
-		s.orphanedLeaseKeys.addIfOrphaned(s, ks, ref, a)
-		if a.Type.HasElementDeadlines() {
-			s.fieldDeadlines.refresh(s.Store, ks, ref)
-		}
-	})
+// indexDeadlines registers the deadline or lease of an existing key, and those of its fields.
+func (s *Space) indexDeadlines(ks mvcc.KeyspaceID, ref mvcc.KeyHandle, a mvcc.KeyAttrs) {
+	s.registerExpiry(ks, ref, a)
+	s.orphanedLeaseKeys.addIfOrphaned(s, ks, ref, a)
+	if a.Type.HasElementDeadlines() {
+		s.fieldDeadlines.refresh(s.Store, ks, ref)
+	}
 }

@@ -101,25 +101,6 @@ func (v *View) eachWithPrefix(prefix []byte, fn func(it *mvcc.Item) bool) {
 	}
 }
 
-// KeysToDelete returns copies of the names that begin with a prefix, in order, including those of
-// expired keys. A bounded attempt fails as soon as they are too many to delete.
-func (tx *Tx) KeysToDelete(prefix []byte) (keys [][]byte) {
-	var names byteArena
-	tx.stepMeter.chargeBudgeted(2 * stepsPerSortedItem) // to find the prefix among all names
-	tx.storeTx.View().Ascend(tx.keyspace, prefix, func(it mvcc.Item) bool {
-		if !bytes.HasPrefix(it.Key, prefix) {
-			return false
-		}
-		tx.stepMeter.chargeWalk(1)
-		if !tx.space.Foreign(it.Key) {
-			keys = append(keys, names.copy(it.Key))
-			tx.ExpectChanges(len(keys))
-		}
-		return true
-	})
-	return keys
-}
-
 // byteArena holds copies of many small byte strings, in blocks that double.
 type byteArena struct{ currentBlock []byte }
 

@@ -102,7 +102,7 @@ func Open(store *mvcc.Store) *Space {
 	s.loadLocks()
 	s.loadOrigins()
 	s.loadLeases()
-	s.loadDeadlines()
+	store.EachExpiring(s.indexDeadlines)
 	return s
 }
 
@@ -162,6 +162,22 @@ func (s *Space) unregisterExpiry(ks mvcc.KeyspaceID, ref mvcc.KeyHandle, a mvcc.
 	case a.DeadlineMillis != 0:
 		s.keyDeadlines.remove(ks, a.DeadlineMillis, ref)
 	}
+}
+
+// Defragment is mvcc.Store.Defragment, and updates the handles of the keys that move. Those that
+// eviction keeps are only hints, and are checked before they are used.
+func (s *Space) Defragment(steps int) (freed int64, done bool) {
+	return s.Store.Defragment(steps, func(from, to mvcc.KeyHandle) {
+		ks, it, ok := s.Store.ByRef(to)
+		if !ok {
+			return
+		}
+		s.unregisterExpiry(ks, from, it.KeyAttrs)
+		if it.Type.HasElementDeadlines() {
+			s.fieldDeadlines.refresh(s.Store, ks, from)
+		}
+		s.indexDeadlines(ks, to, it.KeyAttrs)
+	})
 }
 
 // dropUnbound drops all deadlines in keyspaces to which no database is bound any more. No client

@@ -32,6 +32,7 @@ type Tx struct {
 	loadedFromDisk      loadedValues
 	memoryAllowance     mvcc.ByteAllowance // remaining memory of the request: see SetBounded
 	readOnly            bool               // see ReadOnly
+	spills              bool               // see SpillPeriodically
 }
 
 // Savepoint is a savepoint in a Tx to which Rollback can return.
@@ -303,6 +304,7 @@ func (tx *Tx) Spill(notify func([]mvcc.Change)) {
 // first change.
 func (tx *Tx) SpillPeriodically(notify func([]mvcc.Change)) {
 	tx.memoryAllowance, tx.space.txBudget.stepLimit = mvcc.NewAllowance(unlimited), unlimited
+	tx.spills = true
 	tx.memoryAllowance.SetCheckpoint(func(int) { tx.Spill(notify) })
 }
 

@@ -20,7 +20,7 @@ func NewQueue[ID cmp.Ordered]() *Queue[ID] { return &Queue[ID]{root: &deadlineNo
 // Add adds id with a deadline. An id may have several deadlines. Adding the same pair again changes
 // nothing.
 func (q *Queue[ID]) Add(deadline int64, id ID) {
-	if !q.root.add(deadlinePair[ID]{deadline, id}) {
+	if !q.root.add(pairOf(deadline, id)) {
 		return
 	}
 	q.count(deadline, 1)
@@ -32,7 +32,7 @@ func (q *Queue[ID]) Add(deadline int64, id ID) {
 
 // Remove removes a pair. It does nothing if the pair is not there.
 func (q *Queue[ID]) Remove(deadline int64, id ID) {
-	if !q.root.remove(deadlinePair[ID]{deadline, id}) {
+	if !q.root.remove(pairOf(deadline, id)) {
 		return
 	}
 	q.count(deadline, -1)
@@ -56,7 +56,7 @@ func (q *Queue[ID]) Mean() int64 {
 // Due calls fn for each id whose deadline is at or before now, earliest first, until fn returns
 // false. fn must not change the queue.
 func (q *Queue[ID]) Due(now int64, fn func(deadline int64, id ID) bool) {
-	q.root.ascend(func(d deadlinePair[ID]) bool { return d.deadline <= now && fn(d.deadline, d.id) })
+	q.root.ascend(func(d deadlinePair[ID]) bool { return d.deadline() <= now && fn(d.deadline(), d.id) })
 }
 
 // Next returns the earliest deadline.
@@ -68,7 +68,7 @@ func (q *Queue[ID]) Next() (deadline int64, ok bool) {
 	if len(n.pairs) == 0 {
 		return 0, false
 	}
-	return n.pairs[0].deadline, true
+	return n.pairs[0].deadline(), true
 }
 
 // Len returns the number of pairs.

@@ -10,16 +10,28 @@ import (
 // spend a tenth of their time here.
 
 // nodeMax is the maximum number of pairs in a node. With one more, which makes it split, a node
-// fills a kilobyte.
+// fills one of Go's size classes.
 const nodeMax = 63
 
+// capacityStep is the number of pairs by which the capacity of a node changes. Leaves may be a third
+// full, and with a fixed capacity a deadline would then take three times its size.
+const capacityStep = 8
+
+// deadlinePair has its deadline in two halves, so that it takes 12 bytes with an id of 32 bits.
 type deadlinePair[ID cmp.Ordered] struct {
-	deadline int64
-	id       ID
+	low, high uint32
+	id        ID
 }
 
+func pairOf[ID cmp.Ordered](deadline int64, id ID) deadlinePair[ID] {
+	return deadlinePair[ID]{uint32(deadline), uint32(deadline >> 32), id}
+}
+
+func (p *deadlinePair[ID]) deadline() int64 { return int64(p.low) | int64(p.high)<<32 }
+
 func (p *deadlinePair[ID]) before(b *deadlinePair[ID]) bool {
-	return p.deadline < b.deadline || p.deadline == b.deadline && p.id < b.id
+	x, y := p.deadline(), b.deadline()
+	return x < y || x == y && p.id < b.id
 }
 
 // deadlineNode is a leaf or an inner node. In an inner node, pairs[i] is a separator and need not
@@ -30,9 +42,19 @@ type deadlineNode[ID cmp.Ordered] struct {
 	children []*deadlineNode[ID]
 }
 
+// fit adapts the capacity to a number of pairs, unless it is close to that.
+func (n *deadlineNode[ID]) fit(pairs int) {
+	if spare := cap(n.pairs) - pairs; spare < 0 || spare >= 2*capacityStep {
+		n.pairs = append(make([]deadlinePair[ID], 0, (pairs+capacityStep-1)/capacityStep*capacityStep), n.pairs...)
+	}
+}
+
 // seek returns the position of d, or the one where it would be inserted.
 func (n *deadlineNode[ID]) seek(d *deadlinePair[ID]) (at int, found bool) {
 	end := len(n.pairs)
+	if end > 0 && n.pairs[end-1].before(d) { // most new deadlines are the latest
+		return end, false
+	}
 	for at < end {
 		if mid := int(uint(at+end) / 2); n.pairs[mid].before(d) {
 			at = mid + 1
@@ -58,6 +80,9 @@ func (n *deadlineNode[ID]) add(d deadlinePair[ID]) bool {
 	if n.children == nil {
 		at, found := n.seek(&d)
 		if !found {
+			if len(n.pairs) == cap(n.pairs) {
+				n.fit(len(n.pairs) + 1)
+			}
 			n.pairs = slices.Insert(n.pairs, at, d)
 		}
 		return !found
@@ -79,16 +104,17 @@ func (n *deadlineNode[ID]) add(d deadlinePair[ID]) bool {
 // eighth: most new deadlines are later than all others, so the old node stays nearly full.
 func (n *deadlineNode[ID]) split(i int) {
 	left := n.children[i]
-	half := len(left.pairs) / 2
+	half, capacity := len(left.pairs)/2, len(left.pairs)/2+capacityStep
 	if i == len(n.children)-1 {
-		half = len(left.pairs) * 7 / 8
+		half, capacity = len(left.pairs)*7/8, nodeMax+1
 	}
-	right := &deadlineNode[ID]{pairs: append(make([]deadlinePair[ID], 0, nodeMax+1), left.pairs[half:]...)}
+	right := &deadlineNode[ID]{pairs: append(make([]deadlinePair[ID], 0, capacity), left.pairs[half:]...)}
 	if left.children != nil {
 		right.children = append(make([]*deadlineNode[ID], 0, nodeMax+1), left.children[half:]...)
 		left.children = slices.Delete(left.children, half, len(left.children))
 	}
 	left.pairs = slices.Delete(left.pairs, half, len(left.pairs))
+	left.fit(half)
 	n.pairs = slices.Insert(n.pairs, i+1, right.pairs[0])
 	n.children = slices.Insert(n.children, i+1, right)
 }
@@ -99,6 +125,7 @@ func (n *deadlineNode[ID]) remove(d deadlinePair[ID]) bool {
 		at, found := n.seek(&d)
 		if found {
 			n.pairs = slices.Delete(n.pairs, at, at+1)
+			n.fit(len(n.pairs))
 		}
 		return found
 	}
@@ -118,6 +145,7 @@ func (n *deadlineNode[ID]) join(i int) {
 	for at := max(i-1, 0); at <= i && at+1 < len(n.children); at++ {
 		left, right := n.children[at], n.children[at+1]
 		if len(left.pairs)+len(right.pairs) <= nodeMax {
+			left.fit(len(left.pairs) + len(right.pairs))
 			left.pairs, left.children = append(left.pairs, right.pairs...), append(left.children, right.children...)
 			n.pairs, n.children = slices.Delete(n.pairs, at+1, at+2), slices.Delete(n.children, at+1, at+2)
 			return

@@ -22,7 +22,7 @@ type Batch struct {
 	overflowBytes int // bytes of overflow rows committed so far
 	tx            Tx
 	metaRows      []metaRow
-	rowsToDelete  []deletedRow // records and rows that Commit deletes
+	rowsToDelete  []deletedRow // records and rows that Commit deletes; replay leaves some for the first batch
 
 	chunkBuf       []byte      // the value of the open chunk's row
 	openChunk      recordChunk // the open chunk; it has no records if none is open
@@ -59,7 +59,6 @@ func (s *Store) Begin() *Batch {
 	}
 	b.pebbleBatch = s.db.NewBatch()
 	b.metaRows = b.metaRows[:0]
-	b.rowsToDelete = b.rowsToDelete[:0]
 	b.recordCount = 0
 	b.overflowBytes = 0
 	return b

@@ -3,130 +3,149 @@ package mvcc
 import (
 	"bytes"
 	"encoding/binary"
+	"iter"
+	"math/bits"
 	"slices"
 	"unsafe"
 
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// keySortItem is a handle with the eight bytes of its key that distinguish most keys of the
-// keyspace. With them, sorting rarely has to look at a cell.
-type keySortItem struct {
-	keyPrefix uint64
-	keyHandle uint32
-}
+// Startup sorts words that have 32 bits of a sort key in the high half, and a handle in the low
+// half. They are sorted in place, so that takes 8 bytes for each key.
 
 const (
-	buckets       = 1 << 16 // by the top 16 bits of the prefix
-	bucketSortMin = 1 << 10 // fewer keys are not worth the buckets; each flush in the history leaves a keyspace
-	sortJobs      = 16
-	sortItemSize  = unsafe.Sizeof(keySortItem{})
+	sortKeyBytes    = 4
+	radixSortMin    = 64 // fewer words are sorted by comparisons
+	nameRoundsMax   = 16 // names that still look equal after this many sort keys are compared in full
+	sortJobs        = 16
+	sortJobWordsMin = 1 << 10 // each flush in the history leaves a keyspace, and most are small
 )
 
 // buildTrees fills the trees of all keyspaces. It sorts the handles first and appends them in
 // order, since inserts at random positions would take two microseconds each.
 func (s *Store) buildTrees() {
-	counts := map[KeyspaceID]int{}
-	for ref := s.cellArena.Next(0); ref != 0; ref = s.cellArena.Next(ref) {
-		counts[KeyspaceID(s.cell(uint32(ref)).keyspaceID)]++
-	}
 	scratch := slab.New(slab.Options{UseGoHeap: s.o.UseGoHeap})
 	defer scratch.Release()
-	lists := map[KeyspaceID][]keySortItem{}
-	for ks, n := range counts {
-		lists[ks] = scratchItems(scratch, n)[:0]
-	}
+	words := scratchWords(scratch, s.KeyCount())
 	for ref := s.cellArena.Next(0); ref != 0; ref = s.cellArena.Next(ref) {
-		ks := KeyspaceID(s.cell(uint32(ref)).keyspaceID)
-		lists[ks] = append(lists[ks], keySortItem{keyHandle: uint32(ref)})
+		if c := s.cell(uint32(ref)); c.flags&cellUsed != 0 {
+			words = append(words, entry(c.keyspaceID, uint32(ref)))
+		}
 	}
-	for ks, list := range lists {
-		t := s.keyspacesByID[ks].orderedKeys
-		for _, it := range s.sortKeys(list, scratch) {
-			t.insertLast(it.keyHandle)
+	sortWords(words)
+	for list := range equalRuns(words) {
+		t := s.keyspacesByID[KeyspaceID(list[0]>>32)].orderedKeys
+		s.sortByName(list)
+		for _, word := range list {
+			t.insertLast(uint32(word))
 		}
 	}
 }
 
-func scratchItems(a *slab.Arena, n int) []keySortItem {
-	return unsafe.Slice((*keySortItem)(a.Pointer(a.Alloc(n*int(sortItemSize)))), n)
+// scratchWords returns an empty list with a capacity of at least n.
+func scratchWords(a *slab.Arena, n int) []uint64 {
+	return unsafe.Slice((*uint64)(a.Pointer(a.Alloc(8*(n+1)))), n)[:0]
 }
 
-// sortKeys sorts handles of one keyspace by key: first into buckets, then within each bucket.
-func (s *Store) sortKeys(list []keySortItem, scratch *slab.Arena) []keySortItem {
-	if len(list) < bucketSortMin {
-		slices.SortFunc(list, func(a, b keySortItem) int {
-			return bytes.Compare(s.key(s.cell(a.keyHandle)), s.key(s.cell(b.keyHandle)))
-		})
-		return list
+// sortByName sorts the handles of one keyspace. Jobs share the work after the first round.
+func (s *Store) sortByName(list []uint64) {
+	offset := s.sortByNamePart(list, 0)
+	var parts [][]uint64
+	for size := max(len(list)/sortJobs, sortJobWordsMin); len(list) > 0; {
+		end := min(size, len(list))
+		for end < len(list) && list[end]>>32 == list[end-1]>>32 {
+			end++
+		}
+		parts, list = append(parts, list[:end]), list[end:]
 	}
-	skip := s.commonPrefix(list)
-	ends := make([]int, buckets+1)
-	for i := range list {
-		list[i].keyPrefix = prefix(s.key(s.cell(list[i].keyHandle))[skip:])
-		ends[list[i].keyPrefix>>48+1]++
+	s.run(len(parts), func(job int) { s.sortRunsByName(parts[job], offset, nameRoundsMax) })
+}
+
+// sortRunsByName completes the order of a list that is sorted by the first offset bytes of names.
+func (s *Store) sortRunsByName(list []uint64, offset, rounds int) {
+	for run := range equalRuns(list) {
+		if len(run) > 2 && rounds > 0 {
+			s.sortRunsByName(run, s.sortByNamePart(run, offset), rounds-1)
+		} else if len(run) > 1 {
+			slices.SortFunc(run, func(a, b uint64) int { return bytes.Compare(s.nameOf(a), s.nameOf(b)) })
+		}
 	}
-	for i := range buckets {
-		ends[i+1] += ends[i]
+}
+
+// sortByNamePart sorts names that are equal up to an offset by the next bytes in which they differ.
+// It returns the offset after those. Names count as padded with zeros.
+func (s *Store) sortByNamePart(list []uint64, offset int) int {
+	common := s.nameOf(list[0])
+	for i := 1; i < len(list) && len(common) > offset; i++ {
+		for name := s.nameOf(list[i]); !bytes.HasPrefix(name, common); {
+			common = common[:len(common)-1]
+		}
 	}
-	sorted := scratchItems(scratch, len(list))
-	at := slices.Clone(ends[:buckets])
-	for _, it := range list {
-		b := it.keyPrefix >> 48
-		sorted[at[b]] = it
-		at[b]++
+	offset = max(offset, len(common))
+	for some := range slices.Chunk(list, PrefetchMax) {
+		s.prefetchCells(some)
+		for i, word := range some {
+			var part [sortKeyBytes]byte
+			name := s.nameOf(word)
+			copy(part[:], name[min(offset, len(name)):])
+			some[i] = entry(binary.BigEndian.Uint32(part[:]), uint32(word))
+		}
 	}
-	compare := func(a, b keySortItem) int {
-		if a.keyPrefix != b.keyPrefix {
-			if a.keyPrefix < b.keyPrefix {
-				return -1
+	sortWords(list)
+	return offset + sortKeyBytes
+}
+
+func (s *Store) nameOf(word uint64) []byte { return s.key(s.cell(uint32(word))) }
+
+// equalRuns yields the parts of a list that have the same sort key. The caller may change them.
+func equalRuns(list []uint64) iter.Seq[[]uint64] {
+	return func(yield func([]uint64) bool) {
+		for start, end := 0, 0; start < len(list); start = end {
+			for end < len(list) && list[end]>>32 == list[start]>>32 {
+				end++
 			}
-			return 1
+			if !yield(list[start:end]) {
+				return
+			}
 		}
-		return bytes.Compare(s.key(s.cell(a.keyHandle)), s.key(s.cell(b.keyHandle)))
 	}
-	bounds := jobBounds(ends, len(list))
-	s.run(len(bounds)-1, func(job int) {
-		for b := bounds[job]; b < bounds[job+1]; b++ {
-			slices.SortFunc(sorted[ends[b]:ends[b+1]], compare)
-		}
-	})
-	return sorted
 }
 
-// jobBounds divides the buckets into runs with about equally many items.
-func jobBounds(ends []int, n int) []int {
-	bounds := []int{0}
-	for b := range buckets {
-		if ends[b+1] >= n*len(bounds)/sortJobs && len(bounds) < sortJobs {
-			bounds = append(bounds, b+1)
-		}
+// sortWords sorts by the sort keys. It is a radix sort that begins at the highest bit that differs.
+func sortWords(list []uint64) {
+	if len(list) < radixSortMin {
+		slices.Sort(list)
+		return
 	}
-	return append(bounds, buckets)
-}
-
-// commonPrefix returns the length of the prefix that all keys share.
-func (s *Store) commonPrefix(list []keySortItem) int {
-	first := s.key(s.cell(list[0].keyHandle))
-	n := len(first)
-	for _, it := range list {
-		k := s.key(s.cell(it.keyHandle))
-		n = min(n, len(k))
-		for !bytes.Equal(k[:n], first[:n]) {
-			n--
-		}
-		if n == 0 {
-			break
-		}
+	var differing uint64
+	for _, word := range list {
+		differing |= word ^ list[0]
 	}
-	return n
-}
-
-func prefix(k []byte) uint64 {
-	if len(k) >= 8 {
-		return binary.BigEndian.Uint64(k)
+	if differing>>32 == 0 {
+		return
 	}
-	var b [8]byte
-	copy(b[:], k)
-	return binary.BigEndian.Uint64(b[:])
+	shift := max(bits.Len64(differing)-8, 32)
+	var next, ends [256]int
+	for _, word := range list {
+		ends[byte(word>>shift)]++
+	}
+	for b := 1; b < len(ends); b++ {
+		next[b] = ends[b-1]
+		ends[b] += ends[b-1]
+	}
+	start := 0
+	for b, end := range &ends {
+		for next[b] < end {
+			for i := next[b]; i < end; i++ { // these swaps do not wait for each other
+				to := &next[byte(list[i]>>shift)]
+				list[i], list[*to] = list[*to], list[i]
+				*to++
+			}
+		}
+		if end-start > 1 {
+			sortWords(list[start:end])
+		}
+		start = end
+	}
 }

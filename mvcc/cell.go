@@ -9,19 +9,15 @@ import (
 )
 
 // A keyCell is the newest version of one key, stored in a slab: the header below, followed by the
-// key's bytes. Its handle (a 32-bit slab reference) is the key's KeyHandle. The handle stays the
-// same until the key is removed from the index, since each value has its own slot. A cell with a
-// 16-byte key takes 88 bytes.
+// key's bytes. Its handle (a 32-bit slab reference) is the key's KeyHandle. Each value has its own
+// slot, so only Defragment moves a cell. A cell with a 19-byte key takes 72 bytes.
 type keyCell struct {
 	modRevMain        uint64
-	createRevMain     uint64
-	version           uint64
+	packedLineage     uint64 // see lineage.go
 	deadlineOrLeaseID uint64 // a deadline, or a shared lease when cellLease is set
 	// the value's bytes if they fit (tinyMax), else a reference: see cellCold and large; for a
 	// collection its handle
 	valueOrHandle    uint64
-	modRevSub        uint32
-	createRevSub     uint32
 	valueLen         uint32
 	newestOldVersion uint32 // newest superseded version; 0 if none is retained
 	keyspaceID       uint32
@@ -34,12 +30,13 @@ type keyCell struct {
 }
 
 const (
-	cellUsed      = 1 << iota // the slot holds a cell; freed slots lack this flag
-	cellTombstone             // the key was deleted at mod
-	cellLease                 // lease is a shared lease's id, not a deadline
-	cellCold                  // the value is on disk only
-	cellLongKey               // the key is in a slot of the values' arena: 8 bytes of reference, 4 of length
-	cellDropped               // its keyspace was dropped, so its cold value no longer counts as data
+	cellUsed        = 1 << iota // the slot holds a cell; freed slots lack this flag
+	cellTombstone               // the key was deleted at mod
+	cellLease                   // lease is a shared lease's id, not a deadline
+	cellCold                    // the value is on disk only
+	cellLongKey                 // the key is in a slot of the values' arena: 8 bytes of reference, 4 of length
+	cellDropped                 // its keyspace was dropped, so its cold value no longer counts as data
+	cellWideLineage             // its lineage has a slot of its own
 )
 
 const (
@@ -72,6 +69,7 @@ type indexMemory struct {
 	hashTableArena  *slab.Arena
 	collectionArena *slab.Arena
 	leafArena       *slab.Arena
+	lineageArena    *slab.Arena
 	elementTrees    *ranked.Forest // of the elements of collections
 
 	pinnedValues *pinnedValueRegistry
@@ -96,6 +94,7 @@ func newHeap(o *Options) indexMemory {
 		oldVersionArena: slab.New(slab.Options{Uses32BitRefs: true, UseGoHeap: onHeap}),
 		hashTableArena:  slab.New(slab.Options{Uses32BitRefs: true, UseGoHeap: onHeap}),
 		collectionArena: slab.New(slab.Options{Uses32BitRefs: true, UseGoHeap: onHeap}),
+		lineageArena:    slab.New(slab.Options{Uses32BitRefs: true, UseGoHeap: onHeap}),
 		leafArena:       slab.New(slab.Options{Uses32BitRefs: true, UseGoHeap: onHeap}),
 	}
 	h.coldBytes.bytesByCollection = map[uint32]int64{}
@@ -104,8 +103,12 @@ func newHeap(o *Options) indexMemory {
 	return h
 }
 
+func (m *indexMemory) arenas() []*slab.Arena {
+	return []*slab.Arena{m.cellArena, m.valueArena, m.oldVersionArena, m.hashTableArena, m.collectionArena, m.leafArena, m.lineageArena}
+}
+
 func (m *indexMemory) release() {
-	for _, a := range []*slab.Arena{m.cellArena, m.valueArena, m.oldVersionArena, m.hashTableArena, m.collectionArena, m.leafArena} {
+	for _, a := range m.arenas() {
 		a.Release()
 	}
 }
@@ -155,7 +158,13 @@ func (m *indexMemory) freeCell(ref uint32) {
 		m.longKeyBytes -= int64(slab.Size(len(m.key(c))))
 		m.valueArena.Free(slab.SlotRef(getUint64(inside)))
 	}
-	c.flags = 0
+	m.freeLineage(c)
+	m.freeCellSlot(ref)
+}
+
+// freeCellSlot frees a cell, but nothing that it refers to.
+func (m *indexMemory) freeCellSlot(ref uint32) {
+	m.cell(ref).flags = 0
 	if m.lastFoundCell == ref {
 		m.lastFoundCell = 0
 	}
@@ -163,11 +172,9 @@ func (m *indexMemory) freeCell(ref uint32) {
 	m.cellArena.Free(slab.SlotRef(ref))
 }
 
-func (c *keyCell) live() bool       { return c.flags&cellTombstone == 0 }
-func (c *keyCell) cold() bool       { return c.flags&cellCold != 0 }
-func (c *keyCell) large() bool      { return c.valueLen > inlineMax }
-func (c *keyCell) mod() Revision    { return Revision{c.modRevMain, c.modRevSub} }
-func (c *keyCell) create() Revision { return Revision{c.createRevMain, c.createRevSub} }
+func (c *keyCell) live() bool  { return c.flags&cellTombstone == 0 }
+func (c *keyCell) cold() bool  { return c.flags&cellCold != 0 }
+func (c *keyCell) large() bool { return c.valueLen > inlineMax }
 
 func (c *keyCell) attr() (a KeyAttrs) {
 	c.attrInto(&a)
@@ -293,9 +300,10 @@ func (m *indexMemory) fill(it *Item, ref uint32, c *keyCell) {
 	it.KeyAttrs = c.attr()
 	it.KeyHandle = KeyHandle(ref)
 	it.Key = m.key(c)
-	it.CreateRev = c.create()
+	l := m.lineage(c)
+	it.CreateRev = l.create
 	it.ModRev = c.mod()
-	it.Version = c.version
+	it.Version = l.version
 	it.ValueLen = int(c.valueLen)
 	it.Value = m.value(c)
 	it.ValueOnDisk = c.cold()

@@ -151,7 +151,7 @@ func TestChunksGoWhenDead(t *testing.T) {
 	compact(t, s, 12)
 	want("tombstones wait for the front", "[1-0x 2-0x 3-0] [7-0x 8-0] [9-0x 10-0x] [11-0 12-0]")
 	s = reopen(t, s, o)
-	want("a start forgets marks", "[1-0 2-0 3-0] [7-0 8-0] [9-0 10-0] [11-0 12-0]")
+	want("startup finds the dead records again", "[1-0x 2-0x 3-0] [7-0x 8-0] [9-0x 10-0x] [11-0 12-0]")
 	together(t, s, func(tx *Tx) { tx.CompactStep(100) })
 	want("and finds them again", "[1-0x 2-0x 3-0] [7-0x 8-0] [9-0x 10-0x] [11-0 12-0]")
 	s.o.deadRecordsMin = 3

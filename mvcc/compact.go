@@ -40,6 +40,18 @@ func (tx *Tx) CompactStep(max int) (done int) {
 		panic("mvcc: compaction in a transaction that may be undone")
 	}
 	s, b := tx.store, tx.batch
+	for done = b.freeGarbage(max); done < max && s.dueBind(); done++ {
+		b.freeBinding(s.oldBindings.pop())
+	}
+	for done < max && s.keyspacesToOffload.len > 0 {
+		done += s.offloadSpace(max - done)
+	}
+	return done
+}
+
+// freeGarbage is the part of CompactStep that frees versions, elements and keys.
+func (b *Batch) freeGarbage(max int) (done int) {
+	s := b.store
 	for ahead := 0; done < max && s.dueOldVersion(); ahead-- {
 		if ahead == 0 {
 			ahead = s.prefetchOwners()
@@ -60,24 +72,22 @@ func (tx *Tx) CompactStep(max int) (done int) {
 	if done == max {
 		return done
 	}
-	for ; done < max && s.tombstones.len > 0 && s.tombstones.at(0).rev.Main < s.compactedRev; done++ {
+	for ; done < max && s.dueTombstone(); done++ {
 		b.freeTombstone(s.tombstones.pop())
 	}
 	for done < max && s.dueDrop() {
 		done += b.emptySpace(max - done)
 		done += b.emptyCollections(max - done)
 	}
-	for ; done < max && s.dueBind(); done++ {
-		b.freeBinding(s.oldBindings.pop())
-	}
-	for done < max && s.keyspacesToOffload.len > 0 {
-		done += s.offloadSpace(max - done)
-	}
 	return done
 }
 
 func (ki *keyIndex) dueOldVersion() bool {
 	return ki.oldVersions.len > 0 && ki.oldVersion(ki.oldVersions.at(0)).toRevMain <= ki.compactedRev
+}
+
+func (ki *keyIndex) dueTombstone() bool {
+	return ki.tombstones.len > 0 && ki.tombstones.at(0).revMain < ki.compactedRev
 }
 
 func (ki *keyIndex) dueDrop() bool {
@@ -101,7 +111,7 @@ func (b *Batch) freeOldVersion(ref uint32) {
 		b.freeOldElement(ref)
 		return
 	}
-	if c := s.cell(p.ownerKeyCell); c.newestOldVersion == ref {
+	if c := s.validCell(KeyHandle(p.ownerKeyCell)); c != nil && c.newestOldVersion == ref {
 		c.newestOldVersion = 0
 	}
 	if p.flags&oldAbsent == 0 {
@@ -129,8 +139,8 @@ func (ki *keyIndex) freeOldVersion(ref uint32) {
 
 func (b *Batch) freeTombstone(t tombstone) {
 	s := b.store
-	b.remove('r', t.rev)
-	if c := s.cell(t.keyHandle); c.mod() == t.rev {
+	b.remove('r', t.rev())
+	if c := s.validCell(KeyHandle(t.keyHandle)); c != nil && c.mod() == t.rev() {
 		s.removeCell(s.keyspacesByID[KeyspaceID(c.keyspaceID)], t.keyHandle, c)
 	}
 }
@@ -141,7 +151,7 @@ func (b *Batch) emptySpace(max int) (done int) {
 	s := b.store
 	sp := s.keyspacesByID[s.droppedKeyspaces.at(0).keyspace]
 	for ; done < max; done++ {
-		ref := sp.orderedKeys.takeMin()
+		ref := s.takeKey(sp)
 		if ref == 0 {
 			break
 		}
@@ -182,6 +192,21 @@ func (b *Batch) emptySpace(max int) (done int) {
 	return done
 }
 
+// takeKey returns the next key of a dropped keyspace that is being emptied, or 0 if none is left.
+func (ki *keyIndex) takeKey(sp *keyspaceIndex) (ref uint32) {
+	if !ki.treesPending {
+		return sp.orderedKeys.takeMin()
+	}
+	sp.hashTable.ascend(sp.emptiedUpToHash, func(hash uint64, first uint32) bool {
+		sp.emptiedUpToHash, ref = hash, first
+		return false
+	})
+	if ref != 0 {
+		sp.hashTable.remove(sp.emptiedUpToHash, ref)
+	}
+	return ref
+}
+
 func (b *Batch) freeBinding(r oldKeyspaceBinding) {
 	b.remove('r', r.fromRev)
 	s := b.store
@@ -206,10 +231,10 @@ func (s *Store) offloadSpace(max int) (done int) {
 			sp.droppedElementCount += n
 			s.droppedElementCount += n
 		} else if c.live() && c.valueLen > tinyMax {
-			s.releaseDroppedBytes(sp, int64(c.valueBytes()+c.coldBytes()))
 			if !c.cold() {
 				s.offloadValue(c)
 			}
+			s.releaseDroppedBytes(sp, int64(c.coldBytes()))
 			s.coldBytes.totalBytes -= int64(c.coldBytes())
 			c.flags |= cellDropped
 		}
@@ -238,7 +263,7 @@ func (m *indexMemory) offloadValue(c *keyCell) {
 func (s *Store) Garbage() int {
 	n := s.oldVersions.before(func(ref uint32) bool { return s.oldVersion(ref).toRevMain > s.compactedRev })
 	n += len(s.unneededRows) + s.unreachableColls.len + s.unreachableElements + s.deletedElementsUpTo(s.compactedRev)
-	n += s.tombstones.before(func(t tombstone) bool { return t.rev.Main >= s.compactedRev })
+	n += s.tombstones.before(func(t tombstone) bool { return t.revMain >= s.compactedRev })
 	for i := 0; i < s.droppedKeyspaces.len && s.droppedKeyspaces.at(i).rev.Main < s.compactedRev; i++ {
 		n += max(1, s.keyspacesByID[s.droppedKeyspaces.at(i).keyspace].orderedKeys.btree.Len())
 	}
@@ -266,7 +291,7 @@ func (s *Store) HistoryDiskBytes() int64 {
 // deleted collections would remain after Compact(rev).
 func (s *Store) retainedAfter(rev uint64) int {
 	n := s.oldVersions.len - s.oldVersions.before(func(ref uint32) bool { return s.oldVersion(ref).toRevMain > rev })
-	n += s.tombstones.len - s.tombstones.before(func(t tombstone) bool { return t.rev.Main >= rev })
+	n += s.tombstones.len - s.tombstones.before(func(t tombstone) bool { return t.revMain >= rev })
 	n += s.droppedKeyCount + s.droppedElementCount + s.deletedElementsAfter(rev)
 	for i := 0; i < s.droppedKeyspaces.len && s.droppedKeyspaces.at(i).rev.Main < rev; i++ {
 		sp := s.keyspacesByID[s.droppedKeyspaces.at(i).keyspace]

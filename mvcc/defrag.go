@@ -5,24 +5,32 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
-// When the sizes of values change, a few survivors keep the chunks of the old sizes in memory.
-// Defragmentation moves strings and elements out of the emptiest chunks, in a pass over all keys
-// and then all collections. Cells stay where they are, since their addresses are the handles of
-// keys.
+// When the sizes of names or values change, or the data shrinks, a few survivors keep many chunks
+// in memory. Defragmentation moves them out of the emptiest chunks, in a pass over the hash tables,
+// then all keys, and then all collections. The heads of collections stay where they are, since
+// readers keep their handles while they pause.
 
 // defragCursor is the position at which Defragment continues.
 type defragCursor struct {
 	active          bool
+	tableRootsDone  int // how many directories of each hash table were visited
 	cellsDone       bool
 	lastVisitedSlot slab.SlotRef // the cell visited last; after cellsDone, the current collection
 	treeIndex       int          // of that collection: 0 is its root, 1 its secondary tree, 2 means done
 	elementRank     int          // in that tree
 }
 
-// Fragmentation returns the unused memory among strings and elements. It needs RLock.
-func (s *Store) Fragmentation() int64 {
-	values, leaves := s.valueArena.Stats(), s.leafArena.Stats()
-	return values.MappedBytes - values.UsedBytes + leaves.MappedBytes - leaves.UsedBytes
+// movableArenas returns the arenas whose slots Defragment moves.
+func (s *Store) movableArenas() []*slab.Arena {
+	return []*slab.Arena{s.cellArena, s.valueArena, s.leafArena, s.hashTableArena}
+}
+
+// Fragmentation returns the unused memory among keys, strings and elements. It needs RLock.
+func (s *Store) Fragmentation() (unused int64) {
+	for _, a := range s.movableArenas() {
+		unused += a.Stats().MappedBytes - a.Stats().UsedBytes
+	}
+	return unused
 }
 
 // BeginDefragment starts a pass if that can free at least gainMin bytes, and reports whether a pass
@@ -31,7 +39,11 @@ func (s *Store) BeginDefragment(gainMin int64) bool {
 	if s.defragCursor.active {
 		return true
 	}
-	if s.valueArena.BeginEvacuation()+s.leafArena.BeginEvacuation() < max(gainMin, 1) {
+	var gain int64
+	for _, a := range s.movableArenas() {
+		gain += a.BeginEvacuation()
+	}
+	if gain < max(gainMin, 1) {
 		s.endDefragment()
 		return false
 	}
@@ -41,11 +53,16 @@ func (s *Store) BeginDefragment(gainMin int64) bool {
 
 // Defragment continues the pass for about that many keys or leaves, and reports whether it is
 // complete. If so, freed is the size of the chunks that it has emptied. It needs Lock, and no
-// transaction may be open.
-func (s *Store) Defragment(steps int) (freed int64, done bool) {
+// transaction may be open. It calls onMove for each key that has got another handle.
+func (s *Store) Defragment(steps int, onMove func(from, to KeyHandle)) (freed int64, done bool) {
 	d := &s.defragCursor
 	for d.active && steps > 0 {
-		if d.cellsDone {
+		if d.tableRootsDone < 1<<rootBits {
+			for _, sp := range s.keyspacesByID {
+				steps -= sp.hashTable.evacuate(d.tableRootsDone)
+			}
+			d.tableRootsDone++
+		} else if d.cellsDone {
 			steps = s.defragmentCollection(steps)
 			if d.lastVisitedSlot == 0 {
 				return s.endDefragment(), true
@@ -54,6 +71,7 @@ func (s *Store) Defragment(steps int) (freed int64, done bool) {
 			d.cellsDone, d.treeIndex = true, 2
 		} else {
 			steps -= 1 + s.defragmentValue(s.cell(uint32(d.lastVisitedSlot)))/ranked.MovedBytesPerStep
+			steps -= s.defragmentKey(uint32(d.lastVisitedSlot), onMove)
 		}
 	}
 	return 0, !d.active
@@ -96,5 +114,8 @@ func (s *Store) defragmentCollection(steps int) (left int) {
 
 func (s *Store) endDefragment() (freed int64) {
 	s.defragCursor = defragCursor{}
-	return s.valueArena.EndEvacuation() + s.leafArena.EndEvacuation()
+	for _, a := range s.movableArenas() {
+		freed += a.EndEvacuation()
+	}
+	return freed
 }

@@ -50,7 +50,7 @@ func TestDefragment(t *testing.T) {
 			t.Fatal("there is nothing to defragment")
 		}
 		for i := 0; ; i++ {
-			if _, done := s.Defragment(50); done {
+			if _, done := s.Defragment(50, func(_, _ KeyHandle) {}); done {
 				return
 			}
 			apply(t, s, func(tx *Tx) { tx.Put(1, []byte("other"), KeyAttrs{Type: String}, value(i%keys)) })

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/redoubt-db/redoubt/mvcc/internal/ranked"
+	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
 // This file rebuilds collections at startup. The rows of elements may precede every surviving row
@@ -45,7 +46,7 @@ func (ki *keyIndex) lookupOrCreateCollection(seen *collectionsByID, t Type, id R
 	hash, mask := hashID(id), uint64(len(seen.hashSlots)-1)
 	at := hash & mask
 	for ; seen.hashSlots[at] != 0; at = (at + 1) & mask {
-		if s := seen.hashSlots[at]; uint32(s>>32) == uint32(hash) && ki.collection(uint32(s)).id() == id {
+		if s := seen.hashSlots[at]; uint32(s>>32) == uint32(hash) && ki.isCollection(uint32(s), id) {
 			seen.lastSlotIndex = at
 			return uint32(s)
 		}
@@ -54,6 +55,11 @@ func (ki *keyIndex) lookupOrCreateCollection(seen *collectionsByID, t Type, id R
 	seen.hashSlots[at], seen.lastSlotIndex = hash<<32|uint64(handle), at
 	seen.count++
 	return handle
+}
+
+// isCollection reports whether a handle, whose collection replay may have freed, has that id.
+func (ki *keyIndex) isCollection(handle uint32, id Revision) bool {
+	return ki.collectionArena.Valid(slab.SlotRef(handle)) && ki.collection(handle).flags&collUsed != 0 && ki.collection(handle).id() == id
 }
 
 // grow needs only the hashes in the slots, since the number of slots always fits in 32 bits.

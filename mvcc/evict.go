@@ -8,7 +8,8 @@ import (
 )
 
 // DataMemory measures everything that grows with the keys. It includes neither the allocator's
-// reserve nor the engine's caches.
+// reserve nor the engine's caches. It leaves out the rare wide lineages, so that the size of a key
+// does not depend on its revisions.
 type DataMemory struct {
 	UsedBytes        int64 // memory in use
 	OffloadableBytes int64 // estimates how much of UsedBytes Offload could free
@@ -16,6 +17,8 @@ type DataMemory struct {
 
 	SearchBytes         int64 // the part of UsedBytes that search indexes take for live documents
 	BuildingSearchBytes int64 // the part of SearchBytes in indexes that are not complete
+
+	GoHeapBytes int64 // about how much of UsedBytes lies on Go's heap
 
 	// HistoryBytes estimates how much of Size compaction could free: superseded versions, deleted
 	// keys and dropped keyspaces.
@@ -45,17 +48,14 @@ func (s *Store) DataMemory() DataMemory {
 	m.OffloadableBytes = x.valueArena.Stats().UsedBytes - x.longKeyBytes - x.elementTrees.NameBytes() - x.coldBytes.largeStringCount*
 		largePrefix + x.elementTrees.OffloadableBytes()
 	m.SearchBytes, m.BuildingSearchBytes = s.liveSearchBytes.Load(), s.buildingSearchBytes.Load()
-	m.UsedBytes = cells.UsedBytes + x.valuesAndElements() + tables.UsedBytes + cells.UsedSlots*treeBytes + history + m.SearchBytes
+	m.GoHeapBytes = x.orderedIndexBytes() + m.SearchBytes
+	m.UsedBytes = cells.UsedBytes + x.valuesAndElements() + tables.UsedBytes + history + m.GoHeapBytes
 	if cells.UsedSlots == 0 {
 		return m
 	}
-	var live int64
-	for _, sp := range x.keyspacesByID {
-		if sp.droppedAtRev.IsZero() {
-			live += int64(sp.liveKeyCount)
-		}
-	}
-	m.HistoryBytes += (cells.UsedSlots - live) * ((cells.UsedBytes+tables.UsedBytes)/cells.UsedSlots + treeBytes)
+	m.HistoryBytes += cells.UsedBytes + x.longKeyBytes - x.live.nameBytes
+	deadKeys := cells.UsedSlots - x.live.keys
+	m.HistoryBytes += deadKeys*treeBytes + int64(float64(tables.UsedBytes)*float64(deadKeys)/float64(cells.UsedSlots))
 	m.HistoryBytes = min(m.HistoryBytes, m.Size())
 	return m
 }
@@ -74,7 +74,7 @@ func (s *Store) SetSearchMemory(m SearchMemory) {
 	s.buildingSearchBytes.Store(m.BuildingBytes)
 }
 
-// KeyMemory returns the memory that a key uses now: its cell, its entries in the tree and the
+// KeyMemory returns the memory that a key uses now: its cell, its entries in the trees and the
 // table, its value if resident, and its elements. It returns 0 for a handle that outlived its key.
 // It needs RLock.
 func (s *Store) KeyMemory(ref KeyHandle) int64 {
@@ -82,9 +82,9 @@ func (s *Store) KeyMemory(ref KeyHandle) int64 {
 	if c == nil {
 		return 0
 	}
-	n := int64(slab.Size(int(cellHead)+max(int(c.keyLen), 3)) + treeBytes)
-	if c.flags&cellLongKey != 0 {
-		n += int64(slab.Size(len(s.key(c))))
+	n := s.nameBytes(c) + treeBytes
+	if c.countsDeadline() {
+		n += deadlineBytes
 	}
 	if c.collection() {
 		n += s.residentCollectionBytes(c.handle())
@@ -136,15 +136,6 @@ func (ki *keyIndex) valuesAndElements() int64 {
 // they are resident or cold.
 func (ki *keyIndex) historyValueBytes() int64 {
 	return ki.deletedCollBytes - ki.deletedCollBytesFreed + ki.unreachableBytes + ki.droppedKeyspaceBytes
-}
-
-// estimateSpaceBytes estimates the memory of the values and elements in a keyspace that is being
-// dropped. It is exact if no other keyspace has keys. Otherwise it is proportional to the number of
-// keys, since measuring would add work to every change.
-func (ki *keyIndex) estimateSpaceBytes(sp *keyspaceIndex) int64 {
-	keys := max(int(ki.cellArena.Stats().UsedSlots)-ki.droppedKeyCount-ki.tombstones.len, sp.liveKeyCount, 1)
-	return int64(float64(max(0, ki.valuesAndElements()+ki.coldBytes.totalBytes-ki.historyValueBytes())) * float64(sp.liveKeyCount) /
-		float64(keys))
 }
 
 // releaseDroppedBytes subtracts freed memory from the estimate for a dropped keyspace.

@@ -18,6 +18,8 @@ type keyIndex struct {
 	bindingsByDB       map[uint32][]keyspaceBinding // by database, ascending; a database that was never bound has its original keyspace
 	flushKeyspaceCount uint32                       // number of keyspaces created by flushes
 	bulkLoadKeys       *bulkLoadKeys                // non-nil only while a new store is being filled
+	live               liveSizes                    // of the keyspaces that are not dropped
+	treesPending       bool                         // replay is running, so the trees are empty
 	scratch            *ScratchStore                // nil for a real store
 
 	oldVersions        queue[uint32]             // all old versions, ordered by to
@@ -50,10 +52,12 @@ type keyspaceIndex struct {
 	hashTable    *keyHashTable
 	orderedKeys  *orderedKeyTree
 	liveKeyCount int
-	droppedAtRev Revision // when the keyspace was dropped; zero while it is in use
+	live         liveSizes // not updated after the keyspace was dropped
+	droppedAtRev Revision  // when the keyspace was dropped; zero while it is in use
 
-	droppedElementCount int   // of its collections, as far as they were counted since the keyspace was dropped
-	droppedBytes        int64 // the keyspace's part of droppedBytes
+	droppedElementCount int    // of its collections, as far as they were counted since the keyspace was dropped
+	droppedBytes        int64  // the keyspace's part of droppedBytes
+	emptiedUpToHash     uint64 // see takeKey
 }
 
 // keyspaceBinding is a database's keyspace from a revision on.
@@ -63,9 +67,12 @@ type keyspaceBinding struct {
 }
 
 type tombstone struct {
-	rev       Revision
-	keyHandle uint32
+	revMain   uint64
+	revSub    uint32
+	keyHandle uint32 // may be stale if the key was recreated
 }
+
+func (t tombstone) rev() Revision { return Revision{t.revMain, t.revSub} }
 
 type droppedKeyspace struct {
 	rev      Revision
@@ -126,6 +133,7 @@ func (ki *keyIndex) retireVersion(ref uint32, c *keyCell, to Revision, ownsRow b
 	if ki.scratch != nil {
 		return
 	}
+	ki.countLive(c, -1)
 	if ownsRow && c.collection() {
 		ki.noteCollectionDeleted(c.handle(), to)
 	}
@@ -141,10 +149,9 @@ func (ki *keyIndex) makeTombstone(sp *keyspaceIndex, ref uint32, c *keyCell, rev
 	c.valueOrHandle = 0
 	c.valueLen = 0
 	c.deadlineOrLeaseID = 0
-	c.version = 0
-	c.modRevMain, c.modRevSub = rev.Main, rev.Sub
+	ki.setRevisions(c, rev, lineage{create: rev})
 	if ki.scratch == nil {
-		ki.tombstones.push(tombstone{rev, ref})
+		ki.tombstones.push(tombstone{rev.Main, rev.Sub, ref})
 	}
 	sp.liveKeyCount--
 }
@@ -152,22 +159,24 @@ func (ki *keyIndex) makeTombstone(sp *keyspaceIndex, ref uint32, c *keyCell, rev
 // nextVersion makes the cell's next version. It is the first of a generation if the cell is new or
 // a tombstone.
 func (ki *keyIndex) nextVersion(sp *keyspaceIndex, c *keyCell, rev Revision, a KeyAttrs) {
+	l := lineage{create: rev}
 	if c.modRevMain == 0 || !c.live() {
 		c.flags &^= cellTombstone
-		c.createRevMain = rev.Main
-		c.createRevSub = rev.Sub
-		c.version = 0
 		sp.liveKeyCount++
+	} else {
+		l = ki.lineage(c)
 	}
-	c.version++
-	c.modRevMain, c.modRevSub = rev.Main, rev.Sub
+	l.version++
+	ki.setRevisions(c, rev, l)
 	c.setAttr(a)
 }
 
 // removeCell removes a cell altogether.
 func (ki *keyIndex) removeCell(sp *keyspaceIndex, ref uint32, c *keyCell) {
 	sp.hashTable.remove(ki.keyHasher.name(ki.key(c)), ref)
-	sp.orderedKeys.remove(ref)
+	if !ki.treesPending {
+		sp.orderedKeys.remove(ref)
+	}
 	ki.freeCell(ref)
 }
 
@@ -198,7 +207,8 @@ func (ki *keyIndex) bind(db uint32, ks, dropped KeyspaceID, rev Revision) {
 
 func (ki *keyIndex) markDropped(sp *keyspaceIndex, rev Revision) {
 	sp.droppedAtRev = rev
-	sp.droppedBytes = ki.estimateSpaceBytes(sp)
+	sp.droppedBytes = sp.live.stringBytes + ki.estimateCollectionBytes(sp)
+	ki.live.add(&sp.live, -1)
 	ki.droppedKeyspaceBytes += sp.droppedBytes
 	ki.droppedKeyCount += sp.liveKeyCount
 	ki.droppedKeyspaces.push(droppedKeyspace{rev, sp.id})
@@ -217,6 +227,7 @@ func (ki *keyIndex) unbind(db uint32, dropped KeyspaceID) {
 	if dropped != 0 {
 		sp := ki.keyspacesByID[dropped]
 		sp.droppedAtRev = Revision{}
+		ki.live.add(&sp.live, 1)
 		ki.releaseDroppedBytes(sp, sp.droppedBytes)
 		ki.droppedKeyCount -= sp.liveKeyCount
 		ki.droppedKeyspaces.popBack()

@@ -7,11 +7,11 @@ import (
 )
 
 // validCell returns the cell of a handle, or nil if the handle outlived its key.
-func (s *Store) validCell(ref KeyHandle) *keyCell {
-	if !s.cellArena.Valid(slab.SlotRef(ref)) {
+func (m *indexMemory) validCell(ref KeyHandle) *keyCell {
+	if !m.cellArena.Valid(slab.SlotRef(ref)) {
 		return nil
 	}
-	if c := s.cell(uint32(ref)); c.flags&cellUsed != 0 {
+	if c := m.cell(uint32(ref)); c.flags&cellUsed != 0 {
 		return c
 	}
 	return nil
@@ -81,6 +81,11 @@ func (s *Store) EachWithHash(ks KeyspaceID, hash uint64, fn func(KeyHandle)) {
 // keys come in order, and the nodes' own fields.
 const treeBytes = 10
 
+// orderedIndexBytes estimates the memory of the trees that order keys by name and by deadline.
+func (ki *keyIndex) orderedIndexBytes() int64 {
+	return ki.cellArena.Stats().UsedSlots*treeBytes + ki.live.deadlines*deadlineBytes
+}
+
 // MemoryUsed reports the memory that the store takes. It needs RLock.
 func (s *Store) MemoryUsed() MemoryStats {
 	cells := s.cellArena.Stats()
@@ -93,14 +98,14 @@ func (s *Store) MemoryUsed() MemoryStats {
 	directories := s.directoryBytes()
 	m := MemoryStats{
 		KeyRecordBytes: cells.UsedBytes + colls.UsedBytes, ValueBytes: values.UsedBytes, ElementBytes: leaves.UsedBytes + nodes,
-		HistoryBytes: history.UsedBytes + queues, HashIndexBytes: tables.UsedBytes + directories,
-		OrderedIndexBytes:   cells.UsedSlots * treeBytes,
+		HistoryBytes: history.UsedBytes + queues + s.lineageArena.Stats().UsedBytes, HashIndexBytes: tables.UsedBytes + directories,
+		OrderedIndexBytes:   s.orderedIndexBytes(),
 		ChunkDirectoryBytes: s.chunkDirectoryBytes.Load(), OffloadableBytes: s.elementTrees.OffloadableBytes(),
 		SearchBytes: s.searchBytes.Load(),
 	}
 	m.GoHeapBytes = nodes + queues + directories + m.OrderedIndexBytes + m.ChunkDirectoryBytes + m.SearchBytes
-	for _, a := range []slab.Stats{cells, values, history, tables, colls, leaves} {
-		m.UnusedBytes += a.MappedBytes - a.UsedBytes
+	for _, a := range s.arenas() {
+		m.UnusedBytes += a.Stats().MappedBytes - a.Stats().UsedBytes
 	}
 	e := s.db.Metrics()
 	memtables := int64(e.MemTable.Size + e.MemTable.ZombieSize)
@@ -148,7 +153,9 @@ func (s *Store) DiskObsolete() uint64 {
 // IndexMemory is the part of MemoryUsed that is cheap to compute: all but the engine. It needs
 // RLock.
 func (s *Store) IndexMemory() int64 {
-	return s.cellArena.Stats().MappedBytes + s.valueArena.Stats().MappedBytes + s.oldVersionArena.Stats().MappedBytes +
-		s.hashTableArena.Stats().MappedBytes + s.collectionArena.Stats().MappedBytes + s.leafArena.Stats().MappedBytes +
-		s.elementTrees.Heap() + s.cellArena.Stats().UsedSlots*treeBytes
+	n := s.elementTrees.Heap() + s.orderedIndexBytes()
+	for _, a := range s.arenas() {
+		n += a.Stats().MappedBytes
+	}
+	return n
 }

@@ -290,7 +290,14 @@ func (si *sim) checkRows() {
 		}
 	}
 	for i := range s.tombstones.len {
-		row('r', s.tombstones.at(i).rev)
+		row('r', s.tombstones.at(i).rev())
+	}
+	for _, g := range s.batch.rowsToDelete { // left by replay
+		if g.rowKind == 'r' {
+			row('r', g.rev)
+		} else {
+			value(true, g.rev)
+		}
 	}
 	for _, rev := range s.unneededRows {
 		row('r', rev)

@@ -47,8 +47,8 @@ type KeyAttrs struct {
 }
 
 // KeyHandle is a handle on a live key in this process' memory. It stays the same while the key
-// exists or is a tombstone that is not compacted. It differs between replicas, and must never reach
-// log, disk or reply.
+// exists or is a tombstone that is not compacted, unless Defragment reports a move. It differs
+// between replicas, and must never reach log, disk or reply.
 type KeyHandle uint32
 
 // Item is one key's version as a Tx or View sees it. Key and Value alias the store. They are valid

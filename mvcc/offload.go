@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"bytes"
 	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -65,7 +66,7 @@ func (s *Store) offloadCell(c *keyCell) (freed int64) {
 			return 0
 		}
 		s.queueTrimmed(s.collection(c.handle()))
-	} else if c.cold() || c.valueLen <= tinyMax || c.modRevMain > s.Revision() {
+	} else if !s.canOffload(c) {
 		return 0
 	}
 	if clock := c.clock().Load(); clock&accessTouched != 0 {
@@ -79,6 +80,38 @@ func (s *Store) offloadCell(c *keyCell) (freed int64) {
 	before := int64(c.valueBytes())
 	s.offloadValue(c)
 	return before - int64(c.valueBytes())
+}
+
+// OffloadPrefix drops the strings of all keys with a prefix from memory, because they are about to
+// be deleted. If they were freed one by one, their chunks would become empty only at the end, when
+// the history of the deletions has taken its memory too.
+func (tx *Tx) OffloadPrefix(ks KeyspaceID, prefix []byte) {
+	s := tx.store
+	if sp := s.keyspacesByID[ks]; sp != nil {
+		sp.orderedKeys.ascend(prefix, func(ref uint32) bool {
+			c := s.cell(ref)
+			matches := bytes.HasPrefix(s.key(c), prefix)
+			if matches && s.canOffload(c) {
+				s.offloadValue(c)
+			}
+			return matches
+		})
+	}
+}
+
+// canOffload reports whether a cell has a resident string that is on disk too.
+func (s *Store) canOffload(c *keyCell) bool {
+	return !c.cold() && c.valueLen > tinyMax && c.modRevMain <= s.Revision()
+}
+
+// SetOffloadable sets whether Offload drops a key's value the next time that it gets there, or skips
+// it once as after an Access. It needs only RLock.
+func (s *Store) SetOffloadable(ref KeyHandle, offloadable bool) {
+	if c := s.validCell(ref); c != nil && offloadable {
+		c.clock().And(accessTouched - 1)
+	} else if c != nil {
+		c.clock().Or(accessTouched)
+	}
 }
 
 // hasValues reports whether elements of the collection have values that can be dropped. Members of

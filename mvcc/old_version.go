@@ -28,7 +28,7 @@ type oldVersion struct {
 	skipToRevMain          uint64 // toRevMain of skipLink
 	fromRevSub, toRevSub   uint32
 	olderVersion, skipLink uint32
-	ownerKeyCell           uint32 // the cell
+	ownerKeyCell           uint32 // the cell; may be stale, except in the newest old version of a key
 	packedDiskSize         uint16 // estimate of what its rows take on disk: see packSize
 	skipRank               uint8
 	flags                  uint8
@@ -107,7 +107,7 @@ func (m *indexMemory) supersede(ref uint32, c *keyCell, to Revision, ownsRow boo
 	p.flags = flags
 	p.packedDiskSize = packSize(m.diskBytes(c))
 	p.fromRevMain = c.modRevMain
-	p.fromRevSub = c.modRevSub
+	p.fromRevSub = c.mod().Sub
 	p.toRevMain = to.Main
 	p.toRevSub = to.Sub
 	if flags&(oldFarRow|oldIsCollection) != 0 {

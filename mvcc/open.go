@@ -205,6 +205,7 @@ func (s *Store) reindex(st *storeStateRow) error {
 	s.keyIndex = newIndex(s.keyHashSeed, &s.o)
 	s.compactedRev, s.flushKeyspaceCount = st.compactedRev, st.flushKeyspaceCount
 	s.currentRev, s.chainHash = st.revision, st.chainHash
+	s.publishedRev.Store(st.revision) // so that replay can offload values
 	if err := s.replay(st.revision); err != nil {
 		return err
 	}
@@ -212,7 +213,6 @@ func (s *Store) reindex(st *storeStateRow) error {
 	s.oldestReadableRev.Store(st.compactedRev)
 	s.firstChunkedRev.Store(s.chunks.frontier())
 	s.chunkDirectoryBytes.Store(s.chunks.list.bytes())
-	s.publishedRev.Store(st.revision)
 	s.publishedChainHash.Store(st.chainHash)
 	s.appliedIndex.Store(st.appliedIndex)
 	return nil

@@ -107,8 +107,8 @@ type MemoryStats struct {
 	ValueBytes          int64 // values in memory, and the long strings of elements; Offload can drop the values
 	ElementBytes        int64 // elements of collections
 	OffloadableBytes    int64 // part of ElementBytes: leaves with values that Offload can drop
-	HistoryBytes        int64 // superseded versions, and the queues of garbage
-	OrderedIndexBytes   int64 // ordered index
+	HistoryBytes        int64 // superseded versions, wide lineages, and the queues of garbage
+	OrderedIndexBytes   int64 // indexes by name and by deadline
 	HashIndexBytes      int64 // hash index
 	ChunkDirectoryBytes int64 // where records are on disk
 	SearchBytes         int64 // search indexes: see SearchMemory

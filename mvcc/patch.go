@@ -88,8 +88,7 @@ func (tx *Tx) patch(ks KeyspaceID, key []byte, a KeyAttrs, whole []byte, offset 
 		s.fill(&cold, ref, c)
 	}
 	old := c.attr()
-	u := tx.addUndo(undoVersion, ref)
-	u.previousCell = *c
+	u := tx.addVersionUndo(ref, c)
 	s.retireVersion(ref, c, rev, false)
 	s.nextVersion(tx.space(ks), c, rev, a)
 	if largePrefix+length > s.valueArena.Capacity(slab.SlotRef(c.valueOrHandle)) {

@@ -156,7 +156,7 @@ func (ki *keyIndex) prefetchOwners() int {
 	var cells [PrefetchMax]*keyCell
 	n, sink := min(ki.oldVersions.len, len(cells)), uint32(0)
 	for i := range n {
-		if p := ki.oldVersion(ki.oldVersions.at(i)); p.flags&oldIsElement == 0 {
+		if p := ki.oldVersion(ki.oldVersions.at(i)); p.flags&oldIsElement == 0 && ki.cellArena.Valid(slab.SlotRef(p.ownerKeyCell)) {
 			cells[i] = ki.cell(p.ownerKeyCell)
 		}
 	}
@@ -167,4 +167,14 @@ func (ki *keyIndex) prefetchOwners() int {
 	}
 	runtime.KeepAlive(sink)
 	return n
+}
+
+// prefetchCells brings the cells whose handles are in the low halves of words into the CPU's caches.
+func (m *indexMemory) prefetchCells(words []uint64) {
+	var sink uint64
+	for _, word := range words {
+		c := m.cell(uint32(word))
+		sink += c.deadlineOrLeaseID + uint64(c.flags)
+	}
+	runtime.KeepAlive(sink)
 }

@@ -98,8 +98,8 @@ func rowRevision(key []byte) (Revision, error) {
 // appendPut appends the record of the cell's version, without a large value.
 func (m *indexMemory) appendPut(dst []byte, c *keyCell) []byte {
 	var flags byte
-	mod, create := c.mod(), c.create()
-	if create == mod {
+	mod, l := c.mod(), m.lineage(c)
+	if l.create == mod {
 		flags |= flagCreated
 	}
 	switch {
@@ -122,9 +122,9 @@ func (m *indexMemory) appendPut(dst []byte, c *keyCell) []byte {
 	dst = binary.AppendUvarint(dst, uint64(c.keyspaceID))
 	dst = appendBytes(dst, m.key(c))
 	dst = append(dst, c.keyType, c.encodingHint)
-	dst = binary.AppendUvarint(dst, c.version)
+	dst = binary.AppendUvarint(dst, l.version)
 	if flags&flagCreated == 0 {
-		dst = appendBefore(dst, mod, create)
+		dst = appendBefore(dst, mod, l.create)
 	}
 	if flags&flagLease != 0 {
 		dst = binary.AppendUvarint(dst, c.deadlineOrLeaseID)

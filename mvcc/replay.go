@@ -31,11 +31,12 @@ const blockHead = 8 + 4 + 4
 
 // recordReplayer is what replay carries from one record to the next.
 type recordReplayer struct {
-	collections   collectionsByID
-	bulkInsert    bulkElementInsert
-	newestSeenRev Revision // the newest record so far
-	mainRevMax    uint64   // no record is above this main revision
-	loadValues    bool     // there is memory left for values
+	collections      collectionsByID
+	bulkInsert       bulkElementInsert
+	newestSeenRev    Revision // the newest record so far
+	mainRevMax       uint64   // no record is above this main revision
+	loadValues       bool     // there is memory left for values
+	undeletedRecords int      // see undeletedRecordsMax
 }
 
 // replay reads every record. None may be above last.
@@ -46,6 +47,7 @@ func (s *Store) replay(last uint64) (err error) {
 	}
 	defer func() { err = errors.Join(err, rows.close()) }()
 	r := &recordReplayer{mainRevMax: last}
+	s.treesPending = true
 	read := &recordBlock{}
 	apply := &recordBlock{}
 	more := rows.pick()
@@ -66,6 +68,8 @@ func (s *Store) replay(last uint64) (err error) {
 		read, apply = apply, read
 	}
 	s.dropOrphans()
+	s.freeReplayedGarbage(r)
+	s.treesPending = false
 	return nil
 }
 
@@ -158,8 +162,12 @@ func (s *Store) replayBlock(b *recordBlock, p *recordReplayer) error {
 		s.chunks.push(c)
 	}
 	var r diskRecord
-	p.loadValues = s.o.StartupLoadBytesMax <= 0 || s.IndexMemory() < s.o.StartupLoadBytesMax
-	for buf := b.buf; len(buf) > 0; {
+	p.loadValues = s.makeSpaceForValues()
+	for buf, i := b.buf, 0; len(buf) > 0; i++ {
+		if i%replayGarbageStep == 0 && s.treesPending && (s.dueOldVersion() || s.dueTombstone() || s.dueDrop()) {
+			s.replayRun(&p.bulkInsert)
+			s.freeReplayedGarbage(p)
+		}
 		rev := Revision{binary.NativeEndian.Uint64(buf), binary.NativeEndian.Uint32(buf[8:])}
 		n := int(binary.NativeEndian.Uint32(buf[12:]))
 		v := buf[blockHead : blockHead+n]
@@ -240,9 +248,7 @@ func (ki *keyIndex) replayPut(seen *collectionsByID, r *diskRecord, rev Revision
 		ki.freeValue(c)
 	}
 	c.flags &^= cellTombstone
-	c.modRevMain, c.modRevSub = rev.Main, rev.Sub
-	c.createRevMain, c.createRevSub = r.createRev.Main, r.createRev.Sub
-	c.version = r.versionNumber
+	ki.setRevisions(c, rev, lineage{r.createRev, r.versionNumber})
 	c.setAttr(r.attr)
 	if handle != 0 {
 		c.valueOrHandle, c.valueLen = uint64(handle), 0
@@ -255,6 +261,7 @@ func (ki *keyIndex) replayPut(seen *collectionsByID, r *diskRecord, rev Revision
 			ki.setPatches(c, r.patchCost)
 		}
 	}
+	ki.countLive(c, 1)
 }
 
 func (ki *keyIndex) replayTombstone(r *diskRecord, rev Revision) {

@@ -73,10 +73,11 @@ type ScratchStore struct {
 	Store *Store
 	Batch *Batch
 
-	realStore  *Store
-	o          ScratchOptions
-	baseRev    uint64 // revisions above it belong to the scratch store
-	rolledBack bool   // all changes count as rolled back, although the store still has them
+	realStore   *Store
+	o           ScratchOptions
+	baseRev     uint64 // revisions above it belong to the scratch store
+	rolledBack  bool   // all changes count as rolled back, although the store still has them
+	omitsValues bool   // see OmitValues
 
 	copiedElements int // see checkCopySize
 	copiedBytes    int64
@@ -202,15 +203,14 @@ func (ss *ScratchStore) importCell(sp *keyspaceIndex, db uint32, key []byte) (re
 		var c *keyCell
 		ref, c = s.create(sp, s.keyHasher.name(key), key)
 		s.nextVersion(sp, c, it.ModRev, it.KeyAttrs)
-		c.createRevMain = it.CreateRev.Main
-		c.createRevSub = it.CreateRev.Sub
-		c.version = it.Version
+		s.setRevisions(c, it.ModRev, lineage{it.CreateRev, it.Version})
 		mod = it.ModRev
 		s.Access(KeyHandle(ref), ss.realStore.Accessed(it.KeyHandle))
 		ss.cells[len(ss.cells)-1].existsInRealStore = true
 		ss.importedByKeyspace[sp.id]++
 		ss.uncheckedCellBytes += int(cellHead) + len(key)
 		switch {
+		case ss.omitsValues && it.Type.HasValue():
 		case it.ValueLen > scratchStringMax:
 			ss.borrowString(ref, real, it)
 		case it.Type.HasValue():
@@ -224,6 +224,14 @@ func (ss *ScratchStore) importCell(sp *keyspaceIndex, db uint32, key []byte) (re
 		ss.importCollection(ref, borrowed, expired)
 	}
 	return ref, mod
+}
+
+// OmitValues runs a function that deletes every key that it looks up, so strings are imported
+// without their values. If the function panics, no command may follow.
+func (ss *ScratchStore) OmitValues(deleteKeys func()) {
+	ss.omitsValues = true
+	deleteKeys()
+	ss.omitsValues = false
 }
 
 // readReal calls fn with the real store's lock held.
@@ -275,7 +283,7 @@ func (ss *ScratchStore) finishElementChange() {
 
 // NextCommand frees what the commands so far have superseded. Their replies become invalid.
 func (ss *ScratchStore) NextCommand() {
-	if ss.rolledBack {
+	if ss.rolledBack || ss.omitsValues {
 		panic(ErrNeedsRealStore)
 	}
 	tx := &ss.Batch.tx

@@ -60,6 +60,10 @@ func (si *sim) open() {
 		si.t.Fatal(err)
 	}
 	si.s = s
+	checkLiveSizes(si.t, s)
+	if s.dueOldVersion() || s.dueTombstone() || s.dueDrop() || s.unreachableColls.len > 0 {
+		si.t.Fatalf("replay has left %d dead items in memory", s.Garbage())
+	}
 }
 
 // grow applies n new requests, in batches of random size.
@@ -72,6 +76,7 @@ func (si *sim) grow(n int) {
 
 func (si *sim) catchUp() {
 	for at := int(si.s.Applied()); at < len(si.log); {
+		moveSomeCells(si.s, at)
 		var b *Batch
 		b, at = si.apply(at)
 		b.SetMeta("at", fmt.Append(nil, at))
@@ -85,6 +90,7 @@ func (si *sim) catchUp() {
 		}
 	}
 	checkColdBytes(si.t, si.s)
+	checkLiveSizes(si.t, si.s)
 	if got := si.s.Meta("at"); len(si.log) > 0 && string(got) != fmt.Sprint(len(si.log)) {
 		si.t.Fatalf("meta says %q, want %d", got, len(si.log))
 	}

@@ -143,10 +143,11 @@ func (tx *Tx) HasStaged(key []byte, t Type, n int) bool {
 
 // setVersion gives a cell the version that Write asks for.
 func (tx *Tx) setVersion(c *keyCell) {
-	c.version = tx.nextPutVersion
+	version := tx.nextPutVersion
 	if c.collection() {
-		c.version -= tx.store.collection(c.handle()).changeCount
+		version -= tx.store.collection(c.handle()).changeCount
 	}
+	tx.store.setVersion(c, version)
 }
 
 // Consumers of the change feed never see a staged key. So the feed shows its destination as a new,

@@ -383,7 +383,7 @@ func elementRecords(x *keyIndex) (all [][]byte) {
 	}
 	for _, rev := range []Revision{{9, 3}, {7, 1}} { // made here, and made earlier
 		_, c := x.newCell(5, []byte("key"))
-		c.modRevMain, c.modRevSub, c.createRevMain, c.version = 9, 3, 7, 3
+		x.setRevisions(c, Revision{9, 3}, lineage{Revision{7, 0}, 3})
 		c.setAttr(KeyAttrs{Type: Hash})
 		c.valueOrHandle = uint64(x.newCollection(Hash, rev))
 		all = append(all, x.appendPut(nil, c))
@@ -396,7 +396,7 @@ func elementRecords(x *keyIndex) (all [][]byte) {
 func FuzzRecord(f *testing.F) {
 	x := newIndex(1, &Options{UseGoHeap: true})
 	_, c := x.newCell(5, []byte("key"))
-	c.modRevMain, c.createRevMain, c.version = 9, 7, 3
+	x.setRevisions(c, Revision{9, 0}, lineage{Revision{7, 0}, 3})
 	c.setAttr(KeyAttrs{Type: String, DeadlineMillis: 1234567})
 	x.setValue(c, []byte("value"), Revision{9, 0})
 	f.Add(uint64(9), uint32(0), x.appendPut(nil, c))
@@ -426,8 +426,7 @@ func FuzzRecord(f *testing.F) {
 		case kindPut:
 			x := newIndex(1, &Options{UseGoHeap: true})
 			ref, c := x.newCell(r.keyspace, r.key)
-			c.modRevMain, c.modRevSub, c.createRevMain, c.createRevSub, c.version = main, sub, r.createRev.Main, r.createRev.Sub,
-				r.versionNumber
+			x.setRevisions(c, rev, lineage{r.createRev, r.versionNumber})
 			c.setAttr(r.attr)
 			if !r.collectionID.IsZero() {
 				handle := x.newCollection(r.attr.Type, r.collectionID)

@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"slices"
 	"unsafe"
 
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
@@ -36,15 +37,16 @@ type hashSegment struct {
 }
 
 const (
-	rootBits     = 6
-	tagBits      = 32
-	segmentMax   = 256 // entries of a segment before it is split: 2 KiB
-	segmentStep  = 32  // entries by which its capacity grows
-	segmentFirst = 4
-	depthMax     = 24 // segments of this depth are not split any more, and grow up to segmentLimit
-	segmentLimit = 8192
-	pickWalkMax  = 64 * segmentMax
-	pickAttempts = 256
+	rootBits        = 6
+	tagBits         = 32
+	segmentMax      = 256 // entries of a segment before it is split: 2 KiB
+	segmentStep     = 32  // entries by which its capacity grows
+	segmentFirst    = 4
+	segmentMergeMax = segmentMax * 5 / 8 // entries up to which the halves of a split are merged again
+	depthMax        = 24                 // segments of this depth are not split any more, and grow up to segmentLimit
+	segmentLimit    = 8192
+	pickWalkMax     = 64 * segmentMax
+	pickAttempts    = 256
 )
 
 func newTable(mem *slab.Arena) *keyHashTable { return &keyHashTable{arena: mem} }
@@ -145,8 +147,62 @@ func (t *keyHashTable) remove(hash uint64, ref uint32) {
 		now.entriesHandle, now.cap = 0, 0
 	case now.cap > segmentStep && now.entryCount+2*segmentStep <= now.cap:
 		now = t.resize(now, now.cap-segmentStep)
+	case now.cap > segmentFirst && now.cap <= 2*segmentStep && now.entryCount <= now.cap/4:
+		now = t.resize(now, now.cap/2)
 	}
 	d.set(tag, now)
+	for t.merge(d, tag) {
+	}
+}
+
+// merge undoes the last split of tag's segment if few entries are left, and reports whether it did.
+// So the memory of a table, and the time of pick, do not depend on how large it once was.
+func (t *keyHashTable) merge(d *hashDirectory, tag uint32) bool {
+	depth := d.at(tag).depthBits
+	if depth == 0 {
+		return false
+	}
+	bit := uint32(1) << (tagBits - depth)
+	low, high := d.at(tag&^bit), d.at(tag|bit)
+	if low.depthBits != high.depthBits || low.entryCount+high.entryCount > segmentMergeMax {
+		return false
+	}
+	list := make([]uint64, 0, segmentMergeMax)
+	for _, s := range []*hashSegment{low, high} {
+		if s.cap > 0 {
+			list = append(list, t.entries(s)...)
+			t.arena.Free(slab.SlotRef(s.entriesHandle))
+		}
+	}
+	d.set(tag, t.part(list, depth-1))
+	if !slices.ContainsFunc(d.segments, func(s hashSegment) bool { return s.depthBits == d.depthBits }) {
+		d.halve()
+	}
+	return true
+}
+
+// replace gives the entry of a handle, which must be in the table, another handle.
+func (t *keyHashTable) replace(hash uint64, from, to uint32) {
+	tag := uint32(hash)
+	s := t.rootDirectories[hash>>tagBits].at(tag)
+	list := t.entries(s)
+	list = list[seek(list, tag, s.depthBits):]
+	list[slices.Index(list, entry(tag, from))] = entry(tag, to)
+}
+
+// evacuate moves the segments of one directory out of the chunks that the arena is emptying. It
+// returns the size of the directory.
+func (t *keyHashTable) evacuate(root int) int {
+	d := t.rootDirectories[root]
+	if d == nil {
+		return 0
+	}
+	for i := range d.segments {
+		if s := d.segments[i]; s.cap > 0 && t.arena.Evacuating(slab.SlotRef(s.entriesHandle)) {
+			d.set(uint32(i)<<(tagBits-d.depthBits), t.resize(s, s.cap))
+		}
+	}
+	return len(d.segments)
 }
 
 func growth(capacity uint16) uint16 {
@@ -222,6 +278,14 @@ func (d *hashDirectory) double() {
 	d.segments, d.depthBits = slots, d.depthBits+1
 }
 
+func (d *hashDirectory) halve() {
+	slots := make([]hashSegment, len(d.segments)/2)
+	for i := range slots {
+		slots[i] = d.segments[2*i]
+	}
+	d.segments, d.depthBits = slots, d.depthBits-1
+}
+
 // ascend calls fn with the handles whose hash is at least from, in the order of hashes, until fn
 // returns false.
 func (t *keyHashTable) ascend(from uint64, fn func(hash uint64, ref uint32) bool) {
@@ -261,8 +325,7 @@ func (t *keyHashTable) ascend(from uint64, fn func(hash uint64, ref uint32) bool
 // pick returns a handle chosen by seed, each with about the same probability, or 0 if the table is
 // empty. In a small table it counts up to the handle. In a large one it probes random positions
 // until it hits an entry, so every entry is equally likely. That takes few attempts if the
-// directory is well filled. A table that has shrunk to a fraction of its size is walked from a
-// random position instead.
+// directory is well filled. Otherwise the table is walked from a random position.
 func (t *keyHashTable) pick(seed uint64) uint32 {
 	if t.keyCount <= pickWalkMax {
 		return t.nth(splitMix(seed))

@@ -122,20 +122,18 @@ func (tx *Tx) newVersion(ks KeyspaceID, key []byte, a KeyAttrs) (ref uint32, c *
 		u = tx.addUndo(undoCreate, ref)
 	} else {
 		c = s.cell(ref)
-		u = tx.addUndo(undoVersion, ref)
-		u.previousCell, u.freeOldOnCommit = *c, true
+		u = tx.addVersionUndo(ref, c)
+		u.freeOldOnCommit = true
 		if c.live() {
 			n.ExistedBefore = true
 			c.attrInto(&n.OldAttrs)
 		}
 		s.retireVersion(ref, c, rev, true)
 		if c.collection() {
-			c.version += s.collection(c.handle()).changeCount // the generation continues
+			s.setVersion(c, s.lineage(c).version+s.collection(c.handle()).changeCount) // the generation continues
 		}
 		if n.OldAttrs.Type != a.Type && s.typeChangeRecreates {
-			c.createRevMain = rev.Main
-			c.createRevSub = rev.Sub
-			c.version = 0
+			s.setRevisions(c, rev, lineage{create: rev})
 		}
 	}
 	s.nextVersion(sp, c, rev, a)
@@ -156,8 +154,7 @@ func (tx *Tx) SetAttr(ks KeyspaceID, key []byte, a KeyAttrs) Item {
 	c := s.cell(ref)
 	rev, old := tx.Revision(), c.attr()
 	cold := tx.coldSmall(ref, c)
-	u := tx.addUndo(undoVersion, ref)
-	u.previousCell = *c
+	u := tx.addVersionUndo(ref, c)
 	s.retireVersion(ref, c, rev, false)
 	s.nextVersion(sp, c, rev, a)
 	if cold != nil {
@@ -199,8 +196,8 @@ func (tx *Tx) Delete(ks KeyspaceID, key []byte) bool {
 
 func (tx *Tx) makeTombstone(sp *keyspaceIndex, ref uint32, c *keyCell, moved bool) {
 	s, rev := tx.store, tx.Revision()
-	u := tx.addUndo(undoVersion, ref)
-	u.previousCell, u.freeOldOnCommit = *c, !moved
+	u := tx.addVersionUndo(ref, c)
+	u.freeOldOnCommit = !moved
 	old := c.attr()
 	s.retireVersion(ref, c, rev, !moved)
 	s.makeTombstone(sp, ref, c, rev)
@@ -242,8 +239,8 @@ func (tx *Tx) Move(from KeyspaceID, key []byte, to KeyspaceID, dest []byte, a Ke
 	_, c, _ = tx.newVersion(to, dest, a)
 	c.valueOrHandle, c.valueLen = field, length
 	// an item's version adds the changes of its elements, which this generation has not seen;
-	// c.version may wrap around
-	c.version -= changes
+	// the cell's version may wrap around
+	s.setVersion(c, s.lineage(c).version-changes)
 	c.flags = c.flags&^cellCold | cold
 	tx.writePut(c, c.mod())
 }

@@ -13,6 +13,7 @@ type undoEntry struct {
 	keyHandle         uint32
 	droppedKeyspace   KeyspaceID // undoBind
 	previousCell      keyCell    // undoVersion: the previous cell, including the first bytes of its key, which do not change
+	previousLineage   lineage    // undoVersion: that of previousCell if it is wide, since its slot is freed at once
 	detailIndex       int        // undoElement: index in Tx.elements; undoPatch: in Tx.patchUndos; undoTrim: in Tx.trimUndos
 }
 
@@ -60,6 +61,16 @@ func (tx *Tx) addUndo(kind uint8, ref uint32) *undoEntry {
 	u.keyHandle = ref
 	u.freeOldOnCommit = false
 	u.freeNewOnRollback = false
+	return u
+}
+
+// addVersionUndo saves a cell that is about to get another version.
+func (tx *Tx) addVersionUndo(ref uint32, c *keyCell) *undoEntry {
+	u := tx.addUndo(undoVersion, ref)
+	u.previousCell = *c
+	if c.flags&cellWideLineage != 0 {
+		u.previousLineage = tx.store.lineage(c)
+	}
 	return u
 }
 
@@ -188,6 +199,7 @@ func (tx *Tx) applyUndo(u *undoEntry) {
 	}
 	c := s.cell(u.keyHandle)
 	sp := s.keyspacesByID[KeyspaceID(c.keyspaceID)]
+	s.countLive(c, -1)
 	if u.kind == undoCreate {
 		if !u.freeNewOnRollback {
 			c.valueOrHandle, c.valueLen = 0, 0 // they belong to another key
@@ -205,7 +217,13 @@ func (tx *Tx) applyUndo(u *undoEntry) {
 	if s.scratch == nil {
 		s.dropNewestOldVersion(c)
 	}
+	s.freeLineage(c)
 	*c = u.previousCell
+	if c.flags&cellWideLineage != 0 {
+		c.flags &^= cellWideLineage
+		s.setRevisions(c, u.previousCell.mod(), u.previousLineage)
+	}
+	s.countLive(c, 1)
 	if c.live() {
 		sp.liveKeyCount++
 	}

@@ -153,7 +153,7 @@ func (v View) visibleOldVersion(c *keyCell) *oldVersion {
 func (v View) currentItem(ref uint32, c *keyCell) Item {
 	it := v.store.item(ref, c)
 	if it.collectionHandle != 0 && v.store.collection(it.collectionHandle).modRevMain > v.mainRev {
-		it.ModRev, it.Version = c.mod(), c.version
+		it.ModRev, it.Version = c.mod(), v.store.lineage(c).version
 		it = v.asOf(it, it.collectionHandle)
 	}
 	return it
@@ -375,7 +375,7 @@ func (v View) HadElements(ks KeyspaceID, key []byte, from uint64, max int) (had 
 func (s *Store) currentVersion(ref uint32, c *keyCell) KeyVersion {
 	if c.live() {
 		it := s.item(ref, c)
-		it.ModRev, it.Version = c.mod(), c.version // of the key itself, since elements have a history of their own
+		it.ModRev, it.Version = c.mod(), s.lineage(c).version // of the key itself, since elements have a history of their own
 		return KeyVersion{Item: it}
 	}
 	return KeyVersion{Item{Key: s.key(c), ModRev: c.mod()}, true}

@@ -69,9 +69,10 @@ func (tx *Tx) addSeparateRow(rev Revision, keyAndRecord []byte) {
 	})
 }
 
-// writePut adds the row of the cell's current version. It encodes the record now, since the cell
-// may change again before Commit.
+// writePut completes the cell's new version: it counts it, and adds its row. It encodes the record
+// now, since the cell may change again before Commit.
 func (tx *Tx) writePut(c *keyCell, rev Revision) {
+	tx.store.countLive(c, 1)
 	if tx.nextPutVersion != 0 {
 		tx.setVersion(c)
 	}

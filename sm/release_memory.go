@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
@@ -41,11 +42,16 @@ func (m *Machine) BeginDefragment(gainMin int64) (running bool) {
 	return running
 }
 
-// Defragment calls mvcc.Store.Defragment with the store's lock held. A snapshot that replaces the
-// store ends the pass.
+// Defragment calls keyspace.Space.Defragment with the store's lock held. A snapshot that replaces
+// the store ends the pass.
 func (m *Machine) Defragment(steps int) (freed int64, done bool) {
 	done = true
-	m.withLockedStore(func(store *mvcc.Store) { freed, done = store.Defragment(steps) })
+	_ = m.WithSpace(func(space *keyspace.Space) error { // the only error is that there is no store
+		space.Store.Lock()
+		defer space.Store.Unlock()
+		freed, done = space.Defragment(steps)
+		return nil
+	})
 	return freed, done
 }
 

@@ -1,6 +1,9 @@
 package sm
 
-import "github.com/redoubt-db/redoubt/mvcc"
+import (
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/mvcc"
+)
 
 // After startup all values except the shortest are only on disk. A value that is read becomes
 // resident in memory, where a GET takes a fraction of the time. If memory is full, it displaces
@@ -37,6 +40,49 @@ func (m *Machine) SetResidentLimit(limit ResidentLimit) {
 func (m *Machine) MakeResident(loaded []mvcc.LoadedValue) {
 	if len(loaded) > 0 {
 		m.withLockedStore(func(store *mvcc.Store) { m.makeResident(store, loaded, true) })
+	}
+}
+
+// WarmUp loads the values that were in use before the store was opened: see keyspace.WarmUp. It
+// calls proceed between its steps, without any lock, and ends early if that returns false or a
+// snapshot replaces the store. now returns the estimated log time.
+func (m *Machine) WarmUp(now func() int64, proceed func() bool) {
+	var walk *keyspace.WarmUp
+	var residentMax int64
+	if limit := m.residentLimit.Load(); limit != nil && limit.OffloadsValues {
+		residentMax = limit.BytesMax
+	}
+	for opened, done := m.currentStore.Load(), false; !done && proceed(); {
+		done = true
+		_ = m.withStore(func(store *mvcc.Store) error { // the only error is that there is no store
+			if opened == nil || store != opened.store {
+				return nil
+			}
+			var cold []mvcc.Item
+			store.RLock()
+			if walk == nil {
+				walk = opened.space.BeginWarmUp(residentMax, now())
+			}
+			cold, done = walk.Step(now())
+			store.RUnlock()
+			m.loadItems(store, cold)
+			return nil
+		})
+	}
+}
+
+// loadItems makes cold strings resident. It skips those that have changed or cannot be read.
+func (m *Machine) loadItems(store *mvcc.Store, cold []mvcc.Item) {
+	var loaded []mvcc.LoadedValue
+	for _, it := range cold {
+		if value, err := store.View().Load(it); err == nil {
+			loaded = append(loaded, mvcc.LoadedValue{KeyHandle: it.KeyHandle, ModRev: it.ModRev, Value: value})
+		}
+	}
+	if len(loaded) > 0 {
+		store.Lock()
+		defer store.Unlock()
+		m.makeResident(store, loaded, false)
 	}
 }
 

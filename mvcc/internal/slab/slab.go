@@ -219,6 +219,9 @@ func (a *Arena) Free(r SlotRef) {
 		if k.usedSlots == 0 {
 			a.stats.MappedBytes -= k.mapped()
 			a.evacuatedBytes += k.mapped()
+			if k.usesHugePages && k.goHeapBacking == nil && len(a.unpaired.chunks)*chunkSize >= idleMax {
+				vacate(unsafe.Slice((*byte)(k.baseAddress), chunkSize)) // the arena is shrinking, so it will not be reused soon
+			}
 			a.drop(id)
 		}
 		return

@@ -1,0 +1,89 @@
+package mvcc
+
+import (
+	"math/bits"
+	"unsafe"
+
+	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
+)
+
+// The sub revision of a key's newest change, its create revision and its version would take 24
+// bytes of each cell. They are hardly ever large at the same time, so they share one word, which
+// has this layout from the lowest bit on:
+//
+//	3 widths(4 each, in pairs of bits)  mod.Sub  create.Sub  version  mod.Main-create.Main
+//
+// That is enough for a counter that was changed a million times within a billion revisions. Numbers
+// that do not fit are stored in a slot of their own (cellWideLineage), and the word is
+//
+//	mod.Sub(32)  reference to a lineage(32)
+
+// lineage places a version in the generation of its key.
+type lineage struct {
+	create Revision
+	// version leaves out the changes of elements. It may have wrapped below zero: see Tx.Move.
+	version uint64
+}
+
+const (
+	widthBits    = 4
+	widthsBits   = 3 * widthBits
+	fieldBitsMax = 2 * (1<<widthBits - 1)
+)
+
+// fieldWidth returns the number of bits that n takes in the word.
+func fieldWidth(n uint64) uint64 { return uint64(bits.Len64(n)+1) &^ 1 }
+
+// cutField splits fields into the first, whose width is in the lowest bits of widths, and the rest.
+func cutField(fields, widths uint64) (first, rest uint64) {
+	width := 2 * (widths & (1<<widthBits - 1))
+	return fields & (1<<width - 1), fields >> width
+}
+
+func (c *keyCell) mod() Revision {
+	sub := c.packedLineage
+	if c.flags&cellWideLineage == 0 {
+		sub, _ = cutField(sub>>widthsBits, sub)
+	}
+	return Revision{c.modRevMain, uint32(sub)}
+}
+
+func (m *indexMemory) lineage(c *keyCell) lineage {
+	word := c.packedLineage
+	if c.flags&cellWideLineage != 0 {
+		return *(*lineage)(m.lineageArena.Pointer(slab.SlotRef(word >> 32)))
+	}
+	_, rest := cutField(word>>widthsBits, word)
+	sub, rest := cutField(rest, word>>widthBits)
+	zigzag, age := cutField(rest, word>>(2*widthBits))
+	return lineage{Revision{c.modRevMain - age, uint32(sub)}, zigzag>>1 ^ -(zigzag & 1)}
+}
+
+// setRevisions sets the cell's mod revision and its lineage.
+func (m *indexMemory) setRevisions(c *keyCell, mod Revision, l lineage) {
+	m.freeLineage(c)
+	c.modRevMain = mod.Main
+	zigzag, age := l.version<<1^-(l.version>>63), mod.Main-l.create.Main
+	w0, w1, w2 := fieldWidth(uint64(mod.Sub)), fieldWidth(uint64(l.create.Sub)), fieldWidth(zigzag)
+	if max(w0, w1, w2) <= fieldBitsMax && widthsBits+w0+w1+w2+fieldWidth(age) <= 64 {
+		fields := ((age<<w2|zigzag)<<w1|uint64(l.create.Sub))<<w0 | uint64(mod.Sub)
+		c.packedLineage = fields<<widthsBits | (w2<<(2*widthBits)|w1<<widthBits|w0)/2
+		return
+	}
+	slot := m.lineageArena.Alloc(int(unsafe.Sizeof(l)))
+	*(*lineage)(m.lineageArena.Pointer(slot)) = l
+	c.packedLineage = uint64(slot)<<32 | uint64(mod.Sub)
+	c.flags |= cellWideLineage
+}
+
+func (m *indexMemory) setVersion(c *keyCell, version uint64) {
+	m.setRevisions(c, c.mod(), lineage{m.lineage(c).create, version})
+}
+
+// freeLineage leaves the cell's revisions undefined.
+func (m *indexMemory) freeLineage(c *keyCell) {
+	if c.flags&cellWideLineage != 0 {
+		m.lineageArena.Free(slab.SlotRef(c.packedLineage >> 32))
+		c.flags &^= cellWideLineage
+	}
+}
