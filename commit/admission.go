@@ -1,6 +1,7 @@
 package commit
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -20,20 +21,23 @@ const (
 	evictPerEntry     = 500  // keys evicted by one request; keeps its apply under a few milliseconds
 	evictPerIteration = 4000 // keys evicted before the writes of one loop iteration
 	growthPerKey      = 160  // estimated bytes of a new key in addition to its name and value
-	historyShare      = 32   // history above maxmemory/historyShare bytes is freed before keys are evicted
+	historyShare      = 32   // a single key must leave maxmemory/historyShare bytes for history
 	marginShare       = 1024 // an eviction frees maxmemory/marginShare bytes in advance, so that not every command has to measure the data
+
+	// History above maxmemory/retainedHistoryShare bytes is freed before keys are evicted.
+	retainedHistoryShare = 64
 
 	// The number of old versions freed before the writes of one loop iteration is freeVersionsBase,
 	// plus freeVersionsPerWrite for each write and each evicted key, plus the result of
 	// extraVersionsToFree.
-	freeVersionsBase     = 256
+	freeVersionsBase     = 32
 	freeVersionsPerWrite = 4
 	// free one extra version per this many garbage versions, since a key with many elements leaves
 	// many at once
 	extraFreeGarbageDivisor = 8
 	extraFreeExcessDivisor  = 32      // or one per this many bytes above the limit, which is about the size of a small element
-	extraFreeMin            = 8192    // this many extra versions may always be freed; that takes a few milliseconds of apply
-	extraFreeWrittenDivisor = 2       // after a large write, allow one per this many bytes written, since they may have created an element
+	extraFreeWithoutWrites  = 2048    // versions that Evict frees at a time; writes may have to wait a millisecond for that
+	extraFreeWrittenDivisor = 2       // a write frees at most one per this many bytes written, since they may have created an element
 	extraFreeMax            = 1 << 16 // upper bound of extraVersionsToFree
 )
 
@@ -318,7 +322,9 @@ func (w *Writer) PlanEvictions(c *MemoryReservation, writes int) (f EvictionRequ
 	if r.mayCompactHistory {
 		excess := m.Size() + inFlight - r.evictingBytes - min(o.limitBytes, limits.ResidentBytesMax)
 		garbage := w.compactHistory(&f, space.Store, m.HistoryBytes, excess, limits.ResidentBytesMax)
-		if garbage = max(garbage, w.compactDiskHistory(&f, space.Store)); garbage > 0 {
+		// Without writes, only a lack of memory is urgent. Maintenance frees the rest with pauses.
+		urgent := c.reservedBytes > 0 || garbage > 0
+		if garbage = max(garbage, w.compactDiskHistory(&f, space.Store)); garbage > 0 && urgent {
 			f.add(0, CompactStep(freeVersionsBase+freeVersionsPerWrite*(writes+len(c.evictedKeys))+extraVersionsToFree(garbage, excess,
 				c.reservedBytes)))
 		}
@@ -349,7 +355,7 @@ func (w *Writer) compactDiskHistory(f *EvictionRequests, store *mvcc.Store) (gar
 // share. historyBytes is the size of the history, and over is the excess. It returns an upper bound
 // on the number of compacted versions that remain to be freed.
 func (w *Writer) compactHistory(f *EvictionRequests, store *mvcc.Store, historyBytes, over, limit int64) (garbage int64) {
-	share := limit / historyShare / 2
+	share := limit / retainedHistoryShare
 	if over <= 0 || historyBytes <= share {
 		return 0
 	}
@@ -377,34 +383,42 @@ func (w *Writer) compactHistory(f *EvictionRequests, store *mvcc.Store, historyB
 // written the bytes that the loop iteration writes. The excess counts because garbage does not
 // include the elements of flushed keys.
 func extraVersionsToFree(garbage, excess, written int64) int {
+	if written == 0 {
+		return extraFreeWithoutWrites
+	}
 	wanted := max(garbage/extraFreeGarbageDivisor, excess/extraFreeExcessDivisor)
-	return int(min(wanted, max(extraFreeMin, written/extraFreeWrittenDivisor), extraFreeMax))
+	return int(min(wanted, written/extraFreeWrittenDivisor, extraFreeMax))
 }
 
-// addVictims adds the requests that evict the victims. Each request names keys of one database, in
-// the order in which they were chosen.
+// addVictims adds the requests that expire or evict the victims. Each request names keys of one
+// database, in the order in which they were chosen.
 func (r *EvictionRequests) addVictims(victims []keyspace.EvictionVictim) {
-	byDB := map[uint32][][]byte{}
-	var order []uint32
-	flush := func(db uint32) {
-		if args := byDB[db]; len(args) > 1 {
-			r.add(db, args)
+	slices.SortStableFunc(victims, func(a, b keyspace.EvictionVictim) int { return cmp.Compare(a.DB, b.DB) })
+	var args [][]byte
+	var numbers []byte
+	for len(victims) > 0 {
+		first, n := &victims[0], 1
+		for n < min(len(victims), evictPerEntry) && victims[n].DB == first.DB && victims[n].IsExpired == first.IsExpired &&
+			victims[n].ExpiredFields+first.ExpiredFields == 0 {
+			n++
 		}
-		byDB[db] = [][]byte{[]byte(command.EvictKeys)}
-	}
-	for i := range victims {
-		v := &victims[i]
-		if byDB[v.DB] == nil {
-			order = append(order, v.DB)
-			flush(v.DB)
+		switch {
+		case first.ExpiredFields > 0:
+			args = append(args[:0], []byte(command.ExpireFields), strconv.AppendInt(nil, int64(first.ExpiredFields), 10))
+		case first.IsExpired:
+			args = append(args[:0], []byte(command.ExpireKeys))
+		default:
+			args = append(args[:0], []byte(command.EvictKeys))
 		}
-		byDB[v.DB] = append(byDB[v.DB], v.Key, strconv.AppendUint(nil, v.ModRev, 10))
-		if len(byDB[v.DB]) > 2*evictPerEntry {
-			flush(v.DB)
+		for _, v := range victims[:n] {
+			args = append(args, v.Key)
+			if start := len(numbers); !v.IsExpired {
+				numbers = strconv.AppendUint(numbers, v.ModRev, 10)
+				args = append(args, numbers[start:])
+			}
 		}
-	}
-	for _, db := range order {
-		flush(db)
+		r.add(first.DB, args)
+		victims = victims[n:]
 	}
 }
 

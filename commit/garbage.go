@@ -54,6 +54,9 @@ func (w *Writer) freeGarbage(batch *Batch) {
 	}
 	owed = min(owed, max(compactChangesMin, pace))
 	w.changesSinceGC.Add(-owed)
+	if w.Evicts() { // later writes need not pay for one large deletion, since eviction frees what is in the way
+		w.changesSinceGC.Store(0)
+	}
 	for ; owed > 0; owed -= compactPerRequestMax { // several requests, since readers get the store's lock between them
 		batch.EncodedRequests = sm.AppendCommand(batch.EncodedRequests, 0,
 			CompactStep(compactPerChange*int(min(owed, compactPerRequestMax))))

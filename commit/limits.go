@@ -82,7 +82,7 @@ func (o occupancy) bytesToEvict(inFlight int64, isLeader bool) int64 {
 // countedBytes returns how many bytes of the data count toward the limit: all except the history
 // that compactHistory will free.
 func (l DataLimits) countedBytes(m mvcc.DataMemory) int64 {
-	return m.Size() - m.HistoryBytes + min(m.HistoryBytes, l.ResidentBytesMax/historyShare)
+	return m.Size() - m.HistoryBytes + min(m.HistoryBytes, l.ResidentBytesMax/retainedHistoryShare)
 }
 
 // historyDiskBytesMax returns how much history a cache retains on disk for readers that have not
