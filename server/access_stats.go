@@ -4,12 +4,17 @@ import (
 	"bufio"
 	"errors"
 	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
+	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/sm"
 )
 
 // This file keeps the access statistics of keys across a restart or a snapshot, so that eviction
@@ -32,47 +37,57 @@ const (
 	accessStatsBufferBytes = 256 << 10
 )
 
-// accessStatsPath returns false if the policy needs no statistics.
-func (srv *Server) accessStatsPath() (string, bool) {
-	return filepath.Join(srv.conf.String("dir"), accessStatsFile), keyspace.ParsePolicy(srv.conf.String("maxmemory-policy")).CountsReads()
+// accessStatsStore saves and loads the statistics of one state machine.
+type accessStatsStore struct {
+	conf    *conf.Set
+	log     *slog.Logger
+	clock   *members.LogClock
+	machine *sm.Machine
+
+	mu sync.Mutex // held while the file is written, and while a snapshot replaces the keys
 }
 
-// keepAccessStatsSaved saves the statistics at intervals, and once more when maintenance stops.
-func (ma *maintenance) keepAccessStatsSaved() {
+// path returns false if the policy needs no statistics.
+func (s *accessStatsStore) path() (string, bool) {
+	return filepath.Join(s.conf.String("dir"), accessStatsFile), keyspace.ParsePolicy(s.conf.String("maxmemory-policy")).CountsReads()
+}
+
+// keepSaved saves the statistics at intervals, and once more when stop is closed.
+func (s *accessStatsStore) keepSaved(stop <-chan struct{}) {
 	for size, stopped := 0, false; !stopped; {
 		select {
 		case <-time.After(max(accessStatsIntervalMin, time.Duration(size/accessStatsBytesPerSecond)*time.Second)):
-		case <-ma.stopping:
+		case <-stop:
 			stopped = true
 		}
-		if ma.srv.accessStatsMu.TryLock() { // otherwise they were just saved, and a snapshot is being loaded
-			size = ma.srv.saveAccessStats()
-			ma.srv.accessStatsMu.Unlock()
+		if s.mu.TryLock() { // otherwise they were just saved, and a snapshot is being loaded
+			size = s.save()
+			s.mu.Unlock()
 		}
 	}
 }
 
-// preservingAccessStats calls a function that replaces the store.
-func (srv *Server) preservingAccessStats(replaceStore func() error) error {
-	srv.accessStatsMu.Lock()
-	defer srv.accessStatsMu.Unlock()
-	if !srv.startingUp.Load() { // otherwise the file may not have been loaded yet
-		srv.saveAccessStats()
+// preserve calls a function that replaces the store.
+func (s *accessStatsStore) preserve(startingUp bool, replaceStore func() error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !startingUp { // otherwise the file may not have been loaded yet
+		s.save()
 	}
-	defer srv.loadAccessStats()
+	defer s.load()
 	return replaceStore()
 }
 
-// saveAccessStats returns the size of the records. The caller holds accessStatsMu.
-func (srv *Server) saveAccessStats() (size int) {
-	path, needed := srv.accessStatsPath()
+// save returns the size of the records. The caller holds mu.
+func (s *accessStatsStore) save() (size int) {
+	path, needed := s.path()
 	if !needed {
 		_ = os.Remove(path) // it exists only after a change of the policy
 		return 0
 	}
 	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err == nil {
-		size, err = srv.writeAccessStats(f)
+		size, err = s.write(f)
 		if err = errors.Join(err, f.Close()); err == nil {
 			err = os.Rename(f.Name(), path)
 		} else {
@@ -80,20 +95,20 @@ func (srv *Server) saveAccessStats() (size int) {
 		}
 	}
 	if err != nil {
-		srv.log.Warn("could not save the access statistics of keys; after a restart, eviction will be less accurate", "err", err)
+		s.log.Warn("could not save the access statistics of keys; after a restart, eviction will be less accurate", "err", err)
 	}
 	return size
 }
 
-func (srv *Server) writeAccessStats(f *os.File) (size int, err error) {
+func (s *accessStatsStore) write(f *os.File) (size int, err error) {
 	out, began := bufio.NewWriterSize(f, accessStatsBufferBytes), time.Now()
 	records, cursor := []byte(accessStatsMagic), mvcc.KeyHandle(0)
 	for {
-		open := srv.machine.RLock()
+		open := s.machine.RLock()
 		if open {
-			records, cursor = srv.machine.Space().AppendAccessRecords(records, cursor, srv.clock.Estimate())
+			records, cursor = s.machine.Space().AppendAccessRecords(records, cursor, s.clock.Estimate())
 		}
-		if srv.machine.RUnlock(); !open {
+		if s.machine.RUnlock(); !open {
 			return 0, errors.New("the store is not open")
 		}
 		if _, err := out.Write(records); err != nil {
@@ -106,9 +121,9 @@ func (srv *Server) writeAccessStats(f *os.File) (size int, err error) {
 	}
 }
 
-// loadAccessStats merges as much of the file as can be read into the statistics of the keys.
-func (srv *Server) loadAccessStats() {
-	path, _ := srv.accessStatsPath()
+// load merges as much of the file as can be read into the statistics of the keys.
+func (s *accessStatsStore) load() {
+	path, _ := s.path()
 	f, err := os.Open(path)
 	if err != nil {
 		return
@@ -121,9 +136,9 @@ func (srv *Server) loadAccessStats() {
 	}
 	for err == nil {
 		n, err = io.ReadFull(in, records)
-		if srv.machine.RLock() {
-			srv.machine.Space().MergeAccessRecords(records[:n], max(srv.clock.Estimate(), srv.machine.LogTime()))
+		if s.machine.RLock() {
+			s.machine.Space().MergeAccessRecords(records[:n], max(s.clock.Estimate(), s.machine.LogTime()))
 		}
-		srv.machine.RUnlock()
+		s.machine.RUnlock()
 	}
 }

@@ -161,8 +161,8 @@ func TestReadElementsReturnToMemory(t *testing.T) {
 	}
 	want := read()
 	talk.Until(t, "the values are offloaded", func() bool {
-		n.offload(1 << 20)
-		_, data := n.memoryUsed()
+		n.memory.offload(1 << 20)
+		_, data := n.memory.used()
 		return data.OffloadableBytes == 0
 	})
 	var diskReads [2]int64

@@ -258,7 +258,7 @@ func (srv *Server) applyConf(changed []string) {
 		srv.maintenance.wake()
 	}
 	if srv.machine != nil && slices.ContainsFunc(changed, limitsData) {
-		srv.enforceMaxMemory()
+		srv.memory.enforce()
 	}
 }
 

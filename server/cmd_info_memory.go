@@ -143,7 +143,7 @@ func infoMemory(srv *Server, w *infoWriter) {
 	w.field("mem_aof_buffer", 0)
 	w.field("mem_allocator", "go")
 	w.field("search_indexes_building", r.indexesBuilding)
-	w.field("active_defrag_running", boolNumber(srv.defragRunning.Load()))
+	w.field("active_defrag_running", boolNumber(srv.memory.defragRunning.Load()))
 	w.field("lazyfree_pending_objects", 0)
 	w.field("lazyfreed_objects", sinceReset(srv.droppedCollections(), &srv.stats.DeletedCollsAtReset))
 }

@@ -192,7 +192,7 @@ func TestMemoryUsageInScripts(t *testing.T) {
 	c.Want(`EVAL "for i = 1, 500 do redis.call('SET', i, i) end" 0`, "(nil)")
 	c.Want("CONFIG SET maxmemory 1", "OK")
 	talk.Until(t, "the values are offloaded", func() bool {
-		_, data := n.memoryUsed()
+		_, data := n.memory.used()
 		return data.OffloadableBytes == 0 && data.ColdBytes > 0
 	})
 	check()

@@ -47,7 +47,6 @@ type maintenance struct {
 	changeCountAtWake     atomic.Int64     // Writer.Changes when wakeAfterPause was last called
 	revisionSamples       []revisionSample // oldest first
 	idleDetector          memory.IdleDetector
-	memoryDefrag          memoryDefragState
 	// memory or disk space is being returned to the system. Only one of them runs at a time, since
 	// both flush the store
 	releasingMemoryOrDisk atomic.Bool
@@ -103,8 +102,10 @@ func (ma *maintenance) run(interval time.Duration, wakeup <-chan struct{}, task 
 // step frees memory. On the leader it then proposes the next piece of expiry, eviction or
 // compaction, unless an earlier proposal is still pending.
 func (ma *maintenance) step() {
-	ma.srv.enforceMaxMemory()
-	ma.defragmentMemory()
+	if ma.srv.memory.enforce() {
+		ma.wake()
+	}
+	ma.srv.memory.defragment()
 	ma.srv.group.SampleReads()
 	ma.srv.pinHistory()
 	ma.startIndexing()

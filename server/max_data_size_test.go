@@ -33,7 +33,7 @@ func TestDataLargerThanMemory(t *testing.T) {
 		n.open(t, "--maxmemory", fmt.Sprint(memory), "--max-data-size", fmt.Sprint(size), "--maxmemory-policy", "allkeys-lru")
 		writeFlood(t, n.addr(), valueLen, size*5/4+round)
 		talk.Until(t, "memory within maxmemory", func() bool {
-			_, data := n.memoryUsed()
+			_, data := n.memory.used()
 			return data.UsedBytes <= memory
 		})
 		if got := infoNumber(t, n.do(t, "INFO memory").Text, "\ndata_size"); got < size*9/10 || got > size*102/100 {
@@ -93,7 +93,7 @@ func TestStartupKeepsTheLimitOfTheGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer srv.machine.Close()
-	if _, data := srv.memoryUsed(); data.UsedBytes > 3*memory || data.Size() < 4*memory { // startup checks after each 4 MB
+	if _, data := srv.memory.used(); data.UsedBytes > 3*memory || data.Size() < 4*memory { // startup checks after each 4 MB
 		t.Errorf("startup has loaded %d of %d bytes under a maxmemory of %d", data.UsedBytes, data.Size(), memory)
 	}
 }
@@ -164,7 +164,7 @@ func TestPipelinedReadsOfColdValues(t *testing.T) {
 	size := info.Field("memory", "data_size")
 	info.Want("CONFIG SET maxmemory 1", "OK") // nothing stays in memory
 	talk.Until(t, "the values are offloaded", func() bool {
-		_, data := n.memoryUsed()
+		_, data := n.memory.used()
 		return data.OffloadableBytes == 0 && data.ColdBytes > size/4
 	})
 	for i, got := range run() {

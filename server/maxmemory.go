@@ -2,12 +2,17 @@ package server
 
 import (
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"strconv"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -26,53 +31,66 @@ const (
 	offloadRepeatBytesMin = 128 << 10 // bytes that a step must have freed for the next step to follow at once
 )
 
+// memoryGovernor offloads values and defragments for one state machine.
+type memoryGovernor struct {
+	conf    *conf.Set
+	log     *slog.Logger
+	clock   *members.LogClock
+	machine *sm.Machine
+	writer  *commit.Writer
+
+	enforceMu     sync.Mutex  // so that enforce with old limits cannot finish after a call with new ones
+	defragRunning atomic.Bool // a pass of defragment is under way
+	defrag        memoryDefragState
+}
+
 // offloads reports whether values leave memory when it is full.
-func (srv *Server) offloads() bool {
-	view := srv.conf.View()
+func offloads(view *conf.View) bool {
 	return view.Bytes("maxmemory") > 0 && (view.String("maxmemory-policy") == "noeviction" || commit.LimitsOf(view).ExceedsMemory())
 }
 
-// enforceMaxMemory offloads values while memory exceeds maxmemory, if the data may be larger than
-// that. Apply and reads do most of this work as they add values; this does what they leave.
+// enforce offloads values while memory exceeds maxmemory, if the data may be larger than
+// that. Apply and reads do most of this work as they add values; this does what they leave. It
+// reports whether another call should follow at once.
 //
 // Under the policy noeviction it also decides whether writes that need more space are refused.
 // History does not count for that: retention keeps it small, and no write should be refused because
 // of old versions.
-func (srv *Server) enforceMaxMemory() {
-	srv.maxMemoryMu.Lock()
-	defer srv.maxMemoryMu.Unlock()
-	limit := srv.conf.Bytes("maxmemory")
-	sizeMax := srv.conf.Bytes("max-data-size")
-	offloads := srv.offloads()
-	srv.machine.SetCacheBytes(srv.cacheBytes())
-	if srv.writer.Evicts() && srv.machine.Semantics() >= uint64(keyspace.SemanticsOfCacheStorage) { // no older program will open the store
-		if err := srv.machine.SeparateValues(); err != nil {
-			srv.log.Debug("could not enable blob files; the next step tries again", "err", err)
+func (g *memoryGovernor) enforce() (again bool) {
+	g.enforceMu.Lock()
+	defer g.enforceMu.Unlock()
+	limit := g.conf.Bytes("maxmemory")
+	sizeMax := g.conf.Bytes("max-data-size")
+	offloads := offloads(g.conf.View())
+	g.machine.SetCacheBytes(cacheBytes(g.conf.View()))
+	if g.writer.Evicts() && g.machine.Semantics() >= uint64(keyspace.SemanticsOfCacheStorage) { // no older program will open the store
+		if err := g.machine.SeparateValues(); err != nil {
+			g.log.Debug("could not enable blob files; the next step tries again", "err", err)
 		}
 	}
-	refuses := !srv.writer.Evicts() && (limit > 0 || sizeMax > 0)
+	refuses := !g.writer.Evicts() && (limit > 0 || sizeMax > 0)
 	if !offloads {
-		srv.machine.SetResidentLimit(sm.ResidentLimit{BytesMax: limit})
+		g.machine.SetResidentLimit(sm.ResidentLimit{BytesMax: limit})
 	}
 	if !offloads && !refuses {
-		srv.writer.GrowthGuard.OverMaxMemory.Store(false)
-		return
+		g.writer.GrowthGuard.OverMaxMemory.Store(false)
+		return false
 	}
-	memory, data := srv.memoryUsed()
+	memory, data := g.used()
 	if offloads {
 		resident := limit - min(memory.TotalBytes-data.UsedBytes, limit/2) // the rest is the engine and fragmentation
-		srv.machine.SetResidentLimit(sm.ResidentLimit{BytesMax: max(1, resident), OffloadsValues: true})
+		g.machine.SetResidentLimit(sm.ResidentLimit{BytesMax: max(1, resident), OffloadsValues: true})
 		if target := min(data.UsedBytes-resident, offloadBytesMax); target > 0 && data.OffloadableBytes > 0 {
-			if freed := srv.offload(target); freed < target && freed >= offloadRepeatBytesMin && srv.maintenance != nil {
-				srv.maintenance.wake()
-			}
-			memory, data = srv.memoryUsed()
+			freed := g.offload(target)
+			again = freed < target && freed >= offloadRepeatBytesMin
+			memory, data = g.used()
 		}
 	}
 	required := memory.KeyRecordBytes + memory.ElementBytes - memory.OffloadableBytes + memory.OrderedIndexBytes + memory.HashIndexBytes +
 		data.SearchBytes + baseMemory
-	srv.writer.GrowthGuard.OverMaxMemory.Store(refuses && (limit > 0 && required > limit ||
+	g.writer.GrowthGuard.OverMaxMemory.Store(refuses && (limit > 0 && required > limit ||
 		sizeMax > 0 && data.Size()-data.HistoryBytes > sizeMax))
+	return again
 }
 
 // evictIfDue is called after entries were applied. Fast writers could add much data before the next
@@ -100,8 +118,8 @@ func (srv *Server) memoryWarning() string {
 	case srv.memoryLimitBytes == 0:
 	case limit > fits:
 		return "maxmemory leaves too little memory for the rest of the process, which may be killed when it is full. " + remedy
-	case limit == 0 && srv.machine != nil:
-		if _, data := srv.memoryUsed(); data.UsedBytes > fits {
+	case limit == 0 && srv.memory != nil:
+		if _, data := srv.memory.used(); data.UsedBytes > fits {
 			return "This node cannot hold the data in its memory, and may be killed. " + remedy
 		}
 	}
@@ -123,21 +141,21 @@ func (srv *Server) limitStartup(store *mvcc.Store) int64 {
 	return stored
 }
 
-// memoryUsed returns the memory that the store takes.
-func (srv *Server) memoryUsed() (mvcc.MemoryStats, mvcc.DataMemory) {
-	defer srv.machine.RUnlock()
-	if !srv.machine.RLock() {
+// used returns the memory that the store takes.
+func (g *memoryGovernor) used() (mvcc.MemoryStats, mvcc.DataMemory) {
+	defer g.machine.RUnlock()
+	if !g.machine.RLock() {
 		return mvcc.MemoryStats{}, mvcc.DataMemory{}
 	}
-	store := srv.machine.Space().Store
+	store := g.machine.Space().Store
 	return store.MemoryUsed(), store.DataMemory()
 }
 
 // offload drops values from memory that were not used recently, and returns how many bytes that
 // freed.
-func (srv *Server) offload(bytes int64) (freed int64) {
+func (g *memoryGovernor) offload(bytes int64) (freed int64) {
 	for n := 0; n < offloadLocksMax && freed < bytes; n++ {
-		freed += srv.machine.Offload(bytes-freed, offloadStepsPerLock)
+		freed += g.machine.Offload(bytes-freed, offloadStepsPerLock)
 	}
 	return freed
 }
@@ -165,11 +183,11 @@ func (srv *Server) memTableBytes() uint64 {
 
 // cacheBytes returns the memory for the engine's cache of disk blocks; 0 is the store's default. A
 // node with values on disk needs the indexes of its files there. Other nodes rarely read the disk.
-func (srv *Server) cacheBytes() int64 {
-	switch limit := srv.conf.Bytes("maxmemory"); {
+func cacheBytes(view *conf.View) int64 {
+	switch limit := view.Bytes("maxmemory"); {
 	case limit == 0:
 		return 0
-	case srv.offloads():
+	case offloads(view):
 		return min(max(limit/16, 4<<20), 256<<20)
 	default:
 		return min(max(limit/64, 2<<20), 16<<20)
@@ -192,38 +210,38 @@ const (
 	defragFutileFactor = 20
 )
 
-// memoryDefragState is the state of defragmentMemory.
+// memoryDefragState is the state of defragment.
 type memoryDefragState struct {
 	nextPassNanos  int64 // monotonic nanoseconds
 	passStartNanos int64
 }
 
-// defragmentMemory does a slice of mvcc.Store.Defragment if that is due. Only step calls it.
-func (ma *maintenance) defragmentMemory() {
-	srv, d := ma.srv, &ma.memoryDefrag
-	limit, now := srv.conf.Bytes("maxmemory"), srv.mono()
-	if now < d.nextPassNanos || limit == 0 && !srv.defragRunning.Load() {
+// defragment does a slice of mvcc.Store.Defragment if that is due. Only one goroutine calls it.
+func (g *memoryGovernor) defragment() {
+	d := &g.defrag
+	limit, now := g.conf.Bytes("maxmemory"), g.clock.Mono()
+	if now < d.nextPassNanos || limit == 0 && !g.defragRunning.Load() {
 		return
 	}
 	threshold := max(limit/fragmentationDivisor, fragmentationMin)
-	if !srv.defragRunning.Load() {
+	if !g.defragRunning.Load() {
 		d.passStartNanos = now
 		d.nextPassNanos = now + int64(defragPassPause)
-		if srv.fragmentation() < threshold || !srv.machine.BeginDefragment(threshold/2) {
+		if g.fragmentation() < threshold || !g.machine.BeginDefragment(threshold/2) {
 			return
 		}
-		srv.defragRunning.Store(true)
+		g.defragRunning.Store(true)
 	}
-	freed, done := srv.machine.Defragment(defragStepsPerLock)
+	freed, done := g.machine.Defragment(defragStepsPerLock)
 	for !done {
-		if srv.mono()-now > int64(defragSliceTime) {
-			d.nextPassNanos = srv.mono() + int64(defragSlicePause)
+		if g.clock.Mono()-now > int64(defragSliceTime) {
+			d.nextPassNanos = g.clock.Mono() + int64(defragSlicePause)
 			return
 		}
-		freed, done = srv.machine.Defragment(defragStepsPerLock)
+		freed, done = g.machine.Defragment(defragStepsPerLock)
 	}
-	srv.defragRunning.Store(false)
-	now = srv.mono()
+	g.defragRunning.Store(false)
+	now = g.clock.Mono()
 	d.nextPassNanos = now + int64(defragPassPause)
 	// The change in fragmentation does not show what a pass has achieved: eviction may leave new
 	// gaps faster than the pass closes the old ones.
@@ -232,15 +250,15 @@ func (ma *maintenance) defragmentMemory() {
 	}
 }
 
-func (srv *Server) fragmentation() int64 {
-	defer srv.machine.RUnlock()
-	if !srv.machine.RLock() {
+func (g *memoryGovernor) fragmentation() int64 {
+	defer g.machine.RUnlock()
+	if !g.machine.RLock() {
 		return 0
 	}
-	return srv.machine.Space().Store.Fragmentation()
+	return g.machine.Space().Store.Fragmentation()
 }
 
-// limitsData reports whether enforceMaxMemory depends on a directive.
+// limitsData reports whether enforce depends on a directive.
 func limitsData(directive string) bool {
 	return directive == "maxmemory" || directive == "maxmemory-policy" || directive == "max-data-size"
 }

@@ -18,13 +18,13 @@ func TestPauseAfterDefragmentation(t *testing.T) {
 	t.Parallel()
 	for _, pinned := range []bool{false, true} {
 		t.Run(fmt.Sprint("pinned=", pinned), func(t *testing.T) {
-			srv := &Server{conf: conf.Default(), clock: members.NewClock(nil)}
-			srv.machine = sm.New(sm.Options{CommandTable: command.NewTable(command.Families()...)})
-			if _, err := srv.machine.Open(t.TempDir()); err != nil {
+			g := &memoryGovernor{conf: conf.Default(), clock: members.NewClock(nil)}
+			g.machine = sm.New(sm.Options{CommandTable: command.NewTable(command.Families()...)})
+			if _, err := g.machine.Open(t.TempDir()); err != nil {
 				t.Fatal(err)
 			}
-			defer srv.machine.Close()
-			store := srv.machine.Space().Store
+			defer g.machine.Close()
+			store := g.machine.Space().Store
 			for _, key := range fragment(t, store, 8<<10) {
 				if pinned {
 					item, _ := store.View().Lookup(1, key)
@@ -32,24 +32,23 @@ func TestPauseAfterDefragmentation(t *testing.T) {
 					defer value.Release()
 				}
 			}
-			before := srv.fragmentation()
+			before := g.fragmentation()
 
 			const passTime = time.Hour
-			ma := &maintenance{srv: srv}
-			ma.memoryDefrag.passStartNanos = -int64(passTime)
-			if !srv.machine.BeginDefragment(1) {
+			g.defrag.passStartNanos = -int64(passTime)
+			if !g.machine.BeginDefragment(1) {
 				t.Fatal("there is nothing to defragment")
 			}
-			srv.defragRunning.Store(true)
+			g.defragRunning.Store(true)
 			fragment(t, store, 16<<10)
-			for srv.defragRunning.Load() {
-				ma.defragmentMemory()
+			for g.defragRunning.Load() {
+				g.defragment()
 			}
 
-			if after := srv.fragmentation(); after <= before {
+			if after := g.fragmentation(); after <= before {
 				t.Fatalf("fragmentation went from %d to %d bytes, but the test needs it to grow", before, after)
 			}
-			if pause := time.Duration(ma.memoryDefrag.nextPassNanos - srv.mono()); (pause > passTime) != pinned {
+			if pause := time.Duration(g.defrag.nextPassNanos - g.clock.Mono()); (pause > passTime) != pinned {
 				t.Errorf("a pass of %s is followed by a pause of %s", passTime, pause)
 			}
 		})

@@ -26,7 +26,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 			StartupLoadLimit: srv.limitStartup,
 			RebuildBytesMax:  srv.memoryLimitBytes / oldVersionMemoryDivisor,
 			MemTableBytes:    srv.memTableBytes(),
-			BlockCacheBytes:  srv.cacheBytes(),
+			BlockCacheBytes:  cacheBytes(srv.conf.View()),
 			KeyHashSeed:      origin.ScanSeed,
 			ReseedIfUnused:   origin.IsFirstStartup,
 			RunParallel:      pool.Parallel,
@@ -53,7 +53,9 @@ func (srv *Server) openReplica(dir string, o Options) error {
 		OnPubSubMessages: func(list []keyspace.PubSubMessage, _ int) { srv.sentinels.Observe(list, srv.mono()) },
 		ScriptLog:        srv.logScriptMessage,
 	}))
-	srv.enforceMaxMemory() // for the entries that startup applies
+	srv.accessStats = &accessStatsStore{conf: srv.conf, log: srv.log, clock: srv.clock, machine: srv.machine}
+	srv.memory = &memoryGovernor{conf: srv.conf, log: srv.log, clock: srv.clock, machine: srv.machine, writer: srv.writer}
+	srv.memory.enforce() // for the entries that startup applies
 	srv.importer.SetMachine(srv.machine)
 	srv.shards.SetMachine(srv.machine)
 	srv.clients.Attach(srv.machine)
@@ -104,7 +106,7 @@ func (a machineAdapter) Apply(entries iter.Seq2[uint64, []byte]) error {
 
 // Recover loads a snapshot.
 func (a machineAdapter) Recover(r io.Reader, stop <-chan struct{}) error {
-	if err := a.srv.preservingAccessStats(func() error { return a.Machine.Recover(r, stop) }); err != nil {
+	if err := a.srv.accessStats.preserve(a.srv.startingUp.Load(), func() error { return a.Machine.Recover(r, stop) }); err != nil {
 		return err
 	}
 	a.srv.clients.Recovered()

@@ -28,7 +28,7 @@ const (
 func (srv *Server) indexLimits() (l keyspace.IndexLimits) {
 	limit := srv.conf.Bytes("maxmemory")
 	l.BytesMax = min(zeroAsUnlimited(limit), zeroAsUnlimited(srv.memoryLimitBytes)/indexesMemoryDivisor)
-	if srv.offloads() {
+	if offloads(srv.conf.View()) {
 		l.ResidentBytesMax = limit
 	}
 	return l

@@ -141,9 +141,8 @@ type Server struct {
 	configWarnings warningList
 	peakMemory     peakMemoryBytes
 
-	accessStatsMu sync.Mutex  // held while accessStatsFile is written, and while a snapshot replaces the keys
-	defragRunning atomic.Bool // a pass of defragmentMemory is under way
-	maxMemoryMu   sync.Mutex  // so that enforceMaxMemory with old limits cannot finish after a call with new ones
+	memory      *memoryGovernor
+	accessStats *accessStatsStore
 
 	onShutdown     func(by string)           // Options.Shutdown
 	onFatal        func(reason string)       // Options.Fatal
@@ -271,9 +270,9 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	}
 	srv.abortOrphanedJobs()
 	srv.writer.AccessTracking.Begin(srv.clock.Estimate())
-	srv.loadAccessStats()
+	srv.accessStats.load()
 	srv.maintenance = startMaintenance(srv)
-	srv.maintenance.done.Go(srv.maintenance.keepAccessStatsSaved)
+	srv.maintenance.done.Go(func() { srv.accessStats.keepSaved(srv.maintenance.stopping) })
 	srv.group.CompareContent()
 	srv.group.WatchForCorruption(srv.exitDamaged)
 	srv.group.AwaitTime()

@@ -146,7 +146,7 @@ func (n *testNode) checkEvictionOfValue(t *testing.T, c *talk.Client, v valueTyp
 	offload := func() {
 		c.Want("CONFIG SET maxmemory 1", "OK")
 		talk.Until(t, "the value is offloaded", func() bool {
-			_, data := n.memoryUsed()
+			_, data := n.memory.used()
 			return data.OffloadableBytes == 0 && data.ColdBytes > 0
 		})
 	}
