@@ -41,6 +41,7 @@ var benchmarks = []benchmark{
 	{"cache-disk", "bytes written per byte stored in a full cache", (*bench).cacheDisk, true},
 	{"cache-misses", "eviction policies on access traces (not in all)", (*bench).cacheMisses, false},
 	{"sizing", "peak memory and disk space of full caches (not in all)", (*bench).cacheSizing, false},
+	{"many-keys", "the life of a cache of millions of small keys, compared with -peer (not in all)", (*bench).manyKeys, false},
 	{"json", "JSON and Bloom filters", (*bench).json, true},
 	{"search", "queries with and without an index", (*bench).search, true},
 	{"vector-sets", "VADD and VSIM, compared with -redis8", (*bench).vectorSets, true},
@@ -57,6 +58,7 @@ type options struct {
 	rounds          int
 	slice           time.Duration
 	scale           float64
+	peer, keys      string
 	traces          string
 
 	baseline, candidate      string
@@ -71,6 +73,8 @@ func (o *options) flags() *flag.FlagSet {
 	f.DurationVar(&o.slice, "slice", 200*time.Millisecond, "how long a server is under load in each round")
 	f.Float64Var(&o.scale, "scale", 1, "factor for the amounts of data, and for the times to warm up, settle and replay")
 	f.StringVar(&o.redis8, "redis8", "", "vector-sets: path of a redis-server 8")
+	f.StringVar(&o.peer, "peer", "redis-server", "many-keys: path of a valkey-server or redis-server; empty for none")
+	f.StringVar(&o.keys, "keys", "1000000,10000000", "many-keys: the numbers of keys")
 	f.StringVar(&o.traces, "traces", "", "cache-misses: pattern of trace files, plain or .xz; by default a Zipf trace")
 	f.StringVar(&o.baseline, "a", "redoubt", "compare: a program and its arguments; the word redoubt stands for -program")
 	f.StringVar(&o.candidate, "b", "redoubt", "compare: the other program and its arguments")

@@ -30,7 +30,7 @@ const (
 	// The number of old versions freed before the writes of one loop iteration is freeVersionsBase,
 	// plus freeVersionsPerWrite for each write and each evicted key, plus the result of
 	// extraVersionsToFree.
-	freeVersionsBase     = 32
+	freeVersionsBase     = 128
 	freeVersionsPerWrite = 4
 	// free one extra version per this many garbage versions, since a key with many elements leaves
 	// many at once

@@ -8,7 +8,7 @@ import (
 )
 
 // deletedPerRound is how many names a request without limits lists before it deletes them.
-const deletedPerRound = 256
+const deletedPerRound = mvcc.PrefetchMax
 
 // DeleteKeys deletes keys with their events, and returns how many existed. It reads no string.
 func (tx *Tx) DeleteKeys(keys [][]byte) (deleted int) {
@@ -41,6 +41,7 @@ func (tx *Tx) DeletePrefix(prefix []byte) (deleted int) {
 		if keys = tx.keysToDelete(keys[:0], prefix, from, deletedPerRound); len(keys) == 0 {
 			return deleted
 		}
+		tx.storeTx.View().PrefetchWrites(&tx.space.prefetcher, tx.keyspace, keys)
 		deleted += tx.DeleteKeys(keys)
 	}
 }

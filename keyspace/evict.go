@@ -217,7 +217,14 @@ func (s *victimSelection) takeBestCandidate() bool {
 // sample puts some keys of each database into the pool.
 func (s *victimSelection) sample() {
 	for _, b := range s.dbs {
-		for range s.o.SamplesPerDB {
+		missing := s.o.SamplesPerDB
+		s.view.Sample(b.Keyspace, s.random.next(), missing, func(it mvcc.Item) {
+			if !s.o.Policy.Volatile() || isVolatile(it) {
+				s.consider(it)
+				missing--
+			}
+		})
+		for range missing {
 			if it, ok := s.pick(b.Keyspace); ok {
 				s.consider(it)
 			}
@@ -227,17 +234,17 @@ func (s *victimSelection) sample() {
 
 // consider puts a key into the pool if it is among the best candidates.
 func (s *victimSelection) consider(it mvcc.Item) {
-	if s.ineligible(it) {
+	k := evictionCandidate{s.score(it.KeyHandle, it.ModRev.Main), it.KeyHandle, it.ModRev.Main}
+	if len(s.candidates) == poolMax && k.score <= s.candidates[0].score || s.ineligible(it) {
 		return
 	}
-	k := evictionCandidate{s.score(it.KeyHandle, it.ModRev.Main), it.KeyHandle, it.ModRev.Main}
 	if slices.ContainsFunc(s.candidates, func(o evictionCandidate) bool { return o.keyHandle == k.keyHandle && o.modRev == k.modRev }) {
 		return
 	}
 	at, _ := slices.BinarySearchFunc(s.candidates, k, compareScores)
 	if len(s.candidates) < poolMax {
 		s.candidates = slices.Insert(s.candidates, at, k)
-	} else if at > 0 {
+	} else {
 		copy(s.candidates, s.candidates[1:at])
 		s.candidates[at-1] = k
 	}

@@ -76,7 +76,12 @@ func appendKeyID(dst []byte, ks mvcc.KeyspaceID, hash uint64) []byte {
 
 // eachWithKeyID calls fn with the live keys that match a result of appendKeyID.
 func (s *Space) eachWithKeyID(id []byte, fn func(mvcc.KeyHandle)) {
-	s.Store.EachWithHash(mvcc.KeyspaceID(binary.BigEndian.Uint32(id)), uint64(id[4])<<32|uint64(binary.BigEndian.Uint32(id[5:])), fn)
+	ks, hash := decodeKeyID(id)
+	s.Store.EachWithHash(ks, hash, fn)
+}
+
+func decodeKeyID(id []byte) (ks mvcc.KeyspaceID, hash uint64) {
+	return mvcc.KeyspaceID(binary.BigEndian.Uint32(id)), uint64(id[4])<<32 | uint64(binary.BigEndian.Uint32(id[5:]))
 }
 
 func (s *Space) yieldAfter(keys int) {

@@ -34,7 +34,11 @@ func (s *Space) AppendAccessRecords(dst []byte, cursor mvcc.KeyHandle, now int64
 // MergeAccessRecords gives each key the later time and the higher counter of its own and of its
 // record. It ignores unknown keys and an incomplete last record. It needs the store's read lock.
 func (s *Space) MergeAccessRecords(records []byte, now int64) {
-	for ; len(records) >= accessRecordBytes; records = records[accessRecordBytes:] {
+	var prefetcher mvcc.Prefetcher
+	for i := 0; len(records) >= accessRecordBytes; i, records = i+1, records[accessRecordBytes:] {
+		if i%mvcc.PrefetchMax == 0 {
+			s.prefetchAccessRecords(&prefetcher, records)
+		}
 		s.eachWithKeyID(records, func(ref mvcc.KeyHandle) {
 			u := s.decodeAccessInfo(binary.BigEndian.Uint32(records[keyIDBytes:]), now)
 			if s.Store.Accessed(ref) != 0 {
@@ -44,4 +48,14 @@ func (s *Space) MergeAccessRecords(records []byte, now int64) {
 			s.storeAccessInfo(ref, u)
 		})
 	}
+}
+
+func (s *Space) prefetchAccessRecords(p *mvcc.Prefetcher, records []byte) {
+	var ks mvcc.KeyspaceID
+	var hashes [mvcc.PrefetchMax]uint64
+	n := min(len(records)/accessRecordBytes, len(hashes))
+	for i := range n {
+		ks, hashes[i] = decodeKeyID(records[i*accessRecordBytes:])
+	}
+	s.Store.View().PrefetchHashes(p, ks, hashes[:n])
 }

@@ -117,10 +117,10 @@ func TestChooseStopsWhenEnough(t *testing.T) {
 		}
 		e.Release(one)
 		three := e.Choose(r.space, EvictOptions{
-			Policy: p, SamplesPerDB: 5, NowMillis: day, BytesToFree: one[0].SizeBytes*2 + 1, KeysMax: 100,
+			Policy: p, SamplesPerDB: 5, NowMillis: day, BytesToFree: one[0].SizeBytes * 5 / 2, KeysMax: 100,
 		})
 		if len(three) != 3 {
-			t.Errorf("%v takes %d keys for the bytes of two and one more", p, len(three))
+			t.Errorf("%v takes %d keys for the bytes of two and a half", p, len(three))
 		}
 	}
 }

@@ -19,8 +19,9 @@ type WarmUp struct {
 }
 
 const (
-	warmUpSamples   = 2048    // keys from which the cutoff is estimated
-	warmUpStepBytes = 1 << 20 // a step ends when it has found this much
+	warmUpSamples   = 2048      // keys from which the cutoff is estimated
+	warmUpStepBytes = 256 << 10 // a step ends when it has found this much,
+	warmUpStepItems = 32        // or this many values
 )
 
 // BeginWarmUp returns a WarmUp for data that may take residentMax bytes; 0 means that all fits.
@@ -64,7 +65,7 @@ func (w *WarmUp) Step(now int64) (cold []mvcc.Item, done bool) {
 	if store.DataMemory().ColdBytes == 0 {
 		return nil, true
 	}
-	for keys, bytes := 0, 0; keys < pauseEvery && bytes < warmUpStepBytes; keys++ {
+	for keys, bytes := 0, 0; keys < pauseEvery && bytes < warmUpStepBytes && len(cold) < warmUpStepItems; keys++ {
 		if w.cursor = store.NextKey(w.cursor); w.cursor == 0 {
 			done, w.marking = !w.marking, false
 			break

@@ -13,8 +13,8 @@ import (
 // fills one of Go's size classes.
 const nodeMax = 63
 
-// capacityStep is the number of pairs by which the capacity of a node changes. Leaves may be a third
-// full, and with a fixed capacity a deadline would then take three times its size.
+// capacityStep is the number of pairs by which the capacity of a node changes. Leaves may be a
+// third full, and with a fixed capacity a deadline would then take three times its size.
 const capacityStep = 8
 
 // deadlinePair has its deadline in two halves, so that it takes 12 bytes with an id of 32 bits.
@@ -52,9 +52,6 @@ func (n *deadlineNode[ID]) fit(pairs int) {
 // seek returns the position of d, or the one where it would be inserted.
 func (n *deadlineNode[ID]) seek(d *deadlinePair[ID]) (at int, found bool) {
 	end := len(n.pairs)
-	if end > 0 && n.pairs[end-1].before(d) { // most new deadlines are the latest
-		return end, false
-	}
 	for at < end {
 		if mid := int(uint(at+end) / 2); n.pairs[mid].before(d) {
 			at = mid + 1
@@ -77,8 +74,12 @@ func (n *deadlineNode[ID]) childFor(d *deadlinePair[ID]) int {
 // add adds a pair, and returns false if it is there already. The caller splits a node that has
 // become too large.
 func (n *deadlineNode[ID]) add(d deadlinePair[ID]) bool {
+	isLatest := len(n.pairs) > 0 && n.pairs[len(n.pairs)-1].before(&d) // as most new deadlines are
 	if n.children == nil {
-		at, found := n.seek(&d)
+		at, found := len(n.pairs), false
+		if !isLatest {
+			at, found = n.seek(&d)
+		}
 		if !found {
 			if len(n.pairs) == cap(n.pairs) {
 				n.fit(len(n.pairs) + 1)
@@ -87,7 +88,10 @@ func (n *deadlineNode[ID]) add(d deadlinePair[ID]) bool {
 		}
 		return !found
 	}
-	i := n.childFor(&d)
+	i := len(n.pairs) - 1
+	if !isLatest {
+		i = n.childFor(&d)
+	}
 	if i < 0 {
 		i, n.pairs[0] = 0, d
 	}

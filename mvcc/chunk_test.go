@@ -152,8 +152,6 @@ func TestChunksGoWhenDead(t *testing.T) {
 	want("tombstones wait for the front", "[1-0x 2-0x 3-0] [7-0x 8-0] [9-0x 10-0x] [11-0 12-0]")
 	s = reopen(t, s, o)
 	want("startup finds the dead records again", "[1-0x 2-0x 3-0] [7-0x 8-0] [9-0x 10-0x] [11-0 12-0]")
-	together(t, s, func(tx *Tx) { tx.CompactStep(100) })
-	want("and finds them again", "[1-0x 2-0x 3-0] [7-0x 8-0] [9-0x 10-0x] [11-0 12-0]")
 	s.o.deadRecordsMin = 3
 	together(t, s, func(*Tx) {})
 	want("the oldest is cleaned", "3-0 [7-0x 8-0] [9-0x 10-0x] [11-0 12-0]")

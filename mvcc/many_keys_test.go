@@ -222,6 +222,13 @@ func TestShrunkStoreReturnsMemory(t *testing.T) {
 			put(name(i), "v")(tx)
 		}
 	})
+	drawn := map[KeyHandle]bool{}
+	for seed := range uint64(100) {
+		s.View().Sample(1, splitMix(seed), 5, func(it Item) { drawn[it.KeyHandle] = true })
+	}
+	if len(drawn) < 490 || len(drawn) > 500 {
+		t.Errorf("100 samples of 5 have %d different keys", len(drawn))
+	}
 	apply(t, s, func(tx *Tx) {
 		for i := range keys {
 			if i%survive != 0 {

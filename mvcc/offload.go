@@ -104,8 +104,8 @@ func (s *Store) canOffload(c *keyCell) bool {
 	return !c.cold() && c.valueLen > tinyMax && c.modRevMain <= s.Revision()
 }
 
-// SetOffloadable sets whether Offload drops a key's value the next time that it gets there, or skips
-// it once as after an Access. It needs only RLock.
+// SetOffloadable sets whether Offload drops a key's value the next time that it gets there, or
+// skips it once as after an Access. It needs only RLock.
 func (s *Store) SetOffloadable(ref KeyHandle, offloadable bool) {
 	if c := s.validCell(ref); c != nil && offloadable {
 		c.clock().And(accessTouched - 1)

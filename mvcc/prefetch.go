@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"math"
 	"runtime"
 
 	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
@@ -34,12 +35,10 @@ func (v View) Prefetch(p *Prefetcher, ks KeyspaceID, keys [][]byte) {
 		return
 	}
 	keys = keys[:min(len(keys), PrefetchMax)]
-	p.segments(sp.hashTable, v.store.keyHasher, keys)
-	for i := range keys {
-		if list := p.segmentEntries[i]; len(list) > 0 {
-			p.antiOptimizeSum += list[int(uint64(uint32(p.keyHashes[i])<<p.segmentDepths[i])*uint64(len(list))>>32)]
-		}
+	for i, key := range keys {
+		p.keyHashes[i] = v.store.keyHasher.name(key)
 	}
+	p.segments(sp.hashTable, len(keys))
 	p.find(v.store, len(keys))
 	for i := range keys {
 		if c := p.cells[i]; c != nil && c.valueLen > tinyMax && c.flags&(cellCold|cellTombstone) == 0 {
@@ -47,6 +46,15 @@ func (v View) Prefetch(p *Prefetcher, ks KeyspaceID, keys [][]byte) {
 		}
 	}
 	p.collections(v.store, len(keys))
+}
+
+// PrefetchHashes is Prefetch for EachWithHash.
+func (v View) PrefetchHashes(p *Prefetcher, ks KeyspaceID, hashes []uint64) {
+	if sp := v.space(ks); sp != nil {
+		n := copy(p.keyHashes[:], hashes)
+		p.segments(sp.hashTable, n)
+		p.find(v.store, n)
+	}
 }
 
 // PrefetchWrites is Prefetch for commands that will write the keys. A superseded version of a key
@@ -117,17 +125,20 @@ func (p *Prefetcher) collections(s *Store, n int) {
 	}
 }
 
-// segments finds the segment of each key.
-func (p *Prefetcher) segments(t *keyHashTable, h sipHasher, keys [][]byte) {
-	for i, key := range keys {
-		hash := h.name(key)
-		p.keyHashes[i] = hash
+// segments finds the segment of each key, and reads the entry at which its search begins.
+func (p *Prefetcher) segments(t *keyHashTable, n int) {
+	for i, hash := range p.keyHashes[:n] {
 		p.segmentEntries[i] = nil
 		p.cells[i] = nil
-		if d := t.rootDirectories[hash>>tagBits]; d != nil {
+		if d := t.rootDirectories[hash>>tagBits%(1<<rootBits)]; d != nil {
 			if s := d.at(uint32(hash)); s.entryCount > 0 {
 				p.segmentEntries[i], p.segmentDepths[i] = t.entries(s), s.depthBits
 			}
+		}
+	}
+	for i, list := range p.segmentEntries[:n] {
+		if len(list) > 0 {
+			p.antiOptimizeSum += list[int(uint64(uint32(p.keyHashes[i])<<p.segmentDepths[i])*uint64(len(list))>>32)]
 		}
 	}
 }
@@ -169,7 +180,8 @@ func (ki *keyIndex) prefetchOwners() int {
 	return n
 }
 
-// prefetchCells brings the cells whose handles are in the low halves of words into the CPU's caches.
+// prefetchCells brings the cells whose handles are in the low halves of words into the CPU's
+// caches.
 func (m *indexMemory) prefetchCells(words []uint64) {
 	var sink uint64
 	for _, word := range words {
@@ -177,4 +189,19 @@ func (m *indexMemory) prefetchCells(words []uint64) {
 		sink += c.deadlineOrLeaseID + uint64(c.flags)
 	}
 	runtime.KeepAlive(sink)
+}
+
+// prefetchRecords is Prefetch for the keys of the next records of a recordBlock.
+func (s *Store) prefetchRecords(p *Prefetcher, buf []byte) {
+	var ks KeyspaceID
+	hashes := p.keyHashes[:0]
+	for i := 0; i < PrefetchMax && len(buf) > 0; i++ {
+		var record []byte
+		if _, record, buf = cutRecord(buf); len(record) > 3 && (record[1] == kindPut || record[1] == kindTombstone) {
+			d := decoder{unread: record[3:]}
+			ks = KeyspaceID(d.number(math.MaxUint32))
+			hashes = append(hashes, s.keyHasher.name(d.bytes()))
+		}
+	}
+	s.View().PrefetchHashes(p, ks, hashes)
 }

@@ -15,7 +15,7 @@ import (
 // records if there is a second core.
 
 const (
-	blockBytes = 4 << 20 // approximate; a single larger row makes a larger block
+	blockBytes = 2 << 20 // approximate; a single larger row makes a larger block
 	blockRows  = 1 << 16
 )
 
@@ -32,6 +32,7 @@ const blockHead = 8 + 4 + 4
 // recordReplayer is what replay carries from one record to the next.
 type recordReplayer struct {
 	collections      collectionsByID
+	prefetcher       Prefetcher
 	bulkInsert       bulkElementInsert
 	newestSeenRev    Revision // the newest record so far
 	mainRevMax       uint64   // no record is above this main revision
@@ -146,6 +147,12 @@ func (b *recordBlock) add(rev Revision, record []byte) {
 	b.recordCount++
 }
 
+// cutRecord returns the first record in the buffer of a block, and what follows it.
+func cutRecord(buf []byte) (rev Revision, record, rest []byte) {
+	end := blockHead + int(binary.NativeEndian.Uint32(buf[12:]))
+	return Revision{binary.NativeEndian.Uint64(buf), binary.NativeEndian.Uint32(buf[8:])}, buf[blockHead:end], buf[end:]
+}
+
 func (b *recordBlock) addChunk(first Revision, row []byte) error {
 	c := recordChunk{firstRevMain: first.Main, firstRevSub: first.Sub}
 	r := readChunk(first, row)
@@ -168,10 +175,11 @@ func (s *Store) replayBlock(b *recordBlock, p *recordReplayer) error {
 			s.replayRun(&p.bulkInsert)
 			s.freeReplayedGarbage(p)
 		}
-		rev := Revision{binary.NativeEndian.Uint64(buf), binary.NativeEndian.Uint32(buf[8:])}
-		n := int(binary.NativeEndian.Uint32(buf[12:]))
-		v := buf[blockHead : blockHead+n]
-		buf = buf[blockHead+n:]
+		if i%PrefetchMax == 0 && s.treesPending {
+			s.prefetchRecords(&p.prefetcher, buf)
+		}
+		rev, v, rest := cutRecord(buf)
+		buf = rest
 		if rev.Main > p.mainRevMax || rev.Compare(p.newestSeenRev) <= 0 {
 			return fmt.Errorf("record %v follows %v, and the newest revision is %d: %w", rev, p.newestSeenRev, p.mainRevMax, errRecord)
 		}

@@ -12,8 +12,8 @@ import (
 const (
 	replayGarbageStep = 256 // records between two compactions, so that their garbage is still in the CPU's cache
 
-	// undeletedRecordsMax limits the records that replay leaves to the first batch. They had not been
-	// freed before the restart either, so the memory for the rest of them is there.
+	// undeletedRecordsMax limits the records that replay leaves to the first batch. They had not
+	// been freed before the restart either, so the memory for the rest of them is there.
 	undeletedRecordsMax = 64 << 10
 
 	replayOffloadSteps = 4 * blockRows // keys that may be visited to make space for one block

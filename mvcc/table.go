@@ -330,12 +330,24 @@ func (t *keyHashTable) pick(seed uint64) uint32 {
 	if t.keyCount <= pickWalkMax {
 		return t.nth(splitMix(seed))
 	}
-	var depth uint8
+	if e := t.probe(seed, t.depth()); e != nil {
+		return uint32(*e)
+	}
+	return t.pickFrom(splitMix(seed) >> (64 - hashBits))
+}
+
+// depth returns that of the deepest directory.
+func (t *keyHashTable) depth() (depth uint8) {
 	for _, d := range t.rootDirectories {
 		if d != nil {
 			depth = max(depth, d.depthBits)
 		}
 	}
+	return depth
+}
+
+// probe returns the address of a random entry without reading it, or nil if it hits none.
+func (t *keyHashTable) probe(seed uint64, depth uint8) *uint64 {
 	for range pickAttempts {
 		seed = splitMix(seed)
 		pos := seed >> (64 - hashBits)
@@ -347,10 +359,10 @@ func (t *keyHashTable) pick(seed uint64) uint32 {
 		s := d.at(tag)
 		// A segment of low depth covers several positions, and counts only at the first.
 		if tag<<s.depthBits>>(tagBits-(depth-s.depthBits)) == 0 && index < int(s.entryCount) {
-			return uint32(t.entries(s)[index])
+			return &t.entries(s)[index]
 		}
 	}
-	return t.pickFrom(splitMix(seed) >> (64 - hashBits))
+	return nil
 }
 
 func (t *keyHashTable) nth(seed uint64) uint32 {

@@ -8,8 +8,8 @@ import (
 )
 
 // EachExpiring calls fn with each live key that has a deadline or a lease, or whose fields have
-// deadlines. Keys whose deadlines are within weeks of each other come in their order, apart from one
-// wraparound, which makes it several times faster to build a tree of them.
+// deadlines. Keys whose deadlines are within weeks of each other come in their order, apart from
+// one wraparound, which makes it several times faster to build a tree of them.
 func (s *Store) EachExpiring(fn func(ks KeyspaceID, ref KeyHandle, a KeyAttrs)) {
 	bound := map[uint32]bool{}
 	for _, db := range s.View().DatabasesWithStaging() {

@@ -349,6 +349,33 @@ func (v View) Random(ks KeyspaceID, seed uint64) (it Item, ok bool) {
 	return it, ok
 }
 
+// Sample is a faster Random for up to n keys of a large keyspace, whose cache misses overlap. It
+// calls fn less often if it draws deleted keys, and not at all for a small keyspace.
+func (v View) Sample(ks KeyspaceID, seed uint64, n int, fn func(Item)) {
+	sp := v.space(ks)
+	if sp == nil || sp.hashTable.keyCount <= pickWalkMax {
+		return
+	}
+	var addresses [PrefetchMax]*uint64
+	n = min(n, len(addresses))
+	depth := sp.hashTable.depth()
+	for i := range n {
+		addresses[i] = sp.hashTable.probe(seed+uint64(i), depth)
+	}
+	entries := make([]uint64, 0, len(addresses))
+	for _, e := range addresses[:n] {
+		if e != nil {
+			entries = append(entries, *e)
+		}
+	}
+	v.store.prefetchCells(entries)
+	for _, e := range entries {
+		if it, ok := v.see(uint32(e)); ok {
+			fn(it)
+		}
+	}
+}
+
 // HadElements reports whether a version of a key, at or below the main revision from, is a
 // collection. It looks at no more than max versions. If it finds no collection among them, it
 // returns the revision at which to continue, or 0 if no version is left.

@@ -106,6 +106,9 @@ func (ma *maintenance) step() {
 		ma.wake()
 	}
 	ma.srv.memory.defragment()
+	if !ma.srv.memory.isWarm.Swap(true) {
+		ma.done.Go(func() { ma.srv.memory.warmUp(ma.stopping) })
+	}
 	ma.srv.group.SampleReads()
 	ma.srv.pinHistory()
 	ma.startIndexing()
@@ -283,6 +286,7 @@ func (ma *maintenance) housekeeping() {
 	if giveWay := srv.group.CheckSlowDisk(); giveWay != nil {
 		ma.done.Go(giveWay)
 	}
+	srv.reportIndexMemory()
 	ma.releaseMemoryWhenIdle()
 	ma.enforceRetention()
 }

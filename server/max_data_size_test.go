@@ -93,7 +93,8 @@ func TestStartupKeepsTheLimitOfTheGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer srv.machine.Close()
-	if _, data := srv.memory.used(); data.UsedBytes > 3*memory || data.Size() < 4*memory { // startup checks after each 4 MB
+	// Startup checks the limit after each 2 MB.
+	if _, data := (&memoryGovernor{machine: srv.machine}).used(); data.UsedBytes > 3*memory || data.Size() < 4*memory {
 		t.Errorf("startup has loaded %d of %d bytes under a maxmemory of %d", data.UsedBytes, data.Size(), memory)
 	}
 }

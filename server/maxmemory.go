@@ -29,6 +29,8 @@ const (
 	offloadStepsPerLock   = 1000      // keys visited per acquisition of the store's lock: well under a millisecond
 	offloadLocksMax       = 20        // acquisitions of that lock in one maintenance step
 	offloadRepeatBytesMin = 128 << 10 // bytes that a step must have freed for the next step to follow at once
+
+	warmUpSliceTime = 500 * time.Microsecond // of work between two pauses
 )
 
 // memoryGovernor offloads values and defragments for one state machine.
@@ -42,6 +44,7 @@ type memoryGovernor struct {
 	enforceMu     sync.Mutex  // so that enforce with old limits cannot finish after a call with new ones
 	defragRunning atomic.Bool // a pass of defragment is under way
 	defrag        memoryDefragState
+	isWarm        atomic.Bool // warmUp has been started for the current store
 }
 
 // offloads reports whether values leave memory when it is full.
@@ -91,6 +94,24 @@ func (g *memoryGovernor) enforce() (again bool) {
 	g.writer.GrowthGuard.OverMaxMemory.Store(refuses && (limit > 0 && required > limit ||
 		sizeMax > 0 && data.Size()-data.HistoryBytes > sizeMax))
 	return again
+}
+
+// warmUp loads the values that a cache was using before its store was opened. It works half of the
+// time, until it is done or stop is closed.
+func (g *memoryGovernor) warmUp(stop <-chan struct{}) {
+	resumed := time.Now()
+	g.machine.WarmUp(g.clock.Estimate, func() bool {
+		var pause time.Duration
+		if worked := time.Since(resumed); worked > warmUpSliceTime {
+			pause, resumed = worked, time.Now().Add(worked)
+		}
+		select {
+		case <-time.After(pause):
+			return g.writer.Evicts()
+		case <-stop:
+			return false
+		}
+	})
 }
 
 // evictIfDue is called after entries were applied. Fast writers could add much data before the next
@@ -195,15 +216,20 @@ func cacheBytes(view *conf.View) int64 {
 }
 
 const (
-	// Defragmentation begins when the unused memory among values exceeds both
+	// Defragmentation begins when the unused memory among the data exceeds both
 	// 1/fragmentationDivisor of maxmemory and fragmentationMin bytes.
 	fragmentationDivisor = 24
 	fragmentationMin     = 6 << 20
 
-	defragStepsPerLock = 2000                   // keys per acquisition of the store's lock: well under a millisecond
+	defragStepsPerLock = 500                    // keys per acquisition of the store's lock: well under a millisecond
 	defragSliceTime    = 15 * time.Millisecond  // of work in one maintenance step
 	defragSlicePause   = 75 * time.Millisecond  // between two slices
 	defragPassPause    = 500 * time.Millisecond // between two passes
+
+	// Within a slice, defragYieldPause follows each defragYieldAfter of work. A node under a light
+	// load has one processor, which polls the sockets only when it is idle.
+	defragYieldAfter = 500 * time.Microsecond
+	defragYieldPause = 50 * time.Microsecond
 
 	// defragFutileFactor: a pass that has freed little is followed by a pause this many times as
 	// long as the pass.
@@ -233,9 +259,13 @@ func (g *memoryGovernor) defragment() {
 		g.defragRunning.Store(true)
 	}
 	freed, done := g.machine.Defragment(defragStepsPerLock)
-	for !done {
-		if g.clock.Mono()-now > int64(defragSliceTime) {
-			d.nextPassNanos = g.clock.Mono() + int64(defragSlicePause)
+	for worked, resumed := int64(0), now; !done; {
+		if took := g.clock.Mono() - resumed; took > int64(defragYieldAfter) {
+			time.Sleep(defragYieldPause)
+			worked, resumed = worked+took, g.clock.Mono()
+		}
+		if worked > int64(defragSliceTime) {
+			d.nextPassNanos = now + worked + int64(defragSlicePause)
 			return
 		}
 		freed, done = g.machine.Defragment(defragStepsPerLock)

@@ -109,6 +109,7 @@ func (a machineAdapter) Recover(r io.Reader, stop <-chan struct{}) error {
 	if err := a.srv.accessStats.preserve(a.srv.startingUp.Load(), func() error { return a.Machine.Recover(r, stop) }); err != nil {
 		return err
 	}
+	a.srv.memory.isWarm.Store(false)
 	a.srv.clients.Recovered()
 	a.srv.writer.Recovered()
 	a.srv.notifyEtcd()

@@ -84,12 +84,13 @@ func (ma *maintenance) updateIndexesOnce() (pause time.Duration) {
 	return max(indexingPauseMin, took)
 }
 
-// reportIndexMemory keeps the garbage collector from allowing more garbage because of the indexes.
+// reportIndexMemory keeps the garbage collector from allowing more garbage because of the indexes
+// of keys, deadlines and searches.
 func (srv *Server) reportIndexMemory() (data mvcc.DataMemory) {
 	if srv.machine.RLock() {
 		data = srv.machine.Space().Store.DataMemory()
 	}
 	srv.machine.RUnlock()
-	memory.SetHeapDataBytes(data.SearchBytes)
+	memory.SetHeapDataBytes(data.GoHeapBytes)
 	return data
 }

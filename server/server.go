@@ -205,6 +205,7 @@ func Open(o Options) (*Server, error) {
 		srv.dirLock.Close()
 		return nil, srv.repairIfDamaged(dir, err)
 	}
+	srv.reportIndexMemory() // applying the log creates garbage
 	srv.group.Start(srv.replica, srv.machine)
 	if err := errors.Join(srv.monitoringServer.registerMetrics(srv), srv.beginServing(o.Recognition)); err != nil {
 		srv.Close()

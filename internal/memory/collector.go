@@ -6,8 +6,8 @@ import (
 )
 
 // The garbage collector lets the heap grow by a percentage of its live size. Data that stays on the
-// heap would raise that allowance, although it has no pointers and adds no work to a collection. So
-// the percentage is lowered by the share of such data.
+// heap would raise that allowance, although it has few pointers and adds little work to a
+// collection. So the percentage is lowered by the share of such data.
 
 const (
 	gcPercentMin      = 8        // a sudden large request must not cause too many collections
@@ -22,7 +22,7 @@ func SetGCPercent(percent int64) {
 	applyGCPercent()
 }
 
-// SetHeapDataBytes says how much of the heap is long-lived data without pointers. Call it
+// SetHeapDataBytes says how much of the heap is long-lived data with few pointers. Call it
 // regularly, since the rest of the heap changes too. It has no effect before SetGCPercent.
 func SetHeapDataBytes(bytes int64) {
 	heap.Lock()
