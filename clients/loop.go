@@ -11,7 +11,7 @@ import (
 
 // eagerWaitsMax is how many times the loop waits only until the next event after a reply that
 // needed no log entry, because that client may send its next command soon.
-const eagerWaitsMax = 64
+const eagerWaitsMax = 32
 
 // loop is one event loop. Every session belongs to one, and only the loop's goroutine touches it,
 // so sessions need no lock. Other goroutines use post.

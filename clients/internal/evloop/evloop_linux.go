@@ -91,9 +91,8 @@ type Handler interface {
 func (l *Loop) Run(t Handler) {
 	defer l.close()
 	for n := 0; !l.stopping.Load(); {
-		// Every poll is a system call. A loop that parks polls before it sleeps, so another poll
-		// here would be wasted.
-		if n == eventsMax || t.WaitMode() == WaitInSyscall {
+		// Every poll is a system call, and the loop polls before it sleeps anyway.
+		if n == eventsMax {
 			n = l.poll(0)
 		} else {
 			n = 0

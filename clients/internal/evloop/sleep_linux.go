@@ -28,14 +28,15 @@ func (l *Loop) sleep(t Handler) int {
 	if mode == WaitParked && !l.parking.init(l) {
 		mode = WaitInSyscall
 	}
-	if mode == WaitBriefly {
-		shortSleep(briefWait)
-		return l.poll(0)
-	}
-	if mode == WaitInSyscall {
+	// Clients may have answered the replies that were just sent. WaitParked polls by itself.
+	if mode != WaitParked {
 		if n := l.poll(0); n > 0 {
 			return n
 		}
+	}
+	if mode == WaitBriefly {
+		shortSleep(briefWait)
+		return l.poll(0)
 	}
 	l.waitMode.Store(int32(mode))
 	if t.Posted() || l.stopping.Load() {

@@ -4,7 +4,8 @@ package evloop
 type WaitMode int32
 
 const (
-	// WaitInSyscall waits for an event or Wake in a system call, which keeps the thread.
+	// WaitInSyscall waits for an event or Wake in a system call, which keeps the thread. It
+	// replaces WaitParked if Go's poller refuses the loop.
 	WaitInSyscall WaitMode = iota + 1
 	// WaitParked waits for the same, but parks the goroutine; see parking.
 	WaitParked
