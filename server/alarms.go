@@ -109,7 +109,7 @@ func (srv *Server) raftAlarm(s *clients.Session, args [][]byte) resp.Value {
 	switch {
 	case argv.Is(args[2], "LIST") && len(args) == 3:
 		return health.AlarmsReply(srv.groupAlarms())
-	case srv.startingUp.Load():
+	case srv.readiness.startingUp.Load():
 		return members.LoadingReply
 	case argv.Is(args[2], "DISARM"):
 		return srv.disarm(s, args[3:])

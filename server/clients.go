@@ -16,7 +16,7 @@ func (srv *Server) newClients(o Options) (*clients.Service, error) {
 		RunID: srv.runID,
 		Node: clients.Node{
 			Shards:         srv.shards,
-			Loading:        &srv.startingUp,
+			Loading:        &srv.readiness.startingUp,
 			IsReplica:      func() bool { return srv.importer.IsReplica() },
 			Role:           srv.helloRole,
 			OtherConnCount: func() int64 { return srv.etcdConnections() + srv.sentinelPort.Load().Connections() },

@@ -175,7 +175,7 @@ func (srv *Server) configRewrite(s *clients.Session, _ [][]byte) resp.Value {
 
 // syncDirectives adopts what other members have set since the last round of housekeeping.
 func (srv *Server) syncDirectives() {
-	if !srv.startingUp.Load() {
+	if !srv.readiness.startingUp.Load() {
 		srv.group.SyncDirectives()
 	}
 }

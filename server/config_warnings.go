@@ -47,7 +47,7 @@ func (w *warningList) text() (lines string) {
 func (srv *Server) reviewSettings() {
 	view, loud, quiet := srv.conf.View(), srv.group.Warnings(), []string(nil)
 	for _, n := range srv.conf.Warnings() {
-		if d, _ := view.Lookup(n.Directive); d.Meaning != conf.Active && srv.startingUp.Load() {
+		if d, _ := view.Lookup(n.Directive); d.Meaning != conf.Active && srv.readiness.startingUp.Load() {
 			quiet = append(quiet, n.Text) // the caller of conf.Load has logged its notices
 		} else {
 			loud = append(loud, n.Text)

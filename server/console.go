@@ -48,7 +48,7 @@ func (c consoleNode) Name() string {
 // State may be called while Open runs, so it uses only the parts of the server that exist by then.
 func (c consoleNode) State(ctx context.Context) string {
 	srv := c.srv
-	if srv.startingUp.Load() {
+	if srv.readiness.startingUp.Load() {
 		if srv.readiness.isLoadingData() || !srv.group.Running() || len(srv.replica.Membership().Voters) < 2 {
 			return console.Loading
 		}
@@ -66,7 +66,7 @@ func (c consoleNode) State(ctx context.Context) string {
 // Dial connects to this server by a pipe inside the process, and logs in as the console's user.
 func (c consoleNode) Dial() (*client.Conn, error) {
 	srv := c.srv
-	if srv.startingUp.Load() {
+	if srv.readiness.startingUp.Load() {
 		return nil, client.ErrorReply(members.LoadingReply.Text())
 	}
 	conn := client.NewConn(srv.clients.Dial(consoleAddress))
@@ -82,7 +82,7 @@ func (c consoleNode) DialMember(ctx context.Context, address string) (*client.Co
 }
 
 func (c consoleNode) Shards() (own string, all []string) {
-	if c.srv.startingUp.Load() {
+	if c.srv.readiness.startingUp.Load() {
 		return "", nil
 	}
 	return c.srv.shards.IDs()

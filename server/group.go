@@ -26,7 +26,7 @@ func (srv *Server) newGroup(dir string) *members.Group {
 		Submit:              func(request [][]byte, done func(reply []byte, failed bool)) { srv.writer.Submit(0, request, done) },
 		SubmitAndWait:       func(request ...[]byte) error { return srv.writer.Await(0, request...) },
 		IsLogReplayed:       srv.logReplayed,
-		IsStarting:          srv.startingUp.Load,
+		IsStarting:          srv.readiness.startingUp.Load,
 		IsStopping:          srv.stopping.Load,
 		MemberUser:          accounts.MembersUser,
 		MemberPassword:      srv.users.MembersKey,
@@ -127,7 +127,7 @@ func (srv *Server) exitWhenRemoved() {
 		return
 	}
 	srv.log.Error("This node was removed from its cluster and serves no more")
-	if srv.startingUp.Load() {
+	if srv.readiness.startingUp.Load() {
 		time.Sleep(removedGrace)
 	} else {
 		srv.skipsShutdownDelay.Store(true)
@@ -139,7 +139,7 @@ func (srv *Server) exitWhenRemoved() {
 // reviewUsers replicates this node's users if that was not possible at startup: see
 // accounts.Users.Review. It is called once a second.
 func (srv *Server) reviewUsers() {
-	if !srv.startingUp.Load() { // startup replicates the users itself
+	if !srv.readiness.startingUp.Load() { // startup replicates the users itself
 		membership := srv.replica.Membership()
 		srv.users.Review(srv.isLeader() && len(membership.Voters)+len(membership.Learners) > 1, srv.workerPool.Run)
 	}

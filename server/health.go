@@ -53,7 +53,7 @@ func alarmSources() []alarmDetector {
 // localAlarms returns the alarms of alarmSources that are raised now.
 func (srv *Server) localAlarms() (list []alarm.Alarm) {
 	for _, source := range alarmSources() {
-		if !source.runsDuringStartup && srv.startingUp.Load() {
+		if !source.runsDuringStartup && srv.readiness.startingUp.Load() {
 			continue
 		}
 		if reason := source.describeProblem(srv); reason != "" {

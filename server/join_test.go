@@ -24,7 +24,7 @@ func TestJoinAwaitsStart(t *testing.T) {
 	first, second := newGroupNode(t), newGroupNode(t)
 	first.open(t, "--databases", "32")
 	t.Cleanup(func() { first.Close() })
-	first.startingUp.Store(true)
+	first.readiness.startingUp.Store(true)
 	hello := first.stats.ByCommand
 	hello = hello[slices.IndexFunc(hello, func(c *diagnostics.CommandStats) bool { return c.Name == "raft|hello" }):]
 	before := hello[0].Calls.Load()
@@ -37,7 +37,7 @@ func TestJoinAwaitsStart(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(second.dir, datadir.Members)); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a node has taken the word of one that is starting: %v", err)
 	}
-	first.startingUp.Store(false)
+	first.readiness.startingUp.Store(false)
 	<-opened
 	if second.Server != nil {
 		second.Close()

@@ -280,7 +280,7 @@ func (ma *maintenance) housekeeping() {
 	ma.checkQuota()
 	srv.diskSpace.MaintainBallast()
 	srv.group.SyncDirectives()
-	if !srv.startingUp.Load() {
+	if !srv.readiness.startingUp.Load() {
 		srv.reviewSettings()
 	}
 	if giveWay := srv.group.CheckSlowDisk(); giveWay != nil {

@@ -85,7 +85,7 @@ func TestStartupKeepsTheLimitOfTheGroup(t *testing.T) {
 	}
 	n.Close()
 	// A state machine without maintenance, which would offload an excess at once.
-	srv := &Server{conf: conf.Default()}
+	srv := &Server{conf: conf.Default(), readiness: &readiness{}}
 	srv.machine = sm.New(sm.Options{CommandTable: command.NewTable(command.Families()...), StoreOptions: mvcc.Options{
 		StartupLoadLimit: srv.limitStartup,
 	}})

@@ -119,7 +119,6 @@ func (s *monitoringServer) stop() {
 // newReadiness may be called before the parts of the node exist.
 func (srv *Server) newReadiness() *readiness {
 	return &readiness{
-		startingUp:   &srv.startingUp,
 		mono:         srv.clock.Mono,
 		isStopping:   srv.stopping.Load,
 		isImporting:  func() bool { return srv.importer.Importing() },

@@ -21,8 +21,8 @@ type readiness struct {
 	readIndex    func(done func(error))
 	writeProblem func() string // why writes hang, or ""
 
-	startingUp   *atomic.Bool // Open has not finished
-	openingStore atomic.Bool  // startup is reading the store
+	startingUp   atomic.Bool // Open has not finished
+	openingStore atomic.Bool // startup is reading the store
 	// monotonic time when a probe first found that the node waits only for other members; 0 if it
 	// does not
 	quorumWaitStartNanos atomic.Int64

@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -12,7 +11,6 @@ import (
 func TestReadinessFromStartupToShutdown(t *testing.T) {
 	now, hasLeader, isStopping, writeProblem := time.Second, false, false, ""
 	r := &readiness{
-		startingUp:   new(atomic.Bool),
 		mono:         func() int64 { return int64(now) },
 		isStopping:   func() bool { return isStopping },
 		isImporting:  func() bool { return false },

@@ -77,7 +77,7 @@ func (srv *Server) awaitRepair(dir, reason string) error {
 		return err
 	}
 	defer lock.Close()
-	srv.startingUp.Store(true)
+	srv.readiness.startingUp.Store(true)
 	if srv.group == nil {
 		srv.group = srv.newGroup(dir)
 	}

@@ -106,7 +106,8 @@ func (a machineAdapter) Apply(entries iter.Seq2[uint64, []byte]) error {
 
 // Recover loads a snapshot.
 func (a machineAdapter) Recover(r io.Reader, stop <-chan struct{}) error {
-	if err := a.srv.accessStats.preserve(a.srv.startingUp.Load(), func() error { return a.Machine.Recover(r, stop) }); err != nil {
+	startingUp := a.srv.readiness.startingUp.Load()
+	if err := a.srv.accessStats.preserve(startingUp, func() error { return a.Machine.Recover(r, stop) }); err != nil {
 		return err
 	}
 	a.srv.memory.isWarm.Store(false)

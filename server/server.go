@@ -119,8 +119,6 @@ type Server struct {
 	certificates *certificateReloader
 	console      *console.Console // without metrics-port it serves only the consoles of other shards
 
-	startingUp atomic.Bool // Open has not finished
-
 	stopping           atomic.Bool // Close was called
 	skipsShutdownDelay atomic.Bool
 
@@ -191,7 +189,7 @@ func Open(o Options) (*Server, error) {
 	if err := srv.openDir(dir); err != nil {
 		return nil, srv.repairIfDamaged(dir, err)
 	}
-	srv.startingUp.Store(true)
+	srv.readiness.startingUp.Store(true)
 	srv.group = srv.newGroup(dir)
 	started := make(chan struct{})
 	defer close(started)
@@ -297,7 +295,7 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 		return err
 	}
 	srv.reviewSettings()
-	srv.startingUp.Store(false)
+	srv.readiness.startingUp.Store(false)
 	srv.group.RequestRound()
 	srv.replica.ReadIndex(func(error) {}) // a single node needs one confirmed read before it can read without Raft: see IsSingleNode
 	return nil

@@ -57,7 +57,7 @@ func (srv *Server) awaitClose(done <-chan error) error {
 func (srv *Server) delayShutdown() {
 	srv.stopping.Store(true)
 	delay := time.Duration(srv.conf.Int("shutdown-delay")) * time.Second
-	if delay == 0 || srv.startingUp.Load() || srv.skipsShutdownDelay.Load() {
+	if delay == 0 || srv.readiness.startingUp.Load() || srv.skipsShutdownDelay.Load() {
 		return
 	}
 	srv.log.Info("Failing /readyz, and serving clients until shutdown-delay is over", "delay", delay)
