@@ -87,7 +87,7 @@ func (a area) sample(seed uint64, n int) (noticed int, err error) {
 		return 0, err
 	}
 	rand.New(rand.NewPCG(seed, 0)).Shuffle(len(changes), func(i, j int) { changes[i], changes[j] = changes[j], changes[i] })
-	if failure := a.test(""); failure != "" {
+	if failure := a.test("", ""); failure != "" {
 		return 0, fmt.Errorf("the tests fail without a change: %s", failure)
 	}
 	dir, err := os.MkdirTemp("", "redoubt-mutate-")
@@ -100,10 +100,11 @@ func (a area) sample(seed uint64, n int) (noticed int, err error) {
 		if err != nil {
 			return 0, err
 		}
-		if exec.Command("go", "build", "-tags=invariants", "-overlay="+overlay, "./"+filepath.Dir(c.at.Filename)).Run() != nil {
+		own := "./" + filepath.Dir(c.at.Filename)
+		if exec.Command("go", "build", "-tags=invariants", "-overlay="+overlay, own).Run() != nil {
 			continue // for example, a dropped call was the only use of a variable
 		}
-		if failure := a.test(overlay); failure == "" {
+		if failure := a.test(overlay, own); failure == "" {
 			fmt.Println("SURVIVED", c)
 		} else {
 			noticed++
@@ -124,9 +125,10 @@ func writeOverlay(dir string, c change) (string, error) {
 
 var failureLine = regexp.MustCompile(`(?m)^(--- FAIL|panic:|fatal error:|FAIL\s).*`)
 
-// test returns the first failure, or "" if all tests pass.
-func (a area) test(overlay string) string {
-	for pattern := range strings.FieldsSeq(cmp.Or(*packages, a.packages)) {
+// test returns the first failure, or "" if all tests pass. It begins with the changed package,
+// whose result the go command then takes from its cache.
+func (a area) test(overlay, changedPackage string) string {
+	for pattern := range strings.FieldsSeq(cmp.Or(*packages, changedPackage+" "+a.packages)) {
 		out, err := exec.Command("go", "test", "-vet=off", "-tags=invariants", "-short", "-failfast", "-timeout="+*timeout,
 			"-overlay="+overlay, pattern).CombinedOutput()
 		if err != nil {
