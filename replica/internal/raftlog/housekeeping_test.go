@@ -3,7 +3,6 @@ package raftlog
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"maps"
 	"math/rand/v2"
 	"path"
@@ -230,15 +229,22 @@ func TestFailedCopyEndsRotation(t *testing.T) {
 	}
 }
 
-func TestCompactionSharesTheSyncsOfSaves(t *testing.T) {
-	b := openBusy(t, "direct")
-	b.run(3)
-	b.sleep = func(time.Duration) { b.save() }
-	index, syncs := b.last, b.disk.syncs
-	b.must(errors.Join(b.SaveSnapshot(snapshotOf(index, 1)), b.Trim(index)))
-	s := openOn(t, b.disk.after(b.rng)).Summary()
-	if got, want := fmt.Sprint(b.disk.syncs-syncs, s.Snapshot.Index, s.FirstIndex), fmt.Sprint(b.last-index, index, index+1); got != want {
-		t.Errorf("syncs, snapshot and first index are %s, want %s", got, want)
+// A snapshot and a trim need no record of their own, and are on disk when their calls return.
+func TestCompactionSharesTheRecordsOfSaves(t *testing.T) {
+	for _, mode := range syncModes {
+		b := openBusy(t, mode)
+		b.run(3)
+		b.sleep = func(time.Duration) { b.save() }
+		for range 5 {
+			index, records := b.last, b.lastRecordSeq
+			b.must(b.SaveSnapshot(snapshotOf(index, 1)))
+			if s := openOn(t, b.disk.after(b.rng)).Summary().Snapshot; s.Index != index {
+				t.Errorf("%s: snapshot %d is on disk, want %d", mode, s.Index, index)
+			}
+			if b.must(b.Trim(index)); b.lastRecordSeq-records != b.last-index {
+				t.Errorf("%s: %d records for %d saves", mode, b.lastRecordSeq-records, b.last-index)
+			}
+		}
 	}
 }
 
