@@ -11,7 +11,7 @@ import (
 // How much garbage a batch frees.
 const (
 	compactPerChange     = 2    // versions that freeGarbage frees for each change: more than a change can supersede
-	compactChangesMin    = 1024 // changes that accumulate before freeGarbage frees versions: deleting many rows at once costs less per row
+	compactChangesMin    = 256  // changes that accumulate before freeGarbage frees versions: more cost less per row, but delay reads
 	compactPerRequestMax = 8192 // changes for which one request of freeGarbage frees versions
 )
 
