@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"sort"
 	"strconv"
+	"strings"
 	"sync/atomic"
 )
 
@@ -129,8 +130,22 @@ var durabilities = []struct{ name, command string }{
 func (b *bench) cacheCPU() {
 	b.pairHeader("Redoubt", "Redis")
 	for _, d := range durabilities {
-		b.pairRow("cache-aside, "+d.name, b.prepare(cacheAside, d.command, 1), b.prepare(cacheAside, redisWithoutLog, 1))
+		b.pairRow(d.name+"; Redis without a log", b.prepare(cacheAside, d.command, 1), b.prepare(cacheAside, redisWithoutLog, 1))
 	}
+	b.pairRow("default; Redis with `appendfsync always`", b.prepare(cacheAside, redoubt, 1), b.prepare(cacheAside, redisWithFsync, 1))
+	b.pairRow("three members with leases and `durability replicated`; Redis with two replicas",
+		b.prepare(cacheAside, redoubt+leases+replicated, 3), b.replicatedRedis())
+}
+
+// replicatedRedis returns cache-aside on a Redis with two replicas, all without a log.
+func (b *bench) replicatedRedis() *load {
+	servers := b.start(redisWithoutLog+" --repl-diskless-sync-delay 0", 1)
+	for range 2 {
+		servers = append(servers, b.startNode(fmt.Sprint(redisWithoutLog, " --replicaof 127.0.0.1 ", servers[0].Port)).Srv)
+	}
+	c := b.dial(servers[0].Addr)
+	await("both replicas", func() bool { return strings.Count(c.do("INFO", "replication").Text, "state=online") == 2 })
+	return &load{servers: servers, clients: b.cacheAsideSteps(servers, cacheClients)}
 }
 
 // cacheMemory compares with Redis at equal maxmemory, and then, with values on disk, at equal

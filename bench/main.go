@@ -36,7 +36,8 @@ var benchmarks = []benchmark{
 	{"three-nodes-resp", "throughput of the Redis protocol, compared with one node", (*bench).threeNodes, true},
 	{"memory", "resident memory, startup time and idle CPU use", (*bench).memory, true},
 	{"cache-page", "latency of a page, with slow links and fsyncs", (*bench).cachePage, true},
-	{"cache-cpu", "cache-aside, compared with Redis without a log", (*bench).cacheCPU, true},
+	{"cache-cpu", "cache-aside, compared with Redis", (*bench).cacheCPU, true},
+	{"cache-latency", "latency of a full cache at a fixed rate, compared with Redis", (*bench).cacheLatency, true},
 	{"cache-memory", "resident memory and misses of a full cache", (*bench).cacheMemory, true},
 	{"cache-disk", "bytes written per byte stored in a full cache", (*bench).cacheDisk, true},
 	{"cache-misses", "eviction policies on access traces (not in all)", (*bench).cacheMisses, false},
@@ -48,6 +49,7 @@ var benchmarks = []benchmark{
 	{"backup-writes", "throughput with and without continuous backup", (*bench).backupWrites, true},
 	{"backup-restore", "time and memory of a restore", (*bench).backupRestore, true},
 	{"large-commands", "how long large commands delay another client", (*bench).largeCommands, true},
+	{"latency", "cache-latency of the servers -a and -b (not in all)", (*bench).latency, false},
 	{"compare", "the servers -a and -b (not in all)", (*bench).compare, false},
 }
 
@@ -76,8 +78,8 @@ func (o *options) flags() *flag.FlagSet {
 	f.StringVar(&o.peer, "peer", "redis-server", "many-keys: path of a valkey-server or redis-server; empty for none")
 	f.StringVar(&o.keys, "keys", "1000000,10000000", "many-keys: the numbers of keys")
 	f.StringVar(&o.traces, "traces", "", "cache-misses: pattern of trace files, plain or .xz; by default a Zipf trace")
-	f.StringVar(&o.baseline, "a", "redoubt", "compare: a program and its arguments; the word redoubt stands for -program")
-	f.StringVar(&o.candidate, "b", "redoubt", "compare: the other program and its arguments")
+	f.StringVar(&o.baseline, "a", "redoubt", "compare, latency: a program and its arguments; the word redoubt stands for -program")
+	f.StringVar(&o.candidate, "b", "redoubt", "compare, latency: the other program and its arguments")
 	f.IntVar(&o.nodes, "nodes", 1, "compare: members of each group")
 	f.IntVar(&o.clients, "clients", 0, "compare: number of clients, instead of the workload's")
 	f.IntVar(&o.pipeline, "pipeline", 0, "compare: requests in flight per client, instead of the workload's")

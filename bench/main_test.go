@@ -24,6 +24,13 @@ func TestCompare(t *testing.T) {
 	}
 }
 
+func TestPercentile(t *testing.T) {
+	rounds := latencies{{1, 2, 3, 900}, {1, 2, 4, 5}, {1, 2, 6, 7}}
+	if median, p99 := rounds.percentile(50), rounds.percentile(99); median != 4 || p99 != 7 {
+		t.Errorf("the median is %d and p99 is %d, want 4 and 7", median, p99)
+	}
+}
+
 func TestContinuesAfterFailure(t *testing.T) {
 	var out strings.Builder
 	err := run([]string{"backup", "-program", filepath.Join(t.TempDir(), "missing")}, &out)
