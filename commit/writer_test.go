@@ -63,6 +63,22 @@ func TestEachWayToSubmit(t *testing.T) {
 	}
 }
 
+func TestChangesHaveTheirClientsName(t *testing.T) {
+	w := startWriter(t, "")
+	w.ask(sm.SemanticsCommand, fmt.Sprint(sm.NewestSemantics))
+	incr, done := simulate.Args("INCR", "n"), func([]byte, bool) {}
+	w.SubmitFor("plain", 0, incr, done)
+	w.SubmitEncoded("encoded", 10, func(b []byte) []byte { return sm.AppendCommand(b, 0, incr) }, done)
+	w.SubmitGrowing("growing", 0, incr, 10, done)
+	w.ask("INCR", "n")
+	history := w.ask("HISTORY", "n", "WHO")
+	for _, name := range []string{"plain", "encoded", "growing"} {
+		if strings.Count(history, name) != 1 {
+			t.Errorf("HISTORY = %q, want one change by %s", history, name)
+		}
+	}
+}
+
 func TestLoweredLimitIsReachedWithoutWrites(t *testing.T) {
 	const size = 10 << 10
 	w := startWriter(t, "--maxmemory 8mb --maxmemory-policy allkeys-random")

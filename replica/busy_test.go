@@ -36,3 +36,22 @@ func TestBusy(t *testing.T) {
 	}
 	x.check()
 }
+
+// TestWindowIsKept: whatever wakes the batcher, exactly BatchesInFlightMax batches are in flight
+// while others wait.
+func TestWindowIsKept(t *testing.T) {
+	for window := 1; window <= 3; window++ {
+		x := newBench(t, BatcherOptions[*local]{BatchesInFlightMax: window, BatchRequestsMax: 2, OverlapRequestsMin: -1})
+		x.elect(1, true)
+		x.treat = func() treatment { return hold }
+		for range 10 {
+			x.request(2)
+		}
+		for i, event := range []func(){func() { x.release(0, true) }, func() { x.release(0, false) }, func() { x.elect(2, true) }} {
+			event()
+			if x.pass(100 * time.Millisecond); len(x.b.inFlightBatches) != window {
+				t.Errorf("after event %d, %d batches are in flight, want %d", i, len(x.b.inFlightBatches), window)
+			}
+		}
+	}
+}
