@@ -40,8 +40,8 @@
 //     internal/diagnostics. Each is held for a few instructions, and never inside another of them.
 //
 // In replica/internal/raftlog the order is writeMu, filesMu, mu, and then the locks of
-// backgroundSync, deferredSync and spareSegment. Before a flush, Pebble waits for writeMu while it
-// holds one of its own locks.
+// backgroundSync, deferredSync and spareSegment. Before a flush, Pebble waits for the log's sync
+// while it holds one of its own locks, which apply needs only to begin another memtable.
 //
 // # I/O under a lock
 //
