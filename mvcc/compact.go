@@ -176,7 +176,8 @@ func (b *Batch) emptySpace(max int) (done int) {
 	// No view reaches the table any more. What is left to free are at most a few entries for each
 	// of its parts.
 	for done < max {
-		if sp.hashTable.drop() < 0 {
+		entries := sp.hashTable.drop()
+		if entries < 0 {
 			if s.keyspacesToOffload.len > 0 && s.keyspacesToOffload.at(0) == sp.id {
 				s.keyspacesToOffload.pop()
 				s.offloadResumeKey = nil
@@ -187,6 +188,7 @@ func (b *Batch) emptySpace(max int) (done int) {
 			s.droppedKeyspaces.pop()
 			return done + 1
 		}
+		s.staleTableEntries -= entries
 		done++
 	}
 	return done
@@ -195,7 +197,10 @@ func (b *Batch) emptySpace(max int) (done int) {
 // takeKey returns the next key of a dropped keyspace that is being emptied, or 0 if none is left.
 func (ki *keyIndex) takeKey(sp *keyspaceIndex) (ref uint32) {
 	if !ki.treesPending {
-		return sp.orderedKeys.takeMin()
+		if ref = sp.orderedKeys.takeMin(); ref != 0 {
+			ki.staleTableEntries++
+		}
+		return ref
 	}
 	sp.hashTable.ascend(sp.emptiedUpToHash, func(hash uint64, first uint32) bool {
 		sp.emptiedUpToHash, ref = hash, first

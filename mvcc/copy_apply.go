@@ -69,7 +69,7 @@ const copyOffsetMax = 1 << 31
 // change a stream metadata element before it is stored; it may be nil.
 func (tx *Tx) ApplyCopy(piece []byte, keys KeyFilter, adaptMeta func(stream *Item, e *Element)) error {
 	var o copyOp
-	for d := (decoder{unread: piece}); len(d.unread) > 0; {
+	for d := (decoder{input: piece}); len(d.unread()) > 0; {
 		if o.decode(&d); d.malformed || !keys.has(uint64(o.db), o.key) || o.kind == opRename && !keys.has(o.numericArg, o.name) {
 			return ErrCopyMismatch
 		}

@@ -54,8 +54,7 @@ func (s *Store) DataMemory() DataMemory {
 		return m
 	}
 	m.HistoryBytes += cells.UsedBytes + x.longKeyBytes - x.live.nameBytes
-	deadKeys := cells.UsedSlots - x.live.keys
-	m.HistoryBytes += deadKeys*treeBytes + int64(float64(tables.UsedBytes)*float64(deadKeys)/float64(cells.UsedSlots))
+	m.HistoryBytes += (cells.UsedSlots-x.live.keys)*treeBytes + tables.UsedBytes - x.tableBytes(x.live.keys)
 	m.HistoryBytes = min(m.HistoryBytes, m.Size())
 	return m
 }
@@ -91,7 +90,13 @@ func (s *Store) KeyMemory(ref KeyHandle) int64 {
 	} else {
 		n += int64(c.valueBytes())
 	}
-	return n + s.hashTableArena.Stats().UsedBytes/max(1, s.cellArena.Stats().UsedSlots)
+	return n + s.tableBytes(1)
+}
+
+// tableBytes returns the share of the hash tables that a number of keys take.
+func (ki *keyIndex) tableBytes(keys int64) int64 {
+	entries := max(1, ki.cellArena.Stats().UsedSlots+int64(ki.staleTableEntries))
+	return int64(float64(keys) / float64(entries) * float64(ki.hashTableArena.Stats().UsedBytes))
 }
 
 // KeySize is KeyMemory as if all values of the key were resident.

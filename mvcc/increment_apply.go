@@ -174,7 +174,7 @@ func (a *incrementApplier) begin(rows *snapshotReader) error {
 	if err != nil {
 		return err
 	}
-	d := decoder{unread: rows.valueBuf}
+	d := decoder{input: rows.valueBuf}
 	a.fromRev, a.toRev = d.number(math.MaxInt64), d.number(math.MaxInt64)
 	hasAllRows := d.byte() == 1
 	if string(magic) != incrementMagic || !more || string(rows.keyBuf) != string(rowHeader) || d.malformed || a.toRev < a.fromRev {

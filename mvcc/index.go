@@ -34,6 +34,7 @@ type keyIndex struct {
 
 	droppedKeyCount      int    // keys in dropped keyspaces,
 	droppedElementCount  int    // and elements of their collections, counted as offloadSpace visits them
+	staleTableEntries    int    // of freed keys, in the table of the keyspace that is being emptied
 	historyDiskBytes     int64  // estimated size on disk of the rows of old versions
 	deletedElements      uint64 // elements of all collections ever deleted,
 	deletedElementsFreed uint64 // and of those that compaction has passed

@@ -67,6 +67,13 @@ func checkLiveSizes(t *testing.T, s *Store) {
 	if s.live != total {
 		t.Fatalf("the store counts %+v, and has %+v", s.live, total)
 	}
+	entries := -s.staleTableEntries
+	for _, sp := range s.keyspacesByID {
+		entries += sp.hashTable.keyCount
+	}
+	if entries != s.KeyCount() {
+		t.Fatalf("the tables have %d entries that are not stale, for %d keys", entries, s.KeyCount())
+	}
 	wide := slices.DeleteFunc(allCells(s), func(ref uint32) bool { return s.cell(ref).flags&cellWideLineage == 0 })
 	if slots := s.lineageArena.Stats().UsedSlots; slots != int64(len(wide)) {
 		t.Fatalf("%d wide lineages have %d slots", len(wide), slots)
@@ -208,6 +215,23 @@ func TestDeadDataCountsAsHistory(t *testing.T) {
 				t.Errorf("variant %d, step %d: the live data counts %d bytes, and %d without the dead", variant, step, got, want)
 			}
 			apply(t, s, func(tx *Tx) { tx.CompactStep(60) })
+		}
+	}
+}
+
+func TestTableOfFlushedKeysCountsAsHistory(t *testing.T) {
+	s := newStore(t)
+	apply(t, s, func(tx *Tx) {
+		for i := range 10_000 {
+			tx.Put(2, fmt.Append(nil, i), KeyAttrs{Type: String}, nil)
+		}
+		tx.Flush(1)
+	})
+	rev := apply(t, s, put("k", "v"))
+	for apply(t, s, func(tx *Tx) { tx.Compact(rev) }); s.Garbage() > 0; {
+		apply(t, s, func(tx *Tx) { tx.CompactStep(1001) })
+		if m := s.DataMemory(); m.Size()-m.HistoryBytes > 200 {
+			t.Fatalf("one small key is live in %+v", m)
 		}
 	}
 }

@@ -198,7 +198,7 @@ func (s *Store) prefetchRecords(p *Prefetcher, buf []byte) {
 	for i := 0; i < PrefetchMax && len(buf) > 0; i++ {
 		var record []byte
 		if _, record, buf = cutRecord(buf); len(record) > 3 && (record[1] == kindPut || record[1] == kindTombstone) {
-			d := decoder{unread: record[3:]}
+			d := decoder{input: record[3:]}
 			ks = KeyspaceID(d.number(math.MaxUint32))
 			hashes = append(hashes, s.keyHasher.name(d.bytes()))
 		}

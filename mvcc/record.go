@@ -184,7 +184,7 @@ func (r *diskRecord) decode(rev Revision, b []byte) error {
 		return unknownRecord(b)
 	}
 	*r = diskRecord{kind: b[1], flags: b[2]}
-	d := decoder{unread: b[3:]}
+	d := decoder{input: b[3:]}
 	switch r.kind {
 	case kindPut:
 		r.decodePut(&d, rev)
@@ -204,7 +204,7 @@ func (r *diskRecord) decode(rev Revision, b []byte) error {
 	default:
 		return unknownRecord(b)
 	}
-	if d.malformed || len(d.unread) != 0 {
+	if d.malformed || len(d.unread()) != 0 {
 		return errRecord
 	}
 	return nil
@@ -228,8 +228,8 @@ func (r *diskRecord) decodePut(d *decoder, rev Revision) {
 	r.valueLen = int(d.number(1<<32 - 1))
 	switch r.flags & (flagRow | flagFarRow) {
 	case 0:
-		d.malformed = d.malformed || r.valueLen > inlineMax || r.valueLen != len(d.unread)
-		r.inlineValue, d.unread = d.unread, nil
+		d.malformed = d.malformed || r.valueLen > inlineMax || r.valueLen != len(d.unread())
+		r.inlineValue, d.offset = d.unread(), len(d.input)
 	case flagFarRow:
 		r.valueRowRev = d.before(rev)
 		if r.flags&flagPatched != 0 {
@@ -250,51 +250,54 @@ func (r *diskRecord) decodePut(d *decoder, rev Revision) {
 		r.flags&(flagDeadline|flagLease) == flagDeadline|flagLease
 }
 
-// decoder takes numbers and strings off the front of unread. It sets malformed if something is
+// decoder takes numbers and strings off the front of its input. It sets malformed if something is
 // missing.
 type decoder struct {
-	unread    []byte
+	input     []byte
+	offset    int // advancing a slice instead would pass the collector's write barrier for each field
 	malformed bool
 }
 
+func (d *decoder) unread() []byte { return d.input[d.offset:] }
+
 func (d *decoder) number(limit uint64) uint64 {
-	v, n := binary.Uvarint(d.unread)
+	v, n := binary.Uvarint(d.unread())
 	if n <= 0 || v > limit {
-		d.malformed, d.unread = true, nil
+		d.malformed, d.offset = true, len(d.input)
 		return 0
 	}
-	d.unread = d.unread[n:]
+	d.offset += n
 	return v
 }
 
 func (d *decoder) signed() int64 {
-	v, n := binary.Varint(d.unread)
+	v, n := binary.Varint(d.unread())
 	if n <= 0 {
-		d.malformed, d.unread = true, nil
+		d.malformed, d.offset = true, len(d.input)
 		return 0
 	}
-	d.unread = d.unread[n:]
+	d.offset += n
 	return v
 }
 
 func (d *decoder) byte() byte {
-	if len(d.unread) == 0 {
+	if len(d.unread()) == 0 {
 		d.malformed = true
 		return 0
 	}
-	v := d.unread[0]
-	d.unread = d.unread[1:]
+	v := d.unread()[0]
+	d.offset += 1
 	return v
 }
 
 func (d *decoder) bytes() []byte {
 	n := d.number(1<<64 - 1)
-	if n > uint64(len(d.unread)) {
-		d.malformed, d.unread = true, nil
+	if n > uint64(len(d.unread())) {
+		d.malformed, d.offset = true, len(d.input)
 		return nil
 	}
-	v := d.unread[:n:n]
-	d.unread = d.unread[n:]
+	v := d.unread()[:n:n]
+	d.offset += int(n)
 	return v
 }
 
@@ -332,14 +335,14 @@ func (s *storeStateRow) decode(b []byte) error {
 	if len(b) == 0 || b[0] != stateFormat {
 		return errRecord
 	}
-	d := decoder{unread: b[1:]}
+	d := decoder{input: b[1:]}
 	s.appliedIndex = d.number(1<<64 - 1)
 	s.revision = d.number(1<<64 - 1)
 	s.compactedRev = d.number(1<<64 - 1)
 	s.flushKeyspaceCount = uint32(d.number(1<<32 - 1))
-	if d.malformed || len(d.unread) != 8 || s.compactedRev > s.revision {
+	if d.malformed || len(d.unread()) != 8 || s.compactedRev > s.revision {
 		return errRecord
 	}
-	s.chainHash = binary.BigEndian.Uint64(d.unread)
+	s.chainHash = binary.BigEndian.Uint64(d.unread())
 	return nil
 }

@@ -25,9 +25,9 @@ func (r *diskRecord) decodeCollection(rev Revision) {
 		r.collectionID = rev
 		return
 	}
-	d := decoder{unread: r.inlineValue}
+	d := decoder{input: r.inlineValue}
 	id := Revision{d.number(1<<64 - 1), uint32(d.number(1<<32 - 1))}
-	if !d.malformed && len(d.unread) == 0 && id.Compare(rev) < 0 {
+	if !d.malformed && len(d.unread()) == 0 && id.Compare(rev) < 0 {
 		r.collectionID = id
 	}
 	r.valueLen, r.inlineValue = 0, nil
@@ -93,18 +93,18 @@ func (r *diskRecord) decodeElement(d *decoder, rev Revision) {
 		e.DeadlineMillis = d.signed()
 	}
 	if layout(r.attr.Type) == ranked.Positional {
-		if len(d.unread) < 8 {
-			d.malformed, d.unread = true, nil
+		if len(d.unread()) < 8 {
+			d.malformed, d.offset = true, len(d.input)
 			return
 		}
-		e.OrderKey = binary.BigEndian.Uint64(d.unread)
-		d.unread = d.unread[8:]
+		e.OrderKey = binary.BigEndian.Uint64(d.unread())
+		d.offset += 8
 	}
 	e.Name = d.bytes()
 	allowed := byte(0)
 	switch {
 	case r.putsElement():
-		e.Value, d.unread = d.unread, nil
+		e.Value, d.offset = d.unread(), len(d.input)
 		allowed = flagDeadline
 	case r.kind == kindTrim:
 		r.trimmedCount = int(d.number(1<<32 - 1))
