@@ -1,7 +1,6 @@
 package main
 
 import (
-	"strings"
 	"time"
 )
 
@@ -12,7 +11,6 @@ var largeCommandLines = []string{
 	"ZUNIONSTORE union 2 large copy",
 	"ZREMRANGEBYSCORE copy 0 500000",
 	"DEL large",
-	"DELPREFIX page:", // Redis lacks it
 }
 
 func (b *bench) largeCommands() {
@@ -22,16 +20,10 @@ func (b *bench) largeCommands() {
 		b.dial(g[0].Addr).fill(words("ZADD large <number> member:#"), members)
 		g.awaitIdle()
 	}
-	b.dial(servers[0][0].Addr).fill(words("SET page:# value"), members)
-	servers[0].awaitIdle()
-	b.header(number(float64(members))+" members or keys", "Redoubt: time", "Longest wait", "Redis: time", "Longest wait")
+	b.header(number(float64(members))+" members", "Redoubt: time", "Longest wait", "Redis: time", "Longest wait")
 	for _, line := range largeCommandLines {
 		cells := []string{"`" + line + "`"}
-		for i, g := range servers {
-			if i > 0 && strings.HasPrefix(line, "DELPREFIX") {
-				cells = append(cells, "", "")
-				continue
-			}
+		for _, g := range servers {
 			c, other := b.dial(g[0].Addr), b.dial(g[0].Addr)
 			var elapsed, longest time.Duration
 			repeatDuring(func() {
