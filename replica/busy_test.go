@@ -37,9 +37,9 @@ func TestBusy(t *testing.T) {
 	x.check()
 }
 
-// TestWindowIsKept: whatever wakes the batcher, exactly BatchesInFlightMax batches are in flight
+// TestBatchesFillTheWindow: whatever wakes the batcher, exactly BatchesInFlightMax batches are in flight
 // while others wait.
-func TestWindowIsKept(t *testing.T) {
+func TestBatchesFillTheWindow(t *testing.T) {
 	for window := 1; window <= 3; window++ {
 		x := newBench(t, BatcherOptions[*local]{BatchesInFlightMax: window, BatchRequestsMax: 2, OverlapRequestsMin: -1})
 		x.elect(1, true)
@@ -47,7 +47,11 @@ func TestWindowIsKept(t *testing.T) {
 		for range 10 {
 			x.request(2)
 		}
-		for i, event := range []func(){func() { x.release(0, true) }, func() { x.release(0, false) }, func() { x.elect(2, true) }} {
+		dropRetries := func() {
+			x.treat = func() treatment { return drop }
+			x.release(0, false)
+		}
+		for i, event := range []func(){func() { x.release(0, true) }, dropRetries, func() { x.elect(2, true) }} {
 			event()
 			if x.pass(100 * time.Millisecond); len(x.b.inFlightBatches) != window {
 				t.Errorf("after event %d, %d batches are in flight, want %d", i, len(x.b.inFlightBatches), window)
