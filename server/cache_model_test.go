@@ -185,7 +185,7 @@ func (m *cacheModel) snapshot() {
 	}
 	live := func(d mvcc.DataMemory) int64 { return d.Size() - d.HistoryBytes }
 	got := other.Space().Store.DataMemory()
-	if got.Size() > m.limit*102/100 || max(live(got)-live(want), live(want)-live(got)) > m.limit/20 {
+	if got.Size() > m.limit*102/100 || max(live(got)-live(want), live(want)-live(got)) > m.limit/50 {
 		m.t.Errorf("a snapshot of %+v has %+v", want, got)
 	}
 }
