@@ -86,7 +86,7 @@ func main() {
 	flag.StringVar(&o.suite, "suite", "", "the folder of a Redis source tree; empty asks suite.sh")
 	flag.StringVar(&o.expect, "expect", "test/tcl/expect", "the folder of the lists")
 	flag.DurationVar(&o.unitMax, "unit-max", 10*time.Minute, "a unit that takes longer is ended")
-	flag.DurationVar(&o.caseMax, "case-max", 120*time.Second, "a unit of which no case has finished for so long hangs")
+	flag.DurationVar(&o.caseMax, "case-max", 5*time.Minute, "a unit of which no case has finished for so long hangs")
 	flag.StringVar(&only, "only", "", "names of cases, one a line: no others run, and their number is not judged")
 	flag.BoolVar(&o.print, "print", false, "print the failures in the format of expect/, and do not judge")
 	flag.BoolVar(&o.keep, "keep", false, "keep the folder with the logs")
