@@ -163,8 +163,5 @@ func (b *backgroundSync) markStarted(first uint64, extent logExtent) error {
 	b.firstUnsyncedIndex.Store(first) // a reader may pair this index with the previous sync, which has ended
 	b.syncStartedAt, b.syncingExtent = time.Now(), extent
 	b.syncsBegun.Add(1)
-	if b.isAllowed() {
-		return nil
-	}
-	return b.finish(true)
+	return b.finish(!b.isAllowed()) // ReapSync has ignored the signal of a sync that has ended already
 }

@@ -310,3 +310,20 @@ func liveWithBackgroundSync(
 	}
 	return left, pending, s
 }
+
+// instantSyncer completes each sync, and signals that, before the call that began it has returned.
+type instantSyncer struct{ signal func() }
+
+func (s instantSyncer) Begin(any) error                           { s.signal(); return nil }
+func (s instantSyncer) BeginWrite(f any, _ []byte, _ int64) error { return s.Begin(f) }
+func (instantSyncer) Ended(bool) (bool, error)                    { return true, nil }
+
+func TestBackgroundSyncThatSignalsEarly(t *testing.T) {
+	l := openOn(t, newDisk())
+	mustSave(t, l, update(1, 1, 0, entries(1, 2, 1)...))
+	startBackgroundSync(t, l, instantSyncer{l.ReapSync}, new(true), new(error))
+	mustSave(t, l, update(1, 1, 2, entries(3, 3, 1)...))
+	if sync, _, inProgress := l.Unsynced(); sync != 1 || inProgress {
+		t.Errorf("sync %d is in progress: %v, although no other signal will come", sync, inProgress)
+	}
+}
