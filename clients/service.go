@@ -203,6 +203,9 @@ func (svc *Service) Maintain() {
 
 // CheckCaches bounds how long client-side caches can be stale. It is called once a second, by a
 // goroutine that waits for neither the disk nor the store.
-func (svc *Service) CheckCaches() { svc.flushCachesIfCutOff() }
+func (svc *Service) CheckCaches() {
+	svc.contactQuorum() // first, since a single node answers at once, however late this call is
+	svc.flushCachesIfCutOff()
+}
 
 func (svc *Service) mono() int64 { return svc.clock.Mono() }

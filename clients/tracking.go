@@ -84,19 +84,23 @@ func (svc *Service) limitCaches(limit int64) {
 const quorumSilenceMax = 3 * time.Second
 
 // flushCachesIfCutOff tells the clients to flush their caches if no quorum has responded to this
-// node for quorumSilenceMax: other nodes may accept writes that do not reach it. It is called once
-// a second, and contacts a quorum each time.
+// node for quorumSilenceMax: other nodes may accept writes that do not reach it.
 func (svc *Service) flushCachesIfCutOff() {
 	c, now := &svc.pubSub.clientCaches, svc.mono()
-	if !c.Any() {
-		c.quorumSeenAtNanos.Store(now)
-		return
-	}
 	if now-c.quorumSeenAtNanos.Load() > int64(quorumSilenceMax) {
 		c.InvalidateAll()
 		svc.applyNotifications.notifyNow()
 		c.quorumSeenAtNanos.Store(now)
 		svc.log.Warn("invalidating all client-side caches: no quorum is reachable, so this node may have missed writes")
+	}
+}
+
+// contactQuorum updates the time of the last response, if any client has a cache.
+func (svc *Service) contactQuorum() {
+	c, now := &svc.pubSub.clientCaches, svc.mono()
+	if !c.Any() {
+		c.quorumSeenAtNanos.Store(now)
+		return
 	}
 	svc.replica.ReadIndex(func(err error) {
 		if err == nil {

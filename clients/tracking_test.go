@@ -190,6 +190,11 @@ func TestCachesOfOthers(t *testing.T) {
 	n.flushCachesIfCutOff()
 	received(`["invalidate" (nil)]`)
 	n.applyNotifications.setApplying(false)
+	get()
+	n.pubSub.clientCaches.quorumSeenAtNanos.Store(n.mono() - 2*int64(quorumSilenceMax))
+	n.CheckCaches() // the process was paused, but a single node misses no write
+	w.Want("SET a 2", "OK")
+	received(`["invalidate" ["a"]]`)
 	w.Contains("CLIENT LIST", "flags=t", "redir=0")
 }
 
