@@ -159,9 +159,14 @@ func TestBlobFiles(t *testing.T) {
 			t.Errorf("the startup says %q", said)
 		}
 	})
+	// A cache would load its values in the background, and find the damage before the test does.
+	noWarmUp := append(cacheArgs(), "--maxmemory-policy", "noeviction")
+	if err := start(t, intact, noWarmUp...).Stop(startMax); err != nil {
+		t.Fatal(err)
+	}
 	t.Run("truncated while open", func(t *testing.T) {
 		dir := copied(t, intact)
-		srv := start(t, dir, cacheArgs()...)
+		srv := start(t, dir, noWarmUp...)
 		for round := range 3 {
 			dial(t, srv.Addr).Do("GET", fmt.Sprint(round*keysPerRound+1))
 		}
@@ -175,7 +180,7 @@ func TestBlobFiles(t *testing.T) {
 	t.Run("rewritten", func(t *testing.T) {
 		dir := copied(t, intact)
 		eachFile(t, dir, "data", ".blob", func(path string) { flip(t, path, 100) }) // in the first long value
-		srv := start(t, dir, cacheArgs()...)
+		srv := start(t, dir, noWarmUp...)
 		c := dial(t, srv.Addr)
 		for key := range 3 * keysPerRound {
 			if key%keysPerRound != 1 {
