@@ -36,7 +36,7 @@ var exceptions = []exception{
 
 	// TestManuals runs these with -all: make suite NAME=manual ARGS=-all
 	{"monitoring", `go tool pprof`, byTarget, ""},
-	{"benchmarks", `go run`, byTarget, ""},
+	{"benchmarks|design/scheduling", `go run`, byTarget, ""},
 
 	{"README|install|tutorial", `make (build|package)$|sudo dpkg`, inCI, "test/dist/install.sh"},
 	{"etcd", `etcd3:`, inCI, "test/outside/etcd/programs_test.go"},
