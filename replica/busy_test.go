@@ -37,8 +37,8 @@ func TestBusy(t *testing.T) {
 	x.check()
 }
 
-// TestBatchesFillTheWindow: whatever wakes the batcher, exactly BatchesInFlightMax batches are in flight
-// while others wait.
+// TestBatchesFillTheWindow: whatever wakes the batcher, exactly BatchesInFlightMax batches are in
+// flight while others wait.
 func TestBatchesFillTheWindow(t *testing.T) {
 	for window := 1; window <= 3; window++ {
 		x := newBench(t, BatcherOptions[*local]{BatchesInFlightMax: window, BatchRequestsMax: 2, OverlapRequestsMin: -1})
