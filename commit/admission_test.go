@@ -29,22 +29,29 @@ type raftMachine struct{ *sm.Machine }
 
 func (m raftMachine) Prepare() (replica.SnapshotSource, error) { return m.Machine.Prepare() }
 
-func startWriter(t *testing.T, options string) testWriter {
+// startWriter calls the functions in adjust before it opens the machine.
+func startWriter(t *testing.T, options string, adjust ...func(*Writer, *sm.Options)) testWriter {
 	set, address := talk.Configure(t, strings.Fields(options+" --write-timeout 60000")...)
 	log, dir := slog.New(slog.DiscardHandler), t.TempDir()
 	w := New(Options{Conf: set, Log: log, Clock: members.NewClock(nil), ReserveLogSpace: func(int) {}})
 	w.DeliverReplies = func(local *sm.LocalBatch, _ resp.Value) { w.Recycle(local) }
 	started := make(chan struct{})
-	m := sm.New(sm.Options{
+	o := sm.Options{
 		CommandTable: command.NewTable(command.Families()...), FindLocalBatch: w.Local, OnBatchApplied: w.Applied,
 		OnIncarnation: func(node, nonce, incarnation uint64) {
 			<-started
 			w.Incarnated(node, nonce, incarnation)
 		},
-	})
+		AccessTracking: &w.AccessTracking,
+	}
+	for _, f := range adjust {
+		f(w, &o)
+	}
+	m := sm.New(o)
 	r, err := replica.Open(replica.Options{
 		RaftDir: filepath.Join(dir, "raft"), MachineDir: filepath.Join(dir, "data"), AdvertisedAddress: address,
 		Machine: raftMachine{m}, Logger: log, OnFatal: func(reason string) { t.Error(reason) },
+		DeferSyncs: set.String("durability") == "replicated", PageCacheID: func(string) string { return "boot" },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -54,6 +61,7 @@ func startWriter(t *testing.T, options string) testWriter {
 	t.Cleanup(func() {
 		w.Batcher.Close()
 		r.Close()
+		w.Close()
 	})
 	<-w.Batcher.Ready()
 	return testWriter{w, t}

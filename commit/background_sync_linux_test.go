@@ -1,13 +1,18 @@
 package commit
 
 import (
+	"bytes"
 	"errors"
+	"fmt"
 	"log/slog"
+	"os"
 	"runtime"
 	"testing"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // TestStartWithoutAsynchronousIO refuses io_setup on the test's thread, as some containers do.
@@ -29,5 +34,24 @@ func TestStartWithoutAsynchronousIO(t *testing.T) {
 	w := &Writer{log: slog.New(slog.DiscardHandler)}
 	if err := w.StartBackgroundSync(func(int) error { return errors.New("a syncer was created") }); err != nil || w.syncer != nil {
 		t.Errorf("StartBackgroundSync = %v with the syncer %v, want neither", err, w.syncer)
+	}
+}
+
+// The kernel maps a ring into the process for each syncer.
+func TestSyncerIsClosed(t *testing.T) {
+	rings := func() int {
+		maps, _ := os.ReadFile("/proc/self/maps")
+		return bytes.Count(maps, []byte("[aio]"))
+	}
+	for _, watchErr := range []error{nil, errors.New("cannot watch")} {
+		before := rings()
+		t.Run(fmt.Sprint(watchErr), func(t *testing.T) {
+			w := startWriter(t, "")
+			if err := w.StartBackgroundSync(func(int) error { return watchErr }); err == nil && w.syncer == nil {
+				t.Skip("this system has no asynchronous I/O")
+			}
+			w.StopBackgroundSync()
+		})
+		talk.Until(t, "the rings are unmapped", func() bool { return rings() <= before })
 	}
 }

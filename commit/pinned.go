@@ -25,7 +25,7 @@ func (w *Writer) SetPinned(rev uint64) { w.admission.pinnedRev.Store(rev) }
 // Pin keeps the history after a revision for a new reader, until the next call of SetPinned.
 func (w *Writer) Pin(rev uint64) {
 	for pinned := &w.admission.pinnedRev; ; {
-		if old := pinned.Load(); old <= rev || pinned.CompareAndSwap(old, rev) {
+		if old := pinned.Load(); pinned.CompareAndSwap(old, min(old, rev)) {
 			return
 		}
 	}

@@ -1,6 +1,7 @@
 package commit
 
 import (
+	"bytes"
 	"errors"
 	"strings"
 
@@ -111,7 +112,7 @@ func (w *Writer) Await(db uint32, args ...[]byte) error {
 		switch {
 		case failed:
 			result <- undecidedError(reply)
-		case len(reply) > 0 && reply[0] == '-':
+		case bytes.HasPrefix(reply, []byte("-")):
 			result <- errors.New(string(reply[1:]))
 		default:
 			result <- nil

@@ -65,7 +65,7 @@ func TestEachWayToSubmit(t *testing.T) {
 
 func TestChangesHaveTheirClientsName(t *testing.T) {
 	w := startWriter(t, "")
-	w.ask(sm.SemanticsCommand, fmt.Sprint(sm.NewestSemantics))
+	w.ask(sm.SemanticsCommand, fmt.Sprint(uint64(keyspace.SemanticsOfOrigins)))
 	incr, done := simulate.Args("INCR", "n"), func([]byte, bool) {}
 	w.SubmitFor("plain", 0, incr, done)
 	w.SubmitEncoded("encoded", 10, func(b []byte) []byte { return sm.AppendCommand(b, 0, incr) }, done)
