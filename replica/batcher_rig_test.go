@@ -28,6 +28,7 @@ type fakeLog struct {
 	away    bool // this node does not see what is applied: it will receive a snapshot
 
 	timeout time.Duration // of the last proposal
+	size    int           // its number of requests
 }
 
 type pendingProposal struct {
@@ -61,7 +62,7 @@ func (l *fakeLog) applyLag() uint64           { return l.lag }
 func (l *fakeLog) hasUnsyncedApplied() bool   { return l.syncing }
 func (l *fakeLog) syncInProgress() bool       { return l.syncing }
 func (l *fakeLog) commitsWithoutSync() bool   { return l.defers }
-func (l *fakeLog) setProposalSize(int)        {}
+func (l *fakeLog) setProposalSize(n int)      { l.size = n }
 func (l *fakeLog) onLeader(hook func(Leader)) { l.hook = hook }
 func (l *fakeLog) elect(term uint64, known bool) {
 	l.leader = Leader{Term: term, Known: known}

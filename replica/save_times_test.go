@@ -26,6 +26,8 @@ func TestDiskWatch(t *testing.T) {
 	want(at, 0)
 	save(1, time.Second)
 	want(at, time.Millisecond) // one slow save among others does not count
+	save(diskSamplesMin-2, time.Millisecond)
+	want(at, time.Millisecond) // wherever it is
 	save(diskSamples, 200*time.Millisecond)
 	want(at, 200*time.Millisecond)
 	want(at.Add(diskSampleAgeMax), 0) // nothing is known of a disk without writes
