@@ -104,3 +104,19 @@ func TestGapsAreZeros(t *testing.T) {
 		}
 	})
 }
+
+// Whether a request in the log succeeds depends on these boundaries.
+func TestAllowanceCanBeUsedUp(t *testing.T) {
+	for over := range 2 {
+		a := NewAllowance(3*changeCost - int64(over))
+		if stopped := tooMuch(t, func() { a.Require(3) }); stopped != (over > 0) {
+			t.Errorf("%d bytes above the allowance: stopped = %v", over, stopped)
+		}
+		a = NewAllowance(1 << 30)
+		a.LimitAttempt(1)
+		stopped := tooMuch(t, func() { a.Charge(changeCost + bytesPerWeight + over) })
+		if stopped != (over > 0) || a.AttemptExceeded() != stopped {
+			t.Errorf("%d bytes above the attempt: stopped = %v, exceeded = %v", over, stopped, a.AttemptExceeded())
+		}
+	}
+}

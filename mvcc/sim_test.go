@@ -319,7 +319,34 @@ func TestStoreAgainstModel(t *testing.T) {
 				m.checkAllRevisions()
 				m.checkRows()
 			}
+			m.checkNothingLeaks()
 		})
+	}
+}
+
+// A restart would hide a leak, so here at most one precedes the requests.
+func TestNothingLeaks(t *testing.T) {
+	for seed := range uint64(4) {
+		m := newSim(t, seed)
+		if m.grow(300); seed >= 2 {
+			m.crash()
+		}
+		m.grow(300)
+		m.checkNothingLeaks()
+	}
+}
+
+// checkNothingLeaks empties the store, which then must hold no memory for data. It ends the model.
+func (si *sim) checkNothingLeaks() {
+	s := si.s
+	apply(si.t, s, func(tx *Tx) { tx.FlushAll() })
+	compact(si.t, s, apply(si.t, s, func(tx *Tx) { tx.Swap(0, 1) }))
+	for range 100 { // released trees are freed in steps
+		apply(si.t, s, func(*Tx) {})
+	}
+	// The table of trees keeps its free rows. A node that was left would keep its leaves too.
+	if got := s.DataMemory(); got != (DataMemory{UsedBytes: s.elementTrees.Heap()}) {
+		si.t.Errorf("the emptied store has %+v", got)
 	}
 }
 
