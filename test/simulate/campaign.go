@@ -6,6 +6,7 @@ package simulate
 import (
 	"flag"
 	"maps"
+	"runtime"
 	"runtime/debug"
 	"slices"
 	"syscall"
@@ -57,6 +58,8 @@ func (c *Campaign) Test(t *testing.T) {
 		runningSeed = seed
 		r := c.Play(t, seed, c.Simulate)
 		runningSeed = 0
+		// Closed stores outlive one collection. Counted as live, they would double the heap each time.
+		runtime.GC()
 		for name, d := range r.measured {
 			measured[name] = append(measured[name], d.Round(time.Millisecond))
 		}
