@@ -139,6 +139,14 @@ func (m *simMember) writeLargeSeries(bytes int) {
 
 // outlast injects a fault, and checks how long clients wait.
 func (g *simGroup) outlast(f simLastingFault) {
+	// An idle connection that has stalled earlier is replaced only at its next use.
+	for _, m := range g.currentMembers() {
+		m.eachConn(func(c *simConn) {
+			if c.isStalled && !c.isClosed {
+				c.update(func() { c.isReset = true })
+			}
+		})
+	}
 	g.run(2 * simElection)
 	leader, term, voters := g.leader(), g.history.term, g.history.members.Voters
 	if leader == nil || len(voters) < 3 || !slices.Contains(voters, leader.id) {
