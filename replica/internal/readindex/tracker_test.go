@@ -29,6 +29,7 @@ type simMember struct {
 	*Tracker
 	group     *simGroup
 	fallbacks int
+	wantsPoll bool
 	raftGot   []raftmsg.Message
 }
 
@@ -74,7 +75,7 @@ func (g *simGroup) startWithLog(id uint64, earlierPromise time.Duration, lastInd
 		Send:              func(msg raftmsg.Message) { g.inFlight = append(g.inFlight, msg) },
 		FallbackReadIndex: func(func(error)) { m.fallbacks++ },
 		Footprint:         simFootprint,
-		RequestPoll:       func() {},
+		RequestPoll:       func() { m.wantsPoll = true },
 	})
 	g.members[id] = m
 	return m
@@ -194,8 +195,12 @@ func TestGrantCoversUnsavedEntries(t *testing.T) {
 	g.members[3].SetLeases(false)
 	g.lead(1, raftmsg.Entry{Term: 1, Index: 2})
 	g.members[3].SetLeases(true)
-	if g.heartbeats(3); !g.members[3].HasLease() || g.members[3].IsCurrent() {
-		t.Errorf("lease %v, current %v; want a lease, and a wait for entry 2", g.members[3].HasLease(), g.members[3].IsCurrent())
+	for range 3 {
+		g.heartbeats(1)
+		g.wantCurrent("only the new holder waits for entry 2", 1, 2)
+	}
+	if !g.members[3].HasLease() {
+		t.Error("member 3 has no lease")
 	}
 }
 
