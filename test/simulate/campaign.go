@@ -58,7 +58,7 @@ func (c *Campaign) Test(t *testing.T) {
 		runningSeed = seed
 		r := c.Play(t, seed, c.Simulate)
 		runningSeed = 0
-		// Closed stores outlive one collection. Counted as live, they would double the heap each time.
+		// Closed stores outlive one collection, and would double the next heap target.
 		runtime.GC()
 		for name, d := range r.measured {
 			measured[name] = append(measured[name], d.Round(time.Millisecond))
