@@ -27,6 +27,7 @@ var simCommands = command.NewTable(command.Families()...)
 type simOptions struct {
 	voters                          int // at the start
 	leases, deferSyncs, resume      bool
+	unappliedBytesMax               uint64             // by default so few that members often drop entries
 	durableOneIn                    int                // of the writes
 	clockRates                      map[uint64]float64 // by member; random by default
 	latency, diskTime, writeTimeout time.Duration

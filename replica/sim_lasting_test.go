@@ -28,6 +28,7 @@ type simLastingFault struct {
 	inject      func(leader, follower *simMember) (broken *simMember)
 	pauseMax    time.Duration // simServiceBound by default
 	keepsLeader bool
+	fillsLinks  bool
 }
 
 var simLastingFaults = []simLastingFault{
@@ -72,12 +73,12 @@ var simLastingFaults = []simLastingFault{
 		simulate.Pick(leader.Run, leader, follower).writeLarge(simLargeWrite)
 		return nil
 	}},
-	{name: "too many writes for the leader's link", inject: func(m, _ *simMember) *simMember {
+	{name: "too many writes for the leader's link", fillsLinks: true, inject: func(m, _ *simMember) *simMember {
 		m.limitLinks(simSlowLink / 4)
 		m.writeLargeSeries(simLargeWrite / 8)
 		return m
 	}},
-	{name: "too many writes for all links", keepsLeader: true, inject: func(leader, _ *simMember) *simMember {
+	{name: "too many writes for all links", fillsLinks: true, keepsLeader: true, inject: func(leader, _ *simMember) *simMember {
 		for _, m := range leader.currentMembers() {
 			m.limitLinks(simSlowLink)
 		}
@@ -139,6 +140,14 @@ func (m *simMember) writeLargeSeries(bytes int) {
 
 // outlast injects a fault, and checks how long clients wait.
 func (g *simGroup) outlast(f simLastingFault) {
+	if f.fillsLinks {
+		// With memory for less than one write, followers would need each of them several times.
+		g.unappliedBytesMax = defaultUnapplied / 100
+		for _, m := range g.currentMembers() {
+			m.kill(0)
+		}
+		g.run(simQuietTime)
+	}
 	// An idle connection that has stalled earlier is replaced only at its next use.
 	for _, m := range g.currentMembers() {
 		m.eachConn(func(c *simConn) {

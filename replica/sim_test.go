@@ -11,7 +11,7 @@ import (
 var simCampaign = simulate.Campaign{
 	Package: "replica", Flags: simulate.NewFlags(), Simulate: simulateGroup,
 	Seeds:       []uint64{1, 2, 3, 4, 12, 27, 44, 62, 77},
-	FailedSeeds: []uint64{3072, 28148, 700589},
+	FailedSeeds: []uint64{3072, 28148, 700589, 701356},
 	RareStates: []string{
 		"a batch is in the log twice",
 		"a disk error ends a process",
