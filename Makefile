@@ -9,6 +9,8 @@ export GOFLAGS := $(shell go env GOFLAGS) -trimpath
 # `make lint` runs vet, with more rules than go test does. The tag turns on assertions.
 TEST = go test -vet=off -tags invariants
 CAMPAIGN = $(TEST) -count=1 -timeout 0 -v
+# One package more than there are CPUs runs while others wait for the disk.
+SHORT = -short -p $(shell expr $$(getconf _NPROCESSORS_ONLN) + 1)
 SEED ?= 0
 DURATION ?= 10m
 
@@ -34,7 +36,7 @@ docs: ## Generate docs/commands.md and docs/configuration.md.
 	$(TEST) ./server -run TestCommandsPage -args -rewrite
 
 test: ## Run the package tests, the corpus, the smoke test and the manuals' examples. LONG=1 uses all seeds and sizes.
-	@$(TEST) -timeout 20m $(if $(LONG),,-short) $(filter-out $(SUITES),$(PACKAGES))
+	@$(TEST) -timeout 20m $(if $(LONG),,$(SHORT)) $(filter-out $(SUITES),$(PACKAGES))
 
 suite: ## Run one folder of test. NAME=crash RUN=TestKill SKIP=Model ARGS="-rounds 30"
 	cd test/$(or $(NAME),$(error NAME must be a folder of test)) && $(CAMPAIGN) -run '$(value RUN)' -skip '$(value SKIP)' ./... -args $(ARGS)
