@@ -95,6 +95,9 @@ const (
 	// SemanticsOfRelease6 has all changes between the releases 0.5.0 and 0.6.0.
 	SemanticsOfRelease6
 
+	// SemanticsOfRelease7 has all changes between the releases 0.6.0 and 0.7.0.
+	SemanticsOfRelease7
+
 	semanticsEnd
 )
 

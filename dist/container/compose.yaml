@@ -5,7 +5,7 @@ x-node: &node
   build:
     context: ../..
     dockerfile: dist/container/Containerfile
-  image: redoubt:0.6.0
+  image: redoubt:0.7.0
   restart: on-failure
 
 services:
