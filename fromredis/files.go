@@ -154,7 +154,7 @@ func (i *Importer) Fill() func(*mvcc.Store) error {
 			view := i.Conf.View()
 			for _, d := range conf.Directives() {
 				if d.Scope == conf.Cluster {
-					value, _ := view.Fallback(d.Name, view.Canonical(d.Name)) // Group.LoadDirectives logs the exact value
+					value, _ := view.Fallback(d.Name, view.Canonical(d.Name)) // Settings.Load logs the exact value
 					f.Configure(d.Name, value)
 				}
 			}

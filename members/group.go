@@ -59,6 +59,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/members/alarm"
+	"github.com/redoubt-db/redoubt/members/internal/settings"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -121,9 +122,7 @@ type Group struct {
 	Options
 	OwnAddresses Addresses // of this node; set by Find
 	JoinPlan     JoinPlan  // how this node finds its group; set by Find
-
-	configHistory    configHistory // set by Find
-	syncDirectivesMu sync.Mutex    // so that SyncDirectives cannot adopt older values after newer ones
+	Settings     *settings.Settings
 
 	// These are set by Start.
 	replica        *replica.Replica
@@ -167,6 +166,8 @@ func New(o Options) *Group {
 	g := &Group{Options: o, helloRoundRequests: make(chan struct{}, 1), peerStatus: map[uint64]PeerStatus{},
 		lastHello: map[uint64]receivedHello{}, connsByAddress: map[string]*client.Conn{}, helloErrsByAddress: map[string]error{},
 		alarmBoard: alarm.RaisedAlarms{Log: o.Log}}
+	g.Settings = settings.New(settings.Options{Conf: o.Conf, Log: o.Log, MemoryLimitBytes: o.MemoryLimitBytes,
+		EstimateLogTime: o.Clock.Estimate, Submit: o.Submit, SubmitAndWait: o.SubmitAndWait})
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	return g
 }
@@ -175,6 +176,7 @@ func New(o Options) *Group {
 func (g *Group) Start(r *replica.Replica, m *sm.Machine) {
 	g.replica = r
 	g.machine = m
+	g.Settings.Start(r, m)
 	g.startedAtNanos = g.Clock.Mono()
 	g.lastRepair.Store(datadir.LastRepair(g.DataDir))
 	g.running.Store(true)

@@ -69,7 +69,7 @@ type HelloReply struct {
 	// requesting member: see reads.go
 	SampledReadKeys   string
 	BackupPolicy      string      // see Options.BackupPolicy; "" before release 0.5.0
-	UniformDirectives [][2]string // the node's values of uniformDirectives; none before release 0.6.0
+	UniformDirectives [][2]string // see Settings.Uniform; none before release 0.6.0
 }
 
 // KnowsCluster reports whether another node can join based on this answer. A node that is still
@@ -294,7 +294,7 @@ func (g *Group) hello(requester uint64) *HelloReply {
 	if _, ok := membership.Role(h.NodeID); !ok {
 		h.State = stateJoining
 	}
-	h.UniformDirectives = g.ownUniformDirectives()
+	h.UniformDirectives = g.Settings.Uniform()
 	h.ScanSeed, _ = g.machine.Seed()
 	if role, ok := membership.Role(requester); ok {
 		h.RequesterRole, h.SampledReadKeys = RoleName(role), string(g.readSamples.unsent(requester))

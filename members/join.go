@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/client"
+	"github.com/redoubt-db/redoubt/members/internal/settings"
 	"github.com/redoubt-db/redoubt/replica"
 )
 
@@ -37,18 +38,17 @@ type JoinPlan struct {
 // Find decides how this node finds its group. It inspects the data directory, and queries the
 // members that --join or --initial-cluster name until it knows.
 func (g *Group) Find() (err error) {
-	if err := g.configHistory.load(g.DataDir, g.Conf); err != nil {
-		g.Log.Warn("The file DIRECTIVES cannot be read, so all lines of the configuration count as unchanged", "err", err)
-	}
+	g.Settings.ReadRecord(g.DataDir)
 	if g.OwnAddresses, err = ownAddresses(g.Conf.View()); err != nil {
 		return err
 	}
 	g.warnAboutTLS()
 	o, err := g.find()
-	if err == nil && o.IsFirstStartup && o.GroupID != 0 {
-		err = g.configHistory.beginJoin()
+	if err == nil {
+		err = g.Settings.Plan(settings.Node{IsJoining: o.IsFirstStartup && o.GroupID != 0, IsInitialMember: o.IsInitialMember,
+			HasPeers: len(o.RaftAddressesByNode) > 1})
 	}
-	o.Timing = startTiming(g.Conf.View(), o.Timing, &g.configHistory)
+	o.Timing = startTiming(g.Conf.View(), o.Timing, g.Settings.IsEdited)
 	g.JoinPlan = o
 	return err
 }
@@ -89,7 +89,7 @@ func (g *Group) find() (JoinPlan, error) {
 		}
 		return o, g.checkSameCluster(o.GroupID, join)
 	}
-	g.configHistory.last = nil // an interrupted join may have left the file
+	g.Settings.ForgetRecord() // an interrupted join may have left the file
 	if err := g.checkReach(o.MemberClientAddresses); err != nil {
 		return o, err
 	}
@@ -189,7 +189,7 @@ func (g *Group) adoptCluster(o *JoinPlan, h *HelloReply) error {
 	if err := g.checkSemantics(h); err != nil {
 		return err
 	}
-	if err := g.adopt(newLoggedDirectives(h.SharedDirectives)); err != nil {
+	if err := g.Settings.Adopt(h.SharedDirectives); err != nil {
 		return err
 	}
 	o.GroupID = h.GroupID

@@ -30,12 +30,12 @@ func timingOf(view *conf.View) RaftTiming {
 
 // startTiming returns the timing to start with. last is the timing in the file MEMBERS, or zero if
 // there is none.
-func startTiming(view *conf.View, last RaftTiming, history *configHistory) RaftTiming {
+func startTiming(view *conf.View, last RaftTiming, isEdited func(directive string) bool) RaftTiming {
 	t := timingOf(view)
-	if !history.isEdited("heartbeat-interval") && last.HeartbeatInterval > 0 {
+	if !isEdited("heartbeat-interval") && last.HeartbeatInterval > 0 {
 		t.HeartbeatInterval = last.HeartbeatInterval
 	}
-	if !history.isEdited("election-timeout") && last.ElectionTimeout > 0 {
+	if !isEdited("election-timeout") && last.ElectionTimeout > 0 {
 		t.ElectionTimeout = last.ElectionTimeout
 	}
 	return t

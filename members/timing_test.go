@@ -26,8 +26,8 @@ func TestTiming(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		history := &configHistory{now: givenIn(set), last: givenDirectives{"election-timeout": "4000"}}
-		heartbeat, election := startTiming(set.View(), c.last, history).Ticks()
+		isEdited := func(name string) bool { return set.Given(name) && set.Int(name) != 4000 }
+		heartbeat, election := startTiming(set.View(), c.last, isEdited).Ticks()
 		if heartbeat != c.heartbeat || election != c.election {
 			t.Errorf("%q behind %v: %d and %d ticks, want %d and %d", c.options, c.last, heartbeat, election, c.heartbeat, c.election)
 		}

@@ -176,7 +176,7 @@ func (srv *Server) configRewrite(s *clients.Session, _ [][]byte) resp.Value {
 // syncDirectives adopts what other members have set since the last round of housekeeping.
 func (srv *Server) syncDirectives() {
 	if !srv.readiness.startingUp.Load() {
-		srv.group.SyncDirectives()
+		srv.group.Settings.Sync()
 	}
 }
 
@@ -188,7 +188,7 @@ func (srv *Server) rewriteReply(err error) resp.Value {
 		srv.log.Warn("The configuration file could not be rewritten", "err", err)
 		return resp.Error("ERR " + words.OneLine(err.Error()))
 	}
-	srv.group.RecordRewrite()
+	srv.group.Settings.RecordRewrite()
 	srv.log.Warn("The configuration file was rewritten")
 	return resp.OK()
 }
@@ -214,7 +214,7 @@ func sharedPairs(set *conf.Set, pairs [][2]string) (shared [][2]string) {
 // Then all pairs are set on this node.
 func (srv *Server) setShared(s *clients.Session, shared, pairs [][2]string) resp.Value {
 	finish := s.Suspend()
-	srv.submitDirectives(srv.group.EncodeChange(shared), func(reply []byte, _ bool) {
+	srv.submitDirectives(srv.group.Settings.EncodeChange(shared), func(reply []byte, _ bool) {
 		errReply, failed := strings.CutPrefix(strings.TrimSpace(string(reply)), "-")
 		finish(func() resp.Value {
 			if failed {
@@ -267,7 +267,7 @@ func (srv *Server) applyConf(changed []string) {
 func (srv *Server) setPassword(s *clients.Session, password string, shared, pairs [][2]string) resp.Value {
 	return s.ChangeUsers(func(now accounts.AppliedUsers) ([]keyspace.User, error) { return now.WithPassword(password) }, func() resp.Value {
 		if len(shared) > 0 {
-			srv.submitDirectives(srv.group.EncodeChange(shared), func([]byte, bool) {})
+			srv.submitDirectives(srv.group.Settings.EncodeChange(shared), func([]byte, bool) {})
 		}
 		return srv.setLocalAfterCommit(s, pairs)
 	})

@@ -68,7 +68,7 @@ func TestRefusedConfigSetChangesNothing(t *testing.T) {
 				t.Fatalf("CONFIG SET %s %s = %s", good, bad, got)
 			}
 			c.Want("SET behind it", "OK")
-			n.group.SyncDirectives()
+			n.group.Settings.Sync()
 			if !n.users.NeedsNoPassword() || n.conf.String("maxmemory-policy") != "noeviction" || n.conf.Int("timeout") != 0 {
 				t.Fatalf("CONFIG SET %s %s was refused, and took effect", good, bad)
 			}
@@ -89,7 +89,7 @@ func TestConfigSetWithoutQuorum(t *testing.T) {
 		said := leader.do(t, "CONFIG SET "+pair).Text
 		follower.open(t)
 		talk.Until(t, "the log goes on", func() bool { return leader.writer.Tick() == nil })
-		leader.group.SyncDirectives()
+		leader.group.Settings.Sync()
 		if took := !leader.users.NeedsNoPassword() || leader.conf.String("maxmemory-policy") != "noeviction"; took &&
 			!strings.HasPrefix(said, "TIMEOUT") {
 			t.Errorf("CONFIG SET %s = %s, and took effect", pair, said)

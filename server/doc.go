@@ -21,7 +21,7 @@
 //
 //  1. conf.Set.mu, held while a configuration change is validated and its subscribers are notified,
 //     and while the configuration file is rewritten. Reading the configuration takes no lock.
-//     Group.SyncDirectives holds a lock of its own around it.
+//     Settings.Sync holds a lock of its own around it.
 //  2. sm.Machine.snapshotLoadMu, held while a snapshot replaces the state. Then sm.Machine.mu,
 //     which readers share, and which is taken exclusively at the start and the end of that
 //     replacement.

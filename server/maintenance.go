@@ -279,7 +279,7 @@ func (ma *maintenance) housekeeping() {
 	srv.diskSpace.Check()
 	ma.checkQuota()
 	srv.diskSpace.MaintainBallast()
-	srv.group.SyncDirectives()
+	srv.group.Settings.Sync()
 	if !srv.readiness.startingUp.Load() {
 		srv.reviewSettings()
 	}

@@ -261,7 +261,7 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	}
 	srv.clock.Observe(srv.machine.LogTime())
 	srv.saves.init(srv.revision())
-	if err := srv.group.LoadDirectives(); err != nil {
+	if err := srv.group.Settings.Load(); err != nil {
 		return err
 	}
 	if err := srv.group.StartClock(); err != nil {
@@ -277,11 +277,11 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	srv.group.AwaitTime()
 	srv.group.RaiseSemanticsIfSingleNode()
 	srv.group.AnnounceAndWait()
-	usersHash, err := srv.users.Start(accounts.Startup{IsJoining: srv.group.IsJoining(), LastHash: srv.group.LastUsers()})
+	usersHash, err := srv.users.Start(accounts.Startup{IsJoining: srv.group.Settings.IsJoining(), LastHash: srv.group.Settings.LastUsers()})
 	if err != nil {
 		return err
 	}
-	srv.group.RecordStartup(usersHash)
+	srv.group.Settings.RecordStartup(usersHash)
 	if err := srv.importer.Import(srv.replica.Base); err != nil {
 		return err
 	}

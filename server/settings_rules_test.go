@@ -96,7 +96,7 @@ func (g *settingsGroup) start(i int, text string) {
 func (g *settingsGroup) catchUp() {
 	for _, n := range g.nodes {
 		talk.Until(g.t, "a quorum", func() bool { return n.writer.AwaitReadIndex() == nil })
-		n.group.SyncDirectives()
+		n.group.Settings.Sync()
 	}
 }
 
@@ -124,7 +124,7 @@ func (g *settingsGroup) set(v variant) {
 	c := wire.MustDial(g.t, n.addr())
 	defer c.Close()
 	c.MustDo(g.t, args...)
-	if err := n.writer.Await(0, members.ConfigRequest(n.group.EncodeChange(immutable))...); err != nil {
+	if err := n.writer.Await(0, members.ConfigRequest(n.group.Settings.EncodeChange(immutable))...); err != nil {
 		g.t.Fatal(err)
 	}
 	g.catchUp()

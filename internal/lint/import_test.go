@@ -86,6 +86,8 @@ var mayImport = map[string]string{
 	"members/alarm":    "",
 	"members/sentinel": "keyspace",
 
+	"members/internal/settings": "replica sm command keyspace conf internal/datadir",
+
 	"fromredis":                    "commit members sm command keyspace mvcc conf conf/tlsconf resp internal/client internal/datadir",
 	"fromredis/redisdir":           "rdb resp/words",
 	"fromredis/internal/redisrepl": "fromredis/redisdir resp",

@@ -1,4 +1,4 @@
-package members
+package settings
 
 import (
 	"fmt"
@@ -57,7 +57,7 @@ func (l loggedDirectives) inForce() (pairs [][2]string) {
 
 // encodeChange returns the pairs that set directives and clear their notes.
 func (l loggedDirectives) encodeChange(view *conf.View, changes [][2]string) [][2]string {
-	pairs := EncodeDirectives(view, changes)
+	pairs := encodeDirectives(view, changes)
 	for _, entry := range slices.Sorted(maps.Keys(l)) {
 		isNoteOf := func(p [2]string) bool { return strings.HasPrefix(entry, restartNotePrefix(p[0])) }
 		if l[entry] != "" && slices.ContainsFunc(changes, isNoteOf) {
@@ -103,70 +103,73 @@ func (s *directiveStartup) plan(logged loggedDirectives) (changes, notes [][2]st
 	return changes, notes
 }
 
-// LoadDirectives reconciles this node's configuration with the log's at startup.
-func (g *Group) LoadDirectives() error {
-	logged, err := g.awaitLogged()
+// Load reconciles this node's configuration with the log's at startup.
+func (s *Settings) Load() error {
+	logged, err := s.awaitLogged()
 	if err != nil {
 		return err
 	}
 	// Other shards copy the directives of the first, so a change here would last only for a moment.
-	if t := g.machine.Slots(); t == nil || t.Suspended || t.Self == t.First() {
-		if logged, err = g.proposeDirectives(logged); err != nil {
+	if t := s.machine.Slots(); t == nil || t.Suspended || t.Self == t.First() {
+		if logged, err = s.proposeDirectives(logged); err != nil {
 			return err
 		}
 	}
-	if updates := g.memoryUpdates(logged); len(updates) > 0 {
-		g.Submit(ConfigRequest(updates), nil) // startup does not wait for it
+	if updates := s.memoryUpdates(logged); len(updates) > 0 {
+		s.o.Submit(ConfigRequest(updates), nil) // startup does not wait for it
 	}
-	g.Conf.SetAvailableMemory(g.percentageBase(logged))
-	return g.adopt(logged)
+	s.o.Conf.SetAvailableMemory(s.percentageBase(logged))
+	return s.adopt(logged)
 }
 
 // proposeDirectives writes the plan of this startup to the log, and returns the result.
-func (g *Group) proposeDirectives(logged loggedDirectives) (_ loggedDirectives, err error) {
-	s := directiveStartup{history: &g.configHistory, node: g.replica.ID(), voters: g.replica.Membership().Voters,
-		resetsRemoved: g.Conf.Bool("reset-removed-directives")}
-	if _, notes := s.plan(logged); len(notes) > 0 {
-		if logged, err = g.logDirectives(notes); err != nil {
+func (s *Settings) proposeDirectives(logged loggedDirectives) (_ loggedDirectives, err error) {
+	startup := directiveStartup{history: &s.history, node: s.replica.ID(), voters: s.replica.Membership().Voters,
+		resetsRemoved: s.o.Conf.Bool("reset-removed-directives")}
+	if _, notes := startup.plan(logged); len(notes) > 0 {
+		if logged, err = s.logDirectives(notes); err != nil {
 			return nil, err
 		}
 	}
-	changes, _ := s.plan(logged)
+	changes, _ := startup.plan(logged)
 	if len(changes) == 0 {
 		return logged, nil
 	}
 	if slices.ContainsFunc(changes, func(p [2]string) bool { return p[0] == "databases" }) {
-		if err := g.checkDatabaseCount(); err != nil {
+		if err := s.checkDatabaseCount(); err != nil {
 			return nil, err
 		}
 	}
-	next, err := g.logDirectives(logged.encodeChange(g.Conf.View(), changes))
+	next, err := s.logDirectives(logged.encodeChange(s.o.Conf.View(), changes))
 	if err == nil {
-		g.logChanged(changes, logged)
+		s.logChanged(changes, logged)
 	}
 	return next, err
 }
 
-func (g *Group) logDirectives(pairs [][2]string) (loggedDirectives, error) {
-	if err := g.SubmitAndWait(ConfigRequest(pairs)...); err != nil {
+func (s *Settings) logDirectives(pairs [][2]string) (loggedDirectives, error) {
+	if err := s.o.SubmitAndWait(ConfigRequest(pairs)...); err != nil {
 		return nil, err
 	}
-	return g.awaitLogged()
+	return s.awaitLogged()
 }
 
-func (g *Group) awaitLogged() (loggedDirectives, error) {
-	defer g.machine.RUnlock()
-	if !g.machine.AwaitRLock() { // the leader may be sending a snapshot just now
+func (s *Settings) awaitLogged() (loggedDirectives, error) {
+	defer s.machine.RUnlock()
+	if !s.machine.AwaitRLock() { // the leader may be sending a snapshot just now
 		return nil, errNoState
 	}
-	return newLoggedDirectives(g.machine.Space().Config()), nil
+	return newLoggedDirectives(s.machine.Space().Config()), nil
 }
 
+// Adopt gives a joining node the pairs of another member's log.
+func (s *Settings) Adopt(pairs [][2]string) error { return s.adopt(newLoggedDirectives(pairs)) }
+
 // adopt gives this node's configuration the group's values.
-func (g *Group) adopt(logged loggedDirectives) error {
-	view := g.Conf.View()
+func (s *Settings) adopt(logged loggedDirectives) error {
+	view := s.o.Conf.View()
 	differing := slices.DeleteFunc(logged.inForce(), func(p [2]string) bool { return view.Canonical(p[0]) == p[1] })
-	if err := g.Conf.Adopt(differing); err != nil {
+	if err := s.o.Conf.Adopt(differing); err != nil {
 		return fmt.Errorf("directives kept in the log do not fit this version: %w", err)
 	}
 	return nil
@@ -174,39 +177,44 @@ func (g *Group) adopt(logged loggedDirectives) error {
 
 // KeepsGroupValue reports whether this startup will probably adopt a directive, whatever its own
 // line says. It is for decisions that come before the log is read.
-func (g *Group) KeepsGroupValue(name string) bool {
-	return len(g.JoinPlan.RaftAddressesByNode) > 1 && !g.configHistory.isEdited(name)
+func (s *Settings) KeepsGroupValue(name string) bool {
+	return s.node.HasPeers && !s.history.isEdited(name)
 }
 
 // logChanged warns about directives that this startup has changed on all members. The initial
 // directives of a new group do not count as changes.
-func (g *Group) logChanged(changed [][2]string, before map[string]string) {
+func (s *Settings) logChanged(changed [][2]string, before map[string]string) {
 	defaults := conf.Default().View()
 	for _, p := range changed {
 		was, known := before[p[0]]
 		if !known {
 			was = defaults.Canonical(p[0])
 		}
-		if known || g.revision() > 0 {
-			g.Log.Warn("This start changed a directive of the whole cluster. To keep values that CONFIG SET has set, start without "+
+		if known || s.hasWrites() {
+			s.o.Log.Warn("This start changed a directive of the whole cluster. To keep values that CONFIG SET has set, start without "+
 				"this directive", "directive", p[0], "was", was, "is", p[1])
 		}
 	}
 }
 
+func (s *Settings) hasWrites() bool {
+	defer s.machine.RUnlock()
+	return s.machine.RLock() && s.machine.Space().Store.Revision() > 0
+}
+
 // checkDatabaseCount refuses to lower the number of databases if a database beyond the new number
 // has keys, as Redis does.
-func (g *Group) checkDatabaseCount() error {
-	defer g.machine.RUnlock()
-	if !g.machine.AwaitRLock() {
+func (s *Settings) checkDatabaseCount() error {
+	defer s.machine.RUnlock()
+	if !s.machine.AwaitRLock() {
 		return errNoState
 	}
-	count, space := g.Conf.Int("databases"), g.machine.Space()
+	count, space := s.o.Conf.Int("databases"), s.machine.Space()
 	if count >= int64(space.DatabaseCount) {
 		return nil
 	}
 	for _, db := range space.Store.View().Databases() {
-		view := g.machine.View(db.Database, g.Clock.Estimate(), false)
+		view := s.machine.View(db.Database, s.o.EstimateLogTime(), false)
 		if int64(db.Database) >= count && view.Len() > 0 {
 			return fmt.Errorf("Data file was created with a Redis server configured to handle more than %d databases: number %d has "+
 				"keys; start without databases to keep the cluster's %d",

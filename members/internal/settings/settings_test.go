@@ -1,4 +1,4 @@
-package members
+package settings
 
 import (
 	"errors"
@@ -10,9 +10,9 @@ import (
 
 // TestStartWithoutState checks that a startup that finds no state reports that.
 func TestStartWithoutState(t *testing.T) {
-	g := New(Options{Conf: conf.Default()})
-	g.machine = sm.New(sm.Options{})
-	if err := g.LoadDirectives(); !errors.Is(err, errNoState) {
+	s := New(Options{Conf: conf.Default()})
+	s.machine = sm.New(sm.Options{})
+	if err := s.Load(); !errors.Is(err, errNoState) {
 		t.Error(err)
 	}
 }

@@ -1,4 +1,4 @@
-package members
+package settings
 
 import (
 	"slices"
@@ -11,7 +11,7 @@ func TestExtendedDirectives(t *testing.T) {
 	set := conf.Default()
 	set.SetAvailableMemory(1000)
 	pairs := [][2]string{{"maxmemory", "70%"}, {"maxmemory-policy", "volatile-adaptive"}, {"databases", "4"}}
-	logged := EncodeDirectives(set.View(), pairs)
+	logged := encodeDirectives(set.View(), pairs)
 	if logged[0] != [2]string{"maxmemory", "700"} || !slices.Contains(logged, [2]string{"maxmemory-policy", "volatile-lru"}) {
 		t.Errorf("an older member cannot use %q", logged)
 	}

@@ -1,4 +1,4 @@
-package members
+package settings
 
 import (
 	"encoding/json"
@@ -40,7 +40,7 @@ func givenIn(set *conf.Set) givenDirectives {
 
 // configHistory is what this startup and the last one were given.
 type configHistory struct {
-	// These do not change after Find.
+	// These do not change after Settings.Plan.
 	now  givenDirectives
 	last givenDirectives // nil if it is not known
 	path string
@@ -108,27 +108,48 @@ func (h *configHistory) isRemoved(name, value string) bool {
 	return !isGiven && wasGiven && old == value
 }
 
+// ReadRecord reads the file DIRECTIVES of a data directory.
+func (s *Settings) ReadRecord(dir string) {
+	if err := s.history.load(dir, s.o.Conf); err != nil {
+		s.o.Log.Warn("The file DIRECTIVES cannot be read, so all lines of the configuration count as unchanged", "err", err)
+	}
+}
+
+// ForgetRecord ignores what ReadRecord has read.
+func (s *Settings) ForgetRecord() { s.history.last = nil }
+
+// Plan records how the node starts.
+func (s *Settings) Plan(n Node) error {
+	if s.node = n; n.IsJoining {
+		return s.history.beginJoin()
+	}
+	return nil
+}
+
+// IsEdited reports whether an operator has added or changed the line of a directive.
+func (s *Settings) IsEdited(name string) bool { return s.history.isEdited(name) }
+
 // IsJoining reports whether this is the node's first startup in a group that existed without it.
-func (g *Group) IsJoining() bool { return g.configHistory.isJoining() && !g.JoinPlan.IsInitialMember }
+func (s *Settings) IsJoining() bool { return s.history.isJoining() && !s.node.IsInitialMember }
 
 // LastUsers returns what the last startup has passed to RecordStartup, or "" if that is not known.
-func (g *Group) LastUsers() string { return g.configHistory.last[usersEntry] }
+func (s *Settings) LastUsers() string { return s.history.last[usersEntry] }
 
 // RecordStartup records this startup's directives and users, after the group has taken the changed
 // ones.
-func (g *Group) RecordStartup(users string) {
-	g.record(func(entries givenDirectives) {
+func (s *Settings) RecordStartup(users string) {
+	s.record(func(entries givenDirectives) {
 		clear(entries)
-		maps.Copy(entries, g.configHistory.now)
+		maps.Copy(entries, s.history.now)
 		entries[usersEntry] = users
 	})
 }
 
 // RecordRewrite records the lines that CONFIG REWRITE has written, so that the next startup does
 // not take them for edits.
-func (g *Group) RecordRewrite() {
-	written := g.Conf.Written()
-	g.record(func(entries givenDirectives) {
+func (s *Settings) RecordRewrite() {
+	written := s.o.Conf.Written()
+	s.record(func(entries givenDirectives) {
 		for _, d := range conf.Directives() {
 			if value, found := written[d.Name]; found && IsShared(&d) {
 				entries[rewrittenPrefix+d.Name] = value
@@ -137,8 +158,8 @@ func (g *Group) RecordRewrite() {
 	})
 }
 
-func (g *Group) record(change func(entries givenDirectives)) {
-	if err := g.configHistory.save(change); err != nil {
-		g.Log.Warn("The file DIRECTIVES was not written, so the next start may propose the same lines again", "err", err)
+func (s *Settings) record(change func(entries givenDirectives)) {
+	if err := s.history.save(change); err != nil {
+		s.o.Log.Warn("The file DIRECTIVES was not written, so the next start may propose the same lines again", "err", err)
 	}
 }

@@ -1,4 +1,4 @@
-package members
+package settings
 
 import (
 	"slices"
@@ -22,8 +22,8 @@ import (
 // ExtendedPrefix begins the name of the second pair.
 const ExtendedPrefix = "extended/"
 
-// EncodeDirectives returns the pairs that stand for directives with canonical values in the log.
-func EncodeDirectives(view *conf.View, pairs [][2]string) (logged [][2]string) {
+// encodeDirectives returns the pairs that stand for directives with canonical values in the log.
+func encodeDirectives(view *conf.View, pairs [][2]string) (logged [][2]string) {
 	for _, p := range pairs {
 		fallback, extended := view.Fallback(p[0], p[1])
 		if logged = append(logged, [2]string{p[0], fallback}); extended {
@@ -33,7 +33,7 @@ func EncodeDirectives(view *conf.View, pairs [][2]string) (logged [][2]string) {
 	return logged
 }
 
-// decodeDirectives is the inverse of EncodeDirectives.
+// decodeDirectives is the inverse of encodeDirectives.
 func decodeDirectives(logged [][2]string) [][2]string {
 	pairs := slices.DeleteFunc(slices.Clone(logged), func(p [2]string) bool { return strings.HasPrefix(p[0], ExtendedPrefix) })
 	for _, p := range logged {

@@ -1,4 +1,4 @@
-package members
+package settings
 
 import (
 	"cmp"
@@ -19,23 +19,23 @@ func undersizedName(node uint64) string { return "member-undersized/" + strconv.
 
 // memoryUpdates returns what the log does not know yet about the members' memory: the size for this
 // node, and 0 for nodes that are no longer members.
-func (g *Group) memoryUpdates(logged loggedDirectives) (updates [][2]string) {
+func (s *Settings) memoryUpdates(logged loggedDirectives) (updates [][2]string) {
 	update := func(name, value string) {
 		if logged[name] != value {
 			updates = append(updates, [2]string{name, value})
 		}
 	}
-	self, members := g.replica.ID(), g.replica.Membership()
+	self, members := s.replica.ID(), s.replica.Membership()
 	for _, name := range slices.Sorted(maps.Keys(logged)) {
 		node, ok := keyspace.ParseMemberMemoryDirective(name)
 		if _, is := members.Role(node); ok && !is && node != self {
 			update(name, "0")
 		}
 	}
-	bytes, mark := g.MemoryLimitBytes, ""
-	if g.isUndersized(logged) {
+	bytes, mark := s.o.MemoryLimitBytes, ""
+	if s.isUndersized(logged) {
 		mark = "yes"
-		if g.machine.Semantics() < uint64(keyspace.SemanticsOfUndersizedMembers) { // older members ignore the mark
+		if s.machine.Semantics() < uint64(keyspace.SemanticsOfUndersizedMembers) { // older members ignore the mark
 			bytes = 0
 		}
 	}
@@ -45,28 +45,28 @@ func (g *Group) memoryUpdates(logged loggedDirectives) (updates [][2]string) {
 }
 
 // isUndersized reports whether this node has the mark, or is about to get it.
-func (g *Group) isUndersized(logged loggedDirectives) bool {
-	self := g.replica.ID()
+func (s *Settings) isUndersized(logged loggedDirectives) bool {
+	self := s.replica.ID()
 	_, isLogged := logged[keyspace.MemberMemoryDirective(self)]
-	wouldShrinkCache := !isLogged && g.IsJoining() && strings.HasSuffix(logged["maxmemory"], "%")
-	return (wouldShrinkCache || logged[undersizedName(self)] != "") && g.MemoryLimitBytes < logged.smallestMemory(self)
+	wouldShrinkCache := !isLogged && s.IsJoining() && strings.HasSuffix(logged["maxmemory"], "%")
+	return (wouldShrinkCache || logged[undersizedName(self)] != "") && s.o.MemoryLimitBytes < logged.smallestMemory(self)
 }
 
 // clearObsoleteMark removes this node's mark once the larger members have left.
-func (g *Group) clearObsoleteMark(logged loggedDirectives) {
-	if name := undersizedName(g.replica.ID()); logged[name] != "" && !g.isUndersized(logged) {
-		g.Submit(ConfigRequest([][2]string{{name, ""}}), nil)
+func (s *Settings) clearObsoleteMark(logged loggedDirectives) {
+	if name := undersizedName(s.replica.ID()); logged[name] != "" && !s.isUndersized(logged) {
+		s.o.Submit(ConfigRequest([][2]string{{name, ""}}), nil)
 	}
 }
 
 // percentageBase returns the bytes to which a percentage in maxmemory refers, or 0 if no member
 // knows its memory.
-func (g *Group) percentageBase(logged loggedDirectives) int64 {
-	others := logged.smallestMemory(g.replica.ID())
-	if g.isUndersized(logged) {
+func (s *Settings) percentageBase(logged loggedDirectives) int64 {
+	others := logged.smallestMemory(s.replica.ID())
+	if s.isUndersized(logged) {
 		return others
 	}
-	return minKnown(others, g.MemoryLimitBytes)
+	return minKnown(others, s.o.MemoryLimitBytes)
 }
 
 // smallestMemory returns the smallest memory of the other members that are not undersized.
