@@ -272,50 +272,26 @@ func aclLoad(s *Session, _ [][]byte) resp.Value {
 	if s.svc.users.File() == "" {
 		return errNoACLFile
 	}
-	return s.ChangeUsers(func(now accounts.AppliedUsers) ([]keyspace.User, error) {
-		list, err := s.svc.users.ReadFile()
-		if err != nil {
-			return nil, err
-		}
-		list = withDefault(list)
-		s.svc.users.SetWritten(list)
-		return append(now.Replace(list), now.Seen(list)...), nil
-	}, resp.OK)
-}
-
-// withDefault returns the list with the default user added, if it is missing.
-func withDefault(list []*acl.User) []*acl.User {
-	for _, u := range list {
-		if u.Name == acl.Default {
-			return list
-		}
-	}
-	return append(list, acl.NewDefault())
-}
-
-// aclSave writes the group's users to this node's ACL file. It also records that the group has seen
-// them, so that the next startup does not import them again.
-func aclSave(s *Session, _ [][]byte) resp.Value {
-	if s.svc.users.File() == "" {
-		return errNoACLFile
-	}
-	return s.saveUsers(func(list []*acl.User) resp.Value {
-		if err := s.svc.conf.WriteUsers(s.svc.users.File(), strings.Join(userLines(list), "\n")+"\n"); err != nil {
-			s.svc.log.Warn("The users were not saved", "err", err)
-			return resp.Error("ERR There was an error trying to save the ACLs. Please check the server logs for more information")
-		}
-		s.svc.users.SetWritten(list)
+	change, loaded := s.svc.users.LoadFile()
+	return s.ChangeUsers(change, func() resp.Value {
+		loaded()
 		return resp.OK()
 	})
 }
 
-// saveUsers records in the log that the group has seen its current users, and then calls write,
-// which saves them to a file.
-func (s *Session) saveUsers(write func(list []*acl.User) resp.Value) resp.Value {
+// aclSave writes the group's users to this node's ACL file.
+func aclSave(s *Session, _ [][]byte) resp.Value {
+	if s.svc.users.File() == "" {
+		return errNoACLFile
+	}
 	list := s.svc.users.All()
-	return s.ChangeUsers(func(now accounts.AppliedUsers) ([]keyspace.User, error) {
-		return now.Saved(list), nil
-	}, func() resp.Value { return write(list) })
+	return s.ChangeUsers(func(now accounts.AppliedUsers) ([]keyspace.User, error) { return now.Saved(list), nil }, func() resp.Value {
+		if err := s.svc.users.SaveFile(list); err != nil {
+			s.svc.log.Warn("The users were not saved", "err", err)
+			return resp.Error("ERR There was an error trying to save the ACLs. Please check the server logs for more information")
+		}
+		return resp.OK()
+	})
 }
 
 // aclShowMax is how many entries ACL LOG shows without a count.

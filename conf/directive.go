@@ -84,7 +84,7 @@ type Directive struct {
 	Mutable   bool // CONFIG SET may change it
 	StartOnly bool // although Mutable, as in Redis, a running server accepts only the present value
 	Protected bool // CONFIG SET may change it only as enable-protected-configs allows
-	Sensitive bool // its value must not reach logs, SLOWLOG or MONITOR
+	Sensitive bool // its value must not reach logs, SLOWLOG, MONITOR or the process list
 	Hidden    bool // shown by CONFIG GET only if it is named in full
 	Volatile  bool // CONFIG SET to the same value is a change: the file it names may have a new content
 	Unset     bool // an empty value means "not set", and CONFIG REWRITE then leaves no line

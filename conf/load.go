@@ -61,7 +61,7 @@ func (e *FileError) Error() string {
 		file = " " + file
 	}
 	return fmt.Sprintf("*** FATAL CONFIG FILE ERROR (Redoubt) ***\nReading the configuration file%s, at line %d\n>>> '%s'\n%s",
-		file, e.Line, hideBackupURL(e.Text), e.Reason)
+		file, e.Line, hideSecret(e.Text), e.Reason)
 }
 
 // Load reads the configuration from the arguments after the program's name, as redis-server does:
@@ -131,7 +131,7 @@ func LoadOver(defaults, args []string, stdin io.Reader) (*Set, []Notice, error) 
 		l.view.postponeDeletion()
 	}
 	err := l.absolutePaths()
-	s.recordWritten()
+	s.recordWritten("")
 	return s, l.notices, err
 }
 

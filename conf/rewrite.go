@@ -46,7 +46,7 @@ func (s *Set) rewrite(users [][]string) error {
 	if err != nil {
 		return fmt.Errorf("Rewriting config file: %s", systemErrorText(err))
 	}
-	s.recordWritten()
+	s.recordWritten(text)
 	return nil
 }
 

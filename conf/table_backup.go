@@ -3,7 +3,6 @@ package conf
 import (
 	"errors"
 	"io"
-	"regexp"
 	"strings"
 
 	"filippo.io/age"
@@ -59,10 +58,4 @@ func validRecipients(value string) error {
 		return errors.New("it must be public keys of one kind, as age-keygen -y prints them")
 	}
 	return nil
-}
-
-// hideBackupURL removes the value from a line that sets backup-url or backup-recipients. A line may
-// be invalid because it has a secret.
-func hideBackupURL(line string) string {
-	return regexp.MustCompile(`(?is)^(\s*"?backup-(?:url|recipients)"?)[\s=].*`).ReplaceAllString(line, "$1 (redacted)")
 }

@@ -86,14 +86,17 @@ func (s *Set) Written() map[string]string {
 }
 
 // recordWritten notes that the file has the current values. Options of the command line override
-// the file, so they keep theirs.
-func (s *Set) recordWritten() {
+// the file, so they keep theirs. rewritten is the text that Rewrite has written, which may have
+// lines that were added since Load.
+func (s *Set) recordWritten(rewritten string) {
+	file := configRewriter{catalog: s.View().catalog, reusableLinesByName: map[string][]int{}}
+	file.read(rewritten)
 	view, before, written := s.View(), s.Written(), map[string]string{}
 	for _, d := range view.catalog.directives {
 		switch value, wasWritten := before[d.Name]; {
 		case wasWritten && s.givenAsOption[d.Name]:
 			written[d.Name] = value
-		case wasWritten, s.Given(d.Name), !view.IsDefault(d.Name):
+		case wasWritten, s.Given(d.Name), !view.IsDefault(d.Name), len(file.reusableLinesByName[d.Name]) > 0:
 			written[d.Name] = view.Canonical(d.Name)
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/clients"
 	"github.com/redoubt-db/redoubt/clients/accounts"
 	"github.com/redoubt-db/redoubt/clients/argv"
@@ -160,17 +159,11 @@ func canListen(next *conf.View) bool {
 func (srv *Server) configRewrite(s *clients.Session, _ [][]byte) resp.Value {
 	srv.syncDirectives()
 	if srv.conf.File() == "" || srv.users.File() != "" || !srv.users.Shared() {
-		return srv.rewriteReply(srv.conf.Rewrite())
+		return srv.rewriteReply(srv.users.RewriteConf(nil))
 	}
 	list := srv.users.All()
 	markSaved := func(now accounts.AppliedUsers) ([]keyspace.User, error) { return now.Saved(list), nil }
-	return s.ChangeUsers(markSaved, func() resp.Value {
-		err := srv.conf.RewriteUsers(userWords(list))
-		if err == nil {
-			srv.users.SetWritten(list)
-		}
-		return srv.rewriteReply(err)
-	})
+	return s.ChangeUsers(markSaved, func() resp.Value { return srv.rewriteReply(srv.users.RewriteConf(list)) })
 }
 
 // syncDirectives adopts what other members have set since the last round of housekeeping.
@@ -281,12 +274,4 @@ func passwordOf(set *conf.Set, pairs [][2]string) (password string, found bool) 
 		}
 	}
 	return password, found
-}
-
-// userWords returns the users as lines of the configuration file, each split into words.
-func userWords(list []*acl.User) (lines [][]string) {
-	for _, u := range list {
-		lines = append(lines, u.Words())
-	}
-	return lines
 }

@@ -277,11 +277,10 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	srv.group.AwaitTime()
 	srv.group.RaiseSemanticsIfSingleNode()
 	srv.group.AnnounceAndWait()
-	usersHash, err := srv.users.Start(accounts.Startup{IsJoining: srv.group.Settings.IsJoining(), LastHash: srv.group.Settings.LastUsers()})
-	if err != nil {
+	if err := srv.users.Start(usersStartup(srv.group)); err != nil {
 		return err
 	}
-	srv.group.Settings.RecordStartup(usersHash)
+	srv.group.Settings.RecordStartup()
 	if err := srv.importer.Import(srv.replica.Base); err != nil {
 		return err
 	}

@@ -2,6 +2,9 @@ package server
 
 import (
 	"time"
+
+	"github.com/redoubt-db/redoubt/clients/accounts"
+	"github.com/redoubt-db/redoubt/members"
 )
 
 // startupReportInterval is the time between two log lines about the progress of startup. Most
@@ -28,4 +31,12 @@ func (srv *Server) reportStartup(done <-chan struct{}) {
 			srv.log.Info("Applying the log", "applied", applied, "of", last, "for", time.Since(began).Round(time.Second))
 		}
 	}
+}
+
+// usersStartup lets package accounts keep its record in the file DIRECTIVES.
+func usersStartup(g *members.Group) accounts.Startup {
+	s := accounts.Startup{IsJoining: g.Settings.IsJoining(), IsRestart: g.Settings.HasRecord(),
+		Save: func(r accounts.Record) { g.Settings.RecordUsers(r.Hash, r.PassedEdit) }}
+	s.Last.Hash, s.Last.PassedEdit = g.Settings.LastUsers()
+	return s
 }

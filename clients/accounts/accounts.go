@@ -6,7 +6,7 @@
 // unrestricted user costs one comparison.
 //
 // While the group has no users, each node uses those in its own configuration. They are imported
-// into the group when they are new (import.go).
+// into the group when they were edited (import.go).
 package accounts
 
 import (
@@ -69,7 +69,8 @@ type Users struct {
 	reviewRunning                  atomic.Bool                  // Review is running
 	usesGroupUsers                 atomic.Bool                  // the accounts are the group's, not the configuration's
 
-	startup          Startup                      // set by Start
+	startup          Startup // set by Start
+	files            fileState
 	writtenUsers     atomic.Pointer[startupUsers] // what the configuration defines; nil if nothing
 	warning          string                       // the last result of Warning
 	warningIsCurrent atomic.Bool

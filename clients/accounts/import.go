@@ -9,13 +9,24 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// The group imports the users of a configuration at the first restart after they were edited, and
-// records their hash. It also records what ACL LOAD reads, and what ACL SAVE and CONFIG REWRITE
-// write. So a change by ACL SETUSER survives a restart with the same file, and also the rollout of
-// one new file to the remaining members. A joining node imports nothing.
+// A configuration was edited if its users differ from those that the node last read from it or
+// wrote to it (files.go). The group imports an edit at the next startup, and remembers its last
+// one. When that edit reaches the other members, it does not undo what ACL SETUSER has done since.
+// But a member whose file has had that edit before is being rolled back:
+//
+//	member 1: A -> B             imported, and now the last edit
+//	member 2: A -> B             not imported again
+//	member 2: ACL SAVE writes C  its file has passed the last edit
+//	member 2: C -> B             imported
+//
+// A joining node imports nothing.
 
-// seenLine is the server's own line that lists those hashes, oldest first.
+// The server's own lines.
 const (
+	editLine = " edit" // the hash of the last edit, and a number that tells equal edits apart
+
+	// seenLine lists the hashes of what any member has read or written, oldest first. It is for nodes
+	// without an exact Record, and for members of releases before 0.7.0.
 	seenLine     = " seen"
 	seenMax      = 100
 	seenHashSize = 16 // characters
@@ -27,32 +38,43 @@ const (
 // Startup describes how this node has started.
 type Startup struct {
 	IsJoining bool
-	LastHash  string // the result of Users.Start at the last startup; "" if it is not known
+	IsRestart bool   // a node has run on this directory before, unlike on a restored one
+	Last      Record // the last argument of Save
+	Save      func(Record)
 }
 
-// Start imports the users of the configuration if the startup calls for that, and returns their
-// hash. It comes before any call of Review.
-func (u *Users) Start(s Startup) (hash string, err error) {
+// Start imports the users of the configuration if the startup calls for that. It comes before any
+// call of Review.
+func (u *Users) Start(s Startup) error {
 	s.IsJoining = s.IsJoining && u.GroupSupportsUsers() // otherwise there are none to adopt
-	u.startup, hash = s, noUsersHash
-	if written := u.writtenUsers.Load(); written != nil {
-		hash = written.hash()
+	u.startup = s
+	if err := u.ImportIntoGroup(); err != nil {
+		return err
 	}
-	return hash, u.ImportIntoGroup()
+	u.files.mu.Lock()
+	defer u.files.mu.Unlock()
+	u.files.record, u.files.save = s.Last, s.Save
+	u.record(u.files.source)
+	return nil
 }
 
 // imports reports whether the users of a configuration replace those of the group.
-func (s Startup) imports(g *startupUsers, seen []string) bool {
+func (s Startup) imports(g *startupUsers, seen []string, lastEdit string) bool {
 	hash := g.hash()
-	switch position := slices.Index(seen, hash); {
+	isSeen := func(hashes ...string) bool {
+		return slices.ContainsFunc(hashes, func(h string) bool { return slices.Contains(seen, h) })
+	}
+	switch {
 	case s.IsJoining:
 		return false
-	case s.LastHash != "" && s.LastHash != hash: // edited: unless the group has taken it after this node's previous one
-		return position < 0 || position < slices.Index(seen, s.LastHash)
-	case s.LastHash == hash && len(seen) > 0:
+	case s.Last.Hash == hash:
+		return len(seen) == 0 // the group could not have users at the last startup
+	case s.Last.isExact():
+		return !strings.HasPrefix(lastEdit, hash) || s.Last.PassedEdit == lastEdit
+	case s.IsRestart && (len(seen) == seenMax || isSeen(g.commandHashes...)): // the node may have written the file itself
 		return false
 	}
-	return !slices.ContainsFunc(seen, func(h string) bool { return h == hash || h == g.legacyHash || h == hash+joinedSuffix })
+	return !isSeen(hash, hash+joinedSuffix) && !isSeen(g.readHashes...)
 }
 
 // ImportIntoGroup proposes this node's configured users to the group, if all members support users
@@ -67,10 +89,10 @@ func (u *Users) ImportIntoGroup() error {
 		seen := strings.Fields(now.space.UserLine(seenLine))
 		switch changed = false; {
 		case g.keepExisting && now.space.UsersSerial() > 0:
-		case u.startup.imports(g, seen):
+		case u.startup.imports(g, seen, now.space.UserLine(editLine)):
 			changes := now.changesBy(g)
 			changed = len(changes) > 0
-			return append(changes, now.recordSeen(g.hash())), nil
+			return append(changes, now.recordEdit(g.hash())...), nil
 		case u.startup.IsJoining && !slices.Contains(seen, g.hash()):
 			return []keyspace.User{now.recordSeen(g.hash() + joinedSuffix)}, nil
 		}
@@ -101,21 +123,21 @@ func (a AppliedUsers) changesBy(g *startupUsers) []keyspace.User {
 	return []keyspace.User{Line(requirePassword(u, g.password))}
 }
 
-// Seen returns the change that records that the group has seen the users in list, which were just
-// read from a file. It returns nil if that is already the newest record.
-func (a AppliedUsers) Seen(list []*acl.User) []keyspace.User {
-	hash := hashOf(list)
+// recordEdit returns the lines that make a configuration the group's last edit.
+func (a AppliedUsers) recordEdit(hash string) []keyspace.User {
+	return []keyspace.User{a.recordSeen(hash), {Name: editLine, ACLLine: fmt.Sprint(hash, " ", a.space.UsersSerial())}}
+}
+
+// Saved returns the change that adds to seenLine the users that are about to be written to a file.
+// It notes them as the next start will read them: without the redundant rules that ACL SETUSER
+// keeps. Reading must keep dropping those, or an upgrade would change the hash of an unchanged
+// file, which would then undo later changes.
+func (a AppliedUsers) Saved(list []*acl.User) []keyspace.User {
+	hash := hashOf(asRead(a.Rules, list))
 	if strings.HasSuffix(a.space.UserLine(seenLine), hash) {
 		return nil
 	}
 	return []keyspace.User{a.recordSeen(hash)}
-}
-
-// Saved is Seen for users that were just written to a file. It notes them as the next start will
-// read them: without the redundant rules that ACL SETUSER keeps. Reading must keep dropping those,
-// or an upgrade would change the hash of an unchanged file, which would then undo later changes.
-func (a AppliedUsers) Saved(list []*acl.User) []keyspace.User {
-	return a.Seen(asRead(a.Rules, list))
 }
 
 // asRead returns users as they are after they were written to a file and read again.

@@ -19,11 +19,17 @@ type startupUsers struct {
 	users        []*acl.User // all of them; nil if only a password was given
 	password     string      // requirepass, if users does not have the default user
 	keepExisting bool        // do not change the group's existing users: the password is masterauth, see AdoptPassword
-	legacyHash   string      // the hash as releases before 0.6.0 compute it: without acl.Rules.KeepWithTxn
+
+	// Other hashes under which seenLine may list the same configuration.
+	readHashes    []string // by the startup of any release
+	commandHashes []string // by ACL LOAD or CONFIG SET, if requirepass supplies the default user
 }
 
 // hash is equal for two startups with the same users and password.
 func (u *startupUsers) hash() string {
+	if u == nil {
+		return noUsersHash
+	}
 	if u.users == nil {
 		return acl.HashPassword([]byte("requirepass " + acl.HashPassword([]byte(u.password))))[:seenHashSize]
 	}
@@ -39,38 +45,74 @@ func hashOf(list []*acl.User) string {
 	return acl.HashPassword([]byte(strings.Join(lines, "\n")))[:seenHashSize]
 }
 
+// source is the part of a configuration that defines users.
+type source struct {
+	aclFile     string     // the content of aclfile
+	lines       [][]string // the arguments of the user directives
+	password    string     // requirepass
+	allChannels bool       // acl-pubsub-default
+}
+
 // LoadConfigured reads the configuration. Until the group has users, this node uses the configured
 // ones.
-func (u *Users) LoadConfigured() error {
-	rules := u.Rules()
-	list, err := u.configured(rules)
-	if err != nil {
+func (u *Users) LoadConfigured() (err error) {
+	src := source{lines: u.Conf.Users(), password: u.Conf.String("requirepass"), allChannels: u.Rules().Channels}
+	if u.File() != "" && len(src.lines) == 0 {
+		if src.aclFile, err = readFile(u.File()); err != nil {
+			return fmt.Errorf(aclErrors, err)
+		}
+	}
+	g, err := u.parse(src)
+	if u.files.source = src; g == nil {
 		return err
 	}
-	rules.KeepWithTxn = false
-	legacy, err := u.configured(rules)
-	if err != nil {
-		return err
+	for _, user := range g.users {
+		if u.put(user); user.Name == acl.Default && src.password != "" && (user.NoPass || !user.Admits([]byte(src.password))) {
+			u.Log.Warn("requirepass is ignored, because a user directive or aclfile defines the default user with other passwords or none")
+		}
 	}
-	password := u.Conf.String("requirepass")
-	if list != nil && !slices.ContainsFunc(list, func(user *acl.User) bool { return user.Name == acl.Default }) {
-		implied := requirePassword(acl.NewDefault(), password)
-		list, legacy, password = append(list, implied), append(legacy, implied), ""
+	if g.users == nil {
+		u.SetLocalPassword(g.password)
 	}
-	if i := slices.IndexFunc(list, func(user *acl.User) bool { return user.Name == acl.Default }); i >= 0 && password != "" &&
-		(list[i].NoPass || !list[i].Admits([]byte(password))) {
-		u.Log.Warn("requirepass is ignored, because a user directive or aclfile defines the default user with other passwords or none")
-	}
-	for _, user := range list {
-		u.put(user)
-	}
-	if list != nil {
-		u.configuredUsers.Store(&startupUsers{users: list, legacyHash: hashOf(legacy)})
-	} else if password != "" {
-		u.SetLocalPassword(password)
-	}
-	u.writtenUsers.Store(u.configuredUsers.Load())
+	u.configuredUsers.Store(g)
+	u.writtenUsers.Store(g)
 	return nil
+}
+
+const aclErrors = "Aborting Redoubt startup because of ACL errors: %w"
+
+// parse returns what a startup makes of a source, or nil if that defines no users.
+func (u *Users) parse(src source) (*startupUsers, error) {
+	g := &startupUsers{}
+	for _, keepWithTxn := range []bool{false, true} { // releases before 0.6.0 did not keep these rules
+		list, err := u.configured(src, acl.Rules{Commands: u.Commands, Channels: src.allChannels, KeepWithTxn: keepWithTxn})
+		if err != nil {
+			return nil, err
+		}
+		if g.users = list; list == nil {
+			continue
+		}
+		g.users = withDefault(list, src.password)
+		g.readHashes = append(g.readHashes, hashOf(g.users))
+		if len(g.users) > len(list) {
+			g.commandHashes = append(g.commandHashes, hashOf(withDefault(list, "")), (&startupUsers{password: src.password}).hash())
+		}
+	}
+	switch {
+	case g.users != nil:
+		return g, nil
+	case src.password != "":
+		return &startupUsers{password: src.password}, nil
+	}
+	return nil, nil
+}
+
+// withDefault adds the default user to a list that lacks it.
+func withDefault(list []*acl.User, password string) []*acl.User {
+	if slices.ContainsFunc(list, func(user *acl.User) bool { return user.Name == acl.Default }) {
+		return list
+	}
+	return append(slices.Clip(list), requirePassword(acl.NewDefault(), password))
 }
 
 // SetLocalPassword sets or removes the default user's password on this node, until the group has
@@ -117,8 +159,8 @@ func requirePassword(u *acl.User, password string) *acl.User {
 
 // configured returns the users of user lines or aclfile. It returns nil if there are none, or only
 // the usual default user that CONFIG REWRITE leaves in every file of Redis.
-func (u *Users) configured(rules acl.Rules) (list []*acl.User, err error) {
-	lines, path := u.Conf.Users(), u.File()
+func (u *Users) configured(src source, rules acl.Rules) (list []*acl.User, err error) {
+	lines, path := src.lines, u.File()
 	switch {
 	case path != "" && len(lines) > 0:
 		return nil, errors.New("Configuring Redoubt with users defined in the configuration file and at the same setting an ACL file " +
@@ -126,8 +168,8 @@ func (u *Users) configured(rules acl.Rules) (list []*acl.User, err error) {
 			"This setup is very likely to lead to configuration errors and security holes, please define either an ACL file or declare " +
 			"users directly in the configuration file, but not both.")
 	case path != "":
-		if list, err = readFile(path, rules); err != nil {
-			return nil, fmt.Errorf("Aborting Redoubt startup because of ACL errors: %w", err)
+		if list, err = rules.ReadFile(path, src.aclFile); err != nil {
+			return nil, fmt.Errorf(aclErrors, err)
 		}
 		if list == nil {
 			list = []*acl.User{}
@@ -165,13 +207,10 @@ func (u *Users) File() string {
 	return filepath.Join(u.Conf.String("dir"), path)
 }
 
-// ReadFile returns the users of that file.
-func (u *Users) ReadFile() ([]*acl.User, error) { return readFile(u.File(), u.Rules()) }
-
-func readFile(path string, rules acl.Rules) ([]*acl.User, error) {
+func readFile(path string) (string, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return nil, fmt.Errorf("Error loading ACLs, opening file '%s': %w", path, errors.Unwrap(err))
+		return "", fmt.Errorf("Error loading ACLs, opening file '%s': %w", path, errors.Unwrap(err))
 	}
-	return rules.ReadFile(path, string(text))
+	return string(text), nil
 }

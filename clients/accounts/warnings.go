@@ -1,10 +1,8 @@
 package accounts
 
-import "github.com/redoubt-db/redoubt/acl"
-
-// SetWritten records that this node's configuration defines these users now.
-func (u *Users) SetWritten(list []*acl.User) {
-	u.writtenUsers.Store(&startupUsers{users: list})
+// setWritten records that this node's configuration defines these users now.
+func (u *Users) setWritten(g *startupUsers) {
+	u.writtenUsers.Store(g)
 	u.warningIsCurrent.Store(false)
 }
 
@@ -23,7 +21,7 @@ func (u *Users) compareWithWritten() string {
 	written, all := u.writtenUsers.Load(), u.All()
 	switch {
 	case written == nil:
-		if last := u.startup.LastHash; last != "" && last != noUsersHash && (len(all) > 1 || !u.NeedsNoPassword()) {
+		if last := u.startup.Last.Hash; last != "" && last != noUsersHash && (len(all) > 1 || !u.NeedsNoPassword()) {
 			return "The password or the users were removed from this node's configuration, but the group keeps them." + remedy
 		}
 	case written.users == nil && (u.Default().NoPass || !u.Default().Admits([]byte(written.password))),

@@ -1,24 +1,26 @@
 package main
 
 import (
-	"slices"
 	"strings"
 	"unsafe"
-)
 
-// secretOptions are the options whose values must not appear in the process list.
-var secretOptions = []string{"requirepass", "masterauth", "tls-key-file-pass", "tls-client-key-file-pass", "user", "pass"}
+	"github.com/redoubt-db/redoubt/conf"
+)
 
 // hideSecrets returns a copy of the command line and overwrites the passwords in the original, so
 // that ps prints asterisks. Passwords in a configuration file or on standard input never appear
 // there.
 func hideSecrets(args []string) []string {
+	directives := conf.Default().View()
 	copied := make([]string, len(args))
 	secret, needsValue := false, false // the next arguments are values of a secret option; that option still needs its first value
+	isUser := false
 	for i, arg := range args {
 		copied[i] = strings.Clone(arg)
 		name, option := strings.CutPrefix(copied[i], "-")
-		if !option || needsValue { // an option takes the next argument, whatever it looks like
+		// An option takes the next argument, whatever it looks like. Later ones may be rules of a user,
+		// such as -@admin.
+		if !option || needsValue || isUser && !strings.HasPrefix(name, "-") {
 			if secret {
 				overwrite(arg)
 			}
@@ -26,11 +28,12 @@ func hideSecrets(args []string) []string {
 			continue
 		}
 		name = strings.TrimPrefix(name, "-")
-		end := strings.IndexAny(name, " =")
+		end := strings.IndexAny(name, " \t=")
 		if end < 0 {
 			end = len(name)
 		}
-		secret = slices.Contains(secretOptions, strings.ToLower(name[:end]))
+		secret = directives.IsSecret(name[:end]) || name[:end] == "pass" // the password of the tools
+		isUser = strings.EqualFold(name[:end], "user")
 		needsValue = secret && end == len(name)
 		if secret && !needsValue { // "--requirepass secret" in one argument
 			overwrite(arg[len(arg)-len(name)+end+1:])

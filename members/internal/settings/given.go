@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 
 	"github.com/redoubt-db/redoubt/conf"
@@ -15,15 +16,17 @@ import (
 
 // A line of a configuration is ambiguous. It may be years old, and must then not undo CONFIG SET at
 // each restart. But an operator who has just edited it means it. So the file DIRECTIVES records
-// what the last startup was given.
+// what the node last read from its configuration or wrote to it.
 
 // givenDirectives has the shared directives of a node's configuration, with canonical values.
 type givenDirectives map[string]string
 
 // Further entries of the file, which release 0.5.0 ignores.
 const (
-	rewrittenPrefix = "rewritten/"   // before the name of a directive: the value that CONFIG REWRITE wrote
-	usersEntry      = "node/users"   // identifies the users of the configuration
+	rewrittenPrefix = "rewritten/" // before the name of a directive: what CONFIG REWRITE of release 0.6.0 wrote
+	passedPrefix    = "passed/"    // before the name of a directive: the newest edit that its line has had and lost
+	usersEntry      = "node/users" // see accounts.Record
+	usersEditEntry  = "node/users-edit"
 	joiningEntry    = "node/joining" // present until the first startup in a group is complete
 )
 
@@ -61,7 +64,12 @@ func (h *configHistory) load(dir string, set *conf.Set) error {
 		err = json.Unmarshal(text, &last)
 	}
 	if err == nil {
-		h.last, h.saved = last, last
+		h.last, h.saved = maps.Clone(last), last
+		for entry, value := range last {
+			if name, ok := strings.CutPrefix(entry, rewrittenPrefix); ok {
+				h.last[name] = value
+			}
+		}
 	}
 	return err
 }
@@ -71,7 +79,9 @@ func (h *configHistory) save(change func(entries givenDirectives)) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	entries := givenDirectives{}
-	maps.Copy(entries, h.saved)
+	if maps.Copy(entries, h.saved); h.saved == nil {
+		maps.Copy(entries, h.now) // or the next startup would take all lines for added ones
+	}
 	if change(entries); h.saved != nil && maps.Equal(entries, h.saved) {
 		return nil
 	}
@@ -86,7 +96,10 @@ func (h *configHistory) save(change func(entries givenDirectives)) error {
 // beginJoin marks the node as joining, also for a startup that resumes an interrupted one.
 func (h *configHistory) beginJoin() error {
 	h.last = givenDirectives{joiningEntry: "yes"}
-	return h.save(func(entries givenDirectives) { maps.Copy(entries, h.last) })
+	return h.save(func(entries givenDirectives) {
+		clear(entries)
+		maps.Copy(entries, h.last)
+	})
 }
 
 func (h *configHistory) isJoining() bool { return h.last[joiningEntry] != "" }
@@ -94,11 +107,14 @@ func (h *configHistory) isJoining() bool { return h.last[joiningEntry] != "" }
 // isEdited reports whether an operator has added or changed a line since the last startup.
 func (h *configHistory) isEdited(name string) bool {
 	value, isGiven := h.now[name]
-	had := func(entry string) bool {
-		old, found := h.last[entry]
-		return found && old == value
-	}
-	return isGiven && h.last != nil && !h.isJoining() && !had(name) && !had(rewrittenPrefix+name)
+	old, wasGiven := h.last[name]
+	return isGiven && h.last != nil && !h.isJoining() && (!wasGiven || old != value)
+}
+
+// isNewEdit is isEdited, except for an edit that another member has brought to the group already.
+// If this node's line has had that edit before, it is being rolled back, and that is a new edit.
+func (h *configHistory) isNewEdit(name string, logged loggedDirectives) bool {
+	return h.isEdited(name) && (!logged.isLastEdit(name, h.now[name]) || h.last[passedPrefix+name] == logged[editPrefix+name])
 }
 
 // isRemoved reports whether the last startup had a line with this value, and this one has none.
@@ -132,27 +148,38 @@ func (s *Settings) IsEdited(name string) bool { return s.history.isEdited(name) 
 // IsJoining reports whether this is the node's first startup in a group that existed without it.
 func (s *Settings) IsJoining() bool { return s.history.isJoining() && !s.node.IsInitialMember }
 
-// LastUsers returns what the last startup has passed to RecordStartup, or "" if that is not known.
-func (s *Settings) LastUsers() string { return s.history.last[usersEntry] }
+// HasRecord reports whether an earlier startup has left the file DIRECTIVES.
+func (s *Settings) HasRecord() bool { return s.history.last != nil }
 
-// RecordStartup records this startup's directives and users, after the group has taken the changed
-// ones.
-func (s *Settings) RecordStartup(users string) {
-	s.record(func(entries givenDirectives) {
-		clear(entries)
-		maps.Copy(entries, s.history.now)
-		entries[usersEntry] = users
-	})
+// LastUsers returns what the last process has passed to RecordUsers.
+func (s *Settings) LastUsers() (hash, passedEdit string) {
+	return s.history.last[usersEntry], s.history.last[usersEditEntry]
 }
+
+// RecordUsers stores an accounts.Record.
+func (s *Settings) RecordUsers(hash, passedEdit string) {
+	s.record(func(entries givenDirectives) { entries[usersEntry], entries[usersEditEntry] = hash, passedEdit })
+}
+
+// RecordStartup records this startup's directives, after the group has taken the edited ones.
+func (s *Settings) RecordStartup() { s.recordLines(s.history.now) }
 
 // RecordRewrite records the lines that CONFIG REWRITE has written, so that the next startup does
 // not take them for edits.
-func (s *Settings) RecordRewrite() {
-	written := s.o.Conf.Written()
+func (s *Settings) RecordRewrite() { s.recordLines(s.o.Conf.Written()) }
+
+func (s *Settings) recordLines(lines map[string]string) {
+	logged := s.logged()
 	s.record(func(entries givenDirectives) {
+		delete(entries, joiningEntry)
 		for _, d := range conf.Directives() {
-			if value, found := written[d.Name]; found && IsShared(&d) {
-				entries[rewrittenPrefix+d.Name] = value
+			value, isGiven := lines[d.Name]
+			if old, wasGiven := entries[d.Name]; wasGiven && (!isGiven || old != value) && logged.isLastEdit(d.Name, old) {
+				entries[passedPrefix+d.Name] = logged[editPrefix+d.Name]
+			}
+			delete(entries, rewrittenPrefix+d.Name)
+			if delete(entries, d.Name); isGiven && IsShared(&d) {
+				entries[d.Name] = value
 			}
 		}
 	})

@@ -10,9 +10,9 @@ import (
 	"github.com/redoubt-db/redoubt/conf"
 )
 
-// A joining node adopts the group's directives. A restart proposes the lines that were edited. An
-// unchanged line that differs from the group's value is only noted in the log, and takes effect
-// when every voter has such a note. With maxmemory 10 in all files:
+// A joining node adopts the group's directives. A restart proposes the lines that were edited, unless
+// another member has done that. An unchanged line that differs from the group's value is only noted
+// in the log, and takes effect when every voter has such a note. With maxmemory 10 in all files:
 //
 //	CONFIG SET maxmemory 100
 //	member 1 restarts            restarted/maxmemory/1 = "10" instead of "100"
@@ -40,6 +40,27 @@ func newLoggedDirectives(pairs [][2]string) loggedDirectives {
 		logged[p[0]] = p[1]
 	}
 	return logged
+}
+
+// editPrefix comes before the name of a directive. The value is its last edit: the number of its
+// edits, a space, and the value of the line.
+const editPrefix = "edited/"
+
+func (l loggedDirectives) isLastEdit(name, value string) bool {
+	_, edited, found := strings.Cut(l[editPrefix+name], " ")
+	return found && edited == value
+}
+
+// newEdits returns the pairs that record this node's edits as the group's last ones.
+func (l loggedDirectives) newEdits(h *configHistory) (pairs [][2]string) {
+	for _, name := range slices.Sorted(maps.Keys(h.now)) {
+		if h.isNewEdit(name, l) {
+			number, _, _ := strings.Cut(l[editPrefix+name], " ")
+			count, _ := strconv.Atoi(number)
+			pairs = append(pairs, [2]string{editPrefix + name, strconv.Itoa(count+1) + " " + h.now[name]})
+		}
+	}
+	return pairs
 }
 
 // inForce returns the group's value of each shared directive.
@@ -91,7 +112,7 @@ func (s *directiveStartup) plan(logged loggedDirectives) (changes, notes [][2]st
 		}
 		disagrees := func(voter uint64) bool { return voter != s.node && logged[restartNoteName(name, voter)] != note }
 		switch {
-		case s.history.isEdited(name) && given != value,
+		case s.history.isNewEdit(name, logged) && given != value,
 			note != "" && slices.Contains(s.voters, s.node) && !slices.ContainsFunc(s.voters, disagrees):
 			changes = append(changes, [2]string{name, given})
 		case s.resetsRemoved && s.history.isRemoved(name, value) && value != standard:
@@ -132,7 +153,8 @@ func (s *Settings) proposeDirectives(logged loggedDirectives) (_ loggedDirective
 		}
 	}
 	changes, _ := startup.plan(logged)
-	if len(changes) == 0 {
+	edits := logged.newEdits(&s.history)
+	if len(changes)+len(edits) == 0 {
 		return logged, nil
 	}
 	if slices.ContainsFunc(changes, func(p [2]string) bool { return p[0] == "databases" }) {
@@ -140,7 +162,7 @@ func (s *Settings) proposeDirectives(logged loggedDirectives) (_ loggedDirective
 			return nil, err
 		}
 	}
-	next, err := s.logDirectives(logged.encodeChange(s.o.Conf.View(), changes))
+	next, err := s.logDirectives(append(logged.encodeChange(s.o.Conf.View(), changes), edits...))
 	if err == nil {
 		s.logChanged(changes, logged)
 	}
