@@ -73,7 +73,7 @@ func (v *View) ReadDocuments(t mvcc.Type, read func(*Documents)) {
 			return
 		}
 		if fixed {
-			panic(&DiskError{mvcc.ErrCompacted})
+			panic(&DiskError{Err: mvcc.ErrCompacted})
 		}
 		v.storeView = v.space.Store.View()
 		v.Select(0)
@@ -149,7 +149,7 @@ func (d *Documents) readBatch(fill func(), visit func(key []byte, values [][]byt
 
 func (d *Documents) checkRevision() {
 	if d.v.IsCompacted() {
-		panic(&DiskError{mvcc.ErrCompacted})
+		panic(&DiskError{Err: mvcc.ErrCompacted})
 	}
 }
 
@@ -248,7 +248,7 @@ func (d *Documents) add(it mvcc.Item, names []string, pin bool) {
 	} else {
 		c, err := d.openHash(it, pin)
 		if err != nil {
-			panic(&DiskError{err})
+			panic(&DiskError{Err: err})
 		}
 		if pin {
 			defer c.Release()
@@ -279,7 +279,7 @@ func (d *Documents) loadValue(it mvcc.Item) []byte {
 	d.weight += coldValueBytes + it.ValueLen
 	value, err := d.v.storeView.Load(it)
 	if err != nil {
-		panic(&DiskError{err})
+		panic(&DiskError{Err: err})
 	}
 	return value
 }

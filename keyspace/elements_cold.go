@@ -39,7 +39,7 @@ func (b *StepBudget) coldValue(e *mvcc.Element, load func(*mvcc.Element) ([]byte
 	}
 	value, err := load(e)
 	if err != nil {
-		panic(&DiskError{err})
+		panic(&DiskError{Err: err})
 	}
 	if size := len(value) + coldOverhead; caches && b.coldValueCache.cachedBytes+size <= coldBytesMax {
 		b.coldValueCache.valuesByRecordRev[record], b.coldValueCache.cachedBytes = value[:len(value):len(value)],

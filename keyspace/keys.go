@@ -189,7 +189,7 @@ func (v *View) Random() (key []byte, ok bool) {
 	next := mvcc.RandomCursor(random.next())
 	for rounds := 0; !ok && rounds < 2; v.pause() { // the first round may start after the only live key
 		if v.storeView.Err() != nil {
-			panic(&DiskError{mvcc.ErrCompacted}) // the view's revision was compacted during a pause
+			panic(&DiskError{Err: mvcc.ErrCompacted}) // the view's revision was compacted during a pause
 		}
 		next = v.scan(next, randomTries, func(it mvcc.Item) {
 			v.ChargeWalk(1)

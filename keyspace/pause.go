@@ -174,7 +174,7 @@ func (v *View) AllowLongReads() {
 func (v *View) openCollection(it mvcc.Item) mvcc.Collection {
 	c, err := v.pinCollection(it)
 	if err != nil {
-		panic(&DiskError{err})
+		panic(&DiskError{Err: err})
 	}
 	return c
 }
@@ -236,7 +236,7 @@ func (v *View) batchesAtFixedRevision(keys [][]byte, fn func(first bool, group [
 		}
 	}
 	if fixed {
-		panic(&DiskError{mvcc.ErrCompacted})
+		panic(&DiskError{Err: mvcc.ErrCompacted})
 	}
 	v.storeView = store.View()
 	v.fixedRevision = false

@@ -168,7 +168,7 @@ func (v *View) pinnedString(name []byte) *mvcc.PinnedValue {
 	var value []byte
 	var err error
 	if v.Unlocked(func() { value, err = v.space.Store.LoadFrom(v.pins.diskSnapshot, it) }); err != nil {
-		panic(&DiskError{err})
+		panic(&DiskError{Err: err})
 	}
 	it.KeyHandle, key.value = key.coldKeyHandle, mvcc.PinLoaded(value)
 	v.loadedFromDisk.add(&it, value)

@@ -33,7 +33,7 @@ func (v *View) Keys(pattern []byte) [][]byte {
 				return keys
 			}
 			if v.historical {
-				panic(&DiskError{mvcc.ErrCompacted}) // the view's revision was compacted during a pause
+				panic(&DiskError{Err: mvcc.ErrCompacted}) // the view's revision was compacted during a pause
 			}
 		}
 	}
@@ -132,7 +132,7 @@ func (v *View) Scan(cursor uint64, count int, pattern []byte, fn func(mvcc.Item)
 	}
 	for next = cursor; ; v.pause() {
 		if v.storeView.Err() != nil {
-			panic(&DiskError{mvcc.ErrCompacted}) // the view's revision was compacted during a pause
+			panic(&DiskError{Err: mvcc.ErrCompacted}) // the view's revision was compacted during a pause
 		}
 		next = v.scan(next, min(count, pauseEvery), func(it mvcc.Item) {
 			v.ChargeWalk(1)
@@ -189,7 +189,7 @@ func (v *View) scanPrefix(count int, pattern []byte, fn func(mvcc.Item)) bool {
 		return true
 	})
 	if v.storeView.Err() != nil {
-		panic(&DiskError{mvcc.ErrCompacted}) // the view's revision was compacted during a pause
+		panic(&DiskError{Err: mvcc.ErrCompacted}) // the view's revision was compacted during a pause
 	}
 	return true
 }

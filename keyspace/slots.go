@@ -68,7 +68,7 @@ func (tx *Tx) ApplyCopiedChanges(piece []byte, slots *slot.Set) error {
 	if errors.Is(err, mvcc.ErrCopyMismatch) {
 		tx.Rollback(mark)
 	} else if err != nil {
-		panic(&DiskError{err})
+		panic(&DiskError{Err: err})
 	}
 	return err
 }
@@ -203,15 +203,18 @@ func (r *ChangeReader) readWithoutSlotMoves(s *Space, after mvcc.Revision, n, si
 		return r.reader.Read(after, n, size, fn)
 	}
 	origins := s.originLog.Read()
+	isMove := func(rev uint64) bool {
+		s.Store.RLock()
+		defer s.Store.RUnlock()
+		return origins.At(rev).ClientName == OriginMove
+	}
 	main := uint64(0)
 	moves := false
 	for shown, skipped := false, true; err == nil && skipped && !shown; after = (mvcc.Revision{Main: to, Sub: math.MaxUint32}) {
 		skipped = false
 		to, err = r.reader.Read(after, n, size, func(l *mvcc.FeedChange) error {
 			if l.Rev.Main != main {
-				s.Store.RLock()
-				main, moves = l.Rev.Main, origins.At(l.Rev.Main).ClientName == OriginMove
-				s.Store.RUnlock()
+				main, moves = l.Rev.Main, isMove(l.Rev.Main)
 			}
 			if skipped = moves && !l.IsNote; skipped {
 				return nil

@@ -300,7 +300,7 @@ func (v *View) byPattern(pattern, item []byte) []byte {
 	v.recordAccess(it)
 	c, err := v.storeView.HistoricalCollection(it) // not pinned, because there may be one hash for each element
 	if err != nil {
-		panic(&DiskError{err})
+		panic(&DiskError{Err: err})
 	}
 	e, ok := c.Lookup(field)
 	if !ok || e.DeadlineMillis != 0 && !v.notExpired(e.DeadlineMillis) {

@@ -127,7 +127,7 @@ func (tx *Tx) TakeChunk(job uint64, n int) []byte {
 	it, _ := tx.storeTx.Lookup(mvcc.StagingSpace, key)
 	chunk, err := tx.storeTx.Load(it)
 	if err != nil {
-		panic(&DiskError{err})
+		panic(&DiskError{Err: err})
 	}
 	tx.storeTx.Delete(mvcc.StagingSpace, key)
 	return chunk

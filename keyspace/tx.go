@@ -145,7 +145,7 @@ func (tx *Tx) Value(it mvcc.Item) []byte {
 	}
 	b, err := tx.storeTx.Load(it)
 	if err != nil {
-		panic(&DiskError{err})
+		panic(&DiskError{Err: err})
 	}
 	tx.loadedFromDisk.add(&it, b)
 	return b
@@ -154,11 +154,8 @@ func (tx *Tx) Value(it mvcc.Item) []byte {
 // Loaded is View.Loaded for the request.
 func (tx *Tx) Loaded() []mvcc.LoadedValue { return tx.loadedFromDisk }
 
-// DiskError is the panic of a Tx that cannot read the disk. This replica must stop then, since it
-// cannot do what the others do.
-type DiskError struct{ Err error }
-
-func (e *DiskError) Error() string { return "keyspace: read value: " + e.Err.Error() }
+// DiskError is mvcc.DiskError.
+type DiskError = mvcc.DiskError
 
 // Put gives key a value and attributes, and creates or replaces it, whatever its type. An expired
 // key is deleted first.

@@ -248,7 +248,7 @@ func (v *View) Peek(it mvcc.Item) []byte {
 	v.chargeLoad(&it)
 	b, err := v.storeView.Load(it)
 	if err != nil {
-		panic(&DiskError{err})
+		panic(&DiskError{Err: err})
 	}
 	v.loadedFromDisk.add(&it, b)
 	return b

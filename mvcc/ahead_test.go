@@ -18,12 +18,17 @@ func (fs *countingFS) Create(name string, category vfs.DiskWriteCategory) (vfs.F
 }
 
 // TestFlushWaitsForLog: before a flush makes its file, the store calls AwaitLogDurable and waits
-// for it.
+// for it. Pebble stays usable meanwhile.
 func TestFlushWaitsForLog(t *testing.T) {
 	fs := &countingFS{FS: vfs.NewMem()}
 	asked, made := 0, 0
 	o := Options{Dir: "store", FS: fs, KeyHashSeed: 7, UseGoHeap: true}
-	o.AwaitLogDurable = func() { asked, made = asked+1, fs.made }
+	var s *Store
+	o.AwaitLogDurable = func() {
+		if asked, made = asked+1, fs.made; s != nil {
+			s.db.Metrics() // needs Pebble's mutex
+		}
+	}
 	s, err := Open(o)
 	if err != nil {
 		t.Fatal(err)

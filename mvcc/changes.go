@@ -223,7 +223,7 @@ func recordRowsFrom(db pebble.Reader, from, last uint64) (*recordRowIterator, er
 			return nil, errors.Join(err, w.close())
 		}
 		first := appendRowKey(nil, kind, Revision{Main: from})
-		if kind == 'r' || !it.SeekLT(append(first, 0)) {
+		if kind == 'r' || !it.SeekLT(append(first, 0)) && it.Error() == nil { // a seek clears the error
 			it.SeekGE(first)
 		}
 		w.iterators = append(w.iterators, it)
@@ -254,7 +254,7 @@ func (i *recordRowIterator) each(fn func(rev Revision, record []byte) error) err
 			return err
 		}
 	}
-	return nil
+	return i.err()
 }
 
 // add decodes a record and appends its change to c.unresolvedChanges, unless the change is hidden

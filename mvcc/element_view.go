@@ -112,6 +112,7 @@ func (c Collection) Scan(cursor uint64, count int, fn func(*Element)) (next uint
 // current state.
 func (v View) Collection(it Item) Collection {
 	c, err := v.HistoricalCollection(it)
+	panicIfUnreadable(err)
 	if err != nil {
 		panic(fmt.Sprintf("mvcc: elements of key %q at %d, where %d is compacted: %v", it.Key, v.mainRev, v.store.compactedRev, err))
 	}
@@ -188,6 +189,7 @@ func newPrivateForest() *ranked.Forest {
 // element is stream metadata.
 func (s *Store) readElementRecord(key []byte, rev Revision) (e *Element, meta bool) {
 	r, err := s.readRecord(rev)
+	panicIfUnreadable(err)
 	if err == nil && !r.putsElement() {
 		err = errRecord
 	}

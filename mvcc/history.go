@@ -179,6 +179,7 @@ func (v View) ElementChanges(it Item, from, to Revision, newestFirst bool, fn fu
 // elementEvent reads a change of elements. It returns false for a change of stream metadata.
 func (s *Store) elementEvent(key []byte, rev Revision) (ElementEvent, bool) {
 	r, err := s.readRecord(rev)
+	panicIfUnreadable(err)
 	if err != nil || !r.isElementChange() {
 		panic(fmt.Sprintf("mvcc: record %v of an element of key %q: %v", rev, key, err))
 	}

@@ -163,7 +163,10 @@ func (sn *Snapshot) eachRow(bounds *pebble.IterOptions, fn func(key, value []byt
 		return err
 	}
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
-		err = fn(it.Key(), it.Value())
+		var value []byte
+		if value, err = it.ValueAndErr(); err == nil { // it may be in a blob file
+			err = fn(it.Key(), value)
+		}
 	}
 	return errors.Join(err, it.Close())
 }

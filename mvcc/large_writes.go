@@ -15,6 +15,7 @@ const tableBuffer = 128 << 10
 type bufferedTableFS struct {
 	vfs.FS
 	onBeginTable func() // Options.BeforeTableWrite, may be nil
+	barrier      *logBarrier
 }
 
 // Unwrap returns the file system below.
@@ -25,6 +26,9 @@ func (fs bufferedTableFS) Create(name string, category vfs.DiskWriteCategory) (v
 	table := isTableOrBlob(name)
 	if table && fs.onBeginTable != nil {
 		fs.onBeginTable()
+	}
+	if table {
+		fs.barrier.pass()
 	}
 	f, err := fs.FS.Create(name, category)
 	if err != nil || !table {

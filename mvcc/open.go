@@ -107,15 +107,16 @@ func openEngineWith(o Options, cache *pebble.Cache) (*pebble.DB, error) {
 	if o.Logger == nil {
 		o.Logger = discardLogger{}
 	}
+	barrier := &logBarrier{await: o.AwaitLogDurable}
 	engine := &pebble.Options{
-		FS:    bufferedTableFS{checkedFS{o.FS, o.OnCorruption}, o.BeforeTableWrite},
+		FS:    bufferedTableFS{checkedFS{o.FS, o.OnCorruption}, o.BeforeTableWrite, barrier},
 		Cache: cache, MemTableSize: o.MemTableBytes, Logger: o.Logger,
 		DisableWAL:                  true, // the Raft log is the WAL
 		FormatMajorVersion:          engineFormat,
 		MemTableStopWritesThreshold: memTablesMax,
 		L0CompactionThreshold:       2 * levelZeroDepthMax, // depth counts double
 		L0StopWritesThreshold:       100,
-		EventListener:               listener(o),
+		EventListener:               listener(o, barrier),
 		MaxOpenFiles:                o.OpenFilesMax,
 		ErrorIfNotExists:            o.MustExist,
 	}
@@ -151,15 +152,13 @@ func tableSpans(start []byte) (pebble.SpanPolicy, []byte, error) {
 }
 
 // listener passes Pebble's events to the functions in the options.
-func listener(o Options) *pebble.EventListener {
+func listener(o Options, barrier *logBarrier) *pebble.EventListener {
 	l := &pebble.EventListener{BackgroundError: o.OnError, DataCorruption: func(pebble.DataCorruptionInfo) {}}
 	if o.OnCorruption != nil {
 		l.DataCorruption = func(info pebble.DataCorruptionInfo) { o.OnCorruption(info.Path, info.Details) }
 	}
 	l.FlushBegin = func(pebble.FlushInfo) {
-		if o.AwaitLogDurable != nil {
-			o.AwaitLogDurable()
-		}
+		barrier.raise()
 		if o.OnHeavyIO != nil {
 			o.OnHeavyIO(true)
 		}

@@ -46,8 +46,8 @@ type Options struct {
 	OnHeavyIO func(begins bool)
 
 	// AwaitLogDurable is called before anything that was applied is written to disk. It returns
-	// once the log entries for that data are durable, and Pebble waits until then. Nil means that
-	// entries are always durable before they are applied.
+	// once the log entries for that data are durable, and the flush waits until then. Nil means
+	// that entries are always durable before they are applied.
 	AwaitLogDurable func()
 
 	// KeyHashSeed is the key for hashing names in a new store. An existing store keeps its original

@@ -68,6 +68,9 @@ func (s *Store) replay(last uint64) (err error) {
 		}
 		read, apply = apply, read
 	}
+	if err := rows.err(); err != nil {
+		return err
+	}
 	s.dropOrphans()
 	s.freeReplayedGarbage(r)
 	s.treesPending = false
@@ -93,10 +96,14 @@ func (s *Store) recordRows() (*recordRowIterator, error) {
 	return w, nil
 }
 
-// pick finds the next row, and reports whether there is one.
+// pick finds the next row, and reports whether there is one. It finds none after an error: the rows
+// of the other iterator alone would have gaps.
 func (i *recordRowIterator) pick() bool {
 	i.current = nil
 	for _, it := range i.iterators {
+		if !it.Valid() && it.Error() != nil {
+			return false
+		}
 		if it.Valid() && (i.current == nil || bytes.Compare(it.Key()[1:], i.current.Key()[1:]) < 0) {
 			i.current = it
 		}
@@ -107,6 +114,13 @@ func (i *recordRowIterator) pick() bool {
 func (i *recordRowIterator) next() bool {
 	i.current.Next()
 	return i.pick()
+}
+
+func (i *recordRowIterator) err() (err error) {
+	for _, it := range i.iterators {
+		err = errors.Join(err, it.Error())
+	}
+	return err
 }
 
 // close returns an error if not all rows could be read.

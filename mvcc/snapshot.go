@@ -76,7 +76,11 @@ func (sn *Snapshot) write(w io.Writer, stop <-chan struct{}, keep func(key, valu
 		if n%snapshotStopRow == 0 && closed(stop) {
 			return ErrStopped
 		}
-		value, wanted := keep(it.Key(), it.Value())
+		value, err := it.ValueAndErr() // it may be in a blob file
+		if err != nil {
+			return err
+		}
+		value, wanted := keep(it.Key(), value)
 		if !wanted {
 			continue
 		}

@@ -174,6 +174,19 @@ func (s *Store) readRecordOf(db pebble.Reader, rev Revision) (r diskRecord, err 
 	return r, nil
 }
 
+// DiskError is the panic of a function that cannot read the disk, and has no error result. It costs
+// a reader its request. It stops apply, since this replica cannot do what the others do.
+type DiskError struct{ Err error }
+
+func (e *DiskError) Error() string { return "mvcc: read the disk: " + e.Err.Error() }
+
+// panicIfUnreadable panics with a DiskError if err is the disk's, and no sign of a broken invariant.
+func panicIfUnreadable(err error) {
+	if err != nil && !errors.Is(err, errNoRow) && !errors.Is(err, errRecord) && !errors.Is(err, ErrCompacted) {
+		panic(&DiskError{err})
+	}
+}
+
 var errNoRow = errors.New("mvcc: no such row")
 
 func readRow(db pebble.Reader, kind byte, rev Revision) ([]byte, error) {

@@ -172,6 +172,7 @@ func (v View) oldItem(c *keyCell, p *oldVersion) Item {
 // view can reach it.
 func (s *Store) readOldItem(c *keyCell, rev Revision) Item {
 	r, err := s.readRecord(rev)
+	panicIfUnreadable(err)
 	if err == nil && (r.kind != kindPut || !bytes.Equal(r.key, s.key(c))) {
 		err = errors.New("it is of another key")
 	}
