@@ -46,6 +46,7 @@ type maintenance struct {
 	pendingProposals      atomic.Int32     // proposed requests whose outcome is not known yet
 	changeCountAtWake     atomic.Int64     // Writer.Changes when wakeAfterPause was last called
 	revisionSamples       []revisionSample // oldest first
+	recentPins            recentPins
 	idleDetector          memory.IdleDetector
 	// memory or disk space is being returned to the system. Only one of them runs at a time, since
 	// both flush the store
@@ -110,7 +111,7 @@ func (ma *maintenance) step() {
 		ma.done.Go(func() { ma.srv.memory.warmUp(ma.stopping) })
 	}
 	ma.srv.group.SampleReads()
-	ma.srv.pinHistory()
+	ma.pinHistory()
 	ma.startIndexing()
 	l := ma.srv.replica.Leader()
 	leads := l.Known && l.IsSelf && ma.ensureTakeover(l)

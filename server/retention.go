@@ -110,18 +110,44 @@ func (srv *Server) groupCompactionLimit(compacted uint64) (rev uint64, ok bool) 
 
 // pinHistory tells the writer which history eviction must not compact. Every member does this,
 // since each evicts for its own writes.
-func (srv *Server) pinHistory() {
-	pinned := uint64(commit.NothingPinned)
+func (ma *maintenance) pinHistory() {
+	srv, pinned := ma.srv, uint64(commit.NothingPinned)
 	if srv.writer.Evicts() {
 		_, compacted := srv.clients.Changes().Revisions()
 		if rev, ok := srv.groupCompactionLimit(compacted); ok {
 			pinned = rev
 		}
+		pinned = ma.recentPins.add(pinned, srv.mono(), srv.replica.Leader().Known)
 		if rev := srv.exports.oldestPinned(); rev != 0 {
 			pinned = min(pinned, rev)
 		}
 	}
 	srv.writer.SetPinned(pinned)
+}
+
+// pinGrace is how long history stays pinned at least, after no member reports a need for it.
+const pinGrace = 2 * time.Second
+
+// recentPins bridges the time in which a reader moves to another member: the backup after a change
+// of the leader, or a consumer that reconnects. The others learn of that only with their next hello.
+type recentPins struct {
+	previous, current uint64 // the lowest revisions of the last two periods of pinGrace
+	periodEndNanos    int64
+}
+
+// add returns the lowest of the recent revisions. No period ends without a leader.
+func (p *recentPins) add(rev uint64, nowNanos int64, hasLeader bool) uint64 {
+	if p.periodEndNanos == 0 {
+		p.previous, p.current = rev, rev
+	}
+	if hasLeader && nowNanos >= p.periodEndNanos {
+		p.previous, p.current = p.current, rev
+	}
+	if !hasLeader || nowNanos >= p.periodEndNanos {
+		p.periodEndNanos = nowNanos + int64(pinGrace)
+	}
+	p.current = min(p.current, rev)
+	return min(p.previous, p.current)
 }
 
 // consumerChangesMax returns how many changes may be retained for consumers of the change feed.
