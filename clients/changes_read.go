@@ -22,6 +22,7 @@ func (f *feedConsumer) ID() uint64 { return f.session.info.id }
 // newChangeFeed returns the change feed for this node's clients.
 func (svc *Service) newChangeFeed() *watch.Feed {
 	return watch.NewFeed(watch.Options{
+		Guard: func(work func() error) error { return svc.machine.Guard("the change feed", work) },
 		WithSpace: func(read func(*keyspace.Space) error) error {
 			return svc.machine.WithSpace(read)
 		}, ReplyBytesMax: svc.replyMax, MonotonicNanos: svc.mono, AppendScore: svc.formatDouble,
@@ -125,13 +126,11 @@ func (f *feedConsumer) Look(find func() error) {
 		if err := find(); err != nil {
 			return command.ErrorReply(err)
 		}
+		if reply := l.Reply(f.request, false); reply != nil {
+			return resp.Raw(reply)
+		}
 		return resp.None
 	})
-	if v.IsNone() {
-		if reply := l.Reply(f.request, false); reply != nil {
-			v = resp.Raw(reply)
-		}
-	}
 	s.loop.post(func() {
 		b := f.waiter
 		if b.done {

@@ -43,3 +43,23 @@ func TestFeedInfoReportsFailedReads(t *testing.T) {
 		c.want("XINFO STREAM __changes__", "-ERR unreadable")
 	}
 }
+
+// A panic of the shared reader costs only the clients whose own read panics too.
+func TestFeedSurvivesPanic(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	w, plain, prev := n.dial(t), n.wire(t), n.wire(t)
+	n.changeFeed.AppendScore = func(dst []byte, score float64) []byte {
+		if score == 13 {
+			panic("boom")
+		}
+		return append(dst, "score"...)
+	}
+	w.Want("ZADD z 13 m", "(integer) 1")
+	plain.lines("XREAD BLOCK 0 STREAMS __changes__ $")
+	prev.lines("XREAD BLOCK 0 STREAMS __changes+prev__ $")
+	n.untilBlocked(t, 2)
+	w.Want("ZADD z 14 m", "(integer) 0")
+	prev.gets("ERR internal")
+	plain.gets(`"member" "m"`)
+}

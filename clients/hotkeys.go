@@ -11,6 +11,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/internal/pool"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -119,7 +120,7 @@ func (s *hotKeySearch) forEachRemote(f func(address string, r *remoteCollector))
 			s.remotes[m.ClientAddress] = new(remoteCollector)
 		}
 	}
-	var all sync.WaitGroup
+	var all pool.Group
 	for address, r := range s.remotes {
 		all.Go(func() { f(address, r) })
 	}

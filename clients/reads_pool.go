@@ -179,12 +179,16 @@ func (op *readOp) answerUnbatched(svc *Service, call *command.ReadCall, view *ke
 
 // fetch reads the cold strings of a read from disk before it runs, since the read itself would hold
 // the lock for that.
-func (svc *Service) fetch(op *readOp) []mvcc.LoadedValue {
+func (svc *Service) fetch(op *readOp) (values []mvcc.LoadedValue) {
 	e := op.cmd
 	if e == nil || len(op.args) > shortReadArgsMax || e.ReadSize.Strings == 0 {
 		return nil
 	}
-	return svc.machine.Space().Fetch(op.db, op.args, e.Keys.Positions(nil, op.args), cmp.Or(svc.replyMax(), math.MaxInt64))
+	_ = svc.machine.Guard(e.name, func() error { // after an error the read loads its values itself
+		values = svc.machine.Space().Fetch(op.db, op.args, e.Keys.Positions(nil, op.args), cmp.Or(svc.replyMax(), math.MaxInt64))
+		return nil
+	})
+	return values
 }
 
 // readHistorical runs a read as of its revision, or of its position in the log.

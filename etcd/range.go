@@ -155,12 +155,14 @@ func (c *rangeCursor) next(limit int64, values bool) (list []*mvccpb.KeyValue, e
 
 func (c *rangeCursor) loadValues(cold map[*mvccpb.KeyValue]mvcc.Item) error {
 	err := errNoState
-	_ = c.svc.o.Machine.WithSpace(func(space *keyspace.Space) error { // fails only while the node has no state
+	_ = c.svc.o.Machine.WithSpace(func(space *keyspace.Space) (loadErr error) { // err says why it has failed
+		err = errInternal // if it panics
 		for kv, it := range cold {
-			if kv.Value, err = space.Store.View().Load(it); err != nil {
+			if kv.Value, loadErr = space.Store.View().Load(it); loadErr != nil {
 				break
 			}
 		}
+		err = loadErr
 		return nil
 	})
 	return c.translateError(err)

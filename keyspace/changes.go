@@ -149,6 +149,7 @@ func (r *ChangeReader) translate(l *mvcc.FeedChange) {
 		}
 	}
 	switch value := types[l.Attr.Type].elementValueKind; {
+	case c.OpName == opCreate: // the old value is that of the key before, whose type may differ
 	case value == ValueScore && c.OldValue != nil:
 		c.OldValue = r.AppendScore(nil, mvcc.Score(c.OldValue))
 	case value == ValueVector && c.OldValue != nil && (c.OpName == opPut || c.OpName == opRemove):

@@ -40,6 +40,7 @@ import (
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/internal/health"
+	"github.com/redoubt-db/redoubt/internal/pool"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
@@ -310,7 +311,7 @@ func ErrorReply(err error) resp.Value {
 
 // forEachShard runs f concurrently for all shards of a table, and returns the first error.
 func forEachShard(t *slot.Table, f func(i int, id uint64) error) error {
-	var all sync.WaitGroup
+	var all pool.Group
 	errs := make([]error, len(t.Shards))
 	for i, s := range t.Shards {
 		all.Go(func() { errs[i] = f(i, s.ID) })

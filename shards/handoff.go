@@ -43,7 +43,7 @@ func (c *Cluster) servePage(q *peerRequest, a *peerResponse) error {
 	c.importersByShardID[q.From] = importingShard{from.Revision, time.Now()}
 	c.mu.Unlock()
 	c.o.Writer.Pin(from.Revision)
-	copyErr := errNoState
+	copyErr := errNoState // also after a panic, so that the other shard tries again
 	_ = c.machine.WithSpace(func(s *keyspace.Space) error {
 		var p mvcc.CopyPage
 		s.Store.RLock()

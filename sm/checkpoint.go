@@ -54,11 +54,15 @@ func (c *Checkpoint) describe() (err error) {
 }
 
 // WriteBase writes the whole state, for RestoreWithIncrements.
-func (c *Checkpoint) WriteBase(w io.Writer) error { return c.snapshot.WriteAt(c.Revision, w, nil) }
+func (c *Checkpoint) WriteBase(w io.Writer) error { return c.WriteAt(c.Revision, w, nil) }
 
 // WriteIncrement writes the changes since an earlier checkpoint: see mvcc.Snapshot.WriteIncrement.
-func (c *Checkpoint) WriteIncrement(w io.Writer, from uint64, before mvcc.RowDigests) (mvcc.RowDigests, error) {
-	return c.snapshot.WriteIncrement(w, from, before)
+func (c *Checkpoint) WriteIncrement(w io.Writer, from uint64, before mvcc.RowDigests) (after mvcc.RowDigests, err error) {
+	err = c.machine.Guard("a backup", func() (err error) {
+		after, err = c.snapshot.WriteIncrement(w, from, before)
+		return err
+	})
+	return after, err
 }
 
 // LastRevisionOfSecond is the last revision that was made up to the end of a second of log time.

@@ -13,6 +13,17 @@ import (
 // revision meanwhile, and mvcc.ErrStopped once stop is closed.
 func (m *Machine) Export(w io.Writer, o keyspace.ExportOptions, started func(rev uint64), stop <-chan struct{}) error {
 	e := runningExport{machine: m}
+	return m.Guard("an export", func() error { return e.run(w, o, started, stop) })
+}
+
+// runningExport is an RDBExport in progress.
+type runningExport struct {
+	machine      *Machine
+	storeAtStart *openStore
+	export       *keyspace.RDBExport
+}
+
+func (e *runningExport) run(w io.Writer, o keyspace.ExportOptions, started func(rev uint64), stop <-chan struct{}) error {
 	err := e.begin(w, o, started)
 	for err == nil {
 		var done bool
@@ -29,13 +40,6 @@ func (m *Machine) Export(w io.Writer, o keyspace.ExportOptions, started func(rev
 		}
 	}
 	return err
-}
-
-// runningExport is an RDBExport in progress.
-type runningExport struct {
-	machine      *Machine
-	storeAtStart *openStore
-	export       *keyspace.RDBExport
 }
 
 func (e *runningExport) begin(w io.Writer, o keyspace.ExportOptions, started func(rev uint64)) (err error) {

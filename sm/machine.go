@@ -290,7 +290,7 @@ func (m *Machine) Space() *keyspace.Space {
 }
 
 // WithSpace runs work on the keys without the store's lock, so they may change meanwhile. Loading a
-// snapshot waits for it, so work must be short.
+// snapshot waits for it, so work must be short. It runs under Guard.
 func (m *Machine) WithSpace(work func(*keyspace.Space) error) error {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -298,7 +298,7 @@ func (m *Machine) WithSpace(work func(*keyspace.Space) error) error {
 	if h == nil {
 		return errClosed
 	}
-	return work(h.space)
+	return m.Guard("a reader", func() error { return work(h.space) })
 }
 
 // LogTime returns the log time of the last batch applied, in milliseconds since the Unix epoch.

@@ -22,7 +22,12 @@ const (
 func (m *Machine) PartHash(rev uint64, part mvcc.KeyPartition, stop <-chan struct{}) (uint64, error) {
 	w := partitionHashWalk{machine: m, rev: rev, partition: part}
 	for {
-		switch done, err := w.step(); {
+		var done bool
+		err := m.Guard("a content check", func() (err error) {
+			done, err = w.step()
+			return err
+		})
+		switch {
 		case err != nil:
 			return 0, err
 		case done:

@@ -24,7 +24,7 @@ func (s *SnapshotSource) WriteAt(main uint64, w io.Writer, stop <-chan struct{})
 	if facts, err := s.Info(); err != nil || s.isShard && main < facts.Revision {
 		return cmp.Or(err, errors.New("a shard is backed up at its newest revision only, since it may have had other slots before"))
 	}
-	return s.snapshot.WriteAt(main, w, stop)
+	return s.machine.Guard("a backup", func() error { return s.snapshot.WriteAt(main, w, stop) })
 }
 
 // ContentHash is PartHash of all keys. It takes as long as reading all of them.

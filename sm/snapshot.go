@@ -10,6 +10,7 @@ import (
 
 // SnapshotSource is a state pinned by Prepare.
 type SnapshotSource struct {
+	machine     *Machine
 	pinnedStore *openStore
 	snapshot    *mvcc.Snapshot
 	isShard     bool
@@ -29,13 +30,13 @@ func (m *Machine) Prepare() (*SnapshotSource, error) {
 		return nil, err
 	}
 	h.refCount.Add(1)
-	return &SnapshotSource{h, sn, m.Slots() != nil}, nil
+	return &SnapshotSource{m, h, sn, m.Slots() != nil}, nil
 }
 
 // WriteTo writes the state. It may run concurrently with Apply and Recover. It returns an error
 // once stop is closed.
 func (s *SnapshotSource) WriteTo(w io.Writer, stop <-chan struct{}) error {
-	return s.snapshot.WriteTo(w, stop)
+	return s.machine.Guard("a snapshot", func() error { return s.snapshot.WriteTo(w, stop) })
 }
 
 // Close releases the state.

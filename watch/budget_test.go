@@ -24,7 +24,7 @@ func TestReadsAreBounded(t *testing.T) {
 		{"*" + strings.Repeat("?", 50_000) + "y", 1, "-ERR the request takes more steps"},
 	} {
 		var got []byte
-		l := NewFeed(Options{MonotonicNanos: func() int64 { return 0 }, ReplyBytesMax: func() int64 {
+		l := NewFeed(Options{Guard: unguarded, MonotonicNanos: func() int64 { return 0 }, ReplyBytesMax: func() int64 {
 			return 1 << 20
 		}, SendReplies: func(a []Response) {
 			got = a[0].Reply

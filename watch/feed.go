@@ -7,9 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/mvcc"
 )
 
 // All consumers of the change feed on a node share one reader. While there is any consumer, the
@@ -45,6 +43,7 @@ type Options struct {
 	// WithSpace runs a function that reads the state, concurrently with apply. It returns an error
 	// if there is no state, for example while a snapshot is loaded.
 	WithSpace          func(func(*keyspace.Space) error) error
+	Guard              func(func() error) error // returns an error if the function panics, as WithSpace does
 	AppendScore        func(dst []byte, score float64) []byte
 	ReplyBytesMax      func() int64 // largest size of a reply in bytes; 0 means no limit
 	MonotonicNanos     func() int64 // monotonic nanoseconds
@@ -172,11 +171,15 @@ func (f *Feed) advance(r *keyspace.ChangeReader) (answered int, more bool) {
 	r.WithOldValues = f.wantOldValues.Load()
 	end := f.recentChanges.End()
 	b, err := f.read(r, EndOf(end))
-	switch {
-	case errors.Is(err, mvcc.ErrCompacted), errors.Is(err, mvcc.ErrFuture), errors.Is(err, command.ReplyTooLong):
-		f.resetRing() // a snapshot was loaded, or a revision is too large for a reply: waiting clients must find out by reading themselves
+	if err != nil {
+		// A snapshot was loaded, a revision is too large for a reply, or it cannot be read. Waiting
+		// clients find out by reading themselves, and the error may not concern all of them.
+		if hasState := f.WithSpace(func(*keyspace.Space) error { return nil }) == nil; hasState {
+			f.resetRing()
+		}
 		return 0, false
-	case err != nil || b.LastMainRev == end: // no new changes, no state at the moment, or a disk error, which is reported elsewhere
+	}
+	if b.LastMainRev == end {
 		return 0, false
 	}
 	f.recentChanges.Add(b)

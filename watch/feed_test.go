@@ -15,7 +15,7 @@ func (quietClient) Look(func() error) {}
 // +prev began to wait. That client has to read the store itself.
 func TestBlockWithoutPreviousValues(t *testing.T) {
 	looks := 0
-	l := NewFeed(Options{MonotonicNanos: func() int64 { return 0 }, RunInBackground: func(func()) {
+	l := NewFeed(Options{Guard: unguarded, MonotonicNanos: func() int64 { return 0 }, RunInBackground: func(func()) {
 		looks++
 	}, SendReplies: func([]Response) {}})
 	text := []byte("__changes+prev__")
@@ -28,3 +28,5 @@ func TestBlockWithoutPreviousValues(t *testing.T) {
 		t.Errorf("%d clients were answered and %d read for themselves, want 0 and 1", answered, looks)
 	}
 }
+
+func unguarded(work func() error) error { return work() }

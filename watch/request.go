@@ -244,17 +244,24 @@ func (r *Request) copyAt(known mvcc.Revision) *Request {
 // collect adds the changes of a block that the names of a waiting request select. It returns the
 // reply, or nil if there is nothing to send.
 func (f *Feed) collect(q *Request, b *ChangeBlock) (reply []byte) {
-	var e feedReadUsage
-	for i := range q.feedKeyReads {
-		if v := &q.feedKeyReads[i]; v.readUpToRev.Compare(EndOf(b.LastMainRev)) < 0 {
-			v.collect(b, q.entriesMax, &e)
+	err := f.Guard(func() error {
+		var e feedReadUsage
+		for i := range q.feedKeyReads {
+			if v := &q.feedKeyReads[i]; v.readUpToRev.Compare(EndOf(b.LastMainRev)) < 0 {
+				v.collect(b, q.entriesMax, &e)
+			}
+			if err := f.budgetError(&e); err != nil {
+				return err
+			}
 		}
-		if err := f.budgetError(&e); err != nil {
-			q.replyIsError = true
-			return command.ErrorReply(err).Append(nil, q.proto)
-		}
+		reply = q.reply(false)
+		return nil
+	})
+	if err != nil {
+		q.replyIsError = true
+		return command.ErrorReply(err).Append(nil, q.proto)
 	}
-	return q.reply(false)
+	return reply
 }
 
 // isAt reports whether the feed was read exactly up to rev for all names of the request.

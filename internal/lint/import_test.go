@@ -75,7 +75,8 @@ var mayImport = map[string]string{
 	// The parts of a node that do not deal with connections.
 	"watch":  "command keyspace mvcc resp internal/glob",
 	"commit": "members replica replica/aio sm command keyspace mvcc conf resp",
-	"shards": "internal/health internal/slot commit members sm command keyspace search mvcc conf resp resp/words internal/client",
+	"shards": "internal/health internal/slot commit members sm command keyspace search mvcc conf resp resp/words internal/client " +
+		"internal/pool",
 	"backup": "replica sm command mvcc resp internal/client internal/datadir internal/memory",
 	"large":  "commit sm command keyspace mvcc conf resp internal/memory",
 
@@ -99,6 +100,7 @@ var mayImport = map[string]string{
 	"clients/accounts":            "command keyspace acl conf",
 	"clients/argv":                "resp",
 	"clients/declare":             "command keyspace acl resp",
+	"clients/internal/absent":     "keyspace mvcc",
 	"clients/internal/evloop":     "clients/uring clients/internal/pieces",
 	"clients/internal/pieces":     "",
 	"clients/internal/interest":   "mvcc",
@@ -118,7 +120,7 @@ var mayImport = map[string]string{
 		internal/client internal/datadir internal/diagnostics internal/glob internal/health internal/malloc internal/memory internal/pool`,
 
 	"server/internal/sentinelport": "conf resp resp/words internal/glob",
-	"server/internal/console":      "internal/client internal/health",
+	"server/internal/console":      "internal/client internal/health internal/pool",
 	"server/internal/diskspace":    "conf internal/datadir",
 
 	"cmd/redoubt": `command internal/slot server backup etcd/snapshot fromredis/redisdir mvcc conf

@@ -27,8 +27,9 @@ const (
 const eventBytes = 128
 
 var (
-	errStop    = errors.New("watches: the part is complete")
-	errNoState = status.Error(codes.Unavailable, "redoubt: this node is loading its data") // clients reconnect and resume
+	errStop     = errors.New("watches: the part is complete")
+	errPanicked = errors.New("redoubt: the changes cannot be read")
+	errNoState  = status.Error(codes.Unavailable, "redoubt: this node is loading its data") // clients reconnect and resume
 )
 
 // KeyValue converts a string key to etcd's form. It copies the key and omits the value.
@@ -73,7 +74,8 @@ func (r *eventReader) read(after uint64, watches *watchIndex) readResult {
 	r.deliveryIndexByWatch = map[*watch]int{}
 	r.bytesRead = 0
 	r.eventCount = 0
-	_ = r.o.Machine.WithSpace(func(space *keyspace.Space) error { // fails only while the node has no state
+	_ = r.o.Machine.WithSpace(func(space *keyspace.Space) error { // result.err says why it has failed
+		r.result.err = errPanicked
 		r.result.err = r.readStore(space.Store, watches)
 		return nil
 	})

@@ -5,11 +5,11 @@ import (
 	"context"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/internal/health"
+	"github.com/redoubt-db/redoubt/internal/pool"
 )
 
 // The time spans of the charts, and how long one query of the group serves all browsers.
@@ -159,7 +159,7 @@ func (c *Console) queryMembers(ctx context.Context, own *commandSender, g *healt
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
 	loads := make([]*LoadHistory, len(g.Members))
-	var wg sync.WaitGroup
+	var wg pool.Group
 	for i := range g.Members {
 		m := &g.Members[i]
 		if !m.Reachable {

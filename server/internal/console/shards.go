@@ -8,9 +8,9 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/redoubt-db/redoubt/internal/health"
+	"github.com/redoubt-db/redoubt/internal/pool"
 )
 
 // In a cluster, the console of one node covers all shards. It passes a request to the console of a
@@ -134,7 +134,7 @@ func (c userConsole) searchShards(ctx context.Context, shards []string, body []b
 		cursors[shard] = cursor
 	}
 	parts, errs := make([]KeyListPage, len(shards)), make([]error, len(shards))
-	var wg sync.WaitGroup
+	var wg pool.Group
 	for i, shard := range shards {
 		wg.Go(func() {
 			part := q

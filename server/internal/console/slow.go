@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/client"
+	"github.com/redoubt-db/redoubt/internal/pool"
 )
 
 // Limits of the third screen.
@@ -128,7 +129,7 @@ func (c *Console) querySlowlogs(
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
 	var mu sync.Mutex
-	var wg sync.WaitGroup
+	var wg pool.Group
 	usage = map[string]*CommandUsage{}
 	for _, m := range g.Members {
 		if !m.reachable {
