@@ -83,6 +83,7 @@ func (svc *Service) Apply(entries iter.Seq2[uint64, []byte]) error {
 // messages.
 func (svc *Service) Recovered() {
 	svc.checkTouched(true)
+	svc.missingKeys.TouchAll()
 	svc.pubSub.disconnectAll()
 	svc.pubSub.clientCaches.InvalidateAll()
 }
@@ -92,6 +93,7 @@ func (svc *Service) Recovered() {
 // request. Apply calls onCommit with the store's lock held.
 func (svc *Service) onCommit(changes []mvcc.Change, op *sm.LocalOp) {
 	svc.writer.Changed(len(changes))
+	svc.missingKeys.Changed(changes)
 	if svc.pubSub.clientCaches.Any() {
 		svc.invalidateCaches(changes, op)
 	}

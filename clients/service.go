@@ -13,6 +13,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/clients/accounts"
 	"github.com/redoubt-db/redoubt/clients/declare"
+	"github.com/redoubt-db/redoubt/clients/internal/absent"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
@@ -120,6 +121,7 @@ type Service struct {
 	applyNotifications applyNotifications
 	changeFeed         *watch.Feed
 	blockedClients     blockedClients
+	missingKeys        absent.Keys
 	largeWriteRunner   *large.Runner
 	keyLocks           large.KeyLocks
 	scriptLimiter      scriptLimiter

@@ -171,6 +171,7 @@ func (s *Session) changeFunctions(e *commandEntry, args [][]byte) slotRoutingRes
 // goroutine calls it.
 func (svc *Service) slotsChanged(old, t *slot.Table) {
 	svc.node.Shards.TableChanged(old, t)
+	svc.missingKeys.TouchAll()
 	if old != nil && t == nil {
 		svc.eachSession(func(s *Session) {
 			if s.sharding.servesForwarded { // its commands are meant for the cluster

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"unsafe"
 
+	"github.com/redoubt-db/redoubt/clients/internal/absent"
 	"github.com/redoubt-db/redoubt/sm"
 )
 
@@ -15,6 +16,7 @@ type transaction struct {
 	running         *execState      // an EXEC whose session commands are being run, or nil
 	watchedKeys     []sm.WatchGuard // ordered by compareGuards
 	watchedKeyBytes int             // size of the keys in watchedKeys
+	missingKeys     *absent.Watcher // nil before WATCH
 }
 
 // multiState is a transaction between MULTI and EXEC, whose commands are being queued.
@@ -59,8 +61,11 @@ func (t *transaction) hasQueued(matches func(queuedCommand) bool) bool {
 }
 
 // end drops the queued commands and the watches, as EXEC, DISCARD and RESET do. A running EXEC
-// continues: it has taken both with it.
-func (t *transaction) end() { *t = transaction{running: t.running} }
+// continues: it has taken both with it, and end brings its guards up to date.
+func (t *transaction) end() {
+	t.missingKeys.Close(t.watchedKeys)
+	*t = transaction{running: t.running}
+}
 
 // watch adds guards. If WATCH names a key again, the key's first guard stays. Guards of WATCHREV
 // are all kept.
