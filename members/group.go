@@ -37,7 +37,7 @@
 // # What a leader does
 //
 // It advances log time after an outage, and renews shared leases (leader.go, time.go). It transfers
-// the leadership when it shuts down, or when its disk is much slower than another voter's.
+// the leadership when it shuts down.
 //
 // # What is compared
 //
@@ -137,7 +137,6 @@ type Group struct {
 	alarmBoard            alarm.RaisedAlarms
 	announcing, promoting atomic.Bool
 	loggedErrors          errorDeduper
-	slowDisk              slowDiskWatch
 	readSamples           readSampleLog
 
 	lastRepair                  atomic.Pointer[datadir.Repair] // nil without the alarm REPAIRED; set by Start

@@ -146,52 +146,40 @@ func (r *Replica) Transfer(ctx context.Context, node uint64) error {
 	case !m.IsVoter(node):
 		return ErrNotVoter
 	}
-	return r.transferUntil(ctx, []uint64{node}, func(l Leader) bool { return l.ID == node })
+	return r.transferUntil(ctx, node, func(l Leader) bool { return l.ID == node })
 }
 
 // TransferToAny replaces the leader by a voter that keeps up with it, if possible.
 func (r *Replica) TransferToAny(ctx context.Context) error {
-	old, successors := r.Leader(), []uint64{core.AnyVoter}
-	if !old.IsSelf {
-		successors = slices.DeleteFunc(slices.Clone(r.members.Load().Voters), func(node uint64) bool { return node == old.ID })
-	}
-	if len(successors) == 0 {
+	old := r.Leader()
+	if !old.IsSelf && r.members.Load().IsSoleVoter(old.ID) {
 		return ErrNotMoved
 	}
-	return r.transferUntil(ctx, successors, func(l Leader) bool { return l.Known && l.ID != old.ID })
+	return r.transferUntil(ctx, core.AnyVoter, func(l Leader) bool { return l.Known && l.ID != old.ID })
 }
 
-// transferUntil tries one successor after the other, until there is a leader that fits.
-func (r *Replica) transferUntil(ctx context.Context, successors []uint64, fits func(Leader) bool) error {
-	for i := 0; ; i++ {
-		err := r.tryTransfer(ctx, successors[i%len(successors)], fits)
+// transferUntil repeats a request for a transfer until there is a leader that fits.
+func (r *Replica) transferUntil(ctx context.Context, successor uint64, fits func(Leader) bool) error {
+	for ctx.Err() == nil {
+		if now := r.lock(); !fits(r.Leader()) {
+			r.core.Transfer(now, successor)
+		}
+		r.unlock()
+		attempt, cancel := context.WithTimeout(ctx, transferWait)
+		err := r.awaitLeader(attempt, fits)
+		cancel()
 		if err == nil || errors.Is(err, ErrClosed) {
 			return err
 		}
-		if ctx.Err() != nil {
-			return ErrNotMoved
-		}
 	}
+	return ErrNotMoved
 }
 
-// tryTransfer requests a transfer once, and waits a moment for a leader that fits.
-func (r *Replica) tryTransfer(ctx context.Context, node uint64, fits func(Leader) bool) error {
-	if fits(r.Leader()) {
-		return nil
-	}
-	r.core.Transfer(r.lock(), node)
-	r.unlock()
-	ctx, cancel := context.WithTimeout(ctx, transferWait)
-	defer cancel()
-	return r.awaitLeader(ctx, fits)
-}
-
-// giveUpLeadership saves the other members an election timeout. It asks one after the other until
-// one takes over.
+// giveUpLeadership saves the other members an election timeout, if one of them takes over.
 func (r *Replica) giveUpLeadership() {
-	for _, node := range r.Membership().Voters {
-		if node != r.identity.nodeID && r.Leader().IsSelf {
-			_ = r.tryTransfer(context.Background(), node, func(l Leader) bool { return l.Known && !l.IsSelf })
-		}
+	if others := len(r.Membership().Voters) - 1; others > 0 && r.Leader().IsSelf {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Duration(others)*transferWait)
+		defer cancel()
+		_ = r.transferUntil(ctx, core.AnyVoter, func(l Leader) bool { return l.Known && !l.IsSelf })
 	}
 }

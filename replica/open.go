@@ -211,7 +211,12 @@ func (r *Replica) coreConfig() core.Config {
 		ReadTimeout: o.ReadTimeout, UnappliedBytesMax: o.UnappliedBytesMax,
 		LostTerm: r.raftLog.LostTerm(), ResumeAfterLoss: o.ResumeAfterLoss,
 		InheritedPromiseMax: r.promise.stored, LeaseClock: r.env.leaseClock, Footprint: r.footprint,
-		Logger: r.log, Fatal: r.fatal,
+		Report: func() raftmsg.Report {
+			return raftmsg.Report{IsStopping: o.IsStopping != nil && o.IsStopping(), IsLoading: o.IsLoading != nil && o.IsLoading(),
+				SyncMicros: uint32(min(r.DiskTime(), time.Hour).Microseconds())}
+		},
+		PrepareTransfer: func() bool { return o.PrepareTransfer == nil || o.PrepareTransfer() },
+		Logger:          r.log, Fatal: r.fatal,
 	}
 }
 

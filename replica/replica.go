@@ -64,6 +64,11 @@ type Options struct {
 	// OnMembershipChange is called for membership changes that this node has applied. It must not
 	// block.
 	OnMembershipChange func()
+	// IsLoading and IsStopping describe the node, so that a leader prefers another successor.
+	IsLoading, IsStopping func() bool
+	// PrepareTransfer is called before this leader hands over as planned, repeatedly until it
+	// returns true. Like the two above it may be nil, and must neither block nor call the replica.
+	PrepareTransfer func() bool
 	// TruncateLogAtDamage gives up the log from its first damaged record on. The node forgets
 	// entries and votes, so it must never take part in its group again.
 	TruncateLogAtDamage bool

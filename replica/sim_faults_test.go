@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redoubt-db/redoubt/replica/internal/core"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 	"github.com/redoubt-db/redoubt/test/simulate"
 )
@@ -53,6 +54,11 @@ var simFaults = []simFault{
 	},
 	func(m *simMember, d time.Duration) { m.do(func(p *simProcess) { p.shutDown(d) }) },
 	func(m *simMember, _ time.Duration) { m.do(func(p *simProcess) { p.transferTo(m.anyMember().id) }) },
+	func(m *simMember, d time.Duration) { // the leader chooses, while a member is about to stop
+		end := m.Now() + d
+		m.do(func(p *simProcess) { p.replica.opts.IsStopping = func() bool { return m.Now() < end } })
+		m.After(d/2, func() { m.anyMember().do(func(p *simProcess) { p.transferTo(core.AnyVoter) }) })
+	},
 	func(m *simMember, _ time.Duration) { m.do((*simProcess).compact) },
 	func(m *simMember, _ time.Duration) {
 		m.notef("flushes its store")

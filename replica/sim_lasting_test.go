@@ -61,6 +61,7 @@ var simLastingFaults = []simLastingFault{
 		return m
 	}},
 	{name: "slow disks", keepsLeader: true, inject: func(m, _ *simMember) *simMember { m.slowDisks(time.Second); return nil }},
+	{name: "slow disk at the leader", inject: func(m, _ *simMember) *simMember { m.slowDisk(300 * time.Millisecond); return m }},
 	{name: "slow disks and killed leader", inject: func(m, _ *simMember) *simMember {
 		m.slowDisks(400 * time.Millisecond)
 		m.kill(forever)

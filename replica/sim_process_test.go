@@ -208,6 +208,7 @@ func (p *simProcess) startSave() {
 		return
 	}
 	p.isSaving = true
+	startedAt := p.Now()
 	p.unlessStalled(&p.diskStalledUntil, p.Around(p.diskTime/2+p.saveDelay/4)+p.saveDelay*3/4, func() {
 		if len(update.Entries) > 0 {
 			orElse(&p.unsyncedSince, p.Now())
@@ -221,6 +222,7 @@ func (p *simProcess) startSave() {
 		}
 		p.later(p.Around(p.diskTime/2), func() {
 			p.isSaving = false
+			r.diskSaveTimes.record(saveTiming{time.Now(), p.Now() - startedAt}) // r.save itself takes no simulated time
 			r.core.Saved(r.lock())
 			r.unlock()
 		})

@@ -284,9 +284,6 @@ func (ma *maintenance) housekeeping() {
 	if !srv.readiness.startingUp.Load() {
 		srv.reviewSettings()
 	}
-	if giveWay := srv.group.CheckSlowDisk(); giveWay != nil {
-		ma.done.Go(giveWay)
-	}
 	srv.reportIndexMemory()
 	ma.releaseMemoryWhenIdle()
 	ma.enforceRetention()

@@ -72,6 +72,8 @@ func (srv *Server) openReplica(dir string, o Options) error {
 		JoinGroupID:        origin.GroupID,
 		AddressesByNode:    origin.RaftAddressesByNode,
 		OnMembershipChange: srv.group.RequestRound,
+		IsLoading:          srv.readiness.startingUp.Load,
+		IsStopping:         srv.stopping.Load,
 		Machine:            machineAdapter{srv.machine, srv},
 		Logger:             srv.log,
 		DeferSyncs:         srv.mayDeferSyncs(),

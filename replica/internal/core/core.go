@@ -34,6 +34,10 @@ type Config struct {
 	LostTerm        uint64      // see lostEntriesGuard
 	ResumeAfterLoss func() bool // whether this member agrees to resume without lost entries
 
+	Report func() raftmsg.Report // of this member
+	// PrepareTransfer is called before a planned transfer, repeatedly until it returns true.
+	PrepareTransfer func() bool
+
 	// See readindex.Options.
 	InheritedPromiseMax time.Duration
 	LeaseClock          func() time.Duration
@@ -101,6 +105,7 @@ type Core struct {
 	election  electionState
 	transfer  transferState
 	link      linkState
+	slowDisk  slowDiskWatch
 	proposals []proposal
 	reads     raftReads
 	pollAt    time.Duration // for the tracker
@@ -128,6 +133,7 @@ type followerState struct {
 	heartbeatRespAt time.Duration // when Raft last got one of its heartbeat responses
 	healthyAt       time.Duration // when it last answered a heartbeat; 0 if it is recovering, or its disk stalls
 	nextTransferAt  time.Duration // the earliest time of another transfer to it
+	report          raftmsg.Report
 }
 
 // peer returns nil for a node that is not a member.

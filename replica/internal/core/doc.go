@@ -17,7 +17,7 @@
 //	start.go          finds where to resume from the log and the machine's index
 //	messages.go       checks and filters messages; translate.go converts them for the library
 //	save.go, apply.go the two queues; storage.go is the log as the library reads it
-//	election.go       timers and campaigns; transfer.go has leadership transfers
+//	election.go       timers and campaigns; transfer.go hands over, to the choice of successor.go
 //	stall.go          notices slow and hung disks, and links that lose entries
 //	slow_link.go      replaces a leader whose link is much slower than another voter's
 //	log_read.go       reads old entries for members that lag

@@ -155,6 +155,7 @@ func (c *Core) onLeaderChange(leader Leader, wasLeader bool, appended []raftmsg.
 		c.termLeaderID = 0
 	}
 	c.transfer, c.storage.loaded = transferState{}, nil
+	c.slowDisk.slowChecks = 0
 	c.resetProbes()
 	if c.isLeader() {
 		c.termStart, c.election.tickAt = appended[len(appended)-1].Index, c.now
@@ -183,19 +184,10 @@ func (c *Core) isRemovingItself() bool {
 	return c.election.removalIndex != 0 && c.isLeader() && len(c.members.Voters) > 1
 }
 
-// leaveIfRemoving transfers the leadership to the responsive voter with the longest log.
+// leaveIfRemoving does not wait, since the others may commit the removal at any moment.
 func (c *Core) leaveIfRemoving() {
-	if !c.isRemovingItself() || c.isTransferring() {
-		return
-	}
-	var best *peer
-	for _, p := range c.healthyVoters() {
-		if best == nil || p.matchIndex > best.matchIndex {
-			best = p
-		}
-	}
-	if best != nil {
-		c.node.TransferLeader(best.id)
+	if c.isRemovingItself() {
+		c.requestTransfer(transferRequest{AnyVoter, immediate, "this node is being removed"})
 	}
 }
 

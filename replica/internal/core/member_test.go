@@ -28,11 +28,13 @@ type member struct {
 	boots   int
 	hasLeft bool // it has learned of its removal, and never starts again
 
-	core    *Core // nil while it is down
-	log     *raftlog.Log
-	machine machine
-	timerAt time.Duration
-	onFatal func()
+	core       *Core // nil while it is down
+	log        *raftlog.Log
+	machine    machine
+	timerAt    time.Duration
+	report     raftmsg.Report
+	preparedAt time.Duration // for a transfer
+	onFatal    func()
 
 	pausedUntil, diskStalledUntil, readStalledUntil, applyStalledUntil time.Duration
 }
@@ -92,6 +94,7 @@ func (m *member) config() Config {
 		NodeID: m.id, Seed: m.rand.Uint64(), HeartbeatInterval: heartbeat, ElectionTimeout: election, ReadTimeout: 10 * time.Second,
 		UnappliedBytesMax: 20_000, Log: m.log, MachineIndex: m.machine.index,
 		LostTerm: m.log.LostTerm(), ResumeAfterLoss: func() bool { return false }, LeaseClock: m.clock,
+		Report: func() raftmsg.Report { return m.report }, PrepareTransfer: func() bool { return m.now >= m.preparedAt },
 		Footprint: func(e *raftmsg.Entry, touch func([]byte)) (int64, bool) {
 			command, known := e.Command()
 			touch(command)

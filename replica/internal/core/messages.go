@@ -87,6 +87,7 @@ func (c *Core) observe(m *raftmsg.Message) {
 	case m.Type == raftmsg.HeartbeatResp && m.Recovering:
 		p.healthyAt = 0
 	case m.Type == raftmsg.HeartbeatResp:
+		p.report = m.Report
 		if p.healthyAt = c.now; m.Commit > p.appliedIndex {
 			p.appliedIndex, p.appliedAt = m.Commit, c.now
 		}
@@ -124,7 +125,12 @@ func (c *Core) receive(m *raftmsg.Message) {
 			c.campaignIfAsked()
 		}
 	case raftmsg.Transfer:
-		c.requestTransfer(m.Hint)
+		if m.Reject {
+			m.Hint = AnyVoter
+		}
+		if !m.Reject || c.isLeader() && m.Term == c.state.Term {
+			c.requestTransfer(transferRequest{m.Hint, planned, "another member has asked for it"})
+		}
 	default:
 		if converted := toRaft(m); converted != nil {
 			c.step(converted)
@@ -205,6 +211,7 @@ func (c *Core) send(m raftmsg.Message) {
 			return
 		}
 		m.Commit, m.Recovering = c.appliedIndex, c.isDiskStalled()
+		m.Report = c.cfg.Report()
 	case raftmsg.Vote:
 		c.onVoteRequested(&m)
 	case raftmsg.AppendResp:

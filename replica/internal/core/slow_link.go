@@ -128,7 +128,7 @@ func (c *Core) receiveLinkMessage(from *peer, m *raftmsg.Message) {
 			c.offerIfFaster()
 		}
 	case raftmsg.LinkRequest:
-		if from.id == c.leader.ID && c.now >= l.nextOfferAt && c.mayCampaign() {
+		if from.id == c.leader.ID && c.now >= l.nextOfferAt && c.mayCampaign() && c.cfg.Report().IsServing() {
 			c.resetProbes()
 			l.offerUntil = c.now + time.Duration(m.Commit)
 			c.sendProbes(m.Index)

@@ -3,6 +3,8 @@ package core
 import (
 	"slices"
 	"time"
+
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
 // A leader is judged by comparison with its followers. A fixed limit would depose one leader after
@@ -10,6 +12,7 @@ import (
 //
 //	its save takes 1 s longer than those of a quorum        it transfers the leadership
 //	its machine takes 5 s longer than that of a voter       likewise
+//	its syncs take 100 ms, and 4 times those of a voter     likewise
 //	its save takes 5 s                                      it falls silent, as any member does
 //	a quorum gets its heartbeats, but loses its entries     it falls silent for an election
 const (
@@ -21,6 +24,45 @@ const (
 	lostEntriesTimeouts = 6 // in which a follower must acknowledge an entry again after a loss
 	resignedTimeouts    = 4 // in which the others elect a leader
 )
+
+// A leader applies only what it has saved, so its own clients wait for its disk.
+const (
+	slowDisk       = 100 * time.Millisecond // less is not worth an interruption
+	slowDiskFactor = 4
+	slowDiskChecks = 3                // in a row, a second apart
+	slowDiskPause  = 30 * time.Second // nothing is gained if the disks are slow one after the other
+	slowDiskLagMax = 10_000           // entries that the successor may have yet to apply
+)
+
+// hasSlowerDisk reports whether the difference is worth a change of the leader from a to b.
+func hasSlowerDisk(a, b raftmsg.Report) bool {
+	return a.SyncTime() >= slowDisk && b.SyncTime() > 0 && b.SyncTime()*slowDiskFactor <= a.SyncTime()
+}
+
+// slowDiskWatch compares a leader's sync time with those of the voters.
+type slowDiskWatch struct {
+	checkAt    time.Duration
+	slowChecks int
+}
+
+// check returns the voter that should take over now, or 0.
+func (w *slowDiskWatch) check(now time.Duration, own raftmsg.Report, appliedIndex uint64, voters []*peer) uint64 {
+	var faster []candidate
+	for _, p := range voters {
+		if hasSlowerDisk(own, p.report) && p.report.IsServing() && p.appliedIndex+slowDiskLagMax >= appliedIndex {
+			faster = append(faster, candidate{Report: p.report, id: p.id, matchIndex: p.matchIndex})
+		}
+	}
+	w.checkAt = now + time.Second
+	if w.slowChecks++; len(faster) == 0 {
+		w.slowChecks = 0
+	}
+	if w.slowChecks < slowDiskChecks {
+		return 0
+	}
+	*w = slowDiskWatch{checkAt: now + slowDiskPause}
+	return bestSuccessor(faster).id
+}
 
 // taskTimes describes a task of the log or the machine.
 type taskTimes struct {
@@ -82,16 +124,22 @@ func (c *Core) resignIfImpaired() {
 	for _, s := range saves.list {
 		s.times.observe(c.now, c.state.Commit)
 	}
+	resign := func(r transferRequest) {
+		c.warnOfResignation(r.reason)
+		c.requestTransfer(r)
+	}
 	switch {
 	case saves.isSaving && saves.list[0].times.isOvertaken(c.now, saves.stalledAt+c.cfg.ElectionTimeout):
-		c.warnOfResignation("the disk of its Raft log is slow or hangs")
-		c.requestTransfer(AnyVoter)
+		resign(transferRequest{AnyVoter, impaired, "the disk of its Raft log is slow or hangs"})
 	case applies.isOvertaken(c.now, applies.startedAt+max(hungAfter, 2*c.cfg.ElectionTimeout)):
-		c.warnOfResignation("its store is slow or hangs")
-		c.requestTransfer(AnyVoter)
+		resign(transferRequest{AnyVoter, impaired, "its store is slow or hangs"})
 	case starved > len(c.members.Voters)/2:
 		c.warnOfResignation("its heartbeats reach the others, but its entries do not")
 		c.election.resignedUntil = c.now + resignedTimeouts*c.cfg.ElectionTimeout
+	case c.now >= c.slowDisk.checkAt:
+		if to := c.slowDisk.check(c.now, c.cfg.Report(), c.appliedIndex, c.healthyVoters()); to != 0 {
+			resign(transferRequest{to, planned, "its disk is slow, compared with another voter's"})
+		}
 	}
 }
 

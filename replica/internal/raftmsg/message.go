@@ -3,6 +3,7 @@ package raftmsg
 import (
 	"math"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
 )
@@ -23,7 +24,7 @@ const (
 	HeartbeatResp Type = 18 // repeats both hints; from release 0.6.0 on, Commit is the last applied entry
 	ReadIndex     Type = 19 // Hint and HintHigh identify the read
 	ReadIndexResp Type = 20 // repeats both hints, with the Index to apply
-	Transfer      Type = 23 // asks the leader to make Hint its successor
+	Transfer      Type = 23 // asks the leader to make Hint its successor; with Reject, from release 0.7.0 on, the best voter
 	TimeoutNow    Type = 24 // asks the successor to start an election
 	PreVote       Type = 26
 	PreVoteResp   Type = 27
@@ -56,7 +57,27 @@ type Message struct {
 	ChecksLostTerm bool   // in vote requests: the candidate respects LostTerm
 	Recovering     bool   // in vote responses and StaleTerm: the sender may still lack lost entries; in HeartbeatResp also: its disk stalls
 	Resumes        bool   // in vote responses: the voter agrees to resume without entries that no voter has
+
+	Report Report // in HeartbeatResp, likewise in unused fields
 }
+
+// Report is what a member says about its fitness to lead. It is zero before release 0.7.0.
+type Report struct {
+	IsStopping, IsLoading bool
+	SyncMicros            uint32 // the recent median of its log; 0 if it is not known
+}
+
+// IsServing reports whether the member has finished its startup, and was not told to stop.
+func (r Report) IsServing() bool { return !r.IsStopping && !r.IsLoading }
+
+// SyncTime returns SyncMicros as a duration.
+func (r Report) SyncTime() time.Duration { return time.Duration(r.SyncMicros) * time.Microsecond }
+
+// Flags in the LogTerm of a HeartbeatResp.
+const (
+	flagStopping = 1 << iota
+	flagLoading
+)
 
 // Flags in the second hint of vote requests and responses.
 const (
@@ -81,7 +102,10 @@ func (m *Message) pack() {
 		m.Hint, m.HintHigh = m.LostTerm, flag(m.Recovering, flagRecovering)|flag(m.Resumes, flagResumes)
 	case Heartbeat:
 		m.Reject = m.MayDefer
-	case HeartbeatResp, StaleTerm:
+	case HeartbeatResp:
+		m.Index, m.LogTerm = uint64(m.Report.SyncMicros), flag(m.Report.IsStopping, flagStopping)|flag(m.Report.IsLoading, flagLoading)
+		fallthrough
+	case StaleTerm:
 		m.Reject = m.Recovering
 	case Ping:
 		m.Entries = []Entry{{Data: EntryData(EntryEmpty, 0, 0, m.Payload)}}
@@ -100,7 +124,11 @@ func (m *Message) unpack() {
 		m.Hint, m.HintHigh = 0, 0
 	case Heartbeat:
 		m.MayDefer, m.Reject = m.Reject, false
-	case HeartbeatResp, StaleTerm:
+	case HeartbeatResp:
+		m.Report = Report{IsStopping: m.LogTerm&flagStopping != 0, IsLoading: m.LogTerm&flagLoading != 0, SyncMicros: uint32(m.Index)}
+		m.Index, m.LogTerm = 0, 0
+		fallthrough
+	case StaleTerm:
 		m.Recovering, m.Reject = m.Reject, false
 	case Ping:
 		if len(m.Entries) == 1 {
