@@ -22,6 +22,7 @@ type ReadCall struct {
 	Scripting *Scripting       // for commands that run scripts
 	Caller                     // the user who runs the script
 	TimeLimit *ScriptTimeLimit // for read-only scripts; may be nil
+	Attempt   *ScriptAttempt   // nil unless the call is part of a read attempt
 	Cursors   *Cursors         // nil in transactions and scripts
 	inScript  bool             // a script runs this command
 	listBuf   []resp.Value

@@ -12,11 +12,11 @@ func Families() [][]Spec {
 		withPlainKeys(FieldTTLs()),
 		withPlainKeys(Sets()),
 		withPlainKeys(ZSets()),
-		Streams(),
-		Geos(),
-		JSONs(),
-		Blooms(),
-		VectorSets(),
+		withPlainKeys(Streams()),
+		withPlainKeys(Geos()),
+		withPlainKeys(JSONs()),
+		withPlainKeys(Blooms()),
+		withPlainKeys(VectorSets()),
 		withPlainKeys(Generics()),
 		Sorts(),
 		withPlainKeys(Dumps()),
@@ -26,24 +26,26 @@ func Families() [][]Spec {
 		Revisions(),
 		Searches(),
 		txns(),
-		Publishing(),
+		withPlainKeys(Publishing()),
 		Scripts(),
 		Functions(),
 		Internals(),
 		evictions(),
 		oomScripts(),
 		userCommands(),
-		fieldExpiryCommands(),
+		withPlainKeys(fieldExpiryCommands()),
 	}
 }
 
-// withPlainKeys sets UsesOnlyNamedKeys for the commands of a family whose keys are at fixed
-// positions.
+// withPlainKeys sets UsesOnlyNamedKeys for the commands of a family that name keys or a channel.
 func withPlainKeys(family []Spec) []Spec {
 	for i := range family {
 		s := &family[i]
-		s.UsesOnlyNamedKeys = s.Keys.First > 0 && s.Keys.FindPositions == nil && s.Keys.NumKeysArgIndex == 0 && s.KeyPatterns == nil &&
-			!s.IsSession()
+		s.UsesOnlyNamedKeys = (!s.Keys.None() || s.ChannelArgs != 0) && s.KeyPatterns == nil &&
+			s.Keys.RangePermissions == nil && !s.IsSession()
+		if s.Name != "OBJECT" { // its subcommands also read this node's access statistics
+			withPlainKeys(s.Subcommands)
+		}
 	}
 	return family
 }

@@ -120,7 +120,7 @@ func Functions() []Spec {
 }
 
 func fcall(c *WriteCall) (resp.Value, error) {
-	l, f, err := c.Scripting.function(string(c.At(1)), c.Tx.Libraries(), c.Tx.ScriptLimits())
+	f, err := c.Scripting.function(string(c.At(1)), c.Tx.Libraries(), c.Tx.ScriptLimits())
 	if err != nil {
 		return resp.None, err
 	}
@@ -128,11 +128,12 @@ func fcall(c *WriteCall) (resp.Value, error) {
 	if err != nil {
 		return resp.None, err
 	}
-	return c.runWithFlags(script.RunRequest{Library: l.Library, FunctionName: f.Name, Keys: keys, Args: others}, f.Flags|script.Shebang)
+	return c.runWithFlags(script.RunRequest{Library: f.Library, FunctionName: f.Function.Name, Keys: keys, Args: others},
+		f.Flags|script.Shebang, f.history)
 }
 
 func fcallRO(c *ReadCall) (resp.Value, error) {
-	l, f, err := c.Scripting.function(string(c.At(1)), c.View.Libraries(), c.View.ScriptLimits())
+	f, err := c.Scripting.function(string(c.At(1)), c.View.Libraries(), c.View.ScriptLimits())
 	if err != nil {
 		return resp.None, err
 	}
@@ -140,10 +141,10 @@ func fcallRO(c *ReadCall) (resp.Value, error) {
 	switch {
 	case err != nil:
 		return resp.None, err
-	case f.Flags&script.NoWrites == 0:
+	case !c.allowsFlags(f.Flags | script.Shebang):
 		return resp.None, errScriptWrites
 	}
-	return c.runReadOnly(script.RunRequest{Library: l.Library, FunctionName: f.Name, Keys: keys, Args: others})
+	return c.runReadOnly(script.RunRequest{Library: f.Library, FunctionName: f.Function.Name, Keys: keys, Args: others}, f.history)
 }
 
 func (a args) keysOfFunction() (keys, others [][]byte, err error) {

@@ -80,6 +80,7 @@ type libraryCache struct {
 type libraryFunction struct {
 	*functionLibrary
 	*script.Function
+	history *runHistory
 }
 
 // cachedLibraries returns the libraryCache for a list. The state never modifies a list in place, so
@@ -124,7 +125,7 @@ func (lc *libraryCache) put(name string, l *functionLibrary) {
 		lc.failedLibraryNames = append(lc.failedLibraryNames, name)
 	}
 	for i := range l.functions {
-		lc.functionsByName[strings.ToLower(l.functions[i].Name)] = libraryFunction{l, &l.functions[i]}
+		lc.functionsByName[strings.ToLower(l.functions[i].Name)] = libraryFunction{l, &l.functions[i], &runHistory{}}
 	}
 }
 
@@ -168,17 +169,15 @@ func (lc *libraryCache) add(l *functionLibrary, replace bool) error {
 }
 
 // function finds a function by name, ignoring case.
-func (s *Scripting) function(
-	name string, stored []keyspace.FunctionLibrary, limits keyspace.ScriptLimits,
-) (*functionLibrary, *script.Function, error) {
+func (s *Scripting) function(name string, stored []keyspace.FunctionLibrary, limits keyspace.ScriptLimits) (libraryFunction, error) {
 	all := s.cachedLibraries(stored, limits)
 	if f, ok := all.functionsByName[strings.ToLower(name)]; ok {
-		return f.functionLibrary, f.Function, nil
+		return f, nil
 	}
 	if err := all.firstError(); err != nil {
-		return nil, nil, err
+		return libraryFunction{}, err
 	}
-	return nil, nil, errNoFunction
+	return libraryFunction{}, errNoFunction
 }
 
 // addLibraries stores libraries. It returns the name of the last one, or of the one that was

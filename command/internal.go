@@ -51,7 +51,7 @@ func Internals() []Spec {
 			Syntax:     "max",
 			Summary:    "Free some of what compaction passed.",
 			Complexity: "O(V) for V freed versions.",
-			Arity:      Exactly(2), Flags: Internal | RealStoreOnly,
+			Arity:      Exactly(2), Flags: Internal | RealStoreOnly, UsesOnlyNamedKeys: true,
 			Write: compactStep},
 		storeScriptCommand(), importIndexChangeCommand(),
 	}

@@ -35,6 +35,9 @@ type ScriptCalls struct {
 	strictLimits bool  // see keyspace.ScriptLimits
 	oomErr       Error // the error for adding data before the script has written anything; empty if that is allowed
 
+	attempt         *ScriptAttempt // nil unless the script runs in a read attempt
+	unfitForAttempt bool           // the script has called a command that a read attempt cannot run
+
 	usedSlotPlusOne int // 1 + the slot of the keys that the script has used in a shard; 0 if it has used none
 
 	readCall      ReadCall
@@ -57,6 +60,7 @@ func (c *ScriptCalls) reset() {
 	c.readOnly = false
 	c.oomErr = ""
 	c.usedSlotPlusOne = 0
+	c.attempt, c.unfitForAttempt = nil, false
 	c.readCall.endScript()
 	c.writeCall, c.view = WriteCall{}, keyspace.View{}
 	c.scratch = nil
@@ -89,9 +93,17 @@ func (c *ScriptCalls) admit(argv [][]byte) (*Spec, error) {
 		if !arity.Allows(len(argv)) {
 			return nil, errNestedArity
 		}
+		if name == "TIME" && (c.Tx != nil || c.attempt.replacesWrite()) { // see keyspace.Tx.Micros
+			c.unfitForAttempt = true
+		}
 		return nil, nil
 	}
 	spec, err := c.find(argv)
+	if spec != nil && spec.isSearch() || err == nil && !spec.ReadsOnly(argv) {
+		if c.unfitForAttempt = true; c.attempt != nil {
+			return spec, errDiscarded
+		}
+	}
 	if t := c.slots(); t != nil && err == nil {
 		err = c.admitSlot(t, spec, argv)
 	}
@@ -132,6 +144,9 @@ func (c *ScriptCalls) run(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value
 		view = &c.view
 	} else {
 		view.RandomSeed++
+		if c.attempt.replacesWrite() { // SCAN and the like reply as in the log
+			keyspace.SetReplicated(view, !spec.UsesOnlyNamedKeys)
+		}
 		view.CountWork(&c.lastCallSteps)
 	}
 	view.Budget().BeginCall()
@@ -225,7 +240,13 @@ func (c *ScriptCalls) allowsBlocking() bool {
 }
 
 // Work returns the steps of the last call, excluding those for its arguments and its reply.
-func (c *ScriptCalls) Work() int { return int(c.lastCallSteps) }
+// If the call ends a read attempt, they exceed the limit, since pcall could catch an error.
+func (c *ScriptCalls) Work() int {
+	if c.endsAttempt() {
+		return 2 * ReadAttemptStepsMax
+	}
+	return int(c.lastCallSteps)
+}
 
 // Known reports whether there is such a command.
 func (c *ScriptCalls) Known(argv [][]byte) bool {

@@ -11,11 +11,8 @@ import (
 	"github.com/redoubt-db/redoubt/script"
 )
 
-// Limits of what a node keeps in memory for scripts, in addition to the state.
-const (
-	compiledBytesMax = 128 << 20 // of the compiled scripts, as script.CompileCost counts
-	enginesIdleMax   = 4
-)
+// enginesIdleMax is how many engines of each kind a node keeps for reuse.
+const enginesIdleMax = 4
 
 // Scripting has what a node needs to run scripts: engines and compiled scripts. It is only a cache,
 // so no result depends on it. It is safe for concurrent use.
@@ -24,9 +21,9 @@ type Scripting struct {
 	Log          func(level int, text string) // for redis.log, from 0 for debug to 3 for warnings; nil discards the text
 	Observer     ScriptObserver               // is notified of the commands that scripts call; may be nil
 
+	compiled scriptCache
+
 	mu                sync.Mutex
-	compiledByHash    map[string]*script.Script // by hash
-	compiledBytes     int64
 	idleEngines       [2][]*scriptRunner           // by engineKind
 	libraries         atomic.Pointer[libraryCache] // the most recently requested libraries
 	hasNoWritesScript atomic.Bool                  // some compiled script or function has declared no-writes
@@ -40,6 +37,7 @@ type scriptRunner struct {
 	ScriptCalls
 	engine       *script.Engine
 	kind         engineKind
+	history      *runHistory // of the script that runs
 	killed       atomic.Bool
 	timeLimit    *ScriptTimeLimit // nil unless the script is read-only and limited by real time
 	timeLimitErr error            // the error that timeLimit.CheckTime returned
@@ -88,36 +86,28 @@ func (s *scriptRunner) pause() bool {
 
 // NewScripting returns a Scripting for the commands of a table.
 func NewScripting(t *Table) *Scripting {
-	return &Scripting{CommandTable: t, compiledByHash: map[string]*script.Script{}, killableScripts: map[*scriptRunner]bool{}}
+	return &Scripting{CommandTable: t, killableScripts: map[*scriptRunner]bool{}}
 }
 
 // script returns the compiled script for a text. The limits reject the same texts whether or not
 // this node has compiled them before.
-func (s *Scripting) script(hash []byte, text string, limits keyspace.ScriptLimits) (*script.Script, error) {
-	s.mu.Lock()
-	c := s.compiledByHash[string(hash)]
-	s.mu.Unlock()
+func (s *Scripting) script(hash []byte, text string, state scriptState) (*compiledScript, error) {
+	c, limits := s.compiled.find(ScriptHash, hash), state.ScriptLimits()
 	if c != nil {
 		if !c.CompileCost.Within(script.Limits(limits)) {
 			return nil, script.ErrTooLarge
 		}
 		return c, nil
 	}
-	c, err := script.Compile(string(hash), text, script.Limits(limits))
+	code, err := script.Compile(string(hash), text, script.Limits(limits))
 	if err != nil {
 		return nil, err
 	}
+	c = &compiledScript{Script: code, effects: effectsOf(s.CommandTable, code)}
 	if c.Flags&script.NoWrites != 0 {
 		s.hasNoWritesScript.Store(true)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.compiledBytes += c.CompileCost.Bytes
-	if s.compiledBytes > compiledBytesMax { // clear all: scripts in use are soon compiled again
-		clear(s.compiledByHash)
-		s.compiledBytes = c.CompileCost.Bytes
-	}
-	s.compiledByHash[string(hash)] = c
+	s.compiled.add(text, c, state)
 	return c, nil
 }
 
@@ -130,13 +120,12 @@ const freeCompileSteps = 2_000_000
 
 // compile is like script, but returns an error that can be used as the reply. It charges the
 // request's budget for new and for large texts, whether or not they are in this node's cache.
-func (s *Scripting) compile(
-	hash []byte, text string, stored bool, limits keyspace.ScriptLimits, b *keyspace.StepBudget,
-) (*script.Script, error) {
-	if !limits.StrictAccounting {
+func (s *Scripting) compile(hash []byte, text string, stored bool, state scriptState) (*compiledScript, error) {
+	b := state.Budget()
+	if !state.ScriptLimits().StrictAccounting {
 		b = nil
 	}
-	c, err := s.script(hash, text, limits)
+	c, err := s.script(hash, text, state)
 	if err != nil {
 		b.Add(int64(len(text)) * stepsPerInvalidByte)
 		return nil, compileError(err)
@@ -169,6 +158,7 @@ func (s *Scripting) release(e *scriptRunner) {
 	e.log = scriptLog{}
 	e.functionName = ""
 	e.argv = nil
+	e.history = nil
 	e.timeLimit = nil
 	e.timeLimitErr = nil
 	s.mu.Lock()
@@ -198,7 +188,9 @@ func (s *Scripting) run(r script.RunRequest, caller *Caller, limits keyspace.Scr
 		e.readCall.reply.Most, budget = r.Limits.BytesMax, e.budget()
 	}
 	if hasClient {
-		e.observer = s.Observer
+		if e.observer = s.Observer; e.attempt != nil {
+			e.observer = e.attempt
+		}
 		if s.Log != nil {
 			r.Log = e.addLog
 		}
@@ -206,6 +198,13 @@ func (s *Scripting) run(r script.RunRequest, caller *Caller, limits keyspace.Scr
 	before := budget.Add(limits.StepsMax) // the steps stay charged if a command aborts the script with a panic
 	v, err := s.start(e, &r)
 	budget.Settle(before, e.engine.Steps())
+	if e.endsAttempt() || e.attempt != nil && err != nil {
+		s.release(e)
+		return resp.None, errDiscarded
+	}
+	if hasClient {
+		e.history.record(err == nil && !e.unfitForAttempt && e.engine.Steps() < ReadAttemptStepsMax)
+	}
 	if bounded && e.failsAttempt(err) {
 		s.release(e)
 		return resp.None, keyspace.ErrTooSlow
@@ -214,7 +213,11 @@ func (s *Scripting) run(r script.RunRequest, caller *Caller, limits keyspace.Scr
 		s.release(e)
 		return resp.None, mvcc.ErrCompacted
 	}
-	if e.View == nil || e.View.Need() == 0 { // otherwise the script runs again
+	switch {
+	case len(e.log.lines) == 0:
+	case e.attempt != nil:
+		e.attempt.logs = append(e.attempt.logs, e.log)
+	case e.View == nil || e.View.Need() == 0: // otherwise the script runs again
 		e.log.flush(s.Log)
 	}
 	e.reportReply(v)
@@ -239,9 +242,10 @@ func (s *Scripting) run(r script.RunRequest, caller *Caller, limits keyspace.Scr
 // errorCopies is how often the text of an uncaught error is copied after the script has finished.
 const errorCopies = 3
 
-// start runs the script. kill can find it if it is read-only or runs on a scratch store.
+// start runs the script. kill can find it if it may take long: if it runs on a scratch store, or is
+// read-only and not in a read attempt.
 func (s *Scripting) start(e *scriptRunner, r *script.RunRequest) (resp.Value, error) {
-	if e.Tx == nil || e.scratch != nil {
+	if e.Tx == nil && e.attempt == nil || e.scratch != nil {
 		s.setKillable(e, true)
 		defer s.setKillable(e, false)
 		r.ShouldContinue = e.pause

@@ -79,7 +79,7 @@ func Scripts() []Spec {
 					Complexity: "O(B) for B bytes of source code.",
 					Arity:      Exactly(3), Flags: NoScript | Stale,
 					Tips:  []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
-					Write: scriptLoad, WriteSize: Bounded()}),
+					Write: scriptLoad, WriteSize: Bounded(), UsesOnlyNamedKeys: true}),
 				sub(Spec{Name: "EXISTS", SinceVersion: "2.6.0",
 					Syntax:     "sha1 [sha1 ...]",
 					Summary:    "Tell for each SHA-1 whether its script is stored.",
@@ -168,7 +168,7 @@ func eval(c *WriteCall) (resp.Value, error) {
 	if !stored {
 		text = string(c.At(1))
 	}
-	s, err := c.Scripting.compile(hash, text, stored, c.Tx.ScriptLimits(), c.Tx.Budget())
+	s, err := c.Scripting.compile(hash, text, stored, c.Tx)
 	if err != nil {
 		return resp.None, err
 	}
@@ -178,7 +178,7 @@ func eval(c *WriteCall) (resp.Value, error) {
 			return resp.None, err
 		}
 	}
-	return c.runWithFlags(script.RunRequest{Script: s, Keys: keys, Args: others}, s.Flags)
+	return c.runWithFlags(script.RunRequest{Script: s.Script, Keys: keys, Args: others}, s.Flags, &s.history)
 }
 
 func evalSHA(c *WriteCall) (resp.Value, error) {
@@ -192,15 +192,15 @@ func evalSHA(c *WriteCall) (resp.Value, error) {
 	if !ok {
 		return resp.None, errNoScript
 	}
-	s, err := c.Scripting.compile(hash, text, true, c.Tx.ScriptLimits(), c.Tx.Budget())
+	s, err := c.Scripting.compile(hash, text, true, c.Tx)
 	if err != nil {
 		return resp.None, err
 	}
-	return c.runWithFlags(script.RunRequest{Script: s, Keys: keys, Args: others}, s.Flags)
+	return c.runWithFlags(script.RunRequest{Script: s.Script, Keys: keys, Args: others}, s.Flags, &s.history)
 }
 
 // runWithFlags runs a script or function according to its flags.
-func (c *WriteCall) runWithFlags(r script.RunRequest, flags script.Flags) (resp.Value, error) {
+func (c *WriteCall) runWithFlags(r script.RunRequest, flags script.Flags, history *runHistory) (resp.Value, error) {
 	oomErr := c.oomErr
 	if flags&(script.AllowOOM|script.NoWrites) != 0 {
 		oomErr = ""
@@ -217,12 +217,21 @@ func (c *WriteCall) runWithFlags(r script.RunRequest, flags script.Flags) (resp.
 		e.readOnly = flags&script.NoWrites != 0
 		e.oomErr = oomErr
 		e.argv = c.args
+		e.history = history
 	})
 }
 
 func evalRO(c *ReadCall) (resp.Value, error) {
 	var h scriptHash
-	return c.readScript(h.compute(c.At(1)), string(c.At(1)), false)
+	hash := h.compute(c.At(1))
+	if !c.Attempt.replacesWrite() {
+		return c.readScript(hash, string(c.At(1)), false)
+	}
+	text, stored := c.View.Script(hash)
+	if !stored { // EVAL has to store it on all members
+		return resp.None, errDiscarded
+	}
+	return c.readScript(hash, text, true)
 }
 
 func evalSHARO(c *ReadCall) (resp.Value, error) {
@@ -240,25 +249,25 @@ func (c *ReadCall) readScript(hash []byte, text string, stored bool) (resp.Value
 	if err != nil {
 		return resp.None, err
 	}
-	s, err := c.Scripting.compile(hash, text, stored, c.View.ScriptLimits(), c.View.Budget())
+	s, err := c.Scripting.compile(hash, text, stored, c.View)
 	switch {
 	case err != nil:
 		return resp.None, err
-	case s.Flags&(script.Shebang|script.NoWrites) == script.Shebang:
+	case !c.allowsFlags(s.Flags):
 		return resp.None, errScriptWrites
 	}
-	return c.runReadOnly(script.RunRequest{Script: s, Keys: keys, Args: others})
+	return c.runReadOnly(script.RunRequest{Script: s.Script, Keys: keys, Args: others}, &s.history)
 }
 
 // runReadOnly runs a read-only script. All its commands see the same state. If the view may pause,
 // that state is pinned, and other requests run every millisecond. If compaction removes the state,
 // the script runs again without pauses.
-func (c *ReadCall) runReadOnly(r script.RunRequest) (resp.Value, error) {
+func (c *ReadCall) runReadOnly(r script.RunRequest, history *runHistory) (resp.Value, error) {
 	before := *c.View
 	if !before.MayReleaseLock || !c.View.FixRevision() {
-		return c.runOnView(r, false)
+		return c.runOnView(r, history, false)
 	}
-	v, err := c.runOnView(r, true)
+	v, err := c.runOnView(r, history, true)
 	if err != mvcc.ErrCompacted {
 		return v, err
 	}
@@ -267,11 +276,11 @@ func (c *ReadCall) runReadOnly(r script.RunRequest) (resp.Value, error) {
 	if c.View.IsCompacted() {
 		return v, err
 	}
-	return c.runOnView(r, false)
+	return c.runOnView(r, history, false)
 }
 
 // runOnView runs the script on the call's view. The view does not pause within commands.
-func (c *ReadCall) runOnView(r script.RunRequest, pinned bool) (resp.Value, error) {
+func (c *ReadCall) runOnView(r script.RunRequest, history *runHistory, pinned bool) (resp.Value, error) {
 	pauses, db := c.View.MayReleaseLock, c.View.Database()
 	c.View.MayReleaseLock = false
 	defer func() {
@@ -285,12 +294,17 @@ func (c *ReadCall) runOnView(r script.RunRequest, pinned bool) (resp.Value, erro
 	if pinned && c.TimeLimit != nil { // a script that holds the lock delays apply
 		limits, timed = c.View.RelaxedScriptLimits(c.TimeLimit.MemoryLimitBytes), c.TimeLimit
 	}
+	if c.Attempt != nil {
+		limits = c.Attempt.lower(limits)
+	}
 	v, err := c.Scripting.run(r, &c.Caller, limits, true, func(e *scriptRunner) {
 		e.View = c.View
 		e.readOnly = true
 		e.viewIsPinned = pinned
 		e.argv = c.args
+		e.history = history
 		e.timeLimit = timed
+		e.attempt = c.Attempt
 	})
 	if timed != nil {
 		timed.ExceededMemory = ExceedsScriptMemory(err)
@@ -309,7 +323,7 @@ func compileError(err error) error {
 
 func scriptLoad(c *WriteCall) (resp.Value, error) {
 	hash, text := script.Hash(c.At(2)), string(c.At(2))
-	if _, err := c.Scripting.compile([]byte(hash), text, false, c.Tx.ScriptLimits(), c.Tx.Budget()); err != nil {
+	if _, err := c.Scripting.compile([]byte(hash), text, false, c.Tx); err != nil {
 		return resp.None, err
 	}
 	if err := c.Tx.StoreScript(hash, text, true); err != nil {
@@ -342,6 +356,7 @@ func scriptFlush(c *WriteCall) (resp.Value, error) {
 		return resp.None, errScriptFlush
 	}
 	c.Tx.FlushScripts()
+	c.Scripting.compiled.dropUnstored(c.Tx)
 	return resp.OK(), nil
 }
 

@@ -26,7 +26,7 @@ func (s *Scripting) DeclaresNoWrites(spec *Spec, argv [][]byte, view *keyspace.V
 	var h scriptHash
 	switch spec.ScriptSource {
 	case FunctionName:
-		_, f, err := s.function(string(argv[1]), view.Libraries(), view.ScriptLimits())
+		f, err := s.function(string(argv[1]), view.Libraries(), view.ScriptLimits())
 		noWrites = err == nil && f.Flags&script.NoWrites != 0
 		return noWrites, noWrites
 	case ScriptText:
@@ -40,6 +40,6 @@ func (s *Scripting) DeclaresNoWrites(spec *Spec, argv [][]byte, view *keyspace.V
 }
 
 func (s *Scripting) hasNoWritesFlag(hash []byte, text string, view *keyspace.View) bool {
-	c, err := s.script(hash, text, view.ScriptLimits())
+	c, err := s.script(hash, text, view)
 	return err == nil && c.Flags&script.NoWrites != 0
 }

@@ -1,6 +1,8 @@
 package command
 
 import (
+	"bytes"
+
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -27,6 +29,9 @@ func (s *Spec) OOMName(diskFull bool) string {
 	}
 	return oomVariants[0].prefix + s.Name
 }
+
+// withoutOOMPrefix undoes OOMName.
+func withoutOOMPrefix(name []byte) []byte { return bytes.TrimLeft(name, " ") }
 
 func oomScripts() (list []Spec) {
 	for _, variant := range oomVariants {

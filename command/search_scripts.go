@@ -22,7 +22,7 @@ func storeScriptCommand() Spec {
 		Syntax:     "script",
 		Summary:    "Store the text of a script for EVALSHA.",
 		Complexity: "O(B) for B bytes of source code.",
-		Arity:      Exactly(2), Flags: Internal | RealStoreOnly,
+		Arity:      Exactly(2), Flags: Internal | RealStoreOnly, UsesOnlyNamedKeys: true,
 		Write: storeScript}
 }
 

@@ -79,9 +79,9 @@ type Spec struct {
 	// KeyPatterns appends the arguments from which the command forms the names of further keys, as
 	// SORT does with BY and GET. It is nil if the command names all its keys.
 	KeyPatterns func(dst []acl.Use, argv [][]byte) []acl.Use
-	// UsesOnlyNamedKeys means that the command reads and changes nothing but the keys at the fixed
-	// positions of Keys. With read leases, two such commands on different keys do not wait for each
-	// other. false is always safe.
+	// UsesOnlyNamedKeys means that a read depends on nothing but the keys of Keys, and that a write
+	// changes nothing else that such a read can see. With read leases, two such commands on
+	// different keys do not wait for each other. false is always safe.
 	UsesOnlyNamedKeys bool
 	// ChannelArgs says which arguments need a permission for channels.
 	ChannelArgs ChannelArgs

@@ -15,6 +15,12 @@ func (tx *Tx) BeginAttempt(changes, steps int64) {
 	}
 }
 
+// ResetBounded is Reset for a limit that collections do not raise.
+func (b *StepBudget) ResetBounded(steps int64) {
+	b.Reset(steps)
+	b.attemptStepsMax = steps
+}
+
 // ExpectChanges fails a bounded attempt at once if n changes would exceed its limit.
 func (tx *Tx) ExpectChanges(n int) { tx.storeTx.Expect(n) }
 

@@ -42,16 +42,26 @@ func (tx *Tx) Holds(g *WatchGuard) bool {
 		tx.Select(g.DB)
 	}
 	live = live && !tx.space.isExpired(it.KeyAttrs, tx.expiredUpToMillis) && !tx.allFieldsExpired(it)
+	return g.holds(tx.space, mv, &it, live)
+}
+
+// HoldsIn is Tx.Holds for a view of the current state of the guard's database.
+func (g *WatchGuard) HoldsIn(v *View) bool {
+	it, found := v.storeView.Lookup(v.keyspace, g.Key)
+	return g.holds(v.space, v.storeView, &it, found && v.live(&it))
+}
+
+func (g *WatchGuard) holds(s *Space, mv mvcc.View, it *mvcc.Item, live bool) bool {
 	switch {
 	case g.RequiresExactRev && live:
 		return it.ModRev.Main == g.ModRev.Main
 	case g.RequiresExactRev:
 		return g.ModRev.Main == 0
-	case tx.space.slotTable != nil && g.ViewRevision < tx.space.slotTable.Spans.At(slot.Of(g.Key)).Since:
+	case s.slotTable != nil && g.ViewRevision < s.slotTable.Spans.At(slot.Of(g.Key)).Since:
 		// another shard had the key meanwhile
 		return false
 	case !g.ModRev.IsZero():
-		return live && tx.space.watchRevision(mv, &it) == g.ModRev && mv.Rebound(g.DB, g.ViewRevision) == 0
+		return live && s.watchRevision(mv, it) == g.ModRev && mv.Rebound(g.DB, g.ViewRevision) == 0
 	case live || g.ViewRevision < mv.Compacted():
 		return false
 	}

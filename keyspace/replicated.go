@@ -17,6 +17,9 @@ func (tx *Tx) ReplicatedView() View {
 	return v
 }
 
+// SetReplicated sets whether the later reads of v return what they would on a ReplicatedView.
+func SetReplicated(v *View, replicated bool) { v.resultsMayBeStored = replicated }
+
 // AdoptLoaded records the values that a view of the request has read from disk.
 func (tx *Tx) AdoptLoaded(v *View) { tx.loadedFromDisk = v.loadedFromDisk }
 

@@ -75,7 +75,7 @@ func CompileLibrary(code string, limits Limits) (*Library, error) {
 	case !strings.EqualFold(engine, "lua"):
 		return nil, CompileError("ERR Engine '" + engine + "' not found")
 	}
-	chunk, err := cost.compile("@user_function", code[end:], limits)
+	chunk, err := cost.compile("@user_function", code[end:], limits, nil)
 	if err == ErrTooLarge {
 		return nil, err
 	}

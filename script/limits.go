@@ -46,18 +46,18 @@ func firstLineCost(text string) CompileCost {
 
 // compile compiles a text and adds the cost to c. It stops with ErrTooLarge as soon as c exceeds
 // the limits.
-func (c *CompileCost) compile(source, text string, l Limits) (chunk *lua.Chunk, err error) {
+func (c *CompileCost) compile(source, text string, l Limits, q *lua.CallQuery) (chunk *lua.Chunk, err error) {
 	defer func() {
 		if !c.Within(l) {
 			recover()
 			err = ErrTooLarge
 		}
 	}()
-	return lua.CompileMetered(source, text, func(steps, bytes int) {
+	return lua.CompileWithCalls(source, text, func(steps, bytes int) {
 		if c.Add(CompileCost{int64(steps), int64(bytes)}); !c.Within(l) {
 			panic(ErrTooLarge)
 		}
-	})
+	}, q)
 }
 
 // NumberSteps returns the steps for an argument that a command may read as a score. Some numbers,

@@ -25,15 +25,7 @@ type clientCachedRead struct {
 }
 
 // commandKeys returns the keys among the arguments of a command.
-func commandKeys(spec *command.Spec, args [][]byte) (keys [][]byte) {
-	var buffer [8]int
-	for _, at := range spec.Keys.Positions(buffer[:0], args) {
-		if at < len(args) {
-			keys = append(keys, args[at])
-		}
-	}
-	return keys
-}
+func commandKeys(spec *command.Spec, args [][]byte) [][]byte { return appendKeys(nil, spec, args) }
 
 // noteCachedRead handles a read of keys that took place at the given progress of tx.
 func (e *batchExecutor) noteCachedRead(tx *keyspace.Tx, op *LocalOp, keys [][]byte, progress int) {

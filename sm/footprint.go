@@ -1,6 +1,8 @@
 package sm
 
 import (
+	"slices"
+
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
 )
@@ -23,7 +25,7 @@ const footprintArgsMax = 4096
 // beyond which the entry does not advance log time. If known is false, the entry may change
 // anything. Any goroutine may call it.
 func (m *Machine) Footprint(entry []byte, touch func(key []byte)) (logTimeMillis int64, known bool) {
-	s := footprintScanner{decoder: decoder{b: entry}, table: m.o.CommandTable, touch: touch, argsLeft: footprintArgsMax}
+	s := footprintScanner{decoder: decoder{b: entry}, scripting: m.scripting, touch: touch, argsLeft: footprintArgsMax}
 	if kind, err := s.preamble(m.KnownSemantics()); err != nil || kind != entryBatch {
 		return 0, false
 	}
@@ -38,9 +40,10 @@ func (m *Machine) Footprint(entry []byte, touch func(key []byte)) (logTimeMillis
 // footprintScanner reads the requests of an entry. Its methods report whether the keys are known.
 type footprintScanner struct {
 	decoder
-	table    *command.Table
-	touch    func(key []byte)
-	argsLeft int
+	scripting *command.Scripting
+	args      [][]byte // of the current command
+	touch     func(key []byte)
+	argsLeft  int
 }
 
 func (s *footprintScanner) scanRequest() bool {
@@ -78,16 +81,36 @@ func (s *footprintScanner) scanCommand() bool {
 	if n == 0 || !s.spend(n) {
 		return false
 	}
-	spec := s.table.Lookup(s.bytes())
-	if spec == nil || !spec.UsesOnlyNamedKeys {
-		return false
+	s.args = slices.Grow(s.args[:0], n)
+	for range n {
+		s.args = append(s.args, s.bytes())
 	}
-	for i := 1; i < n; i++ {
-		if arg := s.bytes(); isKey(&spec.Keys, i, n) {
-			s.touch(arg)
-		}
+	keys, known := s.keysWritten(s.args)
+	for _, key := range keys {
+		s.touch(key)
 	}
-	return true
+	return known
+}
+
+// keysWritten returns the keys that a command may change. It may overwrite args.
+func (s *footprintScanner) keysWritten(args [][]byte) (keys [][]byte, known bool) {
+	spec := s.scripting.CommandTable.Lookup(args[0])
+	if spec != nil && len(spec.Subcommands) > 0 && len(args) > 1 {
+		spec = spec.Lookup(args[1])
+	}
+	switch {
+	case spec == nil:
+		return nil, string(args[0]) == RelayedCommand
+	case spec.IsSession() || !spec.Arity.Allows(len(args)):
+		return nil, false
+	case spec.Write == nil:
+		return nil, true
+	case !spec.UsesOnlyNamedKeys:
+		return s.scripting.KeysWritten(args)
+	case spec.Keys.FindPositions != nil: // so that it does not matter whether the handler parses the options alike
+		return args[1:], true
+	}
+	return appendKeys(args[:0], spec, args), true
 }
 
 func (s *footprintScanner) spend(args int) bool {
@@ -95,23 +118,23 @@ func (s *footprintScanner) spend(args int) bool {
 	return s.argsLeft >= 0
 }
 
-// isKey reports whether argument i of n is a key, for fixed positions.
-func isKey(k *command.KeyPositions, i, n int) bool {
-	return k.First > 0 && i >= k.First && (i <= k.Last || k.Last < 0 && i <= n+k.Last) && (i-k.First)%k.Step == 0
+func appendKeys(dst [][]byte, spec *command.Spec, args [][]byte) [][]byte {
+	var buf [8]int
+	for _, at := range spec.Keys.Positions(buf[:0], args) {
+		if at < len(args) {
+			dst = append(dst, args[at])
+		}
+	}
+	return dst
 }
 
 // KeysRead appends the keys of a read to dst. If known is false, its reply may depend on more than
 // these keys.
 func KeysRead(dst [][]byte, spec *command.Spec, args [][]byte) (keys [][]byte, known bool) {
-	if spec.Write != nil || !spec.UsesOnlyNamedKeys {
+	if !spec.UsesOnlyNamedKeys || !spec.ReadsOnly(args) {
 		return dst, false
 	}
-	for i, arg := range args {
-		if isKey(&spec.Keys, i, len(args)) {
-			dst = append(dst, arg)
-		}
-	}
-	return dst, true
+	return appendKeys(dst, spec, args), true
 }
 
 // IsStableUntil reports whether keys stay as they are while entries are applied that have a known

@@ -25,9 +25,12 @@ func TestFootprint(t *testing.T) {
 	for line, want := range map[string]string{
 		"set a v EX 1": "a", "MSET a v b v": "a b", "RENAME a b": "a b", "BLPOP a b 0": "a b", "COPY a b DB 2": "a b", "HSET a f v": "a",
 		command.EvictKeys + " a 1 b 2": "a b", command.ExpireKeys + " a b": "a b", command.Tick: "",
+		"XADD a * f v": "a", "XGROUP CREATE a g 0": "a", "JSON.SET a $ 1": "a", "PFADD a e": "a", "BF.ADD a e": "a", "GEOADD a 0 0 e": "a",
+		"LMPOP 2 a b LEFT": "a b", "ZUNIONSTORE a 1 b": "a 1 b", command.ExpireFields + " 9 a": "a", "GET a": "", "DBSIZE": "",
+		"PUBLISH a m": "", RelayedCommand + " a m": "", "COMPACT 1": "", command.CompactStep + " 1": "", "SCRIPT LOAD s": "",
 
 		"FLUSHDB": "unknown", "FLUSHALL": "unknown", "SWAPDB 0 1": "unknown", "EVAL s 1 a": "unknown", "FCALL f 1 a": "unknown",
-		"SORT a STORE b": "unknown", "ZUNIONSTORE a 1 b": "unknown", "LEASE REVOKE 1": "unknown", "PUBLISH a m": "unknown",
+		"SORT a STORE b": "unknown", "DELPREFIX a": "unknown", "LEASE REVOKE 1": "unknown", "SCRIPT FLUSH": "unknown",
 		command.RevokeDue + " 1": "unknown", command.Configure + " a b": "unknown", ClockCommand + " 1": "unknown",
 		SlotsCommand + " a": "unknown", "NOSUCH a": "unknown", "DEL" + strings.Repeat(" a", footprintArgsMax): "unknown",
 	} {
@@ -49,7 +52,8 @@ func TestKeysRead(t *testing.T) {
 	for line, want := range map[string]string{
 		"GET a": "[a] true", "MGET a b": "[a b] true", "HGET a f": "[a] true", "LCS a b LEN": "[a b] true", "EXISTS a b": "[a b] true",
 		"DBSIZE": "[] false", "SCAN 0": "[] false", "RANDOMKEY": "[] false", "SORT_RO a GET b*": "[] false", "EVAL_RO s 1 a": "[] false",
-		"XINFO STREAM a": "[] false", "SET a v": "[] false",
+		"XREAD COUNT 1 STREAMS a b 0 0": "[a b] true", "JSON.MGET a b $": "[a b] true", "SINTERCARD 2 a b": "[a b] true",
+		"SET a v": "[] false",
 	} {
 		args := words(line)
 		keys, known := KeysRead(nil, table.Lookup(args[0]), args)

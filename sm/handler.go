@@ -150,7 +150,9 @@ func (m *Machine) runRead(c *command.ReadCall, spec *command.Spec, limit int64) 
 	if err != nil {
 		v = command.ErrorReply(err)
 	}
-	m.countLookups(c.View)
+	if c.Attempt == nil {
+		m.countLookups(c.View)
+	}
 	return v, err
 }
 

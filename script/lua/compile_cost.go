@@ -22,6 +22,7 @@ const (
 type compilationUnit struct {
 	sourceName                       string
 	meter                            CompileMeter
+	callQuery                        *CallQuery  // may be nil
 	loaded                           *loadedCode // nil if many states may share the code
 	recursionDepth, deepestRecursion int         // of the compiler's recursion
 }

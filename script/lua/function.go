@@ -78,7 +78,11 @@ func (o operandName) describe(k Kind) string {
 }
 
 // Chunk is a compiled text.
-type Chunk struct{ mainFunction *functionProto }
+type Chunk struct {
+	mainFunction    *functionProto
+	callSites       []CallSite
+	hasAllCallSites bool
+}
 
 // Compile compiles a text. Error texts show the source as in Lua: "@user_script" becomes
 // "user_script:1: ...". The error is a *SyntaxError.
@@ -89,7 +93,12 @@ func Compile(source, text string) (*Chunk, error) {
 // CompileMetered is Compile for a text that may be too large. The meter receives the same values on
 // every machine, and its panic propagates.
 func CompileMetered(source, text string, m CompileMeter) (*Chunk, error) {
-	return (&compilationUnit{sourceName: source, meter: m}).compile(text)
+	return CompileWithCalls(source, text, m, nil)
+}
+
+// CompileWithCalls is CompileMetered that also answers q, unless it is nil: see Chunk.CallSites.
+func CompileWithCalls(source, text string, m CompileMeter, q *CallQuery) (*Chunk, error) {
+	return (&compilationUnit{sourceName: source, meter: m, callQuery: q}).compile(text)
 }
 
 func (u *compilationUnit) compile(text string) (chunk *Chunk, err error) {
@@ -103,7 +112,12 @@ func (u *compilationUnit) compile(text string) (chunk *Chunk, err error) {
 			panic(e)
 		}
 	}()
-	return &Chunk{compile(u, parse(u, text))}, nil
+	main := parse(u, text)
+	chunk = &Chunk{mainFunction: compile(u, main)}
+	if u.callQuery != nil && len(text) <= queriedBytesMax {
+		chunk.callSites, chunk.hasAllCallSites = findCalls(u.callQuery, main)
+	}
+	return chunk, nil
 }
 
 // Load creates a function that runs a chunk. It may run any number of times, and receives its
