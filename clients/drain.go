@@ -14,12 +14,15 @@ import (
 // read yet.
 //
 // A node drains connections when it stops (stop.go), and when the leader changes or is lost
-// (failover.go).
+// (failover.go). A planned change of the leader drains them without closing them (hand_over.go).
 
 const (
 	// pipelineGrace is how long a draining session may continue with a pipeline or transaction that
 	// it has begun. Many clients repeat a whole pipeline if one of its replies is missing.
 	pipelineGrace = 250 * time.Millisecond
+	// pipelineGap is the silence that ends a pipeline. It exceeds TCP's delayed acknowledgement, for
+	// which a client with Nagle's algorithm waits.
+	pipelineGap = 60 * time.Millisecond
 	// halfClosedMax is how long a client gets to close its end, once all replies are sent.
 	halfClosedMax = 500 * time.Millisecond
 )
@@ -35,8 +38,9 @@ const (
 )
 
 type drainState struct {
-	phase      drainPhase
-	startNanos int64 // monotonic nanoseconds
+	phase       drainPhase
+	startNanos  int64 // monotonic nanoseconds
+	isTemporary bool  // the session keeps its input, and continues later
 }
 
 // startDrain moves the session to a phase, unless it is there or beyond already.
@@ -44,8 +48,8 @@ func (s *Session) startDrain(phase drainPhase) {
 	if s.drain.phase == notDraining {
 		s.drain.startNanos = s.svc.mono()
 	}
-	if s.drain.phase < phase {
-		s.drain.phase = phase
+	if s.drain.phase < phase || s.drain.isTemporary {
+		s.drain.phase, s.drain.isTemporary = max(phase, s.drain.phase), false
 		s.loop.markDirty(s)
 	}
 }
@@ -55,14 +59,35 @@ func (s *Session) drainTime() time.Duration { return time.Duration(s.svc.mono() 
 // finishesPipeline reports whether a draining session still accepts input. Once it has returned
 // false, the session parses nothing more.
 func (s *Session) finishesPipeline() bool {
-	if s.input.unparsedBytes() == 0 && s.transaction.queued == nil || s.drainTime() > pipelineGrace {
-		s.startDrain(drainReplies)
+	if s.drain.phase == drainPipeline && (isBetweenCommands(s) && !awaitsSilence(s) || s.drainTime() > pipelineGrace) {
+		s.drain.phase = drainReplies
+		s.loop.markDirty(s)
 	}
 	return s.drain.phase == drainPipeline
 }
 
+func isBetweenCommands(s *Session) bool {
+	return s.input.unparsedBytes() == 0 && s.transaction.queued == nil
+}
+
+// awaitsSilence reports whether only time can show that a draining session's pipeline has ended.
+// Its replies wait meanwhile, or the client would begin the next one. A client that never falls
+// silent has the end of pipelineGrace to get between two commands.
+func awaitsSilence(s *Session) bool {
+	return s.drain.phase == drainPipeline && isBetweenCommands(s) && !s.closing && !s.input.closed && !s.isFromNode() &&
+		s.svc.mono()-s.info.lastUsedNanos.Load() < int64(pipelineGap) && s.drainTime() < pipelineGrace-pipelineGap/2
+}
+
 // continueDrain is called whenever a draining session has written its replies.
 func (s *Session) continueDrain() {
+	if s.drain.isTemporary {
+		if s.finishesPipeline() {
+			s.flushSoon()
+		} else if s.input.closed { // the client sends its unanswered commands elsewhere
+			s.startDrain(drainReplies)
+		}
+		return
+	}
 	if s.blockingCommand != nil {
 		s.blockingCommand.cancel(shards.Withdrawn.Encode(s.proto), nil)
 	}
@@ -109,7 +134,7 @@ func (s *Session) halfClose() {
 		return
 	}
 	s.tearDown()
-	s.drain = drainState{drainHalfClosed, s.svc.mono()}
+	s.drain = drainState{phase: drainHalfClosed, startNanos: s.svc.mono()}
 	s.svc.halfClosedConns.Add(1)
 	s.conn.PauseReading(false)
 	s.conn.CloseWrite()

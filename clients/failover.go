@@ -1,6 +1,8 @@
 package clients
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -18,6 +20,7 @@ import (
 const (
 	leaderCheckInterval     = time.Second // for changes of directives and of REPLICAOF
 	leaderlessCheckInterval = 50 * time.Millisecond
+	reelectionMax           = 500 * time.Millisecond // a leader that starts a new term keeps its clients for so long
 )
 
 // reportedRole is the role that INFO has shown to a StackExchange.Redis client; 0 if none.
@@ -45,7 +48,7 @@ func (svc *Service) watchLeader() {
 			svc.onLoops(loopStepTimeMax, (*loop).drainLeaderless)
 			svc.writer.Batcher.AbandonPending()
 		}
-		if svc.hasReportedRoles.Load() {
+		if svc.hasReportedRoles.Load() && (lostAt.IsZero() || time.Since(lostAt) > reelectionMax) {
 			svc.onLoops(loopStepTimeMax, (*loop).drainOutdatedRoles)
 		}
 		select {
@@ -106,7 +109,23 @@ func (s *Session) recordRole() {
 	if s.reportedRole == 0 && strings.HasPrefix(stringOr(s.info.libName.Load(), ""), "SE.Redis") && !s.svc.conf.Bool("cluster-enabled") {
 		s.svc.hasReportedRoles.Store(true)
 		s.reportedRole = s.svc.roleToReport()
+		version := stringOr(s.info.libVer.Load(), "")
+		if s.reportedRole == reportedMaster && !s.svc.replica.Leader().IsSelf && needsSingleMaster(version) {
+			s.svc.dotNetWarning.Do(func() {
+				s.svc.log.Warn("With replica-read-only no, this release of StackExchange.Redis stays down after a failover if it uses "+
+					"Sentinel or several addresses. Give it one address, upgrade it, or set replica-read-only yes",
+					"version", version, "client", s.info.remoteAddr)
+			})
+		}
 	}
+}
+
+// needsSingleMaster reports whether a release of StackExchange.Redis that finds several masters
+// never returns to those that it has not chosen.
+func needsSingleMaster(version string) bool {
+	v := make([]int, 3)
+	_, err := fmt.Sscanf(version, "%d.%d.%d", &v[0], &v[1], &v[2])
+	return err == nil && slices.Compare(v, []int{2, 8, 58}) >= 0 && slices.Compare(v, []int{2, 9, 17}) <= 0
 }
 
 func (svc *Service) roleToReport() reportedRole {

@@ -60,6 +60,7 @@ type loop struct {
 	socketWrites         int64                 // since then
 	shuttingDown         bool                  // the node is shutting down: no more writes are staged
 	drainsNewSessions    bool                  // the node is shutting down: new sessions run no command
+	holdsNewSessions     bool                  // see handOver
 	holdsConnections     bool                  // drained sessions stay open: see [Service.Close]
 }
 

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -106,7 +107,9 @@ type Service struct {
 	runningMigrations atomic.Int32 // MIGRATE commands in progress
 	halfClosedConns   atomic.Int64 // drained connections whose sockets are still open
 	noLeaderTimedOut  atomic.Bool  // this node has had no leader for no-leader-timeout
-	hasReportedRoles  atomic.Bool  // some session has had a reportedRole
+	handOver          handOver
+	dotNetWarning     sync.Once
+	hasReportedRoles  atomic.Bool // some session has had a reportedRole
 
 	users             *accounts.Users
 	aclLog            diagnostics.ACLLog
@@ -175,6 +178,7 @@ func (svc *Service) Listen(rep *replica.Replica) (addresses []string, err error)
 		return nil, err
 	}
 	go svc.watchLeader()
+	svc.handOver.isEnabled.Store(svc.conf.Int("sentinel-port") != 0)
 	return svc.listeners.listenAddresses, nil
 }
 

@@ -117,6 +117,8 @@ func (l *loop) newSession(conn clientTransport) *Session {
 	l.svc.clients.add(s)
 	if l.drainsNewSessions {
 		s.startDrain(drainReplies)
+	} else if l.holdsNewSessions {
+		holdSession(s, drainReplies)
 	}
 	s.reportMemory()
 	return s
@@ -129,11 +131,11 @@ func (s *Session) feed(b []byte) {
 	}
 	s.loop.enter()
 	defer s.loop.leave()
-	if s.drain.phase != notDraining && !s.finishesPipeline() {
+	s.info.lastUsedNanos.Store(s.svc.mono())
+	if s.drain.phase != notDraining && !s.finishesPipeline() && !s.drain.isTemporary {
 		return
 	}
 	s.svc.stats.SocketReads.Add(1)
-	s.info.lastUsedNanos.Store(s.svc.mono())
 	if len(s.input.buf) == 0 && !s.mustWait() {
 		n := s.parse(b)
 		s.input.buf = append(s.input.buf, b[n:]...)
@@ -383,7 +385,9 @@ func (s *Session) flush() {
 
 // write is the part of flush after withhold: the replies may be sent.
 func (s *Session) write() {
-	if !s.replies.isEmpty() {
+	if s.drain.phase == drainPipeline && awaitsSilence(s) {
+		s.flushSoon()
+	} else if !s.replies.isEmpty() {
 		s.send(s.replies.end())
 		s.checkOutput()
 	} else if s.info.unsentBytes.Load() != 0 {

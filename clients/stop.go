@@ -52,18 +52,25 @@ func (svc *Service) answerStartedCommands() {
 // drainSessions returns when the selected sessions are drained, or at the deadline. Their
 // connections stay open.
 func (svc *Service) drainSessions(deadline time.Time, selects func(*Session) bool) {
+	svc.repeatOnLoops(deadline, func(l *loop) bool {
+		l.holdsConnections, l.drainsNewSessions = true, true
+		drained := true
+		for _, s := range l.sessionsByID {
+			if selects(s) {
+				s.startDrain(drainPipeline)
+				drained = s.isDrained() && drained
+			}
+		}
+		return drained
+	})
+}
+
+// repeatOnLoops runs step on every loop until it returns true on all, or until the deadline.
+func (svc *Service) repeatOnLoops(deadline time.Time, step func(*loop) bool) {
 	for {
 		busy := make(chan struct{}, len(svc.loops))
 		svc.onLoops(time.Until(deadline), func(l *loop) {
-			l.holdsConnections, l.drainsNewSessions = true, true
-			drained := true
-			for _, s := range l.sessionsByID {
-				if selects(s) {
-					s.startDrain(drainPipeline)
-					drained = s.isDrained() && drained
-				}
-			}
-			if !drained {
+			if !step(l) {
 				busy <- struct{}{}
 			}
 		})
