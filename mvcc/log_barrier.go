@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 )
 
-// logBarrier keeps a flush from writing data whose log entries are not durable yet. Pebble announces
-// a flush while it holds its own mutex, where a wait would block snapshots and commits too. So the
-// announcement only raises the barrier, and the creation of the next table waits.
+// logBarrier keeps a flush from writing data whose log entries are not durable yet. Pebble
+// announces a flush while it holds its own mutex, where a wait would block snapshots and commits
+// too. So the announcement only raises the barrier, and the creation of the next table waits.
 type logBarrier struct {
 	await    func() // Options.AwaitLogDurable, may be nil
 	isRaised atomic.Bool

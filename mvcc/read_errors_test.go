@@ -14,8 +14,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// fillWithAllRows writes chunks, single records, values in tables and in blob files, and patches. It
-// returns a revision in the middle.
+// fillWithAllRows writes chunks, single records, values in tables and in blob files, and patches.
+// It returns a revision in the middle.
 func fillWithAllRows(t *testing.T, o Options) (middle uint64) {
 	s, err := Open(o)
 	if err != nil {

@@ -180,7 +180,8 @@ type DiskError struct{ Err error }
 
 func (e *DiskError) Error() string { return "mvcc: read the disk: " + e.Err.Error() }
 
-// panicIfUnreadable panics with a DiskError if err is the disk's, and no sign of a broken invariant.
+// panicIfUnreadable panics with a DiskError if err is the disk's, and no sign of a broken
+// invariant.
 func panicIfUnreadable(err error) {
 	if err != nil && !errors.Is(err, errNoRow) && !errors.Is(err, errRecord) && !errors.Is(err, ErrCompacted) {
 		panic(&DiskError{err})

@@ -152,7 +152,8 @@ func (srv *Server) memoryWarning() string {
 // store.
 func (srv *Server) limitStartup(store *mvcc.Store) int64 {
 	stored, _ := strconv.ParseInt(keyspace.StoredDirective(store, "maxmemory"), 10, 64)
-	keepsLarger := stored > srv.conf.Bytes("maxmemory") && srv.readiness.startingUp.Load() && srv.group.Settings.KeepsGroupValue("maxmemory")
+	keepsLarger := stored > srv.conf.Bytes("maxmemory") && srv.readiness.startingUp.Load() &&
+		srv.group.Settings.KeepsGroupValue("maxmemory")
 	if own := srv.conf.Bytes("maxmemory"); own > 0 && !keepsLarger {
 		return own
 	}

@@ -129,7 +129,8 @@ func (ma *maintenance) pinHistory() {
 const pinGrace = 2 * time.Second
 
 // recentPins bridges the time in which a reader moves to another member: the backup after a change
-// of the leader, or a consumer that reconnects. The others learn of that only with their next hello.
+// of the leader, or a consumer that reconnects. The others learn of that only with their next
+// hello.
 type recentPins struct {
 	previous, current uint64 // the lowest revisions of the last two periods of pinGrace
 	periodEndNanos    int64

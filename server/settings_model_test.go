@@ -63,8 +63,8 @@ func (m *settingModel) object(i, voters int) {
 	}
 }
 
-// modelGroup runs each step on a group and on the models. The value of users is the name of the only
-// user besides default, and that of limit is history-max-changes.
+// modelGroup runs each step on a group and on the models. The value of users is the name of the
+// only user besides default, and that of limit is history-max-changes.
 type modelGroup struct {
 	settingsGroup
 	hasACLFile   bool

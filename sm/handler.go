@@ -2,10 +2,6 @@ package sm
 
 import (
 	"errors"
-	"runtime"
-	"runtime/debug"
-	"slices"
-	"strings"
 
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -41,8 +37,10 @@ func (m *Machine) runWrite(c *command.WriteCall, spec *command.Spec) (v resp.Val
 			err = keyspace.ErrTooMuch
 		case reason == error(resp.ErrTooLong): // a reply to a script
 			err = command.ScriptMemoryError(tx.RunLimits().BytesMax)
+		case panickedIn("mvcc."): // its half-finished work cannot be rolled back, whatever the panic value is
+			panic(reason)
 		default:
-			m.reportPanic(spec, reason)
+			m.reportPanic(spec.Name, reason)
 			err = errInternal
 		}
 		v = command.ErrorReply(err)
@@ -131,7 +129,7 @@ func (m *Machine) runRead(c *command.ReadCall, spec *command.Spec, limit int64) 
 			case isDisk:
 				err = disk.Err
 			default:
-				m.reportPanic(spec, reason)
+				m.reportPanic(spec.Name, reason)
 				err = errInternal
 			}
 			v = command.ErrorReply(err)
@@ -154,61 +152,4 @@ func (m *Machine) runRead(c *command.ReadCall, spec *command.Spec, limit int64) 
 		m.countLookups(c.View)
 	}
 	return v, err
-}
-
-// reportPanic reports a panic of a handler. It panics again if the handler was not the cause.
-func (m *Machine) reportPanic(spec *command.Spec, reason any) {
-	if m.runsOnScratchStore {
-		panic(reason)
-	}
-	if disk, ok := reason.(*keyspace.DiskError); ok {
-		panic(disk)
-	}
-	if IsInvariantPanic(reason) {
-		panic(reason)
-	}
-	m.counts.handlerPanics.Add(1)
-	if m.o.OnPanic != nil {
-		m.o.OnPanic(spec.Name, reason, debug.Stack())
-	}
-}
-
-// IsInvariantPanic reports whether the panic that is being recovered is due to a broken invariant
-// of the store or the machine. Then the node has to stop.
-func IsInvariantPanic(reason any) bool {
-	text, ok := reason.(string)
-	return ok && isInvariantText(text) || panickedInStore()
-}
-
-// module is the prefix of this program's packages in function names.
-const module = "github.com/redoubt-db/redoubt/"
-
-func isInvariantText(text string) bool {
-	return strings.HasPrefix(text, "mvcc:") || strings.HasPrefix(text, "sm:")
-}
-
-// panickedInStore reports whether the panic that is being recovered began in mvcc or lease, or in a
-// function that these called, such as slices.Insert. Their half-finished work cannot be rolled
-// back, whatever the panic value is.
-func panickedInStore() bool {
-	var pcs [64]uintptr
-	frames := runtime.CallersFrames(pcs[:runtime.Callers(1, pcs[:])])
-	raised := false // true once the frames of the recovery itself have been skipped
-	for {
-		f, more := frames.Next()
-		switch {
-		case f.Function == "runtime.gopanic":
-			raised = true
-		case raised && strings.HasPrefix(f.Function, module):
-			pkg := f.Function[len(module):]
-			return slices.ContainsFunc([]string{"mvcc.", "lease.", "mvcc/internal/slab.", "mvcc/internal/ranked."}, func(
-				below string,
-			) bool {
-				return strings.HasPrefix(pkg, below)
-			})
-		}
-		if !more {
-			return false
-		}
-	}
 }

@@ -1,7 +1,11 @@
 package sm
 
 import (
-	"github.com/redoubt-db/redoubt/command"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strings"
+
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
@@ -25,9 +29,55 @@ func (m *Machine) Guard(reader string, work func() error) (err error) {
 		case *keyspace.DiskError:
 			err = reason.Err
 		default:
-			m.reportPanic(&command.Spec{Name: reader}, reason)
+			m.reportPanic(reader, reason)
 			err = errInternal
 		}
 	}()
 	return work()
+}
+
+// reportPanic reports a panic of a handler. It panics again if the handler was not the cause.
+func (m *Machine) reportPanic(name string, reason any) {
+	if _, isDisk := reason.(*keyspace.DiskError); isDisk || m.runsOnScratchStore || IsInvariantPanic(reason) {
+		panic(reason)
+	}
+	m.counts.handlerPanics.Add(1)
+	if m.o.OnPanic != nil {
+		m.o.OnPanic(name, reason, debug.Stack())
+	}
+}
+
+// IsInvariantPanic reports whether the panic that is being recovered is due to a broken invariant
+// of the store or the machine. Then the node has to stop. A run-time error in package mvcc itself
+// does not count, since a reader may have passed it the wrong bytes.
+func IsInvariantPanic(reason any) bool {
+	text, _ := reason.(string)
+	return hasAnyPrefix(text, "mvcc:", "sm:", "slab:", "ranked:") || panickedIn("lease.", "mvcc/internal/")
+}
+
+func hasAnyPrefix(text string, prefixes ...string) bool {
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(text, prefix) })
+}
+
+// module is the prefix of this program's packages in function names.
+const module = "github.com/redoubt-db/redoubt/"
+
+// panickedIn reports whether the panic that is being recovered began in one of some packages, or in
+// a function that these called, such as slices.Insert.
+func panickedIn(packages ...string) bool {
+	var pcs [64]uintptr
+	frames := runtime.CallersFrames(pcs[:runtime.Callers(1, pcs[:])])
+	raised := false // true once the frames of the recovery itself have been skipped
+	for {
+		f, more := frames.Next()
+		switch {
+		case f.Function == "runtime.gopanic":
+			raised = true
+		case raised && strings.HasPrefix(f.Function, module):
+			return hasAnyPrefix(f.Function[len(module):], packages...)
+		}
+		if !more {
+			return false
+		}
+	}
 }

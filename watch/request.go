@@ -145,7 +145,7 @@ func (f *Feed) find(r *keyspace.ChangeReader, v *feedKeyRead) (*ChangeBlock, err
 	if b := f.recentChanges.Find(v.readUpToRev, v.WithOldValues); b != nil {
 		return b, nil
 	}
-	r.WithOldValues, r.KeysOnly = v.WithOldValues, v.FeedKey.KeysOnly
+	r.WithOldValues, r.KeysOnly = v.WithOldValues, v.KeysOnly && !v.WithOldValues
 	b, err := f.read(r, v.readUpToRev)
 	if err != nil || EndOf(b.LastMainRev) == v.readUpToRev {
 		return nil, err

@@ -15,8 +15,8 @@ import (
 // Record is what a node remembers about the users of its configuration.
 type Record struct {
 	Hash string // of the users that the node last read or wrote; "" if it is not known
-	// PassedEdit is the newest editLine that the configuration has had and lost, or noEdit. It is "" if
-	// Hash may be outdated: before release 0.7.0, and while a file is being written.
+	// PassedEdit is the newest editLine that the configuration has had and lost, or noEdit. It is
+	// "" if Hash may be outdated: before release 0.7.0, and while a file is being written.
 	PassedEdit string
 }
 

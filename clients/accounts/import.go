@@ -25,8 +25,8 @@ import (
 const (
 	editLine = " edit" // the hash of the last edit, and a number that tells equal edits apart
 
-	// seenLine lists the hashes of what any member has read or written, oldest first. It is for nodes
-	// without an exact Record, and for members of releases before 0.7.0.
+	// seenLine lists the hashes of what any member has read or written, oldest first. It is for
+	// nodes without an exact Record, and for members of releases before 0.7.0.
 	seenLine     = " seen"
 	seenMax      = 100
 	seenHashSize = 16 // characters

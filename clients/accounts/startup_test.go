@@ -121,8 +121,8 @@ func TestFileKeepsRulesAboutSteps(t *testing.T) {
 	}
 }
 
-// A release before 0.7.0 did not record what it wrote to a file, nor does a node that crashes during
-// the write. Only a file that no member can have written counts as edited then.
+// A release before 0.7.0 did not record what it wrote to a file, nor does a node that crashes
+// during the write. Only a file that no member can have written counts as edited then.
 func TestInexactRecordChangesNoUser(t *testing.T) {
 	hashOfConf := func(text string) string { return loadUsers(t, text, nil).configuredUsers.Load().hash() }
 	g := loadUsers(t, "user ada on\nrequirepass secret", nil).configuredUsers.Load()

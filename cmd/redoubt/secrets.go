@@ -18,8 +18,8 @@ func hideSecrets(args []string) []string {
 	for i, arg := range args {
 		copied[i] = strings.Clone(arg)
 		name, option := strings.CutPrefix(copied[i], "-")
-		// An option takes the next argument, whatever it looks like. Later ones may be rules of a user,
-		// such as -@admin.
+		// An option takes the next argument, whatever it looks like. Later ones may be rules of a
+		// user, such as -@admin.
 		if !option || needsValue || isUser && !strings.HasPrefix(name, "-") {
 			if secret {
 				overwrite(arg)

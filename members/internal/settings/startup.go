@@ -10,9 +10,10 @@ import (
 	"github.com/redoubt-db/redoubt/conf"
 )
 
-// A joining node adopts the group's directives. A restart proposes the lines that were edited, unless
-// another member has done that. An unchanged line that differs from the group's value is only noted
-// in the log, and takes effect when every voter has such a note. With maxmemory 10 in all files:
+// A joining node adopts the group's directives. A restart proposes the lines that were edited,
+// unless another member has done that. An unchanged line that differs from the group's value is
+// only noted in the log, and takes effect when every voter has such a note. With maxmemory 10 in
+// all files:
 //
 //	CONFIG SET maxmemory 100
 //	member 1 restarts            restarted/maxmemory/1 = "10" instead of "100"
