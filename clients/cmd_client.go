@@ -19,7 +19,10 @@ func clientCommands() []sessionCommand {
 	one := func(name, syntax, summary, since string, arity command.Arity, flags command.Flags, f run) sessionCommand {
 		return sessionCommand{Spec: declare.Spec(name, syntax, summary, since, "connection", arity, flags, acl.Connection), Run: f}
 	}
-	client := declare.Spec("CLIENT", "", "Groups the subcommands for this node's connections.", "2.4.0", "connection", command.AtLeast(2),
+	group := func(name, syntax, summary, since string, arity command.Arity, flags command.Flags, f run) sessionCommand {
+		return declare.WithScope(command.GroupScope, one(name, syntax, summary, since, arity, flags, f))
+	}
+	client := declare.Spec("CLIENT", "", "Groups the subcommands for connections.", "2.4.0", "connection", command.AtLeast(2),
 		0, 0)
 	client.Complexity = command.ContainerComplexity
 	return []sessionCommand{{Spec: client, Subcommands: []sessionCommand{
@@ -33,23 +36,23 @@ func clientCommands() []sessionCommand {
 		one("GETREDIR", "", "Tells which client gets this connection's invalidations: 0 for itself, -1 without tracking.", "6.0.0",
 			command.Exactly(2), quiet, clientGetRedir),
 		declare.WithGroup("connection", declare.Help[*Session]("5.0.0", acl.Connection)),
-		one("ID", "", "Returns the number that identifies this connection on this node.", "5.0.0", command.Exactly(2),
+		group("ID", "", "Returns the number that identifies this connection.", "5.0.0", command.Exactly(2),
 			quiet|command.Immediate, clientID),
 		declare.WithTip("nondeterministic_output", one("INFO", "", "Returns this connection's line of CLIENT LIST.", "6.2.0",
 			command.Exactly(2), quiet, clientInfoCommand)),
-		declare.WithComplexity("O(C) for C clients of this node.",
-			one("KILL", "<ip:port | <[ID client-id] | [TYPE <NORMAL | MASTER | SLAVE | REPLICA | PUBSUB>] | [USER username] | [ADDR "+
+		declare.WithComplexity("O(C) for C clients.",
+			group("KILL", "<ip:port | <[ID client-id] | [TYPE <NORMAL | MASTER | SLAVE | REPLICA | PUBSUB>] | [USER username] | [ADDR "+
 				"ip:port] | [LADDR ip:port] | [SKIPME <YES | NO>] | [MAXAGE maxage] ...>>",
-				"Disconnects the clients of this node that match all filters.", "2.4.0", command.AtLeast(3), operator, clientKill)),
-		declare.WithTip("nondeterministic_output", declare.WithComplexity("O(C) for C clients of this node.",
-			one("LIST", "[TYPE <NORMAL | MASTER | REPLICA | PUBSUB>] [ID client-id [client-id ...]]",
-				"Describes this node's clients, one per line.", "2.4.0", command.AtLeast(2), operator, clientListAll))),
+				"Disconnects the clients that match all filters.", "2.4.0", command.AtLeast(3), operator, clientKill)),
+		declare.WithTip("nondeterministic_output", declare.WithComplexity("O(C) for C clients.",
+			group("LIST", "[TYPE <NORMAL | MASTER | REPLICA | PUBSUB>] [ID client-id [client-id ...]]",
+				"Describes the clients, one per line.", "2.4.0", command.AtLeast(2), operator, clientListAll))),
 		one("NO-EVICT", "<ON | OFF>", "Exempts this connection from maxmemory-clients, or ends the exemption.", "7.0.0", command.Exactly(3),
 			operator,
 			clientNoEvict),
 		one("NO-TOUCH", "<ON | OFF>", "While on, eviction does not count this connection's commands as uses of their keys.", "7.2.0",
 			command.Exactly(3), quiet, clientNoTouch),
-		one("PAUSE", "timeout [WRITE | ALL]", "Makes all commands, or only writes, of this node's clients wait for some milliseconds.",
+		group("PAUSE", "timeout [WRITE | ALL]", "Makes all commands, or only writes, of all clients wait for some milliseconds.",
 			"2.9.50", command.AtLeast(3), operator, clientPause),
 		one("REPLY", "<ON | OFF | SKIP>", "Turns this connection's replies on or off, or drops the next one.", "3.2.0", command.Exactly(3),
 			quiet,
@@ -61,16 +64,16 @@ func clientCommands() []sessionCommand {
 		one("SETNAME", "connection-name", "Labels this connection in CLIENT LIST and the slow log.", "2.6.9", command.Exactly(3), quiet,
 			clientSetName),
 		declare.WithComplexity("O(1) without prefixes; each prefix is compared with the connection's others.",
-			one("TRACKING", "<ON | OFF> [REDIRECT client-id] [PREFIX prefix [PREFIX prefix ...]] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]",
+			group("TRACKING", "<ON | OFF> [REDIRECT client-id] [PREFIX prefix [PREFIX prefix ...]] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]",
 				"Turns on or off the invalidations for keys that this connection has read or, with BCAST, that have a prefix.", "6.0.0",
 				command.AtLeast(3), quiet, clientTracking)),
 		one("TRACKINGINFO", "", "Shows this connection's tracking mode, redirection and prefixes.", "6.2.0",
 			command.Exactly(2), quiet, clientTrackingInfo),
-		declare.WithComplexity("O(C) for C clients of this node.", one("UNBLOCK", "client-id [TIMEOUT | ERROR]",
+		declare.WithComplexity("O(C) for C clients.", group("UNBLOCK", "client-id [TIMEOUT | ERROR]",
 			"Ends another client's wait in a blocking command, as a timeout or with an error.", "5.0.0", command.AtLeast(3), operator,
 			clientUnblock)),
 		declare.WithComplexity("O(C) for C waiting clients.",
-			one("UNPAUSE", "", "Ends a CLIENT PAUSE early.", "6.2.0", command.Exactly(2), operator, clientUnpause)),
+			group("UNPAUSE", "", "Ends a CLIENT PAUSE early.", "6.2.0", command.Exactly(2), operator, clientUnpause)),
 	}}}
 }
 

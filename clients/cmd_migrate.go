@@ -41,13 +41,13 @@ func migrateCommands() []sessionCommand {
 		command.KeySpec{AccessFlags: "RW access delete", BeginIndex: 3},
 		command.KeySpec{AccessFlags: "RW access delete incomplete", BeginKeyword: "KEYS", KeywordSearchFrom: -2, LastKeyOffset: -1})
 	migrate := declare.WithComplexity("O(B) for B bytes in the keys, plus the time that the target takes.",
-		declare.WithGroup("generic", declare.WithTip("nondeterministic_output", declare.Node("MIGRATE", "host port <key | \"\"> "+
+		declare.WithGroup("generic", declare.WithTip("nondeterministic_output", declare.Group("MIGRATE", "host port <key | \"\"> "+
 			"destination-db timeout [COPY] [REPLACE] [AUTH password | AUTH2 username password] [KEYS key [key ...]]",
 			"Sends keys to another server, and then deletes them here unless COPY is given.", "2.6.0", command.AtLeast(6),
 			command.WriteFlag|command.Movable, acl.Keyspace|acl.Dangerous, migrate))))
 	migrate.Keys = keys
 	restore := declare.WithGroup("generic",
-		declare.Node("RESTORE-ASKING", "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]",
+		declare.Group("RESTORE-ASKING", "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]",
 			"Acts as RESTORE. A Redis Cluster node sends it during MIGRATE.", "3.0.0",
 			command.AtLeast(4), command.WriteFlag|command.DenyOOM, acl.Keyspace|acl.Dangerous, restoreAsking))
 	restore.Keys = command.KeyAt(1).As("OW update")

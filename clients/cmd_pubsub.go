@@ -13,9 +13,9 @@ import (
 func pubsubCommands() []sessionCommand {
 	const flags = command.PubSub | command.Loading | command.Stale
 	one := func(name, syntax, summary, since, complexity string, arity command.Arity, flags command.Flags, f run) sessionCommand {
-		return declare.WithComplexity(complexity, sessionCommand{
+		return declare.WithComplexity(complexity, declare.WithScope(command.GroupScope, sessionCommand{
 			Spec: declare.Spec(name, syntax, summary, since, "pubsub", arity, flags, acl.PubSub), Run: f,
-		})
+		}))
 	}
 	sharded := func(c sessionCommand) sessionCommand {
 		c.Keys = command.KeysFromTo(1, -1, 1).As("not_key")

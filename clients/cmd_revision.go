@@ -21,6 +21,7 @@ func revisionCommands() []sessionCommand {
 	at.Complexity = "That of the command, with values read from disk."
 	info := declare.Spec("INFO", "", "Returns the current, compacted and oldest readable revision, the applied index and the state hash.",
 		"redoubt", "redoubt", command.Exactly(2), 0, acl.Keyspace)
+	revision.Scope, at.Scope, info.Scope = command.GroupScope, command.GroupScope, command.MemberScope
 	revision.Flags |= command.RealStoreOnly
 	return []sessionCommand{
 		{Spec: revision, Run: currentRevision, Subcommands: []sessionCommand{

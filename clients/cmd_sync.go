@@ -22,8 +22,9 @@ import (
 //	redis-cli --replica     REPLCONF capa eof, REPLCONF rdb-filter-only "", SYNC            refused, since it wants only the stream
 //	redis-server            REPLCONF listening-port, REPLCONF capa, PSYNC                   all refused but REPLCONF capa
 func syncCommands() []sessionCommand {
-	replconf := declare.Node("REPLCONF", "", "Takes the options that a client sends before SYNC or PSYNC.", "3.0.0", command.AtLeast(1),
-		declare.Operator|declare.Anytime|command.AllowBusy, 0, replicaConf)
+	replconf := declare.WithScope(command.ConnectionScope,
+		declare.Node("REPLCONF", "", "Takes the options that a client sends before SYNC or PSYNC.", "3.0.0", command.AtLeast(1),
+			declare.Operator|declare.Anytime|command.AllowBusy, 0, replicaConf))
 	all := func(c sessionCommand) sessionCommand {
 		return declare.WithComplexity("O(B) for B bytes of data.", c)
 	}

@@ -87,7 +87,7 @@ func Functions() []Spec {
 					Complexity: "O(F) for F functions.",
 					Arity:      AtLeast(2), Flags: NoScript, Tips: []string{"nondeterministic_output_order"},
 					Read: functionList}),
-				sub(Spec{Name: "STATS",
+				sub(Spec{Name: "STATS", Scope: MemberScope,
 					Summary:    "Count the libraries and functions.",
 					Complexity: "O(1)",
 					Arity:      Exactly(2), Flags: NoScript | AllowBusy,

@@ -68,9 +68,9 @@ func Markdown(t *Table) string {
 	slices.Sort(names)
 	var b strings.Builder
 	b.WriteString("# Commands\n\nWritten from the table of commands; do not edit. The column Since names the version of Redis that\n" +
-		"brought a command, or `redoubt` for our own.\n")
+		"brought a command, or `redoubt` for our own. Scope is [what it concerns](connecting.md#one-address).\n")
 	for _, name := range names {
-		b.WriteString("\n## " + name + "\n\n| Command | Since | Flags | Summary | Differs from Redis |\n|---|---|---|---|---|\n")
+		b.WriteString("\n## " + name + "\n\n| Command | Since | Scope | Flags | Summary | Differs from Redis |\n|---|---|---|---|---|---|\n")
 		for _, s := range groups[name] {
 			markdownRow(&b, s, "")
 		}
@@ -83,8 +83,8 @@ func markdownRow(b *strings.Builder, s *Spec, container string) {
 	name := container + s.Name
 	if len(s.Subcommands) == 0 || s.Read != nil || s.Write != nil {
 		cells := []string{
-			"`" + strings.TrimSpace(name+" "+s.Syntax) + "`", s.SinceVersion, strings.Join(s.flagNames(), " "), shortSummary(s.Summary),
-			s.RedisDifference,
+			"`" + strings.TrimSpace(name+" "+s.Syntax) + "`", s.SinceVersion, s.EffectiveScope().String(), strings.Join(s.flagNames(), " "),
+			shortSummary(s.Summary), s.RedisDifference,
 		}
 		for _, cell := range cells {
 			b.WriteString("| " + strings.ReplaceAll(cell, "|", `\|`) + " ")

@@ -25,10 +25,14 @@ func objects() []Spec {
 			Arity:      Exactly(3), Keys: KeyAt(2).As("RO"), ACLCategories: acl.Keyspace, Tips: []string{"nondeterministic_output"},
 			Read: read}
 	}
+	perMember := func(s Spec) Spec { // each member has its own access statistics
+		s.Scope = MemberScope
+		return s
+	}
 	return []Spec{
 		object("ENCODING", "2.2.3", "Name the encoding that Redis would use for the value.", objectEncoding),
-		object("FREQ", "4.0.0", "Read the usage counter by which LFU policies rank the key.", objectFreq),
-		object("IDLETIME", "2.2.3", "Tell how many seconds ago the key was last used.", objectIdleTime),
+		perMember(object("FREQ", "4.0.0", "Read the usage counter by which LFU policies rank the key.", objectFreq)),
+		perMember(object("IDLETIME", "2.2.3", "Tell how many seconds ago the key was last used.", objectIdleTime)),
 		object("REFCOUNT", "2.2.3", "Answer 1, or the count that Redis shows for a shared integer.", objectRefCount),
 		{Name: "HELP", SinceVersion: "6.2.0", DocGroup: "generic",
 			Summary:    HelpSummary,

@@ -34,6 +34,7 @@ type Spec struct {
 	Arity           Arity
 	Keys            KeyPositions
 	Flags           Flags
+	Scope           Scope        // required without Read and Write: see EffectiveScope
 	ACLCategories   acl.Category // the family, plus Dangerous or Admin where they apply; the other categories are derived
 	Tips            []string     // COMMAND's hints, such as "nondeterministic_output"
 	RedisDifference string       // how it differs from Redis, as a sentence for the docs; empty if it does not

@@ -94,8 +94,9 @@ func (srv *Server) clusterCommands() []sessionCommand {
 		declare.WithGroup("cluster", declare.Node("CLUSTER", "", "Groups the subcommands that clients of Redis Cluster use.", "3.0.0",
 			command.AtLeast(2), 0,
 			0, nil, subcommands...)),
-		declare.WithGroup("cluster", declare.Node("ASKING", "", "Does nothing, as a slot moves as a whole. Needs cluster-enabled.",
-			"3.0.0", command.Exactly(1), command.Fast, acl.Connection, asking)),
+		declare.WithGroup("cluster", declare.WithScope(command.ConnectionScope,
+			declare.Node("ASKING", "", "Does nothing, as a slot moves as a whole. Needs cluster-enabled.",
+				"3.0.0", command.Exactly(1), command.Fast, acl.Connection, asking))),
 	}
 }
 

@@ -27,7 +27,7 @@ func (srv *Server) configCommands() []sessionCommand {
 	return []sessionCommand{declare.Node("CONFIG", "", "Groups the subcommands for directives.", "2.0.0", command.AtLeast(2), 0, 0,
 		nil,
 		declare.WithComplexity("O(D) per pattern, for D known directives.",
-			declare.Node("GET", "parameter [parameter ...]", "Shows the directives whose names fit the glob patterns, with their values.",
+			declare.Group("GET", "parameter [parameter ...]", "Shows the directives whose names fit the glob patterns, with their values.",
 				"2.0.0",
 				command.AtLeast(3), flags, 0, srv.configGet)),
 		declare.Help[*clients.Session]("5.0.0", 0),
@@ -37,7 +37,7 @@ func (srv *Server) configCommands() []sessionCommand {
 			srv.configRewrite),
 		declare.WithTip("response_policy:all_succeeded", declare.WithTip("request_policy:all_nodes",
 			declare.WithComplexity("O(M) for M named directives.",
-				declare.Node("SET", "parameter value [parameter value ...]",
+				declare.Group("SET", "parameter value [parameter value ...]",
 					"Changes directives without a restart: all of them, or none if one is invalid.", "2.0.0",
 					command.AtLeast(4), flags, 0, srv.configSet)))),
 	)}

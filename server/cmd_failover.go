@@ -18,7 +18,7 @@ import (
 // failoverCommands declares FAILOVER, which transfers the leadership as in Redis. RAFT TRANSFER
 // does the same.
 func (srv *Server) failoverCommands() []sessionCommand {
-	return []sessionCommand{declare.Node("FAILOVER", "[TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]",
+	return []sessionCommand{declare.Group("FAILOVER", "[TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]",
 		"Hands the leadership of the group to another voter.", "6.2.0",
 		command.AtLeast(1), declare.Operator|command.Stale, 0, srv.failover)}
 }

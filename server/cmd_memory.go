@@ -26,6 +26,7 @@ func (srv *Server) memoryCommands() []sessionCommand {
 	usage.Keys = command.KeyAt(2)
 	usage.Keys.AccessFlags = "RO"
 	usage.Read = memoryUsage
+	usage.Scope = command.GroupScope
 	purge := slow(declare.Node("PURGE", "", "Gives unused memory back to the operating system.", "4.0.0", command.Exactly(2), 0, 0,
 		srv.memoryPurge))
 	purge.Tips = []string{"request_policy:all_shards", "response_policy:all_succeeded"}

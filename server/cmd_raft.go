@@ -28,6 +28,9 @@ func (srv *Server) raftCommands() []sessionCommand {
 	one := func(name, syntax, summary string, arity command.Arity, flags command.Flags, f commandHandler) sessionCommand {
 		return declare.WithGroup("redoubt", declare.Node(name, syntax, summary, "redoubt", arity, declare.Operator|flags, acl.Dangerous, f))
 	}
+	group := func(name, syntax, summary string, arity command.Arity, flags command.Flags, f commandHandler) sessionCommand {
+		return declare.WithScope(command.GroupScope, one(name, syntax, summary, arity, flags, f))
+	}
 	return []sessionCommand{declare.WithGroup("redoubt", declare.Node("RAFT", "", "Groups the subcommands about the group of nodes.",
 		"redoubt", command.AtLeast(2), 0, 0, nil,
 		one("INFO", "", "Returns what this node knows of itself and of the leader.", command.Exactly(2), declare.Anytime, srv.raftInfo),
@@ -35,22 +38,22 @@ func (srv *Server) raftCommands() []sessionCommand {
 			srv.raftMembers),
 		one("FIGURES", "seconds", "Returns what this node noted of its load in that time, at equal steps.", command.Exactly(3),
 			declare.Anytime, srv.raftLoadHistory),
-		one("ADD", "node raft-address client-address [name]", "Adds a node that receives all data and does not vote.",
+		group("ADD", "node raft-address client-address [name]", "Adds a node that receives all data and does not vote.",
 			command.Between(5, 6), 0, srv.raftAdd),
-		one("PROMOTE", "node", "Makes a learner a voter.", command.Exactly(3), 0, srv.raftPromote),
-		one("REMOVE", "node [FORCE]", "Removes a member permanently; with FORCE, even if too few of the others answer.",
+		group("PROMOTE", "node", "Makes a learner a voter.", command.Exactly(3), 0, srv.raftPromote),
+		group("REMOVE", "node [FORCE]", "Removes a member permanently; with FORCE, even if too few of the others answer.",
 			command.Between(3, 4), 0, srv.raftRemove),
-		one("TRANSFER", "[node]", "Hands the leadership to a voter, by default to any other one.", command.Between(2, 3), 0,
+		group("TRANSFER", "[node]", "Hands the leadership to a voter, by default to any other one.", command.Between(2, 3), 0,
 			srv.raftTransfer),
 		one("SNAPSHOT", "", "Makes this node's state durable and drops the log before it.", command.Exactly(2), 0, srv.raftSnapshot),
-		declare.Added(keyspace.SemanticsOfGroupCommands, one("SYNC-CLOCK", "", "Advances the group's clock to the voters' wall clocks.",
+		declare.Added(keyspace.SemanticsOfGroupCommands, group("SYNC-CLOCK", "", "Advances the group's clock to the voters' wall clocks.",
 			command.Exactly(2), command.NoMulti, srv.raftSyncClock)),
 		one("HELLO", "[cluster node raft-address client-address [run]]", "Acquaints nodes with each other.", command.AtLeast(2),
 			declare.Anytime|command.Fast, srv.raftHello),
 		one("HASH", "revision part bits", "Returns the content hash of one of 2^bits parts of the keys as of a revision.",
 			command.Exactly(5), 0, srv.raftHash),
 		declare.Added(keyspace.SemanticsOfShards,
-			one("SHARD", shards.Syntax, "Shows and changes the shards of a cluster, and moves slots between them. "+
+			group("SHARD", shards.Syntax, "Shows and changes the shards of a cluster, and moves slots between them. "+
 				"ADD makes the empty group at that address a shard. BALANCE moves slots until all shards are equally full. "+
 				"STOP ends all moves. REMOVE moves a shard's slots away first; FORCE gives up the keys of a lost shard. "+
 				"FOLLOW follows a Redis Cluster, or takes over from it. "+
@@ -60,10 +63,10 @@ func (srv *Server) raftCommands() []sessionCommand {
 			command.Exactly(4), command.NoMulti|command.SkipSlowlog|command.Loading, srv.raftShardCall)),
 		declare.Added(keyspace.SemanticsOfCopies, one("PAGES", "question", "Sends keys and changes to a group that follows this one.",
 			command.Exactly(3), command.NoMulti|command.SkipSlowlog, srv.raftPages)),
-		one("ALARM", "LIST | DISARM [name [node]]", "Returns the alarms that are raised, or disarms them.", command.Between(3, 5),
+		group("ALARM", "LIST | DISARM [name [node]]", "Returns the alarms that are raised, or disarms them.", command.Between(3, 5),
 			command.Loading,
 			srv.raftAlarm),
-		declare.Added(keyspace.SemanticsOfDisarmPermission, one("DISARM", "[name [node]]",
+		declare.Added(keyspace.SemanticsOfDisarmPermission, group("DISARM", "[name [node]]",
 			"Disarms alarms. Like ALARM DISARM, it needs the permissions for both ALARM and DISARM.", command.Between(2, 4), 0,
 			func(s *clients.Session, args [][]byte) resp.Value { return srv.disarm(s, args[2:]) })),
 		declare.Help[*clients.Session]("redoubt", acl.Slow),

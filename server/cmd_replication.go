@@ -22,17 +22,19 @@ import (
 // replicationCommands describe the group in the terms of Redis' replication. They do not set up
 // replication among the nodes: REPLICAOF makes the whole group replicate from a Redis server.
 func (srv *Server) replicationCommands() []sessionCommand {
-	replicaOf := declare.Node("REPLICAOF", "<host port | NO ONE>",
+	replicaOf := declare.Group("REPLICAOF", "<host port | NO ONE>",
 		"Has an empty group follow a server of Redis, or take writes of its own again.", "5.0.0", command.Exactly(3),
 		declare.Operator|command.Stale, 0, srv.replicaOf)
 	slaveOf := replicaOf
 	slaveOf.Name, slaveOf.SinceVersion = "SLAVEOF", "1.0.0"
-	wait := declare.WithGroup("generic", declare.Node("WAIT", "numreplicas timeout",
-		"Returns how many other nodes hold the writes of the connection.", "3.0.0", command.Exactly(3),
-		0, acl.Connection, srv.waitReplicas))
-	waitAOF := declare.WithGroup("generic", declare.Node("WAITAOF", "numlocal numreplicas timeout",
-		"Returns whether this node, and how many others, hold the writes of the connection on disk.", "7.2.0",
-		command.Exactly(4), command.Blocking, acl.Connection, srv.waitAOF))
+	wait := declare.WithGroup("generic", declare.WithScope(command.ConnectionScope,
+		declare.Node("WAIT", "numreplicas timeout",
+			"Returns how many other nodes hold the writes of the connection.", "3.0.0", command.Exactly(3),
+			0, acl.Connection, srv.waitReplicas)))
+	waitAOF := declare.WithGroup("generic", declare.WithScope(command.ConnectionScope,
+		declare.Node("WAITAOF", "numlocal numreplicas timeout",
+			"Returns whether this node, and how many others, hold the writes of the connection on disk.", "7.2.0",
+			command.Exactly(4), command.Blocking, acl.Connection, srv.waitAOF)))
 	wait.Tips = []string{"request_policy:all_shards", "response_policy:agg_min"}
 	waitAOF.Tips = wait.Tips
 	return []sessionCommand{

@@ -26,11 +26,11 @@ const (
 	Anytime  = command.Loading | command.Stale
 )
 
-// Spec returns the Spec of a session command. Its complexity is O(1) unless WithComplexity changes
-// it.
+// Spec returns the Spec of a command about the connection. Its complexity is O(1) unless
+// WithComplexity changes it.
 func Spec(name, syntax, summary, since, group string, arity command.Arity, flags command.Flags, c acl.Category) command.Spec {
 	return command.Spec{Name: name, Syntax: syntax, Summary: summary, SinceVersion: since, DocGroup: group, Complexity: "O(1)",
-		Arity: arity,
+		Arity: arity, Scope: command.ConnectionScope,
 		Flags: flags, ACLCategories: c}
 }
 
@@ -42,7 +42,20 @@ func Node[S any](name, syntax, summary, since string, arity command.Arity, flags
 	if len(sub) > 0 && f == nil {
 		cmd.Complexity = command.ContainerComplexity
 	}
-	return cmd
+	return WithScope(command.MemberScope, cmd)
+}
+
+// Group returns the declaration of a command about the whole group.
+func Group[S any](name, syntax, summary, since string, arity command.Arity, flags command.Flags, c acl.Category, f func(
+	S, [][]byte,
+) resp.Value) Command[S] {
+	return WithScope(command.GroupScope, Node(name, syntax, summary, since, arity, flags, c, f))
+}
+
+// WithScope sets the scope in a declaration.
+func WithScope[S any](scope command.Scope, c Command[S]) Command[S] {
+	c.Scope = scope
+	return c
 }
 
 // WithGroup moves a declaration to another group of the documentation.
