@@ -86,22 +86,38 @@ func (s *Session) dispatch(args [][]byte) bool {
 		s.reply(s.refusalReply(args, refusal))
 		return true
 	}
-	if stats := svc.stats.Slots.Load(); stats != nil {
-		s.countRequest(stats, e, args)
-	}
-	if svc.wantsSample(&svc.largeRequestLog, s.loop.currentRequestBytes) {
-		s.noteSize(&svc.largeRequestLog, e, args, s.loop.currentRequestBytes)
-	}
+	return s.loop.runAllowed(s, e, args)
+}
+
+// runAllowed is the rest of dispatch, for a command that has passed all checks.
+func (l *loop) runAllowed(s *Session, e *commandEntry, args [][]byte) bool {
+	svc := s.svc
 	if e.RunsScript() {
 		if r := s.spaceRefusal(); !r.IsNone() {
 			args[0] = []byte(e.OOMName(!bytes.HasPrefix(r.Text(), []byte("OOM"))))
 		}
 	}
-	if s.transaction.queued != nil && !runsInMulti(e) {
-		s.queue(e, args)
-		return true
+	isQueued, attempt := s.transaction.queued != nil && !runsInMulti(e), attemptNone
+	if !isQueued && (e.ScriptSource != 0 || e.name == "exec") {
+		if attempt = l.readAttempt.try(s, e, args); attempt == attemptParked {
+			s.parsingPaused = true
+			return false
+		}
 	}
-	s.route(e, args)
+	if stats := svc.stats.Slots.Load(); stats != nil {
+		s.countRequest(stats, e, args)
+	}
+	if svc.wantsSample(&svc.largeRequestLog, l.currentRequestBytes) {
+		s.noteSize(&svc.largeRequestLog, e, args, l.currentRequestBytes)
+	}
+	switch {
+	case isQueued:
+		s.queue(e, args)
+	case attempt == attemptNone:
+		s.route(e, args)
+	default:
+		l.readAttempt.route(s, e, args, attempt)
+	}
 	return true
 }
 
@@ -152,6 +168,8 @@ func (s *Session) route(e *commandEntry, args [][]byte) {
 		var op readOp
 		s.initReadOp(&op, e, s.retainArgs(args))
 		s.readLongNoCopy(op)
+	case e.Read != nil && s.readConfirmation.coversCommand() && s.pending.reads == 0 && s.readConfirmation.sliceNanos <= attemptSliceMax:
+		s.loop.readConfirmed(s, e, args)
 	case e.Read != nil:
 		s.queueCommand(e, args)
 	default:

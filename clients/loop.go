@@ -46,6 +46,7 @@ type loop struct {
 	writeTally           commandStatsTally
 	spareReplyBuffers    spareReplyBuffers
 	noopWriteBuffers     noopWriteBuffers
+	readAttempt          readAttempt
 	subscribers          loopSubscribers
 	unflushedPubSubBytes int                   // bytes of messages for subscribers since deliverMessages last flushed
 	repliesAwaitingSync  []repliesAwaitingSync // replies that wait for a sync of the log, in the order of the syncs

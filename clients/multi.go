@@ -143,7 +143,7 @@ func executeMulti(s *Session, _ [][]byte) resp.Value {
 
 // execState is an EXEC in progress. First the transaction's session commands run one after the
 // other; if one has a deferred reply, the next waits for it. Then all other commands go into the
-// log as one request.
+// log as one request, unless a read attempt has answered them.
 type execState struct {
 	commands         []queuedCommand
 	watchGuards      []sm.WatchGuard
@@ -196,6 +196,10 @@ func (s *Session) continueExec() resp.Value {
 	s.transaction.running = nil
 	s.awaitsDeferredReply = s.db != x.dbBeforeExec
 	s.pending.multis = append(s.pending.multis, stagedMulti{x.commands, x.queuedBytes, s.awaitsDeferredReply, x.dbBeforeExec})
+	if a := &s.loop.readAttempt; a.isAccepted {
+		a.answerExec(x)
+		return resp.None
+	}
 	if s.largeWrites.route == large.Background || s.pending.reads > 0 {
 		s.flushQueuedReplies(queuedReply)
 	}
@@ -264,7 +268,7 @@ func watchKeys(s *Session, args [][]byte) resp.Value {
 	}
 	keys := argv.Clone(args[1:])
 	var guards []sm.WatchGuard
-	op := readOp{db: s.db, customRead: func(view *keyspace.View) resp.Value {
+	op := readOp{db: s.db, args: keys, readsOnlyArgs: true, customRead: func(view *keyspace.View) resp.Value {
 		guards = make([]sm.WatchGuard, 0, len(keys))
 		for _, key := range keys {
 			guards = append(guards, view.Guard(key))

@@ -22,6 +22,8 @@ import (
 //     of these call readOp.answer.
 //   - In apply, if its session has pending writes whose effects it must see: Session.stageRead. A
 //     long read then continues on the pool.
+//
+// Scripts and transactions that only read are in read_attempts.go.
 
 // readOp is one read that waits for its view.
 type readOp struct {
@@ -32,6 +34,7 @@ type readOp struct {
 	proto              resp.Protocol
 	discardReply       bool
 	acceptsAnyState    bool         // see queueLocal
+	readsOnlyArgs      bool         // args are the keys on which customRead depends
 	noTouch            bool         // CLIENT NO-TOUCH: access times are not updated
 	clientCache        *clientCache // tracks the keys; nil if the client does not cache the reply
 	isHistorical       bool         // AT: runs as of historicalRev, and never on the loop

@@ -36,8 +36,12 @@ func (s *Session) readLong(op readOp) {
 // readLongNoCopy is readLong for arguments that will not be overwritten.
 func (s *Session) readLongNoCopy(op readOp) {
 	op.session = s
-	s.pending.reads++
 	s.parsingPaused = true
+	if s.readConfirmation.coversCommand() && !op.isHistorical {
+		s.appendDeferred(op)
+		return
+	}
+	s.pending.reads++
 	s.requestReadIndex(func(err error) {
 		s.loop.post(func() {
 			if err != nil {

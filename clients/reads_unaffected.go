@@ -69,17 +69,16 @@ func (l *loop) splitUnaffected(t *readBatch, earlier *readIndexQueue, leased boo
 }
 
 // isUnaffected reports whether a read need not wait. If leased is set, it is then linearizable on
-// the local state, now and later. A client that caches replies always waits, so that its reads
-// follow the invalidations for earlier writes.
+// the local state, now and later.
 func (l *loop) isUnaffected(op *readOp, leased bool) bool {
 	if op.replyIsReady || op.acceptsAnyState {
 		return true
 	}
-	if op.cmd == nil || op.customRead != nil || op.onReply != nil || op.clientCache != nil {
-		return false
-	}
 	var buf [8][]byte
-	keys, known := sm.KeysRead(buf[:0], op.cmd.Spec, op.args)
+	keys, known := op.args, op.readsOnlyArgs
+	if op.cmd != nil && op.customRead == nil && op.onReply == nil {
+		keys, known = sm.KeysRead(buf[:0], op.cmd.Spec, op.args)
+	}
 	if !known {
 		return false
 	}
@@ -93,4 +92,11 @@ func (l *loop) isUnaffected(op *readOp, leased bool) bool {
 	m := l.svc.machine
 	defer m.RUnlock()
 	return m.RLock() && m.IsStableUntil(op.db, keys, logTimeMillis)
+}
+
+// isCurrentFor reports whether a follower's lease shows that no unapplied entry affects some keys.
+// The caller holds the store's read lock.
+func (svc *Service) isCurrentFor(db uint32, keys [][]byte) bool {
+	logTimeMillis, current := svc.replica.IsCurrentFor(keys)
+	return current && svc.machine.IsStableUntil(db, keys, logTimeMillis)
 }

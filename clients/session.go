@@ -47,8 +47,9 @@ type Session struct {
 	conn clientTransport
 	info clientInfo
 
-	input   sessionInput
-	pending pendingReplies
+	input            sessionInput
+	pending          pendingReplies
+	readConfirmation readConfirmation
 
 	replies     replyQueue // written when the event ends
 	needsFlush  bool       // is in loop.sessionsToFlush
@@ -136,6 +137,7 @@ func (s *Session) feed(b []byte) {
 		return
 	}
 	s.svc.stats.SocketReads.Add(1)
+	s.readConfirmation.receivedOffset += int64(len(b))
 	if len(s.input.buf) == 0 && !s.mustWait() {
 		n := s.parse(b)
 		s.input.buf = append(s.input.buf, b[n:]...)
@@ -239,6 +241,7 @@ func (s *Session) parse(b []byte) int {
 			break
 		}
 		s.loop.currentRequestBytes, s.largeWrites.writeChain.hasMoreInput = n, done+n < len(b)
+		s.readConfirmation.commandOffset = s.readConfirmation.parsedOffset + int64(n)
 		if len(args) > 0 && !s.dispatch(args) {
 			break // parked before this command; it is parsed again
 		}
@@ -246,6 +249,7 @@ func (s *Session) parse(b []byte) int {
 			s.clientCache.afterCommand(args[0])
 		}
 		done += n
+		s.readConfirmation.parsedOffset += int64(n)
 	}
 	if s.sharding.withheldQueuedReplies > 0 && !s.parsingPaused { // the client may wait for these before it sends EXEC
 		s.flushQueuedReplies(queuedReply)
@@ -321,7 +325,10 @@ func (s *Session) push(v resp.Value) {
 
 // suspend stops the session until finish is called on its loop. Meanwhile the command runs on
 // another goroutine, or waits for an event.
-func (s *Session) suspend() { s.awaitsDeferredReply = true }
+func (s *Session) suspend() {
+	s.awaitsDeferredReply = true
+	s.readConfirmation.expire()
+}
 
 // finish sends the reply of the suspended command, and resumes the session.
 func (s *Session) finish(v resp.Value) {

@@ -99,6 +99,9 @@ func (a *ReadAttempt) Run(m *Machine) bool {
 	return true
 }
 
+// NeedsTick reports whether Run has failed at a key whose expiry the log has not reached yet.
+func (a *ReadAttempt) NeedsTick() bool { return a.view.Need()&keyspace.NeedTick != 0 }
+
 func (a *ReadAttempt) nanos() int64 {
 	if now := a.machine.o.MonotonicNanos; now != nil {
 		return now()

@@ -110,9 +110,8 @@ func (w *Watcher) Add(guards []keyspace.WatchGuard, currentRev uint64) {
 	}
 }
 
-// Close moves the guards of untouched keys to the newest revision, and stops following the keys. w
-// may be nil.
-func (w *Watcher) Close(guards []keyspace.WatchGuard) {
+// Advance moves the guards of untouched keys to the newest revision. w may be nil.
+func (w *Watcher) Advance(guards []keyspace.WatchGuard) {
 	if w == nil {
 		return
 	}
@@ -125,6 +124,17 @@ func (w *Watcher) Close(guards []keyspace.WatchGuard) {
 			g.ViewRevision = max(g.ViewRevision, k.newestRev)
 		}
 	}
+}
+
+// Close calls Advance, and stops following the keys. w may be nil.
+func (w *Watcher) Close(guards []keyspace.WatchGuard) {
+	if w == nil {
+		return
+	}
+	w.Advance(guards)
+	k := w.all
+	k.mu.Lock()
+	defer k.mu.Unlock()
 	for watched := range w.keys {
 		if watched.watchers--; watched.watchers == 0 {
 			delete(k.byName, watched.name)
