@@ -13,11 +13,18 @@ import (
 // simKeys get tokens appended. A transaction appends each token of "pair" to "twin" too.
 var simKeys = []string{"a", "b", "c", "pair"}
 
+// These scripts append a token if they get one, and otherwise read.
+const (
+	declaringScript   = "if ARGV[1] then return redis.call('APPEND', KEYS[1], ARGV[1]) end return redis.call('GET', KEYS[1])"
+	undeclaringScript = "if ARGV[2] then return redis.call('APPEND', ARGV[1], ARGV[2]) end return redis.call('GET', ARGV[1])"
+)
+
 // simClients is what the clients of all members have seen.
 type simClients struct {
-	ledger       *simulate.Ledger
-	volatile     []*volatileKey // the last ones whose write was acknowledged
-	lastVolatile uint64
+	ledger                *simulate.Ledger
+	volatile              []*volatileKey // the last ones whose write was acknowledged
+	lastVolatile          uint64
+	writeCount, readCount int // choose the form of the next request
 }
 
 // volatileKey is written once, with a TTL. It must exist until it expires or is evicted, and never
@@ -91,6 +98,12 @@ func (p *simProcess) randomRead() {
 func (p *simProcess) appendToken(key string, acknowledged func()) {
 	call := p.clients.ledger.BeginWrite(key)
 	request := simRequest("APPEND", key, call.Token)
+	switch p.clients.writeCount++; p.clients.writeCount % 8 {
+	case 1, 2:
+		request = simRequest("EVAL", declaringScript, "1", key, call.Token)
+	case 3:
+		request = simRequest("EVAL", undeclaringScript, "1", "unused", key, call.Token)
+	}
 	if key == "pair" {
 		request = sm.AppendMulti(nil, nil, []sm.MultiCommand{
 			{Args: simulate.Args("APPEND", key, call.Token)}, {Args: simulate.Args("APPEND", "twin", call.Token)},
@@ -173,6 +186,13 @@ func (p *simProcess) readVolatile(k *volatileKey) {
 func (p *simProcess) read(key string, done func(value []byte)) {
 	r, h := p.replica, &p.history
 	seen, losses := h.lastIndex(), h.losses
+	if value, accepted := p.attemptRead(key); accepted {
+		if r.machineIndex < seen {
+			p.Reach("a script or transaction passes writes of other keys")
+		}
+		done(value)
+		return
+	}
 	if r.IsCurrent() || p.isUnaffected(key) {
 		if r.machineIndex < seen {
 			p.Reach("a read passes writes of other keys")
@@ -189,6 +209,28 @@ func (p *simProcess) read(key string, done func(value []byte)) {
 		}
 		done(p.get(key))
 	})
+}
+
+// attemptRead sends half of the reads as a script, or in a transaction.
+func (p *simProcess) attemptRead(key string) (value []byte, accepted bool) {
+	a := sm.ReadAttempt{Proto: resp.RESP2, StepsMax: command.ReadAttemptStepsMax}
+	get, eval := simCommands.Lookup([]byte("GET")), simCommands.Lookup([]byte("EVAL")).ReadVariant()
+	switch p.clients.readCount++; p.clients.readCount % 6 {
+	case 1:
+		a.Reads = []sm.AttemptedRead{{Spec: get, Args: simulate.Args("GET", "unused")}, {Spec: get, Args: simulate.Args("GET", key)}}
+	case 3:
+		a.Reads = []sm.AttemptedRead{{Spec: eval, MayWrite: true, Args: simulate.Args("EVAL", declaringScript, "1", key)}}
+	case 5:
+		a.Reads = []sm.AttemptedRead{{Spec: eval, MayWrite: true, Args: simulate.Args("EVAL", undeclaringScript, "1", "unused", key)}}
+	default:
+		return nil, false
+	}
+	defer p.machine.RUnlock()
+	accepted = p.machine.RLock() && a.Run(p.machine) && a.VisitKeys(func(db uint32, keys [][]byte) bool {
+		logTime, current := p.replica.IsCurrentFor(keys)
+		return current && p.machine.IsStableUntil(db, keys, logTime)
+	})
+	return simulate.BulkOf(a.Reads[len(a.Reads)-1].Reply), accepted
 }
 
 func (p *simProcess) isUnaffected(key string) bool {

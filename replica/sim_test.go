@@ -22,6 +22,7 @@ var simCampaign = simulate.Campaign{
 		"a power loss tears a write",
 		"a process dies during its startup",
 		"a read passes writes of other keys",
+		"a script or transaction passes writes of other keys",
 		"a write is refused for lack of a quorum",
 		"an installation is finished at startup",
 		"one of two voters is removed",
