@@ -229,12 +229,7 @@ func (r *Replica) electionTimeout() time.Duration {
 // returns.
 func (r *Replica) Close() error {
 	r.closeOnce.Do(func() {
-		r.SetLeases(false)
-		r.giveUpLeadership()
-		r.mu.Lock()
-		r.closed = true
-		r.core.Close()
-		r.unlock()
+		r.signOff()
 		close(r.stop)
 		r.transport.Close()
 		r.workers.Wait()
@@ -245,4 +240,17 @@ func (r *Replica) Close() error {
 			r.opts.Machine.Close(), r.crashMarker.close(), r.dir.close())
 	})
 	return r.closeErr
+}
+
+// signOff ends this member's part in Raft. Its goodbye spares the leader a new term.
+func (r *Replica) signOff() {
+	r.SetLeases(false)
+	r.giveUpLeadership()
+	r.mu.Lock()
+	r.closed = true
+	r.core.Close()
+	r.unlock()
+	if l := r.Leader(); r.opts.DeferSyncs && l.Known && !l.IsSelf && r.raftLog.SyncDeferred() == nil {
+		r.transport.Send([]raftmsg.Message{{Type: raftmsg.Ping, Hint: raftmsg.Goodbye, From: r.ID(), To: l.ID}})
+	}
 }

@@ -152,10 +152,15 @@ func (p *simProcess) shutDown(downtime time.Duration) {
 	}
 	p.notef("shuts down")
 	p.batcher.Close()
-	if err := p.replica.Close(); !p.hadDiskError {
-		p.Must(err)
-	}
-	p.kill(downtime)
+	p.replica.signOff()
+	p.later(0, func() { // the goodbye leaves between two events
+		if !p.isApplying && !p.isSaving {
+			if err := p.replica.Close(); !p.hadDiskError {
+				p.Must(err)
+			}
+		}
+		p.kill(downtime)
+	})
 }
 
 // changeMembers takes one step of adding, promoting or removing a member. Together these steps

@@ -175,7 +175,7 @@ func (g *simGroup) outlast(f simLastingFault) {
 		g.failWithStates("member %d is broken, and stays the leader", broken.id)
 	}
 	// A term of deferred syncs ends when a voter falls behind.
-	if f.keepsLeader && !g.deferSyncs && (g.leader() != leader || g.history.term != term) {
+	if f.keepsLeader && (g.leader() != leader || !g.deferSyncs && g.history.term != term) {
 		g.failWithStates("member %d is healthy, and was deposed", leader.id)
 	}
 }

@@ -99,8 +99,28 @@ func TestScenarioRecoveryCostsNoElection(t *testing.T) {
 	playScenario(t, simOptions{deferSyncs: true}, func(g *simGroup, a, b, c *simMember) {
 		g.mustServe(a)
 		c.cutPower(0, 0)
-		if g.run(simElection / 2); !b.leads() || c.process.replica.Recovery().Recovering {
-			g.Failf("member 3 has not recovered under member 2")
+		if g.run(simElection / 2); !a.leads() || c.process.replica.Recovery().Recovering {
+			g.Failf("member 3 has not recovered under the same leader")
+		}
+	})
+}
+
+// TestScenarioMissingFollowerChangesNoLeader: only one that may have crashed needs a new term.
+func TestScenarioMissingFollowerChangesNoLeader(t *testing.T) {
+	playScenario(t, simOptions{deferSyncs: true, leases: true}, func(g *simGroup, a, _, c *simMember) {
+		for _, crashes := range []bool{false, true} {
+			g.mustServe(c)
+			g.run(2 * simElection)
+			term := g.history.term
+			if crashes {
+				c.cutPower(time.Hour, 0)
+			} else {
+				c.do(func(p *simProcess) { p.shutDown(time.Hour) })
+			}
+			if g.run(8 * simElection); c.process != nil || !a.leads() || g.history.term > term != crashes {
+				g.Failf("crash: %v; member 1 leads: %v; term %d, then %d", crashes, a.leads(), term, g.history.term)
+			}
+			g.endFaults()
 		}
 	})
 }

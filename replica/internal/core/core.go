@@ -87,6 +87,7 @@ type Core struct {
 	termLeaderID uint64 // like leader.ID, but it is forgotten only when the term ends
 	lastIndex    uint64
 	termStart    uint64 // of a leader: the index of its term's first entry
+	changeIndex  uint64 // the last membership change that this process has appended
 
 	// The state after the applied entries.
 	appliedIndex, appliedTerm uint64
@@ -133,6 +134,7 @@ type followerState struct {
 	heartbeatRespAt time.Duration // when Raft last got one of its heartbeat responses
 	healthyAt       time.Duration // when it last answered a heartbeat; 0 if it is recovering, or its disk stalls
 	nextTransferAt  time.Duration // the earliest time of another transfer to it
+	hasSaidGoodbye  bool          // and has not answered a heartbeat since
 	report          raftmsg.Report
 }
 

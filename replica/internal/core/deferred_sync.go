@@ -1,7 +1,7 @@
 package core
 
 import (
-	"fmt"
+	"slices"
 	"time"
 
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
@@ -17,9 +17,6 @@ const (
 	// newTermAfter is how long a voter may be missing before the leader ends a term in which syncs
 	// were deferred.
 	newTermAfter = time.Second
-	newTermRetry = time.Minute // a transfer that fails delays writes
-
-	recoveryTransferWait = 300 * time.Millisecond
 )
 
 // deferredSyncPolicy decides when a member may acknowledge entries before it has synced them.
@@ -35,10 +32,6 @@ type deferredSyncPolicy struct {
 	// Of a leader.
 	permittedTerm uint64        // in which it has last permitted deferring
 	endTermAt     time.Duration // when that term should end, unless there is another permission
-	endAttempts   int           // chooses another successor each time
-
-	recoveryTerm  uint64        // which a recovering member has rejected
-	recoveryUntil time.Duration // until then a transfer may end that term
 }
 
 // EnableDeferredSyncs makes this member defer syncs when that is permitted, and permit it to
@@ -76,8 +69,8 @@ func (c *Core) healthyVoters() (voters []*peer) {
 }
 
 // decideDeferring is called before the leader's heartbeats. It also ends a term of deferred syncs
-// when a voter stays missing. That voter may have lost entries of the term, and when it returns,
-// its vote will count only for a log that ends in a later one.
+// when a voter stays missing without a goodbye. That voter may have lost entries of the term, and
+// when it returns, its vote will count only for a log that ends in a later one.
 func (c *Core) decideDeferring() {
 	d := &c.deferring
 	if !d.enabled {
@@ -86,38 +79,43 @@ func (c *Core) decideDeferring() {
 	healthy := c.healthyVoters()
 	allHealthy := len(healthy) == len(c.members.Voters)-1
 	permitted := allHealthy && len(c.members.Voters) >= deferringVotersMin && !c.isDiskStalled()
+	mayHaveCrashed := func(p *peer) bool {
+		return c.members.IsVoter(p.id) && !p.hasSaidGoodbye && !slices.Contains(healthy, p)
+	}
 	switch c.permitDeferring(permitted); {
 	case permitted:
 		d.permittedTerm, d.endTermAt = c.state.Term, c.now+newTermAfter
-	case d.permittedTerm == c.state.Term && c.now >= d.endTermAt && len(healthy) > 0 && !allHealthy:
-		c.startNewTerm(healthy[d.endAttempts%len(healthy)].id)
-		d.endTermAt, d.endAttempts = c.now+newTermRetry, d.endAttempts+1
+	case d.permittedTerm == c.state.Term && c.now >= d.endTermAt && slices.ContainsFunc(c.peers, mayHaveCrashed):
+		c.renewTerm()
 	}
 }
 
-// transferForRecovery handles the message with which a recovering member rejects this leader's
-// term. Raft would step down, and the group would wait for an election timeout. A leadership
-// transfer leads to the next term at once. The result is false if Raft has to get the message.
-func (c *Core) transferForRecovery(m *raftmsg.Message) bool {
-	d := &c.deferring
+// renewTermForRecovery handles the message with which a recovering member rejects this leader's
+// term. Raft would step down, and the group would wait for an election timeout. The result is false
+// if Raft has to get the message.
+func (c *Core) renewTermForRecovery(m *raftmsg.Message) bool {
 	if !m.Recovering || !c.isLeader() || m.Term != c.state.Term+1 {
 		return false
 	}
-	if d.recoveryTerm == c.state.Term {
-		return c.now < d.recoveryUntil
+	if p := c.peer(m.From); p != nil {
+		p.healthyAt = 0
 	}
-	for _, p := range c.healthyVoters() {
-		if p.id != m.From {
-			d.recoveryTerm, d.recoveryUntil = c.state.Term, c.now+recoveryTransferWait
-			c.startNewTerm(p.id)
-			return true
-		}
-	}
-	return false
+	return c.renewTerm()
 }
 
-func (c *Core) startNewTerm(successor uint64) {
-	c.cfg.Logger.Info("Transferring the leadership, since a member that may have crashed needs a new term",
-		"to", fmt.Sprintf("%016x", successor))
-	c.node.TransferLeader(successor)
+// renewTerm makes this leader its own successor, so that clients keep their master. It reports
+// false, and does nothing, if it could not win that election at once.
+//
+// The library has no call for this. But a message of the next term makes it a follower, and if that
+// is a TimeoutNow, it campaigns as in a transfer.
+func (c *Core) renewTerm() bool {
+	hasQuorum := len(c.healthyVoters()) >= len(c.members.Voters)/2
+	if !hasQuorum || !c.mayCampaign() || c.isTransferring() || c.appliedIndex < max(c.termStart, c.changeIndex) {
+		return false
+	}
+	c.cfg.Logger.Info("Starting a new term, since a member may have crashed")
+	m := raftmsg.Message{Type: raftmsg.TimeoutNow, From: c.cfg.NodeID, To: c.cfg.NodeID, Term: c.state.Term + 1}
+	c.tracker.Sending(&m) // ends the leases
+	c.step(toRaft(&m))
+	return true
 }

@@ -79,6 +79,8 @@ func (c *Core) observe(m *raftmsg.Message) {
 	}
 	p.contactAt = c.now
 	switch {
+	case m.Type == raftmsg.Ping && m.Hint == raftmsg.Goodbye:
+		p.hasSaidGoodbye, p.healthyAt = true, 0
 	case m.Type == raftmsg.Ping:
 		c.receiveLinkMessage(p, m)
 	case m.Term != c.state.Term:
@@ -87,7 +89,7 @@ func (c *Core) observe(m *raftmsg.Message) {
 	case m.Type == raftmsg.HeartbeatResp && m.Recovering:
 		p.healthyAt = 0
 	case m.Type == raftmsg.HeartbeatResp:
-		p.report = m.Report
+		p.report, p.hasSaidGoodbye = m.Report, false
 		if p.healthyAt = c.now; m.Commit > p.appliedIndex {
 			p.appliedIndex, p.appliedAt = m.Commit, c.now
 		}
@@ -105,7 +107,7 @@ func (c *Core) receive(m *raftmsg.Message) {
 			c.step(toRaft(m))
 		}
 	case raftmsg.StaleTerm:
-		if m.Term > c.state.Term && !c.transferForRecovery(m) {
+		if m.Term > c.state.Term && !c.renewTermForRecovery(m) {
 			c.step(toRaft(m))
 		}
 	case raftmsg.PreVote, raftmsg.Vote:

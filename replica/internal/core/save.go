@@ -113,7 +113,7 @@ func (s *save) add(entries []raftmsg.Entry, raftEntries []*pb.Entry) {
 
 // truncated records that the log now ends at last.
 func (c *Core) truncated(last uint64) {
-	c.lastIndex = last
+	c.lastIndex, c.changeIndex = last, min(c.changeIndex, last)
 	c.saves.changes = slices.DeleteFunc(c.saves.changes, func(index uint64) bool { return index > last })
 	if c.election.removalIndex > last {
 		c.election.removalIndex = 0
@@ -130,6 +130,7 @@ func (c *Core) appended(entries []raftmsg.Entry) {
 			continue
 		}
 		c.hadPeers, c.saves.changes = true, append(c.saves.changes, e.Index)
+		c.changeIndex = e.Index
 		if c.isOwnRemoval(e) {
 			c.election.removalIndex = e.Index
 		}

@@ -39,6 +39,10 @@ const (
 	LinkOffer              // a quorum has answered in that time; LogTerm is the sender's term
 )
 
+// Goodbye is the Hint of a Ping whose sender has synced its log, and is about to exit. Releases
+// before 0.7.0 ignore it.
+const Goodbye = LinkOffer + 1
+
 // Message is a message between two members.
 type Message struct {
 	Type           Type
