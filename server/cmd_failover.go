@@ -108,6 +108,9 @@ func (srv *Server) transferWithin(s *clients.Session, timeout time.Duration, nod
 	}
 	return srv.changeMembership(s, func(ctx context.Context) error {
 		if timeout > 0 {
+			if srv.sentinelPort.Load() != nil {
+				timeout += time.Second // the leader answers its clients first
+			}
 			var cancel context.CancelFunc
 			ctx, cancel = context.WithTimeout(ctx, timeout)
 			defer cancel()

@@ -223,7 +223,15 @@ func (srv *Server) raftRemove(s *clients.Session, args [][]byte) resp.Value {
 		return resp.Error("ERR of the " + strconv.Itoa(voters) + " voters that would be left only " + strconv.Itoa(reachable) +
 			" answer: they could not write any more. Add FORCE if that is what you want")
 	}
-	return srv.changeMembership(s, func(ctx context.Context) error { return srv.group.Remove(ctx, node) })
+	return srv.changeMembership(s, func(ctx context.Context) error {
+		if node == srv.replica.Leader().ID && srv.sentinelPort.Load() != nil && srv.hasReachableSuccessor() {
+			// The removal itself also replaces the leader, but cannot wait for its clients.
+			handOver, cancel := context.WithTimeout(ctx, members.ChangeMax/3)
+			defer cancel()
+			_ = srv.replica.TransferToAny(handOver)
+		}
+		return srv.group.Remove(ctx, node)
+	})
 }
 
 func (srv *Server) raftTransfer(s *clients.Session, args [][]byte) resp.Value {
