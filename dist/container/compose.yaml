@@ -7,6 +7,7 @@ x-node: &node
     dockerfile: dist/container/Containerfile
   image: redoubt:0.7.0
   restart: on-failure
+  stop_grace_period: 60s # at least shutdown-delay + 10 s
 
 services:
   node1:

@@ -52,7 +52,7 @@ spec:
     metadata:
       labels: {app: redoubt}
     spec:
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: 60 # at least shutdown-delay + 10
       securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
       affinity:
         podAntiAffinity:

@@ -44,7 +44,7 @@ spec:
       {{- end }}
     spec:
       {{- include "redoubt.pod" $ | nindent 6 }}
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: {{ add 50 (get ($.Values.config | default dict) "shutdown-delay" | default 10 | int) }}
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
