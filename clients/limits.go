@@ -99,18 +99,11 @@ func (svc *Service) protectedModeAllows(t clientTransport) bool {
 	return !view.Bool("protected-mode") || !svc.users.Default().NoPass || isLocal(t)
 }
 
+// Programs may match the first sentence of protectedMode.
 var protectedMode = resp.Error("DENIED Redoubt is running in protected mode because protected mode is enabled and no password is set " +
-	"for the default user. " +
-	"In this mode connections are only accepted from the loopback interface. " +
-	"If you want to connect from external computers, you may adopt one of the following solutions: " +
-	"1) Just disable protected mode sending the command 'CONFIG SET protected-mode no' from the loopback interface by connecting from " +
-	"the same host the server is running on, " +
-	"however MAKE SURE it is not publicly accessible from internet if you do so. Use CONFIG REWRITE to make this change permanent. " +
-	"2) Alternatively you can just disable the protected mode by editing the configuration file, and setting the protected mode option " +
-	"to 'no', and then restarting the server. " +
-	"3) If you started the server manually just for testing, restart it with the '--protected-mode no' option. " +
-	"4) Set up an authentication password for the default user. " +
-	"NOTE: You only need to do one of the above things in order for the server to start accepting connections from the outside.")
+	"for the default user. It serves only clients on its own machine. To serve others, set a password with requirepass. " +
+	"If only trusted clients can reach this port, you can set protected-mode to no instead. " +
+	"Both work in the configuration file, as command-line options, and with CONFIG SET from the server's machine.")
 
 // allowsProtected reports whether enable-debug-command or enable-module-command lets the session
 // run a protected command.

@@ -39,13 +39,13 @@ for arch in $archs; do
 	bash dist/licenses.sh "$root/usr/bin/redoubt" >"$licenses"
 	install -m 0644 dist/monitoring/* dist/cache.conf "$root/usr/share/doc/redoubt/"
 	# Minimal systems keep only this file of a package's documentation.
-	cat LICENSE <(echo) "$licenses" >"$root/usr/share/doc/redoubt/copyright"
+	cat NOTICE <(echo) LICENSE <(echo) "$licenses" >"$root/usr/share/doc/redoubt/copyright"
 	chmod 0644 "$root/usr/share/doc/redoubt/copyright"
 
 	# The tarball has the same files, side by side.
 	flat=redoubt-$version-linux-$arch
 	mkdir "$work/$arch/$flat"
-	cp "$root/usr/bin/redoubt" dist/redoubt.conf dist/systemd/redoubt.service dist/redoubt.1 LICENSE README.md "$work/$arch/$flat"
+	cp "$root/usr/bin/redoubt" dist/redoubt.conf dist/systemd/redoubt.service dist/redoubt.1 LICENSE NOTICE README.md "$work/$arch/$flat"
 	cp -r dist/completion dist/monitoring dist/cache.conf "$licenses" "$work/$arch/$flat"
 	tar -C "$work/$arch" "${packed[@]}" -c "$flat" | gzip -9n >"$out/$flat.tar.gz"
 	echo "dist/out/$flat.tar.gz"

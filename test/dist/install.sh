@@ -28,6 +28,7 @@ trap finish EXIT
 man -l /usr/share/man/man1/redoubt.1.gz >/dev/null 2>&1 || ! command -v man >/dev/null || { echo "the man page cannot be shown"; exit 1; }
 bash -n /usr/share/bash-completion/completions/redoubt
 redoubt --version | grep -q 'commit=' || { echo "--version does not name the commit"; exit 1; }
+grep -qF 'error replies follow' /usr/share/doc/redoubt/copyright || { echo "the package lacks the NOTICE"; exit 1; }
 for module in Go $(go version -m /usr/bin/redoubt | awk '$1 == "dep" { print $2 "@" $3 }'); do
 	grep -qF "==== $module: " /usr/share/doc/redoubt/copyright || { echo "the package lacks the license of $module"; exit 1; }
 done
