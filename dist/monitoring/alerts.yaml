@@ -17,7 +17,7 @@ groups:
         annotations:
           summary: "Writes through {{ $labels.instance }} found no quorum"
           description: "Run `redoubt status` to see which members do not answer. Start them, or fix the network between them. If a majority is lost for good, recover from one member or a backup."
-          runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/backups.md#disaster-recovery
+          runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/recovery.md#disaster-recovery
 
       - alert: RedoubtMemberLost
         expr: max by (job, member) (redoubt_alarm_raised{alarm="LOST"})

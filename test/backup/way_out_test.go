@@ -56,7 +56,7 @@ func TestWayOut(t *testing.T) {
 	for _, n := range group {
 		n.Kill()
 	}
-	command := manual.Example(t, "recovery.md", "redoubt recover", "/var/lib/redoubt", a.dir, "17", named[1])
+	command := manual.Example(t, "recovery.md", "redoubt recover --dir /var/lib/redoubt --skip", "/var/lib/redoubt", a.dir, "17", named[1])
 	run(t, strings.Fields(command)[1:]...)
 	r := start(t, a.dir)
 	r.want("EXISTS report", "(integer) 0")

@@ -41,7 +41,7 @@ var exceptions = []exception{
 	{"README|install|tutorial", `make (build|package)$|sudo dpkg`, inCI, "test/dist/install.sh"},
 	{"etcd", `etcd3:`, inCI, "test/outside/etcd/programs_test.go"},
 	{"from-redis", `level=WARN`, inCI, "server/replicaof_manual_test.go"},
-	{"recovery", `level=WARN|redoubt recover`, inCI, "test/backup/way_out_test.go"},
+	{"recovery", `level=WARN|redoubt recover .*--skip-entry`, inCI, "test/backup/way_out_test.go"},
 
 	{"backups", `AWS_`, byTarget, "test/backup/bucket_test.go"},                                      // make s3
 	{"etcd", `kube-apiserver`, byTarget, "test/outside/etcd/apiserver_test.go"},                      // make kubernetes
