@@ -16,7 +16,7 @@ import (
 )
 
 // raftBefore is the directory in which Recover leaves the log of the old group.
-const raftBefore = "raft.before-recover"
+const raftBefore = datadir.RaftBeforeRecover
 
 // Recovered describes what Recover did.
 type Recovered struct {
@@ -149,6 +149,8 @@ func (t Tool) startNewLog(dir string, bump uint64, r *Recovered) error {
 	}
 	if o := (mvcc.Options{OnError: t.failOnWriteErrors(dir, nil)}); err == nil && t.ResetClock {
 		err = sm.RewindClock(path(datadir.Data), o, bump, time.Now().UnixMilli())
+	} else if err == nil && t.KeepSource {
+		err = sm.RebaseWithSource(path(datadir.Data), o, bump)
 	} else if err == nil {
 		err = sm.Rebase(path(datadir.Data), o, bump)
 	}

@@ -39,6 +39,8 @@ type Tool struct {
 	ResetClock bool
 	// TruncateLog makes Recover give up a damaged log from the first damaged record on.
 	TruncateLog bool
+	// KeepSource makes Recover keep the source of a replica group, unless ResetClock is set.
+	KeepSource bool
 
 	isRecovering bool
 }

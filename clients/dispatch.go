@@ -6,7 +6,6 @@ import (
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
-	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -201,7 +200,7 @@ func (s *Session) checkAllowed(e *commandEntry, args [][]byte) resp.Value {
 		}
 	}
 	if svc.node.Loading.Load() && e.Flags&command.Loading == 0 && !(s.allowsStaleReads && e.Read != nil && e.Write == nil) {
-		return members.LoadingReply
+		return svc.node.LoadingReply()
 	}
 	if r := svc.node.Shards.ClaimedReply(); r != nil && (!e.Keys.None() || e.usesIndexes()) {
 		return *r
@@ -225,7 +224,7 @@ func (s *Session) checkAllowed(e *commandEntry, args [][]byte) resp.Value {
 	if e.Flags&command.NoMulti != 0 && s.transaction.queued != nil {
 		return resp.Error("ERR Command not allowed inside a transaction")
 	}
-	if e.Flags&command.DenyOOM != 0 {
+	if e.Flags&command.DenyOOM != 0 || e.Write != nil && svc.writer.GrowthGuard.ForeignAlarmRaised.Load() {
 		if r := s.spaceRefusal(); !r.IsNone() {
 			return r
 		}

@@ -75,6 +75,12 @@ func redoubtDirectives() []Directive {
 		{Name: "auto-repair", Kind: Bool, Default: "no", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Whether a member with damaged files sets them aside and [copies the data from its " +
 				"group](members.md#repairing-a-member) again."},
+		{Name: "resume-after-data-loss", Kind: Bool, Default: "no", Scope: Node, Mutable: true, Meaning: Active,
+			Summary: "Whether a group [continues with what is left](members.md#what-was-lost) when all voters answer and too few have " +
+				"their data. Acknowledged writes may be lost. Set it on all members of a cache."},
+		{Name: "replace-lost-voters", Kind: Integer, Max: math.MaxInt32, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
+			Summary: "Seconds after which a silent voter is [removed](members.md#what-was-lost), once a new one has caught up to take " +
+				"its place; 0 is never. Set it on all members."},
 		{Name: "history-max-age", Kind: Duration, Max: math.MaxInt64, Default: "600s", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Superseded versions older than this are compacted; 0 sets no limit."},
 		{Name: "history-max-changes", Kind: Integer, Max: math.MaxInt64, Default: "1000000", Scope: Cluster, Mutable: true, Meaning: Active,

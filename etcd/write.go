@@ -34,7 +34,7 @@ func (s *Service) start(ctx context.Context, adds int, w commandArgs) (writeRepl
 		return nil, rpctypes.ErrGRPCRequestTooLarge
 	}
 	grows, admission := int64(0), commit.Admitted
-	if adds > 0 {
+	if adds > 0 || writer.GrowthGuard.ForeignAlarmRaised.Load() {
 		if refusal := writer.GrowthGuard.Refusal(); !refusal.IsNone() {
 			s.o.Failures.CountReply(refusal.Text())
 			return nil, errorOfReply(string(refusal.Text()))

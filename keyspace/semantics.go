@@ -193,6 +193,9 @@ const (
 	// SemanticsOfUndersizedMembers lets a percentage in maxmemory ignore a small member that has
 	// joined. Older members would count it, so until then it does not log its memory.
 	SemanticsOfUndersizedMembers = SemanticsOfRelease6
+
+	// SemanticsOfResumedShards lets a shard evict keys while it is suspended.
+	SemanticsOfResumedShards = SemanticsOfRelease7
 )
 
 // SemanticsNewest is the newest version that this program knows.

@@ -1,6 +1,7 @@
 package members
 
 import (
+	"cmp"
 	"errors"
 	"net"
 	"slices"
@@ -61,6 +62,8 @@ func (g *Group) Alarms() (list []alarm.Alarm) {
 			reason = "this member's data differs from that of the others: replace it, or stop it and run redoubt repair"
 		case Foreign:
 			reason = ClaimedReason
+		case health.DataLoss:
+			reason = cmp.Or(*g.Lifecycle.lossReason.Load(), "the group has resumed after a loss of data") + lossAdvice
 		case health.Diverged:
 			reason = "the continuous backup has changes that this group never had, so it was started from a copy or an earlier state " +
 				"of its disks, and uploads nothing: give it a new backup-url, or remove that and disarm this alarm"

@@ -9,17 +9,23 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// bootstrapListener serves the client port while a node waits for the other nodes of its
-// initial-cluster. The node has no data and no Raft yet, so it only answers other nodes.
+// bootstrapListener serves the client port while a node waits before it opens its files. It has no
+// data and no Raft yet, so it only answers other nodes.
 type bootstrapListener struct {
 	authenticate  func(auth [][]byte) bool
-	handleCommand func(args [][]byte) resp.Value // answers the commands of authenticated connections
+	isMemberLogin func(auth [][]byte) bool
+	isOpenTo      func(net.Addr) bool                           // whether a peer counts as a member without a login
+	handleCommand func(args [][]byte, isMember bool) resp.Value // answers the commands of authenticated connections
 	listeners     []net.Listener
 	done          sync.WaitGroup
 
 	mu    sync.Mutex
 	conns map[net.Conn]bool // nil once it is closed
 }
+
+// bootstrapLogin is what a connection has proved. The listener knows no permissions, so only
+// masterauth shows that it is a member's.
+type bootstrapLogin struct{ isAuthenticated, isMember bool }
 
 const (
 	bootstrapReadBytes  = 4 << 10 // bytes that are read at a time
@@ -30,8 +36,14 @@ const (
 // replayed, and while startup waits for other nodes.
 var LoadingReply = resp.Error("LOADING Redoubt is replaying its log or waiting for a quorum of its cluster")
 
-func (g *Group) openBootstrapListener(reply func(args [][]byte) resp.Value) (*bootstrapListener, error) {
-	a := &bootstrapListener{authenticate: g.Authenticate, handleCommand: reply, conns: map[net.Conn]bool{}}
+func (g *Group) openBootstrapListener(reply func(args [][]byte, isMember bool) resp.Value) (*bootstrapListener, error) {
+	a := &bootstrapListener{authenticate: g.Authenticate, isMemberLogin: g.Lifecycle.isMemberLogin, handleCommand: reply,
+		conns: map[net.Conn]bool{}}
+	a.isOpenTo = func(peer net.Addr) bool {
+		tcp, _ := peer.(*net.TCPAddr)
+		return g.Conf.String("masterauth") == "" && g.Authenticate(nil) &&
+			(!g.Conf.Bool("protected-mode") || tcp != nil && tcp.IP.IsLoopback())
+	}
 	var err error
 	if a.listeners, err = g.ListenForBootstrap(); err != nil {
 		return nil, err
@@ -75,7 +87,7 @@ func (b *bootstrapListener) serve(c net.Conn) {
 	var in resp.Reader
 	var limits resp.Limits
 	var buf []byte
-	authenticated := b.authenticate(nil)
+	login := bootstrapLogin{isAuthenticated: b.authenticate(nil), isMember: b.isOpenTo(c.RemoteAddr())}
 	piece := make([]byte, bootstrapReadBytes)
 	for {
 		n, err := c.Read(piece)
@@ -84,14 +96,14 @@ func (b *bootstrapListener) serve(c net.Conn) {
 		}
 		buf = append(buf, piece[:n]...)
 		for len(buf) > 0 {
-			args, used, err := in.Next(buf, &limits, authenticated)
+			args, used, err := in.Next(buf, &limits, login.isAuthenticated)
 			if err != nil {
 				return
 			}
 			if used == 0 {
 				break
 			}
-			reply := b.answer(args, &authenticated)
+			reply := b.answer(args, &login)
 			buf = buf[used:]
 			if _, err := c.Write(reply.Append(nil, resp.RESP2)); err != nil {
 				return
@@ -100,18 +112,19 @@ func (b *bootstrapListener) serve(c net.Conn) {
 	}
 }
 
-func (b *bootstrapListener) answer(args [][]byte, authenticated *bool) resp.Value {
+func (b *bootstrapListener) answer(args [][]byte, login *bootstrapLogin) resp.Value {
 	switch {
 	case len(args) >= 2 && strings.EqualFold(string(args[0]), "AUTH"):
-		*authenticated = *authenticated || b.authenticate(args[1:])
-		if !*authenticated {
+		login.isMember = login.isMember || b.isMemberLogin(args[1:])
+		isValid := login.isMember || b.authenticate(args[1:])
+		if login.isAuthenticated = login.isAuthenticated || isValid; !isValid {
 			return resp.Error("WRONGPASS invalid username-password pair or user is disabled.")
 		}
 		return resp.OK()
-	case !*authenticated:
+	case !login.isAuthenticated:
 		return resp.Error("NOAUTH Authentication required.")
 	}
-	return b.handleCommand(args)
+	return b.handleCommand(args, login.isMember)
 }
 
 // isRaft reports whether a command is RAFT with the given subcommand.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
 	"github.com/redoubt-db/redoubt/sm"
 )
 
@@ -34,6 +35,26 @@ type membersFile struct {
 	wantsToVote bool
 	members     []sm.Member
 	timing      RaftTiming // stored in milliseconds; zero in files of early versions, which ignore that line
+}
+
+// newMembersFile returns the file of a node that is about to join the group of another.
+func newMembersFile(h *HelloReply, wantsToVote bool, timing RaftTiming) *membersFile {
+	f := &membersFile{groupID: h.GroupID, scanSeed: h.ScanSeed, wantsToVote: wantsToVote, timing: timing}
+	for _, m := range h.Members {
+		f.members = append(f.members, m.Member)
+	}
+	return f
+}
+
+// lifecycleMembers returns the members, all as voters. f may be nil.
+func (f *membersFile) lifecycleMembers() (list []lifecycle.Member) {
+	if f == nil {
+		return nil
+	}
+	for _, m := range f.members {
+		list = append(list, lifecycle.Member{ID: m.NodeID, Address: m.ClientAddress})
+	}
+	return list
 }
 
 // readMembersFile returns nil if there is no such file.

@@ -14,8 +14,8 @@ import (
 // The node cannot know about the others, and clients would write data to it that the others never
 // get. But the others know its address. They find a node of another group there, raise the alarm
 // FOREIGN, and tell the node which member they expected. If the node has just formed a group of
-// one, it raises FOREIGN too, and refuses writes that need more space until an operator has
-// decided.
+// one, it raises FOREIGN too, and is neither ready nor accepts writes. lifecycle.Decide says
+// whether it returns to its group by itself; otherwise an operator decides.
 //
 // A node that was put there on purpose, such as a restored backup, raises nothing, because its
 // directory is not new.
@@ -38,6 +38,9 @@ func (g *Group) FormedNewGroup() bool {
 // handleForeignClaim is called when a member of another group expects one of its own members here.
 // by is that member's client address.
 func (g *Group) handleForeignClaim(by string) {
+	if g.Lifecycle.authenticatesCallers() {
+		g.Lifecycle.addCaller(by)
+	}
 	if !g.FormedNewGroup() {
 		return
 	}
@@ -48,8 +51,7 @@ func (g *Group) handleForeignClaim(by string) {
 	if known {
 		return // the alarm was raised, and may have been disarmed
 	}
-	g.Log.Error("This node has formed a group, but another group counts it as a member: it refuses writes that need more space",
-		"asked by", by)
+	g.Log.Error("This node has formed a group, but another group counts it as a member: it refuses writes", "asked by", by)
 	if g.IsLogReplayed() {
 		g.Submit(alarmRequest(Foreign, g.replica.ID(), true), nil)
 	}
@@ -62,15 +64,17 @@ func (g *Group) RaisePendingForeignAlarm() {
 	claimed := g.claimedByOtherGroup
 	g.mu.Unlock()
 	if claimed {
+		g.Lifecycle.isUnused.Store(true)
 		_ = g.SubmitAndWait(alarmRequest(Foreign, g.replica.ID(), true)...) // a single node that cannot write the log refuses writes anyway
 	}
 }
 
-// memberAt returns the member that the log has at a client address, or 0.
+// memberAt returns the member that the log has at a client address, or 0. A node that has
+// not joined yet expects nobody.
 func (g *Group) memberAt(address string) uint64 {
 	membership := g.replica.Membership()
 	for _, m := range g.machine.Members() {
-		if _, ok := membership.Role(m.NodeID); ok && m.ClientAddress == address {
+		if _, ok := membership.Role(m.NodeID); ok && m.ClientAddress == address && g.role() != 0 {
 			return m.NodeID
 		}
 	}

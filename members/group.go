@@ -16,15 +16,10 @@
 //
 // # How a group forms
 //
-// Find decides, before anything is opened, how a node finds its group:
-//
-//   - The data directory belongs to a group: the node resumes its membership.
-//   - --join names members: the node asks them for the group's id, and adopts the group's
-//     directives.
-//   - --initial-cluster names all initial nodes: they wait for each other, and the node with the
-//     lowest address forms the group when all others say that they are waiting (forming.go).
-//   - Nothing is named: the node forms a group of its own. Members of another group that know its
-//     address may claim it as a member that has lost its disk (foreign.go).
+// One pure function, lifecycle.Decide, says whether a node runs, founds a group, joins one, repairs
+// itself or resumes its group after a loss. Lifecycle asks the other nodes for its input
+// (survey.go), and acts on the result: before anything is opened (join.go), with damaged files
+// (repair.go), and while the node runs without a leader (watch.go, resume.go).
 //
 // # How a member joins, leaves and is replaced
 //
@@ -123,6 +118,7 @@ type Group struct {
 	OwnAddresses Addresses // of this node; set by Find
 	JoinPlan     JoinPlan  // how this node finds its group; set by Find
 	Settings     *settings.Settings
+	Lifecycle    *Lifecycle
 
 	// These are set by Start.
 	replica        *replica.Replica
@@ -167,6 +163,7 @@ func New(o Options) *Group {
 		alarmBoard: alarm.RaisedAlarms{Log: o.Log}}
 	g.Settings = settings.New(settings.Options{Conf: o.Conf, Log: o.Log, MemoryLimitBytes: o.MemoryLimitBytes,
 		EstimateLogTime: o.Clock.Estimate, Submit: o.Submit, SubmitAndWait: o.SubmitAndWait})
+	g.Lifecycle = newLifecycle(g)
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	return g
 }

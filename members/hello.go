@@ -31,6 +31,8 @@ const (
 	roleVoter   = "voter"
 	roleLearner = "learner"
 	roleRemoved = "removed"
+
+	roleDuplicate = "duplicate" // another process is the member with that ID
 )
 
 // HelloReply is the answer to RAFT HELLO. It also serves nodes that cannot learn anything through
@@ -70,6 +72,7 @@ type HelloReply struct {
 	SampledReadKeys   string
 	BackupPolicy      string      // see Options.BackupPolicy; "" before release 0.5.0
 	UniformDirectives [][2]string // see Settings.Uniform; none before release 0.6.0
+	Report            string      // an encoded lifecycle.Report, if the request has asked for one
 }
 
 // KnowsCluster reports whether another node can join based on this answer. A node that is still
@@ -187,6 +190,7 @@ func (h *HelloReply) Value() resp.Value {
 		text("reads"), text(h.SampledReadKeys),
 		text("backup"), text(h.BackupPolicy),
 		text("uniform"), resp.Array(uniform...),
+		text(reportWord), text(h.Report),
 	)
 }
 
@@ -244,6 +248,7 @@ func parseHello(r client.Reply) (*HelloReply, error) {
 	h.Stopping = fields["stopping"].Text == "1"
 	h.FeedCompactionLimit, _ = strconv.ParseUint(fields["followed"].Text, 10, 64)
 	h.SampledReadKeys, h.BackupPolicy = fields["reads"].Text, fields["backup"].Text
+	h.Report = fields[reportWord].Text
 	return h, bad
 }
 
@@ -259,19 +264,27 @@ func pairs(r client.Reply) (list [][2]string) {
 // which a node that belongs to a group introduces itself.
 func (g *Group) AnswerHello(args [][]byte) resp.Value {
 	var requester uint64
+	l, isDuplicate := g.Lifecycle, false
 	if len(args) >= 4 {
 		i, errReply := parseIntroduction(args)
 		switch {
 		case !errReply.IsNone():
 			return errReply
 		case i.groupID == g.replica.Cluster():
-			requester = i.nodeID
-			g.recordHello(i)
+			requester, isDuplicate = i.nodeID, l.identities.isDuplicate(i)
+			if !isDuplicate && l.identities.admits(i.nodeID, i.runID, i.clientAddress, i.raftAddress) {
+				g.recordHello(i)
+			}
 		case i.expectedMemberID != 0:
 			g.handleForeignClaim(i.clientAddress)
 		}
 	}
-	return g.hello(requester).Value()
+	h := g.hello(requester)
+	if isDuplicate {
+		h.RequesterRole = roleDuplicate
+	}
+	h.Report = l.answerSurvey(args, l.authenticatesCallers())
+	return h.Value()
 }
 
 // hello returns this node's answer to the node requester, which is 0 if that node did not identify

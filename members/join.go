@@ -9,17 +9,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
-	"github.com/redoubt-db/redoubt/internal/client"
+	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
 	"github.com/redoubt-db/redoubt/members/internal/settings"
 	"github.com/redoubt-db/redoubt/replica"
-)
-
-const (
-	joinRetry  = 200 * time.Millisecond // between two rounds of attempts
-	joinReport = 5 * time.Second        // between two log lines that name the nodes which do not answer
 )
 
 // JoinPlan describes how this node finds its group. It is decided before the state and the log are
@@ -43,7 +38,7 @@ func (g *Group) Find() (err error) {
 		return err
 	}
 	g.warnAboutTLS()
-	o, err := g.find()
+	o, err := g.Lifecycle.find()
 	if err == nil {
 		err = g.Settings.Plan(settings.Node{IsJoining: o.IsFirstStartup && o.GroupID != 0, IsInitialMember: o.IsInitialMember,
 			HasPeers: len(o.RaftAddressesByNode) > 1})
@@ -53,25 +48,63 @@ func (g *Group) Find() (err error) {
 	return err
 }
 
-func (g *Group) find() (JoinPlan, error) {
-	view := g.Conf.View()
+func (l *Lifecycle) find() (JoinPlan, error) {
+	g := l.g
+	o, self, err := l.inspect()
+	if err != nil {
+		return o, err
+	}
+	defer l.reset(lifecycle.Starting)
+	d, err := l.awaitDecision(&o, self)
+	if err != nil {
+		return o, err
+	}
+	switch d.Action {
+	case lifecycle.Run:
+		o.GroupID = self.GroupID
+		return o, nil
+	case lifecycle.Join:
+		return o, g.adoptCluster(&o, l.hellos[d.Via])
+	case lifecycle.Found:
+		if len(o.MemberClientAddresses) > 0 {
+			g.Log.Info("This node forms a new group", "reason", d.Reason)
+		}
+		if self.GroupID == 0 {
+			return o, nil
+		}
+		g.Settings.ForgetRecord()
+		clear(o.RaftAddressesByNode)
+		l.hasLostAllData = g.Conf.Bool("resume-after-data-loss")
+		return o, datadir.Remove(g.DataDir, datadir.Members)
+	case lifecycle.Discard:
+		if err := cmp.Or(l.beginDiscard(d, o.WantsToVote), datadir.FinishDiscard(g.DataDir)); err != nil {
+			return o, err
+		}
+		l.reset(lifecycle.Starting)
+		return l.find()
+	}
+	return o, l.refusal(d, self.NodeID)
+}
+
+// inspect reads the configuration and the directory.
+func (l *Lifecycle) inspect() (o JoinPlan, self lifecycle.Report, err error) {
+	g, view := l.g, l.g.Conf.View()
 	join, first := addressList(view.String("join")), addressList(view.String("initial-cluster"))
 	if err := cmp.Or(checkAddresses("join", join, 1), checkAddresses("initial-cluster", first, 1)); err != nil {
-		return JoinPlan{}, err
+		return o, self, err
 	}
-	id, _, err := replica.ReadIdentity(filepath.Join(g.DataDir, "raft"))
-	if err != nil && !errors.Is(err, replica.ErrRemoved) {
-		return JoinPlan{}, err
+	id, _, err := replica.ReadIdentity(filepath.Join(g.DataDir, datadir.Raft))
+	if err := cmp.Or(err, datadir.CheckCopy(g.DataDir, id.NodeID)); err != nil {
+		return o, self, err
 	}
 	file, err := readMembersFile(g.DataDir)
 	if errors.Is(err, errMembersDamaged) && !id.IsFirstStartup {
 		g.Log.Warn("The file MEMBERS is damaged, and will be written again with the addresses from the log")
 	} else if err != nil {
-		return JoinPlan{}, err
+		return o, self, err
 	}
-	o := JoinPlan{IsFirstStartup: id.IsFirstStartup, ScanSeed: rand.Uint64(), RaftAddressesByNode: map[uint64]string{},
-		WantsToVote: view.String("join-as") != roleLearner}
-	o.MemberClientAddresses = slices.Concat(join, first)
+	o = JoinPlan{IsFirstStartup: id.IsFirstStartup, ScanSeed: rand.Uint64(), RaftAddressesByNode: map[uint64]string{},
+		WantsToVote: view.String("join-as") != roleLearner, MemberClientAddresses: slices.Concat(join, first)}
 	if file != nil {
 		o.ScanSeed = file.scanSeed
 		o.WantsToVote = file.wantsToVote
@@ -82,27 +115,53 @@ func (g *Group) find() (JoinPlan, error) {
 		}
 	}
 	o.MemberClientAddresses = g.others(o.MemberClientAddresses)
-	if !id.IsFirstStartup || file != nil {
-		o.GroupID = id.GroupID
-		if id.IsFirstStartup {
-			o.GroupID = file.groupID
-		}
-		return o, g.checkSameCluster(o.GroupID, join)
-	}
-	g.Settings.ForgetRecord() // an interrupted join may have left the file
-	if err := g.checkReach(o.MemberClientAddresses); err != nil {
-		return o, err
-	}
+	self = lifecycle.Report{State: lifecycle.Closed, GroupID: id.GroupID, NodeID: id.NodeID, Members: file.lifecycleMembers()}
 	switch {
+	case id.IsRemoved:
+		self.State = lifecycle.Removed
+	case !id.IsFirstStartup:
+	case file != nil && datadir.HasFiles(g.DataDir): // opening them shows whether they are damaged
+		self.GroupID = file.groupID
+	case file != nil:
+		self.State, self.GroupID = lifecycle.Empty, file.groupID
 	case len(join) > 0 && len(o.MemberClientAddresses) == 0:
-		return o, fmt.Errorf("join names this node itself, which others reach at %s: name a member of the cluster",
+		return o, self, fmt.Errorf("join names this node itself, which others reach at %s: name a member of the cluster",
 			g.OwnAddresses.ClientAddress)
-	case len(join) > 0:
-		return o, g.findCluster(&o)
-	case len(first) > 0:
-		return o, g.formTogether(&o, first)
+	default:
+		g.Settings.ForgetRecord() // an interrupted join may have left the file
+		return o, lifecycle.Report{State: lifecycle.Empty}, g.checkReach(o.MemberClientAddresses)
 	}
-	return o, nil
+	return o, self, nil
+}
+
+// awaitDecision returns the first decision that is not Wait. Until then it serves the client port.
+func (l *Lifecycle) awaitDecision(o *JoinPlan, self lifecycle.Report) (lifecycle.Decision, error) {
+	for isListening := false; ; {
+		before := l.last
+		d := l.decide(lifecycle.Situation{Self: self})
+		if o.IsInitialMember = o.IsInitialMember || d.IsForming; d.Action != lifecycle.Wait {
+			return d, nil
+		}
+		if !isListening && ClientPort(l.g.Conf.View()) != 0 {
+			listener, err := l.listen()
+			if err != nil {
+				return d, err
+			}
+			defer listener.close()
+			isListening = true
+		}
+		if d.Backs == before.Backs && slices.Equal(d.Found, before.Found) {
+			time.Sleep(decisionInterval)
+		}
+	}
+}
+
+// refusal returns the error with which the node exits.
+func (l *Lifecycle) refusal(d lifecycle.Decision, node uint64) error {
+	if d.Action == lifecycle.RefuseCopy && datadir.MarkCopy(l.g.DataDir, node) == nil {
+		return cmp.Or(datadir.CheckCopy(l.g.DataDir, node), errors.New(d.Reason))
+	}
+	return errors.New(d.Reason)
 }
 
 // others returns the addresses that are not this node's, each once.
@@ -140,48 +199,12 @@ func isLocalhost(host string) bool {
 	return host == "localhost" || host == "127.0.0.1" || host == "::1"
 }
 
-// checkSameCluster rejects a directory whose node belongs to a different group than the members
-// that --join names. Members that do not answer are ignored.
-func (g *Group) checkSameCluster(own uint64, join []string) error {
-	for _, contact := range join {
-		h, err := g.requestHello("", contact)
-		if err == nil && h.State != stateForming && h.GroupID != own {
-			return fmt.Errorf("the data directory belongs to cluster %s and %s to cluster %s: start with an empty directory to "+
-				"join that one",
-				FormatID(own), contact, FormatID(h.GroupID))
-		}
-	}
-	return nil
-}
-
-// findCluster retries until a member answers, and saves the answer, so that a restart needs no
-// --join.
-func (g *Group) findCluster(o *JoinPlan) error {
-	report := time.Now()
-	for {
-		var last error
-		for _, contact := range o.MemberClientAddresses {
-			h, err := g.requestHello("", contact)
-			if err == nil && h.KnowsCluster() {
-				return g.adoptCluster(o, h)
-			}
-			if isPermanent(err) {
-				return fmt.Errorf("cannot join: %w", err)
-			}
-			last = err
-		}
-		if time.Since(report) > joinReport {
-			g.Log.Warn("Waiting for a member of the cluster to be joined", "asked", strings.Join(o.MemberClientAddresses, " "), "err", last)
-			report = time.Now()
-		}
-		time.Sleep(joinRetry)
-	}
-}
-
-// isPermanent reports whether retrying cannot change the answer, as with WRONGPASS.
-func isPermanent(err error) bool {
-	refusal := client.ErrorReply("")
-	return errors.As(err, &refusal) && !strings.HasPrefix(string(refusal), "LOADING") || errors.Is(err, errNotRedoubt)
+// mayBeSelf reports whether an address may be this node's, judging by its port. The answer from
+// that address shows whether the host is this one.
+func (g *Group) mayBeSelf(address string) bool {
+	_, port, _ := net.SplitHostPort(address)
+	_, announced, _ := net.SplitHostPort(g.OwnAddresses.ClientAddress)
+	return port == announced || port == strconv.FormatInt(ClientPort(g.Conf.View()), 10)
 }
 
 // adoptCluster adopts what a member reported about its group.
@@ -195,13 +218,11 @@ func (g *Group) adoptCluster(o *JoinPlan, h *HelloReply) error {
 	o.GroupID = h.GroupID
 	o.ScanSeed = h.ScanSeed
 	o.Timing = timingOf(g.Conf.View())
-	file := membersFile{groupID: h.GroupID, scanSeed: h.ScanSeed, wantsToVote: o.WantsToVote, timing: o.Timing}
 	for _, m := range h.Members {
 		o.RaftAddressesByNode[m.NodeID] = m.RaftAddress
 		o.MemberClientAddresses = append(o.MemberClientAddresses, m.ClientAddress)
-		file.members = append(file.members, m.Member)
 	}
 	o.MemberClientAddresses = g.others(o.MemberClientAddresses)
 	g.Log.Info("Joining a cluster", "cluster", FormatID(h.GroupID), "members", len(h.Members))
-	return file.write(g.DataDir)
+	return newMembersFile(h, o.WantsToVote, o.Timing).write(g.DataDir)
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -24,10 +25,6 @@ func TestJoinRefusals(t *testing.T) {
 	n := p.open(t)
 	if _, ok := n.Lookup(""); ok {
 		t.Error("an empty name finds a member that has no name")
-	}
-	if own := n.replica.Cluster(); n.checkSameCluster(own, []string{p.addr()}) != nil ||
-		n.checkSameCluster(own+1, []string{p.addr()}) == nil {
-		t.Error("a directory of this cluster is refused, or one of another is taken")
 	}
 	m := sm.Member{NodeID: 7, RaftAddress: newNodeSite(t).addr(), ClientAddress: newNodeSite(t).addr(), Name: "two\nlines"}
 	if n.Add(m) == nil {
@@ -61,16 +58,17 @@ func TestJoinAsksAgain(t *testing.T) {
 }
 
 func TestJoinNeedsPasswordWhileForming(t *testing.T) {
-	a := bootstrapListener{authenticate: func(auth [][]byte) bool { return string(auth[0]) == "secret" }, handleCommand: func(
-		[][]byte,
-	) resp.Value {
-		return resp.OK()
-	}}
-	known := false
+	a := bootstrapListener{
+		authenticate:  func(auth [][]byte) bool { return string(auth[0]) == "client" },
+		isMemberLogin: func(auth [][]byte) bool { return string(auth[0]) == "member" },
+		handleCommand: func(_ [][]byte, isMember bool) resp.Value { return resp.Error(strconv.FormatBool(isMember)) },
+	}
+	var login bootstrapLogin
 	for _, step := range [][2]string{
-		{"RAFT HELLO", "-NOAUTH"}, {"AUTH wrong", "-WRONGPASS"}, {"RAFT HELLO", "-NOAUTH"}, {"AUTH secret", "+OK"}, {"RAFT HELLO", "+OK"},
+		{"RAFT HELLO", "-NOAUTH"}, {"AUTH wrong", "-WRONGPASS"}, {"RAFT HELLO", "-NOAUTH"}, {"AUTH client", "+OK"},
+		{"RAFT HELLO", "-false"}, {"AUTH wrong", "-WRONGPASS"}, {"AUTH member", "+OK"}, {"RAFT HELLO", "-true"},
 	} {
-		if got := string(a.answer(bytes.Fields([]byte(step[0])), &known).Append(nil, resp.RESP2)); !strings.HasPrefix(got, step[1]) {
+		if got := string(a.answer(bytes.Fields([]byte(step[0])), &login).Append(nil, resp.RESP2)); !strings.HasPrefix(got, step[1]) {
 			t.Errorf("%s = %q, want %s", step[0], got, step[1])
 		}
 	}

@@ -134,6 +134,14 @@ func (g *Group) checkGone(old sm.Member) error {
 
 // Remove removes a member permanently.
 func (g *Group) Remove(ctx context.Context, node uint64) error {
+	return g.Lifecycle.remove(ctx, node, false)
+}
+
+func (l *Lifecycle) remove(ctx context.Context, node uint64, isReplaced bool) error {
+	g := l.g
+	if err := l.recordRemoval(node, isReplaced); err != nil {
+		return fmt.Errorf("%w: %w", ErrNoQuorum, err)
+	}
 	if err := g.replica.Remove(ctx, node); err != nil {
 		return err
 	}

@@ -155,7 +155,7 @@ func (n *node) close() {
 }
 
 // answer serves other members.
-func (n *node) answer(args [][]byte) resp.Value {
+func (n *node) answer(args [][]byte, _ bool) resp.Value {
 	switch {
 	case isRaft(args, "HELLO"):
 		return n.AnswerHello(args[2:])

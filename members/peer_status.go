@@ -10,8 +10,9 @@ type PeerStatus struct {
 	HelloReply
 	Age time.Duration // since it arrived
 	roundTripStats
-	previousRunID   string // of the member's last process before this one; "" if that is not known
-	receivedAtNanos int64  // monotonic nanoseconds
+	previousRunID    string // of the member's last process before this one; "" if that is not known
+	requestedAtNanos int64  // monotonic nanoseconds
+	receivedAtNanos  int64  // monotonic nanoseconds
 }
 
 // LastStatus returns the last answer of a member, however old. It returns false if there was none.

@@ -1,6 +1,7 @@
 package members
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -70,6 +71,8 @@ func (g *Group) sendHello(address string, c *client.Conn) *client.Conn {
 		return nil
 	}
 	switch {
+	case h.GroupID == g.replica.Cluster() &&
+		!g.Lifecycle.identities.admits(h.NodeID, h.RunID, cmp.Or(h.member(h.NodeID).ClientAddress, address), ""):
 	case h.GroupID == g.replica.Cluster():
 		took := time.Since(start)
 		g.applyReads(h)
@@ -101,6 +104,7 @@ func (g *Group) recordStatus(h *HelloReply, sentAt int64, took time.Duration) {
 	}
 	g.peerStatus[h.NodeID] = PeerStatus{
 		HelloReply: *h, roundTripStats: last.withSample(took), receivedAtNanos: g.Clock.Mono(), previousRunID: last.previousRunID,
+		requestedAtNanos: sentAt,
 	}
 	if leader := g.replica.Leader(); leader.Known && leader.ID == h.NodeID && g.catchUpTarget.at == 0 {
 		g.catchUpTarget.applied, g.catchUpTarget.at = h.AppliedIndex, sentAt

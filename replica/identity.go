@@ -125,6 +125,7 @@ type raftDir struct {
 type Identity struct {
 	NodeID, GroupID uint64
 	IsFirstStartup  bool // the first start was not completed, or there was none
+	IsRemoved       bool
 }
 
 // ReadIdentity reads the identity in a raft directory that no replica has open. It returns false if
@@ -142,7 +143,7 @@ func ReadIdentity(dir string) (Identity, bool, error) {
 	if err != nil {
 		return Identity{}, false, fmt.Errorf("%w: %s", err, h.path(identityName))
 	}
-	return Identity{NodeID: id.nodeID, GroupID: id.groupID, IsFirstStartup: id.isFirstStartup()}, true, nil
+	return Identity{NodeID: id.nodeID, GroupID: id.groupID, IsFirstStartup: id.isFirstStartup(), IsRemoved: id.state == removed}, true, nil
 }
 
 // openRaftDir makes the directory if it is missing, and locks it. Nothing in it may be read or

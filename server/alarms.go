@@ -123,7 +123,7 @@ func (srv *Server) disarm(s *clients.Session, which [][]byte) resp.Value {
 	if len(which) > 0 {
 		name = strings.ToUpper(string(which[0]))
 		if name != members.NoSpace && name != members.Corrupt && name != members.Foreign && name != health.Diverged &&
-			name != health.Repaired {
+			name != health.Repaired && name != health.DataLoss {
 			return resp.Error("ERR the alarms are " + members.NoSpace + ", " + members.Corrupt + " and " + members.Foreign +
 				"; others end with their reason")
 		}

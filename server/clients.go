@@ -5,6 +5,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/clients"
 	"github.com/redoubt-db/redoubt/internal/client"
+	"github.com/redoubt-db/redoubt/resp"
 )
 
 // newClients returns the service for clients, and gives it what it needs of the node.
@@ -17,6 +18,7 @@ func (srv *Server) newClients(o Options) (*clients.Service, error) {
 		Node: clients.Node{
 			Shards:         srv.shards,
 			Loading:        &srv.readiness.startingUp,
+			LoadingReply:   func() resp.Value { return srv.group.Lifecycle.LoadingReply() },
 			IsReplica:      func() bool { return srv.importer.IsReplica() },
 			Role:           srv.helloRole,
 			OtherConnCount: func() int64 { return srv.etcdConnections() + srv.sentinelPort.Load().Connections() },

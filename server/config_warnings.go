@@ -16,6 +16,8 @@ import (
 
 // warningList has the current warnings, and logs each when it appears.
 type warningList struct {
+	waitReason func() string // what the node waits for, which it logs itself
+
 	mu      sync.Mutex
 	current []string
 }
@@ -35,6 +37,9 @@ func (w *warningList) update(log *slog.Logger, loud, quiet []string) {
 
 // text returns the warnings, one per line.
 func (w *warningList) text() (lines string) {
+	if reason := w.waitReason(); reason != "" {
+		lines = "This member waits: " + reason + "\n"
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, text := range w.current {

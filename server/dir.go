@@ -15,11 +15,17 @@ func (srv *Server) openDir(dir string) error {
 	if err := srv.checkEtcdData(dir); err != nil {
 		return err
 	}
+	if err := (lifecycleSteps{srv}).recoverForResume(dir); err != nil {
+		return err
+	}
 	lock, err := datadir.Lock(dir)
 	if err != nil {
 		return err
 	}
 	err = diskspace.ReleaseBallast(dir, srv.log)
+	if err == nil {
+		err = datadir.FinishDiscard(dir)
+	}
 	if err == nil {
 		err = resumeRepair(dir, srv.conf, srv.log)
 	}

@@ -35,6 +35,9 @@ func TestWipedFirstNode(t *testing.T) {
 		"READONLY members of another cluster take this node for one of theirs") {
 		t.Errorf("the first write is answered %s", got)
 	}
+	if got := first.do(t, "DEL k").String(); !strings.Contains(got, "READONLY") || first.sentinelMembers()[0].IsLeader {
+		t.Errorf("DEL = %s, and sentinel-port would name %+v", got, first.sentinelMembers())
+	}
 	if got := first.do(t, "GET k").String(); got != "(nil)" {
 		t.Errorf("GET = %s", got)
 	}

@@ -126,6 +126,10 @@ func (srv *Server) exitWhenRemoved() {
 	case <-srv.group.Context().Done():
 		return
 	}
+	if srv.group.Lifecycle.MayRejoin() && !srv.stopping.Load() {
+		lifecycleSteps{srv}.restart("its group has replaced it while it was lost")
+		return
+	}
 	srv.log.Error("This node was removed from its cluster and serves no more")
 	if srv.readiness.startingUp.Load() {
 		time.Sleep(removedGrace)

@@ -119,11 +119,13 @@ func (s *monitoringServer) stop() {
 // newReadiness may be called before the parts of the node exist.
 func (srv *Server) newReadiness() *readiness {
 	return &readiness{
-		mono:         srv.clock.Mono,
-		isStopping:   srv.stopping.Load,
-		isImporting:  func() bool { return srv.importer.Importing() },
-		hasLeader:    func() bool { return srv.replica.Leader().Known },
-		readIndex:    func(done func(error)) { srv.replica.ReadIndex(done) },
-		writeProblem: srv.waitingReason,
+		mono:           srv.clock.Mono,
+		isStopping:     srv.stopping.Load,
+		isImporting:    func() bool { return srv.importer.Importing() },
+		hasLeader:      func() bool { return srv.replica.Leader().Known },
+		readIndex:      func(done func(error)) { srv.replica.ReadIndex(done) },
+		groupHasLeader: func() bool { return srv.group.Lifecycle.GroupHasLeader() },
+		isClaimed:      func() bool { return srv.writer.GrowthGuard.ForeignAlarmRaised.Load() },
+		writeProblem:   srv.waitingReason,
 	}
 }

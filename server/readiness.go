@@ -13,9 +13,11 @@ import (
 
 // readiness knows how far startup has come, and decides whether the node can serve clients.
 type readiness struct {
-	mono        func() int64 // monotonic nanoseconds
-	isStopping  func() bool
-	isImporting func() bool // the data of a redis-server are being loaded
+	mono           func() int64 // monotonic nanoseconds
+	isStopping     func() bool
+	isImporting    func() bool // the data of a redis-server are being loaded
+	groupHasLeader func() bool // according to this node or another
+	isClaimed      func() bool // the alarm FOREIGN: another group counts this node as its member
 	// These three are not called during startup.
 	hasLeader    func() bool
 	readIndex    func(done func(error))
@@ -33,6 +35,8 @@ func (r *readiness) notReadyReason() string {
 	switch {
 	case r.startingUp.Load():
 		return "loading"
+	case r.isClaimed():
+		return "claimed by another group"
 	case !r.hasLeader():
 		return "no leader"
 	}
@@ -50,7 +54,7 @@ const quorumWaitMin = 5 * time.Second
 // waitsOnlyForQuorum reports whether the node has waited for the other members, and for nothing
 // else, for quorumWaitMin.
 func (r *readiness) waitsOnlyForQuorum() bool {
-	if r.isLoadingData() {
+	if r.isLoadingData() || r.isClaimed() || r.startingUp.Load() && r.groupHasLeader() {
 		r.quorumWaitStartNanos.Store(0)
 		return false
 	}

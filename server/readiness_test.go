@@ -10,13 +10,16 @@ import (
 
 func TestReadinessFromStartupToShutdown(t *testing.T) {
 	now, hasLeader, isStopping, writeProblem := time.Second, false, false, ""
+	var othersHaveLeader, isClaimed bool
 	r := &readiness{
-		mono:         func() int64 { return int64(now) },
-		isStopping:   func() bool { return isStopping },
-		isImporting:  func() bool { return false },
-		hasLeader:    func() bool { return hasLeader },
-		readIndex:    func(done func(error)) { done(nil) },
-		writeProblem: func() string { return writeProblem },
+		groupHasLeader: func() bool { return othersHaveLeader },
+		isClaimed:      func() bool { return isClaimed },
+		mono:           func() int64 { return int64(now) },
+		isStopping:     func() bool { return isStopping },
+		isImporting:    func() bool { return false },
+		hasLeader:      func() bool { return hasLeader },
+		readIndex:      func(done func(error)) { done(nil) },
+		writeProblem:   func() string { return writeProblem },
 	}
 	expect := func(exclude, want string) {
 		t.Helper()
@@ -35,6 +38,8 @@ func TestReadinessFromStartupToShutdown(t *testing.T) {
 	now += quorumWaitMin
 	expect("quorum", "ok")
 	expect("", "loading")
+	othersHaveLeader = true // then it waits for its data
+	expect("quorum", "loading")
 
 	r.startingUp.Store(false)
 	hasLeader, writeProblem = true, "writes hang"
@@ -44,6 +49,8 @@ func TestReadinessFromStartupToShutdown(t *testing.T) {
 	expect("quorum", "no leader") // the wait begins again
 	now += quorumWaitMin
 	expect("quorum", "ok")
+	isClaimed = true
+	expect("quorum", "claimed by another group")
 	isStopping = true
 	expect("quorum", "stopping")
 }

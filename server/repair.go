@@ -77,10 +77,6 @@ func (srv *Server) awaitRepair(dir, reason string) error {
 		return err
 	}
 	defer lock.Close()
-	srv.readiness.startingUp.Store(true)
-	if srv.group == nil {
-		srv.group = srv.newGroup(dir)
-	}
 	probes, err := startProbes(srv)
 	if err != nil {
 		return err

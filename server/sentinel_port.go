@@ -65,7 +65,7 @@ func (srv *Server) sentinelMembers() (list []sentinelport.Member) {
 		if m.NodeID == srv.replica.ID() {
 			member = sentinelport.Member{IsSelf: true, RunID: srv.runID, AppliedIndex: srv.replica.Applied(), IsDown: srv.stopping.Load()}
 		}
-		member.IsLeader = leader.Known && leader.ID == m.NodeID
+		member.IsLeader = leader.Known && leader.ID == m.NodeID && !srv.readiness.isClaimed()
 		if member.Host, member.Port = splitAddress(m.ClientAddress); member.Host != "" {
 			list = append(list, member)
 		}

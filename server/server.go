@@ -39,9 +39,9 @@ type Options struct {
 	// or broken. It should log the reason and exit the process. If it is nil, the reason is only
 	// logged.
 	Fatal func(reason string)
-	// Restart is called when auto-repair needs a new process with the same configuration. It
-	// should replace this one. If it is nil or returns, Fatal is called or Open fails, and the next
-	// Open continues the repair.
+	// Restart is called when auto-repair or resume-after-data-loss needs a new process with the
+	// same configuration. It should replace this one. If it is nil or returns, Fatal is called or
+	// Open fails, and the next Open continues.
 	Restart func(reason string)
 	// Shutdown is called when a client asks the process to exit, possibly before Open returns. It
 	// must not block.
@@ -186,11 +186,12 @@ func Open(o Options) (*Server, error) {
 	srv.importer = srv.newImporter()
 	srv.conf.Subscribe(srv.applyConf)
 	dir := o.Conf.String("dir")
+	srv.readiness.startingUp.Store(true)
+	srv.group = srv.newGroup(dir)
+	srv.configWarnings.waitReason = srv.group.Lifecycle.WaitReason
 	if err := srv.openDir(dir); err != nil {
 		return nil, srv.repairIfDamaged(dir, err)
 	}
-	srv.readiness.startingUp.Store(true)
-	srv.group = srv.newGroup(dir)
 	started := make(chan struct{})
 	defer close(started)
 	go srv.reportStartup(started)
@@ -252,6 +253,7 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 		return err
 	}
 	go srv.exitWhenRemoved()
+	srv.group.Lifecycle.Watch(lifecycleSteps{srv}.restart, srv.onFatal)
 	go srv.certificates.run(srv.group.Context())
 	recognized := time.After(recognition)
 	<-srv.writer.Batcher.Ready()
@@ -277,6 +279,9 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	srv.group.AwaitTime()
 	srv.group.RaiseSemanticsIfSingleNode()
 	srv.group.AnnounceAndWait()
+	if err := srv.group.Lifecycle.FinishResume(lifecycleSteps{srv}.dropEvictableKeys); err != nil {
+		return err
+	}
 	if err := srv.users.Start(usersStartup(srv.group)); err != nil {
 		return err
 	}
@@ -287,6 +292,7 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	srv.startContinuousBackup()
 	srv.shards.CheckMembership()
 	srv.shards.Start()
+	shards.RejoinResumed(srv.shards, srv.group.Lifecycle.ShardPredecessors())
 	if err := srv.openEtcd(); err != nil {
 		return err
 	}

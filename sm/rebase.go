@@ -72,6 +72,19 @@ func Rebase(dir string, o mvcc.Options, bump uint64) error {
 	return rebase(dir, o, bump, clearGroupState)
 }
 
+// RebaseWithSource is Rebase for a state that continues to replicate from its source, if any.
+func RebaseWithSource(dir string, o mvcc.Options, bump uint64) error {
+	return rebase(dir, o, bump, func(meta map[string][]byte) error {
+		source, hasSource := meta[sourceName]
+		delete(meta, sourceName)
+		err := clearGroupState(meta)
+		if hasSource {
+			meta[sourceName] = source
+		}
+		return err
+	})
+}
+
 // RewindClock is Rebase that also sets log time back to now, in milliseconds, if it is later.
 // Deadlines stay as they are. The origins of revisions are dropped, since their times must ascend.
 func RewindClock(dir string, o mvcc.Options, bump uint64, now int64) error {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/slot"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -15,6 +16,9 @@ import (
 
 // slotRefusal returns the reply to a command that this shard may not apply, or resp.None.
 func (e *batchExecutor) slotRefusal(t *slot.Table, db uint32, spec *command.Spec) resp.Value {
+	if t.Suspended && spec.Name == command.EvictKeys && e.machine.Semantics() >= uint64(keyspace.SemanticsOfResumedShards) {
+		return resp.None
+	}
 	if spec.Flags&(command.Internal|command.AllowInMulti) == command.Internal { // expiry and eviction name keys of any slots
 		if db != mvcc.StagingDatabase && slices.ContainsFunc(spec.Keys.Positions(nil, e.args), func(i int) bool {
 			return !t.ServesKey(e.args[i])

@@ -137,9 +137,9 @@ func serve(set *conf.Set, logger *slog.Logger, logQueue *logfile.Queue, files de
 	o.Restart = func(reason string) {
 		exiting.Lock()
 		defer exiting.Unlock()
-		logger.Warn("Redoubt restarts to repair this member: " + reason)
+		logger.Warn("Redoubt restarts: " + reason)
 		logQueue.Drain(logDrainMax)
-		logger.Error("Redoubt cannot restart itself: start it again to continue the repair", "err", restart())
+		logger.Error("Redoubt cannot restart itself: start it again to continue", "err", restart())
 	}
 	o.Fatal = func(reason string) {
 		exiting.Lock()

@@ -51,10 +51,14 @@ func runRepair(args []string) error {
 // only if that fails. A configuration from a pipe cannot be read again, so a supervisor has to
 // restart such a server.
 func restarter(args []string, set *conf.Set, publicPerm os.FileMode) func() error {
-	if !set.Bool("auto-repair") { // then a restart means that CONFIG SET has turned it on
-		args = append(args, "--auto-repair", "yes")
-	}
+	initial := set.View()
 	return func() error {
+		args := slices.Clone(args)
+		for _, name := range []string{"auto-repair", "resume-after-data-loss", "replace-lost-voters"} {
+			if value := set.View().Canonical(name); value != initial.Canonical(name) { // CONFIG SET may be the cause of the restart
+				args = append(args, "--"+name, value)
+			}
+		}
 		if info, err := os.Stat(set.File()); slices.Contains(args, "-") || err == nil && !info.Mode().IsRegular() {
 			return errors.New("its configuration came from a pipe")
 		}

@@ -9,6 +9,8 @@ config:
   durability: replicated
   resume-after-power-loss: "yes"
   auto-repair: "yes"
+  resume-after-data-loss: "yes"
+  replace-lost-voters: 30
   replica-read-only: "no"
 
 # 1.35 times maxmemory plus 100 MB.

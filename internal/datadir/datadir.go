@@ -24,8 +24,13 @@ const (
 	Directives = "DIRECTIVES"
 
 	// Unfinished exists while redoubt restore or recover works, and after one that was interrupted.
-	// Only these tools read it.
 	Unfinished = "UNFINISHED"
+
+	// RaftBeforeRecover is where redoubt recover leaves the log of the old group.
+	RaftBeforeRecover = "raft.before-recover"
+
+	// Resuming exists while the node resumes its group after a loss of data.
+	Resuming = "RESUMING"
 
 	// Importing exists while the first startup imports the files of redis-server. A startup that
 	// finds it restarts the import.

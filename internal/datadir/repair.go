@@ -174,11 +174,4 @@ func DamagedState(dir string) (path string, bytes int64) {
 }
 
 // IsSetAside reports whether a repair has set the files aside, and no node has started since.
-func IsSetAside(dir string) bool {
-	for _, name := range []string{Raft, Data} {
-		if empty, err := Empty(filepath.Join(dir, name)); !empty && !errors.Is(err, fs.ErrNotExist) {
-			return false
-		}
-	}
-	return LastRepair(dir) != nil
-}
+func IsSetAside(dir string) bool { return !HasFiles(dir) && LastRepair(dir) != nil }

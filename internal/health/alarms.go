@@ -31,6 +31,7 @@ const (
 	Waiting     = "WAITING"
 	Refusing    = "REFUSING"
 	Repaired    = "REPAIRED"
+	DataLoss    = "DATALOSS"
 	SlowRequest = "SLOWREQUEST"
 	Lost        = "LOST"
 	Stalled     = "STALLED"
@@ -102,6 +103,7 @@ func Kinds() []AlarmKind {
 		{TLSReload, Warning, "{member} cannot load its changed TLS files"},
 		{LowDisk, Warning, "the disk of {member} is nearly full"},
 		{SlowLink, Warning, "the network link to {member} is slow"},
+		{DataLoss, Warning, "the group has resumed after a loss of data"},
 		{Repaired, Warning, "{member} has needed a repair"},
 	}
 }

@@ -87,7 +87,8 @@ var mayImport = map[string]string{
 	"members/alarm":    "",
 	"members/sentinel": "keyspace",
 
-	"members/internal/settings": "replica sm command keyspace conf internal/datadir",
+	"members/internal/lifecycle": "",
+	"members/internal/settings":  "replica sm command keyspace conf internal/datadir",
 
 	"fromredis":                    "commit members sm command keyspace mvcc conf conf/tlsconf resp internal/client internal/datadir",
 	"fromredis/redisdir":           "rdb resp/words",
@@ -116,7 +117,7 @@ var mayImport = map[string]string{
 
 	// The node and the program.
 	"server": `shards internal/slot clients clients/accounts clients/argv clients/declare commit etcd fromredis members members/alarm members/sentinel
-		backup/archive internal/objectstore large replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
+		backup backup/archive internal/objectstore large replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
 		internal/client internal/datadir internal/diagnostics internal/glob internal/health internal/malloc internal/memory internal/pool`,
 
 	"server/internal/sentinelport": "conf resp resp/words internal/glob",

@@ -4,6 +4,7 @@ package status
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"strings"
 	"sync"
 	"time"
@@ -62,6 +63,10 @@ func (g *Group) query(c *client.Conn) (err error) {
 	g.Group, err = health.QueryGroup(func(args ...string) (client.Reply, error) { return c.Do(replyTimeout, args...) })
 	var refusal client.ErrorReply
 	if errors.As(err, &refusal) && strings.HasPrefix(string(refusal), "LOADING") || err == nil && len(g.Members) == 0 {
+		_, err = c.Do(replyTimeout, "DBSIZE")
+		if errors.As(err, &refusal) && strings.HasPrefix(string(refusal), "LOADING") {
+			return fmt.Errorf("%w; it answers %s", ErrJoining, refusal)
+		}
 		return ErrJoining
 	}
 	if err != nil {

@@ -1,0 +1,76 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+)
+
+const (
+	discardingName = "DISCARDING" // the log and the state are obsolete, and may be deleted in part
+	copyName       = "COPY"       // has the ID of the member whose directory this is a copy of
+)
+
+// BeginDiscard makes FinishDiscard delete the log and the state. They may still be open.
+func BeginDiscard(dir string) error { return WriteAtomic(filepath.Join(dir, discardingName), nil) }
+
+// FinishDiscard does nothing unless BeginDiscard was called. It keeps the two folders themselves,
+// which may be links or mount points.
+func FinishDiscard(dir string) error {
+	if !Has(dir, discardingName) {
+		return nil
+	}
+	for _, name := range []string{Raft, Data} {
+		folder := filepath.Join(dir, name)
+		entries, err := os.ReadDir(folder)
+		for _, e := range entries {
+			if e.Name() != LostAndFound {
+				err = errors.Join(err, Remove(folder, e.Name()))
+			}
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("cannot delete the obsolete files: %w", err)
+		}
+	}
+	return Remove(dir, Damaged, discardingName)
+}
+
+// HasFiles reports whether there is any part of a log or a state.
+func HasFiles(dir string) bool {
+	for _, name := range []string{Raft, Data} {
+		if empty, err := Empty(filepath.Join(dir, name)); !empty && !errors.Is(err, fs.ErrNotExist) {
+			return true
+		}
+	}
+	return false
+}
+
+// Has reports whether a name exists in dir.
+func Has(dir, name string) bool { return exists(filepath.Join(dir, name)) }
+
+// Remove deletes files and folders durably, in the given order. They need not exist.
+func Remove(dir string, names ...string) error {
+	for _, name := range names {
+		if err := errors.Join(os.RemoveAll(filepath.Join(dir, name)), Sync(dir)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// MarkCopy makes CheckCopy refuse the directory. Otherwise a copy that a supervisor keeps
+// restarting would take the member's place as soon as that restarts too.
+func MarkCopy(dir string, node uint64) error {
+	return WriteAtomic(filepath.Join(dir, copyName), fmt.Appendln(nil, node))
+}
+
+// CheckCopy returns an error if the directory was found to be a copy, and still has that node ID.
+func CheckCopy(dir string, node uint64) error {
+	if text, _ := os.ReadFile(filepath.Join(dir, copyName)); string(text) != fmt.Sprintln(node) {
+		return nil
+	}
+	return fmt.Errorf("data directory %s is a copy of that of member %016x, which has run elsewhere since: run redoubt recover to make "+
+		"it a group of its own, or empty it to join as a new member", dir, node)
+}

@@ -1,0 +1,160 @@
+package lifecycle
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+// A variation changes a situation, in which a is this node, and b and c answer.
+type variation struct {
+	name   string
+	change func(s *Situation, b, c *Answer)
+	action Action
+	reason string
+}
+
+func checkVariations(t *testing.T, base func() *Situation, list []variation) {
+	t.Helper()
+	for _, v := range list {
+		s := base()
+		v.change(s, &s.Answers[0], &s.Answers[1])
+		d := Decide(s)
+		if d.DropsKeys {
+			d.Reason += " (drops)"
+		} else {
+			d.Reason += " (keeps)"
+		}
+		if d.Action != v.action || !strings.Contains(d.Reason, v.reason) {
+			t.Errorf("%s: action %d, %q; want %d, %q", v.name, d.Action, d.Reason, v.action, v.reason)
+		}
+	}
+}
+
+func threeNodes(self, others Report) *Situation {
+	named := func(r Report, name string, id uint64) Report {
+		if r.Address, r.RunID = name, name; r.State != Empty {
+			r.GroupID, r.NodeID = 7, id
+			r.Members = []Member{{ID: 1, Address: "a"}, {ID: 2, Address: "b"}, {ID: 3, Address: "c"}}
+		}
+		return r
+	}
+	return &Situation{Self: named(self, "a", 1),
+		Answers: []Answer{{Report: named(others, "b", 2), Contact: "b"}, {Report: named(others, "c", 3), Contact: "c"}}}
+}
+
+func TestFounding(t *testing.T) {
+	checkVariations(t, func() *Situation {
+		r := Report{State: Empty, MayFound: true, Backs: "a", Found: []string{"a", "b", "c"}}
+		s := threeNodes(r, r)
+		s.InitialCluster, s.IsListed = []string{"b", "c"}, true
+		return s
+	}, []variation{
+		{"all agree", func(*Situation, *Answer, *Answer) {}, Found, ""},
+		{"one backs another", func(_ *Situation, b, _ *Answer) { b.Backs = "c" }, Wait, "b has not agreed"},
+		{"it has just backed another", func(s *Situation, _, _ *Answer) { s.Self.Backs = "b" }, Wait, "a has not agreed"},
+		{"an older release", func(_ *Situation, b, _ *Answer) { b.Backs, b.IsLegacy = "", true }, Found, ""},
+		{"which has not asked yet", func(_ *Situation, b, _ *Answer) { b.Found, b.IsLegacy = nil, true }, Wait, "do not agree"},
+		{"the first release", func(_ *Situation, b, _ *Answer) { b.RunID = "" }, Wait, "another node"},
+		{"other lists", func(_ *Situation, b, _ *Answer) { b.Found = []string{"a", "b", "d"} }, Wait, "b has found a b d"},
+		{"one address twice", func(_ *Situation, b, _ *Answer) { b.Address = "a" }, Refuse, "cluster-announce-ip"},
+		{"a wrong password", func(_ *Situation, b, _ *Answer) { b.State, b.IsRefusal = "", true }, Refuse, "cannot join"},
+		{"not listed", func(s *Situation, _, _ *Answer) { s.IsUnlisted = true }, Refuse, "does not name this node"},
+		{"a silent caller", func(s *Situation, b, _ *Answer) { s.Self.Resumes, b.Callers = true, []string{"d"} }, Wait, "from d"},
+		{"found by its answer", func(s *Situation, _, _ *Answer) {
+			s.IsListed, s.InitialCluster = false, append(s.InitialCluster, "alias")
+			s.Answers = append(s.Answers, Answer{Report: s.Self, Contact: "alias"})
+		}, Found, ""},
+	})
+}
+
+func TestResuming(t *testing.T) {
+	learner := func(isPromoting bool) func(*Situation, *Answer, *Answer) {
+		return func(s *Situation, _, _ *Answer) {
+			s.Self.Members = append(s.Self.Members, Member{ID: 4, Address: "d", IsLearner: true, IsPromoting: isPromoting})
+		}
+	}
+	checkVariations(t, func() *Situation {
+		s := threeNodes(Report{State: Running, LogTerm: 1, Resumes: true, Backs: "a"},
+			Report{State: Empty, Uptime: time.Minute, Resumes: true, Backs: "a"})
+		s.SinceCurrent = time.Minute + CurrentWithin
+		return s
+	}, []variation{
+		{"it was current", func(*Situation, *Answer, *Answer) {}, Resume, "(keeps)"},
+		{"a moment too long ago", func(s *Situation, _, _ *Answer) { s.SinceCurrent++ }, Resume, "(drops)"},
+		{"it has restarted", func(s *Situation, _, _ *Answer) { s.SinceCurrent = 0 }, Resume, "(drops)"},
+		{"one has not opted in", func(_ *Situation, _, c *Answer) { c.Resumes = false }, Wait, "c lacks resume-after-data-loss"},
+		{"one refuses it", func(_ *Situation, _, c *Answer) { c.State, c.Err = "", "NOAUTH" }, Wait, "masterauth"},
+		{"a silent learner", learner(false), Resume, ""},
+		{"which may be a voter", learner(true), Wait, "from d"},
+		{"a silent contact", func(s *Situation, _, _ *Answer) { s.Join = []string{"d"} }, Wait, "from d"},
+		{"which was removed", func(s *Situation, _, _ *Answer) {
+			s.Join, s.Self.Former = []string{"d"}, []Member{{ID: 4, Address: "d"}}
+		}, Resume, ""},
+		{"a copy whose original is silent", func(s *Situation, _, _ *Answer) { s.Self.Address = "z" }, Wait, "from a"},
+		{"a copy, as a member says", func(s *Situation, _, _ *Answer) { s.IsDuplicate = true }, RefuseCopy, ""},
+		{"a stranger", func(_ *Situation, b, _ *Answer) {
+			b.State, b.GroupID, b.HasLeader, b.IsServing = Running, 8, true, true
+		}, Wait, "another group"},
+	})
+}
+
+func TestRepairing(t *testing.T) {
+	checkVariations(t, func() *Situation {
+		s := threeNodes(Report{State: Damaged}, Report{State: Running, HasLeader: true, IsServing: true})
+		s.FileGroupID, s.Answers[1].Report = 7, Report{}
+		return s
+	}, []variation{
+		{"its own group", func(*Situation, *Answer, *Answer) {}, Repair, "c may be first"},
+		{"a wrong identity", func(s *Situation, _, _ *Answer) { s.Self.GroupID, s.Self.NodeID = 9, 9 }, Repair, ""},
+		{"no MEMBERS", func(s *Situation, _, _ *Answer) { s.FileGroupID, s.Self.Members = 0, nil }, Repair, ""},
+		{"a new group", func(_ *Situation, b, _ *Answer) { b.GroupID = 8 }, Wait, "another group"},
+		{"no quorum", func(_ *Situation, b, _ *Answer) { b.HasLeader = false }, Wait, "no leader"},
+		{"removed", func(_ *Situation, b, _ *Answer) { b.Members = nil }, Wait, "does not list this node"},
+		{"removed, by hand", func(s *Situation, b, _ *Answer) { b.Members, s.IsManualRepair = nil, true }, Repair, ""},
+		{"a copy", func(_ *Situation, b, _ *Answer) { b.Reachable = []uint64{1} }, Wait, "has answered"},
+		{"another is corrupt", func(_ *Situation, b, _ *Answer) { b.Corrupt = []uint64{2} }, Wait, "b has the alarm CORRUPT"},
+		{"too soon", func(s *Situation, _, _ *Answer) { s.RecentRepair = "soon" }, Wait, "soon"},
+		{"another copies", func(_ *Situation, _, c *Answer) { c.State, c.GroupID, c.NodeID = Empty, 7, 4 }, Wait, "c is first"},
+	})
+}
+
+func TestReturningAfterRemoval(t *testing.T) {
+	checkVariations(t, func() *Situation {
+		s := threeNodes(Report{State: Removed}, Report{State: Running, HasLeader: true, IsServing: true})
+		s.AutoRepair, s.ReplacesLostVoters = true, true
+		s.Answers[0].Members, s.Answers[0].Former = nil, []Member{{ID: 1, Address: "a", WasReplaced: true}}
+		return s
+	}, []variation{
+		{"replaced", func(*Situation, *Answer, *Answer) {}, Discard, ""},
+		{"without auto-repair", func(s *Situation, _, _ *Answer) { s.AutoRepair = false }, Refuse, ""},
+		{"removed by hand", func(_ *Situation, b, _ *Answer) { b.Former[0].WasReplaced = false }, Refuse, ""},
+		{"not recorded", func(_ *Situation, b, _ *Answer) { b.Former = nil }, Refuse, ""},
+		{"a copy", func(s *Situation, _, _ *Answer) { s.Self.Address = "z" }, Refuse, ""},
+	})
+}
+
+func TestReplace(t *testing.T) {
+	const limit = time.Minute
+	kinds := map[rune]Voter{'+': {IsServing: true}, 'n': {}, 's': {SilentFor: limit - 1}, 'L': {SilentFor: limit}}
+	for _, test := range []struct {
+		size        int
+		voters      string // serving, new, silent or Lost
+		completeFor time.Duration
+		wantSize    int
+		remove      uint64
+	}{
+		{3, "++L", 0, 3, 0}, {3, "++L+", 0, 3, 3}, {3, "++s+", 0, 3, 0}, {3, "++Ln", 0, 3, 0}, {3, "+sL++", 0, 3, 3},
+		{1, "++L", 0, 3, 0}, {0, "+++L", 0, 4, 0}, {5, "++++L", 0, 5, 0}, {3, "++++n", 0, 5, 0},
+		{3, "++++", limit - 1, 3, 0}, {3, "++++", limit, 4, 0}, {5, "+++", 0, 5, 0}, {5, "+++", limit, 3, 0},
+	} {
+		var voters []Voter
+		for i, kind := range test.voters {
+			voters = append(voters, kinds[kind])
+			voters[i].ID = uint64(i + 1)
+		}
+		if size, remove := Replace(test.size, voters, test.completeFor, limit); size != test.wantSize || remove != test.remove {
+			t.Errorf("%+v: size %d, remove %d", test, size, remove)
+		}
+	}
+}

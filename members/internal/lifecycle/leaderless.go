@@ -1,0 +1,221 @@
+package lifecycle
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	// CurrentWithin is for how long the group may have written without a survivor that keeps its
+	// keys.
+	CurrentWithin = 5 * time.Second
+	// resumeAfter lets Raft messages arrive that were sent before the reports were made.
+	resumeAfter = 500 * time.Millisecond
+)
+
+// decideWithoutLeader is for a node that finds no leader of its group, or no group.
+func (s *Situation) decideWithoutLeader() Decision {
+	survivors := s.survivors()
+	nodes, silent := s.participants(survivors)
+	if len(silent) > 0 {
+		return decision(Wait, "it finds no leader, and has no answer from %s", strings.Join(silent, ", "))
+	}
+	for _, r := range survivors {
+		switch {
+		case r.State == Starting || r.HasLeader:
+			return decision(Wait, "%s has data, and does not serve yet", r.Address)
+		case s.canBeElected(r):
+			return decision(Wait, "a quorum has its data, and has not elected a leader yet")
+		}
+	}
+	for _, r := range nodes {
+		if r.hasData() && !slices.Contains(survivors, r) {
+			return s.decideAboutOtherGroup(r)
+		}
+	}
+	if i := slices.IndexFunc(nodes, func(r *Report) bool { return !r.Resumes }); i >= 0 &&
+		slices.ContainsFunc(nodes, func(r *Report) bool { return r.State != Empty }) {
+		return decision(Wait, "too few voters have all their data, and %s lacks resume-after-data-loss: see redoubt recover",
+			nodes[i].Address)
+	}
+	if len(survivors) == 0 {
+		return s.decideFounding(nodes)
+	}
+	return s.decideResuming(nodes, slices.MaxFunc(survivors, func(a, b *Report) int {
+		return cmp.Or(compareLogs(a, b), cmp.Compare(b.Address, a.Address))
+	}))
+}
+
+// survivors returns the nodes with data of this node's group. If there are none, a node without
+// data takes those of any group that has no leader.
+func (s *Situation) survivors() []*Report {
+	with := func(matches func(*Report) bool) []*Report {
+		return slices.DeleteFunc(s.reports(), func(r *Report) bool { return !r.hasData() || !matches(r) })
+	}
+	if own := with(func(r *Report) bool { return s.isOwnGroup(r.GroupID) }); len(own) > 0 {
+		return own
+	}
+	if others := with(func(r *Report) bool { return !r.HasLeader }); len(others) > 0 {
+		return with(func(r *Report) bool { return r.GroupID == others[0].GroupID })
+	}
+	return nil
+}
+
+// participants returns the nodes that must agree to a new group, and describes those of them that
+// are silent. Learners and former members need not answer, unless they have shown that they run.
+func (s *Situation) participants(survivors []*Report) (nodes []*Report, silent []string) {
+	required := slices.DeleteFunc(slices.Concat(s.Join, s.InitialCluster, addressesOf(s.Self.Members)), func(address string) bool {
+		return slices.ContainsFunc(s.reports(), func(r *Report) bool {
+			m := memberAt(r.Members, address)
+			return r.hasData() && (m.IsLearner && !m.IsPromoting || m.ID == 0 && memberAt(r.Former, address).ID != 0)
+		})
+	})
+	hasLatestLog := s.Self.hasData() && !slices.ContainsFunc(survivors, func(r *Report) bool { return compareLogs(r, &s.Self) > 0 })
+	for _, m := range s.Self.Members {
+		if hasLatestLog && (!m.IsLearner || m.IsPromoting) {
+			required = append(required, m.Address)
+		}
+	}
+	required = append(append(required, s.Self.Address, cmp.Or(s.oldAddress(), s.Self.Address)), s.callers()...)
+	slices.Sort(required)
+	nodes = slices.Clone(survivors)
+	for _, address := range slices.Compact(required) {
+		if r := s.at(address); r != nil {
+			nodes = append(nodes, r)
+		} else if i := slices.IndexFunc(s.Answers, func(a Answer) bool { return a.Contact == address }); i >= 0 {
+			silent = append(silent, address+" ("+describeError(s.Answers[i].Err)+")")
+		} else {
+			silent = append(silent, cmp.Or(address, "a member whose address is unknown"))
+		}
+	}
+	return nodes, silent
+}
+
+func compareLogs(a, b *Report) int {
+	return cmp.Or(cmp.Compare(a.LogTerm, b.LogTerm), cmp.Compare(a.LogIndex, b.LogIndex))
+}
+
+// votersOf returns those of a survivor's voters that can still vote, and the addresses of the rest.
+func (s *Situation) votersOf(survivor *Report) (remaining []*Report, lost []string) {
+	all := s.reports()
+	for _, m := range survivor.Members {
+		i := slices.IndexFunc(all, func(r *Report) bool { return r.NodeID == m.ID && (r.hasData() || r.State == Empty) })
+		switch {
+		case m.IsLearner:
+		case i >= 0:
+			remaining = append(remaining, all[i])
+		default:
+			lost = append(lost, m.Address)
+		}
+	}
+	return remaining, lost
+}
+
+// canBeElected applies Raft's rule. After a power loss, a vote counts only for a log that ends
+// after the lost term.
+func (s *Situation) canBeElected(candidate *Report) bool {
+	voters, lost := s.votersOf(candidate)
+	size := len(voters) + len(lost)
+	voters = slices.DeleteFunc(voters, func(r *Report) bool {
+		return size > 1 && (compareLogs(r, candidate) > 0 || r.LostTerm >= candidate.LogTerm)
+	})
+	return slices.Contains(voters, candidate) && len(voters) > size/2
+}
+
+// decideAboutOtherGroup is for a node whose own group, if any, is certain to have no quorum, and
+// that finds another one among the participants.
+func (s *Situation) decideAboutOtherGroup(other *Report) Decision {
+	a := s.find(func(a *Answer) bool {
+		isIntended := !s.Self.hasData() || s.isConfigured(a) && !slices.Contains(s.Self.Predecessors, a.GroupID)
+		return a.GroupID == other.GroupID && a.isJoinable() && !s.willBeClaimed(a) && isIntended
+	})
+	if a != nil && (s.Self.Resumes && a.Resumes || s.Self.State == Empty) {
+		return s.enter(a, "the other members have a new group at "+a.Contact)
+	}
+	if other.IsClaimed || other.IsServing {
+		return decision(Wait, "it finds no leader, and %s belongs to another group: see the alarm FOREIGN", other.Address)
+	}
+	return decision(Wait, "%s is starting", other.Address)
+}
+
+// foundNodes returns the nodes of initial-cluster without data, if this node is one. Lists may name
+// a node in different ways, so it goes by the address that it advertises:
+//
+//	on a: localhost:1,b:1        on b: a:1,127.0.0.1:1
+func (s *Situation) foundNodes() (found []string) {
+	if s.IsListed {
+		found = append(found, s.Self.Address)
+	}
+	for _, contact := range s.InitialCluster {
+		if r := s.at(contact); r != nil && !r.hasData() {
+			found = append(found, r.Address)
+		}
+	}
+	if s.Self.hasData() || len(s.Join) > 0 || !slices.Contains(found, s.Self.Address) {
+		return nil
+	}
+	slices.Sort(found)
+	return slices.Compact(found)
+}
+
+// MayFound returns the value of Report.MayFound. A list in join need not be complete, so nodes that
+// know nothing else could be a minority that is cut off.
+func MayFound(r *Report) bool {
+	return r.State != Removed && (len(r.Found) > 0 || memberAt(r.Members, r.Address).ID != 0)
+}
+
+// decideFounding is for nodes of which none has data. That with the lowest address founds a group.
+func (s *Situation) decideFounding(nodes []*Report) (d Decision) {
+	defer func() { d.IsForming = true }()
+	if slices.ContainsFunc(nodes, func(r *Report) bool { return r.RunID == "" }) { // 0.1.0 goes by the list alone
+		if s.IsListedFirst {
+			return decision(s.afterClearing(Found), "no node has data")
+		}
+		return decision(Wait, "another node of initial-cluster is about to form the group")
+	}
+	own := s.foundNodes()
+	for _, r := range nodes {
+		if r != &s.Self && slices.Contains(own, r.Address) && (len(r.Found) > 0 || r.IsLegacy) && !slices.Equal(r.Found, own) {
+			return decision(Wait, "the nodes of initial-cluster do not agree: %s has found %s, and this node %s",
+				r.Address, strings.Join(r.Found, " "), strings.Join(own, " "))
+		}
+	}
+	candidates := slices.DeleteFunc(slices.Clone(nodes), func(r *Report) bool { return !r.MayFound })
+	if len(candidates) == 0 {
+		return decision(Wait, "no node has data, and none has found itself in initial-cluster; others reach this one at %s", s.Self.Address)
+	}
+	founder := slices.MinFunc(candidates, func(a, b *Report) int { return cmp.Compare(a.Address, b.Address) })
+	return s.back(founder, nodes, decision(s.afterClearing(Found), "no node has data"))
+}
+
+// decideResuming is for a group that cannot elect a leader although all voters answer.
+func (s *Situation) decideResuming(nodes []*Report, best *Report) Decision {
+	voters, lost := s.votersOf(best)
+	hasLearners := len(voters)+len(lost) < len(best.Members)
+	if len(lost) == 0 && !(hasLearners && s.ResumesAfterPowerLoss) { // Raft resumes by itself, but not with learners
+		return decision(Wait, "all voters have their files, and resume-after-power-loss decides whether they elect a leader")
+	}
+	d := decision(Resume, "too few voters have all their data, and %s has the most recent", best.Address)
+	d.After = resumeAfter
+	// If the lost voters were a quorum, they could write without this node until their successors
+	// started.
+	d.DropsKeys = len(lost) > len(voters) && slices.ContainsFunc(lost, func(address string) bool {
+		r := s.at(address)
+		return r == nil || s.SinceCurrent == 0 || s.SinceCurrent-r.Uptime > CurrentWithin
+	})
+	return s.back(best, nodes, d)
+}
+
+// back returns d if this node is the chosen one and all back it, and otherwise waits for that one.
+// Its own earlier report counts too. So of two nodes that ask each other at once, only one acts.
+func (s *Situation) back(chosen *Report, nodes []*Report, d Decision) Decision {
+	if chosen != &s.Self {
+		d = decision(Wait, "%s, so it waits for %s to begin a new group", d.Reason, chosen.Address)
+	} else if i := slices.IndexFunc(nodes, func(r *Report) bool { return r.Backs != chosen.RunID && !r.IsLegacy }); i >= 0 {
+		d = decision(Wait, "%s, but %s has not agreed to a new group yet", d.Reason, nodes[i].Address)
+	}
+	d.Backs = chosen.RunID
+	return d
+}

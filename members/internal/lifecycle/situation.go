@@ -1,0 +1,217 @@
+package lifecycle
+
+import (
+	"slices"
+	"time"
+)
+
+// State is what a node has.
+type State string
+
+// The states. Nodes exchange these words.
+const (
+	Empty    State = "empty"    // no data; it may have begun to join a group
+	Damaged  State = "damaged"  // files that it cannot use
+	Removed  State = "removed"  // the files of a member that its group has removed
+	Closed   State = "closed"   // files that it has not opened yet
+	Starting State = "starting" // a log whose end is unknown: it is being applied, or the release does not say
+	Running  State = "running"  // a log, which it has applied as far as it knows it to be committed
+)
+
+// Member is a member of a group, as one node knows it.
+type Member struct {
+	ID          uint64 `json:"id"`
+	Address     string `json:"address"`
+	IsLearner   bool   `json:"learner,omitempty"`
+	IsPromoting bool   `json:"promoting,omitempty"` // the log has its promotion, which may be committed
+	WasReplaced bool   `json:"replaced,omitempty"`  // of a former member: replace-lost-voters has removed it
+}
+
+// Report is what a node says about itself. Addresses are the advertised client addresses.
+type Report struct {
+	Address string        `json:"address"`
+	RunID   string        `json:"run"`
+	Uptime  time.Duration `json:"uptime"`
+	State   State         `json:"state"`
+	GroupID uint64        `json:"group"` // 0 if it knows of none
+	NodeID  uint64        `json:"node"`  // of an Empty node: not 0 if its Raft runs
+	Members []Member      `json:"members"`
+	Resumes bool          `json:"resumes"` // resume-after-data-loss
+
+	// The end of its log, and the last term of which a power loss may have taken entries.
+	LogTerm  uint64 `json:"log_term"`
+	LogIndex uint64 `json:"log_index"`
+	LostTerm uint64 `json:"lost_term"`
+
+	IsNew     bool `json:"new"`       // this process has founded a group, and is its only member
+	IsClaimed bool `json:"claimed"`   // its group has the alarm FOREIGN
+	MayFound  bool `json:"may_found"` // it knows of all nodes that could have data
+
+	Callers []string `json:"callers"` // nodes of a group that have looked for a member here
+	Found   []string `json:"found"`   // see Decision
+	Backs   string   `json:"backs"`   // likewise
+
+	// These come from the rest of the answer to RAFT HELLO.
+	HasLeader    bool     `json:"-"`
+	IsServing    bool     `json:"-"` // it is a member, and has completed its startup
+	IsLegacy     bool     `json:"-"` // its release is older than 0.7.0, and backs nobody
+	Predecessors []uint64 `json:"-"` // the groups from which its group has resumed
+	Former       []Member `json:"-"` // the last members that its group has removed
+}
+
+func (r *Report) hasData() bool { return r.State == Running || r.State == Starting }
+
+func (r *Report) isJoinable() bool { return r.HasLeader && r.IsServing && !r.IsClaimed }
+
+// Answer is the result of a request to one address.
+type Answer struct {
+	Report           // its State is "" if there was none
+	Contact   string // the address that was asked
+	Err       string // why there is no report
+	IsRefusal bool   // asking again cannot help, as with a wrong password
+
+	// Only a damaged node needs these.
+	IsQueued  bool     // the node is damaged too, and only waits for other repairs
+	Reachable []uint64 // the members that have answered it a moment ago
+	Corrupt   []uint64 // those of them with the alarm CORRUPT
+}
+
+// Settings are a node's directives. The lists lack addresses that are certainly its own.
+type Settings struct {
+	Join, InitialCluster []string
+	IsListed             bool // initial-cluster has an address that is certainly this node's
+	IsUnlisted           bool // it has none that may be
+	IsListedFirst        bool // the lowest address in it is this node's
+
+	AutoRepair, ReplacesLostVoters, ResumesAfterPowerLoss bool
+}
+
+// Situation is all that a decision depends on.
+type Situation struct {
+	Self Report // as the others have been able to read it since before Answers were requested
+	Settings
+	Answers []Answer
+
+	// SinceCurrent is the time since a quorum has last confirmed that this node had all writes. It
+	// is 0 if that has not happened in this process.
+	SinceCurrent time.Duration
+	IsDuplicate  bool // a member with a leader has seen another process use this node's ID
+	IsUnused     bool // it was claimed before it had any data, or served any client
+
+	// Of a damaged node.
+	IsManualRepair bool
+	FileGroupID    uint64 // according to the file MEMBERS; either this or Self.GroupID may be wrong
+	RecentRepair   string // why it is too early for another automatic repair, or ""
+}
+
+// Contacts returns the addresses to ask. Answers may name further ones.
+func (s *Situation) Contacts() []string {
+	list := slices.Concat(s.Join, []string{s.oldAddress()})
+	if s.Self.State != Closed { // a silent member must not delay a restart
+		list = slices.Concat(list, s.InitialCluster, addressesOf(s.Self.Members), s.callers())
+		for _, a := range s.Answers {
+			if a.hasData() && s.isOwnGroup(a.GroupID) {
+				list = append(list, addressesOf(a.Members)...)
+			}
+		}
+	}
+	slices.Sort(list)
+	return slices.DeleteFunc(slices.Compact(list), func(address string) bool { return address == "" || address == s.Self.Address })
+}
+
+// callers returns the nodes that have looked for a member here, or at a node without data. Only a
+// node that has opted in heeds them: its address may have been given to another group on purpose.
+func (s *Situation) callers() []string {
+	if !s.Self.Resumes && !s.Self.IsClaimed {
+		return nil
+	}
+	list := slices.Clone(s.Self.Callers)
+	for _, a := range s.Answers {
+		if !a.hasData() {
+			list = append(list, a.Callers...)
+		}
+	}
+	return list
+}
+
+// oldAddress returns the address at which the group knows this node, if it has another one now.
+func (s *Situation) oldAddress() string {
+	if m := memberWithID(s.Self.Members, s.Self.NodeID); m.Address != s.Self.Address {
+		return m.Address
+	}
+	return ""
+}
+
+func (s *Situation) isOwnGroup(id uint64) bool {
+	return id != 0 && (id == s.Self.GroupID || id == s.FileGroupID)
+}
+
+func (s *Situation) isConfigured(a *Answer) bool {
+	return slices.Contains(s.Join, a.Contact) || slices.Contains(s.InitialCluster, a.Contact)
+}
+
+// find returns the first report of another node that matches, or nil.
+func (s *Situation) find(matches func(*Answer) bool) *Answer {
+	for i := range s.Answers {
+		if a := &s.Answers[i]; a.State != "" && a.RunID != s.Self.RunID && matches(a) {
+			return a
+		}
+	}
+	return nil
+}
+
+// at returns the report of the node at an address, which may be this one, or nil.
+func (s *Situation) at(address string) *Report {
+	if address == s.Self.Address {
+		return &s.Self
+	}
+	for i := range s.Answers {
+		switch a := &s.Answers[i]; {
+		case a.State == "" || a.Contact != address:
+		case a.RunID == s.Self.RunID:
+			return &s.Self
+		default:
+			return &a.Report
+		}
+	}
+	return nil
+}
+
+// reports returns this node's report, and those of the others.
+func (s *Situation) reports() []*Report {
+	list := []*Report{&s.Self}
+	for i := range s.Answers {
+		if a := &s.Answers[i]; a.State != "" && a.RunID != s.Self.RunID {
+			list = append(list, &a.Report)
+		}
+	}
+	return list
+}
+
+func addressesOf(members []Member) (list []string) {
+	for _, m := range members {
+		list = append(list, m.Address)
+	}
+	return list
+}
+
+// memberWithID returns the zero value if there is no such member. So does memberAt.
+func memberWithID(members []Member, id uint64) Member {
+	if i := slices.IndexFunc(members, func(m Member) bool { return m.ID == id }); i >= 0 {
+		return members[i]
+	}
+	return Member{}
+}
+
+func memberAt(members []Member, address string) Member {
+	if i := slices.IndexFunc(members, func(m Member) bool { return m.Address == address }); i >= 0 {
+		return members[i]
+	}
+	return Member{}
+}
+
+// ExpectsMembers reports whether the node gives its address to those that it asks, and so becomes
+// one of their Callers. A node that may be a copy, or was removed, must not make them wait for it.
+func (r *Report) ExpectsMembers() bool {
+	return r.Resumes && r.State != Closed && r.State != Removed && memberAt(r.Members, r.Address).ID != 0
+}

@@ -1,0 +1,237 @@
+package members
+
+import (
+	"cmp"
+	"crypto/subtle"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
+	"github.com/redoubt-db/redoubt/replica"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+const (
+	decisionInterval = 200 * time.Millisecond
+	// An election or the forming of a group passes through several reasons to wait. One is logged
+	// when it has lasted this long.
+	waitLogAfter = time.Second
+	callersMax   = 64 // far more than a group has members
+)
+
+// Lifecycle gathers the input of lifecycle.Decide, and carries out its decisions. One goroutine
+// decides at a time: that of Find or Repair, and later that of Watch.
+type Lifecycle struct {
+	g              *Group
+	createdAtNanos int64
+	identities     identityGuard
+
+	report       atomic.Pointer[lifecycle.Report] // what other nodes are told; never nil
+	waitReason   atomic.Pointer[string]           // never nil
+	seesLeader   atomic.Bool                      // a node had one in the last survey
+	isUnused     atomic.Bool                      // see lifecycle.Situation
+	currentNanos atomic.Int64                     // when this node last had all writes; 0: not in this process
+	lossReason   atomic.Pointer[string]           // of the alarm DATALOSS; never nil
+
+	mu      sync.Mutex
+	callers []string
+
+	// These belong to the goroutine that decides.
+	last                     lifecycle.Decision
+	actionSince, reasonSince time.Time
+	hellos                   map[string]*HelloReply // of the last survey, by contact
+	hasLostAllData           bool                   // it founds a group in place of one that it knew
+}
+
+func newLifecycle(g *Group) *Lifecycle {
+	l := &Lifecycle{g: g, identities: identityGuard{g: g}}
+	if g.Clock != nil {
+		l.createdAtNanos = g.Clock.Mono()
+	}
+	l.lossReason.Store(new(string))
+	l.reset(lifecycle.Starting)
+	return l
+}
+
+// reset withdraws the last decision.
+func (l *Lifecycle) reset(state lifecycle.State) {
+	l.last = lifecycle.Decision{}
+	l.report.Store(&lifecycle.Report{State: state})
+	l.waitReason.Store(new(string))
+	l.seesLeader.Store(false)
+}
+
+// WaitReason says what this node waits for, or returns "".
+func (l *Lifecycle) WaitReason() string { return *l.waitReason.Load() }
+
+// LoadingReply is the package's LoadingReply with the WaitReason.
+func (l *Lifecycle) LoadingReply() resp.Value {
+	text := string(LoadingReply.Text())
+	if l.report.Load().State == lifecycle.Damaged {
+		text = "LOADING this member is damaged, and waits for its repair"
+	}
+	if reason := l.WaitReason(); reason != "" {
+		text += ": " + reason
+	}
+	return resp.Error(text)
+}
+
+// GroupHasLeader reports whether this node, or one that it has asked, knows a leader.
+func (l *Lifecycle) GroupHasLeader() bool {
+	return l.seesLeader.Load() || l.g.Running() && l.g.replica.Leader().Known
+}
+
+// settings returns the directives that decisions depend on.
+func (l *Lifecycle) settings() lifecycle.Settings {
+	g, view := l.g, l.g.Conf.View()
+	join, initial := addressList(view.String("join")), addressList(view.String("initial-cluster"))
+	s := lifecycle.Settings{AutoRepair: view.Bool("auto-repair"), ReplacesLostVoters: view.Int("replace-lost-voters") > 0,
+		ResumesAfterPowerLoss: view.Bool("resume-after-power-loss")}
+	s.Join, s.InitialCluster = g.others(join), g.others(initial)
+	if len(join) == 0 && len(initial) > 0 { // join takes precedence
+		s.IsListed, s.IsListedFirst = slices.ContainsFunc(initial, g.isSelf), g.isSelf(slices.Min(initial))
+		s.IsUnlisted = !slices.ContainsFunc(initial, g.mayBeSelf)
+	}
+	return s
+}
+
+// publish completes this node's report, and shows it to the others.
+func (l *Lifecycle) publish(r lifecycle.Report) lifecycle.Report {
+	r.Address, r.RunID = l.g.OwnAddresses.ClientAddress, l.g.RunID
+	r.Backs, r.Found = l.last.Backs, l.last.Found
+	r.MayFound = lifecycle.MayFound(&r)
+	l.report.Store(&r)
+	return l.currentReport()
+}
+
+// currentReport returns the published report, with the fields that must not be out of date.
+func (l *Lifecycle) currentReport() lifecycle.Report {
+	g, r := l.g, *l.report.Load()
+	r.Address, r.RunID, r.Uptime = g.OwnAddresses.ClientAddress, g.RunID, time.Duration(g.Clock.Mono()-l.createdAtNanos)
+	r.Resumes = g.Conf.Bool("resume-after-data-loss")
+	if g.Running() {
+		r.GroupID, r.NodeID, r.HasLeader = g.replica.Cluster(), g.replica.ID(), g.replica.Leader().Known
+		r.IsNew = g.FormedNewGroup()
+		r.IsClaimed = slices.ContainsFunc(g.machine.Alarms(), func(a sm.Alarm) bool { return a.Name == Foreign })
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	r.Callers = slices.Clone(l.callers)
+	return r
+}
+
+// decide asks the other nodes, and returns what to do now. That is Wait until an action is due.
+func (l *Lifecycle) decide(s lifecycle.Situation) lifecycle.Decision {
+	s.Self, s.Settings = l.publish(s.Self), l.settings()
+	s.Self.Resumes = s.Self.Resumes && !s.IsManualRepair
+	l.survey(&s)
+	if at := l.currentNanos.Load(); at != 0 {
+		s.SinceCurrent = time.Duration(l.g.Clock.Mono() - at)
+	}
+	d, now := lifecycle.Decide(&s), time.Now()
+	if d.Action != l.last.Action {
+		l.actionSince = now
+	}
+	if d.Reason != l.last.Reason {
+		l.reasonSince = now
+	}
+	l.last = d
+	l.publish(s.Self)
+	l.seesLeader.Store(slices.ContainsFunc(s.Answers, func(a lifecycle.Answer) bool { return a.HasLeader }))
+	if now.Sub(l.actionSince) < d.After {
+		d.Action = lifecycle.Wait
+	}
+	if d.Action == lifecycle.Wait || d.Action == lifecycle.Run {
+		l.setWaitReason(d.Reason)
+	}
+	return d
+}
+
+func (l *Lifecycle) setWaitReason(reason string) {
+	reason = oneLine(reason)
+	l.waitReason.Store(&reason)
+	if reason != "" && time.Since(l.reasonSince) >= waitLogAfter && l.g.loggedErrors.isNew("wait", errors.New(reason)) {
+		l.g.Log.Warn("This node waits, and changes nothing", "reason", reason)
+	}
+}
+
+// addCaller records a node of a group that has looked for a member here. This node will send it
+// masterauth, so the caller must have been authenticated.
+func (l *Lifecycle) addCaller(address string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.callers) < callersMax && !slices.Contains(l.callers, address) && checkAddresses("", []string{address}, 1) == nil {
+		l.callers = append(l.callers, address)
+	}
+}
+
+func (l *Lifecycle) forgetCallers() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.callers = nil
+}
+
+// authenticatesCallers reports whether a client that may run RAFT HELLO here counts as a member. It
+// does not if members have a password, and this node does not ask for one yet.
+func (l *Lifecycle) authenticatesCallers() bool {
+	return l.g.Conf.String("masterauth") == "" || !l.g.Authenticate(nil)
+}
+
+// isMemberLogin reports whether the arguments of AUTH are those that this node would send.
+func (l *Lifecycle) isMemberLogin(auth [][]byte) bool {
+	const defaultUser = "default"
+	user, password := defaultUser, l.g.Conf.String("masterauth")
+	if len(auth) > 1 {
+		user = string(auth[0])
+	}
+	return password != "" && user == cmp.Or(l.g.Conf.String("masteruser"), defaultUser) &&
+		subtle.ConstantTimeCompare(auth[len(auth)-1], []byte(password)) == 1
+}
+
+// answerSurvey returns this node's encoded report, if the arguments of RAFT HELLO ask for it.
+func (l *Lifecycle) answerSurvey(args [][]byte, isMember bool) string {
+	if len(args) == 0 || string(args[0]) != reportWord {
+		return ""
+	}
+	if len(args) > 1 && isMember {
+		l.addCaller(string(args[1]))
+	}
+	text, _ := json.Marshal(l.currentReport())
+	return string(text)
+}
+
+// listen serves the client port until the node opens its files.
+func (l *Lifecycle) listen() (*bootstrapListener, error) {
+	listener, err := l.g.openBootstrapListener(l.answerBeforeOpening)
+	if err != nil {
+		return nil, fmt.Errorf("Could not create server TCP listening socket: %w", err)
+	}
+	return listener, nil
+}
+
+func (l *Lifecycle) answerBeforeOpening(args [][]byte, isMember bool) resp.Value {
+	if !isRaft(args, "HELLO") {
+		return l.LoadingReply()
+	}
+	r := l.currentReport()
+	if len(args) >= 6 && isMember && r.Resumes {
+		l.addCaller(string(args[5]))
+	}
+	h := &HelloReply{State: stateForming, RequesterRole: roleUnknown, RunID: r.RunID, Report: l.answerSurvey(args[2:], isMember)}
+	if h.Report == "" && (r.State != lifecycle.Empty || len(r.Found) == 0) {
+		return l.LoadingReply()
+	}
+	// Releases before 0.7.0 read the nodes of initial-cluster here, with this one first.
+	for i, address := range append([]string{r.Address}, r.Found...) {
+		if i == 0 || address != r.Address {
+			h.Members = append(h.Members, Member{Member: sm.Member{ClientAddress: address}, Role: replica.Voter})
+		}
+	}
+	return h.Value()
+}

@@ -1,0 +1,192 @@
+package members
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/internal/health"
+	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
+	"github.com/redoubt-db/redoubt/replica"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// A survivor resumes its group in three steps. The file RESUMING exists from the first to the last,
+// so a startup after a crash continues:
+//
+//	beginResume        writes the file, and the process restarts
+//	RecoverForResume   does what redoubt recover does, before anything is opened
+//	FinishResume       drops keys and raises the alarm, before clients are served or nodes can join
+const (
+	// resumeBeginMax is the age from which a decision that has had no effect yet is made again.
+	resumeBeginMax = time.Minute
+
+	// The new group skips more revisions than the old one can have used without the survivor.
+	skippedRevisionsMin      = 1_000_000_000
+	skippedRevisionsPerMilli = 1000
+
+	lossAdvice = "; run RAFT ALARM DISARM DATALOSS when you have taken note"
+)
+
+// resumePlan is the content of the file RESUMING, as JSON.
+type resumePlan struct {
+	Time             time.Time   `json:"time"`
+	HasBegun         bool        `json:"begun"` // the files may no longer fit the old group
+	Loss             dataLoss    `json:"loss"`  // with the ID of the old group
+	SkippedRevisions uint64      `json:"skip"`
+	DropsKeys        bool        `json:"drop"`
+	Members          []sm.Member `json:"members"`
+	ScanSeed         uint64      `json:"seed"`
+	Timing           RaftTiming  `json:"timing"`
+}
+
+// readResumePlan returns nil if there is no such file.
+func readResumePlan(dir string) (*resumePlan, error) {
+	path := filepath.Join(dir, datadir.Resuming)
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	var p resumePlan
+	if err == nil && (json.Unmarshal(text, &p) != nil || p.Loss.GroupID == 0) {
+		err = datadir.DamageError(dir, path+" is damaged")
+	}
+	return &p, err
+}
+
+func (p *resumePlan) write(dir string) error {
+	text, err := json.Marshal(p)
+	if err != nil {
+		return err
+	}
+	return datadir.WriteAtomic(filepath.Join(dir, datadir.Resuming), append(text, '\n'))
+}
+
+// writeMembers keeps the addresses of the old members, which are about to join.
+func (p *resumePlan) writeMembers(dir string, groupID uint64) error {
+	return (&membersFile{groupID: groupID, scanSeed: p.ScanSeed, wantsToVote: true, members: p.Members, timing: p.Timing}).write(dir)
+}
+
+func (l *Lifecycle) beginResume(d lifecycle.Decision) error {
+	g := l.g
+	records, _ := l.records()
+	now, lastWrite, slots := g.Clock.WallClock(), time.UnixMilli(g.machine.LogTime()), g.machine.Slots()
+	predecessors := append(records.loss.Predecessors, g.replica.Cluster())
+	p := resumePlan{
+		Time: now, Members: g.machine.Members(), Timing: g.JoinPlan.Timing,
+		Loss: dataLoss{GroupID: g.replica.Cluster(), Predecessors: predecessors[max(0, len(predecessors)-recordedMax):],
+			WasShard: slots != nil && (!slots.Suspended || records.loss.WasShard)},
+		SkippedRevisions: skippedRevisionsMin + skippedRevisionsPerMilli*uint64(max(0, now.Sub(lastWrite).Milliseconds())),
+		// A replica group gets what it has missed from its source.
+		DropsKeys: (d.DropsKeys || slices.Contains(g.Corrupted(), g.replica.ID())) && !g.machine.IsReplica(),
+	}
+	p.ScanSeed, _ = g.machine.Seed()
+	p.Loss.Reason = fmt.Sprintf("too few voters had all their data, so the group resumed at %s with that of %s: writes after revision %d "+
+		"(%s) may be lost",
+		now.UTC().Format(time.RFC3339), g.OwnAddresses.ClientAddress, g.revision(), lastWrite.UTC().Format(time.RFC3339))
+	if p.DropsKeys {
+		p.Loss.Reason += "; that member may have been far behind, so all keys that may be evicted were dropped"
+	}
+	return p.write(g.DataDir)
+}
+
+// RecoverForResume makes the directory that of a new group, if its node has decided to resume. The
+// caller must not hold the directory's lock. recoverDir takes it, and can continue after a crash.
+func RecoverForResume(dir string, now time.Time, recoverDir func(skippedRevisions uint64) error) error {
+	if !datadir.Has(dir, datadir.Resuming) {
+		return nil
+	}
+	for {
+		p, err := advanceResume(dir, now)
+		if p == nil || err != nil {
+			return err
+		}
+		if err = recoverDir(p.SkippedRevisions); errors.Is(err, datadir.ErrDamaged) {
+			err = datadir.MarkDamaged(dir, datadir.DamageReason(err))
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// advanceResume does the steps before and after the recovery. It returns a plan if that is due.
+func advanceResume(dir string, now time.Time) (*resumePlan, error) {
+	lock, err := datadir.Lock(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer lock.Close()
+	p, err := readResumePlan(dir)
+	if errors.Is(err, datadir.ErrDamaged) {
+		err = datadir.MarkDamaged(dir, datadir.DamageReason(err))
+	}
+	if p == nil || err != nil {
+		return nil, err
+	}
+	if datadir.Has(dir, datadir.Damaged) { // the node is no survivor after all
+		if len(p.Members) > 0 {
+			err = p.writeMembers(dir, p.Loss.GroupID)
+		}
+		return nil, errors.Join(err, datadir.Remove(dir, datadir.Unfinished, datadir.RaftBeforeRecover, datadir.Resuming))
+	}
+	id, _, err := replica.ReadIdentity(filepath.Join(dir, datadir.Raft))
+	isOldGroup := id.GroupID == p.Loss.GroupID
+	switch {
+	case !p.HasBegun && (!isOldGroup || now.Sub(p.Time).Abs() > resumeBeginMax):
+		return nil, datadir.Remove(dir, datadir.Resuming)
+	case datadir.Has(dir, datadir.Unfinished), err != nil:
+		return p, nil
+	case isOldGroup:
+		p.HasBegun = true
+		return p, errors.Join(datadir.Remove(dir, datadir.RaftBeforeRecover), p.write(dir))
+	}
+	return nil, errors.Join(p.writeMembers(dir, id.GroupID), datadir.Remove(dir, datadir.RaftBeforeRecover))
+}
+
+// FinishResume completes the first startup after a loss, and otherwise does nothing. dropKeys
+// deletes the keys that may be evicted.
+func (l *Lifecycle) FinishResume(dropKeys func() error) error {
+	g := l.g
+	p, err := readResumePlan(g.DataDir)
+	if l.hasLostAllData {
+		p = &resumePlan{HasBegun: true, Loss: dataLoss{Reason: "no member had data, so the group started empty at " +
+			g.Clock.WallClock().UTC().Format(time.RFC3339)}}
+	}
+	if p == nil || !p.HasBegun || err != nil {
+		return err
+	}
+	if p.DropsKeys {
+		if err := dropKeys(); err != nil {
+			return fmt.Errorf("drop the keys that may be out of date: %w", err)
+		}
+	}
+	p.Loss.GroupID = g.replica.Cluster()
+	text, _ := json.Marshal(p.Loss)
+	if err := l.record(lossRecord, text); err != nil {
+		return err
+	}
+	l.lossReason.Store(&p.Loss.Reason)
+	if err := g.SetAlarm(health.DataLoss, g.replica.ID(), true); err != nil {
+		return err
+	}
+	if err := g.replica.Base(); err != nil { // makes all that durable, and spares the others the dropped keys
+		return err
+	}
+	return datadir.Remove(g.DataDir, datadir.Resuming)
+}
+
+// ShardPredecessors returns the groups whose place in a cluster this one may take, since it has
+// resumed from them.
+func (l *Lifecycle) ShardPredecessors() []uint64 {
+	if r, _ := l.records(); r.loss.WasShard {
+		return r.loss.Predecessors
+	}
+	return nil
+}

@@ -1,0 +1,158 @@
+package members
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/redoubt-db/redoubt/internal/client"
+	"github.com/redoubt-db/redoubt/internal/health"
+	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
+	"github.com/redoubt-db/redoubt/replica"
+)
+
+const (
+	// reportWord makes RAFT HELLO include a lifecycle.Report. The address of a requester that
+	// expects a member there may follow. Releases before 0.7.0 ignore both.
+	reportWord  = "report"
+	contactsMax = 256 // of one survey; further ones count as silent
+)
+
+// survey fills in the answers of all contacts, and of those that the answers name.
+func (l *Lifecycle) survey(s *lifecycle.Situation) {
+	l.hellos = map[string]*HelloReply{}
+	for {
+		contacts := slices.DeleteFunc(s.Contacts(), func(contact string) bool { _, asked := l.hellos[contact]; return asked })
+		contacts = contacts[:min(len(contacts), contactsMax-len(s.Answers))]
+		if len(contacts) == 0 {
+			return
+		}
+		answers, hellos := make([]lifecycle.Answer, len(contacts)), make([]*HelloReply, len(contacts))
+		var all sync.WaitGroup
+		for i, contact := range contacts {
+			all.Go(func() {
+				var err error
+				if answers[i], hellos[i], err = l.ask(&s.Self, contact); err != nil {
+					answers[i] = failedAnswer(err)
+				}
+				answers[i].Contact = contact
+			})
+		}
+		all.Wait()
+		for i, contact := range contacts {
+			l.hellos[contact] = hellos[i]
+		}
+		s.Answers = append(s.Answers, answers...)
+	}
+}
+
+func failedAnswer(err error) lifecycle.Answer {
+	var network *net.OpError
+	if errors.As(err, &network) { // without the local port, which would make each reason a new one
+		err = network.Err
+	}
+	return lifecycle.Answer{Err: err.Error(), IsRefusal: isPermanent(err), IsQueued: strings.Contains(err.Error(), lifecycle.QueuedReason)}
+}
+
+// isPermanent reports whether retrying cannot change the answer, as with WRONGPASS.
+func isPermanent(err error) bool {
+	refusal := client.ErrorReply("")
+	return errors.As(err, &refusal) && !strings.HasPrefix(string(refusal), "LOADING") || errors.Is(err, errNotRedoubt)
+}
+
+func (l *Lifecycle) ask(self *lifecycle.Report, contact string) (a lifecycle.Answer, h *HelloReply, err error) {
+	g, key := l.g, ""
+	if g.Running() {
+		key = g.MemberPassword()
+	}
+	c, err := g.dial(g.ctx, key, contact)
+	if err != nil {
+		return a, nil, err
+	}
+	defer c.Close()
+	defer context.AfterFunc(g.ctx, func() { c.Close() })()
+	do := func(args ...string) (client.Reply, error) { return c.Do(dialMax, args...) }
+	request := []string{"RAFT", "HELLO", reportWord}
+	if self.ExpectsMembers() {
+		request = append(request, self.Address)
+	}
+	reply, err := do(request...)
+	if err == nil {
+		h, err = parseHello(reply)
+	}
+	if err == nil {
+		a.Report, err = reportOf(h, contact)
+	}
+	if err == nil && self.State == lifecycle.Damaged {
+		err = addRepairDetails(&a, do)
+	}
+	return a, h, err
+}
+
+// reportOf returns the report in an answer. For an older release it derives one.
+func reportOf(h *HelloReply, contact string) (r lifecycle.Report, err error) {
+	switch {
+	case h.Report != "":
+		if json.Unmarshal([]byte(h.Report), &r) != nil {
+			return r, errNotRedoubt
+		}
+		if !slices.Contains([]lifecycle.State{lifecycle.Empty, lifecycle.Damaged, lifecycle.Removed, lifecycle.Running}, r.State) {
+			r.State = lifecycle.Starting // an unknown state must not count as a loss
+		}
+	case h.State == stateForming:
+		r = lifecycle.Report{State: lifecycle.Empty, Address: contact, RunID: h.RunID, IsLegacy: true, MayFound: true}
+		for _, m := range h.Members {
+			r.Address, r.Found = h.Members[0].ClientAddress, append(r.Found, m.ClientAddress)
+		}
+		slices.Sort(r.Found)
+	default:
+		r = lifecycle.Report{State: lifecycle.Starting, Address: cmp.Or(h.member(h.NodeID).ClientAddress, contact),
+			RunID: cmp.Or(h.RunID, contact), GroupID: h.GroupID, NodeID: h.NodeID, IsLegacy: true}
+	}
+	r.HasLeader, r.IsServing = h.LeaderID != 0, h.KnowsCluster()
+	if r.HasLeader && r.State == lifecycle.Empty && h.AppliedIndex > 0 { // the data has arrived since the report was made
+		r.State = lifecycle.Starting
+	}
+	if r.State == lifecycle.Starting || r.HasLeader {
+		r.Members = nil
+		for _, m := range h.Members {
+			r.Members = append(r.Members, lifecycle.Member{ID: m.NodeID, Address: m.ClientAddress, IsLearner: m.Role == replica.Learner})
+		}
+	}
+	records := parseRecords(h.SharedDirectives, h.GroupID)
+	r.Predecessors, r.Former = records.loss.Predecessors, records.former
+	return r, nil
+}
+
+// addRepairDetails asks for the fields of an answer that only a damaged node needs.
+func addRepairDetails(a *lifecycle.Answer, do func(args ...string) (client.Reply, error)) error {
+	group, err := health.QueryGroup(do)
+	if err != nil && !a.HasLeader {
+		a.IsQueued = failedAnswer(err).IsQueued
+		return nil
+	}
+	for _, m := range group.Members {
+		id, _ := strconv.ParseUint(m.ID, 16, 64)
+		if m.Reachable {
+			a.Reachable = append(a.Reachable, id)
+		}
+		if m.Reachable && health.IsRaised(group.Alarms, Corrupt, m.ID) {
+			a.Corrupt = append(a.Corrupt, id)
+		}
+	}
+	return err
+}
+
+// member returns the member with an ID, or the zero value.
+func (h *HelloReply) member(node uint64) Member {
+	if i := slices.IndexFunc(h.Members, func(m Member) bool { return m.NodeID == node }); i >= 0 {
+		return h.Members[i]
+	}
+	return Member{}
+}

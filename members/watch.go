@@ -1,0 +1,157 @@
+package members
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
+)
+
+// leaderlessAfter is how long a running node is without a leader before it asks the others why.
+const leaderlessAfter = 500 * time.Millisecond
+
+// Watch makes the decisions of a running node, until Stop. It may call one of the two functions,
+// which should end the process. After restart, the next startup completes what was decided.
+func (l *Lifecycle) Watch(restart, exit func(reason string)) {
+	g := l.g
+	g.done.Go((&membershipWatch{Lifecycle: l}).run)
+	g.done.Go(func() {
+		hadLeaderAt := time.Now()
+		for interval := time.Duration(0); ; {
+			select {
+			case <-time.After(interval):
+			case <-g.replica.Changed():
+			case <-g.ctx.Done():
+				return
+			}
+			hadLeader := l.report.Load().HasLeader
+			s := l.runningSituation()
+			interval = decisionInterval
+			if hadLeader || s.Self.HasLeader {
+				hadLeaderAt = time.Now()
+			}
+			if s.Self.HasLeader && !s.Self.IsClaimed {
+				interval = roundInterval
+				l.onLeaderKnown(&s.Self)
+			}
+			if time.Since(hadLeaderAt) < leaderlessAfter && !l.isContested(&s) || g.IsStopping() {
+				continue
+			}
+			if l.act(l.decide(s), &s.Self, restart, exit) {
+				return
+			}
+		}
+	})
+}
+
+// isContested reports whether a node may have to give way to another group although it has a
+// leader.
+func (l *Lifecycle) isContested(s *lifecycle.Situation) bool {
+	l.g.mu.Lock()
+	defer l.g.mu.Unlock()
+	seesOtherGroup := slices.Contains(slices.Collect(maps.Values(l.g.helloErrsByAddress)), errForeign)
+	return s.Self.IsClaimed && (s.Self.Resumes || l.g.Conf.Bool("auto-repair")) || s.Self.Resumes && seesOtherGroup
+}
+
+func (l *Lifecycle) onLeaderKnown(self *lifecycle.Report) {
+	l.last = lifecycle.Decision{}
+	l.setWaitReason("")
+	l.g.loggedErrors.isNew("wait", nil)
+	if !l.g.IsStarting() { // it serves clients
+		l.isUnused.Store(false)
+	}
+	if !self.IsNew {
+		l.forgetCallers()
+	}
+	if asked := l.g.Clock.Mono(); self.Resumes {
+		l.g.replica.ReadIndex(func(err error) {
+			if err == nil {
+				l.currentNanos.Store(asked)
+			}
+		})
+	}
+}
+
+// runningSituation describes this node, and publishes its report.
+func (l *Lifecycle) runningSituation() (s lifecycle.Situation) {
+	g := l.g
+	r := lifecycle.Report{State: lifecycle.Starting, HasLeader: g.replica.Leader().Known}
+	records, isOpen := l.records()
+	if isOpen {
+		r.Predecessors, r.Former = records.loss.Predecessors, records.former
+		l.lossReason.Store(&records.loss.Reason)
+	}
+	end, isApplied := g.replica.LogEnd(!r.HasLeader)
+	membership, addresses := g.replica.Membership(), map[uint64]string{}
+	for _, m := range g.machine.Members() {
+		recent, _ := g.recentAddresses(m.NodeID)
+		addresses[m.NodeID] = m.ClientAddress
+		if m.NodeID != g.replica.ID() {
+			addresses[m.NodeID] = cmp.Or(recent.clientAddress, m.ClientAddress)
+		}
+	}
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(membership.Voters, membership.Learners, end.Voters)))) {
+		isLearner := !slices.Contains(membership.Voters, id)
+		r.Members = append(r.Members, lifecycle.Member{ID: id, Address: addresses[id], IsLearner: isLearner,
+			IsPromoting: isLearner && slices.Contains(end.Voters, id)})
+	}
+	r.LogTerm, r.LogIndex, r.LostTerm = end.Term, end.Index, end.LostTerm
+	isMember := slices.ContainsFunc(r.Members, func(m lifecycle.Member) bool { return m.ID == g.replica.ID() })
+	switch {
+	case !isOpen || !isApplied || slices.Contains(membership.Removed, g.replica.ID()):
+	case !isMember && (end.Index == 0 || g.Conf.Bool("resume-after-data-loss")): // nothing, or a part of its first copy
+		file, _ := readMembersFile(g.DataDir)
+		r.State, r.Members = lifecycle.Empty, file.lifecycleMembers()
+	default:
+		r.State = lifecycle.Running
+	}
+	s.Self, s.IsUnused = l.publish(r), l.isUnused.Load() && !g.IsStarting() && g.revision() == 0
+	for _, m := range r.Members {
+		h, isRecent := g.RecentStatus(m.ID)
+		s.IsDuplicate = s.IsDuplicate || isRecent && h.RequesterRole == roleDuplicate && h.LeaderID != 0
+	}
+	return s
+}
+
+// act carries out the decision of a running node, and reports whether that ends the process.
+func (l *Lifecycle) act(d lifecycle.Decision, self *lifecycle.Report, restart, exit func(reason string)) bool {
+	g := l.g
+	if g.IsStopping() || g.replica.Leader().Known && !self.HasLeader { // the decision is out of date
+		return false
+	}
+	var err error
+	switch d.Action {
+	case lifecycle.Refuse, lifecycle.RefuseCopy:
+		exit(l.refusal(d, self.NodeID).Error())
+		return true
+	case lifecycle.Discard:
+		err = l.beginDiscard(d, g.JoinPlan.WantsToVote)
+	case lifecycle.Resume:
+		err = l.beginResume(d)
+	default:
+		return false
+	}
+	if err != nil {
+		l.setWaitReason(d.Reason + ", but: " + err.Error())
+		return false
+	}
+	restart(d.Reason)
+	return true
+}
+
+// beginDiscard makes the next startup delete the log and the state, and join the group of d.Via.
+func (l *Lifecycle) beginDiscard(d lifecycle.Decision, wantsToVote bool) error {
+	if h := l.hellos[d.Via]; h != nil {
+		if err := l.g.checkSemantics(h); err != nil {
+			return err
+		}
+		if err := newMembersFile(h, wantsToVote, timingOf(l.g.Conf.View())).write(l.g.DataDir); err != nil {
+			return err
+		}
+	}
+	l.g.Log.Warn("This node discards its files, and starts again as a new member", "reason", d.Reason)
+	return datadir.BeginDiscard(l.g.DataDir)
+}

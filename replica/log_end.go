@@ -1,0 +1,31 @@
+package replica
+
+import "github.com/redoubt-db/redoubt/replica/internal/core"
+
+// LogEnd describes the last saved entry of a member's log.
+type LogEnd struct {
+	Term, Index uint64
+	LostTerm    uint64   // the last term of which a power loss may have taken entries, or 0
+	Voters      []uint64 // if the whole log were committed
+}
+
+// LogEnd returns the end of the log, and whether all of it that is known to be committed is
+// applied. It fills in Voters only on request, since that reads from the disk.
+func (r *Replica) LogEnd(withVoters bool) (end LogEnd, isApplied bool) {
+	r.mu.Lock()
+	status := r.core.Status()
+	r.mu.Unlock()
+	s := r.raftLog.Summary()
+	end = LogEnd{Term: s.Snapshot.Term, Index: s.Snapshot.Index, LostTerm: r.raftLog.LostTerm()}
+	if s.LastIndex > end.Index {
+		end.Term, end.Index = s.Terms.At(s.LastIndex), s.LastIndex
+	}
+	if withVoters {
+		members, err := core.MembershipAt(r.raftLog, end.Index)
+		if err != nil { // the log is being trimmed
+			return end, false
+		}
+		end.Voters = members.Voters
+	}
+	return end, status.AppliedIndex >= status.CommitIndex
+}
