@@ -267,6 +267,10 @@ func watchKeys(s *Session, args [][]byte) resp.Value {
 		return resp.Error("ERR WATCH inside MULTI is not allowed")
 	}
 	keys := argv.Clone(args[1:])
+	if s.transaction.missingKeys == nil {
+		s.transaction.missingKeys = s.svc.missingKeys.NewWatcher()
+	}
+	missing := s.transaction.missingKeys
 	var guards []sm.WatchGuard
 	op := readOp{db: s.db, args: keys, readsOnlyArgs: true, customRead: func(view *keyspace.View) resp.Value {
 		guards = make([]sm.WatchGuard, 0, len(keys))
@@ -276,6 +280,7 @@ func watchKeys(s *Session, args [][]byte) resp.Value {
 		if view.Need() != 0 { // the revisions may be wrong: the read is repeated, or fails
 			guards = nil
 		}
+		missing.Add(guards, s.svc.machine.Space().Store.View().Revision())
 		return resp.OK()
 	}}
 	op.onReply = func(resp.Value) bool {

@@ -143,3 +143,27 @@ func TestWatchAndWatchRevOfOneKey(t *testing.T) {
 		t.Errorf("the guards are %v, want one of WATCH and then two of WATCHREV", c.transaction.watchedKeys)
 	}
 }
+
+func TestWatchOfMissingKeyOutlastsCompaction(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	c, other := n.dial(t), n.dial(t)
+	for meanwhile, want := range map[string]string{
+		"SET other 1":                     "1) OK",
+		"SET k 1; DEL k":                  "(nil)",
+		"SADD k 1; SPOP k":                "(nil)",
+		"SET k 1; FLUSHALL":               "(nil)",
+		"SET a 1; RENAME a k; RENAME k a": "(nil)",
+	} {
+		c.Want("WATCH k", "OK")
+		for line := range strings.SplitSeq(meanwhile+"; INCR n; INCR n", ";") {
+			other.Run(line)
+		}
+		other.Run("COMPACT " + strings.TrimPrefix(other.Run("REVISION"), "(integer) "))
+		c.Run("MULTI")
+		c.Run("SET result 1")
+		if got := c.Run("EXEC"); got != want {
+			t.Errorf("after %s, EXEC = %s, want %s", meanwhile, got, want)
+		}
+	}
+}
