@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
@@ -66,6 +68,64 @@ func (b *bench) pageTimes(addr, leader string) (alone, contended string) {
 		writer.flush()
 	})
 	return alone, contended
+}
+
+// cacheScripts times the reads of two kinds of pages, which alternate. Both send pageGets reads one
+// after the other, and as many at once. A limited page first calls a rate limiter, sends the latter
+// in MULTI, and runs while a client of the leader keeps calling the limiter. A page with INCR for a
+// limiter and without MULTI shows what such writes cost any reader on shared CPUs.
+func (b *bench) cacheScripts() {
+	setting, measured := b.calibrateDelay(b.startNode(redisWithoutLog).Addr())
+	b.header("Reads of a page, with a round trip of "+duration(measured), "Bare", "With `INCR`", "With a script and `MULTI`", "Ratio to bare")
+	servers := b.startDelayed(redoubt+leases+replicated, setting)
+	other := b.dial(servers[0].Addr)
+	for key := range pageKeys {
+		other.queueSet(key, pageValueBytes)
+	}
+	other.flush()
+	limiters := [][]string{nil, {"INCR", "hits"}, {"EVALSHA", other.do("SCRIPT", "LOAD", limiterScript).Text, "1", "hits"}}
+	for i, name := range []string{"at the leader", "at a follower"} {
+		c := b.dial(servers[i].Addr)
+		var times [3][]time.Duration
+		for range b.rounds {
+			for kind, limiter := range limiters {
+				pages := func() {
+					for range b.scaled(30) {
+						times[kind] = append(times[kind], c.timePageReads(limiter, kind == 2))
+					}
+				}
+				if limiter == nil {
+					pages()
+				} else {
+					repeatDuring(pages, func() { other.do(limiter...) })
+				}
+			}
+		}
+		median := func(kind int) time.Duration { return slices.Sorted(slices.Values(times[kind]))[len(times[kind])/2] }
+		b.row(name, duration(median(0)), duration(median(1)), duration(median(2)), fmt.Sprintf("%.2f", float64(median(2))/float64(median(0))))
+	}
+}
+
+// timePageReads calls the limiter, unless it is nil, and returns the time of the reads after it.
+func (c *client) timePageReads(limiter []string, inMulti bool) time.Duration {
+	if limiter != nil {
+		c.do(limiter...)
+	}
+	began := time.Now()
+	for range pageGets {
+		c.do("GET", cacheKey(c.rng.IntN(pageKeys)))
+	}
+	if inMulti {
+		c.queue("MULTI")
+	}
+	for range pageGets {
+		c.queue("GET", cacheKey(c.rng.IntN(pageKeys)))
+	}
+	if inMulti {
+		c.queue("EXEC")
+	}
+	c.flush()
+	return time.Since(began)
 }
 
 // calibrateDelay finds the setting with which a proxy adds addedRoundTrip to a PING, and returns

@@ -36,6 +36,7 @@ var benchmarks = []benchmark{
 	{"three-nodes-resp", "throughput of the Redis protocol, compared with one node", (*bench).threeNodes, true},
 	{"memory", "resident memory, startup time and idle CPU use", (*bench).memory, true},
 	{"cache-page", "latency of a page, with slow links and fsyncs", (*bench).cachePage, true},
+	{"cache-scripts", "reads of a page with a scripted limiter and a read-only transaction", (*bench).cacheScripts, true},
 	{"cache-cpu", "cache-aside, compared with Redis", (*bench).cacheCPU, true},
 	{"cache-latency", "latency of a full cache at a fixed rate, compared with Redis", (*bench).cacheLatency, true},
 	{"cache-memory", "resident memory and misses of a full cache", (*bench).cacheMemory, true},
