@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"flag"
 	"fmt"
 	"os/exec"
 	"strconv"
@@ -11,8 +10,6 @@ import (
 
 	"github.com/redoubt-db/redoubt/test/process"
 )
-
-var slowAlarms = flag.Bool("slow-alarms", false, "test the alarms that take half a minute")
 
 // untilStatus polls until redoubt status prints all texts.
 func (r *rig) untilStatus(n *Node, texts ...string) {
@@ -30,9 +27,7 @@ func (r *rig) untilStatus(n *Node, texts ...string) {
 
 // TestFrozenSource stops the process of a replica group's source, whose connections stay open.
 func TestFrozenSource(t *testing.T) {
-	if !*slowAlarms {
-		t.Skip("it takes long; use -slow-alarms")
-	}
+	t.Parallel()
 	for name, command := range map[string]string{"Redis": process.Redis, "Redoubt": program + " --port {port} --dir {dir}"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -12,9 +12,7 @@ import (
 // TestStatusNamesWhatClientsWaitFor asks a node that pauses all commands, and that needs a
 // password.
 func TestStatusNamesWhatClientsWaitFor(t *testing.T) {
-	if !*slowAlarms {
-		t.Skip("it takes a quarter of a minute: use -slow-alarms")
-	}
+	t.Parallel()
 	r := newRig(t, "--requirepass", "secret")
 	n := r.add()
 	r.must(n.Start())

@@ -17,9 +17,6 @@ var fullCacheTime = flag.Duration("full-cache", 0, "how long TestFullCacheRaises
 
 // The node is refusing connections, and writes that could never fit. Only the first is its problem.
 func TestRefusedClientsRaiseAnAlarm(t *testing.T) {
-	if !*slowAlarms {
-		t.Skip("it takes a quarter of a minute: use -slow-alarms")
-	}
 	t.Parallel()
 	r := form(t, 1, "--maxmemory", "1mb", "--maxmemory-policy", "allkeys-lru")
 	n := r.Nodes[0]
@@ -59,9 +56,6 @@ func TestCacheThatCannotEvictRaisesAnAlarm(t *testing.T) {
 
 // Each sync takes longer than the clients wait, so writes make progress and no error is sent.
 func TestClientsThatGiveUpRaiseAnAlarm(t *testing.T) {
-	if !*slowAlarms {
-		t.Skip("it takes a quarter of a minute: use -slow-alarms")
-	}
 	t.Parallel()
 	n := newRig(t).add()
 	n.Prefix = "env REDOUBT_TEST_SYNC_DELAY=1s"

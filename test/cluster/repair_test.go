@@ -136,9 +136,6 @@ func TestTwoDamagedMembersDiscardNothing(t *testing.T) {
 }
 
 func TestMembersAreRepairedOneAtATime(t *testing.T) {
-	if !*slowAlarms {
-		t.Skip("it takes a quarter of a minute: use -slow-alarms")
-	}
 	t.Parallel()
 	r := formRepairable(t, 5)
 	first, second := r.Nodes[3], r.Nodes[4]

@@ -11,9 +11,7 @@ import (
 
 // The third node announces a Raft port on which nothing listens.
 func TestMemberThatGetsNoEntries(t *testing.T) {
-	if !*slowAlarms {
-		t.Skip("it takes a quarter of a minute: use -slow-alarms")
-	}
+	t.Parallel()
 	r := form(t, 3)
 	cutOff := r.Nodes[2]
 	closed := process.MustPort(r.t)
