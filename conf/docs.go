@@ -17,7 +17,7 @@ func Markdown() string {
 		"versions of Redis, or only Valkey or KeyDB have. Their other names for directives of this table, such as `primaryauth`, work " +
 		"too.\n\nIf a file has no `bind`, the node listens on all addresses, as redis-server does. Without a file it listens on the " +
 		"loopback. Files may be UTF-8 or UTF-16, with LF, CRLF or CR line ends.\n")
-	title, details := "", ""
+	title := ""
 	var accepted []Directive
 	for _, d := range Directives() {
 		if d.Meaning == AcceptedWithNotice {
@@ -26,26 +26,20 @@ func Markdown() string {
 		}
 		if d.Section != title {
 			title = d.Section
-			fmt.Fprintf(&b, "%s\n## %s\n\n| Directive | Default | Scope | Meaning |\n|---|---|---|---|\n", details, title)
-			details = ""
+			fmt.Fprintf(&b, "\n## %s\n\n| Directive | Default | Scope | Meaning |\n|---|---|---|---|\n", title)
 		}
-		details += d.row(&b, d.Summary)
+		d.row(&b, d.Summary)
 	}
-	b.WriteString(details + "\n## Accepted without effect\n\nCONFIG GET shows these as Redis does. A node that starts with another value " +
+	b.WriteString("\n## Accepted without effect\n\nCONFIG GET shows these as Redis does. A node that starts with another value " +
 		"logs a notice.\n\n| Directive | Default | Scope | Reason |\n|---|---|---|---|\n")
-	details = ""
 	for _, d := range accepted {
-		details += d.row(&b, d.Why)
+		d.row(&b, d.Why)
 	}
-	return b.String() + details
+	return b.String()
 }
 
-// cellMax is the length of the longest text in a table cell.
-const cellMax = 200
-
-// row writes the directive's table row. Of a long description the row gets the first sentence, and
-// the rest is returned as a paragraph for after the table.
-func (d *Directive) row(b *strings.Builder, sentence string) (paragraph string) {
+// row writes the directive's table row.
+func (d *Directive) row(b *strings.Builder, sentence string) {
 	name := "`" + d.Name + "`"
 	for _, alias := range d.Aliases {
 		name += ", `" + alias + "`"
@@ -66,9 +60,5 @@ func (d *Directive) row(b *strings.Builder, sentence string) (paragraph string) 
 	if len(d.Values) > 0 {
 		sentence += " Values: " + strings.Join(d.Values, ", ") + "."
 	}
-	if first, rest, found := strings.Cut(sentence, ". "); found && len(sentence) > cellMax {
-		sentence, paragraph = first+". See below.", fmt.Sprintf("\n**`%s`:** %s\n", d.Name, rest)
-	}
 	fmt.Fprintf(b, "| %s | `%s` | %s | %s |\n", name, text, strings.Join(marks, ", "), sentence)
-	return paragraph
 }

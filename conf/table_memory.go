@@ -68,7 +68,7 @@ func memoryDirectives() []Directive {
 		{Name: "lazyfree-lazy-user-flush", Kind: Bool, Default: "no", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
 			Why: whyLazyfree},
 		{Name: "activerehashing", Kind: Bool, Default: "yes", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
-			Why: "The index is a tree, which is never rehashed."},
+			Why: "The index's hash table grows in small steps, as keys are added."},
 		{Name: "jemalloc-bg-thread", Kind: Bool, Default: "yes", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice, Why: whyDefrag},
 		{Name: "activedefrag", Kind: Bool, Default: "no", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice, Why: whyDefrag},
 		{Name: "active-defrag-cycle-min", Kind: Integer, Min: 1, Max: 99, Default: "1", Scope: Node, Mutable: true,
