@@ -290,7 +290,18 @@ const usage = `Usage: redoubt [/path/to/redis.conf] [options] [-]
        redoubt --defaults [options] -- ... (a file and later options win over these)
        redoubt version (or -v, --version)
        redoubt help [TOOL] (or -h, --help)
-       redoubt status | backup | check | restore | recover | repair | import | export | add-shards [--help]
+       redoubt TOOL [options]
+
+Tools:
+       status      show the health, alarms and members of a running group
+       backup      write a backup file, from a running member or a stopped one's directory
+       check       verify a backup file or a continuous backup
+       restore     create a new group from a backup
+       recover     turn one member's directory into a new group, after a majority was lost
+       repair      let a damaged member copy the data again from its healthy group
+       import      create a data directory from the files of Redis or etcd
+       export      write a snapshot file for etcd
+       add-shards  add groups to a cluster of shards
 
 Examples:
        redoubt (a durable node on 127.0.0.1:6379, data in ./redoubt-data)

@@ -19,6 +19,11 @@ func TestCommitOfAModule(t *testing.T) {
 }
 
 func TestPackageNamesAllTools(t *testing.T) {
+	for _, tool := range tools() {
+		if !strings.Contains(usage, "  "+tool.name+"  ") {
+			t.Errorf("--help has no line for %s", tool.name)
+		}
+	}
 	for file, form := range map[string]string{
 		"redoubt.1": ".B TOOL\n", "completion/redoubt.bash": "TOOL", "completion/_redoubt": `TOOL\:`, "completion/redoubt.fish": "-a TOOL ",
 	} {
