@@ -299,7 +299,7 @@ Tools:
        restore     create a new group from a backup
        recover     turn one member's directory into a new group, after a majority was lost
        repair      let a damaged member copy the data again from its healthy group
-       import      create a data directory from the files of Redis or etcd
+       import      load the data of Redis or etcd
        export      write a snapshot file for etcd
        add-shards  add groups to a cluster of shards
 
