@@ -42,13 +42,17 @@ type chunkDirectory struct {
 
 const (
 	deadRecordsMinDefault = 64 << 10 // this many dead records may always stay on disk
-	deadRecordRatio       = 3        // beyond that, one in this many records may be dead
+	deadPercentMax        = 33       // of all records, beyond that
+	// In a full cache every other record is a tombstone, and a live record is soon evicted, so that
+	// rewriting it is wasted. A larger share would make startup read too many dead records.
+	cacheDeadPercentMax   = 66
 	smallChunksMaxDefault = 64 << 10 // this many chunks may be small
 	// beyond that, the mean number of records in a chunk is at least this; a chunk takes 32 bytes
 	// of memory
 	chunkRecordsMeanMin    = 2
 	chunkRecordsMinDefault = 3  // fewer records get their own rows, which use no memory, unless one of them shadows others
 	recordsPerClean        = 64 // a batch cleans one chunk, plus one for this many records written and freed
+	chunksPerSeek          = 16 // are cleaned together, unless that is more than one in this many
 	deletedChunksMin       = 1024
 )
 
@@ -130,9 +134,12 @@ func (d *chunkDirectory) trim() {
 }
 
 // needsCleaning reports whether the oldest chunk has to be cleaned.
-func (d *chunkDirectory) needsCleaning(o *Options) bool {
-	small := d.list.len - d.deletedChunkCount
-	return d.deadRecordCount > max(o.deadRecordsMin, d.recordCount/deadRecordRatio) ||
+func (d *chunkDirectory) needsCleaning(o *Options, isCache bool) bool {
+	small, percent := d.list.len-d.deletedChunkCount, deadPercentMax
+	if isCache {
+		percent = cacheDeadPercentMax
+	}
+	return d.deadRecordCount > max(o.deadRecordsMin, d.recordCount*percent/100) ||
 		small > max(o.smallChunksMax, d.recordCount/chunkRecordsMeanMin)
 }
 
@@ -226,13 +233,24 @@ func (b *Batch) removeOldestDead() {
 // clean rewrites the live records of the oldest chunks as r rows if too many dead records remain on
 // disk. A batch cleans in proportion to its other work, so that no batch takes long, and stops
 // after large records.
-func (b *Batch) clean() error {
+func (b *Batch) clean() (err error) {
 	s, published := b.store, b.store.publishedRev.Load()
-	q := &s.chunks
-	for left := 1 + b.recordCount/recordsPerClean; left > 0 && q.needsCleaning(&s.o) && q.list.ref(0).firstRevMain <= published &&
-		b.pebbleBatch.Len() <= s.o.pebbleBatchBytesMax; left-- {
+	q, isCache := &s.chunks, s.separatesValues()
+	if !q.needsCleaning(&s.o, isCache) {
+		return nil
+	}
+	rows, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{'c'}, UpperBound: []byte{'c' + 1}})
+	if err != nil {
+		return err
+	}
+	defer func() { err = cmp.Or(err, rows.Close()) }()
+	countMin, countMax := min(chunksPerSeek, q.list.len/chunksPerSeek), 1+b.recordCount/recordsPerClean
+	for n := 0; n < countMin || n < countMax && q.needsCleaning(&s.o, isCache); n++ {
+		if q.frontier() > published || b.pebbleBatch.Len() > s.o.pebbleBatchBytesMax {
+			break
+		}
 		c := q.list.ref(0)
-		if err := b.rewriteLive(c); err != nil {
+		if err := b.rewriteLive(rows, c); err != nil {
 			return fmt.Errorf("clean chunk %v: %w", c.first(), err)
 		}
 		b.removeChunk(c)
@@ -241,13 +259,12 @@ func (b *Batch) clean() error {
 	return nil
 }
 
-func (b *Batch) rewriteLive(c *recordChunk) error {
-	var buf [rowKeyLen]byte
-	row, closer, err := b.store.db.Get(appendRowKey(buf[:0], 'c', c.first()))
-	if err != nil {
-		return err
+func (b *Batch) rewriteLive(rows *pebble.Iterator, c *recordChunk) error {
+	key := appendRowKey(make([]byte, 0, rowKeyLen), 'c', c.first())
+	if !rows.SeekGE(key) || !slices.Equal(rows.Key(), key) {
+		return cmp.Or(rows.Error(), errNoRow)
 	}
-	return cmp.Or(b.writeRecords(c, row, (*Batch).movedRow), closer.Close())
+	return b.writeRecords(c, rows.Value(), (*Batch).movedRow)
 }
 
 // movedRow begins the new row of a record whose chunk is deleted in the same batch.

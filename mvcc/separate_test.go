@@ -65,3 +65,38 @@ func TestDamagedBlobFile(t *testing.T) {
 		}
 	}
 }
+
+// Half of the records die. A store rewrites the others, and a cache waits for their eviction. Both
+// clean once nearly all are dead.
+func TestCacheCleansLater(t *testing.T) {
+	for _, isCache := range []bool{false, true} {
+		s, err := Open(Options{Dir: "store", FS: vfs.NewMem(), UseGoHeap: true, deadRecordsMin: 1})
+		if err == nil && isCache {
+			err = s.SeparateValues()
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		deadAfter := func(overwrites int) int {
+			for i := range 100 {
+				apply(t, s, func(tx *Tx) {
+					for j := range 20 {
+						key := []byte{byte(overwrites), byte(i), byte(j)}
+						for range 1 + overwrites {
+							tx.Put(1, key, KeyAttrs{Type: String}, key)
+						}
+					}
+				})
+				apply(t, s, func(tx *Tx) {
+					_ = tx.Compact(s.Revision()) // that revision is new
+					tx.CompactStep(1000)
+				})
+			}
+			return s.chunks.deadRecordCount
+		}
+		if half, most := deadAfter(1), deadAfter(9); half == 2000 != isCache || most > 1000 {
+			t.Errorf("cache = %t: %d and then %d dead records are on disk", isCache, half, most)
+		}
+		s.Close()
+	}
+}
