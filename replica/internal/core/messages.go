@@ -24,8 +24,14 @@ func (c *Core) Receive(now time.Duration, messages []raftmsg.Message) {
 		return
 	}
 	messages = slices.DeleteFunc(messages, func(m raftmsg.Message) bool { return !c.isWellFormed(&m) })
+	hasProposal := false
 	for i := range messages {
-		c.observe(&messages[i])
+		m := &messages[i]
+		hasProposal = hasProposal || m.Type == raftmsg.Propose
+		// The answer to a probe must not overtake a proposal. Its sender probes again.
+		if !hasProposal || m.Type != raftmsg.Ping || m.Hint != raftmsg.LinkProbe {
+			c.observe(m)
+		}
 	}
 	messages = c.tracker.Received(messages)
 	for i := range messages {

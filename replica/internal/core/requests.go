@@ -26,13 +26,18 @@ var (
 // proposal is an entry of this process that has not been applied.
 type proposal struct {
 	key      uint64
-	deadline time.Duration
+	deadline time.Duration // of the next call of mayStillArrive
 	done     func(error)
+
+	term                  uint64
+	timeoutAt, probeUntil time.Duration
+	// indexMax is the end of the leader's log after it had the proposal; 0 while that is not known.
+	indexMax uint64
 }
 
 // Propose passes the data of an entry to the leader, once. Its key must be unique, and the data
 // must not change. The proposal finishes without an error when this member has applied the entry,
-// with ErrDropped if no member ever will, and with ErrUnknown after the timeout.
+// with ErrDropped if no member ever will, and with ErrUnknown if it seems lost after the timeout.
 func (c *Core) Propose(now time.Duration, data []byte, timeout time.Duration, done func(error)) {
 	c.now = now
 	entries := [...]raftmsg.Entry{{Data: data}}
@@ -40,7 +45,8 @@ func (c *Core) Propose(now time.Duration, data []byte, timeout time.Duration, do
 		c.finish(done, ErrDropped)
 		return
 	}
-	c.proposals = append(c.proposals, proposal{entries[0].Key(), now + timeout, done})
+	c.proposals = append(c.proposals, proposal{key: entries[0].Key(), deadline: now + timeout, done: done, term: c.state.Term,
+		timeoutAt: now + timeout, probeUntil: now + probedTimeouts*timeout})
 	c.process()
 }
 
@@ -148,6 +154,11 @@ func (c *Core) finishReads() {
 }
 
 func (c *Core) expireRequests() {
+	for i := range c.proposals {
+		if p := &c.proposals[i]; c.now >= p.deadline && c.mayStillArrive(p) {
+			p.deadline = c.now + c.cfg.HeartbeatInterval
+		}
+	}
 	c.proposals = slices.DeleteFunc(c.proposals, func(p proposal) bool {
 		if c.now < p.deadline {
 			return false

@@ -121,8 +121,9 @@ func (c *Core) sendLinkMessage(to uint64, m raftmsg.Message) {
 func (c *Core) receiveLinkMessage(from *peer, m *raftmsg.Message) {
 	switch l := &c.link; m.Hint {
 	case raftmsg.LinkProbe:
-		c.sendLinkMessage(from.id, raftmsg.Message{Hint: raftmsg.LinkEcho, Index: m.Index})
+		c.sendLinkMessage(from.id, raftmsg.Message{Hint: raftmsg.LinkEcho, Index: m.Index, LogTerm: c.state.Term, Commit: c.lastIndex})
 	case raftmsg.LinkEcho:
+		c.boundProposals(m)
 		if sentAt := time.Duration(m.Index); l.since <= sentAt && sentAt <= c.now {
 			from.probes = probeTimes{hasAnswered: true, took: c.now - sentAt}
 			c.offerIfFaster()

@@ -34,7 +34,7 @@ const (
 // package readindex cannot decode, so releases before 0.6.0 ignore these messages.
 const (
 	LinkProbe   = iota + 1 // travels with the entries; Index is the time at its sender
-	LinkEcho               // repeats that Index
+	LinkEcho               // repeats that Index; LogTerm and Commit are the sender's term and last entry
 	LinkRequest            // asks a voter to probe the others with Index bytes, within Commit nanoseconds
 	LinkOffer              // a quorum has answered in that time; LogTerm is the sender's term
 )
