@@ -7,11 +7,13 @@ import (
 
 // The garbage collector lets the heap grow by a percentage of its live size. Data that stays on the
 // heap would raise that allowance, although it has few pointers and adds little work to a
-// collection. So the percentage is lowered by the share of such data.
+// collection. So the percentage is lowered by the share of such data. The same holds for the copies
+// of large values on their way through the log and the store.
 
 const (
 	gcPercentMin      = 8        // a sudden large request must not cause too many collections
 	otherHeapBytesMin = 16 << 20 // the last collection may not have seen all of the data yet
+	usualBufferBytes  = 48 << 20 // without pointers, in a node that gets no large values
 )
 
 // SetGCPercent is debug.SetGCPercent for the part of the heap that is not data.
@@ -33,11 +35,13 @@ func SetHeapDataBytes(bytes int64) {
 
 func applyGCPercent() {
 	percent := heap.basePercent
-	if percent > 0 && heap.dataBytes > 0 {
-		live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-		metrics.Read(live)
-		other := max(int64(live[0].Value.Uint64())-heap.dataBytes, otherHeapBytesMin)
-		percent = max(percent*other/(other+heap.dataBytes), gcPercentMin)
+	if percent > 0 {
+		samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}}
+		metrics.Read(samples)
+		live, withPointers := int64(samples[0].Value.Uint64()), int64(samples[1].Value.Uint64())
+		data := max(heap.dataBytes, live-withPointers-usualBufferBytes)
+		other := max(live-data, otherHeapBytesMin)
+		percent = max(percent*other/(other+data), gcPercentMin)
 	}
 	if percent != heap.appliedPercent {
 		heap.appliedPercent = percent

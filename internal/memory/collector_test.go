@@ -17,3 +17,14 @@ func TestHeapDataAllowsNoMoreGarbage(t *testing.T) {
 		}
 	}
 }
+
+func TestLargeBuffersAllowNoMoreGarbage(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(100))
+	buffers := make([]byte, 4*usualBufferBytes)
+	runtime.GC()
+	SetGCPercent(80)
+	if got := debug.SetGCPercent(100); got < 19 || got > 22 {
+		t.Errorf("the percentage is %d, want about 20", got)
+	}
+	runtime.KeepAlive(buffers)
+}

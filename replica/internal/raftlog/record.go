@@ -37,7 +37,7 @@ func (b *recordBuilder) body() []byte { return b.buf[recordHeaderLen:] }
 // grow ensures capacity for n more bytes.
 func (b *recordBuilder) grow(n int) {
 	if need := len(b.buf) + n; need > cap(b.buf) {
-		grown := make([]byte, len(b.buf), need+need/4)
+		grown := make([]byte, len(b.buf), need+min(need, keepBuffer)/4)
 		copy(grown, b.buf)
 		b.buf = grown
 	}

@@ -177,7 +177,7 @@ func FuzzFrames(f *testing.F) {
 		in, rest := framesOf(t, &pieces{wire, 1}), wire
 		for {
 			method, payload, err := in.read()
-			if cap(in.largeFrameBuf) > max(2*len(wire), largeFirst) {
+			if cap(in.largeFrameBuf) > max(largeGrowth*len(wire), largeFirst) {
 				t.Fatalf("%d bytes were made room for, of %d", cap(in.largeFrameBuf), len(wire))
 			}
 			if err != nil {

@@ -13,9 +13,10 @@ import (
 
 const (
 	// readBuffer holds a message with some hundred requests, which is then decoded in place.
-	readBuffer = 128 << 10
-	largeFirst = 1 << 20 // initial buffer of a larger payload, before any of it has arrived
-	largeKeep  = 3 << 20 // a larger buffer is not kept for the next one
+	readBuffer  = 128 << 10
+	largeFirst  = 1 << 20 // initial buffer of a larger payload, before any of it has arrived
+	largeGrowth = 32      // doubling would leave more garbage than the payload is long
+	largeKeep   = 3 << 20 // a larger buffer is not kept for the next one
 
 	// How long to wait for the next frame, and for more of one. The sender closes a connection
 	// after two minutes without messages.
@@ -152,12 +153,12 @@ func (f *frameReader) payload(h frameHeader) ([]byte, error) {
 	return f.readLarge(int(h.payloadBytes))
 }
 
-// readLarge reads a payload that does not fit the buffer. It allocates at most twice the bytes that
-// have arrived.
+// readLarge reads a payload that does not fit the buffer. It allocates at most largeGrowth times
+// the bytes that have arrived.
 func (f *frameReader) readLarge(size int) ([]byte, error) {
 	b := f.largeFrameBuf[:0]
 	for len(b) < size {
-		capacity := min(size, max(2*len(b), largeFirst, cap(b)))
+		capacity := min(size, max(largeGrowth*len(b), largeFirst, cap(b)))
 		if cap(b) < capacity {
 			b = append(make([]byte, 0, capacity), b...)
 		}
