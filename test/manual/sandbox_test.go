@@ -55,6 +55,7 @@ type sandbox struct {
 	ports        map[string]string // by the address on the page
 	replacements []string          // pairs of old and new text
 	servers      []*process.Server // those that became ready, and that no step has stopped
+	forming      []*process.Server // wait for the rest of their initial-cluster
 	interrupts   []func()          // each ends a background process
 	client       *corpus.Client    // nil before the first request
 }
@@ -212,7 +213,8 @@ func (s *sandbox) launch(args []string) error {
 	return cmd.Start()
 }
 
-// serve starts a server, and waits until it is ready.
+// serve starts a server, and waits until it is ready. Those of an initial-cluster become ready
+// together.
 func (s *sandbox) serve(args []string) error {
 	server, err := process.Launch("env", 0, s.dir, args...)
 	must(s.t, err)
@@ -222,10 +224,18 @@ func (s *sandbox) serve(args []string) error {
 			s.t.Logf("%s\n%s", args[len(args)-1], server.Tail())
 		}
 	})
-	if err := server.WaitReady(timeout); err != nil {
-		return err
+	starting := append(s.forming, server)
+	if _, list, _ := strings.Cut(args[len(args)-1], "--initial-cluster "); len(starting) <= strings.Count(list, ",") {
+		s.forming = starting
+		return nil
 	}
-	s.servers = append(s.servers, server)
+	s.forming = nil
+	for _, server := range starting {
+		if err := server.WaitReady(timeout); err != nil {
+			return err
+		}
+	}
+	s.servers = append(s.servers, starting...)
 	return nil
 }
 
