@@ -20,8 +20,8 @@ const (
 	// pipelineGrace is how long a draining session may continue with a pipeline or transaction that
 	// it has begun. Many clients repeat a whole pipeline if one of its replies is missing.
 	pipelineGrace = 250 * time.Millisecond
-	// pipelineGap is the silence that ends a pipeline. It exceeds TCP's delayed acknowledgement, for
-	// which a client with Nagle's algorithm waits.
+	// pipelineGap is the silence that ends a pipeline. It exceeds TCP's delayed acknowledgement,
+	// for which a client with Nagle's algorithm waits.
 	pipelineGap = 60 * time.Millisecond
 	// halfClosedMax is how long a client gets to close its end, once all replies are sent.
 	halfClosedMax = 500 * time.Millisecond

@@ -71,7 +71,9 @@ func TestDrainClosesClientThatNeverCloses(t *testing.T) {
 }
 
 func TestNeedsSingleMaster(t *testing.T) {
-	for version, want := range map[string]bool{"2.8.57": false, "2.8.58.1234": true, "2.9.17": true, "2.9.18": false, "2.10.1": false, "": false} {
+	for version, want := range map[string]bool{
+		"2.8.57": false, "2.8.58.1234": true, "2.9.17": true, "2.9.18": false, "2.10.1": false, "": false,
+	} {
 		if needsSingleMaster(version) != want {
 			t.Errorf("needsSingleMaster(%q) = %v", version, !want)
 		}
