@@ -69,8 +69,10 @@ upgrade: ## Test a rolling upgrade from the last release. PREVIOUS=0.2.0
 # Histories are checked after each ROUND, and those that fail are kept in FOLDER.
 # ONLY="kill,power" chooses faults and WORK="queues,leases" workloads, by parts of their names.
 # OPTIONS="--durability replicated" are more arguments for every node. With MIXED=0.4.0 some members run that release.
+# CACHE=true wipes, replaces and partitions members with dist/cache.conf instead. SECURE=true adds TLS and a password to that.
 chaos: ## Inject faults of processes, networks, disks and clocks into real nodes. DURATION=1h SEED=7 SHARDS=true
-	$(CAMPAIGN) ./test/chaos -run 'TestChaos|Check' -args -duration $(DURATION) -round $(or $(ROUND),4m) -interval $(or $(INTERVAL),2s) \
+	$(CAMPAIGN) ./test/chaos -run '$(if $(filter true,$(CACHE)),Ephemeral,TestChaos|Check)' \
+		-args -cache=$(or $(CACHE),false) -secure=$(or $(SECURE),false) -duration $(DURATION) -round $(or $(ROUND),4m) -interval $(or $(INTERVAL),2s) \
 		-seed $(SEED) -only "$(ONLY)" -work "$(WORK)" -folder "$(FOLDER)" -shards=$(or $(SHARDS),false) -replica=$(or $(REPLICA),false) \
 		-large "$(LARGE)" -backup=$(or $(BACKUP),true) -options "$(OPTIONS)" -mixed "$(MIXED)" -old "$(OLD)"
 

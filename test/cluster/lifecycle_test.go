@@ -1,0 +1,106 @@
+package cluster
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/wire"
+)
+
+func (r *rig) loseDisks(nodes ...*Node) {
+	r.t.Helper()
+	for _, n := range nodes {
+		n.Kill()
+		r.must(errors.Join(os.RemoveAll(n.Dir), os.Mkdir(n.Dir, 0o700)))
+	}
+}
+
+func TestSurvivorResumesOnlyWithTheDirective(t *testing.T) {
+	t.Parallel()
+	r := form(t, 3, "--maxmemory-policy", "volatile-lru").makeRepairable()
+	survivor, lost := r.Nodes[0], r.Nodes[1:]
+	r.dialogue(survivor).says("SET cached v EX 1000", "OK", "ACL SETUSER app on >pw", "OK", "CONFIG SET hash-max-listpack-entries 7", "OK")
+	survivor.Kill() // so it cannot know what it has missed
+	r.loseDisks(lost...)
+	r.must(survivor.Launch())
+	for _, n := range lost {
+		r.must(n.Launch("--join", survivor.Addr(), "--resume-after-data-loss", "yes"))
+	}
+	reason := survivor.Addr() + " lacks resume-after-data-loss"
+	for _, n := range r.Nodes[:2] {
+		process.Await(t, n.Name+" gives the reason in LOADING, its log and redoubt status", func() bool {
+			if reply, _ := n.Do("GET", "k"); !strings.Contains(reply.Text, reason) || !strings.Contains(n.Srv.Tail(), reason) {
+				return false
+			}
+			status, _ := exec.Command(r.Binary, "status", "--from", n.Addr()).CombinedOutput()
+			return strings.Contains(string(status), reason)
+		})
+	}
+
+	r.expect(survivor, "OK", "CONFIG", "SET", "resume-after-data-loss", "yes")
+	r.must(lost[0].Srv.WaitReady(r.Timeout))
+	r.must(r.AwaitVoters(3))
+	r.awaitAlarmText(lost[0], "keys that may be evicted were dropped", true)
+	r.dialogue(lost[0]).says("GET k", "v", "GET cached", "nil", "ACL USERS", "<app default>",
+		"CONFIG GET hash-max-listpack-entries", "<hash-max-listpack-entries 7>", "REVISION", `\d{10}`, "AT 2 GET k", "COMPACTED.*",
+		"RAFT ALARM DISARM DATALOSS", "1")
+	r.dialogue(survivor).says("CONFIG GET auto-repair", "<auto-repair no>")
+	r.must(r.SameState())
+}
+
+func TestResumedReplicaGroupKeepsItsSource(t *testing.T) {
+	t.Parallel()
+	source, r := form(t, 1).Nodes[0], form(t, 2, "--resume-after-data-loss", "yes")
+	survivor, lost := r.Nodes[0], r.Nodes[1]
+	r.expect(source, "OK", "SET", "k", "before")
+	r.expect(survivor, "OK", "REPLICAOF", source.Host, strconv.Itoa(source.Port))
+	r.untilSays(survivor, "before", "GET", "k")
+	r.loseDisks(lost)
+	r.expect(source, "OK", "SET", "k", "after")
+	r.must(lost.Start("--join", survivor.Addr()))
+	r.untilSays(lost, "after", "GET", "k")
+	r.refused(lost, "READONLY", "SET", "k", "own")
+}
+
+// The copy has no masterauth, so it learns what it is only when it runs with the members' key.
+func TestCopyOfARunningMemberIsRefused(t *testing.T) {
+	t.Parallel()
+	r := formRepairable(t, 3)
+	original, staging := r.Nodes[1], r.add()
+	c := wire.MustDial(t, original.Addr())
+	c.MustDo(t, "CONFIG", "SET", "requirepass", "secret")
+	c.MustDo(t, "RAFT", "SNAPSHOT")
+	original.Pause()
+	r.must(os.CopyFS(staging.Dir, os.DirFS(original.Dir)))
+	original.Resume()
+	expectRefusal := func() {
+		t.Helper()
+		if err := staging.Start(); err == nil || !strings.Contains(err.Error(), "is a copy of") {
+			t.Fatalf("the copy starts with %v", err)
+		}
+	}
+	expectRefusal()
+	c.MustDo(t, "SET", "k", "production")
+	original.Kill()
+	expectRefusal()
+	r.must(r.tool("recover", "--dir", staging.Dir))
+	r.must(staging.Start())
+}
+
+func TestEmptyFounderReturnsToItsGroup(t *testing.T) {
+	t.Parallel()
+	r := form(t, 3, "--resume-after-data-loss", "yes").makeRepairable()
+	founder, other := r.Nodes[0], r.Nodes[1]
+	id := r.nodeID(founder)
+	r.loseDisks(founder)
+	r.must(founder.Launch())
+	process.Await(t, "the founder has the data", func() bool { reply, _ := founder.Do("GET", "k"); return reply.Text == "v" })
+	for _, line := range []string{`removed from the group" member=` + id, `joined the group" member=` + r.nodeID(founder)} {
+		process.Await(t, "another member logs "+line, func() bool { return strings.Contains(other.Srv.Tail(), line) })
+	}
+}
