@@ -25,7 +25,10 @@ func (svc *Service) Hooks(o sm.Options) sm.Options {
 		applied(node, incarnation, number)
 	}
 	o.MonotonicNanos, o.OnSlowCommand = svc.clock.Mono, svc.onSlowCommand
-	o.OnAllApplied = svc.applyNotifications.flush
+	o.OnAllApplied = func() {
+		svc.applyNotifications.flush()
+		svc.groupScope.onApplied()
+	}
 	o.OnPubSubMessages = func(list []keyspace.PubSubMessage, lost int) {
 		onMessages(list, lost)
 		svc.publishCommitted(list, lost)

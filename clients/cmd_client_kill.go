@@ -17,6 +17,7 @@ type clientKillFilter struct {
 	kind                  clientType
 	maxAgeSeconds         int64 // seconds; matches connections that are at least this old
 	skipMe                bool
+	sparesMembers         bool
 	hasMaxAge             bool
 }
 
@@ -33,22 +34,33 @@ func (f *clientKillFilter) matches(c *clientInfo) bool {
 	return true
 }
 
+// isIgnoredFrom reports whether the filter closes no client because s has sent it: see kill.
+func (f *clientKillFilter) isIgnoredFrom(s *Session) bool {
+	return (s.sentReplicaOf || s.IsSentinel()) && f.kind != 0
+}
+
 func clientKill(s *Session, args [][]byte) resp.Value {
-	f := clientKillFilter{}
-	if len(args) == 3 {
-		f.remoteAddr = string(args[2])
-		if f.remoteAddr == "" {
-			return noSuchClient
-		}
-	} else {
-		var errReply resp.Value
-		if f, errReply = s.parseKill(args[2:]); !errReply.IsNone() {
-			return errReply
-		}
+	f, errReply := killFilter(s, args)
+	if !errReply.IsNone() {
+		return errReply
 	}
-	killed := s.kill(&f)
-	if len(args) > 3 {
-		return resp.Int(int64(killed))
+	return killReply(int64(s.kill(&f)), len(args))
+}
+
+// killFilter parses both forms of CLIENT KILL: with filters, and with only an address.
+func killFilter(s *Session, args [][]byte) (f clientKillFilter, errReply resp.Value) {
+	switch {
+	case len(args) > 3:
+		return s.parseKill(args[2:])
+	case len(args[2]) == 0:
+		return f, noSuchClient
+	}
+	return clientKillFilter{remoteAddr: string(args[2])}, resp.None
+}
+
+func killReply(killed int64, argCount int) resp.Value {
+	if argCount > 3 {
+		return resp.Int(killed)
 	}
 	if killed == 0 {
 		return noSuchClient
@@ -62,11 +74,11 @@ var noSuchClient = resp.Error("ERR No such client")
 // If s is a Sentinel or has sent REPLICAOF, a filter by TYPE closes no client: Sentinel sends both
 // to make clients look for a master that takes writes, and here every node takes writes.
 func (s *Session) kill(f *clientKillFilter) (killed int) {
-	if (s.sentReplicaOf || s.IsSentinel()) && f.kind != 0 {
+	if f.isIgnoredFrom(s) {
 		return 0
 	}
 	for _, other := range s.svc.clients.all() {
-		if !f.matches(&other.info) || other == s && f.skipMe {
+		if !f.matches(&other.info) || other == s && f.skipMe || f.sparesMembers && isMemberConn(other) {
 			continue
 		}
 		killed++

@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"slices"
 	"strconv"
 	"time"
 	"unsafe"
@@ -52,6 +53,10 @@ func clientInfoCommand(s *Session, args [][]byte) resp.Value {
 
 // clientListAll runs CLIENT LIST.
 func clientListAll(s *Session, args [][]byte) resp.Value {
+	return listClients(s, args, func(*Session) bool { return false })
+}
+
+func listClients(s *Session, args [][]byte, omits func(*Session) bool) resp.Value {
 	var list []*Session
 	switch {
 	case len(args) == 2:
@@ -80,7 +85,7 @@ func clientListAll(s *Session, args [][]byte) resp.Value {
 		return argv.ErrSyntax
 	}
 	var b []byte
-	for _, other := range list {
+	for _, other := range slices.DeleteFunc(list, omits) {
 		b = append(s.appendInfo(b, other, args), '\n')
 	}
 	return resp.Verbatim(string(b))

@@ -5,6 +5,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/internal/interest"
+	"github.com/redoubt-db/redoubt/clients/internal/peers"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -34,7 +35,8 @@ type trackingOptions struct {
 	keyPrefixes       []string
 }
 
-func (s *Session) trackingOptions(args [][]byte) (o trackingOptions, errReply resp.Value) {
+// trackingOptions parses the options. remote is the client in REDIRECT if another member has it.
+func (s *Session) trackingOptions(args [][]byte, remote *peers.Receiver) (o trackingOptions, errReply resp.Value) {
 	for i := 0; i < len(args); i++ {
 		switch remaining := len(args) - i - 1; {
 		case argv.Is(args[i], "REDIRECT") && remaining >= 1:
@@ -46,10 +48,10 @@ func (s *Session) trackingOptions(args [][]byte) (o trackingOptions, errReply re
 			if !ok {
 				return o, argv.ErrNotInteger
 			}
-			if s.svc.clients.find(uint64(id)) == nil {
+			o.redirectClientID = uint64(id)
+			if remote == nil && s.svc.clients.find(o.redirectClientID) == nil {
 				return o, errNoRedirect
 			}
-			o.redirectClientID = uint64(id)
 		case argv.Is(args[i], "BCAST"):
 			o.broadcast = true
 		case argv.Is(args[i], "OPTIN"):
@@ -119,8 +121,10 @@ func overlapping(prefix, kind, other string) resp.Value {
 		"'. Prefixes for a single client must not overlap.")
 }
 
-func clientTracking(s *Session, args [][]byte) resp.Value {
-	o, errReply := s.trackingOptions(args[3:])
+func clientTracking(s *Session, args [][]byte) resp.Value { return setTracking(s, args, nil) }
+
+func setTracking(s *Session, args [][]byte, remote *peers.Receiver) resp.Value {
+	o, errReply := s.trackingOptions(args[3:], remote)
 	if !errReply.IsNone() {
 		return errReply
 	}
@@ -139,6 +143,7 @@ func clientTracking(s *Session, args [][]byte) resp.Value {
 		o.keyPrefixes = []string{""}
 	}
 	s.track(&o)
+	s.clientCache.remoteReceiver = remote
 	return resp.OK()
 }
 

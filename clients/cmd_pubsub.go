@@ -26,10 +26,10 @@ func pubsubCommands() []sessionCommand {
 		c.ChannelArgs = which
 		return c
 	}
-	container := declare.Spec("PUBSUB", "", "Groups the subcommands that show this node's subscriptions.", "2.8.0", "pubsub",
+	container := declare.Spec("PUBSUB", "", "Groups the subcommands that show subscriptions.", "2.8.0", "pubsub",
 		command.AtLeast(2), 0, 0)
 	container.Complexity = command.ContainerComplexity
-	container.RedisDifference = "It tells of the node that is asked."
+	container.RedisDifference = "With `client-scope node` it covers only the node that is asked."
 	return []sessionCommand{
 		channels(command.AllAreChannels, one("SUBSCRIBE", "channel [channel ...]",
 			"Starts delivering the messages of channels to this connection.", "2.0.0",
@@ -55,20 +55,19 @@ func pubsubCommands() []sessionCommand {
 			"O(M) for M channels.", command.AtLeast(1), flags|command.NoScript,
 			unsubscribeHandler(byShard, "sunsubscribe"))),
 		{Spec: container, Subcommands: []sessionCommand{
-			one("CHANNELS", "[pattern]", "Names the channels that have a subscriber on this node.", "2.8.0",
+			one("CHANNELS", "[pattern]", "Names the channels that have a subscriber.", "2.8.0",
 				"O(N) for N channels with subscribers.",
 				command.AtLeast(2), flags, channelsOf(byChannel)),
 			help,
-			one("NUMPAT", "", "Counts the different patterns that this node's clients subscribe to.", "2.8.0", "O(1)", command.Exactly(2),
-				flags,
-				countPatterns),
-			one("NUMSUB", "[channel [channel ...]]", "Counts this node's subscribers of each channel, without those of patterns.", "2.8.0",
+			one("NUMPAT", "", "Counts the different patterns that clients subscribe to.", "2.8.0",
+				"O(P log P) for P patterns.", command.Exactly(2), flags, countPatterns),
+			one("NUMSUB", "[channel [channel ...]]", "Counts the subscribers of each channel, without those of patterns.", "2.8.0",
 				"O(M) for M channels.", command.AtLeast(2), flags,
 				countSubscribers(byChannel)),
-			one("SHARDCHANNELS", "[pattern]", "Names the shard channels that have a subscriber on this node.", "7.0.0",
+			one("SHARDCHANNELS", "[pattern]", "Names the shard channels that have a subscriber.", "7.0.0",
 				"O(N) for N channels with subscribers.",
 				command.AtLeast(2), flags, channelsOf(byShard)),
-			one("SHARDNUMSUB", "[shardchannel [shardchannel ...]]", "Counts this node's subscribers of each shard channel.", "7.0.0",
+			one("SHARDNUMSUB", "[shardchannel [shardchannel ...]]", "Counts the subscribers of each shard channel.", "7.0.0",
 				"O(M) for M channels.", command.AtLeast(2), flags,
 				countSubscribers(byShard)),
 		}},
@@ -123,22 +122,28 @@ func channelsOf(kind subscriptionKind) run {
 		default:
 			return argv.WrongSubcommand("PUBSUB", args[1])
 		}
-		var list []resp.Value
-		for _, name := range s.svc.pubSub.names(kind, pattern) {
-			list = append(list, resp.BulkString(name))
-		}
-		return resp.Array(list...)
+		return namesReply(s.svc.pubSub.names(kind, pattern))
 	}
 }
 
-func countSubscribers(kind subscriptionKind) run {
-	return func(s *Session, args [][]byte) resp.Value {
-		list := make([]resp.Value, 0, 2*(len(args)-2))
-		for _, name := range args[2:] {
-			list = append(list, resp.Bulk(name), resp.Int(s.svc.pubSub.count(kind, name)))
-		}
-		return resp.Array(list...)
+func namesReply(names []string) resp.Value {
+	list := make([]resp.Value, len(names))
+	for i, name := range names {
+		list[i] = resp.BulkString(name)
 	}
+	return resp.Array(list...)
+}
+
+func countSubscribers(kind subscriptionKind) run {
+	return func(s *Session, args [][]byte) resp.Value { return countsReply(kind, args[2:], s.svc.pubSub.count) }
+}
+
+func countsReply(kind subscriptionKind, names [][]byte, count func(subscriptionKind, []byte) int64) resp.Value {
+	list := make([]resp.Value, 0, 2*len(names))
+	for _, name := range names {
+		list = append(list, resp.Bulk(name), resp.Int(count(kind, name)))
+	}
+	return resp.Array(list...)
 }
 
 func countPatterns(s *Session, _ [][]byte) resp.Value {

@@ -30,6 +30,9 @@ func (l *loop) commandOf(name []byte) *commandEntry {
 // command, which is then dispatched again later.
 func (s *Session) dispatch(args [][]byte) bool {
 	svc := s.svc
+	if s.pending.reports > 0 && !svc.groupScope.joinsReport(s, s.loop.commandOf(args[0])) {
+		return false
+	}
 	e, errReply := svc.lookup(s.loop.commandOf(args[0]), args)
 	if e == nil && isHTTP(args[0]) {
 		svc.log.Warn("A client speaks HTTP, possibly a cross-protocol attack from a web page. The connection was closed and the request "+
@@ -136,6 +139,7 @@ func (s *Session) mustPark(e *commandEntry, args [][]byte) bool {
 	switch {
 	case queued || e.Flags&command.Immediate != 0:
 		return false
+	case e.readsAtOwner && s.svc.groupScope.inForce():
 	case e.declaresNoWrites: // see storeAndRead
 	case e.Write != nil || e.name == "exec" && (s.transaction.queued == nil || !s.transaction.queued.readsState):
 		return s.pending.reads > 0
@@ -151,6 +155,7 @@ func (s *Session) mustPark(e *commandEntry, args [][]byte) bool {
 func (s *Session) route(e *commandEntry, args [][]byte) {
 	s.svc.feedMonitors(s, e, args)
 	switch {
+	case e.readsAtOwner && s.svc.groupScope.readAtOwner(s, e, args):
 	case e.isBlockingRead:
 		s.blockRead(e, args)
 	case e.declaresNoWrites && s.svc.machine.InForce([][]byte{[]byte(command.StoreScript)}):

@@ -40,9 +40,9 @@ func (p *clientPauseState) stops(s *Session, e *commandEntry) bool {
 	return false
 }
 
-// reportsHealth reports whether members or redoubt status need a command to learn of a pause.
+// reportsHealth reports whether members or redoubt status need a command during a pause.
 func reportsHealth(e *commandEntry) bool {
-	return slices.Contains([]string{"auth", "raft|hello", "raft|info", "raft|members", "raft|alarm"}, e.name)
+	return slices.Contains([]string{"auth", "raft|hello", "raft|info", "raft|members", "raft|alarm", "raft|member-call"}, e.name)
 }
 
 // mayWrite reports whether a pause of writes stops a command. Scripts may still be loaded, and

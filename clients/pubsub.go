@@ -8,6 +8,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/glob"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/keyspace/subscribers"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -19,14 +20,13 @@ import (
 //
 // A subscriber that does not read is closed by client-output-buffer-limit, as in Redis.
 
-// subscriptionKind is one of the three ways to subscribe. Each has its own set of names.
-type subscriptionKind uint8
+type subscriptionKind = subscribers.Kind
 
 const (
-	byChannel subscriptionKind = iota // SUBSCRIBE
-	byPattern                         // PSUBSCRIBE
-	byShard                           // SSUBSCRIBE
-	subKinds
+	byChannel = subscribers.Channel
+	byPattern = subscribers.Pattern
+	byShard   = subscribers.ShardChannel
+	subKinds  = subscribers.Kinds
 )
 
 // pubSubHub knows the subscriptions of all sessions on this node. Sessions update it on their
@@ -34,13 +34,16 @@ const (
 type pubSubHub struct {
 	clientCaches      clientCaches // client-side caches, for CLIENT TRACKING
 	subscriptionCount atomic.Int64 // number of subscriptions of all sessions
+	onCountChanged    func(subscribers.Topic)
 
 	mu                  sync.RWMutex             // innermost except for loop.mu, which post locks
 	subscribersByName   [subKinds]map[string]int // number of sessions that subscribe to each name
 	subscriptionsByLoop map[*loop]int            // number of subscriptions of each loop's sessions; loops without any are not in it
+	peakLens            [subKinds]int            // see subscribers.Shrink
 }
 
 func (h *pubSubHub) add(l *loop, kind subscriptionKind, name string) {
+	defer h.onCountChanged(subscribers.Topic{Kind: kind, Name: name})
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.subscribersByName[kind] == nil {
@@ -55,11 +58,13 @@ func (h *pubSubHub) add(l *loop, kind subscriptionKind, name string) {
 }
 
 func (h *pubSubHub) remove(l *loop, kind subscriptionKind, name string) {
+	defer h.onCountChanged(subscribers.Topic{Kind: kind, Name: name})
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.subscribersByName[kind][name]--
 	if h.subscribersByName[kind][name] == 0 {
 		delete(h.subscribersByName[kind], name)
+		subscribers.Shrink(&h.subscribersByName[kind], &h.peakLens[kind])
 	}
 	h.subscriptionsByLoop[l]--
 	if h.subscriptionsByLoop[l] == 0 {
@@ -155,10 +160,23 @@ func (h *pubSubHub) names(kind subscriptionKind, pattern []byte) []string {
 	return list
 }
 
+// topics returns everything that has subscribers, in no order.
+func (h *pubSubHub) topics() (list []subscribers.Topic) {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	for kind := range subKinds {
+		for name := range h.subscribersByName[kind] {
+			list = append(list, subscribers.Topic{Kind: kind, Name: name})
+		}
+	}
+	return list
+}
+
 // loopSubscribers holds the subscribers among a loop's sessions. Only the loop's goroutine uses it.
 type loopSubscribers struct {
 	groupsByName  [subKinds]map[string]*subscriberGroup
-	groupsCreated int // number of groups made so far
+	groupsCreated int           // number of groups made so far
+	peakLens      [subKinds]int // see subscribers.Shrink
 }
 
 // subscriberGroup is the set of sessions that subscribe to one name.
@@ -185,6 +203,7 @@ func (l *loopSubscribers) remove(s *Session, kind subscriptionKind, name string)
 	g := l.groupsByName[kind][name]
 	if delete(g.sessions, s); len(g.sessions) == 0 {
 		delete(l.groupsByName[kind], name)
+		subscribers.Shrink(&l.groupsByName[kind], &l.peakLens[kind])
 	}
 }
 

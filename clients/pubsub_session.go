@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/redoubt-db/redoubt/keyspace/subscribers"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -12,13 +13,15 @@ import (
 // number, which grows with each new subscription.
 type subscriptions struct {
 	seqByName   [subKinds]map[string]int
-	lastSeq     int // number of the newest subscription
-	memoryBytes int // memory of the subscriptions in the session, the loop and the hub
+	lastSeq     int           // number of the newest subscription
+	memoryBytes int           // memory of the subscriptions in the session, the loop and the hub
+	peakLens    [subKinds]int // see subscribers.Shrink
 
 	// messages wait for the end of a transaction's reply, since the transaction subscribes or its
 	// reply is sent in pieces
 	deferMessages    bool
 	deferredMessages []byte // the messages that wait
+	firstReportBytes int    // with two pending reports: how many bytes of deferredMessages wait for the first
 }
 
 // subscribe subscribes the session to a name, unless it is already subscribed. It returns the count
@@ -46,6 +49,7 @@ func (s *Session) subscribe(kind subscriptionKind, name string) int {
 func (s *Session) unsubscribe(kind subscriptionKind, name string) int {
 	if _, subscribed := s.subscriptions.seqByName[kind][name]; subscribed {
 		delete(s.subscriptions.seqByName[kind], name)
+		subscribers.Shrink(&s.subscriptions.seqByName[kind], &s.subscriptions.peakLens[kind])
 		s.subscriptions.memoryBytes -= subscriptionBytes + len(name)
 		s.loop.subscribers.remove(s, kind, name)
 		s.svc.pubSub.remove(s.loop, kind, name)
@@ -123,6 +127,10 @@ func (s *Session) confirm(pushes []byte) resp.Value {
 	if s.replyMode == replySkip {
 		s.replyMode = replyOn
 	}
-	s.push(resp.Raw(pushes))
+	if s.pending.reports > 0 {
+		s.sendMessage(pushes)
+	} else {
+		s.push(resp.Raw(pushes))
+	}
 	return resp.None
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"os"
 	"sync"
@@ -61,7 +60,7 @@ type Node struct {
 	OtherConnCount func() int64               // how many connections of other protocols count towards maxclients; may be nil
 
 	GroupLatency func() diagnostics.GroupLatency                                 // for LATENCY DOCTOR
-	DialMember   func(ctx context.Context, address string) (*client.Conn, error) // for HOTKEYS
+	DialMember   func(ctx context.Context, address string) (*client.Conn, error) // at its client port
 
 	// ExportRDB writes all data to a file in the format of Redis, or returns an error reply. It
 	// blocks until it is done or ctx ends.
@@ -122,6 +121,7 @@ type Service struct {
 
 	monitors           monitorSessions
 	pubSub             pubSubHub
+	groupScope         *groupScope
 	applyNotifications applyNotifications
 	changeFeed         *watch.Feed
 	blockedClients     blockedClients
@@ -141,7 +141,6 @@ func New(o Options) (*Service, error) {
 		runID: o.RunID,
 		node:  o.Node, memoryLimitBytes: o.MemoryLimitBytes, socketPerm: o.SocketPerm, forwardsToShards: !o.Conf.Bool("cluster-enabled"),
 	}
-	svc.searchCursors.Now, svc.searchCursors.Random = func() time.Duration { return time.Duration(svc.mono()) }, rand.Uint64
 	svc.commandTable, svc.commandsByName = bind(o.KeyCommands, [][]sessionCommand{ownCommands(), o.NodeCommands})
 	svc.getCommand = svc.commandsByName["GET"]
 	svc.users = svc.newUsers()
@@ -154,6 +153,9 @@ func New(o Options) (*Service, error) {
 		svc.stats.ByCommand = append(svc.stats.ByCommand, e.stats)
 	}
 	svc.ctx, svc.cancel = context.WithCancel(context.Background())
+	svc.groupScope = newGroupScope(svc)
+	svc.searchCursors.Now = func() time.Duration { return time.Duration(svc.mono()) }
+	svc.searchCursors.Random = svc.groupScope.newCursorBits
 	svc.changeFeed = svc.newChangeFeed()
 	svc.pubSub.clientCaches.SendInvalidations = svc.applyNotifications.notify
 	svc.writer.DeliverReplies = svc.deliver
@@ -179,6 +181,7 @@ func (svc *Service) Listen(rep *replica.Replica) (addresses []string, err error)
 		return nil, err
 	}
 	go svc.watchLeader()
+	go svc.groupScope.run()
 	svc.handOver.isEnabled.Store(svc.conf.Int("sentinel-port") != 0)
 	return svc.listeners.listenAddresses, nil
 }
@@ -208,11 +211,12 @@ func (svc *Service) Maintain() {
 	svc.stats.StageLatencies.Advance(svc.clock.Up())
 }
 
-// CheckCaches bounds how long client-side caches can be stale. It is called once a second, by a
-// goroutine that waits for neither the disk nor the store.
+// CheckCaches bounds how long client-side caches and counts of subscribers can be stale. It is
+// called once a second, by a goroutine that waits for neither the disk nor the store.
 func (svc *Service) CheckCaches() {
 	svc.contactQuorum() // first, since a single node answers at once, however late this call is
 	svc.flushCachesIfCutOff()
+	svc.groupScope.tick()
 }
 
 func (svc *Service) mono() int64 { return svc.clock.Mono() }

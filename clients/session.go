@@ -102,7 +102,7 @@ func (l *loop) newSession(conn clientTransport) *Session {
 	s := &Session{svc: l.svc, loop: l, conn: conn, proto: resp.RESP2}
 	s.mutedOwner.session = s
 	s.replies.spares = &l.spareReplyBuffers
-	s.info.id = l.svc.clientIDCounter.Add(1)
+	s.info.id = l.svc.groupScope.newClientID()
 	s.info.remoteAddr = conn.Remote()
 	s.info.localAddr = conn.Local()
 	s.info.kind = conn.Kind()
@@ -305,6 +305,8 @@ func (s *Session) reply(v resp.Value) {
 		s.countErrorReply(v.Text())
 	}
 	switch {
+	case s.pending.reports > 0:
+		s.sendMessage(v.Encode(s.proto))
 	case s.pending.writes > 0:
 		s.svc.stageReply(s, v)
 	case s.pending.reads > 0:
@@ -451,6 +453,7 @@ func (s *Session) tearDown() {
 	s.svc.clientMemory.remove(s)
 	s.svc.pause.forget(s)
 	s.svc.monitors.remove(s)
+	s.svc.groupScope.inboundLinks.remove(s)
 	s.unsubscribeAll()
 	s.sharding.closeForwarder()
 	s.stopTracking()

@@ -52,6 +52,10 @@ type pendingReplies struct {
 	reads       int
 	waitsInPass uint64 // the last [loop.unaffectedPass] in which one of the reads had to wait
 
+	// reports counts the reports of subscriptions that replies wait for, among the deferred
+	// messages: see scope_pubsub.go. Invariant: 0 <= reports <= 2.
+	reports int
+
 	deferredReads        []readOp // reads that must run on the pool, and the replies after them
 	deferredReadsRunning bool     // a goroutine of the pool is working on deferredReads
 
@@ -61,7 +65,7 @@ type pendingReplies struct {
 	multiBytes int
 }
 
-func (p *pendingReplies) count() int { return p.writes + p.reads }
+func (p *pendingReplies) count() int { return p.writes + p.reads + p.reports }
 
 // checkInvariants panics if an open session violates the invariants of its fields.
 func (s *Session) checkInvariants() {

@@ -28,6 +28,7 @@ func (svc *Service) Close(beforeDisconnect func()) (wait func(ctx context.Contex
 		return func(context.Context) {}
 	}
 	svc.answerStartedCommands()
+	svc.groupScope.reporter.Stop()
 	svc.cancel()
 	svc.onLoops(loopStepTimeMax, func(l *loop) { l.shuttingDown = true })
 	beforeDisconnect()

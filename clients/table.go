@@ -38,6 +38,7 @@ type commandEntry struct {
 	subcommands    []*commandEntry
 	stats          *diagnostics.CommandStats
 	windowBit      uint64 // one bit, shared with few other commands: see window
+	readsAtOwner   bool   // see groupScope.readAtOwner
 
 	// A command may have several forms, which depend on its arguments; see form. The fields are nil
 	// if it does not have that form.

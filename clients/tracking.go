@@ -6,6 +6,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/internal/interest"
+	"github.com/redoubt-db/redoubt/clients/internal/peers"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
@@ -39,6 +40,8 @@ type clientCache struct {
 	nextCachingChoice  cachingChoice
 	redirectClientID   uint64 // id of the client that gets the messages instead; 0: this client gets them
 	redirectClientGone bool   // the client named by redirectClientID is gone, and this client has been notified
+
+	remoteReceiver *peers.Receiver // the client named by redirectClientID, if another member has it
 }
 
 // remember notes the keys of a command whose reply the client caches. No write may be applied
@@ -184,6 +187,10 @@ func (s *Session) routeInvalidation(n interest.Invalidation[*Session]) {
 	}
 	if c.redirectClientID == 0 {
 		s.sendInvalidation(n.Keys, false)
+		return
+	}
+	if c.remoteReceiver != nil {
+		c.sendToRemote(n.Keys)
 		return
 	}
 	other := s.svc.clients.find(c.redirectClientID)

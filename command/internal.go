@@ -53,7 +53,7 @@ func Internals() []Spec {
 			Complexity: "O(V) for V freed versions.",
 			Arity:      Exactly(2), Flags: Internal | RealStoreOnly, UsesOnlyNamedKeys: true,
 			Write: compactStep},
-		storeScriptCommand(), importIndexChangeCommand(),
+		storeScriptCommand(), importIndexChangeCommand(), reportSubscribersCommand(),
 	}
 }
 

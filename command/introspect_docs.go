@@ -70,7 +70,8 @@ func Markdown(t *Table) string {
 	b.WriteString("# Commands\n\nWritten from the table of commands; do not edit. The column Since names the version of Redis that\n" +
 		"brought a command, or `redoubt` for our own. Scope is [what it concerns](connecting.md#one-address).\n")
 	for _, name := range names {
-		b.WriteString("\n## " + name + "\n\n| Command | Since | Scope | Flags | Summary | Differs from Redis |\n|---|---|---|---|---|---|\n")
+		b.WriteString("\n## " + name +
+			"\n\n| Command | Since | Scope | Flags | Summary | Differs from Redis |\n|---|---|---|---|---|---|\n")
 		for _, s := range groups[name] {
 			markdownRow(&b, s, "")
 		}

@@ -20,8 +20,8 @@ const (
 
 // ScriptCalls runs the commands that a script calls. The script may store their replies, so the
 // replies must be the same on every member, whether or not a client waits for the script there, and
-// whatever the member did before. Results that only this node knows, such as how many subscribers
-// got a message, are therefore not available.
+// whatever the member did before. Results that only this node knows, such as the number of its own
+// subscribers, are therefore not available.
 //
 // A panic in a handler propagates, and rolls back everything that the script did.
 type ScriptCalls struct {
@@ -176,6 +176,7 @@ func (c *ScriptCalls) runWrite(spec *Spec, argv [][]byte, p resp.Protocol) resp.
 	available := c.Tx.AllowanceLeft()
 	if spec.Flags&PubSub != 0 {
 		c.Tx.ChargeMessage(argv[1], argv[2])
+		c.lastCallSteps += receiverSteps(c.Tx, spec)
 	}
 	c.writeCall.Reset(argv, c.Tx, p)
 	c.Tx.ChargeArguments(len(argv))

@@ -102,8 +102,8 @@ func Scripts() []Spec {
 				sub(Spec{Name: "KILL", SinceVersion: "2.6.0",
 					Summary:    "Abort a script that is running too long.",
 					Complexity: "O(1)",
-					RedisDifference: "It also aborts a script that has written, and rolls it back. It reaches only the scripts that this " +
-						"node runs [in the background](guarantees.md#large-commands).",
+					RedisDifference: "It also aborts a script that has written, and rolls it back. It reaches only the scripts that " +
+						"run [in the background](guarantees.md#large-commands): on this node, or with `client-scope group` on any.",
 					Arity: Exactly(2), Flags: NoScript | AllowBusy,
 					Tips: []string{"request_policy:all_shards", "response_policy:one_succeeded"},
 					Read: scriptKill}),

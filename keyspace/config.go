@@ -48,6 +48,7 @@ func (tx *Tx) Configure(name, value string) {
 			delete(s.groupDirectives, name)
 		}
 		s.etcd = parseEtcdState(s.groupDirectives)
+		s.updateClientScope()
 	})
 	s.groupDirectives[name] = value
 	s.applyConfig(name, value)
@@ -66,6 +67,7 @@ func (s *Space) applyConfig(name, value string) {
 	s.scriptLimits.configure(name, value)
 	s.requestLimits = boundsOf(s.groupDirectives)
 	s.etcd = parseEtcdState(s.groupDirectives)
+	s.updateClientScope()
 }
 
 func (s *Space) loadConfig() {

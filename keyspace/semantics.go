@@ -196,6 +196,10 @@ const (
 
 	// SemanticsOfResumedShards lets a shard evict keys while it is suspended.
 	SemanticsOfResumedShards = SemanticsOfRelease7
+
+	// SemanticsOfClientScope puts "client-scope group" in force, with which PUBLISH counts the
+	// subscribers of all members. It adds RAFT LOCAL and RAFT MEMBER-CALL.
+	SemanticsOfClientScope = SemanticsOfRelease7
 )
 
 // SemanticsNewest is the newest version that this program knows.
@@ -203,7 +207,10 @@ const SemanticsNewest = semanticsEnd - 1
 
 // SetSemantics sets the version in force. Only the state machine calls it, as directed by the log.
 // The caller holds the store's lock, or is the only user of the Space.
-func (s *Space) SetSemantics(v SemanticsVersion) { s.semantics = v }
+func (s *Space) SetSemantics(v SemanticsVersion) {
+	s.semantics = v
+	s.updateClientScope()
+}
 
 // Since reports whether a version, or a later one, is in force at this position of the log.
 func (tx *Tx) Since(v SemanticsVersion) bool { return tx.space.semantics >= v }

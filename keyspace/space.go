@@ -7,6 +7,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace/internal/origins"
+	"github.com/redoubt-db/redoubt/keyspace/subscribers"
 	"github.com/redoubt-db/redoubt/lease"
 	"github.com/redoubt-db/redoubt/mvcc"
 )
@@ -38,6 +39,8 @@ type Space struct {
 	EvictedScriptCount uint64 // scripts of EVAL that newer ones have displaced since Open
 	DeletedCollections uint64 // collections deleted since Open; compaction frees their elements later
 	EvictedKeyCount    uint64 // keys evicted for maxmemory since Open
+
+	Subscribers *subscribers.Table // of all members; it has its own lock
 
 	dumperPool sync.Pool // of *rdb.Dumper
 
@@ -94,6 +97,7 @@ func Open(store *mvcc.Store) *Space {
 		keyDeadlines: newDeadlines(), orphanedLeaseKeys: orphanedKeys{}, fieldDeadlines: newFieldDeadlines(),
 		listpackLimits: defaultLimits(),
 		requestLimits:  boundsOf(nil), scriptLimits: defaultScriptLimits()}
+	s.loadSubscribers()
 	s.loadConfig()
 	s.loadTexts()
 	s.loadIndexes()

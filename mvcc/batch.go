@@ -40,7 +40,8 @@ type metaRow struct {
 	name       string
 	value      []byte
 	isDeletion bool
-	uncached   bool // Meta does not return it
+	endName    string // with isDeletion: if not empty, all rows from name up to this one are deleted
+	uncached   bool   // Meta does not return it
 }
 
 // Names of the store's own m rows. Callers' names cannot begin with a zero byte.
@@ -50,6 +51,12 @@ const (
 	metaSeed     = "\x00seed"   // the seed for hashing names, big endian
 	metaOverflow = "\x00ahead"  // see newRow
 )
+
+// TransientMetaPrefix begins the names of m rows that describe the running members of a group.
+// Snapshots for members have them, but Snapshot.WriteAt and increments leave them out.
+const TransientMetaPrefix = "transient/"
+
+func isTransientRow(key []byte) bool { return bytes.HasPrefix(key, []byte("m"+TransientMetaPrefix)) }
 
 // Begin opens the batch. Only one is open at a time, and Begin returns the same object each time.
 func (s *Store) Begin() *Batch {
@@ -108,6 +115,12 @@ func (b *Batch) DropMeta(name string) {
 	b.metaRows = append(b.metaRows, metaRow{name: name, isDeletion: true})
 }
 
+// DropStoredMetas removes the rows of StoreMeta with names in [from, to), in constant time.
+func (b *Batch) DropStoredMetas(from, to string) {
+	checkMeta(from)
+	b.metaRows = append(b.metaRows, metaRow{name: from, isDeletion: true, endName: to})
+}
+
 func checkMeta(name string) {
 	if name == "" || name[0] == 0 {
 		panic(fmt.Sprintf("mvcc: meta name %q is not the caller's", name))
@@ -143,6 +156,12 @@ func (b *Batch) Commit(applied uint64) error {
 		return fmt.Errorf("commit batch %d: %w", applied, err)
 	}
 	for _, m := range b.metaRows {
+		if m.endName != "" {
+			if err := b.pebbleBatch.DeleteRange([]byte("m"+m.name), []byte("m"+m.endName), nil); err != nil {
+				return fmt.Errorf("commit batch %d: %w", applied, err)
+			}
+			continue
+		}
 		if m.isDeletion {
 			op := b.pebbleBatch.DeleteDeferred(1 + len(m.name))
 			copy(op.Key, "m"+m.name)

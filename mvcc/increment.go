@@ -132,6 +132,9 @@ func (sn *Snapshot) writePatch(out *bufio.Writer, rev Revision, b []byte) error 
 func (sn *Snapshot) writeUnversioned(out *bufio.Writer, before RowDigests) (RowDigests, error) {
 	now, remaining := make(RowDigests, len(before)), 0
 	err := sn.eachRow(&pebble.IterOptions{LowerBound: []byte("l"), UpperBound: []byte("n")}, func(key, value []byte) error {
+		if isTransientRow(key) {
+			return nil
+		}
 		sum := xxhash.Sum64(value)
 		now[string(key)] = sum
 		old, existed := before[string(key)]

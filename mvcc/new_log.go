@@ -56,6 +56,8 @@ func (sn *Snapshot) WriteAt(main uint64, w io.Writer, stop <-chan struct{}) erro
 		switch {
 		case string(key) == "m"+metaState:
 			return row, true
+		case isTransientRow(key):
+			return nil, false
 		case len(key) == rowKeyLen && (key[0] == 'r' || key[0] == 'v' || key[0] == 'c'):
 			rev, err := rowRevision(key)
 			if err == nil && rev.Main <= main && key[0] == 'c' {

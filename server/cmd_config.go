@@ -44,6 +44,9 @@ func (srv *Server) configCommands() []sessionCommand {
 }
 
 func (srv *Server) configGet(_ *clients.Session, args [][]byte) resp.Value {
+	if srv.conf.String("client-scope") == "group" {
+		srv.syncDirectives()
+	}
 	found := srv.conf.Get(args[2:]...)
 	pairs := make([]resp.Value, 0, 2*len(found))
 	for _, p := range found {

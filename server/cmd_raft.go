@@ -69,6 +69,13 @@ func (srv *Server) raftCommands() []sessionCommand {
 		declare.Added(keyspace.SemanticsOfDisarmPermission, group("DISARM", "[name [node]]",
 			"Disarms alarms. Like ALARM DISARM, it needs the permissions for both ALARM and DISARM.", command.Between(2, 4), 0,
 			func(s *clients.Session, args [][]byte) resp.Value { return srv.disarm(s, args[2:]) })),
+		// Package clients has the handlers of these two.
+		declare.Added(keyspace.SemanticsOfClientScope, one("LOCAL", "command subcommand [arg [arg ...]]",
+			"Runs CLIENT LIST, KILL, UNBLOCK, PAUSE or UNPAUSE for this member's connections only.", command.AtLeast(4),
+			declare.Anytime, nil)),
+		declare.Added(keyspace.SemanticsOfClientScope, one("MEMBER-CALL", "node [arg [arg ...]]",
+			"Answers another member about this one's connections.", command.AtLeast(3),
+			declare.Anytime|command.NoMulti|command.SkipSlowlog, nil)),
 		declare.Help[*clients.Session]("redoubt", acl.Slow),
 	))}
 }

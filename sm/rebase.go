@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"strings"
 
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
@@ -128,5 +129,6 @@ func clearGroupState(meta map[string][]byte) error {
 	meta[stateName] = (&machineState{logTimeMillis: s.logTimeMillis}).append(nil)
 	delete(meta, membersName)
 	delete(meta, alarmsName)
+	maps.DeleteFunc(meta, func(name string, _ []byte) bool { return strings.HasPrefix(name, mvcc.TransientMetaPrefix) })
 	return errors.Join(clearSource(meta), suspendSlots(meta))
 }

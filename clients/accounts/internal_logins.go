@@ -26,7 +26,7 @@ const keyBytes = 32
 
 func newMembers(c *acl.Commands) *Account {
 	return newInternal(c, "(members)", "+raft|hello", "+raft|hash", "+raft|figures", "+info", "+slowlog|get", "+client|setname",
-		"+hotkeys|collect")
+		"+hotkeys|collect", "+raft|member-call")
 }
 
 // newInternal returns an account that may run only some commands.
@@ -65,6 +65,9 @@ func (u *Users) InternalLogin(user string, key []byte) *Account {
 	}
 	return a
 }
+
+// IsMembers reports whether a is the account with which members log in.
+func (u *Users) IsMembers(a *Account) bool { return a == u.membersAccount }
 
 // MembersKey returns the password of members, or "" while they have none.
 func (u *Users) MembersKey() string { return u.internalLine(MembersUser) }

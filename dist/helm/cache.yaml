@@ -11,6 +11,7 @@ config:
   auto-repair: "yes"
   resume-after-data-loss: "yes"
   replace-lost-voters: 30
+  client-scope: group
   replica-read-only: "no"
 
 # 1.35 times maxmemory plus 100 MB.

@@ -45,6 +45,7 @@ var mayImport = map[string]string{
 	"mvcc/internal/ranked": "mvcc/internal/slab internal/invariants",
 
 	"keyspace":                  "internal/slot mvcc lease rdb internal/glob internal/exact internal/geo internal/jsondoc search",
+	"keyspace/subscribers":      "mvcc internal/glob",
 	"keyspace/vectorset":        "internal/dot internal/exact",
 	"internal/jsondoc":          "internal/exact",
 	"search":                    "internal/geo internal/jsondoc internal/dot internal/exact",
@@ -56,7 +57,7 @@ var mayImport = map[string]string{
 
 	"txn": "keyspace mvcc acl resp",
 	"command": "txn internal/slot keyspace internal/geo internal/jsondoc search keyspace/vectorset script script/lua " +
-		"acl resp mvcc " +
+		"acl resp mvcc keyspace/subscribers " +
 		"internal/glob",
 	"sm": "internal/slot command keyspace mvcc lease acl resp",
 
@@ -96,13 +97,15 @@ var mayImport = map[string]string{
 
 	// The connections, which know nothing of package server.
 	"clients": `shards internal/slot commit large watch members replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
-		search internal/client internal/diagnostics internal/glob internal/invariants internal/pool`,
+		search internal/client internal/diagnostics internal/glob internal/invariants internal/pool keyspace/subscribers`,
 
 	"clients/accounts":            "command keyspace acl conf",
 	"clients/argv":                "resp",
 	"clients/declare":             "command keyspace acl resp",
 	"clients/internal/absent":     "keyspace mvcc",
 	"clients/internal/evloop":     "clients/uring clients/internal/pieces",
+	"clients/internal/peers":      "internal/client internal/pool",
+	"clients/internal/reporter":   "keyspace/subscribers",
 	"clients/internal/pieces":     "",
 	"clients/internal/interest":   "mvcc",
 	"clients/internal/unixsocket": "",

@@ -82,7 +82,7 @@ type workload struct {
 func workloads() []workload {
 	// followers records where the round begins
 	return []workload{followers(), counters(), freshReads(), objects(), bank(), queues(), expiry(), leases(), buckets(), caches(),
-		prefixes(), searches(), etcdWatches(), etcdLocks()}
+		prefixes(), searches(), etcdWatches(), etcdLocks(), subscriberCounts()}
 }
 
 func (tr *harness) now() time.Duration { return time.Since(tr.began) }
@@ -128,8 +128,8 @@ func TestChaos(t *testing.T) {
 	tr := &harness{T: t, stop: make(chan struct{}), faultMax: 2 * time.Second, began: time.Now(), trap: &trap{},
 		kinds: tally{}, outcomes: tally{}, faults: tally{}}
 	tr.workloads = slices.DeleteFunc(workloads(), func(w workload) bool { return !named(w.name, *work) })
-	if *mixed != "" || *sharded { // older releases lack DELPREFIX, and it is atomic only within a shard
-		tr.workloads = slices.DeleteFunc(tr.workloads, func(w workload) bool { return w.name == "prefixes" })
+	if *mixed != "" || *sharded { // older releases lack DELPREFIX and client-scope, and both cover only one shard
+		tr.workloads = slices.DeleteFunc(tr.workloads, func(w workload) bool { return w.name == "prefixes" || w.name == "subscribers" })
 	}
 	if word, ok := unmatched(*work, tr.workloads, func(w workload) string { return w.name }); ok {
 		t.Fatalf("-work: %q matches no workload of this run", word)
@@ -283,6 +283,9 @@ func (tr *harness) form() {
 	tr.Helper()
 	tr.makeFolder()
 	options := []string{"--write-timeout", "5000", "--protected-mode", "no", "--history-max-age", "60s"}
+	if *mixed == "" {
+		options = append(options, "--client-scope", "group")
+	}
 	if *few != "" {
 		options = append(options, "--large-request-changes", *few)
 	}

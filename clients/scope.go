@@ -1,0 +1,186 @@
+package clients
+
+import (
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/internal/peers"
+	"github.com/redoubt-db/redoubt/clients/internal/reporter"
+	"github.com/redoubt-db/redoubt/keyspace/subscribers"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// With "client-scope group", an application cannot tell which member a connection has reached.
+// There are three means to that end:
+//
+//	counts of subscribers     are in the log                           scope_pubsub.go
+//	connections and cursors   stay at their member, which others ask   scope_calls.go, scope_redirect.go
+//	users and directives      are read when this member is current     afterCatchUp
+
+// groupScope connects this member's sessions to those of the other members.
+type groupScope struct {
+	svc          *Service
+	peers        *peers.Client
+	reporter     *reporter.Reporter
+	firstSerial  uint64                            // see peers.ID
+	lastTable    atomic.Pointer[subscribers.Table] // for the time in which a snapshot replaces the state
+	wasInForce   bool                              // only the apply goroutine uses it
+	inboundLinks inboundLinks
+}
+
+// groupHandler runs a command for the whole group. local is its handler for one member.
+type groupHandler func(s *Session, args [][]byte, local run) resp.Value
+
+// newGroupScope wraps the handlers of the commands that depend on the scope.
+func newGroupScope(svc *Service) *groupScope {
+	g := &groupScope{svc: svc, firstSerial: rand.Uint64()}
+	g.lastTable.Store(&subscribers.Table{})
+	g.peers = peers.New(peers.Options{Context: svc.ctx, Others: g.otherMembers, Dial: svc.node.DialMember})
+	g.reporter = g.newReporter()
+	svc.pubSub.onCountChanged = g.reporter.Changed
+	handlers := g.handlers()
+	for _, e := range svc.sortedEntries() {
+		switch handler, local := handlers[e.name], e.sessionHandler; {
+		case handler != nil:
+			e.sessionHandler = func(s *Session, args [][]byte) resp.Value {
+				if g.inForce() {
+					return handler(s, args, local)
+				}
+				return local(s, args)
+			}
+		case e.name == "raft|local":
+			e.sessionHandler = raftLocal
+		case e.name == "raft|member-call":
+			e.sessionHandler = g.answerMember
+		case e.name == "ft.cursor", e.name == "script|kill", e.name == "function|kill":
+			e.readsAtOwner = true
+		}
+	}
+	return g
+}
+
+func (g *groupScope) handlers() map[string]groupHandler {
+	return map[string]groupHandler{
+		"subscribe": g.subscribe, "psubscribe": g.subscribe, "ssubscribe": g.subscribe,
+		"unsubscribe": g.unsubscribe, "punsubscribe": g.unsubscribe, "sunsubscribe": g.unsubscribe, "reset": g.unsubscribe,
+
+		"pubsub|numsub": g.countSubscribers(byChannel), "pubsub|shardnumsub": g.countSubscribers(byShard),
+		"pubsub|channels": g.listChannels(byChannel), "pubsub|shardchannels": g.listChannels(byShard), "pubsub|numpat": g.countPatterns,
+
+		"client|list": g.listClients, "client|kill": g.killClients, "client|unblock": g.unblockClient,
+		"client|pause": g.pauseClients, "client|unpause": g.pauseClients, "client|tracking": g.track,
+
+		"auth": g.afterCatchUp, "hello": g.afterCatchUp, "config|get": g.afterCatchUp,
+		"acl|getuser": g.afterCatchUp, "acl|list": g.afterCatchUp, "acl|users": g.afterCatchUp, "acl|dryrun": g.afterCatchUp,
+	}
+}
+
+func (g *groupScope) table() *subscribers.Table {
+	space := g.svc.machine.Space()
+	if space == nil {
+		return g.lastTable.Load()
+	}
+	if g.lastTable.Load() != space.Subscribers {
+		g.lastTable.Store(space.Subscribers)
+	}
+	return space.Subscribers
+}
+
+func (g *groupScope) inForce() bool { return g.table().InUse.Load() }
+
+// run reports the counts of subscribers, until the service is closed.
+func (g *groupScope) run() {
+	select {
+	case <-g.svc.writer.Batcher.Ready():
+		g.reporter.Run(g.svc.ctx)
+	case <-g.svc.ctx.Done():
+	}
+}
+
+// onApplied reports the existing subscribers as soon as the log changes the scope.
+func (g *groupScope) onApplied() {
+	if g.inForce() != g.wasInForce {
+		g.wasInForce = !g.wasInForce
+		g.reporter.Wake()
+	}
+}
+
+// tick is called once a second.
+func (g *groupScope) tick() {
+	g.inboundLinks.closeSilent(g.svc.mono())
+	if g.svc.noLeaderTimedOut.Load() { // the tracking clients are disconnected, and may be too idle to notice
+		g.peers.CloseLinks()
+	}
+	g.peers.Prune()
+	g.reporter.Tick()
+}
+
+func (g *groupScope) otherMembers() (list []peers.Member) {
+	membership := g.svc.replica.Membership()
+	for _, m := range g.svc.machine.Members() {
+		if _, isMember := membership.Role(m.NodeID); isMember && m.NodeID != g.svc.replica.ID() {
+			list = append(list, peers.Member{NodeID: m.NodeID, Address: m.ClientAddress})
+		}
+	}
+	return list
+}
+
+// newClientID returns an ID for the group as soon as the directive is set, since a connection may
+// outlast the upgrade that puts it in force.
+func (g *groupScope) newClientID() uint64 {
+	serial := g.svc.clientIDCounter.Add(1)
+	if g.inForce() || g.svc.conf.String("client-scope") == "group" {
+		return peers.ID(g.svc.replica.ID(), g.firstSerial+serial)
+	}
+	return serial
+}
+
+// newCursorBits is search.Cursors.Random, whose upper 53 bits become an ID.
+func (g *groupScope) newCursorBits() uint64 {
+	return peers.ID(g.svc.replica.ID(), rand.Uint64()) << (64 - 53)
+}
+
+// afterCatchUp runs a command when this member has applied what others have acknowledged. If that
+// takes long, it runs the command anyway: operators and members must log in without a quorum.
+func (g *groupScope) afterCatchUp(s *Session, args [][]byte, local run) resp.Value {
+	r := g.svc.replica
+	isInternalLogin := len(args) == 3 && len(args[1]) > 0 && args[1][0] == ' '
+	if isInternalLogin || r.IsCurrent() || !r.Leader().Known || g.svc.node.Loading.Load() {
+		return local(s, args)
+	}
+	args = argv.Clone(args)
+	return continueAfter(s, func() { awaitBriefly(r.ReadIndex) }, func() resp.Value { return local(s, args) })
+}
+
+// awaitBriefly returns when start has called done, or after peers.CallTimeMax.
+func awaitBriefly(start func(done func(error))) {
+	finished := make(chan struct{})
+	start(func(error) { close(finished) })
+	select {
+	case <-finished:
+	case <-time.After(peers.CallTimeMax):
+	}
+}
+
+// continueAfter suspends a session while wait runs on a goroutine of its own, since waiting for a
+// dead member must not occupy the pool. Then reply runs on the loop, unless the session is closed.
+// It must not suspend the session again.
+func continueAfter(s *Session, wait func(), reply func() resp.Value) resp.Value {
+	finish := s.Suspend()
+	go func() {
+		v, panicked := s.callRecovering(func() resp.Value {
+			wait()
+			return resp.None
+		})
+		finish(func() resp.Value {
+			if !panicked && !s.closed {
+				v, panicked = s.callRecovering(reply)
+			}
+			s.closing = s.closing || panicked
+			return v
+		})
+	}()
+	return resp.None
+}

@@ -1,0 +1,29 @@
+package keyspace
+
+import "github.com/redoubt-db/redoubt/keyspace/subscribers"
+
+// GroupSubscribers returns the counts of all members' subscribers, or nil unless "client-scope
+// group" is in force. A request in the background sees the counts of the moment at which it asks.
+func GroupSubscribers(tx *Tx) *subscribers.Table {
+	if t := tx.space.Subscribers; t.InUse.Load() {
+		return t
+	}
+	return nil
+}
+
+// ReportSubscribers is subscribers.Table.Apply. It cannot be rolled back.
+func ReportSubscribers(tx *Tx, r subscribers.Report) bool {
+	return tx.space.Subscribers.Apply(tx.batch, r)
+}
+
+func (s *Space) loadSubscribers() {
+	var err error
+	if s.Subscribers, err = subscribers.Load(s.Store); err != nil {
+		panic(err.Error())
+	}
+}
+
+// updateClientScope is called when the directives or the semantics version have changed.
+func (s *Space) updateClientScope() {
+	s.Subscribers.InUse.Store(s.semantics >= SemanticsOfClientScope && s.groupDirectives["client-scope"] == "group")
+}
