@@ -19,10 +19,11 @@
 //
 //   - Listen starts one per event loop: io-threads of them, one for TLS, and one for in-process
 //     connections. Close stops them, and waits for all except the TLS loop.
-//   - Listen also starts watchLeader, which exits at Close.
+//   - Listen also starts watchLeader and groupScope.run, which exit at Close.
 //   - prepareTransfer starts one that holds the sessions, and exits when it has released them.
 //   - Listeners and connections that no event loop reads have their own (network_streams.go), which
 //     exit when the socket closes.
 //   - Slow reads and deferred commands run on the pool. Each MIGRATE has one goroutine, and each
-//     SYNC two. The requesting session waits for them.
+//     SYNC two. A command that asks other members has one too. The requesting session waits
+//     for them.
 package clients

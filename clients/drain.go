@@ -164,6 +164,5 @@ func (s *Session) finishDrain() {
 
 // isFromNode reports whether the client is another member, or a node of this cluster of shards.
 func (s *Session) isFromNode() bool {
-	last := s.info.lastCommand.Load()
-	return s.sharding.servesForwarded || s.user() == s.svc.users.ShardsAccount || last != nil && last.name == "raft|hello"
+	return s.sharding.servesForwarded || s.user() == s.svc.users.ShardsAccount || isMemberConn(s)
 }
