@@ -15,7 +15,7 @@ func TestLargeWrites(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 50 {
 		below := vfs.NewCrashableMem()
-		fs := bufferedTableFS{FS: below}
+		fs := bufferedTableFS{barrier: &logBarrier{}, FS: below}
 		f, err := fs.Create("000001.sst", "")
 		if err != nil {
 			t.Fatal(err)
