@@ -1,7 +1,6 @@
 package command
 
 import (
-	"bytes"
 	"encoding/hex"
 	"fmt"
 	"strconv"
@@ -13,6 +12,7 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/test/wire"
 )
 
 // fixture runs commands on an in-memory store, at a log time that the test controls.
@@ -112,32 +112,25 @@ func (f *fixture) run(tx *keyspace.Tx, args [][]byte) []byte {
 
 // flat prints a reply on one line.
 func flat(reply []byte) string {
-	s, rest := flatten(reply)
-	if len(rest) > 0 {
-		return s + " and " + string(rest)
+	r, err := wire.Parse(reply)
+	if err != nil {
+		return err.Error()
 	}
-	return s
+	return flatten(r)
 }
 
-func flatten(b []byte) (string, []byte) {
-	head, rest, _ := bytes.Cut(b, []byte("\r\n"))
-	n, _ := strconv.Atoi(string(head[1:]))
-	switch head[0] {
-	case '$':
-		return string(rest[:n]), rest[n+2:]
+func flatten(r wire.Reply) string {
+	switch r.Kind {
 	case '_':
-		return "nil", rest
-	case '*', '%':
-		if head[0] == '%' {
-			n *= 2
+		return "nil"
+	case '*', '%', '~':
+		parts := make([]string, len(r.Elems))
+		for i, e := range r.Elems {
+			parts[i] = flatten(e)
 		}
-		parts := make([]string, n)
-		for i := range parts {
-			parts[i], rest = flatten(rest)
-		}
-		return "[" + strings.Join(parts, " ") + "]", rest
+		return "[" + strings.Join(parts, " ") + "]"
 	}
-	return string(head[1:]), rest
+	return r.Text
 }
 
 // runLines runs lines of "command = reply", "+ms" to move the time, "> n" to choose a database.

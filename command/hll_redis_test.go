@@ -16,34 +16,34 @@ func TestHLLLikeRedis(t *testing.T) {
 	for seed := range uint64(6) {
 		g := &hllGenerator{Rand: rand.New(rand.NewPCG(seed, 0))}
 		s := newFixture(t)
-		redis.do("FLUSHALL")
+		redis.Ask(t, "FLUSHALL")
 		sparse := []string{"3000", "3000", "100", "0", "16000", "40"}[seed]
-		redis.do("CONFIG", "SET", "hll-sparse-max-bytes", sparse)
+		redis.Ask(t, "CONFIG", "SET", "hll-sparse-max-bytes", sparse)
 		if got := s.exec(Configure, "hll-sparse-max-bytes", sparse); got != "OK" {
 			t.Fatal(got)
 		}
 		for i := range 400 {
 			args := g.command()
-			got, want := s.exec(args...), redis.do(args...).flat()
+			got, want := s.exec(args...), flatten(redis.Ask(t, args...))
 			if got != want {
 				t.Fatalf("seed %d, command %d: %.200q = %.200q, want %.200q", seed, i, args, got, want)
 			}
 			if got == string(errHLLCorrupted) { // Redis keeps what it had changed before it found the damage; here an error changes nothing
 				s.exec("DEL", "a", "b", "c")
-				redis.do("DEL", "a", "b", "c")
+				redis.Ask(t, "DEL", "a", "b", "c")
 			}
 			for _, key := range []string{"a", "b", "c"} {
-				if got, want := s.exec("GET", key), redis.do("GET", key).flat(); got != want {
+				if got, want := s.exec("GET", key), flatten(redis.Ask(t, "GET", key)); got != want {
 					t.Fatalf("seed %d, command %d: after %.200q %s is\n%q, want\n%q", seed, i, args, key, got, want)
 				}
 			}
 			for _, args := range [][]string{{"PFCOUNT", "a", "b", "c"}, {"PFCOUNT", "c", "none"}, {"TTL", "a"}} {
-				if got, want := s.exec(args...), redis.do(args...).flat(); got != want {
+				if got, want := s.exec(args...), flatten(redis.Ask(t, args...)); got != want {
 					t.Fatalf("seed %d, command %d: %q = %q, want %q", seed, i, args, got, want)
 				}
 			}
-			if copied := redis.do("COPY", "b", "copy", "REPLACE"); copied.text == "1" {
-				if got, want := s.exec("PFCOUNT", "b"), redis.do("PFCOUNT", "copy").flat(); got != want {
+			if copied := redis.Ask(t, "COPY", "b", "copy", "REPLACE"); copied.Text == "1" {
+				if got, want := s.exec("PFCOUNT", "b"), flatten(redis.Ask(t, "PFCOUNT", "copy")); got != want {
 					t.Fatalf("seed %d, command %d: PFCOUNT = %q, want %q", seed, i, got, want)
 				}
 			}
@@ -100,19 +100,4 @@ func (f *fixture) exec(args ...string) string {
 		f.t.Fatal(err)
 	}
 	return reply
-}
-
-// flat shows a reply as fixture.do does.
-func (n node) flat() string {
-	switch n.mark {
-	case '_':
-		return "nil"
-	case '*':
-		var items []string
-		for _, item := range n.list {
-			items = append(items, item.flat())
-		}
-		return fmt.Sprint(items)
-	}
-	return n.text
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/test/wire"
 )
 
 // outline writes arguments in short form: "key:key [condition:oneof(NX XX)]".
@@ -85,25 +87,25 @@ func TestDocsLikeRedis(t *testing.T) {
 	table := NewTable(Families()...)
 	for _, s := range table.Public() {
 		name := strings.ToLower(s.Name)
-		reply := redis.do("COMMAND", "DOCS", name)
-		if len(reply.list) == 0 {
+		reply := redis.Ask(t, "COMMAND", "DOCS", name)
+		if len(reply.Elems) == 0 {
 			continue // only ours; TestInfoLikeRedis checks for such commands
 		}
-		docs := nodeOf(t, DocsOf(table, [][]byte{[]byte(name)}))
-		if docs.list[0].text != name {
-			t.Errorf("%s is documented as %s", name, docs.list[0].text)
+		docs := replyOf(t, DocsOf(table, [][]byte{[]byte(name)}))
+		if docs.Elems[0].Text != name {
+			t.Errorf("%s is documented as %s", name, docs.Elems[0].Text)
 		}
-		want, got := reply.list[1], docs.list[1]
+		want, got := reply.Elems[1], docs.Elems[1]
 		for _, key := range []string{"since", "group"} {
-			g, _ := got.field(key)
-			w, _ := want.field(key)
-			if g.text != w.text {
-				t.Errorf("%s: %s\n got %s\nwant %s", name, key, g.text, w.text)
+			g, _ := mapValue(got, key)
+			w, _ := mapValue(want, key)
+			if g.Text != w.Text {
+				t.Errorf("%s: %s\n got %s\nwant %s", name, key, g.Text, w.Text)
 			}
 		}
-		g, _ := got.field("arguments")
-		w, _ := want.field("arguments")
-		same := withoutHistory(g).String() == withoutHistory(w).String()
+		g, _ := mapValue(got, "arguments")
+		w, _ := mapValue(want, "arguments")
+		same := canonical(withoutHistory(g)) == canonical(withoutHistory(w))
 		if differs := slices.Contains(argumentsDiffer(), name); same == differs {
 			t.Errorf("%s: arguments differ: %v, want %v\n ours %s\ntheirs %s", name, !same, differs, g, withoutHistory(w))
 		}
@@ -111,17 +113,17 @@ func TestDocsLikeRedis(t *testing.T) {
 }
 
 // withoutHistory leaves out "since" and "deprecated_since" of arguments.
-func withoutHistory(n node) node {
-	out := node{mark: n.mark, text: n.text}
-	if n.mark != '%' {
-		for _, item := range n.list {
-			out.list = append(out.list, withoutHistory(item))
+func withoutHistory(n wire.Reply) wire.Reply {
+	out := wire.Reply{Kind: n.Kind, Text: n.Text}
+	if n.Kind != '%' {
+		for _, item := range n.Elems {
+			out.Elems = append(out.Elems, withoutHistory(item))
 		}
 		return out
 	}
-	for pair := range slices.Chunk(n.list, 2) {
-		if key := pair[0].text; key != "since" && key != "deprecated_since" && key != "summary" {
-			out.list = append(out.list, pair[0], withoutHistory(pair[1]))
+	for pair := range slices.Chunk(n.Elems, 2) {
+		if key := pair[0].Text; key != "since" && key != "deprecated_since" && key != "summary" {
+			out.Elems = append(out.Elems, pair[0], withoutHistory(pair[1]))
 		}
 	}
 	return out

@@ -21,10 +21,10 @@ func TestInfoLikeLaterRedis(t *testing.T) {
 		"sunioncard -3 readonly movablekeys", "sdiffcard -3 readonly movablekeys",
 	} {
 		name, _, _ := strings.Cut(want, " ")
-		info := nodeOf(t, InfoOf(table, [][]byte{[]byte(name)})).list[0].list
-		got := info[0].text + " " + info[1].text
-		for _, flag := range info[2].list {
-			got += " " + flag.text
+		info := replyOf(t, InfoOf(table, [][]byte{[]byte(name)})).Elems[0].Elems
+		got := info[0].Text + " " + info[1].Text
+		for _, flag := range info[2].Elems {
+			got += " " + flag.Text
 		}
 		if got != want {
 			t.Errorf("COMMAND INFO %s begins with %s, want %s", name, got, want)

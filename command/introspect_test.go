@@ -1,119 +1,64 @@
 package command
 
 import (
-	"bufio"
-	"fmt"
-	"io"
-	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/test/redistest"
+	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// redisConn is a connection to a real redis-server that speaks RESP3.
-type redisConn struct {
-	t    *testing.T
-	conn net.Conn
-	r    *bufio.Reader
-}
-
-// startRedis starts a redis-server on a unix socket, and skips the test where there is none.
-func startRedis(t *testing.T) *redisConn {
+// startRedis connects with RESP3 to a new redis-server, and skips the test where there is none.
+func startRedis(t *testing.T) *wire.Conn {
 	t.Helper()
-	conn := redistest.Start(t, "--save", "").Dial(t)
-	o := &redisConn{t: t, conn: conn, r: bufio.NewReader(conn)}
-	o.do("HELLO", "3")
-	return o
+	c := wire.New(redistest.Start(t, "--save", "").Dial(t))
+	c.MustDo(t, "HELLO", "3")
+	return c
 }
 
-// do sends a command and returns its reply as a node.
-func (c *redisConn) do(args ...string) node {
-	c.t.Helper()
-	request := resp.AppendHeader(nil, '*', len(args))
-	for _, arg := range args {
-		request = resp.BulkString(arg).Append(request, resp.RESP2)
-	}
-	if _, err := c.conn.Write(request); err != nil {
-		c.t.Fatal(err)
-	}
-	return readNode(c.t, c.r)
-}
-
-// node is a reply as read back: a mark and either a text or a list. A map is a list of pairs.
-type node struct {
-	mark byte
-	text string
-	list []node
-}
-
-func nodeOf(t *testing.T, v resp.Value) node {
+// replyOf returns v as a client of RESP3 reads it.
+func replyOf(t *testing.T, v resp.Value) wire.Reply {
 	t.Helper()
-	return readNode(t, bufio.NewReader(strings.NewReader(string(v.Append(nil, resp.RESP3)))))
-}
-
-func readNode(t *testing.T, r *bufio.Reader) node {
-	t.Helper()
-	line, err := r.ReadString('\n')
+	r, err := wire.Parse(v.Append(nil, resp.RESP3))
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := node{mark: line[0], text: strings.TrimSpace(line[1:])}
-	switch n.mark {
-	case '$':
-		size, _ := strconv.Atoi(n.text)
-		body := make([]byte, size+2)
-		if _, err := io.ReadFull(r, body); err != nil {
-			t.Fatal(err)
-		}
-		n.text = string(body[:size])
-	case '*', '~', '%':
-		size, _ := strconv.Atoi(n.text)
-		n.text = ""
-		if n.mark == '%' {
-			size *= 2
-		}
-		for range size {
-			n.list = append(n.list, readNode(t, r))
-		}
-	}
-	return n
+	return r
 }
 
-// String shows a node with sets and maps in order; subcommands are ordered by name.
-func (n node) String() string {
-	if n.list == nil && strings.IndexByte("*~%", n.mark) < 0 {
-		return string(n.mark) + n.text
+// canonical shows a reply with sets and maps in order; subcommands are ordered by name.
+func canonical(n wire.Reply) string {
+	if n.Elems == nil && strings.IndexByte("*~%", n.Kind) < 0 {
+		return string(n.Kind) + n.Text
 	}
 	var items []string
 	by := 1
-	if n.mark == '%' {
+	if n.Kind == '%' {
 		by = 2
 	}
-	for pair := range slices.Chunk(n.list, by) {
-		item := pair[0].String()
-		if by == 2 && pair[0].text != "notes" { // each server words its own
-			item += "=" + pair[1].String()
+	for pair := range slices.Chunk(n.Elems, by) {
+		item := canonical(pair[0])
+		if by == 2 && pair[0].Text != "notes" { // each server words its own
+			item += "=" + canonical(pair[1])
 		}
 		items = append(items, item)
 	}
-	if n.mark != '*' || len(n.list) > 0 && n.list[0].mark == '*' {
+	if n.Kind != '*' || len(n.Elems) > 0 && n.Elems[0].Kind == '*' {
 		slices.Sort(items)
 	}
-	return string(n.mark) + "[" + strings.Join(items, " ") + "]"
+	return string(n.Kind) + "[" + strings.Join(items, " ") + "]"
 }
 
-// field is the value at key of a map.
-func (n node) field(key string) (node, bool) {
-	for pair := range slices.Chunk(n.list, 2) {
-		if pair[0].text == key {
+// mapValue is the value at key of a map.
+func mapValue(n wire.Reply, key string) (wire.Reply, bool) {
+	for pair := range slices.Chunk(n.Elems, 2) {
+		if pair[0].Text == key {
 			return pair[1], true
 		}
 	}
-	return node{}, false
+	return wire.Reply{}, false
 }
 
 // infoDiffers are the commands of Redis that we describe differently, each with the reason.
@@ -129,29 +74,29 @@ func TestInfoLikeRedis(t *testing.T) {
 	elements := []string{"name", "arity", "flags", "first key", "last key", "key step", "categories", "tips", "key specs", "subcommands"}
 	for _, s := range table.Public() {
 		name := strings.ToLower(s.Name)
-		want := redis.do("COMMAND", "INFO", name).list[0]
+		want := redis.Ask(t, "COMMAND", "INFO", name).Elems[0]
 		if s.SinceVersion == "redoubt" {
-			if want.mark != '_' {
+			if want.Kind != '_' {
 				t.Errorf("%s is not ours alone", name)
 			}
 			continue
 		}
-		if want.mark == '_' {
+		if want.Kind == '_' {
 			if s.SinceVersion < "7.2" {
 				t.Errorf("%s since %s is unknown to redis-server", name, s.SinceVersion)
 			}
 			continue
 		}
-		got := nodeOf(t, InfoOf(table, [][]byte{[]byte(s.Name)})).list[0]
-		if flags := &want.list[2]; s.Flags&NoScriptIn70 != 0 { // Redis 7.4 allows it in scripts
-			flags.list = slices.DeleteFunc(flags.list, func(flag node) bool { return flag.text == "noscript" })
+		got := replyOf(t, InfoOf(table, [][]byte{[]byte(s.Name)})).Elems[0]
+		if flags := &want.Elems[2]; s.Flags&NoScriptIn70 != 0 { // Redis 7.4 allows it in scripts
+			flags.Elems = slices.DeleteFunc(flags.Elems, func(flag wire.Reply) bool { return flag.Text == "noscript" })
 		}
 		// SCRIPT SHOW is from Valkey.
-		got.list[9].list = slices.DeleteFunc(got.list[9].list, func(sub node) bool { return sub.list[0].text == "script|show" })
+		got.Elems[9].Elems = slices.DeleteFunc(got.Elems[9].Elems, func(sub wire.Reply) bool { return sub.Elems[0].Text == "script|show" })
 		_, differs := infoDiffers[name]
 		same := true
 		for i, element := range elements {
-			if g, w := got.list[i].String(), want.list[i].String(); g != w {
+			if g, w := canonical(got.Elems[i]), canonical(want.Elems[i]); g != w {
 				same = false
 				if !differs {
 					t.Errorf("%s: %s (key specs: see Keys.As and Keys.With)\n got %s\nwant %s", name, element, g, w)
@@ -190,8 +135,8 @@ func TestKeysLikeRedis(t *testing.T) {
 			continue // a family that is not implemented
 		}
 		for sub, ours := range map[string]func(*Table, [][]byte) resp.Value{"GETKEYS": GetKeys, "GETKEYSANDFLAGS": GetKeysAndFlags} {
-			got := nodeOf(t, ours(table, raw)).String()
-			if want := redis.do(append([]string{"COMMAND", sub}, args...)...).String(); got != want {
+			got := canonical(replyOf(t, ours(table, raw)))
+			if want := canonical(redis.Ask(t, append([]string{"COMMAND", sub}, args...)...)); got != want {
 				t.Errorf("%s %s:\n got %s\nwant %s", sub, line, got, want)
 			}
 		}
@@ -204,11 +149,11 @@ func TestListLikeRedis(t *testing.T) {
 	table := NewTable(Families()...)
 	common := map[string]bool{}
 	all := map[string]bool{}
-	for _, n := range redis.do("COMMAND", "LIST").list {
-		all[n.text] = true
+	for _, n := range redis.Ask(t, "COMMAND", "LIST").Elems {
+		all[n.Text] = true
 	}
-	for _, n := range nodeOf(t, ListAll(table, nil)).list {
-		common[n.text] = all[n.text]
+	for _, n := range replyOf(t, ListAll(table, nil)).Elems {
+		common[n.Text] = all[n.Text]
 	}
 	for _, line := range []string{
 		"", "filterby aclcat string", "FILTERBY ACLCAT Dangerous", "filterby aclcat nosuch", "filterby pattern b*",
@@ -220,22 +165,22 @@ func TestListLikeRedis(t *testing.T) {
 		for i, a := range args {
 			raw[i] = []byte(a)
 		}
-		got := listedNames(nodeOf(t, ListAll(table, raw)), common)
-		if want := listedNames(redis.do(append([]string{"COMMAND", "LIST"}, args...)...), common); got != want {
+		got := listedNames(replyOf(t, ListAll(table, raw)), common)
+		if want := listedNames(redis.Ask(t, append([]string{"COMMAND", "LIST"}, args...)...), common); got != want {
 			t.Errorf("COMMAND LIST %s:\n got %s\nwant %s", line, got, want)
 		}
 	}
 }
 
 // listedNames are the names in a list that are in common, in order, or its error.
-func listedNames(n node, common map[string]bool) string {
-	if n.mark != '*' {
-		return fmt.Sprint(n)
+func listedNames(n wire.Reply, common map[string]bool) string {
+	if n.Kind != '*' {
+		return canonical(n)
 	}
 	var names []string
-	for _, item := range n.list {
-		if common[item.text] {
-			names = append(names, item.text)
+	for _, item := range n.Elems {
+		if common[item.Text] {
+			names = append(names, item.Text)
 		}
 	}
 	slices.Sort(names)

@@ -86,11 +86,11 @@ func TestKeysOfConditionalStrings(t *testing.T) {
 		{"SET a 1 IFNE 2", "*[*[$a ~[+RW +update]]]"},
 		{"SET a 1 IFNE 2 GET", "*[*[$a ~[+RW +access +update]]]"},
 	} {
-		if got := nodeOf(t, GetKeysAndFlags(table, raw(c.line))).String(); got != c.want {
+		if got := canonical(replyOf(t, GetKeysAndFlags(table, raw(c.line)))); got != c.want {
 			t.Errorf("GETKEYSANDFLAGS %s = %s, want %s", c.line, got, c.want)
 		}
 	}
-	if got := nodeOf(t, GetKeys(table, raw("MSETEX 3 a 1 b 2"))).String(); got != "-ERR Invalid arguments specified for command" {
+	if got := canonical(replyOf(t, GetKeys(table, raw("MSETEX 3 a 1 b 2")))); got != "-ERR Invalid arguments specified for command" {
 		t.Errorf("GETKEYS of too few pairs: %s", got)
 	}
 }

@@ -1,7 +1,6 @@
 package corpus
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"net"
@@ -12,10 +11,7 @@ import (
 )
 
 // Client is an Executor on one connection to a server.
-type Client struct {
-	conn net.Conn
-	in   *bufio.Reader
-}
+type Client struct{ conn *wire.Conn }
 
 // Dial connects to a server's address ("tcp" or "unix") and deletes all its keys.
 func Dial(network, address string) (*Client, error) {
@@ -23,7 +19,7 @@ func Dial(network, address string) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{conn: conn, in: bufio.NewReader(conn)}
+	c := &Client{wire.New(conn)}
 	if got, err := c.Do([]string{"FLUSHALL"}); err != nil || got != "OK" {
 		return nil, errors.Join(fmt.Errorf("FLUSHALL: %s", got), err, conn.Close())
 	}
@@ -35,11 +31,12 @@ func (c *Client) Close() error { return c.conn.Close() }
 
 // Do sends a command and reads its reply.
 func (c *Client) Do(args []string) (string, error) {
-	if _, err := c.conn.Write(wire.AppendCommand(nil, args...)); err != nil {
+	c.conn.Append(args...)
+	if err := c.conn.Flush(); err != nil {
 		return "", err
 	}
-	r, err := readReply(c.in, 0)
-	return r.print(""), err
+	r, err := c.conn.Read()
+	return Print(r), err
 }
 
 // Proto sends HELLO.

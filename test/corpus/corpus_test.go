@@ -1,13 +1,13 @@
 package corpus
 
 import (
-	"bufio"
 	"flag"
 	"os"
 	"strings"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/redistest"
+	"github.com/redoubt-db/redoubt/test/wire"
 )
 
 var rewrite = flag.Bool("rewrite", false, "put the replies got in process into the corpus")
@@ -123,8 +123,8 @@ func TestPrint(t *testing.T) {
 		{"*2\r\n*2\r\n:1\r\n:2\r\n:3\r\n", "1) 1) (integer) 1\n   2) (integer) 2\n2) (integer) 3"},
 		{"%1\r\n$1\r\nk\r\n*2\r\n:1\r\n:2\r\n", "1# \"k\" => 1) (integer) 1\n   2) (integer) 2"},
 	} {
-		r, err := readReply(bufio.NewReader(strings.NewReader(c.wire)), 0)
-		if got := r.print(""); err != nil || got != c.want {
+		r, err := wire.Parse([]byte(c.wire))
+		if got := Print(r); err != nil || got != c.want {
 			t.Errorf("%q prints %s, %v, want %s", c.wire, got, err, c.want)
 		}
 	}

@@ -1,8 +1,6 @@
 package corpus
 
 import (
-	"bufio"
-	"bytes"
 	"fmt"
 	"math"
 	"strconv"
@@ -14,6 +12,7 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/test/wire"
 )
 
 // localStart is the log time at which a Local begins, in milliseconds.
@@ -79,8 +78,8 @@ func (l *Local) Do(args []string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	r, err := readReply(bufio.NewReader(bytes.NewReader(encoded)), 0)
-	return r.print(""), err
+	r, err := wire.Parse(encoded)
+	return Print(r), err
 }
 
 // Exec runs a command and returns its encoded reply, which is valid until the next call.

@@ -1,95 +1,44 @@
 package corpus
 
 import (
-	"bufio"
 	"fmt"
-	"io"
 	"strconv"
 	"strings"
 
 	"github.com/redoubt-db/redoubt/resp/words"
+	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-const (
-	replyBytesMax = 1 << 30 // of one string in a reply
-	replyDepthMax = 64      // of arrays in arrays
-)
+// Print returns the reply as redis-cli prints it on a terminal.
+func Print(r wire.Reply) string { return printIndented(r, "") }
 
-// reply is one reply read from the wire.
-type reply struct {
-	mark byte // its first byte; '_' for every null
-	text string
-	list []reply // for a map, keys and values alternate
-}
-
-// readReply reads one reply of RESP2 or RESP3.
-func readReply(r *bufio.Reader, depth int) (reply, error) {
-	line, err := r.ReadString('\n')
-	if err != nil {
-		return reply{}, err
-	}
-	if len(line) < 3 || line[len(line)-2] != '\r' || depth > replyDepthMax {
-		return reply{}, fmt.Errorf("reply begins with %q", line)
-	}
-	out := reply{mark: line[0], text: line[1 : len(line)-2]}
-	switch out.mark {
-	case '+', '-', ':', ',', '#', '(', '_':
-		return out, nil
-	}
-	n, err := strconv.Atoi(out.text)
-	if err != nil || n > replyBytesMax {
-		return reply{}, fmt.Errorf("reply begins with %q", line)
-	}
-	switch {
-	case n < 0:
-		return reply{mark: '_'}, nil
-	case strings.IndexByte("$=", out.mark) >= 0:
-		b := make([]byte, n+2)
-		_, err := io.ReadFull(r, b)
-		out.text = string(b[:n])
-		return out, err
-	case strings.IndexByte("*~>%", out.mark) < 0:
-		return reply{}, fmt.Errorf("reply begins with %q", line)
-	case out.mark == '%':
-		n *= 2
-	}
-	for range n {
-		one, err := readReply(r, depth+1)
-		if err != nil {
-			return reply{}, err
-		}
-		out.list = append(out.list, one)
-	}
-	return out, nil
-}
-
-// print returns the reply as redis-cli prints it on a terminal; lines after the first begin with
-// prefix.
-func (r reply) print(prefix string) string {
-	switch r.mark {
-	case '-':
-		return "(error) " + r.text
-	case ':':
-		return "(integer) " + r.text
-	case ',':
-		return "(double) " + r.text
-	case '#':
-		return map[string]string{"t": "(true)", "f": "(false)"}[r.text]
-	case '_':
+// printIndented begins the lines after the first with prefix.
+func printIndented(r wire.Reply, prefix string) string {
+	if r.Nil {
 		return "(nil)"
-	case '$':
-		return words.Quote(r.text)
-	case '=':
-		return r.text[len("txt:"):]
-	case '*', '~', '>', '%':
-		return r.printList(prefix)
 	}
-	return r.text
+	switch r.Kind {
+	case '-':
+		return "(error) " + r.Text
+	case ':':
+		return "(integer) " + r.Text
+	case ',':
+		return "(double) " + r.Text
+	case '#':
+		return map[string]string{"t": "(true)", "f": "(false)"}[r.Text]
+	case '$':
+		return words.Quote(r.Text)
+	case '=':
+		return r.Text[len("txt:"):]
+	case '*', '~', '>', '%':
+		return printList(r, prefix)
+	}
+	return r.Text
 }
 
-func (r reply) printList(prefix string) string {
-	count, sep, empty := len(r.list), ")", "(empty array)"
-	switch r.mark {
+func printList(r wire.Reply, prefix string) string {
+	count, sep, empty := len(r.Elems), ")", "(empty array)"
+	switch r.Kind {
 	case '~':
 		sep, empty = "~", "(empty set)"
 	case '%':
@@ -108,11 +57,11 @@ func (r reply) printList(prefix string) string {
 			b.WriteString("\n" + prefix)
 		}
 		fmt.Fprintf(&b, "%*d%s ", width, i+1, sep)
-		if r.mark == '%' {
-			b.WriteString(r.list[2*i].print(deeper) + " => " + r.list[2*i+1].print(deeper))
+		if r.Kind == '%' {
+			b.WriteString(printIndented(r.Elems[2*i], deeper) + " => " + printIndented(r.Elems[2*i+1], deeper))
 			continue
 		}
-		b.WriteString(r.list[i].print(deeper))
+		b.WriteString(printIndented(r.Elems[i], deeper))
 	}
 	return b.String()
 }

@@ -5,6 +5,7 @@ package wire
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -97,6 +98,16 @@ func Dial(addr string, within time.Duration) (*Conn, error) {
 // New returns a client on an existing connection, such as one over TLS, a unix socket, or one that
 // a test sends invalid bytes on.
 func New(c net.Conn) *Conn { return &Conn{net: c, r: bufio.NewReaderSize(c, readBuffer)} }
+
+// Parse returns the one reply that encoded contains.
+func Parse(encoded []byte) (Reply, error) {
+	c := Conn{r: bufio.NewReaderSize(bytes.NewReader(encoded), len(encoded))}
+	r, err := c.Read()
+	if err == nil && c.Buffered() > 0 {
+		err = fmt.Errorf("wire: %d bytes after the reply %s", c.Buffered(), r)
+	}
+	return r, err
+}
 
 // Close closes the connection.
 func (c *Conn) Close() error { return c.net.Close() }
