@@ -9,7 +9,7 @@ import (
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // A pipeline gets the same replies as on a node without background requests, whichever of its
@@ -23,7 +23,7 @@ func TestPipelinesKeepTheirOrder(t *testing.T) {
 		{"MULTI", "INCR n", "PING", "LLEN l", "EXEC"}, {"MULTI", push + "9", "GET n", "EXEC"}, {"SET big " + strings.Repeat("x", 200_000)},
 	}
 	forking := startWithLowThreshold(t)
-	clients := [2]*wireClient{forking.wire(t), startNode(t, "--large-request-changes", "0").wire(t)}
+	clients := [2]*testClient{forking.dial(t), startNode(t, "--large-request-changes", "0").dial(t)}
 	rng := rand.New(rand.NewPCG(40, 1))
 	for round := range 10 {
 		var lines []string
@@ -55,23 +55,23 @@ func TestPipelinesKeepTheirOrder(t *testing.T) {
 // What a client has sent after a large request takes effect though the client is gone.
 func TestSkippedWritesOutliveTheirClient(t *testing.T) {
 	n := startWithLowThreshold(t)
-	c, sender := n.dial(t), n.wire(t)
+	c, sender := n.dial(t), n.dial(t)
 	sender.Append("EVAL", "while redis.call('INCR','n') < 100000 do end", "0")
 	sender.Send("RENAME", "n", "done")
-	talk.Until(t, "the script has begun", func() bool {
+	process.Await(t, "the script has begun", func() bool {
 		return n.keyLocks.Any() || n.machine.Scripting().AnyKillable() || n.largeWriteRunner.JobsRunInBackground.Load() > 0
 	})
 	sender.Close()
-	talk.Until(t, "the second write is applied", func() bool { return c.Run("GET done") == `"100000"` })
+	process.Await(t, "the second write is applied", func() bool { return c.Run("GET done") == `"100000"` })
 }
 
 // While a script depends on a whole database, only the writers of that database wait.
 func TestLockedDatabase(t *testing.T) {
 	n := startWithLowThreshold(t)
-	c, script, writer := n.dial(t), n.wire(t), n.wire(t)
+	c, script, writer := n.dial(t), n.dial(t), n.dial(t)
 	c.Run("SET k old")
 	script.Send("EVAL", "redis.call('DEL',unpack(redis.call('KEYS','*'))) while true do end", "0")
-	talk.Until(t, "the script runs with its lock", func() bool {
+	process.Await(t, "the script runs with its lock", func() bool {
 		defer n.machine.RUnlock()
 		return n.machine.RLock() && n.machine.Space().AnyLocked(n.machine.LogTime()) && n.machine.Scripting().AnyKillable()
 	})
@@ -82,7 +82,7 @@ func TestLockedDatabase(t *testing.T) {
 	c.Want("SET k 1", "OK")
 	c.Want("SELECT 0", "OK")
 	c.Want("EXISTS new", "(integer) 0")
-	talk.Until(t, "the script is killed", func() bool { return c.Run("SCRIPT KILL") == "OK" })
+	process.Await(t, "the script is killed", func() bool { return c.Run("SCRIPT KILL") == "OK" })
 	script.Expect("- ERR Script killed by user with SCRIPT KILL...")
 	writer.Next()
 	c.Want("EXISTS k new", "(integer) 2")
@@ -96,7 +96,7 @@ func TestLargeRequestsSucceedUnderConflicts(t *testing.T) {
 	const rounds = 10
 	done := make(chan string)
 	for client := range 3 {
-		c := n.wire(t)
+		c := n.dial(t)
 		go func() {
 			failed := ""
 			for i := 0; i < rounds && failed == ""; i++ {
@@ -134,7 +134,7 @@ func TestLargeRequestsSucceedUnderConflicts(t *testing.T) {
 // reads.
 func TestRequestTimeMax(t *testing.T) {
 	n := startNode(t, "--request-time-max", "50")
-	c := n.wire(t)
+	c := n.dial(t)
 	const endless, tooLong = "redis.pcall('SET','k',1) while true do end",
 		"the request took more than 50 ms and was rolled back; request-time-max sets the limit"
 	c.Append("EVAL", endless, "0")

@@ -66,7 +66,7 @@ func TestElementDuringRetryForAnotherKey(t *testing.T) {
 func TestFirstClientStaysFirst(t *testing.T) {
 	for _, meanwhile := range []bool{true, false} {
 		n := startNode(t, "--io-threads", "1")
-		all, w := n.blockClients(t, 2, "BLPOP", "a", "0"), n.wire(t)
+		all, w := n.blockClients(t, 2, "BLPOP", "a", "0"), n.dial(t)
 		w.lines("PING")
 		w.gets("PONG")
 		push := func() {

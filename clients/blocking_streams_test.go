@@ -51,7 +51,7 @@ func TestConsumersWait(t *testing.T) {
 	c := n.dial(t)
 	c.Run("XGROUP CREATE s g $ MKSTREAM")
 	c.Run("XGROUP CREATE s h $")
-	var list []*wireClient
+	var list []*testClient
 	for i, group := range []string{"g", "g", "h"} {
 		list = append(list, n.blockClients(t, 1, "XREADGROUP", "GROUP", group, fmt.Sprint("c", i), "COUNT", "1", "BLOCK", "0", "STREAMS",
 			"s", ">")...)

@@ -14,7 +14,7 @@ import (
 // untilBlocked returns when want clients are blocked.
 func (n *testNode) untilBlocked(t *testing.T, want int64) {
 	t.Helper()
-	c := n.wire(t)
+	c := n.dial(t)
 	defer c.Close()
 	line := fmt.Sprintf("blocked_clients:%d\r\n", want)
 	for end := time.Now().Add(talk.Timeout); ; {
@@ -33,11 +33,11 @@ func (n *testNode) untilBlocked(t *testing.T, want int64) {
 
 // blockClients returns clients that have sent the same command one after the other, so that they
 // are blocked in this order.
-func (n *testNode) blockClients(t *testing.T, count int, command ...string) (list []*wireClient) {
+func (n *testNode) blockClients(t *testing.T, count int, command ...string) (list []*testClient) {
 	t.Helper()
 	before := n.blockedClients.blockedCount.Load()
 	for i := range count {
-		c := n.wire(t)
+		c := n.dial(t)
 		c.Send(command...)
 		n.untilBlocked(t, before+int64(i)+1)
 		list = append(list, c)
@@ -74,7 +74,7 @@ func TestBlockedRelease(t *testing.T) {
 		{"BZMPOP 0.02 2 a b MAX", "ZADD b 1 x", "* b ", "* b ", "* ", "_ "},
 	} {
 		for _, hello := range []string{"2", "3"} {
-			w := n.wire(t)
+			w := n.dial(t)
 			w.Send("HELLO", hello)
 			w.Next()
 			want, null := test.reply, test.timeout
@@ -99,21 +99,21 @@ func TestBlockedRelease(t *testing.T) {
 func TestBlockedInOrder(t *testing.T) {
 	t.Parallel()
 	const clients = 10
-	push := map[string]func(p *wireClient){
-		"pipeline": func(p *wireClient) {
+	push := map[string]func(p *testClient){
+		"pipeline": func(p *testClient) {
 			for i := range clients {
 				p.Append("RPUSH", "x", strconv.Itoa(i))
 			}
 		},
-		"command": func(p *wireClient) { p.Append("RPUSH", "x", "0", "1", "2", "3", "4", "5", "6", "7", "8", "9") },
-		"transaction": func(p *wireClient) {
+		"command": func(p *testClient) { p.Append("RPUSH", "x", "0", "1", "2", "3", "4", "5", "6", "7", "8", "9") },
+		"transaction": func(p *testClient) {
 			p.Append("MULTI")
 			for i := range clients {
 				p.Append("RPUSH", "x", strconv.Itoa(i))
 			}
 			p.Append("EXEC")
 		},
-		"rename": func(p *wireClient) {
+		"rename": func(p *testClient) {
 			p.Append("RPUSH", "y", "0", "1", "2", "3", "4", "5", "6", "7", "8", "9")
 			p.Append("RENAME", "y", "x")
 		},
@@ -121,7 +121,7 @@ func TestBlockedInOrder(t *testing.T) {
 	n := startNode(t)
 	for name, do := range push {
 		list := n.blockClients(t, clients, "BLPOP", "x", "0")
-		p := n.wire(t)
+		p := n.dial(t)
 		do(p)
 		if err := p.Flush(); err != nil {
 			t.Fatal(err)
@@ -134,10 +134,10 @@ func TestBlockedInOrder(t *testing.T) {
 		n.wantNoWaiters(t)
 	}
 	list := n.blockClients(t, clients, "BLPOP", "x", "0")
-	p := n.wire(t)
+	p := n.dial(t)
 	for i, c := range list {
 		p.Send("RPUSH", "x", strconv.Itoa(i))
-		p.Want(": 1")
+		p.Expect(": 1")
 		c.Expect(fmt.Sprintf("* x %d", i))
 	}
 	n.wantNoWaiters(t)
@@ -150,7 +150,7 @@ func TestBlockedBeforePop(t *testing.T) {
 	n := startNode(t)
 	for range 50 {
 		w := n.blockClients(t, 1, "BLPOP", "x", "0")[0]
-		p := n.wire(t)
+		p := n.dial(t)
 		p.Append("RPUSH", "x", "a")
 		p.Append("LPOP", "x")
 		p.Append("RPUSH", "x", "b", "c")
@@ -173,7 +173,7 @@ func TestBlockedChain(t *testing.T) {
 	b := n.blockClients(t, 1, "BRPOPLPUSH", "b", "c", "0")[0]
 	c := n.blockClients(t, 1, "BLPOP", "c", "0")[0]
 	round := n.blockClients(t, 3, "BLMOVE", "r", "r", "LEFT", "LEFT", "0")
-	p := n.wire(t)
+	p := n.dial(t)
 	p.Append("RPUSH", "a", "x")
 	p.Append("EXISTS", "a", "b", "c")
 	p.Append("RPUSH", "r", "y")
@@ -198,7 +198,7 @@ func TestBlockedForSeveral(t *testing.T) {
 	n := startNode(t)
 	three := n.blockClients(t, 1, "BLMOVEM", "a", "b", "LEFT", "RIGHT", "0", "EXACTLY", "3", "BULK")[0]
 	one := n.blockClients(t, 1, "BLPOP", "a", "0")[0]
-	p := n.wire(t)
+	p := n.dial(t)
 	push := func(items ...string) {
 		t.Helper()
 		p.Send(append([]string{"RPUSH", "a"}, items...)...)
@@ -289,7 +289,7 @@ func TestBlockedElsewhere(t *testing.T) {
 	c := n.dial(t)
 	lists := n.blockClients(t, 5, "BLPOP", "x", "0")
 	sets := n.blockClients(t, 1, "BZPOPMIN", "x", "0")
-	other := n.wire(t)
+	other := n.dial(t)
 	other.Send("SELECT", "7")
 	other.Expect("+ OK")
 	other.Send("BLPOP", "x", "0")
@@ -313,7 +313,7 @@ func TestBlockedElsewhere(t *testing.T) {
 func TestBlockedEnds(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
-	id := func(w *wireClient) string {
+	id := func(w *testClient) string {
 		w.Send("CLIENT", "ID")
 		r, err := w.Read()
 		if err != nil {
@@ -328,7 +328,7 @@ func TestBlockedEnds(t *testing.T) {
 		{"CLIENT UNBLOCK %s ERROR", unblocked},
 		{"CLIENT KILL ID %s", ""},
 	} {
-		w := n.wire(t)
+		w := n.dial(t)
 		own := id(w)
 		w.Send("BLPOP", "x", "0")
 		n.untilBlocked(t, 1)
@@ -340,12 +340,12 @@ func TestBlockedEnds(t *testing.T) {
 		}
 		n.wantNoWaiters(t)
 	}
-	w := n.wire(t)
+	w := n.dial(t)
 	w.Send("BLPOP", "x", "0")
 	n.untilBlocked(t, 1)
 	w.Close()
 	n.wantNoWaiters(t)
-	w = n.wire(t)
+	w = n.dial(t)
 	w.Send("BLPOP", "x", "0")
 	n.untilBlocked(t, 1)
 	w.Send("QUIT") // is not parsed before the reply
@@ -360,7 +360,7 @@ func TestBlockedEnds(t *testing.T) {
 // key without serving it.
 func TestBlockedTimeout(t *testing.T) {
 	n := startNode(t)
-	w, p := n.wire(t), n.wire(t)
+	w, p := n.dial(t), n.dial(t)
 	stop, stopped := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(stopped)
@@ -405,7 +405,7 @@ func TestBlockedTimeout(t *testing.T) {
 // TestWhereCommandsDoNotBlock covers the contexts in which these commands do not wait.
 func TestWhereCommandsDoNotBlock(t *testing.T) {
 	n := startNode(t)
-	w := n.wire(t)
+	w := n.dial(t)
 	w.Send("MULTI")
 	w.Send("BLPOP", "x", "0")
 	w.Send("BLMOVE", "x", "y", "LEFT", "LEFT", "0")
@@ -429,7 +429,7 @@ func TestWhereCommandsDoNotBlock(t *testing.T) {
 func TestBlockedPipeline(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
-	c, w := n.dial(t), n.wire(t)
+	c, w := n.dial(t), n.dial(t)
 	for _, line := range []string{"SET before 1", "CLIENT REPLY SKIP", "BLPOP x 0", "SET after 1", "BLPOP x 0", "GET after",
 		"CLIENT REPLY OFF", "BLPOP x 0", "CLIENT REPLY ON"} {
 		w.Append(strings.Fields(line)...)
@@ -454,7 +454,7 @@ func TestBlockedPause(t *testing.T) {
 	c := n.dial(t)
 	w := n.blockClients(t, 1, "BLPOP", "x", "0")[0]
 	c.Want("CLIENT PAUSE 100000 WRITE", "OK")
-	p := n.wire(t)
+	p := n.dial(t)
 	p.Send("RPUSH", "x", "1")
 	c.Want("CLIENT UNPAUSE", "OK")
 	p.Expect(": 1")
@@ -468,7 +468,7 @@ func TestBlockedIsNoWork(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
 	c.Want("CONFIG SET slowlog-log-slower-than 100000", "OK")
-	w := n.wire(t)
+	w := n.dial(t)
 	w.Send("BLPOP", "x", "0.2")
 	w.Expect("* ")
 	c.Want("SLOWLOG LEN", "(integer) 0")
@@ -480,11 +480,11 @@ func TestBlockedIsNotIdle(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "--timeout", "1")
 	w := n.blockClients(t, 1, "BLPOP", "x", "0")[0]
-	idle := n.wire(t)
+	idle := n.dial(t)
 	if r, err := idle.Read(); err == nil {
 		t.Fatalf("an idle client got %v", r)
 	}
-	p := n.wire(t)
+	p := n.dial(t)
 	p.Send("RPUSH", "x", "1")
 	w.Expect("* x 1")
 	w.Send("PING")
@@ -496,9 +496,9 @@ func TestBlockedIsNotIdle(t *testing.T) {
 func TestBlockedMany(t *testing.T) {
 	const clients = 2000
 	n := startNode(t, "--maxclients", "5000")
-	var list []*wireClient
+	var list []*testClient
 	for range clients {
-		w := n.wire(t)
+		w := n.dial(t)
 		w.Send("BLPOP", "x", "0")
 		list = append(list, w)
 	}

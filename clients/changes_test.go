@@ -19,7 +19,7 @@ func TestPreviousValuesWithOtherReaders(t *testing.T) {
 		w.Want("SET k "+value, "OK")
 		plain.gets(value)
 	}
-	c := n.wire(t)
+	c := n.dial(t)
 	c.lines("XREAD STREAMS __changes+prev__ 2-4294967295", "XREAD BLOCK 0 STREAMS __changes+prev__ $")
 	c.gets(`"old" "second"`)
 	n.untilBlocked(t, 1)
@@ -48,7 +48,7 @@ func TestFeedInfoReportsFailedReads(t *testing.T) {
 func TestFeedSurvivesPanic(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
-	w, plain, prev := n.dial(t), n.wire(t), n.wire(t)
+	w, plain, prev := n.dial(t), n.dial(t), n.dial(t)
 	n.changeFeed.AppendScore = func(dst []byte, score float64) []byte {
 		if score == 13 {
 			panic("boom")

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -26,10 +27,10 @@ func TestClientsAreEvicted(t *testing.T) {
 	gone := func(t *testing.T) {
 		t.Helper()
 		evicted++
-		talk.Until(t, "evicted_clients grows by one", func() bool {
+		process.Await(t, "evicted_clients grows by one", func() bool {
 			return strings.Contains(c.Run("INFO stats"), fmt.Sprintf("evicted_clients:%d", evicted))
 		})
-		talk.Until(t, "nothing is counted of it", func() bool { return n.Count().MemoryBytes < 1<<20 })
+		process.Await(t, "nothing is counted of it", func() bool { return n.Count().MemoryBytes < 1<<20 })
 	}
 	for name, pile := range map[string]func(t *testing.T, client net.Conn){
 		"an unfinished command": func(t *testing.T, client net.Conn) {
@@ -83,7 +84,7 @@ func TestEvictionOrder(t *testing.T) {
 		line := regexp.MustCompile(fmt.Sprintf(`name=%s age=\d+ idle=\d+ flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 watch=0 `+
 			`qbuf=%d `,
 			name, bytes+len(fmt.Sprintf("*2\r\n$%d\r\n", bytes))))
-		talk.Until(t, name+" is there", func() bool { return line.MatchString(c.Run("CLIENT LIST")) })
+		process.Await(t, name+" is there", func() bool { return line.MatchString(c.Run("CLIENT LIST")) })
 	}
 	hold("small", 100<<10)
 	hold("large1", 3<<20)
@@ -120,15 +121,15 @@ func TestEvictionOrder(t *testing.T) {
 // TestNoEvict: a NO-EVICT client is counted but not closed, until it turns the flag off.
 func TestNoEvict(t *testing.T) {
 	n := startNode(t, "--maxmemory-clients", "200kb")
-	c, spared := n.dial(t), n.wire(t)
+	c, spared := n.dial(t), n.dial(t)
 	c.Want("CLIENT NO-EVICT on", "OK")
 	spared.Send("CLIENT", "NO-EVICT", "on")
-	spared.Want("+ OK")
+	spared.Expect("+ OK")
 	spared.Send("MULTI")
-	spared.Want("+ OK")
+	spared.Expect("+ OK")
 	spared.Send("SET", "k", strings.Repeat("v", 300<<10))
-	spared.Want("+ QUEUED")
-	talk.Until(t, "its memory is known", func() bool { return n.Count().MemoryBytes > 200<<10 })
+	spared.Expect("+ QUEUED")
+	process.Await(t, "its memory is known", func() bool { return n.Count().MemoryBytes > 200<<10 })
 	other, err := net.Dial("tcp", n.addr)
 	if err != nil {
 		t.Fatal(err)
@@ -139,9 +140,8 @@ func TestNoEvict(t *testing.T) {
 		t.Error("a client that may be closed stays while one that may not takes it all")
 	}
 	c.Contains("CLIENT LIST", "flags=xe")
-	spared.Send("EXEC")
-	spared.Want("* ")
-	talk.Until(t, "its memory is free", func() bool { return n.Count().MemoryBytes < 100<<10 })
+	spared.Match("EXEC", "<.+>")
+	process.Await(t, "its memory is free", func() bool { return n.Count().MemoryBytes < 100<<10 })
 }
 
 // TestClientMemoryModel compares the size classes with a plain list of clients.
@@ -229,13 +229,13 @@ func TestClientsThatReadNothing(t *testing.T) {
 	c.Want("SETRANGE big 999999 x", "(integer) 1000000")
 	n.clientMemory.setLimit(0, 1<<20)
 	for range 4 {
-		deaf := n.wire(t)
+		deaf := n.dial(t)
 		for range 40 {
 			deaf.Append("GET", "big")
 		}
 		deaf.Send("PING")
 	}
-	talk.Until(t, "three are closed", func() bool { return c.Field("stats", "evicted_clients") >= 3 })
+	process.Await(t, "three are closed", func() bool { return c.Field("stats", "evicted_clients") >= 3 })
 	if got := c.Field("clients", "connected_clients"); got != 2 {
 		t.Errorf("%d clients are left, want 2", got)
 	}

@@ -55,43 +55,43 @@ func TestClientKill(t *testing.T) {
 // wantGone fails unless the connection is closed.
 func (c *testClient) wantGone() {
 	c.T.Helper()
-	if got, err := c.Do([]string{"PING"}); err == nil {
+	if got, err := c.Do("PING"); err == nil || got.Err() != nil {
 		c.T.Errorf("PING = %s on a connection that was killed", got)
 	}
 }
 
 func TestClientReply(t *testing.T) {
 	t.Parallel()
-	c := startNode(t).wire(t)
+	c := startNode(t).dial(t)
 	c.Send("CLIENT", "REPLY", "SKIP")
 	c.Send("PING", "unheard")
 	c.Send("PING", "heard")
-	c.Want("$ heard")
+	c.Expect("$ heard")
 	c.Send("CLIENT", "REPLY", "SKIP")
 	c.Send("SET", "a", "unheard")
 	c.Send("GET", "a")
-	c.Want("$ unheard")
+	c.Expect("$ unheard")
 	c.Send("CLIENT", "REPLY", "OFF")
 	c.Send("SET", "a", "1")
 	c.Send("GET", "a")
 	c.Send("CLIENT", "REPLY", "SKIP")
 	c.Send("NOSUCH")
 	c.Send("CLIENT", "REPLY", "ON")
-	c.Want("+ OK")
+	c.Expect("+ OK")
 	c.Send("GET", "a")
-	c.Want("$ 1")
+	c.Expect("$ 1")
 }
 
 func TestClientPause(t *testing.T) {
 	n := startNode(t)
-	c, w := n.dial(t), n.wire(t)
+	c, w := n.dial(t), n.dial(t)
 	c.Want("CLIENT PAUSE 100000 WRITE", "OK")
 	w.Send("SET", "a", "1")
 	w.Send("GET", "a")
 	c.Want("GET a", "(nil)")
 	c.Want("CLIENT UNPAUSE", "OK")
-	w.Want("+ OK")
-	w.Want("$ 1")
+	w.Expect("+ OK")
+	w.Expect("$ 1")
 	start := time.Now()
 	c.Want("CLIENT PAUSE 50 ALL", "OK")
 	c.Want("GET a", "\"1\"")
@@ -180,10 +180,10 @@ func TestInfo(t *testing.T) {
 func TestMonitor(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
-	m := n.wire(t)
+	m := n.dial(t)
 	m.Send("MONITOR")
-	m.Want("+ OK")
-	other := n.wire(t)
+	m.Expect("+ OK")
+	other := n.dial(t)
 	for _, args := range [][]string{{"SET", "a\n\"\x01", "1"}, {"CONFIG", "GET", "unseen"}, {"MULTI"}, {"GET", "a"}, {"EXEC"}, {"MULTI"},
 		{"NOSUCH"}, {"EXEC"}, {"HELLO", "2", "AUTH", "u", "p"}, {"AUTH", "p"}} {
 		other.Send(args...)
@@ -199,10 +199,10 @@ func TestMonitor(t *testing.T) {
 		}
 	}
 	m.Send("RESET")
-	m.Want("+ RESET")
+	m.Expect("+ RESET")
 	other.Send("SET", "b", "1")
 	m.Send("PING", "quiet")
-	m.Want("$ quiet")
+	m.Expect("$ quiet")
 }
 
 // TestPasswordTakenAway: a client that connected while a password was set is served once it is
@@ -210,15 +210,15 @@ func TestMonitor(t *testing.T) {
 func TestPasswordTakenAway(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "--requirepass", "secret")
-	c, other := n.wire(t), n.wire(t)
+	c, other := n.dial(t), n.dial(t)
 	c.Send("AUTH", "secret")
-	c.Want("+ OK")
+	c.Expect("+ OK")
 	other.Send("PING")
-	other.Want("- NOAUTH Authentication required.")
+	other.Expect("- NOAUTH Authentication required.")
 	c.Send("CONFIG", "SET", "requirepass", "")
-	c.Want("+ OK")
+	c.Expect("+ OK")
 	other.Send("PING")
-	other.Want("+ PONG")
+	other.Expect("+ PONG")
 }
 
 // TestMonitorThatNeverReads: output is not buffered without bound for a monitor that does not read.
@@ -226,13 +226,13 @@ func TestMonitorThatNeverReads(t *testing.T) {
 	t.Parallel()
 	const line = 1 << 20
 	n := startNode(t)
-	c, m := n.dial(t), n.wire(t)
+	c, m := n.dial(t), n.dial(t)
 	m.Send("MONITOR")
-	m.Want("+ OK")
-	w, long := n.wire(t), strings.Repeat("x", line)
+	m.Expect("+ OK")
+	w, long := n.dial(t), strings.Repeat("x", line)
 	for range 2 * unsentMax / line {
 		w.Send("EXISTS", long)
-		w.Want(": 0")
+		w.Expect(": 0")
 	}
 	if buffered := c.Field("clients", "client_recent_max_output_buffer"); buffered > unsentMax+2*line {
 		t.Errorf("%d bytes are kept for a monitor that reads nothing", buffered)

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 func TestCommandLog(t *testing.T) {
@@ -34,7 +34,7 @@ func TestCommandLog(t *testing.T) {
 
 // TestHotKeys expects the byte counts and the errors of redis-server 8.6.
 func TestHotKeys(t *testing.T) {
-	c := startNode(t, "--cluster-enabled", "yes").wire(t)
+	c := startNode(t, "--cluster-enabled", "yes").dial(t)
 	for _, step := range [][2]string{
 		{"HELLO 3", "proto"}, {"HOTKEYS GET", "nil"}, {"HOTKEYS STOP", "nil"}, {"HOTKEYS START", "METRICS parameter is required"},
 		{"HOTKEYS START METRICS 0 CPU", "must be > 0"}, {"HOTKEYS START METRICS 2 CPU", "does not match"},
@@ -57,7 +57,7 @@ func TestHotKeys(t *testing.T) {
 		c.lines(step[0])
 		c.gets(step[1])
 	}
-	talk.Until(t, "the search ends by itself", func() bool {
+	process.Await(t, "the search ends by itself", func() bool {
 		c.lines("HOTKEYS RESET")
 		return c.Next() == "+ OK"
 	})

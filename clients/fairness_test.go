@@ -19,7 +19,7 @@ import (
 func TestSenderWaits(t *testing.T) {
 	const sets, large = 1000, 64 << 10
 	n := startNode(t)
-	c, w := n.dial(t), n.wire(t)
+	c, w := n.dial(t), n.dial(t)
 	w.Send("CLIENT", "ID")
 	r, err := w.Read()
 	if err != nil {
@@ -53,7 +53,7 @@ func TestSenderWaits(t *testing.T) {
 	}
 	c.Want("CLIENT UNPAUSE", "OK")
 	for range sets {
-		w.Want("+ OK")
+		w.Expect("+ OK")
 	}
 }
 
@@ -66,7 +66,7 @@ func TestSlowReadsDoNotStarveOthers(t *testing.T) {
 		reads = 200
 	}
 	n := startNode(t, "--io-threads", "1")
-	c, w := n.dial(t), n.wire(t)
+	c, w := n.dial(t), n.dial(t)
 	c.Want("SET bits "+strings.Repeat("x", 2_000_000), "OK") // no gap: zeros that were never written are counted faster
 	for range reads {
 		w.Append("BITCOUNT", "bits")
@@ -75,9 +75,9 @@ func TestSlowReadsDoNotStarveOthers(t *testing.T) {
 	var done atomic.Bool
 	go func() {
 		for range reads {
-			w.Want(": 8000000")
+			w.Expect(": 8000000")
 		}
-		w.Want("+ PONG")
+		w.Expect("+ PONG")
 		done.Store(true)
 	}()
 	replies := 0
@@ -111,7 +111,7 @@ func TestWindowOfNewCommands(t *testing.T) {
 func TestMessagesAreSentIncrementally(t *testing.T) {
 	const messages, large = 100, 100_000
 	n := startNode(t, "--io-threads", "1")
-	w := n.wire(t)
+	w := n.dial(t)
 	w.Send("SUBSCRIBE", "a")
 	w.Expect("* subscribe a 1")
 	list := make([]keyspace.PubSubMessage, messages)

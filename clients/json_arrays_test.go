@@ -10,7 +10,7 @@ import (
 // TestJSONArrayIndexes tries every index around the bounds of short arrays, against a slice.
 func TestJSONArrayIndexes(t *testing.T) {
 	t.Parallel()
-	c := startNode(t).wire(t)
+	c := startNode(t).dial(t)
 	text := func(items []string) string { return "[" + strings.Join(items, ",") + "]" }
 	for n := 1; n <= 3; n++ {
 		items := []string{"0", "1", "2"}[:n]

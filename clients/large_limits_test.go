@@ -10,7 +10,7 @@ import (
 func TestLongWritesEvictInTheirBatch(t *testing.T) {
 	t.Parallel()
 	n := startWithLowThreshold(t, "--maxmemory", "4mb", "--maxmemory-policy", "allkeys-lru")
-	c, w := n.dial(t), n.wire(t)
+	c, w := n.dial(t), n.dial(t)
 	for i := range 16 {
 		w.Send([]string{"SET", "MSET"}[i%2], fmt.Sprint("k", i), strings.Repeat("x", 500<<10))
 		w.Expect("+ OK")
@@ -27,7 +27,7 @@ func TestLongWritesEvictInTheirBatch(t *testing.T) {
 func TestLargeResultEvictsNothingForItsParts(t *testing.T) {
 	t.Parallel()
 	n := startWithLowThreshold(t, "--maxmemory", "8mb", "--maxmemory-policy", "allkeys-lru")
-	c, w := n.dial(t), n.wire(t)
+	c, w := n.dial(t), n.dial(t)
 	c.Want("SET other v", "OK")
 	for i := range 12 {
 		w.Send(append([]string{"RPUSH", "l"}, slices.Repeat([]string{strings.Repeat("x", 1000)}, 500)...)...)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -20,12 +21,12 @@ func startWithLowThreshold(t *testing.T, options ...string) *testNode {
 
 func (n *testNode) ranInBackground(t *testing.T, want int64) {
 	t.Helper()
-	talk.Until(t, fmt.Sprint(want, " requests have run beside the log"), func() bool {
+	process.Await(t, fmt.Sprint(want, " requests have run beside the log"), func() bool {
 		return n.largeWriteRunner.JobsRunInBackground.Load() == want
 	})
 }
 
-func (c *wireClient) sendAll(lines ...string) {
+func (c *testClient) sendAll(lines ...string) {
 	for _, line := range lines[:len(lines)-1] {
 		c.Append(strings.Fields(line)...)
 	}
@@ -34,7 +35,7 @@ func (c *wireClient) sendAll(lines ...string) {
 
 func TestLargeKeepsPipelineOrder(t *testing.T) {
 	n := startWithLowThreshold(t)
-	c := n.wire(t)
+	c := n.dial(t)
 	c.sendAll("RPUSH l a", "RPUSH l b c d e", "RPUSH l f", "COPY l m", "LPOP l", "LRANGE m 0 -1", "CLIENT REPLY SKIP", "COPY l o",
 		"MULTI", "COPY o p DB 1", "PING", "SELECT 1", "RPOP p", "EXEC", "LRANGE p 0 -1")
 	for range 4 {
@@ -50,7 +51,7 @@ func TestLargeKeepsPipelineOrder(t *testing.T) {
 
 func TestLargeIsSeenByOtherClients(t *testing.T) {
 	n := startWithLowThreshold(t, "--notify-keyspace-events", "KA")
-	c, watcher, blocked, cache, events := n.dial(t), n.dial(t), n.wire(t), n.wire(t), n.wire(t)
+	c, watcher, blocked, cache, events := n.dial(t), n.dial(t), n.dial(t), n.dial(t), n.dial(t)
 	c.Run("RPUSH l a b c d")
 	cache.sendAll("HELLO 3", "CLIENT TRACKING ON BCAST")
 	cache.Next()
@@ -59,7 +60,7 @@ func TestLargeIsSeenByOtherClients(t *testing.T) {
 	events.Next()
 	watcher.Run("WATCH m")
 	blocked.sendAll("BLPOP m 0")
-	talk.Until(t, "the client waits", func() bool { return n.Count().BlockedClients == 1 })
+	process.Await(t, "the client waits", func() bool { return n.Count().BlockedClients == 1 })
 
 	c.Want("COPY l m", "(integer) 1")
 	blocked.Expect("* m a")
@@ -72,7 +73,7 @@ func TestLargeIsSeenByOtherClients(t *testing.T) {
 
 func TestLargeInChangeFeed(t *testing.T) {
 	n := startWithLowThreshold(t)
-	c, follower := n.dial(t), n.wire(t)
+	c, follower := n.dial(t), n.dial(t)
 	ask := func(line string) string {
 		follower.sendAll(line)
 		r, err := follower.Read()
@@ -104,7 +105,7 @@ func TestLargeInChangeFeed(t *testing.T) {
 
 func TestLargeScriptKeepsRightsAndCaches(t *testing.T) {
 	n := startWithLowThreshold(t)
-	c, user := n.dial(t), n.wire(t)
+	c, user := n.dial(t), n.dial(t)
 	c.Run("ACL SETUSER u on nopass +@all ~a*")
 	user.sendAll("HELLO 3 AUTH u x", "CLIENT TRACKING ON")
 	user.Next()
@@ -121,11 +122,11 @@ func TestLargeScriptKeepsRightsAndCaches(t *testing.T) {
 
 func TestScriptThatHasWrittenIsKilled(t *testing.T) {
 	n := startWithLowThreshold(t, "--script-steps-max", "100000000000")
-	c, script, writer := n.dial(t), n.wire(t), n.wire(t)
+	c, script, writer := n.dial(t), n.dial(t), n.dial(t)
 	const endless = "redis.call('SET',KEYS[1],'lost') while true do end"
-	kill := func() { talk.Until(t, "the script is killed", func() bool { return c.Run("SCRIPT KILL") == "OK" }) }
+	kill := func() { process.Await(t, "the script is killed", func() bool { return c.Run("SCRIPT KILL") == "OK" }) }
 	script.Send("EVAL", endless, "1", "k")
-	talk.Until(t, "its key is held", n.keyLocks.Any)
+	process.Await(t, "its key is held", n.keyLocks.Any)
 	writer.sendAll("SET k kept GET")
 	c.Want("SET other 1", "OK")
 	c.Want("GET k", "(nil)")
@@ -142,7 +143,7 @@ func TestScriptThatHasWrittenIsKilled(t *testing.T) {
 	writer.Expect("* kept 1")
 
 	script.Send("EVAL", endless, "1", "k")
-	talk.Until(t, "its key is held", n.keyLocks.Any)
+	process.Await(t, "its key is held", n.keyLocks.Any)
 	if err := n.Close(); err != nil {
 		t.Errorf("the node ends beside the script: %v", err)
 	}
@@ -172,14 +173,14 @@ func TestLocksOfLostJobAreReleased(t *testing.T) {
 // TestBusyReplies: other clients get BUSY during a long script only with busy-replies.
 func TestBusyReplies(t *testing.T) {
 	n := startWithLowThreshold(t, "--script-steps-max", "100000000000", "--busy-reply-threshold", "1", "--busy-replies", "yes")
-	c, script := n.dial(t), n.wire(t)
+	c, script := n.dial(t), n.dial(t)
 	script.Send("EVAL", "while true do end", "0")
-	talk.Until(t, "others are refused", func() bool { return strings.Contains(c.Run("GET k"), "BUSY Redis is busy running a script") })
+	process.Await(t, "others are refused", func() bool { return strings.Contains(c.Run("GET k"), "BUSY Redis is busy running a script") })
 	c.Want("SCRIPT KILL", "OK")
 	script.Expect("- ERR Script killed by user with SCRIPT KILL...")
 	c.Want("CONFIG SET busy-replies no", "OK")
 	script.Send("EVAL", "while true do end", "0")
-	talk.Until(t, "the script is killed", func() bool {
+	process.Await(t, "the script is killed", func() bool {
 		c.Want("GET k", "(nil)")
 		return c.Run("SCRIPT KILL") == "OK"
 	})
@@ -197,14 +198,14 @@ func TestSlowLogCountsArgumentsOfLarge(t *testing.T) {
 // arrive.
 func TestLargeBlockingCommands(t *testing.T) {
 	n := startWithLowThreshold(t)
-	c, w := n.dial(t), n.wire(t)
+	c, w := n.dial(t), n.dial(t)
 	hears := func(want string) {
 		t.Helper()
 		if r, err := w.Read(); err != nil || talk.Plain(r) != want {
 			t.Fatalf("%.100s, %v; want %.100s", talk.Plain(r), err, want)
 		}
 	}
-	waits := func() { talk.Until(t, "the client waits", func() bool { return n.Count().BlockedClients == 1 }) }
+	waits := func() { process.Await(t, "the client waits", func() bool { return n.Count().BlockedClients == 1 }) }
 	c.Run("ZADD z 1 a 2 b 3 c")
 	c.Run("ZADD z 4 d 5 e 6 f")
 	w.sendAll("BZMPOP 0 2 none z MIN COUNT 5", "ZCARD z")
@@ -248,11 +249,11 @@ func TestLargeBlockingCommands(t *testing.T) {
 func TestLargeRetryKeepsQueuePosition(t *testing.T) {
 	n := startWithLowThreshold(t)
 	c := n.dial(t)
-	var waiting []*wireClient
+	var waiting []*testClient
 	for i, line := range []string{"BLPOP l 0", "BLMPOP 0 1 l LEFT COUNT 5", "BLPOP l 0"} {
-		waiting = append(waiting, n.wire(t))
+		waiting = append(waiting, n.dial(t))
 		waiting[i].sendAll(line)
-		talk.Until(t, "the client waits", func() bool { return int(n.Count().BlockedClients) == i+1 })
+		process.Await(t, "the client waits", func() bool { return int(n.Count().BlockedClients) == i+1 })
 	}
 	c.Run("RPUSH from a b c d e f g h")
 	c.Run("RENAME from l")
@@ -265,7 +266,7 @@ func TestLargeRetryKeepsQueuePosition(t *testing.T) {
 // transaction.
 func TestWritesReplyWithLongStrings(t *testing.T) {
 	n := startNode(t)
-	c, value := n.wire(t), strings.Repeat("0123456789", 300_000)
+	c, value := n.dial(t), strings.Repeat("0123456789", 300_000)
 	for _, block := range [][]string{
 		{"GETDEL k", "EXISTS k"}, {"GETEX k", "DEL none"}, {"GETEX k EX 0", "GETEX k PXAT 1", "GET k"}, {"GETSET k a", "GETSET k b"},
 		{"SET k a GET", "SET k b"},
@@ -286,13 +287,13 @@ func TestWritesReplyWithLongStrings(t *testing.T) {
 		if want := replies(value[:10]); short != want {
 			t.Errorf("%s = %.200q, want %q", block, short, want)
 		}
-		talk.Until(t, "no value is kept", func() bool { return n.machine.Space().PinnedReads() == 0 })
+		process.Await(t, "no value is kept", func() bool { return n.machine.Space().PinnedReads() == 0 })
 	}
 }
 
 func TestLongSetRunsInBackground(t *testing.T) {
 	n := startNode(t, "--large-request-changes", "3000")
-	c, value := n.wire(t), strings.Repeat("0123456789", 80_000)
+	c, value := n.dial(t), strings.Repeat("0123456789", 80_000)
 	c.Append("SETEX", "k", "100", value)
 	c.Append("SET", "k", value[1:], "KEEPTTL", "GET")
 	c.Append("SETNX", "k", value)
@@ -303,7 +304,7 @@ func TestLongSetRunsInBackground(t *testing.T) {
 
 // A command that owns the input buffer is not overwritten by what the client sends after it.
 func TestLongCommandsKeepTheirArguments(t *testing.T) {
-	c := startNode(t).wire(t)
+	c := startNode(t).dial(t)
 	members := make([]string, 40_000)
 	for i := range members {
 		members[i] = fmt.Sprint("member", i)
@@ -326,7 +327,7 @@ func TestLongCommandsKeepTheirArguments(t *testing.T) {
 // A reply in pieces is sent even if no later reply follows it.
 func TestLongReplyNeedsNoOther(t *testing.T) {
 	n := startWithLowThreshold(t)
-	c, item := n.wire(t), strings.Repeat("x", 700)
+	c, item := n.dial(t), strings.Repeat("x", 700)
 	items := slices.Repeat([]string{item}, 3500)
 	for line, want := range map[string]string{
 		"BLMPOP 0 1 l LEFT COUNT 3500": "l " + strings.Join(items, " "), "LPOP l 3500": strings.Join(items, " "),
@@ -348,9 +349,9 @@ func TestLongReplyOfBlockingCommandIsSkipped(t *testing.T) {
 	t.Parallel()
 	n := startWithLowThreshold(t)
 	n.write(t, "RPUSH l"+strings.Repeat(" "+strings.Repeat("x", 64<<10), 40))
-	c := n.wire(t)
+	c := n.dial(t)
 	c.sendAll("CLIENT REPLY SKIP", "BLMPOP 0 1 l LEFT COUNT 30", "PING")
-	c.Want("+ PONG")
+	c.Expect("+ PONG")
 	n.ranInBackground(t, 1)
 }
 

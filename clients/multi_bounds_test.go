@@ -6,7 +6,7 @@ import "testing"
 // its writes.
 func TestSlowSessionCommandsInMulti(t *testing.T) {
 	n := startNode(t)
-	c, w := n.dial(t), n.wire(t)
+	c, w := n.dial(t), n.dial(t)
 	block := [][]string{{"MULTI"}, {"SELECT", "1"}, {"SET", "k", "v"}}
 	for range 1000 {
 		block = append(block, []string{"COMMAND", "DOCS"})

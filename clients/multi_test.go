@@ -11,7 +11,7 @@ import (
 // TestWatchedKeysCount: a transaction's guards count toward max-request-size, as its commands do.
 func TestWatchedKeysCount(t *testing.T) {
 	n := startNode(t, "--max-request-size", "1mb")
-	w := n.wire(t)
+	w := n.dial(t)
 	for _, step := range []struct{ command, want string }{
 		{"WATCH " + strings.Repeat("k", 2<<20), "OK"},
 		{"MULTI", "OK"},
@@ -58,14 +58,14 @@ func TestRefusedTransactionKeepsNothing(t *testing.T) {
 // of the pipeline.
 func TestSessionCommandsSeeThePipeline(t *testing.T) {
 	t.Parallel()
-	w := startNode(t).wire(t)
+	w := startNode(t).dial(t)
 	w.Append("SET", "a", "1")
 	w.Append("MULTI")
 	w.Append("REVISION")
 	w.Append("SET", "a", "2")
 	w.Send("EXEC")
 	for _, want := range []string{"OK", "OK", "QUEUED", "QUEUED"} {
-		w.Want("+ " + want)
+		w.Expect("+ " + want)
 	}
 	if r, err := w.Read(); err != nil || len(r.Elems) != 2 || r.Elems[0].Int != 1 {
 		t.Errorf("EXEC = %s, %v; want revision 1 in front of its SET", r, err)
@@ -77,18 +77,16 @@ func TestSessionCommandsSeeThePipeline(t *testing.T) {
 func TestSelectInTransactions(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
-	c, w := n.dial(t), n.wire(t)
+	c, w := n.dial(t), n.dial(t)
 	for db, change := range []string{"SET watched 1", "GET watched"} {
 		w.Send("WATCH", "watched")
-		w.Want("+ OK")
+		w.Expect("+ OK")
 		c.Run(change)
 		w.Append("MULTI")
 		w.Append("SELECT", "1")
 		w.Append("EXEC")
 		w.Send("SET", "behind", "1")
-		for _, want := range []string{"+ OK", "+ QUEUED", "* ", "+ OK"} {
-			w.Want(want)
-		}
+		w.Expect("+ OK", "+ QUEUED", []string{"* ", "* OK"}[db], "+ OK")
 		c.Want(fmt.Sprint("SELECT ", db), "OK")
 		c.Want("GETDEL behind", `"1"`)
 		c.Want("SELECT 0", "OK")
@@ -99,13 +97,13 @@ func TestSelectInTransactions(t *testing.T) {
 // pool, and the commands after it are not lost.
 func TestWatchWaitsForATick(t *testing.T) {
 	t.Parallel()
-	w := startNode(t).wire(t)
+	w := startNode(t).dial(t)
 	for round := range 300 {
 		w.Send("SET", "k", "v", "PX", "1")
-		w.Want("+ OK")
+		w.Expect("+ OK")
 		for began := time.Now(); time.Since(began) < 2*time.Millisecond; { // until the key is due, while log time has not advanced
 			w.Send("PING")
-			w.Want("+ PONG")
+			w.Expect("+ PONG")
 		}
 		w.Send("WATCH", "k")
 		w.Append("WATCHREV", "absent", "1")
@@ -113,7 +111,7 @@ func TestWatchWaitsForATick(t *testing.T) {
 		w.Append("PING")
 		w.Send("EXEC")
 		for _, want := range []string{"+ OK", "+ OK", "+ OK", "+ QUEUED"} {
-			w.Want(want)
+			w.Expect(want)
 		}
 		if r, err := w.Read(); err != nil || !r.Nil {
 			t.Fatalf("round %d: EXEC = %s, %v, though WATCHREV does not hold", round, r, err)
@@ -125,13 +123,13 @@ func TestWatchWaitsForATick(t *testing.T) {
 func TestWatchOfMany(t *testing.T) {
 	t.Parallel()
 	const keys = 300_000
-	w := startNode(t).wire(t)
+	w := startNode(t).dial(t)
 	args := []string{"WATCH"}
 	for i := range keys {
 		args = append(args, strconv.Itoa(i%(keys-1)))
 	}
 	w.Send(args...)
-	w.Want("+ OK")
+	w.Expect("+ OK")
 }
 
 func TestWatchAndWatchRevOfOneKey(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/sm"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -27,7 +28,7 @@ func TestFirstBurst(t *testing.T) {
 	c.Want("SETRANGE big "+strconv.Itoa(large-1)+" x", fmt.Sprintf("(integer) %d", large))
 	c.Want("SET small 1", "OK")
 	for _, first := range []int{0, 4000} { // small ones open the window
-		w := n.wire(t)
+		w := n.dial(t)
 		w.Send("CLIENT", "ID")
 		r, err := w.Read()
 		if err != nil {
@@ -70,7 +71,7 @@ func TestBurstOfChannels(t *testing.T) {
 	t.Parallel()
 	const large, asked = 1 << 20, 200
 	n := startNode(t)
-	ear, w := n.wire(t), n.wire(t)
+	ear, w := n.dial(t), n.dial(t)
 	ear.Send("SUBSCRIBE", strings.Repeat("c", large))
 	if _, err := ear.Read(); err != nil {
 		t.Fatal(err)
@@ -90,7 +91,7 @@ func TestBurstOfChannels(t *testing.T) {
 			t.Fatal(len(r.Elems), err)
 		}
 	}
-	w.Want("+ PONG")
+	w.Expect("+ PONG")
 }
 
 // TestBurstAfterWrites mixes writes with GETs of large values, which run inline in the writes'
@@ -102,7 +103,7 @@ func TestBurstAfterWrites(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
 	c.Want("SETRANGE big "+strconv.Itoa(large-1)+" x", fmt.Sprintf("(integer) %d", large))
-	w := n.wire(t)
+	w := n.dial(t)
 	w.Send("CLIENT", "ID")
 	r, err := w.Read()
 	if err != nil {
@@ -131,9 +132,9 @@ func TestBurstAfterWrites(t *testing.T) {
 
 // listener returns a RESP3 client that is subscribed to the channel news, its ID, and another
 // client that has set the key big to large bytes.
-func (n *testNode) listener(t *testing.T, large int) (c *testClient, w *wireClient, id int64) {
+func (n *testNode) listener(t *testing.T, large int) (c *testClient, w *testClient, id int64) {
 	t.Helper()
-	c, w = n.dial(t), n.wire(t)
+	c, w = n.dial(t), n.dial(t)
 	c.Want("SETRANGE big "+strconv.Itoa(large-1)+" x", fmt.Sprintf("(integer) %d", large))
 	w.Send("HELLO", "3")
 	w.Next()
@@ -216,7 +217,7 @@ func TestTransactionsInARow(t *testing.T) {
 func TestCompactionPassesDeferredReads(t *testing.T) {
 	const large, reads = 1 << 20, 60
 	n := startNode(t)
-	c, w := n.dial(t), n.wire(t)
+	c, w := n.dial(t), n.dial(t)
 	c.Want("SETRANGE big "+strconv.Itoa(large-1)+" x", fmt.Sprintf("(integer) %d", large))
 	w.Send("CLIENT", "ID")
 	r, err := w.Read()
@@ -297,7 +298,7 @@ func TestTimeoutSparesWaitingClients(t *testing.T) {
 	t.Parallel()
 	const large = 64 << 20
 	n := startNode(t, "--timeout", "3600")
-	c, w := n.dial(t), n.wire(t)
+	c, w := n.dial(t), n.dial(t)
 	c.Want("SETRANGE big "+strconv.Itoa(large-1)+" x", fmt.Sprintf("(integer) %d", large))
 	hourLater := func() {
 		for _, s := range n.clients.all() {
@@ -309,15 +310,15 @@ func TestTimeoutSparesWaitingClients(t *testing.T) {
 		c.Run("CLIENT LIST") // runs after what that call has posted to the loop
 	}
 	w.Send("CLIENT", "SETNAME", "late")
-	w.Want("+ OK")
+	w.Expect("+ OK")
 	w.Send("DEBUG", "SLEEP", "0.2")
-	talk.Until(t, "it waits", func() bool {
+	process.Await(t, "it waits", func() bool {
 		return strings.Contains(c.Run("CLIENT LIST"), "name=late") && strings.Contains(c.Run("CLIENT LIST"), "cmd=debug")
 	})
 	hourLater()
-	w.Want("+ OK")
+	w.Expect("+ OK")
 	w.Send("GET", "big")
-	talk.Until(t, "it has a reply to take", func() bool { return strings.Contains(c.Run("CLIENT LIST"), "cmd=get") })
+	process.Await(t, "it has a reply to take", func() bool { return strings.Contains(c.Run("CLIENT LIST"), "cmd=get") })
 	hourLater()
 	if r, err := w.Read(); err != nil || len(r.Text) != large {
 		t.Fatalf("%d bytes came, %v", len(r.Text), err)
@@ -350,7 +351,7 @@ func TestWindowOfLongWrites(t *testing.T) {
 func TestTimeoutSparesListeners(t *testing.T) {
 	n := startNode(t, "--timeout", "1000")
 	for _, line := range []string{"SUBSCRIBE news", "PSUBSCRIBE n*", "MONITOR", "CLIENT SETNAME silent"} {
-		c := n.wire(t)
+		c := n.dial(t)
 		c.Send(strings.Fields(line)...)
 		if _, err := c.Read(); err != nil {
 			t.Fatal(err)

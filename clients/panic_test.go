@@ -32,9 +32,9 @@ func panickingCommands() map[string]run {
 func TestPanicInSessionCommand(t *testing.T) {
 	var log talk.Log
 	n := startNodeLogging(t, &log, "--io-threads", "1")
-	neighbour := n.wire(t)
+	neighbour := n.dial(t)
 	neighbour.Send("PING")
-	neighbour.Want("+ PONG")
+	neighbour.Expect("+ PONG")
 	done := make(chan struct{})
 	n.clients.all()[0].loop.post(func() { // the only one that looks commands up
 		for name, run := range panickingCommands() {
@@ -59,7 +59,7 @@ func TestPanicInSessionCommand(t *testing.T) {
 		{"the disk's fault", "BREAKDISK", []string{"(error) ERR internal"}, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := n.wire(t)
+			w := n.dial(t)
 			for _, line := range strings.Fields(c.send) {
 				w.Append(strings.Split(line, "|")...)
 			}
@@ -83,7 +83,7 @@ func TestPanicInSessionCommand(t *testing.T) {
 		})
 	}
 	neighbour.Send("GET", "k")
-	neighbour.Want("$ 2")
+	neighbour.Expect("$ 2")
 	if !strings.Contains(log.String(), "clients.panickingCommands.func") || !strings.Contains(log.String(), "command=breaklater") {
 		t.Errorf("the log does not say where:\n%s", log.String())
 	}

@@ -11,7 +11,7 @@ import (
 func TestRevisionJustSeenIsReadable(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
-	c, writer := n.dial(t), n.wire(t)
+	c, writer := n.dial(t), n.dial(t)
 	c.Run("SET n 0")
 	number := func(line string) (n int) {
 		if _, err := fmt.Sscan(strings.Trim(strings.TrimPrefix(c.Run(line), "(integer) "), `"`), &n); err != nil {

@@ -9,14 +9,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // A node that caught up through a snapshot never sees the earlier messages, so its subscribers are
 // disconnected.
 func TestSnapshotHangsUpSubscribers(t *testing.T) {
 	n := startNode(t)
-	c, s := n.dial(t), n.wire(t)
+	c, s := n.dial(t), n.dial(t)
 	s.Send("SUBSCRIBE", "a")
 	s.Expect("* subscribe a 1")
 	n.pubSub.disconnectAll() // as Recover does, which only Raft may call while the machine is in use
@@ -32,7 +32,7 @@ func TestSubscriber(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
 	for mark, hello := range map[string]string{"*": "2", ">": "3"} {
-		s := n.wire(t)
+		s := n.dial(t)
 		s.Send("HELLO", hello)
 		s.Next()
 		s.Send("SUBSCRIBE", "a", "b", "a")
@@ -74,7 +74,7 @@ func TestSubscriber(t *testing.T) {
 func TestSubscribeInTransaction(t *testing.T) {
 	n := startNode(t)
 	for _, hello := range []string{"2", "3"} {
-		s := n.wire(t)
+		s := n.dial(t)
 		s.Send("HELLO", hello)
 		s.Next()
 		s.Append("MULTI")
@@ -97,7 +97,7 @@ func TestSubscribeInTransaction(t *testing.T) {
 func TestMessageAfterWrites(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
-	s, r, w := n.wire(t), n.dial(t), n.wire(t)
+	s, r, w := n.dial(t), n.dial(t), n.dial(t)
 	s.Send("SUBSCRIBE", "news")
 	s.Expect("* subscribe news 1")
 	const rounds = 300
@@ -138,7 +138,7 @@ func TestMessageTakesNoRevision(t *testing.T) {
 // come before its reply.
 func TestMessagesOfTransaction(t *testing.T) {
 	t.Parallel()
-	w := startNode(t).wire(t)
+	w := startNode(t).dial(t)
 	w.Send("HELLO", "3")
 	w.Next()
 	w.Send("SUBSCRIBE", "a")
@@ -157,14 +157,14 @@ func TestManySubscribers(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "--io-threads", "4")
 	const subscribers, messages = 60, 100
-	var all []*wireClient
+	var all []*testClient
 	for range subscribers {
-		s := n.wire(t)
+		s := n.dial(t)
 		s.Send("SUBSCRIBE", "all")
 		s.Expect("* subscribe all 1")
 		all = append(all, s)
 	}
-	w := n.wire(t)
+	w := n.dial(t)
 	for i := range messages {
 		w.Append("PUBLISH", "all", strconv.Itoa(i))
 	}
@@ -180,7 +180,9 @@ func TestManySubscribers(t *testing.T) {
 		s.Close()
 	}
 	c := n.dial(t)
-	talk.Until(t, "the connections that were closed to be forgotten", func() bool { return n.pubSub.count(byChannel, []byte("all")) == 1 })
+	process.Await(t, "the connections that were closed to be forgotten", func() bool {
+		return n.pubSub.count(byChannel, []byte("all")) == 1
+	})
 	c.Want("PUBLISH all last", "(integer) 1")
 	all[0].Expect("* message all last")
 }
@@ -192,13 +194,13 @@ func TestSlowSubscriber(t *testing.T) {
 	for name, limit := range map[string]string{"hard": "pubsub 1mb 0 0", "soft": "pubsub 0 100kb 1"} {
 		t.Run(name, func(t *testing.T) {
 			n := startNode(t, "--client-output-buffer-limit", limit)
-			slow, quick, c := n.wire(t), n.wire(t), n.dial(t)
+			slow, quick, c := n.dial(t), n.dial(t), n.dial(t)
 			slow.Send("SUBSCRIBE", "a")
 			slow.Expect("* subscribe a 1")
 			quick.Send("SUBSCRIBE", "a")
 			quick.Expect("* subscribe a 1")
 			message := strings.Repeat("x", 100<<10)
-			talk.Until(t, "the slow subscriber to be cut", func() bool {
+			process.Await(t, "the slow subscriber to be cut", func() bool {
 				c.Run("PUBLISH a " + message)
 				quick.Expect("* message a " + message)
 				return n.pubSub.count(byChannel, []byte("a")) == 1
@@ -213,7 +215,7 @@ func TestSlowSubscriber(t *testing.T) {
 // order.
 func TestNotifications(t *testing.T) {
 	n := startNode(t)
-	c, s := n.dial(t), n.wire(t)
+	c, s := n.dial(t), n.dial(t)
 	c.Want("CONFIG SET notify-keyspace-events EAmn", "OK")
 	c.Want("CONFIG GET notify-keyspace-events", "1) \"notify-keyspace-events\"\n2) \"AEm\"")
 	s.Send("PSUBSCRIBE", "__keyevent@*")
@@ -253,7 +255,7 @@ func TestNotifications(t *testing.T) {
 func TestNotificationsOfRestore(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
-	c, s := n.dial(t), n.wire(t)
+	c, s := n.dial(t), n.dial(t)
 	c.Want("CONFIG SET notify-keyspace-events EAn", "OK")
 	s.Send("PSUBSCRIBE", "__keyevent@*")
 	s.Expect("* psubscribe __keyevent@* 1")
@@ -267,7 +269,7 @@ func TestNotificationsOfRestore(t *testing.T) {
 // the result would be out of bounds.
 func TestNotificationsOfIncrEx(t *testing.T) {
 	n := startNode(t)
-	c, s := n.dial(t), n.wire(t)
+	c, s := n.dial(t), n.dial(t)
 	c.Want("CONFIG SET notify-keyspace-events EA", "OK")
 	s.Send("PSUBSCRIBE", "__keyevent@*")
 	s.Expect("* psubscribe __keyevent@* 1")
@@ -293,7 +295,7 @@ func TestNotificationsOfIncrEx(t *testing.T) {
 // counts as created.
 func TestNotificationsOfExpiredDeadline(t *testing.T) {
 	n := startNode(t)
-	c, s := n.dial(t), n.wire(t)
+	c, s := n.dial(t), n.dial(t)
 	c.Want("CONFIG SET notify-keyspace-events EAn", "OK")
 	s.Send("PSUBSCRIBE", "__keyevent@*")
 	s.Expect("* psubscribe __keyevent@* 1")
@@ -318,7 +320,7 @@ func TestNotificationsOfExpiredDeadline(t *testing.T) {
 func TestNotificationClassesAreLogged(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
-	c, s := n.dial(t), n.wire(t)
+	c, s := n.dial(t), n.dial(t)
 	c.Want("CONFIG SET notify-keyspace-events KEA", "OK")
 	c.Want("CONFIG SET notify-keyspace-events En", "OK")
 	s.Send("PSUBSCRIBE", "*")

@@ -85,11 +85,11 @@ func TestDiscardedAttemptLeavesNoTrace(t *testing.T) {
 	t.Parallel()
 	var log talk.Log
 	n := startNodeLogging(t, &log)
-	c, admin, monitor := n.stepped(t), n.dial(t), n.wire(t)
+	c, admin, monitor := n.stepped(t), n.dial(t), n.dial(t)
 	fill := c.load("redis.log(redis.LOG_WARNING, 'one run') redis.pcall('NOSUCH') " + fillScript)
 	admin.Want("CONFIG RESETSTAT", "OK")
 	monitor.Send("MONITOR")
-	monitor.Want("+ OK")
+	monitor.Expect("+ OK")
 	for _, reply := range []string{"miss", "filled"} { // discarded, and accepted
 		c.want(fill+" 1 k", reply)
 	}
@@ -144,13 +144,13 @@ func TestPipelineOfAttemptsYieldsTheLoop(t *testing.T) {
 }
 
 func TestForgottenScriptsFreeTheirMemory(t *testing.T) {
-	c := startNode(t).wire(t)
+	c := startNode(t).dial(t)
 	heapAfter := func(from, to int) int {
 		for i := from; i < to; i++ {
 			c.Send("EVAL", fmt.Sprint(strings.Repeat("tostring(ARGV[1]) ", 30), "return ", i), "0")
 		}
 		for i := from; i < to; i++ {
-			c.Want(fmt.Sprint(": ", i))
+			c.Expect(fmt.Sprint(": ", i))
 		}
 		var stats runtime.MemStats
 		runtime.GC()

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/simulate"
-	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // TestReadIndexQueue: batches run in the order of their requests, whatever the order of the
@@ -81,7 +81,7 @@ func TestReadOfUnnamedKeysWaitsForAllWrites(t *testing.T) {
 	isUnaffected := func(args ...string) bool {
 		return c.loop.isUnaffected(&readOp{cmd: n.commandsByName[args[0]], args: simulate.Args(args...)}, false)
 	}
-	talk.Until(t, "GET need not wait", func() bool { return isUnaffected("GET", "k") })
+	process.Await(t, "GET need not wait", func() bool { return isUnaffected("GET", "k") })
 	if isUnaffected("DBSIZE") || isUnaffected("SORT_RO", "k", "BY", "weight*") {
 		t.Error("a read of keys that it does not name may pass received writes")
 	}

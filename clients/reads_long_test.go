@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
@@ -106,9 +107,9 @@ func TestLongReadsOfClientThatLeaves(t *testing.T) {
 		if err := c.Flush(); err != nil {
 			t.Fatal(err)
 		}
-		talk.Until(t, "reads wait with their keys", func() bool { return node.machine.Space().PinnedReads() > 0 })
+		process.Await(t, "reads wait with their keys", func() bool { return node.machine.Space().PinnedReads() > 0 })
 		c.Close()
-		talk.Until(t, "the keys are released", func() bool { return node.machine.Space().PinnedReads() == 0 })
+		process.Await(t, "the keys are released", func() bool { return node.machine.Space().PinnedReads() == 0 })
 	}
 }
 

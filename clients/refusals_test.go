@@ -7,7 +7,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // replies runs lines of the form "command -> a part of its reply".
@@ -73,13 +73,13 @@ func TestInvalidTrackingOptions(t *testing.T) {
 func TestCacheLearnsOfBrokenRedirect(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
-	c, receiver, cache := n.dial(t), n.dial(t), n.wire(t)
+	c, receiver, cache := n.dial(t), n.dial(t), n.dial(t)
 	id := strings.TrimPrefix(receiver.Run("CLIENT ID"), "(integer) ")
 	cache.sendAll("HELLO 3", "CLIENT TRACKING ON BCAST NOLOOP REDIRECT "+id)
 	cache.Next()
 	cache.Expect("+ OK")
 	receiver.Want("QUIT", "OK")
-	talk.Until(t, "the receiver is gone", func() bool { return c.Field("clients", "connected_clients") == 2 })
+	process.Await(t, "the receiver is gone", func() bool { return c.Field("clients", "connected_clients") == 2 })
 	c.Want("SET k v", "OK")
 	cache.Expect("> tracking-redir-broken " + id)
 }

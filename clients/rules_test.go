@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // TestSmallRules runs short dialogues of two clients, a and b. A line has a client, what it sends,
@@ -63,7 +63,7 @@ func TestSmallRules(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			n := startNode(t, "--io-threads", "1")
-			clients := map[byte]*wireClient{'a': n.wire(t), 'b': n.wire(t)}
+			clients := map[byte]*testClient{'a': n.dial(t), 'b': n.dial(t)}
 			for line := range strings.Lines(strings.TrimSpace(text)) {
 				sends, gets, _ := strings.Cut(strings.TrimSpace(line), " =>")
 				c := clients[sends[0]]
@@ -82,17 +82,17 @@ func TestSmallRules(t *testing.T) {
 // pause of all commands.
 func TestSmallRulesOfPauses(t *testing.T) {
 	n := startNode(t)
-	a, b := n.wire(t), n.wire(t)
+	a, b := n.dial(t), n.dial(t)
 	a.lines("MULTI", "SET k v")
 	a.gets("OK", "QUEUED")
 	b.lines("CLIENT PAUSE 1000000 WRITE")
 	b.gets("OK")
 	a.lines("EXEC")
-	talk.Until(t, "EXEC waits", func() bool { return n.Count().PausedClients == 1 })
+	process.Await(t, "EXEC waits", func() bool { return n.Count().PausedClients == 1 })
 	n.pause.set(math.MaxInt64, true)
 	n.pause.set(math.MaxInt64, false)
 	b.lines("PING")
-	talk.Until(t, "PING waits", func() bool { return n.Count().PausedClients == 2 })
+	process.Await(t, "PING waits", func() bool { return n.Count().PausedClients == 2 })
 	n.unpause(true)
 	a.gets("OK")
 	b.gets("PONG")

@@ -10,11 +10,11 @@ import (
 // TestScriptsShow: operators see what scripts call where Redis shows it.
 func TestScriptsShow(t *testing.T) {
 	n := startNode(t)
-	c, m := n.dial(t), n.wire(t)
+	c, m := n.dial(t), n.dial(t)
 	c.Want("CONFIG SET slowlog-log-slower-than 0", "OK")
 	c.Want("CONFIG RESETSTAT", "OK")
 	m.Send("MONITOR")
-	m.Want("+ OK")
+	m.Expect("+ OK")
 	c.Want(`EVAL "redis.call('SET',KEYS[1],'1') redis.pcall('HGET',KEYS[1],'f') redis.pcall('SET') redis.call('SELECT',3) return `+
 		`redis.call('INCR','n')" 1 a`, "(integer) 1")
 	c.Want(`EVAL_RO "return redis.call('GET',KEYS[1])" 1 a`, `"1"`)
@@ -79,7 +79,7 @@ func TestNoWritesScripts(t *testing.T) {
 func TestLongReadingScript(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
-	c, long := n.dial(t), n.wire(t)
+	c, long := n.dial(t), n.dial(t)
 	c.Want(`FUNCTION LOAD "#!lua name=l\nredis.register_function{function_name='f', callback=function() while redis.call('GET','a') == `+
 		`'1' do end return 'changed' end, flags={'no-writes'}}"`, `"l"`)
 	c.Want("SET a 1", "OK")
@@ -97,7 +97,7 @@ func TestLongReadingScript(t *testing.T) {
 	t.Log("21 writes beside it took", time.Since(began))
 	c.Contains("SCRIPT KILL", "You can only call FUNCTION KILL")
 	c.Want("FUNCTION KILL", "OK")
-	long.Want("- ERR Script killed by user with SCRIPT KILL...")
+	long.Expect("- ERR Script killed by user with SCRIPT KILL...")
 	c.Want("FUNCTION KILL", "(error) NOTBUSY No scripts in execution right now.")
 	c.Want("FCALL_RO f 0", `"changed"`)
 }

@@ -16,9 +16,9 @@ func TestLargeReadBatches(t *testing.T) {
 	for k := range conns {
 		c.Want(fmt.Sprintf("SET big:%d %s", k, strings.Repeat(string(rune('a'+k)), 6000)), "OK")
 	}
-	wires := make([]*wireClient, conns)
+	wires := make([]*testClient, conns)
 	for k := range wires {
-		wires[k] = n.wire(t)
+		wires[k] = n.dial(t)
 	}
 	for range rounds {
 		for k, w := range wires {

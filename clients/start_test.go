@@ -36,14 +36,10 @@ func startNodeLogging(t *testing.T, log io.Writer, options ...string) *testNode 
 // Close shuts down the whole node.
 func (n *testNode) Close() error { return n.node.Close() }
 
-// Tests add methods of their own to these clients.
-type (
-	testClient struct{ *talk.Client }
-	wireClient struct{ *talk.Wire }
-)
+// testClient lets tests add methods of their own.
+type testClient struct{ *talk.Client }
 
 func (n *testNode) dial(t *testing.T) *testClient { return &testClient{talk.Dial(t, n.addr)} }
-func (n *testNode) wire(t *testing.T) *wireClient { return &wireClient{talk.DialWire(t, n.addr)} }
 
 // Inner returns an unexported field of another package, so that no package exports a name only for
 // tests.

@@ -40,7 +40,7 @@ func TestKeyspaceHits(t *testing.T) {
 // TestHitsInPipelines counts a read after a write, and the reads of a transaction, once each.
 func TestHitsInPipelines(t *testing.T) {
 	n := startNode(t)
-	w := n.wire(t)
+	w := n.dial(t)
 	for i := range 50 {
 		w.Append("SET", fmt.Sprint("k", i), "v")
 		w.Append("GET", fmt.Sprint("k", i))
@@ -109,7 +109,7 @@ func TestMetadataReadsDoNotTouch(t *testing.T) {
 // replies, and not at all inside a transaction's reply.
 func TestErrorsAreCountedOnce(t *testing.T) {
 	n := startNode(t)
-	c, w := n.dial(t), n.wire(t)
+	c, w := n.dial(t), n.dial(t)
 	w.Append("SETRANGE", "big", "2000000", "x")
 	w.Send("NOSUCH")
 	w.Expect(": 2000001", "- ERR unknown command 'NOSUCH', with args beginning with: ")

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // steppedClient is a session whose event loop runs on the test's goroutine, and only on request. So
@@ -51,7 +51,7 @@ func (c *steppedClient) receive(pipeline string) {
 // runUntil runs the loop until the condition holds.
 func (c *steppedClient) runUntil(what string, holds func() bool) {
 	c.t.Helper()
-	talk.Until(c.t, what, func() bool {
+	process.Await(c.t, what, func() bool {
 		for c.loop.Idle() {
 		}
 		c.loop.releaseWithheld()

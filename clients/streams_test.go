@@ -39,7 +39,7 @@ func TestStreamCountsWhatItSends(t *testing.T) {
 		t.Errorf("%d bytes are buffered when the client has taken %d of %d", n, streamWriteBytes, bytes)
 	}
 	client.Close()
-	talk.Until(t, "nothing is buffered for who has gone", func() bool { return s.Buffered() == 0 })
+	process.Await(t, "nothing is buffered for who has gone", func() bool { return s.Buffered() == 0 })
 	s.Write(make([]byte, bytes))
 	if n := s.Buffered(); n != 0 {
 		t.Errorf("%d bytes are kept for who has gone", n)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/replica/aio"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
@@ -50,7 +51,7 @@ func gateSyncs(t *testing.T, n *testNode) *gatedSyncer {
 	if syncer == nil {
 		t.Skip("the kernel, or what confines this process, has no asynchronous IO")
 	}
-	talk.Until(t, "the node to know that it is alone", n.replica.IsSingleNode)
+	process.Await(t, "the node to know that it is alone", n.replica.IsSingleNode)
 	s := &gatedSyncer{Syncer: syncer}
 	// A single request of the server itself is synced normally, and does not interfere with the
 	// gated ones.
@@ -61,7 +62,7 @@ func gateSyncs(t *testing.T, n *testNode) *gatedSyncer {
 }
 
 // sendGated sends a write followed by an INCR. With two requests in the batch, its sync is gated.
-func (c *wireClient) sendGated(args ...string) {
+func (c *testClient) sendGated(args ...string) {
 	c.T.Helper()
 	c.Append(args...)
 	c.Send("INCR", "behind")
@@ -83,7 +84,7 @@ func TestRepliesAwaitTheDisk(t *testing.T) {
 	for _, threads := range []string{"1", "3"} {
 		t.Run(threads+" loops", func(t *testing.T) {
 			n, s := startGated(t, "--io-threads", threads)
-			writer, reader, ear, leaver := n.wire(t), n.wire(t), n.wire(t), n.wire(t)
+			writer, reader, ear, leaver := n.dial(t), n.dial(t), n.dial(t), n.dial(t)
 			ear.Send("SUBSCRIBE", "news")
 			if r, err := ear.Read(); err != nil || len(r.Elems) != 3 {
 				t.Fatal(r, err)
@@ -91,31 +92,31 @@ func TestRepliesAwaitTheDisk(t *testing.T) {
 			s.shut.Store(true)
 			revision := n.revision()
 			writer.Send("MULTI")
-			writer.Want("+ OK")
+			writer.Expect("+ OK")
 			writer.Send("SET", "k", "v")
-			writer.Want("+ QUEUED")
+			writer.Expect("+ QUEUED")
 			writer.Send("PUBLISH", "news", "k is there")
-			writer.Want("+ QUEUED")
+			writer.Expect("+ QUEUED")
 			writer.sendGated("EXEC")
-			talk.Until(t, "the write to be applied", func() bool { return n.revision() > revision })
-			talk.Until(t, "two replies to wait", func() bool { return n.withheld() == 2 })
+			process.Await(t, "the write to be applied", func() bool { return n.revision() > revision })
+			process.Await(t, "two replies to wait", func() bool { return n.withheld() == 2 })
 			reader.Send("GET", "k")
-			talk.Until(t, "the read to wait", func() bool { return n.withheld() == 3 })
+			process.Await(t, "the read to wait", func() bool { return n.withheld() == 3 })
 			reader.Send("EXISTS", "k", "gone")
-			talk.Until(t, "another read of that client to wait", func() bool { return n.withheld() == 4 })
+			process.Await(t, "another read of that client to wait", func() bool { return n.withheld() == 4 })
 			leaver.Send("QUIT")
-			talk.Until(t, "one that leaves to wait", func() bool { return n.withheld() == 5 })
+			process.Await(t, "one that leaves to wait", func() bool { return n.withheld() == 5 })
 			s.release(t)
-			reader.Want("$ v")
-			reader.Want(": 1")
+			reader.Expect("$ v")
+			reader.Expect(": 1")
 			if r, err := writer.Read(); err != nil || len(r.Elems) != 2 {
 				t.Errorf("EXEC: %v, %v", r, err)
 			}
-			writer.Want(": 1")
+			writer.Expect(": 1")
 			if r, err := ear.Read(); err != nil || !strings.Contains(r.String(), "k is there") {
 				t.Errorf("the subscriber: %v, %v", r, err)
 			}
-			leaver.Want("+ OK")
+			leaver.Expect("+ OK")
 			if r, err := leaver.Read(); err == nil {
 				t.Errorf("behind QUIT came %v", r)
 			}
@@ -130,17 +131,17 @@ func TestRepliesAwaitTheDisk(t *testing.T) {
 // it.
 func TestWritesAwaitTheDisk(t *testing.T) {
 	n, s := startGated(t)
-	first := n.wire(t)
+	first := n.dial(t)
 	s.shut.Store(true)
 	first.sendGated("INCR", "n")
-	talk.Until(t, "the reply to wait", func() bool { return n.withheld() == 1 })
+	process.Await(t, "the reply to wait", func() bool { return n.withheld() == 1 })
 	revision, batches := n.revision(), n.writer.Batcher.Counts().AppliedBatches
-	others := make([]*wireClient, 20)
+	others := make([]*testClient, 20)
 	for i := range others {
-		others[i] = n.wire(t)
+		others[i] = n.dial(t)
 		others[i].Send("INCR", "n")
 	}
-	talk.Until(t, "twenty writes to wait", func() bool {
+	process.Await(t, "twenty writes to wait", func() bool {
 		requests, _ := n.writer.Batcher.Backlog()
 		return requests >= len(others) // the server's maintenance may have added one
 	})
@@ -148,15 +149,15 @@ func TestWritesAwaitTheDisk(t *testing.T) {
 		t.Error("something was applied beside a sync that came before it")
 	}
 	s.release(t)
-	first.Want(": 1")
-	first.Want(": 1")
+	first.Expect(": 1")
+	first.Expect(": 1")
 	for _, c := range others {
 		if r, err := c.Read(); err != nil || r.Kind != ':' {
 			t.Fatal(r, err)
 		}
 	}
 	first.Send("GET", "n")
-	first.Want("$ 21")
+	first.Expect("$ 21")
 	if got := n.writer.Batcher.Counts().AppliedBatches - batches; got > 3 { // including those of the server's maintenance
 		t.Errorf("%d batches of %d writes that waited together", got, len(others))
 	}
@@ -165,25 +166,25 @@ func TestWritesAwaitTheDisk(t *testing.T) {
 // TestShutdownAwaitsTheDisk: a node that shuts down sends the withheld replies.
 func TestShutdownAwaitsTheDisk(t *testing.T) {
 	n, s := startGated(t)
-	c := n.wire(t)
+	c := n.dial(t)
 	s.shut.Store(true)
 	c.sendGated("SET", "k", "v")
-	talk.Until(t, "the reply to wait", func() bool { return n.withheld() == 1 })
+	process.Await(t, "the reply to wait", func() bool { return n.withheld() == 1 })
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
 	}
-	c.Want("+ OK")
-	c.Want(": 1")
+	c.Expect("+ OK")
+	c.Expect(": 1")
 }
 
 // TestShutdownAfterDrainTimeout: the withheld replies are also sent if the time for requests in
 // flight runs out while their loop is busy.
 func TestShutdownAfterDrainTimeout(t *testing.T) {
 	n, s := startGated(t)
-	c := n.wire(t)
+	c := n.dial(t)
 	s.shut.Store(true)
 	c.sendGated("SET", "k", "v")
-	talk.Until(t, "the reply to wait", func() bool { return n.withheld() == 1 })
+	process.Await(t, "the reply to wait", func() bool { return n.withheld() == 1 })
 	busy := make(chan struct{})
 	n.loops[0].post(func() {
 		close(busy)
@@ -196,17 +197,17 @@ func TestShutdownAfterDrainTimeout(t *testing.T) {
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
 	}
-	c.Want("+ OK")
-	c.Want(": 1")
+	c.Expect("+ OK")
+	c.Expect(": 1")
 }
 
 // TestFlushAwaitsTheDisk: the engine writes nothing that the log's disk may not have.
 func TestFlushAwaitsTheDisk(t *testing.T) {
 	n, s := startGated(t)
-	c := n.wire(t)
+	c := n.dial(t)
 	s.shut.Store(true)
 	c.sendGated("SET", "k", "v")
-	talk.Until(t, "the reply to wait", func() bool { return n.withheld() == 1 })
+	process.Await(t, "the reply to wait", func() bool { return n.withheld() == 1 })
 	if err := n.machine.Sync(); err != nil {
 		t.Fatal(err)
 	}
@@ -214,28 +215,28 @@ func TestFlushAwaitsTheDisk(t *testing.T) {
 		t.Error("the store was flushed beside a sync of its log")
 	}
 	s.release(t) // the event of that sync may have arrived while it was still gated
-	c.Want("+ OK")
-	c.Want(": 1")
+	c.Expect("+ OK")
+	c.Expect(": 1")
 }
 
 // TestStuckDisk: no client waits for a stuck disk longer than write-timeout. When the disk
 // recovers, the node serves normally.
 func TestStuckDisk(t *testing.T) {
 	n, s := startGated(t, "--write-timeout", "200")
-	writer, reader := n.wire(t), n.wire(t)
+	writer, reader := n.dial(t), n.dial(t)
 	s.shut.Store(true)
 	writer.sendGated("SET", "k", "v")
-	talk.Until(t, "the reply to wait", func() bool { return n.withheld() == 1 })
+	process.Await(t, "the reply to wait", func() bool { return n.withheld() == 1 })
 	reader.Send("GET", "k")
-	for _, c := range []*wireClient{writer, reader} {
+	for _, c := range []*testClient{writer, reader} {
 		if r, err := c.Read(); err == nil {
 			t.Errorf("a reply came, and its sync is under way: %v", r)
 		}
 	}
 	s.release(t)
-	newClient := n.wire(t)
+	newClient := n.dial(t)
 	newClient.Send("GET", "k")
-	newClient.Want("$ v")
+	newClient.Expect("$ v")
 }
 
 // TestStreamsAwaitTheDisk: connections served by goroutines wait like those served by event loops.
@@ -247,17 +248,17 @@ func TestStreamsAwaitTheDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	c := &wireClient{&talk.Wire{T: t, Conn: wire.New(conn)}}
+	c := &testClient{&talk.Client{T: t, Conn: wire.New(conn)}}
 	c.Deadline(time.Now().Add(talk.Timeout))
 	s.shut.Store(true)
 	c.sendGated("SET", "k", "v")
-	talk.Until(t, "the reply to wait", func() bool { return n.withheld() == 1 })
+	process.Await(t, "the reply to wait", func() bool { return n.withheld() == 1 })
 	c.Send("GET", "k")
-	talk.Until(t, "the read to wait", func() bool { return n.withheld() == 2 })
+	process.Await(t, "the read to wait", func() bool { return n.withheld() == 2 })
 	s.release(t)
-	c.Want("+ OK")
-	c.Want(": 1")
-	c.Want("$ v")
+	c.Expect("+ OK")
+	c.Expect(": 1")
+	c.Expect("$ v")
 }
 
 func (n *testNode) revision() uint64 {
@@ -268,27 +269,27 @@ func (n *testNode) revision() uint64 {
 // The latency of a write includes the time for which its reply is withheld.
 func TestWriteLatencyAwaitsTheDisk(t *testing.T) {
 	n, s := startGated(t)
-	writer := n.wire(t)
+	writer := n.dial(t)
 	recorded := func(stage diagnostics.LatencyStage) uint64 { return n.stats.StageLatencies.Total(stage).Count() }
 	s.shut.Store(true)
 	writer.sendGated("SET", "k", "v")
-	talk.Until(t, "both writes to be answered", func() bool { return recorded(diagnostics.StageApply) == 2 })
+	process.Await(t, "both writes to be answered", func() bool { return recorded(diagnostics.StageApply) == 2 })
 	if n.withheld() == 0 || recorded(diagnostics.StageWrite) != 0 {
 		t.Errorf("%d writes count as finished while %d replies are withheld", recorded(diagnostics.StageWrite), n.withheld())
 	}
 	s.release(t)
-	talk.Until(t, "both writes to be recorded", func() bool { return recorded(diagnostics.StageWrite) == 2 })
+	process.Await(t, "both writes to be recorded", func() bool { return recorded(diagnostics.StageWrite) == 2 })
 }
 
 // The end of a sync releases only the part of a pipeline that has waited for it.
 func TestLaterRepliesStayWithheld(t *testing.T) {
 	n, s := startGated(t)
-	c := n.wire(t)
+	c := n.dial(t)
 	s.shut.Store(true)
 	c.sendGated("SET", "k", "v")
-	talk.Until(t, "the replies to wait", func() bool { return n.withheld() == 1 })
+	process.Await(t, "the replies to wait", func() bool { return n.withheld() == 1 })
 	c.Send("GET", "k")
-	talk.Until(t, "the read to wait", func() bool { return n.withheld() == 2 })
+	process.Await(t, "the read to wait", func() bool { return n.withheld() == 2 })
 	l, sent := n.loops[0], make(chan int64)
 	l.post(func() {
 		before := n.stats.OutputBytes.Load()
@@ -300,28 +301,28 @@ func TestLaterRepliesStayWithheld(t *testing.T) {
 		t.Errorf("%d bytes were sent, but only %d are synced", got, want)
 	}
 	s.release(t)
-	c.Want("+ OK")
-	c.Want(": 1")
-	c.Want("$ v")
+	c.Expect("+ OK")
+	c.Expect(": 1")
+	c.Expect("$ v")
 }
 
 // PING is answered while a sync hangs, unless its reply could acknowledge a write.
 func TestPingDuringHungSync(t *testing.T) {
 	n, s := startGated(t)
-	writer, muted, other := n.wire(t), n.wire(t), n.wire(t)
+	writer, muted, other := n.dial(t), n.dial(t), n.dial(t)
 	muted.Append("CLIENT", "REPLY", "SKIP")
 	muted.Append("ECHO", "skipped")
 	muted.Send("PING")
-	muted.Want("+ PONG")
+	muted.Expect("+ PONG")
 	s.shut.Store(true)
 	writer.sendGated("SET", "k", "v")
-	talk.Until(t, "the replies to wait", func() bool { return n.withheld() == 1 })
+	process.Await(t, "the replies to wait", func() bool { return n.withheld() == 1 })
 	writer.Send("PING")
 	muted.Send("PING")
-	talk.Until(t, "both PINGs to wait", func() bool { return n.withheld() == 3 })
+	process.Await(t, "both PINGs to wait", func() bool { return n.withheld() == 3 })
 	other.Send("PING")
-	other.Want("+ PONG")
+	other.Expect("+ PONG")
 	s.release(t)
-	muted.Want("+ PONG")
-	writer.Want("+ OK")
+	muted.Expect("+ PONG")
+	writer.Expect("+ OK")
 }

@@ -50,7 +50,7 @@ func TestScriptsTrackWhatTheyRead(t *testing.T) {
 // before the key is known to be read.
 func TestKeyChangesWhileScriptRuns(t *testing.T) {
 	n := startNode(t)
-	writer, monitor := n.dial(t), n.wire(t)
+	writer, monitor := n.dial(t), n.dial(t)
 	monitor.Send("MONITOR")
 	monitor.ExpectPlain("OK")
 	for _, write := range []string{"HSET h f new", "DEL h", "RENAME h other", "RENAME other h"} {

@@ -11,18 +11,19 @@ import (
 
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
 // cachingClient caches what it reads until it gets an invalidation, as client libraries do.
 type cachingClient struct {
-	*wireClient
+	*testClient
 	cached map[string]string
 }
 
 func (n *testNode) caching(t *testing.T, options ...string) *cachingClient {
-	c := &cachingClient{n.wire(t), map[string]string{}}
+	c := &cachingClient{n.dial(t), map[string]string{}}
 	c.Send("HELLO", "3")
 	c.Next()
 	c.Send(append([]string{"CLIENT", "TRACKING", "ON"}, options...)...)
@@ -99,7 +100,7 @@ func TestCachesAreInvalidated(t *testing.T) {
 	for _, threads := range []string{"1", "3"} {
 		t.Run(threads+" loops", func(t *testing.T) {
 			n := startNode(t, "--io-threads", threads)
-			c, writer := n.caching(t), n.wire(t)
+			c, writer := n.caching(t), n.dial(t)
 			rng := rand.New(rand.NewPCG(1, 1))
 			for round := range rounds {
 				written := make(chan error)
@@ -108,7 +109,7 @@ func TestCachesAreInvalidated(t *testing.T) {
 				if err := <-written; err != nil {
 					t.Fatal(err)
 				}
-				talk.Until(t, "the client to drop what has changed", func() bool {
+				process.Await(t, "the client to drop what has changed", func() bool {
 					c.Send("PING")
 					c.reply()
 					for k, v := range c.cached {
@@ -124,7 +125,7 @@ func TestCachesAreInvalidated(t *testing.T) {
 }
 
 // writeSome changes each of five keys a few times.
-func writeSome(w *wireClient, round int) error {
+func writeSome(w *testClient, round int) error {
 	for i := range 20 {
 		args := []string{"SET", "k" + strconv.Itoa(i%5), fmt.Sprint(round, "-", i)}
 		switch (20*round + i) % 100 {
@@ -253,7 +254,7 @@ func TestCachesAreBounded(t *testing.T) {
 	}
 	until := func(keys int) {
 		t.Helper()
-		talk.Until(t, fmt.Sprint("the client to keep ", keys), func() bool {
+		process.Await(t, fmt.Sprint("the client to keep ", keys), func() bool {
 			c.Send("PING")
 			c.reply()
 			return len(c.cached) == keys
@@ -313,7 +314,7 @@ func TestNoLoopIsNotifiedOfExpiry(t *testing.T) {
 	c.reply()
 	c.cached["a"] = c.reply().String()
 	due := n.clock.Estimate() + 25
-	talk.Until(t, "it is due", func() bool { return n.clock.Estimate() > due })
+	process.Await(t, "it is due", func() bool { return n.clock.Estimate() > due })
 	c.lines("INCR a")
 	c.reply()
 	if keys := c.invalidated(); len(c.cached) > 0 && keys != `["a"]` {

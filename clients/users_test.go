@@ -13,16 +13,16 @@ import (
 )
 
 // as connects as the user u, which has all rights except those that rules remove.
-func (n *testNode) as(t *testing.T, rules string) *wireClient {
+func (n *testNode) as(t *testing.T, rules string) *testClient {
 	t.Helper()
-	c := n.wire(t)
+	c := n.dial(t)
 	c.lines("ACL SETUSER u reset on nopass ~* &* +@all "+rules, "AUTH u any")
 	c.gets("OK", "OK")
 	return c
 }
 
 // lines sends commands in one piece.
-func (c *wireClient) lines(lines ...string) {
+func (c *testClient) lines(lines ...string) {
 	c.T.Helper()
 	for _, line := range lines {
 		args, err := conf.SplitArgs(line)
@@ -37,7 +37,7 @@ func (c *wireClient) lines(lines ...string) {
 }
 
 // gets reads one reply or message for each part, and fails unless the part is in it.
-func (c *wireClient) gets(parts ...string) {
+func (c *testClient) gets(parts ...string) {
 	c.T.Helper()
 	for _, part := range parts {
 		if r, err := c.Read(); err != nil || !strings.Contains(r.String(), part) {
@@ -143,16 +143,16 @@ func TestRightsOnEveryPath(t *testing.T) {
 func TestUsersChangedAtOnce(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
-	var all []*wireClient
+	var all []*testClient
 	var rules []string
 	for i := range 12 {
-		all, rules = append(all, n.wire(t)), append(rules, fmt.Sprintf("~key%d:", i))
+		all, rules = append(all, n.dial(t)), append(rules, fmt.Sprintf("~key%d:", i))
 	}
 	for i, c := range all {
 		c.Send("ACL", "SETUSER", "u", rules[i])
 	}
 	for _, c := range all {
-		c.Want("+ OK")
+		c.Expect("+ OK")
 	}
 	n.dial(t).Contains("ACL LIST", rules...)
 }

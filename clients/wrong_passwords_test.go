@@ -11,14 +11,14 @@ import (
 func TestWrongPasswordIsLogged(t *testing.T) {
 	for _, line := range []string{"AUTH wrong", "AUTH nobody secret", "HELLO 3 AUTH default wrong"} {
 		var said talk.Log
-		c := startNodeLogging(t, &said, "--requirepass", "secret").wire(t)
+		c := startNodeLogging(t, &said, "--requirepass", "secret").dial(t)
 		c.Send("AUTH", "secret")
-		c.Want("+ OK")
+		c.Expect("+ OK")
 		if strings.Contains(said.String(), "wrong") {
 			t.Errorf("a right password is logged as a wrong one: %s", said.String())
 		}
 		c.Send(strings.Fields(line)...)
-		c.Want("- WRONGPASS invalid username-password pair or user is disabled.")
+		c.Expect("- WRONGPASS invalid username-password pair or user is disabled.")
 		if got := said.String(); !strings.Contains(got, "from=127.0.0.1:") || strings.Contains(got, "secret") {
 			t.Errorf("after %s the log says %s", line, got)
 		}

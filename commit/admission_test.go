@@ -15,6 +15,7 @@ import (
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/simulate"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
@@ -77,7 +78,7 @@ func (w testWriter) set(key string, size int) {
 	if reply := <-replies; reply != "+OK\r\n" {
 		w.t.Fatalf("SET %s = %q", key, reply)
 	}
-	talk.Until(w.t, "the reservation is released", func() bool { return w.admission.openReservations.Load() == 0 })
+	process.Await(w.t, "the reservation is released", func() bool { return w.admission.openReservations.Load() == 0 })
 }
 
 func (w testWriter) wantDecision(when string, want AdmissionDecision) {
@@ -109,7 +110,7 @@ func TestWritesWaitForThoseInFlight(t *testing.T) {
 		var woken atomic.Bool
 		w.NotifyOnRelease(1, func() { woken.Store(true) })
 		w.admission.release(inFlight)
-		talk.Until(t, "the client is woken", woken.Load)
+		process.Await(t, "the client is woken", woken.Load)
 		if w.NotifyOnRelease(1, func() {}) {
 			t.Error("a client waits although nothing is in flight")
 		}

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // TestStartWithoutAsynchronousIO refuses io_setup on the test's thread, as some containers do.
@@ -52,6 +52,6 @@ func TestSyncerIsClosed(t *testing.T) {
 			}
 			w.StopBackgroundSync()
 		})
-		talk.Until(t, "the rings are unmapped", func() bool { return rings() <= before })
+		process.Await(t, "the rings are unmapped", func() bool { return rings() <= before })
 	}
 }

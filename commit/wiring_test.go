@@ -11,8 +11,8 @@ import (
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/simulate"
-	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // These tests check what a Writer passes on to the log, the batcher, the clock and its node.
@@ -32,7 +32,7 @@ func TestCacheLimitsItsLog(t *testing.T) {
 				}
 				w.change("maxmemory", "8mb")
 			}
-			talk.Until(t, "the log is trimmed", func() bool { return w.replica.Info().FirstLogIndex > first })
+			process.Await(t, "the log is trimmed", func() bool { return w.replica.Info().FirstLogIndex > first })
 		})
 	}
 }
@@ -67,7 +67,7 @@ func TestBatchIsAccountedFor(t *testing.T) {
 		w.DeliverReplies = func(local *sm.LocalBatch, _ resp.Value) { times.Store(&local.Times) }
 	})
 	w.set("k", 5000)
-	talk.Until(t, "the batch is delivered", func() bool { return times.Load() != nil })
+	process.Await(t, "the batch is delivered", func() bool { return times.Load() != nil })
 	if got := times.Load(); got.ProposedNanos == 0 || got.ApplyStartedNanos >= got.DecidedNanos ||
 		!slices.IsSorted([]int64{got.ProposedNanos, got.ApplyStartedNanos, got.DecidedNanos, w.clock.Mono()}) {
 		t.Errorf("the times are %+v", got)
@@ -90,7 +90,7 @@ func TestClockFollowsBatchesOfOtherMembers(t *testing.T) {
 
 func TestStoreWaitsForDeferredSyncs(t *testing.T) {
 	w := startWriter(t, "--durability replicated", func(w *Writer, _ *sm.Options) { w.AwaitSync() })
-	talk.Until(t, "syncs are deferred", func() bool { return w.Tick() == nil && w.replica.DefersSyncs() })
+	process.Await(t, "syncs are deferred", func() bool { return w.Tick() == nil && w.replica.DefersSyncs() })
 	var syncs atomic.Int64
 	w.replica.OnSync(func(time.Duration) { syncs.Add(1) })
 	if err := w.Tick(); err != nil {

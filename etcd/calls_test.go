@@ -16,7 +16,7 @@ import (
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 func TestProtectedMode(t *testing.T) {
@@ -79,7 +79,7 @@ func TestBusyNodeRefusesWrites(t *testing.T) {
 	s.requestBytesMax, s.o.ClientsPaused = 1<<10, func() bool { return false }
 	s.o.Writer = &commit.Writer{Batcher: s.newBatcher()}
 	defer s.o.Writer.Batcher.Close()
-	talk.Until(t, "the node is busy", s.o.Writer.Batcher.Busy)
+	process.Await(t, "the node is busy", s.o.Writer.Batcher.Busy)
 	wantError(t, rpctypes.ErrGRPCRequestTooManyRequests, errOf(s.Compact(s.call, &pb.CompactionRequest{})))
 }
 

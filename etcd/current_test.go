@@ -16,8 +16,8 @@ import (
 	"github.com/redoubt-db/redoubt/etcd/internal/watches"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/simulate"
-	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 func TestNodeWithoutStateIsUnavailable(t *testing.T) {
@@ -114,7 +114,7 @@ func TestNoReplyAfterFailedSync(t *testing.T) {
 	r := s.o.Replica
 	wantError(t, nil, r.SetBackgroundSyncer(syncer, 0))
 	batcher := s.newBatcher()
-	talk.Until(t, "an entry is applied before its sync", func() bool {
+	process.Await(t, "an entry is applied before its sync", func() bool {
 		_, unsynced := r.Unsynced()
 		return unsynced
 	})

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // overHTTP returns the body of the response.
@@ -26,7 +26,7 @@ func TestHealthReportsAlarms(t *testing.T) {
 	n.is(n.overHTTP("GET", "/health?serializable=true", ""), healthy)
 	n.is(n.put("k", strings.Repeat("v", 1<<20)), "")
 	n.Want("CONFIG SET quota-bytes 1", "OK")
-	talk.Until(t, "the alarm is reported", func() bool {
+	process.Await(t, "the alarm is reported", func() bool {
 		return n.overHTTP("GET", "/health", "") == `{"health":"false","reason":"ALARM NOSPACE"}`
 	})
 	n.is(n.overHTTP("GET", "/health?exclude=NOSPACE", ""), healthy)

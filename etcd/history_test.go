@@ -8,7 +8,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 func (n *node) revision() int64 {
@@ -78,7 +78,7 @@ func TestQuietStoreKeepsTheEventsOfItsLastRevision(t *testing.T) {
 	for _, value := range []string{"1", "2", "3"} {
 		n.put("a", value)
 	}
-	talk.Until(t, "history is compacted", func() bool { return n.list("a", "", 2) == compacted })
+	process.Await(t, "history is compacted", func() bool { return n.list("a", "", 2) == compacted })
 	n.is(n.watch("a", "", n.revision()).next(), "PUT a=3 2/4/3 was a=2 2/3/2")
 }
 
@@ -95,7 +95,7 @@ func TestCompactDefragmentDisarm(t *testing.T) {
 	must(maintenance.Defragment(n.ctx, &pb.DefragmentRequest{}))
 	n.Want("AT 2 STRLEN k", fmt.Sprint("(integer) ", len(value))) // nothing was compacted
 	n.Want("CONFIG SET quota-bytes 8mb", "OK")
-	talk.Until(t, "the quota is reached", func() bool { return n.put("small", "1") == noSpace })
+	process.Await(t, "the quota is reached", func() bool { return n.put("small", "1") == noSpace })
 
 	must(n.Compact(n.ctx, &pb.CompactionRequest{Revision: n.revision()}))
 	must(maintenance.Defragment(n.ctx, &pb.DefragmentRequest{}))

@@ -78,7 +78,8 @@ func TestFloorIsEtcdOnlyAndPersists(t *testing.T) {
 	n = open(t, 0, options...)
 	n.is(n.list("a", "", 0), "a=(1000)n 2/3/2")
 	n.is(n.list("a", "", 2), compacted)
-	n.Client = talk.Dial(t, n.redis) // its FLUSHALL is revision 4
+	n.Client = talk.Dial(t, n.redis)
+	n.Want("FLUSHALL", "OK") // revision 4
 	n.Run("SELECT 3")
 	n.Want("AT 2 GET a", `"old"`)
 	n.Want("COMPACT 4", "OK")
@@ -95,7 +96,7 @@ func TestSlowWatch(t *testing.T) {
 	for i := range puts {
 		n.is(n.put(fmt.Sprint("k", i), strings.Repeat("x", size))+n.put("history", ""), "")
 	}
-	talk.Until(t, "history is compacted", func() bool { return n.list("k", "", 2) == compacted })
+	process.Await(t, "history is compacted", func() bool { return n.list("k", "", 2) == compacted })
 	must(0, w.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{}}))
 	for i := 0; i < puts && !t.Failed(); i++ {
 		n.is(w.next(), fmt.Sprintf("PUT k%d=(%d)x %d/%[3]d/1", i, size, 2*i+2))
@@ -121,7 +122,7 @@ func TestLongRanges(t *testing.T) {
 	}
 	n.is(fmt.Sprint(keys, last.Count, last.More, last.Header.Revision), "200 2500 true 3")
 
-	c := talk.DialWire(t, n.redis)
+	c := talk.Dial(t, n.redis)
 	c.Send("REVISION", "RANGE", "k", "l", "LIMIT", "2")
 	c.ExpectPlain("k3499 k1000 1000 2 2 1 0 k1001 1001 2 2 1 0 3")
 	c.Send("AT", "2", "REVISION", "RANGE", "k2", "l", "LIMIT", "1")
@@ -163,7 +164,7 @@ func TestNoShards(t *testing.T) {
 	n.srv.Close()
 
 	n = start(t, "--dir", dir, "--etcd-port", "0")
-	talk.Until(t, "the group has forgotten the port", func() bool { return n.Run("RAFT SHARD ADD "+other.redis) == "OK" })
+	process.Await(t, "the group has forgotten the port", func() bool { return n.Run("RAFT SHARD ADD "+other.redis) == "OK" })
 	n.Contains("TXN THEN SET a 1", "OK")
 	n.Contains("TXN THEN SET a 1 DELRANGE a b", "several shards")
 	n.Contains("REVISION RANGE a b", "several shards")

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/redoubt-db/redoubt/test/certs"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 func frame(m proto.Message) []byte {
@@ -85,5 +85,5 @@ func TestClientThatOffersBothProtocols(t *testing.T) {
 
 	closed := make(chan error, 1)
 	go func() { closed <- n.srv.Close() }()
-	talk.Until(t, "the node has ended with open streams", func() bool { return len(closed) > 0 })
+	process.Await(t, "the node has ended with open streams", func() bool { return len(closed) > 0 })
 }

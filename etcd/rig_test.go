@@ -46,7 +46,7 @@ func start(t *testing.T, options ...string) *node {
 	return n
 }
 
-// open is start without the client of Redis, which empties the node.
+// open is start without the client of Redis.
 func open(t *testing.T, semantics uint64, options ...string) *node {
 	port := strconv.Itoa(must(process.FreePort()))
 	set, address := talk.Configure(t, append([]string{"--etcd-port", port}, options...)...)

@@ -116,7 +116,7 @@ func TestLimitsOfThePort(t *testing.T) {
 	if got, _ := io.ReadAll(beyond); len(got) > 0 {
 		t.Errorf("a connection beyond maxclients gets %q", got)
 	}
-	talk.DialWire(t, n.redis).ExpectPlain("ERR max number of clients reached")
+	talk.Dial(t, n.redis).ExpectPlain("ERR max number of clients reached")
 	io.WriteString(more, `{"cancel_request":{}} nonsense`)
 	more.Close()
 	if all := string(must(io.ReadAll(stream.Body))); !strings.Contains(all, `"canceled":true`) || !strings.Contains(all, `"error"`) {

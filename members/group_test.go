@@ -4,19 +4,9 @@ import (
 	"slices"
 	"testing"
 	"time"
-)
 
-// eventually polls, since nothing signals when members have learned something about each other.
-func eventually(t *testing.T, what string, is func() bool) {
-	t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(testTimeout); !is(); <-tick.C {
-		if time.Now().After(end) {
-			t.Fatal(what + ": never")
-		}
-	}
-}
+	"github.com/redoubt-db/redoubt/test/process"
+)
 
 // votes reports whether a node sees count voters, all of which answer.
 func (n *node) votes(count int) bool {
@@ -34,12 +24,12 @@ func TestGroup(t *testing.T) {
 	b := second.open(t, "--join", first.addr())
 	c := third.open(t, "--join", second.addr())
 	for _, n := range []*node{a, b, c} {
-		eventually(t, "three voters", func() bool { return n.votes(3) })
+		process.Await(t, "three voters", func() bool { return n.votes(3) })
 		if n.FormedNewGroup() || n.replica.Cluster() != a.replica.Cluster() {
 			t.Errorf("a node is of cluster %x, want %x", n.replica.Cluster(), a.replica.Cluster())
 		}
 	}
-	eventually(t, "addresses in the log", func() bool { return len(a.machine.Members()) == 3 })
+	process.Await(t, "addresses in the log", func() bool { return len(a.machine.Members()) == 3 })
 	if node, ok := a.Lookup(third.addr()); !ok || node != c.replica.ID() {
 		t.Errorf("at %s is %x, want %x", third.addr(), node, c.replica.ID())
 	}
@@ -48,7 +38,7 @@ func TestGroup(t *testing.T) {
 	c.close()
 	third.dir = t.TempDir()
 	c = third.open(t, "--join", first.addr())
-	eventually(t, "a new member in place of the lost one", func() bool {
+	process.Await(t, "a new member in place of the lost one", func() bool {
 		return a.votes(3) && slices.Contains(a.replica.Membership().Removed, lost)
 	})
 	if node, _ := a.Lookup(third.addr()); node != c.replica.ID() {
@@ -63,5 +53,5 @@ func TestGroup(t *testing.T) {
 	case <-time.After(testTimeout):
 		t.Error("a member does not learn that it was removed")
 	}
-	eventually(t, "two voters", func() bool { return a.votes(2) && c.votes(2) })
+	process.Await(t, "two voters", func() bool { return a.votes(2) && c.votes(2) })
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // trio is three voters. The first one leads.
@@ -87,7 +88,7 @@ func TestSlowMemberStopsNobody(t *testing.T) {
 		t.Errorf("the slow member has accepted entries up to %d", info.LastLogIndex)
 	}
 	goOn()
-	until(t, func() error {
+	process.Eventually(t, func() error {
 		if got := len(slow.log()); got != writes {
 			return fmt.Errorf("the slow member has %d entries of %d", got, writes)
 		}
@@ -125,5 +126,5 @@ func TestSnapshotStopsNobody(t *testing.T) {
 	}
 	g.readsCost(t)
 	goOn()
-	until(t, func() error { return readNow(t, third) }) // it has caught up, which may take longer than a read waits
+	process.Eventually(t, func() error { return readNow(t, third) }) // it has caught up, which may take longer than a read waits
 }

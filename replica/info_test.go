@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // TestStatsOfAGroup checks what INFO, the metrics and the alarms are made of.
@@ -22,7 +24,7 @@ func TestStatsOfAGroup(t *testing.T) {
 	})
 	first, second := g.replicas[0], g.replicas[1]
 	first.OnSync(func(time.Duration) { syncs.Add(1) })
-	until(t, func() error {
+	process.Eventually(t, func() error {
 		proposeAll(t, first, []string{"x"})
 		in, out := second.Bytes()
 		contact, _ := first.LastContact(second.ID())
@@ -47,7 +49,7 @@ func TestStatsOfAGroup(t *testing.T) {
 	if err := first.TransferToAny(soon(t)); err != nil {
 		t.Fatal(err)
 	}
-	until(t, func() error {
+	process.Eventually(t, func() error {
 		if l := first.Leader(); l.IsSelf || l.ID != announced.Load() || first.LeaderChanges() != 2 {
 			return fmt.Errorf("after %d changes the leader is %+v, and %d was announced", first.LeaderChanges(), l, announced.Load())
 		}
@@ -62,7 +64,7 @@ func TestReplayReturnsUncommittedEntries(t *testing.T) {
 	mustClose(t, g.replicas[1])
 	mustClose(t, g.replicas[2])
 	leader.propose([]byte("b"), true, testTimeout, func(error) {})
-	until(t, func() error {
+	process.Eventually(t, func() error {
 		if rest, err := leader.Replay(soon(t)); err != nil || len(rest) != 1 || string(rest[0].Data) != "b" {
 			return fmt.Errorf("Replay = %v, %v", rest, err)
 		}

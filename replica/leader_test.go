@@ -3,6 +3,8 @@ package replica
 import (
 	"testing"
 	"time"
+
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // TestHandOverToOneThatApplies passes the leadership to a member that has not applied all entries
@@ -32,7 +34,7 @@ func TestHandOverToOneThatApplies(t *testing.T) {
 	introduce(first, second)
 	addVoter(t, first, second.ID())
 	// In one batch with the entry that hangs, the promotion would never take effect.
-	until(t, func() error {
+	process.Eventually(t, func() error {
 		if role, _ := new(second.Membership()).Role(second.ID()); role != Voter {
 			return ErrNotVoter
 		}

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // openVoters returns three voters, of which the first leads. A busy machine causes no elections.
@@ -72,7 +74,7 @@ func TestLeases(t *testing.T) {
 		if took := time.Since(start); took > g.replicas[0].electionTimeout()/2 {
 			t.Errorf("the transfer took %v", took)
 		}
-		until(t, func() error {
+		process.Eventually(t, func() error {
 			for i, r := range g.replicas {
 				if !r.IsCurrent() {
 					return fmt.Errorf("member %d does not read locally", i)

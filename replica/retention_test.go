@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // slowSender calls a function after it has pinned the state for a snapshot, before it sends it.
@@ -65,7 +67,7 @@ func TestOneSnapshotIsEnough(t *testing.T) {
 			proposeAll(t, r, []string{strings.Repeat("x", 64<<10)})
 			written++
 		}
-		until(t, func() error {
+		process.Eventually(t, func() error {
 			r.compactor.mu.Lock()
 			defer r.compactor.mu.Unlock()
 			if r.compactor.wakeSent {
@@ -83,7 +85,7 @@ func TestOneSnapshotIsEnough(t *testing.T) {
 		t.Fatal(err)
 	}
 	pauses := 0
-	until(t, func() error {
+	process.Eventually(t, func() error {
 		select {
 		case <-begun:
 			if pauses++; pauses <= 2 {
@@ -153,7 +155,7 @@ func TestSnapshotEndsRetention(t *testing.T) {
 	c.retainFor(learner)
 	proposeAll(t, r, []string{strings.Repeat("x", 2<<20), strings.Repeat("x", 2<<20), strings.Repeat("x", 2<<20)})
 	c.wake <- struct{}{}
-	until(t, func() error {
+	process.Eventually(t, func() error {
 		if c.grown() {
 			return errors.New("the log was not compacted")
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 	"github.com/redoubt-db/redoubt/test/memdisk"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // observedSyncs calls a function before each sync of the machine.
@@ -57,7 +58,7 @@ func TestPowerLossWhileReceivingASnapshot(t *testing.T) {
 		if err := leader.AddLearner(soon(t), learner.ID()); err != nil {
 			t.Fatal(err)
 		}
-		until(t, func() error {
+		process.Eventually(t, func() error {
 			if !isDead.Load() && learner.raftAppliedIndex.Load() < leader.raftAppliedIndex.Load() {
 				return errors.New("the learner has not caught up")
 			}

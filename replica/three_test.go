@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // group is members of one cluster that know each other's addresses.
@@ -79,7 +81,7 @@ func (g *group) restart(i int) {
 
 func (g *group) role(r *Replica, want Role) {
 	g.t.Helper()
-	until(g.t, func() error {
+	process.Eventually(g.t, func() error {
 		for _, x := range g.replicas {
 			m := x.Membership()
 			if role, ok := m.Role(r.ID()); !ok || role != want {
@@ -94,20 +96,6 @@ func soon(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	t.Cleanup(cancel)
 	return ctx
-}
-
-// until polls, since members learn of each other at no particular moment.
-func until(t testing.TB, holds func() error) {
-	t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	err := holds()
-	for end := time.Now().Add(testTimeout); err != nil && time.Now().Before(end); <-tick.C {
-		err = holds()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // TestMembershipDoesNotWaitForApply: INFO and others ask for the membership on an event loop, while

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // TestSecondNode: a directory that was made by a group of one can become part of a larger group. A
@@ -91,7 +93,7 @@ func TestSnapshotCounts(t *testing.T) {
 	if err := r1.AddLearner(soon(t), r2.ID()); err != nil {
 		t.Fatal(err)
 	}
-	until(t, func() error {
+	process.Eventually(t, func() error {
 		if got, want := r2.Applied(), r1.Applied(); got < want {
 			return fmt.Errorf("it holds %d entries, and has applied %d of %d by what it says", len(m2.log()), got, want)
 		}

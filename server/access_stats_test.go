@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 func TestAccessStatsSurviveSnapshot(t *testing.T) {
@@ -17,7 +17,7 @@ func TestAccessStatsSurviveSnapshot(t *testing.T) {
 	n.do(t, "MGET hot hot hot")
 	n.Close()
 	for _, other := range nodes[:2] {
-		talk.Until(t, "the log lacks entries that the stopped member needs", func() bool {
+		process.Await(t, "the log lacks entries that the stopped member needs", func() bool {
 			other.do(t, "SET other 1")
 			return other.replica.Base() == nil && other.replica.Info().FirstLogIndex > n.replica.Info().LastLogIndex+1
 		})
@@ -32,7 +32,7 @@ func TestAccessStatsSurviveSnapshot(t *testing.T) {
 	n.do(t, "MGET hot hot")
 	nodes[0].Close()
 	nodes[1].Close()
-	talk.Until(t, "the member has no leader", func() bool { return !n.replica.Info().Leader.Known })
+	process.Await(t, "the member has no leader", func() bool { return !n.replica.Info().Leader.Known })
 	source, err := n.machine.Prepare()
 	if err != nil {
 		t.Fatal(err)

@@ -10,7 +10,6 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // member is a fake node that answers only RAFT HELLO, once its hello is set.
@@ -88,7 +87,7 @@ func TestMovedWhileALeaderIsKnown(t *testing.T) {
 	}
 	other.hello.Store(&members.HelloReply{State: "member", RequesterRole: "voter", GroupID: own, NodeID: id,
 		Members: []members.Member{{Member: sm.Member{NodeID: id, RaftAddress: moved, ClientAddress: other.addr}}}})
-	talk.Until(t, "the new address", func() bool { return n.replica.Address(id) == moved })
+	process.Await(t, "the new address", func() bool { return n.replica.Address(id) == moved })
 
 	if err := n.setAddresses(id, was, was); err != nil {
 		t.Fatal(err)

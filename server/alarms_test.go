@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // TestQuotaEndsByDeleting: deletions free disk space, although they are too small to cause a flush
@@ -14,19 +14,19 @@ import (
 func TestQuotaEndsByDeleting(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "--quota-bytes", "1mb")
-	c, w := n.dial(t), n.wire(t)
+	c, w := n.dial(t), n.dial(t)
 	value := make([]byte, 300<<10)
 	rand.NewChaCha8([32]byte{}).Read(value) // which cannot be compressed
 	for i := range 4 {
 		w.Send("SET", "k"+strconv.Itoa(i), string(value))
-		w.Want("+ OK")
+		w.Expect("+ OK")
 	}
 	c.Want("SAVE", "OK") // data that is only in memory takes no disk space
 	raised := func() bool { return strings.Contains(c.Run("RAFT ALARM LIST"), "NOSPACE") }
-	talk.Until(t, "NOSPACE", raised)
+	process.Await(t, "NOSPACE", raised)
 	c.Want("DEL k0 k1 k2 k3", "(integer) 4")
 	c.Want("COMPACT "+strconv.FormatUint(n.revision(), 10), "OK")
-	talk.Until(t, "room by deleting", func() bool { return !raised() })
+	process.Await(t, "room by deleting", func() bool { return !raised() })
 }
 
 func TestDisarmSelectsAlarms(t *testing.T) {

@@ -7,11 +7,12 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // authorOf returns the client and the node that made a key's newest version.
-func (c *wireClient) authorOf(key string) string {
+func (c *testClient) authorOf(key string) string {
 	c.T.Helper()
 	r := c.call("HISTORY", key, "REV", "COUNT", "1", "WHO")
 	if len(r.Elems) != 1 || len(r.Elems[0].Elems) != 7 {
@@ -28,7 +29,7 @@ func (c *wireClient) authorOf(key string) string {
 func TestHistorySaysWho(t *testing.T) {
 	dir := t.TempDir()
 	n := startNode(t, "--dir", dir, "--node-name", "ams-1")
-	reader := n.wire(t)
+	reader := n.dial(t)
 	long := strings.Repeat("long", 30)
 	want := map[string]string{}
 	for _, test := range []struct{ lines, key, client string }{
@@ -43,22 +44,22 @@ func TestHistorySaysWho(t *testing.T) {
 		{"CLIENT SETNAME first\nSET i 1 PX 1", "i", "server: expiry"},
 		{"CLIENT SETNAME first\nSADD j m\nCLIENT SETNAME\nRESET\nSADD j n", "j", "127.0.0.1"},
 	} {
-		c := n.wire(t)
+		c := n.dial(t)
 		for line := range strings.Lines(test.lines) {
 			c.callLine(line)
 		}
 		want[test.key] = test.client + " through ams-1"
-		talk.Until(t, test.key+" to be changed by "+test.client+", and not "+reader.authorOf(test.key), func() bool {
+		process.Await(t, test.key+" to be changed by "+test.client+", and not "+reader.authorOf(test.key), func() bool {
 			return reader.authorOf(test.key) == want[test.key]
 		})
 	}
 
-	waits := n.wire(t)
+	waits := n.dial(t)
 	waits.callLine("CLIENT SETNAME worker")
 	waits.Send("BLPOP", "queue", "0")
 	n.untilBlocked(t, 1)
 	reader.callLine("RPUSH queue job")
-	talk.Until(t, "the worker to take the job", func() bool { return reader.authorOf("queue") == "worker through ams-1" })
+	process.Await(t, "the worker to take the job", func() bool { return reader.authorOf("queue") == "worker through ams-1" })
 
 	if got := reader.callLine("HISTORY a WHO COUNT 1 REV"); !strings.HasPrefix(got, "1-0 set 1 1 127.0.0.1 ams-1 1") {
 		t.Errorf("the history of a is %s", got)
@@ -69,7 +70,7 @@ func TestHistorySaysWho(t *testing.T) {
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
 	}
-	reader = startNode(t, "--dir", dir).wire(t)
+	reader = startNode(t, "--dir", dir).dial(t)
 	for key, want := range want {
 		if got := reader.authorOf(key); got != want {
 			t.Errorf("after a restart %s was changed by %s, want %s", key, got, want)
@@ -96,9 +97,9 @@ func TestNodeIsNamedBeforeItServes(t *testing.T) {
 // own client.
 func TestClientsShareAnEntry(t *testing.T) {
 	n := startNode(t)
-	var clients []*wireClient
+	var clients []*testClient
 	for _, name := range []string{"a", "b", "c", "d", "e"} {
-		c := n.wire(t)
+		c := n.dial(t)
 		c.callLine("CLIENT SETNAME " + name)
 		clients = append(clients, c)
 	}
@@ -139,7 +140,7 @@ func TestGroupKnowsWho(t *testing.T) {
 		through.do(t, "SET k v")
 		rev := through.revision()
 		for _, n := range nodes {
-			talk.Until(t, "the write to arrive", func() bool { return n.revision() >= rev })
+			process.Await(t, "the write to arrive", func() bool { return n.revision() >= rev })
 			e := n.do(t, "HISTORY k REV COUNT 1 WHO").Elems[0].Elems
 			if got, want := talk.Plain(e[4])+" through "+talk.Plain(e[5]), "127.0.0.1 through "+through.addr(); got != want {
 				t.Errorf("%s says that k was changed by %s, want %s", n.addr(), got, want)
@@ -165,7 +166,7 @@ func TestClientsAreNamedFromTheirVersionOn(t *testing.T) {
 	}
 	n.open(t)
 	defer n.Close()
-	talk.Until(t, "the node names clients", n.writer.LogsClientNames)
+	process.Await(t, "the node names clients", n.writer.LogsClientNames)
 	n.do(t, "SET new 1")
 	for key, want := range map[string]string{"old": "", "new": "127.0.0.1"} {
 		if got := talk.Plain(n.do(t, "HISTORY "+key+" WHO").Elems[0].Elems[4]); got != want {

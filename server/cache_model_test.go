@@ -15,7 +15,7 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -164,7 +164,7 @@ func (m *cacheModel) changeLimit() {
 func (m *cacheModel) restart() {
 	m.node.Close()
 	m.open()
-	talk.Until(m.t, "the values are in memory again", func() bool {
+	process.Await(m.t, "the values are in memory again", func() bool {
 		_, data := m.node.memory.used()
 		return data.ColdBytes <= data.HistoryBytes
 	})
@@ -191,7 +191,7 @@ func (m *cacheModel) snapshot() {
 }
 
 func (m *cacheModel) check() {
-	talk.Until(m.t, "the data is within the limit", func() bool {
+	process.Await(m.t, "the data is within the limit", func() bool {
 		m.pipeline("SET last 1", "DEL last") // the newest revision cannot be freed
 		_, data := m.node.memory.used()
 		return data.Size() <= m.limit && m.node.maintenance.pendingProposals.Load() == 0
@@ -256,10 +256,10 @@ func TestValuesInUseReturnAfterRestart(t *testing.T) {
 		m.conn.Append("RESTORE", fmt.Sprint("k", i), "0", dump, "IDLETIME", fmt.Sprint(1000*min(i%10, 1)))
 	}
 	m.pipeline()
-	talk.Until(t, "all keys are written", func() bool { return n.do(t, "DBSIZE").Int == 401 })
+	process.Await(t, "all keys are written", func() bool { return n.do(t, "DBSIZE").Int == 401 })
 	n.Close()
 	n.open(t, options...)
-	talk.Until(t, "most values in use are in memory", func() bool {
+	process.Await(t, "most values in use are in memory", func() bool {
 		n.machine.RLock()
 		defer n.machine.RUnlock()
 		cold := 0

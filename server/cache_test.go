@@ -13,6 +13,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
@@ -68,7 +69,7 @@ func TestFullCacheStaysFull(t *testing.T) {
 		}
 		writers.Wait()
 		var size int64
-		talk.Until(t, "the data is within the limit", func() bool {
+		process.Await(t, "the data is within the limit", func() bool {
 			nodes[0].do(t, "DBSIZE") // waits until all writes are applied here
 			size = infoNumber(t, nodes[0].do(t, "INFO memory").Text, "\ndata_size")
 			return size <= limit
@@ -87,7 +88,7 @@ func TestOversizedKeyEvictsNoOthers(t *testing.T) {
 	writeFlood(t, n.addr, 1000, 100*1000)
 	c.Want("SET large "+strings.Repeat("x", limit), oomReply)
 	c.Want("RPUSH large"+strings.Repeat(" "+strings.Repeat("x", limit/4), 5), "(integer) 5")
-	talk.Until(t, "the list is evicted", func() bool { return c.Run("EXISTS large") == "(integer) 0" })
+	process.Await(t, "the list is evicted", func() bool { return c.Run("EXISTS large") == "(integer) 0" })
 	c.Want("SET large "+strings.Repeat("x", limit/2), "OK")
 	c.Want("DBSIZE", "(integer) 101")
 }
@@ -100,7 +101,7 @@ func TestEvictDatabases(t *testing.T) {
 	c.Want("RPUSH jobs a", "(integer) 1")
 	writeFlood(t, n.addr, 4000, 3<<20)
 	c.Want("LLEN jobs", "(integer) 1")
-	talk.Until(t, "the queue fills the memory", func() bool { return c.Run("RPUSH jobs "+strings.Repeat("x", 200_000)) == oomReply })
+	process.Await(t, "the queue fills the memory", func() bool { return c.Run("RPUSH jobs "+strings.Repeat("x", 200_000)) == oomReply })
 	c.Want("LPOP jobs", `"a"`)
 	c.Contains("CONFIG SET evict-databases 0,x", "database numbers separated by commas")
 }
@@ -124,7 +125,9 @@ func TestMaxMemoryPercentage(t *testing.T) {
 	if err := n.writer.Await(0, members.ConfigRequest([][2]string{{keyspace.MemberMemoryDirective(99), "100000000"}})...); err != nil {
 		t.Fatal(err)
 	}
-	talk.Until(t, "the smallest member counts", func() bool { return n.do(t, "CONFIG GET maxmemory").Fields()["maxmemory"] == "70000000" })
+	process.Await(t, "the smallest member counts", func() bool {
+		return n.do(t, "CONFIG GET maxmemory").Fields()["maxmemory"] == "70000000"
+	})
 }
 
 func TestAccessStatsSurviveRestart(t *testing.T) {
@@ -160,7 +163,7 @@ func TestReadElementsReturnToMemory(t *testing.T) {
 		return c.Run("HGETALL h") + c.Run("LRANGE l 0 -1") + c.Run("XRANGE x - +") + c.Run("GET s")
 	}
 	want := read()
-	talk.Until(t, "the values are offloaded", func() bool {
+	process.Await(t, "the values are offloaded", func() bool {
 		n.memory.offload(1 << 20)
 		_, data := n.memory.used()
 		return data.OffloadableBytes == 0
@@ -194,7 +197,7 @@ func TestCacheDiskFollowsItsSize(t *testing.T) {
 			return []string{"SET", fmt.Sprint(i), string(noise)}
 		})
 	}
-	talk.Until(t, "the directory is within the formula", func() bool {
+	process.Await(t, "the directory is within the formula", func() bool {
 		var used int64
 		err := filepath.Walk(n.dir, func(_ string, info fs.FileInfo, err error) error {
 			if err == nil {
@@ -211,7 +214,7 @@ func TestDelPrefix(t *testing.T) {
 	t.Parallel()
 	for _, changes := range []string{"20000", "3"} {
 		n := startNode(t, "--large-request-changes", changes)
-		c, watcher, tracker := n.dial(t), n.dial(t), n.wire(t)
+		c, watcher, tracker := n.dial(t), n.dial(t), n.dial(t)
 		writeFlood(t, n.addr, 1, 1500)
 		c.Want("MSET app:1 1 app:2 2 apple 3", "OK")
 		watcher.Want("WATCH app:1", "OK")

@@ -8,12 +8,13 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
 // call sends a command and returns the reply.
-func (c *wireClient) call(args ...string) wire.Reply {
+func (c *testClient) call(args ...string) wire.Reply {
 	c.T.Helper()
 	c.Send(args...)
 	r, err := c.Read()
@@ -24,7 +25,7 @@ func (c *wireClient) call(args ...string) wire.Reply {
 }
 
 // callLine is call for a line that is quoted as for redis-cli. It returns the reply as plain text.
-func (c *wireClient) callLine(text string) string {
+func (c *testClient) callLine(text string) string {
 	c.T.Helper()
 	args, err := conf.SplitArgs(text)
 	if err != nil {
@@ -46,7 +47,7 @@ func changesOf(r wire.Reply) string {
 // TestChangeFeed checks the entries of the change feed for each command.
 func TestChangeFeed(t *testing.T) {
 	n := startNode(t)
-	c := n.wire(t)
+	c := n.dial(t)
 	for _, test := range []struct{ command, changes string }{
 		{"SET s 1", "0 op set db 0 key s value 1"},
 		{"SET s 2 PXAT 99999999999999", "0 op set db 0 key s value 2 expires 99999999999999 old 1"},
@@ -108,7 +109,7 @@ func TestChangeFeed(t *testing.T) {
 
 func TestStreamCommandsOnChangeFeed(t *testing.T) {
 	n := startNode(t)
-	c := n.wire(t)
+	c := n.dial(t)
 	for _, command := range []string{"SET a 1", "MSET b 2 user:1 x c 3", "SET d 4", "SELECT 1", "SET user:2 y", "SELECT 0"} {
 		c.callLine(command)
 	}
@@ -190,7 +191,7 @@ func TestStreamCommandsOnChangeFeed(t *testing.T) {
 // selects, and nothing twice.
 func TestConsumersBlock(t *testing.T) {
 	n := startNode(t)
-	c := n.wire(t)
+	c := n.dial(t)
 	all := n.blockedClients(t, 3, "XREAD", "BLOCK", "0", "STREAMS", "__changes__", "$")
 	users := n.blockedClients(t, 2, "XREAD", "BLOCK", "0", "STREAMS", "__changes+prev__:user:*", "$")
 	c.callLine("SET a 1")
@@ -229,7 +230,7 @@ func TestConsumersBlock(t *testing.T) {
 }
 
 // id returns the client's ID, as another client sees it.
-func (c *wireClient) id(from *wireClient) int64 {
+func (c *testClient) id(from *testClient) int64 {
 	for _, line := range strings.Split(from.call("CLIENT", "LIST").Text, "\n") {
 		if strings.Contains(line, "cmd=xread") && strings.Contains(line, "flags=b") {
 			id, _ := strconv.ParseInt(strings.TrimPrefix(strings.Fields(line)[0], "id="), 10, 64)
@@ -243,10 +244,10 @@ func (c *wireClient) id(from *wireClient) int64 {
 // does not pass it.
 func TestIdleConsumer(t *testing.T) {
 	n := startNode(t, "--history-max-changes", "100")
-	c := n.wire(t)
+	c := n.dial(t)
 	c.callLine("SET quiet 1")
 	start := strconv.FormatInt(c.call("REVISION").Int, 10)
-	r := n.wire(t)
+	r := n.dial(t)
 	if got := r.callLine("XREAD BLOCK 1 STREAMS __changes__:quiet " + start); got != "" {
 		t.Errorf("nothing is %s", got)
 	}
@@ -273,7 +274,7 @@ func TestIdleConsumer(t *testing.T) {
 func TestConsumersMissNothing(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
-	c := n.wire(t)
+	c := n.dial(t)
 	start := strconv.FormatInt(c.call("REVISION").Int, 10)
 	var followers []func() error
 	seen := make([][]string, 0, 20)
@@ -281,7 +282,7 @@ func TestConsumersMissNothing(t *testing.T) {
 		name := []string{"__changes__", "__changes__:a*", "__changes+prev__", "__changes__:b"}[i%4]
 		options := [][]string{{"BLOCK", "1000"}, {"COUNT", "1", "BLOCK", "1000"}, {"COUNT", "7"}, {"BLOCK", "1"},
 			{"COUNT", "100", "BLOCK", "0"}}[i%5]
-		r := n.wire(t)
+		r := n.dial(t)
 		seen = append(seen, []string{name})
 		followers = append(followers, func() error {
 			for id := start; ; {
@@ -366,9 +367,9 @@ func TestConsumerDelaysCompaction(t *testing.T) {
 	start := do(1, "REVISION")
 	r := wire.MustDial(t, nodes[1].addr())
 	defer r.Close()
-	c := &wireClient{&talk.Wire{T: t, Conn: r}}
+	c := &testClient{&talk.Client{T: t, Conn: r}}
 	c.callLine("XREAD BLOCK 1 STREAMS __changes__ " + start)
-	talk.Until(t, "the leader has heard of the follower", func() bool {
+	process.Await(t, "the leader has heard of the follower", func() bool {
 		_, ok := nodes[0].groupCompactionLimit(0)
 		return ok
 	})
@@ -382,7 +383,7 @@ func TestConsumerDelaysCompaction(t *testing.T) {
 		t.Errorf("a follower reads on with %s", got)
 	}
 	r.Close()
-	talk.Until(t, "compaction goes on when the follower has gone", func() bool {
+	process.Await(t, "compaction goes on when the follower has gone", func() bool {
 		return strings.HasPrefix(do(0, "AT "+start+" GET k"), "COMPACTED")
 	})
 }
@@ -390,11 +391,11 @@ func TestConsumerDelaysCompaction(t *testing.T) {
 // TestConsumerPermissions: consuming a pattern needs permission to read all keys that match it.
 func TestConsumerPermissions(t *testing.T) {
 	n := startNode(t)
-	c := n.wire(t)
+	c := n.dial(t)
 	c.callLine("ACL SETUSER ada on >secret ~user:* +xread +xrange")
 	start := strconv.FormatInt(c.call("REVISION").Int, 10)
 	c.callLine("SET user:1 x")
-	r := n.wire(t)
+	r := n.dial(t)
 	if got := r.callLine("AUTH ada secret"); got != "OK" {
 		t.Fatal(got)
 	}

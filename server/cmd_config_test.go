@@ -8,6 +8,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/sm"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -83,12 +84,12 @@ func TestConfigSetWithoutQuorum(t *testing.T) {
 	for _, pair := range []string{"maxmemory-policy allkeys-lru", "requirepass secret"} {
 		nodes, closeAll := formGroup(t, 0, 0)
 		leader, follower := leaderFirst(nodes)
-		talk.Until(t, "the members have their key", func() bool { return follower.users.MembersKey() != "" })
+		process.Await(t, "the members have their key", func() bool { return follower.users.MembersKey() != "" })
 		leader.do(t, "CONFIG SET write-timeout 200")
 		follower.Close()
 		said := leader.do(t, "CONFIG SET "+pair).Text
 		follower.open(t)
-		talk.Until(t, "the log goes on", func() bool { return leader.writer.Tick() == nil })
+		process.Await(t, "the log goes on", func() bool { return leader.writer.Tick() == nil })
 		leader.group.Settings.Sync()
 		if took := !leader.users.NeedsNoPassword() || leader.conf.String("maxmemory-policy") != "noeviction"; took &&
 			!strings.HasPrefix(said, "TIMEOUT") {

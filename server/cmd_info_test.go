@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 func TestInfoMeasures(t *testing.T) {
@@ -25,7 +25,7 @@ func TestInfoMeasures(t *testing.T) {
 	c.Run("HSETEX all PX 1 FIELDS 2 a 1 b 2")
 	c.Run("HSETEX some EX 1000 FIELDS 1 a 1")
 	c.Run("HSETEX some PX 1 FIELDS 1 b 2")
-	talk.Until(t, "three expired fields", func() bool { return c.Field("stats", "expired_subkeys") == 3 })
+	process.Await(t, "three expired fields", func() bool { return c.Field("stats", "expired_subkeys") == 3 })
 	for name, want := range map[string]int64{
 		"pubsub_clients": 1, "watching_clients": 1, "total_watched_keys": 2, "clients_in_timeout_table": 2, "total_blocking_keys": 3,
 		"total_blocking_keys_on_nokey": 1, "acl_access_denied_auth": 1, "acl_access_denied_cmd": 1, "acl_access_denied_key": 2,
@@ -47,7 +47,7 @@ func TestInfoMeasures(t *testing.T) {
 	c.Contains("INFO keyspace", "expires=2,avg_ttl=2000", ",subexpiry=1\r\n")
 
 	c.Run("CONFIG SET client-output-buffer-limit 'pubsub 1000 0 0'")
-	talk.Until(t, "a closed subscriber", func() bool {
+	process.Await(t, "a closed subscriber", func() bool {
 		c.Run("PUBLISH news " + strings.Repeat("x", 1<<20))
 		return c.Field("stats", "client_output_buffer_limit_disconnections") == 1
 	})
@@ -57,7 +57,7 @@ func TestInfoMeasures(t *testing.T) {
 
 func TestExpireCycleIsALatencyEvent(t *testing.T) {
 	c := startNode(t, "--latency-monitor-threshold", "1").dial(t)
-	talk.Until(t, "the event", func() bool {
+	process.Await(t, "the event", func() bool {
 		c.Run(`EVAL "local t = redis.call('INCR', 'n') for i = 1, 900 do redis.call('SET', t..string.rep(i, 500), 1, 'PX', 1) end" 0`)
 		return strings.Contains(c.Run("LATENCY LATEST"), "expire-cycle")
 	})

@@ -70,7 +70,7 @@ func TestMigrateKeepsWhatChanges(t *testing.T) {
 		}
 	}()
 	n := startNode(t)
-	c, mover := n.dial(t), n.wire(t)
+	c, mover := n.dial(t), n.dial(t)
 	c.Want("SET k before", "OK")
 	_, port, _ := net.SplitHostPort(target.Addr().String())
 	mover.Send("MIGRATE", "127.0.0.1", port, "k", "0", "10000")

@@ -3,10 +3,10 @@ package server
 import (
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/corpus"
 	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
@@ -60,12 +60,7 @@ func startRedis(t *testing.T) *testClient {
 	t.Helper()
 	need.Program(t, "redis-server")
 	redis := process.MustServe(t, "redis-server --port {port} --dir {dir} --enable-debug-command yes --save ''")
-	theirs, err := corpus.Dial("tcp", redis.Addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { theirs.Close() })
-	return &testClient{&talk.Client{T: t, Executor: theirs}}
+	return &testClient{talk.Dial(t, redis.Addr)}
 }
 
 func TestRepliesAreRedis(t *testing.T) {
@@ -73,9 +68,7 @@ func TestRepliesAreRedis(t *testing.T) {
 	real, ours := startRedis(t), startNode(t).dial(t)
 	for _, proto := range []int{2, 3} {
 		for _, c := range []*testClient{real, ours} {
-			if err := c.Proto(proto); err != nil {
-				t.Fatal(err)
-			}
+			c.MustDo(t, "HELLO", strconv.Itoa(proto))
 		}
 		for _, line := range sameAsRedis {
 			if want, got := real.Run(line), ours.Run(line); got != want {

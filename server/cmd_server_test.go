@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 func TestConfigSet(t *testing.T) {
@@ -26,11 +26,11 @@ func TestConfigSet(t *testing.T) {
 	c.Want("CONFIG SET protected-mode no port 1", "(error) ERR CONFIG SET failed (possibly related to argument 'port') - this directive "+
 		"is read when the server starts; change the configuration file and restart")
 	c.Want("CONFIG SET requirepass secret", "OK")
-	w := n.wire(t)
+	w := n.dial(t)
 	w.Send("PING")
-	w.Want("- NOAUTH Authentication required.")
+	w.Expect("- NOAUTH Authentication required.")
 	w.Send("EXEC") // Redis reports the outcome of the transaction only in the reply to EXEC
-	w.Want("- EXECABORT Transaction discarded because of: NOAUTH Authentication required.")
+	w.Expect("- EXECABORT Transaction discarded because of: NOAUTH Authentication required.")
 }
 
 func TestConfigRewrite(t *testing.T) {
@@ -80,7 +80,7 @@ func TestLatency(t *testing.T) {
 	c := startNode(t).dial(t)
 	c.Want("CONFIG SET latency-monitor-threshold 250", "OK")
 	c.Contains("LATENCY DOCTOR", "No event has reached")
-	talk.Until(t, "a sleep is not prolonged by a busy machine", func() bool {
+	process.Await(t, "a sleep is not prolonged by a busy machine", func() bool {
 		c.Want("CONFIG RESETSTAT", "OK")
 		c.Want("CONFIG SET latency-monitor-threshold 250", "OK")
 		c.Run("LATENCY RESET")
@@ -141,7 +141,7 @@ func TestRewriteIsNoSave(t *testing.T) {
 	c.Want("SAVE", "OK")
 	c.Want("SET a 1", "OK")
 	c.Want("BGREWRITEAOF", "Background append only file rewriting started")
-	talk.Until(t, "the log is shortened", func() bool { return n.saves.report().rewriteCount == 1 })
+	process.Await(t, "the log is shortened", func() bool { return n.saves.report().rewriteCount == 1 })
 	c.Contains("INFO persistence", "rdb_changes_since_last_save:1\r\n", "rdb_saves:1\r\n")
 }
 
@@ -199,7 +199,7 @@ func TestMemoryUsageInScripts(t *testing.T) {
 	check()
 	c.Want(`EVAL "for i = 1, 500 do redis.call('SET', i, i) end" 0`, "(nil)")
 	c.Want("CONFIG SET maxmemory 1", "OK")
-	talk.Until(t, "the values are offloaded", func() bool {
+	process.Await(t, "the values are offloaded", func() bool {
 		_, data := n.memory.used()
 		return data.OffloadableBytes == 0 && data.ColdBytes > 0
 	})

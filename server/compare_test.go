@@ -11,6 +11,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -28,7 +29,7 @@ func TestCorruptNodeIsNamed(t *testing.T) {
 	commitOutsideLog(t, filepath.Join(bad.dir, "data"))
 	bad.open(t)
 	next := 0
-	talk.Until(t, "every node names the one that differs", func() bool {
+	process.Await(t, "every node names the one that differs", func() bool {
 		next++
 		nodes[0].do(t, "DEBUG POPULATE 1500 k"+strconv.Itoa(next))
 		for _, n := range nodes {
@@ -62,7 +63,7 @@ func openThree(t *testing.T, options ...string) (nodes []*groupNode) {
 		}
 		t.Cleanup(func() { n.Close() })
 	}
-	talk.Until(t, "three voters", func() bool { return len(nodes[0].replica.Membership().Voters) == 3 })
+	process.Await(t, "three voters", func() bool { return len(nodes[0].replica.Membership().Voters) == 3 })
 	return nodes
 }
 

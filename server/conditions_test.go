@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -22,7 +23,7 @@ func TestFullDisks(t *testing.T) {
 	}
 	full := nodes[2]
 	alarms := func(n *groupNode) string { return n.do(t, "RAFT ALARM LIST").String() }
-	talk.Until(t, "a quiet beginning", func() bool { return alarms(nodes[0])+alarms(nodes[1])+alarms(full) == "[][][]" })
+	process.Await(t, "a quiet beginning", func() bool { return alarms(nodes[0])+alarms(nodes[1])+alarms(full) == "[][][]" })
 	free, err := diskspace.Free(full.dir)
 	if err != nil {
 		t.Fatal(err)
@@ -40,7 +41,7 @@ func TestFullDisks(t *testing.T) {
 		line := "Alarm " + name + "\" member=" + of.addr()
 		raised = append(raised, line)
 		for i, n := range nodes {
-			talk.Until(t, line, func() bool { return strings.Contains(alarms(n), name) && strings.Contains(logs[i].String(), line) })
+			process.Await(t, line, func() bool { return strings.Contains(alarms(n), name) && strings.Contains(logs[i].String(), line) })
 		}
 	}
 	reserve(full, free/4*3) // so that the LOWDISK threshold is 1.5 times the free space
@@ -51,7 +52,7 @@ func TestFullDisks(t *testing.T) {
 	reserve(full, 2*free)
 	awaitAlarm("FULLDISK", full)
 	for _, n := range nodes {
-		talk.Until(t, "the end of the early alarm", func() bool { return !strings.Contains(alarms(n), "LOWDISK") })
+		process.Await(t, "the end of the early alarm", func() bool { return !strings.Contains(alarms(n), "LOWDISK") })
 	}
 	if got := full.do(t, "SET k 1").String(); !strings.Contains(got, "NOSPACE") {
 		t.Errorf("with a full disk SET = %s", got)
@@ -61,7 +62,7 @@ func TestFullDisks(t *testing.T) {
 	}
 	reserve(nodes[1], 2*free)
 	awaitAlarm("FULLDISK", nodes[1])
-	talk.Until(t, "a refusal by all", func() bool {
+	process.Await(t, "a refusal by all", func() bool {
 		return strings.Contains(nodes[0].do(t, "SET k 1").String(), "NOSPACE the members whose disks have room are no quorum")
 	})
 	if got := nodes[0].do(t, "DEL k").String(); got != "(integer) 1" {
@@ -69,8 +70,8 @@ func TestFullDisks(t *testing.T) {
 	}
 	reserve(nodes[1], 0)
 	reserve(full, 0)
-	talk.Until(t, "room", func() bool { return nodes[0].do(t, "SET k 1").String() == "OK" })
-	talk.Until(t, "an end", func() bool { return alarms(nodes[0])+alarms(nodes[1])+alarms(full) == "[][][]" })
+	process.Await(t, "room", func() bool { return nodes[0].do(t, "SET k 1").String() == "OK" })
+	process.Await(t, "an end", func() bool { return alarms(nodes[0])+alarms(nodes[1])+alarms(full) == "[][][]" })
 	for i := range logs {
 		for _, once := range raised {
 			if got := strings.Count(logs[i].String(), once); got != 1 {
@@ -91,14 +92,14 @@ func TestLostMember(t *testing.T) {
 	nodes[0].open(t)
 	lost := nodes[2]
 	lost.Close()
-	talk.Until(t, "an alarm", func() bool {
+	process.Await(t, "an alarm", func() bool {
 		return strings.Contains(nodes[0].do(t, "RAFT ALARM LIST").String(), "LOST") && strings.Contains(log.String(), "Alarm LOST")
 	})
 	if got := len(nodes[0].group.Alarms()); got != 1 {
 		t.Errorf("%d alarms, want 1: %v", got, nodes[0].group.Alarms())
 	}
 	lost.open(t)
-	talk.Until(t, "its end", func() bool { return strings.Contains(log.String(), "The alarm LOST has ended") })
+	process.Await(t, "its end", func() bool { return strings.Contains(log.String(), "The alarm LOST has ended") })
 	said := log.String()
 	if strings.Count(said, "Alarm LOST\" member="+lost.addr()) != 1 {
 		t.Errorf("the log does not name the lost member once:\n%s", said)

@@ -22,10 +22,10 @@ func TestConsoleAsksThisNode(t *testing.T) {
 	if !strings.Contains(log.String(), address) {
 		t.Errorf("the log does not name the console: %s", log.String())
 	}
-	c := n.wire(t)
+	c := n.dial(t)
 	for _, args := range [][]string{{"AUTH", "secret"}, {"SET", "k", "v"}} {
 		c.Send(args...)
-		c.Want("+ OK")
+		c.Expect("+ OK")
 	}
 	ask := browserOf(t, address)
 	for _, q := range [][3]string{
@@ -43,7 +43,7 @@ func TestConsoleAsksThisNode(t *testing.T) {
 			t.Errorf("%s %s: %.3000s\nwant %s", q[0], q[1], got, q[2])
 		}
 	}
-	talk.Until(t, "the console's connections end", func() bool { return n.clients.Count().ConnectedClients == 1 })
+	process.Await(t, "the console's connections end", func() bool { return n.clients.Count().ConnectedClients == 1 })
 }
 
 // TestTimesOfRevisionsOutliveARestart: otherwise the console would show no times for earlier

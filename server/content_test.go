@@ -13,13 +13,14 @@ import (
 
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // leaderOf returns the leader.
 func leaderOf(t *testing.T, nodes []*groupNode) (leader *groupNode) {
 	t.Helper()
-	talk.Until(t, "somebody leads", func() bool {
+	process.Await(t, "somebody leads", func() bool {
 		for _, n := range nodes {
 			if n.isLeader() {
 				leader = n
@@ -58,7 +59,7 @@ func awaitPass(t *testing.T, nodes []*groupNode, meanwhile func()) {
 		return sum
 	}
 	before := passes()
-	talk.Until(t, "the content is compared", func() bool {
+	process.Await(t, "the content is compared", func() bool {
 		meanwhile()
 		return passes() > before
 	})
@@ -120,7 +121,7 @@ func TestRotIsFound(t *testing.T) {
 			leader := leaderOf(t, nodes)
 			bad := nodes[slices.IndexFunc(nodes, func(n *groupNode) bool { return (n == leader) == c.leads })]
 			c.rot(t, bad)
-			talk.Until(t, "every node names the one that differs", func() bool {
+			process.Await(t, "every node names the one that differs", func() bool {
 				for _, n := range nodes {
 					info := n.do(t, "INFO replication").Text
 					if !strings.Contains(info, "corrupt_nodes:"+members.FormatID(bad.replica.ID())+"\r\n") {

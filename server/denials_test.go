@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -82,7 +82,7 @@ func TestDenialsHoldOnEveryPath(t *testing.T) {
 			}
 			plain.do(t, "ACL SETUSER noget on nopass ~* +@all -get")
 			plain.do(t, "ACL SETUSER limited on nopass ~* +@all -keys")
-			talk.Until(t, "the users arrive", func() bool { return hardened.users.Find("limited") != nil })
+			process.Await(t, "the users arrive", func() bool { return hardened.users.Find("limited") != nil })
 			checkPaths(t, plain, plain, "limited", true)
 			checkPaths(t, plain, plain, "noget", false)
 			checkPaths(t, plain, hardened, "default", false)

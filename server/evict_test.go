@@ -346,7 +346,7 @@ func TestNoTouch(t *testing.T) {
 			t.Errorf("after %s the key has %s uses, want %s", step.line, got, step.uses)
 		}
 	}
-	w := n.wire(t)
+	w := n.dial(t)
 	for _, command := range []string{"CLIENT NO-TOUCH ON", "SET other v", "GET k"} { // which runs in the write's batch
 		w.Append(strings.Fields(command)...)
 	}
@@ -366,7 +366,7 @@ func TestNoTouch(t *testing.T) {
 func TestHistoryUnderMaxmemory(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "--maxmemory", "2mb", "--maxmemory-policy", "noeviction")
-	w := n.wire(t)
+	w := n.dial(t)
 	const writes, step = 60_000, 500
 	for done := 0; done < writes; done += step {
 		for i := range step {

@@ -22,9 +22,9 @@ func TestWipedFirstNode(t *testing.T) {
 	nodes, _ := formGroup(t, 0, 0, 0)
 	first := nodes[0]
 	first.Close()
-	talk.Until(t, "another leader", func() bool { return nodes[1].isLeader() || nodes[2].isLeader() })
+	process.Await(t, "another leader", func() bool { return nodes[1].isLeader() || nodes[2].isLeader() })
 	id := first.replica.ID()
-	talk.Until(t, "a member that misses it", func() bool { return nodes[1].group.Silence(id) > 2*time.Second })
+	process.Await(t, "a member that misses it", func() bool { return nodes[1].group.Silence(id) > 2*time.Second })
 	first.dir, first.recognition = t.TempDir(), time.Second // more than in the program, as the machine may be busy
 	began := time.Now()
 	first.open(t)
@@ -42,7 +42,7 @@ func TestWipedFirstNode(t *testing.T) {
 		t.Errorf("GET = %s", got)
 	}
 	for _, n := range nodes {
-		talk.Until(t, "an alarm", func() bool { return strings.Contains(n.do(t, "RAFT ALARM LIST").String(), "FOREIGN") })
+		process.Await(t, "an alarm", func() bool { return strings.Contains(n.do(t, "RAFT ALARM LIST").String(), "FOREIGN") })
 	}
 	first.Close()
 	first.open(t)
@@ -58,7 +58,7 @@ func TestWipedFirstNode(t *testing.T) {
 	first.Close()
 	first.dir = t.TempDir()
 	first.open(t, "--join", nodes[1].addr())
-	talk.Until(t, "the end of the alarm", func() bool { return nodes[1].do(t, "RAFT ALARM LIST").String() == "[]" })
+	process.Await(t, "the end of the alarm", func() bool { return nodes[1].do(t, "RAFT ALARM LIST").String() == "[]" })
 }
 
 // TestClaimAtFirstMoment: a member of another group reaches a new node as soon as its port is open.
@@ -83,7 +83,7 @@ func TestClaimAtFirstMoment(t *testing.T) {
 		}
 		c.Close()
 		<-opened
-		talk.Until(t, "a refusal", func() bool { return strings.Contains(n.do(t, "SET k v").String(), "READONLY") })
+		process.Await(t, "a refusal", func() bool { return strings.Contains(n.do(t, "SET k v").String(), "READONLY") })
 		n.Close()
 	}
 }
@@ -138,7 +138,7 @@ func TestLivezAtOnce(t *testing.T) {
 		text, _ := io.ReadAll(r.Body)
 		return r.StatusCode, string(text)
 	}
-	talk.Until(t, "life", func() bool { status, _ := get("/livez"); return status == http.StatusOK })
+	process.Await(t, "life", func() bool { status, _ := get("/livez"); return status == http.StatusOK })
 	if status, text := get("/readyz"); status != http.StatusServiceUnavailable || !strings.Contains(text, "loading") {
 		t.Errorf("/readyz of a node that waits for others is %d %s", status, text)
 	}

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // readingForms are the read-only forms of commands that may write, with their replies on the keys
@@ -64,7 +64,7 @@ func TestReadingForms(t *testing.T) {
 		}
 	}
 	for _, f := range readingForms {
-		talk.Until(t, f.line+" without a log entry", func() bool { // the node proposes a few entries of its own
+		process.Await(t, f.line+" without a log entry", func() bool { // the node proposes a few entries of its own
 			before, _ := n.position()
 			c.Want(f.line, f.want)
 			after, _ := n.position()
@@ -92,7 +92,7 @@ func TestReadingForms(t *testing.T) {
 func TestReadingFormsInOrder(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
-	w := n.wire(t)
+	w := n.dial(t)
 	w.Send("RPUSH", "l", "3")
 	for range 3 {
 		w.Append("SORT", "l")
@@ -104,7 +104,7 @@ func TestReadingFormsInOrder(t *testing.T) {
 		w.Append("EXEC")
 	}
 	w.Send("SORT", "l")
-	w.Want(": 1")
+	w.Expect(": 1")
 	for range 3 {
 		for _, want := range []string{`["3"]`, `"3"`, "(integer) 0", "OK", "QUEUED", "QUEUED", `[(integer) 1 ["3"]]`} {
 			r, err := w.Read()

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 func TestHotKeysCoverTheGroup(t *testing.T) {
@@ -17,7 +17,7 @@ func TestHotKeysCoverTheGroup(t *testing.T) {
 		}
 	}
 	for _, n := range nodes {
-		talk.Until(t, "the members know each other", func() bool { return len(n.machine.Members()) == len(nodes) })
+		process.Await(t, "the members know each other", func() bool { return len(n.machine.Members()) == len(nodes) })
 	}
 	want(nodes[0], "HOTKEYS START METRICS 1 NET COUNT 1", "OK")
 	for _, n := range nodes {
@@ -37,7 +37,7 @@ func TestHotKeysCoverTheGroup(t *testing.T) {
 	want(nodes[0], "HOTKEYS GET", `["a" (integer) 100] "missing-members" (integer) 1]]`)
 	want(nodes[1], "HOTKEYS GET", `"by-net-bytes" ["b" (integer) 50]]]`)
 	nodes[0].Close()
-	talk.Until(t, "the collector ends with its member", func() bool {
+	process.Await(t, "the collector ends with its member", func() bool {
 		return !strings.Contains(nodes[1].do(t, "CLIENT LIST").Text, "hotkeys|collect")
 	})
 }

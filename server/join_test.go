@@ -14,6 +14,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/sm"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -33,7 +34,7 @@ func TestJoinAwaitsStart(t *testing.T) {
 		defer close(opened)
 		second.open(t, "--databases", "32", "--join", first.addr())
 	}()
-	talk.Until(t, "the second asks", func() bool { return hello[0].Calls.Load() > before+1 })
+	process.Await(t, "the second asks", func() bool { return hello[0].Calls.Load() > before+1 })
 	if _, err := os.Stat(filepath.Join(second.dir, datadir.Members)); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a node has taken the word of one that is starting: %v", err)
 	}

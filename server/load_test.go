@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -20,7 +21,7 @@ func TestCountersOfNewerServers(t *testing.T) {
 			t.Errorf("%d collections were freed and %d requests read, want 1 and 5 or more", freed, reads)
 		}
 	}
-	talk.Until(t, "bytes go both ways between the members", func() bool {
+	process.Await(t, "bytes go both ways between the members", func() bool {
 		info := c.Run("INFO stats")
 		return strings.Count(info, "_repl_kbps:") == 2 && !strings.Contains(info, "_repl_kbps:0.00")
 	})

@@ -7,7 +7,6 @@ import (
 
 	"github.com/redoubt-db/redoubt/test/certs"
 	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // TestPlainPort: with tls-cluster, a client without TLS is told the ports that it can use, on each
@@ -32,7 +31,7 @@ func TestPlainPort(t *testing.T) {
 		defer func() { n.Close() }()
 	}
 	for _, n := range nodes {
-		talk.Until(t, "plain ports in CLUSTER SLOTS", func() bool {
+		process.Await(t, "plain ports in CLUSTER SLOTS", func() bool {
 			slots := n.do(t, "CLUSTER SLOTS").String()
 			for i, other := range nodes {
 				if !strings.Contains(slots, "(integer) "+strconv.Itoa(other.port)) || strings.Contains(slots, secure[i]) {

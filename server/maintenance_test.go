@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // TestFollowerWritesFreeGarbage: the writes of any node free compacted versions. Otherwise the
@@ -27,7 +27,7 @@ func TestFollowerWritesFreeGarbage(t *testing.T) {
 		t.Fatal("there is no garbage to free")
 	}
 	some := "MSET" + strings.Repeat(" k v", 256)
-	talk.Until(t, "its writes free it", func() bool {
+	process.Await(t, "its writes free it", func() bool {
 		follower.do(t, some)
 		return follower.garbageVersions() == 0
 	})
@@ -37,7 +37,7 @@ func TestFollowerWritesFreeGarbage(t *testing.T) {
 // nothing else limits history.
 func TestHistoryAges(t *testing.T) {
 	t.Parallel()
-	c := startNode(t, "--history-max-age", "1s", "--history-max-changes", "0", "--history-max-bytes", "0").wire(t)
+	c := startNode(t, "--history-max-age", "1s", "--history-max-changes", "0", "--history-max-bytes", "0").dial(t)
 	do := func(args ...string) string {
 		r, err := c.Do(args...)
 		if err != nil && r.Err() == nil {
@@ -46,7 +46,7 @@ func TestHistoryAges(t *testing.T) {
 		return r.String()
 	}
 	do("SET", "k", "first")
-	talk.Until(t, "the first revision is compacted", func() bool {
+	process.Await(t, "the first revision is compacted", func() bool {
 		do("SET", "k", "v")
 		return strings.Contains(do("AT", "1", "GET", "k"), "COMPACTED")
 	})

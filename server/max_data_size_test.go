@@ -11,7 +11,7 @@ import (
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // writeFlood writes new keys of a total size, and fails the test if any write is refused.
@@ -32,7 +32,7 @@ func TestDataLargerThanMemory(t *testing.T) {
 	for round := range 2 {
 		n.open(t, "--maxmemory", fmt.Sprint(memory), "--max-data-size", fmt.Sprint(size), "--maxmemory-policy", "allkeys-lru")
 		writeFlood(t, n.addr(), valueLen, size*5/4+round)
-		talk.Until(t, "memory within maxmemory", func() bool {
+		process.Await(t, "memory within maxmemory", func() bool {
 			_, data := n.memory.used()
 			return data.UsedBytes <= memory
 		})
@@ -119,7 +119,7 @@ func TestMaxDataSizeWithoutEviction(t *testing.T) {
 	c.Want("CONFIG SET max-data-size 1mb", "OK")
 	c.Want("SET a b", "(error) OOM command not allowed when used memory > 'maxmemory'.")
 	c.Want("FLUSHALL", "OK")
-	talk.Until(t, "writes are accepted", func() bool { return c.Run("SET a b") == "OK" })
+	process.Await(t, "writes are accepted", func() bool { return c.Run("SET a b") == "OK" })
 }
 
 // Reads that follow a write of their connection give the same replies for cold and for resident
@@ -127,7 +127,7 @@ func TestMaxDataSizeWithoutEviction(t *testing.T) {
 func TestPipelinedReadsOfColdValues(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
-	c, info := n.wire(t), n.dial(t)
+	c, info := n.dial(t), n.dial(t)
 	long := strings.Repeat("0123456789", 50)
 	for _, line := range []string{
 		"SET short " + long[:100], "SET s " + long + " PXAT 9999999999999", "SET patched " + long + long, "APPEND patched tail",
@@ -164,7 +164,7 @@ func TestPipelinedReadsOfColdValues(t *testing.T) {
 	want := run()
 	size := info.Field("memory", "data_size")
 	info.Want("CONFIG SET maxmemory 1", "OK") // nothing stays in memory
-	talk.Until(t, "the values are offloaded", func() bool {
+	process.Await(t, "the values are offloaded", func() bool {
 		_, data := n.memory.used()
 		return data.OffloadableBytes == 0 && data.ColdBytes > size/4
 	})
@@ -185,7 +185,7 @@ func TestMembersShareReads(t *testing.T) {
 	}
 	want, readAt := int64(15), time.Now()
 	for _, n := range nodes {
-		talk.Until(t, "the reads are counted", func() bool {
+		process.Await(t, "the reads are counted", func() bool {
 			if time.Since(readAt) > 3*time.Second { // a sample may be lost; the next one has the whole count
 				nodes[1].do(t, "GET hot")
 				want, readAt = want+1, time.Now()

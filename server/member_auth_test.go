@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // TestMemberWithoutPassword: a node that joins a protected group without its own requirepass
@@ -28,7 +28,7 @@ func TestMemberWithoutPassword(t *testing.T) {
 		}
 	}
 	protected("after joining")
-	talk.Until(t, "two voters", func() bool { return len(first.replica.Membership().Voters) == 2 })
+	process.Await(t, "two voters", func() bool { return len(first.replica.Membership().Voters) == 2 })
 	second.Close()
 	second.open(t, "--masterauth", "secret")
 	defer func() { second.Close() }()

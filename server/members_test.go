@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -19,7 +19,7 @@ func TestRemoveKeepsQuorum(t *testing.T) {
 	asked, other, down := nodes[0], nodes[1], nodes[2]
 	down.Close()
 	id := other.replica.ID()
-	talk.Until(t, "the loss is known, and the other is there", func() bool {
+	process.Await(t, "the loss is known, and the other is there", func() bool {
 		_, there := asked.group.RecentStatus(down.replica.ID())
 		_, here := asked.group.RecentStatus(id)
 		return !there && here
@@ -30,7 +30,7 @@ func TestRemoveKeepsQuorum(t *testing.T) {
 	if m := asked.replica.Membership(); len(m.Voters) != 3 {
 		t.Errorf("%d voters are left, want 3", len(m.Voters))
 	}
-	talk.Until(t, "the one that is down is removed", func() bool { return asked.do(t, "RAFT REMOVE "+down.addr()).String() == "OK" })
+	process.Await(t, "the one that is down is removed", func() bool { return asked.do(t, "RAFT REMOVE "+down.addr()).String() == "OK" })
 }
 
 // TestNewLeaderExtendsLeases: holders of a lease could not reach a leader while there was none, so
@@ -81,17 +81,17 @@ func TestLaggingLeaderExtendsLeases(t *testing.T) {
 	for range 40 {
 		_, _ = c.Do("EVAL", "for i = 1, 2e5 do end redis.call('INCR', 'n')", "0") // only a backlog
 	}
-	talk.Until(t, "the lease is granted", func() bool {
+	process.Await(t, "the lease is granted", func() bool {
 		old.do(t, "LEASE GRANT 600000 ID 7")
 		return old.do(t, "SET k v LEASE 7").Err() == nil
 	})
 	granted := deadline()
-	talk.Until(t, "the lagging member leads", func() bool {
+	process.Await(t, "the lagging member leads", func() bool {
 		_ = old.replica.Transfer(t.Context(), next.replica.ID()) // repeated if it fails
 		return next.isLeader()
 	})
 	resume()
-	talk.Until(t, "the lease is extended", func() bool { return deadline() > granted })
+	process.Await(t, "the lease is extended", func() bool { return deadline() > granted })
 }
 
 // TestLongReadsNeedQuorum: a member that may have missed writes does not answer KEYS from its own

@@ -14,7 +14,7 @@ import (
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/members/alarm"
 	"github.com/redoubt-db/redoubt/resp"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // A reader that never returns blocks apply, as one does whose disk hangs.
@@ -30,13 +30,13 @@ func TestNodeWhoseWritesHangIsNotReady(t *testing.T) {
 		n.readiness.serveReadyz(w, httptest.NewRequest(http.MethodGet, "/readyz"+query, nil))
 		return w.Code
 	}
-	talk.Until(t, "the node reads without Raft", n.replica.IsSingleNode)
+	process.Await(t, "the node reads without Raft", n.replica.IsSingleNode)
 	n.machine.RLock()
 	release := sync.OnceFunc(n.machine.RUnlock)
 	defer release()
 	go n.writer.Submit(0, [][]byte{[]byte("SET"), []byte("k"), []byte("v")}, nil)
 	// A batch that was applied before the lock may complete at any time, and restarts the count.
-	talk.Until(t, "the node has the alarm WAITING, and is ready only with exclude=disk", func() bool {
+	process.Await(t, "the node has the alarm WAITING, and is ready only with exclude=disk", func() bool {
 		n.outcomes.writes.sample(n.writer.Batcher.Progress()) // faster than once a second
 		return probe("") == http.StatusServiceUnavailable &&
 			probe("?exclude=disk") == http.StatusOK && probe("?exclude=quorum&exclude=disk") == http.StatusOK &&
@@ -44,7 +44,7 @@ func TestNodeWhoseWritesHangIsNotReady(t *testing.T) {
 			slices.ContainsFunc(n.localAlarms(), func(a alarm.Alarm) bool { return a.Name == "WAITING" })
 	})
 	release()
-	talk.Until(t, "the node is ready", func() bool { return probe("") == http.StatusOK })
+	process.Await(t, "the node is ready", func() bool { return probe("") == http.StatusOK })
 }
 
 func TestTheNodesRefusalsCountAsFailures(t *testing.T) {

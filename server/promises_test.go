@@ -4,18 +4,18 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // TestResetForgetsTheUser: the next user of a pooled connection has to authenticate after RESET.
 func TestResetForgetsTheUser(t *testing.T) {
 	t.Parallel()
-	c := startNode(t, "--requirepass", "secret").wire(t)
+	c := startNode(t, "--requirepass", "secret").dial(t)
 	for _, step := range [][2]string{
 		{"AUTH secret", "+ OK"}, {"GET a", "$ "}, {"RESET", "+ RESET"}, {"GET a", "- NOAUTH Authentication required."},
 	} {
 		c.Send(strings.Fields(step[0])...)
-		c.Want(step[1])
+		c.Expect(step[1])
 	}
 }
 
@@ -32,7 +32,7 @@ func TestWaitCountsWhoHasTheWrite(t *testing.T) {
 	}
 	c := (&testNode{leader.Server, leader.addr()}).dial(t)
 	c.Want("SET a 1", "OK")
-	talk.Until(t, "the learner has the write", func() bool { return c.Run("WAIT 1 0") == "(integer) 1" })
+	process.Await(t, "the learner has the write", func() bool { return c.Run("WAIT 1 0") == "(integer) 1" })
 	learner.Close()
 	c.Want("WAIT 1 0", "(integer) 1")
 	c.Want("SET a 2", "OK")

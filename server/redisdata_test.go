@@ -40,13 +40,13 @@ func TestImportOfAppendOnlyFile(t *testing.T) {
 	if err := os.WriteFile(file, []byte(aof("SELECT 3", "RPUSH list a b c", "SELECT 0", "SET a 1", "INCR a")), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	w := startNode(t, "--dir", dir, "--appendonly", "yes").wire(t)
+	w := startNode(t, "--dir", dir, "--appendonly", "yes").dial(t)
 	w.Send("GET", "a")
-	w.Want("$ 2")
+	w.Expect("$ 2")
 	w.Send("SELECT", "3")
-	w.Want("+ OK")
+	w.Expect("+ OK")
 	w.Send("LLEN", "list")
-	w.Want(": 3")
+	w.Expect(": 3")
 	if _, err := os.Stat(filepath.Join(dir, datadir.Importing)); err == nil {
 		t.Error("the directory is still marked, so the next start would remove what clients write")
 	}
@@ -76,9 +76,9 @@ func TestImportChoosesBetweenDumpAndLog(t *testing.T) {
 		write("appendonlydir/appendonly.aof.manifest", "file part seq 1 type i\n", now.Add(-24*time.Hour))
 		write("appendonlydir/part", aof("SET k log"), now)
 		var log talk.Log
-		w := startNodeLogging(t, &log, append(c.options, "--dir", dir)...).wire(t)
+		w := startNodeLogging(t, &log, append(c.options, "--dir", dir)...).dial(t)
 		w.Send("GET", "k")
-		if w.Want("$ " + c.want); !strings.Contains(log.String(), "Importing only one") {
+		if w.Expect("$ " + c.want); !strings.Contains(log.String(), "Importing only one") {
 			t.Errorf("%+v: the log does not name the other file", c)
 		}
 	}
@@ -104,13 +104,13 @@ func TestImportDefersExpiry(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "appendonly.aof"), []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c := startNode(t, "--dir", dir, "--appendonly", "yes").wire(t)
+	c := startNode(t, "--dir", dir, "--appendonly", "yes").dial(t)
 	c.Send("EXISTS", "kept", "ended", "over")
-	c.Want(": 1")
+	c.Expect(": 1")
 	c.Send("HLEN", "h")
-	c.Want(": 2")
+	c.Expect(": 2")
 	c.Send("SET", "new", "1")
-	c.Want("+ OK")
+	c.Expect("+ OK")
 }
 
 // TestImportIsForNewNodes: a program may name the same file at each start of its node. What was
@@ -130,11 +130,11 @@ func TestImportIsForNewNodes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w := (&testNode{srv, net.JoinHostPort("127.0.0.1", strconv.Itoa(port))}).wire(t)
+		w := (&testNode{srv, net.JoinHostPort("127.0.0.1", strconv.Itoa(port))}).dial(t)
 		w.Send("GET", "a")
-		w.Want(want)
+		w.Expect(want)
 		w.Send("SET", "a", "new")
-		w.Want("+ OK")
+		w.Expect("+ OK")
 		if err := srv.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -191,9 +191,9 @@ func TestSaveWritesDump(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(other, "dump.rdb"), text, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	w := startNode(t, "--dir", other).wire(t)
+	w := startNode(t, "--dir", other).dial(t)
 	w.Send("GET", "a")
-	w.Want("$ 1")
+	w.Expect("$ 1")
 	w.Send("LINDEX", "l", "1")
-	w.Want("$ y")
+	w.Expect("$ y")
 }

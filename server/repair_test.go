@@ -9,7 +9,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/mvcc"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 func TestCorruptMemberIsRepaired(t *testing.T) {
@@ -38,14 +38,14 @@ func TestCorruptMemberIsRepaired(t *testing.T) {
 		it, _ := s.View().Lookup(ks, []byte("k"))
 		return it.Value
 	})(t, bad)
-	talk.Until(t, "the member asks for a restart", func() bool { return restarts.Load() == 1 })
+	process.Await(t, "the member asks for a restart", func() bool { return restarts.Load() == 1 })
 	if err := reopen(); err == nil || restarts.Load() != 2 {
 		t.Fatalf("Open = %v, with %d restarts; want the files set aside", err, restarts.Load())
 	}
 	if err := reopen(); err != nil {
 		t.Fatal(err)
 	}
-	talk.Until(t, "three voters and no CORRUPT", func() bool {
+	process.Await(t, "three voters and no CORRUPT", func() bool {
 		return len(bad.replica.Membership().Voters) == 3 && len(bad.machine.Alarms()) == 0
 	})
 	if got := bad.do(t, "GET k").Text; got != "right" || bad.replica.ID() == oldID {

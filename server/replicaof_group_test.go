@@ -26,7 +26,7 @@ type pagesHead struct {
 }
 
 // askPages asks for the changes after a revision, as a replica group does.
-func (c *wireClient) askPages(history string, after uint64) (a pagesHead) {
+func (c *testClient) askPages(history string, after uint64) (a pagesHead) {
 	c.T.Helper()
 	r, err := c.Do("RAFT", "PAGES", fmt.Sprintf(`{"group":7,"history":%q,"place":{"revision":%d,"walk":{"done":true}}}`, history, after))
 	if err == nil {
@@ -44,7 +44,7 @@ func TestEvictionLeavesPinnedHistory(t *testing.T) {
 	t.Parallel()
 	const limit = 4 << 20
 	n := startNode(t, "--maxmemory", strconv.Itoa(limit), "--maxmemory-policy", "allkeys-lru")
-	c, w, written := n.dial(t), n.wire(t), 0
+	c, w, written := n.dial(t), n.dial(t), 0
 	write := func(keys int) {
 		for end := written + keys; written < end; {
 			args := []string{"MSET"}
@@ -89,8 +89,8 @@ func startTLSMember(t *testing.T, ca *certs.Authority, options ...string) (n *te
 func TestReplicaGroupGetsPlainPorts(t *testing.T) {
 	t.Parallel()
 	n, _ := startTLSMember(t, certs.NewAuthority(t))
-	talk.Until(t, "the log names the member", func() bool { return len(n.machine.Members()) > 0 })
-	if got := n.wire(t).askPages("", 0).Members; !slices.Equal(got, []string{n.addr}) {
+	process.Await(t, "the log names the member", func() bool { return len(n.machine.Members()) > 0 })
+	if got := n.dial(t).askPages("", 0).Members; !slices.Equal(got, []string{n.addr}) {
 		t.Errorf("the members are %v, want %s", got, n.addr)
 	}
 }
@@ -108,7 +108,7 @@ func TestShardFollowGoesByTLSReplication(t *testing.T) {
 		if secure == "yes" {
 			old = tls.NewListener(old, &tls.Config{Certificates: []tls.Certificate{ca.Issue(t, "127.0.0.1").Pair}})
 		}
-		c := first.wire(t)
+		c := first.dial(t)
 		c.Send("RAFT", "SHARD", "FOLLOW", old.Addr().String())
 		conn, err := old.Accept()
 		if err != nil {

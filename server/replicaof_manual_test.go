@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/manual"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -18,5 +19,5 @@ func TestSkippedIndexIsLoggedAsInManual(t *testing.T) {
 		"FT.INFO books": "index_definition <key_type HASH> attributes <<identifier a attribute a type GEOSHAPE>>",
 	})
 	line := manual.Example(t, "from-redis.md", "level=WARN", "\n  ", " ")
-	talk.Until(t, "the log has "+line, func() bool { return strings.Contains(log.String(), line) })
+	process.Await(t, "the log has "+line, func() bool { return strings.Contains(log.String(), line) })
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/fromredis/redisdir"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -69,7 +70,7 @@ func (p *primary) answer(replies map[string]string) {
 func requireLogged(t *testing.T, log *talk.Log, lines ...string) {
 	t.Helper()
 	for _, line := range lines {
-		talk.Until(t, "the log has "+line, func() bool { return strings.Contains(strings.ReplaceAll(log.String(), `\"`, ""), line) })
+		process.Await(t, "the log has "+line, func() bool { return strings.Contains(strings.ReplaceAll(log.String(), `\"`, ""), line) })
 	}
 }
 
@@ -83,7 +84,7 @@ var indexChanges = aof("_FT._CREATEIFNX new SKIPINITIALSCAN PREFIX 1 book: SCHEM
 	"FT._CREATEIFNX old PREFIX 1 old: SCHEMA t TEXT", "MULTI", "DEL old:1", "_FT._DROPINDEXIFX old _FORCEKEEPDOCS", "EXEC",
 	"HSET older:1 t x", "FT._CREATEIFNX older PREFIX 1 older: SCHEMA t TEXT", "FT._DROPIFX older", "REPLCONF GETACK *")
 
-func checkIndexChanges(t *testing.T, c *wireClient, log *talk.Log) {
+func checkIndexChanges(t *testing.T, c *testClient, log *talk.Log) {
 	t.Helper()
 	c.Send("FT.SEARCH", "a", "@year:[1900 2000]", "NOCONTENT")
 	c.Send("FT.SEARCH", "gone", "*")
@@ -117,7 +118,7 @@ func TestFollowTakesIndexes(t *testing.T) {
 	})
 	r.send(indexChanges)
 	r.awaitAck(len(indexChanges))
-	w := n.wire(t)
+	w := n.dial(t)
 	ask := func(line string) string {
 		reply, err := w.Do(strings.Fields(line)...)
 		if err != nil {
@@ -144,7 +145,7 @@ func TestFollowTakesIndexes(t *testing.T) {
 	r.sendFullCopy(dumpWithIndex())
 	p.answer(nil)
 	requireLogged(t, log, "masteruser needs FT._LIST and FT.INFO", `indexes="books"`)
-	talk.Until(t, "the copy is complete", func() bool { return c.Run("FT._LIST") == "(empty array)" })
+	process.Await(t, "the copy is complete", func() bool { return c.Run("FT._LIST") == "(empty array)" })
 	c.Want("HGET book:1 title", `"Emma"`)
 }
 
@@ -154,7 +155,7 @@ func TestImportTakesLoggedIndexes(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "appendonly.aof"), []byte(indexChanges), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c := startNodeLogging(t, log, "--dir", dir, "--appendonly", "yes").wire(t)
+	c := startNodeLogging(t, log, "--dir", dir, "--appendonly", "yes").dial(t)
 	c.Send("FT._LIST")
 	c.ExpectPlain("new")
 	checkIndexChanges(t, c, log)
@@ -165,12 +166,12 @@ func TestImportTakesLoggedIndexes(t *testing.T) {
 func TestShardsFollowIndexes(t *testing.T) {
 	t.Parallel()
 	first, second, old := startNode(t), startNode(t), []*primary{newPrimary(t), newPrimary(t)}
-	c, w := second.dial(t), first.wire(t)
+	c, w := second.dial(t), first.dial(t)
 	first.dial(t).Want("RAFT SHARD ADD "+second.addr, "OK")
 	address := func(i int) string { return strings.Replace(old[i].Addr().String(), ":", " ", 1) }
 	w.Send("RAFT", "SHARD", "FOLLOW", old[0].Addr().String())
 	old[0].answer(map[string]string{"CLUSTER SLOTS": "<0 8191 <" + address(0) + ">> <8192 16383 <" + address(1) + ">>"})
-	w.Want("+ OK")
+	w.Expect("+ OK")
 	var links [2]*replicaConn
 	for i := range links {
 		links[i] = old[i].expect("PSYNC ? -1")

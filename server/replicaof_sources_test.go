@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/rdb"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -64,7 +64,7 @@ func TestAllThatRedisLogs(t *testing.T) {
 	r.awaitAck(len(log))
 	follower.Want("REPLICAOF NO ONE", "OK")
 	for _, n := range []*testNode{first, startNode(t, "--dir", dir, "--appendonly", "yes", "--rename-command", "SET", "PUT")} {
-		c := n.wire(t)
+		c := n.dial(t)
 		for line, want := range map[string]string{
 			"PFCOUNT p": "(integer) 2", "MGET renamed moved": `["1" "2"]`, "XADD s IDMP p 1 * a b": `"2-0"`,
 			"XRANGE s - +": `[["2-0" ["LIMIT" "7"]]]`, "XLEN once": "(integer) 2", "FCALL f 0": "(integer) 3",
@@ -82,11 +82,11 @@ func TestStalledCopyCanBeEnded(t *testing.T) {
 	p, c, _ := startReplicaOf(t)
 	r := p.expect("PSYNC ? -1")
 	r.sendFullCopy("REDIS0011")
-	talk.Until(t, "the copy begins", func() bool { return strings.Contains(c.Run("DBSIZE"), "LOADING") })
+	process.Await(t, "the copy begins", func() bool { return strings.Contains(c.Run("DBSIZE"), "LOADING") })
 	p.Close()
 	r.Close()
-	talk.Until(t, "REPLICAOF NO ONE is taken", func() bool { return c.Run("REPLICAOF NO ONE") == "OK" })
-	talk.Until(t, "a write is taken", func() bool { return c.Run("SET k v") == "OK" })
+	process.Await(t, "REPLICAOF NO ONE is taken", func() bool { return c.Run("REPLICAOF NO ONE") == "OK" })
+	process.Await(t, "a write is taken", func() bool { return c.Run("SET k v") == "OK" })
 }
 
 // TestFollowKeepsTheDatabase: a primary sends SELECT neither after its copy nor after a
@@ -118,8 +118,8 @@ func TestCopiesAreNotRepeatedAtOnce(t *testing.T) {
 	t.Parallel()
 	p, c, replicaOf := startReplicaOf(t)
 	p.expect("PSYNC ? -1").sendFullCopy("REDIS0014\x1c\x01k\x00")
-	talk.Until(t, "following stops", func() bool { return strings.Contains(c.Run("INFO replication"), "an array of Redis 8.8") })
-	talk.Until(t, "REPLICAOF begins anew", func() bool { return c.Run(replicaOf) == "OK" })
+	process.Await(t, "following stops", func() bool { return strings.Contains(c.Run("INFO replication"), "an array of Redis 8.8") })
+	process.Await(t, "REPLICAOF begins anew", func() bool { return c.Run(replicaOf) == "OK" })
 	var lost time.Time
 	for range 2 {
 		r := p.expect("PSYNC ? -1")
@@ -135,10 +135,10 @@ func TestCopiesAreNotRepeatedAtOnce(t *testing.T) {
 func TestSentinelOfTheOldServer(t *testing.T) {
 	t.Parallel()
 	_, c, replicaOf := startReplicaOf(t, "--replica-priority", "0", "--replica-announced", "no")
-	talk.Until(t, "the group follows", func() bool { return strings.Contains(c.Run("ROLE"), "slave") })
+	process.Await(t, "the group follows", func() bool { return strings.Contains(c.Run("ROLE"), "slave") })
 	c.Contains("INFO replication", "slave_priority:0", "replica_announced:0")
 	c.Want("REPLICAOF NO ONE", "OK")
-	talk.Until(t, "the group has stopped", func() bool { return strings.Contains(c.Run("ROLE"), "master") })
+	process.Await(t, "the group has stopped", func() bool { return strings.Contains(c.Run("ROLE"), "master") })
 	c.Want("CLIENT SETNAME sentinel-1a2b3c4d-cmd", "OK")
 	c.Contains(replicaOf, "no Sentinel turns it back")
 	c.Want("CLIENT PAUSE 1800000 WRITE", "OK")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/fromredis/redisdir"
 	"github.com/redoubt-db/redoubt/rdb"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -114,7 +115,7 @@ func TestFollow(t *testing.T) {
 	first, second, third := strings.Repeat("a", 40), strings.Repeat("b", 40), strings.Repeat("c", 40)
 	is := func(line, want string) {
 		t.Helper()
-		talk.Until(t, line+" = "+want, func() bool { return strings.Contains(c.Run(line), want) })
+		process.Await(t, line+" = "+want, func() bool { return strings.Contains(c.Run(line), want) })
 	}
 
 	r := p.expect("PSYNC ? -1")
@@ -159,12 +160,12 @@ func TestReplicaOfInConfiguration(t *testing.T) {
 	host, port, _ := net.SplitHostPort(p.Addr().String())
 	dir := t.TempDir()
 	n := startNode(t, "--dir", dir, "--replicaof", host, port)
-	c := n.wire(t)
+	c := n.dial(t)
 	c.Send("SET", "k", "v")
-	c.Want("- READONLY You can't write against a read only replica.")
+	c.Expect("- READONLY You can't write against a read only replica.")
 	p.expect("PSYNC ? -1").send("-LOADING wait\r\n")
 	c.Send("REPLICAOF", "NO", "ONE")
-	c.Want("+ OK")
+	c.Expect("+ OK")
 	c.Send("SET", "k", "v")
-	c.Want("+ OK")
+	c.Expect("+ OK")
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
@@ -75,7 +76,7 @@ func openThreeAs(t *testing.T, semantics uint64) (nodes []*groupNode) {
 		}
 		t.Cleanup(func() { n.Close() })
 	}
-	talk.Until(t, "three voters", func() bool { return len(nodes[0].replica.Membership().Voters) == 3 })
+	process.Await(t, "three voters", func() bool { return len(nodes[0].replica.Membership().Voters) == 3 })
 	return nodes
 }
 
@@ -87,7 +88,7 @@ func assertEqualState(t *testing.T, nodes []*groupNode) {
 	rev := nodes[0].revision()
 	hashes := map[string]bool{}
 	for _, n := range nodes {
-		talk.Until(t, "the nodes come to the same revision", func() bool { return n.revision() >= rev })
+		process.Await(t, "the nodes come to the same revision", func() bool { return n.revision() >= rev })
 		content, err := n.machine.ContentHash(rev, nil)
 		if err != nil {
 			t.Fatal(err)
@@ -169,7 +170,7 @@ func TestSemanticsRiseTogether(t *testing.T) {
 			break
 		}
 		leader := leaderOf(t, nodes)
-		talk.Until(t, "the leader hears what the new program knows", func() bool {
+		process.Await(t, "the leader hears what the new program knows", func() bool {
 			h, ok := leader.group.RecentStatus(n.replica.ID())
 			return leader == n || ok && h.NewestSemantics == 2
 		})
@@ -183,7 +184,7 @@ func TestSemanticsRiseTogether(t *testing.T) {
 		}
 		assertEqualState(t, nodes)
 	}
-	talk.Until(t, "the version rises", func() bool {
+	process.Await(t, "the version rises", func() bool {
 		for _, n := range nodes {
 			if n.machine.Semantics() != 2 {
 				return false

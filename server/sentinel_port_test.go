@@ -21,8 +21,8 @@ func TestSentinelPortOverTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	c := &talk.Wire{T: t, Conn: wire.New(conn)}
+	c := &talk.Client{T: t, Conn: wire.New(conn)}
 	c.Send(strings.Fields("SENTINEL GET-MASTER-ADDR-BY-NAME mymaster")...)
 	c.Expect("* 127.0.0.1 " + tlsPort)
-	n.wire(t).Expect("- ERR max number of clients reached")
+	n.dial(t).Expect("- ERR max number of clients reached")
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
@@ -87,7 +88,7 @@ func (g *settingsGroup) start(i int, text string) {
 	if n.open(g.t); g.t.Failed() {
 		g.t.FailNow()
 	}
-	talk.Until(g.t, "the member has its role", func() bool {
+	process.Await(g.t, "the member has its role", func() bool {
 		return !n.group.JoinPlan.WantsToVote || slices.Contains(n.replica.Membership().Voters, n.replica.ID())
 	})
 }
@@ -95,7 +96,7 @@ func (g *settingsGroup) start(i int, text string) {
 // catchUp returns when all members have applied everything that was acknowledged.
 func (g *settingsGroup) catchUp() {
 	for _, n := range g.nodes {
-		talk.Until(g.t, "a quorum", func() bool { return n.writer.AwaitReadIndex() == nil })
+		process.Await(g.t, "a quorum", func() bool { return n.writer.AwaitReadIndex() == nil })
 		n.group.Settings.Sync()
 	}
 }

@@ -36,7 +36,7 @@ func TestConsoleCoversAllShards(t *testing.T) {
 	c := first.dial(t)
 	c.Want("RAFT SHARD ADD "+second.addr, "OK")
 	c.Want(fmt.Sprintf("RAFT SHARD MOVE %d %s", slot.Of([]byte("user")), second.addr), "OK")
-	talk.Until(t, "the move", func() bool { return first.shards.OwnerOf([]byte("user")) == members.FormatID(second.replica.Cluster()) })
+	process.Await(t, "the move", func() bool { return first.shards.OwnerOf([]byte("user")) == members.FormatID(second.replica.Cluster()) })
 	for _, command := range []string{
 		"SET user:7 near", "SET user far-value", "SET {user}hidden secret", "ACL SETUSER shop on >s ~user* +@read",
 	} {

@@ -2,11 +2,11 @@ package server
 
 import (
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/corpus"
 	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
@@ -68,12 +68,7 @@ func TestClusterRepliesAreRedis(t *testing.T) {
 	t.Parallel()
 	need.Program(t, "redis-server")
 	redis := process.MustServe(t, "redis-server --port {port} --dir {dir} --save '' --cluster-enabled yes --cluster-announce-ip 127.0.0.1")
-	conn, err := corpus.Dial("tcp", redis.Addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
-	real, ours := &testClient{&talk.Client{T: t, Executor: conn}}, startNode(t, "--cluster-enabled", "yes").dial(t)
+	real, ours := &testClient{talk.Dial(t, redis.Addr)}, startNode(t, "--cluster-enabled", "yes").dial(t)
 	real.Want("CLUSTER ADDSLOTSRANGE 0 16383", "OK")
 	for start := time.Now(); !strings.Contains(real.Run("CLUSTER INFO"), "cluster_state:ok") && time.Since(start) < talk.Timeout; {
 		real.Run("PING")
@@ -83,9 +78,7 @@ func TestClusterRepliesAreRedis(t *testing.T) {
 			`connected|("port"|"127.0.0.1"|"one.example"|\(nil\)|"replication-offset")(=>|\s|\d+[)#])*\(integer\) \d+`)
 	for _, proto := range []int{2, 3} {
 		for _, c := range []*testClient{real, ours} {
-			if err := c.Proto(proto); err != nil {
-				t.Fatal(err)
-			}
+			c.MustDo(t, "HELLO", strconv.Itoa(proto))
 		}
 		for _, line := range asRedisCluster {
 			ask := func(c *testClient) string {

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -38,28 +39,24 @@ func startNodeLogging(t *testing.T, log io.Writer, options ...string) *testNode 
 	return &testNode{srv, addr}
 }
 
-// Tests add methods of their own to these clients.
-type (
-	testClient struct{ *talk.Client }
-	wireClient struct{ *talk.Wire }
-)
+// testClient lets tests add methods of their own.
+type testClient struct{ *talk.Client }
 
 func (n *testNode) dial(t *testing.T) *testClient { return &testClient{talk.Dial(t, n.addr)} }
-func (n *testNode) wire(t *testing.T) *wireClient { return &wireClient{talk.DialWire(t, n.addr)} }
 
 // untilBlocked returns when so many clients are blocked.
 func (n *testNode) untilBlocked(t *testing.T, want int) {
 	t.Helper()
-	talk.Until(t, fmt.Sprint(want, " blocked clients"), func() bool { return n.clients.Count().BlockedClients == want })
+	process.Await(t, fmt.Sprint(want, " blocked clients"), func() bool { return n.clients.Count().BlockedClients == want })
 }
 
 // blockedClients returns clients that have sent the same command one after another, so that they
 // are blocked in this order.
-func (n *testNode) blockedClients(t *testing.T, count int, command ...string) (list []*wireClient) {
+func (n *testNode) blockedClients(t *testing.T, count int, command ...string) (list []*testClient) {
 	t.Helper()
 	before := n.clients.Count().BlockedClients
 	for i := range count {
-		c := n.wire(t)
+		c := n.dial(t)
 		c.Send(command...)
 		n.untilBlocked(t, before+i+1)
 		list = append(list, c)

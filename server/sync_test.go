@@ -20,6 +20,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/rdb"
 	"github.com/redoubt-db/redoubt/test/need"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/redistest"
 	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
@@ -181,7 +182,7 @@ func fill(t *testing.T, c *wire.Conn) {
 func TestCopyIsLoadedByRedis(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
-	c := n.wire(t)
+	c := n.dial(t)
 	fill(t, c.Conn)
 	want := walk(t, c.Conn)
 	file := copyOf(t, n.addr, "REPLCONF capa eof", "REPLCONF rdb-only 1", "SYNC")
@@ -219,7 +220,7 @@ func TestCopyIsLoadedByRedis(t *testing.T) {
 // in any of them.
 func TestCopyIsOfOneRevision(t *testing.T) {
 	n := startNode(t)
-	c := n.wire(t)
+	c := n.dial(t)
 	const accounts, each = 3000, 100
 	for i := range accounts {
 		c.Append("SET", "account"+strconv.Itoa(i), strconv.Itoa(each))
@@ -264,7 +265,7 @@ func TestCopyIsOfOneRevision(t *testing.T) {
 	for range 5 {
 		before := moved.Load()
 		file := copyOf(t, n.addr, "SYNC")
-		talk.Until(t, "money moves", func() bool { return moved.Load() > before })
+		process.Await(t, "money moves", func() bool { return moved.Load() > before })
 		money, booked := 0, 0
 		if err := rdb.ReadFile(bytes.NewReader(file), rdb.Visitor{Key: func(k rdb.Key) error {
 			amount, _ := strconv.Atoi(string(k.Value.String))
@@ -308,7 +309,7 @@ func TestSlowCopy(t *testing.T) {
 		for j := range noise {
 			noise[j] = byte(rng.Uint32())
 		}
-		if _, err := c.Do([]string{"SET", strconv.Itoa(i), string(noise)}); err != nil {
+		if _, err := c.Do("SET", strconv.Itoa(i), string(noise)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -330,7 +331,7 @@ func TestSlowCopy(t *testing.T) {
 	}
 	client, _, _, _ := askCopy(t, n.addr, "SYNC")
 	client.Close()
-	talk.Until(t, "no copy is being made or sent", func() bool {
+	process.Await(t, "no copy is being made or sent", func() bool {
 		n.exports.mu.Lock()
 		defer n.exports.mu.Unlock()
 		return len(n.exports.active) == 0
@@ -361,10 +362,10 @@ func TestCopyIsCancelledOnDisconnect(t *testing.T) {
 		}
 		return x
 	}
-	talk.Until(t, "a copy is being made", func() bool { return running() != nil })
+	process.Await(t, "a copy is being made", func() bool { return running() != nil })
 	x := running()
 	client.Close()
-	talk.Until(t, "it is to stop", func() bool {
+	process.Await(t, "it is to stop", func() bool {
 		select {
 		case <-x.stop:
 			return true
@@ -373,7 +374,7 @@ func TestCopyIsCancelledOnDisconnect(t *testing.T) {
 		}
 	})
 	unlock()
-	talk.Until(t, "none is being made", func() bool { return running() == nil })
+	process.Await(t, "none is being made", func() bool { return running() == nil })
 	if made := n.stats.FullSyncs.Load(); made != 1 {
 		t.Errorf("%d copies were asked for", made)
 	}
@@ -404,7 +405,7 @@ func TestCopyPinsHistory(t *testing.T) {
 	}
 	n.exports.pin(x, 10)
 	write(retained)
-	talk.Until(t, "compaction comes up to it", func() bool { return compacted() >= 9 })
+	process.Await(t, "compaction comes up to it", func() bool { return compacted() >= 9 })
 	write(retained - 20)
 	n.maintenance.runHousekeeping()
 	write(1) // ordered after the compaction that was proposed
@@ -412,9 +413,9 @@ func TestCopyPinsHistory(t *testing.T) {
 		t.Errorf("compacted %d while a copy is made of 10", got)
 	}
 	write(retained)
-	talk.Until(t, "there is too much history", func() bool { return compacted() > 10 })
+	process.Await(t, "there is too much history", func() bool { return compacted() > 10 })
 	n.exports.remove(x)
-	talk.Until(t, "nothing is held", func() bool { return compacted() >= 10+2*retained-20 })
+	process.Await(t, "nothing is held", func() bool { return compacted() >= 10+2*retained-20 })
 }
 
 // TestRedisReplicasAreRefused: a replica that asks for the command stream is refused before it
@@ -438,7 +439,7 @@ func TestRedisReplicasAreRefused(t *testing.T) {
 		{"REPLCONF rdb-filter-only functions|SYNC", "- ERR Filtered replica requires EOF capability"},
 		{"REPLCONF ack 0|PING", "+ PONG"},
 	} {
-		client := n.wire(t)
+		client := n.dial(t)
 		var last string
 		lines := strings.Split(c.line, "|")
 		for i, line := range lines {

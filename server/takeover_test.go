@@ -121,7 +121,7 @@ func formGroup(t *testing.T, wrong ...time.Duration) (nodes []*groupNode, closeA
 			t.FailNow()
 		}
 	}
-	talk.Until(t, "all vote", func() bool { return len(nodes[0].replica.Membership().Voters) == len(nodes) })
+	process.Await(t, "all vote", func() bool { return len(nodes[0].replica.Membership().Voters) == len(nodes) })
 	return nodes, closeAll
 }
 
@@ -134,7 +134,7 @@ func TestClocksApart(t *testing.T) {
 	nodes[0].do(t, "SET k v PX 60000")
 	lead := func() {
 		t.Helper()
-		talk.Until(t, "the fast one leads", func() bool {
+		process.Await(t, "the fast one leads", func() bool {
 			nodes[2].do(t, "RAFT TRANSFER "+fast.addr())
 			return fast.isLeader() && fast.maintenance.completedTakeoverTerm.Load() == fast.replica.Leader().Term
 		})
@@ -161,7 +161,7 @@ func TestEstimatesStayTogether(t *testing.T) {
 	t.Parallel()
 	nodes, _ := formGroup(t, 0, time.Hour, -time.Hour)
 	var leader, follower *groupNode
-	talk.Until(t, "a leader that others hear", func() bool {
+	process.Await(t, "a leader that others hear", func() bool {
 		for _, n := range nodes {
 			switch {
 			case n.isLeader():

@@ -9,7 +9,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/members"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // TestGroupSettings: memory limits and Raft timing that are set on one member apply to all,
@@ -27,7 +27,7 @@ func TestGroupSettings(t *testing.T) {
 		return view.Bytes("maxmemory") == 100<<20 && view.String("maxmemory-policy") == "allkeys-lru" &&
 			view.Int("heartbeat-interval") == 60 && view.Int("election-timeout") == 700
 	}
-	talk.Until(t, "the other has it too", func() bool { return has(nodes[0]) })
+	process.Await(t, "the other has it too", func() bool { return has(nodes[0]) })
 	lag := newGroupNode(t)
 	lag.open(t, "--join", nodes[0].addr(), "--maxmemory", "1mb", "--maxmemory-policy", "volatile-ttl")
 	t.Cleanup(func() { lag.Close() })
@@ -37,7 +37,7 @@ func TestGroupSettings(t *testing.T) {
 	if lag.group.JoinPlan.Timing != want {
 		t.Errorf("Raft of one that joins was started with %v, want %v", lag.group.JoinPlan.Timing, want)
 	}
-	talk.Until(t, "the file of the first", func() bool {
+	process.Await(t, "the file of the first", func() bool {
 		text, err := os.ReadFile(filepath.Join(nodes[0].dir, datadir.Members))
 		return err == nil && strings.Contains(string(text), "timing 60 700\n")
 	})

@@ -90,7 +90,7 @@ func TestMembersOverTLS(t *testing.T) {
 // serveOverTLS has a group of three vote, and each of them serve a client with a certificate.
 func serveOverTLS(t *testing.T, ours *members.Group, nodes []*groupNode) {
 	t.Helper()
-	talk.Until(t, "three voters", func() bool { return len(nodes[0].replica.Membership().Voters) == 3 })
+	process.Await(t, "three voters", func() bool { return len(nodes[0].replica.Membership().Voters) == 3 })
 	for i, line := range []string{"SET k v", "GET k", "GET k"} {
 		c, err := ours.Dial(t.Context(), nodes[i].addr())
 		if err != nil {
@@ -167,7 +167,7 @@ func TestAllowedNames(t *testing.T) {
 		}
 		const alarm = "\"Alarm CERTIFICATE\" member=127.0.0.1 reason="
 		if !taken {
-			talk.Until(t, "an alarm", func() bool { return strings.Contains(log.String(), alarm) })
+			process.Await(t, "an alarm", func() bool { return strings.Contains(log.String(), alarm) })
 			if list := n.group.Alarms(); len(list) != 1 ||
 				!strings.Contains(list[0].Reason, "none of which tls-cluster-allowed-names has") {
 				t.Errorf("with %s allowed the alarms are %v", names, list)

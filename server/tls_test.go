@@ -168,7 +168,7 @@ func TestTLSRotation(t *testing.T) {
 		t.Helper()
 		for i := range done {
 			before := done[i].Load()
-			talk.Until(t, "a client connects", func() bool { return done[i].Load() >= before+2 || t.Failed() })
+			process.Await(t, "a client connects", func() bool { return done[i].Load() >= before+2 || t.Failed() })
 		}
 	}
 	bundle := filepath.Join(t.TempDir(), "both.pem")
@@ -247,9 +247,9 @@ func TestRenewedFilesAreLoaded(t *testing.T) {
 	if err := os.WriteFile(n.id.KeyFile, []byte("half a key"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	talk.Until(t, "an alarm", func() bool { return strings.Contains(n.Run("RAFT ALARM LIST"), "TLSRELOAD") })
+	process.Await(t, "an alarm", func() bool { return strings.Contains(n.Run("RAFT ALARM LIST"), "TLSRELOAD") })
 	n.served(t, "the previous certificate", true, clientTLS(user, old.Pool))
 	n.id.Renew(t, next, loopbackIP)
-	talk.Until(t, "no alarm", func() bool { return !strings.Contains(n.Run("RAFT ALARM LIST"), "TLSRELOAD") })
+	process.Await(t, "no alarm", func() bool { return !strings.Contains(n.Run("RAFT ALARM LIST"), "TLSRELOAD") })
 	n.served(t, "the renewed certificate", true, clientTLS(user, next.Pool))
 }

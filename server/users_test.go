@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
@@ -38,7 +39,7 @@ func TestUsersOfAGroup(t *testing.T) {
 	nodes, _ := formGroup(t, 0, 0, 0)
 	admin := nodes[0].loginAs(t, "default", "any")
 	expectReply(t, admin, "OK", "ACL SETUSER app on >pw ~app:* +@read +@write +eval +eval_ro +@transaction +acl|whoami")
-	talk.Until(t, "a user on all members", func() bool { return nodes[1].users.Find("app") != nil && nodes[2].users.Find("app") != nil })
+	process.Await(t, "a user on all members", func() bool { return nodes[1].users.Find("app") != nil && nodes[2].users.Find("app") != nil })
 	app := nodes[2].loginAs(t, "app", "pw")
 	expectReply(t, app, "OK", "SET app:1 x")
 	expectReply(t, app, "NOPERM", "SET other x")
@@ -54,7 +55,7 @@ func TestUsersOfAGroup(t *testing.T) {
 	expectReply(t, admin, "OK", "ACL SETUSER root on >secret ~* &* +@all")
 	root := nodes[0].loginAs(t, "root", "secret")
 	expectReply(t, root, "OK", "ACL SETUSER default off")
-	talk.Until(t, "a key of the members' own", func() bool {
+	process.Await(t, "a key of the members' own", func() bool {
 		for _, n := range nodes {
 			if n.users.MembersKey() == "" {
 				return false
@@ -65,7 +66,7 @@ func TestUsersOfAGroup(t *testing.T) {
 	nodes[1].Close()
 	nodes[1].open(t)
 	expectReply(t, nodes[1].loginAs(t, "app", "pw"), "app", "ACL WHOAMI")
-	talk.Until(t, "members that hear each other", func() bool {
+	process.Await(t, "members that hear each other", func() bool {
 		for _, n := range nodes {
 			for _, other := range nodes {
 				if _, there := n.group.RecentStatus(other.replica.ID()); other != n && !there {
@@ -77,7 +78,7 @@ func TestUsersOfAGroup(t *testing.T) {
 	})
 
 	expectReply(t, root, "1", "ACL DELUSER app")
-	talk.Until(t, "the end of its connections", func() bool {
+	process.Await(t, "the end of its connections", func() bool {
 		_, err := app.Do("PING")
 		return err != nil && !strings.HasPrefix(err.Error(), "NOPERM")
 	})
@@ -95,11 +96,11 @@ func TestPasswordOfTheGroup(t *testing.T) {
 	if got := first.do(t, "CONFIG SET requirepass secret").String(); got != "OK" {
 		t.Fatal(got)
 	}
-	talk.Until(t, "a password on the other member", func() bool {
+	process.Await(t, "a password on the other member", func() bool {
 		return strings.HasPrefix(second.do(t, "GET a").String(), "(error) NOAUTH")
 	})
 	expectReply(t, second.loginAs(t, "default", "secret"), "OK", "CONFIG SET requirepass other")
-	talk.Until(t, "another password on the first", func() bool { return !first.users.Default().Admits([]byte("secret")) })
+	process.Await(t, "another password on the first", func() bool { return !first.users.Default().Admits([]byte("secret")) })
 	second.Close()
 	second.open(t, "--requirepass", "secret") // the old password
 	if !second.users.Default().Admits([]byte("other")) {
@@ -107,7 +108,7 @@ func TestPasswordOfTheGroup(t *testing.T) {
 	}
 	second.Close()
 	second.open(t, "--requirepass", "new")
-	talk.Until(t, "a new password by a start", func() bool { return first.users.Default().Admits([]byte("new")) })
+	process.Await(t, "a new password by a start", func() bool { return first.users.Default().Admits([]byte("new")) })
 }
 
 // TestUsersOfAFile: the users of a file are applied once, and later changes survive a restart with

@@ -59,6 +59,7 @@ func TestValueTypes(t *testing.T) {
 		for _, feature := range features {
 			t.Run(v.category+"/"+v.change+"/"+feature.name, func(t *testing.T) {
 				c := talk.Dial(t, n.addr)
+				c.Want("FLUSHALL", "OK")
 				c.Want(v.create, "OK")
 				feature.check(t, c, v)
 			})
@@ -73,7 +74,7 @@ func checkTTLOfValue(t *testing.T, c *talk.Client, v valueType) {
 	c.Run(v.write)
 	c.Want("PEXPIRETIME k", "(integer) 9999999999999")
 	c.Want("PEXPIRE k 1", "(integer) 1")
-	talk.Until(t, "the key expires", func() bool { return c.Run("DBSIZE") == "(integer) 0" })
+	process.Await(t, "the key expires", func() bool { return c.Run("DBSIZE") == "(integer) 0" })
 	c.Want(v.create, "OK")
 	c.Want(v.read, v.before)
 }
@@ -96,9 +97,8 @@ func checkScriptsOnValue(_ *testing.T, c *talk.Client, v valueType) {
 	c.Want(`EVAL "return redis.call(unpack(ARGV))" 0 `+v.read, v.after)
 }
 
-func (n *testNode) checkWatchOfValue(t *testing.T, _ *talk.Client, v valueType) {
-	c, other := talk.Dial(t, n.addr), talk.Dial(t, n.addr)
-	c.Want(v.create, "OK")
+func (n *testNode) checkWatchOfValue(t *testing.T, c *talk.Client, v valueType) {
+	other := talk.Dial(t, n.addr)
 	other.Want("WATCH k", "OK")
 	for _, line := range []string{"WATCH k", "MULTI", v.read, v.write, v.read} {
 		c.Run(line)
@@ -109,7 +109,7 @@ func (n *testNode) checkWatchOfValue(t *testing.T, _ *talk.Client, v valueType) 
 }
 
 func (n *testNode) checkTrackingOfValue(t *testing.T, c *talk.Client, v valueType) {
-	w := talk.DialWire(t, n.addr)
+	w := talk.Dial(t, n.addr)
 	for _, line := range []string{"HELLO 3", "CLIENT TRACKING ON", v.read} {
 		w.Send(strings.Fields(line)...)
 		w.Next()
@@ -145,7 +145,7 @@ func (n *testNode) checkEvictionOfValue(t *testing.T, c *talk.Client, v valueTyp
 	defer c.Want("CONFIG SET maxmemory 0 maxmemory-policy noeviction", "OK")
 	offload := func() {
 		c.Want("CONFIG SET maxmemory 1", "OK")
-		talk.Until(t, "the value is offloaded", func() bool {
+		process.Await(t, "the value is offloaded", func() bool {
 			_, data := n.memory.used()
 			return data.OffloadableBytes == 0 && data.ColdBytes > 0
 		})
@@ -158,7 +158,7 @@ func (n *testNode) checkEvictionOfValue(t *testing.T, c *talk.Client, v valueTyp
 	offload()
 	c.Want(v.read, v.after)
 	c.Want("CONFIG SET maxmemory-policy allkeys-lru", "OK")
-	talk.Until(t, "the key is evicted", func() bool { return c.Run("DBSIZE") == "(integer) 0" })
+	process.Await(t, "the key is evicted", func() bool { return c.Run("DBSIZE") == "(integer) 0" })
 }
 
 // Redis sends its replicas a BF.ADD even if it has refused the item.
@@ -168,7 +168,7 @@ func TestReplicationPassesFullBloomFilter(t *testing.T) {
 	r := p.expect("PSYNC ? -1")
 	r.sendFullCopy(dump(t, "k", "1"))
 	r.send(aof("BF.RESERVE full 0.001 1 NONSCALING", "BF.ADD full a", "BF.ADD full refused", "INCR k"))
-	talk.Until(t, "the replica has the last write", func() bool { return c.Run("GET k") == `"2"` })
+	process.Await(t, "the replica has the last write", func() bool { return c.Run("GET k") == `"2"` })
 	c.Want("BF.MEXISTS full a refused", "1) (integer) 1\n2) (integer) 0")
 }
 

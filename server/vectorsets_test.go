@@ -77,12 +77,12 @@ func TestVectorSetImportAndExport(t *testing.T) {
 	}
 	var log talk.Log
 	n := startNodeLogging(t, &log, "--dir", filepath.Dir(path))
-	imported := n.wire(t)
+	imported := n.dial(t)
 	p, replica, _ := startReplicaOf(t)
 	r, stream := p.expect("PSYNC ? -1"), aof("VSETATTR v 1000 {}")
 	r.sendFullCopy(string(file))
 	r.send(stream)
-	talk.Until(t, "the replica has the set", func() bool { return replica.Run("VGETATTR v 1000") == `"{}"` })
+	process.Await(t, "the replica has the set", func() bool { return replica.Run("VGETATTR v 1000") == `"{}"` })
 	const check = "return redis.call('VCARD', 'v') .. ' ' .. redis.call('PEXPIRETIME', 'v') .. ' ' .. " +
 		"table.concat(redis.call('VSIM', 'v', 'ELE', 3499, 'COUNT', 3, 'WITHSCORES', 'FILTER', '.i > 3000'), ' ')"
 	const want = "2500 9999999999999 3099 1 3499 1 3001 0.5"
@@ -108,7 +108,7 @@ func TestVectorSetImportAndExport(t *testing.T) {
 
 func TestVectorChunkLimit(t *testing.T) {
 	t.Parallel()
-	c := startNode(t).wire(t)
+	c := startNode(t).dial(t)
 	set := &rdb.VectorSetValue{Quantization: 1, Dim: 1, Links: 16}
 	for i := range 2001 {
 		set.Members = append(set.Members, rdb.VectorMember{Name: []byte(strconv.Itoa(1000 + i)), Components: []byte{1}})
@@ -162,6 +162,7 @@ func TestVectorSetWithOtherFeatures(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := talk.Dial(t, n.addr)
+			c.Want("FLUSHALL", "OK")
 			c.Want(v.create, "OK")
 			check(t, c, v)
 		})

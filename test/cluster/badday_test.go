@@ -78,7 +78,7 @@ func (d *day) raised(node int, name string, member int) {
 	if name != "" {
 		want = fmt.Sprintf("redoubt_alarm_raised{alarm=%q,member=%q} 1\n", name, d.members[member])
 	}
-	d.must(until(startMax, func() error {
+	d.must(process.Until(startMax, func() error {
 		r, err := http.Get(fmt.Sprintf("http://127.0.0.1:%d/metrics", d.metrics[node]))
 		if err != nil {
 			return err
@@ -102,7 +102,7 @@ func (d *day) raised(node int, name string, member int) {
 func (d *day) named(node int, name string, member int) {
 	d.t.Helper()
 	line := fmt.Sprintf("\"Alarm %s\" member=%s", name, d.members[member])
-	d.must(until(startMax, func() error { // the log follows /metrics a moment later
+	d.must(process.Until(startMax, func() error { // the log follows /metrics a moment later
 		if d.logs[node].count(line) == 0 {
 			return fmt.Errorf("the log of node %d does not name %s", node, line)
 		}
@@ -127,7 +127,7 @@ func TestBadDay(t *testing.T) {
 	write(d.Nodes[0])
 
 	var leaked []*wire.Conn
-	d.must(until(startMax, func() error { // a client that never closes its connections
+	d.must(process.Until(startMax, func() error { // a client that never closes its connections
 		c, err := wire.Dial(d.Nodes[0].Addr(), askMax)
 		if err != nil {
 			return err
@@ -143,7 +143,7 @@ func TestBadDay(t *testing.T) {
 	for _, c := range leaked {
 		c.Close()
 	}
-	d.must(until(startMax, func() error { _, err := d.Nodes[0].Do("PING"); return err }))
+	d.must(process.Until(startMax, func() error { _, err := d.Nodes[0].Do("PING"); return err }))
 	for i := range d.Nodes {
 		d.raised(i, "", 0)
 	}

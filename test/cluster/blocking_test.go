@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -24,7 +25,7 @@ func (r *rig) block(n *Node, count int, command ...string) (list []blocked) {
 		c := wire.MustDial(r.t, n.Addr())
 		c.Append(command...)
 		r.must(c.Flush())
-		r.must(until(startMax, func() error {
+		r.must(process.Until(startMax, func() error {
 			if got := r.blockedClients(n); got != before+i+1 {
 				return fmt.Errorf("%d clients of %s are blocked, want %d", got, n.Name, before+i+1)
 			}
@@ -174,7 +175,7 @@ func TestBlockedWithoutQuorum(t *testing.T) {
 	short.gets("(nil)")
 	r.Nodes[1].Resume()
 	r.Nodes[2].Resume()
-	r.must(until(startMax, func() error {
+	r.must(process.Until(startMax, func() error {
 		_, err := r.Nodes[1].Do("RPUSH", "jobs", "x")
 		return err
 	}))

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/need"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -131,7 +132,7 @@ func TestProgramOfThePage(t *testing.T) {
 	r.Nodes[0].Kill()
 	r.must(<-written)
 	r.must(write(r.Nodes[2], 60, 80))
-	r.must(until(startMax, func() error { // keys may expire after the revision was read
+	r.must(process.Until(startMax, func() error { // keys may expire after the revision was read
 		ask("at " + revision(r.Nodes[1]))
 		if got := ask("same " + r.Nodes[1].Addr()); !strings.Contains(got, " 0 of them wrong") {
 			return fmt.Errorf("of the copy are %s", got)

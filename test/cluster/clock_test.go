@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -46,7 +47,7 @@ func TestWallClocksApart(t *testing.T) {
 	}
 	r.must(r.AwaitVoters(3))
 	for round := range 3 {
-		r.must(until(startMax, func() error {
+		r.must(process.Until(startMax, func() error {
 			_, err := r.Nodes[2].Do("RAFT", "TRANSFER", r.Nodes[round].Addr())
 			return err
 		}))

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -16,13 +17,13 @@ func TestStatusNamesWhatClientsWaitFor(t *testing.T) {
 	r := newRig(t, "--requirepass", "secret")
 	n := r.add()
 	r.must(n.Start())
-	script, operator := talk.DialWire(t, n.Addr()), talk.DialWire(t, n.Addr())
-	for _, c := range []*talk.Wire{script, operator} {
+	script, operator := talk.Dial(t, n.Addr()), talk.Dial(t, n.Addr())
+	for _, c := range []*talk.Client{script, operator} {
 		c.Send("AUTH", "secret")
-		c.Want("+ OK")
+		c.Expect("+ OK")
 	}
 	awaitStatus := func(want ...string) {
-		r.must(until(r.Timeout, func() error {
+		r.must(process.Until(r.Timeout, func() error {
 			out, _ := exec.Command(r.Binary, "status", "--from", n.Addr(), "--pass", "secret").CombinedOutput()
 			for _, text := range want {
 				if !strings.Contains(string(out), text) {
@@ -35,6 +36,6 @@ func TestStatusNamesWhatClientsWaitFor(t *testing.T) {
 	script.Send("EVAL", "while true do end", "0")
 	awaitStatus("ALARM SLOWREQUEST", "EVAL has been running")
 	operator.Send("CLIENT", "PAUSE", "600000", "ALL")
-	operator.Want("+ OK")
+	operator.Expect("+ OK")
 	awaitStatus("ALARM PAUSED", "CLIENT UNPAUSE")
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // logPosition is the end of a node's Raft log at a moment when it deferred its syncs.
@@ -22,7 +22,7 @@ type logPosition struct {
 // deferringPosition writes until the last record of n's log says that later ones may be unsynced.
 func (r *rig) deferringPosition(n *Node) (p logPosition) {
 	r.t.Helper()
-	talk.Until(r.t, n.Name+" defers its syncs", func() bool {
+	process.Await(r.t, n.Name+" defers its syncs", func() bool {
 		r.expect(n, "OK", "SET", "probe", "1")
 		segments, err := filepath.Glob(filepath.Join(n.Dir, "raft", "*", "*", "log", "*.raftlog"))
 		r.must(err)
@@ -81,7 +81,7 @@ func newReplicatedGroup(t *testing.T) *rig {
 func TestOneMemberLosesItsTail(t *testing.T) {
 	r := newReplicatedGroup(t)
 	for i, n := range r.Nodes {
-		r.must(until(startMax, func() error { _, err := n.Do("RAFT", "TRANSFER", r.Nodes[0].Addr()); return err }))
+		r.must(process.Until(startMax, func() error { _, err := n.Do("RAFT", "TRANSFER", r.Nodes[0].Addr()); return err }))
 		p := r.deferringPosition(n)
 		for j := range 20 {
 			r.expect(n, fmt.Sprint("(integer) ", 20*i+j+1), "INCR", "counter")
@@ -99,14 +99,14 @@ func TestOneMemberLosesItsTail(t *testing.T) {
 // replace a leader that is lost afterwards.
 func TestCrashedMemberHelpsLater(t *testing.T) {
 	r := newReplicatedGroup(t)
-	r.must(until(startMax, func() error { _, err := r.Nodes[0].Do("RAFT", "TRANSFER", r.Nodes[0].Addr()); return err }))
+	r.must(process.Until(startMax, func() error { _, err := r.Nodes[0].Do("RAFT", "TRANSFER", r.Nodes[0].Addr()); return err }))
 	crashed := r.Nodes[2]
 	p := r.deferringPosition(crashed)
 	r.expect(crashed, "OK", "SET", "k", "acknowledged")
 	term := r.raftField(crashed, "term")
 	crashed.Kill()
 	r.loseTail(p)
-	talk.Until(t, "a new term", func() bool { return r.raftField(r.Nodes[0], "term") != term })
+	process.Await(t, "a new term", func() bool { return r.raftField(r.Nodes[0], "term") != term })
 	r.expect(r.Nodes[0], "(integer) 13", "APPEND", "k", "!")
 	leader, err := r.Leader()
 	r.must(err)

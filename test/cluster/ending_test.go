@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 const (
@@ -106,7 +108,7 @@ func TestEndsWithoutOthers(t *testing.T) {
 		log := n.Srv.Tail()
 		return strings.Contains(log[strings.LastIndex(log, "The group has"):], "this=true")
 	}
-	r.must(until(startMax, func() error {
+	r.must(process.Until(startMax, func() error {
 		for i, n := range others {
 			if leads(n) {
 				others[0], others[i] = others[i], others[0]
@@ -116,7 +118,7 @@ func TestEndsWithoutOthers(t *testing.T) {
 		return errors.New("no node was elected")
 	}))
 	others[1].Pause()
-	r.must(until(startMax, func() error {
+	r.must(process.Until(startMax, func() error {
 		// That work begins with a read. If the read gets no quorum, the node proposes nothing, and
 		// steps down while it waits.
 		if last := number(t, others[0], "log-last"); last < before+2 && leads(others[0]) {
@@ -152,7 +154,7 @@ func TestShutdownWithoutQuorum(t *testing.T) {
 	}
 	n := r.Nodes[1]
 	r.must(n.Launch())
-	r.must(until(startMax, func() error {
+	r.must(process.Until(startMax, func() error {
 		_, err := n.Do("RAFT", "INFO")
 		return err
 	}))

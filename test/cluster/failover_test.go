@@ -124,7 +124,7 @@ func TestFailover(t *testing.T) {
 func (l *load) await(more int64) {
 	l.t.Helper()
 	from := l.total.Load()
-	l.rig.must(until(startMax, func() error {
+	l.rig.must(process.Until(startMax, func() error {
 		if now := l.total.Load(); now < from+more && !l.t.Failed() {
 			return fmt.Errorf("%d requests answered, want %d", now-from, more)
 		}
@@ -206,7 +206,7 @@ func TestReadsAndLeasesInAnOutage(t *testing.T) {
 		t.Errorf("without a leader PTTL a = %s and GET a = %s, want 0 and 1", left, value)
 	}
 	r.must(r.Nodes[1].Launch())
-	r.must(until(startMax, func() error {
+	r.must(process.Until(startMax, func() error {
 		reply, err := n.Do("GET", "a")
 		if err == nil && reply.Text != "1" {
 			t.Errorf("GET a = %s when there is a quorum again", reply)
@@ -265,12 +265,12 @@ func TestNoQuorum(t *testing.T) {
 	}
 	n.Kill() // a start without a quorum behaves the same
 	r.must(n.Launch())
-	r.must(until(startMax, func() error { return staleRead(n) }))
+	r.must(process.Until(startMax, func() error { return staleRead(n) }))
 	r.refused(n, "LOADING", "GET", "a")
 	for _, n := range r.Nodes[1:] {
 		r.must(n.Launch())
 	}
-	r.must(until(startMax, func() error {
+	r.must(process.Until(startMax, func() error {
 		_, err := n.Do("SET", "b", "2")
 		return err
 	}))

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 const firstWriteMax = 10 * time.Second // from the start of three processes to the first replicated write
@@ -141,7 +143,7 @@ func TestRemoved(t *testing.T) {
 	r.expect(rest[0], "OK", "SET", "a", "1")
 	away := rest[1]
 	away.Pause()
-	r.must(until(startMax, func() error { // until the other node has noticed
+	r.must(process.Until(startMax, func() error { // until the other node has noticed
 		reply, _ := rest[0].Do("RAFT", "REMOVE", away.Addr())
 		if !strings.Contains(reply.Text, "FORCE") && !strings.Contains(reply.Text, "NOQUORUM") {
 			return errors.New(reply.String())
@@ -149,7 +151,7 @@ func TestRemoved(t *testing.T) {
 		return nil
 	}))
 	away.Resume()
-	r.must(until(startMax, func() error {
+	r.must(process.Until(startMax, func() error {
 		_, err := rest[0].Do("RAFT", "REMOVE", away.Addr())
 		return err
 	}))
@@ -228,7 +230,7 @@ func TestLearner(t *testing.T) {
 	r.expect(r.Nodes[0], "OK", "RAFT", "PROMOTE", n.Addr())
 	r.must(r.AwaitVoters(2))
 	r.expect(r.Nodes[0], "OK", "RAFT", "TRANSFER", n.Addr())
-	r.must(until(startMax, func() error { // the node that hands over may know it first
+	r.must(process.Until(startMax, func() error { // the node that hands over may know it first
 		info, err := n.Info()
 		if err == nil && info["leader"] != info["node"] {
 			err = fmt.Errorf("leadership was handed over: %v", info)

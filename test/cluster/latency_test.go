@@ -6,17 +6,20 @@ import (
 	"regexp"
 	"testing"
 	"time"
+
+	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // untilReply writes to n until the reply to a command matches all patterns.
 func (r *rig) untilReply(n *Node, command []string, patterns ...string) {
 	r.t.Helper()
-	r.must(until(startMax, func() error {
+	r.must(process.Until(startMax, func() error {
 		_, writeErr := n.Do("SET", "a", "1")
 		reply, err := n.Do(command...)
 		for _, pattern := range patterns {
-			if !regexp.MustCompile(pattern).MatchString(flat(reply)) {
-				return errors.Join(writeErr, err, fmt.Errorf("%s: %v = %s, want %s", n.Name, command, flat(reply), pattern))
+			if !regexp.MustCompile(pattern).MatchString(talk.Flat(reply)) {
+				return errors.Join(writeErr, err, fmt.Errorf("%s: %v = %s, want %s", n.Name, command, talk.Flat(reply), pattern))
 			}
 		}
 		return nil
@@ -66,9 +69,9 @@ func TestClusterFailover(t *testing.T) {
 func TestSlotKeysAndHostnamesInShards(t *testing.T) {
 	t.Parallel()
 	r, one, two := twoShards(t, "--cluster-enabled", "yes", "--cluster-preferred-endpoint-type", "hostname")
-	r.dialogue(one).says("CLUSTER COUNTKEYSINSLOT 3300", "0", "CLUSTER GETKEYSINSLOT 3300 9", "<>", "CLUSTER GETKEYSINSLOT 15495 9", "<a>",
+	r.dial(one).Match("CLUSTER COUNTKEYSINSLOT 3300", "0", "CLUSTER GETKEYSINSLOT 3300 9", "<>", "CLUSTER GETKEYSINSLOT 15495 9", "<a>",
 		"GET b", "MOVED 3300 "+two.Addr())
-	r.dialogue(two).says("CLUSTER COUNTKEYSINSLOT 3300", "1", "CLUSTER GETKEYSINSLOT 3300 9", "<b>", "CLUSTER COUNTKEYSINSLOT 15495", "0",
+	r.dial(two).Match("CLUSTER COUNTKEYSINSLOT 3300", "1", "CLUSTER GETKEYSINSLOT 3300 9", "<b>", "CLUSTER COUNTKEYSINSLOT 15495", "0",
 		"CONFIG SET cluster-announce-hostname two.example", "OK")
 	r.untilReply(one, []string{"GET", "b"}, fmt.Sprint("MOVED 3300 two.example:", two.Port))
 }

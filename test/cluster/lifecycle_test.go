@@ -24,7 +24,7 @@ func TestSurvivorResumesOnlyWithTheDirective(t *testing.T) {
 	t.Parallel()
 	r := form(t, 3, "--maxmemory-policy", "volatile-lru").makeRepairable()
 	survivor, lost := r.Nodes[0], r.Nodes[1:]
-	r.dialogue(survivor).says("SET cached v EX 1000", "OK", "ACL SETUSER app on >pw", "OK", "CONFIG SET hash-max-listpack-entries 7", "OK")
+	r.dial(survivor).Match("SET cached v EX 1000", "OK", "ACL SETUSER app on >pw", "OK", "CONFIG SET hash-max-listpack-entries 7", "OK")
 	survivor.Kill() // so it cannot know what it has missed
 	r.loseDisks(lost...)
 	r.must(survivor.Launch())
@@ -46,10 +46,10 @@ func TestSurvivorResumesOnlyWithTheDirective(t *testing.T) {
 	r.must(lost[0].Srv.WaitReady(r.Timeout))
 	r.must(r.AwaitVoters(3))
 	r.awaitAlarmText(lost[0], "keys that may be evicted were dropped", true)
-	r.dialogue(lost[0]).says("GET k", "v", "GET cached", "nil", "ACL USERS", "<app default>",
+	r.dial(lost[0]).Match("GET k", "v", "GET cached", "nil", "ACL USERS", "<app default>",
 		"CONFIG GET hash-max-listpack-entries", "<hash-max-listpack-entries 7>", "REVISION", `\d{10}`, "AT 2 GET k", "COMPACTED.*",
 		"RAFT ALARM DISARM DATALOSS", "1")
-	r.dialogue(survivor).says("CONFIG GET auto-repair", "<auto-repair no>")
+	r.dial(survivor).Match("CONFIG GET auto-repair", "<auto-repair no>")
 	r.must(r.SameState())
 }
 
@@ -59,11 +59,11 @@ func TestResumedReplicaGroupKeepsItsSource(t *testing.T) {
 	survivor, lost := r.Nodes[0], r.Nodes[1]
 	r.expect(source, "OK", "SET", "k", "before")
 	r.expect(survivor, "OK", "REPLICAOF", source.Host, strconv.Itoa(source.Port))
-	r.untilSays(survivor, "before", "GET", "k")
+	r.untilContains(survivor, "before", "GET", "k")
 	r.loseDisks(lost)
 	r.expect(source, "OK", "SET", "k", "after")
 	r.must(lost.Start("--join", survivor.Addr()))
-	r.untilSays(lost, "after", "GET", "k")
+	r.untilContains(lost, "after", "GET", "k")
 	r.refused(lost, "READONLY", "SET", "k", "own")
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // program is the path of the server, built once for all tests of this package.
@@ -46,6 +47,8 @@ func (r *rig) add() *Node {
 	return n
 }
 
+func (r *rig) dial(n *Node) *talk.Client { return talk.Dial(r.t, n.Addr()) }
+
 // expect runs a command and compares the reply, as redis-cli prints it.
 func (r *rig) expect(n *Node, want string, args ...string) {
 	r.t.Helper()
@@ -70,7 +73,7 @@ func (r *rig) refused(n *Node, words string, args ...string) {
 // role polls until the node itself reports the role.
 func (r *rig) role(n *Node, want string) {
 	r.t.Helper()
-	r.must(until(startMax, func() error {
+	r.must(process.Until(startMax, func() error {
 		info, err := n.Info()
 		if err == nil && info["role"] != want {
 			err = fmt.Errorf("%s is a %s, want a %s", n.Name, info["role"], want)

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -23,7 +24,7 @@ func TestExpiryAfterKilledScript(t *testing.T) {
 			return reply.Int
 		}
 		r.expect(reader, "OK", "SET", "key", "1", "EX", "1000")
-		talk.DialWire(t, victim.Addr()).Send("EVAL", "redis.call('KEYS', 'none*') while true do end", "0")
+		talk.Dial(t, victim.Addr()).Send("EVAL", "redis.call('KEYS', 'none*') while true do end", "0")
 		isFrozen := func() bool { // by more than the two requests take
 			left := number("PTTL", "key")
 			now, err := reader.Do("TIME")
@@ -32,14 +33,14 @@ func TestExpiryAfterKilledScript(t *testing.T) {
 			fmt.Sscan(now.Elems[0].Text+" "+now.Elems[1].Text, &second, &micros)
 			return second*1000+micros/1000+left-number("PEXPIRETIME", "key") > 500
 		}
-		talk.Until(t, "time is frozen", isFrozen)
+		process.Await(t, "time is frozen", isFrozen)
 		victim.Kill()
 		killedAt := time.Now()
 		if size == 1 {
 			r.must(victim.Start())
 		}
 		began := time.Now()
-		talk.Until(t, "time continues", func() bool { return !isFrozen() })
+		process.Await(t, "time continues", func() bool { return !isFrozen() })
 		if time.Since(began) > lockTimeout*3/4 && time.Since(killedAt) < 2*lockTimeout { // a slower machine proves nothing
 			t.Errorf("with %d members, time continued only after %s", size, time.Since(killedAt))
 		}

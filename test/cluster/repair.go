@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
+
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // Repair runs redoubt repair on a node that does not run.
@@ -17,7 +19,7 @@ func (n *Node) DamagedCopies() []string {
 
 // AwaitRepairObstacle returns when the node replies that its repair waits for this reason.
 func (n *Node) AwaitRepairObstacle(reason string) error {
-	return until(n.rig.Timeout, func() error {
+	return process.Until(n.rig.Timeout, func() error {
 		if r, err := n.Do("PING"); !strings.Contains(r.Text, "waits for its repair") || !strings.Contains(r.Text, reason) {
 			return fmt.Errorf("%s answers %s, %v; want a repair that waits with %q", n.Name, r, err, reason)
 		}

@@ -47,7 +47,7 @@ func (r *rig) loseIdentity(n *Node) (undo func()) {
 
 func (r *rig) awaitAlarmText(n *Node, text string, isListed bool) {
 	r.t.Helper()
-	r.must(until(r.Timeout, func() error {
+	r.must(process.Until(r.Timeout, func() error {
 		if alarms, err := n.Do("RAFT", "ALARM", "LIST"); err != nil || strings.Contains(alarms.String(), text) != isListed {
 			return fmt.Errorf("the alarms are %s, %v; want %q listed: %v", alarms, err, text, isListed)
 		}
@@ -147,7 +147,7 @@ func TestMembersAreRepairedOneAtATime(t *testing.T) {
 	r.loseIdentity(second)
 	// Nothing listens on that port, so the first cannot complete its copy.
 	r.must(first.Launch("--cluster-announce-bus-port", fmt.Sprint(process.MustPort(t))))
-	r.must(until(r.Timeout, func() error { _, err := first.Info(); return err }))
+	r.must(process.Until(r.Timeout, func() error { _, err := first.Info(); return err }))
 	r.must(second.Launch())
 	r.must(second.AwaitRepairObstacle(first.Addr() + " is first"))
 	first.Kill()

@@ -99,7 +99,7 @@ func (r *Rig) Form(size int) error {
 
 // AwaitVoters returns when every running node counts this many voters, and no other members.
 func (r *Rig) AwaitVoters(size int) error {
-	return until(r.Timeout, func() error {
+	return process.Until(r.Timeout, func() error {
 		for _, n := range r.Running() {
 			members, err := n.Members()
 			if err != nil {
@@ -133,7 +133,7 @@ func (r *Rig) Running() (list []*Node) {
 // that node.
 func (r *Rig) Leader() (*Node, error) {
 	var leader *Node
-	err := until(r.Timeout, func() error {
+	err := process.Until(r.Timeout, func() error {
 		votes := map[string]int{}
 		for _, n := range r.Running() {
 			if info, err := n.Info(); err == nil {
@@ -222,7 +222,7 @@ func (n *Node) Stop(within time.Duration) error {
 func (n *Node) Pause() {
 	n.paused = true
 	_ = syscall.Kill(n.Srv.Pid, syscall.SIGSTOP)
-	_ = until(askMax, func() error { return checkStopped(n.Srv.Pid) })
+	_ = process.Until(askMax, func() error { return checkStopped(n.Srv.Pid) })
 }
 
 // checkStopped returns an error unless all threads have stopped, if the system reports that.
@@ -286,7 +286,7 @@ func (n *Node) Revision() (map[string]string, error) {
 // SameState returns when all running nodes have the same revision and hash. No client may write
 // meanwhile.
 func (r *Rig) SameState() error {
-	return until(r.Timeout, func() error {
+	return process.Until(r.Timeout, func() error {
 		var first map[string]string
 		for _, n := range r.Running() {
 			rev, err := n.Revision()
@@ -304,6 +304,3 @@ func (r *Rig) SameState() error {
 		return nil
 	})
 }
-
-// until is process.Until.
-func until(max time.Duration, holds func() error) error { return process.Until(max, holds) }

@@ -98,7 +98,7 @@ func followsLeader(t *testing.T, r *rig, port func(*Node) int) {
 	finds := func(what string, want *Node) time.Duration {
 		t.Helper()
 		began := time.Now()
-		r.must(until(startMax, func() error {
+		r.must(process.Until(startMax, func() error {
 			reply, err := watch.Do("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "m")
 			if err == nil && (len(reply.Elems) != 2 || reply.Elems[1].Text != fmt.Sprint(port(want))) {
 				err = fmt.Errorf("%s: the Sentinel names %s, and %d leads", what, reply, port(want))

@@ -8,15 +8,16 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // untilContains repeats a command until its reply contains a text.
 func (r *rig) untilContains(n *Node, want string, args ...string) {
 	r.t.Helper()
-	talk.Until(r.t, n.Name+" answers "+strings.Join(args, " ")+" with "+want, func() bool {
+	process.Await(r.t, n.Name+" answers "+strings.Join(args, " ")+" with "+want, func() bool {
 		reply, _ := n.Do(args...)
-		return strings.Contains(flat(reply), want)
+		return strings.Contains(talk.Flat(reply), want)
 	})
 }
 
@@ -26,17 +27,17 @@ func TestNewGroupAtShardsAddress(t *testing.T) {
 	two.Kill()
 	r.must(errors.Join(os.RemoveAll(two.Dir), os.Mkdir(two.Dir, 0o755), two.Start()))
 	r.untilContains(two, "CLUSTERDOWN a cluster expects", "GET", "b")
-	r.dialogue(two).says("SET a 9", "CLUSTERDOWN.*", "CLUSTER SLOTS", "<>", "CLUSTER INFO", ".*cluster_state:fail.*")
-	c := r.dialogue(one)
-	c.says("SET b 9", "CLUSTERDOWN.*", "GET a", "1")
+	r.dial(two).Match("SET a 9", "CLUSTERDOWN.*", "CLUSTER SLOTS", "<>", "CLUSTER INFO", ".*cluster_state:fail.*")
+	c := r.dial(one)
+	c.Match("SET b 9", "CLUSTERDOWN.*", "GET a", "1")
 	for _, view := range []string{"SLOTS", "SHARDS", "NODES"} {
-		if reply, err := one.Do("CLUSTER", view); err != nil || strings.Contains(flat(reply), strconv.Itoa(two.Port)) {
-			t.Errorf("CLUSTER %s names the new group: %s, %v", view, flat(reply), err)
+		if reply, err := one.Do("CLUSTER", view); err != nil || strings.Contains(talk.Flat(reply), strconv.Itoa(two.Port)) {
+			t.Errorf("CLUSTER %s names the new group: %s, %v", view, talk.Flat(reply), err)
 		}
 	}
-	c.says("RAFT SHARD REMOVE "+two.Addr()+" FORCE", "OK", "RAFT SHARD ADD "+two.Addr(), "OK")
+	c.Match("RAFT SHARD REMOVE "+two.Addr()+" FORCE", "OK", "RAFT SHARD ADD "+two.Addr(), "OK")
 	r.moveTo(two, "3300")
-	r.dialogue(two).says("INCR b", "1")
+	r.dial(two).Match("INCR b", "1")
 }
 
 func TestClaimCanBeRejected(t *testing.T) {
@@ -45,7 +46,7 @@ func TestClaimCanBeRejected(t *testing.T) {
 	two.Kill()
 	r.must(errors.Join(os.RemoveAll(two.Dir), os.Mkdir(two.Dir, 0o755), two.Start()))
 	r.untilContains(two, "CLUSTERDOWN a cluster expects", "GET", "b")
-	r.dialogue(two).says("RAFT SHARD ALONE", "OK", "MSET a 1 b 2", "OK")
+	r.dial(two).Match("RAFT SHARD ALONE", "OK", "MSET a 1 b 2", "OK")
 }
 
 func TestReplacedShardComesBack(t *testing.T) {
@@ -55,16 +56,16 @@ func TestReplacedShardComesBack(t *testing.T) {
 	r.must(two.Backup(file))
 	two.Kill()
 	r.must(errors.Join(three.Restore(file), three.Start()))
-	r.dialogue(three).says("RAFT SHARD REJOIN", "OK", "INCR b", "3")
+	r.dial(three).Match("RAFT SHARD REJOIN", "OK", "INCR b", "3")
 	one.Kill() // so that only its log knows of the replacement
 	r.must(errors.Join(one.Start(), two.Start()))
-	r.dialogue(two).says("INCR b", "CLUSTERDOWN.*", "RAFT SHARD REJOIN", "ERR .*still runs.*")
-	r.dialogue(one).says("RAFT SHARD ADD "+two.Addr(), "ERR .*replaced.*", "GET b", "MOVED 3300 "+three.Addr())
+	r.dial(two).Match("INCR b", "CLUSTERDOWN.*", "RAFT SHARD REJOIN", "ERR .*still runs.*")
+	r.dial(one).Match("RAFT SHARD ADD "+two.Addr(), "ERR .*replaced.*", "GET b", "MOVED 3300 "+three.Addr())
 
 	// The operator goes back to the old group. The restored one starts while no other shard
 	// answers.
 	three.Kill()
-	r.dialogue(two).says("RAFT SHARD REJOIN", "OK", "GET b", "2")
+	r.dial(two).Match("RAFT SHARD REJOIN", "OK", "GET b", "2")
 	one.Pause()
 	r.must(three.Start())
 	one.Resume()
@@ -76,9 +77,9 @@ func TestRemovedShardComesBack(t *testing.T) {
 	t.Parallel()
 	r, one, two := twoShards(t, "--cluster-enabled", "yes")
 	two.Kill()
-	r.dialogue(one).says("RAFT SHARD REMOVE "+two.Addr()+" FORCE", "OK", "INCR b", "1")
+	r.dial(one).Match("RAFT SHARD REMOVE "+two.Addr()+" FORCE", "OK", "INCR b", "1")
 	r.must(two.Start())
-	r.dialogue(two).says("INCR b", "CLUSTERDOWN.*")
+	r.dial(two).Match("INCR b", "CLUSTERDOWN.*")
 }
 
 func TestShardsAtNewAddresses(t *testing.T) {
@@ -92,7 +93,7 @@ func TestShardsAtNewAddresses(t *testing.T) {
 	}
 	r.Close() // when all move at once, one hint is needed, at any shard
 	r.must(errors.Join(one.ChangePort(), two.ChangePort(), one.Launch(), two.Start(), one.Srv.WaitReady(startMax)))
-	r.dialogue(two).says("INCR b", "3", "RAFT SHARD ADD "+one.Addr(), "OK", "GET a", "MOVED 15495 "+one.Addr())
+	r.dial(two).Match("INCR b", "3", "RAFT SHARD ADD "+one.Addr(), "OK", "GET a", "MOVED 15495 "+one.Addr())
 	r.untilContains(one, "MOVED 3300 "+two.Addr(), "GET", "b")
 }
 
@@ -101,7 +102,7 @@ func TestShardIsDown(t *testing.T) {
 	r, one, two := twoShards(t, "--cluster-enabled", "yes")
 	two.Kill()
 	r.untilContains(one, "cluster_state:fail", "CLUSTER", "INFO")
-	r.dialogue(one).says("GET b", "CLUSTERDOWN.*", "GET a", "1", "CLUSTER INFO", ".*slots_ok:16383\r.*slots_fail:1\r.*",
+	r.dial(one).Match("GET b", "CLUSTERDOWN.*", "GET a", "1", "CLUSTER INFO", ".*slots_ok:16383\r.*slots_fail:1\r.*",
 		"CONFIG SET cluster-require-full-coverage no", "OK", "CLUSTER INFO", ".*cluster_state:ok.*",
 		"CONFIG SET cluster-require-full-coverage yes", "OK")
 	r.must(two.Start())
@@ -112,5 +113,5 @@ func TestShardIsDown(t *testing.T) {
 func TestOwnLinesAreNoUsers(t *testing.T) {
 	t.Parallel()
 	r, one, _ := twoShards(t)
-	r.dialogue(one).says("ACL DELUSER ^shards ^members ^seen", "0", "GET b", "2")
+	r.dial(one).Match(`ACL DELUSER " shards" " members" " seen"`, "0", "GET b", "2")
 }

@@ -11,22 +11,22 @@ func TestForwardingRefusals(t *testing.T) {
 	t.Parallel()
 	r, one, two := twoShards(t)
 	const sha = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"
-	r.dialogue(one).says(
-		"EVAL return^1 1 b", "1", "SCRIPT EXISTS "+sha, "<0>", // only one shard has it
-		"EVAL return^1 1 a", "1", "SCRIPT EXISTS "+sha+" none", "<1 0>",
+	r.dial(one).Match(
+		`EVAL "return 1" 1 b`, "1", "SCRIPT EXISTS "+sha, "<0>", // only one shard has it
+		`EVAL "return 1" 1 a`, "1", "SCRIPT EXISTS "+sha+" none", "<1 0>",
 		"SCAN 8796093022208", "ERR invalid cursor", "SCAN 0 COUNT 0", "ERR syntax error", "FLUSHALL NOW", "ERR syntax error",
 		"MULTI", "OK", "FLUSHALL", "ERR .*forwarded.*", "FUNCTION FLUSH", "ERR functions cannot.*", "EXEC", "EXECABORT.*",
 		"DBSIZE", "2", "ACL SETUSER ada on nopass ~* +@all -function", "OK",
 	)
 	r.untilContains(two, "ada", "ACL", "USERS")
-	r.dialogue(two).says("AUTH ada x", "OK", "FUNCTION FLUSH", "NOPERM.*")
+	r.dial(two).Match("AUTH ada x", "OK", "FUNCTION FLUSH", "NOPERM.*")
 }
 
 func TestCachesAreFlushedWhenSlotsLeave(t *testing.T) {
 	t.Parallel()
 	r, one, two := twoShards(t, "--cluster-enabled", "yes")
-	cache := r.dialogue(two)
-	cache.says("HELLO 3", ".*", "CLIENT TRACKING ON", "OK", "GET {b}missing", "nil") // the move removes no such key
+	cache := r.dial(two)
+	cache.Match("HELLO 3", ".*", "CLIENT TRACKING ON", "OK", "GET {b}missing", "nil") // the move removes no such key
 	r.moveTo(one, "3300")
 	cache.Deadline(time.Now().Add(talk.Timeout))
 	cache.ExpectPlain("invalidate")
@@ -36,8 +36,8 @@ func TestCachesAreFlushedWhenSlotsLeave(t *testing.T) {
 func TestEarlierTrackingClientIsNotForwarded(t *testing.T) {
 	t.Parallel()
 	r, other := form(t, 1), form(t, 1)
-	cache := r.dialogue(r.Nodes[0])
-	cache.says("CLIENT TRACKING ON", "OK", "RAFT SHARD STOP", "ERR this group is no shard.*")
+	cache := r.dial(r.Nodes[0])
+	cache.Match("CLIENT TRACKING ON", "OK", "RAFT SHARD STOP", "ERR this group is no shard.*")
 	r.expect(r.Nodes[0], "OK", "RAFT", "SHARD", "ADD", other.Nodes[0].Addr())
-	cache.says("GET a", "ERR CLIENT TRACKING needs.*", "CLIENT TRACKING OFF", "OK", "GET a", "nil")
+	cache.Match("GET a", "ERR CLIENT TRACKING needs.*", "CLIENT TRACKING OFF", "OK", "GET a", "nil")
 }

@@ -5,6 +5,8 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // Shards is RAFT SHARD LIST.
@@ -18,7 +20,7 @@ func (n *Node) Shards() (list []map[string]string, err error) {
 
 // AwaitShards returns when the node's cluster has this many shards, and no slots move.
 func (n *Node) AwaitShards(count int) error {
-	return until(n.rig.Timeout, func() error {
+	return process.Until(n.rig.Timeout, func() error {
 		list, err := n.Shards()
 		if err == nil && (len(list) != count || slices.ContainsFunc(list, func(s map[string]string) bool { return s["state"] != "ok" })) {
 			err = fmt.Errorf("%s lists %v, want %d shards at rest", n.Name, list, count)

@@ -18,7 +18,7 @@ func TestMemberThatGetsNoEntries(t *testing.T) {
 	cutOff.Kill()
 	r.must(cutOff.Launch("--cluster-announce-bus-port", strconv.Itoa(closed)))
 	awaitAlarms := func(stalled bool) {
-		r.must(until(r.Timeout, func() error {
+		r.must(process.Until(r.Timeout, func() error {
 			_, _ = r.Nodes[0].Do("INCR", "writes") // it fails during an election
 			alarms, err := r.Nodes[0].Do("RAFT", "ALARM", "LIST")
 			if err != nil || strings.Contains(alarms.String(), "STALLED") != stalled {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -17,7 +18,7 @@ func TestRoles(t *testing.T) {
 		leader, err := r.Leader()
 		r.must(err)
 		for _, n := range r.Nodes {
-			r.must(until(startMax, func() error { return rolesOf(n, leader) }))
+			r.must(process.Until(startMax, func() error { return rolesOf(n, leader) }))
 		}
 		r.waits()
 		r.expect(leader, "OK", "RAFT", "TRANSFER")
@@ -46,7 +47,7 @@ func TestPromotion(t *testing.T) {
 		if len(done.Elems) != 2 || done.Elems[0].Text != "OK" {
 			t.Fatalf("EXEC of %s = %s, want OK first", n.Name, done)
 		}
-		r.must(until(startMax, func() error { return rolesOf(n, n) }))
+		r.must(process.Until(startMax, func() error { return rolesOf(n, n) }))
 	}
 }
 
@@ -104,7 +105,7 @@ func TestConfigEverywhere(t *testing.T) {
 	r := form(t, 3)
 	r.expect(r.Nodes[1], "OK", "CONFIG", "SET", "history-max-age", "5s")
 	for _, n := range r.Nodes {
-		r.must(until(startMax, func() error {
+		r.must(process.Until(startMax, func() error {
 			reply, err := n.Do("CONFIG", "GET", "history-max-age")
 			if err == nil && (len(reply.Elems) != 2 || !strings.HasPrefix(reply.Elems[1].Text, "5")) {
 				err = fmt.Errorf("%s has %s", n.Name, reply)

@@ -2,7 +2,6 @@ package corpus
 
 import (
 	"errors"
-	"fmt"
 	"net"
 	"strconv"
 	"strings"
@@ -13,17 +12,13 @@ import (
 // Client is an Executor on one connection to a server.
 type Client struct{ conn *wire.Conn }
 
-// Dial connects to a server's address ("tcp" or "unix") and deletes all its keys.
+// Dial connects to a server's address ("tcp" or "unix").
 func Dial(network, address string) (*Client, error) {
 	conn, err := net.Dial(network, address)
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{wire.New(conn)}
-	if got, err := c.Do([]string{"FLUSHALL"}); err != nil || got != "OK" {
-		return nil, errors.Join(fmt.Errorf("FLUSHALL: %s", got), err, conn.Close())
-	}
-	return c, nil
+	return &Client{wire.New(conn)}, nil
 }
 
 // Close closes the connection.

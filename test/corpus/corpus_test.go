@@ -66,6 +66,9 @@ func TestRealRedis(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer c.Close()
+			if got, err := c.Do([]string{"FLUSHALL"}); got != "OK" {
+				t.Fatalf("FLUSHALL = %s, %v", got, err)
+			}
 			run(t, path, redisClient{c})
 		})
 	}

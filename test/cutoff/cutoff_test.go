@@ -61,7 +61,7 @@ func untilReply(t *testing.T, n *cluster.Node, commands, want string) {
 
 // send pipelines commands that are separated by semicolons. The result waits for the last reply.
 func send(t *testing.T, n *cluster.Node, commands string) func() string {
-	c, lines := talk.DialWire(t, n.Addr()), strings.Split(commands, ";")
+	c, lines := talk.Dial(t, n.Addr()), strings.Split(commands, ";")
 	for _, line := range lines {
 		c.Send(strings.Fields(line)...)
 	}
@@ -100,7 +100,7 @@ func TestReadsAfterLeaseHasExpired(t *testing.T) {
 	n := nodes[1]
 	untilReply(t, n, "SET b old", "OK")
 	untilReply(t, n, "INFO raft", "read_lease:1")
-	cache := talk.DialWire(t, n.Addr())
+	cache := talk.Dial(t, n.Addr())
 	cache.Send("HELLO", "3")
 	cache.Next()
 	cache.Send("CLIENT", "TRACKING", "ON")
@@ -140,7 +140,7 @@ func TestTrackedReadWaitsUnderLease(t *testing.T) {
 	untilReply(t, leader, "MSET a old b other", "OK")
 	untilReply(t, reader, "INFO raft", "read_lease:1")
 	untilReply(t, nodes[2], "INFO raft", "read_lease:1")
-	cache := talk.DialWire(t, reader.Addr())
+	cache := talk.Dial(t, reader.Addr())
 	cache.Send("CLIENT", "TRACKING", "ON")
 	cache.Send("GET", "a")
 	cache.Expect("+ OK", "$ old")
@@ -148,7 +148,7 @@ func TestTrackedReadWaitsUnderLease(t *testing.T) {
 	nodes[2].Pause()
 	before := lastIndex(leader)
 	send(t, leader, "SET a new")
-	talk.Until(t, "the follower has a new entry", func() bool { return lastIndex(reader) > before })
+	process.Await(t, "the follower has a new entry", func() bool { return lastIndex(reader) > before })
 	leader.Pause()
 	cache.Send("GET", "b")
 	cache.Deadline(time.Now().Add(300 * time.Millisecond))

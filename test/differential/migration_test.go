@@ -121,20 +121,9 @@ func (s *endpoint) play(t *testing.T, script []step) {
 	}
 }
 
-func await(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for began := time.Now(); !done(); <-tick.C {
-		if time.Since(began) > replyMax {
-			t.Fatalf("%s takes too long", what)
-		}
-	}
-}
-
 func (p *pair) caughtUp(t *testing.T) {
 	t.Helper()
-	await(t, "following", func() bool {
+	process.Await(t, "following", func() bool {
 		here := p.endpoints[1]
 		if fault := here.info(t, "master_link_error"); fault != "" {
 			t.Fatal(fault)
@@ -152,7 +141,7 @@ func (p *pair) caughtUp(t *testing.T) {
 func (p *pair) startFromFiles(t *testing.T) {
 	t.Helper()
 	old, here := p.endpoints[0], p.endpoints[1]
-	await(t, "the rewrite", func() bool {
+	process.Await(t, "the rewrite", func() bool {
 		return old.info(t, "aof_rewrite_scheduled") == "0" && old.info(t, "aof_rewrite_in_progress") == "0"
 	})
 	here.srv.Kill()

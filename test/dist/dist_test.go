@@ -93,16 +93,8 @@ func (p *localNode) start(t *testing.T, program string) {
 
 func await(t *testing.T, what string, there func() error) {
 	t.Helper()
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(readyMax); ; <-tick.C {
-		err := there()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%s did not come about in time: %v", what, err)
-		}
+	if err := process.Until(readyMax, there); err != nil {
+		t.Fatalf("%s: %v", what, err)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
@@ -69,7 +70,7 @@ func replica(t *testing.T, history []request) (written, observed *cluster.Node) 
 	do(t, target, "REPLICAOF", source.Host, strconv.Itoa(source.Port))
 	c.sendAll(history[len(history)/2:])
 	revision := strconv.FormatInt(c.do("REVISION").Int, 10)
-	talk.Until(t, "the replica has caught up", func() bool { return info(t, target, "slave_repl_offset") == revision })
+	process.Await(t, "the replica has caught up", func() bool { return info(t, target, "slave_repl_offset") == revision })
 	return source, target
 }
 
@@ -86,7 +87,7 @@ func moved(t *testing.T, history []request) (written, observed *cluster.Node) {
 	clients[0].sendAll(history[:len(history)/2])
 	do(t, source, "RAFT", "SHARD", "MOVE", strconv.FormatInt(do(t, source, "CLUSTER", "KEYSLOT", tag).Int, 10), target.Addr())
 	for _, r := range history[len(history)/2:] {
-		talk.Until(t, "a shard takes the request", func() bool {
+		process.Await(t, "a shard takes the request", func() bool {
 			code, _, _ := strings.Cut(clients[0].send(r).Text, " ")
 			redirected := slices.Contains([]string{"MOVED", "TRYAGAIN", "EXECABORT"}, code)
 			if redirected {
@@ -95,7 +96,7 @@ func moved(t *testing.T, history []request) (written, observed *cluster.Node) {
 			return !redirected
 		})
 	}
-	talk.Until(t, "the slot has moved", func() bool { _, err := target.Do("EXISTS", tag); return err == nil })
+	process.Await(t, "the slot has moved", func() bool { _, err := target.Do("EXISTS", tag); return err == nil })
 	return target, target
 }
 
@@ -191,12 +192,12 @@ func info(t *testing.T, n *cluster.Node, field string) string {
 
 // client speaks RESP3, and collects the invalidations that come between its replies.
 type client struct {
-	*talk.Wire
+	*talk.Client
 	invalidated []string
 }
 
 func dial(t *testing.T, n *cluster.Node) *client {
-	c := &client{Wire: talk.DialWire(t, n.Addr())}
+	c := &client{Client: talk.Dial(t, n.Addr())}
 	c.do("HELLO", "3")
 	return c
 }

@@ -52,7 +52,7 @@ func TestClusterMigration(t *testing.T) {
 	must(t, err)
 	follows := func(wholly bool) {
 		for i, n := range rig.Nodes {
-			must(t, await(waitMax, func() error { return linked(n.Addr(), old[i].addr, wholly) }))
+			must(t, process.Until(waitMax, func() error { return linked(n.Addr(), old[i].addr, wholly) }))
 		}
 	}
 	follows(false)
@@ -103,7 +103,7 @@ func startRedisCluster(t *testing.T) (list []master) {
 		meet, list = []string{"CLUSTER", "MEET", "127.0.0.1", strconv.Itoa(port), strconv.Itoa(bus)}, append(list, master{c, s.Addr})
 	}
 	for _, m := range list {
-		must(t, await(waitMax, func() error {
+		must(t, process.Until(waitMax, func() error {
 			if r, err := m.Do("CLUSTER", "INFO"); !strings.Contains(r.Text, "cluster_state:ok") {
 				return fmt.Errorf("CLUSTER INFO = %s, %v", r.Text, err)
 			}

@@ -60,7 +60,7 @@ func TestMigration(t *testing.T) {
 	for i := range *kills {
 		must(t, caughtUp(rig, all, source.Addr, false))
 		written := all.total.Load()
-		must(t, await(waitMax, func() error {
+		must(t, process.Until(waitMax, func() error {
 			must(t, all.err())
 			if all.total.Load() < written+*between {
 				return fmt.Errorf("%d rounds were acknowledged after %d", all.total.Load(), written)
@@ -103,7 +103,7 @@ func TestMigration(t *testing.T) {
 
 // caughtUp waits until the group has a whole copy, and at the end all that the source has.
 func caughtUp(rig *cluster.Rig, all *writers, source string, wholly bool) error {
-	return await(waitMax, func() error {
+	return process.Until(waitMax, func() error {
 		if err := linked(rig.Nodes[0].Addr(), source, wholly); err != nil {
 			return fmt.Errorf("%w; %d rounds", err, all.total.Load())
 		}

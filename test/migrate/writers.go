@@ -19,7 +19,7 @@ import (
 
 const (
 	replyMax = 10 * time.Second
-	pause    = 20 * time.Millisecond // between two polls
+	pause    = 20 * time.Millisecond // between two attempts to connect
 )
 
 // writer counts with commands that show at once if one of them is applied twice, left out, or out
@@ -174,13 +174,4 @@ func (w *writer) check(c *wire.Conn) error {
 		}
 	}
 	return nil
-}
-
-// await polls until there is no error, or the time is up.
-func await(within time.Duration, look func() error) error {
-	for end := time.Now().Add(within); ; time.Sleep(pause) {
-		if err := look(); err == nil || time.Now().After(end) {
-			return err
-		}
-	}
 }

@@ -31,7 +31,7 @@ const (
 	portLast       = 22700
 	raftPortOffset = 10000
 
-	untilPause = 20 * time.Millisecond // between two calls by Until
+	untilPause = 20 * time.Millisecond // at most, between two calls by Until
 
 	// parallel is how many tests that call t.Parallel run at once. They mostly wait for disks and
 	// for other nodes, so there are more of them than CPUs.
@@ -308,7 +308,8 @@ func Until(max time.Duration, condition func() error) error {
 	tick := time.NewTicker(untilPause)
 	defer tick.Stop()
 	end := time.Now().Add(max)
-	for {
+	for pause := time.Millisecond; ; pause = min(pause+time.Millisecond, untilPause) {
+		tick.Reset(pause)
 		err := condition()
 		if err == nil {
 			return nil

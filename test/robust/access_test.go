@@ -14,7 +14,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/test/certs"
 	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 func dialTLS(t *testing.T, port int, config *tls.Config) *tls.Conn {
@@ -38,10 +38,10 @@ func TestTLS(t *testing.T) {
 		"--client-output-buffer-limit", "normal 8mb 0 0")
 	config := &tls.Config{RootCAs: id.By.Pool}
 	conn := dialTLS(t, port, config)
-	c := &client{wire.New(conn), t}
-	c.want("PONG", "PING")
+	c := talk.New(t, conn)
+	c.Want("PING", "PONG")
 	big := strings.Repeat("0123456789abcdef", 64<<10) // 1 MB
-	c.want("OK", "SET", "big", big)
+	c.MustDo(t, "SET", "big", big)
 	if r, err := c.Do("GET", "big"); err != nil || r.Text != big {
 		t.Errorf("GET of 1 MB: %d bytes, %v", len(r.Text), err)
 	}
@@ -78,9 +78,9 @@ func TestTLS(t *testing.T) {
 		deaf := dialTLS(t, port, config)
 		deaf.NetConn().(*net.TCPConn).SetReadBuffer(4096)
 		send(deaf, strings.Repeat(bulk("GET", "big"), 200))
-		plain := dial(t, srv.Addr)
+		plain := talk.Dial(t, srv.Addr)
 		address := " addr=" + deaf.LocalAddr().String()
-		until(t, "disconnected", func() bool { c.want("PONG", "PING"); return !strings.Contains(clients(plain), address) })
+		process.Await(t, "disconnected", func() bool { c.Want("PING", "PONG"); return !strings.Contains(clients(plain), address) })
 		silent.Close()
 	})
 	t.Run("quit", func(t *testing.T) {
@@ -94,7 +94,7 @@ func TestTLS(t *testing.T) {
 		conn := raw(t, fmt.Sprint("127.0.0.1:", port))
 		send(conn, bulk("SET", "a", "2"))
 		rest(t, conn)
-		c.want(`"1"`, "GET", "a")
+		c.Want("GET a", `"1"`)
 	})
 	t.Run("come and go", func(t *testing.T) {
 		before := descriptors(t, srv)
@@ -113,7 +113,7 @@ func TestTLS(t *testing.T) {
 			})
 		}
 		all.Wait()
-		until(t, "all descriptors closed", func() bool { return descriptors(t, srv) <= before })
+		process.Await(t, "all descriptors closed", func() bool { return descriptors(t, srv) <= before })
 	})
 }
 
@@ -123,13 +123,13 @@ func TestTLSClients(t *testing.T) {
 	id, other, port := certs.NewAuthority(t).Issue(t, "127.0.0.1"), certs.NewAuthority(t).Issue(t, "127.0.0.1"), process.MustPort(t)
 	start(t, "", "--tls-port", fmt.Sprint(port), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-ca-cert-file",
 		id.By.File)
-	with := &client{wire.New(dialTLS(t, port, &tls.Config{RootCAs: id.By.Pool, Certificates: []tls.Certificate{id.Pair}})), t}
-	with.want("PONG", "PING")
+	with := talk.New(t, dialTLS(t, port, &tls.Config{RootCAs: id.By.Pool, Certificates: []tls.Certificate{id.Pair}}))
+	with.Want("PING", "PONG")
 	byDir := process.MustPort(t)
 	start(t, "", "--tls-port", fmt.Sprint(byDir), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-ca-cert-dir",
 		filepath.Dir(id.By.File), "--tls-protocols", "TLSv1.3")
-	with = &client{wire.New(dialTLS(t, byDir, &tls.Config{RootCAs: id.By.Pool, Certificates: []tls.Certificate{id.Pair}})), t}
-	with.want("PONG", "PING")
+	with = talk.New(t, dialTLS(t, byDir, &tls.Config{RootCAs: id.By.Pool, Certificates: []tls.Certificate{id.Pair}}))
+	with.Want("PING", "PONG")
 	if _, err := tls.Dial("tcp", fmt.Sprint("127.0.0.1:", byDir),
 		&tls.Config{RootCAs: id.By.Pool, Certificates: []tls.Certificate{id.Pair}, MaxVersion: tls.VersionTLS12}); err == nil {
 		t.Error("TLSv1.2 was spoken where tls-protocols says TLSv1.3")
@@ -182,8 +182,8 @@ func TestTLSSessions(t *testing.T) {
 		resumed := false
 		for range 2 {
 			conn := dialTLS(t, port, config)
-			c := &client{wire.New(conn), t}
-			c.want("PONG", "PING") // the ticket arrives before the reply
+			c := talk.New(t, conn)
+			c.Want("PING", "PONG") // the ticket arrives before the reply
 			resumed = conn.ConnectionState().DidResume
 			conn.Close()
 		}
@@ -209,9 +209,9 @@ func TestUnixSocket(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "s")
 	srv := start(t, "", "--unixsocket", path, "--unixsocketperm", "700", "--requirepass", "")
-	c := &client{wire.New(dialUnix(t, path)), t}
+	c := talk.New(t, dialUnix(t, path))
 	value := strings.Repeat("x", 1<<20)
-	c.want("OK", "SET", "a", value)
+	c.MustDo(t, "SET", "a", value)
 	if r, err := c.Do("GET", "a"); err != nil || r.Text != value {
 		t.Errorf("%d bytes, %v", len(r.Text), err)
 	}
@@ -263,33 +263,34 @@ func TestProtectedMode(t *testing.T) {
 		!strings.HasPrefix(got, "-DENIED Redoubt is running in protected mode") || strings.Count(got, "\r\n") != 1 {
 		t.Errorf("a stranger was told %q", got)
 	}
-	local := dial(t, srv.Addr)
-	local.want("OK", "SET", "a", "1")
-	local.want("OK", "CONFIG", "SET", "protected-mode", "no")
-	dial(t, fmt.Sprint(address, ":", srv.Port)).want(`"1"`, "GET", "a")
-	local.want("OK", "CONFIG", "SET", "protected-mode", "yes")
-	local.want("OK", "CONFIG", "SET", "requirepass", "secret")
-	stranger := dial(t, fmt.Sprint(address, ":", srv.Port))
-	stranger.want("(error) NOAUTH Authentication required.", "GET", "a")
-	stranger.want("OK", "AUTH", "secret")
-	stranger.want(`"1"`, "GET", "a")
+	local := talk.Dial(t, srv.Addr)
+	local.Want("SET a 1", "OK")
+	local.Want("CONFIG SET protected-mode no", "OK")
+	talk.Dial(t, fmt.Sprint(address, ":", srv.Port)).Want("GET a", `"1"`)
+	local.Want("CONFIG SET protected-mode yes", "OK")
+	local.Want("CONFIG SET requirepass secret", "OK")
+	stranger := talk.Dial(t, fmt.Sprint(address, ":", srv.Port))
+	stranger.Want("GET a", "(error) NOAUTH Authentication required.")
+	stranger.Want("AUTH secret", "OK")
+	stranger.Want("GET a", `"1"`)
 }
 
 // TestPasswords tries every way to log in, with and without the right password.
 func TestPasswords(t *testing.T) {
 	t.Parallel()
 	srv := start(t, "", "--requirepass", "secret")
-	c := dial(t, srv.Addr)
+	c := talk.Dial(t, srv.Addr)
 	const noAuth, wrong = "(error) NOAUTH Authentication required.", "(error) WRONGPASS invalid username-password pair or user is disabled."
-	c.want(noAuth, "GET", "a")
-	c.want(noAuth, "PING")
-	c.want(noAuth, "SHUTDOWN")
-	c.want(noAuth, "MULTI")
-	c.want(wrong, "AUTH", "default", "secre")
-	c.want(wrong, "AUTH", "someone", "secret")
-	c.want(wrong, "HELLO", "3", "AUTH", "default", "no")
-	c.want("(error) NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> "+
-		"option can be used to authenticate the client and select the RESP protocol version at the same time", "HELLO", "3")
+	c.Want("GET a", noAuth)
+	c.Want("PING", noAuth)
+	c.Want("SHUTDOWN", noAuth)
+	c.Want("MULTI", noAuth)
+	c.Want("AUTH default secre", wrong)
+	c.Want("AUTH someone secret", wrong)
+	c.Want("HELLO 3 AUTH default no", wrong)
+	c.Want("HELLO 3",
+		"(error) NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> "+
+			"option can be used to authenticate the client and select the RESP protocol version at the same time")
 	conn := raw(t, srv.Addr)
 	send(conn, "*100\r\n")
 	if got := rest(t, conn); got != "-ERR Protocol error: unauthenticated multibulk length\r\n" {
@@ -303,14 +304,14 @@ func TestPasswords(t *testing.T) {
 	if r, err := c.Do("HELLO", "3", "AUTH", "default", "secret"); err != nil || r.Kind != '%' {
 		t.Errorf("HELLO 3 AUTH = %s, %v", r, err)
 	}
-	c.want("OK", "SET", "a", "1")
-	c.want("RESET", "RESET")
+	c.Want("SET a 1", "OK")
+	c.Want("RESET", "RESET")
 }
 
 // TestRESP3 checks the replies that differ from RESP2.
 func TestRESP3(t *testing.T) {
 	t.Parallel()
-	c := dial(t, start(t, "").Addr)
+	c := talk.Dial(t, start(t, "").Addr)
 	kind := func(want byte, args ...string) {
 		t.Helper()
 		if r, err := c.Do(args...); err != nil || r.Kind != want {
@@ -323,16 +324,16 @@ func TestRESP3(t *testing.T) {
 	kind('_', "GET", "none")
 	kind('%', "CONFIG", "GET", "port")
 	kind('=', "LOLWUT")
-	c.want("OK", "MULTI")
-	c.want("QUEUED", "GET", "none")
+	c.Want("MULTI", "OK")
+	c.Want("GET none", "QUEUED")
 	if r, err := c.Do("EXEC"); err != nil || len(r.Elems) != 1 || r.Elems[0].Kind != '_' {
 		t.Errorf("EXEC = %s, %v", r, err)
 	}
-	c.want("OK", "WATCH", "a")
-	c.want("OK", "SET", "a", "1")
-	c.want("OK", "MULTI")
+	c.Want("WATCH a", "OK")
+	c.Want("SET a 1", "OK")
+	c.Want("MULTI", "OK")
 	kind('_', "EXEC")
-	c.want("(error) NOPROTO unsupported protocol version", "HELLO", "4")
+	c.Want("HELLO 4", "(error) NOPROTO unsupported protocol version")
 	kind('*', "HELLO", "2")
 	kind('$', "GET", "none")
 }

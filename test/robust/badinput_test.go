@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -56,8 +58,8 @@ func TestProtocolErrors(t *testing.T) {
 func TestHalfACommand(t *testing.T) {
 	t.Parallel()
 	srv := start(t, "")
-	c := dial(t, srv.Addr)
-	c.want("OK", "SET", "a", "1")
+	c := talk.Dial(t, srv.Addr)
+	c.Want("SET a 1", "OK")
 	whole := bulk("SET", "a", strings.Repeat("2", 100))
 	before := descriptors(t, srv)
 	for cut := 1; cut < len(whole); cut++ {
@@ -65,8 +67,8 @@ func TestHalfACommand(t *testing.T) {
 		send(conn, whole[:cut])
 		conn.Close()
 	}
-	until(t, "all descriptors closed", func() bool { return descriptors(t, srv) <= before })
-	c.want(`"1"`, "GET", "a")
+	process.Await(t, "all descriptors closed", func() bool { return descriptors(t, srv) <= before })
+	c.Want("GET a", `"1"`)
 }
 
 // TestQueryBufferLimit: a command that never ends is cut off.
@@ -82,7 +84,7 @@ func TestQueryBufferLimit(t *testing.T) {
 	if worst := stop(); worst > stallMax {
 		t.Errorf("a neighbour waited %s", worst)
 	}
-	dial(t, srv.Addr).want("PONG", "PING")
+	talk.Dial(t, srv.Addr).Want("PING", "PONG")
 }
 
 // TestRandomBytes sends random input that resembles the protocol, on many connections.
@@ -115,7 +117,7 @@ func TestRandomBytes(t *testing.T) {
 	if worst := stop(); worst > stallMax {
 		t.Errorf("a neighbour waited %s", worst)
 	}
-	dial(t, srv.Addr).want("PONG", "PING")
+	talk.Dial(t, srv.Addr).Want("PING", "PONG")
 }
 
 // garbage returns a mix of noise, pieces of the protocol and commands with strange arguments.
@@ -153,14 +155,14 @@ func garbage(rng *rand.Rand) []byte {
 func TestClientThatNeverReads(t *testing.T) {
 	t.Parallel()
 	srv := start(t, "")
-	c := dial(t, srv.Addr)
-	c.want("OK", "CONFIG", "SET", "client-output-buffer-limit", "normal 8mb 0 0")
-	c.want("OK", "SET", "big", strings.Repeat("x", 1<<20))
+	c := talk.Dial(t, srv.Addr)
+	c.Want("CONFIG SET client-output-buffer-limit 'normal 8mb 0 0'", "OK")
+	c.MustDo(t, "SET", "big", strings.Repeat("x", 1<<20))
 	for _, first := range []string{"", bulk("SET", "small", "1")} { // only reads, and reads after a write
 		stop := neighbour(t, srv)
 		conn := nonReadingConn(t, srv.Addr)
 		send(conn, first+strings.Repeat(bulk("GET", "big"), 1000))
-		until(t, "the client is disconnected", func() bool { return !strings.Contains(clients(c), conn.LocalAddr().String()) })
+		process.Await(t, "the client is disconnected", func() bool { return !strings.Contains(clients(c), conn.LocalAddr().String()) })
 		if worst := stop(); worst > stallMax {
 			t.Errorf("a neighbour waited %s", worst)
 		}
@@ -171,10 +173,10 @@ func TestClientThatNeverReads(t *testing.T) {
 	}
 }
 
-func clients(c *client) string {
+func clients(c *talk.Client) string {
 	r, err := c.Do("CLIENT", "LIST")
 	if err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
 	return r.Text
 }
@@ -184,12 +186,12 @@ func clients(c *client) string {
 func TestSoftOutputLimit(t *testing.T) {
 	t.Parallel()
 	srv := start(t, "", "--client-output-buffer-limit", "normal 0 1mb 1")
-	c := dial(t, srv.Addr)
-	c.want("OK", "SET", "big", strings.Repeat("x", 1<<20))
+	c := talk.Dial(t, srv.Addr)
+	c.MustDo(t, "SET", "big", strings.Repeat("x", 1<<20))
 	conn := nonReadingConn(t, srv.Addr)
 	began := time.Now()
 	send(conn, strings.Repeat(bulk("GET", "big"), 20))
-	until(t, "the client is disconnected", func() bool { return !strings.Contains(clients(c), conn.LocalAddr().String()) })
+	process.Await(t, "the client is disconnected", func() bool { return !strings.Contains(clients(c), conn.LocalAddr().String()) })
 	if took := time.Since(began); took < time.Second {
 		t.Errorf("disconnected after %s, want a second at least", took)
 	}
@@ -210,11 +212,11 @@ func TestNonReadingClientWithoutLimit(t *testing.T) {
 	t.Parallel()
 	const asked, size = 400, 1 << 20
 	srv := start(t, "")
-	c := dial(t, srv.Addr)
-	c.want("OK", "SET", "big", strings.Repeat("x", size))
+	c := talk.Dial(t, srv.Addr)
+	c.MustDo(t, "SET", "big", strings.Repeat("x", size))
 	conn := raw(t, srv.Addr)
 	send(conn, strings.Repeat(bulk("GET", "big"), asked)+bulk("INCR", "last"))
-	until(t, "replies that wait", func() bool { return waitingFor(c, conn) > 12<<20 })
+	process.Await(t, "replies that wait", func() bool { return waitingFor(c, conn) > 12<<20 })
 	stop := neighbour(t, srv)
 	want := int64(asked*(size+len("$1048576\r\n\r\n")) + len(":1\r\n"))
 	if n, err := io.CopyN(io.Discard, conn, want); err != nil {
@@ -226,11 +228,11 @@ func TestNonReadingClientWithoutLimit(t *testing.T) {
 	if peak := srv.PeakRSS(); peak > memoryMax {
 		t.Errorf("the server took %d MB", peak>>20)
 	}
-	c.want(`"1"`, "GET", "last")
+	c.Want("GET last", `"1"`)
 }
 
 // waitingFor returns how many bytes of replies a client has not read yet, by CLIENT LIST.
-func waitingFor(c *client, conn net.Conn) (bytes int64) {
+func waitingFor(c *talk.Client, conn net.Conn) (bytes int64) {
 	for text := range strings.Lines(clients(c)) {
 		if _, rest, ok := strings.Cut(text, " omem="); ok && strings.Contains(text, " addr="+conn.LocalAddr().String()) {
 			fmt.Sscan(rest, &bytes)
@@ -268,15 +270,15 @@ func TestPipelineWithoutReading(t *testing.T) {
 	if peak := srv.PeakRSS(); peak > memoryMax {
 		t.Errorf("the server took %d MB", peak>>20)
 	}
-	dial(t, srv.Addr).want("(integer) 1000", "DBSIZE")
+	talk.Dial(t, srv.Addr).Want("DBSIZE", "(integer) 1000")
 }
 
 // TestComeAndGo connects and disconnects in every way, and checks that nothing is left behind.
 func TestComeAndGo(t *testing.T) {
 	t.Parallel()
 	srv := start(t, "")
-	c := dial(t, srv.Addr)
-	c.want("OK", "SET", "a", "1")
+	c := talk.Dial(t, srv.Addr)
+	c.Want("SET a 1", "OK")
 	before := descriptors(t, srv)
 	var all sync.WaitGroup
 	for worker := range 8 {
@@ -303,18 +305,18 @@ func TestComeAndGo(t *testing.T) {
 		})
 	}
 	all.Wait()
-	until(t, "all descriptors closed", func() bool { return descriptors(t, srv) <= before })
-	until(t, "all sessions gone", func() bool { return strings.Count(clients(c), "\n") == 1 })
+	process.Await(t, "all descriptors closed", func() bool { return descriptors(t, srv) <= before })
+	process.Await(t, "all sessions gone", func() bool { return strings.Count(clients(c), "\n") == 1 })
 }
 
 // TestMaxClients: one client too many gets an error.
 func TestMaxClients(t *testing.T) {
 	t.Parallel()
 	srv := start(t, "", "--maxclients", "3")
-	var connected []*client
+	var connected []*talk.Client
 	for range 3 {
-		c := dial(t, srv.Addr)
-		c.want("PONG", "PING")
+		c := talk.Dial(t, srv.Addr)
+		c.Want("PING", "PONG")
 		connected = append(connected, c)
 	}
 	conn := raw(t, srv.Addr)
@@ -322,7 +324,7 @@ func TestMaxClients(t *testing.T) {
 		t.Errorf("one too many was told %q", got)
 	}
 	connected[0].Close()
-	until(t, "room for another", func() bool {
+	process.Await(t, "room for another", func() bool {
 		c, err := wire.Dial(srv.Addr, replyMax)
 		if err != nil {
 			return false
@@ -338,7 +340,7 @@ func TestTimeout(t *testing.T) {
 	t.Parallel()
 	srv := start(t, "", "--timeout", "1")
 	silent := raw(t, srv.Addr)
-	busy := dial(t, srv.Addr)
+	busy := talk.Dial(t, srv.Addr)
 	gone := make(chan string, 1)
 	go func() { b, _ := io.ReadAll(silent); gone <- string(b) }()
 	tick := time.NewTicker(100 * time.Millisecond)
@@ -348,10 +350,10 @@ func TestTimeout(t *testing.T) {
 		case <-gone:
 			done = true
 		case <-tick.C:
-			busy.want("PONG", "PING")
+			busy.Want("PING", "PONG")
 		}
 	}
-	busy.want("PONG", "PING")
+	busy.Want("PING", "PONG")
 }
 
 // TestHalfClose: a client that sends and then closes its sending side, as printf in a pipe does,
@@ -396,7 +398,7 @@ func TestQuitAfterALargeReply(t *testing.T) {
 	t.Parallel()
 	srv := start(t, "", "--write-timeout", "60000") // a busy disk takes a while for so much
 	const size = 32 << 20
-	dial(t, srv.Addr).want("OK", "SET", "big", strings.Repeat("x", size))
+	talk.Dial(t, srv.Addr).MustDo(t, "SET", "big", strings.Repeat("x", size))
 	for _, last := range []string{"QUIT\r\n", "*x\r\n"} {
 		conn := raw(t, srv.Addr)
 		send(conn, "GET big\r\n"+last)

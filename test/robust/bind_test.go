@@ -11,6 +11,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/test/certs"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -42,8 +43,8 @@ func TestTLSOnEveryAddress(t *testing.T) {
 			continue
 		}
 		conn.SetDeadline(time.Now().Add(replyMax))
-		c := &client{wire.New(conn), t}
-		c.want("PONG", "PING")
+		c := talk.New(t, conn)
+		c.Want("PING", "PONG")
 		c.Close()
 	}
 }

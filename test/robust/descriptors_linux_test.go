@@ -10,6 +10,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/test/certs"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // TestDescriptorsUsedUp: clients, and connections to the other ports, take all descriptors that
@@ -23,11 +24,11 @@ func TestDescriptorsUsedUp(t *testing.T) {
 	id, secure, metrics := certs.NewAuthority(t).Issue(t, "127.0.0.1"), process.MustPort(t), process.MustPort(t)
 	srv := process.MustStart(t, limited, process.MustPort(t), t.TempDir(), "--metrics-port", fmt.Sprint(metrics),
 		"--tls-port", fmt.Sprint(secure), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-auth-clients", "no")
-	c := dial(t, srv.Addr)
-	c.want(`["maxclients" "320"]`, "CONFIG", "GET", "maxclients")
-	c.want("(error) ERR CONFIG SET failed (possibly related to argument 'maxclients') - The operating system is not able to handle the "+
-		"specified number of clients, try with 320",
-		"CONFIG", "SET", "maxclients", "321")
+	c := talk.Dial(t, srv.Addr)
+	c.Match("CONFIG GET maxclients", "<maxclients 320>")
+	c.Want("CONFIG SET maxclients 321",
+		"(error) ERR CONFIG SET failed (possibly related to argument 'maxclients') - The operating system is not able to handle the "+
+			"specified number of clients, try with 320")
 	if !strings.Contains(srv.Tail(), "maxclients=320") {
 		t.Errorf("the log does not name the limit:\n%s", srv.Tail())
 	}
@@ -42,7 +43,7 @@ func TestDescriptorsUsedUp(t *testing.T) {
 		}
 		c.Deadline(time.Now().Add(startMax))
 		for i := range 200 { // enough for the store to write files
-			c.want("OK", "SET", fmt.Sprint("k", i), value)
+			c.MustDo(t, "SET", fmt.Sprint("k", i), value)
 		}
 	}
 	if said := srv.Tail(); strings.Contains(said, "too many open files") {

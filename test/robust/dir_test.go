@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // used makes a directory with data: flushed rows, and a log with later writes.
@@ -19,7 +20,7 @@ func used(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	srv := start(t, dir)
-	c := dial(t, srv.Addr)
+	c := talk.Dial(t, srv.Addr)
 	for i := range 200 {
 		c.Append("SET", fmt.Sprint("k", i), strings.Repeat("x", 2000))
 	}
@@ -35,7 +36,7 @@ func used(t *testing.T) string {
 		t.Fatal(err)
 	}
 	srv = start(t, dir)
-	dial(t, srv.Addr).want("OK", "SET", "last", "1")
+	talk.Dial(t, srv.Addr).Want("SET last 1", "OK")
 	srv.Kill()
 	return dir
 }
@@ -57,7 +58,7 @@ func TestDirectoryTakenAway(t *testing.T) {
 				t.Fatal(err)
 			}
 			srv := start(t, dir)
-			dial(t, srv.Addr).want("OK", "SET", "a", "1")
+			talk.Dial(t, srv.Addr).Want("SET a 1", "OK")
 			if err := take(dir); err != nil {
 				t.Fatal(err)
 			}
@@ -87,11 +88,11 @@ func TestAnotherNameAndPort(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	srv := start(t, dir)
-	dial(t, srv.Addr).want("(integer) 1", "INCR", "starts")
+	talk.Dial(t, srv.Addr).Want("INCR starts", "(integer) 1")
 	srv.Kill()
 	srv = start(t, dir, "--raft-port", fmt.Sprint(process.MustPort(t)), "--bind", "127.0.0.1 127.0.0.2")
-	dial(t, srv.Addr).want("(integer) 2", "INCR", "starts")
-	dial(t, fmt.Sprint("127.0.0.2:", srv.Port)).want("(integer) 3", "INCR", "starts")
+	talk.Dial(t, srv.Addr).Want("INCR starts", "(integer) 2")
+	talk.Dial(t, fmt.Sprint("127.0.0.2:", srv.Port)).Want("INCR starts", "(integer) 3")
 	srv.Kill()
 	elsewhere := make(chan struct{})
 	go func() {
@@ -109,7 +110,7 @@ func TestAnotherNameAndPort(t *testing.T) {
 	<-elsewhere
 	defer srv.Kill()
 	if !t.Failed() && alive(srv) {
-		dial(t, srv.Addr).want("(integer) 4", "INCR", "starts")
+		talk.Dial(t, srv.Addr).Want("INCR starts", "(integer) 4")
 	}
 }
 
@@ -180,7 +181,7 @@ func TestRedundantFilesAreRebuilt(t *testing.T) {
 			t.Run(name+" is "+how, func(t *testing.T) {
 				dir := copied(t, whole)
 				damage(filepath.Join(dir, name))
-				dial(t, start(t, dir).Addr).want(`"1"`, "GET", "last")
+				talk.Dial(t, start(t, dir).Addr).Want("GET last", `"1"`)
 			})
 		}
 	}
@@ -243,9 +244,9 @@ func TestDataFromTheLog(t *testing.T) {
 	t.Parallel()
 	dir := used(t)
 	remove(t, filepath.Join(dir, "data"))
-	c := dial(t, start(t, dir).Addr)
-	c.want("(integer) 201", "DBSIZE")
-	c.want(`"1"`, "GET", "last")
+	c := talk.Dial(t, start(t, dir).Addr)
+	c.Want("DBSIZE", "(integer) 201")
+	c.Want("GET last", `"1"`)
 }
 
 // TestNoPermission: for a directory that cannot be written, the error names the remedy.

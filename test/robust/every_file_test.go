@@ -11,6 +11,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/test/damage"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -33,16 +34,16 @@ func inThreeRounds(t *testing.T, kill bool, args []string) string {
 	dir := t.TempDir()
 	for round := range 3 {
 		srv := start(t, dir, args...)
-		c := dial(t, srv.Addr)
+		c := talk.Dial(t, srv.Addr)
 		if slices.Equal(args, cacheArgs()) {
 			// A new policy enables blob files at once. Maintenance may come too late.
-			c.want("OK", "CONFIG", "SET", "maxmemory-policy", "allkeys-random")
+			c.Want("CONFIG SET maxmemory-policy allkeys-random", "OK")
 		}
 		for key := round * keysPerRound; key < (round+1)*keysPerRound; key++ {
-			c.want("OK", "SET", fmt.Sprint(key), valueOf(key))
+			c.MustDo(t, "SET", fmt.Sprint(key), valueOf(key))
 		}
 		if round == 0 {
-			c.want("OK", "RAFT", "SNAPSHOT")
+			c.Want("RAFT SNAPSHOT", "OK")
 		}
 		if kill && round == 2 {
 			srv.Kill()
@@ -80,9 +81,9 @@ func TestEveryFileOfAMember(t *testing.T) {
 	first, second := inThreeRounds(t, false, args), t.TempDir()
 	a := start(t, first, args...)
 	b := start(t, second, "--join", a.Addr, "--ballast-size", "0")
-	c := dial(t, b.Addr)
-	c.want("(integer) 1", "DEL", "0")
-	c.want("OK", "SET", "0", valueOf(0))
+	c := talk.Dial(t, b.Addr)
+	c.Want("DEL 0", "(integer) 1")
+	c.MustDo(t, "SET", "0", valueOf(0))
 	a.Kill()
 	b.Kill()
 	damage.EachFile(t, second, func(t *testing.T, dir, name string) {
@@ -147,7 +148,7 @@ func TestBlobFiles(t *testing.T) {
 	t.Parallel()
 	intact := inThreeRounds(t, false, cacheArgs())
 	t.Run("counted after a restart", func(t *testing.T) {
-		r, err := dial(t, start(t, copied(t, intact), cacheArgs()...).Addr).Do("INFO", "everything")
+		r, err := talk.Dial(t, start(t, copied(t, intact), cacheArgs()...).Addr).Do("INFO", "everything")
 		if !regexp.MustCompile(`\ndisk_bytes:[4-9]\d{5}\r`).MatchString(r.Text) {
 			t.Errorf("the values take 405,000 bytes, but INFO has %s, %v", regexp.MustCompile(`\ndisk_bytes.*`).FindString(r.Text), err)
 		}
@@ -168,7 +169,7 @@ func TestBlobFiles(t *testing.T) {
 		dir := copied(t, intact)
 		srv := start(t, dir, noWarmUp...)
 		for round := range 3 {
-			dial(t, srv.Addr).Do("GET", fmt.Sprint(round*keysPerRound+1))
+			talk.Dial(t, srv.Addr).Do("GET", fmt.Sprint(round*keysPerRound+1))
 		}
 		eachFile(t, dir, "data", ".blob", truncate)
 		if readsAll(t, srv) {
@@ -181,10 +182,10 @@ func TestBlobFiles(t *testing.T) {
 		dir := copied(t, intact)
 		eachFile(t, dir, "data", ".blob", func(path string) { flip(t, path, 100) }) // in the first long value
 		srv := start(t, dir, noWarmUp...)
-		c := dial(t, srv.Addr)
+		c := talk.Dial(t, srv.Addr)
 		for key := range 3 * keysPerRound {
 			if key%keysPerRound != 1 {
-				c.want("(integer) 1", "DEL", fmt.Sprint(key))
+				c.Want("DEL "+fmt.Sprint(key), "(integer) 1")
 			}
 		}
 		revision, _ := c.Do("REVISION")

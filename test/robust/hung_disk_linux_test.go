@@ -11,6 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/redoubt-db/redoubt/test/need"
+	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 const (
@@ -45,10 +47,10 @@ func TestHungDisk(t *testing.T) {
 	srv := start(t, root.Name(), "--ballast-size", "0", "--free-space-reserve", "0", "--write-timeout", "300")
 	ioctl := func(request uint) error { return unix.IoctlSetPointerInt(int(root.Fd()), request, 0) }
 	defer ioctl(ioctlThaw) // otherwise the node could not be killed after a failure
-	writer, other := dial(t, srv.Addr), dial(t, srv.Addr)
+	writer, other := talk.Dial(t, srv.Addr), talk.Dial(t, srv.Addr)
 	writes := func() bool { r, _ := writer.Do("SET", "k", "synced"); return r.Text == "OK" }
 	for _, count := range []int{1, 20} {
-		until(t, "a write succeeds", writes)
+		process.Await(t, "a write succeeds", writes)
 		if err := ioctl(ioctlFreeze); err != nil {
 			t.Fatal(err)
 		}
@@ -63,11 +65,11 @@ func TestHungDisk(t *testing.T) {
 				t.Fatalf("one of %d writes got %s, %v", count, r, err)
 			}
 		}
-		other.want("PONG", "PING")
-		other.want(`"synced"`, "GET", "k")
+		other.Want("PING", "PONG")
+		other.Want("GET k", `"synced"`)
 		if err := ioctl(ioctlThaw); err != nil {
 			t.Fatal(err)
 		}
 	}
-	until(t, "a write succeeds", writes)
+	process.Await(t, "a write succeeds", writes)
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -50,7 +51,7 @@ func TestLogReaderStops(t *testing.T) {
 			defer cmd.Process.Kill()
 			out.Close()
 			address := "127.0.0.1:" + port
-			until(t, "serving", func() bool {
+			process.Await(t, "serving", func() bool {
 				c, err := wire.Dial(address, time.Second)
 				if err != nil {
 					return false
@@ -60,9 +61,9 @@ func TestLogReaderStops(t *testing.T) {
 				r, err := c.Do("PING")
 				return err == nil && r.Text == "PONG"
 			})
-			c := dial(t, address)
-			c.want("(error) WRONGPASS invalid username-password pair or user is disabled.", "AUTH", "nobody", "guess") // which is logged
-			c.want("OK", "SET", "a", "1")
+			c := talk.Dial(t, address)
+			c.Want("AUTH nobody guess", "(error) WRONGPASS invalid username-password pair or user is disabled.") // which is logged
+			c.Want("SET a 1", "OK")
 			if more == nil { // the reader goes on, and finds everything
 				lines := bufio.NewScanner(log)
 				for lines.Scan() && !strings.Contains(lines.Text(), "wrong user name") {

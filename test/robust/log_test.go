@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -30,7 +31,7 @@ func TestLogReaderEnds(t *testing.T) {
 	}
 	defer cmd.Process.Kill()
 	out.Close()
-	until(t, "serving", func() bool {
+	process.Await(t, "serving", func() bool {
 		c, err := wire.Dial("127.0.0.1:"+fmt.Sprint(port), time.Second)
 		if err != nil {
 			return false
@@ -40,8 +41,8 @@ func TestLogReaderEnds(t *testing.T) {
 		return err == nil && r.Text == "PONG"
 	})
 	log.Close()
-	c := dial(t, "127.0.0.1:"+fmt.Sprint(port))
-	c.want("OK", "SET", "a", "1")
+	c := talk.Dial(t, "127.0.0.1:"+fmt.Sprint(port))
+	c.Want("SET a 1", "OK")
 	c.Append("SHUTDOWN") // writes to the log
 	if err := c.Flush(); err != nil {
 		t.Fatal(err)
@@ -63,7 +64,7 @@ func TestRotation(t *testing.T) {
 	}
 	defer cmd.Process.Kill()
 	exists := func() bool { _, err := os.Stat(name); return err == nil }
-	until(t, "serving", func() bool {
+	process.Await(t, "serving", func() bool {
 		b, err := os.ReadFile(name)
 		return err == nil && strings.Contains(string(b), "Ready to accept connections")
 	})
@@ -74,15 +75,15 @@ func TestRotation(t *testing.T) {
 		if err := cmd.Process.Signal(sig); err != nil {
 			t.Fatal(err)
 		}
-		until(t, "a new log after "+sig.String(), exists)
+		process.Await(t, "a new log after "+sig.String(), exists)
 	}
 	if err := os.Rename(name, name+".1"); err != nil {
 		t.Fatal(err)
 	}
 	address := fmt.Sprint("127.0.0.1:", port)
 	// writes to the log
-	dial(t, address).want("(error) WRONGPASS invalid username-password pair or user is disabled.", "AUTH", "nobody", "guess")
-	until(t, "the wrong password in the new log", func() bool {
+	talk.Dial(t, address).Want("AUTH nobody guess", "(error) WRONGPASS invalid username-password pair or user is disabled.")
+	process.Await(t, "the wrong password in the new log", func() bool {
 		b, err := os.ReadFile(name)
 		return err == nil && strings.Contains(string(b), "wrong user name")
 	})

@@ -37,31 +37,6 @@ func start(t *testing.T, dir string, more ...string) *process.Server {
 	return process.MustStart(t, command(), process.MustPort(t), dir, more...)
 }
 
-// client is one connection of a test. An error of the connection fails the test.
-type client struct {
-	*wire.Conn
-	t *testing.T
-}
-
-func dial(t *testing.T, addr string) *client {
-	t.Helper()
-	c := wire.MustDial(t, addr)
-	c.Deadline(time.Now().Add(startMax))
-	return &client{c, t}
-}
-
-// want runs a command and compares the reply as text.
-func (c *client) want(reply string, args ...string) {
-	c.t.Helper()
-	r, err := c.Do(args...)
-	if err != nil && r.Err() == nil {
-		c.t.Fatalf("%v: %v", args, err)
-	}
-	if r.String() != reply {
-		c.t.Errorf("%v = %s, want %s", args, r, reply)
-	}
-}
-
 // raw returns a connection on which a test can send any bytes.
 func raw(t *testing.T, addr string) *net.TCPConn {
 	t.Helper()
@@ -95,19 +70,6 @@ func line(t *testing.T, c net.Conn) string {
 		t.Fatalf("no reply: %v", err)
 	}
 	return s
-}
-
-// until polls every few milliseconds until yes returns true.
-func until(t *testing.T, what string, yes func() bool) {
-	t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(replyMax); time.Now().Before(end); <-tick.C {
-		if yes() {
-			return
-		}
-	}
-	t.Fatalf("never came: %s", what)
 }
 
 // bulk returns a command as clients send it.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 const (
@@ -22,7 +23,7 @@ const (
 // neighbour sends PINGs on its own connection meanwhile. stop returns the longest time of a reply.
 func neighbour(t *testing.T, srv *process.Server) (stop func() time.Duration) {
 	t.Helper()
-	c := dial(t, srv.Addr)
+	c := talk.Dial(t, srv.Addr)
 	quit, done := make(chan struct{}), make(chan time.Duration)
 	go func() {
 		var worst time.Duration

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // TestOthersReadNothing: other users of the machine can read neither the data nor passwords in the
@@ -29,7 +30,7 @@ func TestOthersReadNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer srv.Kill()
-	until(t, "serving", func() bool {
+	process.Await(t, "serving", func() bool {
 		b, err := os.ReadFile(filepath.Join(run, "log"))
 		return err == nil && strings.Contains(string(b), "Ready to accept connections")
 	})
@@ -37,10 +38,10 @@ func TestOthersReadNothing(t *testing.T) {
 	if err != nil || strings.Contains(string(line), "secret") || !strings.Contains(string(line), "--requirepass\x00*") {
 		t.Errorf("the command line is %q, %v", line, err)
 	}
-	c := dial(t, srv.Addr)
-	c.want("OK", "AUTH", "topsecret")
-	c.want("OK", "SET", "a", "1")
-	c.want("OK", "SAVE")
+	c := talk.Dial(t, srv.Addr)
+	c.Want("AUTH topsecret", "OK")
+	c.Want("SET a 1", "OK")
+	c.Want("SAVE", "OK")
 	for name, want := range public {
 		if info, err := os.Stat(filepath.Join(run, name)); err != nil || info.Mode().Perm() != want {
 			t.Errorf("%s has %v, %v, want %v", name, info.Mode().Perm(), err, want)

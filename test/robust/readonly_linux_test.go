@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // TestReadOnlyInside: for a read-only file the error says so, and does not report damage or another
@@ -13,7 +15,7 @@ import (
 func TestReadOnlyInside(t *testing.T) {
 	dir := smallDisk(t, "900m")
 	srv := start(t, dir)
-	dial(t, srv.Addr).want("OK", "SET", "a", "1")
+	talk.Dial(t, srv.Addr).Want("SET a 1", "OK")
 	srv.Kill()
 	for _, name := range []string{"raft", "data"} {
 		path := filepath.Join(dir, name)
@@ -31,5 +33,5 @@ func TestReadOnlyInside(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	dial(t, start(t, dir).Addr).want(`"1"`, "GET", "a")
+	talk.Dial(t, start(t, dir).Addr).Want("GET a", `"1"`)
 }

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 const rotKeys = 200
@@ -17,14 +19,14 @@ func rotting(t *testing.T) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	srv := start(t, dir)
-	c := dial(t, srv.Addr)
+	c := talk.Dial(t, srv.Addr)
 	rng := rand.New(rand.NewPCG(1, 2))
 	for i := range rotKeys {
 		value := make([]byte, 4000)
 		for i := range value {
 			value[i] = byte(rng.Uint32())
 		}
-		c.want("OK", "SET", fmt.Sprint("k", i), string(value))
+		c.MustDo(t, "SET", fmt.Sprint("k", i), string(value))
 	}
 	if err := srv.Stop(stopMax); err != nil {
 		t.Fatal(err)
@@ -46,7 +48,7 @@ func TestRotEndsANode(t *testing.T) {
 	t.Parallel()
 	dir := rotting(t)
 	srv := start(t, dir)
-	c := dial(t, srv.Addr)
+	c := talk.Dial(t, srv.Addr)
 	var err error
 	for i := 0; i < rotKeys && err == nil; i++ {
 		_, err = c.Do("GET", fmt.Sprint("k", i))
@@ -69,5 +71,5 @@ func TestRotEndsANode(t *testing.T) {
 		}
 	}
 	remove(t, filepath.Join(dir, "DAMAGED"))
-	dial(t, start(t, dir).Addr).want("(integer) 200", "DBSIZE")
+	talk.Dial(t, start(t, dir).Addr).Want("DBSIZE", "(integer) 200")
 }

@@ -12,8 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/process"
 	"golang.org/x/sys/unix"
+
+	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // startWithFullStoreDisk starts a node whose log is on a disk with free space, and whose state is
@@ -29,7 +31,7 @@ func startWithFullStoreDisk(t *testing.T, more ...string) (dir, data string, srv
 		t.Fatal(err)
 	}
 	srv = start(t, dir, more...)
-	dial(t, srv.Addr).want("OK", "SET", "a", strings.Repeat("x", 100<<10))
+	talk.Dial(t, srv.Addr).MustDo(t, "SET", "a", strings.Repeat("x", 100<<10))
 	os.WriteFile(filepath.Join(data, "filler"), make([]byte, free(t, data)), 0o600) // no byte is left
 	return dir, data, srv
 }
@@ -42,7 +44,7 @@ func TestExitsWithoutStore(t *testing.T) {
 		"SHUTDOWN": func(srv *process.Server) { send(raw(t, srv.Addr), bulk("SHUTDOWN")) },
 		"saving": func(srv *process.Server) { // the flush that hangs began before the end
 			send(raw(t, srv.Addr), bulk("BGSAVE"))
-			until(t, "a save that fails", func() bool { return strings.Contains(srv.Tail(), "the store could not write") })
+			process.Await(t, "a save that fails", func() bool { return strings.Contains(srv.Tail(), "the store could not write") })
 			syscall.Kill(srv.Pid, syscall.SIGTERM)
 		},
 	} {
@@ -65,7 +67,7 @@ func TestExitsWithoutStore(t *testing.T) {
 				t.Errorf("the last line is %q", last)
 			}
 			remove(t, filepath.Join(data, "filler"))
-			dial(t, start(t, dir).Addr).want("(integer) 102400", "STRLEN", "a")
+			talk.Dial(t, start(t, dir).Addr).Want("STRLEN a", "(integer) 102400")
 		})
 	}
 }
@@ -76,7 +78,7 @@ func TestSignalAfterShutdown(t *testing.T) {
 	_, _, srv := startWithFullStoreDisk(t)
 	began := time.Now()
 	send(raw(t, srv.Addr), bulk("SHUTDOWN"))
-	until(t, "the shutdown begins", func() bool { return strings.Contains(srv.Tail(), "Shutting down: ") })
+	process.Await(t, "the shutdown begins", func() bool { return strings.Contains(srv.Tail(), "Shutting down: ") })
 	syscall.Kill(srv.Pid, syscall.SIGTERM)
 	select {
 	case <-srv.Done():
@@ -109,12 +111,12 @@ func TestNoSpaceForStore(t *testing.T) {
 func TestToolsOnFullDisk(t *testing.T) {
 	dir, small := t.TempDir(), smallDisk(t, "1m")
 	srv := start(t, dir)
-	c := dial(t, srv.Addr)
+	c := talk.Dial(t, srv.Addr)
 	random := rand.NewChaCha8([32]byte{})
 	for i := range 50 {
 		value := make([]byte, 50<<10) // which cannot be compressed
 		random.Read(value)
-		c.want("OK", "SET", fmt.Sprint("k", i), string(value))
+		c.MustDo(t, "SET", fmt.Sprint("k", i), string(value))
 	}
 	file := filepath.Join(t.TempDir(), "backup")
 	tool := func(args ...string) (said string, err error) {
@@ -136,5 +138,5 @@ func TestToolsOnFullDisk(t *testing.T) {
 	if said, err := tool("restore", "--from", file, "--dir", fresh); err != nil {
 		t.Errorf("restore again: %s (%v)", said, err)
 	}
-	dial(t, start(t, fresh).Addr).want("(integer) 50", "DBSIZE")
+	talk.Dial(t, start(t, fresh).Addr).Want("DBSIZE", "(integer) 50")
 }

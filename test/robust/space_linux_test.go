@@ -12,9 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/wire"
 	"golang.org/x/sys/unix"
+
+	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/wire"
 )
 
 // smallDisk mounts a disk for the test, in a name space that ends with it, and returns its path.
@@ -56,27 +58,27 @@ func free(t *testing.T, dir string) int64 {
 // commands work. Above it, all writes work again.
 func TestReserveByDirective(t *testing.T) {
 	srv := start(t, "")
-	c := dial(t, srv.Addr)
-	c.want("OK", "SET", "a", "1")
-	c.want("OK", "SET", "b", "1")
-	c.want("OK", "CONFIG", "SET", "free-space-reserve", "900000gb")
+	c := talk.Dial(t, srv.Addr)
+	c.Want("SET a 1", "OK")
+	c.Want("SET b 1", "OK")
+	c.Want("CONFIG SET free-space-reserve 900000gb", "OK")
 	const refusal = "(error) NOSPACE free disk space is below free-space-reserve; delete or compact, or make room"
-	until(t, "refusal", func() bool { r, _ := c.Do("SET", "a", "2"); return r.Err() != nil })
-	c.want(refusal, "SET", "a", "2")
-	c.want(refusal, "APPEND", "a", "2")
-	c.want("OK", "MULTI")
-	c.want(refusal, "SET", "a", "3")
-	c.want("(error) EXECABORT Transaction discarded because of previous errors.", "EXEC")
-	c.want(`"1"`, "GET", "b")
-	c.want("(integer) 1", "DEL", "b")
-	c.want("(integer) 1", "EXPIRE", "a", "1000")
+	process.Await(t, "refusal", func() bool { r, _ := c.Do("SET", "a", "2"); return r.Err() != nil })
+	c.Want("SET a 2", refusal)
+	c.Want("APPEND a 2", refusal)
+	c.Want("MULTI", "OK")
+	c.Want("SET a 3", refusal)
+	c.Want("EXEC", "(error) EXECABORT Transaction discarded because of previous errors.")
+	c.Want("GET b", `"1"`)
+	c.Want("DEL b", "(integer) 1")
+	c.Want("EXPIRE a 1000", "(integer) 1")
 	if r, err := c.Do("REVISION"); err != nil || r.Int == 0 {
 		t.Errorf("REVISION = %s, %v", r, err)
 	} else if _, err := c.Do("COMPACT", fmt.Sprint(r.Int)); err != nil {
 		t.Errorf("COMPACT: %v", err)
 	}
-	c.want("OK", "CONFIG", "SET", "free-space-reserve", "0")
-	until(t, "writes are taken again", func() bool { r, _ := c.Do("SET", "a", "2"); return r.Err() == nil })
+	c.Want("CONFIG SET free-space-reserve 0", "OK")
+	process.Await(t, "writes are taken again", func() bool { r, _ := c.Do("SET", "a", "2"); return r.Err() == nil })
 }
 
 // fill writes values of 100 KB on several connections until each is refused or disconnected. It
@@ -112,7 +114,7 @@ func fill(t *testing.T, addr string, connections int) (acked []int64, refused in
 	return acked, count.Load()
 }
 
-func checkFilled(t *testing.T, c *client, acked []int64) {
+func checkFilled(t *testing.T, c *talk.Client, acked []int64) {
 	t.Helper()
 	total := int64(0)
 	for id, n := range acked {
@@ -139,7 +141,7 @@ func TestReserve(t *testing.T) {
 		t.Errorf("%d MB of the reserve of 80 are left", left>>20)
 	}
 	size := int64(200 << 20)
-	until(t, "redoubt status names the full disk", func() bool {
+	process.Await(t, "redoubt status names the full disk", func() bool {
 		// The writers have stopped close to the reserve, so any space that the node frees would end
 		// the alarm.
 		size -= max(0, free(t, dir)-60<<20)
@@ -147,14 +149,14 @@ func TestReserve(t *testing.T) {
 		out, _ := exec.Command(binary, "status", "--from", srv.Addr).CombinedOutput()
 		return strings.Contains(string(out), "because its disk is full")
 	})
-	c := dial(t, srv.Addr)
+	c := talk.Dial(t, srv.Addr)
 	checkFilled(t, c, acked)
-	c.want("(integer) 1", "DEL", "k:0:1")
+	c.Want("DEL k:0:1", "(integer) 1")
 	resize(t, dir, "600m")
-	until(t, "writes are taken again", func() bool { r, _ := c.Do("SET", "a", "2"); return r.Err() == nil })
+	process.Await(t, "writes are taken again", func() bool { r, _ := c.Do("SET", "a", "2"); return r.Err() == nil })
 	srv.Kill()
 	acked[0] = 0
-	checkFilled(t, dial(t, start(t, dir).Addr), acked)
+	checkFilled(t, talk.Dial(t, start(t, dir).Addr), acked)
 }
 
 // TestFullDisk: without a reserve, the log itself runs out of space. The process reports that and
@@ -163,7 +165,7 @@ func TestFullDisk(t *testing.T) {
 	dir := smallDisk(t, "160m")
 	srv := start(t, dir, "--free-space-reserve", "0", "--ballast-size", "48mb")
 	ballast := filepath.Join(dir, "ballast")
-	until(t, "the ballast", func() bool { info, err := os.Stat(ballast); return err == nil && info.Size() == 48<<20 })
+	process.Await(t, "the ballast", func() bool { info, err := os.Stat(ballast); return err == nil && info.Size() == 48<<20 })
 	acked, _ := fill(t, srv.Addr, 4)
 	checkFullExit(t, srv)
 	if left := free(t, dir); left > 4<<20 {
@@ -174,15 +176,15 @@ func TestFullDisk(t *testing.T) {
 	if _, err := os.Stat(ballast); err == nil {
 		t.Error("the ballast is still there")
 	}
-	c := dial(t, srv.Addr)
+	c := talk.Dial(t, srv.Addr)
 	checkFilled(t, c, acked)
-	c.want("(integer) 1", "DEL", "k:0:1")
+	c.Want("DEL k:0:1", "(integer) 1")
 	srv.Kill()
 	acked[0] = 0
 	resize(t, dir, "600m")
 	srv = start(t, dir, "--free-space-reserve", "40mb", "--ballast-size", "48mb")
-	checkFilled(t, dial(t, srv.Addr), acked)
-	until(t, "the ballast", func() bool { info, err := os.Stat(ballast); return err == nil && info.Size() == 48<<20 })
+	checkFilled(t, talk.Dial(t, srv.Addr), acked)
+	process.Await(t, "the ballast", func() bool { info, err := os.Stat(ballast); return err == nil && info.Size() == 48<<20 })
 }
 
 // checkFullExit checks that the process ended by itself, with the reason in its last line.
@@ -213,5 +215,5 @@ func TestFullDiskWithoutBallast(t *testing.T) {
 		t.Errorf("the last line is %q", lastLine(said))
 	}
 	resize(t, dir, "600m")
-	checkFilled(t, dial(t, start(t, dir).Addr), acked)
+	checkFilled(t, talk.Dial(t, start(t, dir).Addr), acked)
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -86,24 +87,24 @@ func (l *load) burst(t *testing.T, c *wire.Conn, id, depth int) bool {
 }
 
 // check looks for all acknowledged writes, and for increments that were counted twice.
-func (l *load) check(c *client) {
+func (l *load) check(c *talk.Client) {
 	for id := range writers {
 		n := l.acked[id].Load()
 		r, err := c.Do("GET", fmt.Sprint("n:", id))
 		var count int64
 		fmt.Sscan(r.Text, &count)
 		if err != nil || count < n || count > n+8 {
-			c.t.Errorf("connection %d: counter = %s, %v, acknowledged %d", id, r, err, n)
+			c.T.Errorf("connection %d: counter = %s, %v, acknowledged %d", id, r, err, n)
 		}
 		for k := int64(1); k <= n; k++ {
 			c.Append("GET", fmt.Sprintf("k:%d:%d", id, k))
 		}
 		if err := c.Flush(); err != nil {
-			c.t.Fatal(err)
+			c.T.Fatal(err)
 		}
 		for k := int64(1); k <= n; k++ {
 			if r, err := c.Read(); err != nil || r.Text != fmt.Sprint(k) {
-				c.t.Fatalf("connection %d: key %d = %s, %v", id, k, r, err)
+				c.T.Fatalf("connection %d: key %d = %s, %v", id, k, r, err)
 			}
 		}
 	}
@@ -131,7 +132,7 @@ func TestStopUnderLoad(t *testing.T) {
 		}
 		l.all.Wait()
 		t.Logf("%s: ended after %s, %d writes acknowledged", sig, took, l.total.Load())
-		l.check(dial(t, start(t, dir).Addr))
+		l.check(talk.Dial(t, start(t, dir).Addr))
 	}
 }
 
@@ -151,19 +152,19 @@ func TestSecondSignal(t *testing.T) {
 		srv.Kill()
 	}
 	l.all.Wait()
-	l.check(dial(t, start(t, dir).Addr))
+	l.check(talk.Dial(t, start(t, dir).Addr))
 }
 
 // TestHangup: closing the terminal does not end the server. Redis behaves the same.
 func TestHangup(t *testing.T) {
 	t.Parallel()
 	srv := start(t, "")
-	c := dial(t, srv.Addr)
+	c := talk.Dial(t, srv.Addr)
 	syscall.Kill(srv.Pid, syscall.SIGHUP)
 	syscall.Kill(srv.Pid, syscall.SIGPIPE)
 	for range 10 {
-		c.want("PONG", "PING")
-		c.want("OK", "SET", "a", "1")
+		c.Want("PING", "PONG")
+		c.Want("SET a 1", "OK")
 	}
 	if err := srv.Stop(stopMax); err != nil {
 		t.Error(err)
@@ -175,8 +176,8 @@ func TestShutdownCommand(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	srv := start(t, dir)
-	c := dial(t, srv.Addr)
-	c.want("OK", "SET", "a", "1")
+	c := talk.Dial(t, srv.Addr)
+	c.Want("SET a 1", "OK")
 	c.Append("SHUTDOWN")
 	if err := c.Flush(); err != nil {
 		t.Fatal(err)
@@ -192,7 +193,7 @@ func TestShutdownCommand(t *testing.T) {
 	if err := srv.Stop(stopMax); err != nil {
 		t.Errorf("SHUTDOWN ended with %v", err)
 	}
-	dial(t, start(t, dir).Addr).want(`"1"`, "GET", "a")
+	talk.Dial(t, start(t, dir).Addr).Want("GET a", `"1"`)
 }
 
 // TestReadyIsTrue: once the server has logged that it is ready, the first SET succeeds. That holds
@@ -202,9 +203,9 @@ func TestReadyIsTrue(t *testing.T) {
 	dir := t.TempDir()
 	for i := range 5 {
 		srv := start(t, dir)
-		c := dial(t, srv.Addr)
-		c.want("OK", "SET", fmt.Sprint("k", i), "1")
-		c.want(fmt.Sprintf("(integer) %d", i+1), "DBSIZE")
+		c := talk.Dial(t, srv.Addr)
+		c.MustDo(t, "SET", fmt.Sprint("k", i), "1")
+		c.Want("DBSIZE", fmt.Sprintf("(integer) %d", i+1))
 		srv.Kill()
 	}
 }

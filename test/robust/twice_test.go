@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // TestSecondStart: a second server does not touch the socket and the pidfile of a running one.
@@ -25,8 +25,8 @@ func TestSecondStart(t *testing.T) {
 	if !strings.Contains(err.Error(), socket+": another process listens on it") {
 		t.Errorf("the second said: %v", err)
 	}
-	c := &client{wire.New(dialUnix(t, socket)), t}
-	c.want("PONG", "PING")
+	c := talk.New(t, dialUnix(t, socket))
+	c.Want("PING", "PONG")
 	if b, err := os.ReadFile(pidfile); strings.TrimSpace(string(b)) != strconv.Itoa(first.Pid) {
 		t.Errorf("the pidfile holds %q, %v, want %d", b, err, first.Pid)
 	}

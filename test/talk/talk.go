@@ -1,10 +1,11 @@
-// Package talk has the clients that the tests of the packages server and clients use to talk to a
-// node in their own process. Any error fails the test.
+// Package talk has the client with which tests assert replies, and helpers for a node in the test's
+// own process. Any error fails the test.
 package talk
 
 import (
 	"bytes"
 	"net"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -21,8 +22,8 @@ import (
 // machine may be busy.
 const Timeout = time.Minute
 
-// ConnTimeout limits everything that a test does with one connection. Under the race detector that
-// may be minutes of work.
+// ConnTimeout limits what a test does with a connection after dialing, or after a command line.
+// Under the race detector that may be minutes of work.
 const ConnTimeout = 5 * Timeout
 
 // Configure returns the configuration of a node with its own directory and port. options are as on
@@ -43,42 +44,49 @@ func Configure(t *testing.T, options ...string) (set *conf.Set, address string) 
 	return set, net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
 }
 
-// Client prints replies as redis-cli does.
+// Client is a connection of a test. Its command lines are quoted as for redis-cli.
 type Client struct {
 	T *testing.T
-	corpus.Executor
+	*wire.Conn
 }
 
-// Dial connects until the end of the test, and deletes all keys.
+// Dial connects until the end of the test. It sends nothing.
 func Dial(t *testing.T, address string) *Client {
 	t.Helper()
-	c, err := corpus.Dial("tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { c.Close() })
+	c := wire.MustDial(t, address)
+	c.Deadline(time.Now().Add(ConnTimeout))
 	return &Client{t, c}
 }
 
-// Run sends a command line, quoted as for redis-cli, and returns the reply.
+// New returns a client on an existing connection.
+func New(t *testing.T, conn net.Conn) *Client { return &Client{t, wire.New(conn)} }
+
+// Run sends a command line, and returns the reply as redis-cli prints it.
 func (c *Client) Run(line string) string {
+	c.T.Helper()
+	c.sendLine(line)
+	r, err := c.Read()
+	if err != nil {
+		c.T.Fatalf("%.200s: %v", line, err)
+	}
+	return corpus.Print(r)
+}
+
+func (c *Client) sendLine(line string) {
 	c.T.Helper()
 	args, err := conf.SplitArgs(line)
 	if err != nil {
-		c.T.Fatal(err)
+		c.T.Fatalf("%.200s: %v", line, err)
 	}
-	got, err := c.Do(args)
-	if err != nil {
-		c.T.Fatalf("%s: %v", line, err)
-	}
-	return got
+	c.Deadline(time.Now().Add(ConnTimeout))
+	c.Send(args...)
 }
 
 // Want fails unless the reply is as expected.
 func (c *Client) Want(line, want string) {
 	c.T.Helper()
 	if got := c.Run(line); got != want {
-		c.T.Errorf("%s = %s, want %s", line, got, want)
+		c.T.Errorf("%.200s = %s, want %s", line, got, want)
 	}
 }
 
@@ -93,6 +101,42 @@ func (c *Client) Contains(line string, parts ...string) {
 	}
 }
 
+// Match takes pairs of a command line and a regular expression for its whole reply, as [Flat]
+// prints it. An empty line only reads, and an empty expression only sends.
+func (c *Client) Match(pairs ...string) {
+	c.T.Helper()
+	for ; len(pairs) > 0; pairs = pairs[2:] {
+		line, want := pairs[0], pairs[1]
+		if line != "" {
+			c.sendLine(line)
+		}
+		if want == "" {
+			continue
+		}
+		reply, err := c.Read()
+		if got := Flat(reply); err != nil || !regexp.MustCompile("(?s)^(?:"+want+")$").MatchString(got) {
+			c.T.Fatalf("%s = %s, %v; want %s", line, got, err, want)
+		}
+	}
+}
+
+// Flat prints a reply on one line, with arrays in angle brackets.
+func Flat(r wire.Reply) string {
+	var words []string
+	for _, e := range r.Elems {
+		words = append(words, Flat(e))
+	}
+	switch {
+	case r.Nil:
+		return "nil"
+	case r.Kind == ':':
+		return strconv.FormatInt(r.Int, 10)
+	case r.Kind == '*':
+		return "<" + strings.Join(words, " ") + ">"
+	}
+	return r.Text
+}
+
 // Field returns a numeric field of INFO.
 func (c *Client) Field(section, name string) int64 {
 	c.T.Helper()
@@ -105,21 +149,8 @@ func (c *Client) Field(section, name string) int64 {
 	return n
 }
 
-// Wire sends without waiting for replies.
-type Wire struct {
-	T *testing.T
-	*wire.Conn
-}
-
-// DialWire connects until the end of the test.
-func DialWire(t *testing.T, address string) *Wire {
-	t.Helper()
-	c := wire.MustDial(t, address)
-	c.Deadline(time.Now().Add(ConnTimeout))
-	return &Wire{t, c}
-}
-
-func (c *Wire) Send(args ...string) {
+// Send does not wait for the reply.
+func (c *Client) Send(args ...string) {
 	c.T.Helper()
 	c.Append(args...)
 	if err := c.Flush(); err != nil {
@@ -127,20 +158,8 @@ func (c *Wire) Send(args ...string) {
 	}
 }
 
-// Want reads one reply, printed as its kind and its text.
-func (c *Wire) Want(want string) {
-	c.T.Helper()
-	r, err := c.Read()
-	if err != nil {
-		c.T.Fatal(err)
-	}
-	if got := string(r.Kind) + " " + r.Text; got != want {
-		c.T.Errorf("reply %s, want %s", got, want)
-	}
-}
-
 // Next reads one reply or message, and returns its words joined by spaces.
-func (c *Wire) Next() string {
+func (c *Client) Next() string {
 	c.T.Helper()
 	r, err := c.Read()
 	if err != nil {
@@ -160,25 +179,11 @@ func (c *Wire) Next() string {
 }
 
 // Expect fails unless these are the next replies or messages.
-func (c *Wire) Expect(want ...string) {
+func (c *Client) Expect(want ...string) {
 	c.T.Helper()
 	for _, w := range want {
 		if got := c.Next(); got != w {
 			c.T.Fatalf("got %q, want %q", got, w)
-		}
-	}
-}
-
-// Until polls until the condition holds.
-func Until(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	tick, end := time.NewTicker(5*time.Millisecond), time.After(Timeout)
-	defer tick.Stop()
-	for !holds() {
-		select {
-		case <-tick.C:
-		case <-end:
-			t.Fatalf("waited in vain: %s", what)
 		}
 	}
 }
@@ -192,7 +197,7 @@ func Plain(r wire.Reply) string {
 	return strings.Join(strings.Fields(strings.Join(words, " ")), " ")
 }
 
-func (c *Wire) ExpectPlain(want string) {
+func (c *Client) ExpectPlain(want string) {
 	c.T.Helper()
 	r, err := c.Read()
 	if err != nil {
