@@ -2,7 +2,6 @@ package clients
 
 import (
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -17,22 +16,20 @@ const (
 
 // handOver holds a leader's sessions during a planned transfer. At +switch-master, many Sentinel
 // clients drop their connections and send the unanswered commands again, so none of those may have
-// been executed. The sessions are drained as in a stop, but stay open: other clients need not leave.
+// been executed. The sessions are drained as in a stop, but stay open for the other clients.
 //
 //	answer the started commands | transfer | switchTime | continue the sessions that are left
 type handOver struct {
-	isEnabled atomic.Bool
-
 	mu                   sync.Mutex // taken under the replica's lock
 	isHolding, isDrained bool
 	requestedAt          time.Time
 }
 
-// PrepareTransfer starts to hold the sessions, and reports whether the leader may change now. It
+// prepareTransfer starts to hold the sessions, and reports whether the leader may change now. It
 // does not block.
-func (svc *Service) PrepareTransfer() bool {
+func (svc *Service) prepareTransfer() bool {
 	h := &svc.handOver
-	if !h.isEnabled.Load() || svc.ctx.Err() != nil || svc.machine.Slots() != nil {
+	if svc.ctx.Err() != nil || svc.machine.Slots() != nil {
 		return true
 	}
 	h.mu.Lock()

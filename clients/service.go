@@ -182,7 +182,9 @@ func (svc *Service) Listen(rep *replica.Replica) (addresses []string, err error)
 	}
 	go svc.watchLeader()
 	go svc.groupScope.run()
-	svc.handOver.isEnabled.Store(svc.conf.Int("sentinel-port") != 0)
+	if svc.conf.Int("sentinel-port") != 0 {
+		rep.BeforeTransfer(svc.prepareTransfer)
+	}
 	return svc.listeners.listenAddresses, nil
 }
 

@@ -175,11 +175,10 @@ func (r *Replica) transferUntil(ctx context.Context, successor uint64, fits func
 	return ErrNotMoved
 }
 
-// giveUpLeadership saves the other members an election timeout, if one of them takes over.
-func (r *Replica) giveUpLeadership() {
-	if others := len(r.Membership().Voters) - 1; others > 0 && r.Leader().IsSelf {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Duration(others)*transferWait)
-		defer cancel()
-		_ = r.transferUntil(ctx, core.AnyVoter, func(l Leader) bool { return l.Known && !l.IsSelf })
-	}
+// BeforeTransfer makes this leader call prepare before a planned transfer, repeatedly until it
+// returns true. prepare must neither block nor call the replica.
+func (r *Replica) BeforeTransfer(prepare func() bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.prepareTransfer = prepare
 }

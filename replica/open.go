@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -215,7 +216,7 @@ func (r *Replica) coreConfig() core.Config {
 			return raftmsg.Report{IsStopping: o.IsStopping != nil && o.IsStopping(), IsLoading: o.IsLoading != nil && o.IsLoading(),
 				SyncMicros: uint32(min(r.DiskTime(), time.Hour).Microseconds())}
 		},
-		PrepareTransfer: func() bool { return o.PrepareTransfer == nil || o.PrepareTransfer() },
+		PrepareTransfer: func() bool { return r.prepareTransfer == nil || r.prepareTransfer() },
 		Logger:          r.log, Fatal: r.fatal,
 	}
 }
@@ -245,7 +246,11 @@ func (r *Replica) Close() error {
 // signOff ends this member's part in Raft. Its goodbye spares the leader a new term.
 func (r *Replica) signOff() {
 	r.SetLeases(false)
-	r.giveUpLeadership()
+	if others := len(r.Membership().Voters) - 1; others > 0 && r.Leader().IsSelf {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Duration(others)*transferWait)
+		defer cancel()
+		_ = r.transferUntil(ctx, core.AnyVoter, func(l Leader) bool { return l.Known && !l.IsSelf }) // or the others elect one
+	}
 	r.mu.Lock()
 	r.closed = true
 	r.core.Close()

@@ -65,10 +65,8 @@ type Options struct {
 	// block.
 	OnMembershipChange func()
 	// IsLoading and IsStopping describe the node, so that a leader prefers another successor.
+	// They may be nil, and must neither block nor call the replica.
 	IsLoading, IsStopping func() bool
-	// PrepareTransfer is called before this leader hands over as planned, repeatedly until it
-	// returns true. Like the two above it may be nil, and must neither block nor call the replica.
-	PrepareTransfer func() bool
 	// TruncateLogAtDamage gives up the log from its first damaged record on. The node forgets
 	// entries and votes, so it must never take part in its group again.
 	TruncateLogAtDamage bool
@@ -157,14 +155,15 @@ type Replica struct {
 	compactor     *logCompactor
 
 	// mu guards the core and the fields in this block; see lock and unlock.
-	mu            sync.Mutex
-	core          *core.Core
-	status        core.Status // as last published
-	timer         *time.Timer
-	timerAt       time.Duration // when the timer fires
-	announcements announcements
-	promise       promiseFile
-	closed        bool
+	mu              sync.Mutex
+	core            *core.Core
+	status          core.Status // as last published
+	timer           *time.Timer
+	timerAt         time.Duration // when the timer fires
+	announcements   announcements
+	promise         promiseFile
+	closed          bool
+	prepareTransfer func() bool // see BeforeTransfer; may be nil
 
 	// The core's state, for goroutines that must not wait for mu.
 	leader                atomic.Pointer[Leader]

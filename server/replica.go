@@ -73,7 +73,6 @@ func (srv *Server) openReplica(dir string, o Options) error {
 		AddressesByNode:    origin.RaftAddressesByNode,
 		OnMembershipChange: srv.group.RequestRound,
 		IsLoading:          srv.readiness.startingUp.Load,
-		PrepareTransfer:    srv.clients.PrepareTransfer,
 		IsStopping:         srv.stopping.Load,
 		Machine:            machineAdapter{srv.machine, srv},
 		Logger:             srv.log,

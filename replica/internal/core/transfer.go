@@ -37,9 +37,9 @@ type transferRequest struct {
 // has passed. So Raft learns of a request only when the successor has shown that it keeps up.
 type transferState struct {
 	transferRequest
-	patientUntil time.Duration // until then it waits for the best voter, even if another has caught up
-	index        uint64        // the commit index at the time of the request
-	until        time.Duration // when the request expires; 0 if there is none
+	awaitsBestUntil time.Duration // even if another voter has caught up
+	index           uint64        // the commit index at the time of the request
+	until           time.Duration // when the request expires; 0 if there is none
 
 	// Forwarded during a transfer. If it fails, their senders would retry only after seconds.
 	proposals []raftmsg.Message
@@ -69,7 +69,7 @@ func (c *Core) requestTransfer(r transferRequest) {
 	}
 	if t := &c.transfer; c.now >= t.until || t.transferRequest != r {
 		t.transferRequest, t.index = r, c.state.Commit
-		t.patientUntil, t.until = c.now+c.cfg.ElectionTimeout*2/5, c.now+c.cfg.ElectionTimeout
+		t.awaitsBestUntil, t.until = c.now+c.cfg.ElectionTimeout*2/5, c.now+c.cfg.ElectionTimeout
 	}
 	c.transferIfReady()
 }
@@ -96,7 +96,7 @@ func (t *transferState) candidates(voters []*peer, now, electionTimeout time.Dur
 	for _, p := range voters {
 		isApplying := p.appliedIndex == 0 || p.appliedIndex >= t.index || now-p.appliedAt < electionTimeout
 		isReady := t.urgency == immediate || p.matchIndex >= t.index && now >= p.nextTransferAt && (isApplying || t.successor == p.id)
-		if t.successor == p.id || t.successor == AnyVoter && (isReady || now < t.patientUntil) {
+		if t.successor == p.id || t.successor == AnyVoter && (isReady || now < t.awaitsBestUntil) {
 			list = append(list, candidate{p.report, p.id, p.matchIndex, isReady})
 		}
 	}
