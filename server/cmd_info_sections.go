@@ -51,6 +51,9 @@ func infoServer(srv *Server, w *infoWriter) {
 	w.field("executable", executable)
 	w.field("config_file", srv.conf.File())
 	w.field("io_threads_active", boolNumber(srv.conf.Int("io-threads") > 1))
+	if srv.stopping.Load() {
+		w.field("shutdown_in_milliseconds", max(0, srv.readiness.shutdownAtNanos.Load()-srv.mono())/int64(time.Millisecond))
+	}
 	w.field("availability_zone", strings.NewReplacer("\r", "_", "\n", "_").Replace(view.String("availability-zone")))
 }
 

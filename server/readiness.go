@@ -28,6 +28,7 @@ type readiness struct {
 	// monotonic time when a probe first found that the node waits only for other members; 0 if it
 	// does not
 	quorumWaitStartNanos atomic.Int64
+	shutdownAtNanos      atomic.Int64 // monotonic time at which shutdown-delay ends; valid if isStopping
 }
 
 // notReadyReason returns the reason why clients are not served now, or "" if they are.

@@ -55,8 +55,9 @@ func (srv *Server) awaitClose(done <-chan error) error {
 
 // delayShutdown keeps the node serving for shutdown-delay, while /readyz fails.
 func (srv *Server) delayShutdown() {
-	srv.stopping.Store(true)
 	delay := time.Duration(srv.conf.Int("shutdown-delay")) * time.Second
+	srv.readiness.shutdownAtNanos.Store(srv.mono() + int64(delay))
+	srv.stopping.Store(true)
 	if delay == 0 || srv.readiness.startingUp.Load() || srv.skipsShutdownDelay.Load() {
 		return
 	}

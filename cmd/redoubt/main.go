@@ -180,7 +180,7 @@ func serve(set *conf.Set, logger *slog.Logger, logQueue *logfile.Queue, files de
 	case by := <-shutdown:
 		logger.Info("Stopping at a client's request", "by", by)
 	}
-	manager.Stopping()
+	manager.Stopping(time.Duration(set.Int("shutdown-delay")) * time.Second)
 	go func() {
 		<-signals // a second signal exits immediately
 		os.Exit(1)

@@ -34,6 +34,7 @@ type Member struct {
 	// These fields come from the member itself: see SetInfo.
 	Responded       bool
 	Err             error // why the query of the member failed
+	IsStopping      bool
 	Version         string
 	Uptime          time.Duration
 	Revision        uint64
@@ -82,6 +83,7 @@ func parseMember(f map[string]string) Member {
 func (m *Member) SetInfo(info client.Reply) {
 	f := client.InfoFields(info.Text)
 	m.Responded = true
+	_, m.IsStopping = f["shutdown_in_milliseconds"]
 	m.Version = f["redoubt_version"]
 	m.Uptime = time.Duration(client.Number(f["uptime_in_seconds"])) * time.Second
 	m.Revision = uint64(client.Number(f["revision_current"]))

@@ -28,6 +28,9 @@ func (g *Group) Summary() Summary {
 	} else if reachable-stalled == needed {
 		s.QuorumText += ", so losing one more would stop the group"
 	}
+	if stopping, _ := g.CountVoters(func(m *Member) bool { return m.IsStopping }); stopping > 0 {
+		s.QuorumText += fmt.Sprintf("; %d will stop soon", stopping)
+	}
 	if g.ReplicationLink().Source != "" {
 		s.Title = "This replica group serves reads only"
 	}

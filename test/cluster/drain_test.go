@@ -156,6 +156,7 @@ func TestShutdownDelay(t *testing.T) {
 		})
 	}
 	r.expect(n, "OK", "SET", "a", "1")
+	r.untilContains(n, "shutdown_in_milliseconds:3", "INFO", "server")
 	wantClosed(t, sending(t, n.Addr(), "SHUTDOWN NOW"))
 }
 
@@ -237,4 +238,38 @@ func TestClientsLearnOfNewLeader(t *testing.T) {
 		list := c.MustDo(t, "SENTINEL", "SENTINELS", "mymaster").Elems
 		return len(list) == 1 && "127.0.0.1:"+list[0].Fields()["port"] == sentinels[1]
 	})
+}
+
+// TestHandOverDoublesNoWrite: one client drops its connection at +switch-master, and another stays.
+func TestHandOverDoublesNoWrite(t *testing.T) {
+	t.Parallel()
+	r, ports := newRig(t, "--election-timeout", "5000"), map[*Node]string{}
+	for i := range 3 {
+		n := r.add()
+		ports[n] = strconv.Itoa(process.MustPort(t))
+		r.must(n.Start([]string{"--sentinel-port", ports[n], "--join", r.Nodes[0].Addr()}[:2+2*min(i, 1)]...))
+	}
+	r.must(r.AwaitVoters(3))
+	a, b := r.Nodes[0], r.Nodes[1]
+	for _, step := range []struct {
+		leader, asked *Node
+		line          string
+	}{
+		{a, b, "RAFT TRANSFER " + b.Addr()},
+		{b, b, fmt.Sprint("FAILOVER TO 127.0.0.1 ", a.Port)},
+		{a, a, "RAFT REMOVE " + a.Addr()},
+	} {
+		events, leaves, stays := wire.MustDial(t, "127.0.0.1:"+ports[b]), wire.MustDial(t, step.leader.Addr()), wire.MustDial(t, b.Addr())
+		events.MustDo(t, "SUBSCRIBE", "+switch-master")
+		var load incrementers
+		load.start(t, leaves, step.line)
+		operator := sending(t, step.asked.Addr(), step.line)
+		_, err := events.Read()
+		r.must(err)
+		leaves.Close()
+		stays.MustDo(t, "INCR", "other")
+		operator.Expect("+ OK")
+		_, _ = step.leader.Do("INCR", "other") // follows whatever it still executes, unless it was removed
+		load.check(r, b, step.line)
+	}
 }

@@ -48,6 +48,7 @@ type memberJSON struct {
 	Version      *string `json:"version"`
 	MemoryBytes  *int64  `json:"memory_bytes"`
 	DiskBytes    *int64  `json:"disk_bytes"`
+	IsStopping   *bool   `json:"stopping"`
 }
 
 type shardJSON struct {
@@ -118,7 +119,8 @@ func (g *Group) memberJSON(m *health.Member) memberJSON {
 		state = "stalled"
 	}
 	return memberJSON{m.ID, m.Name, m.Address, m.Role, m.IsLeader, state, known(m.AppliedIndex, m.AppliedIndex >= 0),
-		known(m.Version, m.Responded), known(m.MemoryBytes, m.Responded), known(m.DiskBytes, m.Responded)}
+		known(m.Version, m.Responded), known(m.MemoryBytes, m.Responded), known(m.DiskBytes, m.Responded),
+		known(m.IsStopping, m.Responded)}
 }
 
 func number(text string) *int64 {

@@ -16,9 +16,9 @@ const stableJSON = `{"health":"warning","summary":"This replica group serves rea
 	`"alarms":[{"name":"LOST","severity":"warning","member":"b","reason":"gone"}],` +
 	`"warnings":[{"members":["a","b"],"text":"x has no effect"}],"members":[` +
 	`{"id":"1","name":"a","address":"10.0.0.1:6379","role":"voter","leader":true,"state":"ok","applied_index":90,"version":"0.1.0",` +
-	`"memory_bytes":96468992,"disk_bytes":13631488},` +
+	`"memory_bytes":96468992,"disk_bytes":13631488,"stopping":false},` +
 	`{"id":"2","name":"b","address":"10.0.0.1:6379","role":"learner","leader":false,"state":"lost","applied_index":null,"version":null,` +
-	`"memory_bytes":null,"disk_bytes":null}],` +
+	`"memory_bytes":null,"disk_bytes":null,"stopping":null}],` +
 	`"shards":[{"id":"7","state":"ok","leader":"10.0.0.1:6379","slots":"0-16383","keys":5}],` +
 	`"backup":{"status":"ok","age_ms":2400,"base_time":1800000000},` +
 	`"replication":{"source":"10.0.0.9:6379","state":"connected","lag_ms":0}}`

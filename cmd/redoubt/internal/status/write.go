@@ -51,15 +51,17 @@ func (g *Group) Write(w io.Writer) error {
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t", printable(m.Name), printable(role), printable(m.Address))
 		if m.Err != nil {
-			fmt.Fprintf(table, "-\t-\t%s\t-\t-\t-\t-\t%s\n", formatLag(newest-m.AppliedIndex), failure(&m))
+			fmt.Fprintf(table, "-\t-\t%s\t-\t-\t-\t-\t%s\n", formatLag(newest, m.AppliedIndex), failure(&m))
 			continue
 		}
 		state := "answers"
 		if health.IsRaised(g.Alarms, health.Stalled, m.ID) {
 			state = "STALLED"
+		} else if m.IsStopping {
+			state = "STOPPING"
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n",
-			printable(m.Version), formatDuration(m.Uptime), formatLag(newest-m.AppliedIndex), formatSyncTime(m.LogSyncTime),
+			printable(m.Version), formatDuration(m.Uptime), formatLag(newest, m.AppliedIndex), formatSyncTime(m.LogSyncTime),
 			m.ClientCount, formatSize(m.MemoryBytes), formatSize(m.DiskBytes), state)
 	}
 	if err := table.Flush(); err != nil || len(g.Shards) == 0 {
@@ -98,11 +100,14 @@ func failure(m *health.Member) string {
 
 // formatLag formats the number of log entries that a member lacks. Even a healthy member lacks some
 // between two reports.
-func formatLag(entries int64) string {
-	if entries == 0 {
+func formatLag(newest, applied int64) string {
+	switch {
+	case applied < 0:
+		return "-"
+	case applied == newest:
 		return "0"
 	}
-	return fmt.Sprintf("%d entries", entries)
+	return fmt.Sprintf("%d entries", newest-applied)
 }
 
 // formatSyncTime returns "-" for a member that has not synced recently.

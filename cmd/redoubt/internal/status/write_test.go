@@ -71,3 +71,14 @@ ams-3          voter   10.0.0.1:6379  -        -       10 entries  -          - 
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }
+
+func TestStoppingAndLostMembers(t *testing.T) {
+	stopping, lost := member("a", true, nil), member("b", false, errors.New("gone"))
+	stopping.IsStopping, lost.AppliedIndex = true, -1
+	var b strings.Builder
+	err := (&Group{Group: health.Group{Members: []health.Member{stopping, lost}}}).Write(&b)
+	if got := b.String(); err != nil || strings.Contains(got, "entries") || !strings.Contains(got, "STOPPING") ||
+		!strings.Contains(got, "1 will stop soon") {
+		t.Errorf("got %v and\n%s", err, got)
+	}
+}

@@ -58,9 +58,9 @@ func (m *Manager) Starting(status string) (done func()) {
 // Ready reports that startup is complete.
 func (m *Manager) Ready() { m.notify("READY=1", "STATUS=Ready to accept connections") }
 
-// Stopping reports that a requested shutdown has begun.
-func (m *Manager) Stopping() {
-	m.notify("STOPPING=1", "STATUS=Ending", fmt.Sprint("EXTEND_TIMEOUT_USEC=", timeoutExtension.Microseconds()))
+// Stopping reports that a requested shutdown has begun, and asks for the time that it takes.
+func (m *Manager) Stopping(delay time.Duration) {
+	m.notify("STOPPING=1", "STATUS=Ending", fmt.Sprint("EXTEND_TIMEOUT_USEC=", (delay+timeoutExtension).Microseconds()))
 }
 
 // notify sends one notification. It ignores errors, since nothing depends on a manager that does

@@ -25,11 +25,11 @@ func TestNotifications(t *testing.T) {
 		m := New(name)
 		m.Starting("Loading")()
 		m.Ready()
-		m.Stopping()
+		m.Stopping(time.Minute)
 		for _, want := range []string{
 			"STATUS=Loading\nEXTEND_TIMEOUT_USEC=30000000",
 			"READY=1\nSTATUS=Ready to accept connections",
-			"STOPPING=1\nSTATUS=Ending\nEXTEND_TIMEOUT_USEC=30000000",
+			"STOPPING=1\nSTATUS=Ending\nEXTEND_TIMEOUT_USEC=90000000",
 		} {
 			b := make([]byte, 1000)
 			n, err := manager.Read(b)
@@ -46,7 +46,7 @@ func TestWithoutManager(t *testing.T) {
 		m := New(socket)
 		m.Starting("Loading")()
 		m.Ready()
-		m.Stopping()
+		m.Stopping(0)
 		if (m == nil) != (socket == "") {
 			t.Errorf("New(%q) = %v", socket, m)
 		}
