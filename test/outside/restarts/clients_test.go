@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redis/rueidis"
 
 	"github.com/redoubt-db/redoubt/test/need"
 )
@@ -28,7 +29,7 @@ const (
 
 type library struct {
 	name    string
-	command []string // nil for go-redis, which runs in this process
+	command []string // nil for the Go libraries, which run in this process
 	// resendsVia are the routes on which it sends a command again if the connection closes before
 	// the reply.
 	resendsVia []string
@@ -46,6 +47,7 @@ func installLibraries(t *testing.T) []library {
 	pythonRoutes := []string{viaHAProxy, viaCluster} // with Sentinel, redis-py 7.1 retries only at the former master
 	return []library{
 		{"go-redis", nil, all},
+		{"rueidis", nil, nil},
 		{"ioredis", []string{"node", script + ".js", "ioredis"}, all},
 		{"node-redis", []string{"node", script + ".js", "node-redis"}, []string{viaSentinel}},
 		{"redis-py", []string{cmp.Or(*python, need.Python(t, "redis")), script + ".py"}, pythonRoutes},
@@ -86,7 +88,11 @@ func (c *client) start(t *testing.T, addresses []string) {
 	var done sync.WaitGroup
 	t.Cleanup(done.Wait)
 	if c.command == nil {
-		done.Go(func() { c.runGoRedis(t, addresses) })
+		run := c.runGoRedis
+		if c.name == "rueidis" {
+			run = c.runRueidis
+		}
+		done.Go(func() { run(t, addresses) })
 		return
 	}
 	cmd := exec.CommandContext(t.Context(), c.command[0], slices.Concat(c.command[1:], []string{c.route, c.key()}, addresses)...)
@@ -121,8 +127,49 @@ func (c *client) runGoRedis(t *testing.T, addresses []string) {
 		db = cluster
 	}
 	defer db.Close()
+	c.writeNumbers(t, func(n int) error {
+		if n%2 == 0 {
+			return db.RPush(t.Context(), c.key(), n).Err()
+		}
+		pipeline := db.Pipeline()
+		pipeline.RPush(t.Context(), c.key(), n)
+		for range 9 {
+			pipeline.LLen(t.Context(), c.key())
+		}
+		_, err := pipeline.Exec(t.Context())
+		return err
+	})
+}
+
+func (c *client) runRueidis(t *testing.T, addresses []string) {
+	o := rueidis.ClientOption{InitAddress: slices.Clone(addresses)}
+	switch c.route {
+	case viaSentinel:
+		o.Sentinel.MasterSet = "mymaster"
+	case viaCluster:
+		o.ClusterOption.ShardsRefreshInterval = time.Second
+	}
+	db, err := rueidis.NewClient(o)
+	if err != nil {
+		t.Errorf("%s cannot connect: %v", c.key(), err)
+		return
+	}
+	defer db.Close()
+	c.writeNumbers(t, func(n int) (err error) {
+		commands := rueidis.Commands{db.B().Rpush().Key(c.key()).Element(strconv.Itoa(n)).Build()}
+		for range n % 2 * 9 {
+			commands = append(commands, db.B().Llen().Key(c.key()).Build())
+		}
+		for _, reply := range db.DoMulti(t.Context(), commands...) {
+			err = cmp.Or(err, reply.Error())
+		}
+		return err
+	})
+}
+
+func (c *client) writeNumbers(t *testing.T, push func(n int) error) {
 	for n := 0; ; n++ {
-		if err := db.RPush(t.Context(), c.key(), n).Err(); err != nil {
+		if err := push(n); err != nil {
 			c.record(err.Error())
 		} else {
 			c.record("ok")

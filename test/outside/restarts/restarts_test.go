@@ -18,13 +18,16 @@ import (
 
 var (
 	rounds  = flag.Int("rounds", 0, "how often TestCampaign repeats each fault")
-	only    = flag.String("only", "", "the deployment that TestCampaign measures: group, cluster or redis")
+	only    = flag.String("only", "", "the deployment that TestCampaign measures: cache, group, cluster or redis")
 	program = flag.String("program", "", "absolute path of the server; by default it is built")
 	python  = flag.String("python", "", "a Python with another version of redis-py than the system's")
 )
 
 // faultDuration is how long a machine is cut off, and how long a killed one may stay down.
 const faultDuration = 8 * time.Second
+
+// downtimeMin is how long a server stays away: long enough for the others to react to that.
+const downtimeMin = 3 * time.Second
 
 func TestMain(m *testing.M) {
 	logging.Disable()
@@ -37,10 +40,13 @@ func TestMain(m *testing.M) {
 // TestLeaderRestart is the short form. An overloaded machine may cause an election or a client's
 // timeout at any moment, so one of three restarts has to go unnoticed. No write may ever be lost.
 func TestLeaderRestart(t *testing.T) {
-	d := &deployment{t: t, routes: []string{viaHAProxy, viaSentinel}, machines: loopbackMachines(t)}
+	d := &deployment{t: t, isCache: true, routes: []string{viaHAProxy, viaSentinel}, machines: loopbackMachines(t)}
 	d.start(installLibraries(t))
 	for attempt := 1; ; attempt++ {
-		noticed := d.measure("restart of the leader", 1, func() { d.restart(d.awaitLeader(nil)) })
+		noticed := d.measure("hand-over, and restart of the leader", 1, func() {
+			d.handOver()
+			d.restart(d.awaitLeader(nil))
+		})
 		if len(noticed) == 0 {
 			break
 		}
@@ -61,18 +67,24 @@ func TestCampaign(t *testing.T) {
 		t.Skip("it takes minutes and needs root: make restarts")
 	}
 	libraries := installLibraries(t)
-	for _, name := range []string{"group", "cluster", "redis"} {
+	for _, name := range []string{"cache", "group", "cluster", "redis"} {
 		if *only != "" && *only != name {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
-			d := &deployment{t: t, isRedis: name == "redis", routes: []string{viaHAProxy, viaSentinel}, machines: separateMachines(t)}
+			d := &deployment{t: t, isRedis: name == "redis", isCache: name == "cache", routes: []string{viaHAProxy, viaSentinel},
+				machines: separateMachines(t)}
 			if name == "cluster" {
 				d.routes = []string{viaCluster}
 			}
 			d.start(libraries)
 			if noticed := d.measure("rolling restart", *rounds, d.restartAll); len(noticed) > 0 && !d.isRedis {
 				t.Errorf("errors or doubled writes in rolling restarts: %v", noticed)
+			}
+			if !d.isRedis {
+				if noticed := d.measure("hand-over", 3**rounds, d.handOver); len(noticed) > 0 {
+					t.Errorf("errors or doubled writes in hand-overs: %v", noticed)
+				}
 			}
 			d.measure("leader killed", *rounds, d.killLeader)
 			d.measure("leader cut off", *rounds, d.cutOffLeader)
@@ -100,6 +112,12 @@ func (d *deployment) restart(m *machine) {
 	d.bringBack(m)
 }
 
+func (d *deployment) handOver() {
+	m := d.machines[0]
+	process.Await(d.t, "the leader hands over", func() bool { return m.ask(m.port, "RAFT TRANSFER").Text == "OK" })
+	d.settle()
+}
+
 func (d *deployment) killLeader() {
 	leader := d.awaitLeader(nil)
 	leader.kill()
@@ -118,7 +136,9 @@ func (d *deployment) cutOffLeader() {
 
 // bringBack starts a server again, once the clients have had time to continue without it.
 func (d *deployment) bringBack(m *machine) {
+	away := time.NewTimer(downtimeMin)
 	_ = d.awaitClients(faultDuration) // a client that waits for this server shows a long pause
+	<-away.C
 	d.startServer(m, d.awaitLeader(m))
 	d.settle()
 }

@@ -31,6 +31,7 @@ sentinel failover-timeout mymaster 3000
 type deployment struct {
 	t        *testing.T
 	isRedis  bool
+	isCache  bool // the members read dist/cache.conf
 	routes   []string
 	machines []*machine
 	clients  []*client
@@ -67,8 +68,14 @@ func (d *deployment) addresses(route string) (list []string) {
 }
 
 func (d *deployment) startServer(m, leader *machine) {
-	command := process.Command(*program) + fmt.Sprintf(" --raft-bind %s --sentinel-port %d --metrics-port %d", m.host, m.sentinelPort,
-		m.metricsPort) + " --shutdown-delay 2 --no-leader-timeout 2000"
+	settings := " --shutdown-delay 2 --no-leader-timeout 2000"
+	if d.isCache {
+		file, err := filepath.Abs("../../../dist/cache.conf")
+		check(d.t, err)
+		settings = " --include " + file
+	}
+	command := process.Command(*program) + settings +
+		fmt.Sprintf(" --raft-bind %s --sentinel-port %d --metrics-port %d", m.host, m.sentinelPort, m.metricsPort)
 	join := " --join " + leader.address(leader.port)
 	if d.isRedis {
 		command, join = process.Redis+" --repl-diskless-sync-delay 0", fmt.Sprintf(" --replicaof %s %d", leader.host, leader.port)

@@ -10,7 +10,11 @@ async function ioredis() {
     cluster: () => new Redis.Cluster(nodes),
   }[route]();
   client.on("error", () => {});
-  return (value) => client.rpush(key, value);
+  return async (value) => {
+    if (value % 2 === 0) return client.rpush(key, value);
+    const replies = await client.pipeline([["rpush", key, value], ...Array(9).fill(["llen", key])]).exec();
+    for (const [error] of replies) if (error) throw error;
+  };
 }
 
 async function nodeRedis() {
@@ -22,7 +26,7 @@ async function nodeRedis() {
   }[route]();
   client.on("error", () => {});
   await client.connect();
-  return (value) => client.rPush(key, value);
+  return (value) => Promise.all([client.rPush(key, value), ...Array.from({ length: (value % 2) * 9 }, () => client.lLen(key))]);
 }
 
 (library === "ioredis" ? ioredis() : nodeRedis()).then(async (push) => {

@@ -31,10 +31,23 @@ function connect(string $route, array $addresses): Redis|RedisCluster
     return $client;
 }
 
+function push(Redis|RedisCluster $client, string $key, int $n): bool
+{
+    if ($n % 2 == 0 || $client instanceof RedisCluster) { // which has no pipelines
+        return (bool) $client->rPush($key, $n);
+    }
+    $client->pipeline()->rPush($key, $n);
+    for ($i = 0; $i < 9; $i++) {
+        $client->lLen($key);
+    }
+    $replies = $client->exec();
+    return is_array($replies) && !in_array(false, $replies, true);
+}
+
 for ($n = 0; ; $n++) {
     try {
         $client ??= @connect($route, $addresses);
-        @$client->rPush($key, $n) or throw new RedisException((string) $client->getLastError());
+        @push($client, $key, $n) or throw new RedisException((string) $client->getLastError());
         echo "ok\n";
     } catch (Exception $error) {
         $client = null;

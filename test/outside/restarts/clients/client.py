@@ -20,7 +20,13 @@ client = {
 
 for n in itertools.count():
     try:
-        client.rpush(key, n)
+        if n % 2:
+            pipeline = client.pipeline(transaction=False).rpush(key, n)
+            for _ in range(9):
+                pipeline.llen(key)
+            pipeline.execute()
+        else:
+            client.rpush(key, n)
         result = "ok"
     except Exception as error:
         result = repr(error)

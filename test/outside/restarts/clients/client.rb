@@ -12,7 +12,14 @@ client =
 
 0.step do |n|
   begin
-    client.rpush(key, n)
+    if n.odd?
+      client.pipelined do |pipeline|
+        pipeline.rpush(key, n)
+        9.times { pipeline.llen(key) }
+      end
+    else
+      client.rpush(key, n)
+    end
     puts "ok"
   rescue StandardError => error
     puts "#{error.class}: #{error.message}".inspect
