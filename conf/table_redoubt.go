@@ -57,10 +57,12 @@ func redoubtDirectives() []Directive {
 		{Name: "sentinel-port", Kind: Integer, Max: portMax, Default: "0", Scope: Node, Meaning: Active,
 			Summary: "Port on the addresses of `bind` at which this member answers like a Redis Sentinel, with the leader as the " +
 				"master; 0 is none. It gives no access to data, uses TLS if `tls-cluster` is set, and does not work with shards."},
+		{Name: "sentinel-announce-port", Kind: Integer, Max: portMax, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
+			Summary: "Port at which clients reach `sentinel-port`, if it is mapped; 0 is the same."},
 		{Name: "sentinel-master-name", Kind: String, Default: "mymaster", Scope: Node, Meaning: Active, validate: validMasterName,
 			Summary: "Name by which clients ask `sentinel-port` for the group."},
 		{Name: "sentinel-password", Kind: String, Unset: true, Scope: Node, Mutable: true, Sensitive: true, Meaning: Active,
-			Summary: "Password of `sentinel-port`, where `requirepass` and users do not apply."},
+			Summary: "The default user's password at `sentinel-port`, where `requirepass` does not apply. Other users keep theirs."},
 		{Name: "read-consistency", Kind: Enum, Values: []string{"linearizable", "lease", "stale"}, Default: "linearizable",
 			Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Whether reads see every acknowledged write (linearizable), do so without a round trip by relying on the rate of " +

@@ -1,6 +1,7 @@
 package members
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strconv"
@@ -64,9 +65,11 @@ type HelloReply struct {
 	FeedCompactionLimit uint64
 	// the port for clients without TLS, if members use another one; 0: there is none, or the node's
 	// version does not say
-	PlainPort    int
-	SentinelPort int    // 0 if there is none
-	Hostname     string // cluster-announce-hostname
+	PlainPort       int
+	SentinelPort    int    // 0 if there is none
+	ReplicaPriority int64  // replica-priority
+	IsUnannounced   bool   // replica-announced no
+	Hostname        string // cluster-announce-hostname
 	// a sample of the keys that the node's clients have read since its last answer to the
 	// requesting member: see reads.go
 	SampledReadKeys   string
@@ -184,6 +187,8 @@ func (h *HelloReply) Value() resp.Value {
 		text("alarms"), resp.Array(alarms...),
 		text("plain"), number(uint64(h.PlainPort)),
 		text("sentinel"), number(uint64(h.SentinelPort)),
+		text("priority"), number(uint64(h.ReplicaPriority)),
+		text("unannounced"), boolean(h.IsUnannounced),
 		text("stopping"), boolean(h.Stopping),
 		text("hostname"), text(h.Hostname),
 		text("followed"), number(h.FeedCompactionLimit),
@@ -245,6 +250,8 @@ func parseHello(r client.Reply) (*HelloReply, error) {
 	}
 	h.PlainPort, _ = strconv.Atoi(fields["plain"].Text)
 	h.SentinelPort, _ = strconv.Atoi(fields["sentinel"].Text)
+	h.ReplicaPriority, _ = strconv.ParseInt(cmp.Or(fields["priority"].Text, "100"), 10, 64)
+	h.IsUnannounced = fields["unannounced"].Text == "1"
 	h.Stopping = fields["stopping"].Text == "1"
 	h.FeedCompactionLimit, _ = strconv.ParseUint(fields["followed"].Text, 10, 64)
 	h.SampledReadKeys, h.BackupPolicy = fields["reads"].Text, fields["backup"].Text
@@ -291,6 +298,10 @@ func (g *Group) AnswerHello(args [][]byte) resp.Value {
 // itself.
 func (g *Group) hello(requester uint64) *HelloReply {
 	membership := g.replica.Membership()
+	sentinelPort := int(g.Conf.Int("sentinel-port"))
+	if sentinelPort != 0 {
+		sentinelPort = cmp.Or(int(g.Conf.Int("sentinel-announce-port")), sentinelPort)
+	}
 	h := &HelloReply{
 		State: stateMember, Loading: g.IsStarting(), RequesterRole: roleUnknown, RunID: g.RunID, GroupID: g.replica.Cluster(),
 		NodeID:       g.replica.ID(),
@@ -298,7 +309,8 @@ func (g *Group) hello(requester uint64) *HelloReply {
 		WallClockMillis: g.Clock.WallClock().UnixMilli(),
 		DiskSaveMicros:  g.replica.DiskTime().Microseconds(), NewestSemantics: g.NewestSemantics, GroupSemantics: g.machine.Semantics(),
 		Members: g.members(&membership), Alarms: g.LocalAlarms(), PlainPort: g.PlainPort(), FeedCompactionLimit: g.FeedCompactionLimit(),
-		SentinelPort: int(g.Conf.Int("sentinel-port")), Stopping: g.IsStopping != nil && g.IsStopping(),
+		SentinelPort: sentinelPort, Stopping: g.IsStopping != nil && g.IsStopping(),
+		ReplicaPriority: g.Conf.Int("replica-priority"), IsUnannounced: !g.Conf.Bool("replica-announced"),
 		Hostname: g.Conf.String("cluster-announce-hostname"), BackupPolicy: g.BackupPolicy(),
 	}
 	if l := g.replica.Leader(); l.Known {

@@ -2,13 +2,18 @@ package members
 
 import "slices"
 
-// IsServing reports whether another member has answered the last RAFT HELLO, and is neither
-// starting nor stopping.
-func (g *Group) IsServing(m Member) bool {
-	h, recent := g.RecentStatus(m.NodeID)
+// Answers reports whether another member has answered the last RAFT HELLO.
+func (g *Group) Answers(m Member) bool {
+	_, recent := g.RecentStatus(m.NodeID)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return recent && !h.Stopping && !h.Loading && g.helloErrsByAddress[m.ClientAddress] == nil
+	return recent && g.helloErrsByAddress[m.ClientAddress] == nil
+}
+
+// IsServing reports whether another member answers, and is neither starting nor stopping.
+func (g *Group) IsServing(m Member) bool {
+	h, _ := g.LastStatus(m.NodeID)
+	return g.Answers(m) && !h.Stopping && !h.Loading
 }
 
 // HasServingSuccessor reports whether another voter is serving.

@@ -38,6 +38,7 @@ func (srv *Server) newGroup(dir string) *members.Group {
 		OnHelloRound: func() {
 			srv.writer.GrowthGuard.QuorumDiskFull.Store(!srv.group.QuorumHasDiskSpace())
 			srv.notifySentinels()
+			srv.sentinelPort.Load().Refresh()
 			srv.reviewUsers()
 		},
 	})

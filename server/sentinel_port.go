@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/server/internal/sentinelport"
 )
 
@@ -39,6 +40,17 @@ func (srv *Server) openSentinelPort() error {
 	}
 	srv.sentinelPort.Store(sentinelport.Serve(sentinelport.Options{
 		Conf: srv.conf, RunID: srv.runID, Members: srv.sentinelMembers, Changed: srv.replica.Changed, IsShard: isShard,
+		Log: srv.log, Commands: srv.clients.Table(), DownAfter: members.StatusAgeMax, ElectionTimeout: electionTimeout(srv.group),
+		Term: func() uint64 { return srv.replica.Leader().Term },
+		Admits: func(name, password, from string, needsPassword bool) bool {
+			if a := srv.users.Find(name); a != nil {
+				if u := a.User(); u != nil && u.Admits([]byte(password)) && !(needsPassword && u.NoPass) {
+					return true
+				}
+			}
+			srv.stats.FailedLogins.Record(srv.log, from, srv.mono())
+			return false
+		},
 		DataHasPassword:  func() bool { return !srv.users.Default().NoPass },
 		OtherClientCount: func() int64 { return int64(srv.clients.Count().ConnectedClients) + srv.etcdConnections() },
 	}, listeners))
@@ -61,14 +73,25 @@ func (srv *Server) sentinelMembers() (list []sentinelport.Member) {
 	for _, m := range srv.group.Members() {
 		status, _ := srv.group.LastStatus(m.NodeID)
 		member := sentinelport.Member{SentinelPort: status.SentinelPort, RunID: status.RunID, AppliedIndex: status.AppliedIndex,
-			IsDown: !srv.group.IsServing(m)}
-		if m.NodeID == srv.replica.ID() {
-			member = sentinelport.Member{IsSelf: true, RunID: srv.runID, AppliedIndex: srv.replica.Applied(), IsDown: srv.stopping.Load()}
+			Priority: status.ReplicaPriority, IsHidden: status.IsUnannounced, StatusAge: srv.group.Silence(m.NodeID),
+			IsUnreachable: !srv.group.Answers(m), IsDown: !srv.group.IsServing(m)}
+		if silence, ok := srv.replica.LastContact(m.NodeID); ok {
+			member.IsSilent = silence >= electionTimeout(srv.group)
 		}
+		if m.NodeID == srv.replica.ID() {
+			member = sentinelport.Member{IsSelf: true, RunID: srv.runID, AppliedIndex: srv.replica.Applied(), IsDown: srv.stopping.Load(),
+				Priority: srv.conf.Int("replica-priority"), IsHidden: !srv.conf.Bool("replica-announced")}
+		}
+		member.IsLearner = m.Role == replica.Learner
 		member.IsLeader = leader.Known && leader.ID == m.NodeID && !srv.readiness.isClaimed()
 		if member.Host, member.Port = splitAddress(m.ClientAddress); member.Host != "" {
 			list = append(list, member)
 		}
 	}
 	return list
+}
+
+func electionTimeout(g *members.Group) time.Duration {
+	_, ticks := g.JoinPlan.Timing.Ticks()
+	return time.Duration(ticks) * members.Tick
 }

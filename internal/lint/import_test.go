@@ -123,7 +123,7 @@ var mayImport = map[string]string{
 		backup backup/archive internal/objectstore large replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
 		internal/client internal/datadir internal/diagnostics internal/glob internal/health internal/malloc internal/memory internal/pool`,
 
-	"server/internal/sentinelport": "conf resp resp/words internal/glob",
+	"server/internal/sentinelport": "command conf resp resp/words internal/glob",
 	"server/internal/console":      "internal/client internal/health internal/pool",
 	"server/internal/diskspace":    "conf internal/datadir",
 

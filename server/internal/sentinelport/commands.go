@@ -7,7 +7,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
+	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/resp/words"
 )
@@ -22,6 +24,7 @@ var (
 		"Are you sure your configuration is correct?")
 	errNoProto       = resp.Error("NOPROTO unsupported protocol version")
 	errSyntax        = resp.Error("ERR syntax error")
+	errNotInteger    = resp.Error("ERR value is not an integer or out of range")
 	errNoMaster      = resp.Error("ERR No such master with that name")
 	errShard         = resp.Error("ERR sentinel-port does not work in a cluster of several shards: connect to the client ports")
 	errSubscriptions = resp.Error("ERR too many subscriptions, or too long a channel name")
@@ -43,14 +46,43 @@ var commands = map[string]commandSpec{
 	"info":  {0, requestArgsMax, (*session).info},
 	"role":  {0, 0, (*session).role},
 
-	"client|id":      {0, 0, func(s *session, _ []string) resp.Value { return resp.Int(s.id) }},
-	"client|setname": {1, 1, ignore},
-	"client|setinfo": {2, 2, ignore},
+	"client|id":           {0, 0, func(s *session, _ []string) resp.Value { return resp.Int(s.id) }},
+	"client|setname":      {1, 1, (*session).setName},
+	"client|getname":      {0, 0, (*session).getName},
+	"client|info":         {0, 0, (*session).clientInfo},
+	"client|list":         {0, requestArgsMax, (*session).clientList},
+	"client|no-evict":     {1, 1, onOrOff},
+	"client|no-touch":     {1, 1, onOrOff},
+	"client|tracking":     {1, requestArgsMax, (*session).setTracking},
+	"client|trackinginfo": {0, 0, (*session).trackingInfo},
+	"client|getredir":     {0, 0, (*session).getRedirect},
+	"client|caching":      {1, 1, (*session).caching},
+	"client|help":         {0, 0, (*session).help},
+	"client|setinfo":      {2, 2, ignore},
+
+	"acl|whoami": {0, 0, func(s *session, _ []string) resp.Value { return resp.BulkString(s.user) }},
+	"acl|help":   {0, 0, (*session).help},
+
+	"command":                 {0, 0, introspect(command.InfoAll, nil)},
+	"command|count":           {0, 0, introspect(command.Count, nil)},
+	"command|info":            {0, requestArgsMax, introspect(command.InfoAll, command.InfoOf)},
+	"command|docs":            {0, requestArgsMax, introspect(command.DocsAll, command.DocsOf)},
+	"command|list":            {0, requestArgsMax, introspect(nil, command.ListAll)},
+	"command|getkeys":         {2, requestArgsMax, introspect(nil, command.GetKeys)},
+	"command|getkeysandflags": {2, requestArgsMax, introspect(nil, command.GetKeysAndFlags)},
+	"command|help":            {0, 0, (*session).help},
 
 	"subscribe":    {1, requestArgsMax, func(s *session, a []string) resp.Value { return s.subscribe("subscribe", &s.channels, a) }},
 	"psubscribe":   {1, requestArgsMax, func(s *session, a []string) resp.Value { return s.subscribe("psubscribe", &s.patterns, a) }},
 	"unsubscribe":  {0, requestArgsMax, func(s *session, a []string) resp.Value { return s.unsubscribe("unsubscribe", &s.channels, a) }},
 	"punsubscribe": {0, requestArgsMax, func(s *session, a []string) resp.Value { return s.unsubscribe("punsubscribe", &s.patterns, a) }},
+
+	"sentinel|ckquorum":               {1, 1, (*session).checkQuorum},
+	"sentinel|config":                 {2, requestArgsMax, (*session).config},
+	"sentinel|info-cache":             {1, requestArgsMax, (*session).infoCache},
+	"sentinel|is-master-down-by-addr": {4, 4, (*session).isMasterDown},
+	"sentinel|pending-scripts":        {0, 0, func(*session, []string) resp.Value { return resp.Array() }},
+	"sentinel|help":                   {0, 0, (*session).help},
 
 	"sentinel|myid":      {0, 0, func(s *session, _ []string) resp.Value { return resp.BulkString(s.svc.o.RunID) }},
 	"sentinel|masters":   {0, 0, query(errNoMaster, func(g groupView) resp.Value { return resp.Array(g.master()) })},
@@ -68,38 +100,52 @@ func (s *session) run(request [][]byte) resp.Value {
 	for i, arg := range request[1:] {
 		args[i] = string(arg)
 	}
-	if (name == "client" || name == "sentinel") && len(args) > 0 {
+	if _, hasSubcommands := commands[name+"|help"]; hasSubcommands && len(args) > 0 {
 		name, args = name+"|"+strings.ToLower(args[0]), args[1:]
 	}
 	switch spec, known := commands[name]; {
 	case !known:
-		return resp.Error(words.OneLine(fmt.Sprintf("ERR unknown command '%.128s': this is sentinel-port", name)))
+		return unknownCommand(name)
 	case len(args) < spec.argsMin || len(args) > spec.argsMax:
 		return resp.Error("ERR wrong number of arguments for '" + name + "' command")
 	case !s.authenticated && name != "auth" && name != "hello" && name != "quit":
 		return errNoAuth
 	default:
+		s.svc.stats.commands.Add(1)
+		s.mu.Lock()
+		s.lastCommand, s.usedAt = name, time.Now()
+		s.mu.Unlock()
 		return spec.run(s, args)
 	}
+}
+
+func unknownCommand(name string) resp.Value {
+	return resp.Error(words.OneLine(fmt.Sprintf("ERR unknown command '%.128s': this is sentinel-port", name)))
 }
 
 func ignore(*session, []string) resp.Value { return resp.OK() }
 
 func (s *session) auth(args []string) resp.Value {
-	password := s.svc.password()
+	user, password := defaultUser, s.svc.password()
 	want, got := sha256.Sum256([]byte(password)), sha256.Sum256([]byte(args[len(args)-1]))
 	switch {
 	case password == "" && len(args) == 1:
 		return errNoPassword
-	case len(args) == 2 && args[0] != "default", password != "" && subtle.ConstantTimeCompare(want[:], got[:]) != 1:
+	case len(args) == 2 && args[0] != defaultUser:
+		if user = args[0]; !s.svc.o.Admits(user, args[1], s.conn.RemoteAddr().String(), password != "") {
+			return errWrongPass
+		}
+	case password != "" && subtle.ConstantTimeCompare(want[:], got[:]) != 1:
 		return errWrongPass
 	}
-	s.authenticated = true
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.authenticated, s.user = true, user
 	return resp.OK()
 }
 
 func (s *session) hello(args []string) resp.Value {
-	proto := s.proto
+	proto, name := s.proto, s.name
 	if len(args) > 0 {
 		switch args[0] {
 		case "2":
@@ -119,7 +165,7 @@ func (s *session) hello(args []string) resp.Value {
 			}
 			args = args[3:]
 		case strings.EqualFold(args[0], "setname") && len(args) >= 2:
-			args = args[2:]
+			name, args = args[1], args[2:]
 		default:
 			return errSyntax
 		}
@@ -128,7 +174,7 @@ func (s *session) hello(args []string) resp.Value {
 		return errNoAuth
 	}
 	s.mu.Lock()
-	s.proto = proto
+	s.proto, s.name = proto, name
 	s.mu.Unlock()
 	text := resp.BulkString
 	return resp.Map(text("server"), text("redis"), text("version"), text(s.svc.o.Conf.String("announce-redis-version")),
@@ -149,31 +195,6 @@ func (s *session) ping(args []string) resp.Value {
 		return resp.BulkString(args[0])
 	}
 	return resp.Simple("PONG")
-}
-
-func (s *session) info(args []string) resp.Value {
-	wants := func(section string) bool {
-		return len(args) == 0 || slices.ContainsFunc(args, func(arg string) bool {
-			return slices.Contains([]string{section, "all", "default", "everything"}, strings.ToLower(arg))
-		})
-	}
-	var sections []string
-	o := &s.svc.o
-	if wants("server") {
-		sections = append(sections, fmt.Sprintf("# Server\r\nredis_version:%s\r\nredis_mode:sentinel\r\nrun_id:%s\r\ntcp_port:%d\r\n",
-			o.Conf.String("announce-redis-version"), o.RunID, o.Conf.Int("sentinel-port")))
-	}
-	if wants("sentinel") {
-		g, status := groupView{members: o.Members()}, "ok"
-		leader, ok := leaderOf(g.members)
-		if !ok {
-			status = "sdown"
-		}
-		sections = append(sections, "# Sentinel\r\nsentinel_masters:1\r\n"+
-			fmt.Sprintf("master0:name=%s,status=%s,address=%s,slaves=%d,sentinels=%d\r\n",
-				s.svc.masterName, status, leader.address(), len(g.replicas()), len(g.sentinels())+1))
-	}
-	return resp.Verbatim(strings.Join(sections, "\r\n"))
 }
 
 func (s *session) role([]string) resp.Value {

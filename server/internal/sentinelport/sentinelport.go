@@ -4,19 +4,20 @@
 //
 // # Goroutines
 //
-//   - Serve starts one for each listener, and one that watches the leader. Close waits for them.
+//   - Serve starts one for each listener, and one that watches the group. Close waits for them.
 //   - A connection has one that reads and one that writes. They exit when it is closed.
 package sentinelport
 
 import (
 	"context"
 	"errors"
-	"fmt"
+	"log/slog"
 	"net"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -31,18 +32,31 @@ const (
 
 // Member is a member of the group, as clients reach it.
 type Member struct {
-	Host                     string
-	Port                     int
-	SentinelPort             int // 0 if it has none, or has not reported it yet
-	RunID                    string
-	AppliedIndex             uint64
-	IsSelf, IsLeader, IsDown bool
+	Host                        string
+	Port                        int
+	SentinelPort                int // 0 if it has none, or has not reported it yet
+	RunID                       string
+	AppliedIndex                uint64
+	Priority                    int64         // replica-priority
+	StatusAge                   time.Duration // since it last reported these
+	IsSelf, IsLeader, IsLearner bool
+	IsHidden                    bool // replica-announced no
+	IsDown                      bool // it is starting, stopping or unreachable
+	IsUnreachable               bool
+	IsSilent                    bool // Raft has had no message from it for an election timeout
 }
 
 // Options are what a Service needs from its node. Any goroutine may call the functions.
 type Options struct {
-	Conf             *conf.Set
-	RunID            string
+	Conf            *conf.Set
+	RunID           string
+	Log             *slog.Logger
+	Commands        *command.Table // of the client port, for their descriptions
+	DownAfter       time.Duration  // the silence after which a member is unreachable
+	ElectionTimeout time.Duration
+	Term            func() uint64
+	// Admits checks the password of a user of the data. needsPassword refuses one that has none.
+	Admits           func(user, password, from string, needsPassword bool) bool
 	Members          func() []Member
 	Changed          func() <-chan struct{} // returns a channel that the next change of leader closes
 	IsShard          func() bool
@@ -60,7 +74,11 @@ type Service struct {
 	done       sync.WaitGroup
 	openConns  atomic.Int64
 	lastID     atomic.Int64
-	leaderless atomic.Bool // there has been no leader for leaderlessMax
+	leaderless atomic.Bool    // there has been no leader for leaderlessMax
+	table      *command.Table // for COMMAND
+	stats      stats
+	refresh    chan struct{}
+	announced  atomic.Pointer[groupView] // as of the last events
 
 	mu       sync.Mutex // taken before session.mu
 	sessions map[*session]struct{}
@@ -70,8 +88,10 @@ type Service struct {
 func Serve(o Options, listeners []net.Listener) *Service {
 	svc := &Service{o: o, masterName: o.Conf.String("sentinel-master-name"), listeners: listeners, sessions: map[*session]struct{}{}}
 	svc.ctx, svc.cancel = context.WithCancel(context.Background())
-	leader, _ := leaderOf(o.Members())
-	svc.done.Go(func() { svc.watchLeader(leader) })
+	svc.table, svc.refresh, svc.stats.startedAt = describeCommands(o.Commands), make(chan struct{}, 1), time.Now()
+	svc.announced.Store(&groupView{})
+	svc.announced.Store(new(svc.view()))
+	svc.done.Go(svc.watchGroup)
 	for _, l := range listeners {
 		svc.done.Go(func() { svc.accept(l) })
 	}
@@ -84,6 +104,16 @@ func (svc *Service) Connections() int64 {
 		return 0
 	}
 	return svc.openConns.Load()
+}
+
+// Refresh makes the service look for changes of the members. svc may be nil.
+func (svc *Service) Refresh() {
+	if svc != nil {
+		select {
+		case svc.refresh <- struct{}{}:
+		default:
+		}
+	}
 }
 
 // Close announces the current leader if it is new, and closes all listeners and connections.
@@ -105,6 +135,7 @@ func (svc *Service) accept(l net.Listener) {
 		case err != nil:
 			time.Sleep(acceptRetryDelay)
 		case svc.Connections()+svc.o.OtherClientCount() >= svc.o.Conf.Int("maxclients"):
+			svc.stats.rejectedConns.Add(1)
 			if plain, ok := conn.(*net.TCPConn); ok { // TLS would wait for a handshake
 				_, _ = plain.Write(errMaxClients.Encode(resp.RESP2))
 			}
@@ -123,16 +154,17 @@ func (svc *Service) forEachSession(fn func(*session)) {
 	}
 }
 
-// watchLeader announces each leader that follows the given one, and disconnects the clients when
-// there is none.
-func (svc *Service) watchLeader(announced Member) {
+// watchGroup publishes the events, and disconnects the clients when there is no leader.
+func (svc *Service) watchGroup() {
 	var lostAt time.Time
 	for {
 		closing, changed := svc.ctx.Err() != nil, svc.o.Changed()
 		var poll <-chan time.Time
-		if leader, ok := leaderOf(svc.o.Members()); ok {
-			svc.announce(announced, leader)
-			announced, lostAt = leader, time.Time{}
+		if g := svc.view(); g.hasLeader() {
+			for _, e := range eventsBetween(*svc.announced.Swap(&g), g) {
+				svc.forEachSession(func(s *session) { s.publish(e.channel, e.text) })
+			}
+			lostAt = time.Time{}
 		} else if poll = time.After(leaderlessPoll); lostAt.IsZero() {
 			lostAt = time.Now()
 		}
@@ -146,31 +178,18 @@ func (svc *Service) watchLeader(announced Member) {
 		select {
 		case <-changed:
 		case <-poll:
+		case <-svc.refresh:
 		case <-svc.ctx.Done():
 		}
 	}
-}
-
-// announce publishes a change of leader. node-redis listens only for the second message.
-func (svc *Service) announce(old, leader Member) {
-	if old.Host == "" || old.address() == leader.address() {
-		return
-	}
-	switched := fmt.Sprintf("%s %s %d %s %d", svc.masterName, old.Host, old.Port, leader.Host, leader.Port)
-	demoted := fmt.Sprintf("slave %s %s %d @ %s %s %d", old.address(), old.Host, old.Port, svc.masterName, leader.Host, leader.Port)
-	svc.forEachSession(func(s *session) {
-		s.publish("+switch-master", switched)
-		s.publish("+slave", demoted)
-	})
 }
 
 // awaitLeader returns the group as soon as it has a leader. ok is false if that takes too long.
 func (svc *Service) awaitLeader() (g groupView, ok bool) {
 	for {
 		changed := svc.o.Changed()
-		g = groupView{name: svc.masterName, members: svc.o.Members()}
-		if g.leader, ok = leaderOf(g.members); ok || svc.leaderless.Load() {
-			return g, ok
+		if g = svc.view(); g.hasLeader() || svc.leaderless.Load() {
+			return g, g.hasLeader()
 		}
 		select {
 		case <-changed:

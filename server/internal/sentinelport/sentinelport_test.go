@@ -2,6 +2,7 @@ package sentinelport
 
 import (
 	"bytes"
+	"log/slog"
 	"net"
 	"slices"
 	"strconv"
@@ -10,6 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/test/talk"
@@ -36,6 +38,13 @@ func serve(t testing.TB, options ...string) *testGroup {
 	}
 	g := &testGroup{leader: "a", changed: make(chan struct{})}
 	g.Service = Serve(Options{Conf: set, RunID: "ra", Members: g.members, Changed: g.nextChange, IsShard: g.isShard.Load,
+		Log: slog.New(slog.DiscardHandler), Commands: command.NewTable(), Term: func() uint64 { return 1 },
+		Admits: func(user, _, _ string, _ bool) bool {
+			if user == "panic" {
+				panic(user)
+			}
+			return false
+		},
 		DataHasPassword: g.hasPassword.Load, OtherClientCount: func() int64 { return 1 }}, []net.Listener{l})
 	t.Cleanup(g.Close)
 	return g
@@ -91,7 +100,8 @@ func TestQueries(t *testing.T) {
 		"SENTINEL MASTER m", "num-other-sentinels 2",
 		"SENTINEL MASTER mymaster", "No such master",
 		"SENTINEL MASTER", "wrong number of arguments",
-		"SENTINEL REPLICAS m", "ip b port 1 runid rb flags slave role-reported slave master-link-status ok master-host a master-port 1",
+		"SENTINEL REPLICAS m", "ip b port 1 runid rb flags slave",
+		"SENTINEL REPLICAS m", "master-link-status ok master-host a master-port 1",
 		"SENTINEL SLAVES m", "ip c port 1 runid rc flags s_down,slave",
 		"SENTINEL SENTINELS m", "ip b port 2 runid rb flags sentinel",
 		"SENTINEL FAILOVER m", "unknown command",
@@ -111,6 +121,14 @@ func TestPassword(t *testing.T) {
 	g.dial(t, "PING", "NOAUTH", "HELLO 3", "NOAUTH", "SUBSCRIBE c", "NOAUTH", "AUTH wrong", "WRONGPASS", "AUTH other secret", "WRONGPASS",
 		"HELLO 2 AUTH default wrong", "WRONGPASS", "SENTINEL MASTERS", "NOAUTH", "AUTH secret", "OK", "PING", "PONG")
 	g.dial(t, "HELLO 3 AUTH default secret", "mode sentinel", "PING", "PONG")
+}
+
+func TestPanicClosesOneConnection(t *testing.T) {
+	g := serve(t)
+	c := g.dial(t)
+	c.Send("AUTH", "panic", "x")
+	wantClosed(t, c)
+	g.dial(t, "CLIENT SETNAME a\x1bb", "OK", "CLIENT LIST", " name=a_b ")
 }
 
 func TestProtectedMode(t *testing.T) {
@@ -165,7 +183,8 @@ func TestLimits(t *testing.T) {
 }
 
 func FuzzCommands(f *testing.F) {
-	for _, line := range []string{"HELLO 3 AUTH a", "SENTINEL", "SENTINEL MASTER mymaster", "PSUBSCRIBE [", "a\r\n+OK", "client|id"} {
+	for _, line := range []string{"HELLO 3 AUTH a", "SENTINEL", "SENTINEL MASTER mymaster", "PSUBSCRIBE [", "a\r\n+OK", "client|id",
+		"CLIENT TRACKING ON PREFIX", "COMMAND DOCS", "SENTINEL CONFIG GET ["} {
 		f.Add([]byte(line))
 	}
 	g := serve(f)

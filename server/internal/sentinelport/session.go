@@ -3,6 +3,7 @@ package sentinelport
 import (
 	"errors"
 	"net"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
@@ -13,34 +14,44 @@ import (
 
 // Limits of a connection.
 const (
-	requestBytesMax  = 1 << 20 // the lowest client-query-buffer-limit; no command here needs more
-	requestArgsMax   = 1024
-	unsentBytesMax   = 1 << 20 // a client that leaves more unread is disconnected
-	subscriptionsMax = 256     // Sentinel has about 50 channels
-	channelBytesMax  = 256     // of a channel or pattern
-	readBytes        = 4 << 10
-	closeTimeout     = time.Second // for the last replies
+	requestBytesMax    = 1 << 20 // the lowest client-query-buffer-limit; no command here needs more
+	requestArgsMax     = 1024
+	unsentBytesMax     = 1 << 20 // a client that leaves more unread is disconnected
+	subscriptionsMax   = 256     // Sentinel has about 50 channels
+	channelBytesMax    = 256     // of a channel or pattern
+	listedNameBytesMax = 256     // CLIENT LIST truncates a longer name
+	readBytes          = 4 << 10
+	closeTimeout       = time.Second // for the last replies
 )
+
+const defaultUser = "default"
 
 // session is one connection.
 type session struct {
-	svc  *Service
-	conn net.Conn
-	id   int64
+	svc         *Service
+	conn        net.Conn
+	id          int64
+	connectedAt time.Time
 
-	authenticated bool // only the goroutine that reads uses it
+	// Only readLoop uses these.
+	authenticated bool
+	tracking      tracking
 
-	// Only readLoop changes proto, channels and patterns, so it may read them without mu.
+	// Only readLoop changes the fields from proto to patterns, so it may read them without mu.
 	mu                 sync.Mutex
 	hasOutput          *sync.Cond
 	proto              resp.Protocol
+	name, user         string
+	lastCommand        string
+	usedAt             time.Time
 	channels, patterns []string
 	unsent             []byte
 	closing            bool
 }
 
 func (svc *Service) startSession(conn net.Conn) {
-	s := &session{svc: svc, conn: conn, id: svc.lastID.Add(1), proto: resp.RESP2, authenticated: svc.password() == ""}
+	s := &session{svc: svc, conn: conn, id: svc.lastID.Add(1), proto: resp.RESP2, authenticated: svc.password() == "",
+		user: defaultUser, connectedAt: time.Now(), usedAt: time.Now()}
 	s.hasOutput = sync.NewCond(&s.mu)
 	svc.openConns.Add(1)
 	svc.mu.Lock()
@@ -66,6 +77,12 @@ func (svc *Service) protectedModeAllows(from net.Addr) bool {
 
 func (s *session) readLoop() {
 	defer s.close()
+	defer func() {
+		if reason := recover(); reason != nil {
+			s.svc.o.Log.Error("A command on sentinel-port has panicked: closing its connection", "panic", reason,
+				"stack", string(debug.Stack()))
+		}
+	}()
 	if !s.svc.protectedModeAllows(s.conn.RemoteAddr()) {
 		s.reply(errProtectedMode)
 		return
@@ -85,6 +102,7 @@ func (s *session) readLoop() {
 			if n, err = s.read(buf); n == 0 && err != nil {
 				return
 			}
+			s.svc.stats.inputBytes.Add(int64(n))
 			input = append(input, buf[:n]...)
 		case len(args) > 0 && !s.reply(s.run(args)):
 			return
@@ -116,6 +134,7 @@ func (s *session) writeLoop() {
 		if len(out) == 0 {
 			return
 		}
+		s.svc.stats.outputBytes.Add(int64(len(out)))
 		if _, err := s.conn.Write(out); err != nil {
 			return
 		}
@@ -126,6 +145,9 @@ func (s *session) writeLoop() {
 func (s *session) reply(v resp.Value) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if v.IsError() {
+		s.svc.stats.errors.Add(1)
+	}
 	s.sendLocked(v)
 	return !s.closing
 }
