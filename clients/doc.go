@@ -13,7 +13,7 @@
 //	a write              writes.go, package commit, replies.go; large.go if it would delay others
 //	a read               reads.go
 //	a blocking command   blocking.go
-//	a session command    runs at once, in cmd_*.go or in package server; deferred.go if it is slow
+//	a session command    runs at once, in cmd_*.go or in package admin; deferred.go if it is slow
 //
 // # Goroutines
 //

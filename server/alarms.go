@@ -2,15 +2,9 @@ package server
 
 import (
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/redoubt-db/redoubt/clients"
-	"github.com/redoubt-db/redoubt/clients/argv"
-	"github.com/redoubt-db/redoubt/commit"
-	"github.com/redoubt-db/redoubt/internal/health"
 	"github.com/redoubt-db/redoubt/members"
-	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -50,7 +44,7 @@ func (srv *Server) onAlarms(list []sm.Alarm) {
 func (ma *maintenance) checkQuota() {
 	srv := ma.srv
 	quota := srv.conf.Bytes("quota-bytes")
-	over := quota > 0 && srv.diskUsed() > uint64(quota)
+	over := quota > 0 && srv.admin.DiskUsed() > uint64(quota)
 	raised := slices.Contains(srv.machine.Alarms(), sm.Alarm{Name: members.NoSpace, NodeID: srv.replica.ID()})
 	if over != raised {
 		srv.group.SetAlarmAsync(members.NoSpace, srv.replica.ID(), over)
@@ -94,60 +88,4 @@ func (srv *Server) garbageVersions() int {
 		return 0
 	}
 	return srv.machine.Space().Store.Garbage()
-}
-
-func (srv *Server) diskUsed() uint64 {
-	defer srv.machine.RUnlock()
-	if !srv.machine.RLock() {
-		return 0
-	}
-	return uint64(srv.machine.Space().Store.DiskUsed())
-}
-
-// raftAlarm is RAFT ALARM LIST | DISARM [name [node]].
-func (srv *Server) raftAlarm(s *clients.Session, args [][]byte) resp.Value {
-	switch {
-	case argv.Is(args[2], "LIST") && len(args) == 3:
-		return health.AlarmsReply(srv.groupAlarms())
-	case srv.readiness.startingUp.Load():
-		return members.LoadingReply
-	case argv.Is(args[2], "DISARM"):
-		return srv.disarm(s, args[3:])
-	}
-	return resp.Error("ERR syntax error")
-}
-
-// disarm replies with the number of alarms that it disarmed.
-func (srv *Server) disarm(s *clients.Session, which [][]byte) resp.Value {
-	name, node := "", uint64(0)
-	if len(which) > 0 {
-		name = strings.ToUpper(string(which[0]))
-		if name != members.NoSpace && name != members.Corrupt && name != members.Foreign && name != health.Diverged &&
-			name != health.Repaired && name != health.DataLoss {
-			return resp.Error("ERR the alarms are " + members.NoSpace + ", " + members.Corrupt + " and " + members.Foreign +
-				"; others end with their reason")
-		}
-	}
-	if len(which) > 1 {
-		var ok bool
-		if node, ok = srv.group.Lookup(string(which[1])); !ok {
-			return errNoMember
-		}
-	}
-	if name == health.Repaired {
-		return srv.disarmRepaired(s, node)
-	}
-	return s.RunOnPool(func() resp.Value {
-		disarmed := int64(0)
-		for _, a := range srv.machine.Alarms() {
-			if name != "" && a.Name != name || node != 0 && a.NodeID != node {
-				continue
-			}
-			if err := srv.group.SetAlarm(a.Name, a.NodeID, false); err != nil {
-				return commit.ErrorReply(err)
-			}
-			disarmed++
-		}
-		return resp.Int(disarmed)
-	})
 }

@@ -282,7 +282,7 @@ func TestDeletionsReadNoValues(t *testing.T) {
 			t.Fatal("no value is on disk only")
 		}
 		c.Want(line, "(integer) 200")
-		if reads := n.memoryReport().diskReads; reads != 0 {
+		if reads := n.admin.MemoryReport().DiskReads; reads != 0 {
 			t.Errorf("%s has read %d values", line, reads)
 		}
 	}

@@ -13,7 +13,7 @@ func (srv *Server) newClients(o Options) (*clients.Service, error) {
 	return clients.New(clients.Options{
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Writer: srv.writer, Pool: srv.workerPool, Stats: &srv.stats,
 		TLS:         &srv.certificates.clientTLS,
-		KeyCommands: o.Commands, NodeCommands: srv.commands(), MemoryLimitBytes: srv.memoryLimitBytes, SocketPerm: o.SocketPerm,
+		KeyCommands: o.Commands, NodeCommands: srv.admin.Commands(), MemoryLimitBytes: srv.memoryLimitBytes, SocketPerm: o.SocketPerm,
 		RunID: srv.runID,
 		Node: clients.Node{
 			Shards:         srv.shards,
@@ -31,8 +31,8 @@ func (srv *Server) newClients(o Options) (*clients.Service, error) {
 
 // helloRole returns the mode and the role that HELLO shows.
 func (srv *Server) helloRole() (mode, role string) {
-	if srv.clusterEnabled() && !srv.isLeader() {
-		return srv.redisMode(), "replica"
+	if srv.admin.ClusterEnabled() && !srv.isLeader() {
+		return srv.admin.RedisMode(), "replica"
 	}
-	return srv.redisMode(), "master"
+	return srv.admin.RedisMode(), "master"
 }

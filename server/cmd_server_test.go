@@ -141,7 +141,7 @@ func TestRewriteIsNoSave(t *testing.T) {
 	c.Want("SAVE", "OK")
 	c.Want("SET a 1", "OK")
 	c.Want("BGREWRITEAOF", "Background append only file rewriting started")
-	process.Await(t, "the log is shortened", func() bool { return n.saves.report().rewriteCount == 1 })
+	process.Await(t, "the log is shortened", func() bool { return c.Field("persistence", "aof_rewrites") == 1 })
 	c.Contains("INFO persistence", "rdb_changes_since_last_save:1\r\n", "rdb_saves:1\r\n")
 }
 

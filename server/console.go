@@ -8,12 +8,9 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/acl"
-	"github.com/redoubt-db/redoubt/clients"
 	"github.com/redoubt-db/redoubt/clients/accounts"
-	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/members"
-	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/server/internal/console"
 )
 
@@ -172,14 +169,4 @@ func (c consoleNode) Trusts(from string) bool {
 func (c consoleNode) Hosts() []string {
 	view := c.srv.conf.View()
 	return append(members.BoundHosts(view), view.String("cluster-announce-ip"))
-}
-
-// raftLoadHistory runs RAFT FIGURES seconds. It returns the load samples that this node recorded
-// over that time.
-func (srv *Server) raftLoadHistory(_ *clients.Session, args [][]byte) resp.Value {
-	seconds, ok := argv.Uint(args[2])
-	if !ok {
-		return argv.ErrNotInteger
-	}
-	return srv.loadHistory.Value(time.Duration(min(seconds, 1<<30)) * time.Second)
 }

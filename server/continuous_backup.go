@@ -130,23 +130,26 @@ func (b *continuousBackup) statusWord(s *archive.Status) string {
 	if works && !s.IsVerified {
 		return "pending"
 	}
-	return okOrErr(works)
+	if works {
+		return "ok"
+	}
+	return "err"
 }
 
 // writeInfo adds the continuous backup to INFO persistence.
-func (b *continuousBackup) writeInfo(w *infoWriter) {
+func (b *continuousBackup) writeInfo(field func(name string, value any)) {
 	s := b.status()
-	if w.field("backup_enabled", boolNumber(s.Enabled)); !s.Enabled {
+	if field("backup_enabled", boolNumber(s.Enabled)); !s.Enabled {
 		return
 	}
-	w.field("backup_status", b.statusWord(&s))
-	w.field("backup_uploading", boolNumber(s.Uploading))
-	w.field("backup_revision", s.UploadedRevision)
-	w.field("backup_lag_ms", s.Lag.Milliseconds())
-	w.field("backup_last_base_time", baseSecond(&s))
-	w.field("backup_gaps", s.GapCount)
-	w.field("backup_failures", s.FailureCount)
-	w.field("backup_uploaded_bytes", s.UploadedBytes)
+	field("backup_status", b.statusWord(&s))
+	field("backup_uploading", boolNumber(s.Uploading))
+	field("backup_revision", s.UploadedRevision)
+	field("backup_lag_ms", s.Lag.Milliseconds())
+	field("backup_last_base_time", baseSecond(&s))
+	field("backup_gaps", s.GapCount)
+	field("backup_failures", s.FailureCount)
+	field("backup_uploaded_bytes", s.UploadedBytes)
 }
 
 func (b *continuousBackup) collect(emit func(name, help string, kind prometheus.ValueType, v float64)) {

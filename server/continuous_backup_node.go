@@ -67,5 +67,3 @@ func (srv *Server) otherVoters() iter.Seq2[string, members.PeerStatus] {
 		}
 	}
 }
-
-func infoBackup(srv *Server, w *infoWriter) { srv.continuousBackup.writeInfo(w) }

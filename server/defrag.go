@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/server/internal/admin"
 )
 
 // This file has the node's part of etcd's Defragment.
@@ -50,7 +51,7 @@ func (ma *maintenance) freeDiskNow(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-ma.stopping:
-			return errShuttingDown
+			return admin.ErrShuttingDown
 		}
 	}
 }
@@ -95,7 +96,7 @@ func (ma *maintenance) poll(limit time.Duration, condition func() bool) error {
 		select {
 		case <-time.After(defragPollInterval):
 		case <-ma.stopping:
-			return errShuttingDown
+			return admin.ErrShuttingDown
 		}
 	}
 	return nil

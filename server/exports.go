@@ -19,6 +19,7 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/resp/words"
+	"github.com/redoubt-db/redoubt/server/internal/admin"
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 )
 
@@ -72,7 +73,7 @@ func (e *runningExports) add(x *rdbExport) error {
 	defer e.mu.Unlock()
 	switch {
 	case e.stopped:
-		return errShuttingDown
+		return admin.ErrShuttingDown
 	case len(e.active) == exportsMax:
 		return errTooManyExports
 	case e.active == nil:

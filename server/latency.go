@@ -2,9 +2,6 @@ package server
 
 import (
 	"cmp"
-	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -13,7 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/members"
 )
 
-// This file shows how long clients wait, in INFO and the metrics, and describes the group for
+// This file shows how long clients wait, in the metrics, and describes the group for
 // LATENCY DOCTOR.
 
 func (srv *Server) groupLatency() diagnostics.GroupLatency {
@@ -37,21 +34,6 @@ func (srv *Server) groupLatency() diagnostics.GroupLatency {
 		group.OtherMembers = append(group.OtherMembers, other)
 	}
 	return group
-}
-
-// infoStageStats shows the percentiles of each stage, in microseconds.
-func infoStageStats(srv *Server, w *infoWriter) {
-	wanted := srv.conf.View().List("latency-tracking-info-percentiles")
-	for stage := range diagnostics.StageCount {
-		d := srv.stats.StageLatencies.Total(stage)
-		text := fmt.Sprintf("count=%d,usec=%.0f", d.Count(), d.Sum()*1e6)
-		for _, word := range wanted {
-			if p, err := strconv.ParseFloat(word, 64); err == nil {
-				text += fmt.Sprintf(",p%s=%d", word, d.Percentile(p).Microseconds())
-			}
-		}
-		w.field("stagestat_"+strings.ReplaceAll(stage.String(), "-", "_"), fmt.Sprintf("%s,max=%d", text, d.Percentile(100).Microseconds()))
-	}
 }
 
 // collectStages sends a histogram for each stage but fsync, which has redoubt_fsync_seconds.

@@ -275,7 +275,7 @@ func (ma *maintenance) housekeeping() {
 	srv.trackPause()
 	srv.group.RaiseSemantics()
 	srv.group.SlewClock(housekeepingInterval)
-	srv.sampleLoad()
+	srv.admin.SampleLoad()
 	srv.checkDir()
 	srv.diskSpace.Check()
 	ma.checkQuota()

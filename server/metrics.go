@@ -60,10 +60,10 @@ func nodeMetrics() []metricSpec {
 			return float64(srv.stats.ErrorReplies.Load())
 		}},
 		{"redoubt_keys_expired_total", "Keys that have expired.", counter, func(srv *Server) float64 {
-			return float64(srv.expiredKeys())
+			return float64(srv.admin.ExpiredKeys())
 		}},
 		{"redoubt_keys_evicted_total", "Keys evicted for want of memory.", counter, func(srv *Server) float64 {
-			return float64(srv.evictedKeys())
+			return float64(srv.admin.EvictedKeys())
 		}},
 		{"redoubt_pubsub_channels", "Channels with subscribers on this node.", gauge, func(srv *Server) float64 {
 			return float64(srv.clients.Count().PubSubChannels)
@@ -171,17 +171,17 @@ func (srv *Server) collectRaft(emit emitMetric) {
 }
 
 func (srv *Server) collectData(emit emitMetric) {
-	memory := srv.memoryReport()
-	emit("redoubt_memory_used_bytes", "Memory in use for data and Go's heap, used_memory of INFO.", gauge, float64(memory.usedBytes))
-	emit("redoubt_memory_resident_bytes", "Memory of the process as the kernel counts it.", gauge, float64(memory.rssBytes))
-	emit("redoubt_memory_counted_bytes", "The part of the used memory that maxmemory limits.", gauge, float64(memory.countedBytes))
+	memory := srv.admin.MemoryReport()
+	emit("redoubt_memory_used_bytes", "Memory in use for data and Go's heap, used_memory of INFO.", gauge, float64(memory.UsedBytes))
+	emit("redoubt_memory_resident_bytes", "Memory of the process as the kernel counts it.", gauge, float64(memory.RSSBytes))
+	emit("redoubt_memory_counted_bytes", "The part of the used memory that maxmemory limits.", gauge, float64(memory.CountedBytes))
 	emit("redoubt_memory_max_bytes", "The directive maxmemory; 0 is no limit.", gauge, float64(srv.conf.Bytes("maxmemory")))
 	emit("redoubt_data_size_bytes", "Size of the data with the values that are on disk only, data_size of INFO.", gauge,
-		float64(memory.dataSize()))
-	emit("redoubt_data_cold_bytes", "Size of the values that are on disk only.", gauge, float64(memory.data.ColdBytes))
-	emit("redoubt_data_disk_reads_total", "Values that were read from disk.", counter, float64(memory.diskReads))
+		float64(memory.DataSize()))
+	emit("redoubt_data_cold_bytes", "Size of the values that are on disk only.", gauge, float64(memory.Data.ColdBytes))
+	emit("redoubt_data_disk_reads_total", "Values that were read from disk.", counter, float64(memory.DiskReads))
 	emit("redoubt_data_max_bytes", "The directive max-data-size; 0 is no limit.", gauge, float64(srv.conf.Bytes("max-data-size")))
-	emit("redoubt_keys", "Keys in all databases.", gauge, float64(memory.keyCount))
+	emit("redoubt_keys", "Keys in all databases.", gauge, float64(memory.KeyCount))
 	hits, misses := srv.machine.Lookups.Load()
 	emit("redoubt_keyspace_hits_total", "Lookups by this node's reads that found the key.", counter, float64(hits))
 	emit("redoubt_keyspace_misses_total", "Lookups by this node's reads that found no key.", counter, float64(misses))
@@ -223,4 +223,11 @@ func (srv *Server) collectCommands(to chan<- prometheus.Metric) {
 			to <- prometheus.MustNewConstHistogram(latency, d.RunCount, float64(d.Sum)/1e9, d.Bounds(), name)
 		}
 	}
+}
+
+func boolNumber(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
 }

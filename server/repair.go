@@ -5,11 +5,9 @@ import (
 	"fmt"
 	"log/slog"
 
-	"github.com/redoubt-db/redoubt/clients"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/members"
-	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -98,18 +96,4 @@ func resumeRepair(dir string, set *conf.Set, log *slog.Logger) error {
 	}
 	log.Warn("Deleting the damaged files, since the disk has no space for both them and the group's data", "bytes", bytes, "free", free)
 	return datadir.DeleteDamagedCopy(dir)
-}
-
-// disarmRepaired is RAFT ALARM DISARM REPAIRED. node is 0 if the command names none.
-func (srv *Server) disarmRepaired(s *clients.Session, node uint64) resp.Value {
-	if node != 0 && node != srv.replica.ID() {
-		return resp.Error("ERR send this command to the member that was repaired")
-	}
-	return s.RunOnPool(func() resp.Value {
-		wasRaised, err := srv.group.ForgetRepair()
-		if err != nil {
-			return membershipReply(err)
-		}
-		return resp.Int(int64(boolNumber(wasRaised)))
-	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/replica"
+	"github.com/redoubt-db/redoubt/server/internal/admin"
 	"github.com/redoubt-db/redoubt/sm"
 )
 
@@ -76,7 +77,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 		IsStopping:         srv.stopping.Load,
 		Machine:            machineAdapter{srv.machine, srv},
 		Logger:             srv.log,
-		DeferSyncs:         srv.mayDeferSyncs(),
+		DeferSyncs:         admin.MayDeferSyncs(srv.conf),
 		ResumeAfterLoss:    func() bool { return srv.conf.Bool("resume-after-power-loss") },
 		SyncDelay:          o.SyncDelay,
 		OnFatal:            srv.onReplicaFatal,

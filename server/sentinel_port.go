@@ -7,6 +7,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/replica"
+	"github.com/redoubt-db/redoubt/server/internal/admin"
 	"github.com/redoubt-db/redoubt/server/internal/sentinelport"
 )
 
@@ -84,7 +85,7 @@ func (srv *Server) sentinelMembers() (list []sentinelport.Member) {
 		}
 		member.IsLearner = m.Role == replica.Learner
 		member.IsLeader = leader.Known && leader.ID == m.NodeID && !srv.readiness.isClaimed()
-		if member.Host, member.Port = splitAddress(m.ClientAddress); member.Host != "" {
+		if member.Host, member.Port = admin.SplitAddress(m.ClientAddress); member.Host != "" {
 			list = append(list, member)
 		}
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/members/sentinel"
 	"github.com/redoubt-db/redoubt/replica"
+	"github.com/redoubt-db/redoubt/server/internal/admin"
 	"github.com/redoubt-db/redoubt/server/internal/console"
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 	"github.com/redoubt-db/redoubt/server/internal/sentinelport"
@@ -99,7 +100,6 @@ type Server struct {
 	writer           *commit.Writer
 	shards           *shards.Cluster
 	continuousBackup *continuousBackup
-	slotKeyCounter   shards.SlotKeyCounter
 	clients          *clients.Service
 	users            *accounts.Users
 	importer         *fromredis.Importer
@@ -108,6 +108,7 @@ type Server struct {
 	monitoringServer *monitoringServer // nil without metrics-port
 	machine          *sm.Machine
 	replica          *replica.Replica
+	admin            admin.Node
 	maintenance      *maintenance
 	etcd             atomic.Pointer[etcd.Service]         // nil without etcd-port
 	sentinelPort     atomic.Pointer[sentinelport.Service] // nil without sentinel-port
@@ -127,17 +128,12 @@ type Server struct {
 	diskSpace     diskspace.Disk
 	compactingLog atomic.Bool // the Raft log is being compacted because the disk is full
 	writeErrors   writeErrorThrottle
-	saves         saveTracker
-	backups       runningBackups
 	exports       runningExports
 
 	stats          diagnostics.Stats
 	outcomes       clientOutcomes
-	trafficRates   diagnostics.TrafficRates
-	loadHistory    diagnostics.LoadHistory
 	recentLogLines console.RecentLogLines
 	configWarnings warningList
-	peakMemory     peakMemoryBytes
 
 	memory      *memoryGovernor
 	accessStats *accessStatsStore
@@ -204,6 +200,7 @@ func Open(o Options) (*Server, error) {
 		srv.dirLock.Close()
 		return nil, srv.repairIfDamaged(dir, err)
 	}
+	srv.admin.Env = srv.adminEnv()
 	srv.reportIndexMemory() // applying the log creates garbage
 	srv.group.Start(srv.replica, srv.machine)
 	if err := errors.Join(srv.monitoringServer.registerMetrics(srv), srv.beginServing(o.Recognition)); err != nil {
@@ -262,7 +259,7 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 		srv.group.RaisePendingForeignAlarm()
 	}
 	srv.clock.Observe(srv.machine.LogTime())
-	srv.saves.init(srv.revision())
+	srv.admin.Start()
 	if err := srv.group.Settings.Load(); err != nil {
 		return err
 	}

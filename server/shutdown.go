@@ -64,7 +64,7 @@ func (srv *Server) delayShutdown() {
 	srv.log.Info("Failing /readyz, and serving clients until shutdown-delay is over", "delay", delay)
 	for end := time.Now().Add(delay); time.Now().Before(end) && !srv.skipsShutdownDelay.Load(); {
 		// Cluster clients ignore /readyz, and move when they next read the slot map.
-		if srv.clusterEnabled() && srv.group.HasServingSuccessor() {
+		if srv.admin.ClusterEnabled() && srv.group.HasServingSuccessor() {
 			srv.group.HandOver()
 		}
 		time.Sleep(closePollInterval)
@@ -102,7 +102,7 @@ func (srv *Server) close() error {
 	}
 	srv.shards.Wait()
 	srv.continuousBackup.wait()
-	srv.backups.stop()
+	srv.admin.Stop()
 	srv.exports.wait()
 	select {
 	case <-srv.replica.Removed():

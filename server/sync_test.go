@@ -466,7 +466,7 @@ func TestRedisReplicasAreRefused(t *testing.T) {
 		t.Errorf("functions alone take %d bytes", len(file))
 	}
 	_, _, replies, _ := askCopy(t, n.addr, "REPLCONF rdb-only 1", "PSYNC ? -1")
-	if len(replies) != 2 || !strings.HasPrefix(replies[1], "+FULLRESYNC "+n.replID()+" ") {
+	if len(replies) != 2 || !strings.HasPrefix(replies[1], "+FULLRESYNC "+n.admin.ReplID()+" ") {
 		t.Errorf("PSYNC is answered by %q", replies)
 	}
 	c := n.dial(t)

@@ -119,9 +119,14 @@ var mayImport = map[string]string{
 	"etcd/internal/watches": "sm keyspace mvcc",
 
 	// The node and the program.
-	"server": `shards internal/slot clients clients/accounts clients/argv clients/declare commit etcd fromredis members members/alarm members/sentinel
-		backup backup/archive internal/objectstore large replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
-		internal/client internal/datadir internal/diagnostics internal/glob internal/health internal/malloc internal/memory internal/pool`,
+	"server": `shards clients clients/accounts commit etcd fromredis members members/alarm members/sentinel backup backup/archive
+		internal/objectstore large replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words internal/client
+		internal/datadir internal/diagnostics internal/health internal/memory internal/pool`,
+
+	"server/internal/admin": `acl clients clients/accounts clients/argv clients/declare command commit conf fromredis
+		internal/diagnostics internal/glob internal/health internal/malloc internal/memory internal/pool
+		internal/slot keyspace members mvcc replica resp resp/words server/internal/diskspace
+		server/internal/sentinelport shards sm`,
 
 	"server/internal/sentinelport": "command conf resp resp/words internal/glob",
 	"server/internal/console":      "internal/client internal/health internal/pool",

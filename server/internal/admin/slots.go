@@ -1,4 +1,4 @@
-package server
+package admin
 
 import (
 	"fmt"
@@ -8,8 +8,6 @@ import (
 
 	"github.com/redoubt-db/redoubt/clients"
 	"github.com/redoubt-db/redoubt/internal/slot"
-	"github.com/redoubt-db/redoubt/members"
-	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/resp/words"
 	"github.com/redoubt-db/redoubt/shards"
@@ -32,20 +30,21 @@ var (
 // requireClusterMode returns a handler that runs f if cluster-enabled is set. Otherwise the handler
 // returns exactly the error of a Redis without cluster mode: some clients recognize it by its text,
 // and then go on with a single connection.
-func (srv *Server) requireClusterMode(f commandHandler) commandHandler {
+func (nd clusterHandlers) requireClusterMode(f commandHandler) commandHandler {
 	return func(s *clients.Session, args [][]byte) resp.Value {
-		if !srv.clusterEnabled() {
+		if !nd.ClusterEnabled() {
 			return errClusterDisabled
 		}
 		return f(s, args)
 	}
 }
 
-func (srv *Server) clusterEnabled() bool { return srv.conf.Bool("cluster-enabled") }
+// ClusterEnabled returns the directive cluster-enabled.
+func (nd *Node) ClusterEnabled() bool { return nd.Conf.Bool("cluster-enabled") }
 
-// redisMode returns the server's mode, as HELLO and INFO show it.
-func (srv *Server) redisMode() string {
-	if srv.clusterEnabled() {
+// RedisMode returns the server's mode, as HELLO and INFO show it.
+func (nd *Node) RedisMode() string {
+	if nd.ClusterEnabled() {
 		return "cluster"
 	}
 	return "standalone"
@@ -59,53 +58,15 @@ func clusterKeySlot(_ *clients.Session, args [][]byte) resp.Value {
 	return resp.Int(int64(slot.Of(args[2])))
 }
 
-// ownShard describes this group: the master first, and unreachable members last. While no leader is
-// known, the first reachable voter is shown as the master. So clients find a running master, and
-// all nodes name the same one.
-func (srv *Server) ownShard() shards.Group {
-	leader := srv.replica.Leader()
-	var master, voters, learners, unreachable []shards.Node
-	for _, m := range srv.group.Members() { // sorted by id
-		n := shards.Node{ID: m.NodeID, Self: m.NodeID == srv.replica.ID(), IsVoter: m.Role == replica.Voter, Applied: srv.replica.Applied()}
-		n.Host, n.Port = splitAddress(m.ClientAddress)
-		n.PlainPort = srv.clientPort(m.NodeID, n.Port, false)
-		_, n.RaftPort = splitAddress(m.RaftAddress)
-		leads := leader.Known && leader.ID == m.NodeID
-		n.Hostname = srv.conf.String("cluster-announce-hostname")
-		n.Up = n.Self || leads
-		if !n.Self {
-			h, responded := srv.group.LastStatus(m.NodeID)
-			n.Hostname = h.Hostname
-			n.Up = n.Up || responded && h.Age < members.StatusAgeMax && h.KnowsCluster()
-			n.Applied = h.AppliedIndex
-			if responded {
-				n.LastResponse = srv.clock.WallClock().UnixMilli() - h.Age.Milliseconds()
-			}
-		}
-		switch {
-		case leads:
-			master = append(master, n)
-		case n.Up && n.IsVoter:
-			voters = append(voters, n)
-		case n.Up:
-			learners = append(learners, n)
-		default:
-			unreachable = append(unreachable, n)
-		}
-	}
-	return shards.Group{ID: srv.replica.Cluster(), Term: leader.Term, HasLeader: leader.Known,
-		Nodes: slices.Concat(master, voters, learners, unreachable)}
-}
-
 // clusterSlots runs CLUSTER SLOTS. It leaves out replicas that do not answer, as Redis does, since
 // clients send reads to all nodes in the reply.
-func (srv *Server) clusterSlots(s *clients.Session, _ [][]byte) resp.Value {
+func (nd clusterHandlers) clusterSlots(s *clients.Session, _ [][]byte) resp.Value {
 	ranges, secure := map[int]resp.Value{}, s.Peer().UsesTLS
-	for _, shard := range srv.shards.Map() {
+	for _, shard := range nd.Shards.Map() {
 		var nodes []resp.Value
 		for i, n := range shard.Nodes {
 			if n.Up || i == 0 {
-				nodes = append(nodes, slotsNode(&n, srv.shards.EndpointType(), secure))
+				nodes = append(nodes, slotsNode(&n, nd.Shards.EndpointType(), secure))
 			}
 		}
 		if nodes == nil { // this node belongs to no group yet
@@ -139,15 +100,15 @@ func slotsNode(n *shards.Node, preferred shards.EndpointType, secure bool) resp.
 	return resp.Array(endpoint, resp.Int(int64(n.PortFor(secure))), resp.BulkString(clusterID(n.ID)), resp.Map(others...))
 }
 
-func (srv *Server) clusterShards(s *clients.Session, _ [][]byte) resp.Value {
+func (nd clusterHandlers) clusterShards(s *clients.Session, _ [][]byte) resp.Value {
 	text := resp.BulkString
 	port := "port"
 	secure := s.Peer().UsesTLS
-	if srv.conf.Bool("tls-cluster") && secure {
+	if nd.Conf.Bool("tls-cluster") && secure {
 		port = "tls-port"
 	}
 	var list []resp.Value
-	for _, shard := range srv.shards.Map() {
+	for _, shard := range nd.Shards.Map() {
 		var nodes, slots []resp.Value
 		for i, n := range shard.Nodes {
 			role, health := "replica", "online"
@@ -159,7 +120,7 @@ func (srv *Server) clusterShards(s *clients.Session, _ [][]byte) resp.Value {
 			}
 			fields := []resp.Value{
 				text("id"), text(clusterID(n.ID)), text(port), resp.Int(int64(n.PortFor(secure))), text("ip"), text(n.Host),
-				text("endpoint"), text(n.Endpoint(srv.shards.EndpointType())),
+				text("endpoint"), text(n.Endpoint(nd.Shards.EndpointType())),
 			}
 			if n.Hostname != "" {
 				fields = append(fields, text("hostname"), text(n.Hostname))
@@ -204,9 +165,9 @@ func nodeLine(shard *shards.Shard, i int, secure bool) string {
 		shard.Term, link, slots))
 }
 
-func (srv *Server) clusterNodes(s *clients.Session, _ [][]byte) resp.Value {
+func (nd clusterHandlers) clusterNodes(s *clients.Session, _ [][]byte) resp.Value {
 	var text strings.Builder
-	for _, shard := range srv.shards.Map() {
+	for _, shard := range nd.Shards.Map() {
 		for i := range shard.Nodes {
 			text.WriteString(nodeLine(&shard, i, s.Peer().UsesTLS) + "\n")
 		}
@@ -214,8 +175,8 @@ func (srv *Server) clusterNodes(s *clients.Session, _ [][]byte) resp.Value {
 	return resp.Verbatim(text.String())
 }
 
-func (srv *Server) clusterReplicas(s *clients.Session, args [][]byte) resp.Value {
-	for _, shard := range srv.shards.Map() {
+func (nd clusterHandlers) clusterReplicas(s *clients.Session, args [][]byte) resp.Value {
+	for _, shard := range nd.Shards.Map() {
 		switch at := slices.IndexFunc(shard.Nodes, func(n shards.Node) bool { return clusterID(n.ID) == string(args[2]) }); {
 		case at > 0:
 			return resp.Error("ERR The specified node is not a master")

@@ -1,4 +1,4 @@
-package server
+package admin
 
 import (
 	"fmt"
@@ -12,8 +12,11 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// memoryCommands declares MEMORY and its subcommands.
-func (srv *Server) memoryCommands() []sessionCommand {
+// memoryHandlers answer MEMORY.
+type memoryHandlers struct{ *Node }
+
+// commands declares MEMORY and its subcommands.
+func (nd memoryHandlers) commands() []sessionCommand {
 	special := func(c sessionCommand) sessionCommand {
 		c.Tips = []string{"nondeterministic_output", "request_policy:all_shards", "response_policy:special"}
 		return c
@@ -28,18 +31,18 @@ func (srv *Server) memoryCommands() []sessionCommand {
 	usage.Read = memoryUsage
 	usage.Scope = command.GroupScope
 	purge := slow(declare.Node("PURGE", "", "Gives unused memory back to the operating system.", "4.0.0", command.Exactly(2), 0, 0,
-		srv.memoryPurge))
+		nd.memoryPurge))
 	purge.Tips = []string{"request_policy:all_shards", "response_policy:all_succeeded"}
 	return []sessionCommand{declare.Node("MEMORY", "", "Groups the subcommands for this node's memory.", "4.0.0", command.AtLeast(2), 0, 0,
 		nil,
 		special(declare.Node("DOCTOR", "", "Explains in words where this node wastes memory.", "4.0.0", command.Exactly(2), 0, 0,
-			srv.memoryDoctor)),
+			nd.memoryDoctor)),
 		declare.Help[*clients.Session]("4.0.0", 0),
 		special(slow(declare.Node("MALLOC-STATS", "", "Shows the counters of this node's allocators.", "4.0.0", command.Exactly(2), 0, 0,
-			srv.memoryMallocStats))),
+			nd.memoryMallocStats))),
 		purge,
 		special(declare.Node("STATS", "", "Breaks this node's memory down by purpose.", "4.0.0", command.Exactly(2), 0, 0,
-			srv.memoryStats)),
+			nd.memoryStats)),
 		usage,
 	)}
 }
@@ -66,16 +69,16 @@ func memoryUsage(c *command.ReadCall) (resp.Value, error) {
 	return resp.Int(c.View.MemoryUsage(it)), nil
 }
 
-func (srv *Server) memoryPurge(s *clients.Session, _ [][]byte) resp.Value {
+func (nd memoryHandlers) memoryPurge(s *clients.Session, _ [][]byte) resp.Value {
 	return s.RunOnPool(func() resp.Value {
-		srv.releaseMemory(memory.ReleaseAll(srv.machine.ReleasableBytes()), srv.maintenance.stopping)
+		nd.ReleaseMemory(memory.ReleaseAll(nd.Machine.ReleasableBytes()), nd.Stopped())
 		return resp.OK()
 	})
 }
 
 // memoryStats implements MEMORY STATS. It uses Redis' names for the values that Redis also has.
-func (srv *Server) memoryStats(s *clients.Session, _ [][]byte) resp.Value {
-	r := srv.memoryReport()
+func (nd memoryHandlers) memoryStats(s *clients.Session, _ [][]byte) resp.Value {
+	r := nd.MemoryReport()
 	var pairs []resp.Value
 	add := func(name string, v resp.Value) { pairs = append(pairs, resp.BulkString(name), v) }
 	number := func(name string, n int64) { add(name, resp.Int(n)) }
@@ -84,32 +87,32 @@ func (srv *Server) memoryStats(s *clients.Session, _ [][]byte) resp.Value {
 		double = resp.Double
 	}
 	number("peak.allocated", r.peakBytes)
-	number("total.allocated", r.usedBytes)
+	number("total.allocated", r.UsedBytes)
 	number("startup.allocated", 0)
 	number("replication.backlog", 0)
 	number("clients.slaves", 0)
-	number("clients.normal", srv.clients.Count().MemoryBytes)
+	number("clients.normal", nd.Clients.Count().MemoryBytes)
 	number("cluster.links", 0)
 	number("aof.buffer", 0)
 	number("lua.caches", 0)
 	number("functions.caches", 0)
 	number("overhead.total", r.overhead())
-	number("keys.count", r.keyCount)
+	number("keys.count", r.KeyCount)
 	each := int64(0)
-	if r.keyCount > 0 {
-		each = (r.dataset() + r.store.OrderedIndexBytes + r.store.HashIndexBytes) / r.keyCount
+	if r.KeyCount > 0 {
+		each = (r.dataset() + r.store.OrderedIndexBytes + r.store.HashIndexBytes) / r.KeyCount
 	}
 	number("keys.bytes-per-key", each)
 	number("dataset.bytes", r.dataset())
-	number("bounded.bytes", r.data.UsedBytes)
-	number("past.bytes", r.data.HistoryBytes)
-	add("dataset.percentage", double(100*ratio(r.dataset(), r.usedBytes)))
-	add("peak.percentage", double(100*ratio(r.usedBytes, r.peakBytes)))
-	number("allocator.allocated", r.usedBytes)
+	number("bounded.bytes", r.Data.UsedBytes)
+	number("past.bytes", r.Data.HistoryBytes)
+	add("dataset.percentage", double(100*ratio(r.dataset(), r.UsedBytes)))
+	add("peak.percentage", double(100*ratio(r.UsedBytes, r.peakBytes)))
+	number("allocator.allocated", r.UsedBytes)
 	number("allocator.active", r.accounted()-r.executableRSSBytes)
-	number("allocator.resident", r.rssBytes)
-	add("fragmentation", double(ratio(r.rssBytes, r.usedBytes)))
-	number("fragmentation.bytes", r.rssBytes-r.usedBytes)
+	number("allocator.resident", r.RSSBytes)
+	add("fragmentation", double(ratio(r.RSSBytes, r.UsedBytes)))
+	number("fragmentation.bytes", r.RSSBytes-r.UsedBytes)
 	number("index.bytes", r.store.OrderedIndexBytes+r.store.HashIndexBytes)
 	number("history.bytes", r.store.HistoryBytes)
 	number("engine.bytes", r.store.PebbleBytes)
@@ -122,15 +125,15 @@ func (srv *Server) memoryStats(s *clients.Session, _ [][]byte) resp.Value {
 // doctorMin is the memory use below which MEMORY DOCTOR examines nothing, as in Redis.
 const doctorMin = 5 << 20
 
-func (srv *Server) memoryDoctor(_ *clients.Session, _ [][]byte) resp.Value {
-	r := srv.memoryReport()
-	if r.usedBytes < doctorMin {
+func (nd memoryHandlers) memoryDoctor(_ *clients.Session, _ [][]byte) resp.Value {
+	r := nd.MemoryReport()
+	if r.UsedBytes < doctorMin {
 		return resp.Verbatim("This node uses too little memory for a diagnosis.\n")
 	}
 	var found []string
-	if ratio(r.peakBytes, r.usedBytes) > 1.5 {
+	if ratio(r.peakBytes, r.UsedBytes) > 1.5 {
 		found = append(found, fmt.Sprintf("Peak memory: %s were in use once, %s are now.",
-			humanBytes(r.peakBytes), humanBytes(r.usedBytes)))
+			humanBytes(r.peakBytes), humanBytes(r.UsedBytes)))
 	}
 	if r.store.UnusedBytes > r.store.TotalBytes/3 && r.store.UnusedBytes > 10<<20 {
 		found = append(found, fmt.Sprintf("Slack: %s are taken from the system and not in use; new values will fill them.",
@@ -149,35 +152,13 @@ func (srv *Server) memoryDoctor(_ *clients.Session, _ [][]byte) resp.Value {
 
 // memoryMallocStats implements MEMORY MALLOC-STATS. It lists all memory whose use is known, next to
 // the resident memory.
-func (srv *Server) memoryMallocStats(_ *clients.Session, _ [][]byte) resp.Value {
-	r := srv.memoryReport()
+func (nd memoryHandlers) memoryMallocStats(_ *clients.Session, _ [][]byte) resp.Value {
+	r := nd.MemoryReport()
 	m := r.store
 	return resp.Verbatim(fmt.Sprintf("store: records %d, values %d, elements %d, history %d, tree %d, table %d, chunks %d, slack %d, "+
 		"engine %d, total %d (%d on Go's heap)\n"+
 		"raft log: %d\ngo: objects %d, total %d\nc: free %d\nprogram: %d\nnamed: %d\nresident: %d\n",
 		m.KeyRecordBytes, m.ValueBytes, m.ElementBytes, m.HistoryBytes, m.OrderedIndexBytes, m.HashIndexBytes, m.ChunkDirectoryBytes,
 		m.UnusedBytes, m.PebbleBytes, m.TotalBytes, m.GoHeapBytes,
-		r.raftLogMallocBytes, r.goHeapBytes, r.goRuntimeBytes, r.mallocFreeBytes, r.executableRSSBytes, r.accounted(), r.rssBytes))
-}
-
-// releaseMemoryWhenIdle returns unneeded memory to the system when the server has been idle for
-// some seconds. It does so on another goroutine, since it may flush the store, which waits for the
-// disk.
-func (ma *maintenance) releaseMemoryWhenIdle() {
-	s := ma.idleDetector.Tick(ma.srv.machine.ReleasableBytes())
-	if s == (memory.ReleasePlan{}) || ma.releasingMemoryOrDisk.Swap(true) {
-		return
-	}
-	ma.done.Go(func() {
-		defer ma.releasingMemoryOrDisk.Store(false)
-		ma.srv.releaseMemory(s, ma.stopping)
-	})
-}
-
-// releaseMemory returns the memory in s to the system. It may wait for the disk. Closing stop
-// aborts it.
-func (srv *Server) releaseMemory(s memory.ReleasePlan, stop <-chan struct{}) {
-	if err := s.Run(func() error { return srv.machine.ReleaseMemory(stop) }); err != nil {
-		srv.log.Debug("could not release the memtables", "err", err) // a snapshot is being loaded, or the server is shutting down
-	}
+		r.raftLogMallocBytes, r.goHeapBytes, r.goRuntimeBytes, r.mallocFreeBytes, r.executableRSSBytes, r.accounted(), r.RSSBytes))
 }

@@ -1,4 +1,4 @@
-package server
+package admin
 
 import (
 	"fmt"
@@ -16,9 +16,9 @@ import (
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 )
 
-func infoServer(srv *Server, w *infoWriter) {
-	view := srv.conf.View()
-	uptime := srv.clock.Up()
+func infoServer(nd *Node, w *infoWriter) {
+	view := nd.Conf.View()
+	uptime := nd.Clock.Up()
 	port := view.Int("port")
 	if port == 0 {
 		port = view.Int("tls-port")
@@ -27,11 +27,11 @@ func infoServer(srv *Server, w *infoWriter) {
 	// If Uname fails, the fields stay empty.
 	_ = unix.Uname(&uts)
 	w.field("redis_version", view.String("announce-redis-version"))
-	w.field("redoubt_version", srv.version)
+	w.field("redoubt_version", nd.Version)
 	w.field("redis_git_sha1", buildRevision())
 	w.field("redis_git_dirty", 0)
 	w.field("redis_build_id", "0")
-	w.field("redis_mode", srv.redisMode())
+	w.field("redis_mode", nd.RedisMode())
 	w.field("os", fmt.Sprintf("%s %s %s", cString(uts.Sysname[:]), cString(uts.Release[:]), cString(uts.Machine[:])))
 	w.field("arch_bits", 64)
 	w.field("monotonic_clock", "POSIX clock_gettime")
@@ -39,20 +39,20 @@ func infoServer(srv *Server, w *infoWriter) {
 	w.field("go_version", runtime.Version())
 	w.field("process_id", os.Getpid())
 	w.field("process_supervised", supervisor())
-	w.field("run_id", srv.runID)
+	w.field("run_id", nd.RunID)
 	w.field("tcp_port", port)
-	w.field("server_time_usec", srv.clock.Nanos()/1000)
+	w.field("server_time_usec", nd.Clock.Nanos()/1000)
 	w.field("uptime_in_seconds", int64(uptime/time.Second))
 	w.field("uptime_in_days", int64(uptime/(24*time.Hour)))
 	w.field("hz", view.Int("hz"))
 	w.field("configured_hz", view.Int("hz"))
-	w.field("lru_clock", srv.clock.Nanos()/int64(time.Second)&(1<<24-1))
+	w.field("lru_clock", nd.Clock.Nanos()/int64(time.Second)&(1<<24-1))
 	executable, _ := os.Executable()
 	w.field("executable", executable)
-	w.field("config_file", srv.conf.File())
-	w.field("io_threads_active", boolNumber(srv.conf.Int("io-threads") > 1))
-	if srv.stopping.Load() {
-		w.field("shutdown_in_milliseconds", max(0, srv.readiness.shutdownAtNanos.Load()-srv.mono())/int64(time.Millisecond))
+	w.field("config_file", nd.Conf.File())
+	w.field("io_threads_active", boolNumber(nd.Conf.Int("io-threads") > 1))
+	if nd.Stopping.Load() {
+		w.field("shutdown_in_milliseconds", max(0, nd.ShutdownAtNanos.Load()-nd.Clock.Mono())/int64(time.Millisecond))
 	}
 	w.field("availability_zone", strings.NewReplacer("\r", "_", "\n", "_").Replace(view.String("availability-zone")))
 }
@@ -91,12 +91,12 @@ func boolNumber(b bool) int {
 	return 0
 }
 
-func infoClients(srv *Server, w *infoWriter) {
-	n := srv.clients.Count()
+func infoClients(nd *Node, w *infoWriter) {
+	n := nd.Clients.Count()
 	input, output := n.LargestBuffers()
 	w.field("connected_clients", n.ConnectedClients)
 	w.field("cluster_connections", 0)
-	w.field("maxclients", srv.conf.Int("maxclients"))
+	w.field("maxclients", nd.Conf.Int("maxclients"))
 	w.field("client_recent_max_input_buffer", input)
 	w.field("client_recent_max_output_buffer", output)
 	w.field("blocked_clients", n.PausedClients+n.BlockedClients)
@@ -111,11 +111,11 @@ func infoClients(srv *Server, w *infoWriter) {
 	w.field("total_blocking_keys_on_nokey", groupKeys)
 }
 
-func infoPersistence(srv *Server, w *infoWriter) {
-	p := srv.saves.report()
-	w.field("loading", boolNumber(srv.readiness.startingUp.Load()))
+func infoPersistence(nd *Node, w *infoWriter) {
+	p := nd.saves.report()
+	w.field("loading", boolNumber(nd.StartingUp.Load()))
 	w.field("async_loading", 0)
-	w.field("rdb_changes_since_last_save", p.changes(srv))
+	w.field("rdb_changes_since_last_save", p.changes(nd))
 	w.field("rdb_bgsave_in_progress", boolNumber(p.saveRunning))
 	w.field("rdb_last_save_time", p.lastSuccessAt.Unix())
 	w.field("rdb_last_bgsave_status", okOrErr(p.lastSaveOK))
@@ -131,16 +131,16 @@ func infoPersistence(srv *Server, w *infoWriter) {
 	w.field("aof_rewrites", p.rewriteCount)
 	w.field("aof_rewrites_consecutive_failures", p.rewriteFailures)
 	w.field("aof_last_write_status", "ok")
-	storeBytes := int64(srv.diskUsed())
-	_, backlogBytes := srv.writer.Batcher.Backlog()
-	w.field("aof_current_size", storeBytes+srv.replica.LogBytes())
+	storeBytes := int64(nd.DiskUsed())
+	_, backlogBytes := nd.Writer.Batcher.Backlog()
+	w.field("aof_current_size", storeBytes+nd.Replica.LogBytes())
 	w.field("aof_base_size", storeBytes)
 	w.field("aof_pending_rewrite", 0)
 	w.field("aof_buffer_length", backlogBytes)
 	w.field("aof_pending_bio_fsync", 0)
-	w.field("aof_delayed_fsync", srv.stats.DelayedSyncs.Load())
-	infoBackup(srv, w)
-	srv.infoDurability(w)
+	w.field("aof_delayed_fsync", nd.Stats.DelayedSyncs.Load())
+	nd.WriteBackupInfo(w.field)
+	nd.infoDurability(w)
 }
 
 func okOrErr(ok bool) string {
@@ -159,15 +159,15 @@ func seconds(d time.Duration) int64 {
 	return int64(d / time.Second)
 }
 
-func infoStats(srv *Server, w *infoWriter) {
-	st := &srv.stats
-	rates, n := srv.trafficRates.Now(), srv.clients.Count()
+func infoStats(nd *Node, w *infoWriter) {
+	st := nd.Stats
+	rates, n := nd.trafficRates.Now(), nd.Clients.Count()
 	w.field("total_connections_received", st.TotalConnections.Load())
 	w.field("total_commands_processed", st.TotalCommands.Load())
 	w.field("instantaneous_ops_per_sec", int64(rates.Commands))
 	w.field("total_net_input_bytes", st.InputBytes.Load())
 	w.field("total_net_output_bytes", st.OutputBytes.Load())
-	from, to := srv.replica.Bytes()
+	from, to := nd.Replica.Bytes()
 	w.field("total_net_repl_input_bytes", from-st.BytesFromMembersAtReset.Load())
 	w.field("total_net_repl_output_bytes", to-st.BytesToMembersAtReset.Load())
 	w.field("instantaneous_input_kbps", fmt.Sprintf("%.2f", rates.InputBytes/1024))
@@ -178,13 +178,13 @@ func infoStats(srv *Server, w *infoWriter) {
 	w.field("sync_full", st.FullSyncs.Load())
 	w.field("sync_partial_ok", 0)
 	w.field("sync_partial_err", 0)
-	fields, scripts := srv.removedFieldsAndScripts()
+	fields, scripts := nd.removedFieldsAndScripts()
 	w.field("expired_subkeys", sinceReset(fields, &st.ExpiredFieldsAtReset))
-	w.field("expired_keys", sinceReset(srv.expiredKeys(), &st.ExpiredKeysAtReset))
-	w.field("evicted_keys", sinceReset(srv.evictedKeys(), &st.EvictedKeysAtReset))
+	w.field("expired_keys", sinceReset(nd.ExpiredKeys(), &st.ExpiredKeysAtReset))
+	w.field("evicted_keys", sinceReset(nd.EvictedKeys(), &st.EvictedKeysAtReset))
 	w.field("evicted_clients", st.EvictedClients.Load())
 	w.field("evicted_scripts", sinceReset(scripts, &st.EvictedScriptsAtReset))
-	hits, misses := srv.machine.Lookups.Load()
+	hits, misses := nd.Machine.Lookups.Load()
 	w.field("keyspace_hits", hits)
 	w.field("keyspace_misses", misses)
 	w.field("pubsub_channels", n.PubSubChannels)
@@ -208,7 +208,7 @@ func infoStats(srv *Server, w *infoWriter) {
 	w.field("acl_access_denied_cmd", st.DeniedCommands.Load())
 	w.field("acl_access_denied_key", st.DeniedKeys.Load())
 	w.field("acl_access_denied_channel", st.DeniedChannels.Load())
-	m := srv.machine.Stats()
+	m := nd.Machine.Stats()
 	w.field("large_requests_beside_log", n.LargeRequestsInBackground)
 	w.field("large_requests_in_apply", n.LargeRequestsInApply)
 	w.field("entries_applied", m.AppliedEntries)
@@ -233,7 +233,7 @@ func infoEventLoops(st *diagnostics.Stats, rates diagnostics.TrafficPerSecond, w
 	w.field("instantaneous_eventloop_duration_usec", cycleNanos/1000)
 }
 
-func infoCPU(_ *Server, w *infoWriter) {
+func infoCPU(_ *Node, w *infoWriter) {
 	var self, children unix.Rusage
 	// Neither call can fail with these arguments.
 	_ = unix.Getrusage(unix.RUSAGE_SELF, &self)
@@ -245,8 +245,8 @@ func infoCPU(_ *Server, w *infoWriter) {
 	show("used_cpu_user_children", children.Utime)
 }
 
-func infoCommandStats(srv *Server, w *infoWriter) {
-	for _, e := range srv.stats.ByCommand {
+func infoCommandStats(nd *Node, w *infoWriter) {
+	for _, e := range nd.Stats.ByCommand {
 		calls, nanos := e.Calls.Load(), e.TotalNanos.Load()
 		rejected, failed := e.RejectedCalls.Load(), e.FailedCalls.Load()
 		if calls+rejected+failed == 0 {
@@ -261,22 +261,22 @@ func infoCommandStats(srv *Server, w *infoWriter) {
 	}
 }
 
-func infoErrorStats(srv *Server, w *infoWriter) {
-	counts := srv.stats.Errors()
+func infoErrorStats(nd *Node, w *infoWriter) {
+	counts := nd.Stats.Errors()
 	for _, code := range slices.Sorted(maps.Keys(counts)) {
 		fmt.Fprintf(w, "errorstat_%s:count=%d\r\n", safeInfo(code), counts[code])
 	}
 }
 
-func infoCluster(srv *Server, w *infoWriter) {
-	w.field("cluster_enabled", boolNumber(srv.clusterEnabled()))
-	if stats := srv.stats.Slots.Load(); stats != nil {
+func infoCluster(nd *Node, w *infoWriter) {
+	w.field("cluster_enabled", boolNumber(nd.ClusterEnabled()))
+	if stats := nd.Stats.Slots.Load(); stats != nil {
 		w.field("cluster_crossslot_requests", stats.CrossSlotCommands.Load())
 	}
 }
 
-func infoRaft(srv *Server, w *infoWriter) {
-	r := srv.replica.Info()
+func infoRaft(nd *Node, w *infoWriter) {
+	r := nd.Replica.Info()
 	w.field("node_id", fmt.Sprintf("%016x", r.NodeID))
 	w.field("cluster_id", fmt.Sprintf("%016x", r.GroupID))
 	leader := "none"
@@ -285,14 +285,14 @@ func infoRaft(srv *Server, w *infoWriter) {
 	}
 	w.field("leader_id", leader)
 	w.field("is_leader", boolNumber(r.Leader.Known && r.Leader.IsSelf))
-	w.field("read_lease", boolNumber(srv.replica.HasLease()))
+	w.field("read_lease", boolNumber(nd.Replica.HasLease()))
 	w.field("term", r.Term)
 	w.field("applied_index", r.AppliedIndex)
 	w.field("log_first", r.FirstLogIndex)
 	w.field("log_last", r.LastLogIndex)
 	w.field("members", len(r.Members))
-	requests, bytes := srv.writer.Batcher.Backlog()
-	counts := srv.writer.Batcher.Counts()
+	requests, bytes := nd.Writer.Batcher.Backlog()
+	counts := nd.Writer.Batcher.Counts()
 	w.field("incarnation", counts.Incarnation)
 	w.field("batches_committed", counts.AppliedBatches)
 	w.field("requests_committed", counts.AppliedRequests)
@@ -303,13 +303,13 @@ func infoRaft(srv *Server, w *infoWriter) {
 	w.field("backlog_bytes", bytes)
 }
 
-func infoRevisions(srv *Server, w *infoWriter) {
-	if !srv.machine.RLock() {
-		srv.machine.RUnlock()
+func infoRevisions(nd *Node, w *infoWriter) {
+	if !nd.Machine.RLock() {
+		nd.Machine.RUnlock()
 		return
 	}
-	defer srv.machine.RUnlock()
-	store := srv.machine.Space().Store
+	defer nd.Machine.RUnlock()
+	store := nd.Machine.Space().Store
 	history := store.History()
 	w.field("revision_current", store.Revision())
 	w.field("revision_compacted", store.Compacted())
@@ -318,20 +318,20 @@ func infoRevisions(srv *Server, w *infoWriter) {
 	w.field("history_versions", history.VersionCount)
 	w.field("history_bytes", history.DiskBytes)
 	w.field("disk_bytes", store.DiskUsed())
-	w.field("disk_free_bytes", srv.diskSpace.LastFree())
-	w.field("log_time_msec", srv.machine.LogTime())
+	w.field("disk_free_bytes", nd.Disk.LastFree())
+	w.field("log_time_msec", nd.Machine.LogTime())
 }
 
 // infoKeyspace shows the number of live keys of each database that has any.
-func infoKeyspace(srv *Server, w *infoWriter) {
-	if !srv.machine.RLock() {
-		srv.machine.RUnlock()
+func infoKeyspace(nd *Node, w *infoWriter) {
+	if !nd.Machine.RLock() {
+		nd.Machine.RUnlock()
 		return
 	}
-	defer srv.machine.RUnlock()
-	now := srv.clock.Estimate()
-	for _, db := range srv.machine.Space().Store.View().Databases() {
-		view := srv.machine.View(db.Database, now, false)
+	defer nd.Machine.RUnlock()
+	now := nd.Clock.Estimate()
+	for _, db := range nd.Machine.Space().Store.View().Databases() {
+		view := nd.Machine.View(db.Database, now, false)
 		if keys := view.Len(); keys > 0 {
 			fmt.Fprintf(w, "db%d:keys=%d,expires=%d,avg_ttl=%d,subexpiry=%d\r\n",
 				db.Database, keys, view.Volatile(), view.MeanTTL(), view.HashesWithDeadlines())
@@ -340,12 +340,12 @@ func infoKeyspace(srv *Server, w *infoWriter) {
 }
 
 // infoLatencyStats shows the latency percentiles of each command, in microseconds.
-func infoLatencyStats(srv *Server, w *infoWriter) {
-	if !srv.conf.Bool("latency-tracking") {
+func infoLatencyStats(nd *Node, w *infoWriter) {
+	if !nd.Conf.Bool("latency-tracking") {
 		return
 	}
-	wanted := srv.conf.View().List("latency-tracking-info-percentiles")
-	for _, e := range srv.stats.ByCommand {
+	wanted := nd.Conf.View().List("latency-tracking-info-percentiles")
+	for _, e := range nd.Stats.ByCommand {
 		d, ok := e.Latency.Read()
 		if !ok {
 			continue
@@ -359,5 +359,20 @@ func infoLatencyStats(srv *Server, w *infoWriter) {
 			parts = append(parts, fmt.Sprintf("p%s=%.3f", word, float64(d.Percentile(p))/1000))
 		}
 		fmt.Fprintf(w, "latency_percentiles_usec_%s:%s\r\n", safeInfo(e.Name), strings.Join(parts, ","))
+	}
+}
+
+// infoStageStats shows the percentiles of each stage, in microseconds.
+func infoStageStats(nd *Node, w *infoWriter) {
+	wanted := nd.Conf.View().List("latency-tracking-info-percentiles")
+	for stage := range diagnostics.StageCount {
+		d := nd.Stats.StageLatencies.Total(stage)
+		text := fmt.Sprintf("count=%d,usec=%.0f", d.Count(), d.Sum()*1e6)
+		for _, word := range wanted {
+			if p, err := strconv.ParseFloat(word, 64); err == nil {
+				text += fmt.Sprintf(",p%s=%d", word, d.Percentile(p).Microseconds())
+			}
+		}
+		w.field("stagestat_"+strings.ReplaceAll(stage.String(), "-", "_"), fmt.Sprintf("%s,max=%d", text, d.Percentile(100).Microseconds()))
 	}
 }

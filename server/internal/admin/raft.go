@@ -1,10 +1,12 @@
-package server
+package admin
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"math"
 	"strconv"
+	"time"
 
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/clients"
@@ -22,9 +24,12 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// raftCommands show and change the group of nodes. Operators use them, and so do the nodes among
+// raftHandlers answer RAFT.
+type raftHandlers struct{ *Node }
+
+// commands show and change the group of nodes. Operators use them, and so do the nodes among
 // themselves.
-func (srv *Server) raftCommands() []sessionCommand {
+func (nd raftHandlers) commands() []sessionCommand {
 	one := func(name, syntax, summary string, arity command.Arity, flags command.Flags, f commandHandler) sessionCommand {
 		return declare.WithGroup("redoubt", declare.Node(name, syntax, summary, "redoubt", arity, declare.Operator|flags, acl.Dangerous, f))
 	}
@@ -33,42 +38,42 @@ func (srv *Server) raftCommands() []sessionCommand {
 	}
 	return []sessionCommand{declare.WithGroup("redoubt", declare.Node("RAFT", "", "Groups the subcommands about the group of nodes.",
 		"redoubt", command.AtLeast(2), 0, 0, nil,
-		one("INFO", "", "Returns what this node knows of itself and of the leader.", command.Exactly(2), declare.Anytime, srv.raftInfo),
+		one("INFO", "", "Returns what this node knows of itself and of the leader.", command.Exactly(2), declare.Anytime, nd.raftInfo),
 		one("MEMBERS", "", "Returns the members, and what this node last heard of each.", command.Exactly(2), declare.Anytime,
-			srv.raftMembers),
+			nd.raftMembers),
 		one("FIGURES", "seconds", "Returns what this node noted of its load in that time, at equal steps.", command.Exactly(3),
-			declare.Anytime, srv.raftLoadHistory),
+			declare.Anytime, nd.raftLoadHistory),
 		group("ADD", "node raft-address client-address [name]", "Adds a node that receives all data and does not vote.",
-			command.Between(5, 6), 0, srv.raftAdd),
-		group("PROMOTE", "node", "Makes a learner a voter.", command.Exactly(3), 0, srv.raftPromote),
+			command.Between(5, 6), 0, nd.raftAdd),
+		group("PROMOTE", "node", "Makes a learner a voter.", command.Exactly(3), 0, nd.raftPromote),
 		group("REMOVE", "node [FORCE]", "Removes a member permanently; with FORCE, even if too few of the others answer.",
-			command.Between(3, 4), 0, srv.raftRemove),
+			command.Between(3, 4), 0, nd.raftRemove),
 		group("TRANSFER", "[node]", "Hands the leadership to a voter, by default to any other one.", command.Between(2, 3), 0,
-			srv.raftTransfer),
-		one("SNAPSHOT", "", "Makes this node's state durable and drops the log before it.", command.Exactly(2), 0, srv.raftSnapshot),
+			nd.raftTransfer),
+		one("SNAPSHOT", "", "Makes this node's state durable and drops the log before it.", command.Exactly(2), 0, nd.raftSnapshot),
 		declare.Added(keyspace.SemanticsOfGroupCommands, group("SYNC-CLOCK", "", "Advances the group's clock to the voters' wall clocks.",
-			command.Exactly(2), command.NoMulti, srv.raftSyncClock)),
+			command.Exactly(2), command.NoMulti, nd.raftSyncClock)),
 		one("HELLO", "[cluster node raft-address client-address [run]]", "Acquaints nodes with each other.", command.AtLeast(2),
-			declare.Anytime|command.Fast, srv.raftHello),
+			declare.Anytime|command.Fast, nd.raftHello),
 		one("HASH", "revision part bits", "Returns the content hash of one of 2^bits parts of the keys as of a revision.",
-			command.Exactly(5), 0, srv.raftHash),
+			command.Exactly(5), 0, nd.raftHash),
 		declare.Added(keyspace.SemanticsOfShards,
 			group("SHARD", shards.Syntax, "Shows and changes the shards of a cluster, and moves slots between them. "+
 				"ADD makes the empty group at that address a shard. BALANCE moves slots until all shards are equally full. "+
 				"STOP ends all moves. REMOVE moves a shard's slots away first; FORCE gives up the keys of a lost shard. "+
 				"FOLLOW follows a Redis Cluster, or takes over from it. "+
 				"REJOIN lets a restored shard serve in its cluster, and ALONE as a group of its own.",
-				command.AtLeast(3), command.NoMulti, srv.raftShard)),
+				command.AtLeast(3), command.NoMulti, nd.raftShard)),
 		declare.Added(keyspace.SemanticsOfShards, one("SHARD-CALL", "verb question", "Answers a node of another shard.",
-			command.Exactly(4), command.NoMulti|command.SkipSlowlog|command.Loading, srv.raftShardCall)),
+			command.Exactly(4), command.NoMulti|command.SkipSlowlog|command.Loading, nd.raftShardCall)),
 		declare.Added(keyspace.SemanticsOfCopies, one("PAGES", "question", "Sends keys and changes to a group that follows this one.",
-			command.Exactly(3), command.NoMulti|command.SkipSlowlog, srv.raftPages)),
+			command.Exactly(3), command.NoMulti|command.SkipSlowlog, nd.raftPages)),
 		group("ALARM", "LIST | DISARM [name [node]]", "Returns the alarms that are raised, or disarms them.", command.Between(3, 5),
 			command.Loading,
-			srv.raftAlarm),
+			nd.raftAlarm),
 		declare.Added(keyspace.SemanticsOfDisarmPermission, group("DISARM", "[name [node]]",
 			"Disarms alarms. Like ALARM DISARM, it needs the permissions for both ALARM and DISARM.", command.Between(2, 4), 0,
-			func(s *clients.Session, args [][]byte) resp.Value { return srv.disarm(s, args[2:]) })),
+			func(s *clients.Session, args [][]byte) resp.Value { return nd.disarm(s, args[2:]) })),
 		// Package clients has the handlers of these two.
 		declare.Added(keyspace.SemanticsOfClientScope, one("LOCAL", "command subcommand [arg [arg ...]]",
 			"Runs CLIENT LIST, KILL, UNBLOCK, PAUSE or UNPAUSE for this member's connections only.", command.AtLeast(4),
@@ -80,8 +85,8 @@ func (srv *Server) raftCommands() []sessionCommand {
 	))}
 }
 
-func (srv *Server) raftInfo(_ *clients.Session, _ [][]byte) resp.Value {
-	info := srv.replica.Info()
+func (nd raftHandlers) raftInfo(_ *clients.Session, _ [][]byte) resp.Value {
+	info := nd.Replica.Info()
 	leader := ""
 	if info.Leader.Known {
 		leader = members.FormatID(info.Leader.ID)
@@ -97,8 +102,8 @@ func (srv *Server) raftInfo(_ *clients.Session, _ [][]byte) resp.Value {
 		text("node"), text(members.FormatID(info.NodeID)), text("cluster"), text(members.FormatID(info.GroupID)), text("role"), text(role),
 		text("leader"), text(leader), text("term"), resp.Int(int64(info.Term)), text("applied"), resp.Int(int64(info.AppliedIndex)),
 		text("log-first"), resp.Int(int64(info.FirstLogIndex)), text("log-last"), resp.Int(int64(info.LastLogIndex)),
-		text("raft"), text(srv.group.OwnAddresses.RaftAddress), text("client"), text(srv.group.OwnAddresses.ClientAddress),
-		text("warnings"), text(srv.configWarnings.text()),
+		text("raft"), text(nd.Group.OwnAddresses.RaftAddress), text("client"), text(nd.Group.OwnAddresses.ClientAddress),
+		text("warnings"), text(nd.ConfigWarnings()),
 	)
 }
 
@@ -110,25 +115,25 @@ func (srv *Server) raftInfo(_ *clients.Session, _ [][]byte) resp.Value {
 //	disk-us      how long the node recently took to save a batch of entries; 0 if it has saved few
 //
 // silent-ms is how long the node has been unreachable.
-func (srv *Server) raftMembers(_ *clients.Session, _ [][]byte) resp.Value {
-	leader := srv.replica.Leader()
+func (nd raftHandlers) raftMembers(_ *clients.Session, _ [][]byte) resp.Value {
+	leader := nd.Replica.Leader()
 	text := resp.BulkString
 	var list []resp.Value
-	for _, m := range srv.group.Members() {
+	for _, m := range nd.Group.Members() {
 		applied := int64(-1)
 		age := int64(-1)
 		disk := int64(-1)
 		silent := int64(0)
-		if m.NodeID == srv.replica.ID() {
-			applied = int64(srv.replica.Applied())
+		if m.NodeID == nd.Replica.ID() {
+			applied = int64(nd.Replica.Applied())
 			age = 0
-			disk = srv.replica.DiskTime().Microseconds()
-		} else if h, ok := srv.group.RecentStatus(m.NodeID); ok {
+			disk = nd.Replica.DiskTime().Microseconds()
+		} else if h, ok := nd.Group.RecentStatus(m.NodeID); ok {
 			applied = int64(h.AppliedIndex)
 			age = h.Age.Milliseconds()
 			disk = h.DiskSaveMicros
 		} else {
-			silent = srv.group.Silence(m.NodeID).Milliseconds()
+			silent = nd.Group.Silence(m.NodeID).Milliseconds()
 		}
 		list = append(list, resp.Map(
 			text("node"), text(members.FormatID(m.NodeID)), text("name"), text(m.Name), text("role"), text(members.RoleName(m.Role)),
@@ -143,18 +148,16 @@ func (srv *Server) raftMembers(_ *clients.Session, _ [][]byte) resp.Value {
 
 // raftHello runs RAFT HELLO. It returns the identity and state of this node, and records those of
 // the caller.
-func (srv *Server) raftHello(_ *clients.Session, args [][]byte) resp.Value {
-	return srv.group.AnswerHello(args[2:])
+func (nd raftHandlers) raftHello(_ *clients.Session, args [][]byte) resp.Value {
+	return nd.Group.AnswerHello(args[2:])
 }
 
-func (srv *Server) raftSyncClock(s *clients.Session, _ [][]byte) resp.Value {
-	if !srv.isLeader() {
+func (nd raftHandlers) raftSyncClock(s *clients.Session, _ [][]byte) resp.Value {
+	if !nd.Group.IsLeader() {
 		return resp.Error("ERR only the leader can set the clock: see RAFT MEMBERS")
 	}
 	return s.RunOnPool(func() resp.Value {
-		srv.maintenance.pendingProposals.Add(1) // suspends expiry
-		defer srv.maintenance.pendingProposals.Add(-1)
-		return membershipReply(srv.group.SyncClock())
+		return membershipReply(nd.SyncClock())
 	})
 }
 
@@ -184,7 +187,7 @@ func membershipReply(err error) resp.Value {
 }
 
 // changeMembership runs a change of the membership on the pool, and then replies.
-func (srv *Server) changeMembership(s *clients.Session, change func(ctx context.Context) error) resp.Value {
+func (nd *Node) changeMembership(s *clients.Session, change func(ctx context.Context) error) resp.Value {
 	return s.RunOnPool(func() resp.Value {
 		ctx, cancel := context.WithTimeout(context.Background(), members.ChangeMax)
 		defer cancel()
@@ -192,7 +195,7 @@ func (srv *Server) changeMembership(s *clients.Session, change func(ctx context.
 	})
 }
 
-func (srv *Server) raftAdd(s *clients.Session, args [][]byte) resp.Value {
+func (nd raftHandlers) raftAdd(s *clients.Session, args [][]byte) resp.Value {
 	node, err := strconv.ParseUint(string(args[2]), 16, 64)
 	if err != nil || node == 0 {
 		return resp.Error("ERR invalid node id")
@@ -201,21 +204,21 @@ func (srv *Server) raftAdd(s *clients.Session, args [][]byte) resp.Value {
 	if len(args) > 5 {
 		m.Name = string(args[5])
 	}
-	return s.RunOnPool(func() resp.Value { return membershipReply(srv.group.Add(m)) })
+	return s.RunOnPool(func() resp.Value { return membershipReply(nd.Group.Add(m)) })
 }
 
-func (srv *Server) raftPromote(s *clients.Session, args [][]byte) resp.Value {
-	node, ok := srv.group.Lookup(string(args[2]))
+func (nd raftHandlers) raftPromote(s *clients.Session, args [][]byte) resp.Value {
+	node, ok := nd.Group.Lookup(string(args[2]))
 	if !ok {
 		return errNoMember
 	}
-	return srv.changeMembership(s, func(ctx context.Context) error { return srv.group.Promote(ctx, node) })
+	return nd.changeMembership(s, func(ctx context.Context) error { return nd.Group.Promote(ctx, node) })
 }
 
 // raftRemove runs RAFT REMOVE. Without FORCE it refuses to remove a member if too few of the
 // remaining voters answer to form a quorum.
-func (srv *Server) raftRemove(s *clients.Session, args [][]byte) resp.Value {
-	node, ok := srv.group.Lookup(string(args[2]))
+func (nd raftHandlers) raftRemove(s *clients.Session, args [][]byte) resp.Value {
+	node, ok := nd.Group.Lookup(string(args[2]))
 	force := len(args) == 4 && argv.Is(args[3], "FORCE")
 	switch {
 	case !ok:
@@ -223,41 +226,41 @@ func (srv *Server) raftRemove(s *clients.Session, args [][]byte) resp.Value {
 	case len(args) == 4 && !force:
 		return resp.Error("ERR syntax error")
 	}
-	switch reachable, voters := srv.group.VotersWithout(node); {
+	switch reachable, voters := nd.Group.VotersWithout(node); {
 	case voters == 0:
 		return membershipReply(replica.ErrLastVoter)
 	case !force && reachable < voters/2+1:
 		return resp.Error("ERR of the " + strconv.Itoa(voters) + " voters that would be left only " + strconv.Itoa(reachable) +
 			" answer: they could not write any more. Add FORCE if that is what you want")
 	}
-	return srv.changeMembership(s, func(ctx context.Context) error {
-		if node == srv.replica.Leader().ID && srv.sentinelPort.Load() != nil && srv.hasReachableSuccessor() {
+	return nd.changeMembership(s, func(ctx context.Context) error {
+		if node == nd.Replica.Leader().ID && nd.SentinelPort.Load() != nil && nd.hasReachableSuccessor() {
 			// The removal itself also replaces the leader, but cannot wait for its clients.
 			handOver, cancel := context.WithTimeout(ctx, members.ChangeMax/3)
 			defer cancel()
-			_ = srv.replica.TransferToAny(handOver)
+			_ = nd.Replica.TransferToAny(handOver)
 		}
-		return srv.group.Remove(ctx, node)
+		return nd.Group.Remove(ctx, node)
 	})
 }
 
-func (srv *Server) raftTransfer(s *clients.Session, args [][]byte) resp.Value {
+func (nd raftHandlers) raftTransfer(s *clients.Session, args [][]byte) resp.Value {
 	if len(args) == 3 {
-		node, ok := srv.group.Lookup(string(args[2]))
+		node, ok := nd.Group.Lookup(string(args[2]))
 		if !ok {
 			return errNoMember
 		}
-		return srv.transferWithin(s, 0, node)
+		return nd.transferWithin(s, 0, node)
 	}
-	return srv.transferWithin(s, 0, 0)
+	return nd.transferWithin(s, 0, 0)
 }
 
-func (srv *Server) raftSnapshot(s *clients.Session, _ [][]byte) resp.Value {
-	return s.RunOnPool(func() resp.Value { return membershipReply(srv.replica.Snapshot()) })
+func (nd raftHandlers) raftSnapshot(s *clients.Session, _ [][]byte) resp.Value {
+	return s.RunOnPool(func() resp.Value { return membershipReply(nd.Replica.Snapshot()) })
 }
 
 // raftHash runs RAFT HASH revision part bits.
-func (srv *Server) raftHash(s *clients.Session, args [][]byte) resp.Value {
+func (nd raftHandlers) raftHash(s *clients.Session, args [][]byte) resp.Value {
 	var numbers [3]uint64
 	for i := range numbers {
 		var ok bool
@@ -270,10 +273,48 @@ func (srv *Server) raftHash(s *clients.Session, args [][]byte) resp.Value {
 		return resp.Error("ERR there is no such part")
 	}
 	return s.RunOnPool(func() resp.Value {
-		sum, err := srv.group.PartHash(numbers[0], part, nil)
+		sum, err := nd.Group.PartHash(numbers[0], part, nil)
 		if err != nil {
 			return command.ErrorReply(err)
 		}
 		return resp.BulkString(members.FormatID(sum))
 	})
+}
+
+// raftLoadHistory runs RAFT FIGURES seconds. It returns the load samples that this node recorded
+// over that time.
+func (nd raftHandlers) raftLoadHistory(_ *clients.Session, args [][]byte) resp.Value {
+	seconds, ok := argv.Uint(args[2])
+	if !ok {
+		return argv.ErrNotInteger
+	}
+	return nd.loadHistory.Value(time.Duration(min(seconds, 1<<30)) * time.Second)
+}
+
+// raftPages runs RAFT PAGES.
+func (nd raftHandlers) raftPages(s *clients.Session, args [][]byte) resp.Value {
+	request, secure := bytes.Clone(args[2]), s.Peer().UsesTLS
+	return s.RunOnPool(func() resp.Value { return nd.Importer.Pages(request, secure) })
+}
+
+// raftShard runs RAFT SHARD.
+func (nd raftHandlers) raftShard(s *clients.Session, args [][]byte) resp.Value {
+	copied := argv.Clone(args[2:])
+	return nd.runOnShardWorker(s, func() resp.Value { return nd.Shards.Operate(copied) })
+}
+
+// raftShardCall runs RAFT SHARD-CALL.
+func (nd raftHandlers) raftShardCall(s *clients.Session, args [][]byte) resp.Value {
+	verb, request := string(args[2]), bytes.Clone(args[3])
+	return nd.runOnShardWorker(s, func() resp.Value { return nd.Shards.HandleCall(verb, request) })
+}
+
+// runOnShardWorker is Session.RunOnPool for work that may wait for other shards.
+func (nd raftHandlers) runOnShardWorker(s *clients.Session, work func() resp.Value) resp.Value {
+	finish := s.Suspend()
+	nd.Shards.Go(func() {
+		v := work()
+		finish(func() resp.Value { return v })
+	})
+	return resp.None
 }

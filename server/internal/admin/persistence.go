@@ -1,4 +1,4 @@
-package server
+package admin
 
 import (
 	"errors"
@@ -18,23 +18,23 @@ import (
 // no save is needed for safety. SAVE and BGSAVE still write dbfilename, because backup jobs call
 // them and then copy that file. They also flush the store to its files, so that the log can be
 // shortened and the next start is quick.
-func (srv *Server) persistenceCommands() []sessionCommand {
+func (nd *Node) persistenceCommands() []sessionCommand {
 	save := declare.WithComplexity("O(B) for B bytes that have to be written.",
 		declare.Node("SAVE", "", "Writes an RDB file on this node, flushes its store, and then answers.", "1.0.0", command.Exactly(1),
-			declare.Operator|command.NoMulti, 0, srv.save))
+			declare.Operator|command.NoMulti, 0, nd.save))
 	lastSave := declare.WithTip("nondeterministic_output",
 		declare.Node("LASTSAVE", "", "Tells when this node last completed a save, in Unix seconds.", "1.0.0", command.Exactly(1),
-			declare.Anytime|command.Fast, acl.Admin|acl.Dangerous, srv.lastSave))
+			declare.Anytime|command.Fast, acl.Admin|acl.Dangerous, nd.lastSave))
 	shutdown := declare.WithComplexity("O(B) for B bytes that have to be written.",
 		declare.Node("SHUTDOWN", "[NOSAVE | SAVE] [NOW] [FORCE] [ABORT]",
 			"Stops this node in an orderly way.", "1.0.0", command.AtLeast(1),
-			declare.Operator|declare.Anytime|command.NoMulti|command.AllowBusy, 0, srv.shutDown))
+			declare.Operator|declare.Anytime|command.NoMulti|command.AllowBusy, 0, nd.shutDown))
 	return []sessionCommand{
 		save,
 		declare.Node("BGSAVE", "[SCHEDULE]", "Starts what SAVE does, and answers at once.", "1.0.0", command.AtLeast(1),
-			declare.Operator, 0, srv.bgSave),
+			declare.Operator, 0, nd.bgSave),
 		declare.Node("BGREWRITEAOF", "", "Asynchronously shortens the log.", "1.0.0", command.Exactly(1), declare.Operator, 0,
-			srv.bgRewrite),
+			nd.bgRewrite),
 		lastSave,
 		shutdown,
 	}
@@ -78,16 +78,7 @@ func (t *saveTracker) report() saveStatus {
 }
 
 // changes returns the number of revisions since the last save.
-func (s *saveStatus) changes(srv *Server) uint64 { return srv.revision() - s.lastSavedRev }
-
-// revision returns the current main revision, or 0 while the node has no state.
-func (srv *Server) revision() uint64 {
-	defer srv.machine.RUnlock()
-	if !srv.machine.RLock() {
-		return 0
-	}
-	return srv.machine.Space().Store.Revision()
-}
+func (s *saveStatus) changes(nd *Node) uint64 { return nd.Revision() - s.lastSavedRev }
 
 func (s *saveStatus) currentSeconds(running bool) int64 {
 	if !running {
@@ -132,65 +123,65 @@ func (t *saveTracker) finish(revision uint64, err error) {
 
 // flush writes everything applied so far to the store's files, and lets the log be shortened. It
 // blocks.
-func (srv *Server) flush() error { return srv.runSave(srv.replica.Snapshot) }
+func (nd *Node) flush() error { return nd.runSave(nd.Replica.Snapshot) }
 
 // saveDump writes dbfilename, and then does what flush does. It blocks.
-func (srv *Server) saveDump() error {
-	return srv.runSave(func() error { return errors.Join(srv.writeDump(), srv.replica.Snapshot()) })
+func (nd *Node) saveDump() error {
+	return nd.runSave(func() error { return errors.Join(nd.WriteDump(), nd.Replica.Snapshot()) })
 }
 
 // runSave runs a save that tryStart has allowed, and records its result.
-func (srv *Server) runSave(save func() error) error {
-	revision := srv.revision()
+func (nd *Node) runSave(save func() error) error {
+	revision := nd.Revision()
 	err := save()
-	srv.saves.finish(revision, err)
+	nd.saves.finish(revision, err)
 	if err != nil {
-		srv.log.Error("save failed", "err", err)
+		nd.Log.Error("save failed", "err", err)
 	}
 	return err
 }
 
 var errSaving = resp.Error("ERR Background save already in progress")
 
-func (srv *Server) save(s *clients.Session, _ [][]byte) resp.Value {
+func (nd *Node) save(s *clients.Session, _ [][]byte) resp.Value {
 	return s.RunOnPool(func() resp.Value {
-		if !srv.saves.tryStart(false) {
+		if !nd.saves.tryStart(false) {
 			return errSaving
 		}
-		if err := srv.saveDump(); err != nil {
+		if err := nd.saveDump(); err != nil {
 			return resp.Error("ERR " + words.OneLine(err.Error()))
 		}
 		return resp.OK()
 	})
 }
 
-func (srv *Server) bgSave(_ *clients.Session, args [][]byte) resp.Value {
+func (nd *Node) bgSave(_ *clients.Session, args [][]byte) resp.Value {
 	if len(args) > 2 || len(args) == 2 && !argv.Is(args[1], "SCHEDULE") {
 		return argv.ErrSyntax
 	}
-	if !srv.saves.tryStart(false) {
+	if !nd.saves.tryStart(false) {
 		return errSaving
 	}
-	srv.workerPool.Run(func() { srv.saveDump() })
+	nd.Pool.Run(func() { nd.saveDump() })
 	return resp.Simple("Background saving started")
 }
 
-func (srv *Server) bgRewrite(_ *clients.Session, _ [][]byte) resp.Value {
-	if !srv.saves.tryStart(true) {
+func (nd *Node) bgRewrite(_ *clients.Session, _ [][]byte) resp.Value {
+	if !nd.saves.tryStart(true) {
 		return resp.Error("ERR Background append only file rewriting already in progress")
 	}
-	srv.workerPool.Run(func() { srv.flush() })
+	nd.Pool.Run(func() { nd.flush() })
 	return resp.Simple("Background append only file rewriting started")
 }
 
-func (srv *Server) lastSave(_ *clients.Session, _ [][]byte) resp.Value {
-	return resp.Int(srv.saves.report().lastSuccessAt.Unix())
+func (nd *Node) lastSave(_ *clients.Session, _ [][]byte) resp.Value {
+	return resp.Int(nd.saves.report().lastSuccessAt.Unix())
 }
 
 // shutDown asks the process to exit. The connection then closes without a reply. NOSAVE loses no
 // data, since the log has every write. NOW skips shutdown-delay. FORCE has no effect: the server
 // exits even if a save fails.
-func (srv *Server) shutDown(s *clients.Session, args [][]byte) resp.Value {
+func (nd *Node) shutDown(s *clients.Session, args [][]byte) resp.Value {
 	var save, noSave, abort, now, other bool
 	for _, arg := range args[1:] {
 		switch {
@@ -211,19 +202,14 @@ func (srv *Server) shutDown(s *clients.Session, args [][]byte) resp.Value {
 	if save && noSave || abort && (save || noSave || other) {
 		return argv.ErrSyntax
 	}
-	if abort && srv.stopping.Load() {
+	if abort && nd.Stopping.Load() {
 		return resp.Error("ERR The shutdown cannot be aborted.")
 	}
 	if abort {
 		return resp.Error("ERR No shutdown in progress.")
 	}
-	srv.log.Warn("Stopping because a client sent SHUTDOWN")
-	if now {
-		srv.skipsShutdownDelay.Store(true)
-	}
-	if srv.onShutdown != nil {
-		srv.onShutdown("SHUTDOWN")
-	}
+	nd.Log.Warn("Stopping because a client sent SHUTDOWN")
+	nd.Shutdown(now)
 	s.Suspend() // never finished
 	return resp.None
 }

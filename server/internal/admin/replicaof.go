@@ -1,7 +1,6 @@
-package server
+package admin
 
 import (
-	"bytes"
 	"errors"
 	"net"
 	"strconv"
@@ -10,7 +9,6 @@ import (
 	"github.com/redoubt-db/redoubt/clients"
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/commit"
-	"github.com/redoubt-db/redoubt/fromredis"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
@@ -19,30 +17,6 @@ import (
 // REPLICAOF makes the group replicate from a Redis server or another group: see fromredis. This
 // file has the commands, replies and INFO fields that clients see.
 
-func (srv *Server) newImporter() *fromredis.Importer {
-	return fromredis.New(fromredis.Options{
-		Conf: srv.conf, Log: srv.log, Clock: srv.clock, CommandTable: srv.clients.Table(), MemoryLimitBytes: srv.memoryLimitBytes,
-		Writer: srv.writer, SubmitCommand: srv.writer.SubmitFor,
-		DescribeGroup: func(secure bool) (id uint64, addresses []string) {
-			for _, m := range srv.machine.Members() {
-				host, text, _ := net.SplitHostPort(m.ClientAddress)
-				port, _ := strconv.Atoi(text)
-				addresses = append(addresses, net.JoinHostPort(host, strconv.Itoa(srv.clientPort(m.NodeID, port, secure))))
-			}
-			return srv.replica.Cluster(), addresses
-		},
-		ProposeRequest: func(size int, appendTo func([]byte) []byte, done commit.ReplyCallback) {
-			srv.writer.SubmitEncoded("", size, appendTo, done)
-		},
-	})
-}
-
-// raftPages runs RAFT PAGES.
-func (srv *Server) raftPages(s *clients.Session, args [][]byte) resp.Value {
-	request, secure := bytes.Clone(args[2]), s.Peer().UsesTLS
-	return s.RunOnPool(func() resp.Value { return srv.importer.Pages(request, secure) })
-}
-
 // copyStallTimeout is the time after which an initial copy that makes no progress counts as
 // stalled.
 const copyStallTimeout = 5 * time.Second
@@ -50,12 +24,12 @@ const copyStallTimeout = 5 * time.Second
 // replicaOf runs REPLICAOF. It makes the group replicate from a source, or stops that with NO ONE.
 // Sentinel sends NO ONE to the node that it has chosen as the new master, so this node also becomes
 // the leader.
-func (srv *Server) replicaOf(s *clients.Session, args [][]byte) resp.Value {
+func (nd *Node) replicaOf(s *clients.Session, args [][]byte) resp.Value {
 	s.MarkSentReplicaOf()
 	if argv.Is(args[1], "NO") && argv.Is(args[2], "ONE") {
-		return srv.promote(s)
+		return nd.promote(s)
 	}
-	if srv.machine.Slots() != nil {
+	if nd.Machine.Slots() != nil {
 		return resp.Error("ERR REPLICAOF not allowed in a cluster of several shards: see RAFT SHARD FOLLOW")
 	}
 	port, err := strconv.ParseUint(string(args[2]), 10, 16)
@@ -63,19 +37,19 @@ func (srv *Server) replicaOf(s *clients.Session, args [][]byte) resp.Value {
 		return resp.Error("ERR Invalid master port")
 	}
 	address := net.JoinHostPort(string(args[1]), strconv.FormatUint(port, 10))
-	for _, m := range srv.group.Members() {
+	for _, m := range nd.Group.Members() {
 		if m.ClientAddress == address {
 			return resp.Error("ERR " + address + " is a member of this cluster, whose nodes replicate all data through their log")
 		}
 	}
-	if srv.machine.Semantics() < uint64(keyspace.SemanticsOfReplicaGroups) {
+	if nd.Machine.Semantics() < uint64(keyspace.SemanticsOfReplicaGroups) {
 		return resp.Error("ERR REPLICAOF is in force when all members of the cluster are of a version that has it")
 	}
-	if source := srv.machine.ReplicationSource(); source.Active() && source.Address == address &&
-		!srv.importer.GaveUp(source.LeaderRunNumber) {
+	if source := nd.Machine.ReplicationSource(); source.Active() && source.Address == address &&
+		!nd.Importer.GaveUp(source.LeaderRunNumber) {
 		return resp.Simple("OK Already connected to specified master")
 	}
-	if s.IsSentinel() && srv.machine.ReplicationSource().Phase == sm.ReplicationEnded {
+	if s.IsSentinel() && nd.Machine.ReplicationSource().Phase == sm.ReplicationEnded {
 		// The Sentinels of the old server take this group for a misconfigured replica. Even an
 		// empty group has clients by now.
 		return resp.Error("ERR this group has stopped following, and no Sentinel turns it back; SENTINEL RESET makes the " +
@@ -83,10 +57,10 @@ func (srv *Server) replicaOf(s *clients.Session, args [][]byte) resp.Value {
 	}
 	remote := s.Peer().RemoteAddr
 	return s.RunOnPool(func() resp.Value {
-		if err := srv.importer.StartReplication(address); err != nil {
+		if err := nd.Importer.StartReplication(address); err != nil {
 			return proposalErrorReply(err)
 		}
-		srv.log.Info("This group replicates another server, and refuses writes until REPLICAOF NO ONE", "server", address, "client", remote)
+		nd.Log.Info("This group replicates another server, and refuses writes until REPLICAOF NO ONE", "server", address, "client", remote)
 		return resp.OK()
 	})
 }
@@ -101,39 +75,39 @@ func proposalErrorReply(err error) resp.Value {
 }
 
 // promote stops replicating from the source, and makes this node the leader.
-func (srv *Server) promote(s *clients.Session) resp.Value {
-	source := srv.machine.ReplicationSource()
+func (nd *Node) promote(s *clients.Session) resp.Value {
+	source := nd.Machine.ReplicationSource()
 	switch {
-	case !source.Active() && srv.isLeader():
+	case !source.Active() && nd.Group.IsLeader():
 		return resp.OK()
 	case !source.Active():
-		return s.RunOnPool(func() resp.Value { return membershipReply(srv.makeLeader(srv.replica.ID())) })
-	case source.Phase == sm.ReplicationCopying && srv.importer.IdleTime() < copyStallTimeout:
+		return s.RunOnPool(func() resp.Value { return membershipReply(nd.MakeLeader(nd.Replica.ID())) })
+	case source.Phase == sm.ReplicationCopying && nd.Importer.IdleTime() < copyStallTimeout:
 		return resp.Error("LOADING Redoubt is copying the data of " + source.Address +
 			", and has only a part of them; see master_sync_in_progress in INFO replication")
 	}
 	remote := s.Peer().RemoteAddr
 	return s.RunOnPool(func() resp.Value {
-		if err := srv.importer.StopReplication(); err != nil {
+		if err := nd.Importer.StopReplication(); err != nil {
 			return proposalErrorReply(err)
 		}
-		srv.log.Info("This group has stopped replicating, and accepts writes",
+		nd.Log.Info("This group has stopped replicating, and accepts writes",
 			"followed", source.Address, "place", source.ReplicationOffset,
 			"client", remote)
-		if srv.isLeader() {
+		if nd.Group.IsLeader() {
 			return resp.OK()
 		}
-		return membershipReply(srv.makeLeader(srv.replica.ID()))
+		return membershipReply(nd.MakeLeader(nd.Replica.ID()))
 	})
 }
 
 // replicaGroupRole returns the reply to ROLE while the group replicates from a source, and None
 // otherwise.
-func (srv *Server) replicaGroupRole() resp.Value {
-	if !srv.machine.IsReplica() {
+func (nd *Node) replicaGroupRole() resp.Value {
+	if !nd.Machine.IsReplica() {
 		return resp.None
 	}
-	f := srv.importer.State(srv.isLeader())
+	f := nd.Importer.State(nd.Group.IsLeader())
 	offset := f.StreamOffset()
 	if f.Phase != sm.ReplicationStreaming {
 		offset = -1
@@ -142,8 +116,8 @@ func (srv *Server) replicaGroupRole() resp.Value {
 		resp.Int(offset))
 }
 
-func (srv *Server) infoReplicaGroup(w *infoWriter) {
-	f := srv.importer.State(srv.isLeader())
+func (nd *Node) infoReplicaGroup(w *infoWriter) {
+	f := nd.Importer.State(nd.Group.IsLeader())
 	w.field("role", "slave")
 	w.field("master_host", f.SourceHost)
 	w.field("master_port", f.SourcePort)
@@ -159,7 +133,20 @@ func (srv *Server) infoReplicaGroup(w *infoWriter) {
 	if f.LastError != "" {
 		w.field("master_link_error", f.LastError)
 	}
-	w.field("slave_priority", srv.conf.Int("replica-priority"))
+	w.field("slave_priority", nd.Conf.Int("replica-priority"))
 	w.field("slave_read_only", 1)
-	w.field("replica_announced", boolNumber(srv.conf.Bool("replica-announced")))
+	w.field("replica_announced", boolNumber(nd.Conf.Bool("replica-announced")))
+}
+
+// SetReplicationSource is REPLICAOF for RAFT SHARD FOLLOW. An empty address stands for NO ONE.
+func (nd *Node) SetReplicationSource(address string) error {
+	switch source := nd.Machine.ReplicationSource(); {
+	case address == "" && !source.Active(), source.Active() && source.Address == address && !nd.Importer.GaveUp(source.LeaderRunNumber):
+		return nil
+	case address != "":
+		return nd.Importer.StartReplication(address)
+	case source.Phase == sm.ReplicationCopying && nd.Importer.IdleTime() < copyStallTimeout:
+		return errors.New("a shard has only a part of the data of " + source.Address + " so far; repeat the command when it has all")
+	}
+	return nd.Importer.StopReplication()
 }

@@ -1,4 +1,4 @@
-package server
+package admin
 
 import (
 	"errors"
@@ -17,8 +17,11 @@ import (
 	"github.com/redoubt-db/redoubt/resp/words"
 )
 
-// backupCommands returns the commands that `redoubt backup` sends to a node.
-func (srv *Server) backupCommands() []sessionCommand {
+// backupHandlers answer BACKUP.
+type backupHandlers struct{ *Node }
+
+// commands returns the commands that `redoubt backup` sends to a node.
+func (nd backupHandlers) commands() []sessionCommand {
 	one := func(name, syntax, summary, cost string, arity command.Arity, f commandHandler) sessionCommand {
 		return declare.WithGroup("redoubt", declare.WithComplexity(cost, declare.Node(name, syntax, summary, "redoubt", arity,
 			declare.Operator|command.NoMulti, acl.Dangerous, f)))
@@ -26,16 +29,16 @@ func (srv *Server) backupCommands() []sessionCommand {
 	return []sessionCommand{declare.WithGroup("redoubt", declare.Node("BACKUP", "", "Groups the subcommands that copy all data.",
 		"redoubt", command.AtLeast(2), 0, 0, nil,
 		one("START", "[revision]", "Pins all data as of a revision, by default the current one, and tells what it is.",
-			"O(N) with N keys and elements", command.Between(2, 3), srv.backupStart),
-		one("READ", "id", "Returns the next piece of a backup, and null after the last.", "O(1)", command.Exactly(3), srv.backupRead),
-		one("STOP", "id", "Ends a backup before it is read to its end.", "O(1)", command.Exactly(3), srv.backupStop),
+			"O(N) with N keys and elements", command.Between(2, 3), nd.backupStart),
+		one("READ", "id", "Returns the next piece of a backup, and null after the last.", "O(1)", command.Exactly(3), nd.backupRead),
+		one("STOP", "id", "Ends a backup before it is read to its end.", "O(1)", command.Exactly(3), nd.backupStop),
 		declare.Help[*clients.Session]("redoubt", acl.Slow),
 	))}
 }
 
 // backupStart is BACKUP START. Without a revision, the backup has every write that was acknowledged
 // before the command, unless the connection is READONLY.
-func (srv *Server) backupStart(s *clients.Session, args [][]byte) resp.Value {
+func (nd backupHandlers) backupStart(s *clients.Session, args [][]byte) resp.Value {
 	rev := uint64(0)
 	if len(args) == 3 {
 		var ok bool
@@ -45,21 +48,21 @@ func (srv *Server) backupStart(s *clients.Session, args [][]byte) resp.Value {
 	}
 	stale := s.Peer().AllowsStaleReads
 	return s.RunOnPool(func() resp.Value {
-		if !stale && srv.writer.AwaitReadIndex() != nil {
+		if !stale && nd.Writer.AwaitReadIndex() != nil {
 			return commit.NoQuorum
 		}
-		srv.machine.AwaitPublished()
-		id, b, err := srv.startBackup(rev)
+		nd.Machine.AwaitPublished()
+		id, b, err := nd.startBackup(rev)
 		if err != nil {
 			return backupErrorReply(err)
 		}
 		text, number := resp.BulkString, func(n uint64) resp.Value { return resp.BulkString(strconv.FormatUint(n, 10)) }
 		return resp.Map(
-			text("id"), number(id), text("cluster"), text(members.FormatID(srv.replica.Cluster())), text("node"),
-			text(members.FormatID(srv.replica.ID())),
+			text("id"), number(id), text("cluster"), text(members.FormatID(nd.Replica.Cluster())), text("node"),
+			text(members.FormatID(nd.Replica.ID())),
 			text("revision"), number(b.rev), text("compacted"), number(b.snapshotInfo.CompactedRev), text("applied"),
 			number(b.snapshotInfo.AppliedIndex),
-			text("logtime"), number(uint64(srv.machine.LogTime())), text("content"), text(fmt.Sprintf("%016x", b.contentHash)),
+			text("logtime"), number(uint64(nd.Machine.LogTime())), text("content"), text(fmt.Sprintf("%016x", b.contentHash)),
 		)
 	})
 }
@@ -74,13 +77,13 @@ func backupErrorReply(err error) resp.Value {
 	return resp.Error("ERR " + words.OneLine(err.Error()))
 }
 
-func (srv *Server) backupRead(s *clients.Session, args [][]byte) resp.Value {
+func (nd backupHandlers) backupRead(s *clients.Session, args [][]byte) resp.Value {
 	id, ok := argv.Uint(args[2])
 	if !ok {
 		return argv.ErrNotInteger
 	}
 	return s.RunOnPool(func() resp.Value {
-		chunk, err := srv.backups.read(id)
+		chunk, err := nd.backups.read(id)
 		switch {
 		case err != nil:
 			return backupErrorReply(err)
@@ -91,12 +94,12 @@ func (srv *Server) backupRead(s *clients.Session, args [][]byte) resp.Value {
 	})
 }
 
-func (srv *Server) backupStop(_ *clients.Session, args [][]byte) resp.Value {
+func (nd backupHandlers) backupStop(_ *clients.Session, args [][]byte) resp.Value {
 	id, ok := argv.Uint(args[2])
 	if !ok {
 		return argv.ErrNotInteger
 	}
-	if !srv.backups.drop(id) {
+	if !nd.backups.drop(id) {
 		return resp.Error("ERR " + errNoBackup.Error())
 	}
 	return resp.OK()

@@ -1,4 +1,4 @@
-package server
+package admin
 
 import (
 	"crypto/sha1"
@@ -88,18 +88,18 @@ const digestChunk = 1000
 
 // debugDigest implements DEBUG DIGEST. It holds the store's read lock while it scans all keys, so
 // that the digest describes a single revision. Writes wait meanwhile.
-func (srv *Server) debugDigest(s *clients.Session, _ [][]byte) resp.Value {
+func (nd debugHandlers) debugDigest(s *clients.Session, _ [][]byte) resp.Value {
 	return s.RunOnPool(func() resp.Value {
-		if err := srv.writer.Tick(); err != nil { // afterwards, due keys have expired and this node has applied all earlier writes
+		if err := nd.Writer.Tick(); err != nil { // afterwards, due keys have expired and this node has applied all earlier writes
 			return commit.NoQuorum
 		}
-		defer srv.machine.RUnlock()
-		if !srv.machine.RLock() {
+		defer nd.Machine.RUnlock()
+		if !nd.Machine.RLock() {
 			return commit.NoQuorum
 		}
 		var sum dataDigest
-		for _, db := range srv.machine.Space().Store.View().Databases() {
-			view := srv.machine.View(db.Database, srv.machine.LogTime(), true)
+		for _, db := range nd.Machine.Space().Store.View().Databases() {
+			view := nd.Machine.View(db.Database, nd.Machine.LogTime(), true)
 			for cursor := uint64(0); ; {
 				cursor = view.Scan(cursor, digestChunk, nil, func(it mvcc.Item) { sum.add(digestOf(&view, it, true)) })
 				if cursor == 0 {
@@ -134,7 +134,7 @@ const (
 )
 
 // debugPopulate implements DEBUG POPULATE. It does not change keys that exist already.
-func (srv *Server) debugPopulate(s *clients.Session, args [][]byte) resp.Value {
+func (nd debugHandlers) debugPopulate(s *clients.Session, args [][]byte) resp.Value {
 	count, err := strconv.ParseInt(string(args[2]), 10, 64)
 	if err != nil || count < 0 || count > populateMax {
 		return resp.Error("ERR value is out of range, must be positive")
@@ -144,20 +144,20 @@ func (srv *Server) debugPopulate(s *clients.Session, args [][]byte) resp.Value {
 		prefix = string(args[3])
 	}
 	if len(args) > 4 {
-		if size, err = strconv.ParseInt(string(args[4]), 10, 64); err != nil || size < 0 || size > srv.conf.Bytes("proto-max-bulk-len") {
+		if size, err = strconv.ParseInt(string(args[4]), 10, 64); err != nil || size < 0 || size > nd.Conf.Bytes("proto-max-bulk-len") {
 			return resp.Error("ERR value is out of range, must be positive")
 		}
 	}
 	peer := s.Peer()
 	return s.RunOnPool(func() resp.Value {
-		if err := srv.populate(peer.ClientName, peer.DB, int(count), prefix, int(size)); err != nil {
+		if err := nd.populate(peer.ClientName, peer.DB, int(count), prefix, int(size)); err != nil {
 			return commit.OutcomeUnknown
 		}
 		return resp.OK()
 	})
 }
 
-func (srv *Server) populate(client string, db uint32, count int, prefix string, size int) error {
+func (nd debugHandlers) populate(client string, db uint32, count int, prefix string, size int) error {
 	var pending sync.WaitGroup
 	var failed sync.Once
 	var err error
@@ -169,7 +169,7 @@ func (srv *Server) populate(client string, db uint32, count int, prefix string, 
 		}
 		slots <- struct{}{}
 		pending.Add(1)
-		srv.writer.SubmitFor(client, db, [][]byte{[]byte("SETNX"), []byte(prefix + ":" + strconv.Itoa(i)), value}, func(
+		nd.Writer.SubmitFor(client, db, [][]byte{[]byte("SETNX"), []byte(prefix + ":" + strconv.Itoa(i)), value}, func(
 			_ []byte, lost bool,
 		) {
 			if lost {

@@ -1,4 +1,4 @@
-package server
+package admin
 
 import (
 	"github.com/redoubt-db/redoubt/acl"
@@ -33,26 +33,29 @@ var refusedClusterSubcommands = []struct {
 	{"SETSLOT", "slot <IMPORTING node-id | MIGRATING node-id | NODE node-id | STABLE>", "3.0.0", command.AtLeast(4), command.Admin},
 }
 
-// clusterCommands returns the declarations of CLUSTER and ASKING, for clients and tools that expect
+// clusterHandlers answer CLUSTER.
+type clusterHandlers struct{ *Node }
+
+// commands returns the declarations of CLUSTER and ASKING, for clients and tools that expect
 // a node of Redis Cluster.
-func (srv *Server) clusterCommands() []sessionCommand {
+func (nd clusterHandlers) commands() []sessionCommand {
 	one := func(name, summary, since string, f commandHandler) sessionCommand {
 		return declare.WithGroup("cluster", declare.Node(name, "", summary, since, command.Exactly(2), declare.Anytime, 0, f))
 	}
 	clusterOnly := func(name, syntax, summary, since string, arity command.Arity, flags command.Flags, f commandHandler) sessionCommand {
 		return declare.WithGroup("cluster", declare.Node(name, syntax, summary+" Needs cluster-enabled.", since, arity,
-			flags|command.Stale, 0, srv.requireClusterMode(f)))
+			flags|command.Stale, 0, nd.requireClusterMode(f)))
 	}
 	const allKeys = "O(K) for K keys in the database."
 	subcommands := []sessionCommand{
-		one("INFO", "Reports whether the cluster serves, and counts its slots and nodes.", "3.0.0", srv.clusterInfo),
-		one("MYID", "Tells this node's 40-character cluster ID.", "3.0.0", srv.clusterMyID),
+		one("INFO", "Reports whether the cluster serves, and counts its slots and nodes.", "3.0.0", nd.clusterInfo),
+		one("MYID", "Tells this node's 40-character cluster ID.", "3.0.0", nd.clusterMyID),
 		declare.WithComplexity(allKeys, clusterOnly("COUNTKEYSINSLOT", "slot", "Counts the keys of one slot.", "3.0.0",
-			command.Exactly(3), 0, srv.clusterCountKeysInSlot)),
+			command.Exactly(3), 0, nd.clusterCountKeysInSlot)),
 		clusterOnly("FAILOVER", "[FORCE | TAKEOVER]", "Makes this node the leader of its group.", "3.0.0", command.AtLeast(2),
-			command.Admin, srv.clusterFailover),
+			command.Admin, nd.clusterFailover),
 		declare.WithComplexity(allKeys, clusterOnly("GETKEYSINSLOT", "slot count", "Names up to count keys of one slot.", "3.0.0",
-			command.Exactly(4), 0, srv.clusterGetKeysInSlot)),
+			command.Exactly(4), 0, nd.clusterGetKeysInSlot)),
 		clusterOnly("KEYSLOT", "key", "Computes which slot a key belongs to.", "3.0.0", command.Exactly(3), 0, clusterKeySlot),
 		clusterOnly("LINKS", "", "Returns an empty list, as there is no cluster bus.", "7.0.0", command.Exactly(2), 0, func(
 			*clients.Session, [][]byte,
@@ -62,34 +65,34 @@ func (srv *Server) clusterCommands() []sessionCommand {
 		clusterOnly("MYSHARDID", "", "Tells the ID of this node's group.", "7.2.0", command.Exactly(2), 0, func(
 			s *clients.Session, _ [][]byte,
 		) resp.Value {
-			return resp.BulkString(srv.replID())
+			return resp.BulkString(nd.ReplID())
 		}),
-		clusterOnly("NODES", "", "Returns the members, one a line.", "3.0.0", command.Exactly(2), 0, srv.clusterNodes),
+		clusterOnly("NODES", "", "Returns the members, one a line.", "3.0.0", command.Exactly(2), 0, nd.clusterNodes),
 		clusterOnly("REPLICAS", "node-id", "Lists the members that do not lead.", "5.0.0", command.Exactly(3), command.Admin,
-			srv.clusterReplicas),
-		clusterOnly("SHARDS", "", "Returns the shards with their slots and members.", "7.0.0", command.Exactly(2), 0, srv.clusterShards),
+			nd.clusterReplicas),
+		clusterOnly("SHARDS", "", "Returns the shards with their slots and members.", "7.0.0", command.Exactly(2), 0, nd.clusterShards),
 		clusterOnly("SLAVES", "node-id", "Lists the members that do not lead.", "3.0.0", command.Exactly(3), command.Admin,
-			srv.clusterReplicas),
+			nd.clusterReplicas),
 		declare.Added(keyspace.SemanticsOfShards, declare.WithTip("request_policy:all_shards", declare.WithTip("nondeterministic_output",
 			declare.WithComplexity(allKeys,
 				clusterOnly("SLOT-STATS", "<SLOTSRANGE start-slot end-slot | ORDERBY metric [LIMIT limit] [ASC | DESC]>",
-					"Returns the keys, memory and load of slots.", "8.2.0", command.AtLeast(4), command.Loading, srv.clusterSlotStats))))),
+					"Returns the keys, memory and load of slots.", "8.2.0", command.AtLeast(4), command.Loading, nd.clusterSlotStats))))),
 		clusterOnly("SLOTS", "", "Returns the ranges of slots with the members that serve them, the leader first.", "3.0.0",
-			command.Exactly(2), 0, srv.clusterSlots),
+			command.Exactly(2), 0, nd.clusterSlots),
 		declare.Help[*clients.Session]("5.0.0", acl.Slow),
 	}
 	for _, c := range refusedClusterSubcommands {
 		f := func(*clients.Session, [][]byte) resp.Value {
-			if srv.machine.Slots() != nil {
+			if nd.Machine.Slots() != nil {
 				return errShardSlots
 			}
 			return errFixedSlots
 		}
 		subcommands = append(subcommands, declare.WithGroup("cluster", declare.Node(c.name, c.syntax, "Refused: see RAFT and RAFT SHARD.",
 			c.since, c.arity,
-			c.flags|command.Stale, 0, srv.requireClusterMode(f))))
+			c.flags|command.Stale, 0, nd.requireClusterMode(f))))
 	}
-	asking := srv.requireClusterMode(func(*clients.Session, [][]byte) resp.Value { return resp.OK() })
+	asking := nd.requireClusterMode(func(*clients.Session, [][]byte) resp.Value { return resp.OK() })
 	return []sessionCommand{
 		declare.WithGroup("cluster", declare.Node("CLUSTER", "", "Groups the subcommands that clients of Redis Cluster use.", "3.0.0",
 			command.AtLeast(2), 0,
@@ -103,19 +106,19 @@ func (srv *Server) clusterCommands() []sessionCommand {
 // clusterInfo runs CLUSTER INFO. The state is "fail" while no leader is known, because linearizable
 // reads and writes wait then. With cluster-require-full-coverage it is also "fail" while slots of
 // any shard are lost or down.
-func (srv *Server) clusterInfo(_ *clients.Session, _ [][]byte) resp.Value {
-	info := srv.replica.Info()
+func (nd clusterHandlers) clusterInfo(_ *clients.Session, _ [][]byte) resp.Value {
+	info := nd.Replica.Info()
 	state := "ok"
 	assigned := slot.Count
 	failing := 0
 	failed := 0
 	nodes := len(info.Members)
 	size := 1
-	if srv.machine.Slots() != nil || srv.shards.ClaimedReply() != nil {
+	if nd.Machine.Slots() != nil || nd.Shards.ClaimedReply() != nil {
 		assigned = 0
 		nodes = 0
 		size = 0
-		for _, shard := range srv.shards.Map() {
+		for _, shard := range nd.Shards.Map() {
 			n := shard.ServedSlots.Len()
 			assigned += n
 			nodes += len(shard.Nodes)
@@ -127,11 +130,11 @@ func (srv *Server) clusterInfo(_ *clients.Session, _ [][]byte) resp.Value {
 			}
 		}
 	}
-	if !info.Leader.Known || assigned == 0 || assigned-failed < slot.Count && srv.conf.Bool("cluster-require-full-coverage") {
+	if !info.Leader.Known || assigned == 0 || assigned-failed < slot.Count && nd.Conf.Bool("cluster-require-full-coverage") {
 		state = "fail"
 	}
 	var w infoWriter
-	enabled := srv.clusterEnabled()
+	enabled := nd.ClusterEnabled()
 	if !enabled { // not a field of Redis, which refuses CLUSTER INFO without cluster mode
 		w.field("cluster_enabled", 0)
 	}
@@ -152,6 +155,6 @@ func (srv *Server) clusterInfo(_ *clients.Session, _ [][]byte) resp.Value {
 	return resp.Verbatim(w.String())
 }
 
-func (srv *Server) clusterMyID(_ *clients.Session, _ [][]byte) resp.Value {
-	return resp.BulkString(clusterID(srv.replica.ID()))
+func (nd clusterHandlers) clusterMyID(_ *clients.Session, _ [][]byte) resp.Value {
+	return resp.BulkString(clusterID(nd.Replica.ID()))
 }

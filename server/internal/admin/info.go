@@ -1,4 +1,4 @@
-package server
+package admin
 
 import (
 	"fmt"
@@ -11,9 +11,9 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-func (srv *Server) infoCommands() []sessionCommand {
+func (nd *Node) infoCommands() []sessionCommand {
 	c := declare.Node("INFO", "[section [section ...]]", "Reports this node's state and counters, by section.", "1.0.0",
-		command.AtLeast(1), declare.Anytime, acl.Dangerous, srv.info)
+		command.AtLeast(1), declare.Anytime, acl.Dangerous, nd.info)
 	c.Tips = []string{"nondeterministic_output", "request_policy:all_shards", "response_policy:special"}
 	return []sessionCommand{c}
 }
@@ -25,7 +25,7 @@ type infoSection struct {
 	name      string
 	title     string
 	isDefault bool // shown when no section is named
-	write     func(srv *Server, w *infoWriter)
+	write     func(nd *Node, w *infoWriter)
 }
 
 // infoSections returns all sections, in the order of the reply.
@@ -67,7 +67,7 @@ func (w *infoWriter) size(name string, n int64) {
 	w.field(name+"_human", humanBytes(n))
 }
 
-func (srv *Server) info(s *clients.Session, args [][]byte) resp.Value {
+func (nd *Node) info(s *clients.Session, args [][]byte) resp.Value {
 	wanted := wantedSections(args[1:])
 	w := infoWriter{clientUsesTLS: s.Peer().UsesTLS, clientSeesMaster: s.Peer().SeesMaster}
 	for _, section := range infoSections() {
@@ -78,7 +78,7 @@ func (srv *Server) info(s *clients.Session, args [][]byte) resp.Value {
 			w.WriteString("\r\n")
 		}
 		w.WriteString("# " + section.title + "\r\n")
-		section.write(srv, &w)
+		section.write(nd, &w)
 	}
 	return resp.Verbatim(w.String())
 }
@@ -139,7 +139,7 @@ func safeInfo(s string) string {
 	}, s)
 }
 
-func infoModules(_ *Server, w *infoWriter) {
+func infoModules(_ *Node, w *infoWriter) {
 	for _, m := range command.Modules() {
 		w.field("module", fmt.Sprintf("name=%s,ver=%d,api=1,filters=0,usedby=[],using=[],options=[]", m.Name, m.Version))
 	}

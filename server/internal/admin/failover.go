@@ -1,4 +1,4 @@
-package server
+package admin
 
 import (
 	"context"
@@ -12,15 +12,16 @@ import (
 	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
 // failoverCommands declares FAILOVER, which transfers the leadership as in Redis. RAFT TRANSFER
 // does the same.
-func (srv *Server) failoverCommands() []sessionCommand {
+func (nd *Node) failoverCommands() []sessionCommand {
 	return []sessionCommand{declare.Group("FAILOVER", "[TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]",
 		"Hands the leadership of the group to another voter.", "6.2.0",
-		command.AtLeast(1), declare.Operator|command.Stale, 0, srv.failover)}
+		command.AtLeast(1), declare.Operator|command.Stale, 0, nd.failover)}
 }
 
 // failoverOptions are the options of FAILOVER.
@@ -61,7 +62,7 @@ func parseFailover(args [][]byte) (o failoverOptions, errReply resp.Value) {
 
 // failover transfers the leadership, and replies when that is done or has failed. Nothing continues
 // after the reply, so ABORT never finds a failover in progress.
-func (srv *Server) failover(s *clients.Session, args [][]byte) resp.Value {
+func (nd *Node) failover(s *clients.Session, args [][]byte) resp.Value {
 	if len(args) == 2 && argv.Is(args[1], "ABORT") {
 		return resp.Error("ERR No failover in progress.")
 	}
@@ -69,46 +70,46 @@ func (srv *Server) failover(s *clients.Session, args [][]byte) resp.Value {
 	switch {
 	case !errReply.IsNone():
 		return errReply
-	case !srv.isLeader():
+	case !nd.Group.IsLeader():
 		return resp.Error("ERR FAILOVER is not valid when server is a replica.")
-	case len(srv.replica.Membership().Voters) < 2:
+	case len(nd.Replica.Membership().Voters) < 2:
 		return resp.Error("ERR FAILOVER requires connected replicas.")
 	case o.force && (o.timeout == 0 || o.targetHost == ""):
 		return resp.Error("ERR FAILOVER with force option requires both a timeout and target HOST and IP.")
 	case o.targetHost == "":
-		return srv.transferWithin(s, o.timeout, 0)
+		return nd.transferWithin(s, o.timeout, 0)
 	}
-	node, ok := srv.group.Lookup(net.JoinHostPort(o.targetHost, strconv.FormatInt(o.targetPort, 10)))
-	if !ok || node == srv.replica.ID() {
+	node, ok := nd.Group.Lookup(net.JoinHostPort(o.targetHost, strconv.FormatInt(o.targetPort, 10)))
+	if !ok || node == nd.Replica.ID() {
 		return resp.Error("ERR FAILOVER target HOST and PORT is not a replica.")
 	}
-	return srv.transferWithin(s, o.timeout, node)
+	return nd.transferWithin(s, o.timeout, node)
 }
 
 // clusterFailover runs CLUSTER FAILOVER, and replies when this node leads or the transfer has
 // failed. FORCE and TAKEOVER change nothing: no node becomes the leader without a quorum, or
 // without all acknowledged writes.
-func (srv *Server) clusterFailover(s *clients.Session, args [][]byte) resp.Value {
+func (nd *Node) clusterFailover(s *clients.Session, args [][]byte) resp.Value {
 	switch {
 	case len(args) > 3:
 		return argv.WrongSubcommand("CLUSTER", args[1])
 	case len(args) == 3 && !argv.Is(args[2], "FORCE") && !argv.Is(args[2], "TAKEOVER"):
 		return argv.ErrSyntax
-	case srv.isLeader():
+	case nd.Group.IsLeader():
 		return resp.Error("ERR You should send CLUSTER FAILOVER to a replica")
 	}
-	return srv.transferWithin(s, 0, srv.replica.ID())
+	return nd.transferWithin(s, 0, nd.Replica.ID())
 }
 
 // transferWithin transfers the leadership to a node, or to any voter that keeps up if node is 0.
 // If timeout is 0, the usual limit for membership changes applies.
-func (srv *Server) transferWithin(s *clients.Session, timeout time.Duration, node uint64) resp.Value {
-	if node == 0 && !srv.hasReachableSuccessor() {
+func (nd *Node) transferWithin(s *clients.Session, timeout time.Duration, node uint64) resp.Value {
+	if node == 0 && !nd.hasReachableSuccessor() {
 		return resp.Error("ERR there is no other voter that answers")
 	}
-	return srv.changeMembership(s, func(ctx context.Context) error {
+	return nd.changeMembership(s, func(ctx context.Context) error {
 		if timeout > 0 {
-			if srv.sentinelPort.Load() != nil {
+			if nd.SentinelPort.Load() != nil {
 				timeout += time.Second // the leader answers its clients first
 			}
 			var cancel context.CancelFunc
@@ -116,15 +117,22 @@ func (srv *Server) transferWithin(s *clients.Session, timeout time.Duration, nod
 			defer cancel()
 		}
 		if node == 0 {
-			return srv.replica.TransferToAny(ctx)
+			return nd.Replica.TransferToAny(ctx)
 		}
-		return srv.replica.Transfer(ctx, node)
+		return nd.Replica.Transfer(ctx, node)
 	})
 }
 
-func (srv *Server) hasReachableSuccessor() bool {
-	return slices.ContainsFunc(srv.replica.Membership().Voters, func(voter uint64) bool {
-		_, reachable := srv.group.RecentStatus(voter)
-		return voter != srv.replica.Leader().ID && (reachable || voter == srv.replica.ID())
+func (nd *Node) hasReachableSuccessor() bool {
+	return slices.ContainsFunc(nd.Replica.Membership().Voters, func(voter uint64) bool {
+		_, reachable := nd.Group.RecentStatus(voter)
+		return voter != nd.Replica.Leader().ID && (reachable || voter == nd.Replica.ID())
 	})
+}
+
+// MakeLeader transfers the leadership to a member, and returns when that is done.
+func (nd *Node) MakeLeader(node uint64) error {
+	ctx, cancel := context.WithTimeout(context.Background(), members.ChangeMax)
+	defer cancel()
+	return nd.Replica.Transfer(ctx, node)
 }

@@ -1,4 +1,4 @@
-package server
+package admin
 
 import (
 	"sync"
@@ -6,15 +6,13 @@ import (
 
 	"github.com/redoubt-db/redoubt/clients"
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// mayDeferSyncs reports whether this node has "durability replicated".
-func (srv *Server) mayDeferSyncs() bool { return srv.conf.String("durability") == "replicated" }
-
 // awaitQuorumSync answers WAITAOF when all earlier writes are on this node's disk and on those of a
 // quorum. If that fails, or takes longer than a timeout other than 0, the reply counts no disk.
-func (srv *Server) awaitQuorumSync(s *clients.Session, timeoutMillis int64) resp.Value {
+func (nd *Node) awaitQuorumSync(s *clients.Session, timeoutMillis int64) resp.Value {
 	finish := s.Suspend()
 	var once sync.Once
 	reply := func(local, replicas int) {
@@ -22,26 +20,29 @@ func (srv *Server) awaitQuorumSync(s *clients.Session, timeoutMillis int64) resp
 			finish(func() resp.Value { return resp.Array(resp.Int(int64(local)), resp.Int(int64(replicas))) })
 		})
 	}
-	if timeoutMillis > 0 && timeoutMillis < srv.writer.Timeout().Milliseconds() {
+	if timeoutMillis > 0 && timeoutMillis < nd.Writer.Timeout().Milliseconds() {
 		time.AfterFunc(time.Duration(timeoutMillis)*time.Millisecond, func() { reply(0, 0) })
 	}
-	srv.writer.SubmitDurable(0, [][]byte{[]byte(command.Tick)}, func(_ []byte, failed bool) {
+	nd.Writer.SubmitDurable(0, [][]byte{[]byte(command.Tick)}, func(_ []byte, failed bool) {
 		if failed {
 			reply(0, 0)
 			return
 		}
 		go func() { // apply must not wait for the disk
-			srv.writer.AwaitSync()
-			reply(1, srv.restOfQuorum())
+			nd.Writer.AwaitSync()
+			reply(1, nd.restOfQuorum())
 		}()
 	})
 	return resp.None
 }
 
-func (srv *Server) infoDurability(w *infoWriter) {
-	recovery := srv.replica.Recovery()
-	w.field("durability", srv.conf.String("durability"))
-	w.field("syncs_deferred", boolNumber(srv.replica.DefersSyncs()))
+func (nd *Node) infoDurability(w *infoWriter) {
+	recovery := nd.Replica.Recovery()
+	w.field("durability", nd.Conf.String("durability"))
+	w.field("syncs_deferred", boolNumber(nd.Replica.DefersSyncs()))
 	w.field("recovering_from_power_loss", boolNumber(recovery.Recovering))
 	w.field("stopped_by_power_loss", boolNumber(recovery.GroupCannotElect))
 }
+
+// MayDeferSyncs reports whether a node has "durability replicated".
+func MayDeferSyncs(set *conf.Set) bool { return set.String("durability") == "replicated" }

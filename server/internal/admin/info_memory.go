@@ -1,4 +1,4 @@
-package server
+package admin
 
 import (
 	"fmt"
@@ -10,23 +10,23 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// memoryReport has the values for INFO memory, the MEMORY commands and the metrics, in bytes unless
+// MemoryReport has the values for INFO memory, the MEMORY commands and the metrics, in bytes unless
 // noted.
-type memoryReport struct {
+type MemoryReport struct {
 	store              mvcc.MemoryStats
-	data               mvcc.DataMemory
+	Data               mvcc.DataMemory
 	goHeapBytes        int64  // objects on Go's heap: live ones, and dead ones that are not collected yet
 	goRuntimeBytes     int64  // all memory that Go's runtime has from the system
 	raftLogMallocBytes int64  // memory from C's allocator that the store does not use: that of the Raft log
 	mallocFreeBytes    int64  // free memory that C's allocator keeps
-	usedBytes          int64  // the sum of store, goHeapBytes and raftLogMallocBytes
-	countedBytes       int64  // the part of usedBytes that maxmemory limits
-	peakBytes          int64  // the highest usedBytes of any report so far
-	rssBytes           int64  // resident memory, as the kernel counts it
-	executableRSSBytes int64  // part of rssBytes: pages of the program's file
+	UsedBytes          int64  // the sum of store, goHeapBytes and raftLogMallocBytes
+	CountedBytes       int64  // the part of UsedBytes that maxmemory limits
+	peakBytes          int64  // the highest UsedBytes of any report so far
+	RSSBytes           int64  // resident memory, as the kernel counts it
+	executableRSSBytes int64  // part of RSSBytes: pages of the program's file
 	systemMemoryBytes  int64  // memory of the machine
-	keyCount           int64  // number of keys in all databases
-	diskReads          uint64 // number of values read from disk
+	KeyCount           int64  // number of keys in all databases
+	DiskReads          uint64 // number of values read from disk
 
 	scriptCount, libraryCount, scriptBytes int // numbers of scripts and of function libraries, and the bytes of their texts
 	indexesBuilding                        int
@@ -46,19 +46,20 @@ func (p *peakMemoryBytes) raise(n int64) int64 {
 	}
 }
 
-func (srv *Server) memoryReport() (r memoryReport) {
-	if srv.machine.RLock() {
-		space := srv.machine.Space()
-		r.store, r.data = space.Store.MemoryUsed(), space.Store.DataMemory()
+// MemoryReport measures the memory now.
+func (nd *Node) MemoryReport() (r MemoryReport) {
+	if nd.Machine.RLock() {
+		space := nd.Machine.Space()
+		r.store, r.Data = space.Store.MemoryUsed(), space.Store.DataMemory()
 		r.scriptCount, r.libraryCount, r.scriptBytes = space.ScriptsInUse()
-		r.functionCount, r.indexesBuilding = srv.machine.Functions(), space.IndexesBuilding()
-		r.diskReads = space.Store.DiskReads()
+		r.functionCount, r.indexesBuilding = nd.Machine.Functions(), space.IndexesBuilding()
+		r.DiskReads = space.Store.DiskReads()
 		view := space.Store.View()
 		for _, db := range view.Databases() {
-			r.keyCount += int64(view.Len(view.Keyspace(db.Database)))
+			r.KeyCount += int64(view.Len(view.Keyspace(db.Database)))
 		}
 	}
-	srv.machine.RUnlock()
+	nd.Machine.RUnlock()
 	samples := []metrics.Sample{
 		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"},
 	}
@@ -66,17 +67,17 @@ func (srv *Server) memoryReport() (r memoryReport) {
 	r.goHeapBytes = int64(samples[0].Value.Uint64())
 	r.goRuntimeBytes = int64(samples[1].Value.Uint64() - samples[2].Value.Uint64())
 	r.countNative(malloc.InUse())
-	r.usedBytes = r.store.TotalBytes - r.store.GoHeapBytes + r.goHeapBytes + r.raftLogMallocBytes
-	r.countedBytes = r.data.UsedBytes - srv.writer.PinnedBytes(r.data)
-	r.peakBytes = srv.peakMemory.raise(r.usedBytes)
-	r.rssBytes, r.executableRSSBytes = memory.Resident()
+	r.UsedBytes = r.store.TotalBytes - r.store.GoHeapBytes + r.goHeapBytes + r.raftLogMallocBytes
+	r.CountedBytes = r.Data.UsedBytes - nd.Writer.PinnedBytes(r.Data)
+	r.peakBytes = nd.peakMemory.raise(r.UsedBytes)
+	r.RSSBytes, r.executableRSSBytes = memory.Resident()
 	r.systemMemoryBytes = memory.OfMachine()
 	return r
 }
 
 // countNative adds the statistics of C's allocator. If c is zero, there are none, and Pebble's
 // memory lies on Go's heap.
-func (r *memoryReport) countNative(c malloc.Stats) {
+func (r *MemoryReport) countNative(c malloc.Stats) {
 	if c.UsedBytes == 0 {
 		r.store.GoHeapBytes += r.store.PebbleBytes
 		return
@@ -85,32 +86,32 @@ func (r *memoryReport) countNative(c malloc.Stats) {
 }
 
 // accounted returns all memory whose use is known. It may be slightly more than rss.
-func (r *memoryReport) accounted() int64 {
+func (r *MemoryReport) accounted() int64 {
 	return r.store.TotalBytes - r.store.GoHeapBytes + r.goRuntimeBytes + r.raftLogMallocBytes + r.mallocFreeBytes + r.executableRSSBytes
 }
 
 // dataset returns the memory of the live keys, with their elements and with the values that are in
 // memory.
-func (r *memoryReport) dataset() int64 {
+func (r *MemoryReport) dataset() int64 {
 	return r.store.KeyRecordBytes + r.store.ValueBytes + r.store.ElementBytes
 }
 
-// dataSize returns what max-data-size limits: the live data, with the values that are on disk only.
-func (r *memoryReport) dataSize() int64 { return r.data.Size() - r.data.HistoryBytes }
+// DataSize returns what max-data-size limits: the live data, with the values that are on disk only.
+func (r *MemoryReport) DataSize() int64 { return r.Data.Size() - r.Data.HistoryBytes }
 
-// overhead returns the rest of usedBytes: index, history, engine and Go's heap.
-func (r *memoryReport) overhead() int64 { return r.usedBytes - r.dataset() }
+// overhead returns the rest of UsedBytes: index, history, engine and Go's heap.
+func (r *MemoryReport) overhead() int64 { return r.UsedBytes - r.dataset() }
 
-func infoMemory(srv *Server, w *infoWriter) {
-	r := srv.memoryReport()
-	w.size("used_memory", r.usedBytes)
-	w.size("used_memory_rss", r.rssBytes)
+func infoMemory(nd *Node, w *infoWriter) {
+	r := nd.MemoryReport()
+	w.size("used_memory", r.UsedBytes)
+	w.size("used_memory_rss", r.RSSBytes)
 	w.size("used_memory_peak", r.peakBytes)
-	w.field("used_memory_peak_perc", percent(r.usedBytes, r.peakBytes))
+	w.field("used_memory_peak_perc", percent(r.UsedBytes, r.peakBytes))
 	w.field("used_memory_overhead", r.overhead())
 	w.field("used_memory_startup", 0)
 	w.field("used_memory_dataset", r.dataset())
-	w.field("used_memory_dataset_perc", percent(r.dataset(), r.usedBytes))
+	w.field("used_memory_dataset_perc", percent(r.dataset(), r.UsedBytes))
 	w.field("used_memory_history", r.store.HistoryBytes)
 	w.field("used_memory_index", r.store.OrderedIndexBytes+r.store.HashIndexBytes)
 	w.field("used_memory_search", r.store.SearchBytes)
@@ -119,33 +120,33 @@ func infoMemory(srv *Server, w *infoWriter) {
 	w.field("used_memory_raft_log", r.raftLogMallocBytes)
 	w.field("used_memory_go_heap", r.goHeapBytes)
 	w.field("used_memory_go_total", r.goRuntimeBytes)
-	w.field("allocator_allocated", r.usedBytes)
+	w.field("allocator_allocated", r.UsedBytes)
 	w.field("allocator_active", r.accounted()-r.executableRSSBytes)
-	w.field("allocator_resident", r.rssBytes)
+	w.field("allocator_resident", r.RSSBytes)
 	w.size("total_system_memory", r.systemMemoryBytes)
 	w.size("used_memory_lua", 0)
 	w.size("used_memory_scripts", int64(r.scriptBytes))
 	w.field("number_of_cached_scripts", r.scriptCount)
 	w.field("number_of_functions", r.functionCount)
 	w.field("number_of_libraries", r.libraryCount)
-	w.size("maxmemory", srv.conf.Bytes("maxmemory"))
-	w.field("maxmemory_policy", srv.conf.String("maxmemory-policy"))
-	w.size("max_data_size", srv.conf.Bytes("max-data-size"))
-	w.size("data_size", r.dataSize())
-	w.size("data_size_cold", r.data.ColdBytes)
-	w.field("data_disk_reads", r.diskReads)
-	w.field("mem_not_counted_for_evict", r.usedBytes-r.countedBytes)
-	w.field("mem_fragmentation_ratio", fmt.Sprintf("%.2f", ratio(r.rssBytes, r.usedBytes)))
-	w.field("mem_fragmentation_bytes", r.rssBytes-r.usedBytes)
+	w.size("maxmemory", nd.Conf.Bytes("maxmemory"))
+	w.field("maxmemory_policy", nd.Conf.String("maxmemory-policy"))
+	w.size("max_data_size", nd.Conf.Bytes("max-data-size"))
+	w.size("data_size", r.DataSize())
+	w.size("data_size_cold", r.Data.ColdBytes)
+	w.field("data_disk_reads", r.DiskReads)
+	w.field("mem_not_counted_for_evict", r.UsedBytes-r.CountedBytes)
+	w.field("mem_fragmentation_ratio", fmt.Sprintf("%.2f", ratio(r.RSSBytes, r.UsedBytes)))
+	w.field("mem_fragmentation_bytes", r.RSSBytes-r.UsedBytes)
 	w.field("mem_clients_slaves", 0)
-	w.field("mem_clients_normal", srv.clients.Count().MemoryBytes)
+	w.field("mem_clients_normal", nd.Clients.Count().MemoryBytes)
 	w.field("mem_cluster_links", 0)
 	w.field("mem_aof_buffer", 0)
 	w.field("mem_allocator", "go")
 	w.field("search_indexes_building", r.indexesBuilding)
-	w.field("active_defrag_running", boolNumber(srv.memory.defragRunning.Load()))
+	w.field("active_defrag_running", boolNumber(nd.DefragRunning.Load()))
 	w.field("lazyfree_pending_objects", 0)
-	w.field("lazyfreed_objects", sinceReset(srv.droppedCollections(), &srv.stats.DeletedCollsAtReset))
+	w.field("lazyfreed_objects", sinceReset(nd.droppedCollections(), &nd.Stats.DeletedCollsAtReset))
 }
 
 func ratio(a, b int64) float64 {

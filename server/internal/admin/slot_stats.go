@@ -1,4 +1,4 @@
-package server
+package admin
 
 import (
 	"cmp"
@@ -80,8 +80,8 @@ func (q *slotStatsQuery) parseOrder(args [][]byte, metrics []string) (errReply r
 
 // clusterSlotStats runs CLUSTER SLOT-STATS. Keys are counted when a client asks, so that no write
 // pays for it.
-func (srv *Server) clusterSlotStats(s *clients.Session, args [][]byte) resp.Value {
-	stats, metrics := srv.stats.Slots.Load(), slotMetrics[:]
+func (nd clusterHandlers) clusterSlotStats(s *clients.Session, args [][]byte) resp.Value {
+	stats, metrics := nd.Stats.Slots.Load(), slotMetrics[:]
 	if stats == nil {
 		stats, metrics = new(diagnostics.SlotStats), metrics[:1]
 	}
@@ -90,13 +90,13 @@ func (srv *Server) clusterSlotStats(s *clients.Session, args [][]byte) resp.Valu
 		return errReply
 	}
 	return s.RunOnPool(func() resp.Value {
-		sizes, err := shards.Measure(srv.machine)
+		sizes, err := shards.Measure(nd.Machine)
 		if err != nil {
 			return resp.Error(err.Error())
 		}
 		var rows []slotStatsRow
 		for n := q.firstSlot; n <= q.lastSlot; n++ {
-			if of := &stats.BySlot[n]; srv.machine.Slots().Serves(n) {
+			if of := &stats.BySlot[n]; nd.Machine.Slots().Serves(n) {
 				rows = append(rows, slotStatsRow{
 					n, [...]int64{sizes[n].Keys, sizes[n].Bytes, of.Nanos.Load() / 1000, of.BytesIn.Load(), of.BytesOut.Load()},
 				})

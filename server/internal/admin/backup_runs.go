@@ -1,4 +1,4 @@
-package server
+package admin
 
 import (
 	"errors"
@@ -24,8 +24,10 @@ const (
 var (
 	errNoBackup       = errors.New("there is no such backup; it may have been stopped, as one is that nobody reads for a minute")
 	errTooManyBackups = fmt.Errorf("%d backups are under way already", backupsMax)
-	errShuttingDown   = errors.New("the server is ending")
 )
+
+// ErrShuttingDown aborts long work when the node stops.
+var ErrShuttingDown = errors.New("the server is ending")
 
 // runningBackups are the backups that clients are fetching. A client fetches one chunk per command,
 // so the client sets the pace, and the replies are ordinary ones.
@@ -53,17 +55,17 @@ type backupRun struct {
 
 // startBackup pins the state, and computes the hash of its content at revision rev. If rev is 0, it
 // takes the newest revision, and tries again if compaction passes that revision meanwhile.
-func (srv *Server) startBackup(rev uint64) (id uint64, b *backupRun, err error) {
+func (nd backupHandlers) startBackup(rev uint64) (id uint64, b *backupRun, err error) {
 	for attempt := 1; ; attempt++ {
-		id, b, err = srv.tryBackup(rev)
+		id, b, err = nd.tryBackup(rev)
 		if rev != 0 || attempt == backupAttemptsMax || !errors.Is(err, mvcc.ErrCompacted) {
 			return id, b, err
 		}
 	}
 }
 
-func (srv *Server) tryBackup(rev uint64) (uint64, *backupRun, error) {
-	src, err := srv.machine.Prepare()
+func (nd backupHandlers) tryBackup(rev uint64) (uint64, *backupRun, error) {
+	src, err := nd.Machine.Prepare()
 	if err != nil {
 		return 0, nil, err
 	}
@@ -72,12 +74,12 @@ func (srv *Server) tryBackup(rev uint64) (uint64, *backupRun, error) {
 		if b.rev == 0 {
 			b.rev = b.snapshotInfo.Revision
 		}
-		b.contentHash, err = srv.machine.ContentHash(b.rev, srv.maintenance.stopping)
+		b.contentHash, err = nd.Machine.ContentHash(b.rev, nd.Stopped())
 	}
 	if err != nil {
 		return 0, nil, errors.Join(err, src.Close())
 	}
-	id, err := srv.backups.add(b, src)
+	id, err := nd.backups.add(b, src)
 	if err != nil {
 		return 0, nil, errors.Join(err, src.Close())
 	}
@@ -91,7 +93,7 @@ func (r *runningBackups) add(b *backupRun, src *sm.SnapshotSource) (id uint64, e
 	defer r.mu.Unlock()
 	switch {
 	case r.stopped:
-		return 0, errShuttingDown
+		return 0, ErrShuttingDown
 	case len(r.runsByID) == backupsMax:
 		return 0, errTooManyBackups
 	case r.runsByID == nil:

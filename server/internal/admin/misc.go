@@ -1,4 +1,4 @@
-package server
+package admin
 
 import (
 	"strconv"
@@ -13,34 +13,34 @@ import (
 )
 
 // miscCommands returns the commands that belong to no other file.
-func (srv *Server) miscCommands() []sessionCommand {
+func (nd *Node) miscCommands() []sessionCommand {
 	lolwut := declare.Node("LOLWUT", "[VERSION version]", "Displays the version.", "5.0.0", command.AtLeast(1),
-		command.Fast|command.ReadFlag, 0, srv.lolwut)
+		command.Fast|command.ReadFlag, 0, nd.lolwut)
 	return []sessionCommand{
 		declare.WithTip("nondeterministic_output", declare.Node("TIME", "", "Reads this node's clock, as Unix seconds and microseconds.",
 			"2.6.0", command.Exactly(1),
-			declare.Anytime|command.Fast, 0, srv.serverTime)),
+			declare.Anytime|command.Fast, 0, nd.serverTime)),
 		lolwut,
 	}
 }
 
 // serverTime is TIME. It returns log time, by which keys expire, as this node estimates it: in
 // seconds and microseconds.
-func (srv *Server) serverTime(_ *clients.Session, _ [][]byte) resp.Value {
-	micros := srv.clock.Nanos() / int64(time.Microsecond)
+func (nd *Node) serverTime(_ *clients.Session, _ [][]byte) resp.Value {
+	micros := nd.Clock.Nanos() / int64(time.Microsecond)
 	return resp.Array(
 		resp.BulkString(strconv.FormatInt(micros/1e6, 10)),
 		resp.BulkString(strconv.FormatInt(micros%1e6, 10)),
 	)
 }
 
-func (srv *Server) lolwut(_ *clients.Session, args [][]byte) resp.Value {
+func (nd *Node) lolwut(_ *clients.Session, args [][]byte) resp.Value {
 	if len(args) >= 3 && argv.Is(args[1], "VERSION") {
 		if _, ok := keyspace.ParseInt(args[2]); !ok {
 			return argv.ErrNotInteger
 		}
 	}
-	return resp.Verbatim("Redoubt ver. " + srv.version + ", Redis ver. " + srv.conf.String("announce-redis-version") + "\n")
+	return resp.Verbatim("Redoubt ver. " + nd.Version + ", Redis ver. " + nd.Conf.String("announce-redis-version") + "\n")
 }
 
 var errNoModules = resp.Error("ERR there are no modules: a module's code would have to do the same on every node. Scripts and functions " +

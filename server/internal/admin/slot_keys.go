@@ -1,4 +1,4 @@
-package server
+package admin
 
 import (
 	"github.com/redoubt-db/redoubt/clients"
@@ -11,7 +11,7 @@ import (
 )
 
 // clusterCountKeysInSlot runs CLUSTER COUNTKEYSINSLOT.
-func (srv *Server) clusterCountKeysInSlot(s *clients.Session, args [][]byte) resp.Value {
+func (nd clusterHandlers) clusterCountKeysInSlot(s *clients.Session, args [][]byte) resp.Value {
 	n, ok := keyspace.ParseInt(args[2])
 	switch {
 	case !ok:
@@ -19,14 +19,14 @@ func (srv *Server) clusterCountKeysInSlot(s *clients.Session, args [][]byte) res
 	case n < 0 || n >= slot.Count:
 		return resp.Error("ERR Invalid slot")
 	}
-	return srv.readSlot(s, int(n), resp.Int(0), func(db uint32) (resp.Value, error) {
-		count, err := srv.slotKeyCounter.Count(srv.machine, db, int(n))
+	return nd.readSlot(s, int(n), resp.Int(0), func(db uint32) (resp.Value, error) {
+		count, err := nd.slotKeyCounter.Count(nd.Machine, db, int(n))
 		return resp.Int(count), err
 	})
 }
 
 // clusterGetKeysInSlot runs CLUSTER GETKEYSINSLOT.
-func (srv *Server) clusterGetKeysInSlot(s *clients.Session, args [][]byte) resp.Value {
+func (nd clusterHandlers) clusterGetKeysInSlot(s *clients.Session, args [][]byte) resp.Value {
 	n, ok := keyspace.ParseInt(args[2])
 	limit, limitOK := keyspace.ParseInt(args[3])
 	switch {
@@ -35,8 +35,8 @@ func (srv *Server) clusterGetKeysInSlot(s *clients.Session, args [][]byte) resp.
 	case n < 0 || n >= slot.Count || limit < 0:
 		return resp.Error("ERR Invalid slot or number of keys")
 	}
-	return srv.readSlot(s, int(n), resp.Array(), func(db uint32) (resp.Value, error) {
-		keys, err := shards.KeysInSlot(srv.machine, db, int(n), limit)
+	return nd.readSlot(s, int(n), resp.Array(), func(db uint32) (resp.Value, error) {
+		keys, err := shards.KeysInSlot(nd.Machine, db, int(n), limit)
 		list := make([]resp.Value, len(keys))
 		for i, key := range keys {
 			list[i] = resp.Bulk(key)
@@ -47,13 +47,13 @@ func (srv *Server) clusterGetKeysInSlot(s *clients.Session, args [][]byte) resp.
 
 // readSlot runs scan on the pool for the session's database, once this node has applied all
 // acknowledged writes. For a slot of another shard it replies with empty instead.
-func (srv *Server) readSlot(s *clients.Session, n int, empty resp.Value, scan func(db uint32) (resp.Value, error)) resp.Value {
+func (nd clusterHandlers) readSlot(s *clients.Session, n int, empty resp.Value, scan func(db uint32) (resp.Value, error)) resp.Value {
 	peer := s.Peer()
 	return s.RunOnPool(func() resp.Value {
-		if !peer.AllowsStaleReads && srv.writer.AwaitReadIndex() != nil {
+		if !peer.AllowsStaleReads && nd.Writer.AwaitReadIndex() != nil {
 			return commit.NoQuorum
 		}
-		if !srv.machine.Slots().Serves(n) {
+		if !nd.Machine.Slots().Serves(n) {
 			return empty
 		}
 		v, err := scan(peer.DB)

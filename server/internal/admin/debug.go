@@ -1,4 +1,4 @@
-package server
+package admin
 
 import (
 	"math"
@@ -27,34 +27,34 @@ type debugSubcommand struct {
 
 // debugSubcommands returns the subcommands that the tests of Redis and of client libraries need.
 // Some of them do nothing here. Other subcommands that only concern internals of Redis are missing.
-func (srv *Server) debugSubcommands() []debugSubcommand {
+func (nd debugHandlers) debugSubcommands() []debugSubcommand {
 	return []debugSubcommand{
 		{"CHANGE-REPL-ID", command.Exactly(2), "", "Does nothing: the id is that of the cluster.", debugOK},
 		{"CLIENT-EVICTION", command.Exactly(2), "", "Shows the clients that maxmemory-clients may close, by size class.",
-			srv.debugClientEviction},
-		{"DIGEST", command.Exactly(2), "", "Hashes all data, so that two nodes can be compared.", srv.debugDigest},
+			nd.debugClientEviction},
+		{"DIGEST", command.Exactly(2), "", "Hashes all data, so that two nodes can be compared.", nd.debugDigest},
 		{"DIGEST-VALUE", command.AtLeast(3), "key [key ...]",
 			"Hashes the value of each key.", debugDigestValue},
 		{"ERROR", command.Exactly(3), "string",
 			"Answers with the string as an error.", debugError},
 		{"LOADAOF", command.Exactly(2), "",
-			"Flushes the store to disk. Nothing is loaded, as nothing is in memory that is not in the log.", srv.debugFlush},
-		{"LOG", command.Exactly(3), "message", "Logs the message as a warning.", srv.debugLog},
-		{"OBJECT", command.AtLeast(3), "key", "Shows a key's encoding, length and idle time.", srv.debugObject},
+			"Flushes the store to disk. Nothing is loaded, as nothing is in memory that is not in the log.", nd.debugFlush},
+		{"LOG", command.Exactly(3), "message", "Logs the message as a warning.", nd.debugLog},
+		{"OBJECT", command.AtLeast(3), "key", "Shows a key's encoding, length and idle time.", nd.debugObject},
 		{"POPULATE", command.Between(3, 5), "count [prefix] [size]",
 			"Fills the database with numbered test strings.",
-			srv.debugPopulate},
+			nd.debugPopulate},
 		{"PROTOCOL", command.Exactly(3), "type",
 			"Answers with a sample of one RESP type, such as double, map or push.", debugProtocol},
 		{"QUICKLIST-PACKED-THRESHOLD", command.Exactly(3), "size", "Does nothing: lists are not packed.",
 			debugOK},
 		{"RELOAD", command.AtLeast(2), "[option ...]",
-			"Flushes the store to disk. Nothing is loaded, as nothing is in memory that is not in the log.", srv.debugFlush},
+			"Flushes the store to disk. Nothing is loaded, as nothing is in memory that is not in the log.", nd.debugFlush},
 		{"REPLYBUFFER", command.Exactly(4), "RESIZING <0|1>",
 			"Does nothing: reply buffers are given back when they are empty.", debugOK},
 		{"SET-ACTIVE-EXPIRE", command.Exactly(3), "<0|1>",
 			"Stops (0) or resumes (1) the background removal of expired keys.",
-			srv.debugActiveExpire},
+			nd.debugActiveExpire},
 		{"SET-DISABLE-DENY-SCRIPTS", command.Exactly(3), "<0|1>",
 			"Does nothing: scripts may call DEBUG PROTOCOL, and nothing else that is of one node.", debugOK},
 		{"SET-SKIP-CHECKSUM-VALIDATION", command.Exactly(3), "<0|1>",
@@ -66,17 +66,20 @@ func (srv *Server) debugSubcommands() []debugSubcommand {
 	}
 }
 
-func (srv *Server) debugCommands() []sessionCommand {
+// debugHandlers answer DEBUG.
+type debugHandlers struct{ *Node }
+
+func (nd debugHandlers) commands() []sessionCommand {
 	return []sessionCommand{declare.WithComplexity(command.ContainerComplexity,
 		declare.Node("DEBUG", "subcommand [arg [arg ...]]", "Groups the subcommands that test suites need.", "1.0.0", command.AtLeast(2),
-			declare.Operator|declare.Anytime|command.Protected, 0, srv.debugCommand))}
+			declare.Operator|declare.Anytime|command.Protected, 0, nd.debugCommand))}
 }
 
-func (srv *Server) debugCommand(s *clients.Session, args [][]byte) resp.Value {
+func (nd debugHandlers) debugCommand(s *clients.Session, args [][]byte) resp.Value {
 	if len(args) == 2 && argv.Is(args[1], "HELP") {
-		return srv.debugHelp()
+		return nd.debugHelp()
 	}
-	for _, sub := range srv.debugSubcommands() {
+	for _, sub := range nd.debugSubcommands() {
 		if argv.Is(args[1], sub.name) && sub.arity.Allows(len(args)) {
 			return sub.run(s, args)
 		}
@@ -84,9 +87,9 @@ func (srv *Server) debugCommand(s *clients.Session, args [][]byte) resp.Value {
 	return argv.WrongSubcommand("DEBUG", args[1])
 }
 
-func (srv *Server) debugHelp() resp.Value {
+func (nd debugHandlers) debugHelp() resp.Value {
 	debug := command.Spec{Name: "DEBUG"}
-	for _, sub := range srv.debugSubcommands() {
+	for _, sub := range nd.debugSubcommands() {
 		debug.Subcommands = append(debug.Subcommands, command.Spec{Name: sub.name, Syntax: sub.syntax, Summary: sub.summary})
 	}
 	return command.Help(&debug)
@@ -103,14 +106,14 @@ func debugError(_ *clients.Session, args [][]byte) resp.Value {
 	}, string(args[2])))
 }
 
-func (srv *Server) debugLog(_ *clients.Session, args [][]byte) resp.Value {
-	srv.log.Warn("DEBUG LOG: " + string(args[2]))
+func (nd debugHandlers) debugLog(_ *clients.Session, args [][]byte) resp.Value {
+	nd.Log.Warn("DEBUG LOG: " + string(args[2]))
 	return resp.OK()
 }
 
-func (srv *Server) debugActiveExpire(_ *clients.Session, args [][]byte) resp.Value {
+func (nd debugHandlers) debugActiveExpire(_ *clients.Session, args [][]byte) resp.Value {
 	n, _ := strconv.Atoi(string(args[2]))
-	srv.maintenance.activeExpireOn.Store(n != 0)
+	nd.SetActiveExpire(n != 0)
 	return resp.OK()
 }
 
@@ -132,12 +135,12 @@ func debugSleep(s *clients.Session, args [][]byte) resp.Value {
 // debugFlush implements DEBUG RELOAD and DEBUG LOADAOF, with which Redis reads its data from disk
 // again. Here that would take a restart of the node. So debugFlush only makes sure that the files
 // on disk hold all data.
-func (srv *Server) debugFlush(s *clients.Session, _ [][]byte) resp.Value {
+func (nd debugHandlers) debugFlush(s *clients.Session, _ [][]byte) resp.Value {
 	return s.RunOnPool(func() resp.Value {
-		if !srv.saves.tryStart(false) {
+		if !nd.saves.tryStart(false) {
 			return errSaving
 		}
-		if err := srv.flush(); err != nil {
+		if err := nd.flush(); err != nil {
 			return resp.Error("ERR Error trying to load the RDB dump, check server logs.")
 		}
 		return resp.OK()
@@ -151,7 +154,7 @@ func debugStringMatch(_ *clients.Session, args [][]byte) resp.Value {
 	return resp.Int(0)
 }
 
-func (srv *Server) debugObject(s *clients.Session, args [][]byte) resp.Value {
+func (nd debugHandlers) debugObject(s *clients.Session, args [][]byte) resp.Value {
 	key := append([]byte(nil), args[2]...)
 	s.Read(func(view *keyspace.View) resp.Value {
 		it, ok := view.Lookup(key)
@@ -162,7 +165,7 @@ func (srv *Server) debugObject(s *clients.Session, args [][]byte) resp.Value {
 		encoding := view.Encoding(it)
 		idle := view.IdleTime(it) / 1000
 		return resp.Simple("Value at:0x" + strconv.FormatUint(uint64(it.KeyHandle), 16) + " refcount:1 encoding:" + encoding +
-			" serializedlength:" + strconv.Itoa(len(value)+1) + " lru:" + strconv.FormatInt(srv.clock.Nanos()/int64(time.Second)-idle, 10) +
+			" serializedlength:" + strconv.Itoa(len(value)+1) + " lru:" + strconv.FormatInt(nd.Clock.Nanos()/int64(time.Second)-idle, 10) +
 			" lru_seconds_idle:" + strconv.FormatInt(idle, 10))
 	})
 	return resp.None
@@ -173,6 +176,6 @@ func debugProtocol(s *clients.Session, args [][]byte) resp.Value {
 }
 
 // debugClientEviction shows how many clients of each class may be closed, and their memory.
-func (srv *Server) debugClientEviction(_ *clients.Session, _ [][]byte) resp.Value {
-	return resp.Verbatim(string(srv.clients.Count().DescribeSizeClasses()))
+func (nd debugHandlers) debugClientEviction(_ *clients.Session, _ [][]byte) resp.Value {
+	return resp.Verbatim(string(nd.Clients.Count().DescribeSizeClasses()))
 }

@@ -1,0 +1,27 @@
+package server
+
+import (
+	"net"
+	"strconv"
+
+	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/fromredis"
+)
+
+func (srv *Server) newImporter() *fromredis.Importer {
+	return fromredis.New(fromredis.Options{
+		Conf: srv.conf, Log: srv.log, Clock: srv.clock, CommandTable: srv.clients.Table(), MemoryLimitBytes: srv.memoryLimitBytes,
+		Writer: srv.writer, SubmitCommand: srv.writer.SubmitFor,
+		DescribeGroup: func(secure bool) (id uint64, addresses []string) {
+			for _, m := range srv.machine.Members() {
+				host, text, _ := net.SplitHostPort(m.ClientAddress)
+				port, _ := strconv.Atoi(text)
+				addresses = append(addresses, net.JoinHostPort(host, strconv.Itoa(srv.clientPort(m.NodeID, port, secure))))
+			}
+			return srv.replica.Cluster(), addresses
+		},
+		ProposeRequest: func(size int, appendTo func([]byte) []byte, done commit.ReplyCallback) {
+			srv.writer.SubmitEncoded("", size, appendTo, done)
+		},
+	})
+}
