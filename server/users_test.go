@@ -99,10 +99,12 @@ func TestPasswordOfTheGroup(t *testing.T) {
 	process.Await(t, "a password on the other member", func() bool {
 		return strings.HasPrefix(second.do(t, "GET a").String(), "(error) NOAUTH")
 	})
+	second.Close()
+	second.open(t, "--requirepass", "secret")
 	expectReply(t, second.loginAs(t, "default", "secret"), "OK", "CONFIG SET requirepass other")
 	process.Await(t, "another password on the first", func() bool { return !first.users.Default().Admits([]byte("secret")) })
 	second.Close()
-	second.open(t, "--requirepass", "secret") // the old password
+	second.open(t, "--requirepass", "secret") // the line is unchanged
 	if !second.users.Default().Admits([]byte("other")) {
 		t.Error("a start with a password that was replaced since brings it back")
 	}
