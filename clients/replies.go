@@ -179,8 +179,20 @@ func (s *Session) takeReply(reply []byte, rev uint64, mute bool) {
 		}
 		s.replies.addEncoded(reply)
 		s.recordReply(len(reply))
+		s.loop.sendEarly(s)
 	}
 	s.loop.markDirty(s)
+}
+
+// sendEarly sends a session's replies before the event ends if they are many, so that their buffer
+// need not grow. Those of a client with a cache wait for its invalidations: see tracking_order.go.
+func (l *loop) sendEarly(s *Session) {
+	if s.replies.bufferedBytes() >= readFlushBytes && s.clientCache == nil && !l.withhold(s) {
+		s.send(s.replies.end())
+		if !s.closed {
+			s.checkOutput()
+		}
+	}
 }
 
 // deferRead takes a read that apply has deferred. It runs on the pool, against the state at its

@@ -199,7 +199,7 @@ func (e *batchExecutor) runInlineOps() {
 				Position: ReadPosition{e.space.Store.View().Revision(), e.space.TimeIn(op.DB, e.machine.state.logTimeMillis)},
 			}
 		default:
-			l.EncodedReplies = e.runInlineRead(op).Append(l.EncodedReplies, op.Proto)
+			l.appendReadReply(e.nextOpIndex, e.runInlineRead(op))
 		}
 		l.Ops[e.nextOpIndex].ReplyEndOffset, l.Ops[e.nextOpIndex].RunNanos = len(l.EncodedReplies), e.lap()
 	}

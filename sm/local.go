@@ -1,6 +1,8 @@
 package sm
 
 import (
+	"slices"
+
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
@@ -10,10 +12,17 @@ import (
 const (
 	localOpsKeepMax   = 16 << 10 // ops, and arguments
 	localBytesKeepMax = 1 << 20  // bytes of replies, and of the arena
+
+	// A buffer for inline reads of large values takes far longer to grow than to fill. So it is
+	// reused until that many batches in a row have not needed it.
+	largeRepliesKeepMax = 2 * inlineReplyBytesMax
+	smallBatchesMax     = 1024
+
+	largeReplyMin = 16 << 10 // see appendReadReply
 )
 
 // OwnedReplyMin is the length from which the receiver of a reply may retain its part of
-// LocalBatch.EncodedReplies, since Reset does not reuse a buffer of that size.
+// LocalBatch.EncodedReplies, since Reset does not reuse a buffer with such a reply.
 const OwnedReplyMin = 2 * localBytesKeepMax
 
 // OpKind is the kind of an op of a LocalBatch.
@@ -37,6 +46,7 @@ type LocalBatch struct {
 
 	argsArena         []byte
 	argv              [][]byte
+	smallBatchCount   int    // see smallBatchesMax
 	currentClientName string // name of the client whose requests are appended next: see SwitchClient
 }
 
@@ -111,6 +121,9 @@ type ReadPosition struct {
 // Reset makes l ready for the next batch. Slices that Copy and CopyArgs returned are not valid any
 // more.
 func (l *LocalBatch) Reset() {
+	if cap(l.EncodedReplies) > localBytesKeepMax && !l.reusesLargeReplies() {
+		l.EncodedReplies = nil
+	}
 	clear(l.Ops)
 	clear(l.argv)
 	l.Ops, l.argv = l.Ops[:0], l.argv[:0]
@@ -122,12 +135,39 @@ func (l *LocalBatch) Reset() {
 	if cap(l.argv) > localOpsKeepMax {
 		l.argv = nil
 	}
-	if cap(l.EncodedReplies) > localBytesKeepMax {
-		l.EncodedReplies = nil
-	}
 	if cap(l.argsArena) > localBytesKeepMax {
 		l.argsArena = nil
 	}
+}
+
+// reusesLargeReplies decides whether a large EncodedReplies serves the next batch.
+func (l *LocalBatch) reusesLargeReplies() bool {
+	if l.smallBatchCount++; len(l.EncodedReplies) > localBytesKeepMax/2 {
+		l.smallBatchCount = 0
+	}
+	start := 0
+	for i := range l.Ops {
+		end := l.Ops[i].ReplyEndOffset
+		if end-start >= OwnedReplyMin {
+			return false
+		}
+		start = end
+	}
+	return l.smallBatchCount < smallBatchesMax && cap(l.EncodedReplies) <= largeRepliesKeepMax
+}
+
+// appendReadReply appends the reply to the inline read that is op i. If a large one fills the
+// buffer, that grows once for the reads that follow, assuming that they are alike.
+func (l *LocalBatch) appendReadReply(i int, v resp.Value) {
+	b := v.Append(l.EncodedReplies, l.Ops[i].Proto)
+	if size := len(b) - len(l.EncodedReplies); size >= largeReplyMin && cap(b)-len(b) < size {
+		more := 0
+		for i++; i < len(l.Ops) && l.Ops[i].Kind == OpRead && len(b)+more <= inlineReplyBytesMax; i++ {
+			more += size
+		}
+		b = slices.Grow(b, more)
+	}
+	l.EncodedReplies = b
 }
 
 // Copy copies b into l, where it stays until Reset.

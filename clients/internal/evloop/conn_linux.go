@@ -42,7 +42,7 @@ func (c *Conn) Write(b []byte) {
 	if c.closed || c.writeFailed || len(b) == 0 {
 		return
 	}
-	if c.outputOverflow.Len() > 0 {
+	if c.outputOverflow.Len() > 0 || len(c.outputBuf) > 0 && len(b) > keepMax { // growing outputBuf would copy it many times
 		c.outputOverflow.Write(b)
 		return
 	}
