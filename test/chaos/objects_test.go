@@ -52,12 +52,42 @@ func (o *objectClients) run(tr *harness, h *history, c *client) {
 		key := tr.key(kind, int(tr.now()/objectEpoch), c.rng.IntN(objectKeys))
 		args := c.request(kind, key, fmt.Sprintf("%d.%d", c.id, n))
 		if reads(args[0]) {
-			tr.ask(h, c, args[0], args)
-		} else if o.addUnknown(key, 0) < unknownWritesMax && tr.ask(h, c, args[0], args).result == unknown {
+			askInAnyForm(tr, h, c, args)
+		} else if o.addUnknown(key, 0) < unknownWritesMax && askInAnyForm(tr, h, c, args).result == unknown {
 			o.addUnknown(key, 1)
 		}
 		tr.wait(objectPause)
 	}
+}
+
+// askInAnyForm sends a command by itself, in a transaction or in a script. The history shows the
+// command and its own reply.
+func askInAnyForm(tr *harness, h *history, c *client, args []string) (o op) {
+	key, call := args[1], "return redis.call('"+args[0]+"', "
+	eval := func(text, declared, first string) op {
+		return tr.ask(&history{}, c, args[0], append([]string{"EVAL", text, "1", declared, first}, args[2:]...))
+	}
+	switch c.rng.IntN(8) {
+	case 0:
+		if o = tr.ask(&history{}, c, args[0], []string{"MULTI"}, args, []string{"EXEC"}); o.ok() && len(o.reply.Elems) == 1 {
+			o.reply = o.reply.Elems[0]
+		}
+	case 1:
+		o = eval(call+"KEYS[1], unpack(ARGV, 2))", key, "")
+	case 2: // declares another key of the same slot
+		other := key + ":other"
+		if !strings.Contains(key, "{") {
+			other = "{" + key + "}"
+		}
+		o = eval(call+"unpack(ARGV))", other, key)
+	case 3: // one script that sometimes writes
+		o = eval("return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))", key, args[0])
+	default:
+		return tr.ask(h, c, args[0], args)
+	}
+	o.args = args
+	h.add(o)
+	return o
 }
 
 // request returns a random command on a key, with a value that no other request has.

@@ -19,24 +19,42 @@ func (r *rig) raftField(n *Node, name string) string {
 	return value
 }
 
-// A follower has a write that cannot be committed, since the other members are paused. Its lease
-// lasts for many seconds.
-func TestReadsPassWritesOfOtherKeys(t *testing.T) {
-	t.Parallel()
-	r := form(t, 3, "--read-consistency", "lease", "--election-timeout", "50000", "--heartbeat-interval", "1000")
+const (
+	getScript        = "return redis.call('GET', ARGV[1])"
+	setScript        = "if ARGV[1] then return redis.call('SET', KEYS[1], ARGV[1]) end return redis.call('GET', KEYS[1])"
+	undeclaredScript = "return redis.call('SET', ARGV[1], ARGV[2])"
+)
+
+// withUncommittedWrite returns a follower that has a write which cannot be committed, since the
+// other members are paused. Its lease lasts for many seconds.
+func withUncommittedWrite(t *testing.T, write ...string) (r *rig, reader *Node, commit func()) {
+	r = form(t, 3, "--read-consistency", "lease", "--election-timeout", "50000", "--heartbeat-interval", "1000")
 	leader, reader, holder := r.Nodes[0], r.Nodes[1], r.Nodes[2]
 	r.expect(leader, "OK", "SET", "a", "old")
 	r.expect(leader, "OK", "SET", "b", "other", "EX", "1000")
+	for _, text := range []string{getScript, setScript, undeclaredScript} {
+		_, err := leader.Do("SCRIPT", "LOAD", text)
+		r.must(err)
+	}
 	talk.Until(t, "both followers have a lease and have applied their logs", func() bool {
 		return r.raftField(reader, "read_lease") == "1" && r.raftField(holder, "read_lease") == "1" &&
 			r.raftField(reader, "applied_index") == r.raftField(leader, "log_last")
 	})
 	holder.Pause()
 	writer, before := talk.DialWire(t, leader.Addr()), r.raftField(reader, "log_last")
-	writer.Send("SET", "a", "new")
+	writer.Send(write...)
 	talk.Until(t, "the follower has the write", func() bool { return r.raftField(reader, "log_last") != before })
 	leader.Pause()
+	return r, reader, func() {
+		leader.Resume()
+		holder.Resume()
+		writer.Want("+ OK")
+	}
+}
 
+func TestReadsPassWritesOfOtherKeys(t *testing.T) {
+	t.Parallel()
+	r, reader, commit := withUncommittedWrite(t, "SET", "a", "new")
 	pipeline := talk.DialWire(t, reader.Addr())
 	pipeline.Append("GET", "b")
 	pipeline.Append("EXISTS", "b", "a")
@@ -50,11 +68,54 @@ func TestReadsPassWritesOfOtherKeys(t *testing.T) {
 		t.Fatalf("the reply %v, %v has come before the write of a was applied", reply, err)
 	}
 
-	leader.Resume()
-	holder.Resume()
-	writer.Want("+ OK")
+	commit()
 	pipeline.Deadline(time.Now().Add(talk.Timeout))
 	pipeline.Want(": 2")
 	pipeline.Want("$ other")
 	pipeline.Want(": 5")
+}
+
+func TestScriptsAndTransactionsWaitOnlyForTheirKeys(t *testing.T) {
+	t.Parallel()
+	forms := func(key string) [][][]string {
+		return [][][]string{
+			{{"GET", key}},
+			{{"CLIENT", "TRACKING", "ON"}, {"GET", key}},
+			{{"MULTI"}, {"GET", key}, {"EXEC"}},
+			{{"READONLY"}, {"MULTI"}, {"GET", key}, {"EXEC"}},
+			{{"WATCH", key}, {"MULTI"}, {"EVAL", getScript, "0", key}, {"EXEC"}},
+			{{"EVAL", getScript, "1", "unused", key}},
+			{{"EVAL_RO", getScript, "0", key}},
+			{{"EVAL", setScript, "1", key}},
+		}
+	}
+	for _, write := range [][]string{{"EVAL", setScript, "1", "a", "new"}, {"EVAL", undeclaredScript, "1", "unused", "a", "new"}} {
+		r, reader, commit := withUncommittedWrite(t, write...)
+		start := func(key string) (expect func(want string)) {
+			var conns []*talk.Wire
+			for i, form := range forms(key) {
+				conns = append(conns, talk.DialWire(t, reader.Addr()))
+				for _, args := range form {
+					conns[i].Send(args...)
+				}
+			}
+			r.expect(reader, "PONG", "PING") // by now, a wrong reply has most likely been sent
+			return func(want string) {
+				for i, form := range forms(key) {
+					for range len(form) - 1 {
+						conns[i].Next()
+					}
+					if reply, err := conns[i].Read(); err != nil || talk.Plain(reply) != want {
+						t.Errorf("during %q, %q = %v, %v; want %s", write, form, reply, err, want)
+					}
+				}
+			}
+		}
+		expectWritten := start("a")
+		if write[1] == setScript {
+			start("b")("other")
+		}
+		commit()
+		expectWritten("new")
+	}
 }
