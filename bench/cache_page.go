@@ -70,13 +70,14 @@ func (b *bench) pageTimes(addr, leader string) (alone, contended string) {
 	return alone, contended
 }
 
-// cacheScripts times the reads of two kinds of pages, which alternate. Both send pageGets reads one
-// after the other, and as many at once. A limited page first calls a rate limiter, sends the latter
-// in MULTI, and runs while a client of the leader keeps calling the limiter. A page with INCR for a
-// limiter and without MULTI shows what such writes cost any reader on shared CPUs.
+// cacheScripts times the reads of three kinds of pages, which alternate. All send pageGets reads
+// one by one, and as many at once. The third kind first calls a scripted limiter, and sends the
+// latter reads in MULTI. The second only calls INCR first, to show what any write costs a reader
+// on shared CPUs. The other client calls the page's limiter at the leader, without a pause.
 func (b *bench) cacheScripts() {
 	setting, measured := b.calibrateDelay(b.startNode(redisWithoutLog).Addr())
-	b.header("Reads of a page, with a round trip of "+duration(measured), "Bare", "With `INCR`", "With a script and `MULTI`", "Ratio to bare")
+	b.header("Reads of a page, with a round trip of "+duration(measured),
+		"Bare", "With `INCR`", "With a script and `MULTI`", "Ratio to bare")
 	servers := b.startDelayed(redoubt+leases+replicated, setting)
 	other := b.dial(servers[0].Addr)
 	for key := range pageKeys {
@@ -84,8 +85,10 @@ func (b *bench) cacheScripts() {
 	}
 	other.flush()
 	limiters := [][]string{nil, {"INCR", "hits"}, {"EVALSHA", other.do("SCRIPT", "LOAD", limiterScript).Text, "1", "hits"}}
-	for i, name := range []string{"at the leader", "at a follower"} {
-		c := b.dial(servers[i].Addr)
+	for i, name := range []string{
+		"at the leader", "at a follower", "at the leader, with another client", "at a follower, with another client",
+	} {
+		c := b.dial(servers[i%2].Addr)
 		var times [3][]time.Duration
 		for range b.rounds {
 			for kind, limiter := range limiters {
@@ -94,7 +97,7 @@ func (b *bench) cacheScripts() {
 						times[kind] = append(times[kind], c.timePageReads(limiter, kind == 2))
 					}
 				}
-				if limiter == nil {
+				if limiter == nil || i < 2 {
 					pages()
 				} else {
 					repeatDuring(pages, func() { other.do(limiter...) })
@@ -102,7 +105,8 @@ func (b *bench) cacheScripts() {
 			}
 		}
 		median := func(kind int) time.Duration { return slices.Sorted(slices.Values(times[kind]))[len(times[kind])/2] }
-		b.row(name, duration(median(0)), duration(median(1)), duration(median(2)), fmt.Sprintf("%.2f", float64(median(2))/float64(median(0))))
+		b.row(name, duration(median(0)), duration(median(1)), duration(median(2)),
+			fmt.Sprintf("%.2f", float64(median(2))/float64(median(0))))
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -36,30 +37,30 @@ func withUncommittedWrite(t *testing.T, write ...string) (r *rig, reader *Node, 
 		_, err := leader.Do("SCRIPT", "LOAD", text)
 		r.must(err)
 	}
-	talk.Until(t, "both followers have a lease and have applied their logs", func() bool {
+	process.Await(t, "both followers have a lease and have applied their logs", func() bool {
 		return r.raftField(reader, "read_lease") == "1" && r.raftField(holder, "read_lease") == "1" &&
 			r.raftField(reader, "applied_index") == r.raftField(leader, "log_last")
 	})
 	holder.Pause()
-	writer, before := talk.DialWire(t, leader.Addr()), r.raftField(reader, "log_last")
+	writer, before := talk.Dial(t, leader.Addr()), r.raftField(reader, "log_last")
 	writer.Send(write...)
-	talk.Until(t, "the follower has the write", func() bool { return r.raftField(reader, "log_last") != before })
+	process.Await(t, "the follower has the write", func() bool { return r.raftField(reader, "log_last") != before })
 	leader.Pause()
 	return r, reader, func() {
 		leader.Resume()
 		holder.Resume()
-		writer.Want("+ OK")
+		writer.Expect("+ OK")
 	}
 }
 
 func TestReadsPassWritesOfOtherKeys(t *testing.T) {
 	t.Parallel()
 	r, reader, commit := withUncommittedWrite(t, "SET", "a", "new")
-	pipeline := talk.DialWire(t, reader.Addr())
+	pipeline := talk.Dial(t, reader.Addr())
 	pipeline.Append("GET", "b")
 	pipeline.Append("EXISTS", "b", "a")
 	pipeline.Send("GET", "b")
-	pipeline.Want("$ other")
+	pipeline.Expect("$ other")
 	pipeline.Send("STRLEN", "b")
 	r.expect(reader, "(integer) 5", "STRLEN", "b")
 	r.expect(reader, "(integer) 0", "EXISTS", "absent")
@@ -70,9 +71,9 @@ func TestReadsPassWritesOfOtherKeys(t *testing.T) {
 
 	commit()
 	pipeline.Deadline(time.Now().Add(talk.Timeout))
-	pipeline.Want(": 2")
-	pipeline.Want("$ other")
-	pipeline.Want(": 5")
+	pipeline.Expect(": 2")
+	pipeline.Expect("$ other")
+	pipeline.Expect(": 5")
 }
 
 func TestScriptsAndTransactionsWaitOnlyForTheirKeys(t *testing.T) {
@@ -92,9 +93,9 @@ func TestScriptsAndTransactionsWaitOnlyForTheirKeys(t *testing.T) {
 	for _, write := range [][]string{{"EVAL", setScript, "1", "a", "new"}, {"EVAL", undeclaredScript, "1", "unused", "a", "new"}} {
 		r, reader, commit := withUncommittedWrite(t, write...)
 		start := func(key string) (expect func(want string)) {
-			var conns []*talk.Wire
+			var conns []*talk.Client
 			for i, form := range forms(key) {
-				conns = append(conns, talk.DialWire(t, reader.Addr()))
+				conns = append(conns, talk.Dial(t, reader.Addr()))
 				for _, args := range form {
 					conns[i].Send(args...)
 				}
