@@ -54,7 +54,7 @@ func (l *incrementers) start(t *testing.T, c *wire.Conn, key string) {
 			c.Append("INCR", key)
 		}
 	})
-	talk.Until(t, "the client counts", func() bool { return l.acknowledged.Load() > before+20 })
+	process.Await(t, "the client counts", func() bool { return l.acknowledged.Load() > before+20 })
 }
 
 // check fails if an increment was executed without a reply.
@@ -68,7 +68,7 @@ func (l *incrementers) check(r *rig, n *Node, key string) {
 	}
 }
 
-func wantClosed(t *testing.T, c *talk.Wire) {
+func wantClosed(t *testing.T, c *talk.Client) {
 	t.Helper()
 	defer c.Close()
 	if r, err := c.Read(); !errors.Is(err, io.EOF) {
@@ -77,9 +77,9 @@ func wantClosed(t *testing.T, c *talk.Wire) {
 }
 
 // sending returns a connection that has sent these commands, and has read all replies but the last.
-func sending(t *testing.T, address string, lines ...string) *talk.Wire {
+func sending(t *testing.T, address string, lines ...string) *talk.Client {
 	t.Helper()
-	c := talk.DialWire(t, address)
+	c := talk.Dial(t, address)
 	for i, line := range lines {
 		if c.Send(strings.Fields(line)...); i < len(lines)-1 {
 			c.Next()
@@ -145,10 +145,10 @@ func TestShutdownDelay(t *testing.T) {
 	port := strconv.Itoa(process.MustPort(t))
 	r := form(t, 1, "--shutdown-delay", "3600", "--metrics-port", port)
 	n := r.Nodes[0]
-	talk.Until(t, "startup is over", func() bool { return strings.Contains(n.Srv.Tail(), "Ready to accept") }) // or it exits at once
+	process.Await(t, "startup is over", func() bool { return strings.Contains(n.Srv.Tail(), "Ready to accept") }) // or it exits at once
 	r.must(syscall.Kill(n.Srv.Pid, syscall.SIGTERM))
 	for path, want := range map[string]int{"/readyz": 503, "/readyz?exclude=quorum": 503, "/livez": 200} {
-		talk.Until(t, fmt.Sprint(path, " answers ", want), func() bool {
+		process.Await(t, fmt.Sprint(path, " answers ", want), func() bool {
 			response, err := http.Get("http://127.0.0.1:" + port + path)
 			r.must(err)
 			response.Body.Close()
@@ -179,7 +179,7 @@ func TestNoLeaderTimeout(t *testing.T) {
 	subscriber.Expect("* subscribe c 1")
 	stale.Expect("+ OK")
 	r.Nodes[1].Pause()
-	var waiting []*talk.Wire
+	var waiting []*talk.Client
 	for _, line := range []string{"incr n", "get a", "keys *"} {
 		waiting = append(waiting, sending(t, n.Addr(), line))
 		r.untilContains(n, "cmd="+strings.Fields(line)[0], "CLIENT", "LIST")
@@ -214,7 +214,7 @@ func TestClientsLearnOfNewLeader(t *testing.T) {
 	}
 	r.must(r.AwaitVoters(2))
 	old, next := r.Nodes[0], r.Nodes[1]
-	sees := func(n *Node, library, role string) *talk.Wire {
+	sees := func(n *Node, library, role string) *talk.Client {
 		t.Helper()
 		c := sending(t, n.Addr(), "CLIENT SETINFO lib-name "+library, "INFO replication")
 		if got := c.Next(); !strings.Contains(got, "role:"+role) {
@@ -234,7 +234,7 @@ func TestClientsLearnOfNewLeader(t *testing.T) {
 	sees(old, "other", "slave")
 
 	c := wire.MustDial(t, sentinels[0])
-	talk.Until(t, "the other port is listed", func() bool {
+	process.Await(t, "the other port is listed", func() bool {
 		list := c.MustDo(t, "SENTINEL", "SENTINELS", "mymaster").Elems
 		return len(list) == 1 && "127.0.0.1:"+list[0].Fields()["port"] == sentinels[1]
 	})

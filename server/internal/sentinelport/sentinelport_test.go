@@ -14,6 +14,7 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -74,9 +75,9 @@ func (g *testGroup) elect(leader string) {
 }
 
 // dial connects, and sends pairs of a command and a part of its reply.
-func (g *testGroup) dial(t *testing.T, dialogue ...string) *talk.Wire {
+func (g *testGroup) dial(t *testing.T, dialogue ...string) *talk.Client {
 	t.Helper()
-	c := talk.DialWire(t, g.listeners[0].Addr().String())
+	c := talk.Dial(t, g.listeners[0].Addr().String())
 	for pair := range slices.Chunk(dialogue, 2) {
 		if got := talk.Plain(c.Ask(t, strings.Fields(pair[0])...)); !strings.Contains(got, pair[1]) {
 			t.Errorf("%.80s = %s, want %q in it", pair[0], got, pair[1])
@@ -85,7 +86,7 @@ func (g *testGroup) dial(t *testing.T, dialogue ...string) *talk.Wire {
 	return c
 }
 
-func wantClosed(t *testing.T, c *talk.Wire) {
+func wantClosed(t *testing.T, c *talk.Client) {
 	t.Helper()
 	if r, err := c.Read(); err == nil || strings.Contains(err.Error(), "timeout") {
 		t.Errorf("got %s, %v; want a closed connection", r, err)
@@ -171,7 +172,7 @@ func TestLimits(t *testing.T) {
 	}
 	c := g.dial(t, append(dialogue, "SUBSCRIBE c", "too many")...)
 	g.dial(t).Expect("- ERR max number of clients reached")
-	talk.Until(t, "a client that never reads is disconnected", func() bool {
+	process.Await(t, "a client that never reads is disconnected", func() bool {
 		c.Append("PING", strings.Repeat("x", requestBytesMax/2))
 		return c.Flush() != nil && g.Connections() == 0
 	})
