@@ -9,6 +9,7 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/sm"
 )
 
@@ -34,7 +35,7 @@ func (s *Service) start(ctx context.Context, adds int, w commandArgs) (writeRepl
 		return nil, rpctypes.ErrGRPCRequestTooLarge
 	}
 	grows, admission := int64(0), commit.Admitted
-	if adds > 0 || writer.GrowthGuard.ForeignAlarmRaised.Load() {
+	if adds > 0 {
 		if refusal := writer.GrowthGuard.Refusal(); !refusal.IsNone() {
 			s.o.Failures.CountReply(refusal.Text())
 			return nil, errorOfReply(string(refusal.Text()))
@@ -51,6 +52,8 @@ func (s *Service) start(ctx context.Context, adds int, w commandArgs) (writeRepl
 	switch {
 	case err != nil:
 		return nil, err
+	case writer.GrowthGuard.ForeignAlarmRaised.Load(): // also for a delete
+		return nil, errorOfReply("READONLY " + members.ClaimedReason)
 	case admission == commit.Refused:
 		s.o.Failures.Count(diagnostics.OutOfMemory)
 		return nil, rpctypes.ErrGRPCNoSpace

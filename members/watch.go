@@ -8,6 +8,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
+	"github.com/redoubt-db/redoubt/replica"
 )
 
 // leaderlessAfter is how long a running node is without a leader before it asks the others why.
@@ -84,7 +85,7 @@ func (l *Lifecycle) runningSituation() (s lifecycle.Situation) {
 		r.Predecessors, r.Former = records.loss.Predecessors, records.former
 		l.lossReason.Store(&records.loss.Reason)
 	}
-	end, isApplied := g.replica.LogEnd(!r.HasLeader)
+	end, isApplied := replica.ReadLogEnd(g.replica, !r.HasLeader)
 	membership, addresses := g.replica.Membership(), map[uint64]string{}
 	for _, m := range g.machine.Members() {
 		recent, _ := g.recentAddresses(m.NodeID)

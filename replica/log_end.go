@@ -9,9 +9,9 @@ type LogEnd struct {
 	Voters      []uint64 // if the whole log were committed
 }
 
-// LogEnd returns the end of the log, and whether all of it that is known to be committed is
+// ReadLogEnd returns the end of the log, and whether all of it that is known to be committed is
 // applied. It fills in Voters only on request, since that reads from the disk.
-func (r *Replica) LogEnd(withVoters bool) (end LogEnd, isApplied bool) {
+func ReadLogEnd(r *Replica, withVoters bool) (end LogEnd, isApplied bool) {
 	r.mu.Lock()
 	status := r.core.Status()
 	r.mu.Unlock()

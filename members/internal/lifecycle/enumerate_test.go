@@ -49,12 +49,12 @@ func newModel(t *testing.T, of [3]string, withJoin, isCache bool) *model {
 	return m
 }
 
-// run makes steps in random order, until nothing changes. With crashes, nodes also restart.
+// run makes steps in random order, until nothing changes. Nodes may also crash.
 func (m *model) run(steps int, random *rand.Rand, crashes bool) {
 	for idle := 0; steps > 0 && idle < 2; steps-- {
 		before := m.changes
 		for _, i := range random.Perm(len(m.nodes)) {
-			// A founder without settings that restarts before it is claimed is a single node like any.
+			// A founder without settings that restarts before it is claimed stays a single node.
 			if n := m.nodes[i]; crashes && n.isUp && !m.isInBareGroup(n) && random.IntN(8) == 0 {
 				m.trace = append(m.trace, n.Address+" crashes")
 				m.start(n)

@@ -25,7 +25,7 @@ func serve(t *testing.T, replies map[string]resp.Value) string {
 			if err != nil {
 				return
 			}
-			reply, ok := replies[command.List[1].Text]
+			reply, ok := replies[command.List[min(1, len(command.List)-1)].Text]
 			if !ok {
 				reply = resp.Array()
 			}
