@@ -59,7 +59,7 @@ func (s *Store) Defragment(steps int, onMove func(from, to KeyHandle)) (freed in
 	for d.active && steps > 0 {
 		if d.tableRootsDone < 1<<rootBits {
 			for _, sp := range s.keyspacesByID {
-				steps -= sp.hashTable.evacuate(d.tableRootsDone)
+				steps -= sp.hashTable.evacuate(d.tableRootsDone) + sp.tombstoneTable.evacuate(d.tableRootsDone)
 			}
 			d.tableRootsDone++
 		} else if d.cellsDone {

@@ -50,7 +50,7 @@ func (s *Store) moveCell(from uint32) (to uint32) {
 	to = uint32(s.cellArena.Move(slab.SlotRef(from)))
 	c := s.cell(to)
 	sp := s.keyspacesByID[KeyspaceID(c.keyspaceID)]
-	sp.hashTable.replace(s.keyHasher.name(s.key(c)), from, to)
+	sp.tableOf(c).replace(s.keyHasher.name(s.key(c)), from, to)
 	sp.orderedKeys.btree.ReplaceOrInsert(to)
 	if c.newestOldVersion != 0 {
 		s.oldVersion(c.newestOldVersion).ownerKeyCell = to

@@ -3,7 +3,7 @@ package mvcc
 // # Structure
 //
 //	Tx, Batch ----> index (in memory, updated at once, with undo entries)
-//	     |            spaces:      keyspace -> table (hash order) and tree (key order) of handles
+//	     |            spaces:      keyspace -> tables (hash order) and tree (key order) of handles
 //	     |            cells:       handle -> newest version and key; value in its own slot, or cold
 //	     |            oldVersions: cell -> superseded versions, newest first; revisions only, no content
 //	     +--------> Pebble batch at Commit: c (chunk of records), v (large value), l (lease), m (metadata)

@@ -20,7 +20,7 @@ func (ki *keyIndex) seek(sp *keyspaceIndex, key []byte) uint32 {
 			return ref
 		}
 	}
-	ref := sp.hashTable.find(&ki.indexMemory, ki.keyHasher.name(key), key)
+	ref := ki.findCell(sp, ki.keyHasher.name(key), key)
 	if ref == 0 {
 		return ki.onMiss(sp, key)
 	}

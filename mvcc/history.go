@@ -93,7 +93,7 @@ func (v View) BeforeNewest(ks KeyspaceID, key []byte, to uint64, n int) (rev Rev
 // cellOf returns the cell of a key, live or not; nil if there is none.
 func (v View) cellOf(ks KeyspaceID, key []byte) (uint32, *keyCell) {
 	if sp := v.space(ks); sp != nil {
-		if ref := sp.hashTable.find(&v.store.indexMemory, v.store.keyHasher.name(key), key); ref != 0 {
+		if ref := v.store.findCell(sp, v.store.keyHasher.name(key), key); ref != 0 {
 			return ref, v.store.cell(ref)
 		}
 	}

@@ -49,12 +49,14 @@ type keyIndex struct {
 
 // keyspaceIndex has the keys of one keyspace.
 type keyspaceIndex struct {
-	id           KeyspaceID
-	hashTable    *keyHashTable
-	orderedKeys  *orderedKeyTree
-	liveKeyCount int
-	live         liveSizes // not updated after the keyspace was dropped
-	droppedAtRev Revision  // when the keyspace was dropped; zero while it is in use
+	id             KeyspaceID
+	hashTable      *keyHashTable // of the live keys
+	tombstoneTable *keyHashTable
+	deletedUpTo    uint64 // no tombstone has a later main revision
+	orderedKeys    *orderedKeyTree
+	liveKeyCount   int
+	live           liveSizes // not updated after the keyspace was dropped
+	droppedAtRev   Revision  // when the keyspace was dropped; zero while it is in use
 
 	droppedElementCount int    // of its collections, as far as they were counted since the keyspace was dropped
 	droppedBytes        int64  // the keyspace's part of droppedBytes
@@ -111,7 +113,8 @@ func (ki *keyIndex) ensureSpace(ks KeyspaceID) *keyspaceIndex {
 		if ks == 0 {
 			panic("mvcc: a change in keyspace 0, which is none")
 		}
-		sp = &keyspaceIndex{id: ks, hashTable: newTable(ki.hashTableArena), orderedKeys: newTree(&ki.indexMemory, ki.btreeFreeList)}
+		sp = &keyspaceIndex{id: ks, hashTable: newTable(ki.hashTableArena), tombstoneTable: newTable(ki.hashTableArena),
+			orderedKeys: newTree(&ki.indexMemory, ki.btreeFreeList)}
 		ki.keyspacesByID[ks] = sp
 	}
 	return sp
@@ -120,7 +123,7 @@ func (ki *keyIndex) ensureSpace(ks KeyspaceID) *keyspaceIndex {
 // find returns the cell of a key, which may be a tombstone.
 func (ki *keyIndex) find(ks KeyspaceID, key []byte) (uint32, *keyCell) {
 	if sp := ki.keyspacesByID[ks]; sp != nil {
-		if ref := sp.hashTable.find(&ki.indexMemory, ki.keyHasher.name(key), key); ref != 0 {
+		if ref := ki.findCell(sp, ki.keyHasher.name(key), key); ref != 0 {
 			return ref, ki.cell(ref)
 		} else if ref = ki.onMiss(sp, key); ref != 0 {
 			return ref, ki.cell(ref)
@@ -146,7 +149,9 @@ func (ki *keyIndex) retireVersion(ref uint32, c *keyCell, to Revision, ownsRow b
 // makeTombstone turns the cell into a tombstone. The caller must have freed its value or saved it
 // elsewhere.
 func (ki *keyIndex) makeTombstone(sp *keyspaceIndex, ref uint32, c *keyCell, rev Revision) {
-	c.flags = c.flags&^(cellCold|cellLease) | cellTombstone
+	ki.setLive(sp, ref, c, false)
+	sp.deletedUpTo = max(sp.deletedUpTo, rev.Main)
+	c.flags &^= cellCold | cellLease
 	c.valueOrHandle = 0
 	c.valueLen = 0
 	c.deadlineOrLeaseID = 0
@@ -159,10 +164,10 @@ func (ki *keyIndex) makeTombstone(sp *keyspaceIndex, ref uint32, c *keyCell, rev
 
 // nextVersion makes the cell's next version. It is the first of a generation if the cell is new or
 // a tombstone.
-func (ki *keyIndex) nextVersion(sp *keyspaceIndex, c *keyCell, rev Revision, a KeyAttrs) {
+func (ki *keyIndex) nextVersion(sp *keyspaceIndex, ref uint32, c *keyCell, rev Revision, a KeyAttrs) {
 	l := lineage{create: rev}
 	if c.modRevMain == 0 || !c.live() {
-		c.flags &^= cellTombstone
+		ki.setLive(sp, ref, c, true)
 		sp.liveKeyCount++
 	} else {
 		l = ki.lineage(c)
@@ -174,7 +179,7 @@ func (ki *keyIndex) nextVersion(sp *keyspaceIndex, c *keyCell, rev Revision, a K
 
 // removeCell removes a cell altogether.
 func (ki *keyIndex) removeCell(sp *keyspaceIndex, ref uint32, c *keyCell) {
-	sp.hashTable.remove(ki.keyHasher.name(ki.key(c)), ref)
+	sp.tableOf(c).remove(ki.keyHasher.name(ki.key(c)), ref)
 	if !ki.treesPending {
 		sp.orderedKeys.remove(ref)
 	}

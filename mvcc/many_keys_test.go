@@ -69,7 +69,7 @@ func checkLiveSizes(t *testing.T, s *Store) {
 	}
 	entries := -s.staleTableEntries
 	for _, sp := range s.keyspacesByID {
-		entries += sp.hashTable.keyCount
+		entries += sp.hashTable.keyCount + sp.tombstoneTable.keyCount
 	}
 	if entries != s.KeyCount() {
 		t.Fatalf("the tables have %d entries that are not stale, for %d keys", entries, s.KeyCount())

@@ -69,11 +69,7 @@ func (s *Store) NameHash(ref KeyHandle) (ks KeyspaceID, hash uint64, ok bool) {
 // EachWithHash calls fn with the live keys whose names have that hash. It needs RLock.
 func (s *Store) EachWithHash(ks KeyspaceID, hash uint64, fn func(KeyHandle)) {
 	if sp := s.View().space(ks); sp != nil && hash>>hashBits == 0 {
-		sp.hashTable.eachWithHash(hash, func(ref uint32) {
-			if s.cell(ref).live() {
-				fn(KeyHandle(ref))
-			}
-		})
+		sp.hashTable.eachWithHash(hash, func(ref uint32) { fn(KeyHandle(ref)) })
 	}
 }
 
@@ -125,11 +121,7 @@ func (ki *keyIndex) queueBytes() int64 {
 // directoryBytes returns the memory of the tables without their segments.
 func (ki *keyIndex) directoryBytes() (n int64) {
 	for _, sp := range ki.keyspacesByID {
-		for _, d := range sp.hashTable.rootDirectories {
-			if d != nil {
-				n += int64(len(d.segments)) * int64(unsafe.Sizeof(hashSegment{}))
-			}
-		}
+		n += sp.hashTable.directoryBytes() + sp.tombstoneTable.directoryBytes()
 	}
 	return n
 }

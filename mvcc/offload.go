@@ -88,7 +88,7 @@ func (s *Store) offloadCell(c *keyCell) (freed int64) {
 func (tx *Tx) OffloadPrefix(ks KeyspaceID, prefix []byte) {
 	s := tx.store
 	if sp := s.keyspacesByID[ks]; sp != nil {
-		sp.orderedKeys.ascend(prefix, func(ref uint32) bool {
+		sp.orderedKeys.ascendAt(latest, prefix, func(ref uint32) bool {
 			c := s.cell(ref)
 			matches := bytes.HasPrefix(s.key(c), prefix)
 			if matches && s.canOffload(c) {

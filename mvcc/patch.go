@@ -90,7 +90,7 @@ func (tx *Tx) patch(ks KeyspaceID, key []byte, a KeyAttrs, whole []byte, offset 
 	old := c.attr()
 	u := tx.addVersionUndo(ref, c)
 	s.retireVersion(ref, c, rev, false)
-	s.nextVersion(tx.space(ks), c, rev, a)
+	s.nextVersion(tx.space(ks), ref, c, rev, a)
 	if largePrefix+length > s.valueArena.Capacity(slab.SlotRef(c.valueOrHandle)) {
 		s.valueArena.Grow(slab.SlotRef(c.valueOrHandle), largePrefix+length+LongString/growthDivisor)
 	}

@@ -41,7 +41,7 @@ func (v View) Prefetch(p *Prefetcher, ks KeyspaceID, keys [][]byte) {
 	p.segments(sp.hashTable, len(keys))
 	p.find(v.store, len(keys))
 	for i := range keys {
-		if c := p.cells[i]; c != nil && c.valueLen > tinyMax && c.flags&(cellCold|cellTombstone) == 0 {
+		if c := p.cells[i]; c != nil && c.valueLen > tinyMax && !c.cold() {
 			p.antiOptimizeSum += uint64(*(*byte)(v.store.valueArena.Pointer(slab.SlotRef(c.valueOrHandle))))
 		}
 	}
@@ -89,6 +89,9 @@ func (v View) PrefetchWrites(p *Prefetcher, ks KeyspaceID, keys [][]byte) {
 		}
 	}
 	p.readOldVersions()
+	if sp := v.space(ks); sp != nil && len(keys) > 1 { // creating or deleting a key needs this table too
+		p.segments(sp.tombstoneTable, min(len(keys), PrefetchMax))
+	}
 }
 
 // readOldVersions reads both ends of each old version, which may span two cache lines.

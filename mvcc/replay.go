@@ -241,7 +241,7 @@ func (ki *keyIndex) ensureCell(r *diskRecord) (sp *keyspaceIndex, ref uint32, c 
 	}
 	sp = ki.ensureSpace(r.keyspace)
 	hash := ki.keyHasher.name(r.key)
-	if ref = sp.hashTable.find(&ki.indexMemory, hash, r.key); ref != 0 {
+	if ref = ki.findCell(sp, hash, r.key); ref != 0 {
 		return sp, ref, ki.cell(ref), false
 	}
 	ref, c = ki.newCell(r.keyspace, r.key)
@@ -269,7 +269,7 @@ func (ki *keyIndex) replayPut(seen *collectionsByID, r *diskRecord, rev Revision
 		ki.retireVersion(ref, c, rev, !same)
 		ki.freeValue(c)
 	}
-	c.flags &^= cellTombstone
+	ki.setLive(sp, ref, c, true)
 	ki.setRevisions(c, rev, lineage{r.createRev, r.versionNumber})
 	c.setAttr(r.attr)
 	if handle != 0 {

@@ -202,7 +202,7 @@ func (ss *ScratchStore) importCell(sp *keyspaceIndex, db uint32, key []byte) (re
 		ss.o.OnImport(&it)
 		var c *keyCell
 		ref, c = s.create(sp, s.keyHasher.name(key), key)
-		s.nextVersion(sp, c, it.ModRev, it.KeyAttrs)
+		s.nextVersion(sp, ref, c, it.ModRev, it.KeyAttrs)
 		s.setRevisions(c, it.ModRev, lineage{it.CreateRev, it.Version})
 		mod = it.ModRev
 		s.Access(KeyHandle(ref), ss.realStore.Accessed(it.KeyHandle))
@@ -350,7 +350,7 @@ func (ss *ScratchStore) Progress() int {
 func (ss *ScratchStore) LastChange(key []byte) (progress int) {
 	s := ss.Store
 	for _, sp := range s.keyspacesByID { // the maximum does not depend on the order
-		ref := sp.hashTable.find(&s.indexMemory, s.keyHasher.name(key), key)
+		ref := s.findCell(sp, s.keyHasher.name(key), key)
 		if ref == 0 {
 			continue
 		}

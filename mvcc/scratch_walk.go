@@ -45,7 +45,7 @@ func (ss *ScratchStore) walk(sp *keyspaceIndex, byHash bool, name []byte, hash u
 	w := scratchWalk{scratch: ss, scratchKeys: sp, db: db, inHashOrder: byHash, visit: fn, nextBatchSize: walkBatchMin,
 		realKeysExhausted: !hasSource, resumeKey: name, resumeHash: hash}
 	more := true
-	w.ascend(sp, func(hash uint64, ref uint32) bool {
+	w.ascend(sp, latest, func(hash uint64, ref uint32) bool {
 		c := ss.Store.cell(ref)
 		key := ss.Store.key(c)
 		more = w.visitReal(func(k *walkedKey) bool {
@@ -61,14 +61,14 @@ func (ss *ScratchStore) walk(sp *keyspaceIndex, byHash bool, name []byte, hash u
 	}
 }
 
-// ascend visits the cells of a keyspace, starting at the walk's position. In a walk by name all
-// hashes are 0.
-func (w *scratchWalk) ascend(sp *keyspaceIndex, fn func(hash uint64, ref uint32) bool) {
+// ascend visits the cells that a view of a main revision may see, starting at the walk's position.
+// In a walk by name all hashes are 0.
+func (w *scratchWalk) ascend(sp *keyspaceIndex, main uint64, fn func(hash uint64, ref uint32) bool) {
 	if w.inHashOrder {
-		sp.hashTable.ascend(w.resumeHash, fn)
+		sp.ascendHashesAt(main, w.resumeHash, fn)
 		return
 	}
-	sp.orderedKeys.ascend(w.resumeKey, func(ref uint32) bool { return fn(0, ref) })
+	sp.orderedKeys.ascendAt(main, w.resumeKey, func(ref uint32) bool { return fn(0, ref) })
 }
 
 // visitReal visits real keys as long as wanted returns true. It returns false if the walk should
@@ -99,7 +99,7 @@ func (w *scratchWalk) readBatch(real View) {
 	passed := 0
 	last := uint64(0)
 	w.unvisitedRealKeys = make([]walkedKey, 0, w.nextBatchSize)
-	w.ascend(sp, func(hash uint64, ref uint32) bool {
+	w.ascend(sp, real.mainRev, func(hash uint64, ref uint32) bool {
 		if passed >= w.nextBatchSize && (!w.inHashOrder || hash != last) { // equal hashes stay together
 			w.resumeKey = bytes.Clone(real.store.key(real.store.cell(ref)))
 			w.resumeHash = hash
@@ -108,7 +108,7 @@ func (w *scratchWalk) readBatch(real View) {
 		}
 		passed, last = passed+1, hash
 		it, live := real.see(ref)
-		if !live || w.scratchKeys.hashTable.find(&own.indexMemory, own.keyHasher.name(it.Key), it.Key) != 0 {
+		if !live || own.findCell(w.scratchKeys, own.keyHasher.name(it.Key), it.Key) != 0 {
 			return true
 		}
 		if w.scratch.o.OnImport(&it); w.scratch.allFieldsExpired(real, it) {

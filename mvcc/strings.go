@@ -56,7 +56,7 @@ func (v View) eachCell(ks KeyspaceID, from, to []byte, effort *int, fn func(ref 
 	if sp == nil {
 		return nil
 	}
-	sp.orderedKeys.ascend(from, func(ref uint32) bool {
+	sp.orderedKeys.ascendAt(v.mainRev, from, func(ref uint32) bool {
 		c := v.store.cell(ref)
 		switch key := v.store.key(c); {
 		case len(to) > 0 && bytes.Compare(key, to) >= 0:

@@ -289,37 +289,58 @@ func (d *hashDirectory) halve() {
 // ascend calls fn with the handles whose hash is at least from, in the order of hashes, until fn
 // returns false.
 func (t *keyHashTable) ascend(from uint64, fn func(hash uint64, ref uint32) bool) {
-	if from>>hashBits != 0 {
-		return
-	}
-	for r := int(from >> tagBits); r < len(t.rootDirectories); r, from = r+1, 0 {
-		d := t.rootDirectories[r]
-		if d == nil {
-			continue
-		}
-		tag := uint32(from)
-		for i := int(tag >> (tagBits - d.depthBits)); i < len(d.segments); i++ {
-			s := &d.segments[i]
-			if width := 1 << (d.depthBits - s.depthBits); i&(width-1) != 0 && i != int(tag>>(tagBits-d.depthBits)) {
-				continue
-			}
-			if s.entryCount == 0 {
-				continue
-			}
-			list := t.entries(s)
-			start := 0
-			if from != 0 {
-				for start < len(list) && uint32(list[start]>>32) < tag {
-					start++
-				}
-			}
-			for _, e := range list[start:] {
-				if !fn(uint64(r)<<tagBits|e>>32, uint32(e)) {
-					return
-				}
-			}
+	for c := (hashCursor{table: t, nextSegment: from}); ; {
+		if hash := c.hash(); hash == hashEnd || !fn(hash, c.take()) {
+			return
 		}
 	}
+}
+
+// hashEnd is greater than any hash.
+const hashEnd = 1 << hashBits
+
+// hashCursor reads a table in the order of hashes. The table must not change meanwhile.
+type hashCursor struct {
+	table       *keyHashTable
+	entries     []uint64 // the rest of the current segment
+	root        uint64   // the slot of that segment's directory
+	nextSegment uint64   // the hash at which to continue after it
+}
+
+// hash returns that of the current entry, or hashEnd if none is left.
+func (c *hashCursor) hash() uint64 {
+	for len(c.entries) == 0 {
+		if c.nextSegment >= hashEnd {
+			return hashEnd
+		}
+		c.root = c.nextSegment >> tagBits
+		tag, spanBits := uint32(c.nextSegment), tagBits
+		if d := c.table.rootDirectories[c.root]; d != nil {
+			s := d.at(tag)
+			if spanBits -= int(s.depthBits); s.entryCount > 0 {
+				list := c.table.entries(s)
+				c.entries = list[seek(list, tag, s.depthBits):]
+			}
+		}
+		c.nextSegment = (c.nextSegment | (1<<spanBits - 1)) + 1
+	}
+	return c.root<<tagBits | c.entries[0]>>32
+}
+
+// take returns the handle of the entry that hash has found, and moves past it.
+func (c *hashCursor) take() (ref uint32) {
+	ref, c.entries = uint32(c.entries[0]), c.entries[1:]
+	return ref
+}
+
+// directoryBytes returns the memory of the table without its segments.
+func (t *keyHashTable) directoryBytes() (n int64) {
+	for _, d := range t.rootDirectories {
+		if d != nil {
+			n += int64(len(d.segments)) * int64(unsafe.Sizeof(hashSegment{}))
+		}
+	}
+	return n
 }
 
 // pick returns a handle chosen by seed, each with about the same probability, or 0 if the table is

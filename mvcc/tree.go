@@ -15,6 +15,7 @@ const treeDegree = 64
 type orderedKeyTree struct {
 	btree  *btree.BTreeG[uint32]
 	memory *indexMemory
+	gaps   keyGaps
 
 	// searchKey is the key that a reader is looking for. The handle probeRef stands for it in
 	// comparisons. Readers run concurrently, so searchKeyMu lets one of them use it at a time.
@@ -47,6 +48,7 @@ func (t *orderedKeyTree) key(ref uint32) []byte {
 }
 
 func (t *orderedKeyTree) insert(ref uint32) {
+	t.splitGap(ref)
 	if old, was := t.btree.ReplaceOrInsert(ref); was {
 		panic("mvcc: the tree already has the key " + string(t.key(old)))
 	}
@@ -61,6 +63,7 @@ func (t *orderedKeyTree) insertLast(ref uint32) {
 }
 
 func (t *orderedKeyTree) remove(ref uint32) {
+	t.ageGaps()
 	if got, was := t.btree.Delete(ref); !was || got != ref {
 		panic("mvcc: the tree has lost the key " + string(t.key(ref)))
 	}

@@ -136,7 +136,7 @@ func (tx *Tx) newVersion(ks KeyspaceID, key []byte, a KeyAttrs) (ref uint32, c *
 			s.setRevisions(c, rev, lineage{create: rev})
 		}
 	}
-	s.nextVersion(sp, c, rev, a)
+	s.nextVersion(sp, ref, c, rev, a)
 	n.KeyHandle, n.Key = KeyHandle(ref), s.key(c)
 	return ref, c, u
 }
@@ -156,7 +156,7 @@ func (tx *Tx) SetAttr(ks KeyspaceID, key []byte, a KeyAttrs) Item {
 	cold := tx.coldSmall(ref, c)
 	u := tx.addVersionUndo(ref, c)
 	s.retireVersion(ref, c, rev, false)
-	s.nextVersion(sp, c, rev, a)
+	s.nextVersion(sp, ref, c, rev, a)
 	if cold != nil {
 		s.setValue(c, cold, rev) // its row is not on disk yet
 		u.freeOldOnCommit, u.freeNewOnRollback = true, true

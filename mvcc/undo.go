@@ -217,6 +217,7 @@ func (tx *Tx) applyUndo(u *undoEntry) {
 	if s.scratch == nil {
 		s.dropNewestOldVersion(c)
 	}
+	s.setLive(sp, u.keyHandle, c, u.previousCell.live())
 	s.freeLineage(c)
 	*c = u.previousCell
 	if c.flags&cellWideLineage != 0 {

@@ -103,7 +103,11 @@ func (v View) Lookup(ks KeyspaceID, key []byte) (Item, bool) {
 	if sp == nil {
 		return Item{}, false
 	}
-	ref := sp.hashTable.find(&v.store.indexMemory, v.store.keyHasher.name(key), key)
+	hash := v.store.keyHasher.name(key)
+	ref := sp.hashTable.find(&v.store.indexMemory, hash, key)
+	if ref == 0 && (sp.seesDeleted(v.mainRev) || v.store.scratch != nil) { // there a tombstone hides the real key
+		ref = sp.tombstoneTable.find(&v.store.indexMemory, hash, key)
+	}
 	if ref == 0 {
 		if ref = v.store.onMiss(sp, key); ref == 0 {
 			return Item{}, false
@@ -203,7 +207,7 @@ func (v View) Len(ks KeyspaceID) int {
 		return sp.liveKeyCount
 	}
 	n := 0
-	sp.orderedKeys.ascend(nil, func(ref uint32) bool {
+	sp.orderedKeys.ascendAt(v.mainRev, nil, func(ref uint32) bool {
 		if v.visible(ref) {
 			n++
 		}
@@ -223,14 +227,14 @@ func (v View) Ascend(ks KeyspaceID, from []byte, fn func(Item) bool) {
 		f.walk(sp, false, from, 0, func(_ uint64, it Item) bool { return fn(it) })
 		return
 	}
-	sp.orderedKeys.ascend(from, func(ref uint32) bool {
+	sp.orderedKeys.ascendAt(v.mainRev, from, func(ref uint32) bool {
 		it, ok := v.see(ref)
 		return !ok || fn(it)
 	})
 }
 
-// scanDeadMax limits how many tombstones, and keys that the view does not see, Scan passes for each
-// item asked for.
+// scanDeadMax limits how many keys that a historical view does not see Scan passes for each item
+// asked for.
 const scanDeadMax = 10
 
 // Scan calls fn with about count live keys from the cursor on, which is 0 at first. It returns the
@@ -248,7 +252,7 @@ func (v View) Scan(ks KeyspaceID, cursor uint64, count int, fn func(Item)) (next
 	shown := 0
 	seen := 0
 	last := uint64(0)
-	sp.hashTable.ascend(cursor, func(hash uint64, ref uint32) bool {
+	sp.ascendHashesAt(v.mainRev, cursor, func(hash uint64, ref uint32) bool {
 		if seen > 0 && hash != last && (shown >= count || seen >= count*scanDeadMax) {
 			next = hash
 			return false
@@ -264,8 +268,7 @@ func (v View) Scan(ks KeyspaceID, cursor uint64, count int, fn func(Item)) (next
 }
 
 // ScanReplicated is Scan for commands that store its results: keys, order and cursor are the same
-// on every replica, however many tombstones the replica has. It skips all tombstones in its way,
-// which takes time.
+// on every replica, however many tombstones the replica has.
 func (v View) ScanReplicated(ks KeyspaceID, cursor uint64, count int, fn func(Item)) (next uint64) {
 	sp := v.space(ks)
 	if sp == nil {
@@ -300,7 +303,7 @@ func (v View) ascendByHash(sp *keyspaceIndex, from uint64, fn func(hash uint64, 
 		f.walk(sp, true, nil, from, fn)
 		return
 	}
-	sp.hashTable.ascend(from, func(hash uint64, ref uint32) bool {
+	sp.ascendHashesAt(v.mainRev, from, func(hash uint64, ref uint32) bool {
 		it, ok := v.see(ref)
 		return !ok || fn(hash, it)
 	})
@@ -317,7 +320,7 @@ const (
 func RandomCursor(seed uint64) uint64 { return seed >> (64 - hashBits) }
 
 // Random returns a live key chosen by seed, each with about the same chance. It returns false if
-// there is none, or if it finds none among very many tombstones that are not compacted yet. The
+// there is none, or if a historical view finds none among very many keys that it does not see. The
 // choice depends on how the table grew on this replica, so it is for reads: no change may follow
 // from it.
 func (v View) Random(ks KeyspaceID, seed uint64) (it Item, ok bool) {
@@ -326,7 +329,7 @@ func (v View) Random(ks KeyspaceID, seed uint64) (it Item, ok bool) {
 		return Item{}, false
 	}
 	for range randomAttempts {
-		ref := sp.hashTable.pick(seed)
+		ref := sp.pickAt(v.mainRev, seed)
 		if ref == 0 {
 			return Item{}, false
 		}
@@ -344,8 +347,8 @@ func (v View) Random(ks KeyspaceID, seed uint64) (it Item, ok bool) {
 		steps--
 		return !ok && steps > 0
 	}
-	if sp.hashTable.ascend(RandomCursor(seed), live); !ok && steps > 0 {
-		sp.hashTable.ascend(0, live)
+	if sp.ascendHashesAt(v.mainRev, RandomCursor(seed), live); !ok && steps > 0 {
+		sp.ascendHashesAt(v.mainRev, 0, live)
 	}
 	return it, ok
 }

@@ -27,7 +27,7 @@ func (v View) Step(w *KeyWalkCursor, databases uint32, wanted func(key []byte) b
 		}
 		var it Item
 		left, goOn := walkStep, true
-		sp.orderedKeys.ascend(w.Key, func(ref uint32) bool {
+		sp.orderedKeys.ascendAt(v.mainRev, w.Key, func(ref uint32) bool {
 			key, live := v.store.key(v.store.cell(ref)), false
 			left--
 			if left >= 0 && wanted(key) {
