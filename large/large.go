@@ -128,7 +128,7 @@ func (j *job) run() {
 func (j *job) plan() (err error) {
 	j.runCPUBound(func() {
 		var inBackground bool
-		if j.keysToLock, inBackground = j.o.Machine.Plan(&j.BackgroundJob); !inBackground || j.deletesRange() {
+		if j.keysToLock, inBackground = j.o.Machine.Plan(&j.BackgroundJob); !inBackground || j.deletesKeys() {
 			err = mvcc.ErrNeedsRealStore
 		}
 	})
@@ -204,9 +204,12 @@ func (j *job) onlyRemoves() bool {
 	return j.Command != nil && j.Command.Flags&command.OnlyRemoves != 0 && !limited && j.hasBackgroundLimits()
 }
 
-// deletesRange reports whether the job does nothing but delete a range of keys. Applying its result
-// would take as long as running it in apply, and a scratch store would hold a copy of every name.
-func (j *job) deletesRange() bool { return j.onlyRemoves() && j.Command.Keys.RangePermissions != nil }
+// deletesKeys reports whether the job does nothing but delete a range or a list of keys. Applying
+// its result would take as long as running it in apply, and a scratch store would hold a copy of
+// every name.
+func (j *job) deletesKeys() bool {
+	return j.onlyRemoves() && (j.Command.Keys.RangePermissions != nil || j.Command.Keys.Last < 0)
+}
 
 func (j *job) hasBackgroundLimits() bool {
 	return j.o.Machine.Semantics() >= uint64(keyspace.SemanticsOfBackgroundLimits)
