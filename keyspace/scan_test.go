@@ -349,19 +349,15 @@ func (r *rig) applierWaits() (writerDone chan struct{}) {
 	return writerDone
 }
 
-// TestRandomAmongDeleted: finding the only live key among very many deleted ones takes long. So no
-// event loop does it, and others get the lock meanwhile.
-func TestRandomAmongDeleted(t *testing.T) {
+// TestRandomAmongExpired: finding the only live key among very many that have expired, but are not
+// deleted yet, takes long. So no event loop does it, and others get the lock meanwhile.
+func TestRandomAmongExpired(t *testing.T) {
 	r := newRig(t, 1)
 	const keys = 50_000
-	r.apply(1000, func(tx *Tx) {
-		for i := range keys {
-			tx.Set(fmt.Appendf(nil, "k%d", i), []byte("v"))
-		}
-	})
-	r.apply(1000, func(tx *Tx) {
+	r.apply(100, func(tx *Tx) {
+		tx.Set([]byte("k0"), []byte("v"))
 		for i := 1; i < keys; i++ {
-			tx.Delete(fmt.Appendf(nil, "k%d", i))
+			tx.Put(fmt.Appendf(nil, "k%d", i), text(500), []byte("v"))
 		}
 	})
 	r.store.RLock()
