@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"strconv"
+	"sync/atomic"
 
 	"github.com/redoubt-db/redoubt/mvcc"
 )
@@ -13,7 +14,7 @@ import (
 //
 // The one difference is the cache of the count in its header. In Redis, PFCOUNT fills it, and is
 // therefore a write. Here PFCOUNT is a read, answered by any node without a log entry. It uses a
-// valid cache that came with the value, but never writes one.
+// valid cache that came with the value, but never writes one. Each node has an hllCountCache.
 
 // Errors for strings that are not HyperLogLogs.
 var (
@@ -125,9 +126,13 @@ func (tx *Tx) MergeHLLs(dest []byte, keys [][]byte) error {
 		}
 	}
 	limit := tx.space.hllSparseMax()
-	for i, rank := range union {
+	for i, rank := range &union {
 		if rank == 0 {
 			continue
+		}
+		if !h.Sparse() {
+			h.setRegisters(&union) // which includes those of dest
+			break
 		}
 		tx.stepMeter.chargeSparseSearch(h)
 		if h, _, err = h.raise(i, rank, limit); err != nil {
@@ -162,7 +167,7 @@ func (v *View) CountHLLs(keys [][]byte) (int64, error) {
 		if err != nil || !ok {
 			return 0, err
 		}
-		return h.Count()
+		return v.space.hllCounts.count(v, keys[0], h)
 	}
 	var union hllRegisters
 	for _, key := range keys {
@@ -175,6 +180,34 @@ func (v *View) CountHLLs(keys [][]byte) (int64, error) {
 		}
 	}
 	return union.count(), nil
+}
+
+// hllCountCache has the counts of recently read HyperLogLogs, by the revision that wrote them.
+type hllCountCache [1021]atomic.Pointer[hllCount]
+
+type hllCount struct {
+	rev   mvcc.Revision
+	count int64
+}
+
+// count is h.Count for the value that a view has at key.
+func (c *hllCountCache) count(v *View, key []byte, h HLL) (int64, error) {
+	if v.pinnedKeys != nil || v.space.scratch != nil {
+		return h.Count()
+	}
+	it, ok := v.storeView.Lookup(v.keyspace, key)
+	if !ok || it.ModRev.Main > v.space.Store.Revision() { // after a rollback, a revision is used again
+		return h.Count()
+	}
+	slot := &c[(it.ModRev.Main+uint64(it.ModRev.Sub)<<32)%uint64(len(c))]
+	if known := slot.Load(); known != nil && known.rev == it.ModRev {
+		return known.count, nil
+	}
+	n, err := h.Count()
+	if err == nil {
+		slot.Store(&hllCount{it.ModRev, n})
+	}
+	return n, err
 }
 
 // hllReadCostBytes is the number of bytes that reading a HyperLogLog is charged as, because its

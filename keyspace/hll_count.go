@@ -12,8 +12,8 @@ type hllRegisters [hllRegisterCount]byte
 // merge raises the registers to those of h. It returns false if h is corrupted.
 func (all *hllRegisters) merge(h HLL) bool {
 	if !h.Sparse() {
-		for i := range all {
-			all[i] = max(all[i], h.register(i))
+		for i := 0; i < len(all); i += 8 {
+			binary.LittleEndian.PutUint64(all[i:], maxOfBytes(binary.LittleEndian.Uint64(all[i:]), h.eightRegisters(i)))
 		}
 		return true
 	}
@@ -24,10 +24,24 @@ func (all *hllRegisters) merge(h HLL) bool {
 	})
 }
 
+// maxOfBytes returns the larger one of each pair of bytes, which must be below 128.
+func maxOfBytes(a, b uint64) uint64 {
+	const topBits = 0x8080808080808080
+	takeA := (((a | topBits) - b) & topBits >> 7) * 0xff
+	return a&takeA | b&^takeA
+}
+
 func (all *hllRegisters) count() int64 {
+	var parts [4][256]uint16 // increments of the same counter would wait for each other
+	for i := 0; i < len(all); i += 4 {
+		parts[0][all[i]]++
+		parts[1][all[i+1]]++
+		parts[2][all[i+2]]++
+		parts[3][all[i+3]]++
+	}
 	var histogram hllHistogram
-	for _, value := range all {
-		histogram[value]++
+	for i := range histogram {
+		histogram[i] = int(parts[0][i] + parts[1][i] + parts[2][i] + parts[3][i])
 	}
 	return histogram.estimate()
 }
@@ -41,20 +55,19 @@ func (h HLL) Count() (int64, error) {
 	if n, good := h.cached(); good {
 		return n, nil
 	}
-	var histogram hllHistogram
 	if !h.Sparse() {
-		for i := range hllRegisterCount {
-			histogram[h.register(i)]++
-		}
-		return histogram.estimate(), nil
+		var all hllRegisters
+		all.merge(h)
+		return all.count(), nil
 	}
+	var histogram hllHistogram
 	if !h.walk(func(_ int, r hllRun) { histogram[r.registerValue] += r.registerCount }) {
 		return 0, ErrHLLCorrupted
 	}
 	return histogram.estimate(), nil
 }
 
-// estimate is Otmar Ertl's improved estimator ("OnlyNew cardinality estimation algorithms for
+// estimate is Otmar Ertl's improved estimator ("New cardinality estimation algorithms for
 // HyperLogLog sketches", 2017), with Redis' order of operations. On some machines a compiler would
 // fuse a product with the following sum, which rounds once where Redis rounds twice. The
 // conversions around products prevent that.

@@ -80,6 +80,27 @@ func (h HLL) setRegister(i int, value byte) {
 	}
 }
 
+// eightRegisters returns the registers of the dense form from i on, which is a multiple of 8, each
+// in one byte.
+func (h HLL) eightRegisters(i int) uint64 {
+	w := binary.LittleEndian.Uint64(h[hllHeaderBytes+i/8*hllRegisterBits-2:]) >> 16
+	w = w&0xffffff | w>>24<<32
+	w = w&0x00000fff00000fff | w&0x00fff00000fff000<<4
+	return w&0x003f003f003f003f | w&0x0fc00fc00fc00fc0<<2
+}
+
+// setRegisters replaces all registers of the dense form.
+func (h HLL) setRegisters(all *hllRegisters) {
+	for i, out := 0, h[hllHeaderBytes:]; i < len(all); i, out = i+8, out[hllRegisterBits:] {
+		w := binary.LittleEndian.Uint64(all[i:])
+		w = w&0x003f003f003f003f | w>>2&0x0fc00fc00fc00fc0
+		w = w&0x00000fff00000fff | w>>4&0x00fff00000fff000
+		w = w&0xffffff | w>>32<<24
+		binary.LittleEndian.PutUint32(out, uint32(w))
+		binary.LittleEndian.PutUint16(out[4:], uint16(w>>32))
+	}
+}
+
 // hllRun is one run of the sparse form.
 type hllRun struct {
 	sizeBytes     int // in bytes

@@ -134,3 +134,46 @@ func TestPFAddWritesLittle(t *testing.T) {
 		t.Errorf("%d elements are counted as %d, %v", elements+1, n, err)
 	}
 }
+
+func TestHLLWordsMatchSingleRegisters(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(1, 1))
+	var a, b hllRegisters
+	for i := range a {
+		a[i], b[i] = byte(rnd.IntN(hllRegisterMax+1)), byte(rnd.IntN(hllRegisterMax+1))
+	}
+	h, union := make(HLL, hllDenseBytes), b
+	h.setRegisters(&a)
+	union.merge(h)
+	for i := range a {
+		if h.register(i) != a[i] || union[i] != max(a[i], b[i]) {
+			t.Fatalf("register %d: %d is stored as %d, and its union with %d is %d", i, a[i], h.register(i), b[i], union[i])
+		}
+	}
+}
+
+func TestHLLCountFollowsChangesAndRollbacks(t *testing.T) {
+	r, keys := newRig(t, 1), [][]byte{[]byte("h")}
+	wantCount := func(v View, want int) {
+		t.Helper()
+		if n, err := v.CountHLLs(keys); err != nil || n != int64(want) {
+			t.Errorf("the count is %d, %v, want %d", n, err, want)
+		}
+	}
+	add := func(tx *Tx, elements string) {
+		if _, err := tx.AddHLL(keys[0], bytes.Fields([]byte(elements))); err != nil {
+			t.Error(err)
+		}
+	}
+	for i := range 5 {
+		r.apply(1000, func(tx *Tx) {
+			mark := tx.Mark()
+			add(tx, "a b c")
+			wantCount(tx.View(), i+3)
+			tx.Rollback(mark)
+			add(tx, fmt.Sprint(i))
+		})
+		for range 2 {
+			wantCount(r.space.View(0, 1000, 1000, true), i+1)
+		}
+	}
+}

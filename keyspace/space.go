@@ -80,6 +80,7 @@ type Space struct {
 	originLog *origins.Log // of revisions
 
 	pinRegistry pinRegistry
+	hllCounts   hllCountCache
 
 	prefetcher    mvcc.Prefetcher
 	valueBuf      []byte             // buffer for building values before they are stored
