@@ -395,7 +395,7 @@ func (s *streamGroupRead) read(c *WriteCall, r *streamReadArgs, key []byte) (v r
 func (s *streamGroupRead) readPending(c *WriteCall, r *streamReadArgs, reply *resp.Reply) {
 	content := s.stream.Content()
 	var list []keyspace.PendingEntry
-	content.Pending(r.group, s.firstPendingID, keyspace.StreamIDMax(), func(q *keyspace.PendingEntry) bool {
+	content.PendingOf(r.group, r.consumer, s.firstPendingID, keyspace.StreamIDMax(), func(q *keyspace.PendingEntry) bool {
 		if string(q.Consumer) == string(r.consumer) {
 			list = append(list, *q)
 		}

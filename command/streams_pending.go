@@ -68,7 +68,11 @@ func xPending(c *ReadCall) (resp.Value, error) {
 	if !ok {
 		return resp.None, noKeyOrGroup(c.At(1), c.At(2), "")
 	}
-	if c.View.DeferLongRead(s.MetaLen()) {
+	runsMax := s.MetaLen()
+	if c.Len() == at+3 && idle <= 0 { // no filter, so each run adds to the reply
+		runsMax = int(min(count, int64(runsMax)))
+	}
+	if s.DeferPendingRead(runsMax) {
 		return resp.None, nil
 	}
 	if c.Len() == 3 {
@@ -81,7 +85,7 @@ func xPending(c *ReadCall) (resp.Value, error) {
 	now := c.View.Clock()
 	list := c.newListReply(0)
 	if count > 0 {
-		s.Pending(c.At(2), from, to, func(p *keyspace.PendingEntry) bool {
+		s.PendingOf(c.At(2), consumer, from, to, func(p *keyspace.PendingEntry) bool {
 			idleTime := max(now-p.DeliveredAtMillis, 0)
 			fits := idleTime >= idle
 			if p.Released() {

@@ -160,7 +160,7 @@ func (v *View) MustRecordPoll(key, group, consumer []byte) bool {
 func (s *StreamWriter) DropConsumer(group, name []byte) (pending int) {
 	c := s.Content()
 	var ids []StreamID
-	c.Pending(group, StreamID{}, StreamIDMax(), func(p *PendingEntry) bool {
+	c.PendingOf(group, name, StreamID{}, StreamIDMax(), func(p *PendingEntry) bool {
 		if string(p.Consumer) == string(name) {
 			ids = append(ids, p.ID)
 		}

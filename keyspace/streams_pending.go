@@ -2,6 +2,7 @@ package keyspace
 
 import (
 	"encoding/binary"
+	"math/bits"
 
 	"github.com/redoubt-db/redoubt/mvcc"
 )
@@ -115,7 +116,20 @@ func hasPrefix(b, prefix []byte) bool {
 // Pending calls fn with the pending entries of a group from one id to another, both included, in
 // order, until fn returns false.
 func (s *StreamReader) Pending(group []byte, from, to StreamID, fn func(*PendingEntry) bool) {
-	s.eachRun(group, from, func(list []PendingEntry) bool {
+	s.PendingOf(group, nil, from, to, fn)
+}
+
+// PendingOf is Pending, but may leave out the entries of consumers other than the given one, unless
+// that is nil. It is charged for them all the same.
+func (s *StreamReader) PendingOf(group, consumer []byte, from, to StreamID, fn func(*PendingEntry) bool) {
+	list := make([]PendingEntry, 0, runMax)
+	s.storedRuns(group, from, func(name, value []byte) bool {
+		owner, n := countPendingRun(value)
+		s.chargeRun(n, owner)
+		if consumer != nil && to == StreamIDMax() && string(owner) != string(consumer) {
+			return true
+		}
+		list = readPendingRun(list[:0], runID(name), value)
 		for i := range list {
 			switch p := &list[i]; {
 			case p.ID.Compare(from) < 0:
@@ -125,6 +139,14 @@ func (s *StreamReader) Pending(group []byte, from, to StreamID, fn func(*Pending
 		}
 		return true
 	})
+}
+
+// DeferPendingRead is View.DeferLongRead for a read of at most that many runs. The charge is that
+// for all of them.
+func (s *StreamReader) DeferPendingRead(runsMax int) bool {
+	s.view.ChargeWalk(s.MetaLen())
+	s.view.stepMeter.budget.spend(int64(s.MetaLen()) * stepsPerReplyItem)
+	return s.view.DeferIfLong(min(runsMax, s.MetaLen()))
 }
 
 // PendingSummary summarizes the entries that a group has not acknowledged.
@@ -137,6 +159,7 @@ type PendingSummary struct {
 // PendingSummary counts the pending entries of a group.
 func (s *StreamReader) PendingSummary(group []byte) PendingSummary {
 	sum := PendingSummary{CountByConsumer: map[string]int{}}
+	counts := map[string]*int{} // an assignment to a map would copy the name for each run
 	var lastName, lastValue []byte
 	s.storedRuns(group, StreamID{}, func(name, value []byte) bool {
 		if sum.Count == 0 {
@@ -144,10 +167,18 @@ func (s *StreamReader) PendingSummary(group []byte) PendingSummary {
 		}
 		consumer, n := countPendingRun(value)
 		s.chargeRun(n, consumer)
-		sum.Count, sum.CountByConsumer[string(consumer)] = sum.Count+n, sum.CountByConsumer[string(consumer)]+n
+		count := counts[string(consumer)]
+		if count == nil {
+			count = new(int)
+			counts[string(consumer)] = count
+		}
+		sum.Count, *count = sum.Count+n, *count+n
 		lastName, lastValue = name, value
 		return true
 	})
+	for consumer, count := range counts {
+		sum.CountByConsumer[consumer] = *count
+	}
 	if sum.Count > 0 {
 		list := readPendingRun(nil, runID(lastName), lastValue)
 		sum.LastID = list[len(list)-1].ID
@@ -161,7 +192,11 @@ func countPendingRun(value []byte) (consumer []byte, ids int) {
 	r := streamMetaDecoder{value}
 	consumer, _, _ = r.bytes(), r.signed(), r.number()
 	more := 0
-	for _, b := range r.unread {
+	rest := r.unread
+	for ; len(rest) >= 8; rest = rest[8:] {
+		more += bits.OnesCount64(binary.LittleEndian.Uint64(rest) & 0x8080808080808080)
+	}
+	for _, b := range rest {
 		more += int(b >> 7)
 	}
 	return consumer, (len(r.unread) - more) / 2
