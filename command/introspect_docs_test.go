@@ -133,7 +133,7 @@ func TestMarkdown(t *testing.T) {
 	table := NewTable(Families()...)
 	text := Markdown(table)
 	for _, line := range strings.Split(text, "\n") {
-		if cells := strings.Count(line, "|") - strings.Count(line, `\|`); strings.HasPrefix(line, "|") && cells != 6 {
+		if cells := strings.Count(line, "|") - strings.Count(line, `\|`); strings.HasPrefix(line, "|") && cells != 7 {
 			t.Errorf("%d bars in %s", cells, line)
 		}
 	}
@@ -142,7 +142,7 @@ func TestMarkdown(t *testing.T) {
 			t.Errorf("%s is missing", s.Name)
 		}
 	}
-	if row := fmt.Sprintf("| `FLUSHDB [ASYNC %s SYNC]` | 1.0.0 | write | Empty this database. |",
+	if row := fmt.Sprintf("| `FLUSHDB [ASYNC %s SYNC]` | 1.0.0 | group | write | Empty this database. |",
 		`\|`); !strings.Contains(text, row) {
 		t.Errorf("no row %s", row)
 	}
