@@ -67,7 +67,7 @@ func (b *boundedBody) Close() error {
 	return b.ReadCloser.Close()
 }
 
-// bodyConsumptionReporter is a stats.Handler that reports to a call's boundedBody how much the
+// bodyConsumptionReporter is a stats handler that reports to a call's boundedBody how much the
 // handler has consumed.
 type bodyConsumptionReporter struct{}
 

@@ -160,7 +160,8 @@ func TestOldMembersGetNoDatabaseLock(t *testing.T) {
 
 func TestDeletionsOfKeysRunInApply(t *testing.T) {
 	m := simulate.NewStandalone(t)
-	for line, want := range map[string]bool{"DEL a b": true, "UNLINK a b": true, "DELPREFIX a": true, "SREM s a": false, "MSET a b": false} {
+	for line, want := range map[string]bool{"DEL a b": true, "UNLINK a b": true, "DELPREFIX a": true, "SREM s a": false,
+		"MSET a b": false} {
 		j := newJob(t, m.Machine, "")
 		j.o.RunCPUBound = func(work func()) { work() }
 		j.Args = bytes.Fields([]byte(line))

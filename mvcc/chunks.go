@@ -235,7 +235,7 @@ func (b *Batch) removeOldestDead() {
 // after large records.
 func (b *Batch) clean() (err error) {
 	s, published := b.store, b.store.publishedRev.Load()
-	q, isCache := &s.chunks, s.separatesValues()
+	q, isCache := &s.chunks, separatesValues(s.db)
 	if !q.needsCleaning(&s.o, isCache) {
 		return nil
 	}

@@ -94,8 +94,8 @@ func TestCacheCleansLater(t *testing.T) {
 			}
 			return s.chunks.deadRecordCount
 		}
-		if half, most := deadAfter(1), deadAfter(9); half == 2000 != isCache || most > 1000 {
-			t.Errorf("cache = %t: %d and then %d dead records are on disk", isCache, half, most)
+		if half, rest := deadAfter(1), deadAfter(9); half == 2000 != isCache || rest > 1000 {
+			t.Errorf("cache = %t: %d and then %d dead records are on disk", isCache, half, rest)
 		}
 		s.Close()
 	}

@@ -15,9 +15,9 @@ const (
 	gapLookupEvery = 8  // tombstones in a row, after which a walk looks for a gap
 	gapKeysMin     = 32 // a shorter run is passed about as fast as the tree is searched
 
-	// All gaps are dropped after one change of the tree for every keysPerGapChange of its keys. That
-	// bounds their memory and their cost to writers, and finding them again takes at most this many
-	// visits for each change.
+	// All gaps are dropped after one change of the tree for every keysPerGapChange of its keys.
+	// That bounds their memory and their cost to writers, and finding them again takes at most this
+	// many visits for each change.
 	keysPerGapChange = 16
 )
 

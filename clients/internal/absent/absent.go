@@ -1,8 +1,8 @@
 // Package absent follows the missing keys that this node's clients watch.
 //
 // EXEC proves from history that such a key has not existed since WATCH. But a full cache compacts
-// its history within moments. So the node notes the writes to these keys itself, and moves the guard
-// of an untouched key to its newest revision when it proposes the transaction:
+// its history within moments. So the node notes the writes to these keys itself, and moves the
+// guard of an untouched key to its newest revision when it proposes the transaction:
 //
 //	WATCH k   at 10            the guard says: absent since 10
 //	others    write up to 900  history before 850 is compacted

@@ -155,7 +155,7 @@ func (c *Core) finishReads() {
 
 func (c *Core) expireRequests() {
 	for i := range c.proposals {
-		if p := &c.proposals[i]; c.now >= p.deadline && c.mayStillArrive(p) {
+		if p := &c.proposals[i]; c.now >= p.deadline && p.mayStillArrive(c) {
 			p.deadline = c.now + c.cfg.HeartbeatInterval
 		}
 	}

@@ -123,7 +123,7 @@ func (c *Core) receiveLinkMessage(from *peer, m *raftmsg.Message) {
 	case raftmsg.LinkProbe:
 		c.sendLinkMessage(from.id, raftmsg.Message{Hint: raftmsg.LinkEcho, Index: m.Index, LogTerm: c.state.Term, Commit: c.lastIndex})
 	case raftmsg.LinkEcho:
-		c.boundProposals(m)
+		boundProposals(c, m)
 		if sentAt := time.Duration(m.Index); l.since <= sentAt && sentAt <= c.now {
 			from.probes = probeTimes{hasAnswered: true, took: c.now - sentAt}
 			c.offerIfFaster()

@@ -6,8 +6,8 @@ import (
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
-// A proposal that is late may only be waiting on a full link, where a second copy would prolong the
-// overload. So its member first finds out whether it is lost:
+// A proposal that is overdue may only be waiting on a full link, where a second copy would prolong
+// the overload. So its member first finds out whether it is lost:
 //
 //  1. A follower sends a probe after the proposal, on the same connection.
 //  2. The leader's answer says where its log ends. The entry is there or before, if it has arrived.
@@ -17,7 +17,7 @@ import (
 // 0.6.0 send none.
 const probedTimeouts = 3
 
-func (c *Core) mayStillArrive(p *proposal) bool {
+func (p *proposal) mayStillArrive(c *Core) bool {
 	if c.isLeader() && p.indexMax == 0 {
 		p.indexMax = c.lastIndex
 	}
@@ -34,7 +34,7 @@ func (c *Core) mayStillArrive(p *proposal) bool {
 }
 
 // boundProposals takes the answer to a probe.
-func (c *Core) boundProposals(echo *raftmsg.Message) {
+func boundProposals(c *Core, echo *raftmsg.Message) {
 	for i := range c.proposals {
 		p := &c.proposals[i]
 		if p.indexMax != 0 || echo.From != c.leader.ID || time.Duration(echo.Index) < p.timeoutAt {
