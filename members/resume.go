@@ -176,7 +176,7 @@ func (l *Lifecycle) FinishResume(dropKeys func() error) error {
 	if err := g.SetAlarm(health.DataLoss, g.replica.ID(), true); err != nil {
 		return err
 	}
-	if err := g.replica.Base(); err != nil { // makes all that durable, and spares the others the dropped keys
+	if err := g.replica.Base(); err != nil { // makes all that durable
 		return err
 	}
 	return datadir.Remove(g.DataDir, datadir.Resuming)
