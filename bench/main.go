@@ -44,6 +44,7 @@ var benchmarks = []benchmark{
 	{"cache-misses", "eviction policies on access traces (not in all)", (*bench).cacheMisses, false},
 	{"sizing", "peak memory and disk space of full caches (not in all)", (*bench).cacheSizing, false},
 	{"many-keys", "the life of a cache of millions of small keys, compared with -peer (not in all)", (*bench).manyKeys, false},
+	{"commands", "CPU time of every data command, compared with -peer (not in all)", (*bench).commands, false},
 	{"json", "JSON and Bloom filters", (*bench).json, true},
 	{"search", "queries with and without an index", (*bench).search, true},
 	{"vector-sets", "VADD and VSIM, compared with -redis8", (*bench).vectorSets, true},
@@ -62,7 +63,8 @@ type options struct {
 	slice           time.Duration
 	scale           float64
 	peer, keys      string
-	traces          string
+	traces, conf    string
+	precision       int
 
 	baseline, candidate      string
 	nodes, clients, pipeline int
@@ -71,12 +73,14 @@ type options struct {
 func (o *options) flags() *flag.FlagSet {
 	f := flag.NewFlagSet("bench", flag.ExitOnError)
 	f.StringVar(&o.program, "program", "", "path of a prebuilt redoubt; by default it is built")
-	f.TextVar(&o.only, "only", regexp.MustCompile(""), "`regexp` that selects workloads in tables of throughput")
+	f.TextVar(&o.only, "only", regexp.MustCompile(""), "`regexp` that selects workloads in tables of throughput, and rows of commands")
 	f.IntVar(&o.rounds, "rounds", 12, "how often each of two servers is under load")
 	f.DurationVar(&o.slice, "slice", 200*time.Millisecond, "how long a server is under load in each round")
 	f.Float64Var(&o.scale, "scale", 1, "factor for the amounts of data, and for the times to warm up, settle and replay")
 	f.StringVar(&o.redis8, "redis8", "", "vector-sets: path of a redis-server 8")
-	f.StringVar(&o.peer, "peer", "redis-server", "many-keys: path of a valkey-server or redis-server; empty for none")
+	f.StringVar(&o.peer, "peer", "redis-server", "commands, many-keys: path of a valkey-server or redis-server; many-keys may have none")
+	f.StringVar(&o.conf, "conf", "dist/cache.conf", "commands: the configuration file")
+	f.IntVar(&o.precision, "precision", 1, "commands: factor for the number of samples; above 1, slow calls run in every context too")
 	f.StringVar(&o.keys, "keys", "1000000,10000000", "many-keys: the numbers of keys")
 	f.StringVar(&o.traces, "traces", "", "cache-misses: pattern of trace files, plain or .xz; by default a Zipf trace")
 	f.StringVar(&o.baseline, "a", "redoubt", "compare, latency: a program and its arguments; the word redoubt stands for -program")
@@ -123,7 +127,7 @@ func run(args []string, out io.Writer) (err error) {
 	switch {
 	case len(selected) == 0 || flags.NArg() > 0:
 		return errors.New("expected one subcommand and then flags; help lists them")
-	case b.rounds < 2 || b.slice <= 0 || b.scale <= 0 || b.nodes < 1 || b.clients < 0 || b.pipeline < 0:
+	case b.rounds < 2 || b.slice <= 0 || b.scale <= 0 || b.nodes < 1 || b.precision < 1 || b.clients < 0 || b.pipeline < 0:
 		return errors.New("-rounds must be at least 2, and the other numbers positive")
 	}
 	if b.dir, err = os.MkdirTemp("", "redoubt-bench-"); err != nil {

@@ -143,7 +143,7 @@ var mayImport = map[string]string{
 	"cmd/redoubt/internal/status":      "internal/client internal/health",
 	"cmd/redoubt/internal/systemd":     "",
 
-	"bench": "test/cluster test/link test/process test/wire",
+	"bench": "command test/cluster test/link test/process test/wire",
 
 	// The client of the tutorial, in a module of its own.
 	"examples/go": "",
