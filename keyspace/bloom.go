@@ -3,15 +3,19 @@ package keyspace
 import (
 	"encoding/binary"
 	"errors"
-	"iter"
 	"maps"
 	"slices"
 
+	"github.com/redoubt-db/redoubt/internal/jsondoc"
+	"github.com/redoubt-db/redoubt/keyspace/internal/bloom"
 	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/rdb"
 )
 
 // Errors of Bloom filters.
 var (
+	// ErrBloomData means that the description of a filter is invalid.
+	ErrBloomData = bloom.ErrInvalid
 	// ErrBloomFull means that a filter that does not scale has reached its capacity.
 	ErrBloomFull = errors.New("keyspace: Bloom filter is full")
 	// ErrBloomSize means that a filter would be longer than a string may be.
@@ -25,32 +29,9 @@ var (
 // stepsPerBloomBit is the cost of testing a bit, which is seldom in the CPU cache.
 const stepsPerBloomBit = 10
 
-// bloomHash determines the bits of an item: bit i is a + i*b, modulo the number of bits.
-type bloomHash struct{ a, b uint64 }
-
-func hashForBloom(item []byte) bloomHash {
-	a := murmur64A(item, 0xc6a4a7935bd1e995)
-	return bloomHash{a, murmur64A(item, a)}
-}
-
-// bitsOf yields the offset in the value and the mask of each bit of an item.
-func (l *BloomLayer) bitsOf(h bloomHash) iter.Seq2[int, byte] {
-	return func(yield func(int, byte) bool) {
-		bits := 8 * l.Bytes
-		if l.log2 != 0 {
-			bits = 1 << l.log2
-		}
-		for i := range uint64(l.Hashes) {
-			if bit := (h.a + i*h.b) % bits; !yield(l.at+int(bit/8), 1<<(bit%8)) {
-				return
-			}
-		}
-	}
-}
-
 // Bloom is a Bloom filter for reading. It is valid as long as its view.
 type Bloom struct {
-	BloomInfo
+	bloom.Info
 	value   StringReader
 	changed map[int]byte // bytes that differ from value, by offset; only BloomWriter has any
 	work    stepMeter
@@ -62,9 +43,21 @@ func (v *View) Bloom(key []byte) (f Bloom, ok bool, err error) {
 	if !ok {
 		return f, false, err
 	}
-	f = Bloom{BloomInfo: readBloomInfo(value), value: value, work: v.stepMeter}
+	f = Bloom{Info: readBloomInfo(value), value: value, work: v.stepMeter}
 	v.stepMeter.chargeWalk(len(f.Layers))
 	return f, true, nil
+}
+
+// readBloomInfo reads the headers of a stored filter.
+func readBloomInfo(value StringReader) bloom.Info {
+	var b [bloom.LayerHeaderBytes]byte
+	value.Read(b[:bloom.HeaderBytes], 0)
+	f := bloom.ParseHeader(b[:])
+	for f.Size() < value.Len() {
+		value.Read(b[:], f.Size())
+		f.ParseLayer(b[:])
+	}
+	return f
 }
 
 func (bl *Bloom) byteAt(at int) byte {
@@ -82,13 +75,13 @@ func (bl *Bloom) byteAt(at int) byte {
 // Has reports whether an item may have been added.
 func (bl *Bloom) Has(item []byte) bool {
 	bl.work.chargeRead(2 * len(item))
-	return bl.has(hashForBloom(item))
+	return bl.has(bloom.HashOf(item))
 }
 
-func (bl *Bloom) has(h bloomHash) (found bool) {
+func (bl *Bloom) has(h bloom.Hash) (found bool) {
 	tested := 0
 	for i := len(bl.Layers) - 1; i >= 0 && !found; i-- {
-		for at, mask := range bl.Layers[i].bitsOf(h) {
+		for at, mask := range bl.Layers[i].BitsOf(h) {
 			tested++
 			if found = bl.byteAt(at)&mask != 0; !found {
 				break
@@ -99,24 +92,12 @@ func (bl *Bloom) has(h bloomHash) (found bool) {
 	return found
 }
 
-// locate returns the offset in the value for a position among the bits of all layers, counted in
-// bytes, and how many bytes of that layer remain; 0 if the position is in no layer.
-func (bi *BloomInfo) locate(position int64) (at, remaining int) {
-	for _, l := range bi.Layers {
-		if position >= 0 && position < int64(l.Bytes) {
-			return l.at + int(position), int(l.Bytes) - int(position)
-		}
-		position -= int64(l.Bytes)
-	}
-	return 0, 0
-}
-
 // bloomChunkMax is the length of the longest chunk of BF.SCANDUMP.
 const bloomChunkMax = 4 << 20
 
 // Chunk returns a copy of the bits of one layer, from a position on. It is empty at the end.
 func (bl *Bloom) Chunk(position int64) []byte {
-	at, remaining := bl.locate(position)
+	at, remaining := bl.Locate(position)
 	remaining = min(remaining, bloomChunkMax)
 	if bl.value.view.DeferIfLong(remaining / dumpBytesPerElement) {
 		return nil
@@ -151,7 +132,7 @@ func (tx *Tx) Bloom(key []byte) (*BloomWriter, error) {
 		return nil, ErrWrongType
 	}
 	f.it, f.value = it, tx.text(it)
-	f.BloomInfo = readBloomInfo(f.value)
+	f.Info = readBloomInfo(f.value)
 	f.stored = len(f.Layers)
 	tx.stepMeter.chargeWalk(f.stored)
 	return f, nil
@@ -173,14 +154,14 @@ const bloomErrorRateMax = 0.25
 
 // Create creates a filter that does not exist. The error is ErrBloomSize.
 func (w *BloomWriter) Create(o BloomOptions) error {
-	w.options, w.Expansion = bloomExactSize|bloomHash64, o.Expansion
+	w.Options, w.Expansion = bloom.ExactSize|bloom.Hash64, o.Expansion
 	errorRate := min(o.ErrorRate, bloomErrorRateMax)
 	if o.NonScaling || o.Expansion == 0 {
-		w.options |= bloomNonScaling
+		w.Options |= bloom.NonScaling
 	} else {
 		errorRate /= 2 // the rates of all layers add up to the requested one
 	}
-	if !w.grow(o.Capacity, errorRate, w.tx.stringMax()) {
+	if !w.Grow(o.Capacity, errorRate, w.tx.stringMax()) {
 		return ErrBloomSize
 	}
 	return nil
@@ -190,7 +171,7 @@ func (w *BloomWriter) Create(o BloomOptions) error {
 // ErrBloomFull and ErrBloomSize; the items that were added before them remain.
 func (w *BloomWriter) Add(item []byte) (bool, error) {
 	w.work.chargeRead(2 * len(item))
-	h := hashForBloom(item)
+	h := bloom.HashOf(item)
 	if w.has(h) {
 		return false, nil
 	}
@@ -199,7 +180,7 @@ func (w *BloomWriter) Add(item []byte) (bool, error) {
 		if !w.Scales() {
 			return false, ErrBloomFull
 		}
-		if l.Capacity > 1<<32 || !w.grow(l.Capacity*uint64(w.Expansion), l.ErrorRate/2, w.tx.stringMax()) {
+		if l.Capacity > 1<<32 || !w.Grow(l.Capacity*uint64(w.Expansion), l.ErrorRate/2, w.tx.stringMax()) {
 			return false, ErrBloomSize
 		}
 		l = &w.Layers[len(w.Layers)-1]
@@ -207,7 +188,7 @@ func (w *BloomWriter) Add(item []byte) (bool, error) {
 	const changedByteCost = 32 // its memory in the map
 	w.work.charge(int(l.Hashes) * 2 * stepsPerBloomBit)
 	before := len(w.changed)
-	for at, mask := range l.bitsOf(h) {
+	for at, mask := range l.BitsOf(h) {
 		if at < len(w.copied) {
 			w.copied[at] |= mask
 		} else if b := w.byteAt(at); b&mask == 0 {
@@ -216,7 +197,7 @@ func (w *BloomWriter) Add(item []byte) (bool, error) {
 	}
 	w.tx.storeTx.Allowance().Charge((len(w.changed) - before) * changedByteCost)
 	l.Items++
-	if len(w.changed)*bytesPerBloomPatch > w.size() {
+	if len(w.changed)*bytesPerBloomPatch > w.Size() {
 		w.copyValue()
 	}
 	return true, nil
@@ -232,7 +213,7 @@ func (w *BloomWriter) Save() {
 	if len(w.changed) == 0 && len(newLayers) == 0 && w.copied == nil {
 		return
 	}
-	if w.size() == len(w.copied) || w.size() < spliceMin+(len(w.changed)+len(newLayers))*bytesPerBloomPatch {
+	if w.Size() == len(w.copied) || w.Size() < spliceMin+(len(w.changed)+len(newLayers))*bytesPerBloomPatch {
 		w.copyValue()
 		w.put(w.copied)
 		return
@@ -243,18 +224,18 @@ func (w *BloomWriter) Save() {
 	tx := w.tx
 	if w.it.ValueLen < spliceMin { // only a long value can be patched
 		start := tx.copyForEdit(w.it, spliceMin)
-		w.appendHeader(start[:0])
+		w.AppendHeader(start[:0])
 		w.put(start)
 	}
-	if w.it.ValueLen < w.size() { // the zeros before it take no memory
-		tx.patchValue(w.key, &w.it, w.size()-1, []byte{0})
+	if w.it.ValueLen < w.Size() { // the zeros before it take no memory
+		tx.patchValue(w.key, &w.it, w.Size()-1, []byte{0})
 	}
 	for i := range newLayers {
-		tx.patchValue(w.key, &w.it, newLayers[i].at-layerHeaderBytes, newLayers[i].appendHeader(nil))
+		tx.patchValue(w.key, &w.it, newLayers[i].Offset-bloom.LayerHeaderBytes, newLayers[i].AppendHeader(nil))
 	}
 	if w.stored > 0 {
 		l := &w.Layers[w.stored-1]
-		tx.patchValue(w.key, &w.it, l.at-layerHeaderBytes+layerItemsAt, binary.LittleEndian.AppendUint64(nil, l.Items))
+		tx.patchValue(w.key, &w.it, l.Offset-bloom.LayerHeaderBytes+bloom.LayerItemsAt, binary.LittleEndian.AppendUint64(nil, l.Items))
 	}
 	for _, at := range slices.Sorted(maps.Keys(w.changed)) {
 		tx.patchValue(w.key, &w.it, at, []byte{w.changed[at]})
@@ -263,7 +244,7 @@ func (w *BloomWriter) Save() {
 
 // copyValue makes copied the whole value, with all changes so far.
 func (w *BloomWriter) copyValue() {
-	if size := w.size(); size > len(w.copied) {
+	if size := w.Size(); size > len(w.copied) {
 		w.work.chargeRead(size)
 		w.tx.storeTx.Allowance().Charge(size - len(w.copied))
 		if w.copied == nil {
@@ -272,9 +253,9 @@ func (w *BloomWriter) copyValue() {
 			w.copied = extendedCopy(w.copied, size)
 		}
 	}
-	w.appendHeader(w.copied[:0])
+	w.AppendHeader(w.copied[:0])
 	for i := range w.Layers {
-		w.Layers[i].appendHeader(w.copied[:w.Layers[i].at-layerHeaderBytes])
+		w.Layers[i].AppendHeader(w.copied[:w.Layers[i].Offset-bloom.LayerHeaderBytes])
 	}
 	for at, b := range w.changed {
 		w.copied[at] = b
@@ -290,7 +271,7 @@ func (w *BloomWriter) put(value []byte) {
 
 // LoadHeader creates an empty filter from the result of ScanHeader. The error is ErrBloomData.
 func (w *BloomWriter) LoadHeader(header []byte) (err error) {
-	if w.BloomInfo, err = parseScanHeader(header, w.tx.stringMax()); err == nil {
+	if w.Info, err = bloom.ParseScanHeader(header, w.tx.stringMax()); err == nil {
 		w.Save()
 	}
 	return err
@@ -298,7 +279,7 @@ func (w *BloomWriter) LoadHeader(header []byte) (err error) {
 
 // LoadChunk stores a result of Chunk in an existing filter.
 func (w *BloomWriter) LoadChunk(position int64, chunk []byte) error {
-	switch at, remaining := w.locate(position); {
+	switch at, remaining := w.Locate(position); {
 	case remaining == 0:
 		return ErrBloomOffset
 	case len(chunk) > remaining:
@@ -312,4 +293,8 @@ func (w *BloomWriter) LoadChunk(position int64, chunk []byte) error {
 		w.put(value)
 	}
 	return nil
+}
+
+func restoreBloom(w *jsondoc.Work, d *rdb.Value) ([]byte, error) {
+	return bloom.Restore(w, d, dumpBytesMax)
 }

@@ -22,8 +22,8 @@ func TestBloomPatchesEqualWholeWrites(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if len(f.changed)*bytesPerBloomPatch > f.size() {
-				t.Errorf("%d changed bytes of %d are in a map, which is slow", len(f.changed), f.size())
+			if len(f.changed)*bytesPerBloomPatch > f.Size() {
+				t.Errorf("%d changed bytes of %d are in a map, which is slow", len(f.changed), f.Size())
 			}
 			f.Save()
 		})
@@ -57,31 +57,4 @@ func TestBloomPatchesEqualWholeWrites(t *testing.T) {
 			tx.Flush()
 		})
 	}
-}
-
-// FuzzBloomHeader checks that a filter with any accepted header can be used and dumped.
-func FuzzBloomHeader(f *testing.F) {
-	for _, options := range []uint32{bloomHash64, bloomHash64 | bloomExactSize} {
-		info := BloomInfo{options: options, Expansion: 2}
-		info.grow(100, 0.01, 1<<20)
-		f.Add(info.ScanHeader())
-	}
-	f.Fuzz(func(t *testing.T, header []byte) {
-		info, err := parseScanHeader(header, 1<<20)
-		if err != nil {
-			return
-		}
-		last := info.Layers[len(info.Layers)-1]
-		info.grow(last.Capacity*uint64(info.Expansion), last.ErrorRate/2, 1<<20)
-		for _, l := range info.Layers {
-			for at := range l.bitsOf(hashForBloom(header)) {
-				if at < l.at || at >= l.at+int(l.Bytes) {
-					t.Fatalf("offset %d is outside of %+v", at, l)
-				}
-			}
-		}
-		if again, err := parseScanHeader(info.ScanHeader(), 1<<20); err != nil || again.size() != info.size() {
-			t.Fatalf("the header changed: %v", err)
-		}
-	})
 }

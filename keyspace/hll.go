@@ -1,11 +1,10 @@
 package keyspace
 
 import (
-	"bytes"
-	"errors"
 	"strconv"
 	"sync/atomic"
 
+	"github.com/redoubt-db/redoubt/keyspace/internal/hll"
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
@@ -19,34 +18,31 @@ import (
 // Errors for strings that are not HyperLogLogs.
 var (
 	// ErrNotHLL means that the string does not have the header of a HyperLogLog.
-	ErrNotHLL = errors.New("keyspace: string is not a HyperLogLog")
+	ErrNotHLL = hll.ErrNotHLL
 	// ErrHLLCorrupted means that the header is right, but the registers are damaged.
-	ErrHLLCorrupted = errors.New("keyspace: HyperLogLog is corrupted")
+	ErrHLLCorrupted = hll.ErrCorrupted
 )
 
 // hllSparseBytesMax is the directive that limits the length of a sparse HyperLogLog. A longer one
 // becomes dense.
-const (
-	hllSparseBytesMax        = "hll-sparse-max-bytes"
-	hllSparseBytesMaxDefault = 3000
-)
+const hllSparseBytesMax = "hll-sparse-max-bytes"
 
 // hllSparseMax returns the value of that directive.
 func (s *Space) hllSparseMax() int64 {
 	if n, err := strconv.ParseInt(s.groupDirectives[hllSparseBytesMax], 10, 64); err == nil {
 		return n
 	}
-	return hllSparseBytesMaxDefault
+	return hll.SparseBytesMaxDefault
 }
 
 // HLL returns the HyperLogLog at key; false if there is none. It is valid until the key's next
 // change.
-func (tx *Tx) HLL(key []byte) (HLL, bool, error) {
+func (tx *Tx) HLL(key []byte) (hll.HLL, bool, error) {
 	it, ok, err := tx.str(key)
 	if err != nil || !ok {
 		return nil, false, err
 	}
-	h, err := asHLL(tx.Value(it))
+	h, err := hll.Parse(tx.Value(it))
 	return h, err == nil, err
 }
 
@@ -59,16 +55,16 @@ func (tx *Tx) AddHLL(key []byte, elements [][]byte) (bool, error) {
 	}
 	changed, limit := it.ValueLen == 0, tx.space.hllSparseMax()
 	for _, element := range elements {
-		i, rank := hllRank(element)
+		i, rank := hll.Rank(element)
 		raised := false
 		tx.stepMeter.chargeSparseSearch(h)
-		if h, raised, err = h.raise(i, rank, limit); err != nil {
+		if h, raised, err = h.Raise(i, rank, limit); err != nil {
 			return false, err
 		}
 		changed = changed || raised
 	}
 	if changed {
-		h.invalidateCount()
+		h.InvalidateCount()
 		tx.putChanged(key, it, h)
 		tx.Notify(ClassString, "pfadd", key)
 	}
@@ -77,25 +73,25 @@ func (tx *Tx) AddHLL(key []byte, elements [][]byte) (bool, error) {
 
 // hllCopy returns a copy of the HyperLogLog at key for changes, and its item. If there is none, the
 // copy is empty.
-func (tx *Tx) hllCopy(key []byte) (mvcc.Item, HLL, error) {
+func (tx *Tx) hllCopy(key []byte) (mvcc.Item, hll.HLL, error) {
 	it, ok, err := tx.str(key)
 	if err != nil {
 		return it, nil, err
 	}
 	if !ok {
-		return mvcc.Item{}, emptyHLL(), nil
+		return mvcc.Item{}, hll.Empty(), nil
 	}
-	if _, err := asHLL(tx.Value(it)); err != nil {
+	if _, err := hll.Parse(tx.Value(it)); err != nil {
 		return it, nil, err
 	}
-	tx.ChargeCopy(it.ValueLen - hllDenseBytes) // a corrupted value may have any length
-	return it, HLL(tx.copyForEdit(it, it.ValueLen)), nil
+	tx.ChargeCopy(it.ValueLen - hll.DenseBytes) // a corrupted value may have any length
+	return it, hll.HLL(tx.copyForEdit(it, it.ValueLen)), nil
 }
 
 // MergeHLLs makes dest the union of the HyperLogLogs at dest and at keys. It is dense if one of
 // them is.
 func (tx *Tx) MergeHLLs(dest []byte, keys [][]byte) error {
-	var union hllRegisters
+	var union hll.Union
 	dense := false
 	for _, key := range append([][]byte{dest}, keys...) {
 		tx.stepMeter.chargeRead(hllReadCostBytes)
@@ -106,13 +102,13 @@ func (tx *Tx) MergeHLLs(dest []byte, keys [][]byte) error {
 		if !ok {
 			continue
 		}
-		h, err := asHLL(s)
+		h, err := hll.Parse(s)
 		if err != nil {
 			return err
 		}
 		tx.stepMeter.chargeBudgeted(2 * len(h)) // its registers are read, and raised in the result
 		dense = dense || !h.Sparse()
-		if !union.merge(h) {
+		if !union.Merge(h) {
 			return ErrHLLCorrupted
 		}
 	}
@@ -121,7 +117,7 @@ func (tx *Tx) MergeHLLs(dest []byte, keys [][]byte) error {
 		return err
 	}
 	if dense {
-		if h, err = h.dense(); err != nil {
+		if h, err = h.Dense(); err != nil {
 			return err
 		}
 	}
@@ -131,15 +127,15 @@ func (tx *Tx) MergeHLLs(dest []byte, keys [][]byte) error {
 			continue
 		}
 		if !h.Sparse() {
-			h.setRegisters(&union) // which includes those of dest
+			h.SetRegisters(&union) // which includes those of dest
 			break
 		}
 		tx.stepMeter.chargeSparseSearch(h)
-		if h, _, err = h.raise(i, rank, limit); err != nil {
+		if h, _, err = h.Raise(i, rank, limit); err != nil {
 			return err
 		}
 	}
-	h.invalidateCount()
+	h.InvalidateCount()
 	tx.putEdited(dest, it, h)
 	tx.Notify(ClassString, "pfadd", dest) // the name that Redis uses for PFADD and PFMERGE
 	return nil
@@ -152,7 +148,7 @@ func (tx *Tx) MakeHLLDense(key []byte) (bool, error) {
 	if err != nil || !ok || !h.Sparse() {
 		return false, err
 	}
-	if h, err = h.dense(); err != nil {
+	if h, err = h.Dense(); err != nil {
 		return false, err
 	}
 	it, _, _ := tx.str(key)
@@ -169,17 +165,17 @@ func (v *View) CountHLLs(keys [][]byte) (int64, error) {
 		}
 		return v.space.hllCounts.count(v, keys[0], h)
 	}
-	var union hllRegisters
+	var union hll.Union
 	for _, key := range keys {
 		h, ok, err := v.hll(key)
 		if err != nil {
 			return 0, err
 		}
-		if ok && !union.merge(h) {
+		if ok && !union.Merge(h) {
 			return 0, ErrHLLCorrupted
 		}
 	}
-	return union.count(), nil
+	return union.Count(), nil
 }
 
 // hllCountCache has the counts of recently read HyperLogLogs, by the revision that wrote them.
@@ -191,7 +187,7 @@ type hllCount struct {
 }
 
 // count is h.Count for the value that a view has at key.
-func (c *hllCountCache) count(v *View, key []byte, h HLL) (int64, error) {
+func (c *hllCountCache) count(v *View, key []byte, h hll.HLL) (int64, error) {
 	if v.pinnedKeys != nil || v.space.scratch != nil {
 		return h.Count()
 	}
@@ -216,7 +212,7 @@ const hllReadCostBytes = 64 << 10
 
 // hll returns the HyperLogLog at key. If this view may not load the value, it sets Need and treats
 // the key as absent.
-func (v *View) hll(key []byte) (HLL, bool, error) {
+func (v *View) hll(key []byte) (hll.HLL, bool, error) {
 	v.stepMeter.chargeRead(hllReadCostBytes)
 	s, ok, err := v.String(key)
 	if err != nil || !ok || s == nil && v.unmetNeed&NeedDisk != 0 {
@@ -226,23 +222,21 @@ func (v *View) hll(key []byte) (HLL, bool, error) {
 		v.unmetNeed |= NeedLong
 		return nil, false, nil
 	}
-	h, err := asHLL(s)
+	h, err := hll.Parse(s)
 	v.stepMeter.chargeBudgeted(len(h))
 	return h, err == nil, err
 }
 
-func asHLL(s []byte) (HLL, error) {
-	if len(s) < hllHeaderBytes || !bytes.HasPrefix(s, []byte(hllMagic)) || s[hllFormAt] > hllSparse ||
-		s[hllFormAt] == hllDense && len(s) != hllDenseBytes {
-		return nil, ErrNotHLL
-	}
-	return HLL(s), nil
-}
-
 // chargeSparseSearch charges for finding a register, which scans half of a sparse HyperLogLog on
 // average.
-func (m stepMeter) chargeSparseSearch(h HLL) {
+func (m stepMeter) chargeSparseSearch(h hll.HLL) {
 	if h.Sparse() {
 		m.chargeBudgeted(len(h) / 2)
 	}
+}
+
+// SelfTestHLL checks the arithmetic of HyperLogLogs, for PFSELFTEST.
+func SelfTestHLL(seed uint64) error {
+	random := rng{seed}
+	return hll.SelfTest(random.next)
 }

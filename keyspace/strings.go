@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/redoubt-db/redoubt/keyspace/internal/number"
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
@@ -26,11 +27,11 @@ var (
 	// ErrNotInteger means that the string is not a 64-bit integer.
 	ErrNotInteger = errors.New("keyspace: string is not an integer")
 	// ErrNotFloat means that the string is not a number.
-	ErrNotFloat = errors.New("keyspace: string is not a number")
+	ErrNotFloat = number.ErrNotFloat
 	// ErrOverflow means that the result does not fit 64 bits.
 	ErrOverflow = errors.New("keyspace: integer overflow")
 	// ErrNaN means that the result is not a finite number.
-	ErrNaN = errors.New("keyspace: result is not finite")
+	ErrNaN = number.ErrNaN
 	// ErrTooLong means that the string would become longer than StringBytesMax.
 	ErrTooLong = errors.New("keyspace: string too long")
 )

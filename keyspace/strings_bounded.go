@@ -6,6 +6,7 @@ import (
 	"math/big"
 	"strconv"
 
+	"github.com/redoubt-db/redoubt/keyspace/internal/number"
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
@@ -86,13 +87,13 @@ func (i FloatIncrement) Apply(x *big.Float) (sum, added *big.Float, ok bool, err
 		return x, newFloat(), false, ErrAddedInfinite
 	}
 	added = newFloat().Sub(sum, x)
-	if added.MantExp(nil) > floatExponentMax {
+	if added.MantExp(nil) > number.ExponentMax {
 		return x, newFloat(), false, ErrAddedInfinite
 	}
 	return sum, added, true, nil
 }
 
-func newFloat() *big.Float { return new(big.Float).SetPrec(floatMantissaBits) }
+func newFloat() *big.Float { return new(big.Float).SetPrec(number.MantissaBits) }
 
 // floatBound returns a bound that numbers can reach. negative says which end a missing bound stands
 // for.
@@ -109,8 +110,8 @@ func floatBound(x *big.Float, negative bool) *big.Float {
 
 // floatLimit returns the largest finite number, or the smallest if negative is true.
 func floatLimit(negative bool) *big.Float {
-	hi := newFloat().SetUint64(1<<floatMantissaBits - 1)
-	hi.SetMantExp(hi, floatExponentMax-floatMantissaBits)
+	hi := newFloat().SetUint64(1<<number.MantissaBits - 1)
+	hi.SetMantExp(hi, number.ExponentMax-number.MantissaBits)
 	if negative {
 		hi.Neg(hi)
 	}
@@ -119,7 +120,7 @@ func floatLimit(negative bool) *big.Float {
 
 // ParseFloat reads a number like FloatSum, but also accepts infinity.
 func ParseFloat(b []byte) (*big.Float, bool) {
-	x, infinite, ok := parseFloat(b)
+	x, infinite, ok := number.Parse(b)
 	if infinite {
 		return new(big.Float).SetInf(b[0] == '-'), true
 	}
@@ -175,11 +176,11 @@ func (tx *Tx) IncrementFloatWithin(key []byte, s FloatIncrement, l TTLChange) (s
 	if err != nil {
 		return nil, nil, err
 	}
-	sum = formatFloat(x)
+	sum = number.Format(x)
 	if ok {
 		tx.putNumber(key, it, HintBytes, sum, l, "incrbyfloat")
 	}
-	return sum, formatFloat(difference), nil
+	return sum, number.Format(difference), nil
 }
 
 // putNumber stores the new value of an item, which may not exist yet.

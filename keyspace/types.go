@@ -2,6 +2,7 @@ package keyspace
 
 import (
 	"github.com/redoubt-db/redoubt/internal/jsondoc"
+	"github.com/redoubt-db/redoubt/keyspace/internal/bloom"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/rdb"
 )
@@ -87,7 +88,7 @@ var types = [mvcc.TypeEnd]keyTypeInfo{
 	},
 	mvcc.Bloom: {
 		name: "MBbloom--", semanticsMin: SemanticsOfDocuments, rdbType: rdb.Bloom, compactEncoding: "raw", largeEncoding: "raw",
-		dumpValue: dumpBloom, restoreValue: restoreBloom,
+		dumpValue: bloom.Dump, restoreValue: restoreBloom,
 	},
 	mvcc.VectorSet: {
 		name: "vectorset", semanticsMin: SemanticsOfDocuments, rdbType: rdb.VectorSet, compactEncoding: "raw", largeEncoding: "raw",

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/redoubt-db/redoubt/internal/glob"
+	"github.com/redoubt-db/redoubt/keyspace/internal/number"
 )
 
 // A script is stopped after a number of steps. One step is about 5 ns. Its commands are charged for
@@ -160,9 +161,9 @@ const (
 // stands for thousands of digits.
 func (tx *Tx) ChargeFloats(texts ...[]byte) {
 	for _, b := range texts {
-		digits := min(len(b), floatBytesMax)
+		digits := min(len(b), number.BytesMax)
 		if e := bytes.IndexAny(b[:digits], "eEpP"); e > 0 && b[0] <= '9' && len(b)-e > len("e-99") {
-			digits = floatBytesMax
+			digits = number.BytesMax
 		} else if e > 0 && len(b)-e == len("e308") && b[e+1] >= '0' {
 			digits += largeExponentDigits
 		}

@@ -51,6 +51,10 @@ var mayImport = map[string]string{
 	"search":                    "internal/geo internal/jsondoc internal/dot internal/exact",
 	"internal/geo":              "internal/exact",
 	"keyspace/internal/origins": "",
+	"keyspace/internal/bloom":   "keyspace/internal/murmur internal/exact internal/jsondoc rdb",
+	"keyspace/internal/hll":     "keyspace/internal/murmur",
+	"keyspace/internal/murmur":  "",
+	"keyspace/internal/number":  "",
 
 	"script":     "resp resp/words",
 	"script/lua": "internal/exact",

@@ -1,7 +1,10 @@
-package keyspace
+// Package number reads, adds and prints floating-point numbers as Redis' C library does, with the
+// same results on every machine.
+package number
 
 import (
 	"bytes"
+	"errors"
 	"math"
 	"math/big"
 	"strconv"
@@ -12,22 +15,28 @@ import (
 // of 64 bits. big.Float with that precision rounds in the same way, and does so on every machine,
 // unlike the machine's own arithmetic.
 const (
-	floatMantissaBits  = 64
-	floatExponentMax   = 16384  // 2^16384 and above is infinite
+	MantissaBits       = 64
+	ExponentMax        = 16384  // 2^16384 and above is infinite
 	floatExponentMin   = -16446 // 2^-16446 and below rounds to zero
 	floatDecimals      = 17     // digits after the point; trailing zeros are dropped
-	floatBytesMax      = 5*1024 - 1
+	BytesMax           = 5*1024 - 1
 	floatDecimalExpMax = 5000 // 10^5000 is infinite and 10^-5000 is zero, whatever digits come before
 )
 
-// FloatSum adds two numbers given as text. The result has no exponent. The errors are ErrNotFloat
+// Errors of Sum.
+var (
+	ErrNotFloat = errors.New("keyspace: string is not a number")
+	ErrNaN      = errors.New("keyspace: result is not finite")
+)
+
+// Sum adds two numbers given as text. The result has no exponent. The errors are ErrNotFloat
 // and ErrNaN.
-func FloatSum(a, b []byte) ([]byte, error) {
-	x, xInf, ok := parseFloat(a)
+func Sum(a, b []byte) ([]byte, error) {
+	x, xInf, ok := Parse(a)
 	if !ok {
 		return nil, ErrNotFloat
 	}
-	y, yInf, ok := parseFloat(b)
+	y, yInf, ok := Parse(b)
 	if !ok {
 		return nil, ErrNotFloat
 	}
@@ -35,14 +44,14 @@ func FloatSum(a, b []byte) ([]byte, error) {
 		return nil, ErrNaN
 	}
 	x.Add(x, y)
-	if x.MantExp(nil) > floatExponentMax {
+	if x.MantExp(nil) > ExponentMax {
 		return nil, ErrNaN
 	}
-	return formatFloat(x), nil
+	return Format(x), nil
 }
 
-// formatFloat returns x in digits, without an exponent, rounded to floatDecimals places.
-func formatFloat(x *big.Float) []byte {
+// Format returns x in digits, without an exponent, rounded to floatDecimals places.
+func Format(x *big.Float) []byte {
 	if x.MantExp(nil) < -4*floatDecimals { // big.Float would compute thousands of digits first
 		return []byte("0")
 	}
@@ -55,10 +64,10 @@ func formatFloat(x *big.Float) []byte {
 	return b
 }
 
-// parseFloat reads what C's strtold reads, if that is the whole of b: a decimal or hexadecimal
+// Parse reads what C's strtold reads, if that is the whole of b: a decimal or hexadecimal
 // number, or infinity. It refuses NaN, and numbers that are too large or round to zero.
-func parseFloat(b []byte) (x *big.Float, infinite, ok bool) {
-	if len(b) == 0 || len(b) > floatBytesMax {
+func Parse(b []byte) (x *big.Float, infinite, ok bool) {
+	if len(b) == 0 || len(b) > BytesMax {
 		return nil, false, false
 	}
 	sign, rest := b[:0], b
@@ -73,7 +82,7 @@ func parseFloat(b []byte) (x *big.Float, infinite, ok bool) {
 	default:
 		x, ok = parseDecimal(rest)
 	}
-	if !ok || x.MantExp(nil) > floatExponentMax || x.Sign() != 0 && x.Cmp(floatZeroMax()) <= 0 {
+	if !ok || x.MantExp(nil) > ExponentMax || x.Sign() != 0 && x.Cmp(floatZeroMax()) <= 0 {
 		return nil, false, false
 	}
 	if string(sign) == "-" {
@@ -91,7 +100,7 @@ func parseDecimal(b []byte) (*big.Float, bool) {
 	if !ok {
 		return nil, false
 	}
-	x := new(big.Float).SetPrec(floatMantissaBits)
+	x := new(big.Float).SetPrec(MantissaBits)
 	if digits = bytes.TrimLeft(digits, "0"); len(digits) == 0 {
 		return x, true
 	}
@@ -149,6 +158,6 @@ func parseHex(b []byte) (*big.Float, bool) {
 			return nil, false
 		}
 	}
-	x, _, err := new(big.Float).SetPrec(floatMantissaBits).Parse(string(b), 0)
+	x, _, err := new(big.Float).SetPrec(MantissaBits).Parse(string(b), 0)
 	return x, err == nil && !x.IsInf()
 }

@@ -1,9 +1,8 @@
-package keyspace
+package number
 
 import (
 	"bytes"
 	"errors"
-	"strconv"
 	"testing"
 )
 
@@ -31,9 +30,9 @@ func TestFloatSum(t *testing.T) {
 		{"1", "1 ", "", ErrNotFloat},
 		{"", "1", "", ErrNotFloat},
 	} {
-		got, err := FloatSum([]byte(c.a), []byte(c.b))
+		got, err := Sum([]byte(c.a), []byte(c.b))
 		if string(got) != c.want || !errors.Is(err, c.err) {
-			t.Errorf("FloatSum(%s, %s) = %s, %v, want %s, %v", c.a, c.b, got, err, c.want, c.err)
+			t.Errorf("Sum(%s, %s) = %s, %v, want %s, %v", c.a, c.b, got, err, c.want, c.err)
 		}
 	}
 }
@@ -44,32 +43,13 @@ func FuzzFloatSum(f *testing.F) {
 		f.Add([]byte(s), []byte("1"))
 	}
 	f.Fuzz(func(t *testing.T, a, b []byte) {
-		sum, err := FloatSum(a, b)
+		sum, err := Sum(a, b)
 		if err != nil {
 			return
 		}
-		again, err := FloatSum(sum, []byte("0"))
+		again, err := Sum(sum, []byte("0"))
 		if err != nil || len(sum) <= 18 && !bytes.Equal(again, sum) {
 			t.Fatalf("%q + %q = %q, and + 0 = %q, %v", a, b, sum, again, err)
 		}
 	})
-}
-
-// FuzzParseInt: a number that was read is written in the same way.
-func FuzzParseInt(f *testing.F) {
-	for _, s := range []string{"0", "-0", "01", "-9223372036854775808", "9223372036854775808", " 1", "+1", ""} {
-		f.Add([]byte(s))
-	}
-	f.Fuzz(func(t *testing.T, b []byte) {
-		n, ok := ParseInt(b)
-		if ok != isInt(b) {
-			t.Fatalf("ParseInt(%q) = %d, %t", b, n, ok)
-		}
-	})
-}
-
-// isInt uses the standard library to check whether b is an integer in the form that Redis writes.
-func isInt(b []byte) bool {
-	n, err := strconv.ParseInt(string(b), 10, 64)
-	return err == nil && strconv.FormatInt(n, 10) == string(b)
 }

@@ -1,4 +1,4 @@
-package keyspace
+package hll
 
 import (
 	"encoding/binary"
@@ -12,15 +12,14 @@ const (
 	selfTestElements = 10_000 // counted in both forms; takes a few milliseconds, since it may run on an event loop
 )
 
-// SelfTestHLL checks the arithmetic of HyperLogLogs with random numbers: registers do not overlap,
+// SelfTest checks the arithmetic of HyperLogLogs with random numbers: registers do not overlap,
 // both forms agree, and the estimate is accurate enough.
-func SelfTestHLL(seed uint64) error {
-	random := rng{seed}
-	dense := make(HLL, hllDenseBytes)
+func SelfTest(random func() uint64) error {
+	dense := make(HLL, DenseBytes)
 	for range selfTestCycles {
-		var want [hllRegisterCount]byte
+		var want [registerCount]byte
 		for i := range want {
-			want[i] = byte(random.next() & hllRegisterMax)
+			want[i] = byte(random() & registerMax)
 			dense.setRegister(i, want[i])
 		}
 		for i := range want {
@@ -29,23 +28,23 @@ func SelfTestHLL(seed uint64) error {
 			}
 		}
 	}
-	return selfTestCount(random.next())
+	return selfTestCount(random())
 }
 
 func selfTestCount(seed uint64) error {
-	dense, err := emptyHLL().dense()
+	dense, err := Empty().Dense()
 	if err != nil {
 		return err
 	}
-	sparse, next := emptyHLL(), 1
+	sparse, next := Empty(), 1
 	for n := 1; n <= selfTestElements; n++ {
 		var element [8]byte
 		binary.LittleEndian.PutUint64(element[:], uint64(n)^seed)
-		i, rank := hllRank(element[:])
-		if dense, _, err = dense.raise(i, rank, 0); err != nil {
+		i, rank := Rank(element[:])
+		if dense, _, err = dense.Raise(i, rank, 0); err != nil {
 			return err
 		}
-		if sparse, _, err = sparse.raise(i, rank, hllSparseBytesMaxDefault); err != nil {
+		if sparse, _, err = sparse.Raise(i, rank, SparseBytesMaxDefault); err != nil {
 			return err
 		}
 		if n != next {
@@ -60,7 +59,7 @@ func selfTestCount(seed uint64) error {
 }
 
 func selfTestAgree(dense, sparse HLL, n int) error {
-	dense.invalidateCount()
+	dense.InvalidateCount()
 	got, err := dense.Count()
 	other, otherErr := sparse.Count()
 	if err := errors.Join(err, otherErr); err != nil {
