@@ -6,8 +6,9 @@ import (
 )
 
 const (
-	// switchTime is how long clients get to learn of the new master and to leave.
-	switchTime = 300 * time.Millisecond
+	// switchTime is how long clients get to learn of the new master and to leave. With the
+	// transfer it stays below a second, which is a common timeout.
+	switchTime = 600 * time.Millisecond
 	// transferTimeMax is how long sessions wait for a transfer that does not succeed.
 	transferTimeMax = time.Second
 	// lastReplyTime lets clients read their last replies before they hear of the new master.
