@@ -46,6 +46,9 @@ func TestSubscriberCounts(t *testing.T) {
 		for range 1 + random.IntN(4) {
 			report := subscribers.Report{Op: subscribers.Update, NodeID: random.Uint64N(3), Epoch: 1 + random.Uint64N(2)}
 			m, kind, n := &model[report.NodeID], random.IntN(len(model[0].counts)), random.Uint32N(3)
+			if m.epoch > 2 { // the current epoch, or that of a delayed report
+				report.Epoch = m.epoch - 2*random.Uint64N(2)
+			}
 			report.Counts = []subscribers.Count{{Topic: subscribers.Topic{Kind: subscribers.Kind(kind), Name: "a"}, Subscribers: n}}
 			switch random.IntN(8) {
 			case 0:
@@ -56,7 +59,9 @@ func TestSubscriberCounts(t *testing.T) {
 				}
 			}
 			if reports = append(reports, report); m.epoch == report.Epoch {
-				m.counts[kind] = n
+				if m.counts[kind] = n; report.Op == subscribers.Update {
+					m.epoch += 2
+				}
 			}
 		}
 		r.run(reportBatch(reports...))

@@ -21,7 +21,7 @@ type Op uint8
 
 const (
 	Begin  Op = iota + 1 // replaces all counts, and starts an epoch
-	Update               // replaces the counts that it names
+	Update               // replaces the counts that it names, and starts the next epoch
 	End                  // removes all counts, and has none itself
 )
 
@@ -42,17 +42,19 @@ type Count struct {
 	Subscribers uint32
 }
 
-// Report changes the counts of one member. Counts are absolute, so a report whose outcome is
-// unknown may be repeated.
+// Report changes the counts of one member. Counts are absolute.
 type Report struct {
 	Op     Op
 	NodeID uint64
-	// Epoch is a number other than 0 that the member chooses at Begin. Update and End need the
+	// Epoch is an odd number that the member chooses at Begin. Update and End need the
 	// current one. So a member notices that the leader has removed its counts, and a delayed End
-	// does not remove those of its next process.
+	// does not remove those of a member that has reported since.
 	Epoch  uint64
 	Counts []Count
 }
+
+// NextEpoch returns the epoch after an Update.
+func NextEpoch(epoch uint64) uint64 { return epoch + 2 }
 
 // An encoded report is the format, the op, the node and the epoch. Each count follows with its
 // kind, its number, and its length-prefixed name. Numbers are big endian.

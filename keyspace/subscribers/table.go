@@ -45,6 +45,9 @@ func Load(store *mvcc.Store) (*Table, error) {
 		if err != nil {
 			return nil, err
 		}
+		if m := t.members[r.NodeID]; m != nil { // a count has the epoch in which it was written
+			r.Epoch = m.epoch
+		}
 		t.update(r)
 	}
 	return t, nil
@@ -60,7 +63,13 @@ func (t *Table) Apply(b *mvcc.Batch, r Report) bool {
 	if r.Op != Update {
 		b.DropStoredMetas(member, member+string(rune(Kinds)))
 	}
-	if r.Op == Begin {
+	if r.Op == Update {
+		r.Epoch = NextEpoch(r.Epoch)
+		t.mu.Lock()
+		t.members[r.NodeID].epoch = r.Epoch
+		t.mu.Unlock()
+	}
+	if r.Op != End {
 		b.StoreMeta(member, Report{Begin, r.NodeID, r.Epoch, nil}.Encode())
 	}
 	for i, c := range r.Counts {

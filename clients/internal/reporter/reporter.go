@@ -116,6 +116,7 @@ func (r *Reporter) Stop() {
 	r.stopped.Store(true)
 	if epoch := r.epoch.Load(); epoch != 0 {
 		r.end(r.o.NodeID(), epoch)
+		r.end(r.o.NodeID(), subscribers.NextEpoch(epoch)) // a report may be in flight
 	}
 }
 
@@ -168,7 +169,10 @@ func (r *Reporter) report(ctx context.Context, topics []subscribers.Topic) error
 			r.markChanged(topics...)
 			return err
 		}
-		topics = topics[len(next.Counts):]
+		if topics = topics[len(next.Counts):]; next.Op == subscribers.Update {
+			next.Epoch = subscribers.NextEpoch(next.Epoch)
+			r.epoch.Store(next.Epoch)
+		}
 	}
 	return nil
 }
