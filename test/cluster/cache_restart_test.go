@@ -37,14 +37,13 @@ func TestFullCacheRestartsWithoutGaps(t *testing.T) {
 		r.expect(n, "OK", "ACL", "SETUSER", n.Name)
 		r.expect(n, "OK", "ACL", "SAVE")
 	}
-	var written, consumed atomic.Int64
-	write := func(n *Node) bool {
+	var written, consumedRev atomic.Int64
+	write := func(n *Node) {
 		args := []string{"MSET"}
 		for range 50 {
 			args = append(args, fmt.Sprint("page:", written.Add(1)), strings.Repeat("v", 1000))
 		}
-		_, err := n.Do(args...)
-		return err == nil // the member may be down
+		_, _ = n.Do(args...) // the member may be down
 	}
 	hasInfo := func(field string) bool {
 		info, _ := r.Nodes[0].Do("INFO")
@@ -56,21 +55,21 @@ func TestFullCacheRestartsWithoutGaps(t *testing.T) {
 	}
 	var clients sync.WaitGroup
 	t.Cleanup(clients.Wait)
-	clients.Go(func() { consumeEveryRevision(t, r.Nodes, &consumed) })
+	clients.Go(func() { consumeEveryRevision(t, r.Nodes, &consumedRev) })
 	clients.Go(func() {
-		var writes int64
 		for i, tick := 0, time.Tick(20*time.Millisecond); t.Context().Err() == nil; i++ {
 			<-tick
 			// On a busy machine the consumer could lag by more than a cache of this size retains.
-			if writes < consumed.Load()+100 && write(r.Nodes[i%3]) {
-				writes++
+			if rev, _ := r.Nodes[i%3].Do("REVISION"); consumedRev.Load() == 0 || rev.Int < consumedRev.Load()+100 {
+				write(r.Nodes[i%3])
 			}
 		}
 	})
 	awaitProgress := func() {
-		from := consumed.Load()
-		process.Await(t, "the consumer", func() bool { return t.Failed() || consumed.Load() > from+200 })
+		from := consumedRev.Load()
+		process.Await(t, "the consumer", func() bool { return t.Failed() || consumedRev.Load() > from+200 })
 	}
+	awaitProgress()
 	for _, n := range r.Nodes {
 		awaitProgress()
 		r.must(n.Stop(startMax))
@@ -87,7 +86,7 @@ func TestFullCacheRestartsWithoutGaps(t *testing.T) {
 
 // consumeEveryRevision follows the feed until the test ends, and moves to the next member when its
 // own stops.
-func consumeEveryRevision(t *testing.T, nodes []*Node, count *atomic.Int64) {
+func consumeEveryRevision(t *testing.T, nodes []*Node, consumedRev *atomic.Int64) {
 	id, last := "$", 0
 	for i := 0; t.Context().Err() == nil; i++ {
 		c, err := wire.Dial(nodes[i%len(nodes)].Addr(), time.Second)
@@ -97,7 +96,7 @@ func consumeEveryRevision(t *testing.T, nodes []*Node, count *atomic.Int64) {
 		for err == nil && t.Context().Err() == nil {
 			var reply wire.Reply
 			if reply, err = c.Do("XREAD", "BLOCK", "100", "STREAMS", "__changes__", id); strings.HasPrefix(reply.Text, "COMPACTED") {
-				t.Errorf("%s: after %d revisions, at %s, the consumer gets %s", nodes[i%len(nodes)].Name, count.Load(), id, reply)
+				t.Errorf("%s: at %s, the consumer gets %s", nodes[i%len(nodes)].Name, id, reply)
 				id, last = "$", 0
 			}
 			for _, stream := range reply.Elems {
@@ -107,7 +106,7 @@ func consumeEveryRevision(t *testing.T, nodes []*Node, count *atomic.Int64) {
 					if last > 0 && rev != last && rev != last+1 {
 						t.Errorf("the consumer gets revision %d after %d", rev, last)
 					}
-					count.Add(int64(min(1, rev-last)))
+					consumedRev.Store(int64(rev))
 					last = rev
 				}
 			}

@@ -127,8 +127,8 @@ func TestForwardedReads(t *testing.T) {
 	wantRefused(t, entry, keyReads)
 }
 
-// A follower with a lease has a write that cannot be committed. It answers reads of other keys, but
-// not to a client with a cache, which has to get the write's invalidation first.
+// A follower with a lease has a write that cannot be committed. It answers reads of other keys,
+// also to a client with a cache. A read of the written key waits.
 func TestTrackedReadWaitsUnderLease(t *testing.T) {
 	t.Parallel()
 	nodes := form(t, 3, "--read-consistency", "lease", "--election-timeout", "50000", "--heartbeat-interval", "1000")
@@ -137,7 +137,7 @@ func TestTrackedReadWaitsUnderLease(t *testing.T) {
 		_, rest, _ := strings.Cut(send(t, n, "INFO raft")(), "\nlog_last:")
 		return must(strconv.Atoi(strings.Fields(rest)[0]))
 	}
-	untilReply(t, leader, "MSET a old b other", "OK")
+	untilReply(t, leader, "SET a old", "OK")
 	untilReply(t, reader, "INFO raft", "read_lease:1")
 	untilReply(t, nodes[2], "INFO raft", "read_lease:1")
 	cache := talk.Dial(t, reader.Addr())
@@ -150,7 +150,7 @@ func TestTrackedReadWaitsUnderLease(t *testing.T) {
 	send(t, leader, "SET a new")
 	process.Await(t, "the follower has a new entry", func() bool { return lastIndex(reader) > before })
 	leader.Pause()
-	cache.Send("GET", "b")
+	cache.Send("GET", "a")
 	cache.Deadline(time.Now().Add(300 * time.Millisecond))
 	if reply, err := cache.Read(); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatalf("the reply %v, %v has come before the write was applied", reply, err)
@@ -158,7 +158,7 @@ func TestTrackedReadWaitsUnderLease(t *testing.T) {
 	leader.Resume()
 	nodes[2].Resume()
 	cache.Deadline(time.Now().Add(talk.Timeout))
-	cache.Expect("$ other")
+	cache.Expect("$ new")
 }
 
 func TestEtcdReads(t *testing.T) {
