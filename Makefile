@@ -76,7 +76,7 @@ chaos: ## Inject faults of processes, networks, disks and clocks into real nodes
 		-seed $(SEED) -only "$(ONLY)" -work "$(WORK)" -folder "$(FOLDER)" -shards=$(or $(SHARDS),false) -replica=$(or $(REPLICA),false) \
 		-large "$(LARGE)" -backup=$(or $(BACKUP),true) -options "$(OPTIONS)" -mixed "$(MIXED)" -old "$(OLD)"
 
-restarts: ## Measure what six client libraries notice of restarts and failures, also with Redis. It needs root. ARGS="-rounds 10 -only group"
+restarts: ## Measure what seven client libraries notice of restarts and failures, also with Redis. It needs root. ARGS="-rounds 10 -only group"
 	bash test/outside/restarts/run.sh $(ARGS)
 
 simulate: ## Simulate faults deterministically; see docs/design/simulation.md. OF=replica SEED=7 TIME=24h
