@@ -55,6 +55,7 @@ func TestFeedSurvivesPanic(t *testing.T) {
 		}
 		return append(dst, "score"...)
 	}
+	n.changeFeed.Waiting() // its lock orders the assignment before the readers
 	w.Want("ZADD z 13 m", "(integer) 1")
 	plain.lines("XREAD BLOCK 0 STREAMS __changes__ $")
 	prev.lines("XREAD BLOCK 0 STREAMS __changes+prev__ $")

@@ -53,7 +53,8 @@ type Reporter struct {
 	changed map[subscribers.Topic]struct{}
 	waiters []func(error)
 
-	silentEpochs map[uint64]uint64 // by member, at the last Tick, which alone uses it
+	tickMu       sync.Mutex
+	silentEpochs map[uint64]uint64 // by member, at the last Tick
 }
 
 // New returns a Reporter that proposes nothing before Run.
@@ -95,10 +96,12 @@ func (r *Reporter) Wake() {
 	}
 }
 
-// Tick is called once a second, by one goroutine. It retries failed reports, and removes the counts
-// of a member that is silent at two ticks in a row. One would not do: a new leader has had no
-// contact with the other followers yet.
+// Tick is called once a second. It retries failed reports, and removes the counts of a member that
+// is silent at two ticks in a row. One would not do: a new leader has had no contact with the other
+// followers yet.
 func (r *Reporter) Tick() {
+	r.tickMu.Lock()
+	defer r.tickMu.Unlock()
 	r.Wake()
 	silent := r.o.Table().Epochs()
 	for _, node := range slices.Sorted(maps.Keys(silent)) {
