@@ -64,6 +64,10 @@ func startMaintenance(srv *Server) *maintenance {
 	c := &maintenance{srv: srv, stopping: make(chan struct{}), wakeup: make(chan struct{}, 1), housekeepingRequests: make(chan struct{})}
 	c.activeExpireOn.Store(true)
 	c.defragRequests = make(chan chan error)
+	if !srv.group.JoinPlan.IsFirstStartup && len(srv.machine.Members()) > 1 {
+		c.recentPins.add(0, srv.mono(), false) // the others have not reported their readers yet
+	}
+	c.pinHistory()
 	c.done.Go(c.serveDefrags)
 	c.done.Add(4)
 	go c.run(maintenanceInterval, c.wakeup, c.step)

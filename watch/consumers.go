@@ -143,7 +143,7 @@ func (f *Feed) PruneConsumers(clients func() map[uint64]bool) {
 
 // RetainedRevision returns the main revision up to which compaction may go: clients of this node
 // have yet to read the changes after it. ok is false if no client holds compaction back. Clients
-// whose position is older than the compacted revision do not count.
+// whose position is older than the compacted revision count only while the ring can serve them.
 func (f *Feed) RetainedRevision(compacted uint64) (rev uint64, ok bool) {
 	if f.consumerCount.Load() == 0 {
 		return 0, false
@@ -155,6 +155,8 @@ func (f *Feed) RetainedRevision(compacted uint64) (rev uint64, ok bool) {
 		for _, v := range p.feedKeyPositions {
 			if main := knownMain(v.readUpToRev); main >= compacted {
 				rev = min(rev, main)
+			} else if f.recentChanges.Find(v.readUpToRev, false) != nil {
+				rev = compacted
 			}
 		}
 	}
