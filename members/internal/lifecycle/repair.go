@@ -90,6 +90,8 @@ func (s *Situation) queueRepair(via *Answer) Decision {
 		m := memberAt(via.Members, a.Contact)
 		runsRaft := a.hasData() || a.State == Empty && a.NodeID != 0
 		switch isCopying := runsRaft && a.GroupID == via.GroupID && !a.IsServing && (a.NodeID != m.ID || m.IsLearner); {
+		case m.ID == 0 && isCopying && a.State == Empty: // its old ID is removed, and its new one not listed yet
+			return decision(Wait, "%s, and %s is first", QueuedReason, a.Contact)
 		case m.ID == 0 || m.ID == d.OldNodeID:
 		case isCopying, a.IsQueued && m.ID < d.OldNodeID:
 			return decision(Wait, "%s, and %s is first", QueuedReason, m.Address)
