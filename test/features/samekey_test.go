@@ -137,9 +137,9 @@ func observe(t *testing.T, w scenario, s script) (seen []observation) {
 	for _, read := range s.reads {
 		if r := watcher.send(read); read.commands[0][0] == "MEMORY" {
 			// Leaves are split at different moments, and a collection of about one leaf may have an
-			// inner node on one side only.
-			const innerNodeBytes = 1024
-			seen = append(seen, observation{what: read.String(), bytes: r.Int, slack: innerNodeBytes + r.Int/2})
+			// inner node and a second leaf on one side only.
+			const splitBytes = 1024 + 512
+			seen = append(seen, observation{what: read.String(), bytes: r.Int, slack: splitBytes + r.Int/2})
 		} else {
 			seen = append(seen, observation{what: read.String(), text: r.String()})
 		}
