@@ -228,8 +228,8 @@ const readFlushBytes = 128 << 10
 // they have taken long in total, the pool runs the rest. Short reads do not count: passing them to
 // the pool takes longer than running them.
 const (
-	slowRead     = int64(100 * time.Microsecond)
-	slowReadsMax = int64(20 * time.Millisecond)
+	slowRead     = int64(50 * time.Microsecond)
+	slowReadsMax = int64(5 * time.Millisecond)
 )
 
 // runReadBatch answers the batch's reads from the local view. It runs many under one acquisition of

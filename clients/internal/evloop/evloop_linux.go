@@ -13,6 +13,9 @@ const (
 	eventsMax = 128      // events returned by one poll
 	acceptMax = 16       // connections accepted per poll, because the owner may be out of descriptors until it refuses some
 	readMax   = 64 << 10 // bytes read from one connection before the others are served
+
+	// pollIntervalMax is how long the sockets wait for a handler that always has more work.
+	pollIntervalMax = time.Millisecond
 )
 
 // ConnOwner is notified of a connection's events, on the loop's goroutine.
@@ -90,6 +93,7 @@ type Handler interface {
 // Run serves until Stop. Then it closes all connections without notifying their owners.
 func (l *Loop) Run(t Handler) {
 	defer l.close()
+	polledAt := time.Now()
 	for n := 0; !l.stopping.Load(); {
 		// Every poll is a system call, and the loop polls before it sleeps anyway.
 		if n == eventsMax {
@@ -99,10 +103,16 @@ func (l *Loop) Run(t Handler) {
 		}
 		if n == 0 {
 			busy := t.Idle()
-			if l.Flush(); busy {
+			l.Flush()
+			switch {
+			case !busy:
+				n = l.sleep(t)
+			case time.Since(polledAt) > pollIntervalMax:
+				n = l.poll(0)
+			default:
 				continue
 			}
-			if n = l.sleep(t); n == 0 {
+			if polledAt = time.Now(); n == 0 {
 				continue
 			}
 		}

@@ -443,3 +443,20 @@ func TestUnusableDescriptors(t *testing.T) {
 		t.Errorf("Add: %v; the descriptor stays open: %v", err, isOpen(fd))
 	}
 }
+
+// TestPostedWorkDoesNotStarveSockets: a session with a long pipeline always has more work.
+func TestPostedWorkDoesNotStarveSockets(t *testing.T) {
+	e, ln, _ := start(t, "tcp", "127.0.0.1:0")
+	var repeat func()
+	repeat = func() { e.post(repeat) }
+	repeat()
+	c := dial(t, ln)
+	for range 3 {
+		if _, err := c.Write([]byte("x")); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.Read(make([]byte, 1)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
