@@ -451,7 +451,7 @@ func (e *batchExecutor) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error
 			e.current.writeLimitErr = e.handlerErr
 		}
 		if e.writeCall.Denials != nil {
-			e.machine.notifyDenials(op, &e.writeCall.Caller)
+			e.machine.o.notifyDenials(op, &e.writeCall.Caller)
 		}
 		if cached != nil {
 			e.noteCachedReads(tx, op, spec, cached, start)

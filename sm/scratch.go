@@ -179,7 +179,9 @@ func (sr *ScratchRun) run(parent *Machine) (err error) {
 		RightsOfOp:       parent.o.RightsOfOp, LongDoubles: parent.o.LongDoubles,
 	}}
 	m.o.OnACLDenied = func(_ *LocalOp, denials []command.ACLDenial) {
-		sr.localSideEffects = append(sr.localSideEffects, func(op *LocalOp) { parent.notifyDenials(op, &command.Caller{Denials: denials}) })
+		sr.localSideEffects = append(sr.localSideEffects, func(op *LocalOp) {
+			parent.o.notifyDenials(op, &command.Caller{Denials: denials})
+		})
 	}
 	m.o.OnUntrackedReads = func(*LocalOp) { sr.localSideEffects = append(sr.localSideEffects, parent.o.OnUntrackedReads) }
 	x, op := &m.executor, sr.job.Op

@@ -16,10 +16,10 @@ func (m *Machine) notifyUsers(h *openStore) {
 	m.o.OnUsersChanged(list, true)
 }
 
-// notifyDenials calls Options.OnACLDenied, if a client of this node waits for the command.
-func (m *Machine) notifyDenials(op *LocalOp, by *command.Caller) {
-	if op != nil && m.o.OnACLDenied != nil {
-		m.o.OnACLDenied(op, by.Denials)
+// notifyDenials calls OnACLDenied, if a client of this node waits for the command.
+func (o *Options) notifyDenials(op *LocalOp, by *command.Caller) {
+	if op != nil && o.OnACLDenied != nil {
+		o.OnACLDenied(op, by.Denials)
 	}
 	by.Denials = nil
 }
@@ -31,7 +31,7 @@ func (e *batchExecutor) runReadFor(op *LocalOp, spec *command.Spec) resp.Value {
 	}
 	v := e.runRead(spec)
 	if e.readCall.Denials != nil {
-		e.machine.notifyDenials(op, &e.readCall.Caller)
+		e.machine.o.notifyDenials(op, &e.readCall.Caller)
 	}
 	return v
 }
