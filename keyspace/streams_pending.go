@@ -160,14 +160,17 @@ type PendingSummary struct {
 func (s *StreamReader) PendingSummary(group []byte) PendingSummary {
 	sum := PendingSummary{CountByConsumer: map[string]int{}}
 	counts := map[string]*int{} // an assignment to a map would copy the name for each run
-	var lastName, lastValue []byte
+	var lastName, lastValue, lastConsumer []byte
+	var count *int // of lastConsumer
 	s.storedRuns(group, StreamID{}, func(name, value []byte) bool {
 		if sum.Count == 0 {
 			sum.FirstID = readPendingRun(nil, runID(name), value)[0].ID
 		}
 		consumer, n := countPendingRun(value)
 		s.chargeRun(n, consumer)
-		count := counts[string(consumer)]
+		if string(consumer) != string(lastConsumer) {
+			count, lastConsumer = counts[string(consumer)], consumer
+		}
 		if count == nil {
 			count = new(int)
 			counts[string(consumer)] = count
@@ -186,11 +189,11 @@ func (s *StreamReader) PendingSummary(group []byte) PendingSummary {
 	return sum
 }
 
-// countPendingRun counts the ids of a run. Each is two numbers, and only the last byte of a number
-// is below 128.
+// countPendingRun counts the ids of a run. Each is two numbers, like the time and the deliveries
+// before them, and only the last byte of a number is below 128.
 func countPendingRun(value []byte) (consumer []byte, ids int) {
 	r := streamMetaDecoder{value}
-	consumer, _, _ = r.bytes(), r.signed(), r.number()
+	consumer = r.bytes()
 	more := 0
 	rest := r.unread
 	for ; len(rest) >= 8; rest = rest[8:] {
@@ -199,7 +202,7 @@ func countPendingRun(value []byte) (consumer []byte, ids int) {
 	for _, b := range rest {
 		more += int(b >> 7)
 	}
-	return consumer, (len(r.unread) - more) / 2
+	return consumer, (len(r.unread)-more)/2 - 1
 }
 
 // PendingEntryEditor changes the pending entries of a group. It buffers the run that it changed
