@@ -9,6 +9,7 @@ import (
 
 	redis "github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/test/cluster"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 var withBackup = flag.Bool("backup", false, "keep a continuous backup, and compare its restore with each group after each round")
@@ -64,7 +65,7 @@ func (tr *harness) compareBackup(folder string) error {
 // be restored.
 func (tr *harness) awaitBackup() (revision, hash string, err error) {
 	var goal map[string]string
-	err = tr.until(startMax, func() error {
+	err = process.Until(startMax, func() error {
 		leader, err := tr.rig.Leader()
 		if err != nil {
 			return err

@@ -416,20 +416,8 @@ func (tr *harness) settle() {
 		if tr.source != nil {
 			probe = []string{"RAFT", "INFO"} // it takes no writes, and no reads during a copy
 		}
-		if err := tr.until(startMax, func() error { _, err := n.Do(probe...); return err }); err != nil {
+		if err := process.Until(startMax, func() error { _, err := n.Do(probe...); return err }); err != nil {
 			tr.Error(err)
-		}
-	}
-}
-
-// until polls, since processes learn of each other at no particular moment.
-func (tr *harness) until(limit time.Duration, holds func() error) error {
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(limit); ; <-tick.C {
-		err := holds()
-		if err == nil || time.Now().After(end) {
-			return err
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -212,7 +213,7 @@ func valueOf(fields []string) string {
 // compare lets the copies read to the end of the feed, and compares them with the data. Keys may
 // expire in the meantime, so it retries if there are differences.
 func (f *copies) compare(tr *harness, h *history, c *client) {
-	_ = tr.until(comparedMax, func() error {
+	_ = process.Until(comparedMax, func() error {
 		f.wrong = nil
 		for _, o := range f.list {
 			if err := o.catchUp(tr, c); err != nil {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 func damageFaults() []fault {
@@ -48,12 +49,12 @@ func (l *lane) damage(n *cluster.Node) error {
 	l.Logf("          %s: %s; it has repaired itself: %v", n.Name, what, id != oldID)
 	if err == nil && id == oldID {
 		n.Kill()
-		err = errors.Join(l.until(startMax, n.Repair), n.Start(), l.rig.AwaitVoters(l.members()))
+		err = errors.Join(process.Until(startMax, n.Repair), n.Start(), l.rig.AwaitVoters(l.members()))
 	}
 	if err != nil {
 		return err
 	}
-	return l.until(startMax, func() error { _, err := n.Do("RAFT", "ALARM", "DISARM", "REPAIRED"); return err })
+	return process.Until(startMax, func() error { _, err := n.Do("RAFT", "ALARM", "DISARM", "REPAIRED"); return err })
 }
 
 // awaitVoterID returns a node's ID when all members vote.
@@ -61,7 +62,7 @@ func (l *lane) awaitVoterID(n *cluster.Node) (id string, err error) {
 	if err := l.rig.AwaitVoters(l.members()); err != nil {
 		return "", err
 	}
-	err = l.until(startMax, func() error {
+	err = process.Until(startMax, func() error {
 		info, err := n.Info()
 		id = info["node"]
 		return err

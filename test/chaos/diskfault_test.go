@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 func diskFaults() []fault {
@@ -60,7 +61,7 @@ func (l *lane) powerLossOfAll() error {
 	first := l.any()
 	first.Kill()
 	for _, n := range l.rig.Running() {
-		err := l.until(startMax, func() error {
+		err := process.Until(startMax, func() error {
 			if reply, err := n.Do("INFO", "persistence"); err != nil || !strings.Contains(reply.String(), "syncs_deferred:0") {
 				return fmt.Errorf("%s defers its syncs although %s is down: %v", n.Name, first.Name, err)
 			}

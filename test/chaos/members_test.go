@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -56,7 +57,7 @@ func (l *lane) join(n, by *cluster.Node) error {
 // remove asks others to remove a node, and waits for its process to end.
 func (l *lane) remove(n *cluster.Node, others []*cluster.Node) error {
 	asked := 0
-	err := l.until(startMax, func() error {
+	err := process.Until(startMax, func() error {
 		by := others[asked%len(others)]
 		asked++
 		if by == n {
@@ -133,7 +134,7 @@ func (l *lane) away() error {
 func (l *lane) truncateLog(n *cluster.Node) error {
 	by := l.other(n)
 	applied := l.applied(by)
-	return l.until(2*startMax, func() error {
+	return process.Until(2*startMax, func() error {
 		if err := l.fill(by); err != nil {
 			return err
 		}
@@ -164,7 +165,7 @@ func (l *lane) overtakeWrite() error {
 		}
 	}
 	insist := func(args ...string) (r wire.Reply, err error) {
-		err = l.until(startMax, func() error { r, err = n.Do(args...); return err })
+		err = process.Until(startMax, func() error { r, err = n.Do(args...); return err })
 		return r, err
 	}
 	key, items := fmt.Sprint(l.tag, "overtaken:", l.now().Milliseconds()), []int64{1, 25_000}[l.rng.IntN(2)]
@@ -238,7 +239,7 @@ func (l *lane) removeQuorumWhileIsolated() error {
 				// The other lane may break the connection. The node would go on trying, and would
 				// succeed after the cut. So the request is repeated until the node says that it has
 				// given up.
-				_ = l.until(startMax, func() error {
+				_ = process.Until(startMax, func() error {
 					r, err := n.Do("RAFT", "REMOVE", x.Addr(), "FORCE")
 					switch {
 					case err == nil:

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // A history in which every request failed violates nothing. So a run also fails for an error that
@@ -55,7 +57,7 @@ func (tr *harness) checkErrors(c *client) {
 // often enough. A busy machine, or a round that was one long outage, only makes that take longer.
 func (tr *harness) awaitProgress(histories []*history) {
 	for i, w := range tr.workloads {
-		err := tr.until(progressMax, func() error {
+		err := process.Until(progressMax, func() error {
 			if tr.Failed() || w.clientsPerNode == 0 {
 				return nil
 			}

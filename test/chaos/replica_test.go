@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // With -replica the first group is a full cache that evicts keys with a deadline. A second group
@@ -94,7 +95,7 @@ func (tr *harness) addReplicaGroup() {
 // between two copies.
 func (tr *harness) replicate(from *cluster.Node) error {
 	asked := 0
-	return tr.until(startMax, func() error {
+	return process.Until(startMax, func() error {
 		asked++
 		_, err := tr.voters()[asked%voters].Do("REPLICAOF", from.Host, strconv.Itoa(from.Port))
 		return err
@@ -166,7 +167,7 @@ func compareReplica(tr *harness, h *history, _ *client) {
 		return fmt.Sprintf("the ledger %s and %d keys with the hash %x", ledger, len(names), sha1.Sum([]byte(strings.Join(names, " ")))),
 			errors.Join(err, err2)
 	}
-	err := tr.until(startMax, func() error {
+	err := process.Until(startMax, func() error {
 		want, err := contents(source)
 		got, err2 := contents(replica.voters()[0])
 		if err = errors.Join(err, err2); err == nil && got != want {

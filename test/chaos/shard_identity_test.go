@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // These faults take a whole group away. The keys of the workloads are in the other shard then, but
@@ -28,7 +29,7 @@ func inOrder(steps ...func() error) error {
 }
 
 func (l *lane) insisting(do func() error) func() error {
-	return func() error { return l.until(startMax, do) }
+	return func() error { return process.Until(startMax, do) }
 }
 
 // withBackup takes a backup, moves the keys away, and calls lose.

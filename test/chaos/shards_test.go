@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // With -shards there are two groups. All keys of the workloads have one tag, whose slot moves to
@@ -60,7 +61,7 @@ func (tr *harness) addShard() {
 // fetch returns when this group serves a slot.
 func (tr *harness) fetch(tag, slot string) error {
 	asked := 0
-	return tr.until(startMax, func() error {
+	return process.Until(startMax, func() error {
 		asked++
 		n := tr.voters()[asked%plainVoter] // a node that forwards would answer for the other shard
 		_, err := n.Do("EXISTS", tag)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -64,7 +65,7 @@ func (c *client) nextMessage() (wire.Reply, outcome) {
 }
 
 func awaitNoSubscribers(tr *harness, _ *history, c *client) {
-	err := tr.until(time.Minute, func() error {
+	err := process.Until(time.Minute, func() error {
 		if r, result := c.do([]string{"PUBSUB", "CHANNELS", tr.key("channel") + "*"}); result != done || len(r.Elems) > 0 {
 			return fmt.Errorf("all subscribers are gone, but PUBSUB CHANNELS is %s: %s", result, r)
 		}

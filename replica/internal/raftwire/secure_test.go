@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/certs"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // member returns a node at an IP address, with a certificate signed by one authority, that trusts
@@ -46,7 +47,7 @@ func TestStrangersAreRefused(t *testing.T) {
 			a, b := openPair(t, c.from, c.to)
 			said := func() string { return fmt.Sprint(b.log, b.Refusals()) }
 			a.Send(batchOf(1))
-			await(func() bool { return strings.Contains(said(), c.says) })
+			process.Await(t, "the reason is logged", func() bool { return strings.Contains(said(), c.says) })
 			if !strings.Contains(said(), c.says) {
 				t.Errorf("it says\n%s", said())
 			}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 	"github.com/redoubt-db/redoubt/test/certs"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 const testTimeout = time.Minute
@@ -130,7 +131,7 @@ func TestOrderIsPreserved(t *testing.T) {
 			sent = append(sent, batch[0])
 			a.Send(batch)
 		}
-		await(func() bool { return len(b.messages) == len(sent) })
+		process.Await(t, "all messages have arrived", func() bool { return len(b.messages) == len(sent) })
 		for i := range sent {
 			if got := b.next(t); !bytes.Equal(payloadOf(got), payloadOf(sent[i:i+1])) {
 				t.Fatalf("message %d arrived as %d, or changed", i, got[0].Index)
@@ -150,7 +151,7 @@ func TestMessagesForOthers(t *testing.T) {
 	defer other.Close()
 	other.SetAddress(testNode, b.address())
 	other.Send(batchOf(1))
-	await(func() bool { return b.Received() == 2 && b.connections() == 0 })
+	process.Await(t, "the connection is closed", func() bool { return b.Received() == 2 && b.connections() == 0 })
 	if b.connections() != 0 || !strings.Contains(b.log.String(), errOtherNode.Error()) {
 		t.Errorf("%d connections stay open, and the log says\n%s", b.connections(), b.log)
 	}
@@ -196,9 +197,7 @@ func TestBadBytes(t *testing.T) {
 			t.Errorf("%s: answered with %d bytes, %v", c.name, n, err)
 		}
 		_ = conn.Close()
-		if await(func() bool { return strings.Contains(b.log.String(), c.log) }); !strings.Contains(b.log.String(), c.log) {
-			t.Errorf("%s: the log says\n%s", c.name, b.log)
-		}
+		process.Await(t, "the reason is logged", func() bool { return strings.Contains(b.log.String(), c.log) })
 	}
 	if len(b.messages)+len(b.snapshots) > 0 {
 		t.Error("something was delivered")
@@ -206,15 +205,6 @@ func TestBadBytes(t *testing.T) {
 	a := open(t, plain())
 	a.SetAddress(testNode, b.address())
 	deliver(t, a, b, 1)
-}
-
-// await returns when cond is true, or after a long time.
-func await(cond func() bool) {
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(testTimeout); !cond() && time.Now().Before(end); {
-		<-tick.C
-	}
 }
 
 // sendFile sends a snapshot whose file has these pieces.
@@ -266,7 +256,7 @@ func TestPeerStartsAgain(t *testing.T) {
 	deliver(t, a, b, 1)
 	b.Close()
 	p := a.peers[route{testNode, true}]
-	await(func() bool {
+	process.Await(t, "the connection is closed", func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		return !p.busy && (p.conn == nil || p.conn.clearDeadline() != nil)
@@ -284,9 +274,7 @@ func TestReconnect(t *testing.T) {
 	for range 20 {
 		b.next(t)
 	}
-	if await(func() bool { return b.connections() == 0 }); b.connections() != 0 {
-		t.Errorf("%d old connections stay open", b.connections())
-	}
+	process.Await(t, "the connection is closed", func() bool { return b.connections() == 0 })
 	moved := open(t, plain())
 	a.SetAddress(testNode, moved.address())
 	deliver(t, a, moved, 1)
@@ -335,9 +323,7 @@ func TestTooManyConnections(t *testing.T) {
 	if _, err := io.ReadAll(conn); err != nil && !strings.Contains(err.Error(), "reset") {
 		t.Errorf("the third connection: %v", err)
 	}
-	if await(func() bool { return strings.Contains(b.log.String(), errFull.Error()) }); !strings.Contains(b.log.String(), errFull.Error()) {
-		t.Errorf("the log says\n%s", b.log)
-	}
+	process.Await(t, "the reason is logged", func() bool { return strings.Contains(b.log.String(), errFull.Error()) })
 }
 
 func TestListenOn(t *testing.T) {
