@@ -26,6 +26,12 @@ type area struct{ name, files, packages string }
 
 var areas = []area{
 	{"replica", "replica/*.go replica/internal/*/*.go", "./replica/internal/... ./replica"},
+	{"members", "members/*.go members/*/*.go members/internal/*/*.go", "./members/... ./server ./cmd/redoubt ./test/cluster"},
+	{"scope", "clients/internal/absent/*.go clients/internal/peers/*.go clients/internal/reporter/*.go keyspace/subscribers/*.go",
+		"./clients ./server ./test/cluster"},
+	{"admin", "server/internal/admin/*.go", "./server ./cmd/redoubt ./test/features ./test/backup ./test/cluster"},
+	{"encodings", "keyspace/internal/bloom/*.go keyspace/internal/hll/*.go keyspace/internal/murmur/*.go keyspace/internal/number/*.go",
+		"./keyspace ./command ./test/corpus"},
 	{"commit", "commit/*.go", "./commit ./clients ./server"},
 	{"mvcc", "mvcc/*.go mvcc/internal/*/*.go", "./mvcc/... ./keyspace ./sm"},
 	{"eviction", "keyspace/evict*.go command/evict.go commit/admission*.go server/maxmemory.go", "./commit ./keyspace ./sm ./server"},
@@ -129,9 +135,15 @@ var failureLine = regexp.MustCompile(`(?m)^(--- FAIL|panic:|fatal error:|FAIL\s)
 // whose result the go command then takes from its cache.
 func (a area) test(overlay, changedPackage string) string {
 	for pattern := range strings.FieldsSeq(cmp.Or(*packages, changedPackage+" "+a.packages)) {
-		out, err := exec.Command("go", "test", "-vet=off", "-tags=invariants", "-short", "-failfast", "-timeout="+*timeout,
-			"-overlay="+overlay, pattern).CombinedOutput()
-		if err != nil {
+		cmd := exec.Command("go", "test", "-vet=off", "-tags=invariants", "-short", "-failfast", "-timeout="+*timeout, pattern)
+		if overlay != "" {
+			// Suites build the server themselves, which the cache of test results does not see.
+			cmd.Env = append(os.Environ(), "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+overlay)
+			if strings.HasPrefix(pattern, "./test/") {
+				cmd.Args = append(cmd.Args, "-count=1")
+			}
+		}
+		if out, err := cmd.CombinedOutput(); err != nil {
 			return pattern + ": " + cmp.Or(string(failureLine.Find(out)), err.Error())
 		}
 	}
