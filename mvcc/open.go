@@ -42,6 +42,11 @@ const (
 	// revision may have to check each of them.
 	levelZeroDepthMax = 16
 
+	// levelZeroTablesMax bounds the garbage that this depth does not. If chunks are deleted a few
+	// flushes after they were written, each table overlaps only its neighbours. Pebble's default
+	// would let 500 of them accumulate, of up to 2 MB each.
+	levelZeroTablesMax = 100
+
 	flushAttemptsMax = 100 // for the first flush of a new store
 )
 
@@ -115,6 +120,7 @@ func openEngineWith(o Options, cache *pebble.Cache) (*pebble.DB, error) {
 		FormatMajorVersion:          engineFormat,
 		MemTableStopWritesThreshold: memTablesMax,
 		L0CompactionThreshold:       2 * levelZeroDepthMax, // depth counts double
+		L0CompactionFileThreshold:   levelZeroTablesMax,
 		L0StopWritesThreshold:       100,
 		EventListener:               listener(o, barrier),
 		MaxOpenFiles:                o.OpenFilesMax,
