@@ -173,3 +173,32 @@ func TestScopeConfirmsOnlyCountedSubscriptions(t *testing.T) {
 		}
 	}
 }
+
+func TestScopeOfReplicaGroup(t *testing.T) {
+	t.Parallel()
+	source, r := form(t, 1, "--client-scope", "group").Nodes[0], formOneServer(t)
+	r.subscriber(source)
+	r.subscriber(r.Nodes[1])
+	r.expect(source, "OK", "SET", "k", "copied")
+	r.expect(r.Nodes[0], "OK", "REPLICAOF", source.Host, fmt.Sprint(source.Port))
+	r.untilContains(r.Nodes[2], "copied", "GET", "k")
+	r.subscriber(r.Nodes[2])
+	r.must(hasSubscribers(source, 1)())
+	r.expect(r.Nodes[0], "(integer) 2", "PUBLISH", "news", "")
+	r.expect(r.Nodes[0], "OK", "REPLICAOF", "NO", "ONE")
+	r.must(hasSubscribers(r.Nodes[0], 2)())
+}
+
+func TestScopeEndsAtTheShard(t *testing.T) {
+	r, one, two := twoShards(t)
+	r.expect(one, "OK", "CONFIG", "SET", "client-scope", "group")
+	r.untilContains(two, "group", "CONFIG", "GET", "client-scope")
+	remote, _ := r.subscriber(one)
+	r.subscriber(two)
+	r.subscriber(two)
+	r.expect(two, "(integer) 2", "EVAL", "return redis.call('PUBLISH', 'news', 'hello')", "0")
+	if message, err := remote.Read(); message.String() != `["message" "news" "hello"]` {
+		t.Errorf("the other shard's subscriber got %s, %v", message, err)
+	}
+	r.must(hasSubscribers(one, 1)())
+}
