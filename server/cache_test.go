@@ -52,6 +52,7 @@ func TestFullCacheStaysFull(t *testing.T) {
 	kinds := []string{
 		"SET OLD VALUE", "HSET hash OLD VALUE", "SET NEW VALUE XX", "EVAL return 0 VALUE", "SET NEW VALUE", "SETRANGE NEW 9000 x",
 	}
+	var total int64
 	for round := range len(kinds) + 1 { // the last round mixes all kinds
 		var writers sync.WaitGroup
 		for id, n := range nodes {
@@ -77,6 +78,12 @@ func TestFullCacheStaysFull(t *testing.T) {
 		if t.Logf("round %d: %d%% full", round, size*100/limit); size < limit*80/100 {
 			t.Errorf("round %d leaves %d of %d bytes", round, size, limit)
 		}
+		total += size
+	}
+	// Each member may evict a 64th in advance, and history may take another. Single rounds vary
+	// with the timing.
+	if percent := total * 100 / limit / int64(len(kinds)+1); percent < 93 {
+		t.Errorf("the cache is %d%% full on average", percent)
 	}
 }
 

@@ -1,16 +1,25 @@
 package server
 
 import (
+	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/slot"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/race"
+	"github.com/redoubt-db/redoubt/test/simulate"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -32,6 +41,26 @@ func httpSucceeds(t *testing.T, method string, port int, path, body string) bool
 	}
 	defer response.Body.Close()
 	return response.StatusCode == http.StatusOK
+}
+
+// Each write follows a sync, so it waits for a whole interval. The disk's own time does not count,
+// and a busy machine gets more tries.
+func TestDeferredSyncFollowsInTime(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, "--durability", "replicated")
+	c := n.dial(t)
+	process.Await(t, "syncs are deferred", func() bool { return c.Run("SET k v") == "OK" && n.replica.DefersSyncs() })
+	process.Eventually(t, func() error {
+		for range 3 {
+			before, began := n.replica.SyncTimes(), time.Now()
+			c.MustDo(t, "INCR", "n")
+			process.Await(t, "a sync", func() bool { return n.replica.SyncTimes().Count > before.Count })
+			if delay := time.Since(began) - (n.replica.SyncTimes().Sum - before.Sum); delay > 100*time.Millisecond {
+				return fmt.Errorf("the sync began after %v", delay)
+			}
+		}
+		return nil
+	})
 }
 
 func TestWaitAOFAwaitsTheDisksOfAQuorum(t *testing.T) {
@@ -66,6 +95,28 @@ func TestEtcdWritesAwaitTheDisk(t *testing.T) {
 			if ok := httpSucceeds(t, "POST", port, "/v3/"+call[0], call[1]); !ok || n.replica.SyncTimes().Count == before {
 				t.Fatalf("%s succeeded: %v, after %d syncs", call[0], ok, n.replica.SyncTimes().Count-before)
 			}
+		}
+	}
+}
+
+// A move outlasts the periodic sync, so counting syncs would prove nothing. The test looks for an
+// entry that every member syncs, together with all entries before it.
+func TestSlotMovesAwaitTheDisk(t *testing.T) {
+	t.Parallel()
+	const value = "moved-value"
+	durableMark := binary.AppendUvarint(nil, 0x64757261626c6521) // raftmsg.DurableClient, as it is stored
+	source, target := startNode(t, "--durability", "replicated"), startNode(t, "--durability", "replicated")
+	source.dial(t).Match("RAFT SHARD ADD "+target.addr, "OK", "SET k "+value, "OK",
+		fmt.Sprintf("RAFT SHARD MOVE %d %s", slot.Of([]byte("k")), target.addr), "OK")
+	for name, n := range map[string]*testNode{"source": source, "target": target} {
+		process.Await(t, "the move", func() bool { return n.shards.OwnerOf([]byte("k")) == members.FormatID(target.replica.Cluster()) })
+		segments, err := filepath.Glob(filepath.Join(n.conf.String("dir"), "raft", "*", "*", "log", "*.raftlog"))
+		if err != nil || len(segments) == 0 {
+			t.Fatalf("the %s has no log: %v", name, err)
+		}
+		log, err := os.ReadFile(segments[len(segments)-1])
+		if _, after, _ := bytes.Cut(log, []byte(value)); !bytes.Contains(after, durableMark) {
+			t.Errorf("the log of the %s has no durable entry after the value: %v", name, err)
 		}
 	}
 }
@@ -139,6 +190,57 @@ func TestWhichRequestsAreLarge(t *testing.T) {
 	}
 }
 
+// The sizes are those of the page divided by 40, except for the renamed collection.
+func TestWhichCollectionsAreNotCopied(t *testing.T) {
+	if race.Enabled {
+		t.Skip("the collections are too large for the race detector")
+	}
+	t.Parallel()
+	const (
+		push   = "for i = 1, 550 do redis.call('RPUSH', 'l', i) end"
+		rename = "redis.call('RENAME', 'l', 'm') " + push
+	)
+	for _, x := range []struct {
+		elements, bytes int
+		script          string
+		inApply         int64
+	}{
+		{2010, 1_750_000, push, 0}, {2010, 2_100_000, push, 1}, {2000, 2_100_000, push, 0},
+		{1000, 10_000, rename, 0}, {1100, 11_000, rename, 1},
+	} {
+		c := startNode(t, "--large-request-changes", "500").dial(t)
+		for range 10 {
+			c.Match("RPUSH l"+strings.Repeat(" "+strings.Repeat("x", x.bytes/x.elements), x.elements/10), `\d+`)
+		}
+		c.MustDo(t, "EVAL", x.script, "2", "l", "m")
+		process.Await(t, "the request is counted", func() bool {
+			return c.Field("stats", "large_requests_in_apply")+c.Field("stats", "large_requests_beside_log") > 0
+		})
+		if got := c.Field("stats", "large_requests_in_apply"); got != x.inApply {
+			t.Errorf("%+v: large_requests_in_apply is %d", x, got)
+		}
+	}
+}
+
+func TestBackgroundRestoreIgnoresAccessOptions(t *testing.T) {
+	t.Parallel()
+	for _, x := range []struct {
+		policy, option string
+		value          int64
+	}{{"allkeys-lru", "IDLETIME", 100_000}, {"allkeys-lfu", "FREQ", 200}} {
+		c := startNode(t, "--maxmemory-policy", x.policy, "--lfu-decay-time", "0").dial(t)
+		c.Match(`EVAL "for i = 1, 1000 do redis.call('RPUSH', 'l', i) end" 1 l`, "nil")
+		dump := c.MustDo(t, "DUMP", "l").Text
+		for changes, ignored := range map[string]bool{"20000": false, "100": true} {
+			c.Want("CONFIG SET large-request-changes "+changes, "OK")
+			c.MustDo(t, "RESTORE", "k"+changes, "0", dump, x.option, fmt.Sprint(x.value))
+			if got := c.MustDo(t, "OBJECT", x.option, "k"+changes).Int; (got < x.value/2) != ignored {
+				t.Errorf("with large-request-changes %s, OBJECT %s = %d", changes, x.option, got)
+			}
+		}
+	}
+}
+
 func (n *testNode) offloadAllValues(t *testing.T) {
 	t.Helper()
 	process.Await(t, "the values are offloaded", func() bool {
@@ -182,6 +284,55 @@ func TestLargeListReturnsToMemoryOverSeveralReads(t *testing.T) {
 	}
 }
 
+func TestLargeElementsStayOnDisk(t *testing.T) {
+	if race.Enabled {
+		t.Skip("the elements are too large for the race detector")
+	}
+	t.Parallel()
+	const size = 4 << 20
+	n := startNode(t)
+	c := n.dial(t)
+	c.MustDo(t, "RPUSH", "l", strings.Repeat("v", size), strings.Repeat("v", size-1))
+	n.offloadAllValues(t)
+	c.MustDo(t, "LRANGE", "l", "0", "-1")
+	process.Await(t, "an element returns to memory", func() bool { return c.Field("memory", "data_size_cold") < size*3/2 })
+	if got := c.Field("memory", "data_size_cold"); got < size {
+		t.Errorf("%d bytes are on disk only, want at least %d", got, size)
+	}
+}
+
+func TestAccessStatsAreSavedPeriodically(t *testing.T) {
+	if race.Enabled {
+		t.Skip("there are too many keys for the race detector")
+	}
+	t.Parallel()
+	const margin = 10 * time.Second
+	for keys, interval := range map[int]time.Duration{1000: time.Minute, 1_000_000 / 5: 7 * time.Minute / 5} {
+		set, _ := talk.Configure(t, "--maxmemory-policy", "allkeys-lru")
+		m := simulate.NewStandalone(t)
+		for batch := range keys / 1000 {
+			words := []string{"MSET"}
+			for i := range 1000 {
+				words = append(words, fmt.Sprint(batch, ":", i), "v")
+			}
+			m.Do(words...)
+		}
+		synctest.Test(t, func(t *testing.T) {
+			store := &accessStatsStore{conf: set, log: slog.Default(), clock: members.NewClock(nil), machine: m.Machine}
+			go store.keepSaved(t.Context().Done())
+			savesWithin := func(d time.Duration) bool {
+				<-time.After(d)
+				synctest.Wait()
+				return os.Remove(filepath.Join(set.String("dir"), "access-stats")) == nil
+			}
+			first, early, second := savesWithin(time.Minute), savesWithin(interval-margin), savesWithin(margin)
+			if !first || early || !second {
+				t.Errorf("%d keys are saved after a minute: %v, too early: %v, and %v later: %v", keys, first, early, interval, second)
+			}
+		})
+	}
+}
+
 func TestEvictBySize(t *testing.T) {
 	t.Parallel()
 	for bySize, want := range map[string]string{"no": "<large>", "yes": "<small>"} {
@@ -213,6 +364,25 @@ func TestWhatNeedsNoLogin(t *testing.T) {
 	} {
 		if got := httpSucceeds(t, x.method, x.port, x.path, x.body); got != x.want {
 			t.Errorf("%s succeeds without a login: %v", x.path, got)
+		}
+	}
+}
+
+func TestRenamesDoNotApplyToEtcd(t *testing.T) {
+	t.Parallel()
+	port := process.MustPort(t)
+	options := []string{"--etcd-port", fmt.Sprint(port)}
+	for _, name := range []string{"SET", "GET", "DEL", "TXN", "LEASE"} {
+		options = append(options, "--rename-command", name, "")
+	}
+	c := startNode(t, options...).dial(t)
+	c.Contains("SET k v", "unknown command")
+	for _, call := range [][2]string{
+		{"kv/put", etcdPutBody}, {"kv/range", `{"key": "aw=="}`}, {"kv/deleterange", `{"key": "aw=="}`},
+		{"kv/txn", `{"success": [{"request_put": ` + etcdPutBody + `}]}`}, {"lease/grant", `{"TTL": 1000}`},
+	} {
+		if !httpSucceeds(t, "POST", port, "/v3/"+call[0], call[1]) {
+			t.Errorf("%s fails", call[0])
 		}
 	}
 }
