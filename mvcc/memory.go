@@ -105,8 +105,10 @@ func (s *Store) MemoryUsed() MemoryStats {
 	}
 	e := s.db.Metrics()
 	memtables := int64(e.MemTable.Size + e.MemTable.ZombieSize)
-	m.ReservedBytes = memtables - min(memtables, s.MemtableBytesWritten())
-	m.PebbleBytes = memtables - m.ReservedBytes + e.BlockCache.Size
+	m.PebbleBytes = min(memtables, s.MemtableBytesWritten()) + e.BlockCache.Size
+	if isPebbleOnGoHeap {
+		m.GoHeapBytes += m.PebbleBytes
+	}
 	m.TotalBytes = m.KeyRecordBytes + m.ValueBytes + m.ElementBytes + m.HistoryBytes + m.OrderedIndexBytes + m.HashIndexBytes +
 		m.ChunkDirectoryBytes + m.UnusedBytes + m.PebbleBytes + m.SearchBytes
 	return m

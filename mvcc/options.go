@@ -114,9 +114,8 @@ type MemoryStats struct {
 	SearchBytes         int64 // search indexes: see SearchMemory
 	UnusedBytes         int64 // allocated from the system and not in use
 	PebbleBytes         int64 // Pebble's block cache, and its memtables as far as they were written to
-	ReservedBytes       int64 // the rest of the memtables: reserved addresses without memory, not in TotalBytes
 	TotalBytes          int64
 	// part of TotalBytes that lies on Go's heap: all or part of OrderedIndexBytes, HashIndexBytes,
-	// ElementBytes, HistoryBytes, ChunkDirectoryBytes and SearchBytes
+	// ElementBytes, HistoryBytes, ChunkDirectoryBytes, SearchBytes and, without cgo, PebbleBytes
 	GoHeapBytes int64
 }

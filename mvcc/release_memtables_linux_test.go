@@ -6,8 +6,6 @@ import (
 	"runtime/debug"
 	"strings"
 	"testing"
-
-	"github.com/redoubt-db/redoubt/internal/malloc"
 )
 
 // TestReleaseMemtables measures the process, since Pebble itself only knows the size of memtables,
@@ -19,7 +17,9 @@ func TestReleaseMemtables(t *testing.T) {
 		tables  = 4  // filled and flushed one by one, so that the memtable that Pebble keeps and the open one have both been written to
 		atLeast = 9 << 20
 	)
-	malloc.SetMmapThreshold()
+	if !isPebbleOnGoHeap {
+		t.Skip("C's allocator decides when freed memory returns to the system")
+	}
 	// Go clears a new memtable, and so makes it resident, if it overlaps pages that a collection
 	// has just freed. Only anonymous collects here, and it returns those pages to the system.
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
@@ -63,7 +63,6 @@ func TestReleaseMemtables(t *testing.T) {
 // anonymous returns the resident bytes of the process' own memory, without garbage.
 func anonymous(t *testing.T) int {
 	debug.FreeOSMemory()
-	malloc.Trim()
 	text, err := os.ReadFile("/proc/self/status")
 	if err != nil {
 		t.Skip("the system does not tell what is resident: " + err.Error())

@@ -24,7 +24,6 @@ import (
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/procs"
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/systemd"
 	"github.com/redoubt-db/redoubt/conf"
-	"github.com/redoubt-db/redoubt/internal/malloc"
 	"github.com/redoubt-db/redoubt/internal/memory"
 	"github.com/redoubt-db/redoubt/server"
 	"golang.org/x/sys/unix"
@@ -81,7 +80,6 @@ func run(args []string, publicPerm os.FileMode) error {
 	if os.Getenv("GOGC") == "" {
 		tuneCollector(set)
 	}
-	malloc.SetMmapThreshold()
 	if path := set.String("pidfile"); path != "" {
 		if file, err := pidfile.Write(path, os.Getpid(), 0o644&publicPerm); err != nil {
 			logger.Warn("the pidfile was not written", "err", err)

@@ -28,8 +28,7 @@ var mayImport = map[string]string{
 	"internal/health":      "internal/client resp",
 	"internal/invariants":  "",
 	"internal/lint":        "",
-	"internal/malloc":      "",
-	"internal/memory":      "internal/malloc",
+	"internal/memory":      "",
 	"internal/pool":        "",
 
 	"internal/diagnostics/histogram": "",
@@ -128,7 +127,7 @@ var mayImport = map[string]string{
 		internal/datadir internal/diagnostics internal/health internal/memory internal/pool`,
 
 	"server/internal/admin": `acl clients clients/accounts clients/argv clients/declare command commit conf fromredis
-		internal/diagnostics internal/glob internal/health internal/malloc internal/memory internal/pool
+		internal/diagnostics internal/glob internal/health internal/memory internal/pool
 		internal/slot keyspace members mvcc replica resp resp/words server/internal/diskspace
 		server/internal/sentinelport shards sm`,
 
@@ -137,7 +136,7 @@ var mayImport = map[string]string{
 	"server/internal/diskspace":    "conf internal/datadir",
 
 	"cmd/redoubt": `command internal/slot server backup etcd/snapshot fromredis/redisdir mvcc conf
-		internal/client internal/datadir internal/health internal/malloc internal/memory
+		internal/client internal/datadir internal/health internal/memory
 		backup/archive internal/objectstore/location`,
 
 	"cmd/redoubt/internal/descriptors": "",

@@ -4,8 +4,6 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
-
-	"github.com/redoubt-db/redoubt/internal/malloc"
 )
 
 // An idle server returns unused memory of the Go heap to the system. The runtime alone returns too
@@ -124,6 +122,5 @@ func (p ReleasePlan) Run(flush func() error) (err error) {
 	if p.ReturnHeapPages {
 		debug.FreeOSMemory()
 	}
-	malloc.Trim()
 	return err
 }

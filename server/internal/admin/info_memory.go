@@ -5,7 +5,6 @@ import (
 	"runtime/metrics"
 	"sync/atomic"
 
-	"github.com/redoubt-db/redoubt/internal/malloc"
 	"github.com/redoubt-db/redoubt/internal/memory"
 	"github.com/redoubt-db/redoubt/mvcc"
 )
@@ -17,9 +16,7 @@ type MemoryReport struct {
 	Data               mvcc.DataMemory
 	goHeapBytes        int64  // objects on Go's heap: live ones, and dead ones that are not collected yet
 	goRuntimeBytes     int64  // all memory that Go's runtime has from the system
-	raftLogMallocBytes int64  // memory from C's allocator that the store does not use: that of the Raft log
-	mallocFreeBytes    int64  // free memory that C's allocator keeps
-	UsedBytes          int64  // the sum of store, goHeapBytes and raftLogMallocBytes
+	UsedBytes          int64  // the sum of store and goHeapBytes
 	CountedBytes       int64  // the part of UsedBytes that maxmemory limits
 	peakBytes          int64  // the highest UsedBytes of any report so far
 	RSSBytes           int64  // resident memory, as the kernel counts it
@@ -66,8 +63,7 @@ func (nd *Node) MemoryReport() (r MemoryReport) {
 	metrics.Read(samples)
 	r.goHeapBytes = int64(samples[0].Value.Uint64())
 	r.goRuntimeBytes = int64(samples[1].Value.Uint64() - samples[2].Value.Uint64())
-	r.countNative(malloc.InUse())
-	r.UsedBytes = r.store.TotalBytes - r.store.GoHeapBytes + r.goHeapBytes + r.raftLogMallocBytes
+	r.UsedBytes = r.store.TotalBytes - r.store.GoHeapBytes + r.goHeapBytes
 	r.CountedBytes = r.Data.UsedBytes - nd.Writer.PinnedBytes(r.Data)
 	r.peakBytes = nd.peakMemory.raise(r.UsedBytes)
 	r.RSSBytes, r.executableRSSBytes = memory.Resident()
@@ -75,19 +71,9 @@ func (nd *Node) MemoryReport() (r MemoryReport) {
 	return r
 }
 
-// countNative adds the statistics of C's allocator. If c is zero, there are none, and Pebble's
-// memory lies on Go's heap.
-func (r *MemoryReport) countNative(c malloc.Stats) {
-	if c.UsedBytes == 0 {
-		r.store.GoHeapBytes += r.store.PebbleBytes
-		return
-	}
-	r.raftLogMallocBytes, r.mallocFreeBytes = max(0, c.UsedBytes-r.store.PebbleBytes-r.store.ReservedBytes), c.FreeBytes
-}
-
 // accounted returns all memory whose use is known. It may be slightly more than rss.
 func (r *MemoryReport) accounted() int64 {
-	return r.store.TotalBytes - r.store.GoHeapBytes + r.goRuntimeBytes + r.raftLogMallocBytes + r.mallocFreeBytes + r.executableRSSBytes
+	return r.store.TotalBytes - r.store.GoHeapBytes + r.goRuntimeBytes + r.executableRSSBytes
 }
 
 // dataset returns the memory of the live keys, with their elements and with the values that are in
@@ -117,7 +103,7 @@ func infoMemory(nd *Node, w *infoWriter) {
 	w.field("used_memory_search", r.store.SearchBytes)
 	w.field("used_memory_slack", r.store.UnusedBytes)
 	w.field("used_memory_engine", r.store.PebbleBytes)
-	w.field("used_memory_raft_log", r.raftLogMallocBytes)
+	w.field("used_memory_raft_log", 0) // its memory is part of Go's heap
 	w.field("used_memory_go_heap", r.goHeapBytes)
 	w.field("used_memory_go_total", r.goRuntimeBytes)
 	w.field("allocator_allocated", r.UsedBytes)

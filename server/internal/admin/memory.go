@@ -117,7 +117,7 @@ func (nd memoryHandlers) memoryStats(s *clients.Session, _ [][]byte) resp.Value 
 	number("history.bytes", r.store.HistoryBytes)
 	number("engine.bytes", r.store.PebbleBytes)
 	number("slack.bytes", r.store.UnusedBytes)
-	number("raft.log.bytes", r.raftLogMallocBytes)
+	number("raft.log.bytes", 0) // its memory is part of Go's heap
 	number("go.heap.bytes", r.goHeapBytes)
 	return resp.Map(pairs...)
 }
@@ -157,8 +157,8 @@ func (nd memoryHandlers) memoryMallocStats(_ *clients.Session, _ [][]byte) resp.
 	m := r.store
 	return resp.Verbatim(fmt.Sprintf("store: records %d, values %d, elements %d, history %d, tree %d, table %d, chunks %d, slack %d, "+
 		"engine %d, total %d (%d on Go's heap)\n"+
-		"raft log: %d\ngo: objects %d, total %d\nc: free %d\nprogram: %d\nnamed: %d\nresident: %d\n",
+		"raft log: 0\ngo: objects %d, total %d\nc: free 0\nprogram: %d\nnamed: %d\nresident: %d\n",
 		m.KeyRecordBytes, m.ValueBytes, m.ElementBytes, m.HistoryBytes, m.OrderedIndexBytes, m.HashIndexBytes, m.ChunkDirectoryBytes,
 		m.UnusedBytes, m.PebbleBytes, m.TotalBytes, m.GoHeapBytes,
-		r.raftLogMallocBytes, r.goHeapBytes, r.goRuntimeBytes, r.mallocFreeBytes, r.executableRSSBytes, r.accounted(), r.RSSBytes))
+		r.goHeapBytes, r.goRuntimeBytes, r.executableRSSBytes, r.accounted(), r.RSSBytes))
 }

@@ -1,0 +1,5 @@
+//go:build cgo
+
+package mvcc
+
+const isPebbleOnGoHeap = false
