@@ -37,7 +37,6 @@ const (
 	extraFreeGarbageDivisor = 8
 	extraFreeExcessDivisor  = 32      // or one per this many bytes above the limit, which is about the size of a small element
 	extraFreeWithoutWrites  = 2048    // versions that Evict frees at a time; writes may have to wait a millisecond for that
-	extraFreeWrittenDivisor = 2       // a write frees at most one per this many bytes written, since they may have created an element
 	extraFreeMax            = 1 << 16 // upper bound of extraVersionsToFree
 )
 
@@ -387,7 +386,8 @@ func extraVersionsToFree(garbage, excess, written int64) int {
 		return extraFreeWithoutWrites
 	}
 	wanted := max(garbage/extraFreeGarbageDivisor, excess/extraFreeExcessDivisor)
-	return int(min(wanted, written/extraFreeWrittenDivisor, extraFreeMax))
+	// Two bytes may create an element and its history, which are two versions to free.
+	return int(min(wanted, written, extraFreeMax))
 }
 
 // addVictims adds the requests that expire or evict the victims. Each request names keys of one

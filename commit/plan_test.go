@@ -141,7 +141,7 @@ func TestHowMuchHistoryIsCompacted(t *testing.T) {
 }
 
 func TestWritesFreeInProportionToTheirSize(t *testing.T) {
-	for written, want := range map[int64]int{0: extraFreeWithoutWrites, 10: 5, 1 << 30: extraFreeMax} {
+	for written, want := range map[int64]int{0: extraFreeWithoutWrites, 10: 10, 1 << 30: extraFreeMax} {
 		if got := extraVersionsToFree(1<<30, 0, written); got != want {
 			t.Errorf("a write of %d bytes frees %d versions, want %d", written, got, want)
 		}

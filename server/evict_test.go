@@ -187,7 +187,7 @@ func TestFloodOfCollections(t *testing.T) {
 		if err := f.client(n.addr, round, depth, depth, fields); err != nil {
 			t.Fatal(err)
 		}
-		if top = max(top, watch.countedMemory()); top > limit*3/2 {
+		if top = max(top, watch.countedMemory()); top > limit*4/3 {
 			t.Fatalf("%d bytes after round %d, where maxmemory is %d", top, round, limit)
 		}
 	}
