@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -92,31 +93,49 @@ func TestScriptsAndTransactionsWaitOnlyForTheirKeys(t *testing.T) {
 	}
 	for _, write := range [][]string{{"EVAL", setScript, "1", "a", "new"}, {"EVAL", undeclaredScript, "1", "unused", "a", "new"}} {
 		r, reader, commit := withUncommittedWrite(t, write...)
-		start := func(key string) (expect func(want string)) {
-			var conns []*talk.Client
-			for i, form := range forms(key) {
-				conns = append(conns, talk.Dial(t, reader.Addr()))
+		// start sends all forms, and returns a channel for the last reply of each.
+		start := func(key string) (replies []chan string) {
+			for _, form := range forms(key) {
+				conn, last := talk.Dial(t, reader.Addr()), make(chan string, 1)
 				for _, args := range form {
-					conns[i].Send(args...)
+					conn.Send(args...)
 				}
+				go func() {
+					reply, err := conn.Read()
+					for i := 1; i < len(form) && err == nil; i++ {
+						reply, err = conn.Read()
+					}
+					if err != nil {
+						last <- err.Error()
+						return
+					}
+					last <- talk.Plain(reply)
+				}()
+				replies = append(replies, last)
 			}
-			r.expect(reader, "PONG", "PING") // by now, a wrong reply has most likely been sent
-			return func(want string) {
-				for i, form := range forms(key) {
-					for range len(form) - 1 {
-						conns[i].Next()
-					}
-					if reply, err := conns[i].Read(); err != nil || talk.Plain(reply) != want {
-						t.Errorf("during %q, %q = %v, %v; want %s", write, form, reply, err, want)
-					}
+			return replies
+		}
+		expect := func(key string, replies []chan string, allowed ...string) {
+			for i, form := range forms(key) {
+				if got := <-replies[i]; !slices.Contains(allowed, got) {
+					t.Errorf("during %q, %q = %s, want one of %q", write, form, got, allowed)
 				}
 			}
 		}
-		expectWritten := start("a")
+		waiting := start("a")
 		if write[1] == setScript {
-			start("b")("other")
+			expect("b", start("b"), "other")
+		}
+		r.expect(reader, "PONG", "PING") // by now, a wrong reply has most likely been sent
+		for i, form := range forms("a") {
+			select {
+			case got := <-waiting[i]:
+				t.Fatalf("%q = %s before %q was applied", form, got, write)
+			case <-time.After(10 * time.Millisecond):
+			}
 		}
 		commit()
-		expectWritten("new")
+		// A read that has waited for long asks the leader, which may answer before it commits.
+		expect("a", waiting, "new", "old")
 	}
 }
