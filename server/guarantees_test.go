@@ -80,6 +80,22 @@ func TestWaitAOFAwaitsTheDisksOfAQuorum(t *testing.T) {
 	}
 }
 
+func TestSingleVoterWithLearnerSyncsEveryWrite(t *testing.T) {
+	t.Parallel()
+	voter, learner := newGroupNode(t), newGroupNode(t)
+	voter.open(t, "--durability", "replicated")
+	defer voter.Close()
+	learner.open(t, "--durability", "replicated", "--join", voter.addr(), "--join-as", "learner")
+	defer learner.Close()
+	c := talk.Dial(t, voter.addr())
+	for range 50 {
+		before := voter.replica.SyncTimes().Count
+		if c.MustDo(t, "INCR", "n"); voter.replica.SyncTimes().Count == before {
+			t.Fatal("a write was acknowledged without a sync")
+		}
+	}
+}
+
 func TestEtcdWritesAwaitTheDisk(t *testing.T) {
 	t.Parallel()
 	port := process.MustPort(t)

@@ -14,6 +14,12 @@ import (
 
 func TestCorruptMemberIsRepaired(t *testing.T) {
 	t.Parallel()
+	t.Run("follower", func(t *testing.T) { testCorruptMember(t, false) })
+	t.Run("leader", func(t *testing.T) { testCorruptMember(t, true) })
+}
+
+func testCorruptMember(t *testing.T, isLeader bool) {
+	t.Parallel()
 	nodes := openThree(t, "--content-check-period", "500")
 	bad, oldID := nodes[2], nodes[2].replica.ID()
 	var restarts atomic.Int32
@@ -33,12 +39,16 @@ func TestCorruptMemberIsRepaired(t *testing.T) {
 	if err := reopen(); err != nil {
 		t.Fatal(err)
 	}
+	process.Await(t, "the member has its role", func() bool {
+		return !isLeader || bad.do(t, "RAFT TRANSFER "+bad.addr()).Err() == nil
+	})
 	bad.do(t, "SET k right")
 	inMemory(func(s *mvcc.Store, ks mvcc.KeyspaceID) []byte {
 		it, _ := s.View().Lookup(ks, []byte("k"))
 		return it.Value
 	})(t, bad)
 	process.Await(t, "the member asks for a restart", func() bool { return restarts.Load() == 1 })
+	process.Await(t, "another member leads", func() bool { return !bad.replica.Leader().IsSelf })
 	if err := reopen(); err == nil || restarts.Load() != 2 {
 		t.Fatalf("Open = %v, with %d restarts; want the files set aside", err, restarts.Load())
 	}

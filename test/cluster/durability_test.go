@@ -140,6 +140,7 @@ func TestAllMembersLoseTheirTails(t *testing.T) {
 	}
 	r.must(r.Nodes[0].Launch()) // alone, it cannot know that the others have lost writes too
 	r.untilStatus(r.Nodes[0], "ALARM RECOVERING", "may have lost its last writes")
+	r.untilContains(r.Nodes[0], "recovering_from_power_loss:1", "INFO", "persistence")
 	r.must(errors.Join(r.Nodes[1].Launch(), r.Nodes[2].Launch()))
 	for _, n := range r.Nodes {
 		r.untilContains(n, "stopped_by_power_loss:1", "INFO", "persistence")

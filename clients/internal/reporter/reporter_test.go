@@ -126,6 +126,20 @@ func TestChangesAreReported(t *testing.T) {
 	})
 }
 
+func TestMemberWithoutSubscribersStaysSilentWhenTheScopeReturns(t *testing.T) {
+	withMember(t, func(m *member) {
+		m.subscribe("a")
+		m.confirm(nil)
+		m.table.InUse.Store(false)
+		m.Tick()
+		m.want("begin 1, end 0")
+		clear(m.counts)
+		m.table.InUse.Store(true)
+		m.Tick()
+		m.want("")
+	})
+}
+
 func TestReportsAreBounded(t *testing.T) {
 	for _, c := range []struct {
 		topics, nameBytes int

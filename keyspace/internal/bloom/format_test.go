@@ -1,6 +1,11 @@
 package bloom
 
-import "testing"
+import (
+	"bytes"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/internal/jsondoc"
+)
 
 // FuzzBloomHeader checks that a filter with any accepted header can be used and dumped.
 func FuzzBloomHeader(f *testing.F) {
@@ -27,4 +32,19 @@ func FuzzBloomHeader(f *testing.F) {
 			t.Fatalf("the header changed: %v", err)
 		}
 	})
+}
+
+func TestRestoreIsTheInverseOfDump(t *testing.T) {
+	info := Info{Options: Hash64, Expansion: 2}
+	stored := info.AppendHeader(nil)
+	for i := range 3 {
+		info.Grow(100<<i, 0.01, 1<<20)
+		stored = append(info.Layers[i].AppendHeader(stored), bytes.Repeat([]byte{1 << i}, int(info.Layers[i].Bytes))...)
+		if again, err := Restore(&jsondoc.Work{}, Dump(stored), len(stored)); err != nil || !bytes.Equal(again, stored) {
+			t.Errorf("a filter of %d layers has changed: %v", i+1, err)
+		}
+		if _, err := Restore(&jsondoc.Work{}, Dump(stored), len(stored)-1); err != ErrInvalid {
+			t.Errorf("a filter of %d layers above the limit: %v", i+1, err)
+		}
+	}
 }

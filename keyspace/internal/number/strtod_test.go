@@ -75,3 +75,11 @@ func TestNumbersAtTheEnds(t *testing.T) {
 		}
 	}
 }
+
+func TestOrdinaryNumbersAvoidBigRat(t *testing.T) {
+	for _, text := range []string{"300", "1.5", "1e289", "0x1p300"} {
+		if n := testing.AllocsPerRun(10, func() { parseNumber(text) }); n > 0 {
+			t.Errorf("%s takes %v allocations", text, n)
+		}
+	}
+}
