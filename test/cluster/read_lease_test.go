@@ -136,6 +136,7 @@ func TestScriptsAndTransactionsWaitOnlyForTheirKeys(t *testing.T) {
 		}
 		commit()
 		// A read that has waited for long asks the leader, which may answer before it commits.
-		expect("a", waiting, "new", "old")
+		// If that read is WATCH, EXEC fails.
+		expect("a", waiting, "new", "old", "")
 	}
 }
