@@ -17,3 +17,13 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
+
+func TestInvalidReportsAreRefused(t *testing.T) {
+	for _, r := range []Report{
+		{Op: Begin - 1}, {Op: End + 1}, {Op: End, Counts: []Count{{}}}, {Op: Update, Counts: []Count{{Topic: Topic{Kind: Kinds}}}},
+	} {
+		if _, err := Decode(r.Encode()); err == nil {
+			t.Errorf("%+v is accepted", r)
+		}
+	}
+}

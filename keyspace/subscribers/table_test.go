@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -84,5 +85,26 @@ func TestTableAgreesWithModelAcrossRestarts(t *testing.T) {
 		}
 		check(store.Flush())
 		check(store.Close())
+	}
+}
+
+func TestMapIsCopiedWhenAnEighthRemains(t *testing.T) {
+	for peak, want := range map[int][]int{shrinkLenMin - 1: nil, 8 * shrinkLenMin: {shrinkLenMin}, shrinkLenMin: {shrinkLenMin / 8}} {
+		table, begin := Table{members: map[uint64]*memberCounts{}}, Report{Op: Begin}
+		for i := range peak + 1 { // the peak is recorded after the first deletion
+			begin.Counts = append(begin.Counts, Count{Topic{Channel, fmt.Sprint(i)}, 1})
+		}
+		table.update(begin)
+		var copiedLens []int
+		for _, c := range begin.Counts {
+			before := reflect.ValueOf(table.members[0].counts[Channel])
+			table.update(Report{Op: Update, Counts: []Count{{Topic: c.Topic}}})
+			if after := reflect.ValueOf(table.members[0].counts[Channel]); after.Pointer() != before.Pointer() {
+				copiedLens = append(copiedLens, after.Len())
+			}
+		}
+		if !slices.Equal(copiedLens, want) {
+			t.Errorf("a map of %d names is copied at the lengths %v, want %v", peak, copiedLens, want)
+		}
 	}
 }

@@ -25,7 +25,8 @@ func TestAnswers(t *testing.T) {
 		{"two, of which one has to learn", []string{s1, s2}, 0, []string{
 			"9.9.9.1,26379,aaaa,6,m,10.0.0.1,1,6", "9.9.9.2,26379,bbbb,6,m,10.0.0.1,1,6",
 		}},
-		{"long ago", []string{s1}, time.Minute, nil},
+		{"just in time", []string{s1}, helloAgeMax, []string{"9.9.9.1,26379,0000,4,m,10.0.0.1,1,4"}},
+		{"too long ago", []string{s1}, helloAgeMax + 1, nil},
 		{"no such message", []string{"a,b", "9.9.9.1,26379,aaaa,x,m,10.0.0.2,2,1"}, 0, nil},
 	} {
 		var s Sentinels

@@ -29,6 +29,13 @@ func TestGuardsMoveUnlessTouched(t *testing.T) {
 					c.isTouched = c.isTouched || kind == mvcc.ChangeBind || c.guards[0].Key[0] == name[0]
 				}
 			}
+		case r.IntN(50) == 0:
+			keys.TouchAll()
+			rev++ // a snapshot has later revisions
+			keys.Changed([]mvcc.Change{{Kind: mvcc.ChangeDelete, Rev: mvcc.Revision{Main: rev}}})
+			for i := range clients {
+				clients[i].isTouched = true
+			}
 		case c.Watcher == nil:
 			c.Watcher, c.isTouched = keys.NewWatcher(), false
 			c.guards = []keyspace.WatchGuard{{Key: name, ViewRevision: rev}, {Key: name, ViewRevision: rev, ModRev: mvcc.Revision{Main: 1}}}

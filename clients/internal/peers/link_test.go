@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -33,5 +34,23 @@ func TestLinkThatFallsBehindEnds(t *testing.T) {
 		if lost != (sent >= queuedBytesMax) || lost != (l.ctx.Err() != nil) {
 			t.Fatalf("after %d bytes: lost is %v, and the link's error %v", sent, lost, l.ctx.Err())
 		}
+	}
+}
+
+func TestAllKeysDifferFromNoKeys(t *testing.T) {
+	want := []Invalidation{{1, []string{"a", "b"}}, {2, nil}, {3, []string{}}}
+	if got, ok := ParseInvalidations(bytes.Fields([]byte("1 2 a b 2 -1 3 0"))); !ok || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %#v, %v, want %#v", got, ok, want)
+	}
+}
+
+func TestRequestsAreBounded(t *testing.T) {
+	l := &link{ctx: t.Context()}
+	for range requestArgsMax + 1 {
+		(&Receiver{1, l}).Send(nil, nil) // two arguments
+	}
+	got, want := []int{len(l.dequeue()), len(l.dequeue()), len(l.dequeue())}, []int{requestArgsMax / 2, requestArgsMax / 2, 1}
+	if !slices.Equal(got, want) || l.queuedBytes != 0 {
+		t.Errorf("the requests have %v messages, want %v; %d bytes remain", got, want, l.queuedBytes)
 	}
 }

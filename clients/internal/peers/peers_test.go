@@ -143,3 +143,20 @@ func TestLinkLastsWhileItHasReceivers(t *testing.T) {
 		}
 	})
 }
+
+func TestRedirectRetriesOnlyAFailedLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var f fakeMember
+		c := f.newClient(t.Context())
+		if c.Redirect(ID(fakeNodeID, 1)) == nil || c.Redirect(ID(fakeNodeID, 2)) != nil {
+			t.Fatal("Redirect does not find exactly the client that exists")
+		}
+		f.wantConns(t, 1, 1)
+		f.isSilent.Store(true)
+		time.AfterFunc(LinkSilenceMax/2, func() { f.isSilent.Store(false) })
+		if c.Redirect(ID(fakeNodeID, 1)) == nil {
+			t.Error("Redirect fails with the link that it has found")
+		}
+		f.wantConns(t, 2, 1)
+	})
+}

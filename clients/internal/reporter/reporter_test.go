@@ -27,6 +27,7 @@ type member struct {
 	proposals []string // since the last call of want
 	failure   error
 	isSilent  bool
+	inFlight  func(apply func()) // if set, it is called for the next report
 }
 
 func withMember(t *testing.T, test func(*member)) {
@@ -45,7 +46,7 @@ func withMember(t *testing.T, test func(*member)) {
 			Table:    func() *subscribers.Table { return m.table },
 			Topics:   func() []subscribers.Topic { return slices.Collect(maps.Keys(m.counts)) },
 			Count:    func(topic subscribers.Topic) uint32 { return m.counts[topic] },
-			Propose:  func(r subscribers.Report, done func(error)) { done(m.apply(r)) },
+			Propose:  m.propose,
 			IsSilent: func(uint64) bool { return m.isSilent },
 		})
 		go m.Run(t.Context())
@@ -55,6 +56,18 @@ func withMember(t *testing.T, test func(*member)) {
 	if err := errors.Join(m.batch.Commit(1), store.Close()); err != nil {
 		t.Fatal(err)
 	}
+}
+
+func (m *member) propose(r subscribers.Report, done func(error)) {
+	if !slices.IsSortedFunc(r.Counts, func(a, b subscribers.Count) int { return a.Compare(b.Topic) }) {
+		m.t.Error("the order of a map has reached the log")
+	}
+	if inFlight := m.inFlight; inFlight != nil {
+		m.inFlight = nil
+		inFlight(func() { done(m.apply(r)) })
+		return
+	}
+	done(m.apply(r))
 }
 
 func (m *member) apply(r subscribers.Report) error {
@@ -171,5 +184,32 @@ func TestMemberIsRemovedAfterTwoSilentTicks(t *testing.T) {
 		m.want("") // its report shows that it runs
 		m.Tick()
 		m.want("end 0")
+	})
+}
+
+func TestEpochEndsWhileAReportIsInFlight(t *testing.T) {
+	withMember(t, func(m *member) {
+		m.subscribe("a")
+		m.confirm(nil)
+		m.want("begin 1")
+		removeFirst := func(apply func()) {
+			m.end(self, m.table.Epochs()[self]) // as the leader would
+			apply()
+		}
+		m.inFlight = removeFirst
+		m.subscribe("b")
+		m.want("end 0, begin 2")
+
+		m.inFlight = removeFirst
+		clear(m.counts)
+		m.Changed(subscribers.Topic{Name: "a"})
+		m.want("end 0")
+
+		m.subscribe("a")
+		m.confirm(nil)
+		m.want("begin 1")
+		m.inFlight = func(apply func()) { apply(); m.Stop() }
+		m.subscribe("b")
+		m.want("update 1, end 0")
 	})
 }

@@ -2,7 +2,10 @@ package hll
 
 import (
 	"bytes"
+	"hash/crc32"
+	"math"
 	"math/rand/v2"
+	"strconv"
 	"testing"
 )
 
@@ -111,5 +114,86 @@ func TestHLLWordsMatchSingleRegisters(t *testing.T) {
 		if h.register(i) != a[i] || union[i] != max(a[i], b[i]) {
 			t.Fatalf("register %d: %d is stored as %d, and its union with %d is %d", i, a[i], h.register(i), b[i], union[i])
 		}
+	}
+}
+
+// The expected values are those of Redis 7.0.15, by GET and PFCOUNT.
+func TestBytesAndCountsAreThoseOfRedis(t *testing.T) {
+	type state struct {
+		elements, bytes int
+		registersCRC    uint32
+		count           int64
+	}
+	h, n := Empty(), 0
+	for _, want := range []state{
+		{1, 21, 0x5f6d1b7e, 1}, {10, 47, 0xf1cede0a, 10}, {1000, 1899, 0xa0939f6d, 996}, {1600, 2892, 0x757cc5e5, 1601},
+		{2000, 12304, 0x52c4d52c, 2003}, {100000, 12304, 0x83db5dc1, 100503},
+	} {
+		for ; n < want.elements; n++ {
+			i, rank := Rank(bytes.Repeat([]byte(strconv.Itoa(n)), 1+n%5))
+			h, _, _ = h.Raise(i, rank, SparseBytesMaxDefault)
+		}
+		_, err := Parse(h)
+		count, _ := h.Count()
+		if got := (state{n, len(h), crc32.ChecksumIEEE(h[headerBytes:]), count}); got != want || err != nil {
+			t.Errorf("got %+v, %v, want %+v", got, err, want)
+		}
+	}
+	for pair, want := range map[[2]byte]int64{
+		{0, 0}: 0, {1, 1}: 23637, {47, 51}: 3206443172373383680, {51, 51}: math.MinInt64, {63, 63}: math.MinInt64,
+	} {
+		if got := (*Union)(bytes.Repeat(pair[:], registerCount/2)).Count(); got != want {
+			t.Errorf("registers that alternate between %v count %d, want %d", pair, got, want)
+		}
+	}
+}
+
+func TestLimitsOfTheSparseForm(t *testing.T) {
+	for _, c := range []struct {
+		before         []byte // the first registers
+		register       int
+		value          byte
+		sparseBytesMax int64
+		want           string // "" is the dense form
+	}{
+		{nil, 0, 32, 3000, "v:32,1 Z:16383"},
+		{nil, 0, 33, 3000, ""},
+		{nil, 64, 1, 20, "z:64 v:1,1 Z:16319"},
+		{nil, 65, 1, 20, ""},
+		{[]byte{1}, 0, 2, 0, "v:2,1 Z:16383"}, // only growth counts
+		{[]byte{2, 1, 2, 2}, 1, 2, 3000, "v:2,4 Z:16380"},
+		{[]byte{2, 2, 2, 2}, 4, 2, 3000, "v:2,4 v:2,1 Z:16379"},
+	} {
+		h := Empty()
+		for i, value := range c.before {
+			h, _, _ = h.Raise(i, value, SparseBytesMaxDefault)
+		}
+		h, _, err := h.Raise(c.register, c.value, c.sparseBytesMax)
+		if err != nil || h.Sparse() != (c.want != "") || h.Sparse() && h.Decode() != c.want {
+			t.Errorf("%+v: got %.40s, %v", c, h.Decode(), err)
+		}
+	}
+}
+
+func TestTruncatedValuesAreRefused(t *testing.T) {
+	whole, _, _ := Empty().Raise(100, 1, SparseBytesMaxDefault)
+	for n := range len(whole) {
+		h, err := Parse(whole[:n:n])
+		want := ErrNotHLL
+		if err == nil {
+			_, _, err = h.Raise(registerCount-1, 1, SparseBytesMaxDefault)
+		}
+		if n >= headerBytes {
+			want = ErrCorrupted
+		}
+		if err != want {
+			t.Errorf("the first %d bytes: %v, want %v", n, err, want)
+		}
+	}
+}
+
+func TestSelfTestPasses(t *testing.T) {
+	if err := SelfTest(rand.New(rand.NewPCG(1, 1)).Uint64); err != nil {
+		t.Error(err)
 	}
 }

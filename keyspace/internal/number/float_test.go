@@ -3,6 +3,8 @@ package number
 import (
 	"bytes"
 	"errors"
+	"math/big"
+	"strings"
 	"testing"
 )
 
@@ -27,6 +29,14 @@ func TestFloatSum(t *testing.T) {
 		{"1", "1e4933", "", ErrNotFloat},
 		{"1", "1e-4951", "", ErrNotFloat},
 		{"1", "1e-4950", "1", nil},
+		{"1", "0x1p16384", "", ErrNotFloat},
+		{"1", "0x1p-16446", "", ErrNotFloat},
+		{"1", "0x1.1p-16446", "1", nil},
+		{"0x1p16382", "0x1p16382", new(big.Int).Lsh(big.NewInt(1), 16383).String(), nil},
+		{"0", "6e-18", "0.00000000000000001", nil},
+		{"0", "4e-18", "0", nil},
+		{"1", strings.Repeat("0", 5119), "1", nil},
+		{"1", strings.Repeat("0", 5120), "", ErrNotFloat},
 		{"1", "1 ", "", ErrNotFloat},
 		{"", "1", "", ErrNotFloat},
 	} {
