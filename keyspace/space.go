@@ -27,6 +27,15 @@ var (
 // databasesDefault is the number of databases unless the group's directive sets another.
 const databasesDefault = 16
 
+// Counters say what this process has removed, for INFO. They are not replicated.
+type Counters struct {
+	ExpiredKeyCount    uint64 // keys deleted at their deadlines
+	ExpiredFieldCount  uint64 // likewise, fields of hashes
+	EvictedScriptCount uint64 // scripts of EVAL that newer ones have displaced
+	DeletedCollections uint64 // compaction frees their elements later
+	EvictedKeyCount    uint64 // keys evicted for maxmemory
+}
+
 // Space combines the store with the state derived from it, such as deadlines, leases, directives
 // and scripts. The applier owns it. Readers use a View under the store's read lock.
 type Space struct {
@@ -34,11 +43,7 @@ type Space struct {
 	Leases        *lease.Table // shared leases, and the attached keys by keyspace
 	DatabaseCount uint32       // number of databases, the same on every replica; changes only under the store's lock
 
-	ExpiredKeyCount    uint64 // keys deleted at their deadlines since Open, for INFO; under the store's lock
-	ExpiredFieldCount  uint64 // likewise, fields of hashes
-	EvictedScriptCount uint64 // scripts of EVAL that newer ones have displaced since Open
-	DeletedCollections uint64 // collections deleted since Open; compaction frees their elements later
-	EvictedKeyCount    uint64 // keys evicted for maxmemory since Open
+	Counters // under the store's lock
 
 	Subscribers *subscribers.Table // of all members; it has its own lock
 

@@ -60,6 +60,7 @@ func (m *Machine) Recover(r io.Reader, stop <-chan struct{}) error {
 	m.snapshotLoadMu.Lock()
 	defer m.snapshotLoadMu.Unlock()
 	m.detach()
+	counters := old.space.Counters // copied, so that the old state can be collected while the new one loads
 	old.replacedBySnapshot = true
 	if err := old.release(); err != nil {
 		return fmt.Errorf("close the store that a snapshot replaced: %w", err)
@@ -68,6 +69,7 @@ func (m *Machine) Recover(r io.Reader, stop <-chan struct{}) error {
 	if err != nil {
 		return fmt.Errorf("open the store of a snapshot: %w", err)
 	}
+	h.space.Counters = counters
 	m.install(h)
 	return nil
 }

@@ -82,8 +82,8 @@ func (nd *Node) droppedCollections() uint64 {
 	return nd.Machine.Space().DeletedCollections
 }
 
-// sinceReset returns how much a counter of the state has grown since CONFIG RESETSTAT. Loading a
-// snapshot resets such a counter.
+// sinceReset returns how much a counter of the state has grown since CONFIG RESETSTAT. Such a
+// counter is 0 while a snapshot loads.
 func sinceReset(now uint64, before *atomic.Uint64) uint64 { return now - min(now, before.Load()) }
 
 // DiskUsed returns the size of the store's files.
