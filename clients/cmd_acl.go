@@ -156,7 +156,7 @@ func aclSetUser(s *Session, args [][]byte) resp.Value {
 	for i, arg := range args[3:] {
 		words[i] = string(arg)
 	}
-	return s.ChangeUsers(func(now accounts.AppliedUsers) ([]keyspace.User, error) {
+	return changeUsers(s, func(now accounts.AppliedUsers) ([]keyspace.User, error) {
 		u := now.User(name)
 		if u == nil {
 			u = now.Rules.NewUser(name)
@@ -179,7 +179,7 @@ func aclDelUser(s *Session, args [][]byte) resp.Value {
 		}
 	}
 	var removed int64
-	return s.ChangeUsers(func(now accounts.AppliedUsers) (changes []keyspace.User, _ error) {
+	return changeUsers(s, func(now accounts.AppliedUsers) (changes []keyspace.User, _ error) {
 		found := map[string]bool{}
 		for _, name := range names {
 			if now.User(name) != nil && !found[name] {
@@ -274,7 +274,7 @@ func aclLoad(s *Session, _ [][]byte) resp.Value {
 		return errNoACLFile
 	}
 	change, loaded := s.svc.users.LoadFile()
-	return s.ChangeUsers(change, func() resp.Value {
+	return changeUsers(s, change, func() resp.Value {
 		loaded()
 		return resp.OK()
 	})
@@ -286,7 +286,7 @@ func aclSave(s *Session, _ [][]byte) resp.Value {
 		return errNoACLFile
 	}
 	list := s.svc.users.All()
-	return s.ChangeUsers(func(now accounts.AppliedUsers) ([]keyspace.User, error) { return now.Saved(list), nil }, func() resp.Value {
+	return changeUsers(s, func(now accounts.AppliedUsers) ([]keyspace.User, error) { return now.Saved(list), nil }, func() resp.Value {
 		if err := s.svc.users.SaveFile(list); err != nil {
 			s.svc.log.Warn("The users were not saved", "err", err)
 			return resp.Error("ERR There was an error trying to save the ACLs. Please check the server logs for more information")

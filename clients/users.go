@@ -75,14 +75,19 @@ func (svc *Service) syncLoops() {
 	}
 }
 
+// changeUsers is ChangeUsers for a command that changes nothing else.
+func changeUsers(s *Session, build func(now accounts.AppliedUsers) ([]keyspace.User, error), then func() resp.Value) resp.Value {
+	return s.ChangeUsers(func() error { return s.svc.users.Change(build) }, then)
+}
+
 // ChangeUsers runs a command that changes users, off the loop. The function then is called after a
 // successful change, and returns the reply. If the change removes the session's own user, the
 // session is closed after the reply.
-func (s *Session) ChangeUsers(change func(now accounts.AppliedUsers) ([]keyspace.User, error), then func() resp.Value) resp.Value {
+func (s *Session) ChangeUsers(change func() error, then func() resp.Value) resp.Value {
 	s.suspend()
 	s.changingUsers = true
 	s.svc.pool.Run(func() {
-		err := s.svc.users.Change(change)
+		err := change()
 		s.loop.post(func() {
 			s.loop.enter()
 			defer s.loop.leave()

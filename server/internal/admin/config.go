@@ -98,7 +98,8 @@ func (nd configHandlers) configRewrite(s *clients.Session, _ [][]byte) resp.Valu
 	}
 	list := nd.Users.All()
 	markSaved := func(now accounts.AppliedUsers) ([]keyspace.User, error) { return now.Saved(list), nil }
-	return s.ChangeUsers(markSaved, func() resp.Value { return nd.rewriteReply(nd.Users.RewriteConf(list)) })
+	return s.ChangeUsers(func() error { return nd.Users.Change(markSaved) },
+		func() resp.Value { return nd.rewriteReply(nd.Users.RewriteConf(list)) })
 }
 
 // syncDirectives adopts what other members have set since the last round of housekeeping.
@@ -143,20 +144,27 @@ func sharedPairs(set *conf.Set, pairs [][2]string) (shared [][2]string) {
 func (nd configHandlers) setShared(s *clients.Session, shared, pairs [][2]string) resp.Value {
 	finish := s.Suspend()
 	nd.submitDirectives(nd.Group.Settings.EncodeChange(shared), func(reply []byte, _ bool) {
-		errReply, failed := strings.CutPrefix(strings.TrimSpace(string(reply)), "-")
-		finish(func() resp.Value {
-			if failed {
-				return resp.Error(errReply)
-			}
-			return nd.setLocalAfterCommit(s, pairs)
-		})
+		errReply := errorIn(reply)
+		finish(func() resp.Value { return nd.setLocalAfterCommit(s, errReply, pairs) })
 	})
 	return resp.None
 }
 
-// setLocalAfterCommit sets pairs on this node after their replicated part was committed. They were
-// checked before, so this fails only if a TLS file or a process limit has changed since.
-func (nd configHandlers) setLocalAfterCommit(s *clients.Session, pairs [][2]string) resp.Value {
+// errorIn returns an encoded reply if it is an error, and otherwise None.
+func errorIn(reply []byte) resp.Value {
+	if text, failed := strings.CutPrefix(strings.TrimSpace(string(reply)), "-"); failed {
+		return resp.Error(text)
+	}
+	return resp.None
+}
+
+// setLocalAfterCommit sets pairs on this node, unless their replicated part has failed with
+// errReply. They were checked before, so this fails only if a TLS file or a process limit has
+// changed since.
+func (nd configHandlers) setLocalAfterCommit(s *clients.Session, errReply resp.Value, pairs [][2]string) resp.Value {
+	if !errReply.IsNone() {
+		return errReply
+	}
 	if err := nd.Conf.ChangeAs(s.Peer().IsLocal, pairs, nd.ReviewConf); err != nil {
 		return resp.Error("ERR the directives of the whole cluster are set, but not those of this node: " + err.Error())
 	}
@@ -164,14 +172,25 @@ func (nd configHandlers) setLocalAfterCommit(s *clients.Session, pairs [][2]stri
 }
 
 // setPassword is CONFIG SET with requirepass. All members must agree on the password, so it enters
-// the log before this node changes its configuration.
+// the log before this node changes its configuration. The other replicated directives come first:
+// if they fail, the client can retry with its old password.
 func (nd configHandlers) setPassword(s *clients.Session, password string, shared, pairs [][2]string) resp.Value {
-	return s.ChangeUsers(func(now accounts.AppliedUsers) ([]keyspace.User, error) { return now.WithPassword(password) }, func() resp.Value {
+	errReply := resp.None
+	return s.ChangeUsers(func() error {
 		if len(shared) > 0 {
-			nd.submitDirectives(nd.Group.Settings.EncodeChange(shared), func([]byte, bool) {})
+			outcome := make(chan resp.Value, 1)
+			nd.submitDirectives(nd.Group.Settings.EncodeChange(shared), func(reply []byte, _ bool) { outcome <- errorIn(reply) })
+			select {
+			case errReply = <-outcome:
+			case <-nd.Group.Context().Done(): // a node that stops calls no other shard
+				return commit.ErrUndecided
+			}
+			if !errReply.IsNone() {
+				return nil
+			}
 		}
-		return nd.setLocalAfterCommit(s, pairs)
-	})
+		return nd.Users.Change(func(now accounts.AppliedUsers) ([]keyspace.User, error) { return now.WithPassword(password) })
+	}, func() resp.Value { return nd.setLocalAfterCommit(s, errReply, pairs) })
 }
 
 // passwordOf returns the new value of requirepass, if that is among the directives to be set.
