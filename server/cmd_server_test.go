@@ -151,9 +151,9 @@ func TestDigestOfElements(t *testing.T) {
 	seen := map[string]string{}
 	for _, lines := range []string{
 		"SADD k a b", "SADD k 1 2 3", "RPUSH k a b", "RPUSH k b a", "HSET k a b", "HSET k a c", "HSET k b a", "ZADD k 1 a", "ZADD k 2 a",
-		"ZADD k 1 b",
+		"ZADD k 1 b", "HSET k ab c", "HSET k a bc", "HSET k 0 a 1 b", "SET k a", "SET k b", "SET j a", "SET k a EX 1000", "SET k aexpires",
 	} {
-		c.Run("DEL k")
+		c.Run("FLUSHALL")
 		c.Run(lines)
 		is := c.Run("DEBUG DIGEST")
 		if other := seen[is]; other != "" {

@@ -402,3 +402,28 @@ func TestRenamesDoNotApplyToEtcd(t *testing.T) {
 		}
 	}
 }
+
+func TestWaitAOFCountsNoDiskWithoutAQuorum(t *testing.T) {
+	t.Parallel()
+	nodes := openThree(t, "--durability", "replicated")
+	nodes[1].Close()
+	nodes[2].Close()
+	talk.Dial(t, nodes[0].addr()).Match(
+		"CONFIG SET write-timeout 600000", "OK", "WAITAOF 1 1 10", "<0 0>",
+		"CONFIG SET write-timeout 100", "OK", "WAITAOF 1 1 0", "<0 0>")
+}
+
+func TestBackgroundScriptRepeatsCallsButNotWrites(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, "--large-request-changes", "100")
+	c, monitor := n.dial(t), n.dial(t)
+	monitor.Want("MONITOR", "OK")
+	c.Match(`EVAL "for i = 1, 2000 do redis.call('INCR', 'k' .. i) end" 0`, "nil", "MGET k1 k2000", "<1 1>")
+	var shown string
+	for !strings.Contains(shown, `"MGET"`) || !strings.Contains(shown, `"INCR" "k2000"`) {
+		shown += monitor.Next()
+	}
+	if first, last := strings.Count(shown, `"INCR" "k1"`), strings.Count(shown, `"INCR" "k2000"`); first < 2 || last != 1 {
+		t.Errorf("MONITOR shows the first call %d times, and the last one %d times", first, last)
+	}
+}

@@ -19,6 +19,7 @@ func TestSlotStats(t *testing.T) {
 		{"? SLOTSRANGE 0 16384", "ERR Invalid or out of range slot"},
 		{"? SLOTSRANGE 0", "ERR unknown subcommand or wrong number of arguments for 'SLOT-STATS'. Try CLUSTER HELP."},
 		{"? ORDERBY key-count LIMIT 0", "ERR Limit has to lie in between 1 and 16384 .*"},
+		{"? ORDERBY key-count LIMIT 16384", "15495 key-count 2 .* 16383 key-count 0"},
 		{"? ORDERBY key-count LIMIT", "ERR syntax error"},
 		{"? ORDERBY key-count ASC DESC", "ERR Multiple filters of the same type are disallowed."},
 		{"? ORDERBY cpu-usec", "ERR Unrecognized sort metric for ORDERBY."},

@@ -31,7 +31,7 @@ var areas = []area{
 		"./clients ./server ./test/cluster"},
 	{"admin", "server/internal/admin/*.go", "./server ./cmd/redoubt ./test/features ./test/backup ./test/cluster"},
 	{"encodings", "keyspace/internal/bloom/*.go keyspace/internal/hll/*.go keyspace/internal/murmur/*.go keyspace/internal/number/*.go",
-		"./keyspace ./command ./test/corpus"},
+		"./keyspace/internal/... ./keyspace ./command ./test/corpus"},
 	{"commit", "commit/*.go", "./commit ./clients ./server"},
 	{"mvcc", "mvcc/*.go mvcc/internal/*/*.go", "./mvcc/... ./keyspace ./sm"},
 	{"eviction", "keyspace/evict*.go command/evict.go commit/admission*.go server/maxmemory.go", "./commit ./keyspace ./sm ./server"},

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/redoubt-db/redoubt/test/cluster"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
@@ -216,4 +217,36 @@ func TestFullDiskWithoutBallast(t *testing.T) {
 	}
 	resize(t, dir, "600m")
 	checkFilled(t, talk.Dial(t, start(t, dir).Addr), acked)
+}
+
+// A leader whose disk runs full exits, and the clients of the others only wait. With more space it
+// returns, and gets what it has missed.
+func TestFullDiskOfAMember(t *testing.T) {
+	dir := smallDisk(t, "100m")
+	r := cluster.MustRig(t, binary, "--free-space-reserve", "0", "--ballast-size", "0", "--durability", "replicated")
+	for i := range 3 {
+		n, err := r.Add()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if i == 0 {
+			n.Dir = dir
+		} else {
+			n.Args = []string{"--join", r.Nodes[0].Addr()}
+		}
+		n.MustStart(t)
+	}
+	if err := r.AwaitVoters(3); err != nil {
+		t.Fatal(err)
+	}
+	full, c := r.Nodes[0], talk.Dial(t, r.Nodes[1].Addr())
+	os.WriteFile(filepath.Join(dir, "filler"), make([]byte, free(t, dir)), 0o600)
+	const values = 400 // more than fits into the files that it has allocated
+	for i := range values {
+		c.MustDo(t, "SET", fmt.Sprint("k:0:", i+1), strings.Repeat("x", 100<<10))
+	}
+	checkFullExit(t, full.Srv)
+	resize(t, dir, "600m")
+	full.MustStart(t)
+	checkFilled(t, talk.Dial(t, full.Addr()), []int64{values})
 }
