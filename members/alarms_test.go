@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/redoubt-db/redoubt/internal/health"
 	"github.com/redoubt-db/redoubt/members/alarm"
@@ -91,4 +92,18 @@ func testCorruptMembers(o *observer) {
 		o.wantRequests(alarmRequest(Corrupt, o.a.NodeID, true))
 		expect(o.t, "log lines", strings.Count(o.log.String(), FormatID(o.a.NodeID)), 1)
 	}
+}
+
+func testContentPasses(o *observer) {
+	checker, parts, took := contentChecker{Group: o.Group}, map[uint64]bool{}, time.Duration(0)
+	for range 1 << contentBitsMin {
+		checker.checkNextPart()
+		parts[checker.currentPart.Index] = true
+		took += checker.interval()
+	}
+	period := time.Duration(o.Conf.Int("content-check-period")) * time.Millisecond
+	expect(o.t, "parts", len(parts), 1<<contentBitsMin)
+	expect(o.t, "duration", took, period-period>>contentBitsMin+contentIdle)
+	expect(o.t, "the log", o.log.String(), "")
+	o.wantRequests()
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/sm"
 	"github.com/redoubt-db/redoubt/test/process"
 )
 
@@ -54,4 +55,25 @@ func TestGroup(t *testing.T) {
 		t.Error("a member does not learn that it was removed")
 	}
 	process.Await(t, "two voters", func() bool { return a.votes(2) && c.votes(2) })
+}
+
+func TestRaftLearnsAddresses(t *testing.T) {
+	const other, third = 7, 8 // no members, so that nothing is sent to them
+	n := newNodeSite(t).open(t)
+	n.Stop()
+	logged := []sm.Member{{NodeID: other, RaftAddress: "logged:1"}, {NodeID: n.replica.ID(), RaftAddress: "old:1"}}
+	n.SetAddresses(logged)
+	expect(t, "from the log", n.replica.Address(other), "logged:1")
+	n.recordHello(helloRequest{nodeID: other, raftAddress: "hello:1", clientAddress: "hello:2"})
+	expect(t, "from the member's request", n.replica.Address(other), "hello:1")
+	n.SetAddresses(logged)
+	expect(t, "after the log's older one", n.replica.Address(other), "hello:1")
+	for _, address := range []string{"first:1", "second:1"} {
+		n.recordStatus(&HelloReply{NodeID: other, Members: []Member{
+			{Member: sm.Member{NodeID: other, RaftAddress: address}}, {Member: sm.Member{NodeID: third, RaftAddress: address}},
+		}}, 0, 0)
+		expect(t, "from the member's answer", n.replica.Address(other), address)
+		expect(t, "from another member's answer", n.replica.Address(third), "first:1")
+	}
+	expect(t, "its own", n.replica.Address(n.replica.ID()), n.OwnAddresses.RaftAddress)
 }

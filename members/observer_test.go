@@ -31,6 +31,9 @@ func TestRules(t *testing.T) {
 	if err := nodes[0].Settings.Load(); err != nil {
 		t.Fatal(err)
 	}
+	t.Run("single node", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) { testTimeOfSingleNode(newObserver(t, slices.Repeat(nodes, 4))) })
+	})
 	for _, role := range []string{roleVoter, roleVoter, roleLearner} {
 		nodes = append(nodes, newNodeSite(t).open(t, "--join", first.addr(), "--join-as", role))
 	}
@@ -59,6 +62,7 @@ func TestRules(t *testing.T) {
 		{"full disks", leader, testFullDisks},
 		{"certificates", leader, testCertificates},
 		{"corrupt members", leader, testCorruptMembers},
+		{"content passes", leader, testContentPasses},
 		{"leader slews", leader, testLeaderSlews},
 		{"follower slews", follower, testFollowerSlews},
 		{"time after an outage", leader, testTimeAfterOutage},

@@ -108,6 +108,15 @@ func testTimeAtStartup(o *observer) {
 	expect(o.t, "wait with an answer", time.Since(start), clockKnownMax)
 }
 
+func testTimeOfSingleNode(o *observer) {
+	o.advance(time.Microsecond)
+	expect(o.t, "first StartClock", o.StartClock(), nil)
+	expect(o.t, "second StartClock", o.StartClock(), nil)
+	o.wantRequests(clockRequest(time.Now().UnixMilli()))
+	expect(o.t, "log time", o.Clock.Nanos(), time.Now().UnixNano())
+	expect(o.t, "it knows the time", o.learnTime(), true)
+}
+
 func testSyncClock(o *observer) {
 	now := time.Now().UnixMilli()
 	o.answer(o.a, wallIn(clockErrorMax+time.Millisecond))

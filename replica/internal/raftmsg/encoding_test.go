@@ -160,3 +160,44 @@ func TestChangesAreDecided(t *testing.T) {
 		t.Errorf("membership = %+v, want %+v", m, want)
 	}
 }
+
+func TestEntriesWithNumbersOfEachLength(t *testing.T) {
+	for bits := range 64 {
+		for _, n := range []uint64{1<<bits - 1, 1 << bits} {
+			e := Entry{n, n, CommandData(n, n, []byte("set"))}
+			b := e.appendWire(nil)
+			if got, err := decodeWireEntry(b); err != nil || !reflect.DeepEqual(got, e) || len(b) != e.wireSize() {
+				t.Errorf("%+v becomes %+v, %v, in %d bytes instead of %d", e, got, err, len(b), e.wireSize())
+			}
+			if isFixed := b[0]&tagFixed != 0; isFixed != (n >= 1<<49) {
+				t.Errorf("%d has the tag %x", n, b[0])
+			}
+		}
+	}
+	for tag := range byte(tagFixed) {
+		if _, err := decodeWireEntry([]byte{tag | tagFixed, 9: tagEnd}); (err == nil) != (tag < tagBody) {
+			t.Errorf("a fixed number with the tag %d: %v", tag, err)
+		}
+	}
+}
+
+func TestCommandWithoutABodyIsInvalid(t *testing.T) {
+	e := Entry{Data: EntryData(EntryCommand, 1, 1, nil)}
+	if _, ok := e.Command(); ok || e.Valid() {
+		t.Error("it is accepted")
+	}
+}
+
+func TestImpossibleSnapshotsAreRefused(t *testing.T) {
+	for _, c := range []struct {
+		machineIndex uint64
+		learner      uint64
+		want         error
+	}{{20, 1<<63 - 1, nil}, {21, 3, ErrMalformed}, {20, 1, ErrMalformed}, {20, 1 << 63, ErrMalformed}} {
+		members := Membership{Voters: []uint64{1, 2}, Learners: []uint64{c.learner}}
+		chunk := Chunk{Snapshot: Snapshot{Index: 20, Term: 3, MachineIndex: c.machineIndex, Members: members}}
+		if _, _, err := DecodeChunk(AppendChunk(nil, 1, &chunk)); err != c.want {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
