@@ -139,10 +139,10 @@ class Pod:
         port = next(p["containerPort"] for p in self.container["ports"] if p["name"] == request["port"])
         return subprocess.call(["curl", "-sfm5", "--noproxy", "*", "-o/dev/null", f"http://{self.ip}:{port}{request['path']}"]) == 0
 
-    def cli(self, *args, input=None):
+    def cli(self, *args, input=None, login=True):
         tls = ["--tls", "--cacert", TLS / "ca.crt", "--cert", TLS / "tls.crt", "--key", TLS / "tls.key"] if self.tls else []
         return subprocess.run(["redis-cli", "-h", self.ip, *tls, *args], input=input, capture_output=True, text=True, timeout=TIMEOUT,
-                              env=os.environ | {"REDISCLI_AUTH": secrets["password"]["password"]}).stdout
+                              env=os.environ | ({"REDISCLI_AUTH": secrets["password"]["password"]} if login else {})).stdout
 
     def rows(self, *command):
         try:
@@ -195,6 +195,8 @@ def check(step, voters, shards=1):
     for pod in running.values():
         until(f"{step}: {pod.name} has all keys",
               lambda: pod.cli(input="".join(f"GET key{i}\n" for i in range(keys))) == "".join(f"{i}\n" for i in range(keys)))
+        reply = pod.cli("GET", "key0", login=False)
+        assert reply.startswith("NOAUTH"), f"{step}: {pod.name} answers {reply!r} without a login"
     print(f"{time.monotonic() - began:4.0f} s  ok: {step}", flush=True)
 
 
