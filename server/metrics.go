@@ -60,10 +60,10 @@ func nodeMetrics() []metricSpec {
 			return float64(srv.stats.ErrorReplies.Load())
 		}},
 		{"redoubt_keys_expired_total", "Keys that have expired.", counter, func(srv *Server) float64 {
-			return float64(srv.admin.ExpiredKeys())
+			return float64(srv.admin.Removals().ExpiredKeyCount)
 		}},
 		{"redoubt_keys_evicted_total", "Keys evicted for want of memory.", counter, func(srv *Server) float64 {
-			return float64(srv.admin.EvictedKeys())
+			return float64(srv.admin.Removals().EvictedKeyCount)
 		}},
 		{"redoubt_pubsub_channels", "Channels with subscribers on this node.", gauge, func(srv *Server) float64 {
 			return float64(srv.clients.Count().PubSubChannels)

@@ -21,6 +21,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/health"
 	"github.com/redoubt-db/redoubt/internal/memory"
 	"github.com/redoubt-db/redoubt/internal/pool"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/resp"
@@ -85,6 +86,7 @@ type Node struct {
 	trafficRates   diagnostics.TrafficRates
 	loadHistory    diagnostics.LoadHistory
 	peakMemory     peakMemoryBytes
+	lastRemovals   atomic.Pointer[keyspace.Counters]
 }
 
 // Commands returns the declarations, by topic.

@@ -1,9 +1,11 @@
 package admin
 
 import (
+	"cmp"
 	"sync/atomic"
 
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/keyspace"
 )
 
 // SampleLoad samples the counters from which INFO computes rates and the web console draws charts.
@@ -23,7 +25,7 @@ func (nd *Node) SampleLoad() {
 		nd.loadHistory.Record(diagnostics.LoadReading{
 			CommandCount: st.TotalCommands.Load(), BatchCount: counts.AppliedBatches, CommitLatency: counts.CommitLatency,
 			MemoryBytes: memory.UsedBytes, CountedBytes: memory.CountedBytes, DataBytes: memory.DataSize(),
-			Hits: int64(hits), Misses: int64(misses), Evictions: int64(nd.EvictedKeys()),
+			Hits: int64(hits), Misses: int64(misses), Evictions: int64(nd.Removals().EvictedKeyCount),
 			DiskBytes: int64(nd.DiskUsed()),
 		}, nd.Clock.WallClock())
 	}
@@ -33,57 +35,29 @@ func (nd *Node) SampleLoad() {
 func (nd *Node) resetStats() {
 	nd.Stats.Reset()
 	nd.Stats.StageLatencies.Reset(nd.Clock.Up())
-	nd.Stats.ExpiredKeysAtReset.Store(nd.ExpiredKeys())
-	nd.Stats.EvictedKeysAtReset.Store(nd.EvictedKeys())
-	nd.Stats.DeletedCollsAtReset.Store(nd.droppedCollections())
-	fields, scripts := nd.removedFieldsAndScripts()
-	nd.Stats.ExpiredFieldsAtReset.Store(fields)
-	nd.Stats.EvictedScriptsAtReset.Store(scripts)
+	removed := nd.Removals()
+	nd.Stats.ExpiredKeysAtReset.Store(removed.ExpiredKeyCount)
+	nd.Stats.EvictedKeysAtReset.Store(removed.EvictedKeyCount)
+	nd.Stats.DeletedCollsAtReset.Store(removed.DeletedCollections)
+	nd.Stats.ExpiredFieldsAtReset.Store(removed.ExpiredFieldCount)
+	nd.Stats.EvictedScriptsAtReset.Store(removed.EvictedScriptCount)
 	from, to := nd.Replica.Bytes()
 	nd.Stats.BytesFromMembersAtReset.Store(from)
 	nd.Stats.BytesToMembersAtReset.Store(to)
 	nd.Machine.Lookups.Reset()
 }
 
-// removedFieldsAndScripts returns how many hash fields have expired, and how many scripts were
-// evicted, since the process started.
-func (nd *Node) removedFieldsAndScripts() (fields, scripts uint64) {
+// Removals returns the counters of the state. While a snapshot loads it repeats its last result, or
+// a monitor would see a reset, and then count everything again.
+func (nd *Node) Removals() keyspace.Counters {
 	defer nd.Machine.RUnlock()
-	if !nd.Machine.RLock() {
-		return 0, 0
+	if nd.Machine.RLock() {
+		nd.lastRemovals.Store(new(nd.Machine.Space().Counters))
 	}
-	return nd.Machine.Space().ExpiredFieldCount, nd.Machine.Space().EvictedScriptCount
+	return *cmp.Or(nd.lastRemovals.Load(), &keyspace.Counters{})
 }
 
-// ExpiredKeys returns how many keys have expired since the process started.
-func (nd *Node) ExpiredKeys() uint64 {
-	defer nd.Machine.RUnlock()
-	if !nd.Machine.RLock() {
-		return 0
-	}
-	return nd.Machine.Space().ExpiredKeyCount
-}
-
-// EvictedKeys returns how many keys were evicted since the process started.
-func (nd *Node) EvictedKeys() uint64 {
-	defer nd.Machine.RUnlock()
-	if !nd.Machine.RLock() {
-		return 0
-	}
-	return nd.Machine.Space().EvictedKeyCount
-}
-
-// droppedCollections returns how many collections were deleted since the process started.
-func (nd *Node) droppedCollections() uint64 {
-	defer nd.Machine.RUnlock()
-	if !nd.Machine.RLock() {
-		return 0
-	}
-	return nd.Machine.Space().DeletedCollections
-}
-
-// sinceReset returns how much a counter of the state has grown since CONFIG RESETSTAT. Such a
-// counter is 0 while a snapshot loads.
+// sinceReset returns how much a counter of the state has grown since CONFIG RESETSTAT.
 func sinceReset(now uint64, before *atomic.Uint64) uint64 { return now - min(now, before.Load()) }
 
 // DiskUsed returns the size of the store's files.

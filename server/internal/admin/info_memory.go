@@ -132,7 +132,7 @@ func infoMemory(nd *Node, w *infoWriter) {
 	w.field("search_indexes_building", r.indexesBuilding)
 	w.field("active_defrag_running", boolNumber(nd.DefragRunning.Load()))
 	w.field("lazyfree_pending_objects", 0)
-	w.field("lazyfreed_objects", sinceReset(nd.droppedCollections(), &nd.Stats.DeletedCollsAtReset))
+	w.field("lazyfreed_objects", sinceReset(nd.Removals().DeletedCollections, &nd.Stats.DeletedCollsAtReset))
 }
 
 func ratio(a, b int64) float64 {
