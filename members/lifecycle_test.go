@@ -152,3 +152,11 @@ func testLeaderEndsTheWait(o *observer) {
 		expect(o.t, "has callers", len(l.callers) > 0, isStarting)
 	}
 }
+
+func testClaims(o *observer) {
+	o.Conf = unopened(o.t, io.Discard, "--masterauth", "member").g.Conf
+	o.handleForeignClaim("anyone:1")
+	o.Authenticate = func([][]byte) bool { return false } // from now on, a claimant has had to log in
+	o.handleForeignClaim("member:1")
+	expect(o.t, "callers", fmt.Sprint(o.Lifecycle.callers), "[member:1]")
+}

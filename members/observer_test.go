@@ -57,6 +57,7 @@ func TestRules(t *testing.T) {
 		{"membership log", leader, testMembershipLog},
 		{"actions", leader, testActions},
 		{"a leader ends the wait", leader, testLeaderEndsTheWait},
+		{"claims of another group", leader, testClaims},
 		{"lost members", leader, testLostMembers},
 		{"stalled members", leader, testStalledMembers},
 		{"full disks", leader, testFullDisks},

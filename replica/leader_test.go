@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
@@ -59,5 +61,18 @@ func TestDiskTimeWithDeferredSyncs(t *testing.T) {
 	}
 	if got := r.DiskTime(); got < o.SyncDelay {
 		t.Errorf("DiskTime = %v, want at least %v", got, o.SyncDelay)
+	}
+}
+
+func TestLeaderChangesAreLogged(t *testing.T) {
+	for want, leader := range map[string]Leader{
+		`has a leader" node=00000000000000ab term=3`: {Known: true, ID: 0xab, Term: 3},
+		`has no leader" term=4`:                      {Term: 4},
+	} {
+		var log strings.Builder
+		r := Replica{log: slog.New(slog.NewTextHandler(&log, nil))}
+		if r.reportLeader(leader, nil); !strings.Contains(log.String(), want) {
+			t.Errorf("for %+v the log says %q", leader, log.String())
+		}
 	}
 }

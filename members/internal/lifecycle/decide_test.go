@@ -58,6 +58,7 @@ func TestFounding(t *testing.T) {
 		{"the first release", func(_ *Situation, b, _ *Answer) { b.RunID = "" }, Wait, "another node"},
 		{"other lists", func(_ *Situation, b, _ *Answer) { b.Found = []string{"a", "b", "d"} }, Wait, "b has found a b d"},
 		{"one address twice", func(_ *Situation, b, _ *Answer) { b.Address = "a" }, Refuse, "cluster-announce-ip"},
+		{"at a node that forms no group", func(_ *Situation, b, _ *Answer) { b.Address, b.Found = "a", nil }, Wait, ""},
 		{"a wrong password", func(_ *Situation, b, _ *Answer) { b.State, b.IsRefusal = "", true }, Refuse, "cannot join"},
 		{"not listed", func(s *Situation, _, _ *Answer) { s.IsUnlisted = true }, Refuse, "does not name this node"},
 		{"a silent caller", func(s *Situation, b, _ *Answer) { s.Self.Resumes, b.Callers = true, []string{"d"} }, Wait, "from d"},
