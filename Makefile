@@ -76,6 +76,11 @@ chaos: ## Inject faults of processes, networks, disks and clocks into real nodes
 		-seed $(SEED) -only "$(ONLY)" -work "$(WORK)" -folder "$(FOLDER)" -shards=$(or $(SHARDS),false) -replica=$(or $(REPLICA),false) \
 		-large "$(LARGE)" -backup=$(or $(BACKUP),true) -options "$(OPTIONS)" -mixed "$(MIXED)" -old "$(OLD)"
 
+# ONLY chooses scenarios by a regular expression. PEER is a Valkey or Redis; PLOT=FILE measures five loads, and draws them.
+overload: ## Offer three times their capacity to three members, and to another server. ONLY=TLS PEER=valkey-server PLOT=docs/overload.svg
+	$(CAMPAIGN) -tags '' ./test/overload -run '$(if $(PLOT),TestPlot,TestOverload/$(ONLY))' \
+		-args -full -peer "$(or $(PEER),valkey-server)" -plot "$(abspath $(PLOT))" $(ARGS)
+
 restarts: ## Measure what seven client libraries notice of restarts and failures, also with Redis. It needs root. ARGS="-rounds 10 -only group"
 	bash test/outside/restarts/run.sh $(ARGS)
 

@@ -76,7 +76,7 @@ func (t Tool) Recover(dir string, skip, bump uint64) (r Recovered, err error) {
 func unfinishedRecovery(dir string) (bool, error) {
 	text, err := os.ReadFile(filepath.Join(dir, datadir.Unfinished))
 	switch {
-	case err == nil && string(text) == "recover\n":
+	case err == nil && string(text) == datadir.RecoverMark:
 		return true, nil
 	case err == nil:
 		return false, fmt.Errorf("%s is half made by redoubt restore: remove it and restore again", dir)
@@ -135,7 +135,7 @@ func entriesOf(list []replica.Entry) iter.Seq2[uint64, []byte] {
 // case more than bump revisions may be skipped, which is harmless.
 func (t Tool) startNewLog(dir string, bump uint64, r *Recovered) error {
 	path := func(name string) string { return filepath.Join(dir, name) }
-	if err := datadir.WriteAtomic(path(datadir.Unfinished), []byte("recover\n")); err != nil {
+	if err := datadir.WriteAtomic(path(datadir.Unfinished), []byte(datadir.RecoverMark)); err != nil {
 		return err
 	}
 	_, err := os.Stat(path(raftBefore))
@@ -162,6 +162,12 @@ func (t Tool) startNewLog(dir string, bump uint64, r *Recovered) error {
 	}
 	if err != nil {
 		return err
+	}
+	if t.LeaveUnopened {
+		if err := replica.CreateGroup(path(datadir.Raft)); err != nil {
+			return err
+		}
+		return markComplete(dir)
 	}
 	node, err := t.open(dir, 0)
 	if err != nil {

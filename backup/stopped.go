@@ -41,6 +41,9 @@ type Tool struct {
 	TruncateLog bool
 	// KeepSource makes Recover keep the source of a replica group, unless ResetClock is set.
 	KeepSource bool
+	// LeaveUnopened spares Recover the loading of the new group's state. It is only for a server
+	// that resumes its group, which records the first snapshot itself.
+	LeaveUnopened bool
 
 	isRecovering bool
 }

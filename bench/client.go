@@ -19,8 +19,9 @@ type client struct {
 	replies []wire.Reply
 }
 
-func (b *bench) dial(addr string) *client {
-	conn := must(wire.Dial(addr, waitMax))
+func (b *bench) dial(addr string) *client { return b.newClient(must(wire.Dial(addr, waitMax))) }
+
+func (b *bench) newClient(conn *wire.Conn) *client {
 	b.onCleanUp(func() { conn.Close() })
 	var seed [32]byte
 	copy(seed[:], fmt.Sprint(len(b.cleanups))) // differs between clients, and not between runs

@@ -45,6 +45,8 @@ var benchmarks = []benchmark{
 	{"sizing", "peak memory and disk space of full caches (not in all)", (*bench).cacheSizing, false},
 	{"many-keys", "the life of a cache of millions of small keys, compared with -peer (not in all)", (*bench).manyKeys, false},
 	{"commands", "CPU time of every data command, compared with -peer (not in all)", (*bench).commands, false},
+	{"tls", "the cost of TLS, for a cache and for -peer (not in all)", (*bench).tlsCost, false},
+	{"queues", "BullMQ and Sidekiq, compared with -peer; needs npm and ruby-sidekiq (not in all)", (*bench).queues, false},
 	{"json", "JSON and Bloom filters", (*bench).json, true},
 	{"search", "queries with and without an index", (*bench).search, true},
 	{"vector-sets", "VADD and VSIM, compared with -redis8", (*bench).vectorSets, true},
@@ -78,8 +80,9 @@ func (o *options) flags() *flag.FlagSet {
 	f.DurationVar(&o.slice, "slice", 200*time.Millisecond, "how long a server is under load in each round")
 	f.Float64Var(&o.scale, "scale", 1, "factor for the amounts of data, and for the times to warm up, settle and replay")
 	f.StringVar(&o.redis8, "redis8", "", "vector-sets: path of a redis-server 8")
-	f.StringVar(&o.peer, "peer", "redis-server", "commands, many-keys: path of a valkey-server or redis-server; many-keys may have none")
-	f.StringVar(&o.conf, "conf", "dist/cache.conf", "commands: the configuration file")
+	f.StringVar(&o.peer, "peer", "redis-server", "commands, many-keys, tls, queues: path of a valkey-server or redis-server; "+
+		"many-keys may have none")
+	f.StringVar(&o.conf, "conf", "dist/cache.conf", "commands, tls, queues: the configuration file")
 	f.IntVar(&o.precision, "precision", 1, "commands: factor for the number of samples; above 1, slow calls run in every context too")
 	f.StringVar(&o.keys, "keys", "1000000,10000000", "many-keys: the numbers of keys")
 	f.StringVar(&o.traces, "traces", "", "cache-misses: pattern of trace files, plain or .xz; by default a Zipf trace")

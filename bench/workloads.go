@@ -73,7 +73,13 @@ func (b *bench) selected(all ...workload) []workload {
 // prepare starts a server or a group, writes the workload's data, and connects its clients to the
 // leader.
 func (b *bench) prepare(w workload, command string, nodes int) *load {
-	l := &load{servers: b.start(command, nodes)}
+	servers := b.start(command, nodes)
+	return b.connect(w, servers, func(int) *client { return b.dial(servers[0].Addr) })
+}
+
+// connect writes the workload's data, and connects client number i with dial.
+func (b *bench) connect(w workload, servers group, dial func(i int) *client) *load {
+	l := &load{servers: servers}
 	clients := cmp.Or(w.clients, 50)
 	if w.custom != nil {
 		l.clients = w.custom(b, l.servers, clients)
@@ -86,8 +92,8 @@ func (b *bench) prepare(w workload, command string, nodes int) *load {
 	if w.fill != nil {
 		b.dial(addr).fill(w.fill, keys)
 	}
-	for range clients {
-		c := b.dial(addr)
+	for i := range clients {
+		c := dial(i)
 		l.clients = append(l.clients, func() int {
 			for range cmp.Or(w.pipeline, 1) {
 				c.queueFor(w.request, c.rng.IntN(keys))

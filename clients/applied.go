@@ -36,7 +36,7 @@ func (svc *Service) Hooks(o sm.Options) sm.Options {
 	o.CommandTable = svc.commandTable
 	o.OnPanic = svc.logPanic
 	o.ReplyBytesMax = svc.replyMax
-	o.BatchReplyBytesMax = svc.memoryLimitBytes / (2 * replyShare) // replies are copied once more, to their clients
+	o.BatchReplyBytesMax = svc.budget.ReplyBytes / 2 // replies are copied once more, to their clients
 	o.OnUsersChanged = svc.users.Update
 	o.RightsOfOp = rightsOf
 	o.OnACLDenied = svc.onDenied
@@ -113,7 +113,10 @@ func (svc *Service) onCommit(changes []mvcc.Change, op *sm.LocalOp) {
 		switch c := &changes[i]; c.Kind {
 		case mvcc.ChangeElementPut, mvcc.ChangePut:
 			for db := range w.queueCountByDB {
-				w.touch(w.queues[waitQueueKey{key: string(c.Key), db: db, keyType: c.NewAttrs.Type}])
+				l := w.queues[waitQueueKey{key: string(c.Key), db: db, keyType: c.NewAttrs.Type}]
+				if w.touch(l); c.Kind == mvcc.ChangeElementPut {
+					w.order.countElement(l)
+				}
 			}
 		case mvcc.ChangeBind:
 			if w.queueCountByDB[c.Database] > 0 && !slices.Contains(w.swappedOrFlushedDBs, c.Database) {
@@ -161,7 +164,7 @@ func (svc *Service) publishCommitted(list []keyspace.PubSubMessage, lost int) {
 	if lost > 0 {
 		svc.log.Warn("too many messages in one batch; some were not delivered to subscribers", "delivered", len(list), "lost", lost)
 	}
-	svc.pubSub.publish(list)
+	svc.groupScope.publish(list)
 }
 
 // onDenied is noteDenials for a command that ran from the log. Apply calls it.

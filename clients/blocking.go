@@ -7,13 +7,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/internal/waitorder"
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// A blocking command such as BLPOP enters the log like any other write. If it finds nothing, it
-// changes nothing, and its client waits on this node. Apply registers the client at the command's
-// position in the log, so the client misses no later write. The server retries the command for the
-// one key that was written:
+// A blocking command such as BLPOP that finds nothing changes nothing, and its client waits on this
+// node. It is registered with the store's lock held, by a read (blocking_peek.go) or by apply, so
+// it misses no later write. The server retries the command for the one key that was written:
 //
 //   - in the same batch, directly after a write of this node to that key, so that no other client
 //     takes the new elements in between: see stageRetriesAfter;
@@ -24,7 +24,8 @@ import (
 // only one retry in flight, because a second one might take an element for a client that has
 // already been served. And while a client's retry is failing, a new element would go to a client
 // that started waiting later. So the clients in a queue are retried in the order in which they
-// started waiting, and only as many as the elements can serve.
+// started waiting, and only as many as the elements can serve. Older clients at other members
+// count too: see blocking_order.go.
 //
 // Retrying too rarely would also be wrong: a client would wait although there is an element for it.
 // So if a client stops waiting during its retry, or because the retry failed, the server checks the
@@ -44,12 +45,14 @@ type blockedClients struct {
 	touchedQueues       []*waitQueue                    // queues whose keys were written since the last checkTouched
 	swappedOrFlushedDBs []uint32                        // databases that were swapped or flushed since the last checkTouched
 	retryLoop           *loop                           // stages all retries that checkQueues finds, so that they have a single order
+	order               *waitOrder
 }
 
 // waitQueue holds the clients that wait for elements of one type at one key of a database. They are
 // linked in the order in which they started waiting.
 type waitQueue struct {
 	id               waitQueueKey
+	orderID          waitorder.QueueID
 	first, last      *waitEntry
 	firstIdle        *waitEntry // no earlier client can be retried now; nil if none can
 	retriesInFlight  int        // number of retries in flight for this queue
@@ -134,7 +137,7 @@ func (bc *blockedClients) register(b *waiter) {
 func (bc *blockedClients) enqueue(b *waiter, id waitQueueKey) {
 	l := bc.queues[id]
 	if l == nil {
-		l = &waitQueue{id: id}
+		l = &waitQueue{id: id, orderID: waitorder.IDOf(id.db, byte(id.keyType), id.key, id.consumerGroup)}
 		bc.queues[id] = l
 		bc.queueCountByDB[id.db]++
 		if id.keyType == mvcc.Stream {
@@ -148,6 +151,7 @@ func (bc *blockedClients) enqueue(b *waiter, id waitQueueKey) {
 	if prev != nil && prev.waiter == b {
 		return // the command names the key twice
 	}
+	bc.order.markChanged(l)
 	b.queueEntries = append(b.queueEntries, waitEntry{waiter: b, queue: l, prev: prev})
 	p := &b.queueEntries[len(b.queueEntries)-1]
 	if prev != nil {
@@ -176,6 +180,9 @@ func (bc *blockedClients) unregister(b *waiter) (retried waitQueueKey, recheck b
 		return waitQueueKey{}, false
 	}
 	retried, recheck = b.retryQueue, b.retryInFlight
+	if b.isReported && b.retryInFlight { // other members would leave the next element to it too
+		trySend(bc.order.urgent)
+	}
 	bc.endRetry(b)
 	b.inWaitQueues = false
 	bc.registeredCount.Add(-1)
@@ -189,6 +196,7 @@ func (bc *blockedClients) unregister(b *waiter) (retried waitQueueKey, recheck b
 
 func (bc *blockedClients) dequeue(p *waitEntry) {
 	l := p.queue
+	bc.order.markChanged(l)
 	if l.firstIdle == p {
 		l.firstIdle = p.next
 	}
@@ -206,6 +214,7 @@ func (bc *blockedClients) dequeue(p *waitEntry) {
 		return
 	}
 	delete(bc.queues, l.id)
+	bc.order.endYield(l)
 	if l.id.keyType == mvcc.Stream {
 		bc.removeStreamQueue(l.id)
 	}
@@ -231,6 +240,7 @@ func (bc *blockedClients) beginRetry(b *waiter, l *waitQueue, uncertain bool) wa
 	b.retryQueue = l.id
 	b.retryMayFindNothing = uncertain
 	l.retriesInFlight++
+	bc.order.endYield(l)
 	l.hasLargeRetry = b.mayBeLarge && b.keyType != mvcc.Stream // the order of a group's consumers is not worth waiting for
 	if uncertain {
 		for i := range b.queueEntries {
@@ -316,7 +326,7 @@ func (bc *blockedClients) retriesAfterWrite(dst []waiterRetry, id waitQueueKey, 
 	}
 	for len(dst) < retriesPerWriteMax && maxAdded > 0 && !l.hasLargeRetry {
 		b := l.next()
-		if b == nil {
+		if b == nil || bc.order.ahead(l, b) >= maxAdded {
 			break
 		}
 		dst = append(dst, bc.beginRetry(b, l, minAdded < b.elementsMin))
@@ -354,22 +364,30 @@ func (svc *Service) checkTouched(all bool) {
 		queues = append(queues, w.queuesOf(w.swappedOrFlushedDBs, all)...)
 	}
 	w.touchedQueues, w.swappedOrFlushedDBs = nil, w.swappedOrFlushedDBs[:0]
+	w.mu.Unlock()
+	svc.checkQueues(idsOf(queues))
+}
+
+func idsOf(queues []*waitQueue) []waitQueueKey {
 	ids := make([]waitQueueKey, len(queues))
 	for i, l := range queues {
 		ids[i] = l.id
 	}
-	w.mu.Unlock()
-	svc.checkQueues(ids)
+	return ids
 }
 
-// queuesOf returns the queues of some databases, or of all. The queue whose first client has waited
-// longest comes first. The caller holds bc.mu.
+// queuesOf returns the queues of some databases, or of all. The caller holds bc.mu.
 func (bc *blockedClients) queuesOf(dbs []uint32, all bool) (queues []*waitQueue) {
 	for id, l := range bc.queues {
 		if all || slices.Contains(dbs, id.db) {
 			queues = append(queues, l)
 		}
 	}
+	return sortedByArrival(queues)
+}
+
+// sortedByArrival puts the queue first whose first client has waited longest.
+func sortedByArrival(queues []*waitQueue) []*waitQueue {
 	slices.SortFunc(queues, func(a, b *waitQueue) int {
 		return cmp.Or(cmp.Compare(a.first.waiter.arrivalSeq, b.first.waiter.arrivalSeq), cmp.Compare(a.id.key, b.id.key))
 	})
@@ -410,7 +428,8 @@ func (svc *Service) checkQueues(ids []waitQueueKey) {
 }
 
 // retriesFor appends retries for a queue that has n elements now. Each retry in flight counts for
-// one element; the remaining elements go to clients without a retry in flight.
+// one element; the remaining elements go to clients without a retry in flight, here and at other
+// members.
 func (bc *blockedClients) retriesFor(dst []waiterRetry, id waitQueueKey, n int) []waiterRetry {
 	bc.mu.Lock()
 	defer bc.mu.Unlock()
@@ -423,9 +442,14 @@ func (bc *blockedClients) retriesFor(dst []waiterRetry, id waitQueueKey, n int) 
 		if b == nil {
 			break
 		}
+		if bc.order.ahead(l, b) >= n {
+			bc.order.yield(l)
+			return dst
+		}
 		dst = append(dst, bc.beginRetry(b, l, true))
 		n -= b.elementsMax
 	}
+	bc.order.endYield(l)
 	return dst
 }
 

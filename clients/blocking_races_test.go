@@ -111,7 +111,7 @@ func TestTooFewForTheFirstClient(t *testing.T) {
 // TestFailedRetryKeepsQueuePosition: the queue has advanced to the second client during the first
 // one's retry. The first names its key twice, and counts once.
 func TestFailedRetryKeepsQueuePosition(t *testing.T) {
-	var w blockedClients
+	w := newBlockedClients(t)
 	s := &Session{loop: &loop{}}
 	first := &waiter{session: s, keys: []string{"a", "a"}, elementsMin: 1, elementsMax: 1}
 	second := &waiter{session: s, keys: []string{"a"}, elementsMin: 1, elementsMax: 1}

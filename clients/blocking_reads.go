@@ -46,7 +46,7 @@ func (s *Session) blockRead(e *commandEntry, args [][]byte) {
 // Otherwise it is an ordinary read.
 func (wa *waiter) read(woken bool) {
 	wa.keyRead = blockedReadState{inFlight: true}
-	op := readOp{db: wa.db, proto: wa.proto, customRead: wa.readStreams, onReply: wa.readDone}
+	op := readOp{db: wa.db, proto: wa.proto, customRead: wa.readStreams, onReply: wa.readDone, noTouch: wa.session.noTouch}
 	if woken {
 		wa.session.loop.queueLocal(wa.session, op)
 	} else {
@@ -161,7 +161,9 @@ func (bc *blockedClients) touchStreams(c *mvcc.Change) {
 	}
 	for db := range bc.queueCountByDB {
 		for _, id := range bc.streamQueues[waitQueueKey{key: string(c.Key), db: db, keyType: mvcc.Stream}] {
-			bc.touch(bc.queues[id])
+			if bc.touch(bc.queues[id]); entry {
+				bc.order.countElement(bc.queues[id])
+			}
 		}
 	}
 }

@@ -32,7 +32,7 @@ type waiter struct {
 	keyType           mvcc.Type    // the type of keys that can serve the command
 	consumerGroup     string       // XREADGROUP: the consumer group
 	readOnly          bool         // the command removes nothing from its keys: see blocking_reads.go
-	claimsIdleEntries bool         // XREADGROUP also claims entries that other consumers have not acknowledged: see blocking_groups.go
+	claimsIdleEntries bool         // XREADGROUP also claims entries that other consumers have not acknowledged: see blocking_peek.go
 	clientCache       *clientCache // the client's cache, if it caches the reply; otherwise nil
 	elementsMin       int          // the fewest elements that the command takes
 	elementsMax       int          // the most elements that the command takes
@@ -45,6 +45,7 @@ type waiter struct {
 	retryInFlight       bool         // a retry is in flight: in a batch, or about to be staged
 	retryMayFindNothing bool         // the retry in flight may find nothing
 	canceling           bool         // no further retries; the client is answered when none is in flight
+	isReported          bool         // other members have been told that it waits
 	unregistered        bool         // the client is no longer waiting
 	retryQueue          waitQueueKey // the queue for which the client was last retried
 	arrivalSeq          uint64       // increases in the order in which clients started waiting
@@ -73,7 +74,7 @@ func (s *Session) block(e *commandEntry, args [][]byte) {
 	b := s.newWaiter(e, args)
 	b.elementsMin, b.elementsMax = e.PopRange(b.args)
 	b.consumerGroup, b.claimsIdleEntries = string(e.ConsumerGroup(b.args)), e.ClaimsIdle(b.args)
-	b.mayBeLarge = large.RouteOf(e.work(), args, s.svc.limits.Load().LargeRequestChanges) == large.BoundedAttempt &&
+	b.mayBeLarge = large.RouteOf(&e.WriteSize, args, s.svc.limits.Load().LargeRequestChanges) == large.BoundedAttempt &&
 		s.svc.hasSemantics(keyspace.SemanticsOfStagedKeys)
 	if b.shouldPeek() {
 		b.peek()
@@ -273,7 +274,7 @@ func (wa *waiter) finish(reply []byte, rev uint64, canceled bool) {
 	if (wa.readOnly || wa.feedRequest != nil) && !canceled && !wa.allowed() { // the user changed while the read was in flight
 		reply = wa.refusal()
 	}
-	s.blockingCommand = nil
+	s.blockingCommand, s.foundElements = nil, !wa.blocked
 	s.lastWriteRev = max(s.lastWriteRev, rev)
 	// the time spent waiting does not count as idle: see the directive timeout
 	s.info.lastUsedNanos.Store(s.svc.mono())

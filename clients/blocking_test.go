@@ -524,16 +524,17 @@ func TestBlockedMany(t *testing.T) {
 	n.wantNoWaiters(t)
 }
 
-// TestBlockedShutdown: waiting clients do not delay shutdown.
+// TestBlockedShutdown: a shutdown does not wait for blocked clients. Its first step ends their
+// commands, however much time it has.
 func TestBlockedShutdown(t *testing.T) {
 	n := startNode(t)
 	w := n.blockClients(t, 1, "BLPOP", "x", "0")[0]
-	start := time.Now()
+	deadline := time.Now().Add(talk.Timeout)
+	if n.drainSessions(deadline, func(*Session) bool { return true }); time.Now().After(deadline) {
+		t.Error("draining has waited for the client until its deadline")
+	}
 	if err := n.Close(); err != nil {
 		t.Error(err)
-	}
-	if took := time.Since(start); took > 1500*time.Millisecond {
-		t.Errorf("it took %v", took)
 	}
 	if r, err := w.Read(); err == nil {
 		t.Errorf("the client got %v", r)
@@ -542,7 +543,7 @@ func TestBlockedShutdown(t *testing.T) {
 
 // TestWaitQueueOrder compares the queues with a list that is searched linearly.
 func TestWaitQueueOrder(t *testing.T) {
-	w := &blockedClients{}
+	w := newBlockedClients(t)
 	one, both := waitQueueKey{key: "a", keyType: mvcc.List}, waitQueueKey{key: "b", keyType: mvcc.List}
 	var all []*waiter
 	s := &Session{loop: &loop{}}

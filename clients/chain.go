@@ -30,7 +30,7 @@ type skippedOp struct {
 }
 
 // beginRequest stages the prefix of a command or a transaction. endRequest must follow.
-func (s *Session) beginRequest() {
+func (s *Session) beginRequest(commands ...queuedCommand) {
 	l, c := s.loop, &s.largeWrites.writeChain
 	l.attribute(s)
 	isAttempt := s.largeWrites.route == large.BoundedAttempt
@@ -44,6 +44,7 @@ func (s *Session) beginRequest() {
 		s.parsingPaused, s.largeWrites.awaitsWrites = true, true
 	}
 	if isAttempt {
+		l.declareFootprint(commands)
 		l.beginAttempt()
 	}
 }

@@ -31,11 +31,9 @@ const (
 	// clientsMemoryMin replaces any smaller maxmemory-clients, with which no client could use the
 	// node.
 	clientsMemoryMin = 128 << 10
-	// Without maxmemory-clients, clients may use 1/fallbackLimitShare of this node's memory.
-	fallbackLimitShare = 4
 	// largeClientBytes is more than a client uses if it has no unread replies or unfinished
 	// commands.
-	largeClientBytes = 4 * bufferKeepMax
+	largeClientBytes = 256 << 10
 )
 
 // A client's class is the lowest power of two above its memory, as in Redis.
@@ -82,13 +80,13 @@ type sessionMemoryUse struct {
 // the batch instead.
 func (s *Session) memory() int64 {
 	n := sessionBytes + cap(s.input.buf) + s.replies.bufferCapacity() + s.output.unsentBytes + s.output.waitingPieceBytes +
-		s.input.reader.Room()
+		s.input.reader.Room() + s.conn.MemoryBytes()
 	n += s.transaction.memory() + s.pending.multiBytes + s.deferredCmd.argsBytes
 	if s.clientCache != nil {
 		_, bytes := s.clientCache.Size()
 		n += bytes
 	}
-	return int64(n + s.subscriptions.memoryBytes + cap(s.subscriptions.deferredMessages))
+	return int64(n + s.subscriptions.memoryBytes + cap(s.subscriptions.deferredMessages) + s.subscriptions.unconfirmedBytes)
 }
 
 // reportMemory updates clientMemory if the session's memory has changed. That may close s at once,

@@ -223,7 +223,7 @@ func checkClientMemory(t *testing.T, c *clientMemory, left []*Session, e clientE
 func TestClientsThatReadNothing(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
-	if got, want := n.clientMemory.limitBytes, n.memoryLimitBytes/fallbackLimitShare; got != want {
+	if got, want := n.clientMemory.limitBytes, n.memoryLimitBytes/4; got != want {
 		t.Errorf("clients may take %d bytes, want %d", got, want)
 	}
 	c.Want("SETRANGE big 999999 x", "(integer) 1000000")

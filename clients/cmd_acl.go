@@ -273,9 +273,9 @@ func aclLoad(s *Session, _ [][]byte) resp.Value {
 	if s.svc.users.File() == "" {
 		return errNoACLFile
 	}
-	change, loaded := s.svc.users.LoadFile()
-	return changeUsers(s, change, func() resp.Value {
-		loaded()
+	load := s.svc.users.LoadFile()
+	return changeUsers(s, load.Build, func() resp.Value {
+		_ = load.Finish() // which only takes notes
 		return resp.OK()
 	})
 }
@@ -285,9 +285,9 @@ func aclSave(s *Session, _ [][]byte) resp.Value {
 	if s.svc.users.File() == "" {
 		return errNoACLFile
 	}
-	list := s.svc.users.All()
-	return changeUsers(s, func(now accounts.AppliedUsers) ([]keyspace.User, error) { return now.Saved(list), nil }, func() resp.Value {
-		if err := s.svc.users.SaveFile(list); err != nil {
+	save := s.svc.users.SaveFile()
+	return changeUsers(s, save.Build, func() resp.Value {
+		if err := save.Finish(); err != nil {
 			s.svc.log.Warn("The users were not saved", "err", err)
 			return resp.Error("ERR There was an error trying to save the ACLs. Please check the server logs for more information")
 		}

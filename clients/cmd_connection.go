@@ -18,9 +18,9 @@ func connectionCommands() []sessionCommand {
 	const quick = command.Fast | command.Loading | command.Stale
 	return []sessionCommand{
 		{Spec: declare.Spec("PING", "[message]", "Answers PONG, or the message.", "1.0.0", "connection", command.AtLeast(1),
-			command.Fast|command.Immediate, acl.Connection), Run: ping},
+			command.Fast|command.Immediate|command.Inert|command.AllowSubscribed, acl.Connection), Run: ping},
 		{Spec: declare.Spec("ECHO", "message", "Answers with the message.", "1.0.0", "connection", command.Exactly(2),
-			quick|command.Immediate, acl.Connection), Run: echo},
+			quick|command.Immediate|command.Inert, acl.Connection), Run: echo},
 		{Spec: declare.Spec("AUTH", "[username] password", "Logs this connection in, as the default user if none is named.", "1.0.0",
 			"connection", command.AtLeast(2),
 			always|command.SkipSlowlog, acl.Connection), Run: auth},
@@ -28,14 +28,14 @@ func connectionCommands() []sessionCommand {
 			"Chooses RESP2 or RESP3 and describes the node. It can also log in and name the connection.", "6.0.0",
 			"connection", command.AtLeast(1), always|command.SkipSlowlog, acl.Connection), Run: hello},
 		{Spec: declare.Spec("QUIT", "", "Disconnects after all pending replies are sent.", "1.0.0", "connection", command.AtLeast(1),
-			always, acl.Connection),
+			always|command.NotQueued|command.AllowSubscribed, acl.Connection),
 			Run: quit},
 		{Spec: declare.Spec("RESET", "", "Puts this connection back into the state of a new one.", "6.2.0", "connection",
-			command.Exactly(1), always, acl.Connection),
+			command.Exactly(1), always|command.NotQueued|command.AllowSubscribed, acl.Connection),
 			Run: reset},
 		{Spec: declare.Spec("SELECT", "index", "Chooses the database for this connection's later commands.", "1.0.0", "connection",
 			command.Exactly(2),
-			quick|command.Immediate, acl.Connection), Run: selectDB},
+			quick|command.Immediate|command.SelectsDB, acl.Connection), Run: selectDB},
 		{Spec: declare.Spec("READONLY", "", "Makes the connection's reads local and possibly stale.", "3.0.0", "cluster",
 			command.Exactly(1), quick, acl.Connection), Run: readOnly},
 		{Spec: declare.Spec("READWRITE", "", "Makes the connection's reads linearizable again.", "3.0.0", "cluster", command.Exactly(1),
@@ -140,8 +140,14 @@ func hello(s *Session, args [][]byte) resp.Value {
 }
 
 // helloOptions carries out the options of HELLO. As in Redis, an option stays in force if a later
-// one is wrong.
+// one is wrong. But SETNAME needs a login, like CLIENT SETNAME.
 func (s *Session) helloOptions(args [][]byte) (errReply resp.Value) {
+	var newName *string
+	defer func() {
+		if newName != nil && (s.login.isAuthenticated() || s.svc.users.NeedsNoPassword()) {
+			s.info.name.Store(newName)
+		}
+	}()
 	for i := 0; i < len(args); i++ {
 		word, remaining := args[i], len(args)-i-1
 		switch {
@@ -155,7 +161,7 @@ func (s *Session) helloOptions(args [][]byte) (errReply resp.Value) {
 			if !validName(name) {
 				return invalidName
 			}
-			s.info.name.Store(&name)
+			newName = &name
 			i++
 		default:
 			return resp.Error("ERR Syntax error in HELLO option '" + argv.Clip(word, 128) + "'")
@@ -186,7 +192,7 @@ func quit(s *Session, _ [][]byte) resp.Value {
 func reset(s *Session, _ [][]byte) resp.Value {
 	s.endMulti()
 	s.endMonitor()
-	s.unsubscribeAll()
+	s.unsubscribeAll(nil)
 	s.stopTracking()
 	s.db = 0
 	s.proto = resp.RESP2

@@ -24,7 +24,7 @@ const (
 func latencyDoctor(s *Session, _ [][]byte) resp.Value {
 	return s.RunOnPool(func() resp.Value {
 		svc := s.svc
-		symptoms := diagnostics.LatencyMeasurements{Group: svc.node.GroupLatency()}
+		symptoms := diagnostics.LatencyMeasurements{Group: svc.node.GroupLatency(), Admission: svc.admission.stats()}
 		symptoms.StageDurations, symptoms.Period = svc.stats.StageLatencies.Recent(svc.clock.Up())
 		symptoms.SlowCommands = s.slowestCommands(time.Now().Add(-symptoms.Period))
 		return resp.Verbatim(symptoms.Report() + "\n" + svc.stats.LatencyEvents.Report())

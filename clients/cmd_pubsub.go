@@ -12,6 +12,8 @@ import (
 // is in package command.
 func pubsubCommands() []sessionCommand {
 	const flags = command.PubSub | command.Loading | command.Stale
+	const unsubscribes = flags | command.NoScript | command.AllowSubscribed
+	const subscribes = unsubscribes | command.NeedsLeader
 	one := func(name, syntax, summary, since, complexity string, arity command.Arity, flags command.Flags, f run) sessionCommand {
 		return declare.WithComplexity(complexity, declare.WithScope(command.GroupScope, sessionCommand{
 			Spec: declare.Spec(name, syntax, summary, since, "pubsub", arity, flags, acl.PubSub), Run: f,
@@ -33,26 +35,26 @@ func pubsubCommands() []sessionCommand {
 	return []sessionCommand{
 		channels(command.AllAreChannels, one("SUBSCRIBE", "channel [channel ...]",
 			"Starts delivering the messages of channels to this connection.", "2.0.0",
-			"O(M) for M channels.", command.AtLeast(2), flags|command.NoScript,
+			"O(M) for M channels.", command.AtLeast(2), subscribes,
 			subscribeHandler(byChannel, "subscribe"))),
 		one("UNSUBSCRIBE", "[channel [channel ...]]", "Ends this connection's subscriptions to the named channels, or to all.", "2.0.0",
-			"O(M) for M channels.", command.AtLeast(1), flags|command.NoScript,
+			"O(M) for M channels.", command.AtLeast(1), unsubscribes,
 			unsubscribeHandler(byChannel, "unsubscribe")),
 		channels(command.AllArePatterns, one("PSUBSCRIBE", "pattern [pattern ...]",
 			"Starts delivering the messages of every channel whose name fits a glob pattern.", "2.0.0",
-			"O(M) for M patterns.", command.AtLeast(2), flags|command.NoScript,
+			"O(M) for M patterns.", command.AtLeast(2), subscribes,
 			subscribeHandler(byPattern, "psubscribe"))),
 		one("PUNSUBSCRIBE", "[pattern [pattern ...]]",
 			"Ends this connection's subscriptions to the named patterns, or to all.", "2.0.0",
 			"O(M) for M patterns.",
-			command.AtLeast(1), flags|command.NoScript, unsubscribeHandler(byPattern, "punsubscribe")),
+			command.AtLeast(1), unsubscribes, unsubscribeHandler(byPattern, "punsubscribe")),
 		channels(command.AllAreChannels,
 			sharded(one("SSUBSCRIBE", "shardchannel [shardchannel ...]", "Starts delivering what SPUBLISH sends to these channels.",
 				"7.0.0",
-				"O(M) for M channels.", command.AtLeast(2), flags|command.NoScript,
+				"O(M) for M channels.", command.AtLeast(2), subscribes,
 				subscribeHandler(byShard, "ssubscribe")))),
 		sharded(one("SUNSUBSCRIBE", "[shardchannel [shardchannel ...]]", "Undoes SSUBSCRIBE for the named channels, or for all.", "7.0.0",
-			"O(M) for M channels.", command.AtLeast(1), flags|command.NoScript,
+			"O(M) for M channels.", command.AtLeast(1), unsubscribes,
 			unsubscribeHandler(byShard, "sunsubscribe"))),
 		{Spec: container, Subcommands: []sessionCommand{
 			one("CHANNELS", "[pattern]", "Names the channels that have a subscriber.", "2.8.0",
@@ -85,7 +87,7 @@ func subscribeHandler(kind subscriptionKind, word string) run {
 			n := s.subscribe(kind, string(name))
 			pushes = resp.Push(resp.BulkString(word), resp.Bulk(name), resp.Int(int64(n))).Append(pushes, s.proto)
 		}
-		return s.confirm(pushes)
+		return s.confirm(joins, pushes)
 	}
 }
 
@@ -108,7 +110,7 @@ func unsubscribeHandler(kind subscriptionKind, word string) run {
 		if len(pushes) == 0 {
 			push(resp.Null(), s.subscriptionCount(kind))
 		}
-		return s.confirm(pushes)
+		return s.confirm(leaves, pushes)
 	}
 }
 

@@ -40,6 +40,10 @@ func (s *Session) dispatch(args [][]byte) bool {
 		s.close()
 		return true
 	}
+	if s.isSubscriber() && waitsForMessages(s, e) {
+		s.parsingPaused = true
+		return false
+	}
 	if e == nil {
 		if s.pending.reads > 0 && endsMulti(args) { // an earlier WATCH has not read its keys yet
 			s.parsingPaused = true
@@ -53,7 +57,7 @@ func (s *Session) dispatch(args [][]byte) bool {
 	if e.originalName != nil {
 		args[0] = e.originalName // other nodes may call it by yet another name
 	}
-	if e = e.form(args); e.noWritesForm != nil {
+	if e = e.form(args); e.RunNoWrites != nil {
 		e = svc.scriptForm(e, args)
 	}
 	if s.waitsForReadMode() {
@@ -64,12 +68,15 @@ func (s *Session) dispatch(args [][]byte) bool {
 		s.startDrain(drainReplies)
 		return false
 	}
-	if park := s.mustPark(e, args) || s.waitsForAdmission(e, args) || s.waitsForLarge(e, args); park {
+	if park := s.mustPark(e, args) || svc.admission.mustWait(s, e, args) || s.waitsForLarge(e, args); park {
 		s.parsingPaused = true
 		return false
 	}
 	if s.info.lastCommand.Load() != e { // a store costs more than a load, because other CPUs read the field
 		s.info.lastCommand.Store(e)
+		if s.info.isMemberCall.Load() {
+			s.info.isMemberCall.Store(false)
+		}
 	}
 	if t := svc.machine.Slots(); t != nil {
 		outcome := s.routeBySlot(t, e, args)
@@ -101,7 +108,10 @@ func (l *loop) runAllowed(s *Session, e *commandEntry, args [][]byte) bool {
 	}
 	isQueued, attempt := s.transaction.queued != nil && !runsInMulti(e), attemptNone
 	if !isQueued && (e.ScriptSource != 0 || e.name == "exec") {
-		if attempt = l.readAttempt.try(s, e, args); attempt == attemptParked {
+		if attempt = attemptParked; !l.storeNewScripts(s, e, args) {
+			attempt = l.readAttempt.try(s, e, args)
+		}
+		if attempt == attemptParked {
 			s.parsingPaused = true
 			return false
 		}
@@ -139,8 +149,7 @@ func (s *Session) mustPark(e *commandEntry, args [][]byte) bool {
 	switch {
 	case queued || e.Flags&command.Immediate != 0:
 		return false
-	case e.readsAtOwner && s.svc.groupScope.inForce():
-	case e.declaresNoWrites: // see storeAndRead
+	case e.Flags&command.ReadsAtOwner != 0 && s.svc.groupScope.inForce():
 	case e.Write != nil || e.name == "exec" && (s.transaction.queued == nil || !s.transaction.queued.readsState):
 		return s.pending.reads > 0
 	case e.isBlockingRead:
@@ -155,11 +164,9 @@ func (s *Session) mustPark(e *commandEntry, args [][]byte) bool {
 func (s *Session) route(e *commandEntry, args [][]byte) {
 	s.svc.feedMonitors(s, e, args)
 	switch {
-	case e.readsAtOwner && s.svc.groupScope.readAtOwner(s, e, args):
+	case e.Flags&command.ReadsAtOwner != 0 && s.svc.groupScope.readAtOwner(s, e, args):
 	case e.isBlockingRead:
 		s.blockRead(e, args)
-	case e.declaresNoWrites && s.svc.machine.InForce([][]byte{[]byte(command.StoreScript)}):
-		s.storeAndRead(e, args)
 	case e.Write != nil && e.Flags&command.Blocking != 0 && e.Blocks(args):
 		s.block(e, args)
 	case e.Write != nil:
@@ -185,6 +192,9 @@ func (s *Session) route(e *commandEntry, args [][]byte) {
 		if s.awaitsDeferredReply && s.transaction.running == nil { // otherwise it is EXEC, and one of its commands is deferred
 			s.deferredCmd = newDeferredCommand(e, argv.Clone(args), start)
 			return
+		}
+		if e.name == "raft|hello" && !v.IsError() {
+			s.info.isMemberCall.Store(true)
 		}
 		s.svc.recordCommand(s, e, args, s.svc.mono()-start, v.IsError())
 		replyStart := s.replies.end()
@@ -218,8 +228,8 @@ func (s *Session) checkAllowed(e *commandEntry, args [][]byte) resp.Value {
 			return r
 		}
 	}
-	if e.name == "txn" {
-		if r := s.refuseDisabledSteps(args); !r.IsNone() {
+	if e.Permissions.Steps != nil {
+		if r := s.refuseDisabledSteps(e, args); !r.IsNone() {
 			return r
 		}
 	}
@@ -233,6 +243,9 @@ func (s *Session) checkAllowed(e *commandEntry, args [][]byte) resp.Value {
 		if r := s.spaceRefusal(); !r.IsNone() {
 			return r
 		}
+	}
+	if s.admission.hasExpired(s) && stagesWrite(s, e) {
+		return commit.NoQuorum
 	}
 	if e.Write != nil {
 		if svc.writer.Batcher.Busy() {

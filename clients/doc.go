@@ -10,16 +10,17 @@
 // A command is parsed in session.go, looked up in table.go, and checked in dispatch.go. Then it
 // takes one of four paths:
 //
-//	a write              writes.go, package commit, replies.go; large.go if it would delay others
+//	a write              admission.go, writes.go, package commit, replies.go; large.go if it is large
 //	a read               reads.go
 //	a blocking command   blocking.go
 //	a session command    runs at once, in cmd_*.go or in package admin; deferred.go if it is slow
 //
 // # Goroutines
 //
-//   - Listen starts one per event loop: io-threads of them, one for TLS, and one for in-process
-//     connections. Close stops them, and waits for all except the TLS loop.
-//   - Listen also starts watchLeader and groupScope.run, which exit at Close.
+//   - Listen starts one per event loop: io-threads of them, and one for in-process connections.
+//     Close stops them, and waits for them.
+//   - TLS handshakes have a few workers, which exit when none waits, and each has a coroutine.
+//   - Listen also starts watchLeader, groupScope.run and waitOrder.run, which exit at Close.
 //   - prepareTransfer starts one that holds the sessions, and exits when it has released them.
 //   - Listeners and connections that no event loop reads have their own (network_streams.go), which
 //     exit when the socket closes.

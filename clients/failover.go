@@ -7,19 +7,23 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/replica"
 )
 
 // This file drains the connections whose clients would not notice by themselves that they should
 // reconnect:
 //
-//   - A member without a leader answers PING, so its clients stay although their commands fail.
+//   - A member without a leader answers PING, so its clients stay although their commands fail. So
+//     does one that is far behind another member.
 //   - StackExchange.Redis writes only where INFO says master, and asks again only once a minute or
 //     after a reconnect. It has a channel for such events, but does not subscribe with RESP3.
 
 const (
 	leaderCheckInterval     = time.Second // for changes of directives and of REPLICAOF
 	leaderlessCheckInterval = 50 * time.Millisecond
+	laggingCheckInterval    = 250 * time.Millisecond
+	lagMin                  = time.Second            // a shorter timeout suits elections, but not the pauses of a busy member
 	reelectionMax           = 500 * time.Millisecond // a leader that starts a new term keeps its clients for so long
 )
 
@@ -34,6 +38,7 @@ const (
 // watchLeader runs until Close.
 func (svc *Service) watchLeader() {
 	var lostAt time.Time // zero while there is a leader
+	var lag lagMeter
 	for {
 		changed, interval := svc.replica.Changed(), leaderCheckInterval
 		if svc.replica.Leader().Known || svc.node.Loading.Load() {
@@ -43,8 +48,16 @@ func (svc *Service) watchLeader() {
 		}
 		timeout := time.Duration(svc.conf.Int("no-leader-timeout")) * time.Millisecond
 		expired := timeout > 0 && !lostAt.IsZero() && time.Since(lostAt) >= timeout
+		reason := "This node has had no leader for no-leader-timeout: disconnecting its clients"
+		if timeout > 0 && lag.measure(time.Now(), svc.replica.Applied(), svc.node.AppliedElsewhere()) >= max(timeout, lagMin) &&
+			!expired && !svc.node.Loading.Load() {
+			expired, reason = true, "This node is more than no-leader-timeout behind another member: disconnecting its clients"
+		}
+		if len(lag.samples) > 0 {
+			interval = min(interval, laggingCheckInterval)
+		}
 		if was := svc.noLeaderTimedOut.Swap(expired); expired && !was {
-			svc.log.Warn("This node has had no leader for no-leader-timeout: disconnecting its clients")
+			svc.log.Warn(reason)
 			svc.onLoops(loopStepTimeMax, (*loop).drainLeaderless)
 			svc.writer.Batcher.AbandonPending()
 		}
@@ -58,6 +71,32 @@ func (svc *Service) watchLeader() {
 			return
 		}
 	}
+}
+
+// lagMeter measures for how long another member has had entries that this one has not applied. Load
+// that slows all members alike does not show in it, and the member that is ahead never lags.
+type lagMeter struct {
+	samples []appliedSample // that this member has not reached, oldest first
+}
+
+type appliedSample struct {
+	index uint64
+	at    time.Time
+}
+
+// lagSamplesMax bounds the samples of a member that stays behind. Only the oldest ones matter.
+const lagSamplesMax = 1024
+
+// measure takes the applied index of this member, and the highest of the others that serve.
+func (m *lagMeter) measure(now time.Time, own, others uint64) time.Duration {
+	m.samples = slices.DeleteFunc(m.samples, func(s appliedSample) bool { return s.index <= own || s.index > others })
+	if others <= own {
+		return 0
+	}
+	if n := len(m.samples); n == 0 || m.samples[n-1].index < others && n < lagSamplesMax {
+		m.samples = append(m.samples, appliedSample{others, now})
+	}
+	return now.Sub(m.samples[0].at)
 }
 
 // drainLeaderless fails the waiting reads, and drains the sessions that need a leader. It submits
@@ -89,7 +128,8 @@ func (s *Session) mustMoveFor(e *commandEntry) bool {
 	case s.allowsStaleReads:
 		return false
 	}
-	return e.Read != nil || !e.Keys.None() || e.name == "multi" || e.name == "subscribe" || e.name == "psubscribe"
+	return e.Read != nil || !e.Keys.None() || e.Flags&command.NeedsLeader != 0 ||
+		strings.HasPrefix(e.name, "pubsub|") && e.Flags&command.PubSub != 0 && s.svc.groupScope.inForce()
 }
 
 // onceCallback passes on only the first result of a ReadIndex. A nil one does nothing.

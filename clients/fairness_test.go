@@ -137,3 +137,29 @@ func TestMessagesAreSentIncrementally(t *testing.T) {
 		}
 	}
 }
+
+// TestSlowScriptsShareOneSlice: the loop polls its sockets between the scripts of many clients.
+func TestSlowScriptsShareOneSlice(t *testing.T) {
+	const clients, call = 50, `EVAL_RO "local n = 0 for i = 1, 300000 do n = n + i % 7 end return 1" 0`
+	n := startNode(t)
+	n.dial(t).Want(call, "(integer) 1")
+	first := n.stepped(t)
+	sockets := make([]*fakeSocket, clients)
+	answered := func() (count int) {
+		for _, socket := range sockets {
+			count += strings.Count(socket.String(), ":1\r\n")
+		}
+		return count
+	}
+	first.loop.Begin()
+	for i := range sockets {
+		sockets[i] = &fakeSocket{}
+		s := first.loop.newSession(sockets[i])
+		t.Cleanup(s.close)
+		s.feed([]byte(call + "\r\n"))
+	}
+	if first.loop.End(); answered() > clients/2 {
+		t.Errorf("the loop has run %d scripts without a poll", answered())
+	}
+	first.runUntil("all scripts have run", func() bool { return answered() == clients })
+}

@@ -3,7 +3,6 @@ package clients
 import (
 	"bytes"
 	"encoding/json"
-	"slices"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/command"
@@ -28,7 +27,7 @@ func (s *Session) forward(t *slot.Table, n int, e *commandEntry, args [][]byte) 
 	switch queues := s.transaction.queued != nil && e.name != "exec"; {
 	case queues && !runsInMulti(e) && !forwardableInMulti(e, n):
 		return s.rejectOrDeny(e, args, errForwardedMulti)
-	case queues, n == slot.None && shards.ForAll[e.name] == nil, !s.allowedWhileSubscribed(e):
+	case queues, n == slot.None && !e.InShards.IsAll(), !s.allowedWhileSubscribed(e):
 		return routeLocal
 	case s.pending.count() > 0:
 		return routeParked
@@ -57,10 +56,10 @@ func (s *Session) shouldForward() bool {
 // replies.
 func forwardableInMulti(e *commandEntry, n int) bool {
 	switch {
-	case shards.ForAll[e.name] != nil, e.name == "sunsubscribe":
+	case e.InShards.IsAll(), e.name == "sunsubscribe":
 		return false
 	case e.IsSession() && n == slot.None:
-		return slices.Contains([]string{"ping", "echo", "time", "unwatch"}, e.name)
+		return e.Flags&command.Inert != 0
 	}
 	return true
 }
@@ -72,15 +71,14 @@ func (s *Session) preventsForwarding(q queuedCommand) bool {
 
 // sendForwarded forwards a request, and makes the session wait for the reply.
 func (s *Session) sendForwarded(t *slot.Table, e *commandEntry, request *shards.ForwardedRequest) {
-	h, forAll := &s.sharding, shards.ForAll[e.name]
-	f := s.forwarder()
+	h, f := &s.sharding, s.forwarder()
 	h.forwardedMayBlock = request.BlockingWait != nil
 	if s.input.closed {
 		h.onHalfClose()
 	}
 	s.runDeferred(s.svc.node.Shards.Go, func() resp.Value {
-		if forAll != nil {
-			return forAll(f, t, request)
+		if e.InShards.IsAll() {
+			return f.DoInAll(e.InShards, t, request)
 		}
 		return f.Do(request)
 	})

@@ -58,7 +58,7 @@ func (s *Session) waitsForLarge(e *commandEntry, args [][]byte) bool {
 	var ops []queuedCommand
 	switch {
 	case s.transaction.queued == nil && e.Write != nil &&
-		(e.work().MayBeLargeWithFewArgs() || max(len(args), s.loop.currentRequestBytes/large.StringBytesPerChange) > changesMax ||
+		(e.WriteSize.MayBeLargeWithFewArgs() || max(len(args), s.loop.currentRequestBytes/large.StringBytesPerChange) > changesMax ||
 			s.svc.keyLocks.Any()):
 		ops = []queuedCommand{{e, args}}
 	case s.transaction.queued != nil && e.name == "exec":
@@ -124,7 +124,7 @@ func (s *Session) modeOf(ops []queuedCommand, changesMax int) (mode large.Reques
 		mode, size = s.transactionMode(ops, changesMax), s.transaction.queued.queuedBytes
 	}
 	for _, q := range ops {
-		mode = max(mode, large.RouteOf(q.cmd.work(), q.args, changesMax))
+		mode = max(mode, large.RouteOf(&q.cmd.WriteSize, q.args, changesMax))
 		if large.SetsLongString(q.cmd.Spec, q.args, changesMax) && !s.svc.writer.Evicts() { // only the normal path evicts keys for it
 			mode = large.Background
 		}
@@ -194,6 +194,7 @@ type largeWriteJob struct {
 	op              sm.LocalOp
 	droppedArgCount int // arguments that op does not have
 	startNanos      int64
+	mayBeSmall      bool      // see sm.BackgroundJob.RetriesAttempt
 	clientAnswered  chan bool // receives, for each proposal, whether the client has its reply
 }
 
@@ -210,8 +211,12 @@ func (s *Session) stageBackground(job sm.BackgroundJob) {
 func (s *Session) startJob(job sm.BackgroundJob) {
 	op := job.Op
 	dropped := max(len(op.Args)-argsShownMax, 0)
+	if job.RetriesAttempt { // the statistics of a plain write need all keys
+		dropped = 0
+	}
 	op.Args = argv.Clone(op.Args[:len(op.Args)-dropped])
 	j := &largeWriteJob{session: s, op: op, droppedArgCount: dropped, startNanos: s.svc.mono(), clientAnswered: make(chan bool, 1)}
+	j.mayBeSmall = job.RetriesAttempt
 	s.parsingPaused = true
 	s.largeWrites.awaitsWrites = true
 	s.largeWrites.job = j
@@ -267,11 +272,17 @@ func (s *Session) deliverLarge(op *sm.LocalOp, reply []byte, d *replyDelivery, m
 	case undone && with.Skipped:
 		s.saveSkipped(op, with.RequestCopy)
 	case j == nil && undone:
-		s.startJob(sm.BackgroundJob{EncodedRequest: with.RequestCopy, Op: *op})
+		s.startJob(sm.BackgroundJob{EncodedRequest: with.RequestCopy, Op: *op, RetriesAttempt: with.ExceededFootprint})
 	case j == nil:
 		s.loop.deliverTo(s, op, reply, d, mute)
 	case undone:
+		j.mayBeSmall = false
 		j.clientAnswered <- false
+	case j.mayBeSmall: // it counts like any write, without the time of its commit
+		j.clientAnswered <- true
+		s.largeWrites.job = nil
+		s.loop.deliverTo(s, op, reply, d, mute)
+		s.stageSkipped()
 	default:
 		j.clientAnswered <- true
 		j.answer(op, reply, d, mute)

@@ -26,10 +26,12 @@ type commandLimits struct {
 
 	HasStepLimit     bool // request-steps-max is not 0
 	AllowsStaleReads bool // read-consistency is stale
+
+	DropAbandonedAfter time.Duration
 }
 
 // spaceRefusal returns the guard's refusal of writes that need more space. If there is none, it
-// refuses the current command if waitsForAdmission found no memory for it.
+// refuses the current command if waitsForMemory found no memory for it.
 func (s *Session) spaceRefusal() resp.Value {
 	if r := s.svc.writer.GrowthGuard.Refusal(); !r.IsNone() || !s.outOfMemory {
 		return r
@@ -52,27 +54,30 @@ func (svc *Service) applyConf([]string) {
 
 		HasStepLimit:     view.Int("request-steps-max") > 0,
 		AllowsStaleReads: view.String("read-consistency") == "stale",
+
+		DropAbandonedAfter: time.Duration(view.Int("drop-abandoned-after")) * time.Millisecond,
 	})
+	svc.admission.wake() // maxmemory may have changed
 	svc.stats.SlowLog.Configure(view.Int("slowlog-log-slower-than")*int64(time.Microsecond), view.Int("slowlog-max-len"))
 	svc.largeRequestLog.Configure(view.Int("commandlog-request-larger-than"), view.Int("commandlog-large-request-max-len"))
 	svc.largeReplyLog.Configure(view.Int("commandlog-reply-larger-than"), view.Int("commandlog-large-reply-max-len"))
-	svc.evictClients(svc.clientMemory.setLimit(clientsMemoryLimit(view), svc.memoryLimitBytes/fallbackLimitShare), nil)
+	svc.evictClients(svc.clientMemory.setLimit(clientsMemoryLimit(view), svc.budget.ClientBytes), nil)
 	svc.stats.LatencyEvents.Configure(time.Duration(view.Int("latency-monitor-threshold")) * time.Millisecond)
 	svc.stats.CountSlots(view.Bool("cluster-slot-stats-enabled"))
 	svc.longDoubles.Store(hasLongDoubles(view.String("announce-redis-version")))
 	svc.latencyTrackingOn.Store(view.Bool("latency-tracking"))
-	svc.scriptLimiter.setLimit(svc.memoryLimitBytes, cmp.Or(view.Bytes("script-memory-max"), keyspace.DefaultScriptBytes))
+	svc.scriptLimiter.setLimit(svc.budget.ScriptBytes, cmp.Or(view.Bytes("script-memory-max"), keyspace.DefaultScriptBytes))
 	svc.limitCaches(view.Int("tracking-table-max-keys"))
 }
 
 // admit decides whether to serve a new connection. It returns the error to send, or None.
-func (svc *Service) admit(t clientTransport) resp.Value {
+func (svc *Service) admit(t clientTransport, isFull bool) resp.Value {
 	<-svc.listeners.ready
 	svc.stats.TotalConnections.Add(1)
 	switch {
 	case svc.listeners.refusesConnections.Load():
 		return resp.Error("LOADING Redoubt is not ready to accept connections")
-	case svc.atMaxClients():
+	case isFull:
 		svc.stats.RejectedConnections.Add(1)
 		svc.stats.Failures.Count(diagnostics.TooManyClients)
 		return resp.Error("ERR max number of clients reached")
@@ -84,12 +89,15 @@ func (svc *Service) admit(t clientTransport) resp.Value {
 }
 
 // atMaxClients reports whether the number of clients has reached maxclients.
-func (svc *Service) atMaxClients() bool {
-	n := int64(svc.clients.len()) + svc.halfClosedConns.Load()
+func (svc *Service) atMaxClients() bool { return svc.excessClients() >= 0 }
+
+// excessClients is negative below maxclients.
+func (svc *Service) excessClients() int64 {
+	n := int64(svc.clients.len()) + svc.halfClosedConns.Load() + svc.sessionlessConns.Load()
 	if svc.node.OtherConnCount != nil {
 		n += svc.node.OtherConnCount()
 	}
-	return n >= svc.conf.Int("maxclients")
+	return n - svc.conf.Int("maxclients")
 }
 
 // protectedModeAllows reports whether protected mode lets a connection in. As in Redis, a node
@@ -157,39 +165,3 @@ var (
 	copyingReply  = resp.Error("LOADING Redoubt is copying the data of the server that it follows")
 	readOnlyReply = resp.Error("READONLY You can't write against a read only replica.")
 )
-
-// waitsForAdmission reports whether a command has to wait because its data may not fit under
-// maxmemory. If it need not wait, s.outOfMemory says whether it must be refused.
-func (s *Session) waitsForAdmission(e *commandEntry, args [][]byte) bool {
-	s.outOfMemory, s.neverFits = false, false
-	if !s.svc.writer.Evicts() || !s.login.isAuthenticated() {
-		return false
-	}
-	if s.svc.writer.NeverFits(e.Spec, args) {
-		s.outOfMemory, s.neverFits = true, true
-		return false
-	}
-	grows := commit.Growth(e.Spec, args)
-	switch {
-	case s.transaction.queued != nil && e.name == "exec":
-		grows = s.transaction.queued.dataGrowthBytes
-	case s.transaction.queued != nil:
-		grows = min(grows, 1) // the command is only queued: EXEC counts its bytes
-	}
-	if grows == 0 {
-		return false
-	}
-	for {
-		switch s.svc.writer.CheckAdmission(grows) {
-		case commit.Admitted:
-			return false
-		case commit.Refused:
-			s.outOfMemory = true
-			return false
-		case commit.MustWait:
-			if s.svc.writer.NotifyOnRelease(s.info.id, func() { s.loop.post(func() { s.loop.markDirty(s) }) }) {
-				return true
-			}
-		}
-	}
-}

@@ -18,7 +18,6 @@ const eagerWaitsMax = 32
 type loop struct {
 	svc          *Service
 	index        int
-	forTLS       bool          // the loop serves TLS connections
 	wake         func()        // asks the loop's goroutine to call drain soon; any goroutine may call it
 	flushSockets func()        // sends written replies now, on transports that send them in batches
 	stopped      chan struct{} // closed when the goroutine has exited
@@ -27,7 +26,9 @@ type loop struct {
 	postedTasks []func()
 	wakePending bool
 
-	wantsSyncSignal atomic.Bool // releaseWithheld must be called when a sync finishes
+	wantsSyncSignal atomic.Bool  // releaseWithheld must be called when a sync finishes
+	postedPushes    atomic.Int32 // see postPushes
+	admissionPosted atomic.Bool  // see postAdmission
 
 	// Only the loop's goroutine uses the fields below.
 	runningTasks         []func()
@@ -44,7 +45,8 @@ type loop struct {
 	lastCommandName      []byte        // the name that its client used
 	currentRequestBytes  int           // size of the request that is being dispatched
 	writeTally           commandStatsTally
-	spareReplyBuffers    spareReplyBuffers
+	spareReplyBuffers    spareBuffers
+	spareInputBuffers    spareBuffers
 	noopWriteBuffers     noopWriteBuffers
 	readAttempt          readAttempt
 	subscribers          loopSubscribers
@@ -66,7 +68,9 @@ type loop struct {
 }
 
 func newLoop(svc *Service, index int) *loop {
-	return &loop{svc: svc, index: index, sessionsByID: map[uint64]*Session{}, stopped: make(chan struct{}), flushSockets: func() {}}
+	return &loop{svc: svc, index: index, sessionsByID: map[uint64]*Session{}, stopped: make(chan struct{}), flushSockets: func() {},
+		spareReplyBuffers: spareBuffers{bufferBytesMax: spareReplyBytesMax},
+		spareInputBuffers: spareBuffers{bufferBytesMax: spareInputBytesMax}}
 }
 
 // post runs fn on the loop's goroutine, after the functions that were posted earlier.
@@ -185,7 +189,7 @@ func (l *loop) endIteration() (busy bool) {
 func (l *loop) enter() {
 	l.enterDepth++
 	if l.enterDepth == 1 {
-		l.enteredAtNanos = l.svc.mono()
+		l.enteredAtNanos, l.readAttempt.slowNanos = l.svc.mono(), 0
 	}
 }
 

@@ -16,52 +16,48 @@ import (
 
 // transactions returns the declarations of MULTI, EXEC and the commands that go with them.
 func transactions() []sessionCommand {
-	immediate := command.Fast | command.Loading | command.Stale | command.AllowBusy
+	const quick = command.Fast | command.Loading | command.Stale | command.AllowBusy | command.NoScript
 	return []sessionCommand{
 		{Spec: command.Spec{Name: "MULTI", Scope: command.ConnectionScope,
 			Summary: "Queues the following commands until EXEC or DISCARD.", SinceVersion: "1.2.0",
 			DocGroup:   "transactions",
 			Complexity: "O(1)",
-			Arity:      command.Exactly(1), Flags: immediate | command.NoScript | command.Immediate, ACLCategories: acl.Transaction},
+			Arity:      command.Exactly(1), Flags: quick | command.NotQueued | command.Immediate | command.NeedsLeader |
+				command.AddedByForwarder, ACLCategories: acl.Transaction},
 			Run: startMulti},
 		{Spec: command.Spec{Name: "EXEC", Scope: command.GroupScope,
 			Summary:      "Runs the queued commands atomically, unless a watched key has changed.",
 			SinceVersion: "1.2.0",
 			DocGroup:     "transactions",
 			Complexity:   "The sum over the queued commands.", Arity: command.Exactly(1), Flags: command.Loading | command.Stale |
-				command.NoScript | command.SkipSlowlog, ACLCategories: acl.Transaction}, Run: executeMulti},
+				command.NoScript | command.SkipSlowlog | command.NotQueued, ACLCategories: acl.Transaction}, Run: executeMulti},
 		{Spec: command.Spec{Name: "DISCARD", Scope: command.ConnectionScope,
 			Summary: "Drops the queued commands and the watches.", SinceVersion: "2.0.0",
 			DocGroup:   "transactions",
-			Complexity: "O(M) for M queued commands.", Arity: command.Exactly(1), Flags: immediate | command.NoScript,
+			Complexity: "O(M) for M queued commands.", Arity: command.Exactly(1), Flags: quick | command.NotQueued,
 			ACLCategories: acl.Transaction}, Run: discard},
 		{Spec: command.Spec{Name: "WATCH", Scope: command.GroupScope,
 			Syntax:  "key [key ...]",
 			Summary: "Makes the next EXEC fail if one of these keys changes before it.", SinceVersion: "2.2.0",
 			DocGroup:   "transactions",
 			Complexity: "O(K) for K keys.", Arity: command.AtLeast(2), Keys: command.KeysFromTo(1, -1, 1),
-			Flags: immediate | command.NoScript, ACLCategories: acl.Transaction}, Run: watchKeys},
+			Flags: quick | command.NotQueued, ACLCategories: acl.Transaction}, Run: watchKeys},
 		{Spec: command.Spec{Name: "WATCHREV", Scope: command.ConnectionScope,
 			Syntax:  "key revision [key revision ...]",
 			Summary: "Makes the next transaction depend on the revisions of keys.", SinceVersion: "redoubt", DocGroup: "redoubt",
 			Complexity: "O(K) for K keys.", Arity: command.AtLeast(3), Keys: command.KeysFromTo(1, -1, 2),
-			Flags: immediate | command.NoScript | command.Immediate, ACLCategories: acl.Transaction}, Run: watchRevisions},
+			Flags: quick | command.NotQueued | command.Immediate, ACLCategories: acl.Transaction}, Run: watchRevisions},
 		{Spec: command.Spec{Name: "UNWATCH", Scope: command.ConnectionScope,
 			Summary: "Cancels this connection's WATCH and WATCHREV.", SinceVersion: "2.2.0",
 			DocGroup: "transactions", Complexity: "O(1)",
 			// not Immediate: an earlier WATCH may still wait for its view
-			Arity: command.Exactly(1), Flags: immediate | command.NoScript, ACLCategories: acl.Transaction}, Run: unwatch},
+			Arity: command.Exactly(1), Flags: quick | command.Inert | command.AddedByForwarder, ACLCategories: acl.Transaction},
+			Run: unwatch},
 	}
 }
 
 // runsInMulti reports whether a command runs at once inside MULTI instead of being queued.
-func runsInMulti(e *commandEntry) bool {
-	switch e.name {
-	case "multi", "exec", "discard", "watch", "watchrev", "quit", "reset":
-		return true
-	}
-	return false
-}
+func runsInMulti(e *commandEntry) bool { return e.Flags&command.NotQueued != 0 }
 
 func startMulti(s *Session, _ [][]byte) resp.Value {
 	if !s.transaction.begin() {
@@ -216,7 +212,7 @@ func (s *Session) continueExec() resp.Value {
 		return resp.None
 	}
 	s.stageQueuedReplies()
-	s.beginRequest()
+	s.beginRequest(x.commands...)
 	s.loop.stagedWrites.encodedRequests = sm.AppendMulti(s.loop.stagedWrites.encodedRequests, x.watchGuards, x.ops)
 	op := s.endRequest()
 	op.ReadyReplies, op.DeferLongReads = readyReplies(x.ops), true

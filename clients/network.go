@@ -14,19 +14,23 @@ import (
 	"github.com/redoubt-db/redoubt/members"
 )
 
-// clientListeners has the listeners for clients. If the system has epoll, event loops serve plain
-// TCP and unix sockets. Goroutines serve all other connections.
+// clientListeners has the listeners for clients. If the system has epoll, event loops serve their
+// connections, and otherwise goroutines do.
 type clientListeners struct {
 	svc                *Service
 	refusesConnections atomic.Bool
-	plainListeners     []net.Listener // for TCP and unix sockets; see serve
-	tlsListeners       []net.Listener // for tls-port, one per address of bind
+	sockets            []listeningSocket
 	listenAddresses    []string
 	unixSocketPath     string        // path of the unix socket; empty if there is none
 	inProcessLoop      *loop         // for connections that come from this process: see Service.Dial
 	ready              chan struct{} // closed when listen returns
 	stopped            chan struct{} // closed by stop
 	closeOnce          sync.Once     // of the listeners
+}
+
+type listeningSocket struct {
+	net.Listener // without TLS
+	kind         transportKind
 }
 
 // listen opens the client ports. New connections wait until all of them are open, so no command
@@ -49,9 +53,6 @@ func (svc *Service) listen() error {
 		return err
 	}
 	n.serveInProcess()
-	if err := n.listenTLS(); err != nil {
-		return err
-	}
 	svc.loopsStarted.Store(true)
 	n.refusesConnections.Store(false)
 	return nil
@@ -72,7 +73,7 @@ func (cl *clientListeners) open() error {
 	view := cl.svc.conf.View()
 	if port := view.Int("port"); port != 0 {
 		address, err := members.ListenAt(view, port, func(l net.Listener, address string) {
-			cl.plainListeners = append(cl.plainListeners, l)
+			cl.sockets = append(cl.sockets, listeningSocket{l, overTCP})
 			cl.listenAddresses = append(cl.listenAddresses, "tcp://"+address)
 		})
 		if err != nil {
@@ -85,36 +86,25 @@ func (cl *clientListeners) open() error {
 			return err
 		}
 		cl.unixSocketPath = path
-		cl.plainListeners = append(cl.plainListeners, ln)
+		cl.sockets = append(cl.sockets, listeningSocket{ln, overUnix})
 		cl.listenAddresses = append(cl.listenAddresses, "unix://"+path)
 	}
-	return nil
+	return cl.listenTLS()
 }
 
-// listenTLS opens tls-port, if it is set. Its connections have a loop of their own.
+// listenTLS opens tls-port, if it is set.
 func (cl *clientListeners) listenTLS() error {
 	view := cl.svc.conf.View()
 	port := view.Int("tls-port")
 	if port == 0 {
 		return nil
 	}
-	if err := cl.svc.tls.Prepare(view); err != nil {
-		return err
-	}
-	cl.svc.tls.Use()
-	l := newLoop(cl.svc, len(cl.svc.loops))
-	l.forTLS = true
-	l.startGoroutine(cl.stopped)
-	cl.svc.loops = append(cl.svc.loops, l)
 	address, err := members.ListenAt(view, port, func(l net.Listener, address string) {
-		cl.tlsListeners = append(cl.tlsListeners, cl.svc.tls.Listener(l))
+		cl.sockets = append(cl.sockets, listeningSocket{l, overTLS})
 		cl.listenAddresses = append(cl.listenAddresses, "tls://"+address)
 	})
 	if err != nil {
 		return fmt.Errorf("Could not create TLS listening socket %s: %w", address, err)
-	}
-	for _, ln := range cl.tlsListeners {
-		go cl.accept(l, ln, overTLS)
 	}
 	return nil
 }
@@ -140,9 +130,6 @@ func (cl *clientListeners) stop(ctx context.Context) {
 	close(cl.stopped)
 	cl.closeListeners()
 	for _, l := range cl.svc.loops {
-		if l.forTLS {
-			continue
-		}
 		select {
 		case <-l.stopped:
 		case <-ctx.Done():
@@ -152,20 +139,10 @@ func (cl *clientListeners) stop(ctx context.Context) {
 
 func (cl *clientListeners) closeListeners() {
 	cl.closeOnce.Do(func() {
-		for _, ln := range cl.plainListeners {
+		for _, ln := range cl.sockets {
 			ln.Close() // this also removes the file of a unix socket
 		}
-		for _, ln := range cl.tlsListeners {
-			ln.Close()
-		}
 	})
-}
-
-func kindOf(ln net.Listener) transportKind {
-	if ln.Addr().Network() == "unix" {
-		return overUnix
-	}
-	return overTCP
 }
 
 func addressText(a net.Addr) string {

@@ -4,8 +4,11 @@ import (
 	"fmt"
 	"net"
 	"syscall"
+	"time"
 
 	"github.com/redoubt-db/redoubt/clients/internal/evloop"
+	"github.com/redoubt-db/redoubt/clients/internal/tlsstream"
+	"github.com/redoubt-db/redoubt/internal/budget"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/resp"
 	"golang.org/x/sys/unix"
@@ -14,13 +17,13 @@ import (
 // serve starts an event loop for each of the loops. The first one accepts connections for all of
 // them.
 func (cl *clientListeners) serve(loops []*loop) error {
-	engines := make([]*evloop.Loop, len(loops))
+	engines, buffers := make([]*evloop.Loop, len(loops)), make([]tlsBuffers, len(loops))
 	for i, l := range loops {
 		engine, err := evloop.New()
 		if err != nil {
 			return fmt.Errorf("event loop: %w", err)
 		}
-		engines[i] = engine
+		engines[i], buffers[i].engine = engine, engine
 		engine.OnRejected = func() { cl.svc.stats.Failures.Count(diagnostics.NoDescriptor) }
 		l.wake = engine.Wake
 		l.flushSockets = engine.Flush
@@ -29,14 +32,13 @@ func (cl *clientListeners) serve(loops []*loop) error {
 		return err
 	}
 	next := 0
-	for _, ln := range cl.plainListeners {
-		kind := kindOf(ln)
+	for _, ln := range cl.sockets {
 		accept := func(fd int) {
-			l, engine := loops[next], engines[next]
+			l, b := loops[next], &buffers[next]
 			next = (next + 1) % len(loops)
-			l.post(func() { cl.opened(l, engine, fd, kind) })
+			l.post(func() { cl.opened(l, b, fd, ln.kind) })
 		}
-		if err := withFD(ln, func(fd int) error { return engines[0].Listen(fd, accept) }); err != nil {
+		if err := withFD(ln.Listener, func(fd int) error { return engines[0].Listen(fd, accept) }); err != nil {
 			return err
 		}
 	}
@@ -69,26 +71,36 @@ func withFD(ln net.Listener, fn func(fd int) error) error {
 	return err
 }
 
-// opened makes a session for a new connection. If the server refuses the connection, opened sends
-// the reason and closes it.
-func (cl *clientListeners) opened(l *loop, engine *evloop.Loop, fd int, kind transportKind) {
-	conn, err := engine.Add(fd)
+// opened serves a new connection.
+func (cl *clientListeners) opened(l *loop, buffers *tlsBuffers, fd int, kind transportKind) {
+	svc := cl.svc
+	conn, err := buffers.engine.Add(fd)
 	if err != nil {
-		cl.svc.log.Warn("accept a connection", "err", err)
+		svc.log.Warn("accept a connection", "err", err)
 		return
 	}
-	c := &eventLoopConn{Conn: conn, kind: kind, remoteAddr: cl.unixSocketPath + ":0", localAddr: cl.unixSocketPath + ":0"}
-	if kind == overTCP {
+	c := &eventLoopConn{socket: plainSocket{conn}, loop: l, kind: kind}
+	if c.localAddr, c.remoteAddr = cl.unixSocketPath+":0", cl.unixSocketPath+":0"; kind != overUnix {
 		c.localAddr, c.remoteAddr = socketAddresses(fd)
 		cl.setOptions(fd)
 	}
-	if refusal := cl.svc.admit(c); !refusal.IsNone() {
-		conn.Write(refusal.Append(nil, resp.RESP2))
-		conn.Close()
-		return
+	mayBeMember := svc.memberHosts.has(hostOf(c.remoteAddr), svc.mono())
+	if conn.Owner = c; kind == overTLS {
+		t := &tlsSocket{Conn: conn, owner: c, loop: l, buffers: buffers, stream: tlsstream.New(svc.tls.Config()),
+			handshake: &tlsHandshake{priority: budget.Normal}}
+		if mayBeMember && !isLocal(c) { // a proxy or an application on this machine would take the members' priority
+			t.handshake.priority = budget.Urgent
+		}
+		c.socket, conn.Owner = t, t
 	}
-	c.session = l.newSession(c)
-	conn.Owner = c
+	switch excess := svc.excessClients(); {
+	case excess < 0:
+		c.open(false)
+	case mayBeMember && excess < reservedConnsMax:
+		c.awaitWithoutSession(firstCommandWaitMax, func() { c.open(true) })
+	default:
+		c.open(true)
+	}
 }
 
 // setOptions sets the options of a TCP socket as Redis does. Errors are ignored, since the
@@ -107,22 +119,22 @@ func (cl *clientListeners) setOptions(fd int) {
 }
 
 // socketAddresses returns the addresses of a connection. remote is empty if the client has gone
-// already.
+// already. Package unix would make a second system call for each.
 func socketAddresses(fd int) (local, remote string) {
-	if a, err := unix.Getsockname(fd); err == nil {
+	if a, err := syscall.Getsockname(fd); err == nil {
 		local = socketAddress(a)
 	}
-	if a, err := unix.Getpeername(fd); err == nil {
+	if a, err := syscall.Getpeername(fd); err == nil {
 		remote = socketAddress(a)
 	}
 	return local, remote
 }
 
-func socketAddress(a unix.Sockaddr) string {
+func socketAddress(a syscall.Sockaddr) string {
 	switch a := a.(type) {
-	case *unix.SockaddrInet4:
+	case *syscall.SockaddrInet4:
 		return (&net.TCPAddr{IP: a.Addr[:], Port: a.Port}).String()
-	case *unix.SockaddrInet6:
+	case *syscall.SockaddrInet6:
 		zone := ""
 		if a.ZoneId != 0 {
 			if i, err := net.InterfaceByIndex(int(a.ZoneId)); err == nil {
@@ -134,18 +146,83 @@ func socketAddress(a unix.Sockaddr) string {
 	return ""
 }
 
+// socket is a connection of an event loop, with or without TLS. clientTransport has the methods.
+type socket interface {
+	Write(b []byte)
+	Give(piece []byte)
+	Flush()
+	Buffered() int
+	MemoryBytes() int
+	PauseReading(on bool)
+	ReadNow() bool
+	UnreadBytes() int
+	PeerHasClosed() (closed bool, silence time.Duration)
+	CloseWrite()
+	Close()
+	Fd() int
+}
+
+type plainSocket struct{ *evloop.Conn }
+
+func (plainSocket) MemoryBytes() int { return 0 }
+
 // eventLoopConn is a connection that an event loop reads and writes.
 type eventLoopConn struct {
-	*evloop.Conn
-	session               *Session
+	socket
+	loop                  *loop
 	kind                  transportKind
 	localAddr, remoteAddr string
+
+	// Until it is closed, it has either a session or a timer.
+	session   *Session
+	timer     *time.Timer
+	isRefused bool
+}
+
+// open makes a session. If the server refuses the connection, it sends the reason and closes it.
+func (c *eventLoopConn) open(isFull bool) {
+	refusal := c.loop.svc.admit(c, isFull)
+	if refusal.IsNone() {
+		c.session = c.loop.newSession(c)
+		return
+	}
+	c.socket.Write(refusal.Append(nil, resp.RESP2))
+	// Beyond maxclients the reason does not wait for a TLS handshake, as in Redis: clients that
+	// never start one could use up all descriptors.
+	if c.isRefused = true; c.Buffered() == 0 || isFull {
+		c.Close()
+	} else {
+		c.awaitWithoutSession(lingerMax, c.Close)
+	}
+}
+
+// awaitWithoutSession calls expire after a time, unless stopWaiting is called before.
+func (c *eventLoopConn) awaitWithoutSession(limit time.Duration, expire func()) {
+	var timer *time.Timer
+	timer = time.AfterFunc(limit, func() {
+		c.loop.post(func() {
+			if c.timer == timer {
+				c.stopWaiting()
+				expire()
+			}
+		})
+	})
+	c.timer = timer
+	c.loop.svc.sessionlessConns.Add(1)
+}
+
+func (c *eventLoopConn) stopWaiting() {
+	if c.timer != nil {
+		c.timer.Stop()
+		c.timer = nil
+		c.loop.svc.sessionlessConns.Add(-1)
+	}
 }
 
 func (c *eventLoopConn) Write(b []byte) (int, error) {
-	c.Conn.Write(b)
+	c.socket.Write(b)
 	if c.session.closing || c.session.input.closed {
-		c.Conn.Flush() // the session closes the connection once the socket has accepted everything, so it must know now
+		c.Flush() // the session closes the connection once the socket has accepted everything, so it must know now
 	}
 	return len(b), nil
 }
@@ -156,13 +233,32 @@ func (c *eventLoopConn) Local() string       { return c.localAddr }
 
 // Received gives bytes from the client to the session.
 func (c *eventLoopConn) Received(b []byte) {
-	c.session.svc.stats.InputBytes.Add(int64(len(b)))
-	c.session.feed(b)
+	if c.session == nil && !c.isRefused {
+		c.stopWaiting()
+		c.open(!beginsAsMember(b))
+	}
+	if c.session != nil {
+		c.loop.svc.stats.InputBytes.Add(int64(len(b)))
+		c.session.feed(b)
+	}
 }
 
 // Drained makes the loop flush the session, because the socket has accepted some buffered bytes.
-func (c *eventLoopConn) Drained() { c.session.loop.markDirty(c.session) }
+func (c *eventLoopConn) Drained() {
+	if c.session != nil {
+		c.loop.markDirty(c.session)
+	} else if c.isRefused && c.Buffered() == 0 {
+		c.Ended(nil)
+	}
+}
 
 // Ended tells the session that the client sends nothing more. Without an error, the client may
 // still read replies.
-func (c *eventLoopConn) Ended(err error) { c.session.onInputClosed(err) }
+func (c *eventLoopConn) Ended(err error) {
+	if c.session != nil {
+		c.session.onInputClosed(err)
+		return
+	}
+	c.stopWaiting()
+	c.Close()
+}

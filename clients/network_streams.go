@@ -8,40 +8,17 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/internal/pieces"
-	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
 const (
-	streamReadBytes  = 32 << 10               // maximum size of one read
-	streamWriteBytes = 64 << 10               // maximum size of one write. Buffered changes only after a write
-	acceptRetryDelay = 100 * time.Millisecond // after a failed accept, since descriptors may become free
-	arrivingMax      = 16                     // accepted connections of a listener that are not yet admitted or refused
+	streamReadBytes  = 32 << 10 // maximum size of one read
+	streamWriteBytes = 64 << 10 // maximum size of one write. Buffered changes only after a write
 )
 
-// This file serves the connections that no event loop reads: TLS connections, and all connections
-// on systems without epoll. Each connection has one goroutine that reads and one that writes. Its
-// session runs on a loop, like any other session.
-
-// accept accepts the connections of a listener, whose sessions run on l. It returns when the
-// listener is closed.
-func (cl *clientListeners) accept(l *loop, ln net.Listener, kind transportKind) {
-	arriving := make(chan struct{}, arrivingMax)
-	for {
-		c, err := ln.Accept()
-		if err != nil {
-			if errors.Is(err, net.ErrClosed) {
-				return
-			}
-			cl.svc.stats.Failures.Count(diagnostics.NoDescriptor)
-			cl.svc.log.Warn("accept a connection", "err", err)
-			time.Sleep(acceptRetryDelay)
-			continue
-		}
-		arriving <- struct{}{}
-		go cl.serveStream(l, newStreamConn(c, kind, cl.unixSocketPath), func() { <-arriving })
-	}
-}
+// This file serves the connections that no event loop reads: those of the console, and all
+// connections on systems without epoll. Each connection has one goroutine that reads and one that
+// writes. Its session runs on a loop, like any other session.
 
 // serveStream reads one connection, and feeds the bytes to its session on the loop. It reads more
 // only after the session has consumed them, so that a client cannot send faster than it is served.
@@ -51,7 +28,7 @@ func (cl *clientListeners) serveStream(l *loop, t *goroutineConn, arrived func()
 	l.post(func() {
 		l.enter()
 		defer l.leave()
-		if refusal := cl.svc.admit(t); !refusal.IsNone() {
+		if refusal := cl.svc.admit(t, cl.svc.atMaxClients()); !refusal.IsNone() {
 			t.Write(refusal.Append(nil, resp.RESP2))
 			opened <- nil
 			return
@@ -171,7 +148,7 @@ func (c *goroutineConn) writeLoop() {
 			return
 		}
 		c.spareBuf = out[:0]
-		if given { // it may be part of a far larger array
+		if given || cap(out) > bufferKeepMax { // a given piece must not change
 			c.spareBuf = nil
 		}
 	}
@@ -244,9 +221,13 @@ func (c *goroutineConn) Close() {
 	c.hasOutput.Signal()
 }
 
-func (c *goroutineConn) Kind() transportKind { return c.kind }
-func (c *goroutineConn) Remote() string      { return c.address(c.conn.RemoteAddr()) }
-func (c *goroutineConn) Local() string       { return c.address(c.conn.LocalAddr()) }
+func (c *goroutineConn) UnreadBytes() int                     { return 0 }
+func (c *goroutineConn) ReadNow() bool                        { return false }
+func (c *goroutineConn) PeerHasClosed() (bool, time.Duration) { return false, 0 }
+func (c *goroutineConn) MemoryBytes() int                     { return streamReadBytes }
+func (c *goroutineConn) Kind() transportKind                  { return c.kind }
+func (c *goroutineConn) Remote() string                       { return c.address(c.conn.RemoteAddr()) }
+func (c *goroutineConn) Local() string                        { return c.address(c.conn.LocalAddr()) }
 
 func (c *goroutineConn) address(a net.Addr) string {
 	if c.kind == overUnix {

@@ -1,6 +1,8 @@
 package clients
 
 import (
+	"math/rand/v2"
+
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
@@ -68,9 +70,10 @@ func (s *Session) noopReply(e *commandEntry, args [][]byte) (v resp.Value, ok bo
 	i := &s.loop.noopWriteBuffers
 	_, panicked := s.callRecovering(func() resp.Value {
 		i.view = s.svc.machine.View(s.db, s.svc.clock.Estimate(), false)
+		i.view.RandomSeed, i.view.NoTouch = rand.Uint64(), s.skipsTouch(e)
 		i.call.Reset(args, &i.view, s.proto)
 		if t := i.view.Slots(); t == nil || servesKeys(t, e, args) {
-			v, ok = e.ReplyIfNoOp(&i.call)
+			v, ok = e.AnswerNoOp(&i.call)
 		}
 		return v
 	})

@@ -117,7 +117,7 @@ func (s *Session) checkOutputIfLarge() {
 // unsentMax.
 func (s *Session) checkOutput() {
 	s.output.unsentBytes = s.conn.Buffered() + s.replies.longBytes()
-	n := int64(s.replies.bufferedBytes() + len(s.subscriptions.deferredMessages) + s.output.unsentBytes)
+	n := int64(s.replies.bufferedBytes() + s.subscriptions.waitingBytes() + s.output.unsentBytes)
 	s.info.unsentBytes.Store(n)
 	if n == 0 {
 		s.output.overSoftLimitAtNanos = 0
@@ -151,16 +151,12 @@ func (s *Session) checkOutput() {
 	s.setThrottled(n > throttleAt || s.output.throttled && n > throttleAt/2)
 }
 
-// One reply may use 1/replyShare of this node's memory if client-output-buffer-limit has no hard
-// limit.
-const replyShare = 4
-
 // replyMax is how many bytes one reply may take.
 func (svc *Service) replyMax() int64 {
 	if limits := svc.limits.Load(); limits != nil && limits.OutputLimit.Hard > 0 {
 		return limits.OutputLimit.Hard
 	}
-	return svc.memoryLimitBytes / replyShare
+	return svc.budget.ReplyBytes
 }
 
 // closeOnOverflow closes a client whose reply was truncated at the hard limit of
@@ -297,6 +293,11 @@ func (s *Session) finishClosing() {
 // block.
 func (s *Session) onInputClosed(err error) {
 	s.countIfGaveUp()
+	if s.admission.isWaiting { // without the wait, its writes would have been staged before a reset
+		if s.input.closed = true; !s.svc.admission.dropIfAbandoned(s) && s.admission.isBlocked {
+			err = nil
+		}
+	}
 	if err != nil || s.runningExport != nil || s.closed {
 		s.tearDown()
 		s.conn.Close()

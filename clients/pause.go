@@ -51,7 +51,7 @@ func mayWrite(e *commandEntry) bool {
 	if e.Flags&(command.WriteFlag|command.MayReplicate) != 0 {
 		return true
 	}
-	return e.Write != nil && !e.declaresNoWrites && (e.ACLCategories&acl.Scripting == 0 || e.RunsScript())
+	return e.Write != nil && (e.ACLCategories&acl.Scripting == 0 || e.RunsScript())
 }
 
 func (p *clientPauseState) isParked(s *Session) bool {

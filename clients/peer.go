@@ -45,6 +45,7 @@ type clientInfo struct {
 	db                 atomic.Uint32
 	lastUsedNanos      atomic.Int64 // monotonic nanoseconds
 	lastCommand        atomic.Pointer[commandEntry]
+	isMemberCall       atomic.Bool // that command is one of the members', and was not refused
 	name               atomic.Pointer[string]
 	user               atomic.Pointer[string]
 	multiCommandCount  atomic.Int32 // queued commands, -1 outside MULTI
@@ -67,6 +68,7 @@ const (
 	flagNoTouch
 	flagMonitor
 	flagKilled
+	flagClosed // not shown
 	flagPubSub
 	flagBlocked
 	flagReplica // receives a copy of all data by SYNC

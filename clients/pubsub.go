@@ -36,41 +36,57 @@ type pubSubHub struct {
 	subscriptionCount atomic.Int64 // number of subscriptions of all sessions
 	onCountChanged    func(subscribers.Topic)
 
-	mu                  sync.RWMutex             // innermost except for loop.mu, which post locks
-	subscribersByName   [subKinds]map[string]int // number of sessions that subscribe to each name
-	subscriptionsByLoop map[*loop]int            // number of subscriptions of each loop's sessions; loops without any are not in it
-	peakLens            [subKinds]int            // see subscribers.Shrink
+	mu                  sync.RWMutex // innermost except for loop.mu, which post locks
+	subscribersByName   [subKinds]map[string]topicCounts
+	subscriptionsByLoop map[*loop]int // number of subscriptions of each loop's sessions; loops without any are not in it
+	peakLens            [subKinds]int // see subscribers.Shrink
 }
 
-func (h *pubSubHub) add(l *loop, kind subscriptionKind, name string) {
-	defer h.onCountChanged(subscribers.Topic{Kind: kind, Name: name})
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.subscribersByName[kind] == nil {
-		h.subscribersByName[kind] = map[string]int{}
-	}
-	if h.subscriptionsByLoop == nil {
-		h.subscriptionsByLoop = map[*loop]int{}
-	}
-	h.subscribersByName[kind][name]++
-	h.subscriptionsByLoop[l]++
-	h.subscriptionCount.Add(1)
+// topicCounts are the numbers of sessions that subscribe to a name. They differ while a change of
+// subscriptions waits for its report.
+type topicCounts struct {
+	receivers int32 // may need its messages
+	counted   int32 // Invariant: counted <= receivers.
 }
 
-func (h *pubSubHub) remove(l *loop, kind subscriptionKind, name string) {
-	defer h.onCountChanged(subscribers.Topic{Kind: kind, Name: name})
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.subscribersByName[kind][name]--
-	if h.subscribersByName[kind][name] == 0 {
-		delete(h.subscribersByName[kind], name)
-		subscribers.Shrink(&h.subscribersByName[kind], &h.peakLens[kind])
+// addReceivers changes by delta how many sessions of a loop may need the messages of each topic.
+func (h *pubSubHub) addReceivers(l *loop, topics []subscribers.Topic, delta int32) {
+	for _, topic := range topics {
+		h.mu.Lock()
+		if h.subscriptionsByLoop == nil {
+			h.subscriptionsByLoop = map[*loop]int{}
+		}
+		h.update(topic, topicCounts{receivers: delta})
+		if h.subscriptionsByLoop[l] += int(delta); h.subscriptionsByLoop[l] == 0 {
+			delete(h.subscriptionsByLoop, l)
+		}
+		h.subscriptionCount.Add(int64(delta))
+		h.mu.Unlock()
 	}
-	h.subscriptionsByLoop[l]--
-	if h.subscriptionsByLoop[l] == 0 {
-		delete(h.subscriptionsByLoop, l)
+}
+
+// addCounted changes by delta how many subscribers of each topic are counted.
+func (h *pubSubHub) addCounted(topics []subscribers.Topic, delta int32) {
+	for _, topic := range topics {
+		h.mu.Lock()
+		h.update(topic, topicCounts{counted: delta})
+		h.mu.Unlock()
+		h.onCountChanged(topic)
 	}
-	h.subscriptionCount.Add(-1)
+}
+
+func (h *pubSubHub) update(topic subscribers.Topic, delta topicCounts) {
+	byName := &h.subscribersByName[topic.Kind]
+	if *byName == nil {
+		*byName = map[string]topicCounts{}
+	}
+	c := (*byName)[topic.Name]
+	if c = (topicCounts{c.receivers + delta.receivers, c.counted + delta.counted}); c != (topicCounts{}) {
+		(*byName)[topic.Name] = c
+		return
+	}
+	delete(*byName, topic.Name)
+	subscribers.Shrink(byName, &h.peakLens[topic.Kind])
 }
 
 // hasSubscribers reports whether any session of this node has a subscription.
@@ -84,12 +100,12 @@ func (h *pubSubHub) countReceivers(channel []byte, sharded bool) int64 {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	if sharded {
-		return int64(h.subscribersByName[byShard][string(channel)])
+		return int64(h.subscribersByName[byShard][string(channel)].counted)
 	}
-	n := h.subscribersByName[byChannel][string(channel)]
+	n := h.subscribersByName[byChannel][string(channel)].counted
 	for pattern, sessions := range h.subscribersByName[byPattern] {
 		if glob.MatchBounded([]byte(pattern), channel) {
-			n += sessions
+			n += sessions.counted
 		}
 	}
 	return int64(n)
@@ -108,15 +124,15 @@ func (h *pubSubHub) publishNonEmpty(list []keyspace.PubSubMessage) {
 	defer h.mu.RUnlock()
 	list = slices.DeleteFunc(list, func(m keyspace.PubSubMessage) bool {
 		if m.Sharded {
-			return h.subscribersByName[byShard][string(m.Channel)] == 0
+			return h.subscribersByName[byShard][string(m.Channel)].receivers == 0
 		}
-		return h.subscribersByName[byChannel][string(m.Channel)] == 0 && len(h.subscribersByName[byPattern]) == 0
+		return h.subscribersByName[byChannel][string(m.Channel)].receivers == 0 && len(h.subscribersByName[byPattern]) == 0
 	})
 	if len(list) == 0 {
 		return
 	}
 	for l := range h.subscriptionsByLoop {
-		l.post(func() { l.deliverMessages(list) })
+		l.postPushes(func() { l.deliverMessages(list) })
 	}
 }
 
@@ -136,7 +152,7 @@ func (h *pubSubHub) disconnectAll() {
 func (h *pubSubHub) count(kind subscriptionKind, name []byte) int64 {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	return int64(h.subscribersByName[kind][string(name)])
+	return int64(h.subscribersByName[kind][string(name)].counted)
 }
 
 // len returns how many names have subscribers.
@@ -160,13 +176,15 @@ func (h *pubSubHub) names(kind subscriptionKind, pattern []byte) []string {
 	return list
 }
 
-// topics returns everything that has subscribers, in no order.
+// topics returns everything that has counted subscribers, in no order.
 func (h *pubSubHub) topics() (list []subscribers.Topic) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	for kind := range subKinds {
-		for name := range h.subscribersByName[kind] {
-			list = append(list, subscribers.Topic{Kind: kind, Name: name})
+		for name, c := range h.subscribersByName[kind] {
+			if c.counted > 0 {
+				list = append(list, subscribers.Topic{Kind: kind, Name: name})
+			}
 		}
 	}
 	return list
@@ -222,7 +240,7 @@ func (l *loopSubscribers) matching(channel []byte) []*subscriberGroup {
 func (l *loop) closeSubscribers() {
 	var all []*Session
 	for _, s := range l.sessionsByID {
-		if s.isSubscriber() {
+		if s.isSubscriber() || s.pending.reports > 0 {
 			all = append(all, s)
 		}
 	}
@@ -264,6 +282,9 @@ func (g *subscriberGroup) send(message resp.Value) {
 	}
 	var encoded [resp.RESP3 + 1][]byte
 	for s := range g.sessions {
+		if s.closed { // it leaves the group with the next report
+			continue
+		}
 		if encoded[s.proto] == nil {
 			encoded[s.proto] = message.Append(nil, s.proto)
 		}
@@ -272,16 +293,23 @@ func (g *subscriberGroup) send(message resp.Value) {
 }
 
 // sendMessage sends one message, or a line of MONITOR. A session with too many unread bytes is
-// closed, which removes it from every group.
+// closed, which removes it from every group. Nobody may change the message afterwards.
 func (s *Session) sendMessage(message []byte) {
 	s.loop.unflushedPubSubBytes += len(message)
 	if s.subscriptions.deferMessages {
 		s.subscriptions.deferredMessages = append(s.subscriptions.deferredMessages, message...)
 	} else {
+		if last := len(message) - 1; last >= readFlushBytes { // too long for a copy for each subscriber
+			s.replies.addPieces([][]byte{message[:last]})
+			message = message[last:]
+		}
 		s.replies.addEncoded(message)
 		s.loop.markDirty(s)
 	}
-	if s.replies.bufferedBytes()+len(s.subscriptions.deferredMessages) >= outputCheckBytes {
+	if s.loop.unflushedPubSubBytes > messageBytesMax && len(message) > bufferKeepMax {
+		s.loop.sendNow(s)
+	}
+	if s.replies.bufferedBytes()+s.replies.longBytes()+s.subscriptions.waitingBytes() >= outputCheckBytes {
 		s.checkOutput()
 	}
 }

@@ -28,6 +28,10 @@ import (
 // attemptSliceMax is for how long a session runs attempts before the loop serves its other clients.
 const attemptSliceMax = int64(2 * time.Millisecond)
 
+// slowAttempt is the duration from which attempts also count toward a slice that all sessions of a
+// loop share. Otherwise a PING would wait for one script of each.
+const slowAttempt = int64(200 * time.Microsecond)
+
 // readConfirmation says for which of a session's commands a read of the local state is
 // linearizable. Offsets count the bytes of input since the connection was opened.
 type readConfirmation struct {
@@ -35,7 +39,9 @@ type readConfirmation struct {
 	commandOffset   int64 // the end of the command that is being dispatched
 	parsedOffset    int64 // its beginning
 	confirmedOffset int64 // this node has applied all writes that were acknowledged before this input arrived
-	failedOffset    int64 // a ReadIndex for this input has failed
+	caughtUpOffset  int64 // see waitsForMessages
+	failedOffset    int64 // this input has waited for a quorum in vain
+	storedOffset    int64 // the end of the last command for which storeNewScripts has proposed texts
 	sliceNanos      int64 // see attemptSliceMax
 }
 
@@ -63,6 +69,9 @@ type readAttempt struct {
 	isAccepted  bool
 	neverWrites bool   // as far as is proven
 	replyBuf    []byte // for the reply to EXEC
+
+	slowNanos int64      // see slowAttempt
+	yielded   []*Session // oldest first; resumeYielded is posted while there are any
 }
 
 // try is called for a script or EXEC that may run now. route must follow, unless it returns
@@ -123,14 +132,15 @@ func (a *readAttempt) addTransaction() bool {
 	}
 	db, rights := s.db, s.rights()
 	for _, q := range s.transaction.queued.commands {
+		selectsDB := q.cmd.Flags&command.SelectsDB != 0
 		if rights != nil {
-			if decision, _ := s.checkRights(rights, q.cmd, q.args); decision.Missing != acl.Nothing || q.cmd.name == "select" {
+			if decision, _ := s.checkRights(rights, q.cmd, q.args); decision.Missing != acl.Nothing || selectsDB {
 				return false
 			}
 		}
-		switch q.cmd.name {
-		case "ping", "echo", "time", "unwatch":
-		case "select":
+		switch {
+		case q.cmd.Flags&command.Inert != 0:
+		case selectsDB:
 			n, ok := keyspace.ParseInt(q.args[1])
 			if !ok || n < 0 || n >= s.svc.conf.Int("databases") {
 				return false
@@ -149,20 +159,23 @@ func (a *readAttempt) addTransaction() bool {
 func (a *readAttempt) runOrPark() attemptOutcome {
 	s := a.session
 	c, r := &s.readConfirmation, s.svc.replica
-	if c.sliceNanos > attemptSliceMax {
+	if max(c.sliceNanos, a.slowNanos) > attemptSliceMax {
 		return a.yield()
 	}
-	if !c.coversCommand() && r.IsCurrent() {
+	if !c.coversCommand() && s.loop.isCurrent() {
 		c.confirmedOffset = c.receivedOffset
 	}
 	mayBeCurrent := c.coversCommand()
-	if !mayBeCurrent {
-		_, mayBeCurrent = r.IsCurrentFor(nil)
+	if !mayBeCurrent && !getsPushes(s) {
+		_, mayBeCurrent = r.IsCurrentFor(s.db, nil)
 	}
 	if mayBeCurrent || !a.neverWrites { // a write should not wait for a ReadIndex first
 		start := s.svc.mono()
 		succeeded, isCurrent := a.run()
-		c.sliceNanos += s.svc.mono() - start
+		took := s.svc.mono() - start
+		if c.sliceNanos += took; took >= slowAttempt {
+			a.slowNanos += took
+		}
 		if !succeeded {
 			return attemptNone
 		}
@@ -195,7 +208,7 @@ func (a *readAttempt) run() (succeeded, isCurrent bool) {
 		return false, false
 	}
 	// Without keys, the reply still depends on the stored scripts and the users.
-	isCurrent = s.readConfirmation.coversCommand() || svc.isCurrentFor(s.db, nil) && a.VisitKeys(svc.isCurrentFor)
+	isCurrent = s.readConfirmation.coversCommand() || !getsPushes(s) && svc.isCurrentFor(s.db, nil) && a.VisitKeys(svc.isCurrentFor)
 	if isCurrent && cache != nil && !a.GuardFailed {
 		for i := range a.Reads {
 			if r := &a.Reads[i]; r.Spec.ScriptSource == 0 {
@@ -213,11 +226,26 @@ func (a *readAttempt) yield() attemptOutcome {
 	s := a.session
 	s.readConfirmation.sliceNanos = 0
 	s.pending.reads++
-	s.loop.post(func() {
-		s.pending.reads--
-		s.loop.markDirty(s)
-	})
+	if a.yielded = append(a.yielded, s); len(a.yielded) == 1 {
+		s.loop.post(a.resumeYielded)
+	}
 	return attemptParked
+}
+
+// resumeYielded resumes sessions for one slice.
+func (a *readAttempt) resumeYielded() {
+	l := a.yielded[0].loop
+	a.slowNanos = 0
+	for n := len(a.yielded); n > 0 && a.slowNanos <= attemptSliceMax; n-- {
+		s := a.yielded[0]
+		s.pending.reads--
+		s.resume() // it may yield again
+		l.markDirty(s)
+		a.yielded[0], a.yielded = nil, a.yielded[1:]
+	}
+	if len(a.yielded) > 0 {
+		l.post(a.resumeYielded)
+	}
 }
 
 // awaitReadIndex parks the session until the loop's next linearizable reads have run. It does so

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/script"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
@@ -39,6 +41,7 @@ func TestRequestsThatOnlyReadAreNotProposed(t *testing.T) {
 		isProposed     bool
 	}{
 		{"MULTI; GET k; LLEN k; PING; EXEC", "*3\r\n$1\r\nv\r\n-WRONGTYPE", false},
+		{"MULTI; ECHO e; TIME; UNWATCH; GET k; EXEC", "+OK\r\n$1\r\nv", false},
 		{"MULTI; SELECT 1; GET k; SELECT 0; GET k; EXEC", "one\r\n+OK\r\n$1\r\nv", false},
 		{"MULTI; LRANGE long 0 -1; GET k; EXEC; ECHO z", "5000\r\n$1\r\nv\r\n$1\r\nz", false},
 		{"WATCH k absent; MULTI; GET k; EXEC", "*1\r\n$1\r\nv", false},
@@ -54,8 +57,7 @@ func TestRequestsThatOnlyReadAreNotProposed(t *testing.T) {
 		{c.load("for i = 1, 3e6 do end return 7") + " 0", ":7", false},
 		{c.load("return redis.pcall('PUBLISH', 'c', 'm')") + " 0", ":0", true},
 		{c.load("return redis.call('TIME')[2] ~= redis.call('TIME')[2]") + " 0", ":1", true},
-		{"EVAL_RO return(5) 0", ":5", false},
-		{"EVAL return(5) 0", ":5", true}, // it is compiled, but not stored
+		{"EVAL return(5) 0", ":5", true},
 		{"EVAL return(5) 0", ":5", false},
 		{"CLIENT REPLY SKIP; EVAL return(5) 0; ECHO z", "z", false},
 	} {
@@ -160,5 +162,47 @@ func TestForgottenScriptsFreeTheirMemory(t *testing.T) {
 	}
 	if few, many := heapAfter(0, 700), heapAfter(700, 3000); many > few+8<<20 {
 		t.Errorf("the heap has %d bytes after 700 scripts, and %d after 3,000", few, many)
+	}
+}
+
+// A script without keys still depends on the group: another member may have removed it, or its
+// user.
+func TestAttemptsFailWithoutQuorum(t *testing.T) {
+	t.Parallel()
+	n, other := startTwoVoters(t)
+	c := n.stepped(t)
+	keyless := c.load("if ARGV[1] then redis.call('SET', 'k', 'v') end return 7") + " 0"
+	get := c.load("return redis.call('GET', KEYS[1])") + " 1 k"
+	c.want(keyless, ":7")
+	if err := other.Close(); err != nil {
+		t.Fatal(err)
+	}
+	for _, pipeline := range []string{keyless, get, "MULTI; PING; EXEC", "MULTI; GET k; EXEC"} {
+		c.receive(pipeline + "; ECHO end")
+		requests := &c.loop.readIndexRequests
+		c.runUntil("a ReadIndex or a reply", func() bool {
+			return len(requests.requests) > 0 || strings.Contains(c.socket.String(), "end")
+		})
+		requests.run(len(requests.requests), replica.ErrNoQuorum, c.loop.runReadBatch) // as its timeout would
+		c.gets(string(commit.NoQuorum.Text()), "end")
+	}
+}
+
+func TestDeniedReadsOfTransactionDoNotRun(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	admin := n.dial(t)
+	admin.Match("SET k zero", "OK", "SELECT 1", "OK", "SET k one", "OK")
+	for _, row := range []struct{ queued, rules, want, hits string }{
+		{"GET k", "-get", "-NOPERM", "0"},
+		{"SELECT 1; GET k", "-select", "zero", "1"},
+		{"SELECT 1; GET k", "db=0 (db=1 +select)", "-NOPERM", "0"},
+	} {
+		c := n.stepped(t)
+		admin.Want("ACL SETUSER app reset on nopass ~* +@all", "OK")
+		c.want("AUTH app x; MULTI; "+row.queued, "+QUEUED")
+		admin.Match("ACL SETUSER app "+row.rules, "OK", "CONFIG RESETSTAT", "OK")
+		c.want("EXEC", row.want)
+		admin.Contains("INFO stats", "keyspace_hits:"+row.hits+"\r")
 	}
 }

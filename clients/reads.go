@@ -274,6 +274,12 @@ func (l *loop) runUnderLock(t *readBatch, ops []readOp) int {
 			s.resumeDeferredReads()
 		}
 		if replyBytes += s.replies.bufferedBytes() - before; replyBytes >= readFlushBytes {
+			// If the time went into copying values, the pool would not help: the loop copies its
+			// replies too.
+			if slowNanos := t.stopwatch.slowLapsNanos; replyBytes <= spareReplyBytesMax {
+				t.stopwatch.lap(l.svc)
+				t.stopwatch.slowLapsNanos = slowNanos
+			}
 			return i + 1
 		}
 	}
@@ -326,7 +332,7 @@ func (s *Session) runRead(t *readBatch, op *readOp) bool {
 // reply.
 func (op *readOp) answer(svc *Service, call *command.ReadCall, view *keyspace.View, watch *readStopwatch) (v resp.Value) {
 	watch.begin(svc, op.cmd)
-	view.RandomSeed, view.NoTouch = rand.Uint64(), op.noTouch || op.customRead != nil
+	view.RandomSeed, view.NoTouch = rand.Uint64(), op.noTouch
 	if op.customRead != nil {
 		v, panicked := op.session.callRecovering(func() resp.Value { return op.customRead(view) })
 		if panicked {
@@ -412,7 +418,7 @@ func (s *Session) protoOf(op *readOp) resp.Protocol {
 // Read answers a session command with the result of run, which is a linearizable read. run is
 // called with the store's read lock held.
 func (s *Session) Read(run func(view *keyspace.View) resp.Value) {
-	s.loop.queueRead(s, s.sessionRead(readOp{customRead: run, db: s.db}))
+	s.loop.queueRead(s, s.sessionRead(readOp{customRead: run, db: s.db, noTouch: true}))
 }
 
 // sessionRead prepares op as the read of a session command. Inside a transaction, the result

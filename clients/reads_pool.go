@@ -59,22 +59,25 @@ func (s *Session) readLongNoCopy(op readOp) {
 // reads of the session take the same path until these are done.
 func (s *Session) runDeferredReads() {
 	s.pending.deferredReadsRunning = true
-	op := s.pending.deferredReads[0]
-	if len(s.pending.deferredReads) == 1 { // the goroutine exits at once, instead of being woken to learn that nothing follows
-		s.svc.pool.Run(func() {
-			reply := s.svc.answerOnPool(&op)
-			s.loop.post(func() {
-				if s.deferredReadDone(&op, reply) {
-					s.runDeferredReads()
-				}
-			})
-		})
-		return
-	}
+	op, isLast := s.pending.deferredReads[0], len(s.pending.deferredReads) == 1
 	more := make(chan bool, 1)
 	s.svc.pool.Run(func() {
 		for proceed := true; proceed; proceed = <-more {
+			if s.info.flags.Load()&flagClosed != 0 && op.pinnedKeys == nil {
+				return
+			}
 			reply := s.svc.answerOnPool(&op)
+			// The goroutine exits at once, instead of being woken to learn that nothing follows.
+			// With a long reply it keeps its slot, so that the pool builds replies no faster than
+			// the loop takes them.
+			if isLast && len(reply) == 1 && len(reply[0]) < readFlushBytes {
+				s.loop.post(func() {
+					if s.deferredReadDone(&op, reply) {
+						s.runDeferredReads()
+					}
+				})
+				return
+			}
 			s.loop.post(func() { more <- s.deferredReadDone(&op, reply) })
 		}
 	})

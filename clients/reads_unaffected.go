@@ -9,9 +9,9 @@ import "github.com/redoubt-db/redoubt/sm"
 // all.
 func (l *loop) runLeasedReads() (all bool) {
 	switch r := l.svc.replica; {
-	case r.IsSingleNode():
+	case r.IsSingleNode() && l.isCurrent():
 		l.runReadsNow()
-	case r.IsCurrent():
+	case l.isCurrent():
 		l.eagerWaitsLeft = eagerWaitsMax
 		l.runReadsNow()
 	case r.HasLease():
@@ -74,6 +74,9 @@ func (l *loop) isUnaffected(op *readOp, leased bool) bool {
 	if op.replyIsReady || op.acceptsAnyState {
 		return true
 	}
+	if op.followsPushes() {
+		return false
+	}
 	var buf [8][]byte
 	keys, known := op.args, op.readsOnlyArgs
 	if op.cmd != nil && op.customRead == nil && op.onReply == nil {
@@ -83,9 +86,9 @@ func (l *loop) isUnaffected(op *readOp, leased bool) bool {
 		return false
 	}
 	if !leased {
-		return l.svc.replica.IsFreshFor(keys)
+		return l.svc.replica.IsFreshFor(op.db, keys)
 	}
-	logTimeMillis, current := l.svc.replica.IsCurrentFor(keys)
+	logTimeMillis, current := l.svc.replica.IsCurrentFor(op.db, keys)
 	if !current {
 		return false
 	}
@@ -97,6 +100,6 @@ func (l *loop) isUnaffected(op *readOp, leased bool) bool {
 // isCurrentFor reports whether a follower's lease shows that no unapplied entry affects some keys.
 // The caller holds the store's read lock.
 func (svc *Service) isCurrentFor(db uint32, keys [][]byte) bool {
-	logTimeMillis, current := svc.replica.IsCurrentFor(keys)
+	logTimeMillis, current := svc.replica.IsCurrentFor(db, keys)
 	return current && svc.machine.IsStableUntil(db, keys, logTimeMillis)
 }

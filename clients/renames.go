@@ -82,12 +82,12 @@ func (s *Session) setForwardedRenames(forwarded command.Renames) {
 
 // refuseDisabledSteps returns the error for a TXN with a step whose command is disabled or has
 // another name, and None otherwise.
-func (s *Session) refuseDisabledSteps(args [][]byte) resp.Value {
+func (s *Session) refuseDisabledSteps(e *commandEntry, args [][]byte) resp.Value {
 	renames := s.renames()
 	if len(renames) == 0 {
 		return resp.None
 	}
-	for _, name := range command.TxnCommands(args) {
+	for _, name := range e.Permissions.Steps(args) {
 		if string(renames.Resolve([]byte(name))) != name {
 			return unknownCommand([][]byte{[]byte(name)})
 		}

@@ -23,6 +23,8 @@ type replyDelivery struct {
 
 // deliver posts a completed batch to the loops whose sessions wait for it.
 func (svc *Service) deliver(local *sm.LocalBatch, errReply resp.Value) {
+	svc.admission.release(local, errReply.IsNone())
+	defer svc.admission.wake()
 	var concerned []*loop
 	for i := range local.Ops {
 		if s := sessionOf(local.Ops[i].ReplyReceiver); s != nil && !slices.Contains(concerned, s.loop) {
@@ -187,7 +189,13 @@ func (s *Session) takeReply(reply []byte, rev uint64, mute bool) {
 // sendEarly sends a session's replies before the event ends if they are many, so that their buffer
 // need not grow. Those of a client with a cache wait for its invalidations: see tracking_order.go.
 func (l *loop) sendEarly(s *Session) {
-	if s.replies.bufferedBytes() >= readFlushBytes && s.clientCache == nil && !l.withhold(s) {
+	if s.replies.bufferedBytes() >= readFlushBytes {
+		l.sendNow(s)
+	}
+}
+
+func (l *loop) sendNow(s *Session) {
+	if s.clientCache == nil && !l.withhold(s) {
 		s.send(s.replies.end())
 		if !s.closed {
 			s.checkOutput()

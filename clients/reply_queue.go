@@ -17,7 +17,7 @@ type replyQueue struct {
 	// Invariant: if it is not empty, neither is buf once the current reply is complete.
 	long   pieces.Queue
 	buf    []byte
-	spares *spareReplyBuffers // of the session's loop
+	spares *spareBuffers // of the session's loop
 
 	// exemptEnd is the offset up to which replies reveal no write, and so need not wait for a sync.
 	exemptEnd int64

@@ -14,7 +14,7 @@ func (c *collectedReplies) Give(piece []byte) { c.Write(piece) }
 func TestReplyQueue(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 50 {
-		q := replyQueue{spares: new(spareReplyBuffers)}
+		q := replyQueue{spares: &spareBuffers{bufferBytesMax: spareReplyBytesMax}}
 		var all []byte
 		var sent collectedReplies
 		reply := func() []byte {

@@ -8,6 +8,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/internal/peers"
 	"github.com/redoubt-db/redoubt/clients/internal/reporter"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/keyspace/subscribers"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -17,14 +18,14 @@ import (
 //
 //	counts of subscribers     are in the log                           scope_pubsub.go
 //	connections and cursors   stay at their member, which others ask   scope_calls.go, scope_redirect.go
-//	users and directives      are read when this member is current     afterCatchUp
+//	users and directives      are in the log, and others are awaited   afterCatchUp, everywhere
 
 // groupScope connects this member's sessions to those of the other members.
 type groupScope struct {
 	svc          *Service
 	peers        *peers.Client
 	reporter     *reporter.Reporter
-	firstSerial  uint64                            // see peers.ID
+	firstSerial  uint64                            // see peers.ShortID
 	lastTable    atomic.Pointer[subscribers.Table] // for the time in which a snapshot replaces the state
 	wasInForce   bool                              // only the apply goroutine uses it
 	inboundLinks inboundLinks
@@ -37,7 +38,10 @@ type groupHandler func(s *Session, args [][]byte, local run) resp.Value
 func newGroupScope(svc *Service) *groupScope {
 	g := &groupScope{svc: svc, firstSerial: rand.Uint64()}
 	g.lastTable.Store(&subscribers.Table{})
-	g.peers = peers.New(peers.Options{Context: svc.ctx, Others: g.otherMembers, Dial: svc.node.DialMember})
+	g.peers = peers.New(peers.Options{Context: svc.ctx, Others: g.otherMembers, Dial: svc.node.DialMember,
+		OnLeftOut: func(m peers.Member, err error) {
+			svc.log.Warn("A member does not answer, so commands such as CLIENT LIST leave out its clients", "member", m.Address, "err", err)
+		}})
 	g.reporter = g.newReporter()
 	svc.pubSub.onCountChanged = g.reporter.Changed
 	handlers := g.handlers()
@@ -50,12 +54,15 @@ func newGroupScope(svc *Service) *groupScope {
 				}
 				return local(s, args)
 			}
+		case e.name == "raft|hello":
+			e.sessionHandler = func(s *Session, args [][]byte) resp.Value {
+				svc.memberHosts.add(s.info.remoteHost, svc.mono())
+				return local(s, args)
+			}
 		case e.name == "raft|local":
 			e.sessionHandler = raftLocal
 		case e.name == "raft|member-call":
 			e.sessionHandler = g.answerMember
-		case e.name == "ft.cursor", e.name == "script|kill", e.name == "function|kill":
-			e.readsAtOwner = true
 		}
 	}
 	return g
@@ -64,13 +71,15 @@ func newGroupScope(svc *Service) *groupScope {
 func (g *groupScope) handlers() map[string]groupHandler {
 	return map[string]groupHandler{
 		"subscribe": g.subscribe, "psubscribe": g.subscribe, "ssubscribe": g.subscribe,
-		"unsubscribe": g.unsubscribe, "punsubscribe": g.unsubscribe, "sunsubscribe": g.unsubscribe, "reset": g.unsubscribe,
+		"reset": g.afterUnsubscribing, "quit": g.afterUnsubscribing,
 
 		"pubsub|numsub": g.countSubscribers(byChannel), "pubsub|shardnumsub": g.countSubscribers(byShard),
 		"pubsub|channels": g.listChannels(byChannel), "pubsub|shardchannels": g.listChannels(byShard), "pubsub|numpat": g.countPatterns,
 
 		"client|list": g.listClients, "client|kill": g.killClients, "client|unblock": g.unblockClient,
 		"client|pause": g.pauseClients, "client|unpause": g.pauseClients, "client|tracking": g.track,
+
+		"acl|setuser": g.everywhere, "acl|deluser": g.everywhere, "acl|load": g.everywhere, "config|set": g.everywhere,
 
 		"auth": g.afterCatchUp, "hello": g.afterCatchUp, "config|get": g.afterCatchUp,
 		"acl|getuser": g.afterCatchUp, "acl|list": g.afterCatchUp, "acl|users": g.afterCatchUp, "acl|dryrun": g.afterCatchUp,
@@ -131,15 +140,18 @@ func (g *groupScope) otherMembers() (list []peers.Member) {
 // outlast the upgrade that puts it in force.
 func (g *groupScope) newClientID() uint64 {
 	serial := g.svc.clientIDCounter.Add(1)
-	if g.inForce() || g.svc.conf.String("client-scope") == "group" {
-		return peers.ID(g.svc.replica.ID(), g.firstSerial+serial)
+	switch {
+	case !g.inForce() && g.svc.conf.String("client-scope") != "group":
+		return serial
+	case g.svc.hasSemantics(keyspace.SemanticsOfClientScope) && !g.svc.hasSemantics(keyspace.SemanticsOfShortClientIDs):
+		return peers.LongID(g.svc.replica.ID(), g.firstSerial+serial)
 	}
-	return serial
+	return peers.ShortID(g.svc.replica.ID(), g.firstSerial+serial)
 }
 
 // newCursorBits is search.Cursors.Random, whose upper 53 bits become an ID.
 func (g *groupScope) newCursorBits() uint64 {
-	return peers.ID(g.svc.replica.ID(), rand.Uint64()) << (64 - 53)
+	return peers.LongID(g.svc.replica.ID(), rand.Uint64()) << (64 - 53)
 }
 
 // afterCatchUp runs a command when this member has applied what others have acknowledged. If that
@@ -152,6 +164,33 @@ func (g *groupScope) afterCatchUp(s *Session, args [][]byte, local run) resp.Val
 	}
 	args = argv.Clone(args)
 	return continueAfter(s, func() { awaitBriefly(r.ReadIndex) }, func() resp.Value { return local(s, args) })
+}
+
+// everywhere runs a command that may change users or directives. Members check those before a
+// command reaches the log, so the reply waits for the other members: see awaitMembers.
+func (g *groupScope) everywhere(s *Session, args [][]byte, local run) resp.Value {
+	v := local(s, args)
+	s.awaitsMembers = s.awaitsDeferredReply && g.svc.hasSemantics(keyspace.SemanticsOfCatchUpCalls)
+	return v
+}
+
+// awaitMembers finishes a command when the other members have applied it, or are left out.
+func (g *groupScope) awaitMembers(s *Session, v resp.Value) {
+	closes := s.closeAfterReply // the session would close before it has its reply
+	s.closeAfterReply = false
+	continueAfter(s, func() { g.peers.Call(g.peers.Others(), peers.CallTimeMax, catchUpVerb) }, func() resp.Value {
+		s.closing = s.closing || closes
+		return v
+	})
+}
+
+// catchUp returns when the users and directives of all acknowledged commands are in force here.
+func (g *groupScope) catchUp() {
+	awaitBriefly(g.svc.replica.ReadIndex)
+	if !g.svc.node.Loading.Load() {
+		g.svc.node.SyncDirectives()
+	}
+	g.svc.onLoops(peers.CallTimeMax, func(*loop) {}) // they review their sessions
 }
 
 // awaitBriefly returns when start has called done, or after peers.CallTimeMax.

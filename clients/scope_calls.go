@@ -9,9 +9,11 @@ import (
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/internal/peers"
+	"github.com/redoubt-db/redoubt/clients/internal/waitorder"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/internal/pool"
+	"github.com/redoubt-db/redoubt/keyspace/subscribers"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -22,18 +24,29 @@ import (
 //	CLIENT subcommand ...         for the applications' connections at that member
 //	READ protocol user command    for a cursor or a running script; the reply is encoded in a string
 //	INVALIDATE ...                see scope_redirect.go
+//	WAITERS ...                   see blocking_order.go
+//	CATCH-UP                      see groupScope.catchUp
+
+const catchUpVerb = "CATCH-UP"
 
 // answerMember runs RAFT MEMBER-CALL. Members log in as an unrestricted user until they have a key.
 func (g *groupScope) answerMember(s *Session, args [][]byte) resp.Value {
-	switch request := args[3:]; {
+	switch {
 	case s.rights() != nil && !g.svc.users.IsMembers(s.user()):
 		return resp.Error("NOPERM RAFT MEMBER-CALL is for the members of the group")
 	case string(args[2]) != strconv.FormatUint(g.svc.replica.ID(), 10):
 		return resp.Error("ERR this is another member")
+	}
+	s.info.isMemberCall.Store(true)
+	switch request := args[3:]; {
 	case len(request) == 0:
 		return resp.OK()
 	case argv.Is(request[0], peers.InvalidateVerb):
 		return g.inboundLinks.deliver(s, request[1:])
+	case argv.Is(request[0], waitorder.Verb):
+		return g.svc.blockedClients.order.receive(request[1:])
+	case argv.Is(request[0], catchUpVerb):
+		return continueAfter(s, g.catchUp, resp.OK)
 	case argv.Is(request[0], "READ") && len(request) > 4:
 		return g.readForMember(s, argv.Clone(request[1:]))
 	case localHandler(g.svc, request) == nil:
@@ -42,6 +55,8 @@ func (g *groupScope) answerMember(s *Session, args [][]byte) resp.Value {
 		return listClients(s, request, isMemberConn)
 	case argv.Is(request[1], "KILL"):
 		return g.killAt(s, nil, request)
+	case argv.Is(request[1], "PAUSE"):
+		return g.pauseAt(s, nil, request, clientPause)
 	default:
 		return localHandler(g.svc, request)(s, request)
 	}
@@ -84,8 +99,7 @@ func raftLocal(s *Session, args [][]byte) resp.Value {
 
 // isMemberConn reports whether the client is another member. Any goroutine may call it.
 func isMemberConn(s *Session) bool {
-	last := s.info.lastCommand.Load()
-	return s.svc.users.IsMembers(s.user()) || last != nil && (last.name == "raft|hello" || last.name == "raft|member-call")
+	return s.svc.users.IsMembers(s.user()) || s.info.isMemberCall.Load()
 }
 
 func stringsOf(args [][]byte) []string {
@@ -195,11 +209,39 @@ func (g *groupScope) unblockClient(s *Session, args [][]byte, local run) resp.Va
 
 // pauseClients runs CLIENT PAUSE and CLIENT UNPAUSE.
 func (g *groupScope) pauseClients(s *Session, args [][]byte, local run) resp.Value {
+	return g.pauseAt(s, g.peers.Others(), args, local)
+}
+
+// pauseAt runs CLIENT PAUSE or UNPAUSE here and at other members. When a pause replies, the writes
+// that it came too late for are applied.
+func (g *groupScope) pauseAt(s *Session, others []peers.Member, args [][]byte, local run) resp.Value {
 	if v := local(s, args); v.IsError() || s.IsSentinel() {
 		return v
 	}
 	request := stringsOf(args)
-	return continueAfter(s, func() { g.peers.Call(g.peers.Others(), peers.CallTimeMax, request...) }, resp.OK)
+	return continueAfter(s, func() {
+		var writes pool.Group
+		if g.svc.pause.active() && g.inForce() && !g.svc.node.Loading.Load() {
+			writes.Go(g.awaitOwnWrites)
+		}
+		g.peers.Call(others, peers.CallTimeMax, request...)
+		writes.Wait()
+	}, resp.OK)
+}
+
+// awaitOwnWrites returns when the writes that this member's sessions have begun are applied, or
+// after peers.CallTimeMax. It proposes a report after them that has no effect: no epoch is 0.
+func (g *groupScope) awaitOwnWrites() {
+	awaitBriefly(func(done func(error)) {
+		go func() {
+			g.svc.onLoops(peers.CallTimeMax, func(l *loop) {
+				if l.stagedWrites.needsSubmit {
+					l.submitStage()
+				}
+			})
+			g.proposeReport(subscribers.Report{Op: subscribers.End, NodeID: g.svc.replica.ID()}, done)
+		}()
+	})
 }
 
 // readAtOwner runs FT.CURSOR, SCRIPT KILL or FUNCTION KILL here, and at the members that may have
@@ -209,8 +251,8 @@ func (g *groupScope) readAtOwner(s *Session, e *commandEntry, args [][]byte) boo
 		return false
 	}
 	members, timeout := g.peers.Others(), peers.CallTimeMax
-	if e.name == "ft.cursor" { // a page may be long, and no other member has it
-		members, timeout = g.peers.Owners(uint64(client.Number(string(args[3])))), g.svc.writer.Timeout()
+	if e.OwnedIDArgIndex > 0 { // a page may be long, and no other member has it
+		members, timeout = g.peers.Owners(uint64(client.Number(string(args[e.OwnedIDArgIndex])))), g.svc.writer.Timeout()
 	}
 	if len(members) == 0 {
 		return false
@@ -249,7 +291,8 @@ func (g *groupScope) readForMember(s *Session, args [][]byte) resp.Value {
 		spec = spec.Lookup(args[1])
 	}
 	e := g.svc.commandsBySpec[spec]
-	if e == nil || !e.readsAtOwner || !e.Arity.Allows(len(args)) || user == nil || proto != resp.RESP2 && proto != resp.RESP3 {
+	if e == nil || e.Flags&command.ReadsAtOwner == 0 || !e.Arity.Allows(len(args)) || user == nil ||
+		proto != resp.RESP2 && proto != resp.RESP3 {
 		return argv.ErrSyntax
 	}
 	var reply string

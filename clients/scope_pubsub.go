@@ -2,6 +2,7 @@ package clients
 
 import (
 	"bytes"
+	"slices"
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
@@ -14,10 +15,15 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// A subscription begins or ends at once on its member. Its confirmation, and any later message,
-// waits until the log has the new count. So a PUBLISH that follows the confirmation counts the
-// subscriber, and a subscriber that is counted gets the message. Other commands wait too, except
-// further changes of subscriptions: some libraries publish without awaiting the confirmations.
+// A subscription begins or ends at the position in the log of the report that has the new count.
+// Its confirmation has the same position among the messages. So a subscriber gets exactly those
+// messages for which PUBLISH has counted it:
+//
+//	log      PUBLISH a: 0   report a=1   PUBLISH a: 1   report a=0    PUBLISH a: 0
+//	client                  subscribe    message        unsubscribe
+//
+// Later commands of the session wait for the report, except further changes of subscriptions: some
+// libraries publish without awaiting the confirmations.
 
 // unconfirmedBytesMax is how much output may wait before those changes wait too.
 const unconfirmedBytesMax = 1 << 20
@@ -59,66 +65,121 @@ func (g *groupScope) subscribe(s *Session, args [][]byte, local run) resp.Value 
 	if limit := g.svc.limits.Load().RequestBytesMax; limit > 0 && int64(sm.RequestSize(args)) > limit {
 		return resp.Error("ERR request is larger than max-request-size")
 	}
-	return g.changeSubscriptions(s, args, local)
+	return local(s, args)
 }
 
-func (g *groupScope) unsubscribe(s *Session, args [][]byte, local run) resp.Value {
-	if !s.isSubscriber() {
+// afterUnsubscribing runs RESET or QUIT when the subscriptions have ended.
+func (g *groupScope) afterUnsubscribing(s *Session, args [][]byte, local run) resp.Value {
+	if !needsReport(s) || argv.Is(args[0], "QUIT") && !g.svc.replica.Leader().Known {
 		return local(s, args)
 	}
-	return g.changeSubscriptions(s, args, local)
+	args = argv.Clone(args)
+	s.suspend()
+	s.unsubscribeAll(func() { s.finish(local(s, args)) })
+	return resp.None
 }
 
-func (g *groupScope) changeSubscriptions(s *Session, args [][]byte, local run) resp.Value {
-	if s.transaction.running != nil {
-		v := local(s, args)
-		s.suspend()
-		g.afterReport(s, func() { s.finish(v) })
-		return resp.None
+// subscriptionChange is the change of one command, while it waits for its report.
+type subscriptionChange struct {
+	session   *Session
+	direction int32
+	then      func() // may be nil
+	output    []byte // its confirmations, and what must follow them
+}
+
+// needsReport reports whether the current command's change of subscriptions goes through the log.
+// One that changes nothing does too, since a subscriber expects earlier messages first.
+func needsReport(s *Session) bool {
+	return s.pending.reports > 0 || (len(s.subscriptions.changedTopics) > 0 || s.isSubscriber()) && s.svc.groupScope.inForce()
+}
+
+// submit queues a change. If its report fails, the session is closed: client libraries subscribe
+// again after that, but few do after an error.
+func (g *groupScope) submit(c *subscriptionChange, topics []subscribers.Topic) {
+	s, parts := c.session, reporter.Split(topics)
+	s.pending.reports++
+	s.subscriptions.lastChange = c
+	// No message may precede the confirmations, which wait for the last part.
+	defersMessages := len(parts) > 1 && c.direction == joins && s.transaction.running == nil
+	changes := make([]reporter.Change, len(parts))
+	for i, part := range parts {
+		takeEffect := func(err error) {
+			if err != nil {
+				s.close()
+			}
+			changeDelivery(s, c.direction, part)
+			s.subscriptions.deferMessages = s.subscriptions.deferMessages || defersMessages
+			if i == len(parts)-1 {
+				c.confirm(defersMessages)
+			}
+		}
+		changes[i] = reporter.Change{
+			Topics: part,
+			Count:  func() { g.svc.pubSub.addCounted(part, c.direction) },
+			Done:   func(err error) { s.loop.post(func() { takeEffect(err) }) },
+		}
 	}
-	switch sub := &s.subscriptions; s.pending.reports {
-	case 0:
-		s.pending.reports, sub.deferMessages = 1, true
-		defer g.confirmAfterReport(s)
-	case 1:
-		s.pending.reports, sub.firstReportBytes = 2, len(sub.deferredMessages)
+	g.reporter.Submit(changes...)
+}
+
+func (c *subscriptionChange) confirm(hasDeferredMessages bool) {
+	s, sub := c.session, &c.session.subscriptions
+	sub.unconfirmedBytes -= len(c.output)
+	if s.pending.reports--; s.pending.reports == 0 {
+		sub.lastChange = nil
 	}
-	return local(s, args)
+	switch {
+	case s.closed:
+		return
+	case hasDeferredMessages:
+		s.replies.addEncoded(c.output)
+		s.sendDeferredMessages()
+	case len(c.output) > 0:
+		s.sendMessage(c.output)
+	}
+	if c.then != nil {
+		c.then()
+	}
+	s.loop.markDirty(s)
+}
+
+// sendAfterConfirmations is sendMessage for output that must not overtake a confirmation.
+func sendAfterConfirmations(s *Session, b []byte) {
+	sub := &s.subscriptions
+	if sub.lastChange == nil {
+		s.sendMessage(b)
+		return
+	}
+	sub.lastChange.output = append(sub.lastChange.output, b...)
+	if sub.unconfirmedBytes += len(b); sub.unconfirmedBytes >= outputCheckBytes {
+		s.checkOutput()
+	}
+}
+
+// publish passes the messages of a commit to the hub, and completes the changes of subscriptions
+// between them. Apply calls it.
+func (g *groupScope) publish(list []keyspace.PubSubMessage) {
+	for {
+		i := slices.IndexFunc(list, func(m keyspace.PubSubMessage) bool { return m.MarksReport })
+		if i < 0 {
+			g.svc.pubSub.publish(list)
+			return
+		}
+		g.svc.pubSub.publish(list[:i])
+		g.reporter.Applied()
+		list = list[i+1:]
+	}
+}
+
+// changesSubscriptions reports whether e is SUBSCRIBE or one of its five relatives. e may be nil.
+func changesSubscriptions(e *commandEntry) bool {
+	return e != nil && e.Flags&command.PubSub != 0 && e.Flags&command.NoScript != 0
 }
 
 // joinsReport reports whether a command may run while earlier confirmations wait. e may be nil.
 func (g *groupScope) joinsReport(s *Session, e *commandEntry) bool {
-	return e != nil && e.Flags&command.PubSub != 0 && e.Flags&command.NoScript != 0 && // SUBSCRIBE and its five relatives
-		(e.Keys.None() || g.svc.machine.Slots() == nil) && // otherwise it may be forwarded
-		len(s.subscriptions.deferredMessages) < unconfirmedBytesMax
-}
-
-func (g *groupScope) confirmAfterReport(s *Session) {
-	g.afterReport(s, func() {
-		if s.pending.reports--; s.pending.reports == 0 {
-			s.sendDeferredMessages()
-			return
-		}
-		sub := &s.subscriptions
-		s.replies.addEncoded(sub.deferredMessages[:sub.firstReportBytes])
-		sub.deferredMessages = sub.deferredMessages[sub.firstReportBytes:]
-		g.confirmAfterReport(s)
-	})
-}
-
-// afterReport calls then on the session's loop, or closes the session if the report fails. Client
-// libraries subscribe again after that, but few do after an error.
-func (g *groupScope) afterReport(s *Session, then func()) {
-	g.reporter.AfterReport(func(err error) {
-		s.loop.post(func() {
-			if err != nil || s.closed {
-				s.close()
-				return
-			}
-			then()
-			s.loop.markDirty(s)
-		})
-	})
+	return changesSubscriptions(e) && (e.Keys.None() || g.svc.machine.Slots() == nil) && // otherwise it may be forwarded
+		s.subscriptions.unconfirmedBytes < unconfirmedBytesMax
 }
 
 func (g *groupScope) countSubscribers(kind subscriptionKind) groupHandler {

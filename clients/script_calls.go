@@ -3,7 +3,6 @@ package clients
 import (
 	"time"
 
-	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 )
@@ -61,30 +60,11 @@ func (o scriptObserver) Failed(text []byte) { o.svc.countError(nil, text) }
 var _ command.ScriptObserver = scriptObserver{}
 
 // scriptForm returns the form of e, a command that runs scripts, for these args. A script that is
-// declared to write nothing runs as a read. But if its text is not stored yet, the text has to go
-// through the log.
+// declared to write nothing runs as a read, unless only EVAL itself could store its text.
 func (svc *Service) scriptForm(e *commandEntry, args [][]byte) *commandEntry {
-	switch quiet, stored := svc.machine.IsReadOnlyScript(e.Spec, args); {
-	case !quiet:
-		return e
-	case stored:
+	noWrites, stored := svc.machine.IsReadOnlyScript(e.Spec, args)
+	if noWrites && (stored || svc.machine.InForce([][]byte{[]byte(command.StoreScript)})) {
 		return e.readForm
 	}
-	return e.noWritesForm
-}
-
-// storeAndRead runs the EVAL of a no-writes script whose text is new. It stores the text, and then
-// runs the script as a read. The session must have nothing pending. If the text could not be
-// stored, a later EVALSHA gets NOSCRIPT.
-func (s *Session) storeAndRead(e *commandEntry, args [][]byte) {
-	var op readOp
-	s.initReadOp(&op, s.svc.commandsBySpec[e.Spec].readForm, argv.Clone(args))
-	s.pending.reads++
-	s.parsingPaused = true
-	s.svc.writer.Submit(0, [][]byte{[]byte(command.StoreScript), op.args[1]}, func([]byte, bool) {
-		s.loop.post(func() {
-			s.pending.reads--
-			s.readLongNoCopy(op)
-		})
-	})
+	return e
 }

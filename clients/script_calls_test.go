@@ -35,11 +35,11 @@ func TestScriptsShow(t *testing.T) {
 	c.Contains("SLOWLOG GET 20", `"HGET"`, `"?:0"`)
 	c.Want(`FUNCTION LOAD "#!lua name=l\nredis.register_function{function_name='f', callback=function() return 1 end, `+
 		`flags={'no-writes'}}"`, `"l"`)
-	c.Contains("INFO memory", "number_of_cached_scripts:2\r\nnumber_of_functions:1\r\nnumber_of_libraries:1")
+	c.Contains("INFO memory", "number_of_cached_scripts:3\r\nnumber_of_functions:1\r\nnumber_of_libraries:1")
 }
 
-// TestNoWritesScripts: a script or function that is declared no-writes runs as a read, unless its
-// text has to be stored. A pause of writes stops neither.
+// TestNoWritesScripts: a script or function that is declared no-writes runs as a read, which a
+// pause of writes does not stop.
 func TestNoWritesScripts(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
@@ -47,27 +47,27 @@ func TestNoWritesScripts(t *testing.T) {
 	c.Want(`FUNCTION LOAD "#!lua name=l\nredis.register_function{function_name='f', callback=function(keys) return redis.call('GET', `+
 		`keys[1]) end, flags={'no-writes'}}"`, `"l"`)
 	const text = "#!lua flags=no-writes\nreturn redis.call('GET',KEYS[1])"
-	forms := func(quiet, reads bool, words ...string) {
+	forms := func(reads bool, words ...string) {
 		t.Helper()
 		var args [][]byte
 		for _, w := range append(words, "1", "a") {
 			args = append(args, []byte(w))
 		}
-		if e := n.scriptForm(n.commandOf(args[0]), args); e.declaresNoWrites != quiet || (e.Write == nil) != reads {
-			t.Errorf("%q: quiet %v, a read %v", words, e.declaresNoWrites, e.Write == nil)
+		if e := n.scriptForm(n.commandOf(args[0]), args); (e.Write == nil) != reads {
+			t.Errorf("%q: a read %v", words, e.Write == nil)
 		}
 	}
 	c.Want("CLIENT PAUSE 100000 WRITE", "OK")
-	forms(true, false, "EVAL", text)
+	forms(true, "EVAL", text)
 	for range 2 {
 		c.Want(strings.ReplaceAll(`EVAL "`+text+`" 1 a`, "\n", `\n`), `"1"`)
-		forms(false, true, "EVAL", text)
+		forms(true, "EVAL", text)
 	}
-	forms(false, true, "EVALSHA", "19FD3a4c72d8fa253f1e519bd2d756a252e0846c")
-	forms(false, true, "FCALL", "F")
-	forms(false, false, "EVAL", "return 1")
-	forms(false, false, "EVALSHA", "none")
-	forms(false, false, "FCALL", "none")
+	forms(true, "EVALSHA", "19FD3a4c72d8fa253f1e519bd2d756a252e0846c")
+	forms(true, "FCALL", "F")
+	forms(false, "EVAL", "return 1")
+	forms(false, "EVALSHA", "none")
+	forms(false, "FCALL", "none")
 	c.Want("EVALSHA 19FD3a4c72d8fa253f1e519bd2d756a252e0846c 1 a", `"1"`)
 	c.Want("FCALL F 1 a", `"1"`)
 	c.Contains(`EVAL "#!lua flags=no-writes\nreturn redis.call('SET','a',2)" 0`, "Write commands are not allowed from read-only scripts")

@@ -11,10 +11,7 @@ import (
 
 // Each script may use script-memory-max, and the pool runs many reads at once. So a node with
 // little memory runs fewer read-only scripts at a time, and the others wait.
-const (
-	scriptsShare         = 4 // such scripts may together use 1/scriptsShare of the node's memory
-	concurrentScriptsMin = 2 // so that one long script does not delay all others
-)
+const concurrentScriptsMin = 2 // so that one long script does not delay all others
 
 // scriptLimiter limits the scripts that run on the pool. Any goroutine may use it.
 type scriptLimiter struct {
@@ -56,14 +53,14 @@ func (svc *Service) runReadOnlyScript(op *readOp) [][]byte {
 	return svc.readOnPool(op, op.session.protoOf(op), &timed)
 }
 
-// setLimit sets how many scripts run at once, from the node's memory, which may be unknown, and the
-// memory of one script.
+// setLimit sets how many scripts run at once, from the memory for all of them, which may be
+// unlimited, and that of one.
 func (l *scriptLimiter) setLimit(memory, perScript int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.runningMax = 0
 	if memory > 0 && perScript > 0 {
-		l.runningMax = int(max(memory/scriptsShare/perScript, concurrentScriptsMin))
+		l.runningMax = int(max(memory/perScript, concurrentScriptsMin))
 	}
 	l.admit()
 }

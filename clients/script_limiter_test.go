@@ -4,7 +4,7 @@ import "testing"
 
 func TestScriptLimiter(t *testing.T) {
 	var limiter scriptLimiter
-	limiter.setLimit(12<<20, 1<<20)
+	limiter.setLimit(3<<20, 1<<20)
 	for i := range 3 {
 		if limiter.acquire() != nil {
 			t.Fatalf("script %d waits, though three have room", i+1)

@@ -16,7 +16,7 @@ import (
 // usesIndexes reports whether a command needs the definitions or the documents of other shards. A
 // cursor has its rows on the node that opened it.
 func (e *commandEntry) usesIndexes() bool {
-	return e.ACLCategories&acl.Search != 0 && e.name != "ft.config" && e.name != "ft.cursor"
+	return e.ACLCategories&acl.Search != 0 && e.InShards != command.OwnShard
 }
 
 // routeSearch is routeBySlot for the commands on indexes.

@@ -18,6 +18,7 @@ import (
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/conf/tlsconf"
+	"github.com/redoubt-db/redoubt/internal/budget"
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/internal/pool"
@@ -59,6 +60,11 @@ type Node struct {
 	Role           func() (mode, role string) // as HELLO shows them
 	OtherConnCount func() int64               // how many connections of other protocols count towards maxclients; may be nil
 
+	SyncDirectives func() // adopts the replicated directives that the log has changed
+
+	// AppliedElsewhere returns the highest applied index of the other members that serve, or 0.
+	AppliedElsewhere func() uint64
+
 	GroupLatency func() diagnostics.GroupLatency                                 // for LATENCY DOCTOR
 	DialMember   func(ctx context.Context, address string) (*client.Conn, error) // at its client port
 
@@ -82,6 +88,7 @@ type Service struct {
 	replica          *replica.Replica // decides when a read may run, and when a reply may be sent
 	node             Node
 	memoryLimitBytes int64
+	budget           budget.Limits
 	runID            string
 	socketPerm       os.FileMode
 	forwardsToShards bool // in a shard, clients are not redirected: see forward.go
@@ -101,12 +108,16 @@ type Service struct {
 
 	clients           clientList
 	clientMemory      clientMemory
+	admission         writeAdmission
+	handshakes        budget.Workers // of TLS
 	clientIDCounter   atomic.Uint64
 	limits            atomic.Pointer[commandLimits]
 	pause             clientPauseState
 	runningMigrations atomic.Int32 // MIGRATE commands in progress
 	halfClosedConns   atomic.Int64 // drained connections whose sockets are still open
-	noLeaderTimedOut  atomic.Bool  // this node has had no leader for no-leader-timeout
+	sessionlessConns  atomic.Int64 // connections that wait to be admitted, or for the handshake before their refusal
+	memberHosts       memberHosts
+	noLeaderTimedOut  atomic.Bool // this node has had no leader, or has lagged, for no-leader-timeout
 	handOver          handOver
 	dotNetWarning     sync.Once
 	hasReportedRoles  atomic.Bool // some session has had a reportedRole
@@ -141,6 +152,9 @@ func New(o Options) (*Service, error) {
 		runID: o.RunID,
 		node:  o.Node, memoryLimitBytes: o.MemoryLimitBytes, socketPerm: o.SocketPerm, forwardsToShards: !o.Conf.Bool("cluster-enabled"),
 	}
+	svc.budget = budget.For(o.MemoryLimitBytes)
+	svc.admission.svc, svc.admission.inFlight.BytesMax = svc, svc.budget.WriteBytes
+	svc.configureHandshakes()
 	svc.commandTable, svc.commandsByName = bind(o.KeyCommands, [][]sessionCommand{ownCommands(), o.NodeCommands})
 	svc.getCommand = svc.commandsByName["GET"]
 	svc.users = svc.newUsers()
@@ -154,6 +168,7 @@ func New(o Options) (*Service, error) {
 	}
 	svc.ctx, svc.cancel = context.WithCancel(context.Background())
 	svc.groupScope = newGroupScope(svc)
+	svc.blockedClients.order = newWaitOrder(svc)
 	svc.searchCursors.Now = func() time.Duration { return time.Duration(svc.mono()) }
 	svc.searchCursors.Random = svc.groupScope.newCursorBits
 	svc.changeFeed = svc.newChangeFeed()
@@ -182,6 +197,7 @@ func (svc *Service) Listen(rep *replica.Replica) (addresses []string, err error)
 	}
 	go svc.watchLeader()
 	go svc.groupScope.run()
+	go svc.blockedClients.order.run()
 	if svc.conf.Int("sentinel-port") != 0 {
 		rep.BeforeTransfer(svc.prepareTransfer)
 	}

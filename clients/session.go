@@ -20,9 +20,11 @@ const (
 	// readAheadMax is the same bound for a client that reads its replies: the node then stops
 	// reading from its socket. Other clients may read their replies only after they have sent
 	// everything, so backlogMax is higher.
-	readAheadMax = 4 << 20
-	// bufferKeepMax is the largest buffer an idle session keeps.
-	bufferKeepMax = 64 << 10
+	readAheadMax = 128 << 10
+	// bufferKeepMax is the largest buffer that an idle session keeps: see spareBuffers.
+	bufferKeepMax = 2 << 10
+	// appendedInputMax is the length up to which the input buffer grows as append would have it.
+	appendedInputMax = 64 << 10
 	// retainInputMin is the size from which a command may take ownership of the input buffer.
 	retainInputMin = 256 << 10
 )
@@ -57,18 +59,20 @@ type Session struct {
 	noopBackoff noopCheckBackoff
 	output      outputState
 	largeWrites largeWriteState
+	admission   admissionState
 
 	proto            resp.Protocol
 	db               uint32
 	login            login
 	changingUsers    bool // the suspended command changes users
+	awaitsMembers    bool // see groupScope.everywhere
 	closeAfterReply  bool // the command deleted this session's own user, or revoked rights that it is using
 	replyMode        replyMode
 	allowsStaleReads bool // READONLY: reads are local
 	hasChosenReads   bool // the client has set allowsStaleReads: see read_mode.go
 	sentReplicaOf    bool // the client has sent REPLICAOF: see kill
 	noTouch          bool
-	outOfMemory      bool // the current command may not add data: see waitsForAdmission
+	outOfMemory      bool // the current command may not add data: see waitsForMemory
 	neverFits        bool // its data would not even fit into an empty cache
 
 	parsingPaused       bool
@@ -82,6 +86,7 @@ type Session struct {
 	readIndexCallback *onceCallback // of the last call of requestReadIndex
 
 	blockingCommand *waiter // the blocking command that is waiting
+	foundElements   bool    // the last blocking command did not have to wait
 	transaction     transaction
 	subscriptions   subscriptions
 	clientCache     *clientCache // the client-side cache; nil without CLIENT TRACKING
@@ -139,10 +144,17 @@ func (s *Session) feed(b []byte) {
 	s.svc.stats.SocketReads.Add(1)
 	s.readConfirmation.receivedOffset += int64(len(b))
 	if len(s.input.buf) == 0 && !s.mustWait() {
-		n := s.parse(b)
-		s.input.buf = append(s.input.buf, b[n:]...)
+		if s.pending.writes == 0 && s.transaction.queued == nil {
+			s.admission.endPipeline()
+		}
+		rest := b[s.parse(b):]
+		if len(rest) > max(cap(s.input.buf), bufferKeepMax) && !s.admission.isWaiting {
+			s.input.buf = s.loop.spareInputBuffers.get()
+		}
+		s.input.buf = append(s.input.buf, rest...)
 	} else {
-		if len(s.input.buf)+len(b) > cap(s.input.buf) && len(s.input.buf) > bufferKeepMax { // append would copy a long request five times
+		if len(s.input.buf)+len(b) > cap(s.input.buf) && len(s.input.buf) > appendedInputMax {
+			// append would copy a long request five times
 			s.input.buf = append(make([]byte, 0, s.nextInputCapacity(len(b))), s.input.buf...)
 		}
 		s.input.buf = append(s.input.buf, b...)
@@ -183,7 +195,8 @@ func (s *Session) checkQuery() {
 // applyBackpressure stops reading from a client that has sent far more than has been run, until the
 // session catches up.
 func (s *Session) applyBackpressure() {
-	pause := s.input.unparsedBytes() > readAheadMax && s.parsingPaused && s.conn.Buffered() == 0
+	n := s.input.unparsedBytes()
+	pause := n > readAheadMax && s.parsingPaused && s.conn.Buffered() == 0 || n > waitingInputMax && s.admission.isWaiting
 	if pause != s.input.readPaused && !s.closed {
 		s.input.readPaused = pause
 		s.conn.PauseReading(pause)
@@ -197,7 +210,8 @@ func (s *Session) mustWait() bool {
 
 // resume continues parsing, if the session has nothing more to wait for.
 func (s *Session) resume() {
-	if s.parsingPaused && s.pending.reads == 0 && !s.largeWrites.staysParked(s.pending.writes) &&
+	awaitsAdmission := s.admission.isWaiting && s.admission.isBlocked
+	if s.parsingPaused && !awaitsAdmission && s.pending.reads == 0 && !s.largeWrites.staysParked(s.pending.writes) &&
 		s.window.tryReopen(s.pending.writes, s.svc.writer.ApplyTime()) && !s.svc.pause.isParked(s) {
 		s.parsingPaused = false
 	}
@@ -216,6 +230,7 @@ func (s *Session) resume() {
 	case rest == 0:
 		s.input.buf, s.input.parsedBytes = s.input.buf[:0], 0
 		if cap(s.input.buf) > bufferKeepMax {
+			s.loop.spareInputBuffers.put(s.input.buf)
 			s.input.buf = nil
 		}
 	case s.input.parsedBytes > rest: // each byte is moved once at most, however often the session waits
@@ -238,6 +253,9 @@ func (s *Session) parse(b []byte) int {
 			break
 		}
 		if n == 0 {
+			if len(b)-done > waitingInputMax {
+				s.svc.admission.waitBeforeReading(s, b[done:])
+			}
 			break
 		}
 		s.loop.currentRequestBytes, s.largeWrites.writeChain.hasMoreInput = n, done+n < len(b)
@@ -306,7 +324,7 @@ func (s *Session) reply(v resp.Value) {
 	}
 	switch {
 	case s.pending.reports > 0:
-		s.sendMessage(v.Encode(s.proto))
+		sendAfterConfirmations(s, v.Encode(s.proto))
 	case s.pending.writes > 0:
 		s.svc.stageReply(s, v)
 	case s.pending.reads > 0:
@@ -336,6 +354,12 @@ func (s *Session) suspend() {
 func (s *Session) finish(v resp.Value) {
 	if !s.awaitsDeferredReply {
 		return
+	}
+	if s.awaitsMembers {
+		if s.awaitsMembers = false; !v.IsError() {
+			s.svc.groupScope.awaitMembers(s, v)
+			return
+		}
 	}
 	s.awaitsDeferredReply = false
 	if s.drain.phase != notDraining && isWithdrawn(v) {
@@ -441,6 +465,7 @@ func (s *Session) tearDown() {
 		return
 	}
 	s.closed, s.awaitsDeferredReply = true, false
+	s.setFlag(flagClosed, true)
 	s.input.buf = nil
 	s.input.parsedBytes = 0
 	s.transaction.end()
@@ -452,9 +477,10 @@ func (s *Session) tearDown() {
 	s.svc.clients.remove(s)
 	s.svc.clientMemory.remove(s)
 	s.svc.pause.forget(s)
+	s.svc.admission.dequeue(s)
 	s.svc.monitors.remove(s)
 	s.svc.groupScope.inboundLinks.remove(s)
-	s.unsubscribeAll()
+	s.unsubscribeAll(nil)
 	s.sharding.closeForwarder()
 	s.stopTracking()
 	if s.hotKeyCollector != nil {

@@ -17,8 +17,9 @@ import (
 //	closing    closing              QUIT, a protocol error            the last reply is written
 //
 // The command that parks a session usually stays in the input, and is parsed again. It waits for
-// earlier reads, for space in the pipeline window, for a large write, or for CLIENT PAUSE to end.
-// Pending replies alone stop nothing. For example, the pipeline GET a, SET a 1, BLPOP q 0, QUIT:
+// earlier reads, for space in the pipeline window, for admission, for a large write, or for CLIENT
+// PAUSE to end. Pending replies alone stop nothing. For example, the pipeline GET a, SET a 1,
+// BLPOP q 0, QUIT:
 //
 //	GET    waits for its ReadIndex, and parsing continues
 //	SET    parks the session, since GET must not see it; after the reply to GET it joins a batch
@@ -52,8 +53,7 @@ type pendingReplies struct {
 	reads       int
 	waitsInPass uint64 // the last [loop.unaffectedPass] in which one of the reads had to wait
 
-	// reports counts the reports of subscriptions that replies wait for, among the deferred
-	// messages: see scope_pubsub.go. Invariant: 0 <= reports <= 2.
+	// reports counts the changes of subscriptions that wait for their report: see scope_pubsub.go.
 	reports int
 
 	deferredReads        []readOp // reads that must run on the pool, and the replies after them

@@ -33,9 +33,9 @@ func (s *Session) slotOf(e *commandEntry, args [][]byte) (n int, err error) {
 
 // slotWith is command.Spec.Slot, which also looks at the command that AT runs.
 func (svc *Service) slotWith(e *commandEntry, args [][]byte, with int) (int, error) {
-	if e.name == "at" {
-		if inner, _ := svc.lookup(svc.commandOf(args[2]), args[2:]); inner != nil {
-			e, args = inner.form(args[2:]), args[2:]
+	if i := e.Permissions.InnerCommandIndex; i > 0 {
+		if inner, _ := svc.lookup(svc.commandOf(args[i]), args[i:]); inner != nil {
+			e, args = inner.form(args[i:]), args[i:]
 		}
 	}
 	return e.Slot(args, with)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -69,7 +68,7 @@ func (s *Session) routeBySlot(t *slot.Table, e *commandEntry, args [][]byte) slo
 		return s.awaitSlot(e, args)
 	case err != nil:
 		return s.rejectOrDeny(e, args, command.ErrorReply(err))
-	case n == slot.None && e.Write != nil && strings.HasPrefix(e.name, "function|"):
+	case e.InShards == command.FirstShard:
 		return s.changeFunctions(e, args)
 	case e.name == "raft|shard-call" && argv.Is(args[2], "AS") && (s.sharding.servesForwarded || s.user() == s.svc.users.ShardsAccount):
 		s.reply(s.actFor(t, args[3]))
@@ -210,8 +209,9 @@ func (s *Session) leaveSlots(t *slot.Table) {
 	for _, name := range s.subscriptionsOf(byShard) {
 		if !t.ServesKey([]byte(name)) {
 			remaining := s.unsubscribe(byShard, name)
-			s.sendMessage(resp.Push(resp.BulkString("sunsubscribe"), resp.BulkString(name), resp.Int(int64(remaining))).Append(nil,
-				s.proto))
+			changeSubscriptions(s, leaves, nil)
+			push := resp.Push(resp.BulkString("sunsubscribe"), resp.BulkString(name), resp.Int(int64(remaining)))
+			sendAfterConfirmations(s, push.Encode(s.proto))
 		}
 	}
 }

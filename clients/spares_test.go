@@ -51,7 +51,7 @@ func TestLargeReadBatches(t *testing.T) {
 		}
 		result <- largest
 	})
-	if largest := <-result; largest <= bufferKeepMax || largest > spareBytesMax {
+	if largest := <-result; largest <= bufferKeepMax || largest > spareReplyBytesMax {
 		t.Errorf("the largest buffer kept has %d bytes", largest)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/budget"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -93,6 +94,7 @@ type ClientStats struct {
 	PubSubChannels, PubSubPatterns, ShardChannels                    int   // names that have subscribers
 	MemoryBytes                                                      int64 // memory of all clients
 	LargeRequestsInBackground, LargeRequestsInApply                  int64 // large requests so far
+	Admission                                                        budget.Stats
 
 	// These take longer, so they are computed on demand.
 	LargestBuffers      func() (input, output int64)       // bytes in the largest buffers
@@ -110,6 +112,7 @@ func (svc *Service) Count() ClientStats {
 		PausedClients:   svc.pause.parkedCount(),
 		TrackingClients: int(svc.pubSub.clientCaches.Len()),
 		PubSubChannels:  svc.pubSub.len(byChannel), PubSubPatterns: svc.pubSub.len(byPattern), ShardChannels: svc.pubSub.len(byShard),
+		Admission:                 svc.admission.stats(),
 		MemoryBytes:               svc.clientMemory.bytes(),
 		LargeRequestsInBackground: svc.largeWriteRunner.JobsRunInBackground.Load(),
 		LargeRequestsInApply:      svc.largeWriteRunner.JobsRunInApply.Load(),

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/test/process"
@@ -26,14 +27,18 @@ type fakeSocket struct {
 	writeClosed bool
 }
 
-func (f *fakeSocket) Give(piece []byte)   { f.Write(piece) }
-func (f *fakeSocket) Buffered() int       { return f.unsentBytes }
-func (f *fakeSocket) PauseReading(bool)   {}
-func (f *fakeSocket) Close()              { f.closeCount++ }
-func (f *fakeSocket) CloseWrite()         { f.writeClosed = true }
-func (f *fakeSocket) Remote() string      { return "test:0" }
-func (f *fakeSocket) Local() string       { return "test:0" }
-func (f *fakeSocket) Kind() transportKind { return overUnix }
+func (f *fakeSocket) Give(piece []byte)                    { f.Write(piece) }
+func (f *fakeSocket) Buffered() int                        { return f.unsentBytes }
+func (f *fakeSocket) PauseReading(bool)                    {}
+func (f *fakeSocket) UnreadBytes() int                     { return 0 }
+func (f *fakeSocket) ReadNow() bool                        { return false }
+func (f *fakeSocket) PeerHasClosed() (bool, time.Duration) { return false, 0 }
+func (f *fakeSocket) MemoryBytes() int                     { return 0 }
+func (f *fakeSocket) Close()                               { f.closeCount++ }
+func (f *fakeSocket) CloseWrite()                          { f.writeClosed = true }
+func (f *fakeSocket) Remote() string                       { return "test:0" }
+func (f *fakeSocket) Local() string                        { return "test:0" }
+func (f *fakeSocket) Kind() transportKind                  { return overUnix }
 
 func (n *testNode) stepped(t *testing.T) *steppedClient {
 	l, socket := newLoop(n.Service, 0), &fakeSocket{}

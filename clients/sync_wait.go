@@ -88,7 +88,7 @@ func (l *loop) hasSynced(sync uint64) bool {
 // signalled at the end of every sync. The other loops set wantsSyncSignal. If the sync finished
 // before they set it, awaitSync posts releaseWithheld itself.
 func (l *loop) awaitSync() {
-	if len(l.repliesAwaitingSync) == 0 || l.index == 0 && !l.forTLS {
+	if len(l.repliesAwaitingSync) == 0 || l.index == 0 {
 		return
 	}
 	l.wantsSyncSignal.Store(true)

@@ -38,16 +38,13 @@ type commandEntry struct {
 	subcommands    []*commandEntry
 	stats          *diagnostics.CommandStats
 	windowBit      uint64 // one bit, shared with few other commands: see window
-	readsAtOwner   bool   // see groupScope.readAtOwner
 
 	// A command may have several forms, which depend on its arguments; see form. The fields are nil
 	// if it does not have that form.
-	readForm         *commandEntry // stores nothing, such as SORT without STORE: see command.Spec.WritesIf
-	blockingForm     *commandEntry // a read that blocks: XREAD with BLOCK. Only this form has isBlockingRead
-	isBlockingRead   bool
-	noWritesForm     *commandEntry // runs a no-writes script that is not stored yet. Only this form has declaresNoWrites
-	declaresNoWrites bool
-	changeFeedForm   *commandEntry // a stream command that reads the change feed: see changes.go
+	readForm       *commandEntry // stores nothing, such as SORT without STORE: see command.Spec.WritesIf
+	blockingForm   *commandEntry // a read that blocks: XREAD with BLOCK. Only this form has isBlockingRead
+	isBlockingRead bool
+	changeFeedForm *commandEntry // a stream command that reads the change feed: see changes.go
 
 	originalName []byte // the command's name in the log, if rename-command has given it another one; else nil
 }
@@ -83,9 +80,6 @@ func newEntry(spec *command.Spec, name string, kind uint64, c *sessionCommand) *
 	if spec.Read != nil && spec.Write == nil && spec.Flags&command.Blocking != 0 {
 		e.blockingForm = &commandEntry{Spec: spec, name: name, stats: e.stats, windowBit: kind, isBlockingRead: true}
 	}
-	if spec.RunNoWrites != nil {
-		e.noWritesForm = &commandEntry{Spec: spec, name: name, stats: e.stats, windowBit: kind, declaresNoWrites: true}
-	}
 	if c != nil {
 		e.sessionHandler = c.Run
 	}
@@ -106,14 +100,6 @@ func newEntry(spec *command.Spec, name string, kind uint64, c *sessionCommand) *
 		e.subcommands = append(e.subcommands, child)
 	}
 	return e
-}
-
-// work returns what the size of the command depends on. A no-writes script is never a large write.
-func (e *commandEntry) work() *command.WriteSize {
-	if e.declaresNoWrites {
-		return &command.WriteSize{Kind: command.WorkBounded}
-	}
-	return &e.WriteSize
 }
 
 func bySpec(entries map[string]*commandEntry) map[*command.Spec]*commandEntry {
@@ -139,7 +125,7 @@ func numberCommands(c *acl.Commands, entries map[string]*commandEntry) {
 	var number func(e *commandEntry)
 	number = func(e *commandEntry) {
 		e.aclID, _ = c.ID(e.name)
-		for _, form := range []*commandEntry{e.readForm, e.noWritesForm, e.blockingForm, e.changeFeedForm} {
+		for _, form := range []*commandEntry{e.readForm, e.blockingForm, e.changeFeedForm} {
 			if form != nil {
 				form.aclID = e.aclID
 			}

@@ -230,7 +230,7 @@ func (s *Session) sendInvalidation(keys []string, redirected bool) {
 	case s.proto == resp.RESP3:
 		s.sendMessage(resp.Push(resp.BulkString("invalidate"), list).Append(nil, s.proto))
 	case redirected && s.isSubscriber():
-		s.sendMessage(resp.Push(resp.BulkString("message"), resp.BulkString(invalidationChannel), list).Append(nil, s.proto))
+		sendAfterConfirmations(s, resp.Push(resp.BulkString("message"), resp.BulkString(invalidationChannel), list).Append(nil, s.proto))
 	}
 }
 

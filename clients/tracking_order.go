@@ -97,7 +97,7 @@ func (a *applyNotifications) postFor(l *loop) *loopNotification {
 
 func (a *applyNotifications) postCollected() {
 	for l, post := range a.pendingByLoop {
-		l.post(func() {
+		l.postPushes(func() {
 			for _, d := range post.replyDeliveries {
 				l.deliver(d)
 			}

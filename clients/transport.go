@@ -1,15 +1,23 @@
 package clients
 
-import "net"
+import (
+	"net"
+	"time"
+)
 
 // clientTransport is where a session's replies go. Its methods are called on the session's loop.
 type clientTransport interface {
 	Write(b []byte) (int, error) // accepts all of b, buffering what the socket does not; does not retain b
-	Give(piece []byte)           // is Write without a copy: the piece belongs to the transport
+	Give(piece []byte)           // is Write without a copy: nobody may change the piece any more
 	Buffered() int               // bytes written and not yet accepted by the socket
 	PauseReading(on bool)        // while on is true, nothing more is read from the client
+	ReadNow() bool               // reads once, also while paused, and reports whether there was input; it may be unable to
+	MemoryBytes() int            // in addition to Buffered
 	Close()                      // earlier writes are still sent, if the socket accepts them at once
 	CloseWrite()                 // ends the output after all earlier writes; input is still read
+	// PeerHasClosed is false if that is unknown: see evloop.Conn.PeerHasClosed.
+	PeerHasClosed() (closed bool, silence time.Duration)
+	UnreadBytes() int // in the socket; 0 if that is unknown
 	Remote() string
 	Local() string
 	Kind() transportKind

@@ -28,8 +28,7 @@ func (s *Session) checkACL(rights *acl.Rights, e *commandEntry, args [][]byte) r
 	if e.Flags&command.NoAuth != 0 {
 		return resp.None
 	}
-	// the forwarding node adds these, and relies on their effect
-	if s.sharding.servesForwarded && (e.name == "multi" || e.name == "unwatch") {
+	if s.sharding.servesForwarded && e.Flags&command.AddedByForwarder != 0 {
 		return resp.None
 	}
 	if !s.login.isAuthenticated() {
@@ -45,8 +44,8 @@ func (s *Session) checkACL(rights *acl.Rights, e *commandEntry, args [][]byte) r
 	if v.Missing == acl.EveryKeyPermission && s.transaction.queued != nil && !runsInMulti(e) {
 		return resp.None // as in Redis, the error comes when the command runs
 	}
-	if v.Missing == acl.DatabasePermission && s.transaction.queued != nil && !runsInMulti(e) && e.name != "select" &&
-		s.transaction.hasQueued(func(q queuedCommand) bool { return q.cmd.name == "select" }) {
+	if v.Missing == acl.DatabasePermission && s.transaction.queued != nil && !runsInMulti(e) && e.Flags&command.SelectsDB == 0 &&
+		s.transaction.hasQueued(func(q queuedCommand) bool { return q.cmd.Flags&command.SelectsDB != 0 }) {
 		return resp.None // it will run in another database, and EXEC checks it there
 	}
 	switch v.Missing {
@@ -67,29 +66,31 @@ func (s *Session) checkACL(rights *acl.Rights, e *commandEntry, args [][]byte) r
 	return resp.Error("NOPERM this user has no permissions to run the '" + object + "' command")
 }
 
-// checkRights checks whether rights allow a command. It also checks the commands inside AT and TXN.
-// object is the command, key or channel that is not allowed.
+// checkRights checks whether rights allow a command, with its command.Permissions. object is the
+// command, key or channel that is not allowed.
 func (s *Session) checkRights(rights *acl.Rights, e *commandEntry, args [][]byte) (v acl.Verdict, object string) {
 	var buf [usesOnStack]acl.Use
 	uses := e.Uses(buf[:0], args)
-	if e.name == "lease|revoke" && !s.svc.supportsRevokeAs() {
+	more := &e.Permissions
+	if more.LeaseKeyAccess(args) == acl.WriteKey && !s.svc.supportsRevokeAs() {
 		return s.checkLeaseRights(rights, e, args)
 	}
 	v = rights.JudgeIn(s.info.db.Load(), e.aclID, args, uses)
 	switch {
-	case v.Missing == acl.Nothing && e.name == "at" && len(args) > 2:
-		if inner, _ := s.svc.lookup(s.svc.commandOf(args[2]), args[2:]); inner != nil && inner.name != "at" {
-			return s.checkRights(rights, inner.form(args[2:]), args[2:])
+	case v.Missing == acl.Nothing && more.InnerCommandIndex > 0:
+		args = args[more.InnerCommandIndex:]
+		if inner, _ := s.svc.lookup(s.svc.commandOf(args[0]), args); inner != nil && inner.Permissions.InnerCommandIndex == 0 {
+			return s.checkRights(rights, inner.form(args), args)
 		}
-	case v.Missing == acl.Nothing && e.name == "txn":
-		for _, name := range command.TxnCommands(args) {
+	case v.Missing == acl.Nothing && more.Steps != nil:
+		for _, name := range more.Steps(args) {
 			id, _ := s.svc.users.Commands.ID(name)
 			if rights = rights.ForStep(id); rights.JudgeIn(s.info.db.Load(), e.aclID, args, uses).Missing != acl.Nothing {
 				return acl.Verdict{Missing: acl.CommandPermission}, name
 			}
 		}
-	case v.Missing == acl.Nothing && (e.name == "raft|disarm" || e.name == "raft|alarm" && argv.Is(args[2], "DISARM")):
-		for _, name := range []string{"raft|alarm", "raft|disarm"} { // the first alone is for viewers
+	case v.Missing == acl.Nothing && more.Commands != nil:
+		for _, name := range more.Commands(args) {
 			id, _ := s.svc.users.Commands.ID(name)
 			if v = rights.Judge(id, args, nil); v.Missing != acl.Nothing {
 				return v, name
@@ -107,11 +108,8 @@ func (s *Session) checkRights(rights *acl.Rights, e *commandEntry, args [][]byte
 // lists them. Other clients may attach keys before the command runs, so normally the command checks
 // them itself.
 func (s *Session) checkLeaseRights(rights *acl.Rights, e *commandEntry, args [][]byte) (v acl.Verdict, object string) {
-	need := acl.ReadKey
-	switch {
-	case e.name == "lease|revoke":
-		need = acl.WriteKey
-	case e.name != "lease|ttl" || len(args) != 4:
+	need := e.Permissions.LeaseKeyAccess(args)
+	if need == 0 {
 		return s.checkRights(rights, e, args)
 	}
 	var uses []acl.Use
@@ -201,7 +199,7 @@ func (s *Session) asUser(e *commandEntry, args [][]byte) [][]byte {
 		return append([][]byte{[]byte(command.RunRenamed), s.renames(), []byte(user)}, args...)
 	case s.rights() == nil:
 		return args
-	case e.name == "lease|revoke" && s.svc.supportsRevokeAs():
+	case e.Permissions.LeaseKeyAccess(args) == acl.WriteKey && s.svc.supportsRevokeAs():
 		return [][]byte{[]byte(command.RevokeAs), []byte(s.user().Name), args[2]}
 	case e.LeaseIDs != nil && len(e.LeaseIDs(args)) > 0 && s.svc.supportsLeaseAs():
 		return append([][]byte{[]byte(command.LeaseAs), []byte(s.user().Name)}, args...)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/internal/budget"
 	"github.com/redoubt-db/redoubt/large"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
@@ -60,7 +61,7 @@ func (s *Session) stageCommand(e *commandEntry, args [][]byte) {
 		return
 	}
 	l := s.loop
-	s.beginRequest()
+	s.beginRequest(queuedCommand{e, args})
 	l.stagedWrites.encodedRequests = sm.AppendCommand(l.stagedWrites.encodedRequests, s.db, s.asUser(e, args))
 	op := s.endRequest()
 	op.Spec, op.DeferLongReads = e.Spec, true
@@ -167,5 +168,8 @@ func (l *loop) submitOps(from, to int, evictions commit.EvictionRequests, c *com
 	batch.LocalState.Ops = append(batch.LocalState.Ops, st.ops[from:to]...)
 	batch.RequestCount += writes
 	batch.InlineOpCount += to - from - writes
+	l.svc.admission.inFlight.Add(budget.Work{RequestBytes: len(body), Ops: to - from})
+	batch.LocalState.ClientBytes += len(body)
+	batch.LocalState.ClientOps += to - from
 	l.svc.writer.Done(batch, c)
 }

@@ -56,7 +56,8 @@ type WriteCall struct {
 	Caller               // the user who runs the script
 	// the error for a script that adds data, because the proposing node was low on memory or disk
 	// space; empty if adding is allowed
-	oomErr Error
+	oomErr    Error
+	Footprint *Footprint // of the request; nil if its scripts may change anything
 
 	// DiscardReply means that no client waits for the reply on this node, so data that only the
 	// reply needs is not read from disk.

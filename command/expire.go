@@ -119,7 +119,7 @@ func pexpireTime(c *ReadCall) (resp.Value, error) { return c.ttl(1, (*keyspace.V
 // ttl replies with the time that timeOf returns, rounded to units of that many milliseconds, or
 // with -1 if the key has no deadline.
 func (c *ReadCall) ttl(unit int64, timeOf func(*keyspace.View, mvcc.Item) int64) (resp.Value, error) {
-	it, ok := c.View.Lookup(c.At(1))
+	it, ok := c.View.Inspect(c.At(1))
 	if !ok {
 		return resp.Int(-2), nil
 	}

@@ -104,7 +104,7 @@ func (f *fixture) run(tx *keyspace.Tx, args [][]byte) []byte {
 		c.Reset(args, &view, resp.RESP3)
 		v, err = spec.Read(&c)
 	}
-	if err != nil {
+	if err != nil && err != ErrBlocked {
 		v = ErrorReply(err)
 	}
 	return v.Append(nil, resp.RESP3)

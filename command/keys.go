@@ -31,7 +31,7 @@ func Generics() []Spec {
 			Complexity: "O(K) for K keys with the prefix.",
 			Arity:      Exactly(2), Keys: KeyPositions{RangePermissions: writesPrefix}, Flags: OnlyRemoves | Flushes,
 			ACLCategories: acl.Keyspace, Tips: []string{"request_policy:all_shards", "response_policy:agg_sum"},
-			Write: delPrefix, WriteSize: DataDependent()},
+			Write: delPrefix, WriteSize: DataDependent(), InShards: AllShardsSum},
 		{Name: "EXISTS", SinceVersion: "1.0.0", DocGroup: "generic",
 			Syntax:     "key [key ...]",
 			Summary:    "Count how many of the named keys exist.",
@@ -48,7 +48,7 @@ func Generics() []Spec {
 			Summary:    "Draw one key of the database at random.",
 			Complexity: "O(1)",
 			Arity:      Exactly(1), ACLCategories: acl.Keyspace, Tips: []string{"request_policy:all_shards", "nondeterministic_output"},
-			Read: randomKey},
+			Read: randomKey, InShards: AllShardsAnyReply},
 		{Name: "RENAME", SinceVersion: "1.0.0", DocGroup: "generic",
 			Syntax:     "key newkey",
 			Summary:    "Give a key another name, replacing any key of that name.",
@@ -99,21 +99,21 @@ func Generics() []Spec {
 			Complexity: "O(1)",
 			Arity:      Exactly(1), Flags: Fast, ACLCategories: acl.Keyspace,
 			Tips: []string{"request_policy:all_shards", "response_policy:agg_sum"},
-			Read: dbSize},
+			Read: dbSize, InShards: AllShardsSum},
 		{Name: "FLUSHDB", SinceVersion: "1.0.0", DocGroup: "server",
 			Syntax:     "[ASYNC | SYNC]",
 			Summary:    "Empty this database.",
 			Complexity: "O(1) per database; compaction frees the keys later.",
 			Arity:      AtLeast(1), Flags: Flushes, ACLCategories: acl.Keyspace | acl.Dangerous,
 			Tips:  []string{"request_policy:all_shards", "response_policy:all_succeeded"},
-			Write: flushDB, WriteSize: Bounded()},
+			Write: flushDB, WriteSize: Bounded(), InShards: AllShardsFirstReply},
 		{Name: "FLUSHALL", SinceVersion: "1.0.0", DocGroup: "server",
 			Syntax:     "[ASYNC | SYNC]",
 			Summary:    "Empty every database.",
 			Complexity: "O(1) per database; compaction frees the keys later.",
 			Arity:      AtLeast(1), Flags: Flushes, ACLCategories: acl.Keyspace | acl.Dangerous,
 			Tips:  []string{"request_policy:all_shards", "response_policy:all_succeeded"},
-			Write: flushAll, WriteSize: Bounded()},
+			Write: flushAll, WriteSize: Bounded(), InShards: AllShardsFirstReply},
 		{Name: "SWAPDB", SinceVersion: "4.0.0", DocGroup: "server",
 			Syntax:     "index1 index2",
 			Summary:    "Exchange the contents of two databases.",
@@ -147,13 +147,13 @@ func writesPrefix(argv [][]byte) []acl.Use {
 
 func exists(c *ReadCall) (resp.Value, error) {
 	return c.countKeys(func(key []byte) bool {
-		_, ok := c.View.Lookup(key)
+		_, ok := c.View.Inspect(key)
 		return ok
 	})
 }
 
 func typeOf(c *ReadCall) (resp.Value, error) {
-	it, _ := c.View.Lookup(c.At(1))
+	it, _ := c.View.Inspect(c.At(1))
 	return resp.Simple(keyspace.TypeName(it.Type)), nil
 }
 

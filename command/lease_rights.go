@@ -88,6 +88,17 @@ func forbiddenKey(tx *keyspace.Tx, t *Table, rights *acl.Rights, name string, le
 	return "", false
 }
 
+// accessOfRevoke is Permissions.LeaseKeys of LEASE REVOKE.
+func accessOfRevoke([][]byte) acl.Access { return acl.WriteKey }
+
+// accessOfTTL is Permissions.LeaseKeys of LEASE TTL, which lists the keys if it has an option.
+func accessOfTTL(argv [][]byte) acl.Access {
+	if len(argv) == 4 {
+		return acl.ReadKey
+	}
+	return 0
+}
+
 // leaseOfSubcommand is Spec.LeaseIDs of a subcommand of LEASE.
 func leaseOfSubcommand(argv [][]byte) []uint64 {
 	if id, err := args(argv).leaseID(2); err == nil {

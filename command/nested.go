@@ -38,6 +38,8 @@ type ScriptCalls struct {
 	attempt         *ScriptAttempt // nil unless the script runs in a read attempt
 	unfitForAttempt bool           // the script has called a command that a read attempt cannot run
 
+	wroteUnnamed bool // the script has called a write without UsesOnlyNamedKeys
+
 	usedSlotPlusOne int // 1 + the slot of the keys that the script has used in a shard; 0 if it has used none
 
 	readCall      ReadCall
@@ -60,6 +62,7 @@ func (c *ScriptCalls) reset() {
 	c.readOnly = false
 	c.oomErr = ""
 	c.usedSlotPlusOne = 0
+	c.wroteUnnamed = false
 	c.attempt, c.unfitForAttempt = nil, false
 	c.readCall.endScript()
 	c.writeCall, c.view = WriteCall{}, keyspace.View{}
@@ -170,6 +173,7 @@ func (c *ScriptCalls) run(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value
 }
 
 func (c *ScriptCalls) runWrite(spec *Spec, argv [][]byte, p resp.Protocol) resp.Value {
+	c.wroteUnnamed = c.wroteUnnamed || !spec.UsesOnlyNamedKeys
 	c.Tx.Budget().BeginCall()
 	mark := c.Tx.Mark()
 	before := c.Tx.Work()

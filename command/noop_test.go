@@ -17,6 +17,11 @@ func TestNoOpRepliesLikeWrite(t *testing.T) {
 	word := func(kind string, n int) string { return fmt.Sprint(kind, r.IntN(n)) }
 	key := func() string { return word("k", 12) }
 	member := func() string { return word("m", 4) }
+	oneOf := func(words ...string) string { return words[r.IntN(len(words))] }
+	source := func() string { return oneOf(key(), "none") }
+	timeout := func() string { return oneOf(" 0", " 0.5", " 2", " -1", " x") }
+	end := func() string { return oneOf(" LEFT", " right", " LEFT", " UP") }
+	count := func() string { return oneOf("", " COUNT 2", " COUNT 0") }
 	lines := []func() string{
 		func() string { return "SADD " + key() + " " + member() + " " + member() },
 		func() string { return "SADD " + key() + " " + member() },
@@ -27,6 +32,19 @@ func TestNoOpRepliesLikeWrite(t *testing.T) {
 		func() string { return "RPOP " + key() },
 		func() string { return "RPOP " + key() + " 1" },
 		func() string { return "LPOP " + key() + " x" },
+		func() string {
+			return oneOf("BLPOP ", "BRPOP ", "BZPOPMIN ", "BZPOPMAX ") + source() + " " + source() + timeout()
+		},
+		func() string { return "BRPOPLPUSH " + key() + " " + key() + timeout() },
+		func() string { return "BLMOVE " + key() + " " + key() + end() + end() + timeout() },
+		func() string {
+			return "BLMOVEM " + key() + " " + key() + end() + end() + timeout() +
+				oneOf("", " COUNT 2 OBO", " EXACTLY 2 BULK", " COUNT 0 OBO")
+		},
+		func() string {
+			return "BLMPOP" + timeout() + oneOf(" 2 ", " 3 ") + source() + " " + source() + end() + count()
+		},
+		func() string { return "BZMPOP" + timeout() + " 1 " + key() + oneOf(" MIN", " MAX", " LEFT") + count() },
 		func() string { return "LREM " + key() + " 1 " + member() },
 		func() string { return "LREM " + key() + " x " + member() },
 		func() string { return "RPUSH " + key() + " " + member() },
@@ -69,7 +87,7 @@ func TestNoOpRepliesLikeWrite(t *testing.T) {
 		func() string { return "XREADGROUP GROUP g c CLAIM 0 STREAMS " + key() + " >" },
 	}
 	noOps := map[string]int{}
-	for range 120_000 {
+	for range 200_000 {
 		line := lines[r.IntN(len(lines))]()
 		name, _, _ := strings.Cut(line, " ")
 		want, answered := s.noOp(line)

@@ -86,7 +86,7 @@ func objectRefCount(c *ReadCall) (resp.Value, error) {
 	}
 	if it.Type == mvcc.String && it.EncodingHint == keyspace.HintContent && it.ValueLen <= len("9999") &&
 		!c.View.AccessSettings().NoSharedIntegers {
-		if n, ok := parseInt(c.View.Peek(it)); ok && 0 <= n && n < sharedIntegers {
+		if n, ok := parseInt(c.View.Value(it)); ok && 0 <= n && n < sharedIntegers {
 			return resp.Int(sharedRefCount), nil
 		}
 	}

@@ -19,7 +19,7 @@ func Publishing() []Spec {
 			Complexity:      "O(S + P) on each node, for S receivers and P subscribed patterns.",
 			RedisDifference: "With `client-scope node` it counts only the subscribers of the node that was asked, and in scripts none.",
 			Arity:           Exactly(3), ChannelArgs: FirstIsChannel, Flags: flags, ACLCategories: acl.PubSub,
-			Write: publish, WriteSize: Bounded()},
+			Write: publish, WriteSize: Bounded(), InShards: OwnShard}, // the message is relayed to the others
 		{Name: "SPUBLISH", SinceVersion: "7.0.0", DocGroup: "pubsub",
 			Syntax:          "shardchannel message",
 			Summary:         "Send a message to those who used SSUBSCRIBE for the channel.",
@@ -49,7 +49,7 @@ func reportSubscribers(c *WriteCall) (resp.Value, error) {
 	switch {
 	case err != nil:
 		return resp.None, errSyntax
-	case keyspace.ReportSubscribers(c.Tx, r):
+	case keyspace.ReportSubscribers(c.Tx, r, !c.DiscardReply):
 		return resp.Int(1), nil
 	}
 	return resp.Int(0), nil

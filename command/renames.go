@@ -90,8 +90,8 @@ func runRenamed(c *WriteCall) (resp.Value, error) {
 	return c.runScriptWith(nil, c.From(3))
 }
 
-// TxnCommands returns the commands that the steps of a TXN stand for, named as in ACL rules.
-func TxnCommands(argv [][]byte) []string {
+// txnCommands returns the commands that the steps of a TXN stand for, named as in ACL rules.
+func txnCommands(argv [][]byte) []string {
 	t, err := txn.Parse(argv, txn.RedisDialect)
 	if err != nil {
 		return nil

@@ -23,7 +23,7 @@ func Revisions() []Spec {
 			Summary:    "Forget what was superseded before a revision.",
 			Complexity: "O(1). The memory comes back in steps.",
 			Arity:      Exactly(2), Flags: NoScript | AllowOnReplica | RealStoreOnly, ACLCategories: acl.Keyspace | acl.Dangerous,
-			Write: compact, WriteSize: Bounded(), UsesOnlyNamedKeys: true},
+			Write: compact, WriteSize: Bounded(), UsesOnlyNamedKeys: true, InShards: OwnShard},
 	}
 }
 

@@ -23,14 +23,14 @@ func Scans() []Spec {
 			Complexity: "O(K) for K keys that begin with the pattern's literal prefix.",
 			Arity:      Exactly(2), ACLCategories: acl.Keyspace | acl.Dangerous,
 			Tips: []string{"request_policy:all_shards", "nondeterministic_output_order"},
-			Read: keys, ReadSize: ReadSize{Keys: ManyKeys}},
+			Read: keys, ReadSize: ReadSize{Keys: ManyKeys}, InShards: AllShardsSum},
 		{Name: "SCAN", SinceVersion: "2.8.0", DocGroup: "generic",
 			Syntax:     "cursor [MATCH pattern] [COUNT count] [TYPE type]",
 			Summary:    "Read the next page of key names; the cursor is valid on every node of the group.",
 			Complexity: "O(M) for M keys visited by the call.",
 			Arity:      AtLeast(2), ACLCategories: acl.Keyspace,
 			Tips: []string{"nondeterministic_output", "request_policy:special"},
-			Read: scan, ReadSize: ReadSize{Keys: UnnamedKeys, Slow: ScansKeys}},
+			Read: scan, ReadSize: ReadSize{Keys: UnnamedKeys, Slow: ScansKeys}, InShards: AllShardsByCursor},
 	}
 }
 

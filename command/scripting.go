@@ -38,6 +38,7 @@ type scriptRunner struct {
 	engine       *script.Engine
 	kind         engineKind
 	history      *runHistory // of the script that runs
+	footprint    footprintCheck
 	killed       atomic.Bool
 	timeLimit    *ScriptTimeLimit // nil unless the script is read-only and limited by real time
 	timeLimitErr error            // the error that timeLimit.CheckTime returned
@@ -103,7 +104,7 @@ func (s *Scripting) script(hash []byte, text string, state scriptState) (*compil
 	if err != nil {
 		return nil, err
 	}
-	c = &compiledScript{Script: code, effects: effectsOf(s.CommandTable, code)}
+	c = &compiledScript{Script: code, isProvenReadOnly: provesReadOnly(s.CommandTable, code)}
 	if c.Flags&script.NoWrites != 0 {
 		s.hasNoWritesScript.Store(true)
 	}
@@ -159,6 +160,7 @@ func (s *Scripting) release(e *scriptRunner) {
 	e.functionName = ""
 	e.argv = nil
 	e.history = nil
+	e.footprint = footprintCheck{}
 	e.timeLimit = nil
 	e.timeLimitErr = nil
 	s.mu.Lock()
@@ -197,6 +199,9 @@ func (s *Scripting) run(r script.RunRequest, caller *Caller, limits keyspace.Scr
 	}
 	before := budget.Add(limits.StepsMax) // the steps stay charged if a command aborts the script with a panic
 	v, err := s.start(e, &r)
+	if e.footprint.declared != nil {
+		e.checkFootprint(r.Keys)
+	}
 	budget.Settle(before, e.engine.Steps())
 	if e.endsAttempt() || e.attempt != nil && err != nil {
 		s.release(e)

@@ -26,6 +26,9 @@ const errDiscarded Error = "ERR the read attempt was discarded"
 // been a read is tried until it has failed to be one twice in a row.
 type runHistory struct {
 	score atomic.Int32 // 1 after a short read; each other run subtracts 1, down to -1
+
+	// footprint covers the runs in apply that have exceeded theirs, whichever member proposed them.
+	footprint atomic.Pointer[Footprint]
 }
 
 func (h *runHistory) record(wasShortRead bool) {
@@ -43,14 +46,20 @@ func (h *runHistory) predictsShortRead() bool { return h.score.Load() >= 0 }
 // is proven to reply as under EVAL_RO. Both are false if this node has not compiled it. Any
 // goroutine may call it.
 func (s *Scripting) Predict(spec *Spec, argv [][]byte, renames Renames) (isShortRead, neverWrites bool) {
-	if c := s.compiled.find(spec.ScriptSource, argv[1]); c != nil {
-		return c.history.predictsShortRead(), c.effects == readsOnly && !c.callsRenamed(renames)
+	history, c := s.historyOf(spec, argv[1])
+	return history != nil && history.predictsShortRead(), c != nil && c.neverWrites(renames)
+}
+
+// historyOf finds a compiled script or function by the first argument of its call. The history is
+// nil if there is none, and the script is nil for a function.
+func (s *Scripting) historyOf(spec *Spec, name []byte) (*runHistory, *compiledScript) {
+	if c := s.compiled.find(spec.ScriptSource, name); c != nil {
+		return &c.history, c
 	}
 	if all := s.libraries.Load(); all != nil && spec.ScriptSource == FunctionName {
-		f, ok := all.functionsByName[strings.ToLower(string(argv[1]))]
-		return ok && f.history.predictsShortRead(), false
+		return all.functionsByName[strings.ToLower(string(name))].history, nil
 	}
-	return false, false
+	return nil, nil
 }
 
 // ScriptAttempt holds back what the scripts of a read attempt report, until it is accepted.

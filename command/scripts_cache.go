@@ -12,15 +12,15 @@ import (
 const (
 	compiledBytesMax = 128 << 20
 	// Scripts that the state does not have are dropped when the cache has grown by a quarter and by
-	// this much. It also lets the texts of EVAL_RO, which are never stored, stay compiled.
+	// this much. It also lets a new text of EVAL_RO stay compiled until it is stored.
 	unstoredBytesMax = 2 << 20
 )
 
 // compiledScript is a script with what this node knows about it.
 type compiledScript struct {
 	*script.Script
-	effects scriptEffects
-	history runHistory
+	isProvenReadOnly bool
+	history          runHistory
 }
 
 // scriptState is a keyspace.Tx or a keyspace.View.

@@ -9,7 +9,7 @@ import (
 
 // A script can declare the flag no-writes in its first line, and a function when it is registered.
 // Spec.RunNoWrites answers such a call on any node, without a log entry. Only a new text of EVAL
-// goes through the log, to be stored for EVALSHA: see StoreScript.
+// or EVAL_RO goes through the log, to be stored for EVALSHA: see StoreScript.
 
 // MayDeclareNoWrites is a very cheap test of whether DeclaresNoWrites has to be called for an EVAL,
 // EVALSHA or FCALL.
@@ -42,4 +42,25 @@ func (s *Scripting) DeclaresNoWrites(spec *Spec, argv [][]byte, view *keyspace.V
 func (s *Scripting) hasNoWritesFlag(hash []byte, text string, view *keyspace.View) bool {
 	c, err := s.script(hash, text, view)
 	return err == nil && c.Flags&script.NoWrites != 0
+}
+
+// HasText reports whether the state has a script with this text.
+func (s *Scripting) HasText(text []byte, view *keyspace.View) (stored bool) {
+	var h scriptHash
+	if c := s.compiled.find(ScriptText, text); c != nil {
+		_, stored = view.Script(append(h[:0], c.Hash...))
+	} else {
+		_, stored = view.Script(h.compute(text))
+	}
+	return stored
+}
+
+// IsValidEval reports whether EVAL with these arguments would get as far as storing its text.
+func (s *Scripting) IsValidEval(argv [][]byte, view *keyspace.View) bool {
+	if _, _, err := args(argv).keysOfScript(); err != nil {
+		return false
+	}
+	var h scriptHash
+	_, err := s.script(h.compute(argv[1]), string(argv[1]), view)
+	return err == nil
 }

@@ -45,6 +45,7 @@ func Searches() []Spec {
 	}
 	write := func(s Spec) Spec {
 		s.Flags, s.Write = s.Flags|NoScript|RealStoreOnly|ChecksRights, changesDefinitions(s.Write)
+		s.InShards = FirstShard
 		if s.WriteSize.Kind == 0 {
 			s.WriteSize = Bounded()
 		}
@@ -103,21 +104,22 @@ func Searches() []Spec {
 			Syntax:     "<READ | DEL> index cursor [COUNT count]",
 			Summary:    "Read the next page of an aggregation, or close its cursor.",
 			Complexity: "O(M) for M rows in the page.",
-			Arity:      Between(4, 6), Flags: NoHistory | NoScript, Read: ftCursor, ReadSize: ReadSize{Keys: ManyKeys}}),
+			Arity:      Between(4, 6), Flags: NoHistory | NoScript | ReadsAtOwner, OwnedIDArgIndex: 3,
+			Read: ftCursor, ReadSize: ReadSize{Keys: ManyKeys}, InShards: OwnShard}),
 		declare(Spec{Name: "FT.EXPLAIN",
 			Syntax:          "index query [PARAMS count name value [name value ...]] [DIALECT n]",
 			Summary:         "Show how a query is parsed.",
 			RedisDifference: "The text differs in details.",
-			Arity:           AtLeast(3), Flags: NoHistory, Read: ftExplain, ReadSize: ReadSize{Keys: ManyKeys}}),
+			Arity:           AtLeast(3), Flags: NoHistory, Read: ftExplain, ReadSize: ReadSize{Keys: ManyKeys}, InShards: FirstShard}),
 		declare(Spec{Name: "FT.EXPLAINCLI",
 			Syntax:  "index query [PARAMS count name value [name value ...]] [DIALECT n]",
 			Summary: "Show how a query is parsed, as an array of lines.",
-			Arity:   AtLeast(3), Flags: NoHistory, Read: ftExplainCLI, ReadSize: ReadSize{Keys: ManyKeys}}),
+			Arity:   AtLeast(3), Flags: NoHistory, Read: ftExplainCLI, ReadSize: ReadSize{Keys: ManyKeys}, InShards: FirstShard}),
 		declare(Spec{Name: "FT.ALIASLIST",
 			Syntax:     "index",
 			Summary:    "Name the aliases of an index.",
 			Complexity: "O(A) for A aliases.",
-			Arity:      Exactly(2), Flags: NoHistory, Read: ftAliasList}),
+			Arity:      Exactly(2), Flags: NoHistory, Read: ftAliasList, InShards: FirstShard}),
 		declare(Spec{Name: "FT.TAGVALS",
 			Syntax:     "index field",
 			Summary:    "List the different tags in one field of an index.",
@@ -132,12 +134,12 @@ func Searches() []Spec {
 		declare(Spec{Name: "FT._LIST",
 			Summary:    "Name every index.",
 			Complexity: "O(I) for I indexes.",
-			Arity:      Exactly(1), Flags: NoHistory, Read: ftList}),
+			Arity:      Exactly(1), Flags: NoHistory, Read: ftList, InShards: FirstShard}),
 		declare(Spec{Name: "FT.CONFIG",
 			Syntax:          "GET option",
 			Summary:         "Read the settings of search.",
 			RedisDifference: "There is no FT.CONFIG SET.",
-			Arity:           AtLeast(3), Flags: NoHistory, Read: ftConfig}),
+			Arity:           AtLeast(3), Flags: NoHistory, Read: ftConfig, InShards: OwnShard}),
 	}
 }
 

@@ -10,9 +10,30 @@ import (
 // ErrCrossSlot refuses a command, or a transaction, with keys of several slots.
 const ErrCrossSlot Error = "CROSSSLOT Keys in request don't hash to the same slot"
 
+// InShards says where a command without keys runs in a cluster of several shards. A command with
+// the flag SingleShardOnly runs nowhere, and need not declare it.
+type InShards uint8
+
+const (
+	OwnShard   InShards = iota + 1 // in the shard of the node that receives it
+	FirstShard                     // in the first shard, from which the others copy functions and indexes
+
+	// A node that forwards commands runs these in all shards, though not atomically. For a cluster
+	// client they are like OwnShard.
+
+	AllShardsFirstReply // the replies are equal, as those of FLUSHALL
+	AllShardsSum        // integers are added up and arrays joined, as for DBSIZE and KEYS
+	AllShardsAnyReply   // a random reply that is not null, as for RANDOMKEY
+	AllShardsAnd        // arrays of 0 and 1 are combined by a logical AND, as for SCRIPT EXISTS
+	AllShardsByCursor   // one shard after the other, as for SCAN
+)
+
+// IsAll reports whether a node that forwards commands runs this one in all shards.
+func (in InShards) IsAll() bool { return in >= AllShardsFirstReply }
+
 // Slot returns the slot of the command's keys. previous is the slot of earlier keys in the same
-// request, or usedSlotPlusOne.None; it is also the result for a command without keys. The only
-// error is ErrCrossSlot.
+// request, or slot.None; it is also the result for a command without keys. The only error is
+// ErrCrossSlot.
 func (s *Spec) Slot(argv [][]byte, previous int) (int, error) {
 	var buf [8]int
 	for _, i := range s.Keys.Positions(buf[:0], argv) {

@@ -35,6 +35,7 @@ type Spec struct {
 	Keys            KeyPositions
 	Flags           Flags
 	Scope           Scope        // required without Read and Write: see EffectiveScope
+	InShards        InShards     // required with Read or Write, if there are no keys
 	ACLCategories   acl.Category // the family, plus Dangerous or Admin where they apply; the other categories are derived
 	Tips            []string     // COMMAND's hints, such as "nondeterministic_output"
 	RedisDifference string       // how it differs from Redis, as a sentence for the docs; empty if it does not
@@ -65,8 +66,7 @@ type Spec struct {
 	// ReplyIfNoOp answers a write command that would change nothing, such as DEL of missing keys.
 	// ok is false if the command might change something, or if that is expensive to find out. A
 	// node that may serve reads sends this reply without a log entry, provided that the view's Need
-	// is 0 afterward. ReplyIfNoOp does not record access to the keys. Write must give the same
-	// reply.
+	// is 0 afterward. Write must give the same reply. Call it through AnswerNoOp.
 	ReplyIfNoOp func(*ReadCall) (v resp.Value, ok bool)
 
 	// WriteSize says when a write is large. It is required for every write that clients may send.
@@ -86,9 +86,14 @@ type Spec struct {
 	UsesOnlyNamedKeys bool
 	// ChannelArgs says which arguments need a permission for channels.
 	ChannelArgs ChannelArgs
+	// Permissions says what else a user needs for the command.
+	Permissions Permissions
 	// ScriptSource says how argument 1 names the script that the command runs; 0 for other
 	// commands.
 	ScriptSource ScriptSource
+	// OwnedIDArgIndex is, with ReadsAtOwner, the index of an ID that tells which member has the
+	// object. If it is 0, all members are asked.
+	OwnedIDArgIndex int
 }
 
 // ChannelArgs says which arguments of a command are channels.
@@ -161,6 +166,26 @@ const (
 	AllowOnReplica // a write that leaves the current data alone, so a replica group accepts it
 	AnyType        // may create a key of any type, and so unblock any client
 	BlockOption    // has the arguments of XREAD or XREADGROUP, and blocks only with BLOCK
+
+	// NotQueued marks a session command that runs at once inside MULTI.
+	NotQueued
+	// Inert marks a session command that, inside a transaction, neither affects the other commands
+	// nor depends on them or on the node. The transaction may still be answered as a read, or be
+	// forwarded to a shard.
+	Inert
+	// SelectsDB marks a session command whose argument is the database of the commands after it.
+	SelectsDB
+	// AllowSubscribed marks a session command that a subscriber may send in RESP2.
+	AllowSubscribed
+	// NeedsLeader marks a session command that is useless at a member without a leader, so that its
+	// client is moved to another member. Having keys implies it.
+	NeedsLeader
+	// AddedByForwarder marks a session command that a node adds to those that it forwards to a
+	// shard. It relies on the effect, so the shard asks for no permission.
+	AddedByForwarder
+	// ReadsAtOwner marks a read of something that only one member has, such as a running script.
+	// With "client-scope group" the other members are asked too: see OwnedIDArgIndex.
+	ReadsAtOwner
 )
 
 // Arity is how many arguments a command takes, its name included. Max < 0 is no limit.

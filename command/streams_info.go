@@ -15,13 +15,13 @@ func streamInfos() []Spec {
 				{Name: "CONSUMERS",
 					Syntax:     "key group",
 					Summary:    "Describe each consumer of a group: pending entries and idle time.",
-					Complexity: "O(C + P) for C consumers and P pending entries.",
+					Complexity: "O(C) for C consumers.",
 					Arity:      Exactly(4), Keys: KeyAt(2), Tips: []string{"nondeterministic_output"},
 					Read: xInfoConsumers},
 				{Name: "GROUPS",
 					Syntax:          "key",
 					Summary:         "Describe each group of a stream: position, lag and pending entries.",
-					Complexity:      "O(G + P) for G groups and P pending entries.",
+					Complexity:      "O(G + C) for G groups and C consumers.",
 					RedisDifference: "The lag is always a number, also where entries were deleted.",
 					Arity:           Exactly(3), Keys: KeyAt(2),
 					Read: xInfoGroups},
@@ -42,16 +42,22 @@ func streamInfos() []Spec {
 
 // infoStream returns the stream that an XINFO subcommand names. ok is false after an error, or if
 // the read has to move to the worker pool.
-func (c *ReadCall) infoStream() (s keyspace.StreamReader, ok bool, err error) {
+func (c *ReadCall) infoStream(listsPending bool) (s keyspace.StreamReader, ok bool, err error) {
 	s, ok, err = c.View.Stream(c.At(2))
 	if err == nil && !ok {
 		err = errNoSuchKey
 	}
-	return s, err == nil && !c.View.DeferLongRead(s.MetaLen()), err
+	switch {
+	case err != nil:
+		return s, false, err
+	case listsPending:
+		return s, !c.View.DeferLongRead(s.MetaLen()), nil
+	}
+	return s, !c.View.DeferLongRead(s.SummaryLen()), nil
 }
 
 func xInfoConsumers(c *ReadCall) (resp.Value, error) {
-	s, ok, err := c.infoStream()
+	s, ok, err := c.infoStream(false)
 	if !ok {
 		return resp.None, err
 	}
@@ -82,7 +88,7 @@ func entriesRead(g *keyspace.StreamGroup) resp.Value {
 }
 
 func xInfoGroups(c *ReadCall) (resp.Value, error) {
-	s, ok, err := c.infoStream()
+	s, ok, err := c.infoStream(false)
 	if !ok {
 		return resp.None, err
 	}
@@ -103,7 +109,7 @@ func xInfoGroups(c *ReadCall) (resp.Value, error) {
 const infoCountDefault = 10
 
 func xInfoStream(c *ReadCall) (resp.Value, error) {
-	s, ok, err := c.infoStream()
+	s, ok, err := c.infoStream(c.Len() > 3)
 	if !ok {
 		return resp.None, err
 	}

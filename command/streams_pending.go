@@ -14,7 +14,7 @@ func streamPendings() []Spec {
 		{Name: "XPENDING",
 			Syntax:     "key group [[IDLE min-idle-time] start end count [consumer]]",
 			Summary:    "Summarize or list what a group has delivered without an acknowledgment.",
-			Complexity: "O(P) for P visited pending entries.",
+			Complexity: "O(C) for the summary of C consumers; O(P) for a list that visits P pending entries.",
 			Arity:      AtLeast(3), Keys: KeyAt(1), Tips: []string{"nondeterministic_output"},
 			Read: xPending},
 		{Name: "XCLAIM",
@@ -68,19 +68,24 @@ func xPending(c *ReadCall) (resp.Value, error) {
 	if !ok {
 		return resp.None, noKeyOrGroup(c.At(1), c.At(2), "")
 	}
+	if c.Len() == 3 {
+		if c.View.DeferLongRead(s.SummaryLen()) {
+			return resp.None, nil
+		}
+		return pendingSummary(&s, c.At(2)), nil
+	}
 	runsMax := s.MetaLen()
 	if c.Len() == at+3 && idle <= 0 { // no filter, so each run adds to the reply
 		runsMax = int(min(count, int64(runsMax)))
 	}
-	if s.DeferPendingRead(runsMax) {
-		return resp.None, nil
-	}
-	if c.Len() == 3 {
-		return pendingSummary(&s, c.At(2)), nil
-	}
 	var consumer []byte
 	if c.Len() > at+3 {
-		consumer = c.At(at + 3)
+		if consumer = c.At(at + 3); s.IsKnownIdle(c.At(2), consumer) {
+			return resp.Array(), nil
+		}
+	}
+	if s.DeferPendingRead(runsMax) {
+		return resp.None, nil
 	}
 	now := c.View.Clock()
 	list := c.newListReply(0)

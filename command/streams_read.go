@@ -273,7 +273,7 @@ func xRead(c *ReadCall) (resp.Value, error) {
 		}
 	}
 	for _, key := range r.keys {
-		c.View.Lookup(key) // counted a second time for INFO and keymiss events, as in Redis
+		c.View.Inspect(key) // counted a second time for INFO and keymiss events, as in Redis
 	}
 	if len(parts) == 0 || c.View.DeferLongRead(total) {
 		return resp.NullArray(), nil

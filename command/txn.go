@@ -29,7 +29,8 @@ func txns() []Spec {
 				FindPositions: txnKeys, RangePermissions: txnUses, AccessFlags: "RW access update delete",
 			},
 			Flags: DenyOOM | NoScript | Movable | NoMandatoryKeys | RealStoreOnly, ACLCategories: acl.String,
-			Write: runTxn(txn.RedisDialect), WriteSize: Bounded(), LeaseIDs: leasesOfTxn(txn.RedisDialect)},
+			Write: runTxn(txn.RedisDialect), WriteSize: Bounded(), LeaseIDs: leasesOfTxn(txn.RedisDialect),
+			Permissions: Permissions{Steps: txnCommands}},
 		{Name: EtcdTxn, SinceVersion: "redoubt", DocGroup: "redoubt", SemanticsMin: keyspace.SemanticsOfTxn,
 			Syntax:     "[word [word ...]]",
 			Summary:    "Write for a client of etcd.",
@@ -64,7 +65,7 @@ func RevisionRange() Spec {
 		Complexity: "O(log N + M) for M visited keys, of N in the database.",
 		Arity:      Between(4, 6), Keys: KeyPositions{RangePermissions: span}, Flags: NoMulti | NoScript | RealStoreOnly,
 		ACLCategories: acl.Keyspace,
-		Read:          revisionRange, ReadSize: ReadSize{Keys: ManyKeys}}
+		Read:          revisionRange, ReadSize: ReadSize{Keys: ManyKeys}, InShards: OwnShard}
 }
 
 func runTxn(d txn.ClientProtocol) func(*WriteCall) (resp.Value, error) {

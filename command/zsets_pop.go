@@ -31,7 +31,7 @@ func zSetPops() []Spec {
 			Arity:      AtLeast(3), Keys: KeysFromTo(1, -2, 1).As(popAccess), Flags: Fast | Blocking | NoScriptIn70,
 			ACLCategories:   acl.SortedSet,
 			TimeoutArgIndex: -1,
-			Write:           write, WriteSize: Bounded()}
+			Write:           write, WriteSize: Bounded(), ReplyIfNoOp: blockingPopNoOp}
 	}
 	return []Spec{
 		pop("ZPOPMIN", "Take members from the low end of a sorted set.", zPopMin),
@@ -49,7 +49,7 @@ func zSetPops() []Spec {
 			Summary:    "Act as ZMPOP, but wait while all sorted sets are empty.",
 			Complexity: multiPopCost,
 			Arity:      AtLeast(5), Keys: KeysCounted(2).As(popAccess), Flags: Blocking, ACLCategories: acl.SortedSet, TimeoutArgIndex: 1,
-			Write: bZMPop, WriteSize: PopsRange(multiPopRange)},
+			Write: bZMPop, WriteSize: PopsRange(multiPopRange), ReplyIfNoOp: bZMPopNoOp},
 	}
 }
 

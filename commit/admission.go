@@ -75,7 +75,6 @@ type memoryAdmission struct {
 	historyDiskBytesMax int64
 	mayCompactHistory   bool // history may be compacted
 	evictor             keyspace.Evictor
-	wakeByClientID      map[uint64]func() // wakes each client that waits for a reservation to be released
 }
 
 // MemoryReservation accounts for the memory of one loop iteration's writes, from when they are
@@ -118,7 +117,6 @@ func (w *Writer) configureAdmission(view *conf.View) {
 	} else {
 		r.limits.Store(&limits)
 	}
-	r.wakeWaiters()
 }
 
 // Evicts reports whether there is a maxmemory or max-data-size with a policy that evicts.
@@ -202,33 +200,6 @@ func (w *Writer) EvictionDue() bool {
 	return o.excess() > o.window() && w.canEvict()
 }
 
-// NotifyOnRelease arranges for wake to be called for a client when a reservation is released. It
-// returns false if all reservations are already released.
-func (w *Writer) NotifyOnRelease(client uint64, wake func()) bool {
-	r := &w.admission
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.openReservations.Load() == 0 {
-		return false
-	}
-	if r.wakeByClientID == nil {
-		r.wakeByClientID = map[uint64]func(){}
-	}
-	r.wakeByClientID[client] = wake
-	return true
-}
-
-// wakeWaiters makes the waiting clients check again.
-func (a *memoryAdmission) wakeWaiters() {
-	a.mu.Lock()
-	waiting := a.wakeByClientID
-	a.wakeByClientID = nil
-	a.mu.Unlock()
-	for _, wake := range waiting {
-		wake()
-	}
-}
-
 // Reserve adds the bytes that a write may add to c, and returns c. If c is nil and memory is
 // limited, it creates a reservation, which must be passed to Done.
 func (w *Writer) Reserve(c *MemoryReservation, growth int64) *MemoryReservation {
@@ -244,8 +215,7 @@ func (w *Writer) Reserve(c *MemoryReservation, growth int64) *MemoryReservation 
 	return c
 }
 
-// release releases a reservation and wakes the waiting clients. It is called when the outcome of
-// the reservation's writes is known.
+// release is called when the outcome of the reservation's writes is known.
 func (a *memoryAdmission) release(c *MemoryReservation) {
 	a.mu.Lock()
 	a.evictor.Release(c.evictedKeys)
@@ -254,7 +224,6 @@ func (a *memoryAdmission) release(c *MemoryReservation) {
 	a.openReservations.Add(-1)
 	a.evictionExhausted.Store(false)
 	a.mu.Unlock()
-	a.wakeWaiters()
 	if c.onRelease != nil {
 		c.onRelease()
 	}

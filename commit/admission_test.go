@@ -107,13 +107,7 @@ func TestWritesWaitForThoseInFlight(t *testing.T) {
 		w.set(fmt.Sprint("k", afterwards), 1200<<10)
 		inFlight := w.Reserve(nil, 1<<20)
 		w.wantDecision("with a write in flight", MustWait)
-		var woken atomic.Bool
-		w.NotifyOnRelease(1, func() { woken.Store(true) })
 		w.admission.release(inFlight)
-		process.Await(t, "the client is woken", woken.Load)
-		if w.NotifyOnRelease(1, func() {}) {
-			t.Error("a client waits although nothing is in flight")
-		}
 		w.wantDecision("after that write has added nothing", afterwards)
 	}
 }

@@ -28,7 +28,8 @@
 //	if                                          the write                      see
 //	earlier reads are pending, the pipeline     is parked, and parsed again    Session.mustPark
 //	  window is full, or clients are paused       later
-//	maxmemory needs evictions first             is parked                      Session.waitsForAdmission
+//	too many writes are in flight, or           is parked, and waits in the    writeAdmission.mustWait
+//	  maxmemory needs evictions first             node's queue
 //	a large request has locked its keys         is parked                      Session.waitsForLarge
 //	its slot moves, or is in another shard      is parked, redirected or       Session.routeBySlot
 //	                                              forwarded

@@ -49,8 +49,11 @@ func redoubtDirectives() []Directive {
 		{Name: "write-timeout", Kind: Duration, Min: 1, Max: math.MaxInt32, Default: "10000", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Milliseconds that a write waits for a quorum before it fails."},
 		{Name: "no-leader-timeout", Kind: Duration, Max: math.MaxInt32, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
-			Summary: "Milliseconds without a leader after which this member fails the waiting commands and closes its clients' " +
-				"connections, so that they move to another member; 0 is never."},
+			Summary: "Milliseconds without a leader, or behind another member, after which this member fails the waiting commands " +
+				"and closes its clients' connections, so that they move to another member; 0 is never."},
+		{Name: "drop-abandoned-after", Kind: Duration, Max: math.MaxInt32, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
+			Summary: "Under overload, skip the waiting commands of a client that has closed its connection this many milliseconds or " +
+				"more after sending them, and serve the newest clients first; 0 is never."},
 		{Name: "shutdown-delay", Kind: Integer, Max: 3600, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Seconds for which a node that was told to stop keeps serving while `/readyz` fails, so that load balancers stop " +
 				"sending it clients first. `SHUTDOWN NOW` skips the delay."},
@@ -83,6 +86,9 @@ func redoubtDirectives() []Directive {
 		{Name: "replace-lost-voters", Kind: Integer, Max: math.MaxInt32, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Seconds after which a silent voter is [removed](members.md#what-was-lost), once a new one has caught up to take " +
 				"its place; 0 is never. Set it on all members."},
+		{Name: "expected-voters", Kind: Integer, Max: math.MaxInt32, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
+			Summary: "The [number of voters](members.md#the-size-of-a-cache) that `replace-lost-voters` keeps; 0 infers it. A further " +
+				"voter is removed as soon as it stops. Set it on all members."},
 		{Name: "history-max-age", Kind: Duration, Max: math.MaxInt64, Default: "600s", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Superseded versions older than this are compacted; 0 sets no limit."},
 		{Name: "history-max-changes", Kind: Integer, Max: math.MaxInt64, Default: "1000000", Scope: Cluster, Mutable: true, Meaning: Active,

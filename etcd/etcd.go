@@ -66,6 +66,7 @@ type Options struct {
 	Group            *members.Group
 	Users            *accounts.Users
 	Failures         *diagnostics.Failures
+	OnFailedLogin    func(from string)
 	MemoryLimitBytes int64 // bytes that this process may use; 0 if unknown
 
 	TLS           func() *tls.Config // returns the configuration for a new connection; nil without TLS

@@ -139,7 +139,9 @@ func (p *portServer) dispatch(plain net.Conn) {
 	c.onClose = sync.OnceFunc(func() { p.openConns.Add(-1) })
 	offersHTTP1 := false
 	if p.svc.o.TLS != nil {
-		config := p.svc.o.TLS().Clone()
+		shared := p.svc.o.TLS()
+		config := shared.Clone()
+		config.WrapSession, config.UnwrapSession = shared.EncryptTicket, shared.DecryptTicket // or each clone has its own ticket keys
 		config.NextProtos = []string{"h2", "http/1.1"}
 		config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 			offersHTTP1 = slices.Contains(hello.SupportedProtos, "http/1.1")

@@ -121,6 +121,7 @@ func (a *grpcAPI) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (
 	case user == nil && users.NeedsNoPassword():
 		return nil, rpctypes.ErrGRPCAuthNotEnabled
 	case user == nil || !user.Admits([]byte(r.Password)):
+		a.o.OnFailedLogin(remoteOf(ctx).String())
 		return nil, rpctypes.ErrGRPCAuthFailed
 	}
 	// A node that has never had other members has no key yet.

@@ -15,6 +15,7 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/conf/tlsconf"
 	"github.com/redoubt-db/redoubt/fromredis/redisdir"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
@@ -25,6 +26,7 @@ import (
 type Options struct {
 	Conf             *conf.Set
 	Log              *slog.Logger
+	TLS              *tlsconf.ActiveConfig
 	Clock            *members.LogClock
 	CommandTable     *command.Table // finds the commands that imported data may contain
 	MemoryLimitBytes int64          // bytes that the node may use; 0 if that is not known

@@ -95,7 +95,7 @@ func (l *sourceLink) synchronize(ctx context.Context, at *sm.ReplicationSource, 
 	if at.Phase == sm.ReplicationStreaming {
 		from = redisrepl.Position{ReplID: at.ReplicationID, Offset: at.ReplicationOffset}
 	}
-	next, needsFullSync, err := l.redisLink.Sync(from, at.SelectedDB)
+	next, needsFullSync, err := l.requestStream(from, at.SelectedDB)
 	if err != nil {
 		return err
 	}
@@ -113,6 +113,22 @@ func (l *sourceLink) synchronize(ctx context.Context, at *sm.ReplicationSource, 
 		l.importer.Log.Info("Replication resumed without a full sync", "server", at.Address, "place", next.Offset)
 	}
 	return err
+}
+
+// requestStream sends PSYNC. Redis answers it only when it begins its copy, by default after five
+// seconds, and sends keepalives until then. The link is not down while they arrive, unless the last
+// such wait has ended in an error: a server that cannot fork keeps each attempt waiting.
+func (l *sourceLink) requestStream(from redisrepl.Position, db uint32) (next redisrepl.Position, needsFullSync bool, err error) {
+	i, hasWaited := l.importer, false
+	l.redisLink.OnKeepAlive = func() {
+		if hasWaited = true; !i.hasWaitedInVain {
+			i.lastLinkUpNanos.Store(i.Clock.Mono())
+		}
+	}
+	next, needsFullSync, err = l.redisLink.Sync(from, db)
+	l.redisLink.OnKeepAlive = nil
+	i.hasWaitedInVain = err != nil && (hasWaited || i.hasWaitedInVain)
+	return next, needsFullSync, err
 }
 
 // control proposes the internal command FOLLOW for this run, and waits until it is applied.

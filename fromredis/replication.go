@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/commit"
-	"github.com/redoubt-db/redoubt/conf/tlsconf"
 	"github.com/redoubt-db/redoubt/fromredis/internal/redisrepl"
 	"github.com/redoubt-db/redoubt/fromredis/redisdir"
 	"github.com/redoubt-db/redoubt/internal/client"
@@ -47,7 +46,9 @@ type replicationState struct {
 	replicaOfHandled  bool                 // the replicaof directive has taken effect, or a log message has said why not
 	cancel            context.CancelFunc
 
-	sourceMembers sourceMembers // used only by replicateLoop
+	// Only replicateLoop uses these fields.
+	sourceMembers   sourceMembers
+	hasWaitedInVain bool // see sourceLink.requestStream
 
 	running atomic.Bool
 	// the run that stopped at a command that cannot be applied here; a retry would fail at the same
@@ -57,7 +58,7 @@ type replicationState struct {
 	lastActivityNanos    atomic.Int64           // when Tick last saw something from the source, in monotonic nanoseconds
 	link                 atomic.Pointer[sourceLink]
 	lastError            atomic.Pointer[string] // the last error of the link; nil after a successful connection
-	lastLinkUpNanos      atomic.Int64           // when Tick last found that no link was missing, in monotonic nanoseconds
+	lastLinkUpNanos      atomic.Int64           // when a link was last found not to be missing, in monotonic nanoseconds
 	lag                  lagTracker
 }
 
@@ -143,6 +144,7 @@ func (i *Importer) StopReplication() error { return i.control("END") }
 // command or a full sync that cannot be applied here.
 func (i *Importer) replicateLoop(ctx context.Context) {
 	last, copies := "", 0
+	i.hasWaitedInVain = false
 	for ctx.Err() == nil {
 		var result linkResult
 		run, err := i.replicate(ctx, &result)
@@ -225,9 +227,7 @@ func (i *Importer) source(address string) (from redisrepl.Source, err error) {
 	if port := view.Int("replica-announce-port"); port != 0 {
 		from.AnnouncedPort = int(port)
 	}
-	if view.Bool("tls-replication") {
-		from.TLS, err = tlsconf.Source(view)
-	}
+	from.TLS, err = i.TLS.ToSource()
 	return from, err
 }
 

@@ -1,5 +1,7 @@
 package keyspace
 
+import "github.com/redoubt-db/redoubt/mvcc"
+
 // A bounded attempt is a request that runs in apply with low limits on its changes and steps. If it
 // exceeds them, all members roll it back at the same point, and the proposing node then runs it on
 // a scratch store.
@@ -67,3 +69,6 @@ const attemptReplyDivisor = 8
 func (tx *Tx) AttemptReplyBytes() int64 {
 	return tx.space.requestLimits.smallestMemberMemory / attemptReplyDivisor
 }
+
+// Keyspace returns the keyspace of the selected database, as Changes names it.
+func (tx *Tx) Keyspace() mvcc.KeyspaceID { return tx.keyspace }

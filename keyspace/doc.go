@@ -61,9 +61,9 @@
 // apply instead, which only pins the set for the pool (pinned.go).
 //
 // A view with MayReleaseLock pauses: it releases the lock, and writers reuse the store's memory.
-// The Key and Value of an mvcc.Item, and the results of View.Value and View.Peek, are invalid after
-// a pause. A collection from openCollection and a [StringReader] are pinned until View.Release.
-// Pass any other slice through stableBytes, which copies it.
+// The Key and Value of an mvcc.Item, and the result of View.Value, are invalid after a pause. A
+// collection from openCollection and a [StringReader] are pinned until View.Release. Pass any
+// other slice through stableBytes, which copies it.
 //
 // # Files
 //

@@ -115,7 +115,6 @@ func (v *View) dumpValue(key []byte) (*rdb.Value, bool) {
 	}
 	if it.Type.HasValue() {
 		v.stepMeter.chargeBudgeted(it.ValueLen / bytesCopiedPerStep)
-		v.recordAccess(it)
 		if v.DeferIfLong(it.ValueLen / dumpBytesPerElement) {
 			return nil, false
 		}
@@ -125,7 +124,6 @@ func (v *View) dumpValue(key []byte) (*rdb.Value, bool) {
 		}
 		return types[it.Type].dumpValue(stored), true
 	}
-	v.recordAccess(it)
 	c := v.openCollection(it)
 	if v.DeferLongRead(c.Len()) {
 		return nil, false

@@ -225,8 +225,7 @@ func (v *View) DeferIfLong(n int) bool {
 }
 
 // Elements returns the collection at key, which must be of type t. It returns false if there is
-// none, and ErrWrongType if it is of another type. It counts as an access to the key. The
-// collection is valid as long as the view.
+// none, and ErrWrongType if it is of another type. The collection is valid as long as the view.
 func (v *View) Elements(key []byte, t mvcc.Type) (mvcc.Collection, bool, error) {
 	it, ok := v.Lookup(key)
 	if !ok {
@@ -235,7 +234,6 @@ func (v *View) Elements(key []byte, t mvcc.Type) (mvcc.Collection, bool, error) 
 	if it.Type != t {
 		return mvcc.Collection{}, false, ErrWrongType
 	}
-	v.recordAccess(it)
 	return v.openCollection(it), true, nil
 }
 

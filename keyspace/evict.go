@@ -55,6 +55,7 @@ type Evictor struct {
 	candidates        []evictionCandidate       // the best candidate last
 	pendingVictimRevs map[mvcc.KeyHandle]uint64 // victims that are not evicted yet, with the revisions seen
 	nextDB            int                       // the database from which the random policies take the next key
+	sampledMeans      keyMeans                  // for the adaptive policies
 }
 
 type evictionCandidate struct {
@@ -234,6 +235,9 @@ func (s *victimSelection) sample() {
 
 // consider puts a key into the pool if it is among the best candidates.
 func (s *victimSelection) consider(it mvcc.Item) {
+	if s.o.Policy.Adaptive() {
+		s.sampledMeans.add(s.space.Store.KeySize(it.KeyHandle), s.space.accessInfoOf(it.KeyHandle, s.o.NowMillis).lastAccessMillis)
+	}
 	k := evictionCandidate{s.score(it.KeyHandle, it.ModRev.Main), it.KeyHandle, it.ModRev.Main}
 	if len(s.candidates) == poolMax && k.score <= s.candidates[0].score || s.ineligible(it) {
 		return
@@ -260,7 +264,7 @@ func (s *victimSelection) score(ref mvcc.KeyHandle, modRev uint64) float64 {
 	}
 	switch p := s.o.Policy; {
 	case p.Adaptive():
-		return weight * u.adaptiveScore(now)
+		return weight * u.adaptiveScore(now, s.sampledMeans.graceMillis(s.space.Store.KeySize(ref), now))
 	case p.LRM(): // revisions are exact, the same on all members, and survive a restart
 		return weight * float64(s.view.Revision()-modRev+1)
 	case p.LFU() && s.o.PreferLargeKeys:
@@ -366,8 +370,8 @@ func (s *victimSelection) chooseByDeadline() {
 // Evict deletes a key that was chosen, unless it changed since revision mod. It reports whether it
 // did.
 func (tx *Tx) Evict(key []byte, mod uint64) bool {
-	it, ok := tx.Lookup(key)
-	if !ok || it.ModRev.Main != mod {
+	var it mvcc.Item
+	if !tx.inspect(&it, tx.keyspace, key) || it.ModRev.Main != mod {
 		return false
 	}
 	tx.space.rememberEvicted(it.KeyHandle, tx.nowMillis)

@@ -12,6 +12,9 @@ import (
 // are available under any policy, and changing the policy loses nothing. The seconds wrap after 97
 // days: a key that is idle for longer looks more recent than it is.
 //
+// As in Redis, a command accesses each key that it looks up, even if it then fails or changes
+// nothing. Only commands that describe a key, such as EXISTS, do not.
+//
 // None of this is in the log or the store, and no change in apply may depend on it. Reads are
 // counted by the node that answers them, which sends a sample to the others (evict_reads.go).
 // Writes are counted by every replica, using log time. Each node saves its records for its next
@@ -213,7 +216,26 @@ func incrementLFU(counter uint8, logFactor int64, seed uint64) uint8 {
 	return counter
 }
 
-// recordWriteAccess counts a change as an access. Consecutive changes of one key count once. A new
+// recordLookup counts a write's lookup as an access. Consecutive lookups and changes of one key in
+// a request count once.
+func (tx *Tx) recordLookup(ref mvcc.KeyHandle) {
+	if ref != tx.lastAccessedKey && !tx.space.AccessTracking.load().Policy.LRM() {
+		tx.space.recordAccess(ref, tx.nowMillis, tx.viewSeedRNG.state)
+		tx.lastAccessedKey = ref
+	}
+}
+
+// recordReadSet counts accesses to the keys that a background request has looked up.
+func (tx *Tx) recordReadSet(keys []mvcc.ReadSetKey) {
+	mv := tx.storeTx.View()
+	for _, k := range keys {
+		if it, ok := mv.Lookup(mv.Keyspace(k.DB), k.Key); ok {
+			tx.recordLookup(it.KeyHandle)
+		}
+	}
+}
+
+// recordWriteAccess counts a change as an access, since a write such as SET needs no lookup. A new
 // key starts with a new counter.
 func (tx *Tx) recordWriteAccess(c *mvcc.Change) {
 	switch c.Kind {
@@ -254,21 +276,34 @@ func (tx *Tx) updateAccessInfo(key []byte, set func(*keyAccessInfo)) {
 		u := keyAccessInfo{tx.nowMillis, lfuCounterInitial}
 		set(&u)
 		tx.space.storeAccessInfo(it.KeyHandle, u)
+		tx.lastAccessedKey = 0
 	}
 }
 
-// recordAccess counts one access to an item, unless it is an old version.
-func (v *View) recordAccess(it mvcc.Item) {
-	if it.KeyHandle == 0 || v.historical || v.NoTouch {
+// recordAccess counts one access to a key. An absent key and an old version have the handle 0.
+func (v *View) recordAccess(ref mvcc.KeyHandle) {
+	if ref == 0 || v.historical || v.NoTouch {
 		return
 	}
-	v.lastAccessedKey = it.KeyHandle
+	v.lastAccessedKey = ref
 	switch s := v.space; {
 	case s.AccessTracking.load().Policy.LRM():
-		s.Store.Access(it.KeyHandle, s.Store.Accessed(it.KeyHandle)) // only keeps the value in memory
-	case s.recordAccess(it.KeyHandle, v.estimatedNowMillis, v.RandomSeed) && !v.resultsMayBeStored:
-		s.AccessTracking.sampledReads.add(it.KeyHandle, v.RandomSeed)
+		s.Store.Access(ref, s.Store.Accessed(ref)) // only keeps the value in memory
+	case s.recordAccess(ref, v.estimatedNowMillis, v.RandomSeed) && !v.countedByAllMembers():
+		s.AccessTracking.sampledReads.add(ref, v.RandomSeed)
 	}
+}
+
+// countedByAllMembers reports whether the other members learn of the view's accesses from the log:
+// it belongs to a script in apply, or to a background request, whose result names its keys.
+func (v *View) countedByAllMembers() bool {
+	return v.resultsMayBeStored && v.lookupCounter != nil || v.space.scratch != nil
+}
+
+// TouchUncounted counts an access to a key, but neither a hit nor a miss.
+func (v *View) TouchUncounted(key []byte) {
+	it, _ := v.FindUncounted(key)
+	v.recordAccess(it.KeyHandle)
 }
 
 // IdleTime returns the milliseconds since the key was last accessed on this node, with a precision

@@ -11,6 +11,13 @@ import "github.com/redoubt-db/redoubt/mvcc"
 // used once. So a scan does not displace popular keys, as it does under LRU. And the count is
 // small, so formerly popular keys do not stay for long, as they do under LFU.
 //
+// By that rule alone, a new key could be evicted 49 times as early as a popular one. But a lock, a
+// job or a session is new when it matters most. So each key has a grace period, during which it
+// ranks as if it had the highest count: it is not evicted before a key that has been idle longer.
+// For a small key, that is the mean idle time of the other keys, about what LRU would give it. The
+// others get an eighth of that, because more would cause over 1 % more misses. An unlimited period
+// for small keys would be simpler, but those that are never read would then displace popular keys.
+//
 // The count is kept in the LFU counter, where lfuCounterInitial stands for 1.
 const (
 	activeSecondsMax = 7
@@ -18,6 +25,10 @@ const (
 	// idleOffsetMillis is added to the idle time, which has a precision of one second. Without it,
 	// all keys that were used in the current second would be equal, whatever their counts.
 	idleOffsetMillis = 500
+
+	smallKeyShare      = 0.5     // of the mean size: a key below that is small
+	largeKeyGraceShare = 1.0 / 8 // of the mean idle time
+	meanWindow         = 256     // about how many of the latest samples a movingMean covers
 )
 
 // activeSeconds returns in how many seconds the key was used, from 1 to activeSecondsMax.
@@ -30,9 +41,52 @@ func adaptiveCounter(activeSeconds int) uint8 {
 	return uint8(lfuCounterInitial - 1 + min(activeSeconds, activeSecondsMax))
 }
 
-func (i keyAccessInfo) adaptiveScore(now int64) float64 {
-	count := i.activeSeconds()
-	return float64(now-i.lastAccessMillis+idleOffsetMillis) / float64(count*count)
+func (i keyAccessInfo) adaptiveScore(now int64, graceMillis float64) float64 {
+	count, idle := i.activeSeconds(), float64(now-i.lastAccessMillis+idleOffsetMillis)
+	if idle < graceMillis {
+		count = activeSecondsMax
+	}
+	return idle / float64(count*count)
+}
+
+// keyMeans describes the keys that an Evictor has sampled recently.
+type keyMeans struct {
+	sizeBytes movingMean
+
+	// lastAccessMillis covers only keys that are not small, or their grace period would lengthen
+	// itself. It is a time and not an age, so an outdated mean errs toward LRU.
+	lastAccessMillis movingMean
+}
+
+func (m *keyMeans) add(sizeBytes, lastAccessMillis int64) {
+	m.sizeBytes.add(float64(sizeBytes))
+	if !m.isSmall(sizeBytes) {
+		m.lastAccessMillis.add(float64(lastAccessMillis))
+	}
+}
+
+func (m *keyMeans) isSmall(sizeBytes int64) bool {
+	return float64(sizeBytes) < smallKeyShare*m.sizeBytes.value
+}
+
+// graceMillis returns the grace period of a key of that size.
+func (m *keyMeans) graceMillis(sizeBytes, now int64) float64 {
+	meanIdle := float64(now+idleOffsetMillis) - m.lastAccessMillis.value
+	if m.isSmall(sizeBytes) {
+		return meanIdle
+	}
+	return largeKeyGraceShare * meanIdle
+}
+
+// movingMean is the mean of its first samples, and then an exponential moving average.
+type movingMean struct {
+	value       float64
+	sampleCount int // at most meanWindow
+}
+
+func (m *movingMean) add(sample float64) {
+	m.sampleCount = min(m.sampleCount+1, meanWindow)
+	m.value += (sample - m.value) / float64(m.sampleCount)
 }
 
 // initialCounter returns the counter of a key that was just created.

@@ -178,7 +178,7 @@ func TestAccessesAreRecorded(t *testing.T) {
 	r := evictionRig(t)
 	uses := func(key string) string {
 		v := r.space.View(0, day, day+20_000, true)
-		it, _ := v.Lookup([]byte(key))
+		it, _ := v.Inspect([]byte(key))
 		return fmt.Sprintf("%d ms, %d", v.IdleTime(it), v.Frequency(it))
 	}
 	if got, want := uses("plain:3"), "17000 ms, 8"; got != want {
@@ -190,7 +190,7 @@ func TestAccessesAreRecorded(t *testing.T) {
 	}
 	// A write has the time of its proposal, which a read may have passed by the time it is applied.
 	earlier := r.space.View(0, day, day+18_999, true)
-	if it, _ := earlier.Lookup([]byte("plain:3")); earlier.IdleTime(it) != 0 {
+	if it, _ := earlier.Inspect([]byte("plain:3")); earlier.IdleTime(it) != 0 {
 		t.Errorf("a key that is used in the next second has been idle for %d ms", earlier.IdleTime(it))
 	}
 	r.apply(day+19_000, func(tx *Tx) {

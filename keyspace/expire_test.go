@@ -122,7 +122,7 @@ func TestAccessTimes(t *testing.T) {
 	r.apply(1000, func(tx *Tx) { tx.Put([]byte("k"), text(0), nil) })
 	idle := func(now int64) int64 {
 		v := r.space.View(0, now, now, true)
-		it, _ := v.Lookup([]byte("k"))
+		it, _ := v.Inspect([]byte("k"))
 		return v.IdleTime(it)
 	}
 	if got := idle(60_000); got != 59_000 {
@@ -136,9 +136,8 @@ func TestAccessTimes(t *testing.T) {
 		t.Errorf("IdleTime() = %d, want 60000", got)
 	}
 	v = r.space.View(0, 65_000, 65_000, true)
-	it, _ := v.Lookup([]byte("k"))
-	if v.Value(it); idle(70_500) != 5_000 {
-		t.Errorf("IdleTime() after Value = %d, want 5000", idle(70_500))
+	if v.Lookup([]byte("k")); idle(70_500) != 5_000 {
+		t.Errorf("IdleTime() after Lookup = %d, want 5000", idle(70_500))
 	}
 }
 

@@ -11,9 +11,14 @@ func GroupSubscribers(tx *Tx) *subscribers.Table {
 	return nil
 }
 
-// ReportSubscribers is subscribers.Table.Apply. It cannot be rolled back.
-func ReportSubscribers(tx *Tx, r subscribers.Report) bool {
-	return tx.space.Subscribers.Apply(tx.batch, r)
+// ReportSubscribers is subscribers.Table.Apply. It cannot be rolled back. If this node waits for
+// the report, its position among the messages is marked.
+func ReportSubscribers(tx *Tx, r subscribers.Report, isOwn bool) bool {
+	applied := tx.space.Subscribers.Apply(tx.batch, r)
+	if q := &tx.space.pendingMessages; applied && isOwn && r.Op != subscribers.End && len(q.messages) < messagesMax {
+		q.messages = append(q.messages, PubSubMessage{MarksReport: true})
+	}
+	return applied
 }
 
 func (s *Space) loadSubscribers() {

@@ -211,9 +211,6 @@ const randomTries = 64
 // Touch records an access to a key, for IdleTime and for the choice of values that stay in memory.
 // It returns false if the key does not exist.
 func (v *View) Touch(key []byte) bool {
-	it, ok := v.Lookup(key)
-	if ok {
-		v.recordAccess(it)
-	}
+	_, ok := v.Lookup(key)
 	return ok
 }

@@ -64,6 +64,7 @@ const (
 type PubSubMessage struct {
 	Channel, Payload []byte
 	Sharded          bool // of SPUBLISH, for subscribers by SSUBSCRIBE
+	MarksReport      bool // no message, but the position of this node's report: see ReportSubscribers
 	survivesRollback bool // the message is sent even if the command is rolled back
 }
 

@@ -85,7 +85,7 @@ func (k *PinnedKeys) add(v *View, it mvcc.Item) (ok bool) {
 	case it.Type.HasValue():
 		key.value = v.storeView.PinValue(it)
 		k.pins.pinnedStrings = append(k.pins.pinnedStrings, key.value)
-		it.ValueOnDisk = true // makes Peek read the pinned value
+		it.ValueOnDisk = true // makes Value read the pinned value
 	default:
 		var err error
 		if key.elements, err = v.storeView.Pin(it, k.pins.pauseReadLock); err != nil {
@@ -93,6 +93,7 @@ func (k *PinnedKeys) add(v *View, it mvcc.Item) (ok bool) {
 		}
 		k.pins.collections = append(k.pins.collections, key.elements)
 	}
+	v.recordAccess(it.KeyHandle) // the read itself has no handle
 	it.Key = bytes.Clone(it.Key)
 	it.Value = nil
 	it.KeyHandle = 0

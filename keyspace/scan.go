@@ -168,7 +168,7 @@ func (v *View) scanPrefix(count int, pattern []byte, fn func(mvcc.Item)) bool {
 	}
 	prefix, exact := glob.LiteralPrefix(pattern)
 	if exact && pattern != nil {
-		if it, ok := v.Lookup(prefix); ok {
+		if it, ok := v.Inspect(prefix); ok {
 			fn(it)
 		}
 		return true

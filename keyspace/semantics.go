@@ -98,6 +98,9 @@ const (
 	// SemanticsOfRelease7 has all changes between the releases 0.6.0 and 0.7.0.
 	SemanticsOfRelease7
 
+	// SemanticsOfRelease8 has all changes between the releases 0.7.0 and 0.8.0.
+	SemanticsOfRelease8
+
 	semanticsEnd
 )
 
@@ -200,6 +203,25 @@ const (
 	// SemanticsOfClientScope puts "client-scope group" in force, with which PUBLISH counts the
 	// subscribers of all members. It adds RAFT LOCAL and RAFT MEMBER-CALL.
 	SemanticsOfClientScope = SemanticsOfRelease7
+
+	// SemanticsOfPendingCounts charges a summary of a stream's pending entries for the consumers.
+	// Before, it is charged for all those entries.
+	SemanticsOfPendingCounts = SemanticsOfRelease8
+
+	// SemanticsOfScriptFootprints lets a request declare which keys its scripts may change.
+	SemanticsOfScriptFootprints = SemanticsOfRelease8
+
+	// SemanticsOfShortClientIDs gives connections IDs of 14 digits, whose owner older members would
+	// not find.
+	SemanticsOfShortClientIDs = SemanticsOfRelease8
+
+	// SemanticsOfWaitOrder lets members report their blocked clients to each other. Older members
+	// do not know that call.
+	SemanticsOfWaitOrder = SemanticsOfRelease8
+
+	// SemanticsOfCatchUpCalls lets a member wait until the others have applied a change of users or
+	// directives. Older members do not know that request.
+	SemanticsOfCatchUpCalls = SemanticsOfRelease8
 )
 
 // SemanticsNewest is the newest version that this program knows.

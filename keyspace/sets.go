@@ -136,7 +136,6 @@ func (v *View) SetAt(key []byte) (SetReader, error) {
 	if it.Type != mvcc.Set {
 		return SetReader{}, ErrWrongType
 	}
-	v.recordAccess(it)
 	return SetReader{collection: v.openCollection(it), keyExists: true, allIntegers: it.EncodingHint == HintCompact,
 		stepMeter: v.stepMeter, usesLinearAlgorithms: v.Since(SemanticsOfWork), showsWriteOrder: v.Since(SemanticsOfSetOrder)}, nil
 }

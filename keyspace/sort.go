@@ -79,7 +79,6 @@ func (v *View) sort(key []byte, s SortOptions) ([][]byte, error) {
 	if it.Type != mvcc.List && it.Type != mvcc.Set && it.Type != mvcc.ZSet {
 		return nil, ErrWrongType
 	}
-	v.recordAccess(it)
 	c, err := v.pinCollection(it)
 	if err != nil || v.DeferLongRead(c.Len()) {
 		return nil, err
@@ -297,7 +296,6 @@ func (v *View) byPattern(pattern, item []byte) []byte {
 	if !ok || it.Type != mvcc.Hash {
 		return nil
 	}
-	v.recordAccess(it)
 	c, err := v.storeView.HistoricalCollection(it) // not pinned, because there may be one hash for each element
 	if err != nil {
 		panic(&DiskError{Err: err})

@@ -48,7 +48,7 @@ func (v *View) Strings(from, to []byte, limit int64, fn func(*mvcc.Item)) (beyon
 				return false
 			}
 			v.replyAllowance.Charge(entryBytes)
-			it.Key, it.Value = v.stableBytes(it.Key), v.stableBytes(v.Peek(*it))
+			it.Key, it.Value = v.stableBytes(it.Key), v.stableBytes(v.Value(*it))
 			fn(it)
 			return !it.ValueOnDisk // a pause follows each read of the disk
 		})

@@ -155,6 +155,7 @@ func (tx *Tx) ValidateResult(job uint64, r *ScratchResult) bool {
 // ApplyResult applies a validated result without chunks, as the first changes of the request. If a
 // staged key is incomplete, it changes nothing and returns false.
 func (tx *Tx) ApplyResult(job uint64, r *ScratchResult) bool {
+	tx.recordReadSet(r.ReadSet)
 	if !tx.ApplyEffects(job, &r.ScratchEffects, false) {
 		tx.DiscardAttempt()
 		return false

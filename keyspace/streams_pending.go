@@ -2,6 +2,7 @@ package keyspace
 
 import (
 	"encoding/binary"
+	"math"
 	"math/bits"
 
 	"github.com/redoubt-db/redoubt/mvcc"
@@ -120,13 +121,23 @@ func (s *StreamReader) Pending(group []byte, from, to StreamID, fn func(*Pending
 }
 
 // PendingOf is Pending, but may leave out the entries of consumers other than the given one, unless
-// that is nil. It is charged for them all the same.
+// that is nil. It is charged for those that it passes.
 func (s *StreamReader) PendingOf(group, consumer []byte, from, to StreamID, fn func(*PendingEntry) bool) {
+	remaining := math.MaxInt // entries of the consumer that have not been visited
+	if consumer != nil && s.hasPendingCounts() {
+		count := s.pendingCounts(group)[string(consumer)]
+		if count == nil {
+			return
+		}
+		remaining = *count
+	}
 	list := make([]PendingEntry, 0, runMax)
 	s.storedRuns(group, from, func(name, value []byte) bool {
 		owner, n := countPendingRun(value)
 		s.chargeRun(n, owner)
-		if consumer != nil && to == StreamIDMax() && string(owner) != string(consumer) {
+		if string(owner) == string(consumer) {
+			remaining -= n
+		} else if consumer != nil && to == StreamIDMax() {
 			return true
 		}
 		list = readPendingRun(list[:0], runID(name), value)
@@ -137,7 +148,7 @@ func (s *StreamReader) PendingOf(group, consumer []byte, from, to StreamID, fn f
 				return false
 			}
 		}
-		return true
+		return remaining > 0
 	})
 }
 
@@ -158,6 +169,9 @@ type PendingSummary struct {
 
 // PendingSummary counts the pending entries of a group.
 func (s *StreamReader) PendingSummary(group []byte) PendingSummary {
+	if s.hasPendingCounts() {
+		return s.summaryFromCounts(group)
+	}
 	sum := PendingSummary{CountByConsumer: map[string]int{}}
 	counts := map[string]*int{} // an assignment to a map would copy the name for each run
 	var lastName, lastValue, lastConsumer []byte

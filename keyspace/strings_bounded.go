@@ -217,5 +217,5 @@ func (v *View) Integer(key []byte) (int64, bool) {
 	if it.Type != mvcc.String {
 		return 0, false
 	}
-	return ParseInt(v.Peek(it))
+	return ParseInt(v.Value(it))
 }

@@ -34,7 +34,6 @@ func (view *View) Text(key []byte) (t StringReader, ok bool, err error) {
 	if it.Type != mvcc.String {
 		return StringReader{view: view}, false, ErrWrongType
 	}
-	view.recordAccess(it)
 	return view.text(it), true, nil
 }
 
@@ -43,7 +42,7 @@ func (v *View) text(it mvcc.Item) StringReader {
 	case v.pinnedKeys != nil:
 		return StringReader{view: v, pinnedValue: v.pinnedString(it.Key)}
 	case !v.MayReleaseLock || it.ValueOnDisk:
-		return StringReader{view: v, value: v.Peek(it)}
+		return StringReader{view: v, value: v.Value(it)}
 	case it.ValueLen < mvcc.PinnedLenMin:
 		return StringReader{view: v, value: v.stableBytes(it.Value)}
 	}

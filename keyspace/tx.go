@@ -100,7 +100,8 @@ func (tx *Tx) TTLBase() int64 { return tx.ttlBaseMillis }
 // Rand returns the next random number, which is the same on every replica.
 func (tx *Tx) Rand() uint64 { return tx.rng.next() }
 
-// Lookup finds a live key. If the key has expired, this request deletes it first.
+// Lookup finds a live key, and counts an access to it. If the key has expired, this request deletes
+// it first.
 func (tx *Tx) Lookup(key []byte) (mvcc.Item, bool) { return tx.lookup(tx.keyspace, key) }
 
 func (tx *Tx) lookup(ks mvcc.KeyspaceID, key []byte) (it mvcc.Item, ok bool) {
@@ -112,6 +113,15 @@ func (tx *Tx) lookup(ks mvcc.KeyspaceID, key []byte) (it mvcc.Item, ok bool) {
 
 // find is lookup without copying the item. If there is no live key, the content of it is undefined.
 func (tx *Tx) find(it *mvcc.Item, ks mvcc.KeyspaceID, key []byte) bool {
+	if !tx.inspect(it, ks, key) {
+		return false
+	}
+	tx.recordLookup(it.KeyHandle)
+	return true
+}
+
+// inspect is like find, but does not count an access.
+func (tx *Tx) inspect(it *mvcc.Item, ks mvcc.KeyspaceID, key []byte) bool {
 	if !tx.storeTx.LookupInto(it, ks, key) {
 		return false
 	}
@@ -163,7 +173,7 @@ func (tx *Tx) Put(key []byte, a mvcc.KeyAttrs, value []byte) { tx.put(tx.keyspac
 
 func (tx *Tx) put(ks mvcc.KeyspaceID, key []byte, a mvcc.KeyAttrs, value []byte) {
 	if tx.mayHaveExpired {
-		tx.lookup(ks, key)
+		tx.inspect(&mvcc.Item{}, ks, key)
 	}
 	tx.putFound(ks, key, a, value)
 }
@@ -184,10 +194,7 @@ func (tx *Tx) SetAttr(key []byte, a mvcc.KeyAttrs) { tx.storeTx.SetAttr(tx.keysp
 
 // Delete deletes key. It returns false if the key did not exist or had expired.
 func (tx *Tx) Delete(key []byte) bool {
-	if _, ok := tx.Lookup(key); !ok {
-		return false
-	}
-	return tx.storeTx.Delete(tx.keyspace, key)
+	return tx.inspect(&mvcc.Item{}, tx.keyspace, key) && tx.storeTx.Delete(tx.keyspace, key)
 }
 
 // ReserveKeys preallocates memory for changes to n keys. For a small n the request's usual capacity

@@ -18,7 +18,6 @@ func (v *View) valueOfType(key []byte, t mvcc.Type) (value StringReader, ok bool
 	if it.Type != t {
 		return StringReader{}, false, ErrWrongType
 	}
-	v.recordAccess(it)
 	value = v.text(it)
 	return value, value.Len() == it.ValueLen, nil
 }

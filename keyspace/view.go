@@ -25,7 +25,7 @@ type View struct {
 	// DeferDiskReads makes the view set NeedLong instead of reading a value from disk.
 	DeferDiskReads bool
 
-	NoTouch bool // reads other than Touch do not count as accesses
+	NoTouch bool // lookups do not count as accesses
 
 	space              *Space
 	storeView          mvcc.View
@@ -128,10 +128,14 @@ func (v *View) Revision() uint64 { return v.storeView.Revision() }
 // Database returns the number of the view's database.
 func (v *View) Database() uint32 { return v.db }
 
-// Lookup finds a live key. An expired key is absent.
-func (v *View) Lookup(key []byte) (mvcc.Item, bool) { return v.lookup(v.keyspace, key) }
+// Lookup finds a live key, and counts an access to it. An expired key is absent.
+func (v *View) Lookup(key []byte) (mvcc.Item, bool) {
+	it, ok := v.Inspect(key)
+	v.recordAccess(it.KeyHandle)
+	return it, ok
+}
 
-// Find is like Lookup, but raises no event if the key does not exist.
+// Find is like Inspect, but raises no event if the key does not exist.
 func (v *View) Find(key []byte) (mvcc.Item, bool) {
 	if v.pinnedKeys != nil {
 		return v.lookupPinned(key)
@@ -167,15 +171,16 @@ func (v *View) countLookup(it *mvcc.Item, ok bool) bool {
 	return ok
 }
 
-func (v *View) lookup(ks mvcc.KeyspaceID, key []byte) (mvcc.Item, bool) {
+// Inspect is like Lookup, but does not count an access. It is for commands such as EXISTS and TTL.
+func (v *View) Inspect(key []byte) (mvcc.Item, bool) {
 	if v.pinnedKeys != nil {
 		return v.lookupPinned(key)
 	}
-	it, ok := v.storeView.Lookup(ks, key)
+	it, ok := v.storeView.Lookup(v.keyspace, key)
 	if v.countLookup(&it, ok) {
 		return it, true
 	}
-	if v.keyMissEvents != nil && ks == v.keyspace {
+	if v.keyMissEvents != nil {
 		v.keyMissEvents.addEvent(v.space.notifyClasses, v.db, missEvent, key)
 	}
 	return mvcc.Item{}, false
@@ -219,15 +224,9 @@ func (v *View) notExpired(d int64) bool {
 	return false
 }
 
-// Value returns the item's value, and counts as an access to the key. If a cold value may not be
-// read, the view sets NeedDisk and returns nil.
+// Value returns the item's value. If a cold value may not be read, the view sets NeedDisk and
+// returns nil.
 func (v *View) Value(it mvcc.Item) []byte {
-	v.recordAccess(it)
-	return v.Peek(it)
-}
-
-// Peek is like Value, but does not count as an access to the key.
-func (v *View) Peek(it mvcc.Item) []byte {
 	if !it.ValueOnDisk {
 		return it.Value
 	}

@@ -31,7 +31,6 @@ func (view *View) ZSource(key []byte) (ZSetOperand, error) {
 	if it.Type != mvcc.ZSet && it.Type != mvcc.Set {
 		return ZSetOperand{}, ErrWrongType
 	}
-	view.recordAccess(it)
 	return ZSetOperand{Weight: 1, collection: view.openCollection(it), keyExists: true, isPlainSet: it.Type == mvcc.Set, view: view}, nil
 }
 
@@ -69,7 +68,7 @@ func (s *ZSetOperand) find(e *mvcc.Element) (float64, bool) {
 	s.view.stepMeter.chargeLookups(1)
 	s.view.stepMeter.chargeBudgeted(stepsPerLookup) // for the score
 	s.view.stepMeter.chargeName(e.Name)
-	found, ok := s.collection.Find(e.OrderKey, e.Name)
+	found, ok := s.collection.Find(s.collection.NameHash(e), e.Name)
 	if !ok {
 		return 0, false
 	}
@@ -128,7 +127,7 @@ func ZUnion(sources []ZSetOperand, a ScoreAggregate) (list []ScoredMember) {
 		for at := 0; at < largest.Len(); at += step {
 			end := uint64(math.MaxUint64)
 			if e, more := largest.collection.At(at + step); more {
-				end = e.OrderKey
+				end = largest.collection.NameHash(&e)
 			}
 			for i := range sources {
 				runs[i] = sources[i].appendRun(runs[i][:0], ranks[i], end)
@@ -153,12 +152,13 @@ func (s *ZSetOperand) appendRun(run []weightedMember, rank int, end uint64) []we
 	}
 	run = slices.Grow(run, min(s.Len(), unionStep))
 	s.collection.Ascend(rank, func(e *mvcc.Element) bool {
-		if e.OrderKey >= end {
+		hash := s.collection.NameHash(e)
+		if hash >= end {
 			return false
 		}
 		s.view.ChargeWalk(1)
 		s.view.stepMeter.chargeName(e.Name)
-		run = append(run, weightedMember{e.OrderKey, ScoredMember{e.Name, zeroForNaN(float64(s.Weight * s.score(e)))}})
+		run = append(run, weightedMember{hash, ScoredMember{e.Name, zeroForNaN(float64(s.Weight * s.score(e)))}})
 		return true
 	})
 	return run

@@ -79,9 +79,7 @@ func (j *job) prepareRetry(reason error) (answered bool, err error) {
 		return false, j.widenLock(needs.DB)
 	case reason == mvcc.ErrCopyTooLarge:
 		j.mayCopyAnySize = true
-		request := append(sm.AppendAttempt(nil, longAttemptFactor*j.SmallChangesMax, AttemptSteps(longAttemptFactor*j.SmallChangesMax)),
-			j.EncodedRequest...)
-		if answered = j.client.Propose(request, &sm.LargeOpState{}, true); answered {
+		if answered = j.attemptInApply(longAttemptFactor * j.SmallChangesMax); answered {
 			j.JobsRunInApply.Add(1)
 		}
 		return answered, nil
@@ -99,6 +97,13 @@ func (j *job) prepareRetry(reason error) (answered bool, err error) {
 		}
 	}
 	return false, err
+}
+
+// attemptInApply proposes the request as a bounded attempt without a footprint, and reports whether
+// the client has received its reply.
+func (j *job) attemptInApply(changesMax int) bool {
+	request := append(sm.AppendAttempt(nil, changesMax, AttemptSteps(changesMax)), j.EncodedRequest...)
+	return j.client.Propose(request, &sm.LargeOpState{}, true)
 }
 
 // widenLock makes the next attempts lock a database, in addition to what they already lock.

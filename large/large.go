@@ -112,6 +112,9 @@ func (r *Runner) Start(request sm.BackgroundJob, c Client) {
 }
 
 func (j *job) run() {
+	if j.RetriesAttempt && j.attemptInApply(j.SmallChangesMax) {
+		return
+	}
 	err := j.plan()
 	if err == nil {
 		err = j.runInSlot()

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/redoubt-db/redoubt/conf"
-	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/sm"
 )
 
@@ -16,7 +15,6 @@ import (
 // Raft transport listens.
 type Addresses struct {
 	RaftAddress, RaftListenAddress string
-	TLS                            *replica.TLSFiles
 	ClientAddress                  string // also used for requests between members; "" if there is no client port
 }
 
@@ -25,9 +23,6 @@ type Addresses struct {
 // clients only on a Unix socket gets a free port for Raft.
 func ownAddresses(view *conf.View) (a Addresses, err error) {
 	port := view.RaftPort()
-	if a.TLS, err = raftTLS(view); err != nil {
-		return a, err
-	}
 	bind := view.String("raft-bind")
 	if bind == "" {
 		bind = "127.0.0.1"

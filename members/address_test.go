@@ -64,8 +64,6 @@ func TestAddressesOfMembers(t *testing.T) {
 		{"--port 7000 --raft-bind * --cluster-announce-ip ::1", "[::]:17000", "[::1]:7000", ""},
 		{"--port 7000 --raft-bind * --cluster-announce-ip pod.example", "[::]:17000", "pod.example:7000", ""},
 		{"--port 7000 --tls-port 7001", "127.0.0.1:17000", "127.0.0.1:7000", ""},
-		{"--port 7000 --tls-cluster yes", "", "", "tls-cluster needs"},
-		{"--port 7000 --tls-port 7001 --tls-cluster yes --tls-cert-file c --tls-key-file k", "", "", "tls-cluster needs"},
 		{"--port 7000 --tls-port 7001 --tls-cluster yes --tls-cert-file c --tls-key-file k --tls-ca-cert-file a", "127.0.0.1:17000",
 			"127.0.0.1:7001", ""},
 		{"--port 0 --tls-port 7001 --tls-cluster yes --tls-cert-file c --tls-key-file k --tls-ca-cert-file a", "127.0.0.1:17001",

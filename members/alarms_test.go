@@ -57,6 +57,16 @@ func testStalledMembers(o *observer) {
 	round(HelloReply{}, health.Stalled)
 	round(HelloReply{Alarms: []alarm.Alarm{{Name: health.Stalled, Reason: "its own"}}}, health.Stalled)
 	round(HelloReply{AppliedIndex: 1})
+
+	o.advance(StatusAgeMax)
+	o.a = o.learner
+	copying := HelloReply{Loading: true, LeaderID: o.replica.ID()}
+	round(copying)
+	o.advance(copyStalledAfter - 1)
+	round(copying)
+	round(HelloReply{Loading: true}, health.Stalled)
+	o.advance(1)
+	round(copying, health.Stalled)
 }
 
 func testFullDisks(o *observer) {

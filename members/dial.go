@@ -6,20 +6,20 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/client"
+	"github.com/redoubt-db/redoubt/internal/dial"
 )
 
 // Dial connects to the client port of a member. It gives up when ctx is done.
 func (g *Group) Dial(ctx context.Context, address string) (*client.Conn, error) {
-	return g.dial(ctx, g.MemberPassword(), address)
+	return g.dial(ctx, g.MemberPassword(), address, 0)
 }
 
 // dial authenticates with the members' key. If there is none, or the other node does not know it
-// yet, it authenticates as masteruser.
-func (g *Group) dial(ctx context.Context, key, address string) (*client.Conn, error) {
+// yet, it authenticates as masteruser. For skip, see dial.TCP.
+func (g *Group) dial(ctx context.Context, key, address string, skip int) (*client.Conn, error) {
 	view := g.Conf.View()
-	conn, err := dialPlain(ctx, view, address)
+	conn, err := g.connect(ctx, address, skip)
 	if err != nil {
 		return nil, err
 	}
@@ -46,23 +46,37 @@ func (g *Group) dial(ctx context.Context, key, address string) (*client.Conn, er
 	return c, nil
 }
 
-// dialPlain connects without authenticating, over TLS if members use it.
-func dialPlain(ctx context.Context, view *conf.View, address string) (net.Conn, error) {
-	config, err := tlsTo(view, address)
-	if err != nil {
-		return nil, err
+// Connect connects to the client port of a node of any group, over TLS if members use it. It does
+// not authenticate.
+func (g *Group) Connect(ctx context.Context, address string) (net.Conn, error) {
+	return g.connect(ctx, address, 0)
+}
+
+func (g *Group) connect(ctx context.Context, address string, skip int) (_ net.Conn, err error) {
+	var config *tls.Config
+	if g.Conf.Bool("tls-cluster") {
+		host, _, _ := net.SplitHostPort(address)
+		if config, err = g.TLS.ToClientPort(host); err != nil {
+			return nil, err
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialMax) // for the handshake, too
 	defer cancel()
-	if config == nil {
-		return new(net.Dialer).DialContext(ctx, "tcp", address)
+	conn, err := dial.TCP(ctx, address, skip)
+	if err != nil || config == nil {
+		return conn, err
 	}
-	return (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", address)
+	secure := tls.Client(conn, config)
+	if err := secure.HandshakeContext(ctx); err != nil {
+		conn.Close()
+		return nil, err
+	}
+	return secure, nil
 }
 
 // requestHello sends RAFT HELLO to a client address over a new connection. key may be "".
 func (g *Group) requestHello(key, address string) (*HelloReply, error) {
-	c, err := g.dial(context.Background(), key, address)
+	c, err := g.dial(context.Background(), key, address, 0)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", address, err)
 	}

@@ -2,6 +2,7 @@ package members
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/redoubt-db/redoubt/members/alarm"
 )
@@ -22,6 +23,21 @@ import (
 
 var errForeign = errors.New("a node of another cluster answers at this member's address: if the member lost its disk, start it with an " +
 	"empty directory and --join; if it is gone for good, RAFT REMOVE it")
+
+var errResuming = errors.New("the node at its address is resuming the group, or has not joined the resumed group yet")
+
+// otherGroupError returns the error for an answer from another group. While a group resumes, its
+// members briefly belong to two groups, and the new one names the old one only after its startup.
+func (l *Lifecycle) otherGroupError(h *HelloReply) error {
+	g := l.g
+	own, _ := l.records()
+	isRelated := slices.Contains(own.loss.Predecessors, h.GroupID) ||
+		slices.Contains(parseRecords(h.SharedDirectives, h.GroupID).loss.Predecessors, g.replica.Cluster())
+	if g.Conf.Bool("resume-after-data-loss") && (isRelated || h.Loading || g.IsStarting() && len(g.Members()) == 1) {
+		return errResuming
+	}
+	return errForeign
+}
 
 // ClaimedReason is the explanation that clients of such a node get.
 const ClaimedReason = "members of another cluster take this node for one of theirs: if it lost its disk, start it with an empty " +

@@ -51,6 +51,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/conf/tlsconf"
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/members/alarm"
@@ -76,6 +77,7 @@ const ChangeMax = 5 * time.Second
 type Options struct {
 	Conf             *conf.Set
 	Log              *slog.Logger
+	TLS              *tlsconf.ActiveConfig // may be nil without tls-cluster
 	Clock            *LogClock
 	DataDir          string // the data directory
 	RunID            string // the id of this process

@@ -75,6 +75,7 @@ type HelloReply struct {
 	SampledReadKeys   string
 	BackupPolicy      string      // see Options.BackupPolicy; "" before release 0.5.0
 	UniformDirectives [][2]string // see Settings.Uniform; none before release 0.6.0
+	ConfigHash        string      // see Lifecycle.configHash; "" before release 0.8.0
 	Report            string      // an encoded lifecycle.Report, if the request has asked for one
 }
 
@@ -195,6 +196,7 @@ func (h *HelloReply) Value() resp.Value {
 		text("reads"), text(h.SampledReadKeys),
 		text("backup"), text(h.BackupPolicy),
 		text("uniform"), resp.Array(uniform...),
+		text("config"), text(h.ConfigHash),
 		text(reportWord), text(h.Report),
 	)
 }
@@ -255,7 +257,7 @@ func parseHello(r client.Reply) (*HelloReply, error) {
 	h.Stopping = fields["stopping"].Text == "1"
 	h.FeedCompactionLimit, _ = strconv.ParseUint(fields["followed"].Text, 10, 64)
 	h.SampledReadKeys, h.BackupPolicy = fields["reads"].Text, fields["backup"].Text
-	h.Report = fields[reportWord].Text
+	h.ConfigHash, h.Report = fields["config"].Text, fields[reportWord].Text
 	return h, bad
 }
 
@@ -282,7 +284,7 @@ func (g *Group) AnswerHello(args [][]byte) resp.Value {
 			if !isDuplicate && l.identities.admits(i.nodeID, i.runID, i.clientAddress, i.raftAddress) {
 				g.recordHello(i)
 			}
-		case i.expectedMemberID != 0:
+		case i.expectedMemberID != 0 && !slices.Contains(g.JoinPlan.neighborGroups, i.groupID):
 			g.handleForeignClaim(i.clientAddress)
 		}
 	}
@@ -311,7 +313,7 @@ func (g *Group) hello(requester uint64) *HelloReply {
 		Members: g.members(&membership), Alarms: g.LocalAlarms(), PlainPort: g.PlainPort(), FeedCompactionLimit: g.FeedCompactionLimit(),
 		SentinelPort: sentinelPort, Stopping: g.IsStopping != nil && g.IsStopping(),
 		ReplicaPriority: g.Conf.Int("replica-priority"), IsUnannounced: !g.Conf.Bool("replica-announced"),
-		Hostname: g.Conf.String("cluster-announce-hostname"), BackupPolicy: g.BackupPolicy(),
+		Hostname: g.Conf.String("cluster-announce-hostname"), BackupPolicy: g.BackupPolicy(), ConfigHash: g.Lifecycle.configHash(),
 	}
 	if l := g.replica.Leader(); l.Known {
 		h.LeaderID = l.ID

@@ -28,11 +28,16 @@ type JoinPlan struct {
 	Timing                RaftTiming        // for Raft
 	WantsToVote           bool              // this node wants to vote when it has caught up
 	IsInitialMember       bool              // this startup has formed the group together with the others of initial-cluster
+	KeepsSettings         bool              // a member has restarted itself, and proposes no directive and no user
+
+	isJoining      bool     // it has not completed a startup in the group of GroupID
+	neighborGroups []uint64 // had called when this node founded its group, and are not its own
 }
 
 // Find decides how this node finds its group. It inspects the data directory, and queries the
-// members that --join or --initial-cluster name until it knows.
-func (g *Group) Find() (err error) {
+// members that --join or --initial-cluster name until it knows. isAutomatic says that the node has
+// restarted itself.
+func (g *Group) Find(isAutomatic bool) (err error) {
 	g.Settings.ReadRecord(g.DataDir)
 	if g.OwnAddresses, err = ownAddresses(g.Conf.View()); err != nil {
 		return err
@@ -43,8 +48,13 @@ func (g *Group) Find() (err error) {
 		err = g.Settings.Plan(settings.Node{IsJoining: o.IsFirstStartup && o.GroupID != 0, IsInitialMember: o.IsInitialMember,
 			HasPeers: len(o.RaftAddressesByNode) > 1})
 	}
+	if o.KeepsSettings = !o.IsFirstStartup && (isAutomatic || datadir.Has(g.DataDir, datadir.Resuming)); o.KeepsSettings {
+		g.Settings.PostponeEdits()
+	}
 	o.Timing = startTiming(g.Conf.View(), o.Timing, g.Settings.IsEdited)
+	o.isJoining = o.IsFirstStartup && o.GroupID != 0 || g.Settings.IsJoining()
 	g.JoinPlan = o
+	g.Lifecycle.findIntactCopies()
 	return err
 }
 
@@ -64,10 +74,14 @@ func (l *Lifecycle) find() (JoinPlan, error) {
 		o.GroupID = self.GroupID
 		return o, nil
 	case lifecycle.Join:
-		return o, g.adoptCluster(&o, l.hellos[d.Via])
+		h := l.hellos[d.Via]
+		// It may have begun to form a group before the members of its old one called.
+		o.IsInitialMember = o.IsInitialMember && len(parseRecords(h.SharedDirectives, h.GroupID).loss.Predecessors) == 0
+		return o, g.adoptCluster(&o, h)
 	case lifecycle.Found:
 		if len(o.MemberClientAddresses) > 0 {
 			g.Log.Info("This node forms a new group", "reason", d.Reason)
+			l.founders, o.neighborGroups = d.Founders, d.Neighbors
 		}
 		if self.GroupID == 0 {
 			return o, nil
@@ -76,8 +90,8 @@ func (l *Lifecycle) find() (JoinPlan, error) {
 		clear(o.RaftAddressesByNode)
 		l.hasLostAllData = g.Conf.Bool("resume-after-data-loss")
 		return o, datadir.Remove(g.DataDir, datadir.Members)
-	case lifecycle.Discard:
-		if err := cmp.Or(l.beginDiscard(d, o.WantsToVote), datadir.FinishDiscard(g.DataDir)); err != nil {
+	case lifecycle.Discard, lifecycle.SetAside:
+		if err := cmp.Or(l.beginClearing(d, self.NodeID, o.WantsToVote), datadir.FinishDiscard(g.DataDir)); err != nil {
 			return o, err
 		}
 		l.reset(lifecycle.Starting)

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -32,12 +33,14 @@ type Lifecycle struct {
 	createdAtNanos int64
 	identities     identityGuard
 
-	report       atomic.Pointer[lifecycle.Report] // what other nodes are told; never nil
-	waitReason   atomic.Pointer[string]           // never nil
-	seesLeader   atomic.Bool                      // a node had one in the last survey
-	isUnused     atomic.Bool                      // see lifecycle.Situation
-	currentNanos atomic.Int64                     // when this node last had all writes; 0: not in this process
-	lossReason   atomic.Pointer[string]           // of the alarm DATALOSS; never nil
+	report         atomic.Pointer[lifecycle.Report] // what other nodes are told; never nil
+	waitReason     atomic.Pointer[string]           // never nil
+	seesLeader     atomic.Bool                      // a node had one in the last survey
+	isUnused       atomic.Bool                      // see lifecycle.Situation
+	currentNanos   atomic.Int64                     // when this node last had all writes; 0: not in this process
+	lossReason     atomic.Pointer[string]           // of the alarm DATALOSS; never nil
+	setAsideReason atomic.Pointer[string]           // never nil
+	hasJoined      atomic.Bool                      // see JoinProblem
 
 	mu      sync.Mutex
 	callers []string
@@ -46,15 +49,18 @@ type Lifecycle struct {
 	last                     lifecycle.Decision
 	actionSince, reasonSince time.Time
 	hellos                   map[string]*HelloReply // of the last survey, by contact
+	skipsByContact           map[string]int         // for dial.TCP
 	hasLostAllData           bool                   // it founds a group in place of one that it knew
+	founders                 []string               // see lifecycle.Decision
 }
 
 func newLifecycle(g *Group) *Lifecycle {
-	l := &Lifecycle{g: g, identities: identityGuard{g: g}}
+	l := &Lifecycle{g: g, identities: identityGuard{g: g}, skipsByContact: map[string]int{}}
 	if g.Clock != nil {
 		l.createdAtNanos = g.Clock.Mono()
 	}
 	l.lossReason.Store(new(string))
+	l.setAsideReason.Store(new(string))
 	l.reset(lifecycle.Starting)
 	return l
 }
@@ -91,8 +97,11 @@ func (l *Lifecycle) GroupHasLeader() bool {
 func (l *Lifecycle) settings() lifecycle.Settings {
 	g, view := l.g, l.g.Conf.View()
 	join, initial := addressList(view.String("join")), addressList(view.String("initial-cluster"))
+	if l.report.Load().State == lifecycle.Empty && !slices.ContainsFunc(initial, g.isSelf) {
+		initial = expandSharedName(initial, net.DefaultResolver.LookupNetIP)
+	}
 	s := lifecycle.Settings{AutoRepair: view.Bool("auto-repair"), ReplacesLostVoters: view.Int("replace-lost-voters") > 0,
-		ResumesAfterPowerLoss: view.Bool("resume-after-power-loss")}
+		ResumesAfterPowerLoss: view.Bool("resume-after-power-loss"), ExpectedVoters: int(view.Int("expected-voters"))}
 	s.Join, s.InitialCluster = g.others(join), g.others(initial)
 	if len(join) == 0 && len(initial) > 0 { // join takes precedence
 		s.IsListed, s.IsListedFirst = slices.ContainsFunc(initial, g.isSelf), g.isSelf(slices.Min(initial))
@@ -114,7 +123,7 @@ func (l *Lifecycle) publish(r lifecycle.Report) lifecycle.Report {
 func (l *Lifecycle) currentReport() lifecycle.Report {
 	g, r := l.g, *l.report.Load()
 	r.Address, r.RunID, r.Uptime = g.OwnAddresses.ClientAddress, g.RunID, time.Duration(g.Clock.Mono()-l.createdAtNanos)
-	r.Resumes = g.Conf.Bool("resume-after-data-loss")
+	r.Resumes, r.ConfigHash = g.Conf.Bool("resume-after-data-loss"), l.configHash()
 	if g.Running() {
 		r.GroupID, r.NodeID, r.HasLeader = g.replica.Cluster(), g.replica.ID(), g.replica.Leader().Known
 		r.IsNew = g.FormedNewGroup()
@@ -220,10 +229,11 @@ func (l *Lifecycle) answerBeforeOpening(args [][]byte, isMember bool) resp.Value
 		return l.LoadingReply()
 	}
 	r := l.currentReport()
-	if len(args) >= 6 && isMember && r.Resumes {
+	if len(args) >= 6 && isMember {
 		l.addCaller(string(args[5]))
 	}
-	h := &HelloReply{State: stateForming, RequesterRole: roleUnknown, RunID: r.RunID, Report: l.answerSurvey(args[2:], isMember)}
+	h := &HelloReply{State: stateForming, RequesterRole: roleUnknown, RunID: r.RunID, ConfigHash: r.ConfigHash,
+		Report: l.answerSurvey(args[2:], isMember)}
 	if h.Report == "" && (r.State != lifecycle.Empty || len(r.Found) == 0) {
 		return l.LoadingReply()
 	}

@@ -130,8 +130,6 @@ func testActions(o *observer) {
 	if err != nil {
 		o.t.Fatal(err)
 	}
-	p.HasBegun = true
-	expect(o.t, "writing the plan", p.write(o.DataDir), nil)
 	expect(o.t, "the reason names the dropped keys", strings.Contains(p.Loss.Reason, "dropped"), true)
 	expect(o.t, "a failure to drop keys is an error", l.FinishResume(func() error { return io.EOF }) != nil, true)
 	expect(o.t, "the plan remains", datadir.Has(o.DataDir, datadir.Resuming), true)
@@ -159,4 +157,14 @@ func testClaims(o *observer) {
 	o.Authenticate = func([][]byte) bool { return false } // from now on, a claimant has had to log in
 	o.handleForeignClaim("member:1")
 	expect(o.t, "callers", fmt.Sprint(o.Lifecycle.callers), "[member:1]")
+}
+
+func testOtherGroups(o *observer) {
+	successor := HelloReply{GroupID: 8,
+		SharedDirectives: [][2]string{{lossRecord, fmt.Sprintf(`{"group":8,"predecessors":[%d]}`, o.replica.Cluster())}}}
+	expect(o.t, "a successor that this node will not follow", o.Lifecycle.otherGroupError(&successor), errForeign)
+	o.Conf = unopened(o.t, io.Discard, "--resume-after-data-loss", "yes").g.Conf
+	expect(o.t, "a successor", o.Lifecycle.otherGroupError(&successor), errResuming)
+	expect(o.t, "one that is starting", o.Lifecycle.otherGroupError(&HelloReply{GroupID: 8, Loading: true}), errResuming)
+	expect(o.t, "a stranger", o.Lifecycle.otherGroupError(&HelloReply{GroupID: 8}), errForeign)
 }

@@ -85,7 +85,7 @@ func (g *Group) Add(m sm.Member) error {
 		}
 		g.Log.Warn("Removing a member, since a new one has its address", "member", FormatID(old.NodeID), "new", FormatID(m.NodeID),
 			"address", m.ClientAddress)
-		if err := g.Remove(ctx, old.NodeID); err != nil {
+		if err := g.Lifecycle.remove(ctx, old.NodeID, true); err != nil {
 			return err
 		}
 	}

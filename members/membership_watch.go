@@ -11,11 +11,11 @@ import (
 	"github.com/redoubt-db/redoubt/replica"
 )
 
-// membershipWatch logs the changes of the membership, and lets a leader replace lost voters.
+// membershipWatch logs the changes of the membership, and lets a leader record its members'
+// configurations and replace lost voters.
 type membershipWatch struct {
 	*Lifecycle
-	members       []Member  // as last logged; nil until the log is replayed
-	completeSince time.Time // since when this leader has seen the same voters, all running; or zero
+	members []Member // as last logged; nil until the log is replayed
 }
 
 func (w *membershipWatch) run() {
@@ -25,9 +25,13 @@ func (w *membershipWatch) run() {
 		if g.IsLogReplayed() {
 			interval = roundInterval
 			w.logChanges()
-			if err := w.replaceLostVoter(); g.ctx.Err() == nil && g.loggedErrors.isNew("replace", err) {
-				g.Log.Warn("replace-lost-voters could not write to the log; retrying", "err", err)
+			w.JoinProblem() // also if no probe asks
+			if err := w.lead(); g.ctx.Err() == nil && g.loggedErrors.isNew("replace", err) {
+				g.Log.Warn("The group's records about its members were not updated; retrying", "err", err)
 			}
+		}
+		if w.SetAsideReason() != "" {
+			w.findIntactCopies()
 		}
 		select {
 		case <-changed:
@@ -41,7 +45,6 @@ func (w *membershipWatch) run() {
 func (w *membershipWatch) logChanges() {
 	before, now := w.members, w.g.Members()
 	log := func(message string, m Member) {
-		w.completeSince = time.Time{}
 		w.g.Log.Info(message, "member", FormatID(m.NodeID), "address", m.ClientAddress, "name", m.Name, "role", RoleName(m.Role))
 	}
 	for _, old := range before {
@@ -63,21 +66,31 @@ func (w *membershipWatch) logChanges() {
 	w.members = now
 }
 
-func (w *membershipWatch) replaceLostVoter() error {
+func (w *membershipWatch) lead() error {
 	g := w.g
 	if !g.IsLeader() || g.IsStarting() || g.IsStopping() || len(w.members) == 1 {
-		w.completeSince = time.Time{}
 		return nil
 	}
-	voters := w.voters()
-	if w.completeSince.IsZero() || slices.ContainsFunc(voters, func(v lifecycle.Voter) bool { return !v.IsPresent() }) {
-		w.completeSince = time.Now()
+	hashes := []string{w.configHash()}
+	for _, m := range w.members {
+		h, _ := g.LastStatus(m.NodeID)
+		hashes = append(hashes, h.ConfigHash)
 	}
+	if err := w.recordConfigs(hashes); err != nil {
+		return err
+	}
+	return w.replaceLostVoter()
+}
+
+func (w *membershipWatch) replaceLostVoter() error {
+	g := w.g
 	records, isOpen := w.records()
 	var size int // without the directive the record would go out of date, so it is cleared
 	var lost uint64
 	if lostAfter := time.Duration(g.Conf.Int("replace-lost-voters")) * time.Second; lostAfter > 0 {
-		size, lost = lifecycle.Replace(records.size, voters, time.Since(w.completeSince), lostAfter)
+		r, voters := lifecycle.Replacement{LostAfter: lostAfter, ExpectedVoters: int(g.Conf.Int("expected-voters"))}, w.voters()
+		size = r.Size(records.size, voters)
+		lost = r.Lost(size, voters)
 	}
 	switch {
 	case isOpen && size != records.size:
@@ -91,13 +104,34 @@ func (w *membershipWatch) replaceLostVoter() error {
 	return w.remove(ctx, lost, true)
 }
 
-func (w *membershipWatch) voters() (list []lifecycle.Voter) {
-	g := w.g
-	for _, m := range w.members {
+// JoinProblem says why a node that has just joined is not ready, or returns "". A rolling update
+// stops the next machine when this one is ready, so the group must survive that. Once the result
+// is "", it stays so: a later failure of another member is no reason to turn clients away.
+func (l *Lifecycle) JoinProblem() string {
+	g := l.g
+	if l.hasJoined.Load() || !g.JoinPlan.WantsToVote || !g.JoinPlan.isJoining {
+		return ""
+	}
+	records, isOpen := l.records()
+	switch {
+	case !isOpen || g.role() != replica.Voter:
+		return "not a voter yet"
+	case lifecycle.AwaitsRemoval(records.size, l.voters()):
+		return "the group tolerates no failure until replace-lost-voters has removed the old member"
+	}
+	l.hasJoined.Store(true)
+	return ""
+}
+
+func (l *Lifecycle) voters() (list []lifecycle.Voter) {
+	g := l.g
+	for _, m := range g.Members() {
 		v := lifecycle.Voter{ID: m.NodeID, IsServing: true}
 		if m.NodeID != g.replica.ID() {
 			age, hasContact := g.replica.LastContact(m.NodeID)
-			v.SilentFor, v.IsServing = g.Silence(m.NodeID), g.IsServing(m) && hasContact && age < StatusAgeMax
+			v.SilentFor, v.IsServing = g.Silence(m.NodeID), g.IsServing(m) && (!g.IsLeader() || hasContact && age < StatusAgeMax)
+			h, _ := g.LastStatus(m.NodeID)
+			v.IsStopping = h.Stopping || slices.Contains(g.closedAddresses(), m.ClientAddress)
 			if hasContact {
 				v.SilentFor = min(v.SilentFor, age)
 			}

@@ -80,7 +80,7 @@ func (s nodeSite) open(t *testing.T, options ...string) *node {
 			return []net.Listener{l}, err
 		},
 	})
-	if err := n.Find(); err != nil {
+	if err := n.Find(false); err != nil {
 		t.Fatal(err)
 	}
 	machine := sm.New(sm.Options{

@@ -56,6 +56,7 @@ func TestRules(t *testing.T) {
 		{"semantics", leader, testSemantics},
 		{"membership log", leader, testMembershipLog},
 		{"actions", leader, testActions},
+		{"answers of other groups", leader, testOtherGroups},
 		{"a leader ends the wait", leader, testLeaderEndsTheWait},
 		{"claims of another group", leader, testClaims},
 		{"lost members", leader, testLostMembers},

@@ -1,35 +1,49 @@
 package members
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
 )
 
-// A group with resume-after-data-loss or replace-lost-voters keeps records about its members among
-// its shared directives. So they reach other nodes with RAFT HELLO, and older releases ignore them.
+// A group keeps records about its members among its shared directives. So they reach other nodes
+// with RAFT HELLO, and older releases ignore them.
 const (
-	sizeRecord   = "members/size"   // see lifecycle.Replace
-	formerRecord = "members/former" // JSON
-	lossRecord   = "members/loss"   // JSON
+	sizeRecord    = "members/size"    // see lifecycle.Replacement
+	formerRecord  = "members/former"  // JSON
+	lossRecord    = "members/loss"    // JSON
+	configsRecord = "members/configs" // results of configHash, with spaces between them
 
-	recordedMax = 64 // former members, and predecessors; older ones are forgotten
+	recordedMax = 64 // former members, configurations and predecessors; older ones are forgotten
 )
 
 type groupRecords struct {
-	size   int
-	former []lifecycle.Member // oldest first
-	loss   dataLoss
+	size    int
+	former  []lifecycle.Member // oldest first
+	loss    dataLoss
+	configs []string // oldest first
 }
+
+func (r groupRecords) addTo(report *lifecycle.Report) {
+	report.Predecessors, report.Inherited, report.Former, report.KnownConfigs = r.loss.Predecessors, r.loss.Inherited, r.former, r.configs
+}
+
+// newest returns the end of a list that a record keeps.
+func newest[T any](list []T) []T { return list[max(0, len(list)-recordedMax):] }
 
 // dataLoss describes how a group began after a loss.
 type dataLoss struct {
-	GroupID      uint64   `json:"group"`        // a restored backup has the record too, but another ID
-	Predecessors []uint64 `json:"predecessors"` // oldest first
-	Reason       string   `json:"reason"`       // of the alarm
-	WasShard     bool     `json:"shard"`        // and served its slots
+	GroupID      uint64             `json:"group"`        // a restored backup has the record too, but another ID
+	Predecessors []uint64           `json:"predecessors"` // oldest first
+	Inherited    []lifecycle.LogEnd `json:"inherited"`    // likewise
+	Reason       string             `json:"reason"`       // of the alarm
+	WasShard     bool               `json:"shard"`        // and served its slots
 }
 
 func parseRecords(pairs [][2]string, groupID uint64) (r groupRecords) {
@@ -37,6 +51,8 @@ func parseRecords(pairs [][2]string, groupID uint64) (r groupRecords) {
 		switch p[0] {
 		case sizeRecord:
 			r.size, _ = strconv.Atoi(p[1])
+		case configsRecord:
+			r.configs = strings.Fields(p[1])
 		case formerRecord:
 			if json.Unmarshal([]byte(p[1]), &r.former) != nil {
 				r.former = nil
@@ -64,6 +80,33 @@ func (l *Lifecycle) record(name string, value []byte) error {
 	return l.g.SubmitAndWait(ConfigRequest([][2]string{{name, string(value)}})...)
 }
 
+// configHash stands for the directives by which this node finds its group, and for its address. A
+// node that names no other one has only its directory to tell it from a stranger.
+func (l *Lifecycle) configHash() string {
+	view := l.g.Conf.View()
+	names := slices.Concat(addressList(view.String("join")), addressList(view.String("initial-cluster")))
+	if slices.Sort(names); len(names) == 0 {
+		names = []string{l.g.DataDir}
+	}
+	sum := sha256.Sum256(fmt.Appendln(nil, l.g.OwnAddresses.ClientAddress, names, view.Bool("resume-after-data-loss")))
+	return hex.EncodeToString(sum[:8])
+}
+
+// recordConfigs makes the group recognize these results of configHash.
+func (l *Lifecycle) recordConfigs(hashes []string) error {
+	r, isOpen := l.records()
+	list := r.configs
+	for _, hash := range hashes {
+		if hash != "" && isWord(hash) && !slices.Contains(list, hash) {
+			list = append(list, hash)
+		}
+	}
+	if !isOpen || len(list) == len(r.configs) {
+		return nil
+	}
+	return l.record(configsRecord, []byte(strings.Join(newest(list), " ")))
+}
+
 // recordRemoval comes before the removal, so a member that has applied the removal knows why.
 func (l *Lifecycle) recordRemoval(node uint64, isReplaced bool) error {
 	members := l.g.Members()
@@ -76,9 +119,10 @@ func (l *Lifecycle) recordRemoval(node uint64, isReplaced bool) error {
 		return ErrNoQuorum
 	}
 	address := members[i].ClientAddress
-	former := slices.DeleteFunc(r.former, func(m lifecycle.Member) bool { return m.Address == address })
+	// An operator's removal also holds for the earlier disks of that address.
+	former := slices.DeleteFunc(r.former, func(m lifecycle.Member) bool { return m.ID == node || !isReplaced && m.Address == address })
 	former = append(former, lifecycle.Member{ID: node, Address: address, WasReplaced: isReplaced})
-	text, _ := json.Marshal(former[max(0, len(former)-recordedMax):])
+	text, _ := json.Marshal(newest(former))
 	return l.record(formerRecord, text)
 }
 
@@ -92,7 +136,6 @@ func (l *Lifecycle) MayRejoin() bool {
 		former = append(former, parseRecords(h.SharedDirectives, h.GroupID).former...)
 	}
 	g.mu.Unlock()
-	s := l.settings()
-	return s.AutoRepair && s.ReplacesLostVoters &&
+	return (g.Conf.Bool("auto-repair") || g.Conf.Int("replace-lost-voters") > 0) &&
 		slices.ContainsFunc(former, func(m lifecycle.Member) bool { return m.ID == g.replica.ID() && m.WasReplaced })
 }

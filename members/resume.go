@@ -20,11 +20,12 @@ import (
 // A survivor resumes its group in three steps. The file RESUMING exists from the first to the last,
 // so a startup after a crash continues:
 //
-//	beginResume        writes the file, and the process restarts
-//	RecoverForResume   does what redoubt recover does, before anything is opened
+//	beginResume        writes the file; then the whole log is applied, and the process restarts
+//	RecoverForResume   does the rest of what redoubt recover does, before anything is opened
 //	FinishResume       drops keys and raises the alarm, before clients are served or nodes can join
 const (
 	// resumeBeginMax is the age from which a decision that has had no effect yet is made again.
+	// Only release 0.7.0 leaves such a file.
 	resumeBeginMax = time.Minute
 
 	// The new group skips more revisions than the old one can have used without the survivor.
@@ -73,15 +74,16 @@ func (p *resumePlan) writeMembers(dir string, groupID uint64) error {
 	return (&membersFile{groupID: groupID, scanSeed: p.ScanSeed, wantsToVote: true, members: p.Members, timing: p.Timing}).write(dir)
 }
 
-func (l *Lifecycle) beginResume(d lifecycle.Decision) error {
+func (l *Lifecycle) beginResume(d lifecycle.Decision, self *lifecycle.Report) error {
 	g := l.g
 	records, _ := l.records()
 	now, lastWrite, slots := g.Clock.WallClock(), time.UnixMilli(g.machine.LogTime()), g.machine.Slots()
-	predecessors := append(records.loss.Predecessors, g.replica.Cluster())
+	end := lifecycle.LogEnd{GroupID: g.replica.Cluster(), Term: self.LogTerm, Index: self.LogIndex}
 	p := resumePlan{
-		Time: now, Members: g.machine.Members(), Timing: g.JoinPlan.Timing,
-		Loss: dataLoss{GroupID: g.replica.Cluster(), Predecessors: predecessors[max(0, len(predecessors)-recordedMax):],
-			WasShard: slots != nil && (!slots.Suspended || records.loss.WasShard)},
+		Time: now, HasBegun: true, Members: g.machine.Members(), Timing: g.JoinPlan.Timing,
+		Loss: dataLoss{GroupID: end.GroupID, Predecessors: newest(append(records.loss.Predecessors, end.GroupID)),
+			Inherited: newest(append(records.loss.Inherited, end)),
+			WasShard:  slots != nil && (!slots.Suspended || records.loss.WasShard)},
 		SkippedRevisions: skippedRevisionsMin + skippedRevisionsPerMilli*uint64(max(0, now.Sub(lastWrite).Milliseconds())),
 		// A replica group gets what it has missed from its source.
 		DropsKeys: (d.DropsKeys || slices.Contains(g.Corrupted(), g.replica.ID())) && !g.machine.IsReplica(),
@@ -94,6 +96,19 @@ func (l *Lifecycle) beginResume(d lifecycle.Decision) error {
 		p.Loss.Reason += "; that member may have been far behind, so all keys that may be evicted were dropped"
 	}
 	return p.write(g.DataDir)
+}
+
+// applyWholeLog does the first step of the recovery while the state is still in memory. If it
+// fails, the next process loads the state once more to repeat it.
+func (l *Lifecycle) applyWholeLog() {
+	dir := l.g.DataDir
+	err := errors.Join(replica.ApplyWholeLog(l.g.replica), datadir.Remove(dir, datadir.RaftBeforeRecover))
+	if err == nil {
+		err = datadir.WriteAtomic(filepath.Join(dir, datadir.Unfinished), []byte(datadir.RecoverMark))
+	}
+	if err != nil {
+		l.g.Log.Warn("The end of the log is applied after the restart", "err", err)
+	}
 }
 
 // RecoverForResume makes the directory that of a new group, if its node has decided to resume. The
@@ -150,10 +165,13 @@ func advanceResume(dir string, now time.Time) (*resumePlan, error) {
 	return nil, errors.Join(p.writeMembers(dir, id.GroupID), datadir.Remove(dir, datadir.RaftBeforeRecover))
 }
 
-// FinishResume completes the first startup after a loss, and otherwise does nothing. dropKeys
+// FinishResume completes the first startup of a new group, and otherwise does nothing. dropKeys
 // deletes the keys that may be evicted.
 func (l *Lifecycle) FinishResume(dropKeys func() error) error {
 	g := l.g
+	if err := l.recordConfigs(l.founders); err != nil {
+		return err
+	}
 	p, err := readResumePlan(g.DataDir)
 	if l.hasLostAllData {
 		p = &resumePlan{HasBegun: true, Loss: dataLoss{Reason: "no member had data, so the group started empty at " +

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -54,6 +55,30 @@ func TestResumeContinuesAfterACrash(t *testing.T) {
 			datadir.Has(dir, datadir.Resuming) != (group == newGroup) {
 			t.Errorf("%s: %v; recovered %t, group %d, plan %t", test.name, err, recovered, group, datadir.Has(dir, datadir.Resuming))
 		}
+	}
+}
+
+func TestCorruptSurvivorDropsItsKeys(t *testing.T) {
+	t.Parallel()
+	n := newNodeSite(t).open(t)
+	for _, isCorrupt := range []bool{false, true} {
+		expect(t, "the alarm", n.SetAlarm(Corrupt, n.replica.ID(), isCorrupt), nil)
+		expect(t, "the plan", n.Lifecycle.beginResume(lifecycle.Decision{}, &lifecycle.Report{}), nil)
+		p, _ := readResumePlan(n.DataDir)
+		expect(t, "drops keys", p.DropsKeys, isCorrupt)
+	}
+}
+
+func TestGroupThatStartsEmptyAgainReportsTheLoss(t *testing.T) {
+	t.Parallel()
+	for _, resumes := range []string{"yes", "no"} {
+		site := newNodeSite(t)
+		old := membersFile{groupID: 7, wantsToVote: true, members: []sm.Member{{NodeID: 1, RaftAddress: "a:1", ClientAddress: site.addr()}}}
+		expect(t, "the file MEMBERS", old.write(site.dir), nil)
+		n := site.open(t, "--bind", "127.0.0.1", "--resume-after-data-loss", resumes)
+		expect(t, "the startup", n.Lifecycle.FinishResume(nil), nil)
+		records, _ := n.Lifecycle.records()
+		expect(t, "a loss with "+resumes, strings.Contains(records.loss.Reason, "the group started empty"), resumes == "yes")
 	}
 }
 

@@ -79,7 +79,7 @@ func (g *Group) sendHello(address string, c *client.Conn) *client.Conn {
 		g.recordStatus(h, sentAt, took)
 		g.requestJoin(c, h, self)
 	case h.State != stateForming:
-		err = errForeign
+		err = g.Lifecycle.otherGroupError(h)
 	}
 	return c
 }

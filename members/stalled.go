@@ -7,12 +7,18 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/health"
 	"github.com/redoubt-db/redoubt/members/alarm"
+	"github.com/redoubt-db/redoubt/replica"
 )
 
 // A member that answers RAFT HELLO may still get no entries, for example if a firewall closes only
 // its Raft port. Its applied index shows that, whatever the cause and its version: the leader
 // proposes an entry every ten seconds even without writes.
-const stalledAfter = 10 * time.Second
+const (
+	stalledAfter = 10 * time.Second
+	// copyStalledAfter is for a learner that is starting, and that the leader reaches. Its index
+	// stays the same until it has loaded its first snapshot.
+	copyStalledAfter = 2 * time.Minute
+)
 
 // applyProgress is what the rounds of RAFT HELLO have shown about one member.
 type applyProgress struct {
@@ -35,10 +41,15 @@ func (p applyProgress) advance(applied, highest uint64, now time.Duration) apply
 func (g *Group) trackProgress() {
 	own := g.replica.ID()
 	applied, highest := map[uint64]uint64{own: g.replica.Applied()}, g.replica.Applied()
+	hasLeader := g.replica.Leader().Known
 	for _, m := range g.Members() {
 		if h, ok := g.RecentStatus(m.NodeID); ok && m.NodeID != own {
 			applied[m.NodeID], highest = h.AppliedIndex, max(highest, h.AppliedIndex)
+			hasLeader = hasLeader || h.LeaderID != 0
 		}
+	}
+	if !hasLeader { // no member continues
+		clear(applied)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -57,7 +68,11 @@ func (g *Group) stalledAlarms(m Member, raised []alarm.Alarm) []alarm.Alarm {
 	g.mu.Lock()
 	p := g.progressByNode[m.NodeID]
 	g.mu.Unlock()
-	if p.stalledSince == 0 || g.Clock.Up()-p.stalledSince < stalledAfter {
+	limit := stalledAfter
+	if h, _ := g.LastStatus(m.NodeID); m.Role == replica.Learner && h.Loading && h.LeaderID != 0 {
+		limit = copyStalledAfter
+	}
+	if p.stalledSince == 0 || g.Clock.Up()-p.stalledSince < limit {
 		return nil
 	}
 	return []alarm.Alarm{{Name: health.Stalled, NodeID: m.NodeID, Reason: fmt.Sprintf("this member answers, but stays at log index %d "+

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -26,6 +27,7 @@ const (
 
 // survey fills in the answers of all contacts, and of those that the answers name.
 func (l *Lifecycle) survey(s *lifecycle.Situation) {
+	maps.DeleteFunc(l.skipsByContact, func(contact string, _ int) bool { _, asked := l.hellos[contact]; return !asked })
 	l.hellos = map[string]*HelloReply{}
 	for {
 		contacts := slices.DeleteFunc(s.Contacts(), func(contact string) bool { _, asked := l.hellos[contact]; return asked })
@@ -46,7 +48,10 @@ func (l *Lifecycle) survey(s *lifecycle.Situation) {
 		}
 		all.Wait()
 		for i, contact := range contacts {
-			l.hellos[contact] = hellos[i]
+			// A name may stand for several nodes, of which the first is frozen, empty, or this one.
+			if l.hellos[contact] = hellos[i]; hellos[i] == nil || !hellos[i].KnowsCluster() {
+				l.skipsByContact[contact]++
+			}
 		}
 		s.Answers = append(s.Answers, answers...)
 	}
@@ -71,7 +76,7 @@ func (l *Lifecycle) ask(self *lifecycle.Report, contact string) (a lifecycle.Ans
 	if g.Running() {
 		key = g.MemberPassword()
 	}
-	c, err := g.dial(g.ctx, key, contact)
+	c, err := g.dial(g.ctx, key, contact, l.skipsByContact[contact])
 	if err != nil {
 		return a, nil, err
 	}
@@ -125,8 +130,8 @@ func reportOf(h *HelloReply, contact string) (r lifecycle.Report, err error) {
 			r.Members = append(r.Members, lifecycle.Member{ID: m.NodeID, Address: m.ClientAddress, IsLearner: m.Role == replica.Learner})
 		}
 	}
-	records := parseRecords(h.SharedDirectives, h.GroupID)
-	r.Predecessors, r.Former = records.loss.Predecessors, records.former
+	r.ConfigHash = h.ConfigHash
+	parseRecords(h.SharedDirectives, h.GroupID).addTo(&r)
 	return r, nil
 }
 

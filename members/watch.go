@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
 	"github.com/redoubt-db/redoubt/replica"
 )
@@ -19,6 +18,12 @@ const leaderlessAfter = 500 * time.Millisecond
 func (l *Lifecycle) Watch(restart, exit func(reason string)) {
 	g := l.g
 	g.done.Go((&membershipWatch{Lifecycle: l}).run)
+	resumeOrRestart := func(reason string) {
+		if l.last.Action == lifecycle.Resume {
+			l.applyWholeLog()
+		}
+		restart(reason)
+	}
 	g.done.Go(func() {
 		hadLeaderAt := time.Now()
 		for interval := time.Duration(0); ; {
@@ -41,7 +46,7 @@ func (l *Lifecycle) Watch(restart, exit func(reason string)) {
 			if time.Since(hadLeaderAt) < leaderlessAfter && !l.isContested(&s) || g.IsStopping() {
 				continue
 			}
-			if l.act(l.decide(s), &s.Self, restart, exit) {
+			if l.act(l.decide(s), &s.Self, resumeOrRestart, exit) {
 				return
 			}
 		}
@@ -53,7 +58,8 @@ func (l *Lifecycle) Watch(restart, exit func(reason string)) {
 func (l *Lifecycle) isContested(s *lifecycle.Situation) bool {
 	l.g.mu.Lock()
 	defer l.g.mu.Unlock()
-	seesOtherGroup := slices.Contains(slices.Collect(maps.Values(l.g.helloErrsByAddress)), errForeign)
+	errs := slices.Collect(maps.Values(l.g.helloErrsByAddress))
+	seesOtherGroup := slices.Contains(errs, errForeign) || slices.Contains(errs, errResuming)
 	return s.Self.IsClaimed && (s.Self.Resumes || l.g.Conf.Bool("auto-repair")) || s.Self.Resumes && seesOtherGroup
 }
 
@@ -82,7 +88,7 @@ func (l *Lifecycle) runningSituation() (s lifecycle.Situation) {
 	r := lifecycle.Report{State: lifecycle.Starting, HasLeader: g.replica.Leader().Known}
 	records, isOpen := l.records()
 	if isOpen {
-		r.Predecessors, r.Former = records.loss.Predecessors, records.former
+		records.addTo(&r)
 		l.lossReason.Store(&records.loss.Reason)
 	}
 	end, isApplied := replica.ReadLogEnd(g.replica, !r.HasLeader)
@@ -109,7 +115,9 @@ func (l *Lifecycle) runningSituation() (s lifecycle.Situation) {
 	default:
 		r.State = lifecycle.Running
 	}
-	s.Self, s.IsUnused = l.publish(r), l.isUnused.Load() && !g.IsStarting() && g.revision() == 0
+	s.Self = l.publish(r)
+	s.IsUnwritten = s.Self.IsClaimed && isOpen && g.IsLogReplayed() && g.revision() == 0
+	s.IsUnused = l.isUnused.Load() && !g.IsStarting() && s.IsUnwritten
 	for _, m := range r.Members {
 		h, isRecent := g.RecentStatus(m.ID)
 		s.IsDuplicate = s.IsDuplicate || isRecent && h.RequesterRole == roleDuplicate && h.LeaderID != 0
@@ -128,10 +136,10 @@ func (l *Lifecycle) act(d lifecycle.Decision, self *lifecycle.Report, restart, e
 	case lifecycle.Refuse, lifecycle.RefuseCopy:
 		exit(l.refusal(d, self.NodeID).Error())
 		return true
-	case lifecycle.Discard:
-		err = l.beginDiscard(d, g.JoinPlan.WantsToVote)
+	case lifecycle.Discard, lifecycle.SetAside:
+		err = l.beginClearing(d, self.NodeID, g.JoinPlan.WantsToVote)
 	case lifecycle.Resume:
-		err = l.beginResume(d)
+		err = l.beginResume(d, self)
 	default:
 		return false
 	}
@@ -141,18 +149,4 @@ func (l *Lifecycle) act(d lifecycle.Decision, self *lifecycle.Report, restart, e
 	}
 	restart(d.Reason)
 	return true
-}
-
-// beginDiscard makes the next startup delete the log and the state, and join the group of d.Via.
-func (l *Lifecycle) beginDiscard(d lifecycle.Decision, wantsToVote bool) error {
-	if h := l.hellos[d.Via]; h != nil {
-		if err := l.g.checkSemantics(h); err != nil {
-			return err
-		}
-		if err := newMembersFile(h, wantsToVote, timingOf(l.g.Conf.View())).write(l.g.DataDir); err != nil {
-			return err
-		}
-	}
-	l.g.Log.Warn("This node discards its files, and starts again as a new member", "reason", d.Reason)
-	return datadir.BeginDiscard(l.g.DataDir)
 }

@@ -12,8 +12,7 @@ import (
 // key's bytes. Its handle (a 32-bit slab reference) is the key's KeyHandle. Each value has its own
 // slot, so only Defragment moves a cell. A cell with a 19-byte key takes 72 bytes.
 type keyCell struct {
-	modRevMain        uint64
-	packedLineage     uint64 // see lineage.go
+	packedRevisions
 	deadlineOrLeaseID uint64 // a deadline, or a shared lease when cellLease is set
 	// the value's bytes if they fit (tinyMax), else a reference: see cellCold and large; for a
 	// collection its handle
@@ -70,9 +69,11 @@ type indexMemory struct {
 	collectionArena *slab.Arena
 	leafArena       *slab.Arena
 	lineageArena    *slab.Arena
-	elementTrees    *ranked.Forest // of the elements of collections
+	elementTrees    *ranked.Forest    // of the elements of collections
+	scoreEntries    ranked.BulkInsert // buffer of addScoreTree
 
 	pinnedValues *pinnedValueRegistry
+	streamCounts *streamCountCache
 	coldBytes    coldValueSizes
 	longKeyBytes int64 // of the keys that are stored in valueArena
 
@@ -86,7 +87,7 @@ type indexMemory struct {
 	prefetchedCells [PrefetchMax]uint32
 }
 
-func newHeap(o *Options) indexMemory {
+func newHeap(o *Options, hasher sipHasher) indexMemory {
 	onHeap := o.UseGoHeap
 	h := indexMemory{
 		cellArena:       slab.New(slab.Options{Uses32BitRefs: true, UseGoHeap: onHeap}),
@@ -98,7 +99,8 @@ func newHeap(o *Options) indexMemory {
 		leafArena:       slab.New(slab.Options{Uses32BitRefs: true, UseGoHeap: onHeap}),
 	}
 	h.coldBytes.bytesByCollection = map[uint32]int64{}
-	h.elementTrees = ranked.New(h.leafArena, h.valueArena)
+	h.elementTrees = ranked.New(h.leafArena, h.valueArena, hasher.name)
+	h.streamCounts = &streamCountCache{byStream: map[Revision]*streamCounts{}}
 	h.pinnedValues = &pinnedValueRegistry{readersBySlot: map[slab.SlotRef][]*PinnedValue{}}
 	return h
 }
@@ -313,7 +315,7 @@ func (m *indexMemory) fill(it *Item, ref uint32, c *keyCell) {
 	if c.collection() {
 		it.collectionHandle = c.handle()
 		k := m.collection(it.collectionHandle)
-		it.Version += k.changeCount
+		it.Version += m.changeCount(k)
 		if mod := k.mod(); mod.Compare(it.ModRev) > 0 {
 			it.ModRev = mod
 		}

@@ -33,7 +33,7 @@ func checkColdBytes(t *testing.T, s *Store) {
 		})
 		total += own
 		if counted := s.coldBytes.bytesByCollection[uint32(ref)]; layout(Type(k.keyType)) == ranked.Hashed && counted != own {
-			t.Fatalf("collection %v has %d cold bytes, but %d are counted", k.id(), own, counted)
+			t.Fatalf("collection %v has %d cold bytes, but %d are counted", s.collectionID(k), own, counted)
 		}
 	}
 	if total != s.coldBytes.totalBytes || headers != s.coldBytes.largeStringCount {

@@ -20,6 +20,8 @@ import (
 // A VectorSet is ordered like a List, but all its elements have the same Major, and Name is the
 // member.
 //
+// Walks over a small collection leave out the hash: see Collection.NameHash.
+//
 // Main and Sub are the revision that wrote it. Byte strings alias the store. They are valid until
 // the next change of the collection, and only while the lock (or the Tx) is held.
 type Element = ranked.Entry
@@ -27,28 +29,32 @@ type Element = ranked.Entry
 // A collectionHeader holds the live elements of one generation of a key, in a slab. The key's cell
 // holds the collection's handle where a string has its value, so RENAME, MOVE and DEL touch only
 // the cell. Elements that are no longer live are retained as old versions, in a list that starts at
-// the collection, newest first. Each old version records when an element changed, and where its
-// previous version is stored. So the state at revision R is
+// its collectionHistory, newest first. Each old version records when an element changed, and where
+// its previous version is stored. So the state at revision R is
 //
 //	the live elements written at or before R, plus the element at from for each old version with from <= R < to
 //
 // and the cost of reading it is proportional to the number of changes since R. (Storing versions in
 // each element would make that cheaper, but every element larger.)
 type collectionHeader struct {
-	createRevMain        uint64 // the revision that created the collection, which is its name on disk
-	modRevMain           uint64 // the newest change of an element; the id if there was none
-	compactedRevMain     uint64 // the newest change whose old version has been freed; zero if there is none
-	createRevSub         uint32
-	modRevSub            uint32
-	compactedRevSub      uint32
-	newestOldElement     uint32 // the newest old version of an element; 0 if none is retained
-	changeCount          uint64 // number of changes of elements so far; it is part of the key's version
-	compactedChangeCount uint64 // the value of changeCount at the newest change whose old version has been freed
-	elementTree          ranked.Root
-	secondaryTree        ranked.Root // a zset's members by score; a stream's metadata; otherwise the elements with a deadline, by deadline
-	expiringElementCount uint32      // elements with a deadline
-	keyType              uint8
-	flags                uint8
+	// The mod revision is the newest change of an element, or the id if there was none. In the
+	// lineage, create is the id, which names the collection on disk, and version is the number of
+	// changes of elements so far.
+	packedRevisions
+
+	elementTree   ranked.Root
+	secondaryTree ranked.Root // a stream's metadata; for a zset see byScore; otherwise the elements with a deadline, by deadline
+	historyHandle uint32      // of its collectionHistory; 0 if no old version is retained
+	keyType       uint8
+	flags         uint8
+}
+
+// collectionChange identifies one change of a collection's elements, as its record does.
+type collectionChange struct {
+	rev          Revision
+	collectionID Revision
+	number       uint64 // how many changes there have been, including this one; it is part of the key's version
+	keyType      Type
 }
 
 const collectionSize = int(unsafe.Sizeof(collectionHeader{}))
@@ -61,6 +67,7 @@ const (
 	collTrimmed                    // elements were trimmed
 	collBorrowed                   // in a scratch store: its elements still belong to the real store
 	collScoresOnly                 // in a scratch store: a sorted set that has only its tree by score
+	collWideLineage                // its lineage has a slot of its own
 
 	collPartial = collBorrowed | collScoresOnly
 )
@@ -72,17 +79,24 @@ func (m *indexMemory) collection(handle uint32) *collectionHeader {
 // newCollection makes an empty collection whose id is the revision that creates it.
 func (m *indexMemory) newCollection(t Type, id Revision) uint32 {
 	handle := uint32(m.collectionArena.Alloc(collectionSize))
-	*m.collection(handle) = collectionHeader{
-		createRevMain: id.Main, createRevSub: id.Sub, modRevMain: id.Main, modRevSub: id.Sub, keyType: uint8(t), flags: collUsed,
-		elementTree: ranked.Make(layout(t)), secondaryTree: ranked.Make(secondaryLayout(t)),
+	k := m.collection(handle)
+	*k = collectionHeader{
+		keyType: uint8(t), flags: collUsed, elementTree: emptyTree(t), secondaryTree: ranked.Make(secondaryLayout(t)),
 	}
+	m.setNewestChange(k, &collectionChange{rev: id, collectionID: id})
 	return handle
 }
 
 // freeCollection frees a collection that has no elements left.
 func (m *indexMemory) freeCollection(handle uint32) {
 	m.addColdBytes(handle, -m.coldBytes.bytesByCollection[handle])
-	m.collection(handle).flags = 0
+	k := m.collection(handle)
+	m.dropMetaCounts(k)
+	m.dropHistory(k)
+	if k.flags&collWideLineage != 0 {
+		m.freeWideLineage(&k.packedRevisions)
+	}
+	k.flags = 0
 	m.collectionArena.Free(slab.SlotRef(handle))
 }
 
@@ -91,6 +105,21 @@ func layout(t Type) ranked.EntryLayout {
 		return ranked.Positional
 	}
 	return ranked.Hashed
+}
+
+// emptyTree returns the primary tree of a new collection.
+func emptyTree(t Type) ranked.Root {
+	switch t {
+	case Set:
+		return ranked.MakeSmall(ranked.SmallNames)
+	case Hash:
+		return ranked.MakeSmall(ranked.SmallPairs)
+	case ZSet:
+		return ranked.MakeSmall(ranked.SmallScores)
+	case List:
+		return ranked.MakeSmall(ranked.SmallItems)
+	}
+	return ranked.Make(layout(t))
 }
 
 // secondaryLayout returns the layout of the secondary tree.
@@ -106,23 +135,69 @@ func (c *keyCell) collection() bool { return Type(c.keyType).HasElements() && c.
 // handle returns the handle of the cell's collection. The cell must have one.
 func (c *keyCell) handle() uint32 { return uint32(c.valueOrHandle) }
 
-func (h *collectionHeader) id() Revision   { return Revision{h.createRevMain, h.createRevSub} }
-func (h *collectionHeader) mod() Revision  { return Revision{h.modRevMain, h.modRevSub} }
-func (h *collectionHeader) base() Revision { return Revision{h.compactedRevMain, h.compactedRevSub} }
+func (h *collectionHeader) mod() Revision { return h.unpackMod(h.flags&collWideLineage != 0) }
+
+func (m *indexMemory) collectionLineage(k *collectionHeader) lineage {
+	return m.unpackLineage(&k.packedRevisions, k.flags&collWideLineage != 0)
+}
+
+func (m *indexMemory) collectionID(k *collectionHeader) Revision {
+	return m.collectionLineage(k).create
+}
+func (m *indexMemory) changeCount(k *collectionHeader) uint64 { return m.collectionLineage(k).version }
+
+// nextChange returns the change that follows a collection's newest one, at rev.
+func (m *indexMemory) nextChange(k *collectionHeader, rev Revision) collectionChange {
+	l := m.collectionLineage(k)
+	return collectionChange{rev: rev, collectionID: l.create, number: l.version + 1, keyType: Type(k.keyType)}
+}
+
+// setNewestChange sets a collection's mod revision and its number of changes.
+func (m *indexMemory) setNewestChange(k *collectionHeader, change *collectionChange) {
+	wasWide := k.flags&collWideLineage != 0
+	if m.packRevisions(&k.packedRevisions, wasWide, change.rev, lineage{change.collectionID, change.number}) != wasWide {
+		k.flags ^= collWideLineage
+	}
+}
+
+// byScore returns the members of a sorted set by score, for reading. A small one has no secondary
+// tree, since its only leaf has both orders.
+func (h *collectionHeader) byScore() ranked.Root {
+	if h.elementTree.HasByScore() {
+		return h.elementTree.ByScore()
+	}
+	return h.secondaryTree
+}
+
+// addScoreTree is called after elements were put. If a sorted set has stopped being small, it
+// builds the secondary tree. wasSmall is HasByScore before the change.
+func (ki *keyIndex) addScoreTree(k *collectionHeader, wasSmall bool) {
+	if !wasSmall || k.elementTree.HasByScore() {
+		return
+	}
+	ki.elementTrees.Ascend(k.elementTree, 0, func(e *Element) bool {
+		ki.scoreEntries.Add(&Element{OrderKey: binary.BigEndian.Uint64(e.Value), Name: e.Name})
+		return true
+	})
+	ki.elementTrees.PutAll(&k.secondaryTree, &ki.scoreEntries, nil)
+	ki.scoreEntries.Reset()
+}
 
 // secondaryMajor returns an element's Major in the secondary tree, or false if the element does not
 // belong there.
 func (h *collectionHeader) secondaryMajor(e *Element) (major uint64, ok bool) {
 	if Type(h.keyType).HasScores() {
-		return binary.BigEndian.Uint64(e.Value), true
+		return binary.BigEndian.Uint64(e.Value), !h.elementTree.HasByScore()
 	}
 	return uint64(e.DeadlineMillis), e.DeadlineMillis != 0
 }
 
 // putElement puts an element into the trees. If had is true, it replaces old.
 func (ki *keyIndex) putElement(k *collectionHeader, e, old *Element, had bool) {
+	wasSmall := k.elementTree.HasByScore()
 	ki.putSecondary(k, e, old, had)
 	ki.elementTrees.Put(&k.elementTree, e)
+	ki.addScoreTree(k, wasSmall)
 }
 
 // putSecondary is the part of putElement that updates the secondary tree.
@@ -153,126 +228,12 @@ func (ki *keyIndex) dropSecondary(k *collectionHeader, e *Element) {
 	}
 }
 
-// countVolatile updates the number of elements with a deadline.
-func (h *collectionHeader) countVolatile(old, e *Element) {
-	if old != nil && old.DeadlineMillis != 0 {
-		h.expiringElementCount--
+// expiringCount returns the number of elements with a deadline.
+func expiringCount(f *ranked.Forest, k *collectionHeader) int {
+	if !Type(k.keyType).HasElementDeadlines() {
+		return 0
 	}
-	if e != nil && e.DeadlineMillis != 0 {
-		h.expiringElementCount++
-	}
-}
-
-// supersedeElement records that the change at to superseded an element's version, or its absence.
-func (ki *keyIndex) supersedeElement(handle uint32, k *collectionHeader, old *Element, to Revision, deletes bool) {
-	if old == nil {
-		ki.supersedeElementAt(handle, k, Revision{}, 0, to, deletes)
-	} else {
-		ki.countColdElement(handle, old, -1)
-		ki.supersedeElementAt(handle, k, Revision{old.RevMain, old.RevSub}, len(old.Name)+old.Len(), to, deletes)
-	}
-}
-
-// supersedeElementAt is supersedeElement for a version written at from, whose name and value total
-// size bytes. A zero from means that the element was absent.
-func (ki *keyIndex) supersedeElementAt(handle uint32, k *collectionHeader, from Revision, size int, to Revision, deletes bool) {
-	flags := uint8(oldIsElement)
-	if deletes {
-		flags |= oldRemoved
-	}
-	if from.IsZero() {
-		flags |= oldAbsent
-	}
-	ki.addOldElement(uint32(ki.oldVersionArena.Alloc(int(unsafe.Sizeof(oldElementVersion{})))), handle, k, flags, from, recordOverhead+size,
-		to)
-}
-
-// addOldElement links a new slot into a collection's history, as its newest old version.
-func (ki *keyIndex) addOldElement(made, handle uint32, k *collectionHeader, flags uint8, from Revision, size int, to Revision) {
-	p := ki.oldElement(made)
-	*p = oldElementVersion{}
-	p.changeNumber = k.changeCount
-	p.ownerKeyCell = handle
-	p.olderVersion = k.newestOldElement
-	p.flags = flags
-	p.packedDiskSize = packSize(size)
-	p.fromRevMain = from.Main
-	p.fromRevSub = from.Sub
-	p.toRevMain = to.Main
-	p.toRevSub = to.Sub
-	if k.newestOldElement != 0 {
-		ki.setJump(&p.oldVersion, ki.oldVersion(k.newestOldElement))
-	}
-	k.newestOldElement = made
-	ki.oldVersions.push(made)
-	ki.historyDiskBytes += unpackSize(p.packedDiskSize)
-}
-
-// oldElementVersion is an old version of an element: to is the change that superseded it, and owner
-// is its collection.
-type oldElementVersion struct {
-	oldVersion
-	changeNumber    uint64 // the value of collection.changeCount at that change
-	keyCellAtChange uint32 // the key that owned the collection then; 0 if startup found the change below the compacted revision
-}
-
-func (m *indexMemory) oldElement(ref uint32) *oldElementVersion {
-	return (*oldElementVersion)(m.oldVersionArena.Pointer(slab.SlotRef(ref)))
-}
-
-// older returns the old version before p, or 0 if it has been compacted. p must have been
-// superseded above the compacted revision. Below that, startup may have found only some of the
-// changes (see chunks.go), so the version before p may be gone.
-func (h *collectionHeader) older(p *oldElementVersion) uint32 {
-	if p.changeNumber-1 > h.compactedChangeCount {
-		return p.olderVersion
-	}
-	return 0
-}
-
-// rebase records that the old version of the change at to has been freed. It returns a row that is
-// no longer needed, if there is one: the deletion that was the previous base.
-//
-// The row of the newest such change stays, even if it is a deletion, because startup may find no
-// other row with the key's mod revision and version.
-func (h *collectionHeader) rebase(to Revision, seq uint64, deletes bool) (row Revision) {
-	if h.base().Compare(to) > 0 { // startup has made a newer change the base
-		if deletes {
-			return to
-		}
-		return Revision{}
-	}
-	if h.flags&collBaseIsDeletion != 0 {
-		row = h.base()
-	}
-	h.compactedRevMain = to.Main
-	h.compactedRevSub = to.Sub
-	h.compactedChangeCount = seq
-	h.flags &^= collBaseIsDeletion
-	if deletes {
-		h.flags |= collBaseIsDeletion
-	}
-	return row
-}
-
-// freeOldElement frees an old version of an element, and its rows, once compaction has reached it.
-func (b *Batch) freeOldElement(ref uint32) {
-	s := b.store
-	p := s.oldElement(ref)
-	k := s.collection(p.ownerKeyCell)
-	if p.flags&oldAbsent == 0 {
-		b.remove('r', p.from())
-	}
-	if row := k.rebase(Revision{p.toRevMain, p.toRevSub}, p.changeNumber, p.flags&oldRemoved != 0); !row.IsZero() {
-		b.remove('r', row)
-	}
-	if k.newestOldElement == ref {
-		k.newestOldElement = 0
-	}
-	if p.flags&oldIsTrim != 0 {
-		b.freeTrimmed(ref)
-	}
-	s.keyIndex.freeOldVersion(ref)
+	return f.Len(k.secondaryTree)
 }
 
 // markUnreachable queues a collection that no view can reach any more, for compaction to free.
@@ -304,7 +265,8 @@ func (b *Batch) emptyCollection(max int) (done int) {
 	s.unreachableElements -= done
 	if done < max {
 		if k.flags&collBaseIsDeletion != 0 {
-			b.remove('r', k.base())
+			base, _ := s.base(k)
+			b.remove('r', base)
 		}
 		s.elementTrees.Release(&k.elementTree)
 		s.elementTrees.Release(&k.secondaryTree)

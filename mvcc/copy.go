@@ -193,7 +193,9 @@ func (s *Store) copyElements(p *CopyPage, o copyOp, k *collectionHeader, fits fu
 		rank, _ := tree.Rank(at.Major, at.Name)
 		tree.Ascend(rank, func(e *Element) bool {
 			if whole = fits(); !whole {
-				at.Major, at.Name = e.OrderKey, bytes.Clone(e.Name)
+				if at.Major, at.Name = e.OrderKey, bytes.Clone(e.Name); !o.attr.Type.IsPositional() {
+					at.Major = c.NameHash(e)
+				}
 			} else if e.RevMain <= at.Revision {
 				o.numericArg = e.OrderKey
 				o.name = e.Name

@@ -70,7 +70,7 @@ func (s *Store) redirectElementHistory(c *keyCell, from, to uint32) (visited int
 	var last uint32
 	redirect := func(handle uint32) {
 		k := s.collection(handle)
-		for ref := k.newestOldElement; handle != last && ref != 0 && visited < movedHistoryMax; visited++ {
+		for ref := s.newestOldElement(k); handle != last && ref != 0 && visited < movedHistoryMax; visited++ {
 			p := s.oldElement(ref)
 			if p.toRevMain <= s.compactedRev {
 				break
@@ -78,7 +78,7 @@ func (s *Store) redirectElementHistory(c *keyCell, from, to uint32) (visited int
 			if p.keyCellAtChange == from {
 				p.keyCellAtChange = to
 			}
-			ref = k.older(p)
+			ref = s.older(k, p)
 		}
 		last = handle
 	}

@@ -5,8 +5,8 @@ import "github.com/redoubt-db/redoubt/mvcc/internal/ranked"
 // cachedElementLookup is the element that a transaction looked up last. A command often looks up an
 // element and then writes it, so the path to the element is cached.
 type cachedElementLookup struct {
-	collectionHandle uint32 // of its collection; 0 means none
-	changeCount      uint64 // the collection's number of changes at that time; another change may invalidate the path
+	collectionHandle uint32          // of its collection; 0 means none
+	revisions        packedRevisions // of the collection at that time; another change may invalidate the path
 	orderKey         uint64
 	elementName      []byte // a copy, since the caller's name may alias data that changes
 	found            bool   // the element exists
@@ -17,7 +17,7 @@ type cachedElementLookup struct {
 func (tx *Tx) seekElement(handle uint32, k *collectionHeader, major uint64, name []byte) *cachedElementLookup {
 	at := &tx.lastElementLookup
 	hashed := layout(Type(k.keyType)) == ranked.Hashed
-	if at.collectionHandle == handle && at.changeCount == k.changeCount && string(at.elementName) == string(name) &&
+	if at.collectionHandle == handle && at.revisions == k.packedRevisions && string(at.elementName) == string(name) &&
 		(hashed || at.orderKey == major) {
 		return at
 	}
@@ -26,7 +26,7 @@ func (tx *Tx) seekElement(handle uint32, k *collectionHeader, major uint64, name
 	}
 	at.found = tx.store.elementTrees.Seek(k.elementTree, major, name, &at.treePosition)
 	at.collectionHandle = handle
-	at.changeCount = k.changeCount
+	at.revisions = k.packedRevisions
 	at.orderKey = major
 	at.elementName = append(at.elementName[:0], name...)
 	return at
@@ -43,5 +43,5 @@ func (tx *Tx) Find(it *Item, name []byte) *Element {
 
 // Volatile returns how many elements of an item have a deadline at present.
 func (tx *Tx) Volatile(it *Item) int {
-	return int(tx.store.elementsOf(it.collectionHandle).expiringElementCount)
+	return expiringCount(tx.store.elementTrees, tx.store.elementsOf(it.collectionHandle))
 }

@@ -59,7 +59,8 @@ func (ki *keyIndex) lookupOrCreateCollection(seen *collectionsByID, t Type, id R
 
 // isCollection reports whether a handle, whose collection replay may have freed, has that id.
 func (ki *keyIndex) isCollection(handle uint32, id Revision) bool {
-	return ki.collectionArena.Valid(slab.SlotRef(handle)) && ki.collection(handle).flags&collUsed != 0 && ki.collection(handle).id() == id
+	return ki.collectionArena.Valid(slab.SlotRef(handle)) && ki.collection(handle).flags&collUsed != 0 &&
+		ki.collectionID(ki.collection(handle)) == id
 }
 
 // grow needs only the hashes in the slots, since the number of slots always fits in 32 bits.
@@ -116,7 +117,6 @@ type replacedElement struct {
 	replacedLaterInRun   bool     // another element of the run replaces this one
 	wasInSecondaryTree   bool     // before the run, the secondary tree had this element, at secondaryOrderKey
 	secondaryOrderKey    uint64
-	hadDeadline          bool // before the run, this element had a deadline
 }
 
 // accepts reports whether a record belongs to a run.
@@ -134,7 +134,7 @@ func (s *Store) addToRun(p *recordReplayer, r *diskRecord) error {
 		run.collectionHandle = handle
 	}
 	run.ownerKeyCell = p.collections.ownerCells[p.collections.lastSlotIndex]
-	last := k.changeCount
+	last := s.changeCount(k)
 	if n := len(run.changeNumbers); n > 0 {
 		last = run.changeNumbers[n-1]
 	}
@@ -160,63 +160,49 @@ func (ki *keyIndex) replayRun(run *bulkElementInsert) {
 	k := ki.collection(run.collectionHandle)
 	run.replacedElements = slices.Grow(run.replacedElements[:0], n)[:n]
 	clear(run.replacedElements)
+	wasSmall := k.elementTree.HasByScore()
 	ki.elementTrees.PutAll(&k.elementTree, &run.entries, func(i, by int, old *Element) {
 		o := &run.replacedElements[i]
 		if by >= 0 {
 			run.replacedElements[by].replacedLaterInRun, o.replacedIndexPlusOne = true, by+1
 		} else {
 			o.secondaryOrderKey, o.wasInSecondaryTree = k.secondaryMajor(old)
-			o.hadDeadline = old.DeadlineMillis != 0
 		}
 		ki.countColdElement(run.collectionHandle, old, -1)
 		o.rev, o.sizeBytes = Revision{old.RevMain, old.RevSub}, len(old.Name)+old.Len()
 	})
+	change := ki.nextChange(k, Revision{})
 	for i := range n {
 		e, o := run.entries.Entry(i), &run.replacedElements[i]
-		rev := Revision{e.RevMain, e.RevSub}
-		k.changeCount = run.changeNumbers[i]
+		change.rev, change.number = Revision{e.RevMain, e.RevSub}, run.changeNumbers[i]
 		if o.replacedIndexPlusOne > 0 {
 			before := &run.replacedElements[o.replacedIndexPlusOne-1]
 			o.wasInSecondaryTree = before.wasInSecondaryTree
 			o.secondaryOrderKey = before.secondaryOrderKey
-			o.hadDeadline = before.hadDeadline
 		}
-		if !o.rev.IsZero() || rev.Main > ki.compactedRev && !run.noHistory {
-			ki.supersedeElementAt(run.collectionHandle, k, o.rev, o.sizeBytes, rev, false)
-			ki.oldElement(k.newestOldElement).keyCellAtChange = run.ownerKeyCell
+		if !o.rev.IsZero() || e.RevMain > ki.compactedRev && !run.noHistory {
+			ki.supersedeElementAt(run.collectionHandle, k, o.rev, o.sizeBytes, &change, false)
+			ki.oldElement(ki.newestOldElement(k)).keyCellAtChange = run.ownerKeyCell
 		} else {
-			ki.advanceBase(k, rev, false)
+			ki.advanceBase(k, &change, false)
 		}
 		if run.noHistory && o.rev.IsZero() {
-			k.newestOldElement = 0
+			ki.dropHistory(k)
 		}
-		k.modRevMain, k.modRevSub = rev.Main, rev.Sub
-		if !o.replacedLaterInRun {
+		if !o.replacedLaterInRun && !wasSmall {
 			ki.replaySecondary(run, k, e, o)
 		}
 	}
 	ki.elementTrees.PutAll(&k.secondaryTree, &run.secondaryEntries, nil)
+	ki.addScoreTree(k, wasSmall)
 	run.secondaryEntries.Reset()
 	run.entries.Reset()
 	run.changeNumbers = run.changeNumbers[:0]
 }
 
-// advanceBase records that a collection's newest change, at rev, has no old version.
-func (ki *keyIndex) advanceBase(k *collectionHeader, rev Revision, deletes bool) {
-	if row := k.rebase(rev, k.changeCount, deletes); !row.IsZero() {
-		ki.unneededRows = append(ki.unneededRows, row)
-	}
-}
-
 // replaySecondary updates the secondary tree for an element that stays. Insertions are collected in
 // the run.
 func (ki *keyIndex) replaySecondary(run *bulkElementInsert, k *collectionHeader, e *Element, o *replacedElement) {
-	if o.hadDeadline {
-		k.expiringElementCount--
-	}
-	if e.DeadlineMillis != 0 {
-		k.expiringElementCount++
-	}
 	major, stands := k.secondaryMajor(e)
 	if o.wasInSecondaryTree && stands && o.secondaryOrderKey == major {
 		return
@@ -240,7 +226,7 @@ func (ki *keyIndex) leaveCold(handle uint32, e *Element) {
 
 func (ki *keyIndex) replayElement(p *recordReplayer, r *diskRecord, rev Revision) error {
 	handle, k := ki.ensureCollection(&p.collections, r.attr.Type, r.collectionID)
-	if Type(k.keyType) != r.attr.Type || r.changeCount <= k.changeCount {
+	if Type(k.keyType) != r.attr.Type || r.changeCount <= ki.changeCount(k) {
 		return errRecord
 	}
 	e := &r.element
@@ -252,21 +238,19 @@ func (ki *keyIndex) replayElement(p *recordReplayer, r *diskRecord, rev Revision
 		root = &k.secondaryTree
 	}
 	old, had := ki.elementTrees.Find(*root, e.OrderKey, e.Name)
-	deletes := !r.putsElement()
-	k.changeCount = r.changeCount
+	change, deletes := r.change(rev), !r.putsElement()
 	switch {
 	case had:
 		old.Name, old.Value = e.Name, append([]byte(nil), old.Value...)
-		ki.supersedeElement(handle, k, &old, rev, deletes)
+		ki.supersedeElement(handle, k, &old, &change, deletes)
 	case rev.Main > ki.compactedRev:
-		ki.supersedeElement(handle, k, nil, rev, deletes)
+		ki.supersedeElement(handle, k, nil, &change, deletes)
 	default:
-		ki.advanceBase(k, rev, deletes)
+		ki.advanceBase(k, &change, deletes)
 	}
-	if k.newestOldElement != 0 {
-		ki.oldElement(k.newestOldElement).keyCellAtChange = p.collections.ownerCells[p.collections.lastSlotIndex]
+	if newest := ki.newestOldElement(k); newest != 0 {
+		ki.oldElement(newest).keyCellAtChange = p.collections.ownerCells[p.collections.lastSlotIndex]
 	}
-	k.modRevMain, k.modRevSub = rev.Main, rev.Sub
 	switch {
 	case r.isStreamMeta() && !deletes:
 		ki.elementTrees.Put(root, e)
@@ -277,14 +261,8 @@ func (ki *keyIndex) replayElement(p *recordReplayer, r *diskRecord, rev Revision
 		if !p.loadValues {
 			ki.leaveCold(handle, e)
 		}
-		if had {
-			k.countVolatile(&old, e)
-		} else {
-			k.countVolatile(nil, e)
-		}
 		ki.putElement(k, e, &old, had)
 	case had:
-		k.countVolatile(&old, nil)
 		ki.dropElement(k, &old)
 	}
 	return nil

@@ -71,6 +71,15 @@ func (c Collection) Lookup(name []byte) (Element, bool) {
 	return c.Find(c.store.keyHasher.name(name), name)
 }
 
+// NameHash returns the OrderKey of an element of a Hash, Set or ZSet. A small collection does not
+// store it, so the field itself may be 0.
+func (c *Collection) NameHash(e *Element) uint64 {
+	if e.OrderKey != 0 {
+		return e.OrderKey
+	}
+	return c.store.keyHasher.name(e.Name)
+}
+
 // Bytes estimates the memory that the elements take.
 func (c Collection) Bytes() int64 {
 	second := c.secondaryTree()
@@ -97,11 +106,14 @@ func (c Collection) Scan(cursor uint64, count int, fn func(*Element)) (next uint
 	rank, _ := c.Rank(cursor, nil)
 	seen, last := 0, uint64(0)
 	c.Ascend(rank, func(e *Element) bool {
-		if seen >= max(count, 1) && e.OrderKey != last {
-			next = e.OrderKey
-			return false
+		if seen++; seen >= count { // names with the same hash stay together
+			hash := c.NameHash(e)
+			if seen > max(count, 1) && hash != last {
+				next = hash
+				return false
+			}
+			last = hash
 		}
-		seen, last = seen+1, e.OrderKey
 		fn(e)
 		return true
 	})
@@ -139,14 +151,16 @@ func (v View) HistoricalCollection(it Item) (Collection, error) {
 func (tx *Tx) Collection(it Item) Collection { return tx.store.View().Collection(it) }
 
 func (s *Store) open(f *ranked.Forest, k *collectionHeader, root, scores ranked.Root) Collection {
-	c := Collection{ElementTree: ElementTree{forest: f, root: root}, ExpiringCount: int(k.expiringElementCount), ID: k.id(), store: s}
+	c := Collection{ElementTree: ElementTree{forest: f, root: root}, ID: s.collectionID(k), store: s}
 	switch second := (ElementTree{forest: f, root: scores}); {
 	case Type(k.keyType).HasScores():
-		c.ByScore = second
+		if c.ByScore = second; root.HasByScore() {
+			c.ByScore.root = root.ByScore()
+		}
 	case Type(k.keyType).HasMeta():
 		c.StreamMeta = second
 	default:
-		c.ByDeadline = second
+		c.ByDeadline, c.ExpiringCount = second, second.Len()
 	}
 	return c
 }
@@ -159,7 +173,7 @@ func (s *Store) FirstDeadline(ref KeyHandle) int64 {
 		return 0
 	}
 	k := s.collection(c.handle())
-	if k.expiringElementCount == 0 {
+	if expiringCount(s.elementTrees, k) == 0 {
 		return 0
 	}
 	first, _ := s.elementTrees.At(k.secondaryTree, 0)
@@ -173,8 +187,8 @@ func (v View) LastDeadline(it Item) int64 {
 		return 0
 	}
 	k := v.store.collection(it.collectionHandle)
-	n := v.store.elementTrees.Len(k.elementTree)
-	if n == 0 || int(k.expiringElementCount) != n {
+	n := expiringCount(v.store.elementTrees, k)
+	if n == 0 || n != v.store.elementTrees.Len(k.elementTree) {
 		return 0
 	}
 	last, _ := v.store.elementTrees.At(k.secondaryTree, n-1)
@@ -182,7 +196,7 @@ func (v View) LastDeadline(it Item) int64 {
 }
 
 func newPrivateForest() *ranked.Forest {
-	return ranked.New(slab.New(slab.Options{Uses32BitRefs: true, Temporary: true}), slab.New(slab.Options{Temporary: true}))
+	return ranked.New(slab.New(slab.Options{Uses32BitRefs: true, Temporary: true}), slab.New(slab.Options{Temporary: true}), nil)
 }
 
 // readElementRecord reads the record of an element, live or superseded, and reports whether the
@@ -203,23 +217,22 @@ func (s *Store) readElementRecord(key []byte, rev Revision) (e *Element, meta bo
 }
 
 // CollectionID returns the revision that created the collection of an item whose type has elements.
-func (v View) CollectionID(it Item) Revision { return v.store.collection(it.collectionHandle).id() }
+func (v View) CollectionID(it Item) Revision {
+	return v.store.collectionID(v.store.collection(it.collectionHandle))
+}
 
 // changeAt returns the revision and number of the newest change of a collection's elements at or
 // before the end of main. If there was none, it returns the revision that created the collection,
 // and 0.
 func (s *Store) changeAt(k *collectionHeader, main uint64) (rev Revision, seq uint64) {
 	if k.modRevMain <= main {
-		return k.mod(), k.changeCount
+		return k.mod(), s.changeCount(k)
 	}
 	if ref := s.oldElementAt(k, main); ref != 0 {
 		p := s.oldElement(ref)
 		return Revision{p.toRevMain, p.toRevSub}, p.changeNumber
 	}
-	if k.compactedChangeCount > 0 {
-		return k.base(), k.compactedChangeCount
-	}
-	return k.id(), 0
+	return s.base(k)
 }
 
 // ElementsChangedAt reports whether elements of a collection changed at a main revision, which must
@@ -234,7 +247,7 @@ func (v View) ElementsChangedAt(it Item, main uint64) bool {
 // any more, and ChangesBefore returns the number at the compacted revision.
 func (v View) ChangesBefore(it Item, rev Revision) uint64 {
 	s, k := v.store, v.store.collection(it.collectionHandle)
-	if k.id() == rev {
+	if s.collectionID(k) == rev {
 		return 0
 	}
 	if rev.Main <= s.compactedRev {
@@ -244,13 +257,14 @@ func (v View) ChangesBefore(it Item, rev Revision) uint64 {
 	if _, p := s.changesAround(k, rev); p != nil {
 		return p.changeNumber
 	}
-	return k.compactedChangeCount
+	_, n := s.base(k)
+	return n
 }
 
 // oldElementAt returns the newest old version that was superseded at or before the end of main,
 // which must not be below the compacted revision.
 func (s *Store) oldElementAt(k *collectionHeader, main uint64) uint32 {
-	ref := k.newestOldElement
+	ref := s.newestOldElement(k)
 	for ref != 0 {
 		p := s.oldElement(ref)
 		switch {
@@ -259,7 +273,7 @@ func (s *Store) oldElementAt(k *collectionHeader, main uint64) uint32 {
 		case p.skipLink != 0 && p.skipToRevMain > main:
 			ref = p.skipLink
 		default:
-			ref = k.older(p)
+			ref = s.older(k, p)
 		}
 	}
 	return 0

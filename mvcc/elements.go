@@ -55,9 +55,10 @@ func (tx *Tx) PutElement(ref KeyHandle, e Element) (added bool) {
 	e.OrderKey = at.orderKey
 	u := tx.saveElementUndo(handle, k, &e, &at.treePosition.Entry, at.found)
 	tx.recordElement(handle, k, &e, u)
-	k.countVolatile(u.previous(), &e)
+	wasSmall := k.elementTree.HasByScore()
 	s.putSecondary(k, &e, &u.previousElement, u.existedBefore)
 	s.elementTrees.PutAt(&k.elementTree, &at.treePosition, &e)
+	s.addScoreTree(k, wasSmall)
 	tx.addElementChange(ChangeElementPut, ref, c, u)
 	return !u.existedBefore
 }
@@ -69,23 +70,22 @@ func (tx *Tx) recordElement(handle uint32, k *collectionHeader, e *Element, u *e
 		f.record(handle, k, EditPut, u.isStreamMeta, e)
 		return
 	}
-	rev := tx.Revision()
+	change := tx.store.nextChange(k, tx.Revision())
 	u.existsAfter = true
-	k.changeCount++
-	tx.store.supersedeElement(handle, k, u.previous(), rev, false)
-	e.RevMain, e.RevSub = rev.Main, rev.Sub
-	k.modRevMain, k.modRevSub = rev.Main, rev.Sub
-	tx.writeElement(k, e, u.isStreamMeta, rev)
+	tx.store.supersedeElement(handle, k, u.previous(), &change, false)
+	e.RevMain, e.RevSub = change.rev.Main, change.rev.Sub
+	tx.writeElement(&change, e, u.isStreamMeta)
 }
 
 // writeElement adds the row of an element that is put.
-func (tx *Tx) writeElement(k *collectionHeader, e *Element, meta bool, rev Revision) {
+func (tx *Tx) writeElement(change *collectionChange, e *Element, meta bool) {
+	rev := change.rev
 	if size := len(e.Name) + len(e.Value); needsOwnBuffer(tx.rowBuf, size) {
-		tx.addSeparateRow(rev, appendElement(appendRowKey(make([]byte, 0, size+rowSlack), 'r', rev), k, e, meta, rev))
+		tx.addSeparateRow(rev, appendElement(appendRowKey(make([]byte, 0, size+rowSlack), 'r', rev), change, e, meta))
 		return
 	}
 	from := tx.beginRow(rev)
-	tx.rowBuf = appendElement(tx.rowBuf, k, e, meta, rev)
+	tx.rowBuf = appendElement(tx.rowBuf, change, e, meta)
 	tx.addRow(rev, from)
 }
 
@@ -111,17 +111,15 @@ func (tx *Tx) recordElementRemoval(handle uint32, k *collectionHeader, u *elemen
 		f.record(handle, k, EditRemove, u.isStreamMeta, &Element{OrderKey: u.orderKey, Name: u.elementName})
 		return
 	}
-	rev := tx.Revision()
-	k.changeCount++
-	tx.store.supersedeElement(handle, k, &u.previousElement, rev, true)
-	k.modRevMain, k.modRevSub = rev.Main, rev.Sub
-	tx.writeElementRemoval(k, &u.previousElement, u.isStreamMeta, rev)
+	change := tx.store.nextChange(k, tx.Revision())
+	tx.store.supersedeElement(handle, k, &u.previousElement, &change, true)
+	tx.writeElementRemoval(&change, &u.previousElement, u.isStreamMeta)
 }
 
-func (tx *Tx) writeElementRemoval(k *collectionHeader, e *Element, meta bool, rev Revision) {
-	from := tx.beginRow(rev)
-	tx.rowBuf = appendElementRemoval(tx.rowBuf, k, e, meta, rev)
-	tx.addRow(rev, from)
+func (tx *Tx) writeElementRemoval(change *collectionChange, e *Element, meta bool) {
+	from := tx.beginRow(change.rev)
+	tx.rowBuf = appendElementRemoval(tx.rowBuf, change, e, meta)
+	tx.addRow(change.rev, from)
 }
 
 func (tx *Tx) collection(ref KeyHandle) (*keyCell, uint32, *collectionHeader) {
@@ -176,7 +174,7 @@ func (tx *Tx) addElementChange(kind ChangeKind, ref KeyHandle, c *keyCell, u *el
 	n.ElementOrderKey = u.orderKey
 	n.ElementName = u.elementName
 	n.IsStreamMeta = u.isStreamMeta
-	tx.store.oldElement(tx.store.collection(c.handle()).newestOldElement).keyCellAtChange = uint32(ref)
+	tx.store.oldElement(tx.store.newestOldElement(tx.store.collection(c.handle()))).keyCellAtChange = uint32(ref)
 }
 
 // rollBackElement undoes the newest change of an element.
@@ -196,13 +194,10 @@ func (tx *Tx) rollBackElement(u *undoEntry) {
 	now.Name, now.Value = n.elementName, bytes.Clone(now.Value)
 	switch {
 	case n.existsAfter && n.existedBefore:
-		k.countVolatile(&now, &n.previousElement)
 		s.putElement(k, &n.previousElement, &now, true)
 	case n.existsAfter:
-		k.countVolatile(&now, nil)
 		s.dropElement(k, &now)
 	default:
-		k.countVolatile(nil, &n.previousElement)
 		s.putElement(k, &n.previousElement, nil, false)
 	}
 	tx.unrecordElement(k, n)
@@ -219,9 +214,11 @@ func (tx *Tx) unrecordElement(k *collectionHeader, n *elementUndo) {
 // old version of that change.
 func (tx *Tx) unrecordChange(k *collectionHeader, mod Revision) {
 	s := tx.store
-	k.changeCount--
-	k.modRevMain, k.modRevSub = mod.Main, mod.Sub
-	made := s.oldVersions.popBack()
-	k.newestOldElement = s.oldElement(made).olderVersion
+	l := s.collectionLineage(k)
+	s.setNewestChange(k, &collectionChange{rev: mod, collectionID: l.create, number: l.version - 1})
+	made, h := s.oldVersions.popBack(), s.historyOf(k)
+	if h.newestOldElement = s.oldElement(made).olderVersion; h.newestOldElement == 0 {
+		s.dropHistory(k)
+	}
 	s.freeOldVersion(made)
 }

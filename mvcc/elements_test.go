@@ -20,6 +20,9 @@ func (si *sim) elements(c Collection, t Type) []byte {
 	var last Element
 	n := 0
 	c.Ascend(0, func(e *Element) bool {
+		if !t.IsPositional() {
+			e.OrderKey = c.NameHash(e)
+		}
 		if n > 0 && (last.OrderKey > e.OrderKey || last.OrderKey == e.OrderKey && string(last.Name) >= string(e.Name)) {
 			si.t.Fatalf("element %d %q follows %d %q", e.OrderKey, e.Name, last.OrderKey, last.Name)
 		}
@@ -122,6 +125,9 @@ func (si *sim) elementOp(tx *Tx, rnd *rand.Rand, ks KeyspaceID, key string) {
 		}
 	}
 	e := Element{Name: []byte(fmt.Sprint("e", rnd.IntN(9))), Value: simValue(rnd)}
+	if string(e.Name) == "e8" { // a name that ends the small form
+		e.Name = append(e.Name, make([]byte, 200)...)
+	}
 	switch it.Type {
 	case List, Stream:
 		e.OrderKey, e.Name = 1<<63+rnd.Uint64N(12), e.Name[:rnd.IntN(3)]
@@ -220,7 +226,7 @@ func (si *sim) checkOwned() {
 	}
 	for ref := s.collectionArena.Next(0); ref != 0; ref = s.collectionArena.Next(ref) {
 		if k := s.collection(uint32(ref)); k.flags&collUsed != 0 && !owned[uint32(ref)] {
-			si.t.Fatalf("collection %v is nobody's", k.id())
+			si.t.Fatalf("collection %v is nobody's", s.collectionID(k))
 		}
 	}
 }

@@ -79,14 +79,16 @@ func (tx *Tx) Pop(it *Item, last bool) Element {
 // true.
 func (tx *Tx) PopScored(it *Item, last bool) Element {
 	c, k := tx.cellAndCollection(it, ZSet)
-	m, ok := tx.store.elementTrees.End(k.secondaryTree, last)
+	m, ok := tx.store.elementTrees.End(k.byScore(), last)
 	at := tx.seekElement(it.collectionHandle, k, 0, m.Name)
 	if !ok || !at.found {
 		panic(fmt.Sprintf("mvcc: member %q of key %q at %v, which has no such member", m.Name, it.Key, tx.Revision()))
 	}
 	tx.charge(1, len(m.Name))
 	u := tx.removeFound(it.collectionHandle, k, at)
-	tx.store.elementTrees.Pop(&k.secondaryTree, last)
+	if !k.elementTree.HasByScore() {
+		tx.store.elementTrees.Pop(&k.secondaryTree, last)
+	}
 	tx.addElementChange(ChangeElementDelete, it.KeyHandle, c, u)
 	return u.previousElement
 }
@@ -114,7 +116,6 @@ func (tx *Tx) removeFound(handle uint32, k *collectionHeader, at *cachedElementL
 	e := &at.treePosition.Entry
 	u := tx.saveElementUndo(handle, k, &Element{OrderKey: at.orderKey, Name: e.Name}, e, true)
 	tx.recordElementRemoval(handle, k, u)
-	k.countVolatile(&u.previousElement, nil)
 	tx.store.elementTrees.DeleteAt(&k.elementTree, &at.treePosition)
 	return u
 }

@@ -20,7 +20,7 @@ type BulkLoader struct {
 	batch             *Batch
 	nextRev           Revision
 	pendingRecords    *recordBlock     // records for the index
-	currentCollection collectionHeader // the collection being filled; only the fields that its records need
+	lastElementChange collectionChange // of the collection being filled
 	recordBuf         []byte
 
 	fullBlocks, emptyBlocks chan *recordBlock // to and from the goroutine that builds the index; nil if there is none
@@ -159,7 +159,7 @@ func (l *BulkLoader) Put(db uint32, key []byte, a KeyAttrs, value []byte) error 
 // Make makes a key that has elements. They have to be added next.
 func (l *BulkLoader) Make(db uint32, key []byte, a KeyAttrs) error {
 	l.begin()
-	l.currentCollection = collectionHeader{createRevMain: l.nextRev.Main, keyType: uint8(a.Type)}
+	l.lastElementChange = collectionChange{collectionID: Revision{Main: l.nextRev.Main}, keyType: a.Type}
 	l.appendKey(db, key, a, 0)
 	l.recordBuf = appendCollection(l.recordBuf, l.nextRev, l.nextRev)
 	return l.add()
@@ -192,7 +192,8 @@ func (l *BulkLoader) AddStreamMeta(e *Element) error {
 }
 
 func (l *BulkLoader) addElement(e *Element, meta bool) error {
-	l.currentCollection.changeCount++
-	l.recordBuf = appendElement(l.recordBuf[:0], &l.currentCollection, e, meta, l.nextRev)
+	l.lastElementChange.rev = l.nextRev
+	l.lastElementChange.number++
+	l.recordBuf = appendElement(l.recordBuf[:0], &l.lastElementChange, e, meta)
 	return l.add()
 }

@@ -194,7 +194,7 @@ func (s *Store) elementEvent(key []byte, rev Revision) (ElementEvent, bool) {
 // the newest one before rev. Each is nil if there is none. rev must be above the compacted
 // revision.
 func (s *Store) changesAround(k *collectionHeader, rev Revision) (later, before *oldElementVersion) {
-	for ref := k.newestOldElement; ref != 0; {
+	for ref := s.newestOldElement(k); ref != 0; {
 		p := s.oldElement(ref)
 		if p.to().Compare(rev) < 0 {
 			return later, p
@@ -202,7 +202,7 @@ func (s *Store) changesAround(k *collectionHeader, rev Revision) (later, before 
 		if later = p; p.skipLink != 0 && p.skipToRevMain >= rev.Main && s.oldVersion(p.skipLink).to().Compare(rev) >= 0 {
 			ref = p.skipLink
 		} else {
-			ref = k.older(p)
+			ref = s.older(k, p)
 		}
 	}
 	return later, nil

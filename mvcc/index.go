@@ -92,8 +92,9 @@ type oldKeyspaceBinding struct {
 const firstFlushSpace = 1 << 31
 
 func newIndex(seed uint64, o *Options) *keyIndex {
+	hasher := newHasher(seed)
 	return &keyIndex{
-		indexMemory: newHeap(o), keyHasher: newHasher(seed),
+		indexMemory: newHeap(o, hasher), keyHasher: hasher,
 		keyspacesByID: map[KeyspaceID]*keyspaceIndex{}, bindingsByDB: map[uint32][]keyspaceBinding{},
 		btreeFreeList: btree.NewFreeListG[uint32](btree.DefaultFreeListSize),
 	}

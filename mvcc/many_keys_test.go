@@ -75,6 +75,11 @@ func checkLiveSizes(t *testing.T, s *Store) {
 		t.Fatalf("the tables have %d entries that are not stale, for %d keys", entries, s.KeyCount())
 	}
 	wide := slices.DeleteFunc(allCells(s), func(ref uint32) bool { return s.cell(ref).flags&cellWideLineage == 0 })
+	for ref := s.collectionArena.Next(0); ref != 0; ref = s.collectionArena.Next(ref) {
+		if s.collection(uint32(ref)).flags&collWideLineage != 0 {
+			wide = append(wide, uint32(ref))
+		}
+	}
 	if slots := s.lineageArena.Stats().UsedSlots; slots != int64(len(wide)) {
 		t.Fatalf("%d wide lineages have %d slots", len(wide), slots)
 	}

@@ -268,7 +268,8 @@ func (si *sim) checkRows() {
 				s.elementTrees.Ascend(k.secondaryTree, 0, func(e *Element) bool { row('r', Revision{e.RevMain, e.RevSub}); return true })
 			}
 			if k.flags&collBaseIsDeletion != 0 {
-				row('r', k.base())
+				base, _ := s.base(k)
+				row('r', base)
 			}
 		}
 	}

@@ -139,7 +139,7 @@ func (s *Store) queueTrimmed(k *collectionHeader) {
 	if k.flags&collTrimmed == 0 {
 		return
 	}
-	ref := k.newestOldElement
+	ref := s.newestOldElement(k)
 	for n := 0; ref != 0 && n < oldVersionsScanned; n++ {
 		p := s.oldElement(ref)
 		if p.toRevMain <= s.compactedRev {
@@ -148,7 +148,7 @@ func (s *Store) queueTrimmed(k *collectionHeader) {
 		if p.flags&oldIsTrim != 0 {
 			s.offloadCursor.pendingCollections = append(s.offloadCursor.pendingCollections, s.oldTrim(ref).removedCollHandle)
 		}
-		ref = k.older(p)
+		ref = s.older(k, p)
 	}
 }
 

@@ -105,7 +105,7 @@ func (v View) needsLargeRebuild(it Item) bool {
 		return false
 	}
 	_, seq := v.store.changeAt(k, v.mainRev)
-	return k.flags&collTrimmed != 0 || v.store.elementTrees.Len(k.elementTree)+int(k.changeCount-seq) >= largeRebuildMin
+	return k.flags&collTrimmed != 0 || v.store.elementTrees.Len(k.elementTree)+int(v.store.changeCount(k)-seq) >= largeRebuildMin
 }
 
 // ReadLockPause releases the caller's read lock until resume is called. Pauses may nest, and then
@@ -228,11 +228,10 @@ func (s *Store) rebuildCollection(it Item, main uint64, pause ReadLockPause) (Co
 		live = ElementTree{s.elementTrees, s.elementTrees.Clone(k.elementTree), &collectionPin{pauseReadLock: pause}}
 		defer s.releaseTrees(live.root)
 	}
-	r.result = *k
-	r.result.elementTree = ranked.Make(layout(it.Type))
-	r.result.secondaryTree = ranked.Make(secondaryLayout(it.Type))
-	r.result.expiringElementCount = 0
-	newestOld := k.newestOldElement
+	r.result = collectionHeader{
+		keyType: k.keyType, elementTree: ranked.Make(layout(it.Type)), secondaryTree: ranked.Make(secondaryLayout(it.Type)),
+	}
+	id, newestOld := s.collectionID(k), s.newestOldElement(k)
 	var meta ElementTree
 	if it.Type.HasMeta() {
 		meta = ElementTree{forest: s.elementTrees, root: k.secondaryTree}
@@ -243,6 +242,9 @@ func (s *Store) rebuildCollection(it Item, main uint64, pause ReadLockPause) (Co
 	}
 	live.Ascend(0, func(e *Element) bool {
 		if e.RevMain <= main {
+			if e.OrderKey == 0 && !it.Type.IsPositional() { // see Collection.NameHash
+				e.OrderKey = s.keyHasher.name(e.Name)
+			}
 			r.put(e, false)
 		}
 		return !r.tooLarge()
@@ -261,7 +263,9 @@ func (s *Store) rebuildCollection(it Item, main uint64, pause ReadLockPause) (Co
 	if err := r.addOldVersions(newestOld); err != nil {
 		return Collection{}, err
 	}
-	return s.open(r.index.elementTrees, &r.result, r.result.elementTree, r.result.secondaryTree), nil
+	c := s.open(r.index.elementTrees, &r.result, r.result.elementTree, r.result.secondaryTree)
+	c.ID = id
+	return c, nil
 }
 
 // collectionRebuild is a historical collection under construction.
@@ -279,7 +283,6 @@ func (r *collectionRebuild) put(e *Element, meta bool) {
 		r.index.elementTrees.Put(&r.result.secondaryTree, e)
 		return
 	}
-	r.result.countVolatile(nil, e)
 	r.index.putElement(&r.result, e, nil, false)
 }
 
@@ -318,7 +321,7 @@ func (r *collectionRebuild) addOldVersions(ref uint32) error {
 				return ErrCompacted
 			}
 		}
-		ref = s.collection(p.ownerKeyCell).older(p) // after the pause: p is above the view and stays, but older versions may be freed
+		ref = s.older(s.collection(p.ownerKeyCell), p) // after the pause: p is above the view and stays, but older versions may be freed
 	}
 	return nil
 }

@@ -73,9 +73,15 @@ func (v View) PrefetchWrites(p *Prefetcher, ks KeyspaceID, keys [][]byte) {
 			p.oldVersions[i] = v.store.oldVersion(c.newestOldVersion)
 		}
 	}
+	var newest [PrefetchMax]uint32 // read in a loop of their own, so that their cache misses overlap
 	for i, k := range p.colls {
-		if k != nil && k.newestOldElement != 0 {
-			p.oldVersions[PrefetchMax+i] = v.store.oldVersion(k.newestOldElement)
+		if k != nil {
+			newest[i] = v.store.newestOldElement(k)
+		}
+	}
+	for i, ref := range &newest {
+		if ref != 0 {
+			p.oldVersions[PrefetchMax+i] = v.store.oldVersion(ref)
 		}
 	}
 	p.readOldVersions() // separately from the next loop, whose branches would serialize the reads
@@ -118,7 +124,7 @@ func (p *Prefetcher) collections(s *Store, n int) {
 	}
 	for _, k := range p.colls[:n] {
 		if k != nil {
-			p.antiOptimizeSum += k.changeCount
+			p.antiOptimizeSum += k.modRevMain + uint64(k.flags)
 		}
 	}
 	for _, k := range p.colls[:n] {

@@ -132,7 +132,7 @@ func (m *indexMemory) appendPut(dst []byte, c *keyCell) []byte {
 		dst = binary.AppendVarint(dst, int64(c.deadlineOrLeaseID))
 	}
 	if c.collection() {
-		return appendCollection(dst, m.collection(c.handle()).id(), mod)
+		return appendCollection(dst, m.collectionID(m.collection(c.handle())), mod)
 	}
 	dst = binary.AppendUvarint(dst, uint64(c.valueLen))
 	switch {

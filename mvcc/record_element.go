@@ -33,8 +33,8 @@ func (r *diskRecord) decodeCollection(rev Revision) {
 	r.valueLen, r.inlineValue = 0, nil
 }
 
-// appendElement appends the record of an element that is put at rev.
-func appendElement(dst []byte, k *collectionHeader, e *Element, meta bool, rev Revision) []byte {
+// appendElement appends the record of an element that is put.
+func appendElement(dst []byte, change *collectionChange, e *Element, meta bool) []byte {
 	kind, flags := byte(kindElement), byte(0)
 	if meta {
 		kind = kindStreamMeta
@@ -42,25 +42,30 @@ func appendElement(dst []byte, k *collectionHeader, e *Element, meta bool, rev R
 	if e.DeadlineMillis != 0 {
 		flags = flagDeadline
 	}
-	dst = appendElementHead(append(dst, recordFormat, kind, flags), k, rev)
+	dst = appendElementHead(append(dst, recordFormat, kind, flags), change)
 	if flags != 0 {
 		dst = binary.AppendVarint(dst, e.DeadlineMillis)
 	}
-	return append(appendElementPosition(dst, k, e), e.Value...)
+	return append(appendElementPosition(dst, change.keyType, e), e.Value...)
 }
 
-// appendElementRemoval appends the record of an element that is removed at rev.
-func appendElementRemoval(dst []byte, k *collectionHeader, e *Element, meta bool, rev Revision) []byte {
+// appendElementRemoval appends the record of an element that is removed.
+func appendElementRemoval(dst []byte, change *collectionChange, e *Element, meta bool) []byte {
 	kind := byte(kindElementRemoved)
 	if meta {
 		kind = kindStreamMetaRemoved
 	}
-	return appendElementPosition(appendElementHead(append(dst, recordFormat, kind, 0), k, rev), k, e)
+	return appendElementPosition(appendElementHead(append(dst, recordFormat, kind, 0), change), change.keyType, e)
 }
 
 // isElementChange reports whether the record puts or removes an element, or is a trim.
 func (r *diskRecord) isElementChange() bool {
 	return r.putsElement() || r.kind == kindElementRemoved || r.kind == kindStreamMetaRemoved || r.kind == kindTrim
+}
+
+// change returns the change of an element, or the trim, that the record at rev describes.
+func (r *diskRecord) change(rev Revision) collectionChange {
+	return collectionChange{rev: rev, collectionID: r.collectionID, number: r.changeCount, keyType: r.attr.Type}
 }
 
 // putsElement reports whether the record has an element's value.
@@ -71,13 +76,13 @@ func (r *diskRecord) isStreamMeta() bool {
 	return r.kind == kindStreamMeta || r.kind == kindStreamMetaRemoved
 }
 
-func appendElementHead(dst []byte, k *collectionHeader, rev Revision) []byte {
-	dst = appendBefore(append(dst, k.keyType), rev, k.id())
-	return binary.AppendUvarint(dst, k.changeCount)
+func appendElementHead(dst []byte, change *collectionChange) []byte {
+	dst = appendBefore(append(dst, byte(change.keyType)), change.rev, change.collectionID)
+	return binary.AppendUvarint(dst, change.number)
 }
 
-func appendElementPosition(dst []byte, k *collectionHeader, e *Element) []byte {
-	if layout(Type(k.keyType)) == ranked.Positional {
+func appendElementPosition(dst []byte, t Type, e *Element) []byte {
+	if layout(t) == ranked.Positional {
 		dst = binary.BigEndian.AppendUint64(dst, e.OrderKey)
 	}
 	return appendBytes(dst, e.Name)

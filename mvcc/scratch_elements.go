@@ -64,12 +64,9 @@ func (ss *ScratchStore) dropCollection(handle uint32) {
 
 // record is recordElement and recordElementRemoval for a scratch store.
 func (ss *ScratchStore) record(handle uint32, k *collectionHeader, kind ElementEditKind, meta bool, e *Element) {
-	rev := ss.Batch.tx.Revision()
-	k.changeCount++
-	k.modRevMain = rev.Main
-	k.modRevSub = rev.Sub
-	e.RevMain = rev.Main
-	e.RevSub = rev.Sub
+	change := ss.Store.nextChange(k, ss.Batch.tx.Revision())
+	ss.Store.setNewestChange(k, &change)
+	e.RevMain, e.RevSub = change.rev.Main, change.rev.Sub
 	c := ss.importedCollections[handle]
 	if c == nil || c.needsFullRewrite {
 		return
@@ -178,7 +175,7 @@ func (ss *ScratchStore) checkCopySize(elements int, size int64) {
 // copyTrees gives a collection the elements of another, with all values in memory.
 func (ss *ScratchStore) copyTrees(k *collectionHeader, from *Collection, hasSecond bool) {
 	forest := ss.Store.elementTrees
-	k.elementTree, k.expiringElementCount = forest.CopyFrom(from.forest, from.root), uint32(from.ExpiringCount)
+	k.elementTree = forest.CopyFrom(from.forest, from.root)
 	if second := from.secondaryTree(); !hasSecond {
 		k.secondaryTree = forest.CopyFrom(second.forest, second.root)
 	}
@@ -227,7 +224,7 @@ func (ss *ScratchStore) addNames(k *collectionHeader) {
 		ss.Batch.tx.allowance.NoteAllocation(changeCost)
 		binary.BigEndian.PutUint64(score[:], e.OrderKey)
 		s.elementTrees.Put(&k.elementTree, &Element{
-			OrderKey: s.keyHasher.name(e.Name), Name: e.Name, Value: score[:], RevMain: k.modRevMain, RevSub: k.modRevSub,
+			OrderKey: s.keyHasher.name(e.Name), Name: e.Name, Value: score[:], RevMain: k.modRevMain, RevSub: k.mod().Sub,
 		})
 		return true
 	})
@@ -265,7 +262,7 @@ func (tx *Tx) FillScores(it *Item, members iter.Seq[*Element]) {
 		tx.charge(1, len(e.Name)+len(ScoreBytes(0)))
 		s.elementTrees.Push(&k.secondaryTree, true, e)
 	}
-	k.flags |= collScoresOnly
+	k.elementTree, k.flags = ranked.Make(ranked.Hashed), k.flags|collScoresOnly
 	s.scratch.changedMany(it.collectionHandle, k, s.elementTrees.Len(k.secondaryTree))
 }
 
@@ -276,7 +273,7 @@ func (tx *Tx) RemoveRanks(it *Item, from, to int) bool {
 	if n := to - from; tx.Count(it)-n > n*rewriteRatio {
 		return false
 	}
-	scores := ElementTree{forest: s.elementTrees, root: k.secondaryTree}
+	scores := ElementTree{forest: s.elementTrees, root: k.byScore()}
 	if k.flags&collBorrowed != 0 {
 		scores = s.scratch.importedCollections[it.collectionHandle].borrowed.ByScore
 	}
@@ -303,9 +300,8 @@ func (ss *ScratchStore) changedMany(handle uint32, k *collectionHeader, n int) {
 	if c := ss.importedCollections[handle]; c != nil {
 		c.needsFullRewrite, c.edits = true, nil
 	}
-	rev := ss.Batch.tx.Revision()
-	k.changeCount += uint64(n)
-	k.modRevMain = rev.Main
-	k.modRevSub = rev.Sub
+	change := ss.Store.nextChange(k, ss.Batch.tx.Revision())
+	change.number += uint64(n - 1)
+	ss.Store.setNewestChange(k, &change)
 	ss.Store.currentRev += uint64(n)
 }

@@ -145,7 +145,7 @@ func (tx *Tx) HasStaged(key []byte, t Type, n int) bool {
 func (tx *Tx) setVersion(c *keyCell) {
 	version := tx.nextPutVersion
 	if c.collection() {
-		version -= tx.store.collection(c.handle()).changeCount
+		version -= tx.store.changeCount(tx.store.collection(c.handle()))
 	}
 	tx.store.setVersion(c, version)
 }

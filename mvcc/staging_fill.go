@@ -28,29 +28,28 @@ func (tx *Tx) FillStaged(it *Item, edits []ElementEdit) (rest []ElementEdit) {
 	return edits[n-1:]
 }
 
-// unlistedElement writes the record of an edit, which is the next change of k, and returns its
-// element.
-func (tx *Tx) unlistedElement(k *collectionHeader, edit *ElementEdit) Element {
-	rev := tx.Revision()
+// unlistedElement writes the record of an edit, and returns its element.
+func (tx *Tx) unlistedElement(change *collectionChange, edit *ElementEdit) Element {
+	rev := change.rev
 	e := Element{OrderKey: edit.OrderKey, Name: edit.Name, Value: edit.Value, DeadlineMillis: edit.DeadlineMillis, RevMain: rev.Main,
 		RevSub: rev.Sub}
-	k.changeCount++
-	tx.writeElement(k, &e, false, rev)
+	tx.writeElement(change, &e, false)
 	tx.unlistedChangeCount++
 	return e
 }
 
 // putRun puts named elements all at once, as startup does.
 func (tx *Tx) putRun(it *Item, edits []ElementEdit) {
-	run, counted := &tx.bulkInsert, *tx.store.collection(it.collectionHandle)
+	run, change := &tx.bulkInsert, tx.store.nextChange(tx.store.collection(it.collectionHandle), tx.Revision())
 	run.collectionHandle = it.collectionHandle
 	run.ownerKeyCell = uint32(it.KeyHandle)
 	run.noHistory = true
 	for i := range edits {
-		e := tx.unlistedElement(&counted, &edits[i])
+		e := tx.unlistedElement(&change, &edits[i])
 		e.OrderKey = tx.store.keyHasher.name(e.Name)
 		run.entries.Add(&e)
-		run.changeNumbers = append(run.changeNumbers, counted.changeCount)
+		run.changeNumbers = append(run.changeNumbers, change.number)
+		change.rev, change.number = tx.Revision(), change.number+1
 	}
 	tx.store.replayRun(run)
 }
@@ -65,12 +64,11 @@ func (tx *Tx) pushRun(it *Item, edits []ElementEdit) (n int) {
 			bytes.Compare(edit.Name, last.Name) <= 0) {
 			break
 		}
-		last, some = tx.unlistedElement(k, &edits[n]), true
+		change := s.nextChange(k, tx.Revision())
+		last, some = tx.unlistedElement(&change, &edits[n]), true
 		s.elementTrees.Push(&k.elementTree, true, &last)
-		k.modRevMain = last.RevMain
-		k.modRevSub = last.RevSub
-		k.newestOldElement = 0
-		s.advanceBase(k, k.mod(), false)
+		s.advanceBase(k, &change, false)
+		s.dropHistory(k)
 	}
 	return n
 }

@@ -375,10 +375,10 @@ func elementRecords(x *keyIndex) (all [][]byte) {
 		{Hash, Element{Name: []byte("field"), DeadlineMillis: 1234567}},
 		{Stream, Element{OrderKey: 5, Name: []byte("\x01"), Value: []byte("entry")}},
 	} {
-		k := &collectionHeader{createRevMain: 7, createRevSub: 1, keyType: uint8(e.t), changeCount: 300}
-		all = append(all, appendElement(nil, k, &e.e, false, Revision{9, 3}), appendElementRemoval(nil, k, &e.e, false, Revision{9, 3}))
+		k := &collectionChange{rev: Revision{9, 3}, collectionID: Revision{7, 1}, keyType: e.t, number: 300}
+		all = append(all, appendElement(nil, k, &e.e, false), appendElementRemoval(nil, k, &e.e, false))
 		if e.t == Stream {
-			all = append(all, appendElement(nil, k, &e.e, true, Revision{9, 3}), appendElementRemoval(nil, k, &e.e, true, Revision{9, 3}))
+			all = append(all, appendElement(nil, k, &e.e, true), appendElementRemoval(nil, k, &e.e, true))
 		}
 	}
 	for _, rev := range []Revision{{9, 3}, {7, 1}} { // made here, and made earlier
@@ -416,12 +416,11 @@ func FuzzRecord(f *testing.F) {
 		var out []byte
 		switch r.kind {
 		case kindElement, kindElementRemoved, kindStreamMeta, kindStreamMetaRemoved:
-			k := &collectionHeader{createRevMain: r.collectionID.Main, createRevSub: r.collectionID.Sub, keyType: uint8(r.attr.Type),
-				changeCount: r.changeCount}
+			change := r.change(rev)
 			if r.putsElement() {
-				out = appendElement(nil, k, &r.element, r.isStreamMeta(), rev)
+				out = appendElement(nil, &change, &r.element, r.isStreamMeta())
 			} else {
-				out = appendElementRemoval(nil, k, &r.element, r.isStreamMeta(), rev)
+				out = appendElementRemoval(nil, &change, &r.element, r.isStreamMeta())
 			}
 		case kindPut:
 			x := newIndex(1, &Options{UseGoHeap: true})

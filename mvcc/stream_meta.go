@@ -22,6 +22,7 @@ func (tx *Tx) PutStreamMeta(it *Item, e Element) {
 	u := tx.saveElementUndo(it.collectionHandle, k, &e, &at.Entry, had)
 	u.isStreamMeta = true
 	tx.recordElement(it.collectionHandle, k, &e, u)
+	tx.store.countMetaChange(k, &e, &at.Entry, had)
 	tx.store.elementTrees.PutAt(&k.secondaryTree, &at, &e)
 	tx.addElementChange(ChangeElementPut, it.KeyHandle, c, u)
 }
@@ -38,6 +39,7 @@ func (tx *Tx) DeleteStreamMeta(it *Item, e Element) bool {
 	u := tx.saveElementUndo(it.collectionHandle, k, &Element{OrderKey: e.OrderKey, Name: e.Name}, &at.Entry, true)
 	u.isStreamMeta = true
 	tx.recordElementRemoval(it.collectionHandle, k, u)
+	tx.store.countMetaChange(k, nil, &at.Entry, true)
 	tx.store.elementTrees.DeleteAt(&k.secondaryTree, &at)
 	tx.addElementChange(ChangeElementDelete, it.KeyHandle, c, u)
 	return true
@@ -45,10 +47,13 @@ func (tx *Tx) DeleteStreamMeta(it *Item, e Element) bool {
 
 // rollBackStreamMeta undoes the newest change of a stream's metadata.
 func (tx *Tx) rollBackStreamMeta(k *collectionHeader, n *elementUndo) {
+	current, exists := tx.store.elementTrees.Find(k.secondaryTree, n.orderKey, n.elementName)
 	if !n.existedBefore {
+		tx.store.countMetaChange(k, nil, &current, exists)
 		tx.store.elementTrees.Delete(&k.secondaryTree, n.orderKey, n.elementName)
 		return
 	}
+	tx.store.countMetaChange(k, &n.previousElement, &current, exists)
 	tx.store.elementTrees.Put(&k.secondaryTree, &n.previousElement)
 }
 
@@ -101,16 +106,17 @@ func (tx *Tx) EditStreamMetaNoUndo(it *Item, edit *ElementEdit) {
 	} else if removes {
 		return
 	}
-	k.changeCount++
-	s.supersedeElement(it.collectionHandle, k, old, rev, removes)
-	s.oldElement(k.newestOldElement).keyCellAtChange = uint32(it.KeyHandle)
-	k.modRevMain, k.modRevSub = rev.Main, rev.Sub
+	change := s.nextChange(k, rev)
+	s.supersedeElement(it.collectionHandle, k, old, &change, removes)
+	s.oldElement(s.newestOldElement(k)).keyCellAtChange = uint32(it.KeyHandle)
 	tx.unlistedChangeCount++
 	if removes {
-		tx.writeElementRemoval(k, &e, true, rev)
+		tx.writeElementRemoval(&change, &e, true)
+		s.countMetaChange(k, nil, old, true)
 		s.elementTrees.DeleteAt(&k.secondaryTree, &at)
 	} else {
-		tx.writeElement(k, &e, true, rev)
+		tx.writeElement(&change, &e, true)
+		s.countMetaChange(k, &e, old, old != nil)
 		s.elementTrees.PutAt(&k.secondaryTree, &at, &e)
 	}
 }

@@ -20,8 +20,11 @@ func (s *Store) EachExpiring(fn func(ks KeyspaceID, ref KeyHandle, a KeyAttrs)) 
 	words := scratchWords(scratch, s.KeyCount())
 	for ref := s.cellArena.Next(0); ref != 0; ref = s.cellArena.Next(ref) {
 		c := s.cell(uint32(ref))
-		if c.flags&cellUsed != 0 && (c.deadlineOrLeaseID != 0 || c.collection() && s.collection(c.handle()).expiringElementCount > 0) &&
-			bound[c.keyspaceID] {
+		if c.flags&cellUsed == 0 {
+			continue
+		}
+		timed := c.deadlineOrLeaseID != 0 || c.collection() && expiringCount(s.elementTrees, s.collection(c.handle())) > 0
+		if timed && bound[c.keyspaceID] {
 			words = append(words, entry(uint32(c.deadlineOrLeaseID&math.MaxUint32), uint32(ref)))
 		}
 	}

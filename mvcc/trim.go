@@ -54,13 +54,11 @@ func (tx *Tx) Trim(it *Item, last bool, n int) {
 	tx.addUndo(undoTrim, it.collectionHandle).detailIndex = len(tx.trimUndos)
 	tx.trimUndos = append(tx.trimUndos, trimUndo{tx.store.elementTrees.Clone(k.elementTree), k.mod()})
 
-	rev := tx.Revision()
-	k.changeCount++
-	tx.store.recordTrim(it.collectionHandle, k, tx.store.splitOff(k, last, n), rev)
-	k.modRevMain, k.modRevSub = rev.Main, rev.Sub
-	from := tx.beginRow(rev)
-	tx.rowBuf = appendTrim(tx.rowBuf, k, &e, last, n, rev)
-	tx.addRow(rev, from)
+	change := tx.store.nextChange(k, tx.Revision())
+	tx.store.recordTrim(it.collectionHandle, k, tx.store.splitOff(k, last, n), &change)
+	from := tx.beginRow(change.rev)
+	tx.rowBuf = appendTrim(tx.rowBuf, &change, &e, last, n)
+	tx.addRow(change.rev, from)
 	tx.addElementChange(ChangeElementDelete, it.KeyHandle, c, &elementUndo{orderKey: e.OrderKey, elementName: e.Name})
 }
 
@@ -75,9 +73,9 @@ func (ki *keyIndex) splitOff(k *collectionHeader, last bool, n int) ranked.Root 
 	return off
 }
 
-// recordTrim records that the change at to trimmed elements from a collection.
-func (ki *keyIndex) recordTrim(handle uint32, k *collectionHeader, off ranked.Root, to Revision) {
-	removed := ki.newCollection(Type(k.keyType), to)
+// recordTrim records that a change trimmed elements from a collection.
+func (ki *keyIndex) recordTrim(handle uint32, k *collectionHeader, off ranked.Root, change *collectionChange) {
+	removed := ki.newCollection(Type(k.keyType), change.rev)
 	h := ki.collection(removed)
 	h.elementTree = off
 	h.flags |= collBound
@@ -86,10 +84,10 @@ func (ki *keyIndex) recordTrim(handle uint32, k *collectionHeader, off ranked.Ro
 		share := float64(n) / float64(n+ki.elementTrees.Len(k.elementTree))
 		ki.moveColdBytes(handle, removed, int64(share*float64(ki.coldBytes.bytesByCollection[handle])))
 	}
-	ki.noteCollectionDeleted(removed, to)
+	ki.noteCollectionDeleted(removed, change.rev)
 	made := uint32(ki.oldVersionArena.Alloc(int(unsafe.Sizeof(trimHistoryEntry{}))))
 	ki.oldTrim(made).removedCollHandle = removed
-	ki.addOldElement(made, handle, k, oldIsElement|oldRemoved|oldAbsent|oldIsTrim, Revision{}, recordOverhead, to)
+	ki.addOldElement(made, handle, k, oldIsElement|oldRemoved|oldAbsent|oldIsTrim, Revision{}, recordOverhead, change)
 }
 
 // rollBackTrim undoes a trim, which is the collection's newest change.
@@ -98,7 +96,7 @@ func (tx *Tx) rollBackTrim(u *undoEntry) {
 	k, n := s.collection(u.keyHandle), &tx.trimUndos[u.detailIndex]
 	s.elementTrees.Release(&k.elementTree)
 	k.elementTree = n.treeBeforeTrim
-	off := s.oldTrim(k.newestOldElement).removedCollHandle
+	off := s.oldTrim(s.newestOldElement(k)).removedCollHandle
 	s.undoCollectionDeleted()
 	s.moveColdBytes(off, u.keyHandle, s.coldBytes.bytesByCollection[off])
 	s.elementTrees.Release(&s.collection(off).elementTree)
@@ -142,10 +140,10 @@ func (b *Batch) freeTrimmed(ref uint32) {
 // replayTrim repeats a trim on the elements that startup has found so far.
 func (ki *keyIndex) replayTrim(p *recordReplayer, r *diskRecord, rev Revision) error {
 	handle, k := ki.ensureCollection(&p.collections, r.attr.Type, r.collectionID)
-	if Type(k.keyType) != r.attr.Type || r.changeCount <= k.changeCount {
+	if Type(k.keyType) != r.attr.Type || r.changeCount <= ki.changeCount(k) {
 		return errRecord
 	}
-	k.changeCount = r.changeCount
+	change := r.change(rev)
 	n, found := ki.elementTrees.Rank(k.elementTree, r.element.OrderKey, r.element.Name)
 	last := r.flags&flagLast != 0
 	switch {
@@ -155,12 +153,11 @@ func (ki *keyIndex) replayTrim(p *recordReplayer, r *diskRecord, rev Revision) e
 		n++
 	}
 	if n > 0 || rev.Main > ki.compactedRev {
-		ki.recordTrim(handle, k, ki.splitOff(k, last, n), rev)
-		ki.oldElement(k.newestOldElement).keyCellAtChange = p.collections.ownerCells[p.collections.lastSlotIndex]
+		ki.recordTrim(handle, k, ki.splitOff(k, last, n), &change)
+		ki.oldElement(ki.newestOldElement(k)).keyCellAtChange = p.collections.ownerCells[p.collections.lastSlotIndex]
 	} else {
-		ki.advanceBase(k, rev, true)
+		ki.advanceBase(k, &change, true)
 	}
-	k.modRevMain, k.modRevSub = rev.Main, rev.Sub
 	return nil
 }
 
@@ -187,13 +184,13 @@ func (r *collectionRebuild) addTrimmed(ref uint32) error {
 	return nil
 }
 
-// appendTrim appends the record of a trim at rev that removed n elements. e is the removed element
-// next to the remaining ones.
-func appendTrim(dst []byte, k *collectionHeader, e *Element, last bool, n int, rev Revision) []byte {
+// appendTrim appends the record of a trim that removed n elements. e is the removed element next
+// to the remaining ones.
+func appendTrim(dst []byte, change *collectionChange, e *Element, last bool, n int) []byte {
 	flags := byte(0)
 	if last {
 		flags = flagLast
 	}
-	dst = appendElementPosition(appendElementHead(append(dst, recordFormat, kindTrim, flags), k, rev), k, e)
+	dst = appendElementPosition(appendElementHead(append(dst, recordFormat, kindTrim, flags), change), change.keyType, e)
 	return binary.AppendUvarint(dst, uint64(n))
 }

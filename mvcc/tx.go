@@ -130,7 +130,7 @@ func (tx *Tx) newVersion(ks KeyspaceID, key []byte, a KeyAttrs) (ref uint32, c *
 		}
 		s.retireVersion(ref, c, rev, true)
 		if c.collection() {
-			s.setVersion(c, s.lineage(c).version+s.collection(c.handle()).changeCount) // the generation continues
+			s.setVersion(c, s.lineage(c).version+s.changeCount(s.collection(c.handle()))) // the generation continues
 		}
 		if n.OldAttrs.Type != a.Type && s.typeChangeRecreates {
 			s.setRevisions(c, rev, lineage{create: rev})
@@ -233,7 +233,7 @@ func (tx *Tx) Move(from KeyspaceID, key []byte, to KeyspaceID, dest []byte, a Ke
 	tx.charge(1, len(dest))
 	changes := uint64(0)
 	if c.collection() {
-		changes = s.collection(c.handle()).changeCount
+		changes = s.changeCount(s.collection(c.handle()))
 	}
 	tx.makeTombstone(tx.space(from), ref, c, true)
 	_, c, _ = tx.newVersion(to, dest, a)

@@ -165,7 +165,7 @@ func (tx *Tx) Rollback(m Savepoint) {
 	if m.undoCount > len(tx.undoLog) || m.changeCount > len(tx.changes) {
 		panic(fmt.Sprintf("mvcc: rollback to change %d of %d", m.changeCount, len(tx.changes)))
 	}
-	tx.lastElementLookup.collectionHandle = 0 // the number of changes goes back, and may reach the same value again by other changes
+	tx.lastElementLookup.collectionHandle = 0 // the mod revision goes back, and may reach the same value again by other changes
 	for i := len(tx.undoLog) - 1; i >= m.undoCount; i-- {
 		tx.applyUndo(&tx.undoLog[i])
 	}

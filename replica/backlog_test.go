@@ -12,52 +12,38 @@ import (
 	"github.com/redoubt-db/redoubt/test/process"
 )
 
-// trio is three voters. The first one leads.
-type trio struct {
-	replicas []*Replica
-	options  []Options
-	sent     atomic.Int64 // bytes sent by the leader
-}
-
-func newTrio(t *testing.T, machines ...Machine) *trio {
-	t.Helper()
-	g := &trio{}
-	for i, m := range machines {
-		o := testOptions(t, m)
-		o.TickInterval, o.UnappliedBytesMax = 10*time.Millisecond, 2<<20
-		g.options = append(g.options, o)
-		if i == 0 {
-			o.filterMessages = g.count
-			g.replicas = append(g.replicas, mustOpen(t, o))
-			continue
+// votersWithThird is openVoters with a given machine for the third. It also returns the count of
+// the bytes that the leader sends.
+func votersWithThird(t *testing.T, third Machine) (*group, *atomic.Int64) {
+	sent, opened := new(atomic.Int64), 0
+	return openVoters(t, func(o *Options) {
+		o.TickInterval, o.HeartbeatTicks, o.ElectionTicks, o.UnappliedBytesMax = 10*time.Millisecond, 5, 50, 2<<20
+		switch opened++; opened {
+		case 1:
+			o.filterMessages = func(messages []raftmsg.Message) []raftmsg.Message {
+				for i := range messages {
+					sent.Add(int64(messages[i].SizeMax()))
+				}
+				return messages
+			}
+		case 3:
+			o.Machine = third
 		}
-		r := openJoiner(t, g.replicas[0], o)
-		introduce(g.replicas[i-1], r)
-		g.replicas = append(g.replicas, r)
-		addVoter(t, g.replicas[0], r.ID())
-	}
-	return g
-}
-
-func (tr *trio) count(messages []raftmsg.Message) []raftmsg.Message {
-	for i := range messages {
-		tr.sent.Add(int64(messages[i].SizeMax()))
-	}
-	return messages
+	}), sent
 }
 
 // readsCost fails if the leader sends the missing entries to the third member for each read.
-func (tr *trio) readsCost(t *testing.T) {
+func readsCost(t *testing.T, leader *Replica, sent *atomic.Int64) {
 	t.Helper()
 	const reads, limit = 500, 100 << 20
-	tr.sent.Store(0)
+	sent.Store(0)
 	for range reads {
-		if err := readNow(t, tr.replicas[0]); err != nil {
+		if err := readNow(t, leader); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if sent := tr.sent.Load(); sent > limit {
-		t.Errorf("the leader sent %d MB for %d reads", sent>>20, reads)
+	if n := sent.Load(); n > limit {
+		t.Errorf("the leader sent %d MB for %d reads", n>>20, reads)
 	}
 }
 
@@ -75,7 +61,7 @@ func TestSlowMemberStopsNobody(t *testing.T) {
 	proceed := make(chan struct{})
 	slow := newCounting()
 	slow.onApply = func(Entry) { <-proceed }
-	g := newTrio(t, newCounting(), newCounting(), slow)
+	g, sent := votersWithThird(t, slow)
 	goOn := sync.OnceFunc(func() { close(proceed) })
 	t.Cleanup(goOn) // before they are closed
 	for i, data := range large(writes) {
@@ -83,7 +69,7 @@ func TestSlowMemberStopsNobody(t *testing.T) {
 			t.Fatalf("write %d: %v", i, err)
 		}
 	}
-	g.readsCost(t)
+	readsCost(t, g.replicas[0], sent)
 	if info := g.replicas[2].Info(); info.LastLogIndex > writes/2 {
 		t.Errorf("the slow member has accepted entries up to %d", info.LastLogIndex)
 	}
@@ -102,29 +88,22 @@ func TestSnapshotStopsNobody(t *testing.T) {
 	m := &slowRecovery{counting: newCounting()}
 	begin := sync.OnceFunc(func() { close(begun) })
 	m.meanwhile = func() { begin(); <-proceed }
-	g := newTrio(t, newCounting(), newCounting(), m)
+	g, sent := votersWithThird(t, m)
 	mustClose(t, g.replicas[2])
 	proposeAll(t, g.replicas[0], large(5))
 	if err := g.replicas[0].Base(); err != nil {
 		t.Fatal(err)
 	}
-	o := g.options[2]
-	o.JoinGroupID = 0
-	third, err := Open(o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = third.Close() })
+	third := g.reopen(2)
 	goOn := sync.OnceFunc(func() { close(proceed) })
 	t.Cleanup(goOn) // before it is closed
-	introduce(g.replicas[0], third)
 	await(t, begun)
 	for i, data := range large(100) {
 		if err := proposeNow(t, g.replicas[0], data); err != nil {
 			t.Fatalf("write %d: %v", i, err)
 		}
 	}
-	g.readsCost(t)
+	readsCost(t, g.replicas[0], sent)
 	goOn()
 	process.Eventually(t, func() error { return readNow(t, third) }) // it has caught up, which may take longer than a read waits
 }

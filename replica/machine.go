@@ -46,8 +46,9 @@ type Flusher interface {
 // Footprinter is implemented by machines that can tell which keys an entry may change before they
 // apply it: see Replica.IsCurrentFor.
 type Footprinter interface {
-	// Footprint calls touch with each such key, and returns a time beyond which the entry does not
-	// advance log time. If known is false, the entry may change anything. It runs concurrently with
-	// the other methods, and must not block.
-	Footprint(entry []byte, touch func(key []byte)) (logTimeMillis int64, known bool)
+	// Footprint calls touch with each such key, whatever its database, or touchPrefix with a prefix
+	// of it. It returns a time beyond which the entry does not advance log time. If known is false,
+	// the entry may change anything. It runs concurrently with the other methods, and must not
+	// block.
+	Footprint(entry []byte, touch func(key []byte), touchPrefix func(db uint32, prefix []byte)) (logTimeMillis int64, known bool)
 }

@@ -230,10 +230,7 @@ func (r *Replica) electionTimeout() time.Duration {
 // returns.
 func (r *Replica) Close() error {
 	r.closeOnce.Do(func() {
-		r.signOff()
-		close(r.stop)
-		r.transport.Close()
-		r.workers.Wait()
+		r.stopOnce.Do(r.stopRaft)
 		r.mu.Lock()
 		state := r.core.FinalState()
 		r.mu.Unlock()
@@ -241,6 +238,13 @@ func (r *Replica) Close() error {
 			r.opts.Machine.Close(), r.crashMarker.close(), r.dir.close())
 	})
 	return r.closeErr
+}
+
+func (r *Replica) stopRaft() {
+	r.signOff()
+	close(r.stop)
+	r.transport.Close()
+	r.workers.Wait()
 }
 
 // signOff ends this member's part in Raft. Its goodbye spares the leader a new term.

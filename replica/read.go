@@ -34,7 +34,9 @@ func (r *Replica) ReadLocal(done func(error)) {
 func (r *Replica) IsFresh() bool { return r.IsSingleNode() || r.core.Tracker().IsFresh() }
 
 // IsFreshFor reports whether this node has applied every write of these keys that it has received.
-func (r *Replica) IsFreshFor(keys [][]byte) bool { return r.core.Tracker().IsFreshFor(keys) }
+func (r *Replica) IsFreshFor(db uint32, keys [][]byte) bool {
+	return r.core.Tracker().IsFreshFor(db, keys)
+}
 
 // IsSingleNode reports whether this node is known to be the only member. A read of the local
 // machine is then linearizable without ReadIndex. The first other member ends this until the
@@ -50,16 +52,18 @@ func (r *Replica) IsCurrent() bool { return r.IsSingleNode() || r.core.Tracker()
 // IsCurrentFor reports whether this node is a follower whose lease shows that it has applied every
 // write of these keys that any client saw before the call. The entries that it has not applied do
 // not advance log time beyond logTimeMillis.
-func (r *Replica) IsCurrentFor(keys [][]byte) (logTimeMillis int64, current bool) {
-	return r.core.Tracker().IsCurrentFor(keys)
+func (r *Replica) IsCurrentFor(db uint32, keys [][]byte) (logTimeMillis int64, current bool) {
+	return r.core.Tracker().IsCurrentFor(db, keys)
 }
 
 // footprint asks the machine about an entry. Raft's own entries count as changing any key.
-func (r *Replica) footprint(e *raftmsg.Entry, touch func(key []byte)) (logTimeMillis int64, known bool) {
+func (r *Replica) footprint(
+	e *raftmsg.Entry, touch func(key []byte), touchPrefix func(db uint32, prefix []byte),
+) (logTimeMillis int64, known bool) {
 	m, ok := r.opts.Machine.(Footprinter)
 	command, isCommand := e.Command()
 	if !ok || !isCommand {
 		return 0, false
 	}
-	return m.Footprint(command, touch)
+	return m.Footprint(command, touch, touchPrefix)
 }

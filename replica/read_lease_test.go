@@ -10,28 +10,6 @@ import (
 	"github.com/redoubt-db/redoubt/test/process"
 )
 
-// openVoters returns three voters, of which the first leads. A busy machine causes no elections.
-func openVoters(t *testing.T, change func(*Options)) *group {
-	g := &group{t: t}
-	for i := range 3 {
-		m := newCounting()
-		o := testOptions(t, m)
-		o.TickInterval, o.HeartbeatTicks, o.ElectionTicks = 5*time.Millisecond, 20, 4000
-		if change(&o); i == 0 {
-			g.add(mustOpen(t, o), m, o)
-			continue
-		}
-		o.JoinGroupID = g.replicas[0].Cluster()
-		r, err := Open(o)
-		if err != nil {
-			t.Fatal(err)
-		}
-		g.add(r, m, o)
-		addVoter(t, g.replicas[0], r.ID())
-	}
-	return g
-}
-
 // TestReadsDoNotWaitForTheDisk blocks the disks of all members with an uncommitted write.
 func TestReadsDoNotWaitForTheDisk(t *testing.T) {
 	var gates []*gate
@@ -41,7 +19,7 @@ func TestReadsDoNotWaitForTheDisk(t *testing.T) {
 	})
 	proposeAll(t, g.replicas[0], []string{"a"})
 	for i, r := range g.replicas {
-		awaitLog(t, r, g.machines[i], []string{"a"})
+		awaitLog(t, r, g.machine(i), []string{"a"})
 	}
 	for _, disk := range gates {
 		disk.shut.Store(true)
@@ -91,7 +69,7 @@ func TestLeases(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				if got := len(g.machines[i].log()); got != written {
+				if got := len(g.machine(i).log()); got != written {
 					t.Fatalf("member %d reads %d writes, want %d", i, got, written)
 				}
 			}

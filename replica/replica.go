@@ -21,10 +21,8 @@ const (
 	defaultElection    = 50
 	defaultReadTimeout = 10 * time.Second
 
-	// defaultUnapplied is how many bytes of the log a member accepts before it has applied them.
-	// A leader refuses proposals at twice that. Batches in flight and the limits of a request keep
-	// it from getting there.
-	defaultUnapplied = 512 << 20
+	// defaultUnapplied is how many bytes of the log a follower accepts before it has applied them.
+	defaultUnapplied = 32 << 20
 )
 
 // Errors of requests.
@@ -43,11 +41,11 @@ var (
 
 // Options of a replica. RaftDir, MachineDir, AdvertisedAddress and Machine have no defaults.
 type Options struct {
-	RaftDir           string    // Raft's own directory; made if absent
-	MachineDir        string    // passed to Machine.Open; the replica does not touch it
-	AdvertisedAddress string    // host:port at which other nodes reach this one's Raft transport
-	ListenAddress     string    // host:port the transport listens on; AdvertisedAddress by default
-	TLS               *TLSFiles // nil: every client of the transport is trusted
+	RaftDir           string // Raft's own directory; made if absent
+	MachineDir        string // passed to Machine.Open; the replica does not touch it
+	AdvertisedAddress string // host:port at which other nodes reach this one's Raft transport
+	ListenAddress     string // host:port the transport listens on; AdvertisedAddress by default
+	TLS               *TLS   // nil: every client of the transport is trusted
 	Machine           Machine
 	Logger            *slog.Logger
 	// JoinGroupID is the id of the group that a new node joins, whose members have to add it. 0
@@ -108,8 +106,8 @@ type Options struct {
 	filterMessages func([]raftmsg.Message) []raftmsg.Message
 }
 
-// TLSFiles names the PEM files with which members encrypt and authenticate their connections.
-type TLSFiles = raftwire.TLSFiles
+// TLS supplies the configurations with which members encrypt and authenticate their connections.
+type TLS = raftwire.TLS
 
 func (o *Options) setDefaults() {
 	if o.Logger == nil {
@@ -191,7 +189,7 @@ type Replica struct {
 	applyCalls          chan func() // see betweenApplies
 	stop                chan struct{}
 	workers             sync.WaitGroup
-	closeOnce           sync.Once
+	stopOnce, closeOnce sync.Once
 	closeErr            error
 
 	markRemovedOnce  sync.Once

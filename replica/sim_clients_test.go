@@ -50,6 +50,13 @@ func (p *simProcess) submit(request []byte, done simReceiver) {
 
 func simRequest(words ...string) []byte { return sm.AppendCommand(nil, 0, simulate.Args(words...)) }
 
+func (p *simProcess) withFootprint(request []byte, prefixes ...string) []byte {
+	if p.machine.Semantics() < sm.NewestSemantics {
+		return request
+	}
+	return append(sm.AppendAttempt(sm.AppendFootprint(nil, simulate.Args(prefixes...)), 1000, 100_000), request...)
+}
+
 func (p *simProcess) submitInternal(words ...string) {
 	p.submit(simRequest(words...), func([]byte, uint64, error) {})
 }
@@ -67,6 +74,13 @@ func (p *simProcess) onDecided(b *Batch[*sm.LocalBatch], err error) {
 		start = op.ReplyEndOffset
 		if p.Record(reply); bytes.HasPrefix(reply, []byte("-")) {
 			p.Failf("member %d replies %q", p.id, reply)
+		}
+		if state := op.LargeState; err == nil && state != nil && state.ExceededFootprint {
+			p.Reach("a script exceeds its footprint")
+			p.After(0, func() {
+				p.do(func(p *simProcess) { p.submit(state.RequestCopy, op.ReplyReceiver.(simReceiver)) })
+			})
+			continue
 		}
 		op.ReplyReceiver.(simReceiver)(reply, op.Rev, err)
 	}
@@ -100,9 +114,9 @@ func (p *simProcess) appendToken(key string, acknowledged func()) {
 	request := simRequest("APPEND", key, call.Token)
 	switch p.clients.writeCount++; p.clients.writeCount % 8 {
 	case 1, 2:
-		request = simRequest("EVAL", declaringScript, "1", key, call.Token)
+		request = p.withFootprint(simRequest("EVAL", declaringScript, "1", key, call.Token))
 	case 3:
-		request = simRequest("EVAL", undeclaringScript, "1", "unused", key, call.Token)
+		request = p.withFootprint(simRequest("EVAL", undeclaringScript, "1", "unused", key, call.Token), "a")
 	}
 	if key == "pair" {
 		request = sm.AppendMulti(nil, nil, []sm.MultiCommand{
@@ -227,7 +241,7 @@ func (p *simProcess) attemptRead(key string) (value []byte, accepted bool) {
 	}
 	defer p.machine.RUnlock()
 	accepted = p.machine.RLock() && a.Run(p.machine) && a.VisitKeys(func(db uint32, keys [][]byte) bool {
-		logTime, current := p.replica.IsCurrentFor(keys)
+		logTime, current := p.replica.IsCurrentFor(db, keys)
 		return current && p.machine.IsStableUntil(db, keys, logTime)
 	})
 	return simulate.BulkOf(a.Reads[len(a.Reads)-1].Reply), accepted
@@ -235,7 +249,7 @@ func (p *simProcess) attemptRead(key string) (value []byte, accepted bool) {
 
 func (p *simProcess) isUnaffected(key string) bool {
 	keys := simulate.Args(key)
-	logTime, current := p.replica.IsCurrentFor(keys)
+	logTime, current := p.replica.IsCurrentFor(0, keys)
 	defer p.machine.RUnlock()
 	return p.machine.RLock() && current && p.machine.IsStableUntil(0, keys, logTime)
 }

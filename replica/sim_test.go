@@ -17,6 +17,7 @@ var simCampaign = simulate.Campaign{
 		"a disk error ends a process",
 		"a group resumes without its last writes",
 		"a key is evicted",
+		"a script exceeds its footprint",
 		"a kill during the installation of a snapshot",
 		"a leader replaces a follower's entries",
 		"a power loss tears a write",

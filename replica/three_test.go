@@ -16,23 +16,43 @@ import (
 type group struct {
 	t        *testing.T
 	replicas []*Replica
-	machines []*counting
 	options  []Options
 }
 
 func newGroup(t *testing.T) *group {
 	g := &group{t: t}
-	m := newCounting()
-	o := testOptions(t, m)
-	g.add(mustOpen(t, o), m, o)
+	g.open(testOptions(t, newCounting()))
 	return g
 }
 
-func (g *group) add(r *Replica, m *counting, o Options) {
-	g.t.Cleanup(func() { _ = r.Close() })
-	g.replicas, g.machines, g.options = append(g.replicas, r), append(g.machines, m), append(g.options, o)
-	g.introduce()
+// openVoters returns three voters, of which the first leads. A busy machine causes no elections.
+func openVoters(t *testing.T, change func(*Options)) *group {
+	g := &group{t: t}
+	for i := range 3 {
+		o := testOptions(t, newCounting())
+		o.TickInterval, o.HeartbeatTicks, o.ElectionTicks = 5*time.Millisecond, 20, 4000
+		change(&o)
+		if r := g.open(o); i > 0 {
+			addVoter(t, g.replicas[0], r.ID())
+		}
+	}
+	return g
 }
+
+// open adds a node. The first one founds the group, and the others are not yet members.
+func (g *group) open(o Options) (r *Replica) {
+	g.t.Helper()
+	if len(g.replicas) == 0 {
+		r = mustOpen(g.t, o)
+	} else {
+		r = openJoiner(g.t, g.replicas[0], o)
+	}
+	g.replicas, g.options = append(g.replicas, r), append(g.options, o)
+	g.introduce()
+	return r
+}
+
+func (g *group) machine(i int) *counting { return g.options[i].Machine.(*counting) }
 
 func (g *group) introduce() {
 	for _, a := range g.replicas {
@@ -45,37 +65,32 @@ func (g *group) introduce() {
 // join adds a learner through the member called by.
 func (g *group) join(by int) *Replica {
 	g.t.Helper()
-	m := newCounting()
-	o := testOptions(g.t, m)
-	o.JoinGroupID = g.replicas[0].Cluster()
-	r, err := Open(o)
-	if err != nil {
-		g.t.Fatalf("Open: %v", err)
-	}
-	g.add(r, m, o)
+	r := g.open(testOptions(g.t, newCounting()))
 	if err := g.replicas[by].AddLearner(soon(g.t), r.ID()); err != nil {
 		g.t.Fatalf("AddLearner: %v", err)
 	}
 	return r
 }
 
-// restart closes and opens a member, at the same address.
-func (g *group) restart(i int) {
+// reopen opens a member that is closed, at the same address.
+func (g *group) reopen(i int) *Replica {
 	g.t.Helper()
-	mustClose(g.t, g.replicas[i])
-	o := g.options[i]
-	o.JoinGroupID = 0
-	r, err := Open(o)
+	r, err := Open(g.options[i])
 	if err != nil {
 		g.t.Fatalf("open %d again: %v", i, err)
 	}
 	g.t.Cleanup(func() { _ = r.Close() })
 	g.replicas[i] = r
 	g.introduce()
-	if len(g.replicas) > 1 {
-		if err := r.AwaitLeader(soon(g.t)); err != nil {
-			g.t.Fatal(err)
-		}
+	return r
+}
+
+// restart closes and opens a member, and waits until it has a leader.
+func (g *group) restart(i int) {
+	g.t.Helper()
+	mustClose(g.t, g.replicas[i])
+	if err := g.reopen(i).AwaitLeader(soon(g.t)); err != nil {
+		g.t.Fatal(err)
 	}
 }
 
@@ -134,13 +149,13 @@ func TestMembers(t *testing.T) {
 	proposeAll(t, first, []string{"a"})
 	second := g.join(0)
 	g.role(second, Learner)
-	awaitLog(t, second, g.machines[1], []string{"a"})
+	awaitLog(t, second, g.machine(1), []string{"a"})
 
 	g.restart(1)
 	second = g.replicas[1]
 	g.role(second, Learner)
 	proposeAll(t, second, []string{"b"}) // a learner passes it on to the leader
-	awaitLog(t, first, g.machines[0], []string{"a", "b"})
+	awaitLog(t, first, g.machine(0), []string{"a", "b"})
 	if err := second.Promote(soon(t), second.ID()); err != nil {
 		t.Fatalf("Promote: %v", err)
 	}
@@ -173,9 +188,7 @@ func TestMembers(t *testing.T) {
 		t.Errorf("a removed node is added: %v", err)
 	}
 	mustClose(t, second)
-	o := g.options[1]
-	o.JoinGroupID = 0
-	if _, err := Open(o); !errors.Is(err, ErrRemoved) {
+	if _, err := Open(g.options[1]); !errors.Is(err, ErrRemoved) {
 		t.Errorf("a removed node opens: %v", err)
 	}
 	proposeAll(t, third, []string{"c"})
@@ -196,21 +209,13 @@ func TestAwayWhilePromoted(t *testing.T) {
 	g := newGroup(t)
 	first := g.replicas[0]
 	second := g.join(0)
-	awaitLog(t, second, g.machines[1], nil)
+	awaitLog(t, second, g.machine(1), nil)
 	mustClose(t, second)
 	if err := first.Promote(soon(t), second.ID()); err != nil {
 		t.Fatalf("Promote: %v", err)
 	}
-	o := g.options[1]
-	o.JoinGroupID = 0
-	r, err := Open(o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = r.Close() })
-	g.replicas[1] = r
-	g.introduce()
+	r := g.reopen(1)
 	g.role(r, Voter)
 	proposeAll(t, r, []string{"x"})
-	awaitLog(t, first, g.machines[0], []string{"x"})
+	awaitLog(t, first, g.machine(0), []string{"x"})
 }

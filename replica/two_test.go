@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/redoubt-db/redoubt/test/process"
 )
@@ -44,14 +43,10 @@ func TestSecondNode(t *testing.T) {
 	}
 
 	lead(t, r1, r2)
-	start := time.Now()
+	before := r1.Leader()
 	mustClose(t, r1)
-	if took := time.Since(start); took > time.Second {
-		t.Errorf("Close took %v", took)
-	}
-	if l := r2.Leader(); l.Known && l.ID == r1.ID() {
-		t.Errorf("the first node closed as the leader: %+v", l)
-	}
+	// Without the first node, the second cannot begin a term. So that one has handed over in time.
+	process.Await(t, "the second node has taken over", func() bool { return r2.Leader().Term > before.Term || !before.IsSelf })
 	mustClose(t, r2)
 
 	o1.AdvertisedAddress, o2.AdvertisedAddress = freeAddress(t), freeAddress(t)

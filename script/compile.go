@@ -49,13 +49,13 @@ type Script struct {
 
 // commandCalls finds the commands that a script calls.
 var commandCalls = lua.CallQuery{
-	Libraries: []string{"redis", "server"}, Functions: []string{"call", "pcall"}, List: "KEYS",
-	SafeGlobals: strings.Fields(`ARGV assert bit cjson cmsgpack error ipairs math next pairs pcall select string struct table
+	Libraries: []string{"redis", "server"}, Functions: []string{"call", "pcall"},
+	SafeGlobals: strings.Fields(`ARGV KEYS assert bit cjson cmsgpack error ipairs math next pairs pcall select string struct table
 		tonumber tostring type unpack xpcall`),
 }
 
 // CallSites returns the script's calls of redis.call and redis.pcall, with the arguments that are
-// constants or come from KEYS. If complete is false, the script may make any calls.
+// constants. If complete is false, the script may make any calls.
 func (s *Script) CallSites() (sites []lua.CallSite, complete bool) { return s.compiled.CallSites() }
 
 // CompileError is the reply for a text that does not compile.

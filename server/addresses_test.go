@@ -98,7 +98,7 @@ func TestMovedWhileALeaderIsKnown(t *testing.T) {
 }
 
 // setAddresses puts the addresses of a node into the log.
-func (n *testNode) setAddresses(node uint64, raft, client string) error {
+func (n *groupNode) setAddresses(node uint64, raft, client string) error {
 	return n.writer.Await(0, []byte(" MEMBER"), strconv.AppendUint(nil, node, 10), []byte(raft), []byte(client), []byte("x"))
 }
 

@@ -277,7 +277,7 @@ func TestDeletionsReadNoValues(t *testing.T) {
 	n := startNode(t, "--large-request-changes", "3")
 	c := n.dial(t)
 	for _, line := range []string{"DELPREFIX flood:", `EVAL "return redis.call('DELPREFIX', 'flood:')" 0`} {
-		writeFlood(t, n.addr, 500, 200*500)
+		writeFlood(t, n.addr(), 500, 200*500)
 		if n.memory.offload(1<<30) == 0 {
 			t.Fatal("no value is on disk only")
 		}

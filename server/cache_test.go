@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -92,7 +93,7 @@ func TestOversizedKeyEvictsNoOthers(t *testing.T) {
 	const limit = 1 << 20
 	n := startNode(t, "--maxmemory", fmt.Sprint(limit), "--maxmemory-policy", "allkeys-lru")
 	c := n.dial(t)
-	writeFlood(t, n.addr, 1000, 100*1000)
+	writeFlood(t, n.addr(), 1000, 100*1000)
 	c.Want("SET large "+strings.Repeat("x", limit), oomReply)
 	c.Want("RPUSH large"+strings.Repeat(" "+strings.Repeat("x", limit/4), 5), "(integer) 5")
 	process.Await(t, "the list is evicted", func() bool { return c.Run("EXISTS large") == "(integer) 0" })
@@ -106,7 +107,7 @@ func TestEvictDatabases(t *testing.T) {
 	c := n.dial(t)
 	c.Want("SELECT 1", "OK")
 	c.Want("RPUSH jobs a", "(integer) 1")
-	writeFlood(t, n.addr, 4000, 3<<20)
+	writeFlood(t, n.addr(), 4000, 3<<20)
 	c.Want("LLEN jobs", "(integer) 1")
 	process.Await(t, "the queue fills the memory", func() bool { return c.Run("RPUSH jobs "+strings.Repeat("x", 200_000)) == oomReply })
 	c.Want("LPOP jobs", `"a"`)
@@ -134,6 +135,43 @@ func TestMaxMemoryPercentage(t *testing.T) {
 	}
 	process.Await(t, "the smallest member counts", func() bool {
 		return n.do(t, "CONFIG GET maxmemory").Fields()["maxmemory"] == "70000000"
+	})
+}
+
+// Any member may evict, so each must learn of a use, whichever path the request takes.
+func TestUseIsKnownAtAllMembers(t *testing.T) {
+	t.Parallel()
+	nodes := openThree(t, "--maxmemory-policy", "allkeys-lfu", "--lfu-log-factor", "0", "--lfu-decay-time", "0",
+		"--large-request-changes", "100")
+	c := talk.Dial(t, nodes[1].addr())
+	const group = "XGROUP CREATE KEY g $ MKSTREAM"
+	uses := [][2]string{
+		{"SET KEY v", "SET KEY v NX"},
+		{"SET KEY v", "STRLEN KEY"},
+		{"SET KEY v", "MULTI; STRLEN KEY; EXEC"},
+		{"SET KEY v", "MULTI; SET other v; STRLEN KEY; EXEC"},
+		{"SET KEY v", `EVAL "return redis.call('SET', KEYS[1], 'v', 'NX')" 1 KEY`},
+		{"SADD KEY 1", `EVAL "return redis.call('SORT_RO', KEYS[1])" 1 KEY`},
+		{"SADD KEY 1", "SADD KEY" + strings.Repeat(" 1", 1000)}, // in the background
+		{group, "XREAD BLOCK 1 STREAMS KEY $"},
+		{group, "XREADGROUP GROUP g c BLOCK 1 STREAMS KEY >"},
+	}
+	for i, use := range uses {
+		c.Run(strings.ReplaceAll(use[0], "KEY ", fmt.Sprint("key", i, " ")))
+	}
+	const frequencyMin = 30 // more than the occasional log entries of a polling consumer would reach
+	process.Await(t, "all members know of the uses", func() bool {
+		known := true
+		for i, use := range uses {
+			key := fmt.Sprint("key", i)
+			for line := range strings.SplitSeq(use[1], "; ") { // a sample may be lost, so the use is repeated
+				c.Run(regexp.MustCompile(`\bKEY\b`).ReplaceAllString(line, key))
+			}
+			for _, n := range nodes {
+				known = known && n.do(t, "OBJECT FREQ "+key).Int >= frequencyMin
+			}
+		}
+		return known
 	})
 }
 
@@ -222,7 +260,7 @@ func TestDelPrefix(t *testing.T) {
 	for _, changes := range []string{"20000", "3"} {
 		n := startNode(t, "--large-request-changes", changes)
 		c, watcher, tracker := n.dial(t), n.dial(t), n.dial(t)
-		writeFlood(t, n.addr, 1, 1500)
+		writeFlood(t, n.addr(), 1, 1500)
 		c.Want("MSET app:1 1 app:2 2 apple 3", "OK")
 		watcher.Want("WATCH app:1", "OK")
 		for _, line := range []string{"HELLO 3", "CLIENT TRACKING ON", "GET app:2"} {

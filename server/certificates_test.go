@@ -16,16 +16,15 @@ func TestOnlyARepeatedReloadFailureIsReported(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := newCertificateReloader(set, slog.New(slog.DiscardHandler))
-	if err := c.clientTLS.Prepare(set.View()); err != nil {
+	c, err := newCertificateReloader(set, slog.New(slog.DiscardHandler))
+	if err != nil {
 		t.Fatal(err)
 	}
-	c.clientTLS.Use()
-	first, failures := c.clientTLS.Config(), 0
+	first, failures := c.active.Config(), 0
 	reload := func(wantReported, wantReplaced bool) {
 		t.Helper()
 		failures = c.reload(failures)
-		if reason, replaced := c.reloadReason(), c.clientTLS.Config() != first; (reason != "") != wantReported || replaced != wantReplaced {
+		if reason, replaced := c.reloadReason(), c.active.Config() != first; (reason != "") != wantReported || replaced != wantReplaced {
 			t.Errorf("reported %q, replaced %v; want %v, %v", reason, replaced, wantReported, wantReplaced)
 		}
 	}

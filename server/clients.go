@@ -5,6 +5,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/clients"
 	"github.com/redoubt-db/redoubt/internal/client"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -12,19 +13,21 @@ import (
 func (srv *Server) newClients(o Options) (*clients.Service, error) {
 	return clients.New(clients.Options{
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Writer: srv.writer, Pool: srv.workerPool, Stats: &srv.stats,
-		TLS:         &srv.certificates.clientTLS,
+		TLS:         srv.certificates.active,
 		KeyCommands: o.Commands, NodeCommands: srv.admin.Commands(), MemoryLimitBytes: srv.memoryLimitBytes, SocketPerm: o.SocketPerm,
 		RunID: srv.runID,
 		Node: clients.Node{
-			Shards:         srv.shards,
-			Loading:        &srv.readiness.startingUp,
-			LoadingReply:   func() resp.Value { return srv.group.Lifecycle.LoadingReply() },
-			IsReplica:      func() bool { return srv.importer.IsReplica() },
-			Role:           srv.helloRole,
-			OtherConnCount: func() int64 { return srv.etcdConnections() + srv.sentinelPort.Load().Connections() },
-			GroupLatency:   srv.groupLatency,
-			DialMember:     func(ctx context.Context, address string) (*client.Conn, error) { return srv.group.Dial(ctx, address) },
-			ExportRDB:      srv.exportFor,
+			Shards:           srv.shards,
+			Loading:          &srv.readiness.startingUp,
+			LoadingReply:     func() resp.Value { return srv.group.Lifecycle.LoadingReply() },
+			IsReplica:        func() bool { return srv.importer.IsReplica() },
+			Role:             srv.helloRole,
+			OtherConnCount:   func() int64 { return srv.etcdConnections() + srv.sentinelPort.Load().Connections() },
+			AppliedElsewhere: func() uint64 { return appliedElsewhere(srv.group) },
+			SyncDirectives:   func() { srv.group.Settings.Sync() },
+			GroupLatency:     srv.groupLatency,
+			DialMember:       func(ctx context.Context, address string) (*client.Conn, error) { return srv.group.Dial(ctx, address) },
+			ExportRDB:        srv.exportFor,
 		},
 	})
 }
@@ -35,4 +38,15 @@ func (srv *Server) helloRole() (mode, role string) {
 		return srv.admin.RedisMode(), "replica"
 	}
 	return srv.admin.RedisMode(), "master"
+}
+
+// appliedElsewhere returns the highest applied index of the other members that could take this
+// one's clients, or 0.
+func appliedElsewhere(g *members.Group) (index uint64) {
+	for _, m := range g.Members() {
+		if h, ok := g.RecentStatus(m.NodeID); ok && h.LeaderID != 0 && g.IsServing(m) {
+			index = max(index, h.AppliedIndex)
+		}
+	}
+	return index
 }

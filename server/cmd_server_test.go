@@ -21,7 +21,7 @@ func TestConfigSet(t *testing.T) {
 	c.Contains("CONFIG SET timeout 5 io-threads 2", "(possibly related to argument 'io-threads')")
 	c.Want("CONFIG SET write-timeout 1234", "OK")
 	c.Want("CONFIG GET timeout", "1) \"timeout\"\n2) \"0\"")
-	_, port, _ := strings.Cut(n.addr, ":")
+	_, port, _ := strings.Cut(n.addr(), ":")
 	c.Want("CONFIG SET port "+port, "OK") // it is that already
 	c.Want("CONFIG SET protected-mode no port 1", "(error) ERR CONFIG SET failed (possibly related to argument 'port') - this directive "+
 		"is read when the server starts; change the configuration file and restart")

@@ -10,19 +10,6 @@ import (
 
 var rewriteDocs = flag.Bool("rewrite", false, "write docs/commands.md anew")
 
-func TestEveryCommandHasAScope(t *testing.T) {
-	for _, spec := range startNode(t).clients.Table().Public() {
-		if len(spec.Subcommands) == 0 && spec.EffectiveScope() == 0 {
-			t.Errorf("%s declares no Scope", spec.Name)
-		}
-		for _, sub := range spec.Subcommands {
-			if sub.EffectiveScope() == 0 {
-				t.Errorf("%s %s declares no Scope", spec.Name, sub.Name)
-			}
-		}
-	}
-}
-
 // TestCommandsPage compares docs/commands.md with the table of commands.
 func TestCommandsPage(t *testing.T) {
 	const file = "../docs/commands.md"

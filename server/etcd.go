@@ -5,7 +5,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/etcd"
 )
 
@@ -14,6 +13,7 @@ func (srv *Server) openEtcd() error {
 	o := etcd.Options{
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, Machine: srv.machine, Replica: srv.replica, Writer: srv.writer, Group: srv.group,
 		Users: srv.users, MemoryLimitBytes: srv.memoryLimitBytes, ClientsPaused: srv.clients.Paused, Failures: &srv.stats.Failures,
+		OnFailedLogin:     srv.recordFailedLogin,
 		DatabaseLocked:    srv.clients.IsDatabaseLocked,
 		CompactableRevMax: srv.compactionMax, AwaitDiskReclaimed: srv.maintenance.freeDiskNow,
 		RedisClientCount: func() int64 {
@@ -28,24 +28,11 @@ func (srv *Server) openEtcd() error {
 		etcd.RemoveStaleURLs(o)
 		return nil
 	}
-	if etcdHasTLS(srv.conf.View()) {
-		o.TLS = srv.certificates.clientTLS.Config
+	if srv.conf.Bool("etcd-tls") {
+		o.TLS = srv.certificates.active.Config
 	}
 	return etcd.Open(o, srv.etcd.Store)
 }
-
-// prepareEtcd reads the certificates for etcd-port. It runs before any client can change them.
-func (srv *Server) prepareEtcd() error {
-	view := srv.conf.View()
-	if !etcdHasTLS(view) {
-		return nil
-	}
-	err := srv.certificates.clientTLS.Prepare(view)
-	srv.certificates.clientTLS.Use()
-	return err
-}
-
-func etcdHasTLS(view *conf.View) bool { return view.Int("etcd-port") != 0 && view.Bool("etcd-tls") }
 
 func (srv *Server) etcdConnections() (n int64) {
 	if s := srv.etcd.Load(); s != nil {

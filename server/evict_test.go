@@ -148,7 +148,7 @@ func TestFloodStaysInBounds(t *testing.T) {
 			if c.valueLen != 1000 || c.policy != "allkeys-lru" {
 				total /= 2
 			}
-			f.run(t, n.addr, 20, 16, c.valueLen, total, c.suffix, func() { top = max(top, watch.countedMemory()) })
+			f.run(t, n.addr(), 20, 16, c.valueLen, total, c.suffix, func() { top = max(top, watch.countedMemory()) })
 			if len(f.others) > 0 || (f.oom > 0) != c.oom {
 				t.Errorf("%d times -OOM, %d other errors %.1q", f.oom, len(f.others), f.others)
 			}
@@ -184,7 +184,7 @@ func TestFloodOfCollections(t *testing.T) {
 		if round == 30 {
 			watch.Want("FLUSHALL", "OK")
 		}
-		if err := f.client(n.addr, round, depth, depth, fields); err != nil {
+		if err := f.client(n.addr(), round, depth, depth, fields); err != nil {
 			t.Fatal(err)
 		}
 		if top = max(top, watch.countedMemory()); top > limit*4/3 {

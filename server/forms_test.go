@@ -36,7 +36,7 @@ func formKeys(c *testClient) {
 }
 
 // position returns the applied index and the revision.
-func (n *testNode) position() (applied, revision uint64) {
+func (n *groupNode) position() (applied, revision uint64) {
 	n.machine.RLock()
 	defer n.machine.RUnlock()
 	store := n.machine.Space().Store

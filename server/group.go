@@ -2,12 +2,10 @@ package server
 
 import (
 	"cmp"
-	"crypto/tls"
 	"net"
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/accounts"
-	"github.com/redoubt-db/redoubt/conf/tlsconf"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/resp/words"
@@ -22,6 +20,7 @@ const removedGrace = 300 * time.Millisecond
 func (srv *Server) newGroup(dir string) *members.Group {
 	return members.New(members.Options{
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, DataDir: dir, RunID: srv.runID, NewestSemantics: srv.newestSemantics,
+		TLS:                 srv.certificates.active,
 		MemoryLimitBytes:    srv.memoryLimitBytes,
 		Submit:              func(request [][]byte, done func(reply []byte, failed bool)) { srv.writer.Submit(0, request, done) },
 		SubmitAndWait:       func(request ...[]byte) error { return srv.writer.Await(0, request...) },
@@ -48,21 +47,9 @@ func (srv *Server) newGroup(dir string) *members.Group {
 // clients.
 func (srv *Server) listenForMembers() (list []net.Listener, err error) {
 	view := srv.conf.View()
-	var secure *tls.Config
-	if view.Bool("tls-cluster") {
-		if secure, err = tlsconf.Clients(view); err != nil {
-			return nil, err
-		}
-		// The node may wait here for a long time. If the files cannot be read, the first ones
-		// apply.
-		secure.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
-			renewed, _ := tlsconf.Clients(view)
-			return renewed, nil
-		}
-	}
 	_, err = members.ListenAt(view, members.ClientPort(view), func(l net.Listener, _ string) {
-		if secure != nil {
-			l = tls.NewListener(l, secure)
+		if view.Bool("tls-cluster") {
+			l = srv.certificates.active.Listener(l)
 		}
 		list = append(list, l)
 	})

@@ -122,9 +122,9 @@ func TestSlotMovesAwaitTheDisk(t *testing.T) {
 	const value = "moved-value"
 	durableMark := binary.AppendUvarint(nil, 0x64757261626c6521) // raftmsg.DurableClient, as it is stored
 	source, target := startNode(t, "--durability", "replicated"), startNode(t, "--durability", "replicated")
-	source.dial(t).Match("RAFT SHARD ADD "+target.addr, "OK", "SET k "+value, "OK",
-		fmt.Sprintf("RAFT SHARD MOVE %d %s", slot.Of([]byte("k")), target.addr), "OK")
-	for name, n := range map[string]*testNode{"source": source, "target": target} {
+	source.dial(t).Match("RAFT SHARD ADD "+target.addr(), "OK", "SET k "+value, "OK",
+		fmt.Sprintf("RAFT SHARD MOVE %d %s", slot.Of([]byte("k")), target.addr()), "OK")
+	for name, n := range map[string]*groupNode{"source": source, "target": target} {
 		process.Await(t, "the move", func() bool { return n.shards.OwnerOf([]byte("k")) == members.FormatID(target.replica.Cluster()) })
 		segments, err := filepath.Glob(filepath.Join(n.conf.String("dir"), "raft", "*", "*", "log", "*.raftlog"))
 		if err != nil || len(segments) == 0 {
@@ -257,7 +257,7 @@ func TestBackgroundRestoreIgnoresAccessOptions(t *testing.T) {
 	}
 }
 
-func (n *testNode) offloadAllValues(t *testing.T) {
+func (n *groupNode) offloadAllValues(t *testing.T) {
 	t.Helper()
 	process.Await(t, "the values are offloaded", func() bool {
 		n.memory.offload(1 << 30)

@@ -33,6 +33,8 @@ func alarmSources() []alarmDetector {
 		{alarmName: health.Refusing, describeProblem: (*Server).refusingReason},
 		{alarmName: health.Repaired, describeProblem: func(srv *Server) string { return srv.group.RepairedReason() },
 			runsDuringStartup: true},
+		{alarmName: health.SetAside, describeProblem: func(srv *Server) string { return srv.group.Lifecycle.SetAsideReason() },
+			runsDuringStartup: true},
 		{alarmName: health.SlowRequest, describeProblem: (*Server).slowRequestReason},
 		{alarmName: health.Stalled, describeProblem: (*Server).stalledReason},
 		{alarmName: health.Slots, describeProblem: func(srv *Server) string { return srv.shards.DownReason() }},

@@ -18,7 +18,7 @@ var releasedInfoFields string
 
 func TestInfoKeepsReleasedFields(t *testing.T) {
 	t.Parallel()
-	c := talk.Dial(t, startNode(t).addr)
+	c := talk.Dial(t, startNode(t).addr())
 	for line := range strings.Lines(releasedInfoFields) {
 		section, fields, _ := strings.Cut(line, " ")
 		if err := hasFields(c, "INFO "+section, fields); err != nil {
@@ -52,16 +52,16 @@ func TestOtherRolesKeepReleasedFields(t *testing.T) {
 		}
 	}
 	leader := startNode(t)
-	learner := talk.Dial(t, startNode(t, "--join", leader.addr, "--join-as", "learner", "--cluster-enabled", "yes").addr)
+	learner := talk.Dial(t, startNode(t, "--join", leader.addr(), "--join-as", "learner", "--cluster-enabled", "yes").addr())
 	want(learner, "INFO replication", ofReplica)
 	want(learner, "CLUSTER INFO", ofCluster+" cluster_stats_messages_sent cluster_stats_messages_received")
-	want(talk.Dial(t, leader.addr), "INFO replication", "slave0")
+	want(talk.Dial(t, leader.addr()), "INFO replication", "slave0")
 
-	c := talk.Dial(t, startNode(t).addr)
+	c := talk.Dial(t, startNode(t).addr())
 	want(c, "CLUSTER INFO", ofCluster+" cluster_enabled")
 	c.Want(fmt.Sprint("REPLICAOF 127.0.0.1 ", process.MustPort(t)), "OK")
 	process.Eventually(t, func() error { return hasFields(c, "INFO replication", "master_link_error") })
-	c.Want("REPLICAOF "+strings.Replace(leader.addr, ":", " ", 1), "OK")
+	c.Want("REPLICAOF "+strings.Replace(leader.addr(), ":", " ", 1), "OK")
 	process.Await(t, "the link is up", func() bool { return strings.Contains(c.Run("INFO replication"), "master_link_status:up") })
 	want(c, "INFO replication", ofReplica+" master_lag_msec")
 }

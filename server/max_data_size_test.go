@@ -105,7 +105,7 @@ func TestSmallKeysAreEvictedAtMaxMemory(t *testing.T) {
 	const memory = 1 << 20
 	n := startNode(t, "--maxmemory", fmt.Sprint(memory), "--max-data-size", "1gb", "--maxmemory-policy", "allkeys-lru")
 	c := n.dial(t)
-	writeFlood(t, n.addr, 4, 4*15_000)
+	writeFlood(t, n.addr(), 4, 4*15_000)
 	if got := c.Field("memory", "data_size"); got < memory/2 || got > memory {
 		t.Errorf("the data have %d bytes under a maxmemory of %d", got, memory)
 	}
@@ -115,7 +115,7 @@ func TestMaxDataSizeWithoutEviction(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
 	c := n.dial(t)
-	writeFlood(t, n.addr, 4000, 2<<20)
+	writeFlood(t, n.addr(), 4000, 2<<20)
 	c.Want("CONFIG SET max-data-size 1mb", "OK")
 	c.Want("SET a b", "(error) OOM command not allowed when used memory > 'maxmemory'.")
 	c.Want("FLUSHALL", "OK")

@@ -7,6 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/redoubt-db/redoubt/internal/budget"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 )
@@ -118,6 +119,7 @@ func (c metricsCollector) Collect(to chan<- prometheus.Metric) {
 	srv.collectHealth(to)
 	srv.collectGroup(to)
 	srv.collectRaft(emit)
+	collectAdmission(emit, srv.clients.Count().Admission, srv.stats.AbandonedPipelines.Load())
 	srv.collectData(emit)
 	srv.collectEtcd(emit)
 	srv.continuousBackup.collect(emit)
@@ -168,6 +170,17 @@ func (srv *Server) collectRaft(emit emitMetric) {
 	emit("redoubt_batches_given_up_total", "Batches that found no quorum in time.", counter, float64(counts.AbandonedBatches))
 	emit("redoubt_backlog_requests", "Requests that wait for a batch or are in one under way.", gauge, float64(requests))
 	emit("redoubt_backlog_bytes", "Bytes of those.", gauge, float64(bytes))
+}
+
+func collectAdmission(emit emitMetric, st budget.Stats, abandoned int64) {
+	emit("redoubt_overloaded", "1 if writes have just waited half a second or more to be admitted.", gauge,
+		float64(boolNumber(st.IsOverloaded)))
+	emit("redoubt_clients_waiting_to_write", "Connections whose next write waits to be admitted.", gauge, float64(st.WaitingWriters))
+	emit("redoubt_clients_waiting_for_handshake", "Connections whose TLS handshake waits for a CPU.", gauge, float64(st.WaitingHandshakes))
+	emit("redoubt_write_budget_used_bytes", "Memory of the clients' writes that are in flight.", gauge, float64(st.WriteBytes))
+	emit("redoubt_write_budget_bytes", "The amount from which further writes wait.", gauge, float64(st.WriteBytesMax))
+	emit("redoubt_abandoned_pipelines_total", "Connections whose waiting commands were dropped, since their client had given up.", counter,
+		float64(abandoned))
 }
 
 func (srv *Server) collectData(emit emitMetric) {

@@ -30,7 +30,7 @@ func (srv *Server) collectHealth(to chan<- prometheus.Metric) {
 	}
 	labeled("redoubt_health", "The group's most urgent problem: 0 is none, 1 a warning, 2 critical, 3 an outage.",
 		float64(severity-health.OK))
-	for _, e := range srv.certificates.list() {
+	for _, e := range srv.certificates.active.Expiries() {
 		labeled("redoubt_tls_certificate_expiry_timestamp_seconds", "When the certificate that a directive names expires.",
 			float64(e.NotAfter.Unix()), "directive", e.Directive)
 	}

@@ -14,10 +14,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
-	"golang.org/x/net/netutil"
 
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/server/internal/console"
+	"github.com/redoubt-db/redoubt/server/internal/httpconns"
 )
 
 // Limits of the port for probes and metrics.
@@ -26,7 +26,7 @@ const (
 	probeWriteTimeout  = 30 * time.Second
 	probeQuorumTimeout = time.Second // for the quorum to confirm the read of a probe
 	scrapesMax         = 4           // requests for /metrics at a time
-	probeConnsMax      = 32          // connections to each address of the port; leaves file descriptors for the log
+	probeConnsMax      = 64          // connections to the port; leaves file descriptors for the log
 	probeIdleTimeout   = time.Minute // how long a connection may have no request
 )
 
@@ -62,12 +62,13 @@ func startProbes(srv *Server) (*monitoringServer, error) {
 		mux.HandleFunc("GET /debug/pprof/"+path, srv.debugOnly(profile))
 	}
 	mux.Handle(console.Path, srv.console)
+	conns := httpconns.NewLimit(probeConnsMax)
 	p := &monitoringServer{metricsRegistry: registry, httpServer: &http.Server{
 		Handler: mux, ReadHeaderTimeout: probeHeaderTimeout, WriteTimeout: probeWriteTimeout, IdleTimeout: probeIdleTimeout,
-		ErrorLog: slog.NewLogLogger(srv.log.Handler(), slog.LevelDebug),
+		ErrorLog: slog.NewLogLogger(srv.log.Handler(), slog.LevelDebug), ConnState: conns.OnState,
 	}}
 	_, err := members.ListenAt(srv.conf.View(), port, func(l net.Listener, _ string) {
-		p.listeners = append(p.listeners, netutil.LimitListener(l, probeConnsMax))
+		p.listeners = append(p.listeners, l)
 		srv.log.Info("The web console is served", "address", "http://"+l.Addr().String()+console.Path)
 	})
 	if err != nil {
@@ -131,5 +132,6 @@ func (srv *Server) newReadiness() *readiness {
 		groupHasLeader: func() bool { return srv.group.Lifecycle.GroupHasLeader() },
 		isClaimed:      func() bool { return srv.writer.GrowthGuard.ForeignAlarmRaised.Load() },
 		writeProblem:   srv.waitingReason,
+		joinProblem:    func() string { return srv.group.Lifecycle.JoinProblem() },
 	}
 }

@@ -30,7 +30,7 @@ func TestWaitCountsWhoHasTheWrite(t *testing.T) {
 	if t.Failed() {
 		t.FailNow()
 	}
-	c := (&testNode{leader.Server, leader.addr()}).dial(t)
+	c := leader.dial(t)
 	c.Want("SET a 1", "OK")
 	process.Await(t, "the learner has the write", func() bool { return c.Run("WAIT 1 0") == "(integer) 1" })
 	learner.Close()

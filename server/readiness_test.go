@@ -20,6 +20,7 @@ func TestReadinessFromStartupToShutdown(t *testing.T) {
 		hasLeader:      func() bool { return hasLeader },
 		readIndex:      func(done func(error)) { done(nil) },
 		writeProblem:   func() string { return writeProblem },
+		joinProblem:    func() string { return "" },
 	}
 	expect := func(exclude, want string) {
 		t.Helper()

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/redoubt-db/redoubt/conf"
-	"github.com/redoubt-db/redoubt/conf/tlsconf"
 )
 
 // This file checks changes of directives at run time, and puts them into effect.
@@ -51,16 +50,9 @@ func (srv *Server) reviewConf(next *conf.View, changed []string) (culprit string
 func isTLS(name string) bool { return strings.HasPrefix(name, "tls-") }
 
 // reviewTLS reads the files that the new settings name. If that fails, it refuses the change, and
-// the present certificates stay in use. Without tls-port and etcd-tls the files are not needed yet.
+// the present certificates stay in use.
 func (srv *Server) reviewTLS(next *conf.View) error {
-	if next.Int("tls-port") == 0 && !etcdHasTLS(next) {
-		return nil
-	}
-	err := srv.certificates.clientTLS.Prepare(next)
-	if err == nil {
-		err = tlsconf.Check(next)
-	}
-	if err != nil {
+	if err := srv.certificates.active.Prepare(next); err != nil {
 		srv.log.Warn("CONFIG SET: TLS stays as it was", "err", err)
 		return errors.New("Unable to update TLS configuration. Check server logs.")
 	}
@@ -86,10 +78,8 @@ func canListen(next *conf.View) bool {
 // to their own.
 func (srv *Server) applyConf(changed []string) {
 	view := srv.conf.View()
-	if slices.ContainsFunc(changed, isTLS) && (view.Int("tls-port") != 0 || etcdHasTLS(view)) {
-		srv.certificates.clientTLS.Use()
-	}
 	if slices.ContainsFunc(changed, isTLS) {
+		srv.certificates.active.Use()
 		srv.certificates.wake()
 	}
 	if slices.Contains(changed, "requirepass") && !srv.users.GroupSupportsUsers() {

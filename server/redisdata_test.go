@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -130,7 +129,7 @@ func TestImportIsForNewNodes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w := (&testNode{srv, net.JoinHostPort("127.0.0.1", strconv.Itoa(port))}).dial(t)
+		w := (&groupNode{Server: srv, port: port}).dial(t)
 		w.Send("GET", "a")
 		w.Expect(want)
 		w.Send("SET", "a", "new")

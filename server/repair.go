@@ -6,6 +6,7 @@ import (
 	"log/slog"
 
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/conf/tlsconf"
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
@@ -42,8 +43,12 @@ func Repair(o Options) error {
 	if err := datadir.CheckDamage(dir); err != nil {
 		reason = datadir.DamageReason(err)
 	}
+	certificates, err := tlsconf.OpenForTool(o.Conf.View())
+	if err != nil {
+		return err
+	}
 	group := members.New(members.Options{
-		Conf: o.Conf, Log: o.Log, Clock: members.NewClock(o.Wall), DataDir: dir, NewestSemantics: sm.NewestSemantics,
+		Conf: o.Conf, Log: o.Log, TLS: certificates, Clock: members.NewClock(o.Wall), DataDir: dir, NewestSemantics: sm.NewestSemantics,
 	})
 	return group.Repair(reason, true)
 }

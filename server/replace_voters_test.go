@@ -1,6 +1,8 @@
 package server
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"testing"
 
@@ -18,10 +20,15 @@ func TestNewcomerReplacesLostVoter(t *testing.T) {
 	}
 	defer newcomer.Close()
 	process.Await(t, "the newcomer votes in place of the lost member", func() bool {
+		probe := httptest.NewRecorder()
+		newcomer.readiness.serveReadyz(probe, httptest.NewRequest("GET", "/readyz?exclude=quorum", nil))
+		if probe.Code == http.StatusOK && slices.Contains(newcomer.replica.Membership().Voters, lost) {
+			t.Fatal("the newcomer is ready, and the group would not survive the next replacement")
+		}
 		voters := nodes[0].replica.Membership().Voters
 		if len(voters) < 3 {
 			t.Fatalf("the group has shrunk to %x", voters)
 		}
-		return !slices.Contains(voters, lost) && slices.Contains(voters, newcomer.replica.ID())
+		return probe.Code == http.StatusOK && !slices.Contains(voters, lost) && slices.Contains(voters, newcomer.replica.ID())
 	})
 }

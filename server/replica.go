@@ -5,6 +5,7 @@ import (
 	"iter"
 	"path/filepath"
 
+	"github.com/redoubt-db/redoubt/internal/budget"
 	"github.com/redoubt-db/redoubt/internal/memory"
 	"github.com/redoubt-db/redoubt/internal/pool"
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -65,7 +66,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 		TickInterval:       members.Tick,
 		HeartbeatTicks:     heartbeat,
 		ElectionTicks:      election,
-		TLS:                own.TLS,
+		TLS:                srv.group.RaftTLS(),
 		RaftDir:            filepath.Join(dir, "raft"),
 		MachineDir:         filepath.Join(dir, "data"),
 		AdvertisedAddress:  own.RaftAddress,
@@ -81,6 +82,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 		ResumeAfterLoss:    func() bool { return srv.conf.Bool("resume-after-power-loss") },
 		SyncDelay:          o.SyncDelay,
 		OnFatal:            srv.onReplicaFatal,
+		UnappliedBytesMax:  uint64(budget.For(srv.memoryLimitBytes).UnappliedBytes),
 		ConnectionsMax:     o.OwnFiles / 4,
 	})
 	if err != nil {

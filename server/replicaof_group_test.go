@@ -78,7 +78,7 @@ func TestEvictionLeavesPinnedHistory(t *testing.T) {
 }
 
 // startTLSMember starts a node with tls-cluster, and returns its address for TLS too.
-func startTLSMember(t *testing.T, ca *certs.Authority, options ...string) (n *testNode, tlsAddress string) {
+func startTLSMember(t *testing.T, ca *certs.Authority, options ...string) (n *groupNode, tlsAddress string) {
 	port := process.MustPort(t)
 	n = startNode(t, slices.Concat(memberOptions(t, ca), options, []string{"--tls-port", strconv.Itoa(port)})...)
 	return n, "127.0.0.1:" + strconv.Itoa(port)
@@ -90,8 +90,8 @@ func TestReplicaGroupGetsPlainPorts(t *testing.T) {
 	t.Parallel()
 	n, _ := startTLSMember(t, certs.NewAuthority(t))
 	process.Await(t, "the log names the member", func() bool { return len(n.machine.Members()) > 0 })
-	if got := n.dial(t).askPages("", 0).Members; !slices.Equal(got, []string{n.addr}) {
-		t.Errorf("the members are %v, want %s", got, n.addr)
+	if got := n.dial(t).askPages("", 0).Members; !slices.Equal(got, []string{n.addr()}) {
+		t.Errorf("the members are %v, want %s", got, n.addr())
 	}
 }
 

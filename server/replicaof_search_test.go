@@ -167,7 +167,7 @@ func TestShardsFollowIndexes(t *testing.T) {
 	t.Parallel()
 	first, second, old := startNode(t), startNode(t), []*primary{newPrimary(t), newPrimary(t)}
 	c, w := second.dial(t), first.dial(t)
-	first.dial(t).Want("RAFT SHARD ADD "+second.addr, "OK")
+	first.dial(t).Want("RAFT SHARD ADD "+second.addr(), "OK")
 	address := func(i int) string { return strings.Replace(old[i].Addr().String(), ":", " ", 1) }
 	w.Send("RAFT", "SHARD", "FOLLOW", old[0].Addr().String())
 	old[0].answer(map[string]string{"CLUSTER SLOTS": "<0 8191 <" + address(0) + ">> <8192 16383 <" + address(1) + ">>"})

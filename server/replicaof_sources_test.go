@@ -63,7 +63,7 @@ func TestAllThatRedisLogs(t *testing.T) {
 	r.send(string(log))
 	r.awaitAck(len(log))
 	follower.Want("REPLICAOF NO ONE", "OK")
-	for _, n := range []*testNode{first, startNode(t, "--dir", dir, "--appendonly", "yes", "--rename-command", "SET", "PUT")} {
+	for _, n := range []*groupNode{first, startNode(t, "--dir", dir, "--appendonly", "yes", "--rename-command", "SET", "PUT")} {
 		c := n.dial(t)
 		for line, want := range map[string]string{
 			"PFCOUNT p": "(integer) 2", "MGET renamed moved": `["1" "2"]`, "XADD s IDMP p 1 * a b": `"2-0"`,
@@ -87,6 +87,39 @@ func TestStalledCopyCanBeEnded(t *testing.T) {
 	r.Close()
 	process.Await(t, "REPLICAOF NO ONE is taken", func() bool { return c.Run("REPLICAOF NO ONE") == "OK" })
 	process.Await(t, "a write is taken", func() bool { return c.Run("SET k v") == "OK" })
+}
+
+// TestWaitForCopyIsNoOutage: REPLICALINK goes by LinkDownFor, which the primary's keepalives reset
+// until they have led to nothing.
+func TestWaitForCopyIsNoOutage(t *testing.T) {
+	t.Parallel()
+	p, n := newPrimary(t), startNode(t)
+	n.dial(t).Want("REPLICAOF "+strings.Replace(p.Addr().String(), ":", " ", 1), "OK")
+	downFor := func() time.Duration { return n.importer.State(true).LinkDownFor }
+	r := p.expect("PSYNC ? -1")
+	process.Await(t, "silence counts", func() bool { return downFor() > time.Second })
+	process.Await(t, "a keepalive counts", func() bool {
+		r.send("\n")
+		return downFor() < time.Second
+	})
+	for range 2 {
+		r.send("\n-ERR BGSAVE failed, replication can't continue\r\n")
+		r = p.expect("PSYNC ? -1") // a second later
+	}
+	if got := downFor(); got < 2*time.Second {
+		t.Errorf("after two failed attempts, the link has been down for %v", got)
+	}
+}
+
+// TestReplicaGroupStoresReadOnlyScripts: clients of a replica use EVALSHA_RO too.
+func TestReplicaGroupStoresReadOnlyScripts(t *testing.T) {
+	t.Parallel()
+	p, c, _ := startReplicaOf(t)
+	r := p.expect("PSYNC ? -1")
+	r.sendFullCopy(dump(t))
+	r.awaitAck(0)
+	c.Want(`EVAL_RO "return 1" 0`, "(integer) 1")
+	c.Want("EVALSHA_RO e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0", "(integer) 1")
 }
 
 // TestFollowKeepsTheDatabase: a primary sends SELECT neither after its copy nor after a

@@ -38,7 +38,7 @@ func (s lifecycleSteps) recoverForResume(dir string) error {
 			return err
 		}
 		defer probes.stop()
-		tool := backup.Tool{Log: s.log, Fatal: s.onReplicaFatal, KeepSource: true}
+		tool := backup.Tool{Log: s.log, Fatal: s.onReplicaFatal, KeepSource: true, LeaveUnopened: true}
 		if _, err := tool.Recover(dir, 0, skippedRevisions); err != nil {
 			return withOpenAdvice(dir, err)
 		}

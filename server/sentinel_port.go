@@ -25,7 +25,7 @@ func (srv *Server) openSentinelPort() error {
 	var listeners []net.Listener
 	_, err := members.ListenAt(view, port, func(l net.Listener, _ string) {
 		if view.Bool("tls-cluster") {
-			l = srv.certificates.clientTLS.Listener(l)
+			l = srv.certificates.active.Listener(l)
 		}
 		listeners = append(listeners, l)
 	})
@@ -43,15 +43,15 @@ func (srv *Server) openSentinelPort() error {
 		Conf: srv.conf, RunID: srv.runID, Members: srv.sentinelMembers, Changed: srv.replica.Changed, IsShard: isShard,
 		Log: srv.log, Commands: srv.clients.Table(), DownAfter: members.StatusAgeMax, ElectionTimeout: electionTimeout(srv.group),
 		Term: func() uint64 { return srv.replica.Leader().Term },
-		Admits: func(name, password, from string, needsPassword bool) bool {
-			if a := srv.users.Find(name); a != nil {
-				if u := a.User(); u != nil && u.Admits([]byte(password)) && !(needsPassword && u.NoPass) {
-					return true
-				}
+		Admits: func(name, password string, needsPassword bool) bool {
+			a := srv.users.Find(name)
+			if a == nil {
+				return false
 			}
-			srv.stats.FailedLogins.Record(srv.log, from, srv.mono())
-			return false
+			u := a.User()
+			return u != nil && u.Admits([]byte(password)) && !(needsPassword && u.NoPass)
 		},
+		OnFailedLogin:    srv.recordFailedLogin,
 		DataHasPassword:  func() bool { return !srv.users.Default().NoPass },
 		OtherClientCount: func() int64 { return int64(srv.clients.Count().ConnectedClients) + srv.etcdConnections() },
 	}, listeners))
@@ -95,4 +95,8 @@ func (srv *Server) sentinelMembers() (list []sentinelport.Member) {
 func electionTimeout(g *members.Group) time.Duration {
 	_, ticks := g.JoinPlan.Timing.Ticks()
 	return time.Duration(ticks) * members.Tick
+}
+
+func (srv *Server) recordFailedLogin(from string) {
+	srv.stats.FailedLogins.Record(srv.log, from, srv.mono())
 }

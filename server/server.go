@@ -47,6 +47,9 @@ type Options struct {
 	// Shutdown is called when a client asks the process to exit, possibly before Open returns. It
 	// must not block.
 	Shutdown func(by string)
+	// Restarted says that this startup follows a call of Restart. It then changes none of the
+	// group's directives and users, whatever Conf has.
+	Restarted bool
 	// Heavy is called at the beginning and at the end of work that keeps a CPU busy for a long
 	// time. It must return quickly. It may be nil.
 	Heavy func(begins bool)
@@ -148,7 +151,7 @@ type Server struct {
 
 // Open starts a node in this order: directory, state machine, Raft, client ports, replay of the
 // log. When it returns, the node serves clients.
-func Open(o Options) (*Server, error) {
+func Open(o Options) (_ *Server, err error) {
 	if o.Fatal == nil {
 		o.Fatal = func(reason string) { o.Log.Error(reason) }
 	}
@@ -159,7 +162,9 @@ func Open(o Options) (*Server, error) {
 	srv.conf.SetAvailableMemory(srv.memoryLimitBytes)
 	srv.console = console.New(consoleNode{srv}, srv.log)
 	srv.readiness = srv.newReadiness()
-	srv.certificates = newCertificateReloader(srv.conf, srv.log)
+	if srv.certificates, err = newCertificateReloader(srv.conf, srv.log); err != nil {
+		return nil, err
+	}
 	srv.diskSpace.Conf = srv.conf
 	srv.diskSpace.Log = srv.log
 	srv.diskSpace.OnFull = srv.onDiskFull
@@ -174,7 +179,6 @@ func Open(o Options) (*Server, error) {
 	})
 	srv.shards = srv.newShards()
 	srv.continuousBackup = srv.newContinuousBackup()
-	var err error
 	if srv.clients, err = srv.newClients(o); err != nil {
 		return nil, err
 	}
@@ -185,6 +189,12 @@ func Open(o Options) (*Server, error) {
 	srv.readiness.startingUp.Store(true)
 	srv.group = srv.newGroup(dir)
 	srv.configWarnings.waitReason = srv.group.Lifecycle.WaitReason
+	go srv.certificates.run(srv.group.Context())
+	defer func() {
+		if err != nil {
+			srv.group.Stop()
+		}
+	}()
 	if err := srv.openDir(dir); err != nil {
 		return nil, srv.repairIfDamaged(dir, err)
 	}
@@ -215,7 +225,7 @@ func (srv *Server) Addresses() []string { return srv.clientAddresses }
 
 // openMember finds out which group this node belongs to, and opens its state and its log.
 func (srv *Server) openMember(dir string, o Options) error {
-	if err := srv.group.Find(); errors.Is(err, replica.ErrDamaged) {
+	if err := srv.group.Find(o.Restarted); errors.Is(err, replica.ErrDamaged) {
 		return withOpenAdvice(dir, err)
 	} else if err != nil {
 		return err
@@ -242,16 +252,12 @@ func (srv *Server) openMember(dir string, o Options) error {
 // this process is applied. Last, it starts the work that needs both.
 func (srv *Server) beginServing(recognition time.Duration) error {
 	srv.diskSpace.Check() // the first periodic check comes a second later, and clients may write before that
-	err := srv.prepareEtcd()
-	if err != nil {
-		return err
-	}
+	var err error
 	if srv.clientAddresses, err = srv.clients.Listen(srv.replica); err != nil {
 		return err
 	}
 	go srv.exitWhenRemoved()
 	srv.group.Lifecycle.Watch(lifecycleSteps{srv}.restart, srv.onFatal)
-	go srv.certificates.run(srv.group.Context())
 	recognized := time.After(recognition)
 	<-srv.writer.Batcher.Ready()
 	if srv.group.FormedNewGroup() {
@@ -260,7 +266,11 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	}
 	srv.clock.Observe(srv.machine.LogTime())
 	srv.admin.Start()
-	if err := srv.group.Settings.Load(); err != nil {
+	loadSettings, startUsers := srv.group.Settings.Load, srv.users.Start
+	if srv.group.JoinPlan.KeepsSettings {
+		loadSettings, startUsers = srv.group.Settings.LoadUnchanged, srv.users.StartUnchanged
+	}
+	if err := loadSettings(); err != nil {
 		return err
 	}
 	if err := srv.group.StartClock(); err != nil {
@@ -279,7 +289,7 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	if err := srv.group.Lifecycle.FinishResume(lifecycleSteps{srv}.dropEvictableKeys); err != nil {
 		return err
 	}
-	if err := srv.users.Start(usersStartup(srv.group)); err != nil {
+	if err := startUsers(usersStartup(srv.group)); err != nil {
 		return err
 	}
 	srv.group.Settings.RecordStartup()

@@ -63,12 +63,11 @@ func (m *settingModel) object(i, voters int) {
 	}
 }
 
-// modelGroup runs each step on a group and on the models. The value of users is the name of the
-// only user besides default, and that of limit is history-max-changes.
+// modelGroup runs each step on a group and on the model of history-max-changes. The tests of
+// package accounts do the same for users.
 type modelGroup struct {
 	settingsGroup
-	hasACLFile   bool
-	users, limit settingModel
+	limit settingModel
 }
 
 func (g *modelGroup) do(i int, line string) {
@@ -87,36 +86,21 @@ func (g *modelGroup) edit(path, name, value string) {
 	g.writeFile(path, strings.Join(lines, "\n")+"\n")
 }
 
-func (g *modelGroup) editUsers(i int, name string) {
-	path := g.nodes[i].file
-	if g.hasACLFile {
-		path += ".acl"
-	}
-	g.edit(path, "user", name)
-	g.users.file[i] = name
-}
-
 func (g *modelGroup) editLimit(i int, value string) {
 	g.edit(g.nodes[i].file, "history-max-changes", value)
 	g.limit.file[i] = value
 }
 
-func (g *modelGroup) join(user, limit string) {
+func (g *modelGroup) join(limit string) {
 	i, n := len(g.nodes), newGroupNode(g.t)
 	g.nodes = append(g.nodes, n)
 	n.file = g.writeFile(filepath.Join(g.t.TempDir(), "redoubt.conf"), "ballast-size 0")
-	if g.hasACLFile {
-		g.edit(n.file, "aclfile", n.file+".acl")
-	}
-	g.editUsers(i, user)
 	g.editLimit(i, limit)
 	if i == 0 {
-		g.users.load(0)
 		g.limit.set(limit)
 	} else {
 		g.edit(n.file, "join", g.nodes[0].addr())
 	}
-	g.users.note(i)
 	g.limit.note(i)
 	g.open(n)
 	process.Await(g.t, "the member votes", func() bool { return len(n.replica.Membership().Voters) == i+1 })
@@ -132,49 +116,34 @@ func (g *modelGroup) open(n *groupNode) {
 
 // step returns what it has done.
 func (g *modelGroup) step(r *rand.Rand, size int) string {
-	user, limit := fmt.Sprint("u", r.IntN(3)), fmt.Sprint(1000+r.IntN(3))
+	limit := fmt.Sprint(1000 + r.IntN(3))
 	if len(g.nodes) == 0 || len(g.nodes) < size && r.IntN(3) == 0 {
-		g.join(user, limit)
-		return fmt.Sprint("a node joins with ", user, " and ", limit)
+		g.join(limit)
+		return "a node joins with " + limit
 	}
 	i, what := r.IntN(len(g.nodes)), ""
 	switch choice := r.IntN(10); {
 	case choice < 3:
 		if choice == 0 && g.limit.lastEdit != "" {
-			user, limit = g.users.lastEdit, g.limit.lastEdit
-		} else if r.IntN(6) == 0 && !g.hasACLFile {
-			user, limit = "", ""
+			limit = g.limit.lastEdit
+		} else if r.IntN(6) == 0 {
+			limit = ""
 		}
-		what = fmt.Sprintf("its files are edited to %q and %q", user, limit)
-		g.editUsers(i, user)
+		what = fmt.Sprintf("its file is edited to %q", limit)
 		g.editLimit(i, limit)
 	case choice < 5:
-		what = "commands set " + user + " and " + limit
-		g.do(i, "ACL DELUSER "+g.users.inForce)
-		g.do(i, "ACL SETUSER "+user)
-		g.do(i, "CONFIG SET history-max-changes "+limit)
-		if g.users.set(user); limit != g.limit.inForce {
+		what = "CONFIG SET history-max-changes " + limit
+		if g.do(i, what); limit != g.limit.inForce {
 			g.limit.set(limit)
 		}
 	case choice == 5:
 		what = "CONFIG REWRITE"
 		g.do(i, what)
-		if g.limit.save(i); !g.hasACLFile {
-			g.users.save(i)
-		}
-	case choice == 6 && g.hasACLFile:
-		if what = "ACL SAVE"; r.IntN(3) > 0 {
-			g.users.save(i)
-		} else {
-			what = "ACL LOAD"
-			g.users.load(i)
-		}
-		g.do(i, what)
+		g.limit.save(i)
 	default:
 		what = "restart"
 		g.nodes[i].Close()
 		g.open(g.nodes[i])
-		g.users.restart(i)
 		g.limit.restart(i)
 		g.limit.object(i, len(g.nodes))
 	}
@@ -183,18 +152,17 @@ func (g *modelGroup) step(r *rand.Rand, size int) string {
 
 func TestFilesFollowModel(t *testing.T) {
 	t.Parallel()
-	for seed := range 4 * *settingsSeeds {
-		size, hasACLFile := 1+int(seed&2), seed&1 != 0
-		t.Run(fmt.Sprintf("seed=%d,members=%d,aclfile=%t", seed, size, hasACLFile), func(t *testing.T) {
+	for seed := range 2 * *settingsSeeds {
+		size := 1 + 2*int(seed&1)
+		t.Run(fmt.Sprintf("seed=%d,members=%d", seed, size), func(t *testing.T) {
 			t.Parallel()
-			g, r := &modelGroup{settingsGroup: settingsGroup{t: t}, hasACLFile: hasACLFile}, rand.New(rand.NewPCG(seed, 0))
+			g, r := &modelGroup{settingsGroup: settingsGroup{t: t}}, rand.New(rand.NewPCG(seed, 0))
 			for range 70 {
 				t.Log(g.step(r, size))
 				g.catchUp()
 				for i, n := range g.nodes {
-					users, limit := n.users.All(), n.conf.View().Canonical("history-max-changes")
-					if len(users) != 2 || users[1].Name != g.users.inForce || limit != g.limit.inForce {
-						t.Fatalf("member %d has %v and %s, want %s and %s", i, users, limit, g.users.inForce, g.limit.inForce)
+					if limit := n.conf.View().Canonical("history-max-changes"); limit != g.limit.inForce {
+						t.Fatalf("member %d has %s, want %s", i, limit, g.limit.inForce)
 					}
 				}
 			}

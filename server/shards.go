@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"net"
 	"slices"
 	"time"
 
@@ -24,6 +25,7 @@ func (srv *Server) newShards() *shards.Cluster {
 		IsNewGroup:     func() bool { return srv.group.FormedNewGroup() },
 		ShardsPassword: func() string { return srv.users.ShardsKey() },
 		ServeConsole:   srv.console.ServeShard,
+		Connect:        func(ctx context.Context, address string) (net.Conn, error) { return srv.group.Connect(ctx, address) },
 		CallRedis: func(ctx context.Context, address string, timeout time.Duration, args ...string) (client.Reply, error) {
 			return srv.importer.QuerySource(ctx, address, timeout, args...)
 		},

@@ -16,7 +16,7 @@ import (
 func TestConsoleInShard(t *testing.T) {
 	first, second := startNode(t), startNode(t)
 	c := first.dial(t)
-	c.Want("RAFT SHARD ADD "+second.addr, "OK")
+	c.Want("RAFT SHARD ADD "+second.addr(), "OK")
 	c.Want("SET a 1", "OK")
 	conn, err := consoleNode{first.Server}.Dial()
 	if err != nil {
@@ -34,8 +34,8 @@ func TestConsoleCoversAllShards(t *testing.T) {
 	port := process.MustPort(t)
 	first, second := startNode(t, "--metrics-port", fmt.Sprint(port)), startNode(t, "--node-name", "far")
 	c := first.dial(t)
-	c.Want("RAFT SHARD ADD "+second.addr, "OK")
-	c.Want(fmt.Sprintf("RAFT SHARD MOVE %d %s", slot.Of([]byte("user")), second.addr), "OK")
+	c.Want("RAFT SHARD ADD "+second.addr(), "OK")
+	c.Want(fmt.Sprintf("RAFT SHARD MOVE %d %s", slot.Of([]byte("user")), second.addr()), "OK")
 	process.Await(t, "the move", func() bool { return first.shards.OwnerOf([]byte("user")) == members.FormatID(second.replica.Cluster()) })
 	for _, command := range []string{
 		"SET user:7 near", "SET user far-value", "SET {user}hidden secret", "ACL SETUSER shop on >s ~user* +@read",

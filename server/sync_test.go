@@ -185,7 +185,7 @@ func TestCopyIsLoadedByRedis(t *testing.T) {
 	c := n.dial(t)
 	fill(t, c.Conn)
 	want := walk(t, c.Conn)
-	file := copyOf(t, n.addr, "REPLCONF capa eof", "REPLCONF rdb-only 1", "SYNC")
+	file := copyOf(t, n.addr(), "REPLCONF capa eof", "REPLCONF rdb-only 1", "SYNC")
 	lines, aux := fileLines(t, file)
 	if len(lines) != len(want) {
 		t.Fatalf("the file has %d keys, want %d", len(lines), len(want))
@@ -264,7 +264,7 @@ func TestCopyIsOfOneRevision(t *testing.T) {
 	defer close(stop)
 	for range 5 {
 		before := moved.Load()
-		file := copyOf(t, n.addr, "SYNC")
+		file := copyOf(t, n.addr(), "SYNC")
 		process.Await(t, "money moves", func() bool { return moved.Load() > before })
 		money, booked := 0, 0
 		if err := rdb.ReadFile(bytes.NewReader(file), rdb.Visitor{Key: func(k rdb.Key) error {
@@ -291,7 +291,7 @@ func TestCopyOfFieldDeadlines(t *testing.T) {
 	c := n.dial(t)
 	c.Want("HSET h f v g w", "(integer) 2")
 	c.Run("HPEXPIREAT h 4000000000000 FIELDS 1 f")
-	file := copyOf(t, n.addr, "REPLCONF rdb-only 1", "SYNC")
+	file := copyOf(t, n.addr(), "REPLCONF rdb-only 1", "SYNC")
 	lines, _ := fileLines(t, file)
 	if !bytes.HasPrefix(file, []byte("REDIS0012")) || len(lines) != 1 || !strings.Contains(lines[0], "4000000000000") {
 		t.Errorf("the file begins with %q and has %q", file[:9], lines)
@@ -314,7 +314,7 @@ func TestSlowCopy(t *testing.T) {
 		}
 	}
 	before := n.clients.Count().MemoryBytes
-	_, in, _, size := askCopy(t, n.addr, "REPLCONF rdb-only 1", "SYNC")
+	_, in, _, size := askCopy(t, n.addr(), "REPLCONF rdb-only 1", "SYNC")
 	if size < 10<<20 {
 		t.Fatalf("the file has %d bytes only", size)
 	}
@@ -329,7 +329,7 @@ func TestSlowCopy(t *testing.T) {
 	if read, err := io.Copy(io.Discard, in); err != nil || read != int64(size) {
 		t.Errorf("read %d bytes of %d, %v", read, size, err)
 	}
-	client, _, _, _ := askCopy(t, n.addr, "SYNC")
+	client, _, _, _ := askCopy(t, n.addr(), "SYNC")
 	client.Close()
 	process.Await(t, "no copy is being made or sent", func() bool {
 		n.exports.mu.Lock()
@@ -350,7 +350,7 @@ func TestCopyIsCancelledOnDisconnect(t *testing.T) {
 	store.Lock() // nothing can be read meanwhile
 	unlock := sync.OnceFunc(store.Unlock)
 	defer unlock()
-	client, err := net.Dial("tcp", n.addr)
+	client, err := net.Dial("tcp", n.addr())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -461,11 +461,11 @@ func TestRedisReplicasAreRefused(t *testing.T) {
 			t.Errorf("%s: %s, want %s", c.line, last, c.want)
 		}
 	}
-	if file := copyOf(t, n.addr, "REPLCONF capa eof", "REPLCONF rdb-only 1", "REPLCONF rdb-filter-only functions", "SYNC",
+	if file := copyOf(t, n.addr(), "REPLCONF capa eof", "REPLCONF rdb-only 1", "REPLCONF rdb-filter-only functions", "SYNC",
 		"PING"); len(file) > 300 {
 		t.Errorf("functions alone take %d bytes", len(file))
 	}
-	_, _, replies, _ := askCopy(t, n.addr, "REPLCONF rdb-only 1", "PSYNC ? -1")
+	_, _, replies, _ := askCopy(t, n.addr(), "REPLCONF rdb-only 1", "PSYNC ? -1")
 	if len(replies) != 2 || !strings.HasPrefix(replies[1], "+FULLRESYNC "+n.admin.ReplID()+" ") {
 		t.Errorf("PSYNC is answered by %q", replies)
 	}

@@ -2,11 +2,14 @@ package server
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -16,6 +19,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/certs"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/wire"
 )
 
 // memberOptions makes the files of a member at 127.0.0.1, and the options that name them.
@@ -28,11 +32,18 @@ func memberOptions(t *testing.T, ca *certs.Authority) (options []string) {
 // nodeWith connects to others as a node with these options does.
 func nodeWith(t *testing.T, options ...string) *members.Group {
 	t.Helper()
+	if len(options) > 0 {
+		options = append(options, "--tls-port", "1") // never opened
+	}
 	set, _, err := conf.Load(options, strings.NewReader(""))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return members.New(members.Options{Conf: set, MemberPassword: func() string { return "" }})
+	certificates, err := tlsconf.Open(set.View())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return members.New(members.Options{Conf: set, TLS: certificates, MemberPassword: func() string { return "" }})
 }
 
 // TestMembersOverTLS forms three nodes that offer nothing but TLS, and refuses a node without a
@@ -68,20 +79,14 @@ func TestMembersOverTLS(t *testing.T) {
 			t.Errorf("a node %s was answered", what)
 		}
 	}
-	strange, err := tlsconf.Members(nodeWith(t, memberOptions(t, certs.NewAuthority(t))...).Conf.View())
-	if err != nil {
-		t.Fatal(err)
-	}
+	strange := nodeWith(t, memberOptions(t, certs.NewAuthority(t))...).TLS.ToRaftPort(loopbackIP)
 	for what, config := range map[string]*tls.Config{"none": {}, "another's": strange} {
 		config.InsecureSkipVerify = true
 		if err := tryHandshake(t, n.group.OwnAddresses.RaftAddress, config); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("the Raft transport takes a certificate of %s: %v", what, err)
 		}
 	}
-	good, err := tlsconf.Members(ours.Conf.View())
-	if err != nil {
-		t.Fatal(err)
-	}
+	good := ours.TLS.ToRaftPort(loopbackIP)
 	if err := tryHandshake(t, n.group.OwnAddresses.RaftAddress, good); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("the Raft transport refuses a member: %v", err)
 	}
@@ -158,10 +163,7 @@ func TestAllowedNames(t *testing.T) {
 		var log talk.Log
 		n := startNodeLogging(t, &log, append(memberOptions(t, ca), "--tls-port", strconv.Itoa(port), "--tls-cluster-allowed-names",
 			names)...)
-		config, err := tlsconf.Members(nodeWith(t, memberOptions(t, ca)...).Conf.View())
-		if err != nil {
-			t.Fatal(err)
-		}
+		config := nodeWith(t, memberOptions(t, ca)...).TLS.ToRaftPort(loopbackIP)
 		if err := tryHandshake(t, n.group.OwnAddresses.RaftAddress, config); errors.Is(err, os.ErrDeadlineExceeded) != taken {
 			t.Errorf("with %s allowed: %v, want a connection: %v", names, err, taken)
 		}
@@ -177,4 +179,86 @@ func TestAllowedNames(t *testing.T) {
 			t.Errorf("with %s allowed the log says %s", names, said)
 		}
 	}
+}
+
+// TestFailoverAfterBrokenRenewal has members whose certificates are for servers only, next to
+// client certificates. One has to wait for a renewal before it can join.
+func TestFailoverAfterBrokenRenewal(t *testing.T) {
+	t.Parallel()
+	ca := certs.NewAuthority(t)
+	server := ca.Issue(t, loopbackIP, x509.ExtKeyUsageServerAuth)
+	var nodes []*groupNode
+	for i, issuer := range []*certs.Authority{ca, ca, certs.NewAuthority(t)} {
+		n, log, client := newGroupNode(t), &talk.Log{}, issuer.Issue(t, loopbackIP, x509.ExtKeyUsageClientAuth)
+		options := []string{"--tls-cluster", "yes", "--port", "0", "--tls-port", strconv.Itoa(n.port), "--tls-ca-cert-file", ca.File,
+			"--tls-cert-file", server.CertFile, "--tls-key-file", server.KeyFile, "--tls-auto-reload-interval", "1",
+			"--tls-client-cert-file", client.CertFile, "--tls-client-key-file", client.KeyFile}
+		if nodes, n.log = append(nodes, n), log; i > 0 {
+			options = append(options, "--join", nodes[0].addr())
+		}
+		var opening sync.WaitGroup
+		opening.Go(func() { n.open(t, options...) })
+		if issuer != ca {
+			process.Await(t, "the node is refused", func() bool { return strings.Contains(log.String(), nodes[0].addr()) })
+			client.Renew(t, ca, loopbackIP)
+		}
+		if opening.Wait(); t.Failed() {
+			t.FailNow()
+		}
+		t.Cleanup(func() { n.Close() })
+	}
+	serveOverTLS(t, nodeWith(t, memberOptions(t, ca)...), nodes)
+	joinFiles(t, server.CertFile, ca.Issue(t, loopbackIP).CertFile)
+	for _, n := range nodes {
+		process.Await(t, "the renewal is refused", func() bool { return n.certificates.reloadReason() != "" })
+		for _, other := range nodes {
+			n.replica.Reconnect(other.replica.ID())
+		}
+	}
+	nodes[0].Close()
+	process.Await(t, "a quorum", func() bool { return nodes[1].writer.AwaitReadIndex() == nil })
+}
+
+func TestStartupWithUnusableTLSFiles(t *testing.T) {
+	member := strings.Join(memberOptions(t, certs.NewAuthority(t)), " ")
+	for options, want := range map[string]string{
+		"--tls-cluster yes": "tls-cluster needs",
+		"--tls-cluster yes --tls-port 1 --tls-cert-file c --tls-key-file k": "tls-cluster needs",
+		member: "tls-cluster needs",
+		member + " --tls-port 1 --tls-key-file /none":         "tls-key-file",
+		member + " --tls-port 1 --tls-client-cert-file /none": "<nil>",
+		"--tls-replication yes --tls-ca-cert-file /none":      "<nil>",
+		"--tls-cert-file /none":                               "<nil>",
+	} {
+		set, _, err := conf.Load(strings.Fields(options), nil)
+		if err == nil {
+			_, err = tlsconf.Open(set.View())
+		}
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: %v, want %s", options, err, want)
+		}
+	}
+}
+
+// TestRepairToolNeedsNoTLSPort: the tool only connects to the members.
+func TestRepairToolNeedsNoTLSPort(t *testing.T) {
+	t.Parallel()
+	ca := certs.NewAuthority(t)
+	_, address := startTLSMember(t, ca)
+	id := ca.Issue(t, loopbackIP)
+	set, _, err := conf.Load([]string{"--tls-cluster", "yes", "--tls-ca-cert-file", ca.File, "--tls-client-cert-file", id.CertFile,
+		"--tls-client-key-file", id.KeyFile}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	certificates, err := tlsconf.OpenForTool(set.View())
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := members.New(members.Options{Conf: set, TLS: certificates}).Connect(t.Context(), address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	wire.New(c).MustDo(t, "PING")
 }

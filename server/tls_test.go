@@ -25,7 +25,7 @@ const loopbackIP = "127.0.0.1"
 // secureNode is a node with a TLS port. Its clients need a certificate from the same authority as
 // its own.
 type secureNode struct {
-	*testNode
+	*groupNode
 	*testClient // over the plain port
 	id          *certs.Identity
 	port        string
@@ -137,7 +137,7 @@ func TestTLSChanges(t *testing.T) {
 // TestTLSAddress: a node logs its TLS address.
 func TestTLSAddress(t *testing.T) {
 	n := startSecure(t)
-	if got, want := n.Addresses(), []string{"tcp://" + n.addr, "tls://" + n.port}; !slices.Equal(got, want) {
+	if got, want := n.Addresses(), []string{"tcp://" + n.addr(), "tls://" + n.port}; !slices.Equal(got, want) {
 		t.Errorf("the addresses are %q, want %q", got, want)
 	}
 }

@@ -58,7 +58,7 @@ func TestValueTypes(t *testing.T) {
 	for _, v := range valueTypes() {
 		for _, feature := range features {
 			t.Run(v.category+"/"+v.change+"/"+feature.name, func(t *testing.T) {
-				c := talk.Dial(t, n.addr)
+				c := talk.Dial(t, n.addr())
 				c.Want("FLUSHALL", "OK")
 				c.Want(v.create, "OK")
 				feature.check(t, c, v)
@@ -97,8 +97,8 @@ func checkScriptsOnValue(_ *testing.T, c *talk.Client, v valueType) {
 	c.Want(`EVAL "return redis.call(unpack(ARGV))" 0 `+v.read, v.after)
 }
 
-func (n *testNode) checkWatchOfValue(t *testing.T, c *talk.Client, v valueType) {
-	other := talk.Dial(t, n.addr)
+func (n *groupNode) checkWatchOfValue(t *testing.T, c *talk.Client, v valueType) {
+	other := talk.Dial(t, n.addr())
 	other.Want("WATCH k", "OK")
 	for _, line := range []string{"WATCH k", "MULTI", v.read, v.write, v.read} {
 		c.Run(line)
@@ -108,8 +108,8 @@ func (n *testNode) checkWatchOfValue(t *testing.T, c *talk.Client, v valueType) 
 	other.Want("EXEC", "(nil)")
 }
 
-func (n *testNode) checkTrackingOfValue(t *testing.T, c *talk.Client, v valueType) {
-	w := talk.Dial(t, n.addr)
+func (n *groupNode) checkTrackingOfValue(t *testing.T, c *talk.Client, v valueType) {
+	w := talk.Dial(t, n.addr())
 	for _, line := range []string{"HELLO 3", "CLIENT TRACKING ON", v.read} {
 		w.Send(strings.Fields(line)...)
 		w.Next()
@@ -141,7 +141,7 @@ func checkDumpOfValue(t *testing.T, c *talk.Client, v valueType) {
 	}
 }
 
-func (n *testNode) checkEvictionOfValue(t *testing.T, c *talk.Client, v valueType) {
+func (n *groupNode) checkEvictionOfValue(t *testing.T, c *talk.Client, v valueType) {
 	defer c.Want("CONFIG SET maxmemory 0 maxmemory-policy noeviction", "OK")
 	offload := func() {
 		c.Want("CONFIG SET maxmemory 1", "OK")

@@ -161,7 +161,7 @@ func TestVectorSetWithOtherFeatures(t *testing.T) {
 		"ACL": checkACLOfValue, "DUMP": checkDumpOfValue,
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := talk.Dial(t, n.addr)
+			c := talk.Dial(t, n.addr())
 			c.Want("FLUSHALL", "OK")
 			c.Want(v.create, "OK")
 			check(t, c, v)

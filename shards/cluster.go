@@ -67,6 +67,9 @@ type Options struct {
 	Alarms         func() []health.Alarm         // the alarms of the group
 	ReplicaLink    func() health.ReplicationLink // the state of the link to the group's replication source
 
+	// Connect connects to the client port of a node, without authenticating.
+	Connect func(ctx context.Context, address string) (net.Conn, error)
+
 	// ServeConsole runs a request of the web console of another shard.
 	ServeConsole func(ctx context.Context, request []byte) ([]byte, error)
 
@@ -142,9 +145,7 @@ func New(o Options) *Cluster {
 	c := &Cluster{o: o, peersByShardID: map[uint64]*peerShard{}, idleConnsByAddress: map[string][]*peerConn{},
 		importersByShardID: map[uint64]importingShard{},
 		pingsByAddress:     map[string]pingState{}}
-	c.connect = func(ctx context.Context, address string) (net.Conn, error) {
-		return members.Connect(ctx, o.Conf.View(), address)
-	}
+	c.connect = o.Connect
 	c.startWorker = c.workers.Go
 	c.claims.nodeStartedAt = time.Now()
 	c.ctx, c.cancel = context.WithCancel(context.Background())

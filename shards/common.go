@@ -171,7 +171,7 @@ func (c *Cluster) RunCommon(args [][]byte) ([]byte, error) {
 // runCommon is RunCommon in the first shard.
 func (c *Cluster) runCommon(args [][]byte) ([]byte, error) {
 	t := c.machine.Slots()
-	if t == nil || t.Self != t.First() || !isCommon(args) { // a request that apply does not know would stop all members
+	if t == nil || t.Self != t.First() || !c.isCommon(args) { // a request that apply does not know would stop all members
 		return nil, errBadRequest
 	}
 	reply, err := c.submit(0, args...)
@@ -202,15 +202,16 @@ func (c *Cluster) propagateCommon(t *slot.Table) {
 	}
 }
 
-func isCommon(args [][]byte) bool {
+func (c *Cluster) isCommon(args [][]byte) bool {
 	if len(args) < 2 {
 		return false
 	}
-	name, sub := string(args[0]), strings.ToLower(string(args[1]))
-	ascii := len(sub) == len(args[1])
-	return name == command.ChangeUsers || name == command.Configure || name == "FUNCTION" && ascii && slices.Contains([]string{
-		"load", "delete", "flush", "restore",
-	}, sub)
+	name := string(args[0])
+	if name == "FUNCTION" {
+		sub := c.machine.Scripting().CommandTable.Lookup(args[0]).Lookup(args[1])
+		return sub != nil && sub.InShards == command.FirstShard
+	}
+	return name == command.ChangeUsers || name == command.Configure
 }
 
 // acceptIfRepeated turns the refusal of FUNCTION into a success if the libraries are already in the

@@ -7,34 +7,43 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// ForAll has the commands without keys that a Forwarder runs in all shards, by their names in lower
-// case. None of them is atomic across shards.
-var ForAll = map[string]func(*Forwarder, *slot.Table, *ForwardedRequest) resp.Value{
-	"dbsize": fanOut(concatReplies), "keys": fanOut(concatReplies), "randomkey": fanOut(anyKey), "scan": (*Forwarder).scan,
-	"flushall": fanOut(firstReply), "flushdb": fanOut(firstReply), "script|load": fanOut(firstReply), "script|flush": fanOut(firstReply),
-	"script|exists": fanOut(andReplies), "delprefix": fanOut(concatReplies),
+// DoInAll runs a command without keys in all shards, and returns the reply. It blocks. The command
+// is not atomic across shards.
+func (f *Forwarder) DoInAll(how command.InShards, t *slot.Table, e *ForwardedRequest) resp.Value {
+	switch how {
+	case command.AllShardsFirstReply:
+		return f.fanOut(t, e, firstReply)
+	case command.AllShardsSum:
+		return f.fanOut(t, e, concatReplies)
+	case command.AllShardsAnyReply:
+		return f.fanOut(t, e, anyKey)
+	case command.AllShardsAnd:
+		return f.fanOut(t, e, andReplies)
+	case command.AllShardsByCursor:
+		return f.scan(t, e)
+	}
+	panic(fmt.Sprintf("shards: InShards %d is not for all shards", how))
 }
 
-// fanOut returns a function that sends a request to each shard, and combines their replies.
-func fanOut(combine func(replies [][]byte) []byte) func(*Forwarder, *slot.Table, *ForwardedRequest) resp.Value {
-	return func(f *Forwarder, t *slot.Table, e *ForwardedRequest) resp.Value {
-		var replies [][]byte
-		for _, s := range t.Shards {
-			v := f.sendWithRetries(e, s.ID)
-			if v.IsError() && !e.ReadOnly && len(replies) > 0 {
-				return partlyApplied(v, fmt.Sprintf("the command was applied on %d of %d shards", len(replies), len(t.Shards)))
-			}
-			if v.IsError() {
-				return v
-			}
-			replies = append(replies, v.Encode(e.Caller.Proto))
+// fanOut sends a request to each shard, and combines their replies.
+func (f *Forwarder) fanOut(t *slot.Table, e *ForwardedRequest, combine func(replies [][]byte) []byte) resp.Value {
+	var replies [][]byte
+	for _, s := range t.Shards {
+		v := f.sendWithRetries(e, s.ID)
+		if v.IsError() && !e.ReadOnly && len(replies) > 0 {
+			return partlyApplied(v, fmt.Sprintf("the command was applied on %d of %d shards", len(replies), len(t.Shards)))
 		}
-		return resp.Raw(combine(replies))
+		if v.IsError() {
+			return v
+		}
+		replies = append(replies, v.Encode(e.Caller.Proto))
 	}
+	return resp.Raw(combine(replies))
 }
 
 // partlyApplied turns the error of one shard into that of a command which has had an effect on

@@ -28,11 +28,14 @@ func TestWatchesInTwoShardsAbortTransaction(t *testing.T) {
 // the second.
 func TestFanOutAdmitsPartialEffect(t *testing.T) {
 	playSteps(t, func(first, second, _ stepNode) {
-		for _, name := range []string{"flushall", "flushdb", "delprefix", "script|load", "script|flush"} {
-			line := strings.ToUpper(strings.ReplaceAll(name, "|", " "))
-			word, _, _ := strings.Cut(line, " ")
+		for _, line := range []string{"FLUSHALL", "FLUSHDB", "DELPREFIX", "SCRIPT LOAD", "SCRIPT FLUSH"} {
+			word, sub, _ := strings.Cut(line, " ")
+			spec := first.machine.Scripting().CommandTable.Lookup([]byte(word))
+			if sub != "" {
+				spec = spec.Lookup([]byte(sub))
+			}
 			run := func() resp.Value {
-				return ForAll[name](first.NewForwarder(), first.machine.Slots(), requestOf(line+" k"))
+				return first.NewForwarder().DoInAll(spec.InShards, first.machine.Slots(), requestOf(line+" k"))
 			}
 			first.answer(word, commit.NoQuorum)
 			first.want(run(), string(commit.NoQuorum.Text()))

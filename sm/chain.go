@@ -40,8 +40,11 @@ func (e *batchExecutor) chained(tx *keyspace.Tx, op *LocalOp, first bool) error 
 		e.skippingChain = e.current.rolledBack
 		return err
 	}
-	from := e.decoder.offset
-	if e.skipRequest(); e.decoder.malformed {
+	// The copy has no footprint. Otherwise a pipeline of calls that all exceed theirs would be
+	// proposed again once for each call.
+	kind := e.decoder.skipFootprint(e.decoder.byte())
+	from := e.decoder.offset - 1
+	if e.skipRequest(kind); e.decoder.malformed {
 		return errDamaged
 	}
 	if op != nil {
@@ -50,10 +53,9 @@ func (e *batchExecutor) chained(tx *keyspace.Tx, op *LocalOp, first bool) error 
 	return nil
 }
 
-// skipRequest skips a command, a MULTI block, or a bounded attempt of either.
-func (e *batchExecutor) skipRequest() {
+// skipRequest skips a command, a MULTI block, or a bounded attempt of either, after its kind.
+func (e *batchExecutor) skipRequest(kind byte) {
 	d := &e.decoder
-	kind := d.byte()
 	if kind == requestAttempt {
 		d.number()
 		d.number()

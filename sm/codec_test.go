@@ -121,6 +121,7 @@ func FuzzEntry(f *testing.F) {
 	f.Add(SealBatch(nil, h, AppendCommand(body, 0, words("LEASE GRANT 1000 ID 7"))))
 	f.Add(SealBatch(nil, h, AppendCommand(AppendClient(AppendCommand(AppendClient(nil, "web"), 1, words("SET n 1")), ""), 0,
 		words("DEL n"))))
+	f.Add(SealBatch(nil, h, append(body, withFootprint(words("a b"), evalRequest("redis.call('set', 'c', 1)", "0"))...)))
 	f.Add(AppendIncarnate(nil, 3, 4))
 	r := newRig(f, vfs.NewMem())
 	r.m.o.CommandTable = command.NewTable(command.Families()...)
@@ -129,7 +130,7 @@ func FuzzEntry(f *testing.F) {
 		m := r.m
 		m.state.set(testNode, LastAppliedBatch{Incarnation: 1})
 		m.fatalErr, m.uncommittedBatches = nil, nil // an open batch stays open
-		m.Footprint(data, func([]byte) {})
+		m.Footprint(data, func([]byte) {}, func(uint32, []byte) {})
 		if err := r.try(data); err != nil && !strings.Contains(err.Error(), fmt.Sprint("entry ", r.index)) {
 			t.Errorf("entry %d: the error is %v", r.index, err)
 		}

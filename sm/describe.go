@@ -87,7 +87,7 @@ func (s *logEntrySummary) request() {
 	if kind == requestChainFirst || kind == requestChainNext || kind == requestRemoval {
 		kind = s.decoder.byte()
 	}
-	if kind == requestAttempt {
+	if kind = s.decoder.skipFootprint(kind); kind == requestAttempt {
 		s.decoder.number()
 		s.decoder.number()
 		kind = s.decoder.byte()

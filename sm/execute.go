@@ -55,8 +55,9 @@ type batchExecutor struct {
 	writeCall       command.WriteCall
 	view            keyspace.View
 	stateRowBuf     []byte
-	currentOp       *LocalOp // op of the write that is running
-	deferredRead    *LocalOp // the read that builds the reply to the last command later, or nil
+	currentOp       *LocalOp          // op of the write that is running
+	deferredRead    *LocalOp          // the read that builds the reply to the last command later, or nil
+	footprint       command.Footprint // of the current request, if it declares one
 	edits           []mvcc.ElementEdit
 
 	clientName   []byte // name of the current request's client; nil if it is not known
@@ -355,6 +356,8 @@ func (e *batchExecutor) dispatch(tx *keyspace.Tx, op *LocalOp, kind byte) error 
 		return e.multi(tx, op)
 	case kind == requestFromSource:
 		return e.applyFromSource(tx, op)
+	case kind == requestFootprint:
+		return e.attemptWithFootprint(tx, op)
 	case requestAttempt <= kind && kind <= requestRemoval:
 		return e.large(tx, op)
 	}

@@ -21,11 +21,16 @@ import (
 // Raft, and an entry with more keys would affect most batches of reads anyway.
 const footprintArgsMax = 4096
 
-// Footprint calls touch with each key that an entry may change, in any database. It returns a time
-// beyond which the entry does not advance log time. If known is false, the entry may change
-// anything. Any goroutine may call it.
-func (m *Machine) Footprint(entry []byte, touch func(key []byte)) (logTimeMillis int64, known bool) {
-	s := footprintScanner{decoder: decoder{b: entry}, scripting: m.scripting, touch: touch, argsLeft: footprintArgsMax}
+// Footprint calls touch with each key that an entry may change in any database, and touchPrefix
+// with each prefix of keys that it may change in one. It returns a time beyond which the entry does
+// not advance log time. If known is false, the entry may change anything. Any goroutine may call
+// it.
+func (m *Machine) Footprint(
+	entry []byte, touch func(key []byte), touchPrefix func(db uint32, prefix []byte),
+) (logTimeMillis int64, known bool) {
+	s := footprintScanner{
+		decoder: decoder{b: entry}, scripting: m.scripting, touch: touch, touchPrefix: touchPrefix, argsLeft: footprintArgsMax,
+	}
 	if kind, err := s.preamble(m.KnownSemantics()); err != nil || kind != entryBatch {
 		return 0, false
 	}
@@ -40,15 +45,24 @@ func (m *Machine) Footprint(entry []byte, touch func(key []byte)) (logTimeMillis
 // footprintScanner reads the requests of an entry. Its methods report whether the keys are known.
 type footprintScanner struct {
 	decoder
-	scripting *command.Scripting
-	args      [][]byte // of the current command
-	touch     func(key []byte)
-	argsLeft  int
+	scripting   *command.Scripting
+	args        [][]byte // of the current command
+	touch       func(key []byte)
+	touchPrefix func(db uint32, prefix []byte)
+	argsLeft    int
+
+	hasFootprint bool             // the current request declares one
+	declared     command.Prefixes // its prefixes
 }
 
 func (s *footprintScanner) scanRequest() bool {
 	kind, _ := s.kind()
 	if kind == requestChainFirst || kind == requestChainNext {
+		kind = s.byte()
+	}
+	s.hasFootprint, s.declared = kind == requestFootprint, s.declared[:0]
+	if s.hasFootprint {
+		s.declared = s.prefixes(s.declared)
 		kind = s.byte()
 	}
 	if kind == requestAttempt {
@@ -76,9 +90,9 @@ func (s *footprintScanner) scanMulti() bool {
 }
 
 func (s *footprintScanner) scanCommand() bool {
-	s.database()
+	db := s.database()
 	n := s.count(1)
-	if n == 0 || !s.spend(n) {
+	if n == 0 || !s.spend(n+len(s.declared)) {
 		return false
 	}
 	s.args = slices.Grow(s.args[:0], n)
@@ -88,6 +102,9 @@ func (s *footprintScanner) scanCommand() bool {
 	keys, known := s.keysWritten(s.args)
 	for _, key := range keys {
 		s.touch(key)
+	}
+	for _, prefix := range s.declared {
+		s.touchPrefix(db, prefix)
 	}
 	return known
 }
@@ -106,7 +123,7 @@ func (s *footprintScanner) keysWritten(args [][]byte) (keys [][]byte, known bool
 	case spec.Write == nil:
 		return nil, true
 	case !spec.UsesOnlyNamedKeys:
-		return s.scripting.KeysWritten(args)
+		return s.scripting.KeysWritten(args, s.hasFootprint)
 	case spec.Keys.FindPositions != nil: // so that it does not matter whether the handler parses the options alike
 		return args[1:], true
 	}

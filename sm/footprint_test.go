@@ -14,7 +14,8 @@ import (
 func footprintText(m *Machine, count int, body []byte) string {
 	var keys []string
 	entry := SealBatch(nil, BatchHeader{Count: count}, body)
-	if _, known := m.Footprint(entry, func(key []byte) { keys = append(keys, string(key)) }); !known {
+	touchPrefix := func(db uint32, prefix []byte) { keys = append(keys, fmt.Sprintf("%d/%s*", db, prefix)) }
+	if _, known := m.Footprint(entry, func(key []byte) { keys = append(keys, string(key)) }, touchPrefix); !known {
 		return "unknown"
 	}
 	return strings.Join(keys, " ")
@@ -87,7 +88,7 @@ func TestEntriesStayInTheirFootprint(t *testing.T) {
 	}
 	for _, e := range batches(log, func() int { return 1 + rng.IntN(3) }) {
 		touched, before := map[string]bool{}, map[dbKey]string{}
-		millis, known := r.m.Footprint(e.data, func(key []byte) { touched[string(key)] = true })
+		millis, known := r.m.Footprint(e.data, func(key []byte) { touched[string(key)] = true }, nil)
 		r.m.RLock()
 		for i := range worldDatabases * 5 * typedKeys {
 			at := dbKey{uint32(i % worldDatabases), fmt.Sprintf("%c%d", "hlszk"[i/worldDatabases%5], i/worldDatabases/5)}

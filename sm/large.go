@@ -19,9 +19,11 @@ type LargeOpState struct {
 	ScratchRun *ScratchRun // for a result: the run that holds its reply
 
 	// Set by the Machine:
-	RolledBack  bool   // the attempt was too large, the result was out of date, or the op was skipped. It has no effect and no reply
+	RolledBack  bool   // the attempt has failed, the result was out of date, or the op was skipped. It has no effect and no reply
 	Skipped     bool   // an earlier request of its chain was rolled back
 	RequestCopy []byte // a copy of the request that was skipped, or whose attempt was rolled back
+
+	ExceededFootprint bool // the attempt was rolled back only because a script exceeded its footprint
 }
 
 // large applies a request of one of the kinds in large_codec.go.
@@ -93,7 +95,7 @@ func (e *batchExecutor) lockDatabase(tx *keyspace.Tx, op *LocalOp, job uint64) {
 	}
 }
 
-// boundedAttempt runs a request, and rolls it back if it is too large.
+// boundedAttempt runs a request, and rolls it back if it is too large or exceeds its footprint.
 func (e *batchExecutor) boundedAttempt(tx *keyspace.Tx, op *LocalOp) (err error) {
 	tx.BeginAttempt(int64(e.decoder.number()), int64(e.decoder.number()))
 	from, replies := e.decoder.offset, 0
@@ -114,12 +116,15 @@ func (e *batchExecutor) boundedAttempt(tx *keyspace.Tx, op *LocalOp) (err error)
 	}
 	// Only a run on a scratch store can tell whether a limit is real, or just the default for
 	// apply.
-	e.current.rolledBack = tx.AttemptTooLarge() || e.current.writeLimitErr != nil && tx.Since(keyspace.SemanticsOfBackgroundLimits)
+	isTooLarge := tx.AttemptTooLarge() || e.current.writeLimitErr != nil && tx.Since(keyspace.SemanticsOfBackgroundLimits)
+	e.current.rolledBack = isTooLarge || e.footprint.IsExceeded
 	if e.reportAttemptReads(tx, op); err != nil || !e.current.rolledBack {
 		return err
 	}
 	if e.rollBackRequest(tx, op, replies); op != nil {
-		op.LargeState = &LargeOpState{RolledBack: true, RequestCopy: bytes.Clone(e.decoder.b[from:e.decoder.offset])}
+		op.LargeState = &LargeOpState{
+			RolledBack: true, ExceededFootprint: !isTooLarge, RequestCopy: bytes.Clone(e.decoder.b[from:e.decoder.offset]),
+		}
 	}
 	return nil
 }

@@ -31,6 +31,10 @@ import (
 //	removal        a command
 //	chain          first or next, and a command, a multi or an attempt: see chain.go
 //
+// keyspace.SemanticsOfScriptFootprints adds, also as a request of a chain,
+//
+//	footprint  prefixes, an attempt
+//
 // All use the encoding of request.go. Other lists are prefixed with their count. A job is eight
 // bytes.
 const (
@@ -46,6 +50,8 @@ const (
 	requestRemoval      = 24
 	requestChainFirst   = 25
 	requestChainNext    = 26
+
+	requestFootprint = 27
 
 	editKind     = 1<<3 - 1
 	editMeta     = 1 << 3

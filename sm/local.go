@@ -42,7 +42,9 @@ type LocalBatch struct {
 	Ops            []LocalOp
 	EncodedReplies []byte // the encoded replies, in the order of Ops
 
-	Times BatchTimes // only the server uses it
+	// Only the server uses these.
+	Times                  BatchTimes
+	ClientBytes, ClientOps int // the part of the batch that comes from event loops
 
 	argsArena         []byte
 	argv              [][]byte
@@ -129,6 +131,7 @@ func (l *LocalBatch) Reset() {
 	l.Ops, l.argv = l.Ops[:0], l.argv[:0]
 	l.EncodedReplies, l.argsArena = l.EncodedReplies[:0], l.argsArena[:0]
 	l.currentClientName, l.Times = "", BatchTimes{}
+	l.ClientBytes, l.ClientOps = 0, 0
 	if cap(l.Ops) > localOpsKeepMax {
 		l.Ops = nil
 	}

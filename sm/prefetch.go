@@ -15,7 +15,7 @@ func (d *decoder) skipToCommand() bool {
 	if kind == requestChainFirst || kind == requestChainNext {
 		kind = d.byte()
 	}
-	switch kind {
+	switch d.skipFootprint(kind) {
 	case requestCommand:
 		return true
 	case requestAttempt:

@@ -18,6 +18,7 @@ type BackgroundJob struct {
 	Args            [][]byte // Plan and RunOnScratch overwrite the list
 	Op              LocalOp  // as if the request went to the log
 	SmallChangesMax int      // the number of changes up to which a request is not large
+	RetriesAttempt  bool     // the request has only exceeded its footprint, so it may not be large
 
 	Command     *command.Spec // set by Plan: the job's command; nil for a MULTI block
 	watchGuards []WatchGuard

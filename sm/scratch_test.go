@@ -1,6 +1,7 @@
 package sm
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -42,7 +43,7 @@ func newScratchRig(r *replicaRig, lines ...string) *scratchRig {
 		f.messages += string(text)
 	}
 	r.apply(f.log)
-	f.do(fmt.Sprint(" SEMANTICS ", NewestSemantics), " CONFIG notify-keyspace-events KAnm")
+	f.do(fmt.Sprint(" SEMANTICS ", cmp.Or(r.knows, uint64(NewestSemantics))), " CONFIG notify-keyspace-events KAnm")
 	f.do(lines...)
 	return f
 }

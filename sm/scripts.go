@@ -30,6 +30,26 @@ func (m *Machine) IsReadOnlyScript(spec *command.Spec, argv [][]byte) (readOnly,
 	return m.scripting.DeclaresNoWrites(spec, argv, &view)
 }
 
+// HasScriptText reports whether the state has a script with this text. Any goroutine may call it.
+func (m *Machine) HasScriptText(text []byte) bool {
+	defer m.RUnlock()
+	if !m.RLock() {
+		return false
+	}
+	view := m.View(0, 0, false)
+	return m.scripting.HasText(text, &view)
+}
+
+// IsValidEval is Scripting.IsValidEval for the current state. Any goroutine may call it.
+func (m *Machine) IsValidEval(argv [][]byte) bool {
+	defer m.RUnlock()
+	if !m.RLock() {
+		return false
+	}
+	view := m.View(0, 0, false)
+	return m.scripting.IsValidEval(argv, &view)
+}
+
 func (m *Machine) hadIndexes() bool {
 	current := m.currentStore.Load()
 	return current != nil && current.space.HadIndexes()

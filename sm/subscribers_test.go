@@ -94,7 +94,7 @@ func TestSubscriberCountsAreNotUserData(t *testing.T) {
 		Counts: []subscribers.Count{{Topic: subscribers.Topic{Name: channel}, Subscribers: 1}}})
 	r.run(b)
 	entry := SealBatchFor(NewestSemantics, nil, r.header(1), b.body)
-	if _, known := r.m.Footprint(entry, func(key []byte) { t.Errorf("a report delays reads of %q", key) }); !known {
+	if _, known := r.m.Footprint(entry, func(key []byte) { t.Errorf("a report delays reads of %q", key) }, nil); !known {
 		t.Error("a report delays all reads")
 	}
 

@@ -2,10 +2,11 @@ package accounts
 
 import (
 	"cmp"
+	"errors"
 	"strings"
 	"sync"
 
-	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/internal/edits"
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
@@ -14,15 +15,28 @@ import (
 
 // Record is what a node remembers about the users of its configuration.
 type Record struct {
-	Hash string // of the users that the node last read or wrote; "" if it is not known
-	// PassedEdit is the newest editLine that the configuration has had and lost, or noEdit. It is
-	// "" if Hash may be outdated: before release 0.7.0, and while a file is being written.
-	PassedEdit string
+	Hash string // of the users and the password that the node last read or wrote; "" if it is not known
+	// HadEdit is the newest editLine that the configuration has had, or noEdit. It is "" if Hash
+	// may be outdated: before release 0.7.0, and while a file is being written.
+	HadEdit string
+	// Parts has, between commas: Hash, the hash of the users' text, that of requirepass, and the
+	// newest passwordEditLine that requirepass has had. Releases before 0.8.0 do not update it, so
+	// it counts only if it begins with Hash.
+	Parts string
 }
 
 const noEdit = "none"
 
-func (r Record) isExact() bool { return r.PassedEdit != "" }
+func (r Record) isExact() bool { return r.HadEdit != "" }
+
+// settings returns the records of the users and of requirepass. An unknown value is "".
+func (r Record) settings() (users, password edits.Record) {
+	users.HadEdit = r.HadEdit
+	if parts := strings.Split(r.Parts, ","); len(parts) == 4 && parts[0] == r.Hash {
+		users.Value, password = parts[1], edits.Record{Value: parts[2], HadEdit: parts[3]}
+	}
+	return users, password
+}
 
 // fileState is what the node last read from its configuration or wrote to it.
 type fileState struct {
@@ -32,15 +46,22 @@ type fileState struct {
 	save   func(Record) // nil before Start
 }
 
-// record notes the new content of the configuration, and returns its users. The caller holds
-// fileState.mu.
-func (u *Users) record(src source) *startupUsers {
+// record notes the new content of the configuration, and returns its users. accessed names the
+// settings whose file was just read or written. The caller holds fileState.mu.
+func (u *Users) record(src source, accessed selection) *startupUsers {
 	f := &u.files
 	g, _ := u.parse(src) // an invalid configuration prevents the next startup anyway
-	if edit := u.internalLine(editLine); f.record.Hash != g.hash() && strings.HasPrefix(edit, f.record.Hash+" ") {
-		f.record.PassedEdit = edit
+	next := Record{Hash: g.hash(), HadEdit: cmp.Or(f.record.HadEdit, noEdit)}
+	if edit := u.internalLine(editLine); accessed.users && isLastEdit(edit, next.Hash) {
+		next.HadEdit = edit
 	}
-	f.source, f.record = src, Record{g.hash(), cmp.Or(f.record.PassedEdit, noEdit)}
+	now := cmp.Or(g, &startupUsers{})
+	_, password := f.record.settings()
+	if edit := u.internalLine(passwordEditLine); accessed.password && isLastEdit(edit, now.passwordValue()) {
+		password.HadEdit = edit
+	}
+	next.Parts = strings.Join([]string{next.Hash, now.textHash, now.passwordValue(), password.HadEdit}, ",")
+	f.source, f.record = src, next
 	if f.save != nil {
 		f.save(f.record)
 	}
@@ -48,7 +69,7 @@ func (u *Users) record(src source) *startupUsers {
 }
 
 // write calls a function that writes a file and changes the source in the same way.
-func (u *Users) write(change func(*source) error) error {
+func (u *Users) write(accessed selection, change func(*source) error) error {
 	f := &u.files
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -58,63 +79,106 @@ func (u *Users) write(change func(*source) error) error {
 	src := f.source
 	err := change(&src)
 	if err != nil {
-		src = f.source
+		src, accessed = f.source, selection{}
 	}
-	u.setWritten(u.record(src))
+	u.setWritten(u.record(src, accessed))
 	return err
 }
 
-// SaveFile is ACL SAVE. The change of AppliedUsers.Saved must come first.
-func (u *Users) SaveFile(list []*acl.User) error {
+// FileCommand is a command that reads or writes a file. Pass Build to Change, and call Finish if
+// that succeeds.
+type FileCommand struct {
+	Build  func(AppliedUsers) ([]keyspace.User, error)
+	Finish func() error
+}
+
+func (u *Users) source() source {
+	u.files.mu.Lock()
+	defer u.files.mu.Unlock()
+	return u.files.source
+}
+
+// SaveFile is ACL SAVE.
+func (u *Users) SaveFile() FileCommand {
+	list := u.All()
 	var text strings.Builder
 	for _, user := range list {
 		text.WriteString("user " + user.String() + "\n")
 	}
-	return u.write(func(src *source) error {
-		src.aclFile = text.String()
-		return u.Conf.WriteUsers(u.File(), src.aclFile)
-	})
-}
-
-// RewriteConf is CONFIG REWRITE. Unless list is nil, it replaces the user lines, and the change of
-// AppliedUsers.Saved must come first.
-func (u *Users) RewriteConf(list []*acl.User) error {
-	var lines [][]string
-	for _, user := range list {
-		lines = append(lines, user.Words())
+	return FileCommand{
+		Build: func(now AppliedUsers) ([]keyspace.User, error) {
+			return now.recordSaved(hashOf(asRead(now.Rules, list))), nil
+		},
+		Finish: func() error {
+			return u.write(selection{users: true}, func(src *source) error {
+				src.aclFile = text.String()
+				return u.Conf.WriteUsers(u.File(), src.aclFile)
+			})
+		},
 	}
-	return u.write(func(src *source) error {
-		if lines != nil {
-			src.lines = lines
-		}
-		err := u.Conf.RewriteUsers(lines)
-		written := u.Conf.Written()
-		src.password, src.allChannels = written["requirepass"], written["acl-pubsub-default"] == "allchannels"
-		return err
-	})
 }
 
-// LoadFile is ACL LOAD. It returns the argument of Change, and a function to call if that succeeds.
-func (u *Users) LoadFile() (build func(AppliedUsers) ([]keyspace.User, error), loaded func()) {
+// RewriteConf is CONFIG REWRITE. It also writes the group's users, unless they are stored in
+// aclfile. Build is nil if the group need not know what it writes.
+func (u *Users) RewriteConf() (c FileCommand) {
+	var lines [][]string
+	if u.Conf.File() != "" && u.Shared() {
+		next := u.source()
+		if u.File() == "" {
+			for _, user := range u.All() {
+				lines = append(lines, user.Words())
+			}
+			next.lines = lines
+		}
+		next.password = u.Conf.String("requirepass")
+		if g, _ := u.parse(next); lines != nil || g.usesPassword() {
+			hash := g.hash()
+			if g.usesPassword() {
+				hash = passwordHash(g.password)
+			}
+			c.Build = func(now AppliedUsers) ([]keyspace.User, error) { return now.recordSaved(hash), nil }
+		}
+	}
+	c.Finish = func() error {
+		return u.write(selection{users: lines != nil, password: true}, func(src *source) error {
+			if lines != nil {
+				src.lines = lines
+			}
+			err := u.Conf.RewriteUsers(lines)
+			written := u.Conf.Written()
+			src.password, src.allChannels = written["requirepass"], written["acl-pubsub-default"] == "allchannels"
+			return err
+		})
+	}
+	return c
+}
+
+// LoadFile is ACL LOAD. As in Redis, it goes by the current acl-pubsub-default.
+func (u *Users) LoadFile() FileCommand {
 	f := &u.files
 	f.mu.Lock()
-	src := f.source
+	src, record := f.source, f.record
 	f.mu.Unlock()
-	build = func(now AppliedUsers) (_ []keyspace.User, err error) {
+	build := func(now AppliedUsers) (_ []keyspace.User, err error) {
 		if src.aclFile, err = readFile(u.File()); err != nil {
 			return nil, err
 		}
-		list, err := now.Rules.ReadFile(u.File(), src.aclFile)
+		current := src
+		current.allChannels = now.Rules.Channels
+		g, err := u.parse(current)
 		if err != nil {
-			return nil, err
+			return nil, errors.Unwrap(err) // without the words about startup
 		}
-		g, err := u.parse(src)
-		return append(now.Replace(withDefault(list, "")), now.recordEdit(g.hash())...), err
+		taken := selection{users: true, password: now.history().hasNewPassword(g, record)}
+		changes := now.changesBy(g, taken)
+		g, _ = u.parse(src)
+		return append(changes, now.recordEdit(g, taken)...), nil
 	}
-	return build, func() {
+	return FileCommand{Build: build, Finish: func() error {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		f.source.aclFile = src.aclFile
-		u.setWritten(u.record(f.source))
-	}
+		u.setWritten(u.record(f.source, selection{users: true}))
+		return nil
+	}}
 }

@@ -3,37 +3,16 @@ package accounts
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-// A configuration was edited if its users differ from those that the node last read from it or
-// wrote to it (files.go). The group imports an edit at the next startup, and remembers its last
-// one. When that edit reaches the other members, it does not undo what ACL SETUSER has done since.
-// But a member whose file has had that edit before is being rolled back:
+// A startup imports what package edits takes for a new edit. A joining node imports nothing.
 //
-//	member 1: A -> B             imported, and now the last edit
-//	member 2: A -> B             not imported again
-//	member 2: ACL SAVE writes C  its file has passed the last edit
-//	member 2: C -> B             imported
-//
-// A joining node imports nothing.
-
-// The server's own lines.
-const (
-	editLine = " edit" // the hash of the last edit, and a number that tells equal edits apart
-
-	// seenLine lists the hashes of what any member has read or written, oldest first. It is for
-	// nodes without an exact Record, and for members of releases before 0.7.0.
-	seenLine     = " seen"
-	seenMax      = 100
-	seenHashSize = 16 // characters
-
-	joinedSuffix = "-joined" // after the hash of users that a joining node had, and that were not imported
-	noUsersHash  = "none"    // stands for a configuration without users
-)
+// The users of a configuration and its requirepass are two settings, since they are usually in two
+// files. A new password must not bring back the users of an old aclfile, nor a new user the old
+// password.
 
 // Startup describes how this node has started.
 type Startup struct {
@@ -42,6 +21,9 @@ type Startup struct {
 	Last      Record // the last argument of Save
 	Save      func(Record)
 }
+
+// selection names some of the settings of a configuration.
+type selection struct{ users, password bool }
 
 // Start imports the users of the configuration if the startup calls for that. It comes before any
 // call of Review.
@@ -54,27 +36,28 @@ func (u *Users) Start(s Startup) error {
 	u.files.mu.Lock()
 	defer u.files.mu.Unlock()
 	u.files.record, u.files.save = s.Last, s.Save
-	u.record(u.files.source)
+	u.record(u.files.source, selection{true, true})
 	return nil
 }
 
-// imports reports whether the users of a configuration replace those of the group.
-func (s Startup) imports(g *startupUsers, seen []string, lastEdit string) bool {
-	hash := g.hash()
-	isSeen := func(hashes ...string) bool {
-		return slices.ContainsFunc(hashes, func(h string) bool { return slices.Contains(seen, h) })
-	}
+// imports returns the settings of a configuration that replace those of the group.
+func (s Startup) imports(g *startupUsers, h history) selection {
 	switch {
 	case s.IsJoining:
-		return false
-	case s.Last.Hash == hash:
-		return len(seen) == 0 // the group could not have users at the last startup
-	case s.Last.isExact():
-		return !strings.HasPrefix(lastEdit, hash) || s.Last.PassedEdit == lastEdit
-	case s.IsRestart && (len(seen) == seenMax || isSeen(g.commandHashes...)): // the node may have written the file itself
-		return false
+		return selection{}
+	case len(h.seen) == 0: // also for an unchanged file: the group could not have users at the last startup
+		return selection{true, true}
+	case s.Last.Hash == g.hash():
+		return selection{}
+	case !s.Last.isExact():
+		mayBeOwn := s.IsRestart && (len(h.seen) == historyMax || h.hasSeen(g.commandHashes...))
+		isNew := !mayBeOwn && !h.hasSeen(g.hash(), g.hash()+joinedSuffix) && !h.hasSeen(g.readHashes...)
+		return selection{isNew, isNew}
 	}
-	return !isSeen(hash, hash+joinedSuffix) && !isSeen(g.readHashes...)
+	users, password := s.Last.settings()
+	// If only acl-pubsub-default has changed, the file applies unless that would undo a command.
+	isReinterpreted := g.users != nil && users.Value == g.textHash && password.Value == g.passwordValue() && h.inForce == s.Last.Hash
+	return selection{h.hasNewUsers(g, users) || isReinterpreted, h.hasNewPassword(g, s.Last)}
 }
 
 // ImportIntoGroup proposes this node's configured users to the group, if all members support users
@@ -84,25 +67,25 @@ func (u *Users) ImportIntoGroup() error {
 	if g == nil || !u.GroupSupportsUsers() {
 		return nil
 	}
-	changed := false
+	var changes []keyspace.User
 	err := u.Change(func(now AppliedUsers) ([]keyspace.User, error) {
-		seen := strings.Fields(now.space.UserLine(seenLine))
-		switch changed = false; {
+		h := now.history()
+		taken := u.startup.imports(g, h)
+		switch changes = nil; {
 		case g.keepExisting && now.space.UsersSerial() > 0:
-		case u.startup.imports(g, seen, now.space.UserLine(editLine)):
-			changes := now.changesBy(g)
-			changed = len(changes) > 0
-			return append(changes, now.recordEdit(g.hash())...), nil
-		case u.startup.IsJoining && !slices.Contains(seen, g.hash()):
-			return []keyspace.User{now.recordSeen(g.hash() + joinedSuffix)}, nil
+		case taken.users || taken.password:
+			changes = now.changesBy(g, taken)
+			return slices.Concat(changes, now.recordEdit(g, taken)), nil
+		case u.startup.IsJoining && !h.hasSeen(g.hash()):
+			return []keyspace.User{now.remember(seenLine, g.hash()+joinedSuffix)}, nil
 		}
 		return nil, nil
 	})
 	if err != nil {
 		return fmt.Errorf("hand the users of the configuration to the cluster: %w", err)
 	}
-	if changed {
-		u.Log.Info("The users of this node's configuration are those of the whole cluster now")
+	if len(changes) > 0 {
+		u.Log.Info("The users of this node's configuration are those of the whole cluster now", "changed", namesOf(changes))
 	}
 	u.configuredUsers.CompareAndSwap(g, nil)
 	u.ReadState(func(space *keyspace.Space) { // until now, configured users stood in for some of the group's
@@ -112,56 +95,34 @@ func (u *Users) ImportIntoGroup() error {
 	return nil
 }
 
-func (a AppliedUsers) changesBy(g *startupUsers) []keyspace.User {
-	if g.users != nil {
+// namesOf returns the first few names, for the log.
+func namesOf(changes []keyspace.User) (names []string) {
+	const namesMax = 20
+	for _, c := range changes[:min(len(changes), namesMax)] {
+		names = append(names, c.Name)
+	}
+	return names
+}
+
+// changesBy returns the changes by which a startup or ACL LOAD applies a configuration. If its
+// users do not include the default user, and that one needs a login, only a new requirepass changes
+// it.
+func (a AppliedUsers) changesBy(g *startupUsers, taken selection) []keyspace.User {
+	current, hasNewPassword := a.User(acl.Default), taken.password && g.usesPassword()
+	switch {
+	case g.users == nil || !taken.users:
+		if !hasNewPassword || !current.NoPass && current.Admits([]byte(g.password)) {
+			return nil
+		}
+		return []keyspace.User{Line(requirePassword(current, g.password))}
+	case g.definesDefault || hasNewPassword || current.Open():
 		return a.Replace(g.users)
 	}
-	u := a.User(acl.Default)
-	if !u.NoPass && u.Admits([]byte(g.password)) {
-		return nil
-	}
-	return []keyspace.User{Line(requirePassword(u, g.password))}
-}
-
-// recordEdit returns the lines that make a configuration the group's last edit.
-func (a AppliedUsers) recordEdit(hash string) []keyspace.User {
-	return []keyspace.User{a.recordSeen(hash), {Name: editLine, ACLLine: fmt.Sprint(hash, " ", a.space.UsersSerial())}}
-}
-
-// Saved returns the change that adds to seenLine the users that are about to be written to a file.
-// It notes them as the next start will read them: without the redundant rules that ACL SETUSER
-// keeps. Reading must keep dropping those, or an upgrade would change the hash of an unchanged
-// file, which would then undo later changes.
-func (a AppliedUsers) Saved(list []*acl.User) []keyspace.User {
-	hash := hashOf(asRead(a.Rules, list))
-	if strings.HasSuffix(a.space.UserLine(seenLine), hash) {
-		return nil
-	}
-	return []keyspace.User{a.recordSeen(hash)}
-}
-
-// asRead returns users as they are after they were written to a file and read again.
-func asRead(rules acl.Rules, list []*acl.User) []*acl.User {
-	read := slices.Clone(list)
-	for i, u := range list {
-		if reduced, err := rules.Set(rules.NewUser(u.Name), u.Words()[1:]); err == nil {
-			read[i] = reduced
-		}
-	}
-	return read
-}
-
-// recordSeen adds a hash to seenLine, as the newest.
-func (a AppliedUsers) recordSeen(hash string) keyspace.User {
-	old := strings.Fields(a.space.UserLine(seenLine))
-	list := append(slices.DeleteFunc(old, func(other string) bool { return other == hash }), hash)
-	return keyspace.User{Name: seenLine, ACLLine: strings.Join(list[max(0, len(list)-seenMax):], " ")}
+	return a.Replace(append(withoutDefault(g.users), current))
 }
 
 // WithPassword returns the change by CONFIG SET requirepass, which gives the default user of the
 // whole group another password.
 func (a AppliedUsers) WithPassword(password string) ([]keyspace.User, error) {
-	u := requirePassword(a.User(acl.Default), password)
-	g := startupUsers{password: password}
-	return []keyspace.User{Line(u), a.recordSeen(g.hash())}, nil
+	return []keyspace.User{Line(requirePassword(a.User(acl.Default), password)), a.remember(seenLine, passwordHash(password))}, nil
 }

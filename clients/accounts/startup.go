@@ -17,8 +17,14 @@ import (
 // startupUsers is the users or the password that this node was started with.
 type startupUsers struct {
 	users        []*acl.User // all of them; nil if only a password was given
-	password     string      // requirepass, if users does not have the default user
+	password     string      // requirepass
 	keepExisting bool        // do not change the group's existing users: the password is masterauth, see AdoptPassword
+
+	// How the configuration says it.
+	definesDefault    bool   // otherwise the default user in users comes from requirepass
+	hasClearPasswords bool   // in its users, which a member would have written as hashes
+	hasOnlyPassword   bool   // no user line and no aclfile, one of which a rewritten configuration has
+	textHash          string // of its user lines or aclfile
 
 	// Other hashes under which seenLine may list the same configuration.
 	readHashes    []string // by the startup of any release
@@ -31,9 +37,33 @@ func (u *startupUsers) hash() string {
 		return noUsersHash
 	}
 	if u.users == nil {
-		return acl.HashPassword([]byte("requirepass " + acl.HashPassword([]byte(u.password))))[:seenHashSize]
+		return passwordHash(u.password)
 	}
 	return hashOf(u.users)
+}
+
+// usersHash is hash without the effect of requirepass.
+func (u *startupUsers) usersHash() string {
+	if u.definesDefault {
+		return u.hash()
+	}
+	return hashOf(withDefault(withoutDefault(u.users), ""))
+}
+
+func (u *startupUsers) usesPassword() bool { return u != nil && u.password != "" && !u.definesDefault }
+
+// passwordValue is what a Record has for requirepass.
+func (u *startupUsers) passwordValue() string {
+	if u.definesDefault {
+		return passwordHash(u.password) + ignoredSuffix
+	}
+	return passwordHash(u.password)
+}
+
+func shortHash(text string) string { return acl.HashPassword([]byte(text))[:seenHashSize] }
+
+func passwordHash(password string) string {
+	return shortHash("requirepass " + acl.HashPassword([]byte(password)))
 }
 
 func hashOf(list []*acl.User) string {
@@ -42,7 +72,7 @@ func hashOf(list []*acl.User) string {
 		lines = append(lines, u.String())
 	}
 	slices.Sort(lines)
-	return acl.HashPassword([]byte(strings.Join(lines, "\n")))[:seenHashSize]
+	return shortHash(strings.Join(lines, "\n"))
 }
 
 // source is the part of a configuration that defines users.
@@ -83,7 +113,8 @@ const aclErrors = "Aborting Redoubt startup because of ACL errors: %w"
 
 // parse returns what a startup makes of a source, or nil if that defines no users.
 func (u *Users) parse(src source) (*startupUsers, error) {
-	g := &startupUsers{}
+	g := &startupUsers{password: src.password, hasOnlyPassword: u.File() == "" && len(src.lines) == 0,
+		textHash: shortHash(fmt.Sprintf("%q %q", src.aclFile, src.lines)), hasClearPasswords: src.hasClearPasswords()}
 	for _, keepWithTxn := range []bool{false, true} { // releases before 0.6.0 did not keep these rules
 		list, err := u.configured(src, acl.Rules{Commands: u.Commands, Channels: src.allChannels, KeepWithTxn: keepWithTxn})
 		if err != nil {
@@ -94,17 +125,29 @@ func (u *Users) parse(src source) (*startupUsers, error) {
 		}
 		g.users = withDefault(list, src.password)
 		g.readHashes = append(g.readHashes, hashOf(g.users))
-		if len(g.users) > len(list) {
-			g.commandHashes = append(g.commandHashes, hashOf(withDefault(list, "")), (&startupUsers{password: src.password}).hash())
+		if g.definesDefault = len(g.users) == len(list); !g.definesDefault {
+			g.commandHashes = append(g.commandHashes, g.usersHash(), passwordHash(src.password))
 		}
 	}
-	switch {
-	case g.users != nil:
-		return g, nil
-	case src.password != "":
-		return &startupUsers{password: src.password}, nil
+	if g.users == nil && src.password == "" {
+		return nil, nil
 	}
-	return nil, nil
+	return g, nil
+}
+
+func (src source) hasClearPasswords() bool {
+	isClear := func(word string) bool { return strings.HasPrefix(word, ">") }
+	for line := range strings.Lines(src.aclFile) {
+		unquoted, _, _ := strings.Cut(line, `"`)
+		if words := strings.Fields(unquoted); len(words) > 2 && slices.ContainsFunc(words[2:], isClear) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(src.lines, func(words []string) bool { return slices.ContainsFunc(words[1:], isClear) })
+}
+
+func withoutDefault(list []*acl.User) []*acl.User {
+	return slices.DeleteFunc(slices.Clone(list), func(user *acl.User) bool { return user.Name == acl.Default })
 }
 
 // withDefault adds the default user to a list that lacks it.

@@ -116,7 +116,7 @@ func TestFileKeepsRulesAboutSteps(t *testing.T) {
 		t.Errorf("the user is %q", got)
 	}
 	seenBefore := loadUsers(t, "user ada on +txn", nil).configuredUsers.Load().hash()
-	if (Startup{}).imports(u.configuredUsers.Load(), []string{seenBefore}, "") {
+	if (Startup{}).imports(u.configuredUsers.Load(), history{seen: []string{seenBefore}}).users {
 		t.Error("the unchanged file is imported again")
 	}
 }
@@ -131,13 +131,13 @@ func TestInexactRecordChangesNoUser(t *testing.T) {
 		want bool
 	}{
 		"saved before another member saved the old users": {[]string{g.hash(), "old"}, false},
-		"saved too long ago":                              {strings.Fields(strings.Repeat("other ", seenMax)), false},
+		"saved too long ago":                              {strings.Fields(strings.Repeat("other ", historyMax)), false},
 		"loaded without the default user":                 {[]string{"old", hashOfConf("user ada on")}, false},
 		"rewritten with another password":                 {[]string{"old", hashOfConf("requirepass secret")}, false},
 		"edited together with the upgrade":                {[]string{"old"}, true},
 	} {
 		for release, last := range map[string]Record{"0.5.0": {}, "0.6.0": {Hash: "old"}} {
-			if got := (Startup{IsRestart: true, Last: last}).imports(g, c.seen, ""); got != c.want {
+			if got := (Startup{IsRestart: true, Last: last}).imports(g, history{seen: c.seen}).users; got != c.want {
 				t.Errorf("%s, by %s: imports = %t", name, release, got)
 			}
 		}

@@ -1,5 +1,7 @@
 package accounts
 
+import "strings"
+
 // setWritten records that this node's configuration defines these users now.
 func (u *Users) setWritten(g *startupUsers) {
 	u.writtenUsers.Store(g)
@@ -16,17 +18,51 @@ func (u *Users) Warning() string {
 }
 
 func (u *Users) compareWithWritten() string {
-	const remedy = " CONFIG REWRITE or ACL SAVE writes the group's users to the file. CONFIG SET requirepass, ACL SETUSER and " +
-		"ACL LOAD change them"
-	written, all := u.writtenUsers.Load(), u.All()
-	switch {
-	case written == nil:
-		if last := u.startup.Last.Hash; last != "" && last != noUsersHash && (len(all) > 1 || !u.NeedsNoPassword()) {
-			return "The password or the users were removed from this node's configuration, but the group keeps them." + remedy
-		}
-	case written.users == nil && (u.Default().NoPass || !u.Default().Admits([]byte(written.password))),
-		written.users != nil && hashOf(asRead(u.Rules(), written.users)) != hashOf(asRead(u.Rules(), all)):
-		return "The password or the users in this node's configuration (requirepass, user, aclfile) are not in force." + remedy
+	written := u.writtenUsers.Load()
+	warning := u.notInForce(written)
+	if warning == "" && u.keepsRemoved(written) {
+		return "The password or the users were removed from this node's configuration, but the group keeps them. CONFIG SET " +
+			"requirepass and ACL DELUSER remove them, and CONFIG REWRITE writes them to the file"
 	}
-	return ""
+	return warning
+}
+
+// notInForce says how to apply what the configuration has and the group lacks.
+func (u *Users) notInForce(written *startupUsers) string {
+	if written == nil {
+		return ""
+	}
+	var remedies []string
+	if written.usesPassword() && (u.Default().NoPass || !u.Default().Admits([]byte(written.password))) {
+		remedies = append(remedies, "To apply requirepass, run CONFIG SET requirepass.")
+	}
+	inFile, all := written.users, u.All()
+	if !written.definesDefault {
+		inFile, all = withoutDefault(inFile), withoutDefault(all)
+	}
+	switch {
+	case written.users == nil || hashOf(asRead(u.Rules(), inFile)) == hashOf(asRead(u.Rules(), all)):
+	case u.File() != "":
+		remedies = append(remedies, "To apply aclfile, run ACL LOAD on this member.")
+	default:
+		remedies = append(remedies, "To apply the user lines, make their changes with ACL SETUSER and ACL DELUSER.")
+	}
+	if len(remedies) == 0 {
+		return ""
+	}
+	return "The password or the users in this node's configuration (requirepass, user, aclfile) are not in force, since a start " +
+		"applies only new edits. " + strings.Join(remedies, " ") +
+		" CONFIG REWRITE or ACL SAVE writes the group's users to the file instead"
+}
+
+// keepsRemoved reports whether the group still has users or a password that the configuration had
+// at the last startup, and has lost altogether.
+func (u *Users) keepsRemoved(written *startupUsers) bool {
+	last := u.startup.Last
+	if written == nil {
+		return last.Hash != "" && last.Hash != noUsersHash && (len(u.All()) > 1 || !u.NeedsNoPassword())
+	}
+	_, password := last.settings()
+	return !written.definesDefault && written.password == "" && password.Value != "" && password.Value != written.passwordValue() &&
+		!u.NeedsNoPassword()
 }

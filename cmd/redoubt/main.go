@@ -63,6 +63,10 @@ func run(args []string, publicPerm os.FileMode) error {
 	if err != nil {
 		return withHint(err, args)
 	}
+	isRestart, err := importDirectives(set)
+	if err != nil {
+		return fmt.Errorf("cannot restore the directives of the last process; start this node again: %w", err)
+	}
 	signal.Ignore(syscall.SIGPIPE) // otherwise a write to the log would kill the server once the log's reader has exited
 	logger, logQueue, err := openLog(set, publicPerm)
 	if err != nil {
@@ -87,7 +91,7 @@ func run(args []string, publicPerm os.FileMode) error {
 			defer file.Remove()
 		}
 	}
-	err = serve(set, logger, logQueue, files, publicPerm, signals, restarter(commandLine, set, publicPerm))
+	err = serve(set, logger, logQueue, files, publicPerm, signals, restarter(commandLine, set, publicPerm), isRestart)
 	if err != nil && set.String("logfile") != "" {
 		logger.Error(err.Error()) // the log is where operators look; main prints the error if there is no log
 	}
@@ -125,9 +129,9 @@ func tuneCollector(set *conf.Set) {
 }
 
 func serve(set *conf.Set, logger *slog.Logger, logQueue *logfile.Queue, files descriptors.Budget, publicPerm os.FileMode,
-	signals <-chan os.Signal, restart func() error) error {
+	signals <-chan os.Signal, restart func() error, isRestart bool) error {
 	shutdown := make(chan string, 1)
-	o := server.Options{Conf: set, Log: logger, Version: version, Recognition: recognitionDelay,
+	o := server.Options{Conf: set, Log: logger, Version: version, Recognition: recognitionDelay, Restarted: isRestart,
 		Wall:      wallClock(os.Getenv(testClockVariable)),
 		SyncDelay: testSyncDelay(),
 		OwnFiles:  int(files.ReservedFDs), ClientRoom: files.ClientCapacity, SocketPerm: publicPerm}

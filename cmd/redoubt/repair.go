@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/datadir"
@@ -45,28 +44,4 @@ func runRepair(args []string) error {
 	}
 	fmt.Printf("The files in %s are set aside. Start the member: it copies the data from its group, and then votes again\n", dir)
 	return nil
-}
-
-// restarter returns a function that runs the program again under the same process ID, and returns
-// only if that fails. A configuration from a pipe cannot be read again, so a supervisor has to
-// restart such a server.
-func restarter(args []string, set *conf.Set, publicPerm os.FileMode) func() error {
-	initial := set.View()
-	return func() error {
-		args := slices.Clone(args)
-		for _, name := range []string{"auto-repair", "resume-after-data-loss", "replace-lost-voters"} {
-			if value := set.View().Canonical(name); value != initial.Canonical(name) { // CONFIG SET may be the cause of the restart
-				args = append(args, "--"+name, value)
-			}
-		}
-		if info, err := os.Stat(set.File()); slices.Contains(args, "-") || err == nil && !info.Mode().IsRegular() {
-			return errors.New("its configuration came from a pipe")
-		}
-		program, err := os.Executable()
-		if err != nil {
-			return err
-		}
-		unix.Umask(int(0o777 &^ publicPerm))
-		return syscall.Exec(program, append([]string{os.Args[0]}, args...), os.Environ())
-	}
 }

@@ -3,11 +3,8 @@ package tlsconf
 import (
 	"crypto/x509"
 	"encoding/pem"
-	"os"
 	"slices"
 	"time"
-
-	"github.com/redoubt-db/redoubt/conf"
 )
 
 // A certificate needs renewal in the last 1/renewalDivisor of its validity, but at most
@@ -32,13 +29,11 @@ func (v *CertValidity) NeedsRenewal(now time.Time) bool {
 // Expiries returns the validity of the certificates in use, the first to expire first. For a chain,
 // that is the validity of its first certificate to expire. For CAs it is that of the last one,
 // since a bundle may contain old CAs that no longer matter.
-func (c *ActiveConfig) Expiries(view *conf.View) (list []CertValidity) {
-	connects := view.Bool("tls-cluster") || view.Bool("tls-replication")
-	active := c.active.Load()
-	if !connects && active == nil {
-		return nil
-	}
-	add := func(directive string, certs []*x509.Certificate, last bool) {
+func (c *ActiveConfig) Expiries() []CertValidity { return c.active.Load().expiries }
+
+func (f *files) expiries() (list []CertValidity) {
+	add := func(directive string, last bool, in ...file) {
+		certs := certificatesIn(in)
 		if len(certs) == 0 {
 			return
 		}
@@ -46,28 +41,23 @@ func (c *ActiveConfig) Expiries(view *conf.View) (list []CertValidity) {
 		if last {
 			slices.Reverse(certs)
 		}
-		list = append(list, CertValidity{directive, view.String(directive), certs[0].NotBefore, certs[0].NotAfter})
+		list = append(list, CertValidity{directive, f.view.String(directive), certs[0].NotBefore, certs[0].NotAfter})
 	}
-	if active != nil { // which may be older than the file
-		add("tls-cert-file", parseCertificates(active.config.Certificates[0].Certificate), false)
-	} else {
-		add("tls-cert-file", readCertificates(view.String("tls-cert-file")), false)
+	add("tls-cert-file", false, f.named["tls-cert-file"])
+	if connects(f.view) {
+		add("tls-client-cert-file", false, f.named["tls-client-cert-file"])
 	}
-	if connects {
-		add("tls-client-cert-file", readCertificates(view.String("tls-client-cert-file")), false)
-	}
-	add("tls-ca-cert-file", readCertificates(view.String("tls-ca-cert-file")), true)
-	add("tls-ca-cert-dir", readCertificates(filesIn(view.String("tls-ca-cert-dir"))...), true)
+	add("tls-ca-cert-file", true, f.named["tls-ca-cert-file"])
+	add("tls-ca-cert-dir", true, f.inCADir...)
 	slices.SortStableFunc(list, func(a, b CertValidity) int { return a.NotAfter.Compare(b.NotAfter) })
 	return list
 }
 
-// readCertificates returns the certificates in PEM files. It skips what it cannot read.
-func readCertificates(paths ...string) []*x509.Certificate {
+// certificatesIn skips what it cannot parse.
+func certificatesIn(list []file) []*x509.Certificate {
 	var encoded [][]byte
-	for _, path := range paths {
-		text, _ := os.ReadFile(path)
-		for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+	for _, f := range list {
+		for block, rest := pem.Decode(f.content); block != nil; block, rest = pem.Decode(rest) {
 			if block.Type == "CERTIFICATE" {
 				encoded = append(encoded, block.Bytes)
 			}

@@ -64,7 +64,7 @@ spec:
                   matchLabels: {app: redoubt}
       containers:
         - name: redoubt
-          image: redoubt:0.7.0
+          image: redoubt:0.8.0
           env:
             - name: POD
               valueFrom:

@@ -120,6 +120,9 @@ func CheckFormat(dir string) error {
 	return nil
 }
 
+// RecoverMark is the content of Unfinished once a recovery has applied the whole log.
+const RecoverMark = "recover\n"
+
 // BeginImport marks the directory as incomplete until EndImport, since only a part of the imported
 // data is stored there.
 func BeginImport(dir string) error { return WriteAtomic(filepath.Join(dir, Importing), nil) }

@@ -16,11 +16,11 @@ const (
 // BeginDiscard makes FinishDiscard delete the log and the state. They may still be open.
 func BeginDiscard(dir string) error { return WriteAtomic(filepath.Join(dir, discardingName), nil) }
 
-// FinishDiscard does nothing unless BeginDiscard was called. It keeps the two folders themselves,
-// which may be links or mount points.
+// FinishDiscard does nothing unless BeginDiscard or BeginMoveIntact was called. A discard keeps the
+// two folders themselves, which may be links or mount points.
 func FinishDiscard(dir string) error {
 	if !Has(dir, discardingName) {
-		return nil
+		return finishMoveIntact(dir)
 	}
 	for _, name := range []string{Raft, Data} {
 		folder := filepath.Join(dir, name)

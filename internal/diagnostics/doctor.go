@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/redoubt-db/redoubt/internal/budget"
 )
 
 // Thresholds of the findings. They lie above what healthy cloud disks and links between zones show.
@@ -12,6 +14,8 @@ const (
 	stall       = 100 * time.Millisecond // a single wait that is worth reporting
 	silent      = 3 * time.Second        // without a response, a member is unreachable
 	largeKey    = 1 << 20                // bytes
+
+	handshakesMany = 100 // that wait
 )
 
 // LatencyMeasurements are the measurements from which LATENCY DOCTOR draws its conclusions.
@@ -20,6 +24,7 @@ type LatencyMeasurements struct {
 	Period         time.Duration // that StageDurations and SlowCommands cover
 	Group          GroupLatency
 	SlowCommands   []SlowCommand // the slowest first
+	Admission      budget.Stats
 }
 
 // GroupLatency describes the node's group.
@@ -89,6 +94,7 @@ func (l *LatencyMeasurements) findings() (list []string) {
 	for _, m := range l.Group.OtherMembers {
 		add(m.finding())
 	}
+	add(l.overloadFinding())
 	explained := len(list) > 0
 	for _, c := range l.SlowCommands {
 		add(c.finding())
@@ -97,6 +103,20 @@ func (l *LatencyMeasurements) findings() (list []string) {
 		add(l.unexplainedWait())
 	}
 	return list
+}
+
+func (l *LatencyMeasurements) overloadFinding() string {
+	const advice = "Writes arrived faster than the group could commit them. Write less, or use faster machines or more shards."
+	switch a := l.Admission; {
+	case a.IsOverloaded:
+		return fmt.Sprintf("This node is overloaded: %d clients wait to write. %s", a.WaitingWriters, advice)
+	case a.SinceOverload > 0 && a.SinceOverload <= l.Period:
+		return fmt.Sprintf("This node was overloaded until %v ago. %s", a.SinceOverload.Round(time.Second), advice)
+	case a.WaitingHandshakes >= handshakesMany:
+		return fmt.Sprintf("This node is overloaded: %d clients wait for their TLS handshake. Let clients keep their connections, "+
+			"or use an ECDSA key.", a.WaitingHandshakes)
+	}
+	return ""
 }
 
 func (l *LatencyMeasurements) diskFinding() string {

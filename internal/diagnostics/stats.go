@@ -36,6 +36,7 @@ type Stats struct {
 
 	DeniedLogins, DeniedCommands, DeniedKeys, DeniedChannels atomic.Int64
 	InputLimitCloses, OutputLimitCloses                      atomic.Int64 // clients that exceeded a buffer limit
+	AbandonedPipelines                                       atomic.Int64 // dropped, since their clients had given up
 	SocketWrites                                             atomic.Int64
 	LoopCycles, LoopNanos                                    atomic.Int64 // work of the event loops
 	DelayedSyncs                                             atomic.Int64 // of the log
@@ -107,7 +108,8 @@ func (st *Stats) Reset() {
 		&st.UnknownCommands,
 		&st.ProtocolErrors,
 		&st.InputBytes, &st.OutputBytes, &st.ErrorReplies, &st.DeniedLogins, &st.DeniedCommands, &st.DeniedKeys, &st.DeniedChannels,
-		&st.InputLimitCloses, &st.OutputLimitCloses, &st.SocketWrites, &st.LoopCycles, &st.LoopNanos, &st.DelayedSyncs} {
+		&st.InputLimitCloses, &st.OutputLimitCloses, &st.SocketWrites, &st.LoopCycles, &st.LoopNanos, &st.DelayedSyncs,
+		&st.AbandonedPipelines} {
 		n.Store(0)
 	}
 	st.mu.Lock()

@@ -32,6 +32,7 @@ const (
 	Refusing    = "REFUSING"
 	Repaired    = "REPAIRED"
 	DataLoss    = "DATALOSS"
+	SetAside    = "SETASIDE"
 	SlowRequest = "SLOWREQUEST"
 	Lost        = "LOST"
 	Stalled     = "STALLED"
@@ -104,6 +105,7 @@ func Kinds() []AlarmKind {
 		{LowDisk, Warning, "the disk of {member} is nearly full"},
 		{SlowLink, Warning, "the network link to {member} is slow"},
 		{DataLoss, Warning, "the group has resumed after a loss of data"},
+		{SetAside, Warning, "{member} has set files aside that may have writes which the group lacks"},
 		{Repaired, Warning, "{member} has needed a repair"},
 	}
 }

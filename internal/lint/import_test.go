@@ -19,10 +19,13 @@ var mayImport = map[string]string{
 	"conf":         "internal/glob internal/objectstore/location resp/words",
 	"conf/tlsconf": "conf",
 
+	"internal/budget":      "",
 	"internal/client":      "resp",
 	"internal/datadir":     "",
-	"internal/diagnostics": "internal/slot resp",
+	"internal/dial":        "",
+	"internal/diagnostics": "internal/budget internal/slot resp",
 	"internal/dot":         "",
+	"internal/edits":       "",
 	"internal/exact":       "",
 	"internal/glob":        "",
 	"internal/health":      "internal/client resp",
@@ -73,7 +76,7 @@ var mayImport = map[string]string{
 	"replica/internal/snapfile":  "",
 	"replica/internal/core":      "replica/internal/raftmsg replica/internal/raftlog replica/internal/readindex",
 	"replica/internal/raftlog":   "replica/aio replica/disk replica/internal/raftmsg",
-	"replica/internal/raftwire":  "replica/internal/raftmsg",
+	"replica/internal/raftwire":  "replica/internal/raftmsg internal/dial",
 	"replica/internal/readindex": "replica/internal/raftmsg",
 
 	// The parts of a node that do not deal with connections.
@@ -87,12 +90,13 @@ var mayImport = map[string]string{
 	"backup/archive":           "backup/internal/compress sm mvcc internal/objectstore internal/slot",
 	"backup/internal/compress": "",
 
-	"members":          "replica sm command keyspace mvcc conf conf/tlsconf resp internal/client internal/datadir internal/health",
+	"members": "replica sm command keyspace mvcc conf conf/tlsconf resp internal/client internal/datadir internal/dial " +
+		"internal/health",
 	"members/alarm":    "",
 	"members/sentinel": "keyspace",
 
 	"members/internal/lifecycle": "",
-	"members/internal/settings":  "replica sm command keyspace conf internal/datadir",
+	"members/internal/settings":  "replica sm command keyspace conf internal/datadir internal/edits",
 
 	"fromredis":                    "commit members sm command keyspace mvcc conf conf/tlsconf resp internal/client internal/datadir",
 	"fromredis/redisdir":           "rdb resp/words",
@@ -100,9 +104,9 @@ var mayImport = map[string]string{
 
 	// The connections, which know nothing of package server.
 	"clients": `shards internal/slot commit large watch members replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
-		search internal/client internal/diagnostics internal/glob internal/invariants internal/pool keyspace/subscribers`,
+		search internal/budget internal/client internal/diagnostics internal/glob internal/invariants internal/pool keyspace/subscribers`,
 
-	"clients/accounts":            "command keyspace acl conf",
+	"clients/accounts":            "command keyspace acl conf internal/edits",
 	"clients/argv":                "resp",
 	"clients/declare":             "command keyspace acl resp",
 	"clients/internal/absent":     "keyspace mvcc",
@@ -111,7 +115,9 @@ var mayImport = map[string]string{
 	"clients/internal/reporter":   "keyspace/subscribers",
 	"clients/internal/pieces":     "",
 	"clients/internal/interest":   "mvcc",
+	"clients/internal/tlsstream":  "",
 	"clients/internal/unixsocket": "",
+	"clients/internal/waitorder":  "clients/internal/peers",
 	"clients/uring":               "",
 
 	// etcd's clients, which know nothing of package server either.
@@ -124,7 +130,9 @@ var mayImport = map[string]string{
 	// The node and the program.
 	"server": `shards clients clients/accounts commit etcd fromredis members members/alarm members/sentinel backup backup/archive
 		internal/objectstore large replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words internal/client
-		internal/datadir internal/diagnostics internal/health internal/memory internal/pool`,
+		internal/budget internal/datadir internal/diagnostics internal/health internal/memory internal/pool`,
+
+	"server/internal/httpconns": "",
 
 	"server/internal/admin": `acl clients clients/accounts clients/argv clients/declare command commit conf fromredis
 		internal/diagnostics internal/glob internal/health internal/memory internal/pool

@@ -55,6 +55,7 @@ var maySleep = map[string]string{
 	"test/bigkeys/commands_test.go":       "measures other clients for a fixed time after a command",
 	"test/chaos/history_test.go":          "paces retries, each of which enters the history",
 	"test/chaos/leases_test.go":           "paces reads, each of which enters the history",
+	"test/cluster/workers_test.go":        "waits for reports between members, which no command shows",
 	"test/cluster/blocking_test.go":       "pauses a process for longer than its peers wait",
 	"test/cluster/clock_test.go":          "spreads clock jumps over the lifetime of a key",
 	"test/cluster/snapshot_test.go":       "kills a process at an arbitrary moment",

@@ -4,21 +4,17 @@ import "slices"
 
 // This file finds out, without running a chunk, what it may pass to some functions of a library:
 //
-//	local key = LIST[1]
-//	lib.call('set', key, key .. 'x')     a constant, an element, anything
+//	local name = 'get'
+//	lib.call(name, name .. 'x')     a constant, anything
 //
-// That holds only if the functions are called nowhere else, and the list never changes. So the
-// library and the list may appear only in forms that do not pass them on as values:
-//
-//	lib.name   LIST[i]   #LIST   unpack(LIST, ...)   for i, v in ipairs(LIST)   or pairs
-//
-// The functions may only be called. The program must have frozen the globals and the library.
+// That holds only if the functions are called nowhere else. So the library may appear only as
+// lib.name, and the functions may only be called. The program must have frozen the globals and the
+// library.
 
 // CallQuery names the calls to find.
 type CallQuery struct {
 	Libraries []string // the global names of the library
 	Functions []string // its fields
-	List      string   // a global table without a metatable, to which nothing else refers
 	// SafeGlobals are the other globals that the chunk may use. They must give no access to the
 	// table of globals, as _G and loadstring do.
 	SafeGlobals []string
@@ -27,14 +23,11 @@ type CallQuery struct {
 // CallSite is one call in the text.
 type CallSite struct {
 	Args []CallArgument
-	// IsVariadic says that the last argument stands for any number of values.
-	IsVariadic bool
 }
 
 // CallArgument is what is known of an argument. The zero value may be anything.
 type CallArgument struct {
-	Constant  string // if not empty, the argument is this string
-	IsElement bool   // it is an element of the list, or nil
+	Constant string // if not empty, the argument is this string
 
 	locals []*localVariable // through which the value came; it is unknown if any is ever assigned
 }
@@ -114,11 +107,7 @@ func (f *callFinder) visitStatement(s statement) {
 		f.visit(s.start, s.stop, s.step)
 		f.visitBlocks(s.block)
 	case *genericLoop:
-		if c, ok := s.values[0].(*call); !ok || len(s.values) > 1 || len(c.args) > 1 || !f.passesList(c, "ipairs", "pairs") {
-			f.visit(s.values...)
-		} else if len(s.locals) > 1 {
-			f.initialValues[s.locals[1]] = CallArgument{IsElement: true}
-		}
+		f.visit(s.values...)
 		f.visitBlocks(s.block)
 	case *returnStatement:
 		f.visit(s.values...)
@@ -147,7 +136,7 @@ func (f *callFinder) visit(list ...expression) {
 			f.failed = f.failed || !isGlobal(e, f.query.SafeGlobals...)
 		case *index:
 			name := f.libraryField(e)
-			if (name == "" || slices.Contains(f.query.Functions, name)) && !isGlobal(e.object, f.query.List) {
+			if name == "" || slices.Contains(f.query.Functions, name) {
 				f.visit(e.object)
 			}
 			f.visit(e.key)
@@ -156,9 +145,7 @@ func (f *callFinder) visit(list ...expression) {
 		case *single:
 			f.visit(e.of)
 		case *unary:
-			if e.op != '#' || !isGlobal(e.of, f.query.List) {
-				f.visit(e.of)
-			}
+			f.visit(e.of)
 		case *binary:
 			f.visit(e.left, e.right)
 		case *concatChain:
@@ -178,10 +165,6 @@ func (f *callFinder) visit(list ...expression) {
 }
 
 func (f *callFinder) visitCall(c *call) {
-	if f.passesList(c, "unpack") {
-		f.visit(c.args[1:]...)
-		return
-	}
 	f.visit(c.args...)
 	if c.method != nil || !slices.Contains(f.query.Functions, f.libraryField(c.function)) {
 		f.visit(c.function)
@@ -189,22 +172,16 @@ func (f *callFinder) visitCall(c *call) {
 	}
 	site := CallSite{Args: make([]CallArgument, len(c.args))}
 	for i, arg := range c.args {
-		_, isCall := arg.(*call)
-		_, isDots := arg.(*dots)
-		site.Args[i], site.IsVariadic = f.valueOf(arg), isCall || isDots
+		site.Args[i] = f.valueOf(arg)
 	}
 	f.sites = append(f.sites, site)
 }
 
-// valueOf returns what is known of each value of an expression.
+// valueOf returns what is known of the value of an expression.
 func (f *callFinder) valueOf(e expression) (v CallArgument) {
 	switch e := e.(type) {
 	case *constant:
 		v.Constant, _ = e.value.Text()
-	case *index:
-		v.IsElement = isGlobal(e.object, f.query.List)
-	case *call:
-		v.IsElement = f.passesList(e, "unpack")
 	case *localRef, *upvalue:
 		if l := f.localOf(e); len(f.initialValues[l].locals) < aliasesMax {
 			v = f.initialValues[l]
@@ -240,11 +217,6 @@ func (f *callFinder) libraryField(e expression) (name string) {
 		}
 	}
 	return name
-}
-
-// passesList reports whether c calls one of some global functions with the list as first argument.
-func (f *callFinder) passesList(c *call, functions ...string) bool {
-	return c.method == nil && isGlobal(c.function, functions...) && len(c.args) > 0 && isGlobal(c.args[0], f.query.List)
 }
 
 func isGlobal(e expression, names ...string) bool {

@@ -33,6 +33,8 @@ type Identity struct {
 	CertFile, KeyFile string
 	Pair              tls.Certificate
 	By                *Authority
+
+	usages []x509.ExtKeyUsage
 }
 
 // NewAuthority returns a new authority, which no other certificate names.
@@ -74,11 +76,15 @@ func (a *Authority) sign(t testing.TB, template *x509.Certificate) (*ecdsa.Priva
 	return key, der
 }
 
-// Issue makes a certificate for an address, and for localhost, in files of its own.
-func (a *Authority) Issue(t testing.TB, ip string) *Identity {
+// Issue makes a certificate for an address, and for localhost, in files of its own. Without
+// usages it is good for a server and for a client.
+func (a *Authority) Issue(t testing.TB, ip string, usages ...x509.ExtKeyUsage) *Identity {
 	t.Helper()
+	if usages == nil {
+		usages = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
+	}
 	dir := t.TempDir()
-	id := &Identity{CertFile: filepath.Join(dir, "cert.pem"), KeyFile: filepath.Join(dir, "key.pem"), By: a}
+	id := &Identity{CertFile: filepath.Join(dir, "cert.pem"), KeyFile: filepath.Join(dir, "key.pem"), By: a, usages: usages}
 	id.Renew(t, a, ip)
 	return id
 }
@@ -89,7 +95,7 @@ func (id *Identity) Renew(t testing.TB, by *Authority, ip string) {
 	key, der := by.sign(t, &x509.Certificate{SerialNumber: big.NewInt(2), DNSNames: []string{"localhost"}, IPAddresses: []net.IP{
 		net.ParseIP(ip),
 	},
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}})
+		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: id.usages})
 	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
 		t.Fatal(err)

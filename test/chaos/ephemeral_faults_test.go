@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
@@ -35,7 +36,7 @@ type cacheFault struct {
 func (c *ephemeralCache) cacheFaults() []cacheFault {
 	return []cacheFault{
 		{"wipe one", losesNothing, func(x, _, _ *cluster.Node) { c.launch(c.wipe(x)...) }},
-		{"wipe two", losesQuorum, func(x, y, _ *cluster.Node) { c.launch(c.wipe(x, y)...) }},
+		{"wipe two", losesQuorum, c.wipeTwo},
 		{"wipe all", losesAll, func(x, y, z *cluster.Node) { c.launch(c.wipe(x, y, z)...) }},
 		{"wipe the survivor", losesAll, func(x, y, z *cluster.Node) {
 			c.launch(c.wipe(x, y)...)
@@ -50,6 +51,13 @@ func (c *ephemeralCache) cacheFaults() []cacheFault {
 			c.expectOutage(x, y, z)
 		}},
 		{"partition the survivor", losesQuorum, c.partitionSurvivor},
+		{"mount one late", losesNothing, func(x, _, _ *cluster.Node) { c.mountOneByOne(x) }},
+		{"mount two late", losesQuorum, func(x, y, _ *cluster.Node) { c.mountOneByOne(x, y) }},
+		{"mount all late, in turn", losesAll, func(x, y, z *cluster.Node) { c.mountOneByOne(x, y, z) }},
+		{"mount all late, at once", losesNothing, c.mountAtOnce},
+		{"a neighbor gets an address", losesNothing, c.giveAddressToNeighbor},
+		{"rolling replacement, stop first", losesNothing, func(x, y, z *cluster.Node) { c.replaceOneByOne(false, x, y, z) }},
+		{"rolling replacement, start first", losesNothing, func(x, y, z *cluster.Node) { c.replaceOneByOne(true, x, y, z) }},
 	}
 }
 
@@ -61,6 +69,24 @@ func (c *ephemeralCache) wipe(nodes ...*cluster.Node) []*cluster.Node {
 		c.must(errors.Join(os.RemoveAll(n.Dir), os.Mkdir(n.Dir, 0o700)))
 	}
 	return nodes
+}
+
+// wipeTwo leads to an ordinary resume, which must not alarm the operator about anything else.
+func (c *ephemeralCache) wipeTwo(x, y, z *cluster.Node) {
+	count := func() (alarms int) {
+		for _, n := range c.members {
+			log, err := os.ReadFile(filepath.Join(c.dir, n.Name+".log"))
+			c.must(err)
+			alarms += bytes.Count(log, []byte("Alarm FOREIGN")) + bytes.Count(log, []byte("Alarm STALLED"))
+		}
+		return alarms
+	}
+	before := count()
+	c.launch(c.wipe(x, y)...)
+	c.awaitWrite(z)
+	if c.awaitWrite(x); count() > before {
+		c.Error("a resume has raised FOREIGN or STALLED")
+	}
 }
 
 // replace starts a machine with another address instead of a member.

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -25,10 +26,12 @@ var (
 	ephemeral   = flag.Bool("cache", false, "run TestEphemeralCache")
 	secure      = flag.Bool("secure", false, "with -cache: members use TLS and a password")
 	comebackMax = flag.Duration("comeback", 15*time.Second, "with -cache: from the last start until all members serve")
+	cacheLoad   = flag.Int("load", 1, "with -cache: clients of each machine that read and write up to 400 pages a second")
 )
 
 const (
-	machineCount  = voters + 2
+	machineCount  = voters + 3       // that become members
+	hostCount     = machineCount + 3 // one more for another shard, and two for a neighbor
 	cachePassword = "secret"
 	cacheTag      = "{cache}"
 	cacheReplyMax = 2 * time.Second
@@ -40,6 +43,10 @@ type ephemeralCache struct {
 	random          *rand.Rand
 	members, spares []*cluster.Node
 	lastStart       time.Time // or the end of a partition
+	// Clients hold the read lock while they use a machine. A fault takes the write lock to keep
+	// them away.
+	inUse map[*cluster.Node]*sync.RWMutex
+	hits  atomic.Int64
 
 	mu     sync.Mutex
 	groups []string   // that have acknowledged writes, in order
@@ -62,7 +69,7 @@ func TestEphemeralCache(t *testing.T) {
 		chosen = uint64(time.Now().UnixNano())
 	}
 	c := &ephemeralCache{harness: &harness{T: t, stop: make(chan struct{}), began: time.Now(), faults: tally{}},
-		random: rand.New(rand.NewPCG(chosen, 0))}
+		random: rand.New(rand.NewPCG(chosen, 0)), inUse: map[*cluster.Node]*sync.RWMutex{}}
 	faults := slices.DeleteFunc(c.cacheFaults(), func(f cacheFault) bool { return !named(f.name, *only) || *sharded && f.loss == losesAll })
 	if len(faults) == 0 {
 		t.Fatalf("-only: %q matches no fault", *only)
@@ -72,7 +79,10 @@ func TestEphemeralCache(t *testing.T) {
 	defer c.clients.Wait()
 	defer close(c.stop)
 	for _, n := range c.rig.Nodes[:machineCount] {
-		c.clients.Go(func() { c.keepWriting(n) })
+		c.clients.Go(func() { c.keepUsing(n, func() { _, _ = c.write(n) }) }) // the node may be down
+		for range *cacheLoad {
+			c.clients.Go(func() { c.keepUsing(n, func() { c.usePages(n) }) })
+		}
 	}
 	var times []time.Duration
 	for i := 0; (i < len(faults) || c.now() < *duration) && !t.Failed(); i++ {
@@ -84,8 +94,8 @@ func TestEphemeralCache(t *testing.T) {
 	slices.Sort(times)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	t.Logf("seed %d, %s, %d writes in %d groups\n%d faults: %s\nall members served after %s in the median, and %s at most", chosen,
-		c.now().Round(time.Second), c.writes, len(c.groups), len(times), c.faults, times[len(times)/2], times[len(times)-1])
+	t.Logf("seed %d, %s, %d checked writes, %d cache hits\n%d faults: %s\nall members served after %s in the median, and %s at most",
+		chosen, c.now().Round(time.Second), c.writes, c.hits.Load(), len(times), c.faults, times[len(times)/2], times[len(times)-1])
 }
 
 // survive injects a fault, and returns how long after the last start all members served.
@@ -134,18 +144,19 @@ func (c *ephemeralCache) formCache() {
 	options := strings.Fields("--protected-mode no --maxmemory 16mb --ballast-size 0 --replace-lost-voters 5 " + *extraOptions)
 	c.rig, err = cluster.NewRig(c.dir, *program, options...)
 	c.must(err)
-	if c.net, err = newNetwork(machineCount + 1); err != nil {
+	if c.net, err = newNetwork(hostCount); err != nil {
 		need.Missing(c, "the fixed ports of dist/cache.conf need network namespaces: %v", err)
 	}
 	c.Cleanup(c.net.close)
 	c.Cleanup(c.rig.Close)
 	authority := certs.NewAuthority(c)
-	for i := range machineCount + 1 {
+	for i := range hostCount {
 		n, err := c.rig.Add()
 		c.must(err)
 		log, err := os.Create(filepath.Join(c.dir, n.Name+".log"))
 		c.must(err)
 		c.Cleanup(func() { log.Close() })
+		c.inUse[n] = &sync.RWMutex{}
 		n.Host, n.Port, n.Log = c.net.host(i), 6379, log
 		n.Prefix, n.Binary = "nsenter --net=/run/netns/"+c.net.space(i), c.rig.Binary+" "+file
 		if n.Args = []string{"--bind", n.Host, "--raft-bind", n.Host}; *secure {
@@ -180,9 +191,11 @@ func memberAddress(n *cluster.Node) string {
 }
 
 // launch starts nodes in random order, with the addresses of the current machines.
-func (c *ephemeralCache) launch(nodes ...*cluster.Node) {
+func (c *ephemeralCache) launch(nodes ...*cluster.Node) { c.launchInto(c.members, nodes...) }
+
+func (c *ephemeralCache) launchInto(group []*cluster.Node, nodes ...*cluster.Node) {
 	var addresses []string
-	for _, n := range c.members {
+	for _, n := range group {
 		addresses = append(addresses, memberAddress(n))
 	}
 	for _, i := range c.random.Perm(len(nodes)) {
@@ -254,9 +267,43 @@ func (c *ephemeralCache) awaitVoters() {
 	}
 }
 
-func (c *ephemeralCache) keepWriting(n *cluster.Node) {
+func (c *ephemeralCache) keepUsing(n *cluster.Node, use func()) {
 	for ; c.running(); c.wait(100 * time.Millisecond) {
-		_, _ = c.write(n) // the node may be down
+		c.inUse[n].RLock()
+		use()
+		c.inUse[n].RUnlock()
+	}
+}
+
+// keepClientsAway returns the function that lets them back.
+func (c *ephemeralCache) keepClientsAway(nodes ...*cluster.Node) func() {
+	for _, n := range nodes {
+		c.inUse[n].Lock()
+	}
+	return sync.OnceFunc(func() {
+		for _, n := range nodes {
+			c.inUse[n].Unlock()
+		}
+	})
+}
+
+// usePages reads and writes pages, which together are twice as large as the cache.
+func (c *ephemeralCache) usePages(n *cluster.Node) {
+	const pageCount, pageBytes, pairs = 4096, 8 << 10, 20
+	key := func() string { return fmt.Sprintf("%spage:%04d", cacheTag, rand.IntN(pageCount)) }
+	page := func(key string) string { return strings.Repeat(key, pageBytes/len(key)) }
+	var commands [][]string
+	for range pairs {
+		written := key()
+		commands = append(commands, []string{"GET", key()}, []string{"SET", written, page(written)})
+	}
+	replies, _ := askCache(n, commands...) // the node may be down
+	for i := 0; i < len(replies); i += 2 {
+		if read, got := commands[i][1], replies[i].Text; got == page(read) {
+			c.hits.Add(1)
+		} else if got != "" {
+			c.Errorf("%s: GET %s = %.40q", n.Name, read, got)
+		}
 	}
 }
 

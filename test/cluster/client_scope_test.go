@@ -43,7 +43,7 @@ func TestScopeThroughFailures(t *testing.T) {
 	r.subscriber(asked)
 	ids := map[string]bool{}
 	for _, failure := range []string{"kill", "stop", "pause"} {
-		if _, id := r.subscriber(failing); ids[id] || len(id) != 16 || id >= fmt.Sprint(1<<53) {
+		if _, id := r.subscriber(failing); ids[id] || len(id) != 14 {
 			t.Errorf("the ID %s follows %v", id, ids)
 		} else {
 			ids[id] = true
@@ -201,4 +201,64 @@ func TestScopeEndsAtTheShard(t *testing.T) {
 		t.Errorf("the other shard's subscriber got %s, %v", message, err)
 	}
 	r.must(hasSubscribers(one, 1)())
+}
+
+func TestScopeWithoutQuorum(t *testing.T) {
+	t.Parallel()
+	r := formOneServer(t, "--no-leader-timeout", "200", "--write-timeout", "60000")
+	n := r.Nodes[0]
+	c := wire.MustDial(t, n.Addr())
+	c.MustDo(t, "READONLY") // so it stays connected
+	c.MustDo(t, "SUBSCRIBE", "news")
+	r.Nodes[1].Pause()
+	r.Nodes[2].Pause()
+	process.Await(t, "no-leader-timeout", func() bool {
+		c.MustDo(t, "PING")
+		return strings.Contains(n.Srv.Tail(), "no leader for no-leader-timeout")
+	})
+	for _, subcommand := range []string{"NUMSUB", "NUMPAT", "CHANNELS"} {
+		if reply, err := wire.MustDial(t, n.Addr()).Do("PUBSUB", subcommand); err != io.EOF {
+			t.Errorf("PUBSUB %s = %s, %v, want the end of the connection", subcommand, reply, err)
+		}
+	}
+}
+
+func TestScopeOfIDsInScriptsAndOfDirectives(t *testing.T) {
+	t.Parallel()
+	r := formOneServer(t)
+	_, id := r.subscriber(r.Nodes[1])
+	r.expect(r.Nodes[0], `"`+id+`"`, "EVAL", "return tostring(tonumber(ARGV[1]))", "0", id)
+	for _, policy := range []string{"allkeys-lru", "allkeys-lfu", "noeviction"} {
+		r.expect(r.Nodes[0], "OK", "CONFIG", "SET", "maxmemory-policy", policy)
+		for _, n := range r.Nodes {
+			if info, err := n.Do("INFO", "memory"); !strings.Contains(info.Text, "maxmemory_policy:"+policy) {
+				t.Errorf("%s does not have the policy %s yet: %v", n.Name, policy, err)
+			}
+		}
+	}
+}
+
+// The channels need several reports.
+func TestScopeConfirmsManyChannelsBeforeTheirMessages(t *testing.T) {
+	t.Parallel()
+	r := formOneServer(t)
+	const channels = 20_000
+	c, publisher := wire.MustDial(t, r.Nodes[1].Addr()), wire.MustDial(t, r.Nodes[0].Addr())
+	command := []string{"SUBSCRIBE"}
+	for i := range channels {
+		command = append(command, fmt.Sprint(i))
+	}
+	c.Append(command...)
+	r.must(c.Flush())
+	for end := time.Now().Add(startMax); publisher.MustDo(t, "PUBLISH", "0", "hello").Int == 0; {
+		if time.Now().After(end) {
+			t.Fatal("the subscriber is not counted")
+		}
+	}
+	c.Deadline(time.Now().Add(startMax))
+	for i := range channels + 1 {
+		if reply, err := c.Read(); err != nil || (reply.Elems[0].Text == "message") != (i == channels) {
+			t.Fatalf("push %d is %s, %v", i, reply, err)
+		}
+	}
 }

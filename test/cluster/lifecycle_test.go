@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -51,6 +52,36 @@ func TestSurvivorResumesOnlyWithTheDirective(t *testing.T) {
 		"RAFT ALARM DISARM DATALOSS", "1")
 	r.dial(survivor).Match("CONFIG GET auto-repair", "<auto-repair no>")
 	r.must(r.SameState())
+}
+
+func TestResumeChangesNoSettingAndNoUser(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "redoubt.conf")
+	write := func(lines string) error {
+		return os.WriteFile(file, []byte("maxmemory-policy allkeys-lru\n"+lines), 0o600)
+	}
+	if err := write("user old on >pw\n"); err != nil {
+		t.Fatal(err)
+	}
+	r := form(t, 2, "--include", file, "--resume-after-data-loss", "yes")
+	survivor, lost := r.Nodes[0], r.Nodes[1]
+	r.dial(survivor).Match("CONFIG SET maxmemory-policy volatile-lru maxclients 77", "OK", "RPUSH jobs a", "1")
+	settings := func() string {
+		reply, err := survivor.Do("CONFIG", "GET", "*")
+		r.must(err)
+		return reply.String()
+	}
+	before := settings()
+	r.must(write("user edited on >other\nhash-max-listpack-entries 7\ntimeout 500\n"))
+	r.loseDisks(lost)
+	r.must(errors.Join(lost.Start("--join", survivor.Addr()), r.AwaitVoters(2)))
+	r.dial(lost).Match("LLEN jobs", "1", "ACL USERS", "<default old>")
+	if after := settings(); after != before {
+		t.Errorf("the settings were\n%s\nand are\n%s", before, after)
+	}
+	survivor.Kill()
+	r.must(survivor.Start())
+	r.dial(survivor).Match("ACL USERS", "<default edited>", "CONFIG GET hash-max-listpack-entries", "<hash-max-listpack-entries 7>")
 }
 
 func TestResumedReplicaGroupKeepsItsSource(t *testing.T) {

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -38,6 +39,7 @@ func withUncommittedWrite(t *testing.T, write ...string) (r *rig, reader *Node, 
 		_, err := leader.Do("SCRIPT", "LOAD", text)
 		r.must(err)
 	}
+	r.expect(leader, "OK", "EVAL", undeclaredScript, "0", "a", "old") // the members learn its footprint
 	process.Await(t, "both followers have a lease and have applied their logs", func() bool {
 		return r.raftField(reader, "read_lease") == "1" && r.raftField(holder, "read_lease") == "1" &&
 			r.raftField(reader, "applied_index") == r.raftField(leader, "log_last")
@@ -77,12 +79,27 @@ func TestReadsPassWritesOfOtherKeys(t *testing.T) {
 	pipeline.Expect(": 5")
 }
 
+// The write may have been acknowledged, and its invalidation must precede the reply.
+func TestCachedReadsWaitForWritesOfOtherKeys(t *testing.T) {
+	t.Parallel()
+	_, reader, commit := withUncommittedWrite(t, "SET", "a", "new")
+	c := talk.Dial(t, reader.Addr())
+	c.Want("CLIENT TRACKING ON", "OK")
+	c.Send("GET", "b")
+	c.Deadline(time.Now().Add(50 * time.Millisecond))
+	if reply, err := c.Read(); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Fatalf("the reply %v, %v has come before the write of a was applied", reply, err)
+	}
+	commit()
+	c.Deadline(time.Now().Add(talk.Timeout))
+	c.Expect("$ other")
+}
+
 func TestScriptsAndTransactionsWaitOnlyForTheirKeys(t *testing.T) {
 	t.Parallel()
 	forms := func(key string) [][][]string {
 		return [][][]string{
 			{{"GET", key}},
-			{{"CLIENT", "TRACKING", "ON"}, {"GET", key}},
 			{{"MULTI"}, {"GET", key}, {"EXEC"}},
 			{{"READONLY"}, {"MULTI"}, {"GET", key}, {"EXEC"}},
 			{{"WATCH", key}, {"MULTI"}, {"EVAL", getScript, "0", key}, {"EXEC"}},
@@ -123,9 +140,7 @@ func TestScriptsAndTransactionsWaitOnlyForTheirKeys(t *testing.T) {
 			}
 		}
 		waiting := start("a")
-		if write[1] == setScript {
-			expect("b", start("b"), "other")
-		}
+		expect("b", start("b"), "other")
 		r.expect(reader, "PONG", "PING") // by now, a wrong reply has most likely been sent
 		for i, form := range forms("a") {
 			select {
@@ -138,5 +153,46 @@ func TestScriptsAndTransactionsWaitOnlyForTheirKeys(t *testing.T) {
 		// A read that has waited for long asks the leader, which may answer before it commits.
 		// If that read is WATCH, EXEC fails.
 		expect("a", waiting, "new", "old", "")
+	}
+}
+
+// A script that exceeds its footprint takes effect once, at its position in the pipeline, also if
+// it turns out to be large.
+func TestScriptsOutsideTheirFootprintKeepTheirOrder(t *testing.T) {
+	t.Parallel()
+	r := form(t, 3, "--read-consistency", "lease", "--large-request-changes", "100")
+	c, subscriber := talk.Dial(t, r.Nodes[1].Addr()), talk.Dial(t, r.Nodes[2].Addr())
+	subscriber.Run("SUBSCRIBE ch")
+	for i, write := range []string{
+		"redis.call('SET', 'job:' .. n, 1)",
+		"redis.call('SET', redis.sha1hex(n), 1)",
+		"redis.call('SELECT', 1) redis.call('SET', n, 1)",
+		"redis.call('SELECT', 1) redis.call('FLUSHDB')",
+		"for i = 1, 200 do redis.call('SET', 'many:' .. i, n) end",
+	} {
+		for _, inMulti := range []bool{false, true} {
+			key := fmt.Sprint("n", i, inMulti)
+			hash, err := r.Nodes[1].Do("SCRIPT", "LOAD",
+				"local n = redis.call('INCR', KEYS[1]) redis.call('PUBLISH', 'ch', n) "+write+" return n -- "+key)
+			r.must(err)
+			var want []string
+			for n := 1; n < 7; n += 2 {
+				if inMulti {
+					c.Append("MULTI")
+				}
+				if c.Append("EVALSHA", hash.Text, "1", key); inMulti {
+					c.Append("EXEC")
+					want = append(want, "+ OK", "+ QUEUED", fmt.Sprint("* ", n))
+				} else {
+					want = append(want, fmt.Sprint(": ", n))
+				}
+				c.Append("GET", key)
+				c.Append("INCR", key)
+				want = append(want, fmt.Sprint("$ ", n), fmt.Sprint(": ", n+1))
+			}
+			c.Send("PING")
+			c.Expect(append(want, "+ PONG")...)
+			subscriber.Expect("* message ch 1", "* message ch 3", "* message ch 5")
+		}
 	}
 }

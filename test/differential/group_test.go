@@ -80,13 +80,17 @@ func TestGroupIsOneServer(t *testing.T) {
 	redis := process.MustStart(t, "redis-server --port {port} --dir {dir} --save ''", process.MustPort(t), t.TempDir())
 	nodes := cluster.MustForm(t, process.MustBuild(t), 3, "--client-scope", "group", "--read-consistency", "lease",
 		"--durability", "replicated").Nodes
-	want := &scriptedConns{t: t, addrs: []string{redis.Addr}}
-	got := &scriptedConns{t: t, addrs: []string{nodes[0].Addr(), nodes[1].Addr(), nodes[2].Addr()}}
+	compareScript(t, []string{redis.Addr}, []string{nodes[0].Addr(), nodes[1].Addr(), nodes[2].Addr()},
+		append(strings.Split(groupScript, "\n"), randomSubscriptions(rand.New(rand.NewPCG(1, 1)))...))
+}
+
+func compareScript(t *testing.T, redis, members, lines []string) {
+	want, got := &scriptedConns{t: t, addrs: redis}, &scriptedConns{t: t, addrs: members}
 	for n := range groupConns {
 		want.connect(n)
 		got.connect(n)
 	}
-	for _, line := range append(strings.Split(groupScript, "\n"), randomSubscriptions(rand.New(rand.NewPCG(1, 1)))...) {
+	for _, line := range lines {
 		if w, g := want.run(line), got.run(line); g != w {
 			t.Fatalf("%s\n got %s\nwant %s", line, g, w)
 		}

@@ -83,15 +83,9 @@ func (c lookupCase) String() string {
 	return line(c.args)
 }
 
-// lookupChunk is how many cases go in one pipeline.
-const lookupChunk = 40
-
-// TestLookups compares the side effects of lookups with those in redis-server.
-func TestLookups(t *testing.T) {
-	needRedis(t)
-	p := newPair(t, *server, *pipeline)
-	var cases []lookupCase
-	for _, row := range lookupLines {
+// parseLookupCases returns the cases for rows of lines.
+func parseLookupCases(rows []string) (cases []lookupCase) {
+	for _, row := range rows {
 		for line := range strings.SplitSeq(row, "; ") {
 			args := strings.Fields(line)
 			cases = append(cases, lookupCase{args, false})
@@ -100,6 +94,25 @@ func TestLookups(t *testing.T) {
 			}
 		}
 	}
+	return cases
+}
+
+// request returns the case's command, in a transaction if it is queued.
+func (c lookupCase) request() [][]string {
+	if c.queued {
+		return [][]string{{"MULTI"}, c.args, {"EXEC"}}
+	}
+	return [][]string{c.args}
+}
+
+// lookupChunk is how many cases go in one pipeline.
+const lookupChunk = 40
+
+// TestLookups compares the side effects of lookups with those in redis-server.
+func TestLookups(t *testing.T) {
+	needRedis(t)
+	p := newPair(t, *server, *pipeline)
+	cases := parseLookupCases(lookupLines)
 	p.lookupsCover(t, cases)
 	for _, s := range p.endpoints {
 		if err := errors.Join(s.reset(setting{proto: 2, compareEvents: true}), s.enableMissEvents()); err != nil {
@@ -159,11 +172,7 @@ func (c lookupCase) commands() (list [][]string) {
 		list = append(list, strings.Fields(key))
 	}
 	list = append(list, []string{"CONFIG", "RESETSTAT"}, []string{"PUBLISH", eventMark, "x"})
-	if c.queued {
-		list = append(list, []string{"MULTI"}, c.args, []string{"EXEC"})
-	} else {
-		list = append(list, c.args)
-	}
+	list = append(list, c.request()...)
 	return append(list, []string{"INFO", "stats"}, []string{"UNWATCH"}, []string{"PUBLISH", eventMark, "x"})
 }
 

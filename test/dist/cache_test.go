@@ -63,6 +63,9 @@ func TestCacheValues(t *testing.T) {
 	if err != nil || len(notices) > 0 {
 		t.Fatalf("%v %v", err, notices)
 	}
+	if warnings := set.Warnings(); len(warnings) > 0 {
+		t.Errorf("redoubt status would warn of cache.conf: %v", warnings)
+	}
 	if text, err = os.ReadFile(cacheFile); err != nil {
 		t.Fatal(err)
 	}

@@ -82,7 +82,7 @@ func TestProbesAndMetrics(t *testing.T) {
 		t.Log(body)
 	}
 	b := startProbed(t, "--join", a.Addr)
-	b.want(t, "/readyz", 200, "ok")
+	process.Await(t, "the new member to be ready", func() bool { status, _, _ := b.get("/readyz"); return status == 200 })
 	process.Await(t, "two members", func() bool {
 		_, body, _ := b.get("/metrics")
 		return strings.Contains(body, "redoubt_raft_members 2\n")

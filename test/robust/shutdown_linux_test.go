@@ -73,20 +73,19 @@ func TestExitsWithoutStore(t *testing.T) {
 }
 
 // TestSignalAfterShutdown: a second request to end takes effect at once, whether the first was
-// SHUTDOWN or a signal.
+// SHUTDOWN or a signal. The first one alone would take an hour.
 func TestSignalAfterShutdown(t *testing.T) {
-	_, _, srv := startWithFullStoreDisk(t)
-	began := time.Now()
+	srv := start(t, t.TempDir(), "--shutdown-delay", "3600")
 	send(raw(t, srv.Addr), bulk("SHUTDOWN"))
-	process.Await(t, "the shutdown begins", func() bool { return strings.Contains(srv.Tail(), "Shutting down: ") })
+	process.Await(t, "the shutdown begins", func() bool { return strings.Contains(srv.Tail(), "until shutdown-delay is over") })
 	syscall.Kill(srv.Pid, syscall.SIGTERM)
 	select {
 	case <-srv.Done():
 	case <-time.After(replyMax):
 		t.Fatalf("still there after %s\n%s", replyMax, srv.Tail())
 	}
-	if took := time.Since(began); took > time.Second {
-		t.Errorf("ended after %s", took)
+	if strings.Contains(srv.Tail(), "Shutting down: ") {
+		t.Errorf("it went on with the first request:\n%s", srv.Tail())
 	}
 }
 

@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -25,5 +26,37 @@ func TestClientScope(t *testing.T) {
 			r.awaitReply(asked, [...]string{"counted 0", "counted 0", "counted 3"}[i], "EVAL", storeCount, "0")
 		}
 		r.check(r.SameState())
+	}
+}
+
+// TestClientScopeOfMixedGroup lets the members of both versions reach each other's connections.
+func TestClientScopeOfMixedGroup(t *testing.T) {
+	r := newRolling(t, setup{leases: true, deferred: true})
+	if r.from.Semantics < uint64(keyspace.SemanticsOfClientScope) {
+		t.Skipf("release %s lacks client-scope", r.from.Version)
+	}
+	r.checkSemantics(r.from.Semantics)
+	r.awaitReply(r.Nodes[0], "OK", "CONFIG", "SET", "client-scope", "group")
+	for _, upgraded := range r.Nodes {
+		r.check(upgraded.Stop(waitMax))
+		r.configure(upgraded, r.new)
+		r.check(upgraded.Start())
+		for i, n := range r.Nodes {
+			c, other := wire.MustDial(t, n.Addr()), wire.MustDial(t, r.Nodes[(i+1)%len(r.Nodes)].Addr())
+			channel, id := fmt.Sprint(upgraded.Name, i), fmt.Sprint(c.MustDo(t, "CLIENT", "ID").Int)
+			other.MustDo(t, "ACL", "SETUSER", channel)
+			c.MustDo(t, "SUBSCRIBE", channel)
+			other.MustDo(t, "CLIENT", "PAUSE", "1", "WRITE")
+			count := other.MustDo(t, "PUBLISH", channel, "hello")
+			message, err := c.Read()
+			killed := other.MustDo(t, "CLIENT", "KILL", "ID", id)
+			if count.Int != 1 || err != nil || message.Elems[2].Text != "hello" || killed.Int != 1 {
+				t.Errorf("%s after %s: PUBLISH = %s, sends %s, %v; KILL = %s", n.Name, upgraded.Name, count, message, err, killed)
+			}
+		}
+	}
+	r.checkSemantics(uint64(keyspace.SemanticsNewest))
+	if id := wire.MustDial(t, r.Nodes[0].Addr()).MustDo(t, "CLIENT", "ID").Int; id >= 1e14 {
+		t.Errorf("the ID %d has over 14 digits", id)
 	}
 }

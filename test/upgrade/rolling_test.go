@@ -23,6 +23,8 @@ const electionTimeout = time.Second
 type setup struct {
 	name                  string
 	tls, leases, deferred bool
+	// moreTLS returns further arguments of a member, which has an index from 0 to 2.
+	moreTLS func(t *testing.T, member int, ca *certs.Authority) []string
 }
 
 // rolling is a group whose members are replaced under load.
@@ -137,7 +139,7 @@ func newRolling(t *testing.T, s setup) *rolling {
 	r := &rolling{group: newEmptyGroup(t, "--election-timeout", timeout), setup: s, memberArgs: map[*cluster.Node][]string{}}
 	authority := certs.NewAuthority(t)
 	var join []string
-	for range 3 {
+	for i := range 3 {
 		n, err := r.Add()
 		r.check(err)
 		address := n.Addr()
@@ -148,6 +150,9 @@ func newRolling(t *testing.T, s setup) *rolling {
 			address = n.Host + ":" + strconv.Itoa(port)
 			r.memberArgs[n] = []string{"--tls-port", strconv.Itoa(port), "--tls-cluster", "yes", "--tls-ca-cert-file", authority.File,
 				"--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile}
+			if s.moreTLS != nil {
+				r.memberArgs[n] = append(r.memberArgs[n], s.moreTLS(t, i, authority)...)
+			}
 		}
 		r.configure(n, r.old)
 		r.check(n.Start(join...))

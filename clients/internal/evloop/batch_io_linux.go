@@ -83,8 +83,8 @@ func (l *Loop) receive(events []unix.EpollEvent) {
 		}
 		n, err := outcome(r.bytesOrErrno)
 		r.conn.handleRead(l.readBuffer(i), n, err)
-		if n == batchReadBytes && !r.conn.closed && !r.conn.readClosed {
-			r.conn.receive() // there is more
+		if n == batchReadBytes && r.conn.epollEventMask&unix.EPOLLIN != 0 {
+			r.conn.ReadNow() // there is more
 		}
 	}
 	clear(l.readResults)
@@ -151,8 +151,8 @@ func (l *Loop) sendDone(s pendingSend, n int, err syscall.Errno) {
 		return
 	}
 	if rest := l.writeBuf[s.startOffset+n : s.endOffset]; len(rest) > 0 {
-		s.conn.outputBuf = append(s.conn.outputBuf, rest...)
-		s.conn.watch(s.conn.epollEventMask | unix.EPOLLOUT)
+		s.conn.output.Write(rest)
+		s.conn.AwaitWritable()
 		l.shortWriteConns = append(l.shortWriteConns, s.conn)
 	}
 }

@@ -2,14 +2,12 @@ package evloop
 
 import (
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/redoubt-db/redoubt/clients/internal/pieces"
 )
-
-// keepMax is the largest buffer of unsent bytes that is kept for reuse.
-const keepMax = 64 << 10
 
 // Conn is one connection. Its Owner must be set before the loop polls again.
 type Conn struct {
@@ -17,15 +15,14 @@ type Conn struct {
 
 	loop           *Loop
 	fd             int
-	fdGeneration   int32  // distinguishes the connection from earlier ones with the same descriptor
-	epollEventMask uint32 // events that the loop watches for
-	outputBuf      []byte // from sentOffset on: written, and not yet accepted by the socket
-	sentOffset     int
-	outputOverflow pieces.Queue // sent after outputBuf; if it has any bytes, outputBuf is not empty
+	fdGeneration   int32        // distinguishes the connection from earlier ones with the same descriptor
+	epollEventMask uint32       // events that the loop watches for
+	output         pieces.Queue // written, and not yet accepted by the socket
 	awaitsFlush    bool         // some output waits for Loop.Flush
 	readClosed     bool         // nothing more is read
 	writeFailed    bool         // nothing more can be written
 	writeClosed    bool         // the sending half is closed as soon as nothing is buffered
+	isUnwatched    bool         // it raises no more events
 	closed         bool
 }
 
@@ -33,7 +30,7 @@ type Conn struct {
 func (c *Conn) Fd() int { return c.fd }
 
 // Buffered returns how many written bytes the socket has not accepted yet.
-func (c *Conn) Buffered() int { return len(c.outputBuf) - c.sentOffset + c.outputOverflow.Len() }
+func (c *Conn) Buffered() int { return c.output.Len() }
 
 // Write accepts all of b. The loop sends it with the next Flush or earlier. What the socket does
 // not accept is buffered and sent later. After a socket error, written bytes are dropped, and Ended
@@ -42,100 +39,105 @@ func (c *Conn) Write(b []byte) {
 	if c.closed || c.writeFailed || len(b) == 0 {
 		return
 	}
-	if c.outputOverflow.Len() > 0 || len(c.outputBuf) > 0 && len(b) > keepMax { // growing outputBuf would copy it many times
-		c.outputOverflow.Write(b)
+	sent := 0
+	if c.Buffered() == 0 && c.loop.batchSend(c, b) {
 		return
 	}
-	if len(c.outputBuf) == 0 && c.loop.batchSend(c, b) || c.writeFailed || c.closed {
-		return
+	if c.Buffered() == 0 && !c.writeFailed && !c.closed { // batchSend may have sent earlier bytes
+		sent = c.writeOnce(b)
 	}
-	if len(c.outputBuf) == 0 {
-		n, ok := c.writeOnce(b)
-		if !ok || n == len(b) {
-			return
-		}
-		b = b[n:]
+	if sent < len(b) && !c.writeFailed && !c.closed {
+		c.loop.Shared.WriteRest(&c.output, b, sent)
+		c.AwaitWritable()
 	}
-	c.outputBuf = append(c.outputBuf, b...)
-	c.watch(c.epollEventMask | unix.EPOLLOUT)
 }
 
-// Give is Write for a piece of a long reply, which then belongs to the connection. The loop sends
-// one piece at a time, between other events.
+// Give is Write for a piece of a long reply, which nobody may change any more. The loop sends one
+// piece at a time, between other events.
 func (c *Conn) Give(piece []byte) {
 	if c.awaitsFlush {
 		c.loop.Flush()
 	}
-	if c.closed || c.writeFailed {
-		return
+	if !c.closed && !c.writeFailed {
+		c.output.Give(c.loop.Shared.Share(piece))
+		c.AwaitWritable()
 	}
-	if len(c.outputBuf) == 0 {
-		c.outputBuf = piece
-	} else {
-		c.outputOverflow.Give(piece)
-	}
-	c.watch(c.epollEventMask | unix.EPOLLOUT)
 }
+
+// AwaitWritable makes the loop call Drained when the socket can take more.
+func (c *Conn) AwaitWritable() { c.watch(c.epollEventMask | unix.EPOLLOUT) }
 
 // Flush sends everything written, on this connection and others.
 func (c *Conn) Flush() { c.loop.Flush() }
 
-// writeOnce makes one write. It returns false if the socket can never accept more.
-func (c *Conn) writeOnce(b []byte) (int, bool) {
+// writeOnce makes one write, and returns how many bytes the socket has accepted.
+func (c *Conn) writeOnce(b []byte) int {
 	for {
 		n, err := write(c.fd, b)
 		switch err {
 		case 0:
-			return n, true
+			return n
 		case unix.EINTR:
 		case unix.EAGAIN:
-			return 0, true
+			return 0
 		default:
 			c.fail()
-			return 0, false
+			return 0
 		}
 	}
 }
 
 // fail drops everything written from now on. The loop learns of the error by an event.
-func (c *Conn) fail() {
-	c.writeFailed = true
-	c.outputBuf = nil
-	c.sentOffset = 0
-	c.outputOverflow = pieces.Queue{}
-}
+func (c *Conn) fail() { c.writeFailed, c.output = true, pieces.Queue{} }
 
 // send continues with the bytes that the socket has not accepted.
 func (c *Conn) send() {
 	if c.Buffered() > 0 {
-		n, ok := c.writeOnce(c.outputBuf[c.sentOffset:])
-		c.sentOffset += n
-		if !ok || n == 0 {
+		n := c.writeOnce(c.output.First())
+		if n == 0 {
 			return
 		}
+		c.output.Take(n)
 	}
-	if c.sentOffset == len(c.outputBuf) && c.outputOverflow.Len() > 0 {
-		c.outputBuf, c.sentOffset = c.outputOverflow.Take(c.outputOverflow.Len()), 0
-	} else if c.Buffered() == 0 {
-		c.outputBuf, c.sentOffset = c.outputBuf[:0], 0
-		if cap(c.outputBuf) > keepMax {
-			c.outputBuf = nil
-		}
+	if c.Buffered() == 0 {
 		c.watch(c.epollEventMask &^ unix.EPOLLOUT)
 		if c.writeClosed {
 			c.CloseWrite()
 		}
-	} else if c.sentOffset > len(c.outputBuf)/2 { // each byte is moved once at most
-		c.outputBuf = c.outputBuf[:copy(c.outputBuf, c.outputBuf[c.sentOffset:])]
-		c.sentOffset = 0
 	}
 	c.Owner.Drained()
 }
 
-// receive reads once. Other connections wait, and bytes that are left raise another event.
-func (c *Conn) receive() {
+// ReadNow reads once, also while reading is paused, and reports whether there were bytes. Those
+// that are left raise another event. It must not be called from Received.
+func (c *Conn) ReadNow() bool {
+	if c.closed || c.readClosed {
+		return false
+	}
 	n, err := read(c.fd, c.loop.buf)
 	c.handleRead(c.loop.buf, n, err)
+	return n > 0
+}
+
+// UnreadBytes returns how much input waits in the socket.
+func (c *Conn) UnreadBytes() int {
+	n, _ := unix.IoctlGetUint32(c.fd, unix.SIOCINQ) // 0 after an error
+	return int(n)
+}
+
+// PeerHasClosed reports whether the end of the input has arrived, even if bytes before it are
+// unread. If the kernel knows it, silence is the time between the last bytes and the end.
+func (c *Conn) PeerHasClosed() (closed bool, silence time.Duration) {
+	if c.closed {
+		return true, 0
+	}
+	info, err := unix.GetsockoptTCPInfo(c.fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+	if err != nil { // a unix socket
+		n, _ := unix.Poll([]unix.PollFd{{Fd: int32(c.fd), Events: unix.POLLRDHUP}}, 0)
+		return n > 0, 0
+	}
+	// Both times are milliseconds ago. The FIN carries the last acknowledgement.
+	return info.State != unix.BPF_TCP_ESTABLISHED, time.Duration(int64(info.Last_data_recv)-int64(info.Last_ack_recv)) * time.Millisecond
 }
 
 // handleRead passes bytes that were read to the owner.
@@ -148,8 +150,17 @@ func (c *Conn) handleRead(buf []byte, n int, err syscall.Errno) {
 		c.CloseRead()
 		c.Owner.Ended(nil)
 	default:
-		c.CloseRead()
-		c.Owner.Ended(err)
+		c.reset(err)
+	}
+}
+
+// reset reports that the connection is broken. The owner may keep it for the input that it has.
+func (c *Conn) reset(err error) {
+	c.readClosed = true
+	if c.Owner.Ended(err); !c.closed {
+		c.fail()
+		c.isUnwatched = true
+		_ = c.loop.watch(unix.EPOLL_CTL_DEL, c.fd, 0, 0) // it would raise events for ever
 	}
 }
 
@@ -186,7 +197,7 @@ func (c *Conn) PauseReading(on bool) {
 }
 
 func (c *Conn) watch(events uint32) {
-	if c.closed || events == c.epollEventMask {
+	if c.closed || c.isUnwatched || events == c.epollEventMask {
 		return
 	}
 	c.epollEventMask = events
@@ -203,12 +214,9 @@ func (c *Conn) Close() {
 		return
 	}
 	if c.Buffered() > 0 {
-		c.writeOnce(c.outputBuf[c.sentOffset:])
+		c.writeOnce(c.output.First())
 	}
-	c.closed = true
-	c.outputBuf = nil
-	c.sentOffset = 0
-	c.outputOverflow = pieces.Queue{}
+	c.closed, c.output = true, pieces.Queue{}
 	if c.loop.connsByFD[c.fd] == c {
 		c.loop.connsByFD[c.fd] = nil
 	}

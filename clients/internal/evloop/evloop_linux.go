@@ -4,14 +4,17 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/redoubt-db/redoubt/clients/internal/pieces"
 )
 
 const (
 	eventsMax = 128      // events returned by one poll
-	acceptMax = 16       // connections accepted per poll, because the owner may be out of descriptors until it refuses some
+	acceptMax = 32       // connections accepted per poll, because the owner may be out of descriptors until it refuses some
 	readMax   = 64 << 10 // bytes read from one connection before the others are served
 
 	// pollIntervalMax is how long the sockets wait for a handler that always has more work.
@@ -43,7 +46,8 @@ type Loop struct {
 	stopping   atomic.Bool
 
 	// The fields below belong to the loop's goroutine.
-	connsByFD        []*Conn // by descriptor; nil where there is none
+	Shared           pieces.Shared // the pieces that its connections wait to send
+	connsByFD        []*Conn       // by descriptor; nil where there is none
 	lastFDGeneration int32
 	parking          netpollSleeper
 	waitTimer        *time.Timer // for WaitForWake
@@ -240,17 +244,17 @@ func (l *Loop) handleEvent(e *unix.EpollEvent) {
 	case c.closed:
 	case c.readClosed:
 		if e.Events&(unix.EPOLLHUP|unix.EPOLLERR) != 0 {
-			c.Owner.Ended(unix.ECONNRESET)
+			c.reset(unix.ECONNRESET)
 		}
 	case e.Events&(unix.EPOLLIN|unix.EPOLLHUP|unix.EPOLLERR) != 0:
-		c.receive()
+		c.ReadNow()
 	}
 }
 
 // acceptAll accepts waiting connections, up to acceptMax.
 func (l *Loop) acceptAll(listener int, fn func(fd int)) {
 	for range acceptMax {
-		fd, _, err := unix.Accept4(listener, unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC)
+		fd, _, err := syscall.Accept4(listener, unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC)
 		switch {
 		case err == nil:
 			fn(fd)

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/client"
@@ -35,9 +36,10 @@ type Member struct {
 
 // Options are what a Client needs from its node.
 type Options struct {
-	Context context.Context
-	Others  func() []Member // in the order of their IDs; the slice is the caller's
-	Dial    func(ctx context.Context, address string) (*client.Conn, error)
+	Context   context.Context
+	Others    func() []Member // in the order of their IDs; the slice is the caller's
+	Dial      func(ctx context.Context, address string) (*client.Conn, error)
+	OnLeftOut func(m Member, err error) // called when a member that had answered, or is new, is left out of a call
 }
 
 // Client calls the other members. Any goroutine may use it.
@@ -52,6 +54,8 @@ type Client struct {
 type connPool struct {
 	busy chan struct{} // has an element for each call in progress
 	idle chan *client.Conn
+
+	isFailing atomic.Bool // the last call has failed
 }
 
 // New returns a Client without connections.
@@ -82,6 +86,9 @@ func (c *Client) Call(members []Member, timeout time.Duration, request ...string
 	for i, reply := range replies {
 		if errs[i] == nil {
 			texts = append(texts, reply.Text)
+		}
+		if !c.poolOf(members[i]).isFailing.Swap(errs[i] != nil) && errs[i] != nil && c.OnLeftOut != nil {
+			c.OnLeftOut(members[i], errs[i])
 		}
 	}
 	return texts
@@ -134,7 +141,7 @@ func (c *Client) poolOf(m Member) *connPool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.pools[m] == nil {
-		c.pools[m] = &connPool{make(chan struct{}, connsPerMemberMax), make(chan *client.Conn, connsPerMemberMax)}
+		c.pools[m] = &connPool{busy: make(chan struct{}, connsPerMemberMax), idle: make(chan *client.Conn, connsPerMemberMax)}
 	}
 	return c.pools[m]
 }

@@ -55,7 +55,7 @@ func (f *fakeMember) serve(conn net.Conn) {
 			list, _ := ParseInvalidations(args[1:])
 			delivered := make([]byte, len(list))
 			for i, n := range list {
-				if n.ReceiverID == ID(fakeNodeID, 1) {
+				if n.ReceiverID == ShortID(fakeNodeID, 1) {
 					delivered[i], receivers = 1, 1
 					f.invalidatedKeys.Add(int32(len(n.Keys)))
 				}
@@ -116,13 +116,13 @@ func TestLinkLastsWhileItHasReceivers(t *testing.T) {
 			r.Send(make([]string, keys), func(delivered bool) { outcome <- delivered })
 			return <-outcome
 		}
-		if c.Redirect(ID(fakeNodeID, 2)) != nil || c.Redirect(ID(fakeNodeID+1, 1)) != nil {
+		if c.Redirect(ShortID(fakeNodeID, 2)) != nil || c.Redirect(ShortID(fakeNodeID+1, 1)) != nil {
 			t.Fatal("Redirect finds a client that does not exist")
 		}
 		<-time.After(heartbeatInterval)
 		f.wantConns(t, 1, 0)
 
-		r := c.Redirect(ID(fakeNodeID, 1))
+		r := c.Redirect(ShortID(fakeNodeID, 1))
 		<-time.After(time.Minute)
 		if keys := 2*requestArgsMax + 1; !send(r, keys) || int(f.invalidatedKeys.Load()) != keys {
 			t.Fatalf("%d of %d keys were invalidated", f.invalidatedKeys.Load(), keys)
@@ -132,7 +132,7 @@ func TestLinkLastsWhileItHasReceivers(t *testing.T) {
 			t.Fatal("a closed link has delivered")
 		}
 
-		r = c.Redirect(ID(fakeNodeID, 1))
+		r = c.Redirect(ShortID(fakeNodeID, 1))
 		f.isSilent.Store(true)
 		<-time.After(2 * heartbeatInterval)
 		if start := time.Now(); send(r, 1) || time.Since(start) > LinkSilenceMax {
@@ -148,13 +148,13 @@ func TestRedirectRetriesOnlyAFailedLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var f fakeMember
 		c := f.newClient(t.Context())
-		if c.Redirect(ID(fakeNodeID, 1)) == nil || c.Redirect(ID(fakeNodeID, 2)) != nil {
+		if c.Redirect(ShortID(fakeNodeID, 1)) == nil || c.Redirect(ShortID(fakeNodeID, 2)) != nil {
 			t.Fatal("Redirect does not find exactly the client that exists")
 		}
 		f.wantConns(t, 1, 1)
 		f.isSilent.Store(true)
 		time.AfterFunc(LinkSilenceMax/2, func() { f.isSilent.Store(false) })
-		if c.Redirect(ID(fakeNodeID, 1)) == nil {
+		if c.Redirect(ShortID(fakeNodeID, 1)) == nil {
 			t.Error("Redirect fails with the link that it has found")
 		}
 		f.wantConns(t, 2, 1)

@@ -1,7 +1,8 @@
 // Package reporter keeps this member's part of the replicated subscriber counts up to date. On the
 // leader, it also removes the counts of members that are gone.
 //
-// One report is in flight at a time. Topics that change meanwhile share the next one.
+// One report is in flight at a time. Topics that change meanwhile share the next one. A Change
+// learns the position of its report in the log, so that it can take effect exactly there.
 //
 // The package starts no goroutine. Its owner calls Run on one.
 package reporter
@@ -42,6 +43,27 @@ type Options struct {
 	IsSilent func(node uint64) bool
 }
 
+// Change is a change of counts that is made when its turn has come. Changes keep their order.
+type Change struct {
+	Topics []subscribers.Topic // one element of Split
+	Count  func()              // changes the counts, and calls Changed; nil if the change only waits
+	// Done is called when the report is applied, or has failed. It must not block.
+	Done func(error)
+}
+
+// Split divides topics into parts that each fit into a report. There is at least one part.
+func Split(topics []subscribers.Topic) (parts [][]subscribers.Topic) {
+	start, bytes := 0, 0
+	for i, topic := range topics {
+		if bytes += len(topic.Name); i > start && !fits(i-start+1, bytes) {
+			parts, start, bytes = append(parts, topics[start:i]), i, len(topic.Name)
+		}
+	}
+	return append(parts, topics[start:])
+}
+
+func fits(counts, bytes int) bool { return counts <= reportCountsMax && bytes < reportBytesMax }
+
 // Reporter reports the counts of one process. Any goroutine may use it.
 type Reporter struct {
 	o       Options
@@ -51,7 +73,9 @@ type Reporter struct {
 
 	mu      sync.Mutex
 	changed map[subscribers.Topic]struct{}
-	waiters []func(error)
+	queued  []Change
+	counted []Change // their counts are being reported
+	isLast  bool     // the report in flight completes them
 
 	tickMu       sync.Mutex
 	silentEpochs map[uint64]uint64 // by member, at the last Tick
@@ -81,11 +105,32 @@ func (r *Reporter) markChanged(topics ...subscribers.Topic) {
 
 // AfterReport calls done when all earlier changes are in the log, or that has failed. done must not
 // block.
-func (r *Reporter) AfterReport(done func(error)) {
+func (r *Reporter) AfterReport(done func(error)) { r.Submit(Change{Done: done}) }
+
+// Submit queues changes, with no others between them.
+func (r *Reporter) Submit(changes ...Change) {
 	r.mu.Lock()
-	r.waiters = append(r.waiters, done)
+	r.queued = append(r.queued, changes...)
 	r.mu.Unlock()
 	r.Wake()
+}
+
+// Applied is called at the position of this process' report among the messages of the log.
+func (r *Reporter) Applied() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.isLast {
+		r.finish(nil)
+	}
+}
+
+// finish needs r.mu, so that no later change overtakes these.
+func (r *Reporter) finish(err error) {
+	for _, c := range r.counted {
+		c.Done(err)
+	}
+	clear(r.counted)
+	r.counted, r.isLast = nil, false
 }
 
 // Wake makes Run check whether the table is up to date.
@@ -129,19 +174,27 @@ func (r *Reporter) end(node, epoch uint64) {
 
 // Run reports changes until ctx is done.
 func (r *Reporter) Run(ctx context.Context) {
+	var err error
 	for ctx.Err() == nil {
+		hasCounted := false
+		for _, c := range r.dequeue(err != nil) {
+			if c.Count != nil {
+				c.Count()
+				hasCounted = true
+			}
+		}
 		r.mu.Lock()
-		changed, waiters := r.changed, r.waiters
-		r.changed, r.waiters = nil, nil
+		changed := r.changed
+		r.changed = nil
 		r.mu.Unlock()
-		err := r.report(ctx, slices.Collect(maps.Keys(changed)))
+		err = r.report(ctx, slices.Collect(maps.Keys(changed)), hasCounted)
 		for err == ErrEpoch {
 			r.epoch.Store(0)
-			err = r.report(ctx, nil)
+			err = r.report(ctx, nil, false)
 		}
-		for _, done := range waiters {
-			done(err)
-		}
+		r.mu.Lock()
+		r.finish(err)
+		r.mu.Unlock()
 		select {
 		case <-r.wakeup:
 		case <-ctx.Done():
@@ -149,8 +202,30 @@ func (r *Reporter) Run(ctx context.Context) {
 	}
 }
 
-// report proposes the counts of topics, or all counts if the table lacks this process' epoch.
-func (r *Reporter) report(ctx context.Context, topics []subscribers.Topic) error {
+// dequeue returns as many changes as fit into a report. After a failure it returns all, since each
+// further failure may take seconds.
+func (r *Reporter) dequeue(all bool) []Change {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	n, counts, bytes := 0, 0, 0
+	for ; n < len(r.queued); n++ {
+		for _, topic := range r.queued[n].Topics {
+			counts, bytes = counts+1, bytes+len(topic.Name)
+		}
+		if n > 0 && !all && !fits(counts, bytes) {
+			r.Wake()
+			break
+		}
+	}
+	if r.counted, r.queued = r.queued[:n], r.queued[n:]; len(r.queued) == 0 {
+		r.queued = nil
+	}
+	return r.counted
+}
+
+// report proposes the counts of topics, or all counts if the table lacks this process' epoch. With
+// needsPosition it proposes a report even if there are no topics.
+func (r *Reporter) report(ctx context.Context, topics []subscribers.Topic, needsPosition bool) error {
 	table := r.o.Table()
 	next := subscribers.Report{Op: subscribers.Update, NodeID: r.o.NodeID(), Epoch: table.Epochs()[r.o.NodeID()]}
 	switch isCurrent := next.Epoch != 0 && next.Epoch == r.epoch.Load(); {
@@ -166,8 +241,11 @@ func (r *Reporter) report(ctx context.Context, topics []subscribers.Topic) error
 		topics = r.o.Topics()
 	}
 	slices.SortFunc(topics, subscribers.Topic.Compare)
-	for ; len(topics) > 0 || next.Op == subscribers.Begin; next.Op = subscribers.Update {
+	for ; len(topics) > 0 || next.Op == subscribers.Begin || needsPosition; next.Op, needsPosition = subscribers.Update, false {
 		next.Counts = r.firstCounts(topics)
+		r.mu.Lock()
+		r.isLast = len(next.Counts) == len(topics)
+		r.mu.Unlock()
 		if err := r.propose(ctx, next); err != nil {
 			r.markChanged(topics...)
 			return err

@@ -213,3 +213,33 @@ func TestEpochEndsWhileAReportIsInFlight(t *testing.T) {
 		m.want("update 1, end 0")
 	})
 }
+
+func TestChangeEndsAtItsOwnReport(t *testing.T) {
+	withMember(t, func(m *member) {
+		var topics []subscribers.Topic
+		for i := range reportCountsMax + 1 {
+			topics = append(topics, subscribers.Topic{Name: fmt.Sprint(i)})
+		}
+		var changes []Change
+		finished := 0
+		for _, part := range append(Split(topics), nil) {
+			changes = append(changes, Change{Topics: part, Done: func(error) { finished++ }, Count: func() {
+				for _, topic := range part {
+					m.subscribe(topic.Name)
+				}
+			}})
+		}
+		m.inFlight = func(apply func()) {
+			if m.Applied(); finished != 1 || len(m.counts) != reportCountsMax {
+				m.t.Errorf("at the first report, %d changes are done and %d topics are counted", finished, len(m.counts))
+			}
+			apply()
+		}
+		m.Submit(changes...)
+		m.want("begin 1000, update 1")
+		m.Submit(changes[2])
+		if m.want("update 0"); finished != 4 {
+			m.t.Errorf("%d of 4 changes are done", finished)
+		}
+	})
+}

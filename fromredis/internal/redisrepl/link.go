@@ -59,6 +59,9 @@ type Link struct {
 	conn    net.Conn
 	timeout time.Duration
 
+	// OnKeepAlive, if set, is called for each empty line that the server sends in place of a reply.
+	OnKeepAlive func()
+
 	writeMu sync.Mutex
 }
 
@@ -184,6 +187,9 @@ func (l *Link) readReply() (string, error) {
 		}
 		if text != "" {
 			return text, nil
+		}
+		if l.OnKeepAlive != nil {
+			l.OnKeepAlive()
 		}
 	}
 }

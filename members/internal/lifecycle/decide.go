@@ -2,8 +2,10 @@
 // resumes its group after a loss. Decide is a pure function. Package members gathers its input
 // before the node opens its files and whenever it has no leader, and carries out the result.
 //
-// Safety rests on four rules:
+// Safety rests on these rules:
 //
+//   - A node deletes intact files only for a group that has inherited their writes.
+//   - A node joins only a group that its files or its configuration point to.
 //   - Only an answer shows that a member has lost its data. Silence never does.
 //   - A node acts only on answers to its own requests. An incoming request, which must be
 //     authenticated, merely adds an address to ask.
@@ -30,6 +32,7 @@ const (
 	Join                         // join the group of Decision.Via
 	Repair                       // have Via commit an entry, set the files aside, and restart
 	Discard                      // delete the files, and restart
+	SetAside                     // move the intact files to a folder of their own, and restart
 	Resume                       // make the files those of a new group with one member, and restart
 	Refuse                       // exit
 	RefuseCopy                   // exit, and never start on these files again
@@ -49,7 +52,9 @@ type Decision struct {
 	Backs string   // the run ID of the node that may found or resume the group
 	Found []string // the nodes of initial-cluster that have no data, sorted
 
-	IsForming bool // all nodes have answered, and none has data
+	IsForming bool     // all nodes have answered, and none has data
+	Founders  []string // Found: the ConfigHash of each node that has agreed
+	Neighbors []uint64 // Found: the groups whose claims to this address the node ignores
 }
 
 func decision(action Action, format string, args ...any) Decision {
@@ -70,18 +75,18 @@ func (s *Situation) decide() Decision {
 	switch {
 	case s.Self.State == Closed:
 		return s.decideOpening()
-	case s.Self.State == Removed && !(s.AutoRepair && s.ReplacesLostVoters):
+	case s.Self.State == Removed && !s.mayRejoin():
 		return decision(Refuse, RemovedReason)
 	case s.Self.IsClaimed:
 		return s.decideClaimed()
 	}
-	if a := s.find(func(a *Answer) bool { return slices.ContainsFunc(a.Predecessors, s.isOwnGroup) }); a != nil && s.Self.Resumes {
+	if a := s.find(s.isSuccessor); a != nil && s.Self.Resumes {
 		if a.isJoinable() || s.Self.hasData() {
 			return s.enter(a, "its group has resumed at "+a.Contact+" after a loss of data")
 		}
 	}
 	if s.Self.HasLeader {
-		return decision(Run, "")
+		return s.decideServing()
 	}
 	if a := s.find(func(a *Answer) bool { return a.HasLeader && s.isOwnGroup(a.GroupID) }); a != nil {
 		return s.decideWithLeader(a)
@@ -100,6 +105,25 @@ func (s *Situation) decide() Decision {
 // RemovedReason is why a member that an operator has removed does not start.
 const RemovedReason = "replica: this node was removed from its cluster; to join again, start with an empty data directory"
 
+// decideServing is for a node with a leader. If it has resumed and then started without its volume,
+// the others may have begun a group with it meanwhile.
+func (s *Situation) decideServing() Decision {
+	a := s.find(func(a *Answer) bool {
+		return a.isJoinable() && !s.isOwnGroup(a.GroupID) && s.isRecognizedBy(&a.Report) && memberAt(a.Members, s.Self.Address).ID != 0 &&
+			!slices.Contains(s.Self.Predecessors, a.GroupID)
+	})
+	if a != nil && s.Self.Resumes && len(s.Self.Predecessors) > 0 && len(s.Self.Members) == 1 {
+		return s.enter(a, "no member has followed it, and the others have another group at "+a.Contact)
+	}
+	return decision(Run, "")
+}
+
+// mayRejoin is for a member that was removed. With both directives it waits until it learns why.
+func (s *Situation) mayRejoin() bool {
+	wasReplaced := s.find(func(a *Answer) bool { return memberWithID(a.Former, s.Self.NodeID).WasReplaced }) != nil
+	return s.AutoRepair && s.ReplacesLostVoters || (s.AutoRepair || s.ReplacesLostVoters) && wasReplaced
+}
+
 // checkCopy reports whether another process is the member that this node's files describe.
 func (s *Situation) checkCopy() (Decision, bool) {
 	if s.Self.HasLeader || s.Self.State != Closed && !s.Self.hasData() {
@@ -114,14 +138,20 @@ func (s *Situation) checkCopy() (Decision, bool) {
 	return decision(RefuseCopy, "the data directory is a copy of that of member %016x, which runs elsewhere", s.Self.NodeID), true
 }
 
-// decideOpening refuses a directory of another group than join names. But a member that has lost
-// its disk and founded a group must not keep the others from restarting.
-func (s *Situation) decideOpening() Decision {
-	a := s.find(func(a *Answer) bool {
+// otherGroupInJoin returns a node in join that has another group than the directory, or nil. A
+// member that has lost its disk and founded a group must not keep the others from restarting.
+func (s *Situation) otherGroupInJoin() *Answer {
+	return s.find(func(a *Answer) bool {
 		mayBeMember := memberAt(s.Self.Members, a.Address).ID != 0 && (a.IsNew || a.IsClaimed) || s.Self.Resumes && len(s.Self.Members) > 0
 		return slices.Contains(s.Join, a.Contact) && a.hasData() && a.GroupID != s.Self.GroupID && !mayBeMember
 	})
-	if a != nil {
+}
+
+// decideOpening refuses a directory of another group than join names, unless the node has been a
+// member with this configuration. Then the address in join has been reused.
+func (s *Situation) decideOpening() Decision {
+	isUnchanged := s.find(func(a *Answer) bool { return s.isOwnGroup(a.GroupID) && s.isRecognizedBy(&a.Report) }) != nil
+	if a := s.otherGroupInJoin(); a != nil && !isUnchanged {
 		return decision(Refuse, "the data directory belongs to cluster %016x and %s to cluster %016x: start with an empty directory to "+
 			"join that one", s.Self.GroupID, a.Contact, a.GroupID)
 	}
@@ -135,13 +165,14 @@ func (s *Situation) decideClaimed() Decision {
 		return decision(Run, "") // the alarm says the rest
 	}
 	if a := s.find(func(a *Answer) bool {
-		return a.hasData() && a.GroupID != s.Self.GroupID && !a.IsClaimed && memberAt(a.Members, s.Self.Address).ID != 0
+		return a.hasData() && a.GroupID != s.Self.GroupID && !a.IsClaimed && memberAt(a.Members, s.Self.Address).ID != 0 &&
+			s.pointsTo(a.GroupID)
 	}); a != nil {
 		return s.enter(a, "it has founded a group, but is a member of the group of "+a.Contact+" that has lost its disk")
 	}
 	mayHaveData := func(address string) bool { r := s.at(address); return r == nil || r.hasData() }
 	if len(s.Self.Callers) > 0 && !slices.ContainsFunc(s.Self.Callers, mayHaveData) {
-		return decision(Discard, "the members that have claimed it have lost their data too")
+		return decision(s.afterClearing(Found), "the members that have claimed it have lost their data too")
 	}
 	return decision(Run, "")
 }
@@ -168,7 +199,7 @@ func (s *Situation) decideWithLeader(a *Answer) Decision {
 
 // decideFirstStart has the rules for a node that knows nothing but its settings.
 func (s *Situation) decideFirstStart() (Decision, bool) {
-	if a := s.find(func(a *Answer) bool { return a.isJoinable() && s.isConfigured(a) && !s.willBeClaimed(a) }); a != nil {
+	if a := s.find(func(a *Answer) bool { return a.isJoinable() && s.pointsTo(a.GroupID) && !s.willBeClaimed(a) }); a != nil {
 		return s.enter(a, "it has no data, and "+a.Contact+" has a group"), true
 	}
 	for _, a := range s.Answers {
@@ -193,7 +224,7 @@ func (s *Situation) decideFirstStart() (Decision, bool) {
 // willBeClaimed reports whether a node has founded a group at the address of another's member.
 func (s *Situation) willBeClaimed(a *Answer) bool {
 	return a.IsNew && slices.ContainsFunc(s.reports(), func(r *Report) bool {
-		return r.hasData() && r.GroupID != a.GroupID && memberAt(r.Members, a.Address).ID != 0
+		return r.hasData() && r.GroupID != a.GroupID && memberAt(r.Members, a.Address).ID != 0 && !s.isNeighbor(r)
 	})
 }
 
@@ -202,13 +233,19 @@ func (s *Situation) enter(a *Answer, reason string) Decision {
 	former := memberWithID(a.Former, s.Self.NodeID)
 	switch {
 	case s.Self.State == Empty:
+	case former.WasReplaced && s.find(func(b *Answer) bool { return b.GroupID == a.GroupID && s.isConfigured(b) }) != nil:
+		// It may have moved, or be a copy. Either way it would join if its directory were empty.
 	case former.ID != 0 && (!former.WasReplaced || former.Address != s.Self.Address):
 		return decision(Refuse, RemovedReason)
 	case s.oldAddress() != "":
 		return decision(Wait, "%s, but this may be a copy of the member at %s: to join, start with an empty directory",
 			reason, s.oldAddress())
 	}
-	return Decision{Action: s.afterClearing(Join), Reason: reason, Via: a.Contact}
+	d := Decision{Action: s.afterClearing(Join), Reason: reason, Via: a.Contact}
+	if d.Action == SetAside && s.isInheritedBy(a) {
+		d.Action = Discard
+	}
+	return d
 }
 
 // afterClearing returns an action that needs an empty directory, or the one that makes it empty.
@@ -216,6 +253,8 @@ func (s *Situation) afterClearing(action Action) Action {
 	switch {
 	case s.Self.State == Damaged:
 		return Repair
+	case s.Self.State != Empty && !s.IsUnwritten:
+		return SetAside
 	case s.Self.State != Empty || s.Self.NodeID != 0:
 		return Discard
 	}

@@ -61,6 +61,7 @@ func TestFounding(t *testing.T) {
 		{"at a node that forms no group", func(_ *Situation, b, _ *Answer) { b.Address, b.Found = "a", nil }, Wait, ""},
 		{"a wrong password", func(_ *Situation, b, _ *Answer) { b.State, b.IsRefusal = "", true }, Refuse, "cannot join"},
 		{"not listed", func(s *Situation, _, _ *Answer) { s.IsUnlisted = true }, Refuse, "does not name this node"},
+		{"too few", func(s *Situation, _, _ *Answer) { s.ExpectedVoters = 7 }, Wait, "only 3 of the 7"},
 		{"a silent caller", func(s *Situation, b, _ *Answer) { s.Self.Resumes, b.Callers = true, []string{"d"} }, Wait, "from d"},
 		{"found by its answer", func(s *Situation, _, _ *Answer) {
 			s.IsListed, s.InitialCluster = false, append(s.InitialCluster, "alias")
@@ -100,6 +101,38 @@ func TestResuming(t *testing.T) {
 	})
 }
 
+func TestGivingWayToAnotherGroup(t *testing.T) {
+	resumed := func(index uint64) func(*Situation, *Answer, *Answer) {
+		return func(_ *Situation, b, _ *Answer) { b.Predecessors, b.Inherited = []uint64{7}, []LogEnd{{7, 2, index}} }
+	}
+	checkVariations(t, func() *Situation {
+		s := threeNodes(Report{State: Running, LogTerm: 2, LogIndex: 9, Resumes: true, ConfigHash: "mine"},
+			Report{State: Running, HasLeader: true, IsServing: true, Resumes: true, KnownConfigs: []string{"mine"}})
+		s.Answers[0].GroupID, s.Answers[0].NodeID, s.Answers[1].GroupID, s.Answers[1].NodeID = 8, 4, 8, 5
+		return s
+	}, []variation{
+		{"which began empty", func(*Situation, *Answer, *Answer) {}, SetAside, ""},
+		{"which has resumed with all its entries", resumed(9), Discard, ""},
+		{"or without the last", resumed(8), SetAside, ""},
+		{"or does not say", func(_ *Situation, b, _ *Answer) { b.Predecessors = []uint64{7} }, SetAside, ""},
+		{"from which its own has resumed", func(s *Situation, _, _ *Answer) { s.Self.Predecessors = []uint64{8} }, Wait, "FOREIGN"},
+		{"a neighbor at an address in join", func(s *Situation, _, _ *Answer) {
+			s.Join, s.Self.ConfigHash, s.Answers[0].Members = []string{"b"}, "unknown", []Member{{ID: 4, Address: "b"}}
+		}, Wait, "FOREIGN"},
+		{"after it has resumed alone", func(s *Situation, _, _ *Answer) {
+			s.Self.HasLeader, s.Self.Members, s.Self.Predecessors = true, s.Self.Members[:1], []uint64{6}
+		}, SetAside, ""},
+		{"but not to the group that it has resumed from", func(s *Situation, _, _ *Answer) {
+			s.Self.HasLeader, s.Self.Members, s.Self.Predecessors = true, s.Self.Members[:1], []uint64{8}
+		}, Run, ""},
+		{"but not after redoubt recover", func(s *Situation, _, _ *Answer) {
+			s.Self.HasLeader, s.Self.Members = true, s.Self.Members[:1]
+		}, Run, ""},
+		{"which claims a new node", func(s *Situation, _, _ *Answer) { s.Self.IsClaimed = true }, SetAside, ""},
+		{"or a stranger", func(s *Situation, _, _ *Answer) { s.Self.IsClaimed, s.Self.ConfigHash = true, "unknown" }, Run, ""},
+	})
+}
+
 func TestRepairing(t *testing.T) {
 	checkVariations(t, func() *Situation {
 		s := threeNodes(Report{State: Damaged}, Report{State: Running, HasLeader: true, IsServing: true})
@@ -128,34 +161,41 @@ func TestReturningAfterRemoval(t *testing.T) {
 		return s
 	}, []variation{
 		{"replaced", func(*Situation, *Answer, *Answer) {}, Discard, ""},
-		{"without auto-repair", func(s *Situation, _, _ *Answer) { s.AutoRepair = false }, Refuse, ""},
+		{"without auto-repair", func(s *Situation, _, _ *Answer) { s.AutoRepair = false }, Discard, ""},
+		{"without both", func(s *Situation, _, _ *Answer) { s.AutoRepair, s.ReplacesLostVoters = false, false }, Refuse, ""},
 		{"removed by hand", func(_ *Situation, b, _ *Answer) { b.Former[0].WasReplaced = false }, Refuse, ""},
 		{"not recorded", func(_ *Situation, b, _ *Answer) { b.Former = nil }, Refuse, ""},
 		{"a copy", func(s *Situation, _, _ *Answer) { s.Self.Address = "z" }, Refuse, ""},
 	})
 }
 
-func TestReplace(t *testing.T) {
+func TestReplacement(t *testing.T) {
 	const limit = time.Minute
-	kinds := map[rune]Voter{'+': {IsServing: true}, 'n': {}, 's': {SilentFor: limit - 1}, 'L': {SilentFor: limit}}
+	kinds := map[rune]Voter{'+': {IsServing: true}, 'n': {}, 's': {SilentFor: limit - 1}, 'L': {SilentFor: limit},
+		'd': {IsStopping: true}, 'x': {IsStopping: true, SilentFor: stoppedAfter}}
 	for _, test := range []struct {
-		size        int
-		voters      string // serving, new, silent or Lost
-		completeFor time.Duration
-		wantSize    int
-		remove      uint64
+		expected, last int
+		voters         string // serving, new, silent, Lost, draining or exited
+		size           int
+		lost           uint64
+		awaits         bool
 	}{
-		{3, "++L", 0, 3, 0}, {3, "++L+", 0, 3, 3}, {3, "++s+", 0, 3, 0}, {3, "++Ln", 0, 3, 0}, {3, "+sL++", 0, 3, 3},
-		{1, "++L", 0, 3, 0}, {0, "+++L", 0, 4, 0}, {5, "++++L", 0, 5, 0}, {3, "++++n", 0, 5, 0},
-		{3, "++++", limit - 1, 3, 0}, {3, "++++", limit, 4, 0}, {5, "+++", 0, 5, 0}, {5, "+++", limit, 3, 0},
+		{0, 3, "++L", 3, 0, false}, {0, 3, "++L+", 3, 3, true}, {0, 3, "++s+", 3, 0, true}, {0, 3, "++Ln", 3, 0, true},
+		{0, 3, "+sL++", 3, 3, true}, {0, 1, "++L", 3, 0, false}, {0, 0, "+++L", 3, 4, true}, {0, 5, "++++L", 5, 0, false},
+		{0, 3, "++++d", 3, 0, false}, {0, 3, "+++++", 5, 0, false}, {0, 3, "++++", 3, 0, false}, {0, 5, "+++", 3, 0, false},
+		{0, 5, "+++Ls+", 5, 4, true}, {0, 3, "+++x", 3, 0, true},
+		{3, 5, "+++x", 3, 4, true}, {3, 3, "+++d", 3, 0, true}, {3, 3, "++x", 3, 0, false}, {4, 3, "+++L", 4, 0, false},
 	} {
 		var voters []Voter
 		for i, kind := range test.voters {
 			voters = append(voters, kinds[kind])
 			voters[i].ID = uint64(i + 1)
 		}
-		if size, remove := Replace(test.size, voters, test.completeFor, limit); size != test.wantSize || remove != test.remove {
-			t.Errorf("%+v: size %d, remove %d", test, size, remove)
+		r := Replacement{LostAfter: limit, ExpectedVoters: test.expected}
+		size := r.Size(test.last, voters)
+		lost, awaits := r.Lost(size, voters), AwaitsRemoval(size, voters)
+		if size != test.size || lost != test.lost || awaits != test.awaits {
+			t.Errorf("%+v: size %d, lost %d, awaits %t", test, size, lost, awaits)
 		}
 	}
 }

@@ -20,7 +20,8 @@ func newModel(t *testing.T, of [3]string, withJoin, isCache bool) *model {
 	for i, member := range members {
 		n := &modelNode{writes: allWrites, isCutOff: of[i] == "unreachable",
 			settings: Settings{AutoRepair: true, ReplacesLostVoters: isCache, ResumesAfterPowerLoss: isCache},
-			Report:   Report{State: Running, GroupID: firstGroup, NodeID: member.ID, Members: members, LogTerm: 5}}
+			Report: Report{State: Running, GroupID: firstGroup, NodeID: member.ID, Members: members, LogTerm: 5,
+				KnownConfigs: addressesOf(members)}}
 		switch of[i] {
 		case "behind":
 			if slices.Index(of[:], "behind") == i { // a write that two members lack was not acknowledged

@@ -13,6 +13,10 @@ const (
 	CurrentWithin = 5 * time.Second
 	// resumeAfter lets Raft messages arrive that were sent before the reports were made.
 	resumeAfter = 500 * time.Millisecond
+	// foundAfter lets members call that initial-cluster does not name. They try every 200 ms.
+	foundAfter = time.Second
+
+	joinAdvice = "if its group runs at other addresses now, restart this node with those in join"
 )
 
 // decideWithoutLeader is for a node that finds no leader of its group, or no group.
@@ -20,7 +24,11 @@ func (s *Situation) decideWithoutLeader() Decision {
 	survivors := s.survivors()
 	nodes, silent := s.participants(survivors)
 	if len(silent) > 0 {
-		return decision(Wait, "it finds no leader, and has no answer from %s", strings.Join(silent, ", "))
+		d := decision(Wait, "it finds no leader, and has no answer from %s", strings.Join(silent, ", "))
+		if s.Self.State == Empty {
+			d.Reason += "; " + joinAdvice + "; if no node has data, restart all with today's addresses in initial-cluster"
+		}
+		return d
 	}
 	for _, r := range survivors {
 		switch {
@@ -49,7 +57,7 @@ func (s *Situation) decideWithoutLeader() Decision {
 }
 
 // survivors returns the nodes with data of this node's group. If there are none, a node without
-// data takes those of any group that has no leader.
+// data takes those of a group that it points to, and that has no leader.
 func (s *Situation) survivors() []*Report {
 	with := func(matches func(*Report) bool) []*Report {
 		return slices.DeleteFunc(s.reports(), func(r *Report) bool { return !r.hasData() || !matches(r) })
@@ -57,7 +65,7 @@ func (s *Situation) survivors() []*Report {
 	if own := with(func(r *Report) bool { return s.isOwnGroup(r.GroupID) }); len(own) > 0 {
 		return own
 	}
-	if others := with(func(r *Report) bool { return !r.HasLeader }); len(others) > 0 {
+	if others := with(func(r *Report) bool { return !r.HasLeader && s.pointsTo(r.GroupID) }); len(others) > 0 {
 		return with(func(r *Report) bool { return r.GroupID == others[0].GroupID })
 	}
 	return nil
@@ -66,10 +74,16 @@ func (s *Situation) survivors() []*Report {
 // participants returns the nodes that must agree to a new group, and describes those of them that
 // are silent. Learners and former members need not answer, unless they have shown that they run.
 func (s *Situation) participants(survivors []*Report) (nodes []*Report, silent []string) {
-	required := slices.DeleteFunc(slices.Concat(s.Join, s.InitialCluster, addressesOf(s.Self.Members)), func(address string) bool {
+	required := addressesOf(s.Self.Members)
+	// A configuration older than a survivor's data names no voter that the survivor does not
+	// know. It may well name a machine that is gone, or a load balancer that leads nowhere yet.
+	if !slices.ContainsFunc(survivors, s.isRecognizedBy) {
+		required = slices.Concat(required, s.Join, s.InitialCluster)
+	}
+	required = slices.DeleteFunc(required, func(address string) bool {
 		return slices.ContainsFunc(s.reports(), func(r *Report) bool {
 			m := memberAt(r.Members, address)
-			return r.hasData() && (m.IsLearner && !m.IsPromoting || m.ID == 0 && memberAt(r.Former, address).ID != 0)
+			return r.hasData() && !s.isNeighbor(r) && (m.IsLearner && !m.IsPromoting || m.ID == 0 && memberAt(r.Former, address).ID != 0)
 		})
 	})
 	hasLatestLog := s.Self.hasData() && !slices.ContainsFunc(survivors, func(r *Report) bool { return compareLogs(r, &s.Self) > 0 })
@@ -78,7 +92,8 @@ func (s *Situation) participants(survivors []*Report) (nodes []*Report, silent [
 			required = append(required, m.Address)
 		}
 	}
-	required = append(append(required, s.Self.Address, cmp.Or(s.oldAddress(), s.Self.Address)), s.callers()...)
+	callers := slices.DeleteFunc(s.callers(), func(address string) bool { return s.isNeighbor(s.at(address)) })
+	required = append(append(required, s.Self.Address, cmp.Or(s.oldAddress(), s.Self.Address)), callers...)
 	slices.Sort(required)
 	nodes = slices.Clone(survivors)
 	for _, address := range slices.Compact(required) {
@@ -128,16 +143,32 @@ func (s *Situation) canBeElected(candidate *Report) bool {
 // that finds another one among the participants.
 func (s *Situation) decideAboutOtherGroup(other *Report) Decision {
 	a := s.find(func(a *Answer) bool {
-		isIntended := !s.Self.hasData() || s.isConfigured(a) && !slices.Contains(s.Self.Predecessors, a.GroupID)
-		return a.GroupID == other.GroupID && a.isJoinable() && !s.willBeClaimed(a) && isIntended
+		isIntended := s.pointsTo(a.GroupID)
+		if s.Self.State != Empty && s.Self.State != Damaged { // one reused address must not make it give up intact files
+			isIntended = s.isRecognizedBy(&a.Report) || s.isConfigured(a) && s.shareOf(addressesOf(s.Self.Members), &a.Report) > 0.5
+		}
+		return a.GroupID == other.GroupID && (a.isJoinable() && !s.willBeClaimed(a) || s.winsTie(a)) && isIntended &&
+			!slices.Contains(s.Self.Predecessors, a.GroupID)
 	})
 	if a != nil && (s.Self.Resumes && a.Resumes || s.Self.State == Empty) {
-		return s.enter(a, "the other members have a new group at "+a.Contact)
+		return s.enter(a, "the other members have another group at "+a.Contact)
+	}
+	if s.Self.State == Empty && !s.pointsTo(other.GroupID) {
+		return decision(Wait, "%s has data of a group that this node may or may not belong to: to join it, name only its members in "+
+			"join; otherwise remove the addresses that the two groups share from one of them, and restart this node", other.Address)
 	}
 	if other.IsClaimed || other.IsServing {
 		return decision(Wait, "it finds no leader, and %s belongs to another group: see the alarm FOREIGN", other.Address)
 	}
 	return decision(Wait, "%s is starting", other.Address)
+}
+
+// winsTie decides between two groups of which neither has a quorum, as when some members have their
+// volumes and the others still run without. That with the longer log goes on to resume.
+func (s *Situation) winsTie(a *Answer) bool {
+	return s.Self.State == Running && a.State == Running && !a.HasLeader && !slices.ContainsFunc(s.survivors(), func(r *Report) bool {
+		return cmp.Or(cmp.Compare(r.LogIndex, a.LogIndex), cmp.Compare(r.GroupID, a.GroupID)) > 0
+	})
 }
 
 // foundNodes returns the nodes of initial-cluster without data, if this node is one. Lists may name
@@ -184,10 +215,25 @@ func (s *Situation) decideFounding(nodes []*Report) (d Decision) {
 	}
 	candidates := slices.DeleteFunc(slices.Clone(nodes), func(r *Report) bool { return !r.MayFound })
 	if len(candidates) == 0 {
-		return decision(Wait, "no node has data, and none has found itself in initial-cluster; others reach this one at %s", s.Self.Address)
+		return decision(Wait, "no node has data, and none has found itself in initial-cluster; others reach this one at %s; %s",
+			s.Self.Address, joinAdvice)
+	}
+	if len(own) > 0 && len(own) <= s.ExpectedVoters/2 {
+		return decision(Wait, "initial-cluster leads to only %d of the %d nodes of expected-voters", len(own), s.ExpectedVoters)
 	}
 	founder := slices.MinFunc(candidates, func(a, b *Report) int { return cmp.Compare(a.Address, b.Address) })
-	return s.back(founder, nodes, decision(s.afterClearing(Found), "no node has data"))
+	d = decision(s.afterClearing(Found), "no node has data")
+	for _, r := range nodes {
+		if d.Founders = append(d.Founders, r.ConfigHash); r != &s.Self {
+			d.After = foundAfter
+		}
+	}
+	for _, r := range s.reports() {
+		if s.isNeighbor(r) {
+			d.Neighbors = append(d.Neighbors, r.GroupID)
+		}
+	}
+	return s.back(founder, nodes, d)
 }
 
 // decideResuming is for a group that cannot elect a leader although all voters answer.

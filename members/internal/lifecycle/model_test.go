@@ -51,7 +51,7 @@ func (m *model) visible(n *modelNode, matches func(*modelNode) bool) []*modelNod
 func (m *model) start(n *modelNode) {
 	n.isUp, n.isOpen, n.HasLeader, n.IsServing, n.IsNew, n.isUnused = true, false, false, false, false, false
 	n.RunID, n.Backs, n.Found, n.Callers, n.pending = fmt.Sprint(m.newID()), "", nil, nil, nil
-	if n.State == Running || n.State == Empty && n.NodeID != 0 {
+	if n.ConfigHash = n.Address; n.State == Running || n.State == Empty && n.NodeID != 0 {
 		n.State = Closed
 	}
 }
@@ -83,7 +83,7 @@ func (m *model) step(n *modelNode) {
 }
 
 func (m *model) decide(n *modelNode) Decision {
-	s := Situation{Self: n.Report, Settings: n.settings, IsUnused: n.isUnused}
+	s := Situation{Self: n.Report, Settings: n.settings, IsUnused: n.isUnused, IsUnwritten: n.isUnused}
 	for asked := -1; asked < len(s.Answers); {
 		asked = len(s.Answers)
 		for _, contact := range s.Contacts() {
@@ -133,7 +133,7 @@ func (m *model) act(n *modelNode, d *Decision) {
 			m.fail("%s gives up writes without the directive", n.Address)
 		}
 		n.Report, n.writes = Report{Address: n.Address, RunID: n.RunID, Resumes: n.Resumes, State: Empty, GroupID: n.GroupID,
-			Members: n.Members}, 0
+			Members: n.Members, ConfigHash: n.ConfigHash}, 0
 		if d.Via != "" {
 			n.GroupID, n.Members = n.via.GroupID, n.via.Members
 		}
@@ -167,6 +167,7 @@ func (m *model) beginGroup(n *modelNode, d *Decision) {
 		n.Predecessors = append(slices.Clone(n.Predecessors), n.GroupID)
 		m.start(n)
 	}
+	n.KnownConfigs = slices.Concat(n.KnownConfigs, d.Founders)
 	n.State, n.isOpen, n.IsNew, n.Backs = Running, true, d.Action == Found, ""
 	n.GroupID, n.NodeID, n.LogTerm, n.LogIndex, n.LostTerm = m.newID(), m.newID(), 1, 1, 0
 	if n.Members = []Member{{ID: n.NodeID, Address: n.Address}}; isBare {
@@ -219,7 +220,7 @@ func (n *modelNode) lead(peers []*modelNode) {
 	}
 	n.LogTerm, n.LogIndex = n.LogTerm+1, n.LogIndex+1
 	for _, o := range peers {
-		o.State, o.HasLeader, o.IsServing, o.IsClaimed = Running, true, true, n.IsClaimed
+		o.State, o.HasLeader, o.IsServing, o.IsClaimed, o.KnownConfigs = Running, true, true, n.IsClaimed, n.KnownConfigs
 		o.Members, o.Predecessors, o.LogTerm, o.LogIndex, o.writes = n.Members, n.Predecessors, n.LogTerm, n.LogIndex, n.writes
 	}
 }

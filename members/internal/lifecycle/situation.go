@@ -24,7 +24,7 @@ type Member struct {
 	Address     string `json:"address"`
 	IsLearner   bool   `json:"learner,omitempty"`
 	IsPromoting bool   `json:"promoting,omitempty"` // the log has its promotion, which may be committed
-	WasReplaced bool   `json:"replaced,omitempty"`  // of a former member: replace-lost-voters has removed it
+	WasReplaced bool   `json:"replaced,omitempty"`  // of a former member: the group has removed it, and no operator
 }
 
 // Report is what a node says about itself. Addresses are the advertised client addresses.
@@ -37,6 +37,8 @@ type Report struct {
 	NodeID  uint64        `json:"node"`  // of an Empty node: not 0 if its Raft runs
 	Members []Member      `json:"members"`
 	Resumes bool          `json:"resumes"` // resume-after-data-loss
+
+	ConfigHash string `json:"-"` // see identity.go
 
 	// The end of its log, and the last term of which a power loss may have taken entries.
 	LogTerm  uint64 `json:"log_term"`
@@ -56,6 +58,8 @@ type Report struct {
 	IsServing    bool     `json:"-"` // it is a member, and has completed its startup
 	IsLegacy     bool     `json:"-"` // its release is older than 0.7.0, and backs nobody
 	Predecessors []uint64 `json:"-"` // the groups from which its group has resumed
+	Inherited    []LogEnd `json:"-"` // of those, unless release 0.7.0 has resumed
+	KnownConfigs []string `json:"-"` // the ConfigHash of its group's recent members
 	Former       []Member `json:"-"` // the last members that its group has removed
 }
 
@@ -84,6 +88,8 @@ type Settings struct {
 	IsListedFirst        bool // the lowest address in it is this node's
 
 	AutoRepair, ReplacesLostVoters, ResumesAfterPowerLoss bool
+
+	ExpectedVoters int // 0 if the operator has not declared it
 }
 
 // Situation is all that a decision depends on.
@@ -97,6 +103,7 @@ type Situation struct {
 	SinceCurrent time.Duration
 	IsDuplicate  bool // a member with a leader has seen another process use this node's ID
 	IsUnused     bool // it was claimed before it had any data, or served any client
+	IsUnwritten  bool // it is claimed, and has never had a key
 
 	// Of a damaged node.
 	IsManualRepair bool
@@ -107,7 +114,7 @@ type Situation struct {
 // Contacts returns the addresses to ask. Answers may name further ones.
 func (s *Situation) Contacts() []string {
 	list := slices.Concat(s.Join, []string{s.oldAddress()})
-	if s.Self.State != Closed { // a silent member must not delay a restart
+	if s.Self.State != Closed || s.otherGroupInJoin() != nil { // a silent member must not delay a restart
 		list = slices.Concat(list, s.InitialCluster, addressesOf(s.Self.Members), s.callers())
 		for _, a := range s.Answers {
 			if a.hasData() && s.isOwnGroup(a.GroupID) {
@@ -119,10 +126,9 @@ func (s *Situation) Contacts() []string {
 	return slices.DeleteFunc(slices.Compact(list), func(address string) bool { return address == "" || address == s.Self.Address })
 }
 
-// callers returns the nodes that have looked for a member here, or at a node without data. Only a
-// node that has opted in heeds them: its address may have been given to another group on purpose.
+// callers returns the nodes that have looked for a member here, or at a node without data.
 func (s *Situation) callers() []string {
-	if !s.Self.Resumes && !s.Self.IsClaimed {
+	if s.Self.State != Empty && !s.Self.Resumes && !s.Self.IsClaimed {
 		return nil
 	}
 	list := slices.Clone(s.Self.Callers)
@@ -140,14 +146,6 @@ func (s *Situation) oldAddress() string {
 		return m.Address
 	}
 	return ""
-}
-
-func (s *Situation) isOwnGroup(id uint64) bool {
-	return id != 0 && (id == s.Self.GroupID || id == s.FileGroupID)
-}
-
-func (s *Situation) isConfigured(a *Answer) bool {
-	return slices.Contains(s.Join, a.Contact) || slices.Contains(s.InitialCluster, a.Contact)
 }
 
 // find returns the first report of another node that matches, or nil.
@@ -213,5 +211,5 @@ func memberAt(members []Member, address string) Member {
 // ExpectsMembers reports whether the node gives its address to those that it asks, and so becomes
 // one of their Callers. A node that may be a copy, or was removed, must not make them wait for it.
 func (r *Report) ExpectsMembers() bool {
-	return r.Resumes && r.State != Closed && r.State != Removed && memberAt(r.Members, r.Address).ID != 0
+	return (r.Resumes || r.hasData()) && r.State != Closed && r.State != Removed && memberAt(r.Members, r.Address).ID != 0
 }

@@ -12,11 +12,11 @@ import (
 
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/internal/edits"
 )
 
-// A line of a configuration is ambiguous. It may be years old, and must then not undo CONFIG SET at
-// each restart. But an operator who has just edited it means it. So the file DIRECTIVES records
-// what the node last read from its configuration or wrote to it.
+// The file DIRECTIVES records what the node last read from its configuration or wrote to it, for
+// package edits.
 
 // givenDirectives has the shared directives of a node's configuration, with canonical values.
 type givenDirectives map[string]string
@@ -27,8 +27,12 @@ const (
 	passedPrefix    = "passed/"    // before the name of a directive: the newest edit that its line has had and lost
 	usersEntry      = "node/users" // see accounts.Record
 	usersEditEntry  = "node/users-edit"
+	usersPartsEntry = "node/users-parts"
 	joiningEntry    = "node/joining" // present until the first startup in a group is complete
 )
+
+// noLine stands for a missing line, since a directive may have an empty value.
+const noLine = "\x00"
 
 // givenIn must be called before the configuration adopts any value of the group.
 func givenIn(set *conf.Set) givenDirectives {
@@ -111,10 +115,15 @@ func (h *configHistory) isEdited(name string) bool {
 	return isGiven && h.last != nil && !h.isJoining() && (!wasGiven || old != value)
 }
 
-// isNewEdit is isEdited, except for an edit that another member has brought to the group already.
-// If this node's line has had that edit before, it is being rolled back, and that is a new edit.
+// isNewEdit is isEdited, except for an edit that the group has applied already. For a directive it
+// remembers only the last one.
 func (h *configHistory) isNewEdit(name string, logged loggedDirectives) bool {
-	return h.isEdited(name) && (!logged.isLastEdit(name, h.now[name]) || h.last[passedPrefix+name] == logged[editPrefix+name])
+	line := edits.Setting{Value: h.now[name], WasEdit: logged.isLastEdit(name, h.now[name])}
+	last, wasGiven := h.last[name]
+	if !wasGiven {
+		last = noLine
+	}
+	return h.isEdited(name) && edits.IsNew(line, edits.Record{Value: last, HadEdit: h.last[passedPrefix+name]}, logged[editPrefix+name])
 }
 
 // isRemoved reports whether the last startup had a line with this value, and this one has none.
@@ -152,13 +161,15 @@ func (s *Settings) IsJoining() bool { return s.history.isJoining() && !s.node.Is
 func (s *Settings) HasRecord() bool { return s.history.last != nil }
 
 // LastUsers returns what the last process has passed to RecordUsers.
-func (s *Settings) LastUsers() (hash, passedEdit string) {
-	return s.history.last[usersEntry], s.history.last[usersEditEntry]
+func (s *Settings) LastUsers() (hash, hadEdit, parts string) {
+	return s.history.last[usersEntry], s.history.last[usersEditEntry], s.history.last[usersPartsEntry]
 }
 
 // RecordUsers stores an accounts.Record.
-func (s *Settings) RecordUsers(hash, passedEdit string) {
-	s.record(func(entries givenDirectives) { entries[usersEntry], entries[usersEditEntry] = hash, passedEdit })
+func (s *Settings) RecordUsers(hash, hadEdit, parts string) {
+	s.record(func(entries givenDirectives) {
+		entries[usersEntry], entries[usersEditEntry], entries[usersPartsEntry] = hash, hadEdit, parts
+	})
 }
 
 // RecordStartup records this startup's directives, after the group has taken the edited ones.

@@ -131,6 +131,9 @@ func (b *BulkInsert) deduplicate(onReplace func(i, by int, old *Entry)) {
 func (f *Forest) PutAll(r *Root, b *BulkInsert, onReplace func(i, by int, old *Entry)) {
 	b.sort()
 	b.deduplicate(onReplace)
+	if r.small != 0 {
+		b.sortKeys = slices.Delete(b.sortKeys, 0, f.putAllSmall(r, b, onReplace))
+	}
 	if !r.hasInnerNodes && len(b.sortKeys) > 0 {
 		f.putAllBare(r, b, onReplace)
 		return
@@ -167,7 +170,12 @@ func (f *Forest) putAllBare(r *Root, b *BulkInsert, onReplace func(i, by int, ol
 	if ref != 0 {
 		ref = f.ownLeaf(ref, l)
 	}
-	leaves := f.mergeAll(ref, l, b, b.sortKeys, onReplace)
+	f.setLeaves(r, f.mergeAll(ref, l, b, b.sortKeys, onReplace))
+}
+
+// setLeaves makes a tree without nodes consist of these leaves, at least one.
+func (f *Forest) setLeaves(r *Root, leaves []uint32) {
+	l := r.layout
 	r.leafOrTreeIndex = leaves[0]
 	if len(leaves) == 1 {
 		return

@@ -27,6 +27,7 @@ func (w *world) check() (wrong string) {
 		}
 	}()
 	c := &checker{w, map[*innerNode]int{}, map[uint32]int{}, map[slab.SlotRef]int{}, Entry{}, false, 0, [2]uint32{}}
+	isSmall := map[uint32]bool{}
 	for _, r := range w.roots {
 		c.any, c.bytes, c.ends = false, 0, [2]uint32{r.leafOrTreeIndex, r.leafOrTreeIndex}
 		if r.hasInnerNodes {
@@ -34,6 +35,11 @@ func (w *world) check() (wrong string) {
 			c.ends = [2]uint32{w.f.edge(*r, false), w.f.edge(*r, true)}
 			c.that(top.childCount > 1 || top.children == nil, "a top with %d kids", top.childCount)
 			c.node(top, r.layout, true)
+		} else if r.small != 0 && r.leafOrTreeIndex != 0 {
+			b := w.f.smallLeaf(*r)
+			c.leafs[r.leafOrTreeIndex]++
+			isSmall[r.leafOrTreeIndex], c.bytes = true, int64(w.f.leafArena.Capacity(slab.SlotRef(r.leafOrTreeIndex)))
+			c.that(len(b) <= leafMax && len(b) >= cap(b)/2, "a small leaf uses %d of %d bytes", len(b), cap(b))
 		} else if r.leafOrTreeIndex != 0 {
 			c.leaf(r.leafOrTreeIndex, r.layout)
 		}
@@ -46,14 +52,14 @@ func (w *world) check() (wrong string) {
 	}
 	warm := int64(0)
 	for ref := range c.leafs {
-		if b := w.f.leaf(ref); b.offloadable() {
-			warm += int64(len(b))
+		if !isSmall[ref] && w.f.leaf(ref).offloadable() {
+			warm += int64(len(w.f.leaf(ref)))
 		}
 	}
 	c.that(warm == w.f.OffloadableBytes(), "leaves with values to drop take %d bytes, Warm says %d", warm, w.f.OffloadableBytes())
 	c.that(size == w.f.nodeBytes, "nodes take %d bytes, the forest says %d", size, w.f.nodeBytes)
 	for ref, refs := range c.leafs {
-		got := *w.f.leaf(ref).refs()
+		got := *(*uint32)(w.f.leafArena.Pointer(slab.SlotRef(ref)))
 		c.that(int(got) == refs, "a leaf has %d references, says %d", refs, got)
 	}
 	for ref, refs := range c.blobs {

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"unsafe"
+
+	"github.com/redoubt-db/redoubt/mvcc/internal/slab"
 )
 
 // treeRecord is the entry in the forest's table of a root with more than one leaf.
@@ -62,8 +64,8 @@ func (f *Forest) Clone(r Root) Root {
 		was := (*f.trees.Load())[r.leafOrTreeIndex]
 		atomic.AddInt32(&was.rootNode.refCount, 1)
 		r.leafOrTreeIndex = f.allocRow(was)
-	case r.leafOrTreeIndex != 0:
-		atomic.AddUint32(f.leaf(r.leafOrTreeIndex).refs(), 1)
+	case r.leafOrTreeIndex != 0 && r.small != smallByScore:
+		atomic.AddUint32((*uint32)(f.leafArena.Shared(slab.SlotRef(r.leafOrTreeIndex))), 1) // the same in a small leaf
 	}
 	return r
 }
@@ -74,6 +76,8 @@ func (f *Forest) Release(r *Root) {
 	case r.hasInnerNodes:
 		f.dropNode(f.root(*r), r.layout)
 		f.freeRow(r.leafOrTreeIndex)
+	case r.small != 0:
+		f.dropSmall(*r)
 	case r.leafOrTreeIndex != 0:
 		f.dropLeaf(r.leafOrTreeIndex, r.layout)
 	}
@@ -103,12 +107,12 @@ type garbageNode struct {
 
 // Discard is Release in O(1). Sweep frees the memory later.
 func (f *Forest) Discard(r *Root) {
-	if r.hasInnerNodes {
-		f.garbageNodes = append(f.garbageNodes, garbageNode{f.root(*r), r.layout})
-		f.freeRow(r.leafOrTreeIndex)
-	} else if r.leafOrTreeIndex != 0 {
-		f.dropLeaf(r.leafOrTreeIndex, r.layout)
+	if !r.hasInnerNodes {
+		f.Release(r)
+		return
 	}
+	f.garbageNodes = append(f.garbageNodes, garbageNode{f.root(*r), r.layout})
+	f.freeRow(r.leafOrTreeIndex)
 	*r = Make(r.layout)
 }
 

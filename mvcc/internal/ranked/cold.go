@@ -16,6 +16,9 @@ const offloadLeafSteps = 8
 // which to continue, which is 0 at the end, and the steps left. It skips leaves that a clone
 // shares, and trees of layout Scored, which have no revisions.
 func (f *Forest) Offload(r *Root, rank, steps int, until uint64) (next, left int) {
+	if r.small != 0 { // it has no value that long
+		return 0, max(steps-1, 0)
+	}
 	var p treePath
 	for r.layout != Scored && steps > 0 && rank < f.Len(*r) {
 		ref := r.leafOrTreeIndex

@@ -11,6 +11,8 @@ import (
 func (f *Forest) CopyFrom(from *Forest, r Root) Root {
 	f.grownBytes = 0
 	switch {
+	case r.small != 0:
+		return f.copySmall(from, r)
 	case r.hasInnerNodes:
 		top := f.copyNode(from, from.root(r), r.layout)
 		r.leafOrTreeIndex = f.allocRow(treeRecord{top, f.grownBytes})

@@ -14,6 +14,12 @@ func (f *Forest) Defragment(r *Root, rank, steps int) (next, left int) {
 	if rank >= f.Len(*r) {
 		return 0, steps
 	}
+	if r.small != 0 {
+		if !leaf(f.smallLeaf(*r)).shared() {
+			f.moveLeaf(&r.leafOrTreeIndex)
+		}
+		return 0, max(0, steps-1)
+	}
 	if !r.hasInnerNodes {
 		return 0, max(0, steps-f.defragmentLeaf(&r.leafOrTreeIndex, r.layout))
 	}
@@ -53,9 +59,19 @@ func (f *Forest) defragmentLeaf(ref *uint32, l EntryLayout) (steps int) {
 			}
 		})
 	}
-	if old := slab.SlotRef(*ref); f.leafArena.Evacuating(old) {
-		*ref, moved = uint32(f.leafArena.Move(old)), moved+len(b)
-		f.leafArena.Free(old)
+	if f.moveLeaf(ref) {
+		moved += len(b)
 	}
 	return 1 + moved/MovedBytesPerStep
+}
+
+// moveLeaf moves an unshared leaf if its chunk is being evacuated, and reports whether it did.
+func (f *Forest) moveLeaf(ref *uint32) bool {
+	old := slab.SlotRef(*ref)
+	if !f.leafArena.Evacuating(old) {
+		return false
+	}
+	*ref = uint32(f.leafArena.Move(old))
+	f.leafArena.Free(old)
+	return true
 }

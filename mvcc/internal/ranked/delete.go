@@ -4,6 +4,13 @@ import "github.com/redoubt-db/redoubt/mvcc/internal/slab"
 
 // Delete removes the entry at a position, and reports whether there was one.
 func (f *Forest) Delete(r *Root, major uint64, name []byte) bool {
+	if r.small != 0 {
+		at := f.seekSmall(*r, major, name, true)
+		if at.found {
+			f.removeSmall(r, at.entryOffset, 1)
+		}
+		return at.found
+	}
 	var at TreePosition
 	at.findLeaf(f, *r, major, name)
 	if at.leafHandle == 0 {
@@ -48,6 +55,15 @@ func (f *Forest) dropBlobs(out entryBlobs) {
 func (f *Forest) TakeFirst(r *Root, n int, fn func(e *Entry)) int {
 	taken := 0
 	var e Entry
+	if r.small != 0 {
+		taken = max(0, min(n, f.Len(*r)))
+		for b, i, off := f.smallLeaf(*r), 0, r.small.head(); fn != nil && i < taken; i, off = i+1, b.next(off) {
+			b.unpack(r.small, off, &e)
+			fn(&e)
+		}
+		f.removeSmall(r, r.small.head(), taken)
+		return taken
+	}
 	for taken < n && r.leafOrTreeIndex != 0 {
 		ref := r.leafOrTreeIndex
 		if r.hasInnerNodes {

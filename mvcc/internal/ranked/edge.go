@@ -17,6 +17,11 @@ func (f *Forest) End(r Root, last bool) (e Entry, ok bool) {
 	if ref == 0 {
 		return e, false
 	}
+	if r.small != 0 {
+		b := f.smallLeaf(r)
+		b.unpack(r.small, b.endOffset(r.small, last), &e)
+		return e, true
+	}
 	b := f.leaf(ref)
 	off := r.layout.head()
 	if last {
@@ -62,6 +67,14 @@ func (p *treePath) edge(f *Forest, n *innerNode, last bool) {
 
 // Push is Put for an entry that goes before all others, or after them if last is true.
 func (f *Forest) Push(r *Root, last bool, e *Entry) {
+	if r.small != 0 {
+		at := leafPosition{entryOffset: r.small.head()}
+		if last {
+			at.entryOffset = len(f.smallLeaf(*r))
+		}
+		f.putSmall(r, at, e)
+		return
+	}
 	if !r.hasInnerNodes {
 		f.pushBare(r, last, e)
 		return
@@ -176,6 +189,10 @@ func (f *Forest) shrinkToFit(ref uint32) uint32 {
 
 // Pop removes the first entry, or the last; the tree must not be empty.
 func (f *Forest) Pop(r *Root, last bool) {
+	if r.small != 0 {
+		f.removeSmall(r, f.smallLeaf(*r).endOffset(r.small, last), 1)
+		return
+	}
 	l := r.layout
 	if !r.hasInnerNodes {
 		ref := f.ownLeaf(r.leafOrTreeIndex, l)

@@ -53,7 +53,8 @@ func same(a, b *Entry) bool {
 		x.Value, y.Value, x.ColdValueLen, y.ColdValueLen = nil, nil, 0, 0
 		return a.Len() == b.Len() && a.Len() >= ColdMin && same(&x, &y)
 	}
-	return a.OrderKey == b.OrderKey && a.RevMain == b.RevMain && a.RevSub == b.RevSub && a.DeadlineMillis == b.DeadlineMillis &&
+	sameKey := a.OrderKey == b.OrderKey || a.OrderKey == 0 && b.OrderKey == weakHash(b.Name) // see MakeSmall
+	return sameKey && a.RevMain == b.RevMain && a.RevSub == b.RevSub && a.DeadlineMillis == b.DeadlineMillis &&
 		bytes.Equal(a.Name, b.Name) && bytes.Equal(a.Value, b.Value)
 }
 
@@ -121,7 +122,8 @@ type world struct {
 }
 
 func newWorld(heap bool) *world {
-	return &world{f: New(slab.New(slab.Options{Uses32BitRefs: true, UseGoHeap: heap}), slab.New(slab.Options{UseGoHeap: heap}))}
+	leaves, blobs := slab.New(slab.Options{Uses32BitRefs: true, UseGoHeap: heap}), slab.New(slab.Options{UseGoHeap: heap})
+	return &world{f: New(leaves, blobs, weakHash)}
 }
 
 func (w *world) add(r Root, m *model) {

@@ -6,6 +6,11 @@ type leafEdges struct{ isFirstLeaf, isLastLeaf bool }
 // Put adds an entry or replaces the one at its position, and reports whether it added one. The
 // strings of e may alias the entry that it replaces.
 func (f *Forest) Put(r *Root, e *Entry) bool {
+	if r.small != 0 {
+		at := f.seekSmall(*r, e.OrderKey, e.Name, true)
+		f.putSmall(r, at, e)
+		return !at.found
+	}
 	var at TreePosition
 	at.findLeaf(f, *r, e.OrderKey, e.Name)
 	if at.leafHandle != 0 {

@@ -7,6 +7,8 @@
 //	Root{row of table} → node(3 5)               above: each node knows the number of entries below each child,
 //	                     [a b c] [d e f g h]     which makes ranks cheap
 //
+// A few short entries can be packed more tightly still: see small.go.
+//
 // Leaves and nodes count the references to them. Clone adds one to the topmost only. A writer that
 // meets a leaf or node with more than one reference copies it, adds one reference to everything
 // below it, and leaves the original to the clones.
@@ -48,7 +50,8 @@ const (
 type Root struct {
 	leafOrTreeIndex uint32 // the only leaf or, of a tree, its row in the forest's table; 0 is empty
 	layout          EntryLayout
-	hasInnerNodes   bool // leafOrTreeIndex is a row
+	hasInnerNodes   bool      // leafOrTreeIndex is a row
+	small           SmallForm // 0 unless the tree is a small leaf, or will become one: see MakeSmall
 }
 
 // Forest is the memory of many trees. Any number of goroutines may read while nobody writes. Clone
@@ -56,6 +59,7 @@ type Root struct {
 type Forest struct {
 	leafArena *slab.Arena
 	blobArena *slab.Arena
+	hash      func(name []byte) uint64
 
 	trees           atomic.Pointer[[]treeRecord] // trees of more than one leaf; row 0 is never used
 	treesMu         sync.Mutex                   // held to allocate or free a row
@@ -74,9 +78,9 @@ type Forest struct {
 }
 
 // New returns an empty forest. Its leaves lie in a narrow arena, and its large names and values in
-// another.
-func New(leaves, blobs *slab.Arena) *Forest {
-	f := &Forest{leafArena: leaves, blobArena: blobs}
+// another. hash returns the OrderKey of a name in layout Hashed; only small trees need it.
+func New(leaves, blobs *slab.Arena, hash func(name []byte) uint64) *Forest {
+	f := &Forest{leafArena: leaves, blobArena: blobs, hash: hash}
 	f.trees.Store(&[]treeRecord{{}})
 	return f
 }
@@ -91,12 +95,18 @@ func (f *Forest) Len(r Root) int {
 		return int(f.root(r).totalEntries)
 	case r.leafOrTreeIndex == 0:
 		return 0
+	case r.small != 0:
+		return f.smallLeaf(r).count()
 	}
 	return f.leaf(r.leafOrTreeIndex).count()
 }
 
 // Find returns the entry at a position.
 func (f *Forest) Find(r Root, major uint64, name []byte) (e Entry, ok bool) {
+	if r.small != 0 {
+		ok = f.findSmall(r, major, name, &e)
+		return e, ok
+	}
 	ref := r.leafOrTreeIndex
 	if r.hasInnerNodes {
 		ref = f.reach(f.root(r), r.layout, major, name)
@@ -125,6 +135,10 @@ func (f *Forest) At(r Root, rank int) (e Entry, ok bool) {
 	if rank < 0 || rank >= f.Len(r) {
 		return e, false
 	}
+	if r.small != 0 {
+		f.atSmall(r, rank, &e)
+		return e, true
+	}
 	ref := r.leafOrTreeIndex
 	if r.hasInnerNodes {
 		ref, rank = f.reachRank(f.root(r), rank)
@@ -140,6 +154,9 @@ func (f *Forest) At(r Root, rank int) (e Entry, ok bool) {
 func (f *Forest) Rank(r Root, major uint64, name []byte) (int, bool) {
 	if r.leafOrTreeIndex == 0 {
 		return 0, false
+	}
+	if r.small != 0 {
+		return f.rankSmall(r, major, name)
 	}
 	ref, before := r.leafOrTreeIndex, 0
 	if r.hasInnerNodes {
@@ -165,8 +182,10 @@ func (f *Forest) Bytes(r Root) int64 {
 	switch {
 	case r.hasInnerNodes:
 		return (*f.trees.Load())[r.leafOrTreeIndex].treeBytes
-	case r.leafOrTreeIndex == 0:
+	case r.leafOrTreeIndex == 0 || r.small == smallByScore:
 		return 0
+	case r.small != 0:
+		return int64(cap(f.smallLeaf(r)))
 	}
 	b := f.leaf(r.leafOrTreeIndex)
 	return int64(len(b)) + f.blobBytes(b, r.layout)

@@ -14,6 +14,9 @@ func (f *Forest) Split(r *Root, n int) (front Root) {
 		front, *r = *r, front
 		return front
 	}
+	if r.small != 0 { // callers remove a few entries one by one, so this is rare
+		f.dropSmall(f.expand(r))
+	}
 	f.grownBytes = 0
 	if !r.hasInnerNodes {
 		front.leafOrTreeIndex, r.leafOrTreeIndex = f.splitLeaf(r.leafOrTreeIndex, r.layout, n)

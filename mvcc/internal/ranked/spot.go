@@ -18,6 +18,13 @@ type TreePosition struct {
 
 // Seek is Find that also stores the position in at.
 func (f *Forest) Seek(r Root, major uint64, name []byte, at *TreePosition) bool {
+	if r.small != 0 {
+		if at.inLeaf = f.seekSmall(r, major, name, true); at.inLeaf.found {
+			f.smallLeaf(r).unpack(r.small, at.inLeaf.entryOffset, &at.Entry)
+			at.Entry.OrderKey = major
+		}
+		return at.inLeaf.found
+	}
 	at.findLeaf(f, r, major, name)
 	if at.leafHandle == 0 {
 		return false
@@ -34,6 +41,13 @@ func (f *Forest) Seek(r Root, major uint64, name []byte, at *TreePosition) bool 
 func (f *Forest) SeekRank(r Root, rank int, at *TreePosition) bool {
 	if rank < 0 || rank >= f.Len(r) {
 		return false
+	}
+	if r.small != 0 {
+		at.inLeaf = leafPosition{entryOffset: f.atSmall(r, rank, &at.Entry), rank: rank, found: true}
+		if r.layout == Hashed {
+			at.Entry.OrderKey = f.hash(at.Entry.Name)
+		}
+		return true
 	}
 	at.path.depth, at.leafHandle = 0, r.leafOrTreeIndex
 	if r.hasInnerNodes {
@@ -70,6 +84,10 @@ func (at *TreePosition) edges() leafEdges {
 
 // PutAt is Put for an entry whose position Seek has found.
 func (f *Forest) PutAt(r *Root, at *TreePosition, e *Entry) {
+	if r.small != 0 {
+		f.putSmall(r, at.inLeaf, e)
+		return
+	}
 	if !r.hasInnerNodes {
 		f.putBare(r, at, e)
 		return
@@ -95,6 +113,10 @@ func (f *Forest) PutAt(r *Root, at *TreePosition, e *Entry) {
 
 // DeleteAt removes the entry that Seek has found.
 func (f *Forest) DeleteAt(r *Root, at *TreePosition) {
+	if r.small != 0 {
+		f.removeSmall(r, at.inLeaf.entryOffset, 1)
+		return
+	}
 	l := r.layout
 	if !r.hasInnerNodes {
 		r.leafOrTreeIndex = f.removeEntry(f.ownLeaf(r.leafOrTreeIndex, l), l, at.inLeaf)

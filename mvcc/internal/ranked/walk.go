@@ -8,6 +8,10 @@ func (f *Forest) Ascend(r Root, rank int, fn func(e *Entry) bool) {
 		return
 	}
 	var e Entry
+	if r.small != 0 {
+		f.walkSmall(r, rank, 1, &e, fn)
+		return
+	}
 	if !r.hasInnerNodes {
 		f.ascendLeaf(r.leafOrTreeIndex, r.layout, rank, &e, fn)
 		return
@@ -38,6 +42,10 @@ func (f *Forest) Descend(r Root, rank int, fn func(e *Entry) bool) {
 		return
 	}
 	var e Entry
+	if r.small != 0 {
+		f.walkSmall(r, rank, -1, &e, fn)
+		return
+	}
 	if !r.hasInnerNodes {
 		f.descendLeaf(r.leafOrTreeIndex, r.layout, rank, &e, fn)
 		return

@@ -24,8 +24,7 @@ type Config struct {
 
 	HeartbeatInterval, ElectionTimeout time.Duration
 	ReadTimeout                        time.Duration
-	// UnappliedBytesMax is how much of the log a busy follower accepts before it has applied it. A
-	// leader accepts twice as much.
+	// UnappliedBytesMax is how much of the log a busy follower accepts before it has applied it.
 	UnappliedBytesMax uint64
 
 	Log          Log
@@ -41,7 +40,7 @@ type Config struct {
 	// See readindex.Options.
 	InheritedPromiseMax time.Duration
 	LeaseClock          func() time.Duration
-	Footprint           func(e *raftmsg.Entry, touch func(key []byte)) (logTimeMillis int64, known bool)
+	Footprint           readindex.FootprintFunc
 
 	Logger *slog.Logger
 	Fatal  func(reason string) // is called if the member cannot continue, and must not return

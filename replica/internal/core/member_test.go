@@ -95,7 +95,7 @@ func (m *member) config() Config {
 		UnappliedBytesMax: 20_000, Log: m.log, MachineIndex: m.machine.index,
 		LostTerm: m.log.LostTerm(), ResumeAfterLoss: func() bool { return false }, LeaseClock: m.clock,
 		Report: func() raftmsg.Report { return m.report }, PrepareTransfer: func() bool { return m.now >= m.preparedAt },
-		Footprint: func(e *raftmsg.Entry, touch func([]byte)) (int64, bool) {
+		Footprint: func(e *raftmsg.Entry, touch func([]byte), _ func(uint32, []byte)) (int64, bool) {
 			command, known := e.Command()
 			touch(command)
 			return 0, known
@@ -266,7 +266,7 @@ func (m *member) read(done func(error)) {
 		}
 		for i, index := range m.machine.lastWrite {
 			key := byte('a' + i)
-			if _, current := tracker.IsCurrentFor([][]byte{{key}}); current && index < m.lastWrite[key] {
+			if _, current := tracker.IsCurrentFor(0, [][]byte{{key}}); current && index < m.lastWrite[key] {
 				m.fail("member %d reads %c of index %d locally, after %d was applied", m.id, key, index, m.lastWrite[key])
 			}
 		}

@@ -35,7 +35,7 @@ func TestLocalReadSeesAcknowledgedWrite(t *testing.T) {
 func TestLocalReadOfLaggingMember(t *testing.T) {
 	g := newGroup(t, 1, 3, groupOptions{})
 	reader := g.member(2)
-	isFresh := func(key byte) bool { return reader.core.Tracker().IsFreshFor([][]byte{{key}}) }
+	isFresh := func(key byte) bool { return reader.core.Tracker().IsFreshFor(0, [][]byte{{key}}) }
 	if !isFresh('a') {
 		g.fail("an idle member has to wait")
 	}

@@ -21,6 +21,10 @@ const (
 	inFlightBytesMax = 8 << 20 // sent to one member and not acknowledged; they may have to be read from disk at once
 	inFlightMax      = 1024    // likewise, in messages
 	applyBytesMax    = 4 << 20 // handed out and not applied
+
+	// uncommittedBytesMax is where a leader refuses proposals. Each member has at most two batches
+	// in flight, so only the largest requests of several members get there.
+	uncommittedBytesMax = 1 << 30
 )
 
 // Log is the part of a raftlog.Log that a Core reads.
@@ -127,7 +131,7 @@ func (c *Core) raftConfig() *raft.Config {
 		HeartbeatTick: 1, ElectionTick: max(2, int(cfg.ElectionTimeout/cfg.HeartbeatInterval)),
 		AsyncStorageWrites: true, PreVote: true, CheckQuorum: true, StepDownOnRemoval: true,
 		MaxSizePerMsg: messageBytesMax, MaxInflightBytes: inFlightBytesMax, MaxInflightMsgs: inFlightMax,
-		MaxCommittedSizePerReady: applyBytesMax, MaxUncommittedEntriesSize: 2 * cfg.UnappliedBytesMax,
+		MaxCommittedSizePerReady: applyBytesMax, MaxUncommittedEntriesSize: uncommittedBytesMax,
 	}
 }
 

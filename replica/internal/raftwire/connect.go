@@ -5,6 +5,7 @@ import (
 	"net"
 	"sync/atomic"
 
+	"github.com/redoubt-db/redoubt/internal/dial"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
@@ -30,7 +31,7 @@ func (tcpNetwork) Listen(address string) (net.Listener, error) {
 }
 
 func (tcpNetwork) Dial(ctx context.Context, address string) (Conn, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	conn, err := dial.TCP(ctx, address, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -61,20 +62,16 @@ func (c *tcpConn) Shutdown() error {
 
 // connect opens a connection, which is closed at the latest when the transport is.
 func (t *Transport) connect(address string) (frameWriter, error) {
-	config, err := t.clientTLS(address)
-	if err != nil {
-		return frameWriter{}, err
-	}
 	ctx, cancel := context.WithTimeout(t.ctx, dialMax)
 	defer cancel()
 	conn, err := t.o.Network.Dial(ctx, address)
 	if err != nil {
 		return frameWriter{}, err
 	}
-	w := frameWriter{conn: conn, raw: conn, groupID: t.o.GroupID, sentBytes: &t.sentBytes, encrypted: config != nil}
+	w := frameWriter{conn: conn, raw: conn, groupID: t.o.GroupID, sentBytes: &t.sentBytes, encrypted: t.o.TLS != nil}
 	w.stopWatchingCtx = context.AfterFunc(t.ctx, func() { _ = conn.Close() })
-	if config != nil {
-		if w.conn, err = clientHandshake(t.ctx, conn, config); err != nil {
+	if t.o.TLS != nil {
+		if w.conn, err = clientHandshake(t.ctx, conn, t.o.TLS.Dial(hostOf(address))); err != nil {
 			w.close()
 			return frameWriter{}, err
 		}

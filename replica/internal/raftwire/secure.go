@@ -10,6 +10,13 @@ import (
 
 const handshakeMax = 5 * time.Second
 
+// TLS supplies the configuration of each new connection, so that certificates can be renewed. The
+// transport changes the result of Dial.
+type TLS struct {
+	Accept func() *tls.Config
+	Dial   func(host string) *tls.Config
+}
+
 // coalescingConn puts the records of one message, 16 KiB each, into one write. TLS would write each
 // by itself.
 type coalescingConn struct {
@@ -73,6 +80,7 @@ func (c *tlsConn) seal(b []byte) ([]byte, error) {
 
 // clientHandshake encrypts conn by performing the client's side of a handshake.
 func clientHandshake(ctx context.Context, conn net.Conn, config *tls.Config) (net.Conn, error) {
+	config.DynamicRecordSizingDisabled = true
 	below := &coalescingConn{Conn: conn}
 	s := &tlsConn{tls.Client(below, config), below}
 	return s, handshake(ctx, s.Conn)

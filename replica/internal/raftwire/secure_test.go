@@ -1,8 +1,8 @@
 package raftwire
 
 import (
+	"crypto/tls"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 
@@ -15,7 +15,15 @@ import (
 func member(t *testing.T, by *certs.Authority, ip string, trusts *certs.Authority) Options {
 	t.Helper()
 	id, c := by.Issue(t, ip), plain()
-	c.TLS = &TLSFiles{CAFile: trusts.File, CertFile: id.CertFile, KeyFile: id.KeyFile}
+	own := []tls.Certificate{id.Pair}
+	c.TLS = &TLS{
+		Accept: func() *tls.Config {
+			return &tls.Config{Certificates: own, ClientCAs: trusts.Pool, ClientAuth: tls.RequireAndVerifyClientCert}
+		},
+		Dial: func(host string) *tls.Config {
+			return &tls.Config{ServerName: host, Certificates: own, RootCAs: trusts.Pool}
+		},
+	}
 	return c
 }
 
@@ -55,44 +63,5 @@ func TestStrangersAreRefused(t *testing.T) {
 				t.Error("a message arrived")
 			}
 		})
-	}
-}
-
-// TestCertificatesAreReloaded replaces all files of two running nodes. A faulty file is logged, and
-// the previous one stays in use.
-func TestCertificatesAreReloaded(t *testing.T) {
-	ca, next := certs.NewAuthority(t), certs.NewAuthority(t)
-	var ids []*certs.Identity
-	var nodes []*node
-	for range 2 {
-		id, c := ca.Issue(t, "127.0.0.1"), plain()
-		c.TLS = &TLSFiles{CAFile: ca.File, CertFile: id.CertFile, KeyFile: id.KeyFile}
-		ids, nodes = append(ids, id), append(nodes, open(t, c))
-	}
-	a, b := nodes[0], nodes[1]
-	a.SetAddress(testNode, b.address())
-	reconnect := func() {
-		t.Helper()
-		a.Reconnect(testNode)
-		deliver(t, a, b, 1)
-	}
-	reconnect()
-	trusted, err := os.ReadFile(next.File)
-	if err == nil {
-		err = os.WriteFile(ca.File, trusted, 0o600)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, id := range ids {
-		id.Renew(t, next, "127.0.0.1")
-	}
-	reconnect()
-	if err := os.WriteFile(ids[1].KeyFile, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	reconnect()
-	if !strings.Contains(b.log.String(), "cannot be read; those read before stay in use") {
-		t.Errorf("the log says\n%s", b.log)
 	}
 }

@@ -2,7 +2,6 @@ package raftwire
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -29,8 +28,8 @@ var errFull = errors.New("raftwire: there are too many connections")
 type Options struct {
 	NodeID, GroupID uint64
 	ListenAddress   string
-	TLS             *TLSFiles // nil: not encrypted
-	ConnectionsMax  int       // lowers the number of connections that are accepted at once, unless it is 0
+	TLS             *TLS // nil: not encrypted
+	ConnectionsMax  int  // lowers the number of connections that are accepted at once, unless it is 0
 	Logger          *slog.Logger
 	Network         Network // TCP by default
 
@@ -52,7 +51,6 @@ type Transport struct {
 
 	ctx       context.Context // ends with Close
 	cancel    context.CancelFunc
-	tls       atomic.Pointer[tls.Config] // for accepted connections; nil: not encrypted
 	listeners []net.Listener
 	workers   sync.WaitGroup
 
@@ -87,13 +85,6 @@ func New(o Options) *Transport {
 
 // Start listens on all addresses of the configured host. Call Close even if it fails.
 func (t *Transport) Start() error {
-	if t.o.TLS != nil {
-		secure, err := t.o.TLS.load()
-		if err != nil {
-			return fmt.Errorf("raftwire: certificates: %w", err)
-		}
-		t.tls.Store(secure)
-	}
 	addresses, err := listenOn(t.ctx, t.o.ListenAddress)
 	if err != nil {
 		return fmt.Errorf("raftwire: %w", err)
@@ -204,15 +195,14 @@ func (t *Transport) serve(conn net.Conn) error {
 		return err
 	}
 	conn = withRawReads(conn)
-	secure := t.serverTLS()
-	if secure != nil {
+	if t.o.TLS != nil {
 		var err error
-		if conn, err = serverHandshake(t.ctx, conn, secure); err != nil {
+		if conn, err = serverHandshake(t.ctx, conn, t.o.TLS.Accept()); err != nil {
 			return handshakeError(err)
 		}
 		t.tlsRefusals.accept(conn.RemoteAddr().String())
 	}
-	in, err := newFrameReader(conn, secure != nil)
+	in, err := newFrameReader(conn, t.o.TLS != nil)
 	if err != nil {
 		return err
 	}

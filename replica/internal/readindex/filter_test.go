@@ -9,7 +9,7 @@ import (
 
 // simFootprint takes the words of an entry for its keys, and its Key for its time. The keys of an
 // empty entry are unknown.
-func simFootprint(e *raftmsg.Entry, touch func([]byte)) (logTimeMillis int64, known bool) {
+func simFootprint(e *raftmsg.Entry, touch func([]byte), _ func(uint32, []byte)) (logTimeMillis int64, known bool) {
 	for _, key := range bytes.Fields(e.Body()) {
 		touch(key)
 	}
@@ -29,7 +29,7 @@ func TestHolderWaitsOnlyForEntriesOfItsKeys(t *testing.T) {
 	}
 	want := func(when, keys string, wantCurrent bool) (logTimeMillis int64) {
 		t.Helper()
-		logTimeMillis, current := m.IsCurrentFor(bytes.Fields([]byte(keys)))
+		logTimeMillis, current := m.IsCurrentFor(0, bytes.Fields([]byte(keys)))
 		if current != wantCurrent {
 			t.Errorf("%s: IsCurrentFor(%s) = %v, want %v", when, keys, current, wantCurrent)
 		}
@@ -74,8 +74,21 @@ func TestEntriesFromBeforeTheLeaseTouchAllKeys(t *testing.T) {
 			m.save(2, "a", 0)
 		}
 		g.heartbeats(2)
-		if _, current := m.IsCurrentFor([][]byte{[]byte("a")}); current || !m.HasLease() {
+		if _, current := m.IsCurrentFor(0, [][]byte{[]byte("a")}); current || !m.HasLease() {
 			t.Errorf("an entry %s: current %v, lease %v; want a lease, and a wait", name, current, m.HasLease())
+		}
+	}
+}
+
+func TestFilterForgetsNoPrefix(t *testing.T) {
+	var f keyFilter
+	for n := 1; n <= 3*filterPrefixesMax; n++ {
+		f.touchPrefix(uint64(n), 1, []byte{byte(n)})
+		for i := 1; i <= n; i++ {
+			keys, dropped := [][]byte{{byte(i), 'x'}}, max(n-filterPrefixesMax, 0)
+			if same, other := f.lastChange(1, keys), f.lastChange(0, keys); same != uint64(max(i, dropped)) || other != uint64(dropped) {
+				t.Fatalf("of %d entries, a key of entry %d waits for %d, and in another database for %d", n, i, same, other)
+			}
 		}
 	}
 }

@@ -69,16 +69,12 @@ func (t *Tracker) IsFresh() bool {
 
 // IsFreshFor reports whether this member has applied every write of these keys that it has
 // received. A holder of a lease uses IsCurrentFor instead.
-func (t *Tracker) IsFreshFor(keys [][]byte) bool {
+func (t *Tracker) IsFreshFor(db uint32, keys [][]byte) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	l := &t.local
 	l.examineUntilIndex = l.receivedIndex + examinedEntries
-	index := l.filter.anyKeyIndex
-	for _, key := range keys {
-		index = max(index, *l.filter.bucket(key))
-	}
-	return index <= t.appliedIndex
+	return l.filter.lastChange(db, keys) <= t.appliedIndex
 }
 
 // ReadLocal passes done to Options.Finish when this member has applied the writes that it has
@@ -109,7 +105,7 @@ func (t *Tracker) observeReceived(entries []raftmsg.Entry) {
 		l.receivedIndex = entries[i].Index
 		if l.receivedIndex > l.examineUntilIndex || t.leaderID == t.o.SelfID {
 			l.filter.touchAll(l.receivedIndex)
-		} else if _, known := t.o.Footprint(&entries[i], l.touch); !known {
+		} else if _, known := t.o.Footprint(&entries[i], l.touch, l.touchPrefix); !known {
 			l.filter.touchAll(l.receivedIndex)
 		}
 	}
@@ -118,6 +114,10 @@ func (t *Tracker) observeReceived(entries []raftmsg.Entry) {
 func (l *localReads) touch(key []byte) {
 	last := l.filter.bucket(key)
 	*last = max(*last, l.receivedIndex)
+}
+
+func (l *localReads) touchPrefix(db uint32, prefix []byte) {
+	l.filter.touchPrefix(l.receivedIndex, db, prefix)
 }
 
 // finishLocalReads ends the waits that are over. A wait is also over if a new read would not have

@@ -63,7 +63,7 @@ func TestLeaseEndsAtItsDeadline(t *testing.T) {
 	m := g.members[2]
 	g.now = m.followerLease.expiresAt - 1
 	for _, want := range []bool{true, false} {
-		if _, current := m.IsCurrentFor(nil); current != want || m.IsCurrent() != want {
+		if _, current := m.IsCurrentFor(0, nil); current != want || m.IsCurrent() != want {
 			t.Errorf("IsCurrentFor = %v and IsCurrent = %v, want %v", current, m.IsCurrent(), want)
 		}
 		g.now++
@@ -126,10 +126,10 @@ func TestLocalReadSeesEveryWriteOfItsKey(t *testing.T) {
 	key := [][]byte{[]byte("a")}
 	for i, keys := range []string{"a", "a", ""} { // before any local read, after one, and with unknown keys
 		index := uint64(i + 2)
-		if m.receive(index, keys); m.IsFreshFor(key) {
+		if m.receive(index, keys); m.IsFreshFor(0, key) {
 			t.Errorf("a read passes entry %d", index)
 		}
-		if m.apply(index); !m.IsFreshFor(key) {
+		if m.apply(index); !m.IsFreshFor(0, key) {
 			t.Errorf("a read waits after entry %d", index)
 		}
 	}

@@ -26,9 +26,7 @@ type Options struct {
 	Finish            func(done func(error)) // arranges for the call done(nil)
 	FallbackReadIndex func(done func(error)) // starts Raft's ReadIndex
 
-	// Footprint calls touch with each key that an entry may change, and returns a time beyond which
-	// the entry does not advance log time. If known is false, the entry may change any key.
-	Footprint func(e *raftmsg.Entry, touch func(key []byte)) (logTimeMillis int64, known bool)
+	Footprint FootprintFunc
 	// RequestPoll asks for calls of Poll.
 	RequestPoll func()
 }

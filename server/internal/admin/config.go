@@ -93,13 +93,12 @@ func (nd configHandlers) configSet(s *clients.Session, args [][]byte) resp.Value
 // stored in aclfile.
 func (nd configHandlers) configRewrite(s *clients.Session, _ [][]byte) resp.Value {
 	nd.syncDirectives()
-	if nd.Conf.File() == "" || nd.Users.File() != "" || !nd.Users.Shared() {
-		return nd.rewriteReply(nd.Users.RewriteConf(nil))
+	rewrite := nd.Users.RewriteConf()
+	finish := func() resp.Value { return nd.rewriteReply(rewrite.Finish()) }
+	if rewrite.Build == nil {
+		return finish()
 	}
-	list := nd.Users.All()
-	markSaved := func(now accounts.AppliedUsers) ([]keyspace.User, error) { return now.Saved(list), nil }
-	return s.ChangeUsers(func() error { return nd.Users.Change(markSaved) },
-		func() resp.Value { return nd.rewriteReply(nd.Users.RewriteConf(list)) })
+	return s.ChangeUsers(func() error { return nd.Users.Change(rewrite.Build) }, finish)
 }
 
 // syncDirectives adopts what other members have set since the last round of housekeeping.

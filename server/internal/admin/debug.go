@@ -161,7 +161,7 @@ func (nd debugHandlers) debugObject(s *clients.Session, args [][]byte) resp.Valu
 		if !ok {
 			return resp.Error("ERR no such key")
 		}
-		value := view.Peek(it) // and not Value, which would count as a use of the key
+		value := view.Value(it)
 		encoding := view.Encoding(it)
 		idle := view.IdleTime(it) / 1000
 		return resp.Simple("Value at:0x" + strconv.FormatUint(uint64(it.KeyHandle), 16) + " refcount:1 encoding:" + encoding +

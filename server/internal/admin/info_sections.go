@@ -109,6 +109,11 @@ func infoClients(nd *Node, w *infoWriter) {
 	w.field("total_watched_keys", watchedKeys)
 	w.field("total_blocking_keys", blockingKeys)
 	w.field("total_blocking_keys_on_nokey", groupKeys)
+	w.field("overloaded", boolNumber(n.Admission.IsOverloaded))
+	w.field("clients_waiting_to_write", n.Admission.WaitingWriters)
+	w.field("clients_waiting_for_handshake", n.Admission.WaitingHandshakes)
+	w.field("write_budget_used", n.Admission.WriteBytes)
+	w.field("write_budget", n.Admission.WriteBytesMax)
 }
 
 func infoPersistence(nd *Node, w *infoWriter) {
@@ -203,6 +208,7 @@ func infoStats(nd *Node, w *infoWriter) {
 	w.field("total_writes_processed", st.SocketWrites.Load())
 	w.field("client_query_buffer_limit_disconnections", st.InputLimitCloses.Load())
 	w.field("client_output_buffer_limit_disconnections", st.OutputLimitCloses.Load())
+	w.field("abandoned_pipelines", st.AbandonedPipelines.Load())
 	infoEventLoops(st, rates, w)
 	w.field("acl_access_denied_auth", st.DeniedLogins.Load())
 	w.field("acl_access_denied_cmd", st.DeniedCommands.Load())

@@ -19,7 +19,7 @@ func (nd *Node) miscCommands() []sessionCommand {
 	return []sessionCommand{
 		declare.WithTip("nondeterministic_output", declare.Node("TIME", "", "Reads this node's clock, as Unix seconds and microseconds.",
 			"2.6.0", command.Exactly(1),
-			declare.Anytime|command.Fast, 0, nd.serverTime)),
+			declare.Anytime|command.Fast|command.Inert, 0, nd.serverTime)),
 		lolwut,
 	}
 }

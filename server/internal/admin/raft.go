@@ -36,6 +36,10 @@ func (nd raftHandlers) commands() []sessionCommand {
 	group := func(name, syntax, summary string, arity command.Arity, flags command.Flags, f commandHandler) sessionCommand {
 		return declare.WithScope(command.GroupScope, one(name, syntax, summary, arity, flags, f))
 	}
+	disarms := func(c sessionCommand) sessionCommand {
+		c.Permissions.Commands = disarmPermissions
+		return c
+	}
 	return []sessionCommand{declare.WithGroup("redoubt", declare.Node("RAFT", "", "Groups the subcommands about the group of nodes.",
 		"redoubt", command.AtLeast(2), 0, 0, nil,
 		one("INFO", "", "Returns what this node knows of itself and of the leader.", command.Exactly(2), declare.Anytime, nd.raftInfo),
@@ -68,12 +72,11 @@ func (nd raftHandlers) commands() []sessionCommand {
 			command.Exactly(4), command.NoMulti|command.SkipSlowlog|command.Loading, nd.raftShardCall)),
 		declare.Added(keyspace.SemanticsOfCopies, one("PAGES", "question", "Sends keys and changes to a group that follows this one.",
 			command.Exactly(3), command.NoMulti|command.SkipSlowlog, nd.raftPages)),
-		group("ALARM", "LIST | DISARM [name [node]]", "Returns the alarms that are raised, or disarms them.", command.Between(3, 5),
-			command.Loading,
-			nd.raftAlarm),
-		declare.Added(keyspace.SemanticsOfDisarmPermission, group("DISARM", "[name [node]]",
+		disarms(group("ALARM", "LIST | DISARM [name [node]]", "Returns the alarms that are raised, or disarms them.",
+			command.Between(3, 5), command.Loading, nd.raftAlarm)),
+		declare.Added(keyspace.SemanticsOfDisarmPermission, disarms(group("DISARM", "[name [node]]",
 			"Disarms alarms. Like ALARM DISARM, it needs the permissions for both ALARM and DISARM.", command.Between(2, 4), 0,
-			func(s *clients.Session, args [][]byte) resp.Value { return nd.disarm(s, args[2:]) })),
+			func(s *clients.Session, args [][]byte) resp.Value { return nd.disarm(s, args[2:]) }))),
 		// Package clients has the handlers of these two.
 		declare.Added(keyspace.SemanticsOfClientScope, one("LOCAL", "command subcommand [arg [arg ...]]",
 			"Runs CLIENT LIST, KILL, UNBLOCK, PAUSE or UNPAUSE for this member's connections only.", command.AtLeast(4),

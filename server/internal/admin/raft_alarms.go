@@ -24,6 +24,15 @@ func (nd raftHandlers) raftAlarm(s *clients.Session, args [][]byte) resp.Value {
 	return resp.Error("ERR syntax error")
 }
 
+// disarmPermissions is Permissions.Commands of RAFT ALARM and RAFT DISARM. The permission for ALARM
+// alone is for viewers.
+func disarmPermissions(args [][]byte) []string {
+	if argv.Is(args[1], "DISARM") || argv.Is(args[2], "DISARM") {
+		return []string{"raft|alarm", "raft|disarm"}
+	}
+	return nil
+}
+
 // disarm replies with the number of alarms that it disarmed.
 func (nd raftHandlers) disarm(s *clients.Session, which [][]byte) resp.Value {
 	name, node := "", uint64(0)

@@ -128,14 +128,15 @@ func ignore(*session, []string) resp.Value { return resp.OK() }
 func (s *session) auth(args []string) resp.Value {
 	user, password := defaultUser, s.svc.password()
 	want, got := sha256.Sum256([]byte(password)), sha256.Sum256([]byte(args[len(args)-1]))
+	isValid := password == "" || subtle.ConstantTimeCompare(want[:], got[:]) == 1
 	switch {
 	case password == "" && len(args) == 1:
 		return errNoPassword
 	case len(args) == 2 && args[0] != defaultUser:
-		if user = args[0]; !s.svc.o.Admits(user, args[1], s.conn.RemoteAddr().String(), password != "") {
-			return errWrongPass
-		}
-	case password != "" && subtle.ConstantTimeCompare(want[:], got[:]) != 1:
+		user, isValid = args[0], s.svc.o.Admits(args[0], args[1], password != "")
+	}
+	if !isValid {
+		s.svc.o.OnFailedLogin(s.conn.RemoteAddr().String())
 		return errWrongPass
 	}
 	s.mu.Lock()

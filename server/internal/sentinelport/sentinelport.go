@@ -23,9 +23,14 @@ import (
 )
 
 const (
-	// leaderlessMax is how long queries wait for an election. Then the connections are closed,
+	// leaderlessMax is how long queries wait for an election. Then their connections are closed,
 	// so that clients ask another member.
-	leaderlessMax    = 2 * time.Second
+	leaderlessMax = 2 * time.Second
+	// electionTimeoutsMax is after how many election timeouts without a leader all connections are
+	// closed, if that is later. It allows for two split votes: a subscriber that is disconnected
+	// during an election misses +switch-master.
+	electionTimeoutsMax = 4
+
 	leaderlessPoll   = 50 * time.Millisecond // the leader's address may become known without an event
 	acceptRetryDelay = 100 * time.Millisecond
 )
@@ -56,7 +61,8 @@ type Options struct {
 	ElectionTimeout time.Duration
 	Term            func() uint64
 	// Admits checks the password of a user of the data. needsPassword refuses one that has none.
-	Admits           func(user, password, from string, needsPassword bool) bool
+	Admits           func(user, password string, needsPassword bool) bool
+	OnFailedLogin    func(from string)
 	Members          func() []Member
 	Changed          func() <-chan struct{} // returns a channel that the next change of leader closes
 	IsShard          func() bool
@@ -157,6 +163,7 @@ func (svc *Service) forEachSession(fn func(*session)) {
 // watchGroup publishes the events, and disconnects the clients when there is no leader.
 func (svc *Service) watchGroup() {
 	var lostAt time.Time
+	hasDisconnected, disconnectAfter := false, max(leaderlessMax, electionTimeoutsMax*svc.o.ElectionTimeout)
 	for {
 		closing, changed := svc.ctx.Err() != nil, svc.o.Changed()
 		var poll <-chan time.Time
@@ -164,12 +171,13 @@ func (svc *Service) watchGroup() {
 			for _, e := range eventsBetween(*svc.announced.Swap(&g), g) {
 				svc.forEachSession(func(s *session) { s.publish(e.channel, e.text) })
 			}
-			lostAt = time.Time{}
+			lostAt, hasDisconnected = time.Time{}, false
 		} else if poll = time.After(leaderlessPoll); lostAt.IsZero() {
 			lostAt = time.Now()
 		}
-		expired := !lostAt.IsZero() && time.Since(lostAt) >= leaderlessMax
-		if was := svc.leaderless.Swap(expired); expired && !was {
+		svc.leaderless.Store(!lostAt.IsZero() && time.Since(lostAt) >= leaderlessMax)
+		if !lostAt.IsZero() && time.Since(lostAt) >= disconnectAfter && !hasDisconnected {
+			hasDisconnected = true
 			svc.forEachSession((*session).close)
 		}
 		if closing {

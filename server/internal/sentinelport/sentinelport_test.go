@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/conf"
@@ -28,7 +29,9 @@ type testGroup struct {
 	changed chan struct{}
 }
 
-func serve(t testing.TB, options ...string) *testGroup {
+func serve(t testing.TB, options ...string) *testGroup { return serveWith(t, 0, options...) }
+
+func serveWith(t testing.TB, electionTimeout time.Duration, options ...string) *testGroup {
 	set, _, err := conf.Load(options, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -40,7 +43,8 @@ func serve(t testing.TB, options ...string) *testGroup {
 	g := &testGroup{leader: "a", changed: make(chan struct{})}
 	g.Service = Serve(Options{Conf: set, RunID: "ra", Members: g.members, Changed: g.nextChange, IsShard: g.isShard.Load,
 		Log: slog.New(slog.DiscardHandler), Commands: command.NewTable(), Term: func() uint64 { return 1 },
-		Admits: func(user, _, _ string, _ bool) bool {
+		OnFailedLogin: func(string) {}, ElectionTimeout: electionTimeout,
+		Admits: func(user, _ string, _ bool) bool {
 			if user == "panic" {
 				panic(user)
 			}
@@ -160,6 +164,17 @@ func TestLeaderChanges(t *testing.T) {
 	query.Send("SENTINEL", "MASTERS")
 	wantClosed(t, query)
 	wantClosed(t, channel)
+}
+
+func TestSubscriberOutlastsSlowElection(t *testing.T) {
+	t.Parallel()
+	g := serveWith(t, time.Minute)
+	subscriber, query := g.dial(t, "SUBSCRIBE +switch-master", "1"), g.dial(t)
+	g.elect("")
+	query.Send("SENTINEL", "MASTERS")
+	wantClosed(t, query)
+	g.elect("b")
+	subscriber.Expect("* message +switch-master mymaster a 1 b 1")
 }
 
 func TestLimits(t *testing.T) {

@@ -8,11 +8,11 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// XREADGROUP assigns entries to a consumer, so it is a write. But the workers of a quiet queue call
-// it repeatedly, and usually there are no entries. So the server first checks for entries with a
-// read. If there are none, the read registers the client before it releases the store's lock, and
-// nothing enters the log. Only one call in a few seconds does, to record that the consumer is
-// alive: see keyspace.StreamReader.MustRecordPoll.
+// BLPOP, XREADGROUP and the like take elements, so they are writes. But the workers of a quiet
+// queue call them repeatedly, and usually there is nothing. So the server first checks with a read.
+// If that finds nothing, it registers the client before it releases the store's lock, and nothing
+// enters the log. Only one XREADGROUP in a few seconds does, to record that the consumer is alive:
+// see keyspace.StreamReader.MustRecordPoll.
 //
 //	worker   XREADGROUP ... BLOCK 2000 -- ReadIndex -- empty, registered ---- retry in the log: 6-0
 //	apply                                           XADD s 6-0, checkTouched --^
@@ -23,15 +23,27 @@ const claimPollInterval = 250 * time.Millisecond
 
 // shouldPeek reports whether the server first checks with a read. If the connection has pending
 // writes, the read would have to wait for them, so the command enters the log after them instead.
+// So does a command for which this member already sees elements: a busy queue needs no reads.
 func (wa *waiter) shouldPeek() bool {
-	return wa.cmd.ReplyIfNoOp != nil && wa.session.pending.writes == 0
+	s, m := wa.session, wa.session.svc.machine
+	if wa.cmd.ReplyIfNoOp == nil || s.pending.writes > 0 {
+		return false
+	}
+	if !m.TryRLock() { // a batch is being applied
+		return !s.foundElements
+	}
+	defer m.RUnlock()
+	view := m.View(wa.db, s.svc.clock.Estimate(), false)
+	view.NoTouch = true
+	return wa.nothingToDeliver(&view) || view.Need() != 0
 }
 
 // peek queues the first read.
 func (wa *waiter) peek() {
 	wa.keyRead = blockedReadState{inFlight: true}
 	l := wa.session.loop
-	l.openReadBatch(&l.collectedReads).add(wa.session, readOp{db: wa.db, proto: wa.proto, customRead: wa.runPeek, onReply: wa.peekDone})
+	op := readOp{db: wa.db, proto: wa.proto, customRead: wa.runPeek, onReply: wa.peekDone, noTouch: wa.session.noTouch}
+	l.openReadBatch(&l.collectedReads).add(wa.session, op)
 }
 
 // nothingToDeliver reports whether there is nothing for the client now. The caller holds the
@@ -40,14 +52,14 @@ func (wa *waiter) nothingToDeliver(view *keyspace.View) bool {
 	var call command.ReadCall
 	call.Reset(wa.args, view, wa.proto)
 	call.WasBlocked = wa.blocked
-	_, idle := wa.cmd.ReplyIfNoOp(&call)
+	_, idle := wa.cmd.AnswerNoOp(&call)
 	return idle
 }
 
 // runPeek is the first read. It registers the client if there is nothing to deliver. It runs with
 // the store's read lock held, on the loop or on the pool.
 func (wa *waiter) runPeek(view *keyspace.View) resp.Value {
-	idle := wa.nothingToDeliver(view)
+	idle := wa.nothingToDeliver(view) && !wa.session.svc.machine.IsReplica() // apply refuses the command then
 	if view.Need() != 0 {
 		return resp.None
 	}

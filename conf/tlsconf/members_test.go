@@ -1,4 +1,4 @@
-package members
+package tlsconf
 
 import (
 	"crypto/x509"
@@ -23,7 +23,7 @@ func TestUnfitCertificates(t *testing.T) {
 		{"10.0.0.2", nil, "10.0.0.2"},
 	} {
 		cert := &x509.Certificate{IPAddresses: []net.IP{net.IPv4(10, 0, 0, 1)}, ExtKeyUsage: c.usages}
-		if got := certificateProblem(cert, c.host); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+		if got := certificateProblem(cert, cert, c.host); !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("a certificate for 10.0.0.1 with usages %v, at %s: %q, want %q", c.usages, c.host, got, c.want)
 		}
 	}

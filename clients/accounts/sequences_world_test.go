@@ -1,0 +1,185 @@
+package accounts
+
+import (
+	"fmt"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/test/simulate"
+)
+
+// world is a group of two members as a value, so that a search can go on from it in many ways.
+type world struct {
+	lines   map[string]string // the group's state; never changed in place
+	members [2]memberState
+}
+
+// memberState is the files of a member, and what its process remembers.
+type memberState struct {
+	files       [2]string // the configuration and aclfile
+	record      Record
+	source      source
+	requirepass string // as CONFIG GET has it
+}
+
+const confFile, aclFile = 0, 1
+
+// stage runs the code of one member on a world.
+type stage struct {
+	t        *testing.T
+	state    *simulate.Standalone
+	commands *acl.Commands
+	paths    [2]string
+	onDisk   [2]string
+	hasACL   bool
+}
+
+func newStage(t *testing.T, hasACL bool) *stage {
+	dir := t.TempDir()
+	return &stage{t: t, state: simulate.NewStandalone(t), commands: command.NewTable(command.Families()...).ACL(), hasACL: hasACL,
+		paths: [2]string{filepath.Join(dir, "redoubt.conf"), filepath.Join(dir, "users.acl")}, onDisk: [2]string{"?", "?"}}
+}
+
+func (s *stage) check(err error) {
+	if err != nil {
+		s.t.Helper()
+		s.t.Fatal(err)
+	}
+}
+
+func (s *stage) lines() map[string]string {
+	lines := map[string]string{}
+	list, _ := s.state.Space().Users()
+	for _, u := range list {
+		lines[u.Name] = u.ACLLine
+	}
+	return lines
+}
+
+// run starts member i, or resumes it and calls f. It returns the world afterwards, and the member's
+// warning.
+func (s *stage) run(w world, i int, f func(u *Users) error) (world, string) {
+	request := []string{command.ChangeUsers, strconv.FormatUint(s.state.Space().UsersSerial(), 10), " unused", ""}
+	all := s.lines()
+	maps.Copy(all, w.lines)
+	for name := range all {
+		request = append(request, name, w.lines[name])
+	}
+	s.state.Do(request...)
+	m := &w.members[i]
+	for kind, text := range m.files {
+		if text != s.onDisk[kind] {
+			s.check(os.WriteFile(s.paths[kind], []byte(text), 0o600))
+		}
+	}
+	u := s.newUsers()
+	start := Startup{IsJoining: m.record == Record{} && i > 0, IsRestart: m.record != Record{}, Last: m.record,
+		Save: func(r Record) { m.record = r }}
+	if f == nil {
+		s.check(u.LoadConfigured())
+		s.publish(u)
+		s.check(u.Start(start))
+	} else {
+		u.files.source, u.files.record, u.files.save = m.source, m.record, start.Save
+		s.check(u.Conf.Change([][2]string{{"requirepass", m.requirepass}}))
+		s.publish(u)
+		s.check(f(u))
+	}
+	for kind, path := range s.paths {
+		text, err := os.ReadFile(path)
+		s.check(err)
+		m.files[kind] = string(text)
+	}
+	s.onDisk, m.source, m.requirepass, w.lines = m.files, u.files.source, u.Conf.String("requirepass"), s.lines()
+	return w, u.Warning()
+}
+
+func (s *stage) publish(u *Users) {
+	list, _ := s.state.Space().Users()
+	u.Update(list, true)
+}
+
+func (s *stage) newUsers() (u *Users) {
+	args := []string{s.paths[confFile]}
+	if s.hasACL {
+		args = append(args, "--aclfile", s.paths[aclFile])
+	}
+	set, _, err := conf.Load(args, nil)
+	s.check(err)
+	u = New(Options{
+		Conf: set, Log: slog.New(slog.DiscardHandler), Commands: s.commands,
+		GroupSupportsUsers: func() bool { return true }, OnUsersChanged: func([]string) {}, AwaitSessionsClosed: func() {},
+		ReadState: func(f func(*keyspace.Space)) bool {
+			f(s.state.Space())
+			return true
+		},
+		Propose: func(request [][]byte) (string, error) {
+			var words []string
+			for _, word := range request {
+				words = append(words, string(word))
+			}
+			s.state.Do(words...)
+			s.publish(u)
+			return ":1", nil
+		},
+	})
+	return u
+}
+
+func runFile(command func(*Users) FileCommand) func(*Users) error {
+	return func(u *Users) error {
+		c := command(u)
+		if c.Build != nil {
+			if err := u.Change(c.Build); err != nil {
+				return err
+			}
+		}
+		return c.Finish()
+	}
+}
+
+// key is equal for worlds that differ only in the numbers of their edits.
+func (w world) key() string {
+	lines := maps.Clone(w.lines)
+	for _, name := range []string{editLine, passwordEditLine} {
+		lines[name], _, _ = strings.Cut(lines[name], " ")
+	}
+	for i := range w.members {
+		r := &w.members[i].record
+		users, password := r.settings()
+		r.HadEdit = fmt.Sprint(users.HadEdit == w.lines[editLine], password.HadEdit == w.lines[passwordEditLine])
+		r.Parts = users.Value + password.Value
+	}
+	return fmt.Sprint(lines, w.members)
+}
+
+// logins lists the ways in: the names of users, the passwords of the default user, or "open".
+func (w world) logins() (list []string) {
+	for name, line := range w.lines {
+		if u, err := acl.ParseUser(line); err == nil && !strings.HasPrefix(name, " ") {
+			list = append(list, loginsOf(u)...)
+		}
+	}
+	slices.Sort(list)
+	return list
+}
+
+func loginsOf(u *acl.User) (list []string) {
+	switch {
+	case u.Name != acl.Default:
+		return []string{u.Name}
+	case u.Open():
+		return []string{"open"}
+	}
+	return slices.DeleteFunc([]string{"first", "second", "third"}, func(password string) bool { return !u.Admits([]byte(password)) })
+}

@@ -1,0 +1,75 @@
+package clients
+
+import (
+	"time"
+
+	"github.com/redoubt-db/redoubt/clients/internal/peers"
+	"github.com/redoubt-db/redoubt/replica"
+)
+
+// A write is acknowledged before all members have applied it. Still, the messages and invalidations
+// that it causes must precede the reply to any request that is sent afterwards:
+//
+//	the request is              its reply follows them, since it
+//	a write                     has a later position in the log
+//	a change of subscriptions   has one too: scope_pubsub.go
+//	a read                      passes no unapplied entry, and no push that the loop has yet to send
+//	anything else, as PING      waits like a read, but not for long: waitsForMessages
+
+// postPushes is post for a function that sends messages or invalidations.
+func (l *loop) postPushes(send func()) {
+	l.postedPushes.Add(1)
+	l.post(func() {
+		send()
+		l.postedPushes.Add(-1)
+	})
+}
+
+// isCurrent reports whether all acknowledged writes are applied, and this loop's sessions have
+// their pushes. If not, the callback of a ReadIndex can post a function that runs when both hold.
+func (l *loop) isCurrent() bool { return l.svc.replica.IsCurrent() && l.postedPushes.Load() == 0 }
+
+// getsPushes reports whether writes of any key may send something to the client.
+func getsPushes(s *Session) bool { return s.clientCache != nil || s.isSubscriber() }
+
+// followsPushes reports whether a read must wait for the writes of other keys too. A plain read
+// whose reply is not cached need not wait for invalidations.
+func (op *readOp) followsPushes() bool {
+	return op.clientCache != nil || op.session.isSubscriber() || op.cmd == nil && getsPushes(op.session)
+}
+
+// waitsForMessages reports whether a subscriber parks before a command that would be answered at
+// once. e is nil if the command is unknown. Such commands need no quorum, so the wait is bounded.
+func waitsForMessages(s *Session, e *commandEntry) bool {
+	c, svc := &s.readConfirmation, s.svc
+	isTransaction := s.transaction.queued != nil || e != nil && e.name == "multi"
+	switch {
+	case !isTransaction && e != nil && (!e.IsSession() || changesSubscriptions(e)),
+		isTransaction && s.pending.count() > 0, // a pipeline of transactions must not stop at each
+		c.commandOffset <= max(c.caughtUpOffset, c.confirmedOffset), !svc.groupScope.inForce():
+		return false
+	case s.loop.isCurrent() || !svc.replica.Leader().Known:
+		c.caughtUpOffset = c.receivedOffset
+		return false
+	case s.pending.count() > 0:
+		return true
+	}
+	s.pending.reads++
+	offset, once := c.receivedOffset, &onceCallback{}
+	resume := func(err error) {
+		s.loop.post(func() {
+			s.pending.reads--
+			if c.caughtUpOffset = offset; err == nil {
+				c.confirmedOffset = offset
+			}
+			s.loop.markDirty(s)
+		})
+	}
+	once.fn.Store(&resume)
+	timer := time.AfterFunc(peers.CallTimeMax, func() { once.call(replica.ErrNoQuorum) })
+	svc.replica.ReadIndex(func(err error) {
+		timer.Stop()
+		once.call(err)
+	})
+	return true
+}

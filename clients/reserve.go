@@ -1,0 +1,75 @@
+package clients
+
+import (
+	"bytes"
+	"runtime"
+	"sync"
+	"time"
+
+	"github.com/redoubt-db/redoubt/clients/accounts"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// The members of a group call each other at their client ports, and must get through when clients
+// have filled maxclients, or wait for their TLS handshakes. A connection does not say at first who
+// has opened it, so its host decides, and then its first command.
+
+const (
+	reservedConnsMax = 32 // beyond maxclients
+	// firstCommandWaitMax is how long the refusal of such a connection waits for its first command.
+	firstCommandWaitMax = time.Second
+
+	memberHostsMax = 64
+	memberHostTTL  = time.Minute
+
+	// handshakePauseMin lets Go's scheduler poll the network, which it does only when nothing can
+	// run.
+	handshakePauseMin = 20 * time.Microsecond
+	// overloadedPauseFactor is how many times as long as a handshake its worker rests under
+	// overload, when a new client would only add to the queue.
+	overloadedPauseFactor = 19
+)
+
+// memberHosts are the hosts from which RAFT HELLO has come lately. Any goroutine may use it.
+type memberHosts struct {
+	mu          sync.Mutex
+	seenAtNanos map[string]int64
+}
+
+func (m *memberHosts) add(host string, now int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.seenAtNanos == nil || len(m.seenAtNanos) >= memberHostsMax { // the members call again within a second
+		m.seenAtNanos = map[string]int64{}
+	}
+	m.seenAtNanos[host] = now
+}
+
+func (m *memberHosts) has(host string, now int64) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	at, ok := m.seenAtNanos[host]
+	return ok && time.Duration(now-at) < memberHostTTL
+}
+
+// beginsAsMember reports whether the first input of a connection is what a member sends.
+func beginsAsMember(input []byte) bool {
+	var reader resp.Reader
+	args, n, _ := reader.Next(input, &resp.Limits{MaxBulk: int64(len(input)), Query: int64(len(input))}, true)
+	if n == 0 || len(args) < 2 {
+		return false
+	}
+	command := string(bytes.Join(args[:2], []byte(" ")))
+	return command == "AUTH "+accounts.MembersUser || command == "RAFT HELLO" || command == "RAFT MEMBER-CALL"
+}
+
+// configureHandshakes leaves half of the CPUs to the established connections and to Raft.
+func (svc *Service) configureHandshakes() {
+	svc.handshakes.RunningMax, svc.handshakes.Now = max(1, runtime.GOMAXPROCS(0)/2), svc.mono
+	svc.handshakes.Pause = func(took time.Duration) time.Duration {
+		if svc.admission.waiting.IsOverloaded(svc.mono()) {
+			return min(took, time.Millisecond) * overloadedPauseFactor
+		}
+		return handshakePauseMin
+	}
+}

@@ -1,0 +1,108 @@
+package clients
+
+import (
+	"slices"
+	"time"
+
+	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// EVAL_RO, and EVAL of a no-writes script, run as reads, but EVALSHA must find their text on every
+// member afterward. So the session parks before such a command, or the EXEC of its transaction,
+// while a new text goes through the log. If the text cannot be stored, the script runs anyway, and
+// a later EVALSHA gets NOSCRIPT.
+
+// staleStoreWaitMax is how long a READONLY session waits for its text to be stored. Its reads work
+// without a quorum, and a member takes a while to notice that it has none.
+const staleStoreWaitMax = 100 * time.Millisecond
+
+// storeNewScripts is called for a script or EXEC that may run now. It reports whether the session
+// has to park.
+func (l *loop) storeNewScripts(s *Session, e *commandEntry, args [][]byte) bool {
+	c, isStale := &s.readConfirmation, e.Read != nil && s.allowsStaleReads
+	if !l.svc.mayStoreScripts() || isStale && !l.svc.replica.Leader().Known {
+		return false
+	}
+	calls := l.svc.callsWithNewScripts(s, e, args)
+	switch {
+	case len(calls) == 0 || c.commandOffset == c.storedOffset:
+		return false
+	case s.pending.count() > 0:
+		return true
+	}
+	for i := range calls {
+		calls[i] = argv.Clone(calls[i])
+	}
+	c.storedOffset = c.commandOffset
+	s.pending.reads++
+	isParked, offset := true, c.receivedOffset
+	unpark := func(failed bool) {
+		l.post(func() {
+			if !isParked {
+				return
+			}
+			if isParked = false; failed && !l.svc.replica.Leader().Known {
+				c.failedOffset = offset // or the read would wait as long again
+			}
+			s.pending.reads--
+			l.markDirty(s)
+		})
+	}
+	if isStale {
+		time.AfterFunc(staleStoreWaitMax, func() { unpark(false) })
+	}
+	l.svc.pool.Run(func() { l.svc.storeScripts(calls, unpark) })
+	return true
+}
+
+// mayStoreScripts reports whether this node may propose a text. As for EVAL, lack of space is no
+// obstacle, since stored scripts have their own limit.
+func (svc *Service) mayStoreScripts() bool {
+	return !svc.node.Loading.Load() && !svc.writer.GrowthGuard.ForeignAlarmRaised.Load()
+}
+
+// callsWithNewScripts returns the command, or those of the transaction that it executes, that run
+// a text as a read which the state does not have.
+func (svc *Service) callsWithNewScripts(s *Session, e *commandEntry, args [][]byte) (calls [][][]byte) {
+	add := func(e *commandEntry, args [][]byte) {
+		if e.ScriptSource != command.ScriptText || e.Write != nil || svc.machine.HasScriptText(args[1]) {
+			return
+		}
+		if limit := svc.limits.Load().RequestBytesMax; limit == 0 || int64(sm.RequestSize(args[:2])) <= limit {
+			calls = append(calls, args)
+		}
+	}
+	add(e, args)
+	if e.ScriptSource == 0 && s.transaction.canExecute() {
+		for _, q := range s.transaction.queued.commands {
+			add(q.cmd, q.args)
+		}
+	}
+	return calls
+}
+
+// storeScripts proposes the texts of the valid calls, and calls done when the last is decided. It
+// compiles them, so it runs on the pool.
+func (svc *Service) storeScripts(calls [][][]byte, done func(failed bool)) {
+	isSeen := map[string]bool{}
+	calls = slices.DeleteFunc(calls, func(args [][]byte) bool {
+		if isSeen[string(args[1])] || !svc.machine.IsValidEval(args) {
+			return true
+		}
+		isSeen[string(args[1])] = true
+		return false
+	})
+	if len(calls) == 0 || svc.writer.Batcher.Busy() {
+		done(false)
+		return
+	}
+	for i, args := range calls {
+		svc.writer.Submit(0, [][]byte{[]byte(command.StoreScript), args[1]}, func(_ []byte, failed bool) {
+			if i == len(calls)-1 {
+				done(failed)
+			}
+		})
+	}
+}

@@ -1,0 +1,137 @@
+package tlsconf
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/redoubt-db/redoubt/conf"
+)
+
+// With tls-cluster, members use TLS between themselves: on Raft's port, and for their requests to
+// the client port. Both sides present a certificate signed by tls-ca-cert-file.
+
+// memberConfig is what a node needs for tls-cluster.
+type memberConfig struct {
+	raftPort     *tls.Config
+	authorities  *x509.CertPool
+	allowedNames []string        // tls-cluster-allowed-names
+	client       tls.Certificate // valid unless clientErr is set
+	clientErr    error
+}
+
+// forMembers takes the certificate and the TLS versions from the result of forClients.
+func (f *files) forMembers(clients *tls.Config) (*memberConfig, error) {
+	pool, err := f.memberAuthorities()
+	if err != nil {
+		return nil, err
+	}
+	m := &memberConfig{authorities: pool, allowedNames: strings.Fields(f.view.String("tls-cluster-allowed-names"))}
+	m.client, m.clientErr = f.clientCertificate()
+	m.raftPort = &tls.Config{
+		Certificates: clients.Certificates, MinVersion: clients.MinVersion, MaxVersion: clients.MaxVersion,
+		ClientCAs: pool, ClientAuth: tls.RequireAndVerifyClientCert, SessionTicketsDisabled: true,
+		VerifyConnection: func(state tls.ConnectionState) error { return m.checkName(state.PeerCertificates[0]) },
+	}
+	return m, nil
+}
+
+// OpenForTool is Open for a program that calls nothing but ToClientPort. It needs neither tls-port
+// nor the server's certificate.
+func OpenForTool(view *conf.View) (*ActiveConfig, error) {
+	if !view.Bool("tls-cluster") {
+		return newActiveConfig(&loadedConfig{}), nil
+	}
+	f := readFiles(view)
+	pool, caErr := f.memberAuthorities()
+	cert, err := f.clientCertificate()
+	return newActiveConfig(&loadedConfig{members: &memberConfig{authorities: pool, client: cert}}), cmp.Or(err, caErr)
+}
+
+// checkName returns an error that lists the certificate's names, unless one of them is allowed.
+func (m *memberConfig) checkName(cert *x509.Certificate) error {
+	isOwn := func(name string) bool { return cert.VerifyHostname(name) == nil || cert.Subject.CommonName == name }
+	if len(m.allowedNames) == 0 || slices.ContainsFunc(m.allowedNames, isOwn) {
+		return nil
+	}
+	own := slices.Clone(cert.DNSNames)
+	for _, ip := range cert.IPAddresses {
+		own = append(own, ip.String())
+	}
+	return fmt.Errorf("the certificate is of %q (%s), none of which tls-cluster-allowed-names has",
+		cert.Subject.CommonName, strings.Join(own, ", "))
+}
+
+// dialer offers both versions of TLS, and leaves the choice to the tls-protocols of the member that
+// accepts. So the directive can be changed one member at a time.
+func (m *memberConfig) dialer(cert tls.Certificate, host string) *tls.Config {
+	return &tls.Config{ServerName: host, Certificates: []tls.Certificate{cert}, RootCAs: m.authorities, MinVersion: tls.VersionTLS12}
+}
+
+// raftCertificate returns the certificate to present at another member's Raft port: the server's,
+// unless only the client certificate can be accepted there. This node judges that by its own rules.
+//
+// Preferring the client certificate would cut off members that work with releases up to 0.7.0,
+// which always present the server's. A node cannot know which names the others allow.
+func (m *memberConfig) raftCertificate() tls.Certificate {
+	isAccepted := func(cert tls.Certificate) bool {
+		return m.checkName(cert.Leaf) == nil &&
+			verifyChain(parseCertificates(cert.Certificate), m.authorities, x509.ExtKeyUsageClientAuth) == nil
+	}
+	server := m.raftPort.Certificates[0]
+	if m.clientErr == nil && !isAccepted(server) && (isAccepted(m.client) || !hasUsage(server.Leaf, x509.ExtKeyUsageClientAuth)) {
+		return m.client
+	}
+	return server
+}
+
+func hasUsage(cert *x509.Certificate, usage x509.ExtKeyUsage) bool {
+	return len(cert.ExtKeyUsage) == 0 || slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageAny) || slices.Contains(cert.ExtKeyUsage, usage)
+}
+
+// The following methods need tls-cluster.
+
+// RaftPort returns the configuration for a connection that Raft's port has accepted. The caller
+// must not change it.
+func (c *ActiveConfig) RaftPort() *tls.Config { return c.active.Load().members.raftPort }
+
+// ToRaftPort returns a new configuration for a connection to the Raft port of a host.
+func (c *ActiveConfig) ToRaftPort(host string) *tls.Config {
+	m := c.active.Load().members
+	return m.dialer(m.raftCertificate(), host)
+}
+
+// ToClientPort returns the configuration for a connection to the client port of a member or of
+// another shard.
+func (c *ActiveConfig) ToClientPort(host string) (*tls.Config, error) {
+	m := c.active.Load().members
+	if m.clientErr != nil {
+		return nil, m.clientErr
+	}
+	return m.dialer(m.client, host), nil
+}
+
+// MemberProblem says why other members would refuse the certificates of this node, which they reach
+// at host. It returns "" if it finds no reason.
+func (c *ActiveConfig) MemberProblem(host string) string {
+	m := c.active.Load().members
+	if m.clientErr != nil {
+		return m.clientErr.Error()
+	}
+	return certificateProblem(m.raftPort.Certificates[0].Leaf, m.raftCertificate().Leaf, host)
+}
+
+func certificateProblem(server, client *x509.Certificate, host string) string {
+	switch err := server.VerifyHostname(host); {
+	case err != nil:
+		return err.Error()
+	case !hasUsage(client, x509.ExtKeyUsageClientAuth):
+		return "its extended key usage lacks clientAuth, and tls-client-cert-file names no certificate that has it"
+	case !hasUsage(server, x509.ExtKeyUsageServerAuth):
+		return "its extended key usage lacks serverAuth"
+	}
+	return ""
+}

@@ -1,0 +1,254 @@
+package overload
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"maps"
+	"net/http"
+	"os"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redoubt-db/redoubt/test/cluster"
+	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/wire"
+)
+
+var (
+	full         = flag.Bool("full", false, "run all scenarios at full length, and check rates and latencies")
+	peer         = flag.String("peer", "", "a Valkey or Redis to run afterwards, for comparison")
+	program      = flag.String("binary", "", "server to run; built by default")
+	partsPerPage = flag.Int("parts", 10, "values of 10 kB in a request, up to 100")
+	factor       = flag.Float64("factor", 3, "the offered load, as a multiple of the capacity")
+)
+
+const (
+	usefulShareMin = 0.7 // of the capacity
+	recoveryMax    = 2 * time.Second
+	normalShare    = 0.25 // of the capacity: the load before and after
+	probeTimeMax   = 5 * time.Second
+
+	// The formula of docs/memory.md.
+	memoryPercent   = 135
+	memoryBaseBytes = 100 << 20
+	overloadBytes   = 100 << 20
+	connectionBytes = 32 << 10
+	tlsBytes        = 64 << 10
+)
+
+func TestMain(m *testing.M) { os.Exit(process.Run(m)) }
+
+func TestOverload(t *testing.T) {
+	scenarios := []scenario{{name: "full cache, TLS", usesTLS: true}}
+	if *full {
+		scenarios = append(scenarios,
+			scenario{name: "full cache"},
+			scenario{name: "empty cache", isEmpty: true},
+			scenario{name: "slow follower", isImpaired: true, followerShare: 0.2},
+			scenario{name: "stopped follower", isImpaired: true},
+			scenario{name: "durable", isDurable: true, options: "--drop-abandoned-after 250"},
+			scenario{name: "durable by default", isDurable: true, dropsLater: true})
+	}
+	if *program == "" {
+		*program = process.MustBuild(t)
+		defer func() { *program = "" }()
+	}
+	if *full {
+		separateCPUs(t)
+	}
+	for _, s := range scenarios {
+		t.Run(s.name, func(t *testing.T) { overloadGroup(t, s) })
+		if *peer != "" && !s.isImpaired && !s.isDurable && !s.isEmpty {
+			t.Run(s.name+", peer", func(t *testing.T) {
+				srv, app := startPeer(t, s)
+				t.Logf("%s; peak %d MB", overload(app, func() {}), srv.PeakRSS()>>20)
+			})
+		}
+	}
+}
+
+// result is what the application has seen.
+type result struct {
+	capacity            float64
+	before, peak, after *phase
+}
+
+func (r result) String() string {
+	return fmt.Sprintf("capacity %.0f/s; of %.0f/s, %.0f/s in time (%.0f %% of the capacity); median and p90 %v and %v before, "+
+		"%v and %v afterwards", r.capacity, r.peak.rate, r.peak.usefulRate(), 100*r.peak.usefulRate()/r.capacity,
+		r.before.latency(50), r.before.latency(90), r.after.latency(50), r.after.latency(90))
+}
+
+// lengths returns for how long the capacity or the normal latency is measured, and how long the
+// overload lasts.
+func lengths() (measure, peak time.Duration) {
+	if *full {
+		return 5 * time.Second, 20 * time.Second
+	}
+	return time.Second, 4 * time.Second
+}
+
+// overload calls atPeak when the overload begins.
+func overload(app *application, atPeak func()) (r result) {
+	measure, peak := lengths()
+	app.capacity(measure) // fills the cache
+	r.capacity = app.capacity(2 * measure)
+	normal := func(length time.Duration) *phase { return &phase{rate: normalShare * r.capacity, length: length} }
+	r.before, r.peak, r.after = normal(measure), &phase{rate: *factor * r.capacity, length: peak}, normal(measure)
+	app.offer(r.before)
+	atPeak()
+	app.offer(r.peak, normal(recoveryMax), r.after)
+	return r
+}
+
+func overloadGroup(t *testing.T, s scenario) {
+	g := startGroup(t, s)
+	var others sync.WaitGroup
+	var term int64
+	r := overload(g.app, func() {
+		term = g.term(t)
+		_, length := lengths()
+		end := time.Now().Add(length)
+		others.Go(func() { g.probe(t, end) })
+		others.Go(func() { g.writeWithoutTimeout(t, end) })
+		others.Go(func() { g.writeAndClose(t, end) })
+	})
+	others.Wait()
+	t.Log(r)
+	if now := g.term(t); now != term {
+		t.Errorf("the term has gone from %d to %d", term, now)
+	}
+	g.checkCounters(t)
+	g.checkMemory(t, s)
+	if !*full {
+		return
+	}
+	if share := r.peak.usefulRate() / r.capacity; share < usefulShareMin && !s.dropsLater {
+		t.Errorf("the replies in time are %.2f of the capacity, want %.2f", share, usefulShareMin)
+	}
+	if r.after.failures > 0 || r.after.latency(50) > 2*r.before.latency(50)+time.Millisecond ||
+		r.after.latency(90) > 2*r.before.latency(90)+20*time.Millisecond {
+		t.Errorf("the latency is not normal %v after the overload; %d attempts have failed", recoveryMax, r.after.failures)
+	}
+}
+
+func (g *group) term(t *testing.T) (term int64) {
+	for _, n := range g.serving {
+		term = max(term, number(t, n, `\nterm:`, "INFO", "raft"))
+	}
+	return term
+}
+
+// pace calls step until the end, at most once per interval.
+func pace(end time.Time, interval time.Duration, step func() error) (count int64, err error) {
+	tick := time.NewTicker(interval)
+	defer tick.Stop()
+	for ; err == nil && time.Now().Before(end); count++ {
+		err = step()
+		<-tick.C
+	}
+	return count, err
+}
+
+// probe asks as the Helm chart does. A member that lags may be unready, but not all of them.
+func (g *group) probe(t *testing.T, end time.Time) {
+	client := http.Client{Timeout: probeTimeMax, Transport: &http.Transport{DisableKeepAlives: true}}
+	_, err := pace(end, 500*time.Millisecond, func() error {
+		ready := 0
+		for _, n := range g.serving {
+			for _, path := range []string{"/livez", "/readyz"} {
+				r, err := client.Get(fmt.Sprint("http://127.0.0.1:", g.probePorts[n], path))
+				if err != nil {
+					return err
+				}
+				if r.Body.Close(); path == "/readyz" && r.StatusCode == http.StatusOK {
+					ready++
+				}
+			}
+		}
+		if ready == 0 && *full {
+			return fmt.Errorf("none of %d members is ready", len(g.serving))
+		}
+		return nil
+	})
+	if err != nil {
+		t.Errorf("a probe: %v", err)
+	}
+}
+
+// writeWithoutTimeout is a client that waits as long as it takes, and must never see an error.
+func (g *group) writeWithoutTimeout(t *testing.T, end time.Time) {
+	c, err := wire.Dial(g.serving[0].Addr(), time.Minute)
+	if err != nil {
+		t.Error(err)
+		return
+	}
+	defer c.Close()
+	c.Deadline(end.Add(time.Minute))
+	var longest time.Duration
+	count, err := pace(end, 100*time.Millisecond, func() error {
+		start := time.Now()
+		_, err := c.Do("INCR", "waited")
+		longest = max(longest, time.Since(start))
+		return err
+	})
+	if t.Logf("a client without a timeout has made %d writes, and waited %v at most", count, longest.Round(time.Millisecond)); err != nil {
+		t.Errorf("a client without a timeout: %v", err)
+	}
+}
+
+// writeAndClose is a client that does not wait for replies. All its writes must be applied.
+func (g *group) writeAndClose(t *testing.T, end time.Time) {
+	n := g.serving[0]
+	count, err := pace(end, 100*time.Millisecond, func() error {
+		c, err := wire.Dial(n.Addr(), time.Minute)
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		c.Append("INCR", "unanswered")
+		return c.Flush()
+	})
+	if err = cmp.Or(err, process.Until(time.Minute, func() error {
+		reply, err := n.Do("GET", "unanswered")
+		if err == nil && reply.Text != strconv.FormatInt(count, 10) {
+			err = fmt.Errorf("%s of %d writes were applied", reply, count)
+		}
+		return err
+	})); err != nil {
+		t.Errorf("a client that closes at once: %v", err)
+	}
+}
+
+func (g *group) checkCounters(t *testing.T) {
+	app, n := g.app, g.serving[0]
+	completed := number(t, n, "", "GET", "completed")
+	begun := number(t, n, "", "GET", "begun")
+	highest := slices.Max(slices.Collect(maps.Keys(app.acknowledged)))
+	if app.duplicateCounts > 0 || completed < highest || completed > begun || begun > app.sent.Load() {
+		t.Errorf("%d requests were sent, %d begun, %d completed and %d acknowledged; %d counts were acknowledged twice",
+			app.sent.Load(), begun, completed, highest, app.duplicateCounts)
+	}
+	t.Logf("%d requests were sent, %d applied, %d acknowledged; %d error replies; at most %d connections", app.sent.Load(), completed,
+		len(app.acknowledged), app.errorReplies.Load(), app.openPeak)
+}
+
+func (g *group) checkMemory(t *testing.T, s scenario) {
+	perConnection := connectionBytes
+	if s.usesTLS {
+		perConnection += tlsBytes
+	}
+	connections := g.app.openPeak // they may all gather at the slowest member
+	allowed := int64(fullBytes*memoryPercent/100 + memoryBaseBytes + overloadBytes + connections*perConnection)
+	peaks := map[*cluster.Node]int64{}
+	for _, n := range g.Nodes {
+		if peaks[n] = n.Srv.PeakRSS(); peaks[n] > allowed {
+			t.Errorf("%s has taken %d MB, and the manual allows %d", n.Name, peaks[n]>>20, allowed>>20)
+		}
+	}
+	t.Logf("peaks of %d, %d and %d MB; %d are allowed", peaks[g.Nodes[0]]>>20, peaks[g.Nodes[1]]>>20, peaks[g.Nodes[2]]>>20, allowed>>20)
+}
