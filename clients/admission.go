@@ -241,6 +241,9 @@ func (a *writeAdmission) admit(s *Session) bool {
 	if a.waiting.Charge(before - st.quantumLeft); st.isBlocked && st.quantumLeft > 0 && !s.closed {
 		return false
 	}
+	if len(a.svc.loops) > 1 && s.loop.stagedWrites.needsSubmit { // or the next session's loop might submit first
+		s.loop.submitStage()
+	}
 	if a.dequeue(s); st.isBlocked && !s.closed {
 		a.enqueue(s)
 	}

@@ -115,6 +115,21 @@ func TestWaitingWritersAreServedInOrder(t *testing.T) {
 	})
 }
 
+func TestWaitingWritersKeepOrderAcrossLoops(t *testing.T) {
+	forEachTransport(t, "", func(t *testing.T, n *busyNode) {
+		release := n.saturate()
+		var writers []*talk.Client
+		for range 40 {
+			c, _ := n.wait("INCR turn")
+			writers = append(writers, c)
+		}
+		release()
+		for i, c := range writers {
+			c.Expect(fmt.Sprint(": ", i+1))
+		}
+	})
+}
+
 func TestOnlyAbandonedWritesAreDropped(t *testing.T) {
 	for _, after := range []string{"0", "250"} {
 		t.Run(after, func(t *testing.T) {
