@@ -8,6 +8,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/internal/peers"
 	"github.com/redoubt-db/redoubt/clients/internal/reporter"
+	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/keyspace/subscribers"
 	"github.com/redoubt-db/redoubt/resp"
@@ -49,7 +50,7 @@ func newGroupScope(svc *Service) *groupScope {
 		switch handler, local := handlers[e.name], e.sessionHandler; {
 		case handler != nil:
 			e.sessionHandler = func(s *Session, args [][]byte) resp.Value {
-				if g.inForce() {
+				if e.Flags&command.PubSub != 0 && g.isExpected() || g.inForce() {
 					return handler(s, args, local)
 				}
 				return local(s, args)
@@ -98,6 +99,17 @@ func (g *groupScope) table() *subscribers.Table {
 }
 
 func (g *groupScope) inForce() bool { return g.table().InUse.Load() }
+
+// isExpected reports whether the directive is set, and may still be in the part of the log that
+// startup has to apply. Pub/Sub is allowed during startup, and then waits for that part.
+func (g *groupScope) isExpected() bool {
+	select {
+	case <-g.svc.writer.Batcher.Ready():
+		return false
+	default:
+		return g.svc.conf.String("client-scope") == "group"
+	}
+}
 
 // run reports the counts of subscribers, until the service is closed.
 func (g *groupScope) run() {

@@ -90,7 +90,8 @@ type subscriptionChange struct {
 // needsReport reports whether the current command's change of subscriptions goes through the log.
 // One that changes nothing does too, since a subscriber expects earlier messages first.
 func needsReport(s *Session) bool {
-	return s.pending.reports > 0 || (len(s.subscriptions.changedTopics) > 0 || s.isSubscriber()) && s.svc.groupScope.inForce()
+	g := s.svc.groupScope
+	return s.pending.reports > 0 || (len(s.subscriptions.changedTopics) > 0 || s.isSubscriber()) && (g.isExpected() || g.inForce())
 }
 
 // submit queues a change. If its report fails, the session is closed: client libraries subscribe
