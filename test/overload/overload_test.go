@@ -65,7 +65,7 @@ func TestOverload(t *testing.T) {
 		if *peer != "" && !s.isImpaired && !s.isDurable && !s.isEmpty {
 			t.Run(s.name+", peer", func(t *testing.T) {
 				srv, app := startPeer(t, s)
-				t.Logf("%s; peak %d MB", overload(app, func() {}), srv.PeakRSS()>>20)
+				t.Logf("%s; peak %d MB", overload(app, recoveryMax, func() {}), srv.PeakRSS()>>20)
 			})
 		}
 	}
@@ -92,8 +92,9 @@ func lengths() (measure, peak time.Duration) {
 	return time.Second, 4 * time.Second
 }
 
-// overload calls atPeak when the overload begins.
-func overload(app *application, atPeak func()) (r result) {
+// overload calls atPeak when the overload begins. The capacity is the mean of a measurement before
+// and one afterwards, since the speed of a shared host changes within that time.
+func overload(app *application, recovery time.Duration, atPeak func()) (r result) {
 	measure, peak := lengths()
 	app.capacity(measure) // fills the cache
 	r.capacity = app.capacity(2 * measure)
@@ -101,7 +102,8 @@ func overload(app *application, atPeak func()) (r result) {
 	r.before, r.peak, r.after = normal(measure), &phase{rate: *factor * r.capacity, length: peak}, normal(measure)
 	app.offer(r.before)
 	atPeak()
-	app.offer(r.peak, normal(recoveryMax), r.after)
+	app.offer(r.peak, normal(recovery), r.after)
+	r.capacity = (r.capacity + app.capacity(2*measure)) / 2
 	return r
 }
 
@@ -109,7 +111,11 @@ func overloadGroup(t *testing.T, s scenario) {
 	g := startGroup(t, s)
 	var others sync.WaitGroup
 	var term int64
-	r := overload(g.app, func() {
+	recovery := recoveryMax
+	if s.isDurable {
+		recovery += clientTimeout // from the last retry: its writes in flight take half a second on one CPU
+	}
+	r := overload(g.app, recovery, func() {
 		term = g.term(t)
 		_, length := lengths()
 		end := time.Now().Add(length)
@@ -132,7 +138,7 @@ func overloadGroup(t *testing.T, s scenario) {
 	}
 	if r.after.failures > 0 || r.after.latency(50) > 2*r.before.latency(50)+time.Millisecond ||
 		r.after.latency(90) > 2*r.before.latency(90)+20*time.Millisecond {
-		t.Errorf("the latency is not normal %v after the overload; %d attempts have failed", recoveryMax, r.after.failures)
+		t.Errorf("the latency is not normal %v after the overload; %d attempts have failed", recovery, r.after.failures)
 	}
 }
 
