@@ -204,7 +204,6 @@ func TestBulkLoadYields(t *testing.T) {
 	})
 }
 
-// TestReadersShareOneValue also checks that the connections keep no buffers afterwards.
 func TestReadersShareOneValue(t *testing.T) {
 	const readers, size = 40, 6 << 20
 	heap := func() int64 {
@@ -228,9 +227,12 @@ func TestReadersShareOneValue(t *testing.T) {
 			}
 			n.admin.Ask(t, "PUBLISH", "c", value)
 			process.Await(t, "all replies are built", func() bool { return n.stats.OutputBytes.Load() > readers*size })
-			if more := heap() - before; more > readers*size { // for three nodes and their clients
-				t.Errorf("the heap has grown by %d MB", more>>20)
-			}
+			process.Eventually(t, func() error { // a collection counts what the other two nodes allocate meanwhile
+				if more := heap() - before; more > readers*size/2 {
+					return fmt.Errorf("the heap has grown by %d MB", more>>20)
+				}
+				return nil
+			})
 			for _, c := range all[:4] {
 				if r, err := c.Read(); err != nil || r.Text != value && r.Elems[2].Text != value {
 					t.Fatalf("the value has not arrived: %v", err)
