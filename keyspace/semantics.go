@@ -101,6 +101,9 @@ const (
 	// SemanticsOfRelease8 has all changes between the releases 0.7.0 and 0.8.0.
 	SemanticsOfRelease8
 
+	// SemanticsOfRelease9 has all changes between the releases 0.8.0 and 0.9.0.
+	SemanticsOfRelease9
+
 	semanticsEnd
 )
 
