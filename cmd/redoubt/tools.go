@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -12,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/redoubt-db/redoubt/backup"
+	"github.com/redoubt-db/redoubt/internal/pemfile"
 )
 
 // subcommand is a subcommand other than the server.
@@ -138,7 +140,7 @@ func runBackup(args []string) error {
 func tlsConfig(ca, cert, key string) (*tls.Config, error) {
 	c := &tls.Config{MinVersion: tls.VersionTLS12}
 	if ca != "" {
-		text, err := os.ReadFile(ca)
+		text, err := pemfile.Read(ca)
 		if err != nil {
 			return nil, err
 		}
@@ -148,8 +150,10 @@ func tlsConfig(ca, cert, key string) (*tls.Config, error) {
 		}
 	}
 	if cert != "" {
-		pair, err := tls.LoadX509KeyPair(cert, key)
-		if err != nil {
+		certText, certErr := pemfile.Read(cert)
+		keyText, keyErr := pemfile.Read(key)
+		pair, err := tls.X509KeyPair(certText, keyText)
+		if err := cmp.Or(certErr, keyErr, err); err != nil {
 			return nil, err
 		}
 		c.Certificates = []tls.Certificate{pair}

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/internal/pemfile"
 )
 
 // files is the content of the files that the directives name. It is read once for all
@@ -33,7 +34,7 @@ type file struct {
 func readFiles(view *conf.View) *files {
 	f, hash := &files{view: view, named: map[string]file{}}, sha256.New()
 	read := func(path string) file {
-		content, err := os.ReadFile(path)
+		content, err := pemfile.Read(path)
 		fmt.Fprintln(hash, len(content))
 		hash.Write(content)
 		if bytes.LastIndex(content, []byte("-----BEGIN")) > bytes.LastIndex(content, []byte("-----END")) {

@@ -17,7 +17,7 @@ var mayImport = map[string]string{
 	"lease":        "",
 	"acl":          "internal/glob",
 	"conf":         "internal/glob internal/objectstore/location resp/words",
-	"conf/tlsconf": "conf",
+	"conf/tlsconf": "conf internal/pemfile",
 
 	"internal/budget":      "",
 	"internal/client":      "resp",
@@ -32,11 +32,12 @@ var mayImport = map[string]string{
 	"internal/invariants":  "",
 	"internal/lint":        "",
 	"internal/memory":      "",
+	"internal/pemfile":     "",
 	"internal/pool":        "",
 
 	"internal/diagnostics/histogram": "",
 
-	"internal/objectstore":          "internal/datadir",
+	"internal/objectstore":          "internal/datadir internal/pemfile",
 	"internal/objectstore/location": "",
 
 	// The core.
@@ -68,7 +69,7 @@ var mayImport = map[string]string{
 	"sm": "internal/slot command keyspace mvcc lease acl resp",
 
 	// Raft treats entries as opaque bytes.
-	"replica":                    "",
+	"replica":                    "internal/dial",
 	"replica/aio":                "",
 	"replica/disk":               "",
 	"test/memdisk":               "replica/disk",
@@ -145,7 +146,7 @@ var mayImport = map[string]string{
 
 	"cmd/redoubt": `command internal/slot server backup etcd/snapshot fromredis/redisdir mvcc conf
 		internal/client internal/datadir internal/health internal/memory
-		backup/archive internal/objectstore/location`,
+		backup/archive internal/objectstore/location internal/pemfile`,
 
 	"cmd/redoubt/internal/descriptors": "",
 	"cmd/redoubt/internal/logfile":     "",

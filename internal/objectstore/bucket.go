@@ -121,9 +121,13 @@ func (s *s3Store) clientFor(c staticCredentials) (*minio.Core, error) {
 		return s.client, nil
 	}
 	lookup := map[location.Addressing]minio.BucketLookupType{location.Path: minio.BucketLookupPath, location.Virtual: minio.BucketLookupDNS}
+	transport, err := minio.DefaultTransport(s.TLS)
+	if err != nil {
+		return nil, err
+	}
 	client, err := minio.NewCore(s.Host, &minio.Options{
 		Creds: credentials.NewStaticV4(c.accessKey, c.secretKey, c.sessionToken), Secure: s.TLS, Region: s.Region,
-		MaxRetries: s.requestAttempts, BucketLookup: lookup[s.Addressing],
+		MaxRetries: s.requestAttempts, BucketLookup: lookup[s.Addressing], Transport: withPrivateCAs(transport),
 	})
 	if err == nil {
 		client.SetS3EnableDualstack(s.DualStack)

@@ -33,7 +33,7 @@ type roleCredentials struct {
 // newRoleCredentials does no I/O. minio-go chooses the source by the environment, and falls back to
 // the instance's metadata service. That choice must be the one that the operator has asked for.
 func newRoleCredentials(source location.RoleSource) (*roleCredentials, error) {
-	transport := http.DefaultTransport.(*http.Transport).Clone()
+	transport := withPrivateCAs(http.DefaultTransport.(*http.Transport).Clone())
 	provider := &credentials.IAM{Client: &http.Client{Transport: transport, Timeout: roleRequestTimeout}}
 	found := location.Instance
 	switch {
