@@ -18,6 +18,16 @@ type Addresses struct {
 	ClientAddress                  string // also used for requests between members; "" if there is no client port
 }
 
+// Hosts returns the hosts at which other members reach the node.
+func (a Addresses) Hosts() (hosts []string) {
+	for _, address := range []string{a.RaftAddress, a.ClientAddress} {
+		if host, _, err := net.SplitHostPort(address); err == nil {
+			hosts = append(hosts, host)
+		}
+	}
+	return hosts
+}
+
 // ownAddresses reads this node's addresses from the configuration. Raft listens on loopback unless
 // raft-bind is set, and cluster-announce-* override the advertised addresses. A node that serves
 // clients only on a Unix socket gets a free port for Raft.

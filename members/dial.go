@@ -7,19 +7,25 @@ import (
 	"net"
 
 	"github.com/redoubt-db/redoubt/internal/client"
-	"github.com/redoubt-db/redoubt/internal/dial"
 )
+
+// dialTarget is the client port of a node.
+type dialTarget struct {
+	address string
+	name    string // the certificate may be for this name instead of the host of the address; may be ""
+	skip    int    // see dial.Dialer.TCP
+}
 
 // Dial connects to the client port of a member. It gives up when ctx is done.
 func (g *Group) Dial(ctx context.Context, address string) (*client.Conn, error) {
-	return g.dial(ctx, g.MemberPassword(), address, 0)
+	return g.dial(ctx, g.MemberPassword(), dialTarget{address: address})
 }
 
 // dial authenticates with the members' key. If there is none, or the other node does not know it
-// yet, it authenticates as masteruser. For skip, see dial.TCP.
-func (g *Group) dial(ctx context.Context, key, address string, skip int) (*client.Conn, error) {
+// yet, it authenticates as masteruser.
+func (g *Group) dial(ctx context.Context, key string, to dialTarget) (*client.Conn, error) {
 	view := g.Conf.View()
-	conn, err := g.connect(ctx, address, skip)
+	conn, err := g.connect(ctx, to)
 	if err != nil {
 		return nil, err
 	}
@@ -49,20 +55,20 @@ func (g *Group) dial(ctx context.Context, key, address string, skip int) (*clien
 // Connect connects to the client port of a node of any group, over TLS if members use it. It does
 // not authenticate.
 func (g *Group) Connect(ctx context.Context, address string) (net.Conn, error) {
-	return g.connect(ctx, address, 0)
+	return g.connect(ctx, dialTarget{address: address})
 }
 
-func (g *Group) connect(ctx context.Context, address string, skip int) (_ net.Conn, err error) {
+func (g *Group) connect(ctx context.Context, to dialTarget) (_ net.Conn, err error) {
 	var config *tls.Config
 	if g.Conf.Bool("tls-cluster") {
-		host, _, _ := net.SplitHostPort(address)
-		if config, err = g.TLS.ToClientPort(host); err != nil {
+		host, _, _ := net.SplitHostPort(to.address)
+		if config, err = g.TLS.ToClientPort(host, to.name); err != nil {
 			return nil, err
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialMax) // for the handshake, too
 	defer cancel()
-	conn, err := dial.TCP(ctx, address, skip)
+	conn, err := g.Dialer.TCP(ctx, to.address, to.skip)
 	if err != nil || config == nil {
 		return conn, err
 	}
@@ -76,7 +82,7 @@ func (g *Group) connect(ctx context.Context, address string, skip int) (_ net.Co
 
 // requestHello sends RAFT HELLO to a client address over a new connection. key may be "".
 func (g *Group) requestHello(key, address string) (*HelloReply, error) {
-	c, err := g.dial(context.Background(), key, address, 0)
+	c, err := g.dial(context.Background(), key, dialTarget{address: address})
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", address, err)
 	}

@@ -54,6 +54,7 @@ import (
 	"github.com/redoubt-db/redoubt/conf/tlsconf"
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/internal/dial"
 	"github.com/redoubt-db/redoubt/members/alarm"
 	"github.com/redoubt-db/redoubt/members/internal/settings"
 	"github.com/redoubt-db/redoubt/replica"
@@ -121,6 +122,7 @@ type Group struct {
 	JoinPlan     JoinPlan  // how this node finds its group; set by Find
 	Settings     *settings.Settings
 	Lifecycle    *Lifecycle
+	Dialer       dial.Dialer // Raft shares it: two followers need no connection until the leader fails
 
 	// These are set by Start.
 	replica        *replica.Replica

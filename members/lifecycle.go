@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -49,7 +48,8 @@ type Lifecycle struct {
 	last                     lifecycle.Decision
 	actionSince, reasonSince time.Time
 	hellos                   map[string]*HelloReply // of the last survey, by contact
-	skipsByContact           map[string]int         // for dial.TCP
+	skipsByContact           map[string]int         // see dialTarget
+	sharedName               sharedName             // of the last survey
 	hasLostAllData           bool                   // it founds a group in place of one that it knew
 	founders                 []string               // see lifecycle.Decision
 }
@@ -97,8 +97,9 @@ func (l *Lifecycle) GroupHasLeader() bool {
 func (l *Lifecycle) settings() lifecycle.Settings {
 	g, view := l.g, l.g.Conf.View()
 	join, initial := addressList(view.String("join")), addressList(view.String("initial-cluster"))
-	if l.report.Load().State == lifecycle.Empty && !slices.ContainsFunc(initial, g.isSelf) {
-		initial = expandSharedName(initial, net.DefaultResolver.LookupNetIP)
+	if l.sharedName = (sharedName{}); l.report.Load().State == lifecycle.Empty && len(initial) == 1 && !g.isSelf(initial[0]) {
+		l.sharedName = expandSharedName(initial[0], g.Dialer.Lookup)
+		initial = l.sharedName.addresses
 	}
 	s := lifecycle.Settings{AutoRepair: view.Bool("auto-repair"), ReplacesLostVoters: view.Int("replace-lost-voters") > 0,
 		ResumesAfterPowerLoss: view.Bool("resume-after-power-loss"), ExpectedVoters: int(view.Int("expected-voters"))}

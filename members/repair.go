@@ -106,7 +106,7 @@ func (l *Lifecycle) commitThrough(contact string, h *HelloReply) error {
 	if err := l.g.checkSemantics(h); err != nil {
 		return err
 	}
-	c, err := l.g.dial(l.g.ctx, "", contact, l.skipsByContact[contact])
+	c, err := l.g.dial(l.g.ctx, "", dialTarget{address: contact, skip: l.skipsByContact[contact]})
 	if err != nil {
 		return err
 	}

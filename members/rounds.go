@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"maps"
-	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -137,7 +136,9 @@ func (g *Group) requestJoin(c *client.Conn, h *HelloReply, self sm.Member) {
 // member that comes back is noticed at once.
 func (g *Group) probeClosedPorts() bool {
 	for _, address := range g.closedAddresses() {
-		if c, err := net.DialTimeout("tcp", address, probeInterval); err == nil {
+		ctx, cancel := context.WithTimeout(g.ctx, probeInterval)
+		c, err := g.Dialer.TCP(ctx, address, 0)
+		if cancel(); err == nil {
 			c.Close()
 			return true
 		}

@@ -7,17 +7,20 @@ import (
 	"slices"
 )
 
-// expandSharedName returns the addresses of a name that is the only entry of initial-cluster, as
-// that of a headless service may be. Otherwise each node that reached itself by that name would
+// sharedName is a name that is the only entry of initial-cluster, as that of a headless service may
+// be. It stands for all its addresses. Otherwise each node that reached itself by that name would
 // take itself for the whole list, and form a group of its own.
-func expandSharedName(list []string, lookup func(ctx context.Context, network, host string) ([]netip.Addr, error)) []string {
-	if len(list) != 1 {
-		return list
-	}
-	host, port, _ := net.SplitHostPort(list[0])
+type sharedName struct {
+	entry     string   // with its port
+	addresses []string // sorted; the entry itself unless it has several
+	err       error    // of the lookup
+}
+
+func expandSharedName(entry string, lookup func(ctx context.Context, host string) ([]netip.Addr, error)) sharedName {
+	host, port, _ := net.SplitHostPort(entry)
 	ctx, cancel := context.WithTimeout(context.Background(), dialMax)
 	defer cancel()
-	ips, _ := lookup(ctx, "ip", host) // asking the name itself reports the error
+	ips, err := lookup(ctx, host)
 	hasIPv4 := slices.ContainsFunc(ips, func(ip netip.Addr) bool { return ip.Unmap().Is4() })
 	var addresses []string
 	for _, ip := range ips {
@@ -27,7 +30,20 @@ func expandSharedName(list []string, lookup func(ctx context.Context, network, h
 	}
 	slices.Sort(addresses)
 	if addresses = slices.Compact(addresses); len(addresses) < 2 {
-		return list
+		addresses = []string{entry}
 	}
-	return addresses
+	return sharedName{entry, addresses, err}
+}
+
+// target returns how to reach a contact. An error means that the contact is the name, and that this
+// node does not know how many nodes it stands for.
+func (n *sharedName) target(contact string) (dialTarget, error) {
+	t := dialTarget{address: contact}
+	if contact == n.entry {
+		return t, n.err
+	}
+	if slices.Contains(n.addresses, contact) {
+		t.name, _, _ = net.SplitHostPort(n.entry)
+	}
+	return t, nil
 }

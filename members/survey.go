@@ -76,7 +76,12 @@ func (l *Lifecycle) ask(self *lifecycle.Report, contact string) (a lifecycle.Ans
 	if g.Running() {
 		key = g.MemberPassword()
 	}
-	c, err := g.dial(g.ctx, key, contact, l.skipsByContact[contact])
+	target, err := l.sharedName.target(contact)
+	if err != nil {
+		return a, nil, err
+	}
+	target.skip = l.skipsByContact[contact]
+	c, err := g.dial(g.ctx, key, target)
 	if err != nil {
 		return a, nil, err
 	}

@@ -4,7 +4,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"net"
 	"strings"
 
 	"github.com/redoubt-db/redoubt/conf"
@@ -44,9 +43,8 @@ func (g *Group) warnAboutTLS() {
 	if !view.Bool("tls-cluster") {
 		return
 	}
-	host, _, _ := net.SplitHostPort(g.OwnAddresses.RaftAddress)
-	if problem := g.TLS.MemberProblem(host); problem != "" {
-		g.Log.Warn("Other members will refuse this node's certificate: "+problem, "tls-cert-file", view.String("tls-cert-file"))
+	if err := g.TLS.MemberProblem(g.OwnAddresses.Hosts()); err != nil {
+		g.Log.Warn("Other members will refuse this node's certificate: "+err.Error(), "tls-cert-file", view.String("tls-cert-file"))
 	}
 	if strings.TrimSpace(view.String("tls-cluster-allowed-names")) == "" && view.String("tls-auth-clients") != "no" {
 		g.Log.Warn("Clients have certificates of the authority that the Raft port trusts, so they could speak as members: set " +

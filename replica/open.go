@@ -72,6 +72,7 @@ func (r *Replica) open() (err error) {
 	}
 	r.transport = r.env.newTransport(raftwire.Options{
 		NodeID: r.identity.nodeID, GroupID: r.identity.groupID, ListenAddress: r.opts.ListenAddress, TLS: r.opts.TLS,
+		Dialer:         r.opts.Dialer,
 		ConnectionsMax: r.opts.ConnectionsMax, Logger: r.log, OnMessages: r.receive, OnSnapshot: r.receiveSnapshot, OnDropped: r.onDropped,
 	})
 	for node, address := range r.opts.AddressesByNode {

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/dial"
 	"github.com/redoubt-db/redoubt/replica/disk"
 	"github.com/redoubt-db/redoubt/replica/internal/core"
 	"github.com/redoubt-db/redoubt/replica/internal/raftlog"
@@ -41,11 +42,12 @@ var (
 
 // Options of a replica. RaftDir, MachineDir, AdvertisedAddress and Machine have no defaults.
 type Options struct {
-	RaftDir           string // Raft's own directory; made if absent
-	MachineDir        string // passed to Machine.Open; the replica does not touch it
-	AdvertisedAddress string // host:port at which other nodes reach this one's Raft transport
-	ListenAddress     string // host:port the transport listens on; AdvertisedAddress by default
-	TLS               *TLS   // nil: every client of the transport is trusted
+	RaftDir           string       // Raft's own directory; made if absent
+	MachineDir        string       // passed to Machine.Open; the replica does not touch it
+	AdvertisedAddress string       // host:port at which other nodes reach this one's Raft transport
+	ListenAddress     string       // host:port the transport listens on; AdvertisedAddress by default
+	TLS               *TLS         // nil: every client of the transport is trusted
+	Dialer            *dial.Dialer // knows the last addresses of host names; a new one by default
 	Machine           Machine
 	Logger            *slog.Logger
 	// JoinGroupID is the id of the group that a new node joins, whose members have to add it. 0

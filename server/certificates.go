@@ -19,11 +19,13 @@ type certificateReloader struct {
 	active        *tlsconf.ActiveConfig  // Prepare and Use are only called under conf.Set's lock
 	configChanged chan struct{}          // the TLS configuration has changed
 	reloadErr     atomic.Pointer[string] // why the changed files cannot be loaded; nil if they can
+	memberErr     atomic.Pointer[error]  // see tlsconf.ActiveConfig.NewMemberProblem; nil before the first check
+	memberHosts   func() []string        // at which other members or shards reach this node; none if there are no others
 }
 
-func newCertificateReloader(set *conf.Set, log *slog.Logger) (*certificateReloader, error) {
+func newCertificateReloader(set *conf.Set, log *slog.Logger, memberHosts func() []string) (*certificateReloader, error) {
 	active, err := tlsconf.Open(set.View())
-	return &certificateReloader{conf: set, log: log, active: active, configChanged: make(chan struct{}, 1)}, err
+	return &certificateReloader{conf: set, log: log, active: active, memberHosts: memberHosts, configChanged: make(chan struct{}, 1)}, err
 }
 
 func (c *certificateReloader) wake() {
@@ -52,6 +54,7 @@ func (c *certificateReloader) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+		c.memberErr.Store(new(c.active.NewMemberProblem(c.memberHosts())))
 	}
 }
 
@@ -59,7 +62,7 @@ func (c *certificateReloader) run(ctx context.Context) {
 // A single failure is normal, because the certificate and its key are not replaced at the same
 // moment.
 func (c *certificateReloader) reload(failures int) int {
-	reloaded, err := c.active.Reload()
+	reloaded, err := c.active.Reload(c.memberHosts())
 	if err != nil {
 		if text := err.Error(); failures > 0 {
 			c.reloadErr.Store(&text)
@@ -75,6 +78,15 @@ func (c *certificateReloader) reload(failures int) int {
 func (c *certificateReloader) reloadReason() string {
 	if text := c.reloadErr.Load(); text != nil {
 		return "the TLS files have changed and cannot be loaded, so the previous certificates stay in use: " + *text
+	}
+	return ""
+}
+
+// refusalReason is about files that are in use: those of CONFIG SET, or the successors of files
+// that have expired.
+func (c *certificateReloader) refusalReason() string {
+	if err := c.memberErr.Load(); err != nil && *err != nil {
+		return (*err).Error()
 	}
 	return ""
 }

@@ -16,7 +16,7 @@ func TestOnlyARepeatedReloadFailureIsReported(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := newCertificateReloader(set, slog.New(slog.DiscardHandler))
+	c, err := newCertificateReloader(set, slog.New(slog.DiscardHandler), func() []string { return nil })
 	if err != nil {
 		t.Fatal(err)
 	}

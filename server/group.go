@@ -62,6 +62,14 @@ func (srv *Server) listenForMembers() (list []net.Listener, err error) {
 	return list, nil
 }
 
+// memberHosts returns the hosts at which other members or shards reach this node, if there are any.
+func (srv *Server) memberHosts() []string {
+	if !srv.group.Running() || len(srv.group.Members()) < 2 && srv.machine.Slots() == nil {
+		return nil
+	}
+	return srv.group.OwnAddresses.Hosts()
+}
+
 // onMembers adopts the members' addresses from the log. The apply goroutine calls it.
 func (srv *Server) onMembers(list []sm.Member) {
 	srv.group.SetAddresses(list)

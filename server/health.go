@@ -47,6 +47,7 @@ func alarmSources() []alarmDetector {
 		{alarmName: health.TLSExpiry,
 			describeProblem:   func(srv *Server) string { return srv.certificates.expiryReason(srv.clock.WallClock()) },
 			runsDuringStartup: true},
+		{alarmName: health.Certificate, describeProblem: func(srv *Server) string { return srv.certificates.refusalReason() }},
 		{alarmName: health.TLSReload, describeProblem: func(srv *Server) string { return srv.certificates.reloadReason() },
 			runsDuringStartup: true},
 	}

@@ -67,6 +67,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 		HeartbeatTicks:     heartbeat,
 		ElectionTicks:      election,
 		TLS:                srv.group.RaftTLS(),
+		Dialer:             &srv.group.Dialer,
 		RaftDir:            filepath.Join(dir, "raft"),
 		MachineDir:         filepath.Join(dir, "data"),
 		AdvertisedAddress:  own.RaftAddress,

@@ -262,3 +262,43 @@ func TestRepairToolNeedsNoTLSPort(t *testing.T) {
 	defer c.Close()
 	wire.New(c).MustDo(t, "PING")
 }
+
+// TestCertificateThatMembersWouldRefuse renews one without clientAuth: in its files, and then with
+// CONFIG SET, which has never refused that.
+func TestCertificateThatMembersWouldRefuse(t *testing.T) {
+	t.Parallel()
+	ca, nodes := certs.NewAuthority(t), []*groupNode{newGroupNode(t), newGroupNode(t)}
+	for i, n := range nodes {
+		options := append(memberOptions(t, ca), "--port", "0", "--tls-port", strconv.Itoa(n.port))
+		if i > 0 {
+			options = append(options, "--join", nodes[0].addr())
+		}
+		if n.open(t, options...); t.Failed() {
+			return
+		}
+		t.Cleanup(func() { n.Close() })
+	}
+	n, renewed := nodes[1], ca.Issue(t, loopbackIP, x509.ExtKeyUsageServerAuth)
+	awaitAlarm := func(name string) {
+		process.Await(t, "the alarm "+name, func() bool {
+			list := n.localAlarms()
+			return len(list) == 1 && list[0].Name == name && strings.Contains(list[0].Reason, "lacks clientAuth")
+		})
+	}
+	certFile := n.conf.String("tls-cert-file")
+	if err := errors.Join(os.Rename(renewed.CertFile, certFile), os.Rename(renewed.KeyFile, n.conf.String("tls-key-file"))); err != nil {
+		t.Fatal(err)
+	}
+	n.certificates.reload(1)
+	awaitAlarm("TLSRELOAD")
+	c, err := nodeWith(t, memberOptions(t, ca)...).Dial(t.Context(), n.addr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := c.Do(talk.Timeout, "CONFIG", "SET", "tls-cert-file", certFile); err != nil {
+		t.Fatal(err)
+	}
+	n.certificates.reload(1)
+	awaitAlarm("CERTIFICATE")
+}

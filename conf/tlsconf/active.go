@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"sync/atomic"
+	"time"
 
 	"github.com/redoubt-db/redoubt/conf"
 )
@@ -18,6 +19,9 @@ import (
 type ActiveConfig struct {
 	active   atomic.Pointer[loadedConfig]
 	prepared *loadedConfig
+
+	atStartup *loadedConfig
+	startedAt time.Time
 }
 
 // loadedConfig has the configurations that were built from one reading of the files.
@@ -41,7 +45,7 @@ func Open(view *conf.View) (*ActiveConfig, error) {
 }
 
 func newActiveConfig(l *loadedConfig) *ActiveConfig {
-	c := &ActiveConfig{prepared: l}
+	c := &ActiveConfig{prepared: l, atStartup: l, startedAt: time.Now()}
 	c.Use()
 	return c
 }
@@ -110,8 +114,9 @@ func (c *ActiveConfig) IsUsed() bool { return c.active.Load().files != nil }
 
 // Reload builds the configurations again if the content of their files has changed, and reports
 // whether it did. If anything that works now would stop working, it returns an error and changes
-// nothing. Reload may run concurrently with Prepare and Use.
-func (c *ActiveConfig) Reload() (bool, error) {
+// nothing. hosts are those at which other members reach this node, if there are any. Reload may
+// run concurrently with Prepare and Use.
+func (c *ActiveConfig) Reload(hosts []string) (bool, error) {
 	old := c.active.Load()
 	if old.files == nil {
 		return false, nil
@@ -126,6 +131,9 @@ func (c *ActiveConfig) Reload() (bool, error) {
 	}
 	if err == nil && old.files.incomplete == nil { // Go would load the part of a chain or bundle that is written
 		err = f.incomplete
+	}
+	if now := time.Now(); err == nil {
+		err = next.verifyAsMember(hosts, now).firstNew(old.verifyAsMember(hosts, now))
 	}
 	return err == nil && c.active.CompareAndSwap(old, next), err
 }

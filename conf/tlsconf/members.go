@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/redoubt-db/redoubt/conf"
 )
@@ -78,8 +79,7 @@ func (m *memberConfig) dialer(cert tls.Certificate, host string) *tls.Config {
 // which always present the server's. A node cannot know which names the others allow.
 func (m *memberConfig) raftCertificate() tls.Certificate {
 	isAccepted := func(cert tls.Certificate) bool {
-		return m.checkName(cert.Leaf) == nil &&
-			verifyChain(parseCertificates(cert.Certificate), m.authorities, x509.ExtKeyUsageClientAuth) == nil
+		return m.checkName(cert.Leaf) == nil && verifyOwn(cert, m.authorities, x509.ExtKeyUsageClientAuth, time.Now()) == nil
 	}
 	server := m.raftPort.Certificates[0]
 	if m.clientErr == nil && !isAccepted(server) && (isAccepted(m.client) || !hasUsage(server.Leaf, x509.ExtKeyUsageClientAuth)) {
@@ -105,33 +105,28 @@ func (c *ActiveConfig) ToRaftPort(host string) *tls.Config {
 }
 
 // ToClientPort returns the configuration for a connection to the client port of a member or of
-// another shard.
-func (c *ActiveConfig) ToClientPort(host string) (*tls.Config, error) {
+// another shard. If a lookup of name has led to the host, a certificate for either is accepted.
+// Otherwise name is "".
+func (c *ActiveConfig) ToClientPort(host, name string) (*tls.Config, error) {
 	m := c.active.Load().members
 	if m.clientErr != nil {
 		return nil, m.clientErr
 	}
-	return m.dialer(m.client, host), nil
+	config := m.dialer(m.client, cmp.Or(name, host))
+	if name != "" {
+		config.InsecureSkipVerify = true // Go verifies only one name
+		config.VerifyConnection = func(state tls.ConnectionState) error { return m.verifyServer(state.PeerCertificates, host, name) }
+	}
+	return config, nil
 }
 
-// MemberProblem says why other members would refuse the certificates of this node, which they reach
-// at host. It returns "" if it finds no reason.
-func (c *ActiveConfig) MemberProblem(host string) string {
-	m := c.active.Load().members
-	if m.clientErr != nil {
-		return m.clientErr.Error()
+func (m *memberConfig) verifyServer(chain []*x509.Certificate, host, name string) error {
+	err := verifyChain(chain, m.authorities, x509.ExtKeyUsageServerAuth, time.Now())
+	if err == nil && chain[0].VerifyHostname(host) != nil {
+		err = chain[0].VerifyHostname(name)
 	}
-	return certificateProblem(m.raftPort.Certificates[0].Leaf, m.raftCertificate().Leaf, host)
-}
-
-func certificateProblem(server, client *x509.Certificate, host string) string {
-	switch err := server.VerifyHostname(host); {
-	case err != nil:
-		return err.Error()
-	case !hasUsage(client, x509.ExtKeyUsageClientAuth):
-		return "its extended key usage lacks clientAuth, and tls-client-cert-file names no certificate that has it"
-	case !hasUsage(server, x509.ExtKeyUsageServerAuth):
-		return "its extended key usage lacks serverAuth"
+	if err != nil {
+		return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}
 	}
-	return ""
+	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"strings"
+	"time"
 )
 
 // forClients returns the configuration for accepting connections on all ports but Raft's.
@@ -44,7 +45,7 @@ func (f *files) toSource() (*tls.Config, error) {
 		return nil, err
 	}
 	config := &tls.Config{InsecureSkipVerify: true, VerifyConnection: func(state tls.ConnectionState) error {
-		return verifyChain(state.PeerCertificates, pool, x509.ExtKeyUsageServerAuth)
+		return verifyChain(state.PeerCertificates, pool, x509.ExtKeyUsageServerAuth, time.Now())
 	}}
 	if f.has("tls-client-cert-file") || f.has("tls-cert-file") {
 		cert, err := f.clientCertificate()
@@ -57,8 +58,8 @@ func (f *files) toSource() (*tls.Config, error) {
 	return config, err
 }
 
-func verifyChain(chain []*x509.Certificate, roots *x509.CertPool, usage x509.ExtKeyUsage) error {
-	o := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{usage}}
+func verifyChain(chain []*x509.Certificate, roots *x509.CertPool, usage x509.ExtKeyUsage, now time.Time) error {
+	o := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{usage}, CurrentTime: now}
 	for _, cert := range chain[1:] {
 		o.Intermediates.AddCert(cert)
 	}

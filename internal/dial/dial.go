@@ -3,6 +3,7 @@
 // Go's dialer tries the addresses of one family in turn, and gives each at least two seconds. With
 // a shorter timeout it never gets past a dead machine that drops packets. Here the attempts
 // overlap, as in RFC 8305. Each runs in a goroutine, which exits soon after TCP returns.
+// Each lookup of a name has a goroutine too, which exits within a minute: see resolver.go.
 package dial
 
 import (
@@ -20,20 +21,24 @@ const attemptDelayMax = 250 * time.Millisecond
 //
 // The addresses are tried in the resolver's order, with the first skip of them moved to the end. A
 // caller that has had no use for the node that it reached passes a higher skip the next time.
-func TCP(ctx context.Context, address string, skip int) (net.Conn, error) {
+func (d *Dialer) TCP(ctx context.Context, address string, skip int) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil || host == "" || net.ParseIP(host) != nil {
 		return connect(ctx, address)
 	}
-	ips, err := net.DefaultResolver.LookupIPAddr(ctx, host)
+	ips, err := d.Lookup(ctx, host)
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
 	}
 	addresses := make([]string, len(ips))
 	for i := range ips {
-		addresses[i] = net.JoinHostPort(ips[(i+skip)%len(ips)].String(), port)
+		addresses[i] = net.JoinHostPort(ips[(i+skip)%len(ips)].Unmap().String(), port)
 	}
-	return first(ctx, addresses, connect)
+	conn, err := first(ctx, addresses, connect)
+	if err != nil {
+		d.forgetIfDeleted(host)
+	}
+	return conn, err
 }
 
 func connect(ctx context.Context, address string) (net.Conn, error) {

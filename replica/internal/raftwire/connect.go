@@ -24,14 +24,14 @@ type Conn interface {
 	Shutdown() error
 }
 
-type tcpNetwork struct{}
+type tcpNetwork struct{ dialer *dial.Dialer }
 
 func (tcpNetwork) Listen(address string) (net.Listener, error) {
 	return net.Listen(family(address), address)
 }
 
-func (tcpNetwork) Dial(ctx context.Context, address string) (Conn, error) {
-	conn, err := dial.TCP(ctx, address, 0)
+func (n tcpNetwork) Dial(ctx context.Context, address string) (Conn, error) {
+	conn, err := n.dialer.TCP(ctx, address, 0)
 	if err != nil {
 		return nil, err
 	}

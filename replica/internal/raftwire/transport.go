@@ -1,6 +1,7 @@
 package raftwire
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/dial"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
@@ -31,7 +33,8 @@ type Options struct {
 	TLS             *TLS // nil: not encrypted
 	ConnectionsMax  int  // lowers the number of connections that are accepted at once, unless it is 0
 	Logger          *slog.Logger
-	Network         Network // TCP by default
+	Network         Network      // TCP by default
+	Dialer          *dial.Dialer // for TCP; a new one by default
 
 	// OnMessages gets the messages for this node, in order for each connection. It may change the
 	// slice, but not keep it.
@@ -74,7 +77,7 @@ func New(o Options) *Transport {
 		o.ConnectionsMax = acceptMax
 	}
 	if o.Network == nil {
-		o.Network = tcpNetwork{}
+		o.Network = tcpNetwork{cmp.Or(o.Dialer, &dial.Dialer{})}
 	}
 	t := &Transport{
 		o: o, log: o.Logger, acceptedConns: map[net.Conn]struct{}{}, addresses: map[uint64]string{}, peers: map[route]*peer{},

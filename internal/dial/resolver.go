@@ -1,0 +1,123 @@
+package dial
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"sync"
+	"time"
+)
+
+// A lookup takes five seconds if the first nameserver is silent, which is longer than a member
+// waits for a connection. Nameservers also tend to fail together with members. So a lookup outlasts
+// the attempt that began it, and attempts use the last known addresses meanwhile.
+
+const (
+	lookupMax = time.Minute // enough for a silent nameserver and several search domains
+	// freshWaitMax is how long after the start of a lookup its result is preferred to the last one.
+	freshWaitMax = 100 * time.Millisecond
+	hostsMax     = 4096 // whose addresses are remembered; far more than a cluster has nodes
+)
+
+// Dialer remembers the addresses of hosts. The zero value is ready, and any goroutine may use it.
+type Dialer struct {
+	lookupIP func(ctx context.Context, network, host string) ([]netip.Addr, error) // nil: the system's resolver
+
+	mu    sync.Mutex
+	hosts map[string]*hostRecord
+}
+
+// hostRecord is guarded by Dialer.mu.
+type hostRecord struct {
+	ips    []netip.Addr // of the last lookup that succeeded; never changed in place
+	err    error        // of the last lookup
+	usedAt time.Time
+
+	lookupStartedAt time.Time
+	lookupDone      chan struct{} // nil unless a lookup runs
+}
+
+// Lookup returns the addresses of a host, or the last known ones if the lookup fails or is slow.
+// The caller must not change them.
+func (d *Dialer) Lookup(ctx context.Context, host string) ([]netip.Addr, error) {
+	d.mu.Lock()
+	h := d.record(host)
+	if h.lookupDone == nil {
+		h.lookupStartedAt, h.lookupDone = time.Now(), make(chan struct{})
+		go d.refresh(host, h)
+	}
+	done := h.lookupDone
+	var overdue <-chan time.Time
+	if h.ips != nil {
+		wait := freshWaitMax - time.Since(h.lookupStartedAt)
+		if deadline, ok := ctx.Deadline(); ok {
+			wait = min(wait, time.Until(deadline)/2)
+		}
+		overdue = time.After(wait)
+	}
+	d.mu.Unlock()
+	select {
+	case <-done:
+	case <-overdue:
+	case <-ctx.Done():
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	switch {
+	case h.ips != nil:
+		return h.ips, nil
+	case h.err != nil:
+		return nil, h.err
+	}
+	return nil, &net.DNSError{Name: host, Err: "no answer yet", IsTimeout: true}
+}
+
+// record returns the record of a host. A new one may displace the least recently used.
+func (d *Dialer) record(host string) *hostRecord {
+	if d.hosts == nil {
+		d.hosts = map[string]*hostRecord{}
+	}
+	if d.hosts[host] == nil {
+		if len(d.hosts) == hostsMax {
+			oldest := ""
+			for name, h := range d.hosts {
+				if oldest == "" || h.usedAt.Before(d.hosts[oldest].usedAt) {
+					oldest = name
+				}
+			}
+			delete(d.hosts, oldest)
+		}
+		d.hosts[host] = &hostRecord{}
+	}
+	d.hosts[host].usedAt = time.Now()
+	return d.hosts[host]
+}
+
+func (d *Dialer) refresh(host string, h *hostRecord) {
+	ctx, cancel := context.WithTimeout(context.Background(), lookupMax)
+	defer cancel()
+	lookupIP := d.lookupIP
+	if lookupIP == nil {
+		lookupIP = net.DefaultResolver.LookupNetIP
+	}
+	ips, err := lookupIP(ctx, "ip", host)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if h.err = err; err == nil {
+		h.ips = ips
+	}
+	close(h.lookupDone)
+	h.lookupDone = nil
+}
+
+// forgetIfDeleted is called when no address of a host accepts a connection. If its name is gone
+// too, so is the machine, and its addresses may soon belong to a stranger.
+func (d *Dialer) forgetIfDeleted(host string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var dnsErr *net.DNSError
+	if h := d.hosts[host]; h != nil && errors.As(h.err, &dnsErr) && dnsErr.IsNotFound {
+		h.ips = nil
+	}
+}
