@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"sync/atomic"
 
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/internal/budget"
 	"github.com/redoubt-db/redoubt/sm"
@@ -135,7 +136,7 @@ func (a *writeAdmission) waitBeforeReading(s *Session, request []byte) {
 	}
 	if e := s.loop.commandOf(name); e != nil && e.Write != nil {
 		a.enqueue(s)
-		s.parsingPaused = true
+		s.waits.Begin(waits.Admission)
 	}
 }
 
@@ -234,6 +235,7 @@ func (a *writeAdmission) admit(s *Session) bool {
 		st.quantumLeft = quantumBytes
 	}
 	before := st.quantumLeft
+	s.waits.Remove(waits.Admission)
 	s.resume()
 	for reads := 0; reads < quantumReadsMax && st.quantumLeft > 0 && !s.mustWait() && s.conn.ReadNow(); {
 		reads++

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/internal/budget"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 )
@@ -90,6 +91,7 @@ func (a *writeAdmission) checkWait(s *Session) {
 		readAhead(s)
 		st.expiredOffset = s.readConfirmation.receivedOffset
 		a.dequeue(s)
+		s.waits.Remove(waits.Admission)
 		s.loop.markDirty(s)
 	}
 }

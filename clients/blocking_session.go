@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/large"
 	"github.com/redoubt-db/redoubt/mvcc"
@@ -91,7 +92,8 @@ func (s *Session) newWaiter(e *commandEntry, args [][]byte) *waiter {
 	for _, key := range e.BlockingKeys(own) {
 		b.keys = append(b.keys, string(key))
 	}
-	s.suspend()
+	s.waits.Begin(waits.Blocking)
+	s.readConfirmation.expire()
 	s.blockingCommand = b
 	s.deferredCmd = newDeferredCommand(e, own, s.svc.mono())
 	b.deadline = deadlineOf(e, own)

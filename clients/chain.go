@@ -2,6 +2,7 @@ package clients
 
 import (
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/large"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -41,7 +42,7 @@ func (s *Session) beginRequest(commands ...queuedCommand) {
 		c.bodyOffset, l.stagedWrites.encodedRequests = len(l.stagedWrites.encodedRequests), sm.AppendChain(l.stagedWrites.encodedRequests,
 			true)
 	case isAttempt:
-		s.parsingPaused, s.largeWrites.awaitsWrites = true, true
+		s.waits.Begin(waits.OwnLargeWrite)
 	}
 	if isAttempt {
 		l.declareFootprint(commands)
@@ -77,8 +78,7 @@ func (s *Session) closeChain() {
 	c.hasMoreInput = false
 	if c.acceptsOps {
 		c.acceptsOps = false
-		s.parsingPaused = true
-		s.largeWrites.awaitsWrites = true
+		s.waits.Begin(waits.OwnLargeWrite)
 	}
 }
 

@@ -92,12 +92,10 @@ func (s *Session) afterReadIndex(work func() resp.Value) resp.Value {
 
 func (s *Session) requestReadIndex(then func(error)) {
 	if s.allowsStaleReads {
-		s.svc.replica.ReadLocal(then)
+		s.loop.reads.ReadLocal(then)
 		return
 	}
-	s.readIndexCallback = &onceCallback{}
-	s.readIndexCallback.fn.Store(&then)
-	s.svc.replica.ReadIndex(s.readIndexCallback.call)
+	awaitReadIndex(s, 0, then)
 }
 
 // readableName parses the name of the change feed as a client wrote it. errReply is set if the name

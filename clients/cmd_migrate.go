@@ -166,8 +166,18 @@ func migrate(s *Session, args [][]byte) resp.Value {
 		moves.Add(-1)
 		return resp.Error("BUSY " + strconv.Itoa(migrateMax) + " other clients of this node move keys; try again")
 	}
-	return s.runDeferred(func(fn func()) { go fn() }, func() resp.Value {
+	var readErr error
+	start := func(work func()) {
+		awaitReadIndex(s, 0, func(err error) {
+			readErr = err
+			go work()
+		})
+	}
+	return s.runDeferred(start, func() resp.Value {
 		defer moves.Add(-1)
+		if readErr != nil {
+			return commit.NoQuorum
+		}
 		return s.migrate(&m, db)
 	})
 }
@@ -182,9 +192,6 @@ type dumpedKey struct {
 // migrate reads and sends one key after the other, so that only one is in memory at a time. The
 // replies are read after the last key.
 func (s *Session) migrate(m *migrateArgs, db uint32) resp.Value {
-	if s.svc.writer.AwaitReadIndex() != nil {
-		return commit.NoQuorum
-	}
 	var to *client.KeyMigrator
 	var sent []sm.WatchGuard
 	for _, key := range m.keys {

@@ -4,6 +4,8 @@ import (
 	"crypto/rand"
 	"strings"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 )
 
 func migrateTo(address, keys string) string {
@@ -26,7 +28,7 @@ func TestPauseOfWritesStopsMigration(t *testing.T) {
 	c := n.stepped(t)
 	c.want("CLIENT PAUSE 600000 WRITE", "+OK")
 	c.receive(migrateTo(n.addr, "k"))
-	if !n.pause.isParked(c.Session) {
+	if !c.waits.Has(waits.Pause) {
 		t.Error("MIGRATE runs")
 	}
 }

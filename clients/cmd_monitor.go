@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/declare"
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/resp/words"
@@ -111,7 +112,7 @@ func (svc *Service) feedMonitors(s *Session, e *commandEntry, args [][]byte) {
 // disconnected instead: other clients' commands cannot wait for it to read, as its own commands
 // would.
 func (s *Session) sendMonitorLine(line string) {
-	if s.output.throttled {
+	if s.waits.Has(waits.UnreadOutput) {
 		s.closeAfterReplies()
 		return
 	}

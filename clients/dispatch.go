@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/resp"
@@ -26,33 +27,33 @@ func (l *loop) commandOf(name []byte) *commandEntry {
 	return e
 }
 
-// dispatch runs or queues one command. It returns false if the session has parked before the
-// command, which is then dispatched again later.
-func (s *Session) dispatch(args [][]byte) bool {
+// dispatch runs or queues one command, or returns why it has to wait. It is then dispatched again
+// after that wait.
+func (s *Session) dispatch(args [][]byte) waits.Reason {
 	svc := s.svc
 	if s.pending.reports > 0 && !svc.groupScope.joinsReport(s, s.loop.commandOf(args[0])) {
-		return false
+		return waits.SubscriptionReport
 	}
 	e, errReply := svc.lookup(s.loop.commandOf(args[0]), args)
 	if e == nil && isHTTP(args[0]) {
 		svc.log.Warn("A client speaks HTTP, possibly a cross-protocol attack from a web page. The connection was closed and the request "+
 			"was not run", "from", s.conn.Remote())
 		s.close()
-		return true
+		return waits.None
 	}
-	if s.isSubscriber() && waitsForMessages(s, e) {
-		s.parsingPaused = true
-		return false
+	if s.isSubscriber() {
+		if r := waitForMessages(s, e); r != waits.None {
+			return r
+		}
 	}
 	if e == nil {
 		if s.pending.reads > 0 && endsMulti(args) { // an earlier WATCH has not read its keys yet
-			s.parsingPaused = true
-			return false
+			return waits.EarlierReplies
 		}
 		s.transaction.abort()
 		svc.stats.UnknownCommands.Add(1)
 		s.reply(s.refusalReply(args, errReply))
-		return true
+		return waits.None
 	}
 	if e.originalName != nil {
 		args[0] = e.originalName // other nodes may call it by yet another name
@@ -60,17 +61,8 @@ func (s *Session) dispatch(args [][]byte) bool {
 	if e = e.form(args); e.RunNoWrites != nil {
 		e = svc.scriptForm(e, args)
 	}
-	if s.waitsForReadMode() {
-		s.parsingPaused = true
-		return false
-	}
-	if svc.noLeaderTimedOut.Load() && s.mustMoveFor(e) {
-		s.startDrain(drainReplies)
-		return false
-	}
-	if park := s.mustPark(e, args) || svc.admission.mustWait(s, e, args) || s.waitsForLarge(e, args); park {
-		s.parsingPaused = true
-		return false
+	if r := s.reasonToWait(e, args); r != waits.None {
+		return r
 	}
 	if s.info.lastCommand.Load() != e { // a store costs more than a load, because other CPUs read the field
 		s.info.lastCommand.Store(e)
@@ -80,26 +72,28 @@ func (s *Session) dispatch(args [][]byte) bool {
 	}
 	if t := svc.machine.Slots(); t != nil {
 		outcome := s.routeBySlot(t, e, args)
-		if outcome == routeParked {
-			s.parsingPaused = true
-			return false
+		switch outcome {
+		case routeAfterReplies:
+			return waits.EarlierReplies
+		case routeAfterMove:
+			return waits.MovingSlot
 		}
 		s.sharding.slotWaitStartNanos = 0
 		if outcome == routeAnswered {
-			return true
+			return waits.None
 		}
 	}
 	if refusal := s.checkAllowed(e, args); !refusal.IsNone() {
 		s.transaction.abort()
 		e.stats.RejectedCalls.Add(1)
 		s.reply(s.refusalReply(args, refusal))
-		return true
+		return waits.None
 	}
 	return s.loop.runAllowed(s, e, args)
 }
 
 // runAllowed is the rest of dispatch, for a command that has passed all checks.
-func (l *loop) runAllowed(s *Session, e *commandEntry, args [][]byte) bool {
+func (l *loop) runAllowed(s *Session, e *commandEntry, args [][]byte) waits.Reason {
 	svc := s.svc
 	if e.RunsScript() {
 		if r := s.spaceRefusal(); !r.IsNone() {
@@ -108,12 +102,14 @@ func (l *loop) runAllowed(s *Session, e *commandEntry, args [][]byte) bool {
 	}
 	isQueued, attempt := s.transaction.queued != nil && !runsInMulti(e), attemptNone
 	if !isQueued && (e.ScriptSource != 0 || e.name == "exec") {
-		if attempt = attemptParked; !l.storeNewScripts(s, e, args) {
-			attempt = l.readAttempt.try(s, e, args)
+		if r := l.storeNewScripts(s, e, args); r != waits.None {
+			return r
 		}
-		if attempt == attemptParked {
-			s.parsingPaused = true
-			return false
+		switch attempt = l.readAttempt.try(s, e, args); attempt {
+		case attemptAfterSlice:
+			return waits.ScriptSlice
+		case attemptAfterReadIndex:
+			return waits.ReadIndex
 		}
 	}
 	if stats := svc.stats.Slots.Load(); stats != nil {
@@ -130,21 +126,35 @@ func (l *loop) runAllowed(s *Session, e *commandEntry, args [][]byte) bool {
 	default:
 		l.readAttempt.route(s, e, args, attempt)
 	}
-	return true
+	return waits.None
 }
 
 // isHTTP recognises the beginning of an HTTP request: its first line, or the header that every
 // browser sends before a body.
 func isHTTP(name []byte) bool { return argv.Is(name, "POST") || argv.Is(name, "HOST:") }
 
-// mustPark reports whether the command has to wait for earlier replies, or for CLIENT UNPAUSE.
-func (s *Session) mustPark(e *commandEntry, args [][]byte) bool {
-	if s.window.isFull(s.pending.count(), e.windowBit) {
-		return true
+// reasonToWait returns why a known command may not start yet, wherever it will run.
+func (s *Session) reasonToWait(e *commandEntry, args [][]byte) waits.Reason {
+	switch svc := s.svc; {
+	case s.waitsForReadMode():
+		return waits.EarlierReplies
+	case svc.noLeaderTimedOut.Load() && s.mustMoveFor(e):
+		s.startDrain(drainReplies)
+		return waits.Drain
+	case s.window.isFull(s.pending.count(), e.windowBit):
+		return waits.Window
+	case svc.pause.active() && svc.pause.stops(s, e):
+		return waits.Pause
+	case wouldOvertake(s, e, args):
+		return waits.EarlierReplies
+	case svc.admission.mustWait(s, e, args):
+		return waits.Admission
 	}
-	if s.svc.pause.active() && s.svc.pause.stops(s, e) {
-		return true
-	}
+	return s.waitForLarge(e, args)
+}
+
+// wouldOvertake reports whether the command has to wait for earlier replies.
+func wouldOvertake(s *Session, e *commandEntry, args [][]byte) bool {
 	queued := s.transaction.queued != nil && !runsInMulti(e)
 	switch {
 	case queued || e.Flags&command.Immediate != 0:
@@ -189,7 +199,7 @@ func (s *Session) route(e *commandEntry, args [][]byte) {
 		}
 		start := s.svc.mono()
 		v := s.runRecovering(e, args)
-		if s.awaitsDeferredReply && s.transaction.running == nil { // otherwise it is EXEC, and one of its commands is deferred
+		if s.waits.HasStartedCommand() && s.transaction.running == nil { // otherwise it is EXEC, and one of its commands is deferred
 			s.deferredCmd = newDeferredCommand(e, argv.Clone(args), start)
 			return
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/shards"
 )
@@ -49,9 +50,21 @@ func (s *Session) startDrain(phase drainPhase) {
 		s.drain.startNanos = s.svc.mono()
 	}
 	if s.drain.phase < phase || s.drain.isTemporary {
-		s.drain.phase, s.drain.isTemporary = max(phase, s.drain.phase), false
-		s.loop.markDirty(s)
+		s.drain.isTemporary = false
+		enterPhase(s, max(phase, s.drain.phase))
 	}
+}
+
+func enterPhase(s *Session, phase drainPhase) {
+	switch s.drain.phase = phase; {
+	case phase < drainReplies:
+	case s.drain.isTemporary:
+		s.waits.Begin(waits.HandOver)
+	default:
+		s.waits.Remove(waits.HandOver)
+		s.waits.Begin(waits.Drain)
+	}
+	s.loop.markDirty(s)
 }
 
 func (s *Session) drainTime() time.Duration { return time.Duration(s.svc.mono() - s.drain.startNanos) }
@@ -60,8 +73,7 @@ func (s *Session) drainTime() time.Duration { return time.Duration(s.svc.mono() 
 // false, the session parses nothing more.
 func (s *Session) finishesPipeline() bool {
 	if s.drain.phase == drainPipeline && (isBetweenCommands(s) && !awaitsSilence(s) || s.drainTime() > pipelineGrace) {
-		s.drain.phase = drainReplies
-		s.loop.markDirty(s)
+		enterPhase(s, drainReplies)
 	}
 	return s.drain.phase == drainPipeline
 }
@@ -91,7 +103,7 @@ func (s *Session) continueDrain() {
 	if s.blockingCommand != nil {
 		s.blockingCommand.cancel(shards.Withdrawn.Encode(s.proto), nil)
 	}
-	if h := &s.sharding; h.forwarder != nil && (s.awaitsDeferredReply && h.forwardedMayBlock || s.drainTime() > pipelineGrace) {
+	if h := &s.sharding; h.forwarder != nil && (s.waits.HasStartedCommand() && h.forwardedMayBlock || s.drainTime() > pipelineGrace) {
 		h.forwarder.Withdraw()
 	}
 	switch {
@@ -111,7 +123,7 @@ func isWithdrawn(v resp.Value) bool {
 
 // isDrained reports whether a draining session has passed its last reply to the transport.
 func (s *Session) isDrained() bool {
-	return s.awaitsExit() || !s.finishesPipeline() && !s.awaitsDeferredReply && s.pending.count() == 0 && s.replies.isEmpty()
+	return s.awaitsExit() || !s.finishesPipeline() && !s.waits.Rules().DelaysDrain && s.pending.count() == 0 && s.replies.isEmpty()
 }
 
 // awaitsExit reports whether the client has sent SHUTDOWN. Its connection is closed last, since

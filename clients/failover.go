@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/redoubt-db/redoubt/command"
@@ -130,18 +129,6 @@ func (s *Session) mustMoveFor(e *commandEntry) bool {
 	}
 	return e.Read != nil || !e.Keys.None() || e.Flags&command.NeedsLeader != 0 ||
 		strings.HasPrefix(e.name, "pubsub|") && e.Flags&command.PubSub != 0 && s.svc.groupScope.inForce()
-}
-
-// onceCallback passes on only the first result of a ReadIndex. A nil one does nothing.
-type onceCallback struct{ fn atomic.Pointer[func(error)] }
-
-func (c *onceCallback) call(err error) {
-	if c == nil {
-		return
-	}
-	if fn := c.fn.Swap(nil); fn != nil {
-		(*fn)(err)
-	}
 }
 
 // recordRole is called before INFO runs.

@@ -30,7 +30,7 @@ func (s *Session) forward(t *slot.Table, n int, e *commandEntry, args [][]byte) 
 	case queues, n == slot.None && !e.InShards.IsAll(), !s.allowedWhileSubscribed(e):
 		return routeLocal
 	case s.pending.count() > 0:
-		return routeParked
+		return routeAfterReplies
 	case s.clientCache != nil:
 		return s.rejectOrDeny(e, args, errForwardedCache)
 	}

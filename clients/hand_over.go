@@ -3,6 +3,8 @@ package clients
 import (
 	"sync"
 	"time"
+
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 )
 
 const (
@@ -74,7 +76,7 @@ func holdSessions(l *loop) (drained bool) {
 		holdSession(s, drainPipeline)
 		// Neither BLPOP nor RAFT TRANSFER itself would end in time.
 		cmd := s.deferredCmd.cmd
-		onlyWaits := s.blockingCommand != nil || cmd != nil && !mayWrite(cmd) && s.transaction.running == nil
+		onlyWaits := s.waits.Has(waits.Blocking) || cmd != nil && !mayWrite(cmd) && s.transaction.running == nil
 		drained = (s.isDrained() || onlyWaits && !s.finishesPipeline() && s.pending.count() == 0) && drained
 	}
 	return drained
@@ -82,8 +84,8 @@ func holdSessions(l *loop) (drained bool) {
 
 func holdSession(s *Session, phase drainPhase) {
 	if s.drain.phase == notDraining {
-		s.startDrain(phase)
-		s.drain.isTemporary = true
+		s.drain = drainState{startNanos: s.svc.mono(), isTemporary: true}
+		enterPhase(s, phase)
 	}
 }
 
@@ -92,6 +94,7 @@ func releaseSessions(l *loop) {
 	for _, s := range l.sessionsByID {
 		if s.drain.isTemporary && !s.input.closed {
 			s.drain = drainState{}
+			s.waits.Remove(waits.HandOver)
 			l.markDirty(s)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/large"
@@ -25,17 +26,9 @@ const (
 // largeWriteState is a session's state for large writes.
 type largeWriteState struct {
 	route         large.RequestRoute // how the command that is being dispatched will run
-	awaitsWrites  bool               // the session stays parked until no write is pending
-	awaitsKeyLock bool               // the session stays parked until another session's job finishes
 	skipsKeyLocks bool               // the session has waited for one job, and does not wait for the next
 	job           *largeWriteJob
 	writeChain    writeChainState
-}
-
-// staysParked reports whether a parked session has to remain parked.
-func (st *largeWriteState) staysParked(pendingWrites int) bool {
-	st.awaitsWrites = st.awaitsWrites && pendingWrites > 0
-	return st.awaitsWrites || st.awaitsKeyLock
 }
 
 // droppedArgs returns how many arguments of a command its job has dropped, or 0 if the command is
@@ -47,13 +40,13 @@ func (st *largeWriteState) droppedArgs(e *commandEntry) int {
 	return st.job.droppedArgCount
 }
 
-// waitsForLarge chooses how a command runs, and reports whether it has to wait first.
-func (s *Session) waitsForLarge(e *commandEntry, args [][]byte) bool {
+// waitForLarge chooses how a command runs, or returns why it has to wait first.
+func (s *Session) waitForLarge(e *commandEntry, args [][]byte) waits.Reason {
 	st, changesMax := &s.largeWrites, s.svc.limits.Load().LargeRequestChanges
 	skipsKeyLocks := st.skipsKeyLocks
 	st.route, st.skipsKeyLocks = 0, false
 	if st.writeChain.acceptsOps && (e.Flags&command.Blocking != 0 && s.transaction.queued == nil || s.chainIsFull()) {
-		return true
+		return waits.OwnLargeWrite
 	}
 	var ops []queuedCommand
 	switch {
@@ -64,30 +57,28 @@ func (s *Session) waitsForLarge(e *commandEntry, args [][]byte) bool {
 	case s.transaction.queued != nil && e.name == "exec":
 		ops = s.transaction.queued.commands
 	default:
-		return false
+		return waits.None
 	}
 	if !s.login.isAuthenticated() {
-		return false
+		return waits.None
 	}
-	st.awaitsKeyLock = !skipsKeyLocks && s.svc.keyLocks.Any() && slices.ContainsFunc(ops, s.waitsForKeyLock)
-	if st.awaitsKeyLock {
-		return true
+	if !skipsKeyLocks && s.svc.keyLocks.Any() && slices.ContainsFunc(ops, s.waitsForKeyLock) {
+		return waits.KeyLock
 	}
 	mode := s.modeOf(ops, changesMax)
 	// see waiter.mayBeLarge
 	if mode == 0 || e.Flags&command.Blocking != 0 && e.Blocks(args) || !s.svc.hasSemantics(keyspace.SemanticsOfStagedKeys) {
-		return false
+		return waits.None
 	}
 	// not all members support chains
 	if mode == large.BoundedAttempt && st.writeChain.hasMoreInput && !s.svc.hasSemantics(keyspace.SemanticsOfWriteChains) {
-		return false
+		return waits.None
 	}
-	st.awaitsWrites = mode == large.Background && s.pending.writes > 0
-	if st.awaitsWrites {
-		return true
+	if mode == large.Background && s.pending.writes > 0 {
+		return waits.OwnLargeWrite
 	}
 	st.route = mode
-	return false
+	return waits.None
 }
 
 // IsDatabaseLocked reports whether writers of a database have to wait for a background request.
@@ -106,7 +97,7 @@ func (s *Session) waitsForKeyLock(q queuedCommand) bool {
 	}
 	wake := func() {
 		s.loop.post(func() {
-			s.largeWrites.awaitsKeyLock, s.largeWrites.skipsKeyLocks = false, true
+			s.largeWrites.skipsKeyLocks = s.waits.Remove(waits.KeyLock)
 			s.loop.markDirty(s)
 		})
 	}
@@ -217,8 +208,7 @@ func (s *Session) startJob(job sm.BackgroundJob) {
 	op.Args = argv.Clone(op.Args[:len(op.Args)-dropped])
 	j := &largeWriteJob{session: s, op: op, droppedArgCount: dropped, startNanos: s.svc.mono(), clientAnswered: make(chan bool, 1)}
 	j.mayBeSmall = job.RetriesAttempt
-	s.parsingPaused = true
-	s.largeWrites.awaitsWrites = true
+	s.waits.Begin(waits.OwnLargeWrite)
 	s.largeWrites.job = j
 	job.Op, job.SmallChangesMax = op, s.svc.limits.Load().LargeRequestChanges
 	s.loop.post(func() { s.svc.largeWriteRunner.Start(job, j) }) // when the loop is done with the arguments

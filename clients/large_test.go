@@ -360,7 +360,7 @@ func TestUnauthenticatedWriteWaitsForNoLock(t *testing.T) {
 	n := startNode(t, "--requirepass", "secret")
 	n.keyLocks.Set(1, []mvcc.ReadSetKey{{Key: []byte("k")}}, true)
 	c := n.stepped(t)
-	if c.receive("SET k v"); c.parsingPaused {
+	if c.receive("SET k v"); c.mustWait() {
 		t.Fatal("the client waits")
 	}
 	c.gets("-NOAUTH")

@@ -17,6 +17,7 @@ const eagerWaitsMax = 32
 // so sessions need no lock. Other goroutines use post.
 type loop struct {
 	svc          *Service
+	reads        readSource
 	index        int
 	wake         func()        // asks the loop's goroutine to call drain soon; any goroutine may call it
 	flushSockets func()        // sends written replies now, on transports that send them in batches
@@ -68,7 +69,8 @@ type loop struct {
 }
 
 func newLoop(svc *Service, index int) *loop {
-	return &loop{svc: svc, index: index, sessionsByID: map[uint64]*Session{}, stopped: make(chan struct{}), flushSockets: func() {},
+	return &loop{svc: svc, reads: svc.replica, index: index, sessionsByID: map[uint64]*Session{}, stopped: make(chan struct{}),
+		flushSockets:      func() {},
 		spareReplyBuffers: spareBuffers{bufferBytesMax: spareReplyBytesMax},
 		spareInputBuffers: spareBuffers{bufferBytesMax: spareInputBytesMax}}
 }

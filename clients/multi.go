@@ -6,6 +6,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -186,7 +187,7 @@ func (s *Session) continueExec() resp.Value {
 			return command.ExecAbort(errExecTooCostly)
 		}
 		v := s.runRecovering(q.cmd, q.args)
-		if s.awaitsDeferredReply {
+		if s.waits.HasStartedCommand() {
 			s.deferredCmd = newDeferredCommand(q.cmd, q.args, start)
 			return resp.None
 		}
@@ -196,8 +197,11 @@ func (s *Session) continueExec() resp.Value {
 		x.costs.loopNanos += s.svc.mono() - start
 	}
 	s.transaction.running = nil
-	s.awaitsDeferredReply = s.db != x.dbBeforeExec
-	s.pending.multis = append(s.pending.multis, stagedMulti{x.commands, x.queuedBytes, s.awaitsDeferredReply, x.dbBeforeExec})
+	selects := s.db != x.dbBeforeExec
+	if selects {
+		s.waits.Begin(waits.ExecWithSelect)
+	}
+	s.pending.multis = append(s.pending.multis, stagedMulti{x.commands, x.queuedBytes, selects, x.dbBeforeExec})
 	if a := &s.loop.readAttempt; a.isAccepted {
 		a.answerExec(x)
 		return resp.None
@@ -338,7 +342,7 @@ func (s *Session) multiDone(op *sm.LocalOp, reply []byte) {
 	}
 	ran := len(reply) >= 2 && reply[0] == '*' && reply[1] != '-'
 	if x.sessionWaits {
-		s.awaitsDeferredReply = false
+		s.waits.Remove(waits.ExecWithSelect)
 		s.recordDeferred(resp.None)
 		if !ran {
 			s.setDB(x.dbBeforeExec)

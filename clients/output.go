@@ -3,6 +3,7 @@ package clients
 import (
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/conf"
 )
@@ -87,7 +88,6 @@ func (w *pipelineWindow) recordReply(bytes int) {
 
 // outputState describes the replies that the client has not read yet.
 type outputState struct {
-	throttled            bool  // too much is unsent, so nothing is parsed
 	missedInvalidation   bool  // an invalidation was dropped while throttled: see sendInvalidation
 	waitingPieceBytes    int   // bytes of a transaction's reply that wait for earlier output
 	pollScheduled        bool  // flushSoon has started a timer
@@ -148,7 +148,7 @@ func (s *Session) checkOutput() {
 		return
 	}
 	throttleAt := max(unsentMax, limit.Hard)
-	s.setThrottled(n > throttleAt || s.output.throttled && n > throttleAt/2)
+	s.setThrottled(n > throttleAt || s.waits.Has(waits.UnreadOutput) && n > throttleAt/2)
 }
 
 // replyMax is how many bytes one reply may take.
@@ -202,13 +202,12 @@ func (s *Session) hasStalledReads() bool {
 // setThrottled stops or resumes the session's parsing. A throttled session polls its socket,
 // because there may be no other event.
 func (s *Session) setThrottled(throttled bool) {
-	if s.output.throttled && !throttled {
+	if throttled {
+		s.waits.Begin(waits.UnreadOutput)
+		s.pollSocketSoon()
+	} else if s.waits.Remove(waits.UnreadOutput) {
 		s.loop.markDirty(s)
 		s.flushCacheIfMissed()
-	}
-	s.output.throttled = throttled
-	if throttled {
-		s.pollSocketSoon()
 	}
 }
 
@@ -249,7 +248,7 @@ func (s *Session) closeIdle(before int64) {
 	if s.info.lastUsedNanos.Load() >= before {
 		return
 	}
-	busy := s.awaitsDeferredReply || s.parsingPaused || s.pending.count() > 0 || s.hotKeyCollector != nil
+	busy := !s.waits.Rules().IsIdle || s.pending.count() > 0 || s.hotKeyCollector != nil
 	if buffered := s.conn.Buffered(); buffered > 0 {
 		taken := s.replies.sentBytes - int64(buffered)
 		busy = busy || taken != s.output.socketAcceptedBytes
@@ -266,7 +265,7 @@ func (s *Session) closeIdle(before int64) {
 // read all replies or read nothing for lingerMax.
 func (s *Session) finishClosing() {
 	wait := s.hasStalledReads()
-	if !wait && (s.pending.count() > 0 || !s.closing && (!s.input.closed || s.mustWait())) {
+	if !wait && (s.pending.count() > 0 || s.waits.Rules().DelaysClose || !s.closing && (!s.input.closed || s.mustWait())) {
 		return
 	}
 	n, now := s.conn.Buffered(), s.svc.mono()

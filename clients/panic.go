@@ -19,7 +19,7 @@ func (s *Session) runRecovering(e *commandEntry, args [][]byte) (v resp.Value) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			if v = s.svc.panicReply(e.name, reason); !isDiskError(reason) {
-				s.awaitsDeferredReply = false
+				s.waits.Clear()
 				s.closeAfterReplies()
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 )
 
@@ -52,16 +53,6 @@ func mayWrite(e *commandEntry) bool {
 		return true
 	}
 	return e.Write != nil && (e.ACLCategories&acl.Scripting == 0 || e.RunsScript())
-}
-
-func (p *clientPauseState) isParked(s *Session) bool {
-	if !p.isActive.Load() {
-		return false
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	_, parked := p.pausedSessions[s]
-	return parked
 }
 
 // parkedCount returns how many sessions are parked.
@@ -115,8 +106,8 @@ func (p *clientPauseState) end(now int64, force bool) (wake []*Session) {
 func (svc *Service) unpause(force bool) {
 	for _, s := range svc.pause.end(svc.mono(), force) {
 		s.loop.post(func() {
+			s.waits.Remove(waits.Pause)
 			s.loop.markDirty(s)
-			s.resume()
 		})
 	}
 }

@@ -1,10 +1,8 @@
 package clients
 
 import (
-	"time"
-
 	"github.com/redoubt-db/redoubt/clients/internal/peers"
-	"github.com/redoubt-db/redoubt/replica"
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 )
 
 // A write is acknowledged before all members have applied it. Still, the messages and invalidations
@@ -14,7 +12,7 @@ import (
 //	a write                     has a later position in the log
 //	a change of subscriptions   has one too: scope_pubsub.go
 //	a read                      passes no unapplied entry, and no push that the loop has yet to send
-//	anything else, as PING      waits like a read, but not for long: waitsForMessages
+//	anything else, as PING      waits like a read, but not for long: waitForMessages
 
 // postPushes is post for a function that sends messages or invalidations.
 func (l *loop) postPushes(send func()) {
@@ -27,7 +25,7 @@ func (l *loop) postPushes(send func()) {
 
 // isCurrent reports whether all acknowledged writes are applied, and this loop's sessions have
 // their pushes. If not, the callback of a ReadIndex can post a function that runs when both hold.
-func (l *loop) isCurrent() bool { return l.svc.replica.IsCurrent() && l.postedPushes.Load() == 0 }
+func (l *loop) isCurrent() bool { return l.reads.IsCurrent() && l.postedPushes.Load() == 0 }
 
 // getsPushes reports whether writes of any key may send something to the client.
 func getsPushes(s *Session) bool { return s.clientCache != nil || s.isSubscriber() }
@@ -38,38 +36,30 @@ func (op *readOp) followsPushes() bool {
 	return op.clientCache != nil || op.session.isSubscriber() || op.cmd == nil && getsPushes(op.session)
 }
 
-// waitsForMessages reports whether a subscriber parks before a command that would be answered at
-// once. e is nil if the command is unknown. Such commands need no quorum, so the wait is bounded.
-func waitsForMessages(s *Session, e *commandEntry) bool {
+// waitForMessages returns why a subscriber waits before a command that would be answered at once,
+// or None. e is nil if the command is unknown. Such commands need no quorum, so the wait is
+// bounded.
+func waitForMessages(s *Session, e *commandEntry) waits.Reason {
 	c, svc := &s.readConfirmation, s.svc
 	isTransaction := s.transaction.queued != nil || e != nil && e.name == "multi"
 	switch {
 	case !isTransaction && e != nil && (!e.IsSession() || changesSubscriptions(e)),
 		isTransaction && s.pending.count() > 0, // a pipeline of transactions must not stop at each
 		c.commandOffset <= max(c.caughtUpOffset, c.confirmedOffset), !svc.groupScope.inForce():
-		return false
+		return waits.None
 	case s.loop.isCurrent() || !svc.replica.Leader().Known:
 		c.caughtUpOffset = c.receivedOffset
-		return false
+		return waits.None
 	case s.pending.count() > 0:
-		return true
+		return waits.EarlierReplies
 	}
-	s.pending.reads++
-	offset, once := c.receivedOffset, &onceCallback{}
-	resume := func(err error) {
-		s.loop.post(func() {
-			s.pending.reads--
+	end, offset := beginWait(s, waits.PendingMessages), c.receivedOffset
+	awaitReadIndex(s, peers.CallTimeMax, func(err error) {
+		end(func() {
 			if c.caughtUpOffset = offset; err == nil {
 				c.confirmedOffset = offset
 			}
-			s.loop.markDirty(s)
 		})
-	}
-	once.fn.Store(&resume)
-	timer := time.AfterFunc(peers.CallTimeMax, func() { once.call(replica.ErrNoQuorum) })
-	svc.replica.ReadIndex(func(err error) {
-		timer.Stop()
-		once.call(err)
 	})
-	return true
+	return waits.PendingMessages
 }

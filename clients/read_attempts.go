@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -39,7 +40,7 @@ type readConfirmation struct {
 	commandOffset   int64 // the end of the command that is being dispatched
 	parsedOffset    int64 // its beginning
 	confirmedOffset int64 // this node has applied all writes that were acknowledged before this input arrived
-	caughtUpOffset  int64 // see waitsForMessages
+	caughtUpOffset  int64 // see waitForMessages
 	failedOffset    int64 // this input has waited for a quorum in vain
 	storedOffset    int64 // the end of the last command for which storeNewScripts has proposed texts
 	sliceNanos      int64 // see attemptSliceMax
@@ -55,11 +56,12 @@ func (c *readConfirmation) expire() { c.confirmedOffset, c.failedOffset = 0, 0 }
 type attemptOutcome uint8
 
 const (
-	attemptNone     attemptOutcome = iota + 1 // it takes its usual path
-	attemptAccepted                           // the attempt has its replies
-	attemptParked                             // it is dispatched again later
-	attemptNoQuorum                           // it fails as a read would
-	attemptOnPool                             // it is a script that is too slow for the loop, but never writes
+	attemptNone           attemptOutcome = iota + 1 // it takes its usual path
+	attemptAccepted                                 // the attempt has its replies
+	attemptAfterSlice                               // it is dispatched again when the loop has served its other clients
+	attemptAfterReadIndex                           // it is dispatched again when the local state is current
+	attemptNoQuorum                                 // it fails as a read would
+	attemptOnPool                                   // it is a script that is too slow for the loop, but never writes
 )
 
 // readAttempt is the attempt of the command that a loop is dispatching.
@@ -75,7 +77,7 @@ type readAttempt struct {
 }
 
 // try is called for a script or EXEC that may run now. route must follow, unless it returns
-// attemptNone or attemptParked.
+// attemptNone, or the command is dispatched again.
 func (a *readAttempt) try(s *Session, e *commandEntry, args [][]byte) attemptOutcome {
 	if s.pending.count() > 0 || e.Read != nil && s.allowsStaleReads {
 		return attemptNone
@@ -158,7 +160,7 @@ func (a *readAttempt) addTransaction() bool {
 
 func (a *readAttempt) runOrPark() attemptOutcome {
 	s := a.session
-	c, r := &s.readConfirmation, s.svc.replica
+	c, r := &s.readConfirmation, s.loop.reads
 	if max(c.sliceNanos, a.slowNanos) > attemptSliceMax {
 		return a.yield()
 	}
@@ -225,11 +227,10 @@ func (a *readAttempt) run() (succeeded, isCurrent bool) {
 func (a *readAttempt) yield() attemptOutcome {
 	s := a.session
 	s.readConfirmation.sliceNanos = 0
-	s.pending.reads++
 	if a.yielded = append(a.yielded, s); len(a.yielded) == 1 {
 		s.loop.post(a.resumeYielded)
 	}
-	return attemptParked
+	return attemptAfterSlice
 }
 
 // resumeYielded resumes sessions for one slice.
@@ -238,7 +239,7 @@ func (a *readAttempt) resumeYielded() {
 	a.slowNanos = 0
 	for n := len(a.yielded); n > 0 && a.slowNanos <= attemptSliceMax; n-- {
 		s := a.yielded[0]
-		s.pending.reads--
+		s.waits.Remove(waits.ScriptSlice)
 		s.resume() // it may yield again
 		l.markDirty(s)
 		a.yielded[0], a.yielded = nil, a.yielded[1:]
@@ -261,11 +262,12 @@ func (a *readAttempt) awaitReadIndex() attemptOutcome {
 			} else {
 				c.confirmedOffset = offset
 			}
+			s.waits.Remove(waits.ReadIndex)
 			s.loop.markDirty(s)
 			return true
 		},
 	})
-	return attemptParked
+	return attemptAfterReadIndex
 }
 
 // route replaces Session.route for a command that try has decided about.

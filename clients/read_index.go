@@ -1,6 +1,55 @@
 package clients
 
-import "slices"
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/redoubt-db/redoubt/replica"
+)
+
+// readSource says when a read of the local state is current: see replica.Replica. Tests put a
+// lagging follower in its place.
+type readSource interface {
+	IsSingleNode() bool
+	HasLease() bool
+	IsCurrent() bool
+	IsCurrentFor(db uint32, keys [][]byte) (logTimeMillis int64, current bool)
+	ReadIndex(done func(error))
+	IsFresh() bool
+	IsFreshFor(db uint32, keys [][]byte) bool
+	ReadLocal(done func(error))
+}
+
+// awaitReadIndex requests a ReadIndex for the current command of a session alone. It calls then
+// once, on any goroutine: with the result, after the timeout unless that is 0, or when the node has
+// had no leader for no-leader-timeout.
+func awaitReadIndex(s *Session, timeout time.Duration, then func(error)) {
+	once := &onceCallback{}
+	once.fn.Store(&then)
+	s.readIndexCallback = once
+	if timeout == 0 {
+		s.loop.reads.ReadIndex(once.call)
+		return
+	}
+	timer := time.AfterFunc(timeout, func() { once.call(replica.ErrNoQuorum) })
+	s.loop.reads.ReadIndex(func(err error) {
+		timer.Stop()
+		once.call(err)
+	})
+}
+
+// onceCallback passes on only the first result of a ReadIndex. A nil one does nothing.
+type onceCallback struct{ fn atomic.Pointer[func(error)] }
+
+func (c *onceCallback) call(err error) {
+	if c == nil {
+		return
+	}
+	if fn := c.fn.Swap(nil); fn != nil {
+		(*fn)(err)
+	}
+}
 
 // readIndexRequest is the ReadIndex request for one batch of reads.
 type readIndexRequest struct {

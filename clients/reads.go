@@ -170,7 +170,7 @@ func (l *loop) mayStartReads() bool {
 	if l.collectedReads == nil {
 		return false
 	}
-	return len(l.readIndexRequests.requests) == 0 || l.svc.replica.IsSingleNode() ||
+	return len(l.readIndexRequests.requests) == 0 || l.reads.IsSingleNode() ||
 		l.svc.mono()-l.lastReadIndexNanos > int64(readIndexWaitMax)
 }
 
@@ -183,7 +183,7 @@ func (l *loop) startReads() {
 	l.collectedReads = nil
 	request := l.readIndexRequests.add(t)
 	l.lastReadIndexNanos = l.svc.mono()
-	l.svc.replica.ReadIndex(func(err error) {
+	l.reads.ReadIndex(func(err error) {
 		l.post(func() { l.readIndexRequests.complete(request, err, l.runReadBatch) })
 	})
 }
@@ -200,7 +200,7 @@ func (l *loop) runReadsNow() {
 // runLocalReads answers READONLY reads from this node's own state, so it needs no quorum. A read
 // first waits for the received writes that may affect it: see replica.Replica.ReadLocal.
 func (l *loop) runLocalReads() {
-	r, t := l.svc.replica, l.staleReadBatch
+	r, t := l.reads, l.staleReadBatch
 	l.staleReadBatch = nil
 	l.eagerWaitsLeft = eagerWaitsMax
 	if r.IsFresh() {

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -36,7 +37,7 @@ func (s *Session) readLong(op readOp) {
 // readLongNoCopy is readLong for arguments that will not be overwritten.
 func (s *Session) readLongNoCopy(op readOp) {
 	op.session = s
-	s.parsingPaused = true
+	s.waits.Begin(waits.LongRead)
 	if s.readConfirmation.coversCommand() && !op.isHistorical {
 		s.appendDeferred(op)
 		return

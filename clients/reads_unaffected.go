@@ -8,7 +8,7 @@ import "github.com/redoubt-db/redoubt/sm"
 // runLeasedReads runs the collected reads that need no ReadIndex, and reports whether those were
 // all.
 func (l *loop) runLeasedReads() (all bool) {
-	switch r := l.svc.replica; {
+	switch r := l.reads; {
 	case r.IsSingleNode() && l.isCurrent():
 		l.runReadsNow()
 	case l.isCurrent():
@@ -86,9 +86,9 @@ func (l *loop) isUnaffected(op *readOp, leased bool) bool {
 		return false
 	}
 	if !leased {
-		return l.svc.replica.IsFreshFor(op.db, keys)
+		return l.reads.IsFreshFor(op.db, keys)
 	}
-	logTimeMillis, current := l.svc.replica.IsCurrentFor(op.db, keys)
+	logTimeMillis, current := l.reads.IsCurrentFor(op.db, keys)
 	if !current {
 		return false
 	}

@@ -169,31 +169,29 @@ func (g *groupScope) newCursorBits() uint64 {
 // afterCatchUp runs a command when this member has applied what others have acknowledged. If that
 // takes long, it runs the command anyway: operators and members must log in without a quorum.
 func (g *groupScope) afterCatchUp(s *Session, args [][]byte, local run) resp.Value {
-	r := g.svc.replica
 	isInternalLogin := len(args) == 3 && len(args[1]) > 0 && args[1][0] == ' '
-	if isInternalLogin || r.IsCurrent() || !r.Leader().Known || g.svc.node.Loading.Load() {
+	if isInternalLogin || s.loop.reads.IsCurrent() || !g.svc.replica.Leader().Known || g.svc.node.Loading.Load() {
 		return local(s, args)
 	}
 	args = argv.Clone(args)
-	return continueAfter(s, func() { awaitBriefly(r.ReadIndex) }, func() resp.Value { return local(s, args) })
+	finish := s.Suspend()
+	awaitReadIndex(s, peers.CallTimeMax, func(error) {
+		finish(func() resp.Value { return replyUnlessClosed(s, func() resp.Value { return local(s, args) }) })
+	})
+	return resp.None
 }
 
 // everywhere runs a command that may change users or directives. Members check those before a
 // command reaches the log, so the reply waits for the other members: see awaitMembers.
 func (g *groupScope) everywhere(s *Session, args [][]byte, local run) resp.Value {
 	v := local(s, args)
-	s.awaitsMembers = s.awaitsDeferredReply && g.svc.hasSemantics(keyspace.SemanticsOfCatchUpCalls)
+	s.awaitsMembers = s.waits.HasStartedCommand() && g.svc.hasSemantics(keyspace.SemanticsOfCatchUpCalls)
 	return v
 }
 
 // awaitMembers finishes a command when the other members have applied it, or are left out.
 func (g *groupScope) awaitMembers(s *Session, v resp.Value) {
-	closes := s.closeAfterReply // the session would close before it has its reply
-	s.closeAfterReply = false
-	continueAfter(s, func() { g.peers.Call(g.peers.Others(), peers.CallTimeMax, catchUpVerb) }, func() resp.Value {
-		s.closing = s.closing || closes
-		return v
-	})
+	continueAfter(s, func() { g.peers.Call(g.peers.Others(), peers.CallTimeMax, catchUpVerb) }, func() resp.Value { return v })
 }
 
 // catchUp returns when the users and directives of all acknowledged commands are in force here.
@@ -226,12 +224,21 @@ func continueAfter(s *Session, wait func(), reply func() resp.Value) resp.Value 
 			return resp.None
 		})
 		finish(func() resp.Value {
-			if !panicked && !s.closed {
-				v, panicked = s.callRecovering(reply)
+			if panicked {
+				s.closing = true
+				return v
 			}
-			s.closing = s.closing || panicked
-			return v
+			return replyUnlessClosed(s, reply)
 		})
 	}()
 	return resp.None
+}
+
+func replyUnlessClosed(s *Session, reply func() resp.Value) resp.Value {
+	if s.closed {
+		return resp.None
+	}
+	v, panicked := s.callRecovering(reply)
+	s.closing = s.closing || panicked
+	return v
 }

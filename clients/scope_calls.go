@@ -173,8 +173,6 @@ func (g *groupScope) killAt(s *Session, others []peers.Member, args [][]byte) re
 	})
 	f.sparesMembers = true
 	killed, request := int64(s.kill(&f)), stringsOf(args)
-	closing := s.closing // the session would close before it has its reply
-	s.closing = false
 	return continueAfter(s, func() {
 		var report pool.Group
 		if killed > 0 {
@@ -189,10 +187,7 @@ func (g *groupScope) killAt(s *Session, others []peers.Member, args [][]byte) re
 			}
 		}
 		report.Wait()
-	}, func() resp.Value {
-		s.closing = s.closing || closing
-		return killReply(killed, len(request))
-	})
+	}, func() resp.Value { return killReply(killed, len(request)) })
 }
 
 func (g *groupScope) unblockClient(s *Session, args [][]byte, local run) resp.Value {

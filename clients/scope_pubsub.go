@@ -7,6 +7,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/internal/reporter"
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -126,6 +127,7 @@ func (g *groupScope) submit(c *subscriptionChange, topics []subscribers.Topic) {
 func (c *subscriptionChange) confirm(hasDeferredMessages bool) {
 	s, sub := c.session, &c.session.subscriptions
 	sub.unconfirmedBytes -= len(c.output)
+	s.waits.Remove(waits.SubscriptionReport)
 	if s.pending.reports--; s.pending.reports == 0 {
 		sub.lastChange = nil
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -18,43 +19,37 @@ import (
 // without a quorum, and a member takes a while to notice that it has none.
 const staleStoreWaitMax = 100 * time.Millisecond
 
-// storeNewScripts is called for a script or EXEC that may run now. It reports whether the session
-// has to park.
-func (l *loop) storeNewScripts(s *Session, e *commandEntry, args [][]byte) bool {
+// storeNewScripts is called for a script or EXEC that may run now. It returns why the session has
+// to wait first, or None.
+func (l *loop) storeNewScripts(s *Session, e *commandEntry, args [][]byte) waits.Reason {
 	c, isStale := &s.readConfirmation, e.Read != nil && s.allowsStaleReads
 	if !l.svc.mayStoreScripts() || isStale && !l.svc.replica.Leader().Known {
-		return false
+		return waits.None
 	}
 	calls := l.svc.callsWithNewScripts(s, e, args)
 	switch {
 	case len(calls) == 0 || c.commandOffset == c.storedOffset:
-		return false
+		return waits.None
 	case s.pending.count() > 0:
-		return true
+		return waits.EarlierReplies
 	}
 	for i := range calls {
 		calls[i] = argv.Clone(calls[i])
 	}
 	c.storedOffset = c.commandOffset
-	s.pending.reads++
-	isParked, offset := true, c.receivedOffset
+	end, offset := beginWait(s, waits.ScriptStore), c.receivedOffset
 	unpark := func(failed bool) {
-		l.post(func() {
-			if !isParked {
-				return
-			}
-			if isParked = false; failed && !l.svc.replica.Leader().Known {
+		end(func() {
+			if failed && !l.svc.replica.Leader().Known {
 				c.failedOffset = offset // or the read would wait as long again
 			}
-			s.pending.reads--
-			l.markDirty(s)
 		})
 	}
 	if isStale {
 		time.AfterFunc(staleStoreWaitMax, func() { unpark(false) })
 	}
 	l.svc.pool.Run(func() { l.svc.storeScripts(calls, unpark) })
-	return true
+	return waits.ScriptStore
 }
 
 // mayStoreScripts reports whether this node may propose a text. As for EVAL, lack of space is no

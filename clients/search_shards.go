@@ -27,7 +27,7 @@ func (s *Session) routeSearch(t *slot.Table, e *commandEntry, args [][]byte) slo
 	case s.sharding.servesForwarded && !e.SearchesAllShards():
 		return routeLocal
 	case s.pending.count() > 0:
-		return routeParked
+		return routeAfterReplies
 	}
 	if refusal := s.checkAllowed(e, args); !refusal.IsNone() {
 		return s.reject(e, refusal)

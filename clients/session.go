@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/internal/invariants"
 	"github.com/redoubt-db/redoubt/resp"
@@ -66,7 +67,6 @@ type Session struct {
 	login            login
 	changingUsers    bool // the suspended command changes users
 	awaitsMembers    bool // see groupScope.everywhere
-	closeAfterReply  bool // the command deleted this session's own user, or revoked rights that it is using
 	replyMode        replyMode
 	allowsStaleReads bool // READONLY: reads are local
 	hasChosenReads   bool // the client has set allowsStaleReads: see read_mode.go
@@ -75,15 +75,14 @@ type Session struct {
 	outOfMemory      bool // the current command may not add data: see waitsForMemory
 	neverFits        bool // its data would not even fit into an empty cache
 
-	parsingPaused       bool
-	awaitsDeferredReply bool            // a command's reply is deferred until finish is called
-	deferredCmd         deferredCommand // that command
-	closing             bool            // closes once all replies are written; nothing more is parsed
-	closed              bool
+	waits       waits.Set       // why it does not run its next command
+	deferredCmd deferredCommand // the command that has started, and gets its reply from finish
+	closing     bool            // closes once all replies are written; nothing more is parsed
+	closed      bool
 
 	drain             drainState
 	reportedRole      reportedRole
-	readIndexCallback *onceCallback // of the last call of requestReadIndex
+	readIndexCallback *onceCallback // of the last call of awaitReadIndex
 
 	blockingCommand *waiter // the blocking command that is waiting
 	foundElements   bool    // the last blocking command did not have to wait
@@ -195,25 +194,21 @@ func (s *Session) checkQuery() {
 // applyBackpressure stops reading from a client that has sent far more than has been run, until the
 // session catches up.
 func (s *Session) applyBackpressure() {
-	n := s.input.unparsedBytes()
-	pause := n > readAheadMax && s.parsingPaused && s.conn.Buffered() == 0 || n > waitingInputMax && s.admission.isWaiting
+	pause := false
+	if n := s.input.unparsedBytes(); n > waitingInputMax {
+		input := s.waits.Rules().Input
+		pause = input == waits.ReadLittle || input == waits.ReadAhead && n > readAheadMax && s.conn.Buffered() == 0
+	}
 	if pause != s.input.readPaused && !s.closed {
 		s.input.readPaused = pause
 		s.conn.PauseReading(pause)
 	}
 }
 
-// mustWait reports whether the next command has to wait. Whatever it waits for calls resume.
-func (s *Session) mustWait() bool {
-	return s.parsingPaused || s.awaitsDeferredReply || s.closing || s.closed || s.output.throttled || s.drain.phase >= drainReplies
-}
-
 // resume continues parsing, if the session has nothing more to wait for.
 func (s *Session) resume() {
-	awaitsAdmission := s.admission.isWaiting && s.admission.isBlocked
-	if s.parsingPaused && !awaitsAdmission && s.pending.reads == 0 && !s.largeWrites.staysParked(s.pending.writes) &&
-		s.window.tryReopen(s.pending.writes, s.svc.writer.ApplyTime()) && !s.svc.pause.isParked(s) {
-		s.parsingPaused = false
+	if !s.waits.IsEmpty() && s.pending.reads == 0 {
+		endWaitsForReplies(s)
 	}
 	if s.mustWait() || len(s.input.buf) == s.input.parsedBytes {
 		return
@@ -244,7 +239,7 @@ func (s *Session) resume() {
 // parse runs the commands in b until one is incomplete or the session must wait, and returns how
 // many bytes it has consumed.
 func (s *Session) parse(b []byte) int {
-	done := 0
+	done, parked := 0, waits.None
 	for done < len(b) && !s.mustWait() {
 		args, n, err := s.input.reader.Next(b[done:], &s.svc.limits.Load().Limits, s.login.isAuthenticated())
 		if err != nil {
@@ -260,8 +255,11 @@ func (s *Session) parse(b []byte) int {
 		}
 		s.loop.currentRequestBytes, s.largeWrites.writeChain.hasMoreInput = n, done+n < len(b)
 		s.readConfirmation.commandOffset = s.readConfirmation.parsedOffset + int64(n)
-		if len(args) > 0 && !s.dispatch(args) {
-			break // parked before this command; it is parsed again
+		if len(args) > 0 {
+			if parked = s.dispatch(args); parked != waits.None {
+				s.waits.Begin(parked)
+				break
+			}
 		}
 		if s.clientCache != nil && len(args) > 0 {
 			s.clientCache.afterCommand(args[0])
@@ -269,7 +267,7 @@ func (s *Session) parse(b []byte) int {
 		done += n
 		s.readConfirmation.parsedOffset += int64(n)
 	}
-	if s.sharding.withheldQueuedReplies > 0 && !s.parsingPaused { // the client may wait for these before it sends EXEC
+	if s.sharding.withheldQueuedReplies > 0 && parked == waits.None { // the client may wait for these before it sends EXEC
 		s.flushQueuedReplies(queuedReply)
 	}
 	s.closeChain()
@@ -346,13 +344,13 @@ func (s *Session) push(v resp.Value) {
 // suspend stops the session until finish is called on its loop. Meanwhile the command runs on
 // another goroutine, or waits for an event.
 func (s *Session) suspend() {
-	s.awaitsDeferredReply = true
+	s.waits.Begin(waits.DeferredReply)
 	s.readConfirmation.expire()
 }
 
 // finish sends the reply of the suspended command, and resumes the session.
 func (s *Session) finish(v resp.Value) {
-	if !s.awaitsDeferredReply {
+	if !s.waits.HasStartedCommand() {
 		return
 	}
 	if s.awaitsMembers {
@@ -361,7 +359,8 @@ func (s *Session) finish(v resp.Value) {
 			return
 		}
 	}
-	s.awaitsDeferredReply = false
+	s.waits.Remove(waits.DeferredReply)
+	s.waits.Remove(waits.Blocking)
 	if s.drain.phase != notDraining && isWithdrawn(v) {
 		s.deferredCmd = deferredCommand{}
 		s.startDrain(drainReplies)
@@ -407,7 +406,7 @@ func (s *Session) flush() {
 	if invariants.Enabled {
 		s.checkInvariants()
 	}
-	if s.parsingPaused || len(s.input.buf) > s.input.parsedBytes {
+	if !s.waits.IsEmpty() || len(s.input.buf) > s.input.parsedBytes {
 		s.resume()
 	}
 	if s.replies.mayRevealWrites() && s.loop.withhold(s) {
@@ -464,7 +463,8 @@ func (s *Session) tearDown() {
 	if s.closed {
 		return
 	}
-	s.closed, s.awaitsDeferredReply = true, false
+	s.closed = true
+	s.waits.Clear()
 	s.setFlag(flagClosed, true)
 	s.input.buf = nil
 	s.input.parsedBytes = 0

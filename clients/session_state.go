@@ -3,28 +3,51 @@ package clients
 import (
 	"fmt"
 
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// A session runs commands as they arrive, until [Session.mustWait] finds it in another state:
-//
-//	state      field                begins with                       ends with
-//	parsing                         a new connection, resume          any of the following
-//	parked     parsingPaused        a command that may not start yet  resume, once the cause is gone
-//	deferred   awaitsDeferredReply  suspend: the command has started  finish, with its reply
-//	blocked    and blockingCommand  BLPOP and the like                data, timeout, CLIENT UNBLOCK
-//	throttled  output.throttled     too many unsent replies           the client reads them
-//	closing    closing              QUIT, a protocol error            the last reply is written
-//
-// The command that parks a session usually stays in the input, and is parsed again. It waits for
-// earlier reads, for space in the pipeline window, for admission, for a large write, or for CLIENT
-// PAUSE to end. Pending replies alone stop nothing. For example, the pipeline GET a, SET a 1,
-// BLPOP q 0, QUIT:
+// A session runs commands as they arrive, until it has to wait. Package waits has the reasons, and
+// what each means for the connection. Pending replies alone stop nothing. For example, the pipeline
+// GET a, SET a 1, BLPOP q 0, QUIT:
 //
 //	GET    waits for its ReadIndex, and parsing continues
 //	SET    parks the session, since GET must not see it; after the reply to GET it joins a batch
 //	BLPOP  blocks the session until q has an item
 //	QUIT   is parsed only then, and the connection closes after the four replies
+
+// mustWait reports whether the next command has to wait.
+func (s *Session) mustWait() bool { return !s.waits.IsEmpty() || s.closing || s.closed }
+
+// beginWait begins a wait that any goroutine may end. The first call of end runs then on the loop,
+// if it is not nil, and lets the session continue.
+func beginWait(s *Session, r waits.Reason) (end func(then func())) {
+	ticket := s.waits.Begin(r)
+	return func(then func()) {
+		s.loop.post(func() {
+			if !s.waits.End(ticket) {
+				return
+			}
+			if then != nil {
+				then()
+			}
+			s.loop.markDirty(s)
+		})
+	}
+}
+
+// endWaitsForReplies ends the waits that depend only on the session's pending replies, of which
+// none is a read. It may end one too early: the command then begins it again.
+func endWaitsForReplies(s *Session) {
+	s.waits.Remove(waits.LongRead)
+	if s.pending.writes == 0 {
+		s.waits.Remove(waits.OwnLargeWrite)
+	}
+	if (s.waits.Has(waits.Window) || s.waits.Has(waits.EarlierReplies)) && s.window.tryReopen(s.pending.writes, s.svc.writer.ApplyTime()) {
+		s.waits.Remove(waits.Window)
+		s.waits.Remove(waits.EarlierReplies)
+	}
+}
 
 // sessionInput is what a client has sent and its session has not run yet.
 type sessionInput struct {

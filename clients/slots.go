@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/resp"
@@ -22,7 +23,6 @@ import (
 // sessionShardState is a session's state in a cluster of several shards.
 type sessionShardState struct {
 	slotWaitStartNanos int64 // monotonic nanoseconds; 0 unless the next command waits for its slot
-	retryScheduled     bool  // a timer will dispatch that command again
 	servesForwarded    bool  // the session runs the commands that another node forwards
 	forwarder          *shards.Forwarder
 	forwardedMayBlock  bool // the command that is being forwarded may block forever
@@ -41,9 +41,10 @@ type sessionShardState struct {
 type slotRoutingResult uint8
 
 const (
-	routeLocal    slotRoutingResult = iota + 1 // it runs here, as in a group that is not a shard
-	routeAnswered                              // it has its reply, or gets it later
-	routeParked                                // the session has parked before it
+	routeLocal        slotRoutingResult = iota + 1 // it runs here, as in a group that is not a shard
+	routeAnswered                                  // it has its reply, or gets it later
+	routeAfterReplies                              // it is dispatched again after the session's pending replies
+	routeAfterMove                                 // it is dispatched again shortly, since its slot moves
 )
 
 var errCommonInMulti = resp.Error("ERR functions cannot be changed inside a transaction in a cluster of several shards")
@@ -93,16 +94,9 @@ func (s *Session) awaitSlot(e *commandEntry, args [][]byte) slotRoutingResult {
 	if waited > s.svc.writer.Timeout() || !s.login.isAuthenticated() {
 		return s.rejectOrDeny(e, args, command.ErrorReply(command.ErrMoving))
 	}
-	if !h.retryScheduled {
-		h.retryScheduled = true
-		time.AfterFunc(time.Millisecond+waited/8, func() {
-			s.loop.post(func() {
-				h.retryScheduled = false
-				s.loop.markDirty(s)
-			})
-		})
-	}
-	return routeParked
+	end := beginWait(s, waits.MovingSlot)
+	time.AfterFunc(time.Millisecond+waited/8, func() { end(nil) })
+	return routeAfterMove
 }
 
 // rejectOrDeny rejects a command with reply. A user that may not run the command gets only the
@@ -144,7 +138,7 @@ func isRedirection(reply []byte) bool {
 // changeFunctions runs FUNCTION LOAD and the like in the first shard.
 func (s *Session) changeFunctions(e *commandEntry, args [][]byte) slotRoutingResult {
 	if s.pending.count() > 0 {
-		return routeParked
+		return routeAfterReplies
 	}
 	if s.transaction.queued != nil {
 		return s.rejectOrDeny(e, args, errCommonInMulti)

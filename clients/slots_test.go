@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/internal/slot"
@@ -23,12 +24,12 @@ func TestFlushWaitsForHandoff(t *testing.T) {
 	n := stoppedShard(t, "--requirepass", "secret", "--write-timeout", "60000")
 	c := n.stepped(t)
 	c.receive("FLUSHALL")
-	if c.parsingPaused {
+	if c.mustWait() {
 		t.Fatal("a client waits before it has authenticated")
 	}
 	c.want("AUTH secret", "-NOAUTH", "+OK")
 	c.receive("FLUSHALL")
-	if !c.parsingPaused {
+	if !c.waits.Has(waits.MovingSlot) {
 		t.Fatal("FLUSHALL does not wait")
 	}
 	c.sharding.slotWaitStartNanos -= int64(time.Minute)
@@ -41,7 +42,7 @@ func TestCommandsForOtherShardsDoNotOvertake(t *testing.T) {
 	for _, line := range []string{"GET k", "FT.DROPINDEX i", "FUNCTION FLUSH"} {
 		c := n.stepped(t)
 		c.receive("PUBLISH channel message; " + line)
-		if c.pending.writes != 1 || !c.parsingPaused || c.awaitsDeferredReply {
+		if c.pending.writes != 1 || !c.waits.Has(waits.EarlierReplies) || c.waits.HasStartedCommand() {
 			t.Errorf("%s does not wait for the write before it", line)
 		}
 	}

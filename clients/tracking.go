@@ -7,6 +7,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/internal/interest"
 	"github.com/redoubt-db/redoubt/clients/internal/peers"
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
@@ -214,7 +215,7 @@ func (s *Session) sendInvalidation(keys []string, redirected bool) {
 	if s.closed {
 		return
 	}
-	if s.output.throttled {
+	if s.waits.Has(waits.UnreadOutput) {
 		s.output.missedInvalidation = s.output.missedInvalidation || redirected || s.proto == resp.RESP3
 		return
 	}

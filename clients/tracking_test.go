@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/test/process"
@@ -234,7 +235,7 @@ func TestMissedMessages(t *testing.T) {
 		ofOther, want bool
 	}{{resp.RESP2, false, false}, {resp.RESP2, true, true}, {resp.RESP3, false, true}} {
 		s := &Session{proto: c.proto}
-		s.output.throttled = true
+		s.waits.Begin(waits.UnreadOutput)
 		if s.sendInvalidation(nil, c.ofOther); s.output.missedInvalidation != c.want {
 			t.Errorf("RESP%d, redirected %t: missed %t", c.proto, c.ofOther, s.output.missedInvalidation)
 		}

@@ -97,9 +97,6 @@ func (s *Session) ChangeUsers(change func() error, then func() resp.Value) resp.
 				v = then()
 			}
 			s.finish(v)
-			if s.closeAfterReply {
-				s.closeAfterReplies()
-			}
 			s.loop.markDirty(s)
 		})
 	})

@@ -31,7 +31,7 @@ func (l *loop) reviewSessions(names []string, starting bool) {
 			s.logOut()
 		case a.User() == nil && a != l.svc.users.Unauthenticated, slices.Contains(names, a.Name) && !(s.maySubscribe() && s.mayStream()):
 			if s.changingUsers { // a command of this session made the change: its reply must be sent first
-				s.closeAfterReply = true
+				s.closeAfterReplies()
 			} else {
 				s.close()
 			}

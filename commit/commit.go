@@ -26,11 +26,11 @@
 // Step 1 has these branches, in this order. The methods are in package clients.
 //
 //	if                                          the write                      see
-//	earlier reads are pending, the pipeline     is parked, and parsed again    Session.mustPark
+//	earlier reads are pending, the pipeline     is parked, and parsed again    Session.reasonToWait
 //	  window is full, or clients are paused       later
 //	too many writes are in flight, or           is parked, and waits in the    writeAdmission.mustWait
 //	  maxmemory needs evictions first             node's queue
-//	a large request has locked its keys         is parked                      Session.waitsForLarge
+//	a large request has locked its keys         is parked                      Session.waitForLarge
 //	its slot moves, or is in another shard      is parked, redirected or       Session.routeBySlot
 //	                                              forwarded
 //	rights, space or limits forbid it           gets an error                  Session.checkAllowed
