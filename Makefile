@@ -39,7 +39,8 @@ test: ## Run the package tests, the corpus, the smoke test and the manuals' exam
 	@$(TEST) -timeout 20m $(if $(LONG),,$(SHORT)) $(filter-out $(SUITES),$(PACKAGES))
 
 suite: ## Run one folder of test. NAME=crash RUN=TestKill SKIP=Model ARGS="-rounds 30"
-	cd test/$(or $(NAME),$(error NAME must be a folder of test)) && $(CAMPAIGN) -run '$(value RUN)' -skip '$(value SKIP)' ./... -args $(ARGS)
+	cd test/$(or $(NAME),$(error NAME must be a folder of test)) && \
+		$(CAMPAIGN) $(if $(filter -measure,$(ARGS)),-tags '') -run '$(value RUN)' -skip '$(value SKIP)' ./... -args $(ARGS)
 
 suites: ## Run all folders of test that `make test` leaves out.
 	@code=0; for module in $(MODULES); do (cd $$module && $(TEST) -count=1 -timeout 20m ./...) || code=1; done; \

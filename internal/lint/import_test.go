@@ -164,6 +164,7 @@ var mayImport = map[string]string{
 	// Fixtures for package tests.
 	"test/corpus":    "command keyspace mvcc resp resp/words test/wire",
 	"test/need":      "",
+	"test/process":   "internal/invariants",
 	"test/redistest": "script/lua test/need test/wire",
 	"test/release":   "resp/words",
 	"test/simulate":  "command keyspace mvcc resp sm",

@@ -8,10 +8,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"syscall"
+
+	"github.com/redoubt-db/redoubt/internal/invariants"
 )
 
 // Build compiles cmd/redoubt into dir and returns the path of the binary. It works from any
-// directory of the module.
+// directory of the module. The binary has assertions if the caller has, so measurements run
+// without the tag invariants.
 //
 // The go command relinks a program unless its output file is up to date, and linking takes longer
 // than many tests. So all processes build the same file, one at a time, and dir gets a hard link to
@@ -27,7 +30,7 @@ func Build(dir string) (string, error) {
 		return binary, compile(root, binary)
 	}
 	defer lock.Close()
-	last := filepath.Join(lock.Name(), "redoubt")
+	last := filepath.Join(lock.Name(), "redoubt"+buildTags())
 	if err := compile(root, last); err != nil {
 		return "", err
 	}
@@ -61,11 +64,18 @@ func lockShared(root string) (*os.File, error) {
 }
 
 func compile(root, binary string) error {
-	out, err := exec.Command("go", "build", "-C", root, "-o", binary, "./cmd/redoubt").CombinedOutput()
+	out, err := exec.Command("go", "build", "-C", root, "-tags", buildTags(), "-o", binary, "./cmd/redoubt").CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("process: go build: %w\n%s", err, out)
 	}
 	return nil
+}
+
+func buildTags() string {
+	if invariants.Enabled {
+		return "invariants"
+	}
+	return ""
 }
 
 // moduleRoot returns the folder of the server's module, which is the working directory or above it.
