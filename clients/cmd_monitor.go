@@ -113,6 +113,7 @@ func (svc *Service) feedMonitors(s *Session, e *commandEntry, args [][]byte) {
 // would.
 func (s *Session) sendMonitorLine(line string) {
 	if s.waits.Has(waits.UnreadOutput) {
+		s.svc.monitors.remove(s)
 		s.closeAfterReplies()
 		return
 	}

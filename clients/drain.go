@@ -156,7 +156,7 @@ func (s *Session) halfClose() {
 func (s *Session) expireHalfClosed() {
 	time.AfterFunc(halfClosedMax, func() {
 		s.loop.post(func() {
-			if s.conn.Buffered() > 0 && s.drainTime() < lingerMax {
+			if s.conn.Flush(); s.conn.Buffered() > 0 && s.drainTime() < lingerMax {
 				s.expireHalfClosed()
 			} else {
 				s.finishDrain()

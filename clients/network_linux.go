@@ -33,10 +33,10 @@ func (cl *clientListeners) serve(loops []*loop) error {
 	}
 	next := 0
 	for _, ln := range cl.sockets {
-		accept := func(fd int) {
+		accept := func(fd int, peer syscall.Sockaddr) {
 			l, b := loops[next], &buffers[next]
 			next = (next + 1) % len(loops)
-			l.post(func() { cl.opened(l, b, fd, ln.kind) })
+			l.post(func() { cl.opened(l, b, fd, peer, ln.kind) })
 		}
 		if err := withFD(ln.Listener, func(fd int) error { return engines[0].Listen(fd, accept) }); err != nil {
 			return err
@@ -72,7 +72,7 @@ func withFD(ln net.Listener, fn func(fd int) error) error {
 }
 
 // opened serves a new connection.
-func (cl *clientListeners) opened(l *loop, buffers *tlsBuffers, fd int, kind transportKind) {
+func (cl *clientListeners) opened(l *loop, buffers *tlsBuffers, fd int, peer syscall.Sockaddr, kind transportKind) {
 	svc := cl.svc
 	conn, err := buffers.engine.Add(fd)
 	if err != nil {
@@ -81,7 +81,7 @@ func (cl *clientListeners) opened(l *loop, buffers *tlsBuffers, fd int, kind tra
 	}
 	c := &eventLoopConn{socket: plainSocket{conn}, loop: l, kind: kind}
 	if c.localAddr, c.remoteAddr = cl.unixSocketPath+":0", cl.unixSocketPath+":0"; kind != overUnix {
-		c.localAddr, c.remoteAddr = socketAddresses(fd)
+		c.localAddr, c.remoteAddr = localAddress(fd), socketAddress(peer)
 		cl.setOptions(fd)
 	}
 	mayBeMember := svc.memberHosts.has(hostOf(c.remoteAddr), svc.mono())
@@ -118,16 +118,10 @@ func (cl *clientListeners) setOptions(fd int) {
 	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_KEEPCNT, probes)
 }
 
-// socketAddresses returns the addresses of a connection. remote is empty if the client has gone
-// already. Package unix would make a second system call for each.
-func socketAddresses(fd int) (local, remote string) {
-	if a, err := syscall.Getsockname(fd); err == nil {
-		local = socketAddress(a)
-	}
-	if a, err := syscall.Getpeername(fd); err == nil {
-		remote = socketAddress(a)
-	}
-	return local, remote
+// localAddress uses package syscall, since package unix would make a second system call.
+func localAddress(fd int) string {
+	a, _ := syscall.Getsockname(fd) // nil after an error
+	return socketAddress(a)
 }
 
 func socketAddress(a syscall.Sockaddr) string {
@@ -221,9 +215,6 @@ func (c *eventLoopConn) stopWaiting() {
 
 func (c *eventLoopConn) Write(b []byte) (int, error) {
 	c.socket.Write(b)
-	if c.session.closing || c.session.input.closed {
-		c.Flush() // the session closes the connection once the socket has accepted everything, so it must know now
-	}
 	return len(b), nil
 }
 
@@ -252,8 +243,8 @@ func (c *eventLoopConn) Drained() {
 	}
 }
 
-// Ended tells the session that the client sends nothing more. Without an error, the client may
-// still read replies.
+// Ended tells the session that it has all input. Without an error, the client may still read
+// replies.
 func (c *eventLoopConn) Ended(err error) {
 	if c.session != nil {
 		c.session.onInputClosed(err)

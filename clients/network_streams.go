@@ -119,8 +119,8 @@ func (c *goroutineConn) Give(piece []byte) {
 	c.hasOutput.Signal()
 }
 
-// writeLoop sends the bytes that Write has buffered. It closes the connection after an error, or
-// after Close when all bytes are sent.
+// writeLoop sends the bytes that Write has buffered. It closes the connection after Close, when all
+// bytes are sent or dropped. An error closes nothing, since there may be input left to read.
 func (c *goroutineConn) writeLoop() {
 	defer c.conn.Close()
 	for {
@@ -144,9 +144,7 @@ func (c *goroutineConn) writeLoop() {
 		out := c.unsentOutput
 		c.unsentOutput, c.bytesBeingSent = c.spareBuf[:0], len(out)
 		c.mu.Unlock()
-		if !c.send(out) {
-			return
-		}
+		c.send(out)
 		c.spareBuf = out[:0]
 		if given || cap(out) > bufferKeepMax { // a given piece must not change
 			c.spareBuf = nil
@@ -154,9 +152,9 @@ func (c *goroutineConn) writeLoop() {
 	}
 }
 
-// send writes b in pieces, so that Buffered shows the progress. It returns false after an error,
-// when nothing more can be sent.
-func (c *goroutineConn) send(b []byte) bool {
+// send writes b in pieces, so that Buffered shows the progress. After an error, nothing more
+// is sent.
+func (c *goroutineConn) send(b []byte) {
 	for len(b) > 0 {
 		n, err := c.conn.Write(b[:min(len(b), streamWriteBytes)])
 		b = b[n:]
@@ -167,14 +165,10 @@ func (c *goroutineConn) send(b []byte) bool {
 			c.unsentOutput = nil
 			c.outputOverflow = pieces.Queue{}
 			c.bytesBeingSent = 0
-			c.mayRead.Signal()
+			b = nil
 		}
 		c.mu.Unlock()
-		if err != nil {
-			return false
-		}
 	}
-	return true
 }
 
 // Buffered returns how many written bytes the socket has not accepted yet.
@@ -196,7 +190,7 @@ func (c *goroutineConn) PauseReading(on bool) {
 func (c *goroutineConn) awaitResume() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for c.readPaused && !c.closed && !c.writeFailed {
+	for c.readPaused && !c.closed {
 		c.mayRead.Wait()
 	}
 }
@@ -221,6 +215,7 @@ func (c *goroutineConn) Close() {
 	c.hasOutput.Signal()
 }
 
+func (c *goroutineConn) Flush()                               {}
 func (c *goroutineConn) UnreadBytes() int                     { return 0 }
 func (c *goroutineConn) ReadNow() bool                        { return false }
 func (c *goroutineConn) PeerHasClosed() (bool, time.Duration) { return false, 0 }

@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"time"
@@ -37,7 +38,7 @@ type tlsSocket struct {
 	handshake *tlsHandshake // nil once it is done
 	unsent    pieces.Queue  // plaintext
 
-	readPaused, inputEnded, writeClosed, closed bool
+	readPaused, inputEnded, writeClosed, writeFailed, closed bool
 }
 
 type tlsHandshake struct {
@@ -46,7 +47,7 @@ type tlsHandshake struct {
 	input       []byte // for the next step
 	isSubmitted bool   // a worker may be using the stream
 	hasReplied  bool
-	hasEnded    bool // the input has ended during a step
+	endErr      error // not nil if the input has ended during a step; io.EOF if it has only ended
 	queuedNanos int64
 }
 
@@ -60,7 +61,7 @@ func (c *tlsSocket) MemoryBytes() int {
 func (c *tlsSocket) Buffered() int { return c.Conn.Buffered() + c.unsent.Len() }
 
 func (c *tlsSocket) Write(b []byte) {
-	if c.closed {
+	if c.closed || c.writeFailed {
 		return
 	}
 	sent := 0
@@ -73,7 +74,7 @@ func (c *tlsSocket) Write(b []byte) {
 }
 
 func (c *tlsSocket) Give(piece []byte) {
-	if !c.closed {
+	if !c.closed && !c.writeFailed {
 		c.unsent.Give(c.buffers.engine.Shared.Share(piece))
 		c.AwaitWritable()
 	}
@@ -152,8 +153,8 @@ func (c *tlsSocket) Received(b []byte) {
 
 func (c *tlsSocket) Ended(err error) {
 	h := c.handshake
-	if h != nil && h.hasReplied && h.isSubmitted && err == nil { // commands may have come with its last message
-		h.hasEnded = true
+	if h != nil && h.hasReplied && h.isSubmitted { // commands may have come with its last message
+		h.endErr = cmp.Or(err, io.EOF)
 		return
 	}
 	if svc := c.loop.svc; h != nil && h.isSubmitted && time.Duration(svc.mono()-h.queuedNanos) >= svc.admission.stayTime() {
@@ -171,7 +172,9 @@ func (c *tlsSocket) end(err error) {
 		err = io.ErrUnexpectedEOF
 	}
 	if !c.closed && (!c.inputEnded || err != nil) {
-		c.inputEnded = true
+		if c.inputEnded = true; err != nil {
+			c.writeFailed, c.unsent = true, pieces.Queue{}
+		}
 		c.CloseRead()
 		c.owner.Ended(err)
 	}
@@ -212,7 +215,7 @@ func (c *tlsSocket) stepDone(output, rest []byte, done bool, err error) {
 	default:
 		c.submitStep()
 	}
-	if c.PauseReading(c.readPaused); h.hasEnded && !h.isSubmitted {
-		c.end(nil)
+	if c.PauseReading(c.readPaused); h.endErr != nil && !h.isSubmitted {
+		c.end(h.endErr)
 	}
 }

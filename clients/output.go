@@ -33,7 +33,7 @@ const (
 	outputCheckBytes = 256 << 10
 
 	socketPollInterval = 5 * time.Millisecond // between checks of a socket that has unsent bytes
-	lingerMax          = 10 * time.Second     // how long the client of a closing socket may read nothing
+	lingerMax          = 10 * time.Second     // how long a socket without a session may take for its last bytes
 )
 
 // pipelineWindow bounds the number of replies that one session waits for. It grows while they are
@@ -93,8 +93,6 @@ type outputState struct {
 	pollScheduled        bool  // flushSoon has started a timer
 	overSoftLimitAtNanos int64 // monotonic nanoseconds; when the soft limit was exceeded, 0 below it
 	unsentBytes          int   // unsent bytes outside replyQueue.buf, when they were last counted
-	unsentBytesAtClose   int   // unsent bytes at the last check while closing
-	lastProgressNanos    int64 // monotonic nanoseconds; when unsentBytesAtClose last decreased
 	socketAcceptedBytes  int64 // bytes that the socket had accepted when closeIdle last found unsent output
 }
 
@@ -259,56 +257,6 @@ func (s *Session) closeIdle(before int64) {
 		return
 	}
 	s.info.lastUsedNanos.Store(s.svc.mono())
-}
-
-// finishClosing closes a closing session once everything is answered, and the client has either
-// read all replies or read nothing for lingerMax.
-func (s *Session) finishClosing() {
-	wait := s.hasStalledReads()
-	if !wait && (s.pending.count() > 0 || s.waits.Rules().DelaysClose || !s.closing && (!s.input.closed || s.mustWait())) {
-		return
-	}
-	n, now := s.conn.Buffered(), s.svc.mono()
-	if n == 0 && wait {
-		return
-	}
-	if n == 0 {
-		s.close()
-		return
-	}
-	if s.output.lastProgressNanos == 0 || n < s.output.unsentBytesAtClose {
-		s.output.lastProgressNanos = now
-	}
-	s.output.unsentBytesAtClose = n
-	if now-s.output.lastProgressNanos > int64(lingerMax) {
-		s.close()
-		return
-	}
-	s.pollSocketSoon()
-}
-
-// onInputClosed is called when a client stops sending. If err is nil, the client is still reading,
-// as in `printf ... | nc`. Its commands are then run and answered, up to the first one that would
-// block.
-func (s *Session) onInputClosed(err error) {
-	s.countIfGaveUp()
-	if s.admission.isWaiting { // without the wait, its writes would have been staged before a reset
-		if s.input.closed = true; !s.svc.admission.dropIfAbandoned(s) && s.admission.isBlocked {
-			err = nil
-		}
-	}
-	if err != nil || s.runningExport != nil || s.closed {
-		s.tearDown()
-		s.conn.Close()
-		s.finishDrain()
-		return
-	}
-	s.input.closed = true
-	s.sharding.onHalfClose()
-	if s.blockingCommand != nil {
-		s.blockingCommand.onHalfClose()
-	}
-	s.loop.markDirty(s)
 }
 
 // closeIdle closes clients that have sent nothing for the number of seconds in the directive

@@ -69,6 +69,7 @@ const (
 	flagMonitor
 	flagKilled
 	flagClosed // not shown
+	flagGone   // not shown: see [sessionInput.isGone]
 	flagPubSub
 	flagBlocked
 	flagReplica // receives a copy of all data by SYNC

@@ -377,7 +377,10 @@ func (s *Session) readDone(op *readOp, v resp.Value) {
 	if op.onReply != nil && op.onReply(v) {
 		return
 	}
-	if !op.discardReply {
+	if op.ownsReply {
+		s.output.waitingPieceBytes -= len(op.readyReply)
+	}
+	if !op.discardReply && !s.input.isGone {
 		if v.IsError() {
 			s.svc.countError(op.spec(), v.Text())
 			if s.closeOnOverflow(v.Text()) {
@@ -386,7 +389,6 @@ func (s *Session) readDone(op *readOp, v resp.Value) {
 		}
 		before := s.replies.bufferedBytes()
 		if op.ownsReply {
-			s.output.waitingPieceBytes -= len(op.readyReply)
 			s.replies.addOwned(op.readyReply)
 		} else {
 			s.replies.add(v, s.protoOf(op))

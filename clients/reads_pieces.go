@@ -9,7 +9,7 @@ func (s *Session) readDoneInPieces(op *readOp, reply [][]byte) {
 	switch {
 	case last == 0 || s.closed:
 		s.readDone(op, resp.Raw(reply[0]))
-	case op.onReply != nil || op.discardReply:
+	case op.onReply != nil || op.discardReply || s.input.isGone:
 		parts := make([]resp.Value, len(reply))
 		for i, piece := range reply {
 			parts[i] = resp.Raw(piece)

@@ -64,10 +64,13 @@ func (s *Session) runDeferredReads() {
 	more := make(chan bool, 1)
 	s.svc.pool.Run(func() {
 		for proceed := true; proceed; proceed = <-more {
-			if s.info.flags.Load()&flagClosed != 0 && op.pinnedKeys == nil {
+			flags, reply := s.info.flags.Load(), [][]byte{nil}
+			if flags&flagClosed != 0 && op.pinnedKeys == nil {
 				return
 			}
-			reply := s.svc.answerOnPool(&op)
+			if flags&flagGone == 0 || op.pinnedKeys != nil || op.cmd == nil || op.onReply != nil { // or it only builds a reply
+				reply = s.svc.answerOnPool(&op)
+			}
 			// The goroutine exits at once, instead of being woken to learn that nothing follows.
 			// With a long reply it keeps its slot, so that the pool builds replies no faster than
 			// the loop takes them.

@@ -62,6 +62,7 @@ type sessionInput struct {
 	retained   bool
 	readPaused bool // the socket is not being read, so the client has to wait
 	closed     bool // the client has stopped sending; the session closes once its commands are answered
+	isGone     bool // nor can it read any more. Invariant: isGone implies closed
 }
 
 func (in *sessionInput) unparsedBytes() int { return len(in.buf) - in.parsedBytes }

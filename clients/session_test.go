@@ -55,7 +55,7 @@ func TestCommandCancelsIdleTimeout(t *testing.T) {
 	}
 }
 
-func TestClosingSessionLingers(t *testing.T) {
+func TestClosingSessionWaitsForItsReplies(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
 	c := n.stepped(t)
@@ -66,12 +66,11 @@ func TestClosingSessionLingers(t *testing.T) {
 
 	c = n.stepped(t)
 	c.closing = true
-	for i, unsent := range []int{2, 1, 1} {
+	for _, unsent := range []int{2, 2, 0} {
 		c.socket.unsentBytes = unsent
-		if c.finishClosing(); c.closed != (i == 2) {
-			t.Errorf("check %d, with %d bytes unsent: closed is %v", i, unsent, c.closed)
+		if c.finishClosing(); c.closed != (unsent == 0) {
+			t.Errorf("with %d bytes unsent, closed is %v", unsent, c.closed)
 		}
-		c.output.lastProgressNanos -= int64(lingerMax) + 1
 	}
 }
 

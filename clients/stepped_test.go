@@ -25,11 +25,13 @@ type fakeSocket struct {
 	unsentBytes int
 	closeCount  int
 	writeClosed bool
+	isPaused    bool
 }
 
 func (f *fakeSocket) Give(piece []byte)                    { f.Write(piece) }
 func (f *fakeSocket) Buffered() int                        { return f.unsentBytes }
-func (f *fakeSocket) PauseReading(bool)                    {}
+func (f *fakeSocket) Flush()                               {}
+func (f *fakeSocket) PauseReading(on bool)                 { f.isPaused = on }
 func (f *fakeSocket) UnreadBytes() int                     { return 0 }
 func (f *fakeSocket) ReadNow() bool                        { return false }
 func (f *fakeSocket) PeerHasClosed() (bool, time.Duration) { return false, 0 }

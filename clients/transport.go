@@ -9,7 +9,8 @@ import (
 type clientTransport interface {
 	Write(b []byte) (int, error) // accepts all of b, buffering what the socket does not; does not retain b
 	Give(piece []byte)           // is Write without a copy: nobody may change the piece any more
-	Buffered() int               // bytes written and not yet accepted by the socket
+	Buffered() int               // bytes written and not yet accepted by the socket; exact only after Flush
+	Flush()                      // offers the socket what is collected for one system call with other connections
 	PauseReading(on bool)        // while on is true, nothing more is read from the client
 	ReadNow() bool               // reads once, also while paused, and reports whether there was input; it may be unable to
 	MemoryBytes() int            // in addition to Buffered

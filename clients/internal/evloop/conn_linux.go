@@ -29,7 +29,8 @@ type Conn struct {
 // Fd returns the descriptor, for options and names. Only the loop closes it.
 func (c *Conn) Fd() int { return c.fd }
 
-// Buffered returns how many written bytes the socket has not accepted yet.
+// Buffered returns how many written bytes the socket has refused so far. Only after Flush does 0
+// mean that it has all of them.
 func (c *Conn) Buffered() int { return c.output.Len() }
 
 // Write accepts all of b. The loop sends it with the next Flush or earlier. What the socket does
@@ -55,9 +56,7 @@ func (c *Conn) Write(b []byte) {
 // Give is Write for a piece of a long reply, which nobody may change any more. The loop sends one
 // piece at a time, between other events.
 func (c *Conn) Give(piece []byte) {
-	if c.awaitsFlush {
-		c.loop.Flush()
-	}
+	c.Flush()
 	if !c.closed && !c.writeFailed {
 		c.output.Give(c.loop.Shared.Share(piece))
 		c.AwaitWritable()
@@ -67,8 +66,12 @@ func (c *Conn) Give(piece []byte) {
 // AwaitWritable makes the loop call Drained when the socket can take more.
 func (c *Conn) AwaitWritable() { c.watch(c.epollEventMask | unix.EPOLLOUT) }
 
-// Flush sends everything written, on this connection and others.
-func (c *Conn) Flush() { c.loop.Flush() }
+// Flush offers the socket what waits for Loop.Flush.
+func (c *Conn) Flush() {
+	if c.awaitsFlush {
+		c.loop.Flush()
+	}
+}
 
 // writeOnce makes one write, and returns how many bytes the socket has accepted.
 func (c *Conn) writeOnce(b []byte) int {
@@ -157,8 +160,8 @@ func (c *Conn) handleRead(buf []byte, n int, err syscall.Errno) {
 // reset reports that the connection is broken. The owner may keep it for the input that it has.
 func (c *Conn) reset(err error) {
 	c.readClosed = true
+	c.fail()
 	if c.Owner.Ended(err); !c.closed {
-		c.fail()
 		c.isUnwatched = true
 		_ = c.loop.watch(unix.EPOLL_CTL_DEL, c.fd, 0, 0) // it would raise events for ever
 	}
@@ -174,9 +177,7 @@ func (c *Conn) CloseRead() {
 
 // CloseWrite closes the sending half after the buffered bytes. Nothing may be written afterwards.
 func (c *Conn) CloseWrite() {
-	if c.awaitsFlush {
-		c.loop.Flush()
-	}
+	c.Flush()
 	c.writeClosed = true
 	if !c.closed && c.Buffered() == 0 {
 		_ = unix.Shutdown(c.fd, unix.SHUT_WR) // the loop learns of a broken connection by an event
@@ -185,7 +186,7 @@ func (c *Conn) CloseWrite() {
 
 // PauseReading stops reading while on is true. Bytes from the client then wait in the sockets, and
 // eventually the client has to wait too. The end of the connection is noticed when reading resumes;
-// a reset is noticed at once.
+// after a reset, the rest of the input is read at once.
 func (c *Conn) PauseReading(on bool) {
 	switch {
 	case c.readClosed:
@@ -207,9 +208,7 @@ func (c *Conn) watch(events uint32) {
 
 // Close tries to send the rest and closes the socket. The owner gets no more calls.
 func (c *Conn) Close() {
-	if c.awaitsFlush {
-		c.loop.Flush()
-	}
+	c.Flush()
 	if c.closed {
 		return
 	}

@@ -27,8 +27,9 @@ type ConnOwner interface {
 	Received(b []byte)
 	// Drained is called when the socket has accepted some of the buffered bytes.
 	Drained()
-	// Ended is called when no more input will arrive. err is nil if the peer has only closed its
-	// sending half; it may still read. The owner closes the connection, now or later.
+	// Ended is called when all input has been received, even if the connection broke before. err
+	// is nil if the peer may still read; a second call follows when it cannot. The owner closes the
+	// connection, now or later.
 	Ended(err error)
 }
 
@@ -177,8 +178,9 @@ func (l *Loop) poll(wait int) int {
 }
 
 // Listen calls fn with each connection that arrives at the listening socket fd, as a non-blocking
-// descriptor. fd must not block, and its owner closes it. Call Listen before Run.
-func (l *Loop) Listen(fd int, fn func(fd int)) error {
+// descriptor. peer is its address, which the socket forgets at a reset. fd must not block, and its
+// owner closes it. Call Listen before Run.
+func (l *Loop) Listen(fd int, fn func(fd int, peer syscall.Sockaddr)) error {
 	l.handlersByFD[int32(fd)] = func() { l.acceptAll(fd, fn) }
 	return l.watch(unix.EPOLL_CTL_ADD, fd, 0, unix.EPOLLIN)
 }
@@ -252,12 +254,12 @@ func (l *Loop) handleEvent(e *unix.EpollEvent) {
 }
 
 // acceptAll accepts waiting connections, up to acceptMax.
-func (l *Loop) acceptAll(listener int, fn func(fd int)) {
+func (l *Loop) acceptAll(listener int, fn func(fd int, peer syscall.Sockaddr)) {
 	for range acceptMax {
-		fd, _, err := syscall.Accept4(listener, unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC)
+		fd, peer, err := syscall.Accept4(listener, unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC)
 		switch {
 		case err == nil:
-			fn(fd)
+			fn(fd, peer)
 		case errors.Is(err, unix.EINTR), errors.Is(err, unix.ECONNABORTED):
 		case errors.Is(err, unix.EMFILE), errors.Is(err, unix.ENFILE):
 			l.rejectOne(listener)

@@ -91,7 +91,7 @@ func start(t *testing.T, network, addr string) (*echo, net.Listener, chan *echoC
 		t.Fatal(err)
 	}
 	raw.Control(func(fd uintptr) {
-		err = l.Listen(int(fd), func(fd int) {
+		err = l.Listen(int(fd), func(fd int, _ syscall.Sockaddr) {
 			c, err := l.Add(fd)
 			if err != nil {
 				t.Error(err)

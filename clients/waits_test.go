@@ -1,0 +1,244 @@
+package clients
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
+	"github.com/redoubt-db/redoubt/internal/budget"
+	"github.com/redoubt-db/redoubt/internal/slot"
+	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/wire"
+)
+
+// laggingFollower answers no ReadIndex until it has caught up.
+type laggingFollower struct {
+	readSource
+	isBehind bool
+	waiting  []func(error)
+}
+
+func (f *laggingFollower) IsSingleNode() bool { return !f.isBehind }
+func (f *laggingFollower) IsCurrent() bool    { return !f.isBehind }
+func (f *laggingFollower) HasLease() bool     { return false }
+
+func (f *laggingFollower) IsCurrentFor(uint32, [][]byte) (int64, bool) { return 0, false }
+
+func (f *laggingFollower) ReadIndex(done func(error)) {
+	if f.waiting = append(f.waiting, done); !f.isBehind {
+		f.catchUp()
+	}
+}
+
+func (f *laggingFollower) catchUp() {
+	for _, done := range f.waiting {
+		done(nil)
+	}
+	f.isBehind, f.waiting = false, nil
+}
+
+func lag(_ *testNode, c *steppedClient) (release func()) {
+	f := &laggingFollower{readSource: c.loop.reads, isBehind: true}
+	c.loop.reads = f
+	return f.catchUp
+}
+
+// waitRow reaches one wait. Without hold, the wait lasts until the loop runs.
+type waitRow struct {
+	before   string // is answered first
+	hold     func(*testNode, *steppedClient) (release func())
+	pipeline string // @ is unique
+}
+
+var waitRows = map[waits.Reason]waitRow{
+	waits.EarlierReplies:     {hold: lag, pipeline: "GET k; SET k v"},
+	waits.OwnLargeWrite:      {pipeline: "COPY a b"},
+	waits.LongRead:           {hold: lag, pipeline: "KEYS none"},
+	waits.SubscriptionReport: {before: "HELLO 3", pipeline: "SUBSCRIBE c; PING"},
+	waits.PendingMessages:    {before: "HELLO 3; SUBSCRIBE c", hold: lag, pipeline: "PING"},
+	waits.Window:             {pipeline: strings.Repeat("SET k v; ", windowInitial) + "SET k v"},
+	waits.Admission: {pipeline: "SET k v", hold: func(n *testNode, _ *steppedClient) func() {
+		all := budget.Work{RequestBytes: int(n.budget.WriteBytes)}
+		n.admission.inFlight.Add(all)
+		return func() {
+			n.admission.inFlight.Release(all)
+			n.admission.wake()
+		}
+	}},
+	waits.UnreadOutput: {pipeline: "PING", hold: func(_ *testNode, c *steppedClient) func() {
+		c.socket.unsentBytes = unsentMax + 1
+		return func() { c.socket.unsentBytes = 0 }
+	}},
+	waits.ScriptSlice: {before: "EVAL_RO return 0", pipeline: "EVAL_RO return 0", hold: func(_ *testNode, c *steppedClient) func() {
+		c.readConfirmation.sliceNanos = attemptSliceMax + 1
+		return func() {}
+	}},
+	waits.Pause: {pipeline: "SET k v", hold: func(n *testNode, _ *steppedClient) func() {
+		n.pause.set(n.mono()+int64(time.Hour), false)
+		return func() { n.unpause(true) }
+	}},
+	waits.KeyLock: {pipeline: "SET k v", hold: func(n *testNode, _ *steppedClient) func() {
+		n.keyLocks.Set(1, []mvcc.ReadSetKey{{Key: []byte("k")}}, true)
+		return func() { n.keyLocks.Set(1, nil, false) }
+	}},
+	waits.MovingSlot: {pipeline: "FLUSHDB", hold: func(n *testNode, _ *steppedClient) func() {
+		table := fieldOf[atomic.Pointer[slot.Table]](n.machine, "slotTable")
+		table.Store(&slot.Table{Self: 1, Handoff: &slot.Move{}})
+		return func() { table.Store(nil) }
+	}},
+	waits.HandOver: {pipeline: "SET k v", hold: func(_ *testNode, c *steppedClient) func() {
+		holdSession(c.Session, drainReplies)
+		return func() { c.loop.post(func() { releaseSessions(c.loop) }) }
+	}},
+	waits.ReadIndex:      {before: "EVAL_RO return 0", hold: lag, pipeline: "EVAL_RO return 0"},
+	waits.ScriptStore:    {pipeline: "EVAL_RO return(@) 0"},
+	waits.DeferredReply:  {hold: lag, pipeline: "XLEN __changes__"},
+	waits.ExecWithSelect: {pipeline: "MULTI; SELECT 1; SET k v; EXEC; SELECT 0"},
+	waits.Blocking: {pipeline: "BLPOP q@ 0", hold: func(n *testNode, c *steppedClient) func() {
+		n.blockedClients.retryLoop = c.loop // that of an earlier client does not run any more
+		return func() { _ = n.writer.Await(0, []byte("RPUSH"), fmt.Append(nil, "q", c.info.id), []byte("job")) }
+	}},
+}
+
+// interruption happens during a wait.
+type interruption struct {
+	name string
+	do   func(*steppedClient)
+	// What the client can rely on afterward.
+	runsAll, answersExecuted, closes bool
+}
+
+var interruptions = []interruption{
+	{name: "nothing", do: func(*steppedClient) {}, runsAll: true, answersExecuted: true},
+	{name: "more input", do: sendUntilPaused, runsAll: true, answersExecuted: true},
+	{name: "QUIT", do: func(c *steppedClient) { c.receive("QUIT") }, runsAll: true, answersExecuted: true, closes: true},
+	{name: "a half-close", do: func(c *steppedClient) { c.onInputClosed(nil) }, runsAll: true, answersExecuted: true, closes: true},
+	{name: "a reset", do: func(c *steppedClient) { c.onInputClosed(errors.New("reset")) }, runsAll: true, closes: true},
+	{name: "CLIENT KILL", do: (*steppedClient).close, closes: true},
+	{name: "a drain", do: func(c *steppedClient) { c.drainFor(-1) }, answersExecuted: true, closes: true},
+	{name: "a lost leader", do: func(c *steppedClient) { c.loop.drainLeaderless() }, answersExecuted: true, closes: true},
+}
+
+// sendUntilPaused sends more than client-query-buffer-limit, unless the session stops reading. Only
+// a client that may be waiting for the end of its own input is read on.
+func sendUntilPaused(c *steppedClient) {
+	const piece = 64 << 10
+	for sent := 0; sent < 2<<20 && !c.socket.isPaused; sent += piece {
+		c.feed([]byte(strings.Repeat(strings.Repeat(" ", 1022)+"\r\n", piece>>10)))
+	}
+	mayReadAll := c.waits.Has(waits.UnreadOutput) || c.waits.Has(waits.Blocking) || c.waits.Has(waits.DeferredReply)
+	if n := c.input.unparsedBytes(); c.closed || !mayReadAll && n > readAheadMax+piece {
+		c.t.Errorf("the session has read %d bytes; closed is %v", n, c.closed)
+	}
+}
+
+func TestEveryWaitAgainstEveryInterruption(t *testing.T) {
+	t.Parallel()
+	for _, reason := range waits.All() {
+		row, ok := waitRows[reason]
+		if !ok && reason != waits.Drain { // that is an interruption
+			t.Errorf("no row reaches the wait for %v", reason)
+		}
+		if !ok {
+			continue
+		}
+		t.Run(reason.String(), func(t *testing.T) {
+			t.Parallel()
+			n := startNode(t, "--client-scope", "group", "--client-query-buffer-limit", "1mb", "--write-timeout", "600000")
+			process.Await(t, "client-scope is in force", n.groupScope.inForce)
+			for _, i := range interruptions {
+				t.Run(i.name, func(t *testing.T) { interruptWait(t, n, reason, row, i) })
+			}
+		})
+	}
+}
+
+func interruptWait(t *testing.T, n *testNode, reason waits.Reason, row waitRow, i interruption) {
+	c, release := n.stepped(t), func() {}
+	if row.before != "" {
+		c.want(row.before)
+	}
+	if row.hold != nil {
+		release = row.hold(n, c)
+	}
+	id := strconv.FormatUint(c.info.id, 10)
+	pipeline := strings.ReplaceAll(row.pipeline, "@", id)
+	c.receive(pipeline)
+	if c.receive("INCR n" + id + "; INCR n" + id); !c.waits.Has(reason) {
+		t.Fatalf("the session waits for %v", &c.waits)
+	}
+	if reason == waits.Blocking {
+		c.runUntil("the client is blocked", func() bool { return c.blockingCommand.blocked })
+	}
+	c.loop.enter()
+	i.do(c)
+	c.loop.leave()
+	hasLeft := c.input.closed
+	release()
+	c.runUntil("the session is done", func() bool {
+		isIdle := !c.mustWait() && c.input.unparsedBytes() == 0 && c.replies.isEmpty() && c.pending.count() == 0
+		return c.closed && c.pending.writes == 0 || !i.closes && isIdle
+	})
+
+	other := n.dial(t)
+	executed, _ := strconv.Atoi(other.Ask(t, "GET", "n"+id).Text)
+	replies := repliesOf(c.socket.String())
+	switch {
+	case hasLeft && reason == waits.Blocking:
+		other.Want("LLEN q"+id, "(integer) 1")
+	case hasLeft && reason == waits.HandOver: // a drain: Sentinel clients repeat their commands elsewhere
+	case i.runsAll && executed != 2:
+		t.Errorf("%d of 2 later writes were run", executed)
+	}
+	first := strings.Count(pipeline, ";") + 1
+	if want := []string{":1", ":2"}[:executed]; i.answersExecuted && executed > 0 &&
+		(len(replies) < first+executed || !slices.Equal(replies[first:first+executed], want)) {
+		t.Errorf("%d later writes were run, and the replies are %q", executed, replies)
+	}
+	c.close()
+	c.runUntil("the session is in no queue", func() bool {
+		return len(c.loop.readAttempt.yielded) == 0 && n.admission.waiting.Len() == 0 && n.pause.parkedCount() == 0 &&
+			!n.blockedClients.any() && n.clients.find(c.info.id) == nil && c.waits.IsEmpty()
+	})
+}
+
+// repliesOf returns each reply as its type, and its value if it is an integer.
+func repliesOf(output string) (replies []string) {
+	for c := wire.New(replayConn{Reader: strings.NewReader(output)}); ; {
+		r, err := c.Read()
+		if err != nil {
+			return replies
+		}
+		replies = append(replies, fmt.Sprintf("%c%d", r.Kind, r.Int))
+	}
+}
+
+type replayConn struct {
+	net.Conn
+	*strings.Reader
+}
+
+func (c replayConn) Read(b []byte) (int, error) { return c.Reader.Read(b) }
+
+func TestPopOfClientThatIsGoneTakesNothing(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	other := n.dial(t)
+	for pipeline, left := range map[string]string{"GET k; BLPOP q 0": "1", "GET k; MULTI; LPOP q": "1", "GET k; BLPOP q 0; PING": "0"} {
+		other.Run("DEL q")
+		other.Run("RPUSH q job")
+		c := n.stepped(t)
+		c.receive(pipeline)
+		c.loop.post(func() { c.onInputClosed(errors.New("reset")) })
+		c.runUntil("the session is closed", func() bool { return c.closed })
+		other.Want("LLEN q", "(integer) "+left)
+	}
+}
