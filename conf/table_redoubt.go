@@ -84,8 +84,8 @@ func redoubtDirectives() []Directive {
 			Summary: "Whether a group [continues with what is left](members.md#what-was-lost) when all voters answer and too few have " +
 				"their data. Acknowledged writes may be lost. Set it on all members of a cache."},
 		{Name: "replace-lost-voters", Kind: Integer, Max: math.MaxInt32, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
-			Summary: "Seconds after which a silent voter is [removed](members.md#what-was-lost), once a new one has caught up to take " +
-				"its place; 0 is never. Set it on all members."},
+			Summary: "Unless it is 0, new members [replace](members.md#the-size-of-a-cache) dead voters. It is also the seconds after " +
+				"which a silent member counts as lost for good. Set it on all members."},
 		{Name: "expected-voters", Kind: Integer, Max: math.MaxInt32, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "The [number of voters](members.md#the-size-of-a-cache) that `replace-lost-voters` keeps; 0 infers it. A further " +
 				"voter is removed as soon as it stops. Set it on all members."},
