@@ -80,14 +80,14 @@ func (g *Group) connect(ctx context.Context, to dialTarget) (_ net.Conn, err err
 	return secure, nil
 }
 
-// requestHello sends RAFT HELLO to a client address over a new connection. key may be "".
-func (g *Group) requestHello(key, address string) (*HelloReply, error) {
-	c, err := g.dial(context.Background(), key, dialTarget{address: address})
+// requestHello sends a form of RAFT HELLO to a client address over a new connection.
+func (g *Group) requestHello(ctx context.Context, address string, request ...string) (*HelloReply, error) {
+	c, err := g.Dial(ctx, address)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", address, err)
 	}
 	defer c.Close()
-	r, err := c.Do(dialMax, "RAFT", "HELLO")
+	r, err := c.Do(dialMax, request...)
 	var h *HelloReply
 	if err == nil {
 		h, err = parseHello(r)

@@ -12,7 +12,8 @@ import (
 // receivedHello is the last introduction of a member.
 type receivedHello struct {
 	helloRequest
-	receivedAtNanos int64 // monotonic nanoseconds
+	receivedAtNanos   int64 // monotonic nanoseconds
+	requestSinceNanos int64 // when this process first sent this request
 }
 
 // recordHello records a member that introduces itself. Raft reconnects to it if the current
@@ -27,8 +28,18 @@ func (g *Group) recordHello(i helloRequest) {
 	now := g.Clock.Mono()
 	g.mu.Lock()
 	last := g.lastHello[i.nodeID]
-	g.lastHello[i.nodeID] = receivedHello{i, now}
+	since := last.requestSinceNanos
+	if last.request != i.request || last.runID != i.runID {
+		since = now
+	}
+	g.lastHello[i.nodeID] = receivedHello{i, now, since}
 	g.mu.Unlock()
+	if since == now && i.request != "" {
+		select {
+		case g.voterRequests <- struct{}{}:
+		default:
+		}
+	}
 	if last.mayBeDisconnected(i, now) {
 		g.replica.Reconnect(i.nodeID)
 	}

@@ -8,7 +8,7 @@ import (
 // TestMayBeDisconnected checks when Raft reconnects to a member that says hello.
 func TestMayBeDisconnected(t *testing.T) {
 	const now = int64(10 * time.Second)
-	last := receivedHello{helloRequest{nodeID: 2, runID: "a"}, now - int64(time.Second)}
+	last := receivedHello{helloRequest: helloRequest{nodeID: 2, runID: "a"}, receivedAtNanos: now - int64(time.Second)}
 	old := last
 	old.receivedAtNanos = now - int64(StatusAgeMax) - 1
 	for _, c := range []struct {

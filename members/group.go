@@ -25,9 +25,10 @@
 //
 // A joining node asks each member to add it. It becomes a learner, which gets all data and does not
 // vote. When an entry that it proposed comes back through the log, it has caught up, and promotes
-// itself to voter. Remove removes a member permanently: its id is never reused, and its process
-// exits. A new node at the address of a member that is certainly gone replaces that member
-// (members.go). A member with damaged files becomes such a new node (repair.go).
+// itself to voter. With replace-lost-voters it asks the leader instead, which also removes the
+// voters that it replaces (voters.go). Remove removes a member permanently: its id is never reused,
+// and its process exits. A new node at the address of a member that is certainly gone replaces that
+// member (members.go). A member with damaged files becomes such a new node (repair.go).
 //
 // # What a leader does
 //
@@ -131,6 +132,7 @@ type Group struct {
 	running        atomic.Bool // true once the fields above are set
 
 	helloRoundRequests    chan struct{}
+	voterRequests         chan struct{}   // a member has a new request for the leader
 	ctx                   context.Context // canceled by Stop, which aborts everything that a Group waits for
 	cancel                context.CancelFunc
 	done                  sync.WaitGroup
@@ -164,7 +166,7 @@ type Group struct {
 func New(o Options) *Group {
 	g := &Group{Options: o, helloRoundRequests: make(chan struct{}, 1), peerStatus: map[uint64]PeerStatus{},
 		lastHello: map[uint64]receivedHello{}, connsByAddress: map[string]*client.Conn{}, helloErrsByAddress: map[string]error{},
-		alarmBoard: alarm.RaisedAlarms{Log: o.Log}}
+		voterRequests: make(chan struct{}, 1), alarmBoard: alarm.RaisedAlarms{Log: o.Log}}
 	g.Settings = settings.New(settings.Options{Conf: o.Conf, Log: o.Log, MemoryLimitBytes: o.MemoryLimitBytes,
 		EstimateLogTime: o.Clock.Estimate, Submit: o.Submit, SubmitAndWait: o.SubmitAndWait})
 	g.Lifecycle = newLifecycle(g)
@@ -290,19 +292,6 @@ func (g *Group) AnnounceAndWait() {
 	if self := g.Self(); g.role() != 0 && !slices.Contains(g.machine.Members(), self) {
 		_ = g.SubmitAndWait(memberRequest(self)...)
 	}
-}
-
-// promoteSelf makes this node a voter. It has caught up, since an entry that it proposed came back
-// to it through the log.
-func (g *Group) promoteSelf() {
-	ctx, cancel := context.WithTimeout(g.ctx, ChangeMax)
-	defer cancel()
-	if err := g.replica.Promote(ctx, g.replica.ID()); err != nil {
-		g.Log.Warn("This node is not a voter yet; retrying", "err", err)
-		return
-	}
-	g.Log.Info("This node has caught up and votes now")
-	g.RequestRound()
 }
 
 // IsLeader reports whether this node is the leader, as far as it knows.

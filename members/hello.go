@@ -10,6 +10,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/members/alarm"
+	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/resp"
@@ -76,6 +77,7 @@ type HelloReply struct {
 	BackupPolicy      string      // see Options.BackupPolicy; "" before release 0.5.0
 	UniformDirectives [][2]string // see Settings.Uniform; none before release 0.6.0
 	ConfigHash        string      // see Lifecycle.configHash; "" before release 0.8.0
+	ManagesVoters     bool        // it has replace-lost-voters, and its release is 0.9.0 or later
 	Report            string      // an encoded lifecycle.Report, if the request has asked for one
 }
 
@@ -101,14 +103,15 @@ func RoleName(role replica.Role) string {
 type helloRequest struct {
 	groupID, nodeID            uint64
 	raftAddress, clientAddress string
-	runID                      string // of this process
-	expectedMemberID           uint64 // the member that is expected to answer; 0 for any
+	runID                      string            // of this process
+	expectedMemberID           uint64            // the member that is expected to answer; 0 for any
+	request                    lifecycle.Request // to the leader; releases before 0.9.0 ignore it
 }
 
 func (r helloRequest) args() []string {
 	return []string{"RAFT", "HELLO", strconv.FormatUint(r.groupID, 10), strconv.FormatUint(r.nodeID, 10), r.raftAddress, r.clientAddress,
 		r.runID,
-		strconv.FormatUint(r.expectedMemberID, 10)}
+		strconv.FormatUint(r.expectedMemberID, 10), string(r.request)}
 }
 
 // parseIntroduction parses the arguments after RAFT HELLO. Early versions sent four.
@@ -122,6 +125,9 @@ func parseIntroduction(args [][]byte) (i helloRequest, errReply resp.Value) {
 	}
 	if len(args) > 5 {
 		i.expectedMemberID, _ = strconv.ParseUint(string(args[5]), 10, 64)
+	}
+	if len(args) > 6 {
+		i.request = lifecycle.Request(args[6])
 	}
 	switch {
 	case errors.Join(errs[:]...) != nil:
@@ -197,6 +203,7 @@ func (h *HelloReply) Value() resp.Value {
 		text("backup"), text(h.BackupPolicy),
 		text("uniform"), resp.Array(uniform...),
 		text("config"), text(h.ConfigHash),
+		text("manages"), boolean(h.ManagesVoters),
 		text(reportWord), text(h.Report),
 	)
 }
@@ -255,6 +262,7 @@ func parseHello(r client.Reply) (*HelloReply, error) {
 	h.ReplicaPriority, _ = strconv.ParseInt(cmp.Or(fields["priority"].Text, "100"), 10, 64)
 	h.IsUnannounced = fields["unannounced"].Text == "1"
 	h.Stopping = fields["stopping"].Text == "1"
+	h.ManagesVoters = fields["manages"].Text == "1"
 	h.FeedCompactionLimit, _ = strconv.ParseUint(fields["followed"].Text, 10, 64)
 	h.SampledReadKeys, h.BackupPolicy = fields["reads"].Text, fields["backup"].Text
 	h.ConfigHash, h.Report = fields["config"].Text, fields[reportWord].Text
@@ -311,7 +319,7 @@ func (g *Group) hello(requester uint64) *HelloReply {
 		WallClockMillis: g.Clock.WallClock().UnixMilli(),
 		DiskSaveMicros:  g.replica.DiskTime().Microseconds(), NewestSemantics: g.NewestSemantics, GroupSemantics: g.machine.Semantics(),
 		Members: g.members(&membership), Alarms: g.LocalAlarms(), PlainPort: g.PlainPort(), FeedCompactionLimit: g.FeedCompactionLimit(),
-		SentinelPort: sentinelPort, Stopping: g.IsStopping != nil && g.IsStopping(),
+		SentinelPort: sentinelPort, Stopping: g.isStopping(), ManagesVoters: g.managesVoters(g.replica.ID()),
 		ReplicaPriority: g.Conf.Int("replica-priority"), IsUnannounced: !g.Conf.Bool("replica-announced"),
 		Hostname: g.Conf.String("cluster-announce-hostname"), BackupPolicy: g.BackupPolicy(), ConfigHash: g.Lifecycle.configHash(),
 	}

@@ -119,7 +119,7 @@ func memberRequest(m sm.Member) [][]byte {
 // after a move. A member that answers with an error, or too late, may be busy, full or paused, or
 // have another password. It must not be removed, since removal is permanent.
 func (g *Group) checkGone(old sm.Member) error {
-	h, err := g.requestHello(g.MemberPassword(), old.ClientAddress)
+	h, err := g.requestHello(context.Background(), old.ClientAddress, "RAFT", "HELLO")
 	if old.NodeID == g.replica.ID() || err == nil && h.NodeID == old.NodeID || err != nil && !errors.Is(err, unix.ECONNREFUSED) {
 		return fmt.Errorf("member %s is reached at that address: give the new node another port, or set cluster-announce-ip and "+
 			"raft-bind; if that member is gone for good, RAFT REMOVE it",
@@ -148,7 +148,7 @@ func (l *Lifecycle) remove(ctx context.Context, node uint64, isReplaced bool) er
 	forget := memberRequest(sm.Member{NodeID: node})
 	if node == g.replica.ID() { // a removed node cannot wait for its proposals
 		g.Submit(forget, nil)
-	} else if err := g.SubmitAndWait(forget...); err != nil {
+	} else if err := l.submit(forget); err != nil {
 		g.Log.Warn("A member was removed, and the log still has its address", "member", FormatID(node), "err", err)
 	}
 	g.Submit(ConfigRequest([][2]string{{keyspace.MemberMemoryDirective(node), "0"}}), nil)

@@ -72,7 +72,8 @@ func testAddresses(o *observer) {
 	o.answer(o.a, HelloReply{Members: []Member{at(o.a, "moved:1"), at(o.b, "hearsay:1")}})
 	want("startup:1", "moved:1", "hearsay:1")
 	o.answer(o.b, HelloReply{Members: []Member{o.b}})
-	o.lastHello[o.learner.NodeID] = receivedHello{helloRequest{raftAddress: "caller:2", clientAddress: "caller:1"}, o.Clock.Mono()}
+	o.lastHello[o.learner.NodeID] = receivedHello{helloRequest: helloRequest{raftAddress: "caller:2", clientAddress: "caller:1"},
+		receivedAtNanos: o.Clock.Mono()}
 	o.advance(StatusAgeMax - 1)
 	want("moved:1", "caller:1")
 	o.advance(1)

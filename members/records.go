@@ -77,7 +77,19 @@ func (l *Lifecycle) records() (groupRecords, bool) {
 }
 
 func (l *Lifecycle) record(name string, value []byte) error {
-	return l.g.SubmitAndWait(ConfigRequest([][2]string{{name, string(value)}})...)
+	return l.submit(ConfigRequest([][2]string{{name, string(value)}}))
+}
+
+// submit is SubmitAndWait, except that it does not delay Stop if the quorum is gone.
+func (l *Lifecycle) submit(request [][]byte) error {
+	result := make(chan error, 1)
+	go func() { result <- l.g.SubmitAndWait(request...) }() // it returns after write-timeout at the latest
+	select {
+	case err := <-result:
+		return err
+	case <-l.g.ctx.Done():
+		return l.g.ctx.Err()
+	}
 }
 
 // configHash stands for the directives by which this node finds its group, and for its address. A
@@ -105,6 +117,16 @@ func (l *Lifecycle) recordConfigs(hashes []string) error {
 		return nil
 	}
 	return l.record(configsRecord, []byte(strings.Join(newest(list), " ")))
+}
+
+// forgetForeignConfigs is called at startup.
+func (l *Lifecycle) forgetForeignConfigs() error {
+	records, _ := l.records()
+	r := lifecycle.Report{Members: make([]lifecycle.Member, len(l.g.Members()))}
+	if records.addTo(&r); !r.HasForeignConfigs() {
+		return nil
+	}
+	return l.record(configsRecord, nil)
 }
 
 // recordRemoval comes before the removal, so a member that has applied the removal knows why.

@@ -1,6 +1,7 @@
 package members
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -165,14 +166,15 @@ func advanceResume(dir string, now time.Time) (*resumePlan, error) {
 	return nil, errors.Join(p.writeMembers(dir, id.GroupID), datadir.Remove(dir, datadir.RaftBeforeRecover))
 }
 
-// FinishResume completes the first startup of a new group, and otherwise does nothing. dropKeys
+// FinishResume completes the first startup of a new group, however that has begun. dropKeys
 // deletes the keys that may be evicted.
 func (l *Lifecycle) FinishResume(dropKeys func() error) error {
 	g := l.g
-	if err := l.recordConfigs(l.founders); err != nil {
-		return err
-	}
 	p, err := readResumePlan(g.DataDir)
+	if p == nil && err == nil {
+		err = l.forgetForeignConfigs()
+	}
+	err = cmp.Or(err, l.recordConfigs(l.founders))
 	if l.hasLostAllData {
 		p = &resumePlan{HasBegun: true, Loss: dataLoss{Reason: "no member had data, so the group started empty at " +
 			g.Clock.WallClock().UTC().Format(time.RFC3339)}}

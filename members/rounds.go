@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/client"
+	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
 	"github.com/redoubt-db/redoubt/sm"
 	"golang.org/x/sys/unix"
 )
@@ -55,11 +56,8 @@ func (g *Group) sendHello(address string, c *client.Conn) *client.Conn {
 	}
 	defer context.AfterFunc(g.ctx, func() { c.Close() })()
 	self, sentAt := g.Self(), g.Clock.Mono()
-	own := helloRequest{groupID: g.replica.Cluster(), nodeID: self.NodeID, raftAddress: self.RaftAddress,
-		clientAddress: self.ClientAddress, runID: g.RunID,
-		expectedMemberID: g.memberAt(address)}
 	start := time.Now()
-	r, err := c.Do(dialMax, own.args()...)
+	r, err := c.Do(dialMax, g.introduction(g.memberAt(address), g.voteRequest()).args()...)
 	var h *HelloReply
 	if err == nil {
 		h, err = parseHello(r)
@@ -81,6 +79,12 @@ func (g *Group) sendHello(address string, c *client.Conn) *client.Conn {
 		err = g.Lifecycle.otherGroupError(h)
 	}
 	return c
+}
+
+func (g *Group) introduction(expectedMemberID uint64, request lifecycle.Request) helloRequest {
+	self := g.Self()
+	return helloRequest{groupID: g.replica.Cluster(), nodeID: self.NodeID, raftAddress: self.RaftAddress, clientAddress: self.ClientAddress,
+		runID: g.RunID, expectedMemberID: expectedMemberID, request: request}
 }
 
 // recordResult records why an address did not answer. A nil err means that it answered.

@@ -17,7 +17,7 @@ const leaderlessAfter = 500 * time.Millisecond
 // which should end the process. After restart, the next startup completes what was decided.
 func (l *Lifecycle) Watch(restart, exit func(reason string)) {
 	g := l.g
-	g.done.Go((&membershipWatch{Lifecycle: l}).run)
+	g.done.Go((&membershipWatch{Lifecycle: l, voters: voterManager{Lifecycle: l}}).run)
 	resumeOrRestart := func(reason string) {
 		if l.last.Action == lifecycle.Resume {
 			l.applyWholeLog()

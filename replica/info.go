@@ -99,6 +99,14 @@ func (r *Replica) LastContact(node uint64) (age time.Duration, ok bool) {
 	return now - at, true
 }
 
+// MatchIndex returns the last entry that another member has acknowledged, and the commit index.
+// Only the leader knows the former.
+func (r *Replica) MatchIndex(node uint64) (match, commit uint64) {
+	r.lock()
+	defer r.mu.Unlock()
+	return r.core.MatchIndex(node)
+}
+
 // Messages counts the messages from other members.
 func (r *Replica) Messages() int64 { return r.transport.Received() }
 

@@ -122,8 +122,12 @@ func (srv *Server) exitWhenRemoved() {
 	case <-srv.group.Context().Done():
 		return
 	}
-	if srv.group.Lifecycle.MayRejoin() && !srv.stopping.Load() {
-		lifecycleSteps{srv}.restart("its group has replaced it while it was lost")
+	if srv.group.Lifecycle.MayRejoin() {
+		if srv.stopping.Load() {
+			srv.skipsShutdownDelay.Store(true) // it can serve no longer
+		} else {
+			lifecycleSteps{srv}.restart("its group has replaced it while it was lost")
+		}
 		return
 	}
 	srv.log.Error("This node was removed from its cluster and serves no more")

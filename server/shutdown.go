@@ -23,9 +23,10 @@ var ErrUnflushed = errors.New("ended without flushing the store, as its disk doe
 // Close shuts the node down after shutdown-delay: it accepts no new commands, replies to those in
 // flight, and flushes the store. Further calls do nothing.
 //
-// After the delay, Close takes at most two seconds, unless the disk is slow. Flushing only speeds
-// up the next startup. So if the store cannot write, Close returns ErrUnflushed without flushing.
-// Goroutines that still wait for the store then remain until the process exits.
+// After the delay, Close takes at most two seconds, unless the disk is slow, or a surplus voter has
+// to wait for its removal. Flushing only speeds up the next startup. So if the store cannot write,
+// Close returns ErrUnflushed without flushing. Goroutines that still wait for the store then remain
+// until the process exits.
 func (srv *Server) Close() error {
 	var err error
 	srv.closeOnce.Do(func() {
@@ -97,6 +98,7 @@ func (srv *Server) close() error {
 	})
 	srv.closeSentinelPort(start.Add(drainTimeout))
 	srv.clients.Changes().Close()
+	srv.group.Leave()
 	if srv.maintenance != nil {
 		srv.maintenance.wait()
 	}

@@ -58,6 +58,9 @@ func (c *ephemeralCache) cacheFaults() []cacheFault {
 		{"a neighbor gets an address", losesNothing, c.giveAddressToNeighbor},
 		{"rolling replacement, stop first", losesNothing, func(x, y, z *cluster.Node) { c.replaceOneByOne(false, x, y, z) }},
 		{"rolling replacement, start first", losesNothing, func(x, y, z *cluster.Node) { c.replaceOneByOne(true, x, y, z) }},
+		{"replace all at once", losesNothing, c.replaceAllAtOnce},
+		{"replace a frozen machine", losesNothing, c.replaceFrozen},
+		{"give up on a newcomer", losesNothing, c.giveUpOnNewcomer},
 	}
 }
 

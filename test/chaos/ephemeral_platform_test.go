@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
 )
@@ -15,7 +17,10 @@ import (
 // This file has what platforms do to a cache without destroying any data: they mount volumes late,
 // give addresses to others, and replace machines.
 
-const markerKey = cacheTag + "marker"
+const (
+	markerKey   = cacheTag + "marker"
+	gracePeriod = 15 * time.Second // shutdown-delay plus ten seconds, as the manual says
+)
 
 // startWithoutVolumes returns when the nodes have become voters without their data.
 func (c *ephemeralCache) startWithoutVolumes(nodes ...*cluster.Node) {
@@ -108,6 +113,45 @@ func (c *ephemeralCache) replaceOneByOne(startsFirst bool, machines ...*cluster.
 		c.wipe(old)
 		c.awaitWrite(c.members[(position+1)%voters])
 	}
+}
+
+// replaceAllAtOnce sends SIGTERM to all old machines when all new ones are ready.
+func (c *ephemeralCache) replaceAllAtOnce(x, y, z *cluster.Node) {
+	c.members, c.spares = c.spares, c.members
+	c.launchInto(slices.Concat(c.members, c.spares), c.members...)
+	for _, n := range c.members {
+		c.eventually(func() error { return checkReady(n) })
+	}
+	var stopping sync.WaitGroup
+	for _, old := range c.spares {
+		stopping.Go(func() {
+			if err := old.Stop(gracePeriod); err != nil {
+				c.Error(err)
+			}
+		})
+	}
+	stopping.Wait()
+	c.wipe(x, y, z)
+	c.lastStart = time.Now()
+}
+
+// replaceFrozen kills the next machine as soon as the successor of a frozen one is ready.
+func (c *ephemeralCache) replaceFrozen(x, y, z *cluster.Node) {
+	x.Pause()
+	c.replace(x)
+	c.eventually(func() error { return checkReady(c.members[0]) })
+	c.wipe(x, y)
+	c.awaitWrite(z)
+	c.replace(y)
+}
+
+// giveUpOnNewcomer kills the successor of a dead machine at any moment of its startup.
+func (c *ephemeralCache) giveUpOnNewcomer(x, y, _ *cluster.Node) {
+	c.replace(c.wipe(x)[0])
+	c.wait(time.Duration(c.random.Int64N(int64(4 * time.Second))))
+	newcomer := c.wipe(c.members[0])[0]
+	c.awaitWrite(y)
+	c.replace(newcomer)
 }
 
 func checkReady(n *cluster.Node) error {

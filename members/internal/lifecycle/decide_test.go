@@ -114,6 +114,9 @@ func TestGivingWayToAnotherGroup(t *testing.T) {
 		{"which began empty", func(*Situation, *Answer, *Answer) {}, SetAside, ""},
 		{"which has resumed with all its entries", resumed(9), Discard, ""},
 		{"or without the last", resumed(8), SetAside, ""},
+		{"or with a longer log of another group", func(_ *Situation, b, _ *Answer) {
+			b.Predecessors, b.Inherited = []uint64{6, 7}, []LogEnd{{6, 3, 20}, {7, 2, 8}}
+		}, SetAside, ""},
 		{"or does not say", func(_ *Situation, b, _ *Answer) { b.Predecessors = []uint64{7} }, SetAside, ""},
 		{"from which its own has resumed", func(s *Situation, _, _ *Answer) { s.Self.Predecessors = []uint64{8} }, Wait, "FOREIGN"},
 		{"a neighbor at an address in join", func(s *Situation, _, _ *Answer) {
@@ -170,32 +173,51 @@ func TestReturningAfterRemoval(t *testing.T) {
 }
 
 func TestReplacement(t *testing.T) {
-	const limit = time.Minute
-	kinds := map[rune]Voter{'+': {IsServing: true}, 'n': {}, 's': {SilentFor: limit - 1}, 'L': {SilentFor: limit},
-		'd': {IsStopping: true}, 'x': {IsStopping: true, SilentFor: stoppedAfter}}
+	const limit, asked = time.Minute, time.Second
+	kinds := map[rune]Peer{
+		'+': {IsServing: true}, 'd': {}, 'o': {ExitsUnasked: true}, 'k': {ConfirmedAgo: asked}, 'q': {Request: Leave, RequestAge: asked},
+		's': {SilentFor: AbsentAfter - 1}, 'S': {SilentFor: AbsentAfter}, 'L': {SilentFor: limit},
+		'x': {SilentFor: stoppedAfter, HasExited: true},
+		'b': {LagsFor: AbsentAfter}, 'B': {LagsFor: limit},
+		'n': {IsLearner: true, Request: Promote, RequestAge: asked}, 'c': {IsLearner: true, Request: Copying, SilentFor: limit},
+		'N': {IsLearner: true, Request: Promote, RequestAge: asked, SilentFor: stoppedAfter},
+		'C': {IsLearner: true, Request: Copying, SilentFor: limit, HelloAge: limit},
+		'l': {IsLearner: true, SilentFor: limit, HelloAge: limit},
+	}
 	for _, test := range []struct {
 		expected, last int
-		voters         string // serving, new, silent, Lost, draining or exited
-		size           int
-		lost           uint64
-		awaits         bool
+		// Voters serve (+), drain, are old and drain, were just killed, ask to quit, are silent,
+		// Lost, have exited or are behind. Learners are new, copy, or are for good. A capital
+		// letter says that the trouble has lasted.
+		members string
+		size    int
+		change  int // the position, from 1, of a member to promote; negative to remove it
 	}{
-		{0, 3, "++L", 3, 0, false}, {0, 3, "++L+", 3, 3, true}, {0, 3, "++s+", 3, 0, true}, {0, 3, "++Ln", 3, 0, true},
-		{0, 3, "+sL++", 3, 3, true}, {0, 1, "++L", 3, 0, false}, {0, 0, "+++L", 3, 4, true}, {0, 5, "++++L", 5, 0, false},
-		{0, 3, "++++d", 3, 0, false}, {0, 3, "+++++", 5, 0, false}, {0, 3, "++++", 3, 0, false}, {0, 5, "+++", 3, 0, false},
-		{0, 5, "+++Ls+", 5, 4, true}, {0, 3, "+++x", 3, 0, true},
-		{3, 5, "+++x", 3, 4, true}, {3, 3, "+++d", 3, 0, true}, {3, 3, "++x", 3, 0, false}, {4, 3, "+++L", 4, 0, false},
+		{0, 3, "++L", 3, 0}, {0, 3, "++S+", 3, -3}, {0, 3, "++s+", 3, 0}, {0, 3, "+++x", 3, -4}, {0, 3, "+++d", 3, 0},
+		{0, 3, "++SL+", 3, -4},
+		{0, 3, "+++b", 3, 0}, {0, 3, "+++B", 3, -4}, {4, 3, "+++L", 4, 0}, {3, 5, "+++x", 3, -4}, {0, 3, "++Ls", 3, 0},
+		{0, 3, "+++n", 3, 4}, {0, 3, "++dn", 3, 4}, {0, 3, "++on", 3, 0}, {0, 3, "++kn", 3, 0}, {0, 3, "++sn", 3, 0}, {0, 3, "++Sn", 3, -3},
+		{0, 3, "++bn", 3, -3}, {0, 3, "++SN", 3, 0}, {0, 3, "++Sc", 3, 0}, {0, 0, "+n", 3, 2}, {5, 5, "++++Sn", 5, -5},
+		{5, 5, "+++Sn", 5, 5}, {5, 5, "+++SLn", 5, -5},
+		{0, 3, "++q", 3, 0}, {0, 3, "+++q", 3, -4}, {3, 3, "qqq+++", 3, -1}, {3, 3, "++kkq", 3, 0},
+		{0, 3, "+++C", 3, -4}, {0, 3, "+++l", 3, 0},
+		{0, 0, "+++L", 3, -4}, {0, 3, "++++", 3, 0}, {0, 3, "+++++", 5, 0}, {0, 5, "++++L", 5, 0}, {0, 5, "++++", 5, 0},
+		{0, 5, "+++", 3, 0},
+		{0, 5, "+++SL", 5, 0}, {0, 5, "+++LL", 3, -4},
 	} {
-		var voters []Voter
-		for i, kind := range test.voters {
-			voters = append(voters, kinds[kind])
-			voters[i].ID = uint64(i + 1)
+		var members []Peer
+		for i, kind := range test.members {
+			members = append(members, kinds[kind])
+			members[i].ID = uint64(i + 1)
 		}
-		r := Replacement{LostAfter: limit, ExpectedVoters: test.expected}
-		size := r.Size(test.last, voters)
-		lost, awaits := r.Lost(size, voters), AwaitsRemoval(size, voters)
-		if size != test.size || lost != test.lost || awaits != test.awaits {
-			t.Errorf("%+v: size %d, lost %d, awaits %t", test, size, lost, awaits)
+		r := Replacement{LostAfter: limit, ExpectedVoters: test.expected, MayShrink: true}
+		size := r.Size(test.last, members)
+		next := r.Next(size, members)
+		if size != test.size || int(next.ID) != max(test.change, -test.change) || next.IsPromotion != (test.change > 0) {
+			t.Errorf("%+v: size %d, %+v", test, size, next)
+		}
+		if r.MayShrink = false; test.members == "+++LL" && r.Size(5, members) != 5 {
+			t.Error("a store of five gives up two copies of its data")
 		}
 	}
 }

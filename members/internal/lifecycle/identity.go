@@ -29,6 +29,13 @@ func (s *Situation) isRecognizedBy(r *Report) bool {
 	return slices.Contains(r.KnownConfigs, s.Self.ConfigHash)
 }
 
+// HasForeignConfigs reports whether a node that starts should forget KnownConfigs. A restored or
+// recovered group begins with one member, and with the records of another group, whose members must
+// not take it for theirs. A group that has resumed is theirs.
+func (r *Report) HasForeignConfigs() bool {
+	return len(r.KnownConfigs) > 0 && len(r.Members) == 1 && len(r.Predecessors) == 0
+}
+
 func (s *Situation) isConfigured(a *Answer) bool {
 	return slices.Contains(s.Join, a.Contact) || slices.Contains(s.InitialCluster, a.Contact)
 }

@@ -3,7 +3,6 @@ package lifecycle
 import (
 	"flag"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -32,37 +31,31 @@ const (
 // TestSequencesOfEvents does to two neighboring groups what operators and their platforms do. It
 // reports the first sequence for each kind of harm.
 func TestSequencesOfEvents(t *testing.T) {
+	t.Parallel()
 	counts, events := map[string]int{}, 0
 	for seed := *firstSeed; seed < *firstSeed+*sequenceCount; seed++ {
-		w := &world{random: rand.New(rand.NewPCG(seed, 0)), owners: map[uint64]*deployment{}, lastContact: map[uint64]int{}}
-		if result := w.play(&events); result != "" {
+		w := newWorld(seed)
+		if result := w.catch(func() { w.play(&events) }); result != "" {
 			kind, _, _ := strings.Cut(string(result), ":")
 			if counts[kind]++; counts[kind] == 1 {
-				t.Errorf("seed %d: %s\n%s", seed, result, strings.Join(w.trace[max(0, len(w.trace)-30):], "\n"))
+				t.Errorf("seed %d: %s\n%s", seed, result, w.lastSteps())
 			}
 		}
 	}
 	t.Logf("%d events; sequences with harm: %v", events, counts)
 }
 
-func (w *world) play(count *int) (result outcome) {
-	defer func() {
-		switch r := recover().(type) {
-		case nil:
-		case outcome:
-			result = r
-		default:
-			panic(r)
-		}
-	}()
+func (w *world) play(count *int) {
 	for _, size := range []int{3, 5} {
-		d := &deployment{name: fmt.Sprint("balancer", size), size: size, isCache: w.random.IntN(4) > 0,
-			contacts: []contactStyle{listsAll, listsThree, joinsFirst, balanced}[w.random.IntN(4)]}
+		d := &deployment{name: fmt.Sprint("balancer", size), size: size, isCache: w.random.IntN(4) > 0, release: thisRelease,
+			lostAfterTicks: 8,
+			contacts:       []contactStyle{listsAll, listsThree, joinsFirst, balanced}[w.random.IntN(4)]}
 		d.declares = d.isCache && w.random.IntN(2) == 0
 		w.deployments = append(w.deployments, d)
 		w.create(d)
 	}
-	events := []func(*deployment){w.loseVolumes, w.loseVolumes, w.loseVolumes, w.replaceOneByOne, w.scale, w.swap, w.reuseAddress}
+	events := []func(*deployment){w.loseVolumes, w.loseVolumes, w.loseVolumes, w.replaceOneByOne, w.scale, w.swap, w.reuseAddress,
+		w.restoreCopy}
 	for range eventsPerSequence {
 		*count++
 		events[w.random.IntN(len(events))](w.deployments[w.random.IntN(2)])
@@ -70,7 +63,6 @@ func (w *world) play(count *int) (result outcome) {
 			w.expectHealth(d)
 		}
 	}
-	return ""
 }
 
 // checkAction judges what a node is about to do by the facts, which the node cannot see.
@@ -249,7 +241,14 @@ func (w *world) needsOperator(d *deployment, lost int) bool {
 			return other == nil || other.owner != d || !slices.Equal(other.initialCluster, m.initialCluster)
 		})
 	})
-	return !d.isCache && lost > d.size/2 || lost == d.size && isOutdated
+	// Nobody calls a member that was removed for its silence, so only its own list can lead it
+	// back.
+	isForgotten := slices.ContainsFunc(d.machines, func(m *machine) bool {
+		return m.State == Empty && !slices.ContainsFunc(slices.Concat(m.join, m.initialCluster), func(contact string) bool {
+			return w.reach(m, contact) != nil && w.reach(m, contact) != m
+		}) && slices.ContainsFunc(d.machines, func(o *machine) bool { return o.isReady() && memberAt(o.Members, m.address).ID == 0 })
+	})
+	return !d.isCache && lost > d.size/2 || lost == d.size && isOutdated || isForgotten && d.size == 5 && !d.declares
 }
 
 // replaceOneByOne goes on to the next machine as soon as the last one is ready.
@@ -311,4 +310,32 @@ func (w *world) reuseAddress(d *deployment) {
 		w.removeByHand(dead)
 	}
 	w.add(d, false)
+}
+
+// restoreCopy tests a backup at the address of a machine that was replaced, while a member loses
+// its disk. The copy has the group's records until its startup has forgotten the configurations.
+func (w *world) restoreCopy(d *deployment) {
+	pair := w.shuffled(d)[:2]
+	old, unlucky := pair[0], pair[1]
+	w.terminate(old)
+	w.removeByHand(old)
+	w.add(d, false)
+	test := &deployment{name: "restored", size: 1, release: thisRelease}
+	restored := w.newMachine(test, true)
+	w.deployments = append(w.deployments, test)
+	w.log("a backup of %s is restored at %s", d.name, restored.address)
+	w.start(restored)
+	w.beginGroup(restored)
+	restored.Former, restored.KnownConfigs = old.Former, old.KnownConfigs
+	if restored.HasForeignConfigs() {
+		restored.KnownConfigs = nil
+	}
+	w.expectHealth(test)
+	if len(unlucky.initialCluster) > 0 { // with nothing but that address in join, it is asked to join the copy
+		unlucky.volume = volume{}
+		w.start(unlucky)
+	}
+	w.expectHealth(d)
+	w.terminate(restored)
+	w.deployments = w.deployments[:2]
 }

@@ -11,10 +11,7 @@ import (
 // This file has a model of several deployments on one network. Unlike the nodes, it knows which
 // deployment each machine belongs to, and which writes each volume has. A tick is a second.
 
-const (
-	lostAfterTicks = 8
-	namePrefix     = "name of " // before an address
-)
+const namePrefix = "name of " // before an address
 
 // history is an acknowledged write, with those before it.
 type history struct{ previous *history }
@@ -39,6 +36,12 @@ type machine struct {
 	join, initialCluster []string
 	unmounted            *volume
 	isUp, isCutOff       bool
+	isSick               bool // it answers, but takes no entries and casts no vote
+	hasVanished          bool // its address does not even refuse connections
+	exitsAt              int  // the end of shutdown-delay; 0 before SIGTERM
+
+	request           Request
+	askedAt, joinedAt int
 
 	isOpen, hasJoined bool
 	neighbors         []uint64
@@ -54,30 +57,60 @@ type deployment struct {
 	size     int
 	contacts contactStyle
 	machines []*machine
+
+	release        release
+	lostAfterTicks int
+	copyTicks      int // that a new member needs to catch up
+	incompleteAt   int // of release7: when a voter was last missing
 }
 
 func (d *deployment) replacement() (r Replacement) {
-	if r.LostAfter = lostAfterTicks * time.Second; d.declares {
+	if r.LostAfter, r.MayShrink = time.Duration(d.lostAfterTicks)*time.Second, true; d.declares {
 		r.ExpectedVoters = d.size
 	}
 	return r
 }
 
+// term is the ticks in which a group has had a leader without a break.
+type term struct{ from, to int }
+
 type world struct {
 	random      *rand.Rand
 	deployments []*deployment
 	owners      map[uint64]*deployment // by group ID
-	lastContact map[uint64]int         // by node ID
+	terms       map[uint64]term        // likewise
+	machines    map[uint64]*machine    // by node ID
+	lastContact map[uint64]int         // likewise
+	lastEntry   map[uint64]int         // likewise
 	freed       []string               // addresses
 	now         int
 	lastID      uint64
 	trace       []string
 }
 
+func newWorld(seed uint64) *world {
+	return &world{random: rand.New(rand.NewPCG(seed, 0)), owners: map[uint64]*deployment{}, machines: map[uint64]*machine{},
+		lastContact: map[uint64]int{}, lastEntry: map[uint64]int{}, terms: map[uint64]term{}}
+}
+
 // outcome ends a sequence, as the value of a panic. It is "" if no rule was broken.
 type outcome string
 
 func (w *world) fail(format string, args ...any) { panic(outcome(fmt.Sprintf(format, args...))) }
+
+func (w *world) catch(sequence func()) (result outcome) {
+	defer func() {
+		switch r := recover().(type) {
+		case nil:
+		case outcome:
+			result = r
+		default:
+			panic(r)
+		}
+	}()
+	sequence()
+	return ""
+}
 
 func (w *world) log(format string, args ...any) {
 	w.trace = append(w.trace, fmt.Sprint(w.now, " ")+fmt.Sprintf(format, args...))
@@ -109,7 +142,7 @@ func (w *world) reach(from *machine, contact string) *machine {
 	return nil
 }
 
-func (m *machine) isReady() bool { return m.isUp && m.isJoinable() && m.hasJoined }
+func (m *machine) isReady() bool { return m.isUp && m.isJoinable() && m.hasJoined && m.exitsAt == 0 }
 
 func (m *machine) addCaller(address string) {
 	if !slices.Contains(m.Callers, address) {
@@ -131,6 +164,9 @@ func (w *world) start(m *machine) {
 
 func (w *world) tick() {
 	w.now++
+	for _, m := range w.running() {
+		w.drain(m)
+	}
 	all := w.running()
 	w.random.Shuffle(len(all), func(a, b int) { all[a], all[b] = all[b], all[a] })
 	for _, m := range all {
@@ -217,6 +253,7 @@ func (w *world) step(m *machine) {
 		w.start(m)
 	case Join:
 		m.GroupID, m.Members, m.NodeID, m.isOpen, m.hasJoined = m.via.GroupID, m.via.Members, w.newID(), true, false
+		m.request, m.askedAt = Copying, w.now
 	default:
 		m.volume = volume{Report: Report{GroupID: m.via.GroupID, Members: m.via.Members}}
 		w.start(m)
@@ -233,22 +270,28 @@ func (w *world) campaign(m *machine) {
 		return
 	}
 	var peers []*machine
-	votes := 0
+	votes, isVoter := 0, func(p *machine) bool { return !p.isSick && !memberWithID(m.Members, p.NodeID).IsLearner }
 	for _, p := range w.running() {
 		switch {
 		case !p.isOpen || p.GroupID != m.GroupID || p.isCutOff != m.isCutOff:
+		case memberWithID(p.Former, m.NodeID).ID != 0 && m.exitsAt != 0:
+			w.terminate(m)
+			return
 		case memberWithID(p.Former, m.NodeID).ID != 0:
 			m.State = Removed
 			w.start(m)
 			return
 		case memberWithID(m.Members, p.NodeID).ID != 0 && compareLogs(&p.Report, &m.Report) <= 0:
-			votes++
+			if isVoter(p) {
+				votes++
+			}
 			fallthrough
 		case p.State == Empty:
 			peers = append(peers, p)
 		}
 	}
-	if votes > len(m.Members)/2 {
+	voters := slices.DeleteFunc(slices.Clone(m.Members), func(member Member) bool { return member.IsLearner })
+	if isVoter(m) && m.request != Leave && votes > len(voters)/2 {
 		w.lead(m, peers)
 	}
 }
@@ -260,7 +303,11 @@ func (m *machine) remove(old Member, isReplaced bool) {
 
 // lead changes the membership, takes a write, and replicates both.
 func (w *world) lead(m *machine, peers []*machine) {
-	m.Members = slices.Clone(m.Members)
+	t := w.terms[m.GroupID]
+	if t.to < w.now-1 {
+		t.from = w.now
+	}
+	w.terms[m.GroupID], m.Members = term{t.from, w.now}, slices.Clone(m.Members)
 	for _, p := range peers {
 		if i := slices.IndexFunc(m.Members, func(old Member) bool { return old.ID == p.NodeID }); i >= 0 {
 			m.Members[i].Address = p.address
@@ -271,34 +318,29 @@ func (w *world) lead(m *machine, peers []*machine) {
 			if old := memberAt(m.Members, p.address); old.ID != 0 {
 				m.remove(old, true)
 			}
-			m.Members, m.IsNew = append(m.Members, Member{ID: p.NodeID, Address: p.address}), false
+			m.Members, m.IsNew = append(m.Members, Member{ID: p.NodeID, Address: p.address, IsLearner: true}), false
+			w.lastEntry[p.NodeID] = w.now - 1
 		}
-		if w.lastContact[p.NodeID] = w.now; !slices.Contains(m.KnownConfigs, p.ConfigHash) {
+		if w.machines[p.NodeID], w.lastContact[p.NodeID] = p, w.now; !slices.Contains(m.KnownConfigs, p.ConfigHash) {
 			m.KnownConfigs = append(slices.Clip(m.KnownConfigs), p.ConfigHash)
 		}
 	}
-	if r, voters := m.owner.replacement(), w.voters(m); m.owner.isCache {
-		m.size = r.Size(m.size, voters)
-		if lost := r.Lost(m.size, voters); lost != 0 {
-			m.remove(memberWithID(m.Members, lost), true)
+	peers = slices.DeleteFunc(peers, func(p *machine) bool { return p.isSick || p.State == Empty && w.now < p.askedAt+m.owner.copyTicks })
+	for _, p := range peers {
+		if w.lastEntry[p.NodeID] = w.now; memberWithID(m.Members, p.NodeID).IsLearner {
+			p.ask(Promote, w.now)
 		}
 	}
+	w.changeVoters(m)
 	if m.LogTerm, m.LogIndex = uint64(w.now), m.LogIndex+1; !m.IsClaimed {
 		m.writes = &history{m.writes}
 	}
-	awaitsRemoval := AwaitsRemoval(m.size, w.voters(m))
 	for _, p := range peers {
-		p.State, p.HasLeader, p.IsServing, p.IsClaimed, p.hasJoined = Running, true, true, m.IsClaimed, p.hasJoined || !awaitsRemoval
+		if !p.hasJoined && w.isJoined(p, m) {
+			p.hasJoined, p.joinedAt = true, w.now
+		}
+		p.State, p.HasLeader, p.IsServing, p.IsClaimed = Running, memberWithID(m.Members, p.NodeID).ID != 0, true, m.IsClaimed
 		p.Members, p.Former, p.Predecessors, p.Inherited, p.KnownConfigs = m.Members, m.Former, m.Predecessors, m.Inherited, m.KnownConfigs
 		p.LogTerm, p.LogIndex, p.writes, p.size = m.LogTerm, m.LogIndex, m.writes, m.size
 	}
-}
-
-func (w *world) voters(leader *machine) (list []Voter) {
-	for _, member := range leader.Members {
-		silence := time.Duration(w.now-w.lastContact[member.ID]) * time.Second
-		list = append(list, Voter{ID: member.ID, SilentFor: silence, IsServing: silence == 0,
-			IsStopping: slices.Contains(w.freed, member.Address)})
-	}
-	return list
 }

@@ -199,6 +199,15 @@ func (c *Core) LastContact(node uint64) (time.Duration, bool) {
 	return 0, false
 }
 
+// MatchIndex returns the last entry that a member has acknowledged to this leader, and the commit
+// index.
+func (c *Core) MatchIndex(node uint64) (match, commit uint64) {
+	if p := c.peer(node); p != nil {
+		match = p.matchIndex
+	}
+	return match, c.state.Commit
+}
+
 // Deadline returns when Timer has to be called, or Never.
 func (c *Core) Deadline() time.Duration {
 	at := min(c.electionDeadline(), c.pollAt, c.reads.deadline())
