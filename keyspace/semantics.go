@@ -225,6 +225,9 @@ const (
 	// SemanticsOfCatchUpCalls lets a member wait until the others have applied a change of users or
 	// directives. Older members do not know that request.
 	SemanticsOfCatchUpCalls = SemanticsOfRelease8
+
+	// SemanticsOfCommonRevocations lets a shard copy the lists of revoked passwords from the first.
+	SemanticsOfCommonRevocations = SemanticsOfRelease9
 )
 
 // SemanticsNewest is the newest version that this program knows.

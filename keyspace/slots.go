@@ -153,9 +153,14 @@ type ClusterWideState struct {
 // each other.
 const ShardsUser = " shards"
 
+// RevokedPrefix begins the names of the internal user records that list revoked passwords.
+const RevokedPrefix = " revoked"
+
 // IsCommonUser reports whether a user record is shared by all shards. The server's other internal
 // records belong to one group.
-func IsCommonUser(name string) bool { return name == ShardsUser || !strings.HasPrefix(name, " ") }
+func IsCommonUser(name string) bool {
+	return name == ShardsUser || strings.HasPrefix(name, RevokedPrefix) || !strings.HasPrefix(name, " ")
+}
 
 // ApplyCommon makes the users, libraries, indexes and directives equal to those of the first shard.
 // After an error the caller has to roll back.
@@ -174,18 +179,21 @@ func (tx *Tx) ApplyCommon(c *ClusterWideState) error {
 	if tx.Since(SemanticsOfDocuments) {
 		tx.ReplaceIndexes(indexesOf(c.Indexes))
 	}
+	isCommon := func(name string) bool {
+		return IsCommonUser(name) && (tx.Since(SemanticsOfCommonRevocations) || !strings.HasPrefix(name, RevokedPrefix))
+	}
 	var changes []User
 	stays := map[string]bool{}
 	for _, u := range c.Users {
 		name, line := string(u[0]), string(u[1])
 		stays[name] = true
-		if IsCommonUser(name) && tx.UserLine(name) != line {
+		if isCommon(name) && tx.UserLine(name) != line {
 			changes = append(changes, User{name, line})
 		}
 	}
 	exists, serial := tx.space.Users()
 	for _, u := range exists {
-		if IsCommonUser(u.Name) && !stays[u.Name] {
+		if isCommon(u.Name) && !stays[u.Name] {
 			changes = append(changes, User{Name: u.Name})
 		}
 	}

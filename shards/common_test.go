@@ -67,3 +67,16 @@ func TestOldShardGetsNoIndexes(t *testing.T) {
 		}
 	})
 }
+
+func TestRevocationsReachAllShards(t *testing.T) {
+	playSteps(t, func(first, second, _ stepNode) {
+		for _, at := range []stepNode{first, second} {
+			_, serial := at.usersSerial()
+			at.succeeds(errOf(at.ProposeUsers(simulate.Args(command.ChangeUsers, string(serial), keyspace.RevokedPrefix, at.address))))
+			second.succeeds(second.copyCommon())
+			for _, n := range []stepNode{first, second} {
+				n.succeeds(withReadLock(n.machine, func(s *keyspace.Space) { n.want(s.UserLine(keyspace.RevokedPrefix), at.address) }))
+			}
+		}
+	})
+}
