@@ -89,9 +89,12 @@ func (s *Session) authenticate(user string, password []byte, how string) bool {
 		s.logIn(a)
 		return true
 	}
-	if a := svc.users.Find(user); a != nil {
+	if mayBeRevoked, a := svc.mayHaveOldUsers(), svc.users.Find(user); a != nil {
 		if u := a.User(); u != nil && u.Admits(password) {
-			s.logIn(a)
+			if s.logIn(a); mayBeRevoked {
+				s.login.uncheckedHash = acl.HashPassword(password)
+				svc.hasUncheckedLogins.Store(true)
+			}
 			return true
 		}
 	}

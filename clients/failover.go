@@ -63,6 +63,7 @@ func (svc *Service) watchLeader() {
 		if svc.hasReportedRoles.Load() && (lostAt.IsZero() || time.Since(lostAt) > reelectionMax) {
 			svc.onLoops(loopStepTimeMax, (*loop).drainOutdatedRoles)
 		}
+		svc.recheckLoginsIfCaughtUp()
 		select {
 		case <-changed:
 		case <-time.After(interval - time.Duration(time.Now().UnixNano())%interval): // together with the node's other timers

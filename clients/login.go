@@ -17,12 +17,13 @@ const (
 
 // login is the user of a session. Only set changes it, on the session's loop.
 type login struct {
-	account atomic.Pointer[accounts.Account] // any goroutine may read it
-	kind    loginKind
+	account       atomic.Pointer[accounts.Account] // any goroutine may read it
+	kind          loginKind
+	uncheckedHash string // of the password, until it has been checked again; see login_recheck.go
 }
 
 func (l *login) set(a *accounts.Account, kind loginKind) {
-	l.kind = kind
+	l.kind, l.uncheckedHash = kind, ""
 	l.account.Store(a)
 }
 

@@ -106,21 +106,22 @@ type Service struct {
 	ctx          context.Context // canceled by Close
 	cancel       context.CancelFunc
 
-	clients           clientList
-	clientMemory      clientMemory
-	admission         writeAdmission
-	handshakes        budget.Workers // of TLS
-	clientIDCounter   atomic.Uint64
-	limits            atomic.Pointer[commandLimits]
-	pause             clientPauseState
-	runningMigrations atomic.Int32 // MIGRATE commands in progress
-	halfClosedConns   atomic.Int64 // drained connections whose sockets are still open
-	sessionlessConns  atomic.Int64 // connections that wait to be admitted, or for the handshake before their refusal
-	memberHosts       memberHosts
-	noLeaderTimedOut  atomic.Bool // this node has had no leader, or has lagged, for no-leader-timeout
-	handOver          handOver
-	dotNetWarning     sync.Once
-	hasReportedRoles  atomic.Bool // some session has had a reportedRole
+	clients            clientList
+	clientMemory       clientMemory
+	admission          writeAdmission
+	handshakes         budget.Workers // of TLS
+	clientIDCounter    atomic.Uint64
+	limits             atomic.Pointer[commandLimits]
+	pause              clientPauseState
+	runningMigrations  atomic.Int32 // MIGRATE commands in progress
+	halfClosedConns    atomic.Int64 // drained connections whose sockets are still open
+	sessionlessConns   atomic.Int64 // connections that wait to be admitted, or for the handshake before their refusal
+	memberHosts        memberHosts
+	noLeaderTimedOut   atomic.Bool // this node has had no leader, or has lagged, for no-leader-timeout
+	handOver           handOver
+	dotNetWarning      sync.Once
+	hasReportedRoles   atomic.Bool // some session has had a reportedRole
+	hasUncheckedLogins atomic.Bool // see login_recheck.go
 
 	users             *accounts.Users
 	aclLog            diagnostics.ACLLog

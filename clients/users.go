@@ -29,6 +29,7 @@ func (svc *Service) newUsers() *accounts.Users {
 		Propose:             svc.node.Shards.ProposeUsers,
 		OnUsersChanged:      svc.reviewSessions,
 		AwaitSessionsClosed: svc.syncLoops,
+		OnStarted:           svc.recheckLogins,
 	})
 }
 
@@ -86,8 +87,12 @@ func changeUsers(s *Session, build func(now accounts.AppliedUsers) ([]keyspace.U
 func (s *Session) ChangeUsers(change func() error, then func() resp.Value) resp.Value {
 	s.suspend()
 	s.changingUsers = true
+	account, uncheckedHash := s.user(), s.login.uncheckedHash
 	s.svc.pool.Run(func() {
-		err := change()
+		err := s.svc.awaitRecheck(account, uncheckedHash)
+		if err == nil {
+			err = change()
+		}
 		s.loop.post(func() {
 			s.loop.enter()
 			defer s.loop.leave()
@@ -107,6 +112,8 @@ func usersErrorReply(err error) resp.Value {
 	switch {
 	case err == nil:
 		return resp.None
+	case errors.Is(err, errLoginUnchecked):
+		return commit.NoQuorum
 	case errors.Is(err, commit.ErrUndecided):
 		return commit.ErrorReply(err)
 	}

@@ -35,7 +35,7 @@ func (srv *Server) reportStartup(done <-chan struct{}) {
 
 // usersStartup lets package accounts keep its record in the file DIRECTIVES.
 func usersStartup(g *members.Group) accounts.Startup {
-	s := accounts.Startup{IsJoining: g.Settings.IsJoining(), IsRestart: g.Settings.HasRecord(),
+	s := accounts.Startup{IsJoining: g.Settings.IsJoining(), IsRestart: g.Settings.HasRecord(), IsAlone: len(g.Members()) == 1,
 		Save: func(r accounts.Record) { g.Settings.RecordUsers(r.Hash, r.HadEdit, r.Parts) }}
 	s.Last.Hash, s.Last.HadEdit, s.Last.Parts = g.Settings.LastUsers()
 	return s

@@ -4,9 +4,11 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
@@ -151,4 +153,48 @@ func TestUsersOfAFile(t *testing.T) {
 	expectReply(t, c, "OK", "ACL LOAD")
 	users(c, `["a" "b" "default"]`)
 	users(start("user c on\n"), `["c" "default"]`)
+}
+
+// TestLoginIsCheckedAgainAfterCatchingUp logs in at a member that has missed a revocation: while it
+// starts, and while it runs without a leader.
+func TestLoginIsCheckedAgainAfterCatchingUp(t *testing.T) {
+	t.Parallel()
+	nodes := openThree(t)
+	absent := nodes[2]
+	nodes[0].do(t, "ACL SETUSER shop on >leaked >valid ~* +@all")
+	process.Await(t, "the user on all members", func() bool { return absent.users.Find("shop") != nil })
+	absent.Close()
+	nodes[0].do(t, "ACL SETUSER shop <leaked")
+	nodes[0].Close()
+	nodes[1].Close()
+	var opening sync.WaitGroup
+	defer opening.Wait()
+	opening.Go(func() { absent.open(t) })
+	login := func(password string) (c *wire.Conn) {
+		process.Eventually(t, func() (err error) {
+			if c, err = wire.Dial(absent.addr(), talk.Timeout); err == nil {
+				t.Cleanup(func() { c.Close() })
+				c.Deadline(time.Now().Add(talk.ConnTimeout))
+				_, err = c.Do("AUTH", "shop", password)
+			}
+			return err
+		})
+		return c
+	}
+	revoked, sneaking, valid := login("leaked"), login("leaked"), login("valid")
+	opening.Go(func() { _, _ = sneaking.Do("ACL", "SETUSER", "intruder", "on", "nopass") })
+	nodes[0].open(t)
+	opening.Wait()
+	expectReply(t, valid, "OK", "SET k v")
+	if r, err := revoked.Do("GET", "k"); err == nil || absent.users.Find("intruder") != nil {
+		t.Errorf("with the revoked password, GET replies %s; the users are %v", r, absent.users.All())
+	}
+
+	nodes[0].Close()
+	process.Await(t, "no leader", func() bool { return !absent.replica.Leader().Known })
+	cutOff := login("valid")
+	absent.users.Update([]keyspace.User{{Name: "shop", ACLLine: "shop on ~* &* +@all"}}, false) // as the log would after a partition
+	nodes[0].open(t)
+	process.Await(t, "the login is closed", func() bool { _, err := cutOff.Do("PING"); return err != nil })
+	expectReply(t, valid, "PONG", "PING")
 }

@@ -53,6 +53,8 @@ type Options struct {
 	OnUsersChanged func(names []string)
 	// AwaitSessionsClosed returns when the sessions affected by OnUsersChanged are closed.
 	AwaitSessionsClosed func()
+	// OnStarted is called when startup has the group's current users. It may block.
+	OnStarted func()
 }
 
 // Users are the accounts of a node. Any goroutine may read them; changes come from one goroutine at

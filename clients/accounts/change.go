@@ -64,19 +64,24 @@ func (a AppliedUsers) Replace(list []*acl.User) (changes []keyspace.User) {
 	return changes
 }
 
-// Change puts a change of users into the log. It returns when the change is in effect on this node,
-// for all of its sessions. build may be called several times.
+// Change puts a command's change of users into the log. It returns when the change is in effect on
+// this node, for all of its sessions. build may be called several times.
 func (u *Users) Change(build func(now AppliedUsers) ([]keyspace.User, error)) error {
+	return u.change(build, true)
+}
+
+func (u *Users) change(build func(now AppliedUsers) ([]keyspace.User, error), isCommand bool) error {
 	for range changeAttemptsMax {
 		var changes []keyspace.User
 		var serial uint64
 		err := errNoState
 		u.ReadState(func(space *keyspace.Space) {
-			changes, err = build(AppliedUsers{u.Rules(), space})
+			now := AppliedUsers{u.Rules(), space}
+			changes, err = build(now)
 			if err == nil && !space.UsersHaveDatabases() && slices.ContainsFunc(changes, limitsDatabases) {
 				err = errDatabases
 			}
-			serial = space.UsersSerial()
+			changes, serial = append(changes, now.recordRevocations(changes, isCommand)...), space.UsersSerial()
 		})
 		if err != nil || len(changes) == 0 {
 			return err

@@ -36,12 +36,14 @@ type history struct {
 	lastEdit, lastPasswordEdit string
 	edited, saved, seen        []string
 	inForce                    string // the hash of the group's users
+	hasHadPeers                bool   // other members or shards
 }
 
 func (a AppliedUsers) history() history {
 	list := func(line string) []string { return strings.Fields(a.space.UserLine(line)) }
 	h := history{lastEdit: a.space.UserLine(editLine), lastPasswordEdit: a.space.UserLine(passwordEditLine),
-		edited: list(editsLine), saved: list(savedLine), seen: list(seenLine)}
+		edited: list(editsLine), saved: list(savedLine), seen: list(seenLine),
+		hasHadPeers: a.space.UserLine(MembersUser) != "" || a.space.UserLine(keyspace.ShardsUser) != ""}
 	lines, _ := a.space.Users()
 	var users []*acl.User
 	for _, line := range lines {
@@ -63,19 +65,28 @@ func mayContain(list []string, hash string) bool {
 	return len(list) == historyMax || slices.Contains(list, hash)
 }
 
-// hasNewUsers reports whether the user lines or aclfile are an edit to apply.
+// isSeenSinceLastEdit reports whether a member has written a hash, or CONFIG SET has set it, after
+// the last edit.
+func (h history) isSeenSinceLastEdit(hash string) bool {
+	return slices.Index(h.seen, hash) > h.lastEditPosition()
+}
+
+func (h history) lastEditPosition() int {
+	return slices.IndexFunc(h.seen, func(seen string) bool { return isLastEdit(h.lastEdit, seen) })
+}
+
+// hasNewUsers reports whether the user lines or aclfile are an edit to apply. A file that was saved
+// before the last edit counts like an earlier edit: undoing the last one leads back to it.
 func (h history) hasNewUsers(g *startupUsers, last edits.Record) bool {
 	if g.users == nil {
 		return false
 	}
-	hash := g.hash()
-	// An older release has saved whatever follows the last edit in seenLine.
-	editAt := slices.IndexFunc(h.seen, func(seen string) bool { return isLastEdit(h.lastEdit, seen) })
-	isSavedByOldRelease := slices.Index(h.seen, hash) > editAt || editAt < 0 && len(h.seen) == historyMax
+	hash, looksSaved := g.hash(), g.definesDefault && !g.hasClearPasswords
 	return edits.IsNew(edits.Setting{
-		Value:    g.textHash,
-		WasEdit:  isLastEdit(h.lastEdit, hash) || mayContain(h.edited, g.usersHash()) || h.hasSeen(hash),
-		WasSaved: g.definesDefault && !g.hasClearPasswords && (mayContain(h.saved, hash) || isSavedByOldRelease),
+		Value: g.textHash,
+		WasEdit: isLastEdit(h.lastEdit, hash) || mayContain(h.edited, g.usersHash()) || h.hasSeen(hash) ||
+			looksSaved && mayContain(h.saved, hash),
+		WasSaved: looksSaved && (h.isSeenSinceLastEdit(hash) || h.lastEditPosition() < 0 && len(h.seen) == historyMax),
 	}, last, h.lastEdit)
 }
 

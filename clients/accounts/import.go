@@ -9,6 +9,7 @@ import (
 )
 
 // A startup imports what package edits takes for a new edit. A joining node imports nothing.
+// A single node has no other files to agree with, so it takes any change of its own for an edit.
 //
 // The users of a configuration and its requirepass are two settings, since they are usually in two
 // files. A new password must not bring back the users of an old aclfile, nor a new user the old
@@ -18,6 +19,7 @@ import (
 type Startup struct {
 	IsJoining bool
 	IsRestart bool   // a node has run on this directory before, unlike on a restored one
+	IsAlone   bool   // the group has no other member now
 	Last      Record // the last argument of Save
 	Save      func(Record)
 }
@@ -33,12 +35,16 @@ func (u *Users) Start(s Startup) error {
 	if err := u.ImportIntoGroup(); err != nil {
 		return err
 	}
+	u.OnStarted()
 	u.files.mu.Lock()
 	defer u.files.mu.Unlock()
 	u.files.record, u.files.save = s.Last, s.Save
 	u.record(u.files.source, selection{true, true})
 	return nil
 }
+
+// isSingleNode is false for the survivor of a group, whose files may have missed changes.
+func (s Startup) isSingleNode(h history) bool { return s.IsAlone && !h.hasHadPeers }
 
 // imports returns the settings of a configuration that replace those of the group.
 func (s Startup) imports(g *startupUsers, h history) selection {
@@ -57,6 +63,10 @@ func (s Startup) imports(g *startupUsers, h history) selection {
 	users, password := s.Last.settings()
 	// If only acl-pubsub-default has changed, the file applies unless that would undo a command.
 	isReinterpreted := g.users != nil && users.Value == g.textHash && password.Value == g.passwordValue() && h.inForce == s.Last.Hash
+	if s.isSingleNode(h) && users.Value != "" {
+		return selection{g.users != nil && users.Value != g.textHash || isReinterpreted,
+			g.usesPassword() && password.Value != g.passwordValue()}
+	}
 	return selection{h.hasNewUsers(g, users) || isReinterpreted, h.hasNewPassword(g, s.Last)}
 }
 
@@ -68,19 +78,21 @@ func (u *Users) ImportIntoGroup() error {
 		return nil
 	}
 	var changes []keyspace.User
-	err := u.Change(func(now AppliedUsers) ([]keyspace.User, error) {
+	err := u.change(func(now AppliedUsers) ([]keyspace.User, error) {
 		h := now.history()
 		taken := u.startup.imports(g, h)
 		switch changes = nil; {
 		case g.keepExisting && now.space.UsersSerial() > 0:
 		case taken.users || taken.password:
-			changes = now.changesBy(g, taken)
+			if changes = now.changesBy(g, taken); !u.startup.isSingleNode(h) {
+				changes = now.withoutRevoked(changes, g, h)
+			}
 			return slices.Concat(changes, now.recordEdit(g, taken)), nil
 		case u.startup.IsJoining && !h.hasSeen(g.hash()):
 			return []keyspace.User{now.remember(seenLine, g.hash()+joinedSuffix)}, nil
 		}
 		return nil, nil
-	})
+	}, false)
 	if err != nil {
 		return fmt.Errorf("hand the users of the configuration to the cluster: %w", err)
 	}

@@ -3,8 +3,12 @@ package accounts
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/keyspace"
 )
 
 func wantLogins(t *testing.T, now story, want string) {
@@ -16,21 +20,23 @@ func wantLogins(t *testing.T, now story, want string) {
 
 // TestRollbacksApply has the edits that TestUsersHoldInAllSequences would allow a start to ignore.
 func TestRollbacksApply(t *testing.T) {
-	s, first := newSearch(t, [2]string{"requirepass first\n", ada}, false)
+	s, first := newSearch(t, [2]string{"requirepass first\n", ada}, ownFiles)
 	for steps, want := range map[string]string{
 		"edit bob at 0, load at 0, edit bob at 0, restart 0":                                            "ada first",
 		"edit bob at 0, load at 0, copy to 1, restart 1, edit bob at 1, restart 1":                      "ada first",
 		"edit bob at 0, load at 0, copy to 1, restart 1, set third, edit bob at 1, restart 1":           "ada third",
 		"edit password at 0, restart 0, edit password at 0, restart 0":                                  "ada first",
 		"edit password at 0, restart 0, copy to 1, restart 1, load at 0, edit password at 1, restart 1": "ada first",
-		"set second, set third, edit password at 1, restart 1":                                          "ada second",
+		"set second, set third, edit password at 1, restart 1":                                          "ada third",
+		"toggle ada, edit bob at 0, restart 0":                                                          "bob first",
+		"toggle ada, load at 0, edit ada at 0, restart 0, edit ada at 0, restart 0":                     "ada first",
 	} {
 		wantLogins(t, s.follow(first, steps), want)
 	}
 }
 
 func TestVeryOldSavedFileIsNoEdit(t *testing.T) {
-	s, now := newSearch(t, [2]string{"requirepass first\n", ada}, false)
+	s, now := newSearch(t, [2]string{"requirepass first\n", ada}, ownFiles)
 	now = s.follow(now, "toggle bob, save at 0, copy to 1, toggle bob")
 	for i := range historyMax + 1 {
 		for _, change := range []func(*Users) error{
@@ -41,12 +47,12 @@ func TestVeryOldSavedFileIsNoEdit(t *testing.T) {
 		}
 	}
 	wantLogins(t, s.follow(now, "restart 1"), "ada first")
-	wantLogins(t, s.follow(now, "restart 1, edit ada at 1, edit ada at 1, edit bob at 1, toggle ada, restart 1"), "ada first")
+	wantLogins(t, s.follow(now, "restart 1, edit ada at 1, edit ada at 1, edit bob at 1, restart 1"), "ada first")
 }
 
 // TestUpgradeImportsNoOldCopy removes from the group and from the records what release 0.7.0 lacks.
 func TestUpgradeImportsNoOldCopy(t *testing.T) {
-	s, first := newSearch(t, [2]string{"requirepass first\n", ada}, false)
+	s, first := newSearch(t, [2]string{"requirepass first\n", ada}, ownFiles)
 	for steps, want := range map[string]string{
 		"toggle bob, save at 0, copy to 1, toggle bob":                  "ada first",
 		"edit bob at 0, load at 0, copy to 1, edit bob at 0, load at 0": "ada first",
@@ -63,7 +69,7 @@ func TestUpgradeImportsNoOldCopy(t *testing.T) {
 }
 
 func TestOtherLinesBringNoUserBack(t *testing.T) {
-	s, first := newSearch(t, [2]string{"requirepass first\n", ada}, false)
+	s, first := newSearch(t, [2]string{"requirepass first\n", ada}, ownFiles)
 	restartWith := func(now story, conf string) (story, string) {
 		now.members[1].files[confFile], now.steps = conf, append(now.steps, "restart with "+conf)
 		var warning string
@@ -79,5 +85,99 @@ func TestOtherLinesBringNoUserBack(t *testing.T) {
 	now, warning := restartWith(first, "")
 	if wantLogins(t, now, "ada first"); !strings.Contains(warning, "the group keeps them") {
 		t.Errorf("without requirepass the warning is %q", warning)
+	}
+}
+
+// TestRevocationsHold has sequences in which 0.8.0 let a revoked login work. Its steps have the
+// checks of TestUsersHoldInAllSequences.
+func TestRevocationsHold(t *testing.T) {
+	withDefault := [2]string{"", ada + "user default on >first ~* &* +@all\n"}
+	for _, c := range []struct {
+		files               [2]string
+		layout, steps, want string
+	}{
+		{[2]string{"requirepass first\n", ada}, ownFiles, "set second, follow at 1, set third, restart 1", "ada third"},
+		{withDefault, sharedFiles, "set second, toggle bob, follow at 1, set third, toggle bob, restart 1", "ada third"},
+		{withDefault, ownFiles, "toggle bob, follow at 1, toggle bob, edit ada at 1, restart 1", "first"},
+		{withDefault, ownFiles, "toggle ada, follow at 0, restart 0, put back at 0, restart 0", "first"},
+		{withDefault, ownFiles, "save at 0, edit bob at 0, restart 0, edit bob at 0, restart 0", "ada first"},
+		{withDefault, singleNode, "save at 0, edit bob at 0, restart 0, edit bob at 0, restart 0", "ada first"},
+		{withDefault, singleNode, "toggle ada, save at 0, toggle bob, save at 0, put back at 0, restart 0", "first"},
+		{withDefault, singleNode, "toggle ada, follow at 0, restart 0, put back at 0, restart 0", "ada first"},
+	} {
+		s, first := newSearch(t, c.files, c.layout)
+		wantLogins(t, s.follow(first, c.steps), c.want)
+	}
+}
+
+func TestRevocationsOfEarlierReleasesAndOfSurvivors(t *testing.T) {
+	s, first := newSearch(t, [2]string{"requirepass first\n", ada}, ownFiles)
+	for name, change := range map[string]func(lines map[string]string){
+		"0.8.0 has kept no list":   func(lines map[string]string) { delete(lines, revokedLineOf(acl.Default)) },
+		"the other member is gone": func(lines map[string]string) { lines[MembersUser], s.isSingle = "key", true },
+	} {
+		s.isSingle = false
+		now := s.follow(first, "set second, follow at 0, set third")
+		now.steps, now.lines = append(now.steps, name), maps.Clone(now.lines)
+		change(now.lines)
+		now.world, _ = s.run(now.world, 0, nil)
+		wantLogins(t, now, "ada third")
+	}
+}
+
+func TestEditAppliesWithoutItsRevokedPassword(t *testing.T) {
+	s, now := newSearch(t, [2]string{"", "user default on >first >second +@all\n"}, ownFiles)
+	now.world, _ = s.run(now.world, 0, func(u *Users) error {
+		return u.Change(func(a AppliedUsers) ([]keyspace.User, error) { return a.WithPassword("second") })
+	})
+	for passwords, want := range map[string]string{">first >third": "third", ">first": "second"} {
+		edited := now
+		edited.members[1].files[aclFile] = "user default on " + passwords + " +@read\n"
+		edited.world, _ = s.run(edited.world, 1, nil)
+		if wantLogins(t, edited, want); !strings.HasSuffix(edited.lines[acl.Default], "+@read") {
+			t.Errorf("the edit has taken no permission from %q", edited.lines[acl.Default])
+		}
+	}
+}
+
+func TestOnlyTheOldestRevocationsAreForgotten(t *testing.T) {
+	s, now := newSearch(t, [2]string{"requirepass first\n", ada}, ownFiles)
+	now = s.follow(now, "set second, follow at 1, set third, toggle ada, edit bob at 1")
+	for count, want := range map[int]string{revokedMax - 1: "bob third", revokedMax: "ada bob third"} {
+		tenant, after := &acl.User{Name: "tenant", On: true, Selectors: acl.NewDefault().Selectors}, now
+		for i := range count {
+			tenant.Passwords = append(tenant.Passwords, acl.HashPassword(fmt.Append(nil, i)))
+		}
+		for _, change := range []keyspace.User{Line(tenant), {Name: tenant.Name}} {
+			after.world, _ = s.run(after.world, 0, func(u *Users) error {
+				return u.Change(func(AppliedUsers) ([]keyspace.User, error) { return []keyspace.User{change}, nil })
+			})
+		}
+		after.world, _ = s.run(after.world, 1, nil)
+		wantLogins(t, after, want)
+	}
+}
+
+// TestUncoveredPasswordIsNoEdit has a requirepass that CONFIG REWRITE wrote next to the default
+// user, whose line then got another password, and is now removed.
+func TestUncoveredPasswordIsNoEdit(t *testing.T) {
+	s, now := newSearch(t, [2]string{"requirepass first\n" + ada}, ownFiles)
+	now = s.follow(now, "set second, save at 0")
+	conf := &now.members[0].files[confFile]
+	for _, edit := range []func() string{
+		func() string { return strings.Replace(*conf, "#"+acl.HashPassword([]byte("second")), ">third", 1) },
+		func() string { return regexp.MustCompile(`(?m)^user default .*\n`).ReplaceAllString(*conf, "") },
+	} {
+		*conf = edit()
+		now.world, _ = s.run(now.world, 0, nil)
+		wantLogins(t, now, "ada third")
+	}
+}
+
+func TestRemovalOfTheLastUserLineIsReported(t *testing.T) {
+	s, now := newSearch(t, [2]string{"requirepass first\n" + ada}, singleNode)
+	now.members[0].files[confFile] = "requirepass first\n"
+	if _, warning := s.run(now.world, 0, nil); !strings.Contains(warning, "the group keeps them") {
+		t.Errorf("the warning is %q", warning)
 	}
 }

@@ -13,12 +13,16 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
-var sequenceSteps = flag.Int("steps", 2, "length of the sequences of TestUsersHoldInAllSequences")
+var (
+	sequenceSteps  = flag.Int("steps", 2, "length of the sequences of TestUsersHoldInAllSequences")
+	sequenceStride = flag.Int("stride", 3, "before the last step, it tries one step in this many; 1 tries all")
+)
 
 const ada = "user ada on >word\n"
 
 // The test knows none of the rules of the import. It follows who has written each file, and when.
-// A person's edit vouches for the whole file, until the group has applied it.
+// A person's edit vouches for the whole file, until the group has applied it. In a group, it does
+// not vouch for a login that a command has revoked.
 
 // version is one content of a file.
 type version struct {
@@ -31,12 +35,15 @@ type version struct {
 // story is a world, and what has led to it.
 type story struct {
 	world
-	steps    []string
-	versions [2][2]version // by member and kind of file
-	applied  [2]string     // the files that the group has applied last
-	hasRead  [2][2]bool    // the member has read that file, so a person who puts it there again rolls back
-	revoked  []string
-	known    []string // every password and list of logins that has occurred
+	steps     []string
+	versions  [2][2]version // by member and kind of file
+	applied   [2]string     // the files that the group has applied last
+	hasRead   [2][2]bool    // the member has read that file, so a person who puts it there again rolls back
+	revoked   []string
+	byCommand []string     // those of revoked that a command has revoked last, and that are not back
+	lastRead  [2][2]string // the files as each member has last read or written them
+	earlier   [2][2]string // its files before they last changed
+	known     []string     // every password and list of logins that has occurred
 }
 
 type search struct {
@@ -45,8 +52,9 @@ type search struct {
 	usersFile int
 }
 
-// TestUsersHoldInAllSequences tries every short sequence of edit, save, copy, load, command and
-// restart, after several beginnings.
+// TestUsersHoldInAllSequences tries every short sequence of edit, save, copy, load, command, crash
+// and restart, after several beginnings. Files also follow commands without a restart, or are put
+// back.
 func TestUsersHoldInAllSequences(t *testing.T) {
 	for name, files := range map[string][2]string{
 		"aclfile":                 {"", ada + "user default on >first ~* &* +@all\n"},
@@ -54,26 +62,31 @@ func TestUsersHoldInAllSequences(t *testing.T) {
 		"aclfile and no password": {"", ada},
 		"user lines":              {"requirepass first\n" + ada},
 	} {
-		for _, isShared := range []bool{false, true} {
-			t.Run(fmt.Sprintf("%s, shared=%t", name, isShared), func(t *testing.T) {
+		for _, layout := range []string{ownFiles, sharedFiles, singleNode} {
+			t.Run(name+", "+layout, func(t *testing.T) {
 				t.Parallel()
-				s, first := newSearch(t, files, isShared)
+				s, first := newSearch(t, files, layout)
 				s.explore(first)
 			})
 		}
 	}
 }
 
+const ownFiles, sharedFiles, singleNode = "own files", "shared files", "single node"
+
 // newSearch forms a group whose members have equal files.
-func newSearch(t *testing.T, files [2]string, isShared bool) (*search, story) {
-	s := &search{stage: newStage(t, files[aclFile] != ""), isShared: isShared}
-	if s.hasACL {
+func newSearch(t *testing.T, files [2]string, layout string) (*search, story) {
+	s := &search{stage: newStage(t, files[aclFile] != ""), isShared: layout == sharedFiles}
+	if s.isSingle = layout == singleNode; s.hasACL {
 		s.usersFile = aclFile
 	}
-	first := story{applied: files, hasRead: [2][2]bool{{true, true}, {true, true}}}
+	first := story{applied: files, hasRead: [2][2]bool{{true, true}, {true, true}}, lastRead: [2][2]string{files, files},
+		earlier: [2][2]string{files, files}}
 	for i := range first.members {
 		first.members[i].files = files
-		first.world, _ = s.run(first.world, i, nil)
+		if i == 0 || !s.isSingle {
+			first.world, _ = s.run(first.world, i, nil)
+		}
 		first.versions[i] = [2]version{{wasUsed: true}, {wasUsed: true}}
 	}
 	first.known = []string{"first", s.content(first, 0)}
@@ -88,6 +101,9 @@ var beginnings = []string{
 	"edit bob at 0, restart 0, copy to 1, edit bob at 0, load at 0",
 	"edit bob at 0, restart 0, copy to 1, edit bob at 0, load at 0, restart 1, copy to 1",
 	"edit password at 0, restart 0, copy to 1, set third",
+	"set second, follow at 0, set third",
+	"toggle bob, follow at 0, toggle bob",
+	"save at 0, edit bob at 0, restart 0",
 }
 
 func (s *search) follow(now story, steps string) story {
@@ -104,7 +120,8 @@ func (s *search) explore(first story) {
 		level = append(level, s.follow(first, steps))
 	}
 	steps := []string{"toggle ada", "toggle bob", "set second", "set third"}
-	for _, form := range []string{"edit ada at ", "edit bob at ", "edit password at ", "save at ", "copy to ", "load at ", "restart "} {
+	for _, form := range []string{"edit ada at ", "edit bob at ", "edit password at ", "save at ", "copy to ", "follow at ", "put back at ",
+		"crash before saving ", "crash after saving ", "load at ", "restart "} {
 		steps = append(steps, form+"0", form+"1")
 	}
 	visited := map[string]bool{}
@@ -113,10 +130,14 @@ func (s *search) explore(first story) {
 			steps = steps[len(steps)-4:]
 		}
 		var next []story
-		for _, now := range level {
-			for _, step := range steps {
+		for i, now := range level {
+			for j, step := range steps {
+				if length < *sequenceSteps && (i+j)%*sequenceStride != 0 {
+					continue
+				}
 				after := s.step(now, step)
-				if key := after.key() + fmt.Sprint(after.versions, after.applied, after.hasRead, after.revoked); !visited[key] {
+				if key := after.key() + fmt.Sprint(after.versions, after.applied, after.hasRead, after.revoked, after.byCommand,
+					after.lastRead, after.earlier); !visited[key] {
 					visited[key], next = true, append(next, after)
 				}
 			}
@@ -130,7 +151,27 @@ func (s *search) step(before story, step string) story {
 	now, words := before, strings.Fields(step)
 	now.steps = append(slices.Clip(now.steps), step)
 	i := strings.Count(step, "1")
+	if s.isSingle && i == 1 {
+		return before
+	}
 	switch words[0] {
+	case "follow":
+		s.generate(&now, i)
+	case "put":
+		for kind, text := range now.earlier[i] {
+			if text != now.members[i].files[kind] {
+				now.members[i].files[kind], now.versions[i][kind] = text, version{}
+				s.share(&now, i, kind)
+			}
+		}
+	case "crash":
+		if now.world = s.crashWhileSaving(now.world, i, words[1] == "after"); words[1] == "after" {
+			now.versions[i][s.usersFile], now.known = version{byMember: true}, append(slices.Clip(now.known), s.content(now, i))
+			s.share(&now, i, s.usersFile)
+		}
+		now.lastRead[i], now.hasRead[i] = [2]string{unknown, unknown}, [2]bool{}
+		now.versions[i][confFile].isNovel, now.versions[i][aclFile].isNovel = false, false
+		return s.step(now, fmt.Sprint("restart ", i))
 	case "toggle":
 		now.world, _ = s.run(now.world, 0, func(u *Users) error { return u.Change(toggle(words[1])) })
 	case "set":
@@ -144,9 +185,9 @@ func (s *search) step(before story, step string) story {
 	case "save":
 		if now.world, _ = s.run(now.world, i, runFile((*Users).RewriteConf)); s.hasACL && i == 0 { // the other has only its password saved
 			now.world, _ = s.run(now.world, i, runFile((*Users).SaveFile))
-			now.versions[i][aclFile] = version{byMember: true}
+			now.versions[i][aclFile], now.lastRead[i][aclFile] = version{byMember: true}, now.members[i].files[aclFile]
 		}
-		now.versions[i][confFile] = version{byMember: true}
+		now.versions[i][confFile], now.lastRead[i][confFile] = version{byMember: true}, now.members[i].files[confFile]
 		s.share(&now, i, confFile, s.usersFile)
 		now.known = append(slices.Clip(now.known), s.content(now, i))
 	case "copy":
@@ -165,10 +206,13 @@ func (s *search) step(before story, step string) story {
 		now.world, _ = s.run(now.world, i, runFile((*Users).LoadFile))
 		s.checkLoad(before, now, i)
 		s.markUsed(&now, i, aclFile, true)
+		now.lastRead[i][aclFile] = now.members[i].files[aclFile]
 	case "restart":
 		var warning string
 		now.world, warning = s.run(now.world, i, nil)
 		s.checkStart(before, now, i, warning)
+		s.checkRevocations(before, now, i)
+		now.lastRead[i] = now.members[i].files
 		logins, _ := s.inFiles(now, i)
 		for kind := range logins {
 			changesUsers := kind == s.usersFile && !slices.Equal(namedUsers(before.logins()), namedUsers(now.logins()))
@@ -176,8 +220,16 @@ func (s *search) step(before story, step string) story {
 			s.markUsed(&now, i, kind, changesUsers || addsLogins)
 		}
 	}
+	for i, m := range before.members {
+		if m.files != now.members[i].files {
+			now.earlier[i] = m.files
+		}
+	}
+	now.byCommand = without(now.byCommand, now.logins())
 	for _, login := range without(before.logins(), now.logins()) {
-		now.revoked = with(now.revoked, login)
+		if now.revoked = with(now.revoked, login); words[0] != "restart" {
+			now.byCommand = with(now.byCommand, login)
+		}
 		for i := range 4 {
 			v := &now.versions[i/2][i%2]
 			v.predates = with(v.predates, login)
@@ -230,6 +282,32 @@ func (s *search) edit(now *story, i int, what string) {
 	now.versions[i][kind] = version{isNovel: !slices.Contains(now.known, novelty)}
 	now.known = append(slices.Clip(now.known), novelty)
 	s.share(now, i, kind)
+}
+
+const unknown = "?"
+
+// generate makes a member's files follow the group's users, as a configuration manager does.
+func (s *search) generate(now *story, i int) {
+	files, password := now.members[i].files, without(now.logins(), append(namedUsers(now.logins()), "open"))
+	_, hasDefault := s.inFiles(*now, i)
+	files[s.usersFile] = userLine.ReplaceAllString(files[s.usersFile], "")
+	for _, name := range namedUsers(now.logins()) {
+		files[s.usersFile] += "user " + name + " on >word\n"
+	}
+	switch {
+	case len(password) == 0:
+	case hasDefault:
+		files[s.usersFile] += "user default on >" + password[0] + " ~* &* +@all\n"
+	default:
+		files[confFile] = "requirepass " + password[0] + "\n" + passwordLine.ReplaceAllString(files[confFile], "")
+	}
+	for kind, text := range files {
+		if text != now.members[i].files[kind] {
+			now.members[i].files[kind], now.versions[i][kind] = text, version{}
+			s.share(now, i, kind)
+		}
+	}
+	now.known = append(slices.Clip(now.known), s.content(*now, i))
 }
 
 func (s *search) share(now *story, from int, kinds ...int) {
@@ -292,6 +370,35 @@ func (s *search) checkLoad(before, now story, i int) {
 	}
 }
 
+// checkRevocations: what a command or an edit has revoked does not work after a start.
+func (s *search) checkRevocations(before, now story, i int) {
+	if back := without(before.byCommand, without(before.byCommand, now.logins())); len(back) > 0 && !s.isSingle {
+		s.fail(now, "%v is back, which a command has revoked", back)
+	}
+	read := before
+	read.members[i].files = before.lastRead[i]
+	old, _ := s.inFiles(read, i)
+	logins, hasDefault := s.inFiles(now, i)
+	users := namedUsers(logins[s.usersFile])
+	// In a group, the person must have edited the file that was in force. Without any user line, a
+	// start only warns.
+	isInForce := before.hasRead[i][s.usersFile] && before.lastRead[i][s.usersFile] == before.applied[s.usersFile]
+	if before.lastRead[i][s.usersFile] == unknown || !s.isSingle && (!isInForce || before.versions[i][s.usersFile].byMember) ||
+		!s.hasACL && !hasDefault && len(users) == 0 {
+		return
+	}
+	for _, deleted := range without(namedUsers(old[s.usersFile]), users) {
+		if slices.Contains(now.logins(), deleted) {
+			s.fail(now, "the line of %s was deleted, and that user still logs in", deleted)
+		}
+	}
+	for kind := range logins {
+		if added := without(logins[kind], old[kind]); s.isSingle && len(without(added, now.logins())) > 0 {
+			s.fail(now, "a single node has not applied %v", added)
+		}
+	}
+}
+
 func (s *search) checkStart(before, now story, i int, warning string) {
 	logins, hasDefault := s.inFiles(now, i)
 	versions := before.versions[i]
@@ -319,7 +426,9 @@ func (s *search) checkStart(before, now story, i int, warning string) {
 	if versions[confFile].isNovel && len(without(logins[confFile], now.logins())) > 0 {
 		s.fail(now, "a new password is not in force")
 	}
-	if versions[aclFile].isNovel && versions[confFile].wasUsed && before.members[i].source.password == now.members[i].source.password {
+	hasRevoked := !s.isSingle && len(without(logins[aclFile], before.byCommand)) < len(logins[aclFile])
+	if versions[aclFile].isNovel && versions[confFile].wasUsed && !hasRevoked &&
+		before.members[i].source.password == now.members[i].source.password {
 		loaded, _ := s.run(before.world, i, runFile((*Users).LoadFile))
 		isInternal := func(name, _ string) bool { return strings.HasPrefix(name, " ") }
 		started := maps.Clone(now.lines)

@@ -42,6 +42,7 @@ type stage struct {
 	paths    [2]string
 	onDisk   [2]string
 	hasACL   bool
+	isSingle bool // only the first member exists
 }
 
 func newStage(t *testing.T, hasACL bool) *stage {
@@ -83,7 +84,7 @@ func (s *stage) run(w world, i int, f func(u *Users) error) (world, string) {
 		}
 	}
 	u := s.newUsers()
-	start := Startup{IsJoining: m.record == Record{} && i > 0, IsRestart: m.record != Record{}, Last: m.record,
+	start := Startup{IsJoining: m.record == Record{} && i > 0, IsRestart: m.record != Record{}, IsAlone: s.isSingle, Last: m.record,
 		Save: func(r Record) { m.record = r }}
 	if f == nil {
 		s.check(u.LoadConfigured())
@@ -119,6 +120,7 @@ func (s *stage) newUsers() (u *Users) {
 	u = New(Options{
 		Conf: set, Log: slog.New(slog.DiscardHandler), Commands: s.commands,
 		GroupSupportsUsers: func() bool { return true }, OnUsersChanged: func([]string) {}, AwaitSessionsClosed: func() {},
+		OnStarted: func() {},
 		ReadState: func(f func(*keyspace.Space)) bool {
 			f(s.state.Space())
 			return true
@@ -146,6 +148,22 @@ func runFile(command func(*Users) FileCommand) func(*Users) error {
 		}
 		return c.Finish()
 	}
+}
+
+// crashWhileSaving ends the process before or after the file is replaced.
+func (s *stage) crashWhileSaving(w world, i int, isReplaced bool) world {
+	var records []Record
+	after, _ := s.run(w, i, func(u *Users) error {
+		u.files.save = func(r Record) { records = append(records, r) }
+		if s.hasACL {
+			return runFile((*Users).SaveFile)(u)
+		}
+		return runFile((*Users).RewriteConf)(u)
+	})
+	if after.members[i].record = records[0]; !isReplaced {
+		after.members[i].files = w.members[i].files
+	}
+	return after
 }
 
 // key is equal for worlds that differ only in the numbers of their edits.

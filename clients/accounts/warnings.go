@@ -51,7 +51,7 @@ func (u *Users) notInForce(written *startupUsers) string {
 		return ""
 	}
 	return "The password or the users in this node's configuration (requirepass, user, aclfile) are not in force, since a start " +
-		"applies only new edits. " + strings.Join(remedies, " ") +
+		"applies only new edits, and in a group nothing that a command has revoked. " + strings.Join(remedies, " ") +
 		" CONFIG REWRITE or ACL SAVE writes the group's users to the file instead"
 }
 
@@ -62,7 +62,10 @@ func (u *Users) keepsRemoved(written *startupUsers) bool {
 	if written == nil {
 		return last.Hash != "" && last.Hash != noUsersHash && (len(u.All()) > 1 || !u.NeedsNoPassword())
 	}
-	_, password := last.settings()
+	users, password := last.settings()
+	if written.users == nil && users.Value != "" && users.Value != written.textHash && len(u.All()) > 1 {
+		return true
+	}
 	return !written.definesDefault && written.password == "" && password.Value != "" && password.Value != written.passwordValue() &&
 		!u.NeedsNoPassword()
 }

@@ -12,14 +12,15 @@
 //	member 3: A -> B             not applied: this file has not had C, so B may be an old copy
 //	member 1: C -> B             applied
 //
-// What a member has written is never an edit, wherever the file is copied or mounted.
+// What a member has written since the last edit is never an edit, wherever the file is copied or
+// mounted.
 package edits
 
 // Setting is what a node's files say now, and what the group knows about that.
 type Setting struct {
 	Value    string
 	WasEdit  bool // it may have been an edit before
-	WasSaved bool // a member may have written it
+	WasSaved bool // a member may have written it since the last edit
 }
 
 // Record is what a node remembers about a setting.
