@@ -2,9 +2,13 @@ package clients
 
 import (
 	"bytes"
+	"hash/maphash"
+	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
+	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/internal/budget"
 	"github.com/redoubt-db/redoubt/sm"
@@ -15,8 +19,8 @@ import (
 // stays in the sockets, and at last in the clients.
 //
 // The session that is next gets a quantum: its pipeline runs until it ends or has used the quantum,
-// and no other session is admitted before that. Admitting one command of each session in turn would
-// complete all pipelines equally late.
+// and it keeps its position in the queue if it has to wait meanwhile. Admitting one command of each
+// session in turn would complete all pipelines equally late.
 //
 // admission_wait.go has what happens to a session that waits for long.
 
@@ -36,11 +40,15 @@ type writeAdmission struct {
 	svc      *Service
 	inFlight budget.Writes
 	waiting  budget.Queue[*Session]
+	buffers  budget.Buffers // for readAhead
+	keySeed  maphash.Seed
 
 	// arrivingBytes is the size of the incomplete requests that were admitted since the last batch
 	// ended.
 	arrivingBytes   atomic.Int64
 	waitingBytes    atomic.Int64 // the sum of longWaitState.waitingBytes
+	setAsideBytes   atomic.Int64 // the sum of longWaitState.setAsideBytes
+	failureCount    atomic.Int64 // of this node's batches
 	appliedAtNanos  atomic.Int64 // monotonic nanoseconds; when a batch of this node was last applied
 	longWaitAtNanos atomic.Int64 // when a session had last waited for longWait; 0 if none has
 }
@@ -49,10 +57,12 @@ type writeAdmission struct {
 type admissionState struct {
 	waiter    budget.Waiter[*Session]
 	isWaiting bool // it is in the queue
-	isBlocked bool // its last write has found no capacity
-	isBulk    bool // its pipeline has used up a quantum
+	// mustQueue means that the current command waits, unless it turns out to need no log entry.
+	mustQueue bool
+	hasBegun  bool // its pipeline has staged a write
 	// quantumLeft is positive from its admission until its pipeline has ended or used it up.
 	quantumLeft int64
+	overwritten overwrittenKeys
 	longWaitState
 }
 
@@ -60,26 +70,44 @@ type admissionState struct {
 // need not, s.outOfMemory says whether it must be refused for lack of memory.
 func (a *writeAdmission) mustWait(s *Session, e *commandEntry, args [][]byte) bool {
 	st := &s.admission
-	s.outOfMemory, s.neverFits = false, false
-	isWrite, work := stagesWrite(s, e), budget.Work{RequestBytes: s.loop.currentRequestBytes, Ops: 1}
+	s.outOfMemory, s.neverFits, st.mustQueue = false, false, false
+	isWrite := stagesWrite(s, e)
 	if !isWrite && s.transaction.queued == nil || !s.login.isAuthenticated() || st.hasExpired(s) {
 		return false
 	}
-	if isWrite && !a.hasCapacityFor(s) || waitsForMemory(s, e, args) {
-		a.enqueue(s)
-		return true
-	}
-	if isWrite && st.quantumLeft > 0 {
-		if a.dropIfAbandoned(s) { // the end of a long request may have been followed by that of the connection
+	switch {
+	case s.transaction.queued == nil && e.Flags&command.Blocking != 0 && e.Blocks(args):
+		// It usually finds nothing, and a session has only one. Its retries pass the queue too.
+		waitsForMemory(s, e, args)
+		return false
+	case isWrite && !a.hasCapacityFor(s), waitsForMemory(s, e, args):
+		if st.mustQueue = isWrite && (e.ScriptSource != 0 || e.name == "exec"); !st.mustQueue {
+			a.enqueue(s)
 			return true
 		}
+	}
+	return false
+}
+
+// admitCommand is called for a command that is about to take its usual path. It returns false if
+// that has to wait after all.
+func (a *writeAdmission) admitCommand(s *Session, e *commandEntry, args [][]byte) bool {
+	st := &s.admission
+	if !stagesWrite(s, e) {
+		return true
+	}
+	if st.mustQueue || st.quantumLeft > 0 && a.followsSetAside(s, e, args) {
+		a.enqueue(s)
+		return false
+	}
+	if st.hasBegun = true; st.quantumLeft > 0 {
+		work := budget.Work{RequestBytes: s.loop.currentRequestBytes, Ops: 1}
 		if s.transaction.queued != nil {
 			work.RequestBytes += s.transaction.queued.queuedBytes
 		}
 		st.quantumLeft -= work.Bytes()
-		st.isBulk, st.hasStayed = st.isBulk || st.quantumLeft <= 0, false
 	}
-	return false
+	return true
 }
 
 func stagesWrite(s *Session, e *commandEntry) bool {
@@ -131,28 +159,27 @@ func (a *writeAdmission) waitBeforeReading(s *Session, request []byte) {
 		return
 	}
 	var name []byte
+	size := len(request)
 	for range 3 { // "*3", "$3", "SET"
 		name, request, _ = bytes.Cut(request, []byte("\r\n"))
 	}
-	if e := s.loop.commandOf(name); e != nil && e.Write != nil {
+	if e := s.loop.commandOf(name); e != nil && e.Write != nil && (!e.RunsScript() || size > readAheadMax) { // a script may only read
 		a.enqueue(s)
-		s.waits.Begin(waits.Admission)
 	}
 }
 
+// enqueue makes the session wait, at the end of the queue unless it has some of its quantum left.
 func (a *writeAdmission) enqueue(s *Session) {
 	st := &s.admission
-	if st.isBlocked = true; st.isWaiting {
+	if s.waits.Begin(waits.Admission); st.isWaiting {
 		return
 	}
-	priority := budget.Normal
-	if st.quantumLeft > 0 {
-		priority = budget.Urgent
-	} else if st.isBulk {
-		priority = budget.InOrder
+	now := a.svc.mono()
+	if st.quantumLeft <= 0 {
+		st.sinceNanos = now
 	}
-	st.waiter.Client, st.isWaiting = s, true
-	a.waiting.Add(&st.waiter, priority, a.svc.mono())
+	st.waiter.Client, st.isWaiting, st.hasWaited = s, true, true
+	a.waiting.Add(&st.waiter, st.sinceNanos, now)
 	a.beginWait(s)
 	s.loop.postAdmission() // the last write in flight may have ended meanwhile
 }
@@ -163,16 +190,23 @@ func (a *writeAdmission) dequeue(s *Session) {
 		a.waiting.Remove(&st.waiter)
 		st.timer.Stop()
 		a.waitingBytes.Add(-st.waitingBytes)
-		st.waitingBytes = 0
+		st.waitingBytes, st.pipeline = 0, nil
+		a.endSetAside(s)
 		a.wake() // the others may have waited only for this one
 	}
 }
 
 // release is called on any goroutine when the outcome of a batch is known.
 func (a *writeAdmission) release(batch *sm.LocalBatch, wasApplied bool) {
-	a.inFlight.Release(budget.Work{RequestBytes: batch.ClientBytes, Ops: batch.ClientOps})
-	if a.arrivingBytes.Store(0); wasApplied {
-		a.appliedAtNanos.Store(batch.Times.DecidedNanos)
+	work, now := budget.Work{RequestBytes: batch.ClientBytes, Ops: batch.ClientOps}, batch.Times.DecidedNanos
+	a.inFlight.Release(work)
+	if a.arrivingBytes.Store(0); !wasApplied {
+		a.failureCount.Add(1)
+		return
+	}
+	a.appliedAtNanos.Store(now)
+	if i := slices.IndexFunc(batch.Ops, func(op sm.LocalOp) bool { return op.StagedAtNanos != 0 }); i >= 0 {
+		a.inFlight.Committed(work, time.Duration(now-batch.Ops[i].StagedAtNanos), a.waiting.Timeout(now), now)
 	}
 }
 
@@ -181,7 +215,7 @@ func (a *writeAdmission) wake() {
 	if a.waiting.Len() == 0 {
 		return
 	}
-	if s := a.waiting.Next(a.svc.mono()); s != nil {
+	if s, _ := a.waiting.Next(a.svc.mono(), !a.inFlight.IsFull(budget.Work{}, 0)); s != nil {
 		s.loop.postAdmission()
 	}
 }
@@ -196,66 +230,73 @@ func (l *loop) postAdmission() {
 	}
 }
 
-// admitWaiting serves waiting sessions while there is capacity. It hands over to another loop when
-// the next session belongs to that, so the order is the same as with one loop.
+// admitWaiting serves waiting sessions while there is capacity. It skips sessions also while there
+// is none, so that the next one can begin at once. It hands over to another loop when the next
+// session belongs to that, so the order is the same as with one loop.
 func (a *writeAdmission) admitWaiting(l *loop) {
-	for a.waiting.Len() > 0 && !a.isFull(l, int(a.arrivingBytes.Load())) {
-		s := a.waiting.Next(a.svc.mono())
-		if s == nil {
+	var blocked *Session
+	for a.waiting.Len() > 0 {
+		hasCapacity := !a.isFull(l, int(a.arrivingBytes.Load()))
+		s, isOverdue := a.waiting.Next(a.svc.mono(), hasCapacity)
+		switch {
+		case s == nil, s == blocked: // it waits for writes in flight, whose end calls wake
 			return
-		}
-		if s.loop != l {
+		case s.loop != l:
 			s.loop.postAdmission()
 			return
-		}
-		if !a.admit(s) {
-			return // it waits for writes in flight, whose end calls wake
-		}
-		if !s.mustWait() && s.input.unparsedBytes() > 0 {
-			a.arrivingBytes.Add(int64(s.input.reader.Want()))
+		case a.skips(s, isOverdue):
+			blocked = nil
+		case !hasCapacity:
+			return
+		case !a.admit(s):
+			blocked = s
+		default:
+			if blocked = nil; !s.mustWait() && s.input.unparsedBytes() > 0 {
+				a.arrivingBytes.Add(int64(s.input.reader.Want()))
+			}
 		}
 	}
 }
 
 // admit runs the pipeline of the next session. It returns false if that has to wait once more, and
-// stays the next.
+// keeps its position.
 func (a *writeAdmission) admit(s *Session) bool {
 	st := &s.admission
-	now := a.svc.mono()
-	if a.recordWait(s, now); a.waiting.IsOverloaded(now) {
-		a.checkStay(s)
-	}
-	if a.mayBeAbandoned(s) && !hasClosed(s) {
-		readAhead(s)
-	}
-	if s.closed || a.dropIfAbandoned(s) {
-		return true
-	}
-	if st.isBlocked = false; st.quantumLeft <= 0 {
+	if st.quantumLeft <= 0 {
 		st.quantumLeft = quantumBytes
+		a.waiting.Served(a.inFlight.CommitTime(), a.svc.mono())
 	}
-	before := st.quantumLeft
 	s.waits.Remove(waits.Admission)
 	s.resume()
 	for reads := 0; reads < quantumReadsMax && st.quantumLeft > 0 && !s.mustWait() && s.conn.ReadNow(); {
 		reads++
 	}
-	if a.waiting.Charge(before - st.quantumLeft); st.isBlocked && st.quantumLeft > 0 && !s.closed {
+	isBlocked := s.waits.Has(waits.Admission)
+	if s.loop.markDirty(s); isBlocked && st.quantumLeft > 0 {
 		return false
 	}
-	if len(a.svc.loops) > 1 && s.loop.stagedWrites.needsSubmit { // or the next session's loop might submit first
-		s.loop.submitStage()
-	}
-	if a.dequeue(s); st.isBlocked && !s.closed {
+	a.leaveQueue(s)
+	if isBlocked {
 		a.enqueue(s)
 	}
-	s.loop.markDirty(s)
 	return true
 }
 
-// endPipeline is called when a session with neither input nor pending replies gets new input.
-func (st *admissionState) endPipeline() {
-	if !st.isWaiting {
-		st.quantumLeft, st.isBulk, st.hasStayed = 0, false, false
+// leaveQueue is dequeue for a session that has staged writes in its turn.
+func (a *writeAdmission) leaveQueue(s *Session) {
+	if len(a.svc.loops) > 1 && s.loop.stagedWrites.needsSubmit { // or the next session's loop might submit first
+		s.loop.submitStage()
+	}
+	a.dequeue(s)
+}
+
+// onNewInput is called when a session that has parsed all its input gets more, which did not have
+// the position of the earlier input. isIdle means that it begins a new pipeline.
+func (st *admissionState) onNewInput(isIdle bool) {
+	if st.isWaiting {
+		return
+	}
+	if st.quantumLeft = 0; isIdle {
+		st.hasBegun, st.hasWaited, st.hasStayed, st.mustRun, st.overwritten.hashes = false, false, false, false, nil
 	}
 }

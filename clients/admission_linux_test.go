@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/internal/budget"
 	"github.com/redoubt-db/redoubt/test/certs"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
@@ -44,16 +43,6 @@ func forEachTransport(t *testing.T, options string, test func(*testing.T, *busyN
 			}[kind]
 			test(t, n)
 		})
-	}
-}
-
-// saturate makes writes wait until the result is called.
-func (n *busyNode) saturate() (release func()) {
-	all := budget.Work{RequestBytes: int(n.budget.WriteBytes)}
-	n.admission.inFlight.Add(all)
-	return func() {
-		n.admission.inFlight.Release(all)
-		n.admission.wake()
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/internal/budget"
-	"github.com/redoubt-db/redoubt/internal/diagnostics"
 )
 
 // Clients that time out close their connection, and send the request again. If the node still ran
@@ -17,13 +16,15 @@ import (
 //	closed within drop-abandoned-after   it never wanted a reply, and is served in order
 //	open then, and closed later          it has abandoned its commands
 //
-// The node closes such a session without running its waiting commands, and serves the newest
-// sessions first: see budget.Queue. Without the directive, that begins only where the batcher would
-// begin to fail the writes of all clients: after write-timeout, or beyond waitingBytesMax.
+// The node drops the abandoned commands that it may: see admission_drop.go. Under overload, it also
+// sets those aside whose client is about to give up: see budget.Queue. Without the directive, that
+// begins only where the batcher would begin to fail the writes of all clients: after write-timeout,
+// or beyond waitingBytesMax.
 
 const (
 	defaultStay       = 250 * time.Millisecond // replaces drop-abandoned-after if that is 0
 	waitingBytesMax   = 256 << 20
+	setAsideBytesMax  = 64 << 20 // of the input of all sessions that are set aside
 	waitCheckInterval = time.Second
 	// longWait is the wait that shows an overload. Bursts and bulk loads cause shorter ones.
 	longWait = gaveUpWaitMin
@@ -36,10 +37,16 @@ const (
 
 // longWaitState is what is known about a session's current or last wait.
 type longWaitState struct {
-	timer        *time.Timer // calls checkWait
-	sinceNanos   int64       // monotonic nanoseconds
-	hasStayed    bool        // the connection was open after stayTime, and no write has run since
-	waitingBytes int64       // its input, also in the socket; 0 unless it was measured
+	timer          *time.Timer // calls checkWait
+	sinceNanos     int64       // monotonic nanoseconds
+	hasWaited      bool        // with its current pipeline
+	hasStayed      bool        // the connection was open stayTime after that began to wait
+	mustRun        bool        // that pipeline may not be dropped
+	waitsLong      bool        // the client has outlasted being set aside, and is spared that from then on
+	isReadingAhead bool
+	waitingBytes   int64            // its input, also in the socket; 0 unless it was measured
+	pipeline       *waitingPipeline // nil unless it was inspected during this wait
+	setAsideBytes  int64            // its input while it is set aside, and otherwise 0
 	// expiredOffset is the end of the input whose writes have waited in vain for write-timeout. See
 	// readConfirmation for offsets.
 	expiredOffset int64
@@ -58,9 +65,6 @@ func (a *writeAdmission) drops() bool { return a.svc.limits.Load().DropAbandoned
 
 func (a *writeAdmission) beginWait(s *Session) {
 	st := &s.admission
-	if !st.hasStayed {
-		st.sinceNanos = a.svc.mono()
-	}
 	if st.timer == nil {
 		st.timer = time.AfterFunc(a.stayTime(), func() { s.loop.post(func() { a.checkWait(s) }) })
 	} else {
@@ -74,7 +78,7 @@ func (a *writeAdmission) checkWait(s *Session) {
 	if !st.isWaiting {
 		return
 	}
-	if a.checkStay(s); a.dropIfAbandoned(s) {
+	if a.checkStay(s); a.dropsAtOnce(s) {
 		return
 	}
 	st.timer.Reset(min(waitCheckInterval, a.svc.writer.Timeout()))
@@ -102,69 +106,158 @@ func (a *writeAdmission) recordWait(s *Session, now int64) {
 	}
 }
 
-// checkStay finds out whether a client that has not been admitted yet waits for its reply.
+// checkStay finds out whether a client that waits in the queue waits for its reply too.
 func (a *writeAdmission) checkStay(s *Session) {
 	st := &s.admission
-	if st.hasStayed || st.isBulk || st.quantumLeft > 0 {
+	if st.hasStayed {
 		return
 	}
-	switch closed, silence := s.conn.PeerHasClosed(); {
-	case closed && silence >= a.stayTime() && s.replies.sentBytes == 0: // it has given up before the node accepted it
-		st.hasStayed, st.sinceNanos = true, min(st.sinceNanos, a.svc.mono()-int64(silence))
-	case closed || s.input.closed:
-		a.waiting.Demote(&st.waiter)
-	default:
+	closed, silence := s.conn.PeerHasClosed()
+	if closed || s.input.closed {
+		// It may have given up before the node accepted it. After a reply, silence means nothing.
+		st.hasStayed = silence >= a.stayTime() && s.replies.sentBytes == 0
+	} else {
 		st.hasStayed = time.Duration(a.svc.mono()-st.sinceNanos) >= a.stayTime()
 	}
 }
 
-// mayBeAbandoned reports whether the session would be dropped if its client had closed it.
-func (a *writeAdmission) mayBeAbandoned(s *Session) bool {
-	if !s.admission.hasStayed || s.replyMode == replyOff {
-		return false
-	}
-	now := a.svc.mono()
-	waited := time.Duration(now - s.admission.sinceNanos)
-	if a.waiting.IsOverloaded(now) { // its retry may have overtaken it
+// shedsLoad reports whether the node drops abandoned commands that have waited for some time.
+func (a *writeAdmission) shedsLoad(waited time.Duration) bool {
+	switch {
+	case a.waiting.Timeout(a.svc.mono()) > 0:
 		return true
-	}
-	if a.drops() {
+	case a.drops():
 		return waited >= longWait
 	}
 	// Writes that wait for evictions have no such limits.
 	return (waited >= a.svc.writer.Timeout() || a.waitingBytes.Load() >= waitingBytesMax) && !a.svc.writer.Evicts()
 }
 
-// dropIfAbandoned closes the session if its client has given up, and reports whether it did. None
-// of the commands that wait are run, so no write passes an earlier one.
-func (a *writeAdmission) dropIfAbandoned(s *Session) bool {
-	if !a.mayBeAbandoned(s) || !hasClosed(s) {
+// mayDrop reports whether the session's commands would be dropped if it had abandoned them, as far
+// as that does not depend on the commands.
+func (a *writeAdmission) mayDrop(s *Session) bool {
+	st := &s.admission
+	return !st.hasBegun && !st.mustRun && s.replyMode != replyOff && (a.drops() || !a.svc.writer.Evicts()) &&
+		a.shedsLoad(time.Duration(a.svc.mono()-st.sinceNanos))
+}
+
+// dropsAtOnce drops the commands of a waiting session before it is the next, and reports whether it
+// did. A cache cannot, since its evictions must follow the earlier writes.
+func (a *writeAdmission) dropsAtOnce(s *Session) bool {
+	if !s.admission.hasStayed || a.svc.writer.Evicts() || !a.mayDrop(s) || !hasClosed(s) {
 		return false
 	}
-	now := a.svc.mono()
-	a.longWaitAtNanos.Store(now)
-	a.waiting.GaveUp(now)
-	a.svc.stats.AbandonedPipelines.Add(1)
-	a.svc.stats.Failures.Count(diagnostics.ClientGaveUp)
-	s.close()
+	a.drop(s, &waitingPipeline{})
 	return true
 }
 
+// skips is called for the next session. It drops its commands, sets it aside, or returns false.
+func (a *writeAdmission) skips(s *Session, isOverdue bool) bool {
+	st, now := &s.admission, a.svc.mono()
+	wasSetAside := st.setAsideBytes > 0
+	a.endSetAside(s)
+	if hashes := a.waiting.Overwritten(&st.waiter); hashes != nil {
+		st.overwritten.hashes = hashes
+	}
+	if a.recordWait(s, now); !a.mayDrop(s) {
+		return false
+	}
+	isOverdue = isOverdue && !st.waitsLong && st.quantumLeft <= 0 && a.setAsideBytes.Load() < setAsideBytesMax
+	if a.checkStay(s); !isOverdue && !st.hasStayed {
+		return false
+	}
+	if readAhead(s); s.closed {
+		return true
+	}
+	switch closed := hasClosed(s); {
+	case closed && st.hasStayed:
+		if p := a.inspected(s); p.isDroppable {
+			a.drop(s, p)
+			return true
+		}
+		st.mustRun = true
+	case closed:
+	case isOverdue:
+		return a.setAside(s)
+	case wasSetAside:
+		st.waitsLong = time.Duration(now-st.sinceNanos) > a.waiting.Timeout(now)
+	}
+	return false
+}
+
+// setAside reports whether the session now waits for its client to give up. One with reads does
+// not, since they would wait for the later writes of others.
+func (a *writeAdmission) setAside(s *Session) bool {
+	p, st := a.inspected(s), &s.admission
+	if st.mustRun = !p.isDroppable; st.mustRun || p.hasReads || s.input.unparsedBytes() >= closeSearchBytes ||
+		!a.waiting.SetAside(&st.waiter, a.keyHashes(p.stores.Keys()), p.stores.IsDivisible() && !p.hasMulti) {
+		return false
+	}
+	st.overwritten = overwrittenKeys{endOffset: s.readConfirmation.receivedOffset, failureCount: a.failureCount.Load()}
+	st.setAsideBytes = int64(max(1, cap(s.input.buf)))
+	a.setAsideBytes.Add(st.setAsideBytes)
+	s.waits.Remove(waits.Admission)
+	s.waits.Begin(waits.SetAside)
+	s.applyBackpressure()
+	return true
+}
+
+func (a *writeAdmission) endSetAside(s *Session) {
+	a.setAsideBytes.Add(-s.admission.setAsideBytes)
+	if s.admission.setAsideBytes = 0; s.waits.Remove(waits.SetAside) {
+		s.waits.Begin(waits.Admission)
+	}
+}
+
+// reconsider gives a session that is set aside its position back, because its input has changed.
+func (a *writeAdmission) reconsider(s *Session) {
+	if s.waits.Has(waits.SetAside) {
+		a.endSetAside(s)
+		a.waiting.Recall(&s.admission.waiter)
+		a.wake()
+	}
+}
+
+// onInputClosed learns the client's timeout if it has just given up.
+func (a *writeAdmission) onInputClosed(s *Session) {
+	st, now := &s.admission, a.svc.mono()
+	if !st.hasWaited || st.isReadingAhead || s.input.closed || !st.isWaiting && s.pending.writes == 0 {
+		return
+	}
+	waited := time.Duration(now - st.sinceNanos)
+	if waited >= a.stayTime() && (a.drops() || a.shedsLoad(waited)) {
+		a.waiting.GaveUp(waited, now)
+	}
+	a.reconsider(s)
+}
+
 func hasClosed(s *Session) bool {
+	if s.input.closed {
+		return true
+	}
 	closed, _ := s.conn.PeerHasClosed()
-	return closed || s.input.closed
+	return closed
 }
 
 // readAhead reads what the socket of a waiting session has, without running it. The end of a
 // connection arrives only after all of its data.
 func readAhead(s *Session) {
+	if s.input.closed {
+		return
+	}
+	in, unread := &s.input, min(s.conn.UnreadBytes(), closeSearchBytes)
+	if need := len(in.buf) + unread; need > cap(in.buf) { // it would be copied at each read
+		in.buf = append(s.svc.admission.buffers.Get(need), in.buf...)
+	}
+	s.admission.isReadingAhead = true
 	for s.input.unparsedBytes() < closeSearchBytes && !s.closed && s.conn.ReadNow() {
 	}
+	s.admission.isReadingAhead = false
 }
 
 func (a *writeAdmission) stats() budget.Stats {
 	st := budget.Stats{
-		WriteBytes: a.inFlight.Bytes(), WriteBytesMax: a.inFlight.BytesMax,
+		WriteBytes: a.inFlight.Bytes(), WriteBytesMax: a.inFlight.Limit(),
 		WaitingWriters: a.waiting.Len(), WaitingHandshakes: a.svc.handshakes.Queue.Len(),
 	}
 	if at := a.longWaitAtNanos.Load(); at != 0 {

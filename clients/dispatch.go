@@ -112,6 +112,13 @@ func (l *loop) runAllowed(s *Session, e *commandEntry, args [][]byte) waits.Reas
 			return waits.ReadIndex
 		}
 	}
+	switch {
+	case attempt != attemptNone || e.Write == nil && s.transaction.queued == nil:
+	case s.admission.overwritten.hashes != nil && svc.admission.answersOverwritten(s, e, args):
+		return waits.None
+	case !svc.admission.admitCommand(s, e, args):
+		return waits.Admission
+	}
 	if stats := svc.stats.Slots.Load(); stats != nil {
 		s.countRequest(stats, e, args)
 	}
@@ -141,7 +148,7 @@ func (s *Session) reasonToWait(e *commandEntry, args [][]byte) waits.Reason {
 	case svc.noLeaderTimedOut.Load() && s.mustMoveFor(e):
 		s.startDrain(drainReplies)
 		return waits.Drain
-	case s.window.isFull(s.pending.count(), e.windowBit):
+	case s.window.isFull(s.pending.count(), e.windowBit) && s.pending.count() >= minWindow(e, args):
 		return waits.Window
 	case svc.pause.active() && svc.pause.stops(s, e):
 		return waits.Pause
@@ -262,7 +269,7 @@ func (s *Session) checkAllowed(e *commandEntry, args [][]byte) resp.Value {
 		return commit.NoQuorum
 	}
 	if e.Write != nil {
-		if svc.writer.Batcher.Busy() {
+		if !s.admission.mustQueue && svc.writer.Batcher.Busy() {
 			return commit.Busy
 		}
 		if limit := svc.limits.Load().RequestBytesMax; limit > 0 && int64(sm.RequestSize(args)) > limit {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/redoubt-db/redoubt/clients/internal/evloop"
 	"github.com/redoubt-db/redoubt/clients/internal/tlsstream"
-	"github.com/redoubt-db/redoubt/internal/budget"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/resp"
 	"golang.org/x/sys/unix"
@@ -87,10 +86,8 @@ func (cl *clientListeners) opened(l *loop, buffers *tlsBuffers, fd int, peer sys
 	mayBeMember := svc.memberHosts.has(hostOf(c.remoteAddr), svc.mono())
 	if conn.Owner = c; kind == overTLS {
 		t := &tlsSocket{Conn: conn, owner: c, loop: l, buffers: buffers, stream: tlsstream.New(svc.tls.Config()),
-			handshake: &tlsHandshake{priority: budget.Normal}}
-		if mayBeMember && !isLocal(c) { // a proxy or an application on this machine would take the members' priority
-			t.handshake.priority = budget.Urgent
-		}
+			// a proxy or an application on this machine would take the members' priority
+			handshake: &tlsHandshake{isUrgent: mayBeMember && !isLocal(c)}}
 		c.socket, conn.Owner = t, t
 	}
 	switch excess := svc.excessClients(); {

@@ -43,12 +43,12 @@ type tlsSocket struct {
 
 type tlsHandshake struct {
 	budget.Task
-	priority    budget.Priority
+	isUrgent    bool
 	input       []byte // for the next step
 	isSubmitted bool   // a worker may be using the stream
 	hasReplied  bool
 	endErr      error // not nil if the input has ended during a step; io.EOF if it has only ended
-	queuedNanos int64
+	queuedNanos int64 // of the first step
 }
 
 func (c *tlsSocket) MemoryBytes() int {
@@ -157,8 +157,10 @@ func (c *tlsSocket) Ended(err error) {
 		h.endErr = cmp.Or(err, io.EOF)
 		return
 	}
-	if svc := c.loop.svc; h != nil && h.isSubmitted && time.Duration(svc.mono()-h.queuedNanos) >= svc.admission.stayTime() {
-		svc.handshakes.Queue.GaveUp(svc.mono())
+	if svc := c.loop.svc; h != nil && h.queuedNanos != 0 {
+		if now := svc.mono(); time.Duration(now-h.queuedNanos) >= svc.admission.stayTime() {
+			svc.handshakes.Queue.GaveUp(time.Duration(now-h.queuedNanos), now)
+		}
 	}
 	c.end(err)
 }
@@ -186,12 +188,12 @@ func (c *tlsSocket) submitStep() {
 		return
 	}
 	input := h.input
-	h.input, h.isSubmitted, h.queuedNanos = nil, true, c.loop.svc.mono()
+	h.input, h.isSubmitted, h.queuedNanos = nil, true, cmp.Or(h.queuedNanos, c.loop.svc.mono())
 	h.Run = func() {
 		output, rest, done, err := c.stream.Handshake(input)
 		c.loop.post(func() { c.stepDone(output, rest, done, err) })
 	}
-	c.loop.svc.handshakes.Submit(&h.Task, h.priority)
+	c.loop.svc.handshakes.Submit(&h.Task, h.isUrgent)
 }
 
 func (c *tlsSocket) stepDone(output, rest []byte, done bool, err error) {
@@ -201,7 +203,7 @@ func (c *tlsSocket) stepDone(output, rest []byte, done bool, err error) {
 		return
 	}
 	if c.Conn.Write(output); len(output) > 0 {
-		h.hasReplied, h.priority = true, budget.Urgent // most of the work is done
+		h.hasReplied, h.isUrgent = true, true // most of the work is done
 	}
 	switch {
 	case err != nil:

@@ -15,6 +15,10 @@ const (
 	// its replies are small.
 	pendingMax    = 16 << 10
 	windowInitial = 64
+	// windowOfStores is the smallest window for stores of one or two values. Their replies are
+	// short, and admission bounds their time. With a commit for each window, a long pipeline would
+	// be late.
+	windowOfStores = 1024
 	// windowBytesMax bounds the bytes of replies that are built for one session at a time. The
 	// window estimates them from the size of recent replies.
 	windowBytesMax = 16 << 20
@@ -65,6 +69,14 @@ func (w *pipelineWindow) isFull(pending int, kind uint64) bool {
 	}
 	w.wasFull = true
 	return true
+}
+
+// minWindow returns the window that a command gets in any case.
+func minWindow(e *commandEntry, args [][]byte) int {
+	if e.StoreKind == nil || len(args) > 5 || e.StoreKind(args) == 0 {
+		return 0
+	}
+	return windowOfStores
 }
 
 // tryReopen reports whether a parked session may continue with that many replies pending, and

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/accounts"
+	"github.com/redoubt-db/redoubt/internal/budget"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -22,12 +23,7 @@ const (
 	memberHostsMax = 64
 	memberHostTTL  = time.Minute
 
-	// handshakePauseMin lets Go's scheduler poll the network, which it does only when nothing can
-	// run.
-	handshakePauseMin = 20 * time.Microsecond
-	// overloadedPauseFactor is how many times as long as a handshake its worker rests under
-	// overload, when a new client would only add to the queue.
-	overloadedPauseFactor = 19
+	busyCPUShare = 0.6
 )
 
 // memberHosts are the hosts from which RAFT HELLO has come lately. Any goroutine may use it.
@@ -63,13 +59,13 @@ func beginsAsMember(input []byte) bool {
 	return command == "AUTH "+accounts.MembersUser || command == "RAFT HELLO" || command == "RAFT MEMBER-CALL"
 }
 
-// configureHandshakes leaves half of the CPUs to the established connections and to Raft.
+// configureHandshakes leaves half of the CPUs to the established connections and to Raft. They get
+// more while they lack CPU time for their writes, since each new client would only add to those.
 func (svc *Service) configureHandshakes() {
-	svc.handshakes.RunningMax, svc.handshakes.Now = max(1, runtime.GOMAXPROCS(0)/2), svc.mono
-	svc.handshakes.Pause = func(took time.Duration) time.Duration {
-		if svc.admission.waiting.IsOverloaded(svc.mono()) {
-			return min(took, time.Millisecond) * overloadedPauseFactor
-		}
-		return handshakePauseMin
+	cpus, meter := runtime.GOMAXPROCS(0), &budget.CPUMeter{}
+	svc.handshakes.RunningMax, svc.handshakes.Now = max(1, cpus/2), svc.mono
+	svc.handshakes.Yields = func() bool {
+		now := svc.mono()
+		return meter.Demand(now) > busyCPUShare*float64(cpus) && svc.admission.waiting.Timeout(now) > 0
 	}
 }

@@ -3,6 +3,7 @@ package clients
 import (
 	"context"
 	"errors"
+	"hash/maphash"
 	"io"
 	"log/slog"
 	"net"
@@ -155,6 +156,7 @@ func New(o Options) (*Service, error) {
 	}
 	svc.budget = budget.For(o.MemoryLimitBytes)
 	svc.admission.svc, svc.admission.inFlight.BytesMax = svc, svc.budget.WriteBytes
+	svc.admission.keySeed = maphash.MakeSeed()
 	svc.configureHandshakes()
 	svc.commandTable, svc.commandsByName = bind(o.KeyCommands, [][]sessionCommand{ownCommands(), o.NodeCommands})
 	svc.getCommand = svc.commandsByName["GET"]

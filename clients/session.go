@@ -143,9 +143,7 @@ func (s *Session) feed(b []byte) {
 	s.svc.stats.SocketReads.Add(1)
 	s.readConfirmation.receivedOffset += int64(len(b))
 	if len(s.input.buf) == 0 && !s.mustWait() {
-		if s.pending.writes == 0 && s.transaction.queued == nil {
-			s.admission.endPipeline()
-		}
+		s.admission.onNewInput(s.pending.writes == 0 && s.transaction.queued == nil)
 		rest := b[s.parse(b):]
 		if len(rest) > max(cap(s.input.buf), bufferKeepMax) && !s.admission.isWaiting {
 			s.input.buf = s.loop.spareInputBuffers.get()
@@ -157,6 +155,7 @@ func (s *Session) feed(b []byte) {
 			s.input.buf = append(make([]byte, 0, s.nextInputCapacity(len(b))), s.input.buf...)
 		}
 		s.input.buf = append(s.input.buf, b...)
+		s.svc.admission.reconsider(s)
 		s.reportMemory() // a command that uses too much memory does not run
 		s.resume()
 	}

@@ -10,18 +10,20 @@ import "github.com/redoubt-db/redoubt/clients/internal/waits"
 //	sends QUIT       parses nothing more, and closes when the kernel has all replies
 //
 // A command that would block ends the session instead, as in Redis. Only Session.close drops
-// received commands, as for CLIENT KILL and limits. So does a drain.
+// received commands, as for CLIENT KILL and limits. So does a drain, and
+// admission_drop.go.
 
 // onInputClosed is called when the session has all input. If err is nil, the client may still read,
 // as in `printf ... | nc`.
 func (s *Session) onInputClosed(err error) {
 	s.countIfGaveUp()
+	s.svc.admission.onInputClosed(s)
 	if s.input.closed = true; err != nil {
 		s.input.isGone = true
 		s.setFlag(flagGone, true)
 	}
-	if s.admission.isWaiting {
-		s.svc.admission.dropIfAbandoned(s)
+	if s.waits.Has(waits.Admission) {
+		s.svc.admission.dropsAtOnce(s)
 	}
 	if s.closed || s.runningExport != nil || s.input.isGone && !hasCommandsToRun(s) {
 		s.close()
@@ -44,7 +46,9 @@ func hasCommandsToRun(s *Session) bool {
 
 // popsInVain reports whether the current command, a blocking one, would take elements for nobody.
 // If more commands follow, it runs as in Redis, since they may rely on it.
-func popsInVain(s *Session) bool { return s.input.isGone && !s.largeWrites.writeChain.hasMoreInput }
+func popsInVain(s *Session) bool {
+	return (s.input.isGone || s.admission.hasStayed && hasClosed(s)) && !s.largeWrites.writeChain.hasMoreInput
+}
 
 // finishClosing closes a session that is closing, or whose input has ended, once the kernel has all
 // its replies.

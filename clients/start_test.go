@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/internal/budget"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -45,4 +46,14 @@ func (n *testNode) dial(t *testing.T) *testClient { return &testClient{talk.Dial
 // tests.
 func Inner[T any](of any, field string) *T {
 	return (*T)(reflect.ValueOf(of).Elem().FieldByName(field).UnsafePointer())
+}
+
+// saturate makes writes wait until the result is called.
+func (n *testNode) saturate() (release func()) {
+	all := budget.Work{RequestBytes: int(n.budget.WriteBytes)}
+	n.admission.inFlight.Add(all)
+	return func() {
+		n.admission.inFlight.Release(all)
+		n.admission.wake()
+	}
 }

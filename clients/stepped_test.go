@@ -26,21 +26,25 @@ type fakeSocket struct {
 	closeCount  int
 	writeClosed bool
 	isPaused    bool
+
+	silenceBeforeClose time.Duration // 0 while the client has not closed
 }
 
-func (f *fakeSocket) Give(piece []byte)                    { f.Write(piece) }
-func (f *fakeSocket) Buffered() int                        { return f.unsentBytes }
-func (f *fakeSocket) Flush()                               {}
-func (f *fakeSocket) PauseReading(on bool)                 { f.isPaused = on }
-func (f *fakeSocket) UnreadBytes() int                     { return 0 }
-func (f *fakeSocket) ReadNow() bool                        { return false }
-func (f *fakeSocket) PeerHasClosed() (bool, time.Duration) { return false, 0 }
-func (f *fakeSocket) MemoryBytes() int                     { return 0 }
-func (f *fakeSocket) Close()                               { f.closeCount++ }
-func (f *fakeSocket) CloseWrite()                          { f.writeClosed = true }
-func (f *fakeSocket) Remote() string                       { return "test:0" }
-func (f *fakeSocket) Local() string                        { return "test:0" }
-func (f *fakeSocket) Kind() transportKind                  { return overUnix }
+func (f *fakeSocket) Give(piece []byte)    { f.Write(piece) }
+func (f *fakeSocket) Buffered() int        { return f.unsentBytes }
+func (f *fakeSocket) Flush()               {}
+func (f *fakeSocket) PauseReading(on bool) { f.isPaused = on }
+func (f *fakeSocket) UnreadBytes() int     { return 0 }
+func (f *fakeSocket) ReadNow() bool        { return false }
+func (f *fakeSocket) PeerHasClosed() (bool, time.Duration) {
+	return f.silenceBeforeClose > 0, f.silenceBeforeClose
+}
+func (f *fakeSocket) MemoryBytes() int    { return 0 }
+func (f *fakeSocket) Close()              { f.closeCount++ }
+func (f *fakeSocket) CloseWrite()         { f.writeClosed = true }
+func (f *fakeSocket) Remote() string      { return "test:0" }
+func (f *fakeSocket) Local() string       { return "test:0" }
+func (f *fakeSocket) Kind() transportKind { return overUnix }
 
 func (n *testNode) stepped(t *testing.T) *steppedClient {
 	l, socket := newLoop(n.Service, 0), &fakeSocket{}

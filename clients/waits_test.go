@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
-	"github.com/redoubt-db/redoubt/internal/budget"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/test/process"
@@ -65,14 +64,7 @@ var waitRows = map[waits.Reason]waitRow{
 	waits.SubscriptionReport: {before: "HELLO 3", pipeline: "SUBSCRIBE c; PING"},
 	waits.PendingMessages:    {before: "HELLO 3; SUBSCRIBE c", hold: lag, pipeline: "PING"},
 	waits.Window:             {pipeline: strings.Repeat("SET k v; ", windowInitial) + "SET k v"},
-	waits.Admission: {pipeline: "SET k v", hold: func(n *testNode, _ *steppedClient) func() {
-		all := budget.Work{RequestBytes: int(n.budget.WriteBytes)}
-		n.admission.inFlight.Add(all)
-		return func() {
-			n.admission.inFlight.Release(all)
-			n.admission.wake()
-		}
-	}},
+	waits.Admission:          {pipeline: "SET k v", hold: func(n *testNode, _ *steppedClient) func() { return n.saturate() }},
 	waits.UnreadOutput: {pipeline: "PING", hold: func(_ *testNode, c *steppedClient) func() {
 		c.socket.unsentBytes = unsentMax + 1
 		return func() { c.socket.unsentBytes = 0 }
@@ -144,7 +136,7 @@ func TestEveryWaitAgainstEveryInterruption(t *testing.T) {
 	t.Parallel()
 	for _, reason := range waits.All() {
 		row, ok := waitRows[reason]
-		if !ok && reason != waits.Drain { // that is an interruption
+		if !ok && reason != waits.Drain && reason != waits.SetAside { // an interruption, and TestOverdueWriters
 			t.Errorf("no row reaches the wait for %v", reason)
 		}
 		if !ok {

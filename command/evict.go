@@ -1,10 +1,16 @@
 package command
 
-import "github.com/redoubt-db/redoubt/resp"
+import (
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/resp"
+)
 
 // EvictKeys names the internal command that evicts keys: "key revision [key revision ...]". It
 // deletes the keys of the request's database that have not changed since their revision.
 const EvictKeys = " EVICT"
+
+// AnyRevision makes EvictKeys delete a key that exists, from keyspace.SemanticsOfDroppedStores on.
+const AnyRevision = "0"
 
 // evictions declares the command by which nodes evict keys.
 func evictions() []Spec {
@@ -24,7 +30,7 @@ func evictKeys(c *WriteCall) (resp.Value, error) {
 	}
 	for i := 1; i < c.Len(); i += 2 {
 		mod, err := c.revision(i + 1)
-		if err != nil {
+		if err != nil && (string(c.At(i+1)) != AnyRevision || !c.Tx.Since(keyspace.SemanticsOfDroppedStores)) {
 			return resp.None, err
 		}
 		c.Tx.Evict(c.At(i), mod)

@@ -69,6 +69,10 @@ type Spec struct {
 	// is 0 afterward. Write must give the same reply. Call it through AnswerNoOp.
 	ReplyIfNoOp func(*ReadCall) (v resp.Value, ok bool)
 
+	// StoreKind says whether the write only fills a cache. The arity of argv has been checked. It
+	// is nil if the command never does.
+	StoreKind func(argv [][]byte) Store
+
 	// WriteSize says when a write is large. It is required for every write that clients may send.
 	WriteSize WriteSize
 	// ReadSize says when a read is long.

@@ -122,6 +122,15 @@ func (w *Writer) configureAdmission(view *conf.View) {
 // Evicts reports whether there is a maxmemory or max-data-size with a policy that evicts.
 func (w *Writer) Evicts() bool { return w.admission.limits.Load() != nil }
 
+// MayEvict reports whether the policy may evict a key of a database.
+func (w *Writer) MayEvict(db uint32, hasTTL bool) bool {
+	r := &w.admission
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	o := &r.evictOptions
+	return w.Evicts() && (hasTTL || !o.Policy.Volatile()) && (len(o.Databases) == 0 || slices.Contains(o.Databases, db))
+}
+
 // Growth estimates how many bytes a command may add to the data. It returns 0 for commands that add
 // nothing.
 func Growth(e *command.Spec, args [][]byte) int64 {

@@ -53,7 +53,8 @@ func redoubtDirectives() []Directive {
 				"and closes its clients' connections, so that they move to another member; 0 is never."},
 		{Name: "drop-abandoned-after", Kind: Duration, Max: math.MaxInt32, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Under overload, skip the waiting commands of a client that has closed its connection this many milliseconds or " +
-				"more after sending them, and serve the newest clients first; 0 is never."},
+				"more after sending them. A cache skips [only stores](overload.md#what-can-be-dropped), and evicts their keys. With 0, " +
+				"a cache skips nothing, and a store begins only after `write-timeout`."},
 		{Name: "shutdown-delay", Kind: Integer, Max: 3600, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Seconds for which a node that was told to stop keeps serving while `/readyz` fails, so that load balancers stop " +
 				"sending it clients first. `SHUTDOWN NOW` skips the delay."},

@@ -367,11 +367,11 @@ func (s *victimSelection) chooseByDeadline() {
 	}
 }
 
-// Evict deletes a key that was chosen, unless it changed since revision mod. It reports whether it
-// did.
+// Evict deletes a key that was chosen, unless it changed since revision mod; 0 is any revision. It
+// reports whether it did.
 func (tx *Tx) Evict(key []byte, mod uint64) bool {
 	var it mvcc.Item
-	if !tx.inspect(&it, tx.keyspace, key) || it.ModRev.Main != mod {
+	if !tx.inspect(&it, tx.keyspace, key) || it.ModRev.Main != mod && mod != 0 {
 		return false
 	}
 	tx.space.rememberEvicted(it.KeyHandle, tx.nowMillis)

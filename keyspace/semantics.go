@@ -228,6 +228,10 @@ const (
 
 	// SemanticsOfCommonRevocations lets a shard copy the lists of revoked passwords from the first.
 	SemanticsOfCommonRevocations = SemanticsOfRelease9
+
+	// SemanticsOfDroppedStores lets an eviction with the revision 0 delete a key of any revision.
+	// Before, that is an error.
+	SemanticsOfDroppedStores = SemanticsOfRelease9
 )
 
 // SemanticsNewest is the newest version that this program knows.

@@ -5,6 +5,15 @@ import (
 	"time"
 )
 
+const (
+	// workerPause lets Go's scheduler poll the network, which it does only when nothing can run.
+	workerPause = 20 * time.Microsecond
+	// yieldFactor is how many times as long as a task its worker rests, while it yields.
+	yieldFactor = 19
+	// followUpTime is what a client needs after its task, such as the request after a handshake.
+	followUpTime = time.Second
+)
+
 // Task is work that keeps a CPU busy, such as a step of a TLS handshake.
 type Task struct {
 	Run func()
@@ -17,8 +26,8 @@ type Task struct {
 type Workers struct {
 	RunningMax int
 	Now        func() int64
-	// Pause returns how long a worker rests after a task of that duration.
-	Pause func(took time.Duration) time.Duration
+	// Yields reports whether the CPUs are needed for more useful work.
+	Yields func() bool
 
 	Queue Queue[*Task]
 
@@ -26,12 +35,17 @@ type Workers struct {
 	running int
 }
 
-// Submit queues a task that is neither queued nor running.
-func (w *Workers) Submit(t *Task, p Priority) {
+// Submit queues a task that is neither queued nor running. An urgent one comes before all others.
+func (w *Workers) Submit(t *Task, isUrgent bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	t.waiter.Client = t
-	if w.Queue.Add(&t.waiter, p, w.Now()); w.running < w.RunningMax {
+	now := w.Now()
+	arrivedAt := now
+	if isUrgent {
+		arrivedAt -= int64(24 * time.Hour)
+	}
+	if w.Queue.Add(&t.waiter, arrivedAt, now); w.running < w.RunningMax {
 		w.running++
 		go w.work()
 	}
@@ -41,16 +55,16 @@ func (w *Workers) Submit(t *Task, p Priority) {
 func (w *Workers) Cancel(t *Task) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	before := w.Queue.Len()
-	w.Queue.Remove(&t.waiter)
-	return w.Queue.Len() < before
+	return w.Queue.Remove(&t.waiter)
 }
 
 func (w *Workers) work() {
 	for t := w.take(); t != nil; t = w.take() {
-		start := w.Now()
-		t.Run()
-		time.Sleep(w.Pause(time.Duration(w.Now() - start)))
+		start, pause := w.Now(), workerPause
+		if t.Run(); w.Yields() {
+			pause = yieldFactor * min(time.Duration(w.Now()-start), time.Millisecond)
+		}
+		time.Sleep(pause)
 	}
 }
 
@@ -58,11 +72,15 @@ func (w *Workers) work() {
 func (w *Workers) take() *Task {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	t := w.Queue.Next(w.Now())
+	now := w.Now()
+	t, isOverdue := w.Queue.Next(now, true)
+	for ; isOverdue; t, isOverdue = w.Queue.Next(now, true) {
+		w.Queue.SetAside(&t.waiter, nil, false)
+	}
 	if t == nil {
 		w.running--
 	} else {
-		w.Queue.Charge(1)
+		w.Queue.Served(followUpTime, now)
 		w.Queue.Remove(&t.waiter)
 	}
 	return t

@@ -118,6 +118,7 @@ var mayImport = map[string]string{
 	"clients/internal/interest":   "mvcc",
 	"clients/internal/tlsstream":  "",
 	"clients/internal/unixsocket": "",
+	"clients/internal/stores":     "command resp",
 	"clients/internal/waits":      "",
 	"clients/internal/waitorder":  "clients/internal/peers",
 	"clients/uring":               "",

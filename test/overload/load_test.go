@@ -16,10 +16,21 @@ import (
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
-// A request is a pipeline that stores the parts of a page, between two counters. The counters show
-// whether an acknowledged write was lost, or a write has passed an earlier one.
+// requestKind is what the pipeline of a request does with the parts of a page.
+type requestKind uint8
+
 const (
-	partBytes = 10_000
+	storesPage       requestKind = iota
+	storesWithExpire             // each SET is followed by an EXPIRE
+	storesOrDeletes              // every fifth request deletes its page
+	// storesAndCounts puts the page between two counters, which show whether an acknowledged write
+	// was lost, or a write has passed an earlier one. A cache may not drop such a request.
+	storesAndCounts
+)
+
+const (
+	partBytes   = 10_000
+	serialBytes = 10 // a part begins with the number of its request
 
 	clientTimeout = time.Second
 	attemptsMax   = 2
@@ -33,6 +44,7 @@ const (
 type application struct {
 	addresses []string
 	tls       *tls.Config // nil without TLS
+	kind      requestKind
 	pageCount int
 	parts     [][]byte // encoded, and random, so that they do not compress
 
@@ -43,26 +55,34 @@ type application struct {
 	open, openPeak  int
 	acknowledged    map[int64]bool // the values of the last counter
 	duplicateCounts int
+	writesByPage    map[int][]pageWrite
 }
 
 type connection struct {
 	net.Conn
 	replies *bufio.Reader
+	server  int // index of its address
 }
 
-func newApplication(addresses []string, config *tls.Config, pageCount int) *application {
-	a := &application{addresses: addresses, tls: config, pageCount: pageCount, acknowledged: map[int64]bool{}}
-	random, value := rand.NewChaCha8([32]byte{}), make([]byte, partBytes)
+// pageWrite is a request that was sent whole.
+type pageWrite struct {
+	serial             int64
+	sendStart, sendEnd time.Time
+}
+
+func newApplication(addresses []string, config *tls.Config, s scenario) *application {
+	a := &application{addresses: addresses, tls: config, kind: s.kind, pageCount: s.pageCount(), acknowledged: map[int64]bool{},
+		writesByPage: map[int][]pageWrite{}}
+	random, value := rand.NewChaCha8([32]byte{}), make([]byte, partBytes-serialBytes)
 	for range 1000 {
 		_, _ = random.Read(value)
-		a.parts = append(a.parts, fmt.Appendf(nil, "$%d\r\n%s\r\n", partBytes, value))
+		a.parts = append(a.parts, fmt.Appendf(nil, "%s\r\n", value))
 	}
 	return a
 }
 
-func (a *application) dial(deadline time.Time) (net.Conn, error) {
-	address := a.addresses[int(a.nextAddress.Add(1))%len(a.addresses)]
-	c, err := (&net.Dialer{Deadline: deadline, KeepAlive: -1}).Dial("tcp", address)
+func (a *application) dial(server int, deadline time.Time) (net.Conn, error) {
+	c, err := (&net.Dialer{Deadline: deadline, KeepAlive: -1}).Dial("tcp", a.addresses[server])
 	if err == nil && a.tls != nil {
 		c = tls.Client(c, a.tls)
 	}
@@ -84,12 +104,13 @@ func (a *application) acquire(deadline time.Time) *connection {
 	a.open++
 	a.openPeak = max(a.openPeak, a.open)
 	a.mu.Unlock()
-	c, err := a.dial(deadline)
+	server := int(a.nextAddress.Add(1)) % len(a.addresses)
+	c, err := a.dial(server, deadline)
 	if err != nil {
 		a.release(nil)
 		return nil
 	}
-	return &connection{c, bufio.NewReaderSize(c, 256)}
+	return &connection{c, bufio.NewReaderSize(c, 256), server}
 }
 
 // release takes nil for a connection that has ended.
@@ -135,19 +156,20 @@ func (a *application) exchange(c *connection) (ok bool, err error) {
 			return false, err
 		}
 	}
-	request, page := net.Buffers{wire.AppendCommand(nil, "INCR", "begun")}, rand.IntN(a.pageCount)
-	for i := range *partsPerPage {
-		request = append(request, fmt.Appendf(nil, "*3\r\n$3\r\nSET\r\n$14\r\npage:%06d:%02d\r\n", page, i),
-			a.parts[rand.IntN(len(a.parts))])
-	}
-	request = append(request, wire.AppendCommand(nil, "INCR", "completed"))
-	a.sent.Add(1)
+	// All writes of a page go to one member, so that their order is known.
+	page := rand.IntN(a.pageCount/len(a.addresses))*len(a.addresses) + c.server
+	write := pageWrite{serial: a.sent.Add(1), sendStart: time.Now()}
+	request, replyCount := a.encode(page, write.serial)
 	if _, err := request.WriteTo(c.Conn); err != nil {
 		return false, err
 	}
+	write.sendEnd = time.Now()
+	a.mu.Lock()
+	a.writesByPage[page] = append(a.writesByPage[page], write)
+	a.mu.Unlock()
 	var line []byte
 	ok = true
-	for range *partsPerPage + 2 {
+	for range replyCount {
 		if line, err = c.replies.ReadSlice('\n'); err != nil {
 			return false, err
 		}
@@ -156,7 +178,7 @@ func (a *application) exchange(c *connection) (ok bool, err error) {
 			a.errorReplies.Add(1)
 		}
 	}
-	if count, err := strconv.ParseInt(string(bytes.TrimSpace(line[1:])), 10, 64); err == nil {
+	if count, err := strconv.ParseInt(string(bytes.TrimSpace(line[1:])), 10, 64); err == nil && a.kind == storesAndCounts {
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		if a.acknowledged[count] {
@@ -165,6 +187,33 @@ func (a *application) exchange(c *connection) (ok bool, err error) {
 		a.acknowledged[count] = true
 	}
 	return ok, nil
+}
+
+func partKey(page, part int) string { return fmt.Sprintf("page:%06d:%02d", page, part) }
+
+func (a *application) encode(page int, serial int64) (request net.Buffers, commandCount int) {
+	add := func(args ...string) {
+		request, commandCount = append(request, wire.AppendCommand(nil, args...)), commandCount+1
+	}
+	if a.kind == storesAndCounts {
+		add("INCR", "begun")
+	}
+	for i := range *partsPerPage {
+		key := partKey(page, i)
+		if a.kind == storesOrDeletes && serial%5 == 0 {
+			add("DEL", key)
+			continue
+		}
+		head := fmt.Appendf(nil, "*3\r\n$3\r\nSET\r\n$%d\r\n%s\r\n$%d\r\n%0*d", len(key), key, partBytes, serialBytes, serial)
+		request, commandCount = append(request, head, a.parts[rand.IntN(len(a.parts))]), commandCount+1
+		if a.kind == storesWithExpire {
+			add("EXPIRE", key, "3600")
+		}
+	}
+	if a.kind == storesAndCounts {
+		add("INCR", "completed")
+	}
+	return request, commandCount
 }
 
 // capacity returns the requests per second that clients get who each wait for their reply.

@@ -50,8 +50,12 @@ func TestOverload(t *testing.T) {
 			scenario{name: "empty cache", isEmpty: true},
 			scenario{name: "slow follower", isImpaired: true, followerShare: 0.2},
 			scenario{name: "stopped follower", isImpaired: true},
-			scenario{name: "durable", isDurable: true, options: "--drop-abandoned-after 250"},
-			scenario{name: "durable by default", isDurable: true, dropsLater: true})
+			scenario{name: "pairs with EXPIRE", kind: storesWithExpire},
+			scenario{name: "deletions", kind: storesOrDeletes},
+			scenario{name: "pause", kind: storesOrDeletes, pause: 1400 * time.Millisecond},
+			scenario{name: "pause with counters", kind: storesAndCounts, pause: 1400 * time.Millisecond},
+			scenario{name: "durable", kind: storesAndCounts, isDurable: true, options: "--drop-abandoned-after 250"},
+			scenario{name: "durable by default", kind: storesAndCounts, isDurable: true, dropsLater: true})
 	}
 	if *program == "" {
 		*program = process.MustBuild(t)
@@ -61,11 +65,15 @@ func TestOverload(t *testing.T) {
 		separateCPUs(t)
 	}
 	for _, s := range scenarios {
+		if s.pause > 0 {
+			t.Run(s.name, func(t *testing.T) { pauseGroup(t, s) })
+			continue
+		}
 		t.Run(s.name, func(t *testing.T) { overloadGroup(t, s) })
-		if *peer != "" && !s.isImpaired && !s.isDurable && !s.isEmpty {
+		if *peer != "" && !s.isImpaired && s.kind == storesPage && !s.isEmpty {
 			t.Run(s.name+", peer", func(t *testing.T) {
 				srv, app := startPeer(t, s)
-				t.Logf("%s; peak %d MB", overload(app, recoveryMax, func() {}), srv.PeakRSS()>>20)
+				t.Logf("%s; peak %d MB", overload(app, recoveryMax, func() {}, func() {}), srv.PeakRSS()>>20)
 			})
 		}
 	}
@@ -92,9 +100,10 @@ func lengths() (measure, peak time.Duration) {
 	return time.Second, 4 * time.Second
 }
 
-// overload calls atPeak when the overload begins. The capacity is the mean of a measurement before
+// overload calls atPeak when the overload begins, and afterPeak when all its requests have ended.
+// The capacity is the mean of a measurement before
 // and one afterwards, since the speed of a shared host changes within that time.
-func overload(app *application, recovery time.Duration, atPeak func()) (r result) {
+func overload(app *application, recovery time.Duration, atPeak, afterPeak func()) (r result) {
 	measure, peak := lengths()
 	app.capacity(measure) // fills the cache
 	r.capacity = app.capacity(2 * measure)
@@ -103,6 +112,7 @@ func overload(app *application, recovery time.Duration, atPeak func()) (r result
 	app.offer(r.before)
 	atPeak()
 	app.offer(r.peak, normal(recovery), r.after)
+	afterPeak()
 	r.capacity = (r.capacity + app.capacity(2*measure)) / 2
 	return r
 }
@@ -122,13 +132,13 @@ func overloadGroup(t *testing.T, s scenario) {
 		others.Go(func() { g.probe(t, end) })
 		others.Go(func() { g.writeWithoutTimeout(t, end) })
 		others.Go(func() { g.writeAndClose(t, end) })
-	})
+	}, func() { g.checkPages(t, s) })
 	others.Wait()
 	t.Log(r)
 	if now := g.term(t); now != term {
 		t.Errorf("the term has gone from %d to %d", term, now)
 	}
-	g.checkCounters(t)
+	g.checkCounters(t, s)
 	g.checkMemory(t, s)
 	if !*full {
 		return
@@ -139,6 +149,64 @@ func overloadGroup(t *testing.T, s scenario) {
 	if r.after.failures > 0 || r.after.latency(50) > 2*r.before.latency(50)+time.Millisecond ||
 		r.after.latency(90) > 2*r.before.latency(90)+20*time.Millisecond {
 		t.Errorf("the latency is not normal %v after the overload; %d attempts have failed", recovery, r.after.failures)
+	}
+}
+
+// pauseGroup stops the leader for longer than the clients wait, under 60 % of the capacity.
+func pauseGroup(t *testing.T, s scenario) {
+	const recovery = 3 * time.Second
+	s.options += " --heartbeat-interval 200 --election-timeout 2000" // so that it is no failover
+	g := startGroup(t, s)
+	measure, _ := lengths()
+	g.app.capacity(measure)
+	rate := 0.6 * g.app.capacity(2*measure)
+	if s.kind == storesAndCounts { // nothing is dropped, so the retries need the rest of the capacity
+		rate /= 3
+	}
+	before, after := &phase{rate: rate, length: measure}, &phase{rate: rate, length: measure}
+	leader, err := g.Leader()
+	must(t, err)
+	time.AfterFunc(measure, func() {
+		leader.Pause()
+		time.AfterFunc(s.pause, leader.Resume)
+	})
+	g.app.offer(before, &phase{rate: rate, length: s.pause + recovery}, after)
+	t.Logf("%.0f/s; median and p90 %v and %v before, %v and %v afterwards", rate, before.latency(50), before.latency(90),
+		after.latency(50), after.latency(90))
+	if after.failures > 0 {
+		t.Errorf("%d attempts have failed, later than %v after the pause", after.failures, recovery)
+	}
+	g.checkPages(t, s)
+	g.checkCounters(t, s)
+}
+
+// checkPages looks for values of a cache that are older than the last write of their page.
+func (g *group) checkPages(t *testing.T, s scenario) {
+	// Requests that are closer than this may reach a busy member in either order.
+	const simultaneous = 300 * time.Millisecond
+	if s.isDurable {
+		return
+	}
+	present, stale, c := 0, 0, wire.MustDial(t, g.serving[0].Addr())
+	for page, writes := range g.app.writesByPage {
+		if g.serving[page%len(g.serving)] == g.impaired { // it drains its connections when it lags
+			continue
+		}
+		key := partKey(page, page%*partsPerPage)
+		serial, err := strconv.ParseInt(c.MustDo(t, "GETRANGE", key, "0", strconv.Itoa(serialBytes-1)).Text, 10, 64)
+		i := slices.IndexFunc(writes, func(w pageWrite) bool { return w.serial == serial })
+		if err != nil || i < 0 {
+			continue
+		}
+		if present++; slices.ContainsFunc(writes, func(w pageWrite) bool { return w.sendStart.Sub(writes[i].sendEnd) > simultaneous }) {
+			stale++
+		}
+		if s.kind == storesWithExpire && c.MustDo(t, "TTL", key).Int == -1 {
+			t.Errorf("%s has no TTL", key)
+		}
+	}
+	if stale > 0 || present == 0 {
+		t.Errorf("%d of %d pages are older than their last write", stale, present)
 	}
 }
 
@@ -230,8 +298,11 @@ func (g *group) writeAndClose(t *testing.T, end time.Time) {
 	}
 }
 
-func (g *group) checkCounters(t *testing.T) {
+func (g *group) checkCounters(t *testing.T, s scenario) {
 	app, n := g.app, g.serving[0]
+	if t.Logf("%d error replies; at most %d connections", app.errorReplies.Load(), app.openPeak); s.kind != storesAndCounts {
+		return
+	}
 	completed := number(t, n, "", "GET", "completed")
 	begun := number(t, n, "", "GET", "begun")
 	highest := slices.Max(slices.Collect(maps.Keys(app.acknowledged)))
@@ -239,8 +310,11 @@ func (g *group) checkCounters(t *testing.T) {
 		t.Errorf("%d requests were sent, %d begun, %d completed and %d acknowledged; %d counts were acknowledged twice",
 			app.sent.Load(), begun, completed, highest, app.duplicateCounts)
 	}
-	t.Logf("%d requests were sent, %d applied, %d acknowledged; %d error replies; at most %d connections", app.sent.Load(), completed,
-		len(app.acknowledged), app.errorReplies.Load(), app.openPeak)
+	whole := int64(len(slices.Concat(slices.Collect(maps.Values(app.writesByPage))...)))
+	if t.Logf("%d requests were sent whole, %d applied, %d acknowledged", whole, completed, len(app.acknowledged)); !s.isDurable &&
+		completed < whole {
+		t.Error("a cache has dropped counters")
+	}
 }
 
 func (g *group) checkMemory(t *testing.T, s scenario) {

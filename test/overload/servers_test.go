@@ -39,7 +39,10 @@ func separateCPUs(t *testing.T) {
 
 // scenario is a deployment.
 type scenario struct {
-	name      string
+	name string
+	kind requestKind
+	// pause replaces the overload: the leader hangs for so long, under a load that the group bears.
+	pause     time.Duration
 	isDurable bool // without dist/cache.conf
 	options   string
 	isEmpty   bool // the data stay far below maxmemory
@@ -64,6 +67,7 @@ func (s scenario) pageCount() int {
 type group struct {
 	*cluster.Rig
 	serving    []*cluster.Node // that clients use
+	impaired   *cluster.Node
 	probePorts map[*cluster.Node]int
 	app        *application
 }
@@ -105,13 +109,14 @@ func startGroup(t *testing.T, s scenario) *group {
 	for _, n := range g.Nodes {
 		if s.isImpaired && n != leader {
 			impair(t, n, s.followerShare)
+			g.impaired = n
 			if s.isImpaired = false; s.followerShare == 0 {
 				continue // the balancer has noticed
 			}
 		}
 		g.serving, list = append(g.serving, n), append(list, addresses[n])
 	}
-	g.app = newApplication(list, config, s.pageCount())
+	g.app = newApplication(list, config, s)
 	t.Cleanup(g.app.closeIdle)
 	return g
 }
@@ -168,7 +173,7 @@ func startPeer(t *testing.T, s scenario) (*process.Server, *application) {
 	command := throttle(t) + " " + need.Program(t, *peer) +
 		" --port {port} --dir {dir} --save '' --maxmemory 64mb --maxmemory-policy allkeys-lru"
 	srv := process.MustStart(t, command, port, t.TempDir(), options...)
-	app := newApplication([]string{fmt.Sprint("127.0.0.1:", clientPort)}, config, s.pageCount())
+	app := newApplication([]string{fmt.Sprint("127.0.0.1:", clientPort)}, config, s)
 	t.Cleanup(app.closeIdle)
 	return srv, app
 }

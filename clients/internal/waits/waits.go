@@ -32,6 +32,7 @@ const (
 	// Capacity.
 	Window       // too many replies are pending
 	Admission    // the node has too many writes in flight
+	SetAside     // after Admission: others pass it, since its client is about to give up
 	UnreadOutput // the client has too many replies to read
 	ScriptSlice  // the loop serves its other clients
 
@@ -90,6 +91,7 @@ var table = [reasonCount]struct {
 
 	Window:       {"the pipeline window", Rules{Input: ReadAhead}},
 	Admission:    {"admission", Rules{Input: ReadLittle}},
+	SetAside:     {"its client to give up", Rules{Input: ReadAll}},
 	UnreadOutput: {"unread output", Rules{Input: ReadAll, IsIdle: true}},
 	ScriptSlice:  {"the time slice of scripts", Rules{Input: ReadAhead}},
 

@@ -1,0 +1,143 @@
+package clients
+
+import (
+	"slices"
+	"time"
+
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients/internal/stores"
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// This file decides which pipelines may be dropped, and drops them. A cache may forget, but it must
+// not keep a value that a client has replaced or deleted. So it drops only stores, and evicts their
+// keys at their position in the queue. A node that evicts nothing drops any pipeline.
+
+// evictionsPerRequestMax keeps the apply of one request short.
+const evictionsPerRequestMax = 500
+
+// waitingPipeline describes the commands of a session that has run none of their writes.
+type waitingPipeline struct {
+	endOffset   int64 // see readConfirmation
+	isDroppable bool
+	hasReads    bool
+	hasMulti    bool
+	stores      stores.Pipeline // empty unless the node evicts
+}
+
+// inspected returns the session's waiting commands. One that is set aside is inspected only once.
+func (a *writeAdmission) inspected(s *Session) *waitingPipeline {
+	st, end := &s.admission, s.readConfirmation.receivedOffset
+	if st.pipeline == nil || st.pipeline.endOffset != end || s.svc.pause.active() {
+		st.pipeline = new(inspect(s))
+		st.pipeline.endOffset = end
+	}
+	return st.pipeline
+}
+
+// inspect reads the waiting commands without running them. It ignores an incomplete last one.
+func inspect(s *Session) (p waitingPipeline) {
+	db, evicts := s.db, s.svc.writer.Evicts()
+	if evicts && (len(s.transaction.watchedKeys) > 0 || s.svc.pause.active() || s.svc.node.IsReplica() ||
+		s.transaction.queued != nil && !s.transaction.canExecute()) {
+		return p
+	}
+	add := func(e *commandEntry, args [][]byte) bool {
+		p.hasReads = p.hasReads || e.Write == nil && e.Read != nil
+		p.hasMulti = p.hasMulti || e.name == "multi" || s.transaction.queued != nil
+		return !evicts || p.addToStores(s, &db, e, args)
+	}
+	if s.transaction.hasQueued(func(q queuedCommand) bool { return !add(q.cmd, q.args) }) {
+		return p
+	}
+	var reader resp.Reader
+	for rest := s.input.buf[s.input.parsedBytes:]; ; {
+		args, n, err := reader.Next(rest, &s.svc.limits.Load().Limits, true)
+		if err != nil || n == 0 {
+			break // nothing after a protocol error is run
+		}
+		if rest = rest[n:]; len(args) == 0 {
+			continue
+		}
+		if e, _ := s.svc.lookup(s.loop.commandOf(args[0]), args); e == nil && evicts || e != nil && !add(e.form(args), args) {
+			return p
+		}
+	}
+	table := s.svc.machine.Slots()
+	p.isDroppable = p.stores.IsEvictable(func(key stores.Key, hasTTL bool) bool {
+		return s.svc.writer.MayEvict(key.DB, hasTTL) && table.ServesKey([]byte(key.Name))
+	})
+	return p
+}
+
+// addToStores reports whether a command is a store that the user may run, or changes nothing.
+func (p *waitingPipeline) addToStores(s *Session, db *uint32, e *commandEntry, args [][]byte) bool {
+	rights := s.rights()
+	switch {
+	case e.Write != nil:
+		if rights != nil {
+			if decision, _ := s.checkRights(rights, e, args); decision.Missing != acl.Nothing {
+				return false
+			}
+		}
+		return p.stores.Add(*db, e.Spec, args, func(key stores.Key) bool { return mayExist(s.svc.machine, key) })
+	case e.Flags&command.SelectsDB != 0:
+		n, ok := keyspace.ParseInt(args[1])
+		*db = uint32(n)
+		return ok && n >= 0 && n < s.svc.conf.Int("databases") && rights == nil
+	}
+	return e.Read != nil || e.Flags&command.Inert != 0 || slices.Contains([]string{"multi", "exec", "quit"}, e.name)
+}
+
+// mayExist need not be current. A key that is created meanwhile is evicted, as it always may be.
+func mayExist(m *sm.Machine, key stores.Key) bool {
+	defer m.RUnlock()
+	return !m.RLock() || m.Space().KeySize(key.DB, []byte(key.Name)) > 0
+}
+
+// drop closes a session without running its waiting commands, unless it has recalled earlier stores
+// of the same keys, which come first.
+func (a *writeAdmission) drop(s *Session, p *waitingPipeline) {
+	keys := slices.DeleteFunc(slices.Clone(p.stores.Keys()), func(key stores.Key) bool {
+		return a.isOverwritten(s, key.DB, []byte(key.Name), s.readConfirmation.receivedOffset)
+	})
+	if len(keys) > 0 && a.waiting.BeforeWrite(a.keyHashes(keys), true, s.admission.sinceNanos) {
+		return
+	}
+	now := a.svc.mono()
+	if a.longWaitAtNanos.Store(now); a.waiting.Timeout(now) == 0 { // it has left some time ago
+		a.waiting.GaveUp(time.Duration(now-s.admission.sinceNanos), now)
+	}
+	a.svc.stats.AbandonedPipelines.Add(1)
+	a.svc.stats.Failures.Count(diagnostics.ClientGaveUp)
+	stageEvictions(s, keys)
+	a.leaveQueue(s)
+	a.buffers.Put(s.input.buf)
+	s.close()
+}
+
+// stageEvictions evicts keys whatever their revisions, since earlier writes may be in flight.
+func stageEvictions(s *Session, keys []stores.Key) {
+	l, name, perRequest := s.loop, command.EvictKeys, evictionsPerRequestMax
+	if !s.svc.hasSemantics(keyspace.SemanticsOfDroppedStores) {
+		name = "UNLINK"
+	}
+	if s.svc.machine.Slots() != nil { // a slot that moves away fails the whole request
+		perRequest = 1
+	}
+	for len(keys) > 0 {
+		db, args := keys[0].DB, [][]byte{[]byte(name)}
+		for n := 0; n < perRequest && len(keys) > 0 && keys[0].DB == db; n, keys = n+1, keys[1:] {
+			if args = append(args, []byte(keys[0].Name)); name == command.EvictKeys {
+				args = append(args, []byte(command.AnyRevision))
+			}
+		}
+		l.attribute(s)
+		l.stagedWrites.encodedRequests = sm.AppendCommand(l.stagedWrites.encodedRequests, db, args)
+		l.stageOp(sm.OpRequest, nil, resp.RESP2)
+	}
+}
