@@ -31,9 +31,10 @@ help: ## List the targets.
 package: ## Build a .deb and a tarball in dist/out. ARCHS="amd64 arm64"
 	bash dist/package.sh
 
-docs: ## Generate docs/commands.md and docs/configuration.md.
+docs: ## Generate docs/commands.md, docs/configuration.md and docs/metrics.md.
 	$(TEST) ./conf -run TestDocumentation -args -rewrite
 	$(TEST) ./server -run TestCommandsPage -args -rewrite
+	$(TEST) ./test/dist -run TestMonitoringNamesRealMetrics -args -rewrite
 
 test: ## Run the package tests, the corpus, the smoke test and the manuals' examples. LONG=1 uses all seeds and sizes.
 	@$(TEST) -timeout 20m $(if $(LONG),,$(SHORT)) $(filter-out $(SUITES),$(PACKAGES))

@@ -130,7 +130,7 @@ func (t Tool) openWith(dir string, skip uint64, valueBytes int64, fill func(*mvc
 	s.replica, err = replica.Open(replica.Options{
 		RaftDir: filepath.Join(dir, datadir.Raft), MachineDir: filepath.Join(dir, datadir.Data),
 		AdvertisedAddress: address, Machine: s.machine, Logger: t.Log, OnFatal: t.Fatal,
-		TruncateLogAtDamage: t.TruncateLog && t.isRecovering,
+		TruncateLogAtDamage: t.TruncateLog && t.isRecovering, AllowRemoved: true,
 	})
 	if err != nil {
 		return nil, err

@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"sort"
 	"strconv"
-	"strings"
 	"sync/atomic"
 )
 
@@ -139,12 +138,7 @@ func (b *bench) cacheCPU() {
 
 // replicatedRedis returns cache-aside on a Redis with two replicas, all without a log.
 func (b *bench) replicatedRedis() *load {
-	servers := b.start(redisWithoutLog+" --repl-diskless-sync-delay 0", 1)
-	for range 2 {
-		servers = append(servers, b.startNode(fmt.Sprint(redisWithoutLog, " --replicaof 127.0.0.1 ", servers[0].Port)).Srv)
-	}
-	c := b.dial(servers[0].Addr)
-	await("both replicas", func() bool { return strings.Count(c.do("INFO", "replication").Text, "state=online") == 2 })
+	servers := b.startWithReplicas(redisWithoutLog)
 	return &load{servers: servers, clients: b.cacheAsideSteps(servers, cacheClients)}
 }
 

@@ -64,6 +64,18 @@ func (b *bench) start(command string, nodes int) group {
 	return b.members(rig)
 }
 
+// startWithReplicas starts a Redis or Valkey with two replicas.
+func (b *bench) startWithReplicas(command string) group {
+	servers := b.start(command+" --repl-diskless-sync-delay 0", 1)
+	for range 2 {
+		servers = append(servers, b.startNode(fmt.Sprint(command, " --replicaof 127.0.0.1 ", servers[0].Port)).Srv)
+	}
+	c := b.dial(servers[0].Addr)
+	c.do("CONFIG", "SET", "client-output-buffer-limit", "replica 0 0 0") // a slow replica must not skip writes
+	await("both replicas", func() bool { return strings.Count(c.do("INFO", "replication").Text, "state=online") == 2 })
+	return servers
+}
+
 // members returns the nodes of a formed group. If they use read leases, it waits for those, which
 // are granted a moment after the last change of the membership.
 func (b *bench) members(rig *cluster.Rig) group {

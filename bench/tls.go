@@ -22,8 +22,11 @@ import (
 
 // cacheCommand returns Redoubt with the configuration file of a cache, for several members on one
 // machine.
-func (b *bench) cacheCommand() string {
-	return redoubt + " " + must(filepath.Abs(b.conf)) + " --sentinel-port 0 --metrics-port 0" + leases
+func (b *bench) cacheCommand() string { return b.asCache(redoubt) }
+
+// asCache is cacheCommand for any build of Redoubt.
+func (b *bench) asCache(program string) string {
+	return program + " " + must(filepath.Abs(b.conf)) + " --sentinel-port 0 --metrics-port 0" + leases
 }
 
 func (b *bench) peerCommand() string { return b.peer + " --save ''" }

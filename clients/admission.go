@@ -158,6 +158,9 @@ func (a *writeAdmission) waitBeforeReading(s *Session, request []byte) {
 	if s.admission.quantumLeft > 0 || a.hasCapacityFor(s) || !s.login.isAuthenticated() || s.admission.hasExpired(s) {
 		return
 	}
+	if s.svc.machine.Slots() != nil && s.shouldForward() { // it waits at its shard
+		return
+	}
 	var name []byte
 	size := len(request)
 	for range 3 { // "*3", "$3", "SET"

@@ -6,6 +6,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/clients/internal/stores"
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -69,7 +70,7 @@ func inspect(s *Session) (p waitingPipeline) {
 	}
 	table := s.svc.machine.Slots()
 	p.isDroppable = p.stores.IsEvictable(func(key stores.Key, hasTTL bool) bool {
-		return s.svc.writer.MayEvict(key.DB, hasTTL) && table.ServesKey([]byte(key.Name))
+		return s.svc.writer.MayEvict(key.DB, hasTTL) && (s.waits.Has(waits.Link) || table.ServesKey(key.DB, []byte(key.Name)))
 	})
 	return p
 }
@@ -84,7 +85,7 @@ func (p *waitingPipeline) addToStores(s *Session, db *uint32, e *commandEntry, a
 				return false
 			}
 		}
-		return p.stores.Add(*db, e.Spec, args, func(key stores.Key) bool { return mayExist(s.svc.machine, key) })
+		return p.stores.Add(*db, e.Spec, args, func(key stores.Key) bool { return s.waits.Has(waits.Link) || mayExist(s.svc.machine, key) })
 	case e.Flags&command.SelectsDB != 0:
 		n, ok := keyspace.ParseInt(args[1])
 		*db = uint32(n)

@@ -110,6 +110,110 @@ func TestCacheForgetsButDoesNotGoStale(t *testing.T) {
 	}
 }
 
+// When the second write arrives, it would change nothing.
+func TestWritesOfSingleCacheKeepTheirOrder(t *testing.T) {
+	forEachTransport(t, cacheOptions+"allkeys-lru", func(t *testing.T, n *busyNode) {
+		for _, writes := range [][2]string{
+			{"SET k old", "DEL k"}, {"HSET k f old", "HDEL k f"}, {"SADD k old", "SREM k old"}, {"ZADD k 1 old", "ZREM k old"},
+		} {
+			release := n.saturate()
+			n.wait(writes[0])
+			second, _ := n.wait(writes[1])
+			release()
+			second.Match("", "1", "DEL k", "0")
+		}
+	})
+}
+
+func TestIdleCacheLogsNoDeletionOfMissingKey(t *testing.T) {
+	t.Parallel()
+	c := startNode(t, strings.Fields(cacheOptions+"allkeys-lru")...).stepped(t)
+	for range 100 { // one that arrives during an apply joins the next batch
+		if !c.proposes("DEL missing", ":0") {
+			return
+		}
+	}
+	t.Error("each deletion was proposed")
+}
+
+// A long wait in a pause does not show that a client outlasts the timeouts of the others.
+func TestPauseExemptsNobodyFromBeingSetAside(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, strings.Fields(cacheOptions+"allkeys-lru")...)
+	release, c := n.saturate(), n.stepped(t)
+	c.receive("SET k 1")
+	c.admission.sinceNanos -= int64(time.Second)
+	release()
+	c.gets("+OK")
+	defer n.saturate()()
+	c.receive("SET k 2")
+	makeOverdue(c.Session, time.Hour)
+	if n.admission.admitWaiting(c.loop); !c.waits.Has(waits.SetAside) {
+		t.Errorf("the client waits for %v", &c.waits)
+	}
+}
+
+func TestUnlockFollowsWaitingLock(t *testing.T) {
+	forEachTransport(t, cacheOptions+"allkeys-lru", func(t *testing.T, n *busyNode) {
+		unlock := n.admin.Ask(t, "SCRIPT", "LOAD", "return redis.call('GET', KEYS[1]) and redis.call('DEL', KEYS[1]) or 0").Text
+		read := n.admin.Ask(t, "SCRIPT", "LOAD", "return redis.call('EXISTS', KEYS[1])").Text
+		release := n.saturate()
+		n.wait("SET lock token NX")
+		c, _ := n.wait("EVALSHA " + unlock + " 1 lock")
+		n.admin.Match("EVALSHA "+read+" 1 lock", "0")
+		release()
+		c.Match("", "1")
+	})
+}
+
+func TestStoreBehindStalledReadOverwritesNothing(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, strings.Fields(cacheOptions+"allkeys-lru --drop-abandoned-after 60000")...)
+	other := n.dial(t)
+	for _, row := range []struct {
+		pipeline string
+		waited   time.Duration
+		want     string
+	}{
+		{"GET x; SET k 1", time.Hour, "nil"},
+		{"GET x; SET k 1", 0, "1"}, // it has not waited for a reply
+		{"GET x; INCR k", time.Hour, "3"},
+	} {
+		c := n.stepped(t)
+		c.receive(row.pipeline)
+		c.info.lastUsedNanos.Add(-int64(row.waited))
+		other.Want("SET k 2", "OK")
+		c.loop.post(func() { c.onInputClosed(nil) })
+		c.runUntil("the session is closed", func() bool { return c.closed && c.pending.writes == 0 })
+		other.Match("PUBLISH after all", "0", "GET k", row.want)
+	}
+}
+
+func TestStoreBehindStalledLoginOverwritesNothing(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, strings.Fields(cacheOptions+"allkeys-lru --drop-abandoned-after 1")...)
+	n.groupScope.table().InUse.Store(true)
+	other := n.dial(t)
+	for _, row := range []struct {
+		write string
+		end   error
+		want  string
+	}{
+		{"SET k 1", net.ErrClosed, "nil"},
+		{"SET k 1", nil, "1"}, // it may still read the reply
+		{"INCR k", net.ErrClosed, "3"},
+	} {
+		c := n.stepped(t)
+		catchUp := lag(n, c)
+		c.receive("AUTH default any; " + row.write)
+		c.onInputClosed(row.end)
+		other.Match("SET k 2", "OK", "BLPOP pause 0.01", "nil")
+		catchUp()
+		c.runUntil("the session is closed", func() bool { return c.closed && c.pending.writes == 0 })
+		other.Match("PUBLISH after all", "0", "GET k", row.want)
+	}
+}
+
 func TestOldMembersGetNoUnconditionalEviction(t *testing.T) {
 	t.Parallel()
 	n := stoppedNode(t)
@@ -238,15 +342,24 @@ func TestReadsPassWaitingWrites(t *testing.T) {
 
 // A sender that was admitted and then stalls must not keep the budget for its request.
 func TestSlowSendersDoNotStopTheQueue(t *testing.T) {
-	forEachTransport(t, "", func(t *testing.T, n *busyNode) {
-		release := n.saturate()
-		_, conn := n.open()
-		fmt.Fprintf(conn, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%d\r\n%s", 2*n.budget.WriteBytes, strings.Repeat("x", 2*waitingInputMax))
-		process.Await(t, "the slow sender waits", func() bool { return n.admission.waiting.Len() == 1 })
-		c, _ := n.wait("INCR n")
-		release()
-		c.Expect(": 1")
-	})
+	t.Parallel()
+	n := startNode(t, "--write-timeout", "600000")
+	release, slow := n.saturate(), n.stepped(t)
+	next := slow.loop.newSession(&fakeSocket{})
+	defer next.close()
+	slow.feed(fmt.Appendf(nil, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%d\r\n%s", 2*n.budget.WriteBytes, strings.Repeat("x", 2*waitingInputMax)))
+	next.feed([]byte("INCR n\r\n"))
+	if count := n.admission.waiting.Len(); count != 2 {
+		t.Fatalf("%d clients wait", count)
+	}
+	release()
+	if n.admission.admitWaiting(slow.loop); next.pending.writes != 0 {
+		t.Error("the request that is arriving does not count toward the budget")
+	}
+	n.admission.checkWait(next)
+	if n.admission.admitWaiting(slow.loop); next.pending.writes != 1 {
+		t.Errorf("the next client waits for %v", &next.waits)
+	}
 }
 
 // The kernel's time between the last bytes and the close counts only if the node has been silent.
@@ -265,5 +378,39 @@ func TestSilenceAfterReplyIsNoTimeout(t *testing.T) {
 		release()
 		c.gets()
 		n.dial(t).Want("EXISTS k"+before, "(integer) "+want)
+	}
+}
+
+// closingSocket gets its last bytes, and the close, just after a read has found nothing.
+type closingSocket struct {
+	*fakeSocket
+	session *Session
+	rest    string
+}
+
+func (l *closingSocket) ReadNow() bool {
+	if l.silenceBeforeClose == 0 || l.rest == "" {
+		l.silenceBeforeClose = time.Millisecond
+		return false
+	}
+	l.session.feed([]byte(l.rest))
+	l.rest = ""
+	return true
+}
+
+func TestEndOfAbandonedPipelineIsInspected(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, strings.Fields(cacheOptions+"allkeys-lru")...)
+	other := n.dial(t)
+	for _, rest := range []string{"DEL price", "SET price new"} {
+		other.Want("SET price old", "OK")
+		release, c := n.saturate(), n.stepped(t)
+		c.conn = &closingSocket{c.socket, c.Session, rest + "\r\n"}
+		c.receive("SET page new")
+		c.admission.hasStayed, c.admission.sinceNanos = true, n.mono()-int64(time.Second)
+		release()
+		c.gets()
+		other.Want("PUBLISH after all", "(integer) 0")
+		other.Want("GET price", "(nil)")
 	}
 }

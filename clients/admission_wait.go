@@ -2,6 +2,7 @@ package clients
 
 import (
 	"cmp"
+	"math"
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
@@ -63,6 +64,9 @@ func (a *writeAdmission) stayTime() time.Duration {
 
 func (a *writeAdmission) drops() bool { return a.svc.limits.Load().DropAbandonedAfter > 0 }
 
+// keepsCacheFresh reports whether the node is a cache that expects its clients to give up.
+func (a *writeAdmission) keepsCacheFresh() bool { return a.drops() && a.svc.writer.Evicts() }
+
 func (a *writeAdmission) beginWait(s *Session) {
 	st := &s.admission
 	if st.timer == nil {
@@ -92,7 +96,7 @@ func (a *writeAdmission) checkWait(s *Session) {
 	}
 	// Without a quorum, the writes in flight fail after write-timeout. So must those that wait.
 	if min(waited, time.Duration(now-a.appliedAtNanos.Load())) >= a.svc.writer.Timeout() {
-		readAhead(s)
+		readAhead(s, closeSearchBytes)
 		st.expiredOffset = s.readConfirmation.receivedOffset
 		a.dequeue(s)
 		s.waits.Remove(waits.Admission)
@@ -166,11 +170,15 @@ func (a *writeAdmission) skips(s *Session, isOverdue bool) bool {
 	if a.checkStay(s); !isOverdue && !st.hasStayed {
 		return false
 	}
-	if readAhead(s); s.closed {
+	if readAhead(s, closeSearchBytes); s.closed {
 		return true
 	}
 	switch closed := hasClosed(s); {
 	case closed && st.hasStayed:
+		// The socket may have more by now, which could be a DEL. Nothing can follow that input.
+		if readAhead(s, math.MaxInt); s.closed {
+			return true
+		}
 		if p := a.inspected(s); p.isDroppable {
 			a.drop(s, p)
 			return true
@@ -241,16 +249,16 @@ func hasClosed(s *Session) bool {
 
 // readAhead reads what the socket of a waiting session has, without running it. The end of a
 // connection arrives only after all of its data.
-func readAhead(s *Session) {
+func readAhead(s *Session, bytesMax int) {
 	if s.input.closed {
 		return
 	}
-	in, unread := &s.input, min(s.conn.UnreadBytes(), closeSearchBytes)
+	in, unread := &s.input, min(s.conn.UnreadBytes(), bytesMax)
 	if need := len(in.buf) + unread; need > cap(in.buf) { // it would be copied at each read
 		in.buf = append(s.svc.admission.buffers.Get(need), in.buf...)
 	}
 	s.admission.isReadingAhead = true
-	for s.input.unparsedBytes() < closeSearchBytes && !s.closed && s.conn.ReadNow() {
+	for s.input.unparsedBytes() < bytesMax && !s.closed && s.conn.ReadNow() {
 	}
 	s.admission.isReadingAhead = false
 }

@@ -31,6 +31,7 @@ func (svc *Service) Hooks(o sm.Options) sm.Options {
 	}
 	o.OnPubSubMessages = func(list []keyspace.PubSubMessage, lost int) {
 		onMessages(list, lost)
+		svc.node.Shards.Events.Record(list)
 		svc.publishCommitted(list, lost)
 	}
 	o.CommandTable = svc.commandTable
@@ -40,7 +41,9 @@ func (svc *Service) Hooks(o sm.Options) sm.Options {
 	o.OnUsersChanged = svc.users.Update
 	o.RightsOfOp = rightsOf
 	o.OnACLDenied = svc.onDenied
-	o.HasSubscribers, o.CountSubscribers = svc.pubSub.hasSubscribers, svc.pubSub.countReceivers
+	o.OnPreview = svc.preview
+	o.HasSubscribers = func() bool { return svc.pubSub.hasSubscribers() || svc.node.Shards.Events.AreShared() }
+	o.CountSubscribers = svc.pubSub.countReceivers
 	o.OnCommit = svc.onCommit
 	o.OnCachedRead = svc.trackRead
 	o.OnBlocked = svc.commandBlocked

@@ -57,6 +57,7 @@ type waitQueue struct {
 	firstIdle        *waitEntry // no earlier client can be retried now; nil if none can
 	retriesInFlight  int        // number of retries in flight for this queue
 	uncertainRetries int        // clients in this queue whose retry in flight, for any queue, may find nothing
+	addedElements    int        // by the writes that retriesFor has not seen yet
 	hasLargeRetry    bool       // a retry in flight may become a job, which later retries would overtake
 	keyWasWritten    bool       // is in [blockedClients.touchedQueues]
 }
@@ -437,6 +438,9 @@ func (bc *blockedClients) retriesFor(dst []waiterRetry, id waitQueueKey, n int) 
 	if l == nil {
 		return dst
 	}
+	taken := max(0, l.addedElements-n) // already, by retries in the batch of the write
+	l.addedElements = 0
+	defer func() { bc.order.assign(l, n+taken) }()
 	for n -= l.retriesInFlight; n > 0 && !l.hasLargeRetry; {
 		b := l.nextFor(n)
 		if b == nil {

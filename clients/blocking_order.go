@@ -82,8 +82,20 @@ func (o *waitOrder) ahead(l *waitQueue, b *waiter) int {
 // countElement records that an element was added to a queue, which may be nil. The caller holds
 // the lock.
 func (o *waitOrder) countElement(l *waitQueue) {
-	if l != nil {
-		o.remote.CountElement(l.orderID, o.nowNanos())
+	if l == nil {
+		return
+	}
+	o.remote.CountElement(l.orderID, o.nowNanos())
+	if l.keyWasWritten {
+		l.addedElements++
+	}
+}
+
+// assign records that elements of a queue go to the clients of other members that came before its
+// next one. The caller holds the lock.
+func (o *waitOrder) assign(l *waitQueue, elements int) {
+	if b := l.next(); b != nil && elements > 0 {
+		o.remote.Assign(l.orderID, elements, int64(b.arrivalSeq), o.nowNanos())
 	}
 }
 

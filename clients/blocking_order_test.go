@@ -65,3 +65,27 @@ func TestReportsFollowTheQueue(t *testing.T) {
 	want(false, 1, 0)
 	want(true, 0, 0)
 }
+
+// TestRemoteWorkerCountsInOneQueue: two older workers of another member wait for the same queues.
+func TestRemoteWorkerCountsInOneQueue(t *testing.T) {
+	w, keys, report := newBlockedClients(t), []string{"a", "b", "c"}, waitorder.Report{}
+	w.lastWaiterSeq = uint64(time.Now().Add(time.Hour).UnixNano()) // the clock stands still
+	worker := &waiter{session: &Session{loop: &loop{}}, keys: keys, elementsMin: 1, elementsMax: 1}
+	w.register(worker)
+	for _, key := range keys {
+		report[waitorder.IDOf(0, 0, key, "")] = []waitorder.Ticket{{ArrivalNanos: 1, Elements: 1}, {ArrivalNanos: 2, Elements: 1}}
+		w.order.yielding[w.queues[worker.queueOf(key)]] = time.NewTimer(time.Hour) // instead of one that needs a node
+	}
+	w.order.remote.Update(7, report, w.order.nowNanos())
+	first := w.queues[worker.queueOf("a")]
+	w.touch(first)
+	w.order.countElement(first) // the oldest worker takes it in the same batch
+	for _, step := range []struct {
+		key               string
+		elements, retries int
+	}{{"a", 0, 0}, {"b", 1, 0}, {"b", 1, 0}, {"c", 1, 1}} {
+		if got := len(w.retriesFor(nil, worker.queueOf(step.key), step.elements)); got != step.retries {
+			t.Errorf("%d retries for %s, want %d", got, step.key, step.retries)
+		}
+	}
+}

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 )
 
-// clientList holds every session of the node. Any goroutine may use it.
+// clientList holds sessions of all loops. Any goroutine may use it.
 type clientList struct {
 	mu           sync.Mutex
 	sessionsByID map[uint64]*Session
@@ -78,4 +78,17 @@ func (c *clientList) subscribersAndWatchers() (subscribers, watchers, watchedKey
 		watchers, watchedKeys = watchers+min(n, 1), watchedKeys+n
 	}
 	return subscribers, watchers, watchedKeys
+}
+
+// listedSessions returns those that CLIENT LIST and KILL cover. Proxies are no connections, but
+// show an operator who uses the shard.
+func (svc *Service) listedSessions() []*Session {
+	return append(svc.clients.all(), svc.proxies.all()...)
+}
+
+func (svc *Service) listOf(s *Session) *clientList {
+	if s.sharding.proxy != nil {
+		return &svc.proxies
+	}
+	return &svc.clients
 }

@@ -286,7 +286,7 @@ func aclSave(s *Session, _ [][]byte) resp.Value {
 		return errNoACLFile
 	}
 	save := s.svc.users.SaveFile()
-	return changeUsers(s, save.Build, func() resp.Value {
+	return s.ChangeUsers(true, func() error { return s.svc.users.Change(save.Build) }, func() resp.Value {
 		if err := save.Finish(); err != nil {
 			s.svc.log.Warn("The users were not saved", "err", err)
 			return resp.Error("ERR There was an error trying to save the ACLs. Please check the server logs for more information")

@@ -193,7 +193,7 @@ func clientPause(s *Session, args [][]byte) resp.Value {
 		return resp.Error("ERR timeout is negative")
 	case millis == 0:
 		return resp.OK()
-	case s.IsSentinel():
+	case s.isSentinel():
 		// Valkey's Sentinel pauses writes for a FAILOVER, and may learn of the new leader before it
 		// has lifted the pause. A FAILOVER here needs no pause.
 		return resp.OK()

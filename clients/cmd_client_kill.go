@@ -36,7 +36,7 @@ func (f *clientKillFilter) matches(c *clientInfo) bool {
 
 // isIgnoredFrom reports whether the filter closes no client because s has sent it: see kill.
 func (f *clientKillFilter) isIgnoredFrom(s *Session) bool {
-	return (s.sentReplicaOf || s.IsSentinel()) && f.kind != 0
+	return (s.sentReplicaOf || s.isSentinel()) && f.kind != 0
 }
 
 func clientKill(s *Session, args [][]byte) resp.Value {
@@ -77,7 +77,7 @@ func (s *Session) kill(f *clientKillFilter) (killed int) {
 	if f.isIgnoredFrom(s) {
 		return 0
 	}
-	for _, other := range s.svc.clients.all() {
+	for _, other := range s.svc.listedSessions() {
 		if !f.matches(&other.info) || other == s && f.skipMe || f.sparesMembers && isMemberConn(other) {
 			continue
 		}
@@ -86,7 +86,7 @@ func (s *Session) kill(f *clientKillFilter) (killed int) {
 			s.closing = true
 			continue
 		}
-		s.svc.clients.remove(other)
+		s.svc.listOf(other).remove(other)
 		other.setFlag(flagKilled, true) // its loop may close it a little later, but runs no more of its commands
 		if other.loop == s.loop {
 			other.close()
@@ -153,9 +153,9 @@ func (s *Session) parseKill(args [][]byte) (f clientKillFilter, errReply resp.Va
 // CLIENT KILL TYPE closes no connections.
 func (s *Session) MarkSentReplicaOf() { s.sentReplicaOf = true }
 
-// IsSentinel reports whether the client has the name that a Sentinel gives its connection for
+// isSentinel reports whether the client has the name that a Sentinel gives its connection for
 // commands: "sentinel-1a2b3c4d-cmd".
-func (s *Session) IsSentinel() bool {
+func (s *Session) isSentinel() bool {
 	name := stringOr(s.info.name.Load(), "")
 	return strings.HasPrefix(name, "sentinel-") && strings.HasSuffix(name, "-cmd")
 }

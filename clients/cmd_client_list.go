@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"time"
@@ -60,13 +61,13 @@ func listClients(s *Session, args [][]byte, omits func(*Session) bool) resp.Valu
 	var list []*Session
 	switch {
 	case len(args) == 2:
-		list = s.svc.clients.all()
+		list = s.svc.listedSessions()
 	case len(args) == 4 && argv.Is(args[2], "TYPE"):
 		t, errReply := parseClientType(args[3])
 		if !errReply.IsNone() {
 			return errReply
 		}
-		for _, other := range s.svc.clients.all() {
+		for _, other := range s.svc.listedSessions() {
 			if other.info.clientType() == t {
 				list = append(list, other)
 			}
@@ -77,7 +78,7 @@ func listClients(s *Session, args [][]byte, omits func(*Session) bool) resp.Valu
 			if !ok {
 				return resp.Error("ERR Invalid client ID")
 			}
-			if other := s.svc.clients.find(uint64(id)); other != nil {
+			if other := cmp.Or(s.svc.clients.find(uint64(id)), s.svc.proxies.find(uint64(id))); other != nil {
 				list = append(list, other)
 			}
 		}

@@ -121,7 +121,9 @@ func overlapping(prefix, kind, other string) resp.Value {
 		"'. Prefixes for a single client must not overlap.")
 }
 
-func clientTracking(s *Session, args [][]byte) resp.Value { return setTracking(s, args, nil) }
+func clientTracking(s *Session, args [][]byte) resp.Value {
+	return awaitBroadcast(s, setTracking(s, args, nil))
+}
 
 func setTracking(s *Session, args [][]byte, remote *peers.Receiver) resp.Value {
 	o, errReply := s.trackingOptions(args[3:], remote)
@@ -144,6 +146,7 @@ func setTracking(s *Session, args [][]byte, remote *peers.Receiver) resp.Value {
 	}
 	s.track(&o)
 	s.clientCache.remoteReceiver = remote
+	onTrackingChanged(s)
 	return resp.OK()
 }
 
@@ -155,6 +158,9 @@ func (s *Session) track(o *trackingOptions) {
 	c := s.clientCache
 	s.svc.pubSub.clientCaches.Set(c.ClientCache, o.broadcast, o.noLoop, o.keyPrefixes)
 	c.redirectClientID = o.redirectClientID
+	if receiver := s.svc.clients.find(o.redirectClientID); receiver != nil {
+		receiver.setFlag(flagReceiver, true)
+	}
 	c.redirectClientGone = false
 	c.optInOutMode = optNone
 	if o.optIn {

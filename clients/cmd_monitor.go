@@ -115,6 +115,7 @@ func (s *Session) sendMonitorLine(line string) {
 	if s.waits.Has(waits.UnreadOutput) {
 		s.svc.monitors.remove(s)
 		s.closeAfterReplies()
+		time.AfterFunc(lingerMax, func() { s.loop.post(s.close) }) // it may never read
 		return
 	}
 	s.sendMessage(resp.Simple(line).Append(nil, s.proto))

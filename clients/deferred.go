@@ -17,6 +17,9 @@ func newDeferredCommand(e *commandEntry, args [][]byte, start int64) deferredCom
 
 func (s *Session) recordDeferred(v resp.Value) {
 	if c := s.deferredCmd; c.cmd != nil {
+		if awaitsReplicas(c.cmd) { // blocked time is not run time
+			c.startNanos = s.svc.mono()
+		}
 		s.svc.recordCommand(s, c.cmd, c.args, s.svc.mono()-c.startNanos, v.IsError())
 	}
 	s.deferredCmd = deferredCommand{}

@@ -7,6 +7,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -61,7 +62,10 @@ func (s *Session) dispatch(args [][]byte) waits.Reason {
 	if e = e.form(args); e.RunNoWrites != nil {
 		e = svc.scriptForm(e, args)
 	}
-	if r := s.reasonToWait(e, args); r != waits.None {
+	t := svc.machine.Slots()
+	if r := s.reasonToWait(t, e, args); r == waits.EarlierReplies && repliesInVain(s, e) {
+		return waits.None
+	} else if r != waits.None {
 		return r
 	}
 	if s.info.lastCommand.Load() != e { // a store costs more than a load, because other CPUs read the field
@@ -70,18 +74,23 @@ func (s *Session) dispatch(args [][]byte) waits.Reason {
 			s.info.isMemberCall.Store(false)
 		}
 	}
-	if t := svc.machine.Slots(); t != nil {
+	if t != nil {
 		outcome := s.routeBySlot(t, e, args)
 		switch outcome {
 		case routeAfterReplies:
 			return waits.EarlierReplies
 		case routeAfterMove:
 			return waits.MovingSlot
+		case routeAfterLink:
+			return waits.Link
 		}
 		s.sharding.slotWaitStartNanos = 0
 		if outcome == routeAnswered {
 			return waits.None
 		}
+	}
+	if s.pending.forwarded > 0 && !mayPassRound(s, e) {
+		return waits.EarlierReplies
 	}
 	if refusal := s.checkAllowed(e, args); !refusal.IsNone() {
 		s.transaction.abort()
@@ -102,7 +111,7 @@ func (l *loop) runAllowed(s *Session, e *commandEntry, args [][]byte) waits.Reas
 	}
 	isQueued, attempt := s.transaction.queued != nil && !runsInMulti(e), attemptNone
 	if !isQueued && (e.ScriptSource != 0 || e.name == "exec") {
-		if r := l.storeNewScripts(s, e, args); r != waits.None {
+		if r := l.storeNewScripts(s, e, args); r != waits.None || runsScriptInVain(s, e, args) {
 			return r
 		}
 		switch attempt = l.readAttempt.try(s, e, args); attempt {
@@ -141,7 +150,7 @@ func (l *loop) runAllowed(s *Session, e *commandEntry, args [][]byte) waits.Reas
 func isHTTP(name []byte) bool { return argv.Is(name, "POST") || argv.Is(name, "HOST:") }
 
 // reasonToWait returns why a known command may not start yet, wherever it will run.
-func (s *Session) reasonToWait(e *commandEntry, args [][]byte) waits.Reason {
+func (s *Session) reasonToWait(t *slot.Table, e *commandEntry, args [][]byte) waits.Reason {
 	switch svc := s.svc; {
 	case s.waitsForReadMode():
 		return waits.EarlierReplies
@@ -153,6 +162,11 @@ func (s *Session) reasonToWait(e *commandEntry, args [][]byte) waits.Reason {
 	case svc.pause.active() && svc.pause.stops(s, e):
 		return waits.Pause
 	case wouldOvertake(s, e, args):
+		return waits.EarlierReplies
+	case t != nil && s.shouldForward() && runsAtShard(s, e, args): // it waits there, if at all
+		s.outOfMemory, s.neverFits, s.admission.mustQueue = false, false, false
+		return waits.None
+	case s.pending.forwarded > 0 && (e.Write != nil || e.name == "exec"): // or it would join the queue too early
 		return waits.EarlierReplies
 	case svc.admission.mustWait(s, e, args):
 		return waits.Admission
@@ -168,7 +182,7 @@ func wouldOvertake(s *Session, e *commandEntry, args [][]byte) bool {
 		return false
 	case e.Flags&command.ReadsAtOwner != 0 && s.svc.groupScope.inForce():
 	case e.Write != nil || e.name == "exec" && (s.transaction.queued == nil || !s.transaction.queued.readsState):
-		return s.pending.reads > 0
+		return s.pending.reads > 0 && !mayPassOwnReads(s, e)
 	case e.isBlockingRead:
 		return s.pending.count() > 0 // it could not block inside a batch
 	case e.Read != nil && !e.isLong(args): // a long read has its own ReadIndex, which would overtake

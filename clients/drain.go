@@ -56,6 +56,9 @@ func (s *Session) startDrain(phase drainPhase) {
 }
 
 func enterPhase(s *Session, phase drainPhase) {
+	if s.onDrain != nil {
+		s.onDrain()
+	}
 	switch s.drain.phase = phase; {
 	case phase < drainReplies:
 	case s.drain.isTemporary:
@@ -141,7 +144,9 @@ func (s *Session) halfClose() {
 		s.replies.addEncoded([]byte(shards.CloseNotice))
 		s.send(s.replies.end())
 	}
-	if s.isFromNode() && !s.sharding.servesForwarded { // it would notice only at its next request
+	if s.sharding.link != nil {
+		s.sharding.link.drain()
+	} else if s.isFromNode() && !s.sharding.servesForwarded { // it would notice only at its next request
 		s.close()
 		return
 	}

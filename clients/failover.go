@@ -136,9 +136,9 @@ func (s *Session) mustMoveFor(e *commandEntry) bool {
 func (s *Session) recordRole() {
 	if s.reportedRole == 0 && strings.HasPrefix(stringOr(s.info.libName.Load(), ""), "SE.Redis") && !s.svc.conf.Bool("cluster-enabled") {
 		s.svc.hasReportedRoles.Store(true)
-		s.reportedRole = s.svc.roleToReport()
+		s.reportedRole = s.svc.roleToReport(seesOneServer(s))
 		version := stringOr(s.info.libVer.Load(), "")
-		if s.reportedRole == reportedMaster && !s.svc.replica.Leader().IsSelf && needsSingleMaster(version) {
+		if s.reportedRole == reportedMaster && !s.svc.replica.Leader().IsSelf && !seesOneServer(s) && needsSingleMaster(version) {
 			s.svc.dotNetWarning.Do(func() {
 				s.svc.log.Warn("With replica-read-only no, this release of StackExchange.Redis stays down after a failover if it uses "+
 					"Sentinel or several addresses. Give it one address, upgrade it, or set replica-read-only yes",
@@ -156,17 +156,16 @@ func needsSingleMaster(version string) bool {
 	return err == nil && slices.Compare(v, []int{2, 8, 58}) >= 0 && slices.Compare(v, []int{2, 9, 17}) <= 0
 }
 
-func (svc *Service) roleToReport() reportedRole {
-	if !svc.machine.IsReplica() && (svc.replica.Leader().IsSelf || !svc.conf.Bool("replica-read-only")) {
+func (svc *Service) roleToReport(asOneServer bool) reportedRole {
+	if !svc.machine.IsReplica() && (asOneServer || svc.replica.Leader().IsSelf || !svc.conf.Bool("replica-read-only")) {
 		return reportedMaster
 	}
 	return reportedReplica
 }
 
 func (l *loop) drainOutdatedRoles() {
-	role := l.svc.roleToReport()
 	for _, s := range l.sessionsByID {
-		if s.reportedRole != 0 && s.reportedRole != role {
+		if s.reportedRole != 0 && s.reportedRole != l.svc.roleToReport(seesOneServer(s)) {
 			s.startDrain(drainPipeline)
 		}
 	}

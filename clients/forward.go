@@ -3,10 +3,12 @@ package clients
 import (
 	"bytes"
 	"encoding/json"
+	"math"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/slot"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/shards"
 	"github.com/redoubt-db/redoubt/sm"
@@ -19,20 +21,21 @@ var (
 	errForwardedCache = resp.Error("ERR CLIENT TRACKING needs a cluster client, and nodes with cluster-enabled, in a cluster of " +
 		"several shards")
 	errForwardedMulti = resp.Error("ERR this command is not allowed inside a transaction that is forwarded to a shard")
+	errCannotAct      = resp.Error("ERR this node cannot act for that client")
 )
 
-// forward sends a command whose slot is n to its shard. Other commands of the session wait for the
-// reply.
+// forward sends a command whose slot is n to its shard. Unless it joins a round, other commands of
+// the session wait for the reply.
 func (s *Session) forward(t *slot.Table, n int, e *commandEntry, args [][]byte) slotRoutingResult {
 	switch queues := s.transaction.queued != nil && e.name != "exec"; {
 	case queues && !runsInMulti(e) && !forwardableInMulti(e, n):
 		return s.rejectOrDeny(e, args, errForwardedMulti)
 	case queues, n == slot.None && !e.InShards.IsAll(), !s.allowedWhileSubscribed(e):
 		return routeLocal
-	case s.pending.count() > 0:
+	}
+	joinsRound := fitsRound(s, n, e, args)
+	if s.pending.count() > s.pending.forwarded || s.pending.forwarded > 0 && !joinsRound {
 		return routeAfterReplies
-	case s.clientCache != nil:
-		return s.rejectOrDeny(e, args, errForwardedCache)
 	}
 	if denial := s.denial(e, args); !denial.IsNone() {
 		return s.reject(e, denial)
@@ -40,6 +43,15 @@ func (s *Session) forward(t *slot.Table, n int, e *commandEntry, args [][]byte) 
 	// Such a command was queued before the group became a shard.
 	if e.name == "exec" && s.transaction.hasQueued(s.preventsForwarding) {
 		return s.reject(e, s.refusalReply(args, errForwardedMulti))
+	}
+	if (e.Write != nil || e.name == "exec") && s.svc.hasSemantics(keyspace.SemanticsOfReplicaAcks) {
+		s.lastWriteRev = math.MaxUint64 // it is unknown, even within this shard
+	}
+	if joinsRound && stagesWrite(s, e) && roundsOf(s).waitsForLink(t, n) {
+		return routeAfterLink
+	}
+	if joinsRound {
+		return joinRound(s, n, e, args)
 	}
 	s.sendForwarded(t, e, s.newForwardedRequest(n, e, args))
 	return routeAnswered
@@ -56,7 +68,7 @@ func (s *Session) shouldForward() bool {
 // replies.
 func forwardableInMulti(e *commandEntry, n int) bool {
 	switch {
-	case e.InShards.IsAll(), e.name == "sunsubscribe":
+	case e.InShards.IsAll() && n != slot.Whole, e.name == "sunsubscribe":
 		return false
 	case e.IsSession() && n == slot.None:
 		return e.Flags&command.Inert != 0
@@ -65,7 +77,7 @@ func forwardableInMulti(e *commandEntry, n int) bool {
 }
 
 func (s *Session) preventsForwarding(q queuedCommand) bool {
-	n, _ := s.svc.slotWith(q.cmd, q.args, slot.None)
+	n, _ := s.slotWith(s.db, q.cmd, q.args, slot.None)
 	return !forwardableInMulti(q.cmd, n)
 }
 
@@ -76,8 +88,17 @@ func (s *Session) sendForwarded(t *slot.Table, e *commandEntry, request *shards.
 	if s.input.closed {
 		h.onHalfClose()
 	}
-	s.runDeferred(s.svc.node.Shards.Go, func() resp.Value {
-		if e.InShards.IsAll() {
+	run := s.svc.node.Shards.Go
+	if keys := untrackedKeys(s, request); keys != nil {
+		run = func(work func()) {
+			s.svc.node.Shards.Go(func() {
+				work()
+				s.loop.post(func() { invalidateForwarded(s, keys) })
+			})
+		}
+	}
+	s.runDeferred(run, func() resp.Value {
+		if e.InShards.IsAll() && request.Slot != slot.Whole {
 			return f.DoInAll(e.InShards, t, request)
 		}
 		return f.Do(request)
@@ -95,9 +116,7 @@ func (s *Session) forwarder() *shards.Forwarder {
 // WATCH it records the key, from which EXEC finds the slot.
 func (s *Session) newForwardedRequest(n int, e *commandEntry, args [][]byte) *shards.ForwardedRequest {
 	request := &shards.ForwardedRequest{
-		Caller: shards.ForwardedClientState{User: []byte(s.user().Name), Name: stringOr(s.info.name.Load(), ""), DB: s.db, Proto: s.proto,
-			Stale: s.allowsStaleReads, Renames: s.renames()},
-		Slot: n, IsTransaction: e.name == "exec", IsWatch: e.name == "watch" ||
+		Caller: callerOf(s), Slot: n, IsTransaction: e.name == "exec", IsWatch: e.name == "watch" ||
 			e.name == "watchrev", HasWatchedKeys: len(s.transaction.watchedKeys) > 0,
 	}
 	if request.IsTransaction {
@@ -118,11 +137,28 @@ func (s *Session) newForwardedRequest(n int, e *commandEntry, args [][]byte) *sh
 	return request
 }
 
+func callerOf(s *Session) shards.ForwardedClientState {
+	return shards.ForwardedClientState{User: []byte(s.user().Name), Name: stringOr(s.info.name.Load(), ""), DB: s.db, Proto: s.proto,
+		Stale: s.allowsStaleReads, Renames: s.renames(), NoTouch: s.noTouch, Address: s.info.remoteAddr}
+}
+
 // onHalfClose is called when the client stops sending. It may be gone, so no blocking command may
 // take elements for it.
 func (s *sessionShardState) onHalfClose() {
 	if s.forwardedMayBlock {
 		s.closeForwarder()
+	}
+	if s.rounds != nil {
+		s.rounds.onInputClosed()
+	}
+}
+
+// close is called when the session ends.
+func (s *sessionShardState) close() {
+	s.closeForwarder()
+	s.rounds.close()
+	if s.link != nil {
+		s.link.Close(nil)
 	}
 }
 
@@ -136,9 +172,15 @@ func (s *sessionShardState) closeForwarder() {
 // that client's user.
 func (s *Session) actFor(t *slot.Table, text []byte) resp.Value {
 	var c shards.ForwardedClientState
-	if json.Unmarshal(text, &c) != nil || c.Shard != t.Self || c.Proto != resp.RESP2 && c.Proto != resp.RESP3 ||
-		int64(c.DB) >= s.svc.conf.Int("databases") {
-		return resp.Error("ERR this node cannot act for that client")
+	if json.Unmarshal(text, &c) != nil {
+		return errCannotAct
+	}
+	return adoptCaller(s, t, &c)
+}
+
+func adoptCaller(s *Session, t *slot.Table, c *shards.ForwardedClientState) resp.Value {
+	if c.Shard != t.Self || c.Proto != resp.RESP2 && c.Proto != resp.RESP3 || int64(c.DB) >= s.svc.conf.Int("databases") {
+		return errCannotAct
 	}
 	if !s.svc.node.Shards.IsIntendedGroup(t, c.Group) {
 		return resp.Error("ERR a restored group has replaced this one")
@@ -153,7 +195,7 @@ func (s *Session) actFor(t *slot.Table, text []byte) resp.Value {
 	s.logIn(a)
 	s.setDB(c.DB)
 	s.sharding.servesForwarded = true
-	s.proto = c.Proto
+	s.proto, s.noTouch = c.Proto, c.NoTouch
 	s.chooseStaleReads(c.Stale)
 	s.setForwardedRenames(c.Renames)
 	s.sharding.wantsWaitStatus, s.sharding.waitQueueTicket = c.AcceptsReports, c.Ticket

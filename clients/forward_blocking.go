@@ -111,8 +111,8 @@ func (wa *waiter) saveResolvedIDs() {
 // part of a timeout, nor a position in a stream.
 func (wa *waiter) forwardRedirected(reply []byte) bool {
 	s, t := wa.session, wa.session.svc.machine.Slots()
-	if !isRedirection(reply) || t == nil || s.sharding.servesForwarded || s.closed || s.input.closed || s.clientCache != nil ||
-		wa.feedRequest != nil || len(wa.onDone) > 0 {
+	if !isRedirection(reply) || t == nil || s.sharding.servesForwarded || s.closed || s.input.closed ||
+		s.clientCache != nil && !s.shouldForward() || wa.feedRequest != nil || len(wa.onDone) > 0 {
 		return false
 	}
 	if !s.shouldForward() && (!wa.blocked || wa.deadline.IsZero() && wa.resolvedStreamIDs == nil) {

@@ -76,7 +76,7 @@ func holdSessions(l *loop) (drained bool) {
 		holdSession(s, drainPipeline)
 		// Neither BLPOP nor RAFT TRANSFER itself would end in time.
 		cmd := s.deferredCmd.cmd
-		onlyWaits := s.waits.Has(waits.Blocking) || cmd != nil && !mayWrite(cmd) && s.transaction.running == nil
+		onlyWaits := s.waits.Has(waits.Blocking) || cmd != nil && !mayWrite(cmd) && !awaitsReplicas(cmd) && s.transaction.running == nil
 		drained = (s.isDrained() || onlyWaits && !s.finishesPipeline() && s.pending.count() == 0) && drained
 	}
 	return drained

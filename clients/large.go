@@ -262,6 +262,11 @@ func (s *Session) deliverLarge(op *sm.LocalOp, reply []byte, d *replyDelivery, m
 	case undone && with.Skipped:
 		s.saveSkipped(op, with.RequestCopy)
 	case j == nil && undone:
+		if op.Args == nil {
+			if args := with.CommandArgs(); len(args) > 0 {
+				op.Args = asSent(args) // for the slow log
+			}
+		}
 		s.startJob(sm.BackgroundJob{EncodedRequest: with.RequestCopy, Op: *op, RetriesAttempt: with.ExceededFootprint})
 	case j == nil:
 		s.loop.deliverTo(s, op, reply, d, mute)

@@ -65,6 +65,16 @@ func TestSlowLogNamesTheSlowWrite(t *testing.T) {
 	}
 }
 
+func TestSlowLogNamesTheBackgroundWrite(t *testing.T) {
+	n := startNode(t, "--slowlog-log-slower-than", "1000", "--large-request-changes", "10")
+	const script = "for i = 1, 5000 do redis.call('SADD', KEYS[1], i) end"
+	n.dial(t).Want("ACL SETUSER limited on nopass ~* +@all -flushall", "OK")
+	runPipeline(t, n, [][]string{{"AUTH", "limited", "any"}, {"EVAL", script, "1", "k"}})
+	if micros := slowlogMicros(n); len(micros["EVAL "+script+" 1 k"]) != 1 {
+		t.Errorf("the slow log has %v, want the script once", micros)
+	}
+}
+
 func TestStagesCountRequests(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)

@@ -26,6 +26,8 @@ type commandLimits struct {
 
 	HasStepLimit     bool // request-steps-max is not 0
 	AllowsStaleReads bool // read-consistency is stale
+	LimitsClients    bool // maxmemory-clients is set
+	SplitsCommands   bool // cross-shard is split
 
 	DropAbandonedAfter time.Duration
 }
@@ -54,6 +56,8 @@ func (svc *Service) applyConf([]string) {
 
 		HasStepLimit:     view.Int("request-steps-max") > 0,
 		AllowsStaleReads: view.String("read-consistency") == "stale",
+		LimitsClients:    clientsMemoryLimit(view) > 0,
+		SplitsCommands:   view.String("cross-shard") == "split",
 
 		DropAbandonedAfter: time.Duration(view.Int("drop-abandoned-after")) * time.Millisecond,
 	})

@@ -51,6 +51,7 @@ type loop struct {
 	noopWriteBuffers     noopWriteBuffers
 	readAttempt          readAttempt
 	subscribers          loopSubscribers
+	shardLinks           shardLinks
 	unflushedPubSubBytes int                   // bytes of messages for subscribers since deliverMessages last flushed
 	repliesAwaitingSync  []repliesAwaitingSync // replies that wait for a sync of the log, in the order of the syncs
 	unsentWriteReplies   []answeredWrites      // oldest first
@@ -69,10 +70,12 @@ type loop struct {
 }
 
 func newLoop(svc *Service, index int) *loop {
-	return &loop{svc: svc, reads: svc.replica, index: index, sessionsByID: map[uint64]*Session{}, stopped: make(chan struct{}),
+	l := &loop{svc: svc, reads: svc.replica, index: index, sessionsByID: map[uint64]*Session{}, stopped: make(chan struct{}),
 		flushSockets:      func() {},
 		spareReplyBuffers: spareBuffers{bufferBytesMax: spareReplyBytesMax},
 		spareInputBuffers: spareBuffers{bufferBytesMax: spareInputBytesMax}}
+	l.shardLinks.init(l)
+	return l
 }
 
 // post runs fn on the loop's goroutine, after the functions that were posted earlier.
@@ -203,7 +206,9 @@ func (l *loop) leave() {
 		l.enterDepth--
 		return
 	}
-	l.flush()
+	if l.flush(); len(l.shardLinks.dueFlushes) > 0 {
+		l.shardLinks.flush()
+	}
 	l.enterDepth--
 	l.svc.stats.LoopCycles.Add(1)
 	l.svc.stats.LoopNanos.Add(l.svc.mono() - l.enteredAtNanos)

@@ -89,6 +89,7 @@ func (s *Session) queue(e *commandEntry, args [][]byte) {
 		s.reply(queuedReply)
 		return
 	}
+	m.dbAfterCommands = s.svc.dbAfter(s.nextDB(), e, args)
 	m.commands = append(m.commands, queuedCommand{e, argv.Clone(args)})
 	s.info.multiCommandCount.Store(int32(len(m.commands)))
 	m.queuedBytes += sm.RequestSize(args)

@@ -25,7 +25,8 @@ var (
 
 // replyQueued answers a command that was added to the transaction.
 func (s *Session) replyQueued() {
-	if s.svc.machine.Slots() != nil && s.replyMode == replyOn && !s.shouldForward() {
+	t := s.svc.machine.Slots()
+	if t != nil && s.replyMode == replyOn && !s.shouldForward() && !t.IsWhole(s.nextDB()) { // a whole database never moves
 		s.sharding.withheldQueuedReplies++
 		return
 	}

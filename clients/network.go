@@ -31,6 +31,7 @@ type clientListeners struct {
 type listeningSocket struct {
 	net.Listener // without TLS
 	kind         transportKind
+	isBalanced   bool // see balancer.go
 }
 
 // listen opens the client ports. New connections wait until all of them are open, so no command
@@ -73,7 +74,7 @@ func (cl *clientListeners) open() error {
 	view := cl.svc.conf.View()
 	if port := view.Int("port"); port != 0 {
 		address, err := members.ListenAt(view, port, func(l net.Listener, address string) {
-			cl.sockets = append(cl.sockets, listeningSocket{l, overTCP})
+			cl.sockets = append(cl.sockets, listeningSocket{Listener: l, kind: overTCP})
 			cl.listenAddresses = append(cl.listenAddresses, "tcp://"+address)
 		})
 		if err != nil {
@@ -86,10 +87,13 @@ func (cl *clientListeners) open() error {
 			return err
 		}
 		cl.unixSocketPath = path
-		cl.sockets = append(cl.sockets, listeningSocket{ln, overUnix})
+		cl.sockets = append(cl.sockets, listeningSocket{Listener: ln, kind: overUnix})
 		cl.listenAddresses = append(cl.listenAddresses, "unix://"+path)
 	}
-	return cl.listenTLS()
+	if err := cl.listenTLS(); err != nil {
+		return err
+	}
+	return cl.listenForBalancer()
 }
 
 // listenTLS opens tls-port, if it is set.
@@ -100,7 +104,7 @@ func (cl *clientListeners) listenTLS() error {
 		return nil
 	}
 	address, err := members.ListenAt(view, port, func(l net.Listener, address string) {
-		cl.sockets = append(cl.sockets, listeningSocket{l, overTLS})
+		cl.sockets = append(cl.sockets, listeningSocket{Listener: l, kind: overTLS})
 		cl.listenAddresses = append(cl.listenAddresses, "tls://"+address)
 	})
 	if err != nil {

@@ -35,7 +35,7 @@ func (cl *clientListeners) serve(loops []*loop) error {
 		accept := func(fd int, peer syscall.Sockaddr) {
 			l, b := loops[next], &buffers[next]
 			next = (next + 1) % len(loops)
-			l.post(func() { cl.opened(l, b, fd, peer, ln.kind) })
+			l.post(func() { cl.opened(l, b, fd, peer, ln) })
 		}
 		if err := withFD(ln.Listener, func(fd int) error { return engines[0].Listen(fd, accept) }); err != nil {
 			return err
@@ -71,14 +71,14 @@ func withFD(ln net.Listener, fn func(fd int) error) error {
 }
 
 // opened serves a new connection.
-func (cl *clientListeners) opened(l *loop, buffers *tlsBuffers, fd int, peer syscall.Sockaddr, kind transportKind) {
-	svc := cl.svc
+func (cl *clientListeners) opened(l *loop, buffers *tlsBuffers, fd int, peer syscall.Sockaddr, ln listeningSocket) {
+	svc, kind := cl.svc, ln.kind
 	conn, err := buffers.engine.Add(fd)
 	if err != nil {
 		svc.log.Warn("accept a connection", "err", err)
 		return
 	}
-	c := &eventLoopConn{socket: plainSocket{conn}, loop: l, kind: kind}
+	c := &eventLoopConn{socket: plainSocket{conn}, loop: l, kind: kind, isBalanced: ln.isBalanced}
 	if c.localAddr, c.remoteAddr = cl.unixSocketPath+":0", cl.unixSocketPath+":0"; kind != overUnix {
 		c.localAddr, c.remoteAddr = localAddress(fd), socketAddress(peer)
 		cl.setOptions(fd)
@@ -90,6 +90,7 @@ func (cl *clientListeners) opened(l *loop, buffers *tlsBuffers, fd int, peer sys
 			handshake: &tlsHandshake{isUrgent: mayBeMember && !isLocal(c)}}
 		c.socket, conn.Owner = t, t
 	}
+	conn.Owner = &proxyHeaderReader{ConnOwner: conn.Owner, socket: conn, conn: c}
 	switch excess := svc.excessClients(); {
 	case excess < 0:
 		c.open(false)
@@ -162,6 +163,7 @@ type eventLoopConn struct {
 	socket
 	loop                  *loop
 	kind                  transportKind
+	isBalanced            bool // see balancer.go
 	localAddr, remoteAddr string
 
 	// Until it is closed, it has either a session or a timer.

@@ -91,7 +91,7 @@ func TestUnwatchableConnectionGetsNoSession(t *testing.T) {
 	var log talk.Log
 	svc := &Service{log: slog.New(slog.NewTextHandler(&log, nil))}
 	l := newLoop(svc, 0)
-	(&clientListeners{svc: svc}).opened(l, &tlsBuffers{engine: engine}, -1, nil, overUnix)
+	(&clientListeners{svc: svc}).opened(l, &tlsBuffers{engine: engine}, -1, nil, listeningSocket{kind: overUnix})
 	if len(l.sessionsByID) > 0 || !strings.Contains(log.String(), "epoll_ctl") {
 		t.Errorf("%d sessions, and the log %q", len(l.sessionsByID), log.String())
 	}

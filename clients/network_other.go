@@ -3,10 +3,12 @@
 package clients
 
 import (
+	"crypto/tls"
 	"errors"
 	"net"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/internal/proxyheader"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 )
 
@@ -21,17 +23,14 @@ func (cl *clientListeners) serve(loops []*loop) error {
 		l.startGoroutine(cl.stopped)
 	}
 	for i, ln := range cl.sockets {
-		if ln.kind == overTLS {
-			ln.Listener = cl.svc.tls.Listener(ln.Listener)
-		}
-		go cl.accept(loops[i%len(loops)], ln, ln.kind)
+		go cl.accept(loops[i%len(loops)], ln)
 	}
 	return nil
 }
 
 // accept accepts the connections of a listener, whose sessions run on l. It returns when the
 // listener is closed.
-func (cl *clientListeners) accept(l *loop, ln net.Listener, kind transportKind) {
+func (cl *clientListeners) accept(l *loop, ln listeningSocket) {
 	arriving := make(chan struct{}, arrivingMax)
 	for {
 		c, err := ln.Accept()
@@ -45,6 +44,20 @@ func (cl *clientListeners) accept(l *loop, ln net.Listener, kind transportKind) 
 			continue
 		}
 		arriving <- struct{}{}
-		go cl.serveStream(l, newStreamConn(c, kind, cl.unixSocketPath), func() { <-arriving })
+		go cl.serveStream(l, cl.transportOf(c, ln), func() { <-arriving })
 	}
+}
+
+func (cl *clientListeners) transportOf(c net.Conn, ln listeningSocket) *goroutineConn {
+	afterHeader := &proxyheader.Conn{}
+	if tcp, ok := c.(*net.TCPConn); ok {
+		afterHeader.TCPConn, c = tcp, afterHeader
+	}
+	if ln.kind == overTLS {
+		c = tls.Server(c, cl.svc.tls.Config())
+	}
+	t := newStreamConn(c, ln.kind, cl.unixSocketPath)
+	t.isBalanced.Store(ln.isBalanced)
+	afterHeader.Found = &t.isBalanced
+	return t
 }

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/internal/pieces"
@@ -73,7 +74,8 @@ func (cl *clientListeners) serveStream(l *loop, t *goroutineConn, arrived func()
 type goroutineConn struct {
 	conn           net.Conn
 	kind           transportKind
-	unixSocketPath string // of a unix socket
+	unixSocketPath string      // of a unix socket
+	isBalanced     atomic.Bool // see balancer.go
 
 	mu             sync.Mutex
 	hasOutput      *sync.Cond   // signalled when unsentOutput has bytes to send, and by Close

@@ -203,7 +203,9 @@ func (c *tlsSocket) stepDone(output, rest []byte, done bool, err error) {
 		return
 	}
 	if c.Conn.Write(output); len(output) > 0 {
-		h.hasReplied, h.isUrgent = true, true // most of the work is done
+		// Most of the work is done. Writes may come with the next message, and those of other
+		// connections pass them while it waits.
+		h.hasReplied, h.isUrgent, h.Continues = true, true, true
 	}
 	switch {
 	case err != nil:

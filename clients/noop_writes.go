@@ -46,6 +46,10 @@ func (s *Session) answerNoop(e *commandEntry, args [][]byte) bool {
 	if e.ReplyIfNoOp == nil || s.pending.count() > 0 || !s.noopBackoff.shouldCheck() || !s.svc.replica.IsSingleNode() {
 		return false
 	}
+	// A forwarded deletion may stand for a store that another shard has dropped.
+	if mustFollowWrites(s, e) || s.sharding.proxy != nil && e.StoreKind != nil {
+		return false
+	}
 	m := s.svc.machine
 	if !m.TryRLock() { // a batch is being applied: instead of waiting for it, the command joins the next one
 		return false
@@ -64,6 +68,13 @@ func (s *Session) answerNoop(e *commandEntry, args [][]byte) bool {
 	return true
 }
 
+// mustFollowWrites reports whether a write that changes nothing now has to follow those in flight.
+// Their clients may have given up, and a DEL that passed such a SET would leave a cache stale.
+func mustFollowWrites(s *Session, e *commandEntry) bool {
+	a := &s.svc.admission
+	return a.keepsCacheFresh() && e.Flags&command.Blocking == 0 && (a.inFlight.Bytes() > 0 || len(s.loop.stagedWrites.ops) > 0)
+}
+
 // noopReply returns the reply of a command that changes nothing. ok is false if the command changes
 // something, or if that cannot be determined from memory. The caller holds the machine's read lock.
 func (s *Session) noopReply(e *commandEntry, args [][]byte) (v resp.Value, ok bool) {
@@ -72,7 +83,7 @@ func (s *Session) noopReply(e *commandEntry, args [][]byte) (v resp.Value, ok bo
 		i.view = s.svc.machine.View(s.db, s.svc.clock.Estimate(), false)
 		i.view.RandomSeed, i.view.NoTouch = rand.Uint64(), s.skipsTouch(e)
 		i.call.Reset(args, &i.view, s.proto)
-		if t := i.view.Slots(); t == nil || servesKeys(t, e, args) {
+		if t := i.view.Slots(); t == nil || servesKeys(t, s.db, e, args) {
 			v, ok = e.AnswerNoOp(&i.call)
 		}
 		return v

@@ -138,7 +138,8 @@ func (s *Session) checkOutput() {
 	if s.isSubscriber() {
 		limit = s.svc.limits.Load().PubSubOutputLimit
 	}
-	if s.runningExport != nil { // an export is sent no faster than the client reads it
+	// An export is sent no faster than the client reads it. A proxy's client has the limit.
+	if s.runningExport != nil || s.sharding.proxy != nil {
 		limit = conf.OutputLimit{}
 	}
 	if !s.login.isAuthenticated() {
@@ -189,7 +190,8 @@ func (s *Session) closeOnOverflow(text []byte) bool {
 // client-output-buffer-limit has a hard limit, that closes the connection instead, and no read
 // waits.
 func (s *Session) outputFull() bool {
-	return s.replies.bufferedBytes()+s.output.unsentBytes > windowBytesMax && s.svc.limits.Load().OutputLimit.Hard == 0
+	return s.replies.bufferedBytes()+s.output.unsentBytes > windowBytesMax &&
+		(s.svc.limits.Load().OutputLimit.Hard == 0 || s.sharding.proxy != nil)
 }
 
 // resumeDeferredReads starts the deferred reads on the pool. If they have to wait for the client to

@@ -1,6 +1,8 @@
 package clients
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -15,9 +17,9 @@ import (
 type clientPauseState struct {
 	isActive          atomic.Bool
 	mu                sync.Mutex
-	untilNanos        int64 // monotonic nanoseconds
-	pausesAllCommands bool  // the pause stops all commands, not only writes
-	pausedSessions    map[*Session]struct{}
+	untilNanos        int64              // monotonic nanoseconds
+	pausesAllCommands bool               // the pause stops all commands, not only writes
+	pausedSessions    map[*Session]int64 // with the time at which each was parked
 }
 
 func (p *clientPauseState) active() bool { return p.isActive.Load() }
@@ -33,9 +35,9 @@ func (p *clientPauseState) stops(s *Session, e *commandEntry) bool {
 	case p.pausesAllCommands, mayWrite(e),
 		e.name == "exec" && s.transaction.hasQueued(func(q queuedCommand) bool { return mayWrite(q.cmd) }):
 		if p.pausedSessions == nil {
-			p.pausedSessions = map[*Session]struct{}{}
+			p.pausedSessions = map[*Session]int64{}
 		}
-		p.pausedSessions[s] = struct{}{}
+		p.pausedSessions[s] = s.svc.mono()
 		return true
 	}
 	return false
@@ -84,16 +86,16 @@ func (p *clientPauseState) set(until int64, all bool) {
 }
 
 // end ends the pause if its time has come, or at once if force is set. It returns the sessions to
-// wake.
+// wake, in order of arrival.
 func (p *clientPauseState) end(now int64, force bool) (wake []*Session) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.isActive.Load() || now < p.untilNanos && !force {
 		return nil
 	}
-	for s := range p.pausedSessions {
-		wake = append(wake, s)
-	}
+	wake = slices.SortedFunc(maps.Keys(p.pausedSessions), func(a, b *Session) int {
+		return cmp.Compare(p.pausedSessions[a], p.pausedSessions[b])
+	})
 	p.pausedSessions = nil
 	p.pausesAllCommands = false
 	p.untilNanos = 0

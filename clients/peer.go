@@ -14,22 +14,25 @@ type Peer struct {
 	ClientName       string // the name that is recorded with its changes
 	RemoteAddr       string
 	IsLocal          bool // the client is on this machine
+	IsSentinel       bool // by its name
 	UsesTLS          bool
 	Proto            resp.Protocol
 	DB               uint32
 	AllowsStaleReads bool   // READONLY: its reads may be stale
 	LongDoubles      bool   // it expects 17 digits, since the announced version is below 7.2
+	InTransaction    bool   // the current command is part of EXEC
 	LastWriteRev     uint64 // main revision of its last write
 	SeesMaster       bool   // INFO shows it a master even if this member is a follower: see failover.go
+	SeesOneServer    bool   // it has come through a load balancer: see balancer.go
 }
 
 // Peer describes the client. Only the session's loop may call it.
 func (s *Session) Peer() Peer {
 	return Peer{
 		ClientID: s.info.id, ClientName: s.clientName(), RemoteAddr: s.info.remoteAddr, IsLocal: isLocal(s.conn),
-		UsesTLS: s.info.kind == overTLS,
-		Proto:   s.proto, DB: s.db, AllowsStaleReads: s.allowsStaleReads, LastWriteRev: s.lastWriteRev,
-		LongDoubles: s.svc.longDoubles.Load(), SeesMaster: s.reportedRole == reportedMaster,
+		UsesTLS: s.info.kind == overTLS, IsSentinel: s.isSentinel(), InTransaction: s.transaction.running != nil,
+		Proto: s.proto, DB: s.db, AllowsStaleReads: s.allowsStaleReads, LastWriteRev: s.lastWriteRev,
+		LongDoubles: s.svc.longDoubles.Load(), SeesMaster: s.reportedRole == reportedMaster, SeesOneServer: seesOneServer(s),
 	}
 }
 
@@ -76,6 +79,7 @@ const (
 	flagTracking
 	flagRedirectBroken // with flagTracking: the client in REDIRECT is gone
 	flagBroadcast      // with flagTracking: BCAST
+	flagReceiver       // not shown: a client has named it in REDIRECT
 )
 
 func (s *Session) setFlag(f uint32, on bool) {

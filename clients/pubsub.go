@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/redoubt-db/redoubt/clients/internal/unapplied"
 	"github.com/redoubt-db/redoubt/internal/glob"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/keyspace/subscribers"
@@ -34,6 +35,7 @@ const (
 type pubSubHub struct {
 	clientCaches      clientCaches // client-side caches, for CLIENT TRACKING
 	subscriptionCount atomic.Int64 // number of subscriptions of all sessions
+	unappliedMessages unapplied.Messages
 	onCountChanged    func(subscribers.Topic)
 
 	mu                  sync.RWMutex // innermost except for loop.mu, which post locks
@@ -62,6 +64,9 @@ func (h *pubSubHub) addReceivers(l *loop, topics []subscribers.Topic, delta int3
 		}
 		h.subscriptionCount.Add(int64(delta))
 		h.mu.Unlock()
+		if mayGetEvents(topic.Kind, topic.Name) && l.svc.forwardsToShards {
+			l.svc.node.Shards.Events.AddSubscriptions(int(delta), h.publish)
+		}
 	}
 }
 

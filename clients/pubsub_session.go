@@ -15,6 +15,7 @@ import (
 type subscriptions struct {
 	seqByName   [subKinds]map[string]int
 	lastSeq     int           // number of the newest subscription
+	eventTopics int           // how many of them may get keyspace events
 	memoryBytes int           // memory of the subscriptions in the session, the loop and the hub
 	peakLens    [subKinds]int // see subscribers.Shrink
 
@@ -40,6 +41,9 @@ func (s *Session) subscribe(kind subscriptionKind, name string) int {
 	if _, already := s.subscriptions.seqByName[kind][name]; !already {
 		s.subscriptions.lastSeq++
 		s.subscriptions.memoryBytes += subscriptionBytes + len(name)
+		if mayGetEvents(kind, name) {
+			s.subscriptions.eventTopics++
+		}
 		s.subscriptions.seqByName[kind][name] = s.subscriptions.lastSeq
 		s.subscriptions.changedTopics = append(s.subscriptions.changedTopics, subscribers.Topic{Kind: kind, Name: name})
 		s.updateSubscriptionInfo(kind)
@@ -54,6 +58,9 @@ func (s *Session) unsubscribe(kind subscriptionKind, name string) int {
 		delete(s.subscriptions.seqByName[kind], name)
 		subscribers.Shrink(&s.subscriptions.seqByName[kind], &s.subscriptions.peakLens[kind])
 		s.subscriptions.memoryBytes -= subscriptionBytes + len(name)
+		if mayGetEvents(kind, name) {
+			s.subscriptions.eventTopics--
+		}
 		s.subscriptions.changedTopics = append(s.subscriptions.changedTopics, subscribers.Topic{Kind: kind, Name: name})
 		s.updateSubscriptionInfo(kind)
 	}

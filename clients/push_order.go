@@ -11,7 +11,7 @@ import (
 //	the request is              its reply follows them, since it
 //	a write                     has a later position in the log
 //	a change of subscriptions   has one too: scope_pubsub.go
-//	a read                      passes no unapplied entry, and no push that the loop has yet to send
+//	a read                      passes no entry that may cause one: push_preview.go
 //	anything else, as PING      waits like a read, but not for long: waitForMessages
 
 // postPushes is post for a function that sends messages or invalidations.
@@ -30,7 +30,7 @@ func (l *loop) isCurrent() bool { return l.reads.IsCurrent() && l.postedPushes.L
 // getsPushes reports whether writes of any key may send something to the client.
 func getsPushes(s *Session) bool { return s.clientCache != nil || s.isSubscriber() }
 
-// followsPushes reports whether a read must wait for the writes of other keys too. A plain read
+// followsPushes reports whether a read must wait for the pushes of other writes. A plain read
 // whose reply is not cached need not wait for invalidations.
 func (op *readOp) followsPushes() bool {
 	return op.clientCache != nil || op.session.isSubscriber() || op.cmd == nil && getsPushes(op.session)
@@ -47,7 +47,7 @@ func waitForMessages(s *Session, e *commandEntry) waits.Reason {
 		isTransaction && s.pending.count() > 0, // a pipeline of transactions must not stop at each
 		c.commandOffset <= max(c.caughtUpOffset, c.confirmedOffset), !svc.groupScope.inForce():
 		return waits.None
-	case s.loop.isCurrent() || !svc.replica.Leader().Known:
+	case s.loop.isCurrent() || !svc.replica.Leader().Known || isCaughtUp(s):
 		c.caughtUpOffset = c.receivedOffset
 		return waits.None
 	case s.pending.count() > 0:

@@ -79,12 +79,14 @@ type readAttempt struct {
 // try is called for a script or EXEC that may run now. route must follow, unless it returns
 // attemptNone, or the command is dispatched again.
 func (a *readAttempt) try(s *Session, e *commandEntry, args [][]byte) attemptOutcome {
-	if s.pending.count() > 0 || e.Read != nil && s.allowsStaleReads {
+	if s.pending.count() > 0 || s.input.isGone || e.Read != nil && s.allowsStaleReads {
 		return attemptNone
 	}
 	a.session, a.neverWrites = s, true
 	outcome := attemptNone
-	if e.ScriptSource != 0 && a.add(e, args, s.db) || e.ScriptSource == 0 && a.addTransaction() {
+	// An unlock or an invalidation finds nothing to delete if it passes a write that has waited.
+	followsQueue := (s.admission.mustQueue || s.admission.hasWaited) && s.svc.admission.keepsCacheFresh()
+	if (e.ScriptSource != 0 && a.add(e, args, s.db) || e.ScriptSource == 0 && a.addTransaction()) && (a.neverWrites || !followsQueue) {
 		outcome = a.runOrPark()
 	}
 	needsTick := a.NeedsTick() // the log has to advance the time anyway
@@ -168,7 +170,7 @@ func (a *readAttempt) runOrPark() attemptOutcome {
 		c.confirmedOffset = c.receivedOffset
 	}
 	mayBeCurrent := c.coversCommand()
-	if !mayBeCurrent && !getsPushes(s) {
+	if !mayBeCurrent {
 		_, mayBeCurrent = r.IsCurrentFor(s.db, nil)
 	}
 	if mayBeCurrent || !a.neverWrites { // a write should not wait for a ReadIndex first
@@ -210,7 +212,7 @@ func (a *readAttempt) run() (succeeded, isCurrent bool) {
 		return false, false
 	}
 	// Without keys, the reply still depends on the stored scripts and the users.
-	isCurrent = s.readConfirmation.coversCommand() || !getsPushes(s) && svc.isCurrentFor(s.db, nil) && a.VisitKeys(svc.isCurrentFor)
+	isCurrent = s.readConfirmation.coversCommand() || svc.isCurrentFor(s.db, nil) && a.VisitKeys(svc.isCurrentFor) && hasAllPushes(s)
 	if isCurrent && cache != nil && !a.GuardFailed {
 		for i := range a.Reads {
 			if r := &a.Reads[i]; r.Spec.ScriptSource == 0 {

@@ -370,7 +370,9 @@ func (op *readOp) answer(svc *Service, call *command.ReadCall, view *keyspace.Vi
 
 // readDone writes a read's reply; the value may alias the store, whose lock is held.
 func (s *Session) readDone(op *readOp, v resp.Value) {
-	s.pending.reads--
+	if s.pending.reads--; isOutageError(v) {
+		onOutage(s)
+	}
 	if s.closed {
 		return
 	}

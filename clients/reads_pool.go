@@ -37,7 +37,9 @@ func (s *Session) readLong(op readOp) {
 // readLongNoCopy is readLong for arguments that will not be overwritten.
 func (s *Session) readLongNoCopy(op readOp) {
 	op.session = s
-	s.waits.Begin(waits.LongRead)
+	if !s.input.isGone { // see mayPassOwnReads
+		s.waits.Begin(waits.LongRead)
+	}
 	if s.readConfirmation.coversCommand() && !op.isHistorical {
 		s.appendDeferred(op)
 		return

@@ -74,9 +74,6 @@ func (l *loop) isUnaffected(op *readOp, leased bool) bool {
 	if op.replyIsReady || op.acceptsAnyState {
 		return true
 	}
-	if op.followsPushes() {
-		return false
-	}
 	var buf [8][]byte
 	keys, known := op.args, op.readsOnlyArgs
 	if op.cmd != nil && op.customRead == nil && op.onReply == nil {
@@ -85,16 +82,20 @@ func (l *loop) isUnaffected(op *readOp, leased bool) bool {
 	if !known {
 		return false
 	}
+	m := l.svc.machine
 	if !leased {
-		return l.reads.IsFreshFor(op.db, keys)
+		if isFresh := l.reads.IsFreshFor(op.db, keys); !isFresh || !op.followsPushes() {
+			return isFresh
+		}
+		defer m.RUnlock()
+		return m.RLock() && hasAllPushes(op.session)
 	}
 	logTimeMillis, current := l.reads.IsCurrentFor(op.db, keys)
 	if !current {
 		return false
 	}
-	m := l.svc.machine
 	defer m.RUnlock()
-	return m.RLock() && m.IsStableUntil(op.db, keys, logTimeMillis)
+	return m.RLock() && m.IsStableUntil(op.db, keys, logTimeMillis) && (!op.followsPushes() || hasAllPushes(op.session))
 }
 
 // isCurrentFor reports whether a follower's lease shows that no unapplied entry affects some keys.

@@ -156,7 +156,7 @@ func TestInvalidJSONRequests(t *testing.T) {
 
 func TestWatchedKeysOfTwoSlots(t *testing.T) {
 	t.Parallel()
-	s := &Session{}
+	s := &Session{svc: &Service{machine: &sm.Machine{}}}
 	s.transaction.begin()
 	s.transaction.watch([]sm.WatchGuard{{Key: []byte("a")}, {Key: []byte("b")}})
 	if _, err := s.slotOf(&commandEntry{name: "exec"}, nil); err != command.ErrCrossSlot {

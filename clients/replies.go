@@ -132,6 +132,9 @@ func (l *loop) passReply(s *Session, op *sm.LocalOp, reply []byte, d *replyDeliv
 		if op.Kind == sm.OpReply {
 			reply = op.ReadyReplies[0]
 		}
+		if isOutageError(d.errReply) {
+			onOutage(s)
+		}
 	} else if op.Spec != nil {
 		l.recordWrite(s, op, len(reply) > 0 && reply[0] == '-')
 		if l.svc.wantsSample(&l.svc.largeReplyLog, len(reply)) {

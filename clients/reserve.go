@@ -66,6 +66,6 @@ func (svc *Service) configureHandshakes() {
 	svc.handshakes.RunningMax, svc.handshakes.Now = max(1, cpus/2), svc.mono
 	svc.handshakes.Yields = func() bool {
 		now := svc.mono()
-		return meter.Demand(now) > busyCPUShare*float64(cpus) && svc.admission.waiting.Timeout(now) > 0
+		return meter.Demand(now) > busyCPUShare && svc.admission.waiting.Timeout(now) > 0
 	}
 }

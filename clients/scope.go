@@ -25,6 +25,7 @@ import (
 type groupScope struct {
 	svc          *Service
 	peers        *peers.Client
+	acks         *replicaAcks
 	reporter     *reporter.Reporter
 	firstSerial  uint64                            // see peers.ShortID
 	lastTable    atomic.Pointer[subscribers.Table] // for the time in which a snapshot replaces the state
@@ -43,6 +44,7 @@ func newGroupScope(svc *Service) *groupScope {
 		OnLeftOut: func(m peers.Member, err error) {
 			svc.log.Warn("A member does not answer, so commands such as CLIENT LIST leave out its clients", "member", m.Address, "err", err)
 		}})
+	g.acks = newReplicaAcks(g.peers.Options)
 	g.reporter = g.newReporter()
 	svc.pubSub.onCountChanged = g.reporter.Changed
 	handlers := g.handlers()
@@ -135,6 +137,7 @@ func (g *groupScope) tick() {
 		g.peers.CloseLinks()
 	}
 	g.peers.Prune()
+	g.acks.peers.Prune()
 	g.reporter.Tick()
 }
 
@@ -174,10 +177,16 @@ func (g *groupScope) afterCatchUp(s *Session, args [][]byte, local run) resp.Val
 		return local(s, args)
 	}
 	args = argv.Clone(args)
-	finish := s.Suspend()
-	awaitReadIndex(s, peers.CallTimeMax, func(error) {
-		finish(func() resp.Value { return replyUnlessClosed(s, func() resp.Value { return local(s, args) }) })
-	})
+	finish, startNanos := s.Suspend(), g.svc.mono()
+	reply := func() resp.Value {
+		v := local(s, args)
+		// The stores after a late login would overwrite the client's next attempt.
+		if s.input.isGone && !s.admission.hasBegun && time.Duration(g.svc.mono()-startNanos) >= g.svc.admission.stayTime() {
+			replaceAbandonedStores(s)
+		}
+		return v
+	}
+	awaitReadIndex(s, peers.CallTimeMax, func(error) { finish(func() resp.Value { return replyUnlessClosed(s, reply) }) })
 	return resp.None
 }
 

@@ -26,6 +26,7 @@ import (
 //	INVALIDATE ...                see scope_redirect.go
 //	WAITERS ...                   see blocking_order.go
 //	CATCH-UP                      see groupScope.catchUp
+//	APPLIED, SYNCED               see replica_acks.go
 
 const catchUpVerb = "CATCH-UP"
 
@@ -47,6 +48,8 @@ func (g *groupScope) answerMember(s *Session, args [][]byte) resp.Value {
 		return g.svc.blockedClients.order.receive(request[1:])
 	case argv.Is(request[0], catchUpVerb):
 		return continueAfter(s, g.catchUp, resp.OK)
+	case argv.Is(request[0], appliedVerb), argv.Is(request[0], syncedVerb):
+		return confirmWrites(s, argv.Is(request[0], syncedVerb))
 	case argv.Is(request[0], "READ") && len(request) > 4:
 		return g.readForMember(s, argv.Clone(request[1:]))
 	case localHandler(g.svc, request) == nil:
@@ -210,7 +213,7 @@ func (g *groupScope) pauseClients(s *Session, args [][]byte, local run) resp.Val
 // pauseAt runs CLIENT PAUSE or UNPAUSE here and at other members. When a pause replies, the writes
 // that it came too late for are applied.
 func (g *groupScope) pauseAt(s *Session, others []peers.Member, args [][]byte, local run) resp.Value {
-	if v := local(s, args); v.IsError() || s.IsSentinel() {
+	if v := local(s, args); v.IsError() || s.isSentinel() {
 		return v
 	}
 	request := stringsOf(args)

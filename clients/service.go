@@ -108,6 +108,7 @@ type Service struct {
 	cancel       context.CancelFunc
 
 	clients            clientList
+	proxies            clientList // for the clients of other shards
 	clientMemory       clientMemory
 	admission          writeAdmission
 	handshakes         budget.Workers // of TLS
@@ -238,6 +239,9 @@ func (svc *Service) CheckCaches() {
 	svc.contactQuorum() // first, since a single node answers at once, however late this call is
 	svc.flushCachesIfCutOff()
 	svc.groupScope.tick()
+	if svc.machine.Slots() != nil && svc.pubSub.clientCaches.Any() {
+		svc.eachSession(broadcastFromAllShards)
+	}
 }
 
 func (svc *Service) mono() int64 { return svc.clock.Mono() }

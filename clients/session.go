@@ -22,6 +22,8 @@ const (
 	// reading from its socket. Other clients may read their replies only after they have sent
 	// everything, so backlogMax is higher.
 	readAheadMax = 128 << 10
+	// readPipelineMax is the bound of waits.ReadPipeline. Only a bulk load sends more.
+	readPipelineMax = 32 << 20
 	// bufferKeepMax is the largest buffer that an idle session keeps: see spareBuffers.
 	bufferKeepMax = 2 << 10
 	// appendedInputMax is the length up to which the input buffer grows as append would have it.
@@ -81,6 +83,7 @@ type Session struct {
 	closed      bool
 
 	drain             drainState
+	onDrain           func() // ends the last WAIT early; may be nil
 	reportedRole      reportedRole
 	readIndexCallback *onceCallback // of the last call of awaitReadIndex
 
@@ -119,8 +122,13 @@ func (l *loop) newSession(conn clientTransport) *Session {
 	s.logOut()
 	s.allowsStaleReads = l.svc.conf.View().String("read-consistency") == "stale"
 	l.sessionsByID[s.info.id] = s
-	l.svc.clients.add(s)
-	if l.drainsNewSessions {
+	proxy, isProxy := conn.(*proxyConn)
+	if s.sharding.proxy = proxy; !isProxy {
+		l.svc.clients.add(s)
+	} else if proxy.link != nil {
+		l.svc.proxies.add(s)
+	}
+	if l.drainsNewSessions && (!isProxy || proxy.link != nil) { // this node's clients may finish their pipelines
 		s.startDrain(drainReplies)
 	} else if l.holdsNewSessions {
 		holdSession(s, drainReplies)
@@ -136,6 +144,10 @@ func (s *Session) feed(b []byte) {
 	}
 	s.loop.enter()
 	defer s.loop.leave()
+	if s.sharding.link != nil {
+		s.sharding.link.feed(b)
+		return
+	}
 	s.info.lastUsedNanos.Store(s.svc.mono())
 	if s.drain.phase != notDraining && !s.finishesPipeline() && !s.drain.isTemporary {
 		return
@@ -143,7 +155,7 @@ func (s *Session) feed(b []byte) {
 	s.svc.stats.SocketReads.Add(1)
 	s.readConfirmation.receivedOffset += int64(len(b))
 	if len(s.input.buf) == 0 && !s.mustWait() {
-		s.admission.onNewInput(s.pending.writes == 0 && s.transaction.queued == nil)
+		s.admission.onNewInput(s.pending.writes+s.pending.forwarded == 0 && s.transaction.queued == nil)
 		rest := b[s.parse(b):]
 		if len(rest) > max(cap(s.input.buf), bufferKeepMax) && !s.admission.isWaiting {
 			s.input.buf = s.loop.spareInputBuffers.get()
@@ -196,7 +208,8 @@ func (s *Session) applyBackpressure() {
 	pause := false
 	if n := s.input.unparsedBytes(); n > waitingInputMax {
 		input := s.waits.Rules().Input
-		pause = input == waits.ReadLittle || input == waits.ReadAhead && n > readAheadMax && s.conn.Buffered() == 0
+		pause = input == waits.ReadLittle || input == waits.ReadAhead && n > readAheadMax && s.conn.Buffered() == 0 ||
+			input == waits.ReadPipeline && n > readPipelineMax
 	}
 	if pause != s.input.readPaused && !s.closed {
 		s.input.readPaused = pause
@@ -206,7 +219,7 @@ func (s *Session) applyBackpressure() {
 
 // resume continues parsing, if the session has nothing more to wait for.
 func (s *Session) resume() {
-	if !s.waits.IsEmpty() && s.pending.reads == 0 {
+	if !s.waits.IsEmpty() && s.pending.reads+s.pending.forwarded == 0 {
 		endWaitsForReplies(s)
 	}
 	if s.mustWait() || len(s.input.buf) == s.input.parsedBytes {
@@ -270,6 +283,9 @@ func (s *Session) parse(b []byte) int {
 		s.flushQueuedReplies(queuedReply)
 	}
 	s.closeChain()
+	if s.pending.forwarded > 0 {
+		s.sharding.rounds.start()
+	}
 	return done
 }
 
@@ -314,6 +330,10 @@ func (s *Session) reply(v resp.Value) {
 		return
 	case replySkip:
 		s.replyMode = replyOn
+		return
+	}
+	if s.pending.forwarded > 0 {
+		s.sharding.rounds.addReply(v)
 		return
 	}
 	if v.IsError() {
@@ -429,6 +449,9 @@ func (s *Session) write() {
 	if !s.closed {
 		s.resumeDeferredReads()
 	}
+	if s.pending.forwarded > 0 {
+		s.sharding.rounds.adjustFlow()
+	}
 	if s.runningExport != nil {
 		s.checkExportDrained()
 	}
@@ -473,14 +496,14 @@ func (s *Session) tearDown() {
 		s.pending.deferredReads[i].pinnedKeys.Drop()
 	}
 	delete(s.loop.sessionsByID, s.info.id)
-	s.svc.clients.remove(s)
+	s.svc.listOf(s).remove(s)
 	s.svc.clientMemory.remove(s)
 	s.svc.pause.forget(s)
 	s.svc.admission.dequeue(s)
 	s.svc.monitors.remove(s)
 	s.svc.groupScope.inboundLinks.remove(s)
 	s.unsubscribeAll(nil)
-	s.sharding.closeForwarder()
+	s.sharding.close()
 	s.stopTracking()
 	if s.hotKeyCollector != nil {
 		s.svc.hotKeys.stopCollector(s.hotKeyCollector)

@@ -1,6 +1,13 @@
 package clients
 
-import "github.com/redoubt-db/redoubt/clients/internal/waits"
+import (
+	"bytes"
+
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/resp"
+)
 
 // Many clients send their commands and leave. So the end of a connection ends only the replies:
 //
@@ -9,9 +16,9 @@ import "github.com/redoubt-db/redoubt/clients/internal/waits"
 //	closes, resets   runs what it has received; the transport drops the replies
 //	sends QUIT       parses nothing more, and closes when the kernel has all replies
 //
-// A command that would block ends the session instead, as in Redis. Only Session.close drops
-// received commands, as for CLIENT KILL and limits. So does a drain, and
-// admission_drop.go.
+// A command that would block ends the session instead, as in Redis, and so does a reset during
+// CLIENT PAUSE. Only Session.close drops received commands, as for CLIENT KILL, limits and outages.
+// So does a drain, and admission_drop.go.
 
 // onInputClosed is called when the session has all input. If err is nil, the client may still read,
 // as in `printf ... | nc`.
@@ -21,11 +28,18 @@ func (s *Session) onInputClosed(err error) {
 	if s.input.closed = true; err != nil {
 		s.input.isGone = true
 		s.setFlag(flagGone, true)
+		s.waits.Remove(waits.EarlierReplies) // see mayPassOwnReads
+		s.waits.Remove(waits.ReadIndex)
+		s.waits.Remove(waits.LongRead)
 	}
 	if s.waits.Has(waits.Admission) {
 		s.svc.admission.dropsAtOnce(s)
 	}
-	if s.closed || s.runningExport != nil || s.input.isGone && !hasCommandsToRun(s) {
+	if gaveUpOnRead(s) { // the stores after it have no position in the queue, and would overwrite later ones
+		replaceAbandonedStores(s)
+	}
+	hasFailed := s.readConfirmation.parsedOffset < s.input.outageOffset
+	if s.closed || s.runningExport != nil || s.input.isGone && (s.waits.Has(waits.Pause) || hasFailed || !hasCommandsToRun(s)) {
 		s.close()
 		s.finishDrain()
 		return
@@ -37,11 +51,53 @@ func (s *Session) onInputClosed(err error) {
 	s.loop.markDirty(s)
 }
 
+// onOutage is called when a command has waited in vain for a quorum or a shard. If its client is
+// gone, or turns out to be, the session ends. Otherwise each part of the pipeline would wait as
+// long, and the last ones would run without the first, long after the client has repeated them.
+func onOutage(s *Session) {
+	if s.input.outageOffset = s.readConfirmation.receivedOffset; s.input.isGone {
+		s.close()
+	}
+}
+
+func isOutageError(v resp.Value) bool {
+	return v.IsError() && (bytes.Equal(v.Text(), commit.NoQuorum.Text()) || bytes.Equal(v.Text(), commit.OutcomeUnknown.Text()))
+}
+
+// gaveUpOnRead reports whether a client that has just left had waited for a read before its writes.
+func gaveUpOnRead(s *Session) bool {
+	return s.waits.Has(waits.EarlierReplies) && !s.admission.hasBegun &&
+		s.svc.mono()-s.info.lastUsedNanos.Load() >= int64(s.svc.admission.stayTime())
+}
+
+// mayPassOwnReads reports whether a write need not wait for the reads before it, since nobody gets
+// their replies. If it waited out a failover, it would overwrite the client's next attempt.
+func mayPassOwnReads(s *Session, e *commandEntry) bool {
+	return s.input.isGone && s.transaction.missingKeys == nil && e.Flags&command.Blocking == 0 // WATCH is a read too
+}
+
+// repliesInVain reports whether a command would only make a reply that nobody gets. It is left out
+// if it has to wait, for the same reason.
+func repliesInVain(s *Session, e *commandEntry) bool {
+	return s.input.isGone && s.transaction.queued == nil && e.Write == nil &&
+		(e.Read != nil && !e.isBlockingRead || awaitsReplicas(e) || e.name == "time" || e.name == "info")
+}
+
+// runsScriptInVain is repliesInVain for a script that provably only reads. It is always left out,
+// since it would otherwise run as a write, and hold up the writers of its keys.
+func runsScriptInVain(s *Session, e *commandEntry, args [][]byte) bool {
+	if !s.input.isGone || e.ScriptSource == 0 || e.readForm == nil || s.pending.writes > 0 {
+		return false
+	}
+	_, neverWrites := s.svc.machine.Scripting().Predict(e.Spec, args, s.renames())
+	return neverWrites
+}
+
 // hasCommandsToRun reports whether closing the session now could lose commands. Those that are
 // staged or on the pool run without it.
 func hasCommandsToRun(s *Session) bool {
 	return s.input.unparsedBytes() > 0 && !s.closing && !s.waits.Has(waits.Drain) || s.transaction.running != nil ||
-		s.waits.Rules().DelaysClose
+		s.waits.Rules().DelaysClose || s.pending.forwarded > 0
 }
 
 // popsInVain reports whether the current command, a blocking one, would take elements for nobody.

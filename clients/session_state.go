@@ -63,6 +63,9 @@ type sessionInput struct {
 	readPaused bool // the socket is not being read, so the client has to wait
 	closed     bool // the client has stopped sending; the session closes once its commands are answered
 	isGone     bool // nor can it read any more. Invariant: isGone implies closed
+	// outageOffset is the end of the input that it had when a command last failed in an outage.
+	// See readConfirmation for offsets.
+	outageOffset int64
 }
 
 func (in *sessionInput) unparsedBytes() int { return len(in.buf) - in.parsedBytes }
@@ -79,6 +82,8 @@ type pendingReplies struct {
 
 	// reports counts the changes of subscriptions that wait for their report: see scope_pubsub.go.
 	reports int
+	// forwarded counts the commands of a round. Invariant: if it is positive, writes is 0.
+	forwarded int
 
 	deferredReads        []readOp // reads that must run on the pool, and the replies after them
 	deferredReadsRunning bool     // a goroutine of the pool is working on deferredReads
@@ -89,7 +94,7 @@ type pendingReplies struct {
 	multiBytes int
 }
 
-func (p *pendingReplies) count() int { return p.writes + p.reads + p.reports }
+func (p *pendingReplies) count() int { return p.writes + p.reads + p.reports + p.forwarded }
 
 // checkInvariants panics if an open session violates the invariants of its fields.
 func (s *Session) checkInvariants() {

@@ -14,6 +14,7 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/search"
 	"github.com/redoubt-db/redoubt/shards"
+	"github.com/redoubt-db/redoubt/shards/router"
 )
 
 // In a group that is a shard, a command runs only if the shard serves its slot. Otherwise the
@@ -26,6 +27,10 @@ type sessionShardState struct {
 	servesForwarded    bool  // the session runs the commands that another node forwards
 	forwarder          *shards.Forwarder
 	forwardedMayBlock  bool // the command that is being forwarded may block forever
+
+	rounds *roundSender  // nil until the session forwards a command on a link
+	proxy  *proxyConn    // with servesForwarded: the session's transport, if that is a stream of a link
+	link   *acceptedLink // nil unless the connection is a link of another shard
 
 	wantsWaitStatus       bool   // with servesForwarded: the forwarding node expects the status of blocking commands
 	wantsCloseNotice      bool   // with servesForwarded: the forwarding node understands shards.CloseNotice
@@ -45,6 +50,7 @@ const (
 	routeAnswered                                  // it has its reply, or gets it later
 	routeAfterReplies                              // it is dispatched again after the session's pending replies
 	routeAfterMove                                 // it is dispatched again shortly, since its slot moves
+	routeAfterLink                                 // it is dispatched again when the link to its shard has capacity
 )
 
 var errCommonInMulti = resp.Error("ERR functions cannot be changed inside a transaction in a cluster of several shards")
@@ -62,9 +68,11 @@ func (s *Session) routeBySlot(t *slot.Table, e *commandEntry, args [][]byte) slo
 	}
 	n, err := s.slotOf(e, args)
 	if err == nil && (n == slot.None || e.Keys.FindPositions != nil) { // these may reach beyond their keys
-		_, err = e.SlotInShard(t, args, n)
+		_, err = e.SlotInShard(t, s.nextDB(), args, n)
 	}
 	switch {
+	case err == command.ErrCrossSlot && maySplit(s, e, args):
+		return s.forward(t, router.Several, e, args)
 	case err == command.ErrMoving:
 		return s.awaitSlot(e, args)
 	case err != nil:
@@ -74,7 +82,16 @@ func (s *Session) routeBySlot(t *slot.Table, e *commandEntry, args [][]byte) slo
 	case e.name == "raft|shard-call" && argv.Is(args[2], "AS") && (s.sharding.servesForwarded || s.user() == s.svc.users.ShardsAccount):
 		s.reply(s.actFor(t, args[3]))
 		return routeAnswered
-	case s.shouldForward() && e.name != "ssubscribe":
+	case e.name == "raft|shard-call" && argv.Is(args[2], "LINK") && s.user() == s.svc.users.ShardsAccount:
+		s.reply(resp.OK())
+		acceptLink(s)
+		return routeAnswered
+	case s.sharding.proxy != nil && n != slot.None:
+		if refusal := s.sharding.proxy.refusalOf(t, n); !refusal.IsNone() {
+			return s.rejectOrDeny(e, args, refusal)
+		}
+		return routeLocal
+	case s.shouldForward() && e.name != "ssubscribe", n == slot.Whole && s.forwardsWhole(t):
 		return s.forward(t, n, e, args)
 	case n == slot.None || t.Serves(n):
 		return routeLocal
@@ -165,6 +182,9 @@ func (s *Session) changeFunctions(e *commandEntry, args [][]byte) slotRoutingRes
 func (svc *Service) slotsChanged(old, t *slot.Table) {
 	svc.node.Shards.TableChanged(old, t)
 	svc.missingKeys.TouchAll()
+	if t != nil && (old == nil || old.Version != t.Version) {
+		svc.eachSession(broadcastFromAllShards)
+	}
 	if old != nil && t == nil {
 		svc.eachSession(func(s *Session) {
 			if s.sharding.servesForwarded { // its commands are meant for the cluster
@@ -172,7 +192,7 @@ func (svc *Service) slotsChanged(old, t *slot.Table) {
 			}
 		})
 	}
-	if t != nil && !old.Served().Without(t.Served()).Empty() {
+	if t != nil && (!old.Served().Without(t.Served()).Empty() || t.HasWhole() && old.Serves(slot.Whole) && t.Suspended) {
 		svc.pubSub.clientCaches.InvalidateAll()
 		svc.eachSession(func(s *Session) { s.leaveSlots(t) })
 	}
@@ -192,8 +212,8 @@ func (svc *Service) eachSession(f func(*Session)) {
 // table does not serve their slots.
 func (s *Session) leaveSlots(t *slot.Table) {
 	if b := s.blockingCommand; b != nil && b.feedRequest == nil {
-		if i := slices.IndexFunc(b.keys, func(key string) bool { return !t.ServesKey([]byte(key)) }); i >= 0 {
-			reply, _ := s.svc.node.Shards.Route(t, slot.Of([]byte(b.keys[i])), s.info.kind == overTLS)
+		if i := slices.IndexFunc(b.keys, func(key string) bool { return !t.ServesKey(b.db, []byte(key)) }); i >= 0 {
+			reply, _ := s.svc.node.Shards.Route(t, t.SlotOf(b.db, []byte(b.keys[i])), s.info.kind == overTLS)
 			b.cancel(reply.Append(nil, b.proto), nil)
 		}
 	}
@@ -201,7 +221,7 @@ func (s *Session) leaveSlots(t *slot.Table) {
 		return
 	}
 	for _, name := range s.subscriptionsOf(byShard) {
-		if !t.ServesKey([]byte(name)) {
+		if !t.Serves(slot.Of([]byte(name))) {
 			remaining := s.unsubscribe(byShard, name)
 			changeSubscriptions(s, leaves, nil)
 			push := resp.Push(resp.BulkString("sunsubscribe"), resp.BulkString(name), resp.Int(int64(remaining)))
@@ -211,7 +231,7 @@ func (s *Session) leaveSlots(t *slot.Table) {
 }
 
 // servesKeys reports whether a shard may answer a command from its own keys.
-func servesKeys(t *slot.Table, e *commandEntry, args [][]byte) bool {
-	n, err := e.SlotInShard(t, args, slot.None)
+func servesKeys(t *slot.Table, db uint32, e *commandEntry, args [][]byte) bool {
+	n, err := e.SlotInShard(t, db, args, slot.None)
 	return err == nil && (n == slot.None || t.Serves(n))
 }

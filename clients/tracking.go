@@ -170,6 +170,7 @@ func (s *Session) stopTracking() {
 		s.clientCache = nil
 		s.setFlag(flagTracking|flagBroadcast|flagRedirectBroken, false)
 		s.info.redirectClientID.Store(-1)
+		onTrackingChanged(s)
 	}
 }
 
@@ -215,8 +216,9 @@ func (s *Session) sendInvalidation(keys []string, redirected bool) {
 	if s.closed {
 		return
 	}
+	takesPushes := s.proto == resp.RESP3 || s.sharding.proxy != nil
 	if s.waits.Has(waits.UnreadOutput) {
-		s.output.missedInvalidation = s.output.missedInvalidation || redirected || s.proto == resp.RESP3
+		s.output.missedInvalidation = s.output.missedInvalidation || redirected || takesPushes
 		return
 	}
 	list := resp.Null()
@@ -228,8 +230,8 @@ func (s *Session) sendInvalidation(keys []string, redirected bool) {
 		list = resp.Array(names...)
 	}
 	switch {
-	case s.proto == resp.RESP3:
-		s.sendMessage(resp.Push(resp.BulkString("invalidate"), list).Append(nil, s.proto))
+	case takesPushes:
+		s.sendMessage(resp.Push(resp.BulkString("invalidate"), list).Append(nil, resp.RESP3))
 	case redirected && s.isSubscriber():
 		sendAfterConfirmations(s, resp.Push(resp.BulkString("message"), resp.BulkString(invalidationChannel), list).Append(nil, s.proto))
 	}

@@ -113,6 +113,9 @@ func (a *applyNotifications) postCollected() {
 // apply has made are delivered by now, but those of reads on the pool and of XREAD BLOCK may not
 // be. withReplies says that the same event has delivered replies to writes.
 func (s *Session) invalidate(n interest.Invalidation[*Session], withReplies bool) {
+	if n.Keys != nil && s.sharding.rounds.hasLocalBroadcast() {
+		return
+	}
 	readsBlocked := s.blockingCommand != nil && s.blockingCommand.readOnly
 	if (readsBlocked || len(s.pending.deferredReads) > 0) &&
 		withReplies && s.needsFlush && !s.replies.isEmpty() && !s.subscriptions.deferMessages {

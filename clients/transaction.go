@@ -24,9 +24,10 @@ type multiState struct {
 	commands          []queuedCommand
 	queuedBytes       int
 	argCount          int
-	dataGrowthBytes   int64 // bytes that its commands may add to the data
-	readsState        bool  // commands includes a session command that may read data, so EXEC waits for earlier writes
-	hasRefusedCommand bool  // a command was refused, so EXEC aborts
+	dbAfterCommands   uint32 // the database that is selected after commands, if there are any
+	dataGrowthBytes   int64  // bytes that its commands may add to the data
+	readsState        bool   // commands includes a session command that may read data, so EXEC waits for earlier writes
+	hasRefusedCommand bool   // a command was refused, so EXEC aborts
 }
 
 type queuedCommand struct {

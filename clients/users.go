@@ -78,18 +78,24 @@ func (svc *Service) syncLoops() {
 
 // changeUsers is ChangeUsers for a command that changes nothing else.
 func changeUsers(s *Session, build func(now accounts.AppliedUsers) ([]keyspace.User, error), then func() resp.Value) resp.Value {
-	return s.ChangeUsers(func() error { return s.svc.users.Change(build) }, then)
+	return s.ChangeUsers(false, func() error { return s.svc.users.Change(build) }, then)
 }
 
 // ChangeUsers runs a command that changes users, off the loop. The function then is called after a
 // successful change, and returns the reply. If the change removes the session's own user, the
 // session is closed after the reply.
-func (s *Session) ChangeUsers(change func() error, then func() resp.Value) resp.Value {
+//
+// onlySaves means that the command writes the users to a file. That creates no login, so it needs
+// no quorum if the group knows the file's content already.
+func (s *Session) ChangeUsers(onlySaves bool, change func() error, then func() resp.Value) resp.Value {
 	s.suspend()
 	s.changingUsers = true
 	account, uncheckedHash := s.user(), s.login.uncheckedHash
 	s.svc.pool.Run(func() {
-		err := s.svc.awaitRecheck(account, uncheckedHash)
+		var err error
+		if !onlySaves {
+			err = s.svc.awaitRecheck(account, uncheckedHash)
+		}
 		if err == nil {
 			err = change()
 		}

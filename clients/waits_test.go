@@ -14,6 +14,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
@@ -63,7 +64,7 @@ var waitRows = map[waits.Reason]waitRow{
 	waits.LongRead:           {hold: lag, pipeline: "KEYS none"},
 	waits.SubscriptionReport: {before: "HELLO 3", pipeline: "SUBSCRIBE c; PING"},
 	waits.PendingMessages:    {before: "HELLO 3; SUBSCRIBE c", hold: lag, pipeline: "PING"},
-	waits.Window:             {pipeline: strings.Repeat("SET k v; ", windowInitial) + "SET k v"},
+	waits.Window:             {hold: lag, pipeline: strings.Repeat("GET k; ", windowInitial) + "GET k"},
 	waits.Admission:          {pipeline: "SET k v", hold: func(n *testNode, _ *steppedClient) func() { return n.saturate() }},
 	waits.UnreadOutput: {pipeline: "PING", hold: func(_ *testNode, c *steppedClient) func() {
 		c.socket.unsentBytes = unsentMax + 1
@@ -126,7 +127,8 @@ func sendUntilPaused(c *steppedClient) {
 	for sent := 0; sent < 2<<20 && !c.socket.isPaused; sent += piece {
 		c.feed([]byte(strings.Repeat(strings.Repeat(" ", 1022)+"\r\n", piece>>10)))
 	}
-	mayReadAll := c.waits.Has(waits.UnreadOutput) || c.waits.Has(waits.Blocking) || c.waits.Has(waits.DeferredReply)
+	mayReadAll := c.waits.Has(waits.UnreadOutput) || c.waits.Has(waits.Blocking) || c.waits.Has(waits.DeferredReply) ||
+		c.waits.Has(waits.HandOver) // see TestHandOverReadsToTheEndOfAPipeline
 	if n := c.input.unparsedBytes(); c.closed || !mayReadAll && n > readAheadMax+piece {
 		c.t.Errorf("the session has read %d bytes; closed is %v", n, c.closed)
 	}
@@ -136,7 +138,8 @@ func TestEveryWaitAgainstEveryInterruption(t *testing.T) {
 	t.Parallel()
 	for _, reason := range waits.All() {
 		row, ok := waitRows[reason]
-		if !ok && reason != waits.Drain && reason != waits.SetAside { // an interruption, and TestOverdueWriters
+		// A drain is an interruption. TestOverdueWriters and test/cluster have the other two.
+		if !ok && reason != waits.Drain && reason != waits.SetAside && reason != waits.Link {
 			t.Errorf("no row reaches the wait for %v", reason)
 		}
 		if !ok {
@@ -157,6 +160,7 @@ func interruptWait(t *testing.T, n *testNode, reason waits.Reason, row waitRow, 
 	c, release := n.stepped(t), func() {}
 	if row.before != "" {
 		c.want(row.before)
+		c.readConfirmation.sliceNanos, c.loop.readAttempt.slowNanos = 0, 0 // on a busy machine, any script uses up its slice
 	}
 	if row.hold != nil {
 		release = row.hold(n, c)
@@ -186,6 +190,8 @@ func interruptWait(t *testing.T, n *testNode, reason waits.Reason, row waitRow, 
 	switch {
 	case hasLeft && reason == waits.Blocking:
 		other.Want("LLEN q"+id, "(integer) 1")
+	case c.input.isGone && reason == waits.Pause:
+		other.Want("EXISTS n"+id, "(integer) 0")
 	case hasLeft && reason == waits.HandOver: // a drain: Sentinel clients repeat their commands elsewhere
 	case i.runsAll && executed != 2:
 		t.Errorf("%d of 2 later writes were run", executed)
@@ -220,6 +226,94 @@ type replayConn struct {
 
 func (c replayConn) Read(b []byte) (int, error) { return c.Reader.Read(b) }
 
+func TestPausedWritesKeepTheirOrder(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, "--io-threads", "1")
+	admin, writers := n.dial(t), make([]*testClient, 20)
+	admin.Want("CLIENT PAUSE 600000 WRITE", "OK")
+	for i := range writers {
+		writers[i] = n.dial(t)
+		writers[i].Match("INCR n", "")
+		process.Await(t, "the write waits", func() bool { return n.pause.parkedCount() > i })
+	}
+	admin.Want("CLIENT UNPAUSE", "OK")
+	for i, w := range writers {
+		w.Match("", strconv.Itoa(i+1))
+	}
+}
+
+func TestWritesAfterResetWaitForNoRead(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	other := n.dial(t)
+	const script = `"return redis.call('GET', 'k')"`
+	other.Ask(t, "SCRIPT", "LOAD", strings.Trim(script, `"`))
+	var pipelines []string
+	for _, reads := range []string{
+		"GET k", "KEYS x", "MULTI; GET k; EXEC", "EVAL " + script + " 0", "EVAL_RO " + script + " 0",
+		"GET k; KEYS x; GET k", "GET k; TIME; INFO", "GET k; WAIT 0 0", "SET x 1; KEYS x",
+	} {
+		for _, writes := range []string{
+			"SET k old", "SET k old; GET k; INCR n", "MULTI; SET k old; GET k; EXEC", `EVAL "return redis.call('SET', 'k', 'old')" 0`,
+		} {
+			pipelines = append(pipelines, reads+"; "+writes)
+		}
+	}
+	for _, pipeline := range pipelines {
+		c := n.stepped(t)
+		catchUp := lag(n, c)
+		c.receive(pipeline)
+		c.loop.post(func() { c.onInputClosed(net.ErrClosed) })
+		c.runUntil(pipeline+" has run", func() bool { return other.Ask(t, "GET", "k").Text == "old" })
+		other.Want("SET k new", "OK")
+		catchUp()
+		c.runUntil("the session is closed", func() bool { return c.closed })
+		other.Want("GET k", `"new"`)
+	}
+	c := n.stepped(t)
+	c.receive("WATCH k; SET k own; MULTI; SET k unguarded; EXEC")
+	c.loop.post(func() { c.onInputClosed(net.ErrClosed) })
+	c.runUntil("the session is closed", func() bool { return c.closed })
+	other.Want("GET k", `"own"`)
+}
+
+func TestScriptsThatReadStayOutOfTheLogAfterReset(t *testing.T) {
+	t.Parallel()
+	const script = `EVAL "return redis.call('GET', 'k')" 0`
+	n := startNode(t)
+	c := n.stepped(t)
+	c.want(script)
+	defer lag(n, c)()
+	c.receive("KEYS x; " + script + "; " + script)
+	c.onInputClosed(net.ErrClosed)
+	if c.resume(); c.pending.writes > 0 || c.input.unparsedBytes() > 0 {
+		t.Errorf("%d scripts run as writes, and %d bytes wait", c.pending.writes, c.input.unparsedBytes())
+	}
+}
+
+func TestReadWithoutQuorumEndsThePipelineOfClientThatIsGone(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	for _, isGoneFirst := range []bool{true, false} {
+		c := n.stepped(t)
+		f := &laggingFollower{readSource: c.loop.reads, isBehind: true}
+		c.loop.reads = f
+		c.receive(strings.Repeat("GET k; ", 10*windowInitial) + "GET k")
+		c.runUntil("the first reads wait", func() bool { return len(f.waiting) > 0 })
+		if isGoneFirst {
+			c.onInputClosed(net.ErrClosed)
+		}
+		f.waiting[0](replica.ErrNoQuorum)
+		c.runUntil("they have failed", func() bool { return c.closed || len(f.waiting) > 1 })
+		if !isGoneFirst {
+			c.onInputClosed(net.ErrClosed)
+		}
+		if !c.closed {
+			t.Errorf("gone first: %t; the other reads wait too", isGoneFirst)
+		}
+	}
+}
+
 func TestPopOfClientThatIsGoneTakesNothing(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
@@ -232,5 +326,19 @@ func TestPopOfClientThatIsGoneTakesNothing(t *testing.T) {
 		c.loop.post(func() { c.onInputClosed(errors.New("reset")) })
 		c.runUntil("the session is closed", func() bool { return c.closed })
 		other.Want("LLEN q", "(integer) "+left)
+	}
+}
+
+// A client that closes during a hand-over repeats its pipeline at the new leader. A session that
+// had stopped reading would miss the close, and run the pipeline too.
+func TestHandOverReadsToTheEndOfAPipeline(t *testing.T) {
+	t.Parallel()
+	c := startNode(t).stepped(t)
+	holdSession(c.Session, drainReplies)
+	if c.feed(make([]byte, readPipelineMax)); c.socket.isPaused {
+		t.Error("the session would not see the close after a long pipeline")
+	}
+	if c.feed([]byte{0}); !c.socket.isPaused {
+		t.Error("the session reads a bulk load without a limit")
 	}
 }

@@ -89,7 +89,7 @@ func (c *aclCheckedCommands) Allowed(argv [][]byte) bool {
 	if builtin, _ := c.builtIn(argv); builtin != "" {
 		name = strings.ToLower(builtin)
 	} else {
-		spec = c.Table.Lookup(argv[0])
+		spec = c.lookup(argv[0])
 		if len(spec.Subcommands) > 0 && len(argv) > 1 {
 			spec = spec.Lookup(argv[1])
 		}
@@ -140,7 +140,7 @@ func (c *aclCheckedCommands) decide(name string, spec *Spec, argv [][]byte) acl.
 
 // fullNameOf returns the full name of a command that a script calls.
 func (c *aclCheckedCommands) fullNameOf(spec *Spec, argv [][]byte) string {
-	container := c.Table.Lookup(argv[0])
+	container := c.lookup(argv[0])
 	if spec == container {
 		return fullName("", spec)
 	}
@@ -155,5 +155,5 @@ func builtInNames() []string {
 // ScriptsMayCall reports whether a script can call the command, or one of its subcommands.
 func (s *Spec) ScriptsMayCall() bool {
 	return s.Flags&NoScript == 0 && (s.Read != nil || s.Write != nil) || slices.Contains(builtInNames(), s.Name) ||
-		slices.ContainsFunc(s.Subcommands, func(sub Spec) bool { return sub.ScriptsMayCall() })
+		s.Name == "PUBSUB" || slices.ContainsFunc(s.Subcommands, func(sub Spec) bool { return sub.ScriptsMayCall() })
 }

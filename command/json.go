@@ -25,7 +25,7 @@ func JSONs() []Spec {
 		return s
 	}
 	mGet := returning(read("JSON.MGET", "key [key ...] path", "Read the same path in several documents.", AtLeast(3), jsonMGet))
-	mGet.Keys = KeysFromTo(1, -2, 1)
+	mGet.Keys, mGet.Split = KeysFromTo(1, -2, 1), Split{Join: JoinByKey}
 	memory := read("MEMORY", "key [path]", "Tell how many bytes the matches of a path take.", Between(3, 4), jsonMemory)
 	memory.Keys, memory.RedisDifference = KeyAt(2), "The size is that of the value's text."
 	help := jsonSpec("HELP", "", HelpSummary, Exactly(2))

@@ -17,14 +17,14 @@ func Generics() []Spec {
 			Complexity: "O(K) for K keys.",
 			Arity:      AtLeast(2), Keys: KeysFromTo(1, -1, 1).As("RM delete"), Flags: OnlyRemoves, ACLCategories: acl.Keyspace,
 			Tips: tipsSum(), StoreKind: always(DeletesKey),
-			Write: del, WriteSize: PerElement(1), ReplyIfNoOp: delNoOp},
+			Write: del, WriteSize: PerElement(1), ReplyIfNoOp: delNoOp, Split: Split{Join: JoinSum}},
 		{Name: "UNLINK", SinceVersion: "4.0.0", DocGroup: "generic",
 			Syntax:     "key [key ...]",
 			Summary:    "Remove keys, exactly as DEL does.",
 			Complexity: "O(K) for K keys.",
 			Arity:      AtLeast(2), Keys: KeysFromTo(1, -1, 1).As("RM delete"), Flags: Fast | OnlyRemoves, ACLCategories: acl.Keyspace,
 			Tips: tipsSum(), StoreKind: always(DeletesKey),
-			Write: del, WriteSize: PerElement(1), ReplyIfNoOp: delNoOp},
+			Write: del, WriteSize: PerElement(1), ReplyIfNoOp: delNoOp, Split: Split{Join: JoinSum}},
 		{Name: "DELPREFIX", SinceVersion: "redoubt", DocGroup: "redoubt", SemanticsMin: keyspace.SemanticsOfDelPrefix,
 			Syntax:     "prefix",
 			Summary:    "Delete all keys that begin with a prefix, in one revision.",
@@ -37,7 +37,7 @@ func Generics() []Spec {
 			Summary:    "Count how many of the named keys exist.",
 			Complexity: "O(K) for K keys.",
 			Arity:      AtLeast(2), Keys: KeysFromTo(1, -1, 1).As("RO"), Flags: Fast, ACLCategories: acl.Keyspace, Tips: tipsSum(),
-			Read: exists},
+			Read: exists, Split: Split{Join: JoinSum}},
 		{Name: "TYPE", SinceVersion: "1.0.0", DocGroup: "generic",
 			Syntax:     "key",
 			Summary:    "Name the data type of a key.",
@@ -88,7 +88,7 @@ func Generics() []Spec {
 			Summary:    "Mark keys as used, for eviction, and count those that exist.",
 			Complexity: "O(K) for K keys.",
 			Arity:      AtLeast(2), Keys: KeysFromTo(1, -1, 1).As("RO"), Flags: Fast, ACLCategories: acl.Keyspace, Tips: tipsSum(),
-			Read: touch},
+			Read: touch, Split: Split{Join: JoinSum}},
 		{Name: "OBJECT", SinceVersion: "2.2.3", DocGroup: "generic",
 			Summary:     "Groups the subcommands that inspect a key.",
 			Complexity:  ContainerComplexity,
@@ -183,7 +183,7 @@ func copyKey(c *WriteCall) (resp.Value, error) {
 			replace = true
 		case c.Is(i, "DB") && i+1 < c.Len():
 			var err error
-			if db, err = c.database(i+1, c.Tx.Databases()); err != nil {
+			if db, err = c.targetDatabase(i + 1); err != nil {
 				return resp.None, err
 			}
 			i++
@@ -195,7 +195,7 @@ func copyKey(c *WriteCall) (resp.Value, error) {
 }
 
 func move(c *WriteCall) (resp.Value, error) {
-	db, err := c.database(2, c.Tx.Databases())
+	db, err := c.targetDatabase(2)
 	if err != nil {
 		return resp.None, err
 	}

@@ -102,7 +102,7 @@ func (c *ScriptCalls) admit(argv [][]byte) (*Spec, error) {
 		return nil, nil
 	}
 	spec, err := c.find(argv)
-	if spec != nil && spec.isSearch() || err == nil && !spec.ReadsOnly(argv) {
+	if spec != nil && (spec.isSearch() || spec.readsSubscribers()) || err == nil && !spec.ReadsOnly(argv) {
 		if c.unfitForAttempt = true; c.attempt != nil {
 			return spec, errDiscarded
 		}
@@ -200,7 +200,7 @@ func (c *ScriptCalls) runWrite(spec *Spec, argv [][]byte, p resp.Protocol) resp.
 
 // find returns the command that argv names, and an error if scripts may not call it in this way.
 func (c *ScriptCalls) find(argv [][]byte) (*Spec, error) {
-	spec := c.Table.Lookup(argv[0])
+	spec := c.lookup(argv[0])
 	if spec == nil || spec.Flags&Internal != 0 || !c.isEnabled(spec) {
 		return nil, errNestedUnknown
 	}

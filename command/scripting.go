@@ -104,7 +104,9 @@ func (s *Scripting) script(hash []byte, text string, state scriptState) (*compil
 	if err != nil {
 		return nil, err
 	}
-	c = &compiledScript{Script: code, isProvenReadOnly: provesReadOnly(s.CommandTable, code)}
+	c = &compiledScript{
+		Script: code, isProvenReadOnly: provesReadOnly(s.CommandTable, code), neverPublishes: provesNoMessages(s.CommandTable, code),
+	}
 	if c.Flags&script.NoWrites != 0 {
 		s.hasNoWritesScript.Store(true)
 	}

@@ -20,6 +20,7 @@ const (
 type compiledScript struct {
 	*script.Script
 	isProvenReadOnly bool
+	neverPublishes   bool
 	history          runHistory
 }
 

@@ -27,6 +27,8 @@ func (c *ScriptCalls) callObserved(argv [][]byte, p resp.Protocol) (v resp.Value
 	}
 	if spec == nil {
 		spec = c.Table.Lookup(argv[0])
+	} else if spec.readsSubscribers() && c.Table.Lookup(argv[0]) != nil { // the observer knows the session command
+		spec = c.Table.Lookup(argv[0]).Lookup(argv[1])
 	}
 	if spec != nil {
 		c.observer.Called(spec, c.database(), argv, int(c.lastCallSteps), err != nil, v.IsError())

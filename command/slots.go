@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strings"
 
+	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/internal/slot"
 )
 
@@ -46,6 +47,43 @@ func (s *Spec) Slot(argv [][]byte, previous int) (int, error) {
 	return previous, nil
 }
 
+// SlotIn is Slot for a command in a database that may be whole. The table may be nil. Shard
+// channels belong to no database, so they always have their hash slot.
+func (s *Spec) SlotIn(t *slot.Table, db uint32, argv [][]byte, previous int) (int, error) {
+	if !t.IsWhole(db) || s.Keys.AccessFlags == "not_key" {
+		return s.Slot(argv, previous)
+	}
+	var buf [8]int
+	if len(s.Keys.Positions(buf[:0], argv)) == 0 {
+		return previous, nil
+	}
+	return SameSlot(previous, slot.Whole)
+}
+
+// SameSlot returns n, or ErrCrossSlot if the earlier keys of the request have another slot.
+func SameSlot(previous, n int) (int, error) {
+	if previous != slot.None && n != previous {
+		return slot.None, ErrCrossSlot
+	}
+	return n, nil
+}
+
+// CoversDatabase reports whether a command names no keys, and concerns those of the selected
+// database only, as DBSIZE does.
+func (s *Spec) CoversDatabase() bool {
+	return s.InShards.IsAll() && s.ACLCategories&acl.Keyspace != 0 && s.Name != "FLUSHALL"
+}
+
+// targetDatabase parses the database to which MOVE or COPY writes. Between a whole database and a
+// divided one the key would change its slot.
+func (c *WriteCall) targetDatabase(i int) (uint32, error) {
+	db, err := c.database(i, c.Tx.Databases())
+	if t := c.Tx.Slots(); err == nil && t.IsWhole(db) != t.IsWhole(c.Tx.Database()) {
+		err = ErrCrossSlot
+	}
+	return db, err
+}
+
 // Errors of commands in a cluster of several shards.
 const (
 	// ErrMoving refuses a command while slots change their owner. That takes only a moment, and the
@@ -57,9 +95,9 @@ const (
 	errNestedForeign   Error = "ERR Script attempted to access a non local key in a cluster node"
 )
 
-// SlotInShard is like Slot, for a group that is a shard. It also returns an error for commands that
-// would access data outside their slot.
-func (s *Spec) SlotInShard(t *slot.Table, argv [][]byte, previous int) (int, error) {
+// SlotInShard is like SlotIn, for a group that is a shard. It also returns an error for commands
+// that would access data outside their slot.
+func (s *Spec) SlotInShard(t *slot.Table, db uint32, argv [][]byte, previous int) (int, error) {
 	switch {
 	case s.Flags&SingleShardOnly != 0 && s.SearchesAllShards():
 		return slot.None, ErrSearchInShards
@@ -68,7 +106,7 @@ func (s *Spec) SlotInShard(t *slot.Table, argv [][]byte, previous int) (int, err
 	case t.Handoff != nil && s.Flags&Flushes != 0:
 		// the target would keep the keys, and this shard may still need them
 		return slot.None, ErrMoving
-	case s.KeyPatterns != nil:
+	case s.KeyPatterns != nil && !t.IsWhole(db):
 		for _, use := range s.KeyPatterns(nil, argv) {
 			if !staysInSlot(argv[use.At], slot.Of(argv[1])) {
 				return slot.None, Error("ERR " + strings.ToUpper(string(argv[use.At-1])) +
@@ -76,7 +114,7 @@ func (s *Spec) SlotInShard(t *slot.Table, argv [][]byte, previous int) (int, err
 			}
 		}
 	}
-	return s.Slot(argv, previous)
+	return s.SlotIn(t, db, argv, previous)
 }
 
 // staysInSlot reports whether all keys formed by a SORT pattern are in slot n. That is the case if
@@ -89,7 +127,7 @@ func staysInSlot(pattern []byte, n int) bool {
 // admitSlot refuses a script's command unless its keys are served by this shard and are in the same
 // slot as the script's earlier keys.
 func (c *ScriptCalls) admitSlot(t *slot.Table, spec *Spec, argv [][]byte) error {
-	of, err := spec.SlotInShard(t, argv, c.usedSlotPlusOne-1)
+	of, err := spec.SlotInShard(t, c.selectedDB(), argv, c.usedSlotPlusOne-1)
 	switch {
 	case err == ErrCrossSlot:
 		return errNestedSlots
@@ -107,4 +145,11 @@ func (c *ScriptCalls) slots() *slot.Table {
 		return c.Tx.Slots()
 	}
 	return c.View.Slots()
+}
+
+func (c *ScriptCalls) selectedDB() uint32 {
+	if c.Tx != nil {
+		return c.Tx.Database()
+	}
+	return c.View.Database()
 }

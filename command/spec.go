@@ -73,6 +73,9 @@ type Spec struct {
 	// is nil if the command never does.
 	StoreKind func(argv [][]byte) Store
 
+	// Split says how a command with keys of several slots is divided among shards.
+	Split Split
+
 	// WriteSize says when a write is large. It is required for every write that clients may send.
 	WriteSize WriteSize
 	// ReadSize says when a read is long.

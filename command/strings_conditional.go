@@ -54,6 +54,7 @@ func ConditionalStrings() []Spec {
 			Arity:      AtLeast(4), Keys: KeysBy(mSetEXKeys).WithSpecs(KeySpec{
 				BeginIndex: 1, HasKeyCount: true, KeyStep: 2, AccessFlags: "OW update",
 			}),
+			Split: Split{Join: JoinEqual, ValuesPerKey: 1, CountsKeys: true, Conditions: []string{"NX", "XX"}},
 			Flags: DenyOOM, ACLCategories: acl.String, Tips: []string{"request_policy:multi_shard", "response_policy:all_succeeded"},
 			Write: mSetEX, WriteSize: PerElement(2)},
 	}

@@ -14,11 +14,13 @@ type Table struct {
 	specsByName map[string]*Spec
 	specs       []*Spec
 	acl         *acl.Commands
+
+	pubSubInScripts *Spec
 }
 
 // NewTable joins families in order. A name declared twice is a bug and panics.
 func NewTable(families ...[]Spec) *Table {
-	t := &Table{specsByName: map[string]*Spec{}}
+	t := &Table{specsByName: map[string]*Spec{}, pubSubInScripts: pubSubInScripts()}
 	for _, family := range families {
 		for i := range family {
 			s := &family[i]

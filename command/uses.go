@@ -2,6 +2,7 @@ package command
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 
 	"github.com/redoubt-db/redoubt/acl"
@@ -15,7 +16,11 @@ import (
 // scripts differently.
 func (t *Table) aclCommands() *acl.Commands {
 	var list []acl.Command
-	for _, s := range t.Public() {
+	specs := t.Public()
+	if t.specsByName["PUBSUB"] == nil {
+		specs = append(slices.Clip(specs), t.pubSubInScripts)
+	}
+	for _, s := range specs {
 		c := acl.Command{Name: strings.ToLower(s.Name), Categories: s.Categories()}
 		for i := range s.Subcommands {
 			c.Sub = append(c.Sub, acl.Command{Name: strings.ToLower(s.Subcommands[i].Name), Categories: s.Subcommands[i].Categories()})

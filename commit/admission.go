@@ -35,7 +35,8 @@ const (
 	// free one extra version per this many garbage versions, since a key with many elements leaves
 	// many at once
 	extraFreeGarbageDivisor = 8
-	extraFreeExcessDivisor  = 32      // or one per this many bytes above the limit, which is about the size of a small element
+	smallVersionBytes       = 32      // about what freeing a small element gains
+	versionBytesMin         = 4       // the same for the smallest, in a small collection
 	extraFreeWithoutWrites  = 2048    // versions that Evict frees at a time; writes may have to wait a millisecond for that
 	extraFreeMax            = 1 << 16 // upper bound of extraVersionsToFree
 )
@@ -302,8 +303,8 @@ func (w *Writer) PlanEvictions(c *MemoryReservation, writes int) (f EvictionRequ
 		// Without writes, only a lack of memory is urgent. Maintenance frees the rest with pauses.
 		urgent := c.reservedBytes > 0 || garbage > 0
 		if garbage = max(garbage, w.compactDiskHistory(&f, space.Store)); garbage > 0 && urgent {
-			f.add(0, CompactStep(freeVersionsBase+freeVersionsPerWrite*(writes+len(c.evictedKeys))+extraVersionsToFree(garbage, excess,
-				c.reservedBytes)))
+			extra := extraVersionsToFree(garbage, limits.excessWithHistory(m)+inFlight-r.evictingBytes, c.reservedBytes)
+			f.add(0, CompactStep(freeVersionsBase+freeVersionsPerWrite*(writes+len(c.evictedKeys))+extra))
 		}
 	}
 	f.addVictims(c.evictedKeys)
@@ -359,11 +360,15 @@ func (w *Writer) compactHistory(f *EvictionRequests, store *mvcc.Store, historyB
 // compacted versions not yet freed, excess the bytes by which the data exceed the limit, and
 // written the bytes that the loop iteration writes. The excess counts because garbage does not
 // include the elements of flushed keys.
+//
+// Within the limit, writes free only about as many bytes as they add. A flush leaves millions of
+// versions, which maintenance frees in short steps.
 func extraVersionsToFree(garbage, excess, written int64) int {
 	if written == 0 {
 		return extraFreeWithoutWrites
 	}
-	wanted := max(garbage/extraFreeGarbageDivisor, excess/extraFreeExcessDivisor)
+	enough := max(written/smallVersionBytes, excess/versionBytesMin)
+	wanted := max(min(garbage/extraFreeGarbageDivisor, enough), excess/smallVersionBytes)
 	// Two bytes may create an element and its history, which are two versions to free.
 	return int(min(wanted, written, extraFreeMax))
 }

@@ -85,6 +85,12 @@ func (l DataLimits) countedBytes(m mvcc.DataMemory) int64 {
 	return m.Size() - m.HistoryBytes + min(m.HistoryBytes, l.ResidentBytesMax/retainedHistoryShare)
 }
 
+// excessWithHistory returns by how many bytes the data and all of its history exceed a limit. It is
+// negative if there is free space.
+func (l DataLimits) excessWithHistory(m mvcc.DataMemory) int64 {
+	return max(m.Size()-l.DataBytesMax, m.UsedBytes-l.ResidentBytesMax)
+}
+
 // historyDiskBytesMax returns how much history a cache retains on disk for readers that have not
 // pinned it. It sets no limit if the operator has chosen one.
 func (l DataLimits) historyDiskBytesMax(view *conf.View) int64 {

@@ -142,8 +142,28 @@ func TestHowMuchHistoryIsCompacted(t *testing.T) {
 
 func TestWritesFreeInProportionToTheirSize(t *testing.T) {
 	for written, want := range map[int64]int{0: extraFreeWithoutWrites, 10: 10, 1 << 30: extraFreeMax} {
-		if got := extraVersionsToFree(1<<30, 0, written); got != want {
+		if got := extraVersionsToFree(1<<30, 1<<30, written); got != want {
 			t.Errorf("a write of %d bytes frees %d versions, want %d", written, got, want)
+		}
+	}
+}
+
+func TestWritesDoNotPayOffAFlush(t *testing.T) {
+	const written = 1000 * smallVersionBytes
+	for _, c := range []struct {
+		dataMax, resident, cold int64
+		want                    int
+	}{
+		{1 << 30, 1 << 29, 0, 1000},
+		{1 << 30, 1 << 30, 0, 8000},
+		{1 << 30, 1<<30 + written, 0, 16_000},
+		{8 << 30, 1 << 29, 7 << 30, 1000},
+		{8 << 30, 1<<30 + written, 1 << 30, 16_000},
+		{8 << 30, 1 << 30, 8 << 30, written},
+	} {
+		excess := DataLimits{c.dataMax, 1 << 30}.excessWithHistory(mvcc.DataMemory{UsedBytes: c.resident, ColdBytes: c.cold})
+		if got := extraVersionsToFree(1_500_000, excess+written, written); got != c.want {
+			t.Errorf("%+v: the writes free %d versions", c, got)
 		}
 	}
 }

@@ -58,6 +58,9 @@ func redoubtDirectives() []Directive {
 		{Name: "shutdown-delay", Kind: Integer, Max: 3600, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Seconds for which a node that was told to stop keeps serving while `/readyz` fails, so that load balancers stop " +
 				"sending it clients first. `SHUTDOWN NOW` skips the delay."},
+		{Name: "balancer-port", Kind: Integer, Max: portMax, Default: "0", Scope: Node, Meaning: Active,
+			Summary: "Further client port on the addresses of `bind`, at which all members appear as " +
+				"[one master](connecting.md#one-address); 0 is none. It uses TLS if `tls-port` is set."},
 		{Name: "sentinel-port", Kind: Integer, Max: portMax, Default: "0", Scope: Node, Meaning: Active,
 			Summary: "Port on the addresses of `bind` at which this member answers like a Redis Sentinel, with the leader as the " +
 				"master; 0 is none. It gives no access to data, uses TLS if `tls-cluster` is set, and does not work with shards."},
@@ -112,6 +115,10 @@ func redoubtDirectives() []Directive {
 		{Name: "evict-databases", Kind: String, Scope: Cluster, Mutable: true, Meaning: Active,
 			validate: func(text string) error { _, err := parseDatabases(text); return err },
 			Summary:  "Numbers of the databases from which keys may be evicted, separated by commas. Empty means all."},
+		{Name: "shard-databases", Kind: String, Scope: Cluster, Mutable: true, Meaning: Active,
+			validate: func(text string) error { _, err := parseDatabases(text); return err },
+			Summary: "Numbers of the databases that shards divide, separated by commas. Empty means all. The others stay whole in " +
+				"the first shard. The value at the first RAFT SHARD ADD stays in force."},
 		{Name: "quota-bytes", Kind: Memory, Max: math.MaxInt64, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Largest size of this node's data on disk. While they take more, all members refuse writes that grow the data, " +
 				"with -NOSPACE; 0 is no quota."},
@@ -133,6 +140,10 @@ func redoubtDirectives() []Directive {
 			Meaning: Active,
 			Summary: "Whose connections client IDs, CLIENT, PUBSUB and the reply to PUBLISH cover: those of the member that is asked, " +
 				"or those of [all members](connecting.md#one-address)."},
+		{Name: "cross-shard", Kind: Enum, Values: []string{"refuse", "split"}, Default: "refuse", Scope: Cluster, Mutable: true,
+			Meaning: Active,
+			Summary: "Whether a plain client's MGET, MSET, DEL or MULTI with keys of several slots gets CROSSSLOT, " +
+				"or is [split among the shards](shards.md#clients)."},
 		{Name: "hotkeys-scope", Kind: Enum, Values: []string{"group", "node"}, Default: "group", Scope: Node, Mutable: true,
 			Meaning: Active,
 			Summary: "Whose clients HOTKEYS START on this node measures: those of all members, or only its own, as in Redis."},

@@ -55,7 +55,7 @@ func (tx *Tx) keysToDelete(keys [][]byte, prefix, from []byte, limit int) [][]by
 			return false
 		}
 		tx.stepMeter.chargeWalk(1)
-		if !tx.space.Foreign(it.Key) {
+		if !tx.space.Foreign(tx.db, it.Key) {
 			keys = append(keys, names.copy(it.Key))
 			tx.ExpectChanges(len(keys))
 		}

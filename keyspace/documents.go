@@ -94,7 +94,7 @@ func DocumentType(x *search.Index) mvcc.Type {
 
 // newDocuments needs the lock.
 func newDocuments(v *View, t mvcc.Type) *Documents {
-	d := &Documents{v: v, typ: t, revision: v.Revision(), foreignSlots: v.space.foreignSlots}
+	d := &Documents{v: v, typ: t, revision: v.Revision(), foreignSlots: v.Slots().ForeignIn(v.db)}
 	switch f := v.space.scratch; {
 	case v.resultsMayBeStored: // such a search walks, since it must take the same steps on every member
 	case f != nil:

@@ -160,7 +160,17 @@ func (s *victimSelection) take(it *mvcc.Item, v EvictionVictim) {
 
 func (s *victimSelection) ineligible(it mvcc.Item) bool {
 	mod, chosen := s.pendingVictimRevs[it.KeyHandle]
-	return chosen && mod == it.ModRev.Main || !s.space.slotTable.ServesKey(it.Key)
+	return chosen && mod == it.ModRev.Main || !s.isServed(&it)
+}
+
+// isServed reports whether this group serves the slot of a key.
+func (s *victimSelection) isServed(it *mvcc.Item) bool {
+	t := s.space.slotTable
+	if !t.HasWhole() { // the database makes no difference
+		return t.ServesKey(0, it.Key)
+	}
+	ks, _, _ := s.space.Store.ByRef(it.KeyHandle)
+	return slices.ContainsFunc(s.dbs, func(b mvcc.DatabaseBinding) bool { return b.Keyspace == ks && t.ServesKey(b.Database, it.Key) })
 }
 
 // size estimates how many bytes the eviction of a key frees.

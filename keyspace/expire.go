@@ -91,7 +91,7 @@ func (s *Space) dueKeys(due *deadlineIndex, now int64, max int) []ExpiredKeys {
 		d := ExpiredKeys{DB: b.Database}
 		due.queuesByKeyspace[b.Keyspace].Due(now, func(_ int64, ref mvcc.KeyHandle) bool {
 			if _, it, ok := s.Store.ByRef(ref); ok && share > len(d.Keys) && (b.Keyspace == mvcc.StagingSpace ||
-				s.slotTable.ServesKey(it.Key)) {
+				s.slotTable.ServesKey(b.Database, it.Key)) {
 				d.Keys = append(d.Keys, append([]byte(nil), it.Key...))
 			}
 			return len(d.Keys) < share

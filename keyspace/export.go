@@ -38,7 +38,7 @@ type RDBExport struct {
 	view            View // of the first database in remainingDBs
 	dbHeaderWritten bool // the header of that database was written
 	scanCursor      uint64
-	foreignSlots    *slot.Set // slots whose keys belonged to other shards at rev; may be nil
+	slotTable       *slot.Table // as of rev; may be nil
 	onOmitted       func(key []byte)
 
 	smallValues     []exportedValue
@@ -81,7 +81,7 @@ func (s *Space) Export(w io.Writer, o ExportOptions) (*RDBExport, error) {
 	if o.WithFieldDeadlines {
 		version = rdb.VersionFields
 	}
-	x := &RDBExport{space: s, foreignSlots: s.foreignSlots, onOmitted: o.OnOmitted, rev: rev,
+	x := &RDBExport{space: s, slotTable: s.slotTable, onOmitted: o.OnOmitted, rev: rev,
 		out: rdb.NewWriter(w, version, o.AuxFields(rev)...)}
 	for _, l := range s.scriptStore.libraries {
 		if err := x.out.Function([]byte(l.Code)); err != nil {
@@ -142,7 +142,7 @@ func (r *RDBExport) beginDatabase() (err error) {
 }
 
 func (r *RDBExport) collect(it mvcc.Item) {
-	if r.foreignSlots != nil && r.foreignSlots.HasKey(it.Key) {
+	if foreign := r.slotTable.ForeignIn(r.view.db); foreign != nil && foreign.HasKey(it.Key) {
 		return
 	}
 	if it.Type == mvcc.VectorSet {

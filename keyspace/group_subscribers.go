@@ -11,6 +11,16 @@ func GroupSubscribers(tx *Tx) *subscribers.Table {
 	return nil
 }
 
+// SubscribersOf returns the counts of all members' subscribers, even if they are not in use.
+func SubscribersOf(v *View) *subscribers.Table { return v.space.Subscribers }
+
+// SubscribedNames returns the names that have subscribers, sorted, and charges for them.
+func SubscribedNames(v *View, kind subscribers.Kind) []string {
+	names := v.space.Subscribers.Names(kind, []byte("*"))
+	v.stepMeter.chargeBudgeted(len(names) * stepsPerSortedItem)
+	return names
+}
+
 // ReportSubscribers is subscribers.Table.Apply. It cannot be rolled back. If this node waits for
 // the report, its position among the messages is marked.
 func ReportSubscribers(tx *Tx, r subscribers.Report, isOwn bool) bool {

@@ -1,7 +1,6 @@
 package keyspace
 
 import (
-	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
@@ -57,7 +56,7 @@ func (g *WatchGuard) holds(s *Space, mv mvcc.View, it *mvcc.Item, live bool) boo
 		return it.ModRev.Main == g.ModRev.Main
 	case g.RequiresExactRev:
 		return g.ModRev.Main == 0
-	case s.slotTable != nil && g.ViewRevision < s.slotTable.Spans.At(slot.Of(g.Key)).Since:
+	case s.slotTable != nil && g.ViewRevision < s.slotTable.SpanOf(s.slotTable.SlotOf(g.DB, g.Key)).Since:
 		// another shard had the key meanwhile
 		return false
 	case !g.ModRev.IsZero():

@@ -179,7 +179,7 @@ func (tx *Tx) DeleteDocuments(t mvcc.Type, prefix []byte) {
 			if tx.stepMeter.chargeWalk(1); !hasPrefix(it.Key, prefix) {
 				return false
 			}
-			if it.Type == t && tx.Slots().ServesKey(it.Key) {
+			if it.Type == t && tx.Slots().ServesKey(tx.db, it.Key) {
 				names = appendLoggedKey(names, it.Key)
 			}
 			passed++

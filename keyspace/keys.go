@@ -127,7 +127,7 @@ const overdueMax = 10_000
 
 // Len returns the number of keys in the database that have not expired.
 func (v *View) Len() int {
-	if v.space.foreignSlots != nil {
+	if v.Slots().ForeignIn(v.db) != nil {
 		return v.countOwnedKeys()
 	}
 	if f := v.space.scratch; f != nil {

@@ -1,6 +1,7 @@
 package keyspace
 
 import (
+	"bytes"
 	"strconv"
 
 	"github.com/redoubt-db/redoubt/mvcc"
@@ -51,6 +52,12 @@ const (
 // classLetters has the letters of notify-keyspace-events, each at the position of its bit.
 const classLetters = "g$lshzxetdnmKE"
 
+// The beginnings of the channels of events.
+const (
+	keyspacePrefix = "__keyspace@"
+	keyeventPrefix = "__keyevent@"
+)
+
 // missEvent is the only event of ClassMiss.
 const missEvent = "keymiss"
 
@@ -63,9 +70,11 @@ const (
 // PubSubMessage is a message for the subscribers of a channel.
 type PubSubMessage struct {
 	Channel, Payload []byte
-	Sharded          bool // of SPUBLISH, for subscribers by SSUBSCRIBE
-	MarksReport      bool // no message, but the position of this node's report: see ReportSubscribers
-	survivesRollback bool // the message is sent even if the command is rolled back
+	EntryIndex       uint64 // of the log entry that has raised it, once that is executed
+	IsEvent          bool   // a keyspace event that every member raises, unlike keymiss
+	Sharded          bool   // of SPUBLISH, for subscribers by SSUBSCRIBE
+	MarksReport      bool   // no message, but the position of this node's report: see ReportSubscribers
+	survivesRollback bool   // the message is sent even if the command is rolled back
 }
 
 // pubSubQueue holds the messages of requests that the server has not taken yet.
@@ -93,6 +102,9 @@ func parseClasses(value string) (c EventClass) {
 	return c
 }
 
+// RaisesEvents reports whether keyspace notifications are on. It needs the store's read lock.
+func RaisesEvents(s *Space) bool { return s.notifyClasses != 0 }
+
 // SetHasSubscribers records whether this node has any subscribers. If it has none, requests skip
 // their messages; their changes stay the same. It needs the store's lock.
 func (s *Space) SetHasSubscribers(hasSubscribers bool) {
@@ -106,6 +118,29 @@ func (s *Space) TakeMessages() (list []PubSubMessage, lost int) {
 	list, lost = s.pendingMessages.messages, s.pendingMessages.droppedCount
 	s.pendingMessages = pubSubQueue{}
 	return list, lost
+}
+
+// StampMessages gives the messages of the entry that was just executed its index. Only the applier
+// may call it.
+func StampMessages(s *Space, entryIndex uint64) {
+	list := s.pendingMessages.messages
+	for i := len(list) - 1; i >= 0 && list[i].EntryIndex == 0; i-- {
+		list[i].EntryIndex = entryIndex
+	}
+}
+
+// republish adds the messages of a request that has run in the background. Its result does not say
+// which of them are events, so their channels decide.
+func republish(tx *Tx, list []PubSubMessage) {
+	q := &tx.space.pendingMessages
+	before := len(q.messages)
+	for _, m := range list {
+		tx.Publish(m.Channel, m.Payload, m.Sharded)
+	}
+	for i := before; i < len(q.messages); i++ {
+		m := &q.messages[i]
+		m.IsEvent = !m.Sharded && (bytes.HasPrefix(m.Channel, []byte(keyspacePrefix)) || bytes.HasPrefix(m.Channel, []byte(keyeventPrefix)))
+	}
 }
 
 // rollback drops the messages from index before on, except those about missing keys.
@@ -168,17 +203,15 @@ func (tx *Tx) raise(db uint32, event string, key []byte) {
 func (q *pubSubQueue) addEvent(classes EventClass, db uint32, event string, key []byte) {
 	before := len(q.messages)
 	if classes&toKeyspace != 0 {
-		q.add(false, func(b []byte) []byte { return append(appendChannel(b, "__keyspace@", db), key...) },
+		q.add(false, func(b []byte) []byte { return append(appendChannel(b, keyspacePrefix, db), key...) },
 			func(b []byte) []byte { return append(b, event...) })
 	}
 	if classes&toKeyevent != 0 {
-		q.add(false, func(b []byte) []byte { return append(appendChannel(b, "__keyevent@", db), event...) },
+		q.add(false, func(b []byte) []byte { return append(appendChannel(b, keyeventPrefix, db), event...) },
 			func(b []byte) []byte { return append(b, key...) })
 	}
-	if event == missEvent {
-		for i := range q.messages[before:] {
-			q.messages[before+i].survivesRollback = true
-		}
+	for i := before; i < len(q.messages); i++ {
+		q.messages[i].IsEvent, q.messages[i].survivesRollback = event != missEvent, event == missEvent
 	}
 }
 

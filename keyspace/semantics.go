@@ -229,6 +229,25 @@ const (
 	// SemanticsOfCommonRevocations lets a shard copy the lists of revoked passwords from the first.
 	SemanticsOfCommonRevocations = SemanticsOfRelease9
 
+	// SemanticsOfWholeDatabases lets a cluster divide only some databases. Before, the table of
+	// slots ignores their list.
+	SemanticsOfWholeDatabases = SemanticsOfRelease9
+
+	// SemanticsOfSharedLinks lets a first shard that still has all slots apply requests with keys
+	// of several, if they would be split. It also shows other shards that all members accept links.
+	SemanticsOfSharedLinks = SemanticsOfRelease9
+
+	// SemanticsOfReplicaAcks lets WAIT and WAITAOF ask the other members. Older members do not know
+	// those requests.
+	SemanticsOfReplicaAcks = SemanticsOfRelease9
+
+	// SemanticsOfPubSubInScripts lets scripts call PUBSUB while "client-scope group" is in force.
+	SemanticsOfPubSubInScripts = SemanticsOfRelease9
+
+	// SemanticsOfEmptiedShards lets a new group take the place of a shard that has lost its disks.
+	// Before, the table of slots ignores the predecessor in a change.
+	SemanticsOfEmptiedShards = SemanticsOfRelease9
+
 	// SemanticsOfDroppedStores lets an eviction with the revision 0 delete a key of any revision.
 	// Before, that is an error.
 	SemanticsOfDroppedStores = SemanticsOfRelease9

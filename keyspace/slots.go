@@ -37,7 +37,9 @@ func (v *View) Slots() *slot.Table { return v.space.slotTable }
 func (v *View) IsHistorical() bool { return v.historical }
 
 // Foreign reports whether a key belongs to another shard. It needs the store's read lock.
-func (s *Space) Foreign(key []byte) bool { return s.foreignSlots != nil && s.foreignSlots.HasKey(key) }
+func (s *Space) Foreign(db uint32, key []byte) bool {
+	return s.foreignSlots != nil && s.foreignSlots.HasKey(key) && !s.slotTable.IsWhole(db)
+}
 
 // countOwnedKeys is Len while there are keys of other shards. It has to scan all keys. On an event
 // loop it sets NeedLong and includes the keys of other shards.
@@ -61,7 +63,7 @@ func (v *View) countOwnedKeys() (n int) {
 func (tx *Tx) ApplyCopiedChanges(piece []byte, slots *slot.Set) error {
 	mark, keys := tx.Mark(), mvcc.KeyFilter{DatabaseCount: tx.Databases()}
 	if slots != nil {
-		keys.WantsKey = slots.HasKey
+		keys.WantsKey, keys.SkipsDatabase = slots.HasKey, tx.Slots().IsWhole
 	}
 	err := tx.storeTx.ApplyCopy(piece, keys, tx.restampHead)
 	tx.Select(tx.db) // the database may have been flushed
@@ -113,7 +115,7 @@ func (tx *Tx) SkipRevisions(main uint64) {
 // Sweep deletes a key if its slot is stale. It raises no event, because the key still exists on
 // another shard.
 func (tx *Tx) Sweep(key []byte) {
-	if t := tx.space.slotTable; t != nil && t.Stale.HasKey(key) {
+	if t := tx.space.slotTable; t != nil && t.Stale.HasKey(key) && !t.IsWhole(tx.db) {
 		tx.storeTx.Delete(tx.keyspace, key)
 	}
 }

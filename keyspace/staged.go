@@ -195,9 +195,7 @@ func (tx *Tx) ApplyEffects(job uint64, e *ScratchEffects, final bool) bool {
 	for _, s := range e.StoredScripts {
 		_ = tx.StoreScript(s[0], s[1], false) // a script runs even if the script cache is full
 	}
-	for _, m := range e.Messages {
-		tx.Publish(m.Channel, m.Payload, m.Sharded)
-	}
+	republish(tx, e.Messages)
 	return true
 }
 
@@ -221,7 +219,7 @@ func (s *Space) UpToDate(job uint64, r *ScratchResult, now int64) bool {
 	mv := s.Store.View()
 	for _, seen := range r.ReadSet {
 		it, _ := mv.Lookup(mv.Keyspace(seen.DB), seen.Key)
-		if it.ModRev != seen.ModRev || !s.slotTable.ServesKey(seen.Key) || r.LogTimeMillis < it.DeadlineMillis &&
+		if it.ModRev != seen.ModRev || !s.slotTable.ServesKey(seen.DB, seen.Key) || r.LogTimeMillis < it.DeadlineMillis &&
 			it.DeadlineMillis <= now ||
 			r.ScriptTimeMicros != 0 && it.ModRev.Main > r.StartRevision {
 			return false

@@ -189,7 +189,7 @@ func (v *View) Inspect(key []byte) (mvcc.Item, bool) {
 // live reports whether the item is visible: it has not expired and does not belong to another
 // shard. It sets NeedTick if only a tick can decide that.
 func (v *View) live(it *mvcc.Item) bool {
-	if v.space.foreignSlots != nil && v.space.Foreign(it.Key) {
+	if v.space.foreignSlots != nil && v.space.Foreign(v.db, it.Key) {
 		return false
 	}
 	if v.historical {

@@ -123,14 +123,15 @@ func (g *Group) writeFile() {
 	if g.IsStarting() { // the configuration may not have the group's values yet
 		now = g.JoinPlan.Timing
 	}
-	if len(list) < 2 || slices.Equal(list, g.writtenMembersFile.members) && now == g.writtenMembersFile.timing {
+	last, wantsToVote := g.writtenMembersFile, g.Lifecycle.wantsToVote()
+	if len(list) < 2 || slices.Equal(list, last.members) && now == last.timing && wantsToVote == last.wantsToVote {
 		return
 	}
 	seed, ok := g.machine.Seed()
 	if !ok {
 		return
 	}
-	f := membersFile{groupID: g.replica.Cluster(), scanSeed: seed, wantsToVote: g.JoinPlan.WantsToVote, members: list, timing: now}
+	f := membersFile{groupID: g.replica.Cluster(), scanSeed: seed, wantsToVote: wantsToVote, members: list, timing: now}
 	if err := f.write(g.DataDir); err != nil {
 		g.Log.Warn("The file MEMBERS, with the addresses of the members, was not written", "err", err)
 		return

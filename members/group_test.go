@@ -2,6 +2,7 @@ package members
 
 import (
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -55,6 +56,22 @@ func TestGroup(t *testing.T) {
 		t.Error("a member does not learn that it was removed")
 	}
 	process.Await(t, "two voters", func() bool { return a.votes(2) && c.votes(2) })
+}
+
+// The last known address of a name may lead to a stranger, and only a new connection looks it up.
+func TestNameThatLeadsToAStrangerIsDialedAgain(t *testing.T) {
+	first, second, other := newNodeSite(t), newNodeSite(t), newNodeSite(t)
+	a := first.open(t)
+	b := second.open(t, "--join", first.addr())
+	other.open(t)
+	process.Await(t, "two voters", func() bool { return a.votes(2) && b.votes(2) })
+	byName := func(s nodeSite) string { return "localhost:" + strconv.Itoa(s.port) }
+	for address, staysOpen := range map[string]bool{byName(second): true, byName(other): false, other.addr(): true} {
+		c := a.sendHello(address, nil)
+		if expect(t, "the connection to "+address+" stays open", c != nil, staysOpen); c != nil {
+			c.Close()
+		}
+	}
 }
 
 func TestRaftLearnsAddresses(t *testing.T) {

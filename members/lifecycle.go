@@ -40,6 +40,7 @@ type Lifecycle struct {
 	lossReason     atomic.Pointer[string]           // of the alarm DATALOSS; never nil
 	setAsideReason atomic.Pointer[string]           // never nil
 	hasJoined      atomic.Bool                      // see JoinProblem
+	hasVoted       atomic.Bool                      // see wantsToVote
 
 	mu      sync.Mutex
 	callers []string

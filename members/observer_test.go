@@ -48,6 +48,8 @@ func TestRules(t *testing.T) {
 	}{
 		{"answers age", leader, testAnswersAge},
 		{"serving members", leader, testServingMembers},
+		{"a round during Stop", leader, testRoundDuringStop},
+		{"the whole group stops", leader, testWholeGroupStops},
 		{"exited processes", leader, testExitedProcesses},
 		{"staleness", follower, testStaleness},
 		{"addresses", leader, testAddresses},

@@ -38,6 +38,25 @@ func testServingMembers(o *observer) {
 	expect(o.t, "a successor that has missed a round", o.HasServingSuccessor(), false)
 }
 
+func testRoundDuringStop(o *observer) {
+	o.answer(o.a, HelloReply{})
+	o.Stop()
+	o.sendHello(o.a.ClientAddress, nil)
+	expect(o.t, "serving", o.IsServing(o.a), true)
+}
+
+func testWholeGroupStops(o *observer) {
+	o.answer(o.learner, HelloReply{})
+	o.answer(o.a, HelloReply{Stopping: true})
+	expect(o.t, "with a voter that has not answered yet", o.isWholeGroupStopping(), false)
+	o.answer(o.b, HelloReply{Loading: true})
+	expect(o.t, "with one that was starting", o.isWholeGroupStopping(), false)
+	o.recordResult(o.b.ClientAddress, os.ErrDeadlineExceeded)
+	expect(o.t, "with one that has missed a round", o.isWholeGroupStopping(), false)
+	o.recordResult(o.b.ClientAddress, unix.ECONNREFUSED)
+	expect(o.t, "with one that has exited", o.isWholeGroupStopping(), true)
+}
+
 func testExitedProcesses(o *observer) {
 	for _, run := range []string{"first", "second", "second"} {
 		o.answer(o.a, HelloReply{RunID: run})

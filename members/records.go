@@ -131,21 +131,46 @@ func (l *Lifecycle) forgetForeignConfigs() error {
 
 // recordRemoval comes before the removal, so a member that has applied the removal knows why.
 func (l *Lifecycle) recordRemoval(node uint64, isReplaced bool) error {
-	members := l.g.Members()
-	i := slices.IndexFunc(members, func(m Member) bool { return m.NodeID == node })
 	r, ok := l.records()
+	var removed lifecycle.Member
+	for _, m := range r.former {
+		if m.ID == node && m.WasReplaced && !isReplaced { // the leader has come before the operator
+			removed = m
+		}
+	}
+	for _, m := range l.g.Members() {
+		if m.NodeID == node {
+			removed = lifecycle.Member{ID: node, Address: m.ClientAddress, Name: m.Name}
+		}
+	}
 	switch {
-	case i < 0 || !isReplaced && len(r.former) == 0 && !l.g.Conf.Bool("resume-after-data-loss"):
+	case removed.ID == 0 || !isReplaced && len(r.former) == 0 && !l.g.Conf.Bool("resume-after-data-loss"):
 		return nil
 	case !ok:
 		return ErrNoQuorum
 	}
-	address := members[i].ClientAddress
 	// An operator's removal also holds for the earlier disks of that address.
-	former := slices.DeleteFunc(r.former, func(m lifecycle.Member) bool { return m.ID == node || !isReplaced && m.Address == address })
-	former = append(former, lifecycle.Member{ID: node, Address: address, WasReplaced: isReplaced})
-	text, _ := json.Marshal(newest(former))
+	former := slices.DeleteFunc(r.former, func(m lifecycle.Member) bool {
+		return m.ID == node || !isReplaced && m.Address == removed.Address
+	})
+	removed.WasReplaced = isReplaced
+	text, _ := json.Marshal(newest(append(former, removed)))
 	return l.record(formerRecord, text)
+}
+
+// LookupRemovable is Group.Lookup, and also finds a former member that would join again.
+func (l *Lifecycle) LookupRemovable(name string) (node uint64, ok bool) {
+	node, ok = l.g.Lookup(name)
+	if slices.ContainsFunc(l.g.Members(), func(m Member) bool { return m.NodeID == node }) {
+		return node, ok
+	}
+	r, _ := l.records()
+	for _, m := range slices.Backward(r.former) {
+		if m.WasReplaced && name != "" && (name == m.Address || name == m.Name) {
+			return m.ID, true
+		}
+	}
+	return node, ok
 }
 
 // MayRejoin reports whether this node, which was removed, would join again after a restart.

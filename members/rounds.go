@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -47,7 +48,11 @@ func (g *Group) round() {
 // connection if that is still good.
 func (g *Group) sendHello(address string, c *client.Conn) *client.Conn {
 	var err error
-	defer func() { g.recordResult(address, err) }()
+	defer func() {
+		if g.ctx.Err() == nil { // a request that Stop has cut short says nothing about the member
+			g.recordResult(address, err)
+		}
+	}()
 	if c == nil {
 		if c, err = g.Dial(g.ctx, address); err != nil {
 			g.logRefusal(address, err)
@@ -55,9 +60,9 @@ func (g *Group) sendHello(address string, c *client.Conn) *client.Conn {
 		}
 	}
 	defer context.AfterFunc(g.ctx, func() { c.Close() })()
-	self, sentAt := g.Self(), g.Clock.Mono()
+	self, expectedID, sentAt := g.Self(), g.memberAt(address), g.Clock.Mono()
 	start := time.Now()
-	r, err := c.Do(dialMax, g.introduction(g.memberAt(address), g.voteRequest()).args()...)
+	r, err := c.Do(dialMax, g.introduction(expectedID, g.voteRequest()).args()...)
 	var h *HelloReply
 	if err == nil {
 		h, err = parseHello(r)
@@ -77,6 +82,12 @@ func (g *Group) sendHello(address string, c *client.Conn) *client.Conn {
 		g.requestJoin(c, h, self)
 	case h.State != stateForming:
 		err = g.Lifecycle.otherGroupError(h)
+	}
+	// The name may have a new address by now, and only a new connection looks it up.
+	isOther := err != nil || expectedID != 0 && h.NodeID != expectedID
+	if _, notIP := netip.ParseAddrPort(address); isOther && notIP != nil {
+		c.Close()
+		return nil
 	}
 	return c
 }

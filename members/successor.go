@@ -22,3 +22,13 @@ func (g *Group) HasServingSuccessor() bool {
 		return m.NodeID != g.replica.ID() && RoleName(m.Role) == roleVoter && g.IsServing(m)
 	})
 }
+
+// isWholeGroupStopping reports whether each other voter is known to be stopping or to have exited.
+// One that was starting at its last answer, or has not answered, may be serving by now.
+func (g *Group) isWholeGroupStopping() bool {
+	closed := g.closedAddresses()
+	return !slices.ContainsFunc(g.Members(), func(m Member) bool {
+		h, _ := g.LastStatus(m.NodeID)
+		return m.NodeID != g.replica.ID() && RoleName(m.Role) == roleVoter && !h.Stopping && !slices.Contains(closed, m.ClientAddress)
+	})
+}

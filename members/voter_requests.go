@@ -30,6 +30,15 @@ func (g *Group) voteRequest() lifecycle.Request {
 	return lifecycle.Copying
 }
 
+// wantsToVote reports whether this node would ask for a vote if it had to join again. A learner
+// does once an operator has promoted it.
+func (l *Lifecycle) wantsToVote() bool {
+	if l.g.role() == replica.Voter {
+		l.hasVoted.Store(true)
+	}
+	return l.g.JoinPlan.WantsToVote || l.hasVoted.Load()
+}
+
 // promoteSelf makes this node a voter, unless the leader decides that.
 func (g *Group) promoteSelf() {
 	if leader := g.replica.Leader(); !leader.Known || g.managesVoters(leader.ID) {
@@ -67,9 +76,10 @@ func (l *Lifecycle) JoinProblem() string {
 func (g *Group) Leave() {
 	records, _ := g.Lifecycle.records()
 	isDue := func() bool { return g.role() == replica.Voter && lifecycle.HasSurplus(records.size, g.peers()) }
-	if !g.managesVoters(g.replica.ID()) || !isDue() || !g.HasServingSuccessor() {
+	if !g.managesVoters(g.replica.ID()) || !isDue() || g.isWholeGroupStopping() {
 		return
 	}
+	g.writeFile() // it may have been promoted since the last round
 	g.Log.Info("Asking the leader to remove this member, since the group has enough voters without it", "voters", records.size)
 	ctx, cancel := context.WithTimeout(context.Background(), leaveMax)
 	defer cancel()

@@ -58,7 +58,7 @@ func (g *Group) managesVoters(node uint64) bool {
 func (m *voterManager) step() (isUrgent bool, err error) {
 	g, view := m.g, m.g.Conf.View()
 	r := lifecycle.Replacement{LostAfter: time.Duration(view.Int("replace-lost-voters")) * time.Second,
-		ExpectedVoters: int(view.Int("expected-voters")), MayShrink: view.Bool("resume-after-data-loss")}
+		ExpectedVoters: int(view.Int("expected-voters"))}
 	records, isOpen := m.records()
 	var size int // without the directive the record would go out of date, so it is cleared
 	var change lifecycle.Change

@@ -137,7 +137,7 @@ func (l *Lifecycle) act(d lifecycle.Decision, self *lifecycle.Report, restart, e
 		exit(l.refusal(d, self.NodeID).Error())
 		return true
 	case lifecycle.Discard, lifecycle.SetAside:
-		err = l.beginClearing(d, self.NodeID, g.JoinPlan.WantsToVote)
+		err = l.beginClearing(d, self.NodeID, l.wantsToVote())
 	case lifecycle.Resume:
 		err = l.beginResume(d, self)
 	default:

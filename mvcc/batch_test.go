@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -33,6 +34,34 @@ func TestBatchStaysSmall(t *testing.T) {
 	}
 	if err := b.Commit(1); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// Pebble copies a small batch into its memtable, but keeps the buffer of a large one.
+func TestReusedBatchLeavesEarlierRowsIntact(t *testing.T) {
+	mayFlush := make(chan struct{})
+	var isOpen atomic.Bool
+	s, err := Open(Options{Dir: "store", FS: vfs.NewMem(), MemTableBytes: 1 << 20, BeforeTableWrite: func() {
+		if isOpen.Load() {
+			<-mayFlush
+		}
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	defer close(mayFlush)
+	isOpen.Store(true)
+	rows := map[Revision][]byte{}
+	for i, size := range []int{1000, 600_000, 2000, 600_000, 3000} {
+		value := bytes.Repeat([]byte{byte(i + 1)}, size)
+		apply(t, s, func(tx *Tx) { tx.Put(1, value[:1], KeyAttrs{Type: String}, value) })
+		rows[Revision{Main: s.Revision()}] = value
+	}
+	for rev, want := range rows {
+		if got, err := readRow(s.db, 'v', rev); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("the value of %v has changed: %v", rev, err)
+		}
 	}
 }
 

@@ -41,12 +41,13 @@ var (
 type KeyFilter struct {
 	DatabaseCount uint32                // databases below this number
 	WantsKey      func(key []byte) bool // nil means all keys; only then can whole databases be flushed and swapped
+	SkipsDatabase func(db uint32) bool  // nil means none; it needs WantsKey
 }
 
 func (f KeyFilter) wants(key []byte) bool { return f.WantsKey == nil || f.WantsKey(key) }
 
 func (f KeyFilter) has(db uint64, key []byte) bool {
-	return db < uint64(f.DatabaseCount) && f.wants(key)
+	return db < uint64(f.DatabaseCount) && f.wants(key) && (f.SkipsDatabase == nil || !f.SkipsDatabase(uint32(db)))
 }
 
 // CopyCursor is the progress of a copy. A new copy sets only Revision.
@@ -156,7 +157,8 @@ func (s *Store) copyKeys(p *CopyPage, keys KeyFilter) error {
 	p.ConsistentAtRev = s.currentRev
 	left := opsPerLock
 	fits := func() bool { left--; return err == nil && left >= 0 && !p.full() }
-	v.Step(&p.NextCursor.Walk, keys.DatabaseCount, keys.wants, func(it *Item) (whole bool) {
+	wanted := func(key []byte) bool { return keys.has(uint64(p.NextCursor.Walk.DB), key) }
+	v.Step(&p.NextCursor.Walk, keys.DatabaseCount, wanted, func(it *Item) (whole bool) {
 		if !fits() {
 			return false
 		}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
@@ -114,7 +115,7 @@ func openEngineWith(o Options, cache *pebble.Cache) (*pebble.DB, error) {
 	}
 	barrier := &logBarrier{await: o.AwaitLogDurable}
 	engine := &pebble.Options{
-		FS:    bufferedTableFS{checkedFS{o.FS, o.OnCorruption}, o.BeforeTableWrite, barrier},
+		FS:    bufferedTableFS{checkedFS{o.FS, o.OnCorruption}, o.BeforeTableWrite, barrier, new(sync.Pool)},
 		Cache: cache, MemTableSize: o.MemTableBytes, Logger: o.Logger,
 		DisableWAL:                  true, // the Raft log is the WAL
 		FormatMajorVersion:          engineFormat,
@@ -128,6 +129,7 @@ func openEngineWith(o Options, cache *pebble.Cache) (*pebble.DB, error) {
 	}
 	engine.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionFastest })
 	engine.Levels[0].FilterPolicy = bloom.FilterPolicy(filterBitsPerKey) // the other levels inherit it
+	engine.Experimental.TombstoneDenseCompactionThreshold = o.denseTombstoneRatio
 	engine.Experimental.SpanPolicyFunc = tableSpans
 	engine.Experimental.ValueSeparationPolicy = o.separationPolicy
 	db, err := pebble.Open(o.Dir, engine)

@@ -80,6 +80,8 @@ type Options struct {
 
 	chunkRecords, chunkRecordsMin, smallChunksMax, deadRecordsMin int // 0 means the value in chunks.go; tests make them small
 	pebbleBatchBytesMax                                           int // likewise in batch.go
+
+	denseTombstoneRatio float64 // from which Pebble merges a table by itself; 0 is its default, and -1 never
 }
 
 // DatabaseBinding is a database number with its keyspace.

@@ -27,6 +27,9 @@ func TestReclaimNeedsNoSecondCopy(t *testing.T) {
 			var store atomic.Pointer[Store]
 			var exceeded atomic.Int64
 			s, err := Open(Options{Dir: "store", FS: vfs.NewMem(), IsDiskScarce: func() bool { return true },
+				// Between two steps, Pebble may begin to merge level 0 by itself. That level is
+				// bounded by levelZeroTablesMax, but here it is the whole store.
+				denseTombstoneRatio: -1,
 				BeforeTableWrite: func() {
 					if s := store.Load(); s != nil && s.db.Metrics().Compact.InProgressBytes > freeBytes {
 						exceeded.Add(1)

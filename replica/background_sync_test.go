@@ -4,6 +4,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // manualSyncer completes a sync when the test says so, or when a caller waits for it.
@@ -70,7 +72,7 @@ func TestUnsyncedIsWhatIsApplied(t *testing.T) {
 	state("first is applied", false, false)
 	propose("second")
 	<-s.begun
-	r.ReapSync() // returns when the goroutine that begins that sync has recorded it
+	process.Await(t, "the second sync is recorded", r.syncInProgress)
 	state("first is applied, second synced", false, true)
 	done <- struct{}{}
 	<-given

@@ -188,9 +188,6 @@ func (d *raftDir) load(cluster uint64) (storedIdentity, error) {
 	if err != nil {
 		return storedIdentity{}, fmt.Errorf("%w: %s", err, d.path(identityName))
 	}
-	if id.state == removed {
-		return storedIdentity{}, ErrRemoved
-	}
 	if !id.isFirstStartup() {
 		return id, nil
 	}

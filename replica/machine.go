@@ -52,3 +52,10 @@ type Footprinter interface {
 	// block.
 	Footprint(entry []byte, touch func(key []byte), touchPrefix func(db uint32, prefix []byte)) (logTimeMillis int64, known bool)
 }
+
+// Previewer is implemented by a Footprinter that wants to see the entries which reads may pass.
+type Previewer interface {
+	// Preview is called like Footprint, for each entry whose footprint is known, before any read
+	// passes it. It may see an entry twice, or one that is never committed.
+	Preview(index uint64, entry []byte)
+}

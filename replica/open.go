@@ -63,6 +63,12 @@ func (r *Replica) open() (err error) {
 	if r.identity, err = r.dir.load(r.opts.JoinGroupID); err != nil {
 		return err
 	}
+	if r.identity.state == removed {
+		if !r.opts.AllowRemoved {
+			return ErrRemoved
+		}
+		r.log.Warn("This node was removed from its group, so it lacks all later writes")
+	}
 	if err := r.loadPromise(); err != nil {
 		return err
 	}

@@ -65,5 +65,9 @@ func (r *Replica) footprint(
 	if !ok || !isCommand {
 		return 0, false
 	}
-	return m.Footprint(command, touch, touchPrefix)
+	logTimeMillis, known = m.Footprint(command, touch, touchPrefix)
+	if p, ok := m.(Previewer); ok && known {
+		p.Preview(e.Index, command)
+	}
+	return logTimeMillis, known
 }

@@ -70,6 +70,8 @@ type Options struct {
 	// TruncateLogAtDamage gives up the log from its first damaged record on. The node forgets
 	// entries and votes, so it must never take part in its group again.
 	TruncateLogAtDamage bool
+	// AllowRemoved lets a tool open the directory of a former member, which may be the last copy.
+	AllowRemoved bool
 
 	// OnFatal is called with the reason just before the process panics because the log or the
 	// machine failed. A program may log the reason and exit there, so that it is the last line that

@@ -20,12 +20,12 @@ type certificateReloader struct {
 	configChanged chan struct{}          // the TLS configuration has changed
 	reloadErr     atomic.Pointer[string] // why the changed files cannot be loaded; nil if they can
 	memberErr     atomic.Pointer[error]  // see tlsconf.ActiveConfig.NewMemberProblem; nil before the first check
-	memberHosts   func() []string        // at which other members or shards reach this node; none if there are no others
+	peers         func() tlsconf.Peers
 }
 
-func newCertificateReloader(set *conf.Set, log *slog.Logger, memberHosts func() []string) (*certificateReloader, error) {
+func newCertificateReloader(set *conf.Set, log *slog.Logger, peers func() tlsconf.Peers) (*certificateReloader, error) {
 	active, err := tlsconf.Open(set.View())
-	return &certificateReloader{conf: set, log: log, active: active, memberHosts: memberHosts, configChanged: make(chan struct{}, 1)}, err
+	return &certificateReloader{conf: set, log: log, active: active, peers: peers, configChanged: make(chan struct{}, 1)}, err
 }
 
 func (c *certificateReloader) wake() {
@@ -54,7 +54,7 @@ func (c *certificateReloader) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		c.memberErr.Store(new(c.active.NewMemberProblem(c.memberHosts())))
+		c.memberErr.Store(new(c.active.NewMemberProblem(c.peers())))
 	}
 }
 
@@ -62,7 +62,7 @@ func (c *certificateReloader) run(ctx context.Context) {
 // A single failure is normal, because the certificate and its key are not replaced at the same
 // moment.
 func (c *certificateReloader) reload(failures int) int {
-	reloaded, err := c.active.Reload(c.memberHosts())
+	reloaded, err := c.active.Reload(c.peers())
 	if err != nil {
 		if text := err.Error(); failures > 0 {
 			c.reloadErr.Store(&text)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/conf/tlsconf"
 	"github.com/redoubt-db/redoubt/test/certs"
 )
 
@@ -16,7 +17,7 @@ func TestOnlyARepeatedReloadFailureIsReported(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := newCertificateReloader(set, slog.New(slog.DiscardHandler), func() []string { return nil })
+	c, err := newCertificateReloader(set, slog.New(slog.DiscardHandler), func() tlsconf.Peers { return tlsconf.Peers{} })
 	if err != nil {
 		t.Fatal(err)
 	}

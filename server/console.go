@@ -85,7 +85,9 @@ func (c consoleNode) Shards() (own string, all []string) {
 	return c.srv.shards.IDs()
 }
 
-func (c consoleNode) ShardOf(key string) string { return c.srv.shards.OwnerOf([]byte(key)) }
+func (c consoleNode) ShardOf(db uint32, key string) string {
+	return c.srv.shards.OwnerOf(db, []byte(key))
+}
 
 func (c consoleNode) CallShard(ctx context.Context, shard string, request []byte) ([]byte, error) {
 	return c.srv.shards.CallConsole(ctx, shard, request)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/accounts"
+	"github.com/redoubt-db/redoubt/conf/tlsconf"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/resp/words"
@@ -62,12 +63,12 @@ func (srv *Server) listenForMembers() (list []net.Listener, err error) {
 	return list, nil
 }
 
-// memberHosts returns the hosts at which other members or shards reach this node, if there are any.
-func (srv *Server) memberHosts() []string {
+// tlsPeers returns the other members or shards that verify this node's certificates, if any.
+func (srv *Server) tlsPeers() tlsconf.Peers {
 	if !srv.group.Running() || len(srv.group.Members()) < 2 && srv.machine.Slots() == nil {
-		return nil
+		return tlsconf.Peers{}
 	}
-	return srv.group.OwnAddresses.Hosts()
+	return tlsconf.Peers{Hosts: srv.group.OwnAddresses.Hosts(), AreOnlyShards: len(srv.group.Members()) < 2}
 }
 
 // onMembers adopts the members' addresses from the log. The apply goroutine calls it.

@@ -125,7 +125,9 @@ func TestSlotMovesAwaitTheDisk(t *testing.T) {
 	source.dial(t).Match("RAFT SHARD ADD "+target.addr(), "OK", "SET k "+value, "OK",
 		fmt.Sprintf("RAFT SHARD MOVE %d %s", slot.Of([]byte("k")), target.addr()), "OK")
 	for name, n := range map[string]*groupNode{"source": source, "target": target} {
-		process.Await(t, "the move", func() bool { return n.shards.OwnerOf([]byte("k")) == members.FormatID(target.replica.Cluster()) })
+		process.Await(t, "the move", func() bool {
+			return n.shards.OwnerOf(0, []byte("k")) == members.FormatID(target.replica.Cluster())
+		})
 		segments, err := filepath.Glob(filepath.Join(n.conf.String("dir"), "raft", "*", "*", "log", "*.raftlog"))
 		if err != nil || len(segments) == 0 {
 			t.Fatalf("the %s has no log: %v", name, err)

@@ -63,7 +63,7 @@ func nodeMetrics() []metricSpec {
 		{"redoubt_keys_expired_total", "Keys that have expired.", counter, func(srv *Server) float64 {
 			return float64(srv.admin.Removals().ExpiredKeyCount)
 		}},
-		{"redoubt_keys_evicted_total", "Keys evicted for want of memory.", counter, func(srv *Server) float64 {
+		{"redoubt_keys_evicted_total", "Keys evicted for lack of memory.", counter, func(srv *Server) float64 {
 			return float64(srv.admin.Removals().EvictedKeyCount)
 		}},
 		{"redoubt_pubsub_channels", "Channels with subscribers on this node.", gauge, func(srv *Server) float64 {
@@ -84,20 +84,20 @@ func nodeMetrics() []metricSpec {
 		{"redoubt_log_bytes_applied_total", "Bytes of log entries applied.", counter, func(srv *Server) float64 {
 			return float64(srv.machine.Stats().AppliedBytes)
 		}},
-		{"redoubt_handler_panics_total", "Commands rolled back since their code broke.", counter, func(srv *Server) float64 {
+		{"redoubt_handler_panics_total", "Commands rolled back because their handler panicked.", counter, func(srv *Server) float64 {
 			return float64(srv.machine.Stats().HandlerPanics)
 		}},
 		{"redoubt_log_time_lag_seconds", "How far applied log time is behind this node's estimate.", gauge, func(srv *Server) float64 {
 			return float64(srv.clock.Estimate()-srv.machine.LogTime()) / 1000
 		}},
-		{"redoubt_alarm_nospace", "1 while growing writes are refused for want of disk space.", gauge, func(srv *Server) float64 {
+		{"redoubt_alarm_nospace", "1 while writes that need more disk space are refused.", gauge, func(srv *Server) float64 {
 			return float64(boolNumber(srv.writer.GrowthGuard.DiskSpaceLow.Load() || srv.writer.GrowthGuard.OverQuota.Load() ||
 				srv.writer.GrowthGuard.QuorumDiskFull.Load()))
 		}},
 		{"redoubt_alarms", "Alarms that are raised, as RAFT ALARM LIST shows them.", gauge, func(srv *Server) float64 {
 			return float64(len(srv.group.Alarms()))
 		}},
-		{"redoubt_alarm_nomemory", "1 while growing writes are refused for want of memory.", gauge, func(srv *Server) float64 {
+		{"redoubt_alarm_nomemory", "1 while writes that need more memory are refused.", gauge, func(srv *Server) float64 {
 			return float64(boolNumber(srv.writer.GrowthGuard.OverMaxMemory.Load()))
 		}},
 	}
@@ -138,7 +138,7 @@ func (srv *Server) collectGroup(to chan<- prometheus.Metric) {
 	fsync := prometheus.NewDesc("redoubt_fsync_seconds", "Time to have a record of the Raft log on the disk.", nil, nil)
 	to <- prometheus.MustNewConstHistogram(fsync, syncs.Count, syncs.Sum.Seconds(), syncs.CumulativeBuckets)
 	trip := prometheus.NewDesc("redoubt_member_round_trip_seconds",
-		"The shortest round trip to another member of late, by its client address.", []string{"member"}, nil)
+		"The shortest recent round trip to another member, by its client address.", []string{"member"}, nil)
 	for _, m := range srv.group.Members() {
 		if h, ok := srv.group.RecentStatus(m.NodeID); ok && h.RoundTrip() > 0 {
 			to <- prometheus.MustNewConstMetric(trip, gauge, h.RoundTrip().Seconds(),
@@ -164,12 +164,12 @@ func (srv *Server) collectRaft(emit emitMetric) {
 	}
 	counts := srv.writer.Batcher.Counts()
 	requests, bytes := srv.writer.Batcher.Backlog()
-	emit("redoubt_commit_seconds", "Moving average of the time from proposal to applied, an fsync and a trip to a quorum among it.", gauge,
+	emit("redoubt_commit_seconds", "Moving average of the time from proposing a batch to applying it.", gauge,
 		counts.CommitLatency.Seconds())
 	emit("redoubt_batches_proposed_again_total", "Proposals of batches proposed before.", counter, float64(counts.RetriedProposals))
 	emit("redoubt_batches_given_up_total", "Batches that found no quorum in time.", counter, float64(counts.AbandonedBatches))
-	emit("redoubt_backlog_requests", "Requests that wait for a batch or are in one under way.", gauge, float64(requests))
-	emit("redoubt_backlog_bytes", "Bytes of those.", gauge, float64(bytes))
+	emit("redoubt_backlog_requests", "Requests that wait for a batch or are in flight.", gauge, float64(requests))
+	emit("redoubt_backlog_bytes", "Size of the requests that wait for a batch or are in flight.", gauge, float64(bytes))
 }
 
 func collectAdmission(emit emitMetric, st budget.Stats, abandoned int64) {
@@ -178,7 +178,7 @@ func collectAdmission(emit emitMetric, st budget.Stats, abandoned int64) {
 	emit("redoubt_clients_waiting_to_write", "Connections whose next write waits to be admitted.", gauge, float64(st.WaitingWriters))
 	emit("redoubt_clients_waiting_for_handshake", "Connections whose TLS handshake waits for a CPU.", gauge, float64(st.WaitingHandshakes))
 	emit("redoubt_write_budget_used_bytes", "Memory of the clients' writes that are in flight.", gauge, float64(st.WriteBytes))
-	emit("redoubt_write_budget_bytes", "The amount from which further writes wait.", gauge, float64(st.WriteBytesMax))
+	emit("redoubt_write_budget_bytes", "Memory of writes in flight at which further writes wait.", gauge, float64(st.WriteBytesMax))
 	emit("redoubt_abandoned_pipelines_total", "Connections whose waiting commands were dropped, since their client had given up.", counter,
 		float64(abandoned))
 }
@@ -207,7 +207,7 @@ func (srv *Server) collectData(emit emitMetric) {
 	emit("redoubt_revision", "The current main revision.", gauge, float64(store.Revision()))
 	emit("redoubt_revision_compacted", "The compacted revision.", gauge, float64(store.Compacted()))
 	emit("redoubt_history_versions", "Superseded versions kept.", gauge, float64(history.VersionCount))
-	emit("redoubt_history_bytes", "About what they take on disk.", gauge, float64(history.DiskBytes))
+	emit("redoubt_history_bytes", "Estimated disk space of superseded versions.", gauge, float64(history.DiskBytes))
 	emit("redoubt_disk_bytes", "Disk space that the state takes.", gauge, float64(store.DiskUsed()))
 }
 
@@ -216,10 +216,10 @@ func (srv *Server) collectData(emit emitMetric) {
 func (srv *Server) collectCommands(to chan<- prometheus.Metric) {
 	labels := []string{"command"}
 	calls := prometheus.NewDesc("redoubt_commands_total", "Commands run, by name.", labels, nil)
-	seconds := prometheus.NewDesc("redoubt_command_seconds_total", "Time spent in them.", labels, nil)
+	seconds := prometheus.NewDesc("redoubt_command_seconds_total", "Time spent running commands.", labels, nil)
 	failed := prometheus.NewDesc("redoubt_commands_failed_total", "Commands that ended in an error.", labels, nil)
 	rejected := prometheus.NewDesc("redoubt_commands_rejected_total", "Commands refused before they were run.", labels, nil)
-	latency := prometheus.NewDesc("redoubt_command_latency_seconds", "Run time, while latency-tracking is on.", labels, nil)
+	latency := prometheus.NewDesc("redoubt_command_latency_seconds", "Run time of commands, while latency-tracking is on.", labels, nil)
 	for _, st := range srv.stats.ByCommand {
 		n := st.Calls.Load()
 		failures := st.FailedCalls.Load()

@@ -132,6 +132,7 @@ func (srv *Server) newReadiness() *readiness {
 		groupHasLeader: func() bool { return srv.group.Lifecycle.GroupHasLeader() },
 		isClaimed:      func() bool { return srv.writer.GrowthGuard.ForeignAlarmRaised.Load() },
 		writeProblem:   srv.waitingReason,
+		shardProblem:   func(mustBeShard bool) string { return srv.shards.NotReadyReason(mustBeShard) },
 		joinProblem:    func() string { return srv.group.Lifecycle.JoinProblem() },
 	}
 }

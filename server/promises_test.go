@@ -32,7 +32,7 @@ func TestWaitCountsWhoHasTheWrite(t *testing.T) {
 	}
 	c := leader.dial(t)
 	c.Want("SET a 1", "OK")
-	process.Await(t, "the learner has the write", func() bool { return c.Run("WAIT 1 0") == "(integer) 1" })
+	process.Await(t, "the learner has reported the write", func() bool { return c.Run("WAIT 0 0") == "(integer) 1" })
 	learner.Close()
 	c.Want("WAIT 1 0", "(integer) 1")
 	c.Want("SET a 2", "OK")

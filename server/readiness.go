@@ -19,11 +19,13 @@ type readiness struct {
 	isImporting    func() bool // the data of a redis-server are being loaded
 	groupHasLeader func() bool // according to this node or another
 	isClaimed      func() bool // the alarm FOREIGN: another group counts this node as its member
-	// These four are not called during startup.
+	// These five are not called during startup.
 	hasLeader    func() bool
 	readIndex    func(done func(error))
 	writeProblem func() string // why writes hang, or ""
 	joinProblem  func() string // why another member must not stop yet, or ""
+	// shardProblem says why the group must get no clients until it is a shard, or returns "".
+	shardProblem func(mustBeShard bool) string
 
 	startingUp   atomic.Bool // Open has not finished
 	openingStore atomic.Bool // startup is reading the store
@@ -67,7 +69,7 @@ func (r *readiness) waitsOnlyForQuorum() bool {
 
 // serveReadyz answers 200 if a linearizable read is possible on this node and its writes do not
 // hang, and otherwise 503 with the reason. With exclude=disk it ignores writes. A new member also
-// waits until the next machine may be replaced.
+// waits until the next machine may be replaced. With require=shard, the group must be in a cluster.
 //
 // With exclude=quorum it also answers 200 once the node has waited only for the other members for
 // quorumWaitMin. Kubernetes needs this: it starts the next pod of a StatefulSet when the previous
@@ -90,7 +92,7 @@ func (r *readiness) serveReadyz(w http.ResponseWriter, req *http.Request) {
 		if !slices.Contains(excluded, "disk") {
 			why = r.writeProblem()
 		}
-		why = cmp.Or(why, r.joinProblem())
+		why = cmp.Or(r.shardProblem(slices.Contains(req.URL.Query()["require"], "shard")), why, r.joinProblem())
 	case slices.Contains(excluded, "quorum") && r.waitsOnlyForQuorum():
 		why = ""
 	}

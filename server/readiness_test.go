@@ -20,6 +20,7 @@ func TestReadinessFromStartupToShutdown(t *testing.T) {
 		hasLeader:      func() bool { return hasLeader },
 		readIndex:      func(done func(error)) { done(nil) },
 		writeProblem:   func() string { return writeProblem },
+		shardProblem:   func(mustBeShard bool) string { return map[bool]string{true: "no shard"}[mustBeShard] },
 		joinProblem:    func() string { return "" },
 	}
 	expect := func(exclude, want string) {
@@ -46,6 +47,9 @@ func TestReadinessFromStartupToShutdown(t *testing.T) {
 	hasLeader, writeProblem = true, "writes hang"
 	expect("", "writes hang")
 	expect("disk", "ok")
+	expect("quorum&require=shard", "no shard")
+	now += quorumWaitMin
+	expect("quorum&require=shard", "no shard")
 	hasLeader = false
 	expect("quorum", "no leader") // the wait begins again
 	now += quorumWaitMin

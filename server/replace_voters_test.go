@@ -4,10 +4,12 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strconv"
 	"sync"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/backup"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/test/process"
 )
 
@@ -58,6 +60,53 @@ func TestOldMachinesStopTogether(t *testing.T) {
 	process.Await(t, "the new machines serve by themselves", func() bool {
 		return len(newcomer.replica.Membership().Voters) == 3 && newcomer.do(t, "SET k v").Text == "OK"
 	})
+}
+
+// The leader removes a surplus voter when it stops, and so before its operator does.
+func TestRetireSurplusVoter(t *testing.T) {
+	t.Parallel()
+	options := []string{"--replace-lost-voters", "3600", "--expected-voters", "3"}
+	first := openThree(t, options...)[0]
+	first.do(t, "SET k v")
+	var retired *groupNode
+	for i := range 3 {
+		retired = joinAndAwaitReadiness(t, first, func(*groupNode) {}, append(options, "--node-name", "db"+strconv.Itoa(i))...)
+		self := retired.group.Self()
+		retired.Close()
+		process.Await(t, "the leader has removed it", func() bool {
+			return slices.Contains(first.replica.Membership().Removed, self.NodeID)
+		})
+		name := []string{self.ClientAddress, self.Name, members.FormatID(self.NodeID)}[i]
+		if reply := first.do(t, "RAFT REMOVE "+name); reply.Text != "OK" {
+			t.Errorf("RAFT REMOVE %s: %s", name, reply)
+		}
+		if _, ok := first.group.Lifecycle.LookupRemovable(self.ClientAddress); ok {
+			t.Errorf("after RAFT REMOVE %s, the machine would join again", name)
+		}
+	}
+	if _, err := (backup.Tool{}).Recover(retired.dir, 0, 0); err != nil {
+		t.Fatal(err)
+	}
+	if retired.open(t); !t.Failed() && retired.do(t, "GET k").Text != "v" {
+		t.Error("its directory is no fallback")
+	}
+}
+
+func TestPromotedLearnerReturnsAsVoter(t *testing.T) {
+	t.Parallel()
+	options := []string{"--replace-lost-voters", "3600"}
+	first := openThree(t, options...)[0]
+	options = append(options, "--join-as", "learner")
+	n := joinAndAwaitReadiness(t, first, func(*groupNode) {}, options...)
+	votes := func() bool { return slices.Contains(n.replica.Membership().Voters, n.replica.ID()) }
+	process.Await(t, "RAFT PROMOTE", func() bool { return first.do(t, "RAFT PROMOTE "+n.addr()).Text == "OK" && votes() })
+	old := n.replica.ID()
+	n.Close()
+	process.Await(t, "the leader has removed it", func() bool { return slices.Contains(first.replica.Membership().Removed, old) })
+	if n.open(t, append(options, "--join", first.addr())...); t.Failed() {
+		t.FailNow()
+	}
+	process.Await(t, "it votes again", func() bool { return n.replica.ID() != old && votes() })
 }
 
 func TestRecoveredCopyRecognizesNoFormerMember(t *testing.T) {

@@ -101,7 +101,10 @@ type machineAdapter struct {
 	srv *Server
 }
 
-var _ replica.Footprinter = machineAdapter{}
+var (
+	_ replica.Footprinter = machineAdapter{}
+	_ replica.Previewer   = machineAdapter{}
+)
 
 // Apply applies committed entries.
 func (a machineAdapter) Apply(entries iter.Seq2[uint64, []byte]) error {

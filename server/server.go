@@ -162,7 +162,7 @@ func Open(o Options) (_ *Server, err error) {
 	srv.conf.SetAvailableMemory(srv.memoryLimitBytes)
 	srv.console = console.New(consoleNode{srv}, srv.log)
 	srv.readiness = srv.newReadiness()
-	if srv.certificates, err = newCertificateReloader(srv.conf, srv.log, srv.memberHosts); err != nil {
+	if srv.certificates, err = newCertificateReloader(srv.conf, srv.log, srv.tlsPeers); err != nil {
 		return nil, err
 	}
 	srv.diskSpace.Conf = srv.conf

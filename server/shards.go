@@ -23,6 +23,7 @@ func (srv *Server) newShards() *shards.Cluster {
 		TransferLeader: srv.admin.MakeLeader, Alarms: srv.groupAlarms, ReplicaLink: srv.replicaLink,
 		ClientsPaused:  func() bool { return srv.clients.Paused() },
 		IsNewGroup:     func() bool { return srv.group.FormedNewGroup() },
+		IsFirstStartup: func() bool { return srv.group.JoinPlan.IsFirstStartup && srv.group.JoinPlan.GroupID == 0 },
 		ShardsPassword: func() string { return srv.users.ShardsKey() },
 		ServeConsole:   srv.console.ServeShard,
 		Connect:        func(ctx context.Context, address string) (net.Conn, error) { return srv.group.Connect(ctx, address) },

@@ -36,7 +36,9 @@ func TestConsoleCoversAllShards(t *testing.T) {
 	c := first.dial(t)
 	c.Want("RAFT SHARD ADD "+second.addr(), "OK")
 	c.Want(fmt.Sprintf("RAFT SHARD MOVE %d %s", slot.Of([]byte("user")), second.addr()), "OK")
-	process.Await(t, "the move", func() bool { return first.shards.OwnerOf([]byte("user")) == members.FormatID(second.replica.Cluster()) })
+	process.Await(t, "the move", func() bool {
+		return first.shards.OwnerOf(0, []byte("user")) == members.FormatID(second.replica.Cluster())
+	})
 	for _, command := range []string{
 		"SET user:7 near", "SET user far-value", "SET {user}hidden secret", "ACL SETUSER shop on >s ~user* +@read",
 	} {
@@ -47,11 +49,11 @@ func TestConsoleCoversAllShards(t *testing.T) {
 	if got := ask("download", `q={"key":"{user}large"}`); got != "200 "+strings.Repeat("\x00", 1<<20)+"end" {
 		t.Errorf("the download has %d bytes: %.100q", len(got), got)
 	}
-	inSecond := `{"shard":"` + second.shards.OwnerOf([]byte("user")) + `"}`
+	inSecond := `{"shard":"` + second.shards.OwnerOf(0, []byte("user")) + `"}`
 	for _, step := range []struct{ name, request, has, lacks string }{
 		{"keys", `{"find":"user"}`, `"lines":[{"name":{"t":"user"},"type":"string"},{"name":{"t":"user:7"},"type":"string"}]`, "MOVED"},
 		{"keys", `{"find":"user"}`, `"total":4`, "missing"},
-		{"keys", `{"cursor":"` + second.shards.OwnerOf([]byte("user")) + `:0"}`, "hidden", "user:7"},
+		{"keys", `{"cursor":"` + second.shards.OwnerOf(0, []byte("user")) + `:0"}`, "hidden", "user:7"},
 		{"key", `{"key":"user"}`, "far-value", "error"},
 		{"value", `{"key":"user:7"}`, "near", "error"},
 		{"group", inSecond, `"members":[{"name":"far"`, `"error"`},

@@ -198,3 +198,21 @@ func TestLoginIsCheckedAgainAfterCatchingUp(t *testing.T) {
 	process.Await(t, "the login is closed", func() bool { _, err := cutOff.Do("PING"); return err != nil })
 	expectReply(t, valid, "PONG", "PING")
 }
+
+// An operator who logs in during an outage can still save the member's settings.
+func TestUnchangedUsersAreSavedWithoutAQuorum(t *testing.T) {
+	t.Parallel()
+	first, second := newGroupNode(t), newGroupNode(t)
+	first.file = filepath.Join(t.TempDir(), "redoubt.conf")
+	if err := os.WriteFile(first.file, []byte("user ops on >secret +@all\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	first.open(t)
+	t.Cleanup(func() { first.Close() })
+	second.open(t, "--join", first.addr())
+	process.Await(t, "two voters", func() bool { return len(first.replica.Membership().Voters) == 2 })
+	expectReply(t, first.loginAs(t, "ops", "secret"), "OK", "CONFIG REWRITE")
+	second.Close()
+	process.Await(t, "no leader", func() bool { return !first.replica.Leader().Known })
+	expectReply(t, first.loginAs(t, "ops", "secret"), "OK", "CONFIG REWRITE")
+}

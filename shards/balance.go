@@ -41,6 +41,11 @@ func plan(list []shardPlan, sizes []SlotSize, even bool) {
 			staying = append(staying, h)
 		}
 	}
+	if others := int64(len(staying) - 1); others > 0 {
+		whole := min(sizes[slot.Whole].Bytes, total/others) // with that much, the first shard gives up all slots
+		list[0].weightBytes += whole
+		total += whole
+	}
 	share := total / int64(len(staying))
 	var to *shardPlan
 	for i := range list {
@@ -107,12 +112,12 @@ func (c *Cluster) plannedSlots(t *slot.Table) ([]shardPlan, error) {
 // distribute measures all slots, and sends each shard its part of the plan.
 func (c *Cluster) distribute(t *slot.Table, list []shardPlan, even bool) error {
 	var adding sync.Mutex
-	sizes := make([]SlotSize, slot.Count)
+	sizes := make([]SlotSize, slot.Whole+1)
 	err := forEachShard(t, func(_ int, id uint64) error {
 		a, err := c.call(id, longCallTimeout, "SIZES", peerRequest{})
 		adding.Lock()
 		defer adding.Unlock()
-		for n := 0; err == nil && n < min(len(a.Sizes), slot.Count); n++ {
+		for n := 0; err == nil && n < min(len(a.Sizes), len(sizes)); n++ {
 			sizes[n].Bytes += a.Sizes[n].Bytes
 		}
 		return err

@@ -36,13 +36,16 @@ func isWrongGroup(err error) bool {
 func (c *Cluster) claim(t *slot.Table, id uint64, address string) {
 	if l, err := c.dial(c.ctx, address, ""); err == nil {
 		defer l.close()
-		_, _ = l.call(helloTimeout, "CLAIM", &peerRequest{Cluster: t.Cluster, From: t.Self, To: id})
+		q := peerRequest{Cluster: t.Cluster, From: t.Self, To: id, Addresses: t.Shard(id).Addresses}
+		if _, err := l.call(helloTimeout, "CLAIM", &q); err == nil {
+			c.offerSuccession(l, t, id)
+		}
 	}
 }
 
-// acceptClaim answers CLAIM, also while the node starts.
-func (c *Cluster) acceptClaim(shard uint64) error {
-	isNew := c.o.IsNewGroup() && time.Since(c.claims.nodeStartedAt) < claimableFor
+// acceptClaim answers CLAIM, also while the node starts. addresses are those of the shard.
+func (c *Cluster) acceptClaim(shard uint64, addresses []string) error {
+	isNew := (c.o.IsNewGroup() || c.maySucceed(addresses) && c.o.IsFirstStartup()) && time.Since(c.claims.nodeStartedAt) < claimableFor
 	if c.o.ShardsPassword() != "" || !isNew && (!c.logReplayed.Load() || !c.isEmpty()) {
 		return errors.New("this group is not new")
 	}

@@ -9,17 +9,21 @@
 //	map.go                       what this node knows of the other shards
 //	health.go, console.go        alarms, metrics, and requests of the web console
 //	identity.go, claim.go        which group is a shard; new groups at a shard's address
+//	emptied.go, resumed.go       shards of a cache that have lost their disks
 //	fetch.go, handoff.go         the target and the source of a move
 //	common.go, relay.go          users, functions, directives and messages, which all shards share
+//	events.go                    keyspace events of other shards
 //	search.go                    searches in all shards, and the definitions of indexes
 //	operate.go                   RAFT SHARD, with balance.go, leaders.go, replicate.go and rejoin.go
 //	forward.go                   commands of clients that are not cluster-aware, with forward_*.go
+//	router                       how these commands are divided among the shards
 //
 // # Goroutines
 //
 // Start starts one for each job; they sleep while the group is not a shard. Each request to another
-// shard may have one, and so may the messages for each shard. Go starts one for a client's command,
-// and a timer watches its connection. Stop cancels them all, and Wait waits for them.
+// shard may have one, and so may the messages for each shard and the events from it. Go starts one
+// for a client's command, and a timer watches its connection. Stop cancels them all, and Wait waits
+// for them.
 package shards
 
 import (
@@ -58,6 +62,7 @@ type Options struct {
 	DescribeGroup  func() Group                  // describes this node's group
 	IsLeader       func() bool                   // whether this node is the group's leader
 	IsNewGroup     func() bool                   // whether this node formed a new group at startup
+	IsFirstStartup func() bool                   // likewise, also together with other nodes
 	ClientsPaused  func() bool                   // whether CLIENT PAUSE is in force
 	GrowthRefusal  func() resp.Value             // the reply to writes that need more space; resp.None if they are accepted
 	AddLogBytes    func(bytes int)               // is called with the number of bytes that a move is about to add to the log
@@ -89,6 +94,8 @@ type Writer interface {
 
 // Cluster is one node's part in a cluster of shards. Any goroutine may use it after SetMachine.
 type Cluster struct {
+	Events *EventExchange
+
 	o            Options
 	machine      *sm.Machine
 	periodicJobs []*periodicJob
@@ -149,6 +156,8 @@ func New(o Options) *Cluster {
 	c.startWorker = c.workers.Go
 	c.claims.nodeStartedAt = time.Now()
 	c.ctx, c.cancel = context.WithCancel(context.Background())
+	c.Events = &EventExchange{cluster: c, clockID: rand.Uint64() | 1, startedAt: time.Now(), readers: map[uint64]*eventReader{}}
+	c.Events.job = &periodicJob{description: "read the events of other shards", run: c.Events.startReaders}
 	c.periodicJobs = []*periodicJob{
 		{description: "ask the other shards", run: c.pollPeers},
 		{description: "note what other shards say", leaderOnly: true, run: c.recordPeerState},
@@ -158,6 +167,8 @@ func New(o Options) *Cluster {
 		{description: "remove keys that have moved away", leaderOnly: true, runsWhileSuspended: true, run: c.sweep},
 		{description: "copy users, functions and directives", leaderOnly: true, run: c.syncCommon},
 		{description: "empty a shard that is leaving", leaderOnly: true, run: c.drain},
+		{description: "take the place of a lost group", leaderOnly: true, runsWhileSuspended: true, run: c.replacePredecessor},
+		c.Events.job,
 	}
 	for _, j := range c.periodicJobs {
 		j.wake = make(chan struct{}, 1)
@@ -213,10 +224,14 @@ func sameGroup(a, b slot.Shard) bool { return a.GroupIdentity == b.GroupIdentity
 
 func (c *Cluster) wake() {
 	for _, j := range c.periodicJobs {
-		select {
-		case j.wake <- struct{}{}:
-		default:
-		}
+		j.runSoon()
+	}
+}
+
+func (j *periodicJob) runSoon() {
+	select {
+	case j.wake <- struct{}{}:
+	default:
 	}
 }
 

@@ -20,7 +20,7 @@ func TestGroupThatIsNoShard(t *testing.T) {
 		spare.want(refusal, moving)
 		spare.want(errOf(spare.fetchHello(first.id, false)), slot.ErrNotShard.Error())
 		spare.want(errOf(spare.CallConsole(spare.ctx, first.address, nil)), slot.ErrNotShard.Error())
-		spare.want(spare.OwnerOf([]byte("k")) == "", "true")
+		spare.want(spare.OwnerOf(0, []byte("k")) == "", "true")
 		spare.succeeds(spare.mergeTable(first.table()))
 		spare.succeeds(errOf(spare.RunCommon(argsOf("FUNCTION FLUSH"))))
 		spare.Relay([]string{"channel", "message"})

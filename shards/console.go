@@ -24,12 +24,12 @@ func (c *Cluster) IDs() (own string, all []string) {
 }
 
 // OwnerOf returns the ID of the shard that owns a key, or "" if the group is not a shard.
-func (c *Cluster) OwnerOf(key []byte) string {
+func (c *Cluster) OwnerOf(db uint32, key []byte) string {
 	t := c.machine.Slots()
 	if t == nil {
 		return ""
 	}
-	id, _ := c.owner(t, slot.Of(key))
+	id, _ := c.owner(t, t.SlotOf(db, key))
 	return members.FormatID(id)
 }
 

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -24,6 +25,9 @@ import (
 // commands to the right shard, as a cluster client would, and passes the reply on. That includes
 // commands for its own slots: these may move before the command is applied, and then the command
 // has to be sent again.
+//
+// Most commands share a few links: see clients/forward_rounds.go. A Forwarder sends the others one
+// at a time, on connections of their client alone. These block, watch keys or concern all shards.
 
 // ForwardedClientState is the state of a client's connection that its commands depend on.
 type ForwardedClientState struct {
@@ -42,6 +46,10 @@ type ForwardedClientState struct {
 	AcceptsCloseNotice bool `json:"closing,omitzero"` // the forwarding node understands CloseNotice
 
 	SearchStatistics *search.Statistics `json:"statistics,omitzero"` // for the second round of a ranked search
+
+	NoTouch  bool           `json:"no-touch,omitzero"`
+	Address  string         `json:"address,omitzero"`  // only a shared link uses it
+	Tracking *TrackingState `json:"tracking,omitzero"` // likewise
 }
 
 // ForwardedRequest is one request of a client.
@@ -100,15 +108,15 @@ func (f *Forwarder) sendWithRetries(e *ForwardedRequest, shard uint64) resp.Valu
 	var first time.Time // time of the first refusal
 	for {
 		t := f.cluster.machine.Slots()
-		if t == nil {
-			return movingReply
-		}
-		if t.Suspended {
-			return suspendedReply
+		if refusal := ForwardingRefusal(t); !refusal.IsNone() {
+			return refusal
 		}
 		id := shard
 		if id == 0 {
 			id, _ = f.cluster.owner(t, e.Slot)
+		}
+		if e.BlockingWait == nil && f.cluster.isSilent(id) && f.cluster.FailsFast(id) {
+			return Unreachable(id, ErrDown)
 		}
 		if f.awaitLeader(t, id, e) {
 			first = time.Time{}
@@ -154,7 +162,7 @@ func (f *Forwarder) send(t *slot.Table, id uint64, e *ForwardedRequest) (v resp.
 	}
 	if err != nil {
 		f.disconnect(id)
-		return unreachable(id, err), true
+		return Unreachable(id, err), true
 	}
 	commands := e.Commands
 	switch {
@@ -182,12 +190,16 @@ func (f *Forwarder) send(t *slot.Table, id uint64, e *ForwardedRequest) (v resp.
 	case err == nil:
 		return f.interpret(id, u, e, replies)
 	case err == errCloseNotice, e.BlockingWait != nil && f.withdrawal.isRequested(), f.canRetry(id, e, u.address, silent):
-		return unreachable(id, err), true
+		return Unreachable(id, err), true
 	}
 	return commit.OutcomeUnknown, false
 }
 
-func unreachable(id uint64, err error) resp.Value {
+// ErrDown is the reason for a command that fails at once: see Cluster.FailsFast.
+var ErrDown = errors.New("it has been down for several seconds")
+
+// Unreachable returns the reply to a command that no member of its shard has accepted.
+func Unreachable(id uint64, err error) resp.Value {
 	return resp.Error("CLUSTERDOWN shard " + members.FormatID(id) + " does not answer; the command was not applied: " +
 		words.OneLine(err.Error()))
 }

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strconv"
-	"strings"
 
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/shards/router"
 )
 
 // DoInAll runs a command without keys in all shards, and returns the reply. It blocks. The command
@@ -36,7 +36,7 @@ func (f *Forwarder) fanOut(t *slot.Table, e *ForwardedRequest, combine func(repl
 	for _, s := range t.Shards {
 		v := f.sendWithRetries(e, s.ID)
 		if v.IsError() && !e.ReadOnly && len(replies) > 0 {
-			return partlyApplied(v, fmt.Sprintf("the command was applied on %d of %d shards", len(replies), len(t.Shards)))
+			return router.PartlyApplied(v, fmt.Sprintf("the command was applied on %d of %d shards", len(replies), len(t.Shards)))
 		}
 		if v.IsError() {
 			return v
@@ -46,27 +46,6 @@ func (f *Forwarder) fanOut(t *slot.Table, e *ForwardedRequest, combine func(repl
 	return resp.Raw(combine(replies))
 }
 
-// partlyApplied turns the error of one shard into that of a command which has had an effect on
-// others. Clients take codes such as NOQUORUM and TRYAGAIN to mean that nothing was applied, so
-// those become CLUSTERDOWN.
-func partlyApplied(cause resp.Value, effect string) resp.Value {
-	code, text, _ := strings.Cut(strings.Replace(string(cause.Text()), notApplied, "", 1), " ")
-	if isUnavailable(cause) && code != "TIMEOUT" || code == "BUSY" {
-		code = "CLUSTERDOWN"
-	}
-	return resp.Error(code + " " + text + "; " + effect)
-}
-
-// notApplied is part of each error which promises that a command had no effect.
-const notApplied = "; the command was not applied"
-
-// splitHeader returns the number in the first line of a reply, and the other lines.
-func splitHeader(reply []byte) (n int, rest []byte) {
-	line, rest, _ := bytes.Cut(reply[1:], []byte("\r\n"))
-	n, _ = strconv.Atoi(string(line))
-	return n, rest
-}
-
 func firstReply(replies [][]byte) []byte { return replies[0] }
 
 // concatReplies adds up integers, or joins arrays.
@@ -74,7 +53,7 @@ func concatReplies(replies [][]byte) []byte {
 	var all []byte
 	count := 0
 	for _, r := range replies {
-		n, rest := splitHeader(r)
+		n, rest := router.SplitHeader(r)
 		count, all = count+n, append(all, rest...)
 	}
 	return append(resp.AppendHeader(nil, replies[0][0], count), all...)
@@ -82,7 +61,7 @@ func concatReplies(replies [][]byte) []byte {
 
 func anyKey(replies [][]byte) []byte {
 	for _, i := range rand.Perm(len(replies)) {
-		if _, key := splitHeader(replies[i]); len(key) > 0 {
+		if _, key := router.SplitHeader(replies[i]); len(key) > 0 {
 			return replies[i]
 		}
 	}

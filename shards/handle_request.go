@@ -52,7 +52,9 @@ func (c *Cluster) handle(verb string, q *peerRequest) (a *peerResponse, err erro
 		err = c.change(*q.Change, q.Data)
 	case verb == "PING":
 	case verb == "CLAIM":
-		err = c.acceptClaim(q.To)
+		err = c.acceptClaim(q.To, q.Addresses)
+	case verb == "SUCCEED":
+		err = c.acceptSuccession(q.Change, q.Data)
 	case t == nil || t.Cluster != q.Cluster || q.To != 0 && t.Self != q.To || !c.IsIntendedGroup(t, q.Receiver):
 		err = errOtherShard
 	case fromReplacedGroup(t, verb, q):
@@ -98,6 +100,8 @@ func (c *Cluster) serve(verb string, q *peerRequest, a *peerResponse) (err error
 		err = c.copyCommon()
 	case "RELAY":
 		_, err = c.submit(0, append([][]byte{[]byte(sm.RelayedCommand)}, q.Args...)...)
+	case "EVENTS":
+		a.Events, err = c.Events.serve(q.Events)
 	case "OPERATE":
 		err = c.operate(q.Args)
 	case "CONSOLE":

@@ -47,7 +47,7 @@ func (c *Cluster) servePage(q *peerRequest, a *peerResponse) error {
 	_ = c.machine.WithSpace(func(s *keyspace.Space) error {
 		var p mvcc.CopyPage
 		s.Store.RLock()
-		keys := mvcc.KeyFilter{DatabaseCount: s.DatabaseCount, WantsKey: q.Slots.HasKey}
+		keys := mvcc.KeyFilter{DatabaseCount: s.DatabaseCount, WantsKey: q.Slots.HasKey, SkipsDatabase: s.Slots().IsWhole}
 		s.Store.RUnlock()
 		p, copyErr = s.Store.Copy(from, keys)
 		a.copyPagePieces = p.EncodedPieces
@@ -116,7 +116,7 @@ func (c *Cluster) sweep(t *slot.Table) error {
 		if !c.isActiveLeader() || c.o.ClientsPaused() {
 			return nil
 		}
-		db, keys, err := c.staleKeys(&w, &t.Stale)
+		db, keys, err := c.staleKeys(&w, t)
 		if err == nil && len(keys) > 0 {
 			_, err = c.submit(db, append([][]byte{[]byte(sm.SweepCommand)}, keys...)...)
 		}
@@ -128,10 +128,11 @@ func (c *Cluster) sweep(t *slot.Table) error {
 }
 
 // staleKeys returns the next keys of a walk, all of one database.
-func (c *Cluster) staleKeys(w *mvcc.KeyWalkCursor, stale *slot.Set) (db uint32, keys [][]byte, err error) {
+func (c *Cluster) staleKeys(w *mvcc.KeyWalkCursor, t *slot.Table) (db uint32, keys [][]byte, err error) {
+	isStale := func(key []byte) bool { return !t.IsWhole(w.DB) && t.Stale.HasKey(key) }
 	for size, fits := 0, true; fits && !w.Done && err == nil; {
 		err = withReadLock(c.machine, func(s *keyspace.Space) {
-			s.Store.View().Step(w, s.DatabaseCount, stale.HasKey, func(it *mvcc.Item) bool {
+			s.Store.View().Step(w, s.DatabaseCount, isStale, func(it *mvcc.Item) bool {
 				if fits = len(keys) == 0 || w.DB == db && len(keys) < sweepKeysMax && size < sweepBytesMax; fits {
 					db = w.DB
 					keys = append(keys, bytes.Clone(it.Key))

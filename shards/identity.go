@@ -122,7 +122,8 @@ func (c *Cluster) isReplaced(t, other *slot.Table) bool {
 func (c *Cluster) retire(by *slot.Shard) error {
 	err := c.change(slot.Change{Op: slot.Suspend}, nil)
 	if err == nil {
-		c.o.Log.Error("A restored group has replaced this shard. This group serves no slots: stop it for good",
+		c.o.Log.Error("Another group has replaced this shard, so this one serves no slots. Stop it for good, or, to return to its data, "+
+			"stop the other one and send RAFT SHARD REJOIN here",
 			"group", members.FormatID(by.Group), "addresses", by.Addresses)
 	}
 	return err

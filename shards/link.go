@@ -18,6 +18,7 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/shards/router"
 )
 
 // Shards call each other on their client ports: RAFT SHARD-CALL verb request. The request is JSON.
@@ -41,7 +42,7 @@ type peerRequest struct {
 
 	Sender    slot.GroupIdentity `json:"sender,omitzero"`    // the group that sends the request
 	Receiver  slot.GroupIdentity `json:"receiver,omitzero"`  // the group that it expects
-	Addresses []string           `json:"addresses,omitzero"` // HELLO: the addresses of the sender's members, unless the sender was restored
+	Addresses []string           `json:"addresses,omitzero"` // HELLO: of the sender's members, unless it was restored. CLAIM: of shard To
 
 	Semantics uint64 `json:"semantics,omitzero"` // COMMON: the version in force in the sending shard; 0 before release 0.4.0
 
@@ -55,14 +56,16 @@ type peerRequest struct {
 
 	DB       uint32         `json:"db,omitzero"`
 	Unserved *UnservedState `json:"unserved,omitzero"`
+	Events   *eventsRequest `json:"events,omitzero"`
 }
 
 // peerResponse has the results of all verbs.
 type peerResponse struct {
-	Hello  *ShardStatus `json:"hello,omitzero"`
-	Data   []byte       `json:"data,omitzero"`
-	Serial uint64       `json:"serial,omitzero"` // the serial number of the users
-	Sizes  []SlotSize   `json:"sizes,omitzero"`
+	Hello  *ShardStatus    `json:"hello,omitzero"`
+	Data   []byte          `json:"data,omitzero"`
+	Serial uint64          `json:"serial,omitzero"` // the serial number of the users
+	Sizes  []SlotSize      `json:"sizes,omitzero"`
+	Events *eventsResponse `json:"events,omitzero"`
 
 	Next           mvcc.CopyCursor `json:"next,omitzero"`
 	Newest         bool            `json:"newest,omitzero"`
@@ -201,12 +204,15 @@ func (c *Cluster) call(id uint64, within time.Duration, verb string, q peerReque
 				err = errOtherShard
 			}
 		}
+		if verb == "EVENTS" && err == nil { // it is repeated all the time, and would keep other requests from the leader
+			return a, nil
+		}
 		if err == nil || sent && (verb == "RELAY" || isFinalError(err)) {
 			c.withPeer(id, func(p *peerShard) { p.preferredAddress = address })
 			return a, err
 		}
 		c.recordFailure(id, address, err)
-		lastErr = errors.New(strings.Replace(err.Error(), notApplied, "", 1)) // an earlier member may have applied it
+		lastErr = errors.New(strings.Replace(err.Error(), router.NotApplied, "", 1)) // an earlier member may have applied it
 	}
 	if restored != nil {
 		return restored, nil

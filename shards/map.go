@@ -118,6 +118,7 @@ type peerShard struct {
 	lastPolledAt      time.Time
 	knownSince        time.Time // when this node started to poll it
 	pollInFlight      bool
+	refreshInFlight   bool
 	lastPollFailed    bool   // the last request of pollPeers got no response
 	preferredAddress  string // the address to try first
 	pubSubOutbox      pubSubOutbox

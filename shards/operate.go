@@ -13,6 +13,7 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/shards/router"
 )
 
 // Syntax has the arguments of RAFT SHARD.
@@ -62,8 +63,8 @@ func (c *Cluster) operate(args [][]byte) error {
 		return errNoQuorum
 	}
 	err := c.runOperation(args)
-	if err != nil && strings.Contains(err.Error(), notApplied) { // that holds only for one step in one shard
-		return errors.New(string(partlyApplied(ErrorReply(err), "the command may have been applied in part, so repeat it").Text()))
+	if err != nil && strings.Contains(err.Error(), router.NotApplied) { // that holds only for one step in one shard
+		return errors.New(string(router.PartlyApplied(ErrorReply(err), "the command may have been applied in part, so repeat it").Text()))
 	}
 	return err
 }
@@ -130,12 +131,30 @@ func (c *Cluster) add(t *slot.Table, address string) error {
 	case a.Hello.Table != nil:
 		return errors.New(address +
 			" is leaving this cluster, or has left it: RAFT SHARD STOP keeps it, and RAFT SHARD ALONE there makes it a new group")
-	case t == nil:
-		if err := c.createCluster(); err != nil {
-			return err
-		}
+	}
+	databases, err := c.databasesToDivide(t, a.Hello)
+	if err == nil && t == nil {
+		err = c.createCluster(databases)
+	}
+	if err != nil {
+		return err
 	}
 	return c.admit(l, address, a.Hello)
+}
+
+// databasesToDivide returns the list of the cluster, or shard-databases if there is no cluster yet.
+// It fails if this group or the joining one would ignore the list.
+func (c *Cluster) databasesToDivide(t *slot.Table, joining *ShardStatus) (databases []uint32, err error) {
+	own, err := c.ownCommon() // this node's configuration may lag behind the log
+	if t != nil {
+		databases = t.DividedDatabases
+	} else if i := slices.IndexFunc(own.directives, func(p [2]string) bool { return p[0] == "shard-databases" }); i >= 0 {
+		databases = slot.ParseDatabases(own.directives[i][1])
+	}
+	if len(databases) > 0 && min(c.machine.Semantics(), joining.Semantics) < uint64(keyspace.SemanticsOfWholeDatabases) {
+		return nil, errors.New("shard-databases needs release 0.9.0 or later on all members of both groups")
+	}
+	return databases, err
 }
 
 func atAddress(address string, err error) error {
@@ -147,7 +166,7 @@ func atAddress(address string, err error) error {
 }
 
 // createCluster makes this group the first shard. The cluster gets a new key.
-func (c *Cluster) createCluster() error {
+func (c *Cluster) createCluster(databases []uint32) error {
 	if err := c.checkEligible(true); err != nil {
 		return err
 	}
@@ -160,7 +179,7 @@ func (c *Cluster) createCluster() error {
 		}
 	}
 	own := c.o.DescribeGroup()
-	return c.change(slot.Change{Op: slot.CreateCluster, Shard: own.ID, Addresses: own.addresses()}, nil)
+	return c.change(slot.Change{Op: slot.CreateCluster, Shard: own.ID, Addresses: own.addresses(), Databases: databases}, nil)
 }
 
 func (c *Cluster) admit(l *peerConn, address string, h *ShardStatus) error {
@@ -292,7 +311,7 @@ func (c *Cluster) list(t *slot.Table) resp.Value {
 			text(h.LastError),
 			text("epochs"), resp.Int(epochs(h.Table.Spans, id)),
 			text("progress"), text(progress), text("link"), text(h.LinkState), text("lag-ms"), resp.Int(lag),
-			text("alarms"), health.AlarmsReply(h.Alarms),
+			text("alarms"), health.AlarmsReply(h.Alarms), text("databases"), text(slot.FormatDatabases(t.DividedDatabases)),
 		)
 		return nil
 	})

@@ -15,7 +15,7 @@ import (
 func TestFailedAddCanBeRepeated(t *testing.T) {
 	playSteps(t, func(first, second, spare stepNode) {
 		spare.answer(command.ChangeUsers, refused)
-		spare.want(spare.createCluster(), "refused")
+		spare.want(spare.createCluster(nil), "refused")
 		spare.members[1].process.cluster.Stop()
 		first.wantOperation("ADD "+spare.members[1].address, spare.members[1].address+": connection refused")
 		add := "ADD " + spare.address

@@ -17,7 +17,7 @@ func (c *Cluster) OtherOwners() iter.Seq2[string, ShardStatus] {
 			return
 		}
 		for _, s := range t.Shards {
-			if s.ID == t.Self || t.Spans.Of(s.ID).Empty() {
+			if s.ID == t.Self || t.Spans.Of(s.ID).Empty() && (s.ID != t.First() || !t.HasWhole()) {
 				continue
 			}
 			name := fmt.Sprintf("shard %s (%s)", members.FormatID(s.ID), strings.Join(s.Addresses, " "))

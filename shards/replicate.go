@@ -29,6 +29,9 @@ func (c *Cluster) replicateCluster(t *slot.Table, address string) error {
 	if _, err := c.findShard(t, address); err == nil {
 		return errors.New(address + " is a node of this cluster")
 	}
+	if t.IsWhole(0) {
+		return errors.New("that cluster divides database 0, and this one does not: see shard-databases")
+	}
 	masters, err := c.mastersAt(address)
 	if err != nil {
 		return atAddress(address, err)

@@ -13,20 +13,37 @@ import (
 var (
 	notServedReply = resp.Error("CLUSTERDOWN Hash slot not served")
 	suspendedReply = resp.Error("CLUSTERDOWN " + slot.ErrSuspended.Error())
+	wholeReply     = resp.Error("ERR this database is not divided, and only the first shard serves it")
 	movingReply    = command.ErrorReply(command.ErrMoving)
 )
 
-// owner returns the shard that owns a slot as far as this node knows, and whether the owner is
-// about to change.
-func (c *Cluster) owner(t *slot.Table, n int) (id uint64, changing bool) {
-	span := t.Spans.At(n)
+// Owners is what a node knows of the slots' owners at one moment.
+type Owners struct {
+	Table     *slot.Table
+	fromPeers slot.Spans
+}
+
+// Owners returns what the table and the other shards say.
+func (c *Cluster) Owners(t *slot.Table) Owners {
 	c.mu.Lock()
-	if c.slotOwnersFromPeers != nil {
-		if reported := c.slotOwnersFromPeers.At(n); reported.Epoch > span.Epoch && t.Shard(reported.Owner) != nil {
+	defer c.mu.Unlock()
+	return Owners{t, c.slotOwnersFromPeers}
+}
+
+func (c *Cluster) owner(t *slot.Table, n int) (id uint64, changing bool) { return c.Owners(t).Of(n) }
+
+// Of returns the shard that owns a slot, and whether the owner is about to change.
+func (o Owners) Of(n int) (id uint64, changing bool) {
+	t := o.Table
+	if n == slot.Whole {
+		return t.First(), false
+	}
+	span := t.Spans.At(n)
+	if o.fromPeers != nil {
+		if reported := o.fromPeers.At(n); reported.Epoch > span.Epoch && t.Shard(reported.Owner) != nil {
 			span = reported
 		}
 	}
-	c.mu.Unlock()
 	if t.Handoff != nil && t.Handoff.Slots.Has(n) && span.Epoch <= t.Handoff.Epoch {
 		return t.Handoff.Peer, true
 	}
@@ -41,6 +58,8 @@ func (c *Cluster) Route(t *slot.Table, n int, secure bool) (reply resp.Value, ch
 	switch {
 	case t.Suspended:
 		return suspendedReply, false
+	case n == slot.Whole:
+		return wholeReply, false
 	case s == nil || t.Lost.Has(n):
 		return notServedReply, false
 	case id == t.Self: // this node has not yet applied what other shards know

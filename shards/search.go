@@ -14,6 +14,7 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/resp/words"
 	"github.com/redoubt-db/redoubt/search"
+	"github.com/redoubt-db/redoubt/shards/router"
 )
 
 // The node that receives a search forwards it to all shards at once, with the client's user. Each
@@ -92,7 +93,7 @@ func newSearchRound(t *slot.Table, replies []resp.Value) *searchRound {
 
 // decodePart decodes a reply that is a bulk string.
 func decodePart(reply resp.Value) (part search.Part, slots slot.Set, err error) {
-	_, payload := splitHeader(reply.Encode(resp.RESP2))
+	_, payload := router.SplitHeader(reply.Encode(resp.RESP2))
 	if part, err = search.DecodePart(bytes.TrimSuffix(payload, []byte("\r\n"))); err == nil && part.Slots != "" {
 		err = slots.UnmarshalText([]byte(part.Slots))
 	}
@@ -155,7 +156,7 @@ func (f *Forwarder) sendToAll(t *slot.Table, e *ForwardedRequest, copyFirst bool
 		request := *e
 		branches[i] = f.branch(id)
 		if id != t.Self && f.cluster.isSilent(id) {
-			replies[i] = unreachable(id, errSilent)
+			replies[i] = Unreachable(id, errSilent)
 			return nil
 		}
 		if copyFirst {
@@ -212,7 +213,7 @@ func (f *Forwarder) UseDefinitions(t *slot.Table, e *ForwardedRequest) resp.Valu
 	}
 	reply := f.sendWithRetries(e, t.First())
 	if hasDeleted && reply.IsError() {
-		return partlyApplied(reply, "the documents of the index were deleted")
+		return router.PartlyApplied(reply, "the documents of the index were deleted")
 	}
 	if !e.ReadOnly && !reply.IsError() {
 		f.cluster.propagateCommon(t)
@@ -250,7 +251,7 @@ func (f *Forwarder) deleteDocuments(e *ForwardedRequest) (refusal resp.Value) {
 			return round.replies[0]
 		case i >= 0:
 			cause := string(round.replies[i].Text()) + " (shard " + members.FormatID(t.Shards[i].ID) + ")"
-			return partlyApplied(resp.Error(cause), partlyDeleted)
+			return router.PartlyApplied(resp.Error(cause), partlyDeleted)
 		case !retry.wait():
 			return resp.Error("TRYAGAIN slots are changing their shard; " + partlyDeleted)
 		}

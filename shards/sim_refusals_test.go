@@ -26,7 +26,7 @@ func (p *simProcess) wantReply(want string, call func() resp.Value) {
 	}
 }
 
-func (s *simShard) serves(key string) bool { return s.newestTable.ServesKey([]byte(key)) }
+func (s *simShard) serves(key string) bool { return s.newestTable.ServesKey(0, []byte(key)) }
 
 // moveHere moves the slot of a key to the shard, and gives all nodes the time to learn of it.
 func (s *simShard) moveHere(key string) {
@@ -98,7 +98,7 @@ func TestMoveWaitsForFitTarget(t *testing.T) {
 func TestTargetDiesDuringMove(t *testing.T) {
 	for _, isDue := range []func(*slot.Table) bool{
 		func(t *slot.Table) bool { return t.Import != nil && t.Import.Cursor == nil },
-		func(t *slot.Table) bool { return t.ServesKey([]byte("a")) },
+		func(t *slot.Table) bool { return t.ServesKey(0, []byte("a")) },
 	} {
 		playScenario(t, func(s *simCluster, source, target *simShard) {
 			s.clients.wantsLargeWrite = true
@@ -183,13 +183,13 @@ func TestOldGroupWithKeysIsNotClaimed(t *testing.T) {
 	})
 	c.SetMachine(m.Machine)
 	c.logReplayed.Store(true)
-	if m.Do("SET", "k", "v"); c.acceptClaim(7) == nil || c.ClaimedReply() != nil {
+	if m.Do("SET", "k", "v"); c.acceptClaim(7, nil) == nil || c.ClaimedReply() != nil {
 		t.Error("a group with keys is claimed")
 	}
-	if m.Do("DEL", "k"); c.acceptClaim(7) != nil || c.ClaimedReply() == nil {
+	if m.Do("DEL", "k"); c.acceptClaim(7, nil) != nil || c.ClaimedReply() == nil {
 		t.Error("an empty group is not claimed")
 	}
-	if c.rejectClaims(); c.acceptClaim(7) != nil || c.ClaimedReply() != nil {
+	if c.rejectClaims(); c.acceptClaim(7, nil) != nil || c.ClaimedReply() != nil {
 		t.Error("a group is claimed after RAFT SHARD ALONE")
 	}
 }

@@ -185,7 +185,7 @@ func (s *simCluster) requireService() {
 // checkKeys checks that the moves have neither lost a key nor brought a deleted one back.
 func (s *simCluster) checkKeys() {
 	for _, m := range s.clients.markers {
-		owner := s.shards[slices.IndexFunc(s.shards, func(g *simShard) bool { return g.newestTable.ServesKey([]byte(m.key)) })]
+		owner := s.shards[slices.IndexFunc(s.shards, func(g *simShard) bool { return g.newestTable.ServesKey(0, []byte(m.key)) })]
 		exists := len(simulate.BulkOf(simulate.Read(owner.members[0].machine, simCommands, simulate.Args("GET", m.key)))) > 0
 		if exists && m.isDeleted || !exists && !m.mayBeDeleted {
 			s.Failf("key %s exists: %v, but was deleted: %v", m.key, exists, m.isDeleted)

@@ -14,14 +14,15 @@ var errNoState = errors.New("LOADING Redoubt is loading a snapshot or shutting d
 // SlotSize is what a slot holds in all databases.
 type SlotSize struct{ Keys, Bytes int64 }
 
-// Measure returns the size of each slot that this node serves. It scans all keys, and locks the
-// store for a few of them at a time. Cold values count as if they were resident.
+// Measure returns the size of each slot that this node serves, including slot.Whole. It scans all
+// keys, and locks the store for a few of them at a time. Cold values count as resident.
 func Measure(m *sm.Machine) ([]SlotSize, error) {
-	sizes := make([]SlotSize, slot.Count)
+	sizes := make([]SlotSize, slot.Whole+1)
 	for w := (mvcc.KeyWalkCursor{}); !w.Done; {
 		err := withReadLock(m, func(s *keyspace.Space) {
-			s.Store.View().Step(&w, s.DatabaseCount, s.Slots().ServesKey, func(it *mvcc.Item) bool {
-				size := &sizes[slot.Of(it.Key)]
+			served := func(key []byte) bool { return s.Slots().ServesKey(w.DB, key) }
+			s.Store.View().Step(&w, s.DatabaseCount, served, func(it *mvcc.Item) bool {
+				size := &sizes[s.Slots().SlotOf(w.DB, it.Key)]
 				size.Keys++
 				size.Bytes += s.Store.KeySize(it.KeyHandle)
 				return true

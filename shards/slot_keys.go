@@ -68,7 +68,7 @@ func scanDatabase(m *sm.Machine, db uint32, wanted, visit func(key []byte) bool)
 	more := true
 	for w := (mvcc.KeyWalkCursor{DB: db}); !w.Done && more && err == nil; {
 		err = withReadLock(m, func(s *keyspace.Space) {
-			served := func(key []byte) bool { return wanted(key) && s.Slots().ServesKey(key) }
+			served := func(key []byte) bool { return wanted(key) && s.Slots().ServesKey(db, key) }
 			s.Store.View().Step(&w, db+1, served, func(it *mvcc.Item) bool {
 				more = visit(it.Key)
 				return more

@@ -36,6 +36,7 @@ func (m *Machine) apply(entries iter.Seq2[uint64, []byte]) error {
 			return err
 		}
 		m.lastExecutedIndex = index
+		keyspace.StampMessages(m.currentStore.Load().space, index)
 		m.counts.appliedEntries.Add(1)
 		m.counts.appliedBytes.Add(uint64(len(data)))
 		if bytes += len(data); max(bytes, m.batch.Bytes()) >= commitBytesMax {

@@ -350,7 +350,7 @@ func (e *batchExecutor) dispatch(tx *keyspace.Tx, op *LocalOp, kind byte) error 
 	case kind == requestCommand:
 		return e.singleCommand(tx, op)
 	case kind == requestMulti:
-		if t := tx.Slots(); t != nil && e.refusesMulti(t, op) {
+		if tx.Slots() != nil && e.refusesMulti(tx, op) {
 			return nil
 		}
 		return e.multi(tx, op)
@@ -418,8 +418,8 @@ func (e *batchExecutor) command(tx *keyspace.Tx, op *LocalOp) (resp.Value, error
 	if refusal := e.replicaRefusal(spec); !refusal.IsNone() {
 		return refusal, nil
 	}
-	if t := tx.Slots(); t != nil {
-		if refusal := e.slotRefusal(t, tx.Database(), spec); !refusal.IsNone() {
+	if tx.Slots() != nil {
+		if refusal := e.slotRefusal(tx, spec); !refusal.IsNone() {
 			return refusal, nil
 		}
 	}

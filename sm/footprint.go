@@ -28,8 +28,17 @@ const footprintArgsMax = 4096
 func (m *Machine) Footprint(
 	entry []byte, touch func(key []byte), touchPrefix func(db uint32, prefix []byte),
 ) (logTimeMillis int64, known bool) {
+	return m.FootprintWithChannels(entry, touch, touchPrefix, nil)
+}
+
+// FootprintWithChannels also calls publish, unless that is nil, with each channel to which the
+// entry may publish, apart from keyspace events. A nil channel stands for all.
+func (m *Machine) FootprintWithChannels(
+	entry []byte, touch func(key []byte), touchPrefix func(db uint32, prefix []byte), publish func(channel []byte),
+) (logTimeMillis int64, known bool) {
 	s := footprintScanner{
-		decoder: decoder{b: entry}, scripting: m.scripting, touch: touch, touchPrefix: touchPrefix, argsLeft: footprintArgsMax,
+		decoder: decoder{b: entry}, scripting: m.scripting, argsLeft: footprintArgsMax,
+		touch: touch, touchPrefix: touchPrefix, publish: publish,
 	}
 	if kind, err := s.preamble(m.KnownSemantics()); err != nil || kind != entryBatch {
 		return 0, false
@@ -42,6 +51,13 @@ func (m *Machine) Footprint(
 	return h.Now, known && !s.malformed && s.remaining() == 0
 }
 
+// Preview shows the node an entry that reads may pass before it is applied. It changes no state.
+func (m *Machine) Preview(index uint64, entry []byte) {
+	if m.o.OnPreview != nil {
+		m.o.OnPreview(index, entry)
+	}
+}
+
 // footprintScanner reads the requests of an entry. Its methods report whether the keys are known.
 type footprintScanner struct {
 	decoder
@@ -49,6 +65,7 @@ type footprintScanner struct {
 	args        [][]byte // of the current command
 	touch       func(key []byte)
 	touchPrefix func(db uint32, prefix []byte)
+	publish     func(channel []byte) // may be nil
 	argsLeft    int
 
 	hasFootprint bool             // the current request declares one
@@ -99,6 +116,9 @@ func (s *footprintScanner) scanCommand() bool {
 	for range n {
 		s.args = append(s.args, s.bytes())
 	}
+	if s.publish != nil {
+		s.scanChannels(s.args)
+	}
 	keys, known := s.keysWritten(s.args)
 	for _, key := range keys {
 		s.touch(key)
@@ -107,6 +127,17 @@ func (s *footprintScanner) scanCommand() bool {
 		s.touchPrefix(db, prefix)
 	}
 	return known
+}
+
+func (s *footprintScanner) scanChannels(args [][]byte) {
+	switch spec := s.scripting.CommandTable.Lookup(args[0]); {
+	case string(args[0]) == RelayedCommand, spec != nil && spec.Flags&command.PubSub != 0:
+		for i := 1; i < len(args); i += 2 {
+			s.publish(args[i])
+		}
+	case spec != nil && spec.Write != nil && !spec.UsesOnlyNamedKeys && s.scripting.MayPublish(args):
+		s.publish(nil)
+	}
 }
 
 // keysWritten returns the keys that a command may change. It may overwrite args.

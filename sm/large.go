@@ -108,7 +108,7 @@ func (e *batchExecutor) boundedAttempt(tx *keyspace.Tx, op *LocalOp) (err error)
 		e.current.isMultiCommand = false
 		err = e.singleCommand(tx, op)
 	case requestMulti:
-		if t := tx.Slots(); t == nil || !e.refusesMulti(t, op) {
+		if tx.Slots() == nil || !e.refusesMulti(tx, op) {
 			err = e.multi(tx, op)
 		}
 	default:
@@ -232,4 +232,19 @@ func (m *Machine) withoutStagedKeys(changes []mvcc.Change) []mvcc.Change {
 		m.o.OnStagedChanges(len(changes) - len(shown))
 	}
 	return shown
+}
+
+// CommandArgs returns the arguments in RequestCopy after an attempt was rolled back, or nil if the
+// request is a transaction. They alias RequestCopy.
+func (s *LargeOpState) CommandArgs() [][]byte {
+	d := decoder{b: s.RequestCopy}
+	if d.byte() != requestCommand {
+		return nil
+	}
+	d.database()
+	args := make([][]byte, d.count(1))
+	for i := range args {
+		args[i] = d.bytes()
+	}
+	return args
 }

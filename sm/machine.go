@@ -84,6 +84,8 @@ type Options struct {
 	BeforeCompaction func(compacted uint64)
 	// OnAllApplied is called after the last call of OnBatchApplied for a commit.
 	OnAllApplied func()
+	// OnPreview is called by Machine.Preview, concurrently with apply. It may be nil.
+	OnPreview func(index uint64, entry []byte)
 	// OnIncarnation is called for every incarnation that the log issues.
 	OnIncarnation func(node, nonce, incarnation uint64)
 	// OnCommit is called with the changes of each request, with the store's lock held and before

@@ -116,7 +116,7 @@ func (a *ReadAttempt) staysInShard() bool {
 		return true
 	}
 	for i := range a.Guards {
-		of := slot.Of(a.Guards[i].Key)
+		of := t.SlotOf(a.Guards[i].DB, a.Guards[i].Key)
 		if n != slot.None && of != n {
 			return false
 		}
@@ -124,7 +124,7 @@ func (a *ReadAttempt) staysInShard() bool {
 	}
 	for i := range a.Reads {
 		var err error
-		if n, err = a.Reads[i].Spec.SlotInShard(t, a.Reads[i].Args, n); err != nil {
+		if n, err = a.Reads[i].Spec.SlotInShard(t, a.Reads[i].DB, a.Reads[i].Args, n); err != nil {
 			return false
 		}
 	}

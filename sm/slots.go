@@ -15,7 +15,7 @@ import (
 
 // The internal commands of a group that is a shard, or becomes one.
 const (
-	// SlotsCommand changes the table: " SLOTS change data", with a appendReadyReply.Change. The
+	// SlotsCommand changes the table: " SLOTS change data", with a slot.Change. The
 	// data of ImportPage and CommitImport are a piece of an mvcc.CopyPage, and those of JoinCluster
 	// and SyncCommon are a keyspace.ClusterWideState.
 	SlotsCommand = " SLOTS"
@@ -73,6 +73,14 @@ func (e *batchExecutor) changeSlots(tx *keyspace.Tx) resp.Value {
 	if !tx.Since(keyspace.SemanticsOfShardIdentities) { // older members ignore these fields
 		c.GroupIdentity, c.Table = slot.GroupIdentity{}, c.Table.WithoutIdentities()
 	}
+	if !tx.Since(keyspace.SemanticsOfWholeDatabases) {
+		if c.Databases = nil; c.Table != nil {
+			c.Table.DividedDatabases = nil
+		}
+	}
+	if !tx.Since(keyspace.SemanticsOfEmptiedShards) {
+		c.Predecessor = 0
+	}
 	at := slot.ApplyContext{Revision: e.space.Store.View().Revision(), LogTimeMillis: tx.Now(), Random: tx.Rand()}
 	mark, old := tx.Mark(), tx.Slots()
 	next, err := old.Apply(&c, at)
@@ -100,8 +108,11 @@ func (e *batchExecutor) applySlotEffects(tx *keyspace.Tx, c *slot.Change, next *
 	case slot.CreateCluster:
 		return CheckShardEligible(e.space, true, isReplica)
 	case slot.JoinCluster:
-		if err := CheckShardEligible(e.space, false, isReplica); err != nil {
+		if err := CheckShardEligible(e.space, c.Predecessor != 0, isReplica); err != nil {
 			return err
+		}
+		if c.Predecessor != 0 { // until it was claimed, the group accepted keys of any slots
+			tx.FlushAll()
 		}
 		return applyCommon(tx, data)
 	case slot.SyncCommon:

@@ -15,19 +15,23 @@ import (
 // second check prevents two shards from serving one slot.
 
 // slotRefusal returns the reply to a command that this shard may not apply, or resp.None.
-func (e *batchExecutor) slotRefusal(t *slot.Table, db uint32, spec *command.Spec) resp.Value {
+func (e *batchExecutor) slotRefusal(tx *keyspace.Tx, spec *command.Spec) resp.Value {
+	t, db := tx.Slots(), tx.Database()
 	if t.Suspended && spec.Name == command.EvictKeys && e.machine.Semantics() >= uint64(keyspace.SemanticsOfResumedShards) {
 		return resp.None
 	}
 	if spec.Flags&(command.Internal|command.AllowInMulti) == command.Internal { // expiry and eviction name keys of any slots
 		if db != mvcc.StagingDatabase && slices.ContainsFunc(spec.Keys.Positions(nil, e.args), func(i int) bool {
-			return !t.ServesKey(e.args[i])
+			return !t.ServesKey(db, e.args[i])
 		}) {
 			return command.ErrorReply(command.ErrMoving)
 		}
 		return resp.None
 	}
-	n, err := spec.SlotInShard(t, e.args, slot.None)
+	n, err := spec.SlotInShard(t, db, e.args, slot.None)
+	if err == command.ErrCrossSlot && tx.AllowsAnySlots() {
+		return resp.None
+	}
 	return e.machine.slotReply(t, n, err)
 }
 
@@ -46,11 +50,12 @@ func (m *Machine) slotReply(t *slot.Table, n int, err error) resp.Value {
 
 // refusesMulti checks a MULTI block before any of it runs. If this shard may not apply it,
 // refusesMulti skips it and builds the reply. It leaves a damaged block to multi.
-func (e *batchExecutor) refusesMulti(t *slot.Table, op *LocalOp) bool {
-	d, n := e.decoder, slot.None
+func (e *batchExecutor) refusesMulti(tx *keyspace.Tx, op *LocalOp) bool {
+	t, d, n := tx.Slots(), e.decoder, slot.None
 	var slotErr error
 	for range d.count(guardSizeMin) {
-		of := slot.Of(d.guard().Key)
+		guard := d.guard()
+		of := t.SlotOf(guard.DB, guard.Key)
 		if n != slot.None && of != n {
 			slotErr = command.ErrCrossSlot
 		}
@@ -61,11 +66,14 @@ func (e *batchExecutor) refusesMulti(t *slot.Table, op *LocalOp) bool {
 		if kind == opSlot {
 			continue
 		}
-		if _, e.args = d.command(e.args[:0]); d.malformed || kind != opCommand {
+		var db uint32
+		if db, e.args = d.command(e.args[:0]); d.malformed || kind != opCommand {
 			return false
 		}
 		if spec, err := e.lookup(e.args); slotErr == nil && err == nil && spec.Arity.Allows(len(e.args)) {
-			n, slotErr = spec.SlotInShard(t, e.args, n)
+			if n, slotErr = spec.SlotInShard(t, db, e.args, n); slotErr == command.ErrCrossSlot && tx.AllowsAnySlots() {
+				slotErr = nil
+			}
 		}
 	}
 	refusal := e.machine.slotReply(t, n, slotErr)
@@ -82,7 +90,14 @@ func (e *batchExecutor) refusesMulti(t *slot.Table, op *LocalOp) bool {
 // readInShard runs a read handler if this shard serves its keys. A long read releases the lock, so
 // it is checked again at its end.
 func (m *Machine) readInShard(t *slot.Table, c *command.ReadCall, spec *command.Spec) (resp.Value, error) {
-	n, err := spec.SlotInShard(t, c.From(0), slot.None)
+	n, err := spec.SlotInShard(t, c.View.Database(), c.From(0), slot.None)
+	if err == command.ErrCrossSlot && c.View.AllowsAnySlots() {
+		v, readErr := spec.Read(c)
+		if !c.View.AllowsAnySlots() {
+			return resp.None, command.ErrMoving
+		}
+		return v, readErr
+	}
 	if refusal := m.slotReply(t, n, err); !refusal.IsNone() {
 		return refusal, nil
 	}
@@ -105,10 +120,10 @@ func (m *Machine) readInShard(t *slot.Table, c *command.ReadCall, spec *command.
 }
 
 // completeSince returns the revision since which this shard has had all keys of a slot. For
-// appendReadyReply.None it returns that revision for all of its slots.
+// slot.None it returns that revision for all of its slots.
 func completeSince(t *slot.Table, n int) uint64 {
 	if n == slot.None {
 		return t.ChangedRevision
 	}
-	return t.Spans.At(n).Since
+	return t.SpanOf(n).Since
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/keyspace/subscribers"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -114,4 +115,20 @@ func TestSubscriberCountsAreNotUserData(t *testing.T) {
 	if r.open(); len(r.m.Space().Subscribers.Epochs()) > 0 {
 		t.Error("a new group has the counts of the old one")
 	}
+}
+
+func TestScriptsCountSubscribersFromTheirVersion(t *testing.T) {
+	const call = "EVAL return(redis.pcall('PUBSUB','NUMSUB','a')[2]) 0"
+	r := newRig(t, vfs.NewMem())
+	r.o.CommandTable = command.NewTable(command.Families()...)
+	r.reopen()
+	r.do(fmt.Sprint(SemanticsCommand, " ", keyspace.SemanticsOfPubSubInScripts-1))
+	r.do(command.Configure + " client-scope group")
+	r.run(reportBatch(subscribers.Report{Op: subscribers.Begin, NodeID: 1, Epoch: 1,
+		Counts: []subscribers.Count{{Topic: subscribers.Topic{Name: "a"}, Subscribers: 2}}}))
+	r.expect(r.do(call), "$-1|")
+	r.do(fmt.Sprint(SemanticsCommand, " ", keyspace.SemanticsOfPubSubInScripts))
+	r.expect(r.do(call), ":2|")
+	r.do(command.Configure + " client-scope node")
+	r.expect(r.do(call), "$-1|")
 }

@@ -103,7 +103,7 @@ func importToNode(remote backup.Remote, file string, renames redisdir.CommandRen
 		}
 		if c.DB != db {
 			db = c.DB
-			if err := pipe.Send("SELECT", [][]byte{[]byte("SELECT"), fmt.Append(nil, db)}); err != nil {
+			if err := pipe.Select(uint32(db)); err != nil {
 				return err
 			}
 		}

@@ -91,6 +91,8 @@ type shardPipes struct {
 	pipes        []*client.Pipe
 	slotsByShard []slot.Set
 	commandTable *command.Table
+	layout       slot.Table // has only DividedDatabases
+	db           uint32     // selected in all pipes
 }
 
 func dialShards(to backup.Remote) (*shardPipes, error) {
@@ -102,6 +104,7 @@ func dialShards(to backup.Remote) (*shardPipes, error) {
 		list = []shardRow{{"leader": to.Address}}
 	}
 	p := &shardPipes{commandTable: command.NewTable(command.Families()...), slotsByShard: make([]slot.Set, len(list))}
+	p.layout.DividedDatabases = slot.ParseDatabases(list[0]["databases"])
 	for i, s := range list {
 		to.Address = s["leader"]
 		c, err := client.Dial(to, dialTimeout)
@@ -117,6 +120,12 @@ func dialShards(to backup.Remote) (*shardPipes, error) {
 	return p, nil
 }
 
+// Select sets the database of the following commands.
+func (p *shardPipes) Select(db uint32) error {
+	p.db = db
+	return p.Send("SELECT", [][]byte{[]byte("SELECT"), fmt.Append(nil, db)})
+}
+
 // Send sends a command to the shard of its keys. A command without keys goes to all shards, except
 // FUNCTION, which the first shard distributes.
 func (p *shardPipes) Send(name string, args [][]byte) error {
@@ -129,9 +138,12 @@ func (p *shardPipes) Send(name string, args [][]byte) error {
 	}
 	var err error
 	if spec != nil && spec.Arity.Allows(len(args)) {
-		if n, err = spec.Slot(args, n); err != nil {
+		if n, err = spec.SlotIn(&p.layout, p.db, args, n); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
+	}
+	if n == slot.Whole || spec != nil && spec.CoversDatabase() && p.layout.IsWhole(p.db) {
+		return p.pipes[0].Send(name, args)
 	}
 	if n != slot.None { // if no shard owns the slot, the first one returns the error
 		return p.pipes[max(0, slices.IndexFunc(p.slotsByShard, func(s slot.Set) bool { return s.Has(n) }))].Send(name, args)

@@ -114,9 +114,8 @@ func (c *ActiveConfig) IsUsed() bool { return c.active.Load().files != nil }
 
 // Reload builds the configurations again if the content of their files has changed, and reports
 // whether it did. If anything that works now would stop working, it returns an error and changes
-// nothing. hosts are those at which other members reach this node, if there are any. Reload may
-// run concurrently with Prepare and Use.
-func (c *ActiveConfig) Reload(hosts []string) (bool, error) {
+// nothing. Reload may run concurrently with Prepare and Use.
+func (c *ActiveConfig) Reload(peers Peers) (bool, error) {
 	old := c.active.Load()
 	if old.files == nil {
 		return false, nil
@@ -133,7 +132,7 @@ func (c *ActiveConfig) Reload(hosts []string) (bool, error) {
 		err = f.incomplete
 	}
 	if now := time.Now(); err == nil {
-		err = next.verifyAsMember(hosts, now).firstNew(old.verifyAsMember(hosts, now))
+		err = next.verifyAsMember(peers, now).firstNew(old.verifyAsMember(peers, now))
 	}
 	return err == nil && c.active.CompareAndSwap(old, next), err
 }

@@ -82,7 +82,7 @@ func connect(from, to node) error {
 
 // TestRenewalIsCheckedAsMembersDo compares a node's own checks with real handshakes.
 func TestRenewalIsCheckedAsMembersDo(t *testing.T) {
-	ca, hosts := certs.NewAuthority(t), []string{host}
+	ca, peers := certs.NewAuthority(t), Peers{Hosts: []string{host}}
 	client := ca.Issue(t, "127.0.0.3", x509.ExtKeyUsageClientAuth)
 	withClient := []string{"--tls-client-cert-file", client.CertFile, "--tls-client-key-file", client.KeyFile}
 	renewals := map[string]*certs.Identity{
@@ -97,7 +97,7 @@ func TestRenewalIsCheckedAsMembersDo(t *testing.T) {
 			what := fmt.Sprint(name, " with ", options)
 			n := newNode(t, ca, options...)
 			n.install(t, id)
-			_, reloadErr := n.Reload(hosts)
+			_, reloadErr := n.Reload(peers)
 			if err := cmp.Or(connect(n, other), connect(other, n)); err != nil {
 				t.Errorf("%s: after the renewal: %v", what, err)
 			}
@@ -106,7 +106,8 @@ func TestRenewalIsCheckedAsMembersDo(t *testing.T) {
 			}
 			n.Use()
 			refusal := cmp.Or(connect(n, other), connect(other, n))
-			for by, err := range map[string]error{"reload": reloadErr, "alarm": n.NewMemberProblem(hosts), "log": n.MemberProblem(hosts)} {
+			problems := map[string]error{"reload": reloadErr, "alarm": n.NewMemberProblem(peers), "log": n.MemberProblem(peers.Hosts)}
+			for by, err := range problems {
 				if (err != nil) != (refusal != nil) {
 					t.Errorf("%s: the %s says %v, and the handshakes %v", what, by, err, refusal)
 				}
@@ -118,15 +119,15 @@ func TestRenewalIsCheckedAsMembersDo(t *testing.T) {
 // A node's own CAs and names need not cover itself.
 func TestRenewalPassesChecksThatNeverDid(t *testing.T) {
 	n := newNode(t, certs.NewAuthority(t), "--tls-cluster-allowed-names", "127.0.0.2")
-	own, hosts := certs.NewAuthority(t), []string{host}
+	own, peers := certs.NewAuthority(t), Peers{Hosts: []string{host}}
 	n.install(t, own.Issue(t, host))
 	active, err := Open(n.view)
 	if err != nil {
 		t.Fatal(err)
 	}
 	n.install(t, own.Issue(t, host))
-	if isReloaded, err := active.Reload(hosts); !isReloaded || active.NewMemberProblem(hosts) != nil {
-		t.Errorf("reload: %v; alarm: %v", err, active.NewMemberProblem(hosts))
+	if isReloaded, err := active.Reload(peers); !isReloaded || active.NewMemberProblem(peers) != nil {
+		t.Errorf("reload: %v; alarm: %v", err, active.NewMemberProblem(peers))
 	}
 }
 
@@ -144,6 +145,17 @@ func TestCertificateForTheNameOrItsAddress(t *testing.T) {
 		config, _ := n.ToClientPort(c.host, c.name)
 		if err := handshake(config, c.to.Config()); (err == nil) != c.isAccepted {
 			t.Errorf("%s as %q: %v", c.host, c.name, err)
+		}
+	}
+}
+
+func TestShardOfOneMemberIsNotCheckedForRaftPorts(t *testing.T) {
+	ca := certs.NewAuthority(t)
+	for authClients, isUsable := range map[string]bool{"no": true, "yes": false} {
+		n := newNode(t, ca, "--tls-auth-clients", authClients)
+		n.install(t, ca.Issue(t, host, x509.ExtKeyUsageServerAuth))
+		if isReloaded, err := n.Reload(Peers{Hosts: []string{host}, AreOnlyShards: true}); isReloaded != isUsable {
+			t.Errorf("with tls-auth-clients %s, reloaded is %t: %v", authClients, isReloaded, err)
 		}
 	}
 }

@@ -15,26 +15,34 @@ import (
 // It has to go by its own CAs and allowed names, which may differ from theirs. So a check counts
 // against new files only if earlier files have passed it.
 
-// memberErrors has the result of each check. All are nil without hosts, or without tls-cluster.
+// Peers describes the nodes that verify this node's certificates. The zero value means none.
+type Peers struct {
+	Hosts         []string // at which they reach this node
+	AreOnlyShards bool     // so this node calls no Raft port
+}
+
+// memberErrors has the result of each check. All are nil without peers, or without tls-cluster.
 type memberErrors [5]error
 
-// verifyAsMember takes the hosts at which the other members reach this node.
-func (l *loadedConfig) verifyAsMember(hosts []string, now time.Time) memberErrors {
+func (l *loadedConfig) verifyAsMember(peers Peers, now time.Time) memberErrors {
 	m := l.members
-	if m == nil || len(hosts) == 0 {
+	if m == nil || len(peers.Hosts) == 0 {
 		return memberErrors{}
 	}
 	server, atRaftPort := m.raftPort.Certificates[0], m.raftCertificate()
 	var hostErr error
-	for _, host := range hosts {
+	for _, host := range peers.Hosts {
 		hostErr = cmp.Or(hostErr, server.Leaf.VerifyHostname(host))
 	}
 	clientErr := m.clientErr
 	if clientErr == nil && l.clients.ClientAuth != tls.NoClientCert {
 		clientErr = verifyOwn(m.client, l.clients.ClientCAs, x509.ExtKeyUsageClientAuth, now)
 	}
-	return memberErrors{hostErr, verifyOwn(server, m.authorities, x509.ExtKeyUsageServerAuth, now),
-		verifyOwn(atRaftPort, m.authorities, x509.ExtKeyUsageClientAuth, now), m.checkName(atRaftPort.Leaf), clientErr}
+	var raftErr, nameErr error
+	if !peers.AreOnlyShards {
+		raftErr, nameErr = verifyOwn(atRaftPort, m.authorities, x509.ExtKeyUsageClientAuth, now), m.checkName(atRaftPort.Leaf)
+	}
+	return memberErrors{hostErr, verifyOwn(server, m.authorities, x509.ExtKeyUsageServerAuth, now), raftErr, nameErr, clientErr}
 }
 
 func verifyOwn(cert tls.Certificate, roots *x509.CertPool, usage x509.ExtKeyUsage, now time.Time) error {
@@ -60,15 +68,15 @@ func (e memberErrors) firstNew(before memberErrors) error {
 // MemberProblem says why other members may refuse the certificates of this node, which they reach
 // at hosts. It returns nil if it finds no reason.
 func (c *ActiveConfig) MemberProblem(hosts []string) error {
-	errs := c.active.Load().verifyAsMember(hosts, time.Now())
+	errs := c.active.Load().verifyAsMember(Peers{Hosts: hosts}, time.Now())
 	return cmp.Or(errs[:]...)
 }
 
 // NewMemberProblem is MemberProblem for what has changed since startup, for example by CONFIG SET.
-func (c *ActiveConfig) NewMemberProblem(hosts []string) error {
+func (c *ActiveConfig) NewMemberProblem(peers Peers) error {
 	active := c.active.Load()
 	if active == c.atStartup {
 		return nil
 	}
-	return active.verifyAsMember(hosts, time.Now()).firstNew(c.atStartup.verifyAsMember(hosts, c.startedAt))
+	return active.verifyAsMember(peers, time.Now()).firstNew(c.atStartup.verifyAsMember(peers, c.startedAt))
 }

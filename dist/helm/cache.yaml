@@ -10,14 +10,17 @@ config:
   resume-after-power-loss: "yes"
   auto-repair: "yes"
   resume-after-data-loss: "yes"
+  cross-shard: split
   replace-lost-voters: 30
+  drop-abandoned-after: 250ms
   client-scope: group
   replica-read-only: "no"
+  balancer-port: 6381 # the Service leads here, so that its clients see one master
 
-# 1.35 times maxmemory plus 100 MB.
+# The request suits values that keep their sizes, and the limit those that change: see docs/memory.md.
 resources:
   requests: {cpu: 500m, memory: 1536Mi}
-  limits: {memory: 1536Mi}
+  limits: {memory: 2Gi}
 
 # At least four times maxmemory plus 600 MB.
 persistence:

@@ -94,3 +94,23 @@ func TestWorkers(t *testing.T) {
 		}
 	})
 }
+
+// Each of these tasks stands for a write that has arrived with the end of a handshake.
+func TestYieldingWorkersDelayNoBegunWork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		w := Workers{RunningMax: 1, Now: func() int64 { return int64(time.Since(start)) }, Yields: func() bool { return true }}
+		var all sync.WaitGroup
+		for range 50 {
+			all.Add(1)
+			w.Submit(&Task{Continues: true, Run: func() {
+				time.Sleep(time.Millisecond)
+				all.Done()
+			}}, true)
+		}
+		if all.Wait(); time.Since(start) > 50*time.Millisecond {
+			t.Errorf("50 ms of work took %v", time.Since(start))
+		}
+		time.Sleep(time.Minute)
+	})
+}

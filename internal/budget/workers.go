@@ -17,6 +17,9 @@ const (
 // Task is work that keeps a CPU busy, such as a step of a TLS handshake.
 type Task struct {
 	Run func()
+	// Continues means that the task goes on with the work of an earlier one. Its worker has rested
+	// for that, and does not rest again.
+	Continues bool
 
 	waiter Waiter[*Task]
 }
@@ -60,6 +63,10 @@ func (w *Workers) Cancel(t *Task) bool {
 
 func (w *Workers) work() {
 	for t := w.take(); t != nil; t = w.take() {
+		if t.Continues {
+			t.Run()
+			continue
+		}
 		start, pause := w.Now(), workerPause
 		if t.Run(); w.Yields() {
 			pause = yieldFactor * min(time.Duration(w.Now()-start), time.Millisecond)
@@ -79,9 +86,11 @@ func (w *Workers) take() *Task {
 	}
 	if t == nil {
 		w.running--
-	} else {
-		w.Queue.Served(followUpTime, now)
-		w.Queue.Remove(&t.waiter)
+		return nil
 	}
+	if !t.Continues { // the queue predicts waits from the rate of clients, not of steps
+		w.Queue.Served(followUpTime, now)
+	}
+	w.Queue.Remove(&t.waiter)
 	return t
 }

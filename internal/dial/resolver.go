@@ -22,7 +22,7 @@ const (
 
 // Dialer remembers the addresses of hosts. The zero value is ready, and any goroutine may use it.
 type Dialer struct {
-	lookupIP func(ctx context.Context, network, host string) ([]netip.Addr, error) // nil: the system's resolver
+	lookupIP func(ctx context.Context, host string) ([]netip.Addr, error) // nil: the system's resolver
 
 	mu    sync.Mutex
 	hosts map[string]*hostRecord
@@ -99,9 +99,9 @@ func (d *Dialer) refresh(host string, h *hostRecord) {
 	defer cancel()
 	lookupIP := d.lookupIP
 	if lookupIP == nil {
-		lookupIP = net.DefaultResolver.LookupNetIP
+		lookupIP = lookupWithZones
 	}
-	ips, err := lookupIP(ctx, "ip", host)
+	ips, err := lookupIP(ctx, host)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if h.err = err; err == nil {
@@ -109,6 +109,16 @@ func (d *Dialer) refresh(host string, h *hostRecord) {
 	}
 	close(h.lookupDone)
 	h.lookupDone = nil
+}
+
+// lookupWithZones keeps the interface of a link-local address, which LookupNetIP drops.
+func lookupWithZones(ctx context.Context, host string) (ips []netip.Addr, err error) {
+	found, err := net.DefaultResolver.LookupIPAddr(ctx, host)
+	for _, a := range found {
+		ip, _ := netip.AddrFromSlice(a.IP) // the resolver returns valid addresses
+		ips = append(ips, ip.WithZone(a.Zone))
+	}
+	return ips, err
 }
 
 // forgetIfDeleted is called when no address of a host accepts a connection. If its name is gone

@@ -20,7 +20,7 @@ type nameserver struct {
 }
 
 func dialerWith(current *atomic.Pointer[nameserver]) *Dialer {
-	return &Dialer{lookupIP: func(ctx context.Context, _, _ string) ([]netip.Addr, error) {
+	return &Dialer{lookupIP: func(ctx context.Context, _ string) ([]netip.Addr, error) {
 		n := current.Load()
 		select {
 		case <-time.After(n.delay):
@@ -107,4 +107,11 @@ func TestIdleHostIsDisplaced(t *testing.T) {
 			t.Errorf("%d hosts; the busiest: %v, the oldest: %v", len(d.hosts), d.hosts["0"], d.hosts["1"])
 		}
 	})
+}
+
+func TestLinkLocalAddressKeepsItsInterface(t *testing.T) {
+	var d Dialer
+	if ips, err := d.Lookup(t.Context(), "fe80::1%lo"); fmt.Sprint(ips) != "[fe80::1%lo]" {
+		t.Errorf("got %v, %v", ips, err)
+	}
 }

@@ -81,12 +81,14 @@ var mayImport = map[string]string{
 	"replica/internal/readindex": "replica/internal/raftmsg",
 
 	// The parts of a node that do not deal with connections.
-	"watch":  "command keyspace mvcc resp internal/glob",
-	"commit": "members replica replica/aio sm command keyspace mvcc conf resp",
+	"watch":         "command keyspace mvcc resp internal/glob",
+	"commit":        "members replica replica/aio sm command keyspace mvcc conf resp",
+	"shards/router": "command internal/slot resp",
 	"shards": "internal/health internal/slot commit members sm command keyspace search mvcc conf resp resp/words internal/client " +
 		"internal/pool",
-	"backup": "replica sm command mvcc resp internal/client internal/datadir internal/memory",
-	"large":  "commit sm command keyspace mvcc conf resp internal/memory",
+	"shards/internal/events": "keyspace",
+	"backup":                 "replica sm command mvcc resp internal/client internal/datadir internal/memory",
+	"large":                  "commit sm command keyspace mvcc conf resp internal/memory",
 
 	"backup/archive":           "backup/internal/compress sm mvcc internal/objectstore internal/slot",
 	"backup/internal/compress": "",
@@ -104,7 +106,7 @@ var mayImport = map[string]string{
 	"fromredis/internal/redisrepl": "fromredis/redisdir resp",
 
 	// The connections, which know nothing of package server.
-	"clients": `shards internal/slot commit large watch members replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
+	"clients": `shards shards/router internal/slot commit large watch members replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
 		search internal/budget internal/client internal/diagnostics internal/glob internal/invariants internal/pool keyspace/subscribers`,
 
 	"clients/accounts":            "command keyspace acl conf internal/edits",
@@ -112,6 +114,8 @@ var mayImport = map[string]string{
 	"clients/declare":             "command keyspace acl resp",
 	"clients/internal/absent":     "keyspace mvcc",
 	"clients/internal/evloop":     "clients/uring clients/internal/pieces",
+	"clients/internal/links":      "clients/internal/mux",
+	"clients/internal/mux":        "clients/internal/pieces",
 	"clients/internal/peers":      "internal/client internal/pool",
 	"clients/internal/reporter":   "keyspace/subscribers",
 	"clients/internal/pieces":     "",
@@ -122,6 +126,10 @@ var mayImport = map[string]string{
 	"clients/internal/waits":      "",
 	"clients/internal/waitorder":  "clients/internal/peers",
 	"clients/uring":               "",
+
+	"clients/internal/proxyheader": "",
+	"clients/internal/unapplied":   "",
+	"clients/internal/acks":        "",
 
 	// etcd's clients, which know nothing of package server either.
 	"etcd":                  "clients/accounts commit members replica sm command txn keyspace mvcc acl conf internal/diagnostics",

@@ -40,6 +40,16 @@ func TestLinks(t *testing.T) {
 	}
 }
 
+func TestIndexListsEveryPage(t *testing.T) {
+	index := page(t, "docs/README.md")
+	walk(t, func(name string) {
+		target, inDocs := strings.CutPrefix(name, "docs/")
+		if inDocs && strings.HasSuffix(name, ".md") && target != "README.md" && !strings.Contains(index, "]("+target+")") {
+			t.Errorf("docs/README.md has no link to %s", target)
+		}
+	})
+}
+
 func page(t *testing.T, name string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(root, name))

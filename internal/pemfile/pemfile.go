@@ -8,11 +8,16 @@ import (
 	"strings"
 )
 
+const blockStart = "-----BEGIN"
+
 // joinedBlocks is what remains of a file without a last newline, after another one is appended.
-var joinedBlocks = regexp.MustCompile(`-----[ \t]*-----BEGIN`)
+var joinedBlocks = regexp.MustCompile(`(-----END [^-\n]+-----)[ \t]*-----BEGIN`)
 
 // Read returns the content of a file in the form that package pem expects. The file may be a
 // concatenation of several, each in UTF-8 or UTF-16, and with any kind of line ending.
+//
+// An indented block counts only if all are indented. Otherwise it may be a retired certificate,
+// which Redis skips too.
 func Read(path string) ([]byte, error) {
 	content, err := os.ReadFile(path)
 	if err != nil {
@@ -21,11 +26,16 @@ func Read(path string) ([]byte, error) {
 	// A block is ASCII, so its UTF-16 form differs only by the zero bytes.
 	text := strings.ReplaceAll(string(content), "\x00", "")
 	text = strings.NewReplacer("\xef\xbb\xbf", "\n", "\xff\xfe", "\n", "\xfe\xff", "\n", "\r", "\n").Replace(text)
-	text = joinedBlocks.ReplaceAllString(text, "-----\n-----BEGIN")
+	text = joinedBlocks.ReplaceAllString(text, "$1\n-----BEGIN")
+	hasPlainBlock := strings.Contains("\n"+text, "\n"+blockStart)
 	var clean []byte
 	for line := range strings.Lines(text) {
-		if line = strings.TrimSpace(line); line != "" {
-			clean = append(append(clean, line...), '\n')
+		trimmed := strings.TrimSpace(line)
+		if hasPlainBlock && strings.HasPrefix(trimmed, blockStart) && !strings.HasPrefix(line, blockStart) {
+			continue
+		}
+		if trimmed != "" {
+			clean = append(append(clean, trimmed...), '\n')
 		}
 	}
 	return clean, nil

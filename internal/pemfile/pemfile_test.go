@@ -20,6 +20,18 @@ func inUTF16(order binary.AppendByteOrder, text string) string {
 	return string(b)
 }
 
+func indented(s string) string { return "  " + strings.ReplaceAll(s, "\n", " \n\t") }
+
+func TestIndentedFile(t *testing.T) {
+	want, path := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: make([]byte, 100)}), filepath.Join(t.TempDir(), "ca.pem")
+	if err := os.WriteFile(path, []byte(indented(string(want))), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := Read(path); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("got %q, %v", got, err)
+	}
+}
+
 // TestEveryPairOfSavedForms appends one file to another, as an operator does with a new CA.
 func TestEveryPairOfSavedForms(t *testing.T) {
 	withCRLF := strings.NewReplacer("\n", "\r\n").Replace
@@ -29,10 +41,11 @@ func TestEveryPairOfSavedForms(t *testing.T) {
 		"BOM and CRLF":     func(s string) string { return "\ufeff" + withCRLF(s) },
 		"CR":               strings.NewReplacer("\n", "\r").Replace,
 		"no last newline":  strings.TrimSpace,
-		"indented":         func(s string) string { return "  " + strings.ReplaceAll(s, "\n", " \n\t") },
+		"after a retired":  func(s string) string { return "\n" + indented(s) + "\n" + s },
 		"with a comment":   func(s string) string { return "\n# Gründer CA\n" + s },
 		"UTF-16LE":         func(s string) string { return inUTF16(binary.LittleEndian, withCRLF(s)) },
 		"UTF-16BE":         func(s string) string { return inUTF16(binary.BigEndian, s) },
+		"after a dashed":   func(s string) string { return "\n-----" + s + "----- " + s + s },
 		"after a disabled": func(s string) string { return "\n#" + strings.ReplaceAll(s, "\n", "\n#") + "\n" + s },
 	}
 	want := [][]byte{bytes.Repeat([]byte{1}, 100), bytes.Repeat([]byte{0xff, 0xfe}, 48)}

@@ -23,7 +23,7 @@ type ChangeOp string
 
 // The kinds of changes, each with the fields of Change that it uses.
 const (
-	CreateCluster ChangeOp = "found" // Shard, Addresses: a standalone group becomes the first shard of a new cluster
+	CreateCluster ChangeOp = "found" // Shard, Addresses, Databases: a standalone group becomes the first shard of a new cluster
 	JoinCluster   ChangeOp = "join"  // Shard, Table: an empty group becomes a shard of that cluster
 	Detach        ChangeOp = "alone" // the shard becomes a standalone group
 
@@ -55,17 +55,19 @@ type Change struct {
 	Op        ChangeOp `json:"op"`
 	Shard     uint64   `json:"shard,omitzero"`
 	Addresses []string `json:"addresses,omitzero"`
+	Databases []uint32 `json:"databases,omitempty"`
 	Table     *Table   `json:"table,omitzero"`
 	Slots     Set      `json:"slots,omitzero"`
 	Number    uint64   `json:"number,omitzero"`
 	// the value that the proposer saw of Move.Pages, or of the table's Sweeps, CommonSyncs or
 	// Version
-	Count    uint64 `json:"count,omitzero"`
-	Epoch    uint64 `json:"epoch,omitzero"`
-	Revision uint64 `json:"revision,omitzero"`
-	Time     int64  `json:"time,omitzero"`
-	Cursor   []byte `json:"place,omitzero"`
-	CaughtUp bool   `json:"closing,omitzero"`
+	Count       uint64 `json:"count,omitzero"`
+	Epoch       uint64 `json:"epoch,omitzero"`
+	Revision    uint64 `json:"revision,omitzero"`
+	Time        int64  `json:"time,omitzero"`
+	Cursor      []byte `json:"place,omitzero"`
+	CaughtUp    bool   `json:"closing,omitzero"`
+	Predecessor uint64 `json:"predecessor,omitzero"` // JoinCluster: see Table.Predecessor
 	GroupIdentity
 }
 
@@ -137,12 +139,16 @@ func newTable(c *Change, at ApplyContext) (*Table, error) {
 	case c.Op == CreateCluster:
 		t.Cluster = at.Random
 		t.Version = 1
+		t.DividedDatabases = c.Databases
 		t.Shards = []Shard{{ID: c.Shard, Addresses: c.Addresses}}
 		t.Spans[0].Owner, t.Spans[0].Epoch = c.Shard, 1
-	case c.Op == JoinCluster && c.Table != nil && c.Table.IsActive(c.Shard) && c.Table.Spans.Of(c.Shard).Empty():
+	case c.Op == JoinCluster && c.Table != nil && c.Table.Shard(c.Shard) != nil &&
+		(c.Predecessor != 0 || c.Table.IsActive(c.Shard) && c.Table.Spans.Of(c.Shard).Empty()):
+		t.Suspended, t.Predecessor = c.Predecessor != 0, c.Predecessor
 		t.Cluster = c.Table.Cluster
 		t.Version = c.Table.Version
 		t.Shards = c.Table.Shards
+		t.DividedDatabases = c.Table.DividedDatabases
 		t.Spans = t.Spans.Merge(c.Table.Spans)
 	default:
 		return nil, ErrNotShard
@@ -176,8 +182,13 @@ func (t *Table) apply(c *Change, at ApplyContext) error {
 		if t.Import != nil && t.Import.Peer == c.Shard {
 			t.abortImport()
 		}
-	case c.Op == Suspend, c.Op == Resume:
-		t.Suspended = c.Op == Suspend
+	case c.Op == Suspend:
+		t.Suspended, t.Predecessor = true, 0
+	case c.Op == Resume:
+		if t.Predecessor != 0 { // it serves lost slots empty, unless old keys of them are left
+			t.Lost = t.Lost.Intersect(t.Stale)
+		}
+		t.Suspended, t.Predecessor = false, 0
 	default:
 		return ErrOutdated
 	}

@@ -21,6 +21,8 @@ type Table struct {
 	Shards  []Shard `json:"shards"`
 	Version uint64  `json:"version"`
 
+	DividedDatabases []uint32 `json:"databases,omitempty"` // empty means all. It never changes, and is equal in all shards
+
 	Spans           Spans  `json:"spans"`   // authoritative for the shard's own slots, and possibly outdated for others
 	ChangedRevision uint64 `json:"changed"` // the shard's revision when it last gained or lost slots
 
@@ -33,6 +35,8 @@ type Table struct {
 
 	Suspended bool `json:"doubt"` // the state is from a backup, or the cluster has removed or replaced this shard: it serves no slot
 	Lost      Set  `json:"lost"`  // owned slots that arrived after the backup from which the state was restored
+
+	Predecessor uint64 `json:"predecessor,omitzero"` // while Suspended: the group that this one replaces without an operator, or 0
 
 	CommonSyncs      uint64 `json:"commons"`     // counts SyncCommon, so that a delayed one has no effect
 	FirstUsersSerial uint64 `json:"first-users"` // the serial that the copied users had in the first shard
@@ -99,10 +103,15 @@ func (t *Table) derive() {
 }
 
 // Serves reports whether requests for a slot are served here. A nil table serves all.
-func (t *Table) Serves(n int) bool { return t == nil || t.servedSlots.Has(n) }
+func (t *Table) Serves(n int) bool {
+	if t != nil && n == Whole {
+		return t.Self == t.First() && !t.Suspended
+	}
+	return t == nil || t.servedSlots.Has(n)
+}
 
 // ServesKey is Serves for the slot of a key.
-func (t *Table) ServesKey(key []byte) bool { return t == nil || t.servedSlots.HasKey(key) }
+func (t *Table) ServesKey(db uint32, key []byte) bool { return t == nil || t.Serves(t.SlotOf(db, key)) }
 
 // Served returns the slots that are served here.
 func (t *Table) Served() Set {

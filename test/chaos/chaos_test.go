@@ -59,7 +59,8 @@ type harness struct {
 	trap   *trap      // reads the logs of all groups
 	source *harness   // the group that this one replicates from, or nil
 
-	unclaimed atomic.Pointer[cluster.Node] // see awaitClaim
+	unclaimed    atomic.Pointer[cluster.Node] // see awaitClaim
+	restoreSteps atomic.Int64                 // odd while a shard goes back to a backup, which loses writes to the slots that stay there
 
 	round     int
 	stop      chan struct{} // of the round's clients
@@ -76,13 +77,13 @@ type workload struct {
 	open           func(tr *harness, h *history, c *client) // called before all others; may be nil
 	run            func(tr *harness, h *history, c *client) // called until the round is over
 	final          func(tr *harness, h *history, c *client) // called when all faults have ended; may be nil
-	check          func(ops []op) []string                  // returns descriptions of results that cannot have happened
+	check          func(ops []op) []string                  // returns descriptions of results that cannot have happened; may be nil
 }
 
 func workloads() []workload {
 	// followers records where the round begins
 	return []workload{followers(), counters(), freshReads(), objects(), bank(), queues(), expiry(), leases(), buckets(), caches(),
-		prefixes(), searches(), etcdWatches(), etcdLocks(), subscriberCounts()}
+		prefixes(), searches(), etcdWatches(), etcdLocks(), subscriberCounts(), splitPipelines()}
 }
 
 func (tr *harness) now() time.Duration { return time.Since(tr.began) }
@@ -127,7 +128,9 @@ func TestChaos(t *testing.T) {
 	t.Logf("seed %d", chosen)
 	tr := &harness{T: t, stop: make(chan struct{}), faultMax: 2 * time.Second, began: time.Now(), trap: &trap{},
 		kinds: tally{}, outcomes: tally{}, faults: tally{}}
-	tr.workloads = slices.DeleteFunc(workloads(), func(w workload) bool { return !named(w.name, *work) })
+	tr.workloads = slices.DeleteFunc(workloads(), func(w workload) bool {
+		return !named(w.name, *work) || w.name == "pipelines" && !*sharded
+	})
 	if *mixed != "" || *sharded { // older releases lack DELPREFIX and client-scope, and both cover only one shard
 		tr.workloads = slices.DeleteFunc(tr.workloads, func(w workload) bool { return w.name == "prefixes" || w.name == "subscribers" })
 	}
@@ -250,6 +253,9 @@ func (tr *harness) check(histories []*history) {
 				tr.outcomes[o.result.String()]++
 			}
 		}
+		if w.check == nil {
+			continue
+		}
 		for _, text := range w.check(histories[i].ops) {
 			tr.Errorf("%s: %s", w.name, clip(text))
 		}
@@ -285,6 +291,9 @@ func (tr *harness) form() {
 	options := []string{"--write-timeout", "5000", "--protected-mode", "no", "--history-max-age", "60s"}
 	if *mixed == "" {
 		options = append(options, "--client-scope", "group")
+	}
+	if *sharded {
+		options = append(options, "--cross-shard", "split")
 	}
 	if *few != "" {
 		options = append(options, "--large-request-changes", *few)

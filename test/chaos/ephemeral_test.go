@@ -70,7 +70,7 @@ func TestEphemeralCache(t *testing.T) {
 	}
 	c := &ephemeralCache{harness: &harness{T: t, stop: make(chan struct{}), began: time.Now(), faults: tally{}},
 		random: rand.New(rand.NewPCG(chosen, 0)), inUse: map[*cluster.Node]*sync.RWMutex{}}
-	faults := slices.DeleteFunc(c.cacheFaults(), func(f cacheFault) bool { return !named(f.name, *only) || *sharded && f.loss == losesAll })
+	faults := slices.DeleteFunc(c.cacheFaults(), func(f cacheFault) bool { return !named(f.name, *only) })
 	if len(faults) == 0 {
 		t.Fatalf("-only: %q matches no fault", *only)
 	}

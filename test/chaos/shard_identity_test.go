@@ -46,7 +46,11 @@ func (l *lane) withBackup(lose func(file string) error) error {
 			_, stays := other.rig.Nodes[0].Do("EXISTS", movingTag)
 			return errors.Join(err, stays)
 		}),
-		func() error { return lose(file) },
+		func() error {
+			l.shards[0].restoreSteps.Add(1)
+			defer l.shards[0].restoreSteps.Add(1)
+			return lose(file)
+		},
 		func() error { return l.rig.AwaitVoters(voters) },
 	)
 }

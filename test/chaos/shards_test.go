@@ -111,6 +111,7 @@ func shardFaults() []fault {
 	return append(stepFaults(),
 		fault{"kill -9 the leaders of both shards", nothing, func(l *lane) error { return l.kill(l.leaders()...) }},
 		fault{"cut the shards apart", cuts, (*lane).cutShards},
+		fault{"close the connections between shards", cuts, (*lane).closeShardConnections},
 		fault{"restore a shard from an old backup", nothing, (*lane).restoreShard},
 		fault{"wipe a shard", nothing, (*lane).wipeShard},
 		fault{"replace a shard, whose old group comes back", nothing, (*lane).replaceShard},

@@ -53,6 +53,19 @@ func TestForwardedToFrozenMember(t *testing.T) {
 	follower.Match("", "<<{b}s <<1-1 <f v>>>>>")
 }
 
+func TestNoWriteIsSentToFrozenMember(t *testing.T) {
+	t.Parallel()
+	entry, r := shardOfThree(t)
+	pooled := r.dial(entry)
+	pooled.Match("INCR b", "1", "BLPOP {a}pause 1", "nil")
+	leader, err := r.Leader()
+	r.must(err)
+	leader.Pause()
+	pooled.Match("BLPOP {a}pause 0.3", "nil", "INCR b", "")
+	r.dial(entry).Match("INCR {b}new", "1")
+	pooled.Match("", "2")
+}
+
 func TestForwardedWaitsThroughFailover(t *testing.T) {
 	t.Parallel()
 	entry, r := shardOfThree(t)

@@ -31,13 +31,3 @@ func TestCachesAreFlushedWhenSlotsLeave(t *testing.T) {
 	cache.Deadline(time.Now().Add(talk.Timeout))
 	cache.ExpectPlain("invalidate")
 }
-
-// Its cache would miss the invalidations of other shards.
-func TestEarlierTrackingClientIsNotForwarded(t *testing.T) {
-	t.Parallel()
-	r, other := form(t, 1), form(t, 1)
-	cache := r.dial(r.Nodes[0])
-	cache.Match("CLIENT TRACKING ON", "OK", "RAFT SHARD STOP", "ERR this group is no shard.*")
-	r.expect(r.Nodes[0], "OK", "RAFT", "SHARD", "ADD", other.Nodes[0].Addr())
-	cache.Match("GET a", "ERR CLIENT TRACKING needs.*", "CLIENT TRACKING OFF", "OK", "GET a", "nil")
-}

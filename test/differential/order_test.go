@@ -79,17 +79,20 @@ var (
 	orderCause = orderRole{"PING", []string{
 		"PUBLISH % $", "PUBLISH a $", "SPUBLISH % $", "SET % $", "SET % $", "MULTI; PUBLISH % $; SET % $; PUBLISH % $; EXEC",
 		"EVAL return(redis.call('PUBLISH','%',ARGV[1])) 0 $", "PUBSUB NUMSUB a b c", "PUBSUB NUMPAT",
+		"EVAL return{redis.call('PUBSUB','NUMSUB','%'),redis.call('PUBSUB','NUMPAT'),redis.call('PUBSUB','CHANNELS','%')} 0",
+		"EVAL_RO return{redis.call('PUBSUB','SHARDNUMSUB','%'),redis.call('PUBSUB','SHARDCHANNELS','%')} 0",
 	}}
 	orderAdmin = orderRole{"PING", []string{"ACL SETUSER app +get", "ACL SETUSER app -get"}}
 	orderUser  = orderRole{"AUTH app secret", []string{"GET %"}}
 
-	// The last three receive the effects of orderCause.
+	// The last four receive the effects of orderCause.
 	orderRoles = []orderRole{
 		orderAdmin, orderUser, orderCause,
 		{"SUBSCRIBE a", append([]string{"RESET"}, subscriptionChanges...)},
 		{"HELLO 3; SUBSCRIBE a", slices.Concat(subscriptionChanges, orderReads,
 			[]string{"ECHO $", "CLIENT GETNAME", "SET own $", "MULTI; SUBSCRIBE %; GET other; EXEC"})},
 		{"HELLO 3; CLIENT TRACKING ON", append([]string{"MGET a b c"}, orderReads...)},
+		{"HELLO 3; SUBSCRIBE a; PSUBSCRIBE b*; SSUBSCRIBE c", append([]string{"PING"}, orderReads...)}, // never gets keyspace events
 	}
 )
 

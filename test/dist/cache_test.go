@@ -70,8 +70,29 @@ func TestCacheValues(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, value := range values.Config {
-		if !set.Given(name) || !strings.Contains(string(text), "\n"+name+" "+value+"\n") {
-			t.Errorf("cache.conf lacks %s %s", name, value)
+		line := name + " " + value
+		if name == "balancer-port" { // a Service needs it, and haproxy.cfg does not
+			line = "# " + line
+		}
+		if !strings.Contains(string(text), "\n"+line+"\n") {
+			t.Errorf("cache.conf lacks %s", line)
+		}
+	}
+	pods, err := os.ReadFile("../../dist/helm/redoubt/templates/statefulsets.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(text)) {
+		name, value, _ := strings.Cut(strings.TrimSpace(line), " ")
+		argument := fmt.Sprintf("--%s, %q,", name, value)
+		switch name {
+		case "", "#", "bind": // the image sets bind
+			continue
+		case "shutdown-delay": // Kubernetes takes longer than HAProxy to stop using a member
+			argument = "--shutdown-delay,"
+		}
+		if values.Config[name] != value && !strings.Contains(string(pods), argument) {
+			t.Errorf("neither cache.yaml nor the chart sets %s %s", name, value)
 		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"os"
 	"os/exec"
@@ -110,9 +109,9 @@ func TestCheckOfExpressions(t *testing.T) {
 	}
 }
 
-// realLabels returns the labels of a shard of two members that has run commands and raised an
-// alarm, and those of a replica group with TLS and a continuous backup.
-func realLabels(t *testing.T) labels {
+// realMetrics returns the metrics of a shard of two members that has run commands and raised an
+// alarm, and those of a replica group with TLS, an etcd-port and a continuous backup.
+func realMetrics(t *testing.T) string {
 	t.Helper()
 	program := process.MustBuild(t)
 	tlsPort := process.MustPort(t)
@@ -120,7 +119,7 @@ func realLabels(t *testing.T) labels {
 	first, member, shard, replica := nodes[0], nodes[1], nodes[2], nodes[3]
 	member.args = []string{"--join", fmt.Sprintf("127.0.0.1:%d", first.port)}
 	replica.args = []string{"--backup-url", t.TempDir(), "--tls-port", strconv.Itoa(tlsPort), "--tls-auth-clients", "no",
-		"--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile}
+		"--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--etcd-port", strconv.Itoa(process.MustPort(t))}
 	for _, p := range nodes {
 		p.args = append(p.args, "--port", strconv.Itoa(p.port), "--metrics-port", strconv.Itoa(p.metrics), "--ballast-size", "0")
 		p.start(t, program)
@@ -131,16 +130,15 @@ func realLabels(t *testing.T) labels {
 	send(member, "SET", "k", "v")
 	send(first, "SET", "k", "v")
 	send(replica, "REPLICAOF", "127.0.0.1", strconv.Itoa(first.port))
-	found := replica.awaitMetrics(t, "redoubt_replica_lag_seconds", "redoubt_backup_lag_seconds")
+	found := replica.awaitMetrics(t, "redoubt_replica_lag_seconds", "redoubt_backup_lag_seconds", "redoubt_etcd_watches")
 	replica.server.Kill()
 	send(first, "RAFT", "SHARD", "ADD", fmt.Sprintf("127.0.0.1:%d", shard.port))
 	send(first, "CONFIG", "SET", "maxmemory", "1")
-	maps.Copy(found, first.awaitMetrics(t, "redoubt_alarm_raised", "redoubt_member_round_trip_seconds", "redoubt_shards"))
-	return found
+	return found + first.awaitMetrics(t, "redoubt_alarm_raised", "redoubt_member_round_trip_seconds", "redoubt_shards")
 }
 
-// awaitMetrics returns the labels of the node as soon as it has the named metrics.
-func (p *localNode) awaitMetrics(t *testing.T, names ...string) (found labels) {
+// awaitMetrics returns the metrics of the node as soon as it has the named ones.
+func (p *localNode) awaitMetrics(t *testing.T, names ...string) (metrics string) {
 	t.Helper()
 	await(t, "/metrics", func() error {
 		r, err := http.Get(fmt.Sprintf("http://127.0.0.1:%d/metrics", p.metrics))
@@ -149,7 +147,8 @@ func (p *localNode) awaitMetrics(t *testing.T, names ...string) (found labels) {
 		}
 		defer r.Body.Close()
 		text, err := io.ReadAll(r.Body)
-		found = readLabels(string(text))
+		metrics = string(text)
+		found := readLabels(metrics)
 		for _, name := range names {
 			if found[name] == nil {
 				return fmt.Errorf("no %s (%v)", name, err)
@@ -157,7 +156,7 @@ func (p *localNode) awaitMetrics(t *testing.T, names ...string) (found labels) {
 		}
 		return err
 	})
-	return found
+	return metrics
 }
 
 type alert struct {
@@ -203,14 +202,17 @@ func readPanels(t *testing.T) []panel {
 	return dashboard.Panels
 }
 
-// TestMonitoringNamesRealMetrics: alerts and panels use only metrics and labels that nodes have.
+// TestMonitoringNamesRealMetrics: alerts and panels use only metrics and labels that nodes have,
+// and the reference lists them all.
 func TestMonitoringNamesRealMetrics(t *testing.T) {
 	t.Parallel()
 	alerts, panels := readAlerts(t), readPanels(t)
 	if len(alerts) == 0 || len(panels) == 0 {
 		t.Fatalf("%d alerts and %d panels", len(alerts), len(panels))
 	}
-	there := realLabels(t)
+	metrics := realMetrics(t)
+	checkMetricsPage(t, metrics)
+	there := readLabels(metrics)
 	for _, a := range alerts {
 		for _, wrong := range there.check(a.Expr, a.Annotations.Summary+a.Annotations.Description) {
 			t.Errorf("%s: %s does not exist", a.Alert, wrong)

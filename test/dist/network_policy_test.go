@@ -26,7 +26,7 @@ func TestChartClosesTheRaftPort(t *testing.T) {
 	if err := errors.Join(err, yaml.Unmarshal(text, &values)); err != nil {
 		t.Fatal(err)
 	}
-	type port struct{ Port int }
+	type port struct{ Port any }
 	var policy struct {
 		Spec struct {
 			PodSelector any      `yaml:"podSelector"`

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""pods.py PROGRAM HELM runs the pods of the Helm chart without Kubernetes.
+"""pods.py PROGRAM HELM runs the pods of the Helm chart without Kubernetes. ONLY=cache in the environment chooses tests by name.
 
 A pod is a process with the rendered command, environment and user. It has a network namespace with a new address for each start, and a
 root directory that holds only what the image and its volumes hold. A shared /etc/hosts stands in for DNS. The script enters private
@@ -293,6 +293,50 @@ def test_shards():
     check("back to two shards", 3, 2)
 
 
+def endpoints(objects):
+    """Returns the pods to which the Service sends new connections."""
+    selector = next(o["spec"]["selector"] for o in objects if o["kind"] == "Service" and o["metadata"]["name"] == "db-redoubt")
+    sets = [o["metadata"]["name"] for o in objects
+            if o["kind"] == "StatefulSet" and selector.items() <= o["spec"]["template"]["metadata"]["labels"].items()]
+    return [p for p in list(running.values()) if p.name.rpartition("-")[0] in sets and p.passes("readinessProbe")]
+
+
+def test_cache():
+    """Grows a cache as the manual says, while a plain client writes and reads through the Service."""
+    values = yaml.safe_load((DIST / "helm/cache.yaml").read_text()) | {"tls": {"secretName": "tls"}}
+    values["config"] |= {"ballast-size": 0}
+    apply(render(**values))
+    check("a cache", 3)
+    grown = render(**values | yaml.safe_load(example("kubernetes.md", "shards:")))
+    first, used, wrong, done = set(running.values()), set(), [], threading.Event()
+
+    def client():
+        previous, count = "", itertools.count()
+        while not done.wait(0.1):
+            for pod in endpoints(grown):
+                n = next(count)
+                if (got := pod.cli(input=f"MGET a b\nMSET a {n} b {n}\n")) != f"{previous}\n{previous}\nOK\n":
+                    wrong.append((pod.name, got))
+                previous = n
+                used.add(pod)
+    thread = threading.Thread(target=client, daemon=True)
+    thread.start()
+    second = next(o["spec"] for o in grown if o["kind"] == "StatefulSet" and o["metadata"]["name"] == "db-redoubt-s1")
+    new = [Pod(f"db-redoubt-s1-{i}", second["template"]["spec"], second["serviceName"]) for i in range(3)]
+    until("the new group has formed", lambda: all(p.cli("DBSIZE") == "0\n" for p in new))
+    assert set(endpoints(grown)) <= first, "a group gets clients before it is added"
+    apply(grown)
+    check("the cache has grown", 3, 2)
+    until("the client has used all pods", lambda: used == first | set(new))
+    done.set()
+    thread.join()
+    assert not wrong, wrong[:5]
+    for pod in new:
+        pod.delete(crash=True, volume=True)
+    apply(grown, jobs=False)
+    until("the emptied shard serves", lambda: all(p.cli("MSET", "a", "1", "b", "2") == "OK\n" for p in running.values()))
+
+
 def test_restore():
     global keys
     run("install", "-d", "-m", "777", WORK / "backups", WORK / "key")
@@ -337,8 +381,7 @@ run("sh", "-ec", f"""mount -t tmpfs none /run; mount --bind {HOSTS} /etc/hosts; 
     $new -subj /CN=ca -keyout {WORK}/ca.key -out {TLS}/ca.crt
     $new -subj /CN=member -keyout {TLS}/tls.key -out {TLS}/tls.crt -CA {TLS}/ca.crt -CAkey {WORK}/ca.key \
         -addext basicConstraints=CA:FALSE -addext 'subjectAltName={names}' -addext extendedKeyUsage={usages}""")
-test_group()
-uninstall()
-test_shards()
-uninstall()
-test_restore()
+for test in test_group, test_shards, test_cache, test_restore:
+    if os.environ.get("ONLY", "") in test.__name__:
+        test()
+        uninstall()

@@ -39,6 +39,7 @@ var exceptions = []exception{
 	{"benchmarks|design/scheduling", `go run`, byTarget, ""},
 
 	{"README|install|tutorial", `make (build|package)$|sudo dpkg`, inCI, "test/dist/install.sh"},
+	{"cache-setup", ``, inCI, "test/dist/cache-setup.sh"},
 	{"etcd", `etcd3:`, inCI, "test/outside/etcd/programs_test.go"},
 	{"from-redis", `level=WARN`, inCI, "server/replicaof_manual_test.go"},
 	{"recovery", `level=WARN|redoubt recover .*--skip-entry`, inCI, "test/backup/way_out_test.go"},
@@ -46,6 +47,7 @@ var exceptions = []exception{
 	{"backups", `AWS_`, byTarget, "test/backup/bucket_test.go"},                                      // make s3
 	{"etcd", `kube-apiserver`, byTarget, "test/outside/etcd/apiserver_test.go"},                      // make kubernetes
 	{"kubernetes", `kubectl create|helm |auth:|backup:`, byTarget, "test/outside/etcd/helm_test.go"}, // make helm
+	{"kubernetes", `shards: 2`, byTarget, "test/dist/pods.py"},                                       // make helm
 	{"search", `from redisvl`, byTarget, "test/frameworks/redisvl_test.py"},                          // make frameworks
 
 	// These need a kubelet. make helm runs the command in a pod's environment, and gives the pods
@@ -54,6 +56,7 @@ var exceptions = []exception{
 
 	// The source must have everything that these name: see references.
 	{"install|kubernetes", `docker `, notRun, ""},                       // needs a container engine
+	{"README", `git clone`, notRun, ""},                                 // needs the network
 	{"README", `make run$`, notRun, ""},                                 // would take port 6379
 	{"README", `make test$`, notRun, ""},                                // would run itself
 	{"design/.*", `make |(\w+=\d+ )?go test|server=|test/`, notRun, ""}, // starts other tests, for up to a day
@@ -103,8 +106,16 @@ func TestExceptions(t *testing.T) {
 // exampleCall is a call of [Example], or of the function example in a script.
 var exampleCall = regexp.MustCompile(`(?:manual\.Example\(t, |example[( ])"(\S+)",? "([^"]+)"`)
 
+// textsReadBy returns the examples that a file reads. In a script, the function examples reads
+// all those of a page.
 func textsReadBy(t *testing.T, file string, examples []*example) (texts []string) {
-	for _, call := range exampleCall.FindAllStringSubmatch(readSources(t, file), -1) {
+	source := readSources(t, file)
+	for _, e := range examples {
+		if strings.Contains(source, `examples "`+e.page+`"`) {
+			texts = append(texts, e.text)
+		}
+	}
+	for _, call := range exampleCall.FindAllStringSubmatch(source, -1) {
 		i := slices.IndexFunc(examples, func(e *example) bool { return e.page == call[1] && strings.HasPrefix(e.text, call[2]) })
 		if i >= 0 {
 			texts = append(texts, examples[i].text)
@@ -118,6 +129,7 @@ func textsReadBy(t *testing.T, file string, examples []*example) (texts []string
 var references = []struct{ match, files, definition string }{
 	{`^docker build -f (\S+) -t \S+ \.$`, "$1", `\nFROM `},
 	{`^docker .*redoubt:(\S+)`, "cmd/redoubt/version.go", `version = "$1"`},
+	{`^git clone https://(\S+)`, "go.mod", `module $1\n`},
 	{`^make (\S+)`, "Makefile", `\n$1:`},
 	{` ([A-Z]+)=`, "Makefile", `[( ]$1\)`},
 	{` NAME=(\S+)(?: RUN=(\w+))?`, "test/$1/*_test.go", `func $2`},

@@ -205,7 +205,7 @@ func (s *sandbox) execute(e *example, o options) (output string, err error) {
 	case e.kind == shell:
 		return s.shell(text, o.background)
 	case e.kind == configuration:
-		s.write("etc/redoubt.conf", s.localize(text))
+		s.write("etc/redoubt/redoubt.conf", s.localize(text))
 		_, _, err := conf.Load([]string{"-"}, strings.NewReader(text))
 		return "", err
 	}

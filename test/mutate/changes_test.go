@@ -18,6 +18,14 @@ func TestChanges(t *testing.T) {
 	}
 }
 
+func TestNewLines(t *testing.T) {
+	got := newLines("--- a.go\n+++ a.go\n@@ -3 +3,2 @@ func f() {\n-x\n+y\n+z\n@@ -8,0 +10 @@\n+w\n" +
+		"--- gone.go\n+++ /dev/null\n@@ -1 +0,0 @@\n-x\n")
+	if want := []int{3, 4, 10}; len(got) != 1 || !slices.Equal(got["a.go"], want) {
+		t.Errorf("got %v, want %v in a.go", got, want)
+	}
+}
+
 func TestAreasExist(t *testing.T) {
 	t.Chdir("../..")
 	for _, a := range areas {

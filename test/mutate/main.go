@@ -41,7 +41,8 @@ var (
 	seed     = flag.Uint64("seed", 0, "of the choice of changes; 0 draws one")
 	count    = flag.Int("count", 40, "changes to test, taken from the areas in turn")
 	only     = flag.String("of", "", "areas, separated by spaces; the default is all")
-	packages = flag.String("packages", "", "to test instead of those of the area")
+	since    = flag.String("since", "", "a commit: instead of the areas, change the lines that are new since then")
+	packages = flag.String("packages", "", "to test after the changed one, instead of those of the area")
 	timeout  = flag.String("timeout", "10m", "after which the tests of a package count as hanging")
 )
 
@@ -73,6 +74,9 @@ func run() error {
 }
 
 func chooseAreas() (chosen []area, err error) {
+	if *since != "" {
+		return []area{{name: "since " + *since, packages: "./clients ./server ./test/cluster"}}, nil
+	}
 	for name := range strings.FieldsSeq(*only) {
 		i := slices.IndexFunc(areas, func(a area) bool { return a.name == name })
 		if i < 0 {
@@ -89,6 +93,9 @@ func chooseAreas() (chosen []area, err error) {
 // sample tests n changes that compile, and returns how many were noticed.
 func (a area) sample(seed uint64, n int) (noticed int, err error) {
 	changes, err := changesIn(strings.Fields(a.files))
+	if *since != "" {
+		changes, err = changesSince(*since)
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -134,7 +141,7 @@ var failureLine = regexp.MustCompile(`(?m)^(--- FAIL|panic:|fatal error:|FAIL\s)
 // test returns the first failure, or "" if all tests pass. It begins with the changed package,
 // whose result the go command then takes from its cache.
 func (a area) test(overlay, changedPackage string) string {
-	for pattern := range strings.FieldsSeq(cmp.Or(*packages, changedPackage+" "+a.packages)) {
+	for pattern := range strings.FieldsSeq(changedPackage + " " + cmp.Or(*packages, a.packages)) {
 		cmd := exec.Command("go", "test", "-vet=off", "-tags=invariants", "-short", "-failfast", "-timeout="+*timeout, pattern)
 		if overlay != "" {
 			// Suites build the server themselves, which the cache of test results does not see.

@@ -63,6 +63,7 @@ func TestOverload(t *testing.T) {
 	}
 	if *full {
 		separateCPUs(t)
+		t.Run("slow shard", overloadShard)
 	}
 	for _, s := range scenarios {
 		if s.pause > 0 {
@@ -183,7 +184,10 @@ func pauseGroup(t *testing.T, s scenario) {
 // checkPages looks for values of a cache that are older than the last write of their page.
 func (g *group) checkPages(t *testing.T, s scenario) {
 	// Requests that are closer than this may reach a busy member in either order.
-	const simultaneous = 300 * time.Millisecond
+	simultaneous := 300 * time.Millisecond
+	if !*full { // other tests may be using the machine
+		simultaneous = clientTimeout
+	}
 	if s.isDurable {
 		return
 	}

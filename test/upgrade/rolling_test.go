@@ -100,12 +100,14 @@ func TestRollingShards(t *testing.T) {
 	two.fetchSlot("3300") // {b}
 	one.startLoad("{a}")
 	two.startLoad("{b}")
+	plain := startPipelines(t, slices.Concat(one.Nodes, two.Nodes), "{a}", "{b}", "{c}", "")
 	moveToAndFro := func() {
 		for _, to := range []*rolling{two, one} {
 			to.fetchSlot("7365") // {c}
 			for _, n := range slices.Concat(one.Nodes, two.Nodes) {
 				to.awaitReply(n, `["a" "b"]`, "LRANGE", "{c}moving", "0", "-1")
 			}
+			plain.awaitProgress()
 		}
 	}
 
@@ -124,13 +126,42 @@ func TestRollingShards(t *testing.T) {
 		r.stage("a shard is upgraded")
 		for _, n := range r.Nodes {
 			r.replace(n, r.new)
+			plain.awaitProgress()
 		}
 		r.checkSemantics(uint64(keyspace.SemanticsNewest))
 		r.check(errors.Join(one.load.awaitProgress(), two.load.awaitProgress()))
 	}
 	moveToAndFro()
+
+	one.stage("commands are split")
+	one.awaitReply(one.Nodes[0], "OK", "CONFIG", "SET", "cross-shard", "split")
+	for _, n := range plain.nodes {
+		one.awaitReply(n, "split", "CONFIG", "GET", "cross-shard")
+	}
+	plain.splits.Store(true)
+	moveToAndFro()
+	plain.finish()
 	one.finish()
 	two.finish()
+}
+
+// TestWholeDatabasesNeedTheUpgrade: a group of the release would divide all databases.
+func TestWholeDatabasesNeedTheUpgrade(t *testing.T) {
+	g := newEmptyGroup(t)
+	if v := keyspace.SemanticsVersion(g.from.Semantics); v < keyspace.SemanticsOfShards || v >= keyspace.SemanticsOfWholeDatabases {
+		t.Skipf("release %s has no shards, or has shard-databases", g.from.Version)
+	}
+	for _, program := range []string{g.new, g.old} {
+		n, err := g.Add()
+		g.check(err)
+		g.start(n, program)
+	}
+	first, second := g.Nodes[0], g.Nodes[1]
+	g.expect(first, "CONFIG|SET|shard-databases|0", "OK")
+	g.expect(first, "RAFT|SHARD|ADD|"+second.Addr(), "needs release 0.9.0")
+	g.check(second.Stop(waitMax))
+	g.start(second, g.new)
+	g.awaitReply(first, "OK", "RAFT", "SHARD", "ADD", second.Addr())
 }
 
 // newRolling forms a group of the release.

@@ -2,6 +2,7 @@ package interest
 
 import (
 	"bytes"
+	"hash/maphash"
 	"sync"
 	"sync/atomic"
 
@@ -27,12 +28,15 @@ type ClientCaches[O comparable] struct {
 	trackedKeys          TrackedKeys
 	trackedPrefixes      TrackedPrefixes
 	pendingInvalidations []Invalidation[O] // for writes that are applied, but not yet committed to the engine
+	expected             expectedWrites
 }
 
 // ClientCache describes the cache of one client. It exists from Join to Leave.
 type ClientCache[O comparable] struct {
 	Owner O
 	id    CacheID
+
+	expectedIndex uint64 // see ExpectedIndex; ClientCaches.mu guards it
 
 	// Only the owner's goroutine changes these fields, and it holds ClientCaches.mu while it does
 	// so. It reads them without the lock.
@@ -73,6 +77,7 @@ func (c *ClientCaches[O]) Join(owner O) *ClientCache[O] {
 	defer c.mu.Unlock()
 	if c.cachesByID == nil {
 		c.cachesByID, c.idsByOwner = map[CacheID]*ClientCache[O]{}, map[O]CacheID{}
+		c.expected.seed = maphash.MakeSeed()
 	}
 	c.lastID++
 	cache := &ClientCache[O]{Owner: owner, id: c.lastID, prefixes: btree.NewOrderedG[string](prefixesDegree)}
@@ -91,6 +96,7 @@ func (c *ClientCaches[O]) Set(cache *ClientCache[O], broadcast, noLoop bool, pre
 		if _, found := cache.prefixes.ReplaceOrInsert(prefix); !found {
 			cache.prefixBytes += prefixBytes + len(prefix)
 			c.trackedPrefixes.Add(cache.id, prefix)
+			cache.expectedIndex = c.expected.lastIndex
 		}
 	}
 }
@@ -151,7 +157,7 @@ func (c *ClientCaches[O]) Remember(cache *ClientCache[O], args [][]byte, at []in
 	c.mu.Lock()
 	for _, i := range at {
 		if i < len(args) {
-			c.trackedKeys.Add(cache.id, args[i])
+			c.track(cache, args[i])
 		}
 	}
 	dropped := c.drop(dropsPerRead)
@@ -163,7 +169,7 @@ func (c *ClientCaches[O]) Remember(cache *ClientCache[O], args [][]byte, at []in
 func (c *ClientCaches[O]) RememberKeys(cache *ClientCache[O], keys [][]byte) {
 	c.mu.Lock()
 	for _, key := range keys {
-		c.trackedKeys.Add(cache.id, key)
+		c.track(cache, key)
 	}
 	dropped := c.drop(dropsPerRead)
 	c.mu.Unlock()

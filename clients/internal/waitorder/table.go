@@ -61,7 +61,10 @@ type Ticket struct {
 type Report map[QueueID][]Ticket
 
 // Table has what the other members have reported. The zero value is empty. It has no lock.
-type Table struct{ queues map[QueueID]*queue }
+type Table struct {
+	queues      map[QueueID]*queue
+	assignments map[clientID]assignment
+}
 
 type queue struct {
 	byMember          map[uint64]reported
@@ -89,21 +92,29 @@ func (t *Table) Update(member uint64, r Report, nowNanos int64) {
 }
 
 // Ahead returns how many elements the clients of other members may take before a client that
-// arrived at arrivalNanos.
+// arrived at arrivalNanos. It leaves out those that are assigned to other queues.
 func (t *Table) Ahead(id QueueID, arrivalNanos, nowNanos int64) (elements int) {
+	t.visitAhead(id, arrivalNanos, nowNanos, func(c candidate) { elements += c.elements })
+	return elements
+}
+
+func (t *Table) visitAhead(id QueueID, arrivalNanos, nowNanos int64, visit func(candidate)) {
 	q := t.queues[id]
 	if q == nil || nowNanos < q.ignoredUntilNanos {
-		return 0
+		return
 	}
-	for _, r := range q.byMember {
+	for member, r := range q.byMember {
 		for _, ticket := range r.tickets {
 			if ticket.ArrivalNanos >= arrivalNanos || r.hasExpired(nowNanos) {
 				break
 			}
-			elements += ticket.Elements
+			client := clientID{member, ticket.ArrivalNanos}
+			a := t.assignments[client]
+			if isAssigned := nowNanos < a.untilNanos; !isAssigned || a.queue == id {
+				visit(candidate{client, ticket.Elements, isAssigned})
+			}
 		}
 	}
-	return elements
 }
 
 // Ignore disregards the tickets of a queue for a while, also those that are reported meanwhile. It
@@ -141,6 +152,7 @@ func (t *Table) Forget(member uint64) {
 
 // Prune frees the memory of empty and expired reports, and returns how many queues remain.
 func (t *Table) Prune(nowNanos int64) int {
+	maps.DeleteFunc(t.assignments, func(_ clientID, a assignment) bool { return nowNanos >= a.untilNanos })
 	for id, q := range t.queues {
 		maps.DeleteFunc(q.byMember, func(_ uint64, r reported) bool { return len(r.tickets) == 0 || r.hasExpired(nowNanos) })
 		if len(q.byMember) == 0 {

@@ -7,7 +7,7 @@
 //  2. The code that begins a wait also ends it, on the session's loop, and schedules a flush. The
 //     waits for the session's own replies are tested at each flush instead.
 //  3. When its input has ended, it closes only after all waits, and after the commands that they
-//     have held up. The exception is Blocking, which may never end.
+//     have held up. The exceptions are Blocking, which may never end, and Pause after a reset.
 package waits
 
 import (
@@ -33,6 +33,7 @@ const (
 	Window       // too many replies are pending
 	Admission    // the node has too many writes in flight
 	SetAside     // after Admission: others pass it, since its client is about to give up
+	Link         // the link to a shard has too many writes in flight, or is being tested
 	UnreadOutput // the client has too many replies to read
 	ScriptSlice  // the loop serves its other clients
 
@@ -63,6 +64,9 @@ const (
 	// ReadAll is for waits that may end only when the client leaves or reads, which it may do only
 	// after it has sent everything.
 	ReadAll Input = iota
+	// ReadPipeline is for a short wait after which it matters whether the client has left. The end
+	// of a connection arrives only after all of its data.
+	ReadPipeline
 	// ReadAhead reads enough to continue without a pause, if the client reads its replies.
 	ReadAhead
 	// ReadLittle leaves the input in the socket, since thousands of sessions may wait.
@@ -92,13 +96,14 @@ var table = [reasonCount]struct {
 	Window:       {"the pipeline window", Rules{Input: ReadAhead}},
 	Admission:    {"admission", Rules{Input: ReadLittle}},
 	SetAside:     {"its client to give up", Rules{Input: ReadAll}},
+	Link:         {"a link", Rules{Input: ReadLittle}},
 	UnreadOutput: {"unread output", Rules{Input: ReadAll, IsIdle: true}},
 	ScriptSlice:  {"the time slice of scripts", Rules{Input: ReadAhead}},
 
 	Pause:      {"CLIENT PAUSE", Rules{Input: ReadAhead}},
 	KeyLock:    {"a locked key", Rules{Input: ReadAhead}},
 	MovingSlot: {"a moving slot", Rules{Input: ReadAhead}},
-	HandOver:   {"a hand-over", Rules{Input: ReadAhead}},
+	HandOver:   {"a hand-over", Rules{Input: ReadPipeline}},
 	Drain:      {"a drain", Rules{Input: ReadAll}},
 
 	ReadIndex:   {"a ReadIndex", Rules{Input: ReadAhead}},

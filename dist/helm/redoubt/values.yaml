@@ -20,6 +20,9 @@ tls:
   secretName: ""    # a Secret with tls.crt, tls.key and ca.crt; all ports except the metrics port then speak only TLS
   authClients: true # clients need a certificate of that CA
 
+service:
+  allShards: false # true spreads the clients over the members of all shards; otherwise they enter through the first
+
 sentinel:
   enabled: true # answer clients of Redis Sentinel on port 26379; with several shards it refuses their queries
 
@@ -40,7 +43,8 @@ restore:
   identitySecretName: "" # a Secret whose key "identity" has the private key of an encrypted backup
 
 # Further directives, such as maxmemory: 2gb. Put yes and no in quotes.
-# They override the chart's shutdown-delay: 10 and no-leader-timeout: 2000. StackExchange.Redis needs replica-read-only: "no".
+# They override the chart's shutdown-delay: 10 and no-leader-timeout: 2000.
+# With client-scope: group and balancer-port: 6381, clients of the Service see one server.
 config: {}
 
 # Kubernetes does not allow changing these after the installation.

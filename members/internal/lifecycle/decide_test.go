@@ -203,21 +203,18 @@ func TestReplacement(t *testing.T) {
 		{0, 3, "+++C", 3, -4}, {0, 3, "+++l", 3, 0},
 		{0, 0, "+++L", 3, -4}, {0, 3, "++++", 3, 0}, {0, 3, "+++++", 5, 0}, {0, 5, "++++L", 5, 0}, {0, 5, "++++", 5, 0},
 		{0, 5, "+++", 3, 0},
-		{0, 5, "+++SL", 5, 0}, {0, 5, "+++LL", 3, -4},
+		{0, 5, "+++SL", 5, 0}, {0, 5, "+++LL", 5, 0}, {0, 5, "+++S", 5, 0}, {0, 5, "+++L", 3, -4},
 	} {
 		var members []Peer
 		for i, kind := range test.members {
 			members = append(members, kinds[kind])
 			members[i].ID = uint64(i + 1)
 		}
-		r := Replacement{LostAfter: limit, ExpectedVoters: test.expected, MayShrink: true}
+		r := Replacement{LostAfter: limit, ExpectedVoters: test.expected}
 		size := r.Size(test.last, members)
 		next := r.Next(size, members)
 		if size != test.size || int(next.ID) != max(test.change, -test.change) || next.IsPromotion != (test.change > 0) {
 			t.Errorf("%+v: size %d, %+v", test, size, next)
-		}
-		if r.MayShrink = false; test.members == "+++LL" && r.Size(5, members) != 5 {
-			t.Error("a store of five gives up two copies of its data")
 		}
 	}
 }

@@ -69,7 +69,8 @@ func TestPlatforms(t *testing.T) {
 				kind = "an earlier release survives more rollouts"
 			}
 			survivedBefore = max(survivedBefore, run.survived)
-			if results[r][kind]++; r == thisRelease && results[r][kind] == 1 && kind != "survives" && kind != hopeless {
+			isAccepted := r != thisRelease || slices.Contains([]string{"survives", hopeless, oversized}, kind)
+			if results[r][kind]++; results[r][kind] == 1 && !isAccepted {
 				t.Errorf("seed %d: %s (%s)\n%+v\n%s", seed, kind, result, p, w.lastSteps())
 			}
 		}
@@ -81,6 +82,10 @@ func TestPlatforms(t *testing.T) {
 // the size, or has killed half of the machines within reactionTicks and without a newcomer's
 // readiness.
 const hopeless = "nobody could have helped"
+
+// oversized is an outage of a group that had no expected-voters, and has taken the machines of a
+// batch for its size. It cannot tell them from five that are meant to stay.
+const oversized = "it needed expected-voters"
 
 type platformRun struct {
 	*world
@@ -108,11 +113,16 @@ func (p *platformRun) run(r release) {
 		p.log("%+v", r)
 		p.roll(r)
 		p.wait(p.delay + cacheConfTicks + reactionTicks)
-		if p.cache.release == thisRelease && !p.cache.isHealthy() {
+		if p.cache.release == thisRelease && !p.cache.isHealthy() && !p.isOversized() {
 			p.fail("old machines remain members: %v", p.cache.machines[0].Members)
 		}
 		p.survived++
 	}
+}
+
+func (p *platformRun) isOversized() bool {
+	return !p.declares && slices.ContainsFunc(p.rollouts[:p.survived+1], func(r rollout) bool { return r.batch > 1 && r.count > 1 }) &&
+		slices.ContainsFunc(p.cache.machines, func(m *machine) bool { return m.size > p.size })
 }
 
 func (p *platformRun) roll(r rollout) {
@@ -200,6 +210,9 @@ func (p *platformRun) wait(ticks int) {
 			p.outageTicks, p.isHopeless = 0, false
 		}
 		if p.outageTicks > outageTicksMax {
+			if !p.isHopeless && p.isOversized() {
+				p.fail(oversized)
+			}
 			p.fail("%s", map[bool]string{true: hopeless, false: "the cache stops serving"}[p.isHopeless])
 		}
 		p.checkHealth()

@@ -66,14 +66,14 @@ func (p Peer) Asks(r Request) bool { return p.Request == r && p.HelloAge < Absen
 type Replacement struct {
 	LostAfter      time.Duration // replace-lost-voters
 	ExpectedVoters int           // expected-voters; 0 if the size is inferred
-	MayShrink      bool          // resume-after-data-loss: serving matters more than the number of copies
 }
 
 // Size returns the number of voters that the group is meant to have. last is the last result, or 0.
 //
 // An inferred size follows the number of voters that serve together, and is odd. A fourth voter
 // adds no tolerance, and usually is a machine that was started before the old one is stopped. Five
-// become three when two are removed or lost, since three of five tolerate no further failure.
+// become three when an operator has removed one, and another is removed or lost. Two that are lost
+// keep their votes, since they may return and make a quorum with any one of the others.
 func (r Replacement) Size(last int, members []Peer) int {
 	if r.ExpectedVoters > 0 {
 		return r.ExpectedVoters
@@ -82,9 +82,10 @@ func (r Replacement) Size(last int, members []Peer) int {
 	if last == 0 {
 		last = len(voters)
 	}
-	remaining := count(members, func(p Peer) bool {
-		return (!p.IsLearner || p.Request != "") && (!r.MayShrink || p.SilentFor < r.LostAfter)
-	})
+	remaining := count(members, func(p Peer) bool { return !p.IsLearner || p.Request != "" })
+	if remaining%2 == 0 && slices.ContainsFunc(voters, func(v Peer) bool { return v.SilentFor >= r.LostAfter }) {
+		remaining--
+	}
 	size := max(min(last, remaining|1), count(voters, func(v Peer) bool { return v.IsServing }))
 	return max(sizeMin, size-1+size%2)
 }

@@ -25,6 +25,7 @@ type Member struct {
 	IsLearner   bool   `json:"learner,omitempty"`
 	IsPromoting bool   `json:"promoting,omitempty"` // the log has its promotion, which may be committed
 	WasReplaced bool   `json:"replaced,omitempty"`  // of a former member: the group has removed it, and no operator
+	Name        string `json:"name,omitempty"`      // likewise; may be ""
 }
 
 // Report is what a node says about itself. Addresses are the advertised client addresses.

@@ -65,7 +65,7 @@ type deployment struct {
 }
 
 func (d *deployment) replacement() (r Replacement) {
-	if r.LostAfter, r.MayShrink = time.Duration(d.lostAfterTicks)*time.Second, true; d.declares {
+	if r.LostAfter = time.Duration(d.lostAfterTicks) * time.Second; d.declares {
 		r.ExpectedVoters = d.size
 	}
 	return r

@@ -155,10 +155,15 @@ func recordSize(body int64) int64 {
 //
 //	length of the payload (4) kind (1) zero (3) crc of the bytes before and of the payload (4) payload
 type recordItem struct {
-	kind       itemKind
-	payload    []byte
-	checksum   uint32
-	checksumOK bool // the checksum is right
+	kind    itemKind
+	payload []byte
+	encoded []byte // the header and the payload
+}
+
+// checksumOK reads the whole item. The writer of a record, which has just summed it, need not ask.
+func (it recordItem) checksumOK() bool {
+	b := it.encoded
+	return b[5] == 0 && b[6] == 0 && b[7] == 0 && binary.LittleEndian.Uint32(b[8:]) == itemSum(b)
 }
 
 // nextItem returns the first item of b, or false if there is none.
@@ -171,9 +176,7 @@ func nextItem(b []byte) (it recordItem, length int, ok bool) {
 		return it, 0, false
 	}
 	length = itemHeaderLen + int(n)
-	it = recordItem{kind: itemKind(b[4]), payload: b[itemHeaderLen:length], checksum: binary.LittleEndian.Uint32(b[8:])}
-	it.checksumOK = b[5] == 0 && b[6] == 0 && b[7] == 0 && it.checksum == itemSum(b[:length])
-	return it, length, true
+	return recordItem{kind: itemKind(b[4]), payload: b[itemHeaderLen:length], encoded: b[:length]}, length, true
 }
 
 func itemSum(b []byte) uint32 {
@@ -187,7 +190,7 @@ func bodySum(header, body []byte, check bool) (sum uint32, ok bool) {
 	sum = checksum(header[recordHeaderLen-4 : recordHeaderLen])
 	for len(body) > 0 {
 		it, n, ok := nextItem(body)
-		if !ok || check && !it.checksumOK {
+		if !ok || check && !it.checksumOK() {
 			return 0, false
 		}
 		sum = crc32.Update(sum, castagnoli, body[8:itemHeaderLen])

@@ -123,7 +123,7 @@ func (l *Log) item(p *readPlan, offset, want int64) ([]byte, error) {
 		if skip := offset - p.bufFileOffset; skip >= 0 && skip+itemHeaderLen <= int64(len(p.buf)) {
 			b := p.buf[skip:]
 			if it, _, whole := nextItem(b); whole {
-				if !it.checksumOK || it.kind != kindEntry {
+				if !it.checksumOK() || it.kind != kindEntry {
 					break
 				}
 				return it.payload, nil

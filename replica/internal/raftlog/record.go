@@ -7,8 +7,9 @@ import (
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
-// keepBuffer is the largest buffer that is kept for the next record.
-const keepBuffer = 1 << 20
+// keepBuffer is the largest buffer that is kept for the next record. Under load a record has one or
+// two full batches of a megabyte each.
+const keepBuffer = 3 << 20
 
 // recordBuilder makes a record.
 type recordBuilder struct {

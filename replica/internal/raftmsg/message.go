@@ -187,13 +187,23 @@ func (m *Message) appendField(dst []byte) []byte {
 // DecodeBatch appends the messages of a batch to dst, and returns the group that they are for. The
 // messages do not alias b.
 func DecodeBatch(dst []Message, b []byte) (messages []Message, groupID uint64, err error) {
+	return decodeBatch(dst, b, len(b))
+}
+
+// DecodeOwnedBatch is DecodeBatch for a buffer that the caller never uses again. An entry that
+// fills nearly all of b stays there instead of being copied.
+func DecodeOwnedBatch(dst []Message, b []byte) (messages []Message, groupID uint64, err error) {
+	return decodeBatch(dst, b, len(b)-len(b)/4)
+}
+
+func decodeBatch(dst []Message, b []byte, copiedBytesMax int) (messages []Message, groupID uint64, err error) {
 	var version uint64
 	r := fieldReader{rest: b}
 	for r.next() {
 		switch r.number {
 		case 1:
 			dst = append(dst, Message{})
-			r.check(dst[len(dst)-1].decode(r.bytes))
+			r.check(dst[len(dst)-1].decode(r.bytes, copiedBytesMax))
 		case 2:
 			groupID = r.value
 		case 4:
@@ -206,7 +216,7 @@ func DecodeBatch(dst []Message, b []byte) (messages []Message, groupID uint64, e
 	return dst, groupID, nil
 }
 
-func (m *Message) decode(b []byte) error {
+func (m *Message) decode(b []byte, copiedBytesMax int) error {
 	r := fieldReader{rest: b}
 	for r.next() {
 		switch r.number {
@@ -229,7 +239,7 @@ func (m *Message) decode(b []byte) error {
 		case 10:
 			m.Hint = r.value
 		case 11:
-			e, err := decodeWireEntry(r.bytes)
+			e, err := decodeWireEntry(r.bytes, copiedBytesMax)
 			r.check(err)
 			m.Entries = append(m.Entries, e)
 		case 13:

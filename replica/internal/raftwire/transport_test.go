@@ -140,6 +140,23 @@ func TestOrderIsPreserved(t *testing.T) {
 	}
 }
 
+// Entries on both sides of the size from which they stay in the buffer of their frame.
+func TestLargeEntriesOutliveLaterFrames(t *testing.T) {
+	a, b := openPair(t, plain(), plain())
+	var sent, got []raftmsg.Message
+	for i, size := range []int{largeKeep - 1000, largeKeep - 1000, largeKeep, largeKeep, largeFirst, readBuffer / 2, readBuffer / 2} {
+		batch := batchOf(0)
+		batch[0].Entries[0].Data = raftmsg.CommandData(1, raftmsg.DurableClient, bytes.Repeat([]byte{byte(i)}, size))
+		a.Send(batch)
+		sent, got = append(sent, batch...), append(got, b.next(t)...)
+	}
+	for i := range sent {
+		if !bytes.Equal(got[i].Entries[0].Data, sent[i].Entries[0].Data) {
+			t.Errorf("entry %d has changed", i)
+		}
+	}
+}
+
 // TestMessagesForOthers: a node ends a connection that is meant for another node or group.
 func TestMessagesForOthers(t *testing.T) {
 	a, b := openPair(t, plain(), plain())

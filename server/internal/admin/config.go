@@ -2,6 +2,7 @@ package admin
 
 import (
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/redoubt-db/redoubt/clients"
@@ -11,6 +12,7 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
@@ -76,6 +78,9 @@ func (nd configHandlers) configSet(s *clients.Session, args [][]byte) resp.Value
 		if p[0] == "evict-databases" && p[1] != "" && nd.Machine.Semantics() < uint64(keyspace.SemanticsOfCacheStorage) {
 			return resp.Error("ERR evict-databases can be set only when all members run release 0.5.0 or later")
 		}
+		if t := nd.Machine.Slots(); p[0] == "shard-databases" && t != nil && !slices.Equal(slot.ParseDatabases(p[1]), t.DividedDatabases) {
+			return resp.Error("ERR shard-databases cannot change after the first RAFT SHARD ADD")
+		}
 	}
 	if password, ok := passwordOf(nd.Conf, pairs); ok && nd.Users.GroupSupportsUsers() {
 		return nd.setPassword(s, password, sharedPairs(nd.Conf, changed), pairs)
@@ -98,7 +103,7 @@ func (nd configHandlers) configRewrite(s *clients.Session, _ [][]byte) resp.Valu
 	if rewrite.Build == nil {
 		return finish()
 	}
-	return s.ChangeUsers(func() error { return nd.Users.Change(rewrite.Build) }, finish)
+	return s.ChangeUsers(true, func() error { return nd.Users.Change(rewrite.Build) }, finish)
 }
 
 // syncDirectives adopts what other members have set since the last round of housekeeping.
@@ -175,7 +180,7 @@ func (nd configHandlers) setLocalAfterCommit(s *clients.Session, errReply resp.V
 // if they fail, the client can retry with its old password.
 func (nd configHandlers) setPassword(s *clients.Session, password string, shared, pairs [][2]string) resp.Value {
 	errReply := resp.None
-	return s.ChangeUsers(func() error {
+	return s.ChangeUsers(false, func() error {
 		if len(shared) > 0 {
 			outcome := make(chan resp.Value, 1)
 			nd.submitDirectives(nd.Group.Settings.EncodeChange(shared), func(reply []byte, _ bool) { outcome <- errorIn(reply) })

@@ -53,8 +53,7 @@ func infoSections() []infoSection {
 // infoWriter collects the lines of the reply.
 type infoWriter struct {
 	strings.Builder
-	clientUsesTLS    bool // the client that has sent INFO uses TLS
-	clientSeesMaster bool // see clients.Peer
+	client clients.Peer // that has sent INFO
 }
 
 func (w *infoWriter) field(name string, value any) {
@@ -69,7 +68,7 @@ func (w *infoWriter) size(name string, n int64) {
 
 func (nd *Node) info(s *clients.Session, args [][]byte) resp.Value {
 	wanted := wantedSections(args[1:])
-	w := infoWriter{clientUsesTLS: s.Peer().UsesTLS, clientSeesMaster: s.Peer().SeesMaster}
+	w := infoWriter{client: s.Peer()}
 	for _, section := range infoSections() {
 		if !wanted[section.name] {
 			continue

@@ -39,7 +39,11 @@ func infoServer(nd *Node, w *infoWriter) {
 	w.field("go_version", runtime.Version())
 	w.field("process_id", os.Getpid())
 	w.field("process_supervised", supervisor())
-	w.field("run_id", nd.RunID)
+	if w.client.SeesOneServer {
+		w.field("run_id", nd.replIDFor(w.client))
+	} else {
+		w.field("run_id", nd.RunID)
+	}
 	w.field("tcp_port", port)
 	w.field("server_time_usec", nd.Clock.Nanos()/1000)
 	w.field("uptime_in_seconds", int64(uptime/time.Second))

@@ -221,7 +221,7 @@ func (nd raftHandlers) raftPromote(s *clients.Session, args [][]byte) resp.Value
 // raftRemove runs RAFT REMOVE. Without FORCE it refuses to remove a member if too few of the
 // remaining voters answer to form a quorum.
 func (nd raftHandlers) raftRemove(s *clients.Session, args [][]byte) resp.Value {
-	node, ok := nd.Group.Lookup(string(args[2]))
+	node, ok := nd.Group.Lifecycle.LookupRemovable(string(args[2]))
 	force := len(args) == 4 && argv.Is(args[3], "FORCE")
 	switch {
 	case !ok:

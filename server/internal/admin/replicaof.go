@@ -49,7 +49,7 @@ func (nd *Node) replicaOf(s *clients.Session, args [][]byte) resp.Value {
 		!nd.Importer.GaveUp(source.LeaderRunNumber) {
 		return resp.Simple("OK Already connected to specified master")
 	}
-	if s.IsSentinel() && nd.Machine.ReplicationSource().Phase == sm.ReplicationEnded {
+	if s.Peer().IsSentinel && nd.Machine.ReplicationSource().Phase == sm.ReplicationEnded {
 		// The Sentinels of the old server take this group for a misconfigured replica. Even an
 		// empty group has clients by now.
 		return resp.Error("ERR this group has stopped following, and no Sentinel turns it back; SENTINEL RESET makes the " +

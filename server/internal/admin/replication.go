@@ -3,17 +3,14 @@ package admin
 import (
 	"fmt"
 	"net"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/clients"
-	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
-	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
@@ -29,11 +26,11 @@ func (nd *Node) replicationCommands() []sessionCommand {
 	slaveOf.Name, slaveOf.SinceVersion = "SLAVEOF", "1.0.0"
 	wait := declare.WithGroup("generic", declare.WithScope(command.ConnectionScope,
 		declare.Node("WAIT", "numreplicas timeout",
-			"Returns how many other nodes hold the writes of the connection.", "3.0.0", command.Exactly(3),
+			"Waits until other nodes hold the writes of the connection, and counts them.", "3.0.0", command.Exactly(3),
 			0, acl.Connection, nd.waitReplicas)))
 	waitAOF := declare.WithGroup("generic", declare.WithScope(command.ConnectionScope,
 		declare.Node("WAITAOF", "numlocal numreplicas timeout",
-			"Returns whether this node, and how many others, hold the writes of the connection on disk.", "7.2.0",
+			"Waits until this node and others hold the writes of the connection on disk, and counts them.", "7.2.0",
 			command.Exactly(4), command.Blocking, acl.Connection, nd.waitAOF)))
 	wait.Tips = []string{"request_policy:all_shards", "response_policy:agg_min"}
 	waitAOF.Tips = wait.Tips
@@ -43,77 +40,6 @@ func (nd *Node) replicationCommands() []sessionCommand {
 			command.Exactly(1), command.NoScript|declare.Anytime|
 				command.Fast, acl.Admin|acl.Dangerous, nd.role),
 	}
-}
-
-// waitReplicas runs WAIT. It replies at once: a write is replied to only when a quorum has it, so
-// there is nothing to wait for.
-func (nd *Node) waitReplicas(s *clients.Session, args [][]byte) resp.Value {
-	if _, ok := keyspace.ParseInt(args[1]); !ok {
-		return argv.ErrNotInteger
-	}
-	if errReply := checkWaitTimeout(args[2]); !errReply.IsNone() {
-		return errReply
-	}
-	return resp.Int(int64(nd.replicasWith(s.Peer().LastWriteRev)))
-}
-
-// waitAOF runs WAITAOF. By default a node reports only writes that are on its disk, so it replies
-// at once, with the same nodes as WAIT.
-func (nd *Node) waitAOF(s *clients.Session, args [][]byte) resp.Value {
-	local, ok := keyspace.ParseInt(args[1])
-	switch {
-	case !ok:
-		return argv.ErrNotInteger
-	case local != 0 && local != 1:
-		return resp.Error("ERR value is out of range, value must between 0 and 1")
-	}
-	if n, ok := keyspace.ParseInt(args[2]); !ok || n < 0 {
-		return resp.Error("ERR value is out of range, must be positive")
-	}
-	if errReply := checkWaitTimeout(args[3]); !errReply.IsNone() {
-		return errReply
-	}
-	if MayDeferSyncs(nd.Conf) {
-		timeout, _ := keyspace.ParseInt(args[3])
-		return nd.awaitQuorumSync(s, timeout)
-	}
-	return resp.Array(resp.Int(1), resp.Int(int64(nd.replicasWith(s.Peer().LastWriteRev))))
-}
-
-// checkWaitTimeout returns the error for an invalid timeout in milliseconds, or None if the timeout
-// is valid.
-func checkWaitTimeout(timeout []byte) resp.Value {
-	n, ok := keyspace.ParseInt(timeout)
-	switch {
-	case !ok:
-		return resp.Error("ERR timeout is not an integer or out of range")
-	case n < 0:
-		return resp.Error("ERR timeout is negative")
-	}
-	return resp.None
-}
-
-// replicasWith returns how many other nodes are known to have all writes up to rev. This node has
-// acknowledged these writes, so a quorum has them. The result is the rest of that quorum, or more
-// if more nodes have reported the revision.
-func (nd *Node) replicasWith(rev uint64) int {
-	m := nd.Replica.Membership()
-	confirmed := 0
-	for _, node := range slices.Concat(m.Voters, m.Learners) {
-		if h, ok := nd.Group.LastStatus(node); ok && node != nd.Replica.ID() && h.Revision >= rev {
-			confirmed++
-		}
-	}
-	return max(nd.restOfQuorum(), confirmed)
-}
-
-// restOfQuorum returns how many other nodes are at least part of any quorum.
-func (nd *Node) restOfQuorum() int {
-	voters := nd.Replica.Membership().Voters
-	if slices.Contains(voters, nd.Replica.ID()) {
-		return len(voters) / 2
-	}
-	return len(voters)/2 + 1
 }
 
 // replicationView describes the group as this node sees it, in Redis' terms: the leader is the
@@ -135,9 +61,12 @@ type replicaStatus struct {
 	sinceLastAnswer time.Duration
 }
 
-// replicationView returns the state of the group, with the ports that a client can reach. secure is
-// true if the client uses TLS.
-func (nd *Node) replicationView(secure bool) (l replicationView) {
+// replicationView returns the state of the group, with the ports that a client can reach. Behind a
+// load balancer there are no replicas, since clients would try to connect to them.
+func (nd *Node) replicationView(client clients.Peer) (l replicationView) {
+	if client.SeesOneServer {
+		return replicationView{isLeader: true}
+	}
 	leader := nd.Replica.Leader()
 	l.isLeader = leader.Known && leader.IsSelf
 	l.leaderKnown = leader.Known
@@ -147,7 +76,7 @@ func (nd *Node) replicationView(secure bool) (l replicationView) {
 			continue
 		}
 		leaderHost, leaderPort := SplitAddress(m.ClientAddress)
-		leaderPort = nd.ClientPort(m.NodeID, leaderPort, secure)
+		leaderPort = nd.ClientPort(m.NodeID, leaderPort, client.UsesTLS)
 		h, known := nd.Group.LastStatus(m.NodeID)
 		switch {
 		case l.isLeader:
@@ -178,7 +107,7 @@ func (nd *Node) role(s *clients.Session, _ [][]byte) resp.Value {
 	if v := nd.replicaGroupRole(); !v.IsNone() {
 		return v
 	}
-	l := nd.replicationView(s.Peer().UsesTLS)
+	l := nd.replicationView(s.Peer())
 	applied := resp.Int(int64(nd.Replica.Applied()))
 	if !l.isLeader {
 		state := "connected"
@@ -202,10 +131,10 @@ func (nd *Node) role(s *clients.Session, _ [][]byte) resp.Value {
 // infoReplication writes the leader and the followers in the fields of Redis. The section Raft has
 // the state of Raft.
 func infoReplication(nd *Node, w *infoWriter) {
-	l := nd.replicationView(w.clientUsesTLS)
+	l := nd.replicationView(w.client)
 	if nd.Machine.IsReplica() {
 		nd.infoReplicaGroup(w)
-	} else if l.isLeader || w.clientSeesMaster {
+	} else if l.isLeader || w.client.SeesMaster {
 		w.field("role", "master")
 	} else {
 		w.field("role", "slave")
@@ -235,7 +164,7 @@ func infoReplication(nd *Node, w *infoWriter) {
 		w.field("master_replid2", strings.Repeat("0", 40))
 		w.field("master_repl_offset", f.ReplicationOffset)
 	} else {
-		w.field("master_replid", nd.ReplID())
+		w.field("master_replid", nd.replIDFor(w.client))
 		w.field("master_replid2", strings.Repeat("0", 40))
 		w.field("master_repl_offset", nd.Replica.Applied())
 	}
@@ -250,3 +179,11 @@ func infoReplication(nd *Node, w *infoWriter) {
 
 // ReplID returns the cluster's id in the form of a replication id of Redis.
 func (nd *Node) ReplID() string { return fmt.Sprintf("%040x", nd.Replica.Cluster()) }
+
+// replIDFor is ReplID, except that all shards behind a load balancer have the same.
+func (nd *Node) replIDFor(client clients.Peer) string {
+	if t := nd.Machine.Slots(); t != nil && client.SeesOneServer {
+		return fmt.Sprintf("%040x", t.Cluster)
+	}
+	return nd.ReplID()
+}

@@ -48,7 +48,7 @@ type Node interface {
 	// Shards returns the ID of this node's shard, and those of all shards; none outside a cluster.
 	Shards() (own string, all []string)
 	// ShardOf returns the ID of the shard that owns a key.
-	ShardOf(key string) string
+	ShardOf(db uint32, key string) string
 	// CallShard passes a request to Console.ServeShard on a node of another shard.
 	CallShard(ctx context.Context, shard string, request []byte) ([]byte, error)
 

@@ -43,8 +43,8 @@ func (n *fakeNode) Trusts(string) bool                    { return n.trusts }
 func (n *fakeNode) Hosts() []string                       { return []string{"10.0.0.1", "db.example"} }
 func (n *fakeNode) ReportWrongPassword(from string)       { n.wrong = append(n.wrong, from) }
 
-func (n *fakeNode) Shards() (string, []string) { return "", nil }
-func (n *fakeNode) ShardOf(string) string      { return "" }
+func (n *fakeNode) Shards() (string, []string)    { return "", nil }
+func (n *fakeNode) ShardOf(uint32, string) string { return "" }
 func (n *fakeNode) CallShard(context.Context, string, []byte) ([]byte, error) {
 	return nil, io.EOF
 }

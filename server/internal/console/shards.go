@@ -108,6 +108,7 @@ func (c userConsole) route(ctx context.Context, name string, body []byte) (r sha
 	var q struct {
 		Shard string            `json:"shard"`
 		Key   *BinarySafeString `json:"key"`
+		DB    uint32            `json:"db"`
 	}
 	own, all := c.node.Shards()
 	switch {
@@ -116,7 +117,7 @@ func (c userConsole) route(ctx context.Context, name string, body []byte) (r sha
 	case name == "keys":
 		return c.searchShards(ctx, all, body), ""
 	case q.Key != nil:
-		q.Shard = c.node.ShardOf(string(*q.Key))
+		q.Shard = c.node.ShardOf(q.DB, string(*q.Key))
 	}
 	return c.runIn(ctx, q.Shard, name, body), cmp.Or(q.Shard, own)
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/test/cluster"
 	"github.com/redoubt-db/redoubt/test/need"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 func glideClient(t *testing.T, mode string, addrs ...string) []*example {
@@ -31,7 +32,7 @@ func TestGlideStandalone(t *testing.T) {
 	nodes, addrs := startVoters(t)
 	leader := leaderOf(t, addrs)
 	followers := slices.DeleteFunc(addrs, func(addr string) bool { return addr == leader })
-	clients := glideClient(t, "standalone", loadBalancer(t, append(followers, leader), 0))
+	clients := glideClient(t, "static", loadBalancer(t, append(followers, leader), 0))
 	nodes[leader].Kill()
 	awaitRequests(t, clients)
 	nodes[leader].MustStart(t)
@@ -45,13 +46,14 @@ func TestGlideStandalone(t *testing.T) {
 }
 
 // TestGlideStandaloneWithHostName: given one name for three addresses, the client survives the loss
-// of each member, and so also of the leader.
+// of each member, and so also of the leader. At balancer-port it needs no option.
 func TestGlideStandaloneWithHostName(t *testing.T) {
 	wrappers, _ := filepath.Glob("/usr/lib/*/libnss_wrapper.so")
 	if len(wrappers) == 0 {
 		need.Missing(t, "libnss-wrapper is not installed")
 	}
-	rig, hosts := cluster.MustRig(t, program), ""
+	port := fmt.Sprint(process.MustPort(t))
+	rig, hosts := cluster.MustRig(t, program, "--balancer-port", port), ""
 	for i := range 3 {
 		n, err := rig.Add()
 		if err != nil {
@@ -72,7 +74,7 @@ func TestGlideStandaloneWithHostName(t *testing.T) {
 	clients := []*example{startExample(t, "standalone", slices.Concat(
 		[]string{"env", "LD_PRELOAD=" + wrappers[0], "NSS_WRAPPER_HOSTS=" + hostsFile},
 		nodeProgram(t, "testdata/glide", "client.js"),
-		[]string{"standalone", fmt.Sprint("group.test:", rig.Nodes[0].Port)},
+		[]string{"standalone", "group.test:" + port},
 	))}
 	awaitRequests(t, clients)
 	for _, n := range rig.Nodes {

@@ -102,7 +102,8 @@ func (d *deployment) startHAProxy() (address string) {
 	check(d.t, err)
 	changes := []string{"127.0.0.1:6380", proxy.address(proxy.port)}
 	if d.isRedis { // only its master accepts writes, so clients must be disconnected when that changes
-		changes = append(changes, "option httpchk GET /readyz", haproxyCheckForRedis, "fall 3", "fall 1 on-marked-down shutdown-sessions")
+		changes = append(changes, "option httpchk GET /readyz", haproxyCheckForRedis, "fall 3", "fall 1 on-marked-down shutdown-sessions",
+			" send-proxy-v2\n", "\n")
 	}
 	for i, m := range d.machines {
 		server := m.address(m.port)

@@ -54,6 +54,16 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{ if and (.Values.sentinel).enabled (not (regexMatch `^v?0\.[1-5]\.` .Values.image.tag)) }}yes{{ end }}
 {{- end -}}
 
+{{/* The directive balancer-port, or nothing. */}}
+{{- define "redoubt.balancerPort" -}}
+{{ with get (.Values.config | default dict) "balancer-port" | int }}{{ . }}{{ end }}
+{{- end -}}
+
+{{/* Not empty if the image knows /readyz?require=shard, which came with release 0.9.0. */}}
+{{- define "redoubt.hasShardProbe" -}}
+{{ if not (regexMatch `^v?0\.[1-8]\.` .Values.image.tag) }}yes{{ end }}
+{{- end -}}
+
 {{/* The fields that the pods of the members and of the Job share. */}}
 {{- define "redoubt.pod" -}}
 automountServiceAccountToken: false

@@ -16,11 +16,12 @@ spec:
         - podSelector:
             matchLabels: {{- include "redoubt.members" . | nindent 14 }}
     # Members and the Job also use the client port.
-    - ports: [{port: 6379}]
+    - ports: [{port: 6379}{{ with include "redoubt.balancerPort" . }}, {port: {{ . }}}{{ end }}]
       from:
         - podSelector:
             matchLabels: {{- include "redoubt.instance" . | nindent 14 }}
-    - ports: [{port: 6379}{{ if .Values.etcd.enabled }}, {port: 2379}{{ end }}{{ if include "redoubt.hasSentinel" . }}, {port: 26379}{{ end }}]
+    - ports: [{port: 6379}{{ with include "redoubt.balancerPort" . }}, {port: {{ . }}}{{ end }}
+        {{- if .Values.etcd.enabled }}, {port: 2379}{{ end }}{{ if include "redoubt.hasSentinel" . }}, {port: 26379}{{ end }}]
       {{- with .Values.networkPolicy.clientsFrom }}
       from: {{ toJson . }}
       {{- end }}

@@ -1,4 +1,5 @@
-# Clients enter through the first shard. A new shard is a separate group until the Job has added it, and must not get writes before.
+{{- $hasAllShards := and (.Values.service).allShards (gt (int .Values.shards) 1) (include "redoubt.hasShardProbe" .) -}}
+# A new shard is a separate group until the Job has added it. With allShards, its pods are not ready before.
 apiVersion: v1
 kind: Service
 metadata:
@@ -6,10 +7,15 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "redoubt.labels" . | nindent 4 }}
 spec:
+  {{- if $hasAllShards }}
+  selector: {{- include "redoubt.members" . | nindent 4 }}
+  {{- else }}
   selector: {{- include "redoubt.shard" (list . 0) | nindent 4 }}
+  {{- end }}
   ports:
-    - {name: redis, port: 6379}
-    {{- if include "redoubt.hasSentinel" . }}
+    {{- /* By name, so that pods without balancer-port still get clients during the update that adds it. */}}
+    - {name: redis, port: 6379{{ if include "redoubt.balancerPort" . }}, targetPort: redis{{ end }}}
+    {{- if and (include "redoubt.hasSentinel" .) (not $hasAllShards) }}
     - {name: sentinel, port: 26379}
     {{- end }}
     {{- if .Values.etcd.enabled }}

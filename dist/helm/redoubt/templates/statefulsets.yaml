@@ -163,7 +163,12 @@ spec:
             {{- end }}
           ]
           ports:
+            {{- with include "redoubt.balancerPort" $ }}
+            - {name: redis, containerPort: {{ . }}}
+            - {name: member, containerPort: 6379}
+            {{- else }}
             - {name: redis, containerPort: 6379}
+            {{- end }}
             - {name: raft, containerPort: 16379}
             - {name: metrics, containerPort: 9121}
             {{- if $hasSentinel }}
@@ -178,7 +183,11 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
+            {{- if and (gt $shard 0) ($.Values.service).allShards (include "redoubt.hasShardProbe" $) }}
+            httpGet: {path: "/readyz?require=shard", port: metrics}
+            {{- else }}
             httpGet: {path: /readyz, port: metrics}
+            {{- end }}
             periodSeconds: 2
             timeoutSeconds: 5
   volumeClaimTemplates:

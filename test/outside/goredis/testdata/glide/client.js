@@ -1,4 +1,4 @@
-// node client.js standalone|cluster ADDRESS...
+// node client.js standalone|static|cluster ADDRESS...
 // Writes and reads until it is killed, and prints a line for each request that succeeds.
 const { GlideClient, GlideClusterClient, Logger, NodeDiscoveryMode } = require("@valkey/valkey-glide");
 const { setTimeout: pause } = require("node:timers/promises");
@@ -14,7 +14,7 @@ async function main() {
   Logger.init("off");
   const client = await (mode === "cluster"
     ? GlideClusterClient.createClient({ ...options, readFrom: "AZAffinity", clientAz: "near" })
-    : GlideClient.createClient({ ...options, nodeDiscoveryMode: NodeDiscoveryMode.Static }));
+    : GlideClient.createClient(mode === "static" ? { ...options, nodeDiscoveryMode: NodeDiscoveryMode.Static } : options));
   for (let n = 1; ; n++) {
     try {
       await client.hset(mode, { n: String(n) });

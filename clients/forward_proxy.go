@@ -1,0 +1,171 @@
+package clients
+
+import (
+	"encoding/json"
+	"time"
+
+	"github.com/redoubt-db/redoubt/clients/internal/links"
+	"github.com/redoubt-db/redoubt/clients/internal/mux"
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/slot"
+	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/shards"
+)
+
+// The shard that gets a stream runs its commands in a proxy: an ordinary session whose transport is
+// that stream. So permissions, admission, pauses, limits and tracking apply to each client as if it
+// were connected here. One session for the whole link would be smaller, but then the reads of one
+// client would wait for the writes of another. A proxy does not count toward maxclients.
+//
+// Each part begins with a header: one byte of flags, and a shards.ForwardedClientState if that has
+// changed. The proxy sends replies, invalidations as in RESP3, and at last perhaps a line like
+// shards.CloseNotice. It confirms the prefixes of BCAST with an empty header.
+
+// The flags of a part.
+const (
+	headerCached = 1 << iota // the client caches the replies
+	headerStayed             // it has waited for the link, and has shown that it wants replies
+)
+
+// acceptedLink is the accepting end of a link. It takes over the input and output of a session.
+type acceptedLink struct {
+	mux.Link
+	session *Session
+}
+
+func acceptLink(s *Session) {
+	link := &acceptedLink{session: s}
+	link.Accept = func(stream *mux.Stream) mux.Handler { return &proxyConn{Stream: stream, loop: s.loop, link: link} }
+	flush := link.flush
+	link.OnOutput = func() { s.loop.shardLinks.scheduleFlush(flush) }
+	s.sharding.link = link
+}
+
+func (a *acceptedLink) flush() {
+	if !a.session.closed {
+		a.Flush(func(b []byte) { a.session.conn.Write(b) })
+	}
+}
+
+func (a *acceptedLink) feed(b []byte) {
+	s, now := a.session, a.session.svc.mono()
+	// If this node was frozen, the clients may have gone on at another member long ago.
+	if time.Duration(now-s.info.lastUsedNanos.Swap(now)) > links.SuspectAfter && hasClosed(s) {
+		s.close()
+	} else if err := a.Feed(b); err != nil {
+		s.svc.log.Warn("Closed the link of another shard", "from", s.info.remoteAddr, "err", err)
+		s.close()
+	}
+}
+
+// drain is called before the link's socket is half-closed.
+func (a *acceptedLink) drain() {
+	for _, stream := range a.Streams() {
+		stream.Handler().(*proxyConn).session.halfClose()
+	}
+	a.SayGoodbye()
+	a.flush()
+}
+
+// proxyConn is the transport of a proxy. It never pauses its input, since a round is bounded.
+type proxyConn struct {
+	*mux.Stream
+	loop         *loop
+	link         *acceptedLink // nil on the loopback
+	session      *Session
+	clientAddr   string
+	refusedSlots map[int]bool // in the current part
+	hasStayed    bool
+}
+
+// Header implements mux.Handler.
+func (c *proxyConn) Header(b []byte) {
+	if c.refusedSlots = nil; len(b) != 1 || c.session == nil {
+		if refusal := c.setCaller(b[min(1, len(b)):]); refusal.IsError() {
+			c.Stream.Write([]byte(shards.CloseNotice[:1] + string(refusal.Text()) + "\r\n"))
+			c.Close()
+			c.Closed(nil)
+			return
+		}
+	}
+	c.hasStayed = b[0]&headerStayed != 0
+	if cache := c.session.clientCache; cache != nil {
+		if cache.optInOutMode = optIn; b[0]&headerCached != 0 {
+			cache.optInOutMode = optNone
+		}
+	}
+}
+
+func (c *proxyConn) setCaller(text []byte) resp.Value {
+	var caller shards.ForwardedClientState
+	t := c.loop.svc.machine.Slots()
+	if t == nil || json.Unmarshal(text, &caller) != nil {
+		return errCannotAct
+	}
+	if c.session == nil {
+		c.clientAddr = caller.Address
+		c.session = c.loop.newSession(c)
+	}
+	if c.session.closed { // its close notice is on the way
+		return resp.OK()
+	}
+	reply := adoptCaller(c.session, t, &caller)
+	if tracking := caller.Tracking; tracking != nil && !reply.IsError() {
+		o := trackingOptions{broadcast: tracking.Broadcast, noLoop: tracking.NoLoop}
+		for _, prefix := range tracking.Prefixes {
+			o.keyPrefixes = append(o.keyPrefixes, string(prefix))
+		}
+		if c.session.track(&o); o.broadcast {
+			c.WriteHeader(nil)
+		}
+	}
+	return reply
+}
+
+// refusalOf returns why a command of slot n does not run here, or resp.None. A proxy does not wait
+// for a moving slot, since an earlier command may have been refused, and has to run first.
+func (c *proxyConn) refusalOf(t *slot.Table, n int) resp.Value {
+	switch {
+	case t.Serves(n) && c.refusedSlots[n]:
+		return command.ErrorReply(command.ErrMoving)
+	case t.Serves(n):
+		return resp.None
+	case c.refusedSlots == nil:
+		c.refusedSlots = map[int]bool{}
+	}
+	c.refusedSlots[n] = true
+	reply, _ := c.loop.svc.node.Shards.Route(t, n, false)
+	return reply
+}
+
+// Closed implements mux.Handler. The commands that have not begun never run, since the client's
+// later ones may be on their way to another member.
+func (c *proxyConn) Closed(error) {
+	if c.session != nil {
+		c.session.close()
+		c.session.finishDrain()
+	}
+}
+
+// InputEnded implements mux.Handler.
+func (c *proxyConn) InputEnded() {
+	c.session.admission.hasStayed = c.session.admission.hasStayed || c.hasStayed
+	c.session.onInputClosed(nil)
+}
+
+func (c *proxyConn) Write(b []byte) (int, error) {
+	c.Stream.Write(b)
+	return len(b), nil
+}
+
+func (c *proxyConn) Received(b []byte)                    { c.session.feed(b) }
+func (c *proxyConn) Drained()                             { c.loop.markDirty(c.session) }
+func (c *proxyConn) Flush()                               {}
+func (c *proxyConn) PauseReading(bool)                    {}
+func (c *proxyConn) ReadNow() bool                        { return false }
+func (c *proxyConn) MemoryBytes() int                     { return 0 }
+func (c *proxyConn) PeerHasClosed() (bool, time.Duration) { return false, 0 }
+func (c *proxyConn) UnreadBytes() int                     { return 0 }
+func (c *proxyConn) Remote() string                       { return c.clientAddr }
+func (c *proxyConn) Local() string                        { return "" }
+func (c *proxyConn) Kind() transportKind                  { return overTCP }

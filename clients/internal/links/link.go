@@ -1,0 +1,150 @@
+package links
+
+import (
+	"bytes"
+	"fmt"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/redoubt-db/redoubt/clients/internal/mux"
+)
+
+const (
+	readBytesMax  = 64 << 10
+	bufferKeepMax = 1 << 20 // the largest output buffer that is used again
+	// backlogMax is how much a link sends ahead of a slow member before writers wait.
+	backlogMax = 512 << 10
+	// quietAfter is the time without input after which a member is tested before it gets a write.
+	quietAfter = 100 * time.Millisecond
+)
+
+// Link is the opening end of a link. The credit of its streams bounds what it buffers.
+type Link struct {
+	mux.Link
+	address     string
+	isConnected bool
+	closeConn   func()
+	silence     time.Duration // counted in heartbeats, since this process may have been frozen itself
+	lastInputAt time.Time
+	waiters     []func()
+
+	mu        sync.Mutex // innermost; guards unsent
+	unsent    []byte
+	hasUnsent chan struct{}
+}
+
+// IsSuspect reports whether the member has missed several heartbeats.
+func (l *Link) IsSuspect() bool { return l.silence > SuspectAfter }
+
+// IsHealthy reports whether the link is connected, and not suspect.
+func (l *Link) IsHealthy() bool { return l.isConnected && !l.IsSuspect() }
+
+// IsCongested reports whether a new writer has to wait.
+func (l *Link) IsCongested() bool { return l.Backlog() >= backlogMax }
+
+// IsQuiet reports whether the member has sent nothing lately. It may have failed, and a write would
+// then have an unknown outcome.
+func (l *Link) IsQuiet() bool { return time.Since(l.lastInputAt) > quietAfter }
+
+// Await calls resume after the earlier waiters, when the member has answered and the link has
+// capacity, or when it has failed. The link must be healthy.
+func (l *Link) Await(resume func()) {
+	if l.waiters = append(l.waiters, resume); len(l.waiters) == 1 {
+		l.Ping()
+	}
+}
+
+func (l *Link) resumeWaiters() {
+	for len(l.waiters) > 0 && (l.Backlog() < backlogMax || !l.IsHealthy()) {
+		resume := l.waiters[0]
+		l.waiters[0], l.waiters = nil, l.waiters[1:]
+		resume()
+	}
+}
+
+// Loopback returns a link whose other end is on the same loop.
+func Loopback(accept func(*mux.Stream) mux.Handler, scheduleFlush func(func())) *Link {
+	near, far := &Link{isConnected: true}, &mux.Link{Accept: accept}
+	join := func(from, to *mux.Link) {
+		feed := func(b []byte) {
+			if err := to.Feed(b); err != nil {
+				panic(fmt.Sprintf("links: %v", err))
+			}
+		}
+		flush := func() { from.Flush(feed) }
+		from.OnOutput = func() { scheduleFlush(flush) }
+	}
+	join(&near.Link, far)
+	join(far, &near.Link)
+	return near
+}
+
+func (p *Pool) connect(address string, notBefore time.Time) *Link {
+	l := &Link{address: address, hasUnsent: make(chan struct{}, 1)}
+	flush := func() { l.Flush(l.send) }
+	l.OnOutput = func() { p.o.ScheduleFlush(flush) }
+	p.o.Go(func() {
+		time.Sleep(time.Until(notBefore))
+		err := p.run(l)
+		p.o.Post(func() { p.close(l, err) })
+	})
+	return l
+}
+
+// run connects, and reads until the connection ends.
+func (p *Pool) run(l *Link) error {
+	conn, closeConn, err := p.o.Dial(l.address)
+	if err != nil {
+		return fmt.Errorf("%w: %v", mux.ErrNotAccepted, err)
+	}
+	defer closeConn()
+	done := make(chan struct{})
+	defer close(done)
+	p.o.Post(func() { l.isConnected, l.closeConn, l.lastInputAt = true, closeConn, time.Now() })
+	p.o.Go(func() { l.writeLoop(conn, done) })
+	for buf := make([]byte, readBytesMax); err == nil; {
+		var n int
+		n, err = conn.Read(buf)
+		input := bytes.Clone(buf[:n])
+		p.o.Post(func() {
+			l.silence, l.lastInputAt = 0, time.Now()
+			if err := l.Feed(input); err != nil {
+				p.close(l, err)
+			}
+			l.resumeWaiters()
+		})
+	}
+	return err
+}
+
+func (l *Link) send(b []byte) {
+	l.mu.Lock()
+	l.unsent = append(l.unsent, b...)
+	l.mu.Unlock()
+	select {
+	case l.hasUnsent <- struct{}{}:
+	default:
+	}
+}
+
+// writeLoop does not close the connection after an error, since there may be replies left to read.
+func (l *Link) writeLoop(conn net.Conn, done <-chan struct{}) {
+	var output []byte
+	for {
+		select {
+		case <-l.hasUnsent:
+		case <-done:
+			return
+		}
+		l.mu.Lock()
+		output, l.unsent = l.unsent, output[:0]
+		l.mu.Unlock()
+		if _, err := conn.Write(output); err != nil {
+			return
+		}
+		if cap(output) > bufferKeepMax {
+			output = nil
+		}
+	}
+}

@@ -1,0 +1,165 @@
+// Package links keeps the links of one event loop to the other shards. The loop uses one member of
+// each shard at a time, so the commands of all its clients share a system call.
+//
+// # Goroutines
+//
+// Only the loop calls this package. Each link has one goroutine that connects and reads, and one
+// that writes. Options.Go starts them, and they exit when the connection is closed. A timer posts a
+// heartbeat while there are links.
+package links
+
+import (
+	"errors"
+	"maps"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/redoubt-db/redoubt/clients/internal/mux"
+)
+
+const (
+	heartbeatInterval = 500 * time.Millisecond
+	// SuspectAfter is the silence after which clients prefer another member.
+	SuspectAfter = 2 * time.Second
+	// silenceMin is the silence after which a link is closed, if Options.Timeout is shorter.
+	silenceMin = 3 * time.Second
+	// avoidTime is for how long the other members are preferred to one that has failed.
+	avoidTime = 5 * time.Second
+	// redialDelay keeps the retries of many clients from flooding a member that is down.
+	redialDelay = 20 * time.Millisecond
+)
+
+// ErrSilent is the reason for giving up on a member that answers no heartbeat.
+var ErrSilent = errors.New("the member is silent")
+
+// Options are what a Pool needs.
+type Options struct {
+	Addresses func(shard uint64) []string // of its members, the preferred one first; none if there is no such shard
+	Dial      func(address string) (conn net.Conn, closeConn func(), err error)
+	Timeout   func() time.Duration // the silence after which a link is closed
+	OnSuspect func(*mux.Stream)    // is called for the streams of a silent link, at each heartbeat
+
+	Go            func(func()) // starts a goroutine
+	Post          func(func()) // runs a function on the loop; any goroutine may call it
+	ScheduleFlush func(func()) // runs a function at the end of the loop's pass
+}
+
+// Pool has the links of one loop.
+type Pool struct {
+	o                 Options
+	linksByAddress    map[string]*Link
+	linksByShard      map[uint64]*Link // those that new commands use
+	failedAtByAddress map[string]time.Time
+	heartbeatIsDue    bool
+}
+
+// New returns a pool without links.
+func New(o Options) *Pool {
+	return &Pool{o: o, linksByAddress: map[string]*Link{}, linksByShard: map[uint64]*Link{}, failedAtByAddress: map[string]time.Time{}}
+}
+
+// Healthy returns the link to a shard if there is one that works, and otherwise nil.
+func (p *Pool) Healthy(shard uint64) *Link {
+	if l := p.linksByShard[shard]; l != nil && l.IsHealthy() {
+		return l
+	}
+	return nil
+}
+
+// To returns the link to a shard, or nil if that has no address. The link may still be connecting.
+// If that fails, its streams end with mux.ErrNotAccepted.
+func (p *Pool) To(shard uint64) *Link {
+	if p.linksByShard[shard] == nil {
+		if l := p.preferred(shard); l != nil {
+			p.linksByShard[shard] = l
+		}
+	}
+	return p.linksByShard[shard]
+}
+
+// preferred returns a link to the first member that has not failed lately, or else to the one whose
+// failure is the oldest.
+func (p *Pool) preferred(shard uint64) *Link {
+	addresses := p.o.Addresses(shard)
+	if len(addresses) == 0 {
+		return nil
+	}
+	address := slices.MinFunc(addresses, func(a, b string) int { return p.failedAtByAddress[a].Compare(p.failedAtByAddress[b]) })
+	if p.linksByAddress[address] == nil {
+		p.linksByAddress[address] = p.connect(address, p.failedAtByAddress[address].Add(redialDelay))
+		p.scheduleHeartbeat()
+	}
+	return p.linksByAddress[address]
+}
+
+// Avoid makes new commands prefer the other members of the link's shard.
+func (p *Pool) Avoid(l *Link) {
+	p.failedAtByAddress[l.address] = time.Now()
+	p.stopUsing(l)
+}
+
+func (p *Pool) stopUsing(l *Link) {
+	maps.DeleteFunc(p.linksByShard, func(_ uint64, used *Link) bool { return used == l })
+}
+
+func (p *Pool) scheduleHeartbeat() {
+	if !p.heartbeatIsDue && len(p.linksByAddress) > 0 {
+		p.heartbeatIsDue = true
+		time.AfterFunc(heartbeatInterval, func() { p.o.Post(p.heartbeat) })
+	}
+}
+
+// heartbeat also returns to a preferred member once its link works, and closes unused links.
+func (p *Pool) heartbeat() {
+	maps.DeleteFunc(p.failedAtByAddress, func(_ string, at time.Time) bool { return time.Since(at) > avoidTime })
+	isWanted := map[*Link]bool{}
+	for shard, current := range p.linksByShard {
+		l := p.preferred(shard)
+		if isWanted[current], isWanted[l] = true, true; l == nil {
+			delete(p.linksByShard, shard)
+		} else if l.IsHealthy() {
+			p.linksByShard[shard] = l
+		}
+	}
+	for _, l := range slices.Collect(maps.Values(p.linksByAddress)) {
+		switch {
+		case !l.isConnected:
+		case l.silence >= max(p.o.Timeout(), silenceMin):
+			p.close(l, ErrSilent)
+		case !isWanted[l] && len(l.Streams()) == 0:
+			p.close(l, mux.ErrClosed)
+		default:
+			p.ping(l)
+		}
+	}
+	p.heartbeatIsDue = false
+	p.scheduleHeartbeat()
+}
+
+func (p *Pool) ping(l *Link) {
+	l.Ping()
+	if l.silence += heartbeatInterval; l.IsSuspect() {
+		p.Avoid(l)
+		for _, s := range l.Streams() {
+			p.o.OnSuspect(s)
+		}
+		l.resumeWaiters()
+	}
+}
+
+func (p *Pool) close(l *Link, why error) {
+	if p.linksByAddress[l.address] != l {
+		return
+	}
+	delete(p.linksByAddress, l.address)
+	if p.stopUsing(l); errors.Is(why, mux.ErrNotAccepted) {
+		p.Avoid(l)
+	}
+	if l.isConnected {
+		l.isConnected = false
+		p.o.Go(l.closeConn) // with TLS it writes
+	}
+	l.Close(why)
+	l.resumeWaiters()
+}

@@ -1,0 +1,109 @@
+package links
+
+import (
+	"errors"
+	"net"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redoubt-db/redoubt/clients/internal/mux"
+)
+
+type closeRecorder struct {
+	mux.Handler
+	why error
+}
+
+func (r *closeRecorder) Closed(why error) { r.why = why }
+
+// shard has the members a and b, which answer heartbeats unless they are "down" or "frozen".
+type shard struct {
+	*Pool
+	states    sync.Map
+	addresses []string
+	posted    chan func()
+	suspects  int
+}
+
+func (s *shard) dial(address string) (net.Conn, func(), error) {
+	if state, _ := s.states.Load(address); state != nil {
+		return nil, nil, errors.New("no answer")
+	}
+	near, far := net.Pipe()
+	go func() {
+		link, buf := mux.Link{OnOutput: func() {}}, make([]byte, 100)
+		for n, err := far.Read(buf); err == nil; n, err = far.Read(buf) {
+			if state, _ := s.states.Load(address); state == nil && link.Feed(buf[:n]) == nil {
+				link.Flush(func(b []byte) { far.Write(b) })
+			}
+		}
+	}()
+	return near, func() { near.Close() }, nil
+}
+
+func (s *shard) runFor(d time.Duration) {
+	for end := time.After(d); ; {
+		select {
+		case f := <-s.posted:
+			f()
+		case <-end:
+			return
+		}
+	}
+}
+
+func TestMembersFailAndReturn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &shard{addresses: []string{"a", "b"}, posted: make(chan func(), 100)}
+		post := func(f func()) { s.posted <- f }
+		s.Pool = New(Options{Addresses: func(uint64) []string { return s.addresses }, Dial: s.dial,
+			Timeout: func() time.Duration { return 10 * time.Second }, OnSuspect: func(*mux.Stream) { s.suspects++ },
+			Go: func(f func()) { go f() }, Post: post, ScheduleFlush: post})
+		var stream closeRecorder
+		want := func(after time.Duration, address string, why error) {
+			t.Helper()
+			if s.runFor(after); s.To(1).address != address || !errors.Is(stream.why, why) {
+				t.Errorf("the link goes to %s and the stream has %v, want %s and %v", s.To(1).address, stream.why, address, why)
+			}
+		}
+		s.states.Store("a", "down")
+		s.To(1).Open(&stream, nil)
+		want(time.Millisecond, "b", mux.ErrNotAccepted)
+		stream.why = nil
+		want(time.Minute, "b", nil)
+		s.states.Delete("a")
+		want(2*avoidTime, "a", nil)
+
+		s.To(1).Open(&stream, nil)
+		if want(time.Minute, "a", nil); s.suspects > 0 || len(s.linksByAddress) != 1 {
+			t.Errorf("an idle shard has %d links, and was suspected %d times", len(s.linksByAddress), s.suspects)
+		}
+		resumed := 0
+		congest := func() {
+			for l := s.To(1); !l.IsCongested(); {
+				l.Open(&closeRecorder{}, nil).Write(make([]byte, 100_000))
+			}
+			s.To(1).Await(func() { resumed++ })
+		}
+		congest()
+		if s.runFor(time.Millisecond); resumed != 1 || s.To(1).IsCongested() {
+			t.Error("a writer waits although the member has read everything")
+		}
+		s.states.Store("a", "frozen")
+		congest()
+		if s.runFor(time.Second); resumed != 1 {
+			t.Error("a writer does not wait for the member")
+		}
+		if want(2*time.Second, "b", nil); s.suspects == 0 || resumed != 2 {
+			t.Error("the streams and writers do not learn of the silence")
+		}
+		want(8*time.Second, "b", ErrSilent)
+
+		s.addresses = nil
+		if s.runFor(time.Minute); s.To(1) != nil || len(s.linksByAddress) > 0 {
+			t.Error("a removed shard has links")
+		}
+	})
+}

@@ -1,0 +1,57 @@
+#!/usr/bin/env bash
+# cache-setup.sh runs the commands of docs/cache-setup.md on the machines of machines.sh: three members, and a workstation.
+# Run `make build package` first. It needs root.
+set -euo pipefail
+[ "${1:-}" = inside ] || exec timeout -s KILL 600 env -i PATH="$PATH" unshare --net --mount --pid --fork --mount-proc --kill-child bash "$0" inside
+cd "$(dirname "$0")/../.."
+source test/dist/machines.sh
+create_machines 4
+
+# These stand in for programs of the workstation.
+ssh() {
+	[ "$1" != -n ] || shift
+	on "${1#root@10.0.0.}" "cd; ${*:2}"
+}
+scp() {
+	local host=${!#} path
+	path=${host#*:} host=${host%%:*}
+	[[ $path == /* ]] || path=$HOME/$path
+	cp "${@:1:$#-1}" "/proc/${machines[${host#root@10.0.0.}]}/root$path"
+}
+sudo() { "$@"; }
+make() { command make --dry-run "$@" >/dev/null; }
+apt-get() { dpkg -s "${@:2}" >/dev/null; }
+systemctl() { [ "$*" = "restart haproxy" ] && mkdir -p /run/haproxy && haproxy -D -n 100 -f /etc/haproxy/haproxy.cfg; }
+redis-cli() { command redis-cli --no-raw "$@"; }
+
+# examples PAGE prints the page's commands as a script. One whose output is shown is repeated until it prints the first line of that.
+examples() {
+	local line block= command=
+	while IFS= read -r line; do
+		case $block:$line in
+		*:'```'*) echo "$command"; block=${line#'```'} command= ;;
+		sh:*) echo "$line" ;;
+		console:'$ '*) echo "$command"; command=${line#'$ '} ;;
+		console:*) [ -z "$command" ] || printf 'prints %q %q\n' "$command" "$line"; command= ;;
+		esac
+	done <"docs/$1"
+}
+
+# check tests what the page promises, but does not show.
+check() {
+	local name
+	prints "env -u REDISCLI_AUTH redis-cli -p 6380 --tls --cacert $setup/ca.crt GET greeting" NOAUTH
+	! redis-cli -e -p 6380 PING || fail "the cache answers without TLS"
+	prints "redis-cli -p 6380 --tls --cacert $setup/ca.crt CONFIG GET maxmemory-policy" allkeys-adaptive
+	# Unlike redis-cli, libraries check the name in the certificate.
+	for name in "-verify_ip 127.0.0.1" "-verify_hostname localhost"; do
+		prints "openssl s_client -brief -connect 127.0.0.1:6380 -CAfile $setup/ca.crt -x509_strict $name </dev/null" "Verification: OK"
+	done
+	! on 2 "setpriv --reuid nobody cat /etc/redoubt/redoubt.conf" || fail "any user can read the password"
+}
+
+export HOME=/run/home
+# The trigger that indexes man pages would take longer than the rest.
+for i in 1 2 3 4; do on $i "mkdir $HOME; echo no-triggers >$HOME/.dpkg.cfg"; done
+on 4 "cd '$PWD'; set -uo pipefail; $(declare -p machines; declare -f; examples "cache-setup.md"; echo check)"
+echo "the cache served behind one address, also without one member"
