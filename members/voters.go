@@ -126,11 +126,11 @@ func (m *voterManager) observe() []lifecycle.Peer {
 func (g *Group) peers() (list []lifecycle.Peer) {
 	closed := g.closedAddresses()
 	for _, m := range g.Members() {
-		p := lifecycle.Peer{ID: m.NodeID, IsLearner: m.Role == replica.Learner, IsServing: !g.isStopping()}
+		p := lifecycle.Peer{ID: m.NodeID, IsLearner: m.Role == replica.Learner, IsServing: !g.isStopping(), IsStopping: g.isStopping()}
 		if m.NodeID != g.replica.ID() {
 			h, _ := g.LastStatus(m.NodeID)
 			p.IsServing, p.HasExited = g.IsServing(m), slices.Contains(closed, m.ClientAddress)
-			p.ExitsUnasked = h.Stopping && !h.ManagesVoters
+			p.IsStopping, p.ExitsUnasked = h.Stopping, h.Stopping && !h.ManagesVoters
 			g.mu.Lock()
 			hello, now := g.lastHello[m.NodeID], g.Clock.Mono()
 			g.mu.Unlock()

@@ -175,7 +175,8 @@ func TestReturningAfterRemoval(t *testing.T) {
 func TestReplacement(t *testing.T) {
 	const limit, asked = time.Minute, time.Second
 	kinds := map[rune]Peer{
-		'+': {IsServing: true}, 'd': {}, 'o': {ExitsUnasked: true}, 'k': {ConfirmedAgo: asked}, 'q': {Request: Leave, RequestAge: asked},
+		'+': {IsServing: true}, 'd': {IsStopping: true}, 'o': {IsStopping: true, ExitsUnasked: true}, 'k': {ConfirmedAgo: asked},
+		'q': {IsStopping: true, Request: Leave, RequestAge: asked},
 		's': {SilentFor: AbsentAfter - 1}, 'S': {SilentFor: AbsentAfter}, 'L': {SilentFor: limit},
 		'x': {SilentFor: stoppedAfter, HasExited: true},
 		'b': {LagsFor: AbsentAfter}, 'B': {LagsFor: limit},
@@ -204,6 +205,8 @@ func TestReplacement(t *testing.T) {
 		{0, 0, "+++L", 3, -4}, {0, 3, "++++", 3, 0}, {0, 3, "+++++", 5, 0}, {0, 5, "++++L", 5, 0}, {0, 5, "++++", 5, 0},
 		{0, 5, "+++", 3, 0},
 		{0, 5, "+++SL", 5, 0}, {0, 5, "+++LL", 5, 0}, {0, 5, "+++S", 5, 0}, {0, 5, "+++L", 3, -4},
+		{0, 5, "ddd+++", 3, 0}, {0, 5, "dd++++", 5, 0}, {0, 5, "dd+++", 5, 0}, {0, 5, "ddd++", 5, 0}, {0, 5, "dddddd", 5, 0},
+		{0, 5, "dds+++", 5, 0}, {0, 5, "ddd++s", 5, 0}, {0, 5, "dd++ss", 5, 0},
 	} {
 		var members []Peer
 		for i, kind := range test.members {

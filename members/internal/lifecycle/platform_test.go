@@ -121,7 +121,10 @@ func (p *platformRun) run(r release) {
 }
 
 func (p *platformRun) isOversized() bool {
-	return !p.declares && slices.ContainsFunc(p.rollouts[:p.survived+1], func(r rollout) bool { return r.batch > 1 && r.count > 1 }) &&
+	return !p.declares && slices.ContainsFunc(p.rollouts[:p.survived+1], func(r rollout) bool {
+		isBlueGreen := r.startsFirst && r.trouble == "" && p.platform.ending == "SIGTERM" && p.delay > 0
+		return r.batch > 1 && r.count > 1 && !isBlueGreen
+	}) &&
 		slices.ContainsFunc(p.cache.machines, func(m *machine) bool { return m.size > p.size })
 }
 

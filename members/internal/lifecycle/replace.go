@@ -47,6 +47,7 @@ type Peer struct {
 	ConfirmedAgo time.Duration // since it was last known to run, with all committed entries
 
 	IsServing    bool // it answers, has completed its startup, and is not about to stop
+	IsStopping   bool // its last answer has said so
 	HasExited    bool // nothing listens at its address
 	ExitsUnasked bool // it is about to stop, and its release does not know Leave
 }
@@ -74,6 +75,9 @@ type Replacement struct {
 // adds no tolerance, and usually is a machine that was started before the old one is stopped. Five
 // become three when an operator has removed one, and another is removed or lost. Two that are lost
 // keep their votes, since they may return and make a quorum with any one of the others.
+//
+// If half of the voters shut down together while the others serve, all machines are being replaced.
+// A restart would not be done in that way, since it leaves no quorum.
 func (r Replacement) Size(last int, members []Peer) int {
 	if r.ExpectedVoters > 0 {
 		return r.ExpectedVoters
@@ -86,7 +90,11 @@ func (r Replacement) Size(last int, members []Peer) int {
 	if remaining%2 == 0 && slices.ContainsFunc(voters, func(v Peer) bool { return v.SilentFor >= r.LostAfter }) {
 		remaining--
 	}
-	size := max(min(last, remaining|1), count(voters, func(v Peer) bool { return v.IsServing }))
+	serving := count(voters, func(v Peer) bool { return v.IsServing })
+	if 2*serving == len(voters) && count(voters, func(v Peer) bool { return v.IsStopping }) == serving {
+		remaining = serving
+	}
+	size := max(min(last, remaining|1), serving)
 	return max(sizeMin, size-1+size%2)
 }
 

@@ -26,7 +26,7 @@ func (w *world) peers(leader *machine) (list []Peer) {
 		p := Peer{ID: member.ID, IsLearner: member.IsLearner, SilentFor: w.since(max(w.lastContact[member.ID], ledSince-1)),
 			ConfirmedAgo: w.since(w.lastEntry[member.ID]), LagsFor: w.since(max(w.lastEntry[member.ID], ledSince-1))}
 		p.HelloAge, p.RequestAge = p.SilentFor, w.since(m.askedAt)+time.Millisecond
-		p.IsServing = p.ConfirmedAgo == 0 && m.exitsAt == 0
+		p.IsServing, p.IsStopping = p.ConfirmedAgo == 0 && m.exitsAt == 0, m.exitsAt != 0
 		p.HasExited = slices.Contains(w.freed, member.Address) && !m.hasVanished
 		if p.Request = Copying; m.NodeID == member.ID {
 			p.Request = m.request
