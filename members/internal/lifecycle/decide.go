@@ -118,10 +118,10 @@ func (s *Situation) decideServing() Decision {
 	return decision(Run, "")
 }
 
-// mayRejoin is for a member that was removed. With both directives it waits until it learns why.
+// mayRejoin is for a removed member. With replace-lost-voters it waits until it learns why.
 func (s *Situation) mayRejoin() bool {
 	wasReplaced := s.find(func(a *Answer) bool { return memberWithID(a.Former, s.Self.NodeID).WasReplaced }) != nil
-	return s.AutoRepair && s.ReplacesLostVoters || (s.AutoRepair || s.ReplacesLostVoters) && wasReplaced
+	return s.ReplacesLostVoters || s.AutoRepair && wasReplaced
 }
 
 // checkCopy reports whether another process is the member that this node's files describe.

@@ -165,6 +165,7 @@ func TestReturningAfterRemoval(t *testing.T) {
 	}, []variation{
 		{"replaced", func(*Situation, *Answer, *Answer) {}, Discard, ""},
 		{"without auto-repair", func(s *Situation, _, _ *Answer) { s.AutoRepair = false }, Discard, ""},
+		{"before its group", func(s *Situation, _, _ *Answer) { s.AutoRepair, s.Answers = false, nil }, Wait, "no leader"},
 		{"without both", func(s *Situation, _, _ *Answer) { s.AutoRepair, s.ReplacesLostVoters = false, false }, Refuse, ""},
 		{"removed by hand", func(_ *Situation, b, _ *Answer) { b.Former[0].WasReplaced = false }, Refuse, ""},
 		{"not recorded", func(_ *Situation, b, _ *Answer) { b.Former = nil }, Refuse, ""},
