@@ -2,11 +2,14 @@ package members
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
 	"github.com/redoubt-db/redoubt/replica"
+	"golang.org/x/sys/unix"
 )
 
 // This file has what a member asks of a leader that manages the voters: see voters.go. Its request
@@ -75,23 +78,42 @@ func (l *Lifecycle) JoinProblem() string {
 // Leave comes after Stop, when the clients are gone and only Raft still runs.
 func (g *Group) Leave() {
 	records, _ := g.Lifecycle.records()
-	isDue := func() bool { return g.role() == replica.Voter && lifecycle.HasSurplus(records.size, g.peers()) }
-	if !g.managesVoters(g.replica.ID()) || !isDue() || g.isWholeGroupStopping() {
+	isDue := func() bool {
+		return g.role() == replica.Voter && lifecycle.HasSurplus(records.size, g.peers()) && !g.isWholeGroupStopping()
+	}
+	if !g.managesVoters(g.replica.ID()) || !isDue() {
 		return
 	}
 	g.writeFile() // it may have been promoted since the last round
 	g.Log.Info("Asking the leader to remove this member, since the group has enough voters without it", "voters", records.size)
 	ctx, cancel := context.WithTimeout(context.Background(), leaveMax)
+	var probes sync.WaitGroup
+	defer probes.Wait()
 	defer cancel()
 	for isDue() && !g.askToLeave(ctx) {
 		select {
 		case <-time.After(fastRoundInterval):
+			g.probeMembers(ctx, &probes)
 		case <-g.replica.Removed():
 			return
 		case <-ctx.Done():
 			g.Log.Warn("This member was not removed in time, and exits as a voter")
 			return
 		}
+	}
+}
+
+// probeMembers finds the members that have closed their ports since Stop has ended the rounds. It
+// does not wait, since a silent member would take all the time that Leave has.
+func (g *Group) probeMembers(ctx context.Context, probes *sync.WaitGroup) {
+	for _, address := range g.targets() {
+		probes.Go(func() {
+			if c, err := g.Dial(ctx, address); err == nil {
+				c.Close()
+			} else if errors.Is(err, unix.ECONNREFUSED) {
+				g.recordResult(address, err)
+			}
+		})
 	}
 }
 

@@ -5,12 +5,14 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/backup"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // joinAndAwaitReadiness calls check until the new node passes /readyz.
@@ -60,6 +62,25 @@ func TestOldMachinesStopTogether(t *testing.T) {
 	process.Await(t, "the new machines serve by themselves", func() bool {
 		return len(newcomer.replica.Membership().Voters) == 3 && newcomer.do(t, "SET k v").Text == "OK"
 	})
+}
+
+func TestWholeGroupStopsWithoutWaiting(t *testing.T) {
+	t.Parallel()
+	options := []string{"--replace-lost-voters", "3600", "--expected-voters", "3"}
+	nodes := openThree(t, options...)
+	for range 3 {
+		nodes = append(nodes, joinAndAwaitReadiness(t, nodes[0], func(*groupNode) {}, options...))
+	}
+	var stopping sync.WaitGroup
+	for _, n := range nodes {
+		stopping.Go(func() { n.Close() })
+	}
+	stopping.Wait()
+	for _, n := range nodes[:3] {
+		if strings.Contains(n.log.(*talk.Log).String(), "not removed in time") {
+			t.Errorf("%s has waited for its removal, although no member was left", n.addr())
+		}
+	}
 }
 
 // The leader removes a surplus voter when it stops, and so before its operator does.
