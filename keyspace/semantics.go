@@ -104,6 +104,9 @@ const (
 	// SemanticsOfRelease9 has all changes between the releases 0.8.0 and 0.9.0.
 	SemanticsOfRelease9
 
+	// SemanticsOfRelease10 has all changes between the releases 0.9.0 and 0.10.0.
+	SemanticsOfRelease10
+
 	semanticsEnd
 )
 
