@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 
+	"github.com/redoubt-db/redoubt/internal/proxyheader"
 	"github.com/redoubt-db/redoubt/members"
 )
 
@@ -14,9 +15,16 @@ import (
 
 // seesOneServer reports whether INFO and ROLE hide the members from the client. In cluster mode
 // they must agree with CLUSTER NODES.
+//
+// A health check that expects role:master must fail at a member without a leader. It passes at the
+// followers that have one: they accept writes, and a real client may send the same header. Relayed
+// clients see a master even during an election, because some ask only once.
 func seesOneServer(s *Session) bool {
-	t, ok := s.conn.(interface{ IsBalanced() bool })
-	return ok && t.IsBalanced() && s.svc.forwardsToShards
+	t, ok := s.conn.(interface{ Origin() proxyheader.Origin })
+	if !ok || t.Origin() == proxyheader.Direct || !s.svc.forwardsToShards {
+		return false
+	}
+	return t.Origin() == proxyheader.Relayed || s.svc.replica.Leader().Known
 }
 
 // listenForBalancer opens balancer-port, if it is set.
@@ -30,7 +38,7 @@ func (cl *clientListeners) listenForBalancer() error {
 		kind, scheme = overTLS, "tls://"
 	}
 	address, err := members.ListenAt(view, port, func(l net.Listener, address string) {
-		cl.sockets = append(cl.sockets, listeningSocket{Listener: l, kind: kind, isBalanced: true})
+		cl.sockets = append(cl.sockets, listeningSocket{Listener: l, kind: kind, origin: proxyheader.Relayed})
 		cl.listenAddresses = append(cl.listenAddresses, scheme+address)
 	})
 	if err != nil {
@@ -39,4 +47,9 @@ func (cl *clientListeners) listenForBalancer() error {
 	return nil
 }
 
-func (c *goroutineConn) IsBalanced() bool { return c.isBalanced.Load() }
+func (c *goroutineConn) Origin() proxyheader.Origin {
+	if c.afterHeader == nil {
+		return c.origin
+	}
+	return max(c.origin, c.afterHeader.Origin())
+}

@@ -2,7 +2,7 @@ package clients
 
 import (
 	"github.com/redoubt-db/redoubt/clients/internal/evloop"
-	"github.com/redoubt-db/redoubt/clients/internal/proxyheader"
+	"github.com/redoubt-db/redoubt/internal/proxyheader"
 )
 
 // proxyHeaderReader owns a new socket until the first byte of the client itself arrives.
@@ -14,12 +14,17 @@ type proxyHeaderReader struct {
 }
 
 func (r *proxyHeaderReader) Received(b []byte) {
-	if b = r.skipper.Skip(b); len(b) == 0 {
+	b, err := r.skipper.Skip(b)
+	if err != nil {
+		r.socket.CloseRead()
+		r.ConnOwner.Ended(err)
+	}
+	if len(b) == 0 {
 		return
 	}
-	r.conn.isBalanced = r.conn.isBalanced || r.skipper.Found()
+	r.conn.origin = max(r.conn.origin, r.skipper.Origin(r.conn.remoteAddr))
 	r.socket.Owner = r.ConnOwner
 	r.ConnOwner.Received(b)
 }
 
-func (c *eventLoopConn) IsBalanced() bool { return c.isBalanced }
+func (c *eventLoopConn) Origin() proxyheader.Origin { return c.origin }

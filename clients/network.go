@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/redoubt-db/redoubt/clients/internal/unixsocket"
+	"github.com/redoubt-db/redoubt/internal/proxyheader"
 	"github.com/redoubt-db/redoubt/members"
 )
 
@@ -31,7 +32,7 @@ type clientListeners struct {
 type listeningSocket struct {
 	net.Listener // without TLS
 	kind         transportKind
-	isBalanced   bool // see balancer.go
+	origin       proxyheader.Origin // see balancer.go
 }
 
 // listen opens the client ports. New connections wait until all of them are open, so no command

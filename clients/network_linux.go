@@ -9,6 +9,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/internal/evloop"
 	"github.com/redoubt-db/redoubt/clients/internal/tlsstream"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/internal/proxyheader"
 	"github.com/redoubt-db/redoubt/resp"
 	"golang.org/x/sys/unix"
 )
@@ -78,7 +79,7 @@ func (cl *clientListeners) opened(l *loop, buffers *tlsBuffers, fd int, peer sys
 		svc.log.Warn("accept a connection", "err", err)
 		return
 	}
-	c := &eventLoopConn{socket: plainSocket{conn}, loop: l, kind: kind, isBalanced: ln.isBalanced}
+	c := &eventLoopConn{socket: plainSocket{conn}, loop: l, kind: kind, origin: ln.origin}
 	if c.localAddr, c.remoteAddr = cl.unixSocketPath+":0", cl.unixSocketPath+":0"; kind != overUnix {
 		c.localAddr, c.remoteAddr = localAddress(fd), socketAddress(peer)
 		cl.setOptions(fd)
@@ -163,7 +164,7 @@ type eventLoopConn struct {
 	socket
 	loop                  *loop
 	kind                  transportKind
-	isBalanced            bool // see balancer.go
+	origin                proxyheader.Origin // see balancer.go
 	localAddr, remoteAddr string
 
 	// Until it is closed, it has either a session or a timer.

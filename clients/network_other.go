@@ -8,8 +8,8 @@ import (
 	"net"
 	"time"
 
-	"github.com/redoubt-db/redoubt/clients/internal/proxyheader"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/internal/proxyheader"
 )
 
 const (
@@ -49,15 +49,14 @@ func (cl *clientListeners) accept(l *loop, ln listeningSocket) {
 }
 
 func (cl *clientListeners) transportOf(c net.Conn, ln listeningSocket) *goroutineConn {
-	afterHeader := &proxyheader.Conn{}
-	if tcp, ok := c.(*net.TCPConn); ok {
-		afterHeader.TCPConn, c = tcp, afterHeader
+	afterHeader := &proxyheader.Conn{Conn: c}
+	if ln.kind != overUnix {
+		c = afterHeader
 	}
 	if ln.kind == overTLS {
 		c = tls.Server(c, cl.svc.tls.Config())
 	}
 	t := newStreamConn(c, ln.kind, cl.unixSocketPath)
-	t.isBalanced.Store(ln.isBalanced)
-	afterHeader.Found = &t.isBalanced
+	t.origin, t.afterHeader = ln.origin, afterHeader
 	return t
 }

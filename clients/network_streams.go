@@ -5,10 +5,10 @@ import (
 	"io"
 	"net"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/internal/pieces"
+	"github.com/redoubt-db/redoubt/internal/proxyheader"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -74,8 +74,9 @@ func (cl *clientListeners) serveStream(l *loop, t *goroutineConn, arrived func()
 type goroutineConn struct {
 	conn           net.Conn
 	kind           transportKind
-	unixSocketPath string      // of a unix socket
-	isBalanced     atomic.Bool // see balancer.go
+	unixSocketPath string             // of a unix socket
+	origin         proxyheader.Origin // of the listener: see balancer.go
+	afterHeader    *proxyheader.Conn  // nil if the transport has no header
 
 	mu             sync.Mutex
 	hasOutput      *sync.Cond   // signalled when unsentOutput has bytes to send, and by Close

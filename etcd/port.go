@@ -22,6 +22,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/etcd/internal/gateway"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/internal/proxyheader"
 	"github.com/redoubt-db/redoubt/members"
 )
 
@@ -56,7 +57,7 @@ type portServer struct {
 func listen(s *Service) (*portServer, error) {
 	p := &portServer{svc: s}
 	_, err := members.ListenAt(s.o.Conf.View(), s.o.Conf.Int("etcd-port"), func(l net.Listener, _ string) {
-		p.listeners = append(p.listeners, l)
+		p.listeners = append(p.listeners, proxyheader.Listener(l))
 	})
 	if err == nil && len(p.listeners) == 0 {
 		err = errors.New("no address of bind is available")

@@ -9,12 +9,14 @@ import (
 	"net/http"
 	"net/http/pprof"
 	"net/netip"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/redoubt-db/redoubt/internal/proxyheader"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/server/internal/console"
 	"github.com/redoubt-db/redoubt/server/internal/httpconns"
@@ -37,6 +39,7 @@ type monitoringServer struct {
 	httpServer      *http.Server
 	listeners       []net.Listener
 	metricsRegistry *prometheus.Registry
+	isClosing       atomic.Bool // see serveOnlyProbes
 }
 
 // startProbes listens on metrics-port at the addresses of bind. It returns nil if metrics-port is
@@ -64,11 +67,18 @@ func startProbes(srv *Server) (*monitoringServer, error) {
 	mux.Handle(console.Path, srv.console)
 	conns := httpconns.NewLimit(probeConnsMax)
 	p := &monitoringServer{metricsRegistry: registry, httpServer: &http.Server{
-		Handler: mux, ReadHeaderTimeout: probeHeaderTimeout, WriteTimeout: probeWriteTimeout, IdleTimeout: probeIdleTimeout,
+		ReadHeaderTimeout: probeHeaderTimeout, WriteTimeout: probeWriteTimeout, IdleTimeout: probeIdleTimeout,
 		ErrorLog: slog.NewLogLogger(srv.log.Handler(), slog.LevelDebug), ConnState: conns.OnState,
 	}}
+	p.httpServer.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if p.isClosing.Load() && r.URL.Path != "/livez" {
+			http.Error(w, "stopping", http.StatusServiceUnavailable)
+			return
+		}
+		mux.ServeHTTP(w, r)
+	})
 	_, err := members.ListenAt(srv.conf.View(), port, func(l net.Listener, _ string) {
-		p.listeners = append(p.listeners, l)
+		p.listeners = append(p.listeners, proxyheader.Listener(l))
 		srv.log.Info("The web console is served", "address", "http://"+l.Addr().String()+console.Path)
 	})
 	if err != nil {
@@ -106,6 +116,14 @@ func (srv *Server) debugOnly(handler http.HandlerFunc) http.HandlerFunc {
 func (s *monitoringServer) serve(l net.Listener, log *slog.Logger) {
 	if err := s.httpServer.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		log.Warn("the metrics port has stopped serving", "err", err)
+	}
+}
+
+// serveOnlyProbes keeps further requests away from the parts of the node, which are about to close.
+// The port stays open, because a balancer that gets no answer cuts off the clients' last replies.
+func (s *monitoringServer) serveOnlyProbes() {
+	if s != nil {
+		s.isClosing.Store(true)
 	}
 }
 

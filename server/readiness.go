@@ -33,6 +33,7 @@ type readiness struct {
 	// does not
 	quorumWaitStartNanos atomic.Int64
 	shutdownAtNanos      atomic.Int64 // monotonic time at which shutdown-delay ends; valid if isStopping
+	readyAtNanos         atomic.Int64 // monotonic time when a probe with exclude=brief last found the node ready; 0 if none has
 }
 
 // notReadyReason returns the reason why clients are not served now, or "" if they are.
@@ -67,6 +68,19 @@ func (r *readiness) waitsOnlyForQuorum() bool {
 	return r.mono()-r.quorumWaitStartNanos.Load() >= int64(quorumWaitMin)
 }
 
+// briefFailureMax is how long /readyz?exclude=brief overlooks a failure. It outlasts an election.
+const briefFailureMax = 2 * time.Second
+
+// ignoreBriefFailure returns why, or "" if the node was ready less than briefFailureMax ago.
+func (r *readiness) ignoreBriefFailure(why string) string {
+	if why == "" {
+		r.readyAtNanos.Store(r.mono())
+	} else if at := r.readyAtNanos.Load(); at != 0 && r.mono()-at < int64(briefFailureMax) {
+		return ""
+	}
+	return why
+}
+
 // serveReadyz answers 200 if a linearizable read is possible on this node and its writes do not
 // hang, and otherwise 503 with the reason. With exclude=disk it ignores writes. A new member also
 // waits until the next machine may be replaced. With require=shard, the group must be in a cluster.
@@ -76,6 +90,9 @@ func (r *readiness) waitsOnlyForQuorum() bool {
 // one is ready. If readiness required a quorum, the first pod would wait for the second for ever.
 // Without quorumWaitMin, a rolling update would stop the next pod while the previous one is still
 // rejoining the group.
+//
+// exclude=brief is for a balancer that acts on the first 503, as HAProxy does when it drains a
+// server. During an election, it would otherwise have no member for new connections.
 func (r *readiness) serveReadyz(w http.ResponseWriter, req *http.Request) {
 	if r.isStopping() {
 		http.Error(w, "stopping", http.StatusServiceUnavailable)
@@ -95,6 +112,9 @@ func (r *readiness) serveReadyz(w http.ResponseWriter, req *http.Request) {
 		why = cmp.Or(r.shardProblem(slices.Contains(req.URL.Query()["require"], "shard")), why, r.joinProblem())
 	case slices.Contains(excluded, "quorum") && r.waitsOnlyForQuorum():
 		why = ""
+	}
+	if slices.Contains(excluded, "brief") {
+		why = r.ignoreBriefFailure(why)
 	}
 	if why != "" {
 		http.Error(w, why, http.StatusServiceUnavailable)

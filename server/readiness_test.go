@@ -54,8 +54,20 @@ func TestReadinessFromStartupToShutdown(t *testing.T) {
 	expect("quorum", "no leader") // the wait begins again
 	now += quorumWaitMin
 	expect("quorum", "ok")
+	expect("brief", "no leader") // no such probe has succeeded yet
+	hasLeader, writeProblem = true, ""
+	expect("brief", "ok")
+	hasLeader = false
+	now += briefFailureMax - 1
+	expect("brief", "ok")
+	expect("", "no leader")
+	now++
+	expect("brief", "no leader")
+	hasLeader = true
+	expect("brief", "ok")
 	isClaimed = true
 	expect("quorum", "claimed by another group")
 	isStopping = true
 	expect("quorum", "stopping")
+	expect("brief", "stopping")
 }

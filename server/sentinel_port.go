@@ -5,6 +5,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/proxyheader"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/server/internal/admin"
@@ -24,7 +25,7 @@ func (srv *Server) openSentinelPort() error {
 	}
 	var listeners []net.Listener
 	_, err := members.ListenAt(view, port, func(l net.Listener, _ string) {
-		if view.Bool("tls-cluster") {
+		if l = proxyheader.Listener(l); view.Bool("tls-cluster") {
 			l = srv.certificates.active.Listener(l)
 		}
 		listeners = append(listeners, l)

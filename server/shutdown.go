@@ -34,6 +34,7 @@ func (srv *Server) Close() error {
 		done := make(chan error, 1)
 		go func() { done <- srv.close() }()
 		err = srv.awaitClose(done)
+		srv.monitoringServer.stop()
 	})
 	return err
 }
@@ -78,7 +79,7 @@ func (srv *Server) delayShutdown() {
 func (srv *Server) close() error {
 	srv.log.Info("Shutting down: refusing new connections, finishing requests in flight")
 	start := time.Now()
-	srv.monitoringServer.stop()
+	srv.monitoringServer.serveOnlyProbes()
 	var etcdClosed sync.WaitGroup
 	if s := srv.etcd.Load(); s != nil {
 		etcdClosed.Go(s.Close)

@@ -34,6 +34,7 @@ var mayImport = map[string]string{
 	"internal/memory":      "",
 	"internal/pemfile":     "",
 	"internal/pool":        "",
+	"internal/proxyheader": "",
 
 	"internal/diagnostics/histogram": "",
 
@@ -107,7 +108,8 @@ var mayImport = map[string]string{
 
 	// The connections, which know nothing of package server.
 	"clients": `shards shards/router internal/slot commit large watch members replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
-		search internal/budget internal/client internal/diagnostics internal/glob internal/invariants internal/pool keyspace/subscribers`,
+		search internal/budget internal/client internal/diagnostics internal/glob internal/invariants internal/pool keyspace/subscribers
+		internal/proxyheader`,
 
 	"clients/accounts":            "command keyspace acl conf internal/edits",
 	"clients/argv":                "resp",
@@ -127,12 +129,11 @@ var mayImport = map[string]string{
 	"clients/internal/waitorder":  "clients/internal/peers",
 	"clients/uring":               "",
 
-	"clients/internal/proxyheader": "",
-	"clients/internal/unapplied":   "",
-	"clients/internal/acks":        "",
+	"clients/internal/unapplied": "",
+	"clients/internal/acks":      "",
 
 	// etcd's clients, which know nothing of package server either.
-	"etcd":                  "clients/accounts commit members replica sm command txn keyspace mvcc acl conf internal/diagnostics",
+	"etcd":                  "clients/accounts commit members replica sm command txn keyspace mvcc acl conf internal/diagnostics internal/proxyheader",
 	"etcd/internal/gateway": "",
 	"etcd/internal/lockpb":  "",
 	"etcd/snapshot":         "keyspace mvcc acl internal/datadir",
@@ -141,7 +142,7 @@ var mayImport = map[string]string{
 	// The node and the program.
 	"server": `shards clients clients/accounts commit etcd fromredis members members/alarm members/sentinel backup backup/archive
 		internal/objectstore large replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words internal/client
-		internal/budget internal/datadir internal/diagnostics internal/health internal/memory internal/pool`,
+		internal/budget internal/datadir internal/diagnostics internal/health internal/memory internal/pool internal/proxyheader`,
 
 	"server/internal/httpconns": "",
 

@@ -10,6 +10,7 @@ package sentinelport
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"log/slog"
 	"net"
@@ -142,8 +143,8 @@ func (svc *Service) accept(l net.Listener) {
 			time.Sleep(acceptRetryDelay)
 		case svc.Connections()+svc.o.OtherClientCount() >= svc.o.Conf.Int("maxclients"):
 			svc.stats.rejectedConns.Add(1)
-			if plain, ok := conn.(*net.TCPConn); ok { // TLS would wait for a handshake
-				_, _ = plain.Write(errMaxClients.Encode(resp.RESP2))
+			if _, isTLS := conn.(*tls.Conn); !isTLS { // TLS would wait for a handshake
+				_, _ = conn.Write(errMaxClients.Encode(resp.RESP2))
 			}
 			conn.Close()
 		default:
