@@ -279,6 +279,20 @@ func (a *application) request(p *phase, phaseEnd time.Time) {
 
 func (p *phase) usefulRate() float64 { return float64(len(p.latencies)) / p.length.Seconds() }
 
+// plainQueueRate is the usefulRate of a server with this capacity that gets the same requests,
+// serves them in order of arrival, and drops none. Retries change nothing there: when the first one
+// comes, the queue is already longer than the timeout, and it only grows.
+func (p *phase) plainQueueRate(capacity float64) float64 {
+	inTime, freeAt := 0, 0.0
+	for i := range p.offered {
+		arrival := float64(i) / p.rate
+		if freeAt = max(freeAt, arrival) + 1/capacity; freeAt-arrival <= clientTimeout.Seconds() {
+			inTime++
+		}
+	}
+	return float64(inTime) / p.length.Seconds()
+}
+
 // latency returns a percentile of the attempts, in which a failure counts as the timeout.
 func (p *phase) latency(percent int) time.Duration {
 	slices.Sort(p.latencies)

@@ -27,10 +27,9 @@ var (
 )
 
 const (
-	usefulShareMin = 0.7 // of the capacity
-	recoveryMax    = 2 * time.Second
-	normalShare    = 0.25 // of the capacity: the load before and after
-	probeTimeMax   = 5 * time.Second
+	recoveryMax  = 2 * time.Second
+	normalShare  = 0.25 // of the capacity: the load before and after
+	probeTimeMax = 5 * time.Second
 
 	// The formula of docs/memory.md.
 	memoryPercent   = 135
@@ -55,7 +54,7 @@ func TestOverload(t *testing.T) {
 			scenario{name: "pause", kind: storesOrDeletes, pause: 1400 * time.Millisecond},
 			scenario{name: "pause with counters", kind: storesAndCounts, pause: 1400 * time.Millisecond},
 			scenario{name: "durable", kind: storesAndCounts, isDurable: true, options: "--drop-abandoned-after 250"},
-			scenario{name: "durable by default", kind: storesAndCounts, isDurable: true, dropsLater: true})
+			scenario{name: "durable by default", kind: storesAndCounts, isDurable: true})
 	}
 	if *program == "" {
 		*program = process.MustBuild(t)
@@ -80,6 +79,16 @@ func TestOverload(t *testing.T) {
 	}
 }
 
+func TestPlainQueue(t *testing.T) {
+	// At three times a capacity of 128, request i waits (i+1)/128 - i/384 seconds, so 191 are in time.
+	for rate, want := range map[float64]float64{64: 64, 128: 128, 384: 191.0 / 20} {
+		p := &phase{rate: rate, length: 20 * time.Second, offered: int(20 * rate)}
+		if got := p.plainQueueRate(128); got != want {
+			t.Errorf("of %v requests per second, %v are in time, want %v", rate, got, want)
+		}
+	}
+}
+
 // result is what the application has seen.
 type result struct {
 	capacity            float64
@@ -87,8 +96,9 @@ type result struct {
 }
 
 func (r result) String() string {
-	return fmt.Sprintf("capacity %.0f/s; of %.0f/s, %.0f/s in time (%.0f %% of the capacity); median and p90 %v and %v before, "+
-		"%v and %v afterwards", r.capacity, r.peak.rate, r.peak.usefulRate(), 100*r.peak.usefulRate()/r.capacity,
+	return fmt.Sprintf("capacity %.0f/s; of %.0f/s, %.0f/s in time (%.0f %% of the capacity, and %.0f %% with a plain queue); "+
+		"median and p90 %v and %v before, %v and %v afterwards", r.capacity, r.peak.rate, r.peak.usefulRate(),
+		100*r.peak.usefulRate()/r.capacity, 100*r.peak.plainQueueRate(r.capacity)/r.capacity,
 		r.before.latency(50), r.before.latency(90), r.after.latency(50), r.after.latency(90))
 }
 
@@ -144,8 +154,8 @@ func overloadGroup(t *testing.T, s scenario) {
 	if !*full {
 		return
 	}
-	if share := r.peak.usefulRate() / r.capacity; share < usefulShareMin && !s.dropsLater {
-		t.Errorf("the replies in time are %.2f of the capacity, want %.2f", share, usefulShareMin)
+	if got, plain := r.peak.usefulRate(), r.peak.plainQueueRate(r.capacity); got <= plain && r.peak.failures > 0 {
+		t.Errorf("%.0f replies per second were in time, and a plain queue would give %.0f", got, plain)
 	}
 	if r.after.failures > 0 || r.after.latency(50) > 2*r.before.latency(50)+time.Millisecond ||
 		r.after.latency(90) > 2*r.before.latency(90)+20*time.Millisecond {

@@ -50,9 +50,6 @@ type scenario struct {
 	// followerShare is the share of the time in which one follower runs, if it is impaired.
 	followerShare float64
 	isImpaired    bool
-	// dropsLater is set without drop-abandoned-after. For the first seconds the group then works
-	// for clients that have left, so it has no bar on replies in time.
-	dropsLater bool
 }
 
 // pageCount makes the pages four times as large as a full cache, or half as large.
