@@ -3,11 +3,14 @@
 .PHONY: $(shell sed -n 's/^\([a-z0-9-]*\):.*/\1/p' Makefile)
 
 # One set of flags for everything, since each set fills the build cache again. Only the race detector needs cgo.
+# The compiler needs a quarter less CPU time if it collects no garbage below this limit.
 export CGO_ENABLED = 0
-export GOFLAGS := $(shell go env GOFLAGS) -trimpath
+export GOFLAGS := $(shell go env GOFLAGS) -trimpath '-toolexec=env GOGC=off GOMEMLIMIT=1500MiB'
 
-# `make lint` runs vet, with more rules than go test does. The tag turns on assertions.
-TEST = go test -vet=off -tags invariants
+# The linker turns on our assertions, so tests use what `make build` has compiled. The tag adds Pebble's, and compiles it all again.
+ASSERTIONS = $(if $(LONG),-tags invariants,-ldflags=-X=github.com/redoubt-db/redoubt/internal/invariants.linked=true)
+# `make lint` runs vet, with more rules than go test does.
+TEST = go test -vet=off $(ASSERTIONS)
 CAMPAIGN = $(TEST) -count=1 -timeout 0 -v
 # One package more than there are CPUs runs while others wait for the disk.
 SHORT = -short -p $(shell expr $$(getconf _NPROCESSORS_ONLN) + 1)
@@ -36,12 +39,14 @@ docs: ## Generate docs/commands.md, docs/configuration.md and docs/metrics.md.
 	$(TEST) ./server -run TestCommandsPage -args -rewrite
 	$(TEST) ./test/dist -run TestMonitoringNamesRealMetrics -args -rewrite
 
-test: ## Run the package tests, the corpus, the smoke test and the manuals' examples. LONG=1 uses all seeds and sizes.
+test: ## Run the package tests, the corpus, the smoke test and the manuals' examples. LONG=1 uses all seeds, sizes and assertions.
 	@$(TEST) -timeout 20m $(if $(LONG),,$(SHORT)) $(filter-out $(SUITES),$(PACKAGES))
 
+# Measurements run without assertions.
+suite: ASSERTIONS := $(if $(filter -measure,$(ARGS)),,$(ASSERTIONS))
 suite: ## Run one folder of test. NAME=crash RUN=TestKill SKIP=Model ARGS="-rounds 30"
 	cd test/$(or $(NAME),$(error NAME must be a folder of test)) && \
-		$(CAMPAIGN) $(if $(filter -measure,$(ARGS)),-tags '') -run '$(value RUN)' -skip '$(value SKIP)' ./... -args $(ARGS)
+		$(CAMPAIGN) -run '$(value RUN)' -skip '$(value SKIP)' ./... -args $(ARGS)
 
 suites: ## Run all folders of test that `make test` leaves out.
 	@code=0; for module in $(MODULES); do (cd $$module && $(TEST) -count=1 -timeout 20m ./...) || code=1; done; \
@@ -79,8 +84,9 @@ chaos: ## Inject faults of processes, networks, disks and clocks into real nodes
 		-large "$(LARGE)" -backup=$(or $(BACKUP),true) -options "$(OPTIONS)" -mixed "$(MIXED)" -old "$(OLD)"
 
 # ONLY chooses scenarios by a regular expression. PEER is a Valkey or Redis; PLOT=FILE measures five loads, and draws them.
+overload: ASSERTIONS =
 overload: ## Offer three times their capacity to three members, and to another server. ONLY=TLS PEER=valkey-server PLOT=docs/overload.svg
-	$(CAMPAIGN) -tags '' ./test/overload -run '$(if $(PLOT),TestPlot,TestOverload/$(ONLY))' \
+	$(CAMPAIGN) ./test/overload -run '$(if $(PLOT),TestPlot,TestOverload/$(ONLY))' \
 		-args -full -peer "$(or $(PEER),valkey-server)" -plot "$(abspath $(PLOT))" $(ARGS)
 
 restarts: ## Measure what seven client libraries notice of restarts and failures, also with Redis. It needs root. ARGS="-rounds 10 -only group"

@@ -2,5 +2,7 @@
 
 package invariants
 
-// Enabled reports whether the program was built with the tag invariants.
-const Enabled = false
+var linked string // set with -ldflags=-X by the Makefile and by test/process
+
+// Enabled reports whether the checks are on. It never changes.
+var Enabled = linked != ""

@@ -7,18 +7,25 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime/debug"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/redoubt-db/redoubt/internal/invariants"
 )
 
+const invariantsFlag = "-X=github.com/redoubt-db/redoubt/internal/invariants.linked=true"
+
+// isBuilt is set once this process has brought the shared program up to date.
+var isBuilt atomic.Bool
+
 // Build compiles cmd/redoubt into dir and returns the path of the binary. It works from any
-// directory of the module. The binary has assertions if the caller has, so measurements run
-// without the tag invariants.
+// directory of the module. The binary has the assertions that the caller has, so measurements run
+// without them.
 //
-// The go command relinks a program unless its output file is up to date, and linking takes longer
-// than many tests. So all processes build the same file, one at a time, and dir gets a hard link to
-// it, which survives when another version is built.
+// The go command takes a second to see that a program is up to date, and several to link it. So a
+// process asks it once, all processes build the same file, one at a time, and dir gets a hard link
+// to that file, which survives when another version is built.
 func Build(dir string) (string, error) {
 	root, err := moduleRoot()
 	if err != nil {
@@ -30,9 +37,12 @@ func Build(dir string) (string, error) {
 		return binary, compile(root, binary)
 	}
 	defer lock.Close()
-	last := filepath.Join(lock.Name(), "redoubt"+buildTags())
-	if err := compile(root, last); err != nil {
-		return "", err
+	last := filepath.Join(lock.Name(), fmt.Sprintf("redoubt-%t-%s", invariants.Enabled, buildTags()))
+	if !isBuilt.Load() {
+		if err := compile(root, last); err != nil {
+			return "", err
+		}
+		isBuilt.Store(true)
 	}
 	if os.Link(last, binary) == nil {
 		return binary, nil
@@ -64,16 +74,27 @@ func lockShared(root string) (*os.File, error) {
 }
 
 func compile(root, binary string) error {
-	out, err := exec.Command("go", "build", "-C", root, "-tags", buildTags(), "-o", binary, "./cmd/redoubt").CombinedOutput()
+	linker := "-w" // the information for debuggers takes half of the linker's time
+	if invariants.Enabled {
+		linker += " " + invariantsFlag
+	}
+	cmd := exec.Command("go", "build", "-C", root, "-tags", buildTags(), "-ldflags", linker, "-o", binary, "./cmd/redoubt")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0") // like the package, also if the race detector has turned cgo on
+	out, err := cmd.CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("process: go build: %w\n%s", err, out)
 	}
 	return nil
 }
 
+// buildTags returns those of the caller.
 func buildTags() string {
-	if invariants.Enabled {
-		return "invariants"
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, setting := range info.Settings {
+			if setting.Key == "-tags" {
+				return setting.Value
+			}
+		}
 	}
 	return ""
 }

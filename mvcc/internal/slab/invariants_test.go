@@ -1,10 +1,16 @@
-//go:build invariants
-
 package slab
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/redoubt-db/redoubt/internal/invariants"
+	"github.com/redoubt-db/redoubt/test/need"
+)
 
 func TestInvariantsDetectMisuse(t *testing.T) {
+	if !invariants.Enabled {
+		need.Missing(t, "the assertions are off: use `make test` or -tags invariants")
+	}
 	for name, misuse := range map[string]func(a *Arena, freed SlotRef){
 		"a second free":        func(a *Arena, freed SlotRef) { a.Free(freed) },
 		"a free inside a slot": func(a *Arena, freed SlotRef) { a.Free(freed + 1) },
