@@ -1,6 +1,5 @@
 //go:build !race
 
-// Package race tells tests whether they run under the race detector.
 package race
 
 // Enabled is true in builds with -race.
