@@ -9,11 +9,12 @@ import (
 
 	"github.com/redoubt-db/redoubt/script/lua"
 	"github.com/redoubt-db/redoubt/test/redistest"
+	"github.com/redoubt-db/redoubt/test/seeding"
 )
 
 var (
 	cases = flag.Int("cases", 2000, "how many random calls each library is tried with")
-	seed  = flag.Uint64("seed", 1, "of the random calls")
+	seed  = flag.Uint64("seed", seeding.Or(1), "of the random calls")
 )
 
 func newLibraries() *lua.State {

@@ -177,6 +177,7 @@ var mayImport = map[string]string{
 	"test/process":   "internal/invariants",
 	"test/redistest": "script/lua test/need test/wire",
 	"test/release":   "resp/words",
+	"test/seeding":   "",
 	"test/simulate":  "command keyspace mvcc resp sm",
 	"test/talk":      "conf test/corpus test/process test/wire",
 }

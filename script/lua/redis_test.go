@@ -8,12 +8,14 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/script/lua"
+	"github.com/redoubt-db/redoubt/test/race"
 	"github.com/redoubt-db/redoubt/test/redistest"
+	"github.com/redoubt-db/redoubt/test/seeding"
 )
 
 var (
 	cases = flag.Int("cases", 2000, "how many random calls each family is tried with")
-	seed  = flag.Uint64("seed", 1, "of the random calls")
+	seed  = flag.Uint64("seed", seeding.Or(1), "of the random calls")
 )
 
 func compare(t *testing.T, random func(r *rand.Rand) string) {
@@ -60,6 +62,7 @@ func randomPattern(r *rand.Rand) string {
 }
 
 func TestPatternsAsInRedis(t *testing.T) {
+	race.SkipSlow(t)
 	compare(t, func(r *rand.Rand) string {
 		text := randomText(r, redistest.Pick(r, "abc", "ab1 .", "aB(c) 1.\x00-%]"), 12)
 		pattern := randomPattern(r)
@@ -100,6 +103,7 @@ func randomNumber(r *rand.Rand) string {
 }
 
 func TestFormatsAsInRedis(t *testing.T) {
+	race.SkipSlow(t)
 	compare(t, func(r *rand.Rand) string {
 		format := "%"
 		for range r.IntN(4) {
@@ -118,6 +122,7 @@ func TestFormatsAsInRedis(t *testing.T) {
 }
 
 func TestStringsAsInRedis(t *testing.T) {
+	race.SkipSlow(t)
 	compare(t, func(r *rand.Rand) string {
 		text := randomText(r, "abcXYZ 019\x00\xe9", 10)
 		pos := func() string { return redistest.Pick(r, fmt.Sprint(r.IntN(24)-12), randomNumber(r)) }
@@ -159,6 +164,7 @@ func randomTable(r *rand.Rand, element func() string) string {
 }
 
 func TestTablesAsInRedis(t *testing.T) {
+	race.SkipSlow(t)
 	compare(t, func(r *rand.Rand) string {
 		number := func() string { return fmt.Sprint(r.IntN(20) - 5) }
 		element := number
@@ -195,6 +201,7 @@ func TestTablesAsInRedis(t *testing.T) {
 }
 
 func TestMathAsInRedis(t *testing.T) {
+	race.SkipSlow(t)
 	compare(t, func(r *rand.Rand) string {
 		x, y := randomNumber(r), randomNumber(r)
 		switch r.IntN(4) {

@@ -16,11 +16,12 @@ import (
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/test/cluster"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/seeding"
 )
 
 var (
 	campaignDuration = flag.Duration("duration", 0, "how long TestOkMeansRestorable runs")
-	campaignSeed     = flag.Uint64("seed", 0, "of its faults; 0 takes one from the clock")
+	campaignSeed     = flag.Uint64("seed", seeding.Or(0), "of its faults; 0 takes one from the clock")
 	campaignInterval = flag.Duration("interval", 200*time.Millisecond, "its backup-interval; with 5s, ok must last two minutes")
 )
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/test/cluster"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/seeding"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -316,7 +317,7 @@ func TestRestoresAfterFailovers(t *testing.T) {
 	}
 	rig := cluster.MustForm(t, program, 3, "--backup-url", url, "--backup-interval", "20ms",
 		"--backup-base-interval", "2s", "--large-request-changes", "4")
-	seed := rand.Uint64()
+	seed := seeding.Or(rand.Uint64())
 	t.Log("seed", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	leader := func() (*cluster.Node, *node) {

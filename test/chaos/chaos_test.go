@@ -19,13 +19,14 @@ import (
 	"github.com/redoubt-db/redoubt/test/cluster"
 	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/seeding"
 )
 
 var (
 	duration     = flag.Duration("duration", 6*time.Second, "how long faults go on")
 	roundTime    = flag.Duration("round", 4*time.Minute, "after which all comes to rest, and histories are checked")
 	interval     = flag.Duration("interval", time.Second, "between the end of a fault and the next, on average")
-	seed         = flag.Uint64("seed", 0, "of the choice of faults; 0 takes one from the clock")
+	seed         = flag.Uint64("seed", seeding.Or(0), "of the choice of faults; 0 takes one from the clock")
 	only         = flag.String("only", "", "faults whose names contain one of these, separated by commas")
 	work         = flag.String("work", "", "workloads whose names contain one of these, separated by commas")
 	program      = flag.String("binary", "", "server to run; built by default")

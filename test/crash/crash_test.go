@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/seeding"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -30,7 +31,7 @@ var (
 	rounds      = flag.Int("rounds", 6, "how often the server is killed")
 	connections = flag.Int("connections", 50, "clients that write at once")
 	writesMax   = flag.Int("writes", 12000, "a round is killed after 1 to this many acknowledged requests")
-	seed        = flag.Uint64("seed", 0, "of the random choices; 0 takes one from the clock")
+	seed        = flag.Uint64("seed", seeding.Or(0), "of the random choices; 0 takes one from the clock")
 	server      = flag.String("server", "redoubt", "redoubt (built here), redis, or a command line with {port} and {dir}")
 )
 

@@ -10,10 +10,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/redoubt-db/redoubt/test/seeding"
 )
 
 var (
-	seed     = flag.Uint64("seed", 1, "of the random requests")
+	seed     = flag.Uint64("seed", seeding.Or(1), "of the random requests")
 	first    = flag.Int("first", 0, "number of the first round")
 	rounds   = flag.Int("rounds", 20, "how many requests are sent")
 	duration = flag.Duration("duration", 0, "send requests for this long, in place of -rounds")

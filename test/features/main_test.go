@@ -6,10 +6,11 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/seeding"
 )
 
 var (
-	seed   = flag.Uint64("seed", 1, "of the random tests")
+	seed   = flag.Uint64("seed", seeding.Or(1), "of the random tests")
 	binary = flag.String("binary", "", "server to run; built by default")
 )
 

@@ -17,11 +17,12 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/seeding"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
 var (
-	seed      = flag.Uint64("seed", 1, "of the pipelines")
+	seed      = flag.Uint64("seed", seeding.Or(1), "of the pipelines")
 	all       = flag.Bool("all", false, "try each length of a pipeline in each case, instead of one of them")
 	program   = flag.String("binary", "", `another server, or "redis"; built by default`)
 	writeWait = flag.Duration("wait", patience, "after which a write counts as lost")

@@ -12,6 +12,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/cluster"
 	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/seeding"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -20,7 +21,7 @@ var (
 	nodes   = flag.Int("nodes", 1, "of the group that follows")
 	clients = flag.Int("clients", 10, "that write meanwhile")
 	between = flag.Int64("between", 300, "rounds that are acknowledged between two kills")
-	seed    = flag.Uint64("seed", 0, "of the random choices; 0 takes one from the clock")
+	seed    = flag.Uint64("seed", seeding.Or(0), "of the random choices; 0 takes one from the clock")
 )
 
 const waitMax = 2 * time.Minute

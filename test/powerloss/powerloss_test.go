@@ -15,6 +15,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/sm"
+	"github.com/redoubt-db/redoubt/test/seeding"
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -28,7 +29,7 @@ const (
 var (
 	rounds    = flag.Int("rounds", 15, "how often the power goes")
 	writesMax = flag.Int("writes", 1500, "the power goes after up to this many acknowledged commands")
-	seed      = flag.Uint64("seed", 0, "of the random choices; 0 takes one from the clock")
+	seed      = flag.Uint64("seed", seeding.Or(0), "of the random choices; 0 takes one from the clock")
 )
 
 // writer is one client. It sends numbered commands one at a time, and remembers which were

@@ -12,6 +12,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/cluster"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/release"
+	"github.com/redoubt-db/redoubt/test/seeding"
 )
 
 var (
@@ -19,7 +20,7 @@ var (
 	oldPath  = flag.String("old", "", "the program of that release; by default it is built")
 	program  = flag.String("program", "", "the program to upgrade to; by default it is built")
 	changed  = flag.Int("changed", 0, "how often the cases are repeated with random changes of their arguments")
-	seed     = flag.Uint64("seed", 0, "seed of those changes; 0 takes one from the clock")
+	seed     = flag.Uint64("seed", seeding.Or(0), "seed of those changes; 0 takes one from the clock")
 )
 
 const waitMax = time.Minute

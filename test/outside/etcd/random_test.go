@@ -9,11 +9,13 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/redoubt-db/redoubt/test/seeding"
 )
 
 var (
 	requests = flag.Int("requests", 1500, "random requests")
-	seed     = flag.Uint64("seed", 1, "of the random requests; 0 takes a new one")
+	seed     = flag.Uint64("seed", seeding.Or(1), "of the random requests; 0 takes a new one")
 )
 
 // generator creates requests on a few keys. Each has at most one reason to fail in apply, because

@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/seeding"
 )
 
 const (
@@ -120,7 +121,7 @@ func (p *system) move(ctx context.Context) {
 // TestQueue puts jobs while workers crash and the server is killed. At the end it checks each job.
 func TestQueue(t *testing.T) {
 	s := process.MustServe(t, os.Getenv("REDOUBT_SERVER"))
-	seed := rand.Uint64()
+	seed := seeding.Or(rand.Uint64())
 	t.Logf("seed %d", seed)
 	p := &system{T: t, addr: s.Addr}
 	ctx, stop := context.WithTimeout(t.Context(), drainMax)
