@@ -21,6 +21,8 @@ DURATION ?= 10m
 PACKAGES = $(patsubst $(shell go list -m)%,.%,$(shell go list -e ./...))
 SUITES = $(filter-out ./test/corpus ./test/smoke ./test/manual,$(filter ./test/%,$(PACKAGES)))
 MODULES = $(dir $(wildcard test/*/go.mod))
+# See test/race. Here and in `make suites`, the slowest packages come first, so that none runs alone at the end.
+RACED = ./clients ./server $(sort $(dir $(shell grep -rl --include='*_test.go' 'redoubt/test/race"' .)))
 
 build: ## Build ./redoubt.
 	go build -o redoubt ./cmd/redoubt
@@ -48,20 +50,35 @@ suite: ## Run one folder of test. NAME=crash RUN=TestKill SKIP=Model ARGS="-roun
 	cd test/$(or $(NAME),$(error NAME must be a folder of test)) && \
 		$(CAMPAIGN) -run '$(value RUN)' -skip '$(value SKIP)' ./... -args $(ARGS)
 
-suites: ## Run all folders of test that `make test` leaves out.
+# test/overload runs alone, since it takes all CPU time that it can get.
+suites: ## Run all folders of test that `make test` leaves out. LONG=1 adds Pebble's assertions.
 	@code=0; for module in $(MODULES); do (cd $$module && $(TEST) -count=1 -timeout 20m ./...) || code=1; done; \
-		$(TEST) -timeout 20m $(SUITES) && exit $$code
+		$(TEST) -timeout 20m ./test/cluster $(filter-out ./test/overload,$(SUITES)) || code=1; \
+		$(TEST) -timeout 20m ./test/overload && exit $$code
+
+regressions: ## Run the golden states of all releases, and the simulations with all fixed seeds. `make test` has only a few of each.
+	$(TEST) -timeout 1h -run 'TestGolden|TestSimulation$$|TestScenario' ./sm ./replica ./shards
 
 race: ## Run all packages with the race detector.
 	CGO_ENABLED=1 $(TEST) -race -short -timeout 1h ./...
 
+race-quick: ## Run the concurrent tests with the race detector, without the slow ones.
+	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 REDOUBT_TEST_QUICK_RACE=1 $(TEST) -race -short -timeout 20m $(RACED)
+
+# For CI, which compiles while other steps wait.
+race-compile:
+	@CGO_ENABLED=1 go list -race -test -export $(RACED) >/dev/null
+
 lint: ## Run vet, staticcheck and the project's own rules.
 	for module in . $(MODULES); do go vet -C $$module ./... || exit; done
-	go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./...
-	$(TEST) -timeout 20m ./internal/lint
+	GOGC=300 go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./...
+	$(TEST) -timeout 1h ./internal/lint
 
-ci: ## Run everything that must pass before a change lands. It installs packages, and needs root.
-	bash .ci/run
+ci: ## Run everything that must pass before a change lands. It installs packages, and needs root. STEPS="lint race"
+	bash .ci/run $(STEPS)
+
+release-check: ## Run what must also pass before a release, with new seeds. It needs root and micromamba. SEED=7 STEPS="arm64 big-keys"
+	bash .ci/run --release $(SEED) $(STEPS)
 
 golden: ## Record the states that test/release/cases.txt leads to in the unreleased version.
 	$(TEST) ./sm -count=1 -run TestGoldenUnreleased -args -rewrite

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/test/race"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -40,6 +41,7 @@ func replacements() (list [][]string) {
 // Every type replaces every type in every way, and all readers of history agree with what GET, TYPE
 // and DUMP have said at the time.
 func TestEveryTypeReplacesEveryType(t *testing.T) {
+	race.SkipSlow(t)
 	t.Parallel()
 	n := start(t, "--durability", "replicated")
 	c, blocked := wire.MustDial(t, n.redis), wire.MustDial(t, n.redis)

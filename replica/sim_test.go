@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/race"
 	"github.com/redoubt-db/redoubt/test/simulate"
 )
 
@@ -33,8 +34,11 @@ var simCampaign = simulate.Campaign{
 	},
 }
 
-func TestSimulation(t *testing.T)        { simCampaign.Test(t) }
-func TestSimulationRepeats(t *testing.T) { simCampaign.TestRepeats(t) }
+func TestSimulation(t *testing.T) { simCampaign.Test(t) }
+func TestSimulationRepeats(t *testing.T) {
+	race.SkipSlow(t)
+	simCampaign.TestRepeats(t)
+}
 
 const (
 	simPhases    = 14

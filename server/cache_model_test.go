@@ -16,6 +16,7 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/sm"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/race"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -45,6 +46,7 @@ type cachedString struct {
 //   - the data with its history is within the limit, and so is a store that was just opened;
 //   - all other keys have their values and deadlines, in memory.
 func TestCacheAgainstModel(t *testing.T) {
+	race.SkipSlow(t)
 	t.Parallel()
 	policies := []string{"allkeys-lru", "allkeys-random", "allkeys-lfu", "allkeys-adaptive", "allkeys-lrm"}
 	for seed := range *cacheSeeds {

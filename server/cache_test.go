@@ -15,6 +15,7 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/race"
 	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
@@ -45,6 +46,7 @@ func sendPipeline(t *testing.T, addr string, count int, command func(i int) []st
 
 // After any workload with writers at all members, a full cache is nearly full and within its limit.
 func TestFullCacheStaysFull(t *testing.T) {
+	race.SkipSlow(t)
 	t.Parallel()
 	const limit, valueLen = 16 << 20, 20_000
 	nodes := openThree(t, "--maxmemory", fmt.Sprint(limit), "--maxmemory-policy", "allkeys-adaptive")

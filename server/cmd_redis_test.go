@@ -9,6 +9,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/race"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -64,6 +65,7 @@ func startRedis(t *testing.T) *testClient {
 }
 
 func TestRepliesAreRedis(t *testing.T) {
+	race.SkipSlow(t)
 	t.Parallel()
 	real, ours := startRedis(t), startNode(t).dial(t)
 	for _, proto := range []int{2, 3} {

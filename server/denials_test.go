@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/race"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -65,6 +66,7 @@ func checkPaths(t *testing.T, admin, n *groupNode, user string, wantsValue bool)
 }
 
 func TestDenialsHoldOnEveryPath(t *testing.T) {
+	race.SkipSlow(t)
 	t.Parallel()
 	for _, kind := range []string{"member", "shard"} {
 		t.Run(kind, func(t *testing.T) {

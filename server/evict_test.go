@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/race"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -122,6 +123,7 @@ const (
 // TestFloodStaysInBounds writes up to three times maxmemory as fast as possible. The counted memory
 // must stay near the limit all the time, not only at the end.
 func TestFloodStaysInBounds(t *testing.T) {
+	race.SkipSlow(t)
 	t.Parallel()
 	for _, c := range []struct {
 		policy, suffix string
@@ -170,6 +172,7 @@ func TestFloodStaysInBounds(t *testing.T) {
 // TestFloodOfCollections: the garbage of evicted and flushed collections is freed as fast as new
 // ones arrive. It causes neither evictions nor refused writes.
 func TestFloodOfCollections(t *testing.T) {
+	race.SkipSlow(t)
 	t.Parallel()
 	const limit, depth = 10 << 20, 300
 	n := startNode(t, "--maxmemory", strconv.Itoa(limit), "--maxmemory-policy", "allkeys-lru")
@@ -214,6 +217,7 @@ func (c *testClient) fill(policy, suffix string, bytes int64) (keys int) {
 // TestBoundOfSmallKeys follows unit/maxmemory of Redis' suite: the limit holds after as many
 // one-byte keys again, and keys without a deadline are evicted only if the policy allows it.
 func TestBoundOfSmallKeys(t *testing.T) {
+	race.SkipSlow(t)
 	t.Parallel()
 	for _, policy := range []string{
 		"allkeys-lru", "allkeys-lfu", "allkeys-random", "volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl",

@@ -12,6 +12,7 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/sm"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/race"
 )
 
 // writeFlood writes new keys of a total size, and fails the test if any write is refused.
@@ -69,6 +70,7 @@ func TestEvictionAfterRestart(t *testing.T) {
 
 // A limit from CONFIG SET is in the data, not in the configuration. Startup has to find it there.
 func TestStartupKeepsTheLimitOfTheGroup(t *testing.T) {
+	race.SkipSlow(t)
 	t.Parallel()
 	const memory, valueLen = 4 << 20, 1000
 	n := newGroupNode(t)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/race"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -27,6 +28,7 @@ func TestOptionalArgumentsOfOperatorCommands(t *testing.T) {
 }
 
 func TestResetStatClearsTheCountersOfTheState(t *testing.T) {
+	race.SkipSlow(t)
 	t.Parallel()
 	c := startNode(t, "--maxmemory", "2mb", "--maxmemory-policy", "volatile-lru").dial(t)
 	c.Match("SET k v", "OK", "MGET k missing", "<v nil>", "SADD s m", "1", "UNLINK s", "1", "SET short v PX 1", "OK")

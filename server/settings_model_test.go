@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/race"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
 
@@ -151,6 +152,7 @@ func (g *modelGroup) step(r *rand.Rand, size int) string {
 }
 
 func TestFilesFollowModel(t *testing.T) {
+	race.SkipSlow(t)
 	t.Parallel()
 	for seed := range 2 * *settingsSeeds {
 		size := 1 + 2*int(seed&1)

@@ -13,6 +13,7 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/race"
 	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
@@ -152,6 +153,7 @@ func (g *settingsGroup) step(what string, i int, given, want variant, more ...st
 }
 
 func TestRulesForEveryDirective(t *testing.T) {
+	race.SkipSlow(t)
 	t.Parallel()
 	g := &settingsGroup{t: t}
 	g.step("a new group", 0, firstValue, firstValue)
@@ -189,6 +191,7 @@ func TestRulesForEveryDirective(t *testing.T) {
 }
 
 func TestRulesForUsers(t *testing.T) {
+	race.SkipSlow(t)
 	t.Parallel()
 	for _, directive := range []string{"requirepass", "user", "aclfile"} {
 		t.Run(directive, func(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/race"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -65,6 +66,7 @@ var asRedisCluster = []string{
 }
 
 func TestClusterRepliesAreRedis(t *testing.T) {
+	race.SkipSlow(t)
 	t.Parallel()
 	need.Program(t, "redis-server")
 	redis := process.MustServe(t, "redis-server --port {port} --dir {dir} --save '' --cluster-enabled yes --cluster-announce-ip 127.0.0.1")

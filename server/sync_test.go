@@ -21,6 +21,7 @@ import (
 	"github.com/redoubt-db/redoubt/rdb"
 	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/race"
 	"github.com/redoubt-db/redoubt/test/redistest"
 	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
@@ -180,6 +181,7 @@ func fill(t *testing.T, c *wire.Conn) {
 // TestCopyIsLoadedByRedis: the file from SYNC has this node's data, and so does a real server that
 // loads it.
 func TestCopyIsLoadedByRedis(t *testing.T) {
+	race.SkipSlow(t)
 	t.Parallel()
 	n := startNode(t)
 	c := n.dial(t)

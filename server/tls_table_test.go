@@ -19,6 +19,7 @@ import (
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/test/certs"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/race"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -86,6 +87,7 @@ func TestEveryTLSDirectiveHasACase(t *testing.T) {
 // TestTLSDirectivesAtEveryEndpoint renews all certificates and authorities of a node. While one of
 // the files is broken or half written, all endpoints go on with the previous ones.
 func TestTLSDirectivesAtEveryEndpoint(t *testing.T) {
+	race.SkipSlow(t)
 	t.Parallel()
 	for _, c := range tlsCases {
 		t.Run(strings.Fields(c.options)[0][2:], func(t *testing.T) {

@@ -10,11 +10,13 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/script/lua"
+	"github.com/redoubt-db/redoubt/test/race"
 )
 
 // TestLanguageAsInRedis compares with Redis how tables are built, the language with its error
 // texts, and the errors of the parser for broken programs.
 func TestLanguageAsInRedis(t *testing.T) {
+	race.SkipSlow(t)
 	t.Run("tables", func(t *testing.T) { compare(t, randomTables) })
 	t.Run("programs", func(t *testing.T) { compare(t, randomProgram) })
 	t.Run("syntax", func(t *testing.T) { compare(t, randomSyntax) })

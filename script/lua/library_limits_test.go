@@ -3,11 +3,14 @@ package lua
 import (
 	"errors"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/test/race"
 )
 
 // TestLibrariesKeepLimits: scripts that ask library functions for too much end at their limit,
 // without delay.
 func TestLibrariesKeepLimits(t *testing.T) {
+	race.SkipSlow(t)
 	for _, c := range []struct {
 		script string
 		want   LimitedResource

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/test/need"
 )
 
 var all = flag.Bool("all", false, "also run the examples that take minutes")
@@ -31,7 +33,7 @@ type exception struct {
 }
 
 var exceptions = []exception{
-	// TestManuals runs these without -short, since they download libraries.
+	// TestManuals runs these only in CI or without -short, since they download libraries.
 	{"tutorial", `go run|npm|node`, inCI, ""},
 
 	// TestManuals runs these with -all: make suite NAME=manual ARGS=-all
@@ -73,7 +75,7 @@ func (x exception) matches(e *example) bool {
 func runsHere(e *example) bool {
 	for _, x := range exceptions {
 		if x.matches(e) {
-			return x.reader == "" && (x.coverage == inCI && !testing.Short() || x.coverage == byTarget && *all)
+			return x.reader == "" && (x.coverage == inCI && (!testing.Short() || need.InCI()) || x.coverage == byTarget && *all)
 		}
 	}
 	return e.kind != quote

@@ -12,6 +12,9 @@ import (
 // strictVariable is set by .ci/run, which installs everything.
 const strictVariable = "REDOUBT_TEST_STRICT"
 
+// InCI reports whether the tests run in CI, which has all programs and can download libraries.
+func InCI() bool { return os.Getenv(strictVariable) != "" }
+
 // Program returns the path of an installed program, or ends the test with [Missing].
 func Program(t testing.TB, name string) string {
 	t.Helper()
@@ -38,7 +41,7 @@ func Python(t testing.TB, modules string) string {
 func Missing(t testing.TB, format string, args ...any) {
 	t.Helper()
 	reason := fmt.Sprintf(format, args...)
-	if os.Getenv(strictVariable) != "" {
+	if InCI() {
 		t.Fatalf("%s, and %s forbids skipping the test", reason, strictVariable)
 	}
 	t.Skip(reason)
@@ -47,7 +50,7 @@ func Missing(t testing.TB, format string, args ...any) {
 // Partial is [Missing] for a test that continues without some of its checks. In CI it fails too.
 func Partial(t testing.TB, format string, args ...any) {
 	t.Helper()
-	if os.Getenv(strictVariable) != "" {
+	if InCI() {
 		Missing(t, format, args...)
 	}
 	t.Logf(format, args...)
