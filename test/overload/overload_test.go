@@ -80,7 +80,7 @@ func TestOverload(t *testing.T) {
 }
 
 func TestPlainQueue(t *testing.T) {
-	// At three times a capacity of 128, request i waits (i+1)/128 - i/384 seconds, so 191 are in time.
+	// At three times the capacity, request i waits (i+1)/128 - i/384 seconds, so 191 are in time.
 	for rate, want := range map[float64]float64{64: 64, 128: 128, 384: 191.0 / 20} {
 		p := &phase{rate: rate, length: 20 * time.Second, offered: int(20 * rate)}
 		if got := p.plainQueueRate(128); got != want {

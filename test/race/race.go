@@ -1,6 +1,6 @@
 // Package race tells tests whether they run under the race detector, and chooses those for
-// `make race-quick`. That command runs each package whose tests import this one. A package should do
-// so if its code or its tests start goroutines, or if it uses unsafe, which the detector checks too.
+// `make race-quick`. That command runs each package whose tests import this one. They should if
+// the package or its tests start goroutines, or if it uses unsafe, which the detector checks too.
 // `make race` runs all packages, and ignores the choices below.
 package race
 
