@@ -20,7 +20,7 @@ func TestCommandLog(t *testing.T) {
 	}
 	c.Want("COMMANDLOG LEN LARGE-REPLY", "(integer) 3")
 	c.Contains("COMMANDLOG GET -1 large-reply", "(integer) 100", `"GET"`, `"getdel"`, `"CONFIG"`)
-	c.Contains("COMMANDLOG GET 2 large-request", "(integer) 120", `"SET"`, redacted)
+	c.Contains("COMMANDLOG GET 2 large-request", "(integer) 120", `"SET"`, "(redacted)")
 	c.Want("SETRANGE big 4999999 x", "(integer) 5000000")
 	c.Run("GET big") // is sent in pieces
 	c.Contains("COMMANDLOG GET 1 large-reply", "(integer) 5000012")

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/clients/internal/migrate"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 )
 
@@ -16,9 +17,9 @@ func TestMigrationsAreLimited(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
 	c := n.dial(t)
-	n.runningMigrations.Store(migrateMax)
+	n.migrations.Running.Store(migrate.RunningMax)
 	c.Contains(migrateTo(n.addr, "k"), "BUSY")
-	n.runningMigrations.Add(-1)
+	n.migrations.Running.Add(-1)
 	c.Want(migrateTo(n.addr, "k"), "NOKEY")
 }
 

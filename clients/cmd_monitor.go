@@ -1,16 +1,15 @@
 package clients
 
 import (
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/declare"
+	"github.com/redoubt-db/redoubt/clients/internal/diagnose"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/resp"
-	"github.com/redoubt-db/redoubt/resp/words"
 )
 
 func monitorCommands() []sessionCommand {
@@ -91,7 +90,7 @@ func (svc *Service) feedMonitors(s *Session, e *commandEntry, args [][]byte) {
 			svc.feedMonitors(s, q.cmd, q.args)
 		}
 	}
-	line := monitorLine(time.Now(), s.db, s.info.remoteAddr, redact(svc.conf, e, args))
+	line := diagnose.MonitorLine(time.Now(), s.db, s.info.remoteAddr, diagnose.Redact(svc.conf, e.name, args))
 	for _, m := range svc.monitors.list() {
 		if m == s && e.name == "reset" { // a monitor does not see its own RESET, which ends MONITOR
 			continue
@@ -119,12 +118,4 @@ func (s *Session) sendMonitorLine(line string) {
 		return
 	}
 	s.sendMessage(resp.Simple(line).Append(nil, s.proto))
-}
-
-func monitorLine(now time.Time, db uint32, from string, args [][]byte) string {
-	b := fmt.Appendf(nil, "%d.%06d [%d %s]", now.Unix(), now.Nanosecond()/1000, db, from)
-	for _, a := range args {
-		b = append(append(b, ' '), words.Quote(string(a))...)
-	}
-	return string(b)
 }

@@ -36,7 +36,7 @@ func revisionCommands() []sessionCommand {
 
 func currentRevision(s *Session, args [][]byte) resp.Value {
 	if len(args) > 1 {
-		return unknownSubcommand("revision", args[1])
+		return argv.UnknownSubcommand("revision", args[1])
 	}
 	s.Read(func(view *keyspace.View) resp.Value { return resp.Int(int64(view.Revision())) })
 	return resp.None

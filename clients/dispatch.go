@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/internal/diagnose"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
@@ -129,7 +130,8 @@ func (l *loop) runAllowed(s *Session, e *commandEntry, args [][]byte) waits.Reas
 		return waits.Admission
 	}
 	if stats := svc.stats.Slots.Load(); stats != nil {
-		s.countRequest(stats, e, args)
+		n, err := s.slotOf(e, args)
+		diagnose.CountRequest(stats, args, n, err != nil)
 	}
 	if svc.wantsSample(&svc.largeRequestLog, l.currentRequestBytes) {
 		s.noteSize(&svc.largeRequestLog, e, args, l.currentRequestBytes)

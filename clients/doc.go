@@ -13,7 +13,7 @@
 //	a write              admission.go, writes.go, package commit, replies.go; large.go if it is large
 //	a read               reads.go
 //	a blocking command   blocking.go
-//	a session command    runs at once, in cmd_*.go or in package admin; deferred.go if it is slow
+//	a session command    runs at once, in cmd_*.go, commands.go or package admin; deferred.go if it is slow
 //
 // # Goroutines
 //
@@ -24,7 +24,6 @@
 //   - prepareTransfer starts one that holds the sessions, and exits when it has released them.
 //   - Listeners and connections that no event loop reads have their own (network_streams.go), which
 //     exit when the socket closes.
-//   - Slow reads and deferred commands run on the pool. Each MIGRATE has one goroutine, and each
-//     SYNC two. A command that asks other members has one too. The requesting session waits
-//     for them.
+//   - Slow reads and deferred commands run on the pool. MIGRATE, and a command that asks other
+//     members, have a goroutine of their own. The requesting session waits for them.
 package clients

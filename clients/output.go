@@ -260,7 +260,7 @@ func (s *Session) closeIdle(before int64) {
 	if s.info.lastUsedNanos.Load() >= before {
 		return
 	}
-	busy := !s.waits.Rules().IsIdle || s.pending.count() > 0 || s.hotKeyCollector != nil
+	busy := !s.waits.Rules().IsIdle || s.pending.count() > 0 || s.hotKeyCollector.IsRunning()
 	if buffered := s.conn.Buffered(); buffered > 0 {
 		taken := s.replies.sentBytes - int64(buffered)
 		busy = busy || taken != s.output.socketAcceptedBytes

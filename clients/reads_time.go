@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"github.com/redoubt-db/redoubt/clients/internal/diagnose"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -36,7 +37,7 @@ func (s *readStopwatch) add(svc *Service, op *readOp, v resp.Value) {
 	s.lapReads[s.lapReadCount] = op
 	s.lapReadCount++
 	if stats := svc.stats.Slots.Load(); stats != nil {
-		countReply(stats, op.cmd.Spec, op.args, s.lap(svc), len(v.Encode(op.proto)))
+		diagnose.CountReply(stats, op.cmd.Spec, op.args, s.lap(svc), len(v.Encode(op.proto)))
 	} else if s.lapReadCount == lapMax || op.cmd.Flags&command.Fast == 0 {
 		s.lap(svc)
 	}

@@ -94,3 +94,24 @@ func (s *Session) refuseDisabledSteps(e *commandEntry, args [][]byte) resp.Value
 	}
 	return resp.None
 }
+
+// publicTable returns the table of commands as clients see it. rename-command removes or renames
+// commands for the clients of this node only. The log keeps the original names.
+func (svc *Service) publicTable() *command.Table {
+	if len(svc.conf.Renames()) == 0 {
+		return svc.commandTable
+	}
+	called := make(map[*command.Spec]string, len(svc.commandsByName))
+	for name, e := range svc.commandsByName {
+		called[e.Spec] = name
+	}
+	var specs []command.Spec
+	for _, spec := range svc.commandTable.List() {
+		if name, ok := called[spec]; ok {
+			own := *spec
+			own.Name = name
+			specs = append(specs, own)
+		}
+	}
+	return command.NewTable(specs)
+}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/redoubt-db/redoubt/clients/internal/diagnose"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
@@ -141,7 +142,7 @@ func (l *loop) passReply(s *Session, op *sm.LocalOp, reply []byte, d *replyDeliv
 			s.noteSize(&l.svc.largeReplyLog, l.writeTally.cmd, op.Args, len(reply))
 		}
 		if stats := l.svc.stats.Slots.Load(); stats != nil {
-			countReply(stats, op.Spec, op.Args, op.RunNanos, len(reply))
+			diagnose.CountReply(stats, op.Spec, op.Args, op.RunNanos, len(reply))
 		}
 	}
 	countsError := op.Kind != sm.OpReply && op.LongReply == nil // otherwise it was counted when it was built, or is the tail of a reply

@@ -3,6 +3,7 @@ package clients
 import (
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/internal/diagnose"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 )
@@ -37,14 +38,14 @@ func (o scriptObserver) Called(spec *command.Spec, db uint32, argv [][]byte, ste
 	if svc.stats.SlowLog.Wants(nanos) && e.Flags&command.SkipSlowlog == 0 {
 		svc.stats.SlowLog.Record(diagnostics.LoggedCommand{
 			At: time.Now(), MicrosOrBytes: nanos / int64(time.Microsecond), Args: argv, CommandName: e.name, DB: db,
-			FirstKey:   e.firstKey(argv),
+			FirstKey:   diagnose.FirstKey(e.Spec, argv),
 			ClientAddr: noClient,
 		})
 	}
 	if svc.monitors.count.Load() == 0 || e.Flags&command.Admin != 0 {
 		return
 	}
-	line := monitorLine(time.Now(), db, "lua", argv)
+	line := diagnose.MonitorLine(time.Now(), db, "lua", argv)
 	for _, m := range svc.monitors.list() {
 		m.loop.post(func() {
 			if !m.closed {

@@ -15,6 +15,8 @@ import (
 	"github.com/redoubt-db/redoubt/clients/accounts"
 	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/clients/internal/absent"
+	"github.com/redoubt-db/redoubt/clients/internal/hotkeys"
+	"github.com/redoubt-db/redoubt/clients/internal/migrate"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
@@ -115,7 +117,7 @@ type Service struct {
 	clientIDCounter    atomic.Uint64
 	limits             atomic.Pointer[commandLimits]
 	pause              clientPauseState
-	runningMigrations  atomic.Int32 // MIGRATE commands in progress
+	migrations         migrate.Sender
 	halfClosedConns    atomic.Int64 // drained connections whose sockets are still open
 	sessionlessConns   atomic.Int64 // connections that wait to be admitted, or for the handshake before their refusal
 	memberHosts        memberHosts
@@ -131,7 +133,7 @@ type Service struct {
 	latencyTrackingOn atomic.Bool // whether latency-tracking is on
 
 	largeRequestLog, largeReplyLog diagnostics.CommandLog
-	hotKeys                        hotKeysState
+	hotKeys                        hotkeys.Finder
 
 	monitors           monitorSessions
 	pubSub             pubSubHub
@@ -155,11 +157,12 @@ func New(o Options) (*Service, error) {
 		runID: o.RunID,
 		node:  o.Node, memoryLimitBytes: o.MemoryLimitBytes, socketPerm: o.SocketPerm, forwardsToShards: !o.Conf.Bool("cluster-enabled"),
 	}
+	svc.ctx, svc.cancel = context.WithCancel(context.Background())
 	svc.budget = budget.For(o.MemoryLimitBytes)
 	svc.admission.svc, svc.admission.inFlight.BytesMax = svc, svc.budget.WriteBytes
 	svc.admission.keySeed = maphash.MakeSeed()
 	svc.configureHandshakes()
-	svc.commandTable, svc.commandsByName = bind(o.KeyCommands, [][]sessionCommand{ownCommands(), o.NodeCommands})
+	svc.commandTable, svc.commandsByName = bind(o.KeyCommands, [][]sessionCommand{svc.ownCommands(), o.NodeCommands})
 	svc.getCommand = svc.commandsByName["GET"]
 	svc.users = svc.newUsers()
 	numberCommands(svc.users.Commands, svc.commandsByName)
@@ -170,7 +173,6 @@ func New(o Options) (*Service, error) {
 	for _, e := range svc.sortedEntries() {
 		svc.stats.ByCommand = append(svc.stats.ByCommand, e.stats)
 	}
-	svc.ctx, svc.cancel = context.WithCancel(context.Background())
 	svc.groupScope = newGroupScope(svc)
 	svc.blockedClients.order = newWaitOrder(svc)
 	svc.searchCursors.Now = func() time.Duration { return time.Duration(svc.mono()) }

@@ -7,8 +7,9 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/internal/export"
+	"github.com/redoubt-db/redoubt/clients/internal/hotkeys"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
-	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/internal/invariants"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -92,9 +93,9 @@ type Session struct {
 	transaction     transaction
 	subscriptions   subscriptions
 	clientCache     *clientCache // the client-side cache; nil without CLIENT TRACKING
-	replconf        replconfState
-	runningExport   *rdbTransfer         // SYNC in progress
-	hotKeyCollector *diagnostics.HotKeys // nil without HOTKEYS COLLECT
+	replconf        export.Options
+	runningExport   *export.Transfer // SYNC in progress
+	hotKeyCollector hotkeys.Collector
 	mutedOwner      mutedReplyOwner
 	lastWriteRev    uint64 // main revision of the last write, for WAIT
 
@@ -452,8 +453,8 @@ func (s *Session) write() {
 	if s.pending.forwarded > 0 {
 		s.sharding.rounds.adjustFlow()
 	}
-	if s.runningExport != nil {
-		s.checkExportDrained()
+	if s.runningExport != nil && s.runningExport.CheckDrained(s.conn.Buffered()) {
+		s.pollSocketSoon() // not every transport reports when its client has read bytes
 	}
 	if !s.closed && (s.closing || s.input.closed) {
 		s.finishClosing()
@@ -505,11 +506,9 @@ func (s *Session) tearDown() {
 	s.unsubscribeAll(nil)
 	s.sharding.close()
 	s.stopTracking()
-	if s.hotKeyCollector != nil {
-		s.svc.hotKeys.stopCollector(s.hotKeyCollector)
-	}
+	s.svc.hotKeys.Release(&s.hotKeyCollector)
 	if s.runningExport != nil {
-		s.runningExport.cancel()
+		s.runningExport.Cancel()
 	}
 	if s.blockingCommand != nil {
 		s.blockingCommand.cleanUp(false)

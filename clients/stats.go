@@ -1,11 +1,14 @@
 package clients
 
 import (
+	"bytes"
 	"strings"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/internal/diagnose"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/budget"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -140,4 +143,65 @@ func (svc *Service) countErrorCode(spec *command.Spec, text []byte) {
 		code = strings.TrimRight(code, "\r\n")
 	}
 	svc.stats.ErrorReply(code)
+}
+
+// wantsSample reports whether a size has to be passed to noteSize, or a duration to noteTime.
+func (svc *Service) wantsSample(log *diagnostics.CommandLog, n int) bool {
+	return log.Wants(int64(n)) || svc.hotKeys.IsCollecting()
+}
+
+// noteSize records the size of a request or a reply, for its command log and for HOTKEYS. e is nil
+// if the bytes belong to no command.
+func (s *Session) noteSize(log *diagnostics.CommandLog, e *commandEntry, args [][]byte, size int) {
+	if e == nil {
+		return
+	}
+	if log.Wants(int64(size)) {
+		s.noteCommand(log, e, args, int64(size))
+	}
+	s.svc.hotKeys.Add(diagnostics.Net, int64(size), e.Spec, args)
+}
+
+// noteTime records the duration of a command, for the slow log and for HOTKEYS.
+func (s *Session) noteTime(e *commandEntry, args [][]byte, nanos int64) {
+	if log := &s.svc.stats.SlowLog; log.Wants(nanos) {
+		s.noteCommand(log, e, args, nanos/int64(time.Microsecond))
+	}
+	s.svc.hotKeys.Add(diagnostics.Time, nanos, e.Spec, args)
+}
+
+// replyCounted is reply, and also records the reply's size. A reply that has to wait for earlier
+// ones is not counted.
+func (s *Session) replyCounted(e *commandEntry, args [][]byte, v resp.Value) {
+	before := s.replies.bufferedBytes()
+	s.reply(v)
+	if size := s.replies.bufferedBytes() - before; size > 0 && s.svc.wantsSample(&s.svc.largeReplyLog, size) {
+		s.noteSize(&s.svc.largeReplyLog, e, args, size)
+	}
+}
+
+// noteCommand adds a command to a log, with its secrets hidden. It skips AUTH and HELLO, which
+// carry passwords, and EXEC, since the commands of a transaction are noted one by one. If args is
+// empty, it notes the command's name alone.
+func (s *Session) noteCommand(log *diagnostics.CommandLog, e *commandEntry, args [][]byte, cost int64) {
+	s.logCommand(log, e, args, cost, s.largeWrites.droppedArgs(e))
+}
+
+// logCommand is noteCommand for any goroutine. omitted is the number of arguments after args.
+func (s *Session) logCommand(log *diagnostics.CommandLog, e *commandEntry, args [][]byte, cost int64, omitted int) {
+	if e.Flags&command.SkipSlowlog != 0 {
+		return
+	}
+	name, key := e.name, diagnose.FirstKey(e.Spec, args)
+	if e.IsSession() {
+		name, key = "", nil
+	}
+	if len(args) == 0 {
+		args = bytes.Split([]byte(e.name), []byte("|"))
+	}
+	log.Record(diagnostics.LoggedCommand{
+		At: time.Now(), MicrosOrBytes: cost, Args: diagnose.Redact(s.svc.conf, e.name, args), OmittedArgCount: omitted,
+		CommandName: name, DB: s.info.db.Load(), FirstKey: key,
+		ClientAddr: s.info.remoteAddr, ClientName: stringOr(s.info.name.Load(), ""),
+	})
 }

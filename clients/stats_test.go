@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-
-	"github.com/redoubt-db/redoubt/conf"
 )
 
 // TestKeyspaceHits: the numbers are those of Redis 7.0 after the same commands.
@@ -137,12 +135,4 @@ func TestErrorsWithoutCode(t *testing.T) {
 	}
 	c.Contains(`EVAL "return {err='mine 1'}" 0`, "(error) mine 1")
 	c.Contains("INFO errorstats", "Errorstats\r\nerrorstat_ERR:count=11\r\nerrorstat_mine:count=1\r\n")
-}
-
-func TestRedactKeepsOrdinaryArguments(t *testing.T) {
-	args := [][]byte{[]byte("CONFIG"), []byte("SET"), []byte("timeout"), []byte("1"), []byte("REQUIREPASS"), []byte("x")}
-	got := redact(conf.Default(), &commandEntry{name: "config|set"}, args)
-	if string(got[3]) != "1" || string(got[5]) != redacted || string(args[5]) != "x" {
-		t.Errorf("redact = %q of %q", got, args)
-	}
 }

@@ -22,11 +22,11 @@ type (
 	run            = func(s *Session, args [][]byte) resp.Value
 )
 
-// ownCommands returns the declarations of the session commands that this package answers itself.
-func ownCommands() []sessionCommand {
-	return slices.Concat(connectionCommands(), transactions(), revisionCommands(), clientCommands(), pubsubCommands(), introspection(),
-		slowlogCommands(), commandLogCommands(), hotKeysCommands(), latencyCommands(), migrateCommands(), syncCommands(),
-		monitorCommands(), aclCommands())
+// ownCommands returns the declarations of the session commands that this package and those below it
+// answer.
+func (svc *Service) ownCommands() []sessionCommand {
+	return slices.Concat(connectionCommands(), transactions(), revisionCommands(), clientCommands(), pubsubCommands(),
+		svc.diagnosticCommands(), svc.transferCommands(), monitorCommands(), aclCommands())
 }
 
 // commandEntry is one command as this server runs it.
@@ -189,7 +189,7 @@ func (svc *Service) lookup(e *commandEntry, args [][]byte) (*commandEntry, resp.
 			}
 		}
 		if e.sessionHandler == nil && e.Read == nil && e.Write == nil {
-			return nil, unknownSubcommand(e.name, args[1])
+			return nil, argv.UnknownSubcommand(e.name, args[1])
 		}
 	}
 	if !e.Arity.Allows(len(args)) {
@@ -223,13 +223,28 @@ func unknownCommand(args [][]byte) resp.Value {
 	return resp.Error("ERR unknown command '" + argv.Clip(args[0], 128) + "', with args beginning with: " + b.String())
 }
 
-func unknownSubcommand(name string, sub []byte) resp.Value {
-	return resp.Error("ERR unknown subcommand '" + argv.Clip(sub, 128) + "'. Try " + strings.ToUpper(name) + " HELP.")
-}
-
 // sortedEntries returns all commands and subcommands, sorted by name.
 func (svc *Service) sortedEntries() []*commandEntry {
 	list := slices.Collect(maps.Values(svc.commandsBySpec))
 	slices.SortFunc(list, func(a, b *commandEntry) int { return strings.Compare(a.name, b.name) })
 	return slices.Compact(list) // commandsBySpec has two keys for a command that can run as a write or as a read
+}
+
+// named returns a command and its subcommands, or one subcommand for a name such as "config|set".
+// It returns nil if there is no such command.
+func (svc *Service) named(name string) []*commandEntry {
+	container, sub, _ := strings.Cut(name, "|")
+	e := svc.commandsByName[strings.ToUpper(container)]
+	if e == nil || e.Flags&command.Internal != 0 {
+		return nil
+	}
+	if sub == "" {
+		return append([]*commandEntry{e}, e.subcommands...)
+	}
+	for _, child := range e.subcommands {
+		if strings.EqualFold(child.Name, sub) {
+			return []*commandEntry{child}
+		}
+	}
+	return nil
 }

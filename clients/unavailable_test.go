@@ -47,7 +47,10 @@ func TestReadOfDueKeyNeedsQuorum(t *testing.T) {
 	n, m := stoppedNode(t), simulate.NewStandalone(t)
 	m.Do("SET", "k", "v", "PX", "1")
 	svc := &Service{machine: m.Machine, clock: n.clock, writer: n.writer}
-	_, reply := (&Session{svc: svc}).dump(0, []byte("k"))
+	reply := migratingSession{&Session{svc: svc}}.ReadNow(0, func(view *keyspace.View) resp.Value {
+		view.Lookup([]byte("k"))
+		return resp.OK()
+	})
 	if got := reply.Encode(resp.RESP2); !bytes.Equal(got, commit.NoQuorum.Encode(resp.RESP2)) {
 		t.Errorf("got %q although log time cannot advance", got)
 	}

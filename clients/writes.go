@@ -65,7 +65,7 @@ func (s *Session) stageCommand(e *commandEntry, args [][]byte) {
 	l.stagedWrites.encodedRequests = sm.AppendCommand(l.stagedWrites.encodedRequests, s.db, s.asUser(e, args))
 	op := s.endRequest()
 	op.Spec, op.DeferLongReads = e.Spec, true
-	if s.svc.stats.SlowLog.NeedsWriteArgs() || s.svc.stats.Slots.Load() != nil || s.svc.hotKeys.isCollecting() {
+	if s.svc.stats.SlowLog.NeedsWriteArgs() || s.svc.stats.Slots.Load() != nil || s.svc.hotKeys.IsCollecting() {
 		op.OwnsArgs = l.currentRequestBytes >= retainInputMin
 		if op.OwnsArgs {
 			op.Args = s.retainArgs(args)

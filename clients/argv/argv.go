@@ -59,3 +59,8 @@ func Clone(args [][]byte) [][]byte {
 	}
 	return own
 }
+
+// UnknownSubcommand returns the error of a container for a subcommand that it does not have.
+func UnknownSubcommand(name string, sub []byte) resp.Value {
+	return resp.Error("ERR unknown subcommand '" + Clip(sub, 128) + "'. Try " + strings.ToUpper(name) + " HELP.")
+}

@@ -1,6 +1,6 @@
 // Package declare declares session commands: those about a connection or the node, and not about
-// keys. The packages clients and server each declare their own. S is the type of a session, which
-// this package does not look into.
+// keys. Each package that answers some declares its own. S is the type of a session, which this
+// package does not look into.
 package declare
 
 import (
@@ -87,4 +87,17 @@ func WithTip[S any](tip string, c Command[S]) Command[S] {
 func WithComplexity[S any](complexity string, c Command[S]) Command[S] {
 	c.Complexity = complexity
 	return c
+}
+
+// Adapt returns the declarations of a package that sees a session as a T, for sessions of type S.
+func Adapt[S, T any](list []Command[T], as func(S) T) []Command[S] {
+	var adapted []Command[S]
+	for _, c := range list {
+		a := Command[S]{Spec: c.Spec, Subcommands: Adapt(c.Subcommands, as)}
+		if run := c.Run; run != nil {
+			a.Run = func(s S, args [][]byte) resp.Value { return run(as(s), args) }
+		}
+		adapted = append(adapted, a)
+	}
+	return adapted
 }

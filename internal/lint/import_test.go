@@ -132,6 +132,13 @@ var mayImport = map[string]string{
 	"clients/internal/unapplied": "",
 	"clients/internal/acks":      "",
 
+	"clients/internal/migrate": "acl clients/argv clients/declare command commit internal/client keyspace resp resp/words sm",
+	"clients/internal/hotkeys": "clients/argv clients/declare command conf keyspace resp " +
+		"internal/client internal/diagnostics internal/pool internal/slot",
+	"clients/internal/export": "acl clients/argv clients/declare command conf keyspace resp",
+	"clients/internal/diagnose": "acl clients/argv clients/declare command conf keyspace resp resp/words " +
+		"internal/budget internal/diagnostics internal/slot",
+
 	// etcd's clients, which know nothing of package server either.
 	"etcd":                  "clients/accounts commit members replica sm command txn keyspace mvcc acl conf internal/diagnostics internal/proxyheader",
 	"etcd/internal/gateway": "",

@@ -1,4 +1,4 @@
-package clients
+package diagnose
 
 import (
 	"cmp"
@@ -21,20 +21,19 @@ const (
 
 // latencyDoctor runs LATENCY DOCTOR. It runs on the pool, since it takes the store's lock, and it
 // needs no quorum.
-func latencyDoctor(s *Session, _ [][]byte) resp.Value {
+func (env *Env) latencyDoctor(s Session, _ [][]byte) resp.Value {
 	return s.RunOnPool(func() resp.Value {
-		svc := s.svc
-		symptoms := diagnostics.LatencyMeasurements{Group: svc.node.GroupLatency(), Admission: svc.admission.stats()}
-		symptoms.StageDurations, symptoms.Period = svc.stats.StageLatencies.Recent(svc.clock.Up())
-		symptoms.SlowCommands = s.slowestCommands(time.Now().Add(-symptoms.Period))
-		return resp.Verbatim(symptoms.Report() + "\n" + svc.stats.LatencyEvents.Report())
+		symptoms := diagnostics.LatencyMeasurements{Group: env.GroupLatency(), Admission: env.Admission()}
+		symptoms.StageDurations, symptoms.Period = env.Stats.StageLatencies.Recent(env.Uptime())
+		symptoms.SlowCommands = env.slowestCommands(s, time.Now().Add(-symptoms.Period))
+		return resp.Verbatim(symptoms.Report() + "\n" + env.Stats.LatencyEvents.Report())
 	})
 }
 
 // slowestCommands summarizes the slow log since a time. It ignores session commands, most of which
 // are slow only because they wait for something.
-func (s *Session) slowestCommands(since time.Time) (list []diagnostics.SlowCommand) {
-	entries := slices.DeleteFunc(s.svc.stats.SlowLog.Newest(doctorEntriesMax), func(c diagnostics.LoggedCommand) bool {
+func (env *Env) slowestCommands(s Session, since time.Time) (list []diagnostics.SlowCommand) {
+	entries := slices.DeleteFunc(env.Stats.SlowLog.Newest(doctorEntriesMax), func(c diagnostics.LoggedCommand) bool {
 		return c.CommandName == "" || c.At.Before(since) || c.MicrosOrBytes < doctorCommandMin.Microseconds()
 	})
 	slices.SortStableFunc(entries, func(a, b diagnostics.LoggedCommand) int { return cmp.Compare(b.MicrosOrBytes, a.MicrosOrBytes) })
@@ -42,14 +41,14 @@ func (s *Session) slowestCommands(since time.Time) (list []diagnostics.SlowComma
 		c := diagnostics.SlowCommand{
 			Name: strings.ToUpper(logged.CommandName), Longest: time.Duration(logged.MicrosOrBytes) * time.Microsecond,
 		}
-		rights := s.rights()
+		rights := s.Rights()
 		if logged.FirstKey != nil && (rights == nil || rights.Knows(logged.FirstKey)) {
 			c.Key = strconv.Quote(string(logged.FirstKey))
 		}
 		i := slices.IndexFunc(list, func(other diagnostics.SlowCommand) bool { return other.Name == c.Name && other.Key == c.Key })
 		if i < 0 && len(list) < doctorCommandsMax {
 			if c.Key != "" {
-				c.KeyBytes = s.svc.keyMemory(logged.DB, logged.FirstKey)
+				c.KeyBytes = env.KeyBytes(logged.DB, logged.FirstKey)
 			}
 			i, list = len(list), append(list, c)
 		}
@@ -58,12 +57,4 @@ func (s *Session) slowestCommands(since time.Time) (list []diagnostics.SlowComma
 		}
 	}
 	return list
-}
-
-func (svc *Service) keyMemory(db uint32, key []byte) int64 {
-	defer svc.machine.RUnlock()
-	if !svc.machine.RLock() {
-		return 0
-	}
-	return svc.machine.Space().KeySize(db, key)
 }

@@ -1,4 +1,4 @@
-package clients
+package hotkeys
 
 import (
 	"encoding/json"
@@ -21,28 +21,50 @@ const (
 	hotSecondsMax   = 1_000_000
 )
 
-func hotKeysCommands() []sessionCommand {
-	one := func(name, syntax, summary string, arity command.Arity, f run) sessionCommand {
+// Session is the connection that has sent a command.
+type Session interface {
+	RunOnPool(work func() resp.Value) resp.Value
+	Collector() *Collector
+}
+
+// Collector is a connection's state of HOTKEYS COLLECT. Only the session's loop uses it.
+type Collector struct{ keys *diagnostics.HotKeys }
+
+// IsRunning reports whether another member collects through the connection.
+func (c *Collector) IsRunning() bool { return c.keys != nil }
+
+// Release stops the collector of a connection that has ended.
+func (h *Finder) Release(c *Collector) {
+	if c.IsRunning() {
+		h.stopCollector(c.keys)
+	}
+}
+
+type sessionCommand = declare.Command[Session]
+
+// Commands declares HOTKEYS.
+func (h *Finder) Commands() []sessionCommand {
+	one := func(name, syntax, summary string, arity command.Arity, f func(Session, [][]byte) resp.Value) sessionCommand {
 		return declare.WithTip("request_policy:special", declare.Node(name, syntax, summary, "8.6.0", arity, declare.Operator, 0, f))
 	}
 	const options = "METRICS count [CPU] [NET] [COUNT k] [DURATION seconds] [SAMPLE ratio] [SLOTS count slot [slot ...]]"
 	container := declare.Node("HOTKEYS", "", "Groups the subcommands that find the keys on which the group's clients spend most.",
 		"8.6.0", command.AtLeast(2), 0, 0, nil,
-		one("START", options, "Begins to add up time and bytes by key.", command.AtLeast(2), hotStart),
-		one("STOP", "", "Ends the search, and keeps its results.", command.Exactly(2), hotStop),
+		one("START", options, "Begins to add up time and bytes by key.", command.AtLeast(2), h.hotStart),
+		one("STOP", "", "Ends the search, and keeps its results.", command.Exactly(2), h.hotStop),
 		declare.WithTip("response_policy:special", declare.WithTip("nondeterministic_output", one("GET", "", "Returns the results so far.",
-			command.Exactly(2), hotGet))),
-		one("RESET", "", "Drops the results.", command.Exactly(2), hotReset),
+			command.Exactly(2), h.hotGet))),
+		one("RESET", "", "Drops the results.", command.Exactly(2), h.hotReset),
 		declare.Added(keyspace.SemanticsOfGroupCommands, declare.Node("COLLECT", options,
 			"Measures this node's clients for another member.",
-			"redoubt", command.AtLeast(2), declare.Operator|command.NoMulti, 0, hotCollect)),
-		declare.Help[*Session]("8.6.0", 0),
+			"redoubt", command.AtLeast(2), declare.Operator|command.NoMulti, 0, h.hotCollect)),
+		declare.Help[Session]("8.6.0", 0),
 	)
 	return []sessionCommand{declare.Added(keyspace.SemanticsOfWork, container)}
 }
 
-func hotStart(s *Session, args [][]byte) resp.Value {
-	o, err := parseHotKeysOptions(args[2:], s.svc.conf.Bool("cluster-enabled"))
+func (h *Finder) hotStart(s Session, args [][]byte) resp.Value {
+	o, err := parseOptions(args[2:], h.Conf.Bool("cluster-enabled"))
 	if err != nil {
 		return command.ErrorReply(err)
 	}
@@ -50,17 +72,17 @@ func hotStart(s *Session, args [][]byte) resp.Value {
 	for _, arg := range args[2:] {
 		request = append(request, string(arg))
 	}
-	return s.runHotKeys(func(h *hotKeysState) resp.Value {
+	return h.runOnPool(s, func() resp.Value {
 		if h.search.isRunning() {
 			return resp.Error("ERR hotkey tracking session already in progress")
 		}
-		h.search = s.svc.startHotKeySearch(o, request)
+		h.search = h.startSearch(o, request)
 		return resp.OK()
 	})
 }
 
-func hotStop(s *Session, _ [][]byte) resp.Value {
-	return s.runHotKeys(func(h *hotKeysState) resp.Value {
+func (h *Finder) hotStop(s Session, _ [][]byte) resp.Value {
+	return h.runOnPool(s, func() resp.Value {
 		if !h.search.isRunning() {
 			return resp.Null()
 		}
@@ -69,8 +91,8 @@ func hotStop(s *Session, _ [][]byte) resp.Value {
 	})
 }
 
-func hotGet(s *Session, _ [][]byte) resp.Value {
-	return s.runHotKeys(func(h *hotKeysState) resp.Value {
+func (h *Finder) hotGet(s Session, _ [][]byte) resp.Value {
+	return h.runOnPool(s, func() resp.Value {
 		if h.search == nil {
 			return resp.Null()
 		}
@@ -78,8 +100,8 @@ func hotGet(s *Session, _ [][]byte) resp.Value {
 	})
 }
 
-func hotReset(s *Session, _ [][]byte) resp.Value {
-	return s.runHotKeys(func(h *hotKeysState) resp.Value {
+func (h *Finder) hotReset(s Session, _ [][]byte) resp.Value {
+	return h.runOnPool(s, func() resp.Value {
 		if h.search.isRunning() {
 			return resp.Error("ERR hotkey tracking session in progress, stop tracking first")
 		}
@@ -88,45 +110,45 @@ func hotReset(s *Session, _ [][]byte) resp.Value {
 	})
 }
 
-// runHotKeys runs a subcommand on the pool, because it may wait for other members.
-func (s *Session) runHotKeys(run func(*hotKeysState) resp.Value) resp.Value {
-	h := &s.svc.hotKeys
+// runOnPool runs a subcommand on the pool, because it may wait for other members.
+func (h *Finder) runOnPool(s Session, run func() resp.Value) resp.Value {
 	return s.RunOnPool(func() resp.Value {
 		h.searchMu.Lock()
 		defer h.searchMu.Unlock()
-		return run(h)
+		return run()
 	})
 }
 
 // hotCollect returns this node's costs since the first call on this connection.
-func hotCollect(s *Session, args [][]byte) resp.Value {
-	if s.hotKeyCollector == nil {
-		o, err := parseHotKeysOptions(args[2:], true)
+func (h *Finder) hotCollect(s Session, args [][]byte) resp.Value {
+	c := s.Collector()
+	if !c.IsRunning() {
+		o, err := parseOptions(args[2:], true)
 		if err != nil {
 			return command.ErrorReply(err)
 		}
-		s.hotKeyCollector = s.svc.hotKeys.startCollector(o)
+		c.keys = h.startCollector(o)
 	}
-	encoded, err := json.Marshal(s.hotKeyCollector.Costs())
+	encoded, err := json.Marshal(c.keys.Costs())
 	if err != nil {
 		return command.ErrorReply(err)
 	}
 	return resp.Bulk(encoded)
 }
 
-// hotKeysOptions are the options of HOTKEYS START.
-type hotKeysOptions struct {
+// options are the options of HOTKEYS START.
+type options struct {
 	diagnostics.HotKeysOptions
 	durationSeconds int64 // 0: until HOTKEYS STOP
 }
 
-func parseHotKeysOptions(args [][]byte, cluster bool) (hotKeysOptions, error) {
-	o := hotKeysOptions{HotKeysOptions: diagnostics.HotKeysOptions{TopKeyCount: hotCountDefault, SampleOneIn: 1}}
+func parseOptions(args [][]byte, cluster bool) (options, error) {
+	o := options{HotKeysOptions: diagnostics.HotKeysOptions{TopKeyCount: hotCountDefault, SampleOneIn: 1}}
 	err := o.parse(args, cluster)
 	return o, err
 }
 
-func (o *hotKeysOptions) parse(args [][]byte, cluster bool) error {
+func (o *options) parse(args [][]byte, cluster bool) error {
 	args, err := o.parseMetrics(args)
 	for err == nil && len(args) >= 2 {
 		option, value := args[0], args[1]
@@ -153,7 +175,7 @@ func (o *hotKeysOptions) parse(args [][]byte, cluster bool) error {
 	return err
 }
 
-func (o *hotKeysOptions) parseMetrics(args [][]byte) (rest [][]byte, err error) {
+func (o *options) parseMetrics(args [][]byte) (rest [][]byte, err error) {
 	if len(args) < 2 || !argv.Is(args[0], "METRICS") {
 		return nil, command.Error("ERR METRICS parameter is required")
 	}
@@ -178,7 +200,7 @@ func (o *hotKeysOptions) parseMetrics(args [][]byte) (rest [][]byte, err error) 
 	return args[n:], nil
 }
 
-func (o *hotKeysOptions) parseSlots(count []byte, args [][]byte) (rest [][]byte, err error) {
+func (o *options) parseSlots(count []byte, args [][]byte) (rest [][]byte, err error) {
 	n, err := parseInRange(count, 1, slot.Count, "ERR SLOTS count must be between 1 and 16384")
 	if err != nil {
 		return nil, err

@@ -1,10 +1,21 @@
-package clients
+// Package migrate answers MIGRATE, which sends keys to another server as RESTOREs, and then deletes
+// them here:
+//
+//	dump k at revision 7 -- RESTORE k -- +OK -- log entry: DEL k if it is still at revision 7
+//
+// Clients may write to the keys meanwhile. A key that was written stays here with its new value.
+// The other server has the old value, and the reply says so. MIGRATE does not send the key again,
+// because clients may already use it on the other server.
+//
+// Each MIGRATE runs on one goroutine, which its session starts and waits for.
+package migrate
 
 import (
 	"cmp"
 	"errors"
 	"net"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/redoubt-db/redoubt/acl"
@@ -19,20 +30,37 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// MIGRATE sends keys to another server as RESTOREs, and then deletes them here:
-//
-//	dump k at revision 7 -- RESTORE k -- +OK -- log entry: DEL k if it is still at revision 7
-//
-// Clients may write to the keys meanwhile. A key that was written stays here with its new value.
-// The other server has the old value, and the reply says so. MIGRATE does not send the key again,
-// because clients may already use it on the other server.
-
 const (
-	migrateMax            = 64          // concurrent MIGRATEs on this node; each has a key in memory, and waits for another server
-	migrateDefaultTimeout = time.Second // the timeout if the client's is 0 or less
+	RunningMax     = 64          // concurrent MIGRATEs on this node; each has a key in memory, and waits for another server
+	defaultTimeout = time.Second // the timeout if the client's is 0 or less
 )
 
-func migrateCommands() []sessionCommand {
+// Session is the connection that has sent a command.
+type Session interface {
+	DB() uint32
+	// RunAfterReadIndex replies with the result of work, which it runs on a new goroutine when
+	// this node has applied all acknowledged writes, or with the error that has prevented that.
+	RunAfterReadIndex(work func(readErr error) resp.Value) resp.Value
+	// Restore runs a command with the arguments of RESTORE as that command.
+	Restore(args [][]byte) resp.Value
+
+	// That goroutine calls the methods below.
+
+	// ReadNow calls read, possibly more than once, with a view of this node's state.
+	ReadNow(db uint32, read func(*keyspace.View) resp.Value) (errReply resp.Value)
+	ClientName() string // as it is recorded with changes
+}
+
+// Sender runs the migrations of a node.
+type Sender struct {
+	Writer  *commit.Writer
+	Running atomic.Int32
+}
+
+type sessionCommand = declare.Command[Session]
+
+// Commands declares MIGRATE and RESTORE-ASKING.
+func (sender *Sender) Commands() []sessionCommand {
 	keys := command.KeysBy(migratedKeys).As("RW access delete")
 	keys.First = 3
 	keys.Last = 3
@@ -44,33 +72,14 @@ func migrateCommands() []sessionCommand {
 		declare.WithGroup("generic", declare.WithTip("nondeterministic_output", declare.Group("MIGRATE", "host port <key | \"\"> "+
 			"destination-db timeout [COPY] [REPLACE] [AUTH password | AUTH2 username password] [KEYS key [key ...]]",
 			"Sends keys to another server, and then deletes them here unless COPY is given.", "2.6.0", command.AtLeast(6),
-			command.WriteFlag|command.Movable, acl.Keyspace|acl.Dangerous, migrate))))
+			command.WriteFlag|command.Movable, acl.Keyspace|acl.Dangerous, sender.run))))
 	migrate.Keys = keys
 	restore := declare.WithGroup("generic",
 		declare.Group("RESTORE-ASKING", "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]",
 			"Acts as RESTORE. A Redis Cluster node sends it during MIGRATE.", "3.0.0",
-			command.AtLeast(4), command.WriteFlag|command.DenyOOM, acl.Keyspace|acl.Dangerous, restoreAsking))
+			command.AtLeast(4), command.WriteFlag|command.DenyOOM, acl.Keyspace|acl.Dangerous, Session.Restore))
 	restore.Keys = command.KeyAt(1).As("OW update")
 	return []sessionCommand{migrate, restore}
-}
-
-// restoreAsking runs RESTORE-ASKING as a RESTORE. Nodes of Redis Cluster send it when they move
-// keys to another server.
-func restoreAsking(s *Session, args [][]byte) resp.Value {
-	restore := s.svc.commandTable.Lookup([]byte("RESTORE"))
-	if s.transaction.running != nil {
-		return resp.Error("ERR RESTORE-ASKING is not for transactions; use RESTORE")
-	}
-	e := s.svc.commandsBySpec[restore]
-	if e == nil { // rename-command has disabled RESTORE
-		return unknownCommand(args)
-	}
-	args[0] = []byte(restore.Name)
-	if refusal := s.checkAllowed(e, args); !refusal.IsNone() {
-		return refusal
-	}
-	s.stageCommand(e, args)
-	return resp.None
 }
 
 // migratedKeys returns the positions of the keys in args: the key argument, or the arguments after
@@ -92,22 +101,6 @@ func migratedKeys(args [][]byte) (at []int) {
 		}
 	}
 	return at
-}
-
-// redactMigrate calls hide with the positions of the user name and the password in MIGRATE's
-// arguments.
-func redactMigrate(args [][]byte, hide func(i int)) {
-	for i := 6; i < len(args) && !argv.Is(args[i], "KEYS"); i++ {
-		switch remaining := len(args) - i - 1; {
-		case argv.Is(args[i], "AUTH") && remaining >= 1:
-			hide(i + 1)
-			i++
-		case argv.Is(args[i], "AUTH2") && remaining >= 2:
-			hide(i + 1)
-			hide(i + 2)
-			i += 2
-		}
-	}
 }
 
 // migrateArgs is a parsed MIGRATE.
@@ -151,34 +144,27 @@ func parseMigration(args [][]byte) (m migrateArgs, errReply resp.Value) {
 	}
 	m.DB, m.IOTimeout = db, time.Duration(min(timeout, int64(time.Hour/time.Millisecond)))*time.Millisecond
 	if timeout <= 0 {
-		m.IOTimeout = migrateDefaultTimeout
+		m.IOTimeout = defaultTimeout
 	}
 	return m, resp.None
 }
 
-func migrate(s *Session, args [][]byte) resp.Value {
+func (sender *Sender) run(s Session, args [][]byte) resp.Value {
 	m, errReply := parseMigration(argv.Clone(args))
 	if !errReply.IsNone() {
 		return errReply
 	}
-	db, moves := s.db, &s.svc.runningMigrations
-	if moves.Add(1) > migrateMax {
+	db, moves := s.DB(), &sender.Running
+	if moves.Add(1) > RunningMax {
 		moves.Add(-1)
-		return resp.Error("BUSY " + strconv.Itoa(migrateMax) + " other clients of this node move keys; try again")
+		return resp.Error("BUSY " + strconv.Itoa(RunningMax) + " other clients of this node move keys; try again")
 	}
-	var readErr error
-	start := func(work func()) {
-		awaitReadIndex(s, 0, func(err error) {
-			readErr = err
-			go work()
-		})
-	}
-	return s.runDeferred(start, func() resp.Value {
+	return s.RunAfterReadIndex(func(readErr error) resp.Value {
 		defer moves.Add(-1)
 		if readErr != nil {
 			return commit.NoQuorum
 		}
-		return s.migrate(&m, db)
+		return sender.migrate(s, &m, db)
 	})
 }
 
@@ -191,11 +177,11 @@ type dumpedKey struct {
 
 // migrate reads and sends one key after the other, so that only one is in memory at a time. The
 // replies are read after the last key.
-func (s *Session) migrate(m *migrateArgs, db uint32) resp.Value {
+func (sender *Sender) migrate(s Session, m *migrateArgs, db uint32) resp.Value {
 	var to *client.KeyMigrator
 	var sent []sm.WatchGuard
 	for _, key := range m.keys {
-		d, errReply := s.dump(db, key)
+		d, errReply := dump(s, db, key)
 		if !errReply.IsNone() {
 			return errReply
 		}
@@ -210,20 +196,19 @@ func (s *Session) migrate(m *migrateArgs, db uint32) resp.Value {
 			defer to.Close()
 		}
 		if err := to.Restore(d.guard.Key, d.payload, d.ttlMillis, m.replace); err != nil {
-			return s.finishMigration(m, to, sent, err) // the keys before this one may have arrived
+			return sender.finish(s, m, to, sent, err) // the keys before this one may have arrived
 		}
 		sent = append(sent, d.guard)
 	}
 	if to == nil {
 		return resp.Simple("NOKEY")
 	}
-	return s.finishMigration(m, to, sent, to.Flush())
+	return sender.finish(s, m, to, sent, to.Flush())
 }
 
 // dump reads a key, and makes a guard that fails if the key changes later.
-func (s *Session) dump(db uint32, key []byte) (d dumpedKey, errReply resp.Value) {
-	op := readOp{session: s, db: db, proto: resp.RESP2}
-	op.customRead = func(view *keyspace.View) resp.Value {
+func dump(s Session, db uint32, key []byte) (d dumpedKey, errReply resp.Value) {
+	errReply = s.ReadNow(db, func(view *keyspace.View) resp.Value {
 		d = dumpedKey{}
 		it, ok := view.Lookup(key)
 		if !ok {
@@ -236,16 +221,13 @@ func (s *Session) dump(db uint32, key []byte) (d dumpedKey, errReply resp.Value)
 		}
 		d.payload, _ = view.Dump(key)
 		return resp.OK()
-	}
-	if reply := s.svc.readOnPool(&op, resp.RESP2, nil); reply[0][0] == '-' {
-		return d, resp.Raw(reply[0])
-	}
-	return d, resp.None
+	})
+	return d, errReply
 }
 
-// finishMigration reads the replies to the keys in sent, and deletes the keys here that the other
+// finish reads the replies to the keys in sent, and deletes the keys here that the other
 // server has accepted. err is the error of sending, or nil.
-func (s *Session) finishMigration(m *migrateArgs, to *client.KeyMigrator, sent []sm.WatchGuard, err error) resp.Value {
+func (sender *Sender) finish(s Session, m *migrateArgs, to *client.KeyMigrator, sent []sm.WatchGuard, err error) resp.Value {
 	var arrived []sm.WatchGuard
 	errReply := resp.None
 	for _, guard := range sent {
@@ -263,7 +245,7 @@ func (s *Session) finishMigration(m *migrateArgs, to *client.KeyMigrator, sent [
 	changed := 0
 	if !m.keepSource {
 		var lost error
-		if changed, lost = s.svc.deleteUnchanged(s.clientName(), arrived); lost != nil {
+		if changed, lost = sender.deleteUnchanged(s.ClientName(), arrived); lost != nil {
 			return resp.Error("TIMEOUT outcome unknown: the other server has the keys, and they may still be here")
 		}
 	}
@@ -295,7 +277,7 @@ func migrateErrorReply(err error) resp.Value {
 // deleteUnchanged deletes the keys that have not changed since their guards were made, each in a
 // request of its own. It returns the number of keys that have changed. After an error it is unknown
 // whether some keys were deleted.
-func (svc *Service) deleteUnchanged(client string, guards []sm.WatchGuard) (changed int, err error) {
+func (sender *Sender) deleteUnchanged(client string, guards []sm.WatchGuard) (changed int, err error) {
 	type outcome struct{ changed, failed bool }
 	outcomes := make(chan outcome, len(guards))
 	for _, g := range guards {
@@ -303,7 +285,7 @@ func (svc *Service) deleteUnchanged(client string, guards []sm.WatchGuard) (chan
 		done := func(reply []byte, failed bool) {
 			outcomes <- outcome{changed: !failed && string(reply) == "*-1\r\n", failed: failed}
 		}
-		svc.writer.SubmitEncoded(client, len(body), func(dst []byte) []byte { return append(dst, body...) }, done)
+		sender.Writer.SubmitEncoded(client, len(body), func(dst []byte) []byte { return append(dst, body...) }, done)
 	}
 	for range guards {
 		switch o := <-outcomes; {

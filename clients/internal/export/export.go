@@ -1,18 +1,45 @@
-package clients
+// Package export answers SYNC and PSYNC with a copy of all data. The node writes the file, and this
+// package sends it at the pace of the client.
+//
+// Each transfer has one goroutine, and a second one that sends keepalives until the file is
+// written. Both exit at Transfer.Cancel, or when Env.Context ends.
+package export
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"sync"
 	"time"
 
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// This file sends a client the copy of all data that it requested with SYNC. The node writes the
-// file: see Node.ExportRDB.
+// Env is what the commands use of a node.
+type Env struct {
+	Context  context.Context
+	Log      *slog.Logger
+	Position func() (cluster, appliedIndex uint64)
+}
+
+// Session is the connection that has sent a command. Except for Post, its methods are called on its
+// loop.
+type Session interface {
+	Replconf() *Options
+	// BeginExport stops the session until EndExport.
+	BeginExport(t *Transfer) (clientID uint64, write WriteFile)
+	Post(f func()) // runs f on the loop
+	Send(b []byte) // does not retain b
+	// EndExport sends an error instead of the file. With resp.None it closes the connection, since
+	// nothing follows the file.
+	EndExport(errReply resp.Value)
+}
+
+// WriteFile writes all data to a file in the format of Redis, or returns an error reply. It blocks
+// until it is done or ctx ends.
+type WriteFile func(ctx context.Context, noKeys bool) (file io.ReadSeekCloser, errReply resp.Value)
 
 // Limits of sending an export.
 const (
@@ -22,10 +49,10 @@ const (
 	exportUnsentMax         = 64 << 10        // the next piece is read when at most this many bytes of the last one are unsent
 )
 
-// rdbTransfer is a copy of all data that is being sent to a client. Its goroutine asks the node to
+// Transfer is a copy of all data that is being sent to a client. Its goroutine asks the node to
 // write the file, and passes it to the session's loop piece by piece.
-type rdbTransfer struct {
-	session     *Session
+type Transfer struct {
+	session     Session
 	replyPrefix string // sent before the file's length
 
 	ctx           context.Context // canceled when the client disconnects, or the service closes
@@ -37,23 +64,22 @@ type rdbTransfer struct {
 
 // run sends the file, on the export's own goroutine. While the file is being written, the client
 // gets newlines as keepalives.
-func (t *rdbTransfer) run(to Peer, noKeys bool) {
+func (t *Transfer) run(log *slog.Logger, clientID uint64, write WriteFile, noKeys bool) {
 	defer t.cancel()
-	svc := t.session.svc
 	endPings := repeat(exportKeepaliveInterval, func() {
-		t.session.loop.post(func() { t.session.exportBytes([]byte("\n")) })
+		t.session.Post(func() { t.session.Send([]byte("\n")) })
 	})
-	file, errReply := svc.node.ExportRDB(t.ctx, to, noKeys)
+	file, errReply := write(t.ctx, noKeys)
 	endPings()
 	if !errReply.IsNone() {
-		t.session.loop.post(func() { t.session.exportFailed(errReply) })
+		t.session.Post(func() { t.session.EndExport(errReply) })
 		return
 	}
 	defer file.Close()
 	if err := t.send(file); err != nil {
-		svc.log.Warn("sending a copy of the data to a client failed", "client", to.ClientID, "err", err)
+		log.Warn("sending a copy of the data to a client failed", "client", clientID, "err", err)
 	}
-	t.session.loop.post(t.session.exportDone)
+	t.session.Post(func() { t.session.EndExport(resp.None) })
 }
 
 // repeat calls do once per period, on its own goroutine, until end is called. end returns only when
@@ -81,7 +107,7 @@ func repeat(period time.Duration, do func()) (end func()) {
 }
 
 // send hands the file to the session's loop piece by piece, at the pace of the client.
-func (t *rdbTransfer) send(file io.ReadSeeker) error {
+func (t *Transfer) send(file io.ReadSeeker) error {
 	size, err := file.Seek(0, io.SeekEnd)
 	if err == nil {
 		_, err = file.Seek(0, io.SeekStart)
@@ -92,9 +118,9 @@ func (t *rdbTransfer) send(file io.ReadSeeker) error {
 	piece := make([]byte, exportPieceBytes)
 	head := append(piece[:0], fmt.Sprintf("%s$%d\r\n", t.replyPrefix, size)...)
 	for next := head; ; {
-		t.session.loop.post(func() {
+		t.session.Post(func() {
 			t.awaitsDrain = true
-			t.session.exportBytes(next)
+			t.session.Send(next)
 		})
 		if err := t.awaitDrained(); err != nil {
 			return err
@@ -112,7 +138,7 @@ func (t *rdbTransfer) send(file io.ReadSeeker) error {
 
 // awaitDrained returns when the client has read nearly all of the last piece. It fails after
 // exportIdleMax.
-func (t *rdbTransfer) awaitDrained() error {
+func (t *Transfer) awaitDrained() error {
 	idle := time.NewTimer(exportIdleMax)
 	defer idle.Stop()
 	select {
@@ -125,55 +151,15 @@ func (t *rdbTransfer) awaitDrained() error {
 	}
 }
 
-// The functions below run on the session's loop.
+// Cancel ends the transfer to a client that has disconnected.
+func (t *Transfer) Cancel() { t.cancel() }
 
-// exportBytes sends the next piece of an export.
-func (s *Session) exportBytes(b []byte) {
-	if s.closed {
-		return
+// CheckDrained lets the transfer continue if the client has read nearly all of the last piece. It
+// reports whether the transfer still waits for that. The session's loop calls it.
+func (t *Transfer) CheckDrained(unsentBytes int) (waits bool) {
+	if t.awaitsDrain && unsentBytes <= exportUnsentMax {
+		t.awaitsDrain = false
+		t.outputDrained <- struct{}{}
 	}
-	s.replies.addEncoded(b)
-	s.loop.markDirty(s)
-}
-
-// checkExportDrained lets the export continue if the client has read nearly all of the last piece.
-// Otherwise it checks the socket again later, because not every transport reports when its client
-// has read bytes.
-func (s *Session) checkExportDrained() {
-	if !s.runningExport.awaitsDrain {
-		return
-	}
-	if s.conn.Buffered() > exportUnsentMax {
-		s.pollSocketSoon()
-		return
-	}
-	s.runningExport.awaitsDrain = false
-	s.runningExport.outputDrained <- struct{}{}
-}
-
-// exportFailed sends an error instead of the file.
-func (s *Session) exportFailed(errReply resp.Value) {
-	if s.closed {
-		return
-	}
-	s.endExport()
-	s.finish(errReply)
-	s.loop.markDirty(s)
-}
-
-// exportDone closes the connection, since nothing follows the file.
-func (s *Session) exportDone() {
-	if s.closed {
-		return
-	}
-	s.endExport()
-	s.closing = true // commands that the client has sent meanwhile are not run
-	s.finish(resp.None)
-	s.loop.markDirty(s)
-}
-
-func (s *Session) endExport() {
-	s.runningExport = nil
-	s.deferredCmd.startNanos = s.svc.mono() // the time that the client took to read the file is not part of the command's duration
-	s.setFlag(flagReplica, false)
+	return t.awaitsDrain
 }

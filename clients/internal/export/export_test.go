@@ -1,4 +1,4 @@
-package clients
+package export
 
 import (
 	"errors"
@@ -33,9 +33,17 @@ func TestKeepalivesStop(t *testing.T) {
 	}
 }
 
+// stalledSession runs nothing that is posted to it.
+type stalledSession struct {
+	Session
+	wasPosted bool
+}
+
+func (s *stalledSession) Post(func()) { s.wasPosted = true }
+
 func TestExportEndsIfClientStopsReading(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		transfer, start := &rdbTransfer{ctx: t.Context(), session: &Session{loop: &loop{wake: func() {}}}}, time.Now()
+		transfer, start := &Transfer{ctx: t.Context(), session: &stalledSession{}}, time.Now()
 		if err := transfer.send(strings.NewReader("REDIS")); err == nil || time.Since(start) != exportIdleMax {
 			t.Errorf("after %v: %v", time.Since(start), err)
 		}
@@ -43,9 +51,9 @@ func TestExportEndsIfClientStopsReading(t *testing.T) {
 }
 
 func TestUnreadableExportIsNotAnnounced(t *testing.T) {
-	l := &loop{wake: func() {}}
-	transfer := &rdbTransfer{ctx: t.Context(), session: &Session{loop: l}}
-	if err := transfer.send((*os.File)(nil)); !errors.Is(err, os.ErrInvalid) || l.Posted() {
-		t.Errorf("got %v; a length was sent: %v", err, l.Posted())
+	s := &stalledSession{}
+	transfer := &Transfer{ctx: t.Context(), session: s}
+	if err := transfer.send((*os.File)(nil)); !errors.Is(err, os.ErrInvalid) || s.wasPosted {
+		t.Errorf("got %v; a length was sent: %v", err, s.wasPosted)
 	}
 }

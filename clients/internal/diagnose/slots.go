@@ -1,4 +1,4 @@
-package clients
+package diagnose
 
 import (
 	"github.com/redoubt-db/redoubt/command"
@@ -9,10 +9,9 @@ import (
 
 // This file counts commands by hash slot, for CLUSTER SLOT-STATS.
 
-// countRequest counts a command that is about to run, or to be queued.
-func (s *Session) countRequest(stats *diagnostics.SlotStats, e *commandEntry, args [][]byte) {
-	n, err := s.slotOf(e, args)
-	if err != nil {
+// CountRequest counts a command in slot n that is about to run, or to be queued.
+func CountRequest(stats *diagnostics.SlotStats, args [][]byte, n int, crossesSlots bool) {
+	if crossesSlots {
 		stats.CrossSlotCommands.Add(1)
 	}
 	if n == slot.None || n == slot.Whole {
@@ -26,8 +25,8 @@ func (s *Session) countRequest(stats *diagnostics.SlotStats, e *commandEntry, ar
 	stats.BySlot[n].BytesIn.Add(int64(size))
 }
 
-// countReply counts the time that a command took, and the bytes of its reply.
-func countReply(stats *diagnostics.SlotStats, spec *command.Spec, args [][]byte, nanos int64, size int) {
+// CountReply counts the time that a command took, and the bytes of its reply.
+func CountReply(stats *diagnostics.SlotStats, spec *command.Spec, args [][]byte, nanos int64, size int) {
 	if len(args) == 0 { // the command was staged before counting began
 		return
 	}

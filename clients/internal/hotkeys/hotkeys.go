@@ -1,4 +1,12 @@
-package clients
+// Package hotkeys answers HOTKEYS, which finds the keys on which the clients of a group spend most.
+//
+// A search for hot keys belongs to the member that got HOTKEYS START. It has one collector there,
+// and one at each other member, which lives as long as a connection to that member. So a member
+// that dies leaves nothing running, and the searches of different members are independent.
+//
+// Subcommands run on the pool, and wait for one goroutine for each member that they ask. A search
+// with DURATION is stopped by a timer.
+package hotkeys
 
 import (
 	"context"
@@ -9,6 +17,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/internal/pool"
@@ -16,25 +26,32 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// A search for hot keys belongs to the member that got HOTKEYS START. It has one collector there,
-// and one at each other member, which lives as long as a connection to that member. So a member
-// that dies leaves nothing running, and the searches of different members are independent.
+// requestTimeout is how long another member may take to report its costs.
+const requestTimeout = 5 * time.Second
 
-// hotKeysRequestTimeout is how long another member may take to report its costs.
-const hotKeysRequestTimeout = 5 * time.Second
+// Env is what a search uses of its node.
+type Env struct {
+	Context      context.Context // ends the connections to other members
+	Conf         *conf.Set
+	OtherMembers func() (clientAddresses []string)
+	DialMember   func(ctx context.Context, address string) (*client.Conn, error)
+}
 
-// hotKeysState is the state of HOTKEYS.
-type hotKeysState struct {
-	searchMu sync.Mutex    // guards search and its fields; held while other members are asked
-	search   *hotKeySearch // the last one; nil after RESET
+// Finder is a node's state of HOTKEYS. Any goroutine may use it.
+type Finder struct {
+	Env
+
+	searchMu sync.Mutex // guards search and its fields; held while other members are asked
+	search   *search    // the last one; nil after RESET
 
 	collectorsMu sync.Mutex                             // held to replace collectors
 	collectors   atomic.Pointer[[]*diagnostics.HotKeys] // nil if there are none
 }
 
-func (h *hotKeysState) isCollecting() bool { return h.collectors.Load() != nil }
+// IsCollecting reports whether commands have to be passed to Add.
+func (h *Finder) IsCollecting() bool { return h.collectors.Load() != nil }
 
-func (h *hotKeysState) startCollector(o hotKeysOptions) *diagnostics.HotKeys {
+func (h *Finder) startCollector(o options) *diagnostics.HotKeys {
 	h.collectorsMu.Lock()
 	defer h.collectorsMu.Unlock()
 	list := []*diagnostics.HotKeys{diagnostics.StartHotKeys(o.HotKeysOptions)}
@@ -45,7 +62,7 @@ func (h *hotKeysState) startCollector(o hotKeysOptions) *diagnostics.HotKeys {
 	return list[0]
 }
 
-func (h *hotKeysState) stopCollector(c *diagnostics.HotKeys) {
+func (h *Finder) stopCollector(c *diagnostics.HotKeys) {
 	h.collectorsMu.Lock()
 	defer h.collectorsMu.Unlock()
 	list := slices.DeleteFunc(slices.Clone(*h.collectors.Load()), func(other *diagnostics.HotKeys) bool { return other == c })
@@ -57,8 +74,8 @@ func (h *hotKeysState) stopCollector(c *diagnostics.HotKeys) {
 	c.Stop()
 }
 
-// add passes the cost of a command to the collectors.
-func (h *hotKeysState) add(m diagnostics.CostMetric, cost int64, e *commandEntry, args [][]byte) {
+// Add passes the cost of a command to the collectors.
+func (h *Finder) Add(m diagnostics.CostMetric, cost int64, e *command.Spec, args [][]byte) {
 	collectors := h.collectors.Load()
 	if collectors == nil || !e.Arity.Allows(len(args)) { // a write that was staged before the search began has no args
 		return
@@ -70,9 +87,9 @@ func (h *hotKeysState) add(m diagnostics.CostMetric, cost int64, e *commandEntry
 	}
 }
 
-// hotKeySearch is one search. Its methods need [hotKeysState.searchMu].
-type hotKeySearch struct {
-	svc         *Service
+// search is one search. Its methods need [Finder.searchMu].
+type search struct {
+	finder      *Finder
 	request     []string // HOTKEYS COLLECT with the options
 	local       *diagnostics.HotKeys
 	remotes     map[string]*remoteCollector // by the member's address
@@ -88,22 +105,22 @@ type remoteCollector struct {
 	costs diagnostics.KeyCosts // the last report
 }
 
-func (svc *Service) startHotKeySearch(o hotKeysOptions, request []string) *hotKeySearch {
-	ctx, cancel := context.WithCancel(svc.ctx)
-	s := &hotKeySearch{svc: svc, request: request, remotes: map[string]*remoteCollector{}, closeConns: cancel}
-	s.coversGroup = svc.conf.String("hotkeys-scope") == "group"
+func (h *Finder) startSearch(o options, request []string) *search {
+	ctx, cancel := context.WithCancel(h.Context)
+	s := &search{finder: h, request: request, remotes: map[string]*remoteCollector{}, closeConns: cancel}
+	s.coversGroup = h.Conf.String("hotkeys-scope") == "group"
 	s.forEachRemote(func(address string, r *remoteCollector) {
-		if conn, err := svc.node.DialMember(ctx, address); err == nil {
+		if conn, err := h.DialMember(ctx, address); err == nil {
 			context.AfterFunc(ctx, func() { conn.Close() })
 			r.conn = conn
 		}
 	})
 	s.fetchCosts()
-	s.local = svc.hotKeys.startCollector(o)
+	s.local = h.startCollector(o)
 	if o.durationSeconds > 0 {
-		s.timer = time.AfterFunc(secondsOf(o.durationSeconds), func() {
-			svc.hotKeys.searchMu.Lock()
-			defer svc.hotKeys.searchMu.Unlock()
+		s.timer = time.AfterFunc(time.Duration(o.durationSeconds)*time.Second, func() {
+			h.searchMu.Lock()
+			defer h.searchMu.Unlock()
 			if s.isRunning() && ctx.Err() == nil {
 				s.stop()
 			}
@@ -114,10 +131,10 @@ func (svc *Service) startHotKeySearch(o hotKeysOptions, request []string) *hotKe
 
 // forEachRemote calls f concurrently for each other member, including those that have joined or
 // left during the search.
-func (s *hotKeySearch) forEachRemote(f func(address string, r *remoteCollector)) {
-	for _, m := range s.svc.machine.Members() {
-		if s.coversGroup && m.NodeID != s.svc.replica.ID() && s.remotes[m.ClientAddress] == nil {
-			s.remotes[m.ClientAddress] = new(remoteCollector)
+func (s *search) forEachRemote(f func(address string, r *remoteCollector)) {
+	for _, address := range s.finder.OtherMembers() {
+		if s.coversGroup && s.remotes[address] == nil {
+			s.remotes[address] = new(remoteCollector)
 		}
 	}
 	var all pool.Group
@@ -127,13 +144,13 @@ func (s *hotKeySearch) forEachRemote(f func(address string, r *remoteCollector))
 	all.Wait()
 }
 
-func (s *hotKeySearch) fetchCosts() {
+func (s *search) fetchCosts() {
 	s.forEachRemote(func(_ string, r *remoteCollector) {
 		if r.conn == nil {
 			return
 		}
 		var costs diagnostics.KeyCosts
-		reply, err := r.conn.Do(hotKeysRequestTimeout, s.request...)
+		reply, err := r.conn.Do(requestTimeout, s.request...)
 		if err != nil || json.Unmarshal([]byte(reply.Text), &costs) != nil {
 			r.conn.Close()
 			r.conn = nil
@@ -143,20 +160,20 @@ func (s *hotKeySearch) fetchCosts() {
 	})
 }
 
-func (s *hotKeySearch) isRunning() bool { return s != nil && !s.stopped }
+func (s *search) isRunning() bool { return s != nil && !s.stopped }
 
-func (s *hotKeySearch) stop() {
+func (s *search) stop() {
 	s.stopped = true
 	if s.timer != nil {
 		s.timer.Stop()
 	}
-	s.svc.hotKeys.stopCollector(s.local)
+	s.finder.stopCollector(s.local)
 	s.fetchCosts()
 	s.closeConns()
 }
 
 // results returns the reply to HOTKEYS GET.
-func (s *hotKeySearch) results() resp.Value {
+func (s *search) results() resp.Value {
 	if s.isRunning() {
 		s.fetchCosts()
 	}

@@ -1,4 +1,4 @@
-package clients
+package export
 
 import (
 	"context"
@@ -13,15 +13,17 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// syncCommands send a copy of all data to programs that ask for it, such as redis-cli --rdb. No
-// stream of commands follows the copy. So a replica of Redis is refused: it would replace its data
-// by the copy, and do so again each time its connection ends.
+type sessionCommand = declare.Command[Session]
+
+// Commands declares the commands by which programs such as redis-cli --rdb ask for the copy. No
+// stream of commands follows it. So a replica of Redis is refused: it would replace its data by the
+// copy, and do so again each time its connection ends.
 //
 //	redis-cli --rdb         REPLCONF capa eof, REPLCONF rdb-only 1, SYNC                    gets the file
 //	its older versions      SYNC                                                            get the file
 //	redis-cli --replica     REPLCONF capa eof, REPLCONF rdb-filter-only "", SYNC            refused, since it wants only the stream
 //	redis-server            REPLCONF listening-port, REPLCONF capa, PSYNC                   all refused but REPLCONF capa
-func syncCommands() []sessionCommand {
+func (env *Env) Commands() []sessionCommand {
 	replconf := declare.WithScope(command.ConnectionScope,
 		declare.Node("REPLCONF", "", "Takes the options that a client sends before SYNC or PSYNC.", "3.0.0", command.AtLeast(1),
 			declare.Operator|declare.Anytime|command.AllowBusy, 0, replicaConf))
@@ -30,15 +32,15 @@ func syncCommands() []sessionCommand {
 	}
 	return []sessionCommand{
 		all(declare.Node("SYNC", "", "Sends a copy of all data as a file of Redis.", "1.0.0", command.Exactly(1),
-			declare.Operator|command.NoMulti, acl.Dangerous, syncAll)),
+			declare.Operator|command.NoMulti, acl.Dangerous, env.syncAll)),
 		all(declare.Node("PSYNC", "replicationid offset", "Sends a copy of all data as a file of Redis, after REPLCONF rdb-only 1.",
-			"2.8.0", command.AtLeast(3), declare.Operator|command.NoMulti, acl.Dangerous, partialSync)),
+			"2.8.0", command.AtLeast(3), declare.Operator|command.NoMulti, acl.Dangerous, env.partialSync)),
 		replconf,
 	}
 }
 
-// replconfState holds what a client has declared by REPLCONF.
-type replconfState struct {
+// Options holds what a client has declared by REPLCONF.
+type Options struct {
 	wantsCommandStream bool // it is a replica that wants the stream of commands
 	rdbOnly            bool
 	hasRDBFilter       bool // it has sent REPLCONF rdb-filter-only
@@ -61,7 +63,8 @@ var (
 )
 
 // replicaConf runs REPLCONF, which has the options of Redis.
-func replicaConf(s *Session, args [][]byte) resp.Value {
+func replicaConf(s Session, args [][]byte) resp.Value {
+	o := s.Replconf()
 	if len(args)%2 == 0 {
 		return argv.ErrSyntax
 	}
@@ -72,13 +75,13 @@ func replicaConf(s *Session, args [][]byte) resp.Value {
 			if _, ok := keyspace.ParseInt(value); !ok {
 				return argv.ErrNotInteger
 			}
-			s.replconf.wantsCommandStream = true
+			o.wantsCommandStream = true
 			return errNoStream
 		case argv.Is(option, "IP-ADDRESS"):
-			s.replconf.wantsCommandStream = true
+			o.wantsCommandStream = true
 			return errNoStream
 		case argv.Is(option, "CAPA"):
-			s.replconf.supportsEOFMarker = s.replconf.supportsEOFMarker || argv.Is(value, "EOF")
+			o.supportsEOFMarker = o.supportsEOFMarker || argv.Is(value, "EOF")
 		case argv.Is(option, "ACK"), argv.Is(option, "GETACK"):
 			return resp.None // no client gets a reply to these
 		case argv.Is(option, "RDB-ONLY"):
@@ -89,9 +92,9 @@ func replicaConf(s *Session, args [][]byte) resp.Value {
 			case n < 0 || n > 1:
 				return resp.Error("ERR value is out of range, value must between 0 and 1")
 			}
-			s.replconf.rdbOnly = n == 1
+			o.rdbOnly = n == 1
 		case argv.Is(option, "RDB-FILTER-ONLY"):
-			if errReply := s.replconf.filter(value); !errReply.IsNone() {
+			if errReply := o.filter(value); !errReply.IsNone() {
 				return errReply
 			}
 		default:
@@ -102,7 +105,7 @@ func replicaConf(s *Session, args [][]byte) resp.Value {
 }
 
 // filter runs REPLCONF rdb-filter-only. list names what the file is to contain.
-func (r *replconfState) filter(list []byte) (errReply resp.Value) {
+func (r *Options) filter(list []byte) (errReply resp.Value) {
 	words, err := conf.SplitArgs(string(list))
 	if err != nil {
 		return resp.Error("ERR Missing rdb-filter-only values")
@@ -119,37 +122,39 @@ func (r *replconfState) filter(list []byte) (errReply resp.Value) {
 	return resp.None
 }
 
-func syncAll(s *Session, _ [][]byte) resp.Value {
-	if s.replconf.wantsCommandStream || s.replconf.omitKeys && s.replconf.omitFunctions {
+func (env *Env) syncAll(s Session, _ [][]byte) resp.Value {
+	o := s.Replconf()
+	if o.wantsCommandStream || o.omitKeys && o.omitFunctions {
 		return errNoStream
 	}
-	return s.startExport("")
+	return env.start(s, "")
 }
 
 // partialSync runs PSYNC. There is no earlier stream to continue, so it sends a copy of all data,
 // and only to a client that has sent REPLCONF rdb-only 1.
-func partialSync(s *Session, args [][]byte) resp.Value {
+func (env *Env) partialSync(s Session, args [][]byte) resp.Value {
+	o := s.Replconf()
 	if _, ok := keyspace.ParseInt(args[2]); !ok {
 		return argv.ErrNotInteger
 	}
-	if s.replconf.wantsCommandStream || !s.replconf.rdbOnly {
-		s.replconf.wantsCommandStream = true // so that a SYNC after this is refused too
+	if o.wantsCommandStream || !o.rdbOnly {
+		o.wantsCommandStream = true // so that a SYNC after this is refused too
 		return errNoPsync
 	}
-	return s.startExport(fmt.Sprintf("+FULLRESYNC %040x %d\r\n", s.svc.replica.Cluster(), s.svc.replica.Applied()))
+	cluster, applied := env.Position()
+	return env.start(s, fmt.Sprintf("+FULLRESYNC %040x %d\r\n", cluster, applied))
 }
 
-// startExport begins to send a copy of all data. The client gets head first, then the file's
+// start begins to send a copy of all data. The client gets head first, then the file's
 // length, then the file.
-func (s *Session) startExport(head string) resp.Value {
-	if s.replconf.hasRDBFilter && !s.replconf.supportsEOFMarker {
+func (env *Env) start(s Session, head string) resp.Value {
+	o := s.Replconf()
+	if o.hasRDBFilter && !o.supportsEOFMarker {
 		return resp.Error("ERR Filtered replica requires EOF capability")
 	}
-	x := &rdbTransfer{session: s, replyPrefix: head, outputDrained: make(chan struct{}, 1)}
-	x.ctx, x.cancel = context.WithCancel(s.svc.ctx)
-	go x.run(s.Peer(), s.replconf.omitKeys)
-	s.runningExport = x
-	s.setFlag(flagReplica, true)
-	s.suspend()
+	x := &Transfer{session: s, replyPrefix: head, outputDrained: make(chan struct{}, 1)}
+	x.ctx, x.cancel = context.WithCancel(env.Context)
+	clientID, write := s.BeginExport(x)
+	go x.run(env.Log, clientID, write, o.omitKeys)
 	return resp.None
 }

@@ -1,15 +1,15 @@
-package clients
+package diagnose
 
 import (
-	"strings"
-
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-func latencyCommands() []sessionCommand {
+// Latency declares LATENCY.
+func (env *Env) Latency() []sessionCommand {
 	const flags = declare.Operator | declare.Anytime
 	one := func(policy, name, syntax, summary, since string, arity command.Arity, f run) sessionCommand {
 		c := declare.Node(name, syntax, summary, since, arity, flags, 0, f)
@@ -23,34 +23,36 @@ func latencyCommands() []sessionCommand {
 		command.AtLeast(2), 0,
 		0, nil,
 		one(special, "DOCTOR", "", "Explains in words what has recently slowed this node down.", "2.8.13", command.Exactly(2),
-			latencyDoctor),
-		one(special, "GRAPH", "event", "Draws the recorded delays of one event as text.", "2.8.13", command.Exactly(3), latencyGraph),
-		declare.Help[*Session]("2.8.13", 0),
+			env.latencyDoctor),
+		one(special, "GRAPH", "event", "Draws the recorded delays of one event as text.", "2.8.13", command.Exactly(3),
+			env.latencyGraph),
+		declare.Help[Session]("2.8.13", 0),
 		declare.WithComplexity("O(M) for M reported commands.",
 			one(special, "HISTOGRAM", "[command [command ...]]",
 				"Counts the calls of each command by duration, in cumulative buckets.", "7.0.0", command.AtLeast(2),
-				latencyHistogram)),
+				env.latencyHistogram)),
 		one(special, "HISTORY", "event", "Lists when an event was slow, and how many milliseconds it took.", "2.8.13", command.Exactly(3),
-			latencyHistory),
-		one(special, "LATEST", "", "Shows the newest and the longest delay of each event.", "2.8.13", command.Exactly(2), latencyLatest),
+			env.latencyHistory),
+		one(special, "LATEST", "", "Shows the newest and the longest delay of each event.", "2.8.13", command.Exactly(2),
+			env.latencyLatest),
 		one(succeed, "RESET", "[event [event ...]]", "Forgets the delays of the named events, or of all.", "2.8.13", command.AtLeast(2),
-			latencyReset),
+			env.latencyReset),
 	)}
 }
 
-func latencyReset(s *Session, args [][]byte) resp.Value {
+func (env *Env) latencyReset(_ Session, args [][]byte) resp.Value {
 	var names []string
 	for _, arg := range args[2:] {
 		names = append(names, string(arg))
 	}
 	if names == nil {
-		s.svc.stats.StageLatencies.ResetRecent(s.svc.clock.Up())
+		env.Stats.StageLatencies.ResetRecent(env.Uptime())
 	}
-	return resp.Int(int64(s.svc.stats.LatencyEvents.Reset(names)))
+	return resp.Int(int64(env.Stats.LatencyEvents.Reset(names)))
 }
 
-func latencyHistory(s *Session, args [][]byte) resp.Value {
-	ev, _ := s.svc.stats.LatencyEvents.Event(string(args[2]))
+func (env *Env) latencyHistory(_ Session, args [][]byte) resp.Value {
+	ev, _ := env.Stats.LatencyEvents.Event(string(args[2]))
 	list := make([]resp.Value, len(ev.Samples))
 	for i, sample := range ev.Samples {
 		list[i] = resp.Array(resp.Int(sample.UnixSeconds), resp.Int(sample.Millis))
@@ -58,10 +60,10 @@ func latencyHistory(s *Session, args [][]byte) resp.Value {
 	return resp.Array(list...)
 }
 
-func latencyLatest(s *Session, _ [][]byte) resp.Value {
+func (env *Env) latencyLatest(_ Session, _ [][]byte) resp.Value {
 	var list []resp.Value
-	for _, name := range s.svc.stats.LatencyEvents.Events() {
-		ev, ok := s.svc.stats.LatencyEvents.Event(name)
+	for _, name := range env.Stats.LatencyEvents.Events() {
+		ev, ok := env.Stats.LatencyEvents.Event(name)
 		if !ok {
 			continue
 		}
@@ -71,9 +73,9 @@ func latencyLatest(s *Session, _ [][]byte) resp.Value {
 	return resp.Array(list...)
 }
 
-func latencyGraph(s *Session, args [][]byte) resp.Value {
+func (env *Env) latencyGraph(_ Session, args [][]byte) resp.Value {
 	name := string(args[2])
-	ev, ok := s.svc.stats.LatencyEvents.Event(name)
+	ev, ok := env.Stats.LatencyEvents.Event(name)
 	if !ok {
 		return resp.Error("ERR No samples available for event '" + argv.Clip(args[2], 128) + "'")
 	}
@@ -82,46 +84,27 @@ func latencyGraph(s *Session, args [][]byte) resp.Value {
 
 // latencyHistogram shows the histograms of the named commands, or of all. The name of a container
 // command, such as CONFIG, also selects its subcommands.
-func latencyHistogram(s *Session, args [][]byte) resp.Value {
+func (env *Env) latencyHistogram(_ Session, args [][]byte) resp.Value {
 	var pairs []resp.Value
-	show := func(e *commandEntry) {
-		d, ok := e.stats.Latency.Read()
+	show := func(e *diagnostics.CommandStats) {
+		d, ok := e.Latency.Read()
 		if !ok {
 			return
 		}
 		var buckets []resp.Value
 		d.Cumulative(func(micros int64, runs uint64) { buckets = append(buckets, resp.Int(micros), resp.Int(int64(runs))) })
-		pairs = append(pairs, resp.BulkString(e.name),
+		pairs = append(pairs, resp.BulkString(e.Name),
 			resp.Map(resp.BulkString("calls"), resp.Int(int64(d.RunCount)), resp.BulkString("histogram_usec"), resp.Map(buckets...)))
 	}
 	if len(args) == 2 {
-		for _, e := range s.svc.sortedEntries() {
+		for _, e := range env.Stats.ByCommand {
 			show(e)
 		}
 	}
 	for _, arg := range args[2:] {
-		for _, e := range s.svc.named(string(arg)) {
+		for _, e := range env.StatsOf(string(arg)) {
 			show(e)
 		}
 	}
 	return resp.Map(pairs...)
-}
-
-// named returns a command and its subcommands, or one subcommand for a name such as "config|set".
-// It returns nil if there is no such command.
-func (svc *Service) named(name string) []*commandEntry {
-	container, sub, _ := strings.Cut(name, "|")
-	e := svc.commandsByName[strings.ToUpper(container)]
-	if e == nil || e.Flags&command.Internal != 0 {
-		return nil
-	}
-	if sub == "" {
-		return append([]*commandEntry{e}, e.subcommands...)
-	}
-	for _, child := range e.subcommands {
-		if strings.EqualFold(child.Name, sub) {
-			return []*commandEntry{child}
-		}
-	}
-	return nil
 }

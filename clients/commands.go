@@ -1,0 +1,154 @@
+package clients
+
+import (
+	"context"
+	"io"
+	"slices"
+
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients/declare"
+	"github.com/redoubt-db/redoubt/clients/internal/diagnose"
+	"github.com/redoubt-db/redoubt/clients/internal/export"
+	"github.com/redoubt-db/redoubt/clients/internal/hotkeys"
+	"github.com/redoubt-db/redoubt/clients/internal/migrate"
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+// This file gives the packages that declare session commands what they use of the service and of a
+// session. Each sees a session through a type of its own, so that Session exports nothing for them.
+
+// diagnosticCommands returns COMMAND, SLOWLOG, COMMANDLOG, HOTKEYS and LATENCY.
+func (svc *Service) diagnosticCommands() []sessionCommand {
+	env := &diagnose.Env{
+		Stats: svc.stats, LargeRequests: &svc.largeRequestLog, LargeReplies: &svc.largeReplyLog,
+		Table: func() *command.Table { return svc.renamedCommandTable }, StatsOf: svc.statsOf,
+		Uptime: svc.clock.Up, GroupLatency: svc.node.GroupLatency, Admission: svc.admission.stats, KeyBytes: svc.keyMemory,
+	}
+	svc.hotKeys.Env = hotkeys.Env{Context: svc.ctx, Conf: svc.conf, OtherMembers: svc.otherAddresses, DialMember: svc.node.DialMember}
+	as := func(s *Session) diagnose.Session { return diagnosingSession{s} }
+	return slices.Concat(
+		declare.Adapt(slices.Concat(env.Command(), env.Slowlog(), env.CommandLog()), as),
+		declare.Adapt(svc.hotKeys.Commands(), func(s *Session) hotkeys.Session { return diagnosingSession{s} }),
+		declare.Adapt(env.Latency(), as))
+}
+
+type diagnosingSession struct{ *Session }
+
+func (s diagnosingSession) Rights() *acl.Rights           { return s.rights() }
+func (s diagnosingSession) Collector() *hotkeys.Collector { return &s.hotKeyCollector }
+
+func (svc *Service) statsOf(name string) (list []*diagnostics.CommandStats) {
+	for _, e := range svc.named(name) {
+		list = append(list, e.stats)
+	}
+	return list
+}
+
+func (svc *Service) otherAddresses() (list []string) {
+	for _, m := range svc.machine.Members() {
+		if m.NodeID != svc.replica.ID() {
+			list = append(list, m.ClientAddress)
+		}
+	}
+	return list
+}
+
+func (svc *Service) keyMemory(db uint32, key []byte) int64 {
+	defer svc.machine.RUnlock()
+	if !svc.machine.RLock() {
+		return 0
+	}
+	return svc.machine.Space().KeySize(db, key)
+}
+
+// transferCommands returns MIGRATE, SYNC and the commands that belong to them.
+func (svc *Service) transferCommands() []sessionCommand {
+	svc.migrations.Writer = svc.writer
+	env := &export.Env{Context: svc.ctx, Log: svc.log,
+		Position: func() (uint64, uint64) { return svc.replica.Cluster(), svc.replica.Applied() }}
+	return slices.Concat(
+		declare.Adapt(svc.migrations.Commands(), func(s *Session) migrate.Session { return migratingSession{s} }),
+		declare.Adapt(env.Commands(), func(s *Session) export.Session { return exportingSession{s} }))
+}
+
+type migratingSession struct{ *Session }
+
+func (s migratingSession) DB() uint32         { return s.db }
+func (s migratingSession) ClientName() string { return s.clientName() }
+
+func (s migratingSession) RunAfterReadIndex(work func(readErr error) resp.Value) resp.Value {
+	var readErr error
+	start := func(work func()) {
+		awaitReadIndex(s.Session, 0, func(err error) {
+			readErr = err
+			go work()
+		})
+	}
+	return s.runDeferred(start, func() resp.Value { return work(readErr) })
+}
+
+func (s migratingSession) ReadNow(db uint32, read func(*keyspace.View) resp.Value) (errReply resp.Value) {
+	op := readOp{session: s.Session, db: db, proto: resp.RESP2, customRead: read}
+	if reply := s.svc.readOnPool(&op, resp.RESP2, nil); reply[0][0] == '-' {
+		return resp.Raw(reply[0])
+	}
+	return resp.None
+}
+
+// Restore runs RESTORE-ASKING as a RESTORE. Nodes of Redis Cluster send it when they move
+// keys to another server.
+func (s migratingSession) Restore(args [][]byte) resp.Value {
+	restore := s.svc.commandTable.Lookup([]byte("RESTORE"))
+	if s.transaction.running != nil {
+		return resp.Error("ERR RESTORE-ASKING is not for transactions; use RESTORE")
+	}
+	e := s.svc.commandsBySpec[restore]
+	if e == nil { // rename-command has disabled RESTORE
+		return unknownCommand(args)
+	}
+	args[0] = []byte(restore.Name)
+	if refusal := s.checkAllowed(e, args); !refusal.IsNone() {
+		return refusal
+	}
+	s.stageCommand(e, args)
+	return resp.None
+}
+
+type exportingSession struct{ *Session }
+
+func (s exportingSession) Replconf() *export.Options { return &s.replconf }
+func (s exportingSession) Post(f func())             { s.loop.post(f) }
+
+func (s exportingSession) BeginExport(t *export.Transfer) (clientID uint64, write export.WriteFile) {
+	to := s.Peer()
+	s.runningExport = t
+	s.setFlag(flagReplica, true)
+	s.suspend()
+	return to.ClientID, func(ctx context.Context, noKeys bool) (io.ReadSeekCloser, resp.Value) {
+		return s.svc.node.ExportRDB(ctx, to, noKeys)
+	}
+}
+
+func (s exportingSession) Send(b []byte) {
+	if !s.closed {
+		s.replies.addEncoded(b)
+		s.loop.markDirty(s.Session)
+	}
+}
+
+func (s exportingSession) EndExport(errReply resp.Value) {
+	if s.closed {
+		return
+	}
+	s.runningExport = nil
+	s.deferredCmd.startNanos = s.svc.mono() // the time that the client took to read the file is not part of the command's duration
+	s.setFlag(flagReplica, false)
+	if errReply.IsNone() {
+		s.closing = true // commands that the client has sent meanwhile are not run
+	}
+	s.finish(errReply)
+	s.loop.markDirty(s.Session)
+}
