@@ -2,7 +2,6 @@ package clients
 
 import (
 	"iter"
-	"slices"
 
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/command"
@@ -103,29 +102,8 @@ func (svc *Service) onCommit(changes []mvcc.Change, op *sm.LocalOp) {
 	if svc.pubSub.clientCaches.Any() {
 		svc.invalidateCaches(changes, op)
 	}
-	w := &svc.blockedClients
-	if !w.any() {
-		return
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for i := range changes {
-		if len(w.streamQueues) > 0 {
-			w.touchStreams(&changes[i])
-		}
-		switch c := &changes[i]; c.Kind {
-		case mvcc.ChangeElementPut, mvcc.ChangePut:
-			for db := range w.queueCountByDB {
-				l := w.queues[waitQueueKey{key: string(c.Key), db: db, keyType: c.NewAttrs.Type}]
-				if w.touch(l); c.Kind == mvcc.ChangeElementPut {
-					w.order.countElement(l)
-				}
-			}
-		case mvcc.ChangeBind:
-			if w.queueCountByDB[c.Database] > 0 && !slices.Contains(w.swappedOrFlushedDBs, c.Database) {
-				w.swappedOrFlushedDBs = append(w.swappedOrFlushedDBs, c.Database)
-			}
-		}
+	if svc.blockedClients.Any() {
+		svc.blockedClients.Touch(changes)
 	}
 }
 
@@ -158,7 +136,7 @@ func rightsOf(op *sm.LocalOp) (*acl.Rights, command.Renames) {
 // commandBlocked registers the client of a command that found nothing. Apply calls it with the
 // store's lock held.
 func (svc *Service) commandBlocked(op *sm.LocalOp) {
-	svc.blockedClients.register(op.ReplyReceiver.(*waiter))
+	op.ReplyReceiver.(*waiter).register()
 }
 
 // publishCommitted delivers the messages of committed requests to this node's subscribers. lost is

@@ -33,7 +33,7 @@ func (wa *waiter) shouldPeek() bool {
 		return !s.foundElements
 	}
 	defer m.RUnlock()
-	view := m.View(wa.db, s.svc.clock.Estimate(), false)
+	view := m.View(wa.DB, s.svc.clock.Estimate(), false)
 	view.NoTouch = true
 	return wa.nothingToDeliver(&view) || view.Need() != 0
 }
@@ -42,7 +42,7 @@ func (wa *waiter) shouldPeek() bool {
 func (wa *waiter) peek() {
 	wa.keyRead = blockedReadState{inFlight: true}
 	l := wa.session.loop
-	op := readOp{db: wa.db, proto: wa.proto, customRead: wa.runPeek, onReply: wa.peekDone, noTouch: wa.session.noTouch}
+	op := readOp{db: wa.DB, proto: wa.proto, customRead: wa.runPeek, onReply: wa.peekDone, noTouch: wa.session.noTouch}
 	l.openReadBatch(&l.collectedReads).add(wa.session, op)
 }
 
@@ -65,7 +65,7 @@ func (wa *waiter) runPeek(view *keyspace.View) resp.Value {
 	}
 	wa.keyRead.handlerRan, wa.keyRead.foundNothing = true, idle
 	if idle {
-		wa.session.svc.blockedClients.register(wa)
+		wa.register()
 		wa.session.svc.countEmptyGroupRead(wa.cmd, wa.args)
 	}
 	return resp.None
@@ -105,7 +105,7 @@ func (wa *waiter) peekDone(v resp.Value) bool {
 // serve.
 func (wa *waiter) stageAsWrite() {
 	wa.session.loop.stageBlocking(wa, wa.args, false)
-	wa.session.loop.stageRetriesAfter(wa.cmd, wa.args, wa.db)
+	wa.session.loop.stageRetriesAfter(wa.cmd, wa.args, wa.DB)
 }
 
 // keepWaiting blocks a client after its command found nothing. If the client has disconnected or
@@ -146,28 +146,17 @@ func (wa *waiter) pollIdleEntries() {
 		}
 		return resp.None
 	}
-	wa.session.loop.queueLocal(wa.session, readOp{db: wa.db, proto: wa.proto, customRead: run, onReply: func(resp.Value) bool {
+	wa.session.loop.queueLocal(wa.session, readOp{db: wa.DB, proto: wa.proto, customRead: run, onReply: func(resp.Value) bool {
 		wa.session.loop.post(func() {
 			wa.keyRead.inFlight = false
 			if wa.done || !wa.keyRead.handlerRan || wa.keyRead.foundNothing {
 				return
 			}
-			if t, ok := wa.session.svc.blockedClients.takeRetry(wa); ok {
-				retryLoop := wa.session.svc.blockedClients.retryLoop
+			if t, ok := wa.session.svc.blockedClients.TakeRetry(&wa.Waiter); ok {
+				retryLoop := wa.session.svc.blockedClients.retryLoop.Load()
 				retryLoop.post(func() { retryLoop.stageRetries([]waiterRetry{t}) })
 			}
 		})
 		return true
 	}})
-}
-
-// takeRetry returns a retry of a waiting client, for the caller to stage. ok is false if the
-// client's command is already in the log, or the client is no longer waiting.
-func (bc *blockedClients) takeRetry(b *waiter) (t waiterRetry, ok bool) {
-	bc.mu.Lock()
-	defer bc.mu.Unlock()
-	if b.unregistered || !b.inWaitQueues || b.retryInFlight || b.canceling || len(b.queueEntries) == 0 {
-		return t, false
-	}
-	return bc.beginRetry(b, b.queueEntries[0].queue, true), true
 }

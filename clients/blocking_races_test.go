@@ -4,9 +4,14 @@ import (
 	"bytes"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/redoubt-db/redoubt/clients/internal/waitorder"
+	"github.com/redoubt-db/redoubt/clients/internal/waitqueue"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/simulate"
 )
 
@@ -108,24 +113,6 @@ func TestTooFewForTheFirstClient(t *testing.T) {
 	}
 }
 
-// TestFailedRetryKeepsQueuePosition: the queue has advanced to the second client during the first
-// one's retry. The first names its key twice, and counts once.
-func TestFailedRetryKeepsQueuePosition(t *testing.T) {
-	w := newBlockedClients(t)
-	s := &Session{loop: &loop{}}
-	first := &waiter{session: s, keys: []string{"a", "a"}, elementsMin: 1, elementsMax: 1}
-	second := &waiter{session: s, keys: []string{"a"}, elementsMin: 1, elementsMax: 1}
-	w.register(first)
-	w.register(second)
-	id := first.queueOf("a")
-	for range 2 {
-		if tries := w.retriesFor(nil, id, 1); len(tries) != 1 || tries[0].waiter != first || w.queues[id].next() != second {
-			t.Fatalf("one element makes the tries %v, want one of the first client", tries)
-		}
-		w.register(first) // the retry found nothing
-	}
-}
-
 func TestBlockedReadOfDueStreamIsRepeated(t *testing.T) {
 	t.Parallel()
 	n, m := stoppedNode(t), simulate.NewStandalone(t)
@@ -155,8 +142,8 @@ func TestClaimingClientHasOneAttemptAtATime(t *testing.T) {
 		t.Errorf("%d polls are in flight", c.pending.reads)
 	}
 	c.runUntil("the poll has ended", func() bool { return !wa.keyRead.inFlight })
-	_, first := n.blockedClients.takeRetry(wa)
-	if _, second := n.blockedClients.takeRetry(wa); !first || second {
+	_, first := n.blockedClients.TakeRetry(&wa.Waiter)
+	if _, second := n.blockedClients.TakeRetry(&wa.Waiter); !first || second {
 		t.Errorf("first retry: %v, second: %v", first, second)
 	}
 	wa.cancel(nil, nil)
@@ -171,7 +158,7 @@ func TestEventsAfterBlockedClientHasLeft(t *testing.T) {
 	c := n.stepped(t)
 	wa := c.blockIn("XREAD BLOCK 0 STREAMS s $")
 	c.close()
-	n.blockedClients.wake(wa.queueOf("s"))
+	n.blockedClients.wake(wa.QueueOf("s"))
 
 	c = n.stepped(t)
 	wa = c.blockIn("XREAD BLOCK 0 STREAMS __changes__ $")
@@ -181,5 +168,28 @@ func TestEventsAfterBlockedClientHasLeft(t *testing.T) {
 	if len(n.changeFeed.Waiting()) > 0 {
 		t.Error("the client waits for changes again")
 	}
+	n.wantNoWaiters(t)
+}
+
+// TestElementIsNotLeftForever: a member that lags behind the log goes on reporting a client that
+// takes nothing.
+func TestElementIsNotLeftForever(t *testing.T) {
+	n := startNode(t)
+	c, worker := n.dial(t), n.blockClients(t, 1, "BLPOP", "jobs", "0")[0]
+	report := waitorder.Report{waitorder.IDOf(0, byte(mvcc.List), "jobs", ""): {{ArrivalNanos: -int64(time.Hour), Elements: 1}}}
+	send := func() {
+		n.blockedClients.Receive([][]byte{[]byte("7"), report.Append(nil, 0)})
+	}
+	send()
+	began := time.Now()
+	c.Want("RPUSH jobs x", "(integer) 1")
+	process.Await(t, "the worker takes the job", func() bool {
+		send()
+		return c.Ask(t, "LLEN", "jobs").Int == 0
+	})
+	if took := time.Since(began); took < waitqueue.YieldTimeMax {
+		t.Errorf("the older client had only %v", took)
+	}
+	worker.Expect("* jobs x")
 	n.wantNoWaiters(t)
 }

@@ -4,10 +4,10 @@ import (
 	"errors"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/internal/waitqueue"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -35,9 +35,9 @@ type blockedReadState struct {
 // blockRead runs a read that may wait. The session runs no other command until the reply.
 func (s *Session) blockRead(e *commandEntry, args [][]byte) {
 	b := s.newWaiter(e, args)
-	b.readOnly = true
-	b.elementsMin = 1
-	b.elementsMax = 1
+	b.ReadOnly = true
+	b.ElementsMin = 1
+	b.ElementsMax = 1
 	b.clientCache = s.trackingCache()
 	b.read(false)
 }
@@ -46,7 +46,7 @@ func (s *Session) blockRead(e *commandEntry, args [][]byte) {
 // Otherwise it is an ordinary read.
 func (wa *waiter) read(woken bool) {
 	wa.keyRead = blockedReadState{inFlight: true}
-	op := readOp{db: wa.db, proto: wa.proto, customRead: wa.readStreams, onReply: wa.readDone, noTouch: wa.session.noTouch}
+	op := readOp{db: wa.DB, proto: wa.proto, customRead: wa.readStreams, onReply: wa.readDone, noTouch: wa.session.noTouch}
 	if woken {
 		wa.session.loop.queueLocal(wa.session, op)
 	} else {
@@ -71,7 +71,7 @@ func (wa *waiter) readStreams(view *keyspace.View) resp.Value {
 	if wa.keyRead.foundNothing {
 		wa.args = call.ResolvedArgs()
 		if view.Need() == 0 {
-			wa.session.svc.blockedClients.register(wa)
+			wa.register()
 		}
 	}
 	return v
@@ -99,7 +99,7 @@ func (wa *waiter) readDone(v resp.Value) bool {
 
 // wake makes all clients that wait to read a stream read it again. If a client's read is in flight,
 // another one follows it.
-func (bc *blockedClients) wake(id waitQueueKey) {
+func (bc *blockedClients) wake(id waitqueue.Key) {
 	for l, list := range bc.byLoop(id) {
 		l.post(func() {
 			for _, b := range list {
@@ -116,16 +116,10 @@ func (bc *blockedClients) wake(id waitQueueKey) {
 }
 
 // byLoop returns the clients in a queue grouped by loop, each group in queue order.
-func (bc *blockedClients) byLoop(id waitQueueKey) map[*loop][]*waiter {
-	bc.mu.Lock()
-	defer bc.mu.Unlock()
-	l := bc.queues[id]
-	if l == nil {
-		return nil
-	}
+func (bc *blockedClients) byLoop(id waitqueue.Key) map[*loop][]*waiter {
 	loops := map[*loop][]*waiter{}
-	for p := l.first; p != nil; p = p.next {
-		loops[p.waiter.session.loop] = append(loops[p.waiter.session.loop], p.waiter)
+	for _, b := range bc.Clients(id) {
+		loops[b.session.loop] = append(loops[b.session.loop], b)
 	}
 	return loops
 }
@@ -138,7 +132,7 @@ var (
 
 // failQueue sends an error to the clients in a queue, because their stream or consumer group no
 // longer exists.
-func (bc *blockedClients) failQueue(id waitQueueKey, gone error) {
+func (bc *blockedClients) failQueue(id waitqueue.Key, gone error) {
 	text := errStreamGone
 	if errors.Is(gone, keyspace.ErrNoGroup) {
 		text = errGroupGone
@@ -150,34 +144,6 @@ func (bc *blockedClients) failQueue(id waitQueueKey, gone error) {
 			}
 		})
 	}
-}
-
-// touchStreams touches the queues of a stream if the change may concern their clients. The caller
-// holds bc.mu.
-func (bc *blockedClients) touchStreams(c *mvcc.Change) {
-	entry := c.Kind == mvcc.ChangeElementPut && !c.IsStreamMeta && c.NewAttrs.Type == mvcc.Stream
-	if !entry && c.Kind != mvcc.ChangePut && c.Kind != mvcc.ChangeDelete && !keyspace.DeletesGroup(c) {
-		return
-	}
-	for db := range bc.queueCountByDB {
-		for _, id := range bc.streamQueues[waitQueueKey{key: string(c.Key), db: db, keyType: mvcc.Stream}] {
-			if bc.touch(bc.queues[id]); entry {
-				bc.order.countElement(bc.queues[id])
-			}
-		}
-	}
-}
-
-// groupQueues returns the queues of a stream's consumer groups.
-func (bc *blockedClients) groupQueues(id waitQueueKey) (list []waitQueueKey) {
-	bc.mu.Lock()
-	defer bc.mu.Unlock()
-	for _, l := range bc.streamQueues[id] {
-		if !l.readOnly {
-			list = append(list, l)
-		}
-	}
-	return list
 }
 
 // leaderlessMax is how long a node may be without a leader before clients that wait for entries get
@@ -200,15 +166,7 @@ func (svc *Service) failLeaderlessReads() {
 }
 
 func (bc *blockedClients) failReads() {
-	bc.mu.Lock()
-	var ids []waitQueueKey
-	for id := range bc.queues {
-		if id.readOnly {
-			ids = append(ids, id)
-		}
-	}
-	bc.mu.Unlock()
-	for _, id := range ids {
+	for _, id := range bc.ReadOnlyQueues() {
 		for l, list := range bc.byLoop(id) {
 			l.post(func() {
 				for _, b := range list {

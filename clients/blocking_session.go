@@ -2,9 +2,11 @@ package clients
 
 import (
 	"bytes"
+	"sync/atomic"
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/internal/waitqueue"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/large"
@@ -14,43 +16,34 @@ import (
 	"github.com/redoubt-db/redoubt/watch"
 )
 
-// retriesPerWriteMax limits the retries that are staged directly after one write. The remaining
-// clients are retried once the write has been applied.
-const retriesPerWriteMax = 1024
+// This file has a session's part in a blocking command. Package waitqueue explains the retries.
+
+// blockedClients holds the clients of this node that wait in blocking commands.
+type blockedClients struct {
+	waitqueue.Set[*waiter]
+	blockedCount atomic.Int64 // clients whose command has found nothing yet: blocked_clients of INFO
+	timedCount   atomic.Int64 // those of them that have a timeout
+	// retryLoop stages all retries that checkQueues finds, so that they have a single order. It is
+	// the loop of the first client that has waited.
+	retryLoop atomic.Pointer[loop]
+}
+
+type waiterRetry = waitqueue.Retry[*waiter]
 
 // waiter is the command of a blocked client. The fields of the first group are set before the
 // command first runs. After that only args may change: XREAD replaces the ID $ with the last ID of
 // the stream.
 type waiter struct {
+	waitqueue.Waiter[*waiter]
 	session           *Session
 	cmd               *commandEntry
 	args              [][]byte
 	originalArgs      [][]byte // args as the client sent them
 	feedKeyPatterns   [][]byte // change feed only: patterns of the keys whose changes it waits for
 	proto             resp.Protocol
-	db                uint32
-	keys              []string
-	keyType           mvcc.Type    // the type of keys that can serve the command
-	consumerGroup     string       // XREADGROUP: the consumer group
-	readOnly          bool         // the command removes nothing from its keys: see blocking_reads.go
 	claimsIdleEntries bool         // XREADGROUP also claims entries that other consumers have not acknowledged: see blocking_peek.go
 	clientCache       *clientCache // the client's cache, if it caches the reply; otherwise nil
-	elementsMin       int          // the fewest elements that the command takes
-	elementsMax       int          // the most elements that the command takes
-	mayBeLarge        bool         // it runs as a bounded attempt: see large.go
-	seqOnOtherNode    uint64       // the arrivalSeq that it had on another node, or 0
 	deadline          time.Time    // when the command times out; zero if it never does
-
-	// blockedClients.mu guards the fields of this group.
-	inWaitQueues        bool         // the client is in the queues of its keys
-	retryInFlight       bool         // a retry is in flight: in a batch, or about to be staged
-	retryMayFindNothing bool         // the retry in flight may find nothing
-	canceling           bool         // no further retries; the client is answered when none is in flight
-	isReported          bool         // other members have been told that it waits
-	unregistered        bool         // the client is no longer waiting
-	retryQueue          waitQueueKey // the queue for which the client was last retried
-	arrivalSeq          uint64       // increases in the order in which clients started waiting
-	queueEntries        []waitEntry
 
 	// Only the client's loop uses the fields of this group.
 	timeoutTimer        *time.Timer
@@ -73,9 +66,9 @@ type waiter struct {
 // is answered.
 func (s *Session) block(e *commandEntry, args [][]byte) {
 	b := s.newWaiter(e, args)
-	b.elementsMin, b.elementsMax = e.PopRange(b.args)
-	b.consumerGroup, b.claimsIdleEntries = string(e.ConsumerGroup(b.args)), e.ClaimsIdle(b.args)
-	b.mayBeLarge = large.RouteOf(&e.WriteSize, args, s.svc.limits.Load().LargeRequestChanges) == large.BoundedAttempt &&
+	b.ElementsMin, b.ElementsMax = e.PopRange(b.args)
+	b.ConsumerGroup, b.claimsIdleEntries = string(e.ConsumerGroup(b.args)), e.ClaimsIdle(b.args)
+	b.MayBeLarge = large.RouteOf(&e.WriteSize, args, s.svc.limits.Load().LargeRequestChanges) == large.BoundedAttempt &&
 		s.svc.hasSemantics(keyspace.SemanticsOfStagedKeys)
 	if b.shouldPeek() {
 		b.peek()
@@ -87,10 +80,10 @@ func (s *Session) block(e *commandEntry, args [][]byte) {
 // newWaiter makes the session wait for a command, and starts the timer of the command's timeout.
 func (s *Session) newWaiter(e *commandEntry, args [][]byte) *waiter {
 	own := argv.Clone(args)
-	b := &waiter{session: s, cmd: e, args: own, originalArgs: own, proto: s.proto, db: s.db, keyType: e.ElementTypes()[0],
-		seqOnOtherNode: s.sharding.waitQueueTicket}
+	b := &waiter{session: s, cmd: e, args: own, originalArgs: own, proto: s.proto}
+	b.Waiter = waitqueue.Waiter[*waiter]{Client: b, DB: s.db, KeyType: e.ElementTypes()[0], SeqOnOtherNode: s.sharding.waitQueueTicket}
 	for _, key := range e.BlockingKeys(own) {
-		b.keys = append(b.keys, string(key))
+		b.Keys = append(b.Keys, string(key))
 	}
 	s.waits.Begin(waits.Blocking)
 	s.readConfirmation.expire()
@@ -103,20 +96,22 @@ func (s *Session) newWaiter(e *commandEntry, args [][]byte) *waiter {
 	return b
 }
 
-// queueOf returns the queue in which the client waits for a key.
-func (wa *waiter) queueOf(key string) waitQueueKey {
-	return waitQueueKey{key: key, db: wa.db, keyType: wa.keyType, consumerGroup: wa.consumerGroup, readOnly: wa.readOnly}
+// register adds the client to its queues, or ends its retry: see waitqueue.Set.Register.
+func (wa *waiter) register() {
+	w := &wa.session.svc.blockedClients
+	w.retryLoop.CompareAndSwap(nil, wa.session.loop)
+	w.Register(&wa.Waiter)
 }
 
 // stageBlocking adds a client's command to this loop's writes. The client may belong to another
 // loop. isRetry means that the client is already waiting.
 func (l *loop) stageBlocking(b *waiter, args [][]byte, isRetry bool) {
-	if l.attribute(b.session); b.mayBeLarge {
+	if l.attribute(b.session); b.MayBeLarge {
 		l.beginAttempt()
 	}
-	l.stagedWrites.encodedRequests = sm.AppendCommand(l.stagedWrites.encodedRequests, b.db, args)
+	l.stagedWrites.encodedRequests = sm.AppendCommand(l.stagedWrites.encodedRequests, b.DB, args)
 	op := l.stageOp(sm.OpRequest, b, b.proto)
-	op.IsRetry, op.IsBoundedAttempt = isRetry, b.mayBeLarge
+	op.IsRetry, op.IsBoundedAttempt = isRetry, b.MayBeLarge
 }
 
 // stageRetries adds retries to this loop's writes. A retried command may itself add elements to a
@@ -124,37 +119,31 @@ func (l *loop) stageBlocking(b *waiter, args [][]byte, isRetry bool) {
 func (l *loop) stageRetries(retries []waiterRetry) {
 	w := &l.svc.blockedClients
 	for i := 0; i < len(retries); i++ {
-		t := retries[i]
-		if w.isUnregistered(t.waiter) {
+		t, b := retries[i], retries[i].Waiter.Client
+		if w.IsUnregistered(t.Waiter) {
 			continue // cleanUp retries the next client in the queue instead
 		}
-		if !t.waiter.allowed() { // its user changed just before the write that serves it
-			t.waiter.session.loop.post(func() { t.waiter.answer(resp.Raw(t.waiter.refusal())) })
+		if !b.allowed() { // its user changed just before the write that serves it
+			b.session.loop.post(func() { b.answer(resp.Raw(b.refusal())) })
 			continue
 		}
-		l.stageBlocking(t.waiter, t.waiter.cmd.ArgsForKey(t.waiter.args, []byte(t.queueID.key)), true)
+		l.stageBlocking(b, b.cmd.ArgsForKey(b.args, []byte(t.Queue.Name)), true)
 		minAdded := 1
-		if t.waiter.retryMayFindNothing {
+		if t.MayFindNothing {
 			minAdded = 0
 		}
-		for _, key := range t.waiter.cmd.PushKeys(t.waiter.args) {
-			retries = w.retriesAfterWrite(retries, waitQueueKey{key: string(key), db: t.waiter.db, keyType: t.waiter.keyType},
-				t.waiter.elementsMax, minAdded)
+		for _, key := range b.cmd.PushKeys(b.args) {
+			retries = w.RetriesAfterWrite(retries, waitqueue.Key{Name: string(key), DB: b.DB, KeyType: b.KeyType},
+				b.ElementsMax, minAdded)
 		}
 	}
-}
-
-func (bc *blockedClients) isUnregistered(b *waiter) bool {
-	bc.mu.Lock()
-	defer bc.mu.Unlock()
-	return b.unregistered
 }
 
 // stageRetriesAfter stages retries directly after a write of this node, for the clients that wait
 // for the elements that the write may add.
 func (l *loop) stageRetriesAfter(e *commandEntry, args [][]byte, db uint32) {
 	w := &l.svc.blockedClients
-	if !w.any() || e.Write == nil {
+	if !w.Any() || e.Write == nil {
 		return
 	}
 	types := e.ElementTypes()
@@ -165,17 +154,62 @@ func (l *loop) stageRetriesAfter(e *commandEntry, args [][]byte, db uint32) {
 	var retries []waiterRetry
 	for _, key := range e.PushKeys(args) {
 		for _, t := range types {
-			id := waitQueueKey{key: string(key), db: db, keyType: t}
+			id := waitqueue.Key{Name: string(key), DB: db, KeyType: t}
 			if t != mvcc.Stream {
-				retries = w.retriesAfterWrite(retries, id, maxAdded, minAdded)
+				retries = w.RetriesAfterWrite(retries, id, maxAdded, minAdded)
 				continue
 			}
-			for _, id := range w.groupQueues(id) {
-				retries = w.retriesAfterWrite(retries, id, maxAdded, minAdded)
+			for _, id := range w.GroupQueues(id) {
+				retries = w.RetriesAfterWrite(retries, id, maxAdded, minAdded)
 			}
 		}
 	}
 	l.stageRetries(retries)
+}
+
+// checkTouched retries the clients whose keys may have received elements from the batch that was
+// just applied. After a snapshot was loaded, all is true, and it checks every queue. The apply
+// goroutine calls it with no lock held.
+func (svc *Service) checkTouched(all bool) {
+	w := &svc.blockedClients
+	svc.changeFeed.NotifyApplied()
+	if !w.Any() {
+		return
+	}
+	svc.checkQueues(w.TakeTouched(all))
+}
+
+// checkQueues counts the elements that are available for some queues, and retries as many clients
+// as these can serve. Clients that only read are woken instead. Any goroutine may call it, with no
+// lock held.
+func (svc *Service) checkQueues(ids []waitqueue.Key) {
+	if len(ids) == 0 {
+		return
+	}
+	var retries []waiterRetry
+	if svc.machine.RLock() {
+		for _, id := range ids {
+			if id.ReadOnly {
+				svc.blockedClients.wake(id)
+				continue
+			}
+			view := svc.machine.View(id.DB, svc.machine.LogTime(), true)
+			if id.KeyType == mvcc.Stream {
+				n, err := view.GroupReady([]byte(id.Name), []byte(id.ConsumerGroup))
+				if err != nil {
+					svc.blockedClients.failQueue(id, err)
+				}
+				retries = svc.blockedClients.RetriesFor(retries, id, n)
+				continue
+			}
+			retries = svc.blockedClients.RetriesFor(retries, id, view.Ready([]byte(id.Name), id.KeyType))
+		}
+	}
+	svc.machine.RUnlock()
+	if len(retries) > 0 {
+		retryLoop := svc.blockedClients.retryLoop.Load()
+		retryLoop.post(func() { retryLoop.stageRetries(retries) })
+	}
 }
 
 // handleResult handles the result of one run of the command. It runs on the client's loop.
@@ -191,7 +225,7 @@ func (wa *waiter) handleResult(op *sm.LocalOp, reply []byte, errReply resp.Value
 	case !op.Blocked:
 		wa.finish(append([]byte(nil), reply...), op.Rev, false)
 	default:
-		if op.IsRetry && len(wa.keys) > 1 {
+		if op.IsRetry && len(wa.Keys) > 1 {
 			wa.checkAllKeys() // during the retry for one key, writes to the other keys could not serve it
 		}
 		wa.keepWaiting()
@@ -219,7 +253,7 @@ func (wa *waiter) countBlocked(delta int64) {
 // because the client may be gone. If a retry is in flight, the connection stays open until the
 // retry finishes, so that the elements that it takes are delivered.
 func (wa *waiter) onHalfClose() {
-	if wa.blocked && wa.session.svc.blockedClients.tryCancel(wa) {
+	if wa.blocked && wa.session.svc.blockedClients.TryCancel(&wa.Waiter) {
 		wa.session.closeAfterReplies()
 	}
 }
@@ -227,9 +261,9 @@ func (wa *waiter) onHalfClose() {
 // checkAllKeys checks all keys for which the client waits, and retries clients for the elements
 // found there.
 func (wa *waiter) checkAllKeys() {
-	ids := make([]waitQueueKey, len(wa.keys))
-	for i, key := range wa.keys {
-		ids[i] = wa.queueOf(key)
+	ids := make([]waitqueue.Key, len(wa.Keys))
+	for i, key := range wa.Keys {
+		ids[i] = wa.QueueOf(key)
 	}
 	wa.session.svc.checkQueues(ids)
 }
@@ -252,7 +286,7 @@ func (wa *waiter) cancel(cancelReply []byte, onDone func(canceled bool)) {
 	}
 	wa.timedOutOrUnblocked = true
 	if !wa.blocked || wa.feedRequest != nil && !wa.session.svc.changeFeed.CancelWait(wa.feedRequest) ||
-		!wa.session.svc.blockedClients.tryCancel(wa) {
+		!wa.session.svc.blockedClients.TryCancel(&wa.Waiter) {
 		return
 	}
 	reply := wa.cancelReply
@@ -273,7 +307,7 @@ func (wa *waiter) finish(reply []byte, rev uint64, canceled bool) {
 	}
 	s := wa.session
 	wa.cleanUp(canceled)
-	if (wa.readOnly || wa.feedRequest != nil) && !canceled && !wa.allowed() { // the user changed while the read was in flight
+	if (wa.ReadOnly || wa.feedRequest != nil) && !canceled && !wa.allowed() { // the user changed while the read was in flight
 		reply = wa.refusal()
 	}
 	s.blockingCommand, s.foundElements = nil, !wa.blocked
@@ -311,8 +345,8 @@ func (wa *waiter) cleanUp(canceled bool) {
 	if wa.feedRequest != nil {
 		svc.changeFeed.CancelWait(wa.feedRequest)
 	}
-	if on, recheck := svc.blockedClients.unregister(wa); recheck {
-		svc.checkQueues([]waitQueueKey{on})
+	if on, recheck := svc.blockedClients.Unregister(&wa.Waiter); recheck {
+		svc.checkQueues([]waitqueue.Key{on})
 	}
 	if wa.blocked {
 		wa.session.setFlag(flagBlocked, false)

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
@@ -49,12 +48,8 @@ func (n *testNode) blockClients(t *testing.T, count int, command ...string) (lis
 func (n *testNode) wantNoWaiters(t *testing.T) {
 	t.Helper()
 	n.untilBlocked(t, 0)
-	w := &n.blockedClients
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.registeredCount.Load() != 0 || len(w.queues) != 0 || len(w.queueCountByDB) != 0 {
-		t.Errorf("%d clients wait in %d lines of %d databases, and nobody is blocked",
-			w.registeredCount.Load(), len(w.queues), len(w.queueCountByDB))
+	if keys, _ := n.blockedClients.KeyCounts(); keys != 0 || n.blockedClients.Any() {
+		t.Errorf("clients wait for %d keys, and nobody is blocked", keys)
 	}
 }
 
@@ -538,60 +533,5 @@ func TestBlockedShutdown(t *testing.T) {
 	}
 	if r, err := w.Read(); err == nil {
 		t.Errorf("the client got %v", r)
-	}
-}
-
-// TestWaitQueueOrder compares the queues with a list that is searched linearly.
-func TestWaitQueueOrder(t *testing.T) {
-	w := newBlockedClients(t)
-	one, both := waitQueueKey{key: "a", keyType: mvcc.List}, waitQueueKey{key: "b", keyType: mvcc.List}
-	var all []*waiter
-	s := &Session{loop: &loop{}}
-	for i := range 100 {
-		b := &waiter{session: s, keyType: mvcc.List, elementsMax: 1, keys: []string{"a"}}
-		if i%3 == 0 {
-			b.keys = []string{"b", "a", "b"}
-		}
-		w.register(b)
-		all = append(all, b)
-	}
-	first := func(id waitQueueKey) *waiter {
-		for _, b := range all {
-			if !b.unregistered && !b.retryInFlight && !b.canceling && (id == one || len(b.keys) > 1) {
-				return b
-			}
-		}
-		return nil
-	}
-	rnd := uint64(1)
-	for range 5000 {
-		rnd = rnd*6364136223846793005 + 1442695040888963407
-		b := all[rnd>>33%uint64(len(all))]
-		switch rnd >> 60 {
-		case 0:
-			if len(all) > 20 {
-				w.unregister(b)
-			}
-		case 1, 2, 3, 4, 5, 6, 7:
-			if b.retryInFlight {
-				w.register(b)
-			}
-		default:
-			id := one
-			if rnd>>59&1 == 0 {
-				id = both
-			}
-			want := first(id)
-			got := w.retriesAfterWrite(nil, id, 1, 1)
-			if want == nil && len(got) > 0 || want != nil && (len(got) != 1 || got[0].waiter != want) {
-				t.Fatalf("took %v, want %v", got, want)
-			}
-		}
-	}
-	for _, b := range all {
-		w.unregister(b)
-	}
-	if len(w.queues) != 0 || len(w.queueCountByDB) != 0 || w.any() {
-		t.Errorf("%d lines are left", len(w.queues))
 	}
 }

@@ -12,7 +12,7 @@
 //
 //	a write              admission.go, writes.go, package commit, replies.go; large.go if it is large
 //	a read               reads.go
-//	a blocking command   blocking.go
+//	a blocking command   blocking_session.go
 //	a session command    runs at once, in cmd_*.go, commands.go or package admin; deferred.go if it is slow
 //
 // # Goroutines
@@ -20,7 +20,7 @@
 //   - Listen starts one per event loop: io-threads of them, and one for in-process connections.
 //     Close stops them, and waits for them.
 //   - TLS handshakes have a few workers, which exit when none waits, and each has a coroutine.
-//   - Listen also starts watchLeader, groupScope.run and waitOrder.run, which exit at Close.
+//   - Listen also starts watchLeader, groupScope.run and waitqueue.Set.Run. They exit at Close.
 //   - prepareTransfer starts one that holds the sessions, and exits when it has released them.
 //   - Listeners and connections that no event loop reads have their own (network_streams.go), which
 //     exit when the socket closes.

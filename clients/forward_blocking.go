@@ -48,7 +48,7 @@ func (wa *waiter) reportAgain() {
 	r.timer.Reset(shards.ReportEvery)
 	wa.report()
 	r.leaderlessReports++
-	if wa.session.svc.replica.Leader().Known || wa.readOnly && wa.session.allowsStaleReads {
+	if wa.session.svc.replica.Leader().Known || wa.ReadOnly && wa.session.allowsStaleReads {
 		r.leaderlessReports = 0
 	}
 	if r.leaderlessReports >= leaderlessReportsMax {
@@ -58,12 +58,9 @@ func (wa *waiter) reportAgain() {
 
 func (wa *waiter) report() {
 	state := wa.shardState() // before checking for retries: a later retry is applied after this state
-	w := &wa.session.svc.blockedClients
-	w.mu.Lock()
-	if wa.inWaitQueues && !wa.retryInFlight && state != nil {
+	if _, isIdle := wa.session.svc.blockedClients.Status(&wa.Waiter); isIdle && state != nil {
 		wa.reporter.unserved = state
 	}
-	w.mu.Unlock()
 	status := wa.status()
 	wa.session.push(status.Report())
 }
@@ -71,7 +68,7 @@ func (wa *waiter) report() {
 // shardState returns the current state, from which another member can later determine whether the
 // command may have been served. It returns nil if that cannot be determined.
 func (wa *waiter) shardState() *shards.UnservedState {
-	if wa.readOnly || wa.claimsIdleEntries {
+	if wa.ReadOnly || wa.claimsIdleEntries {
 		return nil
 	}
 	m := wa.session.svc.machine
@@ -80,9 +77,9 @@ func (wa *waiter) shardState() *shards.UnservedState {
 		return nil
 	}
 	state := &shards.UnservedState{Revision: m.Space().Store.Revision()}
-	if wa.keyType == mvcc.Stream {
-		view := m.View(wa.db, m.LogTime(), false)
-		state.Delivered = view.LastDelivered(wa.cmd.BlockingKeys(wa.args), []byte(wa.consumerGroup))
+	if wa.KeyType == mvcc.Stream {
+		view := m.View(wa.DB, m.LogTime(), false)
+		state.Delivered = view.LastDelivered(wa.cmd.BlockingKeys(wa.args), []byte(wa.ConsumerGroup))
 		if state.Delivered == nil ||
 			view.Need() != 0 {
 			return nil
@@ -92,16 +89,14 @@ func (wa *waiter) shardState() *shards.UnservedState {
 }
 
 func (wa *waiter) status() shards.WaitStatus {
-	w := &wa.session.svc.blockedClients
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return shards.WaitStatus{Ticket: wa.arrivalSeq, IDs: wa.resolvedStreamIDs, Unserved: wa.reporter.unserved}
+	ticket, _ := wa.session.svc.blockedClients.Status(&wa.Waiter)
+	return shards.WaitStatus{Ticket: ticket, IDs: wa.resolvedStreamIDs, Unserved: wa.reporter.unserved}
 }
 
 // saveResolvedIDs saves the IDs of an XREAD that named "$" or "+". No read may be in flight.
 func (wa *waiter) saveResolvedIDs() {
-	if wa.readOnly && wa.resolvedStreamIDs == nil && !slices.EqualFunc(wa.args, wa.originalArgs, bytes.Equal) {
-		wa.resolvedStreamIDs = wa.args[len(wa.args)-len(wa.keys):]
+	if wa.ReadOnly && wa.resolvedStreamIDs == nil && !slices.EqualFunc(wa.args, wa.originalArgs, bytes.Equal) {
+		wa.resolvedStreamIDs = wa.args[len(wa.args)-len(wa.Keys):]
 	}
 }
 

@@ -66,7 +66,7 @@ func (s *Session) waitForLarge(e *commandEntry, args [][]byte) waits.Reason {
 		return waits.KeyLock
 	}
 	mode := s.modeOf(ops, changesMax)
-	// see waiter.mayBeLarge
+	// see waitqueue.Waiter.MayBeLarge
 	if mode == 0 || e.Flags&command.Blocking != 0 && e.Blocks(args) || !s.svc.hasSemantics(keyspace.SemanticsOfStagedKeys) {
 		return waits.None
 	}

@@ -24,7 +24,7 @@ import (
 //	CLIENT subcommand ...         for the applications' connections at that member
 //	READ protocol user command    for a cursor or a running script; the reply is encoded in a string
 //	INVALIDATE ...                see scope_redirect.go
-//	WAITERS ...                   see blocking_order.go
+//	WAITERS ...                   see package waitqueue
 //	CATCH-UP                      see groupScope.catchUp
 //	APPLIED, SYNCED               see replica_acks.go
 
@@ -45,7 +45,7 @@ func (g *groupScope) answerMember(s *Session, args [][]byte) resp.Value {
 	case argv.Is(request[0], peers.InvalidateVerb):
 		return g.inboundLinks.deliver(s, request[1:])
 	case argv.Is(request[0], waitorder.Verb):
-		return g.svc.blockedClients.order.receive(request[1:])
+		return g.svc.blockedClients.Receive(request[1:])
 	case argv.Is(request[0], catchUpVerb):
 		return continueAfter(s, g.catchUp, resp.OK)
 	case argv.Is(request[0], appliedVerb), argv.Is(request[0], syncedVerb):

@@ -17,6 +17,8 @@ import (
 	"github.com/redoubt-db/redoubt/clients/internal/absent"
 	"github.com/redoubt-db/redoubt/clients/internal/hotkeys"
 	"github.com/redoubt-db/redoubt/clients/internal/migrate"
+	"github.com/redoubt-db/redoubt/clients/internal/peers"
+	"github.com/redoubt-db/redoubt/clients/internal/waitqueue"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
@@ -174,7 +176,12 @@ func New(o Options) (*Service, error) {
 		svc.stats.ByCommand = append(svc.stats.ByCommand, e.stats)
 	}
 	svc.groupScope = newGroupScope(svc)
-	svc.blockedClients.order = newWaitOrder(svc)
+	svc.blockedClients.Init(waitqueue.Options{
+		Peers:     peers.Options{Context: svc.ctx, Others: svc.groupScope.otherMembers, Dial: svc.node.DialMember},
+		Self:      func() uint64 { return svc.replica.ID() },
+		MayReport: func() bool { return svc.hasSemantics(keyspace.SemanticsOfWaitOrder) },
+		Check:     svc.checkQueues,
+	})
 	svc.searchCursors.Now = func() time.Duration { return time.Duration(svc.mono()) }
 	svc.searchCursors.Random = svc.groupScope.newCursorBits
 	svc.changeFeed = svc.newChangeFeed()
@@ -203,7 +210,7 @@ func (svc *Service) Listen(rep *replica.Replica) (addresses []string, err error)
 	}
 	go svc.watchLeader()
 	go svc.groupScope.run()
-	go svc.blockedClients.order.run()
+	go svc.blockedClients.Run()
 	if svc.conf.Int("sentinel-port") != 0 {
 		rep.BeforeTransfer(svc.prepareTransfer)
 	}

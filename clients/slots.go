@@ -212,8 +212,8 @@ func (svc *Service) eachSession(f func(*Session)) {
 // table does not serve their slots.
 func (s *Session) leaveSlots(t *slot.Table) {
 	if b := s.blockingCommand; b != nil && b.feedRequest == nil {
-		if i := slices.IndexFunc(b.keys, func(key string) bool { return !t.ServesKey(b.db, []byte(key)) }); i >= 0 {
-			reply, _ := s.svc.node.Shards.Route(t, t.SlotOf(b.db, []byte(b.keys[i])), s.info.kind == overTLS)
+		if i := slices.IndexFunc(b.Keys, func(key string) bool { return !t.ServesKey(b.DB, []byte(key)) }); i >= 0 {
+			reply, _ := s.svc.node.Shards.Route(t, t.SlotOf(b.DB, []byte(b.Keys[i])), s.info.kind == overTLS)
 			b.cancel(reply.Append(nil, b.proto), nil)
 		}
 	}

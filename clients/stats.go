@@ -121,7 +121,7 @@ func (svc *Service) Count() ClientStats {
 		LargeRequestsInApply:      svc.largeWriteRunner.JobsRunInApply.Load(),
 		LargestBuffers:            svc.clients.largestBuffers, TrackingTableSizes: svc.pubSub.clientCaches.Count,
 		DescribeSizeClasses: svc.clientMemory.debugText, SubscribersAndWatchers: svc.clients.subscribersAndWatchers,
-		BlockingKeys: svc.blockedClients.keyCounts, BlockedWithTimeout: int(svc.blockedClients.timedCount.Load()),
+		BlockingKeys: svc.blockedClients.KeyCounts, BlockedWithTimeout: int(svc.blockedClients.timedCount.Load()),
 	}
 }
 

@@ -116,7 +116,7 @@ func (s *Session) invalidate(n interest.Invalidation[*Session], withReplies bool
 	if n.Keys != nil && s.sharding.rounds.hasLocalBroadcast() {
 		return
 	}
-	readsBlocked := s.blockingCommand != nil && s.blockingCommand.readOnly
+	readsBlocked := s.blockingCommand != nil && s.blockingCommand.ReadOnly
 	if (readsBlocked || len(s.pending.deferredReads) > 0) &&
 		withReplies && s.needsFlush && !s.replies.isEmpty() && !s.subscriptions.deferMessages {
 		s.routeInvalidation(n) // the reply to the client's own write is sent now, before the reply to the read

@@ -96,7 +96,7 @@ var waitRows = map[waits.Reason]waitRow{
 	waits.DeferredReply:  {hold: lag, pipeline: "XLEN __changes__"},
 	waits.ExecWithSelect: {pipeline: "MULTI; SELECT 1; SET k v; EXEC; SELECT 0"},
 	waits.Blocking: {pipeline: "BLPOP q@ 0", hold: func(n *testNode, c *steppedClient) func() {
-		n.blockedClients.retryLoop = c.loop // that of an earlier client does not run any more
+		n.blockedClients.retryLoop.Store(c.loop) // that of an earlier client does not run any more
 		return func() { _ = n.writer.Await(0, []byte("RPUSH"), fmt.Append(nil, "q", c.info.id), []byte("job")) }
 	}},
 }
@@ -204,7 +204,7 @@ func interruptWait(t *testing.T, n *testNode, reason waits.Reason, row waitRow, 
 	c.close()
 	c.runUntil("the session is in no queue", func() bool {
 		return len(c.loop.readAttempt.yielded) == 0 && n.admission.waiting.Len() == 0 && n.pause.parkedCount() == 0 &&
-			!n.blockedClients.any() && n.clients.find(c.info.id) == nil && c.waits.IsEmpty()
+			!n.blockedClients.Any() && n.clients.find(c.info.id) == nil && c.waits.IsEmpty()
 	})
 }
 

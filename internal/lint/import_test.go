@@ -138,6 +138,8 @@ var mayImport = map[string]string{
 	"clients/internal/export": "acl clients/argv clients/declare command conf keyspace resp",
 	"clients/internal/diagnose": "acl clients/argv clients/declare command conf keyspace resp resp/words " +
 		"internal/budget internal/diagnostics internal/slot",
+	"clients/internal/waitqueue": "clients/argv clients/internal/peers clients/internal/waitorder " +
+		"internal/invariants keyspace mvcc resp",
 
 	// etcd's clients, which know nothing of package server either.
 	"etcd":                  "clients/accounts commit members replica sm command txn keyspace mvcc acl conf internal/diagnostics internal/proxyheader",

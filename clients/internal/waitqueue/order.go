@@ -1,4 +1,4 @@
-package clients
+package waitqueue
 
 import (
 	"maps"
@@ -9,7 +9,6 @@ import (
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/internal/peers"
 	"github.com/redoubt-db/redoubt/clients/internal/waitorder"
-	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -24,12 +23,12 @@ import (
 // write an entry at each timeout. Asking the other members when an element arrives would cost each
 // job a round trip.
 //
-// A member that is dead or slow does not take its elements. So they are left for yieldTimeMax at
+// A member that is dead or slow does not take its elements. So they are left for YieldTimeMax at
 // most, and after that its reports on the queue are ignored for a while. So are those on a busy
 // queue: see waitorder.OrderedPerSecond.
 
 const (
-	yieldTimeMax = 100 * time.Millisecond
+	YieldTimeMax = 100 * time.Millisecond
 
 	// reportedAgeMin is how long a client waits before it is reported. So a busy queue, whose
 	// workers hardly wait, causes no reports.
@@ -39,49 +38,51 @@ const (
 	urgentReportInterval = 2 * time.Millisecond  // for queues that have elements
 )
 
-// waitOrder is the state of that exchange. blockedClients.mu guards its maps and its table.
-type waitOrder struct {
-	svc    *Service
+// waitOrder is the state of that exchange. Set.mu guards its maps and its table.
+type waitOrder[C any] struct {
+	Options
+	set    *Set[C]
 	sender waitorder.Sender
 	remote waitorder.Table
 
-	changed  map[waitorder.QueueID]waitQueueKey // queues whose last report is out of date
-	reported map[waitorder.QueueID]waitQueueKey // queues whose last report had clients
-	yielding map[*waitQueue]*time.Timer         // queues whose elements are left to other members
+	changed  map[waitorder.QueueID]Key     // queues whose last report is out of date
+	reported map[waitorder.QueueID]Key     // queues whose last report had clients
+	yielding map[*waitQueue[C]]*time.Timer // queues whose elements are left to other members
 
-	wake, urgent chan struct{} // for run
+	wake, urgent chan struct{} // for Run
 }
 
-func newWaitOrder(svc *Service) *waitOrder {
-	o := &waitOrder{
-		svc: svc, wake: make(chan struct{}, 1), urgent: make(chan struct{}, 1), yielding: map[*waitQueue]*time.Timer{},
-		changed: map[waitorder.QueueID]waitQueueKey{}, reported: map[waitorder.QueueID]waitQueueKey{},
+func newWaitOrder[C any](set *Set[C], options Options) *waitOrder[C] {
+	o := &waitOrder[C]{
+		Options: options, set: set,
+		wake: make(chan struct{}, 1), urgent: make(chan struct{}, 1), yielding: map[*waitQueue[C]]*time.Timer{},
+		changed: map[waitorder.QueueID]Key{}, reported: map[waitorder.QueueID]Key{},
 	}
-	o.sender.Peers = peers.New(peers.Options{Context: svc.ctx, Others: svc.groupScope.otherMembers, Dial: svc.node.DialMember})
-	o.sender.Self = func() uint64 { return svc.replica.ID() }
+	o.sender.Peers = peers.New(o.Peers)
+	o.sender.Self = o.Self
 	o.sender.NowNanos = func() int64 {
-		svc.blockedClients.mu.Lock()
-		defer svc.blockedClients.mu.Unlock()
+		set.mu.Lock()
+		defer set.mu.Unlock()
 		return o.nowNanos()
 	}
 	o.sender.OnFailure = func(member uint64) { o.update(func() { o.remote.Forget(member) }) }
 	return o
 }
 
-// nowNanos reads the clock of waiter.arrivalSeq. The caller holds the lock.
-func (o *waitOrder) nowNanos() int64 {
-	return max(time.Now().UnixNano(), int64(o.svc.blockedClients.lastWaiterSeq))
+// nowNanos reads the clock of Waiter.arrivalSeq. The caller holds the lock.
+func (o *waitOrder[C]) nowNanos() int64 {
+	return max(time.Now().UnixNano(), int64(o.set.lastWaiterSeq))
 }
 
 // ahead returns how many elements of a queue are for clients of other members that came before b.
 // The caller holds the lock.
-func (o *waitOrder) ahead(l *waitQueue, b *waiter) int {
+func (o *waitOrder[C]) ahead(l *waitQueue[C], b *Waiter[C]) int {
 	return o.remote.Ahead(l.orderID, int64(b.arrivalSeq), o.nowNanos())
 }
 
 // countElement records that an element was added to a queue, which may be nil. The caller holds
 // the lock.
-func (o *waitOrder) countElement(l *waitQueue) {
+func (o *waitOrder[C]) countElement(l *waitQueue[C]) {
 	if l == nil {
 		return
 	}
@@ -93,15 +94,15 @@ func (o *waitOrder) countElement(l *waitQueue) {
 
 // assign records that elements of a queue go to the clients of other members that came before its
 // next one. The caller holds the lock.
-func (o *waitOrder) assign(l *waitQueue, elements int) {
+func (o *waitOrder[C]) assign(l *waitQueue[C], elements int) {
 	if b := l.next(); b != nil && elements > 0 {
 		o.remote.Assign(l.orderID, elements, int64(b.arrivalSeq), o.nowNanos())
 	}
 }
 
 // markChanged records that a client has entered or left a queue. The caller holds the lock.
-func (o *waitOrder) markChanged(l *waitQueue) {
-	if !l.id.readOnly {
+func (o *waitOrder[C]) markChanged(l *waitQueue[C]) {
+	if !l.id.ReadOnly {
 		o.changed[l.orderID] = l.id
 		trySend(o.wake)
 	}
@@ -116,7 +117,7 @@ func trySend(c chan struct{}) {
 
 // endYield records that a queue has no elements left for others, or that one of its own clients is
 // retried. The caller holds the lock.
-func (o *waitOrder) endYield(l *waitQueue) {
+func (o *waitOrder[C]) endYield(l *waitQueue[C]) {
 	if timer := o.yielding[l]; timer != nil {
 		timer.Stop()
 		delete(o.yielding, l)
@@ -124,7 +125,7 @@ func (o *waitOrder) endYield(l *waitQueue) {
 }
 
 // yield records that a queue's elements are left to other members. The caller holds the lock.
-func (o *waitOrder) yield(l *waitQueue) {
+func (o *waitOrder[C]) yield(l *waitQueue[C]) {
 	if o.yielding[l] != nil {
 		return
 	}
@@ -132,7 +133,7 @@ func (o *waitOrder) yield(l *waitQueue) {
 		trySend(o.urgent)
 	}
 	var timer *time.Timer
-	timer = time.AfterFunc(yieldTimeMax, func() {
+	timer = time.AfterFunc(YieldTimeMax, func() {
 		o.update(func() {
 			if o.yielding[l] == timer {
 				delete(o.yielding, l)
@@ -145,17 +146,18 @@ func (o *waitOrder) yield(l *waitQueue) {
 
 // update calls a function that changes the table, and then checks the queues that were yielding.
 // The caller holds no lock.
-func (o *waitOrder) update(change func()) {
-	bc := &o.svc.blockedClients
-	bc.mu.Lock()
+func (o *waitOrder[C]) update(change func()) {
+	set := o.set
+	set.mu.Lock()
 	ids := idsOf(sortedByArrival(slices.Collect(maps.Keys(o.yielding))))
 	change()
-	bc.mu.Unlock()
-	o.svc.checkQueues(ids)
+	set.mu.Unlock()
+	o.Check(ids)
 }
 
-// receive answers the request that carries another member's report.
-func (o *waitOrder) receive(args [][]byte) resp.Value {
+// Receive answers the request that carries another member's report.
+func (set *Set[C]) Receive(args [][]byte) resp.Value {
+	o := set.order
 	if len(args) != 2 {
 		return argv.ErrSyntax
 	}
@@ -169,14 +171,15 @@ func (o *waitOrder) receive(args [][]byte) resp.Value {
 	return resp.OK()
 }
 
-// run sends reports until the service is closed.
-func (o *waitOrder) run() {
+// Run sends reports until the context of Options.Peers ends.
+func (set *Set[C]) Run() {
+	o := set.order
 	refresh := time.NewTicker(waitorder.RefreshInterval)
 	defer refresh.Stop()
 	for {
 		all := false
 		select {
-		case <-o.svc.ctx.Done():
+		case <-o.Peers.Context.Done():
 			return
 		case <-refresh.C:
 			all = true
@@ -188,7 +191,7 @@ func (o *waitOrder) run() {
 			case <-time.After(reportInterval):
 			}
 		}
-		if report := o.collect(all); o.svc.hasSemantics(keyspace.SemanticsOfWaitOrder) {
+		if report := o.collect(all); o.MayReport() {
 			o.sender.Send(report)
 		}
 		time.Sleep(urgentReportInterval)
@@ -196,17 +199,17 @@ func (o *waitOrder) run() {
 }
 
 // collect returns the report on the queues that have changed, or on all.
-func (o *waitOrder) collect(all bool) waitorder.Report {
-	bc := &o.svc.blockedClients
-	bc.mu.Lock()
-	defer bc.mu.Unlock()
+func (o *waitOrder[C]) collect(all bool) waitorder.Report {
+	set := o.set
+	set.mu.Lock()
+	defer set.mu.Unlock()
 	now, report := o.nowNanos(), waitorder.Report{}
 	if all {
 		o.remote.Prune(now)
 		maps.Copy(o.changed, o.reported)
 	}
 	for id, key := range o.changed {
-		tickets, complete := bc.queues[key].tickets(now - int64(reportedAgeMin))
+		tickets, complete := set.queues[key].tickets(now - int64(reportedAgeMin))
 		if _, wasReported := o.reported[id]; wasReported || len(tickets) > 0 {
 			report[id] = tickets
 		}
@@ -225,7 +228,7 @@ func (o *waitOrder) collect(all bool) waitorder.Report {
 // tickets returns the first clients that arrived before a time, and marks them as reported. It
 // leaves out those that need several elements, for which others must not wait. complete is false
 // if a later client is missing. q may be nil.
-func (q *waitQueue) tickets(beforeNanos int64) (list []waitorder.Ticket, complete bool) {
+func (q *waitQueue[C]) tickets(beforeNanos int64) (list []waitorder.Ticket, complete bool) {
 	if q == nil {
 		return nil, true
 	}
@@ -234,9 +237,9 @@ func (q *waitQueue) tickets(beforeNanos int64) (list []waitorder.Ticket, complet
 		if int64(b.arrivalSeq) >= beforeNanos {
 			return list, false
 		}
-		if b.elementsMin <= 1 && !b.canceling {
+		if b.ElementsMin <= 1 && !b.canceling {
 			b.isReported = true
-			list = append(list, waitorder.Ticket{ArrivalNanos: int64(b.arrivalSeq), Elements: b.elementsMax})
+			list = append(list, waitorder.Ticket{ArrivalNanos: int64(b.arrivalSeq), Elements: b.ElementsMax})
 		}
 	}
 	return list, true
