@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/internal/replyqueue"
 	"github.com/redoubt-db/redoubt/test/certs"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
@@ -236,7 +237,7 @@ func TestIdleConnectionsKeepNoBuffers(t *testing.T) {
 		c, _ := n.open()
 		id := c.Ask(t, "CLIENT", "ID").Int
 		c.Ask(t, "ECHO", strings.Repeat("x", 60_000))
-		s, want := n.clients.find(uint64(id)), int64(sessionBytes+2*bufferKeepMax)
+		s, want := n.clients.find(uint64(id)), int64(sessionBytes+2*replyqueue.KeepMax)
 		if s.info.kind == overTLS {
 			want += 48 << 10
 		}

@@ -119,7 +119,7 @@ func (a *writeAdmission) checkStay(s *Session) {
 	closed, silence := s.conn.PeerHasClosed()
 	if closed || s.input.closed {
 		// It may have given up before the node accepted it. After a reply, silence means nothing.
-		st.hasStayed = silence >= a.stayTime() && s.replies.sentBytes == 0
+		st.hasStayed = silence >= a.stayTime() && s.replies.SentBytes() == 0
 	} else {
 		st.hasStayed = time.Duration(a.svc.mono()-st.sinceNanos) >= a.stayTime()
 	}

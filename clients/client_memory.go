@@ -82,7 +82,7 @@ func (s *Session) memory() int64 {
 	if s.sharding.proxy != nil && s.svc.limits.Load().LimitsClients { // its replies count when they reach the client's node
 		return int64(sessionBytes + cap(s.input.buf))
 	}
-	n := sessionBytes + cap(s.input.buf) + s.replies.bufferCapacity() + s.output.unsentBytes + s.output.waitingPieceBytes +
+	n := sessionBytes + cap(s.input.buf) + s.replies.BufferCapacity() + s.output.unsentBytes + s.output.waitingPieceBytes +
 		s.input.reader.Room() + s.conn.MemoryBytes()
 	n += s.transaction.memory() + s.pending.multiBytes + s.deferredCmd.argsBytes + s.sharding.rounds.memoryBytes()
 	if s.clientCache != nil {

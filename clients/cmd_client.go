@@ -135,10 +135,10 @@ func clientReply(s *Session, args [][]byte) resp.Value {
 		s.replyMode = replyOn
 		return resp.OK()
 	case argv.Is(args[2], "OFF"):
-		s.replyMode, s.replies.neverExempt = replyOff, true
+		s.replyMode, s.replies.NeverExempt = replyOff, true
 	case argv.Is(args[2], "SKIP"):
 		if s.replyMode != replyOff {
-			s.replyMode, s.replies.neverExempt = replySkip, true
+			s.replyMode, s.replies.NeverExempt = replySkip, true
 		}
 	default:
 		return argv.ErrSyntax

@@ -134,7 +134,7 @@ func (s exportingSession) BeginExport(t *export.Transfer) (clientID uint64, writ
 
 func (s exportingSession) Send(b []byte) {
 	if !s.closed {
-		s.replies.addEncoded(b)
+		s.replies.AddEncoded(b)
 		s.loop.markDirty(s.Session)
 	}
 }

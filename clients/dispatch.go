@@ -159,7 +159,7 @@ func (s *Session) reasonToWait(t *slot.Table, e *commandEntry, args [][]byte) wa
 	case svc.noLeaderTimedOut.Load() && s.mustMoveFor(e):
 		s.startDrain(drainReplies)
 		return waits.Drain
-	case s.window.isFull(s.pending.count(), e.windowBit) && s.pending.count() >= minWindow(e, args):
+	case s.window.IsFull(s.pending.count(), e.windowBit) && s.pending.count() >= minWindow(e, args):
 		return waits.Window
 	case svc.pause.active() && svc.pause.stops(s, e):
 		return waits.Pause
@@ -234,10 +234,10 @@ func (s *Session) route(e *commandEntry, args [][]byte) {
 			s.info.isMemberCall.Store(true)
 		}
 		s.svc.recordCommand(s, e, args, s.svc.mono()-start, v.IsError())
-		replyStart := s.replies.end()
+		replyStart := s.replies.End()
 		s.replyCounted(e, args, v)
 		if e.name == "ping" {
-			s.replies.exemptFrom(replyStart)
+			s.replies.ExemptFrom(replyStart)
 		}
 	}
 }

@@ -126,7 +126,7 @@ func isWithdrawn(v resp.Value) bool {
 
 // isDrained reports whether a draining session has passed its last reply to the transport.
 func (s *Session) isDrained() bool {
-	return s.awaitsExit() || !s.finishesPipeline() && !s.waits.Rules().DelaysDrain && s.pending.count() == 0 && s.replies.isEmpty()
+	return s.awaitsExit() || !s.finishesPipeline() && !s.waits.Rules().DelaysDrain && s.pending.count() == 0 && s.replies.IsEmpty()
 }
 
 // awaitsExit reports whether the client has sent SHUTDOWN. Its connection is closed last, since
@@ -141,8 +141,8 @@ func (s *Session) halfClose() {
 		return
 	}
 	if s.sharding.wantsCloseNotice && s.isDrained() {
-		s.replies.addEncoded([]byte(shards.CloseNotice))
-		s.send(s.replies.end())
+		s.replies.AddEncoded([]byte(shards.CloseNotice))
+		s.send(s.replies.End())
 	}
 	if s.sharding.link != nil {
 		s.sharding.link.drain()

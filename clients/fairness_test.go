@@ -89,23 +89,6 @@ func TestSlowReadsDoNotStarveOthers(t *testing.T) {
 	}
 }
 
-// TestWindowOfNewCommands: a session that had thousands of short commands in flight resets its
-// window for a command that it has not sent before.
-func TestWindowOfNewCommands(t *testing.T) {
-	const set, copies = 1, 2
-	var w pipelineWindow
-	for range 20 {
-		w.isFull(pendingMax, set)
-		w.tryReopen(0, 1000)
-	}
-	if w.isFull(pendingMax-1, set) {
-		t.Errorf("%d short commands are too many", pendingMax)
-	}
-	if w.tryReopen(0, 1000); !w.isFull(windowInitial, copies) || w.isFull(windowInitial-1, copies) || !w.isFull(windowInitial, copies) {
-		t.Errorf("a session that never sent such a command may have %d of them under way", w.pendingRepliesMax)
-	}
-}
-
 // TestMessagesAreSentIncrementally: the messages of a batch are not all encoded for thousands of
 // subscribers before the first is sent.
 func TestMessagesAreSentIncrementally(t *testing.T) {
@@ -124,7 +107,7 @@ func TestMessagesAreSentIncrementally(t *testing.T) {
 		l.deliverMessages(list)
 		largest := 0
 		for _, s := range l.sessionsByID {
-			largest = max(largest, s.replies.bufferedBytes())
+			largest = max(largest, s.replies.BufferedBytes())
 		}
 		waits <- largest
 	})

@@ -231,13 +231,13 @@ func passForwardedReply(s *Session, reply []byte) {
 	if reply[0] == '-' {
 		s.svc.countError(nil, bytes.TrimSpace(reply[1:]))
 	}
-	start, size := s.replies.end(), len(reply)
+	start, size := s.replies.End(), len(reply)
 	if size >= uncopiedReplyMin {
-		s.replies.addPieces([][]byte{reply[:size-1]})
+		s.replies.AddPieces([][]byte{reply[:size-1]})
 		reply = reply[size-1:]
 	}
-	s.replies.addEncoded(reply)
-	s.replies.exemptFrom(start) // the proxy has waited for its own log
+	s.replies.AddEncoded(reply)
+	s.replies.ExemptFrom(start) // the proxy has waited for its own log
 	s.loop.markDirty(s)
 	if s.recordReply(size); size >= router.LongReplyMin && !s.closed {
 		s.checkOutput()
@@ -273,7 +273,7 @@ func (r *roundSender) waitsForSocket() bool {
 	s := r.session
 	limits := s.svc.limits.Load()
 	hasLimit := limits.LimitsClients || limits.OutputLimit.Hard > 0 || limits.OutputLimit.Soft > 0
-	if !hasLimit || s.replies.bufferedBytes()+s.output.unsentBytes < outputCheckBytes {
+	if !hasLimit || s.replies.BufferedBytes()+s.output.unsentBytes < outputCheckBytes {
 		r.backlogSinceNanos = 0
 		return false
 	}

@@ -46,7 +46,7 @@ func TestForwardedWaitEndsWithoutLeader(t *testing.T) {
 		wa.reportAgain()
 	}
 	wa.reportAgain() // the timer had fired already
-	if got := c.replies.buf; bytes.Count(got, []byte("ticket")) != 2*leaderlessReportsMax+1 ||
+	if got := *fieldOf[[]byte](&c.replies, "buf"); bytes.Count(got, []byte("ticket")) != 2*leaderlessReportsMax+1 ||
 		!bytes.HasSuffix(got, commit.NoQuorum.Encode(resp.RESP2)) {
 		t.Errorf("got %q", got)
 	}

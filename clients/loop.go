@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/redoubt-db/redoubt/clients/internal/evloop"
+	"github.com/redoubt-db/redoubt/clients/internal/replyqueue"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/replica"
 )
@@ -12,6 +13,12 @@ import (
 // eagerWaitsMax is how many times the loop waits only until the next event after a reply that
 // needed no log entry, because that client may send its next command soon.
 const eagerWaitsMax = 32
+
+// Limits of one buffer that a loop keeps for reuse.
+const (
+	spareReplyBytesMax = 1 << 20
+	spareInputBytesMax = 128 << 10 // less, since a session may hold it while it waits
+)
 
 // loop is one event loop. Every session belongs to one, and only the loop's goroutine touches it,
 // so sessions need no lock. Other goroutines use post.
@@ -46,8 +53,8 @@ type loop struct {
 	lastCommandName      []byte        // the name that its client used
 	currentRequestBytes  int           // size of the request that is being dispatched
 	writeTally           commandStatsTally
-	spareReplyBuffers    spareBuffers
-	spareInputBuffers    spareBuffers
+	spareReplyBuffers    replyqueue.Spares
+	spareInputBuffers    replyqueue.Spares
 	noopWriteBuffers     noopWriteBuffers
 	readAttempt          readAttempt
 	subscribers          loopSubscribers
@@ -72,8 +79,8 @@ type loop struct {
 func newLoop(svc *Service, index int) *loop {
 	l := &loop{svc: svc, reads: svc.replica, index: index, sessionsByID: map[uint64]*Session{}, stopped: make(chan struct{}),
 		flushSockets:      func() {},
-		spareReplyBuffers: spareBuffers{bufferBytesMax: spareReplyBytesMax},
-		spareInputBuffers: spareBuffers{bufferBytesMax: spareInputBytesMax}}
+		spareReplyBuffers: replyqueue.Spares{BufferBytesMax: spareReplyBytesMax},
+		spareInputBuffers: replyqueue.Spares{BufferBytesMax: spareInputBytesMax}}
 	l.shardLinks.init(l)
 	return l
 }

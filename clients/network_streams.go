@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/internal/pieces"
+	"github.com/redoubt-db/redoubt/clients/internal/replyqueue"
 	"github.com/redoubt-db/redoubt/internal/proxyheader"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -149,7 +150,7 @@ func (c *goroutineConn) writeLoop() {
 		c.mu.Unlock()
 		c.send(out)
 		c.spareBuf = out[:0]
-		if given || cap(out) > bufferKeepMax { // a given piece must not change
+		if given || cap(out) > replyqueue.KeepMax { // a given piece must not change
 			c.spareBuf = nil
 		}
 	}

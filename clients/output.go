@@ -3,6 +3,7 @@ package clients
 import (
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/internal/replyqueue"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/conf"
@@ -10,22 +11,10 @@ import (
 
 // Limits of the commands that wait for replies, and of the replies that wait for the client.
 const (
-	// pendingMax bounds the commands of one pipeline that wait for their replies; beyond it the
-	// session stops parsing. A session starts with windowInitial, and its window grows as long as
-	// its replies are small.
-	pendingMax    = 16 << 10
-	windowInitial = 64
 	// windowOfStores is the smallest window for stores of one or two values. Their replies are
 	// short, and admission bounds their time. With a commit for each window, a long pipeline would
 	// be late.
 	windowOfStores = 1024
-	// windowBytesMax bounds the bytes of replies that are built for one session at a time. The
-	// window estimates them from the size of recent replies.
-	windowBytesMax = 16 << 20
-	// windowApplyTimeMax bounds the time that one session's pending writes will take, because the
-	// writes of other clients queue after them. The window estimates it from the duration of recent
-	// writes.
-	windowApplyTimeMax = 50 * time.Millisecond
 	// unsentMax is how many bytes of replies may wait for a client that has no limit of its own;
 	// beyond it the client's commands wait too. Redis keeps building replies as long as it has
 	// memory.
@@ -40,37 +29,6 @@ const (
 	lingerMax          = 10 * time.Second     // how long a socket without a session may take for its last bytes
 )
 
-// pipelineWindow bounds the number of replies that one session waits for. It grows while they are
-// small and fast, and shrinks when they are large or slow, because all replies that are requested
-// together are in memory together:
-//
-//	a pipeline of SETs: 64, 128, ... 16384 commands at a time
-//	a pipeline of GETs of 1 MB: 64, then 16 commands at a time
-//	a pipeline of COPYs that take 2 ms each: 64, then 25 commands at a time
-//	a thousand SETs and then such COPYs: 64, 128, ... SETs, 64 COPYs, then 25
-type pipelineWindow struct {
-	pendingRepliesMax int
-	largestReplyBytes int    // bytes of the largest recent reply
-	wasFull           bool   // the session parked because the window was full
-	seenCommandBits   uint64 // kinds of commands that the session has sent: see [commandEntry.windowBit]
-}
-
-// isFull reports whether the pending replies fill the window, and records it if so. A kind of
-// command that is new to the session resets the window, because it may take a thousand times as
-// long as the earlier ones.
-func (w *pipelineWindow) isFull(pending int, kind uint64) bool {
-	if w.seenCommandBits&kind == 0 {
-		w.seenCommandBits |= kind
-		w.pendingRepliesMax, w.wasFull = windowInitial, false
-		return pending >= w.pendingRepliesMax
-	}
-	if pending < w.pendingRepliesMax {
-		return false
-	}
-	w.wasFull = true
-	return true
-}
-
 // minWindow returns the window that a command gets in any case.
 func minWindow(e *commandEntry, args [][]byte) int {
 	if e.StoreKind == nil || len(args) > 5 || e.StoreKind(args) == 0 {
@@ -79,45 +37,26 @@ func minWindow(e *commandEntry, args [][]byte) int {
 	return windowOfStores
 }
 
-// tryReopen reports whether a parked session may continue with that many replies pending, and
-// resizes the window if it was full. applyNanosPerOp is the duration of a write in nanoseconds.
-func (w *pipelineWindow) tryReopen(pending int, applyTime int64) bool {
-	if pending > w.pendingRepliesMax/2 {
-		return false
-	}
-	if w.wasFull {
-		w.wasFull = false
-		w.pendingRepliesMax = max(1, min(2*w.pendingRepliesMax, pendingMax, windowBytesMax/max(1, w.largestReplyBytes),
-			int(int64(windowApplyTimeMax)/max(1, applyTime))))
-	}
-	return true
-}
-
-// recordReply records the size of one reply.
-func (w *pipelineWindow) recordReply(bytes int) {
-	w.largestReplyBytes = max(bytes, w.largestReplyBytes-w.largestReplyBytes/8)
-}
-
 // outputState describes the replies that the client has not read yet.
 type outputState struct {
 	missedInvalidation   bool  // an invalidation was dropped while throttled: see sendInvalidation
 	waitingPieceBytes    int   // bytes of a transaction's reply that wait for earlier output
 	pollScheduled        bool  // flushSoon has started a timer
 	overSoftLimitAtNanos int64 // monotonic nanoseconds; when the soft limit was exceeded, 0 below it
-	unsentBytes          int   // unsent bytes outside replyQueue.buf, when they were last counted
+	unsentBytes          int   // unsent bytes outside the buffer of replies, when they were last counted
 	socketAcceptedBytes  int64 // bytes that the socket had accepted when closeIdle last found unsent output
 }
 
 // recordReply accounts for one pending reply that has just been appended to out.
 func (s *Session) recordReply(bytes int) {
-	s.window.recordReply(bytes)
+	s.window.RecordReply(bytes)
 	s.checkOutputIfLarge()
 }
 
 // checkOutputIfLarge checks the limits once many bytes of replies have accumulated. It may then
 // close or throttle the client.
 func (s *Session) checkOutputIfLarge() {
-	if s.replies.bufferedBytes() >= outputCheckBytes {
+	if s.replies.BufferedBytes() >= outputCheckBytes {
 		s.checkOutput()
 		s.reportMemory()
 	}
@@ -126,8 +65,8 @@ func (s *Session) checkOutputIfLarge() {
 // checkOutput compares the replies that the client has not read with client-output-buffer-limit and
 // unsentMax.
 func (s *Session) checkOutput() {
-	s.output.unsentBytes = s.conn.Buffered() + s.replies.longBytes()
-	n := int64(s.replies.bufferedBytes() + s.subscriptions.waitingBytes() + s.output.unsentBytes)
+	s.output.unsentBytes = s.conn.Buffered() + s.replies.LongBytes()
+	n := int64(s.replies.BufferedBytes() + s.subscriptions.waitingBytes() + s.output.unsentBytes)
 	s.info.unsentBytes.Store(n)
 	if n == 0 {
 		s.output.overSoftLimitAtNanos = 0
@@ -190,7 +129,7 @@ func (s *Session) closeOnOverflow(text []byte) bool {
 // client-output-buffer-limit has a hard limit, that closes the connection instead, and no read
 // waits.
 func (s *Session) outputFull() bool {
-	return s.replies.bufferedBytes()+s.output.unsentBytes > windowBytesMax &&
+	return s.replies.BufferedBytes()+s.output.unsentBytes > replyqueue.WindowBytesMax &&
 		(s.svc.limits.Load().OutputLimit.Hard == 0 || s.sharding.proxy != nil)
 }
 
@@ -262,7 +201,7 @@ func (s *Session) closeIdle(before int64) {
 	}
 	busy := !s.waits.Rules().IsIdle || s.pending.count() > 0 || s.hotKeyCollector.IsRunning()
 	if buffered := s.conn.Buffered(); buffered > 0 {
-		taken := s.replies.sentBytes - int64(buffered)
+		taken := s.replies.SentBytes() - int64(buffered)
 		busy = busy || taken != s.output.socketAcceptedBytes
 		s.output.socketAcceptedBytes = taken
 	}

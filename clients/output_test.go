@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/internal/replyqueue"
 	"github.com/redoubt-db/redoubt/sm"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
@@ -286,8 +287,8 @@ func watchOutput(t *testing.T, c *testClient, id int64, large int) {
 			same++
 		}
 	}
-	if largest <= 0 || largest > int64(windowBytesMax+large+outputCheckBytes) {
-		t.Errorf("%d bytes were made for a client that reads nothing, want %d at most", largest, windowBytesMax+large)
+	if largest <= 0 || largest > int64(replyqueue.WindowBytesMax+large+outputCheckBytes) {
+		t.Errorf("%d bytes were made for a client that reads nothing, want %d at most", largest, replyqueue.WindowBytesMax+large)
 	}
 	t.Logf("%d bytes", largest)
 }
@@ -326,24 +327,6 @@ func TestTimeoutSparesWaitingClients(t *testing.T) {
 	hourLater()
 	if r, err := w.Read(); err == nil {
 		t.Errorf("an idle client got %s", r)
-	}
-}
-
-// TestWindowOfLongWrites: a session with slow writes has few of them in flight, because other
-// clients' writes queue after them.
-func TestWindowOfLongWrites(t *testing.T) {
-	for _, x := range []struct {
-		each time.Duration
-		want int
-	}{{time.Microsecond, pendingMax}, {2 * time.Millisecond, 25}, {time.Second, 1}} {
-		var w pipelineWindow
-		for range 20 {
-			w.isFull(pendingMax, 1)
-			w.tryReopen(0, int64(x.each))
-		}
-		if w.pendingRepliesMax != x.want {
-			t.Errorf("writes of %s: %d at a time, want %d", x.each, w.pendingRepliesMax, x.want)
-		}
 	}
 }
 
@@ -388,7 +371,7 @@ func TestReplyOverHardLimitDisconnects(t *testing.T) {
 	}
 	c := n.stepped(t)
 	c.pending.writes++
-	if c.takeReply(make([]byte, sm.OwnedReplyMin), 0, false); !c.closed || !c.replies.isEmpty() {
-		t.Errorf("after a reply in pieces, closed is %v with %d bytes to send", c.closed, c.replies.bufferedBytes())
+	if c.takeReply(make([]byte, sm.OwnedReplyMin), 0, false); !c.closed || !c.replies.IsEmpty() {
+		t.Errorf("after a reply in pieces, closed is %v with %d bytes to send", c.closed, c.replies.BufferedBytes())
 	}
 }

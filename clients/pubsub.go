@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/redoubt-db/redoubt/clients/internal/replyqueue"
 	"github.com/redoubt-db/redoubt/clients/internal/unapplied"
 	"github.com/redoubt-db/redoubt/internal/glob"
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -305,16 +306,16 @@ func (s *Session) sendMessage(message []byte) {
 		s.subscriptions.deferredMessages = append(s.subscriptions.deferredMessages, message...)
 	} else {
 		if last := len(message) - 1; last >= readFlushBytes { // too long for a copy for each subscriber
-			s.replies.addPieces([][]byte{message[:last]})
+			s.replies.AddPieces([][]byte{message[:last]})
 			message = message[last:]
 		}
-		s.replies.addEncoded(message)
+		s.replies.AddEncoded(message)
 		s.loop.markDirty(s)
 	}
-	if s.loop.unflushedPubSubBytes > messageBytesMax && len(message) > bufferKeepMax {
+	if s.loop.unflushedPubSubBytes > messageBytesMax && len(message) > replyqueue.KeepMax {
 		s.loop.sendNow(s)
 	}
-	if s.replies.bufferedBytes()+s.replies.longBytes()+s.subscriptions.waitingBytes() >= outputCheckBytes {
+	if s.replies.BufferedBytes()+s.replies.LongBytes()+s.subscriptions.waitingBytes() >= outputCheckBytes {
 		s.checkOutput()
 	}
 }

@@ -268,12 +268,12 @@ func (l *loop) runUnderLock(t *readBatch, ops []readOp) int {
 		if i%mvcc.PrefetchMax == 0 {
 			t.prefetch(m, ops[i:])
 		}
-		s, before := op.session, op.session.replies.bufferedBytes()
+		s, before := op.session, op.session.replies.BufferedBytes()
 		if s.pending.deferredReads != nil || s.outputFull() || t.stopwatch.slowLapsNanos > slowReadsMax || !s.runRead(t, op) {
 			s.pending.deferredReads = append(s.pending.deferredReads, detach(op))
 			s.resumeDeferredReads()
 		}
-		if replyBytes += s.replies.bufferedBytes() - before; replyBytes >= readFlushBytes {
+		if replyBytes += s.replies.BufferedBytes() - before; replyBytes >= readFlushBytes {
 			// If the time went into copying values, the pool would not help: the loop copies its
 			// replies too.
 			if slowNanos := t.stopwatch.slowLapsNanos; replyBytes <= spareReplyBytesMax {
@@ -389,13 +389,13 @@ func (s *Session) readDone(op *readOp, v resp.Value) {
 				return
 			}
 		}
-		before := s.replies.bufferedBytes()
+		before := s.replies.BufferedBytes()
 		if op.ownsReply {
-			s.replies.addOwned(op.readyReply)
+			s.replies.AddOwned(op.readyReply)
 		} else {
-			s.replies.add(v, s.protoOf(op))
+			s.replies.Add(v, s.protoOf(op))
 		}
-		size := s.replies.bufferedBytes() - before
+		size := s.replies.BufferedBytes() - before
 		if s.svc.wantsSample(&s.svc.largeReplyLog, op.earlierPiecesBytes+size) {
 			s.noteSize(&s.svc.largeReplyLog, op.cmd, op.args, op.earlierPiecesBytes+size)
 		}

@@ -26,8 +26,8 @@ func (s *Session) readDoneInPieces(op *readOp, reply [][]byte) {
 // queueLongReply appends the pieces of a reply to the session's output, except the last one, which
 // it returns for the caller to append. It may close the session.
 func (s *Session) queueLongReply(reply [][]byte) (last []byte) {
-	s.replies.addPieces(reply[:len(reply)-1])
-	s.window.recordReply(s.replies.longBytes())
+	s.replies.AddPieces(reply[:len(reply)-1])
+	s.window.RecordReply(s.replies.LongBytes())
 	s.checkOutput()
 	s.reportMemory()
 	return reply[len(reply)-1]

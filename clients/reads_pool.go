@@ -95,7 +95,7 @@ func (s *Session) deferredReadDone(op *readOp, reply [][]byte) bool {
 	s.popDeferredRead()
 	s.readDoneInPieces(op, reply)
 	for len(s.pending.deferredReads) > 0 && s.pending.deferredReads[0].replyIsReady &&
-		s.replies.bufferedBytes() < readFlushBytes && !s.closed && !s.outputFull() {
+		s.replies.BufferedBytes() < readFlushBytes && !s.closed && !s.outputFull() {
 		*op = s.popDeferredRead()
 		s.readDone(op, resp.Raw(op.readyReply))
 	}

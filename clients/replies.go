@@ -183,7 +183,7 @@ func (s *Session) takeReply(reply []byte, rev uint64, mute bool) {
 				return
 			}
 		}
-		s.replies.addEncoded(reply)
+		s.replies.AddEncoded(reply)
 		s.recordReply(len(reply))
 		s.loop.sendEarly(s)
 	}
@@ -193,14 +193,14 @@ func (s *Session) takeReply(reply []byte, rev uint64, mute bool) {
 // sendEarly sends a session's replies before the event ends if they are many, so that their buffer
 // need not grow. Those of a client with a cache wait for its invalidations: see tracking_order.go.
 func (l *loop) sendEarly(s *Session) {
-	if s.replies.bufferedBytes() >= readFlushBytes {
+	if s.replies.BufferedBytes() >= readFlushBytes {
 		l.sendNow(s)
 	}
 }
 
 func (l *loop) sendNow(s *Session) {
 	if s.clientCache == nil && !l.withhold(s) {
-		s.send(s.replies.end())
+		s.send(s.replies.End())
 		if !s.closed {
 			s.checkOutput()
 		}

@@ -135,7 +135,7 @@ func (c *subscriptionChange) confirm(hasDeferredMessages bool) {
 	case s.closed:
 		return
 	case hasDeferredMessages:
-		s.replies.addEncoded(c.output)
+		s.replies.AddEncoded(c.output)
 		s.sendDeferredMessages()
 	case len(c.output) > 0:
 		s.sendMessage(c.output)

@@ -9,6 +9,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/internal/export"
 	"github.com/redoubt-db/redoubt/clients/internal/hotkeys"
+	"github.com/redoubt-db/redoubt/clients/internal/replyqueue"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/internal/invariants"
 	"github.com/redoubt-db/redoubt/resp"
@@ -25,8 +26,6 @@ const (
 	readAheadMax = 128 << 10
 	// readPipelineMax is the bound of waits.ReadPipeline. Only a bulk load sends more.
 	readPipelineMax = 32 << 20
-	// bufferKeepMax is the largest buffer that an idle session keeps: see spareBuffers.
-	bufferKeepMax = 2 << 10
 	// appendedInputMax is the length up to which the input buffer grows as append would have it.
 	appendedInputMax = 64 << 10
 	// retainInputMin is the size from which a command may take ownership of the input buffer.
@@ -57,9 +56,9 @@ type Session struct {
 	pending          pendingReplies
 	readConfirmation readConfirmation
 
-	replies     replyQueue // written when the event ends
-	needsFlush  bool       // is in loop.sessionsToFlush
-	window      pipelineWindow
+	replies     replyqueue.Queue // written when the event ends
+	needsFlush  bool             // is in loop.sessionsToFlush
+	window      replyqueue.Window
 	noopBackoff noopCheckBackoff
 	output      outputState
 	largeWrites largeWriteState
@@ -109,7 +108,7 @@ type mutedReplyOwner struct{ session *Session }
 func (l *loop) newSession(conn clientTransport) *Session {
 	s := &Session{svc: l.svc, loop: l, conn: conn, proto: resp.RESP2}
 	s.mutedOwner.session = s
-	s.replies.spares = &l.spareReplyBuffers
+	s.replies.Spares = &l.spareReplyBuffers
 	s.info.id = l.svc.groupScope.newClientID()
 	s.info.remoteAddr = conn.Remote()
 	s.info.localAddr = conn.Local()
@@ -158,8 +157,8 @@ func (s *Session) feed(b []byte) {
 	if len(s.input.buf) == 0 && !s.mustWait() {
 		s.admission.onNewInput(s.pending.writes+s.pending.forwarded == 0 && s.transaction.queued == nil)
 		rest := b[s.parse(b):]
-		if len(rest) > max(cap(s.input.buf), bufferKeepMax) && !s.admission.isWaiting {
-			s.input.buf = s.loop.spareInputBuffers.get()
+		if len(rest) > max(cap(s.input.buf), replyqueue.KeepMax) && !s.admission.isWaiting {
+			s.input.buf = s.loop.spareInputBuffers.Get()
 		}
 		s.input.buf = append(s.input.buf, rest...)
 	} else {
@@ -237,8 +236,8 @@ func (s *Session) resume() {
 		s.input.retained = false
 	case rest == 0:
 		s.input.buf, s.input.parsedBytes = s.input.buf[:0], 0
-		if cap(s.input.buf) > bufferKeepMax {
-			s.loop.spareInputBuffers.put(s.input.buf)
+		if cap(s.input.buf) > replyqueue.KeepMax {
+			s.loop.spareInputBuffers.Put(s.input.buf)
 			s.input.buf = nil
 		}
 	case s.input.parsedBytes > rest: // each byte is moved once at most, however often the session waits
@@ -348,7 +347,7 @@ func (s *Session) reply(v resp.Value) {
 	case s.pending.reads > 0:
 		s.loop.queueRead(s, readOp{readyReply: v.Append(nil, s.proto), replyIsReady: true})
 	default:
-		s.replies.add(v, s.proto)
+		s.replies.Add(v, s.proto)
 		s.checkOutputIfLarge()
 		s.loop.markDirty(s)
 		s.loop.eagerWaitsLeft = eagerWaitsMax
@@ -357,7 +356,7 @@ func (s *Session) reply(v resp.Value) {
 
 // push sends an out-of-band message at once.
 func (s *Session) push(v resp.Value) {
-	s.replies.add(v, s.proto)
+	s.replies.Add(v, s.proto)
 	s.loop.markDirty(s)
 }
 
@@ -420,7 +419,7 @@ func (s *Session) appendDeferred(op readOp) {
 // closes the session if it is done.
 func (s *Session) flush() {
 	if s.closed {
-		s.replies.discard()
+		s.replies.Discard()
 		return
 	}
 	if invariants.Enabled {
@@ -429,7 +428,7 @@ func (s *Session) flush() {
 	if !s.waits.IsEmpty() || len(s.input.buf) > s.input.parsedBytes {
 		s.resume()
 	}
-	if s.replies.mayRevealWrites() && s.loop.withhold(s) {
+	if s.replies.MayRevealWrites() && s.loop.withhold(s) {
 		return
 	}
 	s.write()
@@ -439,8 +438,8 @@ func (s *Session) flush() {
 func (s *Session) write() {
 	if s.drain.phase == drainPipeline && awaitsSilence(s) {
 		s.flushSoon()
-	} else if !s.replies.isEmpty() {
-		s.send(s.replies.end())
+	} else if !s.replies.IsEmpty() {
+		s.send(s.replies.End())
 		s.checkOutput()
 	} else if s.info.unsentBytes.Load() != 0 {
 		s.checkOutput()
@@ -466,7 +465,7 @@ func (s *Session) write() {
 
 // send writes the replies up to an offset.
 func (s *Session) send(end int64) {
-	writes, size := s.replies.sendUpTo(end, s.conn)
+	writes, size := s.replies.SendUpTo(end, s.conn)
 	s.loop.socketWrites += writes
 	s.svc.stats.OutputBytes.Add(size)
 }
@@ -492,7 +491,7 @@ func (s *Session) tearDown() {
 	s.input.buf = nil
 	s.input.parsedBytes = 0
 	s.transaction.end()
-	s.replies.discard()
+	s.replies.Discard()
 	for i := range s.pending.deferredReads {
 		s.pending.deferredReads[i].pinnedKeys.Drop()
 	}

@@ -43,7 +43,7 @@ func endWaitsForReplies(s *Session) {
 	if s.pending.writes == 0 {
 		s.waits.Remove(waits.OwnLargeWrite)
 	}
-	if (s.waits.Has(waits.Window) || s.waits.Has(waits.EarlierReplies)) && s.window.tryReopen(s.pending.writes, s.svc.writer.ApplyTime()) {
+	if (s.waits.Has(waits.Window) || s.waits.Has(waits.EarlierReplies)) && s.window.TryReopen(s.pending.writes, s.svc.writer.ApplyTime()) {
 		s.waits.Remove(waits.Window)
 		s.waits.Remove(waits.EarlierReplies)
 	}

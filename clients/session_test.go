@@ -38,7 +38,7 @@ func TestClosedSessionIgnoresEvents(t *testing.T) {
 		c.want("HELLO 3", "proto")
 		c.close()
 		event(c.Session)
-		if c.socket.closeCount != 1 || !c.replies.isEmpty() || c.pending.reads > 0 || c.memoryUse.inSizeClassList {
+		if c.socket.closeCount != 1 || !c.replies.IsEmpty() || c.pending.reads > 0 || c.memoryUse.inSizeClassList {
 			t.Errorf("%s has an effect", name)
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/clients/internal/replyqueue"
 )
 
 // TestLargeReadBatches: connections request more in one iteration than is built at a time,
@@ -46,12 +48,12 @@ func TestLargeReadBatches(t *testing.T) {
 	result := make(chan int)
 	n.loops[0].post(func() {
 		largest := 0
-		for _, b := range n.loops[0].spareReplyBuffers.buffers {
+		for _, b := range *fieldOf[[][]byte](&n.loops[0].spareReplyBuffers, "buffers") {
 			largest = max(largest, cap(b))
 		}
 		result <- largest
 	})
-	if largest := <-result; largest <= bufferKeepMax || largest > spareReplyBytesMax {
+	if largest := <-result; largest <= replyqueue.KeepMax || largest > spareReplyBytesMax {
 		t.Errorf("the largest buffer kept has %d bytes", largest)
 	}
 }

@@ -173,9 +173,9 @@ func (s *Session) noteTime(e *commandEntry, args [][]byte, nanos int64) {
 // replyCounted is reply, and also records the reply's size. A reply that has to wait for earlier
 // ones is not counted.
 func (s *Session) replyCounted(e *commandEntry, args [][]byte, v resp.Value) {
-	before := s.replies.bufferedBytes()
+	before := s.replies.BufferedBytes()
 	s.reply(v)
-	if size := s.replies.bufferedBytes() - before; size > 0 && s.svc.wantsSample(&s.svc.largeReplyLog, size) {
+	if size := s.replies.BufferedBytes() - before; size > 0 && s.svc.wantsSample(&s.svc.largeReplyLog, size) {
 		s.noteSize(&s.svc.largeReplyLog, e, args, size)
 	}
 }

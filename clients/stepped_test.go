@@ -74,7 +74,7 @@ func (c *steppedClient) runUntil(what string, holds func() bool) {
 func (c *steppedClient) gets(parts ...string) {
 	c.t.Helper()
 	c.runUntil("all commands are answered", func() bool {
-		return c.closed || !c.mustWait() && c.pending.count() == 0 && c.replies.isEmpty()
+		return c.closed || !c.mustWait() && c.pending.count() == 0 && c.replies.IsEmpty()
 	})
 	rest, found := c.socket.String(), false
 	for _, part := range parts {

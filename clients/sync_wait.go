@@ -18,7 +18,7 @@ import (
 type repliesAwaitingSync struct {
 	session        *Session
 	syncNumber     uint64 // number of the sync: see replica.Unsynced
-	endOffset      int64  // offset after the last of these replies: see replyQueue
+	endOffset      int64  // offset after the last of these replies: see replyqueue.Queue
 	waitStartNanos int64  // when the wait began, in monotonic nanoseconds
 }
 
@@ -46,7 +46,7 @@ func (l *loop) withhold(s *Session) bool {
 	if !inProgress || l.hasSynced(sync) {
 		return false
 	}
-	l.repliesAwaitingSync = append(l.repliesAwaitingSync, repliesAwaitingSync{s, sync, s.replies.end(), l.svc.mono()})
+	l.repliesAwaitingSync = append(l.repliesAwaitingSync, repliesAwaitingSync{s, sync, s.replies.End(), l.svc.mono()})
 	return true
 }
 
@@ -116,8 +116,8 @@ func (l *loop) releaseWithheld() {
 // does.
 func (s *Session) sendUpTo(end int64) {
 	switch {
-	case s.closed || end <= s.replies.sentBytes:
-	case end < s.replies.end():
+	case s.closed || end <= s.replies.SentBytes():
+	case end < s.replies.End():
 		s.send(end)
 	default:
 		s.write()

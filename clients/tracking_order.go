@@ -118,7 +118,7 @@ func (s *Session) invalidate(n interest.Invalidation[*Session], withReplies bool
 	}
 	readsBlocked := s.blockingCommand != nil && s.blockingCommand.ReadOnly
 	if (readsBlocked || len(s.pending.deferredReads) > 0) &&
-		withReplies && s.needsFlush && !s.replies.isEmpty() && !s.subscriptions.deferMessages {
+		withReplies && s.needsFlush && !s.replies.IsEmpty() && !s.subscriptions.deferMessages {
 		s.routeInvalidation(n) // the reply to the client's own write is sent now, before the reply to the read
 	}
 	if readsBlocked {

@@ -23,8 +23,8 @@ func TestInvalidationOfEarlierCacheIsDropped(t *testing.T) {
 	delayed := interest.Invalidation[*Session]{To: c.clientCache.ClientCache}
 	for _, line := range []string{"CLIENT TRACKING OFF", "CLIENT TRACKING ON"} {
 		c.want(line, "+OK")
-		if c.routeInvalidation(delayed); !c.replies.isEmpty() {
-			t.Errorf("after %s the client gets %q", line, c.replies.buf)
+		if c.routeInvalidation(delayed); !c.replies.IsEmpty() {
+			t.Errorf("after %s the client gets %q", line, *fieldOf[[]byte](&c.replies, "buf"))
 		}
 	}
 }

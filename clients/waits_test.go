@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/internal/replyqueue"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/mvcc"
@@ -64,7 +65,7 @@ var waitRows = map[waits.Reason]waitRow{
 	waits.LongRead:           {hold: lag, pipeline: "KEYS none"},
 	waits.SubscriptionReport: {before: "HELLO 3", pipeline: "SUBSCRIBE c; PING"},
 	waits.PendingMessages:    {before: "HELLO 3; SUBSCRIBE c", hold: lag, pipeline: "PING"},
-	waits.Window:             {hold: lag, pipeline: strings.Repeat("GET k; ", windowInitial) + "GET k"},
+	waits.Window:             {hold: lag, pipeline: strings.Repeat("GET k; ", replyqueue.WindowInitial) + "GET k"},
 	waits.Admission:          {pipeline: "SET k v", hold: func(n *testNode, _ *steppedClient) func() { return n.saturate() }},
 	waits.UnreadOutput: {pipeline: "PING", hold: func(_ *testNode, c *steppedClient) func() {
 		c.socket.unsentBytes = unsentMax + 1
@@ -180,7 +181,7 @@ func interruptWait(t *testing.T, n *testNode, reason waits.Reason, row waitRow, 
 	hasLeft := c.input.closed
 	release()
 	c.runUntil("the session is done", func() bool {
-		isIdle := !c.mustWait() && c.input.unparsedBytes() == 0 && c.replies.isEmpty() && c.pending.count() == 0
+		isIdle := !c.mustWait() && c.input.unparsedBytes() == 0 && c.replies.IsEmpty() && c.pending.count() == 0
 		return c.closed && c.pending.writes == 0 || !i.closes && isIdle
 	})
 
@@ -298,7 +299,7 @@ func TestReadWithoutQuorumEndsThePipelineOfClientThatIsGone(t *testing.T) {
 		c := n.stepped(t)
 		f := &laggingFollower{readSource: c.loop.reads, isBehind: true}
 		c.loop.reads = f
-		c.receive(strings.Repeat("GET k; ", 10*windowInitial) + "GET k")
+		c.receive(strings.Repeat("GET k; ", 10*replyqueue.WindowInitial) + "GET k")
 		c.runUntil("the first reads wait", func() bool { return len(f.waiting) > 0 })
 		if isGoneFirst {
 			c.onInputClosed(net.ErrClosed)

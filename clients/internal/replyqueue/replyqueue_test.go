@@ -1,4 +1,4 @@
-package clients
+package replyqueue
 
 import (
 	"bytes"
@@ -14,7 +14,7 @@ func (c *collectedReplies) Give(piece []byte) { c.Write(piece) }
 func TestReplyQueue(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 50 {
-		q := replyQueue{spares: &spareBuffers{bufferBytesMax: spareReplyBytesMax}}
+		q := Queue{Spares: &Spares{BufferBytesMax: 1 << 20}}
 		var all []byte
 		var sent collectedReplies
 		reply := func() []byte {
@@ -25,15 +25,15 @@ func TestReplyQueue(t *testing.T) {
 		ends := []int64{0}
 		for range 30 {
 			if rng.IntN(4) == 0 {
-				q.addPieces([][]byte{reply(), reply()})
+				q.AddPieces([][]byte{reply(), reply()})
 			}
-			[]func([]byte){q.addEncoded, q.addOwned}[rng.IntN(2)](reply())
-			ends = append(ends, q.end())
+			[]func([]byte){q.AddEncoded, q.AddOwned}[rng.IntN(2)](reply())
+			ends = append(ends, q.End())
 			end, before := ends[max(0, len(ends)-1-rng.IntN(6))], int64(sent.Len())
 			want := max(end, before)
-			_, n := q.sendUpTo(end, &sent)
-			if !bytes.Equal(sent.Bytes(), all[:want]) || n != want-before || q.end() != int64(len(all)) ||
-				q.isEmpty() != (want == q.end()) {
+			_, n := q.SendUpTo(end, &sent)
+			if !bytes.Equal(sent.Bytes(), all[:want]) || n != want-before || q.End() != int64(len(all)) ||
+				q.IsEmpty() != (want == q.End()) {
 				t.Fatalf("up to %d: %d of %d bytes are sent, want %d", end, sent.Len(), len(all), want)
 			}
 		}
