@@ -2,7 +2,6 @@ package clients
 
 import (
 	"fmt"
-	"math/rand"
 	"net"
 	"regexp"
 	"strconv"
@@ -144,90 +143,16 @@ func TestNoEvict(t *testing.T) {
 	process.Await(t, "its memory is free", func() bool { return n.Count().MemoryBytes < 100<<10 })
 }
 
-// TestClientMemoryModel compares the size classes with a plain list of clients.
-func TestClientMemoryModel(t *testing.T) {
-	for seed := range int64(50) {
-		rnd := rand.New(rand.NewSource(seed))
-		c := &clientMemory{limitBytes: 1 << 20}
-		var all []*Session
-		for step := range 2000 {
-			var e clientEviction
-			switch {
-			case len(all) < 5 || rnd.Intn(20) == 0:
-				s := &Session{}
-				s.info.id = uint64(step)
-				all = append(all, s)
-				e = c.update(s, 2000)
-			case rnd.Intn(20) == 0:
-				i := rnd.Intn(len(all))
-				c.remove(all[i])
-				all = append(all[:i], all[i+1:]...)
-			case rnd.Intn(20) == 0:
-				e = c.setNoEvict(all[rnd.Intn(len(all))], rnd.Intn(3) == 0)
-			default:
-				e = c.update(all[rnd.Intn(len(all))], 1<<rnd.Intn(20)+int64(rnd.Intn(100)))
-			}
-			for _, v := range e.victims {
-				for i, s := range all {
-					if s == v {
-						all = append(all[:i], all[i+1:]...)
-						break
-					}
-				}
-			}
-			checkClientMemory(t, c, all, e)
-			if t.Failed() {
-				t.Fatalf("seed %d step %d", seed, step)
-			}
-		}
-	}
-}
-
-// checkClientMemory recounts. No evictable client that remains may be in a larger class than one
-// that was evicted.
-func checkClientMemory(t *testing.T, c *clientMemory, left []*Session, e clientEviction) {
-	var total int64
-	var clients [clientClasses]int
-	largest := -1
-	for _, s := range left {
-		total += s.memoryUse.countedBytes
-		if s.info.flags.Load()&flagNoEvict == 0 {
-			class := clientClass(s.memoryUse.countedBytes)
-			clients[class]++
-			largest = max(largest, class)
-		}
-	}
-	if total != c.totalBytes {
-		t.Errorf("total %d, want %d", c.totalBytes, total)
-	}
-	for class := range clients {
-		if c.sizeClasses[class].clientCount != clients[class] {
-			t.Errorf("class %d has %d clients, want %d", class, c.sizeClasses[class].clientCount, clients[class])
-		}
-	}
-	for _, v := range e.victims {
-		if clientClass(v.memoryUse.countedBytes) < largest {
-			t.Errorf("closed one of class %d while there is one of %d", clientClass(v.memoryUse.countedBytes), largest)
-		}
-	}
-	if len(e.victims) > 0 && total+e.victims[len(e.victims)-1].memoryUse.countedBytes < c.limitBytes {
-		t.Errorf("closed one more than was needed")
-	}
-	if largest >= 0 && total >= c.limitBytes && len(e.victims) > 0 {
-		t.Errorf("%d bytes are left, limit %d", total, c.limitBytes)
-	}
-}
-
 // TestClientsThatReadNothing: without maxmemory-clients they are closed before they take the node's
 // memory. One of them stays, and so do small clients.
 func TestClientsThatReadNothing(t *testing.T) {
 	n := startNode(t)
 	c := n.dial(t)
-	if got, want := n.clientMemory.limitBytes, n.memoryLimitBytes/4; got != want {
+	if got, want := *fieldOf[int64](&n.clientMemory, "limitBytes"), n.memoryLimitBytes/4; got != want {
 		t.Errorf("clients may take %d bytes, want %d", got, want)
 	}
 	c.Want("SETRANGE big 999999 x", "(integer) 1000000")
-	n.clientMemory.setLimit(0, 1<<20)
+	n.clientMemory.SetLimit(0, 1<<20)
 	for range 4 {
 		deaf := n.dial(t)
 		for range 40 {

@@ -151,7 +151,8 @@ func clientNoEvict(s *Session, args [][]byte) resp.Value {
 	if !ok {
 		return argv.ErrSyntax
 	}
-	s.svc.evictClients(s.svc.clientMemory.setNoEvict(s, on), nil)
+	s.setFlag(flagNoEvict, on)
+	s.svc.evictClients(s.svc.clientMemory.SetNoEvict(&s.memoryUse, on), nil)
 	return resp.OK()
 }
 

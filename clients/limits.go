@@ -65,7 +65,7 @@ func (svc *Service) applyConf([]string) {
 	svc.stats.SlowLog.Configure(view.Int("slowlog-log-slower-than")*int64(time.Microsecond), view.Int("slowlog-max-len"))
 	svc.largeRequestLog.Configure(view.Int("commandlog-request-larger-than"), view.Int("commandlog-large-request-max-len"))
 	svc.largeReplyLog.Configure(view.Int("commandlog-reply-larger-than"), view.Int("commandlog-large-reply-max-len"))
-	svc.evictClients(svc.clientMemory.setLimit(clientsMemoryLimit(view), svc.budget.ClientBytes), nil)
+	svc.evictClients(svc.clientMemory.SetLimit(clientsMemoryLimit(view), svc.budget.ClientBytes), nil)
 	svc.stats.LatencyEvents.Configure(time.Duration(view.Int("latency-monitor-threshold")) * time.Millisecond)
 	svc.stats.CountSlots(view.Bool("cluster-slot-stats-enabled"))
 	svc.longDoubles.Store(hasLongDoubles(view.String("announce-redis-version")))

@@ -15,6 +15,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/accounts"
 	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/clients/internal/absent"
+	"github.com/redoubt-db/redoubt/clients/internal/clientmemory"
 	"github.com/redoubt-db/redoubt/clients/internal/hotkeys"
 	"github.com/redoubt-db/redoubt/clients/internal/migrate"
 	"github.com/redoubt-db/redoubt/clients/internal/peers"
@@ -113,7 +114,7 @@ type Service struct {
 
 	clients            clientList
 	proxies            clientList // for the clients of other shards
-	clientMemory       clientMemory
+	clientMemory       clientmemory.Total[*Session]
 	admission          writeAdmission
 	handshakes         budget.Workers // of TLS
 	clientIDCounter    atomic.Uint64

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/internal/clientmemory"
 	"github.com/redoubt-db/redoubt/clients/internal/export"
 	"github.com/redoubt-db/redoubt/clients/internal/hotkeys"
 	"github.com/redoubt-db/redoubt/clients/internal/replyqueue"
@@ -98,8 +99,9 @@ type Session struct {
 	mutedOwner      mutedReplyOwner
 	lastWriteRev    uint64 // main revision of the last write, for WAIT
 
-	memoryUse sessionMemoryUse
-	sharding  sessionShardState
+	memoryUse     clientmemory.Use[*Session]
+	measuredBytes int64 // the last result of memory
+	sharding      sessionShardState
 }
 
 // mutedReplyOwner is the owner of an op whose reply is dropped.
@@ -107,7 +109,7 @@ type mutedReplyOwner struct{ session *Session }
 
 func (l *loop) newSession(conn clientTransport) *Session {
 	s := &Session{svc: l.svc, loop: l, conn: conn, proto: resp.RESP2}
-	s.mutedOwner.session = s
+	s.mutedOwner.session, s.memoryUse.Client = s, s
 	s.replies.Spares = &l.spareReplyBuffers
 	s.info.id = l.svc.groupScope.newClientID()
 	s.info.remoteAddr = conn.Remote()
@@ -497,7 +499,7 @@ func (s *Session) tearDown() {
 	}
 	delete(s.loop.sessionsByID, s.info.id)
 	s.svc.listOf(s).remove(s)
-	s.svc.clientMemory.remove(s)
+	s.svc.clientMemory.Remove(&s.memoryUse)
 	s.svc.pause.forget(s)
 	s.svc.admission.dequeue(s)
 	s.svc.monitors.remove(s)

@@ -31,14 +31,14 @@ func TestClosedSessionIgnoresEvents(t *testing.T) {
 		"a deferred reply": func(s *Session) { s.finish(resp.OK()) },
 		"a deferred read":  func(s *Session) { s.deferRead(&sm.LocalOp{DeferredRead: &sm.DeferredRead{}}, false) },
 		"an invalidation":  func(s *Session) { s.sendInvalidation(nil, true) },
-		"a measurement":    func(s *Session) { n.clientMemory.update(s, 1<<20) },
-		"NO-EVICT OFF":     func(s *Session) { n.clientMemory.setNoEvict(s, false) },
+		"a measurement":    func(s *Session) { n.clientMemory.Update(&s.memoryUse, 1<<20) },
+		"NO-EVICT OFF":     func(s *Session) { n.clientMemory.SetNoEvict(&s.memoryUse, false) },
 	} {
 		c := n.stepped(t)
 		c.want("HELLO 3", "proto")
 		c.close()
 		event(c.Session)
-		if c.socket.closeCount != 1 || !c.replies.IsEmpty() || c.pending.reads > 0 || c.memoryUse.inSizeClassList {
+		if c.socket.closeCount != 1 || !c.replies.IsEmpty() || c.pending.reads > 0 || *fieldOf[bool](&c.memoryUse, "inSizeClassList") {
 			t.Errorf("%s has an effect", name)
 		}
 	}

@@ -116,11 +116,11 @@ func (svc *Service) Count() ClientStats {
 		TrackingClients: int(svc.pubSub.clientCaches.Len()),
 		PubSubChannels:  svc.pubSub.len(byChannel), PubSubPatterns: svc.pubSub.len(byPattern), ShardChannels: svc.pubSub.len(byShard),
 		Admission:                 svc.admission.stats(),
-		MemoryBytes:               svc.clientMemory.bytes(),
+		MemoryBytes:               svc.clientMemory.Bytes(),
 		LargeRequestsInBackground: svc.largeWriteRunner.JobsRunInBackground.Load(),
 		LargeRequestsInApply:      svc.largeWriteRunner.JobsRunInApply.Load(),
 		LargestBuffers:            svc.clients.largestBuffers, TrackingTableSizes: svc.pubSub.clientCaches.Count,
-		DescribeSizeClasses: svc.clientMemory.debugText, SubscribersAndWatchers: svc.clients.subscribersAndWatchers,
+		DescribeSizeClasses: svc.clientMemory.DebugText, SubscribersAndWatchers: svc.clients.subscribersAndWatchers,
 		BlockingKeys: svc.blockedClients.KeyCounts, BlockedWithTimeout: int(svc.blockedClients.timedCount.Load()),
 	}
 }

@@ -140,7 +140,8 @@ var mayImport = map[string]string{
 		"internal/budget internal/diagnostics internal/slot",
 	"clients/internal/waitqueue": "clients/argv clients/internal/peers clients/internal/waitorder " +
 		"internal/invariants keyspace mvcc resp",
-	"clients/internal/replyqueue": "clients/internal/pieces resp",
+	"clients/internal/replyqueue":   "clients/internal/pieces resp",
+	"clients/internal/clientmemory": "",
 
 	// etcd's clients, which know nothing of package server either.
 	"etcd":                  "clients/accounts commit members replica sm command txn keyspace mvcc acl conf internal/diagnostics internal/proxyheader",
