@@ -33,7 +33,7 @@ type waitingPipeline struct {
 // inspected returns the session's waiting commands. One that is set aside is inspected only once.
 func (a *writeAdmission) inspected(s *Session) *waitingPipeline {
 	st, end := &s.admission, s.readConfirmation.receivedOffset
-	if st.pipeline == nil || st.pipeline.endOffset != end || s.svc.pause.active() {
+	if st.pipeline == nil || st.pipeline.endOffset != end || s.svc.pause.Active() {
 		st.pipeline = new(inspect(s))
 		st.pipeline.endOffset = end
 	}
@@ -43,7 +43,7 @@ func (a *writeAdmission) inspected(s *Session) *waitingPipeline {
 // inspect reads the waiting commands without running them. It ignores an incomplete last one.
 func inspect(s *Session) (p waitingPipeline) {
 	db, evicts := s.db, s.svc.writer.Evicts()
-	if evicts && (len(s.transaction.watchedKeys) > 0 || s.svc.pause.active() || s.svc.node.IsReplica() ||
+	if evicts && (len(s.transaction.watchedKeys) > 0 || s.svc.pause.Active() || s.svc.node.IsReplica() ||
 		s.transaction.queued != nil && !s.transaction.canExecute()) {
 		return p
 	}

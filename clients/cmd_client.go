@@ -2,11 +2,13 @@ package clients
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/declare"
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
@@ -171,7 +173,7 @@ func clientNoTouch(s *Session, args [][]byte) resp.Value {
 func (s *Session) skipsTouch(e *commandEntry) bool { return s.noTouch && e.name != "touch" }
 
 // clientPause runs CLIENT PAUSE. It holds back the commands of all sessions of this node: see
-// clientPauseState.
+// pause.State.
 func clientPause(s *Session, args [][]byte) resp.Value {
 	if len(args) > 4 {
 		return argv.WrongSubcommand("CLIENT", args[1])
@@ -201,9 +203,41 @@ func clientPause(s *Session, args [][]byte) resp.Value {
 	}
 	svc := s.svc
 	span := time.Duration(min(millis, math.MaxInt64/2/int64(time.Millisecond))) * time.Millisecond
-	svc.pause.set(svc.mono()+int64(span), all)
+	svc.pause.Set(svc.mono()+int64(span), all)
 	time.AfterFunc(span, func() { svc.unpause(false) })
 	return resp.OK()
+}
+
+// pauseStops reports whether a command must wait for the end of the pause, and parks its session if
+// so.
+func pauseStops(s *Session, e *commandEntry) bool {
+	writes := mayWrite(e) || e.name == "exec" && s.transaction.hasQueued(func(q queuedCommand) bool { return mayWrite(q.cmd) })
+	return !reportsHealth(e) && s.svc.pause.Stops(s, s.svc.mono(), writes)
+}
+
+// reportsHealth reports whether members or redoubt status need a command during a pause.
+func reportsHealth(e *commandEntry) bool {
+	return slices.Contains([]string{"auth", "raft|hello", "raft|info", "raft|members", "raft|alarm", "raft|member-call"}, e.name)
+}
+
+// mayWrite reports whether a pause of writes stops a command. Scripts may still be loaded, and
+// scripts that declare that they write nothing may run.
+func mayWrite(e *commandEntry) bool {
+	if e.Flags&(command.WriteFlag|command.MayReplicate) != 0 {
+		return true
+	}
+	return e.Write != nil && (e.ACLCategories&acl.Scripting == 0 || e.RunsScript())
+}
+
+// unpause ends the pause if its time has come, or at once if force is set. It resumes the parked
+// sessions, each on its loop.
+func (svc *Service) unpause(force bool) {
+	for _, s := range svc.pause.End(svc.mono(), force) {
+		s.loop.post(func() {
+			s.waits.Remove(waits.Pause)
+			s.loop.markDirty(s)
+		})
+	}
 }
 
 func clientUnpause(s *Session, _ [][]byte) resp.Value {

@@ -1,16 +1,10 @@
 package clients
 
 import (
-	"math"
 	"regexp"
-	"runtime"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/redoubt-db/redoubt/command"
-	"github.com/redoubt-db/redoubt/members"
 )
 
 func TestClientLine(t *testing.T) {
@@ -97,30 +91,6 @@ func TestClientPause(t *testing.T) {
 	c.Want("GET a", "\"1\"")
 	if took := time.Since(start); took < 50*time.Millisecond {
 		t.Errorf("a pause of 50 ms ended after %v", took)
-	}
-}
-
-// TestPauseWakesParkedSessions: a command that comes at the end of a pause either runs, or its
-// session is woken.
-func TestPauseWakesParkedSessions(t *testing.T) {
-	svc := &Service{clock: members.NewClock(nil)}
-	s, e := &Session{svc: svc}, &commandEntry{Spec: &command.Spec{}}
-	for round := range 50_000 {
-		svc.pause.set(math.MaxInt64, true)
-		var ready, now atomic.Bool
-		woken := make(chan int)
-		go func() {
-			for ready.Store(true); !now.Load(); runtime.Gosched() {
-			}
-			woken <- len(svc.pause.end(0, true))
-		}()
-		for !ready.Load() {
-			runtime.Gosched()
-		}
-		now.Store(true)
-		if stopped := svc.pause.stops(s, e); stopped != (<-woken == 1) {
-			t.Fatalf("round %d: stopped is %v, and woken not", round, stopped)
-		}
 	}
 }
 

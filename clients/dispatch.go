@@ -161,7 +161,7 @@ func (s *Session) reasonToWait(t *slot.Table, e *commandEntry, args [][]byte) wa
 		return waits.Drain
 	case s.window.IsFull(s.pending.count(), e.windowBit) && s.pending.count() >= minWindow(e, args):
 		return waits.Window
-	case svc.pause.active() && svc.pause.stops(s, e):
+	case svc.pause.Active() && pauseStops(s, e):
 		return waits.Pause
 	case wouldOvertake(s, e, args):
 		return waits.EarlierReplies

@@ -217,7 +217,7 @@ func (s *Session) startJob(job sm.BackgroundJob) {
 // Propose implements large.Client.
 func (j *largeWriteJob) Propose(request []byte, with *sm.LargeOpState, isAttempt bool) bool {
 	s, l := j.session, j.session.loop
-	for s.svc.pause.active() && s.svc.ctx.Err() == nil {
+	for s.svc.pause.Active() && s.svc.ctx.Err() == nil {
 		time.Sleep(pausePollInterval)
 	}
 	l.post(func() {

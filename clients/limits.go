@@ -70,7 +70,7 @@ func (svc *Service) applyConf([]string) {
 	svc.stats.CountSlots(view.Bool("cluster-slot-stats-enabled"))
 	svc.longDoubles.Store(hasLongDoubles(view.String("announce-redis-version")))
 	svc.latencyTrackingOn.Store(view.Bool("latency-tracking"))
-	svc.scriptLimiter.setLimit(svc.budget.ScriptBytes, cmp.Or(view.Bytes("script-memory-max"), keyspace.DefaultScriptBytes))
+	svc.scriptLimiter.SetLimit(svc.budget.ScriptBytes, cmp.Or(view.Bytes("script-memory-max"), keyspace.DefaultScriptBytes))
 	svc.limitCaches(view.Int("tracking-table-max-keys"))
 }
 

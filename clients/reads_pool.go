@@ -3,12 +3,14 @@ package clients
 import (
 	"cmp"
 	"math"
+	"time"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/large"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
@@ -236,4 +238,34 @@ func (svc *Service) readHistorical(op *readOp, call *command.ReadCall, p resp.Pr
 	view.UnlockedIfPinned(func() { reply = v.Pieces(p) })
 	view.Release()
 	return reply
+}
+
+// runReadOnlyScript runs a read-only script once the limiter admits it. While script-memory-max is
+// 0, a script that exceeds the default runs again with more memory, one at a time. It runs on the
+// pool.
+func (svc *Service) runReadOnlyScript(op *readOp) [][]byte {
+	if admitted := svc.scriptLimiter.Acquire(); admitted != nil {
+		svc.pool.WaitWithoutSlot(func() { <-admitted })
+	}
+	defer svc.scriptLimiter.Release()
+	var began time.Time // at the first call of Overdue, which most scripts never make
+	end := func() {}
+	defer func() { end() }()
+	timed := command.ScriptTimeLimit{CheckTime: func() error {
+		if began.IsZero() {
+			began, end = time.Now(), svc.stats.LongRequests.Begin("a read-only script")
+		}
+		if limit := large.TimeLimit(svc.conf.View()); time.Since(began) > limit || svc.ctx.Err() != nil {
+			return command.TimeLimitError(limit.Milliseconds())
+		}
+		return nil
+	}}
+	reply := svc.readOnPool(op, op.session.protoOf(op), &timed)
+	timed.MemoryLimitBytes = large.ScriptBytesMax(svc.memoryLimitBytes)
+	if !timed.ExceededMemory || timed.MemoryLimitBytes <= keyspace.DefaultScriptBytes || svc.conf.Bytes("script-memory-max") > 0 {
+		return reply
+	}
+	svc.pool.WaitWithoutSlot(svc.scriptLimiter.OversizedScriptMu.Lock)
+	defer svc.scriptLimiter.OversizedScriptMu.Unlock()
+	return svc.readOnPool(op, op.session.protoOf(op), &timed)
 }

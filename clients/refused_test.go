@@ -120,6 +120,6 @@ func (n *testNode) traces(admin *testClient) string {
 		})
 		<-done
 	}
-	fmt.Fprintln(&text, n.pause.active())
+	fmt.Fprintln(&text, n.pause.Active())
 	return text.String()
 }

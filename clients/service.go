@@ -18,7 +18,9 @@ import (
 	"github.com/redoubt-db/redoubt/clients/internal/clientmemory"
 	"github.com/redoubt-db/redoubt/clients/internal/hotkeys"
 	"github.com/redoubt-db/redoubt/clients/internal/migrate"
+	"github.com/redoubt-db/redoubt/clients/internal/pause"
 	"github.com/redoubt-db/redoubt/clients/internal/peers"
+	"github.com/redoubt-db/redoubt/clients/internal/scriptlimit"
 	"github.com/redoubt-db/redoubt/clients/internal/waitqueue"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
@@ -119,7 +121,7 @@ type Service struct {
 	handshakes         budget.Workers // of TLS
 	clientIDCounter    atomic.Uint64
 	limits             atomic.Pointer[commandLimits]
-	pause              clientPauseState
+	pause              pause.State[*Session]
 	migrations         migrate.Sender
 	halfClosedConns    atomic.Int64 // drained connections whose sockets are still open
 	sessionlessConns   atomic.Int64 // connections that wait to be admitted, or for the handshake before their refusal
@@ -147,7 +149,7 @@ type Service struct {
 	missingKeys        absent.Keys
 	largeWriteRunner   *large.Runner
 	keyLocks           large.KeyLocks
-	scriptLimiter      scriptLimiter
+	scriptLimiter      scriptlimit.Limiter
 	searchCursors      command.Cursors
 	leaderSeenAtNanos  int64 // monotonic nanoseconds; when this node last knew a leader. Only Maintain uses it
 }
@@ -230,7 +232,7 @@ func (svc *Service) Dial(from string) net.Conn {
 func (svc *Service) Publish(list []keyspace.PubSubMessage) { svc.pubSub.publish(list) }
 
 // Paused reports whether CLIENT PAUSE is in force. No key may change then.
-func (svc *Service) Paused() bool { return svc.pause.active() }
+func (svc *Service) Paused() bool { return svc.pause.Active() }
 
 // Maintain enforces timeouts: on waiting for the disk or for a quorum, on unread replies, and on
 // idle connections. One goroutine calls it once a second.

@@ -500,7 +500,7 @@ func (s *Session) tearDown() {
 	delete(s.loop.sessionsByID, s.info.id)
 	s.svc.listOf(s).remove(s)
 	s.svc.clientMemory.Remove(&s.memoryUse)
-	s.svc.pause.forget(s)
+	s.svc.pause.Forget(s)
 	s.svc.admission.dequeue(s)
 	s.svc.monitors.remove(s)
 	s.svc.groupScope.inboundLinks.remove(s)

@@ -112,7 +112,7 @@ type ClientStats struct {
 func (svc *Service) Count() ClientStats {
 	return ClientStats{
 		ConnectedClients: svc.clients.len(), BlockedClients: int(svc.blockedClients.blockedCount.Load()),
-		PausedClients:   svc.pause.parkedCount(),
+		PausedClients:   svc.pause.ParkedCount(),
 		TrackingClients: int(svc.pubSub.clientCaches.Len()),
 		PubSubChannels:  svc.pubSub.len(byChannel), PubSubPatterns: svc.pubSub.len(byPattern), ShardChannels: svc.pubSub.len(byShard),
 		Admission:                 svc.admission.stats(),

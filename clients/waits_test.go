@@ -76,7 +76,7 @@ var waitRows = map[waits.Reason]waitRow{
 		return func() {}
 	}},
 	waits.Pause: {pipeline: "SET k v", hold: func(n *testNode, _ *steppedClient) func() {
-		n.pause.set(n.mono()+int64(time.Hour), false)
+		n.pause.Set(n.mono()+int64(time.Hour), false)
 		return func() { n.unpause(true) }
 	}},
 	waits.KeyLock: {pipeline: "SET k v", hold: func(n *testNode, _ *steppedClient) func() {
@@ -204,7 +204,7 @@ func interruptWait(t *testing.T, n *testNode, reason waits.Reason, row waitRow, 
 	}
 	c.close()
 	c.runUntil("the session is in no queue", func() bool {
-		return len(c.loop.readAttempt.yielded) == 0 && n.admission.waiting.Len() == 0 && n.pause.parkedCount() == 0 &&
+		return len(c.loop.readAttempt.yielded) == 0 && n.admission.waiting.Len() == 0 && n.pause.ParkedCount() == 0 &&
 			!n.blockedClients.Any() && n.clients.find(c.info.id) == nil && c.waits.IsEmpty()
 	})
 }
@@ -235,7 +235,7 @@ func TestPausedWritesKeepTheirOrder(t *testing.T) {
 	for i := range writers {
 		writers[i] = n.dial(t)
 		writers[i].Match("INCR n", "")
-		process.Await(t, "the write waits", func() bool { return n.pause.parkedCount() > i })
+		process.Await(t, "the write waits", func() bool { return n.pause.ParkedCount() > i })
 	}
 	admin.Want("CLIENT UNPAUSE", "OK")
 	for i, w := range writers {

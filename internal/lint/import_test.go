@@ -142,6 +142,8 @@ var mayImport = map[string]string{
 		"internal/invariants keyspace mvcc resp",
 	"clients/internal/replyqueue":   "clients/internal/pieces resp",
 	"clients/internal/clientmemory": "",
+	"clients/internal/pause":        "",
+	"clients/internal/scriptlimit":  "",
 
 	// etcd's clients, which know nothing of package server either.
 	"etcd":                  "clients/accounts commit members replica sm command txn keyspace mvcc acl conf internal/diagnostics internal/proxyheader",
