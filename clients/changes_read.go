@@ -2,12 +2,32 @@ package clients
 
 import (
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/internal/feedcmd"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/watch"
 )
+
+var errChangesMixed = resp.Error("ERR __changes__ and streams cannot be read in one call")
+
+// feedSession is a session as package feedcmd sees it.
+type feedSession struct{ *Session }
+
+func (s feedSession) Feed() *watch.Feed                                { return s.svc.changeFeed }
+func (s feedSession) Proto() resp.Protocol                             { return s.proto }
+func (s feedSession) AfterReadIndex(work func() resp.Value) resp.Value { return s.afterReadIndex(work) }
+func (s feedSession) XRead(args [][]byte) resp.Value                   { return readChangeFeed(s.Session, args) }
+
+func (s feedSession) MayReadAll(args [][]byte, pattern []byte) bool {
+	return s.mayReadAll(s.info.lastCommand.Load(), args, pattern)
+}
+
+func feedHandler(name string) run {
+	handler := feedcmd.HandlerOf(name)
+	return func(s *Session, args [][]byte) resp.Value { return handler(feedSession{s}, args) }
+}
 
 // feedConsumer is a client that reads the change feed with XREAD.
 type feedConsumer struct {
@@ -76,7 +96,7 @@ func readChangeFeed(s *Session, args [][]byte) resp.Value {
 		if !watch.IsName(key) {
 			return errChangesMixed
 		}
-		name, errReply := s.readableName(args, key)
+		name, errReply := feedcmd.ReadableName(feedSession{s}, args, key)
 		if !errReply.IsNone() {
 			return errReply
 		}

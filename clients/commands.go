@@ -6,14 +6,18 @@ import (
 	"slices"
 
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients/accounts"
 	"github.com/redoubt-db/redoubt/clients/declare"
+	"github.com/redoubt-db/redoubt/clients/internal/aclcmd"
 	"github.com/redoubt-db/redoubt/clients/internal/diagnose"
 	"github.com/redoubt-db/redoubt/clients/internal/export"
 	"github.com/redoubt-db/redoubt/clients/internal/hotkeys"
 	"github.com/redoubt-db/redoubt/clients/internal/migrate"
+	"github.com/redoubt-db/redoubt/clients/internal/revisioncmd"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -151,4 +155,37 @@ func (s exportingSession) EndExport(errReply resp.Value) {
 	}
 	s.finish(errReply)
 	s.loop.markDirty(s.Session)
+}
+
+func (svc *Service) aclCommands() []sessionCommand {
+	env := &aclcmd.Env{Users: svc.Users, Denials: &svc.aclLog, Log: svc.log, AppendDouble: svc.formatDouble}
+	return declare.Adapt(env.Commands(), func(s *Session) aclcmd.Session { return aclSession{s} })
+}
+
+type aclSession struct{ *Session }
+
+func (s aclSession) UserName() string { return s.user().Name }
+
+func (s aclSession) DryRun(a *accounts.Account, args [][]byte) resp.Value {
+	return dryRun(s.Session, a, args)
+}
+
+func revisionCommands() []sessionCommand {
+	return declare.Adapt(revisioncmd.Commands(), func(s *Session) revisioncmd.Session { return revisionSession{s} })
+}
+
+type revisionSession struct{ *Session }
+
+func (s revisionSession) Store() *mvcc.Store { return s.svc.machine.Space().Store }
+
+func (s revisionSession) ReadAt(rev uint64, args [][]byte) resp.Value {
+	e, errReply := s.svc.lookup(s.loop.commandOf(args[0]), args)
+	if e == nil {
+		return errReply
+	}
+	if e = e.form(args); e.Read == nil || e.Write != nil || e.Flags&command.NoHistory != 0 {
+		return resp.Error("ERR AT takes a read command on keys")
+	}
+	s.readLong(s.sessionRead(readOp{db: s.db, proto: s.proto, cmd: e, args: args, historicalRev: rev, isHistorical: true}))
+	return resp.None
 }

@@ -1,6 +1,9 @@
 package clients
 
-import "github.com/redoubt-db/redoubt/resp"
+import (
+	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/resp"
+)
 
 // deferredCommand is the command whose reply a session waits for. It is added to the statistics
 // when the reply arrives.
@@ -62,4 +65,34 @@ func (s *Session) Suspend() (finish func(then func() resp.Value)) {
 			s.loop.markDirty(s)
 		})
 	}
+}
+
+// afterReadIndex replies with the result of work, which runs on the pool as soon as this node has
+// applied every write that was acknowledged before the call. A READONLY session waits only for
+// those that this node has received.
+func (s *Session) afterReadIndex(work func() resp.Value) resp.Value {
+	s.suspend()
+	s.requestReadIndex(func(err error) {
+		if err != nil {
+			s.answer(commit.NoQuorum)
+			return
+		}
+		s.svc.pool.Run(func() {
+			s.svc.machine.AwaitPublished()
+			v, panicked := s.callRecovering(work)
+			s.answer(v)
+			if panicked {
+				s.loop.post(s.closeAfterReplies)
+			}
+		})
+	})
+	return resp.None
+}
+
+func (s *Session) requestReadIndex(then func(error)) {
+	if s.allowsStaleReads {
+		s.loop.reads.ReadLocal(then)
+		return
+	}
+	awaitReadIndex(s, 0, then)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/watch"
 )
 
 // This file builds the command table, and looks up commands in it. The table does not change after
@@ -26,7 +27,7 @@ type (
 // answer.
 func (svc *Service) ownCommands() []sessionCommand {
 	return slices.Concat(connectionCommands(), transactions(), revisionCommands(), clientCommands(), pubsubCommands(),
-		svc.diagnosticCommands(), svc.transferCommands(), monitorCommands(), aclCommands())
+		svc.diagnosticCommands(), svc.transferCommands(), monitorCommands(), svc.aclCommands())
 }
 
 // commandEntry is one command as this server runs it.
@@ -44,7 +45,7 @@ type commandEntry struct {
 	readForm       *commandEntry // stores nothing, such as SORT without STORE: see command.Spec.WritesIf
 	blockingForm   *commandEntry // a read that blocks: XREAD with BLOCK. Only this form has isBlockingRead
 	isBlockingRead bool
-	changeFeedForm *commandEntry // a stream command that reads the change feed: see changes.go
+	changeFeedForm *commandEntry // a stream command that reads the change feed: see package feedcmd
 
 	originalName []byte // the command's name in the log, if rename-command has given it another one; else nil
 }
@@ -247,4 +248,27 @@ func (svc *Service) named(name string) []*commandEntry {
 		}
 	}
 	return nil
+}
+
+// feedForm returns the entry that runs a command on the change feed, or nil if the command does not
+// take a stream.
+func feedForm(spec *command.Spec, e *commandEntry) *commandEntry {
+	if spec.ACLCategories&acl.Stream == 0 || len(spec.Subcommands) > 0 || spec.Keys.None() {
+		return nil
+	}
+	own := *spec
+	own.Read, own.Write, own.Keys = nil, nil, command.KeyPositions{} // the feed is not a key
+	own.Flags |= command.NoMulti
+	return &commandEntry{Spec: &own, name: e.name, stats: e.stats, windowBit: e.windowBit, sessionHandler: feedHandler(e.name)}
+}
+
+// namesFeed reports whether the arguments of a stream command name the change feed.
+func (e *commandEntry) namesFeed(args [][]byte) bool {
+	if first := e.Keys.First; first > 0 {
+		return first < len(args) && watch.IsName(args[first])
+	}
+	if !slices.ContainsFunc(args, watch.IsName) {
+		return false
+	}
+	return slices.ContainsFunc(e.Keys.Positions(nil, args), func(i int) bool { return watch.IsName(args[i]) })
 }

@@ -76,11 +76,6 @@ func (svc *Service) syncLoops() {
 	}
 }
 
-// changeUsers is ChangeUsers for a command that changes nothing else.
-func changeUsers(s *Session, build func(now accounts.AppliedUsers) ([]keyspace.User, error), then func() resp.Value) resp.Value {
-	return s.ChangeUsers(false, func() error { return s.svc.users.Change(build) }, then)
-}
-
 // ChangeUsers runs a command that changes users, off the loop. The function then is called after a
 // successful change, and returns the reply. If the change removes the session's own user, the
 // session is closed after the reply.

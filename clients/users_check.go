@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients/accounts"
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
@@ -251,4 +252,45 @@ func (s *Session) noteDenials(by *command.Caller) {
 		s.noteRefusal(denialReason(d.MissingPermission), context, d.DeniedName, stringOr(s.info.user.Load(), acl.Default))
 	}
 	by.Denials = nil
+}
+
+// dryRun is ACL DRYRUN for a command line.
+func dryRun(s *Session, a *accounts.Account, called [][]byte) resp.Value {
+	e := s.svc.commandOf(called[0])
+	if e != nil && len(e.subcommands) > 0 && len(called) > 1 {
+		container := e
+		e = nil
+		for _, sub := range container.subcommands {
+			if argv.Is(called[1], sub.Name) {
+				e = sub
+			}
+		}
+	}
+	if e == nil || e.Flags&command.Internal != 0 {
+		return resp.Error("ERR Command '" + argv.Clip(called[0], 128) + "' not found")
+	}
+	if !e.Arity.Allows(len(called)) {
+		return command.WrongArity(e.name)
+	}
+	rights := a.Rights()
+	if rights == nil {
+		return resp.OK()
+	}
+	switch v, object := s.checkLeaseRights(rights, e, called); v.Missing {
+	case acl.CommandPermission:
+		if e.Flags&command.NoAuth != 0 {
+			return resp.OK()
+		}
+		return resp.BulkString("This user has no permissions to run the '" + object + "' command")
+	case acl.DatabasePermission:
+		return resp.BulkString("This user has no permissions to access the database")
+	case acl.KeyPermission:
+		return resp.BulkString("This user has no permissions to access the '" + object + "' key")
+	case acl.ChannelPermission:
+		return resp.BulkString("This user has no permissions to access the '" + object + "' channel")
+	}
+	if pattern := s.deniedIndexKeys(rights, e, called); pattern != "" {
+		return resp.BulkString("This user has no permissions to access the '" + pattern + "' key")
+	}
+	return resp.OK()
 }

@@ -144,6 +144,9 @@ var mayImport = map[string]string{
 	"clients/internal/clientmemory": "",
 	"clients/internal/pause":        "",
 	"clients/internal/scriptlimit":  "",
+	"clients/internal/aclcmd":       "acl clients/accounts clients/argv clients/declare command internal/diagnostics keyspace resp",
+	"clients/internal/revisioncmd":  "acl clients/argv clients/declare command keyspace mvcc resp",
+	"clients/internal/feedcmd":      "command resp watch",
 
 	// etcd's clients, which know nothing of package server either.
 	"etcd":                  "clients/accounts commit members replica sm command txn keyspace mvcc acl conf internal/diagnostics internal/proxyheader",

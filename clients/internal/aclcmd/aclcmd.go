@@ -1,9 +1,14 @@
-package clients
+// Package aclcmd answers ACL. Package acl defines what the rules mean, package accounts stores the
+// users, and package clients checks their rights.
+//
+// It starts no goroutine. Handlers run on the session's loop, and changes of users on the pool.
+package aclcmd
 
 import (
 	"cmp"
 	"crypto/rand"
 	"encoding/hex"
+	"log/slog"
 	"strconv"
 	"strings"
 	"time"
@@ -13,13 +18,33 @@ import (
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// aclCommands declares ACL and its subcommands. Package acl defines what the rules mean, and
-// package accounts stores the users.
-func aclCommands() []sessionCommand {
+// Env is what the commands use of a node.
+type Env struct {
+	Users        func() *accounts.Users // which can be made only after all declarations
+	Denials      *diagnostics.ACLLog
+	Log          *slog.Logger
+	AppendDouble func(dst []byte, f float64) []byte
+}
+
+// Session is the connection that has sent a command.
+type Session interface {
+	UserName() string
+	// ChangeUsers runs change off the loop. After a success, then returns the reply. onlySaves
+	// means that the command writes the users to a file.
+	ChangeUsers(onlySaves bool, change func() error, then func() resp.Value) resp.Value
+	// DryRun checks a command line against a user's rights, and returns the reply to ACL DRYRUN.
+	DryRun(a *accounts.Account, args [][]byte) resp.Value
+}
+
+type sessionCommand = declare.Command[Session]
+
+// Commands declares ACL and its subcommands.
+func (env *Env) Commands() []sessionCommand {
 	const flags = declare.Operator | declare.Anytime
 	changes := func(c sessionCommand) sessionCommand {
 		c.SemanticsMin = keyspace.SemanticsOfUsers
@@ -30,35 +55,35 @@ func aclCommands() []sessionCommand {
 		0, 0, nil,
 		declare.Node("CAT", "[category]", "Names the commands of one category, or without an argument all categories.", "6.0.0",
 			command.AtLeast(2),
-			command.NoScript|declare.Anytime, 0, aclCat),
+			command.NoScript|declare.Anytime, 0, env.aclCat),
 		changes(declare.WithComplexity("O(U) for U named users.",
 			declare.Group("DELUSER", "username [username ...]", "Removes users from the whole group, and disconnects their clients.",
 				"6.0.0",
-				command.AtLeast(3), flags, 0, aclDelUser))),
+				command.AtLeast(3), flags, 0, env.aclDelUser))),
 		declare.Group("DRYRUN", "username command [arg [arg ...]]",
 			"Checks a command against a user's permissions, but does not run it.", "7.0.0", command.AtLeast(4), flags, 0,
-			aclDryRun),
+			env.aclDryRun),
 		declare.Node("GENPASS", "[bits]", "Returns random bits in hexadecimal, 256 by default, for use as a password.", "6.0.0",
 			command.AtLeast(2), command.NoScript|declare.Anytime, 0, aclGenPass),
 		declare.WithComplexity("O(R) for a user with R rules.",
 			declare.Group("GETUSER", "username", "Describes one user: flags, password hashes, commands, keys, channels and selectors.",
-				"6.0.0", command.Exactly(3), flags, 0, aclGetUser)),
-		declare.Help[*Session]("6.0.0", 0),
+				"6.0.0", command.Exactly(3), flags, 0, env.aclGetUser)),
+		declare.Help[Session]("6.0.0", 0),
 		declare.WithComplexity(each, declare.Group("LIST", "", "Returns each user as one line of rules.", "6.0.0", command.Exactly(2),
-			flags, 0, aclList)),
+			flags, 0, env.aclList)),
 		changes(declare.WithComplexity(each, declare.Node("LOAD", "", "Replaces the group's users by those in this node's aclfile.",
-			"6.0.0", command.Exactly(2), flags, 0, aclLoad))),
+			"6.0.0", command.Exactly(2), flags, 0, env.aclLoad))),
 		declare.WithComplexity("O(M) for M returned entries.", declare.Node("LOG", "[count | RESET]",
 			"Shows the commands and logins that this node has denied, newest first. RESET forgets them.", "6.0.0", command.AtLeast(2),
-			flags, 0, aclLogCommand)),
+			flags, 0, env.aclLogCommand)),
 		changes(declare.WithComplexity(each, declare.Node("SAVE", "", "Writes the group's users to this node's aclfile.", "6.0.0",
-			command.Exactly(2), flags, 0, aclSave))),
+			command.Exactly(2), flags, 0, env.aclSave))),
 		changes(declare.WithComplexity("O(R) for R rules.",
 			declare.Group("SETUSER", "username [rule [rule ...]]",
 				"Applies rules to a user of the whole group. An unknown user is created first.", "6.0.0",
-				command.AtLeast(3), flags, 0, aclSetUser))),
+				command.AtLeast(3), flags, 0, env.aclSetUser))),
 		declare.WithComplexity(each, declare.Group("USERS", "", "Returns the name of each user.", "6.0.0", command.Exactly(2), flags, 0,
-			aclUsers)),
+			env.aclUsers)),
 		declare.WithScope(command.ConnectionScope,
 			declare.Node("WHOAMI", "", "Tells which user this connection acts as.", "6.0.0", command.Exactly(2),
 				command.NoScript|declare.Anytime, 0, aclWhoAmI)),
@@ -73,7 +98,7 @@ func bulkArray(list []string) resp.Value {
 	return resp.Array(values...)
 }
 
-func aclCat(s *Session, args [][]byte) resp.Value {
+func (env *Env) aclCat(_ Session, args [][]byte) resp.Value {
 	switch len(args) {
 	case 2:
 		return bulkArray((^acl.Category(0)).Names())
@@ -82,22 +107,24 @@ func aclCat(s *Session, args [][]byte) resp.Value {
 		if !ok {
 			return resp.Error("ERR Unknown category '" + argv.Clip(args[2], 128) + "'")
 		}
-		return bulkArray(s.svc.users.Commands.In(category))
+		return bulkArray(env.Users().Commands.In(category))
 	}
 	return argv.WrongSubcommand("ACL", args[1])
 }
 
-func aclWhoAmI(s *Session, _ [][]byte) resp.Value { return resp.BulkString(s.user().Name) }
+func aclWhoAmI(s Session, _ [][]byte) resp.Value { return resp.BulkString(s.UserName()) }
 
-func aclUsers(s *Session, _ [][]byte) resp.Value {
+func (env *Env) aclUsers(_ Session, _ [][]byte) resp.Value {
 	var names []string
-	for _, u := range s.svc.users.All() {
+	for _, u := range env.Users().All() {
 		names = append(names, u.Name)
 	}
 	return bulkArray(names)
 }
 
-func aclList(s *Session, _ [][]byte) resp.Value { return bulkArray(userLines(s.svc.users.All())) }
+func (env *Env) aclList(_ Session, _ [][]byte) resp.Value {
+	return bulkArray(userLines(env.Users().All()))
+}
 
 // withDefaultFlags returns a user for ACL GETUSER, where Redis 7.4 shows sanitize-payload by
 // default. The flag has no effect, and is stored only if it was given.
@@ -114,8 +141,8 @@ func userLines(list []*acl.User) (lines []string) {
 	return lines
 }
 
-func aclGetUser(s *Session, args [][]byte) resp.Value {
-	a := s.svc.users.Find(string(args[2]))
+func (env *Env) aclGetUser(_ Session, args [][]byte) resp.Value {
+	a := env.Users().Find(string(args[2]))
 	if a == nil {
 		return resp.Null()
 	}
@@ -147,7 +174,7 @@ func bulkSet(list []string) resp.Value {
 	return resp.Set(values...)
 }
 
-func aclSetUser(s *Session, args [][]byte) resp.Value {
+func (env *Env) aclSetUser(s Session, args [][]byte) resp.Value {
 	name := string(args[2])
 	if !acl.ValidName(name) {
 		return resp.Error("ERR Usernames can't contain spaces or null characters")
@@ -156,7 +183,7 @@ func aclSetUser(s *Session, args [][]byte) resp.Value {
 	for i, arg := range args[3:] {
 		words[i] = string(arg)
 	}
-	return changeUsers(s, func(now accounts.AppliedUsers) ([]keyspace.User, error) {
+	return env.changeUsers(s, func(now accounts.AppliedUsers) ([]keyspace.User, error) {
 		u := now.User(name)
 		if u == nil {
 			u = now.Rules.NewUser(name)
@@ -170,7 +197,12 @@ func aclSetUser(s *Session, args [][]byte) resp.Value {
 	}, resp.OK)
 }
 
-func aclDelUser(s *Session, args [][]byte) resp.Value {
+// changeUsers is ChangeUsers for a command that changes nothing else.
+func (env *Env) changeUsers(s Session, build func(accounts.AppliedUsers) ([]keyspace.User, error), then func() resp.Value) resp.Value {
+	return s.ChangeUsers(false, func() error { return env.Users().Change(build) }, then)
+}
+
+func (env *Env) aclDelUser(s Session, args [][]byte) resp.Value {
 	names := make([]string, len(args)-2)
 	for i, arg := range args[2:] {
 		names[i] = string(arg)
@@ -179,7 +211,7 @@ func aclDelUser(s *Session, args [][]byte) resp.Value {
 		}
 	}
 	var removed int64
-	return changeUsers(s, func(now accounts.AppliedUsers) (changes []keyspace.User, _ error) {
+	return env.changeUsers(s, func(now accounts.AppliedUsers) (changes []keyspace.User, _ error) {
 		found := map[string]bool{}
 		for _, name := range names {
 			if now.User(name) != nil && !found[name] {
@@ -198,7 +230,7 @@ const (
 	genPassBitsMax = 4096
 )
 
-func aclGenPass(_ *Session, args [][]byte) resp.Value {
+func aclGenPass(_ Session, args [][]byte) resp.Value {
 	bits := int64(genPassBits)
 	if len(args) > 3 {
 		return argv.WrongSubcommand("ACL", args[1])
@@ -219,49 +251,12 @@ func aclGenPass(_ *Session, args [][]byte) resp.Value {
 	return resp.BulkString(hex.EncodeToString(b)[:letters])
 }
 
-func aclDryRun(s *Session, args [][]byte) resp.Value {
-	a := s.svc.users.Find(string(args[2]))
+func (env *Env) aclDryRun(s Session, args [][]byte) resp.Value {
+	a := env.Users().Find(string(args[2]))
 	if a == nil {
 		return resp.Error("ERR User '" + argv.Clip(args[2], 128) + "' not found")
 	}
-	called := args[3:]
-	e := s.svc.commandOf(called[0])
-	if e != nil && len(e.subcommands) > 0 && len(called) > 1 {
-		container := e
-		e = nil
-		for _, sub := range container.subcommands {
-			if argv.Is(called[1], sub.Name) {
-				e = sub
-			}
-		}
-	}
-	if e == nil || e.Flags&command.Internal != 0 {
-		return resp.Error("ERR Command '" + argv.Clip(called[0], 128) + "' not found")
-	}
-	if !e.Arity.Allows(len(called)) {
-		return command.WrongArity(e.name)
-	}
-	rights := a.Rights()
-	if rights == nil {
-		return resp.OK()
-	}
-	switch v, object := s.checkLeaseRights(rights, e, called); v.Missing {
-	case acl.CommandPermission:
-		if e.Flags&command.NoAuth != 0 {
-			return resp.OK()
-		}
-		return resp.BulkString("This user has no permissions to run the '" + object + "' command")
-	case acl.DatabasePermission:
-		return resp.BulkString("This user has no permissions to access the database")
-	case acl.KeyPermission:
-		return resp.BulkString("This user has no permissions to access the '" + object + "' key")
-	case acl.ChannelPermission:
-		return resp.BulkString("This user has no permissions to access the '" + object + "' channel")
-	}
-	if pattern := s.deniedIndexKeys(rights, e, called); pattern != "" {
-		return resp.BulkString("This user has no permissions to access the '" + pattern + "' key")
-	}
-	return resp.OK()
+	return s.DryRun(a, args[3:])
 }
 
 var errNoACLFile = resp.Error("ERR This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL " +
@@ -269,26 +264,26 @@ var errNoACLFile = resp.Error("ERR This Redis instance is not configured to use 
 	"(assuming you have a Redis configuration file set) in order to store users in the Redis configuration.")
 
 // aclLoad replaces the users of the whole group by those in this node's ACL file.
-func aclLoad(s *Session, _ [][]byte) resp.Value {
-	if s.svc.users.File() == "" {
+func (env *Env) aclLoad(s Session, _ [][]byte) resp.Value {
+	if env.Users().File() == "" {
 		return errNoACLFile
 	}
-	load := s.svc.users.LoadFile()
-	return changeUsers(s, load.Build, func() resp.Value {
+	load := env.Users().LoadFile()
+	return env.changeUsers(s, load.Build, func() resp.Value {
 		_ = load.Finish() // which only takes notes
 		return resp.OK()
 	})
 }
 
 // aclSave writes the group's users to this node's ACL file.
-func aclSave(s *Session, _ [][]byte) resp.Value {
-	if s.svc.users.File() == "" {
+func (env *Env) aclSave(s Session, _ [][]byte) resp.Value {
+	if env.Users().File() == "" {
 		return errNoACLFile
 	}
-	save := s.svc.users.SaveFile()
-	return s.ChangeUsers(true, func() error { return s.svc.users.Change(save.Build) }, func() resp.Value {
+	save := env.Users().SaveFile()
+	return s.ChangeUsers(true, func() error { return env.Users().Change(save.Build) }, func() resp.Value {
 		if err := save.Finish(); err != nil {
-			s.svc.log.Warn("The users were not saved", "err", err)
+			env.Log.Warn("The users were not saved", "err", err)
 			return resp.Error("ERR There was an error trying to save the ACLs. Please check the server logs for more information")
 		}
 		return resp.OK()
@@ -298,13 +293,13 @@ func aclSave(s *Session, _ [][]byte) resp.Value {
 // aclShowMax is how many entries ACL LOG shows without a count.
 const aclShowMax = 10
 
-func aclLogCommand(s *Session, args [][]byte) resp.Value {
+func (env *Env) aclLogCommand(_ Session, args [][]byte) resp.Value {
 	count := int64(aclShowMax)
 	switch {
 	case len(args) > 3:
 		return argv.WrongSubcommand("ACL", args[1])
 	case len(args) == 3 && argv.Is(args[2], "RESET"):
-		s.svc.aclLog.Reset()
+		env.Denials.Reset()
 		return resp.OK()
 	case len(args) == 3:
 		var err error
@@ -314,12 +309,12 @@ func aclLogCommand(s *Session, args [][]byte) resp.Value {
 	}
 	now := time.Now()
 	list, text := []resp.Value{}, resp.BulkString
-	for _, e := range s.svc.aclLog.Newest(int(max(0, min(count, 1<<30)))) {
+	for _, e := range env.Denials.Newest(int(max(0, min(count, 1<<30)))) {
 		list = append(list, resp.Map(
 			text("count"), resp.Int(e.Count), text("reason"), text(e.Reason), text("context"), text(e.Context), text("object"),
 			text(e.DeniedName),
 			text("username"), text(e.User), text("age-seconds"),
-			resp.DoubleText(s.svc.formatDouble(nil, now.Sub(e.LastAt).Truncate(time.Millisecond).Seconds())),
+			resp.DoubleText(env.AppendDouble(nil, now.Sub(e.LastAt).Truncate(time.Millisecond).Seconds())),
 			text("client-info"), text(e.ClientInfo),
 			text("entry-id"), resp.Int(e.ID), text("timestamp-created"), resp.Int(e.FirstAt.UnixMilli()),
 			text("timestamp-last-updated"), resp.Int(e.LastAt.UnixMilli()),

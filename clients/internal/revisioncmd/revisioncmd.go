@@ -1,4 +1,6 @@
-package clients
+// Package revisioncmd answers the commands on revisions, which Redis does not have. It starts no
+// goroutine.
+package revisioncmd
 
 import (
 	"fmt"
@@ -8,12 +10,24 @@ import (
 	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// revisionCommands declares the commands on revisions, which Redis does not have. REVISION KEY and
-// RANGE are declared with the commands on keys.
-func revisionCommands() []sessionCommand {
+// Session is the connection that has sent a command.
+type Session interface {
+	// Read replies with the result of a linearizable read.
+	Read(read func(*keyspace.View) resp.Value)
+	// ReadAt runs a command line on the state as of a revision, or returns an error reply.
+	ReadAt(rev uint64, args [][]byte) resp.Value
+	// Store may be used only during a read.
+	Store() *mvcc.Store
+}
+
+type sessionCommand = declare.Command[Session]
+
+// Commands declares REVISION and AT. REVISION KEY and RANGE have their handlers in package command.
+func Commands() []sessionCommand {
 	revision := declare.Spec("REVISION", "", "Returns the current main revision.", "redoubt", "redoubt", command.AtLeast(1), command.Fast,
 		acl.Keyspace)
 	at := declare.Spec("AT", "revision command [arg ...]", "Runs a read command as of a revision.", "redoubt", "redoubt",
@@ -34,7 +48,7 @@ func revisionCommands() []sessionCommand {
 	}
 }
 
-func currentRevision(s *Session, args [][]byte) resp.Value {
+func currentRevision(s Session, args [][]byte) resp.Value {
 	if len(args) > 1 {
 		return argv.UnknownSubcommand("revision", args[1])
 	}
@@ -42,10 +56,9 @@ func currentRevision(s *Session, args [][]byte) resp.Value {
 	return resp.None
 }
 
-func revisionInfo(s *Session, _ [][]byte) resp.Value {
-	svc := s.svc
+func revisionInfo(s Session, _ [][]byte) resp.Value {
 	s.Read(func(view *keyspace.View) resp.Value {
-		store := svc.machine.Space().Store
+		store := s.Store()
 		return resp.Map(
 			resp.BulkString("current"), resp.Int(int64(view.Revision())),
 			resp.BulkString("compacted"), resp.Int(int64(store.Compacted())),
@@ -60,18 +73,10 @@ func revisionInfo(s *Session, _ [][]byte) resp.Value {
 // readAt implements AT, which runs a read command on the state as of a revision. The read is
 // linearizable: this node first applies all entries that any client may have seen, so that it has
 // every revision that a client can know.
-func readAt(s *Session, args [][]byte) resp.Value {
+func readAt(s Session, args [][]byte) resp.Value {
 	rev, ok := argv.Uint(args[1])
 	if !ok {
 		return argv.ErrNotInteger
 	}
-	e, errReply := s.svc.lookup(s.loop.commandOf(args[2]), args[2:])
-	if e == nil {
-		return errReply
-	}
-	if e = e.form(args[2:]); e.Read == nil || e.Write != nil || e.Flags&command.NoHistory != 0 {
-		return resp.Error("ERR AT takes a read command on keys")
-	}
-	s.readLong(s.sessionRead(readOp{db: s.db, proto: s.proto, cmd: e, args: args[2:], historicalRev: rev, isHistorical: true}))
-	return resp.None
+	return s.ReadAt(rev, args[2:])
 }
