@@ -33,7 +33,7 @@ func (n *busyNode) abandon(pipelines ...string) {
 	}
 	n.awaitSessions("the clients have left", len(conns), hasClosed)
 	release()
-	process.Await(n.t, "their sessions have ended", func() bool { return n.clients.len() == 1 })
+	process.Await(n.t, "their sessions have ended", func() bool { return n.clients.Len() == 1 })
 	n.admin.Want("PUBLISH after all", "(integer) 0")
 }
 
@@ -181,7 +181,7 @@ func TestStoreBehindStalledReadOverwritesNothing(t *testing.T) {
 	} {
 		c := n.stepped(t)
 		c.receive(row.pipeline)
-		c.info.lastUsedNanos.Add(-int64(row.waited))
+		c.info.LastUsedNanos.Add(-int64(row.waited))
 		other.Want("SET k 2", "OK")
 		c.loop.post(func() { c.onInputClosed(nil) })
 		c.runUntil("the session is closed", func() bool { return c.closed && c.pending.writes == 0 })

@@ -74,7 +74,7 @@ func (n *busyNode) wait(commands ...string) (*talk.Client, net.Conn) {
 func (n *busyNode) awaitStay(count int) {
 	n.t.Helper()
 	process.Await(n.t, "the clients have stayed", func() bool {
-		stayed := make(chan bool, n.clients.len())
+		stayed := make(chan bool, n.clients.Len())
 		n.onLoops(talk.Timeout, func(l *loop) {
 			for _, s := range l.sessionsByID {
 				if s.admission.hasStayed && time.Duration(n.mono()-s.admission.sinceNanos) > longWait {
@@ -147,7 +147,7 @@ func TestOnlyAbandonedWritesAreDropped(t *testing.T) {
 				release()
 				waits.Expect("+ OK")
 				halfClosed.Expect("+ OK")
-				process.Await(t, "only two clients are left", func() bool { return n.clients.len() == 2 })
+				process.Await(t, "only two clients are left", func() bool { return n.clients.Len() == 2 })
 				for _, key := range []string{"waits", "muted", "half-closed", "closed"} { // a write may outlast its connection
 					process.Await(t, key+" is written", func() bool { return n.admin.Ask(t, "EXISTS", key).Int == 1 })
 				}
@@ -237,12 +237,12 @@ func TestIdleConnectionsKeepNoBuffers(t *testing.T) {
 		c, _ := n.open()
 		id := c.Ask(t, "CLIENT", "ID").Int
 		c.Ask(t, "ECHO", strings.Repeat("x", 60_000))
-		s, want := n.clients.find(uint64(id)), int64(sessionBytes+2*replyqueue.KeepMax)
+		s, want := n.clients.Find(uint64(id)), int64(sessionBytes+2*replyqueue.KeepMax)
 		if s.info.kind == overTLS {
 			want += 48 << 10
 		}
-		process.Await(t, "the buffers are freed", func() bool { return s.info.memoryBytes.Load() <= want })
-		if s.info.kind == overTLS && s.info.memoryBytes.Load() < 16<<10 {
+		process.Await(t, "the buffers are freed", func() bool { return s.info.MemoryBytes.Load() <= want })
+		if s.info.kind == overTLS && s.info.MemoryBytes.Load() < 16<<10 {
 			t.Error("the buffers of TLS are not counted")
 		}
 	})
@@ -263,7 +263,7 @@ func TestMembersGetBeyondMaxClients(t *testing.T) {
 		}
 		if conn, err := n.connect(); err == nil { // TLS fails in the handshake
 			if r, err := talk.New(t, conn).Do("RAFT", "HELLO"); err == nil {
-				t.Errorf("the reserve has no limit: %d clients, and %.30s", n.clients.len(), r)
+				t.Errorf("the reserve has no limit: %d clients, and %.30s", n.clients.Len(), r)
 			}
 		}
 	})

@@ -14,13 +14,13 @@ import (
 // name, else the name of its user if that is not the default user, else the client's host. Any
 // goroutine may call it.
 func (s *Session) clientName() string {
-	if name := s.info.name.Load(); name != nil && *name != "" {
+	if name := s.info.Name.Load(); name != nil && *name != "" {
 		return keyspace.ClientName(*name)
 	}
-	if user := s.info.user.Load(); user != nil && *user != acl.Default {
+	if user := s.info.User.Load(); user != nil && *user != acl.Default {
 		return keyspace.ClientName(*user)
 	}
-	return s.info.remoteHost
+	return s.info.RemoteHost
 }
 
 // hostOf returns an address without its port, as the name of a client.

@@ -75,7 +75,7 @@ func TestFirstClientStaysFirst(t *testing.T) {
 		w.lines("PING")
 		w.gets("PONG")
 		push := func() {
-			sessions := n.clients.all()
+			sessions := n.clients.All()
 			sessions[len(sessions)-1].feed([]byte("RPUSH a first\r\n"))
 		}
 		n.onLoop(func(*loop) {

@@ -155,7 +155,7 @@ const leaderlessMax = 5 * time.Second
 // keep waiting.
 func (svc *Service) failLeaderlessReads() {
 	now := svc.mono()
-	svc.changeFeed.PruneConsumers(svc.clients.ids)
+	svc.changeFeed.PruneConsumers(svc.clients.IDs)
 	if svc.leaderSeenAtNanos == 0 || svc.replica.Leader().Known {
 		svc.leaderSeenAtNanos = now
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/clients/internal/waitqueue"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -236,7 +237,7 @@ func (wa *waiter) handleResult(op *sm.LocalOp, reply []byte, errReply resp.Value
 func (wa *waiter) markBlocked() {
 	if !wa.blocked {
 		wa.blocked = true
-		wa.session.setFlag(flagBlocked, true)
+		wa.session.setFlag(registry.Blocked, true)
 		wa.countBlocked(1)
 	}
 }
@@ -313,7 +314,7 @@ func (wa *waiter) finish(reply []byte, rev uint64, canceled bool) {
 	s.blockingCommand, s.foundElements = nil, !wa.blocked
 	s.lastWriteRev = max(s.lastWriteRev, rev)
 	// the time spent waiting does not count as idle: see the directive timeout
-	s.info.lastUsedNanos.Store(s.svc.mono())
+	s.info.LastUsedNanos.Store(s.svc.mono())
 	s.deferredCmd.startNanos = s.svc.mono() - wa.applyNanos // the time spent waiting is not part of the command's duration
 	v := resp.Raw(reply)
 	if len(reply) > 0 && reply[0] == '-' { // so that it counts as an error
@@ -349,7 +350,7 @@ func (wa *waiter) cleanUp(canceled bool) {
 		svc.checkQueues([]waitqueue.Key{on})
 	}
 	if wa.blocked {
-		wa.session.setFlag(flagBlocked, false)
+		wa.session.setFlag(registry.Blocked, false)
 		wa.countBlocked(-1)
 	}
 	for _, t := range [...]*time.Timer{wa.timeoutTimer, wa.claimTimer, wa.reporter.timer} {

@@ -37,7 +37,7 @@ type feedConsumer struct {
 }
 
 // ID returns the id of the client.
-func (f *feedConsumer) ID() uint64 { return f.session.info.id }
+func (f *feedConsumer) ID() uint64 { return f.session.info.ID }
 
 // newChangeFeed returns the change feed for this node's clients.
 func (svc *Service) newChangeFeed() *watch.Feed {

@@ -2,6 +2,7 @@ package clients
 
 import (
 	"github.com/redoubt-db/redoubt/clients/internal/clientmemory"
+	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 )
@@ -47,7 +48,7 @@ func (s *Session) reportMemory() {
 		s.measuredBytes = n
 		e, isCounted := s.svc.clientMemory.Update(&s.memoryUse, n)
 		if isCounted {
-			s.info.memoryBytes.Store(n)
+			s.info.MemoryBytes.Store(n)
 		}
 		s.svc.evictClients(e, s)
 	}
@@ -60,8 +61,8 @@ func (svc *Service) evictClients(e clientmemory.Eviction[*Session], self *Sessio
 		svc.log.Info("Disconnected a client to stay within maxmemory-clients", "client", string((*Session)(nil).appendInfo(nil, s, nil)))
 		svc.stats.EvictedClients.Add(1)
 		svc.stats.Failures.Count(diagnostics.ClientEvicted)
-		svc.clients.remove(s)
-		s.setFlag(flagKilled, true)
+		svc.clients.Remove(s.info.ID)
+		s.setFlag(registry.Killed, true)
 		if s == self {
 			s.close()
 		} else {

@@ -8,6 +8,7 @@ import (
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/declare"
+	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -94,10 +95,10 @@ func onOff(arg []byte) (on, ok bool) {
 // client from a replica to its primary. Here every member accepts writes.
 func clientCapa(*Session, [][]byte) resp.Value { return resp.OK() }
 
-func clientID(s *Session, _ [][]byte) resp.Value { return resp.Int(int64(s.info.id)) }
+func clientID(s *Session, _ [][]byte) resp.Value { return resp.Int(int64(s.info.ID)) }
 
 func clientGetName(s *Session, _ [][]byte) resp.Value {
-	if name := s.info.name.Load(); name != nil && *name != "" {
+	if name := s.info.Name.Load(); name != nil && *name != "" {
 		return resp.BulkString(*name)
 	}
 	return resp.Null()
@@ -108,18 +109,18 @@ func clientSetName(s *Session, args [][]byte) resp.Value {
 	if !validName(name) {
 		return invalidName
 	}
-	s.info.name.Store(&name)
+	s.info.Name.Store(&name)
 	return resp.OK()
 }
 
 // clientSetInfo runs CLIENT SETINFO, by which a client library reports its name and version.
 func clientSetInfo(s *Session, args [][]byte) resp.Value {
 	value := string(args[3])
-	into := &s.info.libName
+	into := &s.info.LibName
 	switch {
 	case argv.Is(args[2], "LIB-NAME"):
 	case argv.Is(args[2], "LIB-VER"):
-		into = &s.info.libVer
+		into = &s.info.LibVer
 	default:
 		return resp.Error("ERR Unrecognized option '" + argv.Clip(args[2], 128) + "'")
 	}
@@ -153,7 +154,7 @@ func clientNoEvict(s *Session, args [][]byte) resp.Value {
 	if !ok {
 		return argv.ErrSyntax
 	}
-	s.setFlag(flagNoEvict, on)
+	s.setFlag(registry.NoEvict, on)
 	s.svc.evictClients(s.svc.clientMemory.SetNoEvict(&s.memoryUse, on), nil)
 	return resp.OK()
 }
@@ -164,7 +165,7 @@ func clientNoTouch(s *Session, args [][]byte) resp.Value {
 		return argv.ErrSyntax
 	}
 	s.noTouch = on
-	s.setFlag(flagNoTouch, on)
+	s.setFlag(registry.NoTouch, on)
 	return resp.OK()
 }
 
@@ -256,7 +257,7 @@ func clientUnblock(s *Session, args [][]byte) resp.Value {
 	if !ok {
 		return argv.ErrNotInteger
 	}
-	other := s.svc.clients.find(uint64(id))
+	other := s.svc.clients.Find(uint64(id))
 	if other == nil {
 		return resp.Int(0)
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/internal/interest"
 	"github.com/redoubt-db/redoubt/clients/internal/peers"
+	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -49,7 +50,7 @@ func (s *Session) trackingOptions(args [][]byte, remote *peers.Receiver) (o trac
 				return o, argv.ErrNotInteger
 			}
 			o.redirectClientID = uint64(id)
-			if remote == nil && s.svc.clients.find(o.redirectClientID) == nil {
+			if remote == nil && s.svc.clients.Find(o.redirectClientID) == nil {
 				return o, errNoRedirect
 			}
 		case argv.Is(args[i], "BCAST"):
@@ -158,8 +159,8 @@ func (s *Session) track(o *trackingOptions) {
 	c := s.clientCache
 	s.svc.pubSub.clientCaches.Set(c.ClientCache, o.broadcast, o.noLoop, o.keyPrefixes)
 	c.redirectClientID = o.redirectClientID
-	if receiver := s.svc.clients.find(o.redirectClientID); receiver != nil {
-		receiver.setFlag(flagReceiver, true)
+	if receiver := s.svc.clients.Find(o.redirectClientID); receiver != nil {
+		receiver.setFlag(registry.Receiver, true)
 	}
 	c.redirectClientGone = false
 	c.optInOutMode = optNone
@@ -172,10 +173,10 @@ func (s *Session) track(o *trackingOptions) {
 	if c.optInOutMode == optNone {
 		c.nextCachingChoice = cachingUnset
 	}
-	s.setFlag(flagTracking, true)
-	s.setFlag(flagBroadcast, o.broadcast)
-	s.setFlag(flagRedirectBroken, false)
-	s.info.redirectClientID.Store(int64(o.redirectClientID))
+	s.setFlag(registry.Tracking, true)
+	s.setFlag(registry.Broadcast, o.broadcast)
+	s.setFlag(registry.RedirectBroken, false)
+	s.info.RedirectClientID.Store(int64(o.redirectClientID))
 }
 
 // clientCaching is CLIENT CACHING. It says whether to track the keys that the next command reads,

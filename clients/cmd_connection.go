@@ -125,13 +125,13 @@ func hello(s *Session, args [][]byte) resp.Value {
 			"<pass> option can be used to authenticate the client and select the RESP protocol version at the same time")
 	}
 	s.proto = proto
-	s.info.proto.Store(int32(proto))
+	s.info.Proto.Store(int32(proto))
 	mode, role := s.svc.node.Role()
 	pairs := []resp.Value{
 		resp.BulkString("server"), resp.BulkString("redis"),
 		resp.BulkString("version"), resp.BulkString(s.svc.conf.String("announce-redis-version")),
 		resp.BulkString("proto"), resp.Int(int64(proto)),
-		resp.BulkString("id"), resp.Int(int64(s.info.id)),
+		resp.BulkString("id"), resp.Int(int64(s.info.ID)),
 		resp.BulkString("mode"), resp.BulkString(mode),
 		resp.BulkString("role"), resp.BulkString(role),
 		resp.BulkString("modules"), command.ModuleList(),
@@ -148,7 +148,7 @@ func (s *Session) helloOptions(args [][]byte) (errReply resp.Value) {
 	var newName *string
 	defer func() {
 		if newName != nil && (s.login.isAuthenticated() || s.svc.users.NeedsNoPassword()) {
-			s.info.name.Store(newName)
+			s.info.Name.Store(newName)
 		}
 	}()
 	for i := 0; i < len(args); i++ {
@@ -202,9 +202,9 @@ func reset(s *Session, _ [][]byte) resp.Value {
 	s.replyMode = replyOn
 	s.allowsStaleReads, s.hasChosenReads = s.svc.limits.Load().AllowsStaleReads, false
 	s.noTouch = false
-	s.info.db.Store(0)
-	s.info.proto.Store(int32(resp.RESP2))
-	s.info.name.Store(nil)
+	s.info.DB.Store(0)
+	s.info.Proto.Store(int32(resp.RESP2))
+	s.info.Name.Store(nil)
 	s.logOut()
 	return resp.Simple("RESET")
 }
@@ -226,7 +226,7 @@ func selectDB(s *Session, args [][]byte) resp.Value {
 // setDB makes db the session's database.
 func (s *Session) setDB(db uint32) {
 	s.db = db
-	s.info.db.Store(db)
+	s.info.DB.Store(db)
 }
 
 func readOnly(s *Session, _ [][]byte) resp.Value {

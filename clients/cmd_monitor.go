@@ -7,6 +7,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/clients/internal/diagnose"
+	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/resp"
@@ -68,14 +69,14 @@ func monitor(s *Session, _ [][]byte) resp.Value {
 	if s.transaction.running != nil {
 		return resp.Error("ERR MONITOR isn't allowed for DENY BLOCKING client")
 	}
-	s.setFlag(flagMonitor, true)
+	s.setFlag(registry.Monitor, true)
 	s.svc.monitors.add(s)
 	return resp.OK()
 }
 
 // endMonitor ends MONITOR for the session. RESET and the end of the connection call it.
 func (s *Session) endMonitor() {
-	s.setFlag(flagMonitor, false)
+	s.setFlag(registry.Monitor, false)
 	s.svc.monitors.remove(s)
 }
 
@@ -90,7 +91,7 @@ func (svc *Service) feedMonitors(s *Session, e *commandEntry, args [][]byte) {
 			svc.feedMonitors(s, q.cmd, q.args)
 		}
 	}
-	line := diagnose.MonitorLine(time.Now(), s.db, s.info.remoteAddr, diagnose.Redact(svc.conf, e.name, args))
+	line := diagnose.MonitorLine(time.Now(), s.db, s.info.RemoteAddr, diagnose.Redact(svc.conf, e.name, args))
 	for _, m := range svc.monitors.list() {
 		if m == s && e.name == "reset" { // a monitor does not see its own RESET, which ends MONITOR
 			continue

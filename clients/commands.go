@@ -13,6 +13,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/internal/export"
 	"github.com/redoubt-db/redoubt/clients/internal/hotkeys"
 	"github.com/redoubt-db/redoubt/clients/internal/migrate"
+	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/clients/internal/revisioncmd"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
@@ -129,7 +130,7 @@ func (s exportingSession) Post(f func())             { s.loop.post(f) }
 func (s exportingSession) BeginExport(t *export.Transfer) (clientID uint64, write export.WriteFile) {
 	to := s.Peer()
 	s.runningExport = t
-	s.setFlag(flagReplica, true)
+	s.setFlag(registry.Replica, true)
 	s.suspend()
 	return to.ClientID, func(ctx context.Context, noKeys bool) (io.ReadSeekCloser, resp.Value) {
 		return s.svc.node.ExportRDB(ctx, to, noKeys)
@@ -149,7 +150,7 @@ func (s exportingSession) EndExport(errReply resp.Value) {
 	}
 	s.runningExport = nil
 	s.deferredCmd.startNanos = s.svc.mono() // the time that the client took to read the file is not part of the command's duration
-	s.setFlag(flagReplica, false)
+	s.setFlag(registry.Replica, false)
 	if errReply.IsNone() {
 		s.closing = true // commands that the client has sent meanwhile are not run
 	}

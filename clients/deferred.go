@@ -1,6 +1,8 @@
 package clients
 
 import (
+	"unsafe"
+
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -95,4 +97,13 @@ func (s *Session) requestReadIndex(then func(error)) {
 		return
 	}
 	awaitReadIndex(s, 0, then)
+}
+
+// argumentBytes returns the memory that a command's arguments take.
+func argumentBytes(args [][]byte) int {
+	n := len(args) * int(unsafe.Sizeof([]byte{}))
+	for _, a := range args {
+		n += len(a)
+	}
+	return n
 }

@@ -90,7 +90,7 @@ func isBetweenCommands(s *Session) bool {
 // silent has the end of pipelineGrace to get between two commands.
 func awaitsSilence(s *Session) bool {
 	return s.drain.phase == drainPipeline && isBetweenCommands(s) && !s.closing && !s.input.closed && !s.isFromNode() &&
-		s.svc.mono()-s.info.lastUsedNanos.Load() < int64(pipelineGap) && s.drainTime() < pipelineGrace-pipelineGap/2
+		s.svc.mono()-s.info.LastUsedNanos.Load() < int64(pipelineGap) && s.drainTime() < pipelineGrace-pipelineGap/2
 }
 
 // continueDrain is called whenever a draining session has written its replies.

@@ -12,7 +12,7 @@ import (
 func (c *steppedClient) drainFor(grace time.Duration) {
 	c.loop.enter()
 	defer c.loop.leave()
-	c.info.lastUsedNanos.Store(c.svc.mono() + int64(grace)) // however slow the test is
+	c.info.LastUsedNanos.Store(c.svc.mono() + int64(grace)) // however slow the test is
 	c.startDrain(drainPipeline)
 	c.drain.startNanos += int64(grace - pipelineGrace)
 }

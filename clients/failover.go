@@ -134,15 +134,15 @@ func (s *Session) mustMoveFor(e *commandEntry) bool {
 
 // recordRole is called before INFO runs.
 func (s *Session) recordRole() {
-	if s.reportedRole == 0 && strings.HasPrefix(stringOr(s.info.libName.Load(), ""), "SE.Redis") && !s.svc.conf.Bool("cluster-enabled") {
+	if s.reportedRole == 0 && strings.HasPrefix(stringOr(s.info.LibName.Load(), ""), "SE.Redis") && !s.svc.conf.Bool("cluster-enabled") {
 		s.svc.hasReportedRoles.Store(true)
 		s.reportedRole = s.svc.roleToReport(seesOneServer(s))
-		version := stringOr(s.info.libVer.Load(), "")
+		version := stringOr(s.info.LibVer.Load(), "")
 		if s.reportedRole == reportedMaster && !s.svc.replica.Leader().IsSelf && !seesOneServer(s) && needsSingleMaster(version) {
 			s.svc.dotNetWarning.Do(func() {
 				s.svc.log.Warn("With replica-read-only no, this release of StackExchange.Redis stays down after a failover if it uses "+
 					"Sentinel or several addresses. Give it one address, upgrade it, or set replica-read-only yes",
-					"version", version, "client", s.info.remoteAddr)
+					"version", version, "client", s.info.RemoteAddr)
 			})
 		}
 	}

@@ -12,8 +12,8 @@ const gaveUpWaitMin = 500 * time.Millisecond
 // countIfGaveUp is called when the client has closed its connection. Waiting in a blocking command,
 // or with unread replies, is the client's own choice.
 func (s *Session) countIfGaveUp() {
-	waitsForNode := s.pending.count() > 0 && s.blockingCommand == nil && s.info.unsentBytes.Load() == 0
-	if waitsForNode && !s.closed && !s.input.closed && s.svc.mono()-s.info.lastUsedNanos.Load() >= int64(gaveUpWaitMin) {
+	waitsForNode := s.pending.count() > 0 && s.blockingCommand == nil && s.info.UnsentBytes.Load() == 0
+	if waitsForNode && !s.closed && !s.input.closed && s.svc.mono()-s.info.LastUsedNanos.Load() >= int64(gaveUpWaitMin) {
 		s.svc.stats.Failures.Count(diagnostics.ClientGaveUp)
 	}
 }

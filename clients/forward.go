@@ -138,8 +138,8 @@ func (s *Session) newForwardedRequest(n int, e *commandEntry, args [][]byte) *sh
 }
 
 func callerOf(s *Session) shards.ForwardedClientState {
-	return shards.ForwardedClientState{User: []byte(s.user().Name), Name: stringOr(s.info.name.Load(), ""), DB: s.db, Proto: s.proto,
-		Stale: s.allowsStaleReads, Renames: s.renames(), NoTouch: s.noTouch, Address: s.info.remoteAddr}
+	return shards.ForwardedClientState{User: []byte(s.user().Name), Name: stringOr(s.info.Name.Load(), ""), DB: s.db, Proto: s.proto,
+		Stale: s.allowsStaleReads, Renames: s.renames(), NoTouch: s.noTouch, Address: s.info.RemoteAddr}
 }
 
 // onHalfClose is called when the client stops sending. It may be gone, so no blocking command may
@@ -200,9 +200,9 @@ func adoptCaller(s *Session, t *slot.Table, c *shards.ForwardedClientState) resp
 	s.setForwardedRenames(c.Renames)
 	s.sharding.wantsWaitStatus, s.sharding.waitQueueTicket = c.AcceptsReports, c.Ticket
 	s.sharding.searchStatistics, s.sharding.wantsCloseNotice = c.SearchStatistics, c.AcceptsCloseNotice
-	s.info.proto.Store(int32(c.Proto))
-	if s.info.name.Store(nil); c.Name != "" {
-		s.info.name.Store(&c.Name)
+	s.info.Proto.Store(int32(c.Proto))
+	if s.info.Name.Store(nil); c.Name != "" {
+		s.info.Name.Store(&c.Name)
 	}
 	return resp.OK()
 }

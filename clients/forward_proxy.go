@@ -50,10 +50,10 @@ func (a *acceptedLink) flush() {
 func (a *acceptedLink) feed(b []byte) {
 	s, now := a.session, a.session.svc.mono()
 	// If this node was frozen, the clients may have gone on at another member long ago.
-	if time.Duration(now-s.info.lastUsedNanos.Swap(now)) > links.SuspectAfter && hasClosed(s) {
+	if time.Duration(now-s.info.LastUsedNanos.Swap(now)) > links.SuspectAfter && hasClosed(s) {
 		s.close()
 	} else if err := a.Feed(b); err != nil {
-		s.svc.log.Warn("Closed the link of another shard", "from", s.info.remoteAddr, "err", err)
+		s.svc.log.Warn("Closed the link of another shard", "from", s.info.RemoteAddr, "err", err)
 		s.close()
 	}
 }

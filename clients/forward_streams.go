@@ -107,7 +107,7 @@ func (st *shardStream) sendHeader(t *slot.Table, link *links.Link) {
 	if r.linkWait.hasStayed {
 		header[0] |= headerStayed
 	}
-	if now := (callerVersion{s.user(), s.info.name.Load(), s.db, s.proto, s.noTouch, r.tracking.version}); now != st.caller {
+	if now := (callerVersion{s.user(), s.info.Name.Load(), s.db, s.proto, s.noTouch, r.tracking.version}); now != st.caller {
 		caller := callerOf(s)
 		caller.Stale, caller.Tracking = false, trackingStateOf(s)
 		header = append(header, s.svc.node.Shards.EncodeCaller(t, st.shard, caller)...)

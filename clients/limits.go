@@ -97,7 +97,7 @@ func (svc *Service) atMaxClients() bool { return svc.excessClients() >= 0 }
 
 // excessClients is negative below maxclients.
 func (svc *Service) excessClients() int64 {
-	n := int64(svc.clients.len()) + svc.halfClosedConns.Load() + svc.sessionlessConns.Load()
+	n := int64(svc.clients.Len()) + svc.halfClosedConns.Load() + svc.sessionlessConns.Load()
 	if svc.node.OtherConnCount != nil {
 		n += svc.node.OtherConnCount()
 	}

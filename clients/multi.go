@@ -64,7 +64,7 @@ func startMulti(s *Session, _ [][]byte) resp.Value {
 	if !s.transaction.begin() {
 		return resp.Error("ERR MULTI calls can not be nested")
 	}
-	s.info.multiCommandCount.Store(0)
+	s.info.MultiCommandCount.Store(0)
 	return resp.OK()
 }
 
@@ -91,10 +91,10 @@ func (s *Session) queue(e *commandEntry, args [][]byte) {
 	}
 	m.dbAfterCommands = s.svc.dbAfter(s.nextDB(), e, args)
 	m.commands = append(m.commands, queuedCommand{e, argv.Clone(args)})
-	s.info.multiCommandCount.Store(int32(len(m.commands)))
+	s.info.MultiCommandCount.Store(int32(len(m.commands)))
 	m.queuedBytes += sm.RequestSize(args)
 	m.argCount += len(args)
-	s.info.multiBytes.Store(int64(m.queuedBytes))
+	s.info.MultiBytes.Store(int64(m.queuedBytes))
 	m.dataGrowthBytes += commit.Growth(e.Spec, args)
 	m.readsState = m.readsState || e.IsSession() && e.Flags&command.Immediate == 0
 	if limit := s.svc.limits.Load().RequestBytesMax; limit > 0 && int64(m.queuedBytes+s.transaction.watchedKeyBytes) > limit {
@@ -107,9 +107,9 @@ func (s *Session) queue(e *commandEntry, args [][]byte) {
 
 func (s *Session) endMulti() {
 	s.transaction.end()
-	s.info.multiCommandCount.Store(-1)
-	s.info.multiBytes.Store(0)
-	s.info.watchedKeyCount.Store(0)
+	s.info.MultiCommandCount.Store(-1)
+	s.info.MultiBytes.Store(0)
+	s.info.WatchedKeyCount.Store(0)
 }
 
 func discard(s *Session, _ [][]byte) resp.Value {
@@ -300,7 +300,7 @@ func watchKeys(s *Session, args [][]byte) resp.Value {
 
 func (s *Session) watch(guards []sm.WatchGuard) {
 	s.transaction.watch(guards)
-	s.info.watchedKeyCount.Store(int32(len(s.transaction.watchedKeys)))
+	s.info.WatchedKeyCount.Store(int32(len(s.transaction.watchedKeys)))
 }
 
 func watchRevisions(s *Session, args [][]byte) resp.Value {

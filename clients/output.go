@@ -3,6 +3,7 @@ package clients
 import (
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/clients/internal/replyqueue"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
@@ -67,7 +68,7 @@ func (s *Session) checkOutputIfLarge() {
 func (s *Session) checkOutput() {
 	s.output.unsentBytes = s.conn.Buffered() + s.replies.LongBytes()
 	n := int64(s.replies.BufferedBytes() + s.subscriptions.waitingBytes() + s.output.unsentBytes)
-	s.info.unsentBytes.Store(n)
+	s.info.UnsentBytes.Store(n)
 	if n == 0 {
 		s.output.overSoftLimitAtNanos = 0
 		s.setThrottled(false)
@@ -93,7 +94,7 @@ func (s *Session) checkOutput() {
 	soft := s.output.overSoftLimitAtNanos != 0 && now-s.output.overSoftLimitAtNanos >= int64(secondsOf(limit.SoftSeconds))
 	if limit.Hard > 0 && n > limit.Hard || soft {
 		s.svc.stats.OutputLimitCloses.Add(1)
-		s.svc.log.Warn("Disconnected a client whose replies exceed client-output-buffer-limit", "client", s.info.id, "bytes", n)
+		s.svc.log.Warn("Disconnected a client whose replies exceed client-output-buffer-limit", "client", s.info.ID, "bytes", n)
 		s.close()
 		return
 	}
@@ -118,7 +119,7 @@ func (s *Session) closeOnOverflow(text []byte) bool {
 	}
 	s.svc.stats.OutputLimitCloses.Add(1)
 	s.svc.log.Warn("Disconnected a client whose replies exceed client-output-buffer-limit",
-		"client", s.info.id, "limit", s.svc.limits.Load().OutputLimit.Hard)
+		"client", s.info.ID, "limit", s.svc.limits.Load().OutputLimit.Hard)
 	s.close()
 	return true
 }
@@ -165,8 +166,8 @@ func (s *Session) setThrottled(throttled bool) {
 // checkUnread checks the limits of clients that have unread replies, because a soft limit closes
 // them only after some time.
 func (svc *Service) checkUnread() {
-	for _, s := range svc.clients.all() {
-		if s.info.unsentBytes.Load() > 0 {
+	for _, s := range svc.clients.All() {
+		if s.info.UnsentBytes.Load() > 0 {
 			s.loop.post(func() { s.loop.markDirty(s) })
 		}
 	}
@@ -196,7 +197,7 @@ func (s *Session) flushSoon() {
 // closeIdle closes a client that has sent nothing since the time before, unless it is waiting for a
 // reply or reading one.
 func (s *Session) closeIdle(before int64) {
-	if s.info.lastUsedNanos.Load() >= before {
+	if s.info.LastUsedNanos.Load() >= before {
 		return
 	}
 	busy := !s.waits.Rules().IsIdle || s.pending.count() > 0 || s.hotKeyCollector.IsRunning()
@@ -209,7 +210,7 @@ func (s *Session) closeIdle(before int64) {
 		s.close()
 		return
 	}
-	s.info.lastUsedNanos.Store(s.svc.mono())
+	s.info.LastUsedNanos.Store(s.svc.mono())
 }
 
 // closeIdle closes clients that have sent nothing for the number of seconds in the directive
@@ -220,8 +221,9 @@ func (svc *Service) closeIdle() {
 		return
 	}
 	before := svc.mono() - int64(secondsOf(idle))
-	for _, s := range svc.clients.all() {
-		if s.info.lastUsedNanos.Load() < before && s.info.flags.Load()&(flagPubSub|flagBlocked|flagReplica|flagMonitor) == 0 {
+	const spared = registry.PubSub | registry.Blocked | registry.Replica | registry.Monitor
+	for _, s := range svc.clients.All() {
+		if s.info.LastUsedNanos.Load() < before && s.info.Flags.Load()&spared == 0 {
 			s.loop.post(func() { s.closeIdle(before) })
 		}
 	}

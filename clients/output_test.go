@@ -302,9 +302,9 @@ func TestTimeoutSparesWaitingClients(t *testing.T) {
 	c, w := n.dial(t), n.dial(t)
 	c.Want("SETRANGE big "+strconv.Itoa(large-1)+" x", fmt.Sprintf("(integer) %d", large))
 	hourLater := func() {
-		for _, s := range n.clients.all() {
-			if stringOr(s.info.name.Load(), "") == "late" {
-				s.info.lastUsedNanos.Store(-int64(2 * time.Hour))
+		for _, s := range n.clients.All() {
+			if stringOr(s.info.Name.Load(), "") == "late" {
+				s.info.LastUsedNanos.Store(-int64(2 * time.Hour))
 			}
 		}
 		n.closeIdle()
@@ -340,8 +340,8 @@ func TestTimeoutSparesListeners(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, s := range n.clients.all() {
-		s.info.lastUsedNanos.Store(n.mono() - int64(time.Hour))
+	for _, s := range n.clients.All() {
+		s.info.LastUsedNanos.Store(n.mono() - int64(time.Hour))
 	}
 	n.closeIdle()
 	list := n.dial(t).Run("CLIENT LIST")

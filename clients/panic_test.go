@@ -36,7 +36,7 @@ func TestPanicInSessionCommand(t *testing.T) {
 	neighbour.Send("PING")
 	neighbour.Expect("+ PONG")
 	done := make(chan struct{})
-	n.clients.all()[0].loop.post(func() { // the only one that looks commands up
+	n.clients.All()[0].loop.post(func() { // the only one that looks commands up
 		for name, run := range panickingCommands() {
 			spec := &command.Spec{Name: name, Arity: command.Exactly(1)}
 			n.commandsByName[name] = newEntry(spec, strings.ToLower(name), 1, &sessionCommand{Run: run})

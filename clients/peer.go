@@ -2,8 +2,8 @@ package clients
 
 import (
 	"sync/atomic"
-	"time"
 
+	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -29,63 +29,32 @@ type Peer struct {
 // Peer describes the client. Only the session's loop may call it.
 func (s *Session) Peer() Peer {
 	return Peer{
-		ClientID: s.info.id, ClientName: s.clientName(), RemoteAddr: s.info.remoteAddr, IsLocal: isLocal(s.conn),
+		ClientID: s.info.ID, ClientName: s.clientName(), RemoteAddr: s.info.RemoteAddr, IsLocal: isLocal(s.conn),
 		UsesTLS: s.info.kind == overTLS, IsSentinel: s.isSentinel(), InTransaction: s.transaction.running != nil,
 		Proto: s.proto, DB: s.db, AllowsStaleReads: s.allowsStaleReads, LastWriteRev: s.lastWriteRev,
 		LongDoubles: s.svc.longDoubles.Load(), SeesMaster: s.reportedRole == reportedMaster, SeesOneServer: seesOneServer(s),
 	}
 }
 
-// clientInfo is the part of a session that other goroutines may read, for CLIENT LIST.
-type clientInfo struct {
-	id                 uint64
-	remoteAddr         string
-	remoteHost         string // host part of remoteAddr, as it is recorded with changes
-	localAddr          string
-	kind               transportKind
-	fd                 int
-	connectedAt        time.Time
-	db                 atomic.Uint32
-	lastUsedNanos      atomic.Int64 // monotonic nanoseconds
-	lastCommand        atomic.Pointer[commandEntry]
-	isMemberCall       atomic.Bool // that command is one of the members', and was not refused
-	name               atomic.Pointer[string]
-	user               atomic.Pointer[string]
-	multiCommandCount  atomic.Int32 // queued commands, -1 outside MULTI
-	watchedKeyCount    atomic.Int32
-	unparsedBytes      atomic.Int64 // bytes not yet parsed
-	unsentBytes        atomic.Int64 // bytes not yet sent
-	multiBytes         atomic.Int64 // bytes of commands queued in MULTI
-	memoryBytes        atomic.Int64 // total bytes
-	proto              atomic.Int32
-	flags              atomic.Uint32
-	subscriptionCounts [subKinds]atomic.Int32
-	redirectClientID   atomic.Int64 // client that receives this one's invalidations; 0 is itself, -1 none
-	libName            atomic.Pointer[string]
-	libVer             atomic.Pointer[string]
+func stringOr(s *string, otherwise string) string {
+	if s == nil {
+		return otherwise
+	}
+	return *s
 }
 
-// Flags in clientInfo.flags, which CLIENT LIST shows as letters.
-const (
-	flagNoEvict uint32 = 1 << iota
-	flagNoTouch
-	flagMonitor
-	flagKilled
-	flagClosed // not shown
-	flagGone   // not shown: see [sessionInput.isGone]
-	flagPubSub
-	flagBlocked
-	flagReplica // receives a copy of all data by SYNC
-	flagTracking
-	flagRedirectBroken // with flagTracking: the client in REDIRECT is gone
-	flagBroadcast      // with flagTracking: BCAST
-	flagReceiver       // not shown: a client has named it in REDIRECT
-)
+// clientInfo is the part of a session that other goroutines may read.
+type clientInfo struct {
+	registry.Info
+	kind         transportKind
+	lastCommand  atomic.Pointer[commandEntry]
+	isMemberCall atomic.Bool // that command is one of the members', and was not refused
+}
 
 func (s *Session) setFlag(f uint32, on bool) {
 	if on {
-		s.info.flags.Or(f)
+		s.info.Flags.Or(f)
 	} else {
-		s.info.flags.And(^f)
+		s.info.Flags.And(^f)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace/subscribers"
 	"github.com/redoubt-db/redoubt/resp"
@@ -70,8 +71,8 @@ func (s *Session) unsubscribe(kind subscriptionKind, name string) int {
 // updateSubscriptionInfo updates the session's number of subscriptions and its flag in s.info,
 // which other goroutines read.
 func (s *Session) updateSubscriptionInfo(kind subscriptionKind) {
-	s.info.subscriptionCounts[kind].Store(int32(len(s.subscriptions.seqByName[kind])))
-	s.setFlag(flagPubSub, s.isSubscriber())
+	s.info.SubscriptionCounts[kind].Store(int32(len(s.subscriptions.seqByName[kind])))
+	s.setFlag(registry.PubSub, s.isSubscriber())
 }
 
 func (s *Session) subscriptionCount(kind subscriptionKind) int {

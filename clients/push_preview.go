@@ -3,6 +3,7 @@ package clients
 import (
 	"strings"
 
+	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/internal/glob"
 	"github.com/redoubt-db/redoubt/keyspace"
 )
@@ -53,7 +54,7 @@ func hasAllPushes(s *Session) bool {
 	hub, sub, applied := &s.svc.pubSub, &s.subscriptions, s.svc.replica.Applied()
 	switch {
 	case s.loop.postedPushes.Load() > 0, // after Applied, since apply posts them first
-		s.info.flags.Load()&flagReceiver != 0,
+		s.info.Flags.Load()&registry.Receiver != 0,
 		s.clientCache != nil && hub.clientCaches.ExpectedIndex(s.clientCache.ClientCache) > applied:
 		return false
 	case !s.isSubscriber():

@@ -30,7 +30,7 @@ func TestReadsWaitOnlyForTheirPushes(t *testing.T) {
 		t.Run(c.awaited, func(t *testing.T) {
 			n := startNode(t)
 			client := n.stepped(t)
-			setUp := strings.Replace(c.setUp, "@", fmt.Sprint(client.info.id), 1)
+			setUp := strings.Replace(c.setUp, "@", fmt.Sprint(client.info.ID), 1)
 			client.want("HELLO 3; SCRIPT LOAD "+sets+"; SCRIPT LOAD "+publishes+"; "+setUp+"; PING", "PONG")
 			client.loop.reads = leaseHolder{client.loop.reads}
 			passes := func(line string) bool {

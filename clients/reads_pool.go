@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
@@ -68,11 +69,11 @@ func (s *Session) runDeferredReads() {
 	more := make(chan bool, 1)
 	s.svc.pool.Run(func() {
 		for proceed := true; proceed; proceed = <-more {
-			flags, reply := s.info.flags.Load(), [][]byte{nil}
-			if flags&flagClosed != 0 && op.pinnedKeys == nil {
+			flags, reply := s.info.Flags.Load(), [][]byte{nil}
+			if flags&registry.Closed != 0 && op.pinnedKeys == nil {
 				return
 			}
-			if flags&flagGone == 0 || op.pinnedKeys != nil || op.cmd == nil || op.onReply != nil { // or it only builds a reply
+			if flags&registry.Gone == 0 || op.pinnedKeys != nil || op.cmd == nil || op.onReply != nil { // or it only builds a reply
 				reply = s.svc.answerOnPool(&op)
 			}
 			// The goroutine exits at once, instead of being woken to learn that nothing follows.

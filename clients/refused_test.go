@@ -111,11 +111,11 @@ func (n *testNode) traces(admin *testClient) string {
 	for range lines {
 		fmt.Fprintln(&text, statisticsOfClient.ReplaceAllString(admin.Next(), ""))
 	}
-	for _, s := range n.clients.all() {
+	for _, s := range n.clients.All() {
 		done := make(chan struct{})
 		s.loop.post(func() {
 			defer close(done)
-			fmt.Fprintln(&text, s.info.id, s.isFromNode(), s.proto, s.replyMode, s.allowsStaleReads, s.hasChosenReads, s.sentReplicaOf,
+			fmt.Fprintln(&text, s.info.ID, s.isFromNode(), s.proto, s.replyMode, s.allowsStaleReads, s.hasChosenReads, s.sentReplicaOf,
 				s.noTouch, s.reportedRole, s.replconf, s.drain.phase, s.lastWriteRev, s.hotKeyCollector, s.clientCache != nil)
 		})
 		<-done

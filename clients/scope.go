@@ -59,7 +59,7 @@ func newGroupScope(svc *Service) *groupScope {
 			}
 		case e.name == "raft|hello":
 			e.sessionHandler = func(s *Session, args [][]byte) resp.Value {
-				svc.memberHosts.add(s.info.remoteHost, svc.mono())
+				svc.memberHosts.add(s.info.RemoteHost, svc.mono())
 				return local(s, args)
 			}
 		case e.name == "raft|local":

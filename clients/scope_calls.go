@@ -9,6 +9,7 @@ import (
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/internal/peers"
+	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/clients/internal/waitorder"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/client"
@@ -172,9 +173,9 @@ func (g *groupScope) killAt(s *Session, others []peers.Member, args [][]byte) re
 		return errReply
 	}
 	others = slices.DeleteFunc(others, func(m peers.Member) bool {
-		return f.isIgnoredFrom(s) || f.clientID != 0 && !peers.MayOwn(m.NodeID, f.clientID)
+		return ignoresKill(s, &f) || f.ClientID != 0 && !peers.MayOwn(m.NodeID, f.ClientID)
 	})
-	f.sparesMembers = true
+	f.SparesMembers = true
 	killed, request := int64(s.kill(&f)), stringsOf(args)
 	return continueAfter(s, func() {
 		var report pool.Group
@@ -190,7 +191,7 @@ func (g *groupScope) killAt(s *Session, others []peers.Member, args [][]byte) re
 			}
 		}
 		report.Wait()
-	}, func() resp.Value { return killReply(killed, len(request)) })
+	}, func() resp.Value { return registry.KillReply(killed, len(request)) })
 }
 
 func (g *groupScope) unblockClient(s *Session, args [][]byte, local run) resp.Value {

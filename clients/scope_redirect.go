@@ -15,7 +15,7 @@ import (
 // track runs CLIENT TRACKING.
 func (g *groupScope) track(s *Session, args [][]byte, local run) resp.Value {
 	o, _ := s.trackingOptions(args[3:], nil)
-	if o.redirectClientID == 0 || g.svc.clients.find(o.redirectClientID) != nil {
+	if o.redirectClientID == 0 || g.svc.clients.Find(o.redirectClientID) != nil {
 		return local(s, args)
 	}
 	args = argv.Clone(args)
@@ -42,7 +42,7 @@ func (c *clientCache) sendToRemote(keys []string) {
 // inboundLinks are the sessions on which other members send invalidations. Any goroutine may use
 // it.
 type inboundLinks struct {
-	mu              sync.Mutex // taken before clientList.mu and loop.mu
+	mu              sync.Mutex // taken before registry.List.mu and loop.mu
 	receiversByLink map[*Session]map[uint64]*Session
 }
 
@@ -62,10 +62,10 @@ func (l *inboundLinks) deliver(link *Session, args [][]byte) resp.Value {
 	}
 	receivers, delivered := l.receiversByLink[link], make([]byte, len(list))
 	if len(list) == 0 { // a heartbeat
-		maps.DeleteFunc(receivers, func(id uint64, _ *Session) bool { return link.svc.clients.find(id) == nil })
+		maps.DeleteFunc(receivers, func(id uint64, _ *Session) bool { return link.svc.clients.Find(id) == nil })
 	}
 	for i, n := range list {
-		s := link.svc.clients.find(n.ReceiverID)
+		s := link.svc.clients.Find(n.ReceiverID)
 		if s == nil {
 			continue
 		}
@@ -96,7 +96,7 @@ func (l *inboundLinks) closeSilent(nowNanos int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for link := range l.receiversByLink {
-		if nowNanos-link.info.lastUsedNanos.Load() > int64(peers.LinkSilenceMax) {
+		if nowNanos-link.info.LastUsedNanos.Load() > int64(peers.LinkSilenceMax) {
 			link.loop.post(link.close)
 		}
 	}

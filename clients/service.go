@@ -20,6 +20,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/internal/migrate"
 	"github.com/redoubt-db/redoubt/clients/internal/pause"
 	"github.com/redoubt-db/redoubt/clients/internal/peers"
+	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/clients/internal/scriptlimit"
 	"github.com/redoubt-db/redoubt/clients/internal/waitqueue"
 	"github.com/redoubt-db/redoubt/command"
@@ -114,8 +115,8 @@ type Service struct {
 	ctx          context.Context // canceled by Close
 	cancel       context.CancelFunc
 
-	clients            clientList
-	proxies            clientList // for the clients of other shards
+	clients            registry.List[*Session]
+	proxies            registry.List[*Session] // for the clients of other shards
 	clientMemory       clientmemory.Total[*Session]
 	admission          writeAdmission
 	handshakes         budget.Workers // of TLS

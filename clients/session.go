@@ -10,6 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/internal/clientmemory"
 	"github.com/redoubt-db/redoubt/clients/internal/export"
 	"github.com/redoubt-db/redoubt/clients/internal/hotkeys"
+	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/clients/internal/replyqueue"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/internal/invariants"
@@ -111,24 +112,25 @@ func (l *loop) newSession(conn clientTransport) *Session {
 	s := &Session{svc: l.svc, loop: l, conn: conn, proto: resp.RESP2}
 	s.mutedOwner.session, s.memoryUse.Client = s, s
 	s.replies.Spares = &l.spareReplyBuffers
-	s.info.id = l.svc.groupScope.newClientID()
-	s.info.remoteAddr = conn.Remote()
-	s.info.localAddr = conn.Local()
+	s.info.ID = l.svc.groupScope.newClientID()
+	s.info.RemoteAddr = conn.Remote()
+	s.info.LocalAddr = conn.Local()
 	s.info.kind = conn.Kind()
-	s.info.fd, s.info.remoteHost = fdOf(conn), hostOf(s.info.remoteAddr)
-	s.info.connectedAt = time.Now()
-	s.info.lastUsedNanos.Store(l.svc.mono())
-	s.info.multiCommandCount.Store(-1)
-	s.info.redirectClientID.Store(-1)
-	s.info.proto.Store(int32(resp.RESP2))
+	s.info.IsUnix = s.info.kind == overUnix
+	s.info.FD, s.info.RemoteHost = fdOf(conn), hostOf(s.info.RemoteAddr)
+	s.info.ConnectedAt = time.Now()
+	s.info.LastUsedNanos.Store(l.svc.mono())
+	s.info.MultiCommandCount.Store(-1)
+	s.info.RedirectClientID.Store(-1)
+	s.info.Proto.Store(int32(resp.RESP2))
 	s.logOut()
 	s.allowsStaleReads = l.svc.conf.View().String("read-consistency") == "stale"
-	l.sessionsByID[s.info.id] = s
+	l.sessionsByID[s.info.ID] = s
 	proxy, isProxy := conn.(*proxyConn)
 	if s.sharding.proxy = proxy; !isProxy {
-		l.svc.clients.add(s)
+		l.svc.clients.Add(s.info.ID, s)
 	} else if proxy.link != nil {
-		l.svc.proxies.add(s)
+		l.svc.proxies.Add(s.info.ID, s)
 	}
 	if l.drainsNewSessions && (!isProxy || proxy.link != nil) { // this node's clients may finish their pipelines
 		s.startDrain(drainReplies)
@@ -141,7 +143,7 @@ func (l *loop) newSession(conn clientTransport) *Session {
 
 // feed takes bytes from the socket and runs the commands they complete. The bytes are not kept.
 func (s *Session) feed(b []byte) {
-	if s.closed || s.closing || s.info.flags.Load()&flagKilled != 0 {
+	if s.closed || s.closing || s.info.Flags.Load()&registry.Killed != 0 {
 		return
 	}
 	s.loop.enter()
@@ -150,7 +152,7 @@ func (s *Session) feed(b []byte) {
 		s.sharding.link.feed(b)
 		return
 	}
-	s.info.lastUsedNanos.Store(s.svc.mono())
+	s.info.LastUsedNanos.Store(s.svc.mono())
 	if s.drain.phase != notDraining && !s.finishesPipeline() && !s.drain.isTemporary {
 		return
 	}
@@ -190,14 +192,14 @@ func (s *Session) nextInputCapacity(more int) int {
 // for replies.
 func (s *Session) checkQuery() {
 	n := int64(s.input.unparsedBytes())
-	s.info.unparsedBytes.Store(n)
+	s.info.UnparsedBytes.Store(n)
 	limit := s.svc.limits.Load().Query
 	if s.mustWait() {
 		limit = max(limit, backlogMax)
 	}
 	if limit > 0 && n > limit {
 		s.svc.stats.InputLimitCloses.Add(1)
-		s.svc.log.Warn("Disconnected a client whose input exceeds client-query-buffer-limit", "client", s.info.id, "bytes", n)
+		s.svc.log.Warn("Disconnected a client whose input exceeds client-query-buffer-limit", "client", s.info.ID, "bytes", n)
 		s.close()
 	}
 	s.reportMemory()
@@ -246,7 +248,7 @@ func (s *Session) resume() {
 		copy(s.input.buf, s.input.buf[s.input.parsedBytes:])
 		s.input.buf, s.input.parsedBytes = s.input.buf[:rest], 0
 	}
-	s.info.unparsedBytes.Store(int64(s.input.unparsedBytes()))
+	s.info.UnparsedBytes.Store(int64(s.input.unparsedBytes()))
 	s.applyBackpressure()
 }
 
@@ -310,7 +312,7 @@ func (s *Session) retainArgs(args [][]byte) [][]byte {
 func (s *Session) protocolError(err error) {
 	if errors.Is(err, resp.ErrQuery) { // without a reply, as in Redis
 		s.svc.stats.InputLimitCloses.Add(1)
-		s.svc.log.Warn("Disconnected a client whose input exceeds client-query-buffer-limit", "client", s.info.id)
+		s.svc.log.Warn("Disconnected a client whose input exceeds client-query-buffer-limit", "client", s.info.ID)
 	} else {
 		s.svc.stats.ProtocolErrors.Add(1)
 		s.reply(resp.Error(err.Error()))
@@ -443,7 +445,7 @@ func (s *Session) write() {
 	} else if !s.replies.IsEmpty() {
 		s.send(s.replies.End())
 		s.checkOutput()
-	} else if s.info.unsentBytes.Load() != 0 {
+	} else if s.info.UnsentBytes.Load() != 0 {
 		s.checkOutput()
 	}
 	s.reportMemory()
@@ -489,7 +491,7 @@ func (s *Session) tearDown() {
 	}
 	s.closed = true
 	s.waits.Clear()
-	s.setFlag(flagClosed, true)
+	s.setFlag(registry.Closed, true)
 	s.input.buf = nil
 	s.input.parsedBytes = 0
 	s.transaction.end()
@@ -497,8 +499,8 @@ func (s *Session) tearDown() {
 	for i := range s.pending.deferredReads {
 		s.pending.deferredReads[i].pinnedKeys.Drop()
 	}
-	delete(s.loop.sessionsByID, s.info.id)
-	s.svc.listOf(s).remove(s)
+	delete(s.loop.sessionsByID, s.info.ID)
+	s.svc.listOf(s).Remove(s.info.ID)
 	s.svc.clientMemory.Remove(&s.memoryUse)
 	s.svc.pause.Forget(s)
 	s.svc.admission.dequeue(s)

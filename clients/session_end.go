@@ -3,6 +3,7 @@ package clients
 import (
 	"bytes"
 
+	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
@@ -27,7 +28,7 @@ func (s *Session) onInputClosed(err error) {
 	s.svc.admission.onInputClosed(s)
 	if s.input.closed = true; err != nil {
 		s.input.isGone = true
-		s.setFlag(flagGone, true)
+		s.setFlag(registry.Gone, true)
 		s.waits.Remove(waits.EarlierReplies) // see mayPassOwnReads
 		s.waits.Remove(waits.ReadIndex)
 		s.waits.Remove(waits.LongRead)
@@ -67,7 +68,7 @@ func isOutageError(v resp.Value) bool {
 // gaveUpOnRead reports whether a client that has just left had waited for a read before its writes.
 func gaveUpOnRead(s *Session) bool {
 	return s.waits.Has(waits.EarlierReplies) && !s.admission.hasBegun &&
-		s.svc.mono()-s.info.lastUsedNanos.Load() >= int64(s.svc.admission.stayTime())
+		s.svc.mono()-s.info.LastUsedNanos.Load() >= int64(s.svc.admission.stayTime())
 }
 
 // mayPassOwnReads reports whether a write need not wait for the reads before it, since nobody gets

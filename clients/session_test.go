@@ -3,6 +3,7 @@ package clients
 import (
 	"testing"
 
+	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -13,7 +14,7 @@ func TestEndingSessionAcceptsNoInput(t *testing.T) {
 	for name, end := range map[string]func(*Session){
 		"closed":  (*Session).close,
 		"closing": (*Session).closeAfterReplies,
-		"killed":  func(s *Session) { s.setFlag(flagKilled, true) },
+		"killed":  func(s *Session) { s.setFlag(registry.Killed, true) },
 	} {
 		c := n.stepped(t)
 		end(c.Session)

@@ -111,7 +111,7 @@ type ClientStats struct {
 // Count returns the current counts. Any goroutine may call it.
 func (svc *Service) Count() ClientStats {
 	return ClientStats{
-		ConnectedClients: svc.clients.len(), BlockedClients: int(svc.blockedClients.blockedCount.Load()),
+		ConnectedClients: svc.clients.Len(), BlockedClients: int(svc.blockedClients.blockedCount.Load()),
 		PausedClients:   svc.pause.ParkedCount(),
 		TrackingClients: int(svc.pubSub.clientCaches.Len()),
 		PubSubChannels:  svc.pubSub.len(byChannel), PubSubPatterns: svc.pubSub.len(byPattern), ShardChannels: svc.pubSub.len(byShard),
@@ -119,8 +119,8 @@ func (svc *Service) Count() ClientStats {
 		MemoryBytes:               svc.clientMemory.Bytes(),
 		LargeRequestsInBackground: svc.largeWriteRunner.JobsRunInBackground.Load(),
 		LargeRequestsInApply:      svc.largeWriteRunner.JobsRunInApply.Load(),
-		LargestBuffers:            svc.clients.largestBuffers, TrackingTableSizes: svc.pubSub.clientCaches.Count,
-		DescribeSizeClasses: svc.clientMemory.DebugText, SubscribersAndWatchers: svc.clients.subscribersAndWatchers,
+		LargestBuffers:            svc.largestBuffers, TrackingTableSizes: svc.pubSub.clientCaches.Count,
+		DescribeSizeClasses: svc.clientMemory.DebugText, SubscribersAndWatchers: svc.subscribersAndWatchers,
 		BlockingKeys: svc.blockedClients.KeyCounts, BlockedWithTimeout: int(svc.blockedClients.timedCount.Load()),
 	}
 }
@@ -201,7 +201,7 @@ func (s *Session) logCommand(log *diagnostics.CommandLog, e *commandEntry, args 
 	}
 	log.Record(diagnostics.LoggedCommand{
 		At: time.Now(), MicrosOrBytes: cost, Args: diagnose.Redact(s.svc.conf, e.name, args), OmittedArgCount: omitted,
-		CommandName: name, DB: s.info.db.Load(), FirstKey: key,
-		ClientAddr: s.info.remoteAddr, ClientName: stringOr(s.info.name.Load(), ""),
+		CommandName: name, DB: s.info.DB.Load(), FirstKey: key,
+		ClientAddr: s.info.RemoteAddr, ClientName: stringOr(s.info.Name.Load(), ""),
 	})
 }

@@ -66,7 +66,7 @@ func TestResetConsistency(t *testing.T) {
 		n := startNode(t, "--read-consistency", consistency)
 		c := n.dial(t)
 		stale := func() bool {
-			s := n.clients.all()[0]
+			s := n.clients.All()[0]
 			answer := make(chan bool)
 			s.loop.post(func() { answer <- s.allowsStaleReads })
 			return <-answer

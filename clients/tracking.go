@@ -7,6 +7,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/internal/interest"
 	"github.com/redoubt-db/redoubt/clients/internal/peers"
+	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -168,8 +169,8 @@ func (s *Session) stopTracking() {
 	if s.clientCache != nil {
 		s.svc.pubSub.clientCaches.Leave(s.clientCache.ClientCache)
 		s.clientCache = nil
-		s.setFlag(flagTracking|flagBroadcast|flagRedirectBroken, false)
-		s.info.redirectClientID.Store(-1)
+		s.setFlag(registry.Tracking|registry.Broadcast|registry.RedirectBroken, false)
+		s.info.RedirectClientID.Store(-1)
 		onTrackingChanged(s)
 	}
 }
@@ -195,7 +196,7 @@ func (s *Session) routeInvalidation(n interest.Invalidation[*Session]) {
 		c.sendToRemote(n.Keys)
 		return
 	}
-	other := s.svc.clients.find(c.redirectClientID)
+	other := s.svc.clients.Find(c.redirectClientID)
 	if other == nil {
 		s.redirectBroken()
 		return
@@ -251,7 +252,7 @@ func (s *Session) flushCacheIfMissed() {
 func (s *Session) redirectBroken() {
 	c := s.clientCache
 	c.redirectClientGone = true
-	s.setFlag(flagRedirectBroken, true)
+	s.setFlag(registry.RedirectBroken, true)
 	if s.proto == resp.RESP3 {
 		s.sendMessage(resp.Push(resp.BulkString("tracking-redir-broken"), resp.Int(int64(c.redirectClientID))).Append(nil, s.proto))
 	}

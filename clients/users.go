@@ -48,7 +48,7 @@ func (s *Session) rights() *acl.Rights { return s.login.account.Load().Rights() 
 // logIn makes a the session's user.
 func (s *Session) logIn(a *accounts.Account) {
 	s.login.set(a, explicitLogin)
-	s.info.user.Store(&a.Name)
+	s.info.User.Store(&a.Name)
 }
 
 // logOut gives the session the user of a new connection: the default user if that needs no
@@ -57,11 +57,11 @@ func (s *Session) logOut() {
 	if s.svc.users.NeedsNoPassword() {
 		a := s.svc.users.DefaultAccount()
 		s.login.set(a, implicitLogin)
-		s.info.user.Store(&a.Name)
+		s.info.User.Store(&a.Name)
 		return
 	}
 	s.login.set(s.svc.users.Unauthenticated, noLogin)
-	s.info.user.Store(nil)
+	s.info.User.Store(nil)
 }
 
 // syncLoops returns when the loops have run everything that was posted to them earlier. After a

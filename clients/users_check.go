@@ -76,7 +76,7 @@ func (s *Session) checkRights(rights *acl.Rights, e *commandEntry, args [][]byte
 	if more.LeaseKeyAccess(args) == acl.WriteKey && !s.svc.supportsRevokeAs() {
 		return s.checkLeaseRights(rights, e, args)
 	}
-	v = rights.JudgeIn(s.info.db.Load(), e.aclID, args, uses)
+	v = rights.JudgeIn(s.info.DB.Load(), e.aclID, args, uses)
 	switch {
 	case v.Missing == acl.Nothing && more.InnerCommandIndex > 0:
 		args = args[more.InnerCommandIndex:]
@@ -86,7 +86,7 @@ func (s *Session) checkRights(rights *acl.Rights, e *commandEntry, args [][]byte
 	case v.Missing == acl.Nothing && more.Steps != nil:
 		for _, name := range more.Steps(args) {
 			id, _ := s.svc.users.Commands.ID(name)
-			if rights = rights.ForStep(id); rights.JudgeIn(s.info.db.Load(), e.aclID, args, uses).Missing != acl.Nothing {
+			if rights = rights.ForStep(id); rights.JudgeIn(s.info.DB.Load(), e.aclID, args, uses).Missing != acl.Nothing {
 				return acl.Verdict{Missing: acl.CommandPermission}, name
 			}
 		}
@@ -249,7 +249,7 @@ func (s *Session) noteDenials(by *command.Caller) {
 		if d.FromScript {
 			context = "lua"
 		}
-		s.noteRefusal(denialReason(d.MissingPermission), context, d.DeniedName, stringOr(s.info.user.Load(), acl.Default))
+		s.noteRefusal(denialReason(d.MissingPermission), context, d.DeniedName, stringOr(s.info.User.Load(), acl.Default))
 	}
 	by.Denials = nil
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/clients/internal/interest"
+	"github.com/redoubt-db/redoubt/clients/internal/registry"
 )
 
 // Rights are checked when a command begins. This file checks them again for what outlasts a
@@ -56,12 +57,12 @@ func (s *Session) maySubscribe() bool {
 
 // mayStream reports whether the user may still run the commands that keep sending to this session.
 func (s *Session) mayStream() bool {
-	rights, flags := s.rights(), s.info.flags.Load()
+	rights, flags := s.rights(), s.info.Flags.Load()
 	may := func(name string) bool {
 		id, _ := s.svc.users.Commands.ID(name)
 		return rights == nil || rights.Judge(id, nil, nil).Missing == acl.Nothing
 	}
-	return (flags&flagMonitor == 0 || may("monitor")) && (s.clientCache == nil || may("client|tracking")) &&
+	return (flags&registry.Monitor == 0 || may("monitor")) && (s.clientCache == nil || may("client|tracking")) &&
 		(s.runningExport == nil || may("sync") ||
 			may("psync"))
 }

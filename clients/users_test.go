@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/test/simulate"
@@ -79,8 +80,8 @@ func TestRightsTakenJustBeforeAWrite(t *testing.T) {
 		c.lines(x[0])
 		n.untilBlocked(t, 1)
 		admin.Want("ACL SETUSER keyless +@all", "OK")
-		for _, s := range n.clients.all() {
-			if s.info.flags.Load()&flagBlocked != 0 {
+		for _, s := range n.clients.All() {
+			if s.info.Flags.Load()&registry.Blocked != 0 {
 				s.login.account.Store(n.users.Find("keyless"))
 			}
 		}

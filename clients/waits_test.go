@@ -98,7 +98,7 @@ var waitRows = map[waits.Reason]waitRow{
 	waits.ExecWithSelect: {pipeline: "MULTI; SELECT 1; SET k v; EXEC; SELECT 0"},
 	waits.Blocking: {pipeline: "BLPOP q@ 0", hold: func(n *testNode, c *steppedClient) func() {
 		n.blockedClients.retryLoop.Store(c.loop) // that of an earlier client does not run any more
-		return func() { _ = n.writer.Await(0, []byte("RPUSH"), fmt.Append(nil, "q", c.info.id), []byte("job")) }
+		return func() { _ = n.writer.Await(0, []byte("RPUSH"), fmt.Append(nil, "q", c.info.ID), []byte("job")) }
 	}},
 }
 
@@ -166,7 +166,7 @@ func interruptWait(t *testing.T, n *testNode, reason waits.Reason, row waitRow, 
 	if row.hold != nil {
 		release = row.hold(n, c)
 	}
-	id := strconv.FormatUint(c.info.id, 10)
+	id := strconv.FormatUint(c.info.ID, 10)
 	pipeline := strings.ReplaceAll(row.pipeline, "@", id)
 	c.receive(pipeline)
 	if c.receive("INCR n" + id + "; INCR n" + id); !c.waits.Has(reason) {
@@ -205,7 +205,7 @@ func interruptWait(t *testing.T, n *testNode, reason waits.Reason, row waitRow, 
 	c.close()
 	c.runUntil("the session is in no queue", func() bool {
 		return len(c.loop.readAttempt.yielded) == 0 && n.admission.waiting.Len() == 0 && n.pause.ParkedCount() == 0 &&
-			!n.blockedClients.Any() && n.clients.find(c.info.id) == nil && c.waits.IsEmpty()
+			!n.blockedClients.Any() && n.clients.Find(c.info.ID) == nil && c.waits.IsEmpty()
 	})
 }
 

@@ -34,7 +34,7 @@
 //  7. watch.Feed.mu, and then the lock of its ring buffer. applyNotifications.mu, which is held
 //     while events are posted to the loops.
 //  8. loop.mu, waitqueue.Set.mu, keyspace's indexer.mu, large.KeyLocks.mu, pubSubHub.mu,
-//     scriptlimit.Limiter.mu, clientCaches.mu, pause.State.mu, clientList.mu, and the locks in
+//     scriptlimit.Limiter.mu, clientCaches.mu, pause.State.mu, registry.List.mu, and the locks in
 //     internal/diagnostics. Each is held for a few instructions, and never inside another of them.
 //
 // In replica/internal/raftlog the order is writeMu, filesMu, mu, and then the locks of

@@ -147,6 +147,7 @@ var mayImport = map[string]string{
 	"clients/internal/aclcmd":       "acl clients/accounts clients/argv clients/declare command internal/diagnostics keyspace resp",
 	"clients/internal/revisioncmd":  "acl clients/argv clients/declare command keyspace mvcc resp",
 	"clients/internal/feedcmd":      "command resp watch",
+	"clients/internal/registry":     "clients/argv keyspace keyspace/subscribers resp",
 
 	// etcd's clients, which know nothing of package server either.
 	"etcd":                  "clients/accounts commit members replica sm command txn keyspace mvcc acl conf internal/diagnostics internal/proxyheader",
