@@ -81,7 +81,7 @@ func (a *writeAdmission) mustWait(s *Session, e *commandEntry, args [][]byte) bo
 		waitsForMemory(s, e, args)
 		return false
 	case isWrite && !a.hasCapacityFor(s), waitsForMemory(s, e, args):
-		if st.mustQueue = isWrite && (e.ScriptSource != 0 || e.name == "exec"); !st.mustQueue {
+		if st.mustQueue = isWrite && (e.ScriptSource != 0 || e.FullName == "exec"); !st.mustQueue {
 			a.enqueue(s)
 			return true
 		}
@@ -114,7 +114,7 @@ func stagesWrite(s *Session, e *commandEntry) bool {
 	if s.transaction.queued == nil {
 		return e.Write != nil
 	}
-	return e.name == "exec" && s.transaction.hasQueued(func(q queuedCommand) bool { return q.cmd.Write != nil })
+	return e.FullName == "exec" && s.transaction.hasQueued(func(q queuedCommand) bool { return q.cmd.Write != nil })
 }
 
 func (a *writeAdmission) hasCapacityFor(s *Session) bool {
@@ -139,7 +139,7 @@ func waitsForMemory(s *Session, e *commandEntry, args [][]byte) bool {
 	}
 	grows := commit.Growth(e.Spec, args)
 	switch {
-	case s.transaction.queued != nil && e.name == "exec":
+	case s.transaction.queued != nil && e.FullName == "exec":
 		grows = s.transaction.queued.dataGrowthBytes
 	case s.transaction.queued != nil:
 		grows = min(grows, 1) // the command is only queued: EXEC counts its bytes

@@ -49,7 +49,7 @@ func inspect(s *Session) (p waitingPipeline) {
 	}
 	add := func(e *commandEntry, args [][]byte) bool {
 		p.hasReads = p.hasReads || e.Write == nil && e.Read != nil
-		p.hasMulti = p.hasMulti || e.name == "multi" || s.transaction.queued != nil
+		p.hasMulti = p.hasMulti || e.FullName == "multi" || s.transaction.queued != nil
 		return !evicts || p.addToStores(s, &db, e, args)
 	}
 	if s.transaction.hasQueued(func(q queuedCommand) bool { return !add(q.cmd, q.args) }) {
@@ -64,7 +64,7 @@ func inspect(s *Session) (p waitingPipeline) {
 		if rest = rest[n:]; len(args) == 0 {
 			continue
 		}
-		if e, _ := s.svc.lookup(s.loop.commandOf(args[0]), args); e == nil && evicts || e != nil && !add(e.form(args), args) {
+		if e, _ := s.svc.lookup(s.loop.commandOf(args[0]), args); e == nil && evicts || e != nil && !add(e.Form(args), args) {
 			return p
 		}
 	}
@@ -91,7 +91,7 @@ func (p *waitingPipeline) addToStores(s *Session, db *uint32, e *commandEntry, a
 		*db = uint32(n)
 		return ok && n >= 0 && n < s.svc.conf.Int("databases") && rights == nil
 	}
-	return e.Read != nil || e.Flags&command.Inert != 0 || slices.Contains([]string{"multi", "exec", "quit"}, e.name)
+	return e.Read != nil || e.Flags&command.Inert != 0 || slices.Contains([]string{"multi", "exec", "quit"}, e.FullName)
 }
 
 // mayExist need not be current. A key that is created meanwhile is evicted, as it always may be.

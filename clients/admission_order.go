@@ -47,7 +47,7 @@ func (a *writeAdmission) followsSetAside(s *Session, e *commandEntry, args [][]b
 		writes := q.cmd.Write != nil && (q.cmd.Writes() || q.cmd.RunsScript())
 		positions := q.cmd.Keys.Positions(nil, q.args)
 		// These may write keys that they do not name, or those of another database.
-		if q.cmd.Flags&command.SelectsDB != 0 || writes && (len(positions) == 0 || q.cmd.name == "move" || q.cmd.name == "copy") {
+		if q.cmd.Flags&command.SelectsDB != 0 || writes && (len(positions) == 0 || q.cmd.FullName == "move" || q.cmd.FullName == "copy") {
 			hashes = nil
 			break
 		}

@@ -33,7 +33,7 @@ func (svc *Service) Hooks(o sm.Options) sm.Options {
 		svc.node.Shards.Events.Record(list)
 		svc.publishCommitted(list, lost)
 	}
-	o.CommandTable = svc.commandTable
+	o.CommandTable = svc.commands.Table
 	o.OnPanic = svc.logPanic
 	o.ReplyBytesMax = svc.replyMax
 	o.BatchReplyBytesMax = svc.budget.ReplyBytes / 2 // replies are copied once more, to their clients

@@ -123,7 +123,7 @@ func TestBlockedReadOfDueStreamIsRepeated(t *testing.T) {
 		"XREADGROUP GROUP g c BLOCK 0 STREAMS s >": (*waiter).runPeek,
 	} {
 		args, view := bytes.Fields([]byte(line)), m.View(0, m.NowMillis+2, false)
-		wa := n.stepped(t).newWaiter(n.commandOf(args[0]), args)
+		wa := n.stepped(t).newWaiter(n.commands.Find(args[0]), args)
 		if read(wa, &view); view.Need() != keyspace.NeedTick || wa.keyRead.handlerRan {
 			t.Errorf("%s has a result before log time has advanced", line)
 		}

@@ -171,7 +171,7 @@ func clientNoTouch(s *Session, args [][]byte) resp.Value {
 
 // skipsTouch reports whether a command leaves the access time of its keys unchanged, because the
 // client has set CLIENT NO-TOUCH. TOUCH always updates it, since it has no other purpose.
-func (s *Session) skipsTouch(e *commandEntry) bool { return s.noTouch && e.name != "touch" }
+func (s *Session) skipsTouch(e *commandEntry) bool { return s.noTouch && e.FullName != "touch" }
 
 // clientPause runs CLIENT PAUSE. It holds back the commands of all sessions of this node: see
 // pause.State.
@@ -212,13 +212,13 @@ func clientPause(s *Session, args [][]byte) resp.Value {
 // pauseStops reports whether a command must wait for the end of the pause, and parks its session if
 // so.
 func pauseStops(s *Session, e *commandEntry) bool {
-	writes := mayWrite(e) || e.name == "exec" && s.transaction.hasQueued(func(q queuedCommand) bool { return mayWrite(q.cmd) })
+	writes := mayWrite(e) || e.FullName == "exec" && s.transaction.hasQueued(func(q queuedCommand) bool { return mayWrite(q.cmd) })
 	return !reportsHealth(e) && s.svc.pause.Stops(s, s.svc.mono(), writes)
 }
 
 // reportsHealth reports whether members or redoubt status need a command during a pause.
 func reportsHealth(e *commandEntry) bool {
-	return slices.Contains([]string{"auth", "raft|hello", "raft|info", "raft|members", "raft|alarm", "raft|member-call"}, e.name)
+	return slices.Contains([]string{"auth", "raft|hello", "raft|info", "raft|members", "raft|alarm", "raft|member-call"}, e.FullName)
 }
 
 // mayWrite reports whether a pause of writes stops a command. Scripts may still be loaded, and

@@ -86,14 +86,14 @@ func (svc *Service) feedMonitors(s *Session, e *commandEntry, args [][]byte) {
 	if svc.monitors.count.Load() == 0 || e.Flags&command.Admin != 0 {
 		return
 	}
-	if e.name == "exec" && s.transaction.canExecute() {
+	if e.FullName == "exec" && s.transaction.canExecute() {
 		for _, q := range s.transaction.queued.commands {
 			svc.feedMonitors(s, q.cmd, q.args)
 		}
 	}
-	line := diagnose.MonitorLine(time.Now(), s.db, s.info.RemoteAddr, diagnose.Redact(svc.conf, e.name, args))
+	line := diagnose.MonitorLine(time.Now(), s.db, s.info.RemoteAddr, diagnose.Redact(svc.conf, e.FullName, args))
 	for _, m := range svc.monitors.list() {
-		if m == s && e.name == "reset" { // a monitor does not see its own RESET, which ends MONITOR
+		if m == s && e.FullName == "reset" { // a monitor does not see its own RESET, which ends MONITOR
 			continue
 		}
 		if m.loop == s.loop {

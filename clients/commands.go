@@ -9,6 +9,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/accounts"
 	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/clients/internal/aclcmd"
+	"github.com/redoubt-db/redoubt/clients/internal/catalog"
 	"github.com/redoubt-db/redoubt/clients/internal/diagnose"
 	"github.com/redoubt-db/redoubt/clients/internal/export"
 	"github.com/redoubt-db/redoubt/clients/internal/hotkeys"
@@ -25,11 +26,24 @@ import (
 // This file gives the packages that declare session commands what they use of the service and of a
 // session. Each sees a session through a type of its own, so that Session exports nothing for them.
 
+type (
+	commandEntry   = catalog.Entry[*Session]
+	sessionCommand = declare.Command[*Session]
+	run            = catalog.Handler[*Session]
+)
+
+// ownCommands returns the declarations of the session commands that this package and those below it
+// answer.
+func (svc *Service) ownCommands() []sessionCommand {
+	return slices.Concat(connectionCommands(), transactions(), revisionCommands(), clientCommands(), pubsubCommands(),
+		svc.diagnosticCommands(), svc.transferCommands(), monitorCommands(), svc.aclCommands())
+}
+
 // diagnosticCommands returns COMMAND, SLOWLOG, COMMANDLOG, HOTKEYS and LATENCY.
 func (svc *Service) diagnosticCommands() []sessionCommand {
 	env := &diagnose.Env{
 		Stats: svc.stats, LargeRequests: &svc.largeRequestLog, LargeReplies: &svc.largeReplyLog,
-		Table: func() *command.Table { return svc.renamedCommandTable }, StatsOf: svc.statsOf,
+		Table: func() *command.Table { return svc.commands.RenamedTable }, StatsOf: svc.statsOf,
 		Uptime: svc.clock.Up, GroupLatency: svc.node.GroupLatency, Admission: svc.admission.stats, KeyBytes: svc.keyMemory,
 	}
 	svc.hotKeys.Env = hotkeys.Env{Context: svc.ctx, Conf: svc.conf, OtherMembers: svc.otherAddresses, DialMember: svc.node.DialMember}
@@ -46,8 +60,8 @@ func (s diagnosingSession) Rights() *acl.Rights           { return s.rights() }
 func (s diagnosingSession) Collector() *hotkeys.Collector { return &s.hotKeyCollector }
 
 func (svc *Service) statsOf(name string) (list []*diagnostics.CommandStats) {
-	for _, e := range svc.named(name) {
-		list = append(list, e.stats)
+	for _, e := range svc.commands.Named(name) {
+		list = append(list, e.Stats)
 	}
 	return list
 }
@@ -106,13 +120,13 @@ func (s migratingSession) ReadNow(db uint32, read func(*keyspace.View) resp.Valu
 // Restore runs RESTORE-ASKING as a RESTORE. Nodes of Redis Cluster send it when they move
 // keys to another server.
 func (s migratingSession) Restore(args [][]byte) resp.Value {
-	restore := s.svc.commandTable.Lookup([]byte("RESTORE"))
+	restore := s.svc.commands.Table.Lookup([]byte("RESTORE"))
 	if s.transaction.running != nil {
 		return resp.Error("ERR RESTORE-ASKING is not for transactions; use RESTORE")
 	}
-	e := s.svc.commandsBySpec[restore]
+	e := s.svc.commands.BySpec[restore]
 	if e == nil { // rename-command has disabled RESTORE
-		return unknownCommand(args)
+		return catalog.UnknownCommand(args)
 	}
 	args[0] = []byte(restore.Name)
 	if refusal := s.checkAllowed(e, args); !refusal.IsNone() {
@@ -184,7 +198,7 @@ func (s revisionSession) ReadAt(rev uint64, args [][]byte) resp.Value {
 	if e == nil {
 		return errReply
 	}
-	if e = e.form(args); e.Read == nil || e.Write != nil || e.Flags&command.NoHistory != 0 {
+	if e = e.Form(args); e.Read == nil || e.Write != nil || e.Flags&command.NoHistory != 0 {
 		return resp.Error("ERR AT takes a read command on keys")
 	}
 	s.readLong(s.sessionRead(readOp{db: s.db, proto: s.proto, cmd: e, args: args, historicalRev: rev, isHistorical: true}))

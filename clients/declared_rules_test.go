@@ -13,7 +13,7 @@ func TestCommandsThatNeedALeader(t *testing.T) {
 	c := n.stepped(t)
 	for names, want := range map[string]bool{"GET SET WATCH MULTI SUBSCRIBE PSUBSCRIBE SSUBSCRIBE": true, "PING INFO AUTH QUIT": false} {
 		for name := range strings.FieldsSeq(names) {
-			if got := c.mustMoveFor(n.commandsByName[name]); got != want {
+			if got := c.mustMoveFor(n.commands.ByName[name]); got != want {
 				t.Errorf("%s moves its client to another member: %t, want %t", name, got, want)
 			}
 		}

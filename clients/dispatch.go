@@ -9,6 +9,7 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/internal/slot"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -16,17 +17,34 @@ import (
 // This file decides what happens to a parsed command: it waits, is refused, is queued in a
 // transaction, or runs. Everything here runs on the session's loop.
 
-// commandOf is Service.commandOf with a cache of one name, since many commands have the same name
-// as the one before.
+// commandOf is catalog.Catalog.Find with a cache of one name, since many commands have the same
+// name as the one before.
 func (l *loop) commandOf(name []byte) *commandEntry {
 	if l.lastCommand != nil && string(name) == string(l.lastCommandName) {
 		return l.lastCommand
 	}
-	e := l.svc.commandOf(name)
+	e := l.svc.commands.Find(name)
 	if e != nil {
 		l.lastCommand, l.lastCommandName = e, append(l.lastCommandName[:0], name...)
 	}
 	return e
+}
+
+// lookup is catalog.Entry.Resolve. It also returns an error if some members may run a version
+// without the command.
+func (svc *Service) lookup(e *commandEntry, args [][]byte) (*commandEntry, resp.Value) {
+	e, errReply := e.Resolve(args)
+	if e == nil {
+		return nil, errReply
+	}
+	if e.SemanticsMin != 0 && uint64(e.SemanticsMin) > svc.machine.Semantics() {
+		e.Stats.RejectedCalls.Add(1)
+		if svc.node.Loading.Load() { // the rest of the log may raise the version
+			return nil, members.LoadingReply
+		}
+		return nil, command.NotEnabled(e.FullName)
+	}
+	return e, resp.None
 }
 
 // dispatch runs or queues one command, or returns why it has to wait. It is then dispatched again
@@ -57,10 +75,10 @@ func (s *Session) dispatch(args [][]byte) waits.Reason {
 		s.reply(s.refusalReply(args, errReply))
 		return waits.None
 	}
-	if e.originalName != nil {
-		args[0] = e.originalName // other nodes may call it by yet another name
+	if e.OriginalName != nil {
+		args[0] = e.OriginalName // other nodes may call it by yet another name
 	}
-	if e = e.form(args); e.RunNoWrites != nil {
+	if e = e.Form(args); e.RunNoWrites != nil {
 		e = svc.scriptForm(e, args)
 	}
 	t := svc.machine.Slots()
@@ -95,7 +113,7 @@ func (s *Session) dispatch(args [][]byte) waits.Reason {
 	}
 	if refusal := s.checkAllowed(e, args); !refusal.IsNone() {
 		s.transaction.abort()
-		e.stats.RejectedCalls.Add(1)
+		e.Stats.RejectedCalls.Add(1)
 		s.reply(s.refusalReply(args, refusal))
 		return waits.None
 	}
@@ -111,7 +129,7 @@ func (l *loop) runAllowed(s *Session, e *commandEntry, args [][]byte) waits.Reas
 		}
 	}
 	isQueued, attempt := s.transaction.queued != nil && !runsInMulti(e), attemptNone
-	if !isQueued && (e.ScriptSource != 0 || e.name == "exec") {
+	if !isQueued && (e.ScriptSource != 0 || e.FullName == "exec") {
 		if r := l.storeNewScripts(s, e, args); r != waits.None || runsScriptInVain(s, e, args) {
 			return r
 		}
@@ -159,7 +177,7 @@ func (s *Session) reasonToWait(t *slot.Table, e *commandEntry, args [][]byte) wa
 	case svc.noLeaderTimedOut.Load() && s.mustMoveFor(e):
 		s.startDrain(drainReplies)
 		return waits.Drain
-	case s.window.IsFull(s.pending.count(), e.windowBit) && s.pending.count() >= minWindow(e, args):
+	case s.window.IsFull(s.pending.count(), e.WindowBit) && s.pending.count() >= minWindow(e, args):
 		return waits.Window
 	case svc.pause.Active() && pauseStops(s, e):
 		return waits.Pause
@@ -168,7 +186,7 @@ func (s *Session) reasonToWait(t *slot.Table, e *commandEntry, args [][]byte) wa
 	case t != nil && s.shouldForward() && runsAtShard(s, e, args): // it waits there, if at all
 		s.outOfMemory, s.neverFits, s.admission.mustQueue = false, false, false
 		return waits.None
-	case s.pending.forwarded > 0 && (e.Write != nil || e.name == "exec"): // or it would join the queue too early
+	case s.pending.forwarded > 0 && (e.Write != nil || e.FullName == "exec"): // or it would join the queue too early
 		return waits.EarlierReplies
 	case svc.admission.mustWait(s, e, args):
 		return waits.Admission
@@ -183,12 +201,12 @@ func wouldOvertake(s *Session, e *commandEntry, args [][]byte) bool {
 	case queued || e.Flags&command.Immediate != 0:
 		return false
 	case e.Flags&command.ReadsAtOwner != 0 && s.svc.groupScope.inForce():
-	case e.Write != nil || e.name == "exec" && (s.transaction.queued == nil || !s.transaction.queued.readsState):
+	case e.Write != nil || e.FullName == "exec" && (s.transaction.queued == nil || !s.transaction.queued.readsState):
 		return s.pending.reads > 0 && !mayPassOwnReads(s, e)
-	case e.isBlockingRead:
+	case e.IsBlockingRead:
 		return s.pending.count() > 0 // it could not block inside a batch
-	case e.Read != nil && !e.isLong(args): // a long read has its own ReadIndex, which would overtake
-		return s.pending.writes > 0 && !e.mayRunInline()
+	case e.Read != nil && !e.IsLong(args): // a long read has its own ReadIndex, which would overtake
+		return s.pending.writes > 0 && !e.MayRunInline()
 	}
 	return s.pending.writes > 0 || s.pending.reads > 0
 }
@@ -198,7 +216,7 @@ func (s *Session) route(e *commandEntry, args [][]byte) {
 	s.svc.feedMonitors(s, e, args)
 	switch {
 	case e.Flags&command.ReadsAtOwner != 0 && s.svc.groupScope.readAtOwner(s, e, args):
-	case e.isBlockingRead:
+	case e.IsBlockingRead:
 		s.blockRead(e, args)
 	case e.Write != nil && e.Flags&command.Blocking != 0 && e.Blocks(args):
 		if popsInVain(s) {
@@ -212,7 +230,7 @@ func (s *Session) route(e *commandEntry, args [][]byte) {
 		}
 	case e.Read != nil && s.pending.writes > 0:
 		s.stageRead(e, args)
-	case e.Read != nil && e.isLong(args):
+	case e.Read != nil && e.IsLong(args):
 		var op readOp
 		s.initReadOp(&op, e, s.retainArgs(args))
 		s.readLongNoCopy(op)
@@ -221,7 +239,7 @@ func (s *Session) route(e *commandEntry, args [][]byte) {
 	case e.Read != nil:
 		s.queueCommand(e, args)
 	default:
-		if e.name == "info" {
+		if e.FullName == "info" {
 			s.recordRole()
 		}
 		start := s.svc.mono()
@@ -230,13 +248,13 @@ func (s *Session) route(e *commandEntry, args [][]byte) {
 			s.deferredCmd = newDeferredCommand(e, argv.Clone(args), start)
 			return
 		}
-		if e.name == "raft|hello" && !v.IsError() {
+		if e.FullName == "raft|hello" && !v.IsError() {
 			s.info.isMemberCall.Store(true)
 		}
 		s.svc.recordCommand(s, e, args, s.svc.mono()-start, v.IsError())
 		replyStart := s.replies.End()
 		s.replyCounted(e, args, v)
-		if e.name == "ping" {
+		if e.FullName == "ping" {
 			s.replies.ExemptFrom(replyStart)
 		}
 	}
@@ -254,7 +272,7 @@ func (s *Session) checkAllowed(e *commandEntry, args [][]byte) resp.Value {
 	if svc.node.Loading.Load() && e.Flags&command.Loading == 0 && !(s.allowsStaleReads && e.Read != nil && e.Write == nil) {
 		return svc.node.LoadingReply()
 	}
-	if r := svc.node.Shards.ClaimedReply(); r != nil && (!e.Keys.None() || e.usesIndexes()) {
+	if r := svc.node.Shards.ClaimedReply(); r != nil && (!e.Keys.None() || e.UsesIndexes()) {
 		return *r
 	}
 	if r := svc.refuseOnReplica(e); !r.IsNone() {
@@ -293,7 +311,7 @@ func (s *Session) checkAllowed(e *commandEntry, args [][]byte) resp.Value {
 		}
 	}
 	if !s.allowedWhileSubscribed(e) {
-		return resp.Error("ERR Can't execute '" + e.name +
+		return resp.Error("ERR Can't execute '" + e.FullName +
 			"': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context")
 	}
 	return resp.None

@@ -7,8 +7,8 @@
 // goroutine touches it, so it needs no lock. Other goroutines may read Session.info, and post
 // functions to the loop. The parts of a Service that all loops share have their own locks.
 //
-// A command is parsed in session.go, looked up in table.go, and checked in dispatch.go. Then it
-// takes one of four paths:
+// A command is parsed in session.go, looked up in package catalog, and checked in dispatch.go.
+// Then it takes one of four paths:
 //
 //	a write              admission.go, writes.go, package commit, replies.go; large.go if it is large
 //	a read               reads.go

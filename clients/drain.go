@@ -132,7 +132,7 @@ func (s *Session) isDrained() bool {
 // awaitsExit reports whether the client has sent SHUTDOWN. Its connection is closed last, since
 // scripts take that as the end of the process.
 func (s *Session) awaitsExit() bool {
-	return s.deferredCmd.cmd != nil && s.deferredCmd.cmd.name == "shutdown"
+	return s.deferredCmd.cmd != nil && s.deferredCmd.cmd.FullName == "shutdown"
 }
 
 // halfClose closes the session and the sending half of its socket. Input is discarded from then on.

@@ -129,7 +129,7 @@ func (s *Session) mustMoveFor(e *commandEntry) bool {
 		return false
 	}
 	return e.Read != nil || !e.Keys.None() || e.Flags&command.NeedsLeader != 0 ||
-		strings.HasPrefix(e.name, "pubsub|") && e.Flags&command.PubSub != 0 && s.svc.groupScope.inForce()
+		strings.HasPrefix(e.FullName, "pubsub|") && e.Flags&command.PubSub != 0 && s.svc.groupScope.inForce()
 }
 
 // recordRole is called before INFO runs.

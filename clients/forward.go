@@ -27,7 +27,7 @@ var (
 // forward sends a command whose slot is n to its shard. Unless it joins a round, other commands of
 // the session wait for the reply.
 func (s *Session) forward(t *slot.Table, n int, e *commandEntry, args [][]byte) slotRoutingResult {
-	switch queues := s.transaction.queued != nil && e.name != "exec"; {
+	switch queues := s.transaction.queued != nil && e.FullName != "exec"; {
 	case queues && !runsInMulti(e) && !forwardableInMulti(e, n):
 		return s.rejectOrDeny(e, args, errForwardedMulti)
 	case queues, n == slot.None && !e.InShards.IsAll(), !s.allowedWhileSubscribed(e):
@@ -41,10 +41,10 @@ func (s *Session) forward(t *slot.Table, n int, e *commandEntry, args [][]byte) 
 		return s.reject(e, denial)
 	}
 	// Such a command was queued before the group became a shard.
-	if e.name == "exec" && s.transaction.hasQueued(s.preventsForwarding) {
+	if e.FullName == "exec" && s.transaction.hasQueued(s.preventsForwarding) {
 		return s.reject(e, s.refusalReply(args, errForwardedMulti))
 	}
-	if (e.Write != nil || e.name == "exec") && s.svc.hasSemantics(keyspace.SemanticsOfReplicaAcks) {
+	if (e.Write != nil || e.FullName == "exec") && s.svc.hasSemantics(keyspace.SemanticsOfReplicaAcks) {
 		s.lastWriteRev = math.MaxUint64 // it is unknown, even within this shard
 	}
 	if joinsRound && stagesWrite(s, e) && roundsOf(s).waitsForLink(t, n) {
@@ -68,7 +68,7 @@ func (s *Session) shouldForward() bool {
 // replies.
 func forwardableInMulti(e *commandEntry, n int) bool {
 	switch {
-	case e.InShards.IsAll() && n != slot.Whole, e.name == "sunsubscribe":
+	case e.InShards.IsAll() && n != slot.Whole, e.FullName == "sunsubscribe":
 		return false
 	case e.IsSession() && n == slot.None:
 		return e.Flags&command.Inert != 0
@@ -116,8 +116,8 @@ func (s *Session) forwarder() *shards.Forwarder {
 // WATCH it records the key, from which EXEC finds the slot.
 func (s *Session) newForwardedRequest(n int, e *commandEntry, args [][]byte) *shards.ForwardedRequest {
 	request := &shards.ForwardedRequest{
-		Caller: callerOf(s), Slot: n, IsTransaction: e.name == "exec", IsWatch: e.name == "watch" ||
-			e.name == "watchrev", HasWatchedKeys: len(s.transaction.watchedKeys) > 0,
+		Caller: callerOf(s), Slot: n, IsTransaction: e.FullName == "exec", IsWatch: e.FullName == "watch" ||
+			e.FullName == "watchrev", HasWatchedKeys: len(s.transaction.watchedKeys) > 0,
 	}
 	if request.IsTransaction {
 		for _, q := range s.transaction.queued.commands {

@@ -116,7 +116,7 @@ func (r *roundSender) replaceOverdueStores() {
 	}
 	r.hasReplacedStores = true
 	r.round.Replace(func(args [][]byte) (router.Command, bool) {
-		e := s.svc.commandOf(args[0])
+		e := s.svc.commands.Find(args[0])
 		if e == nil || e.StoreKind == nil {
 			return router.Command{}, false
 		}
@@ -141,8 +141,8 @@ func dropsStores(s *Session) bool {
 // deletionOf returns the command that deletes keys, and whether the client may run it.
 func deletionOf(s *Session, keys ...[]byte) (router.Command, bool) {
 	args := append([][]byte{[]byte("UNLINK")}, keys...)
-	e := s.svc.commandOf(args[0])
-	if e == nil || e.originalName != nil {
+	e := s.svc.commands.Find(args[0])
+	if e == nil || e.OriginalName != nil {
 		return router.Command{}, false
 	}
 	if rights := s.rights(); rights != nil {

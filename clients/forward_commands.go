@@ -22,12 +22,12 @@ func runsAtShard(s *Session, e *commandEntry, args [][]byte) bool {
 // mayPassRound reports whether a command may run at this node while earlier ones wait in a round.
 func mayPassRound(s *Session, e *commandEntry) bool {
 	const independent = command.Inert | command.Immediate
-	return s.transaction.queued != nil && !runsInMulti(e) || e.name == "multi" || e.Flags&independent == independent
+	return s.transaction.queued != nil && !runsInMulti(e) || e.FullName == "multi" || e.Flags&independent == independent
 }
 
 // fitsRound reports whether a command whose slot is n can do without a connection of its own.
 func fitsRound(s *Session, n int, e *commandEntry, args [][]byte) bool {
-	if e.name == "exec" {
+	if e.FullName == "exec" {
 		return len(s.transaction.watchedKeys) == 0 &&
 			!s.transaction.hasQueued(func(q queuedCommand) bool { return q.cmd.IsSession() && q.cmd.Flags&command.Inert == 0 })
 	}
@@ -39,7 +39,7 @@ func maySplit(s *Session, e *commandEntry, args [][]byte) bool {
 	if !s.shouldForward() || !s.svc.limits.Load().SplitsCommands || s.transaction.queued != nil && len(s.transaction.watchedKeys) > 0 {
 		return false
 	}
-	if e.name != "exec" {
+	if e.FullName != "exec" {
 		return e.MaySplit(args)
 	}
 	return fitsRound(s, router.Several, e, args) && !s.transaction.hasQueued(func(q queuedCommand) bool {
@@ -63,7 +63,7 @@ func routed(s *Session, q queuedCommand) router.Command {
 
 // joinRound adds a command whose slot is n to the session's round.
 func joinRound(s *Session, n int, e *commandEntry, args [][]byte) slotRoutingResult {
-	r, isExec := roundsOf(s), e.name == "exec"
+	r, isExec := roundsOf(s), e.FullName == "exec"
 	if isExec && n == router.Several {
 		for _, q := range s.transaction.queued.commands {
 			if denial := s.denial(q.cmd, q.args); !denial.IsNone() { // the user has changed since

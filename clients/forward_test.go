@@ -35,7 +35,7 @@ func TestForwardedWaitEndsWithoutLeader(t *testing.T) {
 	n := stoppedNode(t)
 	c := n.stepped(t)
 	c.sharding.wantsWaitStatus = true
-	wa := c.newWaiter(n.commandsByName["BLPOP"], simulate.Args("BLPOP", "k", "0"))
+	wa := c.newWaiter(n.commands.ByName["BLPOP"], simulate.Args("BLPOP", "k", "0"))
 	wa.keepWaiting()
 	leaderless := make([]bool, leaderlessReportsMax)
 	for i, known := range slices.Concat(leaderless[1:], []bool{true}, leaderless) {

@@ -164,7 +164,7 @@ func untrackedKeys(s *Session, request *shards.ForwardedRequest) (keys []string)
 		return nil
 	}
 	for _, args := range request.Commands {
-		if e, _ := s.svc.lookup(s.svc.commandOf(args[0]), args); e != nil && (e.Read != nil || e.ScriptSource != 0) {
+		if e, _ := s.svc.lookup(s.svc.commands.Find(args[0]), args); e != nil && (e.Read != nil || e.ScriptSource != 0) {
 			for _, at := range e.Keys.Positions(nil, args) {
 				keys = append(keys, string(args[at]))
 			}

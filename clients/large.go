@@ -54,7 +54,7 @@ func (s *Session) waitForLarge(e *commandEntry, args [][]byte) waits.Reason {
 		(e.WriteSize.MayBeLargeWithFewArgs() || max(len(args), s.loop.currentRequestBytes/large.StringBytesPerChange) > changesMax ||
 			s.svc.keyLocks.Any()):
 		ops = []queuedCommand{{e, args}}
-	case s.transaction.queued != nil && e.name == "exec":
+	case s.transaction.queued != nil && e.FullName == "exec":
 		ops = s.transaction.queued.commands
 	default:
 		return waits.None
@@ -92,7 +92,7 @@ func (svc *Service) hasSemantics(version keyspace.SemanticsVersion) bool {
 // so, the session is resumed when that job finishes.
 func (s *Session) waitsForKeyLock(q queuedCommand) bool {
 	e, locks := q.cmd, &s.svc.keyLocks
-	if e.Write == nil || e.name == "lease|keepalive" { // the lease would expire meanwhile
+	if e.Write == nil || e.FullName == "lease|keepalive" { // the lease would expire meanwhile
 		return false
 	}
 	wake := func() {
@@ -292,7 +292,7 @@ func (j *largeWriteJob) answer(op *sm.LocalOp, reply []byte, d *replyDelivery, m
 		s.loop.deliverTo(s, op, reply, d, mute)
 		return
 	}
-	s.svc.recordCommand(s, s.svc.commandsBySpec[op.Spec], j.op.Args, s.svc.mono()-j.startNanos, op.LongReply == nil &&
+	s.svc.recordCommand(s, s.svc.commands.BySpec[op.Spec], j.op.Args, s.svc.mono()-j.startNanos, op.LongReply == nil &&
 		(len(reply) == 0 || reply[0] == '-'))
 	s.largeWrites.job, op.Spec = nil, nil // so that it is not counted again
 	s.loop.passLongReply(s, op, reply, d, mute)

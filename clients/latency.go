@@ -83,7 +83,7 @@ func (l *loop) recordSentWrites() {
 // onSlowCommand adds a slow write to the slow log while its arguments are still at hand, since most
 // ops do not carry them. Apply calls it.
 func (svc *Service) onSlowCommand(op *sm.LocalOp, args [][]byte) {
-	s, e := sessionOf(op.ReplyReceiver), svc.commandsBySpec[op.Spec]
+	s, e := sessionOf(op.ReplyReceiver), svc.commands.BySpec[op.Spec]
 	if s == nil || e == nil || op.Args != nil || !svc.stats.SlowLog.Wants(op.RunNanos) {
 		return
 	}

@@ -124,7 +124,7 @@ func (svc *Service) allowsProtected(s *Session, e *commandEntry) bool {
 }
 
 func protectingDirective(e *commandEntry) string {
-	if strings.HasPrefix(e.name, "module") {
+	if strings.HasPrefix(e.FullName, "module") {
 		return "enable-module-command"
 	}
 	return "enable-debug-command"
@@ -132,7 +132,7 @@ func protectingDirective(e *commandEntry) string {
 
 func protectedReply(e *commandEntry) resp.Value {
 	d := protectingDirective(e)
-	container, _, _ := strings.Cut(e.name, "|")
+	container, _, _ := strings.Cut(e.FullName, "|")
 	return resp.Error("ERR " + strings.ToUpper(container) + " command not allowed. If the " + d +
 		" option is set to \"local\", you can run it from a local connection, " +
 		"otherwise you need to set this option in the configuration file, and then restart the server.")
@@ -144,7 +144,7 @@ func (svc *Service) refuseOnReplica(e *commandEntry) resp.Value {
 	switch {
 	case !svc.node.IsReplica():
 		return resp.None
-	case e.name == "replicaof", e.name == "slaveof": // the only way out of a copy that has stalled
+	case e.FullName == "replicaof", e.FullName == "slaveof": // the only way out of a copy that has stalled
 		return resp.None
 	case svc.machine.ReplicationSource().Phase == sm.ReplicationCopying && e.Flags&command.Loading == 0:
 		return copyingReply
@@ -159,7 +159,7 @@ func (svc *Service) refuseOnReplica(e *commandEntry) resp.Value {
 func (svc *Service) refuseAsBusy(scripts *command.Scripting, e *commandEntry) resp.Value {
 	view := svc.conf.View()
 	threshold := view.Int("busy-reply-threshold")
-	if !view.Bool("busy-replies") || threshold == 0 || e.Flags&command.AllowBusy != 0 || strings.HasPrefix(e.name, "raft|") {
+	if !view.Bool("busy-replies") || threshold == 0 || e.Flags&command.AllowBusy != 0 || strings.HasPrefix(e.FullName, "raft|") {
 		return resp.None
 	}
 	return scripts.Busy(threshold)

@@ -18,13 +18,13 @@ var errInternal = resp.Error("ERR internal")
 func (s *Session) runRecovering(e *commandEntry, args [][]byte) (v resp.Value) {
 	defer func() {
 		if reason := recover(); reason != nil {
-			if v = s.svc.panicReply(e.name, reason); !isDiskError(reason) {
+			if v = s.svc.panicReply(e.FullName, reason); !isDiskError(reason) {
 				s.waits.Clear()
 				s.closeAfterReplies()
 			}
 		}
 	}()
-	return e.sessionHandler(s, args)
+	return e.SessionHandler(s, args)
 }
 
 func (s *Session) closeAfterReplies() {
@@ -70,7 +70,7 @@ func (svc *Service) logPanic(command string, reason any, stack []byte) {
 // lastCommand returns the name of the command that the session ran last.
 func (s *Session) lastCommand() string {
 	if e := s.info.lastCommand.Load(); e != nil {
-		return e.name
+		return e.FullName
 	}
 	return ""
 }

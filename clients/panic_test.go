@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/test/talk"
@@ -39,7 +40,8 @@ func TestPanicInSessionCommand(t *testing.T) {
 	n.clients.All()[0].loop.post(func() { // the only one that looks commands up
 		for name, run := range panickingCommands() {
 			spec := &command.Spec{Name: name, Arity: command.Exactly(1)}
-			n.commandsByName[name] = newEntry(spec, strings.ToLower(name), 1, &sessionCommand{Run: run})
+			n.commands.ByName[name] = &commandEntry{Spec: spec, FullName: strings.ToLower(name), WindowBit: 1,
+				SessionHandler: run, Stats: &diagnostics.CommandStats{}}
 		}
 		close(done)
 	})

@@ -41,7 +41,7 @@ func (op *readOp) followsPushes() bool {
 // bounded.
 func waitForMessages(s *Session, e *commandEntry) waits.Reason {
 	c, svc := &s.readConfirmation, s.svc
-	isTransaction := s.transaction.queued != nil || e != nil && e.name == "multi"
+	isTransaction := s.transaction.queued != nil || e != nil && e.FullName == "multi"
 	switch {
 	case !isTransaction && e != nil && (!e.IsSession() || changesSubscriptions(e)),
 		isTransaction && s.pending.count() > 0, // a pipeline of transactions must not stop at each

@@ -41,7 +41,7 @@ func TestReadsWaitOnlyForTheirPushes(t *testing.T) {
 				request := sm.AppendCommand(sm.AppendAttempt(sm.AppendFootprint(nil, nil), 1, 1), 0, args)
 				n.machine.Preview(1<<40, sm.SealBatch(nil, sm.BatchHeader{Count: 1}, request))
 				var op readOp
-				client.initReadOp(&op, n.getCommand, bytes.Fields([]byte("GET other")))
+				client.initReadOp(&op, n.commands.Get, bytes.Fields([]byte("GET other")))
 				return client.loop.isUnaffected(&op, true)
 			}
 			for line := range strings.SplitSeq(c.passed, "; ") {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients/internal/catalog"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
@@ -93,7 +94,7 @@ func (a *readAttempt) try(s *Session, e *commandEntry, args [][]byte) attemptOut
 	if a.isAccepted = outcome == attemptAccepted; !a.isAccepted {
 		a.end()
 	}
-	if outcome == attemptNone && a.neverWrites && !needsTick && e.readForm != nil && !s.allowsStaleReads && s.svc.hasScript(e, args) {
+	if outcome == attemptNone && a.neverWrites && !needsTick && e.ReadForm != nil && !s.allowsStaleReads && s.svc.hasScript(e, args) {
 		return attemptOnPool
 	}
 	return outcome
@@ -112,15 +113,15 @@ func (a *readAttempt) add(e *commandEntry, args [][]byte, db uint32) bool {
 	read := sm.AttemptedRead{Spec: e.Spec, DB: db, Args: args, NoTouch: s.skipsTouch(e)}
 	if e.ScriptSource != 0 {
 		isShortRead, neverWrites := s.svc.machine.Scripting().Predict(e.Spec, args, s.renames())
-		if e.readForm != nil {
-			read.Spec, read.MayWrite = e.readForm.Spec, true
+		if e.ReadForm != nil {
+			read.Spec, read.MayWrite = e.ReadForm.Spec, true
 			a.neverWrites = a.neverWrites && neverWrites
 		}
 		if !isShortRead {
 			return false
 		}
 	}
-	if read.Spec.Write != nil || e.ACLCategories&acl.Search != 0 || len(args) > shortReadArgsMax {
+	if read.Spec.Write != nil || e.ACLCategories&acl.Search != 0 || len(args) > catalog.ShortReadArgsMax {
 		return false
 	}
 	a.Reads = append(a.Reads, read)
@@ -282,7 +283,7 @@ func (a *readAttempt) route(s *Session, e *commandEntry, args [][]byte, outcome 
 		}
 		s.reply(commit.NoQuorum)
 	case outcome == attemptOnPool:
-		s.route(e.readForm, args)
+		s.route(e.ReadForm, args)
 	case e.ScriptSource != 0:
 		s.svc.feedMonitors(s, e, args)
 		a.deliver(&sm.LocalOp{Spec: e.Spec, Args: args, RunNanos: a.Reads[0].RunNanos}, a.Reads[0].Reply)

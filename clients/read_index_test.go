@@ -79,7 +79,7 @@ func TestReadOfUnnamedKeysWaitsForAllWrites(t *testing.T) {
 	n := startNode(t)
 	c := n.stepped(t)
 	isUnaffected := func(args ...string) bool {
-		return c.loop.isUnaffected(&readOp{session: &Session{}, cmd: n.commandsByName[args[0]], args: simulate.Args(args...)}, false)
+		return c.loop.isUnaffected(&readOp{session: &Session{}, cmd: n.commands.ByName[args[0]], args: simulate.Args(args...)}, false)
 	}
 	process.Await(t, "GET need not wait", func() bool { return isUnaffected("GET", "k") })
 	if isUnaffected("DBSIZE") || isUnaffected("SORT_RO", "k", "BY", "weight*") {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/internal/catalog"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
@@ -116,7 +117,7 @@ func TestLongReadsOfClientThatLeaves(t *testing.T) {
 // A read of very many keys sees one state, though writes go on between its steps.
 func TestManyKeysAreReadAtOnce(t *testing.T) {
 	node := startNode(t)
-	reader, writer, keys := dialPlain(t, node), dialPlain(t, node), strings.Repeat(" n", 3*shortReadArgsMax)
+	reader, writer, keys := dialPlain(t, node), dialPlain(t, node), strings.Repeat(" n", 3*catalog.ShortReadArgsMax)
 	pipelined(t, writer, []string{"SET n 0"})
 	var done atomic.Bool
 	var writes sync.WaitGroup
@@ -129,7 +130,7 @@ func TestManyKeysAreReadAtOnce(t *testing.T) {
 	})
 	for range 5 {
 		r := pipelined(t, reader, []string{"MGET" + keys, "EXISTS none" + keys})
-		if n, states := len(r[0].Elems), len(slices.CompactFunc(r[0].Elems, sameReply)); n != 3*shortReadArgsMax || states != 1 ||
+		if n, states := len(r[0].Elems), len(slices.CompactFunc(r[0].Elems, sameReply)); n != 3*catalog.ShortReadArgsMax || states != 1 ||
 			r[1].Int != int64(n) {
 			t.Fatalf("MGET has %d values of %d states, and EXISTS counts %d", n, states, r[1].Int)
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/internal/catalog"
 	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
@@ -19,17 +20,6 @@ import (
 
 // This file runs the reads that would take too long on a loop: see reads.go. The methods of Session
 // run on its loop, and those of Service on the pool.
-
-// shortReadArgsMax is how many arguments a read on a loop or in apply may have.
-const shortReadArgsMax = 4096
-
-// isLong reports whether a read goes straight to the pool.
-func (e *commandEntry) isLong(args [][]byte) bool {
-	return e.ReadSize.Keys == command.ManyKeys || len(args) > shortReadArgsMax
-}
-
-// mayRunInline reports whether a read may run in apply, after the writes of its session.
-func (e *commandEntry) mayRunInline() bool { return e.ReadSize.Keys != command.UnnamedKeys }
 
 // readLong runs a scan of many keys on the pool, after its own ReadIndex. The session waits for it.
 func (s *Session) readLong(op readOp) {
@@ -197,10 +187,10 @@ func (op *readOp) answerUnbatched(svc *Service, call *command.ReadCall, view *ke
 // the lock for that.
 func (svc *Service) fetch(op *readOp) (values []mvcc.LoadedValue) {
 	e := op.cmd
-	if e == nil || len(op.args) > shortReadArgsMax || e.ReadSize.Strings == 0 {
+	if e == nil || len(op.args) > catalog.ShortReadArgsMax || e.ReadSize.Strings == 0 {
 		return nil
 	}
-	_ = svc.machine.Guard(e.name, func() error { // after an error the read loads its values itself
+	_ = svc.machine.Guard(e.FullName, func() error { // after an error the read loads its values itself
 		values = svc.machine.Space().Fetch(op.db, op.args, e.Keys.Positions(nil, op.args), cmp.Or(svc.replyMax(), math.MaxInt64))
 		return nil
 	})

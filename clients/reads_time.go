@@ -32,7 +32,7 @@ func (s *readStopwatch) begin(svc *Service, e *commandEntry) {
 // add is called after a read, with its reply.
 func (s *readStopwatch) add(svc *Service, op *readOp, v resp.Value) {
 	if v.IsError() {
-		op.cmd.stats.FailedCalls.Add(1)
+		op.cmd.Stats.FailedCalls.Add(1)
 	}
 	s.lapReads[s.lapReadCount] = op
 	s.lapReadCount++

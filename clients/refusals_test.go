@@ -159,7 +159,7 @@ func TestWatchedKeysOfTwoSlots(t *testing.T) {
 	s := &Session{svc: &Service{machine: &sm.Machine{}}}
 	s.transaction.begin()
 	s.transaction.watch([]sm.WatchGuard{{Key: []byte("a")}, {Key: []byte("b")}})
-	if _, err := s.slotOf(&commandEntry{name: "exec"}, nil); err != command.ErrCrossSlot {
+	if _, err := s.slotOf(&commandEntry{FullName: "exec"}, nil); err != command.ErrCrossSlot {
 		t.Errorf("EXEC: %v, want %v", err, command.ErrCrossSlot)
 	}
 }

@@ -43,7 +43,7 @@ func TestRefusedCommandsLeaveNoTrace(t *testing.T) {
 			}
 			before, config, refused := n.traces(admin), admin.Run("CONFIG GET *"), 0
 			for _, args := range n.everyRequest() {
-				e, _ := n.lookup(n.commandOf([]byte(args[0])), bytesOf(args))
+				e, _ := n.lookup(n.commands.Find([]byte(args[0])), bytesOf(args))
 				if e == nil || !isRefusedTo(name, e, args) {
 					continue
 				}
@@ -67,12 +67,12 @@ func isRefusedTo(client string, e *commandEntry, args []string) bool {
 	case "no login":
 		return e.Flags&command.NoAuth == 0 || len(args) > 2 && args[2] == "SETNAME"
 	case "a subscriber with RESP2":
-		return !strings.Contains(e.name, "subscribe") && !slices.Contains([]string{"ping", "quit", "reset", "exec"}, e.name) &&
+		return !strings.Contains(e.FullName, "subscribe") && !slices.Contains([]string{"ping", "quit", "reset", "exec"}, e.FullName) &&
 			e.Flags&command.Protected == 0
 	case "a tenant":
-		return e.name == "raft|member-call" || len(e.Uses(nil, bytesOf(args))) > 0 && !strings.Contains(e.name, "unsubscribe")
+		return e.FullName == "raft|member-call" || len(e.Uses(nil, bytesOf(args))) > 0 && !strings.Contains(e.FullName, "unsubscribe")
 	}
-	return e.Flags&command.NoAuth == 0 && !slices.Contains([]string{"subscribe", "client|tracking", "multi", "exec"}, e.name)
+	return e.Flags&command.NoAuth == 0 && !slices.Contains([]string{"subscribe", "client|tracking", "multi", "exec"}, e.FullName)
 }
 
 // everyRequest returns a request for each command and subcommand, with the shortest arguments.
@@ -84,12 +84,12 @@ func (n *testNode) everyRequest() [][]string {
 		}
 		list = append(list, args)
 	}
-	for _, name := range slices.Sorted(maps.Keys(n.commandsByName)) {
-		e := n.commandsByName[name]
-		for _, sub := range e.subcommands {
+	for _, name := range slices.Sorted(maps.Keys(n.commands.ByName)) {
+		e := n.commands.ByName[name]
+		for _, sub := range e.Children {
 			add(sub, name, sub.Name)
 		}
-		if len(e.subcommands) == 0 {
+		if len(e.Children) == 0 {
 			add(e, name)
 		}
 	}

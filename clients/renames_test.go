@@ -1,15 +1,10 @@
 package clients
 
 import (
-	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/redoubt-db/redoubt/command"
-	"github.com/redoubt-db/redoubt/conf"
 )
 
 // Hardened files switch off commands of Redis that do not exist here.
@@ -22,24 +17,6 @@ func TestRenameOfAbsentCommand(t *testing.T) {
 	c := startNode(t, file).dial(t)
 	c.Contains("KEYS *", "ERR unknown command")
 	c.Contains("secret-config GET port", "port")
-}
-
-func TestInvalidRenames(t *testing.T) {
-	for text, want := range map[string]string{
-		"rename-command KEYZ other":                    "No such command",
-		"rename-command KEYS get":                      "already exists",
-		"rename-command EVAL a\nrename-command EVAL b": "<nil>",
-	} {
-		set, _, err := conf.Load([]string{"-"}, strings.NewReader(text))
-		if err != nil {
-			t.Fatal(err)
-		}
-		svc := &Service{conf: set, log: slog.New(slog.DiscardHandler)}
-		_, svc.commandsByName = bind(command.Families(), nil)
-		if err := svc.rename(); !strings.Contains(fmt.Sprint(err), want) {
-			t.Errorf("%q: %v, want %s", text, err, want)
-		}
-	}
 }
 
 func TestIndirectCallsOfDisabledCommands(t *testing.T) {

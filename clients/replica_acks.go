@@ -74,7 +74,7 @@ func (svc *Service) AwaitReplicas(s *Session, nodes []uint64, wanted int, onDisk
 }
 
 // awaitsReplicas reports whether a command is WAIT or WAITAOF.
-func awaitsReplicas(e *commandEntry) bool { return e.name == "wait" || e.name == "waitaof" }
+func awaitsReplicas(e *commandEntry) bool { return e.FullName == "wait" || e.FullName == "waitaof" }
 
 // confirmWrites answers those requests.
 func confirmWrites(s *Session, onDisk bool) resp.Value {

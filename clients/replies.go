@@ -219,7 +219,7 @@ func (s *Session) deferRead(op *sm.LocalOp, mute bool) {
 
 func (s *Session) deferredReadOp(op *sm.LocalOp, mute bool) readOp {
 	// Apply defers a command that the client has sent, or a GET for the long reply of a write.
-	e := cmp.Or(s.svc.commandsBySpec[op.Spec], s.svc.getCommand)
+	e := cmp.Or(s.svc.commands.BySpec[op.Spec], s.svc.commands.Get)
 	deferred := readOp{session: s, cmd: e, args: op.Args, db: op.DB, proto: op.Proto, discardReply: mute,
 		noTouch:     op.NoTouch,
 		logPosition: op.DeferredRead.Position, pinnedKeys: op.DeferredRead.PinnedKeys}

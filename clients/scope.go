@@ -48,24 +48,24 @@ func newGroupScope(svc *Service) *groupScope {
 	g.reporter = g.newReporter()
 	svc.pubSub.onCountChanged = g.reporter.Changed
 	handlers := g.handlers()
-	for _, e := range svc.sortedEntries() {
-		switch handler, local := handlers[e.name], e.sessionHandler; {
+	for _, e := range svc.commands.Sorted() {
+		switch handler, local := handlers[e.FullName], e.SessionHandler; {
 		case handler != nil:
-			e.sessionHandler = func(s *Session, args [][]byte) resp.Value {
+			e.SessionHandler = func(s *Session, args [][]byte) resp.Value {
 				if e.Flags&command.PubSub != 0 && g.isExpected() || g.inForce() {
 					return handler(s, args, local)
 				}
 				return local(s, args)
 			}
-		case e.name == "raft|hello":
-			e.sessionHandler = func(s *Session, args [][]byte) resp.Value {
+		case e.FullName == "raft|hello":
+			e.SessionHandler = func(s *Session, args [][]byte) resp.Value {
 				svc.memberHosts.add(s.info.RemoteHost, svc.mono())
 				return local(s, args)
 			}
-		case e.name == "raft|local":
-			e.sessionHandler = raftLocal
-		case e.name == "raft|member-call":
-			e.sessionHandler = g.answerMember
+		case e.FullName == "raft|local":
+			e.SessionHandler = raftLocal
+		case e.FullName == "raft|member-call":
+			e.SessionHandler = g.answerMember
 		}
 	}
 	return g

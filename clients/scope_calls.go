@@ -72,7 +72,7 @@ func localHandler(svc *Service, args [][]byte) run {
 	if len(args) < 2 || !argv.Is(args[0], "CLIENT") {
 		return nil
 	}
-	spec := svc.commandTable.Lookup(args[0]).Lookup(args[1])
+	spec := svc.commands.Table.Lookup(args[0]).Lookup(args[1])
 	if spec == nil || !spec.Arity.Allows(len(args)) {
 		return nil
 	}
@@ -84,12 +84,12 @@ func localHandler(svc *Service, args [][]byte) run {
 // raftLocal runs RAFT LOCAL. The user needs the permission for the inner command too.
 func raftLocal(s *Session, args [][]byte) resp.Value {
 	args = slices.Clone(args[2:])
-	e, errReply := s.svc.lookup(s.svc.commandOf(args[0]), args)
+	e, errReply := s.svc.lookup(s.svc.commands.Find(args[0]), args)
 	if e == nil {
 		return errReply
 	}
-	if e.originalName != nil {
-		args[0] = e.originalName
+	if e.OriginalName != nil {
+		args[0] = e.OriginalName
 	}
 	local := localHandler(s.svc, args)
 	if local == nil {
@@ -285,11 +285,11 @@ func ownersReply(replies []string) resp.Value {
 // readForMember answers the request READ, whose arguments it retains.
 func (g *groupScope) readForMember(s *Session, args [][]byte) resp.Value {
 	proto, user, args := resp.Protocol(client.Number(string(args[0]))), g.svc.users.Find(string(args[1])), args[2:]
-	spec := g.svc.commandTable.Lookup(args[0])
+	spec := g.svc.commands.Table.Lookup(args[0])
 	if spec != nil && len(spec.Subcommands) > 0 {
 		spec = spec.Lookup(args[1])
 	}
-	e := g.svc.commandsBySpec[spec]
+	e := g.svc.commands.BySpec[spec]
 	if e == nil || e.Flags&command.ReadsAtOwner == 0 || !e.Arity.Allows(len(args)) || user == nil ||
 		proto != resp.RESP2 && proto != resp.RESP3 {
 		return argv.ErrSyntax

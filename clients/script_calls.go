@@ -22,22 +22,22 @@ type scriptObserver struct{ svc *Service }
 // Called implements command.ScriptObserver.
 func (o scriptObserver) Called(spec *command.Spec, db uint32, argv [][]byte, steps int, refused, failed bool) {
 	svc := o.svc
-	e := svc.commandsBySpec[spec]
+	e := svc.commands.BySpec[spec]
 	if e == nil {
 		return
 	}
 	if refused {
-		e.stats.RejectedCalls.Add(1)
+		e.Stats.RejectedCalls.Add(1)
 		return
 	}
 	nanos := int64(steps) * nanosPerStep
 	svc.countRuns(e, nanos, 1)
 	if failed {
-		e.stats.FailedCalls.Add(1)
+		e.Stats.FailedCalls.Add(1)
 	}
 	if svc.stats.SlowLog.Wants(nanos) && e.Flags&command.SkipSlowlog == 0 {
 		svc.stats.SlowLog.Record(diagnostics.LoggedCommand{
-			At: time.Now(), MicrosOrBytes: nanos / int64(time.Microsecond), Args: argv, CommandName: e.name, DB: db,
+			At: time.Now(), MicrosOrBytes: nanos / int64(time.Microsecond), Args: argv, CommandName: e.FullName, DB: db,
 			FirstKey:   diagnose.FirstKey(e.Spec, argv),
 			ClientAddr: noClient,
 		})
@@ -65,7 +65,7 @@ var _ command.ScriptObserver = scriptObserver{}
 func (svc *Service) scriptForm(e *commandEntry, args [][]byte) *commandEntry {
 	noWrites, stored := svc.machine.IsReadOnlyScript(e.Spec, args)
 	if noWrites && (stored || svc.machine.InForce([][]byte{[]byte(command.StoreScript)})) {
-		return e.readForm
+		return e.ReadForm
 	}
 	return e
 }

@@ -53,7 +53,7 @@ func TestNoWritesScripts(t *testing.T) {
 		for _, w := range append(words, "1", "a") {
 			args = append(args, []byte(w))
 		}
-		if e := n.scriptForm(n.commandOf(args[0]), args); (e.Write == nil) != reads {
+		if e := n.scriptForm(n.commands.Find(args[0]), args); (e.Write == nil) != reads {
 			t.Errorf("%q: a read %v", words, e.Write == nil)
 		}
 	}

@@ -3,7 +3,6 @@ package clients
 import (
 	"bytes"
 
-	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/slot"
@@ -12,12 +11,6 @@ import (
 
 // This file has the sessions' part in searches over shards: see shards/search.go. A node forwards
 // these commands for cluster clients too, because they name no key.
-
-// usesIndexes reports whether a command needs the definitions or the documents of other shards. A
-// cursor has its rows on the node that opened it.
-func (e *commandEntry) usesIndexes() bool {
-	return e.ACLCategories&acl.Search != 0 && e.InShards != command.OwnShard
-}
 
 // routeSearch is routeBySlot for the commands on indexes.
 func (s *Session) routeSearch(t *slot.Table, e *commandEntry, args [][]byte) slotRoutingResult {
@@ -33,7 +26,7 @@ func (s *Session) routeSearch(t *slot.Table, e *commandEntry, args [][]byte) slo
 		return s.reject(e, refusal)
 	}
 	if s.sharding.servesForwarded {
-		s.route(e.withSpec(e.ShardForm(s.sharding.searchStatistics)), args)
+		s.route(e.WithSpec(e.ShardForm(s.sharding.searchStatistics)), args)
 		return routeAnswered
 	}
 	f, request := s.forwarder(), s.newForwardedRequest(slot.None, e, args)
@@ -48,15 +41,8 @@ func (s *Session) routeSearch(t *slot.Table, e *commandEntry, args [][]byte) slo
 		if !refusal.IsNone() {
 			return refusal
 		}
-		merge.cmd = e.withSpec(e.MergeForm(parts))
+		merge.cmd = e.WithSpec(e.MergeForm(parts))
 		return resp.Raw(bytes.Join(s.svc.readOnPool(&merge, merge.proto, nil), nil))
 	})
 	return routeAnswered
-}
-
-// withSpec returns a form of the command with another declaration.
-func (e *commandEntry) withSpec(spec *command.Spec) *commandEntry {
-	form := *e
-	form.Spec = spec
-	return &form
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/accounts"
 	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/clients/internal/absent"
+	"github.com/redoubt-db/redoubt/clients/internal/catalog"
 	"github.com/redoubt-db/redoubt/clients/internal/clientmemory"
 	"github.com/redoubt-db/redoubt/clients/internal/hotkeys"
 	"github.com/redoubt-db/redoubt/clients/internal/migrate"
@@ -102,12 +103,7 @@ type Service struct {
 	socketPerm       os.FileMode
 	forwardsToShards bool // in a shard, clients are not redirected: see forward.go
 
-	commandTable        *command.Table
-	renamedCommandTable *command.Table  // table with the names that rename-command gives
-	scriptRenames       command.Renames // the renames that concern scripts
-	commandsByName      map[string]*commandEntry
-	commandsBySpec      map[*command.Spec]*commandEntry // lacks those that rename-command has disabled
-	getCommand          *commandEntry                   // GET, even if it is disabled
+	commands catalog.Catalog[*Session]
 
 	listeners    *clientListeners
 	loops        []*loop
@@ -168,16 +164,13 @@ func New(o Options) (*Service, error) {
 	svc.admission.svc, svc.admission.inFlight.BytesMax = svc, svc.budget.WriteBytes
 	svc.admission.keySeed = maphash.MakeSeed()
 	svc.configureHandshakes()
-	svc.commandTable, svc.commandsByName = bind(o.KeyCommands, [][]sessionCommand{svc.ownCommands(), o.NodeCommands})
-	svc.getCommand = svc.commandsByName["GET"]
+	svc.commands = catalog.New(o.KeyCommands, [][]sessionCommand{svc.ownCommands(), o.NodeCommands}, feedHandler)
 	svc.users = svc.newUsers()
-	numberCommands(svc.users.Commands, svc.commandsByName)
-	if err := errors.Join(svc.users.LoadConfigured(), svc.rename()); err != nil {
+	if err := errors.Join(svc.users.LoadConfigured(), svc.commands.Complete(svc.users.Commands, svc.conf, svc.log)); err != nil {
 		return nil, err
 	}
-	svc.renamedCommandTable, svc.commandsBySpec = svc.publicTable(), bySpec(svc.commandsByName)
-	for _, e := range svc.sortedEntries() {
-		svc.stats.ByCommand = append(svc.stats.ByCommand, e.stats)
+	for _, e := range svc.commands.Sorted() {
+		svc.stats.ByCommand = append(svc.stats.ByCommand, e.Stats)
 	}
 	svc.groupScope = newGroupScope(svc)
 	svc.blockedClients.Init(waitqueue.Options{
@@ -197,7 +190,7 @@ func New(o Options) (*Service, error) {
 }
 
 // Table returns all commands, by the names that they have in the log.
-func (svc *Service) Table() *command.Table { return svc.commandTable }
+func (svc *Service) Table() *command.Table { return svc.commands.Table }
 
 // Users returns the accounts by which clients log in.
 func (svc *Service) Users() *accounts.Users { return svc.users }

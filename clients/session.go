@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/internal/catalog"
 	"github.com/redoubt-db/redoubt/clients/internal/clientmemory"
 	"github.com/redoubt-db/redoubt/clients/internal/export"
 	"github.com/redoubt-db/redoubt/clients/internal/hotkeys"
@@ -301,7 +302,7 @@ func (s *Session) retainArgs(args [][]byte) [][]byte {
 		return argv.Clone(args)
 	}
 	s.input.retained = true
-	if len(args) <= shortReadArgsMax { // the reader may reuse a short list
+	if len(args) <= catalog.ShortReadArgsMax { // the reader may reuse a short list
 		return slices.Clone(args)
 	}
 	return args

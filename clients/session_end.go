@@ -81,13 +81,13 @@ func mayPassOwnReads(s *Session, e *commandEntry) bool {
 // if it has to wait, for the same reason.
 func repliesInVain(s *Session, e *commandEntry) bool {
 	return s.input.isGone && s.transaction.queued == nil && e.Write == nil &&
-		(e.Read != nil && !e.isBlockingRead || awaitsReplicas(e) || e.name == "time" || e.name == "info")
+		(e.Read != nil && !e.IsBlockingRead || awaitsReplicas(e) || e.FullName == "time" || e.FullName == "info")
 }
 
 // runsScriptInVain is repliesInVain for a script that provably only reads. It is always left out,
 // since it would otherwise run as a write, and hold up the writers of its keys.
 func runsScriptInVain(s *Session, e *commandEntry, args [][]byte) bool {
-	if !s.input.isGone || e.ScriptSource == 0 || e.readForm == nil || s.pending.writes > 0 {
+	if !s.input.isGone || e.ScriptSource == 0 || e.ReadForm == nil || s.pending.writes > 0 {
 		return false
 	}
 	_, neverWrites := s.svc.machine.Scripting().Predict(e.Spec, args, s.renames())

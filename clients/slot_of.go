@@ -11,7 +11,7 @@ import (
 // slotOf returns the slot of a command's keys, slot.Whole or slot.None. The keys of EXEC are those
 // that its transaction has watched and queued.
 func (s *Session) slotOf(e *commandEntry, args [][]byte) (n int, err error) {
-	if e.name != "exec" || s.transaction.queued == nil {
+	if e.FullName != "exec" || s.transaction.queued == nil {
 		return s.slotWith(s.nextDB(), e, args, slot.None)
 	}
 	n, db := slot.None, s.db
@@ -34,8 +34,8 @@ func (s *Session) slotOf(e *commandEntry, args [][]byte) (n int, err error) {
 // cluster client sends those to each shard itself.
 func (s *Session) slotWith(db uint32, e *commandEntry, args [][]byte, with int) (int, error) {
 	if i := e.Permissions.InnerCommandIndex; i > 0 {
-		if inner, _ := s.svc.lookup(s.svc.commandOf(args[i]), args[i:]); inner != nil {
-			e, args = inner.form(args[i:]), args[i:]
+		if inner, _ := s.svc.lookup(s.svc.commands.Find(args[i]), args[i:]); inner != nil {
+			e, args = inner.Form(args[i:]), args[i:]
 		}
 	}
 	t := s.svc.machine.Slots()

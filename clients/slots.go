@@ -57,13 +57,13 @@ var errCommonInMulti = resp.Error("ERR functions cannot be changed inside a tran
 
 // routeBySlot decides where a command runs.
 func (s *Session) routeBySlot(t *slot.Table, e *commandEntry, args [][]byte) slotRoutingResult {
-	if e.name == "sunsubscribe" && s.transaction.queued != nil && (s.shouldForward() || s.sharding.servesForwarded) {
+	if e.FullName == "sunsubscribe" && s.transaction.queued != nil && (s.shouldForward() || s.sharding.servesForwarded) {
 		return s.rejectOrDeny(e, args, errForwardedMulti)
 	}
-	if s.svc.node.Loading.Load() || e.name == "sunsubscribe" || e.name == "exec" && !s.transaction.canExecute() {
+	if s.svc.node.Loading.Load() || e.FullName == "sunsubscribe" || e.FullName == "exec" && !s.transaction.canExecute() {
 		return routeLocal
 	}
-	if e.usesIndexes() {
+	if e.UsesIndexes() {
 		return s.routeSearch(t, e, args)
 	}
 	n, err := s.slotOf(e, args)
@@ -79,10 +79,10 @@ func (s *Session) routeBySlot(t *slot.Table, e *commandEntry, args [][]byte) slo
 		return s.rejectOrDeny(e, args, command.ErrorReply(err))
 	case e.InShards == command.FirstShard:
 		return s.changeFunctions(e, args)
-	case e.name == "raft|shard-call" && argv.Is(args[2], "AS") && (s.sharding.servesForwarded || s.user() == s.svc.users.ShardsAccount):
+	case e.FullName == "raft|shard-call" && argv.Is(args[2], "AS") && (s.sharding.servesForwarded || s.user() == s.svc.users.ShardsAccount):
 		s.reply(s.actFor(t, args[3]))
 		return routeAnswered
-	case e.name == "raft|shard-call" && argv.Is(args[2], "LINK") && s.user() == s.svc.users.ShardsAccount:
+	case e.FullName == "raft|shard-call" && argv.Is(args[2], "LINK") && s.user() == s.svc.users.ShardsAccount:
 		s.reply(resp.OK())
 		acceptLink(s)
 		return routeAnswered
@@ -91,7 +91,7 @@ func (s *Session) routeBySlot(t *slot.Table, e *commandEntry, args [][]byte) slo
 			return s.rejectOrDeny(e, args, refusal)
 		}
 		return routeLocal
-	case s.shouldForward() && e.name != "ssubscribe", n == slot.Whole && s.forwardsWhole(t):
+	case s.shouldForward() && e.FullName != "ssubscribe", n == slot.Whole && s.forwardsWhole(t):
 		return s.forward(t, n, e, args)
 	case n == slot.None || t.Serves(n):
 		return routeLocal
@@ -135,14 +135,14 @@ func (s *Session) denial(e *commandEntry, args [][]byte) resp.Value {
 // reject replies with an error. For EXEC it is not wrapped in EXECABORT, since cluster clients look
 // for MOVED, unless the commands before it can still get the redirection.
 func (s *Session) reject(e *commandEntry, reply resp.Value) slotRoutingResult {
-	if s.transaction.abort(); e.name == "exec" {
+	if s.transaction.abort(); e.FullName == "exec" {
 		s.endMulti()
 		if s.sharding.withheldQueuedReplies > 0 && isRedirection(reply.Encode(s.proto)) {
 			s.flushQueuedReplies(reply)
 			reply = errExecAbort
 		}
 	}
-	e.stats.RejectedCalls.Add(1)
+	e.Stats.RejectedCalls.Add(1)
 	s.reply(reply)
 	return routeAnswered
 }

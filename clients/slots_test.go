@@ -53,7 +53,7 @@ func TestWaitForTwoSlotsIsNotForwarded(t *testing.T) {
 	t.Parallel()
 	n := stoppedShard(t)
 	c := n.stepped(t)
-	c.newWaiter(n.commandsByName["BLPOP"], simulate.Args("BLPOP", "a", "b", "0")).answer(command.ErrorReply(command.ErrMoving))
+	c.newWaiter(n.commands.ByName["BLPOP"], simulate.Args("BLPOP", "a", "b", "0")).answer(command.ErrorReply(command.ErrMoving))
 	if c.sharding.forwarder != nil {
 		t.Fatal("BLPOP is forwarded")
 	}

@@ -18,7 +18,7 @@ import (
 func (svc *Service) recordCommand(s *Session, e *commandEntry, args [][]byte, nanos int64, failed bool) {
 	svc.countRuns(e, nanos, 1)
 	if failed {
-		e.stats.FailedCalls.Add(1)
+		e.Stats.FailedCalls.Add(1)
 	}
 	if svc.wantsSample(&svc.stats.SlowLog, int(nanos)) {
 		s.noteTime(e, args, nanos)
@@ -28,10 +28,10 @@ func (svc *Service) recordCommand(s *Session, e *commandEntry, args [][]byte, na
 // countRuns adds runs of a command that took nanos each.
 func (svc *Service) countRuns(e *commandEntry, nanos, runs int64) {
 	svc.stats.TotalCommands.Add(runs)
-	e.stats.Calls.Add(runs)
-	e.stats.TotalNanos.Add(nanos * runs)
+	e.Stats.Calls.Add(runs)
+	e.Stats.TotalNanos.Add(nanos * runs)
 	if svc.latencyTrackingOn.Load() {
-		e.stats.Latency.Record(nanos, runs)
+		e.Stats.Latency.Record(nanos, runs)
 	}
 	if svc.stats.LatencyEvents.Wants(nanos) {
 		name := "command"
@@ -61,7 +61,7 @@ func (l *loop) recordWrite(s *Session, op *sm.LocalOp, failed bool) {
 	t := &l.writeTally
 	if op.Spec != t.spec {
 		l.endTally()
-		t.spec, t.cmd = op.Spec, l.svc.commandsBySpec[op.Spec]
+		t.spec, t.cmd = op.Spec, l.svc.commands.BySpec[op.Spec]
 	}
 	if failed {
 		t.failedCount++
@@ -83,7 +83,7 @@ func (l *loop) endTally() {
 		l.svc.countRuns(t.cmd, t.totalNanos/t.runCount, t.runCount)
 	}
 	if t.failedCount > 0 {
-		t.cmd.stats.FailedCalls.Add(t.failedCount)
+		t.cmd.Stats.FailedCalls.Add(t.failedCount)
 	}
 	l.writeTally = commandStatsTally{}
 }
@@ -192,15 +192,15 @@ func (s *Session) logCommand(log *diagnostics.CommandLog, e *commandEntry, args 
 	if e.Flags&command.SkipSlowlog != 0 {
 		return
 	}
-	name, key := e.name, diagnose.FirstKey(e.Spec, args)
+	name, key := e.FullName, diagnose.FirstKey(e.Spec, args)
 	if e.IsSession() {
 		name, key = "", nil
 	}
 	if len(args) == 0 {
-		args = bytes.Split([]byte(e.name), []byte("|"))
+		args = bytes.Split([]byte(e.FullName), []byte("|"))
 	}
 	log.Record(diagnostics.LoggedCommand{
-		At: time.Now(), MicrosOrBytes: cost, Args: diagnose.Redact(s.svc.conf, e.name, args), OmittedArgCount: omitted,
+		At: time.Now(), MicrosOrBytes: cost, Args: diagnose.Redact(s.svc.conf, e.FullName, args), OmittedArgCount: omitted,
 		CommandName: name, DB: s.info.DB.Load(), FirstKey: key,
 		ClientAddr: s.info.RemoteAddr, ClientName: stringOr(s.info.Name.Load(), ""),
 	})

@@ -25,7 +25,7 @@ func TestReadsWithoutState(t *testing.T) {
 	if size := n.keyMemory(0, []byte("k")); size != 0 {
 		t.Errorf("a key takes %d bytes", size)
 	}
-	if keys := c.deniedIndexKeys(&acl.Rights{}, n.commandsByName["FT.SEARCH"], simulate.Args("FT.SEARCH", "i", "*")); keys != "" {
+	if keys := c.deniedIndexKeys(&acl.Rights{}, n.commands.ByName["FT.SEARCH"], simulate.Args("FT.SEARCH", "i", "*")); keys != "" {
 		t.Errorf("an index covers %q", keys)
 	}
 	if state := (&waiter{session: c.Session}).shardState(); state != nil {

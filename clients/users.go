@@ -16,7 +16,7 @@ import (
 // newUsers returns the users, and gives package accounts the functions of the server that it needs.
 func (svc *Service) newUsers() *accounts.Users {
 	return accounts.New(accounts.Options{
-		Conf: svc.conf, Log: svc.log, Commands: svc.commandTable.ACL(),
+		Conf: svc.conf, Log: svc.log, Commands: svc.commands.Table.ACL(),
 		GroupSupportsUsers: svc.usersSupported,
 		ReadState: func(f func(*keyspace.Space)) bool {
 			defer svc.machine.RUnlock()

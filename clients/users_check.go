@@ -76,17 +76,17 @@ func (s *Session) checkRights(rights *acl.Rights, e *commandEntry, args [][]byte
 	if more.LeaseKeyAccess(args) == acl.WriteKey && !s.svc.supportsRevokeAs() {
 		return s.checkLeaseRights(rights, e, args)
 	}
-	v = rights.JudgeIn(s.info.DB.Load(), e.aclID, args, uses)
+	v = rights.JudgeIn(s.info.DB.Load(), e.ACLID, args, uses)
 	switch {
 	case v.Missing == acl.Nothing && more.InnerCommandIndex > 0:
 		args = args[more.InnerCommandIndex:]
-		if inner, _ := s.svc.lookup(s.svc.commandOf(args[0]), args); inner != nil && inner.Permissions.InnerCommandIndex == 0 {
-			return s.checkRights(rights, inner.form(args), args)
+		if inner, _ := s.svc.lookup(s.svc.commands.Find(args[0]), args); inner != nil && inner.Permissions.InnerCommandIndex == 0 {
+			return s.checkRights(rights, inner.Form(args), args)
 		}
 	case v.Missing == acl.Nothing && more.Steps != nil:
 		for _, name := range more.Steps(args) {
 			id, _ := s.svc.users.Commands.ID(name)
-			if rights = rights.ForStep(id); rights.JudgeIn(s.info.DB.Load(), e.aclID, args, uses).Missing != acl.Nothing {
+			if rights = rights.ForStep(id); rights.JudgeIn(s.info.DB.Load(), e.ACLID, args, uses).Missing != acl.Nothing {
 				return acl.Verdict{Missing: acl.CommandPermission}, name
 			}
 		}
@@ -98,7 +98,7 @@ func (s *Session) checkRights(rights *acl.Rights, e *commandEntry, args [][]byte
 			}
 		}
 	case v.Missing == acl.CommandPermission, v.Missing == acl.DatabasePermission:
-		return v, e.name
+		return v, e.FullName
 	case v.Missing != acl.Nothing:
 		object = string(args[v.At])
 	}
@@ -124,10 +124,10 @@ func (s *Session) checkLeaseRights(rights *acl.Rights, e *commandEntry, args [][
 		}
 	}
 	s.svc.machine.RUnlock()
-	if v = rights.Judge(e.aclID, args, uses); v.Missing == acl.KeyPermission {
+	if v = rights.Judge(e.ACLID, args, uses); v.Missing == acl.KeyPermission {
 		return v, string(args[v.At])
 	}
-	return v, e.name
+	return v, e.FullName
 }
 
 // deniedIndexKeys is command.DeniedIndexKeys for any command, with the definitions that this node
@@ -141,7 +141,7 @@ func (s *Session) deniedIndexKeys(rights *acl.Rights, e *commandEntry, args [][]
 		return ""
 	}
 	view := s.svc.machine.View(0, s.svc.clock.Estimate(), true)
-	return command.DeniedIndexKeys(&view, rights, e.aclID, args)
+	return command.DeniedIndexKeys(&view, rights, e.ACLID, args)
 }
 
 // supportsRevokeAs reports whether all members know command.RevokeAs.
@@ -183,7 +183,7 @@ func (s *Session) stillAllowed(q queuedCommand) resp.Value {
 // pattern. True is certain. False may be wrong for complex patterns: see acl.Rights.ReadsAll.
 func (s *Session) mayReadAll(e *commandEntry, args [][]byte, pattern []byte) bool {
 	rights := s.rights()
-	return rights == nil || rights.ReadsAll(e.aclID, args, pattern)
+	return rights == nil || rights.ReadsAll(e.ACLID, args, pattern)
 }
 
 // asUser returns the arguments of a command as they are proposed. If the command runs a script and
@@ -256,11 +256,11 @@ func (s *Session) noteDenials(by *command.Caller) {
 
 // dryRun is ACL DRYRUN for a command line.
 func dryRun(s *Session, a *accounts.Account, called [][]byte) resp.Value {
-	e := s.svc.commandOf(called[0])
-	if e != nil && len(e.subcommands) > 0 && len(called) > 1 {
+	e := s.svc.commands.Find(called[0])
+	if e != nil && len(e.Children) > 0 && len(called) > 1 {
 		container := e
 		e = nil
-		for _, sub := range container.subcommands {
+		for _, sub := range container.Children {
 			if argv.Is(called[1], sub.Name) {
 				e = sub
 			}
@@ -270,7 +270,7 @@ func dryRun(s *Session, a *accounts.Account, called [][]byte) resp.Value {
 		return resp.Error("ERR Command '" + argv.Clip(called[0], 128) + "' not found")
 	}
 	if !e.Arity.Allows(len(called)) {
-		return command.WrongArity(e.name)
+		return command.WrongArity(e.FullName)
 	}
 	rights := a.Rights()
 	if rights == nil {

@@ -91,7 +91,7 @@ func (wa *waiter) allowed() bool {
 	}
 	v, _ := wa.session.checkRights(rights, wa.cmd, wa.originalArgs)
 	return v.Missing == acl.Nothing && !slices.ContainsFunc(wa.feedKeyPatterns, func(p []byte) bool {
-		return !rights.ReadsAll(wa.cmd.aclID, wa.originalArgs, p)
+		return !rights.ReadsAll(wa.cmd.ACLID, wa.originalArgs, p)
 	})
 }
 

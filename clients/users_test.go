@@ -217,7 +217,7 @@ func TestRevokeIsCheckedForOldMembers(t *testing.T) {
 	old := &testNode{Service: &Service{machine: m.Machine, clock: n.clock}}
 	old.setSemantics(keyspace.SemanticsOfUsers)
 	args := simulate.Args("LEASE", "REVOKE", id)
-	e, _ := n.lookup(n.commandOf(args[0]), args)
+	e, _ := n.lookup(n.commands.Find(args[0]), args)
 	if _, denied := (&Session{svc: old.Service}).checkRights(n.users.Find("app").Rights(), e, args); denied != "secret" {
 		t.Errorf("%q is denied, want the key of the lease", denied)
 	}

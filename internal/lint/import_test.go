@@ -148,6 +148,7 @@ var mayImport = map[string]string{
 	"clients/internal/revisioncmd":  "acl clients/argv clients/declare command keyspace mvcc resp",
 	"clients/internal/feedcmd":      "command resp watch",
 	"clients/internal/registry":     "clients/argv keyspace keyspace/subscribers resp",
+	"clients/internal/catalog":      "acl clients/argv clients/declare command conf internal/diagnostics resp watch",
 
 	// etcd's clients, which know nothing of package server either.
 	"etcd":                  "clients/accounts commit members replica sm command txn keyspace mvcc acl conf internal/diagnostics internal/proxyheader",
