@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/internal/replyqueue"
+	"github.com/redoubt-db/redoubt/clients/internal/sockets"
 	"github.com/redoubt-db/redoubt/test/certs"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
@@ -238,11 +239,11 @@ func TestIdleConnectionsKeepNoBuffers(t *testing.T) {
 		id := c.Ask(t, "CLIENT", "ID").Int
 		c.Ask(t, "ECHO", strings.Repeat("x", 60_000))
 		s, want := n.clients.Find(uint64(id)), int64(sessionBytes+2*replyqueue.KeepMax)
-		if s.info.kind == overTLS {
+		if s.info.kind == sockets.TLS {
 			want += 48 << 10
 		}
 		process.Await(t, "the buffers are freed", func() bool { return s.info.MemoryBytes.Load() <= want })
-		if s.info.kind == overTLS && s.info.MemoryBytes.Load() < 16<<10 {
+		if s.info.kind == sockets.TLS && s.info.MemoryBytes.Load() < 16<<10 {
 			t.Error("the buffers of TLS are not counted")
 		}
 	})
@@ -255,7 +256,7 @@ func TestMembersGetBeyondMaxClients(t *testing.T) {
 		n.admin.Want("CONFIG SET maxclients 2", "OK")
 		client, _ := n.open()
 		client.Contains("PING", "max number of clients")
-		for range reservedConnsMax {
+		for range sockets.ReservedConnsMax {
 			c, _ := n.open()
 			if r := c.Ask(t, "RAFT", "HELLO"); r.Err() != nil {
 				t.Fatal(r)

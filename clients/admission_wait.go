@@ -266,7 +266,7 @@ func readAhead(s *Session, bytesMax int) {
 func (a *writeAdmission) stats() budget.Stats {
 	st := budget.Stats{
 		WriteBytes: a.inFlight.Bytes(), WriteBytesMax: a.inFlight.Limit(),
-		WaitingWriters: a.waiting.Len(), WaitingHandshakes: a.svc.handshakes.Queue.Len(),
+		WaitingWriters: a.waiting.Len(), WaitingHandshakes: a.svc.sockets.WaitingHandshakes(),
 	}
 	if at := a.longWaitAtNanos.Load(); at != 0 {
 		st.SinceOverload = max(1, time.Duration(a.svc.mono()-at))

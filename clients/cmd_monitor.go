@@ -8,6 +8,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/clients/internal/diagnose"
 	"github.com/redoubt-db/redoubt/clients/internal/registry"
+	"github.com/redoubt-db/redoubt/clients/internal/sockets"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/resp"
@@ -115,7 +116,7 @@ func (s *Session) sendMonitorLine(line string) {
 	if s.waits.Has(waits.UnreadOutput) {
 		s.svc.monitors.remove(s)
 		s.closeAfterReplies()
-		time.AfterFunc(lingerMax, func() { s.loop.post(s.close) }) // it may never read
+		time.AfterFunc(sockets.LingerMax, func() { s.loop.post(s.close) }) // it may never read
 		return
 	}
 	s.sendMessage(resp.Simple(line).Append(nil, s.proto))

@@ -1,7 +1,7 @@
-// Package clients serves the connections of a node: sockets, sessions, transactions, blocking
-// commands, subscriptions and client-side caching. It reads the state machine, and writes through
-// package commit. It knows the rest of the node only through Node and the commands that it is
-// given.
+// Package clients serves the connections of a node: sessions, transactions, blocking commands,
+// subscriptions and client-side caching. It reads the state machine, and writes through package
+// commit. It knows the rest of the node only through Node and the commands that it is given.
+// Whatever needs little of a session, such as its socket, has a package below this one.
 //
 // A Session is one connection. It belongs to one event loop (loop.go), and only that loop's
 // goroutine touches it, so it needs no lock. Other goroutines may read Session.info, and post
@@ -17,13 +17,10 @@
 //
 // # Goroutines
 //
-//   - Listen starts one per event loop: io-threads of them, and one for in-process connections.
-//     Close stops them, and waits for them.
-//   - TLS handshakes have a few workers, which exit when none waits, and each has a coroutine.
+//   - Listen has package sockets start one per event loop: io-threads of them, and one for
+//     in-process connections. Close stops them, and waits for them.
 //   - Listen also starts watchLeader, groupScope.run and waitqueue.Set.Run. They exit at Close.
 //   - prepareTransfer starts one that holds the sessions, and exits when it has released them.
-//   - Listeners and connections that no event loop reads have their own (network_streams.go), which
-//     exit when the socket closes.
 //   - Slow reads and deferred commands run on the pool. MIGRATE, and a command that asks other
 //     members, have a goroutine of their own. The requesting session waits for them.
 package clients

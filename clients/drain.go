@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/internal/sockets"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/shards"
@@ -161,7 +162,7 @@ func (s *Session) halfClose() {
 func (s *Session) expireHalfClosed() {
 	time.AfterFunc(halfClosedMax, func() {
 		s.loop.post(func() {
-			if s.conn.Flush(); s.conn.Buffered() > 0 && s.drainTime() < lingerMax {
+			if s.conn.Flush(); s.conn.Buffered() > 0 && s.drainTime() < sockets.LingerMax {
 				s.expireHalfClosed()
 			} else {
 				s.finishDrain()

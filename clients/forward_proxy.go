@@ -6,6 +6,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/clients/internal/links"
 	"github.com/redoubt-db/redoubt/clients/internal/mux"
+	"github.com/redoubt-db/redoubt/clients/internal/sockets"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/resp"
@@ -168,4 +169,4 @@ func (c *proxyConn) PeerHasClosed() (bool, time.Duration) { return false, 0 }
 func (c *proxyConn) UnreadBytes() int                     { return 0 }
 func (c *proxyConn) Remote() string                       { return c.clientAddr }
 func (c *proxyConn) Local() string                        { return "" }
-func (c *proxyConn) Kind() transportKind                  { return overTCP }
+func (c *proxyConn) Kind() sockets.Kind                   { return sockets.TCP }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/internal/sockets"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
@@ -75,7 +76,7 @@ func (svc *Service) applyConf([]string) {
 }
 
 // admit decides whether to serve a new connection. It returns the error to send, or None.
-func (svc *Service) admit(t clientTransport, isFull bool) resp.Value {
+func (svc *Service) admit(t sockets.Transport, isFull bool) resp.Value {
 	<-svc.listeners.ready
 	svc.stats.TotalConnections.Add(1)
 	switch {
@@ -92,12 +93,9 @@ func (svc *Service) admit(t clientTransport, isFull bool) resp.Value {
 	return resp.None
 }
 
-// atMaxClients reports whether the number of clients has reached maxclients.
-func (svc *Service) atMaxClients() bool { return svc.excessClients() >= 0 }
-
 // excessClients is negative below maxclients.
 func (svc *Service) excessClients() int64 {
-	n := int64(svc.clients.Len()) + svc.halfClosedConns.Load() + svc.sessionlessConns.Load()
+	n := int64(svc.clients.Len()) + svc.halfClosedConns.Load() + svc.sockets.SessionlessConns()
 	if svc.node.OtherConnCount != nil {
 		n += svc.node.OtherConnCount()
 	}
@@ -106,9 +104,9 @@ func (svc *Service) excessClients() int64 {
 
 // protectedModeAllows reports whether protected mode lets a connection in. As in Redis, a node
 // without a password then serves only loopback and unix sockets.
-func (svc *Service) protectedModeAllows(t clientTransport) bool {
+func (svc *Service) protectedModeAllows(t sockets.Transport) bool {
 	view := svc.conf.View()
-	return !view.Bool("protected-mode") || !svc.users.Default().NoPass || isLocal(t)
+	return !view.Bool("protected-mode") || !svc.users.Default().NoPass || sockets.IsLocal(t)
 }
 
 // Programs may match the first sentence of protectedMode.
@@ -120,7 +118,7 @@ var protectedMode = resp.Error("DENIED Redoubt is running in protected mode beca
 // allowsProtected reports whether enable-debug-command or enable-module-command lets the session
 // run a protected command.
 func (svc *Service) allowsProtected(s *Session, e *commandEntry) bool {
-	return svc.conf.Allows(protectingDirective(e), isLocal(s.conn))
+	return svc.conf.Allows(protectingDirective(e), sockets.IsLocal(s.conn))
 }
 
 func protectingDirective(e *commandEntry) string {

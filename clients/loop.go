@@ -4,8 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/redoubt-db/redoubt/clients/internal/evloop"
 	"github.com/redoubt-db/redoubt/clients/internal/replyqueue"
+	"github.com/redoubt-db/redoubt/clients/internal/sockets/evloop"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/replica"
 )
@@ -26,9 +26,8 @@ type loop struct {
 	svc          *Service
 	reads        readSource
 	index        int
-	wake         func()        // asks the loop's goroutine to call drain soon; any goroutine may call it
-	flushSockets func()        // sends written replies now, on transports that send them in batches
-	stopped      chan struct{} // closed when the goroutine has exited
+	wake         func() // asks the loop's goroutine to call drain soon; any goroutine may call it
+	flushSockets func() // sends written replies now, on transports that send them in batches
 
 	mu          sync.Mutex // innermost; held for a few instructions
 	postedTasks []func()
@@ -77,7 +76,7 @@ type loop struct {
 }
 
 func newLoop(svc *Service, index int) *loop {
-	l := &loop{svc: svc, reads: svc.replica, index: index, sessionsByID: map[uint64]*Session{}, stopped: make(chan struct{}),
+	l := &loop{svc: svc, reads: svc.replica, index: index, sessionsByID: map[uint64]*Session{},
 		flushSockets:      func() {},
 		spareReplyBuffers: replyqueue.Spares{BufferBytesMax: spareReplyBytesMax},
 		spareInputBuffers: replyqueue.Spares{BufferBytesMax: spareInputBytesMax}}
@@ -247,31 +246,13 @@ func (l *loop) markDirty(s *Session) {
 	}
 }
 
-// startGoroutine runs the loop on its own goroutine, which exits when stop is closed. Connections
-// that no event loop reads use such a loop: see network_streams.go.
-func (l *loop) startGoroutine(stop <-chan struct{}) {
-	signal := make(chan struct{}, 1)
-	l.wake = func() {
-		select {
-		case signal <- struct{}{}:
-		default:
+// RunPosted is the work of a loop that has no sockets to poll.
+func (l *loop) RunPosted() {
+	for l.drain() || l.endIteration() {
+		// clients that never pause must not keep the iteration from ending
+		l.pollsThisIteration++
+		if l.pollsThisIteration >= pollsMax {
+			l.endIteration()
 		}
 	}
-	go func() {
-		defer close(l.stopped)
-		for {
-			select {
-			case <-signal:
-				for l.drain() || l.endIteration() {
-					// clients that never pause must not keep the iteration from ending
-					l.pollsThisIteration++
-					if l.pollsThisIteration >= pollsMax {
-						l.endIteration()
-					}
-				}
-			case <-stop:
-				return
-			}
-		}
-	}()
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/clients/internal/replyqueue"
+	"github.com/redoubt-db/redoubt/clients/internal/sockets"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/conf"
@@ -27,7 +28,6 @@ const (
 	outputCheckBytes = 256 << 10
 
 	socketPollInterval = 5 * time.Millisecond // between checks of a socket that has unsent bytes
-	lingerMax          = 10 * time.Second     // how long a socket without a session may take for its last bytes
 )
 
 // minWindow returns the window that a command gets in any case.
@@ -176,7 +176,7 @@ func (svc *Service) checkUnread() {
 // pollSocketSoon flushes the session again soon, unless its transport marks it dirty when the
 // socket accepts bytes.
 func (s *Session) pollSocketSoon() {
-	if !reportsDrained(s.conn) || s.conn.Buffered() == 0 {
+	if !sockets.ReportsDrained(s.conn) || s.conn.Buffered() == 0 {
 		s.flushSoon()
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"sync/atomic"
 
 	"github.com/redoubt-db/redoubt/clients/internal/registry"
+	"github.com/redoubt-db/redoubt/clients/internal/sockets"
+	"github.com/redoubt-db/redoubt/internal/proxyheader"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -23,14 +25,14 @@ type Peer struct {
 	InTransaction    bool   // the current command is part of EXEC
 	LastWriteRev     uint64 // main revision of its last write
 	SeesMaster       bool   // INFO shows it a master even if this member is a follower: see failover.go
-	SeesOneServer    bool   // it has come through a load balancer: see balancer.go
+	SeesOneServer    bool   // it has come through a load balancer: see seesOneServer
 }
 
 // Peer describes the client. Only the session's loop may call it.
 func (s *Session) Peer() Peer {
 	return Peer{
-		ClientID: s.info.ID, ClientName: s.clientName(), RemoteAddr: s.info.RemoteAddr, IsLocal: isLocal(s.conn),
-		UsesTLS: s.info.kind == overTLS, IsSentinel: s.isSentinel(), InTransaction: s.transaction.running != nil,
+		ClientID: s.info.ID, ClientName: s.clientName(), RemoteAddr: s.info.RemoteAddr, IsLocal: sockets.IsLocal(s.conn),
+		UsesTLS: s.info.kind == sockets.TLS, IsSentinel: s.isSentinel(), InTransaction: s.transaction.running != nil,
 		Proto: s.proto, DB: s.db, AllowsStaleReads: s.allowsStaleReads, LastWriteRev: s.lastWriteRev,
 		LongDoubles: s.svc.longDoubles.Load(), SeesMaster: s.reportedRole == reportedMaster, SeesOneServer: seesOneServer(s),
 	}
@@ -46,7 +48,7 @@ func stringOr(s *string, otherwise string) string {
 // clientInfo is the part of a session that other goroutines may read.
 type clientInfo struct {
 	registry.Info
-	kind         transportKind
+	kind         sockets.Kind
 	lastCommand  atomic.Pointer[commandEntry]
 	isMemberCall atomic.Bool // that command is one of the members', and was not refused
 }
@@ -57,4 +59,18 @@ func (s *Session) setFlag(f uint32, on bool) {
 	} else {
 		s.info.Flags.And(^f)
 	}
+}
+
+// seesOneServer reports whether INFO and ROLE hide the members from the client. In cluster mode
+// they must agree with CLUSTER NODES.
+//
+// A health check that expects role:master must fail at a member without a leader. It passes at the
+// followers that have one: they accept writes, and a real client may send the same header. Relayed
+// clients see a master even during an election, because some ask only once.
+func seesOneServer(s *Session) bool {
+	origin := sockets.OriginOf(s.conn)
+	if origin == proxyheader.Direct || !s.svc.forwardsToShards {
+		return false
+	}
+	return origin == proxyheader.Relayed || s.svc.replica.Leader().Known
 }

@@ -59,7 +59,7 @@ func newGroupScope(svc *Service) *groupScope {
 			}
 		case e.FullName == "raft|hello":
 			e.SessionHandler = func(s *Session, args [][]byte) resp.Value {
-				svc.memberHosts.add(s.info.RemoteHost, svc.mono())
+				svc.sockets.MemberHosts.Add(s.info.RemoteHost, svc.mono())
 				return local(s, args)
 			}
 		case e.FullName == "raft|local":

@@ -23,6 +23,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/internal/peers"
 	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/clients/internal/scriptlimit"
+	"github.com/redoubt-db/redoubt/clients/internal/sockets"
 	"github.com/redoubt-db/redoubt/clients/internal/waitqueue"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
@@ -93,19 +94,18 @@ type Service struct {
 	writer           *commit.Writer
 	pool             *pool.Pool
 	stats            *diagnostics.Stats
-	tls              *tlsconf.ActiveConfig
 	machine          *sm.Machine      // for reads only
 	replica          *replica.Replica // decides when a read may run, and when a reply may be sent
 	node             Node
 	memoryLimitBytes int64
 	budget           budget.Limits
 	runID            string
-	socketPerm       os.FileMode
 	forwardsToShards bool // in a shard, clients are not redirected: see forward.go
 
 	commands catalog.Catalog[*Session]
 
-	listeners    *clientListeners
+	listeners    *listenerState // nil until the ports are open
+	sockets      *sockets.Server
 	loops        []*loop
 	loopsStarted atomic.Bool     // loops is complete
 	ctx          context.Context // canceled by Close
@@ -115,15 +115,12 @@ type Service struct {
 	proxies            registry.List[*Session] // for the clients of other shards
 	clientMemory       clientmemory.Total[*Session]
 	admission          writeAdmission
-	handshakes         budget.Workers // of TLS
 	clientIDCounter    atomic.Uint64
 	limits             atomic.Pointer[commandLimits]
 	pause              pause.State[*Session]
 	migrations         migrate.Sender
 	halfClosedConns    atomic.Int64 // drained connections whose sockets are still open
-	sessionlessConns   atomic.Int64 // connections that wait to be admitted, or for the handshake before their refusal
-	memberHosts        memberHosts
-	noLeaderTimedOut   atomic.Bool // this node has had no leader, or has lagged, for no-leader-timeout
+	noLeaderTimedOut   atomic.Bool  // this node has had no leader, or has lagged, for no-leader-timeout
 	handOver           handOver
 	dotNetWarning      sync.Once
 	hasReportedRoles   atomic.Bool // some session has had a reportedRole
@@ -155,15 +152,15 @@ type Service struct {
 // or command names.
 func New(o Options) (*Service, error) {
 	svc := &Service{
-		conf: o.Conf, log: o.Log, clock: o.Clock, writer: o.Writer, pool: o.Pool, stats: o.Stats, tls: o.TLS,
+		conf: o.Conf, log: o.Log, clock: o.Clock, writer: o.Writer, pool: o.Pool, stats: o.Stats,
 		runID: o.RunID,
-		node:  o.Node, memoryLimitBytes: o.MemoryLimitBytes, socketPerm: o.SocketPerm, forwardsToShards: !o.Conf.Bool("cluster-enabled"),
+		node:  o.Node, memoryLimitBytes: o.MemoryLimitBytes, forwardsToShards: !o.Conf.Bool("cluster-enabled"),
 	}
 	svc.ctx, svc.cancel = context.WithCancel(context.Background())
 	svc.budget = budget.For(o.MemoryLimitBytes)
 	svc.admission.svc, svc.admission.inFlight.BytesMax = svc, svc.budget.WriteBytes
 	svc.admission.keySeed = maphash.MakeSeed()
-	svc.configureHandshakes()
+	svc.sockets = svc.newSockets(o)
 	svc.commands = catalog.New(o.KeyCommands, [][]sessionCommand{svc.ownCommands(), o.NodeCommands}, feedHandler)
 	svc.users = svc.newUsers()
 	if err := errors.Join(svc.users.LoadConfigured(), svc.commands.Complete(svc.users.Commands, svc.conf, svc.log)); err != nil {
@@ -211,14 +208,12 @@ func (svc *Service) Listen(rep *replica.Replica) (addresses []string, err error)
 	if svc.conf.Int("sentinel-port") != 0 {
 		rep.BeforeTransfer(svc.prepareTransfer)
 	}
-	return svc.listeners.listenAddresses, nil
+	return svc.sockets.Addresses(), nil
 }
 
 // Dial connects to the service by a pipe inside the process. CLIENT LIST shows from as the address.
 func (svc *Service) Dial(from string) net.Conn {
-	near, far := net.Pipe()
-	go svc.listeners.serveStream(svc.listeners.inProcessLoop, newStreamConn(far, overUnix, from), func() {})
-	return near
+	return svc.sockets.Dial(svc.listeners.inProcessLoop, from)
 }
 
 // Publish sends messages to this node's subscribers only. The list belongs to the service from then

@@ -13,6 +13,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/internal/hotkeys"
 	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/clients/internal/replyqueue"
+	"github.com/redoubt-db/redoubt/clients/internal/sockets"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/internal/invariants"
 	"github.com/redoubt-db/redoubt/resp"
@@ -52,7 +53,7 @@ const (
 type Session struct {
 	svc  *Service
 	loop *loop
-	conn clientTransport
+	conn sockets.Transport
 	info clientInfo
 
 	input            sessionInput
@@ -109,7 +110,7 @@ type Session struct {
 // mutedReplyOwner is the owner of an op whose reply is dropped.
 type mutedReplyOwner struct{ session *Session }
 
-func (l *loop) newSession(conn clientTransport) *Session {
+func (l *loop) newSession(conn sockets.Transport) *Session {
 	s := &Session{svc: l.svc, loop: l, conn: conn, proto: resp.RESP2}
 	s.mutedOwner.session, s.memoryUse.Client = s, s
 	s.replies.Spares = &l.spareReplyBuffers
@@ -117,8 +118,8 @@ func (l *loop) newSession(conn clientTransport) *Session {
 	s.info.RemoteAddr = conn.Remote()
 	s.info.LocalAddr = conn.Local()
 	s.info.kind = conn.Kind()
-	s.info.IsUnix = s.info.kind == overUnix
-	s.info.FD, s.info.RemoteHost = fdOf(conn), hostOf(s.info.RemoteAddr)
+	s.info.IsUnix = s.info.kind == sockets.Unix
+	s.info.FD, s.info.RemoteHost = sockets.FDOf(conn), hostOf(s.info.RemoteAddr)
 	s.info.ConnectedAt = time.Now()
 	s.info.LastUsedNanos.Store(l.svc.mono())
 	s.info.MultiCommandCount.Store(-1)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/internal/sockets"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/slot"
@@ -96,7 +97,7 @@ func (s *Session) routeBySlot(t *slot.Table, e *commandEntry, args [][]byte) slo
 	case n == slot.None || t.Serves(n):
 		return routeLocal
 	}
-	reply, changing := s.svc.node.Shards.Route(t, n, s.info.kind == overTLS)
+	reply, changing := s.svc.node.Shards.Route(t, n, s.info.kind == sockets.TLS)
 	if changing {
 		return s.awaitSlot(e, args)
 	}
@@ -213,7 +214,7 @@ func (svc *Service) eachSession(f func(*Session)) {
 func (s *Session) leaveSlots(t *slot.Table) {
 	if b := s.blockingCommand; b != nil && b.feedRequest == nil {
 		if i := slices.IndexFunc(b.Keys, func(key string) bool { return !t.ServesKey(b.DB, []byte(key)) }); i >= 0 {
-			reply, _ := s.svc.node.Shards.Route(t, t.SlotOf(b.DB, []byte(b.Keys[i])), s.info.kind == overTLS)
+			reply, _ := s.svc.node.Shards.Route(t, t.SlotOf(b.DB, []byte(b.Keys[i])), s.info.kind == sockets.TLS)
 			b.cancel(reply.Append(nil, b.proto), nil)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/internal/sockets"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/test/process"
 )
@@ -39,12 +40,12 @@ func (f *fakeSocket) ReadNow() bool        { return false }
 func (f *fakeSocket) PeerHasClosed() (bool, time.Duration) {
 	return f.silenceBeforeClose > 0, f.silenceBeforeClose
 }
-func (f *fakeSocket) MemoryBytes() int    { return 0 }
-func (f *fakeSocket) Close()              { f.closeCount++ }
-func (f *fakeSocket) CloseWrite()         { f.writeClosed = true }
-func (f *fakeSocket) Remote() string      { return "test:0" }
-func (f *fakeSocket) Local() string       { return "test:0" }
-func (f *fakeSocket) Kind() transportKind { return overUnix }
+func (f *fakeSocket) MemoryBytes() int   { return 0 }
+func (f *fakeSocket) Close()             { f.closeCount++ }
+func (f *fakeSocket) CloseWrite()        { f.writeClosed = true }
+func (f *fakeSocket) Remote() string     { return "test:0" }
+func (f *fakeSocket) Local() string      { return "test:0" }
+func (f *fakeSocket) Kind() sockets.Kind { return sockets.Unix }
 
 func (n *testNode) stepped(t *testing.T) *steppedClient {
 	l, socket := newLoop(n.Service, 0), &fakeSocket{}

@@ -34,7 +34,7 @@ func (svc *Service) Close(beforeDisconnect func()) (wait func(ctx context.Contex
 	beforeDisconnect()
 	svc.onLoops(loopStepTimeMax, func(l *loop) {
 		if l.index == 0 { // it accepts connections, so it must not be using the descriptors
-			svc.listeners.closeListeners()
+			svc.sockets.CloseListeners()
 		}
 		l.releaseWithheld()
 	})
@@ -102,7 +102,7 @@ func (svc *Service) stopLoops(ctx context.Context) {
 	})
 	ctx, cancel := context.WithTimeout(context.Background(), loopStepTimeMax)
 	defer cancel()
-	svc.listeners.stop(ctx)
+	svc.sockets.Stop(ctx)
 }
 
 // onLoops posts fn to every loop, and waits until all have run it, or for the timeout.

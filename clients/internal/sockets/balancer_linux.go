@@ -1,7 +1,7 @@
-package clients
+package sockets
 
 import (
-	"github.com/redoubt-db/redoubt/clients/internal/evloop"
+	"github.com/redoubt-db/redoubt/clients/internal/sockets/evloop"
 	"github.com/redoubt-db/redoubt/internal/proxyheader"
 )
 

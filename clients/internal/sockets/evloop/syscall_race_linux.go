@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/redoubt-db/redoubt/clients/uring"
+	"github.com/redoubt-db/redoubt/clients/internal/sockets/uring"
 )
 
 // The race detector sees data that passes through these functions. It would not see data that

@@ -1,4 +1,4 @@
-package clients
+package sockets
 
 import (
 	"bytes"
@@ -16,7 +16,7 @@ import (
 // has opened it, so its host decides, and then its first command.
 
 const (
-	reservedConnsMax = 32 // beyond maxclients
+	ReservedConnsMax = 32 // beyond maxclients
 	// firstCommandWaitMax is how long the refusal of such a connection waits for its first command.
 	firstCommandWaitMax = time.Second
 
@@ -26,13 +26,14 @@ const (
 	busyCPUShare = 0.6
 )
 
-// memberHosts are the hosts from which RAFT HELLO has come lately. Any goroutine may use it.
-type memberHosts struct {
+// MemberHosts are the hosts from which RAFT HELLO has come lately. Any goroutine may use it.
+type MemberHosts struct {
 	mu          sync.Mutex
 	seenAtNanos map[string]int64
 }
 
-func (m *memberHosts) add(host string, now int64) {
+// Add records a call from a host.
+func (m *MemberHosts) Add(host string, now int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.seenAtNanos == nil || len(m.seenAtNanos) >= memberHostsMax { // the members call again within a second
@@ -41,7 +42,7 @@ func (m *memberHosts) add(host string, now int64) {
 	m.seenAtNanos[host] = now
 }
 
-func (m *memberHosts) has(host string, now int64) bool {
+func (m *MemberHosts) has(host string, now int64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	at, ok := m.seenAtNanos[host]
@@ -61,11 +62,11 @@ func beginsAsMember(input []byte) bool {
 
 // configureHandshakes leaves half of the CPUs to the established connections and to Raft. They get
 // more while they lack CPU time for their writes, since each new client would only add to those.
-func (svc *Service) configureHandshakes() {
+func (srv *Server) configureHandshakes() {
 	cpus, meter := runtime.GOMAXPROCS(0), &budget.CPUMeter{}
-	svc.handshakes.RunningMax, svc.handshakes.Now = max(1, cpus/2), svc.mono
-	svc.handshakes.Yields = func() bool {
-		now := svc.mono()
-		return meter.Demand(now) > busyCPUShare && svc.admission.waiting.Timeout(now) > 0
+	srv.handshakes.RunningMax, srv.handshakes.Now = max(1, cpus/2), srv.Now
+	srv.handshakes.Yields = func() bool {
+		now := srv.Now()
+		return meter.Demand(now) > busyCPUShare && srv.WritesTimeOut(now)
 	}
 }

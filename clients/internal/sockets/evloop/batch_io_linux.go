@@ -5,7 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/redoubt-db/redoubt/clients/uring"
+	"github.com/redoubt-db/redoubt/clients/internal/sockets/uring"
 )
 
 const (
@@ -16,7 +16,7 @@ const (
 )
 
 // batchIO reads or writes many connections with one system call, if the kernel supports that; see
-// clients/uring. A single connection is read or written with a plain call, which costs less.
+// package uring. A single connection is read or written with a plain call, which costs less.
 type batchIO struct {
 	ring            *uring.Ring // nil without io_uring
 	readBuf         []byte      // buffer for reads, allocated on first use

@@ -1,4 +1,4 @@
-package clients
+package sockets
 
 import (
 	"cmp"
@@ -6,14 +6,14 @@ import (
 	"io"
 	"time"
 
-	"github.com/redoubt-db/redoubt/clients/internal/evloop"
 	"github.com/redoubt-db/redoubt/clients/internal/pieces"
-	"github.com/redoubt-db/redoubt/clients/internal/tlsstream"
+	"github.com/redoubt-db/redoubt/clients/internal/sockets/evloop"
+	"github.com/redoubt-db/redoubt/clients/internal/sockets/tlsstream"
 	"github.com/redoubt-db/redoubt/internal/budget"
 )
 
 // An event loop encrypts and decrypts the records of its TLS connections. A handshake takes a
-// hundred times as long as a request, so its steps run on Service.handshakes.
+// hundred times as long as a request, so its steps run on Server.handshakes.
 
 const (
 	encryptBytesMax = 64 << 10 // at a time. The rest waits as plaintext, which other connections may share
@@ -31,7 +31,8 @@ type tlsBuffers struct {
 type tlsSocket struct {
 	*evloop.Conn
 	owner   evloop.ConnOwner
-	loop    *loop
+	server  *Server
+	loop    Loop
 	buffers *tlsBuffers
 	stream  *tlsstream.Stream
 
@@ -123,7 +124,7 @@ func (c *tlsSocket) Close() {
 		c.sendCloseNotify()
 	}
 	c.closed, c.unsent = true, pieces.Queue{}
-	if h := c.handshake; h != nil && (!h.isSubmitted || c.loop.svc.handshakes.Cancel(&h.Task)) {
+	if h := c.handshake; h != nil && (!h.isSubmitted || c.server.handshakes.Cancel(&h.Task)) {
 		c.stream.Abort()
 	}
 	c.Conn.Close()
@@ -157,9 +158,9 @@ func (c *tlsSocket) Ended(err error) {
 		h.endErr = cmp.Or(err, io.EOF)
 		return
 	}
-	if svc := c.loop.svc; h != nil && h.queuedNanos != 0 {
-		if now := svc.mono(); time.Duration(now-h.queuedNanos) >= svc.admission.stayTime() {
-			svc.handshakes.Queue.GaveUp(time.Duration(now-h.queuedNanos), now)
+	if srv := c.server; h != nil && h.queuedNanos != 0 {
+		if now := srv.Now(); time.Duration(now-h.queuedNanos) >= srv.GaveUpMin() {
+			srv.handshakes.Queue.GaveUp(time.Duration(now-h.queuedNanos), now)
 		}
 	}
 	c.end(err)
@@ -188,12 +189,12 @@ func (c *tlsSocket) submitStep() {
 		return
 	}
 	input := h.input
-	h.input, h.isSubmitted, h.queuedNanos = nil, true, cmp.Or(h.queuedNanos, c.loop.svc.mono())
+	h.input, h.isSubmitted, h.queuedNanos = nil, true, cmp.Or(h.queuedNanos, c.server.Now())
 	h.Run = func() {
 		output, rest, done, err := c.stream.Handshake(input)
-		c.loop.post(func() { c.stepDone(output, rest, done, err) })
+		c.loop.Post(func() { c.stepDone(output, rest, done, err) })
 	}
-	c.loop.svc.handshakes.Submit(&h.Task, h.isUrgent)
+	c.server.handshakes.Submit(&h.Task, h.isUrgent)
 }
 
 func (c *tlsSocket) stepDone(output, rest []byte, done bool, err error) {

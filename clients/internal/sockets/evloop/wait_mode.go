@@ -16,3 +16,17 @@ const (
 	// WaitBriefly sleeps for a moment, because many requests are about to arrive.
 	WaitBriefly
 )
+
+// Handler is the work that a loop's user does between polls.
+type Handler interface {
+	// Begin and End bracket the events of one poll; there may be none.
+	Begin()
+	End()
+	// Idle is called when a poll found nothing. It reports whether there was work. If not, the loop
+	// sleeps until an event or Wake.
+	Idle() (busy bool)
+	// Posted reports whether Wake was called for work that is still to be done.
+	Posted() bool
+	// WaitMode returns how the loop should wait.
+	WaitMode() WaitMode
+}

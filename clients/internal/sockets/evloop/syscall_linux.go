@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/redoubt-db/redoubt/clients/uring"
+	"github.com/redoubt-db/redoubt/clients/internal/sockets/uring"
 )
 
 // newRing returns nil if the kernel does not support io_uring.

@@ -1,4 +1,4 @@
-package clients
+package sockets
 
 import (
 	"fmt"
@@ -6,17 +6,17 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/redoubt-db/redoubt/clients/internal/evloop"
-	"github.com/redoubt-db/redoubt/clients/internal/tlsstream"
+	"github.com/redoubt-db/redoubt/clients/internal/sockets/evloop"
+	"github.com/redoubt-db/redoubt/clients/internal/sockets/tlsstream"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/internal/proxyheader"
 	"github.com/redoubt-db/redoubt/resp"
 	"golang.org/x/sys/unix"
 )
 
-// serve starts an event loop for each of the loops. The first one accepts connections for all of
+// Serve starts an event loop for each of the loops. The first one accepts connections for all of
 // them.
-func (cl *clientListeners) serve(loops []*loop) error {
+func (srv *Server) Serve(loops []Loop) error {
 	engines, buffers := make([]*evloop.Loop, len(loops)), make([]tlsBuffers, len(loops))
 	for i, l := range loops {
 		engine, err := evloop.New()
@@ -24,32 +24,28 @@ func (cl *clientListeners) serve(loops []*loop) error {
 			return fmt.Errorf("event loop: %w", err)
 		}
 		engines[i], buffers[i].engine = engine, engine
-		engine.OnRejected = func() { cl.svc.stats.Failures.Count(diagnostics.NoDescriptor) }
-		l.wake = engine.Wake
-		l.flushSockets = engine.Flush
+		engine.OnRejected = func() { srv.Stats.Failures.Count(diagnostics.NoDescriptor) }
+		l.Connect(engine.Wake, engine.Flush)
 	}
-	if err := cl.svc.writer.StartBackgroundSync(func(fd int) error { return engines[0].WatchEventFD(fd, cl.svc.onSyncDone) }); err != nil {
+	if err := srv.StartSync(func(fd int) error { return engines[0].WatchEventFD(fd, srv.OnSyncDone) }); err != nil {
 		return err
 	}
 	next := 0
-	for _, ln := range cl.sockets {
+	for _, ln := range srv.sockets {
 		accept := func(fd int, peer syscall.Sockaddr) {
 			l, b := loops[next], &buffers[next]
 			next = (next + 1) % len(loops)
-			l.post(func() { cl.opened(l, b, fd, peer, ln) })
+			l.Post(func() { srv.opened(l, b, fd, peer, ln) })
 		}
 		if err := withFD(ln.Listener, func(fd int) error { return engines[0].Listen(fd, accept) }); err != nil {
 			return err
 		}
 	}
 	for i, l := range loops {
-		go func() {
-			defer close(l.stopped)
-			engines[i].Run(l)
-		}()
+		srv.startLoop(func() { engines[i].Run(l) })
 	}
 	go func() {
-		<-cl.stopped
+		<-srv.stopped
 		for _, engine := range engines {
 			engine.Stop()
 		}
@@ -72,30 +68,30 @@ func withFD(ln net.Listener, fn func(fd int) error) error {
 }
 
 // opened serves a new connection.
-func (cl *clientListeners) opened(l *loop, buffers *tlsBuffers, fd int, peer syscall.Sockaddr, ln listeningSocket) {
-	svc, kind := cl.svc, ln.kind
+func (srv *Server) opened(l Loop, buffers *tlsBuffers, fd int, peer syscall.Sockaddr, ln listeningSocket) {
+	kind := ln.kind
 	conn, err := buffers.engine.Add(fd)
 	if err != nil {
-		svc.log.Warn("accept a connection", "err", err)
+		srv.Log.Warn("accept a connection", "err", err)
 		return
 	}
-	c := &eventLoopConn{socket: plainSocket{conn}, loop: l, kind: kind, origin: ln.origin}
-	if c.localAddr, c.remoteAddr = cl.unixSocketPath+":0", cl.unixSocketPath+":0"; kind != overUnix {
+	c := &eventLoopConn{socket: plainSocket{conn}, server: srv, loop: l, kind: kind, origin: ln.origin}
+	if c.localAddr, c.remoteAddr = srv.unixSocketPath+":0", srv.unixSocketPath+":0"; kind != Unix {
 		c.localAddr, c.remoteAddr = localAddress(fd), socketAddress(peer)
-		cl.setOptions(fd)
+		srv.setOptions(fd)
 	}
-	mayBeMember := svc.memberHosts.has(hostOf(c.remoteAddr), svc.mono())
-	if conn.Owner = c; kind == overTLS {
-		t := &tlsSocket{Conn: conn, owner: c, loop: l, buffers: buffers, stream: tlsstream.New(svc.tls.Config()),
+	mayBeMember := srv.MemberHosts.has(srv.HostOf(c.remoteAddr), srv.Now())
+	if conn.Owner = c; kind == TLS {
+		t := &tlsSocket{Conn: conn, owner: c, server: srv, loop: l, buffers: buffers, stream: tlsstream.New(srv.TLS.Config()),
 			// a proxy or an application on this machine would take the members' priority
-			handshake: &tlsHandshake{isUrgent: mayBeMember && !isLocal(c)}}
+			handshake: &tlsHandshake{isUrgent: mayBeMember && !IsLocal(c)}}
 		c.socket, conn.Owner = t, t
 	}
 	conn.Owner = &proxyHeaderReader{ConnOwner: conn.Owner, socket: conn, conn: c}
-	switch excess := svc.excessClients(); {
+	switch excess := srv.ExcessClients(); {
 	case excess < 0:
 		c.open(false)
-	case mayBeMember && excess < reservedConnsMax:
+	case mayBeMember && excess < ReservedConnsMax:
 		c.awaitWithoutSession(firstCommandWaitMax, func() { c.open(true) })
 	default:
 		c.open(true)
@@ -104,9 +100,9 @@ func (cl *clientListeners) opened(l *loop, buffers *tlsBuffers, fd int, peer sys
 
 // setOptions sets the options of a TCP socket as Redis does. Errors are ignored, since the
 // connection works without these options.
-func (cl *clientListeners) setOptions(fd int) {
+func (srv *Server) setOptions(fd int) {
 	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1)
-	period := int(cl.svc.conf.Int("tcp-keepalive"))
+	period := int(srv.Conf.Int("tcp-keepalive"))
 	if period <= 0 {
 		return
 	}
@@ -139,7 +135,7 @@ func socketAddress(a syscall.Sockaddr) string {
 	return ""
 }
 
-// socket is a connection of an event loop, with or without TLS. clientTransport has the methods.
+// socket is a connection of an event loop, with or without TLS. Transport has the methods.
 type socket interface {
 	Write(b []byte)
 	Give(piece []byte)
@@ -162,22 +158,22 @@ func (plainSocket) MemoryBytes() int { return 0 }
 // eventLoopConn is a connection that an event loop reads and writes.
 type eventLoopConn struct {
 	socket
-	loop                  *loop
-	kind                  transportKind
+	server                *Server
+	loop                  Loop
+	kind                  Kind
 	origin                proxyheader.Origin // see balancer.go
 	localAddr, remoteAddr string
 
 	// Until it is closed, it has either a session or a timer.
-	session   *Session
+	session   Session
 	timer     *time.Timer
 	isRefused bool
 }
 
 // open makes a session. If the server refuses the connection, it sends the reason and closes it.
 func (c *eventLoopConn) open(isFull bool) {
-	refusal := c.loop.svc.admit(c, isFull)
-	if refusal.IsNone() {
-		c.session = c.loop.newSession(c)
+	var refusal resp.Value
+	if c.session, refusal = c.loop.Open(c, isFull); refusal.IsNone() {
 		return
 	}
 	c.socket.Write(refusal.Append(nil, resp.RESP2))
@@ -186,7 +182,7 @@ func (c *eventLoopConn) open(isFull bool) {
 	if c.isRefused = true; c.Buffered() == 0 || isFull {
 		c.Close()
 	} else {
-		c.awaitWithoutSession(lingerMax, c.Close)
+		c.awaitWithoutSession(LingerMax, c.Close)
 	}
 }
 
@@ -194,7 +190,7 @@ func (c *eventLoopConn) open(isFull bool) {
 func (c *eventLoopConn) awaitWithoutSession(limit time.Duration, expire func()) {
 	var timer *time.Timer
 	timer = time.AfterFunc(limit, func() {
-		c.loop.post(func() {
+		c.loop.Post(func() {
 			if c.timer == timer {
 				c.stopWaiting()
 				expire()
@@ -202,14 +198,14 @@ func (c *eventLoopConn) awaitWithoutSession(limit time.Duration, expire func()) 
 		})
 	})
 	c.timer = timer
-	c.loop.svc.sessionlessConns.Add(1)
+	c.server.sessionlessConns.Add(1)
 }
 
 func (c *eventLoopConn) stopWaiting() {
 	if c.timer != nil {
 		c.timer.Stop()
 		c.timer = nil
-		c.loop.svc.sessionlessConns.Add(-1)
+		c.server.sessionlessConns.Add(-1)
 	}
 }
 
@@ -218,9 +214,9 @@ func (c *eventLoopConn) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func (c *eventLoopConn) Kind() transportKind { return c.kind }
-func (c *eventLoopConn) Remote() string      { return c.remoteAddr }
-func (c *eventLoopConn) Local() string       { return c.localAddr }
+func (c *eventLoopConn) Kind() Kind     { return c.kind }
+func (c *eventLoopConn) Remote() string { return c.remoteAddr }
+func (c *eventLoopConn) Local() string  { return c.localAddr }
 
 // Received gives bytes from the client to the session.
 func (c *eventLoopConn) Received(b []byte) {
@@ -229,15 +225,14 @@ func (c *eventLoopConn) Received(b []byte) {
 		c.open(!beginsAsMember(b))
 	}
 	if c.session != nil {
-		c.loop.svc.stats.InputBytes.Add(int64(len(b)))
-		c.session.feed(b)
+		c.session.Received(b)
 	}
 }
 
 // Drained makes the loop flush the session, because the socket has accepted some buffered bytes.
 func (c *eventLoopConn) Drained() {
 	if c.session != nil {
-		c.loop.markDirty(c.session)
+		c.session.Drained()
 	} else if c.isRefused && c.Buffered() == 0 {
 		c.Ended(nil)
 	}
@@ -247,7 +242,7 @@ func (c *eventLoopConn) Drained() {
 // replies.
 func (c *eventLoopConn) Ended(err error) {
 	if c.session != nil {
-		c.session.onInputClosed(err)
+		c.session.Ended(err)
 		return
 	}
 	c.stopWaiting()

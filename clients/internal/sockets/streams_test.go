@@ -1,20 +1,16 @@
-package clients
+package sockets
 
 import (
 	"crypto/tls"
 	"errors"
 	"net"
 	"os"
-	"strconv"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/certs"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
-	"github.com/redoubt-db/redoubt/test/wire"
 )
 
 // pipe returns the server's and the client's end of a connection.
@@ -30,7 +26,7 @@ func pipe(t *testing.T) (server, client net.Conn) {
 func TestStreamCountsWhatItSends(t *testing.T) {
 	const bytes = 5 * streamWriteBytes
 	server, client := pipe(t)
-	s := newStreamConn(server, overTLS, "")
+	s := newStreamConn(server, TLS, "")
 	s.Write(make([]byte, bytes))
 	if n, err := client.Read(make([]byte, streamWriteBytes)); err != nil || n == 0 {
 		t.Fatal(n, err)
@@ -55,7 +51,7 @@ func (c expiredDeadlineConn) SetDeadline(time.Time) error { return c.Conn.SetDea
 // connection.
 func TestRefusedClientWithoutHandshake(t *testing.T) {
 	server, client := pipe(t)
-	s := newStreamConn(tls.Server(expiredDeadlineConn{server}, &tls.Config{}), overTLS, "")
+	s := newStreamConn(tls.Server(expiredDeadlineConn{server}, &tls.Config{}), TLS, "")
 	s.Write([]byte("-ERR max number of clients reached\r\n"))
 	s.Close()
 	if _, err := client.Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
@@ -63,51 +59,11 @@ func TestRefusedClientWithoutHandshake(t *testing.T) {
 	}
 }
 
-// TestTLSWithABusyClient: reads and writes go on while there is always something else to do for
-// others.
-func TestTLSWithABusyClient(t *testing.T) {
-	n, dial := startSecure(t)
-	l := n.loops[len(n.loops)-1]
-	var ended atomic.Bool
-	var again func()
-	again = func() {
-		if !ended.Load() {
-			l.post(again)
-		}
-	}
-	l.post(again)
-	defer ended.Store(true)
-	c, err := dial()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	w := wire.New(c)
-	w.Deadline(time.Now().Add(talk.Timeout))
-	for _, command := range []string{"GET", "INCR"} {
-		if _, err := w.Do(command, "a"); err != nil {
-			t.Fatalf("%s: %v", command, err)
-		}
-	}
-}
-
-// startSecure starts a node with a port for TLS, and returns a function that connects to that port.
-func startSecure(t *testing.T) (*testNode, func() (*tls.Conn, error)) {
-	t.Helper()
-	port := process.MustPort(t)
-	id := certs.NewAuthority(t).Issue(t, "127.0.0.1")
-	n := startNode(t, "--tls-port", strconv.Itoa(port), "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-ca-cert-file",
-		id.By.File)
-	return n, func() (*tls.Conn, error) {
-		return tls.Dial("tcp", "127.0.0.1:"+strconv.Itoa(port), &tls.Config{RootCAs: id.By.Pool, Certificates: []tls.Certificate{id.Pair}})
-	}
-}
-
 func TestPausedStreamResumesReading(t *testing.T) {
 	for _, resume := range []func(*goroutineConn){func(c *goroutineConn) { c.PauseReading(false) }, (*goroutineConn).Close} {
 		synctest.Test(t, func(t *testing.T) {
 			server, _ := pipe(t)
-			c, resumed := newStreamConn(server, overTLS, ""), make(chan bool, 1)
+			c, resumed := newStreamConn(server, TLS, ""), make(chan bool, 1)
 			defer c.Close()
 			c.PauseReading(true)
 			go func() {
@@ -129,7 +85,7 @@ type addresslessConn struct{ net.Conn }
 func (addresslessConn) LocalAddr() net.Addr { return nil }
 
 func TestStreamWithoutAddress(t *testing.T) {
-	if got := (&goroutineConn{conn: addresslessConn{}, kind: overTLS}).Local(); got != "" {
+	if got := (&goroutineConn{conn: addresslessConn{}, kind: TLS}).Local(); got != "" {
 		t.Errorf("the address is %q", got)
 	}
 }

@@ -1,12 +1,12 @@
-package clients
+package sockets
 
 import (
 	"net"
 	"time"
 )
 
-// clientTransport is where a session's replies go. Its methods are called on the session's loop.
-type clientTransport interface {
+// Transport is where a session's replies go. Its methods are called on the session's loop.
+type Transport interface {
 	Write(b []byte) (int, error) // accepts all of b, buffering what the socket does not; does not retain b
 	Give(piece []byte)           // is Write without a copy: nobody may change the piece any more
 	Buffered() int               // bytes written and not yet accepted by the socket; exact only after Flush
@@ -21,37 +21,40 @@ type clientTransport interface {
 	UnreadBytes() int // in the socket; 0 if that is unknown
 	Remote() string
 	Local() string
-	Kind() transportKind
+	Kind() Kind
 }
 
-type transportKind uint8
+// Kind says what a connection runs over.
+type Kind uint8
 
+// The kinds.
 const (
-	overTCP transportKind = iota + 1
-	overTLS
-	overUnix
+	TCP Kind = iota + 1
+	TLS
+	Unix
 )
 
-// fdOf returns the file descriptor of a transport's socket, for CLIENT LIST. It returns 0 if the
+// FDOf returns the file descriptor of a transport's socket, for CLIENT LIST. It returns 0 if the
 // transport does not know it.
-func fdOf(t clientTransport) int {
+func FDOf(t Transport) int {
 	if f, ok := t.(interface{ Fd() int }); ok {
 		return f.Fd()
 	}
 	return 0
 }
 
-func isLocal(t clientTransport) bool {
-	if t.Kind() == overUnix {
+// IsLocal reports whether the client is on this machine.
+func IsLocal(t Transport) bool {
+	if t.Kind() == Unix {
 		return true
 	}
 	host, _, err := net.SplitHostPort(t.Remote())
 	return err == nil && net.ParseIP(host).IsLoopback()
 }
 
-// reportsDrained reports whether a transport marks its session dirty whenever the socket has
+// ReportsDrained reports whether a transport marks its session dirty whenever the socket has
 // accepted bytes.
-func reportsDrained(t clientTransport) bool {
+func ReportsDrained(t Transport) bool {
 	_, ok := t.(interface{ Drained() })
 	return ok
 }

@@ -1,4 +1,4 @@
-package clients
+package sockets
 
 import (
 	"errors"
@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/internal/pieces"
-	"github.com/redoubt-db/redoubt/clients/internal/replyqueue"
 	"github.com/redoubt-db/redoubt/internal/proxyheader"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
 const (
 	streamReadBytes  = 32 << 10 // maximum size of one read
+	streamKeepMax    = 2 << 10  // maximum size of the buffer that an idle connection keeps
 	streamWriteBytes = 64 << 10 // maximum size of one write. Buffered changes only after a write
 )
 
@@ -22,23 +22,48 @@ const (
 // connections on systems without epoll. Each connection has one goroutine that reads and one that
 // writes. Its session runs on a loop, like any other session.
 
+// ServePosted runs a loop that has only such connections.
+func (srv *Server) ServePosted(l Loop) {
+	signal := make(chan struct{}, 1)
+	l.Connect(func() {
+		select {
+		case signal <- struct{}{}:
+		default:
+		}
+	}, func() {})
+	srv.startLoop(func() {
+		for {
+			select {
+			case <-signal:
+				l.RunPosted()
+			case <-srv.stopped:
+				return
+			}
+		}
+	})
+}
+
+// Dial connects to a loop of ServePosted by a pipe inside the process. from is its address.
+func (srv *Server) Dial(l Loop, from string) net.Conn {
+	near, far := net.Pipe()
+	go srv.serveStream(l, newStreamConn(far, Unix, from), func() {})
+	return near
+}
+
 // serveStream reads one connection, and feeds the bytes to its session on the loop. It reads more
 // only after the session has consumed them, so that a client cannot send faster than it is served.
 // It calls arrived when the connection is admitted or refused.
-func (cl *clientListeners) serveStream(l *loop, t *goroutineConn, arrived func()) {
-	opened := make(chan *Session)
-	l.post(func() {
-		l.enter()
-		defer l.leave()
-		if refusal := cl.svc.admit(t, cl.svc.atMaxClients()); !refusal.IsNone() {
+func (srv *Server) serveStream(l Loop, t *goroutineConn, arrived func()) {
+	opened := make(chan Session)
+	l.Post(func() {
+		s, refusal := l.Open(t, srv.ExcessClients() >= 0)
+		if s == nil {
 			t.Write(refusal.Append(nil, resp.RESP2))
-			opened <- nil
-			return
 		}
-		opened <- l.newSession(t)
+		opened <- s
 	})
 	s := <-opened
-	if s == nil && t.kind == overTLS && cl.svc.atMaxClients() {
+	if s == nil && t.kind == TLS && srv.ExcessClients() >= 0 {
 		// without the refusal, as in Redis: sending it would wait for the TLS handshake, and
 		// clients that never start one could use up all descriptors
 		t.conn.Close()
@@ -52,9 +77,8 @@ func (cl *clientListeners) serveStream(l *loop, t *goroutineConn, arrived func()
 	for {
 		read, err := t.conn.Read(buf)
 		if read > 0 {
-			l.post(func() {
-				cl.svc.stats.InputBytes.Add(int64(read))
-				s.feed(buf[:read])
+			l.Post(func() {
+				s.Received(buf[:read])
 				fed <- struct{}{}
 			})
 			<-fed
@@ -64,7 +88,7 @@ func (cl *clientListeners) serveStream(l *loop, t *goroutineConn, arrived func()
 			if errors.Is(err, io.EOF) {
 				err = nil
 			}
-			l.post(func() { s.onInputClosed(err) })
+			l.Post(func() { s.Ended(err) })
 			return
 		}
 	}
@@ -74,7 +98,7 @@ func (cl *clientListeners) serveStream(l *loop, t *goroutineConn, arrived func()
 // loop never waits for a client.
 type goroutineConn struct {
 	conn           net.Conn
-	kind           transportKind
+	kind           Kind
 	unixSocketPath string             // of a unix socket
 	origin         proxyheader.Origin // of the listener: see balancer.go
 	afterHeader    *proxyheader.Conn  // nil if the transport has no header
@@ -92,7 +116,7 @@ type goroutineConn struct {
 	closed         bool
 }
 
-func newStreamConn(c net.Conn, kind transportKind, path string) *goroutineConn {
+func newStreamConn(c net.Conn, kind Kind, path string) *goroutineConn {
 	t := &goroutineConn{conn: c, kind: kind, unixSocketPath: path}
 	t.hasOutput, t.mayRead = sync.NewCond(&t.mu), sync.NewCond(&t.mu)
 	go t.writeLoop()
@@ -150,7 +174,7 @@ func (c *goroutineConn) writeLoop() {
 		c.mu.Unlock()
 		c.send(out)
 		c.spareBuf = out[:0]
-		if given || cap(out) > replyqueue.KeepMax { // a given piece must not change
+		if given || cap(out) > streamKeepMax { // a given piece must not change
 			c.spareBuf = nil
 		}
 	}
@@ -208,14 +232,14 @@ func (c *goroutineConn) CloseWrite() {
 	c.hasOutput.Signal()
 }
 
-// Close closes the connection after the buffered bytes are sent, or after lingerMax. It does not
+// Close closes the connection after the buffered bytes are sent, or after LingerMax. It does not
 // wait for that.
 func (c *goroutineConn) Close() {
 	c.mu.Lock()
 	c.closed = true
 	c.mu.Unlock()
 	c.mayRead.Signal()
-	c.conn.SetDeadline(time.Now().Add(lingerMax)) // writeLoop must exit even if the client reads nothing, or never starts its TLS handshake
+	c.conn.SetDeadline(time.Now().Add(LingerMax)) // writeLoop must exit even if the client reads nothing, or never starts its TLS handshake
 	c.hasOutput.Signal()
 }
 
@@ -224,12 +248,12 @@ func (c *goroutineConn) UnreadBytes() int                     { return 0 }
 func (c *goroutineConn) ReadNow() bool                        { return false }
 func (c *goroutineConn) PeerHasClosed() (bool, time.Duration) { return false, 0 }
 func (c *goroutineConn) MemoryBytes() int                     { return streamReadBytes }
-func (c *goroutineConn) Kind() transportKind                  { return c.kind }
+func (c *goroutineConn) Kind() Kind                           { return c.kind }
 func (c *goroutineConn) Remote() string                       { return c.address(c.conn.RemoteAddr()) }
 func (c *goroutineConn) Local() string                        { return c.address(c.conn.LocalAddr()) }
 
 func (c *goroutineConn) address(a net.Addr) string {
-	if c.kind == overUnix {
+	if c.kind == Unix {
 		return c.unixSocketPath + ":0"
 	}
 	return addressText(a)

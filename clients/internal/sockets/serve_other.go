@@ -1,6 +1,6 @@
 //go:build !linux
 
-package clients
+package sockets
 
 import (
 	"crypto/tls"
@@ -17,20 +17,20 @@ const (
 	arrivingMax      = 16                     // accepted connections of a listener that are not yet admitted or refused
 )
 
-// serve serves every connection with goroutines of its own. There is no event loop for this system.
-func (cl *clientListeners) serve(loops []*loop) error {
+// Serve serves every connection with goroutines of its own. There is no event loop for this system.
+func (srv *Server) Serve(loops []Loop) error {
 	for _, l := range loops {
-		l.startGoroutine(cl.stopped)
+		srv.ServePosted(l)
 	}
-	for i, ln := range cl.sockets {
-		go cl.accept(loops[i%len(loops)], ln)
+	for i, ln := range srv.sockets {
+		go srv.accept(loops[i%len(loops)], ln)
 	}
 	return nil
 }
 
 // accept accepts the connections of a listener, whose sessions run on l. It returns when the
 // listener is closed.
-func (cl *clientListeners) accept(l *loop, ln listeningSocket) {
+func (srv *Server) accept(l Loop, ln listeningSocket) {
 	arriving := make(chan struct{}, arrivingMax)
 	for {
 		c, err := ln.Accept()
@@ -38,25 +38,25 @@ func (cl *clientListeners) accept(l *loop, ln listeningSocket) {
 			if errors.Is(err, net.ErrClosed) {
 				return
 			}
-			cl.svc.stats.Failures.Count(diagnostics.NoDescriptor)
-			cl.svc.log.Warn("accept a connection", "err", err)
+			srv.Stats.Failures.Count(diagnostics.NoDescriptor)
+			srv.Log.Warn("accept a connection", "err", err)
 			time.Sleep(acceptRetryDelay)
 			continue
 		}
 		arriving <- struct{}{}
-		go cl.serveStream(l, cl.transportOf(c, ln), func() { <-arriving })
+		go srv.serveStream(l, srv.transportOf(c, ln), func() { <-arriving })
 	}
 }
 
-func (cl *clientListeners) transportOf(c net.Conn, ln listeningSocket) *goroutineConn {
+func (srv *Server) transportOf(c net.Conn, ln listeningSocket) *goroutineConn {
 	afterHeader := &proxyheader.Conn{Conn: c}
-	if ln.kind != overUnix {
+	if ln.kind != Unix {
 		c = afterHeader
 	}
-	if ln.kind == overTLS {
-		c = tls.Server(c, cl.svc.tls.Config())
+	if ln.kind == TLS {
+		c = tls.Server(c, srv.TLS.Config())
 	}
-	t := newStreamConn(c, ln.kind, cl.unixSocketPath)
+	t := newStreamConn(c, ln.kind, srv.unixSocketPath)
 	t.origin, t.afterHeader = ln.origin, afterHeader
 	return t
 }

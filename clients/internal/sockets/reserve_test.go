@@ -1,14 +1,14 @@
-package clients
+package sockets
 
 import "testing"
 
 // The address of a member that is gone may pass to an application.
 func TestHostOfSilentMemberExpires(t *testing.T) {
 	const ttl = int64(memberHostTTL)
-	var hosts memberHosts
-	hosts.add("silent", 0)
-	hosts.add("calling", 0)
-	hosts.add("calling", ttl-1)
+	var hosts MemberHosts
+	hosts.Add("silent", 0)
+	hosts.Add("calling", 0)
+	hosts.Add("calling", ttl-1)
 	for _, test := range []struct {
 		host string
 		now  int64

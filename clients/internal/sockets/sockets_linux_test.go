@@ -1,4 +1,4 @@
-package clients
+package sockets
 
 import (
 	"errors"
@@ -9,13 +9,12 @@ import (
 	"strings"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
-	"github.com/redoubt-db/redoubt/clients/internal/evloop"
+	"github.com/redoubt-db/redoubt/clients/internal/sockets/evloop"
 	"github.com/redoubt-db/redoubt/conf/tlsconf"
+	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/test/certs"
-	"github.com/redoubt-db/redoubt/test/fdlimit"
 	"github.com/redoubt-db/redoubt/test/talk"
+	"golang.org/x/sys/unix"
 )
 
 // socketDir is t.TempDir with a name that is short enough for a unix socket.
@@ -46,28 +45,12 @@ func TestListenErrorsNameTheCause(t *testing.T) {
 	} {
 		set, _ := talk.Configure(t, c.option, c.value, "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile,
 			"--tls-ca-cert-file", id.By.File)
-		cl := &clientListeners{svc: &Service{conf: set, tls: &tlsconf.ActiveConfig{}}, stopped: make(chan struct{})}
-		if err := errors.Join(cl.open(), cl.listenTLS()); !strings.Contains(fmt.Sprint(err), c.want) {
+		srv := New(Options{Conf: set, TLS: &tlsconf.ActiveConfig{}})
+		if err := errors.Join(srv.Listen(), srv.listenTLS()); !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%s %s: %v, want %q", c.option, c.value, err, c.want)
 		}
-		cl.stop(t.Context())
+		srv.Stop(t.Context())
 	}
-}
-
-func TestFailedListenLeavesNoSocket(t *testing.T) {
-	path := socketDir(t) + "/s"
-	set, _ := talk.Configure(t, "--port", "0", "--unixsocket", path, "--io-threads", "64")
-	fdlimit.Sweep(t, func() error {
-		svc := &Service{conf: set}
-		err := svc.listen()
-		if _, statErr := os.Stat(path); statErr == nil || svc.listeners != nil {
-			t.Errorf("the socket remains after %v", err)
-		}
-		if strings.HasPrefix(err.Error(), "event loop") { // the next step needs a node
-			return nil
-		}
-		return err
-	})
 }
 
 func TestClosedListenerHasNoDescriptor(t *testing.T) {
@@ -83,17 +66,27 @@ func TestClosedListenerHasNoDescriptor(t *testing.T) {
 	}
 }
 
+// countingLoop counts the connections that ask for a session.
+type countingLoop struct {
+	Loop
+	opened int
+}
+
+func (l *countingLoop) Open(Transport, bool) (Session, resp.Value) {
+	l.opened++
+	return nil, resp.Error("ERR refused")
+}
+
 func TestUnwatchableConnectionGetsNoSession(t *testing.T) {
 	engine, err := evloop.New()
 	if err != nil {
 		t.Fatal(err)
 	}
 	var log talk.Log
-	svc := &Service{log: slog.New(slog.NewTextHandler(&log, nil))}
-	l := newLoop(svc, 0)
-	(&clientListeners{svc: svc}).opened(l, &tlsBuffers{engine: engine}, -1, nil, listeningSocket{kind: overUnix})
-	if len(l.sessionsByID) > 0 || !strings.Contains(log.String(), "epoll_ctl") {
-		t.Errorf("%d sessions, and the log %q", len(l.sessionsByID), log.String())
+	l := &countingLoop{}
+	New(Options{Log: slog.New(slog.NewTextHandler(&log, nil))}).opened(l, &tlsBuffers{engine: engine}, -1, nil, listeningSocket{kind: Unix})
+	if l.opened > 0 || !strings.Contains(log.String(), "epoll_ctl") {
+		t.Errorf("%d sessions, and the log %q", l.opened, log.String())
 	}
 	engine.Stop()
 	engine.Run(l)
@@ -106,7 +99,7 @@ func TestKeepaliveCanBeDisabled(t *testing.T) {
 			t.Fatal(err)
 		}
 		set, _ := talk.Configure(t, "--tcp-keepalive", period)
-		(&clientListeners{svc: &Service{conf: set}}).setOptions(fd)
+		New(Options{Conf: set}).setOptions(fd)
 		if got, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE); err != nil || got != want {
 			t.Errorf("tcp-keepalive %s: SO_KEEPALIVE = %d, %v", period, got, err)
 		}
