@@ -64,6 +64,8 @@ var maySleep = map[string]string{
 	"test/outside/goredis/caches_test.go": "runs a load for a fixed time around a failover",
 	"test/outside/goredis/shards_test.go": "paces the load",
 	"test/upgrade/rolling_test.go":        "waits as docs/upgrades.md tells the operator to",
+
+	"test/outside/restarts/silent_faults_test.go": "keeps a machine off or frozen for a fixed time",
 }
 
 // TestTestsDoNotSleep exempts files that use the simulated clock of testing/synctest.

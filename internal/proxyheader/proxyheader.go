@@ -14,7 +14,7 @@ import (
 
 // A header of version 2 is the signature, a byte of version and command, one of address family, two
 // of length, and that many further bytes. One of version 1 is a line, such as
-// "PROXY TCP4 192.0.2.1 192.0.2.2 49152 6379\r\n". No request of RESP, HTTP or TLS begins like them.
+// "PROXY TCP4 192.0.2.1 192.0.2.2 49152 6379\r\n". No RESP, HTTP or TLS request begins like them.
 const (
 	signature    = "\r\n\r\n\x00\r\nQUIT\n"
 	fixedBytes   = len(signature) + 4
@@ -23,7 +23,7 @@ const (
 	lineBytesMax = 107 // the specification's limit, with CRLF
 )
 
-// ErrMalformed means that the connection must be closed. An answer would shift the client's replies.
+// ErrMalformed means that the connection must be closed. An answer would shift later replies.
 var ErrMalformed = errors.New("the PROXY line does not end with CRLF within 107 bytes")
 
 // Origin says who has opened a connection. A larger value says more about it.

@@ -12,24 +12,35 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-	"github.com/redis/rueidis"
-
 	"github.com/redoubt-db/redoubt/test/need"
 )
-
-const writeInterval = 10 * time.Millisecond
 
 // The routes by which a client finds a server.
 const (
 	viaHAProxy  = "haproxy"
+	viaNginx    = "nginx"
+	viaService  = "service" // address translation, as in Kubernetes
 	viaSentinel = "sentinel"
 	viaCluster  = "cluster"
+	viaShard    = "shard" // a node of another shard, which forwards
+)
+
+var (
+	balancedRoutes = []string{viaHAProxy, viaNginx, viaService}
+	allRoutes      = append([]string{viaSentinel, viaCluster}, balancedRoutes...)
+)
+
+// The roles of a client.
+const (
+	writer     = "writer"
+	subscriber = "subscriber"
+	worker     = "worker"
 )
 
 type library struct {
 	name    string
 	command []string // nil for the Go libraries, which run in this process
+	connect func(c *client, addresses []string) (goClient, error)
 	// resendsVia are the routes on which it sends a command again if the connection closes before
 	// the reply.
 	resendsVia []string
@@ -43,26 +54,23 @@ func installLibraries(t *testing.T) []library {
 		need.Missing(t, "ruby-redis or php-redis is not installed")
 	}
 	run(t, need.Program(t, "npm"), "ci", "--prefix", dir, "--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline")
-	all := []string{viaHAProxy, viaSentinel, viaCluster}
-	pythonRoutes := []string{viaHAProxy, viaCluster} // with Sentinel, redis-py 7.1 retries only at the former master
-	return []library{
-		{"go-redis", nil, all},
-		{"rueidis", nil, nil},
-		{"ioredis", []string{"node", script + ".js", "ioredis"}, all},
-		{"node-redis", []string{"node", script + ".js", "node-redis"}, []string{viaSentinel}},
-		{"redis-py", []string{cmp.Or(*python, need.Python(t, "redis")), script + ".py"}, pythonRoutes},
-		{"redis-rb", []string{ruby, script + ".rb"}, []string{viaHAProxy, viaSentinel}},
-		{"phpredis", []string{php, script + ".php"}, nil},
-	}
+	python := []string{cmp.Or(*python, need.Python(t, "redis")), script + ".py"}
+	return append(goLibraries(),
+		library{name: "ioredis", command: []string{"node", script + ".js", "ioredis"}, resendsVia: allRoutes},
+		library{name: "node-redis", command: []string{"node", script + ".js", "node-redis"}, resendsVia: []string{viaSentinel}},
+		// With Sentinel, redis-py 7.1 retries only at the former master.
+		library{name: "redis-py", command: python, resendsVia: append([]string{viaCluster}, balancedRoutes...)},
+		library{name: "redis-rb", command: []string{ruby, script + ".rb"}, resendsVia: append([]string{viaSentinel}, balancedRoutes...)},
+		library{name: "phpredis", command: []string{php, script + ".php"}})
 }
 
-// client is a library that writes by one route until the end of the test.
+// client is a library that plays one role by one route until the end of the test.
 type client struct {
 	library
-	route string
+	role, route string
 
 	mu     sync.Mutex
-	writes []write // by the number that was written
+	writes []write // of a writer, by the number that was written
 }
 
 type write struct {
@@ -70,7 +78,7 @@ type write struct {
 	result  string // "ok", or the error
 }
 
-func (c *client) key() string { return c.name + "/" + c.route }
+func (c *client) key() string { return c.name + "/" + c.route + "/" + c.role }
 
 func (c *client) record(result string) {
 	c.mu.Lock()
@@ -88,14 +96,11 @@ func (c *client) start(t *testing.T, addresses []string) {
 	var done sync.WaitGroup
 	t.Cleanup(done.Wait)
 	if c.command == nil {
-		run := c.runGoRedis
-		if c.name == "rueidis" {
-			run = c.runRueidis
-		}
-		done.Go(func() { run(t, addresses) })
+		done.Go(func() { c.runInProcess(t, addresses) })
 		return
 	}
-	cmd := exec.CommandContext(t.Context(), c.command[0], slices.Concat(c.command[1:], []string{c.route, c.key()}, addresses)...)
+	args := []string{c.role, c.route, c.key(), strconv.FormatInt(writeInterval.Milliseconds(), 10)}
+	cmd := exec.CommandContext(t.Context(), c.command[0], slices.Concat(c.command[1:], args, addresses)...)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
 	check(t, err)
@@ -110,82 +115,24 @@ func (c *client) start(t *testing.T, addresses []string) {
 	})
 }
 
-func (c *client) runGoRedis(t *testing.T, addresses []string) {
-	var db redis.UniversalClient
-	switch c.route {
-	case viaHAProxy:
-		db = redis.NewClient(&redis.Options{Addr: addresses[0]})
-	case viaSentinel:
-		db = redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "mymaster", SentinelAddrs: addresses, DialerRetries: 1})
-	case viaCluster:
-		cluster := redis.NewClusterClient(&redis.ClusterOptions{Addrs: addresses, DialerRetries: 1})
-		go func() {
-			for tick := time.Tick(time.Second); t.Context().Err() == nil; <-tick {
-				cluster.ReloadState(t.Context())
-			}
-		}()
-		db = cluster
-	}
-	defer db.Close()
-	c.writeNumbers(t, func(n int) error {
-		if n%2 == 0 {
-			return db.RPush(t.Context(), c.key(), n).Err()
+// isServed reports whether the client has had only successes for half a second, after since.
+func (c *client) isServed(since time.Time) bool {
+	history := c.history()
+	for _, w := range slices.Backward(history) {
+		if w.result != "ok" || w.endedAt.Before(since) {
+			break
 		}
-		pipeline := db.Pipeline()
-		pipeline.RPush(t.Context(), c.key(), n)
-		for range 9 {
-			pipeline.LLen(t.Context(), c.key())
-		}
-		_, err := pipeline.Exec(t.Context())
-		return err
-	})
-}
-
-func (c *client) runRueidis(t *testing.T, addresses []string) {
-	o := rueidis.ClientOption{InitAddress: slices.Clone(addresses)}
-	switch c.route {
-	case viaSentinel:
-		o.Sentinel.MasterSet = "mymaster"
-	case viaCluster:
-		o.ClusterOption.ShardsRefreshInterval = time.Second
-	}
-	db, err := rueidis.NewClient(o)
-	if err != nil {
-		t.Errorf("%s cannot connect: %v", c.key(), err)
-		return
-	}
-	defer db.Close()
-	c.writeNumbers(t, func(n int) (err error) {
-		commands := rueidis.Commands{db.B().Rpush().Key(c.key()).Element(strconv.Itoa(n)).Build()}
-		for range n % 2 * 9 {
-			commands = append(commands, db.B().Llen().Key(c.key()).Build())
-		}
-		for _, reply := range db.DoMulti(t.Context(), commands...) {
-			err = cmp.Or(err, reply.Error())
-		}
-		return err
-	})
-}
-
-func (c *client) writeNumbers(t *testing.T, push func(n int) error) {
-	for n := 0; ; n++ {
-		if err := push(n); err != nil {
-			c.record(err.Error())
-		} else {
-			c.record("ok")
-		}
-		select {
-		case <-time.After(writeInterval):
-		case <-t.Context().Done():
-			return
+		if history[len(history)-1].endedAt.Sub(w.endedAt) >= 500*time.Millisecond {
+			return true
 		}
 	}
+	return false
 }
 
 // outcome is what a client has noticed in a period.
 type outcome struct {
 	writes, errors, doubled, lost int
-	longestPause                  time.Duration // without an acknowledged write
+	longestPause                  time.Duration // without an acknowledged write, a message or a job
 	firstError                    string
 }
 

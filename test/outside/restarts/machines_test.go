@@ -7,9 +7,12 @@ import (
 	"os/exec"
 	"strconv"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
@@ -20,6 +23,8 @@ type machine struct {
 	namespace                       string // "" on the loopback interface
 	port, sentinelPort, metricsPort int
 	processes                       []*process.Server
+	bridge                          string
+	isOff                           atomic.Bool // it has no power
 }
 
 func loopbackMachines(t *testing.T) (list []*machine) {
@@ -33,21 +38,65 @@ func loopbackMachines(t *testing.T) (list []*machine) {
 // separateMachines returns machines with network namespaces of their own, on a bridge. Their
 // addresses are in the range that is reserved for benchmarks.
 func separateMachines(t *testing.T) []*machine {
+	if os.Geteuid() != 0 {
+		need.Missing(t, "network namespaces need root")
+	}
 	list := loopbackMachines(t)
-	bridge, subnet := fmt.Sprint("rs", list[0].port), fmt.Sprint("198.18.", os.Getpid()%256)
-	ip(t, "link add %s up type bridge", bridge)
+	port := list[0].port // no other test has it
+	bridge, subnet := fmt.Sprint("rs", port), fmt.Sprintf("198.%d.%d", 18+port/256%2, port%256)
+	ip(t, "link add %s up address 02:00:00:00:00:fe type bridge", bridge)
 	t.Cleanup(func() { ip(t, "link del %s", bridge) })
 	ip(t, "addr add %s.254/24 dev %s", subnet, bridge)
 	for i, m := range list {
-		m.host, m.namespace = fmt.Sprintf("%s.%d", subnet, i+1), fmt.Sprintf("%s-%d", bridge, i)
-		ip(t, "netns add %s", m.namespace)
-		t.Cleanup(func() { ip(t, "netns del %s", m.namespace) })
-		ip(t, "link add %s up master %s type veth peer name eth0 netns %[1]s", m.namespace, bridge)
-		ip(t, "-n %s addr add %s/24 dev eth0", m.namespace, m.host)
-		ip(t, "-n %s link set eth0 up", m.namespace)
-		ip(t, "-n %s link set lo up", m.namespace)
+		m.host, m.namespace, m.bridge = fmt.Sprintf("%s.%d", subnet, i+1), fmt.Sprintf("%s-%d", bridge, i), bridge
+		m.createNetwork(t)
+		t.Cleanup(func() { m.deleteNetwork(t) })
 	}
 	return list
+}
+
+func (m *machine) createNetwork(t *testing.T) {
+	ip(t, "netns add %s", m.namespace)
+	ip(t, "link add %s up master %s type veth peer name eth0 address 02:00:00:00:00:0%s netns %[1]s", m.namespace, m.bridge,
+		m.host[len(m.host)-1:])
+	ip(t, "-n %s addr add %s/24 dev eth0", m.namespace, m.host)
+	ip(t, "-n %s link set eth0 up", m.namespace)
+	ip(t, "-n %s link set lo up", m.namespace)
+}
+
+func (m *machine) deleteNetwork(t *testing.T) {
+	ip(t, "link del %s", m.namespace)
+	ip(t, "netns del %s", m.namespace)
+}
+
+// hostAt returns another address in the machine's subnet. The test itself has number 254.
+func (m *machine) hostAt(number int) string {
+	return fmt.Sprint(m.host[:strings.LastIndex(m.host, ".")+1], number)
+}
+
+func (m *machine) nft(t *testing.T, rules string) {
+	run(t, "nsenter", "--net=/run/netns/"+m.namespace, need.Program(t, "nft"), rules)
+}
+
+// powerOff ends the processes, and lets no packet tell of it. Their files keep what they wrote.
+func (m *machine) powerOff(t *testing.T) {
+	m.isOff.Store(true)
+	m.nft(t, "table ip off { chain i { type filter hook input priority 0; policy drop; }; "+
+		"chain o { type filter hook output priority 0; policy drop; }; }")
+	m.kill()
+}
+
+// powerOn gives the machine a kernel that knows none of the former connections.
+func (m *machine) powerOn(t *testing.T) {
+	m.deleteNetwork(t)
+	m.createNetwork(t)
+	m.isOff.Store(false)
+}
+
+func (m *machine) signal(t *testing.T, s syscall.Signal) {
+	for _, p := range m.processes {
+		check(t, syscall.Kill(p.Pid, s))
+	}
 }
 
 // changeBlackholes adds or deletes the routes that separate m from the other machines.

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -17,10 +18,13 @@ import (
 )
 
 var (
-	rounds  = flag.Int("rounds", 0, "how often TestCampaign repeats each fault")
-	only    = flag.String("only", "", "the deployment that TestCampaign measures: cache, group, cluster or redis")
-	program = flag.String("program", "", "absolute path of the server; by default it is built")
-	python  = flag.String("python", "", "a Python with another version of redis-py than the system's")
+	rounds        = flag.Int("rounds", 0, "how often TestCampaign repeats each fault")
+	only          = flag.String("only", "", "a regular expression for cache, balancers, group, cluster, redis, shard, source or bucket")
+	onlyFaults    = flag.String("faults", "", "a regular expression for the faults of TestCampaign, such as frozen")
+	onlyClients   = flag.String("clients", "", "a regular expression for the clients, such as ioredis/nginx/worker")
+	writeInterval = flag.Duration("interval", 10*time.Millisecond, "the pause between two writes of a client")
+	program       = flag.String("program", "", "absolute path of the server; by default it is built")
+	python        = flag.String("python", "", "a Python with another version of redis-py than the system's")
 )
 
 // faultDuration is how long a machine is cut off, and how long a killed one may stay down.
@@ -67,28 +71,50 @@ func TestCampaign(t *testing.T) {
 		t.Skip("it takes minutes and needs root: make restarts")
 	}
 	libraries := installLibraries(t)
-	for _, name := range []string{"cache", "group", "cluster", "redis"} {
-		if *only != "" && *only != name {
+	routes := map[string][]string{"balancers": {viaNginx, viaService}, "cluster": {viaCluster}}
+	for _, name := range []string{"cache", "balancers", "group", "cluster", "redis"} {
+		if !regexp.MustCompile(*only).MatchString(name) {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
-			d := &deployment{t: t, isRedis: name == "redis", isCache: name == "cache", routes: []string{viaHAProxy, viaSentinel},
+			d := &deployment{t: t, isRedis: name == "redis", isCache: name == "cache" || name == "balancers", routes: routes[name],
 				machines: separateMachines(t)}
-			if name == "cluster" {
-				d.routes = []string{viaCluster}
+			if d.routes == nil {
+				d.routes = []string{viaHAProxy, viaSentinel}
 			}
 			d.start(libraries)
-			if noticed := d.measure("rolling restart", *rounds, d.restartAll); len(noticed) > 0 && !d.isRedis {
-				t.Errorf("errors or doubled writes in rolling restarts: %v", noticed)
-			}
-			if !d.isRedis {
-				if noticed := d.measure("hand-over", 3**rounds, d.handOver); len(noticed) > 0 {
-					t.Errorf("errors or doubled writes in hand-overs: %v", noticed)
-				}
-			}
-			d.measure("leader killed", *rounds, d.killLeader)
-			d.measure("leader cut off", *rounds, d.cutOffLeader)
+			d.runCampaign()
 		})
+	}
+}
+
+func (d *deployment) runCampaign() {
+	isChosen := regexp.MustCompile(*onlyFaults).MatchString
+	measure := func(title string, times int, fault func()) []string {
+		if !isChosen(title) {
+			return nil
+		}
+		return d.measure(title, times, fault)
+	}
+	if noticed := measure("rolling restart", *rounds, d.restartAll); len(noticed) > 0 && !d.isRedis {
+		d.t.Errorf("errors or doubled writes in rolling restarts: %v", noticed)
+	}
+	if !d.isRedis {
+		if noticed := measure("hand-over", 3**rounds, d.handOver); len(noticed) > 0 {
+			d.t.Errorf("errors or doubled writes in hand-overs: %v", noticed)
+		}
+	}
+	measure("leader killed", *rounds, d.killLeader)
+	measure("leader cut off", *rounds, d.cutOffLeader)
+	for _, f := range silentFaults {
+		for range *rounds {
+			if !isChosen(f.title()) {
+				continue
+			}
+			if late := d.measureSilentFault(f); len(late) > 0 && !d.isRedis {
+				d.t.Errorf("%s: these were not served again in time: %v", f.title(), late)
+			}
+		}
 	}
 }
 
@@ -150,17 +176,27 @@ func (d *deployment) settle() {
 	}
 }
 
-// measure repeats a fault and prints the outcome. It returns the clients with a doubled write, or
+// measure repeats a fault and prints the outcome. It returns the writers with a doubled write, or
 // with an error although they send commands again.
 func (d *deployment) measure(title string, times int, fault func()) (noticed []string) {
 	from := time.Now()
 	for range times {
 		fault()
 	}
+	for i, o := range d.report(fmt.Sprintf("%s, %d times", title, times), from) {
+		if c := d.clients[i]; c.role == writer && (o.doubled > 0 || o.errors > 0 && slices.Contains(c.resendsVia, c.route)) {
+			noticed = append(noticed, c.key())
+		}
+	}
+	return noticed
+}
+
+// report prints and returns what each client has noticed since from. No write may be lost.
+func (d *deployment) report(title string, from time.Time) (outcomes []outcome) {
 	to, leader := time.Now(), d.awaitLeader(nil)
 	var text strings.Builder
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "client\twrites\terrors\tdoubled\tlost\tlongest pause\tfirst error")
+	fmt.Fprintln(table, "client\toperations\terrors\tdoubled\tlost\tlongest pause\tfirst error")
 	for _, c := range d.clients {
 		var stored wire.Reply
 		process.Await(d.t, "the list is read", func() bool {
@@ -168,16 +204,17 @@ func (d *deployment) measure(title string, times int, fault func()) (noticed []s
 			return stored.Kind == '*'
 		})
 		o := outcomeOf(c.history(), from, to, stored.Texts())
+		if c.role != writer {
+			o.lost = 0 // only a writer has a list to compare with
+		}
 		fmt.Fprintf(table, "%s\t%d\t%d\t%d\t%d\t%.2f s\t%.70s\n", c.key(), o.writes, o.errors, o.doubled, o.lost, o.longestPause.Seconds(),
 			o.firstError)
 		if o.lost > 0 && !d.isRedis {
 			d.t.Errorf("%s: %s has lost %d acknowledged writes", title, c.key(), o.lost)
 		}
-		if o.doubled > 0 || o.errors > 0 && slices.Contains(c.resendsVia, c.route) {
-			noticed = append(noticed, c.key())
-		}
+		outcomes = append(outcomes, o)
 	}
 	table.Flush()
-	d.t.Logf("%s, %d times:\n%s", title, times, &text)
-	return noticed
+	d.t.Logf("%s:\n%s", title, &text)
+	return outcomes
 }

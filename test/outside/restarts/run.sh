@@ -2,7 +2,7 @@
 # Installs the clients, and runs the full form of the test. It needs root, Debian and micromamba. Arguments go to the test.
 set -euo pipefail
 cd "$(dirname "$0")"
-packages="haproxy redis-server python3-redis ruby-redis php-cli php-redis iproute2"
+packages="haproxy nginx-light libnginx-mod-stream nftables redis-server python3-redis ruby-redis php-cli php-redis iproute2"
 command -v npm >/dev/null || packages+=" nodejs npm"
 if ! dpkg -s $packages >/dev/null 2>&1; then
 	apt-get update -qq
@@ -12,4 +12,4 @@ fi
 python=${XDG_CACHE_HOME:-$HOME/.cache}/redoubt-tests/redis-py-7.1.0
 [ -x "$python/bin/python" ] || micromamba create -q -y -p "$python" -c conda-forge redis-py=7.1.0
 export REDOUBT_TEST_STRICT=1
-exec go test -vet=off -tags invariants -count=1 -timeout 1h -v . -run TestCampaign -args -python "$python/bin/python" -rounds 3 "$@"
+exec go test -vet=off -tags invariants -count=1 -timeout 3h -v . -run Campaign -args -python "$python/bin/python" -rounds 3 "$@"

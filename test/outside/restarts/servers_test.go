@@ -1,23 +1,21 @@
 package restarts
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
-
-const haproxyCheckForRedis = `option tcp-check
-    tcp-check send "INFO replication\r\n"
-    tcp-check expect string role:master`
 
 const sentinelConfig = `
 bind %s
@@ -27,35 +25,99 @@ sentinel down-after-milliseconds mymaster 1000
 sentinel failover-timeout mymaster 3000
 `
 
+const feedInterval = 250 * time.Millisecond
+
 // deployment is three servers and their clients.
 type deployment struct {
 	t        *testing.T
 	isRedis  bool
-	isCache  bool // the members read dist/cache.conf
+	isCache  bool   // the members read dist/cache.conf
+	isShard  bool   // of a cluster, so its sentinel-port answers no queries
+	options  string // further arguments of the members
 	routes   []string
 	machines []*machine
 	clients  []*client
 }
 
 func (d *deployment) start(libraries []library) {
+	d.startServers()
+	for _, route := range d.routes {
+		d.addClients(libraries, route, d.addresses(route))
+	}
+	d.startFeeding()
+}
+
+func (d *deployment) startServers() {
 	for _, m := range d.machines {
 		d.startServer(m, d.machines[0])
 	}
 	d.awaitHealthy()
-	for _, route := range d.routes {
-		addresses := d.addresses(route)
-		for _, l := range libraries {
-			c := &client{library: l, route: route}
+}
+
+func (d *deployment) addClients(libraries []library, route string, addresses []string) {
+	for _, l := range libraries {
+		for _, role := range []string{writer, subscriber, worker} {
+			c := &client{library: l, role: role, route: route}
+			if l.name == noTimeouts && c.hasTimeouts() || !regexp.MustCompile(*onlyClients).MatchString(c.key()) {
+				continue
+			}
 			c.start(d.t, addresses)
 			d.clients = append(d.clients, c)
 		}
 	}
+}
+
+// startFeeding returns when all clients are served. No more may be added then.
+func (d *deployment) startFeeding() {
+	for _, m := range d.machines {
+		every(d.t, feedInterval, func() { d.feed(m) })
+	}
 	d.mustServeClients()
 }
 
+// feed offers a server a message for the subscribers, and a job for each worker. Some server that
+// is up accepts them.
+func (d *deployment) feed(m *machine) {
+	conn, err := wire.Dial(m.address(m.port), time.Second)
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	conn.Deadline(time.Now().Add(time.Second))
+	commands := [][]string{{"PUBLISH", "news", "x"}}
+	for _, c := range d.clients {
+		if c.role == worker {
+			commands = append(commands, []string{"RPUSH", c.key(), "job"})
+		}
+	}
+	for _, args := range commands {
+		conn.Append(args...)
+	}
+	err = conn.Flush()
+	for i := 0; i < len(commands) && err == nil; i++ {
+		_, err = conn.Read()
+	}
+}
+
+// every calls f in a goroutine until the end of the test.
+func every(t *testing.T, interval time.Duration, f func()) {
+	var done sync.WaitGroup
+	t.Cleanup(done.Wait)
+	done.Go(func() {
+		for tick := time.Tick(interval); t.Context().Err() == nil; <-tick {
+			f()
+		}
+	})
+}
+
 func (d *deployment) addresses(route string) (list []string) {
-	if route == viaHAProxy {
+	switch route {
+	case viaHAProxy:
 		return []string{d.startHAProxy()}
+	case viaNginx:
+		return []string{d.startNginx()}
+	case viaService:
+		return []string{d.startService()}
 	}
 	for _, m := range d.machines {
 		if route == viaSentinel {
@@ -74,7 +136,7 @@ func (d *deployment) startServer(m, leader *machine) {
 		check(d.t, err)
 		settings = " --include " + file
 	}
-	command := process.Command(*program) + settings +
+	command := process.Command(*program) + settings + " " + d.options +
 		fmt.Sprintf(" --raft-bind %s --sentinel-port %d --metrics-port %d", m.host, m.sentinelPort, m.metricsPort)
 	join := " --join " + leader.address(leader.port)
 	if d.isRedis {
@@ -96,38 +158,14 @@ func (d *deployment) startServer(m, leader *machine) {
 	}
 }
 
-func (d *deployment) startHAProxy() (address string) {
-	proxy := &machine{host: "127.0.0.1", port: process.MustPort(d.t), dir: d.t.TempDir()}
-	example, err := os.ReadFile("../../../dist/haproxy.cfg")
-	check(d.t, err)
-	changes := []string{"127.0.0.1:6380", proxy.address(proxy.port)}
-	if d.isRedis { // only its master accepts writes, so clients must be disconnected when that changes
-		changes = append(changes, "option httpchk GET /readyz", haproxyCheckForRedis, "fall 3", "fall 1 on-marked-down shutdown-sessions",
-			" send-proxy-v2\n", "\n")
-	}
-	for i, m := range d.machines {
-		server := m.address(m.port)
-		if !d.isRedis {
-			server += fmt.Sprint(" port ", m.metricsPort)
-		}
-		changes = append(changes, fmt.Sprintf("10.0.0.%d:6379 port 9121", i+1), server)
-	}
-	config := strings.NewReplacer(changes...).Replace(string(example))
-	if strings.Contains(config, "10.0.0.") {
-		d.t.Fatalf("an address of the example was not replaced:\n%s", config)
-	}
-	check(d.t, os.WriteFile(filepath.Join(proxy.dir, "haproxy.cfg"), []byte(config), 0o600))
-	proxy.launch(d.t, need.Program(d.t, "haproxy")+" -db -n 200 -f haproxy.cfg")
-	process.Await(d.t, "HAProxy serves", func() bool { return proxy.ask(proxy.port, "SET probe 1").Text == "OK" })
-	return proxy.address(proxy.port)
-}
-
 // awaitLeader returns the leader on which all machines agree, not counting one that may be nil.
 func (d *deployment) awaitLeader(except *machine) (leader *machine) {
 	others := slices.DeleteFunc(slices.Clone(d.machines), func(m *machine) bool { return m == except })
 	process.Await(d.t, "there is a leader", func() bool {
 		return slices.ContainsFunc(others, func(candidate *machine) bool {
-			leader = candidate
+			if leader = candidate; d.isShard {
+				return strings.Contains(leader.ask(leader.port, "INFO replication").Text, "role:master")
+			}
 			return !slices.ContainsFunc(others, func(m *machine) bool {
 				address := m.ask(m.sentinelPort, "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster")
 				return !slices.Contains(address.Texts(), strconv.Itoa(leader.port))
@@ -145,7 +183,7 @@ func (d *deployment) awaitHealthy() {
 	for _, m := range d.machines {
 		for _, kind := range []string{"REPLICAS", "SENTINELS"} {
 			process.Await(d.t, "two "+kind+" are up", func() bool {
-				return len(slices.DeleteFunc(m.ask(m.sentinelPort, "SENTINEL "+kind+" mymaster").Elems, isDown)) == 2
+				return d.isShard || len(slices.DeleteFunc(m.ask(m.sentinelPort, "SENTINEL "+kind+" mymaster").Elems, isDown)) == 2
 			})
 		}
 	}
@@ -156,20 +194,16 @@ func (d *deployment) awaitHealthy() {
 	})
 }
 
-// awaitClients waits until each client has had a series of successful writes, and returns those
-// that have not within the timeout.
+// awaitClients waits until each client is served, and names those that are not within the timeout.
 func (d *deployment) awaitClients(timeout time.Duration) error {
-	const series = 50
 	since := time.Now()
-	return process.Until(timeout, func() error {
+	return process.Until(timeout, func() (err error) {
 		for _, c := range d.clients {
-			last := c.history()
-			last = last[max(0, len(last)-series):]
-			if len(last) < series || slices.ContainsFunc(last, func(w write) bool { return w.result != "ok" || w.endedAt.Before(since) }) {
-				return fmt.Errorf("%s does not work: %v", c.key(), last[max(0, len(last)-1):])
+			if last := c.history(); !c.isServed(since) {
+				err = errors.Join(err, fmt.Errorf("%s does not work: %v", c.key(), last[max(0, len(last)-1):]))
 			}
 		}
-		return nil
+		return err
 	})
 }
 

@@ -1,6 +1,6 @@
 <?php
-[, $route, $key] = $argv;
-$addresses = array_slice($argv, 3);
+[, $role, $route, $key, $interval] = $argv;
+$addresses = array_slice($argv, 5);
 
 // phpredis leaves it to the application to ask the Sentinels.
 function findMaster(array $addresses): array
@@ -9,8 +9,8 @@ function findMaster(array $addresses): array
         [$host, $port] = explode(':', $address);
         try {
             $sentinel = version_compare(phpversion('redis'), '6', '<')
-                ? new RedisSentinel($host, (int) $port)
-                : new RedisSentinel(['host' => $host, 'port' => (int) $port]);
+                ? new RedisSentinel($host, (int) $port, 1, null, 0, 1)
+                : new RedisSentinel(['host' => $host, 'port' => (int) $port, 'connectTimeout' => 1, 'readTimeout' => 1]);
             if ($master = $sentinel->getMasterAddrByName('mymaster')) {
                 return $master;
             }
@@ -23,11 +23,11 @@ function findMaster(array $addresses): array
 function connect(string $route, array $addresses): Redis|RedisCluster
 {
     if ($route == 'cluster') {
-        return new RedisCluster(null, $addresses, 5, 5);
+        return new RedisCluster(null, $addresses, 1, 3);
     }
     [$host, $port] = $route == 'sentinel' ? findMaster($addresses) : explode(':', $addresses[0]);
     $client = new Redis();
-    $client->connect($host, (int) $port);
+    $client->connect($host, (int) $port, ...($route == 'haproxy' ? [] : [1, null, 0, 3]));
     return $client;
 }
 
@@ -47,11 +47,23 @@ function push(Redis|RedisCluster $client, string $key, int $n): bool
 for ($n = 0; ; $n++) {
     try {
         $client ??= @connect($route, $addresses);
+        if ($role != 'writer' && $client instanceof Redis) {
+            $client->setOption(Redis::OPT_MAX_RETRIES, 0); // or it may reconnect in silence, and wait without having asked
+        }
+        if ($role == 'subscriber') {
+            @$client->subscribe(['news'], function () { echo "ok\n"; });
+            throw new RedisException('the subscription has ended');
+        }
+        while ($role == 'worker') {
+            $job = @$client->blPop([$key], $route == 'haproxy' ? 0 : 1);
+            $job !== false or throw new RedisException((string) $client->getLastError());
+            echo $job ? "ok\n" : '';
+        }
         @push($client, $key, $n) or throw new RedisException((string) $client->getLastError());
         echo "ok\n";
     } catch (Exception $error) {
         $client = null;
         echo json_encode($error->getMessage()), "\n";
     }
-    usleep(10000);
+    usleep(1000 * $interval);
 }

@@ -9,26 +9,49 @@ from redis.cluster import ClusterNode
 from redis.retry import Retry
 
 logging.disable()
-route, key, *addresses = sys.argv[1:]
+role, route, key, interval, *addresses = sys.argv[1:]
 nodes = [(host, int(port)) for host, port in (address.split(":") for address in addresses)]
 retries = dict(retry=Retry(ConstantBackoff(0.1), 3), retry_on_error=[redis.ConnectionError])
-client = {
-    "haproxy": lambda: redis.Redis(*nodes[0], **retries),
-    "sentinel": lambda: redis.Sentinel(nodes).master_for("mymaster", **retries),
-    "cluster": lambda: redis.RedisCluster(startup_nodes=[ClusterNode(*node) for node in nodes], retry=retries["retry"]),
-}[route]()
+timeouts = {} if route == "haproxy" else dict(socket_connect_timeout=1, socket_timeout=3)
+if route == "sentinel":
+    sentinels = redis.Sentinel(nodes, sentinel_kwargs=dict(socket_timeout=1, retry=Retry(ConstantBackoff(0), 0)))
+    client = sentinels.master_for("mymaster", **retries, **timeouts)
+elif route == "cluster":
+    client = redis.RedisCluster(startup_nodes=[ClusterNode(*node) for node in nodes], retry=retries["retry"], **timeouts)
+else:
+    client = redis.Redis(*nodes[0], **retries, **timeouts)
+
+
+def writer(n):
+    if n % 2:
+        pipeline = client.pipeline(transaction=False).rpush(key, n)
+        for _ in range(9):
+            pipeline.llen(key)
+        pipeline.execute()
+    else:
+        client.rpush(key, n)
+    print("ok", flush=True)
+
+
+def worker(_):
+    while True:
+        if client.blpop([key], 1 if timeouts else 0):
+            print("ok", flush=True)
+
+
+def subscriber(n):
+    if route == "cluster" and n > 0:
+        client.nodes_manager.initialize()  # or it subscribes at the same node again
+    with client.pubsub() as subscription:
+        subscription.subscribe("news")
+        for message in iter(lambda: subscription.get_message(timeout=3), None) if timeouts else subscription.listen():
+            if message["type"] == "message":
+                print("ok", flush=True)
+
 
 for n in itertools.count():
     try:
-        if n % 2:
-            pipeline = client.pipeline(transaction=False).rpush(key, n)
-            for _ in range(9):
-                pipeline.llen(key)
-            pipeline.execute()
-        else:
-            client.rpush(key, n)
-        result = "ok"
+        globals()[role](n)
     except Exception as error:
-        result = repr(error)
-    print(result, flush=True)
-    time.sleep(0.01)
+        print(repr(error), flush=True)
+    time.sleep(int(interval) / 1000)
