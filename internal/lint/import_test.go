@@ -153,7 +153,9 @@ var mayImport = map[string]string{
 		"internal/budget internal/diagnostics internal/proxyheader",
 
 	// etcd's clients, which know nothing of package server either.
-	"etcd":                  "clients/accounts commit members replica sm command txn keyspace mvcc acl conf internal/diagnostics internal/proxyheader",
+	"etcd": `clients/accounts commit members replica sm command txn keyspace mvcc acl conf internal/diagnostics
+		internal/proxyheader`,
+
 	"etcd/internal/gateway": "",
 	"etcd/internal/lockpb":  "",
 	"etcd/snapshot":         "keyspace mvcc acl internal/datadir",

@@ -26,7 +26,7 @@ const (
 // ErrMalformed means that the connection must be closed. An answer would shift later replies.
 var ErrMalformed = errors.New("the PROXY line does not end with CRLF within 107 bytes")
 
-// Origin says who has opened a connection. A larger value says more about it.
+// Origin is the kind of client that a header reveals. A larger value is more specific.
 type Origin int32
 
 const (

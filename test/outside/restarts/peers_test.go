@@ -96,8 +96,8 @@ func testSilentShard(t *testing.T) {
 	d.addClients(goLibraries()[:1], viaShard, []string{first.address(first.port)})
 	d.startFeeding()
 	for _, f := range silentFaults {
-		if late := d.measureSilentFault(f); len(late) > 0 {
-			t.Errorf("%s: these were not served again in time: %v", f.title(), late)
+		if overdue := d.measureSilentFault(f); len(overdue) > 0 {
+			t.Errorf("%s: these were not served again in time: %v", f.title(), overdue)
 		}
 	}
 }
@@ -122,7 +122,7 @@ func followRedis(t *testing.T, m *machine) (start func(), progress func() string
 func backUpToBucket(t *testing.T, m *machine) (start func(), progress func() string) {
 	ln, err := net.Listen("tcp", m.hostAt(254)+":0")
 	check(t, err)
-	b := &bucket{objects: map[string][]byte{}}
+	b := &fakeS3{objects: map[string][]byte{}}
 	server := &http.Server{Handler: b}
 	go server.Serve(ln)
 	t.Cleanup(func() { server.Close() })
@@ -143,13 +143,13 @@ func backUpToBucket(t *testing.T, m *machine) (start func(), progress func() str
 	}
 }
 
-// bucket answers as much of S3's API as the backup of a small node uses.
-type bucket struct {
+// fakeS3 answers as much of S3's API as the backup of a small node uses.
+type fakeS3 struct {
 	mu      sync.Mutex
 	objects map[string][]byte
 }
 
-func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (b *fakeS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	b.mu.Lock()
 	defer b.mu.Unlock()

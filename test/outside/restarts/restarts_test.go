@@ -111,8 +111,8 @@ func (d *deployment) runCampaign() {
 			if !isChosen(f.title()) {
 				continue
 			}
-			if late := d.measureSilentFault(f); len(late) > 0 && !d.isRedis {
-				d.t.Errorf("%s: these were not served again in time: %v", f.title(), late)
+			if overdue := d.measureSilentFault(f); len(overdue) > 0 && !d.isRedis {
+				d.t.Errorf("%s: these were not served again in time: %v", f.title(), overdue)
 			}
 		}
 	}

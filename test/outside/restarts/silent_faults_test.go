@@ -51,12 +51,12 @@ func TestSilentFaults(t *testing.T) {
 	d.start(goLibraries()[:2])
 	for _, f := range []silentFault{{powerLoss, true}, {frozen, false}, {instantReboot, false}} {
 		for attempt := 1; ; attempt++ {
-			late := d.measureSilentFault(f)
-			if len(late) == 0 {
+			overdue := d.measureSilentFault(f)
+			if len(overdue) == 0 {
 				break
 			}
 			if attempt == 3 {
-				t.Fatalf("%s: these were not served again in time: %v", f.title(), late)
+				t.Fatalf("%s: these were not served again in time: %v", f.title(), overdue)
 			}
 		}
 	}
@@ -85,7 +85,7 @@ func TestHAProxyKeepsClientsOfLiveMember(t *testing.T) {
 }
 
 // measureSilentFault prints the outcome, and returns the clients that waited too long.
-func (d *deployment) measureSilentFault(f silentFault) (late []string) {
+func (d *deployment) measureSilentFault(f silentFault) (overdue []string) {
 	victim := d.awaitLeader(nil)
 	if !f.ofLeader {
 		victim = d.machines[(slices.Index(d.machines, victim)+1)%len(d.machines)]
@@ -96,10 +96,10 @@ func (d *deployment) measureSilentFault(f silentFault) (late []string) {
 	d.settle()
 	for i, o := range d.report(f.title(), from) {
 		if c := d.clients[i]; o.longestPause >= silenceMax || c.route == viaHAProxy && o.longestPause > pauseMaxBehindHAProxy {
-			late = append(late, c.key())
+			overdue = append(overdue, c.key())
 		}
 	}
-	return late
+	return overdue
 }
 
 // inflict causes a fault, and ends it when await has returned, or after rebootTime.
