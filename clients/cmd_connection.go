@@ -89,11 +89,10 @@ func (s *Session) authenticate(user string, password []byte, how string) bool {
 		s.logIn(a)
 		return true
 	}
-	if mayBeRevoked, a := svc.mayHaveOldUsers(), svc.users.Find(user); a != nil {
+	if isCurrent, a := hasCurrentUsers(s.loop), svc.users.Find(user); a != nil {
 		if u := a.User(); u != nil && u.Admits(password) {
-			if s.logIn(a); mayBeRevoked {
-				s.login.uncheckedHash = acl.HashPassword(password)
-				svc.hasUncheckedLogins.Store(true)
+			if s.logIn(a); !isCurrent {
+				s.loop.logins.confirmLater(s, acl.HashPassword(password))
 			}
 			return true
 		}

@@ -93,6 +93,9 @@ func (s *Session) dispatch(args [][]byte) waits.Reason {
 			s.info.isMemberCall.Store(false)
 		}
 	}
+	if isUnconfirmed(s) && changesOwnGroup(s, t, e, args) {
+		return s.loop.logins.hold(s, e, args)
+	}
 	if t != nil {
 		outcome := s.routeBySlot(t, e, args)
 		switch outcome {
@@ -174,7 +177,7 @@ func (s *Session) reasonToWait(t *slot.Table, e *commandEntry, args [][]byte) wa
 	switch svc := s.svc; {
 	case s.waitsForReadMode():
 		return waits.EarlierReplies
-	case svc.noLeaderTimedOut.Load() && s.mustMoveFor(e):
+	case svc.noLeaderTimedOut.Load() && s.mustMoveFor(e) && !(isUnconfirmed(s) && s.admission.hasExpired(s)): // see failWaiting
 		s.startDrain(drainReplies)
 		return waits.Drain
 	case s.window.IsFull(s.pending.count(), e.WindowBit) && s.pending.count() >= minWindow(e, args):

@@ -63,7 +63,6 @@ func (svc *Service) watchLeader() {
 		if svc.hasReportedRoles.Load() && (lostAt.IsZero() || time.Since(lostAt) > reelectionMax) {
 			svc.onLoops(loopStepTimeMax, (*loop).drainOutdatedRoles)
 		}
-		svc.recheckLoginsIfCaughtUp()
 		select {
 		case <-changed:
 		case <-time.After(interval - time.Duration(time.Now().UnixNano())%interval): // together with the node's other timers
@@ -102,6 +101,7 @@ func (m *lagMeter) measure(now time.Time, own, others uint64) time.Duration {
 // drainLeaderless fails the waiting reads, and drains the sessions that need a leader. It submits
 // the staged writes, so that the caller can fail them too.
 func (l *loop) drainLeaderless() {
+	l.logins.failWaiting()
 	for _, s := range l.sessionsByID {
 		s.readIndexCallback.call(replica.ErrNoQuorum)
 		if l != l.svc.listeners.inProcessLoop && !s.allowsStaleReads && (!s.isFromNode() || s.sharding.servesForwarded) {

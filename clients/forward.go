@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"math"
 
+	"github.com/redoubt-db/redoubt/clients/accounts"
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/slot"
@@ -139,7 +140,8 @@ func (s *Session) newForwardedRequest(n int, e *commandEntry, args [][]byte) *sh
 
 func callerOf(s *Session) shards.ForwardedClientState {
 	return shards.ForwardedClientState{User: []byte(s.user().Name), Name: stringOr(s.info.Name.Load(), ""), DB: s.db, Proto: s.proto,
-		Stale: s.allowsStaleReads, Renames: s.renames(), NoTouch: s.noTouch, Address: s.info.RemoteAddr}
+		Stale: s.allowsStaleReads, Renames: s.renames(), NoTouch: s.noTouch, Address: s.info.RemoteAddr,
+		UnconfirmedHash: unconfirmedHash(s)}
 }
 
 // onHalfClose is called when the client stops sending. It may be gone, so no blocking command may
@@ -188,11 +190,14 @@ func adoptCaller(s *Session, t *slot.Table, c *shards.ForwardedClientState) resp
 	if s.svc.noLeaderTimedOut.Load() && !c.Stale {
 		return resp.Error("ERR this member has no leader")
 	}
+	isCurrent := c.UnconfirmedHash == "" || hasCurrentUsers(s.loop)
 	a := s.svc.users.Find(string(c.User))
-	if a == nil {
+	if a == nil || c.UnconfirmedHash != "" && !accounts.AdmitsHash(a.User(), c.UnconfirmedHash) {
 		return resp.Error("ERR this shard does not know the user")
 	}
-	s.logIn(a)
+	if s.logIn(a); !isCurrent {
+		s.loop.logins.confirmLater(s, c.UnconfirmedHash)
+	}
 	s.setDB(c.DB)
 	s.sharding.servesForwarded = true
 	s.proto, s.noTouch = c.Proto, c.NoTouch

@@ -45,6 +45,7 @@ type streamState struct {
 // callerVersion changes whenever the result of callerOf does, and is cheaper.
 type callerVersion struct {
 	account         *accounts.Account
+	unconfirmedHash string
 	name            *string
 	db              uint32
 	proto           resp.Protocol
@@ -107,7 +108,8 @@ func (st *shardStream) sendHeader(t *slot.Table, link *links.Link) {
 	if r.linkWait.hasStayed {
 		header[0] |= headerStayed
 	}
-	if now := (callerVersion{s.user(), s.info.Name.Load(), s.db, s.proto, s.noTouch, r.tracking.version}); now != st.caller {
+	now := callerVersion{s.user(), unconfirmedHash(s), s.info.Name.Load(), s.db, s.proto, s.noTouch, r.tracking.version}
+	if now != st.caller {
 		caller := callerOf(s)
 		caller.Stale, caller.Tracking = false, trackingStateOf(s)
 		header = append(header, s.svc.node.Shards.EncodeCaller(t, st.shard, caller)...)

@@ -15,29 +15,33 @@ const (
 	explicitLogin                  // the client has authenticated
 )
 
-// login is the user of a session. Only set changes it, on the session's loop.
+// noPasswordHash stands for the password of an implicit login, which only nopass admits.
+const noPasswordHash = "none"
+
+// login is the user of a session. Only the session's loop changes it.
 type login struct {
-	account       atomic.Pointer[accounts.Account] // any goroutine may read it
-	kind          loginKind
-	uncheckedHash string // of the password, until it has been checked again; see login_recheck.go
+	account      atomic.Pointer[accounts.Account] // any goroutine may read it
+	kind         loginKind
+	serial       uint64 // 0 if the login was confirmed at once: see login_confirm.go
+	passwordHash string // with serial: that of the password, or noPasswordHash
 }
 
 func (l *login) set(a *accounts.Account, kind loginKind) {
-	l.kind, l.uncheckedHash = kind, ""
+	l.kind, l.serial, l.passwordHash = kind, 0, ""
 	l.account.Store(a)
 }
 
 func (l *login) isAuthenticated() bool { return l.kind != noLogin }
 
-// isOutdated reports whether the session must get the user of a new connection, after the users
-// have changed.
-//
-// If the default user no longer needs a password, sessions that have not logged in get the default
-// user. During startup, clients may have connected without a password before the node had the
-// group's users. If the group requires a password, these sessions have to log in now.
-func (l *login) isOutdated(needsPassword, starting bool) bool {
-	if needsPassword {
-		return starting && l.kind == implicitLogin
+// isRevoked reports whether the session's login is unconfirmed, and would fail now.
+func isRevoked(s *Session) bool {
+	return isUnconfirmed(s) && !accounts.AdmitsHash(s.user().User(), s.login.passwordHash)
+}
+
+// unconfirmedHash returns the hash of the password if the login is unconfirmed, and otherwise "".
+func unconfirmedHash(s *Session) string {
+	if !isUnconfirmed(s) {
+		return ""
 	}
-	return l.kind == noLogin
+	return s.login.passwordHash
 }

@@ -56,6 +56,7 @@ type loop struct {
 	spareInputBuffers    replyqueue.Spares
 	noopWriteBuffers     noopWriteBuffers
 	readAttempt          readAttempt
+	logins               loginConfirmer
 	subscribers          loopSubscribers
 	shardLinks           shardLinks
 	unflushedPubSubBytes int                   // bytes of messages for subscribers since deliverMessages last flushed

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
@@ -30,6 +31,8 @@ type readOp struct {
 	session            *Session
 	cmd                *commandEntry
 	args               [][]byte
+	rights             *acl.Rights // with checksRights: those that have allowed it
+	checksRights       bool        // they may change while it waits for its ReadIndex
 	db                 uint32
 	proto              resp.Protocol
 	discardReply       bool
@@ -87,6 +90,8 @@ func (b *readBatch) reset() {
 // errNoState answers reads while the node shuts down or loads a snapshot.
 var errNoState = resp.Error("LOADING Redoubt is loading a snapshot or shutting down")
 
+var errRightsChanged = resp.Error("NOPERM this user has lost the permissions for this command while it was waiting")
+
 // copyArgs copies a command into the batch's arena. When the arena grows, earlier arguments stay
 // valid in the old one.
 func (b *readBatch) copyArgs(args [][]byte) [][]byte {
@@ -122,6 +127,7 @@ func (s *Session) initReadOp(op *readOp, e *commandEntry, args [][]byte) {
 	op.session = s
 	op.cmd = e
 	op.args = args
+	op.rights, op.checksRights = s.rights(), true
 	op.db = s.db
 	op.proto = s.proto
 	op.noTouch = s.skipsTouch(e)
@@ -340,6 +346,12 @@ func (op *readOp) answer(svc *Service, call *command.ReadCall, view *keyspace.Vi
 		}
 		return v
 	}
+	rights := op.session.rights()
+	if op.checksRights && rights != op.rights && rights != nil &&
+		rights.JudgeIn(op.db, op.cmd.ACLID, op.args, op.cmd.Uses(nil, op.args)).Missing != acl.Nothing {
+		watch.skip(svc)
+		return errRightsChanged
+	}
 	call.Reset(op.args, view, op.proto)
 	view.NotifyMisses(svc.pubSub.hasSubscribers(), false)
 	spec := op.cmd.Spec
@@ -351,7 +363,7 @@ func (op *readOp) answer(svc *Service, call *command.ReadCall, view *keyspace.Vi
 		svc.pubSub.clientCaches.remember(op.clientCache, spec, op.args) // before the read, which may release the lock for a while
 	}
 	call.Renames = op.session.renames()
-	call.Rights, call.Cursors = op.session.rights(), &svc.searchCursors
+	call.Rights, call.Cursors = rights, &svc.searchCursors
 	v = svc.machine.RunRead(call, spec)
 	if call.CachedReads != nil {
 		svc.pubSub.clientCaches.rememberScriptReads(op.clientCache, call.CachedReads, view)

@@ -111,20 +111,19 @@ type Service struct {
 	ctx          context.Context // canceled by Close
 	cancel       context.CancelFunc
 
-	clients            registry.List[*Session]
-	proxies            registry.List[*Session] // for the clients of other shards
-	clientMemory       clientmemory.Total[*Session]
-	admission          writeAdmission
-	clientIDCounter    atomic.Uint64
-	limits             atomic.Pointer[commandLimits]
-	pause              pause.State[*Session]
-	migrations         migrate.Sender
-	halfClosedConns    atomic.Int64 // drained connections whose sockets are still open
-	noLeaderTimedOut   atomic.Bool  // this node has had no leader, or has lagged, for no-leader-timeout
-	handOver           handOver
-	dotNetWarning      sync.Once
-	hasReportedRoles   atomic.Bool // some session has had a reportedRole
-	hasUncheckedLogins atomic.Bool // see login_recheck.go
+	clients          registry.List[*Session]
+	proxies          registry.List[*Session] // for the clients of other shards
+	clientMemory     clientmemory.Total[*Session]
+	admission        writeAdmission
+	clientIDCounter  atomic.Uint64
+	limits           atomic.Pointer[commandLimits]
+	pause            pause.State[*Session]
+	migrations       migrate.Sender
+	halfClosedConns  atomic.Int64 // drained connections whose sockets are still open
+	noLeaderTimedOut atomic.Bool  // this node has had no leader, or has lagged, for no-leader-timeout
+	handOver         handOver
+	dotNetWarning    sync.Once
+	hasReportedRoles atomic.Bool // some session has had a reportedRole
 
 	users             *accounts.Users
 	aclLog            diagnostics.ACLLog

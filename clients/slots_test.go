@@ -28,6 +28,7 @@ func TestFlushWaitsForHandoff(t *testing.T) {
 		t.Fatal("a client waits before it has authenticated")
 	}
 	c.want("AUTH secret", "-NOAUTH", "+OK")
+	c.login.serial = 0 // see stepped
 	c.receive("FLUSHALL")
 	if !c.waits.Has(waits.MovingSlot) {
 		t.Fatal("FLUSHALL does not wait")

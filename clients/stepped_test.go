@@ -51,6 +51,7 @@ func (n *testNode) stepped(t *testing.T) *steppedClient {
 	l, socket := newLoop(n.Service, 0), &fakeSocket{}
 	l.wake = func() {}
 	c := &steppedClient{l.newSession(socket), t, socket}
+	c.login.serial = 0 // a node that has stopped confirms no login
 	t.Cleanup(c.close)
 	return c
 }

@@ -29,7 +29,6 @@ func (svc *Service) newUsers() *accounts.Users {
 		Propose:             svc.node.Shards.ProposeUsers,
 		OnUsersChanged:      svc.reviewSessions,
 		AwaitSessionsClosed: svc.syncLoops,
-		OnStarted:           svc.recheckLogins,
 	})
 }
 
@@ -54,9 +53,11 @@ func (s *Session) logIn(a *accounts.Account) {
 // logOut gives the session the user of a new connection: the default user if that needs no
 // password, otherwise none.
 func (s *Session) logOut() {
-	if s.svc.users.NeedsNoPassword() {
+	if isCurrent := hasCurrentUsers(s.loop); s.svc.users.NeedsNoPassword() {
 		a := s.svc.users.DefaultAccount()
-		s.login.set(a, implicitLogin)
+		if s.login.set(a, implicitLogin); !isCurrent {
+			s.loop.logins.confirmLater(s, noPasswordHash)
+		}
 		s.info.User.Store(&a.Name)
 		return
 	}
@@ -79,21 +80,11 @@ func (svc *Service) syncLoops() {
 // ChangeUsers runs a command that changes users, off the loop. The function then is called after a
 // successful change, and returns the reply. If the change removes the session's own user, the
 // session is closed after the reply.
-//
-// onlySaves means that the command writes the users to a file. That creates no login, so it needs
-// no quorum if the group knows the file's content already.
-func (s *Session) ChangeUsers(onlySaves bool, change func() error, then func() resp.Value) resp.Value {
+func (s *Session) ChangeUsers(change func() error, then func() resp.Value) resp.Value {
 	s.suspend()
 	s.changingUsers = true
-	account, uncheckedHash := s.user(), s.login.uncheckedHash
 	s.svc.pool.Run(func() {
-		var err error
-		if !onlySaves {
-			err = s.svc.awaitRecheck(account, uncheckedHash)
-		}
-		if err == nil {
-			err = change()
-		}
+		err := change()
 		s.loop.post(func() {
 			s.loop.enter()
 			defer s.loop.leave()
@@ -113,8 +104,6 @@ func usersErrorReply(err error) resp.Value {
 	switch {
 	case err == nil:
 		return resp.None
-	case errors.Is(err, errLoginUnchecked):
-		return commit.NoQuorum
 	case errors.Is(err, commit.ErrUndecided):
 		return commit.ErrorReply(err)
 	}

@@ -15,22 +15,29 @@ import (
 // reviewSessions makes each loop review its sessions. Apply calls it, so the review runs before a
 // loop sees any later write.
 func (svc *Service) reviewSessions(names []string) {
-	starting := svc.node.Loading.Load()
 	for _, l := range svc.servingLoops() {
-		l.post(func() { l.reviewSessions(names, starting) })
+		l.post(func() { l.reviewSessions(names) })
 	}
 }
 
 // reviewSessions applies a change of users to the sessions of this loop. names lists the changed
-// users. A session is closed if its user was removed, or may no longer receive what the session is
-// subscribed to.
-func (l *loop) reviewSessions(names []string, starting bool) {
+// users. A session is closed if its user was removed, if its login turns out to be revoked, or if
+// it may no longer receive what it is subscribed to.
+func (l *loop) reviewSessions(names []string) {
 	needsPassword := !l.svc.users.NeedsNoPassword()
 	for _, s := range l.sessionsByID {
 		switch a := s.user(); {
-		case s.login.isOutdated(needsPassword, starting):
+		case s.login.kind == noLogin && !needsPassword:
 			s.logOut()
-		case a.User() == nil && a != l.svc.users.Unauthenticated, slices.Contains(names, a.Name) && !(s.maySubscribe() && s.mayStream()):
+		case isRevoked(s):
+			// A client that has sent no password, and is owed nothing, only has to log in.
+			if s.login.kind == implicitLogin && !isBeingServed(s) {
+				s.logOut()
+			} else {
+				s.close()
+			}
+		case a.User() == nil && a != l.svc.users.Unauthenticated,
+			(isUnconfirmed(s) || slices.Contains(names, a.Name)) && !(s.maySubscribe() && s.mayStream()):
 			if s.changingUsers { // a command of this session made the change: its reply must be sent first
 				s.closeAfterReplies()
 			} else {
@@ -40,6 +47,12 @@ func (l *loop) reviewSessions(names []string, starting bool) {
 			s.reviewWaiting()
 		}
 	}
+}
+
+// isBeingServed reports whether the session will get data without sending another command.
+func isBeingServed(s *Session) bool {
+	return s.pending.count() > 0 || s.waits.HasStartedCommand() || getsPushes(s) ||
+		s.info.Flags.Load()&(registry.Monitor|registry.Replica) != 0
 }
 
 // maySubscribe reports whether the session's user may have all of its subscriptions.

@@ -92,6 +92,10 @@ var waitRows = map[waits.Reason]waitRow{
 		holdSession(c.Session, drainReplies)
 		return func() { c.loop.post(func() { releaseSessions(c.loop) }) }
 	}},
+	waits.Login: {pipeline: "SET k v", hold: func(n *testNode, c *steppedClient) func() {
+		defer c.logOut() // as a new connection does
+		return lag(n, c)
+	}},
 	waits.ReadIndex:      {before: "EVAL_RO return 0", hold: lag, pipeline: "EVAL_RO return 0"},
 	waits.ScriptStore:    {pipeline: "EVAL_RO return(@) 0"},
 	waits.DeferredReply:  {hold: lag, pipeline: "XLEN __changes__"},

@@ -58,6 +58,10 @@ type Spec struct {
 	// runs in both cases, and its reply must be the same. For invalid arguments, either result is
 	// correct.
 	WritesIf func(argv [][]byte) bool
+	// ChangesGroup reports whether a session command changes the group's state or its members with
+	// these arguments. Like a write, it then needs a login that a quorum has confirmed. The arity
+	// of argv has been checked. It is nil if the command never does.
+	ChangesGroup func(argv [][]byte) bool
 	// LeaseIDs returns the leases that the command renews or attaches keys to: see LeaseAs. The
 	// arity of argv has been checked.
 	LeaseIDs func(argv [][]byte) []uint64

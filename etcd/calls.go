@@ -23,12 +23,17 @@ import (
 // accessRule says which clients may make a call. The call's handler checks permissions on keys.
 type accessRule struct {
 	allowsAnonymous bool   // no login is required
+	onlyReads       bool   // it needs no confirmed login: see confirmLogin
 	aclCommand      string // the user must be allowed to run this command
 	alwaysFailWith  error  // if set, the call always fails with this error
 }
 
 // accessRules lists the exceptions to the default rule, which allows any authenticated user.
 var accessRules = map[string]accessRule{
+	pb.KV_Range_FullMethodName:                 {onlyReads: true},
+	pb.KV_RangeStream_FullMethodName:           {onlyReads: true},
+	pb.Watch_Watch_FullMethodName:              {onlyReads: true},
+	pb.Maintenance_Status_FullMethodName:       {onlyReads: true},
 	pb.KV_Compact_FullMethodName:               {aclCommand: "compact"},
 	pb.Lease_LeaseGrant_FullMethodName:         {aclCommand: "lease|grant"},
 	pb.Lease_LeaseRevoke_FullMethodName:        {aclCommand: "lease|revoke"},
@@ -41,7 +46,7 @@ var accessRules = map[string]accessRule{
 	pb.Cluster_MemberRemove_FullMethodName:     {aclCommand: "raft|remove"},
 	pb.Cluster_MemberPromote_FullMethodName:    {aclCommand: "raft|promote"},
 	pb.Maintenance_MoveLeader_FullMethodName:   {aclCommand: "raft|transfer"},
-	pb.Maintenance_HashKV_FullMethodName:       {aclCommand: "raft|hash"},
+	pb.Maintenance_HashKV_FullMethodName:       {aclCommand: "raft|hash", onlyReads: true},
 	pb.Maintenance_Defragment_FullMethodName:   {aclCommand: "compact"},
 	pb.Maintenance_Hash_FullMethodName:         {alwaysFailWith: errUseBackup},
 	pb.Maintenance_Snapshot_FullMethodName:     {alwaysFailWith: errUseBackup},
@@ -79,7 +84,7 @@ func (s *Service) interceptUnary(
 	ctx context.Context, request any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler,
 ) (reply any, err error) {
 	defer s.recoverPanic(info.FullMethod, &err)
-	if ctx, err = s.authorize(ctx, info.FullMethod); err != nil {
+	if ctx, err = s.authorize(ctx, info.FullMethod, request); err != nil {
 		return nil, err
 	}
 	reply, err = handle(ctx, request)
@@ -94,7 +99,7 @@ func (s *Service) interceptStream(
 	service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler,
 ) (err error) {
 	defer s.recoverPanic(info.FullMethod, &err)
-	ctx, err := s.authorize(stream.Context(), info.FullMethod)
+	ctx, err := s.authorize(stream.Context(), info.FullMethod, nil)
 	if err != nil {
 		return err
 	}
@@ -151,8 +156,9 @@ func (a authorizedStream) checkLogin() error {
 	return a.svc.checkLogin(a.caller)
 }
 
-// authorize rejects a call, or returns a context that carries the caller.
-func (s *Service) authorize(ctx context.Context, method string) (context.Context, error) {
+// authorize rejects a call, or returns a context that carries the caller. request is nil for a
+// stream.
+func (s *Service) authorize(ctx context.Context, method string, request any) (context.Context, error) {
 	s.o.CountCall()
 	from := remoteOf(ctx)
 	r, listed := accessRules[method]
@@ -171,6 +177,9 @@ func (s *Service) authorize(ctx context.Context, method string) (context.Context
 		return ctx, nil
 	}
 	c, err := s.identify(ctx, from)
+	if txn, isTxn := request.(*pb.TxnRequest); err == nil && !r.onlyReads && (!isTxn || hasWrites(txn)) {
+		err = s.confirmLogin(ctx, from, c)
+	}
 	if err == nil && r.aclCommand != "" {
 		err = c.mayRun(r.aclCommand)
 	}

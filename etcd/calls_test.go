@@ -25,7 +25,7 @@ func TestProtectedMode(t *testing.T) {
 	s := &Service{o: Options{Conf: set, Users: users, CountCall: func() {}}}
 	for isLocal, want := range map[bool]error{false: errProtected, true: errUseBackup} {
 		ctx := context.WithValue(t.Context(), clientAddrCtxKey{}, &clientAddr{isLocal: isLocal})
-		if _, err := s.authorize(ctx, pb.Maintenance_Snapshot_FullMethodName); err != want {
+		if _, err := s.authorize(ctx, pb.Maintenance_Snapshot_FullMethodName, nil); err != want {
 			t.Errorf("local %v: %v, want %v", isLocal, err, want)
 		}
 	}

@@ -131,7 +131,8 @@ func TestNoReplyAfterFailedSync(t *testing.T) {
 	renewal := leaseRenewal{outcome: make(writeReplyChan, 1)}
 	renewal.outcome <- []byte(":5000\r\n")
 	wantError(t, rpctypes.ErrGRPCStopped,
-		errOf(s.interceptUnary(s.call, nil, &grpc.UnaryServerInfo{}, func(context.Context, any) (any, error) { return nil, nil })),
+		errOf(s.interceptUnary(s.call, nil, &grpc.UnaryServerInfo{FullMethod: pb.KV_Range_FullMethodName},
+			func(context.Context, any) (any, error) { return nil, nil })),
 		s.RangeStream(&pb.RangeRequest{Key: []byte("k")}, streamOf[pb.RangeRequest, pb.RangeStreamResponse](s.call)),
 		s.sendRenewalReply(streamOf[pb.LeaseKeepAliveRequest, pb.LeaseKeepAliveResponse](s.call), renewal),
 		s.observe(nil, nullStream{ctx: s.call}))

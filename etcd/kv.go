@@ -39,7 +39,9 @@ func (a *grpcAPI) readRange(ctx context.Context, q *pb.RangeRequest, send func(
 		return nil, err
 	}
 	err = a.read(ctx, q.Serializable, func(r *readView) (err error) {
-		reply, err = r.rangeOf(q, send)
+		if err = callerOf(ctx).checkRange(q); err == nil { // again, with users that are as current as the data
+			reply, err = r.rangeOf(q, send)
+		}
 		return err
 	})
 	return reply, err
@@ -84,7 +86,9 @@ func (a *grpcAPI) Txn(ctx context.Context, q *pb.TxnRequest) (reply *pb.TxnRespo
 	}
 	if len(all.putKeys)+len(all.deletedSpans) == 0 {
 		err = a.read(ctx, all.rangeCount > 0 && all.serializableRanges == all.rangeCount, func(r *readView) (err error) {
-			reply, err = r.txnOf(q)
+			if _, err = callerOf(ctx).checkTxn(q, a.txnOpsMax); err == nil { // as in readRange
+				reply, err = r.txnOf(q)
+			}
 			return err
 		})
 		return reply, err

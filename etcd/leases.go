@@ -170,7 +170,7 @@ func (a *grpcAPI) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*p
 
 // readLeases runs a linearizable read on the current state, because leases have no history.
 func (a *grpcAPI) readLeases(ctx context.Context, read func(*keyspace.View) error) error {
-	if err := a.awaitCurrent(ctx); err != nil {
+	if err := a.awaitCurrentUsers(ctx); err != nil {
 		return err
 	}
 	return a.withReadLock(func(*keyspace.Space) error {

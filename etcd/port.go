@@ -136,7 +136,8 @@ func (p *portServer) accept(l net.Listener) {
 // connection goes to the HTTP server.
 func (p *portServer) dispatch(plain net.Conn) {
 	ip := plain.RemoteAddr().(*net.TCPAddr).IP
-	c := &peekedConn{Conn: plain, clientAddr: &clientAddr{plain.RemoteAddr(), ip.String(), ip.IsLoopback()}, peekedBytes: make([]byte, 3)}
+	from := &clientAddr{Addr: plain.RemoteAddr(), host: ip.String(), isLocal: ip.IsLoopback()}
+	c := &peekedConn{Conn: plain, clientAddr: from, peekedBytes: make([]byte, 3)}
 	c.onClose = sync.OnceFunc(func() { p.openConns.Add(-1) })
 	offersHTTP1 := false
 	if p.svc.o.TLS != nil {
@@ -195,6 +196,8 @@ type clientAddr struct {
 	net.Addr
 	host    string
 	isLocal bool
+
+	confirmedTokens sync.Map // of this connection, with "" for calls without one: see confirmLogin
 }
 
 type clientAddrCtxKey struct{}

@@ -41,7 +41,7 @@ type readView struct {
 // read calls fn with a view of the newest revision.
 func (s *Service) read(ctx context.Context, serializable bool, fn func(*readView) error) (err error) {
 	if !serializable {
-		if err := s.awaitCurrent(ctx); err != nil {
+		if err := s.awaitCurrentUsers(ctx); err != nil {
 			return err
 		}
 	}

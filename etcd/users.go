@@ -5,6 +5,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -64,6 +65,44 @@ func (s *Service) identify(ctx context.Context, from *clientAddr) (*caller, erro
 		c.clientName = keyspace.ClientName(c.account.Name)
 	}
 	return c, nil
+}
+
+// confirmLogin comes before a call that may write. A member that is cut off accepts revoked tokens,
+// and the log would take their writes once the link is back. So the first such call of a token on a
+// connection waits until the users are current.
+func (s *Service) confirmLogin(ctx context.Context, from *clientAddr, c *caller) error {
+	if _, isConfirmed := from.confirmedTokens.Load(c.authToken); isConfirmed {
+		return nil
+	}
+	if _, isCurrent := s.o.Replica.IsCurrentFor(s.db, nil); !isCurrent && !s.o.Replica.IsCurrent() {
+		ctx, cancel := context.WithTimeoutCause(ctx, s.o.Writer.Timeout(), rpctypes.ErrGRPCTimeout)
+		defer cancel()
+		if err := s.awaitCurrent(ctx); err != nil {
+			return err
+		}
+	}
+	err := s.checkLogin(c)
+	if err == nil {
+		from.confirmedTokens.Store(c.authToken, nil)
+	}
+	return err
+}
+
+// hasWrites reports whether a branch of a transaction has anything but ranges.
+func hasWrites(txn *pb.TxnRequest) bool {
+	writes := func(op *pb.RequestOp) bool {
+		nested := op.GetRequestTxn()
+		return op.GetRequestRange() == nil && (nested == nil || hasWrites(nested))
+	}
+	return slices.ContainsFunc(txn.Success, writes) || slices.ContainsFunc(txn.Failure, writes)
+}
+
+// awaitCurrentUsers is awaitCurrent for a call with a login, which may have been revoked meanwhile.
+func (s *Service) awaitCurrentUsers(ctx context.Context) error {
+	if err := s.awaitCurrent(ctx); err != nil {
+		return err
+	}
+	return s.checkLogin(callerOf(ctx))
 }
 
 // checkLogin returns an error if identify would not accept the caller any more. Streams call it for

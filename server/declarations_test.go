@@ -48,6 +48,10 @@ func TestSessionDeclarations(t *testing.T) {
 		require(s.ChannelArgs == 0 || has(command.NeedsLeader), "a command that subscribes needs NeedsLeader")
 		require(!s.Reads() || !strings.Contains(s.Syntax, "command [arg") || s.Permissions.InnerCommandIndex > 0,
 			"a read that runs another command needs Permissions.InnerCommandIndex")
+		family, sub, _ := strings.Cut(name, " ")
+		isLocal := family == "CLIENT" || slices.Contains([]string{"GET", "GETUSER", "LIST", "USERS", "DRYRUN"}, sub)
+		require(s.Scope != command.GroupScope || !has(command.Admin) || isLocal || s.ChangesGroup != nil,
+			"an administrative command about the group needs ChangesGroup")
 		require(s.Permissions.InnerCommandIndex < s.Arity.Min, "Permissions.InnerCommandIndex names an optional argument")
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/talk"
 	"github.com/redoubt-db/redoubt/test/wire"
@@ -155,8 +154,8 @@ func TestUsersOfAFile(t *testing.T) {
 	users(start("user c on\n"), `["c" "default"]`)
 }
 
-// TestLoginIsCheckedAgainAfterCatchingUp logs in at a member that has missed a revocation: while it
-// starts, and while it runs without a leader.
+// TestLoginIsCheckedAgainAfterCatchingUp logs in at a member that starts, and has missed a
+// revocation. TestRevokedLoginsChangeAndReadNothing has the running members.
 func TestLoginIsCheckedAgainAfterCatchingUp(t *testing.T) {
 	t.Parallel()
 	nodes := openThree(t)
@@ -189,14 +188,6 @@ func TestLoginIsCheckedAgainAfterCatchingUp(t *testing.T) {
 	if r, err := revoked.Do("GET", "k"); err == nil || absent.users.Find("intruder") != nil {
 		t.Errorf("with the revoked password, GET replies %s; the users are %v", r, absent.users.All())
 	}
-
-	nodes[0].Close()
-	process.Await(t, "no leader", func() bool { return !absent.replica.Leader().Known })
-	cutOff := login("valid")
-	absent.users.Update([]keyspace.User{{Name: "shop", ACLLine: "shop on ~* &* +@all"}}, false) // as the log would after a partition
-	nodes[0].open(t)
-	process.Await(t, "the login is closed", func() bool { _, err := cutOff.Do("PING"); return err != nil })
-	expectReply(t, valid, "PONG", "PING")
 }
 
 // An operator who logs in during an outage can still save the member's settings.

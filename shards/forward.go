@@ -47,6 +47,10 @@ type ForwardedClientState struct {
 
 	SearchStatistics *search.Statistics `json:"statistics,omitzero"` // for the second round of a ranked search
 
+	// UnconfirmedHash is that of the client's password, while the forwarding node cannot rule out
+	// that it is revoked.
+	UnconfirmedHash string `json:"unconfirmed,omitzero"`
+
 	NoTouch  bool           `json:"no-touch,omitzero"`
 	Address  string         `json:"address,omitzero"`  // only a shared link uses it
 	Tracking *TrackingState `json:"tracking,omitzero"` // likewise

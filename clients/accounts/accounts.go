@@ -48,13 +48,11 @@ type Options struct {
 	ReadState func(f func(*keyspace.Space)) bool
 	// Propose sends a request through the log. It returns the reply, which is one line.
 	Propose func(request [][]byte) (string, error)
-	// OnUsersChanged is called when sessions may have to be closed: those of the named users, and
-	// those that have not authenticated. It must not block.
+	// OnUsersChanged is called after each change. The named users are deleted, or have limited
+	// rights. It must not block.
 	OnUsersChanged func(names []string)
 	// AwaitSessionsClosed returns when the sessions affected by OnUsersChanged are closed.
 	AwaitSessionsClosed func()
-	// OnStarted is called when startup has the group's current users. It may block.
-	OnStarted func()
 }
 
 // Users are the accounts of a node. Any goroutine may read them; changes come from one goroutine at
@@ -180,7 +178,6 @@ func (u *Users) Update(changed []keyspace.User, all bool) {
 		return // a state without users: those of the configuration stay
 	}
 	defer u.warningIsCurrent.Store(false)
-	wasOpen := u.NeedsNoPassword()
 	if u.usesGroupUsers.Store(true); all {
 		changed = u.withRemovals(changed)
 	}
@@ -209,7 +206,7 @@ func (u *Users) Update(changed []keyspace.User, all bool) {
 			}
 		}
 	}
-	if len(concerned) > 0 || u.NeedsNoPassword() != wasOpen {
+	if len(changed) > 0 {
 		u.OnUsersChanged(concerned)
 	}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // TestUpdate gives a node the lines of the group's users, one request after the other. Sessions are
-// reviewed whenever they may have to be closed.
+// reviewed after each change, since it may revoke the password of an unconfirmed login.
 func TestUpdate(t *testing.T) {
 	reviews := [][]string{}
 	u := New(Options{Conf: conf.Default(), Log: slog.New(slog.DiscardHandler), Commands: acl.NewCommands(nil), OnUsersChanged: func(
@@ -25,13 +25,13 @@ func TestUpdate(t *testing.T) {
 		users      []string
 		review     [][]string
 	}{
-		{"app", "app on nopass ~* &* +@all", []string{"app", "default"}, nil},
+		{"app", "app on nopass ~* &* +@all", []string{"app", "default"}, [][]string{nil}},
 		{"app", "app on nopass ~* resetchannels +@all", []string{"app", "default"}, [][]string{{"app"}}},
 		{"other", "a line of a later version", []string{"app", "default", "other"}, [][]string{{"other"}}},
 		{"default", "default off resetpass -@all", []string{"app", "default", "other"}, [][]string{{"default"}}},
 		{"app", "", []string{"default", "other"}, [][]string{{"app"}}},
 		{"default", "", []string{"default", "other"}, [][]string{nil}},
-		{MembersUser, "key", []string{"default", "other"}, nil},
+		{MembersUser, "key", []string{"default", "other"}, [][]string{nil}},
 	} {
 		reviews = nil
 		u.Update([]keyspace.User{{Name: step.name, ACLLine: step.line}}, false)

@@ -14,7 +14,6 @@ func (u *Users) StartUnchanged(s Startup) error {
 		list, _ := space.Users()
 		u.Update(list, true)
 	})
-	u.OnStarted()
 	u.files.mu.Lock()
 	defer u.files.mu.Unlock()
 	u.files.record, u.files.save = s.Last, s.Save

@@ -35,7 +35,6 @@ func (u *Users) Start(s Startup) error {
 	if err := u.ImportIntoGroup(); err != nil {
 		return err
 	}
-	u.OnStarted()
 	u.files.mu.Lock()
 	defer u.files.mu.Unlock()
 	u.files.record, u.files.save = s.Last, s.Save

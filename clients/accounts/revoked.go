@@ -88,7 +88,7 @@ func (a AppliedUsers) withoutRevoked(changes []keyspace.User, g *startupUsers, h
 	for _, c := range changes {
 		u, current := userAfter(c), a.User(c.Name)
 		isRevoked := func(hash string) bool {
-			return isListed[credential(c.Name, hash)] && (current == nil || !AdmitsHash(current, hash))
+			return isListed[credential(c.Name, hash)] && !AdmitsHash(current, hash)
 		}
 		if u == nil || !u.On || !(u.NoPass && isRevoked("") || slices.ContainsFunc(u.Passwords, isRevoked)) {
 			allowed = append(allowed, c)
@@ -108,7 +108,7 @@ func (a AppliedUsers) withoutRevoked(changes []keyspace.User, g *startupUsers, h
 }
 
 // AdmitsHash is acl.User.Admits for the hash of a password. Its time depends on the hash, so that
-// must not be a client's guess.
+// must not be a client's guess. u may be nil.
 func AdmitsHash(u *acl.User, hash string) bool {
-	return u.On && (u.NoPass || slices.Contains(u.Passwords, hash))
+	return u != nil && u.On && (u.NoPass || slices.Contains(u.Passwords, hash))
 }

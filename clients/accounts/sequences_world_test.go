@@ -120,7 +120,6 @@ func (s *stage) newUsers() (u *Users) {
 	u = New(Options{
 		Conf: set, Log: slog.New(slog.DiscardHandler), Commands: s.commands,
 		GroupSupportsUsers: func() bool { return true }, OnUsersChanged: func([]string) {}, AwaitSessionsClosed: func() {},
-		OnStarted: func() {},
 		ReadState: func(f func(*keyspace.Space)) bool {
 			f(s.state.Space())
 			return true

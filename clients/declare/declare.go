@@ -52,6 +52,17 @@ func Group[S any](name, syntax, summary, since string, arity command.Arity, flag
 	return WithScope(command.GroupScope, Node(name, syntax, summary, since, arity, flags, c, f))
 }
 
+// Changing marks a command that changes the group: see command.Spec.ChangesGroup.
+func Changing[S any](c Command[S]) Command[S] {
+	return ChangingIf(func([][]byte) bool { return true }, c)
+}
+
+// ChangingIf is Changing for a command that does so only with some arguments.
+func ChangingIf[S any](changes func(args [][]byte) bool, c Command[S]) Command[S] {
+	c.ChangesGroup = changes
+	return c
+}
+
 // WithScope sets the scope in a declaration.
 func WithScope[S any](scope command.Scope, c Command[S]) Command[S] {
 	c.Scope = scope

@@ -31,3 +31,20 @@ func TestCachesAreFlushedWhenSlotsLeave(t *testing.T) {
 	cache.Deadline(time.Now().Add(talk.Timeout))
 	cache.ExpectPlain("invalidate")
 }
+
+// A member without a quorum still forwards to other shards, which have the current users.
+func TestRevokedPasswordIsNotForwarded(t *testing.T) {
+	t.Parallel()
+	first, second := shardOfThree(t)
+	cutOff := second.Nodes[0]
+	second.expect(first, "OK", "ACL", "SETUSER", "shop", "on", ">leaked", ">valid", "~*", "+@all")
+	second.untilContains(cutOff, "shop", "ACL", "USERS")
+	second.Nodes[1].Kill()
+	second.Nodes[2].Kill()
+	second.expect(first, "OK", "ACL", "SETUSER", "shop", "<leaked")
+	second.dial(cutOff).Match("AUTH shop valid", "OK", "SET a 1", "OK", "GET a", "1", "CONFIG SET write-timeout 300", "OK")
+	for _, line := range []string{"SET a 2", "GET a", "BLMOVE {a}from {a}to LEFT LEFT 0.01"} {
+		second.dial(cutOff).Match("AUTH shop leaked", "OK", line, ".*does not know the user.*")
+	}
+	second.dial(first).Match("GET a", "1")
+}

@@ -8,6 +8,7 @@ package link
 import (
 	"net"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -22,6 +23,7 @@ type Proxy struct {
 	listener net.Listener
 	target   string
 	delay    atomic.Int64 // nanoseconds in each direction
+	cut      sync.RWMutex // locked during Cut
 }
 
 // Listen starts a proxy for target on a free port. It adds no delay until SetRoundTrip is called.
@@ -40,6 +42,17 @@ func (p *Proxy) Port() int { return p.listener.Addr().(*net.TCPAddr).Port }
 
 // SetRoundTrip delays each direction by half of d, on existing connections too.
 func (p *Proxy) SetRoundTrip(d time.Duration) { p.delay.Store(int64(d / 2)) }
+
+// Cut holds back all data until restore is called, as a partition does that TCP outlasts.
+func (p *Proxy) Cut() (restore func()) {
+	p.cut.Lock()
+	return sync.OnceFunc(p.cut.Unlock)
+}
+
+func (p *Proxy) awaitRestored() {
+	p.cut.RLock()
+	defer p.cut.RUnlock()
+}
 
 // Close stops accepting connections. Existing ones last until either end closes.
 func (p *Proxy) Close() { p.listener.Close() }
@@ -85,6 +98,7 @@ func (p *Proxy) forward(dst, src net.Conn) {
 	}()
 	for next := range queue {
 		if err = timer.sleepUntil(next.due); err == nil {
+			p.awaitRestored()
 			_, err = dst.Write(next.bytes)
 		}
 		if err != nil {

@@ -34,9 +34,8 @@ type Env struct {
 // Session is the connection that has sent a command.
 type Session interface {
 	UserName() string
-	// ChangeUsers runs change off the loop. After a success, then returns the reply. onlySaves
-	// means that the command writes the users to a file.
-	ChangeUsers(onlySaves bool, change func() error, then func() resp.Value) resp.Value
+	// ChangeUsers runs change off the loop. After a success, then returns the reply.
+	ChangeUsers(change func() error, then func() resp.Value) resp.Value
 	// DryRun checks a command line against a user's rights, and returns the reply to ACL DRYRUN.
 	DryRun(a *accounts.Account, args [][]byte) resp.Value
 }
@@ -48,7 +47,7 @@ func (env *Env) Commands() []sessionCommand {
 	const flags = declare.Operator | declare.Anytime
 	changes := func(c sessionCommand) sessionCommand {
 		c.SemanticsMin = keyspace.SemanticsOfUsers
-		return c
+		return declare.Changing(c)
 	}
 	const each = "O(U) for U users."
 	return []sessionCommand{declare.Node("ACL", "", "Groups the subcommands for users and their permissions.", "6.0.0", command.AtLeast(2),
@@ -199,7 +198,7 @@ func (env *Env) aclSetUser(s Session, args [][]byte) resp.Value {
 
 // changeUsers is ChangeUsers for a command that changes nothing else.
 func (env *Env) changeUsers(s Session, build func(accounts.AppliedUsers) ([]keyspace.User, error), then func() resp.Value) resp.Value {
-	return s.ChangeUsers(false, func() error { return env.Users().Change(build) }, then)
+	return s.ChangeUsers(func() error { return env.Users().Change(build) }, then)
 }
 
 func (env *Env) aclDelUser(s Session, args [][]byte) resp.Value {
@@ -281,7 +280,7 @@ func (env *Env) aclSave(s Session, _ [][]byte) resp.Value {
 		return errNoACLFile
 	}
 	save := env.Users().SaveFile()
-	return s.ChangeUsers(true, func() error { return env.Users().Change(save.Build) }, func() resp.Value {
+	return s.ChangeUsers(func() error { return env.Users().Change(save.Build) }, func() resp.Value {
 		if err := save.Finish(); err != nil {
 			env.Log.Warn("The users were not saved", "err", err)
 			return resp.Error("ERR There was an error trying to save the ACLs. Please check the server logs for more information")

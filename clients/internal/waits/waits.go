@@ -42,6 +42,7 @@ const (
 	KeyLock    // a large write of another session works on the key
 	MovingSlot // the key's slot changes its shard
 	HandOver   // the leader changes
+	Login      // a quorum has yet to confirm that the password is not revoked
 	Drain      // the client has to send its commands elsewhere; this wait does not end
 
 	// Scripts and transactions that only read.
@@ -104,6 +105,7 @@ var table = [reasonCount]struct {
 	KeyLock:    {"a locked key", Rules{Input: ReadAhead}},
 	MovingSlot: {"a moving slot", Rules{Input: ReadAhead}},
 	HandOver:   {"a hand-over", Rules{Input: ReadPipeline}},
+	Login:      {"the confirmation of a login", Rules{Input: ReadAhead}},
 	Drain:      {"a drain", Rules{Input: ReadAll}},
 
 	ReadIndex:   {"a ReadIndex", Rules{Input: ReadAhead}},

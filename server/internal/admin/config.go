@@ -39,9 +39,9 @@ func (nd configHandlers) commands() []sessionCommand {
 			nd.configRewrite),
 		declare.WithTip("response_policy:all_succeeded", declare.WithTip("request_policy:all_nodes",
 			declare.WithComplexity("O(M) for M named directives.",
-				declare.Group("SET", "parameter value [parameter value ...]",
+				declare.ChangingIf(nd.setsSharedDirective, declare.Group("SET", "parameter value [parameter value ...]",
 					"Changes directives without a restart: all of them, or none if one is invalid.", "2.0.0",
-					command.AtLeast(4), flags, 0, nd.configSet)))),
+					command.AtLeast(4), flags, 0, nd.configSet))))),
 	)}
 }
 
@@ -55,6 +55,16 @@ func (nd configHandlers) configGet(_ *clients.Session, args [][]byte) resp.Value
 		pairs = append(pairs, resp.BulkString(p[0]), resp.BulkString(p[1]))
 	}
 	return resp.Map(pairs...)
+}
+
+// setsSharedDirective reports whether a CONFIG SET goes through the log.
+func (nd configHandlers) setsSharedDirective(args [][]byte) bool {
+	for i := 2; i < len(args); i += 2 {
+		if d, ok := nd.Conf.Lookup(string(args[i])); ok && (members.IsShared(&d) || d.Name == "requirepass") {
+			return true
+		}
+	}
+	return false
 }
 
 func (nd configHandlers) configSet(s *clients.Session, args [][]byte) resp.Value {
@@ -103,7 +113,7 @@ func (nd configHandlers) configRewrite(s *clients.Session, _ [][]byte) resp.Valu
 	if rewrite.Build == nil {
 		return finish()
 	}
-	return s.ChangeUsers(true, func() error { return nd.Users.Change(rewrite.Build) }, finish)
+	return s.ChangeUsers(func() error { return nd.Users.Change(rewrite.Build) }, finish)
 }
 
 // syncDirectives adopts what other members have set since the last round of housekeeping.
@@ -180,7 +190,7 @@ func (nd configHandlers) setLocalAfterCommit(s *clients.Session, errReply resp.V
 // if they fail, the client can retry with its old password.
 func (nd configHandlers) setPassword(s *clients.Session, password string, shared, pairs [][2]string) resp.Value {
 	errReply := resp.None
-	return s.ChangeUsers(false, func() error {
+	return s.ChangeUsers(func() error {
 		if len(shared) > 0 {
 			outcome := make(chan resp.Value, 1)
 			nd.submitDirectives(nd.Group.Settings.EncodeChange(shared), func(reply []byte, _ bool) { outcome <- errorIn(reply) })

@@ -71,8 +71,9 @@ type debugHandlers struct{ *Node }
 
 func (nd debugHandlers) commands() []sessionCommand {
 	return []sessionCommand{declare.WithComplexity(command.ContainerComplexity,
-		declare.Node("DEBUG", "subcommand [arg [arg ...]]", "Groups the subcommands that test suites need.", "1.0.0", command.AtLeast(2),
-			declare.Operator|declare.Anytime|command.Protected, 0, nd.debugCommand))}
+		declare.ChangingIf(func(args [][]byte) bool { return argv.Is(args[1], "POPULATE") }, declare.Node("DEBUG",
+			"subcommand [arg [arg ...]]", "Groups the subcommands that test suites need.", "1.0.0", command.AtLeast(2),
+			declare.Operator|declare.Anytime|command.Protected, 0, nd.debugCommand)))}
 }
 
 func (nd debugHandlers) debugCommand(s *clients.Session, args [][]byte) resp.Value {

@@ -19,9 +19,9 @@ import (
 // failoverCommands declares FAILOVER, which transfers the leadership as in Redis. RAFT TRANSFER
 // does the same.
 func (nd *Node) failoverCommands() []sessionCommand {
-	return []sessionCommand{declare.Group("FAILOVER", "[TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]",
+	return []sessionCommand{declare.Changing(declare.Group("FAILOVER", "[TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]",
 		"Hands the leadership of the group to another voter.", "6.2.0",
-		command.AtLeast(1), declare.Operator|command.Stale, 0, nd.failover)}
+		command.AtLeast(1), declare.Operator|command.Stale, 0, nd.failover))}
 }
 
 // failoverOptions are the options of FAILOVER.

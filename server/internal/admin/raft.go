@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"strconv"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/internal/health"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/mvcc"
@@ -34,7 +36,7 @@ func (nd raftHandlers) commands() []sessionCommand {
 		return declare.WithGroup("redoubt", declare.Node(name, syntax, summary, "redoubt", arity, declare.Operator|flags, acl.Dangerous, f))
 	}
 	group := func(name, syntax, summary string, arity command.Arity, flags command.Flags, f commandHandler) sessionCommand {
-		return declare.WithScope(command.GroupScope, one(name, syntax, summary, arity, flags, f))
+		return declare.ChangingIf(raftChangesGroup, declare.WithScope(command.GroupScope, one(name, syntax, summary, arity, flags, f)))
 	}
 	disarms := func(c sessionCommand) sessionCommand {
 		c.Permissions.Commands = disarmPermissions
@@ -68,8 +70,9 @@ func (nd raftHandlers) commands() []sessionCommand {
 				"FOLLOW follows a Redis Cluster, or takes over from it. "+
 				"REJOIN lets a restored shard serve in its cluster, and ALONE as a group of its own.",
 				command.AtLeast(3), command.NoMulti, nd.raftShard)),
-		declare.Added(keyspace.SemanticsOfShards, one("SHARD-CALL", "verb question", "Answers a node of another shard.",
-			command.Exactly(4), command.NoMulti|command.SkipSlowlog|command.Loading, nd.raftShardCall)),
+		declare.Added(keyspace.SemanticsOfShards, declare.ChangingIf(shardCallChangesGroup,
+			one("SHARD-CALL", "verb question", "Answers a node of another shard.",
+				command.Exactly(4), command.NoMulti|command.SkipSlowlog|command.Loading, nd.raftShardCall))),
 		declare.Added(keyspace.SemanticsOfCopies, one("PAGES", "question", "Sends keys and changes to a group that follows this one.",
 			command.Exactly(3), command.NoMulti|command.SkipSlowlog, nd.raftPages)),
 		disarms(group("ALARM", "LIST | DISARM [name [node]]", "Returns the alarms that are raised, or disarms them.",
@@ -86,6 +89,24 @@ func (nd raftHandlers) commands() []sessionCommand {
 			declare.Anytime|command.NoMulti|command.SkipSlowlog, nil)),
 		declare.Help[*clients.Session]("redoubt", acl.Slow),
 	))}
+}
+
+// raftChangesGroup is command.Spec.ChangesGroup of the subcommands about the group. The alarm
+// REPAIRED belongs to one member.
+func raftChangesGroup(args [][]byte) bool {
+	switch {
+	case argv.Is(args[1], "SHARD"):
+		return !argv.Is(args[2], "LIST")
+	case argv.Is(args[1], "ALARM"), argv.Is(args[1], "DISARM"):
+		return disarmPermissions(args) != nil && !slices.ContainsFunc(args, func(arg []byte) bool { return argv.Is(arg, health.Repaired) })
+	}
+	return true
+}
+
+// shardCallChangesGroup leaves out the verb that changes the session, and those that a new group
+// answers without a quorum, before it has the key of the shards.
+func shardCallChangesGroup(args [][]byte) bool {
+	return !slices.Contains([]string{"AS", "CLAIM", "FIT", "SUCCEED"}, string(args[2]))
 }
 
 func (nd raftHandlers) raftInfo(_ *clients.Session, _ [][]byte) resp.Value {

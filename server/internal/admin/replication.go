@@ -19,9 +19,9 @@ import (
 // replicationCommands describe the group in the terms of Redis' replication. They do not set up
 // replication among the nodes: REPLICAOF makes the whole group replicate from a Redis server.
 func (nd *Node) replicationCommands() []sessionCommand {
-	replicaOf := declare.Group("REPLICAOF", "<host port | NO ONE>",
+	replicaOf := declare.Changing(declare.Group("REPLICAOF", "<host port | NO ONE>",
 		"Has an empty group follow a server of Redis, or take writes of its own again.", "5.0.0", command.Exactly(3),
-		declare.Operator|command.Stale, 0, nd.replicaOf)
+		declare.Operator|command.Stale, 0, nd.replicaOf))
 	slaveOf := replicaOf
 	slaveOf.Name, slaveOf.SinceVersion = "SLAVEOF", "1.0.0"
 	wait := declare.WithGroup("generic", declare.WithScope(command.ConnectionScope,

@@ -207,7 +207,7 @@ func (c *Console) serveAPI(w http.ResponseWriter, r *http.Request) {
 		c.reply(w, http.StatusUnauthorized, nil, "")
 		return
 	}
-	v := userConsole{c, session.user}
+	v := userConsole{c, session.user, session.passwordHash[:]}
 	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 	defer cancel()
 	if !c.acquire(ctx, session) {

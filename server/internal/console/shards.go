@@ -24,6 +24,8 @@ type shardRequest struct {
 	User BinarySafeString `json:"user"`
 	Name string           `json:"name"`
 	Body []byte           `json:"body"`
+
+	PasswordHash []byte `json:"password,omitempty"` // see userConsole
 }
 
 // shardResponse is the outcome of an API request in one shard.
@@ -68,7 +70,7 @@ func (c *Console) ServeShard(ctx context.Context, request []byte) ([]byte, error
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	return json.Marshal(userConsole{c, string(q.User)}.runLocally(ctx, q.Name, q.Body))
+	return json.Marshal(userConsole{c, string(q.User), q.PasswordHash}.runLocally(ctx, q.Name, q.Body))
 }
 
 func (c userConsole) runLocally(ctx context.Context, name string, body []byte) shardResponse {
@@ -77,6 +79,9 @@ func (c userConsole) runLocally(ctx context.Context, name string, body []byte) s
 		return failure(c.node.Name(), httpError{http.StatusNotFound, "unknown request"})
 	}
 	data, err := handler(c, ctx, body)
+	if c.isRevoked() { // only now are the users as current as the data
+		err = httpError{http.StatusUnauthorized, "The password has changed. Log in again."}
+	}
 	if err != nil {
 		return failure(c.node.Name(), err)
 	}
@@ -88,7 +93,7 @@ func (c userConsole) runIn(ctx context.Context, shard, name string, body []byte)
 	if own, _ := c.node.Shards(); shard == "" || shard == own {
 		return c.runLocally(ctx, name, body)
 	}
-	request, _ := json.Marshal(shardRequest{BinarySafeString(c.user), name, body}) // cannot fail
+	request, _ := json.Marshal(shardRequest{BinarySafeString(c.user), name, body, c.passwordHash}) // cannot fail
 	response, err := c.node.CallShard(ctx, shard, request)
 	if err == nil {
 		err = json.Unmarshal(response, &r)

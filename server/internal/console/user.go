@@ -1,7 +1,9 @@
 package console
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,6 +21,15 @@ import (
 type userConsole struct {
 	*Console
 	user string
+	// passwordHash is that of the user's Node.PasswordFingerprint at the login. It is nil in a
+	// request from a release before 0.10.0.
+	passwordHash []byte
+}
+
+// isRevoked reports whether the user's passwords have changed since the login.
+func (c userConsole) isRevoked() bool {
+	now := sha256.Sum256([]byte(c.node.PasswordFingerprint(c.user)))
+	return c.passwordHash != nil && !bytes.Equal(c.passwordHash, now[:])
 }
 
 func (c userConsole) may(command string, keys ...string) bool {

@@ -1,0 +1,167 @@
+package clients
+
+import (
+	"slices"
+	"time"
+
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/internal/slot"
+)
+
+// A member checks a password against the users that it has applied, since operators must log in
+// without a quorum. Unless a lease shows that those are current, the login is unconfirmed until a
+// ReadIndex that began after it has returned. A change of users that arrives before that may be
+// older than the login, so reviewSessions checks the password again.
+//
+//	a linearizable read   needs nothing more: the review runs before its own ReadIndex returns
+//	a write               waits for the confirmation, since the log would accept it from anybody
+//	a forwarded command   takes the password's hash along, and the other shard does the same
+
+// loginCheckInterval is the pause after a failed ReadIndex, and between checks for the end of
+// startup or of a timeout.
+const loginCheckInterval = 20 * time.Millisecond
+
+// loginConfirmer confirms the logins of one loop, with one ReadIndex at a time.
+type loginConfirmer struct {
+	lastSerial      uint64 // numbers the logins that were not confirmed at once
+	confirmedSerial uint64 // a request or its retry is under way while this is below lastSerial
+
+	waiting          []loginWait
+	isCheckScheduled bool
+}
+
+// loginWait is a session whose write waits for the confirmation.
+type loginWait struct {
+	session    *Session
+	sinceNanos int64
+}
+
+// hasCurrentUsers must be asked before the password is checked.
+func hasCurrentUsers(l *loop) bool {
+	if l.svc.node.Loading.Load() { // startup may still import an edited file
+		return false
+	}
+	if l.reads.IsCurrent() {
+		return true
+	}
+	_, current := l.reads.IsCurrentFor(0, nil)
+	return current
+}
+
+// isUnconfirmed reports whether the session may have logged in with a revoked password.
+func isUnconfirmed(s *Session) bool { return s.login.serial > s.loop.logins.confirmedSerial }
+
+// confirmLater marks the login that the session has just made as unconfirmed.
+func (c *loginConfirmer) confirmLater(s *Session, passwordHash string) {
+	c.lastSerial++
+	s.login.serial, s.login.passwordHash = c.lastSerial, passwordHash
+	if c.lastSerial == c.confirmedSerial+1 {
+		c.request(s.loop)
+	}
+}
+
+func (c *loginConfirmer) request(l *loop) {
+	retry := func() {
+		if l.svc.ctx.Err() == nil {
+			time.AfterFunc(loginCheckInterval, func() { l.post(func() { c.request(l) }) })
+		}
+	}
+	if l.svc.node.Loading.Load() {
+		retry()
+		return
+	}
+	serial := c.lastSerial
+	l.reads.ReadIndex(func(err error) {
+		if err != nil {
+			retry()
+			return
+		}
+		l.post(func() {
+			if c.confirmedSerial = serial; serial < c.lastSerial {
+				c.request(l)
+			}
+			c.endWaits(l.svc.writer.Timeout())
+		})
+	})
+}
+
+// hold is called for a command of an unconfirmed session that would change the group. It returns
+// the wait, or None if it has refused the command.
+func (c *loginConfirmer) hold(s *Session, e *commandEntry, args [][]byte) waits.Reason {
+	switch svc := s.svc; {
+	case svc.node.Loading.Load() && e.Flags&command.Loading == 0:
+		s.rejectOrDeny(e, args, svc.node.LoadingReply())
+	case s.admission.hasExpired(s):
+		s.rejectOrDeny(e, args, commit.NoQuorum)
+	default:
+		c.waiting = append(c.waiting, loginWait{s, svc.mono()})
+		c.scheduleCheck(s.loop)
+		return waits.Login
+	}
+	return waits.None
+}
+
+func (c *loginConfirmer) scheduleCheck(l *loop) {
+	if len(c.waiting) == 0 || c.isCheckScheduled {
+		return
+	}
+	c.isCheckScheduled = true
+	time.AfterFunc(loginCheckInterval, func() {
+		l.post(func() {
+			c.isCheckScheduled = false
+			c.endWaits(l.svc.writer.Timeout())
+			c.scheduleCheck(l)
+		})
+	})
+}
+
+// failWaiting answers the waiting writes at once, since their sessions are about to be drained.
+func (c *loginConfirmer) failWaiting() {
+	waiting := slices.Clone(c.waiting)
+	c.endWaits(0)
+	for _, w := range waiting {
+		w.session.resume()
+	}
+}
+
+// endWaits ends the waits that are confirmed or have timed out, oldest first.
+func (c *loginConfirmer) endWaits(timeout time.Duration) {
+	c.waiting = slices.DeleteFunc(c.waiting, func(w loginWait) bool {
+		s := w.session
+		switch waited := time.Duration(s.svc.mono() - w.sinceNanos); {
+		case s.closed:
+		case !isUnconfirmed(s):
+			if waited >= s.svc.admission.stayTime() && hasClosed(s) { // the writes of others have passed it
+				replaceAbandonedStores(s)
+			}
+		case waited < timeout:
+			return false
+		default:
+			readAhead(s, closeSearchBytes)
+			s.admission.expiredOffset = s.readConfirmation.receivedOffset
+			onOutage(s)
+		}
+		s.waits.Remove(waits.Login)
+		s.loop.markDirty(s)
+		return true
+	})
+}
+
+// changesOwnGroup reports whether a command may put a change into this group's log. t is nil unless
+// the group is a shard.
+func changesOwnGroup(s *Session, t *slot.Table, e *commandEntry, args [][]byte) bool {
+	changes := func(q queuedCommand) bool {
+		return q.cmd.Write != nil || q.cmd.Writes() || q.cmd.ChangesGroup != nil && q.cmd.ChangesGroup(q.args)
+	}
+	if s.transaction.queued == nil && !changes(queuedCommand{e, args}) ||
+		s.transaction.queued != nil && !(e.FullName == "exec" && s.transaction.hasQueued(changes)) {
+		return false
+	}
+	if t == nil || s.svc.node.Loading.Load() || e.UsesIndexes() { // see routeBySlot
+		return true
+	}
+	n, err := s.slotOf(e, args)
+	return err == nil && (n == slot.None || t.Serves(n))
+}
