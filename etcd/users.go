@@ -165,7 +165,7 @@ func (a *grpcAPI) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (
 	}
 	// A node that has never had other members has no key yet.
 	err := a.poll(ctx, func() bool {
-		users.Review(true, func(work func()) { work() })
+		users.CreateKey()
 		return users.MembersKey() != ""
 	})
 	if err != nil {

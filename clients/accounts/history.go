@@ -43,7 +43,8 @@ func (a AppliedUsers) history() history {
 	list := func(line string) []string { return strings.Fields(a.space.UserLine(line)) }
 	h := history{lastEdit: a.space.UserLine(editLine), lastPasswordEdit: a.space.UserLine(passwordEditLine),
 		edited: list(editsLine), saved: list(savedLine), seen: list(seenLine),
-		hasHadPeers: a.space.UserLine(MembersUser) != "" || a.space.UserLine(keyspace.ShardsUser) != ""}
+		hasHadPeers: a.space.UserLine(MembersUser) != "" && a.space.UserLine(singleNodeLine) == "" ||
+			a.space.UserLine(keyspace.ShardsUser) != ""}
 	lines, _ := a.space.Users()
 	var users []*acl.User
 	for _, line := range lines {

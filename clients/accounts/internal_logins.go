@@ -24,6 +24,10 @@ const (
 
 const keyBytes = 32
 
+// singleNodeLine exists while the members' key only signs the etcd tokens of a node that has never
+// had other members. Otherwise the key shows that there have been some.
+const singleNodeLine = " single-node"
+
 func newMembers(c *acl.Commands) *Account {
 	return newInternal(c, "(members)", "+raft|hello", "+raft|hash", "+raft|figures", "+info", "+slowlog|get", "+client|setname",
 		"+hotkeys|collect", "+raft|member-call")
@@ -77,10 +81,17 @@ func (u *Users) MembersKey() string { return u.internalLine(MembersUser) }
 func (u *Users) ShardsKey() string { return u.internalLine(keyspace.ShardsUser) }
 
 // Review is called once a second. It imports the users that could not be imported at startup,
-// because not all members supported users. If makesKey is set, it also creates the members' key if
-// there is none. The work blocks, so Review starts it with run.
-func (u *Users) Review(makesKey bool, run func(func())) {
-	makesKey = makesKey && u.MembersKey() == ""
+// because not all members supported users. On the leader of several members, it also creates their
+// key if there is none. The work blocks, so Review starts it with run.
+func (u *Users) Review(leadsOthers bool, run func(func())) {
+	u.review(leadsOthers && (u.MembersKey() == "" || u.internalLine(singleNodeLine) != ""), true, run)
+}
+
+// CreateKey tries once to create the members' key, if there is none, for the tokens of etcd
+// clients. It blocks.
+func (u *Users) CreateKey() { u.review(u.MembersKey() == "", false, func(work func()) { work() }) }
+
+func (u *Users) review(makesKey, hasPeers bool, run func(func())) {
 	if !u.GroupSupportsUsers() || u.configuredUsers.Load() == nil && !makesKey || !u.reviewRunning.CompareAndSwap(false, true) {
 		return
 	}
@@ -88,16 +99,23 @@ func (u *Users) Review(makesKey bool, run func(func())) {
 		defer u.reviewRunning.Store(false)
 		err := u.ImportIntoGroup()
 		if err == nil && makesKey {
-			key := randomKey()
-			err = u.Change(func(now AppliedUsers) ([]keyspace.User, error) {
-				if now.space.UserLine(MembersUser) != "" {
-					return nil, nil
-				}
-				return []keyspace.User{{Name: MembersUser, ACLLine: key}}, nil
-			})
+			err = u.Change(func(now AppliedUsers) ([]keyspace.User, error) { return now.withKey(hasPeers), nil })
 		}
 		if err != nil {
 			u.Log.Warn("The group's users are not committed yet; this node will retry", "err", err)
 		}
 	})
+}
+
+// withKey returns the changes after which the members have a key. An existing one stays.
+func (a AppliedUsers) withKey(hasPeers bool) (changes []keyspace.User) {
+	if a.space.UserLine(MembersUser) == "" {
+		if changes = append(changes, keyspace.User{Name: MembersUser, ACLLine: randomKey()}); !hasPeers {
+			changes = append(changes, keyspace.User{Name: singleNodeLine, ACLLine: "yes"})
+		}
+	}
+	if hasPeers && a.space.UserLine(singleNodeLine) != "" {
+		changes = append(changes, keyspace.User{Name: singleNodeLine})
+	}
+	return changes
 }

@@ -1,6 +1,7 @@
 package accounts
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -106,6 +107,27 @@ func TestMembersKeyIsNotReplaced(t *testing.T) {
 	}
 	if u.Review(true, func(work func()) { work() }); proposals != 1 {
 		t.Errorf("a key is proposed %d times", proposals)
+	}
+}
+
+func TestKeyForTokensKeepsANodeSingle(t *testing.T) {
+	m := simulate.NewStandalone(t)
+	u := loadUsers(t, "", m.Space())
+	u.Propose = func(request [][]byte) (string, error) {
+		m.Do(strings.Split(string(bytes.Join(request, []byte("|"))), "|")...)
+		list, _ := m.Space().Users()
+		u.Update(list, true)
+		return ":1", nil
+	}
+	u.OnUsersChanged, u.AwaitSessionsClosed = func([]string) {}, func() {}
+	hasHadPeers := func() bool { return AppliedUsers{space: m.Space()}.history().hasHadPeers }
+	u.CreateKey()
+	key := u.MembersKey()
+	if key == "" || hasHadPeers() {
+		t.Errorf("after a login, the key is %q; peers: %v", key, hasHadPeers())
+	}
+	if u.Review(true, func(work func()) { work() }); u.MembersKey() != key || !hasHadPeers() {
+		t.Errorf("after a join, the key is %q, want %q; peers: %v", u.MembersKey(), key, hasHadPeers())
 	}
 }
 
