@@ -31,9 +31,10 @@ func (l *loop) isCurrent() bool { return l.reads.IsCurrent() && l.postedPushes.L
 func getsPushes(s *Session) bool { return s.clientCache != nil || s.isSubscriber() }
 
 // followsPushes reports whether a read must wait for the pushes of other writes. A plain read
-// whose reply is not cached need not wait for invalidations.
+// whose reply is not cached need not wait for invalidations. With BCAST, any reply may be cached.
 func (op *readOp) followsPushes() bool {
-	return op.clientCache != nil || op.session.isSubscriber() || op.cmd == nil && getsPushes(op.session)
+	s := op.session
+	return op.clientCache != nil || s.isSubscriber() || s.clientCache != nil && (op.cmd == nil || s.clientCache.Broadcast())
 }
 
 // waitForMessages returns why a subscriber waits before a command that would be answered at once,

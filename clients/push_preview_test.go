@@ -25,6 +25,7 @@ func TestReadsWaitOnlyForTheirPushes(t *testing.T) {
 		{events + "PSUBSCRIBE a* _*; PUNSUBSCRIBE _*", "SET a 1", "EVAL " + publishes + " 1 a"},
 		{events + "PSUBSCRIBE _*", "", "SET a 1"},
 		{"CLIENT TRACKING ON; GET a", "SET b 1; PUBLISH a m", "MSET b 1 a 1"},
+		{"CLIENT TRACKING ON BCAST PREFIX a", "SET b 1; PUBLISH a m", "SET ab 1"},
 		{"SUBSCRIBE a; CLIENT TRACKING ON REDIRECT @", "", "SET b 1"},
 	} {
 		t.Run(c.awaited, func(t *testing.T) {
