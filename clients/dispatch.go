@@ -81,10 +81,11 @@ func (s *Session) dispatch(args [][]byte) waits.Reason {
 	if e = e.Form(args); e.RunNoWrites != nil {
 		e = svc.scriptForm(e, args)
 	}
-	t := svc.machine.Slots()
-	if r := s.reasonToWait(t, e, args); r == waits.EarlierReplies && repliesInVain(s, e) {
+	if s.input.isGone && skipsInVain(s, e) {
 		return waits.None
-	} else if r != waits.None {
+	}
+	t := svc.machine.Slots()
+	if r := s.reasonToWait(t, e, args); r != waits.None {
 		return r
 	}
 	if s.info.lastCommand.Load() != e { // a store costs more than a load, because other CPUs read the field

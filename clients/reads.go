@@ -320,7 +320,7 @@ func detach(op *readOp) readOp {
 
 // runRead answers one read on the loop. It returns false if the read needs more than a loop may do.
 func (s *Session) runRead(t *readBatch, op *readOp) bool {
-	if op.replyIsReady || s.closed {
+	if op.replyIsReady || s.closed || s.input.isGone && op.cmd != nil && op.onReply == nil && onlyReplies(op.cmd) {
 		s.readDone(op, resp.Raw(op.readyReply))
 		return true
 	}

@@ -14,7 +14,7 @@ import (
 //
 //	the client       the session
 //	half-closes      runs what it has received, sends the replies, and closes
-//	closes, resets   runs what it has received; the transport drops the replies
+//	closes, resets   runs what it has received; after a reset, it leaves out the reads
 //	sends QUIT       parses nothing more, and closes when the kernel has all replies
 //
 // A command that would block ends the session instead, as in Redis, and so does a reset during
@@ -77,15 +77,28 @@ func mayPassOwnReads(s *Session, e *commandEntry) bool {
 	return s.input.isGone && s.transaction.missingKeys == nil && e.Flags&command.Blocking == 0 // WATCH is a read too
 }
 
-// repliesInVain reports whether a command would only make a reply that nobody gets. It is left out
-// if it has to wait, for the same reason.
-func repliesInVain(s *Session, e *commandEntry) bool {
-	return s.input.isGone && s.transaction.queued == nil && e.Write == nil &&
-		(e.Read != nil && !e.IsBlockingRead || awaitsReplicas(e) || e.FullName == "time" || e.FullName == "info")
+// skipsInVain is called for a command whose client is gone. It leaves out one that would only make
+// a reply, and reports whether it did.
+func skipsInVain(s *Session, e *commandEntry) bool {
+	if s.transaction.queued == nil {
+		return onlyReplies(e) && !e.IsBlockingRead // which ends the session
+	}
+	if e.FullName != "exec" || s.pending.reads > 0 && s.transaction.missingKeys != nil ||
+		s.transaction.hasQueued(func(q queuedCommand) bool { return !onlyReplies(q.cmd) }) {
+		return false
+	}
+	s.endMulti()
+	return true
 }
 
-// runsScriptInVain is repliesInVain for a script that provably only reads. It is always left out,
-// since it would otherwise run as a write, and hold up the writers of its keys.
+// onlyReplies reports whether nothing but its reply is the purpose of a command.
+func onlyReplies(e *commandEntry) bool {
+	return e.Write == nil && (e.Read != nil && e.FullName != "touch" || e.Reads() && e.Permissions.InnerCommandIndex > 0 ||
+		awaitsReplicas(e) || e.FullName == "time" || e.FullName == "info")
+}
+
+// runsScriptInVain is skipsInVain for a script that provably only reads. It would otherwise run as
+// a write, and hold up the writers of its keys.
 func runsScriptInVain(s *Session, e *commandEntry, args [][]byte) bool {
 	if !s.input.isGone || e.ScriptSource == 0 || e.ReadForm == nil || s.pending.writes > 0 {
 		return false

@@ -347,3 +347,23 @@ func TestHandOverReadsToTheEndOfAPipeline(t *testing.T) {
 		t.Error("the session reads a bulk load without a limit")
 	}
 }
+
+func TestReadsEndWithTheirClient(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	other := n.dial(t)
+	for i, read := range []string{"GET k", "SET w 1; GET k", "MULTI; GET k; EXEC", "WATCH w; MULTI; GET k; EXEC", "AT 1 GET k",
+		"EVAL_RO return(redis.call([[get]],KEYS[1])) 1 k"} {
+		c := n.stepped(t)
+		catchUp := lag(n, c)
+		c.receive("GET k; INCR n; " + strings.Repeat(read+"; ", 200) + "INCR n")
+		c.loop.enter()
+		c.onInputClosed(errors.New("reset"))
+		c.loop.leave()
+		catchUp()
+		c.runUntil("the session has ended", func() bool { return c.closed && c.pending.writes == 0 })
+		if other.Want("INCRBY n 0", fmt.Sprint("(integer) ", 2*i+2)); n.commands.Get.Stats.Calls.Swap(0) > 0 {
+			t.Errorf("%s has run for nobody", read)
+		}
+	}
+}
