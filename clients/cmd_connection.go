@@ -2,6 +2,7 @@ package clients
 
 import (
 	"math"
+	"strings"
 
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/clients/accounts"
@@ -85,6 +86,8 @@ var wrongPassword = resp.Error("WRONGPASS invalid username-password pair or user
 // the command that sent the password, for ACL LOG.
 func (s *Session) authenticate(user string, password []byte, how string) bool {
 	svc := s.svc
+	isInternalName := strings.HasPrefix(user, " ")
+	s.isInternal = s.isInternal || isInternalName
 	if a := svc.users.InternalLogin(user, password); a != nil {
 		s.logIn(a)
 		return true
@@ -97,6 +100,7 @@ func (s *Session) authenticate(user string, password []byte, how string) bool {
 			return true
 		}
 	}
+	s.isInternal = isInternalName     // a wrong password of a real user always counts
 	if user != accounts.MembersUser { // not an attack: another member may know the members' key before this node does
 		svc.stats.FailedLogins.Record(svc.log, s.conn.Remote(), svc.mono())
 		s.noteRefusal("auth", "toplevel", how, user)

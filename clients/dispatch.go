@@ -90,6 +90,7 @@ func (s *Session) dispatch(args [][]byte) waits.Reason {
 	}
 	if s.info.lastCommand.Load() != e { // a store costs more than a load, because other CPUs read the field
 		s.info.lastCommand.Store(e)
+		s.isInternal = s.isInternal || e.FullName == "raft|hello" || e.FullName == "raft|shard-call"
 		if s.info.isMemberCall.Load() {
 			s.info.isMemberCall.Store(false)
 		}

@@ -1,8 +1,10 @@
 package clients
 
 import (
+	"bytes"
 	"time"
 
+	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 )
 
@@ -20,9 +22,34 @@ func (s *Session) countIfGaveUp() {
 
 // countErrorReply counts the error reply to the current command.
 func (s *Session) countErrorReply(text []byte) {
-	if s.neverFits { // the client's mistake, although the reply is OOM
+	if !s.neverFits { // the client's mistake, although the reply is OOM
+		s.countError(nil, text)
+	} else if reachesClient(s, text) {
 		s.svc.countErrorCode(nil, text)
-		return
 	}
-	s.svc.countError(nil, text)
+}
+
+// countError counts an error reply for the node's health, and for INFO if a client gets it. spec
+// may be nil.
+func (s *Session) countError(spec *command.Spec, text []byte) {
+	if !s.isInternal || s.sharding.servesForwarded {
+		s.svc.stats.Failures.CountReply(text)
+	}
+	if reachesClient(s, text) {
+		s.svc.countErrorCode(spec, text)
+	}
+}
+
+// reachesClient reports whether an error reply goes to an application. A forwarded one counts at
+// the node that the client is connected to. A client that has closed its end may still read, but
+// before a failure that follows a long wait, it has given up.
+func reachesClient(s *Session, text []byte) bool {
+	if s.isInternal || s.sharding.servesForwarded || s.input.isGone || s.closed {
+		return false
+	}
+	switch code, _, _ := bytes.Cut(text, []byte(" ")); string(code) {
+	case "TIMEOUT", "NOQUORUM", "CLUSTERDOWN", "TRYAGAIN":
+		return !hasClosed(s)
+	}
+	return true
 }

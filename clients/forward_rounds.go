@@ -229,7 +229,7 @@ func passForwardedReply(s *Session, reply []byte) {
 		return
 	}
 	if reply[0] == '-' {
-		s.svc.countError(nil, bytes.TrimSpace(reply[1:]))
+		s.countError(nil, bytes.TrimSpace(reply[1:]))
 	}
 	start, size := s.replies.End(), len(reply)
 	if size >= uncopiedReplyMin {

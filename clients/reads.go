@@ -396,7 +396,7 @@ func (s *Session) readDone(op *readOp, v resp.Value) {
 	}
 	if !op.discardReply && !s.input.isGone {
 		if v.IsError() {
-			s.svc.countError(op.spec(), v.Text())
+			s.countError(op.spec(), v.Text())
 			if s.closeOnOverflow(v.Text()) {
 				return
 			}

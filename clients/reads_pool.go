@@ -86,6 +86,9 @@ func (s *Session) runDeferredReads() {
 // one, or returns false if none should run now.
 func (s *Session) deferredReadDone(op *readOp, reply [][]byte) bool {
 	s.popDeferredRead()
+	if first := reply[0]; len(first) > 0 && first[0] == '-' && !op.discardReply && !op.replyIsReady {
+		s.countError(op.spec(), first[1:])
+	}
 	s.readDoneInPieces(op, reply)
 	for len(s.pending.deferredReads) > 0 && s.pending.deferredReads[0].replyIsReady &&
 		s.replies.BufferedBytes() < readFlushBytes && !s.closed && !s.outputFull() {
@@ -122,16 +125,10 @@ func (svc *Service) answerOnPool(op *readOp) [][]byte {
 	if op.isHistorical || op.cmd == nil || op.cmd.Flags&command.Fast == 0 { // it may read at a fixed revision
 		svc.machine.AwaitPublished()
 	}
-	var reply [][]byte
 	if e := op.cmd; e != nil && e.ScriptSource != 0 {
-		reply = svc.runReadOnlyScript(op)
-	} else {
-		reply = svc.readOnPool(op, op.session.protoOf(op), nil)
+		return svc.runReadOnlyScript(op)
 	}
-	if first := reply[0]; len(first) > 0 && first[0] == '-' && !op.discardReply {
-		svc.countError(op.spec(), first[1:])
-	}
-	return reply
+	return svc.readOnPool(op, op.session.protoOf(op), nil)
 }
 
 // readOnPool runs a read. timed is nil unless the read is a script.

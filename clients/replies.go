@@ -147,7 +147,7 @@ func (l *loop) passReply(s *Session, op *sm.LocalOp, reply []byte, d *replyDeliv
 	}
 	countsError := op.Kind != sm.OpReply && op.LongReply == nil // otherwise it was counted when it was built, or is the tail of a reply
 	if countsError && !mute && !s.closed && len(reply) > 0 && reply[0] == '-' {
-		s.svc.countError(op.Spec, reply[1:])
+		s.countError(op.Spec, reply[1:])
 	}
 	s.takeReply(reply, op.Rev, mute)
 }

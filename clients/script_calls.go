@@ -56,7 +56,7 @@ func (o scriptObserver) Called(spec *command.Spec, db uint32, argv [][]byte, ste
 }
 
 // Failed implements command.ScriptObserver.
-func (o scriptObserver) Failed(text []byte) { o.svc.countError(nil, text) }
+func (o scriptObserver) Failed(text []byte) { o.svc.countError(text) }
 
 var _ command.ScriptObserver = scriptObserver{}
 

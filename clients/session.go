@@ -71,6 +71,7 @@ type Session struct {
 	proto            resp.Protocol
 	db               uint32
 	login            login
+	isInternal       bool // a node or the console has opened it, even if its login has failed
 	changingUsers    bool // the suspended command changes users
 	awaitsMembers    bool // see groupScope.everywhere
 	replyMode        replyMode

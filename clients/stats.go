@@ -125,10 +125,10 @@ func (svc *Service) Count() ClientStats {
 	}
 }
 
-// countError counts an error reply for INFO and for the node's health; spec may be nil.
-func (svc *Service) countError(spec *command.Spec, text []byte) {
+// countError counts the error of a command that a script has called, as Redis does.
+func (svc *Service) countError(text []byte) {
 	svc.stats.Failures.CountReply(text)
-	svc.countErrorCode(spec, text)
+	svc.countErrorCode(nil, text)
 }
 
 // countErrorCode counts an error reply by its code. A text without a code counts as ERR. Scripts
