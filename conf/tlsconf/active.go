@@ -131,7 +131,7 @@ func (c *ActiveConfig) Reload(peers Peers) (bool, error) {
 	if err == nil && old.files.incomplete == nil { // Go would load the part of a chain or bundle that is written
 		err = f.incomplete
 	}
-	if now := time.Now(); err == nil {
+	if now := time.Now(); err == nil && !old.hasExpired(now) { // or there is nothing to keep
 		err = next.verifyAsMember(peers, now).firstNew(old.verifyAsMember(peers, now))
 	}
 	return err == nil && c.active.CompareAndSwap(old, next), err

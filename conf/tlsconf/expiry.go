@@ -31,6 +31,11 @@ func (v *CertValidity) NeedsRenewal(now time.Time) bool {
 // since a bundle may contain old CAs that no longer matter.
 func (c *ActiveConfig) Expiries() []CertValidity { return c.active.Load().expiries }
 
+// hasExpired reports whether clients and members alike refuse the certificate of this node's ports.
+func (l *loadedConfig) hasExpired(now time.Time) bool {
+	return slices.ContainsFunc(l.expiries, func(v CertValidity) bool { return v.Directive == "tls-cert-file" && now.After(v.NotAfter) })
+}
+
 func (f *files) expiries() (list []CertValidity) {
 	add := func(directive string, last bool, in ...file) {
 		certs := certificatesIn(in)

@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/test/certs"
@@ -114,6 +116,23 @@ func TestRenewalIsCheckedAsMembersDo(t *testing.T) {
 			}
 		}
 	}
+}
+
+// Clients may well accept the renewal, since they often know the node by another name.
+func TestExpiredCertificateGivesWayToARefusedRenewal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ca, peers := certs.NewAuthority(t), Peers{Hosts: []string{host}}
+		n := newNode(t, ca)
+		<-time.After(time.Minute)
+		n.install(t, ca.Issue(t, "127.0.0.2"))
+		if isReloaded, _ := n.Reload(peers); isReloaded {
+			t.Fatal("a certificate for another host has replaced a valid one")
+		}
+		<-time.After(time.Until(n.Expiries()[0].NotAfter) + time.Second)
+		if isReloaded, err := n.Reload(peers); !isReloaded || n.NewMemberProblem(peers) == nil {
+			t.Errorf("reload: %v; alarm: %v", err, n.NewMemberProblem(peers))
+		}
+	})
 }
 
 // A node's own CAs and names need not cover itself.
