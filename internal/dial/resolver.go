@@ -45,7 +45,7 @@ func (d *Dialer) Lookup(ctx context.Context, host string) ([]netip.Addr, error) 
 	h := d.record(host)
 	if h.lookupDone == nil {
 		h.lookupStartedAt, h.lookupDone = time.Now(), make(chan struct{})
-		go d.refresh(host, h)
+		go d.refresh(host, h, h.ips)
 	}
 	done := h.lookupDone
 	var overdue <-chan time.Time
@@ -94,7 +94,7 @@ func (d *Dialer) record(host string) *hostRecord {
 	return d.hosts[host]
 }
 
-func (d *Dialer) refresh(host string, h *hostRecord) {
+func (d *Dialer) refresh(host string, h *hostRecord, known []netip.Addr) {
 	ctx, cancel := context.WithTimeout(context.Background(), lookupMax)
 	defer cancel()
 	lookupIP := d.lookupIP
@@ -102,6 +102,9 @@ func (d *Dialer) refresh(host string, h *hostRecord) {
 		lookupIP = lookupWithZones
 	}
 	ips, err := lookupIP(ctx, host)
+	if isNotFound(err) && len(known) > 0 && d.lookupIP == nil {
+		ips, err = lookupStrictly(ctx, host, known[0])
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if h.err = err; err == nil {
@@ -121,13 +124,29 @@ func lookupWithZones(ctx context.Context, host string) (ips []netip.Addr, err er
 	return ips, err
 }
 
+// lookupStrictly repeats a lookup that has found nothing, for the family of a known address. Go
+// reports the last answer for the bare name, even if the query that matters has failed: that for a
+// search domain, or for the other family. Only this lookup can show that the name is gone.
+func lookupStrictly(ctx context.Context, host string, known netip.Addr) ([]netip.Addr, error) {
+	network := "ip6"
+	if known.Unmap().Is4() {
+		network = "ip4"
+	}
+	strict := net.Resolver{StrictErrors: true, PreferGo: net.DefaultResolver.PreferGo, Dial: net.DefaultResolver.Dial}
+	return strict.LookupNetIP(ctx, network, host)
+}
+
+func isNotFound(err error) bool {
+	var dnsErr *net.DNSError
+	return errors.As(err, &dnsErr) && dnsErr.IsNotFound
+}
+
 // forgetIfDeleted is called when no address of a host accepts a connection. If its name is gone
 // too, so is the machine, and its addresses may soon belong to a stranger.
 func (d *Dialer) forgetIfDeleted(host string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	var dnsErr *net.DNSError
-	if h := d.hosts[host]; h != nil && errors.As(h.err, &dnsErr) && dnsErr.IsNotFound {
+	if h := d.hosts[host]; h != nil && isNotFound(h.err) {
 		h.ips = nil
 	}
 }

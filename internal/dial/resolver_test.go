@@ -1,8 +1,11 @@
 package dial
 
 import (
+	"bytes"
 	"context"
+	"encoding/binary"
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"strconv"
@@ -93,6 +96,49 @@ func TestHostIsForgottenOnlyWithItsNameAndItsListener(t *testing.T) {
 	l.Close()
 	check(nameserver{err: &net.DNSError{IsTemporary: true}}, false, true)
 	check(nameserver{err: &net.DNSError{IsNotFound: true}}, false, false)
+}
+
+// The search domains are those of this machine, so that row may have no failure.
+func TestHostIsRememberedIfAnyQueryFails(t *testing.T) {
+	const headerBytes, typeA, serverFailure, nameError = 12, 1, 2, 3
+	defer func(before *net.Resolver) { net.DefaultResolver = before }(net.DefaultResolver)
+	for name, fails := range map[string]func(isBare, isIPv4 bool) bool{
+		"none": func(_, _ bool) bool { return false }, "search domains": func(isBare, _ bool) bool { return !isBare },
+		"IPv4": func(_, isIPv4 bool) bool { return isIPv4 },
+	} {
+		var hasFailed atomic.Bool
+		answer := func(c net.Conn) {
+			defer c.Close()
+			var size uint16
+			_ = binary.Read(c, binary.BigEndian, &size)
+			query := make([]byte, size)
+			if _, err := io.ReadFull(c, query); err != nil || size == 0 {
+				return
+			}
+			nameBytes := bytes.IndexByte(query[headerBytes:], 0)
+			end, code := headerBytes+nameBytes+5, byte(nameError)
+			if fails(nameBytes == len("\x06member"), query[end-3] == typeA) {
+				code = serverFailure
+				hasFailed.Store(true)
+			} else {
+				<-time.After(20 * time.Millisecond) // so that it is the last answer
+			}
+			reply := append([]byte{query[0], query[1], 0x81, 0x80 | code, 0, 1, 0, 0, 0, 0, 0, 0}, query[headerBytes:end]...)
+			_, _ = c.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(reply))), reply...))
+		}
+		net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
+			near, far := net.Pipe()
+			go answer(far)
+			return near, nil
+		}}
+		var d Dialer
+		h := d.record("member")
+		h.ips, h.lookupDone = []netip.Addr{netip.MustParseAddr("127.0.0.1")}, make(chan struct{})
+		d.refresh("member", h, h.ips)
+		if d.forgetIfDeleted("member"); (h.ips != nil) != hasFailed.Load() {
+			t.Errorf("failing queries: %s; the addresses are %v after %v", name, h.ips, h.err)
+		}
+	}
 }
 
 func TestIdleHostIsDisplaced(t *testing.T) {
