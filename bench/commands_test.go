@@ -15,6 +15,9 @@ func TestEveryCommandIsMeasured(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("the benchmarks need Linux")
 	}
+	if need.IsQuick() {
+		t.Skip("it starts two servers for each paragraph of commands.txt: use `go test ./bench`")
+	}
 	need.Program(t, "redis-server")
 	var out strings.Builder
 	args := append(words("commands -conf ../dist/cache.conf -scale 0.0002 -only"), `(-|16) . 1 . alone . fresh|^MGET`)

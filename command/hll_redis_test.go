@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/test/need"
 )
 
 // TestHLLLikeRedis compares replies and stored bytes of random HyperLogLogs with those of a real
@@ -22,7 +24,7 @@ func TestHLLLikeRedis(t *testing.T) {
 		if got := s.exec(Configure, "hll-sparse-max-bytes", sparse); got != "OK" {
 			t.Fatal(got)
 		}
-		for i := range 400 {
+		for i := range need.Count(400) {
 			args := g.command()
 			got, want := s.exec(args...), flatten(redis.Ask(t, args...))
 			if got != want {

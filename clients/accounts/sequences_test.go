@@ -11,12 +11,20 @@ import (
 
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/test/need"
 )
 
 var (
 	sequenceSteps  = flag.Int("steps", 2, "length of the sequences of TestUsersHoldInAllSequences")
 	sequenceStride = flag.Int("stride", 3, "before the last step, it tries one step in this many; 1 tries all")
 )
+
+func stride() int {
+	if need.IsQuick() {
+		return 4 * *sequenceStride
+	}
+	return *sequenceStride
+}
 
 const ada = "user ada on >word\n"
 
@@ -132,7 +140,7 @@ func (s *search) explore(first story) {
 		var next []story
 		for i, now := range level {
 			for j, step := range steps {
-				if length < *sequenceSteps && (i+j)%*sequenceStride != 0 {
+				if length < *sequenceSteps && (i+j)%stride() != 0 {
 					continue
 				}
 				after := s.step(now, step)

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/redoubt-db/redoubt/test/need"
 )
 
 var mixtureCount = flag.Int("mixtures", 200, "how many to simulate")
@@ -146,7 +148,7 @@ func harms(m mixture, subject func(*world) discipline, applies map[string]int) m
 
 func TestMixtures(t *testing.T) {
 	t.Parallel()
-	count, applies := *mixtureCount, map[string]int{}
+	count, applies := need.Count(*mixtureCount), map[string]int{}
 	for seed := range uint64(count) {
 		m := newMixture(seed)
 		found := harms(m, newNodeQueue, applies)

@@ -75,7 +75,7 @@ func (x exception) matches(e *example) bool {
 func runsHere(e *example) bool {
 	for _, x := range exceptions {
 		if x.matches(e) {
-			return x.reader == "" && (x.coverage == inCI && (!testing.Short() || need.InCI()) || x.coverage == byTarget && *all)
+			return x.reader == "" && (x.coverage == inCI && !need.IsQuick() || x.coverage == byTarget && *all)
 		}
 	}
 	return e.kind != quote

@@ -12,8 +12,19 @@ import (
 // strictVariable is set by .ci/run, which installs everything.
 const strictVariable = "REDOUBT_TEST_STRICT"
 
-// InCI reports whether the tests run in CI, which has all programs and can download libraries.
-func InCI() bool { return os.Getenv(strictVariable) != "" }
+func isInCI() bool { return os.Getenv(strictVariable) != "" }
+
+// IsQuick reports whether a contributor waits for `make test`. What a test leaves out then still
+// runs in CI, unlike what it leaves out with -short.
+func IsQuick() bool { return testing.Short() && !isInCI() }
+
+// Count returns how many random cases a test tries: a quarter if [IsQuick].
+func Count[N int | uint64](all N) N {
+	if IsQuick() {
+		return (all + 3) / 4
+	}
+	return all
+}
 
 // Program returns the path of an installed program, or ends the test with [Missing].
 func Program(t testing.TB, name string) string {
@@ -41,7 +52,7 @@ func Python(t testing.TB, modules string) string {
 func Missing(t testing.TB, format string, args ...any) {
 	t.Helper()
 	reason := fmt.Sprintf(format, args...)
-	if InCI() {
+	if isInCI() {
 		t.Fatalf("%s, and %s forbids skipping the test", reason, strictVariable)
 	}
 	t.Skip(reason)
@@ -50,7 +61,7 @@ func Missing(t testing.TB, format string, args ...any) {
 // Partial is [Missing] for a test that continues without some of its checks. In CI it fails too.
 func Partial(t testing.TB, format string, args ...any) {
 	t.Helper()
-	if InCI() {
+	if isInCI() {
 		Missing(t, format, args...)
 	}
 	t.Logf(format, args...)

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/test/need"
 )
 
 var platformCount = flag.Uint64("platforms", 60, "sequences of TestPlatforms")
@@ -58,7 +60,7 @@ func newPlatform(random *rand.Rand) platform {
 func TestPlatforms(t *testing.T) {
 	t.Parallel()
 	results := map[release]map[string]int{release7: {}, release8: {}, thisRelease: {}}
-	for seed := *firstSeed; seed < *firstSeed+*platformCount; seed++ {
+	for seed := *firstSeed; seed < *firstSeed+need.Count(*platformCount); seed++ {
 		p, survivedBefore := newPlatform(rand.New(rand.NewPCG(seed, 1))), 0
 		for r := release7; r <= thisRelease; r++ {
 			w := newWorld(seed)

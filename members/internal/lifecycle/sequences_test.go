@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/test/need"
 )
 
 var (
@@ -33,7 +35,7 @@ const (
 func TestSequencesOfEvents(t *testing.T) {
 	t.Parallel()
 	counts, events := map[string]int{}, 0
-	for seed := *firstSeed; seed < *firstSeed+*sequenceCount; seed++ {
+	for seed := *firstSeed; seed < *firstSeed+need.Count(*sequenceCount); seed++ {
 		w := newWorld(seed)
 		if result := w.catch(func() { w.play(&events) }); result != "" {
 			kind, _, _ := strings.Cut(string(result), ":")
