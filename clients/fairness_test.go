@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/test/need"
 	"github.com/redoubt-db/redoubt/test/race"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
@@ -60,8 +61,9 @@ func TestSenderWaits(t *testing.T) {
 // TestSlowReadsDoNotStarveOthers: a pipeline of individually short reads does not monopolize the
 // event loop.
 func TestSlowReadsDoNotStarveOthers(t *testing.T) {
+	race.SkipSlow(t)
 	const repliesMin = 20 // a monopolized loop answers the other client once or twice, however many reads there are
-	reads := 5000
+	reads := need.Count(5000)
 	if race.Enabled { // each takes fifty times as long
 		reads = 200
 	}

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/test/race"
 )
 
 // slowScript writes, and runs for milliseconds, but too briefly to be moved to the background.
@@ -89,6 +91,7 @@ func TestStagesCountRequests(t *testing.T) {
 }
 
 func TestDoctorNamesLargeKey(t *testing.T) {
+	race.SkipSlow(t)
 	n := startNode(t)
 	c := n.dial(t)
 	c.Want("SELECT 3", "OK")

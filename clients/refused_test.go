@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/test/race"
 )
 
 // statisticsOfClient are the fields of CLIENT LIST that any request changes.
@@ -17,6 +18,7 @@ var statisticsOfClient = regexp.MustCompile(` (age|idle|qbuf|argv-mem|omem|tot-m
 // TestRefusedCommandsLeaveNoTrace sends every command as a client that may not run it. Afterwards
 // the node and the connection look as before, to an administrator and from inside.
 func TestRefusedCommandsLeaveNoTrace(t *testing.T) {
+	race.SkipSlow(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		setup   []string

@@ -4,11 +4,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/test/race"
 	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // TestScriptsTrackWhatTheyRead runs a script in each place where one can run.
 func TestScriptsTrackWhatTheyRead(t *testing.T) {
+	race.SkipSlow(t)
 	t.Parallel()
 	const (
 		follow   = "return redis.call('GET', redis.call('GET', KEYS[1]))"

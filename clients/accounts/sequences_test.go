@@ -12,6 +12,7 @@ import (
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/test/need"
+	"github.com/redoubt-db/redoubt/test/race"
 )
 
 var (
@@ -64,6 +65,7 @@ type search struct {
 // and restart, after several beginnings. Files also follow commands without a restart, or are put
 // back.
 func TestUsersHoldInAllSequences(t *testing.T) {
+	race.SkipSlow(t)
 	for name, files := range map[string][2]string{
 		"aclfile":                 {"", ada + "user default on >first ~* &* +@all\n"},
 		"aclfile and requirepass": {"requirepass first\n", ada},

@@ -1,0 +1,3 @@
+package export
+
+import _ "github.com/redoubt-db/redoubt/test/race" // for `make race-quick`

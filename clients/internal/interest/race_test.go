@@ -1,0 +1,3 @@
+package interest
+
+import _ "github.com/redoubt-db/redoubt/test/race" // for `make race-quick`

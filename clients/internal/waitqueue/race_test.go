@@ -1,0 +1,3 @@
+package waitqueue
+
+import _ "github.com/redoubt-db/redoubt/test/race" // for `make race-quick`
