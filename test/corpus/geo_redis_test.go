@@ -1,4 +1,4 @@
-package geo_test
+package corpus_test
 
 import (
 	"cmp"
@@ -14,6 +14,9 @@ import (
 	"github.com/redoubt-db/redoubt/test/corpus"
 	"github.com/redoubt-db/redoubt/test/redistest"
 )
+
+// These tests compare internal/geo with Redis. In that folder, they would have the go command
+// compile all packages between it and this one a second time.
 
 // location is a member of the sorted set that Redis has as well.
 type location struct {
