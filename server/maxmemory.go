@@ -11,6 +11,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/internal/memory"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/mvcc"
@@ -122,17 +123,15 @@ func (srv *Server) evictIfDue() {
 	}
 }
 
-// Even under a light load, a full node needs about processPercent of maxmemory plus processBytes.
-const (
-	processPercent = 110
-	processBytes   = 50 << 20
-)
-
-// memoryWarning says why this node may run out of memory, or returns "".
+// memoryWarning says why this node may run out of memory, or returns "". It warns if even the
+// lowest formula does not fit, and advises by the highest, since it cannot know the future data.
 func (srv *Server) memoryWarning() string {
 	view := srv.conf.View()
-	limit, fits := view.Bytes("maxmemory"), max(0, srv.memoryLimitBytes-processBytes)/processPercent*100
-	remedy := fmt.Sprintf("Give this node more than %d bytes of memory, or set maxmemory to at most %d", srv.memoryLimitBytes, fits)
+	limit, fits := view.Bytes("maxmemory"), memory.StableSizes.Maxmemory(srv.memoryLimitBytes)
+	remedy := fmt.Sprintf("Give this node more than %d bytes of memory", srv.memoryLimitBytes)
+	if advised := memory.ChangingSizesInBulkLoad.Maxmemory(srv.memoryLimitBytes); advised > baseMemory {
+		remedy += fmt.Sprintf(", or set maxmemory to at most %d. Many connections, overload and large values need further memory", advised)
+	}
 	switch {
 	case limit == 0 && !view.IsDefault("maxmemory"):
 		return "maxmemory is a percentage, but the size of this machine's memory is not known. Set it in bytes"

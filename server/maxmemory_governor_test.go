@@ -8,6 +8,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/internal/memory"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/test/simulate"
 )
@@ -114,7 +115,7 @@ func TestGovernorWarnsOfASmallMachine(t *testing.T) {
 		want         string
 	}{{0, 1e6, "This node cannot hold"}, {0, 1e7, ""}, {1e7, 1e7, ""}, {1e7 + 1, 1e7, "maxmemory leaves too little"}} {
 		g.limit("noeviction", c.memory, 0)
-		srv := &Server{conf: g.conf, memory: g.memoryGovernor, memoryLimitBytes: processBytes + c.fits/100*processPercent}
+		srv := &Server{conf: g.conf, memory: g.memoryGovernor, memoryLimitBytes: memory.StableSizes.ProcessBytes(c.fits)}
 		if got := srv.memoryWarning(); !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%+v: the warning is %q", c, got)
 		}

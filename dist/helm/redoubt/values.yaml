@@ -42,7 +42,7 @@ restore:
   group: ""              # the ID from restore --list, if several groups have a backup there; not for shards
   identitySecretName: "" # a Secret whose key "identity" has the private key of an encrypted backup
 
-# Further directives, such as maxmemory: 2gb. Put yes and no in quotes.
+# Further directives, such as maxmemory: 400mb. Put yes and no in quotes.
 # They override the chart's shutdown-delay: 10 and no-leader-timeout: 2000.
 # With client-scope: group and balancer-port: 6381, clients of the Service see one server.
 config: {}

@@ -111,7 +111,7 @@ func followManual(t *testing.T, a *apiServer) {
 	a.run("", "helm", "uninstall", "db")
 
 	a.run(manual.Example(t, "kubernetes.md", "auth:"), "helm", "install", "db", chart, "-f", "-")
-	has(set, "storage: 50Gi", "storageClassName: ssd", "memory: 8Gi", "5gb", "30m")
+	has(set, "storage: 50Gi", "storageClassName: ssd", "memory: 8Gi", "4gb", "30m")
 	has("service/db-redoubt", "port: 2379")
 	has("servicemonitor", "db-redoubt")
 	a.run("", "helm", "uninstall", "db")
