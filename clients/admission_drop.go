@@ -40,12 +40,26 @@ func (a *writeAdmission) inspected(s *Session) *waitingPipeline {
 	return st.pipeline
 }
 
-// inspect reads the waiting commands without running them. It ignores an incomplete last one.
-func inspect(s *Session) (p waitingPipeline) {
+// inspect reads the waiting commands without running them. It ignores those that would not run: an
+// incomplete last one, a transaction without EXEC, and all after QUIT.
+func inspect(s *Session) waitingPipeline {
+	input := s.input.buf[s.input.parsedBytes:]
+	p, multiOffset := inspectInput(s, input)
+	if p.isDroppable && multiOffset == 0 {
+		p.stores = stores.Pipeline{}
+	} else if p.isDroppable && multiOffset > 0 {
+		before, _ := inspectInput(s, input[:multiOffset])
+		p.stores, p.isDroppable = before.stores, before.isDroppable
+	}
+	return p
+}
+
+// inspectInput also returns the offset of a transaction that has no EXEC yet, or -1.
+func inspectInput(s *Session, input []byte) (p waitingPipeline, multiOffset int) {
 	db, evicts := s.db, s.svc.writer.Evicts()
 	if evicts && (len(s.transaction.watchedKeys) > 0 || s.svc.pause.Active() || s.svc.node.IsReplica() ||
 		s.transaction.queued != nil && !s.transaction.canExecute()) {
-		return p
+		return p, -1
 	}
 	add := func(e *commandEntry, args [][]byte) bool {
 		p.hasReads = p.hasReads || e.Write == nil && e.Read != nil
@@ -53,45 +67,58 @@ func inspect(s *Session) (p waitingPipeline) {
 		return !evicts || p.addToStores(s, &db, e, args)
 	}
 	if s.transaction.hasQueued(func(q queuedCommand) bool { return !add(q.cmd, q.args) }) {
-		return p
+		return p, -1
+	}
+	if s.transaction.queued == nil {
+		multiOffset = -1
 	}
 	var reader resp.Reader
-	for rest := s.input.buf[s.input.parsedBytes:]; ; {
-		args, n, err := reader.Next(rest, &s.svc.limits.Load().Limits, true)
+	for offset := 0; ; {
+		args, n, err := reader.Next(input[offset:], &s.svc.limits.Load().Limits, true)
 		if err != nil || n == 0 {
 			break // nothing after a protocol error is run
 		}
-		if rest = rest[n:]; len(args) == 0 {
+		if offset += n; len(args) == 0 {
 			continue
 		}
-		if e, _ := s.svc.lookup(s.loop.commandOf(args[0]), args); e == nil && evicts || e != nil && !add(e.Form(args), args) {
-			return p
+		switch e, _ := s.svc.lookup(s.loop.commandOf(args[0]), args); {
+		case e == nil && evicts, e != nil && !add(e.Form(args), args):
+			return p, -1
+		case e == nil:
+		case e.FullName == "multi" && multiOffset < 0:
+			multiOffset = offset - n
+		case e.FullName == "exec":
+			multiOffset = -1
+		case e.FullName == "quit":
+			input = input[:offset]
 		}
 	}
 	table := s.svc.machine.Slots()
 	p.isDroppable = p.stores.IsEvictable(func(key stores.Key, hasTTL bool) bool {
 		return s.svc.writer.MayEvict(key.DB, hasTTL) && (s.waits.Has(waits.Link) || table.ServesKey(key.DB, []byte(key.Name)))
 	})
-	return p
+	return p, multiOffset
 }
 
-// addToStores reports whether a command is a store that the user may run, or changes nothing.
+// addToStores reports whether the user may run a command, and it is a store or changes nothing. Any
+// refused command would abort its transaction.
 func (p *waitingPipeline) addToStores(s *Session, db *uint32, e *commandEntry, args [][]byte) bool {
 	rights := s.rights()
+	if rights != nil {
+		if decision, _ := s.checkRights(rights, e, args); decision.Missing != acl.Nothing {
+			return false
+		}
+	}
 	switch {
 	case e.Write != nil:
-		if rights != nil {
-			if decision, _ := s.checkRights(rights, e, args); decision.Missing != acl.Nothing {
-				return false
-			}
-		}
 		return p.stores.Add(*db, e.Spec, args, func(key stores.Key) bool { return s.waits.Has(waits.Link) || mayExist(s.svc.machine, key) })
 	case e.Flags&command.SelectsDB != 0:
 		n, ok := keyspace.ParseInt(args[1])
 		*db = uint32(n)
 		return ok && n >= 0 && n < s.svc.conf.Int("databases") && rights == nil
 	}
-	return e.Read != nil || e.Flags&command.Inert != 0 || slices.Contains([]string{"multi", "exec", "quit"}, e.FullName)
+	return e.Read != nil && e.Flags&command.NoMulti == 0 || e.Flags&command.Inert != 0 ||
+		slices.Contains([]string{"multi", "exec", "quit"}, e.FullName)
 }
 
 // mayExist need not be current. A key that is created meanwhile is evicted, as it always may be.
