@@ -49,6 +49,7 @@ type roundState struct {
 	owners            shards.Owners // of the current attempt
 	partsInFlight     int
 	startNanos        int64 // monotonic nanoseconds; 0 before the first attempt
+	lastReplyNanos    int64 // 0 before the first reply
 	firstRefusalNanos int64 // 0 before the first retry
 	backlogSinceNanos int64 // 0 while the socket keeps up with the replies
 	isWholePipeline   bool  // the round has one part, and no earlier round of its pipeline has written
@@ -212,6 +213,7 @@ func (r *roundSender) deliver() {
 			r.finish()
 		} else if reply, ok := r.round.NextReply(); ok {
 			isTimeout := len(reply) > 0 && reply[0] == '-' && time.Duration(s.svc.mono()-r.startNanos) >= s.svc.writer.Timeout()
+			r.lastReplyNanos = s.loop.enteredAtNanos
 			if passForwardedReply(s, reply); isTimeout {
 				onOutage(s)
 			}
@@ -290,7 +292,9 @@ func (r *roundSender) waitsForSocket() bool {
 func (r *roundSender) onInputClosed() {
 	s := r.session
 	if r.round != nil && !r.hasSeenClose {
-		r.hasGivenUp = r.hasGivenUp || r.hasStayed || time.Duration(s.svc.mono()-r.startNanos) >= s.svc.admission.stayTime()
+		// A round may be old only because its client keeps sending, and keeps getting replies.
+		waitingSince := max(r.startNanos, min(r.lastReplyNanos, s.info.LastUsedNanos.Load()))
+		r.hasGivenUp = r.hasGivenUp || r.hasStayed || time.Duration(s.svc.mono()-waitingSince) >= s.svc.admission.stayTime()
 	}
 	r.hasSeenClose = true
 	if s.mustWait() && s.input.unparsedBytes() > 0 || s.replyMode == replyOff || !r.isWholePipeline && !s.svc.writer.Evicts() {
