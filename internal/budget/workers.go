@@ -2,6 +2,7 @@ package budget
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -36,7 +37,12 @@ type Workers struct {
 
 	mu      sync.Mutex // taken before that of Queue
 	running int
+
+	workedNanos atomic.Int64
 }
+
+// Worked returns the total time of the tasks so far.
+func (w *Workers) Worked() time.Duration { return time.Duration(w.workedNanos.Load()) }
 
 // Submit queues a task that is neither queued nor running. An urgent one comes before all others.
 func (w *Workers) Submit(t *Task, isUrgent bool) {
@@ -63,15 +69,16 @@ func (w *Workers) Cancel(t *Task) bool {
 
 func (w *Workers) work() {
 	for t := w.take(); t != nil; t = w.take() {
-		if t.Continues {
-			t.Run()
-			continue
+		start, continues := w.Now(), t.Continues // once it has run, its owner may change it
+		t.Run()
+		took := w.Now() - start
+		switch w.workedNanos.Add(took); {
+		case continues:
+		case w.Yields():
+			time.Sleep(yieldFactor * min(time.Duration(took), time.Millisecond))
+		default:
+			time.Sleep(workerPause)
 		}
-		start, pause := w.Now(), workerPause
-		if t.Run(); w.Yields() {
-			pause = yieldFactor * min(time.Duration(w.Now()-start), time.Millisecond)
-		}
-		time.Sleep(pause)
 	}
 }
 

@@ -63,10 +63,10 @@ func beginsAsMember(input []byte) bool {
 // configureHandshakes leaves half of the CPUs to the established connections and to Raft. They get
 // more while they lack CPU time for their writes, since each new client would only add to those.
 func (srv *Server) configureHandshakes() {
-	cpus, meter := runtime.GOMAXPROCS(0), &budget.CPUMeter{}
-	srv.handshakes.RunningMax, srv.handshakes.Now = max(1, cpus/2), srv.Now
+	meter := &budget.CPUMeter{CPUs: runtime.GOMAXPROCS(0)}
+	srv.handshakes.RunningMax, srv.handshakes.Now = max(1, meter.CPUs/2), srv.Now
 	srv.handshakes.Yields = func() bool {
 		now := srv.Now()
-		return meter.Demand(now) > busyCPUShare && srv.WritesTimeOut(now)
+		return meter.Demand(now, srv.handshakes.Worked()) > busyCPUShare && srv.WritesTimeOut(now)
 	}
 }
