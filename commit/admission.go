@@ -318,7 +318,7 @@ func (w *Writer) compactDiskHistory(f *EvictionRequests, store *mvcc.Store) (gar
 	if store.HistoryDiskBytes() <= limit {
 		return 0
 	}
-	if garbage = int64(store.Garbage()); garbage > 0 { // it is part of the size
+	if garbage = int64(store.FreeableGarbage()); garbage > 0 { // it is part of the size
 		return garbage
 	}
 	rev := min(store.RevisionBeforeBytes(limit/8*7), w.admission.pinnedRev.Load())
@@ -338,7 +338,7 @@ func (w *Writer) compactHistory(f *EvictionRequests, store *mvcc.Store, historyB
 		return 0
 	}
 	retained := int64(store.History().VersionCount)
-	garbage = int64(store.Garbage())
+	garbage = int64(store.FreeableGarbage())
 	retainedBytes := int64(float64(historyBytes) * ratio(retained, retained+garbage))
 	if target := max(share, historyBytes-over-share); retainedBytes > target {
 		revisionRetaining := func(bytes int64) uint64 {

@@ -281,6 +281,18 @@ func (s *Store) Garbage() int {
 	return n
 }
 
+// FreeableGarbage is Garbage without the items that free no memory: the collections and tiny
+// strings of dropped keyspaces, which offloadSpace only visits. It needs RLock.
+func (s *Store) FreeableGarbage() int {
+	n := s.Garbage()
+	for i := range s.keyspacesToOffload.len {
+		sp := s.keyspacesByID[s.keyspacesToOffload.at(i)]
+		offloadable := min(sp.live.keys-sp.live.collections, sp.live.stringBytes/tinyMax) // an upper bound
+		n -= min(int(sp.live.keys-offloadable), sp.orderedKeys.btree.Len())
+	}
+	return n
+}
+
 // History reports how much history is retained. It needs RLock.
 func (s *Store) History() HistoryStats {
 	return HistoryStats{VersionCount: s.retainedAfter(s.compactedRev), DiskBytes: s.HistoryDiskBytes(), OldestRev: s.compactedRev}
