@@ -103,7 +103,7 @@ chaos: ## Inject faults of processes, networks, disks and clocks into real nodes
 # ONLY chooses scenarios by a regular expression. PEER is a Valkey or Redis; PLOT=FILE measures five loads, and draws them.
 overload: ASSERTIONS =
 overload: ## Offer three times their capacity to three members, and to another server. ONLY=TLS PEER=valkey-server PLOT=docs/overload.svg
-	$(CAMPAIGN) ./test/overload -run '$(if $(PLOT),TestPlot,TestOverload/$(ONLY))' \
+	$(CAMPAIGN) ./test/overload -run '$(if $(PLOT),TestPlot,TestOverload/($(ONLY)))' \
 		-args -full -peer "$(or $(PEER),valkey-server)" -plot "$(abspath $(PLOT))" $(ARGS)
 
 restarts: ## Measure what seven client libraries notice of restarts and failures, also with Redis. It needs root. ARGS="-rounds 10 -only group"
