@@ -27,8 +27,8 @@ var (
 )
 
 const (
-	recoveryMax  = 2 * time.Second
-	normalShare  = 0.25 // of the capacity: the load before and after
+	recoveryMax  = clientTimeout + 2*time.Second // the last retry begins after one timeout
+	normalShare  = 0.25                          // of the capacity: the load before and after
 	probeTimeMax = 5 * time.Second
 
 	// The formula of docs/memory.md.
@@ -73,7 +73,7 @@ func TestOverload(t *testing.T) {
 		if *peer != "" && !s.isImpaired && s.kind == storesPage && !s.isEmpty {
 			t.Run(s.name+", peer", func(t *testing.T) {
 				srv, app := startPeer(t, s)
-				t.Logf("%s; peak %d MB", overload(app, recoveryMax, func() {}, func() {}), srv.PeakRSS()>>20)
+				t.Logf("%s; peak %d MB", overload(app, func() {}, func() {}), srv.PeakRSS()>>20)
 			})
 		}
 	}
@@ -114,7 +114,7 @@ func lengths() (measure, peak time.Duration) {
 // overload calls atPeak when the overload begins, and afterPeak when all its requests have ended.
 // The capacity is the mean of a measurement before
 // and one afterwards, since the speed of a shared host changes within that time.
-func overload(app *application, recovery time.Duration, atPeak, afterPeak func()) (r result) {
+func overload(app *application, atPeak, afterPeak func()) (r result) {
 	measure, peak := lengths()
 	app.capacity(measure) // fills the cache
 	r.capacity = app.capacity(2 * measure)
@@ -122,7 +122,7 @@ func overload(app *application, recovery time.Duration, atPeak, afterPeak func()
 	r.before, r.peak, r.after = normal(measure), &phase{rate: *factor * r.capacity, length: peak}, normal(measure)
 	app.offer(r.before)
 	atPeak()
-	app.offer(r.peak, normal(recovery), r.after)
+	app.offer(r.peak, normal(recoveryMax), r.after)
 	afterPeak()
 	r.capacity = (r.capacity + app.capacity(2*measure)) / 2
 	return r
@@ -132,11 +132,7 @@ func overloadGroup(t *testing.T, s scenario) {
 	g := startGroup(t, s)
 	var others sync.WaitGroup
 	var term int64
-	recovery := recoveryMax
-	if s.isDurable {
-		recovery += clientTimeout // from the last retry: its writes in flight take half a second on one CPU
-	}
-	r := overload(g.app, recovery, func() {
+	r := overload(g.app, func() {
 		term = g.term(t)
 		_, length := lengths()
 		end := time.Now().Add(length)
@@ -159,7 +155,7 @@ func overloadGroup(t *testing.T, s scenario) {
 	}
 	if r.after.failures > 0 || r.after.latency(50) > 2*r.before.latency(50)+time.Millisecond ||
 		r.after.latency(90) > 2*r.before.latency(90)+20*time.Millisecond {
-		t.Errorf("the latency is not normal %v after the overload; %d attempts have failed", recovery, r.after.failures)
+		t.Errorf("the latency is not normal %v after the overload; %d attempts have failed", recoveryMax, r.after.failures)
 	}
 }
 

@@ -37,7 +37,7 @@ func overloadShard(t *testing.T) {
 	impair(t, slow, 0.1)
 
 	var others sync.WaitGroup
-	r := overload(g.app, recoveryMax+clientTimeout, func() {
+	r := overload(g.app, func() {
 		_, length := lengths()
 		for _, command := range [][]string{{"INCR", keyOfFirst}, {"GET", keyOfSecond}} {
 			c := wire.MustDial(t, g.serving[0].Addr())
