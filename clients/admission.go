@@ -40,7 +40,7 @@ type writeAdmission struct {
 	svc      *Service
 	inFlight budget.Writes
 	waiting  budget.Queue[*Session]
-	buffers  budget.Buffers // for the input of waiting sessions
+	buffers  budget.Buffers // for readAhead
 	keySeed  maphash.Seed
 
 	// arrivingBytes is the size of the incomplete requests that were admitted since the last batch

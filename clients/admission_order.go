@@ -25,10 +25,9 @@ func (a *writeAdmission) keyHash(db uint32, key []byte) uint64 {
 	return maphash.Bytes(a.keySeed, key) + uint64(db)
 }
 
-func (a *writeAdmission) keyHashes(keys []stores.Key) []uint64 {
-	hashes := make([]uint64, len(keys))
-	for i, key := range keys {
-		hashes[i] = a.keyHash(key.DB, []byte(key.Name))
+func (a *writeAdmission) keyHashes(keys []stores.Key) (hashes []uint64) {
+	for _, key := range keys {
+		hashes = append(hashes, a.keyHash(key.DB, []byte(key.Name)))
 	}
 	return hashes
 }

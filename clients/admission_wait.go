@@ -255,9 +255,7 @@ func readAhead(s *Session, bytesMax int) {
 	}
 	in, unread := &s.input, min(s.conn.UnreadBytes(), bytesMax)
 	if need := len(in.buf) + unread; need > cap(in.buf) { // it would be copied at each read
-		old := in.buf
-		in.buf = append(s.svc.admission.buffers.Get(need), old...)
-		s.svc.admission.buffers.Put(old)
+		in.buf = append(s.svc.admission.buffers.Get(need), in.buf...)
 	}
 	s.admission.isReadingAhead = true
 	for s.input.unparsedBytes() < bytesMax && !s.closed && s.conn.ReadNow() {

@@ -164,9 +164,7 @@ func (s *Session) feed(b []byte) {
 	if len(s.input.buf) == 0 && !s.mustWait() {
 		s.admission.onNewInput(s.pending.writes+s.pending.forwarded == 0 && s.transaction.queued == nil)
 		rest := b[s.parse(b):]
-		if grows := len(rest) > max(cap(s.input.buf), replyqueue.KeepMax); grows && s.admission.isWaiting {
-			s.input.buf = s.svc.admission.buffers.Get(len(rest))
-		} else if grows {
+		if len(rest) > max(cap(s.input.buf), replyqueue.KeepMax) && !s.admission.isWaiting {
 			s.input.buf = s.loop.spareInputBuffers.Get()
 		}
 		s.input.buf = append(s.input.buf, rest...)
