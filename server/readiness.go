@@ -68,8 +68,9 @@ func (r *readiness) waitsOnlyForQuorum() bool {
 	return r.mono()-r.quorumWaitStartNanos.Load() >= int64(quorumWaitMin)
 }
 
-// briefFailureMax is how long /readyz?exclude=brief overlooks a failure. It outlasts an election.
-const briefFailureMax = 2 * time.Second
+// briefFailureMax is how long /readyz?exclude=brief overlooks a failure. With a probe each second,
+// it hides an election of up to two seconds.
+const briefFailureMax = 2500 * time.Millisecond
 
 // ignoreBriefFailure returns why, or "" if the node was ready less than briefFailureMax ago.
 func (r *readiness) ignoreBriefFailure(why string) string {

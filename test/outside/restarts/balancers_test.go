@@ -22,7 +22,7 @@ func (d *deployment) startHAProxy() (address string) {
 	var changes []string
 	if d.isRedis { // only its master accepts writes, so clients must be disconnected when that changes
 		changes = []string{"option httpchk GET /readyz?exclude=brief", haproxyCheckForRedis, "http-check", "# http-check",
-			"fall 3", "fall 1", " send-proxy-v2\n", "\n"}
+			"inter 1s fastinter 500ms fall 4", "inter 500ms fall 1", " send-proxy-v2\n", "\n"}
 	}
 	for i, m := range d.machines {
 		server := m.address(m.port)

@@ -62,8 +62,8 @@ func TestSilentFaults(t *testing.T) {
 	}
 }
 
-// TestHAProxyKeepsClientsOfLiveMember stalls a member for longer than one check takes, and then
-// lets it answer 503 for longer than three do.
+// TestHAProxyKeepsClientsOfLiveMember stalls a member briefly, drops its packets to the balancer
+// briefly, and then lets it answer 503 for longer than the checks wait for a silent one.
 func TestHAProxyKeepsClientsOfLiveMember(t *testing.T) {
 	t.Parallel()
 	d := &deployment{t: t, options: "--no-leader-timeout 0", routes: []string{viaHAProxy}, machines: separateMachines(t)}
@@ -73,11 +73,15 @@ func TestHAProxyKeepsClientsOfLiveMember(t *testing.T) {
 	from := time.Now()
 	d.inflict(frozen, m, nil, func() { pass(2 * time.Second) })
 	d.mustServeClients()
+	m.nft(t, "table ip gap { chain i { type filter hook input priority 0; ip saddr "+m.hostAt(254)+" drop; }; }")
+	pass(3 * time.Second)
+	m.nft(t, "delete table ip gap")
+	d.mustServeClients()
 	m.changeBlackholes(t, "add", others)
-	pass(7 * time.Second)
+	pass(8 * time.Second)
 	m.changeBlackholes(t, "del", others)
 	d.settle()
-	for i, o := range d.report("stalled, and cut off", from) {
+	for i, o := range d.report("stalled, unreachable, and cut off", from) {
 		if c := d.clients[i]; o.errors > 0 && !slices.Contains([]string{"NOQUORUM", "TIMEOUT"}, strings.Fields(o.firstError)[0]) {
 			t.Errorf("%s: %s", c.key(), o.firstError)
 		}
