@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/memory"
 	"github.com/redoubt-db/redoubt/test/cluster"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
@@ -30,13 +31,6 @@ const (
 	recoveryMax  = clientTimeout + 2*time.Second // the last retry begins after one timeout
 	normalShare  = 0.25                          // of the capacity: the load before and after
 	probeTimeMax = 5 * time.Second
-
-	// The formula of docs/memory.md.
-	memoryPercent   = 135
-	memoryBaseBytes = 100 << 20
-	overloadBytes   = 100 << 20
-	connectionBytes = 32 << 10
-	tlsBytes        = 64 << 10
 )
 
 func TestMain(m *testing.M) { os.Exit(process.Run(m)) }
@@ -328,12 +322,12 @@ func (g *group) checkCounters(t *testing.T, s scenario) {
 }
 
 func (g *group) checkMemory(t *testing.T, s scenario) {
-	perConnection := connectionBytes
+	perConnection := memory.ConnectionBytes
 	if s.usesTLS {
-		perConnection += tlsBytes
+		perConnection = memory.TLSConnectionBytes
 	}
 	connections := g.app.openPeak // they may all gather at the slowest member
-	allowed := int64(fullBytes*memoryPercent/100 + memoryBaseBytes + overloadBytes + connections*perConnection)
+	allowed := memory.ChangingSizes.ProcessBytes(fullBytes) + memory.OverloadBytes + int64(connections*perConnection)
 	peaks := map[*cluster.Node]int64{}
 	for _, n := range g.Nodes {
 		if peaks[n] = n.Srv.PeakRSS(); peaks[n] > allowed {
