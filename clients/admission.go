@@ -80,6 +80,9 @@ func (a *writeAdmission) mustWait(s *Session, e *commandEntry, args [][]byte) bo
 		// It usually finds nothing, and a session has only one. Its retries pass the queue too.
 		waitsForMemory(s, e, args)
 		return false
+	case isWrite && queuesForLogin(s, e, args) && !a.isFull(s.loop, 0): // or the next case holds
+		a.enqueue(s)
+		return true
 	case isWrite && !a.hasCapacityFor(s), waitsForMemory(s, e, args):
 		if st.mustQueue = isWrite && (e.ScriptSource != 0 || e.FullName == "exec"); !st.mustQueue {
 			a.enqueue(s)

@@ -96,12 +96,17 @@ func (a *writeAdmission) checkWait(s *Session) {
 	}
 	// Without a quorum, the writes in flight fail after write-timeout. So must those that wait.
 	if min(waited, time.Duration(now-a.appliedAtNanos.Load())) >= a.svc.writer.Timeout() {
-		readAhead(s, closeSearchBytes)
-		st.expiredOffset = s.readConfirmation.receivedOffset
-		a.dequeue(s)
-		s.waits.Remove(waits.Admission)
-		s.loop.markDirty(s)
+		a.expire(s)
 	}
+}
+
+// expire ends the wait of a session, and makes the writes fail that it has received.
+func (a *writeAdmission) expire(s *Session) {
+	readAhead(s, closeSearchBytes)
+	s.admission.expiredOffset = s.readConfirmation.receivedOffset
+	a.dequeue(s)
+	s.waits.Remove(waits.Admission)
+	s.loop.markDirty(s)
 }
 
 func (a *writeAdmission) recordWait(s *Session, now int64) {
@@ -138,10 +143,10 @@ func (a *writeAdmission) shedsLoad(waited time.Duration) bool {
 }
 
 // mayDrop reports whether the session's commands would be dropped if it had abandoned them, as far
-// as that does not depend on the commands.
+// as that does not depend on the commands. An unconfirmed login must not evict keys.
 func (a *writeAdmission) mayDrop(s *Session) bool {
 	st := &s.admission
-	return !st.hasBegun && !st.mustRun && s.replyMode != replyOff && (a.drops() || !a.svc.writer.Evicts()) &&
+	return !st.hasBegun && !st.mustRun && s.replyMode != replyOff && (a.drops() && !isUnconfirmed(s) || !a.svc.writer.Evicts()) &&
 		a.shedsLoad(time.Duration(a.svc.mono()-st.sinceNanos))
 }
 

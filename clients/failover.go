@@ -101,7 +101,7 @@ func (m *lagMeter) measure(now time.Time, own, others uint64) time.Duration {
 // drainLeaderless fails the waiting reads, and drains the sessions that need a leader. It submits
 // the staged writes, so that the caller can fail them too.
 func (l *loop) drainLeaderless() {
-	l.logins.failWaiting()
+	l.logins.failWaiting(l)
 	for _, s := range l.sessionsByID {
 		s.readIndexCallback.call(replica.ErrNoQuorum)
 		if l != l.svc.listeners.inProcessLoop && !s.allowsStaleReads && (!s.isFromNode() || s.sharding.servesForwarded) {

@@ -17,6 +17,7 @@ import (
 //
 //	a linearizable read   needs nothing more: the review runs before its own ReadIndex returns
 //	a write               waits for the confirmation, since the log would accept it from anybody
+//	a change of the group the same, but it need not keep its order with other clients' writes
 //	a forwarded command   takes the password's hash along, and the other shard does the same
 
 // loginCheckInterval is the pause after a failed ReadIndex, and between checks for the end of
@@ -32,7 +33,7 @@ type loginConfirmer struct {
 	isCheckScheduled bool
 }
 
-// loginWait is a session whose write waits for the confirmation.
+// loginWait is a session whose command waits for the confirmation.
 type loginWait struct {
 	session    *Session
 	sinceNanos int64
@@ -83,12 +84,19 @@ func (c *loginConfirmer) request(l *loop) {
 				c.request(l)
 			}
 			c.endWaits(l.svc.writer.Timeout())
+			l.svc.admission.wake()
 		})
 	})
 }
 
-// hold is called for a command of an unconfirmed session that would change the group. It returns
-// the wait, or None if it has refused the command.
+// queuesForLogin reports whether a write waits for the confirmation in the node's queue of writes.
+// Later writes wait after it. If they passed, it could overwrite them after its client's timeout.
+func queuesForLogin(s *Session, e *commandEntry, args [][]byte) bool {
+	return isUnconfirmed(s) && !s.svc.node.Loading.Load() && changesOwnGroup(s, s.svc.machine.Slots(), e, args)
+}
+
+// hold is called for any other command of an unconfirmed session that would change the group. It
+// returns the wait, or None if it has refused the command.
 func (c *loginConfirmer) hold(s *Session, e *commandEntry, args [][]byte) waits.Reason {
 	switch svc := s.svc; {
 	case svc.node.Loading.Load() && e.Flags&command.Loading == 0:
@@ -117,8 +125,14 @@ func (c *loginConfirmer) scheduleCheck(l *loop) {
 	})
 }
 
-// failWaiting answers the waiting writes at once, since their sessions are about to be drained.
-func (c *loginConfirmer) failWaiting() {
+// failWaiting answers the waiting commands at once, since their sessions are about to be drained.
+func (c *loginConfirmer) failWaiting(l *loop) {
+	for _, s := range l.sessionsByID {
+		if isUnconfirmed(s) && s.admission.isWaiting {
+			l.svc.admission.expire(s)
+			s.resume()
+		}
+	}
 	waiting := slices.Clone(c.waiting)
 	c.endWaits(0)
 	for _, w := range waiting {
@@ -131,11 +145,7 @@ func (c *loginConfirmer) endWaits(timeout time.Duration) {
 	c.waiting = slices.DeleteFunc(c.waiting, func(w loginWait) bool {
 		s := w.session
 		switch waited := time.Duration(s.svc.mono() - w.sinceNanos); {
-		case s.closed:
-		case !isUnconfirmed(s):
-			if waited >= s.svc.admission.stayTime() && hasClosed(s) { // the writes of others have passed it
-				replaceAbandonedStores(s)
-			}
+		case s.closed, !isUnconfirmed(s):
 		case waited < timeout:
 			return false
 		default:

@@ -42,8 +42,8 @@ func TestUnconfirmedWritesFailTogetherAfterWriteTimeout(t *testing.T) {
 	n.dial(t).Want("CONFIG SET write-timeout 100", "OK")
 	c := n.stepped(t)
 	lag(n, c)
-	c.want("AUTH default any; SET k v; PING; MULTI; SET k v; EXEC; ACL SETUSER ada; CONFIG SET timeout 5; PING",
-		"OK", "-NOQUORUM", "PONG", "OK", "QUEUED", "-NOQUORUM", "-NOQUORUM", "+OK", "PONG")
+	c.want("AUTH default any; SET k v; PING; MULTI; SET k v; EXEC; ACL SETUSER ada; CONFIG SET timeout 5; ACL SAVE",
+		"OK", "-NOQUORUM", "PONG", "OK", "QUEUED", "-NOQUORUM", "-NOQUORUM", "+OK", "ACL file")
 }
 
 func TestFailedConfirmationIsRepeated(t *testing.T) {
@@ -57,17 +57,42 @@ func TestFailedConfirmationIsRepeated(t *testing.T) {
 	c.gets("+OK", "+OK")
 }
 
-// The client has timed out, and may have written a newer value on another connection.
-func TestAbandonedStoreOfUnconfirmedLoginOverwritesNothing(t *testing.T) {
+// The first client has left, after a timeout or at once, and the application writes again.
+func TestWriteOfUnconfirmedLoginKeepsItsOrder(t *testing.T) {
+	t.Parallel()
+	const script = "EVAL return(redis.call(ARGV[1],KEYS[1],ARGV[2])) 1 k SET a"
+	cache := []string{"--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru", "--drop-abandoned-after", "250ms"}
+	for _, options := range [][]string{nil, cache} {
+		n := startNode(t, options...)
+		for _, first := range []string{"SET k a", "APPEND k a", "MULTI; SET k a; EXEC", script} {
+			c, socket := n.stepped(t), &fakeSocket{}
+			pooled := &steppedClient{c.loop.newSession(socket), t, socket}
+			t.Cleanup(pooled.close)
+			pooled.want("DEL k", ":")
+			catchUp := lag(n, c)
+			c.receive("AUTH default any; " + first)
+			c.onInputClosed(nil)
+			pooled.receive("APPEND k b")
+			c.runUntil("the loop is idle", func() bool { return true })
+			catchUp()
+			c.runUntil("the session has ended", func() bool { return c.closed })
+			pooled.gets(":2")
+			n.dial(t).Want("GET k", `"ab"`)
+		}
+	}
+}
+
+func TestAbandonedStoreOfUnconfirmedLoginEvictsNothing(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru", "--drop-abandoned-after", "250ms")
 	other, c := n.dial(t), n.stepped(t)
-	catchUp := lag(n, c)
-	c.receive("AUTH default any; SET k old")
-	c.loop.logins.waiting[0].sinceNanos -= int64(time.Second)
+	other.Want("SET k old", "OK")
+	lag(n, c)
+	c.receive("AUTH default any; SET k new")
+	c.admission.sinceNanos -= int64(time.Second)
+	c.admission.hasStayed = true
 	c.onInputClosed(nil)
-	other.Want("SET k new", "OK")
-	catchUp()
-	c.runUntil("the session has ended", func() bool { return c.closed })
-	other.Want("EXISTS k", "(integer) 0")
+	if c.svc.admission.admitWaiting(c.loop); c.closed {
+		t.Error("the store was dropped, and so its key is evicted")
+	}
 }

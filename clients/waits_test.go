@@ -92,7 +92,7 @@ var waitRows = map[waits.Reason]waitRow{
 		holdSession(c.Session, drainReplies)
 		return func() { c.loop.post(func() { releaseSessions(c.loop) }) }
 	}},
-	waits.Login: {pipeline: "SET k v", hold: func(n *testNode, c *steppedClient) func() {
+	waits.Login: {pipeline: "ACL SETUSER @", hold: func(n *testNode, c *steppedClient) func() {
 		defer c.logOut() // as a new connection does
 		return lag(n, c)
 	}},

@@ -45,10 +45,12 @@ type sessionCommand = declare.Command[Session]
 // Commands declares ACL and its subcommands.
 func (env *Env) Commands() []sessionCommand {
 	const flags = declare.Operator | declare.Anytime
-	changes := func(c sessionCommand) sessionCommand {
+	// ACL SAVE creates no login, so it does not wait for the confirmation of its own.
+	saves := func(c sessionCommand) sessionCommand {
 		c.SemanticsMin = keyspace.SemanticsOfUsers
-		return declare.Changing(c)
+		return c
 	}
+	changes := func(c sessionCommand) sessionCommand { return declare.Changing(saves(c)) }
 	const each = "O(U) for U users."
 	return []sessionCommand{declare.Node("ACL", "", "Groups the subcommands for users and their permissions.", "6.0.0", command.AtLeast(2),
 		0, 0, nil,
@@ -75,7 +77,7 @@ func (env *Env) Commands() []sessionCommand {
 		declare.WithComplexity("O(M) for M returned entries.", declare.Node("LOG", "[count | RESET]",
 			"Shows the commands and logins that this node has denied, newest first. RESET forgets them.", "6.0.0", command.AtLeast(2),
 			flags, 0, env.aclLogCommand)),
-		changes(declare.WithComplexity(each, declare.Node("SAVE", "", "Writes the group's users to this node's aclfile.", "6.0.0",
+		saves(declare.WithComplexity(each, declare.Node("SAVE", "", "Writes the group's users to this node's aclfile.", "6.0.0",
 			command.Exactly(2), flags, 0, env.aclSave))),
 		changes(declare.WithComplexity("O(R) for R rules.",
 			declare.Group("SETUSER", "username [rule [rule ...]]",
