@@ -106,7 +106,7 @@ overload: ## Offer three times their capacity to three members, and to another s
 	$(CAMPAIGN) ./test/overload -run '$(if $(PLOT),TestPlot,TestOverload/($(ONLY)))' \
 		-args -full -peer "$(or $(PEER),valkey-server)" -plot "$(abspath $(PLOT))" $(ARGS)
 
-restarts: ## Measure what seven client libraries notice of restarts and failures, also with Redis. It needs root. ARGS="-rounds 10 -only group"
+restarts: ## Measure what seven client libraries notice of restarts, power losses and freezes, also with Redis. It needs root. ARGS="-rounds 10 -only group"
 	bash test/outside/restarts/run.sh $(ARGS)
 
 simulate: ## Simulate faults deterministically; see docs/design/simulation.md. OF=replica SEED=7 TIME=24h

@@ -20,14 +20,15 @@ function findMaster(array $addresses): array
     throw new RedisException('no Sentinel names a master');
 }
 
-function connect(string $route, array $addresses): Redis|RedisCluster
+function connect(string $role, string $route, array $addresses): Redis|RedisCluster
 {
     if ($route == 'cluster') {
         return new RedisCluster(null, $addresses, 1, 3);
     }
     [$host, $port] = $route == 'sentinel' ? findMaster($addresses) : explode(':', $addresses[0]);
     $client = new Redis();
-    $client->connect($host, (int) $port, ...($route == 'haproxy' ? [] : [1, null, 0, 3]));
+    // A writer needs its read timeout everywhere: it may reconnect in silence while a reply is due.
+    $client->connect($host, (int) $port, ...($route == 'haproxy' && $role != 'writer' ? [] : [1, null, 0, 3]));
     return $client;
 }
 
@@ -46,7 +47,7 @@ function push(Redis|RedisCluster $client, string $key, int $n): bool
 
 for ($n = 0; ; $n++) {
     try {
-        $client ??= @connect($route, $addresses);
+        $client ??= @connect($role, $route, $addresses);
         if ($role != 'writer' && $client instanceof Redis) {
             $client->setOption(Redis::OPT_MAX_RETRIES, 0); // or it may reconnect in silence, and wait without having asked
         }

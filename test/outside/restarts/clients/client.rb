@@ -7,7 +7,7 @@ timeouts = route == "haproxy" ? {} : { connect_timeout: 1, read_timeout: 3 }
 connect = lambda do
   case route
   when "sentinel" then Redis.new(url: "redis://mymaster", sentinels: nodes, reconnect_attempts: 3, **timeouts)
-  when "cluster" then Redis.new(cluster: nodes, reconnect_attempts: 3, **timeouts)
+  when "cluster" then Redis.new(cluster: nodes.rotate!, reconnect_attempts: 1, **timeouts)
   else Redis.new(**nodes[0], reconnect_attempts: 3, **timeouts)
   end
 end
