@@ -3,6 +3,7 @@ package clients
 import (
 	"bytes"
 	"hash/maphash"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -51,6 +52,9 @@ type writeAdmission struct {
 	failureCount    atomic.Int64 // of this node's batches
 	appliedAtNanos  atomic.Int64 // monotonic nanoseconds; when a batch of this node was last applied
 	longWaitAtNanos atomic.Int64 // when a session had last waited for longWait; 0 if none has
+	// loginWaitEndNanos is when the first session of the queue last stopped waiting for the
+	// confirmation of its login, math.MaxInt64 while it waits, or 0. Such a wait is no overload.
+	loginWaitEndNanos atomic.Int64
 }
 
 // admissionState is a session's part of it.
@@ -58,8 +62,9 @@ type admissionState struct {
 	waiter    budget.Waiter[*Session]
 	isWaiting bool // it is in the queue
 	// mustQueue means that the current command waits, unless it turns out to need no log entry.
-	mustQueue bool
-	hasBegun  bool // its pipeline has staged a write
+	mustQueue  bool
+	hasBegun   bool // its pipeline has staged a write
+	holdsQueue bool // it was admitted, but its login is unconfirmed
 	// quantumLeft is positive from its admission until its pipeline has ended or used it up.
 	quantumLeft int64
 	overwritten overwrittenKeys
@@ -81,6 +86,10 @@ func (a *writeAdmission) mustWait(s *Session, e *commandEntry, args [][]byte) bo
 		waitsForMemory(s, e, args)
 		return false
 	case isWrite && queuesForLogin(s, e, args) && !a.isFull(s.loop, 0): // or the next case holds
+		if st.isWaiting && st.quantumLeft > 0 {
+			st.holdsQueue = true
+			a.loginWaitEndNanos.Store(math.MaxInt64)
+		}
 		a.enqueue(s)
 		return true
 	case isWrite && !a.hasCapacityFor(s), waitsForMemory(s, e, args):
@@ -192,7 +201,10 @@ func (a *writeAdmission) enqueue(s *Session) {
 
 func (a *writeAdmission) dequeue(s *Session) {
 	if st := &s.admission; st.isWaiting {
-		st.isWaiting = false
+		if st.holdsQueue {
+			a.loginWaitEndNanos.Store(a.svc.mono())
+		}
+		st.isWaiting, st.holdsQueue = false, false
 		a.waiting.Remove(&st.waiter)
 		st.timer.Stop()
 		a.waitingBytes.Add(-st.waitingBytes)

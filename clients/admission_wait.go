@@ -96,8 +96,34 @@ func (a *writeAdmission) checkWait(s *Session) {
 	}
 	// Without a quorum, the writes in flight fail after write-timeout. So must those that wait.
 	if min(waited, time.Duration(now-a.appliedAtNanos.Load())) >= a.svc.writer.Timeout() {
-		a.expire(s)
+		wasFirst := st.holdsQueue
+		if a.expire(s); wasFirst { // or the others would wait for another write-timeout in the batcher
+			a.expireLoginWaits(s.loop)
+			for _, l := range a.svc.servingLoops() {
+				l.post(func() { a.expireLoginWaits(l) })
+			}
+		}
 	}
+}
+
+// expireLoginWaits fails the writes of a loop that have waited for a login, their own or another.
+func (a *writeAdmission) expireLoginWaits(l *loop) (expired []*Session) {
+	for _, s := range l.sessionsByID {
+		if st := &s.admission; st.isWaiting && (isUnconfirmed(s) || st.sinceNanos < a.loginWaitEndNanos.Load()) {
+			a.expire(s)
+			expired = append(expired, s)
+		}
+	}
+	return expired
+}
+
+// waitedForCapacity returns how long a session has waited, apart from the time for logins.
+func (a *writeAdmission) waitedForCapacity(s *Session, now int64) time.Duration {
+	since := s.admission.sinceNanos
+	if end := a.loginWaitEndNanos.Load(); end != 0 {
+		since = min(max(since, end), now)
+	}
+	return time.Duration(now - since)
 }
 
 // expire ends the wait of a session, and makes the writes fail that it has received.
@@ -110,7 +136,7 @@ func (a *writeAdmission) expire(s *Session) {
 }
 
 func (a *writeAdmission) recordWait(s *Session, now int64) {
-	if time.Duration(now-s.admission.sinceNanos) >= longWait {
+	if a.waitedForCapacity(s, now) >= longWait {
 		a.longWaitAtNanos.Store(now)
 	}
 }
@@ -147,7 +173,7 @@ func (a *writeAdmission) shedsLoad(waited time.Duration) bool {
 func (a *writeAdmission) mayDrop(s *Session) bool {
 	st := &s.admission
 	return !st.hasBegun && !st.mustRun && s.replyMode != replyOff && (a.drops() && !isUnconfirmed(s) || !a.svc.writer.Evicts()) &&
-		a.shedsLoad(time.Duration(a.svc.mono()-st.sinceNanos))
+		a.shedsLoad(a.waitedForCapacity(s, a.svc.mono()))
 }
 
 // dropsAtOnce drops the commands of a waiting session before it is the next, and reports whether it
@@ -237,7 +263,7 @@ func (a *writeAdmission) onInputClosed(s *Session) {
 	if !st.hasWaited || st.isReadingAhead || s.input.closed || !st.isWaiting && s.pending.writes == 0 {
 		return
 	}
-	waited := time.Duration(now - st.sinceNanos)
+	waited := a.waitedForCapacity(s, now)
 	if waited >= a.stayTime() && (a.drops() || a.shedsLoad(waited)) {
 		a.waiting.GaveUp(waited, now)
 	}

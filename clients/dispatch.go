@@ -85,8 +85,9 @@ func (s *Session) dispatch(args [][]byte) waits.Reason {
 		return waits.None
 	}
 	t := svc.machine.Slots()
-	if r := s.reasonToWait(t, e, args); r != waits.None {
-		return r
+	reason := s.reasonToWait(t, e, args)
+	if reason != waits.None && reason != waits.Admission { // CLIENT LIST shows a write that waits in the queue
+		return reason
 	}
 	if s.info.lastCommand.Load() != e { // a store costs more than a load, because other CPUs read the field
 		s.info.lastCommand.Store(e)
@@ -94,6 +95,9 @@ func (s *Session) dispatch(args [][]byte) waits.Reason {
 		if s.info.isMemberCall.Load() {
 			s.info.isMemberCall.Store(false)
 		}
+	}
+	if reason != waits.None {
+		return reason
 	}
 	if isUnconfirmed(s) && changesOwnGroup(s, t, e, args) {
 		return s.loop.logins.hold(s, e, args)
@@ -179,7 +183,7 @@ func (s *Session) reasonToWait(t *slot.Table, e *commandEntry, args [][]byte) wa
 	switch svc := s.svc; {
 	case s.waitsForReadMode():
 		return waits.EarlierReplies
-	case svc.noLeaderTimedOut.Load() && s.mustMoveFor(e) && !(isUnconfirmed(s) && s.admission.hasExpired(s)): // see failWaiting
+	case svc.noLeaderTimedOut.Load() && s.mustMoveFor(e) && !s.admission.hasExpired(s): // see failWaiting
 		s.startDrain(drainReplies)
 		return waits.Drain
 	case s.window.IsFull(s.pending.count(), e.WindowBit) && s.pending.count() >= minWindow(e, args):

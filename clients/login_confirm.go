@@ -127,11 +127,8 @@ func (c *loginConfirmer) scheduleCheck(l *loop) {
 
 // failWaiting answers the waiting commands at once, since their sessions are about to be drained.
 func (c *loginConfirmer) failWaiting(l *loop) {
-	for _, s := range l.sessionsByID {
-		if isUnconfirmed(s) && s.admission.isWaiting {
-			l.svc.admission.expire(s)
-			s.resume()
-		}
+	for _, s := range l.svc.admission.expireLoginWaits(l) {
+		s.resume()
 	}
 	waiting := slices.Clone(c.waiting)
 	c.endWaits(0)

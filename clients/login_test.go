@@ -82,6 +82,45 @@ func TestWriteOfUnconfirmedLoginKeepsItsOrder(t *testing.T) {
 	}
 }
 
+// A pooled connection's write waits after that of a login that no quorum confirms.
+func TestWaitForAnotherLoginIsAnOutage(t *testing.T) {
+	t.Parallel()
+	start := func(t *testing.T) (first, pooled *steppedClient, catchUp func()) {
+		n := startNode(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru", "--drop-abandoned-after", "250ms")
+		first, socket := n.stepped(t), &fakeSocket{}
+		pooled = &steppedClient{first.loop.newSession(socket), t, socket}
+		t.Cleanup(pooled.close)
+		catchUp = lag(n, first)
+		first.receive("AUTH default any; SET a 1")
+		first.runUntil("the first write holds the queue", func() bool { return first.admission.holdsQueue })
+		pooled.receive("SET b 1")
+		return first, pooled, catchUp
+	}
+	t.Run("no leader", func(t *testing.T) {
+		first, pooled, _ := start(t)
+		first.loop.logins.failWaiting(first.loop)
+		pooled.gets("-NOQUORUM")
+	})
+	t.Run("write-timeout", func(t *testing.T) {
+		first, pooled, _ := start(t)
+		first.admission.sinceNanos -= int64(time.Minute)
+		first.svc.admission.appliedAtNanos.Add(-int64(time.Minute))
+		first.svc.admission.checkWait(first.Session)
+		pooled.gets("-NOQUORUM")
+	})
+	t.Run("the client gives up", func(t *testing.T) {
+		first, pooled, catchUp := start(t)
+		pooled.admission.sinceNanos -= int64(5 * time.Second)
+		pooled.svc.admission.checkWait(pooled.Session)
+		pooled.onInputClosed(nil)
+		catchUp()
+		pooled.gets("+OK")
+		if first.svc.admission.stats().IsOverloaded {
+			t.Error("the node reports an overload")
+		}
+	})
+}
+
 func TestAbandonedStoreOfUnconfirmedLoginEvictsNothing(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru", "--drop-abandoned-after", "250ms")
