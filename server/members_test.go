@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"sync"
@@ -87,7 +88,9 @@ func TestLaggingLeaderExtendsLeases(t *testing.T) {
 	})
 	granted := deadline()
 	process.Await(t, "the lagging member leads", func() bool {
-		_ = old.replica.Transfer(t.Context(), next.replica.ID()) // repeated if it fails
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		_ = old.replica.Transfer(ctx, next.replica.ID()) // repeated if it fails
 		return next.isLeader()
 	})
 	resume()
