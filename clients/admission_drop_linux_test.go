@@ -260,6 +260,8 @@ func TestOverdueWriters(t *testing.T) {
 		{"a store", "SET k late; EXPIRE k 99", "SETEX k 999 later", nil, true, `"later"`},
 		{"a store that fails", "SET k late", "SETEX k 0 later", nil, false, `"late"`},
 		{"a store elsewhere", "SET k late", "SELECT 1; SET k later", nil, true, `"late"`},
+		{"a copy from elsewhere", "SET k late", "SELECT 1; COPY k k DB 0 REPLACE", nil, false, `"later"`},
+		{"a move from elsewhere", "SET k late", "SELECT 1; MOVE k 0", nil, false, `"late"`},
 		{"a change", "SET k late", "APPEND k r", nil, false, `"later"`},
 		{"several keys", "MSET k late other late", "SET k later", nil, false, `"later"`},
 		{"it gives up after a store", "SET k late", "SET k later", func(c *steppedClient) { c.onInputClosed(nil) }, true, `"later"`},

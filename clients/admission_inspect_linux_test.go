@@ -41,3 +41,13 @@ func TestStoresThatWouldNotRunEvictNothing(t *testing.T) {
 		}
 	})
 }
+
+// The user may write the key in the database in which the pipeline begins, but not in the next one.
+func TestRefusedStoreInAnotherDatabaseEvictsNothing(t *testing.T) {
+	t.Parallel()
+	forEachTransport(t, cacheOptions+"allkeys-lru", func(t *testing.T, n *busyNode) {
+		n.admin.Match(`ACL SETUSER ada on >x ~* +@all db=0 "(db=1 +select)"`, "OK", "SELECT 1", "OK", "SET k old", "OK", "SELECT 0", "OK")
+		n.abandon("AUTH ada x; SETEX page 99 new; SELECT 1; SETEX k 99 new")
+		n.admin.Match("SELECT 1", "OK", "GET k", "old")
+	})
+}
