@@ -42,7 +42,7 @@ var benchmarks = []benchmark{
 	{"cache-memory", "resident memory and misses of a full cache", (*bench).cacheMemory, true},
 	{"cache-disk", "bytes written per byte stored in a full cache", (*bench).cacheDisk, true},
 	{"cache-misses", "eviction policies on access traces (not in all)", (*bench).cacheMisses, false},
-	{"write-cost", "CPU time of a SET in a full replicated cache, compared with -peer and -a (not in all)", (*bench).writeCost, false},
+	{"write-cost", "CPU time and disk writes of a SET in a full cache, compared with -peer and -a (not in all)", (*bench).writeCost, false},
 	{"sizing", "peak memory and disk space of full caches (not in all)", (*bench).cacheSizing, false},
 	{"many-keys", "the life of a cache of millions of small keys, compared with -peer (not in all)", (*bench).manyKeys, false},
 	{"commands", "CPU time of every data command, compared with -peer (not in all)", (*bench).commands, false},

@@ -103,6 +103,19 @@ func (g group) cpu() (sum time.Duration) {
 	return sum
 }
 
+// childrenCPU returns the CPU time of the child processes that have exited.
+func (g group) childrenCPU() (sum time.Duration) {
+	const tick = 10 * time.Millisecond // USER_HZ is 100
+	for _, srv := range g {
+		text := string(must(os.ReadFile(fmt.Sprintf("/proc/%d/stat", srv.Pid))))
+		fields := strings.Fields(text[strings.LastIndexByte(text, ')')+1:])
+		for _, ticks := range fields[13:15] { // cutime and cstime
+			sum += time.Duration(must(strconv.Atoi(ticks))) * tick
+		}
+	}
+	return sum
+}
+
 func (g group) residentBytes() int64 { return g.sumProc("status", "VmRSS:") << 10 }
 
 func (g group) peakResidentBytes() int64 { return g.sumProc("status", "VmHWM:") << 10 }

@@ -12,11 +12,11 @@ const (
 	pagePipeline = 4
 )
 
-// writeCost measures the CPU time that three servers take together for a SET that evicts. All
+// writeCost measures the CPU time and disk writes of three servers for a SET that evicts. All
 // groups store the same number of values, in alternating rounds. Equal times would not do: a slow
 // group would replace too little of its content to reach the steady state of its storage.
 func (b *bench) writeCost() {
-	b.header("Value", "Servers", "CPU per `SET`", "Of that, the leader", "Redoubt's ratio to it")
+	b.header("Value", "Servers", "CPU per `SET`", "Of that, the leader", "Redoubt's ratio to it", "Disk bytes per `SET`")
 	for _, valueBytes := range []int{2400, 10_000} {
 		b.writeCostRows(valueBytes)
 	}
@@ -26,9 +26,11 @@ func (b *bench) writeCostRows(valueBytes int) {
 	defer b.cleanUp()
 	maxmemory := b.cacheBytes(256)
 	limit := fmt.Sprint(" --maxmemory ", maxmemory)
+	peer, peerName := b.peerCommand()+limit+" --maxmemory-policy allkeys-lru", filepath.Base(b.peer)
 	caches := []*pageCache{
 		{name: "Redoubt", servers: b.start(b.cacheCommand()+limit, 3)},
-		{name: filepath.Base(b.peer), servers: b.startWithReplicas(b.peerCommand() + limit + " --maxmemory-policy allkeys-lru")},
+		{name: peerName + " with `appendonly yes`", servers: b.startWithReplicas(peer + " --appendonly yes")},
+		{name: peerName + " without a log", servers: b.startWithReplicas(peer)},
 	}
 	if b.baseline != redoubt {
 		caches = append(caches, &pageCache{name: filepath.Base(b.baseline), servers: b.start(b.asCache(b.baseline)+limit, 3)})
@@ -39,7 +41,10 @@ func (b *bench) writeCostRows(valueBytes int) {
 			c.clients = append(c.clients, b.dial(c.servers[0].Addr))
 		}
 		c.store(count, valueBytes)
-		c.sets, c.cpu, c.leaderCPU = 0, 0, 0
+	}
+	for _, c := range caches {
+		c.sets, c.cpu, c.leaderCPU, c.diskBytes = 0, 0, 0, 0
+		c.addBackground(-1)
 	}
 	for range b.rounds {
 		for _, c := range caches {
@@ -47,9 +52,10 @@ func (b *bench) writeCostRows(valueBytes int) {
 		}
 	}
 	for _, c := range caches {
+		c.addBackground(1)
 		sets := time.Duration(c.sets)
 		b.row(number(float64(valueBytes))+" bytes", c.name, duration(c.cpu/sets), duration(c.leaderCPU/sets),
-			fmt.Sprintf("%.2f", float64(caches[0].cpu)/float64(c.cpu)))
+			fmt.Sprintf("%.2f", float64(caches[0].cpu)/float64(c.cpu)), number(float64(c.diskBytes)/float64(c.sets)))
 	}
 }
 
@@ -61,6 +67,15 @@ type pageCache struct {
 
 	sets           int
 	cpu, leaderCPU time.Duration
+	diskBytes      int64
+}
+
+// addBackground adds or subtracts the counters that also grow between rounds: a child process that
+// rewrites a log counts when it has exited.
+func (p *pageCache) addBackground(sign int64) {
+	p.cpu += time.Duration(sign) * p.servers.childrenCPU()
+	p.leaderCPU += time.Duration(sign) * p.servers[:1].childrenCPU()
+	p.diskBytes += sign * p.servers.writtenBytes()
 }
 
 // store writes about count new keys, and waits for the background work that they cause.
