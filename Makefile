@@ -118,8 +118,8 @@ mutate: ## Plant random bugs, and list those that no test notices. It takes hour
 extremes: ## Send random requests with extreme arguments to a node with 1 GB. DURATION=1h SEED=7 ARGS="-tries 5"
 	$(CAMPAIGN) ./test/extremes -args -long -duration $(DURATION) -seed $(SEED) $(ARGS)
 
-compat: ## Run Redis' own test suite in external mode. UNITS="unit/type/string unit/multi"
-	go run ./test/tcl -units "$(UNITS)" -server "$(or $(SERVER),redoubt)"
+compat: ## Run Redis' own test suite in external mode. UNITS="unit/type/string unit/multi" SHARDS=true
+	go run ./test/tcl -units "$(UNITS)" -server "$(or $(SERVER),redoubt)" -shards=$(or $(SHARDS),false)
 
 s3: ## Test continuous backup with a real S3 server. It needs micromamba, openssl and curl.
 	bash test/backup/s3.sh

@@ -170,7 +170,7 @@ func (a *writeAdmission) waitBeforeReading(s *Session, request []byte) {
 	if s.admission.quantumLeft > 0 || a.hasCapacityFor(s) || !s.login.isAuthenticated() || s.admission.hasExpired(s) {
 		return
 	}
-	if s.svc.machine.Slots() != nil && s.shouldForward() { // it waits at its shard
+	if t := s.svc.machine.Slots(); t != nil && s.shouldForward() && !(t.IsWhole(s.db) && runsWholeHere(s, t)) { // it waits at its shard
 		return
 	}
 	var name []byte

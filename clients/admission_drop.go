@@ -11,6 +11,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/shards/router"
 	"github.com/redoubt-db/redoubt/sm"
 )
 
@@ -168,4 +169,69 @@ func stageEvictions(s *Session, keys []stores.Key) {
 		l.stagedWrites.encodedRequests = sm.AppendCommand(l.stagedWrites.encodedRequests, db, args)
 		l.stageOp(sm.OpRequest, nil, resp.RESP2)
 	}
+}
+
+// replaceAbandonedStores replaces the session's input if its client has left, and if it may be
+// dropped.
+func replaceAbandonedStores(s *Session) {
+	if !dropsStores(s) || s.transaction.queued != nil {
+		return
+	}
+	if readAhead(s, closeSearchBytes); s.closed || !s.input.closed {
+		return
+	}
+	p := inspect(s)
+	if !p.isDroppable || len(p.stores.Keys()) == 0 {
+		return
+	}
+	var deletions []byte
+	for _, key := range p.stores.Keys() {
+		c, ok := deletionOf(s, []byte(key.Name))
+		if !ok || key.DB != s.db {
+			return
+		}
+		deletions = resp.Array(resp.Bulk(c.Args[0]), resp.Bulk(c.Args[1])).Append(deletions, resp.RESP2)
+	}
+	s.svc.stats.AbandonedPipelines.Add(1)
+	s.svc.admission.buffers.Put(s.input.buf)
+	s.input.buf, s.input.parsedBytes, s.replyMode = deletions, 0, replyOff
+	s.input.reader.Reset()
+}
+
+func dropsStores(s *Session) bool {
+	return s.svc.admission.keepsCacheFresh() && s.replyMode != replyOff
+}
+
+// deletionOf returns the command that deletes keys, and whether the client may run it.
+func deletionOf(s *Session, keys ...[]byte) (router.Command, bool) {
+	args := append([][]byte{[]byte("UNLINK")}, keys...)
+	e := s.svc.commands.Find(args[0])
+	if e == nil || e.OriginalName != nil {
+		return router.Command{}, false
+	}
+	if rights := s.rights(); rights != nil {
+		if decision, _ := s.checkRights(rights, e, args); decision.Missing != acl.Nothing {
+			return router.Command{}, false
+		}
+	}
+	return router.Command{Spec: e.Spec, Args: args}, true
+}
+
+// Deletion is replaceAbandonedStores for a command that was parsed: see forward.Abandoner.
+func (s forwardingClient) Deletion(args [][]byte) (router.Command, bool) {
+	e := s.svc.commands.Find(args[0])
+	if e == nil || e.StoreKind == nil || !dropsStores(s.Session) {
+		return router.Command{}, false
+	}
+	kind := e.StoreKind(args)
+	if !kind.Overwrites() || kind == command.DeletesKey || !s.svc.writer.MayEvict(s.db, kind == command.ReplacesValueAndTTL) {
+		return router.Command{}, false
+	}
+	var keys [][]byte
+	for _, at := range e.Keys.Positions(nil, args) {
+		keys = append(keys, args[at])
+	}
+	c, ok := deletionOf(s.Session, keys...)
+	s.input.isGone = s.input.isGone || ok // the reply would be that of another command
+	return c, ok
 }

@@ -48,7 +48,6 @@ func (svc *Service) Hooks(o sm.Options) sm.Options {
 	o.OnBlocked = svc.commandBlocked
 	o.OnSlotsChanged = svc.slotsChanged
 	o.RedirectReply = svc.node.Shards.Redirect
-	o.RelayPubSub = svc.node.Shards.Relay
 	o.OnUntrackedReads = func(op *sm.LocalOp) {
 		svc.pubSub.clientCaches.Invalidate(op.ClientCache.(*clientCache).ClientCache, nil)
 	}
@@ -69,6 +68,7 @@ func (svc *Service) Hooks(o sm.Options) sm.Options {
 // machine applies anything.
 func (svc *Service) Attach(m *sm.Machine) {
 	svc.machine = m
+	svc.planSlots()
 	svc.largeWriteRunner = large.New(large.Options{
 		Context: svc.ctx, Conf: svc.conf, MemoryLimitBytes: svc.memoryLimitBytes, Machine: m, Writer: svc.writer, KeyLocks: &svc.keyLocks,
 		EstimateLogTime: svc.clock.Estimate, RunCPUBound: svc.pool.Run, RunID: svc.runID, OnRun: svc.stats.LongRequests.Begin,

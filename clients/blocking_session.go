@@ -36,15 +36,16 @@ type waiterRetry = waitqueue.Retry[*waiter]
 // the stream.
 type waiter struct {
 	waitqueue.Waiter[*waiter]
-	session           *Session
-	cmd               *commandEntry
-	args              [][]byte
-	originalArgs      [][]byte // args as the client sent them
-	feedKeyPatterns   [][]byte // change feed only: patterns of the keys whose changes it waits for
-	proto             resp.Protocol
-	claimsIdleEntries bool         // XREADGROUP also claims entries that other consumers have not acknowledged: see blocking_peek.go
-	clientCache       *clientCache // the client's cache, if it caches the reply; otherwise nil
-	deadline          time.Time    // when the command times out; zero if it never does
+	session            *Session
+	cmd                *commandEntry
+	args               [][]byte
+	originalArgs       [][]byte // args as the client sent them
+	feedKeyPatterns    [][]byte // change feed only: patterns of the keys whose changes it waits for
+	proto              resp.Protocol
+	claimsIdleEntries  bool         // XREADGROUP also claims entries that other consumers have not acknowledged: see blocking_peek.go
+	clientCache        *clientCache // the client's cache, if it caches the reply; otherwise nil
+	isCountedElsewhere bool         // see forwardBlocking
+	deadline           time.Time    // when the command times out; zero if it never does
 
 	// Only the client's loop uses the fields of this group.
 	timeoutTimer        *time.Timer
@@ -81,7 +82,7 @@ func (s *Session) block(e *commandEntry, args [][]byte) {
 // newWaiter makes the session wait for a command, and starts the timer of the command's timeout.
 func (s *Session) newWaiter(e *commandEntry, args [][]byte) *waiter {
 	own := argv.Clone(args)
-	b := &waiter{session: s, cmd: e, args: own, originalArgs: own, proto: s.proto}
+	b := &waiter{session: s, cmd: e, args: own, originalArgs: own, proto: s.proto, isCountedElsewhere: s.sharding.callerSpansShards}
 	b.Waiter = waitqueue.Waiter[*waiter]{Client: b, DB: s.db, KeyType: e.ElementTypes()[0], SeqOnOtherNode: s.sharding.waitQueueTicket}
 	for _, key := range e.BlockingKeys(own) {
 		b.Keys = append(b.Keys, string(key))
@@ -95,6 +96,14 @@ func (s *Session) newWaiter(e *commandEntry, args [][]byte) *waiter {
 		b.timeoutTimer = time.AfterFunc(time.Until(b.deadline), func() { s.loop.post(func() { b.cancel(nil, nil) }) })
 	}
 	return b
+}
+
+// deadlineOf returns when a blocking command that begins now times out, or zero if it never does.
+func deadlineOf(e *commandEntry, args [][]byte) time.Time {
+	if ms, err := e.Timeout(args); err == nil && ms > 0 && ms < int64(time.Duration(1<<62)/time.Millisecond) {
+		return time.Now().Add(time.Duration(ms) * time.Millisecond)
+	}
+	return time.Time{}
 }
 
 // register adds the client to its queues, or ends its retry: see waitqueue.Set.Register.
@@ -243,11 +252,16 @@ func (wa *waiter) markBlocked() {
 }
 
 func (wa *waiter) countBlocked(delta int64) {
-	w := &wa.session.svc.blockedClients
-	if !wa.deadline.IsZero() {
-		w.timedCount.Add(delta)
+	if !wa.isCountedElsewhere {
+		wa.session.svc.blockedClients.count(wa.deadline, delta)
 	}
-	w.blockedCount.Add(delta)
+}
+
+func (bc *blockedClients) count(deadline time.Time, delta int64) {
+	if !deadline.IsZero() {
+		bc.timedCount.Add(delta)
+	}
+	bc.blockedCount.Add(delta)
 }
 
 // onHalfClose closes the connection of a waiting client that has half-closed it, as Redis does,
@@ -379,15 +393,16 @@ func (s *Session) unblock(other *Session, withError bool) resp.Value {
 		s.answer(resp.Int(n))
 	}
 	other.loop.post(func() {
-		if other.blockingCommand == nil {
-			onDone(false)
-			return
+		switch {
+		case other.blockingCommand == nil && withError:
+			unblockForwarded(other, errUnblocked, onDone)
+		case other.blockingCommand == nil:
+			unblockForwarded(other, resp.NullArray(), onDone)
+		case withError:
+			other.blockingCommand.cancel(errUnblocked.Append(nil, other.proto), onDone)
+		default:
+			other.blockingCommand.cancel(nil, onDone)
 		}
-		var cancelReply []byte
-		if withError {
-			cancelReply = errUnblocked.Append(nil, other.proto)
-		}
-		other.blockingCommand.cancel(cancelReply, onDone)
 	})
 	return resp.None
 }

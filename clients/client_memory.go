@@ -33,7 +33,7 @@ func (s *Session) memory() int64 {
 	}
 	n := sessionBytes + cap(s.input.buf) + s.replies.BufferCapacity() + s.output.unsentBytes + s.output.waitingPieceBytes +
 		s.input.reader.Room() + s.conn.MemoryBytes()
-	n += s.transaction.memory() + s.pending.multiBytes + s.deferredCmd.argsBytes + s.sharding.rounds.memoryBytes()
+	n += s.transaction.memory() + s.pending.multiBytes + s.deferredCmd.argsBytes + s.sharding.sender.MemoryBytes()
 	if s.clientCache != nil {
 		_, bytes := s.clientCache.Size()
 		n += bytes

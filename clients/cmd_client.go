@@ -216,9 +216,10 @@ func pauseStops(s *Session, e *commandEntry) bool {
 	return !reportsHealth(e) && s.svc.pause.Stops(s, s.svc.mono(), writes)
 }
 
-// reportsHealth reports whether members or redoubt status need a command during a pause.
+// reportsHealth reports whether members, shards or redoubt status need a command during a pause.
 func reportsHealth(e *commandEntry) bool {
-	return slices.Contains([]string{"auth", "raft|hello", "raft|info", "raft|members", "raft|alarm", "raft|member-call"}, e.FullName)
+	return slices.Contains([]string{"auth", "raft|hello", "raft|info", "raft|members", "raft|alarm", "raft|member-call", "raft|shard-call"},
+		e.FullName)
 }
 
 // mayWrite reports whether a pause of writes stops a command. Scripts may still be loaded, and

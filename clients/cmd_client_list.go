@@ -123,7 +123,7 @@ func (s *Session) kill(f *registry.Filter) (killed int) {
 		return 0
 	}
 	for _, other := range s.svc.listedSessions() {
-		if !f.Matches(&other.info.Info) || other == s && f.SkipMe || f.SparesMembers && isMemberConn(other) {
+		if !f.Matches(&other.info.Info) || other == s && f.SkipMe || f.SparesMembers && s.hides(other) {
 			continue
 		}
 		killed++

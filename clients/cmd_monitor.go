@@ -1,12 +1,11 @@
 package clients
 
 import (
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/clients/internal/diagnose"
+	"github.com/redoubt-db/redoubt/clients/internal/monitors"
 	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/clients/internal/sockets"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
@@ -21,103 +20,79 @@ func monitorCommands() []sessionCommand {
 	}
 }
 
-// monitorSessions are the sessions that see every command of this node. While there are none, a
-// command only reads count.
-type monitorSessions struct {
-	count    atomic.Int32
-	mu       sync.Mutex
-	sessions []*Session
-}
-
-// add makes s a monitor. It does nothing if s is one already.
-func (m *monitorSessions) add(s *Session) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, other := range m.sessions {
-		if other == s {
-			return
-		}
-	}
-	m.sessions = append(m.sessions, s)
-	m.count.Store(int32(len(m.sessions)))
-}
-
-// remove takes s out of the monitors, if it is one.
-func (m *monitorSessions) remove(s *Session) {
-	if m.count.Load() == 0 {
-		return
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for i, other := range m.sessions {
-		if other == s {
-			m.sessions = append(append([]*Session(nil), m.sessions[:i]...), m.sessions[i+1:]...)
-			m.count.Store(int32(len(m.sessions)))
-			return
-		}
-	}
-}
-
-// list returns the monitors. The slice does not change: add only writes beyond its end, and remove
-// makes a copy.
-func (m *monitorSessions) list() []*Session {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.sessions[:len(m.sessions):len(m.sessions)]
-}
-
 func monitor(s *Session, _ [][]byte) resp.Value {
-	if s.transaction.running != nil {
+	switch {
+	case s.transaction.running != nil:
 		return resp.Error("ERR MONITOR isn't allowed for DENY BLOCKING client")
+	case !seesOneServer(s):
+		return startMonitor(s, monitors.OfNode)
 	}
+	s.svc.monitors.Add(s, monitors.Starting)
+	return continueAfter(s, func() { s.svc.monitors.Follow().Wait() }, func() resp.Value { return startMonitor(s, monitors.OfServer) })
+}
+
+func startMonitor(s *Session, kind monitors.Kind) resp.Value {
 	s.setFlag(registry.Monitor, true)
-	s.svc.monitors.add(s)
+	s.svc.monitors.Add(s, kind)
 	return resp.OK()
 }
 
 // endMonitor ends MONITOR for the session. RESET and the end of the connection call it.
 func (s *Session) endMonitor() {
 	s.setFlag(registry.Monitor, false)
-	s.svc.monitors.remove(s)
+	s.svc.monitors.Remove(s)
 }
 
-// feedMonitors sends a command that is about to run to all monitors. The commands of a transaction
+// The monitors that get a command. One that is forwarded is shown to those of a node where it runs,
+// and to those of the whole server as its client has sent it.
+const (
+	toWholeServer = monitors.OfServer | monitors.ForNode
+	toAllMonitors = monitors.OfNode | toWholeServer
+)
+
+// feedMonitors sends a command that is about to run to the monitors. The commands of a transaction
 // are shown before its EXEC. Commands with the flag Admin are not shown.
-func (svc *Service) feedMonitors(s *Session, e *commandEntry, args [][]byte) {
-	if svc.monitors.count.Load() == 0 || e.Flags&command.Admin != 0 {
+func feedMonitors(s *Session, e *commandEntry, args [][]byte, kinds monitors.Kind) {
+	if !s.svc.monitors.Any() || e.Flags&command.Admin != 0 {
 		return
+	}
+	if s.isInternal || s.isFromNode() || e.FullName == "auth" && isInternalLogin(args) {
+		kinds &= monitors.OfNode
 	}
 	if e.FullName == "exec" && s.transaction.canExecute() {
 		for _, q := range s.transaction.queued.commands {
-			svc.feedMonitors(s, q.cmd, q.args)
+			feedMonitors(s, q.cmd, q.args, kinds)
 		}
 	}
-	line := diagnose.MonitorLine(time.Now(), s.db, s.info.RemoteAddr, diagnose.Redact(svc.conf, e.FullName, args))
-	for _, m := range svc.monitors.list() {
-		if m == s && e.FullName == "reset" { // a monitor does not see its own RESET, which ends MONITOR
-			continue
+	line := diagnose.MonitorLine(time.Now(), s.db, s.info.RemoteAddr, diagnose.Redact(s.svc.conf, e.FullName, args))
+	s.svc.monitors.Send(line, kinds, func(m *Session, v resp.Value) {
+		switch {
+		case m == s && e.FullName == "reset": // a monitor does not see its own RESET, which ends MONITOR
+		case m.loop == s.loop:
+			m.sendMonitorLine(v)
+		default:
+			postMonitorLine(m, v)
 		}
-		if m.loop == s.loop {
+	})
+}
+
+func postMonitorLine(m *Session, line resp.Value) {
+	m.loop.post(func() {
+		if !m.closed && m.info.Flags.Load()&registry.Monitor != 0 {
 			m.sendMonitorLine(line)
-			continue
 		}
-		m.loop.post(func() {
-			if !m.closed {
-				m.sendMonitorLine(line)
-			}
-		})
-	}
+	})
 }
 
 // sendMonitorLine sends one line to a monitor. A monitor that has too many unread replies is
 // disconnected instead: other clients' commands cannot wait for it to read, as its own commands
 // would.
-func (s *Session) sendMonitorLine(line string) {
+func (s *Session) sendMonitorLine(line resp.Value) {
 	if s.waits.Has(waits.UnreadOutput) {
-		s.svc.monitors.remove(s)
+		s.svc.monitors.Remove(s)
 		s.closeAfterReplies()
 		time.AfterFunc(sockets.LingerMax, func() { s.loop.post(s.close) }) // it may never read
 		return
 	}
-	s.sendMessage(resp.Simple(line).Append(nil, s.proto))
+	s.sendMessage(line.Append(nil, s.proto))
 }

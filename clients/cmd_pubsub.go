@@ -137,13 +137,15 @@ func namesReply(names []string) resp.Value {
 }
 
 func countSubscribers(kind subscriptionKind) run {
-	return func(s *Session, args [][]byte) resp.Value { return countsReply(kind, args[2:], s.svc.pubSub.count) }
+	return func(s *Session, args [][]byte) resp.Value {
+		return countsReply(args[2:], func(i int) int64 { return s.svc.pubSub.count(kind, args[2+i]) })
+	}
 }
 
-func countsReply(kind subscriptionKind, names [][]byte, count func(subscriptionKind, []byte) int64) resp.Value {
+func countsReply(names [][]byte, count func(i int) int64) resp.Value {
 	list := make([]resp.Value, 0, 2*len(names))
-	for _, name := range names {
-		list = append(list, resp.Bulk(name), resp.Int(count(kind, name)))
+	for i, name := range names {
+		list = append(list, resp.Bulk(name), resp.Int(count(i)))
 	}
 	return resp.Array(list...)
 }

@@ -41,7 +41,8 @@ func (svc *Service) ownCommands() []sessionCommand {
 
 // diagnosticCommands returns COMMAND, SLOWLOG, COMMANDLOG, HOTKEYS and LATENCY.
 func (svc *Service) diagnosticCommands() []sessionCommand {
-	env := &diagnose.Env{
+	env := &svc.diagnosis
+	*env = diagnose.Env{
 		Stats: svc.stats, LargeRequests: &svc.largeRequestLog, LargeReplies: &svc.largeReplyLog,
 		Table: func() *command.Table { return svc.commands.RenamedTable }, StatsOf: svc.statsOf,
 		Uptime: svc.clock.Up, GroupLatency: svc.node.GroupLatency, Admission: svc.admission.stats, KeyBytes: svc.keyMemory,
@@ -173,11 +174,11 @@ func (s exportingSession) EndExport(errReply resp.Value) {
 }
 
 func (svc *Service) aclCommands() []sessionCommand {
-	env := &aclcmd.Env{Users: svc.Users, Denials: &svc.aclLog, Log: svc.log, AppendDouble: svc.formatDouble}
-	return declare.Adapt(env.Commands(), func(s *Session) aclcmd.Session { return aclSession{s} })
+	env := &aclcmd.Env{Users: svc.Users, Denials: svc.denials, Log: svc.log, AppendDouble: svc.formatDouble}
+	return declare.Adapt(env.Commands(), func(s *Session) aclcmd.Session { return aclSession{diagnosingSession{s}} })
 }
 
-type aclSession struct{ *Session }
+type aclSession struct{ diagnosingSession }
 
 func (s aclSession) UserName() string { return s.user().Name }
 

@@ -54,7 +54,11 @@ func (s *Session) dispatch(args [][]byte) waits.Reason {
 	if s.pending.reports > 0 && !svc.groupScope.joinsReport(s, s.loop.commandOf(args[0])) {
 		return waits.SubscriptionReport
 	}
-	e, errReply := svc.lookup(s.loop.commandOf(args[0]), args)
+	e := s.loop.commandOf(args[0])
+	if s.sharding.renamedCommands != nil {
+		e = findRenamed(s, e, args[0])
+	}
+	e, errReply := svc.lookup(e, args)
 	if e == nil && isHTTP(args[0]) {
 		svc.log.Warn("A client speaks HTTP, possibly a cross-protocol attack from a web page. The connection was closed and the request "+
 			"was not run", "from", s.conn.Remote())
@@ -138,6 +142,11 @@ func (l *loop) runAllowed(s *Session, e *commandEntry, args [][]byte) waits.Reas
 		}
 	}
 	isQueued, attempt := s.transaction.queued != nil && !runsInMulti(e), attemptNone
+	if !isQueued && svc.machine.Slots() != nil {
+		if r := fetchScripts(s, e, args); r != waits.None {
+			return r
+		}
+	}
 	if !isQueued && (e.ScriptSource != 0 || e.FullName == "exec") {
 		if r := l.storeNewScripts(s, e, args); r != waits.None || runsScriptInVain(s, e, args) {
 			return r
@@ -157,8 +166,8 @@ func (l *loop) runAllowed(s *Session, e *commandEntry, args [][]byte) waits.Reas
 		return waits.Admission
 	}
 	if stats := svc.stats.Slots.Load(); stats != nil {
-		n, err := s.slotOf(e, args)
-		diagnose.CountRequest(stats, args, n, err != nil)
+		n, _ := s.slotOf(e, args)
+		diagnose.CountRequest(stats, args, n, needsOneShard(s, e, args))
 	}
 	if svc.wantsSample(&svc.largeRequestLog, l.currentRequestBytes) {
 		s.noteSize(&svc.largeRequestLog, e, args, l.currentRequestBytes)
@@ -192,7 +201,7 @@ func (s *Session) reasonToWait(t *slot.Table, e *commandEntry, args [][]byte) wa
 		return waits.Pause
 	case wouldOvertake(s, e, args):
 		return waits.EarlierReplies
-	case t != nil && s.shouldForward() && runsAtShard(s, e, args): // it waits there, if at all
+	case t != nil && s.shouldForward() && runsAtShard(s, t, e, args): // it waits there, if at all
 		s.outOfMemory, s.neverFits, s.admission.mustQueue = false, false, false
 		return waits.None
 	case s.pending.forwarded > 0 && (e.Write != nil || e.FullName == "exec"): // or it would join the queue too early
@@ -222,7 +231,7 @@ func wouldOvertake(s *Session, e *commandEntry, args [][]byte) bool {
 
 // route adds a command to the write batch or the read batch, or runs it if it is a session command.
 func (s *Session) route(e *commandEntry, args [][]byte) {
-	s.svc.feedMonitors(s, e, args)
+	feedMonitors(s, e, args, toAllMonitors)
 	switch {
 	case e.Flags&command.ReadsAtOwner != 0 && s.svc.groupScope.readAtOwner(s, e, args):
 	case e.IsBlockingRead:

@@ -107,9 +107,7 @@ func (s *Session) continueDrain() {
 	if s.blockingCommand != nil {
 		s.blockingCommand.cancel(shards.Withdrawn.Encode(s.proto), nil)
 	}
-	if h := &s.sharding; h.forwarder != nil && (s.waits.HasStartedCommand() && h.forwardedMayBlock || s.drainTime() > pipelineGrace) {
-		h.forwarder.Withdraw()
-	}
+	s.sharding.sender.CancelWait(shards.Withdrawn)
 	switch {
 	case s.runningExport != nil:
 		s.close()

@@ -2,36 +2,69 @@ package clients
 
 import (
 	"bytes"
-	"encoding/json"
+	"hash/maphash"
 	"math"
+	"slices"
+	"strconv"
 
-	"github.com/redoubt-db/redoubt/clients/accounts"
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/internal/forward"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/shards"
+	"github.com/redoubt-db/redoubt/shards/router"
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-// This file has both ends of forwarding, as far as they concern sessions: see shards/forward.go. A
+// This file decides how a plain client's command reaches its shard: see package forward. A
 // transaction is queued here, and sent as a whole.
 
-var (
-	errForwardedCache = resp.Error("ERR CLIENT TRACKING needs a cluster client, and nodes with cluster-enabled, in a cluster of " +
-		"several shards")
-	errForwardedMulti = resp.Error("ERR this command is not allowed inside a transaction that is forwarded to a shard")
-	errCannotAct      = resp.Error("ERR this node cannot act for that client")
-)
+var errForwardedMulti = resp.Error("ERR this command is not allowed inside a transaction that is forwarded to a shard")
+
+// shouldForward reports whether the session's commands go to other nodes if the group is a shard.
+// The console's commands do not: it queries the other shards itself.
+func (s *Session) shouldForward() bool {
+	return s.svc.forwardsToShards && !s.sharding.servesForwarded && s.loop != s.svc.listeners.inProcessLoop
+}
+
+// spansShards reports whether the session's client takes all shards for one server.
+func spansShards(s *Session) bool {
+	return s.sharding.callerSpansShards || s.shouldForward() && s.svc.node.Shards.IsOneServer()
+}
+
+// runsWholeHere reports whether the session itself runs the commands of whole databases. Their slot
+// never moves, so they need no retries. With BCAST, only a proxy knows which changes are its own.
+func runsWholeHere(s *Session, t *slot.Table) bool {
+	return t.HasWhole() && t.Self == t.First() && (s.clientCache == nil || !s.clientCache.Broadcast())
+}
+
+// runsAtShard reports whether a plain client's command is forwarded, now or with its transaction.
+func runsAtShard(s *Session, t *slot.Table, e *commandEntry, args [][]byte) bool {
+	if e.Keys.First > 0 && !runsWholeHere(s, t) {
+		return true
+	}
+	n, err := s.slotOf(e, args)
+	return err != nil || n != slot.None && !(n == slot.Whole && runsWholeHere(s, t))
+}
+
+// mayPassRound reports whether a command may run at this node while earlier ones wait in a round.
+func mayPassRound(s *Session, e *commandEntry) bool {
+	const independent = command.Inert | command.Immediate
+	return s.transaction.queued != nil && !runsInMulti(e) || e.FullName == "multi" || e.Flags&independent == independent
+}
 
 // forward sends a command whose slot is n to its shard. Unless it joins a round, other commands of
 // the session wait for the reply.
 func (s *Session) forward(t *slot.Table, n int, e *commandEntry, args [][]byte) slotRoutingResult {
-	switch queues := s.transaction.queued != nil && e.FullName != "exec"; {
-	case queues && !runsInMulti(e) && !forwardableInMulti(e, n):
+	isExec := e.FullName == "exec"
+	switch queues := s.transaction.queued != nil && !isExec; {
+	case queues && !runsInMulti(e) && !forwardableInMulti(s, e, n):
 		return s.rejectOrDeny(e, args, errForwardedMulti)
-	case queues, n == slot.None && !e.InShards.IsAll(), !s.allowedWhileSubscribed(e):
+	case queues, !s.allowedWhileSubscribed(e), n == slot.None && !concernsShards(s, e),
+		n == slot.Whole && runsWholeHere(s, t) && !concernsShards(s, e):
 		return routeLocal
 	}
 	joinsRound := fitsRound(s, n, e, args)
@@ -41,173 +74,256 @@ func (s *Session) forward(t *slot.Table, n int, e *commandEntry, args [][]byte) 
 	if denial := s.denial(e, args); !denial.IsNone() {
 		return s.reject(e, denial)
 	}
-	// Such a command was queued before the group became a shard.
-	if e.FullName == "exec" && s.transaction.hasQueued(s.preventsForwarding) {
+	if isExec && s.transaction.hasQueued(s.preventsForwarding) { // it was queued before the group became a shard
 		return s.reject(e, s.refusalReply(args, errForwardedMulti))
 	}
-	if (e.Write != nil || e.FullName == "exec") && s.svc.hasSemantics(keyspace.SemanticsOfReplicaAcks) {
+	if (e.Write != nil || isExec) && s.svc.hasSemantics(keyspace.SemanticsOfReplicaAcks) {
 		s.lastWriteRev = math.MaxUint64 // it is unknown, even within this shard
 	}
-	if joinsRound && stagesWrite(s, e) && roundsOf(s).waitsForLink(t, n) {
+	switch {
+	case joinsRound && stagesWrite(s, e) && senderOf(s).WaitsForLink(t, n):
 		return routeAfterLink
-	}
-	if joinsRound {
+	case joinsRound:
 		return joinRound(s, n, e, args)
 	}
-	s.sendForwarded(t, e, s.newForwardedRequest(n, e, args))
+	switch feedMonitors(s, e, args, toWholeServer); {
+	case isExec:
+		s.reply(beginExec(s, n))
+	case n == slot.None || e.InShards.IsAll():
+		forwardToShards(s, t, e, args)
+	case e.Flags&command.Blocking != 0 && e.Blocks(args):
+		forwardBlocking(s, n, e, argv.Clone(args), &forward.Wait{Deadline: deadlineOf(e, args)})
+	default:
+		q := newRequest(s, n, e, argv.Clone(args))
+		if q.IsWatch = e.FullName == "watch" || e.FullName == "watchrev"; q.IsWatch {
+			// EXEC finds its slot by this guard, which never holds here.
+			s.watch([]sm.WatchGuard{{DB: s.db, Key: bytes.Clone(args[1]), ModRev: mvcc.Revision{Main: math.MaxUint64}}})
+		}
+		s.suspend()
+		senderOf(s).Do(q)
+	}
 	return routeAnswered
 }
 
-// shouldForward reports whether the session's commands go to other nodes if the group is a shard.
-// The console's commands do not: it queries the other shards itself.
-func (s *Session) shouldForward() bool {
-	return s.svc.forwardsToShards && !s.sharding.servesForwarded && s.loop != s.svc.listeners.inProcessLoop
+// concernsShards reports whether a command without keys needs other shards than that of its slot.
+func concernsShards(s *Session, e *commandEntry) bool {
+	switch e.FullName {
+	case "script|exists":
+		return !spansShards(s)
+	case "wait", "waitaof":
+		return s.sharding.sender != nil && spansShards(s)
+	}
+	return e.InShards.IsAll() && !(e.CoversDatabase() && s.svc.slotTable().IsWhole(s.nextDB()))
 }
 
 // forwardableInMulti reports whether a command whose slot is n may be part of a forwarded
 // transaction. Others would concern one shard or the wrong connection, or would have several
 // replies.
-func forwardableInMulti(e *commandEntry, n int) bool {
+func forwardableInMulti(s *Session, e *commandEntry, n int) bool {
 	switch {
-	case e.InShards.IsAll() && n != slot.Whole, e.FullName == "sunsubscribe":
-		return false
-	case e.IsSession() && n == slot.None:
-		return e.Flags&command.Inert != 0
+	case e.InShards.IsAll():
+		return !concernsShards(s, e) || e.FullName == "script|load" && spansShards(s)
+	case e.IsSession() && (n == slot.None || e.FullName == "sunsubscribe"):
+		return e.Flags&command.Inert != 0 || spansShards(s) && e.FullName != "client|pause" // that would stop its own writes
 	}
 	return true
 }
 
 func (s *Session) preventsForwarding(q queuedCommand) bool {
-	n, _ := s.slotWith(s.db, q.cmd, q.args, slot.None)
-	return !forwardableInMulti(q.cmd, n)
+	return !forwardableInMulti(s, q.cmd, routed(s, q).Slot)
 }
 
-// sendForwarded forwards a request, and makes the session wait for the reply.
-func (s *Session) sendForwarded(t *slot.Table, e *commandEntry, request *shards.ForwardedRequest) {
-	h, f := &s.sharding, s.forwarder()
-	h.forwardedMayBlock = request.BlockingWait != nil
-	if s.input.closed {
-		h.onHalfClose()
+// fitsRound reports whether a command whose slot is n may be in flight with others.
+func fitsRound(s *Session, n int, e *commandEntry, args [][]byte) bool {
+	if e.FullName == "exec" {
+		return len(s.transaction.watchedKeys) == 0 &&
+			!s.transaction.hasQueued(func(q queuedCommand) bool { return q.cmd.IsSession() && q.cmd.Flags&command.Inert == 0 })
 	}
-	run := s.svc.node.Shards.Go
-	if keys := untrackedKeys(s, request); keys != nil {
-		run = func(work func()) {
-			s.svc.node.Shards.Go(func() {
-				work()
-				s.loop.post(func() { invalidateForwarded(s, keys) })
-			})
-		}
+	return n != slot.None && !e.IsSession() && !(e.Flags&command.Blocking != 0 && e.Blocks(args))
+}
+
+// maySplit reports whether a command, or the transaction of EXEC, may have keys of several slots.
+func maySplit(s *Session, e *commandEntry, args [][]byte) bool {
+	if !s.shouldForward() || !s.svc.limits.Load().SplitsCommands || s.transaction.queued != nil && len(s.transaction.watchedKeys) > 0 {
+		return false
 	}
-	s.runDeferred(run, func() resp.Value {
-		if e.InShards.IsAll() && request.Slot != slot.Whole {
-			return f.DoInAll(e.InShards, t, request)
+	if e.FullName != "exec" {
+		return e.MaySplit(args)
+	}
+	return fitsRound(s, router.Several, e, args) && !s.transaction.hasQueued(func(q queuedCommand) bool {
+		switch routed(s, q).Slot {
+		case router.Several:
+			return !q.cmd.MaySplit(q.args)
+		case slot.None: // PUBLISH would have to wait for all parts
+			return q.cmd.Flags&command.Inert == 0
 		}
-		return f.Do(request)
+		return false
 	})
 }
 
-func (s *Session) forwarder() *shards.Forwarder {
-	if s.sharding.forwarder == nil {
-		s.sharding.forwarder = s.svc.node.Shards.NewForwarder()
+func routed(s *Session, q queuedCommand) router.Command {
+	n, err := s.slotWith(s.db, q.cmd, q.args, slot.None)
+	if err != nil {
+		n = router.Several
 	}
-	return s.sharding.forwarder
+	q.args[0] = bytes.TrimLeft(q.args[0], " ") // the shard decides for itself whether it is out of memory
+	return router.Command{Spec: q.cmd.Spec, Args: q.args, Slot: n}
 }
 
-// newForwardedRequest describes a command for the forwarder. For EXEC it ends the transaction. For
-// WATCH it records the key, from which EXEC finds the slot.
-func (s *Session) newForwardedRequest(n int, e *commandEntry, args [][]byte) *shards.ForwardedRequest {
-	request := &shards.ForwardedRequest{
-		Caller: callerOf(s), Slot: n, IsTransaction: e.FullName == "exec", IsWatch: e.FullName == "watch" ||
-			e.FullName == "watchrev", HasWatchedKeys: len(s.transaction.watchedKeys) > 0,
+// joinRound adds a command whose slot is n to the session's round.
+func joinRound(s *Session, n int, e *commandEntry, args [][]byte) slotRoutingResult {
+	commands := []queuedCommand{{e, args}}
+	isExec := e.FullName == "exec"
+	if isExec {
+		commands = s.transaction.queued.commands
 	}
-	if request.IsTransaction {
-		for _, q := range s.transaction.queued.commands {
-			q.args[0] = bytes.TrimLeft(q.args[0], " ") // the other node decides for itself whether it is out of memory
-			request.Commands = append(request.Commands, q.args)
+	for i := 0; isExec && n == router.Several && i < len(commands); i++ {
+		if denial := s.denial(commands[i].cmd, commands[i].args); !denial.IsNone() { // the user has changed since
+			return s.reject(e, s.refusalReply(args, denial))
 		}
-		s.endMulti()
-		return request
 	}
-	request.Commands, request.ReadOnly = [][][]byte{argv.Clone(args)}, e.Read != nil && e.Write == nil
-	if e.Flags&command.Blocking != 0 && e.Blocks(args) {
-		request.BlockingWait = &shards.BlockingWait{Spec: e.Spec, Deadline: deadlineOf(e, args)}
+	round := senderOf(s).Admit(n, kindOf(s, n, commands, isExec), modeOf(s))
+	if round == nil {
+		return routeAfterReplies
 	}
-	if request.IsWatch {
-		s.watch([]sm.WatchGuard{{DB: s.db, Key: bytes.Clone(args[1])}})
+	s.pending.forwarded++
+	isMuted := s.owner() != any(s)
+	if feedMonitors(s, e, args, toWholeServer); !isExec {
+		round.AddCommand(router.Command{Spec: e.Spec, Args: args, Slot: n}, isMuted)
+		return routeAnswered
 	}
-	return request
+	list := make([]router.Command, len(commands))
+	for i, q := range commands {
+		list[i] = routed(s, q)
+	}
+	round.AddTransaction(n, list, isMuted)
+	s.endMulti()
+	return routeAnswered
 }
 
-func callerOf(s *Session) shards.ForwardedClientState {
-	return shards.ForwardedClientState{User: []byte(s.user().Name), Name: stringOr(s.info.Name.Load(), ""), DB: s.db, Proto: s.proto,
-		Stale: s.allowsStaleReads, Renames: s.renames(), NoTouch: s.noTouch, Address: s.info.RemoteAddr,
-		UnconfirmedHash: unconfirmedHash(s)}
+// kindOf returns the kind of a command or a transaction. A program may write a value, and then
+// release a lock by a script. So scripts and transactions pass only those that run the same
+// commands and scripts on other keys, and only if they publish nothing.
+func kindOf(s *Session, n int, commands []queuedCommand, isExec bool) router.Kind {
+	switch e := commands[0].cmd; {
+	case n == slot.Whole || !s.svc.limits.Load().SplitsCommands:
+		return router.Ordered
+	case !isExec && e.ScriptSource == 0 && e.Flags&command.PubSub == 0:
+		return router.Plain
+	case !spansShards(s):
+		return router.Ordered
+	}
+	var h maphash.Hash
+	h.SetSeed(s.svc.admission.keySeed)
+	for _, q := range commands {
+		if q.cmd.Flags&command.PubSub != 0 || q.cmd.ScriptSource != 0 && s.svc.machine.Scripting().MayPublish(q.args) {
+			return router.Ordered
+		}
+		if h.WriteString(q.cmd.FullName); q.cmd.ScriptSource != 0 {
+			h.Write(q.args[1])
+		}
+	}
+	return router.Kind(h.Sum64() | 1<<63)
 }
 
-// onHalfClose is called when the client stops sending. It may be gone, so no blocking command may
-// take elements for it.
-func (s *sessionShardState) onHalfClose() {
-	if s.forwardedMayBlock {
-		s.closeForwarder()
-	}
-	if s.rounds != nil {
-		s.rounds.onInputClosed()
-	}
+func modeOf(s *Session) forward.Mode {
+	return forward.Mode{IsCached: s.trackingCache() != nil, IsStale: s.allowsStaleReads, IsWatching: len(s.transaction.watchedKeys) > 0}
 }
 
-// close is called when the session ends.
-func (s *sessionShardState) close() {
-	s.closeForwarder()
-	s.rounds.close()
-	if s.link != nil {
-		s.link.Close(nil)
-	}
+// newRequest returns a request whose reply finishes the session's suspended command. It retains
+// args.
+func newRequest(s *Session, n int, e *commandEntry, args [][]byte) *forward.Request {
+	return &forward.Request{Mode: modeOf(s), Slot: n, Commands: []router.Command{{Spec: e.Spec, Args: args}},
+		Done: func(replies []resp.Value) { finishForwarded(s, replies[0]) }}
 }
 
-func (s *sessionShardState) closeForwarder() {
-	if s.forwarder != nil {
-		s.forwarder.Close()
+func finishForwarded(s *Session, v resp.Value) {
+	if isWithdrawn(v) && s.drain.phase == notDraining { // the client has stopped sending
+		s.closing, v = true, resp.None
 	}
+	s.loop.markDirty(s)
+	s.endCommand(v) // the flush resumes the session, which may be parsing now
 }
 
-// actFor makes the session one that runs the commands of another node's client, with the rights of
-// that client's user.
-func (s *Session) actFor(t *slot.Table, text []byte) resp.Value {
-	var c shards.ForwardedClientState
-	if json.Unmarshal(text, &c) != nil {
-		return errCannotAct
+// forwardExec sends the transaction whose session commands have run here. The shard gets its other
+// commands, with a SELECT wherever their database changes, and one that restores it.
+func forwardExec(s *Session, x *execState) {
+	q, db := &forward.Request{Mode: modeOf(s), Slot: x.forwardedSlot, IsTransaction: true}, s.db
+	q.Mode.IsWatching = len(x.watchGuards) > 0
+	selectDB := func(n uint32) {
+		if db != n {
+			args := [][]byte{[]byte("SELECT"), strconv.AppendUint(nil, uint64(n), 10)}
+			q.Commands, db = append(q.Commands, router.Command{Spec: s.svc.commands.Table.Lookup(args[0]), Args: args}), n
+		}
 	}
-	return adoptCaller(s, t, &c)
+	positions := make([]int, len(x.ops))
+	for i, op := range x.ops {
+		if op.ReadyReply == nil {
+			selectDB(op.DB)
+			positions[i], q.Commands = len(q.Commands), append(q.Commands, routed(s, x.commands[i]))
+		}
+	}
+	selectDB(s.db)
+	q.Done = func(replies []resp.Value) {
+		v, reply := replies[0], replies[0].Encode(s.proto)
+		if elements := router.Elements(reply); reply[0] != '*' || reply[1] == '-' {
+			s.setDB(x.dbBeforeExec)
+		} else if len(elements) == len(q.Commands) {
+			reply = resp.AppendHeader(nil, '*', len(x.ops))
+			for i, op := range x.ops {
+				if reply = append(reply, op.ReadyReply...); op.ReadyReply == nil {
+					reply = append(reply, elements[positions[i]]...)
+				}
+			}
+			v = resp.Raw(reply)
+		}
+		finishForwarded(s, v)
+		s.endMultiReply()
+	}
+	s.suspend()
+	senderOf(s).Do(q)
 }
 
-func adoptCaller(s *Session, t *slot.Table, c *shards.ForwardedClientState) resp.Value {
-	if c.Shard != t.Self || c.Proto != resp.RESP2 && c.Proto != resp.RESP3 || int64(c.DB) >= s.svc.conf.Int("databases") {
-		return errCannotAct
+// forwardToShards runs a command without keys in several shards.
+func forwardToShards(s *Session, t *slot.Table, e *commandEntry, args [][]byte) {
+	f, request := newForwarder(s, e, args)
+	work := func() resp.Value { return f.DoInAll(e.InShards, t, request) }
+	switch isWhole := t.IsWhole(s.db); {
+	case awaitsReplicas(e):
+		ids := slices.DeleteFunc(s.sharding.sender.TakeWrittenShards(), func(id uint64) bool { return t.Shard(id) == nil })
+		if len(ids) == 0 || t.Self == t.First() && t.HasWhole() && !slices.Contains(ids, t.Self) {
+			ids = append(ids, t.Self)
+		}
+		work = func() resp.Value { return f.Wait(request, ids) }
+	case e.CoversDatabase() || e.FullName == "flushall" || !spansShards(s):
+	case isWhole:
+		work = func() resp.Value { return f.ChangeScripts(t.First(), request) }
+	case e.FullName == "script|load":
+		work = func() resp.Value { return f.ChangeScripts(t.Self, request) }
 	}
-	if !s.svc.node.Shards.IsIntendedGroup(t, c.Group) {
-		return resp.Error("ERR a restored group has replaced this one")
+	s.runDeferred(s.svc.node.Shards.Go, work)
+}
+
+// newForwarder returns a Forwarder for another goroutine, while the session is suspended.
+func newForwarder(s *Session, e *commandEntry, args [][]byte) (*shards.Forwarder, *shards.Request) {
+	cluster := s.svc.node.Shards
+	send := func(request *shards.Request, ids ...uint64) []resp.Value {
+		result, withdrawn := make(chan []resp.Value, 1), slices.Repeat([]resp.Value{shards.Withdrawn}, len(ids))
+		s.loop.post(func() {
+			if s.closed || len(ids) == 0 {
+				result <- withdrawn
+				return
+			}
+			q := newRequest(s, slot.None, e, request.Args)
+			q.Shards, q.Statistics, q.Done = ids, request.Statistics, func(replies []resp.Value) { result <- replies }
+			senderOf(s).Do(q)
+		})
+		select {
+		case replies := <-result:
+			return replies
+		case <-cluster.Context().Done():
+			return withdrawn
+		}
 	}
-	if s.svc.noLeaderTimedOut.Load() && !c.Stale {
-		return resp.Error("ERR this member has no leader")
-	}
-	isCurrent := c.UnconfirmedHash == "" || hasCurrentUsers(s.loop)
-	a := s.svc.users.Find(string(c.User))
-	if a == nil || c.UnconfirmedHash != "" && !accounts.AdmitsHash(a.User(), c.UnconfirmedHash) {
-		return resp.Error("ERR this shard does not know the user")
-	}
-	if s.logIn(a); !isCurrent {
-		s.loop.logins.confirmLater(s, c.UnconfirmedHash)
-	}
-	s.setDB(c.DB)
-	s.sharding.servesForwarded = true
-	s.proto, s.noTouch = c.Proto, c.NoTouch
-	s.chooseStaleReads(c.Stale)
-	s.setForwardedRenames(c.Renames)
-	s.sharding.wantsWaitStatus, s.sharding.waitQueueTicket = c.AcceptsReports, c.Ticket
-	s.sharding.searchStatistics, s.sharding.wantsCloseNotice = c.SearchStatistics, c.AcceptsCloseNotice
-	s.info.Proto.Store(int32(c.Proto))
-	if s.info.Name.Store(nil); c.Name != "" {
-		s.info.Name.Store(&c.Name)
-	}
-	return resp.OK()
+	return cluster.NewForwarder(send), &shards.Request{Args: argv.Clone(args), Proto: s.proto, ReadOnly: e.Write == nil}
 }

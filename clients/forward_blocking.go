@@ -5,8 +5,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/internal/forward"
+	"github.com/redoubt-db/redoubt/clients/internal/registry"
+	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/shards"
 )
 
@@ -22,14 +26,6 @@ type waitStatusReporter struct {
 	timer             *time.Timer // nil until the first report
 	unserved          *shards.UnservedState
 	leaderlessReports int // consecutive reports without a leader
-}
-
-// deadlineOf returns when a blocking command that begins now times out, or zero if it never does.
-func deadlineOf(e *commandEntry, args [][]byte) time.Time {
-	if ms, err := e.Timeout(args); err == nil && ms > 0 && ms < int64(time.Duration(1<<62)/time.Millisecond) {
-		return time.Now().Add(time.Duration(ms) * time.Millisecond)
-	}
-	return time.Time{}
 }
 
 // startReports is called whenever a command has found nothing.
@@ -117,10 +113,46 @@ func (wa *waiter) forwardRedirected(reply []byte) bool {
 	if err != nil {
 		return false
 	}
-	request := s.newForwardedRequest(n, wa.cmd, wa.originalArgs)
-	request.BlockingWait.Deadline, request.BlockingWait.Status = wa.deadline, wa.status()
+	w := &forward.Wait{Deadline: wa.deadline, Status: wa.status()}
 	wa.cleanUp(false)
 	s.blockingCommand, s.deferredCmd = nil, deferredCommand{} // the other shard counts the command
-	s.sendForwarded(t, wa.cmd, request)
+	forwardBlocking(s, n, wa.cmd, wa.originalArgs, w)
 	return true
+}
+
+// forwardBlocking retains args. If the shards are one server, the client counts as blocked here,
+// and not at its proxy.
+func forwardBlocking(s *Session, n int, e *commandEntry, args [][]byte, w *forward.Wait) {
+	q, isCounted := newRequest(s, n, e, args), false
+	q.Wait, w.OnBlocked = w, func() {
+		if s.setFlag(registry.Blocked, true); !isCounted && spansShards(s) {
+			isCounted = true
+			s.svc.blockedClients.count(w.Deadline, 1)
+		}
+	}
+	q.Done = func(replies []resp.Value) {
+		if s.setFlag(registry.Blocked, false); isCounted {
+			s.svc.blockedClients.count(w.Deadline, -1)
+		}
+		s.info.LastUsedNanos.Store(s.svc.mono())
+		if done := s.sharding.onUnblocked; done != nil {
+			s.sharding.onUnblocked = nil
+			done(replies[0])
+		}
+		finishForwarded(s, replies[0])
+	}
+	s.waits.Begin(waits.Blocking)
+	s.readConfirmation.expire()
+	if senderOf(s).Do(q); s.input.closed {
+		senderOf(s).CancelWait(shards.Withdrawn)
+	}
+}
+
+// unblockForwarded is waiter.cancel for a session that may have forwarded a blocking command.
+func unblockForwarded(s *Session, reply resp.Value, onDone func(canceled bool)) {
+	if s.sharding.onUnblocked != nil || !s.sharding.sender.CancelWait(reply) {
+		onDone(false)
+		return
+	}
+	s.sharding.onUnblocked = func(v resp.Value) { onDone(bytes.Equal(v.Encode(s.proto), reply.Encode(s.proto))) }
 }

@@ -2,8 +2,11 @@ package clients
 
 import (
 	"encoding/json"
+	"math"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/accounts"
+	"github.com/redoubt-db/redoubt/clients/internal/forward"
 	"github.com/redoubt-db/redoubt/clients/internal/links"
 	"github.com/redoubt-db/redoubt/clients/internal/mux"
 	"github.com/redoubt-db/redoubt/clients/internal/sockets"
@@ -17,16 +20,8 @@ import (
 // that stream. So permissions, admission, pauses, limits and tracking apply to each client as if it
 // were connected here. One session for the whole link would be smaller, but then the reads of one
 // client would wait for the writes of another. A proxy does not count toward maxclients.
-//
-// Each part begins with a header: one byte of flags, and a shards.ForwardedClientState if that has
-// changed. The proxy sends replies, invalidations as in RESP3, and at last perhaps a line like
-// shards.CloseNotice. It confirms the prefixes of BCAST with an empty header.
 
-// The flags of a part.
-const (
-	headerCached = 1 << iota // the client caches the replies
-	headerStayed             // it has waited for the link, and has shown that it wants replies
-)
+var errCannotAct = resp.Error("ERR this node cannot act for that client")
 
 // acceptedLink is the accepting end of a link. It takes over the input and output of a session.
 type acceptedLink struct {
@@ -38,7 +33,7 @@ func acceptLink(s *Session) {
 	link := &acceptedLink{session: s}
 	link.Accept = func(stream *mux.Stream) mux.Handler { return &proxyConn{Stream: stream, loop: s.loop, link: link} }
 	flush := link.flush
-	link.OnOutput = func() { s.loop.shardLinks.scheduleFlush(flush) }
+	link.OnOutput = func() { s.loop.links.ScheduleFlush(flush) }
 	s.sharding.link = link
 }
 
@@ -89,9 +84,9 @@ func (c *proxyConn) Header(b []byte) {
 			return
 		}
 	}
-	c.hasStayed = b[0]&headerStayed != 0
+	c.hasStayed = b[0]&forward.HeaderStayed != 0
 	if cache := c.session.clientCache; cache != nil {
-		if cache.optInOutMode = optIn; b[0]&headerCached != 0 {
+		if cache.optInOutMode = optIn; b[0]&forward.HeaderCached != 0 {
 			cache.optInOutMode = optNone
 		}
 	}
@@ -170,3 +165,48 @@ func (c *proxyConn) UnreadBytes() int                     { return 0 }
 func (c *proxyConn) Remote() string                       { return c.clientAddr }
 func (c *proxyConn) Local() string                        { return "" }
 func (c *proxyConn) Kind() sockets.Kind                   { return sockets.TCP }
+
+// actFor makes the session one that runs the commands of another node's client, with the rights of
+// that client's user.
+func (s *Session) actFor(t *slot.Table, text []byte) resp.Value {
+	var c shards.ForwardedClientState
+	if json.Unmarshal(text, &c) != nil {
+		return errCannotAct
+	}
+	return adoptCaller(s, t, &c)
+}
+
+func adoptCaller(s *Session, t *slot.Table, c *shards.ForwardedClientState) resp.Value {
+	if c.Shard != t.Self || c.Proto != resp.RESP2 && c.Proto != resp.RESP3 || int64(c.DB) >= s.svc.conf.Int("databases") {
+		return errCannotAct
+	}
+	if !s.svc.node.Shards.IsIntendedGroup(t, c.Group) {
+		return resp.Error("ERR a restored group has replaced this one")
+	}
+	if s.svc.noLeaderTimedOut.Load() && !c.Stale {
+		return resp.Error("ERR this member has no leader")
+	}
+	isCurrent := c.UnconfirmedHash == "" || hasCurrentUsers(s.loop)
+	a := s.svc.users.Find(string(c.User))
+	if a == nil || c.UnconfirmedHash != "" && !accounts.AdmitsHash(a.User(), c.UnconfirmedHash) {
+		return resp.Error("ERR this shard does not know the user")
+	}
+	if s.logIn(a); !isCurrent {
+		s.loop.logins.confirmLater(s, c.UnconfirmedHash)
+	}
+	s.setDB(c.DB)
+	s.sharding.servesForwarded = true
+	s.proto, s.noTouch = c.Proto, c.NoTouch
+	s.chooseStaleReads(c.Stale)
+	s.setForwardedRenames(c)
+	if s.sharding.callerSpansShards = c.SeesOneServer; c.SeesOneServer {
+		s.lastWriteRev = math.MaxUint64 // it may have written through another proxy
+	}
+	s.sharding.wantsWaitStatus, s.sharding.waitQueueTicket = c.AcceptsReports, c.Ticket
+	s.sharding.searchStatistics, s.sharding.wantsCloseNotice = c.SearchStatistics, c.AcceptsCloseNotice
+	s.info.Proto.Store(int32(c.Proto))
+	if s.info.Name.Store(nil); c.Name != "" {
+		s.info.Name.Store(&c.Name)
+	}
+	return resp.OK()
+}

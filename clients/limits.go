@@ -69,6 +69,7 @@ func (svc *Service) applyConf([]string) {
 	svc.evictClients(svc.clientMemory.SetLimit(clientsMemoryLimit(view), svc.budget.ClientBytes), nil)
 	svc.stats.LatencyEvents.Configure(time.Duration(view.Int("latency-monitor-threshold")) * time.Millisecond)
 	svc.stats.CountSlots(view.Bool("cluster-slot-stats-enabled"))
+	svc.planSlots()
 	svc.longDoubles.Store(hasLongDoubles(view.String("announce-redis-version")))
 	svc.latencyTrackingOn.Store(view.Bool("latency-tracking"))
 	svc.scriptLimiter.SetLimit(svc.budget.ScriptBytes, cmp.Or(view.Bytes("script-memory-max"), keyspace.DefaultScriptBytes))

@@ -4,9 +4,11 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/redoubt-db/redoubt/clients/internal/forward"
 	"github.com/redoubt-db/redoubt/clients/internal/replyqueue"
 	"github.com/redoubt-db/redoubt/clients/internal/sockets/evloop"
 	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/keyspace/subscribers"
 	"github.com/redoubt-db/redoubt/replica"
 )
 
@@ -58,7 +60,8 @@ type loop struct {
 	readAttempt          readAttempt
 	logins               loginConfirmer
 	subscribers          loopSubscribers
-	shardLinks           shardLinks
+	publishersOfMulti    map[int]subscribers.Topic // of the transaction whose reply is being delivered: see relay
+	links                *forward.Links
 	unflushedPubSubBytes int                   // bytes of messages for subscribers since deliverMessages last flushed
 	repliesAwaitingSync  []repliesAwaitingSync // replies that wait for a sync of the log, in the order of the syncs
 	unsentWriteReplies   []answeredWrites      // oldest first
@@ -81,7 +84,7 @@ func newLoop(svc *Service, index int) *loop {
 		flushSockets:      func() {},
 		spareReplyBuffers: replyqueue.Spares{BufferBytesMax: spareReplyBytesMax},
 		spareInputBuffers: replyqueue.Spares{BufferBytesMax: spareInputBytesMax}}
-	l.shardLinks.init(l)
+	l.links = newLinks(l)
 	return l
 }
 
@@ -213,8 +216,8 @@ func (l *loop) leave() {
 		l.enterDepth--
 		return
 	}
-	if l.flush(); len(l.shardLinks.dueFlushes) > 0 {
-		l.shardLinks.flush()
+	if l.flush(); l.links.HasOutput() {
+		l.flushLinks()
 	}
 	l.enterDepth--
 	l.svc.stats.LoopCycles.Add(1)

@@ -9,6 +9,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/large"
 	"github.com/redoubt-db/redoubt/resp"
@@ -131,16 +132,23 @@ func executeMulti(s *Session, _ [][]byte) resp.Value {
 		s.endMulti()
 		return errExecAbort
 	}
-	guards := s.transaction.watchedKeys
-	s.endMulti()
-	if len(m.commands) == 0 && len(guards) == 0 {
+	if len(m.commands) == 0 && len(s.transaction.watchedKeys) == 0 {
+		s.endMulti()
 		return resp.Array()
 	}
 	if r := s.refuseTransaction(m); !r.IsNone() {
+		s.endMulti()
 		return r
 	}
+	return beginExec(s, slot.None)
+}
+
+// beginExec runs the queued commands. Those on keys go to the shard of a slot, unless that is None.
+func beginExec(s *Session, forwardedSlot int) resp.Value {
+	m, guards := s.transaction.queued, s.transaction.watchedKeys
+	s.endMulti()
 	s.transaction.running = &execState{commands: m.commands, watchGuards: guards, ops: make([]sm.MultiCommand, len(m.commands)),
-		dataGrowthBytes: m.dataGrowthBytes, queuedBytes: m.memory(), dbBeforeExec: s.db}
+		dataGrowthBytes: m.dataGrowthBytes, queuedBytes: m.memory(), dbBeforeExec: s.db, forwardedSlot: forwardedSlot}
 	s.pending.multiBytes += s.transaction.running.queuedBytes
 	return s.continueExec()
 }
@@ -157,6 +165,7 @@ type execState struct {
 	dataGrowthBytes  int64
 	queuedBytes      int    // memory of the queued commands
 	dbBeforeExec     uint32 // database selected before EXEC
+	forwardedSlot    int    // slot.None unless the request goes to a proxy
 }
 
 // stagedMulti is a transaction whose request is staged and whose reply has not come yet.
@@ -177,7 +186,7 @@ func (s *Session) continueExec() resp.Value {
 			x.ops[x.nextCommandIndex].ReadyReply = r.Append([]byte{}, s.proto)
 			continue
 		}
-		if !q.cmd.IsSession() {
+		if !q.cmd.IsSession() || x.forwardedSlot != slot.None && routed(s, q).Slot != slot.None {
 			x.ops[x.nextCommandIndex] = sm.MultiCommand{DB: s.db, Args: s.asUser(q.cmd, q.args)}
 			continue
 		}
@@ -197,7 +206,11 @@ func (s *Session) continueExec() resp.Value {
 		x.costs.replyBytes += len(x.ops[x.nextCommandIndex].ReadyReply)
 		x.costs.loopNanos += s.svc.mono() - start
 	}
-	s.transaction.running = nil
+	if s.transaction.running = nil; x.forwardedSlot != slot.None {
+		s.pending.multiBytes -= x.queuedBytes
+		forwardExec(s, x)
+		return resp.None
+	}
 	selects := s.db != x.dbBeforeExec
 	if selects {
 		s.waits.Begin(waits.ExecWithSelect)

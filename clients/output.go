@@ -128,10 +128,14 @@ func (s *Session) closeOnOverflow(text []byte) bool {
 // replies. The window cannot ensure that, because the size of a reply is not known in advance: it
 // would allow 64 replies to GETs of 100 MB, and thousands after small ones. If
 // client-output-buffer-limit has a hard limit, that closes the connection instead, and no read
-// waits.
+// waits. A proxy's replies are built as its stream takes them, since only the client's node counts
+// them.
 func (s *Session) outputFull() bool {
-	return s.replies.BufferedBytes()+s.output.unsentBytes > replyqueue.WindowBytesMax &&
-		(s.svc.limits.Load().OutputLimit.Hard == 0 || s.sharding.proxy != nil)
+	n := s.replies.BufferedBytes() + s.output.unsentBytes
+	if s.sharding.proxy != nil {
+		return n > outputCheckBytes
+	}
+	return n > replyqueue.WindowBytesMax && s.svc.limits.Load().OutputLimit.Hard == 0
 }
 
 // resumeDeferredReads starts the deferred reads on the pool. If they have to wait for the client to
@@ -148,7 +152,7 @@ func (s *Session) resumeDeferredReads() {
 
 // hasStalledReads reports whether there are deferred reads that the pool is not working on.
 func (s *Session) hasStalledReads() bool {
-	return len(s.pending.deferredReads) > 0 && !s.pending.deferredReadsRunning && !s.closed
+	return len(s.pending.deferredReads) > 0 && !s.pending.deferredReadsRunning && !s.closed && s.sharding.awaitedRelays == 0
 }
 
 // setThrottled stops or resumes the session's parsing. A throttled session polls its socket,

@@ -25,6 +25,7 @@ type Peer struct {
 	InTransaction    bool   // the current command is part of EXEC
 	LastWriteRev     uint64 // main revision of its last write
 	SeesMaster       bool   // INFO shows it a master even if this member is a follower: see failover.go
+	SpansShards      bool   // it takes all shards for one server: see shards.Cluster.IsOneServer
 	SeesOneServer    bool   // it has come through a load balancer: see seesOneServer
 }
 
@@ -35,6 +36,7 @@ func (s *Session) Peer() Peer {
 		UsesTLS: s.info.kind == sockets.TLS, IsSentinel: s.isSentinel(), InTransaction: s.transaction.running != nil,
 		Proto: s.proto, DB: s.db, AllowsStaleReads: s.allowsStaleReads, LastWriteRev: s.lastWriteRev,
 		LongDoubles: s.svc.longDoubles.Load(), SeesMaster: s.reportedRole == reportedMaster, SeesOneServer: seesOneServer(s),
+		SpansShards: spansShards(s),
 	}
 }
 

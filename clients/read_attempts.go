@@ -285,7 +285,7 @@ func (a *readAttempt) route(s *Session, e *commandEntry, args [][]byte, outcome 
 	case outcome == attemptOnPool:
 		s.route(e.ReadForm, args)
 	case e.ScriptSource != 0:
-		s.svc.feedMonitors(s, e, args)
+		feedMonitors(s, e, args, toAllMonitors)
 		a.deliver(&sm.LocalOp{Spec: e.Spec, Args: args, RunNanos: a.Reads[0].RunNanos}, a.Reads[0].Reply)
 	default:
 		s.route(e, args) // EXEC calls answerExec

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/clients/internal/forward"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
@@ -88,7 +89,7 @@ func (b *readBatch) reset() {
 }
 
 // errNoState answers reads while the node shuts down or loads a snapshot.
-var errNoState = resp.Error("LOADING Redoubt is loading a snapshot or shutting down")
+var errNoState = forward.NoState
 
 var errRightsChanged = resp.Error("NOPERM this user has lost the permissions for this command while it was waiting")
 

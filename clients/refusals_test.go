@@ -3,9 +3,11 @@ package clients
 import (
 	"bytes"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/sm"
 	"github.com/redoubt-db/redoubt/test/process"
 )
@@ -157,6 +159,7 @@ func TestInvalidJSONRequests(t *testing.T) {
 func TestWatchedKeysOfTwoSlots(t *testing.T) {
 	t.Parallel()
 	s := &Session{svc: &Service{machine: &sm.Machine{}}}
+	fieldOf[atomic.Pointer[slot.Table]](s.svc.machine, "slotTable").Store(&slot.Table{Self: 1})
 	s.transaction.begin()
 	s.transaction.watch([]sm.WatchGuard{{Key: []byte("a")}, {Key: []byte("b")}})
 	if _, err := s.slotOf(&commandEntry{FullName: "exec"}, nil); err != command.ErrCrossSlot {

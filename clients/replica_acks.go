@@ -34,7 +34,6 @@ type replicaAcks struct {
 }
 
 func newReplicaAcks(o peers.Options) *replicaAcks {
-	o.OnLeftOut = nil
 	a := &replicaAcks{peers: peers.New(o)}
 	a.applied.Ask = func(member uint64) acks.Outcome { return a.ask(member, appliedVerb) }
 	a.synced.Ask = func(member uint64) acks.Outcome { return a.ask(member, syncedVerb) }

@@ -30,6 +30,8 @@ func (svc *Service) deliver(local *sm.LocalBatch, errReply resp.Value) {
 	for i := range local.Ops {
 		if s := sessionOf(local.Ops[i].ReplyReceiver); s != nil && !slices.Contains(concerned, s.loop) {
 			concerned = append(concerned, s.loop)
+		} else if s == nil && local.Ops[i].Relayed != nil {
+			svc.node.Shards.Relay(local.Ops[i].Relayed, nil)
 		}
 	}
 	if len(concerned) == 0 {
@@ -108,6 +110,7 @@ func (l *loop) deliverTo(s *Session, op *sm.LocalOp, reply []byte, d *replyDeliv
 		return
 	}
 	if op.Kind == sm.OpRequest && op.Spec == nil {
+		l.publishersOfMulti = publishersOf(s, op)
 		s.multiDone(op, s.beginMultiReply(op, reply, mute || !d.errReply.IsNone()))
 		l.passReply(s, op, reply, d, mute)
 		s.endMultiReply()
@@ -149,7 +152,9 @@ func (l *loop) passReply(s *Session, op *sm.LocalOp, reply []byte, d *replyDeliv
 	if countsError && !mute && !s.closed && len(reply) > 0 && reply[0] == '-' {
 		s.countError(op.Spec, reply[1:])
 	}
-	s.takeReply(reply, op.Rev, mute)
+	if op.Relayed == nil || !relay(s, op, reply, mute) {
+		s.takeReply(reply, op.Rev, mute)
+	}
 }
 
 // failureOf returns the reply to an op whose batch has failed. Knowing that a batch was applied

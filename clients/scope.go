@@ -1,7 +1,9 @@
 package clients
 
 import (
+	"context"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -9,6 +11,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/internal/peers"
 	"github.com/redoubt-db/redoubt/clients/internal/reporter"
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/keyspace/subscribers"
 	"github.com/redoubt-db/redoubt/resp"
@@ -30,6 +33,7 @@ type groupScope struct {
 	firstSerial  uint64                            // see peers.ShortID
 	lastTable    atomic.Pointer[subscribers.Table] // for the time in which a snapshot replaces the state
 	wasInForce   bool                              // only the apply goroutine uses it
+	wasOneServer bool                              // only tick uses it
 	inboundLinks inboundLinks
 }
 
@@ -40,11 +44,12 @@ type groupHandler func(s *Session, args [][]byte, local run) resp.Value
 func newGroupScope(svc *Service) *groupScope {
 	g := &groupScope{svc: svc, firstSerial: rand.Uint64()}
 	g.lastTable.Store(&subscribers.Table{})
-	g.peers = peers.New(peers.Options{Context: svc.ctx, Others: g.otherMembers, Dial: svc.node.DialMember,
+	g.peers = peers.New(peers.Options{Context: svc.ctx, Others: g.nodesInScope, Dial: g.dial,
 		OnLeftOut: func(m peers.Member, err error) {
 			svc.log.Warn("A member does not answer, so commands such as CLIENT LIST leave out its clients", "member", m.Address, "err", err)
 		}})
-	g.acks = newReplicaAcks(g.peers.Options)
+	g.acks = newReplicaAcks(peers.Options{Context: svc.ctx, Others: g.otherMembers, Dial: svc.node.DialMember})
+	svc.monitors.Init(g.peers, g.allNodes, postMonitorLine)
 	g.reporter = g.newReporter()
 	svc.pubSub.onCountChanged = g.reporter.Changed
 	handlers := g.handlers()
@@ -66,6 +71,9 @@ func newGroupScope(svc *Service) *groupScope {
 			e.SessionHandler = raftLocal
 		case e.FullName == "raft|member-call":
 			e.SessionHandler = g.answerMember
+		}
+		if e.FullName == "config|set" {
+			e.SessionHandler = g.withLogDirectives(e.SessionHandler)
 		}
 	}
 	return g
@@ -136,8 +144,14 @@ func (g *groupScope) tick() {
 	if g.svc.noLeaderTimedOut.Load() { // the tracking clients are disconnected, and may be too idle to notice
 		g.peers.CloseLinks()
 	}
-	g.peers.Prune()
-	g.acks.peers.Prune()
+	g.peers.Prune(g.allNodes())
+	g.acks.peers.Prune(g.otherMembers())
+	g.svc.monitors.Follow()
+	isOneServer, t := g.svc.node.Shards.IsOneServer(), g.svc.machine.Slots()
+	if g.wasOneServer && !isOneServer && t != nil { // the messages of shard channels stay in their shards now
+		g.svc.eachSession(func(s *Session) { s.leaveSlots(t) })
+	}
+	g.wasOneServer = isOneServer
 	g.reporter.Tick()
 }
 
@@ -149,6 +163,31 @@ func (g *groupScope) otherMembers() (list []peers.Member) {
 		}
 	}
 	return list
+}
+
+// allNodes returns the other members of all shards.
+func (g *groupScope) allNodes() []peers.Member {
+	list := g.otherMembers()
+	ids, addresses := g.svc.node.Shards.OtherNodes()
+	for i, id := range ids {
+		list = append(list, peers.Member{NodeID: id, Address: addresses[i]})
+	}
+	return list
+}
+
+// nodesInScope returns those whose connections the commands of this node's clients cover.
+func (g *groupScope) nodesInScope() []peers.Member {
+	if g.svc.forwardsToShards && g.svc.node.Shards.IsOneServer() {
+		return g.allNodes()
+	}
+	return g.otherMembers()
+}
+
+func (g *groupScope) dial(ctx context.Context, address string) (*client.Conn, error) {
+	if _, addresses := g.svc.node.Shards.OtherNodes(); slices.Contains(addresses, address) {
+		return g.svc.node.Shards.DialNode(ctx, address)
+	}
+	return g.svc.node.DialMember(ctx, address)
 }
 
 // newClientID returns an ID for the group as soon as the directive is set, since a connection may
@@ -172,8 +211,7 @@ func (g *groupScope) newCursorBits() uint64 {
 // afterCatchUp runs a command when this member has applied what others have acknowledged. If that
 // takes long, it runs the command anyway: operators and members must log in without a quorum.
 func (g *groupScope) afterCatchUp(s *Session, args [][]byte, local run) resp.Value {
-	isInternalLogin := len(args) == 3 && len(args[1]) > 0 && args[1][0] == ' '
-	if isInternalLogin || s.loop.reads.IsCurrent() || !g.svc.replica.Leader().Known || g.svc.node.Loading.Load() {
+	if isInternalLogin(args) || s.loop.reads.IsCurrent() || !g.svc.replica.Leader().Known || g.svc.node.Loading.Load() {
 		return local(s, args)
 	}
 	args = argv.Clone(args)
@@ -188,6 +226,11 @@ func (g *groupScope) afterCatchUp(s *Session, args [][]byte, local run) resp.Val
 	}
 	awaitReadIndex(s, peers.CallTimeMax, func(error) { finish(func() resp.Value { return replyUnlessClosed(s, reply) }) })
 	return resp.None
+}
+
+// isInternalLogin reports whether AUTH is that of a member, a shard or the console.
+func isInternalLogin(args [][]byte) bool {
+	return len(args) == 3 && len(args[1]) > 0 && args[1][0] == ' '
 }
 
 // everywhere runs a command that may change users or directives. Members check those before a

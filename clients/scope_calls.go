@@ -8,6 +8,8 @@ import (
 
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/internal/grouplog"
+	"github.com/redoubt-db/redoubt/clients/internal/monitors"
 	"github.com/redoubt-db/redoubt/clients/internal/peers"
 	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/clients/internal/waitorder"
@@ -28,13 +30,15 @@ import (
 //	WAITERS ...                   see package waitqueue
 //	CATCH-UP                      see groupScope.catchUp
 //	APPLIED, SYNCED               see replica_acks.go
+//	MONITOR                       see package monitors
+//	LOG, LOG-DIRECTIVES ...       see scope_logs.go
 
 const catchUpVerb = "CATCH-UP"
 
 // answerMember runs RAFT MEMBER-CALL. Members log in as an unrestricted user until they have a key.
 func (g *groupScope) answerMember(s *Session, args [][]byte) resp.Value {
 	switch {
-	case s.rights() != nil && !g.svc.users.IsMembers(s.user()):
+	case s.rights() != nil && !g.svc.users.IsMembers(s.user()) && s.user() != g.svc.users.ShardsAccount:
 		return resp.Error("NOPERM RAFT MEMBER-CALL is for the members of the group")
 	case string(args[2]) != strconv.FormatUint(g.svc.replica.ID(), 10):
 		return resp.Error("ERR this is another member")
@@ -51,12 +55,18 @@ func (g *groupScope) answerMember(s *Session, args [][]byte) resp.Value {
 		return continueAfter(s, g.catchUp, resp.OK)
 	case argv.Is(request[0], appliedVerb), argv.Is(request[0], syncedVerb):
 		return confirmWrites(s, argv.Is(request[0], syncedVerb))
+	case argv.Is(request[0], monitors.Verb):
+		return startMonitor(s, monitors.ForNode)
+	case argv.Is(request[0], grouplog.Verb):
+		return answerLog(g.svc, request[1:])
+	case argv.Is(request[0], logDirectivesVerb):
+		return setLogDirectives(g.svc, request[1:])
 	case argv.Is(request[0], "READ") && len(request) > 4:
 		return g.readForMember(s, argv.Clone(request[1:]))
 	case localHandler(g.svc, request) == nil:
 		return argv.ErrSyntax
 	case argv.Is(request[1], "LIST"):
-		return listClients(s, request, isMemberConn)
+		return listClients(s, request, s.hides)
 	case argv.Is(request[1], "KILL"):
 		return g.killAt(s, nil, request)
 	case argv.Is(request[1], "PAUSE"):
@@ -106,6 +116,14 @@ func isMemberConn(s *Session) bool {
 	return s.svc.users.IsMembers(s.user()) || s.info.isMemberCall.Load()
 }
 
+// hides reports whether a command of s for the whole group leaves a connection out. If the shards
+// are one server, a client is listed only at its own node.
+func (s *Session) hides(other *Session) bool {
+	svc := s.svc
+	return isMemberConn(other) || (other.sharding.proxy != nil || other.user() == svc.users.ShardsAccount) &&
+		(s.user() == svc.users.ShardsAccount || svc.forwardsToShards && svc.node.Shards.IsOneServer())
+}
+
 func stringsOf(args [][]byte) []string {
 	list := make([]string, len(args))
 	for i, arg := range args {
@@ -115,7 +133,7 @@ func stringsOf(args [][]byte) []string {
 }
 
 func (g *groupScope) listClients(s *Session, args [][]byte, _ run) resp.Value {
-	v := listClients(s, args, isMemberConn)
+	v := listClients(s, args, s.hides)
 	if v.IsError() {
 		return v
 	}

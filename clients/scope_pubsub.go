@@ -10,6 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/keyspace/subscribers"
 	"github.com/redoubt-db/redoubt/resp"
@@ -188,7 +189,15 @@ func (g *groupScope) joinsReport(s *Session, e *commandEntry) bool {
 func (g *groupScope) countSubscribers(kind subscriptionKind) groupHandler {
 	return func(s *Session, args [][]byte, _ run) resp.Value {
 		names := argv.Clone(args[2:])
-		s.Read(func(*keyspace.View) resp.Value { return countsReply(kind, names, g.table().Count) })
+		if spansShards(s) {
+			return g.scanTable(s, func(t *slot.Table) resp.Value {
+				others := g.svc.node.Shards.CountSubscribers(t, kind, names)
+				return countsReply(names, func(i int) int64 { return g.table().Count(kind, names[i]) + others[i] })
+			})
+		}
+		s.Read(func(*keyspace.View) resp.Value {
+			return countsReply(names, func(i int) int64 { return g.table().Count(kind, names[i]) })
+		})
 		return resp.None
 	}
 }
@@ -201,23 +210,38 @@ func (g *groupScope) listChannels(kind subscriptionKind) groupHandler {
 		} else if len(args) == 3 {
 			pattern = bytes.Clone(args[2])
 		}
-		return g.scanTable(s, func() resp.Value { return namesReply(g.table().Names(kind, pattern)) })
+		return g.scanTable(s, func(t *slot.Table) resp.Value { return namesReply(g.subscribedNames(t, kind, pattern)) })
 	}
 }
 
 func (g *groupScope) countPatterns(s *Session, _ [][]byte, _ run) resp.Value {
-	return g.scanTable(s, func() resp.Value { return resp.Int(int64(len(g.table().Names(byPattern, []byte("*"))))) })
+	return g.scanTable(s, func(t *slot.Table) resp.Value {
+		return resp.Int(int64(len(g.subscribedNames(t, byPattern, []byte("*")))))
+	})
 }
 
-// scanTable runs a long read of the counts on the pool, as fresh as the session's reads of keys.
-func (g *groupScope) scanTable(s *Session, read func() resp.Value) resp.Value {
+func (g *groupScope) subscribedNames(t *slot.Table, kind subscriptionKind, pattern []byte) []string {
+	names := g.table().Names(kind, pattern)
+	if t != nil {
+		return g.svc.node.Shards.SubscribedNames(t, kind, pattern, names)
+	}
+	return names
+}
+
+// scanTable runs a long read of the counts off the loop, as fresh as the session's reads of keys.
+// read gets the table of slots if it has to ask the other shards, and otherwise nil.
+func (g *groupScope) scanTable(s *Session, read func(*slot.Table) resp.Value) resp.Value {
+	t, run := g.svc.machine.Slots(), g.svc.node.Shards.Go
+	if t == nil || !spansShards(s) {
+		t, run = nil, g.svc.pool.Run
+	}
 	return s.runDeferred(func(work func()) {
 		s.requestReadIndex(func(err error) {
 			if err != nil {
 				s.answer(commit.NoQuorum)
 				return
 			}
-			g.svc.pool.Run(work)
+			run(work)
 		})
-	}, read)
+	}, func() resp.Value { return read(t) })
 }

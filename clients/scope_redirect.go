@@ -19,9 +19,17 @@ func (g *groupScope) track(s *Session, args [][]byte, local run) resp.Value {
 		return local(s, args)
 	}
 	args = argv.Clone(args)
-	var receiver *peers.Receiver
-	return continueAfter(s, func() { receiver = g.peers.Redirect(o.redirectClientID) },
-		func() resp.Value { return setTracking(s, args, receiver) })
+	s.suspend()
+	go func() {
+		receiver := g.peers.Redirect(o.redirectClientID)
+		s.loop.post(func() {
+			if v := replyUnlessClosed(s, func() resp.Value { return awaitBroadcast(s, setTracking(s, args, receiver)) }); !v.IsNone() {
+				s.finish(v)
+				s.loop.markDirty(s)
+			}
+		})
+	}()
+	return resp.None
 }
 
 // sendToRemote passes an invalidation to the receiver at another member.

@@ -42,16 +42,15 @@ func (o scriptObserver) Called(spec *command.Spec, db uint32, argv [][]byte, ste
 			ClientAddr: noClient,
 		})
 	}
-	if svc.monitors.count.Load() == 0 || e.Flags&command.Admin != 0 {
-		return
+	if svc.monitors.Any() && e.Flags&command.Admin == 0 {
+		svc.monitors.Send(diagnose.MonitorLine(time.Now(), db, "lua", argv), toAllMonitors, postMonitorLine)
 	}
-	line := diagnose.MonitorLine(time.Now(), db, "lua", argv)
-	for _, m := range svc.monitors.list() {
-		m.loop.post(func() {
-			if !m.closed {
-				m.sendMonitorLine(line)
-			}
-		})
+}
+
+// NeedsOneShard implements command.ScriptObserver.
+func (o scriptObserver) NeedsOneShard() {
+	if stats := o.svc.stats.Slots.Load(); stats != nil {
+		stats.CrossSlotCommands.Add(1)
 	}
 }
 

@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"crypto/sha1"
 	"slices"
 	"time"
 
@@ -99,5 +100,51 @@ func (svc *Service) storeScripts(calls [][][]byte, done func(failed bool)) {
 				done(failed)
 			}
 		})
+	}
+}
+
+// readsScripts reports whether a command looks for stored scripts without running them.
+func readsScripts(e *commandEntry) bool {
+	return e.FullName == "script|exists" || e.FullName == "script|show"
+}
+
+// fetchScripts is called for a command that may run now in a shard. If that names scripts which
+// only other shards have, the session parks while they are stored here.
+func fetchScripts(s *Session, e *commandEntry, args [][]byte) waits.Reason {
+	if e.ScriptSource != command.ScriptHash && e.FullName != "exec" && !readsScripts(e) || !spansShards(s) {
+		return waits.None
+	}
+	svc, commands := s.svc, []queuedCommand{{e, args}}
+	if s.transaction.canExecute() {
+		commands = s.transaction.queued.commands
+	}
+	var hashes [][]byte
+	for _, q := range commands {
+		if q.cmd.ScriptSource == command.ScriptHash {
+			hashes = append(hashes, q.args[1])
+		} else if readsScripts(q.cmd) {
+			hashes = append(hashes, q.args[2:]...)
+		}
+	}
+	hashes = slices.DeleteFunc(hashes, func(hash []byte) bool {
+		_, isStored := svc.machine.ScriptText(hash)
+		return isStored || len(hash) != 2*sha1.Size
+	})
+	switch t := svc.machine.Slots(); {
+	case len(hashes) == 0 || t == nil || s.readConfirmation.commandOffset == s.sharding.scriptsSoughtAt || !svc.mayStoreScripts():
+		return waits.None
+	case s.pending.count() > 0:
+		return waits.EarlierReplies
+	default:
+		hashes, s.sharding.scriptsSoughtAt = argv.Clone(hashes), s.readConfirmation.commandOffset
+		end := beginWait(s, waits.ScriptStore)
+		svc.node.Shards.Go(func() {
+			var calls [][][]byte
+			for _, text := range svc.node.Shards.FindScripts(t, hashes) {
+				calls = append(calls, [][]byte{[]byte("EVAL"), text, []byte("0")})
+			}
+			svc.storeScripts(calls, func(bool) { end(nil) })
+		})
+		return waits.ScriptStore
 	}
 }

@@ -29,8 +29,8 @@ func (s *Session) routeSearch(t *slot.Table, e *commandEntry, args [][]byte) slo
 		s.route(e.WithSpec(e.ShardForm(s.sharding.searchStatistics)), args)
 		return routeAnswered
 	}
-	f, request := s.forwarder(), s.newForwardedRequest(slot.None, e, args)
-	s.sharding.forwardedMayBlock = false
+	feedMonitors(s, e, args, toWholeServer)
+	f, request := newForwarder(s, e, args)
 	// The shards count the command, as they do other forwarded ones.
 	merge := readOp{session: s, args: argv.Clone(args), proto: s.proto, countedInStats: true}
 	s.runDeferred(s.svc.node.Shards.Go, func() resp.Value {

@@ -17,8 +17,10 @@ import (
 	"github.com/redoubt-db/redoubt/clients/internal/absent"
 	"github.com/redoubt-db/redoubt/clients/internal/catalog"
 	"github.com/redoubt-db/redoubt/clients/internal/clientmemory"
+	"github.com/redoubt-db/redoubt/clients/internal/diagnose"
 	"github.com/redoubt-db/redoubt/clients/internal/hotkeys"
 	"github.com/redoubt-db/redoubt/clients/internal/migrate"
+	"github.com/redoubt-db/redoubt/clients/internal/monitors"
 	"github.com/redoubt-db/redoubt/clients/internal/pause"
 	"github.com/redoubt-db/redoubt/clients/internal/peers"
 	"github.com/redoubt-db/redoubt/clients/internal/registry"
@@ -132,8 +134,9 @@ type Service struct {
 
 	largeRequestLog, largeReplyLog diagnostics.CommandLog
 	hotKeys                        hotkeys.Finder
+	diagnosis                      diagnose.Env
 
-	monitors           monitorSessions
+	monitors           monitors.Set[*Session]
 	pubSub             pubSubHub
 	groupScope         *groupScope
 	applyNotifications applyNotifications

@@ -291,7 +291,7 @@ func (s *Session) parse(b []byte) int {
 	}
 	s.closeChain()
 	if s.pending.forwarded > 0 {
-		s.sharding.rounds.start()
+		s.admission.hasBegun = s.sharding.sender.Start(s.admission.hasBegun)
 	}
 	return done
 }
@@ -340,7 +340,8 @@ func (s *Session) reply(v resp.Value) {
 		return
 	}
 	if s.pending.forwarded > 0 {
-		s.sharding.rounds.addReply(v)
+		s.sharding.sender.AddReply(v.Append(nil, s.proto))
+		s.pending.forwarded++
 		return
 	}
 	if v.IsError() {
@@ -376,13 +377,20 @@ func (s *Session) suspend() {
 
 // finish sends the reply of the suspended command, and resumes the session.
 func (s *Session) finish(v resp.Value) {
+	if s.endCommand(v) {
+		s.resume()
+	}
+}
+
+// endCommand is finish without resuming. It reports whether the session may continue.
+func (s *Session) endCommand(v resp.Value) bool {
 	if !s.waits.HasStartedCommand() {
-		return
+		return false
 	}
 	if s.awaitsMembers {
 		if s.awaitsMembers = false; !v.IsError() {
 			s.svc.groupScope.awaitMembers(s, v)
-			return
+			return false
 		}
 	}
 	s.waits.Remove(waits.DeferredReply)
@@ -390,7 +398,7 @@ func (s *Session) finish(v resp.Value) {
 	if s.drain.phase != notDraining && isWithdrawn(v) {
 		s.deferredCmd = deferredCommand{}
 		s.startDrain(drainReplies)
-		return
+		return false
 	}
 	cmd := s.deferredCmd
 	s.recordDeferred(v)
@@ -399,7 +407,7 @@ func (s *Session) finish(v resp.Value) {
 	} else {
 		s.replyCounted(cmd.cmd, cmd.args, v)
 	}
-	s.resume()
+	return true
 }
 
 // owner returns the receiver of an op's reply: the session, or muted after CLIENT REPLY OFF or
@@ -457,7 +465,7 @@ func (s *Session) write() {
 		s.resumeDeferredReads()
 	}
 	if s.pending.forwarded > 0 {
-		s.sharding.rounds.adjustFlow()
+		s.sharding.sender.AdjustFlow()
 	}
 	if s.runningExport != nil && s.runningExport.CheckDrained(s.conn.Buffered()) {
 		s.pollSocketSoon() // not every transport reports when its client has read bytes
@@ -507,10 +515,13 @@ func (s *Session) tearDown() {
 	s.svc.clientMemory.Remove(&s.memoryUse)
 	s.svc.pause.Forget(s)
 	s.svc.admission.dequeue(s)
-	s.svc.monitors.remove(s)
+	s.svc.monitors.Remove(s)
 	s.svc.groupScope.inboundLinks.remove(s)
 	s.unsubscribeAll(nil)
-	s.sharding.close()
+	s.sharding.sender.Close()
+	if s.pending.forwarded = 0; s.sharding.link != nil {
+		s.sharding.link.Close(nil)
+	}
 	s.stopTracking()
 	s.svc.hotKeys.Release(&s.hotKeyCollector)
 	if s.runningExport != nil {

@@ -45,7 +45,7 @@ func (s *Session) onInputClosed(err error) {
 		s.finishDrain()
 		return
 	}
-	s.sharding.onHalfClose()
+	endForwardedInput(s)
 	if s.blockingCommand != nil {
 		s.blockingCommand.onHalfClose()
 	}

@@ -79,7 +79,8 @@ func TestRepeatedMonitorShowsCommandsOnce(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
 	n.stepped(t).want("MONITOR; MONITOR", "+OK")
-	if count := len(n.monitors.list()); count != 1 {
+	count := 0
+	if n.monitors.Send("", toAllMonitors, func(*Session, resp.Value) { count++ }); count != 1 {
 		t.Errorf("each command is sent %d times", count)
 	}
 }

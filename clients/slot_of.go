@@ -16,7 +16,7 @@ func (s *Session) slotOf(e *commandEntry, args [][]byte) (n int, err error) {
 	}
 	n, db := slot.None, s.db
 	for _, guard := range s.transaction.watchedKeys {
-		if n, err = command.SameSlot(n, s.svc.machine.Slots().SlotOf(guard.DB, guard.Key)); err != nil {
+		if n, err = command.SameSlot(n, s.svc.slotTable().SlotOf(guard.DB, guard.Key)); err != nil {
 			return n, err
 		}
 	}
@@ -38,8 +38,11 @@ func (s *Session) slotWith(db uint32, e *commandEntry, args [][]byte, with int) 
 			e, args = inner.Form(args[i:]), args[i:]
 		}
 	}
-	t := s.svc.machine.Slots()
-	if t.IsWhole(db) && s.shouldForward() && (e.ScriptSource != 0 || e.CoversDatabase()) {
+	t := s.svc.slotTable()
+	switch {
+	case e.Flags&command.PubSub != 0 && changesSubscriptions(e) && spansShards(s):
+		return with, nil
+	case t.IsWhole(db) && s.shouldForward() && (e.ScriptSource != 0 || e.CoversDatabase() || readsScripts(e) && spansShards(s)):
 		return command.SameSlot(with, slot.Whole)
 	}
 	return e.SlotIn(t, db, args, with)
@@ -67,4 +70,50 @@ func (svc *Service) dbAfter(db uint32, e *commandEntry, args [][]byte) uint32 {
 // client. MOVED would contradict its map of slots, which is the same for all databases.
 func (s *Session) forwardsWhole(t *slot.Table) bool {
 	return t.Self != t.First() && !s.sharding.servesForwarded && s.loop != s.svc.listeners.inProcessLoop
+}
+
+// slotTable returns that of the shard. A group that is none returns the planned one, if it counts
+// the requests that would fail with it.
+func (svc *Service) slotTable() *slot.Table {
+	if t := svc.machine.Slots(); t != nil {
+		return t
+	}
+	return svc.machine.Scripting().PlannedSlots.Load()
+}
+
+// planSlots applies cluster-slot-stats-enabled and shard-databases.
+func (svc *Service) planSlots() {
+	var planned *slot.Table
+	if view := svc.conf.View(); view.Bool("cluster-slot-stats-enabled") {
+		planned = &slot.Table{DividedDatabases: slot.ParseDatabases(view.String("shard-databases"))}
+	}
+	if svc.machine != nil {
+		svc.machine.Scripting().PlannedSlots.Store(planned)
+	}
+}
+
+// needsOneShard reports whether a request would fail if the group were one of several shards. A
+// transaction counts at its EXEC, and scripts report themselves: see command.ScriptObserver.
+func needsOneShard(s *Session, e *commandEntry, args [][]byte) bool {
+	t, db, limits := s.svc.slotTable(), s.db, s.svc.limits.Load()
+	if t == nil || s.transaction.queued != nil && e.FullName != "exec" {
+		return false
+	}
+	isOneServer := s.shouldForward() && limits.SplitsCommands && s.svc.groupScope.inForce()
+	isRefused := func(q queuedCommand) bool {
+		_, err := q.cmd.SlotInShard(t, db, q.args, slot.None)
+		return err != nil && err != command.ErrCrossSlot && !(q.cmd.UsesIndexes() && q.cmd == e)
+	}
+	isRefusedInMulti := func(q queuedCommand) bool {
+		isAboutScripts := readsScripts(q.cmd) || q.cmd.FullName == "script|load"
+		if isOneServer && (q.cmd.IsSession() && q.cmd.FullName != "client|pause" || isAboutScripts) {
+			return false
+		}
+		return isRefused(q) || q.cmd.InShards == command.FirstShard || s.shouldForward() && s.preventsForwarding(q)
+	}
+	if isRefused(queuedCommand{e, args}) || s.transaction.hasQueued(isRefusedInMulti) {
+		return true
+	}
+	_, err := s.slotOf(e, args)
+	return err != nil && !maySplit(s, e, args) && !(isOneServer && changesSubscriptions(e))
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/internal/forward"
 	"github.com/redoubt-db/redoubt/clients/internal/sockets"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
@@ -26,19 +27,23 @@ import (
 type sessionShardState struct {
 	slotWaitStartNanos int64 // monotonic nanoseconds; 0 unless the next command waits for its slot
 	servesForwarded    bool  // the session runs the commands that another node forwards
-	forwarder          *shards.Forwarder
-	forwardedMayBlock  bool // the command that is being forwarded may block forever
 
-	rounds *roundSender  // nil until the session forwards a command on a link
-	proxy  *proxyConn    // with servesForwarded: the session's transport, if that is a stream of a link
-	link   *acceptedLink // nil unless the connection is a link of another shard
+	sender          *forward.Sender        // nil until the session forwards a command
+	onUnblocked     func(reply resp.Value) // nil unless CLIENT UNBLOCK waits for a forwarded command
+	awaitedRelays   int                    // requests whose messages other shards have yet to take: see relay.go
+	scriptsSoughtAt int64                  // the offset of the last command that has asked other shards for scripts
 
-	wantsWaitStatus       bool   // with servesForwarded: the forwarding node expects the status of blocking commands
-	wantsCloseNotice      bool   // with servesForwarded: the forwarding node understands shards.CloseNotice
-	waitQueueTicket       uint64 // with servesForwarded: the next blocking command's queue position elsewhere, or 0
-	withheldQueuedReplies int    // number of QUEUED replies that are withheld: see multi_slots.go
+	proxy *proxyConn    // with servesForwarded: the session's transport, if that is a stream of a link
+	link  *acceptedLink // nil unless the connection is a link of another shard
 
-	renames atomic.Pointer[command.Renames] // with servesForwarded: those of both nodes; nil if the other has none
+	callerSpansShards     bool     // with servesForwarded: see spansShards
+	renamedCommands       []string // with servesForwarded: see shards.ForwardedClientState
+	wantsWaitStatus       bool     // with servesForwarded: the forwarding node expects the status of blocking commands
+	wantsCloseNotice      bool     // with servesForwarded: the forwarding node understands shards.CloseNotice
+	waitQueueTicket       uint64   // with servesForwarded: the next blocking command's queue position elsewhere, or 0
+	withheldQueuedReplies int      // number of QUEUED replies that are withheld: see multi_slots.go
+
+	renames atomic.Pointer[command.Renames] // with servesForwarded: those of both nodes
 
 	searchStatistics *search.Statistics // with servesForwarded: for the next search; may be nil
 }
@@ -58,6 +63,9 @@ var errCommonInMulti = resp.Error("ERR functions cannot be changed inside a tran
 
 // routeBySlot decides where a command runs.
 func (s *Session) routeBySlot(t *slot.Table, e *commandEntry, args [][]byte) slotRoutingResult {
+	if e.Flags&command.PubSub != 0 && changesSubscriptions(e) && spansShards(s) { // every shard gets every message
+		return routeLocal
+	}
 	if e.FullName == "sunsubscribe" && s.transaction.queued != nil && (s.shouldForward() || s.sharding.servesForwarded) {
 		return s.rejectOrDeny(e, args, errForwardedMulti)
 	}
@@ -166,7 +174,7 @@ func (s *Session) changeFunctions(e *commandEntry, args [][]byte) slotRoutingRes
 	}
 	cluster, own := s.svc.node.Shards, argv.Clone(args)
 	own[0] = []byte("FUNCTION")
-	s.svc.feedMonitors(s, e, args)
+	feedMonitors(s, e, args, toAllMonitors)
 	s.deferredCmd = newDeferredCommand(e, own, s.svc.mono())
 	s.runDeferred(cluster.Go, func() resp.Value {
 		reply, err := cluster.RunCommon(own)
@@ -218,7 +226,7 @@ func (s *Session) leaveSlots(t *slot.Table) {
 			b.cancel(reply.Append(nil, b.proto), nil)
 		}
 	}
-	if s.subscriptionCount(byShard) == 0 {
+	if s.subscriptionCount(byShard) == 0 || spansShards(s) {
 		return
 	}
 	for _, name := range s.subscriptionsOf(byShard) {

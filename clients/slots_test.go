@@ -55,7 +55,7 @@ func TestWaitForTwoSlotsIsNotForwarded(t *testing.T) {
 	n := stoppedShard(t)
 	c := n.stepped(t)
 	c.newWaiter(n.commands.ByName["BLPOP"], simulate.Args("BLPOP", "a", "b", "0")).answer(command.ErrorReply(command.ErrMoving))
-	if c.sharding.forwarder != nil {
+	if c.sharding.sender != nil {
 		t.Fatal("BLPOP is forwarded")
 	}
 	c.gets("-TRYAGAIN")

@@ -113,7 +113,7 @@ func (a *applyNotifications) postCollected() {
 // apply has made are delivered by now, but those of reads on the pool and of XREAD BLOCK may not
 // be. withReplies says that the same event has delivered replies to writes.
 func (s *Session) invalidate(n interest.Invalidation[*Session], withReplies bool) {
-	if n.Keys != nil && s.sharding.rounds.hasLocalBroadcast() {
+	if n.Keys != nil && s.sharding.sender.HasLocalBroadcast() {
 		return
 	}
 	readsBlocked := s.blockingCommand != nil && s.blockingCommand.ReadOnly

@@ -192,7 +192,7 @@ func (s *Session) mayReadAll(e *commandEntry, args [][]byte, pattern []byte) boo
 // this node's renames.
 func (s *Session) asUser(e *commandEntry, args [][]byte) [][]byte {
 	switch {
-	case e.ScriptSource != 0 && len(s.renames()) > 0 && s.svc.hasSemantics(keyspace.SemanticsOfScriptRenames):
+	case e.ScriptSource != 0 && needsRenames(s, e, args):
 		user := command.Unrestricted
 		if s.rights() != nil {
 			user = s.user().Name

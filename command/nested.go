@@ -41,6 +41,9 @@ type ScriptCalls struct {
 	wroteUnnamed bool // the script has called a write without UsesOnlyNamedKeys
 
 	usedSlotPlusOne int // 1 + the slot of the keys that the script has used in a shard; 0 if it has used none
+	renames         Renames
+	walksShards     bool // the script is being aborted: see scripts_shards.go
+	forecast        slotForecast
 
 	readCall      ReadCall
 	writeCall     WriteCall
@@ -61,7 +64,7 @@ func (c *ScriptCalls) reset() {
 	c.viewIsPinned = false
 	c.readOnly = false
 	c.oomErr = ""
-	c.usedSlotPlusOne = 0
+	c.usedSlotPlusOne, c.renames, c.walksShards, c.forecast = 0, nil, false, slotForecast{}
 	c.wroteUnnamed = false
 	c.attempt, c.unfitForAttempt = nil, false
 	c.readCall.endScript()
@@ -229,10 +232,7 @@ func (c *ScriptCalls) find(argv [][]byte) (*Spec, error) {
 
 // isEnabled reports whether the command exists in the log's semantics version.
 func (c *ScriptCalls) isEnabled(spec *Spec) bool {
-	if c.Tx != nil {
-		return c.Tx.Semantics() >= max(spec.SemanticsMin, spec.ScriptSemanticsMin)
-	}
-	return c.View.Semantics() >= max(spec.SemanticsMin, spec.ScriptSemanticsMin)
+	return c.semantics() >= max(spec.SemanticsMin, spec.ScriptSemanticsMin)
 }
 
 // allowsBlocking reports whether scripts may call all commands that can block, as in Redis 7.4.
@@ -249,6 +249,9 @@ func (c *ScriptCalls) allowsBlocking() bool {
 func (c *ScriptCalls) Work() int {
 	if c.endsAttempt() {
 		return 2 * ReadAttemptStepsMax
+	}
+	if c.walksShards {
+		return abortSteps
 	}
 	return int(c.lastCallSteps)
 }

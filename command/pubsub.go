@@ -71,9 +71,7 @@ func publishSharded(c *WriteCall) (resp.Value, error) { return c.publish(true) }
 
 func (c *WriteCall) publish(sharded bool) (resp.Value, error) {
 	c.Tx.Publish(c.At(1), c.At(2), sharded)
-	if !sharded {
-		c.Tx.Relay(c.At(1), c.At(2))
-	}
+	keyspace.Relay(c.Tx, c.At(1), c.At(2), sharded)
 	if group := keyspace.GroupSubscribers(c.Tx); group != nil && !c.DiscardReply {
 		return resp.Int(group.Receivers(c.At(1), sharded)), nil
 	}

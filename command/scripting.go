@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
@@ -20,6 +21,10 @@ type Scripting struct {
 	CommandTable *Table                       // the commands that scripts may call
 	Log          func(level int, text string) // for redis.log, from 0 for debug to 3 for warnings; nil discards the text
 	Observer     ScriptObserver               // is notified of the commands that scripts call; may be nil
+
+	// PlannedSlots has the databases that shards would divide, or is nil. With it, the Observer
+	// learns of the scripts that would fail then.
+	PlannedSlots atomic.Pointer[slot.Table]
 
 	compiled scriptCache
 
@@ -106,6 +111,7 @@ func (s *Scripting) script(hash []byte, text string, state scriptState) (*compil
 	}
 	c = &compiledScript{
 		Script: code, isProvenReadOnly: provesReadOnly(s.CommandTable, code), neverPublishes: provesNoMessages(s.CommandTable, code),
+		neverWalks: provesNoWalk(s.CommandTable, code),
 	}
 	if c.Flags&script.NoWrites != 0 {
 		s.hasNoWritesScript.Store(true)
@@ -183,7 +189,7 @@ func (s *Scripting) run(r script.RunRequest, caller *Caller, limits keyspace.Scr
 	}
 	e := s.acquire(kind)
 	prepare(e)
-	e.functionName, e.readCall.Scripting = r.FunctionName, s
+	e.functionName, e.readCall.Scripting, e.renames = r.FunctionName, s, caller.Renames
 	r.Commands, r.Limits = caller.commands(&e.ScriptCalls), script.Limits(limits)
 	bounded := e.applyRequestLimits(&r)
 	var budget *keyspace.StepBudget
@@ -198,6 +204,9 @@ func (s *Scripting) run(r script.RunRequest, caller *Caller, limits keyspace.Scr
 		if s.Log != nil {
 			r.Log = e.addLog
 		}
+		if t := s.PlannedSlots.Load(); t != nil && e.slots() == nil {
+			e.forecast = newSlotForecast(t, e.selectedDB(), r.Keys)
+		}
 	}
 	before := budget.Add(limits.StepsMax) // the steps stay charged if a command aborts the script with a panic
 	v, err := s.start(e, &r)
@@ -205,6 +214,10 @@ func (s *Scripting) run(r script.RunRequest, caller *Caller, limits keyspace.Scr
 		e.checkFootprint(r.Keys)
 	}
 	budget.Settle(before, e.engine.Steps())
+	if e.walksShards && e.attempt == nil {
+		s.release(e)
+		return resp.None, errWalksShards
+	}
 	if e.endsAttempt() || e.attempt != nil && err != nil {
 		s.release(e)
 		return resp.None, errDiscarded

@@ -74,6 +74,8 @@ type ScriptAttempt struct {
 	logs      []scriptLog
 	argv      [][]byte
 	argsArena []byte
+
+	oneShardScripts int // calls of NeedsOneShard
 }
 
 // ScriptCall is a command that a script has called.
@@ -109,6 +111,9 @@ func (a *ScriptAttempt) Called(spec *Spec, db uint32, argv [][]byte, steps int, 
 // Failed implements ScriptObserver.
 func (a *ScriptAttempt) Failed(text []byte) { a.errors = append(a.errors, slices.Clone(text)) }
 
+// NeedsOneShard implements ScriptObserver.
+func (a *ScriptAttempt) NeedsOneShard() { a.oneShardScripts++ }
+
 // Report passes what was recorded to the observer and the log of s.
 func (a *ScriptAttempt) Report(s *Scripting) {
 	for i := range a.logs {
@@ -122,6 +127,9 @@ func (a *ScriptAttempt) Report(s *Scripting) {
 	}
 	for _, text := range a.errors {
 		s.Observer.Failed(text)
+	}
+	for range a.oneShardScripts {
+		s.Observer.NeedsOneShard()
 	}
 }
 

@@ -21,6 +21,7 @@ type compiledScript struct {
 	*script.Script
 	isProvenReadOnly bool
 	neverPublishes   bool
+	neverWalks       bool
 	history          runHistory
 }
 

@@ -15,6 +15,8 @@ type ScriptObserver interface {
 	Called(spec *Spec, db uint32, argv [][]byte, steps int, refused, failed bool)
 	// Failed is called for an error that did not become the script's reply.
 	Failed(text []byte)
+	// NeedsOneShard is called after a script that would fail with Scripting.PlannedSlots.
+	NeedsOneShard()
 }
 
 // callObserved is Call with an observer.
@@ -24,6 +26,9 @@ func (c *ScriptCalls) callObserved(argv [][]byte, p resp.Protocol) (v resp.Value
 		v = ErrorReply(err)
 	} else {
 		v = c.run(spec, argv, p)
+	}
+	if c.forecast.table != nil && spec != nil && err == nil {
+		c.forecast.add(spec, c.database(), argv)
 	}
 	if spec == nil {
 		spec = c.Table.Lookup(argv[0])
@@ -58,6 +63,9 @@ func (c *ScriptCalls) reportError() {
 // reportReply is called with the script's reply. If a command's error became the reply, it is
 // counted as the reply and not reported again.
 func (c *ScriptCalls) reportReply(v resp.Value) {
+	if c.forecast.fails {
+		c.observer.NeedsOneShard()
+	}
 	if c.observer != nil && !(v.IsError() && bytes.HasPrefix(v.Text(), c.unreportedError)) {
 		c.reportError()
 	}

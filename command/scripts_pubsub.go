@@ -1,14 +1,11 @@
 package command
 
 import (
-	"slices"
-
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/keyspace/subscribers"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/script"
-	"github.com/redoubt-db/redoubt/script/lua"
 )
 
 // pubSubInScripts is PUBSUB as scripts call it. For clients it is a session command, since it may
@@ -80,18 +77,11 @@ func (s *Scripting) MayPublish(argv [][]byte) bool {
 		return false
 	}
 	c := s.compiled.find(spec.ScriptSource, inner[1])
-	return c == nil || !c.neverPublishes || string(argv[0]) == RunRenamed
+	return c == nil || !c.neverPublishes || string(argv[0]) == RunRenamed && Renames(argv[1]).HasNames()
 }
 
 // provesNoMessages reports whether the text of a script names all commands that it calls, and none
 // of them publishes.
 func provesNoMessages(t *Table, s *script.Script) bool {
-	sites, complete := s.CallSites()
-	return complete && !slices.ContainsFunc(sites, func(site lua.CallSite) bool {
-		if len(site.Args) == 0 {
-			return true
-		}
-		spec := t.Lookup([]byte(site.Args[0].Constant))
-		return spec == nil || spec.Flags&PubSub != 0
-	})
+	return provesNoCall(t, s, func(spec *Spec) bool { return spec.Flags&PubSub != 0 })
 }

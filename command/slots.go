@@ -127,6 +127,10 @@ func staysInSlot(pattern []byte, n int) bool {
 // admitSlot refuses a script's command unless its keys are served by this shard and are in the same
 // slot as the script's earlier keys.
 func (c *ScriptCalls) admitSlot(t *slot.Table, spec *Spec, argv [][]byte) error {
+	if c.missesShards(t, spec, argv) {
+		c.walksShards, c.unfitForAttempt = true, true
+		return errWalksShards
+	}
 	of, err := spec.SlotInShard(t, c.selectedDB(), argv, c.usedSlotPlusOne-1)
 	switch {
 	case err == ErrCrossSlot:

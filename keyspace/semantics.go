@@ -254,6 +254,11 @@ const (
 	// SemanticsOfDroppedStores lets an eviction with the revision 0 delete a key of any revision.
 	// Before, that is an error.
 	SemanticsOfDroppedStores = SemanticsOfRelease9
+
+	// SemanticsOfOneServer lets a shard publish relayed messages exactly once, and refuse scripts
+	// that walk over the keys of a divided database. Older members also lack the requests for the
+	// subscribers, scripts and connections of their shard.
+	SemanticsOfOneServer = SemanticsOfRelease10
 )
 
 // SemanticsNewest is the newest version that this program knows.

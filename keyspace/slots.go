@@ -120,28 +120,6 @@ func (tx *Tx) Sweep(key []byte) {
 	}
 }
 
-// Relay queues a PUBLISH message for the other shards, if there are any.
-func (tx *Tx) Relay(channel, message []byte) {
-	if s := tx.space; s.slotTable != nil && s.relayBytes < relayBytesMax {
-		before, size := s.messagesToRelay, s.relayBytes
-		tx.undoFuncs = append(tx.undoFuncs, func() { s.messagesToRelay, s.relayBytes = before, size })
-		s.messagesToRelay, s.relayBytes = append(before, string(channel), string(message)), size+len(channel)+len(message)+relayOverhead
-	}
-}
-
-const (
-	relayBytesMax = 32 << 20 // per request; further messages stay in this shard
-	relayOverhead = 32       // bytes that each message is charged in addition to its length
-)
-
-// TakeRelayed returns what Relay has queued since the last call. Channels and messages alternate.
-func (s *Space) TakeRelayed() (list []string) {
-	list = s.messagesToRelay
-	s.messagesToRelay = nil
-	s.relayBytes = 0
-	return list
-}
-
 // ClusterWideState is what all shards copy from the first one. Each list has names and texts,
 // sorted by name. These need not be UTF-8.
 type ClusterWideState struct {

@@ -75,12 +75,13 @@ type Space struct {
 	hasSubscribers  bool       // on this node; changes only under the store's lock
 	pendingMessages pubSubQueue
 
-	slotTable       *slot.Table // nil if the group is not a shard; changes only under the store's lock
-	foreignSlots    *slot.Set   // slotTable.Foreign()
-	messagesToRelay []string    // see Tx.Relay
+	slotTable       *slot.Table     // nil if the group is not a shard; changes only under the store's lock
+	foreignSlots    *slot.Set       // slotTable.Foreign()
+	messagesToRelay []PubSubMessage // see Relay
 	relayBytes      int
-	hadIndexes      atomic.Bool // see HadIndexes
-	wasShard        atomic.Bool // the group is a shard, or has been one
+	lastRelays      map[uint64]RelayID // by node: see AcceptRelay
+	hadIndexes      atomic.Bool        // see HadIndexes
+	wasShard        atomic.Bool        // the group is a shard, or has been one
 
 	originLog *origins.Log // of revisions
 
@@ -104,6 +105,7 @@ func Open(store *mvcc.Store) *Space {
 		listpackLimits: defaultLimits(),
 		requestLimits:  boundsOf(nil), scriptLimits: defaultScriptLimits()}
 	s.loadSubscribers()
+	s.loadRelays()
 	s.loadConfig()
 	s.loadTexts()
 	s.loadIndexes()

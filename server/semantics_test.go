@@ -252,7 +252,7 @@ func TestNewerInternalCommandsAreNotProposed(t *testing.T) {
 		}
 	}
 	for _, name := range []string{
-		sm.SweepCommand, sm.RelayedCommand, sm.TakeCommand, command.EtcdBegin, command.RevokeAs, command.StoreScript,
+		sm.SweepCommand, sm.RelayedCommand, sm.RelayedOnceCommand, sm.TakeCommand, command.EtcdBegin, command.RevokeAs, command.StoreScript,
 		command.ImportIndexChange, "XIDMPRECORD",
 	} {
 		if err := n.writer.Await(0, []byte(name)); err == nil || !strings.Contains(err.Error(), "in force when all members") {

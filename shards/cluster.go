@@ -15,15 +15,15 @@
 //	events.go                    keyspace events of other shards
 //	search.go                    searches in all shards, and the definitions of indexes
 //	operate.go                   RAFT SHARD, with balance.go, leaders.go, replicate.go and rejoin.go
-//	forward.go                   commands of clients that are not cluster-aware, with forward_*.go
+//	one_server.go                subscribers, scripts and statistics of other shards
+//	forward.go, forward_*.go     the cluster's part in forwarding the commands of plain clients
 //	router                       how these commands are divided among the shards
 //
 // # Goroutines
 //
 // Start starts one for each job; they sleep while the group is not a shard. Each request to another
 // shard may have one, and so may the messages for each shard and the events from it. Go starts one
-// for a client's command, and a timer watches its connection. Stop cancels them all, and Wait waits
-// for them.
+// for a client's command. Stop cancels them all, and Wait waits for them.
 package shards
 
 import (
@@ -84,6 +84,7 @@ type Options struct {
 
 // Writer is the log of this node's group: a commit.Writer, or that of the simulation.
 type Writer interface {
+	Submit(db uint32, args [][]byte, done commit.ReplyCallback)
 	SubmitDurable(db uint32, args [][]byte, done commit.ReplyCallback)
 	Ask(args [][]byte) (string, error)
 	AwaitReadIndex() error
@@ -115,6 +116,11 @@ type Cluster struct {
 	slotMapVersion atomic.Uint64              // increases when this node learns that slots have new owners
 	logReplayed    atomic.Bool                // the log has been replayed, so requests of other shards are answered
 	claimedReply   atomic.Pointer[resp.Value] // see ClaimedReply; stored with mu held
+	splitsCommands atomic.Bool                // cross-shard is split
+	hasOlderShard  atomic.Bool                // another shard is known to have members of 0.9.0 or earlier
+
+	incarnation uint64 // see keyspace.RelayID
+	relaySerial atomic.Uint64
 
 	mu                  sync.Mutex // innermost; guards the fields below, and those of peersByShardID
 	peersByShardID      map[uint64]*peerShard
@@ -125,7 +131,6 @@ type Cluster struct {
 	handoff             pendingHandoff
 	claims              claimState
 	moves               slotMoveProgress
-	pingsByAddress      map[string]pingState // by address
 }
 
 // periodicJob is work that a node repeats while its group is a shard.
@@ -150,8 +155,7 @@ const retryEvery = 100 * time.Millisecond
 // New returns a Cluster that does nothing yet.
 func New(o Options) *Cluster {
 	c := &Cluster{o: o, peersByShardID: map[uint64]*peerShard{}, idleConnsByAddress: map[string][]*peerConn{},
-		importersByShardID: map[uint64]importingShard{},
-		pingsByAddress:     map[string]pingState{}}
+		importersByShardID: map[uint64]importingShard{}, incarnation: rand.Uint64()}
 	c.connect = o.Connect
 	c.startWorker = c.workers.Go
 	c.claims.nodeStartedAt = time.Now()
@@ -177,7 +181,12 @@ func New(o Options) *Cluster {
 }
 
 // SetMachine sets the state machine. It must be called before the machine applies anything.
-func (c *Cluster) SetMachine(m *sm.Machine) { c.machine = m }
+func (c *Cluster) SetMachine(m *sm.Machine) {
+	c.machine = m
+	readConf := func([]string) { c.splitsCommands.Store(c.o.Conf.String("cross-shard") == "split") }
+	c.o.Conf.Subscribe(readConf)
+	readConf(nil)
+}
 
 // Start begins the jobs.
 func (c *Cluster) Start() {
@@ -202,6 +211,9 @@ func (c *Cluster) Stop() {
 	defer c.mu.Unlock()
 	c.cancel()
 }
+
+// Context ends at Stop.
+func (c *Cluster) Context() context.Context { return c.ctx }
 
 // Wait returns when all goroutines have exited. The batcher must be closed first.
 func (c *Cluster) Wait() { c.workers.Wait() }

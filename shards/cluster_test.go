@@ -7,14 +7,15 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/internal/slot"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
 // RAFT SHARD ALONE can remove the table between a caller's check and its call.
 func TestGroupThatIsNoShard(t *testing.T) {
 	playSteps(t, func(first, _, spare stepNode) {
-		f, moving := spare.NewForwarder(), string(movingReply.Text())
-		spare.want(f.Do(requestOf("GET k")), moving)
+		f, moving := spare.forwarder(), string(movingReply.Text())
+		spare.want(ForwardingRefusal(spare.table()), moving)
 		spare.want(f.deleteDocuments(requestOf("FT.DROPINDEX i")), moving)
 		_, refusal := f.Search(requestOf("FT.SEARCH i *"))
 		spare.want(refusal, moving)
@@ -23,7 +24,7 @@ func TestGroupThatIsNoShard(t *testing.T) {
 		spare.want(spare.OwnerOf(0, []byte("k")) == "", "true")
 		spare.succeeds(spare.mergeTable(first.table()))
 		spare.succeeds(errOf(spare.RunCommon(argsOf("FUNCTION FLUSH"))))
-		spare.Relay([]string{"channel", "message"})
+		spare.Relay([]keyspace.PubSubMessage{{Channel: []byte("channel")}}, nil)
 		first.want(errOf(first.fetchHello(spare.id, false)), "it is not in the cluster")
 	})
 }
@@ -66,13 +67,31 @@ func TestConsoleOfUnavailableShard(t *testing.T) {
 	})
 }
 
-func TestRelayPausesAfterError(t *testing.T) {
-	playSteps(t, func(first, second, _ stepNode) {
-		second.answer("RELAY", refused)
-		first.withPeer(second.id, func(p *peerShard) { p.pubSubOutbox.channelsAndMessages = []string{"channel", "message"} })
-		began := time.Now()
-		first.sendMessages(second.id)
-		first.want(time.Since(began) >= jobEvery, "true")
+// A request is repeated until it is too old, but only if the shard can tell that it is the same.
+func TestRelayIsRepeatedOnlyIfSafe(t *testing.T) {
+	playSteps(t, func(first, second, spare stepNode) {
+		first.wantOperation("ADD "+spare.address, "+OK")
+		for i, n := range []stepNode{second, spare} {
+			want := []time.Duration{relayAgeMax, retryEvery}[i]
+			first.succeeds(first.pollPeer(n.id, false))
+			n.answer("RELAY", refused)
+			began := time.Now()
+			first.sendRelayed(n.id, []keyspace.PubSubMessage{{Channel: []byte("channel")}}, began)
+			if took := time.Since(began); took < want || took > want+time.Second {
+				t.Errorf("it has tried for %v, want %v", took, want)
+			}
+		}
+	})
+}
+
+// A silent address may still have a member of the old group, on the other side of a partition.
+func TestEmptiedShardWaitsForAllItsAddresses(t *testing.T) {
+	playSteps(t, func(_, second, _ stepNode) {
+		table, group := second.table().WithoutIdentities(), second.o.DescribeGroup()
+		table.Predecessor, table.Suspended, table.Shard(table.Self).Addresses = 7, true, group.addresses()
+		group.Nodes[1].Up = false
+		second.o.DescribeGroup = func() Group { return group }
+		second.want(second.replacePredecessor(table), "the member at "+group.Nodes[1].address()+" does not answer")
 	})
 }
 

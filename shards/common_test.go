@@ -56,7 +56,7 @@ func TestOldShardGetsNoIndexes(t *testing.T) {
 	playSteps(t, func(first, second, spare stepNode) {
 		const create = "FT.CREATE i SCHEMA f TAG"
 		first.wantOperation("ADD "+spare.address, "+OK")
-		first.want(first.NewForwarder().UseDefinitions(first.table(), requestOf(create)), string(command.NotEnabled("ft.create").Text()))
+		first.want(first.forwarder().UseDefinitions(first.table(), requestOf(create)), string(command.NotEnabled("ft.create").Text()))
 		first.succeeds(errOf(first.submit(0, argsOf(create)...)))
 		for indexes, n := range []stepNode{spare, second} {
 			var a peerResponse

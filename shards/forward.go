@@ -1,33 +1,30 @@
 package shards
 
 import (
-	"bufio"
-	"bytes"
-	"context"
 	"errors"
-	"fmt"
-	"io"
-	"slices"
-	"strconv"
-	"strings"
-	"sync/atomic"
+	"net"
 	"time"
 
-	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/internal/slot"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/resp/words"
 	"github.com/redoubt-db/redoubt/search"
 )
 
-// A node without cluster-enabled serves clients that are not cluster-aware. It sends each of their
-// commands to the right shard, as a cluster client would, and passes the reply on. That includes
-// commands for its own slots: these may move before the command is applied, and then the command
-// has to be sent again.
-//
-// Most commands share a few links: see clients/forward_rounds.go. A Forwarder sends the others one
-// at a time, on connections of their client alone. These block, watch keys or concern all shards.
+// This file has what clients/internal/forward needs of the cluster. Only the dials block.
+
+// CloseNotice is the last line of a member that drains a forwarded client. It says that the
+// commands without a reply were not executed. No reply begins with its first byte.
+const CloseNotice = "^CLOSING\r\n"
+
+// Withdrawn is the result of a command that was stopped before it took effect. The client's
+// connection is then closed without a reply.
+var Withdrawn = resp.Error("WITHDRAWN the connection is being closed")
+
+// ErrDown is the reason for a command that fails at once: see Cluster.FailsFast.
+var ErrDown = errors.New("it has been down for several seconds")
 
 // ForwardedClientState is the state of a client's connection that its commands depend on.
 type ForwardedClientState struct {
@@ -51,156 +48,26 @@ type ForwardedClientState struct {
 	// that it is revoked.
 	UnconfirmedHash string `json:"unconfirmed,omitzero"`
 
+	SeesOneServer   bool     `json:"one-server,omitzero"` // see Cluster.IsOneServer
+	RenamedCommands []string `json:"renamed,omitzero"`    // that the client calls by other names than it gets here
+
 	NoTouch  bool           `json:"no-touch,omitzero"`
-	Address  string         `json:"address,omitzero"`  // only a shared link uses it
-	Tracking *TrackingState `json:"tracking,omitzero"` // likewise
+	Address  string         `json:"address,omitzero"`
+	Tracking *TrackingState `json:"tracking,omitzero"`
 }
 
-// ForwardedRequest is one request of a client.
-type ForwardedRequest struct {
-	Caller         ForwardedClientState
-	Slot           int
-	Commands       [][][]byte // one command, or the commands of a transaction without MULTI and EXEC
-	IsTransaction  bool
-	IsWatch        bool          // the command is WATCH or WATCHREV
-	HasWatchedKeys bool          // the client has watched keys before
-	ReadOnly       bool          // the command changes nothing, so it may run twice
-	BlockingWait   *BlockingWait // nil unless the command may block
+// TrackingState is the part of CLIENT TRACKING that other shards need.
+type TrackingState struct {
+	Broadcast bool     `json:"bcast,omitzero"`
+	NoLoop    bool     `json:"noloop,omitzero"`
+	Prefixes  [][]byte `json:"prefixes,omitzero"`
 }
 
-// Forwarder holds the connections of one client to the shards. One goroutine at a time may use it,
-// and any may close it.
-type Forwarder struct {
-	Close func()
-
-	cluster      *Cluster
-	ctx          context.Context
-	withdrawal   *withdrawal
-	connsByShard map[uint64]*forwardingConn
-	watchConn    *forwardingConn // the connection that watches all of the client's watched keys; nil if there is none
-
-	readSourcesByShard map[uint64]readSource // by shard
-	initialMapVersion  uint64
+// EncodeCaller returns the state of a client for one shard.
+func (c *Cluster) EncodeCaller(t *slot.Table, id uint64, caller ForwardedClientState) []byte {
+	caller.Shard, caller.Group, caller.AcceptsReports, caller.AcceptsCloseNotice = id, c.expectedIdentity(t, id), true, true
+	return slot.Encode(&caller)
 }
-
-// forwardingConn is a connection that acts on behalf of a client.
-type forwardingConn struct {
-	*peerConn
-	address             string
-	receivedBytes       atomic.Int64 // bytes read through in
-	in                  *bufio.Reader
-	lastSentClientState []byte // the encoded ForwardedClientState that was last sent
-	hasWatchedKeys      bool
-	lastUsed            time.Time
-}
-
-// NewForwarder returns a Forwarder without connections.
-func (c *Cluster) NewForwarder() *Forwarder {
-	ctx, cancel := context.WithCancel(c.ctx)
-	return &Forwarder{Close: cancel, cluster: c, ctx: ctx, connsByShard: map[uint64]*forwardingConn{},
-		readSourcesByShard: map[uint64]readSource{},
-		withdrawal:         &withdrawal{},
-		initialMapVersion:  c.slotMapVersion.Load()}
-}
-
-// Do runs a request on the shard that owns its slot, and returns the reply. It blocks.
-func (f *Forwarder) Do(e *ForwardedRequest) resp.Value { return f.sendWithRetries(e, 0) }
-
-// sendWithRetries retries a request as long as it is certain that nothing was applied, for
-// write-timeout at most. If shard is 0, the slot determines the shard.
-func (f *Forwarder) sendWithRetries(e *ForwardedRequest, shard uint64) resp.Value {
-	var first time.Time // time of the first refusal
-	for {
-		t := f.cluster.machine.Slots()
-		if refusal := ForwardingRefusal(t); !refusal.IsNone() {
-			return refusal
-		}
-		id := shard
-		if id == 0 {
-			id, _ = f.cluster.owner(t, e.Slot)
-		}
-		if e.BlockingWait == nil && f.cluster.isSilent(id) && f.cluster.FailsFast(id) {
-			return Unreachable(id, ErrDown)
-		}
-		if f.awaitLeader(t, id, e) {
-			first = time.Time{}
-		}
-		if e.BlockingWait.expired() {
-			return resp.NullArray()
-		}
-		sent, timeout := time.Now(), f.cluster.o.Writer.Timeout()
-		reply, retry := f.send(t, id, e)
-		if !retry {
-			return reply
-		}
-		if f.withdrawal.isRequested() {
-			return Withdrawn
-		}
-		waited := e.BlockingWait != nil && (e.BlockingWait.statusReported || reply.IsNone() && time.Since(sent) > timeout)
-		if first.IsZero() || waited {
-			first = time.Now()
-		}
-		if time.Since(first) > timeout || f.ctx.Err() != nil {
-			if reply.IsNone() {
-				return movingReply
-			}
-			return reply
-		}
-		f.cluster.sleep(time.Until(e.BlockingWait.limit(time.Now().Add(time.Since(first) / 4))))
-		// that shard knows where the slot has moved
-		f.cluster.runUntil(e.BlockingWait.limit(first.Add(timeout)), func() { _, _ = f.cluster.fetchHello(id, false) })
-	}
-}
-
-// send sends a request to one shard. If the shard replies MOVED, the result is resp.None.
-func (f *Forwarder) send(t *slot.Table, id uint64, e *ForwardedRequest) (v resp.Value, retry bool) {
-	e.Caller.Shard = id
-	e.Caller.Group = f.cluster.expectedIdentity(t, id)
-	e.Caller.AcceptsReports, e.Caller.AcceptsCloseNotice = true, true
-	if e.BlockingWait != nil {
-		e.Caller.Ticket, e.BlockingWait.statusReported = e.BlockingWait.Status.Ticket, false
-	}
-	u, err := f.connect(t, id, e)
-	if err == nil {
-		err = f.keepMonotonic(t, id, u, e.Caller.Stale)
-	}
-	if err != nil {
-		f.disconnect(id)
-		return Unreachable(id, err), true
-	}
-	commands := e.Commands
-	switch {
-	case e.IsTransaction && e.HasWatchedKeys && f.watchConn != u:
-		return resp.NullArray(), false
-	case e.IsTransaction:
-		commands = slices.Concat([][][]byte{{[]byte("MULTI")}}, commands, [][][]byte{{[]byte("EXEC")}})
-	case e.BlockingWait != nil:
-		commands = [][][]byte{e.BlockingWait.nextAttempt(commands[0])}
-	}
-	if u.hasWatchedKeys && !e.HasWatchedKeys { // the client has ended its watch on this node, with UNWATCH or DISCARD
-		commands, u.hasWatchedKeys = slices.Concat([][][]byte{{[]byte("UNWATCH")}}, commands), false
-	}
-	if !f.withdrawal.begin(u, e) {
-		return Withdrawn, false
-	}
-	guard := f.cluster.startWatchdog(u, e)
-	replies, err := u.exchange(commands, e.BlockingWait, guard)
-	silent := guard.stop()
-	f.withdrawal.end()
-	if err != nil || silent || u.in.Buffered() > 0 { // unexpected bytes would be mistaken for the next reply
-		f.disconnect(id)
-	}
-	switch {
-	case err == nil:
-		return f.interpret(id, u, e, replies)
-	case err == errCloseNotice, e.BlockingWait != nil && f.withdrawal.isRequested(), f.canRetry(id, e, u.address, silent):
-		return Unreachable(id, err), true
-	}
-	return commit.OutcomeUnknown, false
-}
-
-// ErrDown is the reason for a command that fails at once: see Cluster.FailsFast.
-var ErrDown = errors.New("it has been down for several seconds")
 
 // Unreachable returns the reply to a command that no member of its shard has accepted.
 func Unreachable(id uint64, err error) resp.Value {
@@ -208,150 +75,78 @@ func Unreachable(id uint64, err error) resp.Value {
 		words.OneLine(err.Error()))
 }
 
-// interpret converts the replies of a member to the results of send.
-func (f *Forwarder) interpret(id uint64, u *forwardingConn, e *ForwardedRequest, replies [][]byte) (v resp.Value, retry bool) {
-	if e.IsTransaction {
-		u.hasWatchedKeys, f.watchConn = false, nil
+// ForwardingRefusal returns why a node with this table forwards nothing, or resp.None.
+func ForwardingRefusal(t *slot.Table) resp.Value {
+	switch {
+	case t == nil:
+		return movingReply
+	case t.Suspended:
+		return suspendedReply
 	}
-	for _, r := range replies { // in a transaction, a command may get these instead of QUEUED
-		switch {
-		case r[0] != '-':
-		case bytes.HasPrefix(r, fmt.Appendf(nil, "-MOVED %d ", e.Slot)):
-			return resp.None, true
-		case bytes.Equal(valueOf(r).Text(), movingReply.Text()):
-			return movingReply, true
-		}
-	}
-	v = valueOf(replies[len(replies)-1])
-	if e.IsWatch && !v.IsError() {
-		u.hasWatchedKeys = true
-		if !e.HasWatchedKeys {
-			f.watchConn = u
-		} else if f.watchConn != u {
-			f.watchConn = nil
-		}
-	}
-	noQuorum := v.IsError() && bytes.Equal(v.Text(), commit.NoQuorum.Text())
-	if noQuorum || v.IsError() && bytes.Equal(v.Text(), commit.OutcomeUnknown.Text()) { // the member may be partitioned from the others
-		f.disconnect(id)
-	}
-	return v, noQuorum && e.BlockingWait.waited()
+	return resp.None
 }
 
-func valueOf(reply []byte) resp.Value {
-	if reply[0] == '-' {
-		return resp.Error(string(bytes.TrimSpace(reply[1:])))
-	}
-	return resp.Raw(reply)
+// LacksLinks reports whether another shard is known to have members of release 0.8.0 or earlier.
+func (c *Cluster) LacksLinks(id uint64) bool {
+	h, _ := c.lastHello(id)
+	return h.Table != nil && h.Semantics < uint64(keyspace.SemanticsOfSharedLinks)
 }
 
-// connect returns a connection to a shard that acts on behalf of the caller. An idle connection is
-// tested first, so that commands are rarely lost on a dead one.
-func (f *Forwarder) connect(t *slot.Table, id uint64, e *ForwardedRequest) (u *forwardingConn, err error) {
-	caller, end := slot.Encode(&e.Caller), e.BlockingWait.limit(time.Now().Add(f.cluster.o.Writer.Timeout()))
-	if u = f.connsByShard[id]; u != nil {
-		if bytes.Equal(u.lastSentClientState, caller) && time.Since(u.lastUsed) < helloEvery || u.setCaller(caller) == nil {
-			return u, nil
-		}
-		f.disconnect(id)
+// FailsFast reports whether the commands for another shard fail at once, instead of waiting for it
+// for write-timeout. Stale reads need no leader.
+func (c *Cluster) FailsFast(id uint64, isStale bool) bool {
+	return c.isDown(id) && (!isStale || c.isSilent(id)) && c.o.Conf.String("cross-shard") == "split"
+}
+
+// Refresh asks another shard for its slots and members, unless a request is in flight.
+func (c *Cluster) Refresh(id uint64) {
+	isDue := false
+	c.withPeer(id, func(p *peerShard) { isDue, p.refreshInFlight = !p.refreshInFlight, true })
+	if isDue {
+		c.Go(func() {
+			if _, err := c.fetchHello(id, false); err != nil {
+				c.sleep(retryEvery)
+			}
+			c.withPeer(id, func(p *peerShard) { p.refreshInFlight = false })
+		})
 	}
-	addresses := f.cluster.addresses(t, id)
-	if id == t.Self {
-		own := f.cluster.o.DescribeGroup()
-		own.Nodes = slices.DeleteFunc(own.Nodes, func(n Node) bool { return !n.Self })
-		addresses = own.addresses()
+}
+
+// LinkAddresses returns those of another shard's members, the leader first.
+func (c *Cluster) LinkAddresses(id uint64) []string {
+	if t := c.machine.Slots(); t != nil {
+		return c.addresses(t, id)
 	}
+	return nil
+}
+
+// DialLink connects to a member, and makes the connection a shared link. Stop closes it too.
+func (c *Cluster) DialLink(address string) (conn net.Conn, closeConn func(), err error) {
+	return c.dialFor(address, "LINK", "{}")
+}
+
+// DialAs connects to any member of a shard that LacksLinks. The connection acts for one client.
+func (c *Cluster) DialAs(id uint64, caller []byte) (conn net.Conn, closeConn func(), address string, err error) {
 	err = errNoShard
-	for i, address := range addresses {
-		if i > 0 && time.Now().After(end) {
+	for _, address = range c.LinkAddresses(id) {
+		if conn, closeConn, err = c.dialFor(address, "AS", string(caller)); err == nil {
 			break
 		}
-		var l *peerConn
-		if l, err = f.cluster.dial(f.ctx, address, f.cluster.o.ShardsPassword()); err != nil {
-			continue
-		}
-		u = &forwardingConn{peerConn: l, address: address}
-		u.in = bufio.NewReader(countingReader{l.netConn, &u.receivedBytes})
-		if err = u.setCaller(caller); err == nil {
-			f.connsByShard[id] = u
-			return u, nil
-		}
+	}
+	return conn, closeConn, address, err
+}
+
+func (c *Cluster) dialFor(address, verb, request string) (conn net.Conn, closeConn func(), err error) {
+	l, err := c.dial(c.ctx, address, c.o.ShardsPassword())
+	if err != nil {
+		return nil, nil, err
+	}
+	if _, err = l.Do(helloTimeout, "RAFT", "SHARD-CALL", verb, request); err == nil {
+		err = l.netConn.SetDeadline(time.Time{}) // pings take over
+	}
+	if err != nil {
 		l.close()
+		return nil, nil, err
 	}
-	return nil, err
-}
-
-func (f *Forwarder) disconnect(id uint64) {
-	if u := f.connsByShard[id]; u != nil {
-		u.close()
-		delete(f.connsByShard, id)
-	}
-}
-
-func (c *forwardingConn) setCaller(caller []byte) error {
-	if _, err := c.Do(helloTimeout, "RAFT", "SHARD-CALL", "AS", string(caller)); err != nil {
-		return err
-	}
-	c.lastSentClientState = caller
-	return c.netConn.SetDeadline(time.Time{}) // a watchdog takes over
-}
-
-// exchange sends commands, and returns their raw replies. It records the reports of a blocking
-// command in wait.
-func (c *forwardingConn) exchange(commands [][][]byte, wait *BlockingWait, guard *silenceWatchdog) (replies [][]byte, err error) {
-	var out []byte
-	for _, args := range commands {
-		out = resp.AppendHeader(out, '*', len(args))
-		for _, a := range args {
-			out = resp.Bulk(a).Append(out, resp.RESP2)
-		}
-	}
-	if _, err := c.netConn.Write(out); err != nil {
-		if reply, _ := readReply(c.in); string(reply) == CloseNotice {
-			err = errCloseNotice
-		}
-		return nil, err
-	}
-	for len(replies) < len(commands) {
-		switch reply, err := readReply(c.in); {
-		case err != nil:
-			return nil, err
-		case string(reply) == CloseNotice:
-			return nil, errCloseNotice
-		case wait != nil && wait.takeReport(reply):
-			guard.memberSendsStatus.Store(true)
-		default:
-			replies = append(replies, reply)
-		}
-	}
-	c.lastUsed = time.Now()
-	return replies, nil
-}
-
-// readReply returns the bytes of the next reply, in RESP2 or RESP3.
-func readReply(in *bufio.Reader) ([]byte, error) {
-	var reply bytes.Buffer
-	for left := int64(1); left > 0; left-- {
-		head, err := in.ReadBytes('\n')
-		if err != nil {
-			return nil, err
-		}
-		if reply.Write(head); !strings.ContainsRune("$=!*~>%", rune(head[0])) {
-			continue
-		}
-		n, err := strconv.ParseInt(string(bytes.TrimSpace(head[1:])), 10, 40)
-		switch {
-		case err != nil, n < 0:
-		case head[0] == '%':
-			left += 2 * n
-		case head[0] == '*', head[0] == '~', head[0] == '>':
-			left += n
-		default:
-			_, err = io.CopyN(&reply, in, n+int64(len("\r\n")))
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	return reply.Bytes(), nil
+	return l.netConn, l.close, nil
 }

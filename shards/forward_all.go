@@ -2,6 +2,7 @@ package shards
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"strconv"
@@ -9,12 +10,32 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/search"
 	"github.com/redoubt-db/redoubt/shards/router"
 )
 
-// DoInAll runs a command without keys in all shards, and returns the reply. It blocks. The command
-// is not atomic across shards.
-func (f *Forwarder) DoInAll(how command.InShards, t *slot.Table, e *ForwardedRequest) resp.Value {
+// Request is a client's command without keys.
+type Request struct {
+	Args       [][]byte
+	Proto      resp.Protocol
+	ReadOnly   bool
+	Statistics *search.Statistics // for the second round of a ranked search
+}
+
+// Forwarder runs one client's commands that concern several shards. Its methods block.
+type Forwarder struct {
+	cluster *Cluster
+	send    SendFunc
+}
+
+// SendFunc sends a request to some shards at once, as the client, and returns their replies.
+type SendFunc func(e *Request, shards ...uint64) []resp.Value
+
+// NewForwarder returns a Forwarder that reaches the shards through send.
+func (c *Cluster) NewForwarder(send SendFunc) *Forwarder { return &Forwarder{c, send} }
+
+// DoInAll runs a command in all shards, and returns the reply. It is not atomic across shards.
+func (f *Forwarder) DoInAll(how command.InShards, t *slot.Table, e *Request) resp.Value {
 	switch how {
 	case command.AllShardsFirstReply:
 		return f.fanOut(t, e, firstReply)
@@ -23,25 +44,43 @@ func (f *Forwarder) DoInAll(how command.InShards, t *slot.Table, e *ForwardedReq
 	case command.AllShardsAnyReply:
 		return f.fanOut(t, e, anyKey)
 	case command.AllShardsAnd:
-		return f.fanOut(t, e, andReplies)
+		return f.fanOut(t, e, minReplies)
 	case command.AllShardsByCursor:
 		return f.scan(t, e)
 	}
 	panic(fmt.Sprintf("shards: InShards %d is not for all shards", how))
 }
 
-// fanOut sends a request to each shard, and combines their replies.
-func (f *Forwarder) fanOut(t *slot.Table, e *ForwardedRequest, combine func(replies [][]byte) []byte) resp.Value {
+// Wait runs WAIT or WAITAOF in some shards, and returns the lowest counts. A shard that is down
+// confirms nothing.
+func (f *Forwarder) Wait(e *Request, shards []uint64) resp.Value {
+	var replies [][]byte
+	for _, v := range f.send(e, shards...) {
+		switch isDown := v.IsError() && bytes.HasPrefix(v.Text(), []byte("CLUSTERDOWN")); {
+		case isDown && len(e.Args) == 3:
+			return resp.Int(0)
+		case isDown:
+			return resp.Array(resp.Int(0), resp.Int(0))
+		case v.IsError():
+			return v
+		}
+		replies = append(replies, v.Encode(e.Proto))
+	}
+	return resp.Raw(minReplies(replies))
+}
+
+// fanOut sends a request to one shard after the other, and combines their replies.
+func (f *Forwarder) fanOut(t *slot.Table, e *Request, combine func(replies [][]byte) []byte) resp.Value {
 	var replies [][]byte
 	for _, s := range t.Shards {
-		v := f.sendWithRetries(e, s.ID)
+		v := f.send(e, s.ID)[0]
 		if v.IsError() && !e.ReadOnly && len(replies) > 0 {
 			return router.PartlyApplied(v, fmt.Sprintf("the command was applied on %d of %d shards", len(replies), len(t.Shards)))
 		}
 		if v.IsError() {
 			return v
 		}
-		replies = append(replies, v.Encode(e.Caller.Proto))
+		replies = append(replies, v.Encode(e.Proto))
 	}
 	return resp.Raw(combine(replies))
 }
@@ -68,15 +107,17 @@ func anyKey(replies [][]byte) []byte {
 	return replies[0]
 }
 
-// andReplies combines equally long arrays of 0 and 1 with a logical AND.
-func andReplies(replies [][]byte) []byte {
-	all := replies[0]
-	for _, r := range replies {
-		for i := range min(len(all), len(r)) {
-			all[i] = min(all[i], r[i])
+// minReplies returns the lowest of some integers, or of each position in arrays of integers.
+func minReplies(replies [][]byte) []byte {
+	lowest := bytes.SplitAfter(replies[0], []byte("\n"))
+	for _, r := range replies[1:] {
+		for i, line := range bytes.SplitAfter(r, []byte("\n")) {
+			if i < len(lowest) && cmp.Or(cmp.Compare(len(line), len(lowest[i])), bytes.Compare(line, lowest[i])) < 0 {
+				lowest[i] = line
+			}
 		}
 	}
-	return all
+	return bytes.Join(lowest, nil)
 }
 
 // cursorBits is the number of bits in a shard's own cursor. The bits above them hold the shard's
@@ -84,16 +125,16 @@ func andReplies(replies [][]byte) []byte {
 const cursorBits = 42
 
 // scan goes through one shard after the other.
-func (f *Forwarder) scan(t *slot.Table, e *ForwardedRequest) resp.Value {
-	args := e.Commands[0]
+func (f *Forwarder) scan(t *slot.Table, e *Request) resp.Value {
+	args := e.Args
 	cursor, err := strconv.ParseUint(string(args[1]), 10, 64)
 	at := cursor >> cursorBits
 	if err != nil || at >= uint64(len(t.Shards)) {
 		return resp.Error("ERR invalid cursor")
 	}
 	args[1] = strconv.AppendUint(nil, cursor-at<<cursorBits, 10)
-	v := f.sendWithRetries(e, t.Shards[at].ID)
-	lines := bytes.SplitN(v.Encode(e.Caller.Proto), []byte("\r\n"), 4) // the array header, the cursor's length, the cursor, and the keys
+	v := f.send(e, t.Shards[at].ID)[0]
+	lines := bytes.SplitN(v.Encode(e.Proto), []byte("\r\n"), 4) // the array header, the cursor's length, the cursor, and the keys
 	if len(lines) < 4 {
 		return v
 	}

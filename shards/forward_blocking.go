@@ -6,9 +6,11 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
@@ -51,103 +53,49 @@ type UnservedState struct {
 	Delivered []keyspace.StreamID `json:"delivered,omitzero"` // XREADGROUP: the group's last delivered id in each stream
 }
 
-// BlockingWait is the state of a blocking command that is carried from one member to the next.
-type BlockingWait struct {
-	Spec     *command.Spec
-	Deadline time.Time  // zero if it has no timeout
-	Status   WaitStatus // the last reported status; Ticket is 0 until the command has waited somewhere
-
-	wasSent        bool // the command was sent at least once
-	statusReported bool // the member to which it was last sent has reported a status
-}
-
-// takeReport reports whether a reply is a WaitStatus, and records it.
-func (w *BlockingWait) takeReport(reply []byte) bool {
-	text, ok := bytes.CutPrefix(reply, []byte("+"+waitingPrefix))
-	var status WaitStatus
-	if ok && json.Unmarshal(text, &status) == nil {
-		if status.IDs == nil { // a later member receives the ids already resolved, and reports none
-			status.IDs = w.Status.IDs
-		}
-		w.Status, w.statusReported = status, true
+// ParseReport reports whether a reply is the report of a WaitStatus, and decodes it.
+func ParseReport(reply []byte) (status WaitStatus, isReport bool) {
+	text, isReport := bytes.CutPrefix(reply, []byte("+"+waitingPrefix))
+	if isReport && json.Unmarshal(text, &status) != nil {
+		status = WaitStatus{}
 	}
-	return ok
+	return status, isReport
 }
 
-// waited reports whether the command has blocked on some member. w may be nil.
-func (w *BlockingWait) waited() bool { return w != nil && w.Status.Ticket != 0 }
-
-// expired reports whether the command has waited for its whole timeout. w may be nil.
-func (w *BlockingWait) expired() bool {
-	return w.waited() && !w.Deadline.IsZero() && !time.Now().Before(w.Deadline)
-}
-
-// limit returns the earlier of end and the command's deadline. w may be nil.
-func (w *BlockingWait) limit(end time.Time) time.Time {
-	if w.waited() && !w.Deadline.IsZero() && w.Deadline.Before(end) {
-		return w.Deadline
+// LacksLeader reports whether a shard responds, but has no leader.
+func (c *Cluster) LacksLeader(t *slot.Table, id uint64) bool {
+	if id == t.Self {
+		return !c.o.DescribeGroup().HasLeader
 	}
-	return end
+	h, fresh := c.lastHello(id)
+	return fresh && !h.HasLeader
 }
 
-// nextAttempt returns the arguments with the remaining timeout and the resolved ids.
-func (w *BlockingWait) nextAttempt(args [][]byte) [][]byte {
-	if ids := w.Status.IDs; len(ids) > 0 && len(ids) == len(w.Spec.BlockingKeys(args)) {
-		args = slices.Concat(args[:len(args)-len(ids)], ids)
-	}
-	if !w.Deadline.IsZero() && (w.wasSent || w.waited()) {
-		args = w.Spec.WithTimeout(args, max(1, time.Until(w.Deadline).Milliseconds()+1))
-	}
-	w.wasSent = true
-	return args
+// Ping reports whether a node of this cluster serves at an address. Release 0.3.0 answers with an
+// error. It blocks.
+func (c *Cluster) Ping(address string) bool {
+	_, sent, err := c.callAddress(address, helloTimeout, "PING", &peerRequest{})
+	return err == nil || sent && client.Refused(err) && !strings.HasPrefix(err.Error(), "LOADING")
 }
 
-// canRetry reports whether a request whose connection has broken can be sent again without taking
-// effect twice. silent means that the watchdog has closed the connection: that member may still be
-// running, and serve the command at any time.
-func (f *Forwarder) canRetry(id uint64, e *ForwardedRequest, address string, silent bool) bool {
-	w := e.BlockingWait
-	switch {
-	case f.ctx.Err() != nil:
-		return false
-	case e.ReadOnly:
-		return w == nil || w.waited()
-	case w == nil || !w.statusReported || w.Status.Unserved == nil || silent:
+// IsUnserved reports whether the member at an address has exited, and its shard confirms that the
+// command has taken nothing since a state. It blocks.
+func (c *Cluster) IsUnserved(id uint64, address string, db uint32, spec *command.Spec, args [][]byte, since *UnservedState) bool {
+	c.sleep(jobEvery) // for the member's last proposals to reach the leader
+	if c.Ping(address) {
 		return false
 	}
-	f.cluster.sleep(jobEvery) // for the member's last proposals to reach the leader
-	if f.cluster.ping(address) {
-		return false
-	}
-	args := e.Commands[0]
-	q := peerRequest{Linearizable: true, DB: e.Caller.DB, Args: w.Spec.BlockingKeys(args), Data: w.Spec.ConsumerGroup(args),
-		Unserved: w.Status.Unserved}
-	outcome, end := make(chan error, 1), time.Now().Add(f.cluster.o.Writer.Timeout())
-	f.cluster.runUntil(end, func() {
-		_, err := f.cluster.call(id, callTimeout, "UNSERVED", q)
-		for err != nil && !isFinalError(err) && time.Now().Before(end) && f.ctx.Err() == nil {
-			f.cluster.sleep(retryEvery)
-			_, err = f.cluster.call(id, callTimeout, "UNSERVED", q)
+	q := peerRequest{Linearizable: true, DB: db, Args: spec.BlockingKeys(args), Data: spec.ConsumerGroup(args), Unserved: since}
+	outcome, end := make(chan error, 1), time.Now().Add(c.o.Writer.Timeout())
+	c.runUntil(end, func() {
+		_, err := c.call(id, callTimeout, "UNSERVED", q)
+		for err != nil && !isFinalError(err) && time.Now().Before(end) && c.ctx.Err() == nil {
+			c.sleep(retryEvery)
+			_, err = c.call(id, callTimeout, "UNSERVED", q)
 		}
 		outcome <- err
 	})
 	return len(outcome) > 0 && <-outcome == nil
-}
-
-// awaitLeader delays a blocked write while its shard responds but has no leader, as that shard
-// would do for its own clients. It reports whether it has waited.
-func (f *Forwarder) awaitLeader(t *slot.Table, id uint64, e *ForwardedRequest) (waited bool) {
-	for ; e.BlockingWait.waited() && !e.ReadOnly && !e.BlockingWait.expired() && f.ctx.Err() == nil; waited = true {
-		h, fresh := f.cluster.lastHello(id)
-		if id == t.Self {
-			h.Group, fresh = f.cluster.o.DescribeGroup(), true
-		}
-		if !fresh || h.HasLeader {
-			break
-		}
-		f.cluster.sleep(retryEvery)
-	}
-	return waited
 }
 
 // checkUnserved handles UNSERVED. It returns nil if no client can have been served from the given

@@ -1,28 +1,12 @@
 package shards
 
 import (
-	"bufio"
 	"strings"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/resp"
 )
-
-func TestWatchesInTwoShardsAbortTransaction(t *testing.T) {
-	playSteps(t, func(first, second, _ stepNode) {
-		f := first.NewForwarder()
-		for i, n := range []stepNode{first, second} {
-			watch := requestOf("WATCH k")
-			watch.IsWatch, watch.HasWatchedKeys = true, i > 0
-			n.answer("WATCH", resp.OK())
-			n.want(f.sendWithRetries(watch, n.id), "+OK")
-		}
-		exec := requestOf("SET k v")
-		exec.IsTransaction, exec.HasWatchedKeys = true, true
-		first.want(f.Do(exec), "*-1")
-	})
-}
 
 // TestFanOutAdmitsPartialEffect fails each command for all shards in the first shard, and then in
 // the second.
@@ -35,7 +19,7 @@ func TestFanOutAdmitsPartialEffect(t *testing.T) {
 				spec = spec.Lookup([]byte(sub))
 			}
 			run := func() resp.Value {
-				return first.NewForwarder().DoInAll(spec.InShards, first.machine.Slots(), requestOf(line+" k"))
+				return first.forwarder().DoInAll(spec.InShards, first.machine.Slots(), requestOf(line+" k"))
 			}
 			first.answer(word, commit.NoQuorum)
 			first.want(run(), string(commit.NoQuorum.Text()))
@@ -46,10 +30,17 @@ func TestFanOutAdmitsPartialEffect(t *testing.T) {
 	})
 }
 
-func TestIncompleteReplyIsNotPassedOn(t *testing.T) {
-	for _, sent := range []string{"$3\r\nab", "$x\r\n", "*2\r\n:1\r\n"} {
-		if reply, err := readReply(bufio.NewReader(strings.NewReader(sent))); err == nil {
-			t.Errorf("%q is read as %q", sent, reply)
+func TestLowestReplies(t *testing.T) {
+	for want, replies := range map[string][]string{
+		":2 ":       {":10 ", ":2 ", ":3 "},
+		"*2 :0 :9 ": {"*2 :1 :9 ", "*2 :0 :11 "},
+	} {
+		var encoded [][]byte
+		for _, reply := range replies {
+			encoded = append(encoded, []byte(strings.ReplaceAll(reply, " ", "\r\n")))
+		}
+		if got := strings.ReplaceAll(string(minReplies(encoded)), "\r\n", " "); got != want {
+			t.Errorf("%q give %q, want %q", replies, got, want)
 		}
 	}
 }

@@ -99,7 +99,7 @@ func (c *Cluster) serve(verb string, q *peerRequest, a *peerResponse) (err error
 	case "COPY":
 		err = c.copyCommon()
 	case "RELAY":
-		_, err = c.submit(0, append([][]byte{[]byte(sm.RelayedCommand)}, q.Args...)...)
+		a.Counts, err = c.serveRelay(q)
 	case "EVENTS":
 		a.Events, err = c.Events.serve(q.Events)
 	case "OPERATE":
@@ -111,7 +111,7 @@ func (c *Cluster) serve(verb string, q *peerRequest, a *peerResponse) (err error
 	case "FOLLOW":
 		err = c.o.ReplicateFrom(string(q.Data))
 	default:
-		err = errBadRequest
+		err = c.serveOneServer(verb, q, a)
 	}
 	return err
 }

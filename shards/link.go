@@ -16,6 +16,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/keyspace/subscribers"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/shards/router"
@@ -54,9 +55,10 @@ type peerRequest struct {
 	Args           [][]byte     `json:"args,omitzero"`
 	Node           uint64       `json:"node,omitzero"`
 
-	DB       uint32         `json:"db,omitzero"`
-	Unserved *UnservedState `json:"unserved,omitzero"`
-	Events   *eventsRequest `json:"events,omitzero"`
+	DB       uint32           `json:"db,omitzero"`
+	Unserved *UnservedState   `json:"unserved,omitzero"`
+	Events   *eventsRequest   `json:"events,omitzero"`
+	Kind     subscribers.Kind `json:"kind,omitzero"`
 }
 
 // peerResponse has the results of all verbs.
@@ -67,6 +69,10 @@ type peerResponse struct {
 	Sizes  []SlotSize      `json:"sizes,omitzero"`
 	Events *eventsResponse `json:"events,omitzero"`
 
+	Counts    []int64     `json:"counts,omitzero"`
+	Texts     [][]byte    `json:"texts,omitzero"`
+	KeyCounts []KeyCounts `json:"key-counts,omitzero"`
+
 	Next           mvcc.CopyCursor `json:"next,omitzero"`
 	Newest         bool            `json:"newest,omitzero"`
 	Semantics      uint64          `json:"semantics,omitzero"`
@@ -76,8 +82,9 @@ type peerResponse struct {
 // peerConn is a connection to a node of another shard.
 type peerConn struct {
 	*client.Conn
-	netConn net.Conn
-	close   func()
+	netConn       net.Conn
+	close         func()
+	ignoreContext func() bool // the end of the context of dial no longer closes it
 }
 
 // dial connects and logs in with the key of the shards. Without a key it logs in as masteruser. The
@@ -89,7 +96,7 @@ func (c *Cluster) dial(ctx context.Context, address, key string) (*peerConn, err
 		return nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	l := &peerConn{client.NewConn(conn), conn, func() { stop(); conn.Close() }}
+	l := &peerConn{client.NewConn(conn), conn, func() { stop(); conn.Close() }, stop}
 	if key != "" {
 		l.SetReplyLimit(responseBytesMax)
 		_, err = l.Do(helloTimeout, "AUTH", keyspace.ShardsUser, key)
@@ -127,7 +134,7 @@ func (c *Cluster) callAddress(address string, within time.Duration, verb string,
 	if l := c.takeIdleConn(address); l != nil {
 		a, err = l.call(within, verb, q)
 		c.releaseConn(address, l, err)
-		if err == nil || client.Refused(err) || os.IsTimeout(err) || verb == "RELAY" { // otherwise the node may have restarted
+		if err == nil || client.Refused(err) || os.IsTimeout(err) || !isRepeatable(verb, q) { // otherwise the node may have restarted
 			return a, true, err
 		}
 	}
@@ -169,7 +176,7 @@ func (c *Cluster) takeIdleConn(address string) (l *peerConn) {
 }
 
 // call sends a request to a shard, which may be this one. It tries one member after the other, the
-// leader first. So all requests except RELAY may arrive twice.
+// leader first. So a request may arrive twice: see isRepeatable.
 func (c *Cluster) call(id uint64, within time.Duration, verb string, q peerRequest) (*peerResponse, error) {
 	t := c.machine.Slots()
 	if t == nil {
@@ -207,7 +214,7 @@ func (c *Cluster) call(id uint64, within time.Duration, verb string, q peerReque
 		if verb == "EVENTS" && err == nil { // it is repeated all the time, and would keep other requests from the leader
 			return a, nil
 		}
-		if err == nil || sent && (verb == "RELAY" || isFinalError(err)) {
+		if err == nil || sent && (!isRepeatable(verb, &q) || isFinalError(err)) {
 			c.withPeer(id, func(p *peerShard) { p.preferredAddress = address })
 			return a, err
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/health"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/shards/internal/outbox"
 )
 
 const (
@@ -81,6 +82,13 @@ type Group struct {
 	Nodes     []Node `json:"nodes"` // the leader first, and members that do not answer last
 }
 
+func (g *Group) selfID() uint64 {
+	if i := slices.IndexFunc(g.Nodes, func(n Node) bool { return n.Self }); i >= 0 {
+		return g.Nodes[i].ID
+	}
+	return 0
+}
+
 func (g *Group) addresses() (list []string) {
 	for i := range g.Nodes {
 		if g.Nodes[i].Port != 0 {
@@ -121,7 +129,11 @@ type peerShard struct {
 	refreshInFlight   bool
 	lastPollFailed    bool   // the last request of pollPeers got no response
 	preferredAddress  string // the address to try first
-	pubSubOutbox      pubSubOutbox
+	outbox            *outbox.Queue
+
+	overdueCalls int           // of askUntil
+	overdueWait  time.Duration // for which the last of them was awaited
+	keyCounts    []KeyCounts   // its last response to KEYSPACE
 
 	hadLeaderAt        time.Time // when it last responded and had a leader
 	announcedAddresses []string  // the member addresses that it last announced
@@ -139,7 +151,7 @@ func (c *Cluster) withPeer(id uint64, f func(*peerShard)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.peersByShardID[id] == nil {
-		c.peersByShardID[id] = &peerShard{knownSince: time.Now()}
+		c.peersByShardID[id] = &peerShard{knownSince: time.Now(), outbox: &outbox.Queue{}}
 	}
 	f(c.peersByShardID[id])
 }
@@ -179,10 +191,20 @@ func (c *Cluster) forgetPeers(old, t *slot.Table) {
 	for id, p := range c.peersByShardID {
 		// all of this state was about the replaced group
 		if now := t.IdentityOf(id); now != old.IdentityOf(id) && now.Group != p.lastStatus.ID {
-			*p = peerShard{knownSince: time.Now(), pollInFlight: p.pollInFlight, pubSubOutbox: p.pubSubOutbox}
+			*p = peerShard{knownSince: time.Now(), pollInFlight: p.pollInFlight, outbox: p.outbox}
 		}
 	}
 	c.mergePeerSpans()
+	c.checkPeerVersions()
+}
+
+// checkPeerVersions recomputes hasOlderShard. The caller holds mu.
+func (c *Cluster) checkPeerVersions() {
+	isOlder := false
+	for _, p := range c.peersByShardID {
+		isOlder = isOlder || p.lastStatus.Table != nil && p.lastStatus.Semantics < uint64(keyspace.SemanticsOfOneServer)
+	}
+	c.hasOlderShard.Store(isOlder)
 }
 
 // mergePeerSpans recomputes slotOwnersFromPeers. The caller holds mu.
@@ -327,7 +349,10 @@ func (c *Cluster) fetchHello(id uint64, linearizable bool) (*ShardStatus, error)
 		if h.HasLeader && !h.Table.Suspended {
 			p.hadLeaderAt = asked
 		}
-		p.lastStatus, p.statusRequestedAt = *h, asked
+		isNewVersion := h.Semantics != p.lastStatus.Semantics
+		if p.lastStatus, p.statusRequestedAt = *h, asked; isNewVersion {
+			c.checkPeerVersions()
+		}
 		if old == nil || !slices.Equal(old.Spans, h.Table.Spans) {
 			c.mergePeerSpans()
 		}

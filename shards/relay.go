@@ -1,71 +1,135 @@
 package shards
 
-// A message of PUBLISH goes through the log of the publisher's shard. Then the publisher's node
-// sends it to each other shard, in order and at most once. As in Redis Cluster, a shard that cannot
-// be reached misses it.
+import (
+	"bytes"
+	"slices"
+	"time"
 
-// Limits of the messages for one shard.
-const (
-	outboxBytesMax  = 32 << 20 // queued bytes; further messages are dropped
-	relayBatchBytes = 1 << 20  // approximate size of one request
-	textOverhead    = 16       // bytes that are counted for each channel and message in addition to its length
+	"github.com/redoubt-db/redoubt/internal/client"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/shards/internal/outbox"
+	"github.com/redoubt-db/redoubt/shards/router"
+	"github.com/redoubt-db/redoubt/sm"
 )
 
-// pubSubOutbox has the alternating channels and messages that are queued for one shard.
-type pubSubOutbox struct {
-	channelsAndMessages []string
-	queuedBytes         int
-	sending             bool
+// A message goes through the log of the publisher's shard. Then the node that has proposed it sends
+// it through the log of each other shard, and repeats that request until it has a reply. The
+// publisher may wait for those replies, so that its next message cannot overtake this one.
+//
+// Only that node has to know of the message: if it crashes, the publisher has no reply.
+
+const (
+	// shardWaitMax is how long a client waits for another shard. It covers an election.
+	shardWaitMax = 3 * time.Second
+	// attemptTimeMin is after how long another member gets a request that may be repeated.
+	attemptTimeMin = time.Second
+	// attemptTimePerByte gives a large request time to cross a slow link.
+	attemptTimePerByte = 10 * time.Microsecond
+	// relayAgeMax is for how long a message waits for a shard that takes none.
+	relayAgeMax = 15 * time.Second
+)
+
+// Relay sends messages to the other shards, and retains them. It does not block. done, which may be
+// nil, is called on any goroutine when the shards that are up have them. It gets the number of
+// their subscribers for each message.
+func (c *Cluster) Relay(list []keyspace.PubSubMessage, done func(receivers []int64)) {
+	if !c.IsOneServer() { // shard channels stay in their shard
+		list = slices.DeleteFunc(slices.Clone(list), func(m keyspace.PubSubMessage) bool { return m.Sharded })
+	}
+	batch := outbox.NewBatch(list, time.Now(), done)
+	defer batch.Release()
+	t := c.machine.Slots()
+	for i := 0; t != nil && !t.Suspended && len(list) > 0 && i < len(t.Shards); i++ {
+		var queue *outbox.Queue
+		id := t.Shards[i].ID
+		if id == t.Self {
+			continue
+		}
+		c.withPeer(id, func(p *peerShard) { queue = p.outbox })
+		if queue.Add(batch, !c.isDown(id)) {
+			c.Go(func() { c.sendMessages(id, queue) })
+		}
+	}
 }
 
-// Relay sends a list of alternating channels and messages to all other shards. It does not block.
-func (c *Cluster) Relay(list []string) {
-	t, size := c.machine.Slots(), 0
-	if t == nil || t.Suspended {
-		return
+func (c *Cluster) sendMessages(id uint64, queue *outbox.Queue) {
+	var receivers []int64
+	for list, since := queue.Next(nil); list != nil; {
+		overdue := time.AfterFunc(time.Until(since.Add(shardWaitMax)), queue.StopWaiting)
+		if receivers != nil { // the shard is only slow
+			since = time.Now()
+		}
+		receivers = c.sendRelayed(id, list, since)
+		overdue.Stop()
+		list, since = queue.Next(receivers)
 	}
-	for _, text := range list {
-		size += len(text) + textOverhead
+}
+
+// sendRelayed returns the receivers of each message, or nil if they are not known.
+func (c *Cluster) sendRelayed(id uint64, list []keyspace.PubSubMessage, since time.Time) []int64 {
+	own := c.o.DescribeGroup()
+	if len(own.Nodes) == 1 {
+		c.o.Writer.AwaitSync() // a single node applies before it syncs
 	}
-	for _, s := range t.Shards {
-		begin := false
-		c.withPeer(s.ID, func(p *peerShard) {
-			if o := &p.pubSubOutbox; s.ID != t.Self && o.queuedBytes < outboxBytesMax {
-				begin = !o.sending
-				o.channelsAndMessages = append(o.channelsAndMessages, list...)
-				o.queuedBytes += size
-				o.sending = true
+	relayID := keyspace.RelayID{Node: own.selfID(), Incarnation: c.incarnation, Serial: c.relaySerial.Add(1)}
+	within := attemptTimeMin
+	for _, m := range list {
+		within += time.Duration(len(m.Payload)) * attemptTimePerByte
+	}
+	for ; time.Since(since) < relayAgeMax && c.ctx.Err() == nil; within = min(within+within/4, callTimeout) {
+		h, _ := c.lastHello(id)
+		if h.Table == nil { // its version is not known yet
+			c.sleep(retryEvery)
+			continue
+		}
+		var q peerRequest
+		if h.Semantics >= uint64(keyspace.SemanticsOfOneServer) {
+			q.Data = relayID.Append(nil)
+		} else {
+			within = callTimeout // it is the only attempt
+		}
+		for _, m := range list {
+			switch {
+			case q.Data != nil && m.Sharded:
+				q.Data, q.Args = append(q.Data, 1), append(q.Args, m.Channel, m.Payload)
+			case q.Data != nil:
+				q.Data, q.Args = append(q.Data, 0), append(q.Args, m.Channel, m.Payload)
+			case !m.Sharded:
+				q.Args = append(q.Args, m.Channel, m.Payload)
 			}
-		})
-		if begin {
-			c.Go(func() { c.sendMessages(s.ID) })
+		}
+		a, err := c.call(id, min(within, callTimeout), "RELAY", q)
+		if err == nil {
+			return a.Counts
+		}
+		if c.sleep(retryEvery); q.Data == nil {
+			break
 		}
 	}
+	c.o.Log.Warn("Subscribers of another shard may have missed messages", "shard", members.FormatID(id), "messages", len(list))
+	return nil
 }
 
-func (c *Cluster) sendMessages(id uint64) {
-	for {
-		var args [][]byte
-		c.withPeer(id, func(p *peerShard) { args = p.pubSubOutbox.take() })
-		if args == nil {
-			return
-		}
-		c.o.Writer.AwaitSync()
-		if _, err := c.call(id, callTimeout, "RELAY", peerRequest{Args: args}); err != nil {
-			c.sleep(jobEvery)
-		}
-	}
-}
+// isRepeatable reports whether a request may arrive twice. A shard with members of 0.9.0 would
+// publish the messages twice.
+func isRepeatable(verb string, q *peerRequest) bool { return verb != "RELAY" || q.Data != nil }
 
-func (o *pubSubOutbox) take() (args [][]byte) {
-	for size := 0; len(o.channelsAndMessages) > 0 && size < relayBatchBytes; o.channelsAndMessages = o.channelsAndMessages[2:] {
-		n := len(o.channelsAndMessages[0]) + len(o.channelsAndMessages[1]) + 2*textOverhead
-		args = append(args, []byte(o.channelsAndMessages[0]), []byte(o.channelsAndMessages[1]))
-		size += n
-		o.queuedBytes = o.queuedBytes - n
+// serveRelay answers RELAY.
+func (c *Cluster) serveRelay(q *peerRequest) (receivers []int64, err error) {
+	args := append([][]byte{[]byte(sm.RelayedCommand)}, q.Args...)
+	if q.Data != nil {
+		args = append([][]byte{[]byte(sm.RelayedOnceCommand), q.Data}, q.Args...)
 	}
-	if args == nil {
-		*o = pubSubOutbox{}
+	replies := make(chan []byte, 1)
+	c.o.Writer.Submit(0, args, func(reply []byte, _ bool) { replies <- bytes.Clone(reply) })
+	reply := <-replies
+	if len(reply) == 0 || reply[0] == '-' {
+		return nil, client.ErrorReply("TRYAGAIN the messages may not have been published")
 	}
-	return args
+	for _, element := range router.Elements(reply) {
+		n, _ := router.SplitHeader(element)
+		receivers = append(receivers, int64(n))
+	}
+	return receivers, nil
 }

@@ -20,6 +20,7 @@ var (
 // Owners is what a node knows of the slots' owners at one moment.
 type Owners struct {
 	Table     *slot.Table
+	Version   uint64 // increases when slots get new owners
 	fromPeers slot.Spans
 }
 
@@ -27,7 +28,7 @@ type Owners struct {
 func (c *Cluster) Owners(t *slot.Table) Owners {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return Owners{t, c.slotOwnersFromPeers}
+	return Owners{t, c.slotMapVersion.Load(), c.slotOwnersFromPeers}
 }
 
 func (c *Cluster) owner(t *slot.Table, n int) (id uint64, changing bool) { return c.Owners(t).Of(n) }

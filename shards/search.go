@@ -29,10 +29,10 @@ var errSilent = errors.New("no member answers")
 
 // Search returns the parts of a search, which together have each slot exactly once. Otherwise it
 // returns an error reply. It blocks.
-func (f *Forwarder) Search(e *ForwardedRequest) (parts []search.Part, refusal resp.Value) {
+func (f *Forwarder) Search(e *Request) (parts []search.Part, refusal resp.Value) {
 	var rankedBy string // the definition to which the statistics belong
 	var hasCopied []uint64
-	for retry := (retryTimer{forwarder: f}); ; {
+	for retry := (retryTimer{cluster: f.cluster}); ; {
 		t := f.cluster.machine.Slots()
 		if t == nil {
 			return nil, movingReply
@@ -45,18 +45,18 @@ func (f *Forwarder) Search(e *ForwardedRequest) (parts []search.Part, refusal re
 			if refusal := f.cluster.updateLagging(round, &hasCopied); !refusal.IsNone() {
 				return nil, refusal
 			}
-		case e.Caller.SearchStatistics != nil && rankedBy != round.parts[0].Definition:
-			e.Caller.SearchStatistics = nil
+		case e.Statistics != nil && rankedBy != round.parts[0].Definition:
+			e.Statistics = nil
 		default:
 			sum := search.SumStatistics(round.parts)
 			if sum == nil {
 				return round.parts, resp.None
 			}
-			if e.Caller.SearchStatistics == nil {
-				e.Caller.SearchStatistics, rankedBy = sum, round.parts[0].Definition
+			if e.Statistics == nil {
+				e.Statistics, rankedBy = sum, round.parts[0].Definition
 				continue
 			}
-			e.Caller.SearchStatistics = nil
+			e.Statistics = nil
 		}
 		if !retry.wait() {
 			return nil, movingReply
@@ -131,13 +131,13 @@ func isUnavailable(reply resp.Value) bool {
 
 // retryTimer paces the repetitions of a request, for write-timeout after its first failure.
 type retryTimer struct {
-	forwarder *Forwarder
-	first     time.Time
+	cluster *Cluster
+	first   time.Time
 }
 
 // wait returns false if the request has to give up.
 func (r *retryTimer) wait() bool {
-	c := r.forwarder.cluster
+	c := r.cluster
 	if r.first.IsZero() {
 		r.first = time.Now()
 	}
@@ -145,73 +145,52 @@ func (r *retryTimer) wait() bool {
 		return false
 	}
 	c.sleep(time.Since(r.first) / 4)
-	return r.forwarder.ctx.Err() == nil
+	return c.ctx.Err() == nil
 }
 
 // sendToAll sends a request to all shards concurrently, and returns their replies. If copyFirst is
 // true, each shard copies the common state before it gets the request.
-func (f *Forwarder) sendToAll(t *slot.Table, e *ForwardedRequest, copyFirst bool) []resp.Value {
-	replies, branches := make([]resp.Value, len(t.Shards)), make([]*Forwarder, len(t.Shards))
-	_ = forEachShard(t, func(i int, id uint64) (err error) {
-		request := *e
-		branches[i] = f.branch(id)
+func (f *Forwarder) sendToAll(t *slot.Table, e *Request, copyFirst bool) []resp.Value {
+	replies := make([]resp.Value, len(t.Shards))
+	_ = forEachShard(t, func(i int, id uint64) error {
 		if id != t.Self && f.cluster.isSilent(id) {
 			replies[i] = Unreachable(id, errSilent)
-			return nil
-		}
-		if copyFirst {
-			_, err = f.cluster.call(id, callTimeout, "COPY", peerRequest{})
-		}
-		if err != nil {
-			replies[i] = cannotCopy(id, err)
-		} else {
-			replies[i] = branches[i].sendWithRetries(&request, id)
+		} else if copyFirst {
+			if _, err := f.cluster.call(id, callTimeout, "COPY", peerRequest{}); err != nil {
+				replies[i] = cannotCopy(id, err)
+			}
 		}
 		return nil
 	})
+	var ids []uint64
 	for i, s := range t.Shards {
-		f.join(branches[i], s.ID)
+		if replies[i].IsNone() {
+			ids = append(ids, s.ID)
+		}
+	}
+	for _, reply := range f.send(e, ids...) {
+		replies[slices.IndexFunc(replies, resp.Value.IsNone)] = reply
 	}
 	return replies
 }
 
-// branch returns a Forwarder for use by another goroutine. It borrows the connection to one shard
-// until join.
-func (f *Forwarder) branch(id uint64) *Forwarder {
-	b := *f
-	b.connsByShard, b.readSourcesByShard = map[uint64]*forwardingConn{}, map[uint64]readSource{}
-	b.join(f, id)
-	return &b
-}
-
-// join takes over what another Forwarder has for one shard.
-func (f *Forwarder) join(other *Forwarder, id uint64) {
-	f.connsByShard[id] = other.connsByShard[id]
-	if f.connsByShard[id] == nil {
-		delete(f.connsByShard, id)
-	}
-	if source, ok := other.readSourcesByShard[id]; ok {
-		f.readSourcesByShard[id] = source
-	}
-}
-
 // UseDefinitions runs a command that lists or changes the definitions of indexes, in the first
 // shard. It blocks.
-func (f *Forwarder) UseDefinitions(t *slot.Table, e *ForwardedRequest) resp.Value {
-	args, hasDeleted := e.Commands[0], false
+func (f *Forwarder) UseDefinitions(t *slot.Table, e *Request) resp.Value {
+	args, hasDeleted := e.Args, false
 	switch name := strings.ToUpper(string(args[0])); {
 	case name == "FT.CREATE" && f.cluster.hasShardWithoutSearch(t):
 		return command.NotEnabled("ft.create")
 	case name == "FT.DROPINDEX" && len(args) == 3 && strings.EqualFold(string(args[2]), command.DeleteShardDocuments):
 		return resp.Error("Unknown argument")
 	case name == "FT.DROPINDEX" && len(args) == 3 && strings.EqualFold(string(args[2]), "DD"):
-		e.Commands = [][][]byte{{args[0], args[1], []byte(command.DeleteShardDocuments)}}
+		e.Args = [][]byte{args[0], args[1], []byte(command.DeleteShardDocuments)}
 		if refusal := f.deleteDocuments(e); !refusal.IsNone() {
 			return refusal
 		}
-		e.Commands, hasDeleted = [][][]byte{args[:2]}, true
+		e.Args, hasDeleted = args[:2], true
 	}
-	reply := f.sendWithRetries(e, t.First())
+	reply := f.send(e, t.First())[0]
 	if hasDeleted && reply.IsError() {
 		return router.PartlyApplied(reply, "the documents of the index were deleted")
 	}
@@ -234,10 +213,10 @@ func (c *Cluster) hasShardWithoutSearch(t *slot.Table) bool {
 
 // deleteDocuments repeats a command.DeleteShardDocuments until it has been applied to each slot.
 // Each shard first copies the definitions, since an outdated one may have other prefixes.
-func (f *Forwarder) deleteDocuments(e *ForwardedRequest) (refusal resp.Value) {
+func (f *Forwarder) deleteDocuments(e *Request) (refusal resp.Value) {
 	const partlyDeleted = "the index was kept, but some of its documents may have been deleted"
 	var done slot.Set
-	for retry := (retryTimer{forwarder: f}); ; {
+	for retry := (retryTimer{cluster: f.cluster}); ; {
 		t := f.cluster.machine.Slots()
 		if t == nil {
 			return movingReply

@@ -14,7 +14,7 @@ func partReply(slots, definition string, statistics *search.Statistics) resp.Val
 
 func TestSearchWithoutAllSlotsFails(t *testing.T) {
 	playSteps(t, func(first, second, _ stepNode) {
-		f := first.NewForwarder()
+		f := first.forwarder()
 		refusal := func() resp.Value {
 			_, reply := f.Search(requestOf("FT.SEARCH i *"))
 			return reply
@@ -40,8 +40,8 @@ func TestStatisticsOfReplacedIndexAreDiscarded(t *testing.T) {
 		first.answer("FT.SEARCH", partReply(all, "old", &search.Statistics{Documents: 1}), partReply(all, "new", nil),
 			partReply(all, "new", &search.Statistics{Documents: 2}), partReply(all, "new", nil))
 		e := requestOf("FT.SEARCH i word")
-		if parts, _ := first.NewForwarder().Search(e); len(parts) != 1 || e.Caller.SearchStatistics.Documents != 2 {
-			t.Errorf("%d parts are ranked by %+v", len(parts), e.Caller.SearchStatistics)
+		if parts, _ := first.forwarder().Search(e); len(parts) != 1 || e.Statistics.Documents != 2 {
+			t.Errorf("%d parts are ranked by %+v", len(parts), e.Statistics)
 		}
 	})
 }

@@ -1,15 +1,12 @@
 package shards
 
 import (
-	"bufio"
-	"bytes"
 	"math"
 	"math/rand/v2"
 	"strings"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/internal/slot"
-	"github.com/redoubt-db/redoubt/resp"
 )
 
 func TestPlan(t *testing.T) {
@@ -60,27 +57,4 @@ func TestPlanCountsWholeDatabases(t *testing.T) {
 			}
 		}
 	}
-}
-
-// FuzzReadReply checks that a reply is a prefix of the input, and is read identically when another
-// reply follows it.
-func FuzzReadReply(f *testing.F) {
-	for _, p := range []resp.Protocol{resp.RESP2, resp.RESP3} {
-		reply := resp.Array(resp.Map(resp.OK(), resp.Null()), resp.BulkString("*1\r\n"), resp.Set(resp.Double(1)), resp.Verbatim("a"),
-			resp.NullArray()).Encode(p)
-		if got, err := readReply(bufio.NewReader(bytes.NewReader(reply))); err != nil || !bytes.Equal(got, reply) {
-			f.Errorf("%q is read as %q, %v", reply, got, err)
-		}
-		f.Add(reply)
-	}
-	f.Fuzz(func(t *testing.T, sent []byte) {
-		reply, err := readReply(bufio.NewReader(bytes.NewReader(sent)))
-		if err != nil {
-			return
-		}
-		again, err := readReply(bufio.NewReader(strings.NewReader(string(reply) + "+OK\r\n")))
-		if err != nil || !bytes.HasPrefix(sent, reply) || !bytes.Equal(again, reply) {
-			t.Errorf("%q is read as %q, and that as %q, %v", sent, reply, again, err)
-		}
-	})
 }

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 	"github.com/redoubt-db/redoubt/test/simulate"
@@ -35,13 +34,15 @@ type simMarker struct {
 type simClient struct {
 	*simProcess
 	name        string
-	forwarder   *Forwarder
+	sources     map[uint64]simSource // by shard
+	mapVersion  uint64               // when it has connected
 	isBusy      bool
 	seenLengths map[string]int // of its READONLY reads
 }
 
 func (p *simProcess) newClient(name string) *simClient {
-	return &simClient{simProcess: p, name: name, forwarder: p.cluster.NewForwarder(), seenLengths: map[string]int{}}
+	return &simClient{simProcess: p, name: name, sources: map[uint64]simSource{}, mapVersion: p.cluster.Owners(nil).Version,
+		seenLengths: map[string]int{}}
 }
 
 // idleClient returns a client without a request in progress, or nil.
@@ -60,16 +61,14 @@ func (s *simCluster) idleClient() *simClient {
 
 // send calls refused for an error that says that nothing was applied, and neither function for an
 // unknown outcome.
-func (c *simClient) send(e ForwardedRequest, words []string, done func(reply []byte), refused func()) {
-	e.Caller.Proto, e.Slot = resp.RESP2, slot.Of([]byte(words[1]))
-	e.Commands, e.ReadOnly = [][][]byte{simulate.Args(words...)}, words[0] == "GET"
+func (c *simClient) send(e simMode, words []string, done func(reply []byte), refused func()) {
 	c.isBusy = true
 	var reply []byte
-	c.spawn(c.name, func() { reply = c.forwarder.Do(&e).Encode(resp.RESP2) }, func() {
+	c.spawn(c.name, func() { reply = c.forward(e, 0, simulate.Args(words...)).Encode(resp.RESP2) }, func() {
 		c.isBusy = false
 		reply = bytes.TrimPrefix(reply, []byte("*1\r\n"))
 		head, _, _ := strings.Cut(string(reply), "\r\n")
-		c.Notef("%s at %s: %s, READONLY %v: %.40s", c.name, c.address, words, e.Caller.Stale, head)
+		c.Notef("%s at %s: %s, READONLY %v: %.40s", c.name, c.address, words, e.isStale, head)
 		switch code, _, _ := strings.Cut(head, " "); {
 		case head[0] != '-':
 			done(reply)
@@ -114,17 +113,17 @@ func (c *simClient) sendRandom() {
 	case n == 10 || len(markers) == 0:
 		c.clients.lastMarker++
 		m := &simMarker{key: fmt.Sprintf("{%s}%d", key, c.clients.lastMarker)}
-		c.send(ForwardedRequest{}, []string{"SET", m.key, "x"}, func([]byte) { c.clients.markers = append(c.clients.markers, m) }, ignore)
+		c.send(simMode{}, []string{"SET", m.key, "x"}, func([]byte) { c.clients.markers = append(c.clients.markers, m) }, ignore)
 	default:
 		m := simulate.Pick(c.Run, markers...)
 		m.mayBeDeleted = true
-		c.send(ForwardedRequest{}, []string{"DEL", m.key}, func([]byte) { m.isDeleted = true }, ignore)
+		c.send(simMode{}, []string{"DEL", m.key}, func([]byte) { m.isDeleted = true }, ignore)
 	}
 }
 
 func (c *simClient) appendToken(key string, acknowledged func()) {
 	call := c.clients.ledger.BeginWrite(key)
-	c.send(ForwardedRequest{IsTransaction: c.OneIn(4)}, []string{"APPEND", key, call.Token}, func(reply []byte) {
+	c.send(simMode{isTransaction: c.OneIn(4)}, []string{"APPEND", key, call.Token}, func(reply []byte) {
 		var length int
 		_, err := fmt.Sscanf(string(reply), ":%d", &length)
 		c.Must(err)
@@ -135,14 +134,14 @@ func (c *simClient) appendToken(key string, acknowledged func()) {
 
 func (c *simClient) readTokens(key string, answered func()) {
 	call := c.clients.ledger.BeginRead(key)
-	c.send(ForwardedRequest{}, []string{"GET", key}, func(reply []byte) {
+	c.send(simMode{}, []string{"GET", key}, func(reply []byte) {
 		call.Read(simulate.BulkOf(reply))
 		answered()
 	}, ignore)
 }
 
 func (c *simClient) readStale(key string) {
-	c.send(ForwardedRequest{Caller: ForwardedClientState{Stale: true}}, []string{"GET", key}, func(reply []byte) {
+	c.send(simMode{isStale: true}, []string{"GET", key}, func(reply []byte) {
 		length := len(simulate.BulkOf(reply))
 		if length < c.seenLengths[key] {
 			c.Failf("the READONLY reads of %s go back from %d bytes of key %s to %d", c.name, c.seenLengths[key], key, length)

@@ -261,6 +261,10 @@ func (p *simProcess) SubmitDurable(db uint32, args [][]byte, done commit.ReplyCa
 	done(p.propose(sm.AppendCommand(nil, db, args)), false)
 }
 
+func (p *simProcess) Submit(db uint32, args [][]byte, done commit.ReplyCallback) {
+	p.SubmitDurable(db, args, done)
+}
+
 func (p *simProcess) Ask(args [][]byte) (string, error) {
 	reply := string(bytes.TrimSpace(p.propose(sm.AppendCommand(nil, 0, args))))
 	if reply[0] == '-' {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
@@ -51,24 +52,6 @@ func TestReadOnlyAfterSlotHasReturned(t *testing.T) {
 		}
 		owner.moveHere("a")
 		c.readStale("a")
-	})
-}
-
-func TestReadOnlyDoesNotChangeToCutOffMember(t *testing.T) {
-	playScenario(t, func(s *simCluster, owner, other *simShard) {
-		owner.members[1].lagsUntil = s.Now() + 30*time.Second
-		c := other.members[0].process.newClient("the client")
-		c.appendToken("a", ignore)
-		s.run(time.Second)
-		owner.members[0].process.kill()
-		s.run(time.Second)
-		c.wantReply("-CLUSTERDOWN", func() resp.Value {
-			return c.forwarder.Do(&ForwardedRequest{
-				Caller: ForwardedClientState{Stale: true, Proto: resp.RESP2}, ReadOnly: true,
-				Slot: slot.Of([]byte("a")), Commands: [][][]byte{simulate.Args("GET", "a")},
-			})
-		})
-		owner.members[0].start()
 	})
 }
 
@@ -171,7 +154,7 @@ func TestRefusedOperations(t *testing.T) {
 		s.run(time.Second)
 		operate(second, "BALANCE", slot.ErrSuspended.Error())
 		c := second.members[0].process.newClient("the client")
-		c.wantReply(slot.ErrSuspended.Error(), func() resp.Value { return c.forwarder.Do(&ForwardedRequest{}) })
+		c.wantReply(slot.ErrSuspended.Error(), func() resp.Value { return c.forward(simMode{}, 0, argsOf("GET a")) })
 		operate(second, "REJOIN", "+OK")
 	})
 }
@@ -179,7 +162,8 @@ func TestRefusedOperations(t *testing.T) {
 func TestOldGroupWithKeysIsNotClaimed(t *testing.T) {
 	m := simulate.NewStandalone(t)
 	c := New(Options{
-		Log: slog.New(slog.DiscardHandler), IsNewGroup: func() bool { return false }, ShardsPassword: func() string { return "" },
+		Conf: conf.Default(),
+		Log:  slog.New(slog.DiscardHandler), IsNewGroup: func() bool { return false }, ShardsPassword: func() string { return "" },
 	})
 	c.SetMachine(m.Machine)
 	c.logReplayed.Store(true)

@@ -133,8 +133,6 @@ func (n stepNode) wantRefusal(line string, by stepNode, text string) {
 
 func argsOf(line string) [][]byte { return bytes.Fields([]byte(line)) }
 
-func requestOf(line string) *ForwardedRequest {
-	return &ForwardedRequest{Caller: ForwardedClientState{Proto: resp.RESP2}, Commands: [][][]byte{argsOf(line)}}
-}
+func requestOf(line string) *Request { return &Request{Args: argsOf(line), Proto: resp.RESP2} }
 
 func errOf[T any](_ T, err error) error { return err }

@@ -25,6 +25,8 @@ var machineCommands = map[string]func(*batchExecutor, *keyspace.Tx) (resp.Value,
 	SlotsCommand:     func(x *batchExecutor, tx *keyspace.Tx) (resp.Value, error) { return x.changeSlots(tx), nil },
 	SweepCommand:     func(x *batchExecutor, tx *keyspace.Tx) (resp.Value, error) { return x.sweep(tx), nil },
 	RelayedCommand:   func(x *batchExecutor, tx *keyspace.Tx) (resp.Value, error) { return x.relayed(tx), nil },
+
+	RelayedOnceCommand: func(x *batchExecutor, tx *keyspace.Tx) (resp.Value, error) { return x.relayedOnce(tx), nil },
 }
 
 // wallMax is the end of the year 9999: deadlines computed from a later log time might overflow.

@@ -131,6 +131,10 @@ func (s *footprintScanner) scanCommand() bool {
 
 func (s *footprintScanner) scanChannels(args [][]byte) {
 	switch spec := s.scripting.CommandTable.Lookup(args[0]); {
+	case string(args[0]) == RelayedOnceCommand:
+		for i := 2; i < len(args); i += 2 {
+			s.publish(args[i])
+		}
 	case string(args[0]) == RelayedCommand, spec != nil && spec.Flags&command.PubSub != 0:
 		for i := 1; i < len(args); i += 2 {
 			s.publish(args[i])
@@ -148,7 +152,7 @@ func (s *footprintScanner) keysWritten(args [][]byte) (keys [][]byte, known bool
 	}
 	switch {
 	case spec == nil:
-		return nil, string(args[0]) == RelayedCommand
+		return nil, string(args[0]) == RelayedCommand || string(args[0]) == RelayedOnceCommand
 	case spec.IsSession() || !spec.Arity.Allows(len(args)):
 		return nil, false
 	case spec.Write == nil:

@@ -84,6 +84,8 @@ type LocalOp struct {
 	LongReply  *LongReply
 	LargeState *LargeOpState // OpRequest: nil unless the request is large
 
+	Relayed []keyspace.PubSubMessage // set by the Machine in a shard: what the request has published
+
 	ClientCache        any   // the client's cache for client-side caching, or nil: see Options.OnCachedRead
 	InvalidatedChanges int32 // how many changes of the request the caches have already been notified of. Only the server uses it
 

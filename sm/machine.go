@@ -149,10 +149,6 @@ type Options struct {
 	// may call it, with the store's lock held.
 	RedirectReply func(t *slot.Table, n int) resp.Value
 
-	// RelayPubSub gets the alternating channels and messages that clients of this node have
-	// published in a shard. It is called with the store's lock held.
-	RelayPubSub func(list []string)
-
 	// OnPanic is called when a handler panicked, on any goroutine. The client gets an error, and
 	// the state is as if the command had not run.
 	OnPanic func(command string, reason any, stack []byte)

@@ -1,6 +1,7 @@
 package sm
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -75,4 +76,26 @@ func TestMessages(t *testing.T) {
 	if a, b := loud.revision(), quiet.revision(); a != b || a != 2 {
 		t.Errorf("revisions %d and %d, want 2: messages take none", a, b)
 	}
+}
+
+// A repeated request publishes nothing, also in the same batch and after a restart.
+func TestRelayedMessagesArePublishedOnce(t *testing.T) {
+	r := newPublisherRig(t, true)
+	r.do(fmt.Sprint(SemanticsCommand, " ", NewestSemantics))
+	relay := func(ids ...keyspace.RelayID) string {
+		b := &batch{}
+		for _, id := range ids {
+			args := [][]byte{[]byte(RelayedOnceCommand), append(id.Append(nil), 0), []byte("c"), fmt.Append(nil, id)}
+			b.add(AppendCommand(b.body, 0, args), LocalOp{Kind: OpRequest, Proto: resp.RESP2})
+		}
+		r.received = nil
+		r.run(b)
+		return strings.Join(r.received, " ")
+	}
+	id := func(node, incarnation, serial uint64) keyspace.RelayID {
+		return keyspace.RelayID{Node: node, Incarnation: incarnation, Serial: serial}
+	}
+	r.expect(relay(id(1, 7, 5), id(1, 7, 5), id(2, 7, 5), id(1, 7, 4), id(1, 7, 9)), "c={1 7 5} c={2 7 5} c={1 7 9} applied")
+	r.reopen()
+	r.expect(relay(id(1, 7, 9), id(2, 7, 5), id(1, 8, 1)), "c={1 8 1} applied")
 }

@@ -213,8 +213,8 @@ func (sr *ScratchRun) run(parent *Machine) (err error) {
 		parent.Lookups.Add(keyspace.LookupCounts{Hits: hits, Misses: misses})
 	})
 	sr.cachedReads = splitScratchReads(sr.scratch, x.cachedReads)
-	if list := sr.scratch.Space.TakeRelayed(); len(list) > 0 && parent.o.RelayPubSub != nil {
-		sr.localSideEffects = append(sr.localSideEffects, func(*LocalOp) { parent.o.RelayPubSub(list) })
+	if list := sr.scratch.Space.TakeRelayed(); len(list) > 0 {
+		sr.localSideEffects = append(sr.localSideEffects, func(op *LocalOp) { op.Relayed = list })
 	}
 	sr.result, sr.outcome = sr.scratch.Result()
 	sr.scratch.Check()

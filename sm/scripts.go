@@ -1,6 +1,10 @@
 package sm
 
-import "github.com/redoubt-db/redoubt/command"
+import (
+	"bytes"
+
+	"github.com/redoubt-db/redoubt/command"
+)
 
 // ObserveScripts reports the calls of scripts for which a client of this node waits. Call it before
 // Open.
@@ -38,6 +42,16 @@ func (m *Machine) HasScriptText(text []byte) bool {
 	}
 	view := m.View(0, 0, false)
 	return m.scripting.HasText(text, &view)
+}
+
+// ScriptText returns the stored script with a hash in either case. Any goroutine may call it.
+func (m *Machine) ScriptText(hash []byte) (text string, ok bool) {
+	defer m.RUnlock()
+	if !m.RLock() {
+		return "", false
+	}
+	view := m.View(0, 0, false)
+	return view.Script(bytes.ToLower(hash))
 }
 
 // IsValidEval is Scripting.IsValidEval for the current state. Any goroutine may call it.

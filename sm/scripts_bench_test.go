@@ -34,6 +34,7 @@ return allowed`, []string{"100", "10"}},
 type callCounter struct{ calls int }
 
 func (c *callCounter) Called(*command.Spec, uint32, [][]byte, int, bool, bool) { c.calls++ }
+func (c *callCounter) NeedsOneShard()                                          {}
 func (c *callCounter) Failed([]byte)                                           {}
 
 func BenchmarkScripts(b *testing.B) {

@@ -63,6 +63,8 @@ var machineCommandSemantics = map[string]keyspace.SemanticsVersion{
 	SweepCommand:     keyspace.SemanticsOfShards,
 	RelayedCommand:   keyspace.SemanticsOfShards,
 	TakeCommand:      keyspace.SemanticsOfCopies,
+
+	RelayedOnceCommand: keyspace.SemanticsOfOneServer,
 }
 
 // InForce reports whether every member can apply a command. A member stops at a command that it

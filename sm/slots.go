@@ -24,6 +24,10 @@ const (
 	// RelayedCommand publishes messages that came from another shard: " RELAYED channel message
 	// [channel message ...]".
 	RelayedCommand = " RELAYED"
+	// RelayedOnceCommand is RelayedCommand for a request that may be repeated. It has a header
+	// before the first channel: a keyspace.RelayID, and a byte for each message that is 1 for
+	// SPUBLISH. The reply has the number of receivers of each message.
+	RelayedOnceCommand = " RELAYED-ONCE"
 )
 
 // The meta row of the table is slotsFormat and JSON. A standalone group has none.
@@ -155,11 +159,30 @@ func (e *batchExecutor) relayed(tx *keyspace.Tx) resp.Value {
 	return resp.OK()
 }
 
+// relayedOnce executes RelayedOnceCommand.
+func (e *batchExecutor) relayedOnce(tx *keyspace.Tx) resp.Value {
+	if len(e.args) < 2 || len(e.args) != 2+2*(len(e.args[1])-keyspace.RelayIDBytes) {
+		return command.WrongArity(RelayedOnceCommand)
+	}
+	isNew, group := keyspace.AcceptRelay(tx, keyspace.DecodeRelayID(e.args[1])), keyspace.GroupSubscribers(tx)
+	var counts []resp.Value
+	for i, kind := range e.args[1][keyspace.RelayIDBytes:] {
+		channel, payload := e.args[2+2*i], e.args[3+2*i]
+		if isNew {
+			tx.Publish(channel, payload, kind == 1)
+		}
+		if group != nil && e.local != nil {
+			counts = append(counts, resp.Int(group.Receivers(channel, kind == 1)))
+		}
+	}
+	return resp.Array(counts...)
+}
+
 // afterShardRequest runs after each request of a shard. A flush also removes imported keys, so it
 // aborts the import.
 func (e *batchExecutor) afterShardRequest(t *slot.Table, changes []mvcc.Change, op *LocalOp) {
-	if list := e.space.TakeRelayed(); len(list) > 0 && op != nil && e.machine.o.RelayPubSub != nil {
-		e.machine.o.RelayPubSub(list)
+	if list := e.space.TakeRelayed(); len(list) > 0 && op != nil {
+		op.Relayed = list
 	}
 	for i := 0; t.Import != nil && i < len(changes); i++ {
 		if changes[i].Kind == mvcc.ChangeBind {

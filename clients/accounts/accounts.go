@@ -84,7 +84,7 @@ type Users struct {
 func New(o Options) *Users {
 	u := &Users{
 		Options: o, Unauthenticated: &Account{}, ConsolePassword: randomKey(), ShardsAccount: newInternal(o.Commands, "(shards)",
-			"+raft|shard-call"),
+			"+raft|shard-call", "+raft|member-call"),
 		membersAccount: newMembers(o.Commands), consoleAccount: &Account{Name: "(console)"}, accountsByName: map[string]*Account{},
 		internalACLLines: map[string]string{},
 	}

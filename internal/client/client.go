@@ -133,6 +133,9 @@ func (c *Conn) Do(timeout time.Duration, args ...string) (Reply, error) {
 	return r, err
 }
 
+// ClearDeadline removes the timeout of the last Do.
+func (c *Conn) ClearDeadline() error { return c.netConn.SetDeadline(time.Time{}) }
+
 // Receive returns the next reply to commands that were written to the connection by other means
 // than Do. An error reply is returned as an ErrorReply.
 func (c *Conn) Receive() (Reply, error) {

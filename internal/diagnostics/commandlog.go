@@ -121,6 +121,9 @@ func (l *CommandLog) Newest(count int) []LoggedCommand {
 	return list
 }
 
+// Max returns how many entries the log keeps.
+func (l *CommandLog) Max() int { return int(l.entriesMax.Load()) }
+
 // Len returns the number of entries.
 func (l *CommandLog) Len() int {
 	l.mu.Lock()

@@ -27,23 +27,31 @@ type ACLLogEntry struct {
 	FirstAt                           time.Time // when its first refusal happened; set by Record
 }
 
+// Absorb adds an older entry to e, if they differ only in the client, and reports whether it did.
+func (e *ACLLogEntry) Absorb(old ACLLogEntry) bool {
+	if old.Reason != e.Reason || old.Context != e.Context || old.DeniedName != e.DeniedName || old.User != e.User ||
+		e.FirstAt.Sub(old.LastAt) > refusalMergeWindow {
+		return false
+	}
+	if e.Count += old.Count; !old.FirstAt.After(e.FirstAt) {
+		e.ID, e.FirstAt = old.ID, old.FirstAt
+	}
+	return true
+}
+
 // Record adds a refusal. A new entry pushes out the oldest entries beyond limit.
 func (l *ACLLog) Record(r ACLLogEntry, limit int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	r.Count = 1
+	r.Count, r.FirstAt = 1, r.LastAt
 	for i, old := range l.entries {
-		if old.Reason == r.Reason && old.Context == r.Context && old.DeniedName == r.DeniedName && old.User == r.User &&
-			r.LastAt.Sub(old.LastAt) <= refusalMergeWindow {
-			r.Count = old.Count + 1
-			r.ID = old.ID
-			r.FirstAt = old.FirstAt
+		if r.Absorb(old) {
 			copy(l.entries[1:i+1], l.entries[:i])
 			l.entries[0] = r
 			return
 		}
 	}
-	r.ID, r.FirstAt = l.nextID, r.LastAt
+	r.ID = l.nextID
 	l.nextID++
 	l.entries = slices.Insert(l.entries, 0, r)
 	l.entries = l.entries[:min(len(l.entries), max(limit, 0))]

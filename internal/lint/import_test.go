@@ -86,8 +86,9 @@ var mayImport = map[string]string{
 	"commit":        "members replica replica/aio sm command keyspace mvcc conf resp",
 	"shards/router": "command internal/slot resp",
 	"shards": "internal/health internal/slot commit members sm command keyspace search mvcc conf resp resp/words internal/client " +
-		"internal/pool",
+		"internal/pool keyspace/subscribers",
 	"shards/internal/events": "keyspace",
+	"shards/internal/outbox": "keyspace",
 	"backup":                 "replica sm command mvcc resp internal/client internal/datadir internal/memory",
 	"large":                  "commit sm command keyspace mvcc conf resp internal/memory",
 
@@ -130,25 +131,30 @@ var mayImport = map[string]string{
 	"clients/internal/sockets/uring":      "",
 
 	"clients/internal/unapplied": "",
-	"clients/internal/acks":      "",
+	"clients/internal/grouplog":  "resp",
+	"clients/internal/monitors":  "clients/internal/peers resp",
+	"clients/internal/forward": "clients/accounts clients/internal/links clients/internal/mux commit internal/slot resp resp/words " +
+		"search shards shards/router",
+	"clients/internal/acks": "",
 
 	"clients/internal/migrate": "acl clients/argv clients/declare command commit internal/client keyspace resp resp/words sm",
 	"clients/internal/hotkeys": "clients/argv clients/declare command conf keyspace resp " +
 		"internal/client internal/diagnostics internal/pool internal/slot",
 	"clients/internal/export": "acl clients/argv clients/declare command conf keyspace resp",
 	"clients/internal/diagnose": "acl clients/argv clients/declare command conf keyspace resp resp/words " +
-		"internal/budget internal/diagnostics internal/slot",
+		"clients/internal/grouplog internal/budget internal/diagnostics internal/slot",
 	"clients/internal/waitqueue": "clients/argv clients/internal/peers clients/internal/waitorder " +
 		"internal/invariants keyspace mvcc resp",
 	"clients/internal/replyqueue":   "clients/internal/pieces resp",
 	"clients/internal/clientmemory": "",
 	"clients/internal/pause":        "",
 	"clients/internal/scriptlimit":  "",
-	"clients/internal/aclcmd":       "acl clients/accounts clients/argv clients/declare command internal/diagnostics keyspace resp",
-	"clients/internal/revisioncmd":  "acl clients/argv clients/declare command keyspace mvcc resp",
-	"clients/internal/feedcmd":      "command resp watch",
-	"clients/internal/registry":     "clients/argv keyspace keyspace/subscribers resp",
-	"clients/internal/catalog":      "acl clients/argv clients/declare command conf internal/diagnostics resp watch",
+	"clients/internal/aclcmd": "acl clients/accounts clients/argv clients/declare command internal/diagnostics keyspace resp " +
+		"clients/internal/grouplog",
+	"clients/internal/revisioncmd": "acl clients/argv clients/declare command keyspace mvcc resp",
+	"clients/internal/feedcmd":     "command resp watch",
+	"clients/internal/registry":    "clients/argv keyspace keyspace/subscribers resp",
+	"clients/internal/catalog":     "acl clients/argv clients/declare command conf internal/diagnostics resp watch",
 	"clients/internal/sockets": "clients/accounts clients/internal/pieces conf conf/tlsconf members resp " +
 		"internal/budget internal/diagnostics internal/proxyheader",
 

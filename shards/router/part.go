@@ -33,6 +33,7 @@ type Part struct {
 	next         int    // index in pieceIndexes of the piece that gets the next reply
 	replyCount   int    // the replies that this piece has got
 	refusal      []byte // the first of them that was a refusal
+	queueError   []byte // the first other error among them, before that to EXEC
 	hasRefusals  bool
 }
 
@@ -110,6 +111,10 @@ func (p *Part) Reply(reply []byte, isRefusal bool) {
 		p.refusal = p.round.retain(reply)
 	case string(reply) == Moving || bytes.HasPrefix(reply, fmt.Appendf(nil, "-MOVED %d ", current.slot)):
 		p.refusal = []byte(Moving)
+	case p.replyCount+1 < current.replyCount && p.queueError == nil:
+		p.queueError = p.round.retain(reply)
+	case p.replyCount+1 == current.replyCount && p.queueError != nil: // the client has got QUEUED, and has not seen the cause
+		reply = command.ExecAbort(resp.Error(string(bytes.TrimSpace(p.queueError[1:])))).Encode(resp.RESP2)
 	}
 	switch p.replyCount++; {
 	case p.replyCount < current.replyCount:
@@ -156,7 +161,7 @@ func (p *Part) refuseNext(refusal []byte) {
 	}
 	r.pieces[i].reply, p.hasRefusals, r.takesNoMore = refusal, true, true
 	r.refusedSlots[r.pieces[i].slot] = append(r.refusedSlots[r.pieces[i].slot], i)
-	p.next, p.replyCount, p.refusal = p.next+1, 0, nil
+	p.next, p.replyCount, p.refusal, p.queueError = p.next+1, 0, nil, nil
 }
 
 func (p *Part) completeNext(reply []byte) {
@@ -173,21 +178,7 @@ func (p *Part) completeNext(reply []byte) {
 		delete(r.refusedSlots, current.slot)
 	}
 	r.complete(current, reply)
-	p.next, p.replyCount, p.refusal = p.next+1, 0, nil
-}
-
-// Piece is a piece for a caller that sends them one at a time, instead of in parts.
-type Piece struct {
-	Slot          int
-	Commands      [][][]byte // without MULTI and EXEC
-	IsTransaction bool
-	IsRead        bool
-}
-
-// FirstPiece returns a copy of the first piece that is not done. There must be one.
-func (r *Round) FirstPiece() Piece {
-	r.skipDone()
-	return r.decode(&r.pieces[r.nextPiece])
+	p.next, p.replyCount, p.refusal, p.queueError = p.next+1, 0, nil, nil
 }
 
 // Replace lets replace return another command for each remaining write outside of transactions. It
@@ -202,7 +193,7 @@ func (r *Round) Replace(replace func(args [][]byte) (Command, bool)) {
 		if stays[p.slot] = true; p.replyCount > 1 {
 			continue
 		}
-		if c, ok := replace(r.decode(&p).Commands[0]); ok {
+		if c, ok := replace(r.decode(&p)); ok {
 			stays[p.slot] = false
 			r.addPiece(p.slot, []Command{c}, false)
 			last := len(r.pieces) - 1
@@ -211,21 +202,12 @@ func (r *Round) Replace(replace func(args [][]byte) (Command, bool)) {
 	}
 }
 
-func (r *Round) decode(p *piece) Piece {
-	decoded := Piece{Slot: p.slot, IsTransaction: p.replyCount > 1, IsRead: p.isRead}
+// decode returns a copy of a piece that is no transaction.
+func (r *Round) decode(p *piece) [][]byte {
 	var reader resp.Reader
-	for rest := bytes.Clone(r.encoded[p.start:p.end]); len(rest) > 0; {
-		args, n, err := reader.Next(rest, &resp.Limits{MaxBulk: math.MaxInt64, Query: math.MaxInt64}, true)
-		if n == 0 || err != nil {
-			panic(fmt.Sprintf("router: a piece has %d bytes that are no command: %v", len(rest), err))
-		}
-		decoded.Commands, rest = append(decoded.Commands, slices.Clone(args)), rest[n:]
+	args, n, err := reader.Next(bytes.Clone(r.encoded[p.start:p.end]), &resp.Limits{MaxBulk: math.MaxInt64, Query: math.MaxInt64}, true)
+	if n != p.end-p.start || err != nil {
+		panic(fmt.Sprintf("router: a piece of %d bytes is not one command: %v", p.end-p.start, err))
 	}
-	if decoded.IsTransaction {
-		decoded.Commands = decoded.Commands[1 : len(decoded.Commands)-1]
-	}
-	return decoded
+	return args
 }
-
-// CompleteFirst takes the final reply to the piece of FirstPiece.
-func (r *Round) CompleteFirst(reply []byte) { r.complete(&r.pieces[r.nextPiece], reply) }

@@ -32,6 +32,14 @@ const (
 // Several is the slot of a command that has to be split.
 const Several = -2
 
+// Kind says which commands of other slots a command may pass. The caller chooses further values.
+type Kind uint64
+
+const (
+	Plain   Kind = iota // other plain commands
+	Ordered             // none
+)
+
 // Command is a command of the client. The round keeps no reference to Args.
 type Command struct {
 	Spec *command.Spec
@@ -42,8 +50,9 @@ type Command struct {
 // Round has commands of one client, from Admit until NextReply has returned their replies. The zero
 // value is empty.
 type Round struct {
-	slot      int  // of all commands, or Several
-	isOrdered bool // one of the commands must keep its order with those of other slots
+	slot     int  // of all commands, or Several
+	kind     Kind // of all commands, or Ordered
+	mayWrite bool
 
 	requests     []request
 	pieces       []piece
@@ -76,24 +85,29 @@ type piece struct {
 	reply      []byte // unless it is done: why it was last refused
 }
 
-// Admit reports whether a command of slot n may join the round. If so, the caller adds it. An
-// ordered command shares a round only with those of its own slot, since any other slot may be
-// refused and repeated later.
-func (r *Round) Admit(n int, isOrdered bool) bool {
+// Admit reports whether a command of slot n may join the round. If so, the caller adds it. Commands
+// of several slots share a round only if they have the same kind, since any slot may be refused and
+// repeated later.
+func (r *Round) Admit(n int, kind Kind) bool {
 	switch {
 	case len(r.pieces) == 0:
-		r.slot, r.isOrdered = n, isOrdered
+		r.slot, r.kind = n, kind
 	case r.takesNoMore || len(r.encoded) >= requestBytesMax:
 		return false
 	case n == r.slot && n != Several:
-		r.isOrdered = r.isOrdered || isOrdered
-	case isOrdered || r.isOrdered:
+		if kind != r.kind {
+			r.kind = Ordered
+		}
+	case kind != r.kind || kind == Ordered:
 		return false
 	default:
 		r.slot = Several
 	}
 	return true
 }
+
+// MayWrite reports whether any command of the round may write.
+func (r *Round) MayWrite() bool { return r.mayWrite }
 
 // AddCommand adds a command. If it is muted, its reply is nil.
 func (r *Round) AddCommand(c Command, isMuted bool) {
@@ -130,7 +144,7 @@ func (r *Round) addPiece(n int, commands []Command, isTransaction bool) {
 		r.encoded = append(r.encoded, "*1\r\n$5\r\nMULTI\r\n"...)
 	}
 	for _, c := range commands {
-		p.isRead = p.isRead && c.Spec.Write == nil
+		p.isRead = p.isRead && c.Spec.Write == nil && !c.Spec.Writes()
 		r.encoded = resp.AppendHeader(r.encoded, '*', len(c.Args))
 		for _, arg := range c.Args {
 			r.encoded = resp.AppendBulk(r.encoded, arg)
@@ -139,7 +153,7 @@ func (r *Round) addPiece(n int, commands []Command, isTransaction bool) {
 	if isTransaction {
 		r.encoded, p.replyCount = append(r.encoded, "*1\r\n$4\r\nEXEC\r\n"...), len(commands)+2
 	}
-	p.end = len(r.encoded)
+	p.end, r.mayWrite = len(r.encoded), r.mayWrite || !p.isRead
 	r.pieces = append(r.pieces, p)
 }
 

@@ -150,7 +150,11 @@ func TestRepliesAreThoseOfOneServer(t *testing.T) {
 			if isTransaction && n != parse(second).Slot {
 				n = Several
 			}
-			for !w.round.IsDone() && w.IntN(2) == 0 || !w.round.Admit(n, isTransaction) {
+			kind := Plain
+			if isTransaction {
+				kind = Ordered + Kind(w.IntN(2))
+			}
+			for !w.round.IsDone() && w.IntN(2) == 0 || !w.round.Admit(n, kind) {
 				w.step()
 			}
 			if isTransaction {
@@ -209,14 +213,32 @@ func TestFailures(t *testing.T) {
 	}
 }
 
-func TestOrderedCommandsShareRoundsWithTheirSlotOnly(t *testing.T) {
-	for _, isOrdered := range [][2]bool{{false, false}, {false, true}, {true, false}} {
+func TestReplaceKeepsTransactionsAndWhatTheyRelyOn(t *testing.T) {
+	var r Round
+	r.AddCommand(parse("SET a 1"), false)
+	r.AddTransaction(parse("GET a").Slot, []Command{parse("SET a 2"), parse("INCR a")}, false)
+	r.AddCommand(parse("SET a 3"), false)
+	r.AddCommand(parse("SET b 4"), false)
+	r.Replace(func(args [][]byte) (Command, bool) {
+		return parse("UNLINK " + string(args[len(args)/2])), string(args[0]) == "SET"
+	})
+	got := strings.Join(linesOf(r.Assign(func(int) uint64 { return 1 })[0]), "|")
+	if want := "SET a 1|MULTI|SET a 2|INCR a|EXEC|UNLINK a|UNLINK b"; got != want {
+		t.Errorf("the round sends %s, want %s", got, want)
+	}
+}
+
+func TestOnlyCommandsOfOneKindShareRoundsAcrossSlots(t *testing.T) {
+	const script, other = Ordered + 1, Ordered + 2
+	kinds := []Kind{Plain, Ordered, script, other}
+	for i := range len(kinds) * len(kinds) * len(kinds) {
+		first, second, third := kinds[i%4], kinds[i/4%4], kinds[i/16]
 		var r Round
 		a := parse("GET a")
-		r.Admit(a.Slot, isOrdered[0])
+		r.Admit(a.Slot, first)
 		r.AddCommand(a, false)
-		if !r.Admit(a.Slot, isOrdered[0]) || r.Admit(a.Slot+1, isOrdered[1]) != (isOrdered == [2]bool{}) {
-			t.Errorf("the admission is wrong for %v", isOrdered)
+		if !r.Admit(a.Slot, second) || r.Admit(a.Slot+1, third) != (first == second && second == third && first != Ordered) {
+			t.Errorf("the admission is wrong for %v, %v and %v", first, second, third)
 		}
 	}
 }

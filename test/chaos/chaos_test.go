@@ -84,7 +84,7 @@ type workload struct {
 func workloads() []workload {
 	// followers records where the round begins
 	return []workload{followers(), counters(), freshReads(), objects(), bank(), queues(), expiry(), leases(), buckets(), caches(),
-		prefixes(), searches(), etcdWatches(), etcdLocks(), subscriberCounts(), splitPipelines()}
+		prefixes(), searches(), etcdWatches(), etcdLocks(), subscriberCounts(), splitPipelines(), shardMessages()}
 }
 
 func (tr *harness) now() time.Duration { return time.Since(tr.began) }
@@ -130,9 +130,9 @@ func TestChaos(t *testing.T) {
 	tr := &harness{T: t, stop: make(chan struct{}), faultMax: 2 * time.Second, began: time.Now(), trap: &trap{},
 		kinds: tally{}, outcomes: tally{}, faults: tally{}}
 	tr.workloads = slices.DeleteFunc(workloads(), func(w workload) bool {
-		return !named(w.name, *work) || w.name == "pipelines" && !*sharded
+		return !named(w.name, *work) || named(w.name, "pipelines,messages") && !*sharded
 	})
-	if *mixed != "" || *sharded { // older releases lack DELPREFIX and client-scope, and both cover only one shard
+	if *mixed != "" || *sharded { // older releases lack DELPREFIX and client-scope; cluster clients see one shard
 		tr.workloads = slices.DeleteFunc(tr.workloads, func(w workload) bool { return w.name == "prefixes" || w.name == "subscribers" })
 	}
 	if word, ok := unmatched(*work, tr.workloads, func(w workload) string { return w.name }); ok {

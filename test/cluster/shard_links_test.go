@@ -290,7 +290,9 @@ func TestTrackingAcrossShards(t *testing.T) {
 	awaitPush(listener, "message __redis__:invalidate b")
 
 	reader.Match("WATCH b", "OK", "MULTI", "OK", "GET {b}watched", "QUEUED", "EXEC", "<nil>")
+	writer.Match("SET {b}watched 1", "OK")
 	awaitPush(listener, "message __redis__:invalidate {b}watched")
+	awaitPush(broadcast, "invalidate {b}watched")
 
 	two.Kill()
 	awaitPush(optIn, "invalidate")

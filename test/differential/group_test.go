@@ -1,12 +1,16 @@
 package differential
 
 import (
+	"crypto/sha1"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -84,8 +88,64 @@ func TestGroupIsOneServer(t *testing.T) {
 		append(strings.Split(groupScript, "\n"), randomSubscriptions(rand.New(rand.NewPCG(1, 1)))...))
 }
 
+// shardsScript continues groupScript. Its keys are in slots that move.
+const shardsScript = `0 EVAL return(redis.call('INCR',KEYS[1])) 1 a
+1 MULTI; EVALSHA %[1]s 1 b; SELECT 1; SET b 1; CLIENT GETNAME; PUBLISH a ignored; EXEC; GET b; SELECT 0
+2 SCRIPT EXISTS %[1]s 0; EVALSHA %[1]s 1 c; EVALSHA %[1]s 1 d; EVALSHA %[1]s 1 e; SCRIPT FLUSH
+3 SCRIPT EXISTS %[1]s; EVALSHA %[1]s 1 a; EVALSHA %[1]s 1 b; DBSIZE
+4 send BLMOVE {q}from {q}to LEFT LEFT 0
+5 await flags=b CLIENT LIST ID @4
+5 CLIENT LIST; RPUSH {q}from x
+4 read
+0 FLUSHALL`
+
+// TestShardsAreOneServerForConnections spreads the connections over two shards, whose slots move.
+func TestShardsAreOneServerForConnections(t *testing.T) {
+	need.Program(t, "redis-server")
+	redis := process.MustStart(t, "redis-server --port {port} --dir {dir} --save ''", process.MustPort(t), t.TempDir())
+	args := []string{"--client-scope", "group", "--cross-shard", "split", "--read-consistency", "lease", "--durability", "replicated"}
+	first := cluster.MustForm(t, process.MustBuild(t), 1, args...).Nodes[0]
+	second := cluster.MustForm(t, process.MustBuild(t), 3, args...).Nodes
+	moveAll := func(to *cluster.Node, slots string) {
+		_, err := first.Do("RAFT", "SHARD", "MOVE", slots, to.Addr())
+		if err = errors.Join(err, first.AwaitShards(2)); err != nil {
+			t.Error(err)
+		}
+	}
+	if _, err := first.Do("RAFT", "SHARD", "ADD", second[0].Addr()); err != nil {
+		t.Fatal(err)
+	}
+	moveAll(second[0], "3300,7629") // b and k
+	addresses := []string{second[1].Addr(), first.Addr(), second[2].Addr()}
+	compare := func(lines []string) {
+		compareConns(t, &scriptedConns{t: t, addrs: []string{redis.Addr}}, &scriptedConns{t: t, addrs: addresses, isSharded: true}, lines)
+	}
+	// A move flushes the caches, and fails a WATCH. So those lines run at rest.
+	compare(strings.Split(groupScript, "\n"))
+
+	var mover sync.WaitGroup
+	var isOver atomic.Bool
+	defer mover.Wait()
+	defer isOver.Store(true)
+	mover.Go(func() {
+		for i := 0; !isOver.Load() && !t.Failed(); i++ {
+			moveAll([]*cluster.Node{first, second[0]}[i%2], "3300,7365,11958,15495") // b, c, q and a
+		}
+	})
+	lines := strings.Split(groupScript, "\n")
+	lines = slices.Concat([]string{"0 FLUSHALL"}, lines[:slices.Index(lines, "0 CLIENT PAUSE x; CLIENT PAUSE 60000 WRITE")],
+		strings.Split(fmt.Sprintf(shardsScript, fmt.Sprintf("%x", sha1.Sum([]byte("return(redis.call('INCR',KEYS[1]))")))), "\n"),
+		slices.DeleteFunc(randomSubscriptions(rand.New(rand.NewPCG(1, 2))), func(line string) bool {
+			return strings.HasSuffix(line, " closed") || strings.Contains(line, " EVAL ") // a script counts the subscribers of its shard
+		}))
+	compare(lines)
+}
+
 func compareScript(t *testing.T, redis, members, lines []string) {
-	want, got := &scriptedConns{t: t, addrs: redis}, &scriptedConns{t: t, addrs: members}
+	compareConns(t, &scriptedConns{t: t, addrs: redis}, &scriptedConns{t: t, addrs: members}, lines)
+}
+
+func compareConns(t *testing.T, want, got *scriptedConns, lines []string) {
 	for n := range groupConns {
 		want.connect(n)
 		got.connect(n)
@@ -123,6 +183,9 @@ type scriptedConns struct {
 	conns  [groupConns]*wire.Conn
 	ids    [groupConns]string
 	remote [groupConns]string
+
+	isSharded bool       // an operator's connections come and go, without a name
+	flushed   *wire.Conn // has got a flush of its cache, which each further shard repeats
 }
 
 func (s *scriptedConns) connect(n int) {
@@ -169,8 +232,12 @@ var comparedClientFields = regexp.MustCompile(` (name|flags|db|sub|psub|ssub|use
 // read returns a reply without what differs between two servers: IDs, and the order of sets.
 func (s *scriptedConns) read(c *wire.Conn, command string) string {
 	r, err := c.Read()
-	for err == nil && slices.Contains(r.Texts(), "ignored") {
+	const flush = `["message" "__redis__:invalidate" (nil)]`
+	for err == nil && (slices.Contains(r.Texts(), "ignored") || s.flushed == c && r.String() == flush) {
 		r, err = c.Read()
+	}
+	if s.isSharded && r.String() == flush {
+		s.flushed = c
 	}
 	switch text := r.String(); {
 	case err != nil:
@@ -183,7 +250,9 @@ func (s *scriptedConns) read(c *wire.Conn, command string) string {
 	case strings.HasPrefix(command, "CLIENT LIST"):
 		var clients []string
 		for line := range strings.Lines(r.Text) {
-			clients = append(clients, fmt.Sprint(comparedClientFields.FindAllString(line, -1)))
+			if !s.isSharded || !strings.Contains(line, " name= ") {
+				clients = append(clients, fmt.Sprint(comparedClientFields.FindAllString(line, -1)))
+			}
 		}
 		if !strings.Contains(command, " ID ") {
 			slices.Sort(clients)

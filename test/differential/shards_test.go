@@ -28,7 +28,8 @@ var shardCommands = strings.Split("GET @|SET @ #|SET @ # GET|SETEX @ 9000 #|APPE
 // TestShardsAreOneServer sends the same pipelines to one group, and to one that grows to three
 // shards and moves their slots meanwhile.
 func TestShardsAreOneServer(t *testing.T) {
-	rig := cluster.MustRig(t, process.MustBuild(t), "--cross-shard", "split", "--durability", "replicated", "--write-timeout", "60000")
+	rig := cluster.MustRig(t, process.MustBuild(t), "--cross-shard", "split", "--client-scope", "group", "--durability", "replicated",
+		"--write-timeout", "60000")
 	for range 4 {
 		n, err := rig.Add()
 		if err != nil {

@@ -4,6 +4,7 @@
 //
 //	make compat
 //	go run ./test/tcl -units "unit/type/string unit/multi"
+//	go run ./test/tcl -shards                      # at a node of a second shard: see shards.go
 //	go run ./test/tcl -server redis                # the same on redis-server, to check the suite itself
 //	go run ./test/tcl -units unit/scan -print      # the failures, in the format of expect/
 //	go run ./test/tcl -units unit/type/list -only "BLPOP: timeout"
@@ -76,6 +77,7 @@ type options struct {
 	only    []string
 	print   bool
 	keep    bool
+	shards  bool
 }
 
 func main() {
@@ -90,6 +92,7 @@ func main() {
 	flag.StringVar(&only, "only", "", "names of cases, one a line: no others run, and their number is not judged")
 	flag.BoolVar(&o.print, "print", false, "print the failures in the format of expect/, and do not judge")
 	flag.BoolVar(&o.keep, "keep", false, "keep the folder with the logs")
+	flag.BoolVar(&o.shards, "shards", false, "run the suite at a node of a second shard")
 	flag.Parse()
 	o.units = strings.Fields(units)
 	o.only = strings.FieldsFunc(only, func(r rune) bool { return r == '\n' })
@@ -130,7 +133,13 @@ func run(o options) error {
 	}
 	bad, total := 0, 0
 	for _, unit := range o.units {
+		if o.shards && startsServers(unit) {
+			continue
+		}
 		want, err := loadExpectation(o.expect, unit)
+		if o.shards && err == nil {
+			err = want.addShardCases(unit)
+		}
 		if err != nil && !o.print {
 			return fmt.Errorf("%s: %w", unit, err)
 		}
@@ -237,12 +246,27 @@ func runUnit(o options, command, work, tree, unit string, want expectation) (out
 	if strings.Contains(command, "redoubt") && slices.Contains(busyUnits, unit) {
 		flags = slices.Concat(flags, flagsForBusy)
 	}
-	srv, err := process.Start(command, port, dir, startTimeout, flags...)
+	ownFlags, suitePort := flags, port
+	if o.shards {
+		if suitePort, err = process.FreePort(); err != nil {
+			return outcome{}, err
+		}
+		flags = slices.Concat(flags, flagsForShards)
+		ownFlags = slices.Concat(flags, []string{"--balancer-port", strconv.Itoa(suitePort)})
+	}
+	srv, err := process.Start(command, port, dir, startTimeout, ownFlags...)
 	if err != nil {
 		return outcome{}, err
 	}
 	defer srv.Kill()
-	return runSuite(o, work, tree, unit, want, srv, "--host", "127.0.0.1", "--port", strconv.Itoa(port), "--baseport",
+	if o.shards {
+		stop, err := addFirstShard(command, dir+"-first", flags, srv)
+		if err != nil {
+			return outcome{}, err
+		}
+		defer stop()
+	}
+	return runSuite(o, work, tree, unit, want, srv, "--host", "127.0.0.1", "--port", strconv.Itoa(suitePort), "--baseport",
 		strconv.Itoa(port+suitePortOffset))
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/test/certs"
 	"github.com/redoubt-db/redoubt/test/cluster"
+	"github.com/redoubt-db/redoubt/test/messages"
 	"github.com/redoubt-db/redoubt/test/process"
 )
 
@@ -95,12 +96,26 @@ func TestRollingShards(t *testing.T) {
 		t.Skipf("release %s has no shards", one.from.Version)
 	}
 	two := newRolling(t, s)
+	hasLinks := one.from.Semantics >= uint64(keyspace.SemanticsOfSharedLinks)
+	becomeOneServer := func() {
+		one.awaitReply(one.Nodes[0], "OK", "CONFIG", "SET", "cross-shard", "split", "client-scope", "group")
+	}
+	if hasLinks {
+		becomeOneServer()
+	}
 	one.expect(one.Nodes[0], "RAFT|SHARD|ADD|"+two.Nodes[0].Addr(), "OK")
 	one.expect(one.Nodes[0], "RPUSH|{c}moving|a|b", "2")
 	two.fetchSlot("3300") // {b}
 	one.startLoad("{a}")
 	two.startLoad("{b}")
 	plain := startPipelines(t, slices.Concat(one.Nodes, two.Nodes), "{a}", "{b}", "{c}", "")
+	plain.splits.Store(hasLinks)
+	published := messages.Options{Tags: []string{"{a}", "{b}", "{c}"}, Channel: "{c}news"}
+	for _, n := range plain.nodes {
+		published.Nodes = append(published.Nodes, n.Addr)
+	}
+	publishers := messages.Start(published)
+	t.Cleanup(publishers.Stop)
 	moveToAndFro := func() {
 		for _, to := range []*rolling{two, one} {
 			to.fetchSlot("7365") // {c}
@@ -134,12 +149,24 @@ func TestRollingShards(t *testing.T) {
 	moveToAndFro()
 
 	one.stage("commands are split")
-	one.awaitReply(one.Nodes[0], "OK", "CONFIG", "SET", "cross-shard", "split")
+	becomeOneServer()
 	for _, n := range plain.nodes {
 		one.awaitReply(n, "split", "CONFIG", "GET", "cross-shard")
 	}
 	plain.splits.Store(true)
+	one.check(publishers.AwaitProgress())
+	publishers.BeStrict()
 	moveToAndFro()
+
+	one.stage("the leaders are restarted")
+	for _, r := range []*rolling{one, two} {
+		leader, err := r.Leader()
+		r.check(err)
+		r.replace(leader, r.new)
+	}
+	required, err := publishers.Finish()
+	t.Logf("%d deliveries of messages were required", required)
+	one.check(err)
 	plain.finish()
 	one.finish()
 	two.finish()

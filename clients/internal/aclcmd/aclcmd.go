@@ -17,6 +17,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/accounts"
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/declare"
+	"github.com/redoubt-db/redoubt/clients/internal/grouplog"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -26,13 +27,14 @@ import (
 // Env is what the commands use of a node.
 type Env struct {
 	Users        func() *accounts.Users // which can be made only after all declarations
-	Denials      *diagnostics.ACLLog
+	Denials      func() grouplog.Log[diagnostics.ACLLogEntry]
 	Log          *slog.Logger
 	AppendDouble func(dst []byte, f float64) []byte
 }
 
 // Session is the connection that has sent a command.
 type Session interface {
+	grouplog.Session
 	UserName() string
 	// ChangeUsers runs change off the loop. After a success, then returns the reply.
 	ChangeUsers(change func() error, then func() resp.Value) resp.Value
@@ -294,28 +296,31 @@ func (env *Env) aclSave(s Session, _ [][]byte) resp.Value {
 // aclShowMax is how many entries ACL LOG shows without a count.
 const aclShowMax = 10
 
-func (env *Env) aclLogCommand(_ Session, args [][]byte) resp.Value {
+func (env *Env) aclLogCommand(s Session, args [][]byte) resp.Value {
 	count := int64(aclShowMax)
 	switch {
 	case len(args) > 3:
 		return argv.WrongSubcommand("ACL", args[1])
 	case len(args) == 3 && argv.Is(args[2], "RESET"):
-		env.Denials.Reset()
-		return resp.OK()
+		return env.Denials().Reset(s)
 	case len(args) == 3:
 		var err error
 		if count, err = strconv.ParseInt(string(args[2]), 10, 64); err != nil {
 			return argv.ErrNotInteger
 		}
 	}
+	return env.Denials().Newest(s, int(max(0, min(count, 1<<30))), env.denialsReply)
+}
+
+func (env *Env) denialsReply(entries []diagnostics.ACLLogEntry) resp.Value {
 	now := time.Now()
 	list, text := []resp.Value{}, resp.BulkString
-	for _, e := range env.Denials.Newest(int(max(0, min(count, 1<<30)))) {
+	for _, e := range entries {
 		list = append(list, resp.Map(
 			text("count"), resp.Int(e.Count), text("reason"), text(e.Reason), text("context"), text(e.Context), text("object"),
 			text(e.DeniedName),
 			text("username"), text(e.User), text("age-seconds"),
-			resp.DoubleText(env.AppendDouble(nil, now.Sub(e.LastAt).Truncate(time.Millisecond).Seconds())),
+			resp.DoubleText(env.AppendDouble(nil, max(0, now.Sub(e.LastAt)).Truncate(time.Millisecond).Seconds())),
 			text("client-info"), text(e.ClientInfo),
 			text("entry-id"), resp.Int(e.ID), text("timestamp-created"), resp.Int(e.FirstAt.UnixMilli()),
 			text("timestamp-last-updated"), resp.Int(e.LastAt.UnixMilli()),

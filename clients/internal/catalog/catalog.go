@@ -23,12 +23,14 @@ import (
 
 // Catalog has all commands. Its owner calls New and then Complete.
 type Catalog[S any] struct {
-	Table         *command.Table  // by the names that they have in the log
-	RenamedTable  *command.Table  // by the names that clients use
-	ScriptRenames command.Renames // the renames that concern scripts
-	ByName        map[string]*Entry[S]
-	BySpec        map[*command.Spec]*Entry[S] // lacks those that rename-command has disabled
-	Get           *Entry[S]                   // GET, even if it is disabled
+	Table            *command.Table  // by the names that they have in the log
+	RenamedTable     *command.Table  // by the names that clients use
+	ScriptRenames    command.Renames // the renames that concern scripts
+	OneServerRenames command.Renames // the same, for a client that takes all shards for one server
+	RenamedNames     []string        // the original names of the commands that have other ones
+	ByName           map[string]*Entry[S]
+	BySpec           map[*command.Spec]*Entry[S] // lacks those that rename-command has disabled
+	Get              *Entry[S]                   // GET, even if it is disabled
 }
 
 // Handler runs a session command: see declare.Command.

@@ -40,12 +40,13 @@ func (c *Catalog[S]) rename(set *conf.Set, log *slog.Logger) error {
 			return r.Error("Target command name already exists")
 		}
 		c.ByName[to] = e
-		e.OriginalName = []byte(e.Name)
+		e.OriginalName, c.RenamedNames = []byte(e.Name), append(c.RenamedNames, e.Name)
 		for _, sub := range e.Children {
 			sub.OriginalName = e.OriginalName
 		}
 	}
 	c.ScriptRenames = scriptRenames(original, c.ByName)
+	c.OneServerRenames = c.ScriptRenames.ForOneServer()
 	return nil
 }
 

@@ -2,9 +2,11 @@ package diagnose
 
 import (
 	"math"
+	"strings"
+	"time"
 
-	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/declare"
+	"github.com/redoubt-db/redoubt/clients/internal/grouplog"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -15,9 +17,7 @@ import (
 // form.
 func (env *Env) CommandLog() []sessionCommand {
 	const kinds = "<SLOW | LARGE-REQUEST | LARGE-REPLY>"
-	one := func(name, syntax, summary string, args int, f func(
-		*diagnostics.CommandLog, [][]byte,
-	) resp.Value, tips ...string) sessionCommand {
+	one := func(name, syntax, summary string, args int, f logHandler, tips ...string) sessionCommand {
 		c := declare.Node(name, syntax, summary, "8.1.0", command.Exactly(args), command.Admin|declare.Anytime, 0, env.onCommandLog(f))
 		c.Tips = append([]string{"request_policy:all_nodes"}, tips...)
 		return c
@@ -33,23 +33,38 @@ func (env *Env) CommandLog() []sessionCommand {
 	return []sessionCommand{declare.Added(keyspace.SemanticsOfWork, container)}
 }
 
+type (
+	commandLog = grouplog.Log[diagnostics.LoggedCommand]
+	logHandler func(s Session, log commandLog, args [][]byte) resp.Value
+)
+
+// The name of the slow log.
+const slowKind = "SLOW"
+
+// Log returns the log of a kind. Its Entries are nil if there is none.
+func (env *Env) Log(kind []byte) grouplog.Log[diagnostics.LoggedCommand] {
+	name := strings.ToUpper(string(kind))
+	own := map[string]*diagnostics.CommandLog{
+		slowKind: &env.Stats.SlowLog, "LARGE-REQUEST": env.LargeRequests, "LARGE-REPLY": env.LargeReplies,
+	}[name]
+	if own == nil {
+		return commandLog{}
+	}
+	return commandLog{Name: name, Entries: own, Max: own.Max(), Time: func(e diagnostics.LoggedCommand) time.Time { return e.At }}
+}
+
 // onCommandLog returns a handler that calls f with the log that the last argument names.
-func (env *Env) onCommandLog(f func(*diagnostics.CommandLog, [][]byte) resp.Value) run {
-	return func(_ Session, args [][]byte) resp.Value {
-		switch kind := args[len(args)-1]; {
-		case argv.Is(kind, "SLOW"):
-			return f(&env.Stats.SlowLog, args)
-		case argv.Is(kind, "LARGE-REQUEST"):
-			return f(env.LargeRequests, args)
-		case argv.Is(kind, "LARGE-REPLY"):
-			return f(env.LargeReplies, args)
+func (env *Env) onCommandLog(f logHandler) run {
+	return func(s Session, args [][]byte) resp.Value {
+		if log := env.Log(args[len(args)-1]); log.Entries != nil {
+			return f(s, log, args)
 		}
 		return resp.Error("ERR type should be one of the following: slow, large-request, large-reply")
 	}
 }
 
 // logEntries returns the newest entries of a log. args[2] says how many, if it is there.
-func logEntries(log *diagnostics.CommandLog, args [][]byte) resp.Value {
+func logEntries(s Session, log commandLog, args [][]byte) resp.Value {
 	count := slowlogGetDefault
 	if len(args) > 2 {
 		n, ok := keyspace.ParseInt(args[2])
@@ -57,11 +72,15 @@ func logEntries(log *diagnostics.CommandLog, args [][]byte) resp.Value {
 			return resp.Error("ERR count should be greater than or equal to -1")
 		}
 		if count = int(n); n == -1 {
-			count = log.Len()
+			count = math.MaxInt
 		}
 	}
+	return log.Newest(s, count, entriesReply)
+}
+
+func entriesReply(entries []diagnostics.LoggedCommand) resp.Value {
 	var list []resp.Value
-	for _, e := range log.Newest(count) {
+	for _, e := range entries {
 		words := make([]resp.Value, len(e.Args))
 		for i, a := range e.Args {
 			words[i] = resp.Bulk(a)
@@ -72,9 +91,8 @@ func logEntries(log *diagnostics.CommandLog, args [][]byte) resp.Value {
 	return resp.Array(list...)
 }
 
-func logLength(log *diagnostics.CommandLog, _ [][]byte) resp.Value { return resp.Int(int64(log.Len())) }
-
-func logReset(log *diagnostics.CommandLog, _ [][]byte) resp.Value {
-	log.Reset()
-	return resp.OK()
+func logLength(s Session, log commandLog, _ [][]byte) resp.Value {
+	return log.Newest(s, math.MaxInt, func(entries []diagnostics.LoggedCommand) resp.Value { return resp.Int(int64(len(entries))) })
 }
+
+func logReset(s Session, log commandLog, _ [][]byte) resp.Value { return log.Reset(s) }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/clients/declare"
+	"github.com/redoubt-db/redoubt/clients/internal/grouplog"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/budget"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
@@ -34,6 +35,7 @@ type Env struct {
 
 // Session is the connection that has sent a command.
 type Session interface {
+	grouplog.Session
 	RunOnPool(work func() resp.Value) resp.Value
 	Rights() *acl.Rights // nil if its user may do everything
 }

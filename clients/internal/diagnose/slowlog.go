@@ -34,17 +34,17 @@ func (env *Env) Slowlog() []sessionCommand {
 	)}
 }
 
-func (env *Env) slowlogGet(_ Session, args [][]byte) resp.Value {
+func (env *Env) slowlogGet(s Session, args [][]byte) resp.Value {
 	if len(args) > 3 {
 		return argv.WrongSubcommand("SLOWLOG", args[1])
 	}
-	return logEntries(&env.Stats.SlowLog, args)
+	return logEntries(s, env.Log([]byte(slowKind)), args)
 }
 
-func (env *Env) slowlogLen(_ Session, args [][]byte) resp.Value {
-	return logLength(&env.Stats.SlowLog, args)
+func (env *Env) slowlogLen(s Session, args [][]byte) resp.Value {
+	return logLength(s, env.Log([]byte(slowKind)), args)
 }
 
-func (env *Env) slowlogReset(_ Session, args [][]byte) resp.Value {
-	return logReset(&env.Stats.SlowLog, args)
+func (env *Env) slowlogReset(s Session, args [][]byte) resp.Value {
+	return logReset(s, env.Log([]byte(slowKind)), args)
 }

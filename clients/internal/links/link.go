@@ -34,6 +34,9 @@ type Link struct {
 	hasUnsent chan struct{}
 }
 
+// Address returns that of the member, or "" if the other end is on the same loop.
+func (l *Link) Address() string { return l.address }
+
 // IsSuspect reports whether the member has missed several heartbeats.
 func (l *Link) IsSuspect() bool { return l.silence > SuspectAfter }
 

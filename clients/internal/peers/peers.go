@@ -61,7 +61,7 @@ type connPool struct {
 // New returns a Client without connections.
 func New(o Options) *Client {
 	c := &Client{Options: o, pools: map[Member]*connPool{}, links: map[Member]*link{}}
-	context.AfterFunc(o.Context, func() { c.closeIdle(nil) })
+	context.AfterFunc(o.Context, func() { c.Prune(nil) })
 	return c
 }
 
@@ -116,6 +116,27 @@ func (c *Client) call(ctx context.Context, m Member, request []string) (client.R
 	return reply, err
 }
 
+// Stream sends a request on a connection of its own, and calls onAccepted at the reply. It passes
+// the strings that follow to take, until the connection or ctx ends.
+func (c *Client) Stream(ctx context.Context, m Member, verb string, onAccepted func(), take func(string)) {
+	startCtx, cancel := context.WithTimeout(ctx, LinkSilenceMax)
+	defer cancel()
+	conn, err := c.Dial(startCtx, m.Address)
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	conn.SetReplyLimit(replyBytesMax)
+	if _, err := send(startCtx, conn, m, []string{verb}); err != nil || conn.ClearDeadline() != nil {
+		return
+	}
+	onAccepted()
+	for reply, err := conn.Receive(); err == nil; reply, err = conn.Receive() {
+		take(reply.Text)
+	}
+}
+
 // connect returns a connection that works. The member may have closed an idle one, and most
 // requests cannot be repeated, so it sends an empty request first.
 func (c *Client) connect(ctx context.Context, m Member, p *connPool) (*client.Conn, error) {
@@ -147,9 +168,7 @@ func (c *Client) poolOf(m Member) *connPool {
 }
 
 // Prune closes the idle connections to former members and addresses.
-func (c *Client) Prune() { c.closeIdle(c.Others()) }
-
-func (c *Client) closeIdle(except []Member) {
+func (c *Client) Prune(except []Member) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for m, p := range c.pools {

@@ -89,7 +89,7 @@ func TestCallsReuseAndCloseConnections(t *testing.T) {
 		}
 		for range 2 * connsPerMemberMax {
 			call("[a]")
-			c.Prune()
+			c.Prune(c.Others())
 		}
 		f.wantConns(t, 1, 1)
 		f.isSilent.Store(true)
@@ -98,7 +98,7 @@ func TestCallsReuseAndCloseConnections(t *testing.T) {
 		f.isSilent.Store(false)
 		call("[a]")
 		f.isRemoved.Store(true)
-		c.Prune()
+		c.Prune(c.Others())
 		if f.wantConns(t, 3, 0); len(c.pools) != 0 {
 			t.Error("a former member has a pool")
 		}

@@ -183,7 +183,7 @@ func (set *Set[C]) Run() {
 			return
 		case <-refresh.C:
 			all = true
-			o.sender.Peers.Prune()
+			o.sender.Peers.Prune(o.sender.Peers.Others())
 		case <-o.urgent:
 		case <-o.wake:
 			select {

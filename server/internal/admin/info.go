@@ -9,6 +9,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/shards"
 )
 
 func (nd *Node) infoCommands() []sessionCommand {
@@ -53,7 +54,8 @@ func infoSections() []infoSection {
 // infoWriter collects the lines of the reply.
 type infoWriter struct {
 	strings.Builder
-	client clients.Peer // that has sent INFO
+	client    clients.Peer // that has sent INFO
+	keyCounts func() []shards.KeyCounts
 }
 
 func (w *infoWriter) field(name string, value any) {
@@ -69,6 +71,21 @@ func (w *infoWriter) size(name string, n int64) {
 func (nd *Node) info(s *clients.Session, args [][]byte) resp.Value {
 	wanted := wantedSections(args[1:])
 	w := infoWriter{client: s.Peer()}
+	t := nd.Machine.Slots()
+	if t == nil || !wanted["keyspace"] || !w.client.SpansShards {
+		w.keyCounts = nd.Shards.OwnKeyCounts
+		return nd.infoReply(&w, wanted)
+	}
+	finish := s.Suspend()
+	nd.Shards.Go(func() {
+		counts := nd.Shards.AllKeyCounts(t)
+		w.keyCounts = func() []shards.KeyCounts { return counts }
+		finish(func() resp.Value { return nd.infoReply(&w, wanted) })
+	})
+	return resp.None
+}
+
+func (nd *Node) infoReply(w *infoWriter, wanted map[string]bool) resp.Value {
 	for _, section := range infoSections() {
 		if !wanted[section.name] {
 			continue
@@ -77,7 +94,7 @@ func (nd *Node) info(s *clients.Session, args [][]byte) resp.Value {
 			w.WriteString("\r\n")
 		}
 		w.WriteString("# " + section.title + "\r\n")
-		section.write(nd, &w)
+		section.write(nd, w)
 	}
 	return resp.Verbatim(w.String())
 }

@@ -333,19 +333,9 @@ func infoRevisions(nd *Node, w *infoWriter) {
 }
 
 // infoKeyspace shows the number of live keys of each database that has any.
-func infoKeyspace(nd *Node, w *infoWriter) {
-	if !nd.Machine.RLock() {
-		nd.Machine.RUnlock()
-		return
-	}
-	defer nd.Machine.RUnlock()
-	now := nd.Clock.Estimate()
-	for _, db := range nd.Machine.Space().Store.View().Databases() {
-		view := nd.Machine.View(db.Database, now, false)
-		if keys := view.Len(); keys > 0 {
-			fmt.Fprintf(w, "db%d:keys=%d,expires=%d,avg_ttl=%d,subexpiry=%d\r\n",
-				db.Database, keys, view.Volatile(), view.MeanTTL(), view.HashesWithDeadlines())
-		}
+func infoKeyspace(_ *Node, w *infoWriter) {
+	for _, k := range w.keyCounts() {
+		fmt.Fprintf(w, "db%d:keys=%d,expires=%d,avg_ttl=%d,subexpiry=%d\r\n", k.DB, k.Keys, k.Volatile, k.MeanTTL, k.HashesWithDeadlines)
 	}
 }
 
