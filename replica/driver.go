@@ -242,11 +242,13 @@ func (r *Replica) applyCommands(entries []raftmsg.Entry) error {
 		for i := range entries {
 			command, _ := entries[i].Command()
 			r.crashMarker.begin(entries[i].Index, command)
+			r.applyingEntry = &entries[i]
 			if !yield(entries[i].Index, command) {
 				return
 			}
 		}
 	})
+	r.applyingEntry = nil
 	if err != nil {
 		return fmt.Errorf("apply entries up to %d: %w", last, err)
 	}
@@ -258,6 +260,17 @@ func (r *Replica) applyCommands(entries []raftmsg.Entry) error {
 	}
 	r.compactor.appliedBatch(last, bytes)
 	return nil
+}
+
+// locateEntry is for EntryKeeper.
+func (r *Replica) locateEntry(index uint64) (path string, offset int64, ok bool) {
+	e := r.applyingEntry
+	if e == nil || e.Index != index {
+		return "", 0, false
+	}
+	command, _ := e.Command()
+	path, offset, ok = r.raftLog.BodyPosition(e)
+	return path, offset + int64(len(e.Body())-len(command)), ok
 }
 
 // betweenApplies calls f on the apply goroutine, with a description of the machine's state.

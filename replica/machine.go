@@ -43,6 +43,14 @@ type Flusher interface {
 	FlushAsync() (<-chan struct{}, error)
 }
 
+// EntryKeeper is implemented by machines that keep the log's files instead of copying their data.
+type EntryKeeper interface {
+	// SetEntryLocator is called before Open. During Apply, locate returns the file and the offset
+	// that hold the data of the current entry, or false. Those bytes never change. But they may not
+	// be synced yet, and the log may remove its name of the file at any time.
+	SetEntryLocator(locate func(index uint64) (path string, offset int64, ok bool))
+}
+
 // Footprinter is implemented by machines that can tell which keys an entry may change before they
 // apply it: see Replica.IsCurrentFor.
 type Footprinter interface {

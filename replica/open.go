@@ -85,6 +85,9 @@ func (r *Replica) open() (err error) {
 		r.transport.SetAddress(node, address)
 	}
 	r.transport.SetAddress(r.identity.nodeID, r.opts.AdvertisedAddress)
+	if keeper, ok := r.opts.Machine.(EntryKeeper); ok {
+		keeper.SetEntryLocator(r.locateEntry)
+	}
 	if r.machineIndex, err = r.opts.Machine.Open(r.opts.MachineDir); err != nil {
 		return fmt.Errorf("replica: open the machine: %w", err)
 	}

@@ -176,9 +176,10 @@ type Replica struct {
 	raftAppliedIndex      atomic.Uint64 // including Raft's own entries
 
 	// Written by the apply goroutine.
-	machineIndex  uint64        // the last command that the machine has applied
-	appliedIndex  atomic.Uint64 // see Applied
-	applyingIndex atomic.Uint64 // the last entry passed to the machine
+	machineIndex  uint64         // the last command that the machine has applied
+	appliedIndex  atomic.Uint64  // see Applied
+	applyingIndex atomic.Uint64  // the last entry passed to the machine
+	applyingEntry *raftmsg.Entry // the one that the machine is applying, or nil
 	crashMarker   applyCrashMarker
 
 	clientID             uint64        // of this process's entries

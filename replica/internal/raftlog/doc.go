@@ -85,5 +85,5 @@
 //	trim.go     records snapshots and removes segments, while saves continue
 //	recover.go  reads the segments at startup; scan.go distinguishes a torn record from a damaged one
 //	salvage.go  keeps the intact beginning of a damaged log
-//	read.go     returns entries to Raft
+//	read.go     returns entries to Raft; position.go tells the machine where they are stored
 package raftlog

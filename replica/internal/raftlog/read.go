@@ -1,7 +1,6 @@
 package raftlog
 
 import (
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -85,18 +84,10 @@ func (l *Log) Entries(low, high, bytesMax uint64) (entries []raftmsg.Entry, err 
 func (l *Log) locate(p *readPlan, low, high uint64) bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	c := &l.contents
-	if low < c.firstIndex || low > c.lastIndex {
+	s := l.contents.spanOf(low)
+	if s == nil {
 		return false
 	}
-	i, found := slices.BinarySearchFunc(c.entrySpans, low, func(s entrySpan, low uint64) int { return cmp.Compare(s.firstIndex, low) })
-	if !found {
-		i--
-	}
-	if i < 0 {
-		return false
-	}
-	s := c.entrySpans[i]
 	from := low - s.firstIndex
 	to := min(high-s.firstIndex, uint64(len(s.entryOffsets)), from+planMax)
 	p.segment = s.segment

@@ -77,14 +77,10 @@ func (b *recordBuilder) state(s raftmsg.HardState) { b.words(kindState, s.Term, 
 // entryHeaderMax bounds the bytes of an entry before its body.
 const entryHeaderMax = 7 * binary.MaxVarintLen64
 
-// entry appends an entry: type, term, index, key, client and two unused numbers as varints, then
-// the body.
+// entry appends an entry: its header, then the body.
 func (b *recordBuilder) entry(e *raftmsg.Entry) {
 	b.begin(kindEntry)
-	for _, v := range [...]uint64{uint64(e.Type()), e.Term, e.Index, e.Key(), e.Client(), 0, 0} {
-		b.buf = binary.AppendUvarint(b.buf, v)
-	}
-	b.buf = append(b.buf, e.Body()...)
+	b.buf = append(appendEntryHeader(b.buf, e), e.Body()...)
 	b.end()
 }
 
