@@ -259,6 +259,10 @@ const (
 	// that walk over the keys of a divided database. Older members also lack the requests for the
 	// subscribers, scripts and connections of their shard.
 	SemanticsOfOneServer = SemanticsOfRelease10
+
+	// SemanticsOfValuesInLog lets a cache leave long strings in its log. That changes no entry's
+	// effect, but older programs could not read the store.
+	SemanticsOfValuesInLog = SemanticsOfRelease10
 )
 
 // SemanticsNewest is the newest version that this program knows.

@@ -25,6 +25,9 @@ type Batch struct {
 	metaRows      []metaRow
 	rowsToDelete  []deletedRow // records and rows that Commit deletes; replay leaves some for the first batch
 
+	entry   logEntry
+	segment linkedSegment
+
 	chunkBuf       []byte      // the value of the open chunk's row
 	openChunk      recordChunk // the open chunk; it has no records if none is open
 	lastRevInChunk Revision    // the last record of the open chunk
@@ -153,6 +156,7 @@ func (b *Batch) Commit(applied uint64) error {
 	if last := s.appliedIndex.Load(); applied < last {
 		panic(fmt.Sprintf("mvcc: applied index %d follows %d", applied, last))
 	}
+	b.entry = logEntry{}
 	b.closeChunk()
 	if b.commitOverflow(); b.overflowErr != nil {
 		return fmt.Errorf("commit rows of batch %d: %w", applied, b.overflowErr)
@@ -255,7 +259,14 @@ func (b *Batch) commitRows(rows *pebble.Batch) error {
 
 // writeRows commits rows to Pebble without waiting for the disk.
 func (b *Batch) writeRows(rows *pebble.Batch) error {
-	b.store.memtableBytes.Add(int64(rows.Len()) + memtableRowOverhead*int64(rows.Count()))
+	b.store.commitMu.Lock()
+	defer b.store.commitMu.Unlock()
+	return b.store.commitToPebble(rows)
+}
+
+// commitToPebble needs commitMu.
+func (s *Store) commitToPebble(rows *pebble.Batch) error {
+	s.memtableBytes.Add(int64(rows.Len()) + memtableRowOverhead*int64(rows.Count()))
 	return rows.Commit(pebble.NoSync)
 }
 

@@ -153,6 +153,9 @@ func (p *PartitionHasher) Load(max int) (err error) {
 	defer p.hasher.view.store.o.reportBlobDamage(&err)
 	// the lowest row goes last, where the loop takes it first
 	slices.SortFunc(p.pendingColdItems, func(a, b coldItem) int { return b.valueRow().Compare(a.valueRow()) })
+	values := valueReader{files: p.hasher.view.store.logFiles}
+	defer values.close()
+	defer values.files.unpin(values.files.pin())
 	rows, err := p.hasher.view.store.db.NewIter(&pebble.IterOptions{LowerBound: []byte{'v'}, UpperBound: []byte{'v' + 1}})
 	if err != nil {
 		return err
@@ -160,7 +163,7 @@ func (p *PartitionHasher) Load(max int) (err error) {
 	defer func() { err = errors.Join(err, rows.Close()) }()
 	for ; max > 0 && len(p.pendingColdItems) > 0; max-- {
 		c := &p.pendingColdItems[len(p.pendingColdItems)-1]
-		value, err := p.read(rows, &c.item)
+		value, err := p.read(rows, &values, &c.item)
 		if err != nil {
 			return fmt.Errorf("content of key %q at %v: %w", c.item.Key, c.item.ModRev, err)
 		}
@@ -172,13 +175,13 @@ func (p *PartitionHasher) Load(max int) (err error) {
 
 // read is View.Load for ascending rows, so that one iterator serves all of them. The value is valid
 // until the next call.
-func (p *PartitionHasher) read(rows *pebble.Iterator, it *Item) ([]byte, error) {
+func (p *PartitionHasher) read(rows *pebble.Iterator, values *valueReader, it *Item) ([]byte, error) {
 	if it.ValueLen <= inlineMax || it.patchCost != 0 {
 		return p.hasher.view.Load(*it)
 	}
 	p.hasher.buf = appendRowKey(p.hasher.buf[:0], 'v', it.valueRowRev)
 	if rows.SeekGE(p.hasher.buf) && bytes.Equal(rows.Key(), p.hasher.buf) {
-		return rows.ValueAndErr()
+		return values.current(rows)
 	}
 	return nil, cmp.Or(rows.Error(), ErrCompacted)
 }

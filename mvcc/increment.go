@@ -165,9 +165,11 @@ func (sn *Snapshot) eachRow(bounds *pebble.IterOptions, fn func(key, value []byt
 	if err != nil {
 		return err
 	}
+	values := valueReader{files: sn.logFiles}
+	defer values.close()
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
 		var value []byte
-		if value, err = it.ValueAndErr(); err == nil { // it may be in a blob file
+		if value, err = values.current(it); err == nil {
 			err = fn(it.Key(), value)
 		}
 	}

@@ -180,7 +180,7 @@ func (a *incrementApplier) begin(rows *snapshotReader) error {
 	if string(magic) != incrementMagic || !more || string(rows.keyBuf) != string(rowHeader) || d.malformed || a.toRev < a.fromRev {
 		return fmt.Errorf("%w: an increment has no header", ErrSnapshot)
 	}
-	current := Snapshot{a.db.NewSnapshot(), &Options{}}
+	current := Snapshot{pebbleSnapshot: a.db.NewSnapshot(), o: &Options{}}
 	defer current.Close()
 	st, err := current.state()
 	switch {

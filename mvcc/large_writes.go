@@ -30,7 +30,9 @@ func (fs bufferedTableFS) Create(name string, category vfs.DiskWriteCategory) (v
 		fs.onBeginTable()
 	}
 	if table {
-		fs.barrier.pass()
+		if err := fs.barrier.pass(); err != nil {
+			return nil, err
+		}
 	}
 	f, err := fs.FS.Create(name, category)
 	if err != nil || !table {

@@ -128,13 +128,13 @@ func (ki *keyIndex) directoryBytes() (n int64) {
 	return n
 }
 
-// DiskUsed returns the size of Pebble's files in bytes.
+// DiskUsed returns the size of the store's files in bytes.
 func (s *Store) DiskUsed() uint64 {
 	// Pebble's count of local blob files begins at 0 whenever the store is opened, and wraps around
 	// when older ones are deleted. All files are local.
 	m := s.db.Metrics()
 	m.BlobFiles.Local.LiveSize = m.BlobFiles.LiveSize
-	return m.DiskSpaceUsage()
+	return m.DiskSpaceUsage() + uint64(s.LogFileBytes())
 }
 
 // DiskObsolete returns the part of DiskUsed that is in files which were replaced and not deleted

@@ -48,6 +48,11 @@ const (
 	// would let 500 of them accumulate, of up to 2 MB each.
 	levelZeroTablesMax = 100
 
+	// referencesDenseRatio is the share of blocks with many deletions from which Pebble merges a
+	// table by itself. A flush of references has them in one small table with the deletions of
+	// older ones. At the default of a tenth, each flush would rewrite the v rows of all keys.
+	referencesDenseRatio = 0.9
+
 	flushAttemptsMax = 100 // for the first flush of a new store
 )
 
@@ -75,14 +80,19 @@ func Open(o Options) (*Store, error) {
 	}
 	cache := pebble.NewCache(o.cacheCapacity(max(o.BlockCacheBytes, cacheBytesDefault)))
 	defer cache.Unref()
-	db, err := openEngineWith(o, cache)
+	if o.FS == nil {
+		o.FS = vfs.Default
+	}
+	files := &logFiles{o: &o, readersByMove: map[uint64]int{}}
+	db, err := openEngineWith(o, cache, files)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", o.Dir, err)
 	}
 	o.chunkRecords, o.chunkRecordsMin = cmp.Or(o.chunkRecords, chunkRecords), cmp.Or(o.chunkRecordsMin, chunkRecordsMinDefault)
 	o.smallChunksMax, o.deadRecordsMin = cmp.Or(o.smallChunksMax, smallChunksMaxDefault), cmp.Or(o.deadRecordsMin, deadRecordsMinDefault)
 	o.pebbleBatchBytesMax = cmp.Or(o.pebbleBatchBytesMax, pebbleBatchBytesMax)
-	s := &Store{db: db, o: o, metaRows: map[string][]byte{}}
+	o.moveBacklogBytesMax = cmp.Or(o.moveBacklogBytesMax, moveBacklogBytesMax)
+	s := &Store{db: db, o: o, logFiles: files, metaRows: map[string][]byte{}}
 	s.batch.store = s
 	s.batch.tx.store = s
 	s.batch.tx.batch = &s.batch
@@ -100,10 +110,10 @@ func Open(o Options) (*Store, error) {
 func openEngine(o Options) (*pebble.DB, error) {
 	cache := pebble.NewCache(o.cacheCapacity(o.BlockCacheBytes))
 	defer cache.Unref()
-	return openEngineWith(o, cache)
+	return openEngineWith(o, cache, nil)
 }
 
-func openEngineWith(o Options, cache *pebble.Cache) (*pebble.DB, error) {
+func openEngineWith(o Options, cache *pebble.Cache, files *logFiles) (*pebble.DB, error) {
 	if o.FS == nil {
 		o.FS = vfs.Default
 	}
@@ -113,7 +123,7 @@ func openEngineWith(o Options, cache *pebble.Cache) (*pebble.DB, error) {
 	if o.Logger == nil {
 		o.Logger = discardLogger{}
 	}
-	barrier := &logBarrier{await: o.AwaitLogDurable}
+	barrier := &logBarrier{await: o.AwaitLogDurable, logFiles: files}
 	engine := &pebble.Options{
 		FS:    bufferedTableFS{checkedFS{o.FS, o.OnCorruption}, o.BeforeTableWrite, barrier, new(sync.Pool)},
 		Cache: cache, MemTableSize: o.MemTableBytes, Logger: o.Logger,
@@ -130,6 +140,9 @@ func openEngineWith(o Options, cache *pebble.Cache) (*pebble.DB, error) {
 	engine.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionFastest })
 	engine.Levels[0].FilterPolicy = bloom.FilterPolicy(filterBitsPerKey) // the other levels inherit it
 	engine.Experimental.TombstoneDenseCompactionThreshold = o.denseTombstoneRatio
+	if o.MayLeaveValuesInLog {
+		engine.Experimental.TombstoneDenseCompactionThreshold = referencesDenseRatio
+	}
 	engine.Experimental.SpanPolicyFunc = tableSpans
 	engine.Experimental.ValueSeparationPolicy = o.separationPolicy
 	db, err := pebble.Open(o.Dir, engine)
@@ -198,7 +211,7 @@ func (s *Store) rebuild(errs <-chan error) error {
 			return err
 		}
 	}
-	if err := errors.Join(s.raiseFormat(), s.dropUnfinished(st.revision)); err != nil {
+	if err := errors.Join(s.raiseFormat(), s.dropUnfinished(st.revision), s.logFiles.load(st.revision)); err != nil {
 		return err
 	}
 	if s.o.StartupLoadLimit != nil {

@@ -50,6 +50,18 @@ type Options struct {
 	// that entries are always durable before they are applied.
 	AwaitLogDurable func()
 
+	// LocateEntry returns the file of FS and the offset that hold the data of the entry which
+	// Batch.SetEntry has named, or false. Those bytes must never change. The store may keep the
+	// file by a hard link, instead of writing the entry's long values again. It is called with Lock
+	// held.
+	LocateEntry func(index uint64) (path string, offset int64, ok bool)
+	// LogFileBytesMax returns for how many bytes of later entries the store keeps such a file: see
+	// Store.MoveLogValues. It runs on any goroutine. If it is nil or returns 0, no value is left in
+	// the log, and LocateEntry is not called.
+	LogFileBytesMax func() int64
+	// MayLeaveValuesInLog tunes Pebble for that, which is only possible when it is opened.
+	MayLeaveValuesInLog bool
+
 	// KeyHashSeed is the key for hashing names in a new store. An existing store keeps its original
 	// seed, unless ReseedIfUnused is set and nothing was ever applied to the store, so that it has
 	// never served a client.
@@ -80,6 +92,8 @@ type Options struct {
 
 	chunkRecords, chunkRecordsMin, smallChunksMax, deadRecordsMin int // 0 means the value in chunks.go; tests make them small
 	pebbleBatchBytesMax                                           int // likewise in batch.go
+
+	moveBacklogBytesMax int64 // likewise in log_move.go
 
 	denseTombstoneRatio float64 // from which Pebble merges a table by itself; 0 is its default, and -1 never
 }

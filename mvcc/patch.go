@@ -165,7 +165,7 @@ func (s *Store) notifyGaps(value []byte, bytes int) {
 // loadInto reads a value into a zeroed slot. That is faster than searching a loaded value for the
 // few pages that are not zero.
 func (s *Store) loadInto(slot []byte, it *Item) {
-	row, err := readRow(s.db, 'v', it.valueRowRev)
+	row, err := s.readValueRow(s.db, it.valueRowRev)
 	if err == nil {
 		copySparse(slot, row)
 		_, err = s.patch(s.db, slot[:it.ValueLen], it)

@@ -9,7 +9,8 @@ import (
 //
 //	r main(8, big endian) sub(4)   a record, see below
 //	c main sub                     records of that revision and later ones: see chunk.go
-//	v main sub                     the value of the record of that revision, if larger than inlineMax
+//	v main sub                     the value of the record of that revision, if larger than inlineMax,
+//	                               or a reference to it: see log_references.go
 //	p main sub main sub            a patch of the v row of the first revision, made at the second: offset, then bytes
 //	l id(8)                        a shared lease, as the caller encodes it
 //	m name                         metadata of the whole store; the store's own names begin with a zero byte

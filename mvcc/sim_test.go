@@ -28,7 +28,12 @@ type sim struct {
 	chains  map[uint64]uint64
 	rnd     *rand.Rand
 	replays bool // requests are not new to the model
+
+	segments *testLog // nil if no value stays in the log
+	entry    []byte   // of the current request, if there are segments
 }
+
+const simEntryBytes = 10_000
 
 func newSim(t *testing.T, seed uint64) *sim {
 	m := &sim{
@@ -55,6 +60,9 @@ func (si *sim) open() {
 		si.o.StartupLoadBytesMax = 1 // everything cold
 	}
 	si.o.FS = si.fs
+	if si.segments != nil {
+		si.segments.configure(&si.o)
+	}
 	s, err := Open(si.o)
 	if err != nil {
 		si.t.Fatal(err)
@@ -80,6 +88,10 @@ func (si *sim) catchUp() {
 		var b *Batch
 		b, at = si.apply(at)
 		b.SetMeta("at", fmt.Append(nil, at))
+		if si.segments != nil && si.rnd.IntN(2) == 0 {
+			_, err := si.s.MoveLogValues(nil)
+			check(si.t, err)
+		}
 		if err := b.Commit(uint64(at)); err != nil {
 			si.t.Fatal(err)
 		}
@@ -105,6 +117,11 @@ func (si *sim) apply(at int) (*Batch, int) {
 	defer si.s.Unlock()
 	for ; at < end; at++ {
 		si.replays = at+1 < len(si.mains)
+		if si.segments != nil {
+			si.entry = noise(si.log[at], simEntryBytes)
+			si.segments.append(si.t, si.fs, si.entry)
+			b.SetEntry(uint64(at+1), si.entry)
+		}
 		main := si.request(b.Tx(), si.log[at])
 		if !si.replays {
 			si.mains = append(si.mains, main)
@@ -260,6 +277,9 @@ func (si *sim) op(tx *Tx, rnd *rand.Rand) {
 		si.patch(tx, rnd, ks, key, a, old.value)
 	case n < 45:
 		v := simValue(rnd)
+		if si.entry != nil {
+			v = si.entry[rnd.IntN(100):][:len(v)]
+		}
 		_, it, _ := tx.ByRef(tx.Put(ks, []byte(key), a, v))
 		si.now.put(ks, key, a, string(v), rev)
 		si.checkItem(tx.View(), it, key, must(si.now.get(ks, key)))

@@ -36,6 +36,8 @@ var (
 type Snapshot struct {
 	pebbleSnapshot *pebble.Snapshot
 	o              *Options
+	logFiles       *logFiles
+	logFilesPin    uint64
 }
 
 // Snapshot returns what is committed to Pebble now. It is cheap and needs no lock, but it keeps
@@ -44,11 +46,15 @@ func (s *Store) Snapshot() (*Snapshot, error) {
 	if s.scratch != nil {
 		return nil, ErrNeedsRealStore
 	}
-	return &Snapshot{s.db.NewSnapshot(), &s.o}, nil
+	pin := s.logFiles.pin()
+	return &Snapshot{s.db.NewSnapshot(), &s.o, s.logFiles, pin}, nil
 }
 
 // Close releases the rows.
 func (sn *Snapshot) Close() {
+	if sn.logFiles != nil {
+		sn.logFiles.unpin(sn.logFilesPin)
+	}
 	if err := sn.pebbleSnapshot.Close(); err != nil {
 		panic(fmt.Sprintf("mvcc: close snapshot: %v", err))
 	}
@@ -67,6 +73,8 @@ func (sn *Snapshot) write(w io.Writer, stop <-chan struct{}, keep func(key, valu
 		return err
 	}
 	defer it.Close()
+	values := valueReader{files: sn.logFiles}
+	defer values.close()
 	sum := xxhash.New()
 	buf := bufio.NewWriterSize(io.MultiWriter(w, sum), 256<<10)
 	buf.WriteString(snapshotMagic)
@@ -76,7 +84,7 @@ func (sn *Snapshot) write(w io.Writer, stop <-chan struct{}, keep func(key, valu
 		if n%snapshotStopRow == 0 && closed(stop) {
 			return ErrStopped
 		}
-		value, err := it.ValueAndErr() // it may be in a blob file
+		value, err := values.current(it)
 		if err != nil {
 			return err
 		}

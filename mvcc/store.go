@@ -62,6 +62,11 @@ type Store struct {
 	defragCursor  defragCursor
 
 	blockCache blockCache
+
+	logFiles      *logFiles
+	moveMu        sync.Mutex // held while a file is given up; locked before commitMu
+	loggedAtFlush int64      // logFiles.loggedBytes at the last flush for that; guarded by moveMu
+	commitMu      sync.Mutex // held while rows are committed to Pebble, so that a moved value does not undo a deletion
 }
 
 // Close flushes and closes the store. Nobody may use it any more.
@@ -218,7 +223,7 @@ func (s *Store) loadFrom(db pebble.Reader, it Item) (_ []byte, err error) {
 	s.diskReads.Add(1)
 	if it.ValueLen > inlineMax {
 		defer s.o.reportBlobDamage(&err)
-		b, err := readRow(db, 'v', it.valueRowRev)
+		b, err := s.readValueRow(db, it.valueRowRev)
 		if err == nil && it.patchCost != 0 {
 			b, err = s.patch(db, b, &it)
 		}

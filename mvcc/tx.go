@@ -107,6 +107,10 @@ func (tx *Tx) put(ks KeyspaceID, key []byte, a KeyAttrs, value []byte) KeyHandle
 	u.freeNewOnRollback = true
 	tx.store.setValue(c, value, c.mod())
 	tx.writePut(c, c.mod())
+	if start, end := tx.batch.entry.rangeOf(value); end > 0 {
+		row := &tx.pendingRows[len(tx.pendingRows)-1] // the v row
+		row.bufStart, row.bufEnd = start, end
+	}
 	return KeyHandle(ref)
 }
 

@@ -17,7 +17,7 @@ type pendingRow struct {
 	// of a lease; v: the number in Tx.savedRowValues of the value as it was written, 0 if it was
 	// not changed since
 	leaseOrSavedRowID uint64
-	bufStart, bufEnd  int
+	bufStart, bufEnd  int    // v: where the log entry has the value, or 0 and 0
 	valueSlot         uint64 // v: the slot of the value, which Commit frees last
 	valueOrNameLen    int    // v: of the value; m: of the name, which precedes the value in rowBuf
 }
@@ -219,11 +219,21 @@ func (tx *Tx) writeMixed() {
 		if r.leaseOrSavedRowID != 0 {
 			value = tx.savedRowValues[r.leaseOrSavedRowID-1]
 		}
-		op := tx.batch.newRow('v', r.rev, len(value))
-		copy(op.Value, value)
-		tx.digest.Write(op.Key)
-		tx.digest.Write(op.Value)
-		finish(op)
+		tx.writeValue(r, value)
 	}
 	s.chainHash = tx.digest.Sum64()
+}
+
+// writeValue writes a v row. The chain hash covers the value, even if the row is only a reference.
+func (tx *Tx) writeValue(r *pendingRow, value []byte) {
+	var buf [referenceLen]byte
+	row := value
+	if ref, ok := tx.batch.reference(r, value); ok {
+		row = ref.append(buf[:0])
+	}
+	op := tx.batch.newRow('v', r.rev, len(row))
+	copy(op.Value, row)
+	tx.digest.Write(op.Key)
+	tx.digest.Write(value)
+	finish(op)
 }

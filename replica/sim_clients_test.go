@@ -88,6 +88,8 @@ func (p *simProcess) onDecided(b *Batch[*sm.LocalBatch], err error) {
 
 func (p *simProcess) randomWrite() {
 	switch n := p.Rand.IntN(20); {
+	case p.hasPages && n >= 8:
+		p.writePage()
 	case n == 0: // a pipeline
 		for range 16 {
 			p.appendToken(simulate.Pick(p.Run, simKeys...), func() {})

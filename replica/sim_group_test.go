@@ -27,6 +27,7 @@ var simCommands = command.NewTable(command.Families()...)
 type simOptions struct {
 	voters                          int // at the start
 	leases, deferSyncs, resume      bool
+	hasPages                        bool               // see sim_pages_test.go
 	unappliedBytesMax               uint64             // by default so few that members often drop entries
 	durableOneIn                    int                // of the writes
 	clockRates                      map[uint64]float64 // by member; random by default
@@ -43,6 +44,8 @@ type simGroup struct {
 	outgoing []simOutgoing
 	history  simHistory
 	clients  simClients
+
+	segmentsMoved int
 
 	// onMoment is called when a member reaches a state that lasts only milliseconds.
 	onMoment func(*simMember)

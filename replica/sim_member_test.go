@@ -83,6 +83,9 @@ func (m *simMember) start() {
 	m.process, m.pausedUntil = p, 0
 	m.raftDisk.Before = p.beforeDiskOp
 	p.machine = sm.New(p.machineOptions())
+	if m.hasPages {
+		p.machine.SetLogFileBytesMax(simLogFileBytesMax)
+	}
 	p.step(func() {
 		var err error
 		switch p.replica, err = newReplica(p.options(), p.environment()); {
@@ -129,7 +132,7 @@ func (p *simProcess) environment() environment {
 
 func (p *simProcess) machineOptions() sm.Options {
 	isOwn := func(node uint64) bool { return node == p.id && p.batcher != nil }
-	store := simulate.StoreOptions(p.storeDisk)
+	store := simulate.StoreOptions(simulate.NewLinkingFS(p.storeDisk, p.raftDisk))
 	store.AwaitLogDurable = func() {
 		if p.batcher != nil && !p.isDead {
 			p.guarded(func() { _ = p.replica.AwaitSync() }) // an error is fatal

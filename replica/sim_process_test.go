@@ -135,6 +135,9 @@ func (p *simProcess) startWorkers() {
 		r.allowDeferredSyncs()
 		p.syncPeriodically()
 	}
+	if p.hasPages {
+		p.later(0, p.moveLogValues)
+	}
 }
 
 func (p *simProcess) tickBatcher() {

@@ -53,6 +53,12 @@ func simulateGroup(r *simulate.Run) {
 		writeTimeout: simulate.Pick(r, simElection, 4*simElection, defaultWriteTimeout), durableOneIn: simulate.Pick(r, 0, 0, 10, 100),
 	})
 	defer g.close()
+	g.runFaults()
+}
+
+// runFaults runs a random mix of faults, and checks the group afterwards.
+func (g *simGroup) runFaults() {
+	r := g.Run
 	mix := []simFault{simulate.Pick(r, simFaults...)}
 	for _, f := range simFaults {
 		mix = append(mix, slices.Repeat([]simFault{f}, simulate.Pick(r, 0, 0, 0, 1, 4))...)

@@ -42,6 +42,8 @@ func (srv *Server) openReplica(dir string, o Options) error {
 			IsDiskScarce:     srv.isDiskScarce,
 			OnHeavyIO:        o.Heavy,
 			AwaitLogDurable:  srv.writer.AwaitSync,
+
+			MayLeaveValuesInLog: admin.MayDeferSyncs(srv.conf),
 		},
 		LoadInitialKeys:  srv.importer.Fill(),
 		AccessTracking:   &srv.writer.AccessTracking,
@@ -58,6 +60,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 	srv.accessStats = &accessStatsStore{conf: srv.conf, log: srv.log, clock: srv.clock, machine: srv.machine}
 	srv.memory = &memoryGovernor{conf: srv.conf, log: srv.log, clock: srv.clock, machine: srv.machine, writer: srv.writer}
 	srv.memory.enforce() // for the entries that startup applies
+	srv.limitLogFiles()
 	srv.importer.SetMachine(srv.machine)
 	srv.shards.SetMachine(srv.machine)
 	srv.clients.Attach(srv.machine)
@@ -104,6 +107,7 @@ type machineAdapter struct {
 var (
 	_ replica.Footprinter = machineAdapter{}
 	_ replica.Previewer   = machineAdapter{}
+	_ replica.EntryKeeper = machineAdapter{}
 )
 
 // Apply applies committed entries.

@@ -32,6 +32,7 @@ func (m *Machine) apply(entries iter.Seq2[uint64, []byte]) error {
 			m.publication.setPending(true)
 			m.batch = m.currentStore.Load().store.Begin()
 		}
+		m.batch.SetEntry(index, data)
 		if err := m.applyGuarded(index, data); err != nil {
 			return err
 		}

@@ -217,7 +217,7 @@ func (m *Machine) path(number int) string { return m.fs().PathJoin(m.dir, storeN
 func (m *Machine) loadStore(number int, isNew bool) (*openStore, error) {
 	o := m.o.StoreOptions
 	o.Dir, o.FS = m.path(number), m.fs()
-	o.MustExist = !isNew
+	o.MustExist, o.LogFileBytesMax = !isNew, m.logFileLimit
 	store, err := mvcc.Open(o)
 	if err != nil {
 		return nil, err

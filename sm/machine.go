@@ -181,6 +181,7 @@ type Machine struct {
 	scripting          *command.Scripting
 	semantics          atomic.Uint64
 	residentLimit      atomic.Pointer[ResidentLimit]
+	logFileBytesMax    atomic.Int64
 	offloadStalled     atomic.Bool // offloading freed nothing, and follows only growth until the next SetResidentLimit
 	usedAfterOffload   int64       // mvcc.DataMemory.UsedBytes after the last offloadExcess; guarded by the store's lock
 	counts             applyCounters

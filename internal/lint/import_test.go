@@ -206,7 +206,7 @@ var mayImport = map[string]string{
 	"test/redistest": "script/lua test/need test/wire",
 	"test/release":   "resp/words",
 	"test/seeding":   "",
-	"test/simulate":  "command keyspace mvcc resp sm",
+	"test/simulate":  "command keyspace mvcc replica/disk resp sm",
 	"test/talk":      "conf test/corpus test/process test/wire",
 }
 

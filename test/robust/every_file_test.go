@@ -74,6 +74,20 @@ func TestEveryFile(t *testing.T) {
 	}
 }
 
+// A cache that defers its syncs leaves long values in segments of the log. In a copy of its
+// directory, the store's files are separate from the log's, so only a read can find their damage.
+func TestEverySegmentOfACache(t *testing.T) {
+	t.Parallel()
+	args := append(cacheArgs(), "--durability", "replicated")
+	intact, port := inThreeRounds(t, false, args), process.MustPort(t)
+	eachFile(t, intact, "data", ".segment", func(string) {})
+	damage.EachFile(t, intact, func(t *testing.T, dir, name string) {
+		if strings.HasSuffix(name, ".segment") || damage.All() {
+			checkWholeOrDamaged(t, dir, port, args)
+		}
+	})
+}
+
 // The member has got a snapshot and later entries. The other one is intact, and starts too.
 func TestEveryFileOfAMember(t *testing.T) {
 	t.Parallel()
