@@ -62,7 +62,7 @@ func (s *Store) moveOldest(loggedBytes int64, stop <-chan struct{}) (moved bool,
 	l := s.logFiles
 	f := l.closeOldest(loggedBytes, s.Revision())
 	if f != nil {
-		if err := s.moveValues(f); err != nil {
+		if err := s.moveValues(f, stop); err != nil {
 			return false, err
 		}
 		if err := s.flushUntil(stop); err != nil {
@@ -150,8 +150,9 @@ type movedRow struct {
 	start, end int // of the value in the step's buffer
 }
 
-// moveValues replaces the references to a closed file by their values.
-func (s *Store) moveValues(f *logFile) (err error) {
+// moveValues replaces the references to a closed file by their values. It waits for its own
+// flushes: if it filled the memtables, Pebble would make apply wait too.
+func (s *Store) moveValues(f *logFile, stop <-chan struct{}) (err error) {
 	bounds := &pebble.IterOptions{
 		LowerBound: appendRowKey(nil, 'v', Revision{Main: f.firstRev}), UpperBound: appendRowKey(nil, 'v', Revision{Main: f.lastRev + 1}),
 	}
@@ -166,6 +167,7 @@ func (s *Store) moveValues(f *logFile) (err error) {
 	defer batch.Close()
 	var step []movedRow
 	var buf []byte
+	var unflushedBytes uint64
 	for ok := it.First(); ok; ok = it.Next() {
 		if row := it.LazyValue(); row.Len() != referenceLen {
 			continue
@@ -179,7 +181,15 @@ func (s *Store) moveValues(f *logFile) (err error) {
 			if err := s.replaceRows(batch, bounds, step, buf); err != nil {
 				return err
 			}
-			step, buf = step[:0], buf[:0]
+			if unflushedBytes += uint64(len(buf)); unflushedBytes >= cmp.Or(s.o.MemTableBytes, memTableBytesDefault)/2 {
+				if err := s.flushUntil(stop); err != nil {
+					return err
+				}
+				unflushedBytes = 0
+			}
+			if step, buf = step[:0], buf[:0]; s.o.PauseMove != nil {
+				s.o.PauseMove()
+			}
 		}
 	}
 	if err := it.Error(); err != nil {

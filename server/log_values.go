@@ -1,6 +1,8 @@
 package server
 
 import (
+	"time"
+
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
@@ -36,6 +38,9 @@ func (srv *Server) limitLogFiles() {
 	}
 	srv.machine.SetLogFileBytesMax(limit)
 }
+
+// pauseMove spreads the move of a segment full of popular pages, which all members do at once.
+func pauseMove() { time.Sleep(3 * time.Millisecond) }
 
 // moveLogValues is a task of maintenance. It returns when no segment is due.
 func (ma *maintenance) moveLogValues() {

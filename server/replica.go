@@ -44,6 +44,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 			AwaitLogDurable:  srv.writer.AwaitSync,
 
 			MayLeaveValuesInLog: admin.MayDeferSyncs(srv.conf),
+			PauseMove:           pauseMove,
 		},
 		LoadInitialKeys:  srv.importer.Fill(),
 		AccessTracking:   &srv.writer.AccessTracking,
