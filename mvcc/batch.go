@@ -16,7 +16,6 @@ import (
 type Batch struct {
 	store         *Store
 	pebbleBatch   *pebble.Batch // nil between Commit and Begin
-	spareBatch    *pebble.Batch // the empty pebbleBatch meanwhile; Pebble's own pool loses it to the collector
 	overflowBatch *pebble.Batch // rows that do not fit into pebbleBatch; nil if there are none
 	overflowErr   error         // from committing overflow rows
 
@@ -62,19 +61,13 @@ const TransientMetaPrefix = "transient/"
 
 func isTransientRow(key []byte) bool { return bytes.HasPrefix(key, []byte("m"+TransientMetaPrefix)) }
 
-// pebbleBatchReuseMax is the largest buffer that Pebble keeps for the next batch. The rows of a
-// full log entry just exceed its default of a megabyte.
-const pebbleBatchReuseMax = 2 << 20
-
 // Begin opens the batch. Only one is open at a time, and Begin returns the same object each time.
 func (s *Store) Begin() *Batch {
 	b := &s.batch
 	if b.pebbleBatch != nil {
 		panic(fmt.Sprintf("mvcc: a batch is open at revision %d", s.currentRev))
 	}
-	if b.pebbleBatch, b.spareBatch = b.spareBatch, nil; b.pebbleBatch == nil {
-		b.pebbleBatch = s.db.NewBatch(pebble.WithMaxRetainedSizeBytes(pebbleBatchReuseMax))
-	}
+	b.pebbleBatch = s.db.NewBatch()
 	b.metaRows = b.metaRows[:0]
 	b.recordCount = 0
 	b.overflowBytes = 0
@@ -185,11 +178,10 @@ func (b *Batch) Commit(applied uint64) error {
 		flushKeyspaceCount: s.flushKeyspaceCount}
 	var buf [64]byte
 	setMeta(b.pebbleBatch, metaState, st.append(buf[:0]))
-	if err := b.writeRows(b.pebbleBatch); err != nil {
+	if err := b.commitRows(b.pebbleBatch); err != nil {
 		return fmt.Errorf("commit batch %d: %w", applied, err)
 	}
-	b.pebbleBatch.Reset()
-	b.pebbleBatch, b.spareBatch = nil, b.pebbleBatch
+	b.pebbleBatch = nil
 	if len(b.metaRows) > 0 {
 		s.metaMu.Lock()
 		for _, m := range b.metaRows {
@@ -252,16 +244,11 @@ func (b *Batch) commitOverflow() {
 	b.overflowBatch = nil
 }
 
-// commitRows is writeRows for a batch that is not used again.
+// commitRows commits rows to Pebble without waiting for the disk.
 func (b *Batch) commitRows(rows *pebble.Batch) error {
-	return errors.Join(b.writeRows(rows), rows.Close())
-}
-
-// writeRows commits rows to Pebble without waiting for the disk.
-func (b *Batch) writeRows(rows *pebble.Batch) error {
 	b.store.commitMu.Lock()
 	defer b.store.commitMu.Unlock()
-	return b.store.commitToPebble(rows)
+	return errors.Join(b.store.commitToPebble(rows), rows.Close())
 }
 
 // commitToPebble needs commitMu.

@@ -2,7 +2,6 @@ package mvcc
 
 import (
 	"errors"
-	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -17,7 +16,6 @@ type bufferedTableFS struct {
 	vfs.FS
 	onBeginTable func() // Options.BeforeTableWrite, may be nil
 	barrier      *logBarrier
-	buffers      *sync.Pool // of *[tableBuffer]byte; a flush writes several files
 }
 
 // Unwrap returns the file system below.
@@ -38,19 +36,14 @@ func (fs bufferedTableFS) Create(name string, category vfs.DiskWriteCategory) (v
 	if err != nil || !table {
 		return f, err
 	}
-	buffer, ok := fs.buffers.Get().(*[tableBuffer]byte)
-	if !ok {
-		buffer = new([tableBuffer]byte)
-	}
-	return &bufferedTableFile{File: f, buffer: buffer[:0], pool: fs.buffers}, nil
+	return &bufferedTableFile{File: f, buffer: make([]byte, 0, tableBuffer)}, nil
 }
 
 // bufferedTableFile is written from front to back by one goroutine, and is not read before it is
 // closed.
 type bufferedTableFile struct {
 	vfs.File
-	buffer []byte // nil after Close
-	pool   *sync.Pool
+	buffer []byte
 }
 
 func (f *bufferedTableFile) Write(b []byte) (int, error) {
@@ -88,11 +81,4 @@ func (f *bufferedTableFile) SyncTo(length int64) (bool, error) {
 	return f.File.SyncTo(length)
 }
 
-func (f *bufferedTableFile) Close() error {
-	err := errors.Join(f.flush(), f.File.Close())
-	if f.buffer != nil {
-		f.pool.Put((*[tableBuffer]byte)(f.buffer[:tableBuffer]))
-		f.buffer = nil
-	}
-	return err
-}
+func (f *bufferedTableFile) Close() error { return errors.Join(f.flush(), f.File.Close()) }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"io"
 	"math/rand/v2"
-	"sync"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -13,10 +12,10 @@ import (
 // TestLargeWrites: a table's file has the bytes that were written to it, whatever the pieces, and
 // synced bytes survive a crash.
 func TestLargeWrites(t *testing.T) {
-	r, buffers := rand.New(rand.NewPCG(1, 2)), new(sync.Pool)
+	r := rand.New(rand.NewPCG(1, 2))
 	for range 50 {
 		below := vfs.NewCrashableMem()
-		fs := bufferedTableFS{barrier: &logBarrier{}, FS: below, buffers: buffers}
+		fs := bufferedTableFS{barrier: &logBarrier{}, FS: below}
 		f, err := fs.Create("000001.sst", "")
 		if err != nil {
 			t.Fatal(err)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
@@ -125,7 +124,7 @@ func openEngineWith(o Options, cache *pebble.Cache, files *logFiles) (*pebble.DB
 	}
 	barrier := &logBarrier{await: o.AwaitLogDurable, logFiles: files}
 	engine := &pebble.Options{
-		FS:    bufferedTableFS{checkedFS{o.FS, o.OnCorruption}, o.BeforeTableWrite, barrier, new(sync.Pool)},
+		FS:    bufferedTableFS{checkedFS{o.FS, o.OnCorruption}, o.BeforeTableWrite, barrier},
 		Cache: cache, MemTableSize: o.MemTableBytes, Logger: o.Logger,
 		DisableWAL:                  true, // the Raft log is the WAL
 		FormatMajorVersion:          engineFormat,

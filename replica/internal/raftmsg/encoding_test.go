@@ -3,7 +3,6 @@ package raftmsg
 import (
 	"bytes"
 	"encoding/hex"
-	"math"
 	"os"
 	"reflect"
 	"strings"
@@ -87,27 +86,6 @@ func TestRecordsOfARelease(t *testing.T) {
 	}
 }
 
-func TestLargeEntryStaysInAnOwnedBuffer(t *testing.T) {
-	for client, wantInPlace := range map[uint64]bool{DurableClient: true, 1: false} { // short numbers leave no space for the header
-		want := []Message{{Type: Append, To: 1, HintHigh: 7}}
-		for i, size := range []int{10, 5000, 10} {
-			data := CommandData(1, client, bytes.Repeat([]byte{'x'}, size))
-			want[0].Entries = append(want[0].Entries, Entry{Term: 1, Index: uint64(i + 1), Data: data})
-		}
-		b := AppendBatch(nil, 1, want)
-		got, _, err := DecodeOwnedBatch(nil, b)
-		if err != nil || !reflect.DeepEqual(got, want) {
-			t.Fatalf("client %d: the messages have changed: %v", client, err)
-		}
-		clear(b)
-		for i, e := range got[0].Entries {
-			if inPlace := e.Key() == 0; inPlace != (wantInPlace && i == 1) {
-				t.Errorf("client %d, entry %d: in place = %t", client, i, inPlace)
-			}
-		}
-	}
-}
-
 // FuzzDecoders gives the same bytes to every decoder. What one accepts must survive another round.
 func FuzzDecoders(f *testing.F) {
 	for _, b := range released(f) {
@@ -120,8 +98,6 @@ func FuzzDecoders(f *testing.F) {
 			}
 		}
 		if messages, group, err := DecodeBatch(nil, b); err == nil {
-			inPlace, _, err := decodeBatch(nil, bytes.Clone(b), 0)
-			same("batch that is decoded in place", messages, inPlace, err)
 			encoded, size := AppendBatch(nil, group, messages), messageOverhead
 			again, _, err := DecodeBatch(nil, encoded)
 			same("batch", encoded, AppendBatch(nil, group, again), err)
@@ -190,7 +166,7 @@ func TestEntriesWithNumbersOfEachLength(t *testing.T) {
 		for _, n := range []uint64{1<<bits - 1, 1 << bits} {
 			e := Entry{n, n, CommandData(n, n, []byte("set"))}
 			b := e.appendWire(nil)
-			if got, err := decodeWireEntry(b, math.MaxInt); err != nil || !reflect.DeepEqual(got, e) || len(b) != e.wireSize() {
+			if got, err := decodeWireEntry(b); err != nil || !reflect.DeepEqual(got, e) || len(b) != e.wireSize() {
 				t.Errorf("%+v becomes %+v, %v, in %d bytes instead of %d", e, got, err, len(b), e.wireSize())
 			}
 			if isFixed := b[0]&tagFixed != 0; isFixed != (n >= 1<<49) {
@@ -199,7 +175,7 @@ func TestEntriesWithNumbersOfEachLength(t *testing.T) {
 		}
 	}
 	for tag := range byte(tagFixed) {
-		if _, err := decodeWireEntry([]byte{tag | tagFixed, 9: tagEnd}, math.MaxInt); (err == nil) != (tag < tagBody) {
+		if _, err := decodeWireEntry([]byte{tag | tagFixed, 9: tagEnd}); (err == nil) != (tag < tagBody) {
 			t.Errorf("a fixed number with the tag %d: %v", tag, err)
 		}
 	}

@@ -1,7 +1,6 @@
 package raftmsg
 
 import (
-	"bytes"
 	"encoding/binary"
 	"math/bits"
 
@@ -42,17 +41,14 @@ func EntryData(kind EntryType, key, client uint64, body []byte) []byte {
 	if kind == EntryEmpty && key == 0 && client == 0 && len(body) == 0 {
 		return nil
 	}
-	return concat(appendEntryHeader(make([]byte, 0, bodyOffset), kind, key, client), body)
+	return append(appendEntryHeader(make([]byte, 0, bodyOffset+len(body)), kind, key, client), body...)
 }
 
 // CommandData is EntryData for the bytes of a command.
 func CommandData(key, client uint64, command []byte) []byte {
-	header := appendEntryHeader(make([]byte, 0, bodyOffset+1), EntryCommand, key, client)
-	return concat(append(header, 0), command)
+	data := appendEntryHeader(make([]byte, 0, bodyOffset+1+len(command)), EntryCommand, key, client)
+	return append(append(data, 0), command...)
 }
-
-// concat returns a new slice. Unlike make and slices.Concat, it does not clear the memory first.
-func concat(header, body []byte) []byte { return bytes.Join([][]byte{header, body}, nil) }
 
 func appendEntryHeader(dst []byte, kind EntryType, key, client uint64) []byte {
 	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(append(dst, byte(kind)), key), client)
@@ -144,12 +140,10 @@ func (e *Entry) appendWire(dst []byte) []byte {
 	return append(dst, tagEnd)
 }
 
-// decodeWireEntry returns an entry that does not alias wire, unless its body is longer than
-// copiedBytesMax. Then the entry's header may overwrite the numbers before the body.
-func decodeWireEntry(wire []byte, copiedBytesMax int) (Entry, error) {
+// decodeWireEntry returns an entry that does not alias b.
+func decodeWireEntry(b []byte) (Entry, error) {
 	var numbers [tagBody]uint64
 	var body []byte
-	b, bodyEnd := wire, 0
 	for len(b) > 1 {
 		tag, n := b[0], -1
 		switch b = b[1:]; {
@@ -157,7 +151,6 @@ func decodeWireEntry(wire []byte, copiedBytesMax int) (Entry, error) {
 			numbers[tag], n = protowire.ConsumeVarint(b)
 		case tag == tagBody:
 			body, n = protowire.ConsumeBytes(b)
-			bodyEnd = len(wire) - len(b) + n
 		case tag&^tagFixed < tagBody && len(b) >= 8:
 			numbers[tag&^tagFixed], n = binary.BigEndian.Uint64(b), 8
 		}
@@ -169,12 +162,5 @@ func decodeWireEntry(wire []byte, copiedBytesMax int) (Entry, error) {
 	if len(b) != 1 || b[0] != tagEnd || numbers[2] > uint64(EntryCommand) {
 		return Entry{}, ErrMalformed
 	}
-	e, kind := Entry{Term: numbers[0], Index: numbers[1]}, EntryType(numbers[2])
-	if start := bodyEnd - len(body) - bodyOffset; start >= 0 && len(body) > copiedBytesMax {
-		e.Data = wire[start:bodyEnd:bodyEnd]
-		appendEntryHeader(e.Data[:0], kind, numbers[3], numbers[4])
-	} else {
-		e.Data = EntryData(kind, numbers[3], numbers[4], body)
-	}
-	return e, nil
+	return Entry{Term: numbers[0], Index: numbers[1], Data: EntryData(EntryType(numbers[2]), numbers[3], numbers[4], body)}, nil
 }

@@ -187,23 +187,13 @@ func (m *Message) appendField(dst []byte) []byte {
 // DecodeBatch appends the messages of a batch to dst, and returns the group that they are for. The
 // messages do not alias b.
 func DecodeBatch(dst []Message, b []byte) (messages []Message, groupID uint64, err error) {
-	return decodeBatch(dst, b, len(b))
-}
-
-// DecodeOwnedBatch is DecodeBatch for a buffer that the caller never uses again. An entry that
-// fills nearly all of b stays there instead of being copied.
-func DecodeOwnedBatch(dst []Message, b []byte) (messages []Message, groupID uint64, err error) {
-	return decodeBatch(dst, b, len(b)-len(b)/4)
-}
-
-func decodeBatch(dst []Message, b []byte, copiedBytesMax int) (messages []Message, groupID uint64, err error) {
 	var version uint64
 	r := fieldReader{rest: b}
 	for r.next() {
 		switch r.number {
 		case 1:
 			dst = append(dst, Message{})
-			r.check(dst[len(dst)-1].decode(r.bytes, copiedBytesMax))
+			r.check(dst[len(dst)-1].decode(r.bytes))
 		case 2:
 			groupID = r.value
 		case 4:
@@ -216,7 +206,7 @@ func decodeBatch(dst []Message, b []byte, copiedBytesMax int) (messages []Messag
 	return dst, groupID, nil
 }
 
-func (m *Message) decode(b []byte, copiedBytesMax int) error {
+func (m *Message) decode(b []byte) error {
 	r := fieldReader{rest: b}
 	for r.next() {
 		switch r.number {
@@ -239,7 +229,7 @@ func (m *Message) decode(b []byte, copiedBytesMax int) error {
 		case 10:
 			m.Hint = r.value
 		case 11:
-			e, err := decodeWireEntry(r.bytes, copiedBytesMax)
+			e, err := decodeWireEntry(r.bytes)
 			r.check(err)
 			m.Entries = append(m.Entries, e)
 		case 13:

@@ -169,15 +169,11 @@ func (f *frameReader) readLarge(size int) ([]byte, error) {
 		}
 	}
 	f.largeFrameBuf = nil
-	if !hasOwnBuffer(b) {
+	if cap(b) <= largeKeep {
 		f.largeFrameBuf = b
 	}
 	return b, nil
 }
-
-// hasOwnBuffer reports whether the reader has given up the memory of a payload, which then stays
-// valid after the next frame was read.
-func hasOwnBuffer(payload []byte) bool { return cap(payload) > largeKeep }
 
 // unexpectedEOF returns the error of a stream that ended within a frame.
 func unexpectedEOF(err error) error {

@@ -237,11 +237,7 @@ func (t *Transport) serve(conn net.Conn) error {
 // ends the connection, so that its sender resolves the address again.
 func (t *Transport) receiveMessages(buf []raftmsg.Message, payload []byte) ([]raftmsg.Message, error) {
 	t.receivedBytes.Add(int64(headerSize + len(payload)))
-	decode := raftmsg.DecodeBatch
-	if hasOwnBuffer(payload) {
-		decode = raftmsg.DecodeOwnedBatch
-	}
-	messages, groupID, err := decode(buf, payload)
+	messages, groupID, err := raftmsg.DecodeBatch(buf, payload)
 	if err != nil {
 		return nil, errEncoding
 	}
