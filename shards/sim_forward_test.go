@@ -65,7 +65,7 @@ func (c *simClient) attempt(t *slot.Table, id uint64, mode simMode, args [][]byt
 		}
 		buf, n := make([]byte, 64<<10), 0
 		if _, err = conn.Write(request); errors.Join(err, conn.SetDeadline(time.Now().Add(2*simWriteTimeout))) == nil {
-			n, err = conn.Read(buf)
+			n, _ = conn.Read(buf) // after an error there is no reply
 		}
 		replies := router.Elements(append([]byte("*\r\n"), buf[:n]...))
 		if len(replies) == 0 {

@@ -115,6 +115,20 @@ func TestFrozenMemberOfOtherShardIsLeftOut(t *testing.T) {
 	})
 }
 
+func TestWatchDoesNotWaitForFrozenLeader(t *testing.T) {
+	t.Parallel()
+	entry, r := shardOfThree(t, append(oneServerArgs, "--write-timeout", "600000")...)
+	leader, err := r.Leader()
+	r.must(err)
+	r.untilContains(entry, "OK", "SET", "b", "1")
+	c := r.dial(entry)
+	c.Match("WATCH b", "OK")
+	leader.Pause()
+	defer leader.Resume()
+	r.untilContains(entry, "1", "GET", "b")
+	c.Match("GET b", "1", "MULTI", "OK", "INCR b", "QUEUED", "EXEC", "nil|<2>")
+}
+
 func TestShardChannelsEndWithTheDirectives(t *testing.T) {
 	t.Parallel()
 	r, one, _ := twoShards(t, oneServerArgs...)
