@@ -3,6 +3,7 @@ package keyspace
 import (
 	"bytes"
 	"encoding/binary"
+	"slices"
 
 	"github.com/redoubt-db/redoubt/mvcc"
 )
@@ -13,6 +14,10 @@ import (
 const (
 	relayBytesMax = 32 << 20 // per request; further messages stay in this shard
 	relayOverhead = 32       // bytes that each message is charged in addition to its length
+
+	// relayIncarnationsMax is for how many processes of a node the last request is recorded. The
+	// kernel may deliver a request long after its process has died.
+	relayIncarnationsMax = 4
 
 	relayRowPrefix = mvcc.TransientMetaPrefix + "relayed/"
 	// RelayIDBytes is the length of an encoded RelayID.
@@ -57,19 +62,24 @@ func (s *Space) TakeRelayed() (list []PubSubMessage) {
 
 // AcceptRelay records a request, and reports whether it is new. It cannot be rolled back.
 func AcceptRelay(tx *Tx, id RelayID) bool {
-	if last, ok := tx.space.lastRelays[id.Node]; ok && last.Incarnation == id.Incarnation && last.Serial >= id.Serial {
-		return false
+	row := id.Append(nil)
+	for earlier := range slices.Chunk(tx.space.lastRelays[id.Node], RelayIDBytes) {
+		switch last := DecodeRelayID(earlier); {
+		case last.Incarnation == id.Incarnation && last.Serial >= id.Serial:
+			return false
+		case last.Incarnation != id.Incarnation && len(row) < relayIncarnationsMax*RelayIDBytes:
+			row = append(row, earlier...)
+		}
 	}
-	tx.space.lastRelays[id.Node] = id
-	tx.batch.StoreMeta(string(binary.BigEndian.AppendUint64([]byte(relayRowPrefix), id.Node)), id.Append(nil))
+	tx.space.lastRelays[id.Node] = row
+	tx.batch.StoreMeta(string(binary.BigEndian.AppendUint64([]byte(relayRowPrefix), id.Node)), row)
 	return true
 }
 
 func (s *Space) loadRelays() {
-	s.lastRelays = map[uint64]RelayID{}
+	s.lastRelays = map[uint64][]byte{}
 	_, rows := s.Store.TakeMetas(relayRowPrefix)
 	for _, row := range rows {
-		id := DecodeRelayID(row)
-		s.lastRelays[id.Node] = id
+		s.lastRelays[DecodeRelayID(row).Node] = row
 	}
 }

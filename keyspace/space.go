@@ -79,9 +79,9 @@ type Space struct {
 	foreignSlots    *slot.Set       // slotTable.Foreign()
 	messagesToRelay []PubSubMessage // see Relay
 	relayBytes      int
-	lastRelays      map[uint64]RelayID // by node: see AcceptRelay
-	hadIndexes      atomic.Bool        // see HadIndexes
-	wasShard        atomic.Bool        // the group is a shard, or has been one
+	lastRelays      map[uint64][]byte // encoded RelayIDs by node: see AcceptRelay
+	hadIndexes      atomic.Bool       // see HadIndexes
+	wasShard        atomic.Bool       // the group is a shard, or has been one
 
 	originLog *origins.Log // of revisions
 

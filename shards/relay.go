@@ -57,7 +57,7 @@ func (c *Cluster) sendMessages(id uint64, queue *outbox.Queue) {
 	var receivers []int64
 	for list, since := queue.Next(nil); list != nil; {
 		overdue := time.AfterFunc(time.Until(since.Add(shardWaitMax)), queue.StopWaiting)
-		if receivers != nil { // the shard is only slow
+		if since = queue.NewestInFlight(); receivers != nil { // the shard is only slow
 			since = time.Now()
 		}
 		receivers = c.sendRelayed(id, list, since)

@@ -98,4 +98,6 @@ func TestRelayedMessagesArePublishedOnce(t *testing.T) {
 	r.expect(relay(id(1, 7, 5), id(1, 7, 5), id(2, 7, 5), id(1, 7, 4), id(1, 7, 9)), "c={1 7 5} c={2 7 5} c={1 7 9} applied")
 	r.reopen()
 	r.expect(relay(id(1, 7, 9), id(2, 7, 5), id(1, 8, 1)), "c={1 8 1} applied")
+	r.reopen()
+	r.expect(relay(id(1, 7, 9), id(1, 8, 1), id(1, 8, 2)), "c={1 8 2} applied") // the first is a late copy
 }

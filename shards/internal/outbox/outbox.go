@@ -104,6 +104,13 @@ func (q *Queue) Next(receivers []int64) (list []keyspace.PubSubMessage, since ti
 	return list, q.batches[0].at
 }
 
+// NewestInFlight returns the time of the last message that Next has returned.
+func (q *Queue) NewestInFlight() time.Time {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.batches[q.inFlight-1].at
+}
+
 // StopWaiting releases the publishers. Their messages stay in the queue.
 func (q *Queue) StopWaiting() {
 	q.mu.Lock()
