@@ -3,6 +3,7 @@ package backup
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"iter"
 	"os"
@@ -112,6 +113,9 @@ func (t Tool) applyWholeLog(dir string, skip uint64) (r Recovered, err error) {
 	if err = errors.Join(err, node.replica.Close()); err == nil {
 		err = node.machine.Apply(entriesOf(uncommitted))
 	}
+	if err == nil && t.TruncateLog {
+		err = checkValuesInLog(node.machine.Space().Store)
+	}
 	if err == nil {
 		store := node.machine.Space().Store
 		r.Revision = store.Revision()
@@ -119,6 +123,22 @@ func (t Tool) applyWholeLog(dir string, skip uint64) (r Recovered, err error) {
 		r.Skipped = node.machine.entrySkipped
 	}
 	return r, errors.Join(err, node.machine.Machine.Close())
+}
+
+// checkValuesInLog reads all values of a cache, since the damage may be in the only copy of one.
+func checkValuesInLog(store *mvcc.Store) error {
+	if store.LogFileBytes() == 0 {
+		return nil
+	}
+	snapshot, err := store.Snapshot()
+	if err != nil {
+		return err
+	}
+	defer snapshot.Close()
+	if err := snapshot.WriteTo(io.Discard, nil); err != nil {
+		return fmt.Errorf("a value of this cache cannot be recovered; use another member or a backup, or start it empty: %w", err)
+	}
+	return nil
 }
 
 func entriesOf(list []replica.Entry) iter.Seq2[uint64, []byte] {

@@ -85,6 +85,24 @@ func TestRecoverDamagedLog(t *testing.T) {
 	}
 }
 
+// The only copy of a cache's page may be in the damaged part of its log.
+func TestRecoverRefusesDamagedPage(t *testing.T) {
+	t.Parallel()
+	n := start(t, "", "--maxmemory", "20mb", "--maxmemory-policy", "allkeys-lru", "--durability", "replicated")
+	process.Await(t, "a page stays in the log", func() bool {
+		n.ask("SET other " + strings.Repeat("x", 2000))
+		kept, _ := filepath.Glob(filepath.Join(n.dir, "data", "*", "*.segment"))
+		return len(kept) > 0
+	})
+	n.ask("SET page damage-this"+strings.Repeat("x", 2000), "SET after 1")
+	n.stop()
+	segments, _ := filepath.Glob(filepath.Join(n.dir, "raft", "*", "*", "log", "*.raftlog"))
+	content, err := os.ReadFile(segments[0])
+	must(t, err)
+	must(t, os.WriteFile(segments[0], bytes.Replace(content, []byte("damage-this"), []byte("damaged-now"), 1), 0o600))
+	refused(t, "a value of this cache cannot be recovered", "recover", "--dir", n.dir, "--truncate-log")
+}
+
 // TestRecoverFlushed: the state on disk may be ahead of the commit index in the log on disk, since
 // that index is not synced on its own.
 func TestRecoverFlushed(t *testing.T) {
