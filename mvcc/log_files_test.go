@@ -379,10 +379,27 @@ func TestSegmentsAreBounded(t *testing.T) {
 	p.checkPages()
 }
 
+// Short entries take several times their length in the log.
+func TestShortEntriesAgeSegments(t *testing.T) {
+	p := newPageStore(t, vfs.NewMem(), 8*pageBytes)
+	p.o.EntryOverheadBytes = 200
+	p.write(1)
+	for range 8 * pageBytes / 200 {
+		b := p.Begin()
+		b.SetEntry(p.Applied()+1, []byte("INCR"))
+		check(t, b.Commit(p.Applied()+1))
+	}
+	p.moveAll()
+	p.want(0, "")
+	p.checkPages()
+}
+
 func TestReclaimGivesUpSegments(t *testing.T) {
 	p := newPageStore(t, vfs.NewMem(), 1<<20)
 	p.write(6)
 	check(t, p.Reclaim(t.Context(), func() uint64 { return 1 << 20 }))
+	p.want(6, "1 5")
+	check(t, p.Reclaim(t.Context(), func() uint64 { return moveFreeBytesMin + 3*pageBytes })) // the first has four pages
 	p.want(6, "1 5")
 	check(t, p.Reclaim(t.Context(), func() uint64 { return 1 << 30 }))
 	p.want(0, "")

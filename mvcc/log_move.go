@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"math"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -23,8 +24,9 @@ const (
 	// unflushedLogBytesMax bounds what a restart has to apply again. References fill no memtable.
 	unflushedLogBytesMax = 32 << 20
 
-	// moveFreeBytesMin is enough disk space for the values of a segment.
-	moveFreeBytesMin = 32 << 20
+	// moveFreeBytesMin is the disk space that a move leaves free: a startup needs 32 MB. Giving up
+	// a segment gains nothing while the log has it too.
+	moveFreeBytesMin = 48 << 20
 
 	// Apply waits while this much is committed.
 	moveStepRows  = 64
@@ -43,24 +45,30 @@ func (o *Options) logFileBytesMax() int64 {
 // then, and otherwise several times a second. It needs no lock, and may run concurrently with
 // everything except Close. It returns ErrStopped if stop is closed before the end.
 func (s *Store) MoveLogValues(stop <-chan struct{}) (moved bool, err error) {
-	return s.moveOldest(s.logFiles.loggedBytes.Load()-s.o.logFileBytesMax(), stop)
+	return s.moveOldest(s.logFiles.loggedBytes.Load()-s.o.logFileBytesMax(), math.MaxInt64, stop)
 }
 
 // reclaimLogFiles gives up all current segments, as long as the disk has space for their values.
 func (s *Store) reclaimLogFiles(ctx context.Context, freeBytes func() uint64) (err error) {
 	now := s.logFiles.loggedBytes.Load()
-	for moved := s.LogFileBytes() > 0; moved && err == nil && freeBytes() >= moveFreeBytesMin; {
-		moved, err = s.moveOldest(now, ctx.Done())
+	for moved := s.LogFileBytes() > 0; moved && err == nil; {
+		moved, err = s.moveOldest(now, max(0, int64(min(freeBytes(), math.MaxInt64))-moveFreeBytesMin), ctx.Done())
 	}
 	return cmp.Or(ctx.Err(), err)
 }
 
-// moveOldest is MoveLogValues for a file that was linked when at most loggedBytes had been logged.
-func (s *Store) moveOldest(loggedBytes int64, stop <-chan struct{}) (moved bool, err error) {
+// moveOldest is MoveLogValues for a file that was linked when at most loggedBytes had been logged,
+// and whose values take at most spareBytes.
+func (s *Store) moveOldest(loggedBytes, spareBytes int64, stop <-chan struct{}) (moved bool, err error) {
 	s.moveMu.Lock()
 	defer s.moveMu.Unlock()
 	l := s.logFiles
 	f := l.closeOldest(loggedBytes, s.Revision())
+	if f != nil && f.sizeBytes > spareBytes {
+		if n, err := s.referencedBytes(f); err != nil || n > spareBytes {
+			return false, errors.Join(err, l.removeMoved())
+		}
+	}
 	if f != nil {
 		if err := s.moveValues(f, stop); err != nil {
 			return false, err
@@ -150,12 +158,33 @@ type movedRow struct {
 	start, end int // of the value in the step's buffer
 }
 
+// valueRows returns the bounds of the rows that may refer to a closed file.
+func (f *logFile) valueRows() *pebble.IterOptions {
+	return &pebble.IterOptions{
+		LowerBound: appendRowKey(nil, 'v', Revision{Main: f.firstRev}), UpperBound: appendRowKey(nil, 'v', Revision{Main: f.lastRev + 1}),
+	}
+}
+
+// referencedBytes returns the size of the values that remain in a closed file.
+func (s *Store) referencedBytes(f *logFile) (n int64, err error) {
+	it, err := s.db.NewIter(f.valueRows())
+	if err != nil {
+		return 0, err
+	}
+	for ok := it.First(); ok; ok = it.Next() {
+		if row := it.LazyValue(); row.Len() == referenceLen {
+			if value, err := it.ValueAndErr(); err == nil { // Close returns any error
+				n += int64(decodeReference(value).length)
+			}
+		}
+	}
+	return n, it.Close()
+}
+
 // moveValues replaces the references to a closed file by their values. It waits for its own
 // flushes: if it filled the memtables, Pebble would make apply wait too.
 func (s *Store) moveValues(f *logFile, stop <-chan struct{}) (err error) {
-	bounds := &pebble.IterOptions{
-		LowerBound: appendRowKey(nil, 'v', Revision{Main: f.firstRev}), UpperBound: appendRowKey(nil, 'v', Revision{Main: f.lastRev + 1}),
-	}
+	bounds := f.valueRows()
 	it, err := s.db.NewIter(bounds)
 	if err != nil {
 		return err

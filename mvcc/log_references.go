@@ -66,7 +66,7 @@ type linkedSegment struct {
 // Commit. Long values that are slices of data may then stay in the log: see Options.LocateEntry.
 func (b *Batch) SetEntry(index uint64, data []byte) {
 	b.entry = logEntry{index: index, data: data}
-	b.store.logFiles.loggedBytes.Add(int64(len(data)))
+	b.store.logFiles.loggedBytes.Add(int64(len(data)) + b.store.o.EntryOverheadBytes)
 }
 
 // rangeOf returns where a value is in the entry, or an empty range if it should get no reference.

@@ -59,6 +59,8 @@ type Options struct {
 	// Store.MoveLogValues. It runs on any goroutine. If it is nil or returns 0, no value is left in
 	// the log, and LocateEntry is not called.
 	LogFileBytesMax func() int64
+	// EntryOverheadBytes is the most that an entry takes in its file in addition to its data.
+	EntryOverheadBytes int64
 	// PauseMove is called between the steps of Store.MoveLogValues. It may be nil.
 	PauseMove func()
 	// MayLeaveValuesInLog tunes Pebble for that, which is only possible when it is opened.

@@ -14,6 +14,9 @@ import (
 // logFileBytesMin is two segments of the log.
 const logFileBytesMin = 32 << 20
 
+// logEntryOverheadBytes covers the headers and the padding of a record with one entry.
+const logEntryOverheadBytes = 176
+
 // logFileBytesMax returns how much of the log a cache may keep for its values. availableBytes is
 // the free disk space together with what it keeps now.
 //
@@ -50,7 +53,10 @@ func (ma *maintenance) moveLogValues() {
 			return
 		default:
 		}
-		ma.srv.limitLogFiles()
+		// A move needs space at first, since the log may still have the segment too.
+		if ma.srv.limitLogFiles(); ma.srv.writer.GrowthGuard.DiskSpaceLow.Load() {
+			return
+		}
 		var err error
 		if moved, err = ma.srv.machine.MoveLogValues(ma.stopping); err != nil {
 			// expected while a snapshot is loaded, and during shutdown; the store reports damage

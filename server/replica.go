@@ -43,6 +43,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 			OnHeavyIO:        o.Heavy,
 			AwaitLogDurable:  srv.writer.AwaitSync,
 
+			EntryOverheadBytes:  logEntryOverheadBytes,
 			MayLeaveValuesInLog: admin.MayDeferSyncs(srv.conf),
 			PauseMove:           pauseMove,
 		},
