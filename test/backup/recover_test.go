@@ -91,8 +91,8 @@ func TestRecoverRefusesDamagedPage(t *testing.T) {
 	n := start(t, "", "--maxmemory", "20mb", "--maxmemory-policy", "allkeys-lru", "--durability", "replicated")
 	process.Await(t, "a page stays in the log", func() bool {
 		n.ask("SET other " + strings.Repeat("x", 2000))
-		kept, _ := filepath.Glob(filepath.Join(n.dir, "data", "*", "*.segment"))
-		return len(kept) > 0
+		links, _ := filepath.Glob(filepath.Join(n.dir, "data", "*", "*.segment"))
+		return len(links) > 0
 	})
 	n.ask("SET page damage-this"+strings.Repeat("x", 2000), "SET after 1")
 	n.stop()

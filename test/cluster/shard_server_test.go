@@ -83,19 +83,30 @@ func TestFrozenShardDelaysPublishersOnce(t *testing.T) {
 	if took := time.Since(began); took > 2500*time.Millisecond {
 		t.Errorf("later messages took %v", took)
 	}
-	c.Match("EVALSHA "+hashOf("unknown")+" 1 a", "NOSCRIPT.*")
-	began = time.Now()
-	for range 3 {
-		c.Match("EVALSHA "+hashOf("unknown")+" 1 a", "NOSCRIPT.*")
-	}
-	if took := time.Since(began); took > 1500*time.Millisecond {
-		t.Errorf("later searches for a script took %v", took)
-	}
 	c.Match("PUBSUB NUMSUB news", "<news 1>", "INFO keyspace", ".*db0:keys=.*")
 	two.Resume()
 	for i := range 6 {
 		here.Match("", fmt.Sprintf("<message news %d>", i))
 		there.Match("", fmt.Sprintf("<message news %d>", i))
+	}
+}
+
+func TestFrozenShardDelaysScriptsOnce(t *testing.T) {
+	t.Parallel()
+	r, one, two := twoShards(t, oneServerArgs...)
+	c := r.dial(one)
+	two.Pause()
+	defer two.Resume()
+	c.Match("EVALSHA "+hashOf("unknown")+" 1 a", "NOSCRIPT.*")
+	var took time.Duration
+	for range 8 { // until the shard counts as down
+		c.Match("BLPOP {a}pause 0.3", "nil")
+		began := time.Now()
+		c.Match("EVALSHA "+hashOf("unknown")+" 1 a", "NOSCRIPT.*")
+		took += time.Since(began)
+	}
+	if took > 1500*time.Millisecond {
+		t.Errorf("later searches for a script took %v", took)
 	}
 }
 
@@ -275,7 +286,8 @@ func TestWaitForgetsRemovedShard(t *testing.T) {
 	r, one, two := twoShards(t, oneServerArgs...)
 	c := r.dial(one)
 	c.Match("SET b 1", "OK", "RAFT SHARD REMOVE "+two.Addr(), "OK")
-	r.untilContains(one, "cluster_known_nodes:1", "CLUSTER", "INFO")
+	process.Await(t, "the shard is removed", func() bool { return len(c.MustDo(t, "RAFT", "SHARD", "LIST").Elems) == 1 })
+	two.Kill()
 	c.Match("WAIT 0 0", "0")
 }
 

@@ -131,8 +131,8 @@ func (st *stream) failsFast() bool {
 }
 
 // chooseLink returns nil if there can be no link. A client stays at its member if another one would
-// not know its keys, or could not answer without a quorum. A WATCH is not worth waiting for a silent
-// one.
+// not know its keys, or could not answer without a quorum. A WATCH is not worth waiting for a
+// silent one.
 func (st *stream) chooseLink(t *slot.Table) *links.Link {
 	if st.isTracking || st.sender.watcher == st && !st.link.IsSuspect() || st.caller.isStale && st.sender.mode.IsStale {
 		return st.link
