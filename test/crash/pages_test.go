@@ -24,7 +24,7 @@ func page(version int) string { return strings.Repeat(fmt.Sprintf("%9d ", versio
 // write here is of a page that does. The kills come at any step of that.
 func TestKillOfCacheWithPages(t *testing.T) {
 	if *server != "redoubt" {
-		t.Skip("it looks at Redoubt's files")
+		t.Skip("-server names another program, which has neither durability replicated nor the segments that this test checks")
 	}
 	rng, dir := rand.New(rand.NewPCG(*seed, 2)), t.TempDir()
 	srv := process.MustStart(t, process.MustResolve(t, *server), process.MustPort(t), dir,
