@@ -3,7 +3,6 @@ package clients
 import (
 	"bytes"
 	"hash/maphash"
-	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -52,9 +51,9 @@ type writeAdmission struct {
 	failureCount    atomic.Int64 // of this node's batches
 	appliedAtNanos  atomic.Int64 // monotonic nanoseconds; when a batch of this node was last applied
 	longWaitAtNanos atomic.Int64 // when a session had last waited for longWait; 0 if none has
-	// loginWaitEndNanos is when the first session of the queue last stopped waiting for the
-	// confirmation of its login, math.MaxInt64 while it waits, or 0. Such a wait is no overload.
-	loginWaitEndNanos atomic.Int64
+	// loginWaits runs while the first session of the queue waits for the confirmation of its login.
+	// That time is no overload.
+	loginWaits budget.Stopwatch
 }
 
 // admissionState is a session's part of it.
@@ -86,9 +85,9 @@ func (a *writeAdmission) mustWait(s *Session, e *commandEntry, args [][]byte) bo
 		waitsForMemory(s, e, args)
 		return false
 	case isWrite && queuesForLogin(s, e, args) && !a.isFull(s.loop, 0): // or the next case holds
-		if st.isWaiting && st.quantumLeft > 0 {
+		if st.isWaiting && st.quantumLeft > 0 && !st.holdsQueue {
 			st.holdsQueue = true
-			a.loginWaitEndNanos.Store(math.MaxInt64)
+			a.loginWaits.Start(a.svc.mono())
 		}
 		a.enqueue(s)
 		return true
@@ -191,7 +190,7 @@ func (a *writeAdmission) enqueue(s *Session) {
 	}
 	now := a.svc.mono()
 	if st.quantumLeft <= 0 {
-		st.sinceNanos = now
+		st.sinceNanos, st.earlierLoginWaits = now, a.loginWaits.Elapsed(now)
 	}
 	st.waiter.Client, st.isWaiting, st.hasWaited = s, true, true
 	a.waiting.Add(&st.waiter, st.sinceNanos, now)
@@ -202,7 +201,7 @@ func (a *writeAdmission) enqueue(s *Session) {
 func (a *writeAdmission) dequeue(s *Session) {
 	if st := &s.admission; st.isWaiting {
 		if st.holdsQueue {
-			a.loginWaitEndNanos.Store(a.svc.mono())
+			a.loginWaits.Stop(a.svc.mono())
 		}
 		st.isWaiting, st.holdsQueue = false, false
 		a.waiting.Remove(&st.waiter)

@@ -48,6 +48,8 @@ type longWaitState struct {
 	waitingBytes   int64            // its input, also in the socket; 0 unless it was measured
 	pipeline       *waitingPipeline // nil unless it was inspected during this wait
 	setAsideBytes  int64            // its input while it is set aside, and otherwise 0
+	// earlierLoginWaits is the reading of writeAdmission.loginWaits at sinceNanos.
+	earlierLoginWaits time.Duration
 	// expiredOffset is the end of the input whose writes have waited in vain for write-timeout. See
 	// readConfirmation for offsets.
 	expiredOffset int64
@@ -109,7 +111,7 @@ func (a *writeAdmission) checkWait(s *Session) {
 // expireLoginWaits fails the writes of a loop that have waited for a login, their own or another.
 func (a *writeAdmission) expireLoginWaits(l *loop) (expired []*Session) {
 	for _, s := range l.sessionsByID {
-		if st := &s.admission; st.isWaiting && (isUnconfirmed(s) || st.sinceNanos < a.loginWaitEndNanos.Load()) {
+		if s.admission.isWaiting && (isUnconfirmed(s) || a.waitedForLogins(s, a.svc.mono()) > 0) {
 			a.expire(s)
 			expired = append(expired, s)
 		}
@@ -117,13 +119,13 @@ func (a *writeAdmission) expireLoginWaits(l *loop) (expired []*Session) {
 	return expired
 }
 
+func (a *writeAdmission) waitedForLogins(s *Session, now int64) time.Duration {
+	return a.loginWaits.Elapsed(now) - s.admission.earlierLoginWaits
+}
+
 // waitedForCapacity returns how long a session has waited, apart from the time for logins.
 func (a *writeAdmission) waitedForCapacity(s *Session, now int64) time.Duration {
-	since := s.admission.sinceNanos
-	if end := a.loginWaitEndNanos.Load(); end != 0 {
-		since = min(max(since, end), now)
-	}
-	return time.Duration(now - since)
+	return time.Duration(now-s.admission.sinceNanos) - a.waitedForLogins(s, now)
 }
 
 // expire ends the wait of a session, and makes the writes fail that it has received.
@@ -265,7 +267,7 @@ func (a *writeAdmission) onInputClosed(s *Session) {
 	}
 	waited := a.waitedForCapacity(s, now)
 	if waited >= a.stayTime() && (a.drops() || a.shedsLoad(waited)) {
-		a.waiting.GaveUp(waited, now)
+		a.waiting.GaveUp(time.Duration(now-st.sinceNanos), now)
 	}
 	a.reconsider(s)
 }

@@ -111,12 +111,25 @@ func TestWaitForAnotherLoginIsAnOutage(t *testing.T) {
 	t.Run("the client gives up", func(t *testing.T) {
 		first, pooled, catchUp := start(t)
 		pooled.admission.sinceNanos -= int64(5 * time.Second)
+		pooled.admission.earlierLoginWaits -= 5 * time.Second
 		pooled.svc.admission.checkWait(pooled.Session)
 		pooled.onInputClosed(nil)
 		catchUp()
 		pooled.gets("+OK")
 		if first.svc.admission.stats().IsOverloaded {
 			t.Error("the node reports an overload")
+		}
+	})
+	// Under overload, every client that has timed out comes back with a new login.
+	t.Run("a short one hides no overload", func(t *testing.T) {
+		_, pooled, _ := start(t)
+		a := &pooled.svc.admission
+		pooled.admission.sinceNanos -= int64(5 * time.Second)
+		if a.checkWait(pooled.Session); !a.stats().IsOverloaded {
+			t.Error("the node reports no overload")
+		}
+		if pooled.onInputClosed(nil); a.waiting.Timeout(a.svc.mono()) < 5*time.Second {
+			t.Errorf("the node takes the clients' timeout for %v, want 5s", a.waiting.Timeout(a.svc.mono()))
 		}
 	})
 }
