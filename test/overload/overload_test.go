@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"math"
 	"net/http"
 	"os"
 	"slices"
@@ -160,7 +161,11 @@ func pauseGroup(t *testing.T, s scenario) {
 	g := startGroup(t, s)
 	measure, _ := lengths()
 	g.app.capacity(measure)
-	rate := 0.6 * g.app.capacity(2*measure)
+	// The speed of a shared host changes, and the load must be one that the group bears throughout.
+	rate := math.Inf(1)
+	for range 4 {
+		rate = min(rate, 0.6*g.app.capacity(measure/2))
+	}
 	if s.kind == storesAndCounts { // nothing is dropped, so the retries need the rest of the capacity
 		rate /= 3
 	}
