@@ -77,6 +77,7 @@ type workload struct {
 	clientsPerNode int                                      // clients on every node
 	open           func(tr *harness, h *history, c *client) // called before all others; may be nil
 	run            func(tr *harness, h *history, c *client) // called until the round is over
+	beforeFaults   func(tr *harness, rng *rand.Rand)        // called when all clients have begun; may be nil
 	final          func(tr *harness, h *history, c *client) // called when all faults have ended; may be nil
 	check          func(ops []op) []string                  // returns descriptions of results that cannot have happened; may be nil
 }
@@ -199,6 +200,11 @@ func (tr *harness) oneRound(length time.Duration, seed uint64) {
 		}
 	}
 	stopMoving := tr.keepMoving()
+	for _, w := range tr.workloads {
+		if w.beforeFaults != nil {
+			w.beforeFaults(tr, rand.New(rand.NewPCG(seed, uint64(tr.round))))
+		}
+	}
 	tr.disturb(length)
 	if moves := stopMoving(); *sharded {
 		tr.Logf("the keys have moved %d times", moves)

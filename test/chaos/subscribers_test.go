@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/messages"
 	"github.com/redoubt-db/redoubt/test/process"
 	"github.com/redoubt-db/redoubt/test/wire"
 )
@@ -93,24 +92,4 @@ func checkSubscriberCounts(ops []op) (wrong []string) {
 		}
 	}
 	return wrong
-}
-
-// shardMessages has a publisher and a subscriber at the plain node of each shard.
-func shardMessages() workload {
-	var load *messages.Load
-	open := func(tr *harness, _ *history, _ *client) {
-		o := messages.Options{Tags: []string{firstTag, secondTag, movingTag}, Channel: tr.key("messages"), ExcusesOutages: true}
-		for _, g := range tr.shards {
-			o.Nodes = append(o.Nodes, g.rig.Nodes[plainVoter].Addr)
-		}
-		load = messages.Start(o)
-		tr.Cleanup(load.Stop)
-		load.BeStrict()
-	}
-	return workload{name: "messages", open: open, final: func(tr *harness, _ *history, _ *client) {
-		required, err := load.Finish()
-		if tr.Logf("%d deliveries of messages were required", required); err != nil {
-			tr.Error(err)
-		}
-	}}
 }
