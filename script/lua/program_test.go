@@ -78,7 +78,11 @@ func (w *writer) expression(depth int) string {
 	case 6:
 		return fmt.Sprintf("%s .. %s .. %s", w.operand(depth), w.operand(depth), w.operand(depth))
 	case 7, 8:
-		return fmt.Sprintf("%s %s %s", w.operand(depth), w.pick("and", "or"), w.operand(depth))
+		left, operator, right := w.operand(depth), w.pick("and", "or"), w.operand(depth)
+		if strings.Contains(left, " and ") || strings.Contains(left, " or ") {
+			right = "(" + right + " or nil)" // or Redis would name it in errors: see docs/corner-cases.md
+		}
+		return left + " " + operator + " " + right
 	case 9:
 		return w.pick("not ", "-", "#") + w.operand(depth)
 	case 10:
