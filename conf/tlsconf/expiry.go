@@ -32,8 +32,14 @@ func (v *CertValidity) NeedsRenewal(now time.Time) bool {
 func (c *ActiveConfig) Expiries() []CertValidity { return c.active.Load().expiries }
 
 // hasExpired reports whether clients and members alike refuse the certificate of this node's ports.
+// Its file may also have an expired certificate that nobody needs, such as an old cross-signature.
 func (l *loadedConfig) hasExpired(now time.Time) bool {
-	return slices.ContainsFunc(l.expiries, func(v CertValidity) bool { return v.Directive == "tls-cert-file" && now.After(v.NotAfter) })
+	isExpired := func(v CertValidity) bool { return v.Directive == "tls-cert-file" && now.After(v.NotAfter) }
+	if l.members == nil || !slices.ContainsFunc(l.expiries, isExpired) {
+		return false
+	}
+	chain := parseCertificates(l.members.raftPort.Certificates[0].Certificate)
+	return verifyChain(chain, l.members.authorities, x509.ExtKeyUsageAny, now) != nil
 }
 
 func (f *files) expiries() (list []CertValidity) {

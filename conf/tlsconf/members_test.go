@@ -135,6 +135,27 @@ func TestExpiredCertificateGivesWayToARefusedRenewal(t *testing.T) {
 	})
 }
 
+func TestUnneededExpiredCertificateAdmitsNoRefusedRenewal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		expired, readErr := os.ReadFile(certs.NewAuthority(t).File)
+		<-time.After(24 * time.Hour)
+		ca, peers := certs.NewAuthority(t), Peers{Hosts: []string{host}}
+		n := newNode(t, ca)
+		file := n.view.String("tls-cert-file")
+		own, err := os.ReadFile(file)
+		if err := cmp.Or(readErr, err, os.WriteFile(file, append(own, expired...), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		if isReloaded, err := n.Reload(peers); !isReloaded {
+			t.Fatal(err)
+		}
+		n.install(t, ca.Issue(t, host, x509.ExtKeyUsageServerAuth))
+		if isReloaded, _ := n.Reload(peers); isReloaded {
+			t.Error("a certificate without clientAuth has replaced a valid one")
+		}
+	})
+}
+
 // A node's own CAs and names need not cover itself.
 func TestRenewalPassesChecksThatNeverDid(t *testing.T) {
 	n := newNode(t, certs.NewAuthority(t), "--tls-cluster-allowed-names", "127.0.0.2")
