@@ -84,7 +84,8 @@ func (a *writeAdmission) mustWait(s *Session, e *commandEntry, args [][]byte) bo
 		// It usually finds nothing, and a session has only one. Its retries pass the queue too.
 		waitsForMemory(s, e, args)
 		return false
-	case isWrite && queuesForLogin(s, e, args) && !a.isFull(s.loop, 0): // or the next case holds
+	case isWrite && queuesForLogin(s, e, args) && !a.isFull(s.loop, 0) && (st.quantumLeft > 0 || !a.hasBacklog()):
+		// Otherwise the next case holds.
 		if st.isWaiting && st.quantumLeft > 0 && !st.holdsQueue {
 			st.holdsQueue = true
 			a.loginWaits.Start(a.svc.mono())
@@ -136,6 +137,10 @@ func (a *writeAdmission) isFull(l *loop, arrivingBytes int) bool {
 	staged := budget.Work{RequestBytes: len(l.stagedWrites.encodedRequests) + arrivingBytes, Ops: len(l.stagedWrites.ops)}
 	return a.inFlight.IsFull(staged, a.svc.writer.ApplyTime())
 }
+
+// hasBacklog reports whether the writes that have waited for some time would not fit in flight
+// together. They would then wait also if every login were confirmed.
+func (a *writeAdmission) hasBacklog() bool { return a.waitingBytes.Load() >= a.inFlight.Limit() }
 
 // waitsForMemory reports whether a command's data may not fit under maxmemory until the writes in
 // flight are applied.

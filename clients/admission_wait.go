@@ -92,7 +92,7 @@ func (a *writeAdmission) checkWait(s *Session) {
 		a.arrivingBytes.Store(0)
 		a.wake()
 	}
-	if a.recordWait(s, now); !a.drops() && st.waitingBytes == 0 {
+	if a.recordWait(s, now); st.waitingBytes == 0 {
 		st.waitingBytes = int64(s.input.unparsedBytes() + s.conn.UnreadBytes())
 		a.waitingBytes.Add(st.waitingBytes)
 	}
@@ -125,7 +125,11 @@ func (a *writeAdmission) waitedForLogins(s *Session, now int64) time.Duration {
 
 // waitedForCapacity returns how long a session has waited, apart from the time for logins.
 func (a *writeAdmission) waitedForCapacity(s *Session, now int64) time.Duration {
-	return time.Duration(now-s.admission.sinceNanos) - a.waitedForLogins(s, now)
+	waited := time.Duration(now - s.admission.sinceNanos)
+	if a.hasBacklog() {
+		return waited
+	}
+	return waited - a.waitedForLogins(s, now)
 }
 
 // expire ends the wait of a session, and makes the writes fail that it has received.

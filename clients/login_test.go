@@ -2,6 +2,7 @@ package clients
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 )
@@ -132,6 +133,51 @@ func TestWaitForAnotherLoginIsAnOutage(t *testing.T) {
 			t.Errorf("the node takes the clients' timeout for %v, want 5s", a.waiting.Timeout(a.svc.mono()))
 		}
 	})
+}
+
+// addBacklog queues more writes than fit in flight, after that of an unconfirmed login.
+func addBacklog(t *testing.T, first *steppedClient) (writers []*steppedClient) {
+	a := &first.svc.admission
+	a.inFlight.BytesMax = 10_000
+	for range 4 {
+		socket := &fakeSocket{}
+		c := &steppedClient{first.loop.newSession(socket), t, socket}
+		t.Cleanup(c.close)
+		c.receive("SET k " + strings.Repeat("x", 4000))
+		c.admission.sinceNanos -= int64(time.Second)
+		c.admission.earlierLoginWaits -= time.Second
+		a.checkWait(c.Session)
+		writers = append(writers, c)
+	}
+	return writers
+}
+
+// Otherwise the connections of clients that time out would add up to maxclients.
+func TestStoreDropsABacklogThatWaitsForALogin(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, "--drop-abandoned-after", "250ms")
+	first := n.stepped(t)
+	lag(n, first)
+	first.receive("AUTH default any; SET a 1")
+	first.runUntil("the first write holds the queue", func() bool { return first.admission.holdsQueue })
+	last := addBacklog(t, first)[3]
+	if last.onInputClosed(nil); !last.closed {
+		t.Error("the abandoned write goes on waiting")
+	}
+}
+
+func TestScriptOfANewLoginPassesABacklogIfItOnlyReads(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	first, socket := n.stepped(t), &fakeSocket{}
+	reader := &steppedClient{first.loop.newSession(socket), t, socket}
+	t.Cleanup(reader.close)
+	lag(n, first)
+	first.receive("AUTH default any; SET a 1")
+	addBacklog(t, first)
+	if reader.receive("AUTH default any; EVAL return(redis.call('GET',KEYS[1])) 1 k"); reader.admission.isWaiting {
+		t.Error("the script waits after all writes")
+	}
 }
 
 func TestAbandonedStoreOfUnconfirmedLoginEvictsNothing(t *testing.T) {
