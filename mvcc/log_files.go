@@ -44,7 +44,7 @@ type logFiles struct {
 	loggedBytes atomic.Int64
 
 	mu            sync.Mutex // guards the fields below and those of the files; never held during I/O
-	files         []*logFile // ascending; those that were moved come first
+	files         []*logFile // ascending
 	moveCount     uint64
 	readersByMove map[uint64]int // see pin
 	syncErr       error          // the kernel reports a lost write only once, so all later syncs fail too

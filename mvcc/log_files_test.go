@@ -395,12 +395,17 @@ func TestShortEntriesAgeSegments(t *testing.T) {
 }
 
 func TestReclaimGivesUpSegments(t *testing.T) {
-	p := newPageStore(t, vfs.NewMem(), 1<<20)
+	p := newPageStore(t, vfs.NewCrashableMem(), 1<<20)
 	p.write(6)
 	check(t, p.Reclaim(t.Context(), func() uint64 { return 1 << 20 }))
 	p.want(6, "1 5")
 	check(t, p.Reclaim(t.Context(), func() uint64 { return moveFreeBytesMin + 3*pageBytes })) // the first has four pages
-	p.want(6, "1 5")
+	p.want(4, "1")
+	p.write(3)
+	check(t, p.db.Flush())
+	p = newPageStore(t, p.disk.CrashClone(vfs.CrashCloneCfg{}), 1<<20) // with a gap between its segments
+	p.want(5, "1 9")
+	p.checkPages()
 	check(t, p.Reclaim(t.Context(), func() uint64 { return 1 << 30 }))
 	p.want(0, "")
 	p.checkPages()

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io/fs"
 	"math"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -45,51 +46,56 @@ func (o *Options) logFileBytesMax() int64 {
 // then, and otherwise several times a second. It needs no lock, and may run concurrently with
 // everything except Close. It returns ErrStopped if stop is closed before the end.
 func (s *Store) MoveLogValues(stop <-chan struct{}) (moved bool, err error) {
-	return s.moveOldest(s.logFiles.loggedBytes.Load()-s.o.logFileBytesMax(), math.MaxInt64, stop)
+	f, err := s.moveOldest(0, s.logFiles.loggedBytes.Load()-s.o.logFileBytesMax(), math.MaxInt64, stop)
+	return f != nil, err
 }
 
-// reclaimLogFiles gives up all current segments, as long as the disk has space for their values.
-func (s *Store) reclaimLogFiles(ctx context.Context, freeBytes func() uint64) (err error) {
+// reclaimLogFiles gives up each current segment for whose values the disk has space.
+func (s *Store) reclaimLogFiles(ctx context.Context, freeBytes func() uint64) error {
 	now := s.logFiles.loggedBytes.Load()
-	for moved := s.LogFileBytes() > 0; moved && err == nil; {
-		moved, err = s.moveOldest(now, max(0, int64(min(freeBytes(), math.MaxInt64))-moveFreeBytesMin), ctx.Done())
+	for fromRev := uint64(0); ; {
+		f, err := s.moveOldest(fromRev, now, max(0, int64(min(freeBytes(), math.MaxInt64))-moveFreeBytesMin), ctx.Done())
+		if f == nil || err != nil {
+			return cmp.Or(ctx.Err(), err)
+		}
+		fromRev = f.firstRev + 1
 	}
-	return cmp.Or(ctx.Err(), err)
 }
 
-// moveOldest is MoveLogValues for a file that was linked when at most loggedBytes had been logged,
-// and whose values take at most spareBytes.
-func (s *Store) moveOldest(loggedBytes, spareBytes int64, stop <-chan struct{}) (moved bool, err error) {
+// moveOldest is MoveLogValues for the first file from a revision on, if that was linked when at
+// most loggedBytes had been logged. It returns that file, which stays if its values take more than
+// spareBytes.
+func (s *Store) moveOldest(fromRev uint64, loggedBytes, spareBytes int64, stop <-chan struct{}) (f *logFile, err error) {
 	s.moveMu.Lock()
 	defer s.moveMu.Unlock()
 	l := s.logFiles
-	f := l.closeOldest(loggedBytes, s.Revision())
+	f = l.closeOldest(fromRev, loggedBytes, s.Revision())
 	if f != nil && f.sizeBytes > spareBytes {
 		if n, err := s.referencedBytes(f); err != nil || n > spareBytes {
-			return false, errors.Join(err, l.removeMoved())
+			return f, errors.Join(err, l.removeMoved())
 		}
 	}
 	if f != nil {
 		if err := s.moveValues(f, stop); err != nil {
-			return false, err
+			return nil, err
 		}
 		if err := s.flushUntil(stop); err != nil {
-			return false, err
+			return nil, err
 		}
 		l.markMoved(f)
 	} else if l.needsFlush(s.loggedAtFlush) {
 		err = s.flushUntil(stop)
 	}
-	return f != nil, errors.Join(err, l.removeMoved())
+	return f, errors.Join(err, l.removeMoved())
 }
 
-// closeOldest closes the oldest file that is not moved, unless it is too young. It returns that
-// file once its references are in Pebble, which has the revisions up to committed.
-func (l *logFiles) closeOldest(loggedBytes int64, committed uint64) *logFile {
+// closeOldest closes the first file from a revision on that is not moved, unless it is too young.
+// It returns that file once its references are in Pebble, which has the revisions up to committed.
+func (l *logFiles) closeOldest(fromRev uint64, loggedBytes int64, committed uint64) *logFile {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, f := range l.files {
-		if f.moveNumber != 0 {
+		if f.moveNumber != 0 || f.firstRev < fromRev {
 			continue
 		}
 		if f.loggedBefore > loggedBytes {
@@ -137,17 +143,18 @@ func (l *logFiles) markMoved(f *logFile) {
 func (l *logFiles) removeMoved() error {
 	for {
 		l.mu.Lock()
-		if len(l.files) == 0 || l.files[0].moveNumber == 0 || l.isPinned(l.files[0]) {
+		i := slices.IndexFunc(l.files, func(f *logFile) bool { return f.moveNumber != 0 && !l.isPinned(f) })
+		if i < 0 {
 			l.mu.Unlock()
 			return nil
 		}
-		path := l.path(l.files[0].firstRev)
+		path := l.path(l.files[i].firstRev)
 		l.mu.Unlock()
 		if err := l.o.FS.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		l.mu.Lock()
-		l.files = l.files[1:]
+		l.files = slices.Delete(l.files, i, i+1) // meanwhile, files were only appended
 		l.mu.Unlock()
 	}
 }
