@@ -10,6 +10,7 @@ package peers
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strconv"
 	"sync"
@@ -27,6 +28,9 @@ const (
 	connsPerMemberMax = 8       // further calls wait, since each connection counts toward maxclients
 	replyBytesMax     = 1 << 30 // CLIENT LIST of three million clients
 )
+
+// errNoSuchClient is the reply to CLIENT KILL with an address, at each member but one.
+const errNoSuchClient = client.ErrorReply("ERR No such client")
 
 // Member is another member of the group.
 type Member struct {
@@ -87,7 +91,8 @@ func (c *Client) Call(members []Member, timeout time.Duration, request ...string
 		if errs[i] == nil {
 			texts = append(texts, reply.Text)
 		}
-		if !c.poolOf(members[i]).isFailing.Swap(errs[i] != nil) && errs[i] != nil && c.OnLeftOut != nil {
+		isFailing := errs[i] != nil && !errors.Is(errs[i], errNoSuchClient)
+		if !c.poolOf(members[i]).isFailing.Swap(isFailing) && isFailing && c.OnLeftOut != nil {
 			c.OnLeftOut(members[i], errs[i])
 		}
 	}

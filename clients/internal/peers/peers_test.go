@@ -51,6 +51,8 @@ func (f *fakeMember) serve(conn net.Conn) {
 		case f.isSilent.Load():
 			continue
 		case len(args) == 0:
+		case args[0][0] == '-':
+			reply = resp.Error(string(args[0][1:]))
 		case string(args[0]) == InvalidateVerb:
 			list, _ := ParseInvalidations(args[1:])
 			delivered := make([]byte, len(list))
@@ -104,6 +106,20 @@ func TestCallsReuseAndCloseConnections(t *testing.T) {
 		}
 		f.isRemoved.Store(false)
 		call("[a]")
+	})
+}
+
+func TestMemberWithoutTheClientIsNotReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var reported []error
+		c := new(fakeMember).newClient(t.Context())
+		c.OnLeftOut = func(_ Member, err error) { reported = append(reported, err) }
+		for _, reply := range []string{"-ERR No such client", "-LOADING", "-LOADING again"} {
+			c.Call(c.Others(), CallTimeMax, reply)
+		}
+		if got := fmt.Sprint(reported); got != "[LOADING]" {
+			t.Errorf("%s were reported, want [LOADING]", got)
+		}
 	})
 }
 
