@@ -92,12 +92,11 @@ func TestGroupIsOneServer(t *testing.T) {
 const shardsScript = `0 EVAL return(redis.call('INCR',KEYS[1])) 1 a
 1 MULTI; EVALSHA %[1]s 1 b; SELECT 1; SET b 1; CLIENT GETNAME; PUBLISH a ignored; EXEC; GET b; SELECT 0
 2 SCRIPT EXISTS %[1]s 0; EVALSHA %[1]s 1 c; EVALSHA %[1]s 1 d; EVALSHA %[1]s 1 e; SCRIPT FLUSH
-3 SCRIPT EXISTS %[1]s; EVALSHA %[1]s 1 a; EVALSHA %[1]s 1 b; DBSIZE
+3 SCRIPT EXISTS %[1]s; EVALSHA %[1]s 1 a; EVALSHA %[1]s 1 b
 4 send BLMOVE {q}from {q}to LEFT LEFT 0
 5 await flags=b CLIENT LIST ID @4
 5 CLIENT LIST; RPUSH {q}from x
-4 read
-0 FLUSHALL`
+4 read`
 
 // TestShardsAreOneServerForConnections spreads the connections over two shards, whose slots move.
 func TestShardsAreOneServerForConnections(t *testing.T) {
@@ -120,8 +119,10 @@ func TestShardsAreOneServerForConnections(t *testing.T) {
 	compare := func(lines []string) {
 		compareConns(t, &scriptedConns{t: t, addrs: []string{redis.Addr}}, &scriptedConns{t: t, addrs: addresses, isSharded: true}, lines)
 	}
-	// A move flushes the caches, and fails a WATCH. So those lines run at rest.
+	// A move flushes the caches, fails a WATCH, and may pass a command that visits all shards. So
+	// those lines run at rest.
 	compare(strings.Split(groupScript, "\n"))
+	compare([]string{"0 MSET a 1 b 1; DBSIZE; FLUSHALL; DBSIZE"})
 
 	var mover sync.WaitGroup
 	var isOver atomic.Bool
@@ -133,7 +134,7 @@ func TestShardsAreOneServerForConnections(t *testing.T) {
 		}
 	})
 	lines := strings.Split(groupScript, "\n")
-	lines = slices.Concat([]string{"0 FLUSHALL"}, lines[:slices.Index(lines, "0 CLIENT PAUSE x; CLIENT PAUSE 60000 WRITE")],
+	lines = slices.Concat(lines[:slices.Index(lines, "0 CLIENT PAUSE x; CLIENT PAUSE 60000 WRITE")],
 		strings.Split(fmt.Sprintf(shardsScript, fmt.Sprintf("%x", sha1.Sum([]byte("return(redis.call('INCR',KEYS[1]))")))), "\n"),
 		slices.DeleteFunc(randomSubscriptions(rand.New(rand.NewPCG(1, 2))), func(line string) bool {
 			return strings.HasSuffix(line, " closed") || strings.Contains(line, " EVAL ") // a script counts the subscribers of its shard
