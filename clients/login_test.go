@@ -166,17 +166,28 @@ func TestStoreDropsABacklogThatWaitsForALogin(t *testing.T) {
 	}
 }
 
-func TestScriptOfANewLoginPassesABacklogIfItOnlyReads(t *testing.T) {
+// A write that waited for its login outside the queue would overwrite later ones.
+func TestOnlyReadsOfANewLoginPassABacklog(t *testing.T) {
 	t.Parallel()
-	n := startNode(t)
-	first, socket := n.stepped(t), &fakeSocket{}
-	reader := &steppedClient{first.loop.newSession(socket), t, socket}
-	t.Cleanup(reader.close)
-	lag(n, first)
-	first.receive("AUTH default any; SET a 1")
-	addBacklog(t, first)
-	if reader.receive("AUTH default any; EVAL return(redis.call('GET',KEYS[1])) 1 k"); reader.admission.isWaiting {
-		t.Error("the script waits after all writes")
+	for request, isWrite := range map[string]bool{
+		"EVAL return(redis.call(ARGV[1],KEYS[1])) 1 k GET":  false,
+		"EVAL return(redis.call(ARGV[1],KEYS[1])) 1 k INCR": true,
+		"MULTI; INCR k; EXEC":                               true,
+		"INCR k":                                            true,
+	} {
+		n := startNode(t)
+		first, socket := n.stepped(t), &fakeSocket{}
+		c := &steppedClient{first.loop.newSession(socket), t, socket}
+		t.Cleanup(c.close)
+		for range 3 { // the node learns what a script does
+			c.want(request)
+		}
+		lag(n, first)
+		first.receive("AUTH default any; SET a 1")
+		addBacklog(t, first)
+		if c.receive("AUTH default any; " + request); c.admission.isWaiting != isWrite {
+			t.Errorf("%s: it has a position in the queue: %v", request, c.admission.isWaiting)
+		}
 	}
 }
 
