@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -409,6 +411,36 @@ func TestReclaimGivesUpSegments(t *testing.T) {
 	check(t, p.Reclaim(t.Context(), func() uint64 { return 1 << 30 }))
 	p.want(0, "")
 	p.checkPages()
+}
+
+func TestFullDiskGivesUpSegmentsWithFewValues(t *testing.T) {
+	p := newPageStore(t, vfs.NewMem(), 1<<20)
+	p.write(8)
+	b := p.db.NewBatch()
+	for page := uint64(6); page <= 8; page++ { // as a compaction does
+		check(t, b.Delete(appendRowKey(nil, 'v', Revision{Main: page}), nil))
+	}
+	check(t, p.commitToPebble(b))
+	check(t, p.reclaimLogFiles(t.Context(), func() uint64 { return pageBytes }))
+	p.want(5, "1 5")
+	check(t, p.reclaimLogFiles(t.Context(), func() uint64 { return 1 << 20 }))
+	p.want(4, "1")
+}
+
+func TestMoveFreesOnlyWhatNobodyElseHas(t *testing.T) {
+	dir := t.TempDir()
+	l, segment := &logFiles{o: &Options{FS: vfs.Default, Dir: dir}}, filepath.Join(dir, "log")
+	check(t, os.WriteFile(segment, nil, 0o600))
+	f := l.link(segment, 5)
+	if l.isFreedByMove(f) {
+		t.Error("a segment that the log has would be freed")
+	}
+	if check(t, os.Remove(segment)); !l.isFreedByMove(f) {
+		t.Error("a segment that the log has dropped would not be freed")
+	}
+	if l.files = append(l.files, &logFile{moveNumber: 1}); l.isFreedByMove(f) {
+		t.Error("a segment would be freed although a reader holds up another")
+	}
 }
 
 func TestValuesAreWrittenIfLinksFail(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"math"
 	"slices"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -25,8 +26,8 @@ const (
 	// unflushedLogBytesMax bounds what a restart has to apply again. References fill no memtable.
 	unflushedLogBytesMax = 32 << 20
 
-	// moveFreeBytesMin is the disk space that a move leaves free: a startup needs 32 MB. Giving up
-	// a segment gains nothing while the log has it too.
+	// moveFreeBytesMin is the disk space that a move leaves free unless it gains some, which it does
+	// not while the log has the segment too. A startup needs 32 MB.
 	moveFreeBytesMin = 48 << 20
 
 	// Apply waits while this much is committed.
@@ -54,7 +55,7 @@ func (s *Store) MoveLogValues(stop <-chan struct{}) (moved bool, err error) {
 func (s *Store) reclaimLogFiles(ctx context.Context, freeBytes func() uint64) error {
 	now := s.logFiles.loggedBytes.Load()
 	for fromRev := uint64(0); ; {
-		f, err := s.moveOldest(fromRev, now, max(0, int64(min(freeBytes(), math.MaxInt64))-moveFreeBytesMin), ctx.Done())
+		f, err := s.moveOldest(fromRev, now, int64(min(freeBytes(), math.MaxInt64)), ctx.Done())
 		if f == nil || err != nil {
 			return cmp.Or(ctx.Err(), err)
 		}
@@ -63,14 +64,17 @@ func (s *Store) reclaimLogFiles(ctx context.Context, freeBytes func() uint64) er
 }
 
 // moveOldest is MoveLogValues for the first file from a revision on, if that was linked when at
-// most loggedBytes had been logged. It returns that file, which stays if its values take more than
-// spareBytes.
-func (s *Store) moveOldest(fromRev uint64, loggedBytes, spareBytes int64, stop <-chan struct{}) (f *logFile, err error) {
+// most loggedBytes had been logged. It returns that file, which stays if the disk lacks the space
+// for its values.
+func (s *Store) moveOldest(fromRev uint64, loggedBytes, freeBytes int64, stop <-chan struct{}) (f *logFile, err error) {
 	s.moveMu.Lock()
 	defer s.moveMu.Unlock()
 	l := s.logFiles
 	f = l.closeOldest(fromRev, loggedBytes, s.Revision())
-	if f != nil && f.sizeBytes > spareBytes {
+	if spareBytes := max(0, freeBytes-moveFreeBytesMin); f != nil && f.sizeBytes > spareBytes {
+		if l.isFreedByMove(f) {
+			spareBytes = max(spareBytes, min(freeBytes, f.sizeBytes)/2)
+		}
 		if n, err := s.referencedBytes(f); err != nil || n > spareBytes {
 			return f, errors.Join(err, l.removeMoved())
 		}
@@ -107,6 +111,21 @@ func (l *logFiles) closeOldest(fromRev uint64, loggedBytes int64, committed uint
 		return f
 	}
 	return nil
+}
+
+// isFreedByMove reports whether a move gives the space of a file back at once: the log has dropped
+// it, and no reader is holding up the removal of another.
+func (l *logFiles) isFreedByMove(f *logFile) bool {
+	info, err := l.o.FS.Stat(l.path(f.firstRev))
+	if err != nil {
+		return false
+	}
+	if stat, ok := info.Sys().(*syscall.Stat_t); ok && stat.Nlink > 1 {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return !slices.ContainsFunc(l.files, func(f *logFile) bool { return f.moveNumber != 0 })
 }
 
 // needsFlush reports whether the newest references are far from a flush.
