@@ -84,7 +84,7 @@ func (a *writeAdmission) mustWait(s *Session, e *commandEntry, args [][]byte) bo
 		// It usually finds nothing, and a session has only one. Its retries pass the queue too.
 		waitsForMemory(s, e, args)
 		return false
-	case isWrite && queuesForLogin(s, e, args) && !a.passesAsRead(s, e, args):
+	case isWrite && queuesForLogin(s, e, args):
 		if st.isWaiting && st.quantumLeft > 0 && !st.holdsQueue && !a.isFull(s.loop, 0) {
 			st.holdsQueue = true
 			a.loginWaits.Start(a.svc.mono())
@@ -140,16 +140,6 @@ func (a *writeAdmission) isFull(l *loop, arrivingBytes int) bool {
 // hasBacklog reports whether the writes that have waited for some time would not fit in flight
 // together. They would then wait also if every login were confirmed.
 func (a *writeAdmission) hasBacklog() bool { return a.waitingBytes.Load() >= a.inFlight.Limit() }
-
-// passesAsRead reports whether a command waits for its login outside the queue: it is a script that
-// is tried as a read first, and would otherwise wait for many writes.
-func (a *writeAdmission) passesAsRead(s *Session, e *commandEntry, args [][]byte) bool {
-	if e.ScriptSource == 0 || s.admission.quantumLeft > 0 || s.pending.count() > 0 || !a.isFull(s.loop, 0) && !a.hasBacklog() {
-		return false
-	}
-	isShortRead, neverWrites := a.svc.machine.Scripting().Predict(e.Spec, args, s.renames())
-	return isShortRead && (neverWrites || !a.keepsCacheFresh())
-}
 
 // waitsForMemory reports whether a command's data may not fit under maxmemory until the writes in
 // flight are applied.

@@ -91,8 +91,22 @@ func (c *loginConfirmer) request(l *loop) {
 
 // queuesForLogin reports whether a write waits for the confirmation in the node's queue of writes.
 // Later writes wait after it. If they passed, it could overwrite them after its client's timeout.
+// Scripts that cannot write need no such position, and would wait for all earlier writes.
 func queuesForLogin(s *Session, e *commandEntry, args [][]byte) bool {
-	return isUnconfirmed(s) && !s.svc.node.Loading.Load() && changesOwnGroup(s, s.svc.machine.Slots(), e, args)
+	if !isUnconfirmed(s) || s.svc.node.Loading.Load() || !changesOwnGroup(s, s.svc.machine.Slots(), e, args) {
+		return false
+	}
+	mayWrite := func(q queuedCommand) bool {
+		if q.cmd.ScriptSource == 0 {
+			return q.cmd.Write != nil
+		}
+		_, neverWrites := s.svc.machine.Scripting().Predict(q.cmd.Spec, q.args, s.renames())
+		return !neverWrites
+	}
+	if s.transaction.queued != nil {
+		return s.transaction.hasQueued(mayWrite)
+	}
+	return mayWrite(queuedCommand{e, args})
 }
 
 // hold is called for any other command of an unconfirmed session that would change the group. It
@@ -156,19 +170,24 @@ func (c *loginConfirmer) endWaits(timeout time.Duration) {
 	})
 }
 
-// changesOwnGroup reports whether a command may put a change into this group's log. t is nil unless
-// the group is a shard.
+// changesOwnGroup reports whether the session itself may put a command's change into this group's
+// log. t is nil unless the group is a shard. A forwarded write waits at its proxy instead, where it
+// has a position in the queue. But the session commands of its transaction run here.
 func changesOwnGroup(s *Session, t *slot.Table, e *commandEntry, args [][]byte) bool {
-	changes := func(q queuedCommand) bool {
-		return q.cmd.Write != nil || q.cmd.Writes() || q.cmd.ChangesGroup != nil && q.cmd.ChangesGroup(q.args)
+	has := func(matches func(queuedCommand) bool) bool {
+		if s.transaction.queued == nil {
+			return matches(queuedCommand{e, args})
+		}
+		return e.FullName == "exec" && s.transaction.hasQueued(matches)
 	}
-	if s.transaction.queued == nil && !changes(queuedCommand{e, args}) ||
-		s.transaction.queued != nil && !(e.FullName == "exec" && s.transaction.hasQueued(changes)) {
+	switch {
+	case has(func(q queuedCommand) bool { return q.cmd.ChangesGroup != nil && q.cmd.ChangesGroup(q.args) }):
+		return true
+	case !has(func(q queuedCommand) bool { return q.cmd.Write != nil || q.cmd.Writes() }):
 		return false
-	}
-	if t == nil || s.svc.node.Loading.Load() || e.UsesIndexes() { // see routeBySlot
+	case t == nil || s.svc.node.Loading.Load() || e.UsesIndexes(): // see routeBySlot
 		return true
 	}
 	n, err := s.slotOf(e, args)
-	return err == nil && (n == slot.None || t.Serves(n))
+	return err == nil && (n == slot.None || t.Serves(n) && !(s.shouldForward() && runsAtShard(s, t, e, args)))
 }

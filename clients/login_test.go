@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/redoubt-db/redoubt/internal/slot"
 )
 
 // leasedFollower has a lease, and unapplied entries that change no user. It answers no ReadIndex.
@@ -169,11 +171,13 @@ func TestStoreDropsABacklogThatWaitsForALogin(t *testing.T) {
 // A write that waited for its login outside the queue would overwrite later ones.
 func TestOnlyReadsOfANewLoginPassABacklog(t *testing.T) {
 	t.Parallel()
+	const reads = `EVAL "return redis.call('GET', KEYS[1])" 1 k`
 	for request, isWrite := range map[string]bool{
-		"EVAL return(redis.call(ARGV[1],KEYS[1])) 1 k GET":  false,
-		"EVAL return(redis.call(ARGV[1],KEYS[1])) 1 k INCR": true,
-		"MULTI; INCR k; EXEC":                               true,
-		"INCR k":                                            true,
+		reads:                                false,
+		"MULTI; " + reads + "; GET k; EXEC":  false,
+		"MULTI; " + reads + "; INCR k; EXEC": true,
+		`EVAL "return redis.call(ARGV[1], KEYS[1])" 1 k GET`: true, // the next call may write
+		"INCR k": true,
 	} {
 		n := startNode(t)
 		first, socket := n.stepped(t), &fakeSocket{}
@@ -187,6 +191,25 @@ func TestOnlyReadsOfANewLoginPassABacklog(t *testing.T) {
 		addBacklog(t, first)
 		if c.receive("AUTH default any; " + request); c.admission.isWaiting != isWrite {
 			t.Errorf("%s: it has a position in the queue: %v", request, c.admission.isWaiting)
+		}
+	}
+}
+
+// The keys a and b are in the slots 15495 and 3300.
+func TestWhereALoginIsAwaitedInAShard(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	table := &slot.Table{Self: 1, Spans: []slot.Span{{Last: 8191, Owner: 1}, {Last: 16383, Owner: 2}}}
+	for queued, isHere := range map[string]bool{
+		"SET a 1":                  false,
+		"SET b 1":                  false, // at the proxy, in the queue of writes
+		"ACL SETUSER ada; SET a 1": true,
+		"ACL SETUSER ada; SET b 1": true,
+	} {
+		c := n.stepped(t)
+		c.want("MULTI; "+queued, "OK", strings.Repeat("+QUEUED\r\n", 1+strings.Count(queued, ";")))
+		if exec := []byte("EXEC"); changesOwnGroup(c.Session, table, c.svc.commands.Find(exec), [][]byte{exec}) != isHere {
+			t.Errorf("EXEC of %q waits in its own session: %v, want %v", queued, !isHere, isHere)
 		}
 	}
 }
