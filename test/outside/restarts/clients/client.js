@@ -59,7 +59,8 @@ const roles = {
     for (;;) await client.pop().then((job) => job && console.log("ok"), (error) => sleep(100, report(error)));
   },
   async subscriber(client) {
-    const silence = hasTimeouts && setTimeout(() => {
+    let silence = hasTimeouts && setTimeout(() => {
+      silence = null; // a client that is closed while it connects may go on, and must not be replaced again
       client.close().catch(report);
       connect().then(roles.subscriber);
     }, 3000);
