@@ -199,7 +199,11 @@ func TestOnlyReadsOfANewLoginPassABacklog(t *testing.T) {
 func TestWhereALoginIsAwaitedInAShard(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
-	table := &slot.Table{Self: 1, Spans: []slot.Span{{Last: 8191, Owner: 1}, {Last: 16383, Owner: 2}}}
+	table := &slot.Table{Self: 1, Shards: []slot.Shard{{ID: 1}, {ID: 2}},
+		Spans: slot.Spans{{Last: 8191, Owner: 1}, {Last: 16383, Owner: 2}}}
+	if err := table.UnmarshalJSON(slot.Encode(table)); err != nil || !table.Serves(3300) {
+		t.Fatalf("the shard does not serve b: %v", err)
+	}
 	for queued, isHere := range map[string]bool{
 		"SET a 1":                  false,
 		"SET b 1":                  false, // at the proxy, in the queue of writes
