@@ -26,8 +26,8 @@ const (
 	// unflushedLogBytesMax bounds what a restart has to apply again. References fill no memtable.
 	unflushedLogBytesMax = 32 << 20
 
-	// moveFreeBytesMin is the disk space that a move leaves free unless it gains some, which it does
-	// not while the log has the segment too. A startup needs 32 MB.
+	// moveFreeBytesMin is the disk space that a move leaves free unless it gains some, which it
+	// does not while the log has the segment too. A startup needs 32 MB.
 	moveFreeBytesMin = 48 << 20
 
 	// Apply waits while this much is committed.
