@@ -169,7 +169,7 @@ func TestStoreDropsABacklogThatWaitsForALogin(t *testing.T) {
 }
 
 // A write that waited for its login outside the queue would overwrite later ones.
-func TestOnlyReadsOfANewLoginPassABacklog(t *testing.T) {
+func TestOnlyReadsOfNewLoginsPassABacklog(t *testing.T) {
 	t.Parallel()
 	const reads = `EVAL "return redis.call('GET', KEYS[1])" 1 k`
 	for request, isWrite := range map[string]bool{
@@ -192,6 +192,29 @@ func TestOnlyReadsOfANewLoginPassABacklog(t *testing.T) {
 		if c.receive("AUTH default any; " + request); c.admission.isWaiting != isWrite {
 			t.Errorf("%s: it has a position in the queue: %v", request, c.admission.isWaiting)
 		}
+	}
+}
+
+func TestLoginWithinMultiIsCheckedAgainstCurrentUsers(t *testing.T) {
+	t.Parallel()
+	for _, login := range []string{"AUTH shop old", "HELLO 2 AUTH shop old"} {
+		n := startNode(t)
+		admin, c := n.dial(t), n.stepped(t)
+		admin.Want("ACL SETUSER shop on >old ~* +@all", "OK")
+		admin.Want("ACL SETUSER guest on nopass ~other +@all", "OK")
+		c.want("AUTH guest any", "OK")
+		catchUp := lag(n, c)
+		c.receive("MULTI; " + login + "; EVAL return(redis.call(ARGV[1],ARGV[2])) 0 INCR k; EXEC")
+		c.runUntil("the loop is idle", func() bool { return true })
+		admin.Want("ACL SETUSER shop resetpass >new", "OK") // what the member had yet to apply
+		catchUp()
+		c.gets("-WRONGPASS")
+		admin.Want("EXISTS k", "(integer) 0")
+
+		catchUp = lag(n, c)
+		c.receive("MULTI; AUTH shop new; INCR other; EXEC")
+		catchUp()
+		c.gets("*2", "+OK", ":1")
 	}
 }
 

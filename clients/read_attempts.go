@@ -191,7 +191,8 @@ func (a *readAttempt) runOrPark() attemptOutcome {
 	if c.commandOffset <= c.failedOffset {
 		return attemptNoQuorum
 	}
-	return a.awaitReadIndex()
+	confirmInput(s)
+	return attemptAfterReadIndex
 }
 
 // run runs the attempt. The state does not change before isCurrent is decided.
@@ -252,10 +253,9 @@ func (a *readAttempt) resumeYielded() {
 	}
 }
 
-// awaitReadIndex parks the session until the loop's next linearizable reads have run. It does so
+// confirmInput parks the session until the loop's next linearizable reads have run. It does so
 // under READONLY too, since transactions and EVAL are always linearizable.
-func (a *readAttempt) awaitReadIndex() attemptOutcome {
-	s := a.session
+func confirmInput(s *Session) {
 	c, offset := &s.readConfirmation, s.readConfirmation.receivedOffset
 	s.loop.openReadBatch(&s.loop.collectedReads).add(s, readOp{
 		customRead: func(*keyspace.View) resp.Value { return resp.OK() },
@@ -270,7 +270,6 @@ func (a *readAttempt) awaitReadIndex() attemptOutcome {
 			return true
 		},
 	})
-	return attemptAfterReadIndex
 }
 
 // route replaces Session.route for a command that try has decided about.
