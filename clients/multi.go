@@ -303,8 +303,10 @@ func watchKeys(s *Session, args [][]byte) resp.Value {
 		missing.Add(guards, s.svc.machine.Space().Store.View().Revision())
 		return resp.OK()
 	}}
-	op.onReply = func(resp.Value) bool {
-		s.watch(guards)
+	op.onReply = func(v resp.Value) bool {
+		if s.watch(guards); v.IsError() {
+			s.transaction.abort() // one that was sent with the WATCH would run without its guard
+		}
 		return false
 	}
 	s.loop.queueRead(s, s.sessionRead(op))

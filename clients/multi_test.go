@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -164,4 +165,17 @@ func TestWatchOfMissingKeyOutlastsCompaction(t *testing.T) {
 			t.Errorf("after %s, EXEC = %s, want %s", meanwhile, got, want)
 		}
 	}
+}
+
+func TestTransactionFailsWithItsWatch(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	c, f := n.stepped(t), &laggingFollower{isBehind: true}
+	c.loop.reads = f
+	c.receive("WATCH k; MULTI; SET k v; EXEC")
+	c.runUntil("WATCH waits", func() bool { return len(f.waiting) > 0 })
+	f.waiting[0](errors.New("no quorum"))
+	f.isBehind, f.waiting = false, nil
+	c.gets("-NOQUORUM", "-EXECABORT")
+	c.want("EXISTS k; MULTI; SET k v; EXEC", ":0", "*1")
 }
