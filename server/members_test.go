@@ -75,6 +75,10 @@ func TestLaggingLeaderExtendsLeases(t *testing.T) {
 		defer old.machine.RUnlock()
 		return old.machine.Space().Leases.Lookup(7).Deadline
 	}
+	// Raft lets no member campaign that has an unapplied change of the members.
+	process.Await(t, "the last promotion is applied", func() bool {
+		return next.do(t, "GET k").Err() == nil && len(next.replica.Membership().Voters) == 3
+	})
 	next.machine.RLock() // stalls apply
 	resume := sync.OnceFunc(next.machine.RUnlock)
 	defer resume()
