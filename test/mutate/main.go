@@ -19,6 +19,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // area is code to change, and the packages that should notice, the quickest first.
@@ -114,7 +116,7 @@ func (a area) sample(seed uint64, n int) (noticed int, err error) {
 			return 0, err
 		}
 		own := "./" + filepath.Dir(c.at.Filename)
-		if exec.Command("go", "build", "-tags=invariants", "-overlay="+overlay, own).Run() != nil {
+		if exec.Command("go", "build", "-overlay="+overlay, own).Run() != nil {
 			continue // for example, a dropped call was the only use of a variable
 		}
 		if failure := a.test(overlay, own); failure == "" {
@@ -142,7 +144,7 @@ var failureLine = regexp.MustCompile(`(?m)^(--- FAIL|panic:|fatal error:|FAIL\s)
 // whose result the go command then takes from its cache.
 func (a area) test(overlay, changedPackage string) string {
 	for pattern := range strings.FieldsSeq(changedPackage + " " + cmp.Or(*packages, a.packages)) {
-		cmd := exec.Command("go", "test", "-vet=off", "-tags=invariants", "-short", "-failfast", "-timeout="+*timeout, pattern)
+		cmd := exec.Command("go", "test", "-vet=off", "-ldflags="+process.InvariantsFlag, "-short", "-failfast", "-timeout="+*timeout, pattern)
 		if overlay != "" {
 			// Suites build the server themselves, which the cache of test results does not see.
 			cmd.Env = append(os.Environ(), "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+overlay)

@@ -14,7 +14,8 @@ import (
 	"github.com/redoubt-db/redoubt/internal/invariants"
 )
 
-const invariantsFlag = "-X=github.com/redoubt-db/redoubt/internal/invariants.linked=true"
+// InvariantsFlag makes the linker turn on the assertions, as `make test` does.
+const InvariantsFlag = "-X=github.com/redoubt-db/redoubt/internal/invariants.linked=true"
 
 // isBuilt is set once this process has brought the shared program up to date.
 var isBuilt atomic.Bool
@@ -76,7 +77,7 @@ func lockShared(root string) (*os.File, error) {
 func compile(root, binary string) error {
 	linker := "-w" // the information for debuggers takes half of the linker's time
 	if invariants.Enabled {
-		linker += " " + invariantsFlag
+		linker += " " + InvariantsFlag
 	}
 	cmd := exec.Command("go", "build", "-C", root, "-tags", buildTags(), "-ldflags", linker, "-o", binary, "./cmd/redoubt")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0") // like the package, also if the race detector has turned cgo on

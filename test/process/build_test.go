@@ -11,7 +11,7 @@ import (
 func TestInvariantsAreLinkedAsByMakefile(t *testing.T) {
 	makefile, err := os.ReadFile("../../Makefile")
 	check(t, err)
-	if !strings.Contains(string(makefile), "-ldflags="+invariantsFlag) {
-		t.Errorf("the Makefile does not link with %s", invariantsFlag)
+	if !strings.Contains(string(makefile), "-ldflags="+InvariantsFlag) {
+		t.Errorf("the Makefile does not link with %s", InvariantsFlag)
 	}
 }
