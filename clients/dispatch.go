@@ -106,9 +106,6 @@ func (s *Session) dispatch(args [][]byte) waits.Reason {
 	if isUnconfirmed(s) && changesOwnGroup(s, t, e, args) {
 		return s.loop.logins.hold(s, e, args)
 	}
-	if s.transaction.queued != nil && logsInWithOldUsers(s, t, e, args) {
-		return holdExec(s, e)
-	}
 	if t != nil {
 		outcome := s.routeBySlot(t, e, args)
 		switch outcome {

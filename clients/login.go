@@ -23,7 +23,7 @@ type login struct {
 	account      atomic.Pointer[accounts.Account] // any goroutine may read it
 	kind         loginKind
 	serial       uint64 // 0 if the login was confirmed at once: see login_confirm.go
-	passwordHash string // with serial: that of the password, or noPasswordHash
+	passwordHash string // with serial: that of the password, or noPasswordHash; "" if only a queued login is unconfirmed
 }
 
 func (l *login) set(a *accounts.Account, kind loginKind) {
@@ -35,7 +35,7 @@ func (l *login) isAuthenticated() bool { return l.kind != noLogin }
 
 // isRevoked reports whether the session's login is unconfirmed, and would fail now.
 func isRevoked(s *Session) bool {
-	return isUnconfirmed(s) && !accounts.AdmitsHash(s.user().User(), s.login.passwordHash)
+	return unconfirmedHash(s) != "" && !accounts.AdmitsHash(s.user().User(), s.login.passwordHash)
 }
 
 // unconfirmedHash returns the hash of the password if the login is unconfirmed, and otherwise "".

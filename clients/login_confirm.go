@@ -18,7 +18,7 @@ import (
 //	a linearizable read   needs nothing more: the review runs before its own ReadIndex returns
 //	a write               waits for the confirmation, since the log would accept it from anybody
 //	a change of the group the same, but it need not keep its order with other clients' writes
-//	a login within MULTI  the EXEC waits for a ReadIndex first, if it would change anything
+//	a login within MULTI  is unconfirmed from when it is queued, so the EXEC waits as above
 //	a forwarded command   takes the password's hash along, and the other shard does the same
 
 // loginCheckInterval is the pause after a failed ReadIndex, and between checks for the end of
@@ -126,25 +126,12 @@ func (c *loginConfirmer) hold(s *Session, e *commandEntry, args [][]byte) waits.
 	return waits.None
 }
 
-// logsInWithOldUsers reports whether a command is an EXEC that may log in with a revoked password,
-// and then change the group. It could not wait between the two.
-func logsInWithOldUsers(s *Session, t *slot.Table, e *commandEntry, args [][]byte) bool {
-	logsIn := func(q queuedCommand) bool { return q.cmd.FullName == "auth" || q.cmd.FullName == "hello" }
-	return e.FullName == "exec" && s.transaction.canExecute() && s.transaction.hasQueued(logsIn) && changesOwnGroup(s, t, e, args) &&
-		!s.readConfirmation.coversCommand() && !hasCurrentUsers(s.loop)
-}
-
-// holdExec is hold for such an EXEC.
-func holdExec(s *Session, e *commandEntry) waits.Reason {
-	switch c := &s.readConfirmation; {
-	case s.pending.count() > 0:
-		return waits.EarlierReplies
-	case c.commandOffset <= c.failedOffset:
-		s.reject(e, commit.NoQuorum)
-		return waits.None
+// onQueued is called for each command of a transaction. EXEC could not wait between a login and the
+// changes after it, so the session is unconfirmed from when that login arrives.
+func (c *loginConfirmer) onQueued(s *Session, e *commandEntry) {
+	if (e.FullName == "auth" || e.FullName == "hello") && !hasCurrentUsers(s.loop) {
+		c.confirmLater(s, unconfirmedHash(s))
 	}
-	confirmInput(s)
-	return waits.ReadIndex
 }
 
 func (c *loginConfirmer) scheduleCheck(l *loop) {

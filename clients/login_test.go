@@ -37,6 +37,12 @@ func TestConfirmedLoginOutlivesItsPassword(t *testing.T) {
 	admin.Want("ACL SETUSER shop resetpass >new", "OK")
 	c.loop.reviewSessions([]string{"shop"})
 	c.want("SET k v", "OK")
+
+	catchUp = lag(n, c)
+	c.want("MULTI; HELLO 2; DISCARD", "OK", "QUEUED", "OK")
+	c.loop.reviewSessions([]string{"shop"})
+	catchUp()
+	c.want("SET k v", "OK")
 }
 
 func TestUnconfirmedWritesFailTogetherAfterWriteTimeout(t *testing.T) {
@@ -64,16 +70,20 @@ func TestFailedConfirmationIsRepeated(t *testing.T) {
 func TestWriteOfUnconfirmedLoginKeepsItsOrder(t *testing.T) {
 	t.Parallel()
 	const script = "EVAL return(redis.call(ARGV[1],KEYS[1],ARGV[2])) 1 k SET a"
+	const loginWithinMulti = "MULTI; AUTH default any; SET k a; EXEC"
 	cache := []string{"--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru", "--drop-abandoned-after", "250ms"}
 	for _, options := range [][]string{nil, cache} {
 		n := startNode(t, options...)
-		for _, first := range []string{"SET k a", "APPEND k a", "MULTI; SET k a; EXEC", script} {
+		for _, first := range []string{"SET k a", "APPEND k a", "MULTI; SET k a; EXEC", script, loginWithinMulti} {
 			c, socket := n.stepped(t), &fakeSocket{}
 			pooled := &steppedClient{c.loop.newSession(socket), t, socket}
 			t.Cleanup(pooled.close)
 			pooled.want("DEL k", ":")
 			catchUp := lag(n, c)
-			c.receive("AUTH default any; " + first)
+			if first != loginWithinMulti {
+				c.receive("AUTH default any")
+			}
+			c.receive(first)
 			c.onInputClosed(nil)
 			pooled.receive("APPEND k b")
 			c.runUntil("the loop is idle", func() bool { return true })

@@ -191,8 +191,7 @@ func (a *readAttempt) runOrPark() attemptOutcome {
 	if c.commandOffset <= c.failedOffset {
 		return attemptNoQuorum
 	}
-	confirmInput(s)
-	return attemptAfterReadIndex
+	return a.awaitReadIndex()
 }
 
 // run runs the attempt. The state does not change before isCurrent is decided.
@@ -253,9 +252,10 @@ func (a *readAttempt) resumeYielded() {
 	}
 }
 
-// confirmInput parks the session until the loop's next linearizable reads have run. It does so
+// awaitReadIndex parks the session until the loop's next linearizable reads have run. It does so
 // under READONLY too, since transactions and EVAL are always linearizable.
-func confirmInput(s *Session) {
+func (a *readAttempt) awaitReadIndex() attemptOutcome {
+	s := a.session
 	c, offset := &s.readConfirmation, s.readConfirmation.receivedOffset
 	s.loop.openReadBatch(&s.loop.collectedReads).add(s, readOp{
 		customRead: func(*keyspace.View) resp.Value { return resp.OK() },
@@ -270,6 +270,7 @@ func confirmInput(s *Session) {
 			return true
 		},
 	})
+	return attemptAfterReadIndex
 }
 
 // route replaces Session.route for a command that try has decided about.
