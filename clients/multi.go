@@ -65,6 +65,9 @@ func startMulti(s *Session, _ [][]byte) resp.Value {
 	if !s.transaction.begin() {
 		return resp.Error("ERR MULTI calls can not be nested")
 	}
+	if s.readConfirmation.parsedOffset < s.transaction.unguardedOffset {
+		s.transaction.abort()
+	}
 	s.info.MultiCommandCount.Store(0)
 	return resp.OK()
 }
@@ -305,8 +308,9 @@ func watchKeys(s *Session, args [][]byte) resp.Value {
 		return resp.OK()
 	}}
 	op.onReply = func(v resp.Value) bool {
-		if s.watch(guards); v.IsError() {
-			s.transaction.abort() // one that was sent with the WATCH would run without its guard
+		if s.watch(guards); v.IsError() { // a transaction that was sent with it would run without its guard
+			s.transaction.abort()
+			s.transaction.unguardedOffset = s.readConfirmation.receivedOffset
 		}
 		return false
 	}

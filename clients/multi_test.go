@@ -167,15 +167,42 @@ func TestWatchOfMissingKeyOutlastsCompaction(t *testing.T) {
 	}
 }
 
-func TestTransactionFailsWithItsWatch(t *testing.T) {
-	t.Parallel()
-	n := startNode(t)
-	c, f := n.stepped(t), &laggingFollower{isBehind: true}
+// failFirstRead sends a pipeline whose first ReadIndex fails.
+func failFirstRead(c *steppedClient, pipeline string) {
+	f := &laggingFollower{isBehind: true}
 	c.loop.reads = f
-	c.receive("WATCH k; MULTI; SET k v; EXEC")
-	c.runUntil("WATCH waits", func() bool { return len(f.waiting) > 0 })
+	c.receive(pipeline)
+	c.runUntil("the read waits", func() bool { return len(f.waiting) > 0 })
 	f.waiting[0](errors.New("no quorum"))
 	f.isBehind, f.waiting = false, nil
-	c.gets("-NOQUORUM", "-EXECABORT")
-	c.want("EXISTS k; MULTI; SET k v; EXEC", ":0", "*1")
+}
+
+func TestTransactionFailsWithItsWatch(t *testing.T) {
+	t.Parallel()
+	c := startNode(t).stepped(t)
+	for _, between := range []string{"", "WATCH other;", "GET k;", "GET k; SET other v;", "CLIENT SETNAME shop;"} {
+		failFirstRead(c, "WATCH k; "+between+" MULTI; SET k v; EXEC")
+		c.gets("-NOQUORUM", "-EXECABORT")
+		c.want("EXISTS k; MULTI; DEL k; EXEC", ":0", "*1")
+	}
+	failFirstRead(c, "WATCH k; UNWATCH; MULTI; DEL k; EXEC")
+	c.gets("-NOQUORUM", "*1")
+	failFirstRead(c, "WATCH k") // a pool passes the connection on
+	c.gets("-NOQUORUM")
+	c.want("MULTI; DEL k; EXEC", "*1")
+}
+
+func TestFailedReadChangesNoOtherReply(t *testing.T) {
+	t.Parallel()
+	c := startNode(t).stepped(t)
+	failFirstRead(c, "GET k; MULTI; INCR k; EXEC")
+	c.gets("-NOQUORUM", "+OK\r\n+QUEUED\r\n*1\r\n:1")
+
+	c.sharding.awaitedRelays = 1 // holds back the deferred replies
+	c.appendDeferred(readOp{session: c.Session, replyIsReady: true, readyReply: []byte("+first\r\n")})
+	failFirstRead(c, "GET k")
+	c.runUntil("the read has failed", func() bool { return len(c.loop.readIndexRequests.requests) == 0 })
+	c.sharding.awaitedRelays = 0
+	c.resumeDeferredReads()
+	c.gets("+first", "-NOQUORUM")
 }

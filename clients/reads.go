@@ -245,7 +245,7 @@ func (l *loop) runReadBatch(t *readBatch, err error) {
 	l.svc.recordStage(diagnostics.StageReadWait, l.svc.mono()-t.openedAtNanos, int64(len(t.ops)))
 	if err != nil {
 		for i := range t.ops {
-			t.ops[i].session.readDone(&t.ops[i], commit.NoQuorum)
+			t.ops[i].fail(commit.NoQuorum)
 		}
 	}
 	for done := 0; err == nil && done < len(t.ops); {
@@ -269,7 +269,7 @@ func (l *loop) runUnderLock(t *readBatch, ops []readOp) int {
 	for i := range ops {
 		op := &ops[i]
 		if !open {
-			op.session.readDone(op, errNoState)
+			op.fail(errNoState)
 			continue
 		}
 		if i%mvcc.PrefetchMax == 0 {
@@ -379,6 +379,25 @@ func (op *readOp) answer(svc *Service, call *command.ReadCall, view *keyspace.Vi
 	watch.add(svc, op, v)
 	svc.pubSub.publish(view.Misses())
 	return v
+}
+
+// fail answers a read that gets no view, after the reads on the pool. A reply that has only waited
+// for its turn is not replaced, since its command has taken effect.
+func (op *readOp) fail(v resp.Value) {
+	s := op.session
+	if op.replyIsReady {
+		v = resp.Raw(op.readyReply)
+	}
+	if s.pending.deferredReads == nil || op.onReply != nil {
+		s.readDone(op, v)
+		return
+	}
+	if v.IsError() && !op.discardReply {
+		s.countError(op.spec(), v.Text())
+	}
+	s.pending.deferredReads = append(s.pending.deferredReads,
+		readOp{session: s, replyIsReady: true, readyReply: v.Append(nil, s.protoOf(op)), discardReply: op.discardReply})
+	s.resumeDeferredReads()
 }
 
 // readDone writes a read's reply; the value may alias the store, whose lock is held.

@@ -17,6 +17,7 @@ type transaction struct {
 	watchedKeys     []sm.WatchGuard // ordered by compareGuards
 	watchedKeyBytes int             // size of the keys in watchedKeys
 	missingKeys     *absent.Watcher // nil before WATCH
+	unguardedOffset int64           // the end of the input when a WATCH failed: see readConfirmation
 }
 
 // multiState is a transaction between MULTI and EXEC, whose commands are being queued.
