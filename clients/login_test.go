@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/slot"
+	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // leasedFollower has a lease, and unapplied entries that change no user. It answers no ReadIndex.
@@ -93,6 +94,24 @@ func TestWriteOfUnconfirmedLoginKeepsItsOrder(t *testing.T) {
 			n.dial(t).Want("GET k", `"ab"`)
 		}
 	}
+}
+
+// A busy follower is always behind again by the time a ReadIndex returns.
+func TestLoginWithinMultiWaitsOnlyOnce(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, "--client-scope", "group")
+	process.Await(t, "client-scope is in force", n.groupScope.inForce)
+	c, f := n.stepped(t), &laggingFollower{isBehind: true}
+	c.loop.reads = f
+	c.receive("MULTI; AUTH default any; SET k v; EXEC")
+	f.waiting[0](nil)
+	c.runUntil("EXEC has begun", func() bool { return c.transaction.queued == nil })
+	if c.transaction.running != nil {
+		t.Error("the transaction waits outside the queue of writes")
+	}
+	f.waiting = f.waiting[1:]
+	f.catchUp()
+	c.gets("*2")
 }
 
 // A pooled connection's write waits after that of a login that no quorum confirms.

@@ -92,7 +92,7 @@ func (g *groupScope) handlers() map[string]groupHandler {
 
 		"acl|setuser": g.everywhere, "acl|deluser": g.everywhere, "acl|load": g.everywhere, "config|set": g.everywhere,
 
-		"auth": g.afterCatchUp, "hello": g.afterCatchUp, "config|get": g.afterCatchUp,
+		"auth": g.logIn, "hello": g.logIn, "config|get": g.afterCatchUp,
 		"acl|getuser": g.afterCatchUp, "acl|list": g.afterCatchUp, "acl|users": g.afterCatchUp, "acl|dryrun": g.afterCatchUp,
 	}
 }
@@ -226,6 +226,15 @@ func (g *groupScope) afterCatchUp(s *Session, args [][]byte, local run) resp.Val
 	}
 	awaitReadIndex(s, peers.CallTimeMax, func(error) { finish(func() resp.Value { return replyUnlessClosed(s, reply) }) })
 	return resp.None
+}
+
+// logIn is afterCatchUp, except in a transaction that has waited since its login arrived: see
+// loginConfirmer.onQueued. During a second wait, later writes would pass it.
+func (g *groupScope) logIn(s *Session, args [][]byte, local run) resp.Value {
+	if s.transaction.running != nil && !isUnconfirmed(s) {
+		return local(s, args)
+	}
+	return g.afterCatchUp(s, args, local)
 }
 
 // isInternalLogin reports whether AUTH is that of a member, a shard or the console.
