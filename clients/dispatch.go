@@ -88,6 +88,9 @@ func (s *Session) dispatch(args [][]byte) waits.Reason {
 	if s.input.isGone && skipsInVain(s, e) {
 		return waits.None
 	}
+	if s.transaction.queued != nil && e.FullName == "exec" {
+		s.loop.logins.onExec(s)
+	}
 	t := svc.machine.Slots()
 	reason := s.reasonToWait(t, e, args)
 	if reason != waits.None && reason != waits.Admission { // CLIENT LIST shows a write that waits in the queue
@@ -103,7 +106,7 @@ func (s *Session) dispatch(args [][]byte) waits.Reason {
 	if reason != waits.None {
 		return reason
 	}
-	if isUnconfirmed(s) && changesOwnGroup(s, t, e, args) {
+	if isUnconfirmed(s) && (changesOwnGroup(s, t, e, args) || readsAndLogsIn(s, e)) {
 		return s.loop.logins.hold(s, e, args)
 	}
 	if t != nil {

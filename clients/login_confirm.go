@@ -18,7 +18,7 @@ import (
 //	a linearizable read   needs nothing more: the review runs before its own ReadIndex returns
 //	a write               waits for the confirmation, since the log would accept it from anybody
 //	a change of the group the same, but it need not keep its order with other clients' writes
-//	a login within MULTI  is unconfirmed from when it is queued, so the EXEC waits as above
+//	a login within MULTI  is unconfirmed from when EXEC arrives, which waits if it uses any data
 //	a forwarded command   takes the password's hash along, and the other shard does the same
 
 // loginCheckInterval is the pause after a failed ReadIndex, and between checks for the end of
@@ -110,8 +110,8 @@ func queuesForLogin(s *Session, e *commandEntry, args [][]byte) bool {
 	return mayWrite(queuedCommand{e, args})
 }
 
-// hold is called for any other command of an unconfirmed session that would change the group. It
-// returns the wait, or None if it has refused the command.
+// hold is called for any other command of an unconfirmed session that has to wait. It returns the
+// wait, or None if it has refused the command.
 func (c *loginConfirmer) hold(s *Session, e *commandEntry, args [][]byte) waits.Reason {
 	switch svc := s.svc; {
 	case svc.node.Loading.Load() && e.Flags&command.Loading == 0:
@@ -126,12 +126,23 @@ func (c *loginConfirmer) hold(s *Session, e *commandEntry, args [][]byte) waits.
 	return waits.None
 }
 
-// onQueued is called for each command of a transaction. EXEC could not wait between a login and the
-// changes after it, so the session is unconfirmed from when that login arrives.
-func (c *loginConfirmer) onQueued(s *Session, e *commandEntry) {
-	if (e.FullName == "auth" || e.FullName == "hello") && !hasCurrentUsers(s.loop) {
-		c.confirmLater(s, unconfirmedHash(s))
+// onExec is called before an EXEC waits for anything else. It could not wait between a login and the
+// commands after it, so the session is unconfirmed from now on.
+func (c *loginConfirmer) onExec(s *Session) {
+	if m := s.transaction.queued; !m.hasReachedExec {
+		if m.hasReachedExec = true; s.transaction.hasQueued(isLogin) && !hasCurrentUsers(s.loop) {
+			c.confirmLater(s, unconfirmedHash(s))
+		}
 	}
+}
+
+func isLogin(q queuedCommand) bool { return q.cmd.FullName == "auth" || q.cmd.FullName == "hello" }
+
+// readsAndLogsIn reports whether a command is an EXEC that reads data, but may replace the login
+// before the review has seen it.
+func readsAndLogsIn(s *Session, e *commandEntry) bool {
+	return e.FullName == "exec" && s.transaction.hasQueued(isLogin) &&
+		s.transaction.hasQueued(func(q queuedCommand) bool { return q.cmd.Read != nil })
 }
 
 func (c *loginConfirmer) scheduleCheck(l *loop) {

@@ -40,7 +40,7 @@ func TestConfirmedLoginOutlivesItsPassword(t *testing.T) {
 	c.want("SET k v", "OK")
 
 	catchUp = lag(n, c)
-	c.want("MULTI; HELLO 2; DISCARD", "OK", "QUEUED", "OK")
+	c.want("MULTI; HELLO 2; EXEC", "OK", "QUEUED", "*1")
 	c.loop.reviewSessions([]string{"shop"})
 	catchUp()
 	c.want("SET k v", "OK")
@@ -232,8 +232,9 @@ func TestLoginWithinMultiIsCheckedAgainstCurrentUsers(t *testing.T) {
 		admin.Want("ACL SETUSER shop on >old ~* +@all", "OK")
 		admin.Want("ACL SETUSER guest on nopass ~other +@all", "OK")
 		c.want("AUTH guest any", "OK")
+		c.want("MULTI; "+login, "QUEUED")
 		catchUp := lag(n, c)
-		c.receive("MULTI; " + login + "; EVAL return(redis.call(ARGV[1],ARGV[2])) 0 INCR k; EXEC")
+		c.receive("EVAL return(redis.call(ARGV[1],ARGV[2])) 0 INCR k; EXEC")
 		c.runUntil("the loop is idle", func() bool { return true })
 		admin.Want("ACL SETUSER shop resetpass >new", "OK") // what the member had yet to apply
 		catchUp()
@@ -244,6 +245,23 @@ func TestLoginWithinMultiIsCheckedAgainstCurrentUsers(t *testing.T) {
 		c.receive("MULTI; AUTH shop new; INCR other; EXEC")
 		catchUp()
 		c.gets("*2", "+OK", ":1")
+	}
+}
+
+func TestSecondLoginHidesNoRevokedOne(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	admin, c := n.dial(t), n.stepped(t)
+	admin.Want("ACL SETUSER shop on >old ~* +@all", "OK")
+	admin.Want("ACL SETUSER guest on nopass ~other +@all", "OK")
+	admin.Want("SET k secret", "OK")
+	catchUp := lag(n, c)
+	c.receive("AUTH shop old; MULTI; GET k; AUTH guest any; EXEC")
+	admin.Want("ACL SETUSER shop resetpass >new", "OK") // what the member had yet to apply
+	c.loop.reviewSessions([]string{"shop"})
+	catchUp()
+	if c.runUntil("EXEC has ended", func() bool { return c.closed || c.pending.count() == 0 }); strings.Contains(c.socket.String(), "secret") {
+		t.Errorf("got %q", c.socket.String())
 	}
 }
 

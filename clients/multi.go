@@ -93,7 +93,6 @@ func (s *Session) queue(e *commandEntry, args [][]byte) {
 		s.reply(queuedReply)
 		return
 	}
-	s.loop.logins.onQueued(s, e)
 	m.dbAfterCommands = s.svc.dbAfter(s.nextDB(), e, args)
 	m.commands = append(m.commands, queuedCommand{e, argv.Clone(args)})
 	s.info.MultiCommandCount.Store(int32(len(m.commands)))

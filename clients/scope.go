@@ -228,8 +228,8 @@ func (g *groupScope) afterCatchUp(s *Session, args [][]byte, local run) resp.Val
 	return resp.None
 }
 
-// logIn is afterCatchUp, except in a transaction that has waited since its login arrived: see
-// loginConfirmer.onQueued. During a second wait, later writes would pass it.
+// logIn is afterCatchUp, except in a transaction whose EXEC has waited already: see
+// loginConfirmer.onExec. During a second wait, later writes would pass it.
 func (g *groupScope) logIn(s *Session, args [][]byte, local run) resp.Value {
 	if s.transaction.running != nil && !isUnconfirmed(s) {
 		return local(s, args)

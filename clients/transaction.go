@@ -29,6 +29,7 @@ type multiState struct {
 	dataGrowthBytes   int64  // bytes that its commands may add to the data
 	readsState        bool   // commands includes a session command that may read data, so EXEC waits for earlier writes
 	hasRefusedCommand bool   // a command was refused, so EXEC aborts
+	hasReachedExec    bool   // EXEC was dispatched, and waits
 }
 
 type queuedCommand struct {
