@@ -132,8 +132,11 @@ func TestInfo(t *testing.T) {
 	if strings.Contains(c.Run("INFO"), "cmdstat_") {
 		t.Error("INFO shows commandstats without being asked")
 	}
+	c.Want("ACL SETUSER default -append", "OK")
+	c.Contains("APPEND a 1", "NOPERM")
 	got := c.Run("INFO Commandstats ERRORSTATS nope latencystats")
 	for _, want := range []string{`cmdstat_mset:calls=1,usec=\d+,usec_per_call=[\d.]+,rejected_calls=0,failed_calls=0`,
+		`cmdstat_append:calls=0,.*rejected_calls=1`,
 		`cmdstat_get:calls=1,.*rejected_calls=1`, `errorstat_ERR:count=2\D`, `latency_percentiles_usec_get:p50=[\d.]+,p99=[\d.]+,p99.9=`} {
 		if !regexp.MustCompile(want).MatchString(got) {
 			t.Errorf("INFO = %s, want %s", got, want)

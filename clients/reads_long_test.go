@@ -136,3 +136,25 @@ func TestManyKeysAreReadAtOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestScriptOnThePoolWaitsForTheLimiter(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	n.write(t, "SET k v") // startup has set the limits
+	n.scriptLimiter.SetLimit(2, 1)
+	n.scriptLimiter.Acquire()
+	n.scriptLimiter.Acquire()
+	c := dialPlain(t, n)
+	c.Append("EVAL_RO", "local n for i = 1, 1e5 do n = tostring(i) end return 7", "0")
+	if err := c.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	var isReleased atomic.Bool
+	time.AfterFunc(500*time.Millisecond, func() {
+		isReleased.Store(true)
+		n.scriptLimiter.Release()
+	})
+	if r, err := c.Read(); err != nil || r.Int != 7 || !isReleased.Load() {
+		t.Errorf("got %v, %v; another script had ended: %v", r, err, isReleased.Load())
+	}
+}
