@@ -92,7 +92,7 @@ func (s *Session) authenticate(user string, password []byte, how string) bool {
 		s.logIn(a)
 		return true
 	}
-	if isCurrent, a := hasCurrentUsers(s.loop), svc.users.Find(user); a != nil {
+	if isCurrent, a := hasConfirmedExec(s) || hasCurrentUsers(s.loop), svc.users.Find(user); a != nil {
 		if u := a.User(); u != nil && u.Admits(password) {
 			if s.logIn(a); !isCurrent {
 				s.loop.logins.confirmLater(s, acl.HashPassword(password))

@@ -129,19 +129,22 @@ func (c *loginConfirmer) hold(s *Session, e *commandEntry, args [][]byte) waits.
 // onExec is called before an EXEC waits for anything else. It could not wait between a login and the
 // commands after it, so the session is unconfirmed from now on.
 func (c *loginConfirmer) onExec(s *Session) {
-	if m := s.transaction.queued; !m.hasReachedExec {
+	if m := s.transaction.queued; s.transaction.canExecute() && !m.hasReachedExec {
 		if m.hasReachedExec = true; s.transaction.hasQueued(isLogin) && !hasCurrentUsers(s.loop) {
 			c.confirmLater(s, unconfirmedHash(s))
 		}
 	}
 }
 
+// hasConfirmedExec reports whether a transaction runs whose logins need no further confirmation.
+func hasConfirmedExec(s *Session) bool { return s.transaction.running != nil && !isUnconfirmed(s) }
+
 func isLogin(q queuedCommand) bool { return q.cmd.FullName == "auth" || q.cmd.FullName == "hello" }
 
 // readsAndLogsIn reports whether a command is an EXEC that reads data, but may replace the login
 // before the review has seen it.
 func readsAndLogsIn(s *Session, e *commandEntry) bool {
-	return e.FullName == "exec" && s.transaction.hasQueued(isLogin) &&
+	return e.FullName == "exec" && s.transaction.canExecute() && s.transaction.hasQueued(isLogin) &&
 		s.transaction.hasQueued(func(q queuedCommand) bool { return q.cmd.Read != nil })
 }
 

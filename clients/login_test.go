@@ -109,9 +109,12 @@ func TestLoginWithinMultiWaitsOnlyOnce(t *testing.T) {
 	if c.transaction.running != nil {
 		t.Error("the transaction waits outside the queue of writes")
 	}
-	f.waiting = f.waiting[1:]
-	f.catchUp()
 	c.gets("*2")
+	n.dial(t).Want("ACL SETUSER default resetpass >new", "OK") // as the transaction itself might have
+	c.loop.reviewSessions([]string{"default"})
+	c.want("PING", "PONG")
+
+	c.want("MULTI; HELLO 2; GET k; NOSUCH; EXEC", "EXECABORT")
 }
 
 // A pooled connection's write waits after that of a login that no quorum confirms.

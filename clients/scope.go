@@ -228,10 +228,9 @@ func (g *groupScope) afterCatchUp(s *Session, args [][]byte, local run) resp.Val
 	return resp.None
 }
 
-// logIn is afterCatchUp, except in a transaction whose EXEC has waited already: see
-// loginConfirmer.onExec. During a second wait, later writes would pass it.
+// logIn is afterCatchUp, unless its EXEC has waited already. Later writes would pass it meanwhile.
 func (g *groupScope) logIn(s *Session, args [][]byte, local run) resp.Value {
-	if s.transaction.running != nil && !isUnconfirmed(s) {
+	if hasConfirmedExec(s) {
 		return local(s, args)
 	}
 	return g.afterCatchUp(s, args, local)
