@@ -97,9 +97,13 @@ func (c *legacyConn) run(caller []byte) {
 		return
 	}
 	context.AfterFunc(c.ctx, closeConn)
-	c.links.Post(func() { c.write(conn) })
 	c.links.Cluster.Go(func() { c.ping(address) })
-	for buf := make([]byte, 16<<10); err == nil && c.ctx.Err() == nil; {
+	c.serve(conn)
+}
+
+func (c *legacyConn) serve(conn net.Conn) {
+	c.links.Post(func() { c.write(conn) })
+	for buf, err := make([]byte, 16<<10), error(nil); err == nil && c.ctx.Err() == nil; {
 		var n int
 		n, err = conn.Read(buf)
 		input := bytes.Clone(buf[:n])

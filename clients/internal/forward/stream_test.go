@@ -72,11 +72,21 @@ func TestLegacyMemberSeesTheEndOfInput(t *testing.T) {
 		defer member.Close()
 		posted := make(chan func(), 2)
 		env := Env{Cluster: shards.New(shards.Options{}), Post: func(f func()) { posted <- f }}
-		c := &legacyConn{links: &Links{Env: env}, idleConn: conn}
-		if c.Received([]byte("BLPOP k 0\r\n")); isWriting {
+		runPosted := func() {
+			select {
+			case f := <-posted:
+				f()
+			case <-time.After(30 * time.Second):
+				t.Fatal("nothing is written")
+			}
+		}
+		c := &legacyConn{links: &Links{Env: env}, ctx: t.Context()}
+		c.Received([]byte("BLPOP k 0\r\n")) // before the connection is there
+		go c.serve(conn)
+		if runPosted(); isWriting {
 			c.InputEnded()
 		}
-		if (<-posted)(); !isWriting {
+		if runPosted(); !isWriting {
 			c.InputEnded()
 		}
 		_ = member.SetDeadline(time.Now().Add(30 * time.Second))

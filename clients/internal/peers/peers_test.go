@@ -20,7 +20,10 @@ type fakeMember struct {
 	isSilent, isRemoved               atomic.Bool
 }
 
-const fakeNodeID = 7
+const (
+	fakeNodeID     = 7
+	longReplyBytes = 65 << 20 // more than a client.Conn takes by default
+)
 
 func (f *fakeMember) newClient(ctx context.Context) *Client {
 	return New(Options{
@@ -53,6 +56,8 @@ func (f *fakeMember) serve(conn net.Conn) {
 		case len(args) == 0:
 		case args[0][0] == '-':
 			reply = resp.Error(string(args[0][1:]))
+		case string(args[0]) == "long":
+			reply = resp.Bulk(make([]byte, longReplyBytes))
 		case string(args[0]) == InvalidateVerb:
 			list, _ := ParseInvalidations(args[1:])
 			delivered := make([]byte, len(list))
@@ -174,5 +179,15 @@ func TestRedirectRetriesOnlyAFailedLink(t *testing.T) {
 			t.Error("Redirect fails with the link that it has found")
 		}
 		f.wantConns(t, 2, 1)
+	})
+}
+
+// CLIENT LIST of 200,000 clients is that long.
+func TestCallTakesALongReply(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := new(fakeMember).newClient(t.Context())
+		if replies := c.Call(c.Others(), CallTimeMax, "long"); len(replies) != 1 || len(replies[0]) != longReplyBytes {
+			t.Error("the member is left out")
+		}
 	})
 }
