@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -326,4 +327,15 @@ func TestTrackingOutlastsNewShard(t *testing.T) {
 	cache.Match("GET b", "nil")
 	r.expect(other, "OK", "SET", "b", "1")
 	awaitPush(cache, "invalidate b")
+}
+
+// Such a write waits until the member has answered a ping.
+func TestFirstWriteOnAQuietLink(t *testing.T) {
+	t.Parallel()
+	r, one, _ := twoShards(t)
+	r.dial(one).Match("SET b 0", "OK")
+	for n := 1; n <= 5; n++ {
+		time.Sleep(150 * time.Millisecond)
+		r.dial(one).Match("INCR b", strconv.Itoa(n))
+	}
 }

@@ -213,10 +213,11 @@ func TestScriptsOutlastAShard(t *testing.T) {
 	c.Match(`SCRIPT LOAD "return 1"`, hashOf("return 1"))
 	two.Kill()
 	queue.Match("EVALSHA "+hashOf("return 1")+" 1 a", "1", "SELECT 1", "OK", "SCRIPT FLUSH", "OK",
-		`SCRIPT LOAD "return 2"`, hashOf("return 2"),
+		`SCRIPT LOAD "return 2"`, hashOf("return 2"), `SCRIPT LOAD "return 4"`, hashOf("return 4"),
 		"SCRIPT EXISTS "+hashOf("return 2")+" "+hashOf("return 3"), "<1 0>")
 	r.must(two.Start())
 	r.untilContains(one, "2", "EVALSHA", hashOf("return 2"), "1", "b")
+	r.untilContains(two, "<1>", "SCRIPT", "EXISTS", hashOf("return 4"))
 }
 
 // A script may release a lock after a write, or publish. Only runs of one script pass each other.
