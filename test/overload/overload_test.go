@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"net"
 	"net/http"
 	"os"
 	"slices"
@@ -132,6 +133,9 @@ func overloadGroup(t *testing.T, s scenario) {
 		_, length := lengths()
 		end := time.Now().Add(length)
 		others.Go(func() { g.probe(t, end) })
+		for _, n := range g.serving {
+			others.Go(func() { g.timeFirstReplies(n, end) })
+		}
 		others.Go(func() { g.writeWithoutTimeout(t, end) })
 		others.Go(func() { g.writeAndClose(t, end) })
 	}, func() { g.checkPages(t, s) })
@@ -189,10 +193,12 @@ func pauseGroup(t *testing.T, s scenario) {
 // checkPages looks for values of a cache that are older than the last write of their page.
 func (g *group) checkPages(t *testing.T, s scenario) {
 	// Requests that are closer than this may reach a busy member in either order.
-	simultaneous := 300 * time.Millisecond
+	unnoticed := time.Duration(g.unnoticedNanos.Load())
+	simultaneous := min(max(300*time.Millisecond, unnoticed), clientTimeout)
 	if !*full { // other tests may be using the machine
 		simultaneous = clientTimeout
 	}
+	t.Logf("a request was unnoticed for up to %v", unnoticed.Round(time.Millisecond))
 	if s.isDurable {
 		return
 	}
@@ -235,6 +241,28 @@ func pace(end time.Time, interval time.Duration, step func() error) (count int64
 		<-tick.C
 	}
 	return count, err
+}
+
+// timeFirstReplies measures for how long a member may not notice the request of a new connection.
+// It cannot know the order of the requests that it finds afterwards.
+func (g *group) timeFirstReplies(n *cluster.Node, end time.Time) {
+	const interval = 50 * time.Millisecond
+	_, _ = pace(end, interval, func() error {
+		start := time.Now()
+		c, err := net.DialTimeout("tcp", n.Addr(), clientTimeout)
+		if err != nil {
+			return nil // the requests of the application count such failures
+		}
+		defer c.Close()
+		_ = c.SetDeadline(start.Add(clientTimeout))
+		if _, err = c.Write([]byte("PING\r\n")); err == nil {
+			_, _ = c.Read(make([]byte, 64))
+		}
+		if took := int64(time.Since(start) + interval); n != g.impaired && took > g.unnoticedNanos.Load() {
+			g.unnoticedNanos.Store(took)
+		}
+		return nil
+	})
 }
 
 // probe asks as the Helm chart does. A member that lags may be unready, but not all of them.

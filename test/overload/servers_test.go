@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -67,6 +68,8 @@ type group struct {
 	impaired   *cluster.Node
 	probePorts map[*cluster.Node]int
 	app        *application
+
+	unnoticedNanos atomic.Int64 // the longest time: see timeFirstReplies
 }
 
 func startGroup(t *testing.T, s scenario) *group {
