@@ -126,8 +126,8 @@ func (c *loginConfirmer) hold(s *Session, e *commandEntry, args [][]byte) waits.
 	return waits.None
 }
 
-// onExec is called before an EXEC waits for anything else. It could not wait between a login and the
-// commands after it, so the session is unconfirmed from now on.
+// onExec is called before an EXEC waits for anything else. It could not wait between a login and
+// the commands after it, so the session is unconfirmed from now on.
 func (c *loginConfirmer) onExec(s *Session) {
 	if m := s.transaction.queued; s.transaction.canExecute() && !m.hasReachedExec {
 		if m.hasReachedExec = true; s.transaction.hasQueued(isLogin) && !hasCurrentUsers(s.loop) {

@@ -263,7 +263,8 @@ func TestSecondLoginHidesNoRevokedOne(t *testing.T) {
 	admin.Want("ACL SETUSER shop resetpass >new", "OK") // what the member had yet to apply
 	c.loop.reviewSessions([]string{"shop"})
 	catchUp()
-	if c.runUntil("EXEC has ended", func() bool { return c.closed || c.pending.count() == 0 }); strings.Contains(c.socket.String(), "secret") {
+	c.runUntil("EXEC has ended", func() bool { return c.closed || c.pending.count() == 0 })
+	if strings.Contains(c.socket.String(), "secret") {
 		t.Errorf("got %q", c.socket.String())
 	}
 }

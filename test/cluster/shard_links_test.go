@@ -335,7 +335,8 @@ func TestFirstWriteOnAQuietLink(t *testing.T) {
 	r, one, _ := twoShards(t)
 	r.dial(one).Match("SET b 0", "OK")
 	for n := 1; n <= 5; n++ {
-		time.Sleep(150 * time.Millisecond)
-		r.dial(one).Match("INCR b", strconv.Itoa(n))
+		c := r.dial(one)
+		c.MustDo(t, "BLPOP", "{a}none", "0.15") // in its own shard, so the link falls quiet
+		c.Match("INCR b", strconv.Itoa(n))
 	}
 }

@@ -144,7 +144,8 @@ var failureLine = regexp.MustCompile(`(?m)^(--- FAIL|panic:|fatal error:|FAIL\s)
 // whose result the go command then takes from its cache.
 func (a area) test(overlay, changedPackage string) string {
 	for pattern := range strings.FieldsSeq(changedPackage + " " + cmp.Or(*packages, a.packages)) {
-		cmd := exec.Command("go", "test", "-vet=off", "-ldflags="+process.InvariantsFlag, "-short", "-failfast", "-timeout="+*timeout, pattern)
+		cmd := exec.Command("go", "test", "-vet=off", "-ldflags="+process.InvariantsFlag,
+			"-short", "-failfast", "-timeout="+*timeout, pattern)
 		if overlay != "" {
 			// Suites build the server themselves, which the cache of test results does not see.
 			cmd.Env = append(os.Environ(), "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+overlay)

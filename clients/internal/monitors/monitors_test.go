@@ -24,7 +24,8 @@ func TestNextMonitorGetsItsOwnConnection(t *testing.T) {
 			return nil, errors.New("refused")
 		}
 		var m Set[int]
-		m.Init(peers.New(peers.Options{Context: t.Context(), Dial: dial}), func() []peers.Member { return []peers.Member{{NodeID: 1}} }, nil)
+		nodes := func() []peers.Member { return []peers.Member{{NodeID: 1}} }
+		m.Init(peers.New(peers.Options{Context: t.Context(), Dial: dial}), nodes, nil)
 		want := func(n int32) {
 			t.Helper()
 			m.Follow()
