@@ -33,7 +33,7 @@ type groupScope struct {
 	firstSerial  uint64                            // see peers.ShortID
 	lastTable    atomic.Pointer[subscribers.Table] // for the time in which a snapshot replaces the state
 	wasInForce   bool                              // only the apply goroutine uses it
-	wasOneServer bool                              // only tick uses it
+	wasOneServer atomic.Bool                       // only tick uses it
 	inboundLinks inboundLinks
 }
 
@@ -148,10 +148,9 @@ func (g *groupScope) tick() {
 	g.acks.peers.Prune(g.otherMembers())
 	g.svc.monitors.Follow()
 	isOneServer, t := g.svc.node.Shards.IsOneServer(), g.svc.machine.Slots()
-	if g.wasOneServer && !isOneServer && t != nil { // the messages of shard channels stay in their shards now
+	if g.wasOneServer.Swap(isOneServer) && !isOneServer && t != nil { // the messages of shard channels stay in their shards now
 		g.svc.eachSession(func(s *Session) { s.leaveSlots(t) })
 	}
-	g.wasOneServer = isOneServer
 	g.reporter.Tick()
 }
 
