@@ -226,6 +226,9 @@ func (s *sandbox) findInLog(text string, ignoreNumbers bool) error {
 // number is an ID, or a number with its unit.
 var number = regexp.MustCompile(`\b[0-9a-f]{16}\b|\d[\d.]*( ?([kKMG]?B|[KMG]|m?s|bytes)\b)?`)
 
+// progressLine is what a tool prints meanwhile if it takes more than two seconds.
+var progressLine = regexp.MustCompile(`(?m)^[a-z].* \((\d+m)?\d+s\)\n`)
+
 // matches reports whether got is the output that a page shows. If the page shows none, everything
 // but an error reply matches.
 func matches(want, got string, ignoreNumbers bool) bool {
@@ -236,7 +239,7 @@ func matches(want, got string, ignoreNumbers bool) bool {
 		return strings.Join(strings.Fields(text), " ")
 	}
 	want = normalize(want)
-	got = normalize(got)
+	got = normalize(progressLine.ReplaceAllString(got, ""))
 	if prefix, isPartial := strings.CutSuffix(want, " ..."); isPartial || want == "" {
 		return strings.HasPrefix(got, prefix) && !strings.Contains(got, "(error)")
 	}
@@ -257,6 +260,8 @@ func TestMatches(t *testing.T) {
 		{"lag 400ms", "lag 1.2s", false, false},
 		{"lag 400ms", "lag 1.2s", true, true},
 		{"lag 400ms", "age 400ms", true, false},
+		{"Restored", "loading the restored data (2s)\nRestored\n", false, true},
+		{"Restored", "loading has failed\nRestored\n", false, false},
 	} {
 		if matches(c.want, c.got, c.ignoreNumbers) != c.match {
 			t.Errorf("matches(%q, %q, %t) = %t", c.want, c.got, c.ignoreNumbers, !c.match)
