@@ -61,6 +61,9 @@ func (n *busyNode) open() (*talk.Client, net.Conn) {
 func (n *busyNode) wait(commands ...string) (*talk.Client, net.Conn) {
 	n.t.Helper()
 	c, conn := n.open()
+	if len(strings.Join(commands, "")) > waitingInputMax {
+		c.Want("PING", "PONG") // during a handshake it could be read whole, and MULTI would queue it
+	}
 	waiting := n.admission.waiting.Len()
 	sender := talk.New(n.t, conn) // with a buffer of its own, since a long pipeline is sent in the background
 	for _, command := range commands {
