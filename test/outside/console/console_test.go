@@ -3,6 +3,7 @@ package console
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -254,6 +255,28 @@ func password(t *testing.T, b *browser, command string) {
 			b.until("/Reads and writes work|Only one attempt|Loading/.test(document.body.innerText)")
 		}
 		b.checkPage("after the login")
+	}
+}
+
+// An empty node has some bytes in a chart of megabytes, and a busy one has millions of commands.
+func TestAxesFitAnyValue(t *testing.T) {
+	b := open(t)
+	n := start(t, build(t), "ams-1")
+	b.resize(slices.Min(widths), false)
+	b.visit(n.console)
+	b.until("document.querySelector('.chart svg')")
+	cutOff := b.eval(`import('./chart.js').then(({ chart, lines }) => {
+		const found = [];
+		for (let value = 1e-7; value < 1e10; value *= 1.5) {
+			const c = chart(lines({ from: 0, to: 1, series: [{ name: 'a', colour: 0, points: [[1, value]] }], lost: [] }), 'a');
+			document.querySelector('.chart').replaceWith(c);
+			c.draw();
+			for (const text of c.querySelectorAll('.grid text')) if (text.getBoundingClientRect().left < 0) found.push(text.textContent);
+		}
+		return [...new Set(found)].join(' ');
+	})`)
+	if cutOff != "" {
+		t.Errorf("these labels begin outside the window: %v", cutOff)
 	}
 }
 

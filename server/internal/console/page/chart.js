@@ -15,11 +15,13 @@ export function chart(draw, label) {
 
 export const drawAll = root => root.querySelectorAll('.chart').forEach(c => c.draw());
 
-// nice is a round number that is not below n, and can be halved.
+// nice is a round number that is not below n, and can be halved. Below 0.01, its label would not fit.
 function nice(n) {
-	const power = 10 ** Math.floor(Math.log10(Math.max(n, 1e-9)));
+	const power = 10 ** Math.floor(Math.log10(Math.max(n, 0.01)));
 	return [1, 2, 4, 6, 8, 10].map(f => f * power).find(f => f >= n * 0.999);
 }
+
+const axisLabel = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 2 }).format;
 
 function timeAxis(from, to, x, y, apart = 60) {
 	const step = [60, 120, 300, 900, 3600, 7200].find(s => (x(from + s * 1000) - x(from)) > apart) * 1000 || 7200e3;
@@ -59,7 +61,7 @@ export function lines({ from, to, series, lost, named, limit }) {
 		const upper = nice((near ? Math.max(limit, highest) : highest) || 1);
 		const x = t => left + (right - left) * (t - from) / (to - from), y = v => low - (low - top) * v / upper;
 		const out = [0, upper / 2, upper].map(v => el('g', { class: 'grid' }, el('line', { x1: left, x2: right, y1: y(v), y2: y(v) }),
-			el('text', { x: left - 4, y: y(v) + 3.5, 'text-anchor': 'end' }, String(+v.toPrecision(2)))));
+			el('text', { x: left - 4, y: y(v) + 3.5, 'text-anchor': 'end' }, axisLabel(v))));
 		out.push(...timeAxis(from, to, x, draw.height - 3), ...lostLines(lost, from, x, draw.height, named));
 		if (limit && limit <= upper) out.push(el('g', { class: 'lost' }, el('line', { x1: left, x2: right, y1: y(limit), y2: y(limit) }), el('text', { x: left + 4, y: y(limit) - 3 }, 'limit')));
 		const ends = [];
