@@ -21,7 +21,8 @@ function nice(n) {
 	return [1, 2, 4, 6, 8, 10].map(f => f * power).find(f => f >= n * 0.999);
 }
 
-const axisLabel = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 2 }).format;
+// axisLabel abbreviates only what would not fit: in a chart of megabytes, 2K looks like kilobytes.
+const axisLabel = v => v < 10000 ? String(+v.toPrecision(2)) : v.toLocaleString('en', { notation: 'compact' });
 
 function timeAxis(from, to, x, y, apart = 60) {
 	const step = [60, 120, 300, 900, 3600, 7200].find(s => (x(from + s * 1000) - x(from)) > apart) * 1000 || 7200e3;
