@@ -107,6 +107,9 @@ const (
 	// SemanticsOfRelease10 has all changes between the releases 0.9.0 and 0.10.0.
 	SemanticsOfRelease10
 
+	// SemanticsOfRelease11 has all changes between the releases 0.10.0 and 0.11.0.
+	SemanticsOfRelease11
+
 	semanticsEnd
 )
 

@@ -31,6 +31,7 @@ func All() []Release {
 		{"0.7.0", "04ff4519f4359a80070abbc1aa1a85a2c6a754c9", 30},
 		{"0.8.0", "c99fa14ffe87b340ee940e0d33cb1d96c4cf8680", 31},
 		{"0.9.0", "bcc730e10c3f70cda2afaba0858dc324b444b316", 32},
+		{"0.10.0", "4b31fdd74c54d2b7ed6d169eb27d55abb9277c3a", 33},
 	}
 }
 
