@@ -24,7 +24,7 @@
 //	voter        promises ------------- no votes, 400 ms ------------|
 //	election     could begin after 500 ms at the earliest -------------------|
 //
-// # Followers' leases (grant.go, barrier.go, filter.go)
+// # Followers' leases (grant.go, backoff.go, barrier.go, filter.go)
 //
 // The leader shares the rest of its lease with followers that keep up. It commits no entry before
 // each holder has it, so a holder's log contains every committed write. The holder reads locally

@@ -42,6 +42,16 @@ type peerLeaseState struct {
 	lagAfterQuorum, linkLag time.Duration
 	missingIndex            uint64 // an entry that a quorum has and it lacks; 0 if there is none
 	missingSince            time.Duration
+
+	backoff leaseBackoff
+}
+
+// blockedIndex returns an entry that a quorum has, and that waits for this member's lease, or 0.
+func (p *peerLeaseState) blockedIndex(now time.Duration) uint64 {
+	if p.mayHoldLeaseUntil <= now {
+		return 0
+	}
+	return p.missingIndex
 }
 
 // The clock of one member may run a quarter slower than that of another. shorten and lengthen
@@ -98,7 +108,8 @@ func (t *Tracker) Renew() {
 			continue
 		}
 		m := message{kind: kindRenew, term: l.term, roundSentAt: now, noVoteDuration: promise}
-		if p := l.peer(id); t.mayHold(p, now) {
+		p := l.peer(id)
+		if p.backoff.observe(now, p.blockedIndex(now)); t.mayHold(p, now) {
 			t.grant(p, &m)
 		}
 		t.post(id, m)
@@ -113,7 +124,7 @@ func (t *Tracker) mayHold(p *peerLeaseState, now time.Duration) bool {
 	if p.mayHoldLeaseUntil <= now {
 		lagMax /= 2 // so that a member near the limit does not gain and lose its lease all the time
 	}
-	keepsUp := max(p.lagAfterQuorum, p.linkLag) <= lagMax && p.matchIndex >= l.membershipIndex &&
+	keepsUp := max(p.lagAfterQuorum, p.linkLag) <= lagMax && p.matchIndex >= l.membershipIndex && now >= p.backoff.until &&
 		(p.missingIndex == 0 || now-p.missingSince < t.o.HeartbeatInterval)
 	return keepsUp && p.wantsLease && now-p.ackedRound < 3*t.o.HeartbeatInterval && len(l.voters) > 1 && now < l.ownLeaseUntil
 }
