@@ -258,6 +258,9 @@ const (
 	// Before, that is an error.
 	SemanticsOfDroppedStores = SemanticsOfRelease9
 
+	// SemanticsOfLocalMembers lets local members join, and drops their receipts when they leave.
+	SemanticsOfLocalMembers = SemanticsOfRelease11
+
 	// SemanticsOfOneServer lets a shard publish relayed messages exactly once, and refuse scripts
 	// that walk over the keys of a divided database. Older members also lack the requests for the
 	// subscribers, scripts and connections of their shard.

@@ -67,6 +67,12 @@ func (a *ackTimeTracker) acknowledged(node, index uint64, now func() time.Time) 
 	}
 }
 
+func (a *ackTimeTracker) forget(node uint64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.acksByMember, node)
+}
+
 func (a *ackTimeTracker) times(node, term uint64, now time.Time) (t AckTimes) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

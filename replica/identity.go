@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/redoubt-db/redoubt/internal/nodeid"
 	"github.com/redoubt-db/redoubt/replica/disk"
 )
 
@@ -77,7 +78,10 @@ var (
 )
 
 // newIdentity returns an identity for a node that joins a cluster, or forms one if cluster is 0.
-func newIdentity(cluster uint64) storedIdentity {
+func newIdentity(cluster uint64, isLocal bool) storedIdentity {
+	if cluster != 0 && isLocal {
+		return storedIdentity{nodeID: nodeid.Local(newID()), groupID: cluster, state: joining}
+	}
 	if cluster != 0 {
 		return storedIdentity{nodeID: newID(), groupID: cluster, state: joining}
 	}
@@ -176,10 +180,10 @@ func (d *raftDir) path(name string) string { return filepath.Join(d.dir, name) }
 // load returns the identity in the directory, or a new one if the directory is empty; see
 // newIdentity. It also returns a new one if a first start, for another cluster, was never
 // completed.
-func (d *raftDir) load(cluster uint64) (storedIdentity, error) {
+func (d *raftDir) load(cluster uint64, isLocal bool) (storedIdentity, error) {
 	text, err := d.read(identityName)
 	if errors.Is(err, os.ErrNotExist) {
-		return d.create(cluster)
+		return d.create(newIdentity(cluster, isLocal))
 	}
 	if err != nil {
 		return storedIdentity{}, err
@@ -191,15 +195,15 @@ func (d *raftDir) load(cluster uint64) (storedIdentity, error) {
 	if !id.isFirstStartup() {
 		return id, nil
 	}
-	if err := d.clear(); err != nil || cluster == 0 || cluster == id.groupID {
+	if err := d.clear(); err != nil || cluster == 0 || cluster == id.groupID && isLocal == nodeid.IsLocal(id.nodeID) {
 		return id, err
 	}
-	id = newIdentity(cluster)
+	id = newIdentity(cluster, isLocal)
 	return id, d.save(id)
 }
 
 // create gives a new directory its identity.
-func (d *raftDir) create(cluster uint64) (storedIdentity, error) {
+func (d *raftDir) create(id storedIdentity) (storedIdentity, error) {
 	names, err := d.otherFiles()
 	if err != nil {
 		return storedIdentity{}, err
@@ -208,7 +212,6 @@ func (d *raftDir) create(cluster uint64) (storedIdentity, error) {
 		return storedIdentity{}, fmt.Errorf("%w: %s holds %s but no file %s",
 			ErrDamaged, d.dir, strings.Join(names, ", "), identityName)
 	}
-	id := newIdentity(cluster)
 	return id, d.save(id)
 }
 

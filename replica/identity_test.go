@@ -8,7 +8,9 @@ import (
 )
 
 func FuzzIdentity(f *testing.F) {
-	for _, id := range []storedIdentity{newIdentity(0), newIdentity(5), {nodeID: 1<<53 - 1, groupID: 1, state: joined}} {
+	for _, id := range []storedIdentity{
+		newIdentity(0, false), newIdentity(5, false), {nodeID: 1<<53 - 1, groupID: 1, state: joined},
+	} {
 		f.Add(id.text())
 	}
 	f.Add([]byte("redoubt-node 2\n"))

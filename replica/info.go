@@ -16,6 +16,7 @@ type Role int
 const (
 	Voter   Role = iota + 1 // votes and counts towards the quorum
 	Learner                 // receives the log and does neither
+	Local                   // a learner that never becomes a voter, and that the group can do without
 )
 
 // Member is one node of the group, as this node's applied membership has it.
@@ -72,7 +73,7 @@ func (r *Replica) Info() Info {
 	info.Term = info.Leader.Term
 	info.FirstLogIndex, info.LastLogIndex = r.firstIndex.Load(), r.lastIndex.Load()
 	m := r.Membership()
-	for _, node := range slices.Sorted(slices.Values(slices.Concat(m.Voters, m.Learners))) {
+	for _, node := range slices.Sorted(slices.Values(slices.Concat(m.Voters, m.Learners, m.Locals))) {
 		role, _ := m.Role(node)
 		info.Members = append(info.Members, Member{ID: node, Role: role, Address: r.Address(node)})
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/nodeid"
 	"github.com/redoubt-db/redoubt/replica/internal/core"
 )
 
@@ -143,6 +144,8 @@ func (r *Replica) Transfer(ctx context.Context, node uint64) error {
 	switch m := r.members.Load(); {
 	case !m.IsMember(node):
 		return ErrNotMember
+	case nodeid.IsLocal(node):
+		return ErrLocal
 	case !m.IsVoter(node):
 		return ErrNotVoter
 	}

@@ -7,12 +7,16 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/nodeid"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
 // changeRetry is the time after which a membership change is proposed again. The leader discards a
 // change while another one is pending, and a second copy of one is rejected.
 const changeRetry = 250 * time.Millisecond
+
+// localsMax limits the leader's work for each write. It lets 32 machines be replaced at once.
+const localsMax = 64
 
 // Errors of changes of the membership.
 var (
@@ -24,13 +28,16 @@ var (
 	ErrLastVoter = errors.New("replica: the last voter cannot be removed")
 	// ErrNotVoter: a learner cannot lead.
 	ErrNotVoter = errors.New("replica: that member is a learner and cannot lead")
+	// ErrLocal: a local member can neither vote nor lead.
+	ErrLocal = errors.New("that node is a local member, which never votes or leads")
 	// ErrNotMoved: the leadership did not move in time.
 	ErrNotMoved = errors.New("replica: the leadership did not move in time")
 )
 
 // Membership is the members of the group, as this node has applied them. Its slices are sorted.
 type Membership struct {
-	Voters, Learners, Removed []uint64
+	Voters, Learners, Locals []uint64
+	Removed                  []uint64 // former voters and learners
 }
 
 // Role returns a node's role, and whether it is a member.
@@ -40,6 +47,8 @@ func (m *Membership) Role(node uint64) (Role, bool) {
 		return Voter, true
 	case slices.Contains(m.Learners, node):
 		return Learner, true
+	case slices.Contains(m.Locals, node):
+		return Local, true
 	}
 	return 0, false
 }
@@ -48,7 +57,30 @@ func (m *Membership) Role(node uint64) (Role, bool) {
 // wait for apply. Its slices are shared and must not be changed.
 func (r *Replica) Membership() Membership {
 	m := r.members.Load()
-	return Membership{Voters: m.Voters, Learners: m.Learners, Removed: m.Removed}
+	byRole := Membership{Voters: m.Voters, Removed: m.Removed}
+	for _, node := range m.Learners {
+		if nodeid.IsLocal(node) {
+			byRole.Locals = append(byRole.Locals, node)
+		} else {
+			byRole.Learners = append(byRole.Learners, node)
+		}
+	}
+	return byRole
+}
+
+// LocalsMax returns how many local members this node can lead. Each has two connections to Raft's
+// port, and must leave enough for the voters.
+func (r *Replica) LocalsMax() int {
+	if r.opts.ConnectionsMax == 0 {
+		return localsMax
+	}
+	return min(localsMax, r.opts.ConnectionsMax/4)
+}
+
+// Forget frees what this node has stored about a former member.
+func (r *Replica) Forget(node uint64) {
+	r.transport.SetAddress(node, "")
+	r.ackTimes.forget(node)
 }
 
 // AddLearner adds a node that receives the log and does not vote. The members need its address
@@ -67,6 +99,9 @@ func (r *Replica) AddLearner(ctx context.Context, node uint64) error {
 
 // Promote makes a learner a voter.
 func (r *Replica) Promote(ctx context.Context, node uint64) error {
+	if nodeid.IsLocal(node) {
+		return ErrLocal
+	}
 	return r.changeMembership(ctx, raftmsg.AddVoter, node, func(m *raftmsg.Membership) (bool, error) {
 		if !m.IsMember(node) {
 			return false, ErrNotMember
@@ -80,7 +115,7 @@ func (r *Replica) Promote(ctx context.Context, node uint64) error {
 func (r *Replica) Remove(ctx context.Context, node uint64) error {
 	err := r.changeMembership(ctx, raftmsg.Remove, node, func(m *raftmsg.Membership) (bool, error) {
 		switch {
-		case slices.Contains(m.Removed, node):
+		case slices.Contains(m.Removed, node), nodeid.IsLocal(node) && !m.IsMember(node):
 			return true, nil
 		case !m.IsMember(node):
 			return false, ErrNotMember

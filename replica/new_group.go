@@ -39,7 +39,7 @@ func CreateGroup(raftDir string) error {
 	}
 	defer dir.close()
 	r := &Replica{}
-	if r.identity, err = dir.create(0); err != nil {
+	if r.identity, err = dir.create(newIdentity(0, false)); err != nil {
 		return err
 	}
 	groupDir, err := dir.groupDir(r.identity.groupID)

@@ -60,7 +60,7 @@ func newReplica(opts Options, env environment) (*Replica, error) {
 }
 
 func (r *Replica) open() (err error) {
-	if r.identity, err = r.dir.load(r.opts.JoinGroupID); err != nil {
+	if r.identity, err = r.dir.load(r.opts.JoinGroupID, r.opts.JoinsAsLocal); err != nil {
 		return err
 	}
 	if r.identity.state == removed {

@@ -53,7 +53,8 @@ type Options struct {
 	// JoinGroupID is the id of the group that a new node joins, whose members have to add it. 0
 	// forms a group of one. A directory that is already in use keeps its group.
 	JoinGroupID    uint64
-	ConnectionsMax int // limit of concurrent inbound connections, from members or anyone else; 0 is the transport's default
+	JoinsAsLocal   bool // such a node gets the ID of a local member
+	ConnectionsMax int  // limit of concurrent inbound connections, from members or anyone else; 0 is the transport's default
 	// AddressesByNode are where the transports of other members are reached, as far as
 	// that is known before the machine is open; see SetAddress.
 	AddressesByNode map[uint64]string

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/nodeid"
 	"github.com/redoubt-db/redoubt/replica/internal/core"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 	"github.com/redoubt-db/redoubt/test/simulate"
@@ -171,6 +172,8 @@ func (m *simMember) changeMembers(time.Duration) {
 	}
 	known, node, kind := m.process.replica.members.Load(), m.anyMember(), raftmsg.AddLearner
 	switch {
+	case nodeid.IsLocal(node.id):
+		return
 	case slices.Contains(known.Removed, node.id): // it learns that from RAFT HELLO
 		node.do((*simProcess).leave)
 		return

@@ -28,6 +28,7 @@ type simOptions struct {
 	voters                          int // at the start
 	leases, deferSyncs, resume      bool
 	hasPages                        bool               // see sim_pages_test.go
+	hasLocals                       bool               // see sim_locals_test.go
 	unappliedBytesMax               uint64             // by default so few that members often drop entries
 	durableOneIn                    int                // of the writes
 	clockRates                      map[uint64]float64 // by member; random by default
@@ -38,7 +39,7 @@ type simOptions struct {
 type simGroup struct {
 	*simulate.Run
 	simOptions
-	members  []*simMember // by ID, from 1
+	members  []*simMember // by simNumber, from 1
 	network  simNetwork
 	sockets  simSockets
 	outgoing []simOutgoing
@@ -81,7 +82,7 @@ func (g *simGroup) close() {
 	}
 }
 
-func (g *simGroup) member(id uint64) *simMember { return g.members[id-1] }
+func (g *simGroup) member(id uint64) *simMember { return g.members[simNumber(id)-1] }
 
 func (g *simGroup) run(d time.Duration) { g.runUntil(d, func() bool { return false }) }
 

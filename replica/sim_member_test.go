@@ -41,9 +41,11 @@ type simMember struct {
 func formatUint(n uint64) string { return strconv.FormatUint(n, 10) }
 
 // addMember starts a new node. The first one forms the group.
-func (g *simGroup) addMember() *simMember {
+func (g *simGroup) addMember() *simMember { return g.addNode(uint64(len(g.members) + 1)) }
+
+func (g *simGroup) addNode(id uint64) *simMember {
 	m := &simMember{
-		simGroup: g, id: uint64(len(g.members) + 1), raftDisk: memdisk.New(), storeDisk: vfs.NewCrashableMem(),
+		simGroup: g, id: id, raftDisk: memdisk.New(), storeDisk: vfs.NewCrashableMem(),
 		clockRate: simulate.Pick(g.Run, 0.86, 1, 1.14), // no clock runs a quarter slower than another
 	}
 	m.clockRate = cmp.Or(g.clockRates[m.id], m.clockRate)

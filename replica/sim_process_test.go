@@ -35,7 +35,9 @@ type simProcess struct {
 func (p *simProcess) clock() time.Duration { return p.clockSince(p.startedAt) }
 
 // estimateLogTime differs a little between the members.
-func (p *simProcess) estimateLogTime() int64 { return p.Now().Milliseconds() + int64(p.id)*10 }
+func (p *simProcess) estimateLogTime() int64 {
+	return p.Now().Milliseconds() + int64(simNumber(p.id))*10
+}
 
 // step runs an event, now or at the end of a pause.
 func (p *simProcess) step(event func()) {

@@ -11,7 +11,7 @@ import (
 
 var simCampaign = simulate.Campaign{
 	Package: "replica", Flags: simulate.NewFlags(), Simulate: simulateGroup,
-	Seeds:       []uint64{1, 2, 3, 4, 12, 27, 44, 62, 77},
+	Seeds:       []uint64{1, 2, 3, 4, 12, 27, 44, 62, 77, 5, 10, 15, 20},
 	FailedSeeds: []uint64{3072, 28148, 700589, 701356},
 	RareStates: []string{
 		"a batch is in the log twice",
@@ -21,6 +21,8 @@ var simCampaign = simulate.Campaign{
 		"a script exceeds its footprint",
 		"a kill during the installation of a snapshot",
 		"a leader replaces a follower's entries",
+		"a local member holds a lease",
+		"a local member runs on after its removal",
 		"a power loss tears a write",
 		"a process dies during its startup",
 		"a read passes writes of other keys",
@@ -51,6 +53,7 @@ func simulateGroup(r *simulate.Run) {
 		voters: simulate.Pick(r, 1, 2, 3, 3, 3, 3, 4, 5), leases: r.OneIn(2), deferSyncs: r.OneIn(2), resume: r.OneIn(2),
 		latency: time.Millisecond << r.Rand.IntN(6) / 4, diskTime: time.Millisecond << r.Rand.IntN(7) / 4,
 		writeTimeout: simulate.Pick(r, simElection, 4*simElection, defaultWriteTimeout), durableOneIn: simulate.Pick(r, 0, 0, 10, 100),
+		hasLocals: r.Seed%5 == 0,
 	})
 	defer g.close()
 	g.runFaults()
@@ -64,6 +67,9 @@ func (g *simGroup) runFaults() {
 		mix = append(mix, slices.Repeat([]simFault{f}, simulate.Pick(r, 0, 0, 0, 1, 4))...)
 	}
 	for range simPhases {
+		if g.hasLocals {
+			g.changeLocals()
+		}
 		g.runPhase(mix)
 	}
 	g.onMoment = func(*simMember) {}
@@ -124,7 +130,7 @@ func (g *simGroup) servesAgain() bool {
 	}
 	// With a learner or a lost voter, only redoubt recover helps.
 	for _, m := range g.currentMembers() {
-		if p := m.process; p != nil && (len(p.replica.Membership().Learners) > 0 || p.knownChange != g.history.members.ChangeIndex) {
+		if p := m.process; p != nil && (len(p.replica.members.Load().Learners) > 0 || p.knownChange != g.history.members.ChangeIndex) {
 			return false
 		}
 	}

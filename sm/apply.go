@@ -132,7 +132,9 @@ func (m *Machine) applyEntry(data []byte) error {
 	if err := m.executor.run(h, local); err != nil {
 		return err
 	}
-	m.state.set(h.Node, LastAppliedBatch{h.Incarnation, h.Number})
+	if !m.isFormerLocal(h.Node) { // the batch may have removed its own proposer
+		m.state.set(h.Node, LastAppliedBatch{h.Incarnation, h.Number})
+	}
 	m.uncommittedBatches = append(m.uncommittedBatches, batchID{h.Node, h.Incarnation, h.Number})
 	m.counts.executedBatches.Add(1)
 	m.counts.executedRequests.Add(uint64(h.Count))
@@ -143,6 +145,9 @@ func (m *Machine) incarnate(d *decoder) error {
 	node, nonce := d.uvarint(), d.uint64()
 	if d.malformed || d.remaining() > 0 {
 		return errDamaged
+	}
+	if m.isFormerLocal(node) {
+		return nil
 	}
 	r := LastAppliedBatch{Incarnation: m.state.lastBatchByNode[node].Incarnation + 1}
 	m.state.set(node, r)

@@ -8,6 +8,8 @@ import (
 	"strconv"
 
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/nodeid"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -79,7 +81,18 @@ func (e *batchExecutor) member() resp.Value {
 	}
 	e.machine.batch.SetMeta(membersName, appendMembers(nil, list))
 	e.machine.setMembers(list)
+	if e.machine.isFormerLocal(node) {
+		e.machine.state.forget(node)
+	}
 	return resp.OK()
+}
+
+// isFormerLocal reports whether a node is a local member whose addresses have been removed. It has
+// no receipt, since each batch writes all receipts, and a group may see thousands of such nodes. So
+// it must get no new incarnation either, or a delayed copy of its first batch would apply again.
+func (m *Machine) isFormerLocal(node uint64) bool {
+	return nodeid.IsLocal(node) && m.Semantics() >= uint64(keyspace.SemanticsOfLocalMembers) &&
+		!slices.ContainsFunc(m.Members(), func(member Member) bool { return member.NodeID == node })
 }
 
 func appendMembers(dst []byte, list []Member) []byte {

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/redoubt-db/redoubt/internal/nodeid"
 )
 
 // TestMembersTravel adds, moves and removes members. The rows survive a restart and a snapshot, and
@@ -48,5 +50,37 @@ func TestDecodeMembers(t *testing.T) {
 	}
 	if _, err := decodeMembers([]byte{2, 0}); err == nil {
 		t.Error("a newer format is read")
+	}
+}
+
+func TestFormerLocalMemberCannotRepeatItsWrites(t *testing.T) {
+	r := newRig(t, vfs.NewMem())
+	r.do(fmt.Sprint(SemanticsCommand, " ", NewestSemantics))
+	r.m.o.OnIncarnation, r.locals = nil, map[LastAppliedBatch]*LocalBatch{}
+	local := nodeid.Local(1)
+	r.expect(r.do(fmt.Sprint(" MEMBER ", local, " a b c")), "+OK|")
+	body := AppendCommand(AppendCommand(nil, 0, words("PUT k v")), 0, words(fmt.Sprint(" MEMBER ", local)))
+	for range 2 {
+		r.apply(AppendIncarnate(nil, local, 1))
+		r.apply(SealBatch(nil, BatchHeader{Node: local, Incarnation: 1, Number: 1, Count: 2}, body))
+		if r.revision() != 1 || r.m.Receipt(local) != (LastAppliedBatch{}) {
+			t.Errorf("revision %d and receipt %v, want 1 and none", r.revision(), r.m.Receipt(local))
+		}
+	}
+}
+
+// Each write stores the row of the receipts again.
+func TestFormerLocalMembersCostAWriteNothing(t *testing.T) {
+	r := newRig(t, vfs.NewMem())
+	r.do(fmt.Sprint(SemanticsCommand, " ", NewestSemantics))
+	r.m.o.OnIncarnation = nil
+	before := len(r.m.Space().Store.Meta(stateName))
+	for i := range uint64(10_000) {
+		r.do(fmt.Sprint(" MEMBER ", nodeid.Local(i), " a b c"))
+		r.apply(AppendIncarnate(nil, nodeid.Local(i), 1))
+		r.do(fmt.Sprint(" MEMBER ", nodeid.Local(i)))
+		if after := len(r.m.Space().Store.Meta(stateName)); after > before+2 { // the number of the batch has grown
+			t.Fatalf("after %d members, each write stores %d bytes instead of %d", i+1, after, before)
+		}
 	}
 }

@@ -64,6 +64,11 @@ func (s *machineState) set(node uint64, r LastAppliedBatch) {
 	s.lastBatchByNode[node] = r
 }
 
+func (s *machineState) forget(node uint64) {
+	delete(s.lastBatchByNode, node)
+	s.sortedNodeIDs = slices.DeleteFunc(s.sortedNodeIDs, func(other uint64) bool { return other == node })
+}
+
 func (s *machineState) append(dst []byte) []byte {
 	dst = append(dst, stateFormat)
 	dst = binary.AppendVarint(dst, s.logTimeMillis)

@@ -42,7 +42,8 @@ var mayImport = map[string]string{
 	"internal/objectstore/location": "",
 
 	// The core.
-	"internal/slot": "",
+	"internal/slot":   "",
+	"internal/nodeid": "",
 
 	"mvcc":                 "",
 	"mvcc/internal/slab":   "internal/invariants",
@@ -67,16 +68,16 @@ var mayImport = map[string]string{
 	"command": "txn internal/slot keyspace internal/geo internal/jsondoc search keyspace/vectorset script script/lua " +
 		"acl resp mvcc keyspace/subscribers " +
 		"internal/glob",
-	"sm": "internal/slot command keyspace mvcc lease acl resp",
+	"sm": "internal/nodeid internal/slot command keyspace mvcc lease acl resp",
 
 	// Raft treats entries as opaque bytes.
-	"replica":                    "internal/dial",
+	"replica":                    "internal/nodeid internal/dial",
 	"replica/aio":                "",
 	"replica/disk":               "",
 	"test/memdisk":               "replica/disk",
-	"replica/internal/raftmsg":   "",
+	"replica/internal/raftmsg":   "internal/nodeid",
 	"replica/internal/snapfile":  "",
-	"replica/internal/core":      "replica/internal/raftmsg replica/internal/raftlog replica/internal/readindex",
+	"replica/internal/core":      "internal/nodeid replica/internal/raftmsg replica/internal/raftlog replica/internal/readindex",
 	"replica/internal/raftlog":   "replica/aio replica/disk replica/internal/raftmsg",
 	"replica/internal/raftwire":  "replica/internal/raftmsg internal/dial",
 	"replica/internal/readindex": "replica/internal/raftmsg",
@@ -86,7 +87,7 @@ var mayImport = map[string]string{
 	"commit":        "members replica replica/aio sm command keyspace mvcc conf resp",
 	"shards/router": "command internal/slot resp",
 	"shards": "internal/health internal/slot commit members sm command keyspace search mvcc conf resp resp/words internal/client " +
-		"internal/pool keyspace/subscribers",
+		"internal/nodeid internal/pool keyspace/subscribers",
 	"shards/internal/events": "keyspace",
 	"shards/internal/outbox": "keyspace",
 	"backup":                 "replica sm command mvcc resp internal/client internal/datadir internal/memory",
@@ -96,7 +97,7 @@ var mayImport = map[string]string{
 	"backup/internal/compress": "",
 
 	"members": "replica sm command keyspace mvcc conf conf/tlsconf resp internal/client internal/datadir internal/dial " +
-		"internal/health",
+		"internal/health internal/nodeid",
 	"members/alarm":    "",
 	"members/sentinel": "keyspace",
 
@@ -110,7 +111,7 @@ var mayImport = map[string]string{
 	// The connections, which know nothing of package server.
 	"clients": `shards shards/router internal/slot commit large watch members replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
 		search internal/budget internal/client internal/diagnostics internal/glob internal/invariants internal/pool keyspace/subscribers
-		internal/proxyheader`,
+		internal/nodeid internal/proxyheader`,
 
 	"clients/accounts":                    "command keyspace acl conf internal/edits",
 	"clients/argv":                        "resp",
@@ -160,7 +161,7 @@ var mayImport = map[string]string{
 
 	// etcd's clients, which know nothing of package server either.
 	"etcd": `clients/accounts commit members replica sm command txn keyspace mvcc acl conf internal/diagnostics
-		internal/proxyheader`,
+		internal/nodeid internal/proxyheader`,
 
 	"etcd/internal/gateway": "",
 	"etcd/internal/lockpb":  "",
@@ -170,7 +171,8 @@ var mayImport = map[string]string{
 	// The node and the program.
 	"server": `shards clients clients/accounts commit etcd fromredis members members/alarm members/sentinel backup backup/archive
 		internal/objectstore large replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words internal/client
-		internal/budget internal/datadir internal/diagnostics internal/health internal/memory internal/pool internal/proxyheader`,
+		internal/budget internal/datadir internal/diagnostics internal/health internal/memory internal/nodeid internal/pool
+		internal/proxyheader`,
 
 	"server/internal/httpconns": "",
 

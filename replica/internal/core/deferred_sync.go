@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/nodeid"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
@@ -24,7 +25,9 @@ const (
 // majority crashes while deferring. So members defer only while all voters are healthy, and sync
 // every write as soon as one is missing. Then a second crash, a moment later, loses nothing.
 //
-// The leader gives the permission with each heartbeat, for its term only.
+// The leader gives the permission with each heartbeat, for its term only. A local member needs
+// none: no election depends on its log, and with a lease it would make all writes wait for its
+// disk.
 type deferredSyncPolicy struct {
 	enabled        bool
 	permittedUntil time.Duration
@@ -42,7 +45,7 @@ func (c *Core) mayDeferUntil(isSingleNode bool) time.Duration {
 	switch {
 	case !c.deferring.enabled || c.guard.recovering || c.closed:
 		return 0
-	case isSingleNode:
+	case isSingleNode, nodeid.IsLocal(c.cfg.NodeID):
 		return Never
 	case c.members.IsVoter(c.cfg.NodeID):
 		return c.deferring.permittedUntil

@@ -106,6 +106,7 @@ func (c *Core) tick() {
 		c.planLogReads()
 	}
 	c.decideDeferring()
+	c.startSnapshots()
 	c.node.Tick()
 	if c.process(); c.isLeader() && !c.isSilent() {
 		c.tracker.Renew()
@@ -161,7 +162,7 @@ func (c *Core) onLeaderChange(leader Leader, wasLeader bool, appended []raftmsg.
 		c.termStart, c.election.tickAt = appended[len(appended)-1].Index, c.now
 		c.applies.times.queuedAt, c.applies.times.followersTook = c.now, 0 // it has not watched the others before
 		for _, p := range c.peers {
-			p.followerState = followerState{}
+			p.followerState, p.snapshot.requestedAt = followerState{}, 0
 		}
 	} else if wasLeader || c.role == raft.StateCandidate {
 		c.restartElectionTimer()

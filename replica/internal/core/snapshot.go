@@ -1,19 +1,29 @@
 package core
 
 import (
+	"cmp"
 	"time"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/redoubt-db/redoubt/internal/nodeid"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
+// concurrentSnapshotsMax is how many snapshots a leader sends at once to members that do not vote.
+// More would take the CPU time and the bandwidth that writes need, and all would finish late.
+const concurrentSnapshotsMax = 2
+
+// snapshotSilenceTimeouts is after how many election timeouts a receiver counts as silent.
+const snapshotSilenceTimeouts = 4
+
 // snapshotTransfer is the state of a snapshot for one member.
 type snapshotTransfer struct {
-	active   bool          // from the request until Raft has the report
-	reportAt time.Duration // 0 until the transfer has ended
-	status   raft.SnapshotStatus
+	requestedAt time.Duration // while it waits for other transfers; otherwise 0
+	active      bool          // from its start until Raft has the report
+	reportAt    time.Duration // 0 until the transfer has ended
+	status      raft.SnapshotStatus
 }
 
 func (t *snapshotTransfer) deadline() time.Duration {
@@ -39,11 +49,43 @@ func (c *Core) AppliedSnapshot() (raftmsg.Snapshot, bool) {
 // Trim makes Raft forget the entries up to an applied one. Afterwards the log may remove them.
 func (c *Core) Trim(index uint64) { c.storage.trim(min(index, c.appliedIndex)) }
 
-// requestSnapshot starts a transfer, unless one is under way. Its report then serves for both.
+// requestSnapshot asks for a transfer, unless one is under way. Its report then serves for both.
 func (c *Core) requestSnapshot(to uint64) {
 	if p := c.peer(to); p != nil && !p.snapshot.active {
-		p.snapshot.active, c.Out.SnapshotsFor = true, append(c.Out.SnapshotsFor, to)
+		p.snapshot.requestedAt = cmp.Or(p.snapshot.requestedAt, c.now)
+		c.startSnapshots()
 	}
+}
+
+// startSnapshots starts the transfers that need not wait any longer, the oldest request first. The
+// leader also calls it with each heartbeat.
+func (c *Core) startSnapshots() {
+	for {
+		var next *peer
+		for _, p := range c.peers {
+			if at := p.snapshot.requestedAt; at != 0 && (next == nil || at < next.snapshot.requestedAt) && c.maySendSnapshot(p) {
+				next = p
+			}
+		}
+		if next == nil {
+			return
+		}
+		next.snapshot, c.Out.SnapshotsFor = snapshotTransfer{active: true}, append(c.Out.SnapshotsFor, next.id)
+	}
+}
+
+// maySendSnapshot reports whether a member's transfer may start. A voter never waits. A learner may
+// be about to replace a voter, so it does not wait for local members. A member that has fallen
+// silent neither starts a transfer nor keeps others waiting.
+func (c *Core) maySendSnapshot(to *peer) bool {
+	answers := func(p *peer) bool { return c.now-p.contactAt < snapshotSilenceTimeouts*c.cfg.ElectionTimeout }
+	ahead := 0
+	for _, p := range c.peers {
+		if p.snapshot.active && p.snapshot.reportAt == 0 && answers(p) && (nodeid.IsLocal(to.id) || !nodeid.IsLocal(p.id)) {
+			ahead++
+		}
+	}
+	return c.members.IsVoter(to.id) || ahead < concurrentSnapshotsMax && answers(to)
 }
 
 // SnapshotSent must be called once for each member in Output.SnapshotsFor.

@@ -3,6 +3,8 @@ package raftmsg
 import (
 	"fmt"
 	"slices"
+
+	"github.com/redoubt-db/redoubt/internal/nodeid"
 )
 
 // ChangeKind says what a Change does. The numbers are part of the formats.
@@ -66,6 +68,9 @@ func nodeName(node uint64) []byte {
 }
 
 // Membership is the result of the changes in a log. Its slices are sorted, and never changed.
+//
+// Local members are among the Learners. They are not added to Removed, since a group may see
+// thousands of them, and a node that has never voted cannot harm Raft by returning.
 type Membership struct {
 	ChangeIndex               uint64 // of the last accepted change
 	Voters, Learners, Removed []uint64
@@ -94,7 +99,11 @@ func (m *Membership) Apply(c Change, index uint64) (accepted bool) {
 		}
 		m.Voters = without(m.Voters, c.Node)
 		m.Learners = without(m.Learners, c.Node)
-		m.Removed = with(m.Removed, c.Node)
+		if !nodeid.IsLocal(c.Node) {
+			m.Removed = with(m.Removed, c.Node)
+		}
+	case c.Kind == AddVoter && nodeid.IsLocal(c.Node):
+		return false
 	case slices.Contains(m.Removed, c.Node), m.IsVoter(c.Node), c.Kind == AddLearner && m.IsMember(c.Node):
 		return false
 	case c.Kind == AddVoter:

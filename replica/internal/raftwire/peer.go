@@ -93,12 +93,14 @@ func (t *Transport) peer(to route) *peer {
 	return p
 }
 
-// SetAddress sets the address of a node.
+// SetAddress sets the address of a node. An empty address forgets the node.
 func (t *Transport) SetAddress(node uint64, address string) {
 	t.peersMu.Lock()
 	defer t.peersMu.Unlock()
 	if t.addresses[node] != address {
-		t.addresses[node] = address
+		if t.addresses[node] = address; address == "" {
+			delete(t.addresses, node)
+		}
 		t.retireBoth(node)
 	}
 }
