@@ -5,6 +5,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/clients/internal/sockets"
+	"github.com/redoubt-db/redoubt/internal/nodeid"
 	"github.com/redoubt-db/redoubt/internal/proxyheader"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -26,7 +27,7 @@ type Peer struct {
 	LastWriteRev     uint64 // main revision of its last write
 	SeesMaster       bool   // INFO shows it a master even if this member is a follower: see failover.go
 	SpansShards      bool   // it takes all shards for one server: see shards.Cluster.IsOneServer
-	SeesOneServer    bool   // it has come through a load balancer: see seesOneServer
+	SeesOneServer    bool   // it has come through a load balancer, or to a local member: see seesOneServer
 }
 
 // Peer describes the client. Only the session's loop may call it.
@@ -68,9 +69,13 @@ func (s *Session) setFlag(f uint32, on bool) {
 //
 // A health check that expects role:master must fail at a member without a leader. It passes at the
 // followers that have one: they accept writes, and a real client may send the same header. Relayed
-// clients see a master even during an election, because some ask only once.
+// clients see a master even during an election, because some ask only once. So do the clients of a
+// local member.
 func seesOneServer(s *Session) bool {
 	origin := sockets.OriginOf(s.conn)
+	if origin == proxyheader.Direct && nodeid.IsLocal(s.svc.replica.ID()) && s.loop != s.svc.listeners.inProcessLoop && !isMemberConn(s) {
+		origin = proxyheader.Relayed
+	}
 	if origin == proxyheader.Direct || !s.svc.forwardsToShards {
 		return false
 	}

@@ -44,7 +44,7 @@ type groupHandler func(s *Session, args [][]byte, local run) resp.Value
 func newGroupScope(svc *Service) *groupScope {
 	g := &groupScope{svc: svc, firstSerial: rand.Uint64()}
 	g.lastTable.Store(&subscribers.Table{})
-	g.peers = peers.New(peers.Options{Context: svc.ctx, Others: g.nodesInScope, Dial: g.dial,
+	g.peers = peers.New(peers.Options{Context: svc.ctx, Others: g.nodesInScope, Dial: g.dial, IsLost: svc.node.IsMemberLost,
 		OnLeftOut: func(m peers.Member, err error) {
 			svc.log.Warn("A member does not answer, so commands such as CLIENT LIST leave out its clients", "member", m.Address, "err", err)
 		}})

@@ -77,6 +77,7 @@ type Node struct {
 
 	// AppliedElsewhere returns the highest applied index of the other members that serve, or 0.
 	AppliedElsewhere func() uint64
+	IsMemberLost     func(node uint64) bool // see peers.Options.IsLost
 
 	GroupLatency func() diagnostics.GroupLatency                                 // for LATENCY DOCTOR
 	DialMember   func(ctx context.Context, address string) (*client.Conn, error) // at its client port

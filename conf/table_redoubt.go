@@ -25,9 +25,9 @@ func redoubtDirectives() []Directive {
 		{Name: "join", Kind: String, Unset: true, Scope: Node, Meaning: Active,
 			Summary: "Client port of any member as host:port, or several with commas between them. A new node joins their cluster. A " +
 				"node that already belongs to a cluster asks them where its other members are."},
-		{Name: "join-as", Kind: Enum, Values: []string{"voter", "learner"}, Default: "voter", Scope: Node, Meaning: Active,
-			Summary: "What a new node becomes when it has caught up: a voter, or a learner, which has all data and counts " +
-				"towards no quorum."},
+		{Name: "join-as", Kind: Enum, Values: []string{"voter", "learner", "local"}, Default: "voter", Scope: Node, Meaning: Active,
+			Summary: "What a new node becomes when it has caught up: a voter; a learner, which has all data and counts " +
+				"towards no quorum; or a [local member](local.md), a learner on an application's machine that may come and go."},
 		{Name: "initial-cluster", Kind: String, Unset: true, Scope: Node, Meaning: Active,
 			Summary: "Client ports of all first members as host:port, with commas between them. All members must list the same nodes, " +
 				"themselves included, in any order and by any name. When all are there, one of them forms the cluster and the " +

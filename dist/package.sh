@@ -37,7 +37,7 @@ for arch in $archs; do
 	install -m 0644 dist/completion/redoubt.fish "$root/usr/share/fish/vendor_completions.d/"
 	licenses=$work/$arch/THIRD-PARTY-LICENSES
 	bash dist/licenses.sh "$root/usr/bin/redoubt" >"$licenses"
-	install -m 0644 dist/monitoring/* dist/cache.conf dist/haproxy.cfg dist/nginx.conf "$root/usr/share/doc/redoubt/"
+	install -m 0644 dist/monitoring/* dist/cache.conf dist/local.conf dist/haproxy.cfg dist/nginx.conf "$root/usr/share/doc/redoubt/"
 	# Minimal systems keep only this file of a package's documentation.
 	cat NOTICE <(echo) LICENSE <(echo) "$licenses" >"$root/usr/share/doc/redoubt/copyright"
 	chmod 0644 "$root/usr/share/doc/redoubt/copyright"
@@ -46,7 +46,7 @@ for arch in $archs; do
 	flat=redoubt-$version-linux-$arch
 	mkdir "$work/$arch/$flat"
 	cp "$root/usr/bin/redoubt" dist/redoubt.conf dist/systemd/redoubt.service dist/redoubt.1 LICENSE NOTICE README.md "$work/$arch/$flat"
-	cp -r dist/completion dist/monitoring dist/cache.conf dist/haproxy.cfg dist/nginx.conf "$licenses" "$work/$arch/$flat"
+	cp -r dist/completion dist/monitoring dist/cache.conf dist/local.conf dist/haproxy.cfg dist/nginx.conf "$licenses" "$work/$arch/$flat"
 	tar -C "$work/$arch" "${packed[@]}" -c "$flat" | gzip -9n >"$out/$flat.tar.gz"
 	echo "dist/out/$flat.tar.gz"
 

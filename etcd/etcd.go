@@ -41,6 +41,7 @@ import (
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/etcd/internal/watches"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
+	"github.com/redoubt-db/redoubt/internal/nodeid"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/replica"
@@ -172,7 +173,7 @@ func urlUpdates(o Options, own string) (updates [][2]string) {
 	}
 	o.Machine.RUnlock()
 	self, group := o.Replica.ID(), o.Replica.Membership()
-	if urls[self] != own {
+	if urls[self] != own && !nodeid.IsLocal(self) { // no client should move to a local member
 		updates = append(updates, [2]string{keyspace.EtcdURLDirective(self), own})
 	}
 	for _, node := range slices.Sorted(maps.Keys(urls)) {

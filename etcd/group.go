@@ -42,7 +42,7 @@ func (a *grpcAPI) members() (list []*pb.Member, err error) {
 	})
 	for _, m := range a.o.Group.Members() {
 		member := &pb.Member{ID: m.NodeID, Name: cmp.Or(m.Name, members.FormatID(m.NodeID)), PeerURLs: []string{"raft://" + m.RaftAddress},
-			IsLearner: m.Role == replica.Learner}
+			IsLearner: m.Role != replica.Voter}
 		if url := urls[m.NodeID]; url != "" {
 			member.ClientURLs = []string{url}
 		}
@@ -69,7 +69,7 @@ func (a *grpcAPI) MemberPromote(ctx context.Context, q *pb.MemberPromoteRequest)
 	switch role, is := a.roleOf(q.ID); {
 	case !is:
 		return nil, rpctypes.ErrGRPCMemberNotFound
-	case role != replica.Learner:
+	case role == replica.Voter:
 		return nil, rpctypes.ErrGRPCMemberNotLearner
 	}
 	if err := changeMember(ctx, a.o.Group.Promote, q.ID); err != nil {
@@ -111,7 +111,7 @@ func (a *grpcAPI) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse
 	role, _ := a.roleOf(info.NodeID)
 	reply := &pb.StatusResponse{
 		Header: a.currentHeader(), Version: version, StorageVersion: version, DowngradeInfo: &pb.DowngradeInfo{},
-		IsLearner: role == replica.Learner,
+		IsLearner: role == replica.Learner || role == replica.Local,
 		RaftTerm:  info.Term, RaftIndex: max(info.LastLogIndex, info.AppliedIndex), RaftAppliedIndex: info.AppliedIndex,
 		DbSizeQuota: a.o.Conf.Bytes("quota-bytes"),
 	}

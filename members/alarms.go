@@ -70,7 +70,7 @@ func (g *Group) Alarms() (list []alarm.Alarm) {
 		}
 		list = append(list, alarm.Alarm{Name: a.Name, NodeID: a.NodeID, Reason: reason})
 	}
-	own, members := g.replica.ID(), g.Members()
+	own, members := g.replica.ID(), g.AllMembers()
 	list = append(list, withNode(own, g.LocalAlarms())...)
 	list = append(list, withNode(own, g.splitGroupAlarms(members))...)
 	list = append(list, g.unknownHostAlarms(members)...)
@@ -101,6 +101,12 @@ func withNode(node uint64, list []alarm.Alarm) []alarm.Alarm {
 // does not answer.
 func (g *Group) alarmsOf(m Member) []alarm.Alarm {
 	h, fresh := g.RecentStatus(m.NodeID)
+	if m.Role == replica.Local { // its absence is normal
+		if !fresh {
+			return nil
+		}
+		return h.Alarms
+	}
 	silence := g.Silence(m.NodeID)
 	g.mu.Lock()
 	err := g.helloErrsByAddress[m.ClientAddress]
@@ -141,7 +147,7 @@ func (g *Group) unknownHostAlarms(members []Member) (list []alarm.Alarm) {
 // known by a host name may be at any host.
 func (g *Group) mayBeAt(m *Member, host string) bool {
 	at, _, _ := net.SplitHostPort(m.RaftAddress)
-	if net.ParseIP(at) != nil && at != host || m.NodeID == g.replica.ID() {
+	if net.ParseIP(at) != nil && at != host || m.NodeID == g.replica.ID() || m.Role == replica.Local {
 		return false
 	}
 	h, known := g.LastStatus(m.NodeID)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/redoubt-db/redoubt/internal/nodeid"
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
@@ -23,6 +24,8 @@ type hashComparison struct {
 
 // compareHashes compares the members at one revision: the newest of those for which the most nodes
 // reported a hash. The milestones of a node have ascending revisions.
+//
+// Local members count toward no majority: a damaged leader may have sent its data to all of them.
 func compareHashes(reported map[uint64][]mvcc.RevisionHash) (f hashComparison) {
 	at := map[uint64]map[uint64]uint64{}
 	for node, list := range reported {
@@ -34,7 +37,7 @@ func compareHashes(reported map[uint64][]mvcc.RevisionHash) (f hashComparison) {
 		}
 	}
 	for rev, hashes := range at {
-		if c := cmp.Compare(len(hashes), len(f.hashesByNode)); c > 0 || c == 0 && rev > f.revision {
+		if cmp.Or(countNonLocal(hashes)-countNonLocal(f.hashesByNode), len(hashes)-len(f.hashesByNode), cmp.Compare(rev, f.revision)) > 0 {
 			f.revision, f.hashesByNode = rev, hashes
 		}
 	}
@@ -42,15 +45,26 @@ func compareHashes(reported map[uint64][]mvcc.RevisionHash) (f hashComparison) {
 		return hashComparison{}
 	}
 	votes := map[uint64]int{}
-	for _, hash := range f.hashesByNode {
-		votes[hash]++
+	for node, hash := range f.hashesByNode {
+		if !nodeid.IsLocal(node) {
+			votes[hash]++
+		}
 	}
 	for _, node := range slices.Sorted(maps.Keys(f.hashesByNode)) {
-		if len(votes) > 1 && votes[f.hashesByNode[node]] <= len(f.hashesByNode)/2 {
+		if len(votes) > 0 && votes[f.hashesByNode[node]] <= countNonLocal(f.hashesByNode)/2 {
 			f.divergentNodes = append(f.divergentNodes, node)
 		}
 	}
 	return f
+}
+
+func countNonLocal[V uint64 | []mvcc.RevisionHash](byNode map[uint64]V) (n int) {
+	for node := range byNode {
+		if !nodeid.IsLocal(node) {
+			n++
+		}
+	}
+	return n
 }
 
 // text lists the hashes by node.
@@ -67,7 +81,7 @@ func (c hashComparison) text() string {
 // decide.
 func (g *Group) compare() {
 	reported := g.reportedMilestones()
-	if f := compareHashes(reported); len(f.hashesByNode) == len(reported) && len(f.divergentNodes) > 0 {
+	if f := compareHashes(reported); countNonLocal(f.hashesByNode) == countNonLocal(reported) && len(f.divergentNodes) > 0 {
 		g.raiseCorrupt(f, &g.loggedDivergentNodes)
 	}
 }
@@ -79,7 +93,7 @@ func (g *Group) reportedMilestones() map[uint64][]mvcc.RevisionHash {
 		return nil
 	}
 	reported := map[uint64][]mvcc.RevisionHash{g.replica.ID(): own}
-	for _, m := range g.Members() {
+	for _, m := range g.AllMembers() {
 		if h, ok := g.RecentStatus(m.NodeID); ok && len(h.RevisionHashes) > 0 && m.NodeID != g.replica.ID() {
 			reported[m.NodeID] = h.RevisionHashes
 		}

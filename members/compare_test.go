@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/internal/nodeid"
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
@@ -15,6 +16,7 @@ func TestCompareHashes(t *testing.T) {
 		}
 		return list
 	}
+	a, b := nodeid.Local(1), nodeid.Local(2)
 	for _, c := range []struct {
 		what     string
 		reported reported
@@ -29,6 +31,9 @@ func TestCompareHashes(t *testing.T) {
 		{"one of three", reported{1: at(5, 51), 2: at(5, 50), 3: at(5, 50)}, 5, []uint64{1}},
 		{"two of five", reported{1: at(5, 51), 2: at(5, 50), 3: at(5, 50), 4: at(5, 50), 5: at(5, 52)}, 5, []uint64{1, 5}},
 		{"two, and none to decide", reported{7: at(5, 51), 2: at(5, 50)}, 5, []uint64{2, 7}},
+		{"local members do not outvote voters", reported{1: at(5, 51), 2: at(5, 50), 3: at(5, 50), a: at(5, 51), b: at(5, 51)}, 5,
+			[]uint64{1, a, b}},
+		{"nor choose the revision", reported{1: at(4, 40, 5, 50), 2: at(5, 50), a: at(4, 40), b: at(4, 40)}, 5, nil},
 		{"three opinions", reported{1: at(5, 51), 2: at(5, 50), 3: at(5, 52)}, 5, []uint64{1, 2, 3}},
 	} {
 		if got := compareHashes(c.reported); got.revision != c.revision || !slices.Equal(got.divergentNodes, c.differ) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/replica"
 )
 
 // Chain hashes cover what members wrote (compare.go). Content hashes cover what the data is now, in
@@ -115,8 +116,8 @@ func (cc *contentChecker) compare() hashComparison {
 	}
 	reported := map[uint64][]mvcc.RevisionHash{cc.replica.ID(): {{Revision: rev, ChainHash: own}}}
 	var waiting []Member
-	for _, m := range cc.Members() {
-		if _, ok := cc.RecentStatus(m.NodeID); ok && m.NodeID != cc.replica.ID() {
+	for _, m := range cc.AllMembers() {
+		if _, ok := cc.RecentStatus(m.NodeID); ok && m.NodeID != cc.replica.ID() && (m.Role != replica.Local || cc.IsLeader()) {
 			waiting = append(waiting, m)
 		}
 	}

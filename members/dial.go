@@ -65,6 +65,7 @@ func (g *Group) connect(ctx context.Context, to dialTarget) (_ net.Conn, err err
 		if config, err = g.TLS.ToClientPort(host, to.name); err != nil {
 			return nil, err
 		}
+		config = g.locals.adaptTLS(config)
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialMax) // for the handshake, too
 	defer cancel()

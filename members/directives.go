@@ -28,6 +28,10 @@ func (g *Group) Warnings() []string {
 		list = append(list, fmt.Sprintf("This member still uses heartbeat-interval %d and election-timeout %d. Restart it to use the "+
 			"group's values", t.HeartbeatInterval.Milliseconds(), t.ElectionTimeout.Milliseconds()))
 	}
+	if role, wanted := g.role(), g.Conf.String("join-as"); role != 0 && g.JoinPlan.IsLocal != (wanted == roleLocal) {
+		list = append(list, fmt.Sprintf("join-as %s has no effect, because this node's data directory has the role %s. To change the "+
+			"role, start with an empty directory", wanted, RoleName(role)))
+	}
 	for _, m := range members {
 		peer, _ := g.LastStatus(m.NodeID)
 		list = append(list, g.Settings.PeerWarnings(m.ClientAddress, peer.UniformDirectives)...)

@@ -3,6 +3,7 @@ package members
 import (
 	"slices"
 
+	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/sm"
 )
 
@@ -25,6 +26,7 @@ func (g *Group) recordHello(i helloRequest) {
 	if i.raftAddress != "" && g.replica.Address(i.nodeID) != i.raftAddress {
 		g.replica.SetAddress(i.nodeID, i.raftAddress)
 	}
+	g.learnOf(i.nodeID)
 	now := g.Clock.Mono()
 	g.mu.Lock()
 	last := g.lastHello[i.nodeID]
@@ -83,7 +85,7 @@ func (g *Group) targets() (list []string) {
 	own := g.replica.ID()
 	membership := g.replica.Membership()
 	lost := false
-	for _, m := range g.machine.Members() {
+	for _, m := range g.loggedMembers() {
 		if _, ok := membership.Role(m.NodeID); !ok || m.NodeID == own {
 			continue
 		}
@@ -111,7 +113,7 @@ func (g *Group) fallbackAddresses() []string {
 	defer g.mu.Unlock()
 	for _, h := range g.peerStatus {
 		for _, m := range h.Members {
-			if m.NodeID != g.replica.ID() && m.ClientAddress != "" {
+			if m.NodeID != g.replica.ID() && m.ClientAddress != "" && m.Role != replica.Local {
 				list = append(list, m.ClientAddress)
 			}
 		}
@@ -133,6 +135,7 @@ func (g *Group) SetAddresses(list []sm.Member) {
 		if addresses, ok := g.recentAddresses(m.NodeID); ok {
 			m.RaftAddress = addresses.raftAddress
 		}
+		g.learnOf(m.NodeID)
 		g.replica.SetAddress(m.NodeID, m.RaftAddress)
 	}
 }

@@ -3,6 +3,8 @@ package members
 import (
 	"slices"
 	"sync"
+
+	"github.com/redoubt-db/redoubt/internal/nodeid"
 )
 
 // A node that starts on a copy of a member's directory has that member's ID. It looks like a member
@@ -49,7 +51,7 @@ func (d *identityGuard) admits(node uint64, runID, clientAddress, raftAddress st
 // first seen. Then both ran at the same time, so they do not share a directory.
 func (d *identityGuard) isDuplicate(i helloRequest) bool {
 	status, isRecent := d.g.RecentStatus(i.nodeID)
-	if !isRecent || status.RunID == i.runID {
+	if !isRecent || status.RunID == i.runID || nodeid.IsLocal(i.nodeID) { // the copy of a local member takes a new ID
 		return false
 	}
 	d.mu.Lock()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
+	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/sm"
 )
 
@@ -33,15 +34,18 @@ type membersFile struct {
 	groupID     uint64
 	scanSeed    uint64
 	wantsToVote bool
+	isLocal     bool
 	members     []sm.Member
 	timing      RaftTiming // stored in milliseconds; zero in files of early versions, which ignore that line
 }
 
 // newMembersFile returns the file of a node that is about to join the group of another.
-func newMembersFile(h *HelloReply, wantsToVote bool, timing RaftTiming) *membersFile {
-	f := &membersFile{groupID: h.GroupID, scanSeed: h.ScanSeed, wantsToVote: wantsToVote, timing: timing}
+func (l *Lifecycle) newMembersFile(h *HelloReply, wantsToVote bool, timing RaftTiming) *membersFile {
+	f := &membersFile{groupID: h.GroupID, scanSeed: h.ScanSeed, wantsToVote: wantsToVote, isLocal: l.isLocal.Load(), timing: timing}
 	for _, m := range h.Members {
-		f.members = append(f.members, m.Member)
+		if m.Role != replica.Local {
+			f.members = append(f.members, m.Member)
+		}
 	}
 	return f
 }
@@ -81,7 +85,8 @@ func readMembersFile(dir string) (*membersFile, error) {
 	if _, err := fmt.Fscanf(in, "cluster %d\nseed %d\nwants %s\n", &f.groupID, &f.scanSeed, &wants); err != nil {
 		return nil, damaged
 	}
-	f.wantsToVote = wants != roleLearner
+	f.isLocal = wants == roleLocal
+	f.wantsToVote = wants != roleLearner && !f.isLocal
 	for {
 		var m sm.Member
 		line, err := in.ReadString('\n')
@@ -101,7 +106,9 @@ func readMembersFile(dir string) (*membersFile, error) {
 
 func (f *membersFile) write(dir string) error {
 	wants := roleVoter
-	if !f.wantsToVote {
+	if f.isLocal {
+		wants = roleLocal
+	} else if !f.wantsToVote {
 		wants = roleLearner
 	}
 	text := fmt.Appendf(nil, "redoubt-members %d\ncluster %d\nseed %d\nwants %s\n", membersFileFormat, f.groupID, f.scanSeed, wants)
@@ -118,7 +125,7 @@ func (f *membersFile) write(dir string) error {
 
 // writeFile keeps MEMBERS up to date once there is more than one member.
 func (g *Group) writeFile() {
-	list := g.machine.Members()
+	list := g.loggedMembers()
 	now := timingOf(g.Conf.View())
 	if g.IsStarting() { // the configuration may not have the group's values yet
 		now = g.JoinPlan.Timing
@@ -131,7 +138,8 @@ func (g *Group) writeFile() {
 	if !ok {
 		return
 	}
-	f := membersFile{groupID: g.replica.Cluster(), scanSeed: seed, wantsToVote: wantsToVote, members: list, timing: now}
+	f := membersFile{groupID: g.replica.Cluster(), scanSeed: seed, wantsToVote: wantsToVote, members: list, timing: now,
+		isLocal: g.JoinPlan.IsLocal}
 	if err := f.write(g.DataDir); err != nil {
 		g.Log.Warn("The file MEMBERS, with the addresses of the members, was not written", "err", err)
 		return

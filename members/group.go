@@ -23,12 +23,18 @@
 //
 // # How a member joins, leaves and is replaced
 //
-// A joining node asks each member to add it. It becomes a learner, which gets all data and does not
+// A joining node asks a member to add it. It becomes a learner, which gets all data and does not
 // vote. When an entry that it proposed comes back through the log, it has caught up, and promotes
 // itself to voter. With replace-lost-voters it asks the leader instead, which also removes the
 // voters that it replaces (voters.go). Remove removes a member permanently: its id is never reused,
 // and its process exits. A new node at the address of a member that is certainly gone replaces that
 // member (members.go). A member with damaged files becomes such a new node (repair.go).
+//
+// # Local members
+//
+// A local member is a learner on an application's machine. It talks only to voters and learners,
+// and they to it, so the work grows in proportion to the group (locals.go). The leader removes it
+// when it has been silent (locals_removal.go), and it joins again by itself.
 //
 // # What a leader does
 //
@@ -126,10 +132,9 @@ type Group struct {
 	Dialer       dial.Dialer // Raft shares it: two followers need no connection until the leader fails
 
 	// These are set by Start.
-	replica        *replica.Replica
-	machine        *sm.Machine
-	startedAtNanos int64       // monotonic nanoseconds
-	running        atomic.Bool // true once the fields above are set
+	replica *replica.Replica
+	machine *sm.Machine
+	running atomic.Bool // true once the fields above are set
 
 	helloRoundRequests    chan struct{}
 	voterRequests         chan struct{}   // a member has a new request for the leader
@@ -140,6 +145,8 @@ type Group struct {
 	announcing, promoting atomic.Bool
 	loggedErrors          errorDeduper
 	readSamples           readSampleLog
+	locals                localMembers
+	joinRequests          joinRequests
 
 	lastRepair                  atomic.Pointer[datadir.Repair] // nil without the alarm REPAIRED; set by Start
 	retiringOldID, oldIDRetired atomic.Bool
@@ -149,8 +156,9 @@ type Group struct {
 	helloErrsByAddress  map[string]error         // why there was no answer from a client address in the last round
 	progressByNode      map[uint64]applyProgress // of this node and the members that answer
 	lastHello           map[uint64]receivedHello
-	claimedByOtherGroup bool  // see foreign.go
-	caughtUpAtNanos     int64 // monotonic nanoseconds: when this node had last applied all that the leader had
+	knownSinceNanos     map[uint64]int64 // monotonic: when this process first learned of each node
+	claimedByOtherGroup bool             // see foreign.go
+	caughtUpAtNanos     int64            // monotonic nanoseconds: when this node had last applied all that the leader had
 	catchUpTarget       struct {
 		applied uint64 // the leader's applied index ...
 		at      int64  // ... at the time of this request; 0 if there is nothing to catch up with
@@ -166,7 +174,8 @@ type Group struct {
 func New(o Options) *Group {
 	g := &Group{Options: o, helloRoundRequests: make(chan struct{}, 1), peerStatus: map[uint64]PeerStatus{},
 		lastHello: map[uint64]receivedHello{}, connsByAddress: map[string]*client.Conn{}, helloErrsByAddress: map[string]error{},
-		voterRequests: make(chan struct{}, 1), alarmBoard: alarm.RaisedAlarms{Log: o.Log}}
+		voterRequests: make(chan struct{}, 1), alarmBoard: alarm.RaisedAlarms{Log: o.Log}, knownSinceNanos: map[uint64]int64{}}
+	g.locals.g, g.joinRequests.g = g, g
 	g.Settings = settings.New(settings.Options{Conf: o.Conf, Log: o.Log, MemoryLimitBytes: o.MemoryLimitBytes,
 		EstimateLogTime: o.Clock.Estimate, Submit: o.Submit, SubmitAndWait: o.SubmitAndWait})
 	g.Lifecycle = newLifecycle(g)
@@ -179,10 +188,10 @@ func (g *Group) Start(r *replica.Replica, m *sm.Machine) {
 	g.replica = r
 	g.machine = m
 	g.Settings.Start(r, m)
-	g.startedAtNanos = g.Clock.Mono()
 	g.lastRepair.Store(datadir.LastRepair(g.DataDir))
 	g.running.Store(true)
 	g.SetAddresses(m.Members())
+	g.joinRequests.wasAdded.Store(!g.JoinPlan.IsFirstStartup)
 	g.done.Go(g.run)
 }
 
@@ -228,6 +237,7 @@ func (g *Group) run() {
 			}
 			return
 		}
+		g.locals.update()
 		g.round()
 		g.SetAddresses(g.machine.Members())
 		g.compare()
@@ -235,7 +245,7 @@ func (g *Group) run() {
 		g.trackProgress()
 		g.alarmBoard.Update(g.Alarms())
 		g.OnHelloRound()
-		if g.register() {
+		if g.register() || g.JoinPlan.IsLocal { // many of them may be waiting for their data
 			timer.Reset(roundInterval)
 		} else {
 			timer.Reset(fastRoundInterval)

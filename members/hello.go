@@ -9,6 +9,7 @@ import (
 	"unicode"
 
 	"github.com/redoubt-db/redoubt/internal/client"
+	"github.com/redoubt-db/redoubt/internal/nodeid"
 	"github.com/redoubt-db/redoubt/members/alarm"
 	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
 	"github.com/redoubt-db/redoubt/mvcc"
@@ -32,6 +33,7 @@ const (
 	roleUnknown = "unknown"
 	roleVoter   = "voter"
 	roleLearner = "learner"
+	roleLocal   = "local"
 	roleRemoved = "removed"
 
 	roleDuplicate = "duplicate" // another process is the member with that ID
@@ -58,9 +60,10 @@ type HelloReply struct {
 	GroupSemantics     uint64              // the group's version, as far as the node has applied the log
 	DiskSaveMicros     int64               // microseconds that saving a batch took recently; 0 if unknown
 	RevisionHashes     []mvcc.RevisionHash // the newest, for compare
-	Members            []Member
-	SharedDirectives   [][2]string   // the shared directives
-	Alarms             []alarm.Alarm // the node's own alarms
+	Members            []Member            // see Group.Members
+	Locals             []LocalStatus       // not for voters and learners, which ask the local members themselves
+	SharedDirectives   [][2]string         // the shared directives
+	Alarms             []alarm.Alarm       // the node's own alarms
 	// one more than the highest main revision that may be compacted without affecting the node's
 	// change feed consumers; 0 means no limit
 	FeedCompactionLimit uint64
@@ -93,8 +96,11 @@ type Member struct {
 
 // RoleName returns a role as commands show it.
 func RoleName(role replica.Role) string {
-	if role == replica.Learner {
+	switch role {
+	case replica.Learner:
 		return roleLearner
+	case replica.Local:
+		return roleLocal
 	}
 	return roleVoter
 }
@@ -106,6 +112,12 @@ type helloRequest struct {
 	runID                      string            // of this process
 	expectedMemberID           uint64            // the member that is expected to answer; 0 for any
 	request                    lifecycle.Request // to the leader; releases before 0.9.0 ignore it
+}
+
+// involvesLocal reports whether the request is from or for a local member. Such a request claims no
+// address for its group, and no node waits for its sender.
+func (r helloRequest) involvesLocal() bool {
+	return nodeid.IsLocal(r.nodeID) || nodeid.IsLocal(r.expectedMemberID)
 }
 
 func (r helloRequest) args() []string {
@@ -157,7 +169,10 @@ func (h *HelloReply) Value() resp.Value {
 	for i, m := range h.Members {
 		members[i] = resp.Array(number(m.NodeID), text(RoleName(m.Role)), text(m.RaftAddress), text(m.ClientAddress), text(m.Name))
 	}
-	var hashes, directives, uniform, alarms []resp.Value
+	var hashes, directives, uniform, alarms, locals []resp.Value
+	for _, l := range h.Locals {
+		locals = append(locals, resp.Array(number(l.NodeID), number(l.AppliedIndex), number(l.AgeMillis), number(l.FeedCompactionLimit)))
+	}
 	for _, m := range h.RevisionHashes {
 		hashes = append(hashes, number(m.Revision), number(m.ChainHash))
 	}
@@ -205,6 +220,7 @@ func (h *HelloReply) Value() resp.Value {
 		text("config"), text(h.ConfigHash),
 		text("manages"), boolean(h.ManagesVoters),
 		text(reportWord), text(h.Report),
+		text("locals"), resp.Array(locals...),
 	)
 }
 
@@ -245,12 +261,22 @@ func parseHello(r client.Reply) (*HelloReply, error) {
 		}
 		member := Member{Member: sm.Member{NodeID: number(m.List[0].Text), RaftAddress: m.List[2].Text, ClientAddress: m.List[3].Text,
 			Name: m.List[4].Text}, Role: replica.Voter}
-		if m.List[1].Text == roleLearner {
+		switch m.List[1].Text {
+		case roleLearner:
 			member.Role = replica.Learner
+		case roleLocal:
+			member.Role = replica.Local
 		}
 		h.Members = append(h.Members, member)
 	}
 	// Early versions do not send the rest.
+	for _, l := range fields["locals"].List {
+		if len(l.List) < 4 {
+			return nil, errNotRedoubt
+		}
+		at := func(i int) uint64 { return number(l.List[i].Text) }
+		h.Locals = append(h.Locals, LocalStatus{at(0), at(1), at(2), at(3)})
+	}
 	for _, p := range pairs(fields["alarms"]) {
 		h.Alarms = append(h.Alarms, alarm.Alarm{Name: p[0], Reason: p[1]})
 	}
@@ -292,7 +318,7 @@ func (g *Group) AnswerHello(args [][]byte) resp.Value {
 			if !isDuplicate && l.identities.admits(i.nodeID, i.runID, i.clientAddress, i.raftAddress) {
 				g.recordHello(i)
 			}
-		case i.expectedMemberID != 0 && !slices.Contains(g.JoinPlan.neighborGroups, i.groupID):
+		case i.expectedMemberID != 0 && !i.involvesLocal() && !slices.Contains(g.JoinPlan.neighborGroups, i.groupID):
 			g.handleForeignClaim(i.clientAddress)
 		}
 	}
@@ -318,7 +344,8 @@ func (g *Group) hello(requester uint64) *HelloReply {
 		AppliedIndex: g.replica.Applied(), LogTimeMillis: g.Clock.Estimate(), ContinuesGroupTime: g.Clock.continuesGroupTime.Load(),
 		WallClockMillis: g.Clock.WallClock().UnixMilli(),
 		DiskSaveMicros:  g.replica.DiskTime().Microseconds(), NewestSemantics: g.NewestSemantics, GroupSemantics: g.machine.Semantics(),
-		Members: g.members(&membership), Alarms: g.LocalAlarms(), PlainPort: g.PlainPort(), FeedCompactionLimit: g.FeedCompactionLimit(),
+		Members: slices.DeleteFunc(g.members(&membership), g.isOtherLocal),
+		Alarms:  g.LocalAlarms(), PlainPort: g.PlainPort(), FeedCompactionLimit: g.FeedCompactionLimit(),
 		SentinelPort: sentinelPort, Stopping: g.isStopping(), ManagesVoters: g.managesVoters(g.replica.ID()),
 		ReplicaPriority: g.Conf.Int("replica-priority"), IsUnannounced: !g.Conf.Bool("replica-announced"),
 		Hostname: g.Conf.String("cluster-announce-hostname"), BackupPolicy: g.BackupPolicy(), ConfigHash: g.Lifecycle.configHash(),
@@ -328,6 +355,9 @@ func (g *Group) hello(requester uint64) *HelloReply {
 	}
 	if _, ok := membership.Role(h.NodeID); !ok {
 		h.State = stateJoining
+	}
+	if !g.JoinPlan.IsLocal && (requester == 0 || nodeid.IsLocal(requester)) {
+		h.Locals = g.locals.statuses(membership.Locals)
 	}
 	h.UniformDirectives = g.Settings.Uniform()
 	h.ScanSeed, _ = g.machine.Seed()

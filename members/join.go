@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/internal/nodeid"
 	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
 	"github.com/redoubt-db/redoubt/members/internal/settings"
 	"github.com/redoubt-db/redoubt/replica"
@@ -27,8 +28,9 @@ type JoinPlan struct {
 	MemberClientAddresses []string          // client addresses of members
 	Timing                RaftTiming        // for Raft
 	WantsToVote           bool              // this node wants to vote when it has caught up
+	IsLocal               bool              // this node is a local member, or joins as one
 	IsInitialMember       bool              // this startup has formed the group together with the others of initial-cluster
-	KeepsSettings         bool              // a member has restarted itself, and proposes no directive and no user
+	KeepsSettings         bool              // it proposes no directive and no user: it has restarted itself, or is local
 
 	isJoining      bool     // it has not completed a startup in the group of GroupID
 	neighborGroups []uint64 // had called when this node founded its group, and are not its own
@@ -46,11 +48,12 @@ func (g *Group) Find(isAutomatic bool) (err error) {
 	o, err := g.Lifecycle.find()
 	if err == nil {
 		err = g.Settings.Plan(settings.Node{IsJoining: o.IsFirstStartup && o.GroupID != 0, IsInitialMember: o.IsInitialMember,
-			HasPeers: len(o.RaftAddressesByNode) > 1})
+			HasPeers: len(o.RaftAddressesByNode) > 1 || o.IsLocal, IsLocal: o.IsLocal})
 	}
 	if o.KeepsSettings = !o.IsFirstStartup && (isAutomatic || datadir.Has(g.DataDir, datadir.Resuming)); o.KeepsSettings {
 		g.Settings.PostponeEdits()
 	}
+	o.KeepsSettings = o.KeepsSettings || o.IsLocal
 	o.Timing = startTiming(g.Conf.View(), o.Timing, g.Settings.IsEdited)
 	o.isJoining = o.IsFirstStartup && o.GroupID != 0 || g.Settings.IsJoining()
 	g.JoinPlan = o
@@ -128,6 +131,8 @@ func (l *Lifecycle) inspect() (o JoinPlan, self lifecycle.Report, err error) {
 			o.MemberClientAddresses = append(o.MemberClientAddresses, m.ClientAddress)
 		}
 	}
+	o.IsLocal = l.decideRole(id, file)
+	o.WantsToVote = o.WantsToVote && !o.IsLocal
 	o.MemberClientAddresses = g.others(o.MemberClientAddresses)
 	self = lifecycle.Report{State: lifecycle.Closed, GroupID: id.GroupID, NodeID: id.NodeID, Members: file.lifecycleMembers()}
 	switch {
@@ -141,11 +146,28 @@ func (l *Lifecycle) inspect() (o JoinPlan, self lifecycle.Report, err error) {
 	case len(join) > 0 && len(o.MemberClientAddresses) == 0:
 		return o, self, fmt.Errorf("join names this node itself, which others reach at %s: name a member of the cluster",
 			g.OwnAddresses.ClientAddress)
+	case o.IsLocal && len(o.MemberClientAddresses) == 0:
+		return o, self, errors.New("join-as local needs join, with the addresses of the voters")
 	default:
 		g.Settings.ForgetRecord() // an interrupted join may have left the file
 		return o, lifecycle.Report{State: lifecycle.Empty}, g.checkReach(o.MemberClientAddresses)
 	}
 	return o, self, nil
+}
+
+// decideRole reports whether this node is a local member, and records that. Files keep the role in
+// which they were written, since a local member may delete its files.
+func (l *Lifecycle) decideRole(id replica.Identity, file *membersFile) (isLocal bool) {
+	switch wasLocal := file != nil && file.isLocal; {
+	case id.NodeID != 0 && (!id.IsFirstStartup || file != nil):
+		isLocal = nodeid.IsLocal(id.NodeID)
+	case file != nil && datadir.HasFiles(l.g.DataDir):
+		isLocal = wasLocal
+	default:
+		isLocal = wasLocal || l.g.Conf.String("join-as") == roleLocal
+	}
+	l.isLocal.Store(isLocal)
+	return isLocal
 }
 
 // awaitDecision returns the first decision that is not Wait. Until then it serves the client port.
@@ -165,7 +187,7 @@ func (l *Lifecycle) awaitDecision(o *JoinPlan, self lifecycle.Report) (lifecycle
 			isListening = true
 		}
 		if d.Backs == before.Backs && slices.Equal(d.Found, before.Found) {
-			time.Sleep(decisionInterval)
+			time.Sleep(l.interval())
 		}
 	}
 }
@@ -232,11 +254,12 @@ func (g *Group) adoptCluster(o *JoinPlan, h *HelloReply) error {
 	o.GroupID = h.GroupID
 	o.ScanSeed = h.ScanSeed
 	o.Timing = timingOf(g.Conf.View())
-	for _, m := range h.Members {
+	file := g.Lifecycle.newMembersFile(h, o.WantsToVote, o.Timing)
+	for _, m := range file.members {
 		o.RaftAddressesByNode[m.NodeID] = m.RaftAddress
 		o.MemberClientAddresses = append(o.MemberClientAddresses, m.ClientAddress)
 	}
 	o.MemberClientAddresses = g.others(o.MemberClientAddresses)
 	g.Log.Info("Joining a cluster", "cluster", FormatID(h.GroupID), "members", len(h.Members))
-	return newMembersFile(h, o.WantsToVote, o.Timing).write(g.DataDir)
+	return file.write(g.DataDir)
 }

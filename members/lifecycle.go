@@ -40,6 +40,7 @@ type Lifecycle struct {
 	lossReason     atomic.Pointer[string]           // of the alarm DATALOSS; never nil
 	setAsideReason atomic.Pointer[string]           // never nil
 	hasJoined      atomic.Bool                      // see JoinProblem
+	isLocal        atomic.Bool                      // see JoinPlan
 	hasVoted       atomic.Bool                      // see wantsToVote
 
 	mu      sync.Mutex
@@ -72,6 +73,15 @@ func (l *Lifecycle) reset(state lifecycle.State) {
 	l.report.Store(&lifecycle.Report{State: state})
 	l.waitReason.Store(new(string))
 	l.seesLeader.Store(false)
+}
+
+// interval returns the time between two decisions. Dozens of local members must not keep the
+// voters busy with new connections during an election.
+func (l *Lifecycle) interval() time.Duration {
+	if l.isLocal.Load() {
+		return roundInterval
+	}
+	return decisionInterval
 }
 
 // WaitReason says what this node waits for, or returns "".
@@ -126,6 +136,7 @@ func (l *Lifecycle) currentReport() lifecycle.Report {
 	g, r := l.g, *l.report.Load()
 	r.Address, r.RunID, r.Uptime = g.OwnAddresses.ClientAddress, g.RunID, time.Duration(g.Clock.Mono()-l.createdAtNanos)
 	r.Resumes, r.ConfigHash = g.Conf.Bool("resume-after-data-loss"), l.configHash()
+	r.IsLocal = l.isLocal.Load()
 	if g.Running() {
 		r.GroupID, r.NodeID, r.HasLeader = g.replica.Cluster(), g.replica.ID(), g.replica.Leader().Known
 		r.IsNew = g.FormedNewGroup()
@@ -146,6 +157,11 @@ func (l *Lifecycle) decide(s lifecycle.Situation) lifecycle.Decision {
 		s.SinceCurrent = time.Duration(l.g.Clock.Mono() - at)
 	}
 	d, now := lifecycle.Decide(&s), time.Now()
+	if s.Self.IsLocal && d.Action == lifecycle.Discard {
+		if err := l.commitThrough(d.Via, l.hellos[d.Via]); err != nil {
+			d.Action, d.Reason = lifecycle.Wait, d.Reason+", but it could not join again, which needs a valid masterauth: "+err.Error()
+		}
+	}
 	if d.Action != l.last.Action {
 		l.actionSince = now
 	}
@@ -232,7 +248,9 @@ func (l *Lifecycle) answerBeforeOpening(args [][]byte, isMember bool) resp.Value
 	}
 	r := l.currentReport()
 	if len(args) >= 6 && isMember {
-		l.addCaller(string(args[5]))
+		if i, _ := parseIntroduction(args[2:]); !i.involvesLocal() {
+			l.addCaller(i.clientAddress)
+		}
 	}
 	h := &HelloReply{State: stateForming, RequesterRole: roleUnknown, RunID: r.RunID, ConfigHash: r.ConfigHash,
 		Report: l.answerSurvey(args[2:], isMember)}

@@ -11,10 +11,12 @@ import (
 	"time"
 	"unicode"
 
+	"golang.org/x/sys/unix"
+
+	"github.com/redoubt-db/redoubt/internal/nodeid"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/sm"
-	"golang.org/x/sys/unix"
 )
 
 // A learner is promoted when it lags by less than 1/promoteShare of the log, as in etcd.
@@ -26,10 +28,23 @@ const (
 // ErrNoQuorum is returned if a request was not confirmed by the log. It may still be applied.
 var ErrNoQuorum = errors.New("cluster: the log did not take the request")
 
-// Members returns the members in order of their ids.
-func (g *Group) Members() []Member {
+// Members returns the voters, the learners and this node, in order of their ids. It leaves out
+// other local members, on which nothing may depend.
+func (g *Group) Members() []Member { return slices.DeleteFunc(g.AllMembers(), g.isOtherLocal) }
+
+// AllMembers is Members with all local members.
+func (g *Group) AllMembers() []Member {
 	membership := g.replica.Membership()
 	return g.members(&membership)
+}
+
+func (g *Group) isOtherLocal(m Member) bool {
+	return nodeid.IsLocal(m.NodeID) && m.NodeID != g.replica.ID()
+}
+
+// loggedMembers returns the addresses in the log, without those of other local members.
+func (g *Group) loggedMembers() []sm.Member {
+	return slices.DeleteFunc(slices.Clone(g.machine.Members()), func(m sm.Member) bool { return g.isOtherLocal(Member{Member: m}) })
 }
 
 func (g *Group) members(membership *replica.Membership) (list []Member) {
@@ -48,6 +63,7 @@ func (g *Group) members(membership *replica.Membership) (list []Member) {
 	}
 	add(membership.Voters, replica.Voter)
 	add(membership.Learners, replica.Learner)
+	add(membership.Locals, replica.Local)
 	slices.SortFunc(list, func(a, b Member) int { return cmp.Compare(a.NodeID, b.NodeID) })
 	return list
 }
@@ -56,7 +72,7 @@ func (g *Group) members(membership *replica.Membership) (list []Member) {
 // were removed or are unknown. Of several nodes at one address it finds the member, since the log
 // may still name one that was removed.
 func (g *Group) Lookup(name string) (node uint64, ok bool) {
-	for _, m := range g.Members() {
+	for _, m := range g.AllMembers() {
 		if name == m.ClientAddress || m.Name != "" && name == m.Name {
 			return m.NodeID, true
 		}
@@ -65,8 +81,8 @@ func (g *Group) Lookup(name string) (node uint64, ok bool) {
 	return node, err == nil && node != 0
 }
 
-// Add makes a node a learner. If a member had the same address and is no longer there, it has lost
-// its disk or its address, and is removed first.
+// Add makes a node a learner or, if its ID says so, a local member. If a member had the same
+// address and is no longer there, it has lost its disk or its address, and is removed first.
 func (g *Group) Add(m sm.Member) error {
 	if err := checkMember(m); err != nil {
 		return err
@@ -76,8 +92,11 @@ func (g *Group) Add(m sm.Member) error {
 	if slices.Contains(g.replica.Membership().Removed, m.NodeID) {
 		return replica.ErrRemoved
 	}
-	for _, old := range g.Members() {
-		if old.NodeID == m.NodeID || old.RaftAddress != m.RaftAddress && old.ClientAddress != m.ClientAddress {
+	if err := g.locals.checkJoin(m); err != nil {
+		return err
+	}
+	for _, old := range g.AllMembers() {
+		if !hasAddressOf(m, old.Member) {
 			continue
 		}
 		if err := g.checkGone(old.Member); err != nil {
@@ -93,6 +112,11 @@ func (g *Group) Add(m sm.Member) error {
 		return fmt.Errorf("%w: %w", ErrNoQuorum, err)
 	}
 	return g.replica.AddLearner(ctx, m.NodeID)
+}
+
+// hasAddressOf reports whether a node uses an address of another one.
+func hasAddressOf(m, other sm.Member) bool {
+	return m.NodeID != other.NodeID && (m.RaftAddress == other.RaftAddress || m.ClientAddress == other.ClientAddress)
 }
 
 func checkMember(m sm.Member) error {
@@ -125,7 +149,7 @@ func (g *Group) checkGone(old sm.Member) error {
 			"raft-bind; if that member is gone for good, RAFT REMOVE it",
 			FormatID(old.NodeID))
 	}
-	if _, reachable := g.recentAddresses(old.NodeID); reachable {
+	if _, reachable := g.recentAddresses(old.NodeID); reachable && !nodeid.IsLocal(old.NodeID) { // a local member does not move
 		return fmt.Errorf("member %s, which has that address, was there a moment ago: ask again in some seconds if it is gone",
 			FormatID(old.NodeID))
 	}
@@ -151,7 +175,9 @@ func (l *Lifecycle) remove(ctx context.Context, node uint64, isReplaced bool) er
 	} else if err := l.submit(forget); err != nil {
 		g.Log.Warn("A member was removed, and the log still has its address", "member", FormatID(node), "err", err)
 	}
-	g.Submit(ConfigRequest([][2]string{{keyspace.MemberMemoryDirective(node), "0"}}), nil)
+	if !nodeid.IsLocal(node) {
+		g.Submit(ConfigRequest([][2]string{{keyspace.MemberMemoryDirective(node), "0"}}), nil)
+	}
 	return nil
 }
 

@@ -7,11 +7,12 @@ import (
 )
 
 // membershipWatch logs the changes of the membership, and lets a leader record its members'
-// configurations and manage the voters.
+// configurations, manage the voters and remove local members.
 type membershipWatch struct {
 	*Lifecycle
 	members []Member // as last logged; nil until the log is replayed
 	voters  voterManager
+	locals  localRemover
 }
 
 func (w *membershipWatch) run() {
@@ -23,6 +24,7 @@ func (w *membershipWatch) run() {
 			w.logChanges()
 			w.JoinProblem() // also if no probe asks
 			isUrgent, err := w.lead()
+			err = cmp.Or(err, w.locals.step())
 			if isUrgent && err == nil {
 				interval = requestPollInterval
 			}
@@ -44,7 +46,7 @@ func (w *membershipWatch) run() {
 }
 
 func (w *membershipWatch) logChanges() {
-	before, now := w.members, w.g.Members()
+	before, now := w.members, w.g.AllMembers()
 	log := func(message string, m Member) {
 		w.g.Log.Info(message, "member", FormatID(m.NodeID), "address", m.ClientAddress, "name", m.Name, "role", RoleName(m.Role))
 	}
@@ -72,12 +74,12 @@ func (w *membershipWatch) logChanges() {
 // lead reports whether it should soon be called again. A leader that is stopping still leads, since
 // its successors may be joining just now.
 func (w *membershipWatch) lead() (isUrgent bool, err error) {
-	g := w.g
-	if !g.IsLeader() || g.IsStarting() || len(w.members) == 1 {
+	g, members := w.g, w.g.Members()
+	if !g.IsLeader() || g.IsStarting() || len(members) == 1 {
 		return false, nil
 	}
 	hashes := []string{w.configHash()}
-	for _, m := range w.members {
+	for _, m := range members {
 		h, _ := g.LastStatus(m.NodeID)
 		hashes = append(hashes, h.ConfigHash)
 	}

@@ -93,7 +93,9 @@ func newObserver(t *testing.T, nodes []*node) *observer {
 	o.Group = New(options)
 	o.replica, o.machine, o.OwnAddresses = n.replica, n.machine, n.OwnAddresses
 	o.advance(time.Hour)
-	o.startedAtNanos = o.Clock.Mono()
+	for _, n := range nodes {
+		o.learnOf(n.replica.ID())
+	}
 	return o
 }
 

@@ -11,6 +11,7 @@ type PeerStatus struct {
 	Age time.Duration // since it arrived
 	roundTripStats
 	previousRunID    string // of the member's last process before this one; "" if that is not known
+	hasExited        bool   // of a local member: its port has been closed since
 	requestedAtNanos int64  // monotonic nanoseconds
 	receivedAtNanos  int64  // monotonic nanoseconds
 }
@@ -31,23 +32,43 @@ func (g *Group) RecentStatus(node uint64) (PeerStatus, bool) {
 	return h, ok && h.Age < StatusAgeMax
 }
 
-// Silence returns how long a member has not answered. If it never has, that is the time since
-// Start.
+// Silence returns how long a member has not answered. If it never has, that is the time since this
+// process learned of it.
 func (g *Group) Silence(node uint64) time.Duration {
 	h, _ := g.LastStatus(node)
-	return time.Duration(g.Clock.Mono() - max(h.receivedAtNanos, g.startedAtNanos))
+	knownSince := g.learnOf(node)
+	return time.Duration(g.Clock.Mono() - max(h.receivedAtNanos, knownSince))
+}
+
+// IsLost reports whether a member has neither answered nor called for so long that a voter would
+// have the alarm LOST.
+func (g *Group) IsLost(node uint64) bool {
+	membership := g.replica.Membership()
+	_, isMember := membership.Role(node)
+	_, hasCalled := g.recentAddresses(node)
+	return isMember && !hasCalled && g.Silence(node) >= lostAfter
+}
+
+// learnOf returns when it was first called for a node.
+func (g *Group) learnOf(node uint64) (monoNanos int64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if _, isKnown := g.knownSinceNanos[node]; !isKnown {
+		g.knownSinceNanos[node] = g.Clock.Mono()
+	}
+	return g.knownSinceNanos[node]
 }
 
 // ExitedRunIDs returns the run IDs of other members' processes that have exited: another process
 // has taken their place, or nothing listens at their address.
 func (g *Group) ExitedRunIDs() (list []string) {
 	closed := g.closedAddresses()
-	for _, m := range g.Members() {
+	for _, m := range g.AllMembers() {
 		h, ok := g.LastStatus(m.NodeID)
 		if h.previousRunID != "" {
 			list = append(list, h.previousRunID)
 		}
-		if ok && slices.Contains(closed, m.ClientAddress) {
+		if h.hasExited || ok && slices.Contains(closed, m.ClientAddress) {
 			list = append(list, h.RunID)
 		}
 	}

@@ -1,14 +1,18 @@
 package members
 
 import (
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/redoubt-db/redoubt/internal/nodeid"
 )
 
 // Members tell each other which keys their clients read, so that each of them evicts the keys that
 // nobody reads: see keyspace.Space.TakeReads. The samples travel in the answers to RAFT HELLO. A
-// lost one only makes eviction less exact.
+// lost one only makes eviction less exact. The leader passes the samples of each local member on to
+// the other local members.
 
 const (
 	// readsInterval is the least time between two samples. It limits what a member sends to about
@@ -16,6 +20,10 @@ const (
 	readsInterval = 90 * time.Millisecond
 
 	readsAgeMax = 2 * roundInterval // older samples are dropped
+
+	// relayedReadBytesMax limits the samples that the leader passes on in one answer. It chooses
+	// them at random, and the last one may exceed the limit.
+	relayedReadBytesMax = 128 << 10
 )
 
 // readSampleLog holds this node's recent samples of reads. The zero value is ready for use.
@@ -29,6 +37,7 @@ type readSampleLog struct {
 type readSample struct {
 	takenAtNanos int64 // monotonic nanoseconds
 	encodedKeys  []byte
+	sourceID     uint64 // the local member that has taken it; 0 for this node
 }
 
 // SampleReads saves the keys that were read since the last call, for the other members. One
@@ -49,12 +58,17 @@ func (g *Group) SampleReads() {
 	g.readSamples.add(now, reads)
 }
 
-func (l *readSampleLog) add(now int64, reads []byte) {
+func (l *readSampleLog) add(now int64, reads []byte) { l.addFrom(0, now, reads) }
+
+func (l *readSampleLog) addFrom(source uint64, now int64, reads []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.samples = slices.DeleteFunc(l.samples, func(s readSample) bool { return now-s.takenAtNanos > int64(readsAgeMax) })
+	if n := len(l.samples); n > 0 {
+		now = max(now, l.samples[n-1].takenAtNanos+1)
+	}
 	if len(reads) > 0 {
-		l.samples = append(l.samples, readSample{now, reads})
+		l.samples = append(l.samples, readSample{now, reads, source})
 	}
 }
 
@@ -65,12 +79,30 @@ func (l *readSampleLog) unsent(node uint64) (reads []byte) {
 	if l.sentUpToNanosByMember == nil {
 		l.sentUpToNanosByMember = map[uint64]int64{}
 	}
+	var relayed [][]byte
 	for _, s := range l.samples {
-		if s.takenAtNanos > l.sentUpToNanosByMember[node] {
-			reads, l.sentUpToNanosByMember[node] = append(reads, s.encodedKeys...), s.takenAtNanos
+		if s.takenAtNanos <= l.sentUpToNanosByMember[node] {
+			continue
+		}
+		if l.sentUpToNanosByMember[node] = s.takenAtNanos; s.sourceID == 0 {
+			reads = append(reads, s.encodedKeys...)
+		} else if nodeid.IsLocal(node) && s.sourceID != node {
+			relayed = append(relayed, s.encodedKeys)
+		}
+	}
+	ownBytes := len(reads)
+	for _, i := range rand.Perm(len(relayed)) {
+		if len(reads)-ownBytes < relayedReadBytesMax {
+			reads = append(reads, relayed[i]...)
 		}
 	}
 	return reads
+}
+
+func (l *readSampleLog) forget(node uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.sentUpToNanosByMember, node)
 }
 
 // applyReads counts the reads in another member's answer as accesses on this node.

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/redoubt-db/redoubt/internal/nodeid"
 	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
 )
 
@@ -144,7 +145,7 @@ func (l *Lifecycle) recordRemoval(node uint64, isReplaced bool) error {
 		}
 	}
 	switch {
-	case removed.ID == 0 || !isReplaced && len(r.former) == 0 && !l.g.Conf.Bool("resume-after-data-loss"):
+	case removed.ID == 0 || nodeid.IsLocal(node) || !isReplaced && len(r.former) == 0 && !l.g.Conf.Bool("resume-after-data-loss"):
 		return nil
 	case !ok:
 		return ErrNoQuorum
@@ -161,7 +162,7 @@ func (l *Lifecycle) recordRemoval(node uint64, isReplaced bool) error {
 // LookupRemovable is Group.Lookup, and also finds a former member that would join again.
 func (l *Lifecycle) LookupRemovable(name string) (node uint64, ok bool) {
 	node, ok = l.g.Lookup(name)
-	if slices.ContainsFunc(l.g.Members(), func(m Member) bool { return m.NodeID == node }) {
+	if slices.ContainsFunc(l.g.AllMembers(), func(m Member) bool { return m.NodeID == node }) {
 		return node, ok
 	}
 	r, _ := l.records()

@@ -56,7 +56,7 @@ func (g *Group) Repair(reason string, isManual bool) error {
 					l.setWaitReason("the group has committed nothing without it: " + d.Via + ": " + err.Error())
 					continue
 				}
-				file = newMembersFile(h, file.wantsToVote || h.member(d.OldNodeID).Role == replica.Voter, file.timing)
+				file = l.newMembersFile(h, file.wantsToVote || h.member(d.OldNodeID).Role == replica.Voter, file.timing)
 			}
 			if err := file.write(g.DataDir); err != nil {
 				return err
@@ -79,7 +79,8 @@ func (l *Lifecycle) inspectDamaged(isManual bool) (s lifecycle.Situation, file *
 	if errors.Is(err, replica.ErrNewer) {
 		return s, nil, err
 	}
-	if file, _ = readMembersFile(g.DataDir); file == nil {
+	file, _ = readMembersFile(g.DataDir)
+	if l.decideRole(id, file); file == nil {
 		file = &membersFile{groupID: id.GroupID, wantsToVote: view.String("join-as") != roleLearner}
 	}
 	s = lifecycle.Situation{Settings: l.settings(), IsManualRepair: isManual, FileGroupID: file.groupID}

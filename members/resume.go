@@ -81,7 +81,7 @@ func (l *Lifecycle) beginResume(d lifecycle.Decision, self *lifecycle.Report) er
 	now, lastWrite, slots := g.Clock.WallClock(), time.UnixMilli(g.machine.LogTime()), g.machine.Slots()
 	end := lifecycle.LogEnd{GroupID: g.replica.Cluster(), Term: self.LogTerm, Index: self.LogIndex}
 	p := resumePlan{
-		Time: now, HasBegun: true, Members: g.machine.Members(), Timing: g.JoinPlan.Timing,
+		Time: now, HasBegun: true, Members: g.loggedMembers(), Timing: g.JoinPlan.Timing,
 		Loss: dataLoss{GroupID: end.GroupID, Predecessors: newest(append(records.loss.Predecessors, end.GroupID)),
 			Inherited: newest(append(records.loss.Inherited, end)),
 			WasShard:  slots != nil && (!slots.Suspended || records.loss.WasShard)},

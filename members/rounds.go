@@ -12,13 +12,13 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
-	"github.com/redoubt-db/redoubt/sm"
-	"golang.org/x/sys/unix"
 )
 
-// round sends RAFT HELLO to all members at once.
+// round sends RAFT HELLO to all voters and learners at once.
 func (g *Group) round() {
 	targets := g.targets()
 	for address, c := range g.connsByAddress {
@@ -60,7 +60,7 @@ func (g *Group) sendHello(address string, c *client.Conn) *client.Conn {
 		}
 	}
 	defer context.AfterFunc(g.ctx, func() { c.Close() })()
-	self, expectedID, sentAt := g.Self(), g.memberAt(address), g.Clock.Mono()
+	expectedID, sentAt := g.memberAt(address), g.Clock.Mono()
 	start := time.Now()
 	r, err := c.Do(dialMax, g.introduction(expectedID, g.voteRequest()).args()...)
 	var h *HelloReply
@@ -79,7 +79,8 @@ func (g *Group) sendHello(address string, c *client.Conn) *client.Conn {
 		took := time.Since(start)
 		g.applyReads(h)
 		g.recordStatus(h, sentAt, took)
-		g.requestJoin(c, h, self)
+		g.locals.recordRelayed(h.Locals)
+		g.joinRequests.onAnswer(c, h)
 	case h.State != stateForming:
 		err = g.Lifecycle.otherGroupError(h)
 	}
@@ -132,17 +133,6 @@ func (g *Group) recordStatus(h *HelloReply, sentAt int64, took time.Duration) {
 		if m.RaftAddress != "" && m.NodeID != g.replica.ID() && (known == "" || m.NodeID == h.NodeID && known != m.RaftAddress) {
 			g.replica.SetAddress(m.NodeID, m.RaftAddress)
 		}
-	}
-}
-
-// requestJoin asks a member to add this node, if this node is not a member yet.
-func (g *Group) requestJoin(c *client.Conn, h *HelloReply, self sm.Member) {
-	if h.RequesterRole != roleUnknown || h.State != stateMember || g.role() != 0 {
-		return
-	}
-	_, err := c.Do(2*ChangeMax, "RAFT", "ADD", FormatID(self.NodeID), self.RaftAddress, self.ClientAddress, self.Name)
-	if g.loggedErrors.isNew("RAFT ADD "+FormatID(h.NodeID), err) {
-		g.Log.Warn("The cluster has not added this node yet; retrying", "err", err)
 	}
 }
 

@@ -15,7 +15,7 @@ func (g *Group) RaiseSemantics() {
 		return
 	}
 	all := g.machine.KnownSemantics()
-	for _, m := range g.Members() {
+	for _, m := range g.AllMembers() {
 		if m.NodeID == g.replica.ID() {
 			continue
 		}
@@ -35,7 +35,7 @@ func (g *Group) RaiseSemantics() {
 // before the node serves clients. If that fails, RaiseSemantics does it later.
 func (g *Group) RaiseSemanticsIfSingleNode() {
 	m, known := g.replica.Membership(), g.machine.KnownSemantics()
-	if len(m.Voters)+len(m.Learners) == 1 && known > g.machine.Semantics() {
+	if len(m.Voters)+len(m.Learners)+len(m.Locals) == 1 && known > g.machine.Semantics() {
 		_ = g.SubmitAndWait(semanticsRequest(known)...)
 	}
 }

@@ -19,7 +19,7 @@ func (l *Lifecycle) beginClearing(d lifecycle.Decision, node uint64, wantsToVote
 	}
 	if h != nil {
 		if err = cmp.Or(err, g.checkSemantics(h)); err == nil {
-			err = newMembersFile(h, wantsToVote, timingOf(g.Conf.View())).write(g.DataDir)
+			err = l.newMembersFile(h, wantsToVote, timingOf(g.Conf.View())).write(g.DataDir)
 		}
 	}
 	if err == nil { // the plan is about these files

@@ -98,8 +98,15 @@ func (l *Lifecycle) ask(self *lifecycle.Report, contact string) (a lifecycle.Ans
 	}
 	if err == nil {
 		a.Report, err = reportOf(h, contact)
+		a.IsLeader, a.AdmitsLocals = h.LeaderID == h.NodeID, admitsLocals(h.GroupSemantics)
+		for _, local := range h.Locals {
+			a.Locals = append(a.Locals, local.NodeID)
+		}
 	}
-	if err == nil && self.State == lifecycle.Damaged {
+	if a.IsLocal && !(a.HasLeader && a.IsServing) { // it must not be taken for a survivor, or for a voter without data
+		err = errors.New("a local member answers there, and does not serve")
+	}
+	if err == nil && self.State == lifecycle.Damaged && !self.IsLocal {
 		err = addRepairDetails(&a, do)
 	}
 	return a, h, err
@@ -132,7 +139,7 @@ func reportOf(h *HelloReply, contact string) (r lifecycle.Report, err error) {
 	if r.State == lifecycle.Starting || r.HasLeader {
 		r.Members = nil
 		for _, m := range h.Members {
-			r.Members = append(r.Members, lifecycle.Member{ID: m.NodeID, Address: m.ClientAddress, IsLearner: m.Role == replica.Learner})
+			r.Members = append(r.Members, lifecycle.Member{ID: m.NodeID, Address: m.ClientAddress, IsLearner: m.Role != replica.Voter})
 		}
 	}
 	r.ConfigHash = h.ConfigHash

@@ -4,10 +4,13 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/internal/nodeid"
 	"github.com/redoubt-db/redoubt/replica"
+	"github.com/redoubt-db/redoubt/sm"
 )
 
 // ClientPort returns the client port to which other members connect: tls-port if tls-cluster is
@@ -33,7 +36,18 @@ func (g *Group) RaftTLS() *replica.TLS {
 	if !g.Conf.Bool("tls-cluster") {
 		return nil
 	}
-	return &replica.TLS{Accept: g.TLS.RaftPort, Dial: g.TLS.ToRaftPort}
+	return &replica.TLS{Accept: g.TLS.RaftPort, Dial: func(host string) *tls.Config { return g.locals.adaptTLS(g.TLS.ToRaftPort(host)) }}
+}
+
+// adaptTLS lets a local member at the host of a connection present a certificate without that host.
+func (l *localMembers) adaptTLS(config *tls.Config) *tls.Config {
+	if l.g.Running() && slices.ContainsFunc(l.g.machine.Members(), func(m sm.Member) bool {
+		return nodeid.IsLocal(m.NodeID) &&
+			slices.Contains(Addresses{RaftAddress: m.RaftAddress, ClientAddress: m.ClientAddress}.Hosts(), config.ServerName)
+	}) {
+		l.g.TLS.AcceptAllowedNames(config)
+	}
+	return config
 }
 
 // warnAboutTLS warns about a certificate that other members would refuse, since their refusal does

@@ -17,7 +17,7 @@ const leaderlessAfter = 500 * time.Millisecond
 // which should end the process. After restart, the next startup completes what was decided.
 func (l *Lifecycle) Watch(restart, exit func(reason string)) {
 	g := l.g
-	g.done.Go((&membershipWatch{Lifecycle: l, voters: voterManager{Lifecycle: l}}).run)
+	g.done.Go((&membershipWatch{Lifecycle: l, voters: voterManager{Lifecycle: l}, locals: localRemover{Lifecycle: l}}).run)
 	resumeOrRestart := func(reason string) {
 		if l.last.Action == lifecycle.Resume {
 			l.applyWholeLog()
@@ -35,7 +35,7 @@ func (l *Lifecycle) Watch(restart, exit func(reason string)) {
 			}
 			hadLeader := l.report.Load().HasLeader
 			s := l.runningSituation()
-			interval = decisionInterval
+			interval = l.interval()
 			if hadLeader || s.Self.HasLeader {
 				hadLeaderAt = time.Now()
 			}
@@ -60,7 +60,7 @@ func (l *Lifecycle) isContested(s *lifecycle.Situation) bool {
 	defer l.g.mu.Unlock()
 	errs := slices.Collect(maps.Values(l.g.helloErrsByAddress))
 	seesOtherGroup := slices.Contains(errs, errForeign) || slices.Contains(errs, errResuming)
-	return s.Self.IsClaimed && (s.Self.Resumes || l.g.Conf.Bool("auto-repair")) || s.Self.Resumes && seesOtherGroup
+	return !s.Self.IsLocal && (s.Self.IsClaimed && (s.Self.Resumes || l.g.Conf.Bool("auto-repair")) || s.Self.Resumes && seesOtherGroup)
 }
 
 func (l *Lifecycle) onLeaderKnown(self *lifecycle.Report) {
@@ -73,7 +73,7 @@ func (l *Lifecycle) onLeaderKnown(self *lifecycle.Report) {
 	if !self.IsNew {
 		l.forgetCallers()
 	}
-	if asked := l.g.Clock.Mono(); self.Resumes {
+	if asked := l.g.Clock.Mono(); self.Resumes && !self.IsLocal {
 		l.g.replica.ReadIndex(func(err error) {
 			if err == nil {
 				l.currentNanos.Store(asked)
@@ -93,7 +93,7 @@ func (l *Lifecycle) runningSituation() (s lifecycle.Situation) {
 	}
 	end, isApplied := replica.ReadLogEnd(g.replica, !r.HasLeader)
 	membership, addresses := g.replica.Membership(), map[uint64]string{}
-	for _, m := range g.machine.Members() {
+	for _, m := range g.loggedMembers() {
 		recent, _ := g.recentAddresses(m.NodeID)
 		addresses[m.NodeID] = m.ClientAddress
 		if m.NodeID != g.replica.ID() {
@@ -106,8 +106,15 @@ func (l *Lifecycle) runningSituation() (s lifecycle.Situation) {
 			IsPromoting: isLearner && slices.Contains(end.Voters, id)})
 	}
 	r.LogTerm, r.LogIndex, r.LostTerm = end.Term, end.Index, end.LostTerm
+	r.HasLocals = len(membership.Locals) > 0
 	isMember := slices.ContainsFunc(r.Members, func(m lifecycle.Member) bool { return m.ID == g.replica.ID() })
 	switch {
+	case g.JoinPlan.IsLocal:
+		file, _ := readMembersFile(g.DataDir) // the log may be applied only up to voters that are long gone
+		r.State, r.Members = lifecycle.Running, file.lifecycleMembers()
+		if !g.joinRequests.wasAdded.Load() {
+			r.State, s.JoinError = lifecycle.Empty, *cmp.Or(g.joinRequests.lastError.Load(), new(""))
+		}
 	case !isOpen || !isApplied || slices.Contains(membership.Removed, g.replica.ID()):
 	case !isMember && (end.Index == 0 || g.Conf.Bool("resume-after-data-loss")): // nothing, or a part of its first copy
 		file, _ := readMembersFile(g.DataDir)

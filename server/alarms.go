@@ -44,7 +44,7 @@ func (srv *Server) onAlarms(list []sm.Alarm) {
 func (ma *maintenance) checkQuota() {
 	srv := ma.srv
 	quota := srv.conf.Bytes("quota-bytes")
-	over := quota > 0 && srv.admin.DiskUsed() > uint64(quota)
+	over := quota > 0 && srv.admin.DiskUsed() > uint64(quota) && !srv.group.JoinPlan.IsLocal // it must not stop the group
 	raised := slices.Contains(srv.machine.Alarms(), sm.Alarm{Name: members.NoSpace, NodeID: srv.replica.ID()})
 	if over != raised {
 		srv.group.SetAlarmAsync(members.NoSpace, srv.replica.ID(), over)

@@ -24,6 +24,7 @@ func (srv *Server) newClients(o Options) (*clients.Service, error) {
 			Role:             srv.helloRole,
 			OtherConnCount:   func() int64 { return srv.etcdConnections() + srv.sentinelPort.Load().Connections() },
 			AppliedElsewhere: func() uint64 { return appliedElsewhere(srv.group) },
+			IsMemberLost:     func(node uint64) bool { return srv.group.IsLost(node) },
 			SyncDirectives:   func() { srv.group.Settings.Sync() },
 			GroupLatency:     srv.groupLatency,
 			DialMember:       func(ctx context.Context, address string) (*client.Conn, error) { return srv.group.Dial(ctx, address) },

@@ -65,10 +65,10 @@ func (srv *Server) listenForMembers() (list []net.Listener, err error) {
 
 // tlsPeers returns the other members or shards that verify this node's certificates, if any.
 func (srv *Server) tlsPeers() tlsconf.Peers {
-	if !srv.group.Running() || len(srv.group.Members()) < 2 && srv.machine.Slots() == nil {
+	if !srv.group.Running() || len(srv.group.AllMembers()) < 2 && srv.machine.Slots() == nil {
 		return tlsconf.Peers{}
 	}
-	return tlsconf.Peers{Hosts: srv.group.OwnAddresses.Hosts(), AreOnlyShards: len(srv.group.Members()) < 2}
+	return tlsconf.Peers{Hosts: srv.group.OwnAddresses.Hosts(), AreOnlyShards: len(srv.group.AllMembers()) < 2}
 }
 
 // onMembers adopts the members' addresses from the log. The apply goroutine calls it.
@@ -146,6 +146,6 @@ func (srv *Server) exitWhenRemoved() {
 func (srv *Server) reviewUsers() {
 	if !srv.readiness.startingUp.Load() { // startup replicates the users itself
 		membership := srv.replica.Membership()
-		srv.users.Review(srv.isLeader() && len(membership.Voters)+len(membership.Learners) > 1, srv.workerPool.Run)
+		srv.users.Review(srv.isLeader() && len(membership.Voters)+len(membership.Learners)+len(membership.Locals) > 1, srv.workerPool.Run)
 	}
 }

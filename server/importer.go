@@ -6,6 +6,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/fromredis"
+	"github.com/redoubt-db/redoubt/internal/nodeid"
 )
 
 func (srv *Server) newImporter() *fromredis.Importer {
@@ -14,6 +15,9 @@ func (srv *Server) newImporter() *fromredis.Importer {
 		TLS: srv.certificates.active, Writer: srv.writer, SubmitCommand: srv.writer.SubmitFor,
 		DescribeGroup: func(secure bool) (id uint64, addresses []string) {
 			for _, m := range srv.machine.Members() {
+				if nodeid.IsLocal(m.NodeID) {
+					continue
+				}
 				host, text, _ := net.SplitHostPort(m.ClientAddress)
 				port, _ := strconv.Atoi(text)
 				addresses = append(addresses, net.JoinHostPort(host, strconv.Itoa(srv.clientPort(m.NodeID, port, secure))))

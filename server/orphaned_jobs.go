@@ -15,7 +15,7 @@ func (srv *Server) orphanedJobs() (jobs []uint64) {
 	if srv.machine.RUnlock(); len(jobs) == 0 {
 		return nil
 	}
-	exited, isAlone := srv.group.ExitedRunIDs(), len(srv.group.Members()) == 1
+	exited, isAlone := srv.group.ExitedRunIDs(), len(srv.group.AllMembers()) == 1
 	return slices.DeleteFunc(jobs, func(job uint64) bool {
 		if isAlone {
 			return large.BelongsTo(job, srv.runID)

@@ -78,6 +78,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 		AdvertisedAddress:  own.RaftAddress,
 		ListenAddress:      own.RaftListenAddress,
 		JoinGroupID:        origin.GroupID,
+		JoinsAsLocal:       origin.IsLocal,
 		AddressesByNode:    origin.RaftAddressesByNode,
 		OnMembershipChange: srv.group.RequestRound,
 		IsLoading:          srv.readiness.startingUp.Load,

@@ -84,7 +84,8 @@ func (srv *Server) sentinelMembers() (list []sentinelport.Member) {
 			member = sentinelport.Member{IsSelf: true, RunID: srv.runID, AppliedIndex: srv.replica.Applied(), IsDown: srv.stopping.Load(),
 				Priority: srv.conf.Int("replica-priority"), IsHidden: !srv.conf.Bool("replica-announced")}
 		}
-		member.IsLearner = m.Role == replica.Learner
+		member.IsLearner = m.Role != replica.Voter
+		member.IsHidden = member.IsHidden || m.Role == replica.Local
 		member.IsLeader = leader.Known && leader.ID == m.NodeID && !srv.readiness.isClaimed()
 		if member.Host, member.Port = admin.SplitAddress(m.ClientAddress); member.Host != "" {
 			list = append(list, member)

@@ -12,6 +12,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/redoubt-db/redoubt/internal/health"
+	"github.com/redoubt-db/redoubt/internal/nodeid"
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/shards/internal/outbox"
@@ -91,7 +92,7 @@ func (g *Group) selfID() uint64 {
 
 func (g *Group) addresses() (list []string) {
 	for i := range g.Nodes {
-		if g.Nodes[i].Port != 0 {
+		if g.Nodes[i].Port != 0 && !nodeid.IsLocal(g.Nodes[i].ID) {
 			list = append(list, g.Nodes[i].address())
 		}
 	}

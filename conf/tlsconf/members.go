@@ -20,6 +20,7 @@ type memberConfig struct {
 	raftPort     *tls.Config
 	authorities  *x509.CertPool
 	allowedNames []string        // tls-cluster-allowed-names
+	isLocal      bool            // join-as local
 	client       tls.Certificate // valid unless clientErr is set
 	clientErr    error
 }
@@ -31,6 +32,7 @@ func (f *files) forMembers(clients *tls.Config) (*memberConfig, error) {
 		return nil, err
 	}
 	m := &memberConfig{authorities: pool, allowedNames: strings.Fields(f.view.String("tls-cluster-allowed-names"))}
+	m.isLocal = f.view.String("join-as") == "local"
 	m.client, m.clientErr = f.clientCertificate()
 	m.raftPort = &tls.Config{
 		Certificates: clients.Certificates, MinVersion: clients.MinVersion, MaxVersion: clients.MaxVersion,
@@ -118,6 +120,25 @@ func (c *ActiveConfig) ToClientPort(host, name string) (*tls.Config, error) {
 		config.VerifyConnection = func(state tls.ConnectionState) error { return m.verifyServer(state.PeerCertificates, host, name) }
 	}
 	return config, nil
+}
+
+// AcceptAllowedNames changes a result of ToRaftPort or ToClientPort for a local member. Such a
+// machine gets its address when it starts, so its certificate may instead have one of the names
+// that open the Raft port.
+func (c *ActiveConfig) AcceptAllowedNames(config *tls.Config) {
+	m, host := c.active.Load().members, config.ServerName
+	config.InsecureSkipVerify = true // Go verifies only one name
+	config.VerifyConnection = func(state tls.ConnectionState) error {
+		chain := state.PeerCertificates
+		if m.hasAllowedName(chain[0]) && verifyChain(chain, m.authorities, x509.ExtKeyUsageServerAuth, time.Now()) == nil {
+			return nil
+		}
+		return m.verifyServer(chain, host, host)
+	}
+}
+
+func (m *memberConfig) hasAllowedName(cert *x509.Certificate) bool {
+	return len(m.allowedNames) > 0 && m.checkName(cert) == nil
 }
 
 func (m *memberConfig) verifyServer(chain []*x509.Certificate, host, name string) error {

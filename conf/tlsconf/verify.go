@@ -32,6 +32,9 @@ func (l *loadedConfig) verifyAsMember(peers Peers, now time.Time) memberErrors {
 	server, atRaftPort := m.raftPort.Certificates[0], m.raftCertificate()
 	var hostErr error
 	for _, host := range peers.Hosts {
+		if m.isLocal && m.hasAllowedName(m.raftPort.Certificates[0].Leaf) { // see AcceptAllowedNames
+			break
+		}
 		hostErr = cmp.Or(hostErr, server.Leaf.VerifyHostname(host))
 	}
 	clientErr := m.clientErr

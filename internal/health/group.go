@@ -2,6 +2,7 @@ package health
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -23,7 +24,7 @@ type Member struct {
 	// These fields come from the node that listed the members.
 	ID             string
 	Name           string // empty without node-name
-	Role           string // voter or learner
+	Role           string // voter, learner or local
 	IsLeader       bool
 	Address        string
 	Reachable      bool // that node has had contact with the member recently
@@ -97,6 +98,9 @@ func (m *Member) SetInfo(info client.Reply) {
 	m.Backup = ParseBackup(f)
 }
 
+// IsLocal reports whether the member is a local member, whose absence is normal.
+func (m *Member) IsLocal() bool { return m.Role == "local" }
+
 // IsLost reports whether neither the group nor the caller can reach the member.
 func (m *Member) IsLost() bool { return !m.Reachable && !m.Responded }
 
@@ -111,11 +115,29 @@ func (g *Group) SetShards(shards []Shard) {
 }
 
 // NameMembers gives each member the name under which it is displayed, and sorts them by it.
+// Local members come last.
 func (g *Group) NameMembers(displayName func(Member) string) {
 	for i, m := range g.Members {
 		g.Members[i].Name = displayName(m)
 	}
-	slices.SortFunc(g.Members, func(a, b Member) int { return cmp.Compare(a.Name, b.Name) })
+	rank := map[bool]int{true: 1}
+	slices.SortFunc(g.Members, func(a, b Member) int { return cmp.Or(rank[a.IsLocal()]-rank[b.IsLocal()], cmp.Compare(a.Name, b.Name)) })
+}
+
+// LocalsText returns a clause on the local members, or "" if there are none.
+func (g *Group) LocalsText() string {
+	var all, answering, clients int64
+	for _, m := range g.Members {
+		if m.IsLocal() {
+			if all, clients = all+1, clients+m.ClientCount; !m.IsLost() {
+				answering++
+			}
+		}
+	}
+	if all == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d of %d local members answer, with %d connections", answering, all, clients)
 }
 
 // ReplicationLink returns the link to the replication source as the leader sees it, or else another

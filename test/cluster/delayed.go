@@ -13,20 +13,11 @@ import (
 // returned after an error too.
 func (r *Rig) FormDelayed(size int, prepare func(*Node)) (proxies []*link.Proxy, err error) {
 	for i := range size {
-		n, err := r.Add()
-		if err != nil {
-			return proxies, err
-		}
-		port, err := process.FreePort()
-		if err != nil {
-			return proxies, err
-		}
-		proxy, err := link.Listen(net.JoinHostPort(n.Host, strconv.Itoa(port)))
+		n, proxy, err := r.AddDelayed()
 		if err != nil {
 			return proxies, err
 		}
 		proxies = append(proxies, proxy)
-		n.Args = []string{"--raft-port", strconv.Itoa(port), "--cluster-announce-bus-port", strconv.Itoa(proxy.Port())}
 		prepare(n)
 		var join []string
 		if i > 0 {
@@ -37,4 +28,22 @@ func (r *Rig) FormDelayed(size int, prepare func(*Node)) (proxies []*link.Proxy,
 		}
 	}
 	return proxies, r.AwaitVoters(size)
+}
+
+// AddDelayed is Add with a proxy before the node's Raft port. The caller closes the proxy.
+func (r *Rig) AddDelayed() (*Node, *link.Proxy, error) {
+	n, err := r.Add()
+	if err != nil {
+		return nil, nil, err
+	}
+	port, err := process.FreePort()
+	if err != nil {
+		return nil, nil, err
+	}
+	proxy, err := link.Listen(net.JoinHostPort(n.Host, strconv.Itoa(port)))
+	if err != nil {
+		return nil, nil, err
+	}
+	n.Args = []string{"--raft-port", strconv.Itoa(port), "--cluster-announce-bus-port", strconv.Itoa(proxy.Port())}
+	return n, proxy, nil
 }

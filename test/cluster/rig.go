@@ -97,7 +97,8 @@ func (r *Rig) Form(size int) error {
 	return r.AwaitVoters(size)
 }
 
-// AwaitVoters returns when every running node counts this many voters, and no other members.
+// AwaitVoters returns when every running node counts this many voters, and no other members
+// except local ones.
 func (r *Rig) AwaitVoters(size int) error {
 	return process.Until(r.Timeout, func() error {
 		for _, n := range r.Running() {
@@ -105,6 +106,7 @@ func (r *Rig) AwaitVoters(size int) error {
 			if err != nil {
 				return err
 			}
+			members = slices.DeleteFunc(members, func(m map[string]string) bool { return m["role"] == "local" })
 			voters := 0
 			for _, m := range members {
 				if m["role"] == "voter" && m["client"] != "" {

@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# cache-setup.sh runs the commands of docs/cache-setup.md on the machines of machines.sh: three members, and a workstation.
+# cache-setup.sh runs the commands of docs/cache-setup.md and docs/local.md on the machines of machines.sh: three voters, a workstation,
+# and the machine of an application.
 # Run `make build package` first. It needs root.
 set -euo pipefail
 [ "${1:-}" = inside ] || exec timeout -s KILL 600 env -i PATH="$PATH" unshare --net --mount --pid --fork --mount-proc --kill-child bash "$0" inside
 cd "$(dirname "$0")/../.."
 source test/dist/machines.sh
-create_machines 4
+create_machines 5
 
 # These stand in for programs of the workstation.
 ssh() {
@@ -21,7 +22,10 @@ scp() {
 sudo() { "$@"; }
 make() { command make --dry-run "$@" >/dev/null; }
 apt-get() { dpkg -s "${@:2}" >/dev/null; }
-systemctl() { [ "$*" = "restart haproxy" ] && mkdir -p /run/haproxy && haproxy -D -n 100 -f /etc/haproxy/haproxy.cfg; }
+systemctl() {
+	[ "$*" = "restart haproxy" ] && mkdir -p /run/haproxy &&
+		haproxy -D -n 100 -f /etc/haproxy/haproxy.cfg -p /run/haproxy/pid -st $(cat /run/haproxy/pid 2>/dev/null)
+}
 redis-cli() { command redis-cli --no-raw "$@"; }
 
 # examples PAGE prints the page's commands as a script. One whose output is shown is repeated until it prints the first line of that.
@@ -50,8 +54,16 @@ check() {
 	! on 2 "setpriv --reuid nobody cat /etc/redoubt/redoubt.conf" || fail "any user can read the password"
 }
 
+check_local() {
+	local members="for i in \$(seq 6); do redis-cli -p 6380 --tls --cacert $setup/ca.crt RAFT INFO; done | grep -o '[0-9.]*:6379' | sort -u | xargs"
+	prints "echo \"<\$($members)>\"" "<$two:6379>"
+	on 2 "systemctl stop redoubt"
+	prints "echo \"<\$($members)>\"" "<$one:6379 $three:6379>"
+	prints "on 5 'env -u REDISCLI_AUTH setpriv --reuid nobody redis-cli -s /run/redoubt/redoubt.sock GET greeting'" NOAUTH
+}
+
 export HOME=/run/home
 # The trigger that indexes man pages would take longer than the rest.
-for i in 1 2 3 4; do on $i "mkdir $HOME; echo no-triggers >$HOME/.dpkg.cfg"; done
-on 4 "cd '$PWD'; set -uo pipefail; $(declare -p machines; declare -f; examples "cache-setup.md"; echo check)"
-echo "the cache served behind one address, also without one member"
+for i in 1 2 3 4 5; do on $i "mkdir $HOME; echo no-triggers >$HOME/.dpkg.cfg"; done
+on 4 "cd '$PWD'; set -uo pipefail; $(declare -p machines; declare -f; examples "cache-setup.md"; echo check; examples "local.md"; echo check_local)"
+echo "the cache served behind one address, also without one member, and at a local member"

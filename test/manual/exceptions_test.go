@@ -42,6 +42,7 @@ var exceptions = []exception{
 
 	{"README|install|tutorial", `make (build|package)$|sudo dpkg`, inCI, "test/dist/install.sh"},
 	{"cache-setup", ``, inCI, "test/dist/cache-setup.sh"},
+	{"local", `app=|mkdir|openssl|sed|ssh|scp|sudo|\./redoubt`, inCI, "test/dist/cache-setup.sh"},
 	{"etcd", `etcd3:`, inCI, "test/outside/etcd/programs_test.go"},
 	{"from-redis", `level=WARN`, inCI, "server/replicaof_manual_test.go"},
 	{"recovery", `level=WARN|redoubt recover .*--skip-entry`, inCI, "test/backup/way_out_test.go"},
@@ -50,6 +51,7 @@ var exceptions = []exception{
 	{"etcd", `kube-apiserver`, byTarget, "test/outside/etcd/apiserver_test.go"},                      // make kubernetes
 	{"kubernetes", `kubectl create|helm |auth:|backup:`, byTarget, "test/outside/etcd/helm_test.go"}, // make helm
 	{"kubernetes", `shards: 2`, byTarget, "test/dist/pods.py"},                                       // make helm
+	{"local", `local:|service:`, byTarget, "test/outside/etcd/helm_test.go"},                         // make helm
 	{"search", `from redisvl`, byTarget, "test/frameworks/redisvl_test.py"},                          // make frameworks
 
 	// These need a kubelet. make helm runs the command in a pod's environment, and gives the pods

@@ -3,7 +3,7 @@
 //
 // # Goroutines
 //
-//   - Call starts one per member, and waits for them.
+//   - Call starts one per member, and waits for them. That of a lost member ends with the timeout.
 //   - Redirect starts one per member that gets invalidations. It exits when its link fails or has
 //     no receivers left, or when the context is done.
 package peers
@@ -44,6 +44,7 @@ type Options struct {
 	Others    func() []Member // in the order of their IDs; the slice is the caller's
 	Dial      func(ctx context.Context, address string) (*client.Conn, error)
 	OnLeftOut func(m Member, err error) // called when a member that had answered, or is new, is left out of a call
+	IsLost    func(node uint64) bool    // whether a member has been silent for seconds; may be nil
 }
 
 // Client calls the other members. Any goroutine may use it.
@@ -78,7 +79,22 @@ func (c *Client) Owners(ids ...uint64) []Member {
 
 // Call sends a request to members, at most once to each, and returns the texts of their replies. It
 // leaves out those that reply with an error, or not within the timeout.
+//
+// It does not wait for a lost member that has failed the last call too. That member still gets the
+// request, since it may have returned just now.
 func (c *Client) Call(members []Member, timeout time.Duration, request ...string) (texts []string) {
+	var awaited []Member
+	for _, m := range members {
+		if p := c.poolOf(m); !p.isFailing.Load() || c.IsLost == nil || !c.IsLost(m.NodeID) {
+			awaited = append(awaited, m)
+		} else if len(p.busy) < connsPerMemberMax {
+			go c.callAll([]Member{m}, timeout, request)
+		}
+	}
+	return c.callAll(awaited, timeout, request)
+}
+
+func (c *Client) callAll(members []Member, timeout time.Duration, request []string) (texts []string) {
 	ctx, cancel := context.WithTimeout(c.Context, timeout)
 	defer cancel()
 	replies, errs := make([]client.Reply, len(members)), make([]error, len(members))

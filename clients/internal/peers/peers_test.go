@@ -191,3 +191,26 @@ func TestCallTakesALongReply(t *testing.T) {
 		}
 	})
 }
+
+func TestCallDoesNotWaitForALostMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var f fakeMember
+		c, isLost := f.newClient(t.Context()), false
+		c.IsLost = func(uint64) bool { return isLost }
+		call := func(when string, wantWait time.Duration, wantReplies int) {
+			began := time.Now()
+			if replies := c.Call(c.Others(), CallTimeMax, "a"); len(replies) != wantReplies || time.Since(began) != wantWait {
+				t.Errorf("%s: %q after %v, want %d replies after %v", when, replies, time.Since(began), wantReplies, wantWait)
+			}
+			<-time.After(2 * CallTimeMax)
+		}
+		f.isSilent.Store(true)
+		call("silent", CallTimeMax, 0)
+		call("still silent", CallTimeMax, 0)
+		isLost = true
+		call("lost", 0, 0)
+		f.isSilent.Store(false)
+		call("just back", 0, 0)
+		call("back", 0, 1)
+	})
+}

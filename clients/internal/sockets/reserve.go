@@ -20,7 +20,7 @@ const (
 	// firstCommandWaitMax is how long the refusal of such a connection waits for its first command.
 	firstCommandWaitMax = time.Second
 
-	memberHostsMax = 64
+	memberHostsMax = 256
 	memberHostTTL  = time.Minute
 
 	busyCPUShare = 0.6

@@ -12,6 +12,8 @@
 //   - A new group begins only at a node that all others back, and each backs one at a time.
 //   - Without resume-after-data-loss, a node gives up data only if its group works without it.
 //
+// Local members have simpler rules, which are in local.go.
+//
 // A resumed group has a new ID, so Raft keeps it apart from whatever is left of the old one.
 package lifecycle
 
@@ -63,6 +65,9 @@ func decision(action Action, format string, args ...any) Decision {
 
 // Decide returns what a node does, and why.
 func Decide(s *Situation) Decision {
+	if s.Self.IsLocal {
+		return s.decideLocal()
+	}
 	d := s.decide()
 	d.Found = s.foundNodes()
 	return d

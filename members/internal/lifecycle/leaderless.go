@@ -239,7 +239,7 @@ func (s *Situation) decideFounding(nodes []*Report) (d Decision) {
 // decideResuming is for a group that cannot elect a leader although all voters answer.
 func (s *Situation) decideResuming(nodes []*Report, best *Report) Decision {
 	voters, lost := s.votersOf(best)
-	hasLearners := len(voters)+len(lost) < len(best.Members)
+	hasLearners := len(voters)+len(lost) < len(best.Members) || best.HasLocals
 	if len(lost) == 0 && !(hasLearners && s.ResumesAfterPowerLoss) { // Raft resumes by itself, but not with learners
 		return decision(Wait, "all voters have their files, and resume-after-power-loss decides whether they elect a leader")
 	}

@@ -39,6 +39,9 @@ type Report struct {
 	Members []Member      `json:"members"`
 	Resumes bool          `json:"resumes"` // resume-after-data-loss
 
+	IsLocal   bool `json:"local,omitempty"`  // it is a local member, or wants to become one
+	HasLocals bool `json:"locals,omitempty"` // its group has local members, which are not among Members
+
 	ConfigHash string `json:"-"` // see identity.go
 
 	// The end of its log, and the last term of which a power loss may have taken entries.
@@ -75,6 +78,11 @@ type Answer struct {
 	Err       string // why there is no report
 	IsRefusal bool   // asking again cannot help, as with a wrong password
 
+	// Only a local member needs these.
+	IsLeader     bool
+	AdmitsLocals bool     // all members of its group know local members
+	Locals       []uint64 // the IDs of its group's local members
+
 	// Only a damaged node needs these.
 	IsQueued  bool     // the node is damaged too, and only waits for other repairs
 	Reachable []uint64 // the members that have answered it a moment ago
@@ -106,6 +114,8 @@ type Situation struct {
 	IsUnused     bool // it was claimed before it had any data, or served any client
 	IsUnwritten  bool // it is claimed, and has never had a key
 
+	JoinError string // of a local member: why its last RAFT ADD has failed, or ""
+
 	// Of a damaged node.
 	IsManualRepair bool
 	FileGroupID    uint64 // according to the file MEMBERS; either this or Self.GroupID may be wrong
@@ -115,10 +125,10 @@ type Situation struct {
 // Contacts returns the addresses to ask. Answers may name further ones.
 func (s *Situation) Contacts() []string {
 	list := slices.Concat(s.Join, []string{s.oldAddress()})
-	if s.Self.State != Closed || s.otherGroupInJoin() != nil { // a silent member must not delay a restart
+	if s.Self.State != Closed || s.Self.IsLocal || s.otherGroupInJoin() != nil { // a silent member must not delay a restart
 		list = slices.Concat(list, s.InitialCluster, addressesOf(s.Self.Members), s.callers())
 		for _, a := range s.Answers {
-			if a.hasData() && s.isOwnGroup(a.GroupID) {
+			if a.hasData() && (s.isOwnGroup(a.GroupID) || s.Self.IsLocal) {
 				list = append(list, addressesOf(a.Members)...)
 			}
 		}
@@ -129,7 +139,7 @@ func (s *Situation) Contacts() []string {
 
 // callers returns the nodes that have looked for a member here, or at a node without data.
 func (s *Situation) callers() []string {
-	if s.Self.State != Empty && !s.Self.Resumes && !s.Self.IsClaimed {
+	if s.Self.IsLocal || s.Self.State != Empty && !s.Self.Resumes && !s.Self.IsClaimed {
 		return nil
 	}
 	list := slices.Clone(s.Self.Callers)
@@ -212,5 +222,6 @@ func memberAt(members []Member, address string) Member {
 // ExpectsMembers reports whether the node gives its address to those that it asks, and so becomes
 // one of their Callers. A node that may be a copy, or was removed, must not make them wait for it.
 func (r *Report) ExpectsMembers() bool {
-	return (r.Resumes || r.hasData()) && r.State != Closed && r.State != Removed && memberAt(r.Members, r.Address).ID != 0
+	return (r.Resumes || r.hasData()) && r.State != Closed && r.State != Removed && !r.IsLocal &&
+		memberAt(r.Members, r.Address).ID != 0
 }

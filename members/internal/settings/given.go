@@ -152,7 +152,7 @@ func (s *Settings) Plan(n Node) error {
 }
 
 // IsEdited reports whether an operator has added or changed the line of a directive.
-func (s *Settings) IsEdited(name string) bool { return s.history.isEdited(name) }
+func (s *Settings) IsEdited(name string) bool { return !s.node.IsLocal && s.history.isEdited(name) }
 
 // IsJoining reports whether this is the node's first startup in a group that existed without it.
 func (s *Settings) IsJoining() bool { return s.history.isJoining() && !s.node.IsInitialMember }

@@ -13,13 +13,16 @@ import (
 // The log has the memory of each member. The smallest limits what one request may write, and a
 // percentage in maxmemory refers to it. But a join must not shrink the cache. So a node that joins
 // with less memory than the others is marked as undersized, and the percentage ignores it as long
-// as the others are larger.
+// as the others are larger. The memory of local members is not in the log at all.
 
 func undersizedName(node uint64) string { return "member-undersized/" + strconv.FormatUint(node, 10) }
 
 // memoryUpdates returns what the log does not know yet about the members' memory: the size for this
 // node, and 0 for nodes that are no longer members.
 func (s *Settings) memoryUpdates(logged loggedDirectives) (updates [][2]string) {
+	if s.node.IsLocal {
+		return nil
+	}
 	update := func(name, value string) {
 		if logged[name] != value {
 			updates = append(updates, [2]string{name, value})
@@ -63,7 +66,7 @@ func (s *Settings) clearObsoleteMark(logged loggedDirectives) {
 // knows its memory.
 func (s *Settings) percentageBase(logged loggedDirectives) int64 {
 	others := logged.smallestMemory(s.replica.ID())
-	if s.isUndersized(logged) {
+	if s.node.IsLocal || s.isUndersized(logged) {
 		return others
 	}
 	return minKnown(others, s.o.MemoryLimitBytes)

@@ -48,6 +48,7 @@ type Node struct {
 	IsJoining       bool // this is its first startup in a group that another node has founded
 	IsInitialMember bool // it forms the group together with the others of initial-cluster
 	HasPeers        bool
+	IsLocal         bool // it adopts the directives of its group, and proposes nothing
 }
 
 // New returns Settings that know nothing of earlier startups yet.

@@ -201,7 +201,7 @@ func (s *Settings) adopt(logged loggedDirectives) error {
 // KeepsGroupValue reports whether this startup will probably adopt a directive, whatever its own
 // line says. It is for decisions that come before the log is read.
 func (s *Settings) KeepsGroupValue(name string) bool {
-	return s.node.HasPeers && !s.history.isEdited(name)
+	return s.node.HasPeers && !s.IsEdited(name)
 }
 
 // logChanged warns about directives that this startup has changed on all members. The initial

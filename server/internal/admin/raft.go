@@ -143,7 +143,7 @@ func (nd raftHandlers) raftMembers(_ *clients.Session, _ [][]byte) resp.Value {
 	leader := nd.Replica.Leader()
 	text := resp.BulkString
 	var list []resp.Value
-	for _, m := range nd.Group.Members() {
+	for _, m := range nd.Group.AllMembers() {
 		applied := int64(-1)
 		age := int64(-1)
 		disk := int64(-1)

@@ -37,7 +37,7 @@ func (nd *Node) replicaOf(s *clients.Session, args [][]byte) resp.Value {
 		return resp.Error("ERR Invalid master port")
 	}
 	address := net.JoinHostPort(string(args[1]), strconv.FormatUint(port, 10))
-	for _, m := range nd.Group.Members() {
+	for _, m := range nd.Group.AllMembers() {
 		if m.ClientAddress == address {
 			return resp.Error("ERR " + address + " is a member of this cluster, whose nodes replicate all data through their log")
 		}

@@ -27,6 +27,7 @@ type GroupPage struct {
 	Revision  string         `json:"revision"`
 	Shards    []ShardRow     `json:"shards,omitempty"`
 	Members   []MemberRow    `json:"members"`
+	Locals    string         `json:"locals,omitempty"` // a clause on the local members
 	Alarms    []health.Alarm `json:"alarms"`
 	Log       []LogLine      `json:"log"`
 	Span      int64          `json:"span"` // of the charts, in seconds
@@ -118,7 +119,7 @@ func (c *Console) readGroup(ctx context.Context, span time.Duration) (*GroupPage
 	}
 	g.group.SetShards(c.queryShards(ctx))
 	g.group.HasLeader = state == ""
-	g.Term, g.Alarms = g.group.Term, g.group.Alarms
+	g.Term, g.Alarms, g.Locals = g.group.Term, g.group.Alarms, g.group.LocalsText()
 	g.Summary = summarize(g)
 	for _, s := range g.group.Shards {
 		g.Shards = append(g.Shards, shardRow(&s))

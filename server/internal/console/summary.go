@@ -53,7 +53,7 @@ func severityClass(s health.Severity) string {
 
 // summarize returns the summary of package health, with details and advice.
 func summarize(g *GroupPage) HealthSummary {
-	unreachable := slices.DeleteFunc(slices.Clone(g.group.Members), func(m health.Member) bool { return m.Reachable })
+	unreachable := slices.DeleteFunc(slices.Clone(g.group.Members), func(m health.Member) bool { return m.Reachable || m.IsLocal() })
 	common, link := g.group.Summary(), g.group.ReplicationLink()
 	s := HealthSummary{State: severityClass(common.Severity), Title: sentence(common.Title),
 		Text: sentence(health.Capitalize(common.QuorumText))}
@@ -91,6 +91,8 @@ func memberState(g *health.Group, m *health.Member) (severity, state string) {
 	withSpace, voters := g.CountVoters(func(other *health.Member) bool { return !has(other, health.FullDisk) })
 	own := slices.IndexFunc(g.Alarms, func(a health.Alarm) bool { return a.Node == m.ID && a.Name != health.Slots })
 	switch {
+	case !m.Reachable && m.IsLocal():
+		return "ok", "absent for " + formatDuration(m.UnreachableFor)
 	case !m.Reachable:
 		return "warn", "unreachable for " + formatDuration(m.UnreachableFor)
 	case m.Err != nil:

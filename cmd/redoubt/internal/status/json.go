@@ -113,7 +113,9 @@ func (g *Group) warnings() []warningJSON {
 
 func (g *Group) memberJSON(m *health.Member) memberJSON {
 	state := "ok"
-	if m.IsLost() {
+	if m.IsLost() && m.IsLocal() {
+		state = "absent"
+	} else if m.IsLost() {
 		state = "lost"
 	} else if health.IsRaised(g.Alarms, health.Stalled, m.ID) {
 		state = "stalled"

@@ -33,6 +33,8 @@ var ErrJoining = errors.New("the node is still joining its group, and knows no m
 // no vote.
 var errReplaced = errors.New("another node answers at its address")
 
+var errAbsent = errors.New("it does not answer its group")
+
 // Query asks one node for the members of its group, and then each member for its state. A member
 // that does not reply is not an error.
 func Query(from client.Remote) (*Group, error) {
@@ -48,6 +50,10 @@ func Query(from client.Remote) (*Group, error) {
 	var wg sync.WaitGroup
 	for i := range g.Members {
 		m := &g.Members[i]
+		if m.IsLocal() && !m.Reachable && m.UnreachableFor >= replyTimeout { // a machine that is gone must not delay the result
+			m.Err = errAbsent
+			continue
+		}
 		wg.Go(func() {
 			to := from
 			to.Address = m.Address

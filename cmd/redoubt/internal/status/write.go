@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -13,6 +15,9 @@ import (
 	"github.com/redoubt-db/redoubt/internal/health"
 )
 
+// listedMax is the number of local members in the table, and of names in a warning.
+const listedMax = 8
+
 // Write writes the summary, the alarms, and tables of the members and the shards.
 func (g *Group) Write(w io.Writer) error {
 	summary := g.Summary()
@@ -20,6 +25,9 @@ func (g *Group) Write(w io.Writer) error {
 		fmt.Fprintf(w, "%s: %s.\n", summary.Title, summary.QuorumText)
 	} else {
 		fmt.Fprintf(w, "%s. %s.\n", printable(summary.Title), health.Capitalize(summary.QuorumText))
+	}
+	if text := g.LocalsText(); text != "" {
+		fmt.Fprintf(w, "%s.\n", text)
 	}
 	if link := g.ReplicationLink(); link.Source != "" {
 		fmt.Fprintf(w, "Replica of %s.\n", printable(link.String()))
@@ -34,7 +42,7 @@ func (g *Group) Write(w io.Writer) error {
 		fmt.Fprintf(w, "%s.\n", b)
 	}
 	for _, warning := range g.warnings() {
-		fmt.Fprintf(w, "WARNING from %s: %s.\n", printable(strings.Join(warning.Members, ", ")), printable(warning.Text))
+		fmt.Fprintf(w, "WARNING from %s: %s.\n", printable(g.joinNames(warning.Members)), printable(warning.Text))
 	}
 	fmt.Fprintf(w, "Revision %s, term %s, as seen by %s\n\n",
 		printable(cmp.Or(g.Revision, "unknown")), printable(g.Term), printable(g.QueriedAddress))
@@ -44,7 +52,8 @@ func (g *Group) Write(w io.Writer) error {
 	}
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "NODE\tROLE\tADDRESS\tVERSION\tUP\tBEHIND\tDISK SYNC\tCLIENTS\tMEMORY\tDATA\tSTATE")
-	for _, m := range g.Members {
+	listed := g.listedMembers()
+	for _, m := range listed {
 		role := m.Role
 		if m.IsLeader {
 			role = "leader"
@@ -64,10 +73,38 @@ func (g *Group) Write(w io.Writer) error {
 			printable(m.Version), formatDuration(m.Uptime), formatLag(newest, m.AppliedIndex), formatSyncTime(m.LogSyncTime),
 			m.ClientCount, formatSize(m.MemoryBytes), formatSize(m.DiskBytes), state)
 	}
+	if more := len(g.Members) - len(listed); more > 0 {
+		fmt.Fprintf(table, "... and %d more local members, which --json lists\n", more)
+	}
 	if err := table.Flush(); err != nil || len(g.Shards) == 0 {
 		return err
 	}
 	return g.writeShards(w)
+}
+
+// listedMembers returns the rows of the table. Among many local members it prefers the one that was
+// asked, then those that do not answer, and then those that are furthest behind.
+func (g *Group) listedMembers() []health.Member {
+	first := slices.IndexFunc(g.Members, func(m health.Member) bool { return m.IsLocal() })
+	if first < 0 || len(g.Members)-first <= listedMax {
+		return g.Members
+	}
+	rank := func(m health.Member) int64 {
+		if m.ID == g.QueriedID {
+			return math.MinInt64
+		}
+		return m.AppliedIndex
+	}
+	list := slices.Clone(g.Members)
+	slices.SortStableFunc(list[first:], func(a, b health.Member) int { return cmp.Compare(rank(a), rank(b)) })
+	return list[:first+listedMax]
+}
+
+func (g *Group) joinNames(names []string) string {
+	if len(names) > listedMax && g.LocalsText() != "" {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:listedMax], ", "), len(names)-listedMax)
+	}
+	return strings.Join(names, ", ")
 }
 
 func (g *Group) writeShards(w io.Writer) error {
@@ -94,6 +131,9 @@ func failure(m *health.Member) string {
 	}
 	if m.Reachable {
 		return "works, but gave no answer here: " + printable(err.Error())
+	}
+	if m.IsLocal() {
+		return "absent for " + formatDuration(m.UnreachableFor)
 	}
 	return "LOST: " + printable(err.Error())
 }

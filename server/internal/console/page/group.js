@@ -13,6 +13,7 @@ export async function group(params) {
 	if (g.shards) parts.push(shards(g.shards, answer.shard));
 	if (g.members) parts.push(members(g, answer.shard), g.nocharts ? forbidden('Load', g.nocharts) : charts(g, answer, long));
 	parts.push(el('div', { class: 'halves' }, g.members && alarms(g), g.nolog ? forbidden('Log', g.nolog) : log(g, answer)));
+	if (g.members?.some(isLocal)) parts.push(el('section', {}, heading('Local members', g.locals), memberTable(g.members.filter(isLocal))));
 	return { answer, state: v.state, parts };
 }
 
@@ -26,18 +27,40 @@ function shards(list, current) {
 	return el('section', {}, heading('Shards', 'choose one to see its nodes'), table('nodes shards', columns, rows));
 }
 
+const isLocal = m => m.role === 'local';
+
 function members(g, shard) {
+	const list = g.members.filter(m => !isLocal(m));
+	const note = `${shard ? `shard ${shard}` : `group of ${list.length}`}, term ${g.term}, revision ${grouped(g.revision)}`;
+	return el('section', {}, heading('Nodes', g.locals ? `${note}; ${g.locals}` : note), memberTable(list));
+}
+
+function memberTable(list) {
 	const columns = [['Node', 'node'], ['State', 'state'], ['Role'], ['Address', 'code'], ['Version'], ['Uptime', 'r'], ['Lag', 'r'], ['Disk sync', 'r'], ['Clients', 'r'], ['Memory', 'r'], ['Data on disk', 'r'], ['Disk free', 'r']];
-	const rows = g.members.map(m => ({
+	const rows = list.map(m => ({
 		cells: [unbroken(m.name), el('span', { class: m.severity }, mark(m.severity), ' ', m.state), m.role, m.address && unbroken(m.address), m.version, m.uptime, m.lag, m.sync, m.clients, m.memory, m.disk, m.free].map(c => c || '–'),
 	}));
-	return el('section', {}, heading('Nodes', `${shard ? `shard ${shard}` : `group of ${g.members.length}`}, term ${g.term}, revision ${grouped(g.revision)}`), table('nodes', columns, rows));
+	return table('nodes', columns, rows);
+}
+
+// charted returns the members that get a line. The local members share one, with the sum of their rates and the largest of their other values.
+function charted(all) {
+	const loads = all.filter(m => isLocal(m) && m.load).map(m => m.load), others = all.filter(m => !isLocal(m));
+	if (!loads.length) return others;
+	const load = { now: Math.max(...loads.map(l => l.now)), step: loads[0].step };
+	for (const column of Object.keys(loads[0]).filter(c => !(c in load))) {
+		const combine = ['commands', 'hits', 'misses'].includes(column) ? (a, b) => Math.max(a, 0) + b : (a, b) => Math.max(a, b);
+		const length = Math.max(...loads.map(l => l[column]?.length ?? 0));
+		load[column] = Array.from({ length }, (_, i) => loads.map(l => l[column]?.at(i - length)).filter(v => v >= 0).reduce(combine, -1));
+	}
+	return [...others, { name: 'local members', load }];
 }
 
 function charts(g, answer, long) {
 	const now = answer.at, from = now - g.span * 1000;
-	const lost = g.members.filter(m => m.lastContact).map(m => ({ name: m.name, at: m.lastContact }));
-	const series = (column, unit) => g.members.map((m, colour) => {
+	const nodes = charted(g.members);
+	const lost = nodes.filter(m => m.lastContact).map(m => ({ name: m.name, at: m.lastContact }));
+	const series = (column, unit) => nodes.map((m, colour) => {
 		const f = m.load, values = (f && (column === 'ratio' ? hitRatios(f) : f[column])) || [];
 		return { name: m.name, colour, points: values.map((v, i) => [f.now - (values.length - 1 - i) * f.step, v < 0 ? null : v / unit]) };
 	}).filter(s => s.points.length);
