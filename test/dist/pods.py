@@ -97,11 +97,11 @@ class Pod:
         for mount in {m["name"]: m for c in containers for m in c.get("volumeMounts", [])}.values():
             path = self.root / mount["mountPath"][1:]
             volume = next((v for v in self.spec.get("volumes", []) if v["name"] == mount["name"]), None)
-            run("install", "-d", "-g", group, "-m", "755" if volume else "2775", path)
+            run("install", "-d", "-g", group, "-m", "755" if volume and "emptyDir" not in volume else "2775", path)
             if volume and "secret" in volume:
                 files = (WORK / volume["secret"]["secretName"]).iterdir()
                 run("install", "-g", group, "-m", f"{volume['secret']['defaultMode']:o}", *files, path)
-            elif volume:
+            elif volume and "hostPath" in volume:
                 run("mount", "--bind", volume["hostPath"]["path"], path)
             else:
                 (path / "lost+found").mkdir()
@@ -293,11 +293,11 @@ def test_shards():
     check("back to two shards", 3, 2)
 
 
-def endpoints(objects):
+def endpoints(objects, service="db-redoubt"):
     """Returns the pods to which the Service sends new connections."""
-    selector = next(o["spec"]["selector"] for o in objects if o["kind"] == "Service" and o["metadata"]["name"] == "db-redoubt")
+    selector = next(o["spec"]["selector"] for o in objects if o["kind"] == "Service" and o["metadata"]["name"] == service)
     sets = [o["metadata"]["name"] for o in objects
-            if o["kind"] == "StatefulSet" and selector.items() <= o["spec"]["template"]["metadata"]["labels"].items()]
+            if o["kind"] in ("StatefulSet", "DaemonSet") and selector.items() <= o["spec"]["template"]["metadata"]["labels"].items()]
     return [p for p in list(running.values()) if p.name.rpartition("-")[0] in sets and p.passes("readinessProbe")]
 
 
@@ -335,6 +335,28 @@ def test_cache():
         pod.delete(crash=True, volume=True)
     apply(grown, jobs=False)
     until("the emptied shard serves", lambda: all(p.cli("MSET", "a", "1", "b", "2") == "OK\n" for p in running.values()))
+
+
+def test_locals():
+    """Runs the DaemonSet on two nodes. The certificate names neither address."""
+    values = yaml.safe_load((DIST / "helm/cache.yaml").read_text()) | {"tls": {"secretName": "tls"}}
+    values["config"] |= {"ballast-size": 0, "replace-lost-voters": 5}
+    objects = render(**values | yaml.safe_load(example("local.md", "local:")))
+    apply(objects)
+    check("a cache", 3)
+    voters = set(running.values())
+    assert set(endpoints(objects, "db-redoubt-local")) == voters, "the Service does not fall back to the voters"
+    spec = next(o["spec"]["template"]["spec"] for o in objects if o["kind"] == "DaemonSet")
+    one, other = (Pod(f"db-redoubt-local-{node}", spec, "none") for node in "ab")
+    await_ready()
+    assert set(endpoints(objects, "db-redoubt-local")) == voters | {one, other} and set(endpoints(objects)) == voters
+    assert one.cli("SET", "k", "v") == "OK\n" and other.cli("GET", "k") == "v\n"
+    assert other.cli("GET", "k", login=False).startswith("NOAUTH")
+    until("all members answer", lambda: [m["heard-ms"] >= 0 for m in one.rows("RAFT", "MEMBERS")] == [True] * 5)
+    assert one.rows("RAFT", "ALARM", "LIST") == [] and "refuse" not in (WORK / f"{one.name}.log").read_text()
+    for pod in one, other:
+        pod.delete(crash=True, volume=True)
+    check("the local members have come and gone", 3)
 
 
 def test_restore():
@@ -381,7 +403,7 @@ run("sh", "-ec", f"""mount -t tmpfs none /run; mount --bind {HOSTS} /etc/hosts; 
     $new -subj /CN=ca -keyout {WORK}/ca.key -out {TLS}/ca.crt
     $new -subj /CN=member -keyout {TLS}/tls.key -out {TLS}/tls.crt -CA {TLS}/ca.crt -CAkey {WORK}/ca.key \
         -addext basicConstraints=CA:FALSE -addext 'subjectAltName={names}' -addext extendedKeyUsage={usages}""")
-for test in test_group, test_shards, test_cache, test_restore:
+for test in test_group, test_shards, test_cache, test_locals, test_restore:
     if os.environ.get("ONLY", "") in test.__name__:
         test()
         uninstall()

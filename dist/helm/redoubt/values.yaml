@@ -22,6 +22,14 @@ tls:
 
 service:
   allShards: false # true spreads the clients over the members of all shards; otherwise they enter through the first
+  trafficDistribution: "" # PreferSameZone, or PreferClose before Kubernetes 1.34, keeps clients in their zone
+
+# A local member on each node, behind the Service NAME-local: see docs/local.md.
+local:
+  enabled: false
+  trafficDistribution: PreferSameNode # needs Kubernetes 1.34
+  nodeSelector: {} # the nodes of your application; nodeSelector, affinity and tolerations below are for the voters
+  tolerations: []
 
 sentinel:
   enabled: true # answer clients of Redis Sentinel on port 26379; with several shards it refuses their queries

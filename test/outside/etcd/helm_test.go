@@ -55,6 +55,7 @@ func TestHelmChart(t *testing.T) {
 		}
 	}
 	install("one", `{allowScaleDown: true}`, "StatefulSet"+twoServices+budget+" NetworkPolicy")
+	install("one", `{local: {enabled: true}, tls: {secretName: tls}}`, "StatefulSet"+twoServices+" Service"+budget+" NetworkPolicy")
 	everything := `shards: 2, clusterEnabled: true, tls: {secretName: tls}, config: {maxmemory: 1000000000, notify-keyspace-events: K$},
 		backup: {url: "s3://bucket/prefix?region=a", credentialsSecretName: s3}, persistence: {storageClass: fast},
 		nodeSelector: {disk: ssd}, tolerations: [{key: db, operator: Exists}], priorityClassName: high, podAnnotations: {a: b},
@@ -114,6 +115,14 @@ func followManual(t *testing.T, a *apiServer) {
 	has(set, "storage: 50Gi", "storageClassName: ssd", "memory: 8Gi", "4gb", "30m")
 	has("service/db-redoubt", "port: 2379")
 	has("servicemonitor", "db-redoubt")
+	a.run("", "helm", "uninstall", "db")
+
+	near := manual.Example(t, "local.md", "local:") + "\n" + manual.Example(t, "local.md", "service:")
+	a.run(near, "helm", "install", "db", chart, "--set", "auth.secretName=redoubt,nodeSelector.pool=db", "-f", "-")
+	has("service/db-redoubt", "trafficDistribution: PreferSameZone")
+	has("service/db-redoubt-local", "trafficDistribution: PreferSameNode")
+	has("daemonset/db-redoubt-local", "pool: web")
+	has(set, "pool: db")
 	a.run("", "helm", "uninstall", "db")
 
 	a.run(manual.Example(t, "kubernetes.md", "backup:"), "helm", "install", "db", chart, "--set", "auth.secretName=redoubt", "-f", "-")

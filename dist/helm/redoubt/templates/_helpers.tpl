@@ -25,6 +25,19 @@ app.kubernetes.io/component: member
 shard: {{ index . 1 | quote }}
 {{- end -}}
 
+{{/* The labels that select the local members. They belong to the first shard. */}}
+{{- define "redoubt.locals" -}}
+{{ include "redoubt.instance" . }}
+app.kubernetes.io/component: local
+shard: "0"
+{{- end -}}
+
+{{/* The selector of the pods that have a Raft port. */}}
+{{- define "redoubt.membersAndLocals" -}}
+matchLabels: {{- include "redoubt.instance" . | nindent 2 }}
+matchExpressions: [{key: app.kubernetes.io/component, operator: In, values: [member, local]}]
+{{- end -}}
+
 {{- define "redoubt.labels" -}}
 {{ include "redoubt.instance" . }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
@@ -102,6 +115,18 @@ serviceAccountName: {{ quote . }}
 {{- define "redoubt.tlsVolume" -}}
 - name: tls
   secret: {secretName: {{ quote .Values.tls.secretName }}, defaultMode: 288} # 0440
+{{- end -}}
+
+{{/* The arguments of a member that speaks only TLS. */}}
+{{- define "redoubt.tlsArguments" -}}
+--port, "0",
+--tls-port, "6379",
+--tls-cluster, "yes",
+--tls-cert-file, /tls/tls.crt,
+--tls-key-file, /tls/tls.key,
+--tls-ca-cert-file, /tls/ca.crt,
+--tls-auth-clients, {{ ternary "yes" "no" $.Values.tls.authClients | quote }},
+--tls-cluster-allowed-names, {{ include "redoubt.address" (list $ 0 0) | trimSuffix ":6379" | quote }},
 {{- end -}}
 
 {{/* The fields that their containers share. */}}

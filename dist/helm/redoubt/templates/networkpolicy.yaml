@@ -7,14 +7,22 @@ metadata:
   labels: {{- include "redoubt.labels" . | nindent 4 }}
 spec:
   podSelector:
+    {{- if (.Values.local).enabled }}
+    {{- include "redoubt.membersAndLocals" . | nindent 4 }}
+    {{- else }}
     matchLabels: {{- include "redoubt.members" . | nindent 6 }}
+    {{- end }}
   policyTypes: [Ingress]
   ingress:
     # The Raft port asks for no password.
     - ports: [{port: 16379}]
       from:
         - podSelector:
+            {{- if (.Values.local).enabled }}
+            {{- include "redoubt.membersAndLocals" . | nindent 12 }}
+            {{- else }}
             matchLabels: {{- include "redoubt.members" . | nindent 14 }}
+            {{- end }}
     # Members and the Job also use the client port.
     - ports: [{port: 6379}{{ with include "redoubt.balancerPort" . }}, {port: {{ . }}}{{ end }}]
       from:

@@ -7,6 +7,9 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "redoubt.labels" . | nindent 4 }}
 spec:
+  {{- with (.Values.service).trafficDistribution }}
+  trafficDistribution: {{ . }}
+  {{- end }}
   {{- if $hasAllShards }}
   selector: {{- include "redoubt.members" . | nindent 4 }}
   {{- else }}

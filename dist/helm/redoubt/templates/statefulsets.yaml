@@ -138,14 +138,7 @@ spec:
             --cluster-enabled, "yes",
             {{- end }}
             {{- if $.Values.tls.secretName }}
-            --port, "0",
-            --tls-port, "6379",
-            --tls-cluster, "yes",
-            --tls-cert-file, /tls/tls.crt,
-            --tls-key-file, /tls/tls.key,
-            --tls-ca-cert-file, /tls/ca.crt,
-            --tls-auth-clients, {{ ternary "yes" "no" $.Values.tls.authClients | quote }},
-            --tls-cluster-allowed-names, {{ include "redoubt.address" (list $ 0 0) | trimSuffix ":6379" | quote }},
+            {{- include "redoubt.tlsArguments" $ | nindent 12 }}
             {{- end }}
             {{- if $.Values.etcd.enabled }}
             --etcd-port, "2379",
