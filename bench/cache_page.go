@@ -22,7 +22,7 @@ const (
 
 func (b *bench) cachePage() {
 	redis := b.startNode(redisWithoutLog).Addr()
-	setting, measured := b.calibrateDelay(redis)
+	setting, measured := b.calibrateDelay(redis, addedRoundTrip)
 	b.header("Page, with a round trip of "+duration(measured),
 		"At the leader", "With another writer", "At a follower", "With another writer")
 	alone, contended := b.pageTimes(redis, redis)
@@ -52,15 +52,7 @@ func (b *bench) pageTimes(addr, leader string) (alone, contended string) {
 		c.queueSet(key, pageValueBytes)
 	}
 	c.flush()
-	page := func() {
-		for range pageGets {
-			c.do("GET", cacheKey(c.rng.IntN(pageKeys)))
-		}
-		for range pageSets {
-			c.queueSet(c.rng.IntN(pageKeys), pageValueBytes)
-			c.flush()
-		}
-	}
+	page := func() { c.page(pageGets, pageSets) }
 	pages := b.scaled(30)
 	alone = duration(medianTime(pages, page))
 	repeatDuring(func() { contended = duration(medianTime(pages, page)) }, func() {
@@ -70,12 +62,22 @@ func (b *bench) pageTimes(addr, leader string) (alone, contended string) {
 	return alone, contended
 }
 
+func (c *client) page(gets, sets int) {
+	for range gets {
+		c.do("GET", cacheKey(c.rng.IntN(pageKeys)))
+	}
+	for range sets {
+		c.queueSet(c.rng.IntN(pageKeys), pageValueBytes)
+		c.flush()
+	}
+}
+
 // cacheScripts times the reads of three kinds of pages, which alternate. All send pageGets reads
 // one by one, and as many at once. The third kind first calls a scripted limiter, and sends the
 // latter reads in MULTI. The second only calls INCR first, to show what any write costs a reader
 // on shared CPUs. The other client calls the page's limiter at the leader, without a pause.
 func (b *bench) cacheScripts() {
-	setting, measured := b.calibrateDelay(b.startNode(redisWithoutLog).Addr())
+	setting, measured := b.calibrateDelay(b.startNode(redisWithoutLog).Addr(), addedRoundTrip)
 	b.header("Reads of a page, with a round trip of "+duration(measured),
 		"Bare", "With `INCR`", "With a script and `MULTI`", "Ratio to bare")
 	servers := b.startDelayed(redoubt+leases+replicated, setting)
@@ -132,15 +134,15 @@ func (c *client) timePageReads(limiter []string, inMulti bool) time.Duration {
 	return time.Since(began)
 }
 
-// calibrateDelay finds the setting with which a proxy adds addedRoundTrip to a PING, and returns
+// calibrateDelay finds the setting with which a proxy adds a round trip to a PING, and returns
 // the time of such a PING too. The proxy itself takes time, so the setting is lower than that.
-func (b *bench) calibrateDelay(addr string) (setting, measured time.Duration) {
+func (b *bench) calibrateDelay(addr string, roundTrip time.Duration) (setting, measured time.Duration) {
 	const rounds, pings = 3, 200
 	proxy := must(link.Listen(addr))
 	b.onCleanUp(proxy.Close)
 	direct, delayed := b.dial(addr), b.dial(loopback(proxy.Port()))
-	goal := medianTime(pings, func() { direct.do("PING") }) + addedRoundTrip
-	setting, measured = addedRoundTrip, goal
+	goal := medianTime(pings, func() { direct.do("PING") }) + roundTrip
+	setting, measured = roundTrip, goal
 	for range rounds {
 		setting = max(0, setting+goal-measured)
 		proxy.SetRoundTrip(setting)

@@ -36,6 +36,8 @@ var benchmarks = []benchmark{
 	{"three-nodes-resp", "throughput of the Redis protocol, compared with one node", (*bench).threeNodes, true},
 	{"memory", "resident memory, startup time and idle CPU use", (*bench).memory, true},
 	{"cache-page", "latency of a page, with slow links and fsyncs", (*bench).cachePage, true},
+	{"distance-page", "latency of a page by the distance to its server, compared with -peer", (*bench).distancePage, true},
+	{"distance-cost", "CPU time of a write at the leader, by the number of local members", (*bench).distanceCost, true},
 	{"cache-scripts", "reads of a page with a scripted limiter and a read-only transaction", (*bench).cacheScripts, true},
 	{"cache-cpu", "cache-aside, compared with Redis", (*bench).cacheCPU, true},
 	{"cache-latency", "latency of a full cache at a fixed rate, compared with Redis", (*bench).cacheLatency, true},
@@ -82,9 +84,9 @@ func (o *options) flags() *flag.FlagSet {
 	f.DurationVar(&o.slice, "slice", 200*time.Millisecond, "how long a server is under load in each round")
 	f.Float64Var(&o.scale, "scale", 1, "factor for the amounts of data, and for the times to warm up, settle and replay")
 	f.StringVar(&o.redis8, "redis8", "", "vector-sets: path of a redis-server 8")
-	f.StringVar(&o.peer, "peer", "redis-server", "commands, many-keys, tls, queues, write-cost: path of a valkey-server or redis-server; "+
-		"many-keys may have none")
-	f.StringVar(&o.conf, "conf", "dist/cache.conf", "commands, tls, queues, write-cost: the configuration file")
+	f.StringVar(&o.peer, "peer", "redis-server", "commands, distance, many-keys, tls, queues, write-cost: path of a valkey-server or "+
+		"redis-server; many-keys may have none")
+	f.StringVar(&o.conf, "conf", "dist/cache.conf", "commands, distance, tls, queues, write-cost: the configuration file")
 	f.IntVar(&o.precision, "precision", 1, "commands: factor for the number of samples; above 1, slow calls run in every context too")
 	f.StringVar(&o.keys, "keys", "1000000,10000000", "many-keys: the numbers of keys")
 	f.StringVar(&o.traces, "traces", "", "cache-misses: pattern of trace files, plain or .xz; by default a Zipf trace")
