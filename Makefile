@@ -98,7 +98,8 @@ chaos: ## Inject faults of processes, networks, disks and clocks into real nodes
 	$(CAMPAIGN) ./test/chaos -run '$(if $(filter true,$(CACHE)),Ephemeral,TestChaos|Check)' \
 		-args -cache=$(or $(CACHE),false) -secure=$(or $(SECURE),false) -duration $(DURATION) -round $(or $(ROUND),4m) -interval $(or $(INTERVAL),2s) \
 		-seed $(SEED) -only "$(ONLY)" -work "$(WORK)" -folder "$(FOLDER)" -shards=$(or $(SHARDS),false) -replica=$(or $(REPLICA),false) \
-		-large "$(LARGE)" -backup=$(or $(BACKUP),true) -options "$(OPTIONS)" -mixed "$(MIXED)" -old "$(OLD)"
+		-large "$(LARGE)" -backup=$(or $(BACKUP),true) -options "$(OPTIONS)" -mixed "$(MIXED)" -old "$(OLD)" \
+		-locals=$(or $(LOCALS),$(if $(MIXED)$(filter true,$(SHARDS) $(REPLICA)),false,true))
 
 # ONLY chooses scenarios by a regular expression. PEER is a Valkey or Redis; PLOT=FILE measures five loads, and draws them.
 overload: ASSERTIONS =

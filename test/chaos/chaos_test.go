@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"cmp"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -58,6 +59,7 @@ type harness struct {
 	tag    string     // of keys that stay in this group
 	moving sync.Mutex // held while the slot of the workloads is moved
 	trap   *trap      // reads the logs of all groups
+	locals *harness   // the local members, or nil
 	source *harness   // the group that this one replicates from, or nil
 
 	unclaimed    atomic.Pointer[cluster.Node] // see awaitClaim
@@ -146,8 +148,12 @@ func TestChaos(t *testing.T) {
 	if *replicated {
 		tr.addReplicaGroup()
 	}
+	if *withLocals {
+		tr.addLocals()
+	}
 	tr.lanes = tr.newLanes(chosen)
-	if word, ok := unmatched(*only, slices.Concat(tr.lanes[0].faults, tr.lanes[1].faults), func(f fault) string { return f.name }); ok {
+	faults := slices.Concat(tr.lanes[0].faults, tr.lanes[1].faults, tr.lanes[2].faults)
+	if word, ok := unmatched(*only, faults, func(f fault) string { return f.name }); ok {
 		t.Fatalf("-only: %q matches no fault that is possible on this machine, with these flags", word)
 	}
 	for end := time.Now().Add(*duration); time.Now().Before(end) && !t.Failed(); tr.round++ {
@@ -188,7 +194,7 @@ func (tr *harness) oneRound(length time.Duration, seed uint64) {
 			tr.withSeparateClient(h, w.open)
 		}
 		for range w.clientsPerNode {
-			for _, n := range tr.voters() {
+			for _, n := range tr.clientNodes() {
 				c := &client{id: id, node: n, rng: rand.New(rand.NewPCG(seed, uint64(tr.round<<16+id)))}
 				id++
 				tr.clients.Go(func() {
@@ -241,7 +247,7 @@ func (tr *harness) finishRound(histories []*history) {
 	}
 	all.Wait()
 	for _, g := range tr.shards {
-		if err := g.rig.SameState(); err != nil {
+		if err := errors.Join(g.rig.SameState(), g.compareLocals()); err != nil {
 			tr.Error(err)
 		} else if *withBackup {
 			if err := g.compareBackup(tr.backupFolder()); err != nil {
@@ -315,6 +321,9 @@ func (tr *harness) form() {
 	nodes := groups() * (voters + 1)
 	if *replicated {
 		nodes += voters + 1
+	}
+	if *withLocals {
+		nodes += localCount
 	}
 	if tr.net, err = newNetwork(nodes); err != nil {
 		need.Partial(tr, "networks are not cut, as there are no namespaces: %v", err)

@@ -9,6 +9,7 @@
 //	make chaos REPLICA=true       a full cache, and a replica group of it with readers
 //	make chaos CACHE=true         dist/cache.conf loses disks and machines; also with SHARDS=true and SECURE=true
 //	make chaos MIXED=0.4.0        members change between that release and this program; OLD may name its program
+//	make chaos LOCALS=false       without the local members that join, vanish, stall, are cloned and return
 //	make chaos OPTIONS=...        with more arguments for the nodes, such as "--durability replicated"
 //	make chaos BACKUP=false       without a continuous backup, which holds back compaction
 //	go test ./test/chaos          the short form, and histories with known violations for the checks

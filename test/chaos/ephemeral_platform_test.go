@@ -82,7 +82,7 @@ func (c *ephemeralCache) mountAtOnce(x, y, z *cluster.Node) {
 // it. The two have the same password, if any. Its other addresses have never been in the group: a
 // cache at mostly former ones waits for an operator, or is taken for former members.
 func (c *ephemeralCache) giveAddressToNeighbor(x, y, _ *cluster.Node) {
-	neighbors := append([]*cluster.Node{x}, c.rig.Nodes[machineCount+1:]...)
+	neighbors := append([]*cluster.Node{x}, c.rig.Nodes[machineCount+1:machineCount+3]...)
 	letBack := c.keepClientsAway(neighbors...)
 	defer letBack()
 	c.launchInto(neighbors, c.wipe(neighbors...)...)

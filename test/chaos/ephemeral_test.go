@@ -31,7 +31,7 @@ var (
 
 const (
 	machineCount  = voters + 3       // that become members
-	hostCount     = machineCount + 3 // one more for another shard, and two for a neighbor
+	hostCount     = machineCount + 4 // one more for another shard, two for a neighbor, and one for a local member
 	cachePassword = "secret"
 	cacheTag      = "{cache}"
 	cacheReplyMax = 2 * time.Second
@@ -84,6 +84,7 @@ func TestEphemeralCache(t *testing.T) {
 			c.clients.Go(func() { c.keepUsing(n, func() { c.usePages(n) }) })
 		}
 	}
+	c.startLocal()
 	var times []time.Duration
 	for i := 0; (i < len(faults) || c.now() < *duration) && !t.Failed(); i++ {
 		if i%len(faults) == 0 {
@@ -113,6 +114,7 @@ func (c *ephemeralCache) survive(f cacheFault) time.Duration {
 	took := time.Since(c.lastStart).Round(100 * time.Millisecond)
 	c.Logf("all serve after %s", took)
 	c.awaitVoters()
+	c.checkLocal()
 	switch alarms := c.mustAsk(c.members[0], "RAFT", "ALARM", "LIST").String(); {
 	case took > *comebackMax:
 		c.Errorf("the cache has served %s after the last start, want %s", took, *comebackMax)
@@ -257,6 +259,7 @@ func (c *ephemeralCache) awaitVoters() {
 	for _, n := range c.members {
 		c.eventually(func() error {
 			list := c.mustAsk(n, "RAFT", "MEMBERS")
+			list.Elems = slices.DeleteFunc(list.Elems, func(m wire.Reply) bool { return m.Fields()["role"] == "local" })
 			if len(list.Elems) != len(c.members) || slices.ContainsFunc(list.Elems, func(m wire.Reply) bool {
 				return m.Fields()["role"] != "voter" || m.Fields()["heard-ms"] == "-1"
 			}) {

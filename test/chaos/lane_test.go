@@ -38,7 +38,8 @@ const (
 
 // lane is a sequence of random faults. The first lane is for faults of nodes, the second for the
 // others: clocks, slow links, disconnected clients. Only a lane's own goroutine uses its random
-// numbers. So a seed chooses the same faults again, though not at the same moments.
+// numbers. So a seed chooses the same faults again, though not at the same moments. A third lane
+// is for local members.
 type lane struct {
 	*harness
 	rng    *rand.Rand
@@ -49,6 +50,7 @@ func (tr *harness) newLanes(seed uint64) (list []*lane) {
 	for i, faults := range [][]fault{
 		slices.Concat(processFaults(), networkFaults(), memberFaults(), diskFaults(), shardFaults(), replicaFaults(), mixedFaults()),
 		secondaryFaults(),
+		localFaults(),
 	} {
 		l := &lane{harness: tr, rng: rand.New(rand.NewPCG(seed, uint64(i)+1))}
 		for _, f := range faults {
@@ -79,7 +81,7 @@ func (tr *harness) has(n needs) bool {
 	return true
 }
 
-// disturb makes faults happen in both lanes for some time.
+// disturb makes faults happen in all lanes for some time.
 func (tr *harness) disturb(length time.Duration) {
 	end := time.Now().Add(length)
 	var lanes sync.WaitGroup

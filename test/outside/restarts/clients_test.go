@@ -22,6 +22,7 @@ const (
 	viaService  = "service" // address translation, as in Kubernetes
 	viaSentinel = "sentinel"
 	viaCluster  = "cluster"
+	viaLocal    = "local" // a local member
 	viaShard    = "shard" // a node of another shard, which forwards
 )
 

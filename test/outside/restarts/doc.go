@@ -12,5 +12,6 @@
 // The programs in the folder clients get a role, a route, a key, the writer's interval in
 // milliseconds, and addresses as arguments. They print one line for each number, message or job:
 // "ok", or the error. Behind HAProxy they keep their library's default timeouts, and a worker waits
-// for ever. On the other routes they have the timeouts of docs/connecting.md.
+// for ever. On the other routes they have the timeouts of docs/connecting.md. At a local member
+// they keep their defaults too.
 package restarts

@@ -44,7 +44,9 @@ type goClient struct {
 	failuresMax int // in a row, after which the client is replaced; 0 is never
 }
 
-func (c *client) hasTimeouts() bool { return c.route != viaHAProxy && c.route != viaShard }
+func (c *client) hasTimeouts() bool {
+	return c.route != viaHAProxy && c.route != viaShard && c.route != viaLocal
+}
 
 func (c *client) blockSeconds() int {
 	if c.hasTimeouts() {

@@ -1,6 +1,7 @@
 package restarts
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"os"
@@ -24,6 +25,8 @@ type machine struct {
 	port, sentinelPort, metricsPort int
 	processes                       []*process.Server
 	bridge                          string
+	options                         string      // further arguments of its member
+	tlsPort                         int         // 0 unless members use TLS
 	isOff                           atomic.Bool // it has no power
 }
 
@@ -110,6 +113,9 @@ func (m *machine) changeBlackholes(t *testing.T, verb string, all []*machine) {
 }
 
 func (m *machine) address(port int) string { return net.JoinHostPort(m.host, strconv.Itoa(port)) }
+
+// memberPort returns the client port that other members use.
+func (m *machine) memberPort() int { return cmp.Or(m.tlsPort, m.port) }
 
 // launch starts a command line, in which {port} and {dir} are replaced.
 func (m *machine) launch(t *testing.T, command string) *process.Server {

@@ -19,7 +19,7 @@ import (
 
 var (
 	rounds        = flag.Int("rounds", 0, "how often TestCampaign repeats each fault")
-	only          = flag.String("only", "", "a regular expression for cache, balancers, group, cluster, redis, shard, source or bucket")
+	only          = flag.String("only", "", "a regexp for local, cache, balancers, group, cluster, redis, shard, source or bucket")
 	onlyFaults    = flag.String("faults", "", "a regular expression for the faults of TestCampaign, such as frozen")
 	onlyClients   = flag.String("clients", "", "a regular expression for the clients, such as ioredis/nginx/worker")
 	writeInterval = flag.Duration("interval", 10*time.Millisecond, "the pause between two writes of a client")

@@ -136,9 +136,9 @@ func (d *deployment) startServer(m, leader *machine) {
 		check(d.t, err)
 		settings = " --include " + file
 	}
-	command := process.Command(*program) + settings + " " + d.options +
+	command := process.Command(*program) + settings + " " + d.options + m.options +
 		fmt.Sprintf(" --raft-bind %s --sentinel-port %d --metrics-port %d", m.host, m.sentinelPort, m.metricsPort)
-	join := " --join " + leader.address(leader.port)
+	join := " --join " + leader.address(leader.memberPort())
 	if d.isRedis {
 		command, join = process.Redis+" --repl-diskless-sync-delay 0", fmt.Sprintf(" --replicaof %s %d", leader.host, leader.port)
 	}
@@ -158,12 +158,15 @@ func (d *deployment) startServer(m, leader *machine) {
 	}
 }
 
+// hasSentinels reports whether machine.ask gets answers at sentinel-port.
+func (d *deployment) hasSentinels() bool { return !d.isShard && d.machines[0].tlsPort == 0 }
+
 // awaitLeader returns the leader on which all machines agree, not counting one that may be nil.
 func (d *deployment) awaitLeader(except *machine) (leader *machine) {
 	others := slices.DeleteFunc(slices.Clone(d.machines), func(m *machine) bool { return m == except })
 	process.Await(d.t, "there is a leader", func() bool {
 		return slices.ContainsFunc(others, func(candidate *machine) bool {
-			if leader = candidate; d.isShard {
+			if leader = candidate; !d.hasSentinels() {
 				return strings.Contains(leader.ask(leader.port, "INFO replication").Text, "role:master")
 			}
 			return !slices.ContainsFunc(others, func(m *machine) bool {
@@ -183,7 +186,7 @@ func (d *deployment) awaitHealthy() {
 	for _, m := range d.machines {
 		for _, kind := range []string{"REPLICAS", "SENTINELS"} {
 			process.Await(d.t, "two "+kind+" are up", func() bool {
-				return d.isShard || len(slices.DeleteFunc(m.ask(m.sentinelPort, "SENTINEL "+kind+" mymaster").Elems, isDown)) == 2
+				return !d.hasSentinels() || len(slices.DeleteFunc(m.ask(m.sentinelPort, "SENTINEL "+kind+" mymaster").Elems, isDown)) == 2
 			})
 		}
 	}

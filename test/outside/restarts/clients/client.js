@@ -1,7 +1,7 @@
 // The first argument chooses between ioredis and node-redis.
 const [library, role, route, key, interval, ...addresses] = process.argv.slice(2);
 const nodes = addresses.map((address) => ({ host: address.split(":")[0], port: Number(address.split(":")[1]) }));
-const hasTimeouts = route !== "haproxy";
+const hasTimeouts = !["haproxy", "local"].includes(route);
 const blockSeconds = hasTimeouts ? 1 : 0;
 
 async function ioredis() {

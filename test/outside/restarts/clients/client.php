@@ -27,8 +27,8 @@ function connect(string $role, string $route, array $addresses): Redis|RedisClus
     }
     [$host, $port] = $route == 'sentinel' ? findMaster($addresses) : explode(':', $addresses[0]);
     $client = new Redis();
-    // A writer needs its read timeout everywhere: it may reconnect in silence while a reply is due.
-    $client->connect($host, (int) $port, ...($route == 'haproxy' && $role != 'writer' ? [] : [1, null, 0, 3]));
+    // A writer needs its read timeout behind a balancer too: it may reconnect in silence while a reply is due.
+    $client->connect($host, (int) $port, ...($route == 'local' || $route == 'haproxy' && $role != 'writer' ? [] : [1, null, 0, 3]));
     return $client;
 }
 
@@ -56,7 +56,7 @@ for ($n = 0; ; $n++) {
             throw new RedisException('the subscription has ended');
         }
         while ($role == 'worker') {
-            $job = @$client->blPop([$key], $route == 'haproxy' ? 0 : 1);
+            $job = @$client->blPop([$key], in_array($route, ['haproxy', 'local']) ? 0 : 1);
             $job !== false or throw new RedisException((string) $client->getLastError());
             echo $job ? "ok\n" : '';
         }

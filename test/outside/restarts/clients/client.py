@@ -12,7 +12,7 @@ logging.disable()
 role, route, key, interval, *addresses = sys.argv[1:]
 nodes = [(host, int(port)) for host, port in (address.split(":") for address in addresses)]
 retries = dict(retry=Retry(ConstantBackoff(0.1), 3), retry_on_error=[redis.ConnectionError])
-timeouts = {} if route == "haproxy" else dict(socket_connect_timeout=1, socket_timeout=3)
+timeouts = {} if route in ("haproxy", "local") else dict(socket_connect_timeout=1, socket_timeout=3)
 if route == "sentinel":
     sentinels = redis.Sentinel(nodes, sentinel_kwargs=dict(socket_timeout=1, retry=Retry(ConstantBackoff(0), 0)))
     client = sentinels.master_for("mymaster", **retries, **timeouts)

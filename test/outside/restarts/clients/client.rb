@@ -3,11 +3,12 @@ require "redis"
 $stdout.sync = true
 role, route, key, interval, *addresses = ARGV
 nodes = addresses.map { |address| { host: address.split(":")[0], port: address.split(":")[1].to_i } }
-timeouts = route == "haproxy" ? {} : { connect_timeout: 1, read_timeout: 3 }
+timeouts = %w[haproxy local].include?(route) ? {} : { connect_timeout: 1, read_timeout: 3 }
 connect = lambda do
   case route
   when "sentinel" then Redis.new(url: "redis://mymaster", sentinels: nodes, reconnect_attempts: 3, **timeouts)
   when "cluster" then Redis.new(cluster: nodes.rotate!, reconnect_attempts: 1, **timeouts)
+  when "local" then Redis.new(**nodes[0])
   else Redis.new(**nodes[0], reconnect_attempts: 3, **timeouts)
   end
 end
