@@ -165,9 +165,9 @@ func stageEvictions(s *Session, keys []stores.Key) {
 				args = append(args, []byte(command.AnyRevision))
 			}
 		}
-		l.attribute(s)
+		l.attribute(s, &s.precondition)
 		l.stagedWrites.encodedRequests = sm.AppendCommand(l.stagedWrites.encodedRequests, db, args)
-		l.stageOp(sm.OpRequest, nil, resp.RESP2)
+		l.stageOp(sm.OpRequest, droppedStores{s}, resp.RESP2)
 	}
 }
 

@@ -48,8 +48,6 @@ type longWaitState struct {
 	waitingBytes   int64            // its input, also in the socket; 0 unless it was measured
 	pipeline       *waitingPipeline // nil unless it was inspected during this wait
 	setAsideBytes  int64            // its input while it is set aside, and otherwise 0
-	// earlierLoginWaits is the reading of writeAdmission.loginWaits at sinceNanos.
-	earlierLoginWaits time.Duration
 	// expiredOffset is the end of the input whose writes have waited in vain for write-timeout. See
 	// readConfirmation for offsets.
 	expiredOffset int64
@@ -98,20 +96,35 @@ func (a *writeAdmission) checkWait(s *Session) {
 	}
 	// Without a quorum, the writes in flight fail after write-timeout. So must those that wait.
 	if min(waited, time.Duration(now-a.appliedAtNanos.Load())) >= a.svc.writer.Timeout() {
-		wasFirst := st.holdsQueue
-		if a.expire(s); wasFirst { // or the others would wait for another write-timeout in the batcher
+		if isHeldByLogin(s) {
 			a.expireLoginWaits(s.loop)
-			for _, l := range a.svc.servingLoops() {
-				l.post(func() { a.expireLoginWaits(l) })
-			}
+		} else {
+			a.expire(s)
 		}
 	}
 }
 
-// expireLoginWaits fails the writes of a loop that have waited for a login, their own or another.
-func (a *writeAdmission) expireLoginWaits(l *loop) (expired []*Session) {
+func isHeldByLogin(s *Session) bool { return s.admission.awaitsLogin && isUnconfirmed(s) }
+
+// expireLoginWaits fails all waiting writes if one of this loop waits for its login, or the others
+// would wait for another write-timeout in the batcher. It returns those of this loop.
+func (a *writeAdmission) expireLoginWaits(l *loop) []*Session {
 	for _, s := range l.sessionsByID {
-		if s.admission.isWaiting && (isUnconfirmed(s) || a.waitedForLogins(s, a.svc.mono()) > 0) {
+		if isHeldByLogin(s) {
+			for _, other := range a.svc.servingLoops() {
+				if other != l {
+					other.post(func() { a.expireAll(other) })
+				}
+			}
+			return a.expireAll(l)
+		}
+	}
+	return nil
+}
+
+func (a *writeAdmission) expireAll(l *loop) (expired []*Session) {
+	for _, s := range l.sessionsByID {
+		if s.admission.isWaiting {
 			a.expire(s)
 			expired = append(expired, s)
 		}
@@ -119,18 +132,7 @@ func (a *writeAdmission) expireLoginWaits(l *loop) (expired []*Session) {
 	return expired
 }
 
-func (a *writeAdmission) waitedForLogins(s *Session, now int64) time.Duration {
-	return a.loginWaits.Elapsed(now) - s.admission.earlierLoginWaits
-}
-
-// waitedForCapacity returns how long a session has waited, apart from the time for logins.
-func (a *writeAdmission) waitedForCapacity(s *Session, now int64) time.Duration {
-	waited := time.Duration(now - s.admission.sinceNanos)
-	if a.hasBacklog() {
-		return waited
-	}
-	return waited - a.waitedForLogins(s, now)
-}
+func (st *longWaitState) waited(now int64) time.Duration { return time.Duration(now - st.sinceNanos) }
 
 // expire ends the wait of a session, and makes the writes fail that it has received.
 func (a *writeAdmission) expire(s *Session) {
@@ -142,7 +144,7 @@ func (a *writeAdmission) expire(s *Session) {
 }
 
 func (a *writeAdmission) recordWait(s *Session, now int64) {
-	if a.waitedForCapacity(s, now) >= longWait {
+	if s.admission.waited(now) >= longWait {
 		a.longWaitAtNanos.Store(now)
 	}
 }
@@ -175,11 +177,12 @@ func (a *writeAdmission) shedsLoad(waited time.Duration) bool {
 }
 
 // mayDrop reports whether the session's commands would be dropped if it had abandoned them, as far
-// as that does not depend on the commands. An unconfirmed login must not evict keys.
+// as that does not depend on the commands. A revoked login must not evict keys.
 func (a *writeAdmission) mayDrop(s *Session) bool {
 	st := &s.admission
-	return !st.hasBegun && !st.mustRun && s.replyMode != replyOff && (a.drops() && !isUnconfirmed(s) || !a.svc.writer.Evicts()) &&
-		a.shedsLoad(a.waitedForCapacity(s, a.svc.mono()))
+	mayEvict := a.drops() && (s.precondition.ChecksLogin || !isUnconfirmed(s))
+	return !st.hasBegun && !st.mustRun && s.replyMode != replyOff && (mayEvict || !a.svc.writer.Evicts()) &&
+		a.shedsLoad(s.admission.waited(a.svc.mono()))
 }
 
 // dropsAtOnce drops the commands of a waiting session before it is the next, and reports whether it
@@ -196,7 +199,9 @@ func (a *writeAdmission) dropsAtOnce(s *Session) bool {
 func (a *writeAdmission) skips(s *Session, isOverdue bool) bool {
 	st, now := &s.admission, a.svc.mono()
 	wasSetAside := st.setAsideBytes > 0
-	a.endSetAside(s)
+	if a.endSetAside(s); st.pipeline == nil {
+		renewPrecondition(s)
+	}
 	if hashes := a.waiting.Overwritten(&st.waiter); hashes != nil {
 		st.overwritten.hashes = hashes
 	}
@@ -269,7 +274,7 @@ func (a *writeAdmission) onInputClosed(s *Session) {
 	if !st.hasWaited || st.isReadingAhead || s.input.closed || !st.isWaiting && s.pending.writes == 0 {
 		return
 	}
-	waited := a.waitedForCapacity(s, now)
+	waited := s.admission.waited(now)
 	if waited >= a.stayTime() && (a.drops() || a.shedsLoad(waited)) {
 		a.waiting.GaveUp(time.Duration(now-st.sinceNanos), now)
 	}

@@ -32,10 +32,16 @@ func hostOf(address string) string {
 	return keyspace.ClientName(strings.Trim(host, "[]"))
 }
 
-// attribute appends the client's name to the stage, for the request that is staged next, unless the
+// attribute stages what precedes each request of a session.
+func (l *loop) attribute(s *Session, p *sm.Precondition) {
+	l.nameClient(s)
+	l.stagedWrites.encodedRequests = p.Append(l.stagedWrites.encodedRequests)
+}
+
+// nameClient adds the client's name to the stage, for the request that is staged next, unless the
 // previous request came from a client with the same name. The name for the first request of a stage
 // is left to attributeFirst, because it depends on the batch that the stage goes to.
-func (l *loop) attribute(s *Session) {
+func (l *loop) nameClient(s *Session) {
 	if !l.svc.writer.LogsClientNames() {
 		return
 	}

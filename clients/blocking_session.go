@@ -47,6 +47,8 @@ type waiter struct {
 	isCountedElsewhere bool         // see forwardBlocking
 	deadline           time.Time    // when the command times out; zero if it never does
 
+	precondition atomic.Pointer[sm.Precondition] // a copy of the session's, for retries on other loops
+
 	// Only the client's loop uses the fields of this group.
 	timeoutTimer        *time.Timer
 	claimTimer          *time.Timer // fires when it is time to check for idle entries to claim
@@ -87,6 +89,7 @@ func (s *Session) newWaiter(e *commandEntry, args [][]byte) *waiter {
 	for _, key := range e.BlockingKeys(own) {
 		b.Keys = append(b.Keys, string(key))
 	}
+	b.precondition.Store(new(s.precondition))
 	s.waits.Begin(waits.Blocking)
 	s.readConfirmation.expire()
 	s.blockingCommand = b
@@ -116,7 +119,7 @@ func (wa *waiter) register() {
 // stageBlocking adds a client's command to this loop's writes. The client may belong to another
 // loop. isRetry means that the client is already waiting.
 func (l *loop) stageBlocking(b *waiter, args [][]byte, isRetry bool) {
-	if l.attribute(b.session); b.MayBeLarge {
+	if l.attribute(b.session, b.precondition.Load()); b.MayBeLarge {
 		l.beginAttempt()
 	}
 	l.stagedWrites.encodedRequests = sm.AppendCommand(l.stagedWrites.encodedRequests, b.DB, args)
@@ -226,6 +229,8 @@ func (svc *Service) checkQueues(ids []waitqueue.Key) {
 func (wa *waiter) handleResult(op *sm.LocalOp, reply []byte, errReply resp.Value) {
 	wa.applyNanos = op.RunNanos
 	switch {
+	case isRejected(op, errReply):
+		wa.onRejected(op)
 	case op.LargeState != nil && wa.handleLargeResult(op, errReply):
 	case wa.done:
 	case !errReply.IsNone():

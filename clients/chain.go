@@ -21,7 +21,8 @@ type writeChainState struct {
 	acceptsOps   bool // the session's ops join the chain
 	bodyOffset   int  // offset of the chain in the stage's body
 
-	skippedOps []skippedOp // oldest first; they are staged again when the session's job has ended
+	skippedOps  []skippedOp // oldest first; they are staged again when the session's job has ended
+	hasRejected bool        // they wait for the session's other ops instead: see preconditions.go
 }
 
 // skippedOp is a pending op that apply has skipped.
@@ -33,7 +34,7 @@ type skippedOp struct {
 // beginRequest stages the prefix of a command or a transaction. endRequest must follow.
 func (s *Session) beginRequest(commands ...queuedCommand) {
 	l, c := s.loop, &s.largeWrites.writeChain
-	l.attribute(s)
+	l.attribute(s, &s.precondition)
 	isAttempt := s.largeWrites.route == large.BoundedAttempt
 	switch {
 	case c.acceptsOps:
@@ -97,14 +98,15 @@ func (s *Session) stageSkipped() {
 	l := s.loop
 	skipped := s.largeWrites.writeChain.skippedOps
 	first := true
-	s.largeWrites.writeChain.skippedOps = nil
-	if l.shuttingDown {
+	s.largeWrites.writeChain.skippedOps, s.largeWrites.writeChain.hasRejected = nil, false
+	if l.shuttingDown || len(skipped) == 0 {
 		return
 	}
+	recheckSkipped(s, skipped)
 	for _, one := range skipped {
 		one.op.InWriteChain = !first
 		if one.request != nil {
-			l.attribute(s)
+			l.attribute(s, &s.precondition)
 			l.stagedWrites.encodedRequests = append(sm.AppendChain(l.stagedWrites.encodedRequests, first), one.request...)
 			first = false
 		}

@@ -90,6 +90,9 @@ func (s *Session) dispatch(args [][]byte) waits.Reason {
 	}
 	if s.transaction.queued != nil && e.FullName == "exec" {
 		s.loop.logins.onExec(s)
+		renewPrecondition(s)
+	} else if e.Write != nil {
+		renewPrecondition(s)
 	}
 	t := svc.machine.Slots()
 	reason := s.reasonToWait(t, e, args)
@@ -106,7 +109,7 @@ func (s *Session) dispatch(args [][]byte) waits.Reason {
 	if reason != waits.None {
 		return reason
 	}
-	if isUnconfirmed(s) && (changesOwnGroup(s, t, e, args) || readsAndLogsIn(s, e)) {
+	if isUnconfirmed(s) && (needsConfirmation(s, t, e, args) || readsAndLogsIn(s, e)) {
 		return s.loop.logins.hold(s, e, args)
 	}
 	if t != nil {

@@ -72,6 +72,7 @@ type proxyConn struct {
 	clientAddr   string
 	refusedSlots map[int]bool // in the current part
 	hasStayed    bool
+	servedHash   uint64 // with forward.HeaderSequence: that of the table when the part began; otherwise 0
 }
 
 // Header implements mux.Handler.

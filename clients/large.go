@@ -187,6 +187,9 @@ type largeWriteJob struct {
 	startNanos      int64
 	mayBeSmall      bool      // see sm.BackgroundJob.RetriesAttempt
 	clientAnswered  chan bool // receives, for each proposal, whether the client has its reply
+
+	proposal  []byte // the last request of Propose
+	isAttempt bool   // that is a bounded attempt
 }
 
 // stageBackground starts a write that is certainly large. Its op is filled in as for a staged
@@ -221,16 +224,8 @@ func (j *largeWriteJob) Propose(request []byte, with *sm.LargeOpState, isAttempt
 		time.Sleep(pausePollInterval)
 	}
 	l.post(func() {
-		if l.shuttingDown {
-			return
-		}
-		l.attribute(s)
-		l.stagedWrites.encodedRequests = append(l.stagedWrites.encodedRequests, request...)
-		op := l.stageOp(sm.OpRequest, nil, 0)
-		*op = j.op
-		op.LargeState = with
-		op.IsBoundedAttempt = isAttempt
-		op.InWriteChain = false
+		j.proposal, j.isAttempt = request, isAttempt
+		j.stageProposal(with)
 	})
 	select {
 	case answered := <-j.clientAnswered:
@@ -238,6 +233,19 @@ func (j *largeWriteJob) Propose(request []byte, with *sm.LargeOpState, isAttempt
 	case <-s.svc.ctx.Done():
 		return true
 	}
+}
+
+func (j *largeWriteJob) stageProposal(with *sm.LargeOpState) {
+	l, p := j.session.loop, j.session.precondition
+	if l.shuttingDown {
+		return
+	}
+	p.ServedHash = 0 // all earlier requests have run, and a long job would never finish while slots move
+	l.attribute(j.session, &p)
+	l.stagedWrites.encodedRequests = append(l.stagedWrites.encodedRequests, j.proposal...)
+	op := l.stageOp(sm.OpRequest, nil, 0)
+	*op = j.op
+	op.LargeState, op.IsBoundedAttempt, op.InWriteChain = with, j.isAttempt, false
 }
 
 // Refuse implements large.Client.
@@ -259,6 +267,8 @@ func (s *Session) deliverLarge(op *sm.LocalOp, reply []byte, d *replyDelivery, m
 	j, with := s.largeWrites.job, op.LargeState
 	op.LargeState = nil
 	switch undone := d.errReply.IsNone() && with.RolledBack; {
+	case d.errReply.IsNone() && with.Rejected:
+		j.onRejected(with)
 	case undone && with.Skipped:
 		s.saveSkipped(op, with.RequestCopy)
 	case j == nil && undone:

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/redoubt-db/redoubt/clients/accounts"
+	"github.com/redoubt-db/redoubt/clients/argv"
 )
 
 // loginKind is how a session got its user.
@@ -44,4 +45,17 @@ func unconfirmedHash(s *Session) string {
 		return ""
 	}
 	return s.login.passwordHash
+}
+
+// isLoginRefused reports whether AUTH or HELLO has a password that this member would not accept.
+func isLoginRefused(users *accounts.Users, args [][]byte) bool {
+	if argv.Is(args[0], "AUTH") {
+		return !users.Admits(args[1:]) || len(args) == 2 && users.Default().NoPass
+	}
+	for i := 2; i+2 < len(args); i += 2 {
+		if argv.Is(args[i], "AUTH") {
+			return !users.Admits(args[i+1 : i+3])
+		}
+	}
+	return false
 }

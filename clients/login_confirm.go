@@ -16,8 +16,8 @@ import (
 // older than the login, so reviewSessions checks the password again.
 //
 //	a linearizable read   needs nothing more: the review runs before its own ReadIndex returns
-//	a write               waits for the confirmation, since the log would accept it from anybody
-//	a change of the group the same, but it need not keep its order with other clients' writes
+//	a write               goes to the log at once, and apply decides: see preconditions.go
+//	a change of the group waits for the confirmation, and delays no other client
 //	a login within MULTI  is unconfirmed from when EXEC arrives, which waits if it uses any data
 //	a forwarded command   takes the password's hash along, and the other shard does the same
 
@@ -91,10 +91,12 @@ func (c *loginConfirmer) request(l *loop) {
 }
 
 // queuesForLogin reports whether a write waits for the confirmation in the node's queue of writes.
+// It does if a member of the group knows no preconditions, or if its transaction changes the user.
 // Later writes wait after it. If they passed, it could overwrite them after its client's timeout.
 // Scripts that cannot write need no such position, and would wait for all earlier writes.
 func queuesForLogin(s *Session, e *commandEntry, args [][]byte) bool {
-	if !isUnconfirmed(s) || s.svc.node.Loading.Load() || !changesOwnGroup(s, s.svc.machine.Slots(), e, args) {
+	if !isUnconfirmed(s) || s.svc.node.Loading.Load() || s.precondition.IsSet && !s.transaction.hasQueued(mayChangeUser) ||
+		!needsConfirmation(s, s.svc.machine.Slots(), e, args) {
 		return false
 	}
 	mayWrite := func(q queuedCommand) bool {
@@ -140,6 +142,12 @@ func (c *loginConfirmer) onExec(s *Session) {
 func hasConfirmedExec(s *Session) bool { return s.transaction.running != nil && !isUnconfirmed(s) }
 
 func isLogin(q queuedCommand) bool { return q.cmd.FullName == "auth" || q.cmd.FullName == "hello" }
+
+func changesGroup(q queuedCommand) bool {
+	return q.cmd.ChangesGroup != nil && q.cmd.ChangesGroup(q.args)
+}
+
+func mayChangeUser(q queuedCommand) bool { return q.cmd.IsSession() && (isLogin(q) || changesGroup(q)) }
 
 // readsAndLogsIn reports whether a command is an EXEC that reads data, but may replace the login
 // before the review has seen it.
@@ -193,10 +201,10 @@ func (c *loginConfirmer) endWaits(timeout time.Duration) {
 	})
 }
 
-// changesOwnGroup reports whether the session itself may put a command's change into this group's
-// log. t is nil unless the group is a shard. A forwarded write waits at its proxy instead, where it
-// has a position in the queue. But the session commands of its transaction run here.
-func changesOwnGroup(s *Session, t *slot.Table, e *commandEntry, args [][]byte) bool {
+// needsConfirmation reports whether the session itself may put a command's change into a log
+// without a precondition. t is nil unless the group is a shard. For a forwarded write its proxy
+// decides that, but the session commands of its transaction run here.
+func needsConfirmation(s *Session, t *slot.Table, e *commandEntry, args [][]byte) bool {
 	has := func(matches func(queuedCommand) bool) bool {
 		if s.transaction.queued == nil {
 			return matches(queuedCommand{e, args})
@@ -204,9 +212,13 @@ func changesOwnGroup(s *Session, t *slot.Table, e *commandEntry, args [][]byte) 
 		return e.FullName == "exec" && s.transaction.hasQueued(matches)
 	}
 	switch {
-	case has(func(q queuedCommand) bool { return q.cmd.ChangesGroup != nil && q.cmd.ChangesGroup(q.args) }):
+	case has(changesGroup):
 		return true
 	case !has(func(q queuedCommand) bool { return q.cmd.Write != nil || q.cmd.Writes() }):
+		return false
+	case s.precondition.IsSet && !s.svc.node.Loading.Load() && !has(func(q queuedCommand) bool {
+		return q.cmd.Write == nil && q.cmd.Writes() || isLogin(q) || t != nil && (q.cmd.UsesIndexes() || q.cmd.InShards == command.FirstShard)
+	}):
 		return false
 	case t == nil || s.svc.node.Loading.Load() || e.UsesIndexes(): // see routeBySlot
 		return true

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/slot"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/test/process"
 )
 
@@ -46,10 +47,17 @@ func TestConfirmedLoginOutlivesItsPassword(t *testing.T) {
 	c.want("SET k v", "OK")
 }
 
+// withOlderMember makes the node act as in a group with a member that knows no preconditions.
+func (n *testNode) withOlderMember() *testNode {
+	n.setSemantics(keyspace.SemanticsOfPreconditions - 1)
+	return n
+}
+
 func TestUnconfirmedWritesFailTogetherAfterWriteTimeout(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
 	n.dial(t).Want("CONFIG SET write-timeout 100", "OK")
+	n.withOlderMember()
 	c := n.stepped(t)
 	lag(n, c)
 	c.want("AUTH default any; SET k v; PING; MULTI; SET k v; EXEC; ACL SETUSER ada; CONFIG SET timeout 5; ACL SAVE",
@@ -61,7 +69,7 @@ func TestFailedConfirmationIsRepeated(t *testing.T) {
 	c := startNode(t).stepped(t)
 	f := &laggingFollower{isBehind: true}
 	c.loop.reads = f
-	c.receive("AUTH default any; SET k v")
+	c.receive("AUTH default any; ACL SETUSER ada")
 	f.waiting[0](errors.New("no quorum"))
 	f.isBehind, f.waiting = false, nil
 	c.gets("+OK", "+OK")
@@ -121,13 +129,13 @@ func TestLoginWithinMultiWaitsOnlyOnce(t *testing.T) {
 func TestWaitForAnotherLoginIsAnOutage(t *testing.T) {
 	t.Parallel()
 	start := func(t *testing.T) (first, pooled *steppedClient, catchUp func()) {
-		n := startNode(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru", "--drop-abandoned-after", "250ms")
+		n := startNode(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru", "--drop-abandoned-after", "250ms").withOlderMember()
 		first, socket := n.stepped(t), &fakeSocket{}
 		pooled = &steppedClient{first.loop.newSession(socket), t, socket}
 		t.Cleanup(pooled.close)
 		catchUp = lag(n, first)
 		first.receive("AUTH default any; SET a 1")
-		first.runUntil("the first write holds the queue", func() bool { return first.admission.holdsQueue })
+		first.runUntil("the first write holds the queue", func() bool { return first.admission.quantumLeft > 0 })
 		pooled.receive("SET b 1")
 		return first, pooled, catchUp
 	}
@@ -142,18 +150,6 @@ func TestWaitForAnotherLoginIsAnOutage(t *testing.T) {
 		first.svc.admission.appliedAtNanos.Add(-int64(time.Minute))
 		first.svc.admission.checkWait(first.Session)
 		pooled.gets("-NOQUORUM")
-	})
-	t.Run("the client gives up", func(t *testing.T) {
-		first, pooled, catchUp := start(t)
-		pooled.admission.sinceNanos -= int64(5 * time.Second)
-		pooled.admission.earlierLoginWaits -= 5 * time.Second
-		pooled.svc.admission.checkWait(pooled.Session)
-		pooled.onInputClosed(nil)
-		catchUp()
-		pooled.gets("+OK")
-		if first.svc.admission.stats().IsOverloaded {
-			t.Error("the node reports an overload")
-		}
 	})
 	// Under overload, every client that has timed out comes back with a new login.
 	t.Run("a short one hides no overload", func(t *testing.T) {
@@ -179,7 +175,6 @@ func addBacklog(t *testing.T, first *steppedClient) (writers []*steppedClient) {
 		t.Cleanup(c.close)
 		c.receive("SET k " + strings.Repeat("x", 4000))
 		c.admission.sinceNanos -= int64(time.Second)
-		c.admission.earlierLoginWaits -= time.Second
 		a.checkWait(c.Session)
 		writers = append(writers, c)
 	}
@@ -189,11 +184,11 @@ func addBacklog(t *testing.T, first *steppedClient) (writers []*steppedClient) {
 // Otherwise the connections of clients that time out would add up to maxclients.
 func TestStoreDropsABacklogThatWaitsForALogin(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, "--drop-abandoned-after", "250ms")
+	n := startNode(t, "--drop-abandoned-after", "250ms").withOlderMember()
 	first := n.stepped(t)
 	lag(n, first)
 	first.receive("AUTH default any; SET a 1")
-	first.runUntil("the first write holds the queue", func() bool { return first.admission.holdsQueue })
+	first.runUntil("the first write holds the queue", func() bool { return first.admission.quantumLeft > 0 })
 	last := addBacklog(t, first)[3]
 	if last.onInputClosed(nil); !last.closed {
 		t.Error("the abandoned write goes on waiting")
@@ -211,7 +206,7 @@ func TestOnlyReadsOfNewLoginsPassABacklog(t *testing.T) {
 		`EVAL "return redis.call(ARGV[1], KEYS[1])" 1 k GET`: true, // the next call may write
 		"INCR k": true,
 	} {
-		n := startNode(t)
+		n := startNode(t).withOlderMember()
 		first, socket := n.stepped(t), &fakeSocket{}
 		c := &steppedClient{first.loop.newSession(socket), t, socket}
 		t.Cleanup(c.close)
@@ -286,7 +281,7 @@ func TestWhereALoginIsAwaitedInAShard(t *testing.T) {
 	} {
 		c := n.stepped(t)
 		c.want("MULTI; "+queued, "OK", strings.Repeat("+QUEUED\r\n", 1+strings.Count(queued, ";")))
-		if exec := []byte("EXEC"); changesOwnGroup(c.Session, table, c.svc.commands.Find(exec), [][]byte{exec}) != isHere {
+		if exec := []byte("EXEC"); needsConfirmation(c.Session, table, c.svc.commands.Find(exec), [][]byte{exec}) != isHere {
 			t.Errorf("EXEC of %q waits in its own session: %v, want %v", queued, !isHere, isHere)
 		}
 	}
@@ -294,7 +289,7 @@ func TestWhereALoginIsAwaitedInAShard(t *testing.T) {
 
 func TestAbandonedStoreOfUnconfirmedLoginEvictsNothing(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru", "--drop-abandoned-after", "250ms")
+	n := startNode(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru", "--drop-abandoned-after", "250ms").withOlderMember()
 	other, c := n.dial(t), n.stepped(t)
 	other.Want("SET k old", "OK")
 	lag(n, c)

@@ -214,6 +214,9 @@ func (s *Session) continueExec() resp.Value {
 		forwardExec(s, x)
 		return resp.None
 	}
+	if slices.ContainsFunc(x.commands, mayChangeUser) { // its own change must not reject it
+		renewPrecondition(s)
+	}
 	selects := s.db != x.dbBeforeExec
 	if selects {
 		s.waits.Begin(waits.ExecWithSelect)

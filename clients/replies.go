@@ -53,6 +53,8 @@ func sessionOf(owner any) *Session {
 		return o.session
 	case *waiter:
 		return o.session
+	case droppedStores:
+		return o.session
 	}
 	return nil
 }
@@ -89,6 +91,10 @@ func (l *loop) deliver(d *replyDelivery) {
 			if o.session.loop == l {
 				o.handleResult(op, reply, d.errReply)
 			}
+		case droppedStores:
+			if o.session.loop == l && isRejected(op, d.errReply) {
+				o.onRejected(op)
+			}
 		}
 	}
 	l.endTally()
@@ -98,6 +104,9 @@ func (l *loop) deliver(d *replyDelivery) {
 }
 
 func (l *loop) deliverTo(s *Session, op *sm.LocalOp, reply []byte, d *replyDelivery, mute bool) {
+	if collectRejected(s, op, d.errReply) {
+		return
+	}
 	if s.closed || !d.errReply.IsNone() || mute && op.DeferredRead == nil {
 		op.Unpin()
 	}
@@ -158,9 +167,10 @@ func (l *loop) passReply(s *Session, op *sm.LocalOp, reply []byte, d *replyDeliv
 }
 
 // failureOf returns the reply to an op whose batch has failed. Knowing that a batch was applied
-// does not reveal whether an op in it was rolled back or skipped.
+// does not reveal whether an op in it was rolled back, skipped or rejected.
 func failureOf(op *sm.LocalOp, err resp.Value) resp.Value {
-	if (op.IsBoundedAttempt || op.InWriteChain) && bytes.Equal(err.Text(), commit.ReplyLost.Text()) {
+	s := sessionOf(op.ReplyReceiver)
+	if (op.IsBoundedAttempt || op.InWriteChain || s != nil && mayBeRejected(s)) && bytes.Equal(err.Text(), commit.ReplyLost.Text()) {
 		return commit.OutcomeUnknown
 	}
 	return err

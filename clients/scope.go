@@ -62,6 +62,8 @@ func newGroupScope(svc *Service) *groupScope {
 				}
 				return local(s, args)
 			}
+		case isLogin(queuedCommand{cmd: e}):
+			e.SessionHandler = func(s *Session, args [][]byte) resp.Value { return g.logIn(s, args, local) }
 		case e.FullName == "raft|hello":
 			e.SessionHandler = func(s *Session, args [][]byte) resp.Value {
 				svc.sockets.MemberHosts.Add(s.info.RemoteHost, svc.mono())
@@ -92,7 +94,7 @@ func (g *groupScope) handlers() map[string]groupHandler {
 
 		"acl|setuser": g.everywhere, "acl|deluser": g.everywhere, "acl|load": g.everywhere, "config|set": g.everywhere,
 
-		"auth": g.logIn, "hello": g.logIn, "config|get": g.afterCatchUp,
+		"config|get":  g.afterCatchUp,
 		"acl|getuser": g.afterCatchUp, "acl|list": g.afterCatchUp, "acl|users": g.afterCatchUp, "acl|dryrun": g.afterCatchUp,
 	}
 }
@@ -227,9 +229,10 @@ func (g *groupScope) afterCatchUp(s *Session, args [][]byte, local run) resp.Val
 	return resp.None
 }
 
-// logIn is afterCatchUp, unless its EXEC has waited already. Later writes would pass it meanwhile.
+// logIn is afterCatchUp, unless the users are known to be current. Without the group's scope, only
+// a login that would fail waits: WRONGPASS tells a client not to try again.
 func (g *groupScope) logIn(s *Session, args [][]byte, local run) resp.Value {
-	if hasConfirmedExec(s) {
+	if hasConfirmedExec(s) || hasCurrentUsers(s.loop) || !g.inForce() && !isLoginRefused(g.svc.users, args) {
 		return local(s, args)
 	}
 	return g.afterCatchUp(s, args, local)

@@ -17,6 +17,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/internal/invariants"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/sm"
 )
 
 // Limits of one connection.
@@ -71,9 +72,10 @@ type Session struct {
 	proto            resp.Protocol
 	db               uint32
 	login            login
-	isInternal       bool // a node or the console has opened it, even if its login has failed
-	changingUsers    bool // the suspended command changes users
-	awaitsMembers    bool // see groupScope.everywhere
+	precondition     sm.Precondition // of its requests in flight
+	isInternal       bool            // a node or the console has opened it, even if its login has failed
+	changingUsers    bool            // the suspended command changes users
+	awaitsMembers    bool            // see groupScope.everywhere
 	replyMode        replyMode
 	allowsStaleReads bool // READONLY: reads are local
 	hasChosenReads   bool // the client has set allowsStaleReads: see read_mode.go

@@ -49,6 +49,11 @@ func (s *Session) checkACL(rights *acl.Rights, e *commandEntry, args [][]byte) r
 		s.transaction.hasQueued(func(q queuedCommand) bool { return q.cmd.Flags&command.SelectsDB != 0 }) {
 		return resp.None // it will run in another database, and EXEC checks it there
 	}
+	return denialReply(s, v, object, args)
+}
+
+// denialReply takes the result of checkRights. It records a denial, or returns None.
+func denialReply(s *Session, v acl.Verdict, object string, args [][]byte) resp.Value {
 	switch v.Missing {
 	case acl.Nothing:
 		return resp.None
@@ -70,23 +75,27 @@ func (s *Session) checkACL(rights *acl.Rights, e *commandEntry, args [][]byte) r
 // checkRights checks whether rights allow a command, with its command.Permissions. object is the
 // command, key or channel that is not allowed.
 func (s *Session) checkRights(rights *acl.Rights, e *commandEntry, args [][]byte) (v acl.Verdict, object string) {
+	return checkRightsIn(s, s.info.DB.Load(), rights, e, args)
+}
+
+func checkRightsIn(s *Session, db uint32, rights *acl.Rights, e *commandEntry, args [][]byte) (v acl.Verdict, object string) {
 	var buf [usesOnStack]acl.Use
 	uses := e.Uses(buf[:0], args)
 	more := &e.Permissions
 	if more.LeaseKeyAccess(args) == acl.WriteKey && !s.svc.supportsRevokeAs() {
 		return s.checkLeaseRights(rights, e, args)
 	}
-	v = rights.JudgeIn(s.info.DB.Load(), e.ACLID, args, uses)
+	v = rights.JudgeIn(db, e.ACLID, args, uses)
 	switch {
 	case v.Missing == acl.Nothing && more.InnerCommandIndex > 0:
 		args = args[more.InnerCommandIndex:]
 		if inner, _ := s.svc.lookup(s.svc.commands.Find(args[0]), args); inner != nil && inner.Permissions.InnerCommandIndex == 0 {
-			return s.checkRights(rights, inner.Form(args), args)
+			return checkRightsIn(s, db, rights, inner.Form(args), args)
 		}
 	case v.Missing == acl.Nothing && more.Steps != nil:
 		for _, name := range more.Steps(args) {
 			id, _ := s.svc.users.Commands.ID(name)
-			if rights = rights.ForStep(id); rights.JudgeIn(s.info.DB.Load(), e.ACLID, args, uses).Missing != acl.Nothing {
+			if rights = rights.ForStep(id); rights.JudgeIn(db, e.ACLID, args, uses).Missing != acl.Nothing {
 				return acl.Verdict{Missing: acl.CommandPermission}, name
 			}
 		}

@@ -269,6 +269,10 @@ const (
 	// SemanticsOfValuesInLog lets a cache leave long strings in its log. That changes no entry's
 	// effect, but older programs could not read the store.
 	SemanticsOfValuesInLog = SemanticsOfRelease10
+
+	// SemanticsOfPreconditions lets a request name the users and slots that its member has assumed,
+	// and records when each user last lost something. Older members cannot read such a request.
+	SemanticsOfPreconditions = SemanticsOfRelease11
 )
 
 // SemanticsNewest is the newest version that this program knows.

@@ -38,6 +38,8 @@ type userStore struct {
 	changeSerial      uint64
 	totalBytes        int
 	unreportedChanges []User // changes that TakeUserChanges has not returned yet
+
+	restrictionsByName map[string]restrictions
 }
 
 // Errors of changes of users.
@@ -82,6 +84,7 @@ func (tx *Tx) ChangeUsers(serial uint64, changes []User) error {
 	old := make([]User, len(changes))
 	for i, c := range changes {
 		old[i] = User{c.Name, u.aclLinesByName[c.Name]}
+		recordRestrictions(tx, c)
 		u.put(c)
 		if c.ACLLine == "" {
 			tx.storeTx.DeleteMeta(userRow + c.Name)
@@ -130,6 +133,7 @@ func (s *Space) TakeUserChanges() []User {
 // loadUsers reads the rows of users.
 func (s *Space) loadUsers() {
 	s.users = userStore{aclLinesByName: map[string]string{}}
+	s.loadRestrictions()
 	if row := s.Store.Meta(usersRow); row != nil {
 		serial, size := binary.Uvarint(row[min(1, len(row)):])
 		if row[0] != usersFormat || size <= 0 {

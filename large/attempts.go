@@ -131,7 +131,7 @@ func (j *job) attempt() error {
 	}
 	j.scratchBytes.Add(-j.ownScratchBytes)
 	j.ownScratchBytes = 0
-	if err == nil && !j.client.Propose(f.ResultRequest, &sm.LargeOpState{ScratchRun: f}, true) {
+	if err == nil && !j.client.Propose(f.ResultRequest, &sm.LargeOpState{ScratchRun: f, RequestCopy: j.EncodedRequest}, true) {
 		return errConflict
 	}
 	return err

@@ -56,6 +56,15 @@ func (e *batchExecutor) chained(tx *keyspace.Tx, op *LocalOp, first bool) error 
 // skipRequest skips a command, a MULTI block, or a bounded attempt of either, after its kind.
 func (e *batchExecutor) skipRequest(kind byte) {
 	d := &e.decoder
+	for n, isMulti := d.skipToOps(kind); n > 0; n-- {
+		if !isMulti || d.byte() == opCommand {
+			_, e.args = d.command(e.args[:0])
+		}
+	}
+}
+
+// skipToOps skips the head of such a request, and returns the number of its ops.
+func (d *decoder) skipToOps(kind byte) (n int, isMulti bool) {
 	if kind == requestAttempt {
 		d.number()
 		d.number()
@@ -63,17 +72,13 @@ func (e *batchExecutor) skipRequest(kind byte) {
 	}
 	switch kind {
 	case requestCommand:
-		_, e.args = d.command(e.args[:0])
+		return 1, false
 	case requestMulti:
 		for range d.count(guardSizeMin) {
 			d.guard()
 		}
-		for range d.count(opSizeMin) {
-			if d.byte() == opCommand {
-				_, e.args = d.command(e.args[:0])
-			}
-		}
-	default:
-		d.fail()
+		return d.count(opSizeMin), true
 	}
+	d.fail()
+	return 0, false
 }

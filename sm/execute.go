@@ -290,6 +290,9 @@ func (e *batchExecutor) request(i int) error {
 	if users := e.space.TakeUserChanges(); users != nil && e.machine.o.OnUsersChanged != nil {
 		e.machine.o.OnUsersChanged(users, false)
 	}
+	if serial := e.space.UsersSerial(); serial != e.machine.UsersSerial() {
+		e.machine.usersSerial.Store(serial)
+	}
 	if len(e.loadedFromDisk) > loadedEarlier { // by the reads of a transaction, which may have been rolled back
 		e.loadedFromDisk = keyspace.LoadedBefore(e.loadedFromDisk, e.space.Store.Revision()+1)
 	}
@@ -328,7 +331,7 @@ func (e *batchExecutor) announce(changes []mvcc.Change, op *LocalOp) {
 const seedStep = 0xd1342543de82ef95
 
 func (e *batchExecutor) transact(tx *keyspace.Tx, op *LocalOp) error {
-	kind, client := e.decoder.kind()
+	kind, client, holds := e.decoder.checkedKind(e.space)
 	if client != nil {
 		e.clientName = client
 	}
@@ -337,6 +340,9 @@ func (e *batchExecutor) transact(tx *keyspace.Tx, op *LocalOp) error {
 	e.current.writeLimitErr = nil
 	e.current.readLimitErr = nil
 	defer func() { e.current.isMultiCommand = false }()
+	if !holds && !(kind == requestChainNext && e.skippingChain) {
+		return e.reject(tx, op, kind)
+	}
 	if kind == requestChainFirst || kind == requestChainNext {
 		return e.chained(tx, op, kind == requestChainFirst)
 	}

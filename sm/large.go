@@ -21,7 +21,8 @@ type LargeOpState struct {
 	// Set by the Machine:
 	RolledBack  bool   // the attempt has failed, the result was out of date, or the op was skipped. It has no effect and no reply
 	Skipped     bool   // an earlier request of its chain was rolled back
-	RequestCopy []byte // a copy of the request that was skipped, or whose attempt was rolled back
+	Rejected    bool   // its Precondition does not hold. It has no effect and no reply
+	RequestCopy []byte // of a request that was skipped, rejected or rolled back. A result brings that of its job
 
 	ExceededFootprint bool // the attempt was rolled back only because a script exceeded its footprint
 }

@@ -51,10 +51,20 @@ func (l *LocalBatch) SetClient(client string) { l.currentClientName = client }
 // kind reads the kind of the next request, and the client name that precedes it; nil if there is
 // none.
 func (d *decoder) kind() (kind byte, client []byte) {
+	kind, client, _ = d.checkedKind(nil)
+	return kind, client
+}
+
+// checkedKind also reports whether the request's precondition holds.
+func (d *decoder) checkedKind(s *keyspace.Space) (kind byte, client []byte, holds bool) {
 	for kind = d.byte(); kind == requestClient; kind = d.byte() {
 		client = d.bytes()
 	}
-	return kind, client
+	if kind != requestPrecondition {
+		return kind, client, true
+	}
+	holds = d.precondition(s)
+	return d.byte(), client, holds
 }
 
 // nameOf returns the display name of a node: its name, or else its client address.

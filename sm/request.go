@@ -24,6 +24,8 @@ const (
 	requestFromSource = 3
 	requestClient     = 4
 
+	requestPrecondition = 5 // see precondition.go
+
 	opCommand = 1
 	opSlot    = 2
 

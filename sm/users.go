@@ -12,8 +12,9 @@ func (m *Machine) notifyUsers(h *openStore) {
 	}
 	h.store.RLock()
 	defer h.store.RUnlock()
-	list, _ := h.space.Users()
+	list, serial := h.space.Users()
 	m.o.OnUsersChanged(list, true)
+	m.usersSerial.Store(serial)
 }
 
 // notifyDenials calls OnACLDenied, if a client of this node waits for the command.

@@ -160,8 +160,11 @@ func (u *Users) Admits(args [][]byte) bool {
 	if len(args) > 1 {
 		name = string(args[0])
 	}
-	a := u.Find(name)
-	return a != nil && a.User().Admits(args[len(args)-1])
+	var user *acl.User
+	if a := u.Find(name); a != nil {
+		user = a.User()
+	}
+	return user != nil && user.Admits(args[len(args)-1])
 }
 
 func (u *Users) internalLine(name string) string {

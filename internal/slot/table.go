@@ -42,6 +42,7 @@ type Table struct {
 	FirstUsersSerial uint64 `json:"first-users"` // the serial that the copied users had in the first shard
 
 	servedSlots  Set
+	servedHash   uint64
 	foreignSlots *Set
 }
 
@@ -93,6 +94,10 @@ func (t *Table) derive() {
 	if t.Suspended {
 		t.servedSlots = Set{}
 	}
+	t.servedHash = 0
+	for _, word := range t.servedSlots {
+		t.servedHash = (t.servedHash ^ t.servedHash>>29 + word + 1) * 0x9e3779b97f4a7c15
+	}
 	foreign := t.Stale
 	if t.Import != nil {
 		foreign = foreign.With(t.Import.Slots)
@@ -119,6 +124,15 @@ func (t *Table) Served() Set {
 		return Range(0, Count-1)
 	}
 	return t.servedSlots
+}
+
+// ServedHash identifies the result of Served. It is 0 only without a table. Log entries contain it,
+// so its formula must never change.
+func (t *Table) ServedHash() uint64 {
+	if t == nil {
+		return 0
+	}
+	return t.servedHash | 1
 }
 
 // Owned returns the slots whose keys belong to this shard: those that it serves, is handing off, or

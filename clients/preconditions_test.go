@@ -1,0 +1,130 @@
+package clients
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redoubt-db/redoubt/test/process"
+)
+
+func TestWritesOfNewLoginsWaitForNoConfirmation(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	c := n.stepped(t)
+	lag(n, c)
+	c.want("RESET; SET k v; GET k; MULTI; DEL k; EXEC; RPUSH q a; BLPOP q 0; PUBLISH c m", "+OK", "v", "*1\r\n:1", ":1", "a", ":0")
+}
+
+// The requests are staged before the change, and applied after it.
+func TestApplyDecidesAboutWritesThatPassAChangeOfTheirUser(t *testing.T) {
+	t.Parallel()
+	many := strings.Repeat(" x", 40)
+	pipelines := map[string]string{ // each leaves the key k
+		"SET k a; GET k; PING; APPEND k b; GET k":                      "+OK $1 a +PONG :2 $2 ab",
+		"MULTI; INCR k; EXEC; INCR k; MULTI; INCR k; GET k; EXEC":      "+OK +QUEUED *1 :1 :2 +OK +QUEUED +QUEUED *2 :3 $1 3",
+		"EVAL return(redis.call(ARGV[1],KEYS[1])) 1 k INCR; GET k":     ":1 $1 1",
+		"DEL k; BLMOVE list k LEFT LEFT 0":                             ":0 $1 x",
+		"RPUSH k" + many + "; LLEN k":                                  ":40 :40",
+		"SORT list ALPHA STORE k; RPUSH k y":                           ":40 :41",
+		"CLIENT REPLY SKIP; SET k a; SELECT 1; GET k; SELECT 0; GET k": "+OK $-1 +OK $1 a",
+		"MULTI; DBSIZE; SCRIPT LOAD return; RPUSH k" + many + "; EXEC": "",
+	}
+	for _, row := range []struct {
+		changes              string
+		isConfirmed, applies bool
+	}{
+		{"SETUSER shop <mine", false, false},
+		{"SETUSER shop off", false, false},
+		{"DELUSER shop; SETUSER shop on >new ~* +@all", false, false},
+		{"SETUSER shop <other", false, true},
+		{"SETUSER shop <mine; SETUSER shop >mine", false, true},
+		{"SETUSER shop <mine", true, true},
+		{"SETUSER shop -flushall", true, true},
+		{"SETUSER shop resetkeys ~list", true, false},
+		{"DELUSER shop", true, false},
+	} {
+		n := startNode(t, "--large-request-changes", "16")
+		admin := n.dial(t)
+		for pipeline, want := range pipelines {
+			admin.Want("ACL SETUSER shop reset on >mine >other ~* +@all", "OK")
+			admin.Want("FLUSHALL", "OK")
+			admin.Want("RPUSH list"+many, "(integer) 40")
+			c := n.stepped(t)
+			if !row.isConfirmed {
+				lag(n, c)
+			}
+			c.want("AUTH shop mine", "OK")
+			c.receive(pipeline)
+			for change := range strings.SplitSeq(row.changes, "; ") {
+				admin.Want("ACL "+change, map[byte]string{'S': "OK", 'D': "(integer) 1"}[change[0]])
+			}
+			c.loop.reviewSessions([]string{"shop"})
+			if f, ok := c.loop.reads.(*laggingFollower); ok {
+				f.catchUp()
+			}
+			c.runUntil("all is answered", func() bool { return c.pending.count() == 0 && (c.closed || !c.mustWait() && c.replies.IsEmpty()) })
+			got := strings.Join(strings.Fields(c.socket.String()), " ")
+			if row.applies && want != "" && got != want || !row.applies && !c.closed && !strings.Contains(got, "NOPERM") {
+				t.Errorf("got %q", got)
+			}
+			if admin.Want("EXISTS k", map[bool]string{true: "(integer) 1", false: "(integer) 0"}[row.applies]); t.Failed() {
+				t.Fatalf("%s, with %+v", pipeline, row)
+			}
+		}
+	}
+}
+
+func TestEachRejectedCommandIsCheckedAgain(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	admin, c := n.dial(t), n.stepped(t)
+	admin.Want("SET secret s", "OK")
+	c.receive("MULTI; INCR k; EXEC; GET secret; PUBLISH c m; MULTI; INCR k; DEL secret; EXEC; MULTI; INCR k; EXEC")
+	admin.Want("ACL SETUSER default resetkeys ~k resetchannels", "OK")
+	c.gets("*1\r\n:1\r\n-NOPERM", "keys", "-NOPERM", "channels", "-EXECABORT", "*1\r\n:2")
+	c.want("MULTI; INCR k; ACL SETUSER default -incr; EXEC", "*2\r\n:3")
+}
+
+func TestEvictionsForAbandonedStoresObeyARevocation(t *testing.T) {
+	t.Parallel()
+	for change, exists := range map[string]string{"<mine": "1", "-@write": "1", "<other": "0", "-flushall": "0"} {
+		n := startNode(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru", "--drop-abandoned-after", "250ms")
+		admin, c := n.dial(t), n.stepped(t)
+		admin.Want("ACL SETUSER shop on >mine >other ~* +@all", "OK")
+		admin.Want("SET k old", "OK")
+		lag(n, c)
+		release := n.saturate()
+		c.receive("AUTH shop mine; SET k new")
+		c.admission.sinceNanos -= int64(time.Second)
+		c.admission.hasStayed = true
+		c.onInputClosed(nil)
+		c.svc.admission.inspected(c.Session)
+		admin.Want("ACL SETUSER shop "+change, "OK")
+		if c.svc.admission.admitWaiting(c.loop); !c.closed {
+			t.Fatal("the store was not dropped")
+		}
+		release()
+		socket := &fakeSocket{}
+		later := &steppedClient{c.loop.newSession(socket), t, socket}
+		t.Cleanup(later.close)
+		later.want("INCR n", ":1")
+		later.want("INCR n; EXISTS k", ":2", ":"+exists)
+	}
+}
+
+func TestPasswordIsRefusedOnlyByCurrentUsers(t *testing.T) {
+	t.Parallel()
+	for login, user := range map[string]string{"AUTH job new": "job", "HELLO 2 SETNAME a AUTH job new": "job", "AUTH new": "default"} {
+		n := startNode(t)
+		process.Await(t, "a leader", func() bool { return n.replica.Leader().Known })
+		c := n.stepped(t)
+		catchUp := lag(n, c)
+		c.receive(login + "; ACL WHOAMI")
+		n.dial(t).Want("ACL SETUSER "+user+" on >new +@all", "OK") // what the member had yet to apply
+		if catchUp(); !c.mustWait() {
+			t.Errorf("%s was decided by outdated users", login)
+		}
+		c.gets("\r\n" + user + "\r\n")
+	}
+}
