@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/clients/internal/grouplog"
 	"github.com/redoubt-db/redoubt/clients/internal/peers"
 	"github.com/redoubt-db/redoubt/clients/internal/reporter"
 	"github.com/redoubt-db/redoubt/command"
@@ -35,6 +36,7 @@ type groupScope struct {
 	wasInForce   bool                              // only the apply goroutine uses it
 	wasOneServer atomic.Bool                       // only tick uses it
 	inboundLinks inboundLinks
+	denialIDs    grouplog.Numbering // of ACL LOG
 }
 
 // groupHandler runs a command for the whole group. local is its handler for one member.

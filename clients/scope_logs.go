@@ -24,7 +24,7 @@ func (s diagnosingSession) AskNodes(request []string, then func([]string) resp.V
 	}
 	var replies []string
 	return continueAfter(s.Session, func() { replies = g.peers.Call(g.allNodes(), peers.CallTimeMax, request...) },
-		func() resp.Value { return then(replies) })
+		func() resp.Value { return then(append([]string{}, replies...)) })
 }
 
 // answerLog takes the arguments after grouplog.Verb.
@@ -40,7 +40,9 @@ func answerLog(svc *Service, args [][]byte) resp.Value {
 
 func (svc *Service) denials() grouplog.Log[diagnostics.ACLLogEntry] {
 	return grouplog.Log[diagnostics.ACLLogEntry]{Name: "ACL", Entries: &svc.aclLog, Max: int(svc.conf.Int("acllog-max-len")),
-		Time: func(e diagnostics.ACLLogEntry) time.Time { return e.LastAt }, Merge: (*diagnostics.ACLLogEntry).Absorb}
+		Identify:  func(e *diagnostics.ACLLogEntry) (*int64, time.Time) { return &e.ID, e.FirstAt },
+		Compare:   func(a, b diagnostics.ACLLogEntry) int { return a.LastAt.Compare(b.LastAt) },
+		Numbering: &svc.groupScope.denialIDs, Merge: (*diagnostics.ACLLogEntry).Absorb}
 }
 
 // logDirectives returns those among some names and values that configure the logs.

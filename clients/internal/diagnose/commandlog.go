@@ -1,7 +1,9 @@
 package diagnose
 
 import (
+	"cmp"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -44,13 +46,14 @@ const slowKind = "SLOW"
 // Log returns the log of a kind. Its Entries are nil if there is none.
 func (env *Env) Log(kind []byte) grouplog.Log[diagnostics.LoggedCommand] {
 	name := strings.ToUpper(string(kind))
-	own := map[string]*diagnostics.CommandLog{
-		slowKind: &env.Stats.SlowLog, "LARGE-REQUEST": env.LargeRequests, "LARGE-REPLY": env.LargeReplies,
-	}[name]
-	if own == nil {
+	i := slices.Index([]string{slowKind, "LARGE-REQUEST", "LARGE-REPLY"}, name)
+	if i < 0 {
 		return commandLog{}
 	}
-	return commandLog{Name: name, Entries: own, Max: own.Max(), Time: func(e diagnostics.LoggedCommand) time.Time { return e.At }}
+	own := [...]*diagnostics.CommandLog{&env.Stats.SlowLog, env.LargeRequests, env.LargeReplies}[i]
+	return commandLog{Name: name, Entries: own, Max: own.Max(), Numbering: &env.logIDs[i],
+		Identify: func(e *diagnostics.LoggedCommand) (*int64, time.Time) { return &e.ID, e.At },
+		Compare:  func(a, b diagnostics.LoggedCommand) int { return cmp.Compare(a.ID, b.ID) }}
 }
 
 // onCommandLog returns a handler that calls f with the log that the last argument names.

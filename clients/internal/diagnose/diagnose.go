@@ -31,6 +31,8 @@ type Env struct {
 	GroupLatency func() diagnostics.GroupLatency
 	Admission    func() budget.Stats
 	KeyBytes     func(db uint32, key []byte) int64 // takes the store's lock
+
+	logIDs [3]grouplog.Numbering // of the command logs
 }
 
 // Session is the connection that has sent a command.

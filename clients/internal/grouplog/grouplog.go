@@ -23,7 +23,7 @@ const resetWord = "RESET"
 // Session is the connection that has sent a command.
 type Session interface {
 	// AskNodes sends a request to the other nodes that the connection sees, if there are any. then
-	// gets their replies, and returns that of the command.
+	// gets their replies, and returns that of the command. They are nil if it sees only this node.
 	AskNodes(request []string, then func(replies []string) resp.Value) resp.Value
 }
 
@@ -34,8 +34,11 @@ type Log[E any] struct {
 		Newest(count int) []E
 		Reset()
 	}
-	Time func(E) time.Time
-	Max  int // number of entries
+	// Identify returns the field with an entry's ID, and when the entry was created.
+	Identify  func(*E) (id *int64, createdAt time.Time)
+	Numbering *Numbering
+	Compare   func(a, b E) int // is positive if a is shown before b
+	Max       int              // number of entries
 	// Merge adds an older entry of another node to a newer one, if they are about the same thing.
 	// It may be nil.
 	Merge func(newer *E, older E) bool
@@ -43,22 +46,20 @@ type Log[E any] struct {
 
 // Newest passes up to count entries to reply, the newest first.
 func (l Log[E]) Newest(s Session, count int, reply func([]E) resp.Value) resp.Value {
-	asked := count
-	if l.Merge != nil {
-		asked = max(count, l.Max)
-	}
+	asked := max(count, l.Max) // an older entry must not get a higher ID later
 	return s.AskNodes([]string{Verb, l.Name, strconv.Itoa(asked)}, func(replies []string) resp.Value {
-		if len(replies) == 0 {
+		if replies == nil {
 			return reply(l.Entries.Newest(count))
 		}
-		all := l.Entries.Newest(asked)
+		lists := [][]E{l.Entries.Newest(asked)}
 		for _, text := range replies {
 			var list []E
 			if gob.NewDecoder(strings.NewReader(text)).Decode(&list) == nil {
-				all = append(all, list...)
+				lists = append(lists, list)
 			}
 		}
-		slices.SortStableFunc(all, func(a, b E) int { return l.Time(b).Compare(l.Time(a)) })
+		all := l.renumber(lists)
+		slices.SortStableFunc(all, func(a, b E) int { return l.Compare(b, a) })
 		var merged []E
 		for _, e := range all {
 			isMerged := false

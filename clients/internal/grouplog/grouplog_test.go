@@ -1,0 +1,59 @@
+package grouplog
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/redoubt-db/redoubt/resp"
+)
+
+type entry struct {
+	ID, Name int64
+	At       time.Time
+}
+
+type node struct{ entries []entry }
+
+func (n *node) Newest(count int) []entry { return slices.Clone(n.entries[:min(count, len(n.entries))]) }
+func (n *node) Reset()                   { n.entries = nil }
+
+// reachable are the other nodes that answer.
+type reachable []*node
+
+func (nodes reachable) AskNodes(request []string, then func([]string) resp.Value) resp.Value {
+	replies := []string{}
+	for _, n := range nodes {
+		replies = append(replies, string(Log[entry]{Entries: n}.Answer(request[2]).Text()))
+	}
+	return then(replies)
+}
+
+// The nodes' clocks differ, and some nodes are left out of some replies.
+func TestCollectorTakesEachEntryOnce(t *testing.T) {
+	r, nodes := rand.New(rand.NewPCG(1, 0)), reachable{{}, {}, {}}
+	log := Log[entry]{Entries: nodes[0], Max: 40, Numbering: &Numbering{}, Compare: func(a, b entry) int { return cmp.Compare(a.ID, b.ID) },
+		Identify: func(e *entry) (*int64, time.Time) { return &e.ID, e.At }}
+	highest, taken := int64(-1), make([]int, 200)
+	collect := func(from reachable) {
+		log.Newest(from, 20, func(list []entry) resp.Value {
+			for _, e := range slices.Backward(list) {
+				if e.ID > highest {
+					highest = e.ID
+					taken[e.Name]++
+				}
+			}
+			return resp.OK()
+		})
+	}
+	for name := range int64(len(taken)) {
+		i := r.Int64N(3)
+		nodes[i].entries = slices.Insert(nodes[i].entries, 0, entry{int64(len(nodes[i].entries)), name, time.Unix(name-500*i, 0)})
+		collect(nodes[1+r.IntN(3):])
+	}
+	if collect(nodes[1:]); slices.Min(taken) != 1 || slices.Max(taken) != 1 {
+		t.Errorf("the entries were taken %v times", taken)
+	}
+}
