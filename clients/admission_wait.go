@@ -96,7 +96,7 @@ func (a *writeAdmission) checkWait(s *Session) {
 	}
 	// Without a quorum, the writes in flight fail after write-timeout. So must those that wait.
 	if min(waited, time.Duration(now-a.appliedAtNanos.Load())) >= a.svc.writer.Timeout() {
-		if isHeldByLogin(s) {
+		if waitsForLogin(s) {
 			a.expireLoginWaits(s.loop)
 		} else {
 			a.expire(s)
@@ -104,13 +104,13 @@ func (a *writeAdmission) checkWait(s *Session) {
 	}
 }
 
-func isHeldByLogin(s *Session) bool { return s.admission.awaitsLogin && isUnconfirmed(s) }
+func waitsForLogin(s *Session) bool { return s.admission.awaitsLogin && isUnconfirmed(s) }
 
 // expireLoginWaits fails all waiting writes if one of this loop waits for its login, or the others
 // would wait for another write-timeout in the batcher. It returns those of this loop.
 func (a *writeAdmission) expireLoginWaits(l *loop) []*Session {
 	for _, s := range l.sessionsByID {
-		if isHeldByLogin(s) {
+		if waitsForLogin(s) {
 			for _, other := range a.svc.servingLoops() {
 				if other != l {
 					other.post(func() { a.expireAll(other) })

@@ -205,13 +205,13 @@ func (s *Session) reasonToWait(t *slot.Table, e *commandEntry, args [][]byte) wa
 		return waits.Window
 	case svc.pause.Active() && pauseStops(s, e):
 		return waits.Pause
-	case wouldOvertake(s, e, args):
+	case wouldOvertake(s, e, args), s.sharding.relayedBytes > 0 && waitsForRelays(s, t, e, args):
 		return waits.EarlierReplies
 	case t != nil && s.shouldForward() && runsAtShard(s, t, e, args): // it waits there, if at all
 		s.outOfMemory, s.neverFits, s.admission.mustQueue = false, false, false
 		return waits.None
-	case s.pending.forwarded > 0 && (e.Write != nil || e.FullName == "exec"): // or it would join the queue too early
-		return waits.EarlierReplies
+	case s.pending.forwarded > 0 && (e.Write != nil && s.transaction.queued == nil || e.FullName == "exec"):
+		return waits.EarlierReplies // or it would join the queue too early
 	case svc.admission.mustWait(s, e, args):
 		return waits.Admission
 	}

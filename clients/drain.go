@@ -125,7 +125,8 @@ func isWithdrawn(v resp.Value) bool {
 
 // isDrained reports whether a draining session has passed its last reply to the transport.
 func (s *Session) isDrained() bool {
-	return s.awaitsExit() || !s.finishesPipeline() && !s.waits.Rules().DelaysDrain && s.pending.count() == 0 && s.replies.IsEmpty()
+	return s.awaitsExit() || !s.finishesPipeline() && !s.waits.Rules().DelaysDrain && s.pending.count() == 0 && s.replies.IsEmpty() &&
+		s.sharding.relayedBytes == 0
 }
 
 // awaitsExit reports whether the client has sent SHUTDOWN. Its connection is closed last, since

@@ -2,7 +2,6 @@ package clients
 
 import (
 	"bytes"
-	"hash/maphash"
 	"math"
 	"slices"
 	"strconv"
@@ -182,7 +181,7 @@ func joinRound(s *Session, n int, e *commandEntry, args [][]byte) slotRoutingRes
 			return s.reject(e, s.refusalReply(args, denial))
 		}
 	}
-	round := senderOf(s).Admit(n, kindOf(s, n, commands, isExec), modeOf(s))
+	round := senderOf(s).Admit(n, kindOf(s, n, e), modeOf(s))
 	if round == nil {
 		return routeAfterReplies
 	}
@@ -201,29 +200,16 @@ func joinRound(s *Session, n int, e *commandEntry, args [][]byte) slotRoutingRes
 	return routeAnswered
 }
 
-// kindOf returns the kind of a command or a transaction. A program may write a value, and then
-// release a lock by a script. So scripts and transactions pass only those that run the same
-// commands and scripts on other keys, and only if they publish nothing.
-func kindOf(s *Session, n int, commands []queuedCommand, isExec bool) router.Kind {
-	switch e := commands[0].cmd; {
+// kindOf returns the kind of a command or of EXEC. A program may write a value, and then release a
+// lock by a script. So scripts, transactions and messages pass nothing.
+func kindOf(s *Session, n int, e *commandEntry) router.Kind {
+	switch {
 	case n == slot.Whole || !s.svc.limits.Load().SplitsCommands:
 		return router.Ordered
-	case !isExec && e.ScriptSource == 0 && e.Flags&command.PubSub == 0:
-		return router.Plain
-	case !spansShards(s):
-		return router.Ordered
+	case e.FullName == "exec" || e.ScriptSource != 0 || e.Flags&command.PubSub != 0:
+		return router.Sequential
 	}
-	var h maphash.Hash
-	h.SetSeed(s.svc.admission.keySeed)
-	for _, q := range commands {
-		if q.cmd.Flags&command.PubSub != 0 || q.cmd.ScriptSource != 0 && s.svc.machine.Scripting().MayPublish(q.args) {
-			return router.Ordered
-		}
-		if h.WriteString(q.cmd.FullName); q.cmd.ScriptSource != 0 {
-			h.Write(q.args[1])
-		}
-	}
-	return router.Kind(h.Sum64() | 1<<63)
+	return router.Plain
 }
 
 func modeOf(s *Session) forward.Mode {
@@ -290,11 +276,14 @@ func forwardToShards(s *Session, t *slot.Table, e *commandEntry, args [][]byte) 
 	work := func() resp.Value { return f.DoInAll(e.InShards, t, request) }
 	switch isWhole := t.IsWhole(s.db); {
 	case awaitsReplicas(e):
-		ids := slices.DeleteFunc(s.sharding.sender.TakeWrittenShards(), func(id uint64) bool { return t.Shard(id) == nil })
-		if len(ids) == 0 || t.Self == t.First() && t.HasWhole() && !slices.Contains(ids, t.Self) {
-			ids = append(ids, t.Self)
+		hasWhole := t.Self == t.First() && t.HasWhole() // the sender does not see those writes
+		list := slices.DeleteFunc(s.sharding.sender.WrittenShards(), func(a *shards.Acks) bool {
+			return t.Shard(a.Shard) == nil || hasWhole && a.Shard == t.Self
+		})
+		if len(list) == 0 || hasWhole {
+			list = append(list, &shards.Acks{Shard: t.Self})
 		}
-		work = func() resp.Value { return f.Wait(request, ids) }
+		work = func() resp.Value { return f.Wait(request, t.Self, list) }
 	case e.CoversDatabase() || e.FullName == "flushall" || !spansShards(s):
 	case isWhole:
 		work = func() resp.Value { return f.ChangeScripts(t.First(), request) }
@@ -315,6 +304,7 @@ func newForwarder(s *Session, e *commandEntry, args [][]byte) (*shards.Forwarder
 				return
 			}
 			q := newRequest(s, slot.None, e, request.Args)
+			q.Timeout = request.Timeout
 			q.Shards, q.Statistics, q.Done = ids, request.Statistics, func(replies []resp.Value) { result <- replies }
 			senderOf(s).Do(q)
 		})

@@ -85,7 +85,9 @@ func (c *proxyConn) Header(b []byte) {
 			return
 		}
 	}
-	c.hasStayed = b[0]&forward.HeaderStayed != 0
+	if c.hasStayed, c.servedHash = b[0]&forward.HeaderStayed != 0, 0; b[0]&forward.HeaderSequence != 0 {
+		c.servedHash = c.loop.svc.machine.Slots().ServedHash()
+	}
 	if cache := c.session.clientCache; cache != nil {
 		if cache.optInOutMode = optIn; b[0]&forward.HeaderCached != 0 {
 			cache.optInOutMode = optNone
@@ -123,7 +125,7 @@ func (c *proxyConn) setCaller(text []byte) resp.Value {
 // for a moving slot, since an earlier command may have been refused, and has to run first.
 func (c *proxyConn) refusalOf(t *slot.Table, n int) resp.Value {
 	switch {
-	case t.Serves(n) && c.refusedSlots[n]:
+	case t.Serves(n) && (c.refusedSlots[n] || c.servedHash != 0 && (c.refusedSlots != nil || c.servedHash != t.ServedHash())):
 		return command.ErrorReply(command.ErrMoving)
 	case t.Serves(n):
 		return resp.None

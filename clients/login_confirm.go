@@ -217,7 +217,8 @@ func needsConfirmation(s *Session, t *slot.Table, e *commandEntry, args [][]byte
 	case !has(func(q queuedCommand) bool { return q.cmd.Write != nil || q.cmd.Writes() }):
 		return false
 	case s.precondition.IsSet && !s.svc.node.Loading.Load() && !has(func(q queuedCommand) bool {
-		return q.cmd.Write == nil && q.cmd.Writes() || isLogin(q) || t != nil && (q.cmd.UsesIndexes() || q.cmd.InShards == command.FirstShard)
+		return q.cmd.Write == nil && q.cmd.Writes() || isLogin(q) ||
+			t != nil && (q.cmd.UsesIndexes() || q.cmd.InShards == command.FirstShard)
 	}):
 		return false
 	case t == nil || s.svc.node.Loading.Load() || e.UsesIndexes(): // see routeBySlot

@@ -198,11 +198,11 @@ func TestFailedReadChangesNoOtherReply(t *testing.T) {
 	failFirstRead(c, "GET k; MULTI; INCR k; EXEC")
 	c.gets("-NOQUORUM", "+OK\r\n+QUEUED\r\n*1\r\n:1")
 
-	c.sharding.awaitedRelays = 1 // holds back the deferred replies
+	c.pending.deferredReadsRunning = true // holds back the deferred replies
 	c.appendDeferred(readOp{session: c.Session, replyIsReady: true, readyReply: []byte("+first\r\n")})
 	failFirstRead(c, "GET k")
 	c.runUntil("the read has failed", func() bool { return len(c.loop.readIndexRequests.requests) == 0 })
-	c.sharding.awaitedRelays = 0
+	c.pending.deferredReadsRunning = false
 	c.resumeDeferredReads()
 	c.gets("+first", "-NOQUORUM")
 }

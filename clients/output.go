@@ -152,7 +152,7 @@ func (s *Session) resumeDeferredReads() {
 
 // hasStalledReads reports whether there are deferred reads that the pool is not working on.
 func (s *Session) hasStalledReads() bool {
-	return len(s.pending.deferredReads) > 0 && !s.pending.deferredReadsRunning && !s.closed && s.sharding.awaitedRelays == 0
+	return len(s.pending.deferredReads) > 0 && !s.pending.deferredReadsRunning && !s.closed
 }
 
 // setThrottled stops or resumes the session's parsing. A throttled session polls its socket,

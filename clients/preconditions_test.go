@@ -63,7 +63,9 @@ func TestApplyDecidesAboutWritesThatPassAChangeOfTheirUser(t *testing.T) {
 			if f, ok := c.loop.reads.(*laggingFollower); ok {
 				f.catchUp()
 			}
-			c.runUntil("all is answered", func() bool { return c.pending.count() == 0 && (c.closed || !c.mustWait() && c.replies.IsEmpty()) })
+			c.runUntil("all is answered", func() bool {
+				return c.pending.count() == 0 && (c.closed || !c.mustWait() && c.replies.IsEmpty())
+			})
 			got := strings.Join(strings.Fields(c.socket.String()), " ")
 			if row.applies && want != "" && got != want || !row.applies && !c.closed && !strings.Contains(got, "NOPERM") {
 				t.Errorf("got %q", got)
@@ -127,4 +129,14 @@ func TestPasswordIsRefusedOnlyByCurrentUsers(t *testing.T) {
 		}
 		c.gets("\r\n" + user + "\r\n")
 	}
+}
+
+// Only a proxy assumes slots, for commands that must not pass one that a move has refused.
+func TestChangeOfSlotsRefusesTheRestOfASequence(t *testing.T) {
+	t.Parallel()
+	c := startNode(t).stepped(t)
+	c.sharding.proxy = &proxyConn{servedHash: 1}
+	c.want("INCR a; GET a; PING; MULTI; INCR b; EXEC", "-TRYAGAIN", "-TRYAGAIN", "+PONG", "+QUEUED\r\n-TRYAGAIN")
+	c.sharding.proxy = nil
+	c.want("EXISTS a b", ":0")
 }

@@ -3,7 +3,10 @@ package clients
 import (
 	"bytes"
 
+	"github.com/redoubt-db/redoubt/clients/internal/replyqueue"
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/slot"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/keyspace/subscribers"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/shards/router"
@@ -11,8 +14,14 @@ import (
 )
 
 // If the shards are one server, the reply to a request that has published waits until the other
-// shards have its messages, and then counts their subscribers too. It waits among the deferred
-// reads, which keep the later replies in order. See shards/relay.go.
+// shards have its messages, and then counts their subscribers too. It waits in the session's
+// output, so the next commands run meanwhile. See shards/relay.go.
+
+const (
+	// relayedBytesMax is how far a publisher may be ahead of the other shards.
+	relayedBytesMax = 1 << 20
+	relayOverhead   = 256 // bytes that each request counts in addition to its messages
+)
 
 // relay sends the messages of an op to the other shards. It reports whether it has taken the reply.
 func relay(s *Session, op *sm.LocalOp, reply []byte, mute bool) bool {
@@ -22,42 +31,73 @@ func relay(s *Session, op *sm.LocalOp, reply []byte, mute bool) bool {
 		s.svc.node.Shards.Relay(list, nil)
 		return false
 	}
-	reply = bytes.Clone(reply)
-	isPublish := op.Spec != nil && op.Spec.Flags&command.PubSub != 0
+	size, isPublish := relayOverhead, op.Spec != nil && op.Spec.Flags&command.PubSub != 0
+	for _, m := range list {
+		size += len(m.Channel) + len(m.Payload)
+	}
 	s.pending.writes, s.lastWriteRev = s.pending.writes-1, max(s.lastWriteRev, op.Rev)
-	s.sharding.awaitedRelays++
-	s.appendDeferred(readOp{session: s, replyIsReady: true, onReply: func(resp.Value) bool {
-		if !mute && !s.input.isGone {
-			s.replies.AddEncoded(reply)
-			s.recordReply(len(reply))
-		}
+	s.sharding.relayedBytes += size
+	p := &replyqueue.Provisional{}
+	if !mute && !s.input.isGone {
+		p.Reply = bytes.Clone(reply)
+	}
+	add := func(resp.Value) bool {
+		s.replies.AddProvisional(p)
+		s.recordReply(len(p.Reply))
+		l.markDirty(s)
 		return true
-	}})
+	}
+	if s.pending.reads > 0 {
+		s.appendDeferred(readOp{session: s, replyIsReady: true, onReply: add})
+	} else {
+		add(resp.None)
+	}
 	s.svc.node.Shards.Relay(list, func(receivers []int64) {
 		l.post(func() {
 			switch {
-			case len(receivers) != len(list):
+			case len(receivers) != len(list) || p.Reply == nil:
 			case isPublish:
-				reply = addCount(reply, receivers[0])
+				p.Reply = addCount(p.Reply, receivers[0])
 			case publishers != nil:
-				counts := map[subscribers.Topic]int64{}
-				for i, m := range list {
-					counts[topicOf(m.Channel, m.Sharded)] = receivers[i]
-				}
-				elements := router.Elements(reply)
-				reply = resp.AppendHeader(nil, '*', len(elements))
-				for i, element := range elements {
-					if topic, ok := publishers[i]; ok {
-						element = addCount(element, counts[topic])
-					}
-					reply = append(reply, element...)
-				}
+				p.Reply = addCounts(p.Reply, publishers, list, receivers)
 			}
-			s.sharding.awaitedRelays--
+			p.IsFinal, s.sharding.relayedBytes = true, s.sharding.relayedBytes-size
 			l.markDirty(s)
 		})
 	})
 	return true
+}
+
+// waitsForRelays reports whether a command has to wait until other shards have earlier messages of
+// its session. Those that this node sends keep their order anyway, but another node's would not.
+func waitsForRelays(s *Session, t *slot.Table, e *commandEntry, args [][]byte) bool {
+	mayPublish := func(q queuedCommand) bool {
+		return q.cmd.Flags&command.PubSub != 0 && q.cmd.Write != nil ||
+			q.cmd.ScriptSource != 0 && s.svc.machine.Scripting().MayPublish(q.args)
+	}
+	if s.transaction.queued == nil && !mayPublish(queuedCommand{e, args}) ||
+		s.transaction.queued != nil && (e.FullName != "exec" || !s.transaction.hasQueued(mayPublish)) {
+		return false
+	}
+	n, err := s.slotOf(e, args)
+	return s.sharding.relayedBytes >= relayedBytesMax || err != nil || n != slot.None && !t.Serves(n)
+}
+
+// addCounts is addCount for the reply to a transaction.
+func addCounts(reply []byte, publishers map[int]subscribers.Topic, list []keyspace.PubSubMessage, receivers []int64) []byte {
+	counts := map[subscribers.Topic]int64{}
+	for i, m := range list {
+		counts[topicOf(m.Channel, m.Sharded)] = receivers[i]
+	}
+	elements := router.Elements(reply)
+	reply = resp.AppendHeader(nil, '*', len(elements))
+	for i, element := range elements {
+		if topic, ok := publishers[i]; ok {
+			element = addCount(element, counts[topic])
+		}
+		reply = append(reply, element...)
+	}
+	return reply
 }
 
 // publishersOf returns the channels of the PUBLISH commands in the session's oldest transaction, by

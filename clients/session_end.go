@@ -124,7 +124,7 @@ func popsInVain(s *Session) bool {
 // its replies.
 func (s *Session) finishClosing() {
 	mayParse := !s.closing && (!s.waits.IsEmpty() || s.needsFlush) // the end of a wait schedules a flush
-	if mayParse || s.pending.count() > 0 || s.waits.Rules().DelaysClose {
+	if mayParse || s.pending.count() > 0 || s.sharding.relayedBytes > 0 || s.waits.Rules().DelaysClose {
 		return
 	}
 	if s.conn.Flush(); s.conn.Buffered() > 0 {

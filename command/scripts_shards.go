@@ -19,7 +19,8 @@ import (
 const oneServerName = " ONE-SERVER"
 
 const errWalksShards Error = "ERR a script sees the keys of only one shard, so it was rolled back at KEYS, SCAN, DBSIZE or the like. " +
-	"Send that command from the client, begin its pattern with a {tag}, or use a database that is not in shard-databases"
+	"Send that command from the client, begin its pattern with a {tag}, or use a database that is not in shard-databases. " +
+	"With a tag, the script must also declare a key with that tag"
 
 // abortSteps exceeds every limit of a script. Unlike an error, that cannot be caught by pcall.
 const abortSteps = math.MaxInt / 4
@@ -65,8 +66,9 @@ func (s *Spec) walksKeys() bool {
 	return s.InShards.IsAll() && s.InShards != AllShardsAnyReply && s.ACLCategories&acl.Keyspace != 0
 }
 
-// slotOfWalk returns the slot that has all keys which the command can find, or slot.None.
-func (s *Spec) slotOfWalk(t *slot.Table, db uint32, argv [][]byte) int {
+// slotOfWalk returns the slot that has all keys which the command can find, or slot.None. With
+// anyTag, the pattern's tag may follow a wildcard, which is trusted to match no other tag.
+func (s *Spec) slotOfWalk(t *slot.Table, db uint32, argv [][]byte, anyTag bool) int {
 	var prefix []byte
 	switch {
 	case s.Name != "FLUSHALL" && t.IsWhole(db):
@@ -81,6 +83,9 @@ func (s *Spec) slotOfWalk(t *slot.Table, db uint32, argv [][]byte) int {
 		}
 	}
 	if end := bytes.IndexAny(prefix, `*?[\`); end >= 0 && s.Name != "DELPREFIX" {
+		if anyTag {
+			return slotOfPattern(prefix)
+		}
 		prefix = prefix[:end]
 	} else if s.Name != "DELPREFIX" && prefix != nil { // the name of one key
 		return slot.Of(prefix)
@@ -91,12 +96,39 @@ func (s *Spec) slotOfWalk(t *slot.Table, db uint32, argv [][]byte) int {
 	return slot.Of(prefix)
 }
 
+// slotOfPattern returns the slot of a pattern's first tag, or slot.None if that is not literal.
+func slotOfPattern(pattern []byte) int {
+	var tag []byte // from its brace on
+	isInClass := false
+	for i := 0; i < len(pattern); i++ {
+		isEscaped := pattern[i] == '\\' && i+1 < len(pattern)
+		if isEscaped {
+			i++
+		}
+		switch c := pattern[i]; {
+		case isInClass:
+			isInClass = isEscaped || c != ']'
+		case !isEscaped && (c == '*' || c == '?' || c == '['):
+			if isInClass = c == '['; tag != nil {
+				return slot.None
+			}
+		case c == '}' && len(tag) == 1:
+			return slot.None
+		case c == '}' && tag != nil:
+			return slot.Of(append(tag, c))
+		case c == '{' || tag != nil:
+			tag = append(tag, c)
+		}
+	}
+	return slot.None
+}
+
 // missesShards reports whether the script has to be aborted at this command.
 func (c *ScriptCalls) missesShards(t *slot.Table, spec *Spec, argv [][]byte) bool {
 	if !spec.walksKeys() || !c.renames.isForOneServer() || c.semantics() < keyspace.SemanticsOfOneServer {
 		return false
 	}
-	if n := spec.slotOfWalk(t, c.selectedDB(), argv); n != slot.None {
+	if n := spec.slotOfWalk(t, c.selectedDB(), argv, c.semantics() >= keyspace.SemanticsOfTagsInPatterns); n != slot.None {
 		return !t.Serves(n)
 	}
 	return t.Served() != slot.Range(0, slot.Count-1)
@@ -136,7 +168,7 @@ func newSlotForecast(t *slot.Table, db uint32, keys [][]byte) slotForecast {
 func (f *slotForecast) add(spec *Spec, db uint32, argv [][]byte) {
 	n, err := spec.SlotInShard(f.table, db, argv, slot.None)
 	if spec.walksKeys() {
-		n = spec.slotOfWalk(f.table, db, argv)
+		n = spec.slotOfWalk(f.table, db, argv, true)
 	}
 	f.fails = f.fails || err != nil || n != slot.None && n != f.slot || n == slot.None && spec.walksKeys()
 }

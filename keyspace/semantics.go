@@ -273,6 +273,14 @@ const (
 	// SemanticsOfPreconditions lets a request name the users and slots that its member has assumed,
 	// and records when each user last lost something. Older members cannot read such a request.
 	SemanticsOfPreconditions = SemanticsOfRelease11
+
+	// SemanticsOfAnnouncedSubscribers lets a shard say that it has no subscribers. Older members
+	// would not announce their first one.
+	SemanticsOfAnnouncedSubscribers = SemanticsOfRelease11
+
+	// SemanticsOfTagsInPatterns lets a script walk over keys whose pattern has a hash tag after a
+	// wildcard. Before, it is rolled back if the shards are one server.
+	SemanticsOfTagsInPatterns = SemanticsOfRelease11
 )
 
 // SemanticsNewest is the newest version that this program knows.

@@ -3,6 +3,7 @@ package shards
 import (
 	"errors"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/slot"
@@ -13,7 +14,7 @@ import (
 	"github.com/redoubt-db/redoubt/search"
 )
 
-// This file has what clients/internal/forward needs of the cluster. Only the dials block.
+// This file has what clients/internal/forward needs of the cluster.
 
 // CloseNotice is the last line of a member that drains a forwarded client. It says that the
 // commands without a reply were not executed. No reply begins with its first byte.
@@ -90,6 +91,42 @@ func ForwardingRefusal(t *slot.Table) resp.Value {
 func (c *Cluster) LacksLinks(id uint64) bool {
 	h, _ := c.lastHello(id)
 	return h.Table != nil && h.Semantics < uint64(keyspace.SemanticsOfSharedLinks)
+}
+
+// KnowsSequences reports whether all members of a shard keep the order of a router.Round that is a
+// sequence.
+func (c *Cluster) KnowsSequences(t *slot.Table, id uint64) bool {
+	version := c.machine.Semantics()
+	if id != t.Self {
+		c.withPeer(id, func(p *peerShard) { version = p.lastStatus.Semantics })
+	}
+	return version >= uint64(keyspace.SemanticsOfPreconditions)
+}
+
+// ServesWithout reports whether another shard has a leader that is not the member at an address. It
+// asks the other members, and blocks.
+func (c *Cluster) ServesWithout(id uint64, address string) bool {
+	t, others := c.machine.Slots(), slices.DeleteFunc(c.LinkAddresses(id), func(a string) bool { return a == address })
+	if t == nil {
+		return false
+	}
+	results := make(chan bool, len(others))
+	for _, other := range others {
+		c.Go(func() {
+			a, err := c.callMember(t, id, other, "HELLO")
+			results <- err == nil && a.Hello.HasLeader && len(a.Hello.Nodes) > 0 && a.Hello.Nodes[0].address() == other
+		})
+	}
+	for range others {
+		select {
+		case isLeader := <-results:
+			if isLeader {
+				return true
+			}
+		case <-c.ctx.Done():
+		}
+	}
+	return false
 }
 
 // FailsFast reports whether the commands for another shard fail at once, instead of waiting for it

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strconv"
+	"time"
 
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/slot"
@@ -19,6 +20,7 @@ type Request struct {
 	Args       [][]byte
 	Proto      resp.Protocol
 	ReadOnly   bool
+	Timeout    time.Duration      // after which a shard that has not replied counts as down; 0 for none
 	Statistics *search.Statistics // for the second round of a ranked search
 }
 
@@ -49,24 +51,6 @@ func (f *Forwarder) DoInAll(how command.InShards, t *slot.Table, e *Request) res
 		return f.scan(t, e)
 	}
 	panic(fmt.Sprintf("shards: InShards %d is not for all shards", how))
-}
-
-// Wait runs WAIT or WAITAOF in some shards, and returns the lowest counts. A shard that is down
-// confirms nothing.
-func (f *Forwarder) Wait(e *Request, shards []uint64) resp.Value {
-	var replies [][]byte
-	for _, v := range f.send(e, shards...) {
-		switch isDown := v.IsError() && bytes.HasPrefix(v.Text(), []byte("CLUSTERDOWN")); {
-		case isDown && len(e.Args) == 3:
-			return resp.Int(0)
-		case isDown:
-			return resp.Array(resp.Int(0), resp.Int(0))
-		case v.IsError():
-			return v
-		}
-		replies = append(replies, v.Encode(e.Proto))
-	}
-	return resp.Raw(minReplies(replies))
 }
 
 // fanOut sends a request to one shard after the other, and combines their replies.

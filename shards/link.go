@@ -73,6 +73,8 @@ type peerResponse struct {
 	Texts     [][]byte    `json:"texts,omitzero"`
 	KeyCounts []KeyCounts `json:"key-counts,omitzero"`
 
+	LacksSubscribers bool `json:"no-subscribers,omitzero"`
+
 	Next           mvcc.CopyCursor `json:"next,omitzero"`
 	Newest         bool            `json:"newest,omitzero"`
 	Semantics      uint64          `json:"semantics,omitzero"`
@@ -225,6 +227,14 @@ func (c *Cluster) call(id uint64, within time.Duration, verb string, q peerReque
 		return restored, nil
 	}
 	return nil, fmt.Errorf("CLUSTERDOWN shard %s does not answer: %s", members.FormatID(id), lastErr.Error())
+}
+
+// callMember sends a request without arguments to one member of another shard.
+func (c *Cluster) callMember(t *slot.Table, id uint64, address, verb string) (*peerResponse, error) {
+	last, _ := c.lastHello(id)
+	a, _, err := c.callAddress(address, helloTimeout, verb, &peerRequest{Cluster: t.Cluster, From: t.Self, To: id,
+		Sender: t.OwnIdentity(c.o.DescribeGroup().ID), Receiver: c.expectedIdentity(t, id), KnownTableHash: last.TableHash})
+	return a, err
 }
 
 // recordFailure keeps clients away from an address at which another group answers.

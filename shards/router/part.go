@@ -52,7 +52,12 @@ func (r *Round) HasNewPieces() bool { return r.assignedEnd < len(r.pieces) }
 func (r *Round) Extend(owner func(slot int) uint64) []*Part {
 	for ; r.HasNewPieces(); r.assignedEnd++ {
 		if next := &r.pieces[r.assignedEnd]; !next.isDone {
-			p := r.partOf(owner(next.slot))
+			shard := owner(next.slot)
+			if r.IsSequence() && len(r.parts) > 0 && r.parts[0].Shard != shard {
+				r.assignedEnd, r.takesNoMore = len(r.pieces), true
+				break
+			}
+			p := r.partOf(shard)
 			p.pieceIndexes = append(p.pieceIndexes, r.assignedEnd)
 		}
 	}
@@ -160,14 +165,15 @@ func (p *Part) refuseNext(refusal []byte) {
 		r.refusedSlots = map[int][]int{}
 	}
 	r.pieces[i].reply, p.hasRefusals, r.takesNoMore = refusal, true, true
-	r.refusedSlots[r.pieces[i].slot] = append(r.refusedSlots[r.pieces[i].slot], i)
+	order := r.orderOf(&r.pieces[i])
+	r.refusedSlots[order] = append(r.refusedSlots[order], i)
 	p.next, p.replyCount, p.refusal, p.queueError = p.next+1, 0, nil, nil
 }
 
 func (p *Part) completeNext(reply []byte) {
 	r := p.round
 	current := &r.pieces[p.pieceIndexes[p.next]]
-	if earlier := r.refusedSlots[current.slot]; earlier != nil {
+	if earlier := r.refusedSlots[r.orderOf(current)]; earlier != nil {
 		if current.isRead {
 			p.refuseNext([]byte(Moving))
 			return
@@ -175,7 +181,7 @@ func (p *Part) completeNext(reply []byte) {
 		for _, i := range earlier {
 			r.complete(&r.pieces[i], r.pieces[i].reply)
 		}
-		delete(r.refusedSlots, current.slot)
+		delete(r.refusedSlots, r.orderOf(current))
 	}
 	r.complete(current, reply)
 	p.next, p.replyCount, p.refusal, p.queueError = p.next+1, 0, nil, nil

@@ -32,12 +32,13 @@ const (
 // Several is the slot of a command that has to be split.
 const Several = -2
 
-// Kind says which commands of other slots a command may pass. The caller chooses further values.
-type Kind uint64
+// Kind says which commands of other slots a command may pass.
+type Kind uint8
 
 const (
-	Plain   Kind = iota // other plain commands
-	Ordered             // none
+	Plain      Kind = iota // other plain commands
+	Sequential             // none, but it may be in flight with those of its shard
+	Ordered                // none
 )
 
 // Command is a command of the client. The round keeps no reference to Args.
@@ -50,9 +51,10 @@ type Command struct {
 // Round has commands of one client, from Admit until NextReply has returned their replies. The zero
 // value is empty.
 type Round struct {
-	slot     int  // of all commands, or Several
-	kind     Kind // of all commands, or Ordered
-	mayWrite bool
+	slot          int  // of all commands, or Several
+	kind          Kind // the strictest of all commands
+	mayWrite      bool
+	sequenceShard uint64 // that had all commands when they were admitted; 0 unless IsSequence
 
 	requests     []request
 	pieces       []piece
@@ -85,25 +87,49 @@ type piece struct {
 	reply      []byte // unless it is done: why it was last refused
 }
 
-// Admit reports whether a command of slot n may join the round. If so, the caller adds it. Commands
-// of several slots share a round only if they have the same kind, since any slot may be refused and
-// repeated later.
-func (r *Round) Admit(n int, kind Kind) bool {
-	switch {
-	case len(r.pieces) == 0:
-		r.slot, r.kind = n, kind
+// Admit reports whether a command of slot n may join the round. If so, the caller adds it. shardOf
+// returns the owner of a slot, or 0 if that cannot run a sequence.
+func (r *Round) Admit(n int, kind Kind, shardOf func(slot int) uint64) bool {
+	if len(r.pieces) == 0 {
+		if r.slot, r.kind, r.sequenceShard = n, kind, 0; kind == Sequential && n != Several {
+			r.sequenceShard = shardOf(n)
+		}
+		return true
+	}
+	switch kind = max(kind, r.kind); {
 	case r.takesNoMore || len(r.encoded) >= requestBytesMax:
 		return false
 	case n == r.slot && n != Several:
-		if kind != r.kind {
-			r.kind = Ordered
-		}
-	case kind != r.kind || kind == Ordered:
-		return false
-	default:
+	case kind == Plain, kind == Sequential && n != Several && r.joinsSequence(shardOf(n), shardOf):
 		r.slot = Several
+	default:
+		return false
 	}
+	r.kind = kind
 	return true
+}
+
+func (r *Round) joinsSequence(shard uint64, shardOf func(slot int) uint64) bool {
+	if !r.IsSequence() && r.assignedEnd == 0 && !slices.ContainsFunc(r.pieces, func(p piece) bool { return shardOf(p.slot) != shard }) {
+		r.sequenceShard = shard
+	}
+	return shard != 0 && shard == r.sequenceShard
+}
+
+// IsSequence reports whether all commands keep their order, as if they had one slot. A shard that
+// refuses one of them must refuse the rest of its part. An attempt has only one part, so it leaves
+// out the pieces from the first one of another shard.
+func (r *Round) IsSequence() bool { return r.sequenceShard != 0 }
+
+// HasRefusals reports whether a piece of the current attempt was refused.
+func (r *Round) HasRefusals() bool { return r.refusedSlots != nil }
+
+// orderOf returns the same number for pieces that must not pass each other.
+func (r *Round) orderOf(p *piece) int {
+	if r.IsSequence() {
+		return Several
+	}
+	return p.slot
 }
 
 // MayWrite reports whether any command of the round may write.

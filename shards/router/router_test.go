@@ -80,6 +80,7 @@ type world struct {
 	isRefused map[int]bool
 	mapSeed   int
 	replies   []string
+	applied   []string
 }
 
 func (w *world) owner(n int) uint64 { return uint64(n*w.mapSeed>>4) % 3 }
@@ -120,10 +121,12 @@ func (w *world) answer(p *Part) {
 	for range count - 1 {
 		p.Reply([]byte("+QUEUED\r\n"), false)
 	}
-	w.sent[p], w.isRefused[n] = lines[count:], w.isRefused[n] || w.IntN(10) == 0
-	if isLucky := strings.HasPrefix(lines[0], "MGET") && w.IntN(2) == 0; w.isRefused[n] && !isLucky || n == Several {
+	order := w.round.orderOf(&piece{slot: n})
+	w.sent[p], w.isRefused[order] = lines[count:], w.isRefused[order] || w.IntN(10) == 0
+	if isLucky := strings.HasPrefix(lines[0], "MGET") && w.IntN(2) == 0; w.isRefused[order] && !isLucky || n == Several {
 		p.Reply(fmt.Appendf(nil, "-MOVED %d elsewhere\r\n", n), false)
 	} else {
+		w.applied = append(w.applied, lines[:count]...)
 		reply := run().Encode(resp.RESP2)
 		if p.Reply(reply, false); len(reply) < LongReplyMin {
 			clear(reply) // a link reuses its buffer
@@ -152,9 +155,9 @@ func TestRepliesAreThoseOfOneServer(t *testing.T) {
 			}
 			kind := Plain
 			if isTransaction {
-				kind = Ordered + Kind(w.IntN(2))
+				kind = Sequential + Kind(w.IntN(2))
 			}
-			for !w.round.IsDone() && w.IntN(2) == 0 || !w.round.Admit(n, kind) {
+			for !w.round.IsDone() && w.IntN(2) == 0 || !w.round.Admit(n, kind, w.owner) {
 				w.step()
 			}
 			if isTransaction {
@@ -228,17 +231,39 @@ func TestReplaceKeepsTransactionsAndWhatTheyRelyOn(t *testing.T) {
 	}
 }
 
-func TestOnlyCommandsOfOneKindShareRoundsAcrossSlots(t *testing.T) {
-	const script, other = Ordered + 1, Ordered + 2
-	kinds := []Kind{Plain, Ordered, script, other}
-	for i := range len(kinds) * len(kinds) * len(kinds) {
-		first, second, third := kinds[i%4], kinds[i/4%4], kinds[i/16]
-		var r Round
-		a := parse("GET a")
-		r.Admit(a.Slot, first)
-		r.AddCommand(a, false)
-		if !r.Admit(a.Slot, second) || r.Admit(a.Slot+1, third) != (first == second && second == third && first != Ordered) {
-			t.Errorf("the admission is wrong for %v, %v and %v", first, second, third)
+func TestOnlyPlainCommandsShareRoundsAcrossShards(t *testing.T) {
+	a := parse("GET a")
+	for i := range Kind(27) {
+		first, second, third := i%3, i/3%3, i/9
+		for _, owners := range [][2]uint64{{1, 1}, {1, 2}, {0, 0}} {
+			var r Round
+			shardOf, strictest := func(n int) uint64 { return owners[n-a.Slot] }, max(first, second, third)
+			r.Admit(a.Slot, first, shardOf)
+			r.AddCommand(a, false)
+			want := strictest == Plain || strictest == Sequential && owners[1] == 1
+			if !r.Admit(a.Slot, second, shardOf) || r.Admit(a.Slot+1, third, shardOf) != want {
+				t.Errorf("the admission is wrong for %v, %v and %v in the shards %v", first, second, third, owners)
+			}
+		}
+	}
+}
+
+func TestSequencesKeepTheirOrderWhileSlotsMove(t *testing.T) {
+	for seed := range uint64(200) {
+		w := &world{Rand: rand.New(rand.NewPCG(seed, 0)), data: store{}}
+		var want []string
+		for i := range 60 {
+			want = append(want, fmt.Sprintf("APPEND {%d} %d", w.IntN(4), i))
+			for !w.round.Admit(parse(want[i]).Slot, Sequential, w.owner) {
+				w.step()
+			}
+			w.round.AddCommand(parse(want[i]), false)
+		}
+		for !w.round.IsDone() {
+			w.step()
+		}
+		if !slices.Equal(w.applied, want) {
+			t.Fatalf("seed %d: the commands ran as %q", seed, w.applied)
 		}
 	}
 }

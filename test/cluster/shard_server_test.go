@@ -159,7 +159,7 @@ func TestScriptThatWalksIsRolledBack(t *testing.T) {
 		if i > 1 {
 			c.Match("AUTH ada x", "OK")
 		}
-		for _, call := range []string{"'KEYS', '*'", "'keys', '*{b}'", "'KEYS', '{b*'", "'SCAN', 0", "'SCAN', 0, 'MATCH', '{a}*'",
+		for _, call := range []string{"'KEYS', '*'", "'keys', '*{a}'", "'KEYS', '{b*'", "'SCAN', 0", "'SCAN', 0, 'MATCH', '{a}*'",
 			"'DBSIZE'", "'FLUSHDB'", "'FLUSHALL'", "'DELPREFIX', 'b'", "'DB' .. 'SIZE'"} {
 			for _, writes := range []int{0, 1, 9} { // the last runs in the background
 				line := fmt.Sprintf(`EVAL "for i = 1, %d do redis.call('SET', '{b}' .. i, 0) end redis.pcall(%s)" 1 b`, writes, call)
@@ -220,8 +220,8 @@ func TestScriptsOutlastAShard(t *testing.T) {
 	r.untilContains(two, "<1>", "SCRIPT", "EXISTS", hashOf("return 4"))
 }
 
-// A script may release a lock after a write, or publish. Only runs of one script pass each other.
-func TestOnlyAlikeScriptsPassEachOther(t *testing.T) {
+// A script may release a lock after a write, or publish.
+func TestScriptsAndTransactionsPassNothing(t *testing.T) {
 	t.Parallel()
 	r, one, two := twoShards(t, append(oneServerArgs, "--write-timeout", "600000")...)
 	const incr, other, publish = "return redis.call('INCR', KEYS[1])", "return redis.call('INCRBY', KEYS[1], 1)",
@@ -235,7 +235,8 @@ func TestOnlyAlikeScriptsPassEachOther(t *testing.T) {
 	for _, pipeline := range [][][]string{
 		{{"SET", "b", "1"}, eval(incr, "{a}0")}, {eval(incr, "b"), {"INCR", "{a}1"}}, {eval(other, "b"), eval(incr, "{a}2")},
 		{eval(publish, "b"), eval(publish, "{a}3")}, {{"MULTI"}, {"SET", "b", "1"}, {"EXEC"}, {"MULTI"}, {"INCR", "{a}4"}, {"EXEC"}},
-		{eval(incr, "b"), eval(incr, "{a}passes")},
+		{eval(incr, "b"), eval(incr, "{a}5")}, {{"MULTI"}, {"INCR", "b"}, {"EXEC"}, {"MULTI"}, {"INCR", "{a}6"}, {"EXEC"}},
+		{{"INCR", "b"}, {"INCR", "{a}passes"}},
 	} {
 		d := r.dial(one)
 		for _, args := range pipeline {
@@ -244,8 +245,8 @@ func TestOnlyAlikeScriptsPassEachOther(t *testing.T) {
 		r.must(d.Flush())
 	}
 	r.untilContains(one, "1", "GET", "{a}passes")
-	c.Match("BLPOP {a}pause 0.3", "nil", "EXISTS {a}0 {a}1 {a}2 {a}3 {a}4", "0", "CLIENT UNPAUSE", "OK")
-	r.untilContains(one, "5", "EXISTS", "{a}0", "{a}1", "{a}2", "{a}3", "{a}4")
+	c.Match("BLPOP {a}pause 0.3", "nil", "EXISTS {a}0 {a}1 {a}2 {a}3 {a}4 {a}5 {a}6", "0", "CLIENT UNPAUSE", "OK")
+	r.untilContains(one, "7", "EXISTS", "{a}0", "{a}1", "{a}2", "{a}3", "{a}4", "{a}5", "{a}6")
 }
 
 func TestConnectionsOfShardsCountOnce(t *testing.T) {

@@ -53,7 +53,7 @@ func NewLinks(env Env) *Links {
 	l.spareRounds.New = func() any { return &router.Round{} }
 	l.loopback = links.Loopback(env.Accept, l.ScheduleFlush)
 	l.pool = links.New(links.Options{
-		Addresses: env.Cluster.LinkAddresses, Dial: env.Cluster.DialLink, Timeout: env.Timeout,
+		Addresses: env.Cluster.LinkAddresses, Dial: env.Cluster.DialLink, Timeout: env.Timeout, ServesWithout: env.Cluster.ServesWithout,
 		OnSuspect: func(s *mux.Stream) { s.Handler().(*stream).onSuspect() },
 		Go:        env.Cluster.Go, Post: env.Post, ScheduleFlush: l.ScheduleFlush,
 	})

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redoubt-db/redoubt/clients/internal/links"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/search"
@@ -26,10 +27,13 @@ type Request struct {
 	IsWatch       bool
 	Wait          *Wait              // nil unless the command may block
 	Statistics    *search.Statistics // see shards.ForwardedClientState
+	Timeout       time.Duration      // after which the shards that have not replied count as down; 0 for none
 	// Done gets one reply, or one for each of the shards. It may call Do again.
 	Done func(replies []resp.Value)
 
-	replies []resp.Value
+	replies   []resp.Value
+	timer     *time.Timer
+	isOverdue bool
 }
 
 // Wait is the state of a blocking command that is carried from one member to the next: see
@@ -49,8 +53,20 @@ type Wait struct {
 func (r *Sender) Do(q *Request) {
 	r.open(q.Mode)
 	r.request, r.startedAt = q, max(1, r.links.Now())
-	r.addRequest(q.Commands)
+	if r.addRequest(q.Commands); q.Timeout > 0 {
+		q.timer = time.AfterFunc(q.Timeout, func() { r.links.Post(func() { r.expire(q) }) })
+	}
 	r.send()
+}
+
+// expire ends the parts of a request that are in flight. The next attempt then gives up.
+func (r *Sender) expire(q *Request) {
+	q.isOverdue = true
+	for _, st := range r.streams {
+		if r.request == q && st.part != nil {
+			st.Closed(links.ErrSilent)
+		}
+	}
 }
 
 func (r *Sender) addRequest(commands []router.Command) {
@@ -104,6 +120,8 @@ func (w *Wait) hasWaited() bool { return w != nil && w.Status.Ticket != 0 }
 func (r *Sender) prepareAttempt() bool {
 	q, w := r.request, r.request.Wait
 	switch {
+	case q.isOverdue:
+		r.giveUp(shards.Unreachable(q.Shards[len(q.replies)], links.ErrSilent).Encode(resp.RESP2))
 	case w == nil:
 		return true
 	case !w.cancelReply.IsNone():

@@ -96,10 +96,23 @@ func (r *Sender) Admit(n int, kind router.Kind, mode Mode) *router.Round {
 	} else if mode != r.mode || r.tracking.isRepeating() {
 		return nil
 	}
-	if !r.round.Admit(n, kind) {
+	if !r.round.Admit(n, kind, r.sequenceShard) {
 		return nil
 	}
 	return r.round
+}
+
+// sequenceShard returns the owner of a slot, or 0 if that has members which know no sequences.
+func (r *Sender) sequenceShard(n int) uint64 {
+	if r.owners.Table == nil {
+		if r.owners = r.links.Cluster.Owners(r.links.Table()); r.owners.Table == nil {
+			return 0
+		}
+	}
+	if id := r.owner(n); r.links.Cluster.KnowsSequences(r.owners.Table, id) {
+		return id
+	}
+	return 0
 }
 
 func (r *Sender) open(mode Mode) {
@@ -172,6 +185,9 @@ func (r *Sender) advance() {
 	if r.wait() != nil && r.endBlockingAttempt() {
 		return
 	}
+	if r.round.IsSequence() && !r.round.HasRefusals() { // its next slots have moved to another shard
+		r.firstRefusalAt, r.isWholePipeline = 0, false
+	}
 	r.firstRefusalAt = cmp.Or(r.firstRefusalAt, r.links.Now())
 	switch waited := r.links.Now() - r.firstRefusalAt; {
 	case r.client.IsDraining():
@@ -236,6 +252,9 @@ func (r *Sender) finish(isWithdrawn bool) {
 		r.links.spareRounds.Put(r.round)
 	}
 	if r.roundState, r.abandonment.hasStayed = (roundState{}), false; request != nil {
+		if request.timer != nil {
+			request.timer.Stop()
+		}
 		request.Done(request.replies)
 	} else {
 		r.client.EndRound(isWithdrawn)
@@ -261,14 +280,15 @@ func (r *Sender) AdjustFlow() {
 	}
 }
 
-// TakeWrittenShards returns those to which the client has sent a write since the last call.
-func (r *Sender) TakeWrittenShards() (ids []uint64) {
-	for i := 0; r != nil && i < len(r.streams); i++ {
-		if st := r.streams[i]; st.hasWritten {
-			ids, st.hasWritten = append(ids, st.shard), false
+// WrittenShards returns what is known of the client's writes in each shard that has got one. The
+// caller may update that until the client's next command.
+func (r *Sender) WrittenShards() (list []*shards.Acks) {
+	for _, st := range r.streams {
+		if st.acks.Shard != 0 {
+			list = append(list, &st.acks)
 		}
 	}
-	return ids
+	return list
 }
 
 // Close is called when the client's session ends.

@@ -23,8 +23,9 @@ import (
 
 // The flags of a part.
 const (
-	HeaderCached = 1 << iota // the client caches the replies
-	HeaderStayed             // it has waited for the link, and has shown that it wants replies
+	HeaderCached   = 1 << iota // the client caches the replies
+	HeaderStayed               // it has waited for the link, and has shown that it wants replies
+	HeaderSequence             // see router.Round.IsSequence
 )
 
 // NoState is the reply of a member whose state a snapshot is replacing.
@@ -34,10 +35,10 @@ var errUnexpectedReply = errors.New("the member has sent more replies than it go
 
 // stream is the forwarding end of a stream.
 type stream struct {
-	sender     *Sender
-	shard      uint64
-	source     readSource
-	hasWritten bool // see TakeWrittenShards
+	sender *Sender
+	shard  uint64
+	source readSource
+	acks   shards.Acks // the zero value before the first write
 	streamState
 }
 
@@ -86,7 +87,10 @@ func (r *Sender) streamTo(shard uint64) *stream {
 // send sends the new pieces of a part, or ends it at once.
 func (st *stream) send(t *slot.Table, part *router.Part) {
 	r := st.sender
-	if st.hasWritten = st.hasWritten || part.MayWrite(); st.part == part {
+	if part.MayWrite() {
+		st.acks = shards.Acks{Shard: st.shard}
+	}
+	if st.part == part {
 		part.Encode(st.mux.Write)
 		return
 	}
@@ -148,6 +152,9 @@ func (st *stream) sendHeader(t *slot.Table, link *links.Link) {
 	}
 	if r.abandonment.hasStayedForLink {
 		header[0] |= HeaderStayed
+	}
+	if r.round != nil && r.round.IsSequence() {
+		header[0] |= HeaderSequence
 	}
 	if st.source.link == nil {
 		st.source.link = link

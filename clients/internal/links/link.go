@@ -22,6 +22,7 @@ const (
 // Link is the opening end of a link. The credit of its streams bounds what it buffers.
 type Link struct {
 	mux.Link
+	shard       uint64
 	address     string
 	isConnected bool
 	closeConn   func()
@@ -83,8 +84,8 @@ func Loopback(accept func(*mux.Stream) mux.Handler, scheduleFlush func(func())) 
 	return near
 }
 
-func (p *Pool) connect(address string, notBefore time.Time) *Link {
-	l := &Link{address: address, hasUnsent: make(chan struct{}, 1)}
+func (p *Pool) connect(shard uint64, address string, notBefore time.Time) *Link {
+	l := &Link{shard: shard, address: address, hasUnsent: make(chan struct{}, 1)}
 	flush := func() { l.Flush(l.send) }
 	l.OnOutput = func() { p.o.ScheduleFlush(flush) }
 	p.o.Go(func() {

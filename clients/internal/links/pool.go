@@ -5,7 +5,7 @@
 //
 // Only the loop calls this package. Each link has one goroutine that connects and reads, and one
 // that writes. Options.Go starts them, and they exit when the connection is closed. A timer posts a
-// heartbeat while there are links.
+// heartbeat while there are links. Each heartbeat of a silent link starts one that asks its shard.
 package links
 
 import (
@@ -39,6 +39,8 @@ type Options struct {
 	Dial      func(address string) (conn net.Conn, closeConn func(), err error)
 	Timeout   func() time.Duration // the silence after which a link is closed
 	OnSuspect func(*mux.Stream)    // is called for the streams of a silent link, at each heartbeat
+	// ServesWithout reports whether a shard has a leader at another address. It may block.
+	ServesWithout func(shard uint64, address string) bool
 
 	Go            func(func()) // starts a goroutine
 	Post          func(func()) // runs a function on the loop; any goroutine may call it
@@ -87,7 +89,7 @@ func (p *Pool) preferred(shard uint64) *Link {
 	}
 	address := slices.MinFunc(addresses, func(a, b string) int { return p.failedAtByAddress[a].Compare(p.failedAtByAddress[b]) })
 	if p.linksByAddress[address] == nil {
-		p.linksByAddress[address] = p.connect(address, p.failedAtByAddress[address].Add(redialDelay))
+		p.linksByAddress[address] = p.connect(shard, address, p.failedAtByAddress[address].Add(redialDelay))
 		p.scheduleHeartbeat()
 	}
 	return p.linksByAddress[address]
@@ -145,6 +147,21 @@ func (p *Pool) ping(l *Link) {
 			p.o.OnSuspect(s)
 		}
 		l.resumeWaiters()
+		if len(l.Streams()) > 0 {
+			p.o.Go(func() { p.closeIfReplaced(l) })
+		}
+	}
+}
+
+// closeIfReplaced gives up on the writes of a silent link when its shard goes on without it. Until
+// then, their clients could do nothing better than wait. It blocks.
+func (p *Pool) closeIfReplaced(l *Link) {
+	if p.o.ServesWithout(l.shard, l.address) {
+		p.o.Post(func() {
+			if l.IsSuspect() {
+				p.close(l, ErrSilent)
+			}
+		})
 	}
 }
 

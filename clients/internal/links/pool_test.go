@@ -60,7 +60,8 @@ func TestMembersFailAndReturn(t *testing.T) {
 		post := func(f func()) { s.posted <- f }
 		s.Pool = New(Options{Addresses: func(uint64) []string { return s.addresses }, Dial: s.dial,
 			Timeout: func() time.Duration { return 10 * time.Second }, OnSuspect: func(*mux.Stream) { s.suspects++ },
-			Go: func(f func()) { go f() }, Post: post, ScheduleFlush: post})
+			ServesWithout: func(uint64, string) bool { return false },
+			Go:            func(f func()) { go f() }, Post: post, ScheduleFlush: post})
 		var stream closeRecorder
 		want := func(after time.Duration, address string, why error) {
 			t.Helper()

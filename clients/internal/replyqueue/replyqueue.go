@@ -26,6 +26,8 @@ type Queue struct {
 	// NeverExempt is set once the client has turned replies off. It may then take any later reply
 	// as the acknowledgement of its writes.
 	NeverExempt bool
+
+	provisional []*Provisional // that are not sent, in order
 }
 
 // Writer is the part of a transport that takes replies.
@@ -88,8 +90,7 @@ func (q *Queue) ExemptFrom(start int64) {
 // MayRevealWrites reports whether the replies have to wait for a sync that is in progress.
 func (q *Queue) MayRevealWrites() bool { return !q.IsEmpty() && q.End() > q.exemptEnd }
 
-// SendUpTo passes on the replies before an offset, and returns the number of writes and bytes.
-func (q *Queue) SendUpTo(end int64, to Writer) (writes, bytes int64) {
+func (q *Queue) send(end int64, to Writer) (writes, bytes int64) {
 	start := q.sentBytes
 	for ; q.sentBytes < end && q.long.Len() > 0; writes++ {
 		piece := q.long.Take(int(end - q.sentBytes))
@@ -110,4 +111,4 @@ func (q *Queue) SendUpTo(end int64, to Writer) (writes, bytes int64) {
 }
 
 // Discard drops the replies of a closed session.
-func (q *Queue) Discard() { q.long, q.buf = pieces.Queue{}, nil }
+func (q *Queue) Discard() { q.long, q.buf, q.provisional = pieces.Queue{}, nil, nil }

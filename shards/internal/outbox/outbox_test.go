@@ -70,3 +70,28 @@ func TestQueueOfAnAbsentShardIsBounded(t *testing.T) {
 		t.Errorf("it has %d bytes", q.bytes)
 	}
 }
+
+func TestAnnouncementOutweighsAnEarlierResponse(t *testing.T) {
+	var q Queue
+	waits := func() bool {
+		isDone := false
+		b := NewBatch(make([]keyspace.PubSubMessage, 1), time.Time{}, func([]int64) { isDone = true })
+		q.Add(b, true)
+		b.Release()
+		return !isDone
+	}
+	waits()
+	q.Next(nil)
+	if q.SetLacksSubscribers(true); waits() {
+		t.Error("a publisher waits for a shard without subscribers")
+	}
+	isFlushed := false
+	q.ExpectSubscribers(func() { isFlushed = true })
+	q.SetLacksSubscribers(true)
+	if q.Next([]int64{0}); isFlushed || !waits() {
+		t.Errorf("the announcement is lost, or passes a message: %v", isFlushed)
+	}
+	if q.Next([]int64{0}); !isFlushed {
+		t.Error("the announcement waits for later messages")
+	}
+}

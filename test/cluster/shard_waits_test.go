@@ -1,0 +1,119 @@
+package cluster
+
+import (
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+)
+
+// These tests say for what a client of one shard waits at another. The first has a, the second b.
+
+func TestPublisherWaitsOnlyForShardsWithSubscribers(t *testing.T) {
+	t.Parallel()
+	r, one, two := twoShards(t, oneServerArgs...)
+	c, there := r.dial(one), r.dial(two)
+	r.awaitSplit()
+	c.Match("PUBLISH news 0", "0")
+	two.Pause()
+	began := time.Now()
+	if c.Match("PUBLISH news 1", "0", "PUBLISH news 2", "0"); time.Since(began) > 2500*time.Millisecond {
+		t.Errorf("a shard without subscribers delayed a publisher by %v", time.Since(began))
+	}
+	there.Send("SUBSCRIBE", "news")
+	two.Resume()
+	there.Match("", "<subscribe news 1>")
+	c.Match("PUBLISH news 3", "1")
+	there.Match("", "<message news 3>")
+}
+
+func TestOnlyTheReplyWaitsForAMessage(t *testing.T) {
+	t.Parallel()
+	r, one, two := twoShards(t, oneServerArgs...)
+	c, there := r.dial(one), r.dial(two)
+	r.awaitSplit()
+	there.Match("SUBSCRIBE news", ".*")
+	two.Pause()
+	c.Send("PUBLISH", "news", "0")
+	c.Send("SET", "a", "later")
+	c.Send("PUBLISH", "news", "1")
+	c.Send("EVAL", "return redis.call('PUBLISH', 'news', 2)", "1", "b")
+	r.untilContains(one, "later", "GET", "a")
+	two.Resume()
+	c.Match("", "1", "", "OK", "", "1", "", "1")
+	there.Match("", "<message news 0>", "", "<message news 1>", "", "<message news 2>")
+}
+
+// Each pipeline counts up its keys in turn. So a later key is never ahead of an earlier one.
+func TestPipelinedScriptsKeepTheirOrderWhileSlotsMove(t *testing.T) {
+	t.Parallel()
+	r, one, two := twoShards(t, oneServerArgs...)
+	r.awaitSplit()
+	writer, reader, keys := r.dial(one), r.dial(one), []string{"{c}n", "{a}n", "{b}n"}
+	for move := range 6 {
+		reader.Match("RAFT SHARD MOVE 7365 "+[]*Node{two, one}[move%2].Addr(), "OK")
+		for range 10 {
+			for _, key := range slices.Repeat(keys, 10) {
+				writer.Append("EVAL", "return redis.call('INCR', KEYS[1])", "1", key)
+			}
+			r.must(writer.Flush())
+			for range 10 {
+				var counts []int
+				for _, key := range slices.Backward(keys) {
+					n, _ := strconv.Atoi(reader.MustDo(t, "GET", key).Text)
+					counts = append(counts, n)
+				}
+				if writer.Match("", `\d+`, "", `\d+`, "", `\d+`); !slices.IsSorted(counts) {
+					t.Fatalf("from the last key to the first, the counts are %v", counts)
+				}
+			}
+		}
+		r.must(one.AwaitShards(2))
+	}
+	reader.Match("MGET {a}n {b}n {c}n", "<600 600 600>")
+}
+
+func TestWaitKeepsItsTimeoutAndItsWrites(t *testing.T) {
+	t.Parallel()
+	entry, r := oneServerOfFour(t)
+	c, confirmed := r.dial(entry), r.dial(entry)
+	confirmed.Match("SET b 1", "OK", "WAIT 2 0", "2")
+	leader, err := r.Leader()
+	r.must(err)
+	r.Nodes[slices.IndexFunc(r.Nodes, func(n *Node) bool { return n != leader })].Kill()
+	c.Match("SET b 2", "OK", "WAIT 2 50", "1", "WAIT 2 50", "1", "WAIT 1 -1", "ERR .*negative")
+	leader.Pause()
+	defer leader.Resume()
+	began := time.Now()
+	if c.Match("WAIT 2 50", "1", "WAITAOF 1 1 50", "<0 0>"); time.Since(began) > 3*time.Second {
+		t.Errorf("two timeouts of 50 ms took %v", time.Since(began))
+	}
+	confirmed.Match("WAIT 2 0", "2")
+}
+
+func TestForwardedWriteFollowsTheElection(t *testing.T) {
+	t.Parallel()
+	entry, r := shardOfThree(t, append(oneServerArgs, "--write-timeout", "600000")...)
+	r.awaitSplit()
+	leader, err := r.Leader()
+	r.must(err)
+	c := r.dial(entry)
+	c.Match("SET b 1", "OK")
+	leader.Pause()
+	defer leader.Resume()
+	c.Match("SET b 2", "OK|TIMEOUT outcome unknown", "SET b 3", "OK")
+}
+
+func TestScriptWalksOverItsTag(t *testing.T) {
+	t.Parallel()
+	r, one, _ := twoShards(t, oneServerArgs...)
+	c := r.dial(one)
+	c.Match("SET x{b}y 1", "OK")
+	const call = `EVAL "return redis.call('KEYS', ARGV[1])" `
+	for _, pattern := range []string{`*{b}*`, `?{b}y`, `[x{]{b}*`, `x\{b\}*`} {
+		c.Match(call+"1 b "+pattern, "<x{b}y>", call+"0 "+pattern, "ERR .*declare a key.*")
+	}
+	for _, pattern := range []string{`*{b*}*`, `*{}{b}*`, `*[{b}]*`, `*{a}{b}*`} {
+		c.Match(call+"1 b "+pattern, "ERR .*only one shard.*")
+	}
+}
