@@ -9,7 +9,6 @@ import (
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
-	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -26,10 +25,11 @@ func renewPrecondition(s *Session) {
 }
 
 func currentPrecondition(s *Session) sm.Precondition {
-	if !s.svc.hasSemantics(keyspace.SemanticsOfPreconditions) {
+	serial, ok := s.svc.machine.UsersSerial()
+	if !ok {
 		return sm.Precondition{}
 	}
-	p := sm.Precondition{IsSet: true, User: s.user().Name, UsersSerial: s.svc.machine.UsersSerial(),
+	p := sm.Precondition{IsSet: true, User: s.user().Name, UsersSerial: serial,
 		ChecksLogin: isUnconfirmed(s) || s.closed && s.precondition.ChecksLogin} // a closed session is not reviewed
 	if isRevoked(s) || !s.login.isAuthenticated() { // the review has yet to run
 		p.UsersSerial = math.MaxUint64
@@ -42,7 +42,8 @@ func currentPrecondition(s *Session) sm.Precondition {
 
 // mayBeRejected reports whether the precondition of the session's requests may no longer hold.
 func mayBeRejected(s *Session) bool {
-	return s.precondition.IsSet && s.precondition.UsersSerial != s.svc.machine.UsersSerial() || haveSlotsChanged(s)
+	serial, _ := s.svc.machine.UsersSerial()
+	return s.precondition.IsSet && s.precondition.UsersSerial != serial || haveSlotsChanged(s)
 }
 
 func haveSlotsChanged(s *Session) bool {

@@ -63,14 +63,14 @@ func (c *Cluster) sendMessages(id uint64, queue *outbox.Queue) {
 		if since = queue.NewestInFlight(); receivers != nil { // the shard is only slow
 			since = time.Now()
 		}
-		receivers = c.sendRelayed(id, queue, list, since)
+		receivers = c.sendRelayed(id, list, since)
 		overdue.Stop()
 		list, since = queue.Next(receivers)
 	}
 }
 
 // sendRelayed returns the receivers of each message, or nil if they are not known.
-func (c *Cluster) sendRelayed(id uint64, queue *outbox.Queue, list []keyspace.PubSubMessage, since time.Time) []int64 {
+func (c *Cluster) sendRelayed(id uint64, list []keyspace.PubSubMessage, since time.Time) []int64 {
 	own := c.o.DescribeGroup()
 	if len(own.Nodes) == 1 {
 		c.o.Writer.AwaitSync() // a single node applies before it syncs
@@ -104,7 +104,7 @@ func (c *Cluster) sendRelayed(id uint64, queue *outbox.Queue, list []keyspace.Pu
 		}
 		a, err := c.call(id, min(within, callTimeout), "RELAY", q)
 		if err == nil {
-			queue.SetLacksSubscribers(a.LacksSubscribers)
+			c.outboxOf(id).SetLacksSubscribers(a.LacksSubscribers)
 			return a.Counts
 		}
 		if c.sleep(retryEvery); q.Data == nil {

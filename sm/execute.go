@@ -290,9 +290,7 @@ func (e *batchExecutor) request(i int) error {
 	if users := e.space.TakeUserChanges(); users != nil && e.machine.o.OnUsersChanged != nil {
 		e.machine.o.OnUsersChanged(users, false)
 	}
-	if serial := e.space.UsersSerial(); serial != e.machine.UsersSerial() {
-		e.machine.usersSerial.Store(serial)
-	}
+	e.machine.publishUsersSerial(e.space)
 	if len(e.loadedFromDisk) > loadedEarlier { // by the reads of a transaction, which may have been rolled back
 		e.loadedFromDisk = keyspace.LoadedBefore(e.loadedFromDisk, e.space.Store.Revision()+1)
 	}

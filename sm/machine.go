@@ -180,7 +180,7 @@ type Machine struct {
 	fullSyncInProgress atomic.Bool // only a part of the source's data is here; changes under the store's lock
 	scripting          *command.Scripting
 	semantics          atomic.Uint64
-	usersSerial        atomic.Uint64
+	nextUsersSerial    atomic.Uint64 // see UsersSerial
 	residentLimit      atomic.Pointer[ResidentLimit]
 	logFileBytesMax    atomic.Int64
 	offloadStalled     atomic.Bool // offloading freed nothing, and follows only growth until the next SetResidentLimit

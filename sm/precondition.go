@@ -60,9 +60,19 @@ func (p *Precondition) Append(dst []byte) []byte {
 	return dst
 }
 
-// UsersSerial returns the serial of the users that Options.OnUsersChanged has got. Any goroutine
-// may call it.
-func (m *Machine) UsersSerial() uint64 { return m.usersSerial.Load() }
+// UsersSerial returns the serial of the users that Options.OnUsersChanged has got. ok means that
+// all later losses are recorded, so a precondition may name it. Any goroutine may call it.
+func (m *Machine) UsersSerial() (serial uint64, ok bool) {
+	next := m.nextUsersSerial.Load()
+	return next - 1, next != 0 && m.Semantics() >= uint64(keyspace.SemanticsOfPreconditions)
+}
+
+// publishUsersSerial follows each call of Options.OnUsersChanged.
+func (m *Machine) publishUsersSerial(s *keyspace.Space) {
+	if next := s.UsersSerial() + 1; next != m.nextUsersSerial.Load() && m.Semantics() >= uint64(keyspace.SemanticsOfPreconditions) {
+		m.nextUsersSerial.Store(next)
+	}
+}
 
 // precondition reads one after its kind, and reports whether it holds. Without a space it does.
 func (d *decoder) precondition(s *keyspace.Space) (holds bool) {

@@ -12,9 +12,9 @@ func (m *Machine) notifyUsers(h *openStore) {
 	}
 	h.store.RLock()
 	defer h.store.RUnlock()
-	list, serial := h.space.Users()
+	list, _ := h.space.Users()
 	m.o.OnUsersChanged(list, true)
-	m.usersSerial.Store(serial)
+	m.publishUsersSerial(h.space)
 }
 
 // notifyDenials calls OnACLDenied, if a client of this node waits for the command.
