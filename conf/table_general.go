@@ -68,7 +68,7 @@ func generalDirectives() []Directive {
 		{Name: "oom-score-adj-values", Kind: OOMScores, Default: "0 200 800", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
 			Why: "The kernel's OOM score is left to the service manager."},
 		{Name: "disable-thp", Kind: Bool, Default: "yes", Scope: Node, Meaning: AcceptedWithNotice,
-			Why: "No process is forked, so transparent huge pages do not hurt."},
+			Why: "No process is forked. Dense data asks for huge pages and sparse data refuses them, whatever the kernel's default is."},
 		{Name: "ignore-warnings", Kind: String, Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
 			Why: "There is no check of the kernel that could be ignored."},
 		{Name: "crash-log-enabled", Kind: Bool, Default: "yes", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,

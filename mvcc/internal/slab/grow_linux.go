@@ -17,6 +17,7 @@ func reserve(size, limit int) []byte {
 	if err != nil {
 		return nil
 	}
+	advisePageSize(mem, false)
 	if !allowAccess(mem[:size]) {
 		unmapMemory(mem)
 		return nil

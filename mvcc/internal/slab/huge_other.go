@@ -2,4 +2,4 @@
 
 package slab
 
-func adviseHuge([]byte) {}
+func advisePageSize([]byte, bool) {}

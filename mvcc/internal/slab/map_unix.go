@@ -12,8 +12,8 @@ const (
 // mapMemory maps zeroed memory; huge asks for huge pages, which the system may decline.
 func mapMemory(size int, huge bool) ([]byte, error) {
 	mem, err := unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
-	if err == nil && huge {
-		adviseHuge(mem)
+	if err == nil {
+		advisePageSize(mem, huge)
 	}
 	return mem, err
 }
