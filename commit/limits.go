@@ -99,3 +99,6 @@ func (l DataLimits) historyDiskBytesMax(view *conf.View) int64 {
 	}
 	return max(l.DataBytesMax/historyDiskShare, historyDiskBytesMin)
 }
+
+// HistoryDiskBytesMax is DataLimits.historyDiskBytesMax for the limits of a configuration.
+func HistoryDiskBytesMax(view *conf.View) int64 { return LimitsOf(view).historyDiskBytesMax(view) }
