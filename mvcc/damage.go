@@ -37,11 +37,18 @@ func (o *Options) reportIfDamage(err error) {
 	}
 }
 
+func (o *Options) reportFileError(err error) {
+	if err != nil && o.OnFileError != nil {
+		o.OnFileError(err)
+	}
+}
+
 // checkedFS reports a table or blob file that is truncated while it is open. Pebble reads only
-// within the size that it knows, and takes the end of the file for an ordinary error.
+// within the size that it knows, and takes the end of the file for an ordinary error. It also
+// reports reads that fail, which otherwise only the reader would learn.
 type checkedFS struct {
 	vfs.FS
-	onCorruption func(path string, err error) // may be nil
+	o *Options
 }
 
 // Unwrap returns the file system below.
@@ -53,10 +60,10 @@ func (c checkedFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error
 	if err == nil && strings.HasPrefix(c.PathBase(name), "OPTIONS-") {
 		return ignoredFile{f}, nil
 	}
-	if err != nil || c.onCorruption == nil || !isTableOrBlob(name) {
+	if err != nil || !isTableOrBlob(name) {
 		return f, err
 	}
-	return &checkedFile{f, name, c.onCorruption}, nil
+	return &checkedFile{f, name, c.o}, nil
 }
 
 func isTableOrBlob(name string) bool {
@@ -71,14 +78,16 @@ func (ignoredFile) Read([]byte) (int, error) { return 0, io.EOF }
 
 type checkedFile struct {
 	vfs.File
-	path         string
-	onCorruption func(path string, err error)
+	path string
+	o    *Options
 }
 
 func (f *checkedFile) ReadAt(b []byte, offset int64) (int, error) {
 	n, err := f.File.ReadAt(b, offset)
-	if n < len(b) && err == io.EOF {
-		f.onCorruption(f.path, fmt.Errorf("the file ends before offset %d", offset+int64(len(b))))
+	if n < len(b) && err == io.EOF && f.o.OnCorruption != nil {
+		f.o.OnCorruption(f.path, fmt.Errorf("the file ends before offset %d", offset+int64(len(b))))
+	} else if err != io.EOF {
+		f.o.reportFileError(err)
 	}
 	return n, err
 }

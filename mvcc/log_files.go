@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2"
 )
 
 // A full cache deletes most long strings soon after it has written them. So it leaves them where
@@ -25,6 +27,9 @@ import (
 
 const logFileSuffix = ".segment"
 
+// errLogFileDamaged follows the path of a file that lacks a value.
+var errLogFileDamaged = errors.New("is damaged")
+
 // logFile is the store's link to a segment.
 type logFile struct {
 	firstRev, lastRev uint64 // main revisions; no reference to the file is outside them
@@ -33,6 +38,8 @@ type logFile struct {
 
 	isClosed   bool   // it gets no more references
 	isUnsynced bool   // it has got references since the last sync
+	hasFailed  bool   // its last move has failed, so only SweepLogFiles tries again
+	isShrunk   bool   // see shrink
 	moveNumber uint64 // 0 while rows may refer to it, and then the value of logFiles.moveCount
 }
 
@@ -47,7 +54,8 @@ type logFiles struct {
 	files         []*logFile // ascending
 	moveCount     uint64
 	readersByMove map[uint64]int // see pin
-	syncErr       error          // the kernel reports a lost write only once, so all later syncs fail too
+	snapshots     map[*pebble.Snapshot]snapshotPin
+	syncErr       error // the kernel reports a lost write only once, so all later syncs fail too
 }
 
 func (l *logFiles) path(firstRev uint64) string {
@@ -63,6 +71,9 @@ func (l *logFiles) load(revision uint64) error {
 	}
 	var files []*logFile
 	for _, name := range names {
+		if name == shrinkTempName {
+			_ = l.o.FS.Remove(l.o.FS.PathJoin(l.o.Dir, name)) // or the next one replaces it
+		}
 		digits, isLogFile := strings.CutSuffix(name, logFileSuffix)
 		firstRev, err := strconv.ParseUint(digits, 10, 64)
 		if !isLogFile || err != nil {
@@ -171,44 +182,34 @@ func (l *logFiles) damaged(path string, cause error) error {
 	if l.o.OnCorruption != nil {
 		l.o.OnCorruption(path, cause)
 	}
-	return fmt.Errorf("mvcc: %s is damaged: %w", path, cause)
+	return fmt.Errorf("mvcc: %s %w: %w", path, errLogFileDamaged, cause)
 }
 
-// pin keeps the files of all references that the caller reads from now on, until it calls unpin
-// with the result.
-func (l *logFiles) pin() (moveCount uint64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.readersByMove[l.moveCount]++
-	return l.moveCount
-}
+// awaitsMove reports whether MoveLogValues has yet to move the file. It needs logFiles.mu.
+func (f *logFile) awaitsMove() bool { return f.moveNumber == 0 && !f.hasFailed }
 
-func (l *logFiles) unpin(moveCount uint64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.readersByMove[moveCount]--; l.readersByMove[moveCount] == 0 {
-		delete(l.readersByMove, moveCount)
-	}
-}
-
-// isPinned reports whether a reader may have seen a reference to a moved file. It needs mu.
-func (l *logFiles) isPinned(f *logFile) bool {
-	for moveCount := range l.readersByMove {
-		if moveCount < f.moveNumber {
-			return true
-		}
-	}
-	return false
-}
-
-// oldestAge returns how many bytes were logged since the oldest file was linked.
+// oldestAge returns how many bytes were logged since the oldest file that awaits its move was
+// linked.
 func (l *logFiles) oldestAge() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.files) == 0 {
-		return 0
+	if i := slices.IndexFunc(l.files, (*logFile).awaitsMove); i >= 0 {
+		return l.loggedBytes.Load() - l.files[i].loggedBefore
 	}
-	return l.loggedBytes.Load() - l.files[0].loggedBefore
+	return 0
+}
+
+// MovableLogFileBytes is LogFileBytes without the segments that only readers keep, and those that
+// cannot be read.
+func (s *Store) MovableLogFileBytes() (n int64) {
+	s.logFiles.mu.Lock()
+	defer s.logFiles.mu.Unlock()
+	for _, f := range s.logFiles.files {
+		if f.awaitsMove() {
+			n += f.sizeBytes
+		}
+	}
+	return n
 }
 
 // LogFileBytes returns the size of the segments that the store keeps. The log may still have some

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -73,12 +74,15 @@ type pageStore struct {
 	log     testLog
 	onOp    atomic.Pointer[func(errorfs.Op) error]
 	damaged atomic.Pointer[string]
+
+	fileErrors atomic.Int64
 }
 
 func newPageStore(t *testing.T, disk *vfs.MemFS, bytesMax int64) *pageStore {
 	p := &pageStore{t: t, disk: disk, log: testLog{entriesPerSegment: 4}}
 	o := Options{Dir: "store", MemTableBytes: 1 << 20, moveBacklogBytesMax: 20 * pageBytes}
 	o.OnCorruption = func(path string, _ error) { p.damaged.Store(&path) }
+	o.OnFileError = func(error) { p.fileErrors.Add(1) }
 	o.FS = errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if hook := p.onOp.Load(); hook != nil {
 			return (*hook)(op)
@@ -364,8 +368,7 @@ func TestMoveDoesNotUndoADeletion(t *testing.T) {
 	}
 }
 
-// A snapshot that is held for long keeps no more than the backlog.
-func TestSegmentsAreBounded(t *testing.T) {
+func TestSnapshotKeepsOnlySegmentsOfItsTime(t *testing.T) {
 	p := newPageStore(t, vfs.NewMem(), 8*pageBytes)
 	p.write(1)
 	sn, _ := p.Snapshot()
@@ -373,12 +376,178 @@ func TestSegmentsAreBounded(t *testing.T) {
 		p.write(1)
 		p.moveAll()
 	}
-	p.want(0, "1 13 17 21 25 5 9")
+	p.want(5, "1 57 61")
+	check(t, sn.WriteTo(io.Discard, nil))
 	sn.Close()
 	p.moveAll()
-	p.write(1)
-	p.want(1, "62")
+	p.want(5, "57 61")
 	p.checkPages()
+}
+
+func TestSegmentsAreBoundedWithoutMoves(t *testing.T) {
+	p := newPageStore(t, vfs.NewMem(), 8*pageBytes)
+	p.write(60)
+	p.want(28, "1 13 17 21 25 5 9")
+}
+
+func TestScarceDiskMovesNoPinnedValues(t *testing.T) {
+	p := newPageStore(t, vfs.NewMem(), 1<<20)
+	p.o.IsDiskScarce = func() bool { return true }
+	p.write(4)
+	sn, _ := p.Snapshot()
+	p.write(4)
+	p.log.bytesMax.Store(0)
+	p.moveAll()
+	check(t, p.Reclaim(t.Context(), func() uint64 { return 1 << 30 }))
+	p.want(4, "1")
+	sn.Close()
+	p.moveAll()
+	p.want(0, "")
+}
+
+func TestReclaimShrinksSegmentsOfSnapshots(t *testing.T) {
+	p := newPageStore(t, vfs.NewMem(), 1<<20)
+	p.write(8)
+	remove := func(key string) { compact(t, p.Store, apply(t, p.Store, del(key))) }
+	streams := map[*Snapshot]string{}
+	stream := func(sn *Snapshot) string {
+		var out strings.Builder
+		check(t, sn.WriteTo(&out, nil))
+		return out.String()
+	}
+	remove("4")
+	for _, key := range []string{"1", "3"} {
+		remove(key)
+		sn, _ := p.Snapshot()
+		defer sn.Close()
+		streams[sn] = stream(sn)
+	}
+	remove("2")
+	reclaim := func() (freed int64) {
+		before := p.LogFileBytes()
+		check(t, p.Reclaim(t.Context(), func() uint64 { return 1 << 30 }))
+		return before - p.LogFileBytes()
+	}
+	reader := p.logFiles.pin()
+	if freed := reclaim(); freed != 0 {
+		t.Errorf("%d bytes were freed that a reader may need", freed)
+	}
+	p.logFiles.unpin(reader)
+	if freed := reclaim(); freed/pageBytes != 2 {
+		t.Errorf("%d bytes were freed, want two pages", freed)
+	}
+	for sn, want := range streams {
+		if stream(sn) != want {
+			t.Error("a snapshot has changed")
+		}
+	}
+}
+
+type writeHook func()
+
+func (w writeHook) Write(b []byte) (int, error) { w(); return len(b), nil }
+
+func TestSlowSnapshotHasNoIteratorOpen(t *testing.T) {
+	p := newPageStore(t, vfs.NewMem(), 0)
+	p.write(snapshotBuffer / pageBytes)
+	check(t, p.Flush())
+	sn, _ := p.Snapshot()
+	defer sn.Close()
+	check(t, sn.WriteTo(writeHook(func() {
+		for tries := 0; p.db.DebugCurrentVersion().Refs() > 2; tries++ { // Pebble has two, and briefly more for its statistics
+			if runtime.Gosched(); tries == 10_000_000 {
+				t.Fatal("an iterator is open")
+			}
+		}
+	}), nil))
+}
+
+func TestSweepGivesUpSegmentsWithoutValues(t *testing.T) {
+	p := newPageStore(t, vfs.NewMem(), 1<<20)
+	p.write(14)
+	for page := 5; page <= 14; page++ {
+		compact(t, p.Store, apply(t, p.Store, del(fmt.Sprint(page))))
+	}
+	for range 4 {
+		_, err := p.SweepLogFiles(nil)
+		check(t, err)
+	}
+	p.want(4, "1 13") // the log still writes to the last one
+}
+
+func TestFailingSegmentHoldsUpNoOther(t *testing.T) {
+	for _, kind := range []errorfs.OpKind{errorfs.OpOpen, errorfs.OpFileReadAt, errorfs.OpRemove} {
+		p := newPageStore(t, vfs.NewMem(), 8*pageBytes)
+		p.write(4)
+		check(t, p.Flush())
+		p.hook(func(op errorfs.Op) error {
+			if op.Kind == kind && op.Path == "store/1.segment" {
+				return syscall.EIO
+			}
+			return nil
+		})
+		for range 57 {
+			p.write(1)
+			_, _ = p.MoveLogValues(nil) // some fail
+		}
+		if p.want(countReferences(t, p.Store), "1 57 61"); p.fileErrors.Load() == 0 || p.damaged.Load() != nil {
+			t.Errorf("operation %v: %d errors were reported, and the damage %v", kind, p.fileErrors.Load(), p.damaged.Load())
+		}
+		p.onOp.Store(nil)
+		_, err := p.SweepLogFiles(nil)
+		check(t, err)
+		p.want(5, "57 61")
+		p.checkPages()
+	}
+}
+
+func TestUnreadableBlobFileIsReported(t *testing.T) {
+	p := newPageStore(t, vfs.NewMem(), 0)
+	p.write(4)
+	check(t, p.Flush())
+	p.hook(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpFileReadAt && strings.HasSuffix(op.Path, ".blob") {
+			return syscall.EIO
+		}
+		return nil
+	})
+	if _, err := p.View().Load(p.cold(1)); err == nil || p.fileErrors.Load() == 0 {
+		t.Errorf("the error is %v, and %d were reported", err, p.fileErrors.Load())
+	}
+}
+
+// Startup refuses any set of missing or short segments, until their keys are dropped.
+func TestOpenChecksSegments(t *testing.T) {
+	p := newPageStore(t, vfs.NewCrashableMem(), 1<<20)
+	p.write(12)
+	check(t, p.Flush())
+	for _, names := range []string{"1", "5", "9", "1 5 9"} {
+		for _, isMissing := range []bool{true, false} {
+			o := Options{Dir: "store", FS: p.disk.CrashClone(vfs.CrashCloneCfg{})}
+			for name := range strings.FieldsSeq(names) {
+				path := "store/" + name + logFileSuffix
+				if check(t, o.FS.Remove(path)); !isMissing {
+					f, err := o.FS.Create(path, vfs.WriteCategoryUnspecified)
+					check(t, err)
+					_, err = f.Write(make([]byte, p.log.end-1))
+					check(t, errors.Join(err, f.Close()))
+				}
+			}
+			if _, err := Open(o); !errors.Is(err, errLogFileDamaged) {
+				t.Fatalf("segments %s, missing %v: %v", names, isMissing, err)
+			}
+			s, err := Open(Options{Dir: o.Dir, FS: o.FS, AllowsLostValues: true})
+			check(t, err)
+			lost, err := s.FindLostValues()
+			check(t, errors.Join(err, s.DropLostValues(lost), s.Close()))
+			s, err = Open(o)
+			check(t, err)
+			if got, want := s.View().Len(1), 12-4*len(strings.Fields(names)); got != want {
+				t.Errorf("segments %s: %d keys remain, want %d", names, got, want)
+			}
+			check(t, s.Close())
+		}
+	}
 }
 
 // Short entries take several times their length in the log.
@@ -432,14 +601,11 @@ func TestMoveFreesOnlyWhatNobodyElseHas(t *testing.T) {
 	l, segment := &logFiles{o: &Options{FS: vfs.Default, Dir: dir}}, filepath.Join(dir, "log")
 	check(t, os.WriteFile(segment, nil, 0o600))
 	f := l.link(segment, 5)
-	if l.isFreedByMove(f) {
+	if l.isLastLink(f) {
 		t.Error("a segment that the log has would be freed")
 	}
-	if check(t, os.Remove(segment)); !l.isFreedByMove(f) {
+	if check(t, os.Remove(segment)); !l.isLastLink(f) {
 		t.Error("a segment that the log has dropped would not be freed")
-	}
-	if l.files = append(l.files, &logFile{moveNumber: 1}); l.isFreedByMove(f) {
-		t.Error("a segment would be freed although a reader holds up another")
 	}
 }
 

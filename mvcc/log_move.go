@@ -20,7 +20,7 @@ import (
 
 const (
 	// moveBacklogBytesMax is how far the files may exceed Options.LogFileBytesMax, because moving
-	// is slow or a snapshot needs them. Beyond that, new values are written to their rows.
+	// is slow. Beyond that, new values are written to their rows.
 	moveBacklogBytesMax = 64 << 20
 
 	// unflushedLogBytesMax bounds what a restart has to apply again. References fill no memtable.
@@ -29,6 +29,9 @@ const (
 	// moveFreeBytesMin is the disk space that a move leaves free unless it gains some, which it
 	// does not while the log has the segment too. A startup needs 32 MB.
 	moveFreeBytesMin = 48 << 20
+
+	// A file is sparse if its values take at most 1/sparseDivisor of it.
+	sparseDivisor = 16
 
 	// Apply waits while this much is committed.
 	moveStepRows  = 64
@@ -47,85 +50,131 @@ func (o *Options) logFileBytesMax() int64 {
 // then, and otherwise several times a second. It needs no lock, and may run concurrently with
 // everything except Close. It returns ErrStopped if stop is closed before the end.
 func (s *Store) MoveLogValues(stop <-chan struct{}) (moved bool, err error) {
-	f, err := s.moveOldest(0, s.logFiles.loggedBytes.Load()-s.o.logFileBytesMax(), math.MaxInt64, stop)
-	return f != nil, err
-}
-
-// reclaimLogFiles gives up each current segment for whose values the disk has space.
-func (s *Store) reclaimLogFiles(ctx context.Context, freeBytes func() uint64) error {
-	now := s.logFiles.loggedBytes.Load()
-	for fromRev := uint64(0); ; {
-		f, err := s.moveOldest(fromRev, now, int64(min(freeBytes(), math.MaxInt64)), ctx.Done())
-		if f == nil || err != nil {
-			return cmp.Or(ctx.Err(), err)
-		}
-		fromRev = f.firstRev + 1
-	}
-}
-
-// moveOldest is MoveLogValues for the first file from a revision on, if that was linked when at
-// most loggedBytes had been logged. It returns that file, which stays if the disk lacks the space
-// for its values.
-func (s *Store) moveOldest(fromRev uint64, loggedBytes, freeBytes int64, stop <-chan struct{}) (f *logFile, err error) {
 	s.moveMu.Lock()
 	defer s.moveMu.Unlock()
 	l := s.logFiles
-	f = l.closeOldest(fromRev, loggedBytes, s.Revision())
-	if spareBytes := max(0, freeBytes-moveFreeBytesMin); f != nil && f.sizeBytes > spareBytes {
-		if l.isFreedByMove(f) {
-			spareBytes = max(spareBytes, min(freeBytes, f.sizeBytes)/2)
-		}
-		if n, err := s.referencedBytes(f); err != nil || n > spareBytes {
-			return f, errors.Join(err, l.removeMoved())
-		}
-	}
-	if f != nil {
-		if err := s.moveValues(f, stop); err != nil {
-			return nil, err
-		}
-		if err := s.flushUntil(stop); err != nil {
-			return nil, err
-		}
-		l.markMoved(f)
+	due, isScarce := l.loggedBytes.Load()-s.o.logFileBytesMax(), s.o.isDiskScarce()
+	// The move of a pinned file takes space, and frees none yet.
+	f := l.first(func(f *logFile) bool {
+		return f.awaitsMove() && f.loggedBefore <= due && !(isScarce && l.hasSnapshot(f))
+	})
+	if f != nil && l.close(f, s.Revision()) {
+		moved, err = s.moveFile(f, math.MaxInt64, stop)
 	} else if l.needsFlush(s.loggedAtFlush) {
 		err = s.flushUntil(stop)
 	}
-	return f, errors.Join(err, l.removeMoved())
+	return moved, errors.Join(err, l.removeMoved())
 }
 
-// closeOldest closes the first file from a revision on that is not moved, unless it is too young.
-// It returns that file once its references are in Pebble, which has the revisions up to committed.
-func (l *logFiles) closeOldest(fromRev uint64, loggedBytes int64, committed uint64) *logFile {
+// SweepLogFiles is MoveLogValues for the segments that their age does not select. It examines the
+// next segment, and gives it up if it is sparse, since a store without writes would keep that
+// forever. Otherwise it repeats the moves that have failed. Call it again if it has moved a
+// segment, and otherwise about once a second.
+func (s *Store) SweepLogFiles(stop <-chan struct{}) (moved bool, err error) {
+	s.moveMu.Lock()
+	defer s.moveMu.Unlock()
+	l := s.logFiles
+	isCandidate := func(f *logFile) bool { return f.awaitsMove() && (f.isClosed || f != l.files[len(l.files)-1]) }
+	f := cmp.Or(l.first(func(f *logFile) bool { return isCandidate(f) && f.firstRev > s.sweptRev }), l.first(isCandidate))
+	if f != nil && l.close(f, s.Revision()) {
+		s.sweptRev = f.firstRev
+		moved, err = s.moveFile(f, f.sizeBytes/sparseDivisor, stop)
+	}
+	for afterRev := uint64(0); !moved && !closed(stop); afterRev = f.firstRev {
+		if f = l.first(func(f *logFile) bool { return f.hasFailed && f.firstRev > afterRev }); f == nil {
+			break
+		}
+		moved, err = s.moveFile(f, math.MaxInt64, stop)
+	}
+	return moved, errors.Join(err, l.removeMoved())
+}
+
+// reclaimLogFiles gives up each current segment for whose values the disk has space. One that fails
+// does not stop the others.
+func (s *Store) reclaimLogFiles(ctx context.Context, freeBytes func() uint64) (err error) {
+	l := s.logFiles
+	now := l.loggedBytes.Load()
+	for afterRev := uint64(0); ctx.Err() == nil; {
+		s.moveMu.Lock()
+		f := l.first(func(f *logFile) bool { return f.firstRev > afterRev && f.loggedBefore <= now })
+		var moveErr error
+		if f != nil && f.moveNumber == 0 && l.close(f, s.Revision()) {
+			_, moveErr = s.moveFile(f, l.affordableBytes(f, int64(min(freeBytes(), math.MaxInt64))), ctx.Done())
+		}
+		if f != nil && f.moveNumber != 0 && freeBytes() > uint64(f.sizeBytes) {
+			moveErr = l.shrink(f)
+		}
+		err = cmp.Or(err, moveErr, l.removeMoved())
+		if s.moveMu.Unlock(); f == nil {
+			return err
+		}
+		afterRev = f.firstRev
+	}
+	return ctx.Err()
+}
+
+// moveFile moves the values of a closed file durably, unless they exceed bytesMax. It needs moveMu.
+func (s *Store) moveFile(f *logFile, bytesMax int64, stop <-chan struct{}) (moved bool, err error) {
+	if f.sizeBytes > bytesMax {
+		if exceeds, err := s.valuesExceed(f, bytesMax); err != nil || exceeds {
+			return false, err
+		}
+	}
+	if err = s.moveValues(f, stop); err == nil {
+		err = s.flushUntil(stop)
+	}
+	l := s.logFiles
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, f := range l.files {
-		if f.moveNumber != 0 || f.firstRev < fromRev {
-			continue
-		}
-		if f.loggedBefore > loggedBytes {
-			return nil
-		}
-		if f.isClosed = true; f.lastRev > committed {
-			return nil
-		}
-		return f
+	if f.hasFailed = err != nil && !errors.Is(err, ErrStopped); err == nil {
+		l.moveCount++
+		f.moveNumber, f.isUnsynced = l.moveCount, false
+	}
+	return err == nil, err
+}
+
+// first returns the oldest file that matches, or nil. It calls matches with mu held.
+func (l *logFiles) first(matches func(*logFile) bool) *logFile {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if i := slices.IndexFunc(l.files, matches); i >= 0 {
+		return l.files[i]
 	}
 	return nil
 }
 
-// isFreedByMove reports whether a move gives the space of a file back at once: the log has dropped
-// it, and no reader is holding up the removal of another.
-func (l *logFiles) isFreedByMove(f *logFile) bool {
+// close refuses further references to a file. It reports whether the existing ones are in Pebble,
+// which has the revisions up to committed.
+func (l *logFiles) close(f *logFile, committed uint64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	f.isClosed = true
+	return f.lastRev <= committed
+}
+
+// affordableBytes returns how many bytes of a closed file's values a nearly full disk should take.
+func (l *logFiles) affordableBytes(f *logFile, freeBytes int64) int64 {
+	l.mu.Lock()
+	isPinned := l.hasSnapshot(f)
+	l.mu.Unlock()
+	spareBytes := max(0, freeBytes-moveFreeBytesMin)
+	switch {
+	case isPinned:
+		return min(spareBytes, f.sizeBytes/shrinkGainDivisor)
+	case l.isLastLink(f):
+		return max(spareBytes, min(freeBytes, f.sizeBytes)/2)
+	}
+	return spareBytes
+}
+
+// isLastLink reports whether the log has dropped a file, so that its removal frees space.
+func (l *logFiles) isLastLink(f *logFile) bool {
 	info, err := l.o.FS.Stat(l.path(f.firstRev))
 	if err != nil {
 		return false
 	}
-	if stat, ok := info.Sys().(*syscall.Stat_t); ok && stat.Nlink > 1 {
-		return false
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return !slices.ContainsFunc(l.files, func(f *logFile) bool { return f.moveNumber != 0 })
+	stat, ok := info.Sys().(*syscall.Stat_t)
+	return !ok || stat.Nlink <= 1
 }
 
 // needsFlush reports whether the newest references are far from a flush.
@@ -149,31 +198,24 @@ func (s *Store) flushUntil(stop <-chan struct{}) error {
 	}
 }
 
-// markMoved records that no durable row refers to a file any more.
-func (l *logFiles) markMoved(f *logFile) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.moveCount++
-	f.moveNumber, f.isUnsynced = l.moveCount, false
-}
-
 // removeMoved removes the moved files that no reader needs. If a crash undoes that, the next
-// process finds no reference to them, and removes them again.
-func (l *logFiles) removeMoved() error {
-	for {
-		l.mu.Lock()
-		i := slices.IndexFunc(l.files, func(f *logFile) bool { return f.moveNumber != 0 && !l.isPinned(f) })
-		if i < 0 {
-			l.mu.Unlock()
-			return nil
+// process finds no reference to them, and removes them again. It needs Store.moveMu.
+func (l *logFiles) removeMoved() (lastErr error) {
+	for afterRev := uint64(0); ; {
+		f := l.first(func(f *logFile) bool {
+			return f.firstRev > afterRev && f.moveNumber != 0 && !l.hasReader(f) && !l.hasSnapshot(f)
+		})
+		if f == nil {
+			return lastErr
 		}
-		path := l.path(l.files[i].firstRev)
-		l.mu.Unlock()
-		if err := l.o.FS.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
+		afterRev = f.firstRev
+		if err := l.o.FS.Remove(l.path(f.firstRev)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			l.o.reportFileError(err)
+			lastErr = err
+			continue
 		}
 		l.mu.Lock()
-		l.files = slices.Delete(l.files, i, i+1) // meanwhile, files were only appended
+		l.files = slices.DeleteFunc(l.files, func(other *logFile) bool { return other == f })
 		l.mu.Unlock()
 	}
 }
@@ -191,20 +233,18 @@ func (f *logFile) valueRows() *pebble.IterOptions {
 	}
 }
 
-// referencedBytes returns the size of the values that remain in a closed file.
-func (s *Store) referencedBytes(f *logFile) (n int64, err error) {
+// valuesExceed reports whether the values that remain in a closed file take more than bytes.
+func (s *Store) valuesExceed(f *logFile, bytes int64) (bool, error) {
 	it, err := s.db.NewIter(f.valueRows())
 	if err != nil {
-		return 0, err
+		return false, err
 	}
-	for ok := it.First(); ok; ok = it.Next() {
-		if row := it.LazyValue(); row.Len() == referenceLen {
-			if value, err := it.ValueAndErr(); err == nil { // Close returns any error
-				n += int64(decodeReference(value).length)
-			}
+	for ok := it.First(); ok && bytes >= 0; ok = it.Next() {
+		if row, ok := currentReference(it); ok {
+			bytes -= int64(decodeReference(row).length)
 		}
 	}
-	return n, it.Close()
+	return bytes < 0, it.Close()
 }
 
 // moveValues replaces the references to a closed file by their values. It waits for its own

@@ -46,6 +46,16 @@ func decodeReference(row []byte) logReference {
 	return logReference{be.Uint64(row), int64(be.Uint64(row[8:])), be.Uint32(row[16:]), be.Uint32(row[20:])}
 }
 
+// currentReference returns the iterator's v row if that is a reference. It reads no other value.
+// After an error it returns false, and the iterator has the error.
+func currentReference(it *pebble.Iterator) ([]byte, bool) {
+	if row := it.LazyValue(); row.Len() != referenceLen {
+		return nil, false
+	}
+	row, err := it.ValueAndErr()
+	return row, err == nil
+}
+
 // logEntry is the entry that a batch is applying.
 type logEntry struct {
 	index uint64
@@ -139,6 +149,7 @@ func (r *valueReader) value(row []byte) ([]byte, error) {
 	} else if errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.EOF) {
 		return nil, r.files.damaged(r.files.path(ref.fileRev), fmt.Errorf("the value at offset %d is missing: %v", ref.offset, err))
 	}
+	r.files.o.reportFileError(err)
 	return r.buf, err
 }
 

@@ -82,7 +82,7 @@ func Open(o Options) (*Store, error) {
 	if o.FS == nil {
 		o.FS = vfs.Default
 	}
-	files := &logFiles{o: &o, readersByMove: map[uint64]int{}}
+	files := &logFiles{o: &o, readersByMove: map[uint64]int{}, snapshots: map[*pebble.Snapshot]snapshotPin{}}
 	db, err := openEngineWith(o, cache, files)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", o.Dir, err)
@@ -124,7 +124,7 @@ func openEngineWith(o Options, cache *pebble.Cache, files *logFiles) (*pebble.DB
 	}
 	barrier := &logBarrier{await: o.AwaitLogDurable, logFiles: files}
 	engine := &pebble.Options{
-		FS:    bufferedTableFS{checkedFS{o.FS, o.OnCorruption}, o.BeforeTableWrite, barrier},
+		FS:    bufferedTableFS{checkedFS{o.FS, &o}, o.BeforeTableWrite, barrier},
 		Cache: cache, MemTableSize: o.MemTableBytes, Logger: o.Logger,
 		DisableWAL:                  true, // the Raft log is the WAL
 		FormatMajorVersion:          engineFormat,
@@ -211,6 +211,9 @@ func (s *Store) rebuild(errs <-chan error) error {
 		}
 	}
 	if err := errors.Join(s.raiseFormat(), s.dropUnfinished(st.revision), s.logFiles.load(st.revision)); err != nil {
+		return err
+	}
+	if err := s.checkLogFiles(); err != nil {
 		return err
 	}
 	if s.o.StartupLoadLimit != nil {

@@ -19,6 +19,10 @@ type Options struct {
 	// the name of its manifest.
 	MustExist bool
 
+	// AllowsLostValues opens a store although a segment is missing or too short: see
+	// Store.FindLostValues.
+	AllowsLostValues bool
+
 	// RestoreRoundBytes is how much history an IncrementRestorer adds between two compactions. By
 	// default it depends on the size of the data.
 	RestoreRoundBytes int64
@@ -27,6 +31,9 @@ type Options struct {
 	// retries a flush that failed on a full disk, but unflushed data is not durable. Nil ignores
 	// the errors.
 	OnError func(error)
+	// OnFileError receives the errors of reading a file, and of removing a segment. They need not
+	// mean damage: the next attempt may succeed. It runs on any goroutine, and may be nil.
+	OnFileError func(error)
 	// OnSparseCopy is called for a copy of a long value on Go's heap, with the number of its bytes
 	// that use no memory. It may be nil.
 	OnSparseCopy func(value []byte, bytes int)

@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"slices"
 
@@ -26,9 +27,10 @@ const reclaimStepDivisor = 4
 // the whole store, in steps that fit into what freeBytes returns, and stops at one that does not.
 // It may run concurrently with everything except Close, and gives up when ctx is done.
 func (s *Store) Reclaim(ctx context.Context, freeBytes func() uint64) error {
-	if err := s.reclaimLogFiles(ctx, freeBytes); err != nil {
-		return err
-	}
+	return cmp.Or(s.reclaimLogFiles(ctx, freeBytes), s.reclaimTables(ctx, freeBytes))
+}
+
+func (s *Store) reclaimTables(ctx context.Context, freeBytes func() uint64) error {
 	flushed, err := s.db.AsyncFlush()
 	if err != nil {
 		return err

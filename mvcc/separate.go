@@ -12,10 +12,12 @@ const (
 	blobDepthMax          = 100  // overlapping blob files of one table, above which a compaction merges them
 )
 
+func (o *Options) isDiskScarce() bool { return o.IsDiskScarce != nil && o.IsDiskScarce() }
+
 // separationPolicy has no effect until SeparateValues has raised the format.
 func (o *Options) separationPolicy() pebble.ValueSeparationPolicy {
 	ratio := blobGarbageRatioMax
-	if o.IsDiskScarce != nil && o.IsDiskScarce() {
+	if o.isDiskScarce() {
 		ratio = scarceGarbageRatioMax
 	}
 	return pebble.ValueSeparationPolicy{

@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -20,6 +21,7 @@ const (
 	snapshotKeyMax  = 64 << 10
 	snapshotRowMax  = 1 << 30
 	snapshotStopRow = 1024    // rows between two checks of stop
+	snapshotBuffer  = 2 << 20 // bytes; the second half is for the row that fills the first
 	restoreBatch    = 8 << 20 // bytes gathered for one batch
 	readPiece       = 1 << 20 // memory for a value grows by this much, and only as its bytes arrive
 )
@@ -37,7 +39,6 @@ type Snapshot struct {
 	pebbleSnapshot *pebble.Snapshot
 	o              *Options
 	logFiles       *logFiles
-	logFilesPin    uint64
 }
 
 // Snapshot returns what is committed to Pebble now. It is cheap and needs no lock, but it keeps
@@ -46,14 +47,13 @@ func (s *Store) Snapshot() (*Snapshot, error) {
 	if s.scratch != nil {
 		return nil, ErrNeedsRealStore
 	}
-	pin := s.logFiles.pin()
-	return &Snapshot{s.db.NewSnapshot(), &s.o, s.logFiles, pin}, nil
+	return &Snapshot{s.logFiles.pinSnapshot(s.db), &s.o, s.logFiles}, nil
 }
 
 // Close releases the rows.
 func (sn *Snapshot) Close() {
 	if sn.logFiles != nil {
-		sn.logFiles.unpin(sn.logFilesPin)
+		sn.logFiles.unpinSnapshot(sn.pebbleSnapshot)
 	}
 	if err := sn.pebbleSnapshot.Close(); err != nil {
 		panic(fmt.Sprintf("mvcc: close snapshot: %v", err))
@@ -66,38 +66,21 @@ func (sn *Snapshot) WriteTo(w io.Writer, stop <-chan struct{}) error {
 }
 
 // write writes the rows that keep selects, with the values that keep returns.
+//
+// An iterator keeps all of Pebble's files of its time, with their garbage, in addition to the
+// copies that compactions make for the snapshot. So none is open while a slow w takes the buffer.
 func (sn *Snapshot) write(w io.Writer, stop <-chan struct{}, keep func(key, value []byte) ([]byte, bool)) (err error) {
 	defer sn.o.reportBlobDamage(&err)
-	it, err := sn.pebbleSnapshot.NewIter(nil)
-	if err != nil {
-		return err
-	}
-	defer it.Close()
-	values := valueReader{files: sn.logFiles}
-	defer values.close()
 	sum := xxhash.New()
-	buf := bufio.NewWriterSize(io.MultiWriter(w, sum), 256<<10)
+	buf := bufio.NewWriterSize(io.MultiWriter(w, sum), snapshotBuffer)
 	buf.WriteString(snapshotMagic)
-	n := 0
-	for ok := it.First(); ok; ok = it.Next() {
-		n++
-		if n%snapshotStopRow == 0 && closed(stop) {
-			return ErrStopped
+	for next := []byte{0}; next != nil; {
+		if next, err = sn.fill(buf, next, stop, keep); err == nil && next != nil {
+			err = buf.Flush()
 		}
-		value, err := values.current(it)
 		if err != nil {
 			return err
 		}
-		value, wanted := keep(it.Key(), value)
-		if !wanted {
-			continue
-		}
-		if err := writeRow(buf, it.Key(), value); err != nil {
-			return err
-		}
-	}
-	if err := it.Error(); err != nil {
-		return err
 	}
 	buf.WriteByte(0)
 	if err := buf.Flush(); err != nil {
@@ -105,6 +88,39 @@ func (sn *Snapshot) write(w io.Writer, stop <-chan struct{}, keep func(key, valu
 	}
 	_, err = w.Write(binary.BigEndian.AppendUint64(nil, sum.Sum64()))
 	return err
+}
+
+// fill writes the rows from a key on, until half of buf is used. It returns the key of the next
+// row, or nil after the last one.
+func (sn *Snapshot) fill(buf *bufio.Writer, from []byte, stop <-chan struct{},
+	keep func(key, value []byte) ([]byte, bool)) (next []byte, err error) {
+	it, err := sn.pebbleSnapshot.NewIter(nil)
+	if err != nil {
+		return nil, err
+	}
+	defer it.Close()
+	values := valueReader{files: sn.logFiles}
+	defer values.close()
+	rows, written := 0, 0
+	for ok := it.SeekGE(from); ok; ok = it.Next() {
+		isFull := written >= buf.Size()/2
+		if rows++; (isFull || rows%snapshotStopRow == 0) && closed(stop) {
+			return nil, ErrStopped
+		} else if isFull {
+			return bytes.Clone(it.Key()), nil
+		}
+		value, err := values.current(it)
+		if err != nil {
+			return nil, err
+		}
+		if value, wanted := keep(it.Key(), value); wanted {
+			if err := writeRow(buf, it.Key(), value); err != nil {
+				return nil, err
+			}
+			written += len(it.Key()) + len(value)
+		}
+	}
+	return nil, it.Error()
 }
 
 func writeRow(w *bufio.Writer, key, value []byte) error {

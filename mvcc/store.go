@@ -66,6 +66,7 @@ type Store struct {
 	logFiles      *logFiles
 	moveMu        sync.Mutex // held while a file is given up; locked before commitMu
 	loggedAtFlush int64      // logFiles.loggedBytes at the last flush for that; guarded by moveMu
+	sweptRev      uint64     // logFile.firstRev of the file that SweepLogFiles examined last; guarded by moveMu
 	commitMu      sync.Mutex // held while rows are committed to Pebble, so that a moved value does not undo a deletion
 }
 
