@@ -27,6 +27,16 @@ func Limit() int64 {
 	return lowest
 }
 
+// SoftLimit is Limit, or the cgroup's memory.high if that is lower. The kernel does not kill a
+// process above it, but slows it down. So it sizes the data, and is no reason to refuse a request.
+func SoftLimit() int64 {
+	limit := Limit()
+	if high := cgroupHigh(); high > 0 && (limit == 0 || high < limit) {
+		return high
+	}
+	return limit
+}
+
 // OfMachine returns how many bytes of memory the machine has, or 0 if the kernel does not say.
 func OfMachine() int64 { return limitFrom(memlimit.FromSystem) }
 

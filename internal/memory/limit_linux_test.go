@@ -12,14 +12,15 @@ import (
 	"github.com/redoubt-db/redoubt/test/need"
 )
 
-// TestLimitOfCgroups calls Limit in a child process, whose root directory has the files of a case.
+// TestLimitOfCgroups calls SoftLimit in a child process, whose root directory has the files of a
+// case.
 func TestLimitOfCgroups(t *testing.T) {
 	const rootVariable = "REDOUBT_TEST_CHROOT"
 	if root := os.Getenv(rootVariable); root != "" {
 		if err := syscall.Chroot(root); err != nil {
 			t.Fatal(err)
 		}
-		fmt.Println(Limit())
+		fmt.Println(SoftLimit())
 		return
 	}
 	if os.Geteuid() != 0 {
@@ -35,7 +36,12 @@ func TestLimitOfCgroups(t *testing.T) {
 		{"its slice has less", "0::/slice/unit", "/" + v2, "slice/unit/memory.max=5 slice/memory.max=3", 3},
 		{"version 1", "2:cpu:/other\n1:memory:/unit\n0::/", "/" + v1, "unit/memory.limit_in_bytes=5 memory.limit_in_bytes=9", 5},
 		{"a container of version 1", "1:memory:/docker/abc", "/docker/abc" + v1, "memory.limit_in_bytes=5", 5},
-		{"no limit", "0::/unit", "/" + v2, "unit/memory.max=max", OfMachine()},
+		{"MemoryHigh", "0::/slice/unit", "/" + v2, "slice/unit/memory.max=max slice/unit/memory.high=5", 5},
+		{"MemoryHigh of the slice", "0::/slice/unit", "/" + v2, "slice/unit/memory.high=5 slice/memory.high=3 slice/x/memory.high=1", 3},
+		{"MemoryMax is lower", "0::/unit", "/" + v2, "unit/memory.max=4 unit/memory.high=5", 4},
+		{"a container's memory.high", "0::/", "/" + v2, "memory.max=9 memory.high=5", 5},
+		{"a mounted subtree", "0::/docker/abc/unit", "/docker/abc" + v2, "unit/memory.high=5", 5},
+		{"no limit", "0::/unit", "/" + v2, "unit/memory.max=max unit/memory.high=max", OfMachine()},
 	} {
 		system := fstest.MapFS{
 			"proc/self/cgroup":    {Data: []byte(c.groups + "\n")},
