@@ -21,7 +21,7 @@ const (
 // each row is read only once. Long values stay on disk, and the store's cache holds their blocks.
 func valuesMemory() int64 {
 	meminfo, _ := os.ReadFile("/proc/meminfo") // only Linux has it
-	return valuesMemoryOf(string(meminfo), memory.Limit())
+	return valuesMemoryOf(string(meminfo), memory.SoftLimit())
 }
 
 func valuesMemoryOf(meminfo string, limit int64) int64 {

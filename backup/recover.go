@@ -3,7 +3,6 @@ package backup
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"iter"
 	"os"
@@ -26,6 +25,10 @@ type Recovered struct {
 	Applied  uint64 // index of the last entry that was applied
 	Behind   int    // entries that were applied although only a quorum could confirm that they were committed
 	Skipped  bool
+
+	// LostValues counts the values of a cache whose only copy was damaged, including old versions.
+	// If there are any, all history was compacted, and DroppedKeys keys were deleted.
+	LostValues, DroppedKeys int
 }
 
 // Recover turns the directory of one node of a lost group into a single-node group with a new
@@ -114,7 +117,7 @@ func (t Tool) applyWholeLog(dir string, skip uint64) (r Recovered, err error) {
 		err = node.machine.Apply(entriesOf(uncommitted))
 	}
 	if err == nil && t.TruncateLog {
-		err = checkValuesInLog(node.machine.Space().Store)
+		r.DroppedKeys, r.LostValues, err = t.dropLostValues(node.machine.Space().Store)
 	}
 	if err == nil {
 		store := node.machine.Space().Store
@@ -123,22 +126,6 @@ func (t Tool) applyWholeLog(dir string, skip uint64) (r Recovered, err error) {
 		r.Skipped = node.machine.entrySkipped
 	}
 	return r, errors.Join(err, node.machine.Machine.Close())
-}
-
-// checkValuesInLog reads all values of a cache, since the damage may be in the only copy of one.
-func checkValuesInLog(store *mvcc.Store) error {
-	if store.LogFileBytes() == 0 {
-		return nil
-	}
-	snapshot, err := store.Snapshot()
-	if err != nil {
-		return err
-	}
-	defer snapshot.Close()
-	if err := snapshot.WriteTo(io.Discard, nil); err != nil {
-		return fmt.Errorf("a value of this cache cannot be recovered; use another member or a backup, or start it empty: %w", err)
-	}
-	return nil
 }
 
 func entriesOf(list []replica.Entry) iter.Seq2[uint64, []byte] {

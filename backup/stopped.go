@@ -39,6 +39,9 @@ type Tool struct {
 	ResetClock bool
 	// TruncateLog makes Recover give up a damaged log from the first damaged record on.
 	TruncateLog bool
+	// DropDamagedKeys lets TruncateLog delete a key whose value is lost, even if the cache may not
+	// evict it.
+	DropDamagedKeys bool
 	// KeepSource makes Recover keep the source of a replica group, unless ResetClock is set.
 	KeepSource bool
 	// LeaveUnopened spares Recover the loading of the new group's state. It is only for a server
@@ -116,6 +119,7 @@ func (t Tool) openWith(dir string, skip uint64, valueBytes int64, fill func(*mvc
 		CommandTable: command.NewTable(command.Families()...),
 		StoreOptions: mvcc.Options{
 			StartupLoadBytesMax: valueBytes, BlockCacheBytes: max(cacheBytesMin, valueBytes/2), OnError: t.failOnWriteErrors(dir, nil),
+			AllowsLostValues: t.TruncateLog && t.isRecovering,
 		},
 		LoadInitialKeys: fill,
 		OnIncarnation:   s.machine.onIncarnation,

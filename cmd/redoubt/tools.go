@@ -235,11 +235,13 @@ func printBump(revision, bump uint64) {
 }
 
 func runRecover(args []string) error {
-	flags := toolFlags("recover", "recover --dir DIR [--bump-revision N] [--skip-entry N] [--reset-clock] [--truncate-log]")
+	flags := toolFlags("recover",
+		"recover --dir DIR [--bump-revision N] [--skip-entry N] [--reset-clock] [--truncate-log [--drop-damaged-keys]]")
 	dir := flags.String("dir", "", "data `directory` of a node that is not running")
 	skip := flags.Uint64("skip-entry", 0, "leave out the entry of this `index`: the last resort when a node stops at it")
 	resetClock := flags.Bool("reset-clock", false, "set the group's clock back to this machine's, if it is ahead")
 	truncateLog := flags.Bool("truncate-log", false, "give up the writes from the first damaged record of the log on")
+	dropKeys := flags.Bool("drop-damaged-keys", false, "with --truncate-log, also delete damaged keys that a cache may not evict")
 	bump := bumpFlag(flags)
 	if err := parseFlags(flags, args); err != nil {
 		return err
@@ -248,7 +250,7 @@ func runRecover(args []string) error {
 		return errors.New("give --dir; see redoubt recover --help")
 	}
 	tool := newBackupTool()
-	tool.ResetClock, tool.TruncateLog = *resetClock, *truncateLog
+	tool.ResetClock, tool.TruncateLog, tool.DropDamagedKeys = *resetClock, *truncateLog, *dropKeys
 	r, err := tool.Recover(*dir, *skip, *bump)
 	if err != nil {
 		return fmt.Errorf("recover: %w", err)
@@ -257,6 +259,9 @@ func runRecover(args []string) error {
 	printBump(r.Revision, *bump)
 	if r.Behind > 0 {
 		fmt.Printf("The last %d entries of the log were kept, though only the lost members knew whether they were committed\n", r.Behind)
+	}
+	if r.LostValues > 0 {
+		fmt.Printf("Damaged values: %d. Keys dropped for that: %d. Earlier revisions are compacted\n", r.LostValues, r.DroppedKeys)
 	}
 	if r.Skipped {
 		fmt.Printf("Entry %d was left out\n", *skip)

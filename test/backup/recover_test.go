@@ -86,21 +86,52 @@ func TestRecoverDamagedLog(t *testing.T) {
 }
 
 // The only copy of a cache's page may be in the damaged part of its log.
-func TestRecoverRefusesDamagedPage(t *testing.T) {
+func TestRecoverDropsDamagedPage(t *testing.T) {
 	t.Parallel()
-	n := start(t, "", "--maxmemory", "20mb", "--maxmemory-policy", "allkeys-lru", "--durability", "replicated")
-	process.Await(t, "a page stays in the log", func() bool {
-		n.ask("SET other " + strings.Repeat("x", 2000))
-		links, _ := filepath.Glob(filepath.Join(n.dir, "data", "*", "*.segment"))
-		return len(links) > 0
-	})
-	n.ask("SET page damage-this"+strings.Repeat("x", 2000), "SET after 1")
-	n.stop()
-	segments, _ := filepath.Glob(filepath.Join(n.dir, "raft", "*", "*", "log", "*.raftlog"))
-	content, err := os.ReadFile(segments[0])
-	must(t, err)
-	must(t, os.WriteFile(segments[0], bytes.Replace(content, []byte("damage-this"), []byte("damaged-now"), 1), 0o600))
-	refused(t, "a value of this cache cannot be recovered", "recover", "--dir", n.dir, "--truncate-log")
+	for _, c := range []struct {
+		name, flags, then string
+		dropped           int
+		needsConsent      bool
+	}{
+		{"evictable", "allkeys-adaptive", "PING", 1, false},
+		{"renamed", "allkeys-lru", "RENAME page moved", 1, false},
+		{"patched", "allkeys-lru", "APPEND page more", 1, false},
+		{"history", "volatile-lru", "DEL page", 0, false},
+		{"flushed", "volatile-lru", "FLUSHDB", 0, false},
+		{"with a TTL", "volatile-lru", "EXPIRE page 1000", 1, false},
+		{"without a TTL", "volatile-lru", "PING", 1, true},
+		{"in another database", "allkeys-lru --evict-databases 1,2", "PING", 1, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			n := start(t, "", strings.Fields("--maxmemory 20mb --durability replicated --maxmemory-policy "+c.flags)...)
+			filler := strings.Repeat("x", 5000)
+			process.Await(t, "a page stays in the log", func() bool {
+				n.ask("SET other " + filler)
+				links, _ := filepath.Glob(filepath.Join(n.dir, "data", "*", "*.segment"))
+				return len(links) > 0
+			})
+			n.ask("SET page damage-this"+filler, "SET after "+filler, c.then)
+			n.stop()
+			segments, _ := filepath.Glob(filepath.Join(n.dir, "raft", "*", "*", "log", "*.raftlog"))
+			content, err := os.ReadFile(segments[0])
+			must(t, err)
+			must(t, os.WriteFile(segments[0], bytes.Replace(content, []byte("damage-this"), []byte("damaged-now"), 1), 0o600))
+			args := []string{"recover", "--dir", n.dir, "--truncate-log"}
+			if c.needsConsent {
+				refused(t, "a value of this cache cannot be recovered", args...)
+				args = append(args, "--drop-damaged-keys")
+			}
+			if said := run(t, args...); !strings.Contains(said, fmt.Sprint("Keys dropped for that: ", c.dropped)) {
+				t.Errorf("recover says %s", said)
+			}
+			r := start(t, n.dir)
+			if r.want("EXISTS page moved", "(integer) 0"); c.then != "FLUSHDB" {
+				r.want("GET after", strconv.Quote(filler))
+			}
+			run(t, "backup", "--from", r.Addr, "--out", filepath.Join(t.TempDir(), "backup")) // it reads all rows
+		})
+	}
 }
 
 // TestRecoverFlushed: the state on disk may be ahead of the commit index in the log on disk, since
