@@ -43,6 +43,14 @@ type Flusher interface {
 	FlushAsync() (<-chan struct{}, error)
 }
 
+// InPlaceRecoverer is implemented by machines that can install a snapshot without disk space for
+// two states.
+type InPlaceRecoverer interface {
+	// RecoverInPlace is Recover, but deletes the old state first. After a crash or an error, Open
+	// may find an empty state.
+	RecoverInPlace(r io.Reader, stop <-chan struct{}) error
+}
+
 // EntryKeeper is implemented by machines that keep the log's files instead of copying their data.
 type EntryKeeper interface {
 	// SetEntryLocator is called before Open. During Apply, locate returns the file and the offset

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 	"github.com/redoubt-db/redoubt/replica/internal/snapfile"
@@ -13,6 +14,10 @@ import (
 // pinned state. The member syncs that to a file, records it in its log and acknowledges it, and
 // only then installs it. So until the machine has synced, the file is the only copy of the state
 // that precedes the member's entries.
+
+// installFreeBytesMin is the space that must remain next to the old and the new state, for the log
+// and for the engine's compactions. A smaller snapshot needs only its own size again.
+const installFreeBytesMin = 256 << 20
 
 var (
 	errNoSnapshot = errors.New("replica: no entry of the log corresponds to the state yet")
@@ -78,6 +83,9 @@ func (r *Replica) receiveSnapshot(from uint64, s raftmsg.Snapshot, file io.Reade
 	if err == nil && !accepts {
 		err = errNotLeader
 	}
+	if fileErr := (*fs.PathError)(nil); errors.As(err, &fileErr) {
+		r.log.Warn("A snapshot could not be stored; the leader sends it again", "err", err)
+	}
 	if err != nil {
 		return fmt.Errorf("receive the snapshot of index %d: %w", s.Index, err)
 	}
@@ -87,8 +95,7 @@ func (r *Replica) receiveSnapshot(from uint64, s raftmsg.Snapshot, file io.Reade
 // installSnapshot brings the machine up to the log's snapshot, and frees the space of its file.
 func (r *Replica) installSnapshot(s *raftmsg.Snapshot) error {
 	if s.MachineIndex > r.machineIndex {
-		err := r.snapshotFiles.read(s.Index, func(stream io.Reader) error { return r.opts.Machine.Recover(stream, r.stop) })
-		if err != nil {
+		if err := r.recoverMachine(s.Index); err != nil {
 			return fmt.Errorf("install the snapshot of index %d: %w", s.Index, err)
 		}
 		r.machineIndex = s.MachineIndex
@@ -104,4 +111,21 @@ func (r *Replica) installSnapshot(s *raftmsg.Snapshot) error {
 		r.log.Warn("The file of an installed snapshot still takes space", "index", s.Index, "err", err)
 	}
 	return nil
+}
+
+// recoverMachine loads the file of a snapshot. The old state serves stale reads meanwhile, if the
+// disk has space for it. Nothing else needs it, since a restart would load that file again.
+func (r *Replica) recoverMachine(index uint64) error {
+	load, size := r.opts.Machine.Recover, uint64(r.snapshotFiles.size(index))
+	if machine, ok := r.opts.Machine.(InPlaceRecoverer); ok {
+		if free, err := r.opts.FS.FreeBytes(r.opts.MachineDir); err == nil && free < size+size/4+min(size, installFreeBytesMin) {
+			r.log.Warn("Deleting the old state before loading the snapshot, since the disk has no space for both",
+				"bytes", size, "free", free)
+			if err := errors.Join(r.raftLog.AwaitSync(), r.raftLog.Trim(index)); err != nil {
+				return err
+			}
+			load = machine.RecoverInPlace
+		}
+	}
+	return r.snapshotFiles.read(index, func(stream io.Reader) error { return load(stream, r.stop) })
 }

@@ -5,15 +5,24 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"math"
+	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/redoubt-db/redoubt/replica/disk"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 	"github.com/redoubt-db/redoubt/replica/internal/snapfile"
 )
+
+// receiveFreeBytesMin is the space that a snapshot's file leaves free, unless it is smaller itself:
+// a segment of the log, and a flush of the machine.
+const receiveFreeBytesMin = 24 << 20
+
+const receivingSuffix = ".receiving"
 
 // snapshotFiles is the directory of received snapshots. Each has a directory of its own, which gets
 // its final name when the file in it is complete and synced.
@@ -38,17 +47,17 @@ func (f *snapshotFiles) path(index uint64) string {
 // receive checks and stores a file. It keeps the file if offer, which is called once the file is
 // durable, reports that Raft needs it.
 func (f *snapshotFiles) receive(index uint64, file io.Reader, offer func() (needed bool)) error {
-	temporary := fmt.Sprintf("%s-%X.receiving", f.dirOf(index), f.receptions.Add(1))
+	temporary := fmt.Sprintf("%s-%X%s", f.dirOf(index), f.receptions.Add(1), receivingSuffix)
 	defer f.fs.RemoveAll(temporary) // if this fails, the next startup removes it
 	if err := f.fs.MkdirAll(temporary); err != nil {
 		return err
 	}
 	err := writeFile(f.fs, filepath.Join(temporary, raftmsg.SnapshotFileName(index)), func(out io.Writer) error {
 		stream, err := snapfile.NewReader(io.TeeReader(file, out))
-		if err == nil {
-			_, err = io.Copy(io.Discard, stream)
+		if err != nil {
+			return err
 		}
-		return err
+		return f.drain(stream)
 	})
 	if err == nil {
 		err = disk.SyncDir(f.fs, temporary)
@@ -71,10 +80,33 @@ func (f *snapshotFiles) receive(index uint64, file io.Reader, offer func() (need
 	return nil
 }
 
+// drain reads a stream that is being stored to its end. It fails before the disk is completely
+// full, since a failed write of the log would stop the node. The leader then tries again.
+func (f *snapshotFiles) drain(stream io.Reader) error {
+	for step := int64(receiveFreeBytesMin); ; step = receiveFreeBytesMin / 8 {
+		if _, err := io.CopyN(io.Discard, stream, step); err == io.EOF {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		if free, err := f.fs.FreeBytes(f.dir); err == nil && free < receiveFreeBytesMin {
+			return &os.PathError{Op: "write", Path: f.dir, Err: syscall.ENOSPC}
+		}
+	}
+}
+
 // hasStream reports whether a snapshot's file exists, and has not been emptied.
 func (f *snapshotFiles) hasStream(index uint64) bool {
+	return f.size(index) > int64(snapfile.EmptyBytes)
+}
+
+// size returns the bytes of a snapshot's file, or 0 if there is none.
+func (f *snapshotFiles) size(index uint64) int64 {
 	info, err := f.fs.Stat(f.path(index))
-	return err == nil && info.Size() > int64(snapfile.EmptyBytes)
+	if err != nil {
+		return 0
+	}
+	return info.Size()
 }
 
 // read calls use with the machine's stream.
@@ -100,6 +132,15 @@ func (f *snapshotFiles) empty(index uint64) error {
 func (f *snapshotFiles) removeBefore(index uint64) error {
 	keep := raftmsg.SnapshotName(index)
 	return f.remove(func(name string) bool { return len(name) == len(keep) && name < keep })
+}
+
+// RemovePartialSnapshots frees the space of interrupted receptions, as Open would. No Replica may
+// have the directory open. Errors are left for Open to report.
+func RemovePartialSnapshots(raftDir string) {
+	names, _ := fs.Glob(os.DirFS(raftDir), "*/*/snapshot-*/snapshot-*/*"+receivingSuffix)
+	for _, name := range names {
+		_ = os.RemoveAll(filepath.Join(raftDir, name))
+	}
 }
 
 // removeExcept removes everything but one snapshot. None may be arriving.

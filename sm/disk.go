@@ -150,6 +150,17 @@ func storeNumber(name string) int {
 	return n
 }
 
+// RemoveUnusedStores frees the space of an interrupted Recover in dir, as Open would. No Machine
+// may have it open.
+func RemoveUnusedStores(dir string) error {
+	m := &Machine{dir: dir}
+	number, err := m.readCurrent()
+	if err != nil || number == 0 {
+		return err
+	}
+	return m.removeUnusedStores(number)
+}
+
 // removeUnusedStores removes stores that CURRENT does not name. If there is no CURRENT, only the
 // first store may exist.
 func (m *Machine) removeUnusedStores(current int) error {

@@ -57,6 +57,47 @@ func (m *Machine) Recover(r io.Reader, stop <-chan struct{}) error {
 	if err := m.receive(next, r, stop); err != nil {
 		return fmt.Errorf("recover from a snapshot: %w", err)
 	}
+	return m.replace(old, next, func() error { return nil })
+}
+
+// RecoverInPlace is Recover for a disk without space for both states. It durably replaces the state
+// by an empty one first, so the caller must keep the stream, and recover from it again after a
+// crash. Readers see no state meanwhile. The files of the old state stay until its last
+// SnapshotSource is closed.
+func (m *Machine) RecoverInPlace(r io.Reader, stop <-chan struct{}) error {
+	old := m.currentStore.Load()
+	if old == nil {
+		return errClosed
+	}
+	empty, next := old.dirNumber+1, old.dirNumber+2
+	if err := m.createEmpty(empty); err != nil {
+		return fmt.Errorf("discard the state before a snapshot: %w", err)
+	}
+	return m.replace(old, next, func() error {
+		if err := m.receive(next, r, stop); err != nil {
+			return fmt.Errorf("recover from a snapshot: %w", err)
+		}
+		return m.fs().RemoveAll(m.path(empty))
+	})
+}
+
+// createEmpty creates a store without entries, and then writes its name to CURRENT.
+func (m *Machine) createEmpty(number int) error {
+	if err := m.fs().RemoveAll(m.path(number)); err != nil {
+		return err
+	}
+	store, err := mvcc.Open(m.storeOptions(m.path(number)))
+	if err != nil {
+		return err
+	}
+	if err := store.Close(); err != nil {
+		return err
+	}
+	return m.setCurrent(number)
+}
+
+// replace removes a store that CURRENT no longer names, calls build, and opens the next store.
+func (m *Machine) replace(old *openStore, next int, build func() error) error {
 	m.snapshotLoadMu.Lock()
 	defer m.snapshotLoadMu.Unlock()
 	m.detach()
@@ -64,6 +105,9 @@ func (m *Machine) Recover(r io.Reader, stop <-chan struct{}) error {
 	old.replacedBySnapshot = true
 	if err := old.release(); err != nil {
 		return fmt.Errorf("close the store that a snapshot replaced: %w", err)
+	}
+	if err := build(); err != nil {
+		return err
 	}
 	h, err := m.loadStore(next, false)
 	if err != nil {
