@@ -22,7 +22,14 @@ const (
 func (srv *Server) onDiskFull(full bool) {
 	srv.writer.GrowthGuard.DiskSpaceLow.Store(full)
 	srv.group.RequestRound() // so that the other members learn of it at once
-	if full && srv.compactingLog.CompareAndSwap(false, true) {
+	if full {
+		srv.compactLog()
+	}
+}
+
+// compactLog starts to compact the Raft log, even if a member still needs it.
+func (srv *Server) compactLog() {
+	if srv.compactingLog.CompareAndSwap(false, true) {
 		go func() { // exits when the snapshot is done, or when the replica is closed
 			defer srv.compactingLog.Store(false)
 			if err := srv.replica.Snapshot(); err != nil {
@@ -54,7 +61,7 @@ func (ma *maintenance) checkQuota() {
 }
 
 func (srv *Server) isDiskScarce() bool {
-	return srv.writer.GrowthGuard.OverQuota.Load() || srv.writer.GrowthGuard.DiskSpaceLow.Load()
+	return srv.writer.GrowthGuard.OverQuota.Load() || srv.writer.GrowthGuard.DiskSpaceLow.Load() || srv.cacheDisk.IsShort()
 }
 
 // reclaim starts to free the disk space of data that was deleted and compacted since the last run.

@@ -2,11 +2,15 @@ package server
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/resp/words"
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
+	"github.com/redoubt-db/redoubt/sm"
 )
 
 // openDir creates and locks the data directory, and checks that this version may open it. Each
@@ -22,6 +26,7 @@ func (srv *Server) openDir(dir string) error {
 	if err != nil {
 		return err
 	}
+	removeLeftovers(dir, srv.conf.String("dbfilename"))
 	err = diskspace.ReleaseBallast(dir, srv.log)
 	if err == nil {
 		err = datadir.FinishDiscard(dir)
@@ -57,6 +62,24 @@ func (srv *Server) openDir(dir string) error {
 	}
 	srv.dirLock = lock
 	return nil
+}
+
+// removeLeftovers deletes the incomplete copies of the data with which the last process may have
+// filled the disk. Later steps of startup report what is wrong with the directory.
+func removeLeftovers(dir, dumpName string) {
+	if !datadir.HasData(dir) || datadir.CheckFormat(dir) != nil {
+		return
+	}
+	if free, err := diskspace.Free(dir); err == nil && free < diskspace.StartupBytes {
+		_ = sm.RemoveUnusedStores(filepath.Join(dir, datadir.Data))
+		replica.RemovePartialSnapshots(filepath.Join(dir, datadir.Raft))
+	}
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		if isPartial, _ := filepath.Match(exportPattern, e.Name()); isPartial && e.Name() != dumpName {
+			_ = os.Remove(filepath.Join(dir, e.Name()))
+		}
+	}
 }
 
 // checkEtcdData refuses a first start in etcd's data directory, whose clients would find an empty

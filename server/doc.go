@@ -12,7 +12,7 @@
 //   - The metrics port has one for each listener and each connection, until monitoringServer.stop.
 //     The console queries other members on further ones, for a second at most.
 //   - Nothing waits for these: reportStartup exits when Open returns, exitWhenRemoved and
-//     certificateReloader.run when the group stops, and that of onDiskFull when the log is
+//     certificateReloader.run when the group stops, and that of compactLog when the log is
 //     compacted.
 //
 // # Locks, outermost first

@@ -32,13 +32,17 @@ import (
 
 // Limits of exports.
 const (
-	exportsMax          = 4                   // exports at a time
-	exportAttemptsMax   = 3                   // attempts to write the file, if compaction passes its revision each time
-	exportSyncBytes     = 4 << 20             // between two syncs; small ones do not delay the syncs of the Raft log for long
-	exportFreeBytesMin  = 2 * exportSyncBytes // bytes that must be free on the disk beyond free-space-reserve
-	exportPrefix        = "export-"           // of the temporary file's name
-	exportHistoryFactor = 2                   // while an export is written, history may hold this many times its usual number of changes
+	exportsMax          = 4                     // exports at a time
+	exportAttemptsMax   = 3                     // attempts to write the file, if compaction passes its revision each time
+	exportSyncBytes     = 4 << 20               // between two syncs; small ones do not delay the syncs of the Raft log for long
+	exportFreeBytesMin  = 2 * exportSyncBytes   // bytes that must be free on the disk beyond free-space-reserve
+	exportPattern       = "export-*.unfinished" // of the temporary file's name
+	exportHistoryFactor = 2                     // while an export is written, history may hold this many times its usual number of changes
 )
+
+// busyCacheFreeBytesMin replaces exportFreeBytesMin in a cache that is being written to. Its next
+// segment and flush would otherwise reach the reserve, and the writes would fail with the export.
+const busyCacheFreeBytesMin = 48 << 20
 
 // Errors of exports.
 var (
@@ -201,7 +205,7 @@ func (e *rdbExport) awaitReadIndex(srv *Server) error {
 }
 
 func (e *rdbExport) createOnce(srv *Server, client uint64, o keyspace.ExportOptions) (_ *os.File, err error) {
-	file, err := os.CreateTemp(srv.conf.String("dir"), exportPrefix)
+	file, err := os.CreateTemp(srv.conf.String("dir"), exportPattern)
 	if err != nil {
 		return nil, err
 	}
@@ -227,6 +231,7 @@ const omittedNamesMax = 100
 
 // write writes all data as of one revision to a file.
 func (e *rdbExport) write(srv *Server, to *exportWriter, o keyspace.ExportOptions) error {
+	to.changeCount = srv.writer.Changes()
 	memory, _ := srv.memory.used()
 	now, used := time.Now().Unix(), memory.TotalBytes
 	o.AuxFields = func(rev uint64) []string {
@@ -262,7 +267,8 @@ type exportWriter struct {
 	*os.File
 	srv           *Server
 	writtenBytes  int64
-	unsyncedBytes int // bytes written since the last sync
+	unsyncedBytes int   // bytes written since the last sync
+	changeCount   int64 // Writer.Changes at the last sync
 }
 
 func (w *exportWriter) Write(b []byte) (int, error) {
@@ -274,7 +280,11 @@ func (w *exportWriter) Write(b []byte) (int, error) {
 	}
 	w.unsyncedBytes = 0
 	free, err := diskspace.Free(w.srv.conf.String("dir"))
-	if err == nil && free < w.srv.conf.Bytes("free-space-reserve")+exportFreeBytesMin {
+	margin := int64(exportFreeBytesMin)
+	if changes := w.srv.writer.Changes(); w.srv.writer.Evicts() && changes != w.changeCount {
+		margin, w.changeCount = busyCacheFreeBytesMin, changes
+	}
+	if err == nil && free < w.srv.conf.Bytes("free-space-reserve")+margin {
 		err = errExportSpace
 	}
 	return n, errors.Join(err, w.File.Sync())
@@ -293,7 +303,7 @@ func (srv *Server) writeDump() error {
 	began, dir := time.Now(), srv.conf.String("dir")
 	var bytes int64
 	file, err := retryExport(func(fields bool) (*os.File, error) {
-		file, err := os.CreateTemp(dir, exportPrefix)
+		file, err := os.CreateTemp(dir, exportPattern)
 		if err != nil {
 			return nil, err
 		}

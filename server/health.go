@@ -27,6 +27,8 @@ func alarmSources() []alarmDetector {
 		{alarmName: health.Recovering, describeProblem: (*Server).recoveringReason, runsDuringStartup: true},
 		{alarmName: health.FullDisk, describeProblem: (*Server).fullDiskReason, runsDuringStartup: true},
 		{alarmName: health.LowDisk, describeProblem: (*Server).lowDiskReason, runsDuringStartup: true},
+		{alarmName: health.DiskError, describeProblem: func(srv *Server) string { return srv.diskErrors.reason() },
+			runsDuringStartup: true},
 		{alarmName: health.NoMemory, describeProblem: (*Server).noMemoryReason, runsDuringStartup: true},
 		{alarmName: health.Paused, describeProblem: (*Server).pausedReason},
 		{alarmName: health.Waiting, describeProblem: (*Server).waitingReason},

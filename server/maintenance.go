@@ -69,9 +69,8 @@ func startMaintenance(srv *Server) *maintenance {
 	}
 	c.pinHistory()
 	c.done.Go(c.serveDefrags)
-	c.done.Add(5)
+	c.done.Add(4)
 	go c.run(maintenanceInterval, c.wakeup, c.step)
-	go c.run(maintenanceInterval, nil, c.moveLogValues)
 	go c.run(housekeepingInterval, c.housekeepingRequests, c.housekeeping)
 	go c.run(housekeepingInterval, nil, srv.clients.CheckCaches)
 	go c.run(housekeepingInterval, nil, srv.sampleOutcomes)

@@ -127,15 +127,15 @@ func (srv *Server) evictIfDue() {
 // lowest formula does not fit, and advises by the highest, since it cannot know the future data.
 func (srv *Server) memoryWarning() string {
 	view := srv.conf.View()
-	limit, fits := view.Bytes("maxmemory"), memory.StableSizes.Maxmemory(srv.memoryLimitBytes)
-	remedy := fmt.Sprintf("Give this node more than %d bytes of memory", srv.memoryLimitBytes)
-	if advised := memory.ChangingSizesInBulkLoad.Maxmemory(srv.memoryLimitBytes); advised > baseMemory {
+	limit, fits := view.Bytes("maxmemory"), memory.StableSizes.Maxmemory(srv.softMemoryLimitBytes)
+	remedy := fmt.Sprintf("Give this node more than %d bytes of memory", srv.softMemoryLimitBytes)
+	if advised := memory.ChangingSizesInBulkLoad.Maxmemory(srv.softMemoryLimitBytes); advised > baseMemory {
 		remedy += fmt.Sprintf(", or set maxmemory to at most %d. Many connections, overload and large values need further memory", advised)
 	}
 	switch {
 	case limit == 0 && !view.IsDefault("maxmemory"):
 		return "maxmemory is a percentage, but the size of this machine's memory is not known. Set it in bytes"
-	case srv.memoryLimitBytes == 0:
+	case srv.softMemoryLimitBytes == 0:
 	case limit > fits:
 		return "maxmemory leaves too little memory for the rest of the process, which may be killed when it is full. " + remedy
 	case limit == 0 && srv.memory != nil:

@@ -115,7 +115,7 @@ func TestGovernorWarnsOfASmallMachine(t *testing.T) {
 		want         string
 	}{{0, 1e6, "This node cannot hold"}, {0, 1e7, ""}, {1e7, 1e7, ""}, {1e7 + 1, 1e7, "maxmemory leaves too little"}} {
 		g.limit("noeviction", c.memory, 0)
-		srv := &Server{conf: g.conf, memory: g.memoryGovernor, memoryLimitBytes: memory.StableSizes.ProcessBytes(c.fits)}
+		srv := &Server{conf: g.conf, memory: g.memoryGovernor, softMemoryLimitBytes: memory.StableSizes.ProcessBytes(c.fits)}
 		if got := srv.memoryWarning(); !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%+v: the warning is %q", c, got)
 		}

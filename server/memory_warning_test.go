@@ -13,8 +13,8 @@ func TestAdvisedMaxmemoryFitsAnyData(t *testing.T) {
 	t.Parallel()
 	g, advice := testGovernor{&memoryGovernor{conf: conf.Default()}, t}, regexp.MustCompile(`maxmemory to at most (\d+)`)
 	for megabytes, hasAdvice := range map[int64]bool{32: false, 100: false, 128: true, 192: true, 2048: true, 64 << 10: true} {
-		srv := &Server{conf: g.conf, memoryLimitBytes: megabytes << 20}
-		g.limit("allkeys-lru", srv.memoryLimitBytes, 0)
+		srv := &Server{conf: g.conf, softMemoryLimitBytes: megabytes << 20}
+		g.limit("allkeys-lru", srv.softMemoryLimitBytes, 0)
 		warning := srv.memoryWarning()
 		match := advice.FindStringSubmatch(warning)
 		if warning == "" || match != nil != hasAdvice { // maxmemory 0 would be no limit
@@ -25,7 +25,7 @@ func TestAdvisedMaxmemoryFitsAnyData(t *testing.T) {
 		}
 		advised, _ := strconv.ParseInt(match[1], 10, 64)
 		g.limit("allkeys-lru", advised, 0)
-		if need := memory.ChangingSizesInBulkLoad.ProcessBytes(advised); need > srv.memoryLimitBytes || srv.memoryWarning() != "" {
+		if need := memory.ChangingSizesInBulkLoad.ProcessBytes(advised); need > srv.softMemoryLimitBytes || srv.memoryWarning() != "" {
 			t.Errorf("with %d MB the advised maxmemory needs %d MB, and the warning is %q", megabytes, need>>20, srv.memoryWarning())
 		}
 	}

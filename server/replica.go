@@ -13,6 +13,7 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/server/internal/admin"
+	"github.com/redoubt-db/redoubt/server/internal/cachedisk"
 	"github.com/redoubt-db/redoubt/sm"
 )
 
@@ -35,7 +36,8 @@ func (srv *Server) openReplica(dir string, o Options) error {
 			RunInBackground:  func(work func()) { go work() },
 			Logger:           pebbleLogger{srv.log, srv.onFatal},
 			OpenFilesMax:     o.OwnFiles / 2,
-			OnError:          srv.writeErrors.report,
+			OnError:          func(err error) { srv.diskErrors.record(err); srv.writeErrors.report(err) },
+			OnFileError:      srv.diskErrors.report,
 			OnSparseCopy:     memory.MarkUntouched,
 			BeforeTableWrite: srv.writeErrors.backOff,
 			OnCorruption:     srv.onStoreDamage,
@@ -43,9 +45,9 @@ func (srv *Server) openReplica(dir string, o Options) error {
 			OnHeavyIO:        o.Heavy,
 			AwaitLogDurable:  srv.writer.AwaitSync,
 
-			EntryOverheadBytes:  logEntryOverheadBytes,
+			EntryOverheadBytes:  cachedisk.LogEntryOverheadBytes,
 			MayLeaveValuesInLog: admin.MayDeferSyncs(srv.conf),
-			PauseMove:           pauseMove,
+			PauseMove:           cachedisk.PauseMove,
 		},
 		LoadInitialKeys:  srv.importer.Fill(),
 		AccessTracking:   &srv.writer.AccessTracking,
@@ -62,7 +64,11 @@ func (srv *Server) openReplica(dir string, o Options) error {
 	srv.accessStats = &accessStatsStore{conf: srv.conf, log: srv.log, clock: srv.clock, machine: srv.machine}
 	srv.memory = &memoryGovernor{conf: srv.conf, log: srv.log, clock: srv.clock, machine: srv.machine, writer: srv.writer}
 	srv.memory.enforce() // for the entries that startup applies
-	srv.limitLogFiles()
+	srv.cacheDisk = &cachedisk.Governor{
+		Conf: srv.conf, Log: srv.log, Machine: srv.machine, IsCache: srv.writer.Evicts, IsStartingUp: srv.readiness.startingUp.Load,
+		CompactLog: srv.compactLog, CompactHistory: func(rev uint64) { srv.maintenance.proposeCompaction(rev) },
+	}
+	srv.cacheDisk.Measure()
 	srv.importer.SetMachine(srv.machine)
 	srv.shards.SetMachine(srv.machine)
 	srv.clients.Attach(srv.machine)
@@ -108,9 +114,10 @@ type machineAdapter struct {
 }
 
 var (
-	_ replica.Footprinter = machineAdapter{}
-	_ replica.Previewer   = machineAdapter{}
-	_ replica.EntryKeeper = machineAdapter{}
+	_ replica.Footprinter      = machineAdapter{}
+	_ replica.Previewer        = machineAdapter{}
+	_ replica.InPlaceRecoverer = machineAdapter{}
+	_ replica.EntryKeeper      = machineAdapter{}
 )
 
 // Apply applies committed entries.
@@ -122,8 +129,17 @@ func (a machineAdapter) Apply(entries iter.Seq2[uint64, []byte]) error {
 
 // Recover loads a snapshot.
 func (a machineAdapter) Recover(r io.Reader, stop <-chan struct{}) error {
-	startingUp := a.srv.readiness.startingUp.Load()
-	if err := a.srv.accessStats.preserve(startingUp, func() error { return a.Machine.Recover(r, stop) }); err != nil {
+	return a.replaceState(func() error { return a.Machine.Recover(r, stop) })
+}
+
+// RecoverInPlace loads a snapshot into the space of the old state, which backups would keep.
+func (a machineAdapter) RecoverInPlace(r io.Reader, stop <-chan struct{}) error {
+	a.srv.admin.AbortBackups()
+	return a.replaceState(func() error { return a.Machine.RecoverInPlace(r, stop) })
+}
+
+func (a machineAdapter) replaceState(load func() error) error {
+	if err := a.srv.accessStats.preserve(a.srv.readiness.startingUp.Load(), load); err != nil {
 		return err
 	}
 	a.srv.memory.isWarm.Store(false)

@@ -68,8 +68,12 @@ func (ma *maintenance) enforceRetention() {
 		target = max(min(target, pinned), consumerFloor)
 	}
 	if target > compacted && target <= current {
-		ma.propose(0, []byte("COMPACT"), strconv.AppendUint(nil, target, 10))
+		ma.proposeCompaction(target)
 	}
+}
+
+func (ma *maintenance) proposeCompaction(rev uint64) {
+	ma.propose(0, []byte("COMPACT"), strconv.AppendUint(nil, rev, 10))
 }
 
 // revisionAtMaxAge returns the revision that was current history-max-age ago, or 0 if that is not

@@ -25,6 +25,7 @@ import (
 	"github.com/redoubt-db/redoubt/members/sentinel"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/server/internal/admin"
+	"github.com/redoubt-db/redoubt/server/internal/cachedisk"
 	"github.com/redoubt-db/redoubt/server/internal/console"
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 	"github.com/redoubt-db/redoubt/server/internal/sentinelport"
@@ -98,6 +99,8 @@ type Server struct {
 	newestSemantics  uint64 // newest semantics version that this node knows
 	memoryLimitBytes int64  // bytes of memory that this process may use; 0 if unknown
 
+	softMemoryLimitBytes int64 // see memory.SoftLimit
+
 	// The components, in the order in which Open creates them.
 	workerPool       *pool.Pool
 	writer           *commit.Writer
@@ -129,6 +132,8 @@ type Server struct {
 	pausedSeconds atomic.Int64 // for how many rounds of housekeeping CLIENT PAUSE has been in force
 
 	diskSpace     diskspace.Disk
+	cacheDisk     *cachedisk.Governor
+	diskErrors    diskErrors
 	compactingLog atomic.Bool // the Raft log is being compacted because the disk is full
 	writeErrors   writeErrorThrottle
 	exports       runningExports
@@ -159,12 +164,14 @@ func Open(o Options) (_ *Server, err error) {
 		newestSemantics: cmp.Or(o.Semantics, sm.NewestSemantics), onShutdown: o.Shutdown, onFatal: o.Fatal, clientCapacity: o.ClientRoom,
 		writeErrors: writeErrorThrottle{log: o.Log}, onRestart: o.Restart}
 	srv.captureLog()
-	srv.conf.SetAvailableMemory(srv.memoryLimitBytes)
+	srv.softMemoryLimitBytes = memory.SoftLimit()
+	srv.conf.SetAvailableMemory(srv.softMemoryLimitBytes)
 	srv.console = console.New(consoleNode{srv}, srv.log)
 	srv.readiness = srv.newReadiness()
 	if srv.certificates, err = newCertificateReloader(srv.conf, srv.log, srv.tlsPeers); err != nil {
 		return nil, err
 	}
+	srv.diskErrors.log = srv.log
 	srv.diskSpace.Conf = srv.conf
 	srv.diskSpace.Log = srv.log
 	srv.diskSpace.OnFull = srv.onDiskFull
@@ -213,6 +220,7 @@ func Open(o Options) (_ *Server, err error) {
 	srv.admin.Env = srv.adminEnv()
 	srv.reportIndexMemory() // applying the log creates garbage
 	srv.group.Start(srv.replica, srv.machine)
+	srv.cacheDisk.Start(srv.group.Context()) // a member may need space to catch up
 	if err := errors.Join(srv.monitoringServer.registerMetrics(srv), srv.beginServing(o.Recognition)); err != nil {
 		srv.Close()
 		return nil, err

@@ -103,6 +103,7 @@ func (srv *Server) close() error {
 	if srv.maintenance != nil {
 		srv.maintenance.wait()
 	}
+	srv.cacheDisk.Wait()
 	srv.shards.Wait()
 	srv.continuousBackup.wait()
 	srv.admin.Stop()

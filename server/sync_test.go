@@ -338,7 +338,7 @@ func TestSlowCopy(t *testing.T) {
 		defer n.exports.mu.Unlock()
 		return len(n.exports.active) == 0
 	})
-	left, err := filepath.Glob(filepath.Join(n.conf.String("dir"), exportPrefix+"*"))
+	left, err := filepath.Glob(filepath.Join(n.conf.String("dir"), exportPattern))
 	if err != nil || len(left) > 0 {
 		t.Errorf("%q are left, %v", left, err)
 	}

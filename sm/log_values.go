@@ -24,10 +24,10 @@ func (m *Machine) logFileLimit() int64 {
 	return m.logFileBytesMax.Load()
 }
 
-// LogFileBytes is mvcc.Store.LogFileBytes, or 0 if there is no store.
-func (m *Machine) LogFileBytes() int64 {
+// MovableLogFileBytes is mvcc.Store.MovableLogFileBytes, or 0 if there is no store.
+func (m *Machine) MovableLogFileBytes() int64 {
 	if h := m.currentStore.Load(); h != nil {
-		return h.store.LogFileBytes()
+		return h.store.MovableLogFileBytes()
 	}
 	return 0
 }
@@ -36,6 +36,15 @@ func (m *Machine) LogFileBytes() int64 {
 func (m *Machine) MoveLogValues(stop <-chan struct{}) (moved bool, err error) {
 	err = m.withStore(func(store *mvcc.Store) (err error) {
 		moved, err = store.MoveLogValues(stop)
+		return err
+	})
+	return moved, err
+}
+
+// SweepLogFiles is mvcc.Store.SweepLogFiles. It may run whenever ReleaseMemory may.
+func (m *Machine) SweepLogFiles(stop <-chan struct{}) (moved bool, err error) {
+	err = m.withStore(func(store *mvcc.Store) (err error) {
+		moved, err = store.SweepLogFiles(stop)
 		return err
 	})
 	return moved, err

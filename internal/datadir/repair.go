@@ -159,6 +159,12 @@ func DeleteDamagedCopy(dir string) error {
 	return nil
 }
 
+// HasDamagedCopy reports whether the state that SetAside has renamed still exists.
+func HasDamagedCopy(dir string) bool {
+	path, _ := followLink(dir, Data)
+	return exists(path + damagedCopySuffix)
+}
+
 // DamagedState returns the folder to which SetAside has renamed the state, and the size of its
 // files.
 func DamagedState(dir string) (path string, bytes int64) {

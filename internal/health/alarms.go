@@ -45,6 +45,7 @@ const (
 	TLSExpiry   = "TLSEXPIRY"
 	TLSReload   = "TLSRELOAD"
 	LowDisk     = "LOWDISK"
+	DiskError   = "DISKERROR"
 	SlowLink    = "SLOWLINK"
 )
 
@@ -92,6 +93,7 @@ func Kinds() []AlarmKind {
 		{Refusing, Critical, "{member} keeps failing requests or connections"},
 		{Lost, Warning, "{member} is unreachable"},
 		{Stalled, Warning, "{member} does not replicate"},
+		{DiskError, Warning, "the disk of {member} reports errors"},
 		{Recovering, Warning, "{member} is recovering from a power loss"},
 		{Certificate, Warning, "TLS connections with {member} are rejected"},
 		{ReplicaLag, Warning, "{member} lags behind its replication source"},

@@ -90,7 +90,7 @@ var mayImport = map[string]string{
 		"internal/nodeid internal/pool keyspace/subscribers",
 	"shards/internal/events": "keyspace",
 	"shards/internal/outbox": "keyspace",
-	"backup":                 "replica sm command mvcc resp internal/client internal/datadir internal/memory",
+	"backup":                 "replica sm command conf keyspace mvcc resp internal/client internal/datadir internal/memory",
 	"large":                  "commit sm command keyspace mvcc conf resp internal/memory",
 
 	"backup/archive":           "backup/internal/compress sm mvcc internal/objectstore internal/slot",
@@ -183,6 +183,7 @@ var mayImport = map[string]string{
 
 	"server/internal/sentinelport": "command conf resp resp/words internal/glob",
 	"server/internal/console":      "internal/client internal/health internal/pool",
+	"server/internal/cachedisk":    "commit conf internal/datadir server/internal/diskspace sm",
 	"server/internal/diskspace":    "conf internal/datadir",
 
 	"cmd/redoubt": `command internal/slot server backup etcd/snapshot fromredis/redisdir mvcc conf

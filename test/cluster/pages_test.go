@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -91,4 +92,57 @@ func TestPagesOutliveTheLog(t *testing.T) {
 	third.Kill()
 	third.MustStart(t)
 	check(third)
+}
+
+// All stores have some pages only in a segment, and that of one member is damaged.
+func TestMemberWithDamagedSegmentIsRepaired(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name, autoRepair string
+		damage           func(path string) error
+	}{
+		{"missing", "no", os.Remove},
+		{"truncated", "yes", func(path string) error { return os.Truncate(path, 1<<20) }},
+		{"overwritten", "yes", func(path string) error { return os.WriteFile(path, make([]byte, 32<<20), 0o600) }},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			r := form(t, 3, "--maxmemory", "20mb", "--maxmemory-policy", "allkeys-lru", "--durability", "replicated",
+				"--auto-repair", c.autoRepair).makeRepairable()
+			conn, n := r.dial(r.Nodes[0]), r.Nodes[2]
+			process.Await(t, "a page stays in the log", func() bool {
+				conn.MustDo(t, "SET", "churn", page(0)[:2000])
+				return len(segmentsOfStore(n)) > 0
+			})
+			const pages = 30
+			for i := range pages {
+				conn.MustDo(t, "SET", fmt.Sprint(i), page(i))
+			}
+			r.must(r.SameState())
+			id := r.nodeID(n)
+			r.must(n.Stop(r.Timeout))
+			path := segmentsOfStore(n)[0]
+			content, err := os.ReadFile(path)
+			r.must(errors.Join(err, os.Remove(path), os.WriteFile(path, content, 0o600))) // no longer a link, so the log stays intact
+			r.must(c.damage(path))
+			if c.autoRepair == "no" {
+				if err := n.Start(); err == nil || !strings.Contains(n.Srv.Tail(), "run redoubt repair") {
+					t.Fatalf("the startup returns %v, and logs %s", err, n.Srv.Tail())
+				}
+				r.must(n.Repair())
+			}
+			r.must(n.Launch())
+			for i := range pages {
+				process.Eventually(t, func() error {
+					got, err := n.Do("GET", fmt.Sprint(i))
+					if err == nil && got.Text != page(i) {
+						t.Fatalf("GET %d = %.40s", i, got)
+					}
+					return err
+				})
+			}
+			r.expectRepaired(n, id)
+			r.must(r.SameState())
+		})
+	}
 }

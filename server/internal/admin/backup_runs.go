@@ -160,6 +160,17 @@ func (b *backupRun) abort() {
 	})
 }
 
+// AbortBackups aborts the backups that are under way, so that they release the files of their
+// state.
+func (nd *Node) AbortBackups() {
+	nd.backups.mu.Lock()
+	defer nd.backups.mu.Unlock()
+	for _, b := range nd.backups.runsByID {
+		b.abort()
+	}
+	clear(nd.backups.runsByID)
+}
+
 // stop aborts all backups. It returns when none of them pins a state any more.
 func (r *runningBackups) stop() {
 	r.mu.Lock()

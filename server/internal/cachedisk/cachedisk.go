@@ -1,0 +1,191 @@
+// Package cachedisk keeps a cache within its disk.
+//
+// A cache spends disk space to save writes: it leaves long strings in the Raft log, and garbage in
+// the store's files. Backups, snapshots and RDB files need that space at times. So as the free
+// space falls toward free-space-reserve, where writes are refused, the cache gives up in turn:
+//
+//  1. segments of the log: see logFileBytesMax;
+//  2. garbage, below marginBytes;
+//  3. what it retains for others: the history of a slow reader, below half of that margin; the log
+//     of a slow member and the files that a repair has set aside, below lastResortBytes.
+//
+// Governor.Start starts a goroutine for each step, since the first two may take long. They exit
+// when its context is done, and Wait waits for them.
+package cachedisk
+
+import (
+	"context"
+	"log/slog"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/server/internal/diskspace"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+const (
+	checkInterval = 100 * time.Millisecond
+	sweepInterval = time.Second
+
+	// A step is repeated when another 1/repeatDivisor of the spare space has been used. So a
+	// cache that stays short of space works in proportion to its writes.
+	repeatDivisor  = 4
+	repeatBytesMin = 16 << 20
+)
+
+// Governor frees the disk space of one node.
+type Governor struct {
+	Conf           *conf.Set
+	Log            *slog.Logger
+	Machine        *sm.Machine
+	IsCache        func() bool // during startup it may not know the group's directives yet
+	IsStartingUp   func() bool
+	CompactLog     func()           // must not block
+	CompactHistory func(rev uint64) // likewise
+
+	spareBytes atomic.Int64 // free space above the reserve, at the last Measure
+	isShort    atomic.Bool
+	done       sync.WaitGroup
+
+	// Each of these belongs to the goroutine of its step.
+	sweptAt                      time.Time
+	reclaimAfter                 time.Time
+	reclaim, history, lastResort trigger
+}
+
+// Start starts the goroutines.
+func (g *Governor) Start(ctx context.Context) {
+	for _, step := range []func(context.Context){g.moveValues, g.reclaimGarbage, g.dropRetained} {
+		g.done.Go(func() {
+			for {
+				select { // at multiples of the interval, so that an idle process wakes once for all its timers
+				case <-time.After(checkInterval - time.Duration(time.Now().UnixNano())%checkInterval):
+					step(ctx)
+				case <-ctx.Done():
+					return
+				}
+			}
+		})
+	}
+}
+
+// Wait returns when the goroutines have exited.
+func (g *Governor) Wait() { g.done.Wait() }
+
+// IsShort reports whether this node is a cache that should spend writes to save space.
+func (g *Governor) IsShort() bool { return g.isShort.Load() }
+
+// Measure reads the free space, and passes the limit for segments to the state machine.
+func (g *Governor) Measure() {
+	view, movable := g.Conf.View(), g.Machine.MovableLogFileBytes()
+	var limit, spare int64 = 0, math.MaxInt64
+	if isCache := g.IsCache(); isCache || movable > 0 {
+		if free, err := diskspace.Free(view.String("dir")); err == nil {
+			if spare = free - view.Bytes("free-space-reserve"); isCache && spare >= marginBytes(view) {
+				limit = logFileBytesMax(view, free+movable)
+			}
+		}
+	}
+	g.spareBytes.Store(spare)
+	g.isShort.Store(spare < marginBytes(view))
+	g.Machine.SetLogFileBytesMax(limit)
+}
+
+// moveValues returns when no segment is due. A move needs space at first, since the log may still
+// have the segment too, so the last of it is left to reclaimGarbage.
+func (g *Governor) moveValues(ctx context.Context) {
+	for moved := true; moved && ctx.Err() == nil && g.spareBytes.Load() > 0 && (g.IsCache() || !g.IsStartingUp()); {
+		var err error
+		if moved = false; g.spareBytes.Load() >= lastResortBytes {
+			moved, err = g.Machine.MoveLogValues(ctx.Done())
+		}
+		if !moved && time.Since(g.sweptAt) >= sweepInterval {
+			if moved, err = g.Machine.SweepLogFiles(ctx.Done()); !moved {
+				g.sweptAt = time.Now()
+			}
+		}
+		g.logFailure(err)
+	}
+}
+
+// reclaimGarbage works at most half of the time.
+func (g *Governor) reclaimGarbage(ctx context.Context) {
+	began := time.Now()
+	if began.Before(g.reclaimAfter) || !g.reclaim.fires(g.spareBytes.Load(), marginBytes(g.Conf.View())) {
+		return
+	}
+	g.logFailure(g.Machine.Reclaim(ctx, func() uint64 {
+		free, _ := diskspace.Free(g.Conf.String("dir")) // 0 after an error
+		if spare := free - g.Conf.Bytes("free-space-reserve"); spare > 0 && !g.IsStartingUp() {
+			return uint64(spare) // using the reserve would refuse writes
+		}
+		return uint64(max(0, free))
+	}))
+	g.reclaimAfter = time.Now().Add(time.Since(began))
+}
+
+// dropRetained also measures for the other steps.
+func (g *Governor) dropRetained(context.Context) {
+	g.Measure()
+	if g.IsStartingUp() {
+		return
+	}
+	if g.history.fires(g.spareBytes.Load(), marginBytes(g.Conf.View())/2) {
+		g.dropHistory()
+	}
+	if !g.lastResort.fires(g.spareBytes.Load(), lastResortBytes) {
+		return
+	}
+	g.CompactLog()
+	if dir := g.Conf.String("dir"); datadir.HasDamagedCopy(dir) {
+		g.Log.Warn("Deleting the damaged files that a repair has set aside, since the cache needs their space")
+		if err := datadir.DeleteDamagedCopy(dir); err != nil {
+			g.Log.Warn("could not delete the damaged files", "err", err)
+		}
+	}
+}
+
+// dropHistory compacts the group's history to what a cache without readers retains. The readers
+// then have to start again, so it does nothing unless that frees enough to keep this node writable.
+func (g *Governor) dropHistory() {
+	var rev uint64
+	usual := commit.HistoryDiskBytesMax(g.Conf.View())
+	if g.Machine.RLock() && g.IsCache() && g.Conf.String("compaction") != "off" {
+		store := g.Machine.Space().Store
+		if store.HistoryDiskBytes()-usual > lastResortBytes-min(0, g.spareBytes.Load()) {
+			rev = store.RevisionBeforeBytes(usual)
+		}
+	}
+	if g.Machine.RUnlock(); rev > 0 {
+		g.Log.Warn("Compacting history that a slow reader may still need, since the cache needs its disk space", "revision", rev)
+		g.CompactHistory(rev)
+	}
+}
+
+// logFailure is for errors that are expected while a snapshot is loaded, and during shutdown. The
+// store itself reports damage, and errors of the disk.
+func (g *Governor) logFailure(err error) {
+	if err != nil {
+		g.Log.Debug("could not free disk space; a later step tries again", "err", err)
+	}
+}
+
+// trigger fires when the spare space is first below a threshold, and then as it keeps falling.
+type trigger struct {
+	hasFired      bool
+	spareBytesMax int64 // since it has last fired
+}
+
+func (t *trigger) fires(spareBytes, threshold int64) bool {
+	t.spareBytesMax = min(max(t.spareBytesMax, spareBytes), 2*threshold)
+	if spareBytes >= threshold || t.hasFired && spareBytes > t.spareBytesMax-max(t.spareBytesMax/repeatDivisor, repeatBytesMin) {
+		return false
+	}
+	*t = trigger{true, spareBytes}
+	return true
+}

@@ -1,0 +1,46 @@
+package cachedisk
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/conf"
+)
+
+func TestLogFileBytesMax(t *testing.T) {
+	const mb = 1 << 20
+	for _, c := range []struct {
+		flags           string
+		available, want int64
+	}{
+		{"--maxmemory 1gb", 10_000, 1536},
+		{"--maxmemory 1gb", 3512, 1500},
+		{"--maxmemory 1gb", 2036, 500},
+		{"--maxmemory 1gb", 1512, 0},
+		{"--maxmemory 1gb", 570, 0},
+		{"--maxmemory 1gb", 0, 0},
+		{"--maxmemory 8mb", 10_000, 32},
+		{"--maxmemory 1gb --max-data-size 2gb", 10_000, 0},
+		{"--maxmemory 1gb --quota-bytes 8gb", 10_000, 0},
+	} {
+		set, _, err := conf.Load(strings.Fields(c.flags), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := logFileBytesMax(set.View(), c.available*mb) / mb; got != c.want {
+			t.Errorf("%s, %d MB available: %d MB, want %d", c.flags, c.available, got, c.want)
+		}
+	}
+}
+
+func TestTriggerFiresAsSpaceIsUsed(t *testing.T) {
+	var tr trigger
+	for i, c := range []struct {
+		spareMB int64
+		want    bool
+	}{{200, false}, {199, true}, {199, false}, {160, false}, {140, true}, {900, false}, {199, true}, {20, true}, {5, false}, {4, true}} {
+		if got := tr.fires(c.spareMB<<20, 200<<20); got != c.want {
+			t.Errorf("step %d, at %d MB: %v", i, c.spareMB, got)
+		}
+	}
+}
