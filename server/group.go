@@ -22,7 +22,7 @@ func (srv *Server) newGroup(dir string) *members.Group {
 	return members.New(members.Options{
 		Conf: srv.conf, Log: srv.log, Clock: srv.clock, DataDir: dir, RunID: srv.runID, NewestSemantics: srv.newestSemantics,
 		TLS:                 srv.certificates.active,
-		MemoryLimitBytes:    srv.memoryLimitBytes,
+		MemoryLimitBytes:    srv.softMemoryLimitBytes,
 		Submit:              func(request [][]byte, done func(reply []byte, failed bool)) { srv.writer.Submit(0, request, done) },
 		SubmitAndWait:       func(request ...[]byte) error { return srv.writer.Await(0, request...) },
 		IsLogReplayed:       srv.logReplayed,
