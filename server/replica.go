@@ -151,5 +151,8 @@ func (a machineAdapter) replaceState(load func() error) error {
 
 // Prepare pins the current state for a snapshot.
 func (a machineAdapter) Prepare() (replica.SnapshotSource, error) {
+	if err := a.srv.cacheDisk.AdmitSnapshot(); err != nil {
+		return nil, err
+	}
 	return a.Machine.Prepare()
 }

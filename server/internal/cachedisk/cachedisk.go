@@ -21,7 +21,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
@@ -51,6 +50,9 @@ type Governor struct {
 	spareBytes atomic.Int64 // free space above the reserve, at the last Measure
 	isShort    atomic.Bool
 	done       sync.WaitGroup
+
+	snapshotWaits     atomic.Bool // for dropHistory
+	snapshotDelayedAt time.Time   // belongs to the caller of AdmitSnapshot
 
 	// Each of these belongs to the goroutine of its step.
 	sweptAt                      time.Time
@@ -135,7 +137,7 @@ func (g *Governor) dropRetained(context.Context) {
 	if g.IsStartingUp() {
 		return
 	}
-	if g.history.fires(g.spareBytes.Load(), marginBytes(g.Conf.View())/2) {
+	if g.history.fires(g.spareBytes.Load(), marginBytes(g.Conf.View())/2) || g.snapshotWaits.Swap(false) {
 		g.dropHistory()
 	}
 	if !g.lastResort.fires(g.spareBytes.Load(), lastResortBytes) {
@@ -147,23 +149,6 @@ func (g *Governor) dropRetained(context.Context) {
 		if err := datadir.DeleteDamagedCopy(dir); err != nil {
 			g.Log.Warn("could not delete the damaged files", "err", err)
 		}
-	}
-}
-
-// dropHistory compacts the group's history to what a cache without readers retains. The readers
-// then have to start again, so it does nothing unless that frees enough to keep this node writable.
-func (g *Governor) dropHistory() {
-	var rev uint64
-	usual := commit.HistoryDiskBytesMax(g.Conf.View())
-	if g.Machine.RLock() && g.IsCache() && g.Conf.String("compaction") != "off" {
-		store := g.Machine.Space().Store
-		if store.HistoryDiskBytes()-usual > lastResortBytes-min(0, g.spareBytes.Load()) {
-			rev = store.RevisionBeforeBytes(usual)
-		}
-	}
-	if g.Machine.RUnlock(); rev > 0 {
-		g.Log.Warn("Compacting history that a slow reader may still need, since the cache needs its disk space", "revision", rev)
-		g.CompactHistory(rev)
 	}
 }
 
