@@ -101,7 +101,12 @@ func TestForwardedWriteFollowsTheElection(t *testing.T) {
 	c.Match("SET b 1", "OK")
 	leader.Pause()
 	defer leader.Resume()
-	c.Match("SET b 2", "OK|TIMEOUT outcome unknown", "SET b 3", "OK")
+	c.Send("SET", "b", "2")
+	c.Deadline(time.Now().Add(30 * time.Second))
+	if reply, err := c.Read(); err != nil || reply.Text != "OK" && reply.Text != "TIMEOUT outcome unknown" {
+		t.Fatalf("got %v, %v", reply, err)
+	}
+	c.Match("SET b 3", "OK")
 }
 
 func TestScriptWalksOverItsTag(t *testing.T) {
