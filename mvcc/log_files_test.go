@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
@@ -447,16 +448,18 @@ type writeHook func()
 
 func (w writeHook) Write(b []byte) (int, error) { w(); return len(b), nil }
 
-func TestSlowSnapshotHasNoIteratorOpen(t *testing.T) {
+func TestSlowSnapshotKeepsNoReplacedTables(t *testing.T) {
 	p := newPageStore(t, vfs.NewMem(), 0)
 	p.write(snapshotBuffer / pageBytes)
 	check(t, p.Flush())
 	sn, _ := p.Snapshot()
 	defer sn.Close()
 	check(t, sn.WriteTo(writeHook(func() {
-		for tries := 0; p.db.DebugCurrentVersion().Refs() > 2; tries++ { // Pebble has two, and briefly more for its statistics
-			if runtime.Gosched(); tries == 10_000_000 {
-				t.Fatal("an iterator is open")
+		p.write(1)
+		check(t, p.Reclaim(t.Context(), func() uint64 { return 1 << 30 }))
+		for began := time.Now(); p.db.Metrics().Table.ZombieCount > 0; runtime.Gosched() { // Pebble's statistics keep some briefly
+			if time.Since(began) > 10*time.Second {
+				t.Fatal("replaced tables are kept")
 			}
 		}
 	}), nil))
