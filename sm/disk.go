@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -53,8 +54,9 @@ type openStore struct {
 	replicationSource  ReplicationSource
 	semantics          uint64
 	refCount           atomic.Int32
-	replacedBySnapshot bool   // a snapshot has replaced the store, so the last release removes its files
-	removeFiles        func() // removes the files
+	maintenance        sync.WaitGroup // the calls of withStore
+	replacedBySnapshot bool           // a snapshot has replaced the store, so the last release removes its files
+	removeFiles        func()         // removes the files
 }
 
 // Open opens the Machine in dir, which it creates if necessary. It returns the index of the last

@@ -26,7 +26,14 @@ func (m *Machine) ReleaseMemory(stop <-chan struct{}) error {
 
 // Reclaim frees disk space: see mvcc.Store.Reclaim. It may run whenever ReleaseMemory may.
 func (m *Machine) Reclaim(ctx context.Context, freeBytes func() uint64) error {
-	return m.withStore(func(store *mvcc.Store) error { return store.Reclaim(ctx, freeBytes) })
+	return m.withStore(func(store *mvcc.Store) error {
+		return store.Reclaim(ctx, func() uint64 {
+			if h := m.currentStore.Load(); h == nil || h.store != store {
+				return 0 // a snapshot replaces the store, so it should begin no further step
+			}
+			return freeBytes()
+		})
+	})
 }
 
 // Offload drops values from memory, with the store's lock held: see mvcc.Store.Offload. It may run
@@ -83,6 +90,8 @@ func (m *Machine) withStore(work func(*mvcc.Store) error) error {
 	h := m.currentStore.Load()
 	if h != nil {
 		h.refCount.Add(1)
+		h.maintenance.Add(1)
+		defer h.maintenance.Done()
 	}
 	m.mu.RUnlock()
 	if h == nil {

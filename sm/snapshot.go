@@ -74,6 +74,7 @@ func (m *Machine) RecoverInPlace(r io.Reader, stop <-chan struct{}) error {
 		return fmt.Errorf("discard the state before a snapshot: %w", err)
 	}
 	return m.replace(old, next, func() error {
+		old.maintenance.Wait() // it keeps the old files, and could not finish once the new ones have filled the disk
 		if err := m.receive(next, r, stop); err != nil {
 			return fmt.Errorf("recover from a snapshot: %w", err)
 		}

@@ -1,12 +1,16 @@
 package sm
 
 import (
+	"errors"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/redoubt-db/redoubt/mvcc"
 )
 
 // After a power loss before any write, the directory has the old state, none, or the new one, and
@@ -53,5 +57,23 @@ func TestPowerLossDuringRecoverInPlace(t *testing.T) {
 	}
 	if len(seen) != 3 || !seen[0] {
 		t.Errorf("the states ended at the entries %v", seen)
+	}
+}
+
+func TestRecoverInPlaceWaitsForMaintenance(t *testing.T) {
+	r := newRig(t, vfs.NewMem())
+	snap := r.snapshot()
+	done := make(chan error, 1)
+	err := r.m.withStore(func(*mvcc.Store) error {
+		go func() { done <- r.m.RecoverInPlace(strings.NewReader(snap), nil) }()
+		select {
+		case <-done:
+			t.Fatal("the new store was built next to the old one")
+		case <-time.After(500 * time.Millisecond):
+		}
+		return nil
+	})
+	if err := errors.Join(err, <-done); err != nil {
+		t.Fatal(err)
 	}
 }
