@@ -38,7 +38,7 @@ var activities = []activity{
 	{"receive", 3, receiveSnapshot},
 }
 
-var shortForm = []string{"backup+feed", "send+bgsave"}
+var shortForm = []string{"backup+feed"}
 
 // No write is refused, no disk fills up, and each activity succeeds.
 func TestActivitiesFitTheDisk(t *testing.T) {

@@ -21,7 +21,7 @@ import (
 )
 
 var (
-	all       = flag.Bool("all", false, "run each activity and each pair, instead of a few pairs")
+	all       = flag.Bool("all", false, "run each activity and each pair, instead of one pair")
 	megabytes = flag.Int("megabytes", 128, "maxmemory")
 	program   = flag.String("program", "", "the server, instead of a new build")
 )
