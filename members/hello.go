@@ -112,6 +112,7 @@ type helloRequest struct {
 	runID                      string            // of this process
 	expectedMemberID           uint64            // the member that is expected to answer; 0 for any
 	request                    lifecycle.Request // to the leader; releases before 0.9.0 ignore it
+	sourceAddress              string            // of the connection, as the sender sees it; may be ""
 }
 
 // involvesLocal reports whether the request is from or for a local member. Such a request claims no
@@ -120,10 +121,15 @@ func (r helloRequest) involvesLocal() bool {
 	return nodeid.IsLocal(r.nodeID) || nodeid.IsLocal(r.expectedMemberID)
 }
 
+func (r helloRequest) send(c *client.Conn) (client.Reply, error) {
+	r.sourceAddress = c.LocalAddr()
+	return c.Do(dialMax, r.args()...)
+}
+
 func (r helloRequest) args() []string {
 	return []string{"RAFT", "HELLO", strconv.FormatUint(r.groupID, 10), strconv.FormatUint(r.nodeID, 10), r.raftAddress, r.clientAddress,
 		r.runID,
-		strconv.FormatUint(r.expectedMemberID, 10), string(r.request)}
+		strconv.FormatUint(r.expectedMemberID, 10), string(r.request), r.sourceAddress}
 }
 
 // parseIntroduction parses the arguments after RAFT HELLO. Early versions sent four.
@@ -140,6 +146,9 @@ func parseIntroduction(args [][]byte) (i helloRequest, errReply resp.Value) {
 	}
 	if len(args) > 6 {
 		i.request = lifecycle.Request(args[6])
+	}
+	if len(args) > 7 {
+		i.sourceAddress = string(args[7])
 	}
 	switch {
 	case errors.Join(errs[:]...) != nil:
@@ -304,8 +313,8 @@ func pairs(r client.Reply) (list [][2]string) {
 }
 
 // AnswerHello returns the reply to RAFT HELLO. args are the arguments after these two words, with
-// which a node that belongs to a group introduces itself.
-func (g *Group) AnswerHello(args [][]byte) resp.Value {
+// which a node that belongs to a group introduces itself. from is the connection's remote address.
+func (g *Group) AnswerHello(args [][]byte, from string) resp.Value {
 	var requester uint64
 	l, isDuplicate := g.Lifecycle, false
 	if len(args) >= 4 {
@@ -316,6 +325,7 @@ func (g *Group) AnswerHello(args [][]byte) resp.Value {
 		case i.groupID == g.replica.Cluster():
 			requester, isDuplicate = i.nodeID, l.identities.isDuplicate(i)
 			if !isDuplicate && l.identities.admits(i.nodeID, i.runID, i.clientAddress, i.raftAddress) {
+				i.noteSource(&g.Dialer, from)
 				g.recordHello(i)
 			}
 		case i.expectedMemberID != 0 && !i.involvesLocal() && !slices.Contains(g.JoinPlan.neighborGroups, i.groupID):

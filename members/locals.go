@@ -114,7 +114,7 @@ func sleep(ctx context.Context, d time.Duration) {
 // is normal and must raise no alarm at either end.
 func (l *localMembers) ask(c *client.Conn, node uint64) bool {
 	g, sentAt := l.g, l.g.Clock.Mono()
-	reply, err := c.Do(dialMax, g.introduction(node, "").args()...)
+	reply, err := g.introduction(node, "").send(c)
 	if err != nil {
 		return false
 	}

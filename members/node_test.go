@@ -158,7 +158,7 @@ func (n *node) close() {
 func (n *node) answer(args [][]byte, _ bool) resp.Value {
 	switch {
 	case isRaft(args, "HELLO"):
-		return n.AnswerHello(args[2:])
+		return n.AnswerHello(args[2:], "")
 	case isRaft(args, "ADD"):
 		id, _ := strconv.ParseUint(string(args[2]), 16, 64)
 		if err := n.Add(sm.Member{NodeID: id, RaftAddress: string(args[3]), ClientAddress: string(args[4])}); err != nil {

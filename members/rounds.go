@@ -62,7 +62,7 @@ func (g *Group) sendHello(address string, c *client.Conn) *client.Conn {
 	defer context.AfterFunc(g.ctx, func() { c.Close() })()
 	expectedID, sentAt := g.memberAt(address), g.Clock.Mono()
 	start := time.Now()
-	r, err := c.Do(dialMax, g.introduction(expectedID, g.voteRequest()).args()...)
+	r, err := g.introduction(expectedID, g.voteRequest()).send(c)
 	var h *HelloReply
 	if err == nil {
 		h, err = parseHello(r)

@@ -222,3 +222,6 @@ func (r Reply) Pairs() map[string]string {
 	}
 	return m
 }
+
+// LocalAddr returns the address of this end of the connection.
+func (c *Conn) LocalAddr() string { return c.netConn.LocalAddr().String() }

@@ -27,7 +27,7 @@ func (d *Dialer) TCP(ctx context.Context, address string, skip int) (net.Conn, e
 		return connect(ctx, address)
 	}
 	ips, err := d.Lookup(ctx, host)
-	if err != nil {
+	if ips = d.withCaller(host, ips); len(ips) == 0 {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
 	}
 	addresses := make([]string, len(ips))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 )
@@ -17,7 +18,8 @@ const (
 	lookupMax = time.Minute // enough for a silent nameserver and several search domains
 	// freshWaitMax is how long after the start of a lookup its result is preferred to the last one.
 	freshWaitMax = 100 * time.Millisecond
-	hostsMax     = 4096 // whose addresses are remembered; far more than a cluster has nodes
+	callerAgeMax = 3 * time.Second // members call each other every second
+	hostsMax     = 4096            // whose addresses are remembered; far more than a cluster has nodes
 )
 
 // Dialer remembers the addresses of hosts. The zero value is ready, and any goroutine may use it.
@@ -33,6 +35,9 @@ type hostRecord struct {
 	ips    []netip.Addr // of the last lookup that succeeded; never changed in place
 	err    error        // of the last lookup
 	usedAt time.Time
+
+	caller   netip.Addr // see NoteCaller
+	calledAt time.Time
 
 	lookupStartedAt time.Time
 	lookupDone      chan struct{} // nil unless a lookup runs
@@ -71,6 +76,25 @@ func (d *Dialer) Lookup(ctx context.Context, host string) ([]netip.Addr, error) 
 		return nil, h.err
 	}
 	return nil, &net.DNSError{Name: host, Err: "no answer yet", IsTimeout: true}
+}
+
+// NoteCaller records that a host has just called from an address. For some seconds, TCP tries that
+// address after those of the nameserver, whose cache may still have the address of a replaced pod.
+func (d *Dialer) NoteCaller(host string, ip netip.Addr) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	h := d.record(host)
+	h.caller, h.calledAt = ip, time.Now()
+}
+
+func (d *Dialer) withCaller(host string, ips []netip.Addr) []netip.Addr {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	h := d.record(host)
+	if time.Since(h.calledAt) > callerAgeMax || slices.ContainsFunc(ips, func(ip netip.Addr) bool { return ip.Unmap() == h.caller }) {
+		return ips
+	}
+	return append(slices.Clone(ips), h.caller)
 }
 
 // record returns the record of a host. A new one may displace the least recently used.

@@ -161,3 +161,28 @@ func TestLinkLocalAddressKeepsItsInterface(t *testing.T) {
 		t.Errorf("got %v, %v", ips, err)
 	}
 }
+
+func TestAddressOfACallerIsTriedForSomeSeconds(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	at := listener.Addr().(*net.TCPAddr).AddrPort()
+	for _, stale := range []nameserver{{ip: "::1"}, {err: &net.DNSError{IsNotFound: true}}} {
+		var current atomic.Pointer[nameserver]
+		current.Store(&stale)
+		d := dialerWith(&current)
+		d.NoteCaller("pod", at.Addr())
+		for _, want := range []bool{true, false} {
+			conn, err := d.TCP(t.Context(), fmt.Sprint("pod:", at.Port()), 0)
+			if err == nil {
+				conn.Close()
+			}
+			if (err == nil) != want {
+				t.Errorf("with %+v: %v, want a connection: %v", stale, err, want)
+			}
+			d.hosts["pod"].calledAt = time.Now().Add(-2 * callerAgeMax)
+		}
+	}
+}

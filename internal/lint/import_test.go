@@ -191,6 +191,7 @@ var mayImport = map[string]string{
 		backup/archive internal/objectstore/location internal/pemfile`,
 
 	"cmd/redoubt/internal/descriptors": "",
+	"cmd/redoubt/internal/healthcheck": "",
 	"cmd/redoubt/internal/logfile":     "",
 	"cmd/redoubt/internal/pidfile":     "",
 	"cmd/redoubt/internal/procs":       "",

@@ -28,7 +28,7 @@ if len(sys.argv) == 3:
 
 HELM, WORK = sys.argv[2], pathlib.Path(sys.argv[3])
 DIST = pathlib.Path(__file__).resolve().parents[2] / "dist"
-ENTRYPOINT = json.loads(re.search(r"^ENTRYPOINT (.*)", (DIST / "container/Containerfile").read_text(), re.M)[1])
+ENTRYPOINT = json.loads(re.findall(r"^ENTRYPOINT (.*)", (DIST / "container/Containerfile").read_text(), re.M)[-1])
 HOSTS, TLS, PROGRAM = WORK / "hosts", WORK / "tls", WORK / "redoubt"
 TIMEOUT = 90  # seconds for any one thing to happen
 
@@ -36,6 +36,7 @@ secrets = {"password": {"password": '--an "awkward" $(POD) pass\\word'},
            "s3": {"AWS_ACCESS_KEY_ID": "the-access-key", "AWS_SECRET_ACCESS_KEY": "the-secret-key"}}
 numbers = itertools.count(2)
 running = {}  # Pod by name
+cached_ips = {}  # by the name of a pod: what a nameserver's cache still answers
 keys = 0  # written so far
 
 
@@ -66,7 +67,7 @@ def render(**values):
 
 
 def publish_names():
-    HOSTS.write_text("127.0.0.1 localhost\n" + "".join(f"{p.ip} {p.host}\n" for p in running.values()))
+    HOSTS.write_text("127.0.0.1 localhost\n" + "".join(f"{cached_ips.get(p.name, p.ip)} {p.host}\n" for p in running.values()))
 
 
 class Pod:
@@ -359,6 +360,20 @@ def test_locals():
     check("the local members have come and gone", 3)
 
 
+def test_stale_names():
+    """Replaces a pod, with and without its volume, while its name keeps leading to its old address."""
+    objects = render(tls={"secretName": "tls"})
+    apply(objects)
+    check("a group", 3)
+    for loses_volume in False, True:
+        pod = running["db-redoubt-s0-1"]
+        cached_ips[pod.name] = pod.ip
+        pod.delete(volume=loses_volume)
+        apply(objects)
+        check("a pod was replaced, and its name is stale", 3)
+    cached_ips.clear()
+
+
 def test_restore():
     global keys
     run("install", "-d", "-m", "777", WORK / "backups", WORK / "key")
@@ -403,7 +418,7 @@ run("sh", "-ec", f"""mount -t tmpfs none /run; mount --bind {HOSTS} /etc/hosts; 
     $new -subj /CN=ca -keyout {WORK}/ca.key -out {TLS}/ca.crt
     $new -subj /CN=member -keyout {TLS}/tls.key -out {TLS}/tls.crt -CA {TLS}/ca.crt -CAkey {WORK}/ca.key \
         -addext basicConstraints=CA:FALSE -addext 'subjectAltName={names}' -addext extendedKeyUsage={usages}""")
-for test in test_group, test_shards, test_cache, test_locals, test_restore:
+for test in test_group, test_shards, test_cache, test_locals, test_stale_names, test_restore:
     if os.environ.get("ONLY", "") in test.__name__:
         test()
         uninstall()

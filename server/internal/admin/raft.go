@@ -172,8 +172,8 @@ func (nd raftHandlers) raftMembers(_ *clients.Session, _ [][]byte) resp.Value {
 
 // raftHello runs RAFT HELLO. It returns the identity and state of this node, and records those of
 // the caller.
-func (nd raftHandlers) raftHello(_ *clients.Session, args [][]byte) resp.Value {
-	return nd.Group.AnswerHello(args[2:])
+func (nd raftHandlers) raftHello(s *clients.Session, args [][]byte) resp.Value {
+	return nd.Group.AnswerHello(args[2:], s.Peer().RemoteAddr)
 }
 
 func (nd raftHandlers) raftSyncClock(s *clients.Session, _ [][]byte) resp.Value {
