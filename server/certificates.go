@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"os"
 	"sync/atomic"
 	"time"
 
@@ -20,6 +21,7 @@ type certificateReloader struct {
 	configChanged chan struct{}          // the TLS configuration has changed
 	reloadErr     atomic.Pointer[string] // why the changed files cannot be loaded; nil if they can
 	memberErr     atomic.Pointer[error]  // see tlsconf.ActiveConfig.NewMemberProblem; nil before the first check
+	requests      <-chan os.Signal       // Options.ReloadCertificates
 	peers         func() tlsconf.Peers
 }
 
@@ -49,6 +51,8 @@ func (c *certificateReloader) run(ctx context.Context) {
 		}
 		select {
 		case <-due:
+			lastReload, failures = time.Now(), c.reload(failures)
+		case <-c.requests:
 			lastReload, failures = time.Now(), c.reload(failures)
 		case <-c.configChanged:
 		case <-ctx.Done():

@@ -3,11 +3,14 @@ package server
 import (
 	"fmt"
 	"log/slog"
+	"net"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp/words"
 )
 
@@ -60,6 +63,16 @@ func (srv *Server) reviewSettings() {
 	}
 	loud = append(loud, srv.users.Warning(), srv.memoryWarning(), retentionWarning(view))
 	srv.configWarnings.update(srv.log, slices.DeleteFunc(loud, func(text string) bool { return text == "" }), quiet)
+}
+
+// warnIfUnprotected only logs, since the network itself may keep strangers out.
+func warnIfUnprotected(log *slog.Logger, view *conf.View, defaultUser *acl.User) {
+	isRemote := func(host string) bool { return host != "localhost" && !net.ParseIP(host).IsLoopback() }
+	if defaultUser.Open() && !view.Bool("protected-mode") && view.Int("port") != 0 &&
+		slices.ContainsFunc(members.BoundHosts(view), isRemote) {
+		log.Warn("Whoever reaches this node's port can read and change all data without a password. Set requirepass, unless the " +
+			"network keeps strangers out")
+	}
 }
 
 func retentionWarning(view *conf.View) string {

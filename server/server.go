@@ -51,6 +51,8 @@ type Options struct {
 	// Restarted says that this startup follows a call of Restart. It then changes none of the
 	// group's directives and users, whatever Conf has.
 	Restarted bool
+	// ReloadCertificates makes the node read its TLS files again at each signal. It may be nil.
+	ReloadCertificates <-chan os.Signal
 	// Heavy is called at the beginning and at the end of work that keeps a CPU busy for a long
 	// time. It must return quickly. It may be nil.
 	Heavy func(begins bool)
@@ -172,6 +174,7 @@ func Open(o Options) (_ *Server, err error) {
 		return nil, err
 	}
 	srv.diskErrors.log = srv.log
+	srv.certificates.requests = o.ReloadCertificates
 	srv.diskSpace.Conf = srv.conf
 	srv.diskSpace.Log = srv.log
 	srv.diskSpace.OnFull = srv.onDiskFull
@@ -315,6 +318,7 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 		return err
 	}
 	srv.reviewSettings()
+	warnIfUnprotected(srv.log, srv.conf.View(), srv.users.Default())
 	srv.readiness.startingUp.Store(false)
 	srv.group.RequestRound()
 	srv.replica.ReadIndex(func(error) {}) // a single node needs one confirmed read before it can read without Raft: see IsSingleNode

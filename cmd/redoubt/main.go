@@ -18,7 +18,10 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/descriptors"
+	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/healthcheck"
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/logfile"
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/pidfile"
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/procs"
@@ -26,7 +29,6 @@ import (
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/memory"
 	"github.com/redoubt-db/redoubt/server"
-	"golang.org/x/sys/unix"
 )
 
 func main() {
@@ -51,6 +53,8 @@ func run(args []string, publicPerm os.FileMode) error {
 		case "-v", "--version":
 			fmt.Println(versionLine())
 			return nil
+		case "--health-check":
+			return healthcheck.Check()
 		case "-h", "--help", "help":
 			fmt.Print(usage)
 			return nil
@@ -164,8 +168,14 @@ func serve(set *conf.Set, logger *slog.Logger, logQueue *logfile.Queue, files de
 	manager := systemd.New(os.Getenv("NOTIFY_SOCKET"))
 	started := manager.Starting("Loading the data, or waiting for a quorum of the cluster")
 	recordPanics(set.String("dir"))
+	reloads := make(chan os.Signal, 1)
+	signal.Notify(reloads, syscall.SIGHUP)
+	o.ReloadCertificates = reloads
+	reportHealthy := prepareHealthCheck(set, logger)
 	srv, err := open(o, signals, shutdown)
-	started()
+	if started(); manager != nil {
+		delayAddressError(err, signals)
+	}
 	if srv == nil || err != nil {
 		return err
 	}
@@ -176,6 +186,7 @@ func serve(set *conf.Set, logger *slog.Logger, logQueue *logfile.Queue, files de
 	debug.FreeOSMemory() // frees the garbage of startup now; the collector would wait until the heap has doubled
 	logger.Info("Ready to accept connections", "addresses", strings.Join(srv.Addresses(), " "))
 	manager.Ready()
+	reportHealthy()
 	select {
 	case sig := <-signals:
 		logger.Info("Received " + strings.ToUpper(sig.String()) + ", stopping")

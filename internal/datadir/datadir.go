@@ -63,11 +63,12 @@ const (
 // closed. It waits a few seconds for a process that may be exiting. Its errors say what to do.
 func Lock(dir string) (*os.File, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("cannot make the data directory: %w; name another with --dir", err)
+		return nil, fmt.Errorf("cannot make the data directory: %w; name another with --dir%s", err, ownerAdvice(dir, err))
 	}
 	lock, err := os.OpenFile(filepath.Join(dir, lockName), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("cannot write in the data directory: %w; check its owner and permissions, or name another with --dir", err)
+		return nil, fmt.Errorf("cannot write in the data directory: %w; check its owner and permissions, or name another with --dir%s",
+			err, ownerAdvice(dir, err))
 	}
 	for began := time.Now(); unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB) != nil; time.Sleep(lockEvery) {
 		if time.Since(began) < lockTimeout {

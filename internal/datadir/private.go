@@ -2,9 +2,11 @@ package datadir
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 )
 
 const nonOwnerBits = 0o077
@@ -39,4 +41,19 @@ func restrictOne(path string, d fs.DirEntry, err error) error {
 		return err
 	}
 	return os.Chmod(path, info.Mode().Perm()&^nonOwnerBits)
+}
+
+// ownerAdvice returns the end of a message about a directory that this user may not write to. In a
+// container without a shell, nothing else shows the user.
+func ownerAdvice(dir string, err error) string {
+	if !errors.Is(err, fs.ErrPermission) {
+		return ""
+	}
+	quoted := "'" + strings.ReplaceAll(dir, "'", `'\''`) + "'"
+	command := fmt.Sprintf("chown -R %d:%d %s", os.Geteuid(), os.Getegid(), quoted)
+	if !exists(dir) {
+		command = "mkdir -p " + quoted + " && " + command
+	}
+	return fmt.Sprintf(". This process runs as user %d. Run it as the directory's owner, or give the directory to that user, in a "+
+		"container with the volume's path on the host: %s", os.Geteuid(), command)
 }

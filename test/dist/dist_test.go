@@ -73,7 +73,8 @@ func inImage(t *testing.T, args []string) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, rest, _ := strings.Cut(string(text), "\nENTRYPOINT ")
+	_, defaultImage, _ := strings.Cut(string(text), "\nFROM scratch")
+	_, rest, _ := strings.Cut(defaultImage, "\nENTRYPOINT ")
 	var entry []string
 	if err := json.NewDecoder(strings.NewReader(rest)).Decode(&entry); err != nil {
 		t.Fatal(err)
