@@ -36,6 +36,9 @@ help: ## List the targets.
 package: ## Build a .deb and a tarball in dist/out. ARCHS="amd64 arm64"
 	bash dist/package.sh
 
+release: ## Build all files that a release publishes in dist/out, with their checksums. It needs helm.
+	bash dist/release.sh
+
 docs: ## Generate docs/commands.md, docs/configuration.md and docs/metrics.md.
 	$(TEST) ./conf -run TestDocumentation -args -rewrite
 	$(TEST) ./server -run TestCommandsPage -args -rewrite
@@ -141,6 +144,9 @@ kubernetes: build $(KUBERNETES)/bin/helm ## Move kube-apiserver from etcd and ba
 helm: build $(KUBERNETES)/bin/helm ## Test the Helm chart on kube-apiserver, and run its pods as processes. It needs micromamba and root.
 	$(MAKE) suite NAME=outside/etcd RUN=TestHelmChart ARGS="-kubernetes $(KUBERNETES)/bin"
 	test/dist/pods.py ./redoubt $(KUBERNETES)/bin/helm
+
+guests: build package ## Test the package, the images and the chart in a Debian guest under QEMU. It needs root and micromamba. ONLY=image
+	bash test/guests/run.sh '$(value ONLY)'
 
 bench: ## Measure the figures of docs/benchmarks.md. ARGS="one-node -only SET"; ARGS=help lists the subcommands.
 	go run ./bench $(or $(ARGS),all)
