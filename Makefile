@@ -30,6 +30,9 @@ build: ## Build ./redoubt.
 run: build ## Build ./redoubt, and run a node on 127.0.0.1:6379. ARGS="--port 7000"
 	./redoubt $(ARGS)
 
+demo: build ## Run a cache of three with a local member in a temporary folder, and kill its leader on a key.
+	@go run ./examples/demo
+
 help: ## List the targets.
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-16s %s\n", $$1, $$2 }' Makefile
 

@@ -3,6 +3,7 @@ package clients
 import (
 	"bytes"
 	"reflect"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -72,13 +73,21 @@ func (c *steppedClient) runUntil(what string, holds func() bool) {
 	})
 }
 
-// gets runs the loop until every command is answered, and expects these parts in this order.
+// gets runs the loop until every command is answered, and expects these parts in this order, and no
+// error that they do not name. Without parts, it discards the replies.
 func (c *steppedClient) gets(parts ...string) {
 	c.t.Helper()
 	c.runUntil("all commands are answered", func() bool {
 		return c.closed || !c.mustWait() && c.pending.count() == 0 && c.replies.IsEmpty()
 	})
 	rest, found := c.socket.String(), false
+	for line := range strings.Lines(rest) {
+		code, _, _ := strings.Cut(line, " ")
+		isNamed := func(part string) bool { return strings.Contains(part, code) || strings.Contains(line, part) }
+		if line[0] == '-' && len(parts) > 0 && !slices.ContainsFunc(parts, isNamed) {
+			c.t.Errorf("got the error %q, want %.100q", line, parts)
+		}
+	}
 	for _, part := range parts {
 		if _, rest, found = strings.Cut(rest, part); !found {
 			c.t.Errorf("got %.300q, want %.100q", c.socket.String(), parts)

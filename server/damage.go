@@ -78,13 +78,15 @@ func withOpenAdvice(dir string, err error) error {
 	text := words.OneLine(err.Error())
 	var network *net.OpError
 	for _, other := range []error{
-		replica.ErrInUse, replica.ErrNewer, replica.ErrRemoved, replica.ErrAddress, unix.EMFILE, unix.EADDRINUSE,
+		replica.ErrInUse, replica.ErrNewer, replica.ErrRemoved, replica.ErrAddress, unix.EMFILE,
 	} {
 		if errors.Is(err, other) {
 			return errors.New(text)
 		}
 	}
 	switch {
+	case errors.Is(err, unix.EADDRINUSE):
+		return fmt.Errorf("%s; that is the Raft port, by default the client port plus 10000: raft-port sets another", text)
 	case errors.Is(err, sm.ErrNewer):
 		return fmt.Errorf("%s; start that version on %s again", text, dir)
 	case errors.Is(err, unix.EACCES), errors.Is(err, unix.EPERM), errors.Is(err, unix.EROFS):

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -66,6 +67,11 @@ func addShards(first backup.Remote, addresses []string) error {
 		return err
 	}
 	defer c.Close()
+	// A user who may not read the configuration gets no warning.
+	if r, _ := c.Do(addShardTimeout, "CONFIG", "GET", "sentinel-port"); client.Number(r.Pairs()["sentinel-port"]) != 0 {
+		fmt.Fprintln(os.Stderr, "Warning: sentinel-port is set, but shards refuse Sentinel lookups. "+
+			"Such clients need one address or cluster mode instead.")
+	}
 	for _, address := range addresses { // for a shard that was added before, ADD only records its addresses
 		if _, err := c.Do(addShardTimeout, "RAFT", "SHARD", "ADD", address); err != nil {
 			return err

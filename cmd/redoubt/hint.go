@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/redoubt-db/redoubt/conf"
@@ -11,14 +13,29 @@ import (
 // typosMax is the largest edit distance at which a directive is suggested for a misspelled one.
 const typosMax = 2
 
-// withHint adds advice to the error of a command line that names a directive, a file or a tool that
-// does not exist.
+// withHint adds advice to the error of a command line that names a directive, a value, a file or a
+// tool that does not exist.
 func withHint(err error, args []string) error {
-	if hint := hintFor(args); hint != "" {
+	if hint := cmp.Or(valuesHint(err), hintFor(args)); hint != "" {
 		return fmt.Errorf("%w\n%s", err, hint)
 	}
 	return err
 }
+
+// valuesHint names the values that an error leaves out in order to keep the text of Redis.
+func valuesHint(err error) string {
+	line, listed, ok := strings.Cut(err.Error(), "must be one of the following: ")
+	for _, d := range conf.Directives() {
+		others, isLonger := strings.CutPrefix(strings.Join(d.Values, ", "), strings.TrimSpace(listed)+", ")
+		if ok && isLonger && strings.Contains(strings.ToLower(line), d.Name) {
+			return "It may also be one of: " + others
+		}
+	}
+	return ""
+}
+
+// directiveByClientFlag has the directives that correspond to flags of redis-cli.
+var directiveByClientFlag = map[string]string{"-p": "port", "-h": "bind", "-a": "requirepass", "-s": "unixsocket"}
 
 func hintFor(args []string) string {
 	if len(args) == 0 {
@@ -38,6 +55,9 @@ func hintFor(args []string) string {
 		known = append(append(known, d.Name), d.Aliases...)
 	}
 	for _, a := range args {
+		if name := cmp.Or(directiveByClientFlag[a], strings.TrimPrefix(a, "-")); name != a && slices.Contains(known, name) {
+			return fmt.Sprintf("There is no %s; did you mean --%s?", a, name)
+		}
 		name, ok := strings.CutPrefix(a, "--")
 		if !ok || name == "" {
 			continue

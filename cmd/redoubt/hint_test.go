@@ -1,6 +1,11 @@
 package main
 
-import "testing"
+import (
+	"strings"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/conf"
+)
 
 func TestHints(t *testing.T) {
 	for _, c := range []struct {
@@ -16,10 +21,28 @@ func TestHints(t *testing.T) {
 			`import, export, add-shards. See redoubt --help`},
 		{[]string{"--prot=7000"}, "There is no --prot; did you mean --port?"},
 		{[]string{"--port=x"}, ""},
+		{[]string{"-p", "7000"}, "There is no -p; did you mean --port?"},
+		{[]string{"--port", "7000", "-dir", "d"}, "There is no -dir; did you mean --dir?"},
+		{[]string{"--dir", "port", "--bind", "-::1"}, ""},
 		{nil, ""},
 	} {
 		if got := hintFor(c.args); got != c.want {
 			t.Errorf("%q: %q, want %q", c.args, got, c.want)
+		}
+	}
+}
+
+func TestWrongValueListsAllValues(t *testing.T) {
+	for _, d := range conf.Directives() {
+		args := []string{"--" + d.Name, "nonsense"}
+		if d.Kind != conf.Enum {
+			continue
+		}
+		_, _, err := conf.LoadOver(nil, args, nil)
+		for _, value := range d.Values {
+			if err == nil || !strings.Contains(withHint(err, args).Error(), value) {
+				t.Errorf("%s: %s is missing in %v", d.Name, value, err)
+			}
 		}
 	}
 }

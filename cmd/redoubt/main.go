@@ -79,7 +79,8 @@ func run(args []string, publicPerm os.FileMode) error {
 	defer logQueue.Drain(logDrainMax)
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT) // before the log and the pidfile show the process ID
-	logger.Info("Redoubt is starting", "version", version, "pid", os.Getpid())
+	logger.Info("Redoubt is starting", "version", version, "pid", os.Getpid(), "dir", set.String("dir"),
+		"durability", set.String("durability"))
 	logNotices(logger, notices)
 	files, err := budgetDescriptors(set, logger)
 	if err != nil {
@@ -322,6 +323,9 @@ Examples:
        redoubt --port=7777 --dir=/var/lib/redoubt
        redoubt --port 7777 --maxmemory 2gb --requirepass secret
        redoubt --port 7002 --dir b --join 127.0.0.1:7001 (a further node of a cluster)
+       redoubt --port 7001 --dir a --initial-cluster 127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003
+               (one of three nodes that form a cluster; start the others with the same list)
+       redoubt dist/cache.conf --maxmemory 2gb (a cache: it evicts keys, and syncs in the background)
        redoubt backup --from 127.0.0.1:7001 --out monday.backup
        redoubt restore --from monday.backup --dir c (a new group with one member)
        redoubt restore --from s3://bucket/prod --to-time 2027-01-08T17:03:11Z --dir c

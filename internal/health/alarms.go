@@ -197,3 +197,12 @@ func IsRaised(alarms []Alarm, name, node string) bool {
 func (a *Alarm) problem() string {
 	return strings.ReplaceAll(KindOf(a.Name).ProblemText, "{member}", a.Member)
 }
+
+// Attribution returns the words between the name of an alarm and its member. A member that is lost
+// has not raised its alarm itself.
+func Attribution(alarm string) string {
+	if alarm == Lost {
+		return "raised for"
+	}
+	return "raised by"
+}

@@ -200,6 +200,8 @@ var mayImport = map[string]string{
 
 	"bench": "command test/cluster test/link test/process test/wire",
 
+	"examples/demo": "internal/client",
+
 	// The client of the tutorial, in a module of its own.
 	"examples/go": "",
 

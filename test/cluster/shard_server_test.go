@@ -137,7 +137,15 @@ func TestWatchDoesNotWaitForFrozenLeader(t *testing.T) {
 	leader.Pause()
 	defer leader.Resume()
 	r.untilContains(entry, "1", "GET", "b")
-	c.Match("GET b", "1", "MULTI", "OK", "INCR b", "QUEUED", "EXEC", "nil|<2>")
+	c.Match("GET b", "1", "MULTI", "OK", "INCR b", "QUEUED")
+	switch reply := c.Run("EXEC"); reply { // the watch may be lost with its leader
+	case "(nil)":
+		c.Match("GET b", "1")
+	case "[(integer) 2]":
+		c.Match("GET b", "2")
+	default:
+		t.Errorf("EXEC: %s", reply)
+	}
 }
 
 func TestShardChannelsEndWithTheDirectives(t *testing.T) {

@@ -60,11 +60,12 @@ var exceptions = []exception{
 
 	// The source must have everything that these name: see references.
 	{"install|kubernetes", `docker `, notRun, ""},                       // needs a container engine
-	{"README", `git clone`, notRun, ""},                                 // needs the network
+	{"README", `make demo$`, notRun, ""},                                // waits for keys; examples/demo has its test
 	{"README", `make run$`, notRun, ""},                                 // would take port 6379
 	{"README", `make test$`, notRun, ""},                                // would run itself
 	{"design/.*", `make |(\w+=\d+ )?go test|server=|test/`, notRun, ""}, // starts other tests, for up to a day
 
+	{"design/extending", `\{Name:`, notExample, ""},                           // excerpts of the source
 	{"search", `FT\.(CREATE|HYBRID) index `, notExample, ""},                  // syntax
 	{"architecture|design/shards", ` +Redis clients|target `, notExample, ""}, // diagrams
 	{"design/(reads|simulation)", `renew;| +0\.\d+ +member`, notExample, ""},  // traces of planted bugs

@@ -56,6 +56,7 @@ type application struct {
 	acknowledged    map[int64]bool // the values of the last counter
 	duplicateCounts int
 	writesByPage    map[int][]pageWrite
+	pageBySerial    map[int64]int // also of requests that were not sent whole
 }
 
 type connection struct {
@@ -68,11 +69,12 @@ type connection struct {
 type pageWrite struct {
 	serial             int64
 	sendStart, sendEnd time.Time
+	acknowledgedAt     time.Time // zero after an error or a timeout
 }
 
 func newApplication(addresses []string, config *tls.Config, s scenario) *application {
 	a := &application{addresses: addresses, tls: config, kind: s.kind, pageCount: s.pageCount(), acknowledged: map[int64]bool{},
-		writesByPage: map[int][]pageWrite{}}
+		writesByPage: map[int][]pageWrite{}, pageBySerial: map[int64]int{}}
 	random, value := rand.NewChaCha8([32]byte{}), make([]byte, partBytes-serialBytes)
 	for range 1000 {
 		_, _ = random.Read(value)
@@ -160,13 +162,21 @@ func (a *application) exchange(c *connection) (ok bool, err error) {
 	page := rand.IntN(a.pageCount/len(a.addresses))*len(a.addresses) + c.server
 	write := pageWrite{serial: a.sent.Add(1), sendStart: time.Now()}
 	request, replyCount := a.encode(page, write.serial)
+	a.mu.Lock()
+	a.pageBySerial[write.serial] = page
+	a.mu.Unlock()
 	if _, err := request.WriteTo(c.Conn); err != nil {
 		return false, err
 	}
 	write.sendEnd = time.Now()
-	a.mu.Lock()
-	a.writesByPage[page] = append(a.writesByPage[page], write)
-	a.mu.Unlock()
+	defer func() {
+		if ok {
+			write.acknowledgedAt = time.Now()
+		}
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.writesByPage[page] = append(a.writesByPage[page], write)
+	}()
 	var line []byte
 	ok = true
 	for range replyCount {

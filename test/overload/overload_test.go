@@ -208,12 +208,19 @@ func (g *group) checkPages(t *testing.T, s scenario) {
 			continue
 		}
 		key := partKey(page, page%*partsPerPage)
-		serial, err := strconv.ParseInt(c.MustDo(t, "GETRANGE", key, "0", strconv.Itoa(serialBytes-1)).Text, 10, 64)
-		i := slices.IndexFunc(writes, func(w pageWrite) bool { return w.serial == serial })
-		if err != nil || i < 0 {
+		value := c.MustDo(t, "GETRANGE", key, "0", strconv.Itoa(serialBytes-1)).Text
+		if value == "" { // evicted or deleted
 			continue
 		}
-		if present++; slices.ContainsFunc(writes, func(w pageWrite) bool { return w.sendStart.Sub(writes[i].sendEnd) > simultaneous }) {
+		serial, err := strconv.ParseInt(value, 10, 64)
+		if written, ok := g.app.pageBySerial[serial]; err != nil || !ok || written != page {
+			t.Errorf("%s begins with %q, which nobody has written there", key, value)
+		}
+		i := slices.IndexFunc(writes, func(w pageWrite) bool { return w.serial == serial })
+		if i < 0 { // the request was not sent whole
+			continue
+		}
+		if present++; slices.ContainsFunc(writes, func(w pageWrite) bool { return w.replaces(writes[i], simultaneous) }) {
 			stale++
 		}
 		if s.kind == storesWithExpire && c.MustDo(t, "TTL", key).Int == -1 {
@@ -223,6 +230,13 @@ func (g *group) checkPages(t *testing.T, s scenario) {
 	if stale > 0 || present == 0 {
 		t.Errorf("%d of %d pages are older than their last write", stale, present)
 	}
+}
+
+// replaces reports whether w must be applied after another write. Acknowledged writes get no
+// tolerance.
+func (w pageWrite) replaces(other pageWrite, tolerance time.Duration) bool {
+	areAcknowledged := !w.acknowledgedAt.IsZero() && !other.acknowledgedAt.IsZero()
+	return areAcknowledged && w.sendStart.After(other.acknowledgedAt) || w.sendStart.Sub(other.sendEnd) > tolerance
 }
 
 func (g *group) term(t *testing.T) (term int64) {

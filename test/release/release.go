@@ -95,7 +95,7 @@ func (r Release) build(dir string) error {
 		return err
 	}
 	if _, err := run(source, nil, "go", "build", "-buildvcs=false", "-o", program, "./cmd/redoubt"); err != nil {
-		return fmt.Errorf("release %s does not build. Set %s to a command that builds it: see CONTRIBUTING.md.\n%w",
+		return fmt.Errorf("release %s does not build. Set %s to a command that builds it: see docs/design/releases.md.\n%w",
 			r.Version, BuilderVariable, err)
 	}
 	return nil

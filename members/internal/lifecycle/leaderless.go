@@ -26,7 +26,8 @@ func (s *Situation) decideWithoutLeader() Decision {
 	if len(silent) > 0 {
 		d := decision(Wait, "it finds no leader, and has no answer from %s", strings.Join(silent, ", "))
 		if s.Self.State == Empty {
-			d.Reason += "; " + joinAdvice + "; if no node has data, restart all with today's addresses in initial-cluster"
+			d.Reason += "; start the nodes that do not run yet; " + joinAdvice +
+				"; if no node has data and the addresses have changed, correct initial-cluster on all nodes"
 		}
 		return d
 	}

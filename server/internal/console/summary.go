@@ -68,7 +68,8 @@ func summarize(g *GroupPage) HealthSummary {
 			}
 		}
 	case cause != nil && (cause.Name != health.Lost || len(unreachable) == 0):
-		s.Text = cause.Name + ", raised by " + printable(cause.Member) + ": " + sentence(cause.Reason) + " " + s.Text
+		s.Text = cause.Name + ", " + health.Attribution(cause.Name) + " " + printable(cause.Member) + ": " +
+			sentence(cause.Reason) + " " + s.Text
 	case len(unreachable) > 0:
 		s.addLostMembers(g, unreachable)
 	case link.Source != "":

@@ -62,7 +62,7 @@ func TestWipedMemberDoesNotCount(t *testing.T) {
 	if err := g.Write(&b); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"1 of 2 voters answer", "ALARM LOST, raised by b: why", "LOST: another node answers"} {
+	for _, want := range []string{"1 of 2 voters answer", "ALARM LOST, raised for b: why", "LOST: another node answers"} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("no %q in\n%s", want, &b)
 		}

@@ -33,7 +33,7 @@ func (g *Group) Write(w io.Writer) error {
 		fmt.Fprintf(w, "Replica of %s.\n", printable(link.String()))
 	}
 	for _, a := range g.Alarms {
-		fmt.Fprintf(w, "ALARM %s, raised by %s: %s\n", printable(a.Name), printable(a.Member), printable(a.Reason))
+		fmt.Fprintf(w, "ALARM %s, %s %s: %s\n", printable(a.Name), health.Attribution(a.Name), printable(a.Member), printable(a.Reason))
 	}
 	if len(g.Alarms) == 0 {
 		fmt.Fprintln(w, "No alarm is raised.")
