@@ -152,7 +152,7 @@ func (s *Session) resumeDeferredReads() {
 
 // hasStalledReads reports whether there are deferred reads that the pool is not working on.
 func (s *Session) hasStalledReads() bool {
-	return len(s.pending.deferredReads) > 0 && !s.pending.deferredReadsRunning && !s.closed
+	return len(s.pending.deferredReads) > 0 && !s.pending.deferredReadsRunning && !s.closed && s.sharding.awaitedRelays == 0
 }
 
 // setThrottled stops or resumes the session's parsing. A throttled session polls its socket,
@@ -204,7 +204,7 @@ func (s *Session) closeIdle(before int64) {
 	if s.info.LastUsedNanos.Load() >= before {
 		return
 	}
-	busy := !s.waits.Rules().IsIdle || s.pending.count() > 0 || s.hotKeyCollector.IsRunning()
+	busy := !s.waits.Rules().IsIdle || s.pending.count() > 0 || s.sharding.relayedBytes > 0 || s.hotKeyCollector.IsRunning()
 	if buffered := s.conn.Buffered(); buffered > 0 {
 		taken := s.replies.SentBytes() - int64(buffered)
 		busy = busy || taken != s.output.socketAcceptedBytes

@@ -91,14 +91,14 @@ func (s *Session) deferredReadDone(op *readOp, reply [][]byte) bool {
 	}
 	s.readDoneInPieces(op, reply)
 	for len(s.pending.deferredReads) > 0 && s.pending.deferredReads[0].replyIsReady &&
-		s.replies.BufferedBytes() < readFlushBytes && !s.closed && !s.outputFull() {
+		s.replies.BufferedBytes() < readFlushBytes && !s.closed && !s.outputFull() && s.sharding.awaitedRelays == 0 {
 		*op = s.popDeferredRead()
 		s.readDone(op, resp.Raw(op.readyReply))
 	}
 	if s.closed {
 		return false
 	}
-	if len(s.pending.deferredReads) > 0 && !s.outputFull() {
+	if len(s.pending.deferredReads) > 0 && !s.outputFull() && s.sharding.awaitedRelays == 0 {
 		*op = s.pending.deferredReads[0]
 		return true
 	}

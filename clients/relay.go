@@ -47,7 +47,11 @@ func relay(s *Session, op *sm.LocalOp, reply []byte, mute bool) bool {
 		l.markDirty(s)
 		return true
 	}
-	if s.pending.reads > 0 {
+	isDeferred := !mayHoldOutput(s)
+	if isDeferred {
+		s.sharding.awaitedRelays++
+	}
+	if isDeferred || s.pending.reads > 0 {
 		s.appendDeferred(readOp{session: s, replyIsReady: true, onReply: add})
 	} else {
 		add(resp.None)
@@ -61,11 +65,22 @@ func relay(s *Session, op *sm.LocalOp, reply []byte, mute bool) bool {
 			case publishers != nil:
 				p.Reply = addCounts(p.Reply, publishers, list, receivers)
 			}
+			if isDeferred {
+				s.sharding.awaitedRelays--
+			}
 			p.IsFinal, s.sharding.relayedBytes = true, s.sharding.relayedBytes-size
 			l.markDirty(s)
 		})
 	})
 	return true
+}
+
+// mayHoldOutput reports whether a reply may wait in the session's output. Messages would wait
+// behind it, a redirected invalidation would pass the old value, and later replies would count
+// against client-output-buffer-limit. In those cases it waits among the deferred reads instead.
+func mayHoldOutput(s *Session) bool {
+	limit := s.svc.limits.Load().OutputLimit
+	return !s.isSubscriber() && s.clientCache == nil && limit.Hard == 0 && limit.Soft == 0
 }
 
 // waitsForRelays reports whether a command has to wait until other shards have earlier messages of

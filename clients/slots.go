@@ -31,6 +31,7 @@ type sessionShardState struct {
 	sender          *forward.Sender        // nil until the session forwards a command
 	onUnblocked     func(reply resp.Value) // nil unless CLIENT UNBLOCK waits for a forwarded command
 	relayedBytes    int                    // of its messages that other shards have yet to take: see relay.go
+	awaitedRelays   int                    // requests that hold back its deferred reads: see mayHoldOutput
 	scriptsSoughtAt int64                  // the offset of the last command that has asked other shards for scripts
 
 	proxy *proxyConn    // with servesForwarded: the session's transport, if that is a stream of a link

@@ -44,6 +44,21 @@ func TestOnlyTheReplyWaitsForAMessage(t *testing.T) {
 	there.Match("", "<message news 0>", "", "<message news 1>", "", "<message news 2>")
 }
 
+func TestWaitingReplyDelaysNoMessage(t *testing.T) {
+	t.Parallel()
+	r, one, two := twoShards(t, oneServerArgs...)
+	r.awaitSplit()
+	subscriber := r.dial(one)
+	r.dial(two).Match("SUBSCRIBE news", ".*")
+	subscriber.Match("HELLO 3", ".*", "SUBSCRIBE news own", ".*", "", ".*")
+	two.Pause()
+	defer two.Resume()
+	subscriber.Send("EVAL", "redis.call('SET', KEYS[1], 'sent') redis.call('PUBLISH', 'far', 0) return 7", "1", "{a}state")
+	r.untilContains(one, "sent", "GET", "{a}state")
+	r.dial(one).Send("PUBLISH", "own", "first")
+	subscriber.Match("", "<message own first>")
+}
+
 // Each pipeline counts up its keys in turn. So a later key is never ahead of an earlier one.
 func TestPipelinedScriptsKeepTheirOrderWhileSlotsMove(t *testing.T) {
 	t.Parallel()

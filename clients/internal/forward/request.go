@@ -59,11 +59,12 @@ func (r *Sender) Do(q *Request) {
 	r.send()
 }
 
-// expire ends the parts of a request that are in flight. The next attempt then gives up.
+// expire ends the parts of a request that are in flight. The next attempt then gives up. It spares
+// the stream that has watched keys, since EXEC would fail without it.
 func (r *Sender) expire(q *Request) {
 	q.isOverdue = true
 	for _, st := range r.streams {
-		if r.request == q && st.part != nil {
+		if r.request == q && st.part != nil && st != r.watcher {
 			st.Closed(links.ErrSilent)
 		}
 	}

@@ -46,7 +46,10 @@ type Log[E any] struct {
 
 // Newest passes up to count entries to reply, the newest first.
 func (l Log[E]) Newest(s Session, count int, reply func([]E) resp.Value) resp.Value {
-	asked := max(count, l.Max) // an older entry must not get a higher ID later
+	asked := max(count, min(l.Max, numberedAheadMax))
+	if l.Merge != nil {
+		asked = max(count, l.Max)
+	}
 	return s.AskNodes([]string{Verb, l.Name, strconv.Itoa(asked)}, func(replies []string) resp.Value {
 		if replies == nil {
 			return reply(l.Entries.Newest(count))

@@ -57,3 +57,28 @@ func TestCollectorTakesEachEntryOnce(t *testing.T) {
 		t.Errorf("the entries were taken %v times", taken)
 	}
 }
+
+func TestShortRequestLeavesALongLogUnread(t *testing.T) {
+	nodes := reachable{{}, {}}
+	log := Log[entry]{Entries: nodes[0], Max: 5000, Numbering: &Numbering{},
+		Compare:  func(a, b entry) int { return cmp.Compare(a.ID, b.ID) },
+		Identify: func(e *entry) (*int64, time.Time) { return &e.ID, e.At }}
+	const total = 2000
+	for name := int64(total - 1); name >= 0; name-- {
+		nodes[name%2].entries = append(nodes[name%2].entries, entry{name / 2, name, time.Unix(name, 0)})
+	}
+	for _, count := range []int{1, total, 1, total} {
+		known := len(log.Numbering.ids)
+		log.Newest(nodes[1:], count, func(list []entry) resp.Value {
+			for i := range count {
+				if want := int64(total - 1 - i); list[i].ID != want || list[i].Name != want {
+					t.Fatalf("entry %d of %d is %v", i, count, list[i])
+				}
+			}
+			return resp.OK()
+		})
+		if read := len(log.Numbering.ids) - known; count == 1 && read > total/4 {
+			t.Errorf("a request for one entry has read %d", read)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package grouplog
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -11,13 +12,59 @@ import (
 // left out of some replies does not return with new ones.
 const absentEntriesMax = 16 << 10
 
+// numberedAheadMax is how many entries of each node get an ID even if the client wants fewer. It
+// covers a log of the default length. Older entries get IDs that were skipped for them.
+const numberedAheadMax = 128
+
 // Numbering gives the entries of all nodes IDs that are unique, and grow in the order in which this
 // node first sees them. Collectors skip an entry unless its ID is above all earlier ones, so IDs
 // made from the nodes' clocks would lose some. The zero value is ready for use.
 type Numbering struct {
-	mu     sync.Mutex
-	ids    map[origin]int64
-	nextID int64
+	mu      sync.Mutex
+	ids     map[origin]int64
+	nextID  int64
+	skipped []idRange // in ascending order; at most numberedAheadMax
+}
+
+type idRange struct{ start, end int64 }
+
+// skipTo raises the next ID.
+func (n *Numbering) skipTo(id int64) {
+	if id > n.nextID {
+		n.skipped = append(n.skipped[max(0, len(n.skipped)+1-numberedAheadMax):], idRange{n.nextID, id})
+		n.nextID = id
+	}
+}
+
+// takeSkipped returns the highest ID that was skipped. There must be one.
+func (n *Numbering) takeSkipped() int64 {
+	last := &n.skipped[len(n.skipped)-1]
+	if last.end--; last.end == last.start {
+		n.skipped = n.skipped[:len(n.skipped)-1]
+	}
+	return last.end
+}
+
+// numberOlder gives skipped IDs to the entries that are older than a numbered entry of their node.
+// Both lists and all have the newest entries first. The caller holds the lock.
+func (l Log[E]) numberOlder(lists [][]E, all []E) {
+	n, isOlder := l.Numbering, map[origin]bool{}
+	for _, list := range lists {
+		var newestKnown int64
+		for i := range list {
+			id, at := l.Identify(&list[i])
+			if _, ok := n.ids[origin{at.UnixNano(), *id}]; ok {
+				newestKnown = max(newestKnown, *id)
+			} else if *id < newestKnown {
+				isOlder[origin{at.UnixNano(), *id}] = true
+			}
+		}
+	}
+	for i := range all {
+		if id, at := l.Identify(&all[i]); isOlder[origin{at.UnixNano(), *id}] && len(n.skipped) > 0 {
+			n.ids[origin{at.UnixNano(), *id}] = n.takeSkipped()
+		}
+	}
 }
 
 // origin identifies an entry.
@@ -42,6 +89,7 @@ func (l Log[E]) renumber(lists [][]E) []E {
 	slices.SortStableFunc(all, func(a, b E) int { return createdAt(b).Compare(createdAt(a)) })
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	l.numberOlder(lists, all)
 	current := make(map[origin]int64, len(all))
 	var unseen []*E
 	for i := range slices.Backward(all) {
@@ -52,16 +100,18 @@ func (l Log[E]) renumber(lists [][]E) []E {
 			unseen = append(unseen, &all[i])
 		}
 	}
-	n.nextID = max(n.nextID, total-int64(len(unseen))) // so all nodes usually arrive at the same IDs
+	n.skipTo(total - int64(len(unseen))) // so all nodes usually arrive at the same IDs
 	for _, e := range unseen {
 		id, at := l.Identify(e)
 		current[origin{at.UnixNano(), *id}], *id = n.nextID, n.nextID
 		n.nextID++
 	}
-	if n.ids == nil || len(n.ids) > len(all)+absentEntriesMax {
-		n.ids = current
-	} else {
-		maps.Copy(n.ids, current)
+	if kept := len(lists)*min(l.Max, math.MaxInt32) + absentEntriesMax; len(n.ids) > 2*kept {
+		maps.DeleteFunc(n.ids, func(_ origin, id int64) bool { return id < n.nextID-int64(kept) })
 	}
+	if n.ids == nil {
+		n.ids = map[origin]int64{}
+	}
+	maps.Copy(n.ids, current)
 	return all
 }

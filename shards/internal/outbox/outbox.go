@@ -68,7 +68,8 @@ type flush struct {
 func (q *Queue) Add(b *Batch, isWorthWaiting bool) (needsSender bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	isWorthWaiting = isWorthWaiting && !q.lacksSubscribers
+	// A backlog slows publishers in any case, or a first subscriber would find the queue full.
+	isWorthWaiting = isWorthWaiting && (!q.lacksSubscribers || q.bytes >= requestBytesMax)
 	if q.bytes >= queuedBytesMax && (q.isOverdue || !isWorthWaiting || b.done == nil) {
 		return false
 	}

@@ -95,3 +95,16 @@ func TestAnnouncementOutweighsAnEarlierResponse(t *testing.T) {
 		t.Error("the announcement waits for later messages")
 	}
 }
+
+func TestPublisherCannotFillTheQueueOfAShardWithoutSubscribers(t *testing.T) {
+	var q Queue
+	q.SetLacksSubscribers(true)
+	for isDone := true; isDone; {
+		isDone = false
+		b := NewBatch([]keyspace.PubSubMessage{{Payload: make([]byte, 10_000)}}, time.Time{}, func([]int64) { isDone = true })
+		q.Add(b, true)
+		if b.Release(); q.bytes >= queuedBytesMax {
+			t.Fatal("the messages for a first subscriber would be dropped")
+		}
+	}
+}
