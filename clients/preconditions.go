@@ -6,6 +6,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/clients/accounts"
+	"github.com/redoubt-db/redoubt/clients/internal/stores"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
@@ -72,9 +73,34 @@ func collectRejected(s *Session, op *sm.LocalOp, errReply resp.Value) bool {
 	op.LargeState, op.DeferredRead, c.hasRejected = nil, nil, true
 	s.waits.Begin(waits.OwnLargeWrite)
 	if s.saveSkipped(op, request); len(c.skippedOps) == s.pending.writes {
+		ops := c.skippedOps
 		s.stageSkipped()
+		evictLateStores(s, ops)
 	}
 	return true
+}
+
+// evictLateStores follows the repetition of rejected ops. If their client has given up, its
+// application may have replaced or deleted those values since, so a cache does not keep them.
+func evictLateStores(s *Session, ops []skippedOp) {
+	if !s.closed && !s.input.closed || !dropsStores(s) || s.loop.shuttingDown {
+		return
+	}
+	var late stores.Pipeline
+	for _, one := range ops {
+		if one.request == nil {
+			continue
+		}
+		for db, args := range sm.CommandsOf(one.request) {
+			if spec := s.svc.commands.Table.Lookup(args[0]); spec != nil && spec.Write != nil &&
+				!late.Add(db, spec, args, func(key stores.Key) bool { return mayExist(s.svc.machine, key) }) {
+				return
+			}
+		}
+	}
+	if late.IsEvictable(func(key stores.Key, hasTTL bool) bool { return s.svc.writer.MayEvict(key.DB, hasTTL) }) {
+		stageEvictions(s, late.Keys())
+	}
 }
 
 func isRejected(op *sm.LocalOp, errReply resp.Value) bool {

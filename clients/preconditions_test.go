@@ -115,6 +115,21 @@ func TestEvictionsForAbandonedStoresObeyARevocation(t *testing.T) {
 	}
 }
 
+func TestRepeatedStoreOfAClientThatLeftUndoesNoDeletion(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru", "--drop-abandoned-after", "250ms")
+	admin, c, socket := n.dial(t), n.stepped(t), &fakeSocket{}
+	later := &steppedClient{c.loop.newSession(socket), t, socket}
+	t.Cleanup(later.close)
+	admin.Want("ACL SETUSER shop on >mine ~* +@all", "OK")
+	c.want("AUTH shop mine; SET k first", "+OK", "+OK")
+	c.receive("SET k old")
+	c.onInputClosed(nil)
+	admin.Want("ACL SETUSER shop -keys", "OK")
+	later.want("DEL k", ":1")
+	later.want("INCR n; EXISTS k", ":1", ":0")
+}
+
 func TestPasswordIsRefusedOnlyByCurrentUsers(t *testing.T) {
 	t.Parallel()
 	for login, user := range map[string]string{"AUTH job new": "job", "HELLO 2 SETNAME a AUTH job new": "job", "AUTH new": "default"} {

@@ -19,6 +19,7 @@ const waitGrace = 250 * time.Millisecond
 // Acks say how many members of a shard are known to have all writes of a connection.
 type Acks struct {
 	Shard                    uint64
+	IsInDoubt                bool // the outcome of one of the last writes is unknown
 	replicas                 int64
 	localDisks, replicaDisks int64
 }
@@ -38,7 +39,7 @@ func (f *Forwarder) Wait(e *Request, self uint64, list []*Acks) resp.Value {
 	var ids []uint64
 	var asked []*Acks
 	for _, a := range list {
-		if a.Shard != self {
+		if a.Shard != self && !a.IsInDoubt {
 			a.replicas = max(a.replicas, f.cluster.restOfQuorum(a.Shard))
 		}
 		if a.Shard == self || !onDisk && a.replicas < wanted || onDisk && (a.localDisks == 0 || a.replicaDisks < wanted) {

@@ -106,6 +106,24 @@ func TestWaitKeepsItsTimeoutAndItsWrites(t *testing.T) {
 	confirmed.Match("WAIT 2 0", "2")
 }
 
+func TestWaitConfirmsNoWriteThatFailed(t *testing.T) {
+	t.Parallel()
+	entry, r := shardOfThree(t, append(oneServerArgs, "--write-timeout", "3000")...)
+	r.awaitSplit()
+	c := r.dial(entry)
+	c.Match("SET b 1", "OK")
+	for _, n := range r.Nodes {
+		n.Pause()
+	}
+	c.Send("SET", "b", "2")
+	c.Send("WAIT", "1", "100")
+	r.dial(entry).Match("BLPOP {a}pause 0.2", "nil")
+	for _, n := range r.Nodes {
+		n.Kill()
+	}
+	c.Match("", "(TIMEOUT|CLUSTERDOWN).*", "", "0")
+}
+
 func TestForwardedWriteFollowsTheElection(t *testing.T) {
 	t.Parallel()
 	entry, r := shardOfThree(t, append(oneServerArgs, "--write-timeout", "600000")...)

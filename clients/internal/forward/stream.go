@@ -88,7 +88,7 @@ func (r *Sender) streamTo(shard uint64) *stream {
 func (st *stream) send(t *slot.Table, part *router.Part) {
 	r := st.sender
 	if part.MayWrite() {
-		st.acks = shards.Acks{Shard: st.shard}
+		st.acks = shards.Acks{Shard: st.shard, IsInDoubt: st.acks.IsInDoubt && st.part == part}
 	}
 	if st.part == part {
 		part.Encode(st.mux.Write)
@@ -241,7 +241,7 @@ func (st *stream) isRefusal(reply []byte) bool {
 	isRemote := st.link != r.links.loopback
 	if isRemote && (isNotApplied || bytes.Equal(text, commit.OutcomeUnknown.Text())) {
 		st.avoidMember() // it may be cut off from the others
-		st.hasEnded = true
+		st.hasEnded, st.acks.IsInDoubt = true, true
 	}
 	return isNotApplied && (r.wait().hasWaited() || isRemote && r.links.Splits() && r.links.Now()-r.startedAt < r.links.Timeout())
 }
@@ -286,6 +286,7 @@ func (st *stream) Drained() {}
 func (st *stream) abort(why error, mayBeApplied bool) {
 	r, part, wasTracking := st.sender, st.part, st.isTracking
 	if part != nil {
+		st.acks.IsInDoubt = st.acks.IsInDoubt || part.MayWrite()
 		if w := r.wait(); mayBeApplied && (w == nil || !w.mayRepeat(st, why == links.ErrSilent, why == mux.ErrClosed)) {
 			part.Break(st.unreachable(why), commit.OutcomeUnknown.Encode(resp.RESP2))
 		} else {
