@@ -2,6 +2,7 @@ package clients
 
 import (
 	"errors"
+	"io"
 	"strings"
 	"testing"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 // leasedFollower has a lease, and unapplied entries that change no user. It answers no ReadIndex.
@@ -47,17 +49,18 @@ func TestConfirmedLoginOutlivesItsPassword(t *testing.T) {
 	c.want("SET k v", "OK")
 }
 
-// withOlderMember makes the node act as in a group with a member that knows no preconditions.
-func (n *testNode) withOlderMember() *testNode {
-	n.setSemantics(keyspace.SemanticsOfPreconditions - 1)
-	return n
+// startOlderNode starts a node that acts as in a group with a member that knows no preconditions.
+func startOlderNode(t *testing.T, options ...string) *testNode {
+	t.Helper()
+	set, addr := talk.Configure(t, options...)
+	svc, node := OpenNode(t, set, io.Discard, uint64(keyspace.SemanticsOfPreconditions-1))
+	return &testNode{svc, node, addr}
 }
 
 func TestUnconfirmedWritesFailTogetherAfterWriteTimeout(t *testing.T) {
 	t.Parallel()
-	n := startNode(t)
+	n := startOlderNode(t)
 	n.dial(t).Want("CONFIG SET write-timeout 100", "OK")
-	n.withOlderMember()
 	c := n.stepped(t)
 	lag(n, c)
 	c.want("AUTH default any; SET k v; PING; MULTI; SET k v; EXEC; ACL SETUSER ada; CONFIG SET timeout 5; ACL SAVE",
@@ -122,14 +125,14 @@ func TestLoginWithinMultiWaitsOnlyOnce(t *testing.T) {
 	c.loop.reviewSessions([]string{"default"})
 	c.want("PING", "PONG")
 
-	c.want("MULTI; HELLO 2; GET k; NOSUCH; EXEC", "EXECABORT")
+	c.want("MULTI; HELLO 2; GET k; NOSUCH; EXEC", "unknown command", "EXECABORT")
 }
 
 // A pooled connection's write waits after that of a login that no quorum confirms.
 func TestWaitForAnotherLoginIsAnOutage(t *testing.T) {
 	t.Parallel()
 	start := func(t *testing.T) (first, pooled *steppedClient, catchUp func()) {
-		n := startNode(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru", "--drop-abandoned-after", "250ms").withOlderMember()
+		n := startOlderNode(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru", "--drop-abandoned-after", "250ms")
 		first, socket := n.stepped(t), &fakeSocket{}
 		pooled = &steppedClient{first.loop.newSession(socket), t, socket}
 		t.Cleanup(pooled.close)
@@ -184,7 +187,7 @@ func addBacklog(t *testing.T, first *steppedClient) (writers []*steppedClient) {
 // Otherwise the connections of clients that time out would add up to maxclients.
 func TestStoreDropsABacklogThatWaitsForALogin(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, "--drop-abandoned-after", "250ms").withOlderMember()
+	n := startOlderNode(t, "--drop-abandoned-after", "250ms")
 	first := n.stepped(t)
 	lag(n, first)
 	first.receive("AUTH default any; SET a 1")
@@ -206,7 +209,7 @@ func TestOnlyReadsOfNewLoginsPassABacklog(t *testing.T) {
 		`EVAL "return redis.call(ARGV[1], KEYS[1])" 1 k GET`: true, // the next call may write
 		"INCR k": true,
 	} {
-		n := startNode(t).withOlderMember()
+		n := startOlderNode(t)
 		first, socket := n.stepped(t), &fakeSocket{}
 		c := &steppedClient{first.loop.newSession(socket), t, socket}
 		t.Cleanup(c.close)
@@ -236,7 +239,7 @@ func TestLoginWithinMultiIsCheckedAgainstCurrentUsers(t *testing.T) {
 		c.runUntil("the loop is idle", func() bool { return true })
 		admin.Want("ACL SETUSER shop resetpass >new", "OK") // what the member had yet to apply
 		catchUp()
-		c.gets("-WRONGPASS")
+		c.gets("-WRONGPASS", "can't access")
 		admin.Want("EXISTS k", "(integer) 0")
 
 		catchUp = lag(n, c)
@@ -289,7 +292,7 @@ func TestWhereALoginIsAwaitedInAShard(t *testing.T) {
 
 func TestAbandonedStoreOfUnconfirmedLoginEvictsNothing(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru", "--drop-abandoned-after", "250ms").withOlderMember()
+	n := startOlderNode(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru", "--drop-abandoned-after", "250ms")
 	other, c := n.dial(t), n.stepped(t)
 	other.Want("SET k old", "OK")
 	lag(n, c)

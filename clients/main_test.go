@@ -17,11 +17,10 @@ func TestMain(m *testing.M) {
 	os.Exit(process.Run(m))
 }
 
-func openNode(t *testing.T, set *conf.Set, log io.Writer) (*clients.Service, io.Closer) {
+func openNode(t *testing.T, set *conf.Set, log io.Writer, semantics uint64) (*clients.Service, io.Closer) {
 	t.Helper()
-	srv, err := server.Open(server.Options{Conf: set, Log: slog.New(slog.NewTextHandler(log, nil)), Fatal: func(reason string) {
-		t.Error(reason)
-	}})
+	srv, err := server.Open(server.Options{Conf: set, Log: slog.New(slog.NewTextHandler(log, nil)), Semantics: semantics,
+		Fatal: func(reason string) { t.Error(reason) }})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -195,14 +195,14 @@ func TestDeniedReadsOfTransactionDoNotRun(t *testing.T) {
 	admin.Match("SET k zero", "OK", "SELECT 1", "OK", "SET k one", "OK")
 	for _, row := range []struct{ queued, rules, want, hits string }{
 		{"GET k", "-get", "-NOPERM", "0"},
-		{"SELECT 1; GET k", "-select", "zero", "1"},
+		{"SELECT 1; GET k", "-select", "-NOPERM zero", "1"},
 		{"SELECT 1; GET k", "db=0 (db=1 +select)", "-NOPERM", "0"},
 	} {
 		c := n.stepped(t)
 		admin.Want("ACL SETUSER app reset on nopass ~* +@all", "OK")
 		c.want("AUTH app x; MULTI; "+row.queued, "+QUEUED")
 		admin.Match("ACL SETUSER app "+row.rules, "OK", "CONFIG RESETSTAT", "OK")
-		c.want("EXEC", row.want)
+		c.want("EXEC", strings.Fields(row.want)...)
 		admin.Contains("INFO stats", "keyspace_hits:"+row.hits+"\r")
 	}
 }

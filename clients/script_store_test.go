@@ -40,14 +40,14 @@ func TestEvalROStoresItsScript(t *testing.T) {
 		{"AUTH reader x; $EVAL 0; EVALSHA_RO $SHA 0", "+OK\r\n:N\r\n:N\r\n", true},
 		{"CLIENT PAUSE 100000 WRITE; $EVAL 0; CLIENT UNPAUSE", ":N\r\n", true},
 		{"MULTI; $EVAL 0; DISCARD", "+OK", false},
-		{"MULTI; $EVAL 0; NOSUCH; EXEC", "EXECABORT", false},
+		{"MULTI; $EVAL 0; NOSUCH; EXEC", "NOSUCH...EXECABORT", false},
 		{"$EVAL -1", "negative", false},
-		{"CONFIG SET maxmemory 1; SET k v; $EVAL 0", ":N\r\n", true},
+		{"CONFIG SET maxmemory 1; SET k v; $EVAL 0", "-OOM...:N\r\n", true},
 	} {
 		pipeline, hash := newEvalRO(row.form, i)
 		c := follower.stepped(t)
 		c.want("GET k") // the follower has applied the user
-		c.want(pipeline, strings.ReplaceAll(row.want, ":N", fmt.Sprint(":", i)))
+		c.want(pipeline, strings.Split(strings.ReplaceAll(row.want, ":N", fmt.Sprint(":", i)), "...")...)
 		if got := admin.Run("EVALSHA_RO " + hash + " 0"); strings.Contains(got, "NOSCRIPT") == row.isStored {
 			t.Errorf("after %s, the leader replies %s", row.form, got)
 		}

@@ -12,7 +12,7 @@ import (
 
 // OpenNode starts a whole node until the end of the test, and returns its service and the node.
 // main_test.go sets it, since only an external test may import package server.
-var OpenNode func(t *testing.T, set *conf.Set, log io.Writer) (*Service, io.Closer)
+var OpenNode func(t *testing.T, set *conf.Set, log io.Writer, semantics uint64) (*Service, io.Closer)
 
 // testNode is the service of a node in this process.
 type testNode struct {
@@ -30,7 +30,7 @@ func startNode(t *testing.T, options ...string) *testNode {
 func startNodeLogging(t *testing.T, log io.Writer, options ...string) *testNode {
 	t.Helper()
 	set, addr := talk.Configure(t, options...)
-	svc, node := OpenNode(t, set, log)
+	svc, node := OpenNode(t, set, log, 0)
 	return &testNode{svc, node, addr}
 }
 
