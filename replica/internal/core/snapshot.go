@@ -11,7 +11,7 @@ import (
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
-// concurrentSnapshotsMax is how many snapshots a leader sends at once to members that do not vote.
+// concurrentSnapshotsMax is how many snapshots may be under way before local members have to wait.
 // More would take the CPU time and the bandwidth that writes need, and all would finish late.
 const concurrentSnapshotsMax = 2
 
@@ -74,18 +74,17 @@ func (c *Core) startSnapshots() {
 	}
 }
 
-// maySendSnapshot reports whether a member's transfer may start. A voter never waits. A learner may
-// be about to replace a voter, so it does not wait for local members. A member that has fallen
-// silent neither starts a transfer nor keeps others waiting.
+// maySendSnapshot reports whether a member's transfer may start. Only local members wait, since a
+// learner may be about to replace a voter. A member that has fallen silent keeps nobody waiting.
 func (c *Core) maySendSnapshot(to *peer) bool {
 	answers := func(p *peer) bool { return c.now-p.contactAt < snapshotSilenceTimeouts*c.cfg.ElectionTimeout }
 	ahead := 0
 	for _, p := range c.peers {
-		if p.snapshot.active && p.snapshot.reportAt == 0 && answers(p) && (nodeid.IsLocal(to.id) || !nodeid.IsLocal(p.id)) {
+		if p.snapshot.active && p.snapshot.reportAt == 0 && answers(p) {
 			ahead++
 		}
 	}
-	return c.members.IsVoter(to.id) || ahead < concurrentSnapshotsMax && answers(to)
+	return !nodeid.IsLocal(to.id) || ahead < concurrentSnapshotsMax && answers(to)
 }
 
 // SnapshotSent must be called once for each member in Output.SnapshotsFor.

@@ -35,3 +35,16 @@ func TestSnapshotsGoToFewMembersAtATime(t *testing.T) {
 	c.peer(b).contactAt, c.peer(e).contactAt = 1, 1
 	wantStarted("when a receiver and a waiting member are silent", d)
 }
+
+func TestJoiningVoterWaitsForNoSlowLearner(t *testing.T) {
+	learners := []uint64{2, 3, 4}
+	c := &Core{cfg: Config{NodeID: 1, ElectionTimeout: time.Second}, now: time.Hour}
+	c.setMembers(raftmsg.Membership{Voters: []uint64{1}, Learners: learners})
+	for _, node := range learners {
+		c.peer(node).contactAt = c.now
+		c.requestSnapshot(node)
+	}
+	if !slices.Equal(c.Out.SnapshotsFor, learners) {
+		t.Errorf("transfers start to %v", c.Out.SnapshotsFor)
+	}
+}
