@@ -12,9 +12,10 @@ import (
 // to the log, and each such write makes all members poll each other. So requests to all members
 // would make the cost of a join grow with the cube of their number.
 type joinRequests struct {
-	g         *Group
-	wasAdded  atomic.Bool // at any time; it may have been removed since
-	lastError atomic.Pointer[string]
+	g             *Group
+	wasAdded      atomic.Bool // at any time; it may have been removed since
+	lastError     atomic.Pointer[string]
+	firstAnswerAt atomic.Pointer[time.Time] // of a member that could be asked
 
 	mu         sync.Mutex // is held during a request
 	acceptedAt time.Time
@@ -31,6 +32,11 @@ func (j *joinRequests) onAnswer(c *client.Conn, h *HelloReply) {
 	}
 	// The group keeps no list of removed local members, so they must not use their IDs again.
 	if g.JoinPlan.IsLocal && (j.wasAdded.Load() || h.LeaderID != h.NodeID) {
+		return
+	}
+	// The leader gets a head start, since a follower that lags would not reply before the timeout.
+	j.firstAnswerAt.CompareAndSwap(nil, new(time.Now()))
+	if h.LeaderID != h.NodeID && time.Since(*j.firstAnswerAt.Load()) < roundInterval {
 		return
 	}
 	j.mu.Lock()

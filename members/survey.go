@@ -14,6 +14,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/internal/health"
+	"github.com/redoubt-db/redoubt/internal/nodeid"
 	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
 	"github.com/redoubt-db/redoubt/replica"
 )
@@ -159,7 +160,7 @@ func addRepairDetails(a *lifecycle.Answer, do func(args ...string) (client.Reply
 		if m.Reachable {
 			a.Reachable = append(a.Reachable, id)
 		}
-		if m.Reachable && health.IsRaised(group.Alarms, Corrupt, m.ID) {
+		if m.Reachable && !nodeid.IsLocal(id) && health.IsRaised(group.Alarms, Corrupt, m.ID) {
 			a.Corrupt = append(a.Corrupt, id)
 		}
 	}
