@@ -51,6 +51,13 @@ func newCompactor(r *Replica) *logCompactor {
 	return &logCompactor{replica: r, wake: make(chan struct{}, 1), freeDiskBytes: r.freeDisk}
 }
 
+// AppliedBytes returns the size of the entries that were applied since startup.
+func (r *Replica) AppliedBytes() uint64 {
+	r.compactor.mu.Lock()
+	defer r.compactor.mu.Unlock()
+	return r.compactor.appliedBytes
+}
+
 // LimitLog keeps the log in proportion to a machine whose state never exceeds stateBytes; 0 means
 // that it has no such limit. A member that is further behind than that catches up faster with a
 // snapshot.

@@ -17,7 +17,11 @@ import (
 
 // installFreeBytesMin is the space that must remain next to the old and the new state, for the log
 // and for the engine's compactions. A smaller snapshot needs only its own size again.
-const installFreeBytesMin = 256 << 20
+// Deferred syncs let the log grow faster.
+const (
+	installFreeBytesMin         = 64 << 20
+	deferredInstallFreeBytesMin = 256 << 20
+)
 
 var (
 	errNoSnapshot = errors.New("replica: no entry of the log corresponds to the state yet")
@@ -118,7 +122,11 @@ func (r *Replica) installSnapshot(s *raftmsg.Snapshot) error {
 func (r *Replica) recoverMachine(index uint64) error {
 	load, size := r.opts.Machine.Recover, uint64(r.snapshotFiles.size(index))
 	if machine, ok := r.opts.Machine.(InPlaceRecoverer); ok {
-		if free, err := r.opts.FS.FreeBytes(r.opts.MachineDir); err == nil && free < size+size/4+min(size, installFreeBytesMin) {
+		margin := uint64(installFreeBytesMin)
+		if r.opts.DeferSyncs {
+			margin = deferredInstallFreeBytesMin
+		}
+		if free, err := r.opts.FS.FreeBytes(r.opts.MachineDir); err == nil && free < size+size/4+min(size, margin) {
 			r.log.Warn("Deleting the old state before loading the snapshot, since the disk has no space for both",
 				"bytes", size, "free", free)
 			if err := errors.Join(r.raftLog.AwaitSync(), r.raftLog.Trim(index)); err != nil {

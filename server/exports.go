@@ -42,7 +42,10 @@ const (
 
 // busyCacheFreeBytesMin replaces exportFreeBytesMin in a cache that is being written to. Its next
 // segment and flush would otherwise reach the reserve, and the writes would fail with the export.
-const busyCacheFreeBytesMin = 48 << 20
+const (
+	busyCacheFreeBytesMin = 48 << 20
+	busyCacheBytes        = 1 << 20 // written during the export
+)
 
 // Errors of exports.
 var (
@@ -231,7 +234,7 @@ const omittedNamesMax = 100
 
 // write writes all data as of one revision to a file.
 func (e *rdbExport) write(srv *Server, to *exportWriter, o keyspace.ExportOptions) error {
-	to.changeCount = srv.writer.Changes()
+	to.appliedBytes = srv.replica.AppliedBytes()
 	memory, _ := srv.memory.used()
 	now, used := time.Now().Unix(), memory.TotalBytes
 	o.AuxFields = func(rev uint64) []string {
@@ -267,8 +270,8 @@ type exportWriter struct {
 	*os.File
 	srv           *Server
 	writtenBytes  int64
-	unsyncedBytes int   // bytes written since the last sync
-	changeCount   int64 // Writer.Changes at the last sync
+	unsyncedBytes int    // bytes written since the last sync
+	appliedBytes  uint64 // Replica.AppliedBytes when the export began
 }
 
 func (w *exportWriter) Write(b []byte) (int, error) {
@@ -281,8 +284,8 @@ func (w *exportWriter) Write(b []byte) (int, error) {
 	w.unsyncedBytes = 0
 	free, err := diskspace.Free(w.srv.conf.String("dir"))
 	margin := int64(exportFreeBytesMin)
-	if changes := w.srv.writer.Changes(); w.srv.writer.Evicts() && changes != w.changeCount {
-		margin, w.changeCount = busyCacheFreeBytesMin, changes
+	if w.srv.writer.Evicts() && w.srv.replica.AppliedBytes()-w.appliedBytes > busyCacheBytes {
+		margin = busyCacheFreeBytesMin
 	}
 	if err == nil && free < w.srv.conf.Bytes("free-space-reserve")+margin {
 		err = errExportSpace

@@ -67,6 +67,11 @@ func (srv *Server) openReplica(dir string, o Options) error {
 	srv.cacheDisk = &cachedisk.Governor{
 		Conf: srv.conf, Log: srv.log, Machine: srv.machine, IsCache: srv.writer.Evicts, IsStartingUp: srv.readiness.startingUp.Load,
 		CompactLog: srv.compactLog, CompactHistory: func(rev uint64) { srv.maintenance.proposeCompaction(rev) },
+		IsVoter: func() bool {
+			membership := srv.replica.Membership()
+			role, _ := membership.Role(srv.replica.ID())
+			return role == replica.Voter
+		},
 	}
 	srv.cacheDisk.Measure()
 	srv.importer.SetMachine(srv.machine)

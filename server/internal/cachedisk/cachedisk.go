@@ -44,6 +44,7 @@ type Governor struct {
 	Machine        *sm.Machine
 	IsCache        func() bool // during startup it may not know the group's directives yet
 	IsStartingUp   func() bool
+	IsVoter        func() bool      // is called only after startup
 	CompactLog     func()           // must not block
 	CompactHistory func(rev uint64) // likewise
 

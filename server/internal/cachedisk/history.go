@@ -35,8 +35,9 @@ func (g *Governor) AdmitSnapshot() error {
 	return errCompactingFirst
 }
 
+// dropHistory affects the readers of all members, so the disk of a learner is no reason for it.
 func (g *Governor) dropHistory() {
-	if rev, _ := g.surplusHistory(); rev > 0 {
+	if rev, _ := g.surplusHistory(); rev > 0 && g.IsVoter() {
 		g.Log.Warn("Compacting history that a slow reader may still need, since the cache needs its disk space", "revision", rev)
 		g.CompactHistory(rev)
 	}
