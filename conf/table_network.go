@@ -50,7 +50,7 @@ func tlsDirectives() []Directive {
 		{Name: "tls-ca-cert-dir", Kind: String, Unset: true, Scope: Node, Mutable: true, Volatile: true, Meaning: Active,
 			Summary: "Directory of further authorities, for clients and the server of `replicaof`. The Raft port does not trust them."},
 		{Name: "tls-auto-reload-interval", Kind: Integer, Max: math.MaxInt32, Default: "5", Scope: Node, Mutable: true, Meaning: Active,
-			Summary: "Seconds between two checks whether the TLS files have changed; 0 reloads them only on CONFIG SET or SIGHUP."},
+			Summary: "Seconds between two checks whether the TLS files have changed; 0 reloads them only on CONFIG SET or SIGALRM."},
 		{Name: "tls-auth-clients", Kind: Enum, Values: []string{"no", "yes", "optional"}, Default: "yes", Scope: Node, Mutable: true,
 			Meaning: Active,
 			Summary: "Whether clients must show a certificate, may, or are not asked. The Raft port always requires one."},

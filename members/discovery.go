@@ -1,7 +1,6 @@
 package members
 
 import (
-	"net"
 	"net/netip"
 	"slices"
 
@@ -57,9 +56,9 @@ func (r helloRequest) noteSource(d *dial.Dialer, from string) {
 	if err != nil || from != r.sourceAddress || source.Addr().IsLoopback() {
 		return
 	}
-	for _, host := range (Addresses{RaftAddress: r.raftAddress, ClientAddress: r.clientAddress}).Hosts() {
-		if net.ParseIP(host) == nil {
-			d.NoteCaller(host, source.Addr())
+	for _, address := range []string{r.raftAddress, r.clientAddress} {
+		if _, notIP := netip.ParseAddrPort(address); notIP != nil {
+			d.NoteCaller(address, source.Addr())
 		}
 	}
 }

@@ -86,7 +86,7 @@ func withOpenAdvice(dir string, err error) error {
 	}
 	switch {
 	case errors.Is(err, unix.EADDRINUSE):
-		return fmt.Errorf("%s; that is the Raft port, by default the client port plus 10000: raft-port sets another", text)
+		return fmt.Errorf("%s; that is the Raft port, by default the client port plus 10000: change port or raft-port", text)
 	case errors.Is(err, sm.ErrNewer):
 		return fmt.Errorf("%s; start that version on %s again", text, dir)
 	case errors.Is(err, unix.EACCES), errors.Is(err, unix.EPERM), errors.Is(err, unix.EROFS):

@@ -26,7 +26,7 @@ jobs:
       - uses: azure/setup-helm@v4
       - uses: docker/setup-qemu-action@v3 # the second image installs a package for arm64
       - uses: docker/setup-buildx-action@v3
-      - run: make release
+      - run: IMAGE="ghcr.io/${GITHUB_REPOSITORY,,}" make release
       - name: Push the images
         env:
           GH_TOKEN: ${{ github.token }}

@@ -170,7 +170,7 @@ func serve(set *conf.Set, logger *slog.Logger, logQueue *logfile.Queue, files de
 	started := manager.Starting("Loading the data, or waiting for a quorum of the cluster")
 	recordPanics(set.String("dir"))
 	reloads := make(chan os.Signal, 1)
-	signal.Notify(reloads, syscall.SIGHUP)
+	signal.Notify(reloads, syscall.SIGALRM) // logrotate sends the usual signals, and must not activate staged files
 	o.ReloadCertificates = reloads
 	reportHealthy := prepareHealthCheck(set, logger)
 	srv, err := open(o, signals, shutdown)

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -49,6 +50,9 @@ func ownerAdvice(dir string, err error) string {
 	if !errors.Is(err, fs.ErrPermission) {
 		return ""
 	}
+	if !mayChangeOwner(dir) {
+		return fmt.Sprintf(". This process runs as user %d", os.Geteuid())
+	}
 	quoted := "'" + strings.ReplaceAll(dir, "'", `'\''`) + "'"
 	command := fmt.Sprintf("chown -R %d:%d %s", os.Geteuid(), os.Getegid(), quoted)
 	if !exists(dir) {
@@ -56,4 +60,14 @@ func ownerAdvice(dir string, err error) string {
 	}
 	return fmt.Sprintf(". This process runs as user %d. Run it as the directory's owner, or give the directory to that user, in a "+
 		"container with the volume's path on the host: %s", os.Geteuid(), command)
+}
+
+// mayChangeOwner reports whether a directory is missing, or has only files of Redis. Any other may
+// be in use, such as /var/lib or the directory of a running server.
+func mayChangeOwner(dir string) bool {
+	entries, err := os.ReadDir(dir)
+	return (err == nil || errors.Is(err, fs.ErrNotExist)) && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		return !slices.Contains([]string{".rdb", ".aof", ".acl", ".conf", ".log"}, filepath.Ext(e.Name())) &&
+			e.Name() != "appendonlydir" && e.Name() != "lost+found"
+	})
 }

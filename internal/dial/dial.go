@@ -27,7 +27,7 @@ func (d *Dialer) TCP(ctx context.Context, address string, skip int) (net.Conn, e
 		return connect(ctx, address)
 	}
 	ips, err := d.Lookup(ctx, host)
-	if ips = d.withCaller(host, ips); len(ips) == 0 {
+	if ips = d.withCaller(address, ips); len(ips) == 0 {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
 	}
 	addresses := make([]string, len(ips))

@@ -78,20 +78,22 @@ func (d *Dialer) Lookup(ctx context.Context, host string) ([]netip.Addr, error) 
 	return nil, &net.DNSError{Name: host, Err: "no answer yet", IsTimeout: true}
 }
 
-// NoteCaller records that a host has just called from an address. For some seconds, TCP tries that
-// address after those of the nameserver, whose cache may still have the address of a replaced pod.
-func (d *Dialer) NoteCaller(host string, ip netip.Addr) {
+// NoteCaller records that the server at a name and port has just called from an IP address. For
+// some seconds, TCP tries that address after those of the nameserver, whose cache may still have
+// the address of a replaced pod. Other ports of that name may lead to other machines.
+func (d *Dialer) NoteCaller(hostPort string, ip netip.Addr) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	h := d.record(host)
+	h := d.record(hostPort)
 	h.caller, h.calledAt = ip, time.Now()
 }
 
-func (d *Dialer) withCaller(host string, ips []netip.Addr) []netip.Addr {
+func (d *Dialer) withCaller(hostPort string, ips []netip.Addr) []netip.Addr {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	h := d.record(host)
-	if time.Since(h.calledAt) > callerAgeMax || slices.ContainsFunc(ips, func(ip netip.Addr) bool { return ip.Unmap() == h.caller }) {
+	h := d.hosts[hostPort]
+	if h == nil || time.Since(h.calledAt) > callerAgeMax ||
+		slices.ContainsFunc(ips, func(ip netip.Addr) bool { return ip.Unmap() == h.caller }) {
 		return ips
 	}
 	return append(slices.Clone(ips), h.caller)

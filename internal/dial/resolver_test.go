@@ -173,16 +173,18 @@ func TestAddressOfACallerIsTriedForSomeSeconds(t *testing.T) {
 		var current atomic.Pointer[nameserver]
 		current.Store(&stale)
 		d := dialerWith(&current)
-		d.NoteCaller("pod", at.Addr())
+		address := fmt.Sprint("pod:", at.Port())
+		d.NoteCaller(address, at.Addr())
+		d.NoteCaller("pod:1", netip.IPv6Loopback())
 		for _, want := range []bool{true, false} {
-			conn, err := d.TCP(t.Context(), fmt.Sprint("pod:", at.Port()), 0)
+			conn, err := d.TCP(t.Context(), address, 0)
 			if err == nil {
 				conn.Close()
 			}
 			if (err == nil) != want {
 				t.Errorf("with %+v: %v, want a connection: %v", stale, err, want)
 			}
-			d.hosts["pod"].calledAt = time.Now().Add(-2 * callerAgeMax)
+			d.hosts[address].calledAt = time.Now().Add(-2 * callerAgeMax)
 		}
 	}
 }
