@@ -15,13 +15,10 @@ import (
 	"github.com/redoubt-db/redoubt/test/process"
 )
 
-const (
-	endMax  = 10 * time.Second // a node promises to exit in two seconds; a busy machine takes longer
-	asksMax = 5                // nodes that ask to be added in TestEndsWhileAsking
-)
+const endMax = 10 * time.Second // a node promises to exit in two seconds; a busy machine takes longer
 
 // replyDropper is a proxy that passes on requests to a node. After one with a given word it drops
-// the answers.
+// the answers on that connection.
 type replyDropper struct {
 	net.Listener
 	to        string
@@ -46,9 +43,11 @@ func (d *replyDropper) pass(c net.Conn) {
 		return
 	}
 	defer node.Close()
-	go d.copy(c, node, func([]byte) bool { return !d.triggered.Load() })
+	var drops atomic.Bool
+	go d.copy(c, node, func([]byte) bool { return !drops.Load() })
 	d.copy(node, c, func(b []byte) bool {
 		if bytes.Contains(b, d.word) {
+			drops.Store(true)
 			d.triggered.Store(true)
 		}
 		return true
@@ -78,16 +77,13 @@ func TestEndsWhileAsking(t *testing.T) {
 	defer l.Close()
 	d := &replyDropper{Listener: l, to: r.Nodes[0].Addr(), word: []byte("\r\nADD\r\n")}
 	go d.serve()
-	for range asksMax {
-		n := r.add()
-		r.must(n.Start("--join", l.Addr().String()))
-		if d.triggered.Load() {
-			r.must(n.Stop(endMax))
-			return
-		}
-		t.Logf("%s was told the member's own address, and asked there first", n.Name)
+	r.must(r.Nodes[0].Stop(endMax))
+	r.must(r.Nodes[0].Start("--cluster-announce-port", strconv.Itoa(l.Addr().(*net.TCPAddr).Port))) // so that there is no other way
+	n := r.add()
+	r.must(n.Start("--join", l.Addr().String(), "--join-as", "learner"))
+	if r.must(n.Stop(endMax)); !d.triggered.Load() {
+		t.Error("the node has not asked there")
 	}
-	t.Error("no node asked there")
 }
 
 // TestEndsWithoutOthers shuts down a newly elected node while it waits for a quorum to do a

@@ -56,7 +56,7 @@ func TestWaitingReplyDelaysNoMessage(t *testing.T) {
 	subscriber.Send("EVAL", "redis.call('SET', KEYS[1], 'sent') redis.call('PUBLISH', 'far', 0) return 7", "1", "{a}state")
 	r.untilContains(one, "sent", "GET", "{a}state")
 	r.dial(one).Send("PUBLISH", "own", "first")
-	subscriber.Match("", "<message own first>")
+	subscriber.Expect("> message own first")
 }
 
 // Each pipeline counts up its keys in turn. So a later key is never ahead of an earlier one.

@@ -116,6 +116,15 @@ func TestShardsAreOneServerForConnections(t *testing.T) {
 	}
 	moveAll(second[0], "3300,7629") // b and k
 	addresses := []string{second[1].Addr(), first.Addr(), second[2].Addr()}
+	for _, n := range second { // another shard learns a second or two later that a member has started
+		c := wire.MustDial(t, n.Addr())
+		id := fmt.Sprint(c.MustDo(t, "CLIENT", "ID").Int)
+		process.Await(t, "the first shard knows "+n.Name, func() bool {
+			reply, _ := first.Do("CLIENT", "LIST")
+			return strings.Contains(reply.Text, "id="+id)
+		})
+		c.Close()
+	}
 	compare := func(lines []string) {
 		compareConns(t, &scriptedConns{t: t, addrs: []string{redis.Addr}}, &scriptedConns{t: t, addrs: addresses, isSharded: true}, lines)
 	}
