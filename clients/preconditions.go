@@ -75,31 +75,31 @@ func collectRejected(s *Session, op *sm.LocalOp, errReply resp.Value) bool {
 	if s.saveSkipped(op, request); len(c.skippedOps) == s.pending.writes {
 		ops := c.skippedOps
 		s.stageSkipped()
-		evictLateStores(s, ops)
+		evictRepeatedStores(s, ops)
 	}
 	return true
 }
 
-// evictLateStores follows the repetition of rejected ops. If their client has given up, its
+// evictRepeatedStores follows the repetition of rejected ops. If their client has given up, its
 // application may have replaced or deleted those values since, so a cache does not keep them.
-func evictLateStores(s *Session, ops []skippedOp) {
+func evictRepeatedStores(s *Session, ops []skippedOp) {
 	if !s.closed && !s.input.closed || !dropsStores(s) || s.loop.shuttingDown {
 		return
 	}
-	var late stores.Pipeline
+	var repeated stores.Pipeline
 	for _, one := range ops {
 		if one.request == nil {
 			continue
 		}
 		for db, args := range sm.CommandsOf(one.request) {
 			if spec := s.svc.commands.Table.Lookup(args[0]); spec != nil && spec.Write != nil &&
-				!late.Add(db, spec, args, func(key stores.Key) bool { return mayExist(s.svc.machine, key) }) {
+				!repeated.Add(db, spec, args, func(key stores.Key) bool { return mayExist(s.svc.machine, key) }) {
 				return
 			}
 		}
 	}
-	if late.IsEvictable(func(key stores.Key, hasTTL bool) bool { return s.svc.writer.MayEvict(key.DB, hasTTL) }) {
-		stageEvictions(s, late.Keys())
+	if repeated.IsEvictable(func(key stores.Key, hasTTL bool) bool { return s.svc.writer.MayEvict(key.DB, hasTTL) }) {
+		stageEvictions(s, repeated.Keys())
 	}
 }
 

@@ -106,8 +106,8 @@ func (l Log[E]) renumber(lists [][]E) []E {
 		current[origin{at.UnixNano(), *id}], *id = n.nextID, n.nextID
 		n.nextID++
 	}
-	if kept := len(lists)*min(l.Max, math.MaxInt32) + absentEntriesMax; len(n.ids) > 2*kept {
-		maps.DeleteFunc(n.ids, func(_ origin, id int64) bool { return id < n.nextID-int64(kept) })
+	if retained := len(lists)*min(l.Max, math.MaxInt32) + absentEntriesMax; len(n.ids) > 2*retained {
+		maps.DeleteFunc(n.ids, func(_ origin, id int64) bool { return id < n.nextID-int64(retained) })
 	}
 	if n.ids == nil {
 		n.ids = map[origin]int64{}
