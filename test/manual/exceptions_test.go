@@ -133,8 +133,9 @@ func textsReadBy(t *testing.T, file string, examples []*example) (texts []string
 // definition. In both, $1 and $2 stand for the groups of the match.
 var references = []struct{ match, files, definition string }{
 	{`^docker build -f (\S+) -t \S+ \.$`, "$1", `\nFROM `},
-	{`^docker .*redoubt:(\S+)`, "cmd/redoubt/version.go", `version = "$1"`},
-	{`^git clone https://(\S+)`, "go.mod", `module $1\n`},
+	{`^docker .*redoubt:([\d.]+)`, "cmd/redoubt/version.go", `version = "$1"`},
+	{` --target=(\w+)`, "dist/container/Containerfile", ` AS $1\n`},
+	{`^go test (\S+)$`, "$1/*_test.go", `func Test`},
 	{`^make (\S+)`, "Makefile", `\n$1:`},
 	{` ([A-Z]+)=`, "Makefile", `[( ]$1\)`},
 	{` NAME=(\S+)(?: RUN=(\w+))?`, "test/$1/*_test.go", `func $2`},
@@ -143,7 +144,7 @@ var references = []struct{ match, files, definition string }{
 	{`go test (\S+) -run (\w+)`, "$1/*_test.go", `func Test\w*$2`},
 	{`go test (\S+) .*-args -([\w-]+)`, "$1/*_test.go", `flag\.\w+\("$2"`},
 	{`^(\w+)=\S+ go test (\S+)`, "$2/*_test.go", `"$1"`},
-	{` --([\w-]+)`, "docs/configuration.md", "`$1`"},
+	{` --([\w-]+)(?: |$)`, "docs/configuration.md", "`$1`"},
 	{`^test/\S+`, "$0", `^#!`},
 }
 
