@@ -34,7 +34,7 @@ type Precondition struct {
 	IsSet       bool
 	ChecksLogin bool   // the user has lost no password, and was not disabled
 	User        string // has lost no permission
-	UsersSerial uint64 // since then
+	UsersSerial uint64 // the serial of the users that the member has checked
 	ServedHash  uint64 // unless it is 0, the shard still has this slot.Table.ServedHash
 }
 
