@@ -142,10 +142,13 @@ func TestLocalMemberLeavesNoTraceAndComesBack(t *testing.T) {
 	frozen.Resume()
 	r.expectFirstValue(frozen, "k", "new")
 
+	identity := filepath.Join(killed.Dir, "raft", "identity")
+	before, err := os.ReadFile(identity)
+	r.must(err)
 	r.must(killed.Launch("--masteruser", "nobody", "--masterauth", "wrong"))
 	r.awaitWaitReason(killed, "masterauth")
-	if r.nodeID(killed) != ids[1] {
-		t.Error("a member that cannot join again has deleted its copy")
+	if after, err := os.ReadFile(identity); string(after) != string(before) {
+		t.Errorf("a member that cannot join again has deleted its copy: %v", err)
 	}
 	killed.Kill()
 	r.must(killed.Launch())
