@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"bytes"
 	"math"
 	"slices"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -32,6 +34,9 @@ func currentPrecondition(s *Session) sm.Precondition {
 	}
 	p := sm.Precondition{IsSet: true, User: s.user().Name, UsersSerial: serial,
 		ChecksLogin: isUnconfirmed(s) || s.closed && s.precondition.ChecksLogin} // a closed session is not reviewed
+	if u := s.user().User(); p.ChecksLogin && u != nil && slices.Contains(u.Passwords, s.login.passwordHash) {
+		p.Password = keyspace.TagOfPassword(s.login.passwordHash) // the log has all of that hash already
+	}
 	if isRevoked(s) || !s.login.isAuthenticated() { // the review has yet to run
 		p.UsersSerial = math.MaxUint64
 	}
@@ -80,6 +85,15 @@ func collectRejected(s *Session, op *sm.LocalOp, errReply resp.Value) bool {
 	return true
 }
 
+// refuseOutdatedRead returns the error for a read that has travelled with writes, if its user has
+// lost the permission meanwhile. Otherwise it returns None.
+func refuseOutdatedRead(s *Session, op *sm.LocalOp) resp.Value {
+	if op.Kind != sm.OpRead || op.LargeState != nil || s.closed || !mayBeRejected(s) {
+		return resp.None
+	}
+	return recheckCommand(s, op.DB, op.Args)
+}
+
 // evictRepeatedStores follows the repetition of rejected ops. If their client has given up, its
 // application may have replaced or deleted those values since, so a cache does not keep them.
 func evictRepeatedStores(s *Session, ops []skippedOp) {
@@ -121,7 +135,7 @@ func recheckSkipped(s *Session, ops []skippedOp) {
 		case one.op.Kind == sm.OpRead:
 			refusal = recheckCommand(s, one.op.DB, one.op.Args)
 		default:
-			refusal = recheckRequest(s, one.request, isMulti)
+			refusal, ops[i].request = recheckRequest(s, one.request, isMulti), asCurrentUser(s, one.request)
 		}
 		if list := s.pending.multis; isMulti && refusal.IsNone() {
 			multiIndex++
@@ -151,6 +165,24 @@ func recheckRequest(s *Session, request []byte, isMulti bool) resp.Value {
 		return noAuth
 	}
 	return resp.None
+}
+
+// asCurrentUser names the user in those commands of a request that check rights as they run, such
+// as scripts. The user may have been unrestricted when the request was staged.
+func asCurrentUser(s *Session, request []byte) []byte {
+	if s.rights() == nil {
+		return request
+	}
+	return sm.RewriteCommands(request, func(args [][]byte) [][]byte {
+		if string(args[0]) == command.RunRenamed {
+			args[2] = []byte(s.user().Name)
+		} else if !bytes.HasPrefix(args[0], []byte(" ")) {
+			if e, _ := s.svc.commands.BySpec[s.svc.commands.Table.Lookup(args[0])].Resolve(args); e != nil {
+				return s.asUser(e, args)
+			}
+		}
+		return args
+	})
 }
 
 func hasLostLogin(s *Session) bool {
@@ -203,10 +235,14 @@ func (wa *waiter) onRejected(op *sm.LocalOp) {
 
 // onRejected repeats or refuses the job's last proposal.
 func (j *largeWriteJob) onRejected(with *sm.LargeOpState) {
-	s := j.session
+	s, wasUnconfirmed := j.session, j.session.precondition.ChecksLogin
 	s.precondition = currentPrecondition(s)
 	_, isBlocking := j.op.ReplyReceiver.(*waiter)
-	switch refusal := recheckRequest(s, with.RequestCopy, j.op.Spec == nil && !isBlocking); {
+	refusal := recheckRequest(s, with.RequestCopy, j.op.Spec == nil && !isBlocking)
+	if refusal.IsNone() && wasUnconfirmed && !bytes.Equal(asCurrentUser(s, with.RequestCopy), with.RequestCopy) {
+		refusal = resp.Error("TRYAGAIN the permissions of this user have changed")
+	}
+	switch {
 	case !refusal.IsNone():
 		j.clientAnswered <- true
 		j.Refuse(refusal.Encode(j.op.Proto))

@@ -123,11 +123,52 @@ func TestRepeatedStoreOfAClientThatLeftUndoesNoDeletion(t *testing.T) {
 	t.Cleanup(later.close)
 	admin.Want("ACL SETUSER shop on >mine ~* +@all", "OK")
 	c.want("AUTH shop mine; SET k first", "+OK", "+OK")
-	c.receive("SET k old")
+	c.receive("SETEX denied 9 v; SET k old")
 	c.onInputClosed(nil)
-	admin.Want("ACL SETUSER shop -keys", "OK")
+	admin.Want("ACL SETUSER shop -setex", "OK")
 	later.want("DEL k", ":1")
 	later.want("INCR n; EXISTS k", ":1", ":0")
+}
+
+func TestHarmlessChangeOfAUserKeepsTheOrderOfWrites(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	admin := n.dial(t)
+	for _, change := range []string{"<other", "resetpass >mine", "-keys", "-@dangerous", "resetkeys ~k", "resetchannels"} {
+		for _, write := range []string{"SET k old", "MULTI; PING; HSET k f old; EXEC", "XGROUP CREATE k g 0 MKSTREAM",
+			"EVAL redis.call(ARGV[1],KEYS[1]) 1 k INCR"} {
+			admin.Want("ACL SETUSER shop reset on >mine >other ~* &* +@all -debug", "OK")
+			c, socket := n.stepped(t), &fakeSocket{}
+			later := &steppedClient{c.loop.newSession(socket), t, socket}
+			t.Cleanup(later.close)
+			lag(n, c)
+			c.want("AUTH shop mine", "+OK")
+			c.receive(write)
+			c.onInputClosed(nil)
+			admin.Want("ACL SETUSER shop "+change, "OK")
+			later.want("DEL k", ":1")
+			if later.want("DEL k", ":0"); t.Failed() {
+				t.Fatalf("%s, before %s", write, change)
+			}
+		}
+	}
+}
+
+func TestAllowedWriteCarriesNothingThatIsDenied(t *testing.T) {
+	t.Parallel()
+	for pipeline, want := range map[string]string{
+		"INCR k; GET secret; INCR k":                                            ":1\r\n-NOPERM",
+		"EVAL return(redis.call(unpack(ARGV))) 0 DEL secret":                    "-ERR The user executing",
+		"MULTI; PING; EVAL return(redis.call(unpack(ARGV))) 0 DEL secret; EXEC": "+PONG\r\n-ERR The user executing",
+		"SORT k GET sec* STORE k":                                               "-ERR GET option",
+	} {
+		n := startNode(t)
+		admin, c := n.dial(t), n.stepped(t)
+		admin.Want("SET secret s", "OK")
+		c.receive(pipeline)
+		admin.Want("ACL SETUSER default resetkeys ~k", "OK")
+		c.gets(want)
+	}
 }
 
 func TestPasswordIsRefusedOnlyByCurrentUsers(t *testing.T) {

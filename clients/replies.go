@@ -107,6 +107,9 @@ func (l *loop) deliverTo(s *Session, op *sm.LocalOp, reply []byte, d *replyDeliv
 	if collectRejected(s, op, d.errReply) {
 		return
 	}
+	if refusal := refuseOutdatedRead(s, op); !refusal.IsNone() && d.errReply.IsNone() {
+		d = &replyDelivery{errReply: refusal}
+	}
 	if s.closed || !d.errReply.IsNone() || mute && op.DeferredRead == nil {
 		op.Unpin()
 	}

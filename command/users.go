@@ -177,3 +177,27 @@ func Unwrap(argv [][]byte) [][]byte {
 	}
 	return argv
 }
+
+// StillAllows reports whether the user with an ACL line may run a command of the log as it is. It
+// also returns false for one that needs further checks, such as a script without RunAs.
+func (s *Scripting) StillAllows(line string, db uint32, argv [][]byte) bool {
+	rights := s.rights(line)
+	if rights == nil {
+		return true
+	}
+	checksItself := string(argv[0]) == RunAs || string(argv[0]) == RunRenamed && len(argv) > 2 && string(argv[2]) != Unrestricted
+	argv = Unwrap(argv)
+	spec, container := s.CommandTable.Lookup(argv[0]), ""
+	if spec != nil && len(spec.Subcommands) > 0 && len(argv) > 1 {
+		spec, container = spec.Lookup(argv[1]), fullName("", spec)
+	}
+	if spec == nil || !spec.Arity.Allows(len(argv)) || spec.Flags&(Internal|ChecksRights) != 0 ||
+		spec.ACLCategories&acl.Scripting != 0 && !checksItself || spec.LeaseIDs != nil && len(spec.LeaseIDs(argv)) > 0 {
+		return false
+	}
+	if p := &spec.Permissions; p.InnerCommandIndex > 0 || p.Steps != nil || p.Commands != nil || p.LeaseKeys != nil {
+		return false
+	}
+	id, isKnown := s.CommandTable.ACL().ID(fullName(container, spec))
+	return isKnown && rights.JudgeIn(db, id, argv, spec.Uses(nil, argv)).Missing == acl.Nothing
+}

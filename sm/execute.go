@@ -329,7 +329,8 @@ func (e *batchExecutor) announce(changes []mvcc.Change, op *LocalOp) {
 const seedStep = 0xd1342543de82ef95
 
 func (e *batchExecutor) transact(tx *keyspace.Tx, op *LocalOp) error {
-	kind, client, holds := e.decoder.checkedKind(e.space)
+	var precondition decodedPrecondition
+	kind, client := e.decoder.head(&precondition)
 	if client != nil {
 		e.clientName = client
 	}
@@ -338,7 +339,7 @@ func (e *batchExecutor) transact(tx *keyspace.Tx, op *LocalOp) error {
 	e.current.writeLimitErr = nil
 	e.current.readLimitErr = nil
 	defer func() { e.current.isMultiCommand = false }()
-	if !holds && !(kind == requestChainNext && e.skippingChain) {
+	if precondition.isSet && !(kind == requestChainNext && e.skippingChain) && !e.holds(tx, &precondition, kind) {
 		return e.reject(tx, op, kind)
 	}
 	if kind == requestChainFirst || kind == requestChainNext {

@@ -51,20 +51,19 @@ func (l *LocalBatch) SetClient(client string) { l.currentClientName = client }
 // kind reads the kind of the next request, and the client name that precedes it; nil if there is
 // none.
 func (d *decoder) kind() (kind byte, client []byte) {
-	kind, client, _ = d.checkedKind(nil)
-	return kind, client
+	return d.head(&decodedPrecondition{})
 }
 
-// checkedKind also reports whether the request's precondition holds.
-func (d *decoder) checkedKind(s *keyspace.Space) (kind byte, client []byte, holds bool) {
+// head also reads the request's precondition, if it has one.
+func (d *decoder) head(p *decodedPrecondition) (kind byte, client []byte) {
 	for kind = d.byte(); kind == requestClient; kind = d.byte() {
 		client = d.bytes()
 	}
 	if kind != requestPrecondition {
-		return kind, client, true
+		return kind, client
 	}
-	holds = d.precondition(s)
-	return d.byte(), client, holds
+	d.precondition(p)
+	return d.byte(), client
 }
 
 // nameOf returns the display name of a node: its name, or else its client address.
