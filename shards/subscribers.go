@@ -11,7 +11,7 @@ import (
 )
 
 // A publisher does not wait for a shard whose last response to RELAY has said that it has no
-// subscriber at all. A member of that shard revokes this before its first subscription begins:
+// subscriber at all. A member of that shard revokes this before the first subscription begins:
 //
 //	1. It begins an epoch in its log, without counts. No later response says so any more.
 //	2. It sends SUBSCRIBING to the nodes that have relayed to this log. They wait again from now on,

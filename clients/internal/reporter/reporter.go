@@ -291,9 +291,22 @@ func (r *Reporter) announce(ctx context.Context, next *subscribers.Report) error
 		}
 		next.Op = subscribers.Update
 	}
-	r.o.Announce()
+	if !r.hasSubscribersElsewhere() {
+		r.o.Announce()
+	}
 	r.hasAnnounced = true
 	return nil
+}
+
+// hasSubscribersElsewhere reports whether another member has counts, and so has announced them.
+func (r *Reporter) hasSubscribersElsewhere() bool {
+	table := r.o.Table()
+	for node := range table.Epochs() {
+		if node != r.o.NodeID() && !table.IsIdle(node) {
+			return true
+		}
+	}
+	return false
 }
 
 // firstCounts returns the counts of as many topics as fit into a report.
