@@ -1,33 +1,26 @@
 package backup
 
 import (
+	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/sm"
 )
 
 // loggedKeysMax is how many of the evictable keys that a recovery drops are named in its log.
 const loggedKeysMax = 100
 
 // dropLostValues deletes the keys of a cache whose values were only in a damaged part of the log.
-// Applications expect that of an evictable key. Any other needs the operator's consent.
 func (t Tool) dropLostValues(store *mvcc.Store) (keys, values int, err error) {
-	lost, err := store.FindLostValues()
+	lost, isEvictable, err := t.droppableValues(store)
 	if err != nil || len(lost.Rows) == 0 {
 		return 0, 0, err
-	}
-	isEvictable, err := evictionRule(store)
-	if err != nil {
-		return 0, 0, err
-	}
-	for _, k := range lost.Keys {
-		if !t.DropDamagedKeys && !isEvictable(k) {
-			return 0, 0, fmt.Errorf("a value of this cache cannot be recovered, and its key %.100q in database %d may not be evicted; "+
-				"use another member or a backup, or add --drop-damaged-keys", k.Key, k.Database)
-		}
 	}
 	for i, k := range lost.Keys {
 		if i < loggedKeysMax || !isEvictable(k) {
@@ -35,6 +28,40 @@ func (t Tool) dropLostValues(store *mvcc.Store) (keys, values int, err error) {
 		}
 	}
 	return len(lost.Keys), len(lost.Rows), store.DropLostValues(lost)
+}
+
+// droppableValues finds the lost values. Applications expect that an evictable key may go. Any
+// other needs the operator's consent.
+func (t Tool) droppableValues(store *mvcc.Store) (lost mvcc.LostValues, isEvictable func(mvcc.LostKey) bool, err error) {
+	if lost, err = store.FindLostValues(); err != nil || len(lost.Rows) == 0 {
+		return lost, nil, err
+	}
+	if isEvictable, err = evictionRule(store); err != nil {
+		return lost, nil, err
+	}
+	for _, k := range lost.Keys {
+		if !t.DropDamagedKeys && !isEvictable(k) {
+			return lost, nil, fmt.Errorf("a value of this cache cannot be recovered, and its key %.100q in database %d may not be "+
+				"evicted; use another member or a backup, or add --drop-damaged-keys", k.Key, k.Database)
+		}
+	}
+	return lost, isEvictable, nil
+}
+
+// endLogBefore returns to the state before an entry that has failed to read a lost value. Applying
+// the rest without that key could give results that no client has seen, such as half of a page.
+func (t Tool) endLogBefore(index uint64, m *sm.Machine, dir string) error {
+	if err := errors.Join(m.Sync(), m.Close()); err != nil {
+		return err
+	}
+	if _, err := m.Open(filepath.Join(dir, datadir.Data)); err != nil {
+		return err
+	}
+	if _, _, err := t.droppableValues(m.Space().Store); err != nil {
+		return err
+	}
+	t.Log.Warn("Giving up the writes from the first entry on that reads a damaged value", "index", index)
+	return nil
 }
 
 // evictionRule returns whether the group's directives allow the eviction of a key.

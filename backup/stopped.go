@@ -127,6 +127,9 @@ func (t Tool) openWith(dir string, skip uint64, valueBytes int64, fill func(*mvc
 			t.Log.Warn("a command in the log failed, as it did when it was first applied", "command", name, "reason", reason)
 		},
 	})
+	if t.TruncateLog && t.isRecovering {
+		s.machine.onLostValue = func(index uint64) error { return t.endLogBefore(index, s.machine.Machine, dir) }
+	}
 	address, err := freeAddress()
 	if err != nil {
 		return nil, err
@@ -200,6 +203,10 @@ type offlineMachine struct {
 	skipIndex    uint64
 	entrySkipped bool
 
+	// If onLostValue is set, the log ends before the first entry that reads a lost value.
+	onLostValue func(index uint64) error
+	hasLogEnded bool
+
 	batcher            atomic.Pointer[replica.Batcher[struct{}]]
 	grantedIncarnation atomic.Pointer[incarnationGrant]
 }
@@ -210,17 +217,20 @@ type incarnationGrant struct{ nonce, incarnation uint64 }
 // that entry is synced at once: a client may have sent its command again, and the next run can skip
 // only that later entry.
 func (m *offlineMachine) Apply(entries iter.Seq2[uint64, []byte]) error {
-	if m.skipIndex == 0 || m.entrySkipped {
+	if (m.skipIndex == 0 || m.entrySkipped) && m.onLostValue == nil {
 		return m.Machine.Apply(entries)
 	}
 	for index, data := range entries {
 		if index == m.skipIndex {
 			m.entrySkipped, data = true, m.EmptyEntry(data)
 		}
-		if data == nil {
+		if data == nil || m.hasLogEnded {
 			continue
 		}
 		err := m.Machine.Apply(func(yield func(uint64, []byte) bool) { yield(index, data) })
+		if err != nil && m.onLostValue != nil && mvcc.ReportsLostValue(err.Error()) {
+			m.hasLogEnded, err = true, m.onLostValue(index)
+		}
 		if err == nil && index == m.skipIndex {
 			err = m.Sync()
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -145,4 +146,9 @@ func (s *Store) DropLostValues(lost LostValues) error {
 		return errors.Join(fmt.Errorf("mvcc: %d lost values remain", len(rows)), err)
 	}
 	return nil
+}
+
+// ReportsLostValue reports whether the text of an error says that a segment lacks a value.
+func ReportsLostValue(text string) bool {
+	return strings.Contains(text, logFileSuffix+" "+errLogFileDamaged.Error())
 }

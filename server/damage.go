@@ -98,6 +98,8 @@ func withOpenAdvice(dir string, err error) error {
 		return errors.New(text)
 	case replica.ReportsDamage(text) && !datadir.IsMember(dir):
 		return fmt.Errorf("%w, or give up the writes after the damage with redoubt recover --truncate-log", datadir.DamageError(dir, text))
+	case mvcc.ReportsLostValue(text) && !datadir.IsMember(dir):
+		return fmt.Errorf("%w, or drop the keys of the lost values with redoubt recover --truncate-log", datadir.DamageError(dir, text))
 	case errors.Is(err, replica.ErrDamaged), errors.Is(err, sm.ErrDamaged):
 		return datadir.DamageError(dir, text)
 	case reportsDamage(err):

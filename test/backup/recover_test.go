@@ -134,6 +134,39 @@ func TestRecoverDropsDamagedPage(t *testing.T) {
 	}
 }
 
+// The log has been trimmed past the page, and the write that reads it is not in the store's files.
+func TestRecoverEndsBeforeAWriteThatReadsADamagedPage(t *testing.T) {
+	t.Parallel()
+	for _, write := range []string{"GETEX page EX 1000", "APPEND page more"} {
+		n := start(t, "", strings.Fields("--maxmemory 200mb --durability replicated --maxmemory-policy allkeys-lru")...)
+		filler := strings.Repeat("x", 100_000)
+		var links []string
+		process.Await(t, "a page stays in the log", func() bool {
+			n.ask("SET page damage-this" + filler)
+			links, _ = filepath.Glob(filepath.Join(n.dir, "data", "*", "*.segment"))
+			return len(links) > 0
+		})
+		n.ask("SET page damage-this" + filler)
+		for i := range 400 {
+			n.ask(fmt.Sprint("SET ", i, " ", filler))
+		}
+		for _, line := range []string{"RAFT SNAPSHOT", "SET before 1", write} {
+			n.ask(line)
+		}
+		n.Kill()
+		content, err := os.ReadFile(links[0])
+		must(t, err)
+		must(t, os.Remove(links[0])) // the log may still have its own link
+		must(t, os.WriteFile(links[0], bytes.ReplaceAll(content, []byte("damage-this"), []byte("damaged-now")), 0o600))
+		if said := run(t, "recover", "--dir", n.dir, "--truncate-log"); !strings.Contains(said, "Keys dropped for that: 1") {
+			t.Errorf("after %s, recover says %s", write, said)
+		}
+		r := start(t, n.dir)
+		r.want("EXISTS page", "(integer) 0")
+		r.want("EXISTS before 0 399", "(integer) 3")
+	}
+}
+
 // TestRecoverFlushed: the state on disk may be ahead of the commit index in the log on disk, since
 // that index is not synced on its own.
 func TestRecoverFlushed(t *testing.T) {
