@@ -111,6 +111,8 @@ type Options struct {
 	// Authenticate reports whether the arguments of AUTH are valid for a user. Without arguments it
 	// reports whether clients need no password.
 	Authenticate func(auth [][]byte) bool
+	// FreeDiskBytes returns the free space in the data directory; 0 if it is not known.
+	FreeDiskBytes func() int64
 	// LocalAlarms lists this node's own alarms.
 	LocalAlarms func() []alarm.Alarm
 	// FeedCompactionLimit returns one more than the highest revision that may be compacted without

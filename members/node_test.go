@@ -73,6 +73,7 @@ func (s nodeSite) open(t *testing.T, options ...string) *node {
 		Authenticate:        func([][]byte) bool { return true },
 		LocalAlarms:         func() []alarm.Alarm { return nil },
 		BackupPolicy:        func() string { return "" },
+		FreeDiskBytes:       func() int64 { return 0 },
 		FeedCompactionLimit: func() uint64 { return 0 },
 		OnHelloRound:        func() {},
 		ListenForBootstrap: func() ([]net.Listener, error) {

@@ -68,6 +68,8 @@ type Options struct {
 	// IsLoading and IsStopping describe the node, so that a leader prefers another successor.
 	// They may be nil, and must neither block nor call the replica.
 	IsLoading, IsStopping func() bool
+	// AdmitSnapshot returns an error if a member should get its snapshot later. It may be nil.
+	AdmitSnapshot func(node uint64) error
 	// TruncateLogAtDamage gives up the log from its first damaged record on. The node forgets
 	// entries and votes, so it must never take part in its group again.
 	TruncateLogAtDamage bool

@@ -16,10 +16,10 @@ import (
 // that precedes the member's entries.
 
 // installFreeBytesMin is the space that must remain next to the old and the new state, for the log
-// and for the engine's compactions. A smaller snapshot needs only its own size again.
+// and for the engine's memtables and compactions. A small snapshot needs only twice its size.
 // Deferred syncs let the log grow faster.
 const (
-	installFreeBytesMin         = 64 << 20
+	installFreeBytesMin         = 96 << 20
 	deferredInstallFreeBytesMin = 256 << 20
 )
 
@@ -45,6 +45,11 @@ func (r *Replica) startSnapshot(node uint64) {
 }
 
 func (r *Replica) sendSnapshot(node uint64) error {
+	if r.opts.AdmitSnapshot != nil {
+		if err := r.opts.AdmitSnapshot(node); err != nil {
+			return err
+		}
+	}
 	var snapshot raftmsg.Snapshot
 	var source SnapshotSource
 	err := r.betweenApplies(func(s raftmsg.Snapshot) (err error) {
@@ -117,23 +122,52 @@ func (r *Replica) installSnapshot(s *raftmsg.Snapshot) error {
 	return nil
 }
 
-// recoverMachine loads the file of a snapshot. The old state serves stale reads meanwhile, if the
-// disk has space for it. Nothing else needs it, since a restart would load that file again.
+// recoverMachine loads the file of a snapshot. The old state serves stale reads and backups
+// meanwhile, for as long as the disk has space for it. Only trying shows that, since the engine
+// compresses. Nothing else needs the old state: a restart would load the file again.
 func (r *Replica) recoverMachine(index uint64) error {
-	load, size := r.opts.Machine.Recover, uint64(r.snapshotFiles.size(index))
-	if machine, ok := r.opts.Machine.(InPlaceRecoverer); ok {
-		margin := uint64(installFreeBytesMin)
-		if r.opts.DeferSyncs {
-			margin = deferredInstallFreeBytesMin
-		}
-		if free, err := r.opts.FS.FreeBytes(r.opts.MachineDir); err == nil && free < size+size/4+min(size, margin) {
-			r.log.Warn("Deleting the old state before loading the snapshot, since the disk has no space for both",
-				"bytes", size, "free", free)
-			if err := errors.Join(r.raftLog.AwaitSync(), r.raftLog.Trim(index)); err != nil {
-				return err
-			}
-			load = machine.RecoverInPlace
+	machine, canReplace := r.opts.Machine.(InPlaceRecoverer)
+	guard := &spaceGuard{freeBytesMin: installFreeBytesMin}
+	if r.opts.DeferSyncs {
+		guard.freeBytesMin = deferredInstallFreeBytesMin
+	}
+	guard.freeBytesMin = min(guard.freeBytesMin, 2*uint64(r.snapshotFiles.size(index)))
+	guard.freeBytes = func() (uint64, error) { return r.opts.FS.FreeBytes(r.opts.MachineDir) }
+	if !canReplace {
+		guard.freeBytesMin = 0
+	}
+	if guard.check(); !guard.isShort {
+		err := r.snapshotFiles.read(index, func(stream io.Reader) error {
+			guard.stream = stream
+			return r.opts.Machine.Recover(guard, r.stop)
+		})
+		if err == nil || !guard.isShort {
+			return err
 		}
 	}
-	return r.snapshotFiles.read(index, func(stream io.Reader) error { return load(stream, r.stop) })
+	r.log.Warn("Deleting the old state before loading the snapshot, since the disk has no space for both")
+	if err := errors.Join(r.raftLog.AwaitSync(), r.raftLog.Trim(index)); err != nil {
+		return err
+	}
+	return r.snapshotFiles.read(index, func(stream io.Reader) error { return machine.RecoverInPlace(stream, r.stop) })
+}
+
+// spaceGuard is a stream that fails before its reader has filled the disk.
+type spaceGuard struct {
+	stream       io.Reader
+	freeBytes    func() (uint64, error)
+	freeBytesMin uint64
+	isShort      bool
+}
+
+func (g *spaceGuard) check() {
+	free, err := g.freeBytes()
+	g.isShort = g.isShort || err == nil && free < g.freeBytesMin
+}
+
+func (g *spaceGuard) Read(b []byte) (int, error) {
+	if g.check(); g.isShort {
+		return 0, errors.New("replica: the disk is almost full")
+	}
+	return g.stream.Read(b)
 }

@@ -67,6 +67,11 @@ func (srv *Server) openReplica(dir string, o Options) error {
 	srv.cacheDisk = &cachedisk.Governor{
 		Conf: srv.conf, Log: srv.log, Machine: srv.machine, IsCache: srv.writer.Evicts, IsStartingUp: srv.readiness.startingUp.Load,
 		CompactLog: srv.compactLog, CompactHistory: func(rev uint64) { srv.maintenance.proposeCompaction(rev) },
+		AbortBackups: func(historyBytesMin int64) { srv.admin.AbortBackups(historyBytesMin) },
+		FreeBytesOf: func(node uint64) (int64, bool) {
+			status, ok := srv.group.RecentStatus(node)
+			return status.FreeDiskBytes, ok && status.FreeDiskBytes > 0
+		},
 		IsVoter: func() bool {
 			membership := srv.replica.Membership()
 			role, _ := membership.Role(srv.replica.ID())
@@ -79,6 +84,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 	srv.clients.Attach(srv.machine)
 	heartbeat, election := origin.Timing.Ticks()
 	rep, err := replica.Open(replica.Options{
+		AdmitSnapshot:      srv.cacheDisk.AdmitSnapshot,
 		TickInterval:       members.Tick,
 		HeartbeatTicks:     heartbeat,
 		ElectionTicks:      election,
@@ -139,7 +145,7 @@ func (a machineAdapter) Recover(r io.Reader, stop <-chan struct{}) error {
 
 // RecoverInPlace loads a snapshot into the space of the old state, which backups would keep.
 func (a machineAdapter) RecoverInPlace(r io.Reader, stop <-chan struct{}) error {
-	a.srv.admin.AbortBackups()
+	a.srv.admin.AbortBackups(0)
 	return a.replaceState(func() error { return a.Machine.RecoverInPlace(r, stop) })
 }
 
@@ -155,9 +161,4 @@ func (a machineAdapter) replaceState(load func() error) error {
 }
 
 // Prepare pins the current state for a snapshot.
-func (a machineAdapter) Prepare() (replica.SnapshotSource, error) {
-	if err := a.srv.cacheDisk.AdmitSnapshot(); err != nil {
-		return nil, err
-	}
-	return a.Machine.Prepare()
-}
+func (a machineAdapter) Prepare() (replica.SnapshotSource, error) { return a.Machine.Prepare() }

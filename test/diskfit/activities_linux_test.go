@@ -53,6 +53,7 @@ func TestActivitiesFitTheDisk(t *testing.T) {
 			run(a.name+"+"+b.name, a, b)
 		}
 	}
+	run("feed+backup", activity{"feed", 1, slowFeed}, activity{"backup", 1, backupOfHistory})
 }
 
 func runActivities(t *testing.T, list []activity) {
@@ -123,12 +124,22 @@ func repair(c *cache) func() {
 	return nil
 }
 
-func slowBackup(c *cache) func() {
+func slowBackup(c *cache) func() { return backUp(c, "Deleting the old state") }
+
+// backupOfHistory begins when a slow reader has made the cache keep several times its size.
+func backupOfHistory(c *cache) func() {
+	end := backUp(c, "Compacting history")
+	c.write(3 * c.megabytes)
+	return end
+}
+
+// backUp accepts that the backup is aborted only if the subject has logged a reason.
+func backUp(c *cache, reason string) func() {
 	conn := wire.MustDial(c, c.subject.Addr())
 	id := conn.MustDo(c, "BACKUP", "START").Fields()["id"]
 	read := func() (more bool) {
 		r := conn.Ask(c, "BACKUP", "READ", id)
-		if countInLog(c.subject, "Deleting the old state") == 0 { // which aborts backups
+		if countInLog(c.subject, reason) == 0 || !strings.Contains(r.Text, "needed the disk space") {
 			c.must(r.Err())
 		}
 		return !r.Nil && r.Err() == nil

@@ -1,9 +1,11 @@
 package diskfit
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -43,6 +45,44 @@ func TestSnapshotReplacesTheStateInPlace(t *testing.T) {
 	c.subject.MustStart(t)
 	c.checkPages(c.subject)
 	c.must(c.rig.SameState())
+}
+
+// The disk has space for both states only if the values compress, which shows during the load.
+func TestOldStateStaysWhileBothFit(t *testing.T) {
+	for _, compresses := range []bool{true, false} {
+		c := newCache(t, 1, 64)
+		if compresses {
+			c.noise = strings.Repeat("a line of a page\n", 1<<20)
+			c.client.MustDo(c, "FLUSHALL")
+			c.writeCount = 0
+			c.write(128)
+		}
+		leader := c.subject
+		c.do(leader, "RAFT", "SNAPSHOT")
+		c.do(leader, "COMPACT", fmt.Sprint(c.do(leader, "REVISION").Int))
+		c.subject = c.addNode()
+		c.occupy("other", 240<<20)
+		c.must(c.subject.Start("--join", leader.Addr(), "--join-as", "learner", "--ballast-size", "0"))
+		c.checkPages(c.subject)
+		if hasDeleted := countInLog(c.subject, "Deleting the old state") > 0; hasDeleted == compresses {
+			t.Errorf("the values compress: %v; the old state was deleted first: %v", compresses, hasDeleted)
+		}
+	}
+}
+
+func TestJoinOfALargeDiskKeepsTheHistoryOfASlowReader(t *testing.T) {
+	c := newCache(t, 1, 64)
+	slowFeed(c)
+	c.write(64)
+	c.do(c.subject, "RAFT", "SNAPSHOT")
+	n, err := c.rig.Add()
+	c.must(err)
+	c.occupy("other", (256+150)<<20)
+	c.must(n.Start("--join", c.subject.Addr(), "--join-as", "learner"))
+	c.checkPages(n)
+	if countInLog(c.subject, "Compacting history") > 0 {
+		t.Errorf("the reader has lost its position:\n%s", c.subject.Srv.Tail())
+	}
 }
 
 func TestStartupRemovesWhatHasFilledTheDisk(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -23,6 +24,7 @@ const (
 // Errors of backups.
 var (
 	errNoBackup       = errors.New("there is no such backup; it may have been stopped, as one is that nobody reads for a minute")
+	errBackupAborted  = errors.New("there is no such backup any more: this node needed the disk space that it kept; start it again")
 	errTooManyBackups = fmt.Errorf("%d backups are under way already", backupsMax)
 )
 
@@ -32,11 +34,12 @@ var ErrShuttingDown = errors.New("the server is ending")
 // runningBackups are the backups that clients are fetching. A client fetches one chunk per command,
 // so the client sets the pace, and the replies are ordinary ones.
 type runningBackups struct {
-	mu       sync.Mutex
-	runsByID map[uint64]*backupRun
-	lastID   uint64 // id of the newest backup
-	stopped  bool
-	done     sync.WaitGroup // the goroutines that write backups
+	mu         sync.Mutex
+	runsByID   map[uint64]*backupRun
+	lastID     uint64   // id of the newest backup
+	abortedIDs []uint64 // the last ones of AbortBackups
+	stopped    bool
+	done       sync.WaitGroup // the goroutines that write backups
 }
 
 // backupRun is one backup. A goroutine writes the state into a pipe, and backups.read reads from
@@ -45,6 +48,7 @@ type backupRun struct {
 	snapshotInfo mvcc.SnapshotInfo
 	rev          uint64
 	contentHash  uint64 // hash of the keys and values at rev
+	historyBytes int64  // of the store, when the backup began
 
 	readMu     sync.Mutex // one reader at a time
 	pipeReader *io.PipeReader
@@ -70,6 +74,10 @@ func (nd backupHandlers) tryBackup(rev uint64) (uint64, *backupRun, error) {
 		return 0, nil, err
 	}
 	b := &backupRun{rev: rev, stop: make(chan struct{})}
+	if nd.Machine.RLock() {
+		b.historyBytes = nd.Machine.Space().Store.HistoryDiskBytes()
+	}
+	nd.Machine.RUnlock()
 	if b.snapshotInfo, err = src.Info(); err == nil {
 		if b.rev == 0 {
 			b.rev = b.snapshotInfo.Revision
@@ -114,9 +122,12 @@ func (r *runningBackups) add(b *backupRun, src *sm.SnapshotSource) (id uint64, e
 // read returns the next chunk of a backup. The chunk is empty at the end of the backup.
 func (r *runningBackups) read(id uint64) ([]byte, error) {
 	r.mu.Lock()
-	b := r.runsByID[id]
+	b, wasAborted := r.runsByID[id], slices.Contains(r.abortedIDs, id)
 	r.mu.Unlock()
-	if b == nil {
+	switch {
+	case wasAborted:
+		return nil, errBackupAborted
+	case b == nil:
 		return nil, errNoBackup
 	}
 	b.readMu.Lock()
@@ -160,15 +171,18 @@ func (b *backupRun) abort() {
 	})
 }
 
-// AbortBackups aborts the backups that are under way, so that they release the files of their
-// state.
-func (nd *Node) AbortBackups() {
+// AbortBackups aborts the backups with at least so much history, so that they release the files of
+// their state. It does not block.
+func (nd *Node) AbortBackups(historyBytesMin int64) {
 	nd.backups.mu.Lock()
 	defer nd.backups.mu.Unlock()
-	for _, b := range nd.backups.runsByID {
-		b.abort()
+	for id, b := range nd.backups.runsByID {
+		if ids := nd.backups.abortedIDs; b.historyBytes >= historyBytesMin {
+			b.abort()
+			delete(nd.backups.runsByID, id)
+			nd.backups.abortedIDs = append(ids[max(0, len(ids)-backupsMax):], id)
+		}
 	}
-	clear(nd.backups.runsByID)
 }
 
 // stop aborts all backups. It returns when none of them pins a state any more.

@@ -7,7 +7,8 @@
 //  1. segments of the log: see logFileBytesMax;
 //  2. garbage, below marginBytes;
 //  3. what it retains for others: the history of a slow reader, below half of that margin; the log
-//     of a slow member and the files that a repair has set aside, below lastResortBytes.
+//     of a slow member, backups of that history, and the files that a repair has set aside, below
+//     lastResortBytes.
 //
 // Governor.Start starts a goroutine for each step, since the first two may take long. They exit
 // when its context is done, and Wait waits for them.
@@ -47,13 +48,18 @@ type Governor struct {
 	IsVoter        func() bool      // is called only after startup
 	CompactLog     func()           // must not block
 	CompactHistory func(rev uint64) // likewise
+	AbortBackups   func(historyBytesMin int64)
+	FreeBytesOf    func(node uint64) (bytes int64, isKnown bool)
 
-	spareBytes atomic.Int64 // free space above the reserve, at the last Measure
+	freeBytes  atomic.Int64 // at the last Measure
+	spareBytes atomic.Int64 // free space above the reserve
 	isShort    atomic.Bool
 	done       sync.WaitGroup
 
-	snapshotWaits     atomic.Bool // for dropHistory
-	snapshotDelayedAt time.Time   // belongs to the caller of AdmitSnapshot
+	snapshotWaits           atomic.Bool // for dropHistory
+	snapshotMu              sync.Mutex
+	hasCompactedForSnapshot bool
+	snapshotDelayedAt       time.Time
 
 	// Each of these belongs to the goroutine of its step.
 	sweptAt                      time.Time
@@ -83,13 +89,19 @@ func (g *Governor) Wait() { g.done.Wait() }
 // IsShort reports whether this node is a cache that should spend writes to save space.
 func (g *Governor) IsShort() bool { return g.isShort.Load() }
 
+// FreeBytes returns the free space of a cache, without waiting for its disk.
+func (g *Governor) FreeBytes() int64 { return g.freeBytes.Load() }
+
 // Measure reads the free space, and passes the limit for segments to the state machine.
 func (g *Governor) Measure() {
 	view, movable := g.Conf.View(), g.Machine.MovableLogFileBytes()
 	var limit, spare int64 = 0, math.MaxInt64
-	if isCache := g.IsCache(); isCache || movable > 0 {
+	if isCache := g.IsCache(); isCache || movable > 0 || g.IsStartingUp() {
 		if free, err := diskspace.Free(view.String("dir")); err == nil {
-			if spare = free - view.Bytes("free-space-reserve"); isCache && spare >= marginBytes(view) {
+			if g.freeBytes.Store(free); isCache || movable > 0 {
+				spare = free - view.Bytes("free-space-reserve")
+			}
+			if isCache && spare >= marginBytes(view) {
 				limit = logFileBytesMax(view, free+movable)
 			}
 		}
@@ -145,6 +157,7 @@ func (g *Governor) dropRetained(context.Context) {
 		return
 	}
 	g.CompactLog()
+	g.abortBackupsOfHistory()
 	if dir := g.Conf.String("dir"); datadir.HasDamagedCopy(dir) {
 		g.Log.Warn("Deleting the damaged files that a repair has set aside, since the cache needs their space")
 		if err := datadir.DeleteDamagedCopy(dir); err != nil {

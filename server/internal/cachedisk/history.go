@@ -10,29 +10,52 @@ import (
 // This file gives up the history that only slow readers keep, which may be several times the size
 // of a small cache.
 
-// Snapshots wait for at most snapshotDelayMax in each snapshotDelayPeriod, since the compaction may
-// need the vote of their receiver.
+// Snapshots wait for a compaction at most snapshotDelayMax in each snapshotDelayPeriod, since it
+// may need the vote of their receiver. They wait as long for the receiver's first status.
 const (
 	snapshotDelayMax    = 5 * time.Second
 	snapshotDelayPeriod = 30 * time.Second
 )
 
-var errCompactingFirst = errors.New("history is compacted first, since the disk has no space for a copy of it")
+var (
+	errCompactingFirst = errors.New("history is compacted first, since the member's disk has no space for it")
+	errSpaceUnknown    = errors.New("the member has yet to report its free disk space")
+)
 
 // AdmitSnapshot returns an error if a snapshot should be attempted again after history has been
-// compacted. It would keep that history here, and take twice its size on a member's disk, which is
-// usually like this one. Calls must not overlap.
-func (g *Governor) AdmitSnapshot() error {
-	if rev, stateBytes := g.surplusHistory(); rev == 0 || stateBytes-g.Machine.MovableLogFileBytes() <= g.spareBytes.Load() {
+// compacted. The member needs twice the snapshot's size. If it does not report its free space, its
+// disk counts as one like this node's.
+func (g *Governor) AdmitSnapshot(node uint64) error {
+	rev, stateBytes := g.surplusHistory()
+	free, isKnown := g.FreeBytesOf(node)
+	if rev == 0 || stateBytes-g.Machine.MovableLogFileBytes() <= g.spareBytes.Load() ||
+		isKnown && 2*stateBytes <= free-g.Conf.Bytes("free-space-reserve") {
 		return nil
 	}
-	if since := time.Since(g.snapshotDelayedAt); since > snapshotDelayPeriod {
-		g.snapshotDelayedAt = time.Now()
-		g.snapshotWaits.Store(true)
-	} else if since > snapshotDelayMax {
+	g.snapshotMu.Lock()
+	defer g.snapshotMu.Unlock()
+	if time.Since(g.snapshotDelayedAt) > snapshotDelayPeriod {
+		g.snapshotDelayedAt, g.hasCompactedForSnapshot = time.Now(), false
+	}
+	switch since := time.Since(g.snapshotDelayedAt); {
+	case g.hasCompactedForSnapshot && since > snapshotDelayMax:
 		return nil
+	case g.hasCompactedForSnapshot:
+	case !isKnown && since < snapshotDelayMax:
+		return errSpaceUnknown
+	default:
+		g.snapshotDelayedAt, g.hasCompactedForSnapshot = time.Now(), true
+		g.snapshotWaits.Store(true)
 	}
 	return errCompactingFirst
+}
+
+// abortBackupsOfHistory ends the backups that keep much history which the cache has given up.
+func (g *Governor) abortBackupsOfHistory() {
+	defer g.Machine.RUnlock()
+	if g.Machine.RLock() && g.IsCache() {
+		g.AbortBackups(max(g.Machine.Space().Store.HistoryDiskBytes(), commit.HistoryDiskBytesMax(g.Conf.View())) + lastResortBytes)
+	}
 }
 
 // dropHistory affects the readers of all members, so the disk of a learner is no reason for it.
