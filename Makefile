@@ -17,12 +17,12 @@ SHORT = -short -p $(shell expr $$(getconf _NPROCESSORS_ONLN) + 1)
 SEED ?= 0
 DURATION ?= 10m
 
-# Every folder of test is a suite, except for those that `make test` runs.
+# Every package of test runs as a suite, except for those that `make test` runs.
 PACKAGES = $(patsubst $(shell go list -m)%,.%,$(shell go list -e ./...))
 SUITES = $(filter-out ./test/corpus ./test/smoke ./test/manual,$(filter ./test/%,$(PACKAGES)))
 MODULES = $(dir $(wildcard test/*/go.mod))
-# See test/race. Here and in `make suites`, the slowest packages come first, so that none runs alone at the end.
-RACED = ./clients ./server $(sort $(dir $(shell grep -rl --include='*_test.go' 'redoubt/test/race"' .)))
+# See test/lib/race. Here and in `make suites`, the slowest packages come first, so that none runs alone at the end.
+RACED = ./clients ./server $(sort $(dir $(shell grep -rl --include='*_test.go' 'redoubt/test/lib/race"' .)))
 
 build: ## Build ./redoubt.
 	go build -o redoubt ./cmd/redoubt
@@ -86,7 +86,7 @@ ci: ## Run everything that must pass before a change lands. It installs packages
 release-check: ## Run what must also pass before a release, with new seeds. It needs root and micromamba. SEED=7 STEPS="arm64 big-keys"
 	bash .ci/run --release $(SEED) $(STEPS)
 
-golden: ## Record the states that test/release/cases.txt leads to in the unreleased version.
+golden: ## Record the states that test/lib/release/cases.txt leads to in the unreleased version.
 	$(TEST) ./sm -count=1 -run TestGoldenUnreleased -args -rewrite
 
 golden-released: ## Record those states for each release, with its own source.

@@ -11,8 +11,8 @@ import (
 	"github.com/redoubt-db/redoubt/backup"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/server"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // TestToolsPreloadValues: a tool reads every value, in another order than they have on disk, so it

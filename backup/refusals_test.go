@@ -13,7 +13,7 @@ import (
 	"github.com/redoubt-db/redoubt/backup/internal/compress"
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/mvcc"
-	"github.com/redoubt-db/redoubt/test/simulate"
+	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
 
 // backupFile writes a backup whose header and compression are intact, whatever the state is.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/simulate"
+	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
 
 // ExpectPreloaded checks that a tool has the value of the key k in memory. Its caller starts a

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
-	"github.com/redoubt-db/redoubt/test/link"
+	"github.com/redoubt-db/redoubt/test/lib/link"
 )
 
 // A page is what a web application sends for one request, one command after the other.

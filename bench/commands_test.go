@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/need"
+	"github.com/redoubt-db/redoubt/test/lib/need"
 )
 
 // The table fails if a line has an error, or if a command that the peer knows has no line.

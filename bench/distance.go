@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
-	"github.com/redoubt-db/redoubt/test/link"
+	"github.com/redoubt-db/redoubt/test/lib/link"
 )
 
 // These tables place the application too. Each voter is in a zone of its own. The application and

@@ -20,7 +20,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // A benchmark prints one table.

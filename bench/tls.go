@@ -16,8 +16,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // cacheCommand returns Redoubt with the configuration file of a cache, for several members on one

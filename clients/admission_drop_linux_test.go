@@ -12,9 +12,9 @@ import (
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/internal/budget"
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/talk"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 const cacheOptions = "--write-timeout 600000 --drop-abandoned-after 250 --maxmemory 64mb --maxmemory-policy "

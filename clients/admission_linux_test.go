@@ -13,9 +13,9 @@ import (
 
 	"github.com/redoubt-db/redoubt/clients/internal/replyqueue"
 	"github.com/redoubt-db/redoubt/clients/internal/sockets"
-	"github.com/redoubt-db/redoubt/test/certs"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/certs"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // busyNode is a node whose budget a test can use up, with clients of one kind.

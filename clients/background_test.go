@@ -9,7 +9,7 @@ import (
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // A pipeline gets the same replies as on a node without background requests, whichever of its

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // TestReadersWait checks what wakes XREAD with BLOCK: all readers of a stream get the same entries,

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/test/need"
-	"github.com/redoubt-db/redoubt/test/race"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/need"
+	"github.com/redoubt-db/redoubt/test/lib/race"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // TestSenderWaits: a client's input is not read faster than it is run, as long as the client reads

@@ -11,7 +11,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/resp"
-	"github.com/redoubt-db/redoubt/test/simulate"
+	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
 
 func TestForwardedIdentityIsChecked(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/race"
+	"github.com/redoubt-db/redoubt/test/lib/race"
 )
 
 // slowScript writes, and runs for milliseconds, but too briefly to be moved to the background.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/fdlimit"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/fdlimit"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 func TestFailedListenLeavesNoSocket(t *testing.T) {

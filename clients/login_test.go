@@ -9,8 +9,8 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // leasedFollower has a lease, and unapplied entries that change no user. It answers no ReadIndex.

@@ -9,7 +9,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/server"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 func TestMain(m *testing.M) {

@@ -14,8 +14,8 @@ import (
 
 	"github.com/redoubt-db/redoubt/clients/internal/replyqueue"
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // TestFirstBurst starts a connection with a pipeline of GETs of large values. No more replies are

@@ -9,7 +9,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // panickingCommands returns session commands that panic, one for each context in which they run.

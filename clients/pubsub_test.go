@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // A node that caught up through a snapshot never sees the earlier messages, so its subscribers are

@@ -10,7 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/script"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // fillScript writes only if its key is missing, and tries to hide a failure of the write.

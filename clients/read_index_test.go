@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/simulate"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
 
 // TestReadIndexQueue: batches run in the order of their requests, whatever the order of the

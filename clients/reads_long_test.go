@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/internal/catalog"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/talk"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // longKeys returns commands that fill keys which are too long for a loop.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/command"
-	"github.com/redoubt-db/redoubt/test/race"
+	"github.com/redoubt-db/redoubt/test/lib/race"
 )
 
 // statisticsOfClient are the fields of CLIENT LIST that any request changes.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/script"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // newEvalRO returns a pipeline of the given form, in which $EVAL stands for an EVAL_RO of a script

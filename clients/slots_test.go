@@ -9,7 +9,7 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/internal/slot"
-	"github.com/redoubt-db/redoubt/test/simulate"
+	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
 
 // stoppedShard returns a stopped node that is handing off slots.

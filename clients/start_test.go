@@ -7,7 +7,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/budget"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // OpenNode starts a whole node until the end of the test, and returns its service and the node.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/clients/internal/sockets"
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // steppedClient is a session whose event loop runs on the test's goroutine, and only on request. So

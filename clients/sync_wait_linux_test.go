@@ -11,9 +11,9 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/replica/aio"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/talk"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // gatedSyncer syncs, but does not report completion until it is released.

@@ -10,7 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/internal/registry"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/test/simulate"
+	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
 
 // as connects as the user u, which has all rights except those that rules remove.

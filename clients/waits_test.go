@@ -16,8 +16,8 @@ import (
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/replica"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // laggingFollower answers no ReadIndex until it has caught up.

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/resp"
-	"github.com/redoubt-db/redoubt/test/redistest"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/redistest"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // startRedis connects with RESP3 to a new redis-server, and skips the test where there is none.

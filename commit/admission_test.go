@@ -15,9 +15,9 @@ import (
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/simulate"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/simulate"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // testWriter is the Writer of a single node without maintenance, so only writes evict and compact.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/simulate"
+	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
 
 // A write after the flush of a full cache must get memory for its steps. If it only visits the

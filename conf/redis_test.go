@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/redistest"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/redistest"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // redis is a real redis-server, the reference for texts and defaults.

@@ -20,9 +20,9 @@ import (
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/memdisk"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/simulate"
+	"github.com/redoubt-db/redoubt/test/lib/memdisk"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
 
 // bareService has a state and a replica that are not connected, and neither a port nor a writer. So

@@ -16,7 +16,7 @@ import (
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 func TestProtectedMode(t *testing.T) {

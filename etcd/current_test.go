@@ -16,8 +16,8 @@ import (
 	"github.com/redoubt-db/redoubt/etcd/internal/watches"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/simulate"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
 
 func TestNodeWithoutStateIsUnavailable(t *testing.T) {

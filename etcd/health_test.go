@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // overHTTP returns the body of the response.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/race"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/race"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // keyMakers has a command for each type, and for strings shorter and longer than a score or a

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // votes reports whether a node sees count voters, all of which answer.

@@ -16,7 +16,7 @@ import (
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 func TestJoinRefusals(t *testing.T) {

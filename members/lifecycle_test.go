@@ -13,7 +13,7 @@ import (
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // unopened returns the Lifecycle of a node that has not opened its files. Its clients' password is

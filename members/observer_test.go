@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/conf"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // observer is a second Group on the Raft and the state of a running member. It has no rounds, and

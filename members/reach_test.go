@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/conf"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 func TestContactsMustReachRaft(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/need"
-	"github.com/redoubt-db/redoubt/test/redistest"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/need"
+	"github.com/redoubt-db/redoubt/test/lib/redistest"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // redis is a real server and a connection to it.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // votersWithThird is openVoters with a given machine for the third. It also returns the count of

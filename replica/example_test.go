@@ -8,7 +8,7 @@ import (
 	"os"
 	"sync"
 
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // exampleMachine holds one word. Its entries are text: a kind, a number, and a word.

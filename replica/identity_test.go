@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/memdisk"
+	"github.com/redoubt-db/redoubt/test/lib/memdisk"
 )
 
 func FuzzIdentity(f *testing.F) {

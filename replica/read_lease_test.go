@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // TestReadsDoNotWaitForTheDisk blocks the disks of all members with an uncommitted write.

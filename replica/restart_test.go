@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/replica/disk"
-	"github.com/redoubt-db/redoubt/test/memdisk"
+	"github.com/redoubt-db/redoubt/test/lib/memdisk"
 )
 
 func numbers(n int) []string {

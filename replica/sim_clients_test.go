@@ -7,7 +7,7 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/simulate"
+	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
 
 // simKeys get tokens appended. A transaction appends each token of "pair" to "twin" too.

@@ -8,7 +8,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/nodeid"
 	"github.com/redoubt-db/redoubt/replica/internal/core"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
-	"github.com/redoubt-db/redoubt/test/simulate"
+	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
 
 // simFault happens to a member, or starts there. d is how long it lasts.

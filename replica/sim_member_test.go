@@ -14,8 +14,8 @@ import (
 	"github.com/redoubt-db/redoubt/replica/internal/raftlog"
 	"github.com/redoubt-db/redoubt/replica/internal/raftwire"
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/memdisk"
-	"github.com/redoubt-db/redoubt/test/simulate"
+	"github.com/redoubt-db/redoubt/test/lib/memdisk"
+	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
 
 // simMember is a node's machine: what outlives a process.

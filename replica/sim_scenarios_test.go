@@ -5,11 +5,11 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
-	"github.com/redoubt-db/redoubt/test/simulate"
+	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
 
 // These scenarios need more coincidences than random faults bring. The simulation's checks judge
-// them too, and each fails with its bug from test/simulate/testdata/bugs.txt.
+// them too, and each fails with its bug from test/lib/simulate/testdata/bugs.txt.
 
 func playScenario(t *testing.T, o simOptions, play func(g *simGroup, a, b, c *simMember)) {
 	o.voters = 3

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/memdisk"
+	"github.com/redoubt-db/redoubt/test/lib/memdisk"
 )
 
 // gate is a disk whose syncs wait while it is shut.

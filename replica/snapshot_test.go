@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
-	"github.com/redoubt-db/redoubt/test/memdisk"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/memdisk"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // observedSyncs calls a function before each sync of the machine.

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // TestSecondNode: a directory that was made by a group of one can become part of a larger group. A

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/redistest"
+	"github.com/redoubt-db/redoubt/test/lib/redistest"
 )
 
 // startRedis starts a real redis-server on a unix socket and gives the socket's path. The test is

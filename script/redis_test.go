@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/script/lua"
-	"github.com/redoubt-db/redoubt/test/redistest"
-	"github.com/redoubt-db/redoubt/test/seeding"
+	"github.com/redoubt-db/redoubt/test/lib/redistest"
+	"github.com/redoubt-db/redoubt/test/lib/seeding"
 )
 
 var (

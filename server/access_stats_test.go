@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 func TestAccessStatsSurviveSnapshot(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // member is a fake node that answers only RAFT HELLO, once its hello is set.

@@ -15,9 +15,9 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/race"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/race"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 var cacheSeeds = flag.Int("cache-seeds", 1, "number of seeds of TestCacheAgainstModel")

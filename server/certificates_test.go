@@ -7,7 +7,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/conf/tlsconf"
-	"github.com/redoubt-db/redoubt/test/certs"
+	"github.com/redoubt-db/redoubt/test/lib/certs"
 )
 
 func TestOnlyARepeatedReloadFailureIsReported(t *testing.T) {

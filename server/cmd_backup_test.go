@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/talk"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // TestBackupNeedsQuorum: a follower that is cut off cannot know which writes were acknowledged. It

@@ -8,8 +8,8 @@ import (
 
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // TestFewerDatabases: a restart with fewer databases does not make keys unreachable.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/mvcc"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // TestCorruptNodeIsNamed changes the state of one of three nodes while it is down: it writes an

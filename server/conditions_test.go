@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // TestFullDisks: a follower whose disk fills up warns all members early. They continue without it,

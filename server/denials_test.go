@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/race"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/race"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // commandPaths are all ways in which a Redis client can make a node run GET. Each is a pipeline,

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/race"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/race"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // infoNumber is a field of an INFO.

@@ -17,10 +17,10 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/members"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/race"
-	"github.com/redoubt-db/redoubt/test/simulate"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/race"
+	"github.com/redoubt-db/redoubt/test/lib/simulate"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // These tests check sentences of SECURITY.md, docs/guarantees.md and docs/cache.md. They spell out

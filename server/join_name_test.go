@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // TestJoinByNameOfSeveralMachines: the name's first address is a frozen process, which accepts

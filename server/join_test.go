@@ -14,8 +14,8 @@ import (
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // TestJoinAwaitsStart: a starting member may not have replicated its shared directives yet, so no

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/certs"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/certs"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // TestPlainPort: with tls-cluster, a client without TLS is told the ports that it can use, on each

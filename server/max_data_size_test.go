@@ -11,8 +11,8 @@ import (
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/race"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/race"
 )
 
 // writeFlood writes new keys of a total size, and fails the test if any write is refused.

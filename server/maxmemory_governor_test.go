@@ -10,7 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/memory"
 	"github.com/redoubt-db/redoubt/members"
-	"github.com/redoubt-db/redoubt/test/simulate"
+	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
 
 // testGovernor governs 4 MB of values, and runs only when a test calls it.

@@ -14,7 +14,7 @@ import (
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/members/alarm"
 	"github.com/redoubt-db/redoubt/resp"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // A reader that never returns blocks apply, as one does whose disk hangs.

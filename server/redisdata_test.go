@@ -15,8 +15,8 @@ import (
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/rdb"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // aof is commands as an append-only file has them, a line each.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/redoubt-db/redoubt/backup"
 	"github.com/redoubt-db/redoubt/members"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // joinAndAwaitReadiness calls check until the new node passes /readyz.

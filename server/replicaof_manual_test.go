@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 	"github.com/redoubt-db/redoubt/test/manual"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/talk"
 )
 
 func TestSkippedIndexIsLoggedAsInManual(t *testing.T) {

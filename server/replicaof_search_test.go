@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/fromredis/redisdir"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // dumpWithIndex returns an RDB file with the hash book:1, in which the query engine has saved an

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/rdb"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 var replicationID = strings.Repeat("a", 40)

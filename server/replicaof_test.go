@@ -11,8 +11,8 @@ import (
 
 	"github.com/redoubt-db/redoubt/fromredis/redisdir"
 	"github.com/redoubt-db/redoubt/rdb"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // primary is a fake Redis server, as its replicas see it.

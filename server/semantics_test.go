@@ -16,9 +16,9 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/talk"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // openAs is groupNode.open by a program that knows a semantics version.

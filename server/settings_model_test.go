@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/race"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/race"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 var settingsSeeds = flag.Uint64("settings-seeds", 1, "random sequences for each case of TestFilesFollowModel")

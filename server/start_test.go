@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/conf"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/talk"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // groupNode is a member of a group in this process, with a wall clock of its own.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/members"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // TestGroupSettings: memory limits and Raft timing that are set on one member apply to all,

@@ -16,10 +16,10 @@ import (
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/conf/tlsconf"
 	"github.com/redoubt-db/redoubt/members"
-	"github.com/redoubt-db/redoubt/test/certs"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/talk"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/certs"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // memberOptions makes the files of a member at 127.0.0.1, and the options that name them.

@@ -9,7 +9,7 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/rdb"
-	"github.com/redoubt-db/redoubt/test/simulate"
+	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
 
 func TestCommonStateWithFailingShard(t *testing.T) {

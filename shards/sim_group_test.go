@@ -18,7 +18,7 @@ import (
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/simulate"
+	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
 
 const simWriteTimeout = 2 * time.Second

@@ -15,7 +15,7 @@ import (
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/simulate"
+	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
 
 // simConn is a connection on which requests and replies alternate. As with TCP, a lost message

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/slot"
-	"github.com/redoubt-db/redoubt/test/simulate"
+	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
 
 // These scenarios need more coincidences than random faults bring. The simulation's checks judge
-// them, and each fails with its bug from test/simulate/testdata/bugs.txt.
+// them, and each fails with its bug from test/lib/simulate/testdata/bugs.txt.
 
 func playScenario(t *testing.T, play func(s *simCluster, source, target *simShard)) {
 	simCampaign.Play(t, 1, func(r *simulate.Run) {

@@ -10,7 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/simulate"
+	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
 
 var simCampaign = simulate.Campaign{

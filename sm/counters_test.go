@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/simulate"
+	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
 
 // INFO subtracts their values at CONFIG RESETSTAT, so it would show 0 until they had caught up.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/test/release"
+	"github.com/redoubt-db/redoubt/test/lib/release"
 )
 
 // goldenStart is the log time at which each case starts, in milliseconds.

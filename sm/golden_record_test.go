@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/release"
+	"github.com/redoubt-db/redoubt/test/lib/release"
 )
 
 var recordGolden = flag.Bool("record", false, "have each release write its golden file; it needs the history of the repository")

@@ -11,11 +11,11 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/command"
-	"github.com/redoubt-db/redoubt/test/release"
+	"github.com/redoubt-db/redoubt/test/lib/release"
 )
 
 // A log must mean the same to every version of the program. testdata/golden/N.txt has, for
-// semantics version N, the state that each case of test/release/cases.txt leads to. The file of a
+// semantics version N, the state after each case of test/lib/release/cases.txt. The file of a
 // released version is written by the source of that release, never by this code.
 
 var rewriteGolden = flag.Bool("rewrite", false, "write the golden file of the semantics version that is not released yet")
@@ -145,7 +145,7 @@ func TestGoldenHasEveryWrite(t *testing.T) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(missing)) {
 		if missing[name] {
-			t.Errorf("no case of test/release/cases.txt changes the state with %q", name)
+			t.Errorf("no case of test/lib/release/cases.txt changes the state with %q", name)
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
-	"github.com/redoubt-db/redoubt/test/race"
+	"github.com/redoubt-db/redoubt/test/lib/race"
 )
 
 // lawSeeds is how many random logs each law is tried on.

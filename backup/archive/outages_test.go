@@ -14,7 +14,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/backup/internal/compress"
 	"github.com/redoubt-db/redoubt/internal/objectstore"
-	"github.com/redoubt-db/redoubt/test/simulate"
+	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
 
 var errOutage = errors.New("outage")

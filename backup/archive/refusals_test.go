@@ -16,7 +16,7 @@ import (
 	"github.com/redoubt-db/redoubt/backup/internal/compress"
 	"github.com/redoubt-db/redoubt/internal/objectstore"
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/simulate"
+	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
 
 func putHeader(t *testing.T, store objectstore.Store, h objectHeader) {

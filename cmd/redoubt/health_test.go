@@ -13,9 +13,9 @@ import (
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/status"
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/server"
-	"github.com/redoubt-db/redoubt/test/certs"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/certs"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // observedNode is a node in this process, with a metrics port.

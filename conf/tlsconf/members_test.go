@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/conf"
-	"github.com/redoubt-db/redoubt/test/certs"
+	"github.com/redoubt-db/redoubt/test/lib/certs"
 )
 
 const host = "127.0.0.1"

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 
-	"github.com/redoubt-db/redoubt/test/certs"
+	"github.com/redoubt-db/redoubt/test/lib/certs"
 )
 
 // fakeServer has one lease, no keys and no users. One of its methods fails.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 func TestMain(m *testing.M) { os.Exit(process.Run(m)) }

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/rdb"
-	"github.com/redoubt-db/redoubt/test/redistest"
+	"github.com/redoubt-db/redoubt/test/lib/redistest"
 )
 
 // files writes files, by name, into a new folder.

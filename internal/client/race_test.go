@@ -1,3 +1,3 @@
 package client
 
-import _ "github.com/redoubt-db/redoubt/test/race" // for `make race-quick`
+import _ "github.com/redoubt-db/redoubt/test/lib/race" // for `make race-quick`

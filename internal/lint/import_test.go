@@ -74,7 +74,7 @@ var mayImport = map[string]string{
 	"replica":                    "internal/nodeid internal/dial",
 	"replica/aio":                "",
 	"replica/disk":               "",
-	"test/memdisk":               "replica/disk",
+	"test/lib/memdisk":           "replica/disk",
 	"replica/internal/raftmsg":   "internal/nodeid",
 	"replica/internal/snapfile":  "",
 	"replica/internal/core":      "internal/nodeid replica/internal/raftmsg replica/internal/raftlog replica/internal/readindex",
@@ -198,7 +198,7 @@ var mayImport = map[string]string{
 	"cmd/redoubt/internal/status":      "internal/client internal/health",
 	"cmd/redoubt/internal/systemd":     "",
 
-	"bench": "command test/cluster test/link test/process test/wire",
+	"bench": "command test/cluster test/lib/link test/lib/process test/lib/wire",
 
 	"examples/demo": "internal/client",
 
@@ -206,20 +206,20 @@ var mayImport = map[string]string{
 	"examples/go": "",
 
 	// Fixtures for package tests.
-	"test/corpus":    "command keyspace mvcc resp resp/words test/wire",
-	"test/need":      "",
-	"test/process":   "internal/invariants",
-	"test/redistest": "script/lua test/need test/wire",
-	"test/release":   "resp/words",
-	"test/seeding":   "",
-	"test/simulate":  "command keyspace mvcc replica/disk resp sm",
-	"test/talk":      "conf test/corpus test/process test/wire",
+	"test/corpus":        "command keyspace mvcc resp resp/words test/lib/wire",
+	"test/lib/need":      "",
+	"test/lib/process":   "internal/invariants",
+	"test/lib/redistest": "script/lua test/lib/need test/lib/wire",
+	"test/lib/release":   "resp/words",
+	"test/lib/seeding":   "",
+	"test/lib/simulate":  "command keyspace mvcc replica/disk resp sm",
+	"test/lib/talk":      "conf test/corpus test/lib/process test/lib/wire",
 }
 
 // blackBoxes use the server only through its command line and its protocol. Code in these folders
 // may import the listed packages.
 var blackBoxes = map[string][]string{
-	"test": {"test/corpus", "test/certs", "test/link", "test/need", "test/process", "test/wire"},
+	"test": {"test/corpus", "test/lib/certs", "test/lib/link", "test/lib/need", "test/lib/process", "test/lib/wire"},
 }
 
 // allowed returns what a folder may import.

@@ -17,7 +17,7 @@ const linesMax = 999 // of a file; a good file is much shorter, as it has one jo
 // stateful are the package-level variables that change, by folder and name, each with the reason.
 var stateful = map[string]string{
 	"internal/memory.heap":       "the limit of the collector is one for the process",
-	"test/process.isBuilt":       "the tests of one process share the program",
+	"test/lib/process.isBuilt":   "the tests of one process share the program",
 	"internal/invariants.linked": "only the linker sets it",
 	"mvcc.zeros":                 "pages are compared with it, and nobody writes to it",
 }

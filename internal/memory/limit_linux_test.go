@@ -9,7 +9,7 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"github.com/redoubt-db/redoubt/test/need"
+	"github.com/redoubt-db/redoubt/test/lib/need"
 )
 
 // TestLimitOfCgroups calls SoftLimit in a child process, whose root directory has the files of a

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/redoubt-db/redoubt/test/need"
+	"github.com/redoubt-db/redoubt/test/lib/need"
 )
 
 func TestCacheIDContainsTheBootID(t *testing.T) {

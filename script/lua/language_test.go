@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/script/lua"
-	"github.com/redoubt-db/redoubt/test/race"
+	"github.com/redoubt-db/redoubt/test/lib/race"
 )
 
 // TestLanguageAsInRedis compares with Redis how tables are built, the language with its error

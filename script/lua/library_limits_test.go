@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/race"
+	"github.com/redoubt-db/redoubt/test/lib/race"
 )
 
 // TestLibrariesKeepLimits: scripts that ask library functions for too much end at their limit,

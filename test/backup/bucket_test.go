@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/link"
+	"github.com/redoubt-db/redoubt/test/lib/link"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/manual"
-	"github.com/redoubt-db/redoubt/test/process"
 )
 
 // s3.sh sets these flags. Its server has the buckets backups and small.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/damage"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/damage"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 func objects(t *testing.T, folder, kind string) []string {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/slot"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // TestShardsToTheSameSecond restores an encrypted cluster whose slots have moved since its base

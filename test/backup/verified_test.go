@@ -10,7 +10,7 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // awaitAlarm writes until the alarms contain a text.

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 	"github.com/redoubt-db/redoubt/test/manual"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/wire"
 )
 
 // TestWayOut follows docs/recovery.md: a script hangs all members, the log at startup names it, and

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // A neighbour is a client that sends SET and GET in turn. It is a process of its own, so that the

@@ -9,7 +9,7 @@ import (
 
 	redis "github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/test/cluster"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 var withBackup = flag.Bool("backup", false, "keep a continuous backup, and compare its restore with each group after each round")

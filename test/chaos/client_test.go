@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 const replyMax = 12 * time.Second // longer than write-timeout and any pause

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // comparedMax is how long a copy may differ from the data: keys expire while they are compared.

@@ -15,11 +15,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/certs"
 	"github.com/redoubt-db/redoubt/test/cluster"
-	"github.com/redoubt-db/redoubt/test/need"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/certs"
+	"github.com/redoubt-db/redoubt/test/lib/need"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 var (

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // op is one request with its client's knowledge about it.

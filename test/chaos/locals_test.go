@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 var withLocals = flag.Bool("locals", false, "add two local members, which have most clients of every second round")

@@ -3,7 +3,7 @@ package chaos
 import (
 	"math/rand/v2"
 
-	"github.com/redoubt-db/redoubt/test/messages"
+	"github.com/redoubt-db/redoubt/test/lib/messages"
 )
 
 // shardMessages has a publisher and a subscriber at the plain node of each shard. Under random

@@ -6,7 +6,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/test/cluster"
-	"github.com/redoubt-db/redoubt/test/release"
+	"github.com/redoubt-db/redoubt/test/lib/release"
 )
 
 // With -mixed, members change between an earlier release and this program. At least one voter

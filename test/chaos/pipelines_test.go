@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
-	"github.com/redoubt-db/redoubt/test/pipelines"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/pipelines"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 const pipelinePause = 10 * time.Millisecond

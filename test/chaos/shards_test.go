@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // With -shards there are two groups. All keys of the workloads have one tag, whose slot moves to

@@ -4,8 +4,8 @@ import (
 	"net"
 	"strconv"
 
-	"github.com/redoubt-db/redoubt/test/link"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/link"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // FormDelayed is Form with a proxy before the Raft port of each node, so that links can be slowed

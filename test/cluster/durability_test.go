@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // logPosition is the end of a node's Raft log at a moment when it deferred its syncs.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/nodeid"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 var localCount = flag.Int("locals", 6, "TestManyLocalMembers: how many there are; half of them start at once")

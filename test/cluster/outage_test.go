@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // A client that has given up during an outage does its work elsewhere. Each part of its pipeline

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // shardedSearches are answered by one group first, and must get the same replies from a cluster.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // TestSearch uses an index with the features of a group: AT, MULTI, users, a failover, a restart,

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/need"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/need"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // What a real Sentinel has and sentinel-port lacks. docs/connecting.md describes it.

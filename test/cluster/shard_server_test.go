@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/messages"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/messages"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // These tests have the failures of shards that are one server, and what Redis has no answer to.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // The shard is slow enough that the client always has a write in flight, so its round gets old.

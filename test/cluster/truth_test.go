@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // TestRoles: INFO replication, ROLE, CLUSTER INFO and WAIT name the leader and the followers, on

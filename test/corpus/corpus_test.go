@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/redistest"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/redistest"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 var rewrite = flag.Bool("rewrite", false, "put the replies got in process into the corpus")

@@ -12,7 +12,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/geo"
 	"github.com/redoubt-db/redoubt/test/corpus"
-	"github.com/redoubt-db/redoubt/test/redistest"
+	"github.com/redoubt-db/redoubt/test/lib/redistest"
 )
 
 // These tests compare internal/geo with Redis. In that folder, they would have the go command

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/redoubt-db/redoubt/resp/words"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // Print returns the reply as redis-cli prints it on a terminal.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 var slotMoves = flag.Int("moves", 6, "moves of slots in TestShardsAreOneServer")

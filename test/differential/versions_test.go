@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // laterDifferences are those to Redis 7.4, Redis 8 and Valkey 9. Most are changes of theirs since

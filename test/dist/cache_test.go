@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/conf"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 	"go.yaml.in/yaml/v3"
 )
 

@@ -16,9 +16,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/redoubt-db/redoubt/test/certs"
-	"github.com/redoubt-db/redoubt/test/need"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/certs"
+	"github.com/redoubt-db/redoubt/test/lib/need"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/seeding"
+	"github.com/redoubt-db/redoubt/test/lib/seeding"
 )
 
 var (

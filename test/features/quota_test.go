@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // Above the quota, writes that need more space are refused on every member and all others work,

@@ -15,10 +15,10 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/conf"
-	"github.com/redoubt-db/redoubt/test/certs"
 	"github.com/redoubt-db/redoubt/test/corpus"
-	"github.com/redoubt-db/redoubt/test/need"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/certs"
+	"github.com/redoubt-db/redoubt/test/lib/need"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // keysLoaded is enough for a kill to hit each step of a load.

@@ -20,7 +20,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // area is code to change, and the packages that should notice, the quickest first.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 var plotFile = flag.String("plot", "", "an SVG file in which TestPlot draws useful throughput against offered load")

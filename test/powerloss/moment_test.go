@@ -8,7 +8,7 @@ import (
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/redoubt-db/redoubt/replica/disk"
-	"github.com/redoubt-db/redoubt/test/memdisk"
+	"github.com/redoubt-db/redoubt/test/lib/memdisk"
 )
 
 // moment is when the power goes. It is the same moment for both file systems, at a chosen operation

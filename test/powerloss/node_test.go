@@ -18,7 +18,7 @@ import (
 	"github.com/redoubt-db/redoubt/replica/disk"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/memdisk"
+	"github.com/redoubt-db/redoubt/test/lib/memdisk"
 )
 
 const testTimeout = 30 * time.Second

@@ -15,7 +15,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/sm"
-	"github.com/redoubt-db/redoubt/test/seeding"
+	"github.com/redoubt-db/redoubt/test/lib/seeding"
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 )

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/certs"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/certs"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // TestDescriptorsUsedUp: clients, and connections to the other ports, take all descriptors that

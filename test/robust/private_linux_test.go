@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
 // TestOthersReadNothing: other users of the machine can read neither the data nor passwords in the

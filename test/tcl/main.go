@@ -29,7 +29,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"os"
 	"strings"
 
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // With -shards the suite talks to the balancer-port of a second shard. Its databases are whole, so

@@ -9,7 +9,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/test/cluster"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // TestBackupsDuringUpgrade checks what docs/upgrades.md says about backups and about the way

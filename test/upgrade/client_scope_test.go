@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // TestClientScope gives each upgraded member "client-scope group". Scripts store their counts, so

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
-	"github.com/redoubt-db/redoubt/test/release"
+	"github.com/redoubt-db/redoubt/test/lib/release"
 )
 
 // callAll calls the commands in ARGV, each of which follows its number of words. The loop uses up

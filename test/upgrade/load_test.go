@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 const (

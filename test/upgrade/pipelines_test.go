@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
-	"github.com/redoubt-db/redoubt/test/pipelines"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/pipelines"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 const pipelinesMin = 10 // that every client completes without an error between two steps of a test

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/keyspace"
-	"github.com/redoubt-db/redoubt/test/certs"
 	"github.com/redoubt-db/redoubt/test/cluster"
-	"github.com/redoubt-db/redoubt/test/messages"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/certs"
+	"github.com/redoubt-db/redoubt/test/lib/messages"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // electionTimeout is set explicitly, since the way back to a release without leases waits for it.

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
-	"github.com/redoubt-db/redoubt/test/release"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/release"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 //go:embed session.txt
@@ -92,7 +92,7 @@ func (g *group) sendEverything(n *cluster.Node) {
 	}
 	for _, name := range names {
 		if !sent.direct[name] || !sent.scripted[name] {
-			g.t.Errorf("%s was not sent (directly: %v, by a script: %v): add it to ../release/cases.txt, or to session.txt",
+			g.t.Errorf("%s was not sent (directly: %v, by a script: %v): add it to ../lib/release/cases.txt, or to session.txt",
 				name, sent.direct[name], sent.scripted[name])
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/certs"
+	"github.com/redoubt-db/redoubt/test/lib/certs"
 )
 
 // TestRollingWithTLSDirectives upgrades groups with directives that the Raft port of releases up to

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/release"
-	"github.com/redoubt-db/redoubt/test/seeding"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/release"
+	"github.com/redoubt-db/redoubt/test/lib/seeding"
 )
 
 var (

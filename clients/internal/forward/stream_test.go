@@ -13,7 +13,7 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/shards"
 	"github.com/redoubt-db/redoubt/shards/router"
-	"github.com/redoubt-db/redoubt/test/simulate"
+	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
 
 // plainClient has what a Request needs of a Client.

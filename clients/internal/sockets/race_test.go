@@ -1,3 +1,3 @@
 package sockets
 
-import _ "github.com/redoubt-db/redoubt/test/race" // for `make race-quick`
+import _ "github.com/redoubt-db/redoubt/test/lib/race" // for `make race-quick`

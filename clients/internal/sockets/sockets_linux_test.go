@@ -12,8 +12,8 @@ import (
 	"github.com/redoubt-db/redoubt/clients/internal/sockets/evloop"
 	"github.com/redoubt-db/redoubt/conf/tlsconf"
 	"github.com/redoubt-db/redoubt/resp"
-	"github.com/redoubt-db/redoubt/test/certs"
-	"github.com/redoubt-db/redoubt/test/talk"
+	"github.com/redoubt-db/redoubt/test/lib/certs"
+	"github.com/redoubt-db/redoubt/test/lib/talk"
 	"golang.org/x/sys/unix"
 )
 

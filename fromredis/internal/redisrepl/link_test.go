@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/redistest"
+	"github.com/redoubt-db/redoubt/test/lib/redistest"
 )
 
 // TestBlankLines: a busy server sends empty lines, which are not its reply.

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/fromredis/redisdir"
-	"github.com/redoubt-db/redoubt/test/redistest"
+	"github.com/redoubt-db/redoubt/test/lib/redistest"
 )
 
 func (s StreamStep) String() string {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/need"
+	"github.com/redoubt-db/redoubt/test/lib/need"
 )
 
 var (

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/internal/invariants"
-	"github.com/redoubt-db/redoubt/test/need"
+	"github.com/redoubt-db/redoubt/test/lib/need"
 )
 
 func TestInvariantsDetectMisuse(t *testing.T) {

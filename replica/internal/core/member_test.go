@@ -8,7 +8,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/replica/internal/raftlog"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
-	"github.com/redoubt-db/redoubt/test/memdisk"
+	"github.com/redoubt-db/redoubt/test/lib/memdisk"
 )
 
 // machine is a state machine whose commands are one byte: the key that they write.

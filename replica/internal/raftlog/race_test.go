@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/race"
+	"github.com/redoubt-db/redoubt/test/lib/race"
 )
 
 func TestMain(m *testing.M) {

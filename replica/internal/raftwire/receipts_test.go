@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
-	"github.com/redoubt-db/redoubt/test/certs"
+	"github.com/redoubt-db/redoubt/test/lib/certs"
 )
 
 type pipeConn struct{ net.Conn }

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/certs"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/certs"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // member returns a node at an IP address, with a certificate signed by one authority, that trusts

@@ -3,7 +3,7 @@ package admin
 import (
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/simulate"
+	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
 
 func TestHumanBytes(t *testing.T) {

@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/certs"
+	"github.com/redoubt-db/redoubt/test/lib/certs"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/manual"
-	"github.com/redoubt-db/redoubt/test/process"
 )
 
 var kubernetesBin = flag.String("kubernetes", "", "`directory` with kube-apiserver, kubectl and helm")

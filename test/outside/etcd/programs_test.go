@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/test/lib/need"
 	"github.com/redoubt-db/redoubt/test/manual"
-	"github.com/redoubt-db/redoubt/test/need"
 )
 
 // etcdctl returns what a call prints, and its exit code.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // program is the path of the server, built once for all tests of this package.

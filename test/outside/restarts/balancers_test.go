@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/need"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/need"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 const haproxyCheckForRedis = `option tcp-check

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/need"
+	"github.com/redoubt-db/redoubt/test/lib/need"
 )
 
 // The routes by which a client finds a server.

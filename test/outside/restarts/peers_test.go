@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redoubt-db/redoubt/test/need"
-	"github.com/redoubt-db/redoubt/test/process"
+	"github.com/redoubt-db/redoubt/test/lib/need"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 
 	"github.com/redis/go-redis/v9/logging"
 
-	"github.com/redoubt-db/redoubt/test/process"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 var (

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/redoubt-db/redoubt/test/fdlimit"
+	"github.com/redoubt-db/redoubt/test/lib/fdlimit"
 )
 
 // echo is a user of a loop that sends back the bytes of each connection. Other goroutines post to

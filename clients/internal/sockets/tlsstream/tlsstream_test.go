@@ -9,7 +9,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/certs"
+	"github.com/redoubt-db/redoubt/test/lib/certs"
 )
 
 func configs(t testing.TB) (server, client *tls.Config) {

@@ -1,5 +1,5 @@
 // Package redistest starts a real redis-server to compare replies with, for tests of packages that
-// have no server of their own. Tests of whole servers use test/process.
+// have no server of their own. Tests of whole servers use test/lib/process.
 package redistest
 
 import (
@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/test/need"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/need"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 const readyText = "eady to accept connections" // versions differ in the first letter

@@ -25,7 +25,7 @@ type bug struct{ name, simulation, scenario string }
 
 // readBugs returns the bugs, and the sources that have all of them, by absolute path.
 func readBugs(t *testing.T) (bugs []*bug, sources map[string]string) {
-	root, err := filepath.Abs("../..")
+	root, err := filepath.Abs("../../..")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -110,7 +110,7 @@ func buildWith(t *testing.T, sources map[string]string) (dir string) {
 		t.Fatal(err)
 	}
 	build := exec.Command("go", "test", "-c", "-vet=off", "-o", dir, "-overlay", writeFile(t, filepath.Join(dir, "overlay.json"), overlay),
-		"../../replica", "../../shards")
+		"../../../replica", "../../../shards")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

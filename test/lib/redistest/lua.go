@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/script/lua"
-	"github.com/redoubt-db/redoubt/test/wire"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // Scripts makes random scripts, and compares what they return or raise in a new state and in
