@@ -16,6 +16,7 @@ CAMPAIGN = $(TEST) -count=1 -timeout 0 -v
 SHORT = -short -p $(shell expr $$(getconf _NPROCESSORS_ONLN) + 1)
 SEED ?= 0
 DURATION ?= 10m
+PEER ?= valkey-server
 
 # Every package of test runs as a suite, except for those that `make test` runs.
 PACKAGES = $(patsubst $(shell go list -m)%,.%,$(shell go list -e ./...))
@@ -111,7 +112,7 @@ chaos: ## Inject faults of processes, networks, disks and clocks into real nodes
 overload: ASSERTIONS =
 overload: ## Offer three times their capacity to three members, and to another server. ONLY=TLS PEER=valkey-server PLOT=docs/overload.svg
 	$(CAMPAIGN) ./test/overload -run '$(if $(PLOT),TestPlot,TestOverload/($(ONLY)))' \
-		-args -full -peer "$(or $(PEER),valkey-server)" -plot "$(abspath $(PLOT))" $(ARGS)
+		-args -full -peer "$(PEER)" -plot "$(abspath $(PLOT))" $(ARGS)
 
 restarts: ## Measure what seven client libraries notice of restarts, power losses and freezes, also with Redis. It needs root. ARGS="-rounds 10 -only group"
 	bash test/outside/restarts/run.sh $(ARGS)

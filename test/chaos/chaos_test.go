@@ -87,7 +87,7 @@ type workload struct {
 func workloads() []workload {
 	// followers records where the round begins
 	return []workload{followers(), counters(), freshReads(), objects(), bank(), queues(), expiry(), leases(), buckets(), caches(),
-		prefixes(), searches(), etcdWatches(), etcdLocks(), subscriberCounts(), splitPipelines(), shardMessages()}
+		prefixes(), searches(), etcdWatches(), etcdLocks(), subscriberCounts(), splitPipelines(), shardMessages(), logins()}
 }
 
 func (tr *harness) now() time.Duration { return time.Since(tr.began) }

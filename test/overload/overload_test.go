@@ -38,10 +38,10 @@ const (
 func TestMain(m *testing.M) { os.Exit(process.Run(m)) }
 
 func TestOverload(t *testing.T) {
-	scenarios := []scenario{{name: "full cache, TLS", usesTLS: true}}
+	scenarios := []scenario{{name: "full cache, TLS", usesTLS: true, timelyShareMin: 0.15}}
 	if *full {
 		scenarios = append(scenarios,
-			scenario{name: "full cache"},
+			scenario{name: "full cache", timelyShareMin: 0.3},
 			scenario{name: "empty cache", isEmpty: true},
 			scenario{name: "slow follower", isImpaired: true, followerShare: 0.2},
 			scenario{name: "stopped follower", isImpaired: true},
@@ -65,7 +65,7 @@ func TestOverload(t *testing.T) {
 			t.Run(s.name, func(t *testing.T) { pauseGroup(t, s) })
 			continue
 		}
-		t.Run(s.name, func(t *testing.T) { overloadGroup(t, s) })
+		t.Run(s.name, func(t *testing.T) { overloadGroupUpToTwice(t, s) })
 		if *peer != "" && !s.isImpaired && s.kind == storesPage && !s.isEmpty {
 			t.Run(s.name+", peer", func(t *testing.T) {
 				srv, app := startPeer(t, s)
@@ -124,7 +124,21 @@ func overload(app *application, atPeak, afterPeak func()) (r result) {
 	return r
 }
 
-func overloadGroup(t *testing.T, s scenario) {
+// overloadGroupUpToTwice applies the bars of speed to the better of two runs, since the speed of a
+// shared host changes. Each run must be correct.
+func overloadGroupUpToTwice(t *testing.T, s scenario) {
+	var missed error
+	for _, name := range []string{"first", "second"} {
+		t.Run(name, func(t *testing.T) { missed = overloadGroup(t, s).checkSpeed(s) })
+		if missed == nil || !*full {
+			return
+		}
+		t.Log(missed)
+	}
+	t.Error("both runs have missed a bar")
+}
+
+func overloadGroup(t *testing.T, s scenario) result {
 	g := startGroup(t, s)
 	var others sync.WaitGroup
 	var term int64
@@ -146,16 +160,21 @@ func overloadGroup(t *testing.T, s scenario) {
 	}
 	g.checkCounters(t, s)
 	g.checkMemory(t, s)
-	if !*full {
-		return
+	return r
+}
+
+func (r result) checkSpeed(s scenario) error {
+	if share := r.peak.usefulRate() / r.capacity; share < s.timelyShareMin {
+		return fmt.Errorf("%.0f %% of the capacity was answered in time, want %.0f %%", 100*share, 100*s.timelyShareMin)
 	}
 	if got, plain := r.peak.usefulRate(), r.peak.plainQueueRate(r.capacity); got <= plain && r.peak.failures > 0 {
-		t.Errorf("%.0f replies per second were in time, and a plain queue would give %.0f", got, plain)
+		return fmt.Errorf("%.0f replies per second were in time, and a plain queue would give %.0f", got, plain)
 	}
 	if r.after.failures > 0 || r.after.latency(50) > 2*r.before.latency(50)+time.Millisecond ||
 		r.after.latency(90) > 2*r.before.latency(90)+20*time.Millisecond {
-		t.Errorf("the latency is not normal %v after the overload; %d attempts have failed", recoveryMax, r.after.failures)
+		return fmt.Errorf("the latency is not normal %v after the overload; %d attempts have failed", recoveryMax, r.after.failures)
 	}
+	return nil
 }
 
 // pauseGroup stops the leader for longer than the clients wait, under 60 % of the capacity.

@@ -51,6 +51,8 @@ type scenario struct {
 	// followerShare is the share of the time in which one follower runs, if it is impaired.
 	followerShare float64
 	isImpaired    bool
+
+	timelyShareMin float64 // of the capacity
 }
 
 // pageCount makes the pages four times as large as a full cache, or half as large.
