@@ -50,7 +50,7 @@ var benchmarks = []benchmark{
 	{"commands", "CPU time of every data command, compared with -peer (not in all)", (*bench).commands, false},
 	{"tls", "the cost of TLS, for a cache and for -peer (not in all)", (*bench).tlsCost, false},
 	{"queues", "BullMQ and Sidekiq, compared with -peer; needs npm and ruby-sidekiq (not in all)", (*bench).queues, false},
-	{"shards", "CPU time per request of plain clients, with 1 to 8 shards (not in all)", (*bench).shards, false},
+	{"shards", "CPU time per request of plain and cluster clients, with 1 to 4 shards (not in all)", (*bench).shards, false},
 	{"json", "JSON and Bloom filters", (*bench).json, true},
 	{"search", "queries with and without an index", (*bench).search, true},
 	{"vector-sets", "VADD and VSIM, compared with -redis8", (*bench).vectorSets, true},

@@ -2,46 +2,81 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/test/cluster"
 )
 
 const (
 	clientsPerShard = 120
 	shardKeys       = 5000
+	shardPageBytes  = 20_000
 )
 
-// shards measures what a request of a plain client costs, with one member in each shard. Every
-// fifth client writes, and the others read.
+// shards measures the CPU time that a request takes from each node, with one member in each shard.
+// With a machine for each node, the cluster's capacity is inversely proportional to that.
 func (b *bench) shards() {
-	b.header("Shards", "CPU per request, all nodes", "CPU per request and node", "Ratio to one group", "Pipeline of 1,000 SETs")
-	var loads []*load
-	for _, count := range []int{1, 2, 4, 8} {
-		l := &load{servers: b.startShards(count)}
-		dial := func(i int) *client { return b.dial(l.servers[i%count].Addr) }
-		writers := workload{request: setString, keys: shardKeys, clients: count * clientsPerShard / 5}
-		readers := workload{fill: setString, request: getString, keys: shardKeys, clients: 4 * writers.clients}
-		l.clients = append(b.connect(readers, l.servers, dial).clients, b.connect(writers, l.servers, dial).clients...)
-		loads = append(loads, l)
+	b.header("CPU per request and node", "1 shard", "2 shards", "4 shards")
+	clusters := []group{b.startShards(1), b.startShards(2), b.startShards(4)}
+	for _, w := range []shardWorkload{
+		{"64 bytes, a fifth are writes, plain clients", 64, 5, false},
+		{"64 bytes, a fifth are writes, cluster clients", 64, 5, true},
+		{"writes of 20 kB, plain clients", shardPageBytes, 1, false},
+		{"writes of 20 kB, cluster clients", shardPageBytes, 1, true},
+	} {
+		var loads []*load
+		for _, servers := range clusters {
+			loads = append(loads, b.connectToShards(w, servers))
+		}
+		b.alternate(loads...)
+		cells := []string{w.name}
+		for _, l := range loads {
+			perNode := l.cpu / time.Duration(len(l.servers))
+			cells = append(cells, fmt.Sprintf("%s (%.2f)", duration(perNode), float64(perNode)/float64(loads[0].cpu)))
+		}
+		b.row(cells...)
 	}
-	b.alternate(loads...)
-	for _, l := range loads {
-		c, perNode := b.dial(l.servers[0].Addr), l.cpu/time.Duration(len(l.servers))
-		pipeline := medianTime(31, func() {
-			for i := range 1000 {
-				c.queueFor(setString, i)
+}
+
+// shardWorkload is a row in the table of shards.
+type shardWorkload struct {
+	name             string
+	valueBytes       int
+	clientsPerWriter int  // the others read
+	knowsSlots       bool // each connection has only the keys of its node
+}
+
+func (b *bench) connectToShards(w shardWorkload, servers group) *load {
+	keysByShard, c := make([][]string, len(servers)), b.dial(servers[0].Addr)
+	c.fill(setString, shardKeys)
+	for n := range shardKeys {
+		key := c.expand("key:#", n)
+		shard := slot.Of([]byte(key)) * len(servers) / slot.Count
+		keysByShard[shard] = append(keysByShard[shard], key)
+	}
+	l, noise, allKeys := &load{servers: servers}, c.randomBytes(8*mb), slices.Concat(keysByShard...)
+	for i := range len(servers) * clientsPerShard {
+		c, keys := b.dial(servers[i%len(servers)].Addr), allKeys
+		if w.knowsSlots {
+			keys = keysByShard[i%len(servers)]
+		}
+		l.clients = append(l.clients, func() int {
+			if key := keys[c.rng.IntN(len(keys))]; i%w.clientsPerWriter == 0 {
+				c.do("SET", key, noise[c.rng.IntN(len(noise)-w.valueBytes):][:w.valueBytes])
+			} else {
+				c.do("GET", key)
 			}
-			c.flush()
+			return 1
 		})
-		b.row(fmt.Sprint(len(l.servers)), duration(l.cpu), duration(perNode), fmt.Sprintf("%.2f", float64(perNode)/float64(loads[0].cpu)),
-			duration(pipeline))
 	}
+	return l
 }
 
 // startShards gives each shard an equal range of slots.
 func (b *bench) startShards(count int) (servers group) {
-	const slots = 16384
+	const slots = slot.Count
 	var nodes []*cluster.Node
 	for i := range count {
 		node := b.startNode(b.cacheCommand() + " --ballast-size 0")

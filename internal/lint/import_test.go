@@ -198,7 +198,7 @@ var mayImport = map[string]string{
 	"cmd/redoubt/internal/status":      "internal/client internal/health",
 	"cmd/redoubt/internal/systemd":     "",
 
-	"bench": "command test/cluster test/lib/link test/lib/process test/lib/wire",
+	"bench": "command internal/slot test/cluster test/lib/link test/lib/process test/lib/wire",
 
 	"examples/demo": "internal/client",
 
