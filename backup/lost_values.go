@@ -3,6 +3,7 @@ package backup
 import (
 	"errors"
 	"fmt"
+	"math"
 	"path/filepath"
 	"slices"
 
@@ -51,17 +52,21 @@ func (t Tool) droppableValues(store *mvcc.Store) (lost mvcc.LostValues, isEvicta
 // endLogBefore returns to the state before an entry that has failed to read a lost value. Applying
 // the rest without that key could give results that no client has seen, such as half of a page.
 func (t Tool) endLogBefore(index uint64, m *sm.Machine, dir string) error {
+	if !t.DropDamagedKeys && !evictsAnyKey(m.Space().Store) {
+		return fmt.Errorf("entry %d reads a damaged value; leave it out with --skip-entry %[1]d, or add --drop-damaged-keys to give up "+
+			"all writes from there on", index)
+	}
 	if err := errors.Join(m.Sync(), m.Close()); err != nil {
 		return err
 	}
-	if _, err := m.Open(filepath.Join(dir, datadir.Data)); err != nil {
-		return err
-	}
-	if _, _, err := t.droppableValues(m.Space().Store); err != nil {
-		return err
-	}
-	t.Log.Warn("Giving up the writes from the first entry on that reads a damaged value", "index", index)
-	return nil
+	_, err := m.Open(filepath.Join(dir, datadir.Data))
+	return err
+}
+
+// evictsAnyKey reports whether the group's directives protect no key from eviction.
+func evictsAnyKey(store *mvcc.Store) bool {
+	isEvictable, err := evictionRule(store)
+	return err == nil && isEvictable(mvcc.LostKey{DatabaseBinding: mvcc.DatabaseBinding{Database: math.MaxUint32}})
 }
 
 // evictionRule returns whether the group's directives allow the eviction of a key.

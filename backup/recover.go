@@ -29,6 +29,8 @@ type Recovered struct {
 	// LostValues counts the values of a cache whose only copy was damaged, including old versions.
 	// If there are any, all history was compacted, and DroppedKeys keys were deleted.
 	LostValues, DroppedKeys int
+	// AbandonedEntries were not applied, since the first of them reads such a value.
+	AbandonedEntries int
 }
 
 // Recover turns the directory of one node of a lost group into a single-node group with a new
@@ -123,7 +125,8 @@ func (t Tool) applyWholeLog(dir string, skip uint64) (r Recovered, err error) {
 		store := node.machine.Space().Store
 		r.Revision = store.Revision()
 		r.Applied = store.Applied()
-		r.Skipped = node.machine.entrySkipped
+		r.Skipped, r.AbandonedEntries = node.machine.entrySkipped, node.machine.abandonedEntries
+		r.Behind = max(0, r.Behind-r.AbandonedEntries)
 	}
 	return r, errors.Join(err, node.machine.Machine.Close())
 }

@@ -204,8 +204,8 @@ type offlineMachine struct {
 	entrySkipped bool
 
 	// If onLostValue is set, the log ends before the first entry that reads a lost value.
-	onLostValue func(index uint64) error
-	hasLogEnded bool
+	onLostValue      func(index uint64) error
+	abandonedEntries int
 
 	batcher            atomic.Pointer[replica.Batcher[struct{}]]
 	grantedIncarnation atomic.Pointer[incarnationGrant]
@@ -224,12 +224,16 @@ func (m *offlineMachine) Apply(entries iter.Seq2[uint64, []byte]) error {
 		if index == m.skipIndex {
 			m.entrySkipped, data = true, m.EmptyEntry(data)
 		}
-		if data == nil || m.hasLogEnded {
+		if m.abandonedEntries > 0 {
+			m.abandonedEntries++
+			continue
+		}
+		if data == nil {
 			continue
 		}
 		err := m.Machine.Apply(func(yield func(uint64, []byte) bool) { yield(index, data) })
 		if err != nil && m.onLostValue != nil && mvcc.ReportsLostValue(err.Error()) {
-			m.hasLogEnded, err = true, m.onLostValue(index)
+			m.abandonedEntries, err = 1, m.onLostValue(index)
 		}
 		if err == nil && index == m.skipIndex {
 			err = m.Sync()

@@ -240,7 +240,7 @@ func openLog(set *conf.Set, publicPerm os.FileMode) (logger *slog.Logger, logQue
 	// Rules of logrotate send these signals, and so does a terminal that is closed. They never
 	// terminate the server, so they are caught before the file exists, and also without a file.
 	rotated := make(chan os.Signal, 1)
-	signal.Notify(rotated, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2)
+	signal.Notify(rotated, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGALRM)
 	var out io.Writer = os.Stdout
 	if path := set.String("logfile"); path != "" {
 		f, err := logfile.Open(path, 0o644&publicPerm)

@@ -263,6 +263,10 @@ func runRecover(args []string) error {
 	if r.LostValues > 0 {
 		fmt.Printf("Damaged values: %d. Keys dropped for that: %d. Earlier revisions are compacted\n", r.LostValues, r.DroppedKeys)
 	}
+	if r.AbandonedEntries > 0 {
+		fmt.Printf("The writes in the last %d entries of the log were given up, since the first of them reads a damaged value\n",
+			r.AbandonedEntries)
+	}
 	if r.Skipped {
 		fmt.Printf("Entry %d was left out\n", *skip)
 	}

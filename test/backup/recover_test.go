@@ -137,8 +137,8 @@ func TestRecoverDropsDamagedPage(t *testing.T) {
 // The log has been trimmed past the page, and the write that reads it is not in the store's files.
 func TestRecoverEndsBeforeAWriteThatReadsADamagedPage(t *testing.T) {
 	t.Parallel()
-	for _, write := range []string{"GETEX page EX 1000", "APPEND page more"} {
-		n := start(t, "", strings.Fields("--maxmemory 200mb --durability replicated --maxmemory-policy allkeys-lru")...)
+	for policy, write := range map[string]string{"allkeys-lru": "GETEX page EX 1000", "volatile-lru": "APPEND page more"} {
+		n := start(t, "", strings.Fields("--maxmemory 200mb --durability replicated --maxmemory-policy "+policy)...)
 		filler := strings.Repeat("x", 100_000)
 		var links []string
 		process.Await(t, "a page stays in the log", func() bool {
@@ -158,7 +158,12 @@ func TestRecoverEndsBeforeAWriteThatReadsADamagedPage(t *testing.T) {
 		must(t, err)
 		must(t, os.Remove(links[0])) // the log may still have its own link
 		must(t, os.WriteFile(links[0], bytes.ReplaceAll(content, []byte("damage-this"), []byte("damaged-now")), 0o600))
-		if said := run(t, "recover", "--dir", n.dir, "--truncate-log"); !strings.Contains(said, "Keys dropped for that: 1") {
+		args := []string{"recover", "--dir", n.dir, "--truncate-log"}
+		if policy == "volatile-lru" {
+			refused(t, "--drop-damaged-keys", args...)
+			args = append(args, "--drop-damaged-keys")
+		}
+		if said := run(t, args...); !strings.Contains(said, "Keys dropped for that: 1") {
 			t.Errorf("after %s, recover says %s", write, said)
 		}
 		r := start(t, n.dir)
