@@ -91,6 +91,8 @@ type Options struct {
 	RunID            string // the id of this process
 	NewestSemantics  uint64 // the newest semantics version that this program knows
 	MemoryLimitBytes int64  // bytes that this process may take; 0 if unknown
+	// SoftMemoryLimitBytes is where the kernel begins to slow this process down; 0 if unknown.
+	SoftMemoryLimitBytes int64
 
 	// Submit proposes a request. It calls done with the reply, unless done is nil. SubmitAndWait
 	// returns when the request is applied.
@@ -179,7 +181,8 @@ func New(o Options) *Group {
 		voterRequests: make(chan struct{}, 1), alarmBoard: alarm.RaisedAlarms{Log: o.Log}, knownSinceNanos: map[uint64]int64{}}
 	g.locals.g, g.joinRequests.g = g, g
 	g.Settings = settings.New(settings.Options{Conf: o.Conf, Log: o.Log, MemoryLimitBytes: o.MemoryLimitBytes,
-		EstimateLogTime: o.Clock.Estimate, Submit: o.Submit, SubmitAndWait: o.SubmitAndWait})
+		SoftMemoryLimitBytes: o.SoftMemoryLimitBytes,
+		EstimateLogTime:      o.Clock.Estimate, Submit: o.Submit, SubmitAndWait: o.SubmitAndWait})
 	g.Lifecycle = newLifecycle(g)
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	return g

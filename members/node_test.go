@@ -35,6 +35,8 @@ type node struct {
 type nodeSite struct {
 	dir  string
 	port int
+
+	memoryBytes, softMemoryBytes int64
 }
 
 func newNodeSite(t *testing.T) nodeSite {
@@ -43,7 +45,7 @@ func newNodeSite(t *testing.T) nodeSite {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return nodeSite{t.TempDir(), port}
+	return nodeSite{dir: t.TempDir(), port: port}
 }
 
 func (s nodeSite) addr() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(s.port)) }
@@ -58,8 +60,8 @@ func (s nodeSite) open(t *testing.T, options ...string) *node {
 	n := &node{opened: make(chan struct{})}
 	n.Group = New(Options{
 		Conf: set, Log: slog.New(slog.DiscardHandler), Clock: NewClock(nil), DataDir: s.dir, RunID: strconv.FormatUint(rand.Uint64(), 16),
-		NewestSemantics: sm.NewestSemantics,
-		Submit:          n.submit, SubmitAndWait: n.await,
+		NewestSemantics: sm.NewestSemantics, MemoryLimitBytes: s.memoryBytes, SoftMemoryLimitBytes: s.softMemoryBytes,
+		Submit: n.submit, SubmitAndWait: n.await,
 		IsLogReplayed: func() bool {
 			select {
 			case <-n.batcher.Ready():

@@ -17,6 +17,11 @@ import (
 
 func undersizedName(node uint64) string { return "member-undersized/" + strconv.FormatUint(node, 10) }
 
+// softLimitName is set for a member with a lower memory.high. Only the percentage heeds that.
+func softLimitName(node uint64) string { return "member-soft-limit/" + strconv.FormatUint(node, 10) }
+
+func (s *Settings) ownMemory() int64 { return minKnown(s.o.MemoryLimitBytes, s.o.SoftMemoryLimitBytes) }
+
 // memoryUpdates returns what the log does not know yet about the members' memory: the size for this
 // node, and 0 for nodes that are no longer members.
 func (s *Settings) memoryUpdates(logged loggedDirectives) (updates [][2]string) {
@@ -42,7 +47,12 @@ func (s *Settings) memoryUpdates(logged loggedDirectives) (updates [][2]string) 
 			bytes = 0
 		}
 	}
+	softLimit := ""
+	if s.ownMemory() < bytes {
+		softLimit = strconv.FormatInt(s.ownMemory(), 10)
+	}
 	update(undersizedName(self), mark)
+	update(softLimitName(self), softLimit)
 	update(keyspace.MemberMemoryDirective(self), strconv.FormatInt(bytes, 10))
 	return updates
 }
@@ -52,7 +62,7 @@ func (s *Settings) isUndersized(logged loggedDirectives) bool {
 	self := s.replica.ID()
 	_, isLogged := logged[keyspace.MemberMemoryDirective(self)]
 	wouldShrinkCache := !isLogged && s.IsJoining() && strings.HasSuffix(logged["maxmemory"], "%")
-	return (wouldShrinkCache || logged[undersizedName(self)] != "") && s.o.MemoryLimitBytes < logged.smallestMemory(self)
+	return (wouldShrinkCache || logged[undersizedName(self)] != "") && s.ownMemory() < logged.smallestMemory(self)
 }
 
 // clearObsoleteMark removes this node's mark once the larger members have left.
@@ -69,7 +79,7 @@ func (s *Settings) percentageBase(logged loggedDirectives) int64 {
 	if s.node.IsLocal || s.isUndersized(logged) {
 		return others
 	}
-	return minKnown(others, s.o.MemoryLimitBytes)
+	return minKnown(others, s.ownMemory())
 }
 
 // smallestMemory returns the smallest memory of the other members that are not undersized.
@@ -77,6 +87,9 @@ func (l loggedDirectives) smallestMemory(self uint64) (smallest int64) {
 	for name, value := range l { // the minimum does not depend on the order
 		if node, ok := keyspace.ParseMemberMemoryDirective(name); ok && node != self && l[undersizedName(node)] == "" {
 			bytes, _ := strconv.ParseInt(value, 10, 64)
+			if soft, err := strconv.ParseInt(l[softLimitName(node)], 10, 64); err == nil {
+				bytes = min(bytes, soft) // that of a former member stays 0
+			}
 			smallest = minKnown(smallest, bytes)
 		}
 	}

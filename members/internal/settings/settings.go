@@ -25,9 +25,11 @@ type Options struct {
 	Conf             *conf.Set
 	Log              *slog.Logger
 	MemoryLimitBytes int64
-	EstimateLogTime  func() int64
-	Submit           func(request [][]byte, done func(reply []byte, failed bool))
-	SubmitAndWait    func(request ...[]byte) error
+	// SoftMemoryLimitBytes replaces that for a percentage in maxmemory, unless it is 0.
+	SoftMemoryLimitBytes int64
+	EstimateLogTime      func() int64
+	Submit               func(request [][]byte, done func(reply []byte, failed bool))
+	SubmitAndWait        func(request ...[]byte) error
 }
 
 // Settings reconciles a node's configuration with the directives in the log. Startup calls
