@@ -59,7 +59,7 @@ type HelloReply struct {
 	NewestSemantics    uint64              // the newest version that the node knows
 	GroupSemantics     uint64              // the group's version, as far as the node has applied the log
 	DiskSaveMicros     int64               // microseconds that saving a batch took recently; 0 if unknown
-	FreeDiskBytes      int64               // 0 if unknown, as before release 0.11.0
+	SnapshotSpaceBytes int64               // free disk space and the state's size; 0 if unknown, as before release 0.11.0
 	RevisionHashes     []mvcc.RevisionHash // the newest, for compare
 	Members            []Member            // see Group.Members
 	Locals             []LocalStatus       // not for voters and learners, which ask the local members themselves
@@ -223,7 +223,7 @@ func (h *HelloReply) Value() resp.Value {
 		text("unannounced"), boolean(h.IsUnannounced),
 		text("stopping"), boolean(h.Stopping),
 		text("hostname"), text(h.Hostname),
-		text("free"), number(uint64(h.FreeDiskBytes)),
+		text("space"), number(uint64(h.SnapshotSpaceBytes)),
 		text("followed"), number(h.FeedCompactionLimit),
 		text("reads"), text(h.SampledReadKeys),
 		text("backup"), text(h.BackupPolicy),
@@ -300,7 +300,7 @@ func parseHello(r client.Reply) (*HelloReply, error) {
 	h.IsUnannounced = fields["unannounced"].Text == "1"
 	h.Stopping = fields["stopping"].Text == "1"
 	h.ManagesVoters = fields["manages"].Text == "1"
-	h.FreeDiskBytes, _ = strconv.ParseInt(fields["free"].Text, 10, 64)
+	h.SnapshotSpaceBytes, _ = strconv.ParseInt(fields["space"].Text, 10, 64)
 	h.FeedCompactionLimit, _ = strconv.ParseUint(fields["followed"].Text, 10, 64)
 	h.SampledReadKeys, h.BackupPolicy = fields["reads"].Text, fields["backup"].Text
 	h.ConfigHash, h.Report = fields["config"].Text, fields[reportWord].Text
@@ -355,7 +355,7 @@ func (g *Group) hello(requester uint64) *HelloReply {
 		State: stateMember, Loading: g.IsStarting(), RequesterRole: roleUnknown, RunID: g.RunID, GroupID: g.replica.Cluster(),
 		NodeID:       g.replica.ID(),
 		AppliedIndex: g.replica.Applied(), LogTimeMillis: g.Clock.Estimate(), ContinuesGroupTime: g.Clock.continuesGroupTime.Load(),
-		WallClockMillis: g.Clock.WallClock().UnixMilli(), FreeDiskBytes: g.FreeDiskBytes(),
+		WallClockMillis: g.Clock.WallClock().UnixMilli(), SnapshotSpaceBytes: g.FreeDiskBytes(),
 		DiskSaveMicros: g.replica.DiskTime().Microseconds(), NewestSemantics: g.NewestSemantics, GroupSemantics: g.machine.Semantics(),
 		Members: slices.DeleteFunc(g.members(&membership), g.isOtherLocal),
 		Alarms:  g.LocalAlarms(), PlainPort: g.PlainPort(), FeedCompactionLimit: g.FeedCompactionLimit(),
@@ -383,6 +383,9 @@ func (g *Group) hello(requester uint64) *HelloReply {
 	if g.machine.RLock() {
 		space := g.machine.Space()
 		h.SharedDirectives = space.Config()
+		if h.SnapshotSpaceBytes > 0 {
+			h.SnapshotSpaceBytes += space.Store.DataMemory().Size() + space.Store.HistoryDiskBytes()
+		}
 		h.Revision = space.Store.Revision()
 		h.RevisionHashes = space.Store.Milestones(milestonesPerHello)
 	}

@@ -27,7 +27,7 @@ func readReply(b []byte) (client.Reply, error) {
 func TestHello(t *testing.T) {
 	h := &HelloReply{
 		State: stateMember, Loading: true, RequesterRole: roleLearner, RunID: "r", GroupID: 1 << 52, NodeID: 2, ScanSeed: 1<<64 - 1,
-		AppliedIndex: 4, FreeDiskBytes: 9,
+		AppliedIndex: 4, SnapshotSpaceBytes: 9,
 		Revision: 5, LeaderID: 6, LogTimeMillis: 7, ContinuesGroupTime: true, WallClockMillis: 8, SampledReadKeys: "\x00\r\n\xff",
 		RevisionHashes: []mvcc.RevisionHash{{Revision: 1024, ChainHash: 1<<64 - 1}, {Revision: 1025, ChainHash: 3}},
 		Members: []Member{{sm.Member{NodeID: 2, RaftAddress: "a:1", ClientAddress: "b:2", Name: "c d"}, replica.Voter},

@@ -155,6 +155,7 @@ type Replica struct {
 	dir           *raftDir
 	identity      storedIdentity
 	raftLog       *raftlog.Log
+	snapshotLoads atomic.Int32
 	snapshotFiles snapshotFiles
 	transport     transport
 	compactor     *logCompactor

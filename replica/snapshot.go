@@ -74,6 +74,9 @@ func (r *Replica) sendSnapshot(node uint64) error {
 	return err
 }
 
+// LoadsSnapshot reports whether this member is receiving or installing a snapshot.
+func (r *Replica) LoadsSnapshot() bool { return r.snapshotLoads.Load() > 0 }
+
 // receiveSnapshot is called by the transport.
 func (r *Replica) receiveSnapshot(from uint64, s raftmsg.Snapshot, file io.Reader) error {
 	r.mu.Lock()
@@ -82,6 +85,8 @@ func (r *Replica) receiveSnapshot(from uint64, s raftmsg.Snapshot, file io.Reade
 	if !accepts {
 		return errNotLeader
 	}
+	r.snapshotLoads.Add(1)
+	defer r.snapshotLoads.Add(-1)
 	err := r.snapshotFiles.receive(s.Index, file, func() (needed bool) {
 		r.log.Info("Received a snapshot", "from", from, "index", s.Index)
 		defer r.unlock()
@@ -103,6 +108,8 @@ func (r *Replica) receiveSnapshot(from uint64, s raftmsg.Snapshot, file io.Reade
 
 // installSnapshot brings the machine up to the log's snapshot, and frees the space of its file.
 func (r *Replica) installSnapshot(s *raftmsg.Snapshot) error {
+	r.snapshotLoads.Add(1)
+	defer r.snapshotLoads.Add(-1)
 	if s.MachineIndex > r.machineIndex {
 		if err := r.recoverMachine(s.Index); err != nil {
 			return fmt.Errorf("install the snapshot of index %d: %w", s.Index, err)

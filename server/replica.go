@@ -67,10 +67,11 @@ func (srv *Server) openReplica(dir string, o Options) error {
 	srv.cacheDisk = &cachedisk.Governor{
 		Conf: srv.conf, Log: srv.log, Machine: srv.machine, IsCache: srv.writer.Evicts, IsStartingUp: srv.readiness.startingUp.Load,
 		CompactLog: srv.compactLog, CompactHistory: func(rev uint64) { srv.maintenance.proposeCompaction(rev) },
-		AbortBackups: func(historyBytesMin int64) { srv.admin.AbortBackups(historyBytesMin) },
-		FreeBytesOf: func(node uint64) (int64, bool) {
+		AbortBackups:  func(historyBytesMin int64) { srv.admin.AbortBackups(historyBytesMin) },
+		LoadsSnapshot: func() bool { return srv.replica.LoadsSnapshot() },
+		SpaceOf: func(node uint64) (int64, bool) {
 			status, ok := srv.group.RecentStatus(node)
-			return status.FreeDiskBytes, ok && status.FreeDiskBytes > 0
+			return status.SnapshotSpaceBytes, ok
 		},
 		IsVoter: func() bool {
 			membership := srv.replica.Membership()

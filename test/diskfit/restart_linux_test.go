@@ -61,7 +61,7 @@ func TestOldStateStaysWhileBothFit(t *testing.T) {
 		c.do(leader, "RAFT", "SNAPSHOT")
 		c.do(leader, "COMPACT", fmt.Sprint(c.do(leader, "REVISION").Int))
 		c.subject = c.addNode()
-		c.occupy("other", 240<<20)
+		c.occupy("other", 215<<20)
 		c.must(c.subject.Start("--join", leader.Addr(), "--join-as", "learner", "--ballast-size", "0"))
 		c.checkPages(c.subject)
 		if hasDeleted := countInLog(c.subject, "Deleting the old state") > 0; hasDeleted == compresses {

@@ -46,10 +46,11 @@ type Governor struct {
 	IsCache        func() bool // during startup it may not know the group's directives yet
 	IsStartingUp   func() bool
 	IsVoter        func() bool      // is called only after startup
+	LoadsSnapshot  func() bool      // likewise
 	CompactLog     func()           // must not block
 	CompactHistory func(rev uint64) // likewise
 	AbortBackups   func(historyBytesMin int64)
-	FreeBytesOf    func(node uint64) (bytes int64, isKnown bool)
+	SpaceOf        func(node uint64) (bytes int64, hasAnswered bool) // for a snapshot; 0 if it is not known
 
 	freeBytes  atomic.Int64 // at the last Measure
 	spareBytes atomic.Int64 // free space above the reserve
@@ -150,7 +151,8 @@ func (g *Governor) dropRetained(context.Context) {
 	if g.IsStartingUp() {
 		return
 	}
-	if g.history.fires(g.spareBytes.Load(), marginBytes(g.Conf.View())/2) || g.snapshotWaits.Swap(false) {
+	// The space of a snapshot comes back by itself, and no compaction makes it smaller.
+	if !g.LoadsSnapshot() && g.history.fires(g.spareBytes.Load(), marginBytes(g.Conf.View())/2) || g.snapshotWaits.Swap(false) {
 		g.dropHistory()
 	}
 	if !g.lastResort.fires(g.spareBytes.Load(), lastResortBytes) {

@@ -23,13 +23,16 @@ var (
 )
 
 // AdmitSnapshot returns an error if a snapshot should be attempted again after history has been
-// compacted. The member needs twice the snapshot's size. If it does not report its free space, its
-// disk counts as one like this node's.
+// compacted.
 func (g *Governor) AdmitSnapshot(node uint64) error {
 	rev, stateBytes := g.surplusHistory()
-	free, isKnown := g.FreeBytesOf(node)
-	if rev == 0 || stateBytes-g.Machine.MovableLogFileBytes() <= g.spareBytes.Load() ||
-		isKnown && 2*stateBytes <= free-g.Conf.Bytes("free-space-reserve") {
+	if rev == 0 {
+		return nil
+	}
+	space, hasAnswered := g.SpaceOf(node)
+	fits := snapshotFits(stateBytes, g.spareBytes.Load() >= stateBytes-g.Machine.MovableLogFileBytes(), space,
+		g.Conf.Bytes("free-space-reserve"))
+	if fits && hasAnswered {
 		return nil
 	}
 	g.snapshotMu.Lock()
@@ -37,17 +40,29 @@ func (g *Governor) AdmitSnapshot(node uint64) error {
 	if time.Since(g.snapshotDelayedAt) > snapshotDelayPeriod {
 		g.snapshotDelayedAt, g.hasCompactedForSnapshot = time.Now(), false
 	}
-	switch since := time.Since(g.snapshotDelayedAt); {
-	case g.hasCompactedForSnapshot && since > snapshotDelayMax:
+	switch isOverdue := time.Since(g.snapshotDelayedAt) > snapshotDelayMax; {
+	case isOverdue && (fits || g.hasCompactedForSnapshot):
 		return nil
-	case g.hasCompactedForSnapshot:
-	case !isKnown && since < snapshotDelayMax:
+	case !hasAnswered && !isOverdue:
 		return errSpaceUnknown
-	default:
+	case !g.hasCompactedForSnapshot:
 		g.snapshotDelayedAt, g.hasCompactedForSnapshot = time.Now(), true
 		g.snapshotWaits.Store(true)
 	}
 	return errCompactingFirst
+}
+
+// snapshotFits reports whether a member has space for a snapshot's file and its store. It may use
+// its reserve only if the sender can keep the history for long. If the member does not report its
+// space, its disk counts as one like the sender's.
+func snapshotFits(stateBytes int64, fitsSender bool, memberBytes, reserveBytes int64) bool {
+	switch {
+	case memberBytes == 0:
+		return fitsSender
+	case fitsSender:
+		reserveBytes = 0
+	}
+	return 2*stateBytes+max(reserveBytes, lastResortBytes) <= memberBytes
 }
 
 // abortBackupsOfHistory ends the backups that keep much history which the cache has given up.
