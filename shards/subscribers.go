@@ -22,8 +22,11 @@ import (
 // until its next response from that shard. Doing this for each channel would spare more publishers,
 // but then each SUBSCRIBE would wait for the other shards.
 
-// announcementWaitMax is how long a first subscription waits for a node that does not answer.
-const announcementWaitMax = time.Second
+// A first subscription waits so long for a node that does not answer.
+const (
+	announcementWaitMax = time.Second
+	downNodeWaitMax     = 20 * time.Millisecond // if its shard has reported it as down; it may have just restarted
+)
 
 // lacksSubscribers reports whether this shard has none, and will announce the first.
 func (c *Cluster) lacksSubscribers() bool {
@@ -56,8 +59,13 @@ func (c *Cluster) announceTo(t *slot.Table, id uint64, senders []uint64) {
 	h, _ := c.lastHello(id)
 	var calls pool.Group
 	for _, n := range h.Nodes {
-		if n.Up && slices.Contains(senders, n.ID) {
-			calls.Go(func() { _, _ = c.callMember(t, id, n.address(), "SUBSCRIBING") })
+		call := func() { _, _ = c.callMember(t, id, n.address(), "SUBSCRIBING") }
+		switch {
+		case !slices.Contains(senders, n.ID):
+		case n.Up:
+			calls.Go(call)
+		default:
+			calls.Go(func() { c.runUntil(time.Now().Add(downNodeWaitMax), call) })
 		}
 	}
 	calls.Wait()
