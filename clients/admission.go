@@ -51,6 +51,9 @@ type writeAdmission struct {
 	failureCount    atomic.Int64 // of this node's batches
 	appliedAtNanos  atomic.Int64 // monotonic nanoseconds; when a batch of this node was last applied
 	longWaitAtNanos atomic.Int64 // when a session had last waited for longWait; 0 if none has
+	// loginWaits runs while the first session of the queue waits for the confirmation of its login.
+	// That time is no overload.
+	loginWaits budget.Stopwatch
 }
 
 // admissionState is a session's part of it.
@@ -58,9 +61,9 @@ type admissionState struct {
 	waiter    budget.Waiter[*Session]
 	isWaiting bool // it is in the queue
 	// mustQueue means that the current command waits, unless it turns out to need no log entry.
-	mustQueue   bool
-	hasBegun    bool // its pipeline has staged a write
-	awaitsLogin bool // it is in the queue because of queuesForLogin
+	mustQueue  bool
+	hasBegun   bool // its pipeline has staged a write
+	holdsQueue bool // it was admitted, but its login is unconfirmed
 	// quantumLeft is positive from its admission until its pipeline has ended or used it up.
 	quantumLeft int64
 	overwritten overwrittenKeys
@@ -82,7 +85,10 @@ func (a *writeAdmission) mustWait(s *Session, e *commandEntry, args [][]byte) bo
 		waitsForMemory(s, e, args)
 		return false
 	case isWrite && queuesForLogin(s, e, args):
-		st.awaitsLogin = true
+		if st.isWaiting && st.quantumLeft > 0 && !st.holdsQueue && !a.isFull(s.loop, 0) {
+			st.holdsQueue = true
+			a.loginWaits.Start(a.svc.mono())
+		}
 		a.enqueue(s)
 		return true
 	case isWrite && !a.hasCapacityFor(s), waitsForMemory(s, e, args):
@@ -130,6 +136,10 @@ func (a *writeAdmission) isFull(l *loop, arrivingBytes int) bool {
 	staged := budget.Work{RequestBytes: len(l.stagedWrites.encodedRequests) + arrivingBytes, Ops: len(l.stagedWrites.ops)}
 	return a.inFlight.IsFull(staged, a.svc.writer.ApplyTime())
 }
+
+// hasBacklog reports whether the writes that have waited for some time would not fit in flight
+// together. They would then wait also if every login were confirmed.
+func (a *writeAdmission) hasBacklog() bool { return a.waitingBytes.Load() >= a.inFlight.Limit() }
 
 // waitsForMemory reports whether a command's data may not fit under maxmemory until the writes in
 // flight are applied.
@@ -184,7 +194,7 @@ func (a *writeAdmission) enqueue(s *Session) {
 	}
 	now := a.svc.mono()
 	if st.quantumLeft <= 0 {
-		st.sinceNanos = now
+		st.sinceNanos, st.earlierLoginWaits = now, a.loginWaits.Elapsed(now)
 	}
 	st.waiter.Client, st.isWaiting, st.hasWaited = s, true, true
 	a.waiting.Add(&st.waiter, st.sinceNanos, now)
@@ -194,7 +204,10 @@ func (a *writeAdmission) enqueue(s *Session) {
 
 func (a *writeAdmission) dequeue(s *Session) {
 	if st := &s.admission; st.isWaiting {
-		st.isWaiting, st.awaitsLogin = false, false
+		if st.holdsQueue {
+			a.loginWaits.Stop(a.svc.mono())
+		}
+		st.isWaiting, st.holdsQueue = false, false
 		a.waiting.Remove(&st.waiter)
 		st.timer.Stop()
 		a.waitingBytes.Add(-st.waitingBytes)

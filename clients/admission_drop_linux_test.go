@@ -303,6 +303,32 @@ func TestOverdueWriters(t *testing.T) {
 	}
 }
 
+func TestRefusedWriteReplacesNoStore(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru", "--drop-abandoned-after", "250ms")
+	admin, overdue, socket := n.dial(t), n.stepped(t), &fakeSocket{}
+	later := &steppedClient{overdue.loop.newSession(socket), t, socket}
+	t.Cleanup(later.close)
+	admin.Want("SET k old", "OK")
+	later.sharding.proxy = &proxyConn{servedHash: 1} // so that apply rejects its writes
+	defer func() { later.sharding.proxy = nil }()
+	release := n.saturate()
+	overdue.receive("SET k late")
+	later.receive("DEL k")
+	makeOverdue(overdue.Session, time.Hour)
+	n.admission.inFlight.Release(budget.Work{RequestBytes: 1}) // enough for one write
+	if n.admission.admitWaiting(overdue.loop); !overdue.waits.Has(waits.SetAside) {
+		t.Fatal("the store was not set aside")
+	}
+	n.admission.inFlight.Add(budget.Work{RequestBytes: 1})
+	release()
+	later.gets("-TRYAGAIN")
+	overdue.runUntil("the store is answered", func() bool { return overdue.socket.String() != "" })
+	if !strings.HasPrefix(overdue.socket.String(), "-TIMEOUT") {
+		admin.Want("GET k", `"late"`)
+	}
+}
+
 // makeOverdue makes a waiting session look as if it were about to give up in an overload.
 func makeOverdue(s *Session, timeout time.Duration) {
 	a, st := &s.svc.admission, &s.admission

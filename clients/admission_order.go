@@ -5,6 +5,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/clients/internal/stores"
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/sm"
 )
 
@@ -18,7 +19,7 @@ import (
 type overwrittenKeys struct {
 	hashes       map[uint64]bool
 	endOffset    int64 // of the input that was set aside; see readConfirmation
-	failureCount int64 // writeAdmission.failureCount at that time
+	failureCount int64 // writeAdmission.failedWrites at that time
 }
 
 func (a *writeAdmission) keyHash(db uint32, key []byte) uint64 {
@@ -59,10 +60,10 @@ func (a *writeAdmission) followsSetAside(s *Session, e *commandEntry, args [][]b
 }
 
 // isOverwritten reports whether a store that ends at an offset of the input need not run. After a
-// failed batch, nobody knows whether the later write was applied.
+// failed write, nobody knows whether the later write was applied.
 func (a *writeAdmission) isOverwritten(s *Session, db uint32, key []byte, offset int64) bool {
 	o := &s.admission.overwritten
-	return o.hashes != nil && offset <= o.endOffset && o.failureCount == a.failureCount.Load() && o.hashes[a.keyHash(db, key)]
+	return o.hashes != nil && offset <= o.endOffset && o.failureCount == a.failedWrites() && o.hashes[a.keyHash(db, key)]
 }
 
 // answersOverwritten replies to a store that need not run, and reports whether it did. The reply
@@ -72,7 +73,22 @@ func (a *writeAdmission) answersOverwritten(s *Session, e *commandEntry, args []
 		return false
 	}
 	s.admission.hasBegun = true
-	s.stageOp(sm.OpReply, s.owner()).ReadyReplies = [][]byte{stores.ReplyTo(e.StoreKind(args)).Encode(s.proto)}
+	op := s.stageOp(sm.OpReply, s.owner())
+	op.IsOverwritten, op.ReadyReplies = true, [][]byte{stores.ReplyTo(e.StoreKind(args)).Encode(s.proto)}
 	s.pending.writes++
 	return true
+}
+
+// failedWrites counts this node's batches that have failed, and its requests that were rejected.
+func (a *writeAdmission) failedWrites() int64 {
+	return a.failureCount.Load() + a.svc.machine.RejectedRequests()
+}
+
+// confirmOverwritten returns the reply for an op of answersOverwritten, once the write that was to
+// overwrite the key is decided.
+func (a *writeAdmission) confirmOverwritten(s *Session, op *sm.LocalOp, reply []byte) []byte {
+	if s.admission.overwritten.failureCount == a.failedWrites() {
+		return reply
+	}
+	return commit.OutcomeUnknown.Encode(op.Proto)
 }

@@ -48,6 +48,8 @@ type longWaitState struct {
 	waitingBytes   int64            // its input, also in the socket; 0 unless it was measured
 	pipeline       *waitingPipeline // nil unless it was inspected during this wait
 	setAsideBytes  int64            // its input while it is set aside, and otherwise 0
+	// earlierLoginWaits is the reading of writeAdmission.loginWaits at sinceNanos.
+	earlierLoginWaits time.Duration
 	// expiredOffset is the end of the input whose writes have waited in vain for write-timeout. See
 	// readConfirmation for offsets.
 	expiredOffset int64
@@ -96,35 +98,21 @@ func (a *writeAdmission) checkWait(s *Session) {
 	}
 	// Without a quorum, the writes in flight fail after write-timeout. So must those that wait.
 	if min(waited, time.Duration(now-a.appliedAtNanos.Load())) >= a.svc.writer.Timeout() {
-		if waitsForLogin(s) {
+		wasFirst := st.holdsQueue
+		if a.expire(s); wasFirst { // or the others would wait for another write-timeout in the batcher
 			a.expireLoginWaits(s.loop)
-		} else {
-			a.expire(s)
-		}
-	}
-}
-
-func waitsForLogin(s *Session) bool { return s.admission.awaitsLogin && isUnconfirmed(s) }
-
-// expireLoginWaits fails all waiting writes if one of this loop waits for its login, or the others
-// would wait for another write-timeout in the batcher. It returns those of this loop.
-func (a *writeAdmission) expireLoginWaits(l *loop) []*Session {
-	for _, s := range l.sessionsByID {
-		if waitsForLogin(s) {
-			for _, other := range a.svc.servingLoops() {
-				if other != l {
-					other.post(func() { a.expireAll(other) })
-				}
+			for _, l := range a.svc.servingLoops() {
+				l.post(func() { a.expireLoginWaits(l) })
 			}
-			return a.expireAll(l)
 		}
 	}
-	return nil
 }
 
-func (a *writeAdmission) expireAll(l *loop) (expired []*Session) {
+// expireLoginWaits fails the writes of a loop that have waited for a login, their own or another.
+func (a *writeAdmission) expireLoginWaits(l *loop) (expired []*Session) {
 	for _, s := range l.sessionsByID {
-		if s.admission.isWaiting {
+		if s.admission.isWaiting && (isUnconfirmed(s) && !s.precondition.IsSet || s.admission.holdsQueue ||
+			a.waitedForLogins(s, a.svc.mono()) > 0) {
 			a.expire(s)
 			expired = append(expired, s)
 		}
@@ -132,7 +120,18 @@ func (a *writeAdmission) expireAll(l *loop) (expired []*Session) {
 	return expired
 }
 
-func (st *longWaitState) waited(now int64) time.Duration { return time.Duration(now - st.sinceNanos) }
+func (a *writeAdmission) waitedForLogins(s *Session, now int64) time.Duration {
+	return a.loginWaits.Elapsed(now) - s.admission.earlierLoginWaits
+}
+
+// waitedForCapacity returns how long a session has waited, apart from the time for logins.
+func (a *writeAdmission) waitedForCapacity(s *Session, now int64) time.Duration {
+	waited := time.Duration(now - s.admission.sinceNanos)
+	if a.hasBacklog() {
+		return waited
+	}
+	return waited - a.waitedForLogins(s, now)
+}
 
 // expire ends the wait of a session, and makes the writes fail that it has received.
 func (a *writeAdmission) expire(s *Session) {
@@ -144,7 +143,7 @@ func (a *writeAdmission) expire(s *Session) {
 }
 
 func (a *writeAdmission) recordWait(s *Session, now int64) {
-	if s.admission.waited(now) >= longWait {
+	if a.waitedForCapacity(s, now) >= longWait {
 		a.longWaitAtNanos.Store(now)
 	}
 }
@@ -182,7 +181,7 @@ func (a *writeAdmission) mayDrop(s *Session) bool {
 	st := &s.admission
 	mayEvict := a.drops() && (s.precondition.ChecksLogin || !isUnconfirmed(s))
 	return !st.hasBegun && !st.mustRun && s.replyMode != replyOff && (mayEvict || !a.svc.writer.Evicts()) &&
-		a.shedsLoad(s.admission.waited(a.svc.mono()))
+		a.shedsLoad(a.waitedForCapacity(s, a.svc.mono()))
 }
 
 // dropsAtOnce drops the commands of a waiting session before it is the next, and reports whether it
@@ -243,7 +242,7 @@ func (a *writeAdmission) setAside(s *Session) bool {
 		!a.waiting.SetAside(&st.waiter, a.keyHashes(p.stores.Keys()), p.stores.IsDivisible() && !p.hasMulti) {
 		return false
 	}
-	st.overwritten = overwrittenKeys{endOffset: s.readConfirmation.receivedOffset, failureCount: a.failureCount.Load()}
+	st.overwritten = overwrittenKeys{endOffset: s.readConfirmation.receivedOffset, failureCount: a.failedWrites()}
 	st.setAsideBytes = int64(max(1, cap(s.input.buf)))
 	a.setAsideBytes.Add(st.setAsideBytes)
 	s.waits.Remove(waits.Admission)
@@ -274,7 +273,7 @@ func (a *writeAdmission) onInputClosed(s *Session) {
 	if !st.hasWaited || st.isReadingAhead || s.input.closed || !st.isWaiting && s.pending.writes == 0 {
 		return
 	}
-	waited := s.admission.waited(now)
+	waited := a.waitedForCapacity(s, now)
 	if waited >= a.stayTime() && (a.drops() || a.shedsLoad(waited)) {
 		a.waiting.GaveUp(time.Duration(now-st.sinceNanos), now)
 	}

@@ -109,7 +109,7 @@ func (s *Session) dispatch(args [][]byte) waits.Reason {
 	if reason != waits.None {
 		return reason
 	}
-	if isUnconfirmed(s) && (needsConfirmation(s, t, e, args) || readsAndLogsIn(s, e)) {
+	if isUnconfirmed(s) && (needsConfirmation(s, t, e, args) || readsAndLogsIn(s, e) || isDeniedWrite(s, e, args)) {
 		return s.loop.logins.hold(s, e, args)
 	}
 	if t != nil {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
@@ -17,6 +18,7 @@ import (
 //
 //	a linearizable read   needs nothing more: the review runs before its own ReadIndex returns
 //	a write               goes to the log at once, and apply decides: see preconditions.go
+//	a denied write        waits for the confirmation, and is checked again
 //	a change of the group waits for the confirmation, and delays no other client
 //	a login within MULTI  is unconfirmed from when EXEC arrives, which waits if it uses any data
 //	a forwarded command   takes the password's hash along, and the other shard does the same
@@ -154,6 +156,17 @@ func mayChangeUser(q queuedCommand) bool { return q.cmd.IsSession() && (isLogin(
 func readsAndLogsIn(s *Session, e *commandEntry) bool {
 	return e.FullName == "exec" && s.transaction.canExecute() && s.transaction.hasQueued(isLogin) &&
 		s.transaction.hasQueued(func(q queuedCommand) bool { return q.cmd.Read != nil })
+}
+
+// isDeniedWrite reports whether the user lacks a permission for a write. It may have got that in an
+// entry which this member has yet to apply.
+func isDeniedWrite(s *Session, e *commandEntry, args [][]byte) bool {
+	rights := s.rights()
+	if rights == nil || e.Write == nil || s.transaction.queued != nil {
+		return false
+	}
+	v, _ := s.checkRights(rights, e, args)
+	return v.Missing != acl.Nothing
 }
 
 func (c *loginConfirmer) scheduleCheck(l *loop) {

@@ -138,7 +138,7 @@ func TestWaitForAnotherLoginIsAnOutage(t *testing.T) {
 		t.Cleanup(pooled.close)
 		catchUp = lag(n, first)
 		first.receive("AUTH default any; SET a 1")
-		first.runUntil("the first write holds the queue", func() bool { return first.admission.quantumLeft > 0 })
+		first.runUntil("the first write holds the queue", func() bool { return first.admission.holdsQueue })
 		pooled.receive("SET b 1")
 		return first, pooled, catchUp
 	}
@@ -153,6 +153,18 @@ func TestWaitForAnotherLoginIsAnOutage(t *testing.T) {
 		first.svc.admission.appliedAtNanos.Add(-int64(time.Minute))
 		first.svc.admission.checkWait(first.Session)
 		pooled.gets("-NOQUORUM")
+	})
+	t.Run("the client gives up", func(t *testing.T) {
+		first, pooled, catchUp := start(t)
+		pooled.admission.sinceNanos -= int64(5 * time.Second)
+		pooled.admission.earlierLoginWaits -= 5 * time.Second
+		pooled.svc.admission.checkWait(pooled.Session)
+		pooled.onInputClosed(nil)
+		catchUp()
+		pooled.gets("+OK")
+		if first.svc.admission.stats().IsOverloaded {
+			t.Error("the node reports an overload")
+		}
 	})
 	// Under overload, every client that has timed out comes back with a new login.
 	t.Run("a short one hides no overload", func(t *testing.T) {
@@ -178,6 +190,7 @@ func addBacklog(t *testing.T, first *steppedClient) (writers []*steppedClient) {
 		t.Cleanup(c.close)
 		c.receive("SET k " + strings.Repeat("x", 4000))
 		c.admission.sinceNanos -= int64(time.Second)
+		c.admission.earlierLoginWaits -= time.Second
 		a.checkWait(c.Session)
 		writers = append(writers, c)
 	}
@@ -191,7 +204,7 @@ func TestStoreDropsABacklogThatWaitsForALogin(t *testing.T) {
 	first := n.stepped(t)
 	lag(n, first)
 	first.receive("AUTH default any; SET a 1")
-	first.runUntil("the first write holds the queue", func() bool { return first.admission.quantumLeft > 0 })
+	first.runUntil("the first write holds the queue", func() bool { return first.admission.holdsQueue })
 	last := addBacklog(t, first)[3]
 	if last.onInputClosed(nil); !last.closed {
 		t.Error("the abandoned write goes on waiting")

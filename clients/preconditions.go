@@ -176,8 +176,8 @@ func asCurrentUser(s *Session, request []byte) []byte {
 	return sm.RewriteCommands(request, func(args [][]byte) [][]byte {
 		if string(args[0]) == command.RunRenamed {
 			args[2] = []byte(s.user().Name)
-		} else if !bytes.HasPrefix(args[0], []byte(" ")) {
-			if e, _ := s.svc.commands.BySpec[s.svc.commands.Table.Lookup(args[0])].Resolve(args); e != nil {
+		} else if sent := asSent(args); len(sent) == len(args) && string(args[0]) != command.RevokeAs {
+			if e, _ := s.svc.commands.BySpec[s.svc.commands.Table.Lookup(sent[0])].Resolve(sent); e != nil {
 				return s.asUser(e, args)
 			}
 		}
@@ -186,8 +186,8 @@ func asCurrentUser(s *Session, request []byte) []byte {
 }
 
 func hasLostLogin(s *Session) bool {
-	return !s.login.isAuthenticated() ||
-		s.precondition.ChecksLogin && s.login.passwordHash != "" && !accounts.AdmitsHash(s.user().User(), s.login.passwordHash)
+	return !s.login.isAuthenticated() || isRevoked(s) ||
+		s.closed && s.precondition.ChecksLogin && s.login.passwordHash != "" && !accounts.AdmitsHash(s.user().User(), s.login.passwordHash)
 }
 
 func recheckCommand(s *Session, db uint32, args [][]byte) resp.Value {

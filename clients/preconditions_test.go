@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/sm"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
@@ -146,9 +148,9 @@ func TestHarmlessChangeOfAUserKeepsTheOrderOfWrites(t *testing.T) {
 			c.receive(write)
 			c.onInputClosed(nil)
 			admin.Want("ACL SETUSER shop "+change, "OK")
-			later.want("DEL k", ":1")
-			if later.want("DEL k", ":0"); t.Failed() {
-				t.Fatalf("%s, before %s", write, change)
+			later.want("SET n v; DEL k", "+OK", ":1")
+			if later.want("SET n v; DEL k", "+OK", ":0"); t.Failed() {
+				t.Fatalf("%s, before %s: %q", write, change, c.socket.String())
 			}
 		}
 	}
@@ -168,6 +170,50 @@ func TestAllowedWriteCarriesNothingThatIsDenied(t *testing.T) {
 		c.receive(pipeline)
 		admin.Want("ACL SETUSER default resetkeys ~k", "OK")
 		c.gets(want)
+	}
+}
+
+func TestRepeatedScriptIsRestrictedWhenMemoryIsFull(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	c := n.stepped(t)
+	n.dial(t).Want("ACL SETUSER default resetkeys ~k", "OK")
+	name := c.svc.commands.Table.Lookup([]byte("EVAL")).OOMName(false)
+	request := sm.AppendCommand(nil, 0, [][]byte{[]byte(name), []byte("return"), []byte("0")})
+	for _, args := range sm.CommandsOf(asCurrentUser(c.Session, asCurrentUser(c.Session, request))) {
+		if len(args) != 5 || string(args[0]) != command.RunAs || string(args[2]) != name {
+			t.Errorf("it is repeated as %q", args)
+		}
+	}
+}
+
+func TestNewLoginMayUseANewPermission(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	admin, c := n.dial(t), n.stepped(t)
+	admin.Want("ACL SETUSER shop on >mine ~* +get", "OK")
+	catchUp := lag(n, c)
+	c.receive("AUTH shop mine; SET k v; DEL k")
+	admin.Want("ACL SETUSER shop +set", "OK") // what the member had yet to apply
+	catchUp()
+	c.gets("+OK\r\n+OK\r\n-NOPERM")
+}
+
+func TestWaiterKeepsItsPositionWhenItsPasswordIsRetired(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	admin, c := n.dial(t), n.stepped(t)
+	admin.Want("ACL SETUSER shop on >mine >other ~* +@all", "OK")
+	catchUp := lag(n, c)
+	c.want("AUTH shop mine", "+OK")
+	c.receive("SET k v; BLPOP q 0")
+	c.runUntil("the command has begun", func() bool { return c.blockingCommand != nil })
+	catchUp()
+	c.runUntil("the login is confirmed", func() bool { return !isUnconfirmed(c.Session) })
+	admin.Want("ACL SETUSER shop <mine", "OK")
+	c.loop.reviewSessions(nil) // it names only the users with other permissions
+	if c.blockingCommand.precondition.Load().ChecksLogin || hasLostLogin(c.Session) {
+		t.Error("a confirmed connection still depends on its password")
 	}
 }
 

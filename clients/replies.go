@@ -160,6 +160,9 @@ func (l *loop) passReply(s *Session, op *sm.LocalOp, reply []byte, d *replyDeliv
 			diagnose.CountReply(stats, op.Spec, op.Args, op.RunNanos, len(reply))
 		}
 	}
+	if op.IsOverwritten {
+		reply = l.svc.admission.confirmOverwritten(s, op, reply)
+	}
 	countsError := op.Kind != sm.OpReply && op.LongReply == nil // otherwise it was counted when it was built, or is the tail of a reply
 	if countsError && !mute && !s.closed && len(reply) > 0 && reply[0] == '-' {
 		s.countError(op.Spec, reply[1:])

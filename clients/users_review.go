@@ -46,6 +46,11 @@ func (l *loop) reviewSessions(names []string) {
 		case slices.Contains(names, a.Name):
 			s.reviewWaiting()
 		}
+		if b := s.blockingCommand; b != nil && !s.closed {
+			if p := currentPrecondition(s); b.allowed() {
+				b.precondition.Store(&p) // a rejected retry would lose its position among the waiters
+			}
+		}
 	}
 }
 

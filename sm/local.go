@@ -71,6 +71,7 @@ type LocalOp struct {
 	NoTouch          bool // OpRead: see keyspace.View
 	InWriteChain     bool // the op is in the chain of an earlier op of this batch: see AppendChain
 	IsBoundedAttempt bool // OpRequest: it is a bounded attempt, which may be rolled back. Only the server uses it
+	IsOverwritten    bool // OpReply: it stands for a store that a later write replaces. Only the server uses it
 	InSlowLog        bool // Options.OnSlowCommand has logged it. Only the server uses it
 	Blocked          bool // set by the Machine: the command found nothing, so its client waits; the reply is for a client that may not wait
 

@@ -176,6 +176,7 @@ type Machine struct {
 	slotTable     atomic.Pointer[slot.Table]
 
 	publishedSource    atomic.Pointer[ReplicationSource]
+	rejectedRequests   atomic.Int64
 	sourceRequestCount atomic.Uint64
 	fullSyncInProgress atomic.Bool // only a part of the source's data is here; changes under the store's lock
 	scripting          *command.Scripting

@@ -71,6 +71,9 @@ func (m *Machine) UsersSerial() (serial uint64, ok bool) {
 	return next - 1, next != 0 && m.Semantics() >= uint64(keyspace.SemanticsOfPreconditions)
 }
 
+// RejectedRequests counts those of this process. Any goroutine may call it.
+func (m *Machine) RejectedRequests() int64 { return m.rejectedRequests.Load() }
+
 // publishUsersSerial follows each call of Options.OnUsersChanged.
 func (m *Machine) publishUsersSerial(s *keyspace.Space) {
 	if next := s.UsersSerial() + 1; next != m.nextUsersSerial.Load() && m.Semantics() >= uint64(keyspace.SemanticsOfPreconditions) {
@@ -163,6 +166,9 @@ func (e *batchExecutor) reject(tx *keyspace.Tx, op *LocalOp, kind byte) error {
 		e.machine.notifyKeyLocks(job, nil, false)
 	} else {
 		e.skipRequest(e.current.kind)
+	}
+	if op != nil {
+		e.machine.rejectedRequests.Add(1)
 	}
 	switch {
 	case d.malformed:
