@@ -249,6 +249,10 @@ func (a *application) capacity(length time.Duration) float64 {
 type phase struct {
 	rate   float64
 	length time.Duration
+	// recoversFrom makes the phase last until recoveryMax after the last attempt of another one.
+	// Clients that are short of CPU time send their retries later than planned.
+	recoversFrom  *phase
+	lastAttemptAt atomic.Pointer[time.Time]
 
 	mu        sync.Mutex
 	offered   int
@@ -264,8 +268,12 @@ func (a *application) offer(phases ...*phase) {
 	defer tick.Stop()
 	for _, p := range phases {
 		for start := time.Now(); time.Since(start) < p.length; <-tick.C {
+			if p.recoversFrom != nil {
+				p.length = max(p.length, p.recoversFrom.lastAttemptAt.Load().Sub(start)+recoveryMax)
+			}
+			end := start.Add(p.length)
 			for due := int(min(time.Since(start), p.length).Seconds() * p.rate); p.offered < due; p.offered++ {
-				all.Go(func() { a.request(p, start.Add(p.length)) })
+				all.Go(func() { a.request(p, end) })
 			}
 		}
 	}
@@ -274,6 +282,7 @@ func (a *application) offer(phases ...*phase) {
 func (a *application) request(p *phase, phaseEnd time.Time) {
 	for range attemptsMax {
 		start := time.Now()
+		p.lastAttemptAt.Store(&start)
 		ok := a.attempt(start.Add(clientTimeout))
 		p.mu.Lock()
 		if !ok {

@@ -30,8 +30,8 @@ var (
 )
 
 const (
-	recoveryMax  = clientTimeout + 2*time.Second // the last retry begins after one timeout
-	normalShare  = 0.25                          // of the capacity: the load before and after
+	recoveryMax  = 2 * time.Second // after the last retry has begun
+	normalShare  = 0.25            // of the capacity: the load before and after
 	probeTimeMax = 5 * time.Second
 )
 
@@ -118,7 +118,9 @@ func overload(app *application, atPeak, afterPeak func()) (r result) {
 	r.before, r.peak, r.after = normal(measure), &phase{rate: *factor * r.capacity, length: peak}, normal(measure)
 	app.offer(r.before)
 	atPeak()
-	app.offer(r.peak, normal(recoveryMax), r.after)
+	recovery := normal(clientTimeout + recoveryMax)
+	recovery.recoversFrom = r.peak
+	app.offer(r.peak, recovery, r.after)
 	afterPeak()
 	r.capacity = (r.capacity + app.capacity(2*measure)) / 2
 	return r
@@ -172,7 +174,7 @@ func (r result) checkSpeed(s scenario) error {
 	}
 	if r.after.failures > 0 || r.after.latency(50) > 2*r.before.latency(50)+time.Millisecond ||
 		r.after.latency(90) > 2*r.before.latency(90)+20*time.Millisecond {
-		return fmt.Errorf("the latency is not normal %v after the overload; %d attempts have failed", recoveryMax, r.after.failures)
+		return fmt.Errorf("the latency is not normal %v after the last retry; %d attempts have failed", recoveryMax, r.after.failures)
 	}
 	return nil
 }

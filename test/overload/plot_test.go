@@ -48,7 +48,7 @@ func (c *curve) measure(t *testing.T, app *application) {
 	for _, factor := range loadFactors {
 		capacity := app.capacity(measure)
 		p := &phase{rate: factor * capacity, length: length}
-		app.offer(p, &phase{rate: normalShare * capacity, length: recoveryMax})
+		app.offer(p, &phase{rate: normalShare * capacity, length: clientTimeout + recoveryMax})
 		c.capacity += capacity / float64(len(loadFactors))
 		c.shares = append(c.shares, p.usefulRate()/capacity)
 		t.Logf("%s: capacity %.0f; %.0f of %.0f requests per second in time", c.name, capacity, p.usefulRate(), p.rate)
