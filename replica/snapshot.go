@@ -16,7 +16,7 @@ import (
 // that precedes the member's entries.
 
 // installFreeBytesMin is the space that must remain next to the old and the new state, for the log
-// and for the engine's memtables and compactions. A small snapshot needs only twice its size.
+// and for the engine's memtables and compactions. A small snapshot needs about its own size.
 // Deferred syncs let the log grow faster.
 const (
 	installFreeBytesMin         = 96 << 20
@@ -138,7 +138,7 @@ func (r *Replica) recoverMachine(index uint64) error {
 	if r.opts.DeferSyncs {
 		guard.freeBytesMin = deferredInstallFreeBytesMin
 	}
-	guard.freeBytesMin = min(guard.freeBytesMin, 2*uint64(r.snapshotFiles.size(index)))
+	guard.freeBytesMin = min(guard.freeBytesMin, uint64(r.snapshotFiles.size(index))/4*5)
 	guard.freeBytes = func() (uint64, error) { return r.opts.FS.FreeBytes(r.opts.MachineDir) }
 	if !canReplace {
 		guard.freeBytesMin = 0

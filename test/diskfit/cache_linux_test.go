@@ -21,7 +21,7 @@ import (
 )
 
 var (
-	all       = flag.Bool("all", false, "run each activity and each pair, instead of one pair")
+	all       = flag.Bool("all", false, "run each activity and each pair, instead of one pair, and the slow tests")
 	megabytes = flag.Int("megabytes", 128, "maxmemory")
 	program   = flag.String("program", "", "the server, instead of a new build")
 )

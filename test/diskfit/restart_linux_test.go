@@ -49,6 +49,9 @@ func TestSnapshotReplacesTheStateInPlace(t *testing.T) {
 
 // The disk has space for both states only if the values compress, which shows during the load.
 func TestOldStateStaysWhileBothFit(t *testing.T) {
+	if !*all {
+		t.Skip("it takes half a minute: use -all")
+	}
 	for _, compresses := range []bool{true, false} {
 		c := newCache(t, 1, 64)
 		if compresses {
@@ -61,7 +64,7 @@ func TestOldStateStaysWhileBothFit(t *testing.T) {
 		c.do(leader, "RAFT", "SNAPSHOT")
 		c.do(leader, "COMPACT", fmt.Sprint(c.do(leader, "REVISION").Int))
 		c.subject = c.addNode()
-		c.occupy("other", 215<<20)
+		c.occupy("other", 158<<20)
 		c.must(c.subject.Start("--join", leader.Addr(), "--join-as", "learner", "--ballast-size", "0"))
 		c.checkPages(c.subject)
 		if hasDeleted := countInLog(c.subject, "Deleting the old state") > 0; hasDeleted == compresses {
@@ -71,13 +74,16 @@ func TestOldStateStaysWhileBothFit(t *testing.T) {
 }
 
 func TestJoinOfALargeDiskKeepsTheHistoryOfASlowReader(t *testing.T) {
+	if !*all {
+		t.Skip("it takes half a minute: use -all")
+	}
 	c := newCache(t, 1, 64)
 	slowFeed(c)
-	c.write(64)
+	c.write(128)
 	c.do(c.subject, "RAFT", "SNAPSHOT")
 	n, err := c.rig.Add()
 	c.must(err)
-	c.occupy("other", (256+150)<<20)
+	c.occupy("other", (256+110)<<20)
 	c.must(n.Start("--join", c.subject.Addr(), "--join-as", "learner"))
 	c.checkPages(n)
 	if countInLog(c.subject, "Compacting history") > 0 {
