@@ -187,7 +187,7 @@ func TestRepeatedScriptIsRestrictedWhenMemoryIsFull(t *testing.T) {
 	}
 }
 
-func TestNewLoginMayUseANewPermission(t *testing.T) {
+func TestNewLoginMayUsePermissionJustGranted(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
 	admin, c := n.dial(t), n.stepped(t)
