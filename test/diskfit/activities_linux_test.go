@@ -50,7 +50,9 @@ func TestActivitiesFitTheDisk(t *testing.T) {
 	for i, a := range activities {
 		run(a.name, a)
 		for _, b := range activities[i+1:] {
-			run(a.name+"+"+b.name, a, b)
+			if name := a.name + "+" + b.name; name != "replica+move" { // a shard can have no replica group
+				run(name, a, b)
+			}
 		}
 	}
 	run("feed+backup", activity{"feed", 1, slowFeed}, activity{"backup", 1, backupOfHistory})
