@@ -9,7 +9,7 @@ import (
 )
 
 func TestAdviceTakesNoDirectoryThatOthersUse(t *testing.T) {
-	for entry, want := range map[string]bool{"": true, "dump.rdb": true, "appendonlydir": true, "postgresql": false, "FORMAT": false} {
+	for entry, want := range map[string]bool{"": true, "dump.rdb": true, "appendonlydir": true, "postgresql": false, "FORMAT": true} {
 		dir := t.TempDir()
 		if err := os.MkdirAll(filepath.Join(dir, entry), 0o700); err != nil {
 			t.Fatal(err)

@@ -58,15 +58,15 @@ func ownerAdvice(dir string, err error) string {
 	if !exists(dir) {
 		command = "mkdir -p " + quoted + " && " + command
 	}
-	return fmt.Sprintf(". This process runs as user %d. Run it as the directory's owner, or give the directory to that user, in a "+
-		"container with the volume's path on the host: %s", os.Geteuid(), command)
+	return fmt.Sprintf(". This process runs as user %d. Run it as the directory's owner, or, if no other process uses the "+
+		"directory, give it to that user, in a container with the volume's path on the host: %s", os.Geteuid(), command)
 }
 
-// mayChangeOwner reports whether a directory is missing, or has only files of Redis. Any other may
-// be in use, such as /var/lib or the directory of a running server.
+// mayChangeOwner reports whether a directory may be a server's own: it is missing, private, or has
+// the data of Redis or Redoubt. Any other is shared, such as /var/lib.
 func mayChangeOwner(dir string) bool {
 	entries, err := os.ReadDir(dir)
-	return (err == nil || errors.Is(err, fs.ErrNotExist)) && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+	return err != nil || exists(filepath.Join(dir, formatName)) || !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
 		return !slices.Contains([]string{".rdb", ".aof", ".acl", ".conf", ".log"}, filepath.Ext(e.Name())) &&
 			e.Name() != "appendonlydir" && e.Name() != "lost+found"
 	})
