@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 func TestSoftMemoryLimitSizesTheCacheButNoRequest(t *testing.T) {
@@ -19,6 +20,6 @@ func TestSoftMemoryLimitSizesTheCacheButNoRequest(t *testing.T) {
 		n.Settings.Sync()
 		expect(t, "maxmemory", n.Conf.Bytes("maxmemory"), 1e9)
 		limit := [2]string{keyspace.MemberMemoryDirective(n.replica.ID()), "8000000000"}
-		expect(t, "the hard limit is in the log", slices.Contains(n.hello(0).SharedDirectives, limit), true)
+		process.Await(t, "the hard limit is in the log", func() bool { return slices.Contains(n.hello(0).SharedDirectives, limit) })
 	}
 }
