@@ -239,13 +239,18 @@ func (j *largeWriteJob) onRejected(with *sm.LargeOpState) {
 	s.precondition = currentPrecondition(s)
 	_, isBlocking := j.op.ReplyReceiver.(*waiter)
 	refusal := recheckRequest(s, with.RequestCopy, j.op.Spec == nil && !isBlocking)
-	if refusal.IsNone() && wasUnconfirmed && !bytes.Equal(asCurrentUser(s, with.RequestCopy), with.RequestCopy) {
-		refusal = resp.Error("TRYAGAIN the permissions of this user have changed")
+	request := with.RequestCopy
+	if refusal.IsNone() && wasUnconfirmed && !isBlocking {
+		request = asCurrentUser(s, request)
 	}
 	switch {
 	case !refusal.IsNone():
 		j.clientAnswered <- true
 		j.Refuse(refusal.Encode(j.op.Proto))
+	case !bytes.Equal(request, with.RequestCopy): // it has run with rights that this login never had
+		j.clientAnswered <- true
+		s.startJob(sm.BackgroundJob{EncodedRequest: request, Op: j.op})
+		s.largeWrites.job.droppedArgCount += j.droppedArgCount
 	case with.ScratchRun != nil: // its staged keys are gone, as after a conflict
 		j.clientAnswered <- false
 	default:

@@ -173,6 +173,22 @@ func TestAllowedWriteCarriesNothingThatIsDenied(t *testing.T) {
 	}
 }
 
+func TestLargeScriptOfNewLoginRunsWithCurrentRights(t *testing.T) {
+	t.Parallel()
+	const script = "EVAL return(redis.call(unpack(ARGV))) 0 "
+	n := startNode(t, "--large-request-changes", "16")
+	admin := n.dial(t)
+	admin.Want("ACL SETUSER shop on >mine ~* &* +@all", "OK")
+	admin.Want("SET secret s", "OK")
+	c := n.stepped(t)
+	lag(n, c)
+	c.want("AUTH shop mine", "+OK")
+	c.receive("MULTI; " + script + "DEL secret; " + strings.Repeat(script+"INCR k; ", 20) + "EXEC; INCR k")
+	admin.Want("ACL SETUSER shop resetkeys ~k", "OK")
+	c.gets("*21\r\n-ERR The user executing", ":20\r\n:21")
+	admin.Want("EXISTS secret", "(integer) 1")
+}
+
 func TestRepeatedScriptIsRestrictedWhenMemoryIsFull(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
