@@ -24,8 +24,8 @@ import (
 
 // A first subscription waits so long for a node that does not answer.
 const (
-	announcementWaitMax = time.Second
-	downNodeWaitMax     = 20 * time.Millisecond // if its shard has reported it as down; it may have just restarted
+	announcementWaitMax = 800 * time.Millisecond // many clients give up after a second
+	downNodeWaitMax     = 20 * time.Millisecond  // if its shard has reported it as down; it may have just restarted
 )
 
 // lacksSubscribers reports whether this shard has none, and will announce the first.
