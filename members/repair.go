@@ -67,6 +67,23 @@ func (g *Group) Repair(reason string, isManual bool) error {
 	return errors.New("nothing was changed: " + l.WaitReason())
 }
 
+// MayRepairNow reports whether an automatic repair of this running member would not have to wait:
+// the last one is long ago, and the other voters that serve are a quorum.
+func (l *Lifecycle) MayRepairNow() bool {
+	g := l.g
+	voters, serving := 0, 0
+	for _, m := range g.Members() {
+		if m.Role != replica.Voter {
+			continue
+		}
+		voters++
+		if status, ok := g.RecentStatus(m.NodeID); ok && !status.Loading && m.NodeID != g.replica.ID() {
+			serving++
+		}
+	}
+	return serving > voters/2 && checkRepairInterval(datadir.LastRepair(g.DataDir), g.Clock.WallClock()) == nil
+}
+
 // inspectDamaged reads the identity and the file MEMBERS. Either may be missing or wrong.
 func (l *Lifecycle) inspectDamaged(isManual bool) (s lifecycle.Situation, file *membersFile, err error) {
 	g, view := l.g, l.g.Conf.View()

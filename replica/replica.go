@@ -70,6 +70,8 @@ type Options struct {
 	IsLoading, IsStopping func() bool
 	// AdmitSnapshot returns an error if a member should get its snapshot later. It may be nil.
 	AdmitSnapshot func(node uint64) error
+	// OnNoSpaceForSnapshot is called when a snapshot's file has filled the disk. It may be nil.
+	OnNoSpaceForSnapshot func()
 	// TruncateLogAtDamage gives up the log from its first damaged record on. The node forgets
 	// entries and votes, so it must never take part in its group again.
 	TruncateLogAtDamage bool

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"syscall"
 
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 	"github.com/redoubt-db/redoubt/replica/internal/snapfile"
@@ -15,12 +16,13 @@ import (
 // only then installs it. So until the machine has synced, the file is the only copy of the state
 // that precedes the member's entries.
 
-// installFreeBytesMin is the space that must remain next to the old and the new state, for the log
-// and for the engine's memtables and compactions. A small snapshot needs about its own size.
-// Deferred syncs let the log grow faster.
+// Some space must remain next to the old and the new state, for the engine's memtables and
+// compactions. A small snapshot needs about its own size. The entries that arrive during the load
+// need more: they are applied afterward, while the log goes on growing.
 const (
-	installFreeBytesMin         = 96 << 20
-	deferredInstallFreeBytesMin = 256 << 20
+	installFreeBytesMin    = 96 << 20
+	installLogFactor       = 2
+	installLogFreeBytesMax = 160 << 20
 )
 
 var (
@@ -100,6 +102,9 @@ func (r *Replica) receiveSnapshot(from uint64, s raftmsg.Snapshot, file io.Reade
 	if fileErr := (*fs.PathError)(nil); errors.As(err, &fileErr) {
 		r.log.Warn("A snapshot could not be stored; the leader sends it again", "err", err)
 	}
+	if errors.Is(err, syscall.ENOSPC) && r.opts.OnNoSpaceForSnapshot != nil {
+		r.opts.OnNoSpaceForSnapshot()
+	}
 	if err != nil {
 		return fmt.Errorf("receive the snapshot of index %d: %w", s.Index, err)
 	}
@@ -134,15 +139,11 @@ func (r *Replica) installSnapshot(s *raftmsg.Snapshot) error {
 // compresses. Nothing else needs the old state: a restart would load the file again.
 func (r *Replica) recoverMachine(index uint64) error {
 	machine, canReplace := r.opts.Machine.(InPlaceRecoverer)
-	guard := &spaceGuard{freeBytesMin: installFreeBytesMin}
-	if r.opts.DeferSyncs {
-		guard.freeBytesMin = deferredInstallFreeBytesMin
-	}
-	guard.freeBytesMin = min(guard.freeBytesMin, uint64(r.snapshotFiles.size(index))/4*5)
-	guard.freeBytes = func() (uint64, error) { return r.opts.FS.FreeBytes(r.opts.MachineDir) }
-	if !canReplace {
-		guard.freeBytesMin = 0
-	}
+	fileBytes, logBytes := r.snapshotFiles.size(index), r.raftLog.Bytes()
+	guard := &spaceGuard{lacksSpace: func() bool {
+		free, err := r.opts.FS.FreeBytes(r.opts.MachineDir)
+		return canReplace && err == nil && free < uint64(installMarginBytes(fileBytes, r.raftLog.Bytes()-logBytes))
+	}}
 	if guard.check(); !guard.isShort {
 		err := r.snapshotFiles.read(index, func(stream io.Reader) error {
 			guard.stream = stream
@@ -159,18 +160,18 @@ func (r *Replica) recoverMachine(index uint64) error {
 	return r.snapshotFiles.read(index, func(stream io.Reader) error { return machine.RecoverInPlace(stream, r.stop) })
 }
 
-// spaceGuard is a stream that fails before its reader has filled the disk.
-type spaceGuard struct {
-	stream       io.Reader
-	freeBytes    func() (uint64, error)
-	freeBytesMin uint64
-	isShort      bool
+func installMarginBytes(fileBytes, logGrowthBytes int64) int64 {
+	return min(installFreeBytesMin+min(installLogFactor*max(0, logGrowthBytes), installLogFreeBytesMax), fileBytes/4*5)
 }
 
-func (g *spaceGuard) check() {
-	free, err := g.freeBytes()
-	g.isShort = g.isShort || err == nil && free < g.freeBytesMin
+// spaceGuard is a stream that fails before its reader has filled the disk.
+type spaceGuard struct {
+	stream     io.Reader
+	lacksSpace func() bool
+	isShort    bool
 }
+
+func (g *spaceGuard) check() { g.isShort = g.isShort || g.lacksSpace() }
 
 func (g *spaceGuard) Read(b []byte) (int, error) {
 	if g.check(); g.isShort {

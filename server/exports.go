@@ -287,7 +287,7 @@ func (w *exportWriter) Write(b []byte) (int, error) {
 	if w.srv.writer.Evicts() && w.srv.replica.AppliedBytes()-w.appliedBytes > busyCacheBytes {
 		margin = busyCacheFreeBytesMin
 	}
-	if err == nil && free < w.srv.conf.Bytes("free-space-reserve")+margin {
+	if err == nil && free < w.srv.diskSpace.ReserveBytes()+margin {
 		err = errExportSpace
 	}
 	return n, errors.Join(err, w.File.Sync())

@@ -73,6 +73,17 @@ func (srv *Server) repairIfDamaged(dir string, openErr error) error {
 	return errors.New(done)
 }
 
+// repairFullDisk is for a member whose history leaves no space for a snapshot. Only an entry of the
+// log could compact that history, and the member gets none before the snapshot.
+func repairFullDisk(srv *Server) {
+	const reason = "the history of slow readers has left no disk space for a snapshot"
+	if srv.conf.Bool("auto-repair") && srv.onRestart != nil && srv.group.Lifecycle.MayRepairNow() {
+		srv.exitDamaged(reason)
+	} else {
+		srv.log.Warn("This member cannot catch up: enlarge its disk, or stop it and run redoubt repair", "reason", reason)
+	}
+}
+
 // awaitRepair answers probes while it waits, so that a supervisor does not kill the process.
 func (srv *Server) awaitRepair(dir, reason string) error {
 	lock, err := datadir.Lock(dir)

@@ -65,10 +65,12 @@ func (srv *Server) openReplica(dir string, o Options) error {
 	srv.memory = &memoryGovernor{conf: srv.conf, log: srv.log, clock: srv.clock, machine: srv.machine, writer: srv.writer}
 	srv.memory.enforce() // for the entries that startup applies
 	srv.cacheDisk = &cachedisk.Governor{
-		Conf: srv.conf, Log: srv.log, Machine: srv.machine, IsCache: srv.writer.Evicts, IsStartingUp: srv.readiness.startingUp.Load,
+		Conf: srv.conf, Log: srv.log, Machine: srv.machine, Disk: &srv.diskSpace,
+		IsCache: srv.writer.Evicts, IsStartingUp: srv.readiness.startingUp.Load,
 		CompactLog: srv.compactLog, CompactHistory: func(rev uint64) { srv.maintenance.proposeCompaction(rev) },
-		AbortBackups:  func(historyBytesMin int64) { srv.admin.AbortBackups(historyBytesMin) },
-		LoadsSnapshot: func() bool { return srv.replica.LoadsSnapshot() },
+		AbortBackups:    func(historyBytesMin int64) { srv.admin.AbortBackups(historyBytesMin) },
+		OnFullOfHistory: func() { repairFullDisk(srv) },
+		LoadsSnapshot:   func() bool { return srv.replica.LoadsSnapshot() },
 		SpaceOf: func(node uint64) (int64, bool) {
 			status, ok := srv.group.RecentStatus(node)
 			return status.SnapshotSpaceBytes, ok
@@ -85,30 +87,31 @@ func (srv *Server) openReplica(dir string, o Options) error {
 	srv.clients.Attach(srv.machine)
 	heartbeat, election := origin.Timing.Ticks()
 	rep, err := replica.Open(replica.Options{
-		AdmitSnapshot:      srv.cacheDisk.AdmitSnapshot,
-		TickInterval:       members.Tick,
-		HeartbeatTicks:     heartbeat,
-		ElectionTicks:      election,
-		TLS:                srv.group.RaftTLS(),
-		Dialer:             &srv.group.Dialer,
-		RaftDir:            filepath.Join(dir, "raft"),
-		MachineDir:         filepath.Join(dir, "data"),
-		AdvertisedAddress:  own.RaftAddress,
-		ListenAddress:      own.RaftListenAddress,
-		JoinGroupID:        origin.GroupID,
-		JoinsAsLocal:       origin.IsLocal,
-		AddressesByNode:    origin.RaftAddressesByNode,
-		OnMembershipChange: srv.group.RequestRound,
-		IsLoading:          srv.readiness.startingUp.Load,
-		IsStopping:         srv.stopping.Load,
-		Machine:            machineAdapter{srv.machine, srv},
-		Logger:             srv.log,
-		DeferSyncs:         admin.MayDeferSyncs(srv.conf),
-		ResumeAfterLoss:    func() bool { return srv.conf.Bool("resume-after-power-loss") },
-		SyncDelay:          o.SyncDelay,
-		OnFatal:            srv.onReplicaFatal,
-		UnappliedBytesMax:  uint64(budget.For(srv.memoryLimitBytes).UnappliedBytes),
-		ConnectionsMax:     o.OwnFiles / 4,
+		AdmitSnapshot:        srv.cacheDisk.AdmitSnapshot,
+		OnNoSpaceForSnapshot: srv.cacheDisk.OnNoSpaceForSnapshot,
+		TickInterval:         members.Tick,
+		HeartbeatTicks:       heartbeat,
+		ElectionTicks:        election,
+		TLS:                  srv.group.RaftTLS(),
+		Dialer:               &srv.group.Dialer,
+		RaftDir:              filepath.Join(dir, "raft"),
+		MachineDir:           filepath.Join(dir, "data"),
+		AdvertisedAddress:    own.RaftAddress,
+		ListenAddress:        own.RaftListenAddress,
+		JoinGroupID:          origin.GroupID,
+		JoinsAsLocal:         origin.IsLocal,
+		AddressesByNode:      origin.RaftAddressesByNode,
+		OnMembershipChange:   srv.group.RequestRound,
+		IsLoading:            srv.readiness.startingUp.Load,
+		IsStopping:           srv.stopping.Load,
+		Machine:              machineAdapter{srv.machine, srv},
+		Logger:               srv.log,
+		DeferSyncs:           admin.MayDeferSyncs(srv.conf),
+		ResumeAfterLoss:      func() bool { return srv.conf.Bool("resume-after-power-loss") },
+		SyncDelay:            o.SyncDelay,
+		OnFatal:              srv.onReplicaFatal,
+		UnappliedBytesMax:    uint64(budget.For(srv.memoryLimitBytes).UnappliedBytes),
+		ConnectionsMax:       o.OwnFiles / 4,
 	})
 	if err != nil {
 		return err

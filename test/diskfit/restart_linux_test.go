@@ -91,6 +91,41 @@ func TestJoinOfALargeDiskKeepsTheHistoryOfASlowReader(t *testing.T) {
 	}
 }
 
+// The reader loses its position only where a store would refuse writes.
+func TestSlowReaderKeepsItsHistoryAboveTheReserve(t *testing.T) {
+	c := newCache(t, 1, 16)
+	slowFeed(c)
+	for c.writeCount < 1000*pagesPerMegabyte && countInLog(c.subject, "Compacting history") == 0 {
+		c.write(1)
+	}
+	// The server also sees the files that a compaction needs for a moment.
+	if c.write(64); c.freeBytesMin > (256+24)<<20 {
+		t.Errorf("history was given up although %d MB were free", c.freeBytesMin>>20)
+	}
+}
+
+// Caches of 200 to 400 MB get there on the documented disk: their snapshot exceeds the reserve.
+func TestMemberThatIsFullOfHistoryCatchesUp(t *testing.T) {
+	if !*all {
+		t.Skip("it takes half a minute: use -all")
+	}
+	c := newCache(t, 3, 64)
+	leader := c.subject
+	slowFeed(c)
+	c.subject = c.rig.Nodes[2]
+	c.awaitCurrent(c.subject)
+	c.must(c.subject.Stop(waitMax))
+	c.write(140)
+	c.do(leader, "RAFT", "SNAPSHOT")
+	c.must(os.RemoveAll(filepath.Join(c.subject.Dir, "ballast")))
+	c.occupy("other", 40<<20)
+	c.must(c.subject.Start("--auto-repair", "yes", "--ballast-size", "0"))
+	c.checkPages(c.subject)
+	if countInLog(c.subject, "no disk space for a snapshot") == 0 {
+		t.Errorf("the snapshot has fitted:\n%s", c.subject.Srv.Tail())
+	}
+}
+
 func TestStartupRemovesWhatHasFilledTheDisk(t *testing.T) {
 	c := newCache(t, 1, 8)
 	snapshots, _ := fs.Glob(os.DirFS(c.subject.Dir), "raft/*/*/snapshot-*/*")

@@ -6,9 +6,12 @@
 //
 //  1. segments of the log: see logFileBytesMax;
 //  2. garbage, below marginBytes;
-//  3. what it retains for others: the history of a slow reader, below half of that margin; the log
+//  3. what it retains for others: the history of a slow reader, below historyMarginBytes; the log
 //     of a slow member, backups of that history, and the files that a repair has set aside, below
 //     lastResortBytes.
+//
+// While it has such history, the cache borrows that margin from the reserve. So a reader loses its
+// position only where writes would otherwise be refused, and these go on while the space is freed.
 //
 // Governor.Start starts a goroutine for each step, since the first two may take long. They exit
 // when its context is done, and Wait waits for them.
@@ -40,17 +43,19 @@ const (
 
 // Governor frees the disk space of one node.
 type Governor struct {
-	Conf           *conf.Set
-	Log            *slog.Logger
-	Machine        *sm.Machine
-	IsCache        func() bool // during startup it may not know the group's directives yet
-	IsStartingUp   func() bool
-	IsVoter        func() bool      // is called only after startup
-	LoadsSnapshot  func() bool      // likewise
-	CompactLog     func()           // must not block
-	CompactHistory func(rev uint64) // likewise
-	AbortBackups   func(historyBytesMin int64)
-	SpaceOf        func(node uint64) (bytes int64, hasAnswered bool) // for a snapshot; 0 if it is not known
+	Conf            *conf.Set
+	Log             *slog.Logger
+	Machine         *sm.Machine
+	Disk            *diskspace.Disk
+	IsCache         func() bool // during startup it may not know the group's directives yet
+	IsStartingUp    func() bool
+	IsVoter         func() bool      // is called only after startup
+	LoadsSnapshot   func() bool      // likewise
+	CompactLog      func()           // must not block
+	CompactHistory  func(rev uint64) // likewise
+	AbortBackups    func(historyBytesMin int64)
+	OnFullOfHistory func()                                            // a snapshot has not fitted next to the history of slow readers
+	SpaceOf         func(node uint64) (bytes int64, hasAnswered bool) // for a snapshot; 0 if it is not known
 
 	freeBytes  atomic.Int64 // at the last Measure
 	spareBytes atomic.Int64 // free space above the reserve
@@ -58,6 +63,7 @@ type Governor struct {
 	done       sync.WaitGroup
 
 	snapshotWaits           atomic.Bool // for dropHistory
+	snapshotHasFailed       atomic.Bool // for OnFullOfHistory
 	snapshotMu              sync.Mutex
 	hasCompactedForSnapshot bool
 	snapshotDelayedAt       time.Time
@@ -100,7 +106,7 @@ func (g *Governor) Measure() {
 	if isCache := g.IsCache(); isCache || movable > 0 || g.IsStartingUp() {
 		if free, err := diskspace.Free(view.String("dir")); err == nil {
 			if g.freeBytes.Store(free); isCache || movable > 0 {
-				spare = free - view.Bytes("free-space-reserve")
+				spare = free - g.Disk.ReserveBytes()
 			}
 			if isCache && spare >= marginBytes(view) {
 				limit = logFileBytesMax(view, free+movable)
@@ -137,7 +143,7 @@ func (g *Governor) reclaimGarbage(ctx context.Context) {
 	}
 	g.logFailure(g.Machine.Reclaim(ctx, func() uint64 {
 		free, _ := diskspace.Free(g.Conf.String("dir")) // 0 after an error
-		if spare := free - g.Conf.Bytes("free-space-reserve"); spare > 0 && !g.IsStartingUp() {
+		if spare := free - g.Disk.ReserveBytes(); spare > 0 && !g.IsStartingUp() {
 			return uint64(spare) // using the reserve would refuse writes
 		}
 		return uint64(max(0, free))
@@ -147,12 +153,16 @@ func (g *Governor) reclaimGarbage(ctx context.Context) {
 
 // dropRetained also measures for the other steps.
 func (g *Governor) dropRetained(context.Context) {
+	g.borrowReserve()
 	g.Measure()
+	if g.snapshotHasFailed.Swap(false) && g.hasSurplusHistory() {
+		g.OnFullOfHistory()
+	}
 	if g.IsStartingUp() {
 		return
 	}
 	// The space of a snapshot comes back by itself, and no compaction makes it smaller.
-	if !g.LoadsSnapshot() && g.history.fires(g.spareBytes.Load(), marginBytes(g.Conf.View())/2) || g.snapshotWaits.Swap(false) {
+	if !g.LoadsSnapshot() && g.history.fires(g.spareBytes.Load(), historyMarginBytes(g.Conf.View())) || g.snapshotWaits.Swap(false) {
 		g.dropHistory()
 	}
 	if !g.lastResort.fires(g.spareBytes.Load(), lastResortBytes) {

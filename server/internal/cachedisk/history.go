@@ -17,6 +17,10 @@ const (
 	snapshotDelayPeriod = 30 * time.Second
 )
 
+// repaidBytesPerCheck returns the borrowed reserve within about a minute. To the other steps that
+// looks like slow writes, for which they free space in time.
+const repaidBytesPerCheck = 200 << 10
+
 var (
 	errCompactingFirst = errors.New("history is compacted first, since the member's disk has no space for it")
 	errSpaceUnknown    = errors.New("the member has yet to report its free disk space")
@@ -65,6 +69,18 @@ func snapshotFits(stateBytes int64, fitsSender bool, memberBytes, reserveBytes i
 	return 2*stateBytes+max(reserveBytes, lastResortBytes) <= memberBytes
 }
 
+// OnNoSpaceForSnapshot is called when the file of a snapshot has filled this member's disk.
+func (g *Governor) OnNoSpaceForSnapshot() { g.snapshotHasFailed.Store(true) }
+
+// borrowReserve is called once in each checkInterval.
+func (g *Governor) borrowReserve() {
+	borrowed := max(0, g.Disk.BorrowedBytes.Load()-repaidBytesPerCheck)
+	if g.IsCache() && g.hasSurplusHistory() {
+		borrowed = historyMarginBytes(g.Conf.View())
+	}
+	g.Disk.BorrowedBytes.Store(borrowed)
+}
+
 // abortBackupsOfHistory ends the backups that keep much history which the cache has given up.
 func (g *Governor) abortBackupsOfHistory() {
 	defer g.Machine.RUnlock()
@@ -85,14 +101,24 @@ func (g *Governor) dropHistory() {
 // of the data with all history. The readers would have to start again, so rev is 0 unless the
 // compaction frees enough to keep this node writable.
 func (g *Governor) surplusHistory() (rev uint64, stateBytes int64) {
-	view := g.Conf.View()
 	defer g.Machine.RUnlock()
-	if !g.Machine.RLock() || !g.IsCache() || view.String("compaction") == "off" {
+	if !g.Machine.RLock() || g.surplusBytes() <= lastResortBytes-min(0, g.spareBytes.Load()) {
 		return 0, 0
 	}
-	store, usual := g.Machine.Space().Store, commit.HistoryDiskBytesMax(view)
-	if store.HistoryDiskBytes()-usual <= lastResortBytes-min(0, g.spareBytes.Load()) {
-		return 0, 0
+	store := g.Machine.Space().Store
+	return store.RevisionBeforeBytes(commit.HistoryDiskBytesMax(g.Conf.View())), store.DataMemory().Size() + store.HistoryDiskBytes()
+}
+
+func (g *Governor) hasSurplusHistory() bool {
+	defer g.Machine.RUnlock()
+	return g.Machine.RLock() && g.surplusBytes() > lastResortBytes
+}
+
+// surplusBytes needs the machine's lock.
+func (g *Governor) surplusBytes() int64 {
+	view := g.Conf.View()
+	if !g.IsCache() || view.String("compaction") == "off" {
+		return 0
 	}
-	return store.RevisionBeforeBytes(usual), store.DataMemory().Size() + store.HistoryDiskBytes()
+	return g.Machine.Space().Store.HistoryDiskBytes() - commit.HistoryDiskBytesMax(view)
 }

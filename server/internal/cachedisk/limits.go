@@ -46,3 +46,7 @@ func logFileBytesMax(view *conf.View, availableBytes int64) int64 {
 func marginBytes(view *conf.View) int64 {
 	return min(marginBytesMin+commit.LimitsOf(view).DataBytesMax/marginDivisor, marginBytesMax)
 }
+
+// historyMarginBytes returns the space for the writes that arrive while history is compacted. It is
+// at most half of the default reserve, from which it is borrowed.
+func historyMarginBytes(view *conf.View) int64 { return min(marginBytes(view)/2, marginBytesMin) }

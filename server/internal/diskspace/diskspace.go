@@ -19,9 +19,10 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/datadir"
-	"golang.org/x/sys/unix"
 )
 
 // Constants for counting disk space.
@@ -55,6 +56,9 @@ type Disk struct {
 	// again.
 	OnFull func(isFull bool)
 
+	// BorrowedBytes is the part of the reserve that writes may use, since it can be freed again.
+	BorrowedBytes atomic.Int64
+
 	bytesUntilCheck atomic.Int64 // bytes that may be proposed before the next check
 	freeBytes       atomic.Int64 // bytes that were free at the last check
 
@@ -85,16 +89,22 @@ func (d *Disk) Check() {
 		return
 	}
 	d.freeBytes.Store(free)
-	d.bytesUntilCheck.Store(max(checkBytesMin, (free-reserve)/writeAmplification))
+	d.bytesUntilCheck.Store(max(checkBytesMin, (free-d.ReserveBytes())/writeAmplification))
 	warn := LowFactor * reserve
 	if d.isLow.Load() {
 		warn += reserve / lowHysteresisDivisor
 	}
 	d.isLow.Store(free < warn)
-	if full := free < reserve; full != d.isFull {
+	if full := free < d.ReserveBytes(); full != d.isFull {
 		d.isFull = full
 		d.OnFull(full)
 	}
+}
+
+// ReserveBytes returns the free space below which writes are refused.
+func (d *Disk) ReserveBytes() int64 {
+	reserve := d.Conf.Bytes("free-space-reserve")
+	return reserve - min(d.BorrowedBytes.Load(), reserve/2)
 }
 
 // Low reports whether the disk will soon be full.
