@@ -106,6 +106,7 @@ func LoadOver(defaults, args []string, stdin io.Reader) (*Set, []Notice, error) 
 			l.notices = append(l.notices, Notice{Directive: "include", Text: "No configuration file matches " + abs})
 		}
 		for _, f := range files {
+			s.files.record(f.path, f.text)
 			appendLines(&text, f.text)
 		}
 	}
@@ -396,6 +397,7 @@ func (l *configLoader) include(path string, depth int) error {
 		return includeError{err}
 	}
 	for _, f := range files {
+		l.set.files.record(f.path, f.text)
 		if err := l.load(FileError{File: f.path}, f.text, depth+1); err != nil {
 			return err
 		}

@@ -47,6 +47,7 @@ func (s *Set) rewrite(users [][]string) error {
 		return fmt.Errorf("Rewriting config file: %s", systemErrorText(err))
 	}
 	s.recordWritten(text)
+	s.files.record(s.filePath, text)
 	return nil
 }
 

@@ -20,6 +20,7 @@ const raftPortOffset = 10000
 // a change or nothing of it.
 type Set struct {
 	currentView     atomic.Pointer[View]
+	files           fileHashes
 	filePath        string     // absolute path of the configuration file, empty without one
 	commandRenames  []Rename   // of rename-command, in order
 	userDirectives  [][]string // the words of each user directive, in order

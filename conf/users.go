@@ -15,6 +15,7 @@ func (s *Set) WriteUsers(path, text string) error {
 	if err := replaceFile(path, text); err != nil {
 		return fmt.Errorf("write %s: %s", path, systemErrorText(err))
 	}
+	s.files.record(path, text)
 	return nil
 }
 

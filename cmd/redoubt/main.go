@@ -25,6 +25,7 @@ import (
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/logfile"
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/pidfile"
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/procs"
+	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/reload"
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/systemd"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/memory"
@@ -55,6 +56,8 @@ func run(args []string, publicPerm os.FileMode) error {
 			return nil
 		case "--health-check":
 			return healthcheck.Check()
+		case "--reload-check":
+			return reload.Check(os.Getenv(reloadVariable), os.Stdout)
 		case "-h", "--help", "help":
 			fmt.Print(usage)
 			return nil
@@ -96,6 +99,7 @@ func run(args []string, publicPerm os.FileMode) error {
 			defer file.Remove()
 		}
 	}
+	answerReloads(set, logger, defaults, args)
 	err = serve(set, logger, logQueue, files, publicPerm, signals, restarter(commandLine, set, publicPerm), isRestart)
 	if err != nil && set.String("logfile") != "" {
 		logger.Error(err.Error()) // the log is where operators look; main prints the error if there is no log

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/healthcheck"
+	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/reload"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/datadir"
 )
@@ -17,6 +18,9 @@ import (
 
 // healthCheckVariable is set by the image.
 const healthCheckVariable = "REDOUBT_HEALTH_CHECK"
+
+// reloadVariable is set by the unit, to the path of a socket.
+const reloadVariable = "REDOUBT_RELOAD_SOCKET"
 
 // addressErrorDelay is how long a service waits before it fails for an address that the machine
 // does not have yet, such as that of a VPN. systemd gives up after five starts within ten seconds,
@@ -38,6 +42,20 @@ func prepareHealthCheck(set *conf.Set, logger *slog.Logger) (reportHealthy func(
 		reportHealthy()
 	}
 	return reportHealthy
+}
+
+// answerReloads serves --reload-check until the process exits.
+func answerReloads(set *conf.Set, logger *slog.Logger, defaults, args []string) {
+	path := os.Getenv(reloadVariable)
+	if path == "" {
+		return
+	}
+	if _, err := reload.Serve(path, reload.Watch(set, func() (*conf.Set, error) {
+		next, _, err := conf.LoadOver(defaults, args, strings.NewReader(""))
+		return next, err
+	})); err != nil {
+		logger.Warn("Each reload will restart the service", "err", err)
+	}
 }
 
 // delayAddressError returns after addressErrorDelay if a startup has failed for a missing address.
