@@ -1,7 +1,7 @@
 // Package grouplog joins the logs that each node keeps of its own clients, such as the slow log,
 // for a connection that sees one server. It starts no goroutine.
 //
-//	LOG name count     the newest entries, encoded with gob
+//	LOG name count     the newest entries and, since 0.11.0, the givenIDs, encoded with gob
 //	LOG name RESET
 package grouplog
 
@@ -55,13 +55,19 @@ func (l Log[E]) Newest(s Session, count int, reply func([]E) resp.Value) resp.Va
 			return reply(l.Entries.Newest(count))
 		}
 		lists := [][]E{l.Entries.Newest(asked)}
+		var furthest givenIDs
 		for _, text := range replies {
 			var list []E
-			if gob.NewDecoder(strings.NewReader(text)).Decode(&list) == nil {
+			var given givenIDs
+			decoder := gob.NewDecoder(strings.NewReader(text))
+			if decoder.Decode(&list) == nil {
 				lists = append(lists, list)
 			}
+			if decoder.Decode(&given) == nil && given.NextID > furthest.NextID {
+				furthest = given
+			}
 		}
-		all := l.renumber(lists)
+		all := l.renumber(lists, furthest)
 		slices.SortStableFunc(all, func(a, b E) int { return l.Compare(b, a) })
 		var merged []E
 		for _, e := range all {
@@ -91,7 +97,8 @@ func (l Log[E]) Answer(arg string) resp.Value {
 	}
 	var encoded strings.Builder
 	count, err := strconv.Atoi(arg)
-	if err != nil || count < 0 || gob.NewEncoder(&encoded).Encode(l.Entries.Newest(count)) != nil {
+	encoder := gob.NewEncoder(&encoded)
+	if err != nil || count < 0 || encoder.Encode(l.Entries.Newest(count)) != nil || encoder.Encode(l.Numbering.given()) != nil {
 		return resp.Error("ERR the request for a log is not understood")
 	}
 	return resp.BulkString(encoded.String())

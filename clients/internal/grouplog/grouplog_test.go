@@ -15,7 +15,10 @@ type entry struct {
 	At       time.Time
 }
 
-type node struct{ entries []entry }
+type node struct {
+	entries   []entry
+	numbering Numbering
+}
 
 func (n *node) Newest(count int) []entry { return slices.Clone(n.entries[:min(count, len(n.entries))]) }
 func (n *node) Reset()                   { n.entries = nil }
@@ -26,7 +29,7 @@ type reachable []*node
 func (nodes reachable) AskNodes(request []string, then func([]string) resp.Value) resp.Value {
 	replies := []string{}
 	for _, n := range nodes {
-		replies = append(replies, string(Log[entry]{Entries: n}.Answer(request[2]).Text()))
+		replies = append(replies, string(Log[entry]{Entries: n, Numbering: &n.numbering}.Answer(request[2]).Text()))
 	}
 	return then(replies)
 }
@@ -55,6 +58,34 @@ func TestCollectorTakesEachEntryOnce(t *testing.T) {
 	}
 	if collect(nodes[1:]); slices.Min(taken) != 1 || slices.Max(taken) != 1 {
 		t.Errorf("the entries were taken %v times", taken)
+	}
+}
+
+// A balancer sends the collector to any node, and the others restart.
+func TestAllNodesShowTheSameIDs(t *testing.T) {
+	r, nodes := rand.New(rand.NewPCG(1, 0)), reachable{{}, {}, {}}
+	var ids []int64 // by name
+	for name := range int64(300) {
+		n := nodes[r.IntN(3)]
+		n.entries = slices.Insert(n.entries, 0, entry{int64(len(n.entries)), name, time.Unix(name, 0)})
+		r.Shuffle(3, func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
+		log := Log[entry]{Entries: nodes[0], Max: 40, Numbering: &nodes[0].numbering,
+			Compare:  func(a, b entry) int { return cmp.Compare(a.ID, b.ID) },
+			Identify: func(e *entry) (*int64, time.Time) { return &e.ID, e.At }}
+		log.Newest(nodes[1:], 20, func(list []entry) resp.Value {
+			if ids = append(ids, list[0].ID); name > 0 && ids[name] <= ids[name-1] {
+				t.Fatalf("the IDs do not grow: %v", ids)
+			}
+			for _, e := range list {
+				if e.ID != ids[e.Name] {
+					t.Fatalf("entry %d had the ID %d, and now has %d", e.Name, ids[e.Name], e.ID)
+				}
+			}
+			return resp.OK()
+		})
+		if r.IntN(10) == 0 {
+			nodes[1] = &node{}
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package grouplog
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -16,6 +17,9 @@ const absentEntriesMax = 16 << 10
 // covers a log of the default length. Older entries get IDs that were skipped for them.
 const numberedAheadMax = 128
 
+// givenIDsMax is how many of its newest IDs a node passes to the others.
+const givenIDsMax = 1024
+
 // Numbering gives the entries of all nodes IDs that are unique, and grow in the order in which this
 // node first sees them. Collectors skip an entry unless its ID is above all earlier ones, so IDs
 // made from the nodes' clocks would lose some. The zero value is ready for use.
@@ -23,10 +27,55 @@ type Numbering struct {
 	mu      sync.Mutex
 	ids     map[origin]int64
 	nextID  int64
+	newest  []givenID // of the last reply, in ascending order; never modified
 	skipped []idRange // in ascending order; at most numberedAheadMax
 }
 
 type idRange struct{ start, end int64 }
+
+// givenIDs let another node continue a numbering, since a balancer sends a collector to any node.
+type givenIDs struct {
+	Newest []givenID
+	NextID int64
+}
+
+type givenID struct{ CreatedAtNanos, IDAtNode, ID int64 }
+
+func (n *Numbering) given() givenIDs {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return givenIDs{n.newest, n.nextID}
+}
+
+// adopt takes another node's IDs for the entries that are new here, as far as the IDs still grow.
+// The caller holds the lock.
+func (l Log[E]) adopt(given givenIDs, all []E) {
+	n, isNew := l.Numbering, map[origin]bool{}
+	for i := range all {
+		id, at := l.Identify(&all[i])
+		if _, ok := n.ids[origin{at.UnixNano(), *id}]; !ok {
+			isNew[origin{at.UnixNano(), *id}] = true
+		}
+	}
+	for _, g := range given.Newest {
+		if o := (origin{g.CreatedAtNanos, g.IDAtNode}); isNew[o] && g.ID >= n.nextID {
+			n.skipTo(g.ID)
+			n.ids[o], n.nextID = g.ID, g.ID+1
+		}
+	}
+	n.skipTo(given.NextID)
+}
+
+// remember takes the IDs of a reply. The caller holds the lock.
+func (n *Numbering) remember(current map[origin]int64) {
+	maps.Copy(n.ids, current)
+	list := make([]givenID, 0, len(current))
+	for o, id := range current {
+		list = append(list, givenID{o.createdAtNanos, o.idAtNode, id})
+	}
+	slices.SortFunc(list, func(a, b givenID) int { return cmp.Compare(a.ID, b.ID) })
+	n.newest = slices.Clone(list[max(0, len(list)-givenIDsMax):])
+}
 
 // skipTo raises the next ID.
 func (n *Numbering) skipTo(id int64) {
@@ -71,7 +120,7 @@ func (l Log[E]) numberOlder(lists [][]E, all []E) {
 type origin struct{ createdAtNanos, idAtNode int64 }
 
 // renumber takes the entries of each node, and returns them with their new IDs, the newest first.
-func (l Log[E]) renumber(lists [][]E) []E {
+func (l Log[E]) renumber(lists [][]E, given givenIDs) []E {
 	var total int64 // of the entries that the nodes have ever recorded
 	for _, list := range lists {
 		var count int64
@@ -89,6 +138,10 @@ func (l Log[E]) renumber(lists [][]E) []E {
 	slices.SortStableFunc(all, func(a, b E) int { return createdAt(b).Compare(createdAt(a)) })
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if n.ids == nil {
+		n.ids = map[origin]int64{}
+	}
+	l.adopt(given, all)
 	l.numberOlder(lists, all)
 	current := make(map[origin]int64, len(all))
 	var unseen []*E
@@ -109,9 +162,6 @@ func (l Log[E]) renumber(lists [][]E) []E {
 	if retained := len(lists)*min(l.Max, math.MaxInt32) + absentEntriesMax; len(n.ids) > 2*retained {
 		maps.DeleteFunc(n.ids, func(_ origin, id int64) bool { return id < n.nextID-int64(retained) })
 	}
-	if n.ids == nil {
-		n.ids = map[origin]int64{}
-	}
-	maps.Copy(n.ids, current)
+	n.remember(current)
 	return all
 }
