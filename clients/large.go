@@ -188,6 +188,8 @@ type largeWriteJob struct {
 	mayBeSmall      bool      // see sm.BackgroundJob.RetriesAttempt
 	clientAnswered  chan bool // receives, for each proposal, whether the client has its reply
 
+	hasPassedApply bool // an attempt has, so the login had the rights with which the request was staged
+
 	proposal  []byte // the last request of Propose
 	isAttempt bool   // that is a bounded attempt
 }
@@ -278,6 +280,7 @@ func (s *Session) deliverLarge(op *sm.LocalOp, reply []byte, d *replyDelivery, m
 			}
 		}
 		s.startJob(sm.BackgroundJob{EncodedRequest: with.RequestCopy, Op: *op, RetriesAttempt: with.ExceededFootprint})
+		s.largeWrites.job.hasPassedApply = true
 	case j == nil:
 		s.loop.deliverTo(s, op, reply, d, mute)
 	case undone:

@@ -240,14 +240,14 @@ func (j *largeWriteJob) onRejected(with *sm.LargeOpState) {
 	_, isBlocking := j.op.ReplyReceiver.(*waiter)
 	refusal := recheckRequest(s, with.RequestCopy, j.op.Spec == nil && !isBlocking)
 	request := with.RequestCopy
-	if refusal.IsNone() && wasUnconfirmed && !isBlocking {
+	if refusal.IsNone() && wasUnconfirmed && !j.hasPassedApply && !isBlocking {
 		request = asCurrentUser(s, request)
 	}
 	switch {
 	case !refusal.IsNone():
 		j.clientAnswered <- true
 		j.Refuse(refusal.Encode(j.op.Proto))
-	case !bytes.Equal(request, with.RequestCopy): // it has run with rights that this login never had
+	case !bytes.Equal(request, with.RequestCopy): // it has run with rights that this login may never have had
 		j.clientAnswered <- true
 		s.startJob(sm.BackgroundJob{EncodedRequest: request, Op: j.op})
 		s.largeWrites.job.droppedArgCount += j.droppedArgCount

@@ -189,6 +189,33 @@ func TestLargeScriptOfNewLoginRunsWithCurrentRights(t *testing.T) {
 	admin.Want("EXISTS secret", "(integer) 1")
 }
 
+// The change comes after the attempt in apply, and before the result of the background run.
+func TestLargeWriteThatHasBegunOutlivesAChangeOfItsUser(t *testing.T) {
+	t.Parallel()
+	many := strings.Repeat(" x", 40)
+	for request, want := range map[string]string{
+		"EVAL return(redis.call(unpack(ARGV))) 0 RPUSH other" + many: ":40",
+		"BLMPOP 0 1 list LEFT COUNT 39":                              "*39",
+	} {
+		n := startNode(t, "--large-request-changes", "16")
+		admin := n.dial(t)
+		admin.Want("ACL SETUSER shop on >mine ~* &* +@all", "OK")
+		admin.Want("RPUSH list"+many, "(integer) 40")
+		c := n.stepped(t)
+		lag(n, c)
+		c.want("AUTH shop mine", "+OK")
+		c.receive(request)
+		process.Await(t, "a job runs", func() bool {
+			c.loop.Idle()
+			return c.largeWrites.job != nil || c.blockingCommand != nil && c.blockingCommand.backgroundJob != nil
+		})
+		admin.Want("ACL SETUSER shop resetkeys ~list", "OK")
+		if c.gets(want); c.svc.machine.RejectedRequests() == 0 {
+			t.Errorf("%.20s has ended before the change", request)
+		}
+	}
+}
+
 func TestRepeatedScriptIsRestrictedWhenMemoryIsFull(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
