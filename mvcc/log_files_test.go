@@ -670,3 +670,10 @@ func TestValuesInLogAgainstModel(t *testing.T) {
 		t.Errorf("the checks have seen only %d references", references)
 	}
 }
+
+func TestSegmentsWithoutReadersAreMovable(t *testing.T) {
+	p := newPageStore(t, vfs.NewMem(), 1<<20)
+	if p.write(8); p.MovableLogFileBytes() != p.LogFileBytes() || p.LogFileBytes() == 0 {
+		t.Errorf("%d of %d bytes are movable, want all", p.MovableLogFileBytes(), p.LogFileBytes())
+	}
+}
