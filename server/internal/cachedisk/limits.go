@@ -48,5 +48,7 @@ func marginBytes(view *conf.View) int64 {
 }
 
 // historyMarginBytes returns the space for the writes that arrive while history is compacted. It is
-// at most half of the default reserve, from which it is borrowed.
-func historyMarginBytes(view *conf.View) int64 { return min(marginBytes(view)/2, marginBytesMin) }
+// borrowed from the reserve, as far as there is one.
+func historyMarginBytes(view *conf.View) int64 {
+	return max(repeatBytesMin, min(marginBytes(view), view.Bytes("free-space-reserve"))/2)
+}
