@@ -56,6 +56,8 @@ func run(args []string, publicPerm os.FileMode) error {
 			return nil
 		case "--health-check":
 			return healthcheck.Check()
+		case "--reload-record":
+			return reload.Record(os.Getenv(reloadVariable))
 		case "--reload-check":
 			return reload.Check(os.Getenv(reloadVariable), os.Stdout)
 		case "-h", "--help", "help":
@@ -99,7 +101,7 @@ func run(args []string, publicPerm os.FileMode) error {
 			defer file.Remove()
 		}
 	}
-	answerReloads(set, logger, defaults, args)
+	answerReloads(set, logger, defaults, args, isRestart)
 	err = serve(set, logger, logQueue, files, publicPerm, signals, restarter(commandLine, set, publicPerm), isRestart)
 	if err != nil && set.String("logfile") != "" {
 		logger.Error(err.Error()) // the log is where operators look; main prints the error if there is no log

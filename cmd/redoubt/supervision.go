@@ -45,15 +45,19 @@ func prepareHealthCheck(set *conf.Set, logger *slog.Logger) (reportHealthy func(
 }
 
 // answerReloads serves --reload-check until the process exits.
-func answerReloads(set *conf.Set, logger *slog.Logger, defaults, args []string) {
+func answerReloads(set *conf.Set, logger *slog.Logger, defaults, args []string, isRestart bool) {
 	path := os.Getenv(reloadVariable)
 	if path == "" {
 		return
 	}
-	if _, err := reload.Serve(path, reload.Watch(set, func() (*conf.Set, error) {
+	hasChanged := reload.Watch(set, func() (*conf.Set, error) {
 		next, _, err := conf.LoadOver(defaults, args, strings.NewReader(""))
 		return next, err
-	})); err != nil {
+	})
+	if _, err := reload.Serve(path, func() (bool, error) {
+		changed, err := hasChanged()
+		return changed || isRestart, err // the directives of the last process may hide an edit
+	}); err != nil {
 		logger.Warn("Each reload will restart the service", "err", err)
 	}
 }

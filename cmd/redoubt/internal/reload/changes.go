@@ -5,7 +5,9 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 
+	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/conf"
 )
 
@@ -21,7 +23,9 @@ func Watch(running *conf.Set, load func() (*conf.Set, error)) func() (hasChanged
 		known := maps.Clone(atStartup)
 		maps.Copy(known, running.FileHashes())
 		current, err := hashesWithUsers(next)
-		return !maps.Equal(current, known), err
+		// CONFIG REWRITE keeps these lines, and so would hide an edit.
+		isSame := func(a, b conf.Rename) bool { return a.From == b.From && a.To == b.To }
+		return !maps.Equal(current, known) || !slices.EqualFunc(next.Renames(), running.Renames(), isSame), err
 	}
 }
 
@@ -35,6 +39,8 @@ func hashesWithUsers(set *conf.Set) (map[string][sha256.Size]byte, error) {
 		path = filepath.Join(set.String("dir"), path)
 	}
 	text, err := os.ReadFile(path)
-	hashes[path] = sha256.Sum256(text)
+	if hashes[path] = sha256.Sum256(text); err == nil {
+		_, err = acl.Rules{}.ReadFile(path, string(text))
+	}
 	return hashes, err
 }

@@ -22,6 +22,8 @@ const (
 	retryAfter    = time.Second // for Accept, while the process has no free descriptor
 )
 
+var errNoService = errors.New("only the systemd service uses this flag; run systemctl reload redoubt")
+
 // Serve answers each Check with the result of hasChanged.
 func Serve(path string, hasChanged func() (bool, error)) (io.Closer, error) {
 	_ = os.Remove(path) // of a process that has restarted itself; Listen reports a failure
@@ -55,15 +57,18 @@ func answerOf(hasChanged bool, err error) string {
 	return answerSame
 }
 
-// Check removes the socket if the configuration has changed, or if the server does not answer. It
-// returns an error for a configuration with which the server would not start.
+// Check removes the socket if something has changed, or if the server does not answer. It returns
+// an error for a configuration that cannot be parsed.
 func Check(path string, out io.Writer) error {
 	if path == "" {
-		return errors.New("only the systemd service runs this check; use systemctl reload redoubt")
+		return errNoService
 	}
 	switch answer := ask(path); answer {
 	case answerSame:
-		return nil
+		if !hasUnitChanged(path) {
+			return nil
+		}
+		fmt.Fprintln(out, "The unit, its environment or the program has changed, so the service restarts")
 	case answerChanged:
 		fmt.Fprintln(out, "The configuration has changed, so the service restarts")
 	case "":

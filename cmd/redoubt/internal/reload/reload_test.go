@@ -18,6 +18,10 @@ func TestOnlyValidEditsRestartTheService(t *testing.T) {
 	remove := func(name string) func(*conf.Set) error {
 		return func(*conf.Set) error { return os.Remove(name) }
 	}
+	setenv := func(name string) func(*conf.Set) error {
+		t.Setenv(name, "old")
+		return func(*conf.Set) error { return os.Setenv(name, "new") }
+	}
 	const original = "dir .\naclfile users.acl\ninclude *.inc\n"
 	set := func(s *conf.Set) error { return s.Change([][2]string{{"timeout", "7"}}) }
 	save := func(s *conf.Set) error { return s.WriteUsers(filepath.Join(s.String("dir"), "users.acl"), "user b\n") }
@@ -26,20 +30,24 @@ func TestOnlyValidEditsRestartTheService(t *testing.T) {
 		steps steps
 		want  string
 	}{
-		"same text":        {steps{write("main.conf", original)}, "reload"},
-		"certificate":      {steps{write("node.pem", "new")}, "reload"},
-		"CONFIG SET":       {steps{set}, "reload"},
-		"CONFIG REWRITE":   {steps{set, (*conf.Set).Rewrite}, "reload"},
-		"ACL SAVE":         {steps{save}, "reload"},
-		"edit":             {steps{write("main.conf", original+"port 7\n")}, "restart"},
-		"edit, ACL SAVE":   {steps{write("main.conf", original+"port 7\n"), save}, "restart"},
-		"rewrite undone":   {steps{set, (*conf.Set).Rewrite, write("main.conf", original)}, "restart"},
-		"included file":    {steps{write("a.inc", "port 7\n")}, "restart"},
-		"new file":         {steps{write("b.inc", "port 7\n")}, "restart"},
-		"removed file":     {steps{remove("a.inc")}, "restart"},
-		"users":            {steps{write("users.acl", "user b\n")}, "restart"},
-		"wrong directive":  {steps{write("a.inc", "prot 7\n")}, "prot 7"},
-		"no file of users": {steps{remove("users.acl")}, "users.acl"},
+		"same text":          {steps{write("main.conf", original)}, "reload"},
+		"certificate":        {steps{write("node.pem", "new")}, "reload"},
+		"CONFIG SET":         {steps{set}, "reload"},
+		"CONFIG REWRITE":     {steps{set, (*conf.Set).Rewrite}, "reload"},
+		"ACL SAVE":           {steps{save}, "reload"},
+		"edit":               {steps{write("main.conf", original+"port 7\n")}, "restart"},
+		"edit, ACL SAVE":     {steps{write("main.conf", original+"port 7\n"), save}, "restart"},
+		"edit, rewrite":      {steps{write("main.conf", original+"rename-command keys k\n"), (*conf.Set).Rewrite}, "restart"},
+		"rewrite undone":     {steps{set, (*conf.Set).Rewrite, write("main.conf", original)}, "restart"},
+		"included file":      {steps{write("a.inc", "port 7\n")}, "restart"},
+		"new file":           {steps{write("b.inc", "port 7\n")}, "restart"},
+		"removed file":       {steps{remove("a.inc")}, "restart"},
+		"users":              {steps{write("users.acl", "user b on >p ~* +@read -config|set +select|1 (+get ~a)\n")}, "restart"},
+		"environment":        {steps{setenv("AWS_ACCESS_KEY_ID")}, "restart"},
+		"systemd's variable": {steps{setenv("MAINPID")}, "reload"},
+		"wrong rule":         {steps{write("users.acl", "user a onn\n")}, "users.acl:1"},
+		"wrong directive":    {steps{write("a.inc", "prot 7\n")}, "prot 7"},
+		"no file of users":   {steps{remove("users.acl")}, "users.acl"},
 	} {
 		t.Chdir(t.TempDir())
 		load := func() (*conf.Set, error) {
@@ -49,6 +57,7 @@ func TestOnlyValidEditsRestartTheService(t *testing.T) {
 		must(t, errors.Join(write("main.conf", original)(nil), write("a.inc", "port 6\n")(nil), write("users.acl", "user a\n")(nil)))
 		running, err := load()
 		must(t, err)
+		must(t, Record("socket"))
 		listener, err := Serve("socket", Watch(running, load))
 		must(t, err)
 		for _, step := range row.steps {

@@ -1,0 +1,51 @@
+package reload
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+)
+
+// This file notices the changes that only a new process of the unit can see. The socket has the
+// name of the unit.
+
+const recordSuffix = ".sha256"
+
+// variablesOfSystemd differ between the commands of one unit: see systemd.exec(5).
+const variablesOfSystemd = `^(MAINPID|JOURNAL_STREAM|NOTIFY_SOCKET|(SYSTEMD|LISTEN|WATCHDOG|TRIGGER|MONITOR|[A-Z]+_PRESSURE)_)`
+
+// Record is called before the server starts, with the path of its socket.
+func Record(path string) error {
+	if path == "" {
+		return errNoService
+	}
+	return os.WriteFile(path+recordSuffix, hashOfUnit(filepath.Base(path)), 0o600)
+}
+
+func hasUnitChanged(path string) bool {
+	recorded, _ := os.ReadFile(path + recordSuffix) // a missing record differs
+	return !bytes.Equal(recorded, hashOfUnit(filepath.Base(path)))
+}
+
+// hashOfUnit covers the environment, the program and the files of a unit.
+func hashOfUnit(name string) []byte {
+	hash := sha256.New()
+	variables := slices.DeleteFunc(os.Environ(), regexp.MustCompile(variablesOfSystemd).MatchString)
+	fmt.Fprintf(hash, "%q", slices.Sorted(slices.Values(variables)))
+	paths := []string{"/proc/self/exe"}
+	for _, root := range []string{"/etc", "/run", "/lib", "/usr/local/lib"} {
+		unit := filepath.Join(root, "systemd/system", name)
+		dropIns, _ := filepath.Glob(unit + ".d/*.conf") // a unit's name has no brackets
+		paths = append(append(paths, unit), dropIns...)
+	}
+	for _, path := range paths {
+		if info, err := os.Stat(path); err == nil {
+			fmt.Fprintln(hash, path, info.Size(), info.ModTime().UnixNano())
+		}
+	}
+	return hash.Sum(nil)
+}
