@@ -34,6 +34,7 @@ func TestCompareHashes(t *testing.T) {
 		{"local members do not outvote voters", reported{1: at(5, 51), 2: at(5, 50), 3: at(5, 50), a: at(5, 51), b: at(5, 51)}, 5,
 			[]uint64{1, a, b}},
 		{"nor choose the revision", reported{1: at(4, 40, 5, 50), 2: at(5, 50), a: at(4, 40), b: at(4, 40)}, 5, nil},
+		{"only local members", reported{a: at(5, 50), b: at(5, 50)}, 5, nil},
 		{"three opinions", reported{1: at(5, 51), 2: at(5, 50), 3: at(5, 52)}, 5, []uint64{1, 2, 3}},
 	} {
 		if got := compareHashes(c.reported); got.revision != c.revision || !slices.Equal(got.divergentNodes, c.differ) {

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -88,6 +89,24 @@ func TestJoinOfALargeDiskKeepsTheHistoryOfASlowReader(t *testing.T) {
 	c.checkPages(n)
 	if countInLog(c.subject, "Compacting history") > 0 {
 		t.Errorf("the reader has lost its position:\n%s", c.subject.Srv.Tail())
+	}
+}
+
+func TestJoinOfASmallDiskCompactsTheHistoryOfASlowReader(t *testing.T) {
+	if !*all {
+		t.Skip("it takes half a minute: use -all")
+	}
+	c := newCache(t, 1, 16)
+	leader := c.subject
+	slowFeed(c)
+	c.write(128)
+	c.do(leader, "RAFT", "SNAPSHOT")
+	c.subject = c.addNode()
+	c.occupy("other", 150<<20)
+	c.rig.Timeout = 40 * time.Second // before the reader expires
+	c.must(c.subject.Start("--join", leader.Addr(), "--join-as", "learner", "--ballast-size", "0"))
+	if c.checkPages(c.subject); countInLog(leader, "Compacting history") == 0 {
+		t.Errorf("the member has waited for the reader:\n%s", leader.Srv.Tail())
 	}
 }
 

@@ -199,7 +199,7 @@ func TestBlobFiles(t *testing.T) {
 		c := talk.Dial(t, srv.Addr)
 		for key := range 3 * keysPerRound {
 			if key%keysPerRound != 1 {
-				c.Want("DEL "+fmt.Sprint(key), "(integer) 1")
+				c.Do("DEL", fmt.Sprint(key)) // on a slow machine, a background read finds the damage first
 			}
 		}
 		revision, _ := c.Do("REVISION")
