@@ -90,6 +90,8 @@ func newScript(seed uint64) (s script) {
 				case step < historyOfKey:
 					s.history = append(s.history, g.request(key, template))
 				case step < historyOfKey+probesOfKey:
+					// Whether the poll of a known consumer changes the stream depends on the time.
+					template = strings.Replace(template, "GROUP g F", fmt.Sprintf("GROUP g c%d-%d", step, i), 1)
 					s.probes = append(s.probes, g.request(key, template))
 				default:
 					for read := range strings.SplitSeq(t.reads+"|OBJECT ENCODING K|PEXPIRETIME K|MEMORY USAGE K", "|") {
