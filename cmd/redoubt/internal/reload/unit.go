@@ -15,7 +15,7 @@ import (
 
 const recordSuffix = ".sha256"
 
-// variablesOfSystemd differ between the commands of one unit: see systemd.exec(5).
+// variablesOfSystemd differ between the commands of one unit.
 const variablesOfSystemd = `^(MAINPID|JOURNAL_STREAM|NOTIFY_SOCKET|(SYSTEMD|LISTEN|WATCHDOG|TRIGGER|MONITOR|[A-Z]+_PRESSURE)_)`
 
 // Record is called before the server starts, with the path of its socket.
