@@ -123,6 +123,19 @@ func TestSlowReaderKeepsItsHistoryAboveTheReserve(t *testing.T) {
 	}
 }
 
+func TestRestartWithinTheBorrowedReserveRefusesNoWrite(t *testing.T) {
+	if !*all {
+		t.Skip("it takes ten seconds: use -all")
+	}
+	c := newCache(t, 1, 16)
+	slowFeed(c)
+	c.write(128)
+	c.must(c.subject.Stop(waitMax))
+	c.occupy("other", (256-32)<<20)
+	c.subject.MustStart(t)
+	c.do(c.subject, "SET", "k", "v")
+}
+
 // Caches of 200 to 400 MB get there on the documented disk: their snapshot exceeds the reserve.
 func TestMemberThatIsFullOfHistoryCatchesUp(t *testing.T) {
 	if !*all {

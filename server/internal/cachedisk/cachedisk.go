@@ -76,6 +76,7 @@ type Governor struct {
 
 // Start starts the goroutines.
 func (g *Governor) Start(ctx context.Context) {
+	g.borrowReserve() // the last process may have used it
 	for _, step := range []func(context.Context){g.moveValues, g.reclaimGarbage, g.dropRetained} {
 		g.done.Go(func() {
 			for {

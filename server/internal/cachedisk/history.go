@@ -72,7 +72,7 @@ func snapshotFits(stateBytes int64, fitsSender bool, memberBytes, reserveBytes i
 // OnNoSpaceForSnapshot is called when the file of a snapshot has filled this member's disk.
 func (g *Governor) OnNoSpaceForSnapshot() { g.snapshotHasFailed.Store(true) }
 
-// borrowReserve is called once in each checkInterval.
+// borrowReserve is called at startup, and once in each checkInterval.
 func (g *Governor) borrowReserve() {
 	borrowed := max(0, g.Disk.BorrowedBytes.Load()-repaidBytesPerCheck)
 	if g.IsCache() && g.hasSurplusHistory() {
