@@ -85,7 +85,11 @@ func mayHoldOutput(s *Session) bool {
 
 // waitsForRelays reports whether a command has to wait until other shards have earlier messages of
 // its session. Those that this node sends keep their order anyway, but another node's would not.
+// An administrative command may end the connection or the node.
 func waitsForRelays(s *Session, t *slot.Table, e *commandEntry, args [][]byte) bool {
+	if e.Flags&command.Admin != 0 {
+		return true
+	}
 	mayPublish := func(q queuedCommand) bool {
 		return q.cmd.Flags&command.PubSub != 0 && q.cmd.Write != nil ||
 			q.cmd.ScriptSource != 0 && s.svc.machine.Scripting().MayPublish(q.args)

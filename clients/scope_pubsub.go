@@ -37,13 +37,11 @@ const memberSilenceMax = 2 * time.Second
 func (g *groupScope) newReporter() *reporter.Reporter {
 	svc := g.svc
 	return reporter.New(reporter.Options{
-		NodeID:   func() uint64 { return svc.replica.ID() },
-		Table:    g.table,
-		Topics:   svc.pubSub.topics,
-		Count:    func(t subscribers.Topic) uint32 { return uint32(svc.pubSub.count(t.Kind, []byte(t.Name))) },
-		Propose:  g.proposeReport,
-		IsShard:  func() bool { return svc.machine.Slots() != nil },
-		Announce: func() { svc.node.Shards.AnnounceSubscribers() },
+		NodeID:  func() uint64 { return svc.replica.ID() },
+		Table:   g.table,
+		Topics:  svc.pubSub.topics,
+		Count:   func(t subscribers.Topic) uint32 { return uint32(svc.pubSub.count(t.Kind, []byte(t.Name))) },
+		Propose: g.proposeReport,
 		IsSilent: func(node uint64) bool {
 			leader := svc.replica.Leader()
 			age, ok := svc.replica.LastContact(node)

@@ -3,7 +3,6 @@ package keyspace
 import (
 	"bytes"
 	"encoding/binary"
-	"maps"
 	"slices"
 
 	"github.com/redoubt-db/redoubt/mvcc"
@@ -76,9 +75,6 @@ func AcceptRelay(tx *Tx, id RelayID) bool {
 	tx.batch.StoreMeta(string(binary.BigEndian.AppendUint64([]byte(relayRowPrefix), id.Node)), row)
 	return true
 }
-
-// RelayingNodes returns the nodes of other shards that have ever sent messages.
-func (s *Space) RelayingNodes() []uint64 { return slices.Sorted(maps.Keys(s.lastRelays)) }
 
 func (s *Space) loadRelays() {
 	s.lastRelays = map[uint64][]byte{}

@@ -274,10 +274,6 @@ const (
 	// and records when each user last lost something. Older members cannot read such a request.
 	SemanticsOfPreconditions = SemanticsOfRelease11
 
-	// SemanticsOfAnnouncedSubscribers lets a shard say that it has no subscribers. Older members
-	// would not announce their first one.
-	SemanticsOfAnnouncedSubscribers = SemanticsOfRelease11
-
 	// SemanticsOfTagsInPatterns lets a script walk over keys whose pattern has a hash tag after a
 	// wildcard. Before, it is rolled back if the shards are one server.
 	SemanticsOfTagsInPatterns = SemanticsOfRelease11

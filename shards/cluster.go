@@ -12,7 +12,6 @@
 //	emptied.go, resumed.go       shards of a cache that have lost their disks
 //	fetch.go, handoff.go         the target and the source of a move
 //	common.go, relay.go          users, functions, directives and messages, which all shards share
-//	subscribers.go               for which shards a publisher waits
 //	events.go                    keyspace events of other shards
 //	search.go                    searches in all shards, and the definitions of indexes
 //	operate.go                   RAFT SHARD, with balance.go, leaders.go, replicate.go and rejoin.go

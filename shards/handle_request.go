@@ -100,9 +100,6 @@ func (c *Cluster) serve(verb string, q *peerRequest, a *peerResponse) (err error
 		err = c.copyCommon()
 	case "RELAY":
 		a.Counts, err = c.serveRelay(q)
-		a.LacksSubscribers = c.lacksSubscribers()
-	case "SUBSCRIBING":
-		c.serveSubscribing(q.From)
 	case "EVENTS":
 		a.Events, err = c.Events.serve(q.Events)
 	case "OPERATE":

@@ -73,8 +73,6 @@ type peerResponse struct {
 	Texts     [][]byte    `json:"texts,omitzero"`
 	KeyCounts []KeyCounts `json:"key-counts,omitzero"`
 
-	LacksSubscribers bool `json:"no-subscribers,omitzero"`
-
 	Next           mvcc.CopyCursor `json:"next,omitzero"`
 	Newest         bool            `json:"newest,omitzero"`
 	Semantics      uint64          `json:"semantics,omitzero"`

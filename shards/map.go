@@ -118,8 +118,6 @@ type ShardStatus struct {
 	LagMillis int64          `json:"lag,omitzero"`
 	MoveTotal int            `json:"assigned,omitzero"` // slots of the current move, including those that have arrived
 	Alarms    []health.Alarm `json:"alarms,omitzero"`
-
-	LacksSubscribers bool `json:"no-subscribers,omitzero"` // see subscribers.go
 }
 
 // peerShard is what this node knows of another shard.
@@ -238,7 +236,7 @@ func (c *Cluster) hello(knownHash uint64) (*ShardStatus, error) {
 		}
 		h.CommonHash = now.hash
 	}
-	h.TableHash, h.LacksSubscribers = c.hashTable(h.Table), c.lacksSubscribers()
+	h.TableHash = c.hashTable(h.Table)
 	if h.TableHash == knownHash {
 		h.Table = nil
 	}
@@ -342,9 +340,6 @@ func (c *Cluster) fetchHello(id uint64, linearizable bool) (*ShardStatus, error)
 	h.Table = cmp.Or(h.Table, last.Table)
 	if h.Table == nil {
 		return nil, slot.ErrNotShard
-	}
-	if !h.LacksSubscribers { // this node may have missed the announcement
-		c.outboxOf(id).ExpectSubscribers(nil)
 	}
 	c.withPeer(id, func(p *peerShard) {
 		if asked.Before(p.statusRequestedAt) {

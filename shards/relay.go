@@ -31,8 +31,8 @@ const (
 )
 
 // Relay sends messages to the other shards, and retains them. It does not block. done, which may be
-// nil, is called on any goroutine when the shards have them that are up, and may have subscribers.
-// It gets the number of those for each message.
+// nil, is called on any goroutine when the shards that are up have them. It gets the number of
+// their subscribers for each message.
 func (c *Cluster) Relay(list []keyspace.PubSubMessage, done func(receivers []int64)) {
 	if !c.IsOneServer() { // shard channels stay in their shard
 		list = slices.DeleteFunc(slices.Clone(list), func(m keyspace.PubSubMessage) bool { return m.Sharded })
@@ -41,19 +41,16 @@ func (c *Cluster) Relay(list []keyspace.PubSubMessage, done func(receivers []int
 	defer batch.Release()
 	t := c.machine.Slots()
 	for i := 0; t != nil && !t.Suspended && len(list) > 0 && i < len(t.Shards); i++ {
+		var queue *outbox.Queue
 		id := t.Shards[i].ID
 		if id == t.Self {
 			continue
 		}
-		if queue := c.outboxOf(id); queue.Add(batch, !c.isDown(id)) {
+		c.withPeer(id, func(p *peerShard) { queue = p.outbox })
+		if queue.Add(batch, !c.isDown(id)) {
 			c.Go(func() { c.sendMessages(id, queue) })
 		}
 	}
-}
-
-func (c *Cluster) outboxOf(id uint64) (queue *outbox.Queue) {
-	c.withPeer(id, func(p *peerShard) { queue = p.outbox })
-	return queue
 }
 
 func (c *Cluster) sendMessages(id uint64, queue *outbox.Queue) {
@@ -104,7 +101,6 @@ func (c *Cluster) sendRelayed(id uint64, list []keyspace.PubSubMessage, since ti
 		}
 		a, err := c.call(id, min(within, callTimeout), "RELAY", q)
 		if err == nil {
-			c.outboxOf(id).SetLacksSubscribers(a.LacksSubscribers)
 			return a.Counts
 		}
 		if c.sleep(retryEvery); q.Data == nil {

@@ -118,14 +118,6 @@ func (t *Table) Epochs() map[uint64]uint64 {
 	return epochs
 }
 
-// IsIdle reports whether a member has no subscribers.
-func (t *Table) IsIdle(node uint64) bool {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	m := t.members[node]
-	return m == nil || len(m.counts[Channel])+len(m.counts[Pattern])+len(m.counts[ShardChannel]) == 0
-}
-
 // Count returns how many clients subscribe to a name.
 func (t *Table) Count(kind Kind, name []byte) (n int64) {
 	t.mu.RLock()

@@ -9,22 +9,49 @@ import (
 
 // These tests say for what a client of one shard waits at another. The first has a, the second b.
 
-func TestPublisherWaitsOnlyForShardsWithSubscribers(t *testing.T) {
+func TestFirstSubscriberWaitsForNoOtherShard(t *testing.T) {
 	t.Parallel()
 	r, one, two := twoShards(t, oneServerArgs...)
 	c, there := r.dial(one), r.dial(two)
 	r.awaitSplit()
 	c.Match("PUBLISH news 0", "0")
-	two.Pause()
+	one.Pause()
 	began := time.Now()
-	if c.Match("PUBLISH news 1", "0", "PUBLISH news 2", "0"); time.Since(began) > 2500*time.Millisecond {
-		t.Errorf("a shard without subscribers delayed a publisher by %v", time.Since(began))
+	if there.Match("SUBSCRIBE news", "<subscribe news 1>"); time.Since(began) > 750*time.Millisecond {
+		t.Errorf("SUBSCRIBE took %v", time.Since(began))
 	}
-	there.Send("SUBSCRIBE", "news")
-	two.Resume()
-	there.Match("", "<subscribe news 1>")
-	c.Match("PUBLISH news 3", "1")
-	there.Match("", "<message news 3>")
+	c.Send("PUBLISH", "news", "1")
+	one.Resume()
+	c.Match("", "1")
+	there.Match("", "<message news 1>")
+}
+
+// The subscriber is the first of its shard, and the publisher's node cannot know of it yet.
+func TestAcknowledgedMessageHasReachedASlowShard(t *testing.T) {
+	t.Parallel()
+	r, one, two := twoShards(t, oneServerArgs...)
+	c, there := r.dial(one), r.dial(two)
+	r.awaitSplit()
+	const script = `EVAL "redis.call('PUBLISH', 'news', ARGV[1]) return 7" 1 a `
+	c.Match(script+"0", "7")
+	there.Match("SUBSCRIBE news", ".*")
+	two.Pause()
+	time.AfterFunc(300*time.Millisecond, two.Resume)
+	c.Match(script+"1", "7", script+"2", "7")
+	one.Kill()
+	there.Match("UNSUBSCRIBE", "<message news 1>", "", "<message news 2>", "", "<unsubscribe news 0>")
+}
+
+func TestShutdownFollowsTheMessagesOfItsPipeline(t *testing.T) {
+	t.Parallel()
+	r, one, two := twoShards(t, oneServerArgs...)
+	c := r.dial(one)
+	r.awaitSplit()
+	r.dial(two).Match("SUBSCRIBE news", ".*")
+	two.Pause()
+	time.AfterFunc(300*time.Millisecond, two.Resume)
+	c.Append("PUBLISH", "news", "last")
+	c.Match("SHUTDOWN NOW", "1")
 }
 
 func TestOnlyTheReplyWaitsForAMessage(t *testing.T) {

@@ -25,10 +25,6 @@ const (
 	reportBytesMax  = 256 << 10
 )
 
-// idleTicksMax is after how many ticks without subscribers a member of a shard ends its epoch. The
-// next subscriber then waits for an announcement.
-const idleTicksMax = 10
-
 // ErrEpoch is the outcome of a report that had no effect, because its epoch has ended.
 var ErrEpoch = errors.New("reporter: the epoch has ended")
 
@@ -45,10 +41,6 @@ type Options struct {
 	Propose func(r subscribers.Report, done func(error))
 	// IsSilent reports whether this member is the leader, and has lost contact with another one.
 	IsSilent func(node uint64) bool
-	// If IsShard says yes, an epoch begins without counts, and these follow when Announce has
-	// returned. Both may be nil.
-	IsShard  func() bool
-	Announce func()
 }
 
 // Change is a change of counts that is made when its turn has come. Changes keep their order.
@@ -79,9 +71,6 @@ type Reporter struct {
 	epoch   atomic.Uint64 // 0 while nothing is reported, and changes are not recorded
 	stopped atomic.Bool
 
-	idleTicks    atomic.Int32 // since the last change of a count
-	hasAnnounced bool         // since the table last lacked an epoch of this member; only Run uses it
-
 	mu      sync.Mutex
 	changed map[subscribers.Topic]struct{}
 	queued  []Change
@@ -97,7 +86,7 @@ func New(o Options) *Reporter { return &Reporter{o: o, wakeup: make(chan struct{
 
 // Changed is called after the count of a topic has changed.
 func (r *Reporter) Changed(topic subscribers.Topic) {
-	if r.idleTicks.Store(0); r.epoch.Load() != 0 {
+	if r.epoch.Load() != 0 {
 		r.markChanged(topic)
 		r.Wake()
 	}
@@ -158,7 +147,6 @@ func (r *Reporter) Wake() {
 func (r *Reporter) Tick() {
 	r.tickMu.Lock()
 	defer r.tickMu.Unlock()
-	r.idleTicks.Add(1)
 	r.Wake()
 	silent := r.o.Table().Epochs()
 	for _, node := range slices.Sorted(maps.Keys(silent)) {
@@ -240,11 +228,8 @@ func (r *Reporter) dequeue(all bool) []Change {
 func (r *Reporter) report(ctx context.Context, topics []subscribers.Topic, needsPosition bool) error {
 	table := r.o.Table()
 	next := subscribers.Report{Op: subscribers.Update, NodeID: r.o.NodeID(), Epoch: table.Epochs()[r.o.NodeID()]}
-	isShard := r.o.IsShard != nil && r.o.IsShard()
-	r.hasAnnounced = r.hasAnnounced && next.Epoch != 0 && r.epoch.Load() != 0
 	switch isCurrent := next.Epoch != 0 && next.Epoch == r.epoch.Load(); {
-	case !table.InUse.Load() || !isCurrent && r.epoch.Load() == 0 && len(r.o.Topics()) == 0,
-		isShard && !needsPosition && r.idleTicks.Load() > idleTicksMax && table.IsIdle(next.NodeID) && len(r.o.Topics()) == 0:
+	case !table.InUse.Load() || !isCurrent && r.epoch.Load() == 0 && len(r.o.Topics()) == 0:
 		r.epoch.Store(0)
 		if next.Epoch != 0 {
 			r.end(next.NodeID, next.Epoch)
@@ -254,12 +239,6 @@ func (r *Reporter) report(ctx context.Context, topics []subscribers.Topic, needs
 		next.Op, next.Epoch = subscribers.Begin, rand.Uint64()|1
 		r.epoch.Store(next.Epoch) // before Topics, so that no change is missed
 		topics = r.o.Topics()
-	}
-	if isShard && !r.hasAnnounced {
-		if err := r.announce(ctx, &next); err != nil {
-			r.markChanged(topics...)
-			return err
-		}
 	}
 	slices.SortFunc(topics, subscribers.Topic.Compare)
 	for ; len(topics) > 0 || next.Op == subscribers.Begin || needsPosition; next.Op, needsPosition = subscribers.Update, false {
@@ -277,36 +256,6 @@ func (r *Reporter) report(ctx context.Context, topics []subscribers.Topic, needs
 		}
 	}
 	return nil
-}
-
-// announce begins the epoch of a report, which becomes an update, and notifies the other shards. If
-// the table has counts of this member, they stay until the report replaces them.
-func (r *Reporter) announce(ctx context.Context, next *subscribers.Report) error {
-	if next.Op == subscribers.Begin && r.o.Table().IsIdle(next.NodeID) {
-		r.mu.Lock()
-		r.isLast = false
-		r.mu.Unlock()
-		if err := r.propose(ctx, *next); err != nil {
-			return err
-		}
-		next.Op = subscribers.Update
-	}
-	if !r.hasSubscribersElsewhere() {
-		r.o.Announce()
-	}
-	r.hasAnnounced = true
-	return nil
-}
-
-// hasSubscribersElsewhere reports whether another member has counts, and so has announced them.
-func (r *Reporter) hasSubscribersElsewhere() bool {
-	table := r.o.Table()
-	for node := range table.Epochs() {
-		if node != r.o.NodeID() && !table.IsIdle(node) {
-			return true
-		}
-	}
-	return false
 }
 
 // firstCounts returns the counts of as many topics as fit into a report.

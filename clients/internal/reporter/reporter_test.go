@@ -243,21 +243,3 @@ func TestChangeEndsAtItsOwnReport(t *testing.T) {
 		}
 	})
 }
-
-func TestOnlyTheFirstSubscriberOfAShardIsAnnounced(t *testing.T) {
-	for elsewhere, want := range map[uint32]int{0: 1, 1: 0} {
-		withMember(t, func(m *member) {
-			announcements := 0
-			m.o.IsShard, m.o.Announce = func() bool { return true }, func() { announcements++ }
-			m.table.Apply(m.batch, subscribers.Report{Op: subscribers.Begin, NodeID: other, Epoch: 1,
-				Counts: []subscribers.Count{{Topic: subscribers.Topic{Name: "a"}, Subscribers: elsewhere}}})
-			for _, name := range []string{"b", "c"} {
-				m.subscribe(name)
-				m.confirm(nil)
-			}
-			if announcements != want {
-				t.Errorf("%d announcements with %d subscribers at another member, want %d", announcements, elsewhere, want)
-			}
-		})
-	}
-}

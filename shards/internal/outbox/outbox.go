@@ -52,61 +52,24 @@ type Queue struct {
 	inFlight  int // the first batches
 	isAwaited map[*Batch]bool
 	isOverdue bool // publishers do not wait until the sender has caught up
-
-	lacksSubscribers   bool // nor do they wait while the shard has none
-	expectsSubscribers bool // since the request in flight began, so its response is out of date
-	flushes            []flush
-}
-
-// flush is a call of ExpectSubscribers that waits for a batch.
-type flush struct {
-	last *Batch
-	done func()
 }
 
 // Add appends a batch, and reports whether the caller has to start a sender.
 func (q *Queue) Add(b *Batch, isWorthWaiting bool) (needsSender bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	// A backlog slows publishers in any case, or a first subscriber would find the queue full.
-	isWorthWaiting = isWorthWaiting && (!q.lacksSubscribers || q.bytes >= requestBytesMax)
 	if q.bytes >= queuedBytesMax && (q.isOverdue || !isWorthWaiting || b.done == nil) {
 		return false
 	}
 	if isWorthWaiting && !q.isOverdue && b.done != nil {
-		q.await(b)
+		if q.isAwaited == nil {
+			q.isAwaited = map[*Batch]bool{}
+		}
+		q.isAwaited[b] = true
+		b.awaited.Add(1)
 	}
 	q.batches, q.bytes = append(q.batches, b), q.bytes+b.bytes
 	return len(q.batches) == 1
-}
-
-func (q *Queue) await(b *Batch) {
-	if q.isAwaited == nil {
-		q.isAwaited = map[*Batch]bool{}
-	}
-	q.isAwaited[b] = true
-	b.awaited.Add(1)
-}
-
-// SetLacksSubscribers takes what the response to the request in flight says.
-func (q *Queue) SetLacksSubscribers(lacks bool) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.lacksSubscribers = lacks && !q.expectsSubscribers
-}
-
-// ExpectSubscribers makes publishers wait again. It calls done, unless that is nil, when the shard
-// has the earlier messages, or at once if they are overdue.
-func (q *Queue) ExpectSubscribers(done func()) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	switch q.lacksSubscribers, q.expectsSubscribers = false, true; {
-	case done == nil:
-	case len(q.batches) == 0 || q.isOverdue:
-		done()
-	default:
-		q.flushes = append(q.flushes, flush{q.batches[len(q.batches)-1], done})
-	}
 }
 
 // Next ends the request in flight, and returns the messages of the next one and the time of the
@@ -125,11 +88,7 @@ func (q *Queue) Next(receivers []int64) (list []keyspace.PubSubMessage, since ti
 			delete(q.isAwaited, b)
 			b.Release()
 		}
-		for ; len(q.flushes) > 0 && q.flushes[0].last == b; q.flushes = q.flushes[1:] {
-			q.flushes[0].done()
-		}
 	}
-	q.expectsSubscribers = false
 	clear(q.batches[:q.inFlight])
 	if q.batches, q.inFlight = q.batches[q.inFlight:], 0; len(q.batches) == 0 {
 		q.batches, q.isAwaited, q.isOverdue = nil, nil, false
