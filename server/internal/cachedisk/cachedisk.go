@@ -67,16 +67,24 @@ type Governor struct {
 	snapshotMu              sync.Mutex
 	hasCompactedForSnapshot bool
 	snapshotDelayedAt       time.Time
+	shortageBeganAt         time.Time
+	shortageSeenAt          time.Time
 
 	// Each of these belongs to the goroutine of its step.
 	sweptAt                      time.Time
+	stuckAtRev                   uint64
+	stuckSince                   time.Time
 	reclaimAfter                 time.Time
 	reclaim, history, lastResort trigger
 }
 
 // Start starts the goroutines.
 func (g *Governor) Start(ctx context.Context) {
-	g.borrowReserve() // the last process may have used it
+	// The last process may have used the reserve for history, which may be garbage by now.
+	if g.Measure(); g.spareBytes.Load() < lastResortBytes && g.overheadBytes() > lastResortBytes {
+		g.Disk.BorrowedBytes.Store(historyMarginBytes(g.Conf.View()))
+	}
+	g.borrowReserve()
 	for _, step := range []func(context.Context){g.moveValues, g.reclaimGarbage, g.dropRetained} {
 		g.done.Go(func() {
 			for {
@@ -156,7 +164,7 @@ func (g *Governor) reclaimGarbage(ctx context.Context) {
 func (g *Governor) dropRetained(context.Context) {
 	g.borrowReserve()
 	g.Measure()
-	if g.snapshotHasFailed.Swap(false) && g.hasSurplusHistory() {
+	if g.snapshotHasFailed.Swap(false) && g.hasSurplusHistory() && g.isStuck() {
 		g.OnFullOfHistory()
 	}
 	if g.IsStartingUp() {

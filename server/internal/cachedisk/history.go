@@ -17,12 +17,20 @@ const (
 	snapshotDelayPeriod = 30 * time.Second
 )
 
+// A member may lack the space for a snapshot only briefly. So history is compacted for it, or it is
+// repaired, only after shortageTimeMin. The leader's attempts are less than shortageGapMax apart.
+const (
+	shortageTimeMin = 30 * time.Second
+	shortageGapMax  = 15 * time.Second
+)
+
 // repaidBytesPerCheck returns the borrowed reserve within about a minute. To the other steps that
 // looks like slow writes, for which they free space in time.
 const repaidBytesPerCheck = 200 << 10
 
 var (
 	errCompactingFirst = errors.New("history is compacted first, since the member's disk has no space for it")
+	errShortage        = errors.New("the member's disk has no space for it; history is compacted if that lasts")
 	errSpaceUnknown    = errors.New("the member has yet to report its free disk space")
 )
 
@@ -34,13 +42,21 @@ func (g *Governor) AdmitSnapshot(node uint64) error {
 		return nil
 	}
 	space, hasAnswered := g.SpaceOf(node)
-	fits := snapshotFits(stateBytes, g.spareBytes.Load() >= stateBytes-g.Machine.MovableLogFileBytes(), space,
-		g.Conf.Bytes("free-space-reserve"))
+	fitsSender := g.spareBytes.Load() >= stateBytes-g.Machine.MovableLogFileBytes()
+	fits := snapshotFits(2*stateBytes+min(0, g.overheadBytes()), fitsSender, space, g.Conf.Bytes("free-space-reserve"))
 	if fits && hasAnswered {
 		return nil
 	}
 	g.snapshotMu.Lock()
 	defer g.snapshotMu.Unlock()
+	if fitsSender && !fits {
+		if time.Since(g.shortageSeenAt) > shortageGapMax {
+			g.shortageBeganAt = time.Now()
+		}
+		if g.shortageSeenAt = time.Now(); time.Since(g.shortageBeganAt) < shortageTimeMin {
+			return errShortage
+		}
+	}
 	if time.Since(g.snapshotDelayedAt) > snapshotDelayPeriod {
 		g.snapshotDelayedAt, g.hasCompactedForSnapshot = time.Now(), false
 	}
@@ -59,18 +75,42 @@ func (g *Governor) AdmitSnapshot(node uint64) error {
 // snapshotFits reports whether a member has space for a snapshot's file and its store. It may use
 // its reserve only if the sender can keep the history for long. If the member does not report its
 // space, its disk counts as one like the sender's.
-func snapshotFits(stateBytes int64, fitsSender bool, memberBytes, reserveBytes int64) bool {
+func snapshotFits(neededBytes int64, fitsSender bool, memberBytes, reserveBytes int64) bool {
 	switch {
 	case memberBytes == 0:
 		return fitsSender
 	case fitsSender:
-		reserveBytes = 0
+		return neededBytes <= memberBytes
 	}
-	return 2*stateBytes+max(reserveBytes, lastResortBytes) <= memberBytes
+	return neededBytes+max(reserveBytes, lastResortBytes) <= memberBytes
 }
 
 // OnNoSpaceForSnapshot is called when the file of a snapshot has filled this member's disk.
 func (g *Governor) OnNoSpaceForSnapshot() { g.snapshotHasFailed.Store(true) }
+
+// isStuck is called after such a failure. It reports whether the member has made no progress since
+// one that was shortageTimeMin ago.
+func (g *Governor) isStuck() bool {
+	defer g.Machine.RUnlock()
+	if !g.Machine.RLock() {
+		return false
+	}
+	if rev := g.Machine.Space().Store.Revision(); rev != g.stuckAtRev {
+		g.stuckAtRev, g.stuckSince = rev, time.Now()
+	}
+	return time.Since(g.stuckSince) >= shortageTimeMin
+}
+
+// overheadBytes returns by how much the store's files exceed its data and history. Garbage raises
+// that, and compression lowers it.
+func (g *Governor) overheadBytes() int64 {
+	defer g.Machine.RUnlock()
+	if !g.Machine.RLock() {
+		return 0
+	}
+	store := g.Machine.Space().Store
+	return int64(store.DiskUsed()) - store.DataMemory().Size() - store.HistoryDiskBytes()
+}
 
 // borrowReserve is called at startup, and once in each checkInterval.
 func (g *Governor) borrowReserve() {

@@ -49,8 +49,8 @@ func TestSnapshotOf400MBFits(t *testing.T) {
 	for _, c := range []struct {
 		memberMB         int64
 		fitsSender, want bool
-	}{{0, true, true}, {0, false, false}, {820, true, false}, {900, true, true}, {900, false, false}, {1100, false, true}} {
-		if snapshotFits(400<<20, c.fitsSender, c.memberMB<<20, 256<<20) != c.want {
+	}{{0, true, true}, {0, false, false}, {799, true, false}, {800, true, true}, {900, false, false}, {1100, false, true}} {
+		if snapshotFits(2*400<<20, c.fitsSender, c.memberMB<<20, 256<<20) != c.want {
 			t.Errorf("%+v does not hold", c)
 		}
 	}
