@@ -229,9 +229,9 @@ type applier struct {
 // Prepare pins the state for a snapshot.
 func (a applier) Prepare() (replica.SnapshotSource, error) { return a.Machine.Prepare() }
 
-// Recover loads a snapshot, which may have applied batches of this node.
-func (a applier) Recover(r io.Reader, stop <-chan struct{}) error {
-	err := a.Machine.Recover(r, stop)
+// RecoverIfFits loads a snapshot, which may have applied batches of this node.
+func (a applier) RecoverIfFits(r io.Reader, stop <-chan struct{}, fits func(int64) bool) error {
+	err := a.Machine.RecoverIfFits(r, stop, fits)
 	if err == nil {
 		if b := a.n.ownBatcher(a.n.replica.ID()); b != nil {
 			receipt := a.Receipt(a.n.replica.ID())

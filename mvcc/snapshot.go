@@ -32,6 +32,8 @@ var (
 	ErrStopped = errors.New("mvcc: stopped")
 	// ErrSnapshot means that the stream is not a whole snapshot.
 	ErrSnapshot = errors.New("mvcc: damaged snapshot")
+	// ErrNoSpace means that RestoreIfFits has given up.
+	ErrNoSpace = errors.New("mvcc: the disk has no space for the snapshot")
 )
 
 // Snapshot has every row as of one moment.
@@ -144,9 +146,16 @@ func closed(stop <-chan struct{}) bool {
 // Restore builds a store in o.Dir from a stream that WriteTo wrote, and makes it durable. o.Dir
 // must not hold a store. After an error the directory has to be deleted. Restore does not read
 // beyond the end of the snapshot.
-func Restore(o Options, r io.Reader, stop <-chan struct{}) (err error) {
-	dir := o.Dir
-	db, err := openEngine(Options{Dir: dir, FS: o.FS, OnError: o.OnError})
+func Restore(o Options, r io.Reader, stop <-chan struct{}) error {
+	return RestoreIfFits(o, r, stop, nil)
+}
+
+// RestoreIfFits is Restore, but calls fits with the size of each batch, when all earlier ones are
+// on disk. It returns ErrNoSpace if that says no, or the disk is full. If fits is nil, it waits
+// for space.
+func RestoreIfFits(o Options, r io.Reader, stop <-chan struct{}, fits func(bytes int64) bool) (err error) {
+	dir, out := o.Dir, &restoreWriter{fits: fits, noSpace: make(chan struct{}, 1), report: o.OnError}
+	db, err := openEngine(Options{Dir: dir, FS: o.FS, OnError: out.onError})
 	if err != nil {
 		return fmt.Errorf("restore %s: %w", dir, err)
 	}
@@ -156,7 +165,7 @@ func Restore(o Options, r io.Reader, stop <-chan struct{}) (err error) {
 		return fmt.Errorf("restore %s: %w", dir, errors.Join(ErrNotStore, err))
 	}
 	in := &snapshotReader{r: r, checksum: xxhash.New()}
-	if err := in.rows(db, stop); err != nil {
+	if err := in.rows(db, out, stop); err != nil {
 		return fmt.Errorf("restore %s: %w", dir, err)
 	}
 	return db.Flush()
@@ -172,7 +181,7 @@ type snapshotReader struct {
 	valueBuf []byte
 }
 
-func (in *snapshotReader) rows(db *pebble.DB, stop <-chan struct{}) error {
+func (in *snapshotReader) rows(db *pebble.DB, out *restoreWriter, stop <-chan struct{}) error {
 	magic, err := in.bytes(nil, len(snapshotMagic))
 	if err != nil || string(magic) != snapshotMagic {
 		return errors.Join(unknownSnapshot(magic), err)
@@ -194,9 +203,10 @@ func (in *snapshotReader) rows(db *pebble.DB, stop <-chan struct{}) error {
 			return err
 		}
 		if b.Len() >= restoreBatch {
-			if err := errors.Join(b.Commit(pebble.NoSync), b.Close()); err != nil {
+			if err := out.commit(db, b); err != nil {
 				return err
 			}
+			b.Close()
 			b = db.NewBatch()
 		}
 	}
@@ -208,7 +218,10 @@ func (in *snapshotReader) rows(db *pebble.DB, stop <-chan struct{}) error {
 	if got := binary.BigEndian.Uint64(tail); got != want {
 		return fmt.Errorf("%w: checksum %x, where its rows have %x", ErrSnapshot, got, want)
 	}
-	return b.Commit(pebble.NoSync)
+	if err := out.commit(db, b); err != nil {
+		return err
+	}
+	return out.awaitFlush()
 }
 
 // nextRow reads a row into in.keyBuf and in.valueBuf. It returns false at the end of the rows.

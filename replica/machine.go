@@ -46,6 +46,11 @@ type Flusher interface {
 // InPlaceRecoverer is implemented by machines that can install a snapshot without disk space for
 // two states.
 type InPlaceRecoverer interface {
+	// RecoverIfFits is called instead of Recover, and calls fits before it writes more bytes. If
+	// that says no, or the disk is full, it keeps the old state and fails.
+	RecoverIfFits(r io.Reader, stop <-chan struct{}, fits func(bytes int64) bool) error
+	// IsNoSpace reports whether RecoverIfFits has failed for that reason.
+	IsNoSpace(err error) bool
 	// RecoverInPlace is Recover, but deletes the old state first. After a crash or an error, Open
 	// may find an empty state.
 	RecoverInPlace(r io.Reader, stop <-chan struct{}) error

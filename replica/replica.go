@@ -72,6 +72,8 @@ type Options struct {
 	AdmitSnapshot func(node uint64) error
 	// OnNoSpaceForSnapshot is called when a snapshot's file has filled the disk. It may be nil.
 	OnNoSpaceForSnapshot func()
+	// BorrowSpace frees some disk space until giveBack is called. It may be nil.
+	BorrowSpace func() (bytes int64, giveBack func())
 	// TruncateLogAtDamage gives up the log from its first damaged record on. The node forgets
 	// entries and votes, so it must never take part in its group again.
 	TruncateLogAtDamage bool

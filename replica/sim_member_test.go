@@ -169,13 +169,13 @@ type simMachine struct {
 
 func (m simMachine) Prepare() (SnapshotSource, error) { return m.Machine.Prepare() }
 
-// Recover counts as two operations of the disk. Pebble's own have no fixed order.
-func (m simMachine) Recover(r io.Reader, stop <-chan struct{}) error {
+// RecoverIfFits counts as two operations of the disk. Pebble's own have no fixed order.
+func (m simMachine) RecoverIfFits(r io.Reader, stop <-chan struct{}, fits func(int64) bool) error {
 	p := m.process
 	if err := p.beforeDiskOp(memdisk.Write); err != nil {
 		return err
 	}
-	if err := errors.Join(m.Machine.Recover(r, stop), p.beforeDiskOp(memdisk.Write)); err != nil {
+	if err := errors.Join(m.Machine.RecoverIfFits(r, stop, fits), p.beforeDiskOp(memdisk.Write)); err != nil {
 		return err
 	}
 	if p.batcher == nil {

@@ -16,15 +16,6 @@ import (
 // only then installs it. So until the machine has synced, the file is the only copy of the state
 // that precedes the member's entries.
 
-// Some space must remain next to the old and the new state, for the engine's memtables and
-// compactions. A small snapshot needs about its own size. The entries that arrive during the load
-// need more: they are applied afterward, while the log goes on growing.
-const (
-	installFreeBytesMin    = 96 << 20
-	installLogFactor       = 2
-	installLogFreeBytesMax = 160 << 20
-)
-
 var (
 	errNoSnapshot = errors.New("replica: no entry of the log corresponds to the state yet")
 	errNotLeader  = errors.New("replica: a snapshot came from a node that is not the leader")
@@ -89,7 +80,9 @@ func (r *Replica) receiveSnapshot(from uint64, s raftmsg.Snapshot, file io.Reade
 	}
 	r.snapshotLoads.Add(1)
 	defer r.snapshotLoads.Add(-1)
-	err := r.snapshotFiles.receive(s.Index, file, func() (needed bool) {
+	space := newSnapshotSpace(r, r.snapshotFiles.dir, 0)
+	defer space.release()
+	err := r.snapshotFiles.receive(s.Index, file, space.fits, func() (needed bool) {
 		r.log.Info("Received a snapshot", "from", from, "index", s.Index)
 		defer r.unlock()
 		now := r.lock()
@@ -116,7 +109,9 @@ func (r *Replica) installSnapshot(s *raftmsg.Snapshot) error {
 	r.snapshotLoads.Add(1)
 	defer r.snapshotLoads.Add(-1)
 	if s.MachineIndex > r.machineIndex {
-		if err := r.recoverMachine(s.Index); err != nil {
+		space := newSnapshotSpace(r, r.opts.MachineDir, s.Index)
+		defer space.release()
+		if err := r.recoverMachine(s.Index, space); err != nil {
 			return fmt.Errorf("install the snapshot of index %d: %w", s.Index, err)
 		}
 		r.machineIndex = s.MachineIndex
@@ -137,45 +132,20 @@ func (r *Replica) installSnapshot(s *raftmsg.Snapshot) error {
 // recoverMachine loads the file of a snapshot. The old state serves stale reads and backups
 // meanwhile, for as long as the disk has space for it. Only trying shows that, since the engine
 // compresses. Nothing else needs the old state: a restart would load the file again.
-func (r *Replica) recoverMachine(index uint64) error {
+func (r *Replica) recoverMachine(index uint64, space *snapshotSpace) error {
 	machine, canReplace := r.opts.Machine.(InPlaceRecoverer)
-	fileBytes, logBytes := r.snapshotFiles.size(index), r.raftLog.Bytes()
-	guard := &spaceGuard{lacksSpace: func() bool {
-		free, err := r.opts.FS.FreeBytes(r.opts.MachineDir)
-		return canReplace && err == nil && free < uint64(installMarginBytes(fileBytes, r.raftLog.Bytes()-logBytes))
-	}}
-	if guard.check(); !guard.isShort {
-		err := r.snapshotFiles.read(index, func(stream io.Reader) error {
-			guard.stream = stream
-			return r.opts.Machine.Recover(guard, r.stop)
-		})
-		if err == nil || !guard.isShort {
+	if !canReplace {
+		return r.snapshotFiles.read(index, func(stream io.Reader) error { return r.opts.Machine.Recover(stream, r.stop) })
+	}
+	if space.fits(0) {
+		err := r.snapshotFiles.read(index, func(stream io.Reader) error { return machine.RecoverIfFits(stream, r.stop, space.fits) })
+		if !machine.IsNoSpace(err) {
 			return err
 		}
 	}
+	if space.enlarge(); space.err != nil {
+		return space.err
+	}
 	r.log.Warn("Deleting the old state before loading the snapshot, since the disk has no space for both")
-	if err := errors.Join(r.raftLog.AwaitSync(), r.raftLog.Trim(index)); err != nil {
-		return err
-	}
 	return r.snapshotFiles.read(index, func(stream io.Reader) error { return machine.RecoverInPlace(stream, r.stop) })
-}
-
-func installMarginBytes(fileBytes, logGrowthBytes int64) int64 {
-	return min(installFreeBytesMin+min(installLogFactor*max(0, logGrowthBytes), installLogFreeBytesMax), fileBytes/4*5)
-}
-
-// spaceGuard is a stream that fails before its reader has filled the disk.
-type spaceGuard struct {
-	stream     io.Reader
-	lacksSpace func() bool
-	isShort    bool
-}
-
-func (g *spaceGuard) check() { g.isShort = g.isShort || g.lacksSpace() }
-
-func (g *spaceGuard) Read(b []byte) (int, error) {
-	if g.check(); g.isShort {
-		return 0, errors.New("replica: the disk is almost full")
-	}
-	return g.stream.Read(b)
 }

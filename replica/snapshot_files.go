@@ -18,9 +18,8 @@ import (
 	"github.com/redoubt-db/redoubt/replica/internal/snapfile"
 )
 
-// receiveFreeBytesMin is the space that a snapshot's file leaves free, unless it is smaller itself:
-// a segment of the log, and a flush of the machine.
-const receiveFreeBytesMin = 24 << 20
+// receiveStepBytes is how much of a file is stored between two checks of the free space.
+const receiveStepBytes = 1 << 20
 
 const receivingSuffix = ".receiving"
 
@@ -46,7 +45,7 @@ func (f *snapshotFiles) path(index uint64) string {
 
 // receive checks and stores a file. It keeps the file if offer, which is called once the file is
 // durable, reports that Raft needs it.
-func (f *snapshotFiles) receive(index uint64, file io.Reader, offer func() (needed bool)) error {
+func (f *snapshotFiles) receive(index uint64, file io.Reader, fits func(bytes int64) bool, offer func() (needed bool)) error {
 	temporary := fmt.Sprintf("%s-%X%s", f.dirOf(index), f.receptions.Add(1), receivingSuffix)
 	defer f.fs.RemoveAll(temporary) // if this fails, the next startup removes it
 	if err := f.fs.MkdirAll(temporary); err != nil {
@@ -57,7 +56,7 @@ func (f *snapshotFiles) receive(index uint64, file io.Reader, offer func() (need
 		if err != nil {
 			return err
 		}
-		return f.drain(stream)
+		return f.drain(stream, fits)
 	})
 	if err == nil {
 		err = disk.SyncDir(f.fs, temporary)
@@ -82,14 +81,14 @@ func (f *snapshotFiles) receive(index uint64, file io.Reader, offer func() (need
 
 // drain reads a stream that is being stored to its end. It fails before the disk is completely
 // full, since a failed write of the log would stop the node. The leader then tries again.
-func (f *snapshotFiles) drain(stream io.Reader) error {
-	for step := int64(receiveFreeBytesMin); ; step = receiveFreeBytesMin / 8 {
-		if _, err := io.CopyN(io.Discard, stream, step); err == io.EOF {
+func (f *snapshotFiles) drain(stream io.Reader, fits func(bytes int64) bool) error {
+	for {
+		if _, err := io.CopyN(io.Discard, stream, receiveStepBytes); err == io.EOF {
 			return nil
 		} else if err != nil {
 			return err
 		}
-		if free, err := f.fs.FreeBytes(f.dir); err == nil && free < receiveFreeBytesMin {
+		if !fits(receiveStepBytes) {
 			return &os.PathError{Op: "write", Path: f.dir, Err: syscall.ENOSPC}
 		}
 	}
@@ -97,16 +96,8 @@ func (f *snapshotFiles) drain(stream io.Reader) error {
 
 // hasStream reports whether a snapshot's file exists, and has not been emptied.
 func (f *snapshotFiles) hasStream(index uint64) bool {
-	return f.size(index) > int64(snapfile.EmptyBytes)
-}
-
-// size returns the bytes of a snapshot's file, or 0 if there is none.
-func (f *snapshotFiles) size(index uint64) int64 {
 	info, err := f.fs.Stat(f.path(index))
-	if err != nil {
-		return 0
-	}
-	return info.Size()
+	return err == nil && info.Size() > int64(snapfile.EmptyBytes)
 }
 
 // read calls use with the machine's stream.

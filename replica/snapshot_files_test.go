@@ -20,7 +20,7 @@ func TestEveryReceivedSnapshotIsOffered(t *testing.T) {
 	files := snapshotFiles{fs: disk.OS{}, dir: t.TempDir()}
 	for i, c := range []struct{ isNeeded, wantFile bool }{{false, false}, {true, true}, {false, true}} {
 		offers := 0
-		err := files.receive(7, bytes.NewReader(file.Bytes()), func() bool { offers++; return c.isNeeded })
+		err := files.receive(7, bytes.NewReader(file.Bytes()), nil, func() bool { offers++; return c.isNeeded })
 		if err != nil || offers != 1 || files.hasStream(7) != c.wantFile {
 			t.Errorf("copy %d: error %v, %d offers, and the file exists: %v", i, err, offers, files.hasStream(7))
 		}

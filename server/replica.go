@@ -89,6 +89,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 	rep, err := replica.Open(replica.Options{
 		AdmitSnapshot:        srv.cacheDisk.AdmitSnapshot,
 		OnNoSpaceForSnapshot: srv.cacheDisk.OnNoSpaceForSnapshot,
+		BorrowSpace:          srv.diskSpace.BorrowBallast,
 		TickInterval:         members.Tick,
 		HeartbeatTicks:       heartbeat,
 		ElectionTicks:        election,
@@ -144,7 +145,12 @@ func (a machineAdapter) Apply(entries iter.Seq2[uint64, []byte]) error {
 
 // Recover loads a snapshot.
 func (a machineAdapter) Recover(r io.Reader, stop <-chan struct{}) error {
-	return a.replaceState(func() error { return a.Machine.Recover(r, stop) })
+	return a.RecoverIfFits(r, stop, nil)
+}
+
+// RecoverIfFits loads a snapshot next to the old state.
+func (a machineAdapter) RecoverIfFits(r io.Reader, stop <-chan struct{}, fits func(bytes int64) bool) error {
+	return a.replaceState(func() error { return a.Machine.RecoverIfFits(r, stop, fits) })
 }
 
 // RecoverInPlace loads a snapshot into the space of the old state, which backups would keep.

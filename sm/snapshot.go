@@ -2,6 +2,7 @@ package sm
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 
@@ -49,16 +50,24 @@ func (s *SnapshotSource) Close() error {
 // old state until the whole stream is on disk, and no state while the new one is opened. After an
 // error the Machine has the old state, or is closed if the stream was already on disk.
 func (m *Machine) Recover(r io.Reader, stop <-chan struct{}) error {
+	return m.RecoverIfFits(r, stop, nil)
+}
+
+// RecoverIfFits is Recover with the limit of mvcc.RestoreIfFits.
+func (m *Machine) RecoverIfFits(r io.Reader, stop <-chan struct{}, fits func(bytes int64) bool) error {
 	old := m.currentStore.Load()
 	if old == nil {
 		return errClosed
 	}
 	next := old.dirNumber + 1
-	if err := m.receive(next, r, stop); err != nil {
+	if err := m.receive(next, r, stop, fits); err != nil {
 		return fmt.Errorf("recover from a snapshot: %w", err)
 	}
 	return m.replace(old, next, func() error { return nil })
 }
+
+// IsNoSpace reports whether RecoverIfFits has given up, and kept the old state.
+func (m *Machine) IsNoSpace(err error) bool { return errors.Is(err, mvcc.ErrNoSpace) }
 
 // RecoverInPlace is Recover for a disk without space for both states. It durably replaces the state
 // by an empty one first, so the caller must keep the stream, and recover from it again after a
@@ -75,7 +84,7 @@ func (m *Machine) RecoverInPlace(r io.Reader, stop <-chan struct{}) error {
 	}
 	return m.replace(old, next, func() error {
 		old.maintenance.Wait() // it keeps the old files, and could not finish once the new ones have filled the disk
-		if err := m.receive(next, r, stop); err != nil {
+		if err := m.receive(next, r, stop, nil); err != nil {
 			return fmt.Errorf("recover from a snapshot: %w", err)
 		}
 		return m.fs().RemoveAll(m.path(empty))
@@ -120,12 +129,12 @@ func (m *Machine) replace(old *openStore, next int, build func() error) error {
 }
 
 // receive builds a store from the stream, and then writes its name to CURRENT.
-func (m *Machine) receive(number int, r io.Reader, stop <-chan struct{}) error {
+func (m *Machine) receive(number int, r io.Reader, stop <-chan struct{}, fits func(bytes int64) bool) error {
 	path := m.path(number)
 	if err := m.fs().RemoveAll(path); err != nil {
 		return err
 	}
-	err := mvcc.Restore(m.storeOptions(path), bufio.NewReaderSize(r, recoverBuffer), stop)
+	err := mvcc.RestoreIfFits(m.storeOptions(path), bufio.NewReaderSize(r, recoverBuffer), stop, fits)
 	if err == nil {
 		err = m.setCurrent(number)
 	}

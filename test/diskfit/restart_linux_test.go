@@ -1,6 +1,7 @@
 package diskfit
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -22,6 +23,18 @@ func (c *cache) occupy(name string, leftBytes int64) {
 	c.must(err)
 	defer f.Close()
 	c.must(unix.Fallocate(int(f.Fd()), 0, 0, c.freeBytes()-leftBytes))
+}
+
+// keepHistory writes until a slow reader keeps 128 MB. Compaction may pass it in its first second.
+func (c *cache) keepHistory() {
+	slowFeed(c)
+	for bytes := 0; bytes < 128<<20; c.write(4) {
+		_, text, _ := strings.Cut(c.client.MustDo(c, "INFO", "all").Text, "\nhistory_bytes:")
+		_, err := fmt.Sscanf(text, "%d", &bytes)
+		if c.must(err); c.writeCount > 1000*pagesPerMegabyte {
+			c.Fatalf("the history has only %d bytes", bytes)
+		}
+	}
 }
 
 // The disk takes the snapshot's file, but no second store. The member is killed while it loads
@@ -48,29 +61,39 @@ func TestSnapshotReplacesTheStateInPlace(t *testing.T) {
 	c.must(c.rig.SameState())
 }
 
-// The disk has space for both states only if the values compress, which shows during the load.
+// The snapshot has 64 MB, and so has its store unless the values compress.
 func TestOldStateStaysWhileBothFit(t *testing.T) {
 	if !*all {
-		t.Skip("it takes half a minute: use -all")
+		t.Skip("it takes a minute: use -all")
 	}
-	for _, compresses := range []bool{true, false} {
-		c := newCache(t, 1, 64)
-		if compresses {
-			c.noise = strings.Repeat("a line of a page\n", 1<<20)
-			c.client.MustDo(c, "FLUSHALL")
-			c.writeCount = 0
-			c.write(128)
-		}
-		leader := c.subject
-		c.do(leader, "RAFT", "SNAPSHOT")
-		c.do(leader, "COMPACT", fmt.Sprint(c.do(leader, "REVISION").Int))
-		c.subject = c.addNode()
-		c.occupy("other", 158<<20)
-		c.must(c.subject.Start("--join", leader.Addr(), "--join-as", "learner", "--ballast-size", "0"))
-		c.checkPages(c.subject)
-		if hasDeleted := countInLog(c.subject, "Deleting the old state") > 0; hasDeleted == compresses {
-			t.Errorf("the values compress: %v; the old state was deleted first: %v", compresses, hasDeleted)
-		}
+	for _, x := range []struct {
+		freeMegabytes, ballastBytes int64
+		compresses, stays           bool
+	}{{72, 0, true, true}, {136, 0, false, true}, {100, 64 << 20, false, false}, {132, 64 << 20, false, true}} {
+		t.Run(fmt.Sprint(x), func(t *testing.T) {
+			c := newCache(t, 1, 64)
+			if x.compresses {
+				c.noise = strings.Repeat("a line of a page\n", 1<<20)
+				c.client.MustDo(c, "FLUSHALL")
+				c.writeCount = 0
+				c.write(128)
+			}
+			leader := c.subject
+			c.do(leader, "RAFT", "SNAPSHOT")
+			c.do(leader, "COMPACT", fmt.Sprint(c.do(leader, "REVISION").Int))
+			if c.subject = c.addNode(); x.ballastBytes > 0 {
+				c.occupy("ballast", c.freeBytes()-x.ballastBytes)
+			}
+			c.occupy("other", x.freeMegabytes<<20)
+			c.must(c.subject.Start("--join", leader.Addr(), "--join-as", "learner", "--ballast-size", fmt.Sprint(x.ballastBytes)))
+			if c.checkPages(c.subject); (countInLog(c.subject, "Deleting the old state") == 0) != x.stays {
+				t.Errorf("the old state should stay: %v\n%s", x.stays, c.subject.Log)
+			}
+			process.Await(t, "the ballast is back", func() bool {
+				info, err := os.Stat(filepath.Join(c.subject.Dir, "ballast"))
+				return err == nil && info.Size() == x.ballastBytes || x.ballastBytes == 0
+			})
+		})
 	}
 }
 
@@ -79,8 +102,7 @@ func TestJoinOfALargeDiskKeepsTheHistoryOfASlowReader(t *testing.T) {
 		t.Skip("it takes half a minute: use -all")
 	}
 	c := newCache(t, 1, 64)
-	slowFeed(c)
-	c.write(128)
+	c.keepHistory()
 	c.do(c.subject, "RAFT", "SNAPSHOT")
 	n, err := c.rig.Add()
 	c.must(err)
@@ -94,20 +116,28 @@ func TestJoinOfALargeDiskKeepsTheHistoryOfASlowReader(t *testing.T) {
 
 func TestJoinOfASmallDiskCompactsTheHistoryOfASlowReader(t *testing.T) {
 	if !*all {
-		t.Skip("it takes half a minute: use -all")
+		t.Skip("it takes a minute: use -all")
 	}
 	c := newCache(t, 1, 16)
 	leader := c.subject
-	slowFeed(c)
-	c.write(128)
+	c.keepHistory()
 	c.do(leader, "RAFT", "SNAPSHOT")
 	c.subject = c.addNode()
 	c.occupy("other", 150<<20)
-	c.rig.Timeout = 40 * time.Second // before the reader expires
-	c.must(c.subject.Start("--join", leader.Addr(), "--join-as", "learner", "--ballast-size", "0"))
-	if c.checkPages(c.subject); countInLog(leader, "Compacting history") == 0 {
-		t.Errorf("the member has waited for the reader:\n%s", leader.Srv.Tail())
+	began := time.Now()
+	c.must(c.subject.Launch("--join", leader.Addr(), "--join-as", "learner", "--ballast-size", "0"))
+	position := c.client.MustDo(c, "REVISION", "INFO").Fields()["oldest"]
+	c.must(process.Until(waitMax, func() error {
+		if c.client.Ask(c, "XREAD", "COUNT", "1", "STREAMS", "__changes__", position).Err() == nil {
+			return errors.New("the member waits for the reader")
+		}
+		return nil
+	}))
+	if time.Since(began) < 20*time.Second {
+		t.Error("a brief shortage would have cost the reader its position")
 	}
+	c.awaitCurrent(c.subject)
+	c.checkPages(c.subject)
 }
 
 // The reader loses its position only where a store would refuse writes.
@@ -127,34 +157,43 @@ func TestRestartWithinTheBorrowedReserveRefusesNoWrite(t *testing.T) {
 	if !*all {
 		t.Skip("it takes ten seconds: use -all")
 	}
-	c := newCache(t, 1, 16)
-	slowFeed(c)
-	c.write(128)
-	c.must(c.subject.Stop(waitMax))
-	c.occupy("other", (256-32)<<20)
-	c.subject.MustStart(t)
-	c.do(c.subject, "SET", "k", "v")
+	for _, hasCompacted := range []bool{false, true} {
+		c := newCache(t, 1, 16)
+		c.keepHistory()
+		if c.occupy("other", (256-32)<<20); hasCompacted {
+			c.do(c.subject, "COMPACT", fmt.Sprint(c.do(c.subject, "REVISION").Int))
+		}
+		c.subject.Kill()
+		c.subject.MustStart(t)
+		c.do(c.subject, "SET", "k", "v")
+	}
 }
 
 // Caches of 200 to 400 MB get there on the documented disk: their snapshot exceeds the reserve.
 func TestMemberThatIsFullOfHistoryCatchesUp(t *testing.T) {
 	if !*all {
-		t.Skip("it takes half a minute: use -all")
+		t.Skip("it takes two minutes: use -all")
 	}
-	c := newCache(t, 3, 64)
-	leader := c.subject
-	slowFeed(c)
-	c.subject = c.rig.Nodes[2]
-	c.awaitCurrent(c.subject)
-	c.must(c.subject.Stop(waitMax))
-	c.write(140)
-	c.do(leader, "RAFT", "SNAPSHOT")
-	c.must(os.RemoveAll(filepath.Join(c.subject.Dir, "ballast")))
-	c.occupy("other", 40<<20)
-	c.must(c.subject.Start("--auto-repair", "yes", "--ballast-size", "0"))
-	c.checkPages(c.subject)
-	if countInLog(c.subject, "no disk space for a snapshot") == 0 {
-		t.Errorf("the snapshot has fitted:\n%s", c.subject.Srv.Tail())
+	for _, isBrief := range []bool{true, false} {
+		t.Run(fmt.Sprint("brief=", isBrief), func(t *testing.T) {
+			c := newCache(t, 3, 64)
+			leader := c.subject
+			c.keepHistory()
+			c.subject = c.rig.Nodes[2]
+			c.awaitCurrent(c.subject)
+			c.must(c.subject.Stop(waitMax))
+			c.write(140)
+			c.do(leader, "RAFT", "SNAPSHOT")
+			c.must(os.RemoveAll(filepath.Join(c.subject.Dir, "ballast")))
+			if c.occupy("other", 40<<20); isBrief {
+				time.AfterFunc(10*time.Second, func() { os.Remove(filepath.Join(c.subject.Dir, "other")) })
+			}
+			c.must(c.subject.Start("--auto-repair", "yes", "--ballast-size", "0"))
+			c.checkPages(c.subject)
+			if isRepaired := countInLog(c.subject, "no disk space for a snapshot") > 0; isRepaired == isBrief {
+				t.Errorf("the member was repaired: %v\n%s", isRepaired, c.subject.Srv.Tail())
+			}
+		})
 	}
 }
 

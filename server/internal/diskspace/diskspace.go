@@ -7,22 +7,13 @@
 package diskspace
 
 import (
-	"encoding/binary"
-	"errors"
-	"fmt"
-	"io"
-	"io/fs"
 	"log/slog"
-	"math/rand/v2"
-	"os"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/redoubt-db/redoubt/conf"
-	"github.com/redoubt-db/redoubt/internal/datadir"
 )
 
 // Constants for counting disk space.
@@ -66,7 +57,9 @@ type Disk struct {
 	isFull bool
 	isLow  atomic.Bool
 
-	// These belong to the goroutine that calls MaintainBallast.
+	ballastMu         sync.Mutex // guards the file, and these fields
+	borrowerCount     int
+	isBallastOwed     bool // it was borrowed, so it returns even if that takes from the reserve
 	cannotPreallocate bool // the file system cannot preallocate
 	ballastChecked    bool // the ballast that existed at startup has been examined
 }
@@ -120,85 +113,4 @@ func Free(dir string) (int64, error) {
 		return 0, err
 	}
 	return freeBytes(&st), nil
-}
-
-// ReleaseBallast removes the ballast if startup would not have enough space.
-func ReleaseBallast(dir string, log *slog.Logger) error {
-	free, err := Free(dir)
-	if err != nil || free >= StartupBytes {
-		return nil // after an error, startup continues: if the disk is broken, a write fails soon enough
-	}
-	err = os.Remove(filepath.Join(dir, datadir.Ballast))
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		if free == 0 {
-			return fmt.Errorf("the disk of the data directory %s is full; free %d MB and start again, nothing acknowledged is lost",
-				dir, StartupBytes>>20)
-		}
-		log.Warn("the disk is nearly full and there is no ballast file to delete", "free", free)
-	case err != nil:
-		return fmt.Errorf("give up the ballast of a full disk: %w; free some space and start again, nothing acknowledged is lost", err)
-	default:
-		log.Warn("the disk is full: the ballast file was deleted at startup; delete keys and compact, or free space", "free", free)
-	}
-	return nil
-}
-
-// MaintainBallast recreates the ballast when there is space for it in addition to the reserve, and
-// removes it when it is no longer wanted. If the file system cannot preallocate, each call writes
-// one chunk, so that the Raft log is not delayed for long.
-func (d *Disk) MaintainBallast() {
-	size, reserve := d.Conf.Bytes("ballast-size"), d.Conf.Bytes("free-space-reserve")
-	dir := d.Conf.String("dir")
-	path := filepath.Join(dir, datadir.Ballast)
-	info, err := os.Stat(path)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return
-	}
-	if err == nil && !d.ballastChecked && !takesSpace(info) {
-		d.cannotPreallocate = true // the file is sparse
-		os.Remove(path)
-		err = fs.ErrNotExist
-	}
-	d.ballastChecked = true
-	existing := int64(0)
-	if err == nil {
-		existing = info.Size()
-	}
-	switch {
-	case err == nil && existing == size:
-		return
-	case err == nil && (existing > size || !d.cannotPreallocate):
-		os.Remove(path) // of another size, or incomplete
-		existing = 0
-	}
-	if free, err := Free(dir); size == 0 || err != nil || free < reserve+2*size-existing {
-		return
-	}
-	if !d.cannotPreallocate {
-		err = reserveBallast(path, size)
-		if info, statErr := os.Stat(path); err == nil && statErr == nil && takesSpace(info) {
-			return
-		}
-		os.Remove(path)
-		if err != nil && !errors.Is(err, unix.EOPNOTSUPP) {
-			d.Log.Warn("the ballast was not made", "err", err)
-			return
-		}
-		d.cannotPreallocate = true
-	}
-	if err := growBallast(path, min(size-existing, ballastChunkSize)); err != nil {
-		os.Remove(path)
-		d.Log.Warn("the ballast was not made", "err", err)
-	}
-}
-
-// growBallast appends bytes that no file system can compress or deduplicate.
-func growBallast(path string, bytes int64) error {
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = io.CopyN(f, rand.NewChaCha8([32]byte(binary.LittleEndian.AppendUint64(make([]byte, 24), rand.Uint64()))), bytes)
-	return errors.Join(err, f.Close())
 }

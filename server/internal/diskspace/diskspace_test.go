@@ -72,3 +72,32 @@ func TestFull(t *testing.T) {
 		}
 	}
 }
+
+func TestBorrowedBallastReturnsBelowTheReserve(t *testing.T) {
+	set, _, err := conf.Load([]string{"--dir", t.TempDir(), "--ballast-size", "4096", "--free-space-reserve", "1000000gb"}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	path := filepath.Join(set.String("dir"), datadir.Ballast)
+	if err := os.WriteFile(path, make([]byte, 4096), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	maintain := func(d *Disk, want int) {
+		t.Helper()
+		d.MaintainBallast()
+		if b, _ := os.ReadFile(path); len(b) != want {
+			t.Fatalf("the ballast has %d bytes, want %d", len(b), want)
+		}
+	}
+	d := &Disk{Conf: set}
+	_, first := d.BorrowBallast()
+	bytes, second := d.BorrowBallast()
+	if first(); bytes != 4096 {
+		t.Errorf("the second borrower gets %d bytes", bytes)
+	}
+	maintain(d, 0)
+	second()
+	maintain(d, 4096)
+	d.BorrowBallast()
+	maintain(&Disk{Conf: set}, 4096) // after a crash
+}
