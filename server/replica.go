@@ -163,6 +163,7 @@ func (a machineAdapter) replaceState(load func() error) error {
 	if err := a.srv.accessStats.preserve(a.srv.readiness.startingUp.Load(), load); err != nil {
 		return err
 	}
+	a.srv.diskSpace.CheckIfFull()
 	a.srv.memory.isWarm.Store(false)
 	a.srv.clients.Recovered()
 	a.srv.writer.Recovered()

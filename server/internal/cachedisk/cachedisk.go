@@ -164,6 +164,7 @@ func (g *Governor) reclaimGarbage(ctx context.Context) {
 func (g *Governor) dropRetained(context.Context) {
 	g.borrowReserve()
 	g.Measure()
+	g.Disk.CheckIfFull()
 	if g.snapshotHasFailed.Swap(false) && g.hasSurplusHistory() && g.isStuck() {
 		g.OnFullOfHistory()
 	}

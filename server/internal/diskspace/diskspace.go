@@ -94,6 +94,16 @@ func (d *Disk) Check() {
 	}
 }
 
+// CheckIfFull is Check for a caller that may have freed space.
+func (d *Disk) CheckIfFull() {
+	d.mu.Lock()
+	isFull := d.isFull
+	d.mu.Unlock()
+	if isFull {
+		d.Check()
+	}
+}
+
 // ReserveBytes returns the free space below which writes are refused.
 func (d *Disk) ReserveBytes() int64 {
 	reserve := d.Conf.Bytes("free-space-reserve")
