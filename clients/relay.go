@@ -3,6 +3,7 @@ package clients
 import (
 	"bytes"
 
+	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/clients/internal/replyqueue"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/slot"
@@ -85,9 +86,9 @@ func mayHoldOutput(s *Session) bool {
 
 // waitsForRelays reports whether a command has to wait until other shards have earlier messages of
 // its session. Those that this node sends keep their order anyway, but another node's would not.
-// An administrative command may end the connection or the node.
 func waitsForRelays(s *Session, t *slot.Table, e *commandEntry, args [][]byte) bool {
-	if e.Flags&command.Admin != 0 {
+	if needsEarlierOutput(queuedCommand{e, args}) ||
+		e.FullName == "exec" && s.transaction.queued != nil && s.transaction.hasQueued(needsEarlierOutput) {
 		return true
 	}
 	mayPublish := func(q queuedCommand) bool {
@@ -100,6 +101,15 @@ func waitsForRelays(s *Session, t *slot.Table, e *commandEntry, args [][]byte) b
 	}
 	n, err := s.slotOf(e, args)
 	return s.sharding.relayedBytes >= relayedBytesMax || err != nil || n != slot.None && !t.Serves(n)
+}
+
+// needsEarlierOutput reports whether a command must not run while replies wait in the output.
+// SHUTDOWN or RESET could lose them, and CLIENT TRACKING changes mayHoldOutput.
+func needsEarlierOutput(q queuedCommand) bool {
+	if q.cmd.IsSession() {
+		return q.cmd.Flags&command.Inert == 0 && q.cmd.ACLCategories&acl.Transaction == 0 && q.cmd.FullName != "select"
+	}
+	return q.cmd.Flags&command.Admin != 0
 }
 
 // addCounts is addCount for the reply to a transaction.

@@ -54,6 +54,21 @@ func TestShutdownFollowsTheMessagesOfItsPipeline(t *testing.T) {
 	c.Match("SHUTDOWN NOW", "1")
 }
 
+func TestTrackingBeginsAfterTheReplyToAMessage(t *testing.T) {
+	t.Parallel()
+	r, one, two := twoShards(t, oneServerArgs...)
+	c, other := r.dial(one), r.dial(one)
+	r.awaitSplit()
+	other.Match("PUBLISH news 0", "0")
+	two.Pause()
+	c.Append("PUBLISH", "news", "1")
+	c.Append("CLIENT", "TRACKING", "ON")
+	c.Send("GET", "a")
+	other.Match("BLPOP {a}pause 0.2", "nil", "SET a new", "OK") // a redirected invalidation would pass the old value
+	two.Resume()
+	c.Match("", "0", "", "OK", "", "new")
+}
+
 func TestOnlyTheReplyWaitsForAMessage(t *testing.T) {
 	t.Parallel()
 	r, one, two := twoShards(t, oneServerArgs...)
