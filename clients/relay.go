@@ -19,7 +19,8 @@ import (
 // output, so the next commands run meanwhile. See shards/relay.go.
 
 const (
-	// relayedBytesMax is how far a publisher may be ahead of the other shards.
+	// relayedBytesMax is how far a node's publishers may be ahead of the other shards together.
+	// Beyond it each waits for its earlier messages, or the backlog would make a shard seem down.
 	relayedBytesMax = 1 << 20
 	relayOverhead   = 256 // bytes that each request counts in addition to its messages
 )
@@ -38,6 +39,7 @@ func relay(s *Session, op *sm.LocalOp, reply []byte, mute bool) bool {
 	}
 	s.pending.writes, s.lastWriteRev = s.pending.writes-1, max(s.lastWriteRev, op.Rev)
 	s.sharding.relayedBytes += size
+	s.svc.relayedBytes.Add(int64(size))
 	p := &replyqueue.Provisional{}
 	if !mute && !s.input.isGone {
 		p.Reply = bytes.Clone(reply)
@@ -58,6 +60,7 @@ func relay(s *Session, op *sm.LocalOp, reply []byte, mute bool) bool {
 		add(resp.None)
 	}
 	s.svc.node.Shards.Relay(list, func(receivers []int64) {
+		s.svc.relayedBytes.Add(-int64(size))
 		l.post(func() {
 			switch {
 			case len(receivers) != len(list) || p.Reply == nil:
@@ -100,7 +103,7 @@ func waitsForRelays(s *Session, t *slot.Table, e *commandEntry, args [][]byte) b
 		return false
 	}
 	n, err := s.slotOf(e, args)
-	return s.sharding.relayedBytes >= relayedBytesMax || err != nil || n != slot.None && !t.Serves(n)
+	return s.svc.relayedBytes.Load() >= relayedBytesMax || err != nil || n != slot.None && !t.Serves(n)
 }
 
 // needsEarlierOutput reports whether a command must not run while replies wait in the output.

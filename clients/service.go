@@ -124,6 +124,7 @@ type Service struct {
 	migrations       migrate.Sender
 	halfClosedConns  atomic.Int64 // drained connections whose sockets are still open
 	noLeaderTimedOut atomic.Bool  // this node has had no leader, or has lagged, for no-leader-timeout
+	relayedBytes     atomic.Int64 // of all sessions: see relay.go
 	handOver         handOver
 	dotNetWarning    sync.Once
 	hasReportedRoles atomic.Bool // some session has had a reportedRole

@@ -3,6 +3,7 @@ package cluster
 import (
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 )
@@ -67,6 +68,27 @@ func TestTrackingBeginsAfterTheReplyToAMessage(t *testing.T) {
 	other.Match("BLPOP {a}pause 0.2", "nil", "SET a new", "OK") // a redirected invalidation would pass the old value
 	two.Resume()
 	c.Match("", "0", "", "OK", "", "new")
+}
+
+// If each had a limit of its own, many publishers would overflow the queue for a healthy shard.
+func TestPublishersShareOneBacklog(t *testing.T) {
+	t.Parallel()
+	r, one, two := twoShards(t, oneServerArgs...)
+	c, observer := r.dial(one), r.dial(one)
+	r.awaitSplit()
+	observer.Match("SUBSCRIBE news", ".*")
+	two.Pause()
+	r.dial(one).Send("PUBLISH", "news", strings.Repeat("x", 1<<20))
+	_, err := observer.Read()
+	r.must(err)
+	c.Send("PUBLISH", "news", "1")
+	observer.Match("", "<message news 1>")
+	c.Send("SET", "a", "first")
+	c.Send("PUBLISH", "news", "2")
+	c.Send("SET", "a", "second")
+	r.dial(one).Match("BLPOP {a}pause 0.2", "nil", "GET a", "(1|first)")
+	two.Resume()
+	c.Match("", "1", "", "OK", "", "1", "", "OK")
 }
 
 func TestOnlyTheReplyWaitsForAMessage(t *testing.T) {
