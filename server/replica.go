@@ -75,6 +75,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 			status, ok := srv.group.RecentStatus(node)
 			return status.SnapshotSpaceBytes, ok
 		},
+		HasQuorumWithout: func(node uint64) bool { return hasQuorumWithout(srv, node) },
 		IsVoter: func() bool {
 			membership := srv.replica.Membership()
 			role, _ := membership.Role(srv.replica.ID())
@@ -173,3 +174,14 @@ func (a machineAdapter) replaceState(load func() error) error {
 
 // Prepare pins the current state for a snapshot.
 func (a machineAdapter) Prepare() (replica.SnapshotSource, error) { return a.Machine.Prepare() }
+
+// hasQuorumWithout reports whether enough voters other than node have answered recently.
+func hasQuorumWithout(srv *Server, node uint64) bool {
+	voters, answering := srv.replica.Membership().Voters, 0
+	for _, id := range voters {
+		if _, ok := srv.group.RecentStatus(id); id == srv.replica.ID() || ok && id != node {
+			answering++
+		}
+	}
+	return answering > len(voters)/2
+}

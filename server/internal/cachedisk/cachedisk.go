@@ -43,19 +43,20 @@ const (
 
 // Governor frees the disk space of one node.
 type Governor struct {
-	Conf            *conf.Set
-	Log             *slog.Logger
-	Machine         *sm.Machine
-	Disk            *diskspace.Disk
-	IsCache         func() bool // during startup it may not know the group's directives yet
-	IsStartingUp    func() bool
-	IsVoter         func() bool      // is called only after startup
-	LoadsSnapshot   func() bool      // likewise
-	CompactLog      func()           // must not block
-	CompactHistory  func(rev uint64) // likewise
-	AbortBackups    func(historyBytesMin int64)
-	OnFullOfHistory func()                                            // a snapshot has not fitted next to the history of slow readers
-	SpaceOf         func(node uint64) (bytes int64, hasAnswered bool) // for a snapshot; 0 if it is not known
+	Conf             *conf.Set
+	Log              *slog.Logger
+	Machine          *sm.Machine
+	Disk             *diskspace.Disk
+	IsCache          func() bool // during startup it may not know the group's directives yet
+	IsStartingUp     func() bool
+	IsVoter          func() bool            // is called only after startup
+	LoadsSnapshot    func() bool            // likewise
+	HasQuorumWithout func(node uint64) bool // is called only on the leader
+	CompactLog       func()                 // must not block
+	CompactHistory   func(rev uint64)       // likewise
+	AbortBackups     func(historyBytesMin int64)
+	OnFullOfHistory  func()                                            // a snapshot has not fitted next to the history of slow readers
+	SpaceOf          func(node uint64) (bytes int64, hasAnswered bool) // for a snapshot; 0 if it is not known
 
 	freeBytes  atomic.Int64 // at the last Measure
 	spareBytes atomic.Int64 // free space above the reserve
@@ -67,8 +68,7 @@ type Governor struct {
 	snapshotMu              sync.Mutex
 	hasCompactedForSnapshot bool
 	snapshotDelayedAt       time.Time
-	shortageBeganAt         time.Time
-	shortageSeenAt          time.Time
+	shortages               shortages
 
 	// Each of these belongs to the goroutine of its step.
 	sweptAt                      time.Time

@@ -1,7 +1,9 @@
 package cachedisk
 
 import (
+	"cmp"
 	"errors"
+	"maps"
 	"time"
 
 	"github.com/redoubt-db/redoubt/commit"
@@ -35,27 +37,24 @@ var (
 )
 
 // AdmitSnapshot returns an error if a snapshot should be attempted again after history has been
-// compacted.
+// compacted. Without a quorum, it cannot be.
 func (g *Governor) AdmitSnapshot(node uint64) error {
 	rev, stateBytes := g.surplusHistory()
-	if rev == 0 {
+	if rev == 0 || !g.HasQuorumWithout(node) {
 		return nil
 	}
 	space, hasAnswered := g.SpaceOf(node)
-	fitsSender := g.spareBytes.Load() >= stateBytes-g.Machine.MovableLogFileBytes()
-	fits := snapshotFits(2*stateBytes+min(0, g.overheadBytes()), fitsSender, space, g.Conf.Bytes("free-space-reserve"))
+	logBytes := g.Machine.MovableLogFileBytes()
+	fitsSender := g.spareBytes.Load() >= stateBytes-logBytes
+	storeBytes := loadedBytes(stateBytes, stateBytes+g.overheadBytes(), logBytes)
+	fits := snapshotFits(stateBytes+storeBytes, fitsSender, space, g.Conf.Bytes("free-space-reserve"))
 	if fits && hasAnswered {
 		return nil
 	}
 	g.snapshotMu.Lock()
 	defer g.snapshotMu.Unlock()
-	if fitsSender && !fits {
-		if time.Since(g.shortageSeenAt) > shortageGapMax {
-			g.shortageBeganAt = time.Now()
-		}
-		if g.shortageSeenAt = time.Now(); time.Since(g.shortageBeganAt) < shortageTimeMin {
-			return errShortage
-		}
+	if fitsSender && !fits && g.shortages.observe(node, time.Now()) < shortageTimeMin {
+		return errShortage
 	}
 	if time.Since(g.snapshotDelayedAt) > snapshotDelayPeriod {
 		g.snapshotDelayedAt, g.hasCompactedForSnapshot = time.Now(), false
@@ -70,6 +69,30 @@ func (g *Governor) AdmitSnapshot(node uint64) error {
 		g.snapshotWaits.Store(true)
 	}
 	return errCompactingFirst
+}
+
+// shortages are the members that lack space for a snapshot.
+type shortages struct{ byNode map[uint64]shortage }
+
+type shortage struct{ beganAt, seenAt time.Time }
+
+// observe returns for how long a member has lacked it.
+func (s *shortages) observe(node uint64, now time.Time) time.Duration {
+	if s.byNode == nil {
+		s.byNode = map[uint64]shortage{}
+	}
+	maps.DeleteFunc(s.byNode, func(_ uint64, x shortage) bool { return now.Sub(x.seenAt) > shortageGapMax })
+	s.byNode[node] = shortage{cmp.Or(s.byNode[node].beganAt, now), now}
+	return now.Sub(s.byNode[node].beganAt)
+}
+
+// loadedBytes estimates the store that a snapshot gives, from the sender's files. Values in its log
+// are not compressed yet. If they are the smaller part, they count like the others.
+func loadedBytes(stateBytes, fileBytes, logBytes int64) int64 {
+	if 2*logBytes < stateBytes {
+		fileBytes = int64(float64(fileBytes-logBytes) / float64(stateBytes-logBytes) * float64(stateBytes))
+	}
+	return min(stateBytes, fileBytes)
 }
 
 // snapshotFits reports whether a member has space for a snapshot's file and its store. It may use

@@ -3,6 +3,7 @@ package cachedisk
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redoubt-db/redoubt/conf"
 )
@@ -52,6 +53,23 @@ func TestSnapshotOf400MBFits(t *testing.T) {
 	}{{0, true, true}, {0, false, false}, {799, true, false}, {800, true, true}, {900, false, false}, {1100, false, true}} {
 		if snapshotFits(2*400<<20, c.fitsSender, c.memberMB<<20, 256<<20) != c.want {
 			t.Errorf("%+v does not hold", c)
+		}
+	}
+}
+
+func TestEstimateOfALoadedStateOf400MB(t *testing.T) {
+	for _, c := range []struct{ fileMB, logMB, wantMB int64 }{{500, 100, 400}, {100, 0, 100}, {175, 100, 100}, {325, 300, 325}} {
+		if got := loadedBytes(400<<20, c.fileMB<<20, c.logMB<<20) >> 20; got != c.wantMB {
+			t.Errorf("%+v: got %d", c, got)
+		}
+	}
+}
+
+func TestEachMemberHasItsOwnShortage(t *testing.T) {
+	var s shortages
+	for _, c := range []struct{ node, second, want int64 }{{1, 0, 0}, {1, 15, 15}, {2, 20, 0}, {1, 30, 30}, {2, 36, 0}} {
+		if got := s.observe(uint64(c.node), time.Unix(c.second, 0)); got != time.Duration(c.want)*time.Second {
+			t.Errorf("%+v: got %v", c, got)
 		}
 	}
 }
