@@ -4,7 +4,7 @@ import "errors"
 
 // Entries arrive while a snapshot is loaded, and a failed write of the log would stop the node. So
 // the load leaves a margin. That is borrowed, so that all the space that was free can go to the
-// state. If nothing can be borrowed, it is a multiple of the log's growth between two checks.
+// state. But it is at least a multiple of the log's growth between two checks.
 const (
 	snapshotMarginBytesMin = 1 << 20
 	snapshotMarginBytesMax = 60 << 20

@@ -69,7 +69,7 @@ func TestOldStateStaysWhileBothFit(t *testing.T) {
 	for _, x := range []struct {
 		freeMegabytes, ballastBytes int64
 		compresses, stays           bool
-	}{{72, 0, true, true}, {136, 0, false, true}, {100, 64 << 20, false, false}, {132, 64 << 20, false, true}} {
+	}{{72, 0, true, true}, {136, 0, false, true}, {112, 64 << 20, false, false}, {132, 64 << 20, false, true}} {
 		t.Run(fmt.Sprint(x), func(t *testing.T) {
 			c := newCache(t, 1, 64)
 			if x.compresses {
@@ -89,6 +89,7 @@ func TestOldStateStaysWhileBothFit(t *testing.T) {
 			if c.checkPages(c.subject); (countInLog(c.subject, "Deleting the old state") == 0) != x.stays {
 				t.Errorf("the old state should stay: %v\n%s", x.stays, c.subject.Log)
 			}
+			c.must(os.Remove(filepath.Join(c.subject.Dir, "other")))
 			process.Await(t, "the ballast is back", func() bool {
 				info, err := os.Stat(filepath.Join(c.subject.Dir, "ballast"))
 				return err == nil && info.Size() == x.ballastBytes || x.ballastBytes == 0

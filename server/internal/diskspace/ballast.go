@@ -1,7 +1,6 @@
 package diskspace
 
 import (
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -17,18 +16,16 @@ import (
 	"github.com/redoubt-db/redoubt/internal/datadir"
 )
 
+// borrowedBallastBytesMax is enough for two segments of the log.
+const borrowedBallastBytesMax = 32 << 20
+
 // ReleaseBallast removes the ballast if startup would not have enough space.
 func ReleaseBallast(dir string, log *slog.Logger) error {
 	free, err := Free(dir)
 	if err != nil || free >= StartupBytes {
 		return nil // after an error, startup continues: if the disk is broken, a write fails soon enough
 	}
-	path := filepath.Join(dir, datadir.Ballast)
-	if info, statErr := os.Stat(path); statErr == nil && info.Size() == 0 { // see BorrowBallast
-		err = fs.ErrNotExist
-	} else {
-		err = os.Remove(path)
-	}
+	err = os.Remove(filepath.Join(dir, datadir.Ballast))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		if free == 0 {
@@ -44,14 +41,16 @@ func ReleaseBallast(dir string, log *slog.Logger) error {
 	return nil
 }
 
-// BorrowBallast empties the ballast, and returns the size that it had. MaintainBallast fills it
-// again after giveBack was called, or after a restart.
+// BorrowBallast shortens the ballast, and returns by how much. What startup needs stays, in case of
+// a crash. MaintainBallast does not extend it before giveBack was called.
 func (d *Disk) BorrowBallast() (bytes int64, giveBack func()) {
 	d.ballastMu.Lock()
 	defer d.ballastMu.Unlock()
 	path := filepath.Join(d.Conf.String("dir"), datadir.Ballast)
-	if info, err := os.Stat(path); err == nil && os.Truncate(path, 0) == nil {
-		bytes = cmp.Or(info.Size(), d.Conf.Bytes("ballast-size")) // it may be borrowed already
+	size := d.Conf.Bytes("ballast-size")
+	rest := max(min(size, StartupBytes), size-borrowedBallastBytesMax)
+	if info, err := os.Stat(path); err == nil && info.Size() >= rest && os.Truncate(path, rest) == nil {
+		bytes = size - rest // it may be borrowed already
 	}
 	d.borrowerCount++
 	return bytes, func() {
@@ -86,17 +85,14 @@ func (d *Disk) MaintainBallast() {
 	}
 	switch {
 	case err == nil && existing == size:
-		d.isBallastOwed = false
 		return
-	case err == nil && existing == 0:
-		d.isBallastOwed = true
-	case err == nil && (existing > size || !d.cannotPreallocate):
-		os.Remove(path) // of another size, or incomplete
+	case existing > size:
+		os.Remove(path)
 		existing = 0
 	}
 	leftBytesMin := reserve + size
-	if d.isBallastOwed {
-		leftBytesMin = min(leftBytesMin, StartupBytes)
+	if existing > 0 && size-existing <= borrowedBallastBytesMax {
+		leftBytesMin = reserve
 	}
 	if free, err := Free(dir); size == 0 || err != nil || free < leftBytesMin+size-existing {
 		return

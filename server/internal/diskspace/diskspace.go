@@ -59,7 +59,6 @@ type Disk struct {
 
 	ballastMu         sync.Mutex // guards the file, and these fields
 	borrowerCount     int
-	isBallastOwed     bool // it was borrowed, so it returns even if that takes from the reserve
 	cannotPreallocate bool // the file system cannot preallocate
 	ballastChecked    bool // the ballast that existed at startup has been examined
 }

@@ -73,13 +73,14 @@ func TestFull(t *testing.T) {
 	}
 }
 
-func TestBorrowedBallastReturnsBelowTheReserve(t *testing.T) {
-	set, _, err := conf.Load([]string{"--dir", t.TempDir(), "--ballast-size", "4096", "--free-space-reserve", "1000000gb"}, nil)
+func TestBorrowedBallastReturns(t *testing.T) {
+	const size = StartupBytes + 4096
+	set, _, err := conf.Load([]string{"--dir", t.TempDir(), "--ballast-size", strconv.Itoa(size), "--free-space-reserve", "0"}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	path := filepath.Join(set.String("dir"), datadir.Ballast)
-	if err := os.WriteFile(path, make([]byte, 4096), 0o600); err != nil {
+	if err := os.WriteFile(path, make([]byte, size), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	maintain := func(d *Disk, want int) {
@@ -95,9 +96,12 @@ func TestBorrowedBallastReturnsBelowTheReserve(t *testing.T) {
 	if first(); bytes != 4096 {
 		t.Errorf("the second borrower gets %d bytes", bytes)
 	}
-	maintain(d, 0)
+	maintain(d, StartupBytes)
 	second()
-	maintain(d, 4096)
+	maintain(d, size)
 	d.BorrowBallast()
-	maintain(&Disk{Conf: set}, 4096) // after a crash
+	if err := set.Change([][2]string{{"free-space-reserve", "1000000gb"}}); err != nil {
+		t.Fatal(err)
+	}
+	maintain(&Disk{Conf: set}, StartupBytes) // after a crash, on a tight disk
 }
