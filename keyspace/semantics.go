@@ -110,6 +110,9 @@ const (
 	// SemanticsOfRelease11 has all changes between the releases 0.10.0 and 0.11.0.
 	SemanticsOfRelease11
 
+	// SemanticsOfRelease12 has all changes between the releases 0.11.0 and 0.12.0.
+	SemanticsOfRelease12
+
 	semanticsEnd
 )
 
