@@ -47,7 +47,7 @@ func (s *Session) flushQueuedReplies(v resp.Value) {
 func (s *Session) stageQueuedReplies() {
 	if n := s.sharding.withheldQueuedReplies; n > 0 {
 		s.sharding.withheldQueuedReplies = 0
-		s.loop.stageOp(sm.OpReply, s, s.proto).ReadyReplies = [][]byte{bytes.Repeat([]byte(queuedLine), n)}
+		s.stageOp(sm.OpReply, s).ReadyReplies = [][]byte{bytes.Repeat([]byte(queuedLine), n)}
 		s.pending.writes++
 	}
 }

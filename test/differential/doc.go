@@ -26,6 +26,7 @@
 // applied to the other server (random_test.go). Keys do not expire unexpectedly during a run:
 // deadlines have either passed or are days away.
 //
+// rare_paths_test.go compares pipelines whose requests apply hands back to their sessions.
 // connections_test.go has fixed scenarios with several connections. later.sh runs the comparisons
 // with Redis 7.4 and 8.
 //

@@ -29,7 +29,7 @@ var shardCommands = strings.Split("GET @|SET @ #|SET @ # GET|SETEX @ 9000 #|APPE
 // shards and moves their slots meanwhile.
 func TestShardsAreOneServer(t *testing.T) {
 	rig := cluster.MustRig(t, process.MustBuild(t), "--cross-shard", "split", "--client-scope", "group", "--durability", "replicated",
-		"--write-timeout", "60000")
+		"--write-timeout", "60000", "--large-request-changes", fmt.Sprint(largeChanges))
 	for range 4 {
 		n, err := rig.Add()
 		if err != nil {
@@ -93,6 +93,9 @@ func randomShardPipeline(r *rand.Rand, client int) (lines []string) {
 				add(shardCommands[r.IntN(len(shardCommands))])
 			}
 			add("EXEC")
+		case 4, 5, 6, 7, 8, 9, 10, 11:
+			rare := rareCommands()
+			add(strings.Replace(rare[r.IntN(len(rare))], "return{#", fmt.Sprint("return{", r.Int32()), 1))
 		default:
 			add(shardCommands[r.IntN(len(shardCommands))])
 		}
@@ -100,20 +103,28 @@ func randomShardPipeline(r *rand.Rand, client int) (lines []string) {
 	return lines
 }
 
-func comparePipeline(t *testing.T, lines []string, single, sharded *wire.Conn) {
-	for _, c := range []*wire.Conn{single, sharded} {
+// comparePipeline reads up to the reply to a final ECHO, since CLIENT REPLY may mute some lines.
+func comparePipeline(t *testing.T, lines []string, reference, subject *wire.Conn) {
+	const end = "end of the pipeline"
+	for _, c := range []*wire.Conn{reference, subject} {
 		c.Deadline(time.Now().Add(2 * time.Minute))
 		for _, line := range lines {
 			c.Append(strings.Fields(line)...)
 		}
+		c.Append("ECHO", end)
 		if err := c.Flush(); err != nil {
 			t.Error(err)
 			return
 		}
 	}
-	for i := range lines {
-		if want, got := fmt.Sprint(single.Read()), fmt.Sprint(sharded.Read()); got != want {
-			t.Errorf("the last of %q:\n got %.300s\nwant %.300s", lines[max(0, i-8):i+1], got, want)
+	for i := 1; ; i++ {
+		reply, err := reference.Read()
+		want, got := fmt.Sprint(reply, err), fmt.Sprint(subject.Read())
+		if got != want || err != nil {
+			t.Errorf("reply %d to %.100q:\n got %.300s\nwant %.300s", i, lines, got, want)
+			return
+		}
+		if reply.Text == end {
 			return
 		}
 	}
