@@ -34,6 +34,7 @@ type skippedOp struct {
 // beginRequest stages the prefix of a command or a transaction. endRequest must follow.
 func (s *Session) beginRequest(commands ...queuedCommand) {
 	l, c := s.loop, &s.largeWrites.writeChain
+	s.sharding.sender.ForgetFailedWrites()
 	l.attribute(s, &s.precondition)
 	isAttempt := s.largeWrites.route == large.BoundedAttempt
 	switch {

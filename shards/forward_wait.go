@@ -17,9 +17,14 @@ import (
 const waitGrace = 250 * time.Millisecond
 
 // Acks say how many members of a shard are known to have all writes of a connection.
+//
+// Every write that takes effect has a quorum, even if its shard is down by now. A write that has
+// failed counts as having no replica, but only until the connection writes again. Otherwise a
+// pooled connection would fail the locks of all its later users.
 type Acks struct {
 	Shard                    uint64
-	IsInDoubt                bool // the outcome of one of the last writes is unknown
+	IsInDoubt                bool // the outcome of a write is unknown, and no WAIT has reported that yet
+	HasFailed                bool // a write has failed, and the connection has not written since
 	replicas                 int64
 	localDisks, replicaDisks int64
 }
@@ -39,7 +44,9 @@ func (f *Forwarder) Wait(e *Request, self uint64, list []*Acks) resp.Value {
 	var ids []uint64
 	var asked []*Acks
 	for _, a := range list {
-		if a.Shard != self && !a.IsInDoubt {
+		a.HasFailed = a.HasFailed || a.IsInDoubt
+		a.IsInDoubt = false
+		if a.Shard != self && !a.HasFailed {
 			a.replicas = max(a.replicas, f.cluster.restOfQuorum(a.Shard))
 		}
 		if a.Shard == self || !onDisk && a.replicas < wanted || onDisk && (a.localDisks == 0 || a.replicaDisks < wanted) {
@@ -77,12 +84,8 @@ func (a *Acks) record(reply []byte) {
 	}
 }
 
-// restOfQuorum returns how many replicas each acknowledged write of another shard has at least. A
-// shard that is down confirms nothing.
+// restOfQuorum returns how many replicas each acknowledged write of another shard has at least.
 func (c *Cluster) restOfQuorum(id uint64) int64 {
-	if c.isDown(id) {
-		return 0
-	}
 	h, _ := c.lastHello(id)
 	var voters int64
 	for _, n := range h.Nodes {

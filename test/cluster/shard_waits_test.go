@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/redoubt-db/redoubt/shards"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // These tests say for what a client of one shard waits at another. The first has a, the second b.
@@ -204,6 +207,43 @@ func TestForwardedWriteFollowsTheElection(t *testing.T) {
 		t.Fatalf("got %v, %v", reply, err)
 	}
 	c.Match("SET b 3", "OK")
+}
+
+func TestWorkersOutlastAPausedLeader(t *testing.T) {
+	t.Parallel()
+	entry, r := shardOfThree(t, append(oneServerArgs, "--write-timeout", "600000", "--io-threads", "1")...)
+	r.awaitSplit()
+	worker, writer := r.dial(entry), r.dial(entry)
+	worker.Send("BRPOP", "{b}jobs", "0")
+	r.untilContains(entry, "blocked_clients:1", "INFO", "clients")
+	leader, err := r.Leader()
+	r.must(err)
+	writer.Match("SET b 1", "OK")
+	leader.Pause()
+	writer.Deadline(time.Now().Add(time.Minute))
+	writer.Match("SET b 2", "(OK|TIMEOUT.*)") // the entry has given up on that leader
+	leader.Resume()
+	writer.Match("LPUSH {b}jobs job", "1")
+	worker.Match("", "<{b}jobs job>")
+}
+
+func TestDeadShardFailsNoLaterWait(t *testing.T) {
+	t.Parallel()
+	args := append(oneServerArgs, "--write-timeout", "3000")
+	first, second := form(t, 3, args...), form(t, 3, args...)
+	entry := first.Nodes[0]
+	first.expect(entry, "OK", "RAFT", "SHARD", "ADD", second.Nodes[0].Addr())
+	second.moveTo(second.Nodes[0], "3300")
+	c := first.dial(entry)
+	c.Match("SET b page", "OK")
+	second.Close()
+	process.Await(t, "the shard counts as down", func() bool {
+		reply, _ := entry.Do("GET", "b")
+		return strings.Contains(reply.Text, shards.ErrDown.Error())
+	})
+	c.Match("SET a lock", "OK", "WAIT 2 1000", "1")
+	c.Match("SET b page", "CLUSTERDOWN.*", "WAIT 1 1000", "0", "WAIT 1 1000", "0")
+	c.Match("SET a lock", "OK", "WAIT 1 1000", "1")
 }
 
 func TestScriptWalksOverItsTag(t *testing.T) {

@@ -54,8 +54,9 @@ func NewLinks(env Env) *Links {
 	l.loopback = links.Loopback(env.Accept, l.ScheduleFlush)
 	l.pool = links.New(links.Options{
 		Addresses: env.Cluster.LinkAddresses, Dial: env.Cluster.DialLink, Timeout: env.Timeout, ServesWithout: env.Cluster.ServesWithout,
-		OnSuspect: func(s *mux.Stream) { s.Handler().(*stream).onSuspect() },
-		Go:        env.Cluster.Go, Post: env.Post, ScheduleFlush: l.ScheduleFlush,
+		OnSuspect:  func(s *mux.Stream) { s.Handler().(*stream).onSuspect() },
+		OnReplaced: func(s *mux.Stream) { s.Handler().(*stream).onReplaced() },
+		Go:         env.Cluster.Go, Post: env.Post, ScheduleFlush: l.ScheduleFlush,
 	})
 	return l
 }

@@ -51,6 +51,9 @@ type Wait struct {
 
 // Do sends a request. No round may be in flight. q and its commands must not change until Done.
 func (r *Sender) Do(q *Request) {
+	if q.IsTransaction || q.Commands[0].Spec.Write != nil {
+		r.ForgetFailedWrites()
+	}
 	r.open(q.Mode)
 	r.request, r.startedAt = q, max(1, r.links.Now())
 	if r.addRequest(q.Commands); q.Timeout > 0 {

@@ -128,6 +128,9 @@ func (r *Sender) AddReply(reply []byte) { r.round.AddReply(reply) }
 // write before, and Start returns the new value.
 func (r *Sender) Start(hasWritten bool) bool {
 	mayWrite := r.round.MayWrite()
+	if mayWrite && !hasWritten {
+		r.ForgetFailedWrites()
+	}
 	if r.abandonment.onCommands(); r.startedAt == 0 {
 		r.startedAt, r.isWholePipeline = max(1, r.links.Now()), !hasWritten
 		r.send()
@@ -289,6 +292,16 @@ func (r *Sender) WrittenShards() (list []*shards.Acks) {
 		}
 	}
 	return list
+}
+
+// ForgetFailedWrites is called when the client writes again: see shards.Acks.
+func (r *Sender) ForgetFailedWrites() {
+	if r == nil {
+		return
+	}
+	for _, st := range r.streams {
+		st.acks.HasFailed = false
+	}
 }
 
 // Close is called when the client's session ends.

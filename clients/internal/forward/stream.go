@@ -86,8 +86,8 @@ func (r *Sender) streamTo(shard uint64) *stream {
 
 // send sends the new pieces of a part, or ends it at once.
 func (st *stream) send(t *slot.Table, part *router.Part) {
-	r := st.sender
-	if part.MayWrite() {
+	r, mayWrite := st.sender, part.MayWrite()
+	if mayWrite {
 		st.acks = shards.Acks{Shard: st.shard, IsInDoubt: st.acks.IsInDoubt && st.part == part}
 	}
 	if st.part == part {
@@ -106,7 +106,9 @@ func (st *stream) send(t *slot.Table, part *router.Part) {
 	default:
 		st.sendHeader(t, link)
 		st.begin(part)
+		return
 	}
+	st.acks.HasFailed = st.acks.HasFailed || mayWrite
 }
 
 func (st *stream) begin(part *router.Part) {
@@ -241,7 +243,8 @@ func (st *stream) isRefusal(reply []byte) bool {
 	isRemote := st.link != r.links.loopback
 	if isRemote && (isNotApplied || bytes.Equal(text, commit.OutcomeUnknown.Text())) {
 		st.avoidMember() // it may be cut off from the others
-		st.hasEnded, st.acks.IsInDoubt = true, true
+		st.hasEnded = true
+		st.acks.IsInDoubt = st.acks.IsInDoubt || st.part.MayWrite()
 	}
 	return isNotApplied && (r.wait().hasWaited() || isRemote && r.links.Splits() && r.links.Now()-r.startedAt < r.links.Timeout())
 }
@@ -273,6 +276,14 @@ func (st *stream) onSuspect() {
 	}
 }
 
+// onReplaced gives up on a silent member whose shard has another leader. A blocking command stays,
+// since the member may only be paused, and an error reply would end a worker's loop.
+func (st *stream) onReplaced() {
+	if st.part == nil || st.sender.wait() == nil {
+		st.Closed(links.ErrSilent)
+	}
+}
+
 // Closed implements mux.Handler.
 func (st *stream) Closed(why error) { st.abort(why, !errors.Is(why, mux.ErrNotAccepted)) }
 
@@ -286,7 +297,10 @@ func (st *stream) Drained() {}
 func (st *stream) abort(why error, mayBeApplied bool) {
 	r, part, wasTracking := st.sender, st.part, st.isTracking
 	if part != nil {
-		st.acks.IsInDoubt = st.acks.IsInDoubt || part.MayWrite()
+		if part.MayWrite() {
+			st.acks.HasFailed = true
+			st.acks.IsInDoubt = st.acks.IsInDoubt || mayBeApplied
+		}
 		if w := r.wait(); mayBeApplied && (w == nil || !w.mayRepeat(st, why == links.ErrSilent, why == mux.ErrClosed)) {
 			part.Break(st.unreachable(why), commit.OutcomeUnknown.Encode(resp.RESP2))
 		} else {
