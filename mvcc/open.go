@@ -173,7 +173,14 @@ func tableSpans(start []byte) (pebble.SpanPolicy, []byte, error) {
 
 // listener passes Pebble's events to the functions in the options.
 func listener(o Options, barrier *logBarrier) *pebble.EventListener {
-	l := &pebble.EventListener{BackgroundError: o.OnError, DataCorruption: func(pebble.DataCorruptionInfo) {}}
+	l := &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}}
+	if o.OnError != nil {
+		l.BackgroundError = func(err error) {
+			if !errors.Is(err, pebble.ErrCancelledCompaction) { // Pebble runs such a compaction again
+				o.OnError(err)
+			}
+		}
+	}
 	if o.OnCorruption != nil {
 		l.DataCorruption = func(info pebble.DataCorruptionInfo) { o.OnCorruption(info.Path, info.Details) }
 	}
