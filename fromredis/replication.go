@@ -7,6 +7,7 @@ import (
 	"net"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -49,6 +50,9 @@ type replicationState struct {
 	// Only replicateLoop uses these fields.
 	sourceMembers   sourceMembers
 	hasWaitedInVain bool // see sourceLink.requestStream
+
+	// directiveMu is held while the replicaof directive is proposed, so that a command follows it.
+	directiveMu sync.Mutex
 
 	running atomic.Bool
 	// the run that stopped at a command that cannot be applied here; a retry would fail at the same
@@ -113,13 +117,15 @@ func (i *Importer) Tick(isLeader bool, run func(func()), stop <-chan struct{}) {
 // applyReplicaOf makes a new group replicate from the server that the replicaof directive names.
 // For any other group the directive has no effect, and a warning is logged once.
 func (i *Importer) applyReplicaOf(now *sm.ReplicationSource, isLeader bool) {
+	i.directiveMu.Lock()
+	defer i.directiveMu.Unlock()
 	first := i.initialSourceAddress.Load()
 	switch primary := i.Conf.View().List("replicaof"); {
 	case first != nil && now.Phase != sm.ReplicationNone:
 		i.initialSourceAddress.Store(nil)
 		i.replicaOfHandled = true
 	case first != nil && isLeader && i.machine.Semantics() >= uint64(keyspace.SemanticsOfReplicaGroups):
-		if err := i.StartReplication(*first); err != nil && !errors.Is(err, commit.ErrUndecided) {
+		if err := i.control("BEGIN", *first); err != nil && !errors.Is(err, commit.ErrUndecided) {
 			i.Log.Error("Cannot replicate from the server named by replicaof", "server", *first, "err", err)
 			i.initialSourceAddress.Store(nil)
 			i.replicaOfHandled = true
@@ -135,10 +141,28 @@ func (i *Importer) applyReplicaOf(now *sm.ReplicationSource, isLeader bool) {
 
 // StartReplication makes the group replicate from the server at address, and waits until this is
 // applied.
-func (i *Importer) StartReplication(address string) error { return i.control("BEGIN", address) }
+func (i *Importer) StartReplication(address string) error {
+	i.overrideDirective()
+	return i.control("BEGIN", address)
+}
 
 // StopReplication makes the group stop replicating, and waits until this is applied.
-func (i *Importer) StopReplication() error { return i.control("END") }
+func (i *Importer) StopReplication() error {
+	i.overrideDirective()
+	err := i.control("END")
+	if !errors.Is(err, commit.ErrUndecided) && !i.machine.IsReplica() { // it may never have begun
+		return nil
+	}
+	return err
+}
+
+// overrideDirective keeps a replicaof directive that has not taken effect yet from undoing a
+// command.
+func (i *Importer) overrideDirective() {
+	i.directiveMu.Lock()
+	defer i.directiveMu.Unlock()
+	i.initialSourceAddress.Store(nil)
+}
 
 // replicateLoop replicates until ctx is canceled, and reconnects after errors. It gives up at a
 // command or a full sync that cannot be applied here.

@@ -169,3 +169,10 @@ func TestReplicaOfInConfiguration(t *testing.T) {
 	c.Send("SET", "k", "v")
 	c.Expect("+ OK")
 }
+
+func TestCommandRightAfterStartupOverridesReplicaOf(t *testing.T) {
+	t.Parallel()
+	host, port, _ := net.SplitHostPort(newPrimary(t).Addr().String())
+	c := startNode(t, "--replicaof", host, port).dial(t)
+	c.Match("SLAVEOF NO ONE", "OK", "BLPOP pause 0.3", "nil", "SET k v", "OK", "ROLE", "<master .*")
+}

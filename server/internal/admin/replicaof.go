@@ -76,29 +76,38 @@ func proposalErrorReply(err error) resp.Value {
 
 // promote stops replicating from the source, and makes this node the leader.
 func (nd *Node) promote(s *clients.Session) resp.Value {
-	source := nd.Machine.ReplicationSource()
-	switch {
-	case !source.Active() && nd.Group.IsLeader():
+	if nd.Group.IsLeader() && !nd.Importer.IsReplica() {
 		return resp.OK()
-	case !source.Active():
-		return s.RunOnPool(func() resp.Value { return membershipReply(nd.MakeLeader(nd.Replica.ID())) })
-	case source.Phase == sm.ReplicationCopying && nd.Importer.IdleTime() < copyStallTimeout:
-		return resp.Error("LOADING Redoubt is copying the data of " + source.Address +
-			", and has only a part of them; see master_sync_in_progress in INFO replication")
 	}
 	remote := s.Peer().RemoteAddr
 	return s.RunOnPool(func() resp.Value {
-		if err := nd.Importer.StopReplication(); err != nil {
-			return proposalErrorReply(err)
+		reply := nd.stopReplicating(remote)
+		if reply.IsError() || nd.Group.IsLeader() {
+			return reply
 		}
-		nd.Log.Info("This group has stopped replicating, and accepts writes",
-			"followed", source.Address, "place", source.ReplicationOffset,
-			"client", remote)
-		if nd.Group.IsLeader() {
-			return resp.OK()
+		if err := nd.MakeLeader(nd.Replica.ID()); err != nil {
+			return membershipReply(err)
 		}
-		return membershipReply(nd.MakeLeader(nd.Replica.ID()))
+		return nd.stopReplicating(remote) // as a follower, it may not have applied the last REPLICAOF
 	})
+}
+
+// stopReplicating also stops a new group whose replicaof directive has not taken effect yet.
+func (nd *Node) stopReplicating(client string) resp.Value {
+	if !nd.Importer.IsReplica() {
+		return resp.OK()
+	}
+	source := nd.Machine.ReplicationSource()
+	if source.Phase == sm.ReplicationCopying && nd.Importer.IdleTime() < copyStallTimeout {
+		return resp.Error("LOADING Redoubt is copying the data of " + source.Address +
+			", and has only a part of them; see master_sync_in_progress in INFO replication")
+	}
+	if err := nd.Importer.StopReplication(); err != nil {
+		return proposalErrorReply(err)
+	}
+	nd.Log.Info("This group has stopped replicating, and accepts writes",
+		"followed", source.Address, "place", source.ReplicationOffset, "client", client)
+	return resp.OK()
 }
 
 // replicaGroupRole returns the reply to ROLE while the group replicates from a source, and None
