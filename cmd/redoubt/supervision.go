@@ -54,9 +54,10 @@ func answerReloads(set *conf.Set, logger *slog.Logger, defaults, args []string, 
 		next, _, err := conf.LoadOver(defaults, args, strings.NewReader(""))
 		return next, err
 	})
+	copies := reload.FindCopies(path, set)
 	if _, err := reload.Serve(path, func() (bool, error) {
 		changed, err := hasChanged()
-		return changed || isRestart, err // the directives of the last process may hide an edit
+		return changed || copies.MayBeStale() || isRestart, err // the directives of the last process may hide an edit
 	}); err != nil {
 		logger.Warn("Each reload will restart the service", "err", err)
 	}

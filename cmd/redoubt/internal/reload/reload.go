@@ -70,7 +70,7 @@ func Check(path string, out io.Writer) error {
 		}
 		fmt.Fprintln(out, "The unit, its environment or the program has changed, so the service restarts")
 	case answerChanged:
-		fmt.Fprintln(out, "The configuration has changed, so the service restarts")
+		fmt.Fprintln(out, "The configuration has changed, or the unit copies a part of it at each start, so the service restarts")
 	case "":
 		fmt.Fprintln(out, "The server does not answer, so the service restarts")
 	default:

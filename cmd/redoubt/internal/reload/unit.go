@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+
+	"github.com/redoubt-db/redoubt/internal/memory"
 )
 
 // This file notices the changes that only a new process of the unit can see. The socket has the
@@ -31,21 +33,26 @@ func hasUnitChanged(path string) bool {
 	return !bytes.Equal(recorded, hashOfUnit(filepath.Base(path)))
 }
 
-// hashOfUnit covers the environment, the program and the files of a unit.
+// hashOfUnit covers the environment, the limits of memory, the program and the files of a unit.
 func hashOfUnit(name string) []byte {
 	hash := sha256.New()
 	variables := slices.DeleteFunc(os.Environ(), regexp.MustCompile(variablesOfSystemd).MatchString)
 	fmt.Fprintf(hash, "%q", slices.Sorted(slices.Values(variables)))
-	paths := []string{"/proc/self/exe"}
-	for _, root := range []string{"/etc", "/run", "/lib", "/usr/local/lib"} {
-		unit := filepath.Join(root, "systemd/system", name)
-		dropIns, _ := filepath.Glob(unit + ".d/*.conf") // a unit's name has no brackets
-		paths = append(append(paths, unit), dropIns...)
-	}
-	for _, path := range paths {
+	fmt.Fprintln(hash, memory.Limit(), memory.SoftLimit()) // systemctl set-property changes them in place
+	for _, path := range append(unitFiles(name), "/proc/self/exe") {
 		if info, err := os.Stat(path); err == nil {
 			fmt.Fprintln(hash, path, info.Size(), info.ModTime().UnixNano())
 		}
 	}
 	return hash.Sum(nil)
+}
+
+// unitFiles returns the places of a unit, and its drop-ins.
+func unitFiles(name string) (paths []string) {
+	for _, root := range []string{"/etc", "/run", "/lib", "/usr/local/lib"} {
+		unit := filepath.Join(root, "systemd/system", name)
+		dropIns, _ := filepath.Glob(unit + ".d/*.conf") // a unit's name has no brackets
+		paths = append(append(paths, unit), dropIns...)
+	}
+	return paths
 }
