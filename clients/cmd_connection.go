@@ -71,14 +71,16 @@ func auth(s *Session, args [][]byte) resp.Value {
 	if len(args) == 3 {
 		user = string(args[1])
 	} else if s.svc.users.Default().NoPass {
-		return resp.Error("ERR AUTH <password> called without any password configured for the default user. Are you sure your " +
-			"configuration is correct?")
+		return needlessPassword
 	}
 	if !s.authenticate(user, args[len(args)-1], "AUTH") {
 		return wrongPassword
 	}
 	return resp.OK()
 }
+
+var needlessPassword = resp.Error("ERR AUTH <password> called without any password configured for the default user. Are you sure " +
+	"your configuration is correct?")
 
 var wrongPassword = resp.Error("WRONGPASS invalid username-password pair or user is disabled.")
 

@@ -1,10 +1,13 @@
 package clients
 
 import (
+	"bytes"
 	"sync/atomic"
 
 	"github.com/redoubt-db/redoubt/clients/accounts"
 	"github.com/redoubt-db/redoubt/clients/argv"
+	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/resp"
 )
 
 // loginKind is how a session got its user.
@@ -58,4 +61,17 @@ func isLoginRefused(users *accounts.Users, args [][]byte) bool {
 		}
 	}
 	return false
+}
+
+// logInWhileLoading runs AUTH or HELLO before the node has applied its log, which may have the
+// user or a new password. Clients try again after LOADING, but not after WRONGPASS.
+func logInWhileLoading(s *Session, args [][]byte, local run) resp.Value {
+	reply := local(s, args)
+	if !reply.IsError() {
+		return reply
+	}
+	if bytes.Equal(reply.Text(), wrongPassword.Text()) || bytes.Equal(reply.Text(), needlessPassword.Text()) {
+		return members.UsersLoadingReply
+	}
+	return reply
 }

@@ -234,6 +234,9 @@ func (g *groupScope) afterCatchUp(s *Session, args [][]byte, local run) resp.Val
 // logIn is afterCatchUp, unless the users are known to be current. Without the group's scope, only
 // a login that would fail waits: WRONGPASS tells a client not to try again.
 func (g *groupScope) logIn(s *Session, args [][]byte, local run) resp.Value {
+	if g.svc.node.Loading.Load() && !isInternalLogin(args) {
+		return logInWhileLoading(s, args, local)
+	}
 	if hasConfirmedExec(s) || hasCurrentUsers(s.loop) || !g.inForce() && !isLoginRefused(g.svc.users, args) {
 		return local(s, args)
 	}

@@ -14,6 +14,7 @@ import (
 type bootstrapListener struct {
 	authenticate  func(auth [][]byte) bool
 	isMemberLogin func(auth [][]byte) bool
+	refuseLogin   func(auth [][]byte) resp.Value
 	isOpenTo      func(net.Addr) bool                           // whether a peer counts as a member without a login
 	handleCommand func(args [][]byte, isMember bool) resp.Value // answers the commands of authenticated connections
 	listeners     []net.Listener
@@ -36,9 +37,14 @@ const (
 // replayed, and while startup waits for other nodes.
 var LoadingReply = resp.Error("LOADING Redoubt is replaying its log or waiting for a quorum of its cluster")
 
+// UsersLoadingReply answers a login that fails while the node may still lack users of its group.
+var UsersLoadingReply = resp.Error("LOADING Redoubt does not know this user or password, but has not loaded all users yet")
+
+var wrongPasswordReply = resp.Error("WRONGPASS invalid username-password pair or user is disabled.")
+
 func (g *Group) openBootstrapListener(reply func(args [][]byte, isMember bool) resp.Value) (*bootstrapListener, error) {
 	a := &bootstrapListener{authenticate: g.Authenticate, isMemberLogin: g.Lifecycle.isMemberLogin, handleCommand: reply,
-		conns: map[net.Conn]bool{}}
+		refuseLogin: g.Lifecycle.refuseLogin, conns: map[net.Conn]bool{}}
 	a.isOpenTo = func(peer net.Addr) bool {
 		tcp, _ := peer.(*net.TCPAddr)
 		return g.Conf.String("masterauth") == "" && g.Authenticate(nil) &&
@@ -118,9 +124,11 @@ func (b *bootstrapListener) answer(args [][]byte, login *bootstrapLogin) resp.Va
 		login.isMember = login.isMember || b.isMemberLogin(args[1:])
 		isValid := login.isMember || b.authenticate(args[1:])
 		if login.isAuthenticated = login.isAuthenticated || isValid; !isValid {
-			return resp.Error("WRONGPASS invalid username-password pair or user is disabled.")
+			return b.refuseLogin(args[1:])
 		}
 		return resp.OK()
+	case len(args) >= 5 && strings.EqualFold(string(args[0]), "HELLO") && !login.isAuthenticated: // it has AUTH
+		return LoadingReply
 	case !login.isAuthenticated:
 		return resp.Error("NOAUTH Authentication required.")
 	}

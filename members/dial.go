@@ -3,6 +3,7 @@ package members
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 
@@ -21,35 +22,48 @@ func (g *Group) Dial(ctx context.Context, address string) (*client.Conn, error) 
 	return g.dial(ctx, g.MemberPassword(), dialTarget{address: address})
 }
 
-// dial authenticates with the members' key. If there is none, or the other node does not know it
-// yet, it authenticates as masteruser.
 func (g *Group) dial(ctx context.Context, key string, to dialTarget) (*client.Conn, error) {
-	view := g.Conf.View()
 	conn, err := g.connect(ctx, to)
 	if err != nil {
 		return nil, err
 	}
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	isGuess := g.Dialer.IsGuess(to.address, conn)
 	c := client.NewConn(conn)
+	err = g.logIn(c, key)
+	if err == nil && isGuess {
+		err = g.checkGuess(c, to.address)
+	}
+	if err == nil {
+		return c, nil
+	}
+	c.Close()
+	if isGuess { // a stranger's refusal must not count as the member's
+		return nil, errors.New(err.Error())
+	}
+	return nil, err
+}
+
+// logIn authenticates with the members' key. If there is none, or the other node does not know it
+// yet, it authenticates as masteruser.
+func (g *Group) logIn(c *client.Conn, key string) error {
 	if key != "" {
-		if _, err = c.Do(dialMax, "AUTH", g.MemberUser, key); err == nil {
-			return c, nil
+		_, err := c.Do(dialMax, "AUTH", g.MemberUser, key)
+		if !client.Refused(err) {
+			return err
 		}
 	}
-	if password := view.String("masterauth"); password != "" && (err == nil || client.Refused(err)) {
-		args := []string{"AUTH", password}
-		if user := view.String("masteruser"); user != "" {
-			args = []string{"AUTH", user, password}
-		}
-		_, err = c.Do(dialMax, args...)
-	} else if client.Refused(err) {
-		err = nil // the default user may need no password
+	view := g.Conf.View()
+	password := view.String("masterauth")
+	if password == "" { // the default user may need none
+		return nil
 	}
-	if err != nil {
-		c.Close()
-		return nil, err
+	args := []string{"AUTH", password}
+	if user := view.String("masteruser"); user != "" {
+		args = []string{"AUTH", user, password}
 	}
-	return c, nil
+	_, err := c.Do(dialMax, args...)
+	return err
 }
 
 // Connect connects to the client port of a node of any group, over TLS if members use it. It does

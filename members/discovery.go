@@ -1,10 +1,8 @@
 package members
 
 import (
-	"net/netip"
 	"slices"
 
-	"github.com/redoubt-db/redoubt/internal/dial"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -46,20 +44,6 @@ func (g *Group) recordHello(i helloRequest) {
 	}
 	if last.mayBeDisconnected(i, now) {
 		g.replica.Reconnect(i.nodeID)
-	}
-}
-
-// noteSource lets the sender's names lead to the address from which it calls. That is its own only
-// if no NAT, proxy or tunnel lies between.
-func (r helloRequest) noteSource(d *dial.Dialer, from string) {
-	source, err := netip.ParseAddrPort(from)
-	if err != nil || from != r.sourceAddress || source.Addr().IsLoopback() {
-		return
-	}
-	for _, address := range []string{r.raftAddress, r.clientAddress} {
-		if _, notIP := netip.ParseAddrPort(address); notIP != nil {
-			d.NoteCaller(address, source.Addr())
-		}
 	}
 }
 

@@ -26,6 +26,7 @@ import (
 //	wants voter
 //	member 4034522170823409 127.0.0.1:17001 127.0.0.1:7001
 //	timing 50 500
+//	join 9f86d081884c7d65
 const membersFileFormat = 1
 
 var errMembersDamaged = errors.New("is damaged")
@@ -37,11 +38,16 @@ type membersFile struct {
 	isLocal     bool
 	members     []sm.Member
 	timing      RaftTiming // stored in milliseconds; zero in files of early versions, which ignore that line
+
+	confirmedJoin string // see join_record.go; releases before 0.12.0 ignore that line
 }
 
-// newMembersFile returns the file of a node that is about to join the group of another.
+// newMembersFile returns the file of a node that is about to join the group of another, as its
+// last decision says.
 func (l *Lifecycle) newMembersFile(h *HelloReply, wantsToVote bool, timing RaftTiming) *membersFile {
 	f := &membersFile{groupID: h.GroupID, scanSeed: h.ScanSeed, wantsToVote: wantsToVote, isLocal: l.isLocal.Load(), timing: timing}
+	l.setJoinStatus(l.last.JoinStatus)
+	f.confirmedJoin = *l.confirmedJoin.Load()
 	for _, m := range h.Members {
 		if m.Role != replica.Local {
 			f.members = append(f.members, m.Member)
@@ -98,6 +104,7 @@ func readMembersFile(dir string) (*membersFile, error) {
 			if n, _ := fmt.Sscanf(line, "timing %d %d\n", &heartbeat, &election); n == 2 {
 				f.timing = RaftTiming{time.Duration(heartbeat) * time.Millisecond, time.Duration(election) * time.Millisecond}
 			}
+			_, _ = fmt.Fscanf(in, "join %s\n", &f.confirmedJoin) // only a local member has that line
 			return &f, nil
 		}
 		f.members = append(f.members, m)
@@ -120,6 +127,9 @@ func (f *membersFile) write(dir string) error {
 	if f.timing.HeartbeatInterval > 0 {
 		text = fmt.Appendf(text, "timing %d %d\n", f.timing.HeartbeatInterval.Milliseconds(), f.timing.ElectionTimeout.Milliseconds())
 	}
+	if f.confirmedJoin != "" {
+		text = fmt.Appendf(text, "join %s\n", f.confirmedJoin)
+	}
 	return datadir.WriteAtomic(filepath.Join(dir, datadir.Members), text)
 }
 
@@ -131,7 +141,10 @@ func (g *Group) writeFile() {
 		now = g.JoinPlan.Timing
 	}
 	last, wantsToVote := g.writtenMembersFile, g.Lifecycle.wantsToVote()
-	if len(list) < 2 || slices.Equal(list, last.members) && now == last.timing && wantsToVote == last.wantsToVote {
+	confirmedJoin := *g.Lifecycle.confirmedJoin.Load()
+	isUnchanged := slices.Equal(list, last.members) && now == last.timing && wantsToVote == last.wantsToVote &&
+		confirmedJoin == last.confirmedJoin
+	if len(list) < 2 || isUnchanged {
 		return
 	}
 	seed, ok := g.machine.Seed()
@@ -139,7 +152,7 @@ func (g *Group) writeFile() {
 		return
 	}
 	f := membersFile{groupID: g.replica.Cluster(), scanSeed: seed, wantsToVote: wantsToVote, members: list, timing: now,
-		isLocal: g.JoinPlan.IsLocal}
+		isLocal: g.JoinPlan.IsLocal, confirmedJoin: confirmedJoin}
 	if err := f.write(g.DataDir); err != nil {
 		g.Log.Warn("The file MEMBERS, with the addresses of the members, was not written", "err", err)
 		return

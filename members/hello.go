@@ -113,7 +113,8 @@ type helloRequest struct {
 	runID                      string            // of this process
 	expectedMemberID           uint64            // the member that is expected to answer; 0 for any
 	request                    lifecycle.Request // to the leader; releases before 0.9.0 ignore it
-	sourceAddress              string            // of the connection, as the sender sees it; may be ""
+	sourceAddress              string            // of the connection, if the sender listens there; or ""
+	boundHosts                 []string          // of the sender; not sent
 }
 
 // involvesLocal reports whether the request is from or for a local member. Such a request claims no
@@ -123,7 +124,7 @@ func (r helloRequest) involvesLocal() bool {
 }
 
 func (r helloRequest) send(c *client.Conn) (client.Reply, error) {
-	r.sourceAddress = c.LocalAddr()
+	r.sourceAddress = listeningSource(r.boundHosts, c.LocalAddr())
 	return c.Do(dialMax, r.args()...)
 }
 

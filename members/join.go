@@ -57,6 +57,10 @@ func (g *Group) Find(isAutomatic bool) (err error) {
 	o.Timing = startTiming(g.Conf.View(), o.Timing, g.Settings.IsEdited)
 	o.isJoining = o.IsFirstStartup && o.GroupID != 0 || g.Settings.IsJoining()
 	g.JoinPlan = o
+	if err == nil && g.Lifecycle.joinStatus() == lifecycle.JoinEdited {
+		g.Log.Warn("No group answers at the addresses in join. This member serves its previous group until one does",
+			"join", g.Conf.String("join"))
+	}
 	g.Lifecycle.findIntactCopies()
 	return err
 }
@@ -167,14 +171,18 @@ func (l *Lifecycle) decideRole(id replica.Identity, file *membersFile) (isLocal 
 		isLocal = wasLocal || l.g.Conf.String("join-as") == roleLocal
 	}
 	l.isLocal.Store(isLocal)
+	if file != nil {
+		l.confirmedJoin.Store(&file.confirmedJoin)
+	}
 	return isLocal
 }
 
 // awaitDecision returns the first decision that is not Wait. Until then it serves the client port.
 func (l *Lifecycle) awaitDecision(o *JoinPlan, self lifecycle.Report) (lifecycle.Decision, error) {
+	isAhead := self.State == lifecycle.Closed && datadir.IsAhead(l.g.DataDir, self.NodeID)
 	for isListening := false; ; {
 		before := l.last
-		d := l.decide(lifecycle.Situation{Self: self})
+		d := l.decide(lifecycle.Situation{Self: self, IsAhead: isAhead})
 		if o.IsInitialMember = o.IsInitialMember || d.IsForming; d.Action != lifecycle.Wait {
 			return d, nil
 		}
@@ -260,6 +268,6 @@ func (g *Group) adoptCluster(o *JoinPlan, h *HelloReply) error {
 		o.MemberClientAddresses = append(o.MemberClientAddresses, m.ClientAddress)
 	}
 	o.MemberClientAddresses = g.others(o.MemberClientAddresses)
-	g.Log.Info("Joining a cluster", "cluster", FormatID(h.GroupID), "members", len(h.Members))
+	g.Log.Info("Joining a cluster", "cluster", FormatID(h.GroupID), "members", len(h.Members), "announces", g.OwnAddresses.RaftAddress)
 	return file.write(g.DataDir)
 }

@@ -58,7 +58,8 @@ func TestJoinAsksAgain(t *testing.T) {
 }
 
 func TestJoinNeedsPasswordWhileForming(t *testing.T) {
-	a := bootstrapListener{
+	a := bootstrapListener{refuseLogin: func([][]byte) resp.Value { return wrongPasswordReply },
+
 		authenticate:  func(auth [][]byte) bool { return string(auth[0]) == "client" },
 		isMemberLogin: func(auth [][]byte) bool { return string(auth[0]) == "member" },
 		handleCommand: func(_ [][]byte, isMember bool) resp.Value { return resp.Error(strconv.FormatBool(isMember)) },

@@ -42,6 +42,7 @@ type Lifecycle struct {
 	hasJoined      atomic.Bool                      // see JoinProblem
 	isLocal        atomic.Bool                      // see JoinPlan
 	hasVoted       atomic.Bool                      // see wantsToVote
+	confirmedJoin  atomic.Pointer[string]           // see join_record.go; never nil
 
 	mu      sync.Mutex
 	callers []string
@@ -62,6 +63,7 @@ func newLifecycle(g *Group) *Lifecycle {
 		l.createdAtNanos = g.Clock.Mono()
 	}
 	l.lossReason.Store(new(string))
+	l.confirmedJoin.Store(new(string))
 	l.setAsideReason.Store(new(string))
 	l.reset(lifecycle.Starting)
 	return l
@@ -152,15 +154,17 @@ func (l *Lifecycle) currentReport() lifecycle.Report {
 func (l *Lifecycle) decide(s lifecycle.Situation) lifecycle.Decision {
 	s.Self, s.Settings = l.publish(s.Self), l.settings()
 	s.Self.Resumes = s.Self.Resumes && !s.IsManualRepair
+	s.JoinStatus = l.joinStatus()
 	l.survey(&s)
 	if at := l.currentNanos.Load(); at != 0 {
 		s.SinceCurrent = time.Duration(l.g.Clock.Mono() - at)
 	}
 	d, now := lifecycle.Decide(&s), time.Now()
-	if s.Self.IsLocal && d.Action == lifecycle.Discard {
-		if err := l.commitThrough(d.Via, l.hellos[d.Via]); err != nil {
-			d.Action, d.Reason = lifecycle.Wait, d.Reason+", but it could not join again, which needs a valid masterauth: "+err.Error()
-		}
+	if s.Self.IsLocal && d.Action == lifecycle.Discard && d.Via != "" {
+		d = l.confirmDiscard(d)
+	}
+	if d.Action == lifecycle.Run {
+		l.setJoinStatus(d.JoinStatus)
 	}
 	if d.Action != l.last.Action {
 		l.actionSince = now
@@ -210,15 +214,31 @@ func (l *Lifecycle) authenticatesCallers() bool {
 	return l.g.Conf.String("masterauth") == "" || !l.g.Authenticate(nil)
 }
 
-// isMemberLogin reports whether the arguments of AUTH are those that this node would send.
-func (l *Lifecycle) isMemberLogin(auth [][]byte) bool {
+// namesMemberUser reports whether the arguments of AUTH are for masteruser.
+func (l *Lifecycle) namesMemberUser(auth [][]byte) bool {
 	const defaultUser = "default"
-	user, password := defaultUser, l.g.Conf.String("masterauth")
+	user := defaultUser
 	if len(auth) > 1 {
 		user = string(auth[0])
 	}
-	return password != "" && user == cmp.Or(l.g.Conf.String("masteruser"), defaultUser) &&
-		subtle.ConstantTimeCompare(auth[len(auth)-1], []byte(password)) == 1
+	return user == cmp.Or(l.g.Conf.String("masteruser"), defaultUser)
+}
+
+// isMemberLogin reports whether the arguments of AUTH are those that this node would send.
+func (l *Lifecycle) isMemberLogin(auth [][]byte) bool {
+	password := l.g.Conf.String("masterauth")
+	return password != "" && l.namesMemberUser(auth) && subtle.ConstantTimeCompare(auth[len(auth)-1], []byte(password)) == 1
+}
+
+// refuseLogin answers an AUTH that the configuration does not admit, before the files are open.
+// The group may know that password. Only nodes that form a group get a final answer, so that they
+// exit if their passwords differ.
+func (l *Lifecycle) refuseLogin(auth [][]byte) resp.Value {
+	isForming := l.report.Load().GroupID == 0 && l.g.Conf.String("join") == "" && !l.isLocal.Load()
+	if isForming && l.namesMemberUser(auth) {
+		return wrongPasswordReply
+	}
+	return UsersLoadingReply
 }
 
 // answerSurvey returns this node's encoded report, if the arguments of RAFT HELLO ask for it.

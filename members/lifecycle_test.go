@@ -34,8 +34,9 @@ func TestOnlyMembersBecomeCallers(t *testing.T) {
 		{"", "member", "OK", "[a:1 b:1]"},
 		{"", "default member", "OK", "[a:1 b:1]"},
 		{"peer", "peer member", "OK", "[a:1 b:1]"},
-		{"peer", "member", "WRONGPASS", "[]"},
-		{"", "peer member", "WRONGPASS", "[]"},
+		{"peer", "member", "LOADING", "[]"},
+		{"", "peer member", "LOADING", "[]"},
+		{"", "wrong", "WRONGPASS", "[]"},
 		{"", "client", "OK", "[]"},
 	} {
 		l := unopened(t, io.Discard, "--masteruser", c.masteruser, "--masterauth", "member", "--resume-after-data-loss", "yes")

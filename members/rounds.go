@@ -96,7 +96,7 @@ func (g *Group) sendHello(address string, c *client.Conn) *client.Conn {
 func (g *Group) introduction(expectedMemberID uint64, request lifecycle.Request) helloRequest {
 	self := g.Self()
 	return helloRequest{groupID: g.replica.Cluster(), nodeID: self.NodeID, raftAddress: self.RaftAddress, clientAddress: self.ClientAddress,
-		runID: g.RunID, expectedMemberID: expectedMemberID, request: request}
+		runID: g.RunID, expectedMemberID: expectedMemberID, request: request, boundHosts: BoundHosts(g.Conf.View())}
 }
 
 // recordResult records why an address did not answer. A nil err means that it answered.

@@ -56,11 +56,14 @@ func (l *Lifecycle) Watch(restart, exit func(reason string)) {
 // isContested reports whether a node may have to give way to another group although it has a
 // leader.
 func (l *Lifecycle) isContested(s *lifecycle.Situation) bool {
+	if s.Self.IsLocal {
+		return s.Self.HasLeader && l.joinStatus() == lifecycle.JoinEdited
+	}
 	l.g.mu.Lock()
 	defer l.g.mu.Unlock()
 	errs := slices.Collect(maps.Values(l.g.helloErrsByAddress))
 	seesOtherGroup := slices.Contains(errs, errForeign) || slices.Contains(errs, errResuming)
-	return !s.Self.IsLocal && (s.Self.IsClaimed && (s.Self.Resumes || l.g.Conf.Bool("auto-repair")) || s.Self.Resumes && seesOtherGroup)
+	return s.Self.IsClaimed && (s.Self.Resumes || l.g.Conf.Bool("auto-repair")) || s.Self.Resumes && seesOtherGroup
 }
 
 func (l *Lifecycle) onLeaderKnown(self *lifecycle.Report) {
@@ -147,6 +150,7 @@ func (l *Lifecycle) act(d lifecycle.Decision, self *lifecycle.Report, restart, e
 		err = l.beginClearing(d, self.NodeID, l.wantsToVote())
 	case lifecycle.Resume:
 		err = l.beginResume(d, self)
+	case lifecycle.Restart:
 	default:
 		return false
 	}

@@ -111,7 +111,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 		DeferSyncs:           admin.MayDeferSyncs(srv.conf),
 		ResumeAfterLoss:      func() bool { return srv.conf.Bool("resume-after-power-loss") },
 		SyncDelay:            o.SyncDelay,
-		OnFatal:              srv.onReplicaFatal,
+		OnFatal:              lifecycleSteps{srv}.onRaftFatal,
 		UnappliedBytesMax:    uint64(budget.For(srv.memoryLimitBytes).UnappliedBytes),
 		ConnectionsMax:       o.OwnFiles / 4,
 	})

@@ -8,6 +8,7 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/replica"
 )
 
 // Limits of one request that drops keys.
@@ -25,6 +26,19 @@ func (s lifecycleSteps) restart(reason string) {
 		s.onRestart(reason)
 	}
 	s.onFatal(reason + "; start this node again")
+}
+
+// onRaftFatal ends the process of a member whose Raft cannot continue.
+func (s lifecycleSteps) onRaftFatal(reason string) {
+	if !replica.ReportsAhead(reason) {
+		s.onReplicaFatal(reason)
+		return
+	}
+	if err := members.MarkAhead(s.conf.String("dir")); err != nil {
+		s.onFatal(reason + "; do not start it on these files again: " + err.Error())
+		return
+	}
+	s.restart(reason)
 }
 
 // recoverForResume answers probes while it works, so that a supervisor does not kill the process.

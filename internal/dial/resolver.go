@@ -18,8 +18,9 @@ const (
 	lookupMax = time.Minute // enough for a silent nameserver and several search domains
 	// freshWaitMax is how long after the start of a lookup its result is preferred to the last one.
 	freshWaitMax = 100 * time.Millisecond
-	callerAgeMax = 3 * time.Second // members call each other every second
-	hostsMax     = 4096            // whose addresses are remembered; far more than a cluster has nodes
+	callerAgeMax = 3 * time.Second  // members call each other every second
+	answerAgeMax = 30 * time.Second // after which the result of a lookup is only a guess
+	hostsMax     = 4096             // whose addresses are remembered; far more than a cluster has nodes
 )
 
 // Dialer remembers the addresses of hosts. The zero value is ready, and any goroutine may use it.
@@ -35,6 +36,8 @@ type hostRecord struct {
 	ips    []netip.Addr // of the last lookup that succeeded; never changed in place
 	err    error        // of the last lookup
 	usedAt time.Time
+
+	resolvedAt time.Time // when ips was set
 
 	caller   netip.Addr // see NoteCaller
 	calledAt time.Time
@@ -99,6 +102,21 @@ func (d *Dialer) withCaller(hostPort string, ips []netip.Addr) []netip.Addr {
 	return append(slices.Clone(ips), h.caller)
 }
 
+// IsGuess reports whether a connection from TCP goes to an IP address that the nameserver has not
+// confirmed lately: a caller's address, or a remembered one. A stranger may listen there.
+func (d *Dialer) IsGuess(hostPort string, conn net.Conn) bool {
+	host, _, _ := net.SplitHostPort(hostPort)
+	if _, err := netip.ParseAddr(host); err == nil || host == "" {
+		return false
+	}
+	remote, _ := netip.ParseAddrPort(conn.RemoteAddr().String())
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	h := d.record(host)
+	isListed := slices.ContainsFunc(h.ips, func(ip netip.Addr) bool { return ip.Unmap() == remote.Addr() })
+	return !isListed || h.err != nil || time.Since(h.resolvedAt) > answerAgeMax
+}
+
 // record returns the record of a host. A new one may displace the least recently used.
 func (d *Dialer) record(host string) *hostRecord {
 	if d.hosts == nil {
@@ -134,7 +152,7 @@ func (d *Dialer) refresh(host string, h *hostRecord, known []netip.Addr) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if h.err = err; err == nil {
-		h.ips = ips
+		h.ips, h.resolvedAt = ips, time.Now()
 	}
 	close(h.lookupDone)
 	h.lookupDone = nil

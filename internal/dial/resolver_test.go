@@ -188,3 +188,31 @@ func TestAddressOfACallerIsTriedForSomeSeconds(t *testing.T) {
 		}
 	}
 }
+
+func TestRememberedAddressIsAGuess(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	conn, err := connect(t.Context(), listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	synctest.Test(t, func(t *testing.T) {
+		var current atomic.Pointer[nameserver]
+		d := dialerWith(&current)
+		for i, n := range []nameserver{{ip: "127.0.0.1"}, {err: io.EOF}, {ip: "127.0.0.1"}, {ip: "::1"}, {ip: "127.0.0.1"}} {
+			current.Store(&n)
+			_, _ = d.Lookup(t.Context(), "pod")
+			if got, want := d.IsGuess("pod:1", conn), i%2 == 1; got != want {
+				t.Errorf("after %+v: %t, want %t", n, got, want)
+			}
+		}
+		<-time.After(2 * answerAgeMax)
+		if !d.IsGuess("pod:1", conn) || d.IsGuess("127.0.0.1:1", conn) {
+			t.Error("an old answer must be a guess, and an IP address must not")
+		}
+	})
+}

@@ -10,9 +10,10 @@
 //   - A node acts only on answers to its own requests. An incoming request, which must be
 //     authenticated, merely adds an address to ask.
 //   - A new group begins only at a node that all others back, and each backs one at a time.
+//   - A member that is ahead of its leader never serves from those files again.
 //   - Without resume-after-data-loss, a node gives up data only if its group works without it.
 //
-// Local members have simpler rules, which are in local.go.
+// Local members have simpler rules, which are in local.go and local_join.go.
 //
 // A resumed group has a new ID, so Raft keeps it apart from whatever is left of the old one.
 package lifecycle
@@ -38,6 +39,7 @@ const (
 	Resume                       // make the files those of a new group with one member, and restart
 	Refuse                       // exit
 	RefuseCopy                   // exit, and never start on these files again
+	Restart                      // stop serving, and decide again before the files are opened
 )
 
 // Decision is the result of Decide.
@@ -49,6 +51,8 @@ type Decision struct {
 
 	OldNodeID uint64 // Repair: the ID under which the group knows this node, or 0
 	DropsKeys bool   // Resume: the node may have been far behind
+
+	JoinStatus JoinStatus // of a local member, when it has carried out the action
 
 	// The node reports these to the others.
 	Backs string   // the run ID of the node that may found or resume the group
@@ -65,8 +69,13 @@ func decision(action Action, format string, args ...any) Decision {
 
 // Decide returns what a node does, and why.
 func Decide(s *Situation) Decision {
+	if s.IsAhead {
+		return s.decideAhead()
+	}
 	if s.Self.IsLocal {
-		return s.decideLocal()
+		d := s.decideLocal()
+		d.JoinStatus = s.joinStatusAfter(d)
+		return d
 	}
 	d := s.decide()
 	d.Found = s.foundNodes()
@@ -105,6 +114,19 @@ func (s *Situation) decide() Decision {
 		return s.decideRepair()
 	}
 	return s.decideWithoutLeader()
+}
+
+// decideAhead is for a member that has writes which its group has lost.
+func (s *Situation) decideAhead() Decision {
+	const reason = "this member has writes that its group has lost, as after a rollback of the voters' disks"
+	switch {
+	case !s.Self.Resumes:
+		return decision(Refuse, reason+": to read them, run redoubt recover on its directory; to join again, start with an empty "+
+			"directory; if the voters have their newer disks back, delete the file AHEAD in its directory")
+	case s.Self.IsLocal:
+		return decision(Discard, reason)
+	}
+	return decision(SetAside, reason)
 }
 
 // RemovedReason is why a member that an operator has removed does not start.

@@ -13,9 +13,16 @@ var conditions = []string{"intact", "behind", "power loss", "damaged", "empty", 
 
 const settleSteps = 25
 
+// localJoins are the lists with which a local member restarts. Only the first is unchanged.
+var localJoins = [][]string{{"b", "a", "c"}, {"a"}, {"a", "c", "x"}, {"nowhere"}, secondGroupAddresses}
+
+func firstMembers() []Member {
+	return []Member{{ID: 1, Address: "b"}, {ID: 2, Address: "a"}, {ID: 3, Address: "c"}}
+}
+
 func newModel(t *testing.T, of [3]string, withJoin, isCache bool) *model {
 	m := &model{t: t, isCache: isCache}
-	members := []Member{{ID: 1, Address: "b"}, {ID: 2, Address: "a"}, {ID: 3, Address: "c"}}
+	members := firstMembers()
 	var copies []*modelNode
 	for i, member := range members {
 		n := &modelNode{writes: allWrites, isCutOff: of[i] == "unreachable",
@@ -65,6 +72,7 @@ func (m *model) run(steps int, random *rand.Rand, crashes bool) {
 		m.claim()
 		m.runRaft()
 		m.checkOneGroup()
+		m.stepLocal()
 		if idle++; m.changes != before {
 			idle = 0
 		}
@@ -127,7 +135,9 @@ func TestEveryStartOfThreeMembers(t *testing.T) {
 			for _, gap := range []int{random.IntN(4), settleSteps / 2} { // steps between two starts
 				m := newModel(t, of, withJoin, isCache)
 				m.trace = []string{fmt.Sprintf("b, a, c: %q; join %t, directives %t, gap %d", of, withJoin, isCache, gap)}
+				m.addLocal(firstMembers(), localJoins[count%len(localJoins)])
 				m.play(of, order, gap, random)
+				m.checkLocalServes()
 				count++
 			}
 		}

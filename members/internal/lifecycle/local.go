@@ -12,46 +12,46 @@ import (
 // it is not, it deletes its copy and joins again. It does that only for
 //
 //   - its own group, or one that has resumed from it;
-//   - a cache that has taken the place of its cache.
+//   - a cache that has taken the place of its cache, or that an edit of join names.
 //
 // The copy of a store whose voters are gone may be the last one, so that waits for an operator.
 
 func (s *Situation) decideLocal() Decision {
+	if other := s.intendedGroup(); other != nil {
+		return s.decideLeaving(other)
+	}
 	if s.Self.HasLeader {
 		return decision(Run, "")
 	}
-	// A directory at another address may come from a machine image, so it never keeps its ID.
-	isCopy := s.Self.State == Closed && memberWithID(s.Self.Members, s.Self.NodeID).Address != s.Self.Address
 	var d Decision
-	if leader := s.leaderForLocal(isCopy); leader != nil {
-		d = s.decideLocalWith(leader, isCopy)
+	if leader := s.leaderForLocal(); leader != nil {
+		d = s.decideLocalWith(leader)
 	} else {
 		d = s.decideLocalWithoutLeader()
 	}
-	if d.Action == Wait && s.Self.State == Closed && !isCopy {
+	if d.Action == Wait && s.Self.State == Closed && !s.isCopy() {
 		return decision(Run, "")
 	}
 	return d
 }
 
-// leaderForLocal returns the leader of the group that this node should belong to, or nil. Only a
-// leader is certain to know the latest members.
-func (s *Situation) leaderForLocal(isCopy bool) *Answer {
-	leader := func(matches func(*Answer) bool) *Answer {
-		return s.find(func(a *Answer) bool { return a.IsLeader && a.isJoinable() && matches(a) })
-	}
-	isOwn := func(a *Answer) bool { return s.isOwnGroup(a.GroupID) || s.isSuccessor(a) }
-	configured := leader(func(a *Answer) bool { return s.answersAtMajority(a.GroupID, slices.Concat(s.Join, s.InitialCluster)) })
+// findLeader returns a leader that can be joined, or nil. Only a leader is certain to know the
+// latest members.
+func (s *Situation) findLeader(matches func(*Answer) bool) *Answer {
+	return s.find(func(a *Answer) bool { return a.IsLeader && a.isJoinable() && matches(a) })
+}
+
+// leaderForLocal returns the leader of the group that this node should belong to, or nil.
+func (s *Situation) leaderForLocal() *Answer {
+	configured := s.findLeader(func(a *Answer) bool { return s.answersAtMajority(a.GroupID, s.configured()) })
 	switch {
 	case s.Self.GroupID == 0:
-		return cmp.Or(configured, leader(func(a *Answer) bool { return s.pointsTo(a.GroupID) }))
-	case isCopy && configured != nil: // the image may have been made in another environment
-		return configured
-	case s.find(func(a *Answer) bool { return a.hasData() && isOwn(a) }) != nil: // it may be electing a leader
-		return leader(isOwn)
+		return cmp.Or(configured, s.findLeader(func(a *Answer) bool { return s.pointsTo(a.GroupID) }))
+	case s.find(func(a *Answer) bool { return a.hasData() && s.isOwnOrSuccessor(a) }) != nil: // it may be electing a leader
+		return s.findLeader(s.isOwnOrSuccessor)
 	}
 	others := slices.DeleteFunc(addressesOf(s.Self.Members), func(address string) bool { return address == s.Self.Address })
-	return cmp.Or(configured, leader(func(a *Answer) bool { return s.answersAtMajority(a.GroupID, others) }))
+	return cmp.Or(configured, s.findLeader(func(a *Answer) bool { return s.answersAtMajority(a.GroupID, others) }))
 }
 
 // answersAtMajority reports whether a group answers at more than half of some addresses. A single
@@ -66,7 +66,7 @@ func (s *Situation) answersAtMajority(group uint64, addresses []string) bool {
 	return found > len(addresses)/2
 }
 
-func (s *Situation) decideLocalWith(leader *Answer, isCopy bool) Decision {
+func (s *Situation) decideLocalWith(leader *Answer) Decision {
 	d := Decision{Action: Discard, Via: leader.Contact}
 	switch isOwn := s.isOwnGroup(leader.GroupID); {
 	case !leader.AdmitsLocals:
@@ -85,12 +85,15 @@ func (s *Situation) decideLocalWith(leader *Answer, isCopy bool) Decision {
 		d.Action, d.Reason = Repair, "its group works without it"
 	case !isOwn:
 		d.Reason = "the group of " + leader.Contact + " has taken the place of its own"
-	case isCopy:
+	case s.isCopy():
 		d.Reason = "its directory has not served at this address"
+	case s.Self.State == Closed && !s.Self.Resumes: // only the open log shows whether it is ahead
+		return decision(Run, "")
 	case !slices.Contains(leader.Locals, s.Self.NodeID):
 		d.Reason = "its group has removed it"
 	default:
-		return decision(Wait, "%s is the leader, and has not reached this node's Raft port yet", leader.Contact)
+		return decision(Wait, "%s is the leader, and has not reached this node's Raft port yet: this node has announced %s; if the "+
+			"leader cannot reach that host, set cluster-announce-ip", leader.Contact, s.Self.Address)
 	}
 	return d
 }

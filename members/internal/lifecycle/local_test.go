@@ -28,6 +28,7 @@ func TestLocalMemberDecisions(t *testing.T) {
 		isCache, isClosed, hasMoved := n/1000&1 != 0, n/1000&2 != 0, n/1000&6 == 6
 		s := Situation{Settings: Settings{Join: []string{"a", "b", "c"}}, Self: Report{IsLocal: true, State: Running, RunID: "self",
 			Address: "here", GroupID: own, NodeID: self, Resumes: isCache, Members: []Member{{ID: self, Address: "here"}}}}
+		s.JoinStatus = JoinConfirmed
 		if isClosed {
 			s.Self.State = Closed
 		}
@@ -40,7 +41,8 @@ func TestLocalMemberDecisions(t *testing.T) {
 			s.Answers[i].Contact = s.Join[i]
 			counts[kind]++
 		}
-		mayDiscardFor := map[string]bool{"removed": true, "resumed": true, "lists": hasMoved,
+		// The copy of a store is opened first, since it may be ahead of the leader.
+		mayDiscardFor := map[string]bool{"removed": isCache || !isClosed || hasMoved, "resumed": true, "lists": hasMoved,
 			"cache": isCache && counts["cache"] > 1 && (hasMoved || counts["leaderless"] == 0)}
 		d, problem := Decide(&s), ""
 		switch {

@@ -29,6 +29,7 @@ type model struct {
 	t       *testing.T
 	isCache bool
 	nodes   []*modelNode
+	local   *localNode // may be nil
 	lastID  uint64
 	trace   []string
 	changes int // counts the decisions that have had an effect

@@ -16,7 +16,7 @@ var (
 )
 
 const (
-	eventsPerSequence = 10
+	eventsPerSequence = 12
 	settleTicks       = 60
 )
 
@@ -55,14 +55,16 @@ func (w *world) play(count *int) {
 		d.declares = d.isCache && w.random.IntN(2) == 0
 		w.deployments = append(w.deployments, d)
 		w.create(d)
+		w.launchLocal(d)
 	}
 	events := []func(*deployment){w.loseVolumes, w.loseVolumes, w.loseVolumes, w.replaceOneByOne, w.scale, w.swap, w.reuseAddress,
-		w.restoreCopy}
+		w.restoreCopy, w.editJoin, w.editJoin}
 	for range eventsPerSequence {
 		*count++
 		events[w.random.IntN(len(events))](w.deployments[w.random.IntN(2)])
 		for _, d := range w.deployments {
 			w.expectHealth(d)
+			w.restartLocal(d)
 		}
 	}
 }
@@ -299,7 +301,7 @@ func (w *world) swap(d *deployment) {
 
 // reuseAddress gives the address of a dead member to the neighbor, before the member is replaced.
 func (w *world) reuseAddress(d *deployment) {
-	dead, neighbor := w.shuffled(d)[0], w.deployments[1-slices.Index(w.deployments, d)]
+	dead, neighbor := w.shuffled(d)[0], w.neighborOf(d)
 	if w.terminate(dead); w.random.IntN(2) == 0 {
 		w.create(neighbor)
 	} else {

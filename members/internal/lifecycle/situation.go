@@ -113,8 +113,11 @@ type Situation struct {
 	IsDuplicate  bool // a member with a leader has seen another process use this node's ID
 	IsUnused     bool // it was claimed before it had any data, or served any client
 	IsUnwritten  bool // it is claimed, and has never had a key
+	IsAhead      bool // its closed files have committed entries that its leader lacked
 
-	JoinError string // of a local member: why its last RAFT ADD has failed, or ""
+	// Of a local member.
+	JoinError  string // why its last RAFT ADD has failed, or ""
+	JoinStatus JoinStatus
 
 	// Of a damaged node.
 	IsManualRepair bool
@@ -124,6 +127,9 @@ type Situation struct {
 
 // Contacts returns the addresses to ask. Answers may name further ones.
 func (s *Situation) Contacts() []string {
+	if s.Self.IsLocal && s.Self.HasLeader { // it only waits for an edited join to answer
+		return s.configured()
+	}
 	list := slices.Concat(s.Join, []string{s.oldAddress()})
 	if s.Self.State != Closed || s.Self.IsLocal || s.otherGroupInJoin() != nil { // a silent member must not delay a restart
 		list = slices.Concat(list, s.InitialCluster, addressesOf(s.Self.Members), s.callers())

@@ -57,6 +57,7 @@ type deployment struct {
 	size     int
 	contacts contactStyle
 	machines []*machine
+	local    *localMachine // may be nil
 
 	release        release
 	lostAfterTicks int
@@ -181,6 +182,11 @@ func (w *world) tick() {
 	}
 	for _, m := range all {
 		w.campaign(m)
+	}
+	for _, d := range w.deployments {
+		if d.local != nil {
+			d.local.step()
+		}
 	}
 }
 

@@ -84,6 +84,7 @@ type Core struct {
 	role         raft.StateType
 	leader       Leader
 	termLeaderID uint64 // like leader.ID, but it is forgotten only when the term ends
+	leadership   termLeadership
 	lastIndex    uint64
 	termStart    uint64 // of a leader: the index of its term's first entry
 	changeIndex  uint64 // the last membership change that this process has appended

@@ -27,6 +27,7 @@ func (c *Core) Receive(now time.Duration, messages []raftmsg.Message) {
 	hasProposal := false
 	for i := range messages {
 		m := &messages[i]
+		c.checkDivergence(m)
 		hasProposal = hasProposal || m.Type == raftmsg.Propose
 		// The answer to a probe must not overtake a proposal. Its sender probes again.
 		if !hasProposal || m.Type != raftmsg.Ping || m.Hint != raftmsg.LinkProbe {
@@ -66,6 +67,7 @@ func (c *Core) isWellFormed(m *raftmsg.Message) bool {
 		return m.Term != 0 && (m.Index == 0) == (m.LogTerm == 0)
 	case raftmsg.AppendResp:
 		if m.Term == c.state.Term && c.isLeader() && m.Index > c.lastIndex {
+			c.notifyAhead(m)
 			return false
 		}
 	case raftmsg.HeartbeatResp:
@@ -214,6 +216,7 @@ func (c *Core) send(m raftmsg.Message) {
 		if !c.prepareLeaderMessage(&m) {
 			return
 		}
+		c.describeLeadership(&m)
 	case raftmsg.HeartbeatResp:
 		if c.isSilent() {
 			return

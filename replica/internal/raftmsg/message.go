@@ -43,6 +43,10 @@ const (
 // before 0.7.0 ignore it.
 const Goodbye = LinkOffer + 1
 
+// Ahead is the Hint of a Ping whose receiver has acknowledged more entries than its leader has.
+// LogTerm and Index are the leader's term and last entry. Releases before 0.12.0 ignore it.
+const Ahead = Goodbye + 1
+
 // Message is a message between two members.
 type Message struct {
 	Type           Type
@@ -63,6 +67,10 @@ type Message struct {
 	Resumes        bool   // in vote responses: the voter agrees to resume without entries that no voter has
 
 	Report Report // in HeartbeatResp, likewise in unused fields
+
+	// In Append and Heartbeat, likewise. Both are 0 before release 0.12.0.
+	TermStart     uint64 // the index of the first entry of the leader's term
+	LeaderProcess uint64 // differs between the leader's processes
 }
 
 // Report is what a member says about its fitness to lead. It is zero before release 0.7.0.
@@ -104,8 +112,11 @@ func (m *Message) pack() {
 		m.HintHigh = flag(m.ChecksLostTerm, flagChecksLostTerm)
 	case VoteResp, PreVoteResp:
 		m.Hint, m.HintHigh = m.LostTerm, flag(m.Recovering, flagRecovering)|flag(m.Resumes, flagResumes)
+	case Append:
+		m.Hint, m.HintHigh = m.TermStart, m.LeaderProcess
 	case Heartbeat:
 		m.Reject = m.MayDefer
+		m.Index, m.LogTerm = m.TermStart, m.LeaderProcess
 	case HeartbeatResp:
 		m.Index, m.LogTerm = uint64(m.Report.SyncMicros), flag(m.Report.IsStopping, flagStopping)|flag(m.Report.IsLoading, flagLoading)
 		fallthrough
@@ -126,8 +137,13 @@ func (m *Message) unpack() {
 		m.Recovering = m.HintHigh&flagRecovering != 0
 		m.Resumes = m.HintHigh&flagResumes != 0
 		m.Hint, m.HintHigh = 0, 0
+	case Append:
+		m.TermStart, m.LeaderProcess = m.Hint, m.HintHigh
+		m.Hint, m.HintHigh = 0, 0
 	case Heartbeat:
 		m.MayDefer, m.Reject = m.Reject, false
+		m.TermStart, m.LeaderProcess = m.Index, m.LogTerm
+		m.Index, m.LogTerm = 0, 0
 	case HeartbeatResp:
 		m.Report = Report{IsStopping: m.LogTerm&flagStopping != 0, IsLoading: m.LogTerm&flagLoading != 0, SyncMicros: uint32(m.Index)}
 		m.Index, m.LogTerm = 0, 0

@@ -1,0 +1,38 @@
+package members
+
+import (
+	"net"
+	"net/netip"
+	"strconv"
+	"testing"
+)
+
+func TestNodeNamesOnlyASourceAtWhichItListens(t *testing.T) {
+	const source = "192.0.2.11:40000"
+	for bound, want := range map[string]string{"0.0.0.0": source, "192.0.2.11": source, "192.0.2.21": ""} {
+		if got := listeningSource([]string{"127.0.0.1", bound}, source); got != want {
+			t.Errorf("with bind %s the source is %q, want %q", bound, got, want)
+		}
+	}
+}
+
+// Go asks no nameserver for a name in .onion, so only the guess leads anywhere.
+func TestGuessLeadsOnlyToTheIntendedNode(t *testing.T) {
+	const name = "member.onion"
+	ownSite, strangerSite, wipedSite := newNodeSite(t), newNodeSite(t), newNodeSite(t)
+	own := ownSite.open(t)
+	defer own.close()
+	defer strangerSite.open(t).close()
+	defer wipedSite.open(t, "--cluster-announce-ip", name).close()
+	for port, want := range map[int]bool{ownSite.port: true, wipedSite.port: true, strangerSite.port: false} {
+		address := net.JoinHostPort(name, strconv.Itoa(port))
+		own.Dialer.NoteCaller(address, netip.MustParseAddr("127.0.0.1"))
+		c, err := own.Dial(t.Context(), address)
+		if err == nil {
+			c.Close()
+		}
+		if (err == nil) != want {
+			t.Errorf("Dial(%s): %v, want a connection: %t", address, err, want)
+		}
+	}
+}

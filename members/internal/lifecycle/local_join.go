@@ -1,0 +1,110 @@
+package lifecycle
+
+import "slices"
+
+// A local member's files may belong to one group while its join leads to another group:
+//
+//   - The operator has edited join, or the machine has started from an image of another
+//     environment. The member must not serve the old group.
+//   - The voters have moved, and a stranger has got their old addresses. The member must stay.
+//
+// So the member records which list has led to its group. While a new list leads nowhere, the member
+// serves its old group, and keeps asking.
+
+// JoinStatus is what a local member knows about its current list in join.
+type JoinStatus int
+
+const (
+	JoinUnrecorded JoinStatus = iota + 1 // the directory is new, or comes from release 0.11.0
+	JoinConfirmed                        // the list has led to the directory's group
+	JoinEdited                           // the list has not led there yet
+)
+
+func (s *Situation) configured() []string { return slices.Concat(s.Join, s.InitialCluster) }
+
+// isCopy reports whether a local member's directory has served at another address. It may come from
+// a machine image, so it never keeps its ID.
+func (s *Situation) isCopy() bool {
+	return s.Self.State == Closed && memberWithID(s.Self.Members, s.Self.NodeID).Address != s.Self.Address
+}
+
+func (s *Situation) isOwnOrSuccessor(a *Answer) bool {
+	return s.isOwnGroup(a.GroupID) || s.isSuccessor(a)
+}
+
+// isJoinNew reports whether join may be meant for another group than that of the files. The same
+// names lead to other machines in another environment.
+func (s *Situation) isJoinNew() bool { return s.JoinStatus == JoinEdited || s.isCopy() }
+
+// joinNamesOwnGroup reports whether join leads to this node's group, or has done so in the past.
+func (s *Situation) joinNamesOwnGroup() bool {
+	isNamed := func(r *Report) bool {
+		if s.JoinStatus == JoinEdited { // a new cache may be about to start at a former member's address
+			r = &Report{Members: r.Members}
+		}
+		return s.listedShare(r) > 0.5
+	}
+	return len(s.configured()) == 0 || isNamed(&s.Self) || s.find(func(a *Answer) bool {
+		return a.hasData() && s.isOwnOrSuccessor(a) && (s.isConfigured(a) || isNamed(&a.Report))
+	}) != nil
+}
+
+// intendedGroup returns an answer from the other group that join is meant for, or nil.
+func (s *Situation) intendedGroup() *Answer {
+	if s.Self.GroupID == 0 || s.JoinStatus == JoinConfirmed && !s.isCopy() {
+		return nil
+	}
+	isOther := func(a *Answer) bool {
+		return s.isConfigured(a) && a.hasData() && !s.isOwnOrSuccessor(a) && !a.IsClaimed && !s.willBeClaimed(a)
+	}
+	majority := s.find(func(a *Answer) bool { return isOther(a) && s.answersAtMajority(a.GroupID, s.configured()) })
+	switch {
+	case majority != nil && s.isJoinNew():
+		return majority
+	case s.joinNamesOwnGroup():
+		return nil
+	case !s.isJoinNew() || s.Self.State == Running:
+		return majority
+	}
+	if other := s.find(isOther); other != nil {
+		return other
+	}
+	// A node that refuses the password which this node's group accepts is not of that group.
+	i := slices.IndexFunc(s.Answers, func(a Answer) bool { return a.IsRefusal && s.isConfigured(&a) })
+	if i >= 0 && s.find(s.isOwnOrSuccessor) != nil {
+		return &s.Answers[i]
+	}
+	return nil
+}
+
+// decideLeaving is for a local member whose join is meant for the group of another node.
+func (s *Situation) decideLeaving(other *Answer) Decision {
+	if s.Self.State == Running {
+		return decision(Restart, "join leads to another group at %s", other.Contact)
+	}
+	if other.IsRefusal {
+		return decision(Wait, "join leads to another group than that of its files, and %s refuses it: %s", other.Contact, other.Err)
+	}
+	leader := s.findLeader(func(a *Answer) bool { return a.GroupID == other.GroupID })
+	if leader == nil || !s.answersAtMajority(other.GroupID, s.configured()) && s.listedShare(&leader.Report) <= 0.5 {
+		return decision(Wait, "join leads to another group than that of its files, at %s: it joins that group when the group has a "+
+			"leader, and members at more than half of the addresses in join", other.Contact)
+	}
+	return s.decideLocalWith(leader)
+}
+
+// joinStatusAfter returns the status that a local member has when it has carried out a decision.
+func (s *Situation) joinStatusAfter(d Decision) JoinStatus {
+	via := s.find(func(a *Answer) bool { return a.Contact == d.Via })
+	switch {
+	case d.Action == Wait, d.Action == Restart:
+		return s.JoinStatus
+	case via != nil && !s.isOwnOrSuccessor(via) && s.find(func(a *Answer) bool {
+		return a.GroupID == via.GroupID && s.isConfigured(a)
+	}) != nil:
+		return JoinConfirmed
+	case s.isJoinNew() && !s.joinNamesOwnGroup():
+		return JoinEdited
+	}
+	return JoinConfirmed
+}
