@@ -35,7 +35,7 @@ func (g *Group) Repair(reason string, isManual bool) error {
 		return err
 	}
 	if !isManual {
-		g.Log.Error("This member's files are damaged. It repairs itself once its group works without it", "reason", reason)
+		g.Log.Error("This member cannot use its files. It repairs itself once its group works without it", "reason", reason)
 		listener, err := l.listen()
 		if err != nil {
 			return err

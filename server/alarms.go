@@ -2,19 +2,10 @@ package server
 
 import (
 	"slices"
-	"time"
 
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 	"github.com/redoubt-db/redoubt/sm"
-)
-
-// While the quota or the disk is full, space is reclaimed repeatedly. The pause after a run is
-// reclaimPause, or reclaimPauseFactor times the duration of the run if that is longer: each run may
-// rewrite the whole store.
-const (
-	reclaimPause       = 3 * time.Second
-	reclaimPauseFactor = 4
 )
 
 // onDiskFull makes this node refuse writes that need more space while its disk is full. It also
@@ -55,31 +46,12 @@ func (ma *maintenance) checkQuota() {
 	raised := slices.Contains(srv.machine.Alarms(), sm.Alarm{Name: members.NoSpace, NodeID: srv.replica.ID()})
 	if over != raised {
 		srv.group.SetAlarmAsync(members.NoSpace, srv.replica.ID(), over)
-	} else if over || srv.writer.GrowthGuard.DiskSpaceLow.Load() {
-		ma.reclaim()
 	}
+	srv.cacheDisk.IsFull.Store(over || srv.writer.GrowthGuard.DiskSpaceLow.Load())
 }
 
 func (srv *Server) isDiskScarce() bool {
 	return srv.writer.GrowthGuard.OverQuota.Load() || srv.writer.GrowthGuard.DiskSpaceLow.Load() || srv.cacheDisk.IsShort()
-}
-
-// reclaim starts to free the disk space of data that was deleted and compacted since the last run.
-// The store itself would free it only after many more writes, and those are refused.
-func (ma *maintenance) reclaim() {
-	if ma.srv.mono() < ma.nextReclaimNanos.Load() || ma.releasingMemoryOrDisk.Swap(true) {
-		return
-	}
-	ma.done.Go(func() {
-		defer ma.releasingMemoryOrDisk.Store(false)
-		began := ma.srv.mono()
-		if err := ma.freeDisk(); err != nil {
-			// expected while a snapshot is loaded, and during shutdown
-			ma.srv.log.Debug("could not reclaim the disk space of deleted data", "err", err)
-		}
-		finished := ma.srv.mono()
-		ma.nextReclaimNanos.Store(finished + max(int64(reclaimPause), reclaimPauseFactor*(finished-began)))
-	})
 }
 
 func (ma *maintenance) freeDisk() error {

@@ -51,8 +51,6 @@ type maintenance struct {
 	// memory or disk space is being returned to the system. Only one of them runs at a time, since
 	// both flush the store
 	releasingMemoryOrDisk atomic.Bool
-
-	nextReclaimNanos atomic.Int64 // monotonic nanoseconds; reclaim may begin again from then on
 }
 
 type revisionSample struct {

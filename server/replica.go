@@ -4,6 +4,7 @@ import (
 	"io"
 	"iter"
 	"path/filepath"
+	"slices"
 
 	"github.com/redoubt-db/redoubt/internal/budget"
 	"github.com/redoubt-db/redoubt/internal/memory"
@@ -66,29 +67,17 @@ func (srv *Server) openReplica(dir string, o Options) error {
 	srv.memory.enforce() // for the entries that startup applies
 	srv.cacheDisk = &cachedisk.Governor{
 		Conf: srv.conf, Log: srv.log, Machine: srv.machine, Disk: &srv.diskSpace,
-		IsCache: srv.writer.Evicts, IsStartingUp: srv.readiness.startingUp.Load,
+		Node: func() cachedisk.Node { return diskFacts(srv) }, Repair: func() { repairFullDisk(srv) },
 		CompactLog: srv.compactLog, CompactHistory: func(rev uint64) { srv.maintenance.proposeCompaction(rev) },
-		AbortBackups:    func(historyBytesMin int64) { srv.admin.AbortBackups(historyBytesMin) },
-		OnFullOfHistory: func() { repairFullDisk(srv) },
-		LoadsSnapshot:   func() bool { return srv.replica.LoadsSnapshot() },
-		SpaceOf: func(node uint64) (int64, bool) {
-			status, ok := srv.group.RecentStatus(node)
-			return status.SnapshotSpaceBytes, ok
-		},
-		HasQuorumWithout: func(node uint64) bool { return hasQuorumWithout(srv, node) },
-		IsVoter: func() bool {
-			membership := srv.replica.Membership()
-			role, _ := membership.Role(srv.replica.ID())
-			return role == replica.Voter
-		},
+		AbortBackups: func(historyBytesMin int64) { srv.admin.AbortBackups(historyBytesMin) },
 	}
-	srv.cacheDisk.Measure()
+	srv.cacheDisk.Measure(true)
 	srv.importer.SetMachine(srv.machine)
 	srv.shards.SetMachine(srv.machine)
 	srv.clients.Attach(srv.machine)
 	heartbeat, election := origin.Timing.Ticks()
 	rep, err := replica.Open(replica.Options{
-		AdmitSnapshot:        srv.cacheDisk.AdmitSnapshot,
+		AdmitSnapshot:        func(node uint64) error { return admitSnapshot(srv, node) },
 		OnNoSpaceForSnapshot: srv.cacheDisk.OnNoSpaceForSnapshot,
 		BorrowSpace:          srv.diskSpace.BorrowBallast,
 		TickInterval:         members.Tick,
@@ -175,13 +164,26 @@ func (a machineAdapter) replaceState(load func() error) error {
 // Prepare pins the current state for a snapshot.
 func (a machineAdapter) Prepare() (replica.SnapshotSource, error) { return a.Machine.Prepare() }
 
-// hasQuorumWithout reports whether enough voters other than node have answered recently.
-func hasQuorumWithout(srv *Server, node uint64) bool {
+func diskFacts(srv *Server) cachedisk.Node {
+	n := cachedisk.Node{IsCache: srv.writer.Evicts(), IsStartingUp: srv.readiness.startingUp.Load()}
+	if n.IsCache && srv.group.Running() {
+		n.IsVoter = slices.Contains(srv.replica.Membership().Voters, srv.replica.ID())
+		n.LoadsSnapshot, n.LogBytes = srv.replica.LoadsSnapshot(), srv.replica.LogBytes()
+	}
+	return n
+}
+
+// admitSnapshot delays no snapshot that the quorum needs, since no history could be compacted.
+func admitSnapshot(srv *Server, node uint64) error {
 	voters, answering := srv.replica.Membership().Voters, 0
 	for _, id := range voters {
 		if _, ok := srv.group.RecentStatus(id); id == srv.replica.ID() || ok && id != node {
 			answering++
 		}
 	}
-	return answering > len(voters)/2
+	if answering <= len(voters)/2 {
+		return nil
+	}
+	status, hasAnswered := srv.group.RecentStatus(node)
+	return srv.cacheDisk.AdmitSnapshot(node, status.SnapshotSpaceBytes, hasAnswered)
 }

@@ -5,7 +5,7 @@
 // space falls toward free-space-reserve, where writes are refused, the cache gives up in turn:
 //
 //  1. segments of the log: see logFileBytesMax;
-//  2. garbage, below marginBytes;
+//  2. garbage, below garbageMarginBytes;
 //  3. what it retains for others: the history of a slow reader, below historyMarginBytes; the log
 //     of a slow member, backups of that history, and the files that a repair has set aside, below
 //     lastResortBytes.
@@ -13,18 +13,18 @@
 // While it has such history, the cache borrows that margin from the reserve. So a reader loses its
 // position only where writes would otherwise be refused, and these go on while the space is freed.
 //
-// Governor.Start starts a goroutine for each step, since the first two may take long. They exit
-// when its context is done, and Wait waits for them.
+// The function decide has all these rules. Governor.Start starts a goroutine for each step, since
+// the first two may take long. They exit when its context is done, and Wait waits for them.
 package cachedisk
 
 import (
 	"context"
 	"log/slog"
-	"math"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
@@ -32,8 +32,16 @@ import (
 )
 
 const (
+	// LogEntryOverheadBytes covers the headers and the padding of a record with one entry.
+	LogEntryOverheadBytes = 176
+
 	checkInterval = 100 * time.Millisecond
 	sweepInterval = time.Second
+
+	// While writes are refused, no trigger fires. Garbage is then reclaimed after each pause, which
+	// is a multiple of the last run, since a run may rewrite the whole store.
+	fullPauseMin    = 3 * time.Second
+	fullPauseFactor = 4
 
 	// A step is repeated when another 1/repeatDivisor of the spare space has been used. So a
 	// cache that stays short of space works in proportion to its writes.
@@ -41,50 +49,49 @@ const (
 	repeatBytesMin = 16 << 20
 )
 
-// Governor frees the disk space of one node.
+// PauseMove spreads the move of a segment full of popular pages, which all members do at once.
+func PauseMove() { time.Sleep(3 * time.Millisecond) }
+
+// Node has the facts that come from the other parts of the server.
+type Node struct {
+	IsCache, IsStartingUp  bool // during startup it may not know the group's directives yet
+	IsVoter, LoadsSnapshot bool
+	LogBytes               int64 // of the Raft log
+}
+
+// Governor gathers the input of decide for one node, and carries out the plan.
 type Governor struct {
-	Conf             *conf.Set
-	Log              *slog.Logger
-	Machine          *sm.Machine
-	Disk             *diskspace.Disk
-	IsCache          func() bool // during startup it may not know the group's directives yet
-	IsStartingUp     func() bool
-	IsVoter          func() bool            // is called only after startup
-	LoadsSnapshot    func() bool            // likewise
-	HasQuorumWithout func(node uint64) bool // is called only on the leader
-	CompactLog       func()                 // must not block
-	CompactHistory   func(rev uint64)       // likewise
-	AbortBackups     func(historyBytesMin int64)
-	OnFullOfHistory  func()                                            // a snapshot has not fitted next to the history of slow readers
-	SpaceOf          func(node uint64) (bytes int64, hasAnswered bool) // for a snapshot; 0 if it is not known
+	Conf           *conf.Set
+	Log            *slog.Logger
+	Machine        *sm.Machine
+	Disk           *diskspace.Disk
+	Node           func() Node
+	CompactLog     func()           // must not block
+	CompactHistory func(rev uint64) // likewise
+	AbortBackups   func(historyBytesMin int64)
+	Repair         func()
+	IsFull         atomic.Bool // the disk or the quota refuses writes, also in a store
 
-	freeBytes  atomic.Int64 // at the last Measure
-	spareBytes atomic.Int64 // free space above the reserve
-	isShort    atomic.Bool
-	done       sync.WaitGroup
+	last atomic.Pointer[measurement] // not nil after Measure
+	done sync.WaitGroup
 
-	snapshotWaits           atomic.Bool // for dropHistory
-	snapshotHasFailed       atomic.Bool // for OnFullOfHistory
-	snapshotMu              sync.Mutex
-	hasCompactedForSnapshot bool
-	snapshotDelayedAt       time.Time
-	shortages               shortages
+	snapshotWaits, snapshotHasFailed atomic.Bool
+	delays                           snapshotDelays
 
 	// Each of these belongs to the goroutine of its step.
-	sweptAt                      time.Time
-	stuckAtRev                   uint64
-	stuckSince                   time.Time
-	reclaimAfter                 time.Time
-	reclaim, history, lastResort trigger
+	sweptAt, reclaimAfter, fullAfter, stuckSince time.Time
+	stuckAtRev                                   uint64
+	reclaim, history, lastResort                 trigger
+}
+
+type measurement struct {
+	facts facts
+	plan  plan
 }
 
 // Start starts the goroutines.
 func (g *Governor) Start(ctx context.Context) {
-	// The last process may have used the reserve for history, which may be garbage by now.
-	if g.Measure(); g.spareBytes.Load() < lastResortBytes && g.overheadBytes() > lastResortBytes {
-		g.Disk.BorrowedBytes.Store(historyMarginBytes(g.Conf.View()))
-	}
-	g.borrowReserve()
+	g.Measure(true)
 	for _, step := range []func(context.Context){g.moveValues, g.reclaimGarbage, g.dropRetained} {
 		g.done.Go(func() {
 			for {
@@ -103,36 +110,65 @@ func (g *Governor) Start(ctx context.Context) {
 func (g *Governor) Wait() { g.done.Wait() }
 
 // IsShort reports whether this node is a cache that should spend writes to save space.
-func (g *Governor) IsShort() bool { return g.isShort.Load() }
+func (g *Governor) IsShort() bool { return g.last.Load().plan.reclaimsGarbage }
 
-// FreeBytes returns the free space of a cache, without waiting for its disk.
-func (g *Governor) FreeBytes() int64 { return g.freeBytes.Load() }
+// FreeBytes returns the free space of a cache, or 0. It does not wait for the disk.
+func (g *Governor) FreeBytes() int64 { return g.last.Load().facts.freeBytes }
 
-// Measure reads the free space, and passes the limit for segments to the state machine.
-func (g *Governor) Measure() {
-	view, movable := g.Conf.View(), g.Machine.MovableLogFileBytes()
-	var limit, spare int64 = 0, math.MaxInt64
-	if isCache := g.IsCache(); isCache || movable > 0 || g.IsStartingUp() {
-		if free, err := diskspace.Free(view.String("dir")); err == nil {
-			if g.freeBytes.Store(free); isCache || movable > 0 {
-				spare = free - g.Disk.ReserveBytes()
-			}
-			if isCache && spare >= marginBytes(view) {
-				limit = logFileBytesMax(view, free+movable)
-			}
-		}
-	}
-	g.spareBytes.Store(spare)
-	g.isShort.Store(spare < marginBytes(view))
-	g.Machine.SetLogFileBytesMax(limit)
+// OnNoSpaceForSnapshot is called when the file of a snapshot has filled this member's disk.
+func (g *Governor) OnNoSpaceForSnapshot() { g.snapshotHasFailed.Store(true) }
+
+// AdmitSnapshot returns an error if the snapshot for a member should be attempted again after
+// history has been compacted. spaceBytes is 0 if the member has not reported its space.
+func (g *Governor) AdmitSnapshot(node uint64, spaceBytes int64, hasAnswered bool) error {
+	f := g.last.Load().facts
+	f.receiverBytes = spaceBytes
+	compacts, err := g.delays.admit(decide(&f), node, hasAnswered, time.Now())
+	g.snapshotWaits.CompareAndSwap(false, compacts)
+	return err
 }
 
-// moveValues returns when no segment is due. A move needs space at first, since the log may still
-// have the segment too, so the last of it is left to reclaimGarbage.
+// Measure makes a plan. The server calls it before Start, so that startup can limit segments.
+func (g *Governor) Measure(isFirstCheck bool) {
+	view := g.Conf.View()
+	limits := commit.LimitsOf(view)
+	f := facts{Node: g.Node(), isFirstCheck: isFirstCheck, reserveBytes: view.Bytes("free-space-reserve"),
+		dataBytesMax: limits.DataBytesMax, historyBytesMax: commit.HistoryDiskBytesMax(view),
+		mayLeaveValuesInLog: !limits.ExceedsMemory() && view.Bytes("quota-bytes") == 0, mayCompact: view.String("compaction") != "off",
+		borrowedBytes: g.Disk.BorrowedBytes.Load(), movableBytes: g.Machine.MovableLogFileBytes()}
+	if f.IsCache || f.movableBytes > 0 || f.IsStartingUp {
+		g.readSizes(&f)
+	}
+	p := decide(&f)
+	g.last.Store(&measurement{f, p})
+	g.Disk.BorrowedBytes.Store(p.borrowedBytes)
+	g.Machine.SetLogFileBytesMax(p.logFileBytesMax)
+}
+
+func (g *Governor) readSizes(f *facts) {
+	free, err := diskspace.Free(g.Conf.String("dir"))
+	f.freeBytes, f.isMeasured = free, err == nil
+	hasFailed := g.snapshotHasFailed.Swap(false)
+	defer g.Machine.RUnlock()
+	if !g.Machine.RLock() {
+		return
+	}
+	store := g.Machine.Space().Store
+	f.dataBytes, f.historyBytes = store.DataMemory().Size(), store.HistoryDiskBytes()
+	if f.isFirstCheck || f.historyBytes > f.historyBytesMax+lastResortBytes { // it takes Pebble's lock
+		f.fileBytes = int64(store.DiskUsed())
+	}
+	if hasFailed && store.Revision() != g.stuckAtRev {
+		g.stuckAtRev, g.stuckSince = store.Revision(), time.Now()
+	}
+	f.isStuck = hasFailed && time.Since(g.stuckSince) >= shortageTimeMin
+}
+
+// moveValues returns when no segment is due.
 func (g *Governor) moveValues(ctx context.Context) {
-	for moved := true; moved && ctx.Err() == nil && g.spareBytes.Load() > 0 && (g.IsCache() || !g.IsStartingUp()); {
+	for moved := true; moved && ctx.Err() == nil && g.last.Load().plan.sweepsSegments; {
 		var err error
-		if moved = false; g.spareBytes.Load() >= lastResortBytes {
+		if moved = false; g.last.Load().plan.movesValues {
 			moved, err = g.Machine.MoveLogValues(ctx.Done())
 		}
 		if !moved && time.Since(g.sweptAt) >= sweepInterval {
@@ -146,45 +182,66 @@ func (g *Governor) moveValues(ctx context.Context) {
 
 // reclaimGarbage works at most half of the time.
 func (g *Governor) reclaimGarbage(ctx context.Context) {
-	began := time.Now()
-	if began.Before(g.reclaimAfter) || !g.reclaim.fires(g.spareBytes.Load(), marginBytes(g.Conf.View())) {
+	began, last := time.Now(), g.last.Load()
+	isFull := g.IsFull.Load() && began.After(g.fullAfter)
+	if !isFull && (began.Before(g.reclaimAfter) || !g.reclaim.fires(last.plan.spareBytes, last.facts.garbageMarginBytes())) {
 		return
 	}
 	g.logFailure(g.Machine.Reclaim(ctx, func() uint64 {
 		free, _ := diskspace.Free(g.Conf.String("dir")) // 0 after an error
-		if spare := free - g.Disk.ReserveBytes(); spare > 0 && !g.IsStartingUp() {
+		if spare := free - g.Disk.ReserveBytes(); spare > 0 && !isFull && !g.Node().IsStartingUp {
 			return uint64(spare) // using the reserve would refuse writes
 		}
 		return uint64(max(0, free))
 	}))
 	g.reclaimAfter = time.Now().Add(time.Since(began))
+	if isFull {
+		g.fullAfter = time.Now().Add(max(fullPauseMin, fullPauseFactor*time.Since(began)))
+	}
 }
 
 // dropRetained also measures for the other steps.
 func (g *Governor) dropRetained(context.Context) {
-	g.borrowReserve()
-	g.Measure()
+	g.Measure(false)
 	g.Disk.CheckIfFull()
-	if g.snapshotHasFailed.Swap(false) && g.hasSurplusHistory() && g.isStuck() {
-		g.OnFullOfHistory()
+	g.carryOut(g.last.Load().facts, g.last.Load().plan)
+}
+
+func (g *Governor) carryOut(f facts, p plan) {
+	if p.repairs {
+		g.Repair()
 	}
-	if g.IsStartingUp() {
+	if f.IsStartingUp {
 		return
 	}
-	// The space of a snapshot comes back by itself, and no compaction makes it smaller.
-	if !g.LoadsSnapshot() && g.history.fires(g.spareBytes.Load(), historyMarginBytes(g.Conf.View())) || g.snapshotWaits.Swap(false) {
-		g.dropHistory()
+	isDue := !f.LoadsSnapshot && g.history.fires(p.spareBytes, f.historyMarginBytes())
+	if g.snapshotWaits.Swap(false) && p.compactionHelps || isDue && p.compactsHistory {
+		g.dropHistory(f.historyBytesMax)
 	}
-	if !g.lastResort.fires(g.spareBytes.Load(), lastResortBytes) {
-		return
+	isDue = g.lastResort.fires(p.spareBytes, lastResortBytes)
+	if isDue && p.compactsLog {
+		g.CompactLog()
 	}
-	g.CompactLog()
-	g.abortBackupsOfHistory()
-	if dir := g.Conf.String("dir"); datadir.HasDamagedCopy(dir) {
+	if isDue && p.abortsBackups { // those that hold much history which the cache has compacted
+		g.AbortBackups(max(f.historyBytes, f.historyBytesMax) + lastResortBytes)
+	}
+	if dir := g.Conf.String("dir"); isDue && p.deletesDamagedCopy && datadir.HasDamagedCopy(dir) {
 		g.Log.Warn("Deleting the damaged files that a repair has set aside, since the cache needs their space")
 		if err := datadir.DeleteDamagedCopy(dir); err != nil {
 			g.Log.Warn("could not delete the damaged files", "err", err)
 		}
+	}
+}
+
+func (g *Governor) dropHistory(remainingBytes int64) {
+	var rev uint64
+	if g.Machine.RLock() {
+		rev = g.Machine.Space().Store.RevisionBeforeBytes(remainingBytes)
+	}
+	g.Machine.RUnlock()
+	if rev > 0 {
+		g.Log.Warn("Compacting history that a slow reader may still need, since the cache needs its disk space", "revision", rev)
+		g.CompactHistory(rev)
 	}
 }
 
