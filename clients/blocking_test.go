@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/lib/need"
 	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
@@ -384,11 +385,11 @@ func TestBlockedTimeout(t *testing.T) {
 			if took < timeout {
 				t.Errorf("a timeout of %v came after %v", timeout, took)
 			}
-			if delay = min(delay, took-timeout); delay <= 50*time.Millisecond {
+			if delay = min(delay, took-timeout); delay <= need.Latency(50*time.Millisecond) {
 				break
 			}
 		}
-		if delay > 50*time.Millisecond {
+		if delay > need.Latency(50*time.Millisecond) {
 			t.Errorf("a timeout of %v came %v late", timeout, delay)
 		}
 	}

@@ -159,7 +159,7 @@ func TestInvalidJSONRequests(t *testing.T) {
 func TestWatchedKeysOfTwoSlots(t *testing.T) {
 	t.Parallel()
 	s := &Session{svc: &Service{machine: &sm.Machine{}}}
-	fieldOf[atomic.Pointer[slot.Table]](s.svc.machine, "slotTable").Store(&slot.Table{Self: 1})
+	fieldOf[atomic.Pointer[slot.Table]](s.svc.machine, "slotTable").Store(&slot.Table{Self: 1, Shards: []slot.Shard{{ID: 1}}})
 	s.transaction.begin()
 	s.transaction.watch([]sm.WatchGuard{{Key: []byte("a")}, {Key: []byte("b")}})
 	if _, err := s.slotOf(&commandEntry{FullName: "exec"}, nil); err != command.ErrCrossSlot {

@@ -15,7 +15,8 @@ import (
 // stoppedShard returns a stopped node that is handing off slots.
 func stoppedShard(t *testing.T, options ...string) *testNode {
 	n := stoppedNode(t, options...)
-	fieldOf[atomic.Pointer[slot.Table]](n.machine, "slotTable").Store(&slot.Table{Self: 1, Handoff: &slot.Move{}})
+	table := &slot.Table{Self: 1, Shards: []slot.Shard{{ID: 1}, {ID: 2}}, Handoff: &slot.Move{Peer: 2}}
+	fieldOf[atomic.Pointer[slot.Table]](n.machine, "slotTable").Store(table)
 	return n
 }
 

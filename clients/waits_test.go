@@ -7,13 +7,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/internal/replyqueue"
 	"github.com/redoubt-db/redoubt/clients/internal/waits"
-	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/test/lib/process"
@@ -83,10 +81,9 @@ var waitRows = map[waits.Reason]waitRow{
 		n.keyLocks.Set(1, []mvcc.ReadSetKey{{Key: []byte("k")}}, true)
 		return func() { n.keyLocks.Set(1, nil, false) }
 	}},
-	waits.MovingSlot: {pipeline: "FLUSHDB", hold: func(n *testNode, _ *steppedClient) func() {
-		table := fieldOf[atomic.Pointer[slot.Table]](n.machine, "slotTable")
-		table.Store(&slot.Table{Self: 1, Handoff: &slot.Move{}})
-		return func() { table.Store(nil) }
+	waits.MovingSlot: {pipeline: "FLUSHDB", hold: func(_ *testNode, c *steppedClient) func() {
+		end := beginWait(c.Session, waits.MovingSlot) // TestFlushWaitsForHandoff gets there through a slot table
+		return func() { end(nil) }
 	}},
 	waits.HandOver: {pipeline: "SET k v", hold: func(_ *testNode, c *steppedClient) func() {
 		holdSession(c.Session, drainReplies)

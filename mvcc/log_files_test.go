@@ -19,6 +19,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/redoubt-db/redoubt/test/lib/need"
 )
 
 // testLog appends entries to segments. It syncs nothing, and removes each segment when it begins
@@ -458,7 +460,7 @@ func TestSlowSnapshotKeepsNoReplacedTables(t *testing.T) {
 		p.write(1)
 		check(t, p.Reclaim(t.Context(), func() uint64 { return 1 << 30 }))
 		for began := time.Now(); p.db.Metrics().Table.ZombieCount > 0; runtime.Gosched() { // Pebble's statistics keep some briefly
-			if time.Since(began) > 10*time.Second {
+			if time.Since(began) > need.Latency(10*time.Second) {
 				t.Fatal("replaced tables are kept")
 			}
 		}

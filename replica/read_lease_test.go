@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/lib/need"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
@@ -49,7 +50,7 @@ func TestLeases(t *testing.T) {
 		if err := g.replicas[0].Transfer(soon(t), g.replicas[leader].ID()); err != nil {
 			t.Fatal(err)
 		}
-		if took := time.Since(start); took > g.replicas[0].electionTimeout()/2 {
+		if took := time.Since(start); took > need.Latency(g.replicas[0].electionTimeout()/2) {
 			t.Errorf("the transfer took %v", took)
 		}
 		process.Eventually(t, func() error {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/replica/disk"
 	"github.com/redoubt-db/redoubt/test/lib/memdisk"
+	"github.com/redoubt-db/redoubt/test/lib/need"
 )
 
 func numbers(n int) []string {
@@ -323,7 +324,7 @@ func TestCloseUnderLoad(t *testing.T) {
 	for round := 0; round < rounds && took > limit; round++ {
 		took = closeUnderLoad(t)
 	}
-	if took > limit {
+	if took > need.Latency(limit) {
 		t.Errorf("Close took %v", took)
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/test/lib/need"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/race"
 	"github.com/redoubt-db/redoubt/test/lib/simulate"
@@ -55,7 +56,7 @@ func TestDeferredSyncFollowsInTime(t *testing.T) {
 			before, began := n.replica.SyncTimes(), time.Now()
 			c.MustDo(t, "INCR", "n")
 			process.Await(t, "a sync", func() bool { return n.replica.SyncTimes().Count > before.Count })
-			if delay := time.Since(began) - (n.replica.SyncTimes().Sum - before.Sum); delay > 100*time.Millisecond {
+			if delay := time.Since(began) - (n.replica.SyncTimes().Sum - before.Sum); delay > need.Latency(100*time.Millisecond) {
 				return fmt.Errorf("the sync began after %v", delay)
 			}
 		}

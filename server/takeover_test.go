@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/lib/need"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
@@ -86,7 +87,7 @@ func TestTakeoverEndsAtShutdown(t *testing.T) {
 	if ma.awaitEarlierTerms() {
 		t.Error("the read succeeded without a quorum")
 	}
-	if took := time.Since(began); took > 5*time.Second {
+	if took := time.Since(began); took > need.Latency(5*time.Second) {
 		t.Errorf("the takeover waited for %s after the shutdown", took)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -23,7 +24,9 @@ func TestWriteErrorsAreRateLimited(t *testing.T) {
 
 // TestWriteErrorsBackOff: a failed write is not retried at once, and the delay ends when nothing
 // has failed for a while.
-func TestWriteErrorsBackOff(t *testing.T) {
+func TestWriteErrorsBackOff(t *testing.T) { synctest.Test(t, checkBackOff) }
+
+func checkBackOff(t *testing.T) {
 	tr := &writeErrorThrottle{log: slog.New(slog.DiscardHandler)}
 	began := time.Now()
 	tr.backOff()

@@ -123,7 +123,8 @@ const connectionEnds = 6 * time.Second
 
 // servedBySnapshot returns false if the client was told that its reply was lost.
 func servedBySnapshot(t *testing.T) (served bool) {
-	r := form(t, 3)
+	r := form(t, 3, "--write-timeout", "120000") // the pop may wait for a second snapshot
+	defer r.Close()
 	leader, err := r.Leader()
 	r.must(err)
 	away := r.Nodes[2]
@@ -141,7 +142,7 @@ func servedBySnapshot(t *testing.T) (served bool) {
 		}
 	}
 	away.Resume()
-	c.Deadline(time.Now().Add(askMax))
+	c.Deadline(time.Now().Add(2 * startMax)) // the snapshot has over 70 MB
 	reply, err := c.Read()
 	r.must(err)
 	switch got := reply.String(); {

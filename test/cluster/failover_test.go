@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/lib/need"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
@@ -115,7 +116,7 @@ func TestFailover(t *testing.T) {
 	slices.Sort(pauses)
 	t.Logf("%d kills, %d clients, %d requests: pause p50 %s, max %s", *kills, *clients, l.total.Load(), pauses[len(pauses)/2],
 		pauses[len(pauses)-1])
-	if longest := pauses[len(pauses)-1]; longest > *pause {
+	if longest := pauses[len(pauses)-1]; longest > need.Latency(*pause) {
 		t.Errorf("the longest pause was %s, want at most %s", longest, *pause)
 	}
 }
@@ -189,14 +190,15 @@ func TestReadsAndLeasesInAnOutage(t *testing.T) {
 			began := time.Now()
 			c.Deadline(began.Add(askMax))
 			reply, _ := c.Do("GET", "a")
-			if took := time.Since(began); !strings.HasPrefix(reply.Text, "NOQUORUM ") || took > readMax+3*time.Second {
+			if took := time.Since(began); !strings.HasPrefix(reply.Text, "NOQUORUM ") ||
+				took > need.Latency(readMax+3*time.Second) {
 				t.Errorf("read %d: %s, after %v", i, reply, took)
 			}
 		})
 		for range 5 { // some of them in the same loop iteration as reads that wait
 			began := time.Now()
 			local.Deadline(began.Add(askMax))
-			if reply, err := local.Do("GET", "a"); err != nil || reply.Text != "1" || time.Since(began) > readMax/2 {
+			if reply, err := local.Do("GET", "a"); err != nil || reply.Text != "1" || time.Since(began) > need.Latency(readMax/2) {
 				t.Fatalf("beside read %d, a READONLY one: %s (%v), after %v", i, reply, err, time.Since(began))
 			}
 		}
@@ -245,7 +247,7 @@ func TestNoQuorum(t *testing.T) {
 			t.Errorf("write %d without a quorum: %s", i, a)
 		}
 	}
-	if took := time.Since(began); took > 9*time.Second {
+	if took := time.Since(began); took > need.Latency(9*time.Second) {
 		t.Errorf("8 writes took %v with a write-timeout of 500 ms", took)
 	}
 	if last := answers[len(answers)-1]; !strings.HasPrefix(last, "(error) NOQUORUM ") {

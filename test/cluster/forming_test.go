@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/lib/need"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
@@ -30,7 +31,7 @@ func TestInitialCluster(t *testing.T) {
 	}
 	r.must(r.AwaitVoters(3))
 	r.expect(r.Nodes[1], "OK", "SET", "a", "b")
-	if took := time.Since(began); took > firstWriteMax {
+	if took := time.Since(began); took > need.Latency(firstWriteMax) {
 		t.Errorf("the first replicated write was there after %s, want %s", took, firstWriteMax)
 	} else {
 		t.Logf("the first replicated write was there after %s", took)

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/lib/need"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
@@ -41,7 +42,7 @@ func TestExpiryAfterKilledScript(t *testing.T) {
 		}
 		began := time.Now()
 		process.Await(t, "time continues", func() bool { return !isFrozen() })
-		if time.Since(began) > lockTimeout*3/4 && time.Since(killedAt) < 2*lockTimeout { // a slower machine proves nothing
+		if time.Since(began) > need.Latency(lockTimeout*3/4) && time.Since(killedAt) < 2*lockTimeout { // a slower machine proves nothing
 			t.Errorf("with %d members, time continued only after %s", size, time.Since(killedAt))
 		}
 		r.Close()

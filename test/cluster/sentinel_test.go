@@ -115,7 +115,7 @@ func followsLeader(t *testing.T, r *rig, port func(*Node) int) {
 		clients[n] = c
 	}
 	r.expect(leader, "OK", "RAFT", "TRANSFER", fmt.Sprint("127.0.0.1:", port(follower)))
-	if took := finds("behind a transfer", follower); took > downAfter {
+	if took := finds("behind a transfer", follower); took > need.Latency(downAfter) {
 		t.Errorf("the Sentinel follows a transfer after %s, want %s", took, downAfter)
 	}
 	follower.Kill()

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/lib/need"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
@@ -161,7 +162,7 @@ func TestBlockedKeepTimeoutThroughMoves(t *testing.T) {
 	}
 	for _, d := range []*talk.Client{popper, follower} {
 		asked := time.Now()
-		if d.Match("", "nil"); time.Since(asked) > timeout/2 {
+		if d.Match("", "nil"); time.Since(asked) > need.Latency(timeout/2) {
 			t.Errorf("a timeout of %s ends after %s", timeout, time.Since(began))
 		}
 	}

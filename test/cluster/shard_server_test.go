@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/lib/messages"
+	"github.com/redoubt-db/redoubt/test/lib/need"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
@@ -80,7 +81,7 @@ func TestFrozenShardDelaysPublishersOnce(t *testing.T) {
 	c.Match("PUBLISH news 2", "1")
 	began := time.Now()
 	c.Match("PUBLISH news 3", "1", "PUBLISH news 4", "1", "PUBLISH news 5", "1")
-	if took := time.Since(began); took > 2500*time.Millisecond {
+	if took := time.Since(began); took > need.Latency(2500*time.Millisecond) {
 		t.Errorf("later messages took %v", took)
 	}
 	c.Match("PUBSUB NUMSUB news", "<news 1>", "INFO keyspace", ".*db0:keys=.*")
@@ -105,7 +106,7 @@ func TestFrozenShardDelaysScriptsOnce(t *testing.T) {
 		c.Match("EVALSHA "+hashOf("unknown")+" 1 a", "NOSCRIPT.*")
 		took += time.Since(began)
 	}
-	if took > 1500*time.Millisecond {
+	if took > need.Latency(1500*time.Millisecond) {
 		t.Errorf("later searches for a script took %v", took)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/shards"
+	"github.com/redoubt-db/redoubt/test/lib/need"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
@@ -21,7 +22,7 @@ func TestFirstSubscriberWaitsForNoOtherShard(t *testing.T) {
 	c.Match("PUBLISH news 0", "0")
 	one.Pause()
 	began := time.Now()
-	if there.Match("SUBSCRIBE news", "<subscribe news 1>"); time.Since(began) > 750*time.Millisecond {
+	if there.Match("SUBSCRIBE news", "<subscribe news 1>"); time.Since(began) > need.Latency(750*time.Millisecond) {
 		t.Errorf("SUBSCRIBE took %v", time.Since(began))
 	}
 	c.Send("PUBLISH", "news", "1")
@@ -167,7 +168,7 @@ func TestWaitKeepsItsTimeoutAndItsWrites(t *testing.T) {
 	leader.Pause()
 	defer leader.Resume()
 	began := time.Now()
-	if c.Match("WAIT 2 50", "1", "WAITAOF 1 1 50", "<0 0>"); time.Since(began) > 3*time.Second {
+	if c.Match("WAIT 2 50", "1", "WAITAOF 1 1 50", "<0 0>"); time.Since(began) > need.Latency(3*time.Second) {
 		t.Errorf("two timeouts of 50 ms took %v", time.Since(began))
 	}
 	confirmed.Match("WAIT 2 0", "2")

@@ -80,9 +80,9 @@ func (r *rig) fill(n *Node) {
 	r.t.Helper()
 	c := wire.MustDial(r.t, n.Addr())
 	defer c.Close()
-	c.Deadline(time.Now().Add(startMax))
 	value := strings.Repeat("x", bigValue)
 	for i := range bigWrites {
+		c.Deadline(time.Now().Add(startMax))
 		_, err := c.Do("SET", fmt.Sprintf("big:%d", i%10), value)
 		r.must(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
+	"github.com/redoubt-db/redoubt/test/lib/need"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/talk"
 	"github.com/redoubt-db/redoubt/test/lib/wire"
@@ -78,7 +79,7 @@ type cache struct {
 
 func newCache(t *testing.T, voters, megabytes int) *cache {
 	if os.Getenv(namespaceVariable) == "" {
-		t.Skip("only root can make a small disk")
+		need.Missing(t, "only root can make a small disk")
 	}
 	noise, source := make([]byte, 64<<20), rand.NewChaCha8([32]byte{})
 	_, _ = source.Read(noise) // never fails

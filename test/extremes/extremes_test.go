@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/lib/need"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
@@ -197,7 +198,7 @@ func TestManyNamesOfChanges(t *testing.T) {
 	for names, want := range map[int]string{100: "nil", 20_000: "request-steps-max"} {
 		began, args := time.Now(), slices.Concat([]string{"XREAD", "STREAMS"}, times(names, fmt.Sprint("__changes+keys__:none", names)),
 			times(names, "0"))
-		if got := n.do(args); !strings.Contains(got, want) || time.Since(began) > replyIn/4 {
+		if got := n.do(args); !strings.Contains(got, want) || time.Since(began) > need.Latency(replyIn/4) {
 			t.Errorf("%d names: %s after %s, want %s", names, got, time.Since(began), want)
 		}
 	}

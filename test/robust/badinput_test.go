@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/lib/need"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/talk"
 	"github.com/redoubt-db/redoubt/test/lib/wire"
@@ -81,7 +82,7 @@ func TestQueryBufferLimit(t *testing.T) {
 	if got := rest(t, conn); got != "" {
 		t.Errorf("the client was told %.80q, Redis says nothing", got)
 	}
-	if worst := stop(); worst > stallMax {
+	if worst := stop(); worst > need.Latency(stallMax) {
 		t.Errorf("a neighbour waited %s", worst)
 	}
 	talk.Dial(t, srv.Addr).Want("PING", "PONG")
@@ -114,7 +115,7 @@ func TestRandomBytes(t *testing.T) {
 		})
 	}
 	all.Wait()
-	if worst := stop(); worst > stallMax {
+	if worst := stop(); worst > need.Latency(stallMax) {
 		t.Errorf("a neighbour waited %s", worst)
 	}
 	talk.Dial(t, srv.Addr).Want("PING", "PONG")
@@ -163,7 +164,7 @@ func TestClientThatNeverReads(t *testing.T) {
 		conn := nonReadingConn(t, srv.Addr)
 		send(conn, first+strings.Repeat(bulk("GET", "big"), 1000))
 		process.Await(t, "the client is disconnected", func() bool { return !strings.Contains(clients(c), conn.LocalAddr().String()) })
-		if worst := stop(); worst > stallMax {
+		if worst := stop(); worst > need.Latency(stallMax) {
 			t.Errorf("a neighbour waited %s", worst)
 		}
 		conn.Close()
@@ -222,7 +223,7 @@ func TestNonReadingClientWithoutLimit(t *testing.T) {
 	if n, err := io.CopyN(io.Discard, conn, want); err != nil {
 		t.Errorf("%d of %d bytes came: %v", n, want, err)
 	}
-	if worst := stop(); worst > stallMax {
+	if worst := stop(); worst > need.Latency(stallMax) {
 		t.Errorf("a neighbour waited %s", worst)
 	}
 	if peak := srv.PeakRSS(); peak > memoryMax {
@@ -264,7 +265,7 @@ func TestPipelineWithoutReading(t *testing.T) {
 	if want := strings.Repeat("+OK\r\n", total); string(replies) != want {
 		t.Error("not all replies are +OK")
 	}
-	if worst := stop(); worst > stallMax {
+	if worst := stop(); worst > need.Latency(stallMax) {
 		t.Errorf("a neighbour waited %s", worst)
 	}
 	if peak := srv.PeakRSS(); peak > memoryMax {

@@ -11,15 +11,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/lib/need"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 const (
 	startMax = time.Minute
-	stopMax  = 2 * time.Second // the promised limit for the end after SIGTERM
-	replyMax = time.Minute     // until something hangs
+	replyMax = time.Minute // until something hangs
 )
+
+var stopMax = need.Latency(2 * time.Second) // the promised limit for the end after SIGTERM
 
 // binary is the server under test, built once for all tests of this package.
 var binary string

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/redoubt-db/redoubt/test/cluster"
+	"github.com/redoubt-db/redoubt/test/lib/need"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/talk"
 	"github.com/redoubt-db/redoubt/test/lib/wire"
@@ -33,7 +34,7 @@ func smallDisk(t *testing.T, size string) string {
 		err = unix.Mount("tmpfs", dir, "tmpfs", 0, "size="+size)
 	}
 	if err != nil {
-		t.Skipf("only root can make a small disk: %v", err)
+		need.Missing(t, "only root can make a small disk: %v", err)
 	}
 	t.Cleanup(func() { unix.Unmount(dir, unix.MNT_DETACH) })
 	return dir

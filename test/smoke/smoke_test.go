@@ -18,12 +18,13 @@ import (
 
 const (
 	startMax = time.Minute
-	stopMax  = 2 * time.Second // the promised limit for the end after SIGTERM
 	replyMax = 10 * time.Second
 
 	defaultPort = 6379
 	raftPort    = 16379
 )
+
+var stopMax = need.Latency(2 * time.Second) // the promised limit for the end after SIGTERM
 
 // program is the path of the server, built once for all tests of this package.
 var program string

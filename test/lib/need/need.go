@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"testing"
+	"time"
 )
 
 // strictVariable is set by .ci/run, which installs everything.
@@ -24,6 +25,18 @@ func Count[N int | uint64](all N) N {
 		return (all + 3) / 4
 	}
 	return all
+}
+
+// idleVariable is set by `make release-check`, which runs one step at a time on an idle machine.
+const idleVariable = "REDOUBT_TEST_IDLE"
+
+// Latency returns a bar on latency if the machine is idle. A busy machine may miss any bar, so
+// elsewhere it returns a limit that only a hang reaches.
+func Latency(bar time.Duration) time.Duration {
+	if os.Getenv(idleVariable) != "" {
+		return bar
+	}
+	return max(bar, time.Minute)
 }
 
 // Program returns the path of an installed program, or ends the test with [Missing].
