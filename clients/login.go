@@ -70,7 +70,9 @@ func logInWhileLoading(s *Session, args [][]byte, local run) resp.Value {
 	if !reply.IsError() {
 		return reply
 	}
-	if bytes.Equal(reply.Text(), wrongPassword.Text()) || bytes.Equal(reply.Text(), needlessPassword.Text()) {
+	// Clients tolerate needlessPassword, so it stays unless the group has a requirepass.
+	groupHasPassword := s.svc.conf.String("masterauth") != "" && s.svc.conf.String("masteruser") == ""
+	if bytes.Equal(reply.Text(), wrongPassword.Text()) || groupHasPassword && bytes.Equal(reply.Text(), needlessPassword.Text()) {
 		return members.UsersLoadingReply
 	}
 	return reply

@@ -32,7 +32,9 @@ func (g *Group) checkGuess(c *client.Conn, address string) error {
 	if err != nil {
 		return err
 	}
-	if report.Address == address || g.Running() && h.GroupID == g.replica.Cluster() {
+	// A node without a group has had no callers, so its own configuration has led to this address.
+	own := g.Lifecycle.currentReport().GroupID
+	if report.Address == address || own == 0 || h.GroupID == own {
 		return nil
 	}
 	return errStrangerAtGuess

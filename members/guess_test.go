@@ -1,6 +1,7 @@
 package members
 
 import (
+	"io"
 	"net"
 	"net/netip"
 	"strconv"
@@ -24,6 +25,14 @@ func TestGuessLeadsOnlyToTheIntendedNode(t *testing.T) {
 	defer own.close()
 	defer strangerSite.open(t).close()
 	defer wipedSite.open(t, "--cluster-announce-ip", name).close()
+	newcomer := unopened(t, io.Discard).g
+	target := dialTarget{address: net.JoinHostPort(name, strconv.Itoa(ownSite.port))}
+	newcomer.Dialer.NoteCaller(target.address, netip.MustParseAddr("127.0.0.1"))
+	c, err := newcomer.dial(t.Context(), "", target)
+	if err != nil {
+		t.Fatalf("a node without a group: %v", err)
+	}
+	c.Close()
 	for port, want := range map[int]bool{ownSite.port: true, wipedSite.port: true, strangerSite.port: false} {
 		address := net.JoinHostPort(name, strconv.Itoa(port))
 		own.Dialer.NoteCaller(address, netip.MustParseAddr("127.0.0.1"))

@@ -78,6 +78,10 @@ func (l *Lifecycle) find() (JoinPlan, error) {
 	}
 	switch d.Action {
 	case lifecycle.Run:
+		if d.IgnoredContact != "" {
+			g.Log.Warn("Another group answers at the addresses in join. This member stays in its own group: correct join, or start "+
+				"with an empty directory to join the other group", "address", d.IgnoredContact)
+		}
 		o.GroupID = self.GroupID
 		return o, nil
 	case lifecycle.Join:

@@ -19,12 +19,12 @@ const waitGrace = 250 * time.Millisecond
 // Acks say how many members of a shard are known to have all writes of a connection.
 //
 // Every write that takes effect has a quorum, even if its shard is down by now. A write that has
-// failed counts as having no replica, but only until the connection writes again. Otherwise a
-// pooled connection would fail the locks of all its later users.
+// failed counts as having no replica, until a WAIT has reported that and the connection writes
+// again. Otherwise a pooled connection would fail the locks of all its later users.
 type Acks struct {
 	Shard                    uint64
-	IsInDoubt                bool // the outcome of a write is unknown, and no WAIT has reported that yet
-	HasFailed                bool // a write has failed, and the connection has not written since
+	IsInDoubt                bool // a write has failed or has an unknown outcome, and no WAIT has reported that yet
+	HasFailed                bool // a WAIT has reported such a write, and the connection has not written since
 	replicas                 int64
 	localDisks, replicaDisks int64
 }

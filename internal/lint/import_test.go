@@ -195,7 +195,7 @@ var mayImport = map[string]string{
 	"cmd/redoubt/internal/logfile":     "",
 	"cmd/redoubt/internal/pidfile":     "",
 	"cmd/redoubt/internal/procs":       "",
-	"cmd/redoubt/internal/reload":      "acl conf internal/memory",
+	"cmd/redoubt/internal/reload":      "acl conf",
 	"cmd/redoubt/internal/status":      "internal/client internal/health",
 	"cmd/redoubt/internal/systemd":     "",
 

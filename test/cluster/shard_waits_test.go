@@ -243,7 +243,7 @@ func TestDeadShardFailsNoLaterWait(t *testing.T) {
 		return strings.Contains(reply.Text, shards.ErrDown.Error())
 	})
 	c.Match("SET a lock", "OK", "WAIT 2 1000", "1")
-	c.Match("SET b page", "CLUSTERDOWN.*", "WAIT 1 1000", "0", "WAIT 1 1000", "0")
+	c.Match("SET b page", "CLUSTERDOWN.*", "SET a lock", "OK", "WAIT 1 1000", "0", "WAIT 1 1000", "0")
 	c.Match("SET a lock", "OK", "WAIT 1 1000", "1")
 }
 

@@ -48,6 +48,14 @@ func TestLocalMemberIgnoresAStrangerInItsOldJoin(t *testing.T) {
 	contact.MustStart(t)
 	r.must(errors.Join(local.Stop(startMax), local.Launch()))
 	r.expectFirstValue(local, "cache", "own")
+
+	r.must(local.Stop(startMax))
+	path := filepath.Join(local.Dir, "MEMBERS")
+	text, err := os.ReadFile(path)
+	ofRelease11, _, _ := strings.Cut(string(text), "join ")
+	r.must(errors.Join(err, os.WriteFile(path, []byte(ofRelease11), 0o600), local.Launch()))
+	r.expectFirstValue(local, "cache", "own")
+	r.awaitWaitReason(local, "Another group answers")
 }
 
 // copyDisk returns a function that rolls a voter back to this moment.
@@ -135,6 +143,7 @@ func TestJoiningMemberRefusesNoPassword(t *testing.T) {
 	voter.Resume()
 	r.awaitLocals(voter, n)
 	expectLoading() // it waits for its copy
+	r.refused(n, "without any password configured", "AUTH", "needless")
 	restore()
 	r.expectFirstValue(n, "k", "")
 	r.dial(n).Match("AUTH shop wrong", "WRONGPASS.*", logins[0], "OK")

@@ -108,7 +108,7 @@ func (st *stream) send(t *slot.Table, part *router.Part) {
 		st.begin(part)
 		return
 	}
-	st.acks.HasFailed = st.acks.HasFailed || mayWrite
+	st.acks.IsInDoubt = st.acks.IsInDoubt || mayWrite
 }
 
 func (st *stream) begin(part *router.Part) {
@@ -297,10 +297,7 @@ func (st *stream) Drained() {}
 func (st *stream) abort(why error, mayBeApplied bool) {
 	r, part, wasTracking := st.sender, st.part, st.isTracking
 	if part != nil {
-		if part.MayWrite() {
-			st.acks.HasFailed = true
-			st.acks.IsInDoubt = st.acks.IsInDoubt || mayBeApplied
-		}
+		st.acks.IsInDoubt = st.acks.IsInDoubt || part.MayWrite()
 		if w := r.wait(); mayBeApplied && (w == nil || !w.mayRepeat(st, why == links.ErrSilent, why == mux.ErrClosed)) {
 			part.Break(st.unreachable(why), commit.OutcomeUnknown.Encode(resp.RESP2))
 		} else {

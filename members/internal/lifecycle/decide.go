@@ -52,7 +52,8 @@ type Decision struct {
 	OldNodeID uint64 // Repair: the ID under which the group knows this node, or 0
 	DropsKeys bool   // Resume: the node may have been far behind
 
-	JoinStatus JoinStatus // of a local member, when it has carried out the action
+	JoinStatus     JoinStatus // of a local member, when it has carried out the action
+	IgnoredContact string     // of a local member: where its unchanged join leads to another group, or ""
 
 	// The node reports these to the others.
 	Backs string   // the run ID of the node that may found or resume the group

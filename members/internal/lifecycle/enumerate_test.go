@@ -14,7 +14,7 @@ var conditions = []string{"intact", "behind", "power loss", "damaged", "empty", 
 const settleSteps = 25
 
 // localJoins are the lists with which a local member restarts. Only the first is unchanged.
-var localJoins = [][]string{{"b", "a", "c"}, {"a"}, {"a", "c", "x"}, {"nowhere"}, secondGroupAddresses}
+var localJoins = [][]string{{"b", "a", "c"}, {"a"}, {"a", "c", "x"}, {"nowhere", "gone", "x"}, secondGroupAddresses}
 
 func firstMembers() []Member {
 	return []Member{{ID: 1, Address: "b"}, {ID: 2, Address: "a"}, {ID: 3, Address: "c"}}

@@ -17,7 +17,8 @@ import (
 // The copy of a store whose voters are gone may be the last one, so that waits for an operator.
 
 func (s *Situation) decideLocal() Decision {
-	if other := s.intendedGroup(); other != nil {
+	other := s.intendedGroup()
+	if other != nil && s.Self.GroupID != 0 && s.isJoinNew() {
 		return s.decideLeaving(other)
 	}
 	if s.Self.HasLeader {
@@ -30,7 +31,10 @@ func (s *Situation) decideLocal() Decision {
 		d = s.decideLocalWithoutLeader()
 	}
 	if d.Action == Wait && s.Self.State == Closed && !s.isCopy() {
-		return decision(Run, "")
+		d = decision(Run, "")
+	}
+	if other != nil && s.Self.State == Closed {
+		d.IgnoredContact = other.Contact
 	}
 	return d
 }

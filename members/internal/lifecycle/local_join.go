@@ -1,6 +1,9 @@
 package lifecycle
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // A local member's files may belong to one group while its join leads to another group:
 //
@@ -15,7 +18,7 @@ import "slices"
 type JoinStatus int
 
 const (
-	JoinUnrecorded JoinStatus = iota + 1 // the directory is new, or comes from release 0.11.0
+	JoinUnrecorded JoinStatus = iota + 1 // the directory is new, or comes from release 0.11.0; the list counts as unchanged
 	JoinConfirmed                        // the list has led to the directory's group
 	JoinEdited                           // the list has not led there yet
 )
@@ -49,30 +52,26 @@ func (s *Situation) joinNamesOwnGroup() bool {
 	}) != nil
 }
 
-// intendedGroup returns an answer from the other group that join is meant for, or nil.
+// intendedGroup returns an answer from the other group that a new list in join leads to, or nil.
+// One stray address in the list is not enough.
 func (s *Situation) intendedGroup() *Answer {
-	if s.Self.GroupID == 0 || s.JoinStatus == JoinConfirmed && !s.isCopy() {
-		return nil
-	}
 	isOther := func(a *Answer) bool {
 		return s.isConfigured(a) && a.hasData() && !s.isOwnOrSuccessor(a) && !a.IsClaimed && !s.willBeClaimed(a)
 	}
 	majority := s.find(func(a *Answer) bool { return isOther(a) && s.answersAtMajority(a.GroupID, s.configured()) })
-	switch {
-	case majority != nil && s.isJoinNew():
-		return majority
-	case s.joinNamesOwnGroup():
-		return nil
-	case !s.isJoinNew() || s.Self.State == Running:
+	if majority != nil || s.joinNamesOwnGroup() || s.Self.State == Running {
 		return majority
 	}
-	if other := s.find(isOther); other != nil {
+	if other := s.find(func(a *Answer) bool { return isOther(a) && s.listedShare(&a.Report) > 0.5 }); other != nil {
 		return other
 	}
-	// A node that refuses the password which this node's group accepts is not of that group.
-	i := slices.IndexFunc(s.Answers, func(a Answer) bool { return a.IsRefusal && s.isConfigured(&a) })
-	if i >= 0 && s.find(s.isOwnOrSuccessor) != nil {
-		return &s.Answers[i]
+	// Nodes that refuse the password which this node's group accepts are not of that group.
+	refusals := slices.DeleteFunc(slices.Clone(s.Answers), func(a Answer) bool {
+		isAboutPassword := strings.Contains(a.Err, "WRONGPASS") || strings.Contains(a.Err, "NOAUTH")
+		return !a.IsRefusal || !isAboutPassword || !s.isConfigured(&a)
+	})
+	if len(refusals) > len(s.configured())/2 && s.find(s.isOwnOrSuccessor) != nil {
+		return &refusals[0]
 	}
 	return nil
 }
@@ -86,9 +85,8 @@ func (s *Situation) decideLeaving(other *Answer) Decision {
 		return decision(Wait, "join leads to another group than that of its files, and %s refuses it: %s", other.Contact, other.Err)
 	}
 	leader := s.findLeader(func(a *Answer) bool { return a.GroupID == other.GroupID })
-	if leader == nil || !s.answersAtMajority(other.GroupID, s.configured()) && s.listedShare(&leader.Report) <= 0.5 {
-		return decision(Wait, "join leads to another group than that of its files, at %s: it joins that group when the group has a "+
-			"leader, and members at more than half of the addresses in join", other.Contact)
+	if leader == nil {
+		return decision(Wait, "join leads to another group than that of its files, at %s, and that group has no leader", other.Contact)
 	}
 	return s.decideLocalWith(leader)
 }

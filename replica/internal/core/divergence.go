@@ -72,6 +72,8 @@ func (c *Core) compareWithLeader(m *raftmsg.Message) string {
 		return fmt.Sprintf("the leader has begun that term with entry %d", m.TermStart)
 	case m.Type == raftmsg.Append && c.contradictsApplied(m.Index, m.LogTerm):
 		return fmt.Sprintf(hasEntry, m.Index, m.LogTerm)
+	case len(m.Entries) > 0 && c.contradictsApplied(m.Entries[0].Index, m.Entries[0].Term): // an older leader has no TermStart
+		return fmt.Sprintf(hasEntry, m.Entries[0].Index, m.Entries[0].Term)
 	}
 	return ""
 }

@@ -12,6 +12,7 @@ import (
 type rollback struct {
 	lostElections, newElections int // after the copy of the disks, before and after the rollback
 	newWrites                   int // before the learner is reached again
+	hasOldLeader                bool
 	restartsLearner             bool
 }
 
@@ -25,10 +26,19 @@ func TestMemberAheadOfItsLeaderStops(t *testing.T) {
 		}
 		t.Run(fmt.Sprintf("%+v", r), r.check)
 	}
+	t.Run("release 0.11.0 leads", rollback{newElections: 1, newWrites: 1, hasOldLeader: true, restartsLearner: true}.check)
 }
 
 func (r rollback) check(t *testing.T) {
 	g := newGroup(t, 1, 3, groupOptions{leases: true})
+	g.onMessage = func(m *raftmsg.Message) {
+		if r.hasOldLeader {
+			m.TermStart, m.LeaderProcess = 0, 0
+		}
+		if r.hasOldLeader && m.Type == raftmsg.Ping && m.Hint == raftmsg.Ahead {
+			m.Hint = 0
+		}
+	}
 	voters, learner := g.members[:3], g.addMember()
 	g.mustChange(voters[0], raftmsg.AddLearner, learner.id)
 	g.run(election)

@@ -30,30 +30,53 @@ func FindCopies(socket string, set *conf.Set) Copies {
 	return findCopies(inputFiles(set), unit.String(), changeTime(socket+recordSuffix))
 }
 
-// findCopies returns those files that were written after the start of the unit, are credentials, or
-// are the target of an ExecStartPre=. Such a command may have skipped a copy that was up to date.
+// findCopies returns those files that were written after the start of the unit, are in a folder
+// that systemd empties, or are the target of an ExecStartPre=. Such a command may have skipped a
+// copy that was up to date.
 func findCopies(files []string, unit string, startNanos int64) Copies {
-	var targets []string
-	for line := range strings.Lines(strings.ReplaceAll(unit, "\\\n", " ")) {
-		name, command, _ := strings.Cut(strings.TrimSpace(line), "=")
-		words := strings.Fields(command)
-		if name == "ExecStartPre" && slices.ContainsFunc(words, isCopyProgram) {
-			targets = append(targets, filepath.Clean(strings.Trim(words[len(words)-1], `'"`)))
-		}
-	}
+	targets := copyTargets(unit)
 	copies := Copies{}
 	for _, path := range files {
-		folder, changedNanos := filepath.Dir(path), changeTime(path)
-		isTarget := slices.Contains(targets, path) || slices.Contains(targets, folder)
-		if changedNanos >= startNanos || isTarget || folder == os.Getenv("CREDENTIALS_DIRECTORY") {
-			copies[path] = changedNanos
+		info, err := os.Stat(path)
+		wasWritten := err == nil && min(info.ModTime().UnixNano(), changeTime(path)) >= startNanos
+		isTarget := slices.ContainsFunc(targets, func(pattern string) bool {
+			matches, _ := filepath.Match(pattern, path)
+			return matches
+		})
+		isTemporary := slices.Contains([]string{os.Getenv("CREDENTIALS_DIRECTORY"), os.Getenv("RUNTIME_DIRECTORY")}, filepath.Dir(path))
+		if wasWritten || isTarget || isTemporary {
+			copies[path] = changeTime(path)
 		}
 	}
 	return copies
 }
 
+// copyTargets returns patterns for the files that the commands of ExecStartPre= may copy to. For
+// `cp /root/*.pem /etc/tls`, they are /etc/tls and /etc/tls/*.pem.
+func copyTargets(unit string) (patterns []string) {
+	for line := range strings.Lines(strings.NewReplacer("\\\n", " ", "'", " ", `"`, " ").Replace(unit)) {
+		commands, isBeforeStart := strings.CutPrefix(strings.TrimSpace(line), "ExecStartPre=")
+		for command := range strings.FieldsFuncSeq(commands, func(r rune) bool { return strings.ContainsRune(";&|", r) }) {
+			words := strings.Fields(command)
+			program := slices.IndexFunc(words, isCopyProgram)
+			if !isBeforeStart || program < 0 {
+				continue
+			}
+			target := words[len(words)-1]
+			patterns = append(patterns, filepath.Clean(target))
+			for _, source := range words[program+1:] {
+				if source != target && strings.HasSuffix(source, "/") { // rsync copies the folder's content
+					source += "*"
+				}
+				patterns = append(patterns, filepath.Join(target, filepath.Base(source)))
+			}
+		}
+	}
+	return patterns
+}
+
 func isCopyProgram(word string) bool {
-	return slices.Contains([]string{"cp", "install", "rsync"}, filepath.Base(strings.TrimLeft(word, `+-!'"`)))
+	return slices.Contains([]string{"cp", "install", "rsync"}, filepath.Base(strings.TrimLeft(word, "+-!")))
 }
 
 // MayBeStale reports whether a reload has to restart the service. It need not if a copy was renewed

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestOnlyCopiesNeedARestart(t *testing.T) {
@@ -20,6 +21,10 @@ func TestOnlyCopiesNeedARestart(t *testing.T) {
 		"#ExecStartPre=cp /root/node.pem DIR":                           false,
 		"ExecStartPre=cp DIR/node.pem /backup":                          false,
 		"ExecStartPre=test -r DIR/node.pem":                             false,
+		"ExecStartPre=sh -c 'cp -u /root/*.pem DIR && echo ok'":         true,
+		"ExecStartPre=rsync -a /root/tls/ DIR":                          true,
+		"ExecStartPre=cp /root/other.pem DIR":                           false,
+		"ExecStartPre=install -d -m 750 DIR/":                           false,
 		"ExecStartPre=":                                                 false,
 	} {
 		if got := findCopies(files, strings.ReplaceAll(unit, "DIR", dir), writtenNanos+1).MayBeStale(); got != want {
@@ -29,6 +34,12 @@ func TestOnlyCopiesNeedARestart(t *testing.T) {
 	if !findCopies(files, "", writtenNanos).MayBeStale() {
 		t.Error("a file that was written during the start needs no restart")
 	}
+	if err := os.Chtimes(path, time.Time{}, time.Unix(1, 0)); err != nil {
+		t.Fatal(err)
+	}
+	if findCopies(files, "", writtenNanos).MayBeStale() {
+		t.Error("a file whose owner or mode was set during the start needs a restart")
+	}
 	t.Setenv("CREDENTIALS_DIRECTORY", dir)
 	if !findCopies(files, "", writtenNanos+1).MayBeStale() {
 		t.Error("a credential needs no restart")
@@ -37,4 +48,13 @@ func TestOnlyCopiesNeedARestart(t *testing.T) {
 	if renewed.MayBeStale() || !renewed.MayBeStale() {
 		t.Error("only the reload that follows a renewal of the copy needs no restart")
 	}
+}
+
+func FuzzCopyTargets(f *testing.F) {
+	f.Add("ExecStartPre=+sh -c 'cp a/ b; install'\n")
+	f.Fuzz(func(t *testing.T, unit string) {
+		if got := copyTargets(unit); len(got) > 0 && !strings.Contains(unit, "ExecStartPre=") {
+			t.Errorf("%q has the targets %q", unit, got)
+		}
+	})
 }

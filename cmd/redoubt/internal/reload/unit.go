@@ -8,8 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-
-	"github.com/redoubt-db/redoubt/internal/memory"
+	"strings"
 )
 
 // This file notices the changes that only a new process of the unit can see. The socket has the
@@ -38,7 +37,7 @@ func hashOfUnit(name string) []byte {
 	hash := sha256.New()
 	variables := slices.DeleteFunc(os.Environ(), regexp.MustCompile(variablesOfSystemd).MatchString)
 	fmt.Fprintf(hash, "%q", slices.Sorted(slices.Values(variables)))
-	fmt.Fprintln(hash, memory.Limit(), memory.SoftLimit()) // systemctl set-property changes them in place
+	fmt.Fprintln(hash, memoryLimits()) // systemctl set-property changes them in place
 	for _, path := range append(unitFiles(name), "/proc/self/exe") {
 		if info, err := os.Stat(path); err == nil {
 			fmt.Fprintln(hash, path, info.Size(), info.ModTime().UnixNano())
@@ -55,4 +54,18 @@ func unitFiles(name string) (paths []string) {
 		paths = append(append(paths, unit), dropIns...)
 	}
 	return paths
+}
+
+// memoryLimits returns the limits of the unit's cgroup and of its slices. The machine's own memory
+// is left out, since a hypervisor may change that at any time.
+func memoryLimits() (limits []string) {
+	text, _ := os.ReadFile("/proc/self/cgroup") // without cgroups there are no limits
+	_, group, _ := strings.Cut(strings.TrimSpace(string(text)), "0::")
+	for ; len(group) > 1; group = filepath.Dir(group) {
+		for _, name := range []string{"memory.max", "memory.high"} {
+			limit, _ := os.ReadFile(filepath.Join("/sys/fs/cgroup", group, name))
+			limits = append(limits, string(limit))
+		}
+	}
+	return limits
 }
