@@ -155,7 +155,7 @@ func TestInterruptedImportRestarts(t *testing.T) {
 	if undone, err := datadir.UndoImport(dir); undone || err != nil {
 		t.Fatalf("without a mark: %t, %v", undone, err)
 	}
-	if err := datadir.BeginImport(dir); err != nil {
+	if err := datadir.WriteAtomic(filepath.Join(dir, datadir.Importing), nil); err != nil {
 		t.Fatal(err)
 	}
 	if undone, err := datadir.UndoImport(dir); !undone || err != nil {

@@ -125,8 +125,18 @@ func CheckFormat(dir string) error {
 const RecoverMark = "recover\n"
 
 // BeginImport marks the directory as incomplete until EndImport, since only a part of the imported
-// data is stored there.
-func BeginImport(dir string) error { return WriteAtomic(filepath.Join(dir, Importing), nil) }
+// data is stored there. It refuses a directory with any part of a log or a state, which UndoImport
+// would delete: a single node that has lost its log looks like a new node.
+func BeginImport(dir string) error {
+	if err := checkLinks(dir); err != nil {
+		return err
+	}
+	if HasFiles(dir) {
+		return fmt.Errorf("data directory %s has files of an earlier startup but no complete Raft log, and an import of Redis' files "+
+			"would replace them: put the folder %s back; or, to import, move everything out of %[2]s and %s", dir, Raft, Data)
+	}
+	return WriteAtomic(filepath.Join(dir, Importing), nil)
+}
 
 // EndImport marks the import as complete.
 func EndImport(dir string) error {
@@ -152,10 +162,8 @@ func UndoImport(dir string) (undone bool, err error) {
 	} else if err != nil {
 		return false, err
 	}
-	for _, name := range []string{Raft, Data, Members} {
-		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
-			return false, err
-		}
+	if err := Remove(dir, Raft, Data, Members); err != nil {
+		return false, err
 	}
 	return true, EndImport(dir)
 }

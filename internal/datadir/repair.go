@@ -40,10 +40,8 @@ func SetAside(dir string, r Repair) error {
 }
 
 func beginSetAside(dir string, r Repair) error {
-	for _, name := range []string{Raft, Data} {
-		if path, isLink := followLink(dir, name); isLink && !exists(path) {
-			return fmt.Errorf("%s is a link to %s, which does not exist: mount its disk, or create that folder", name, path)
-		}
+	if err := checkLinks(dir); err != nil {
+		return err
 	}
 	if err := DeleteDamagedCopy(dir); err != nil {
 		return err
@@ -56,6 +54,16 @@ func beginSetAside(dir string, r Repair) error {
 		return err
 	}
 	return WriteAtomic(filepath.Join(dir, repairingName), append(text, '\n'))
+}
+
+// checkLinks returns an error if the log or the state may be on a disk that is not mounted.
+func checkLinks(dir string) error {
+	for _, name := range []string{Raft, Data} {
+		if path, isLink := followLink(dir, name); isLink && !exists(path) {
+			return fmt.Errorf("%s is a link to %s, which does not exist: mount its disk, or create that folder", name, path)
+		}
+	}
+	return nil
 }
 
 // FinishSetAside completes a SetAside that was interrupted, if there is one.
