@@ -189,6 +189,9 @@ func serve(set *conf.Set, logger *slog.Logger, logQueue *logfile.Queue, files de
 	recordPanics(set.String("dir")) // after the first startup
 	tuner.Start(func() procs.LoadCounters { return procs.LoadCounters(srv.Traffic()) })
 	defer tuner.Stop()
+	stopped := make(chan struct{})
+	defer close(stopped)
+	go procs.TuneTimeSlices(func() int64 { return srv.Traffic().Messages }, stopped)
 	memory.BoundHeap()
 	debug.FreeOSMemory() // frees the garbage of startup now; the collector would wait until the heap has doubled
 	logger.Info("Ready to accept connections", "addresses", strings.Join(srv.Addresses(), " "))

@@ -10,17 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// timeSlice is longer than the default slices of other threads, which are 3 ms at most.
-const timeSlice = 10 * time.Millisecond
-
-// UseLongTimeSlices requests long CPU time slices for all current and future threads of this
-// process. A thread that wakes up immediately preempts one with longer slices; otherwise it may
-// wait for milliseconds. So a kernel worker that completes a write, or a client that has received
-// its replies, can preempt a thread that applies entries. Threads of this process do not preempt
-// each other, and their share of the CPU stays the same. It takes effect on Linux 6.12 and later
-// (sched_setattr(2), a runtime with SCHED_OTHER). Threads with another policy are not changed.
-func UseLongTimeSlices() error { return setTimeSlices(timeSlice) }
-
+// setTimeSlices requests a CPU time slice for all current and future threads of this process. It
+// takes effect on Linux 6.12 and later (sched_setattr(2), a runtime with SCHED_OTHER), and needs no
+// privilege. Threads with another policy are not changed.
 func setTimeSlices(slice time.Duration) error {
 	tasks, err := os.ReadDir("/proc/self/task")
 	if err != nil {

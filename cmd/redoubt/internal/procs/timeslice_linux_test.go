@@ -39,7 +39,7 @@ func TestLongTimeSlices(t *testing.T) {
 		if attr.Runtime == 0 {
 			t.Skip("a kernel before 6.12 has no slices")
 		}
-		if attr.Runtime != uint64(timeSlice) || attr.Policy != unix.SCHED_NORMAL || attr.Nice != nice.Nice {
+		if attr.Runtime != uint64(longSlice) || attr.Policy != unix.SCHED_NORMAL || attr.Nice != nice.Nice {
 			t.Errorf("thread %d: %+v", tid, *attr)
 		}
 	}

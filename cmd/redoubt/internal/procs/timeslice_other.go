@@ -4,8 +4,8 @@ package procs
 
 import "time"
 
-// UseLongTimeSlices does nothing on this system.
-func UseLongTimeSlices() error { return nil }
+// setTimeSlices does nothing on this system.
+func setTimeSlices(time.Duration) error { return nil }
 
 // processCPUTime returns wall time, since the CPU time is not known on this system. As a result, a
 // window never counts as fitting on one processor, and one processor is predicted to be enough only
