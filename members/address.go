@@ -38,10 +38,10 @@ func ownAddresses(view *conf.View) (a Addresses, err error) {
 		bind = "127.0.0.1"
 	}
 	announced := view.String("cluster-announce-ip")
-	if bind == "*" && needsIPv6(announced, advertisedHost("::*")) {
+	if bind == "*" && needsIPv6(announced, advertisedHost("::*", view)) {
 		bind = "::*" // the transport takes that for both families
 	}
-	host := advertisedHost(bind)
+	host := advertisedHost(bind, view)
 	if announced != "" {
 		host = announced
 	}
@@ -105,8 +105,8 @@ func ListenHost(word string) string {
 }
 
 // advertisedHost returns the address at which others reach a host that this node listens on. For a
-// wildcard it is the machine's first address.
-func advertisedHost(host string) string {
+// wildcard it is the machine's first address that they can reach.
+func advertisedHost(host string, view *conf.View) string {
 	ip := net.ParseIP(ListenHost(host))
 	if ip == nil || !ip.IsUnspecified() {
 		return host
@@ -115,7 +115,11 @@ func advertisedHost(host string) string {
 	if err != nil {
 		return "127.0.0.1"
 	}
-	return firstAddress(all, ip.To4() == nil)
+	own := firstAddress(withoutBridges(all, bridgeAddresses(), knownAddresses(view)), ip.To4() == nil)
+	if own == "127.0.0.1" {
+		return firstAddress(all, ip.To4() == nil)
+	}
+	return own
 }
 
 // firstAddress returns the machine's first routable IPv4 address. If there is none and the node
