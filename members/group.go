@@ -225,8 +225,8 @@ func (g *Group) run() {
 	defer timer.Stop()
 	defer probe.Stop()
 	for {
-		var probes <-chan time.Time // nil while all members answer, so that an idle node is not woken
-		if len(g.closedAddresses()) > 0 {
+		var probes <-chan time.Time                              // nil while all members answer, so that an idle node is not woken
+		if len(g.closedAddresses()) > 0 && !g.JoinPlan.IsLocal { // a whole fleet would probe a voter that is starting
 			probes = probe.C
 		}
 		select {

@@ -125,6 +125,7 @@ func (l *localMembers) ask(c *client.Conn, node uint64) bool {
 	now := g.Clock.Mono()
 	if g.IsLeader() {
 		g.readSamples.addFrom(node, now, []byte(h.SampledReadKeys))
+		g.replica.SetSnapshotSpace(node, h.SnapshotSpaceBytes)
 	}
 	g.applyReads(h)
 	g.recordStatus(h, sentAt, time.Duration(now-sentAt))

@@ -64,6 +64,12 @@ func (r *Replica) SetLeases(on bool) {
 	signal(p.wake)
 }
 
+// LeaseWaits says how a member's lease has delayed writes in the leader's term.
+type LeaseWaits = readindex.LeaseWaits
+
+// LeaseWaits returns the waits for another member. They are zero unless this node is the leader.
+func (r *Replica) LeaseWaits(node uint64) LeaseWaits { return r.core.Tracker().LeaseWaits(node) }
+
 func (r *Replica) runPromiseFile() {
 	for {
 		var expired <-chan time.Time

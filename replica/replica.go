@@ -225,7 +225,13 @@ func (r *Replica) SetAddress(node uint64, address string) { r.transport.SetAddre
 
 // Reconnect makes later messages to a node use a new connection. The transport needs seconds to
 // notice a dead one, so call this for a node that was restarted or could not be reached.
-func (r *Replica) Reconnect(node uint64) { r.transport.Reconnect(node) }
+// It also ends the pause after that node's failed snapshots.
+func (r *Replica) Reconnect(node uint64) {
+	r.transport.Reconnect(node)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.core.EndSnapshotPause(node)
+}
 
 // Address returns the address of a node's Raft transport, or "" if it is not known.
 func (r *Replica) Address(node uint64) string { return r.transport.Address(node) }

@@ -85,6 +85,14 @@ func (c *logCompactor) retainFor(node uint64) {
 	c.retention.active.Store(true)
 }
 
+// releaseFor ends the retention for a member that has not received its snapshot. The next attempt
+// sends a newer state.
+func (c *logCompactor) releaseFor(node uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.retention.rangesByNode, node)
+}
+
 // recordProgress records the last entry that a member has.
 func (c *logCompactor) recordProgress(node, index uint64) {
 	if !c.retention.active.Load() {

@@ -7,7 +7,9 @@ import (
 	"io/fs"
 	"syscall"
 
+	"github.com/redoubt-db/redoubt/replica/internal/core"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
+	"github.com/redoubt-db/redoubt/replica/internal/raftwire"
 	"github.com/redoubt-db/redoubt/replica/internal/snapfile"
 )
 
@@ -28,19 +30,22 @@ func (r *Replica) startSnapshot(node uint64) {
 	}
 	r.workers.Go(func() {
 		r.compactor.retainFor(node)
-		err := r.sendSnapshot(node)
+		outcome, err := r.sendSnapshot(node)
+		if err != nil && !errors.Is(err, raftwire.ErrConfirmationLate) {
+			r.compactor.releaseFor(node)
+		}
 		if err != nil && !stopped(r.stop) {
 			r.log.Warn("The snapshot could not be sent; retrying", "to", node, "err", err)
 		}
-		r.core.SnapshotSent(r.lock(), node, err == nil)
+		r.core.SnapshotSent(r.lock(), node, outcome)
 		r.unlock()
 	})
 }
 
-func (r *Replica) sendSnapshot(node uint64) error {
+func (r *Replica) sendSnapshot(node uint64) (core.SnapshotOutcome, error) {
 	if r.opts.AdmitSnapshot != nil {
 		if err := r.opts.AdmitSnapshot(node); err != nil {
-			return err
+			return core.SnapshotPostponed, err
 		}
 	}
 	var snapshot raftmsg.Snapshot
@@ -51,20 +56,44 @@ func (r *Replica) sendSnapshot(node uint64) error {
 		return err
 	})
 	if err != nil {
-		return err
+		return core.SnapshotPostponed, err
 	}
 	r.log.Info("Sending a snapshot to a member that needs entries which the log no longer has", "to", node, "index", snapshot.Index)
 	err = r.transport.SendSnapshot(node, snapshot, func(chunks io.Writer) error {
-		file := snapfile.NewWriter(chunks)
+		file := snapfile.NewWriter(progressWriter{chunks, r, node})
 		if err := source.WriteTo(file, r.stop); err != nil {
 			return err
 		}
 		return file.Close()
 	})
-	if err = errors.Join(err, source.Close()); err == nil {
-		r.log.Info("The snapshot was sent", "to", node, "index", snapshot.Index)
+	if err := errors.Join(err, source.Close()); err != nil {
+		return core.SnapshotFailed, err
 	}
-	return err
+	r.log.Info("The snapshot was sent", "to", node, "index", snapshot.Index)
+	return core.SnapshotDelivered, nil
+}
+
+// progressWriter reports the bytes of a snapshot to the core.
+type progressWriter struct {
+	chunks  io.Writer
+	replica *Replica
+	to      uint64
+}
+
+func (w progressWriter) Write(b []byte) (int, error) {
+	n, err := w.chunks.Write(b)
+	w.replica.mu.Lock()
+	defer w.replica.mu.Unlock()
+	w.replica.core.SnapshotProgress(w.to, n)
+	return n, err
+}
+
+// SetSnapshotSpace records how much disk space a local member has for a snapshot. After failed
+// transfers, the leader tries again as soon as that has grown.
+func (r *Replica) SetSnapshotSpace(node uint64, bytes int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.core.SetSnapshotSpace(node, bytes)
 }
 
 // LoadsSnapshot reports whether this member is receiving or installing a snapshot.

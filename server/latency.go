@@ -2,12 +2,14 @@ package server
 
 import (
 	"cmp"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/replica"
 )
 
 // This file shows how long clients wait, in the metrics, and describes the group for
@@ -16,14 +18,20 @@ import (
 func (srv *Server) groupLatency() diagnostics.GroupLatency {
 	leader := srv.replica.Leader()
 	group := diagnostics.GroupLatency{HasLeader: leader.Known, DiskSaveMedian: srv.replica.DiskTime()}
-	for _, m := range srv.group.Members() {
-		if m.NodeID == srv.replica.ID() {
+	for _, m := range srv.group.AllMembers() {
+		waits := srv.replica.LeaseWaits(m.NodeID)
+		delaysNobody := m.Role == replica.Local && !waits.HasLease && waits.Stalls == 0
+		if m.NodeID == srv.replica.ID() || delaysNobody {
 			continue
 		}
 		acks := srv.replica.AckTimes(m.NodeID)
 		other := diagnostics.MemberLatency{
 			Name: cmp.Or(m.ClientAddress, members.FormatID(m.NodeID)), IsLeader: leader.Known && leader.ID == m.NodeID,
 			AckMedian: acks.Median, LongestAck: acks.Longest,
+			LeaseStalls: waits.Stalls, LeaseWait: waits.Total, LeaseBackoff: waits.Backoff,
+		}
+		if m.Role == replica.Local { // nobody waits while it starts
+			other.LongestAck = 0
 		}
 		if m.ClientAddress != "" { // members without a client port cannot be asked
 			other.SinceLastResponse = srv.group.Silence(m.NodeID)
@@ -34,6 +42,29 @@ func (srv *Server) groupLatency() diagnostics.GroupLatency {
 		group.OtherMembers = append(group.OtherMembers, other)
 	}
 	return group
+}
+
+// collectLeaseWaits sends, at the leader, for how long writes have waited for each other member.
+func (srv *Server) collectLeaseWaits(to chan<- prometheus.Metric) {
+	if !srv.isLeader() {
+		return
+	}
+	waits := map[string]time.Duration{} // two members may briefly have one address
+	for _, m := range srv.group.AllMembers() {
+		if m.NodeID != srv.replica.ID() {
+			waits[memberLabel(m)] += srv.replica.LeaseWaits(m.NodeID).Total
+		}
+	}
+	desc := prometheus.NewDesc("redoubt_member_lease_wait_seconds_total",
+		"Time for which writes have waited for a member's read lease, by its client address. Only the leader has it.",
+		[]string{"member"}, nil)
+	for label, wait := range waits { // the registry sorts them
+		to <- prometheus.MustNewConstMetric(desc, counter, wait.Seconds(), label)
+	}
+}
+
+func memberLabel(m members.Member) string {
+	return strings.ToValidUTF8(cmp.Or(m.ClientAddress, members.FormatID(m.NodeID)), "_")
 }
 
 // collectStages sends a histogram for each stage but fsync, which has redoubt_fsync_seconds.

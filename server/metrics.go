@@ -1,14 +1,12 @@
 package server
 
 import (
-	"cmp"
 	"runtime"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/redoubt-db/redoubt/internal/budget"
-	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 )
 
@@ -118,6 +116,7 @@ func (c metricsCollector) Collect(to chan<- prometheus.Metric) {
 	}
 	srv.collectHealth(to)
 	srv.collectGroup(to)
+	srv.collectLeaseWaits(to)
 	srv.collectRaft(emit)
 	collectAdmission(emit, srv.clients.Count().Admission, srv.stats.AbandonedPipelines.Load())
 	srv.collectData(emit)
@@ -141,8 +140,7 @@ func (srv *Server) collectGroup(to chan<- prometheus.Metric) {
 		"The shortest recent round trip to another member, by its client address.", []string{"member"}, nil)
 	for _, m := range srv.group.Members() {
 		if h, ok := srv.group.RecentStatus(m.NodeID); ok && h.RoundTrip() > 0 {
-			to <- prometheus.MustNewConstMetric(trip, gauge, h.RoundTrip().Seconds(),
-				strings.ToValidUTF8(cmp.Or(m.ClientAddress, members.FormatID(m.NodeID)), "_"))
+			to <- prometheus.MustNewConstMetric(trip, gauge, h.RoundTrip().Seconds(), memberLabel(m))
 		}
 	}
 }

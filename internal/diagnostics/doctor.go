@@ -45,6 +45,11 @@ type MemberLatency struct {
 	// Only the leader knows how long the member takes to acknowledge entries.
 	AckMedian  time.Duration // the current median
 	LongestAck time.Duration // of the last minutes, including an entry that is still unacknowledged
+
+	// Only the leader knows how the member's read lease delays writes.
+	LeaseStalls  int           // of the last minutes
+	LeaseWait    time.Duration // the total in the leader's term
+	LeaseBackoff time.Duration // for how much longer the member gets no lease
 }
 
 // SlowCommand summarizes the entries of the slow log that have the same command and first key.
@@ -93,6 +98,7 @@ func (l *LatencyMeasurements) findings() (list []string) {
 	add(l.diskFinding())
 	for _, m := range l.Group.OtherMembers {
 		add(m.finding())
+		add(m.leaseFinding())
 	}
 	add(l.overloadFinding())
 	explained := len(list) > 0
@@ -159,6 +165,19 @@ func (m *MemberLatency) finding() string {
 			m.title(), millis(m.LongestAck))
 	}
 	return ""
+}
+
+func (m *MemberLatency) leaseFinding() string {
+	if m.LeaseStalls == 0 {
+		return ""
+	}
+	backoff := ""
+	if m.LeaseBackoff > 0 {
+		backoff = fmt.Sprintf(" It gets no lease for another %v.", max(time.Second, m.LeaseBackoff.Round(time.Second)))
+	}
+	return fmt.Sprintf("Writes waited for the read lease of member %s (recent stalls: %d; all waits under this leader: %s).%s "+
+		"Look for a CPU limit or swapping there, or give it read-consistency linearizable.",
+		m.title(), m.LeaseStalls, millis(m.LeaseWait), backoff)
 }
 
 func (c *SlowCommand) finding() string {

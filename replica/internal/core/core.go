@@ -120,8 +120,9 @@ type peer struct {
 	id        uint64
 	contactAt time.Duration // of its last message; 0 if there was none
 
-	probes   probeTimes
-	snapshot snapshotTransfer
+	probes          probeTimes
+	snapshot        snapshotTransfer
+	snapshotBackoff snapshotBackoff
 	followerState
 }
 
@@ -134,6 +135,7 @@ type followerState struct {
 	heartbeatRespAt time.Duration // when Raft last got one of its heartbeat responses
 	healthyAt       time.Duration // when it last answered a heartbeat; 0 if it is recovering, or its disk stalls
 	nextTransferAt  time.Duration // the earliest time of another transfer to it
+	isHeartbeatDue  bool          // it has got none since the last tick
 	hasSaidGoodbye  bool          // and has not answered a heartbeat since
 	report          raftmsg.Report
 }
@@ -235,7 +237,7 @@ func (c *Core) Timer(now time.Duration) {
 	if now >= c.pollAt {
 		c.pollAt = Never
 		if c.tracker.Poll() {
-			c.pollAt = now + pollInterval
+			c.pollAt = now + readindex.PollInterval
 		}
 	}
 	c.expireRequests()

@@ -23,5 +23,6 @@
 //	log_read.go       reads old entries for members that lag
 //	requests.go       proposals, and reads by Raft's ReadIndex; package readindex has the other reads
 //	snapshot.go       snapshots for members that lack more than the log holds
+//	snapshot_pace.go  says when a local member gets its snapshot
 //	deferred_sync.go  says when syncs may be deferred; lost_tail.go keeps that safe
 package core

@@ -107,6 +107,9 @@ func (c *Core) tick() {
 	}
 	c.decideDeferring()
 	c.startSnapshots()
+	for _, p := range c.peers {
+		p.isHeartbeatDue = true
+	}
 	c.node.Tick()
 	if c.process(); c.isLeader() && !c.isSilent() {
 		c.tracker.Renew()
@@ -170,7 +173,7 @@ func (c *Core) onLeaderChange(leader Leader, wasLeader bool, appended []raftmsg.
 	if leader.ID != 0 {
 		c.termLeaderID = leader.ID
 		c.guard.onLeader()
-		c.reads.retryAt = 0
+		c.reads.retryAt, c.reads.unansweredSince = 0, 0
 	}
 	c.leader, c.Out.Leaders = leader, append(c.Out.Leaders, leader)
 }

@@ -202,9 +202,23 @@ func (c *Core) sendFromRaft(m *pb.Message) {
 		// The votes of others are enough to elect a candidate. If it had not saved its term by
 		// then, it could win that term again after a crash, with other entries.
 		c.afterSaves(m)
+	case pb.MsgHeartbeat:
+		c.sendHeartbeat(m)
 	default:
 		c.send(fromRaft(m, c.cfg.NodeID))
 	}
+}
+
+// sendHeartbeat sends a learner one heartbeat for each tick. The library makes another one for all
+// members with each ReadIndex request, although only the responses of voters confirm a read.
+func (c *Core) sendHeartbeat(m *pb.Message) {
+	if p := c.peer(m.GetTo()); p != nil && !c.members.IsVoter(p.id) {
+		if !p.isHeartbeatDue {
+			return
+		}
+		p.isHeartbeatDue, m.Context = false, nil
+	}
+	c.send(fromRaft(m, c.cfg.NodeID))
 }
 
 // acknowledgement is the content of a successful AppendResp.

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -11,8 +12,9 @@ import (
 )
 
 const (
-	pollInterval      = 10 * time.Millisecond // of the tracker's timeouts
-	readRetryInterval = 30 * time.Millisecond // neither a ReadIndex request nor its answer is sent again
+	readRetryMin = 30 * time.Millisecond // neither a ReadIndex request nor its answer is sent again
+	// readOverdueHeartbeats is after how long without an answer new reads wait for the next retry.
+	readOverdueHeartbeats = 2
 )
 
 // Outcomes of proposals and reads. Package replica documents them.
@@ -79,11 +81,15 @@ func (c *Core) SetLeases(now time.Duration, on bool) {
 // in any state. Requests are numbered, and the answer to one covers all reads that began before it.
 //
 //	reads a and b, request 1; read c, request 2; no answer, request 3; the answer to 2 covers all three
+//
+// A leader that does not answer may be overloaded. So the pause between requests doubles, up to half
+// an election timeout, until there is an answer or another leader.
 type raftReads struct {
-	processID   uint64 // distinguishes the requests of this process from all others; never 0
-	lastRequest uint64
-	pending     []raftRead    // in the order in which they began
-	retryAt     time.Duration // of the next request, if a read has no index by then
+	processID       uint64 // distinguishes the requests of this process from all others; never 0
+	lastRequest     uint64
+	pending         []raftRead    // in the order in which they began
+	retryAt         time.Duration // of the next request, if a read has no index by then
+	unansweredSince time.Duration // of the first request since the last answer; 0 if there was none
 
 	lastHeartbeatHint uint64 // of a leader: the highest read that it has asked its followers to confirm
 }
@@ -111,12 +117,17 @@ func (r *raftReads) deadline() time.Duration {
 
 func (c *Core) readThroughRaft(done func(error)) {
 	r := &c.reads
-	r.pending, r.retryAt = append(r.pending, raftRead{firstRequest: r.lastRequest + 1, deadline: c.now + c.cfg.ReadTimeout, done: done}), 0
+	r.pending = append(r.pending, raftRead{firstRequest: r.lastRequest + 1, deadline: c.now + c.cfg.ReadTimeout, done: done})
+	if r.unansweredSince == 0 || c.now-r.unansweredSince < readOverdueHeartbeats*c.cfg.HeartbeatInterval {
+		r.retryAt = 0
+	}
 }
 
 func (c *Core) requestReadIndex() {
 	if r := &c.reads; r.needsIndex() && c.now >= r.retryAt {
-		r.lastRequest, r.retryAt = r.lastRequest+1, c.now+readRetryInterval
+		r.lastRequest++
+		r.unansweredSince = cmp.Or(r.unansweredSince, c.now)
+		r.retryAt = c.now + max(readRetryMin, min(c.now-r.unansweredSince, c.cfg.ElectionTimeout/2))
 		c.node.ReadIndex(readContext(r.processID, r.lastRequest))
 	}
 }
@@ -126,9 +137,13 @@ func (c *Core) onReadIndex(answer raft.ReadState) {
 	if process != c.reads.processID {
 		return
 	}
+	c.reads.unansweredSince = 0
 	for i := range c.reads.pending {
-		if r := &c.reads.pending[i]; r.index == 0 && r.firstRequest <= request {
+		switch r := &c.reads.pending[i]; {
+		case r.index == 0 && r.firstRequest <= request:
 			r.index = max(1, c.raiseReadIndex(answer.Index))
+		case r.firstRequest > c.reads.lastRequest:
+			c.reads.retryAt = 0
 		}
 	}
 	c.finishReads()

@@ -7,16 +7,8 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/redoubt-db/redoubt/internal/nodeid"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
-
-// concurrentSnapshotsMax is how many snapshots may be under way before local members have to wait.
-// More would take the CPU time and the bandwidth that writes need, and all would finish late.
-const concurrentSnapshotsMax = 2
-
-// snapshotSilenceTimeouts is after how many election timeouts a receiver counts as silent.
-const snapshotSilenceTimeouts = 4
 
 // snapshotTransfer is the state of a snapshot for one member.
 type snapshotTransfer struct {
@@ -24,7 +16,18 @@ type snapshotTransfer struct {
 	active      bool          // from its start until Raft has the report
 	reportAt    time.Duration // 0 until the transfer has ended
 	status      raft.SnapshotStatus
+	rate        transferRate
 }
+
+// SnapshotOutcome says how a transfer has ended.
+type SnapshotOutcome uint8
+
+// The outcomes.
+const (
+	SnapshotDelivered SnapshotOutcome = iota + 1 // the receiver has confirmed it
+	SnapshotPostponed                            // nothing was sent
+	SnapshotFailed                               // it broke off, or was not confirmed
+)
 
 func (t *snapshotTransfer) deadline() time.Duration {
 	if t.reportAt == 0 {
@@ -60,6 +63,11 @@ func (c *Core) requestSnapshot(to uint64) {
 // startSnapshots starts the transfers that need not wait any longer, the oldest request first. The
 // leader also calls it with each heartbeat.
 func (c *Core) startSnapshots() {
+	for _, p := range c.peers {
+		if p.snapshot.active {
+			p.snapshot.rate.update(c.now, snapshotWindowTimeouts*c.cfg.ElectionTimeout)
+		}
+	}
 	for {
 		var next *peer
 		for _, p := range c.peers {
@@ -70,21 +78,10 @@ func (c *Core) startSnapshots() {
 		if next == nil {
 			return
 		}
-		next.snapshot, c.Out.SnapshotsFor = snapshotTransfer{active: true}, append(c.Out.SnapshotsFor, next.id)
+		next.snapshot = snapshotTransfer{active: true, rate: newTransferRate(c.now)}
+		next.snapshotBackoff.onStart()
+		c.Out.SnapshotsFor = append(c.Out.SnapshotsFor, next.id)
 	}
-}
-
-// maySendSnapshot reports whether a member's transfer may start. Only local members wait, since a
-// learner may be about to replace a voter. A member that has fallen silent keeps nobody waiting.
-func (c *Core) maySendSnapshot(to *peer) bool {
-	answers := func(p *peer) bool { return c.now-p.contactAt < snapshotSilenceTimeouts*c.cfg.ElectionTimeout }
-	ahead := 0
-	for _, p := range c.peers {
-		if p.snapshot.active && p.snapshot.reportAt == 0 && answers(p) {
-			ahead++
-		}
-	}
-	return !nodeid.IsLocal(to.id) || ahead < concurrentSnapshotsMax && answers(to)
 }
 
 // SnapshotSent must be called once for each member in Output.SnapshotsFor.
@@ -93,12 +90,15 @@ func (c *Core) maySendSnapshot(to *peer) bool {
 // After a success the member's acknowledgement usually comes first, and resumes replication.
 // Without the pause Raft might probe a member that has not saved the snapshot yet, and send another
 // one.
-func (c *Core) SnapshotSent(now time.Duration, to uint64, succeeded bool) {
+func (c *Core) SnapshotSent(now time.Duration, to uint64, outcome SnapshotOutcome) {
 	c.now = now
 	if p := c.peer(to); p != nil {
 		p.snapshot.reportAt, p.snapshot.status = now+c.cfg.ElectionTimeout, raft.SnapshotFailure
-		if succeeded {
-			p.snapshot.status = raft.SnapshotFinish
+		switch outcome {
+		case SnapshotDelivered:
+			p.snapshot.status, p.snapshotBackoff = raft.SnapshotFinish, snapshotBackoff{}
+		case SnapshotFailed:
+			p.snapshotBackoff.onFailure(now, c.cfg.ElectionTimeout)
 		}
 	}
 }

@@ -27,10 +27,10 @@ func TestSnapshotsGoToFewMembersAtATime(t *testing.T) {
 		c.requestSnapshot(node)
 	}
 	wantStarted("at first", a, b, learner, voter)
-	c.SnapshotSent(c.now, a, true)
-	c.SnapshotSent(c.now, learner, false)
+	c.SnapshotSent(c.now, a, SnapshotDelivered)
+	c.SnapshotSent(c.now, learner, SnapshotFailed)
 	wantStarted("while two are under way")
-	c.SnapshotSent(c.now, voter, true)
+	c.SnapshotSent(c.now, voter, SnapshotDelivered)
 	wantStarted("after those", f)
 	c.peer(b).contactAt, c.peer(e).contactAt = 1, 1
 	wantStarted("when a receiver and a waiting member are silent", d)

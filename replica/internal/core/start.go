@@ -119,7 +119,7 @@ func (c *Core) startTracker() {
 		Send:              c.emit,
 		Finish:            func(done func(error)) { c.finish(done, nil) },
 		FallbackReadIndex: c.readThroughRaft,
-		RequestPoll:       func() { c.pollAt = c.now + pollInterval },
+		RequestPoll:       func() { c.pollAt = c.now + readindex.PollInterval },
 	})
 	c.tracker.Stepped(c.state, 0, nil)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"time"
 
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
@@ -16,6 +17,10 @@ const (
 	confirmationTimeoutMax = time.Minute
 	confirmationBytes      = 32 << 10 // a second is added for each of these
 )
+
+// ErrConfirmationLate says that a snapshot was sent completely, and that its receiver may still be
+// syncing it.
+var ErrConfirmationLate = errors.New("raftwire: the receiver did not confirm the snapshot in time")
 
 var (
 	errNoAddress = errors.New("raftwire: the address of that node is not known")
@@ -46,7 +51,11 @@ func (t *Transport) SendSnapshot(to uint64, s raftmsg.Snapshot, writeFile func(i
 	if err := errors.Join(writeEndMarker(w.conn), w.conn.SetReadDeadline(time.Now().Add(timeout))); err != nil {
 		return err
 	}
-	if _, err := io.ReadFull(w.conn, make([]byte, magicSize)); err != nil {
+	_, err = io.ReadFull(w.conn, make([]byte, magicSize))
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return ErrConfirmationLate
+	}
+	if err != nil {
 		return fmt.Errorf("raftwire: the receiver did not confirm the snapshot: %w", err)
 	}
 	return nil

@@ -2,46 +2,136 @@ package readindex
 
 import "time"
 
-// A holder that stalls stops all writes until its lease expires. The averages of its lag have
-// forgotten that a second later, so a machine that swaps would stop the group again and again.
-// Therefore each further stall doubles the time for which the member gets no lease:
+// A holder that stands still stops all writes. The averages of its lag have forgotten that a moment
+// later, so a machine that swaps or is throttled would stop the group again and again. Therefore the
+// leader adds up the time for which writes have waited for each holder. Two heartbeat intervals of
+// that are a stall, whether at once or in parts, and each further stall doubles the time for which
+// the member gets no lease:
 //
 //	stall               1     2     3      4      ...   7 and later
 //	no lease for        0     5 s   10 s   20 s         160 s
 //
 // Meanwhile the member confirms its reads with the leader, which delays only its own clients.
+//
+// Waits below half an interval do not count, so a member that is busy or in another zone keeps its
+// lease. The sum also shrinks with time, so rare waits never add up to a stall.
 const (
-	// stallRenewals is at how many renewals in a row a holder must lack the same entry. A time
-	// would blame the holders for a pause of the leader.
-	stallRenewals = 3
+	stallHeartbeats = 2
+	// forgivenShare is by how much more slowly the sum shrinks than time passes.
+	forgivenShare = 20
 
 	backoffMin = 5 * time.Second
 	backoffMax = 32 * backoffMin
 	// stallsForgottenAfter is for how long after a backoff another stall counts as a repetition.
 	stallsForgottenAfter = 30 * time.Second
+	// stallsReportedFor is for how long after a stall LeaseWaits has it.
+	stallsReportedFor = 5 * time.Minute
 )
 
-// leaseBackoff is the leader's record of one member's stalls.
-type leaseBackoff struct {
-	blockedIndex uint64 // an entry that has waited only for this member; 0 if there is none
-	renewals     int    // at which that entry has waited
-	until        time.Duration
-	next         time.Duration // the length of the next backoff
+// LeaseWaits says how a member's lease has delayed writes in the leader's term.
+type LeaseWaits struct {
+	HasLease bool
+	Total    time.Duration // for which an entry that a quorum had was waiting for this member
+	Stalls   int           // of the last minutes
+	Backoff  time.Duration // for how much longer it gets no lease
 }
 
-// observe is called at each renewal.
-func (b *leaseBackoff) observe(now time.Duration, blockedIndex uint64) {
-	if blockedIndex != b.blockedIndex {
-		b.blockedIndex, b.renewals = blockedIndex, 0
+// LeaseWaits returns the zero value unless this member is the leader.
+func (t *Tracker) LeaseWaits(node uint64) (waits LeaseWaits) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := t.o.Now()
+	for _, p := range t.lastLeadership.peers {
+		if b := &p.backoff; p.id == node && t.leaderID == t.o.SelfID {
+			waits = LeaseWaits{now < p.mayHoldLeaseUntil, b.totalWait, b.recentStalls(now), max(0, b.until-now)}
+		}
 	}
-	if blockedIndex == 0 {
+	return waits
+}
+
+// measureWaits charges the time since its last call to the holders for which writes were waiting.
+//
+// A gap between two calls may also be a pause of the leader itself, with the acknowledgement already
+// in its socket. So a gap does not count if a timer was due long before its end. Heartbeats are too
+// rare to reveal short pauses, so the tracker polls while it waits for a holder that has a debt.
+func (t *Tracker) measureWaits(now time.Duration) {
+	l, heartbeat := &t.lastLeadership, t.o.HeartbeatInterval
+	elapsed, timerInterval := now-l.waitsMeasuredAt, heartbeat
+	if l.pollsWaits {
+		timerInterval = PollInterval
+	}
+	if elapsed > timerInterval+max(PollInterval, heartbeat/5) {
+		elapsed = 0
+	}
+	l.waitsMeasuredAt, l.pollsWaits = now, false
+	for _, p := range l.peers {
+		b, isHolder := &p.backoff, now < p.mayHoldLeaseUntil
+		b.advance(now, elapsed, heartbeat)
+		if !isHolder || p.matchIndex >= b.wait.index {
+			b.wait = holderWait{}
+		}
+		if isHolder && b.wait.index == 0 && p.matchIndex < l.quorumMatchIndex {
+			b.wait.index = l.quorumMatchIndex
+		}
+		l.pollsWaits = l.pollsWaits || b.wait.index != 0 && b.debt > 0
+	}
+	if l.pollsWaits {
+		t.startPolling()
+	}
+}
+
+// leaseBackoff is the leader's record of the waits for one member.
+type leaseBackoff struct {
+	wait      holderWait
+	debt      time.Duration // the sum of the waits that count
+	totalWait time.Duration
+
+	stalls    int
+	stalledAt time.Duration
+	until     time.Duration
+	next      time.Duration // the length of the next backoff
+}
+
+// holderWait is the wait of an entry that a quorum has, and a holder lacks.
+type holderWait struct {
+	index           uint64 // 0 if no entry waits
+	length, charged time.Duration
+	isStall         bool // however long it lasts, it counts once
+}
+
+// advance accounts for the time that has elapsed up to now.
+func (b *leaseBackoff) advance(now, elapsed, heartbeat time.Duration) {
+	w := &b.wait
+	if now >= b.until {
+		b.debt = max(0, b.debt-elapsed/forgivenShare)
+	}
+	if w.index == 0 {
 		return
 	}
-	if b.renewals++; b.renewals != stallRenewals {
+	w.length += elapsed
+	b.totalWait += elapsed
+	if w.isStall || w.length < heartbeat/2 {
 		return
 	}
+	b.debt += w.length - w.charged
+	w.charged = w.length
+	if limit := stallHeartbeats * heartbeat; b.debt >= limit {
+		w.isStall, b.debt = true, limit/2 // a member that has not recovered is found out sooner
+		b.recordStall(now)
+	}
+}
+
+func (b *leaseBackoff) recordStall(now time.Duration) {
+	b.stalls, b.stalledAt = b.recentStalls(now)+1, now
 	if now > b.until+stallsForgottenAfter {
 		b.next = 0
 	}
 	b.until, b.next = now+b.next, min(max(2*b.next, backoffMin), backoffMax)
+}
+
+func (b *leaseBackoff) recentStalls(now time.Duration) int {
+	if now-b.stalledAt > stallsReportedFor {
+		return 0
+	}
+	return b.stalls
 }

@@ -35,6 +35,7 @@ func (t *Tracker) limitResponses(list []raftmsg.Message) []raftmsg.Message {
 	if l.newestRoundAt != 0 {
 		now := t.o.Now()
 		t.measureLag(now)
+		t.measureWaits(now)
 		limit = l.commitLimit(now)
 	}
 	for i := range list {

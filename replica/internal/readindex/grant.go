@@ -19,6 +19,8 @@ type leaseGrantor struct {
 	transferEndsAt      time.Duration // the end of a transfer of the leadership
 	wantsPromiseRelease bool          // the promises are to be released when no follower has a lease
 	quorumMatchIndex    uint64        // the last entry that a quorum has
+	waitsMeasuredAt     time.Duration
+	pollsWaits          bool // see measureWaits
 	peers               []*peerLeaseState
 }
 
@@ -44,14 +46,6 @@ type peerLeaseState struct {
 	missingSince            time.Duration
 
 	backoff leaseBackoff
-}
-
-// blockedIndex returns an entry that a quorum has, and that waits for this member's lease, or 0.
-func (p *peerLeaseState) blockedIndex(now time.Duration) uint64 {
-	if p.mayHoldLeaseUntil <= now {
-		return 0
-	}
-	return p.missingIndex
 }
 
 // The clock of one member may run a quarter slower than that of another. shorten and lengthen
@@ -103,13 +97,14 @@ func (t *Tracker) Renew() {
 	l.wantsPromiseRelease = false
 	t.promise(now, now+promise)
 	t.countPromises(now)
+	t.measureWaits(now)
 	for _, id := range l.members {
 		if id == t.o.SelfID {
 			continue
 		}
 		m := message{kind: kindRenew, term: l.term, roundSentAt: now, noVoteDuration: promise}
 		p := l.peer(id)
-		if p.backoff.observe(now, p.blockedIndex(now)); t.mayHold(p, now) {
+		if t.mayHold(p, now) {
 			t.grant(p, &m)
 		}
 		t.post(id, m)

@@ -9,6 +9,9 @@ import (
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
+// PollInterval is the time between two calls of Poll.
+const PollInterval = 10 * time.Millisecond
+
 // Options connect a Tracker to its member. The functions are called with the Tracker's lock, and
 // must not block.
 type Options struct {
@@ -31,8 +34,8 @@ type Options struct {
 	RequestPoll func()
 }
 
-// Tracker is one member's state. Any goroutine may call HasLease and the methods named Is..., so
-// that a read under a lease never waits for Raft. Calls of the other methods must not overlap.
+// Tracker is one member's state. Any goroutine may call HasLease, LeaseWaits and the methods named
+// Is..., so that a read under a lease never waits for Raft. Other calls must not overlap.
 type Tracker struct {
 	o Options
 
@@ -190,7 +193,7 @@ func (t *Tracker) isLeader() bool {
 	return t.lastLeadership.term == t.term && t.lastLeadership.voters != nil
 }
 
-// Poll handles timeouts. It reports whether it has to be called again in a few milliseconds.
+// Poll handles timeouts. It reports whether it has to be called again after PollInterval.
 func (t *Tracker) Poll() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -198,7 +201,11 @@ func (t *Tracker) Poll() bool {
 	t.retryOverdue(now)
 	t.sendVotesIfFree(now)
 	t.finishLocalReads()
-	t.polling = len(t.ownReads.pendingReads) > 0 || len(t.local.waits) > 0 || len(t.noVotePromise.deferredVotes) > 0
+	l := &t.lastLeadership
+	if l.pollsWaits {
+		t.measureWaits(now)
+	}
+	t.polling = l.pollsWaits || len(t.ownReads.pendingReads) > 0 || len(t.local.waits) > 0 || len(t.noVotePromise.deferredVotes) > 0
 	return t.polling
 }
 
