@@ -113,6 +113,8 @@ type Core struct {
 	restoring restoreState
 	deferring deferredSyncPolicy
 	guard     lostEntriesGuard
+
+	localProposals localProposals
 }
 
 // peer is this member's knowledge of another one.
@@ -250,6 +252,9 @@ func (c *Core) process() {
 	for c.node.HasReady() {
 		c.handleReady(c.node.Ready())
 		c.requestReadIndex()
+	}
+	if c.localProposals.isDue(c.state.Commit, c.lastIndex, len(c.peers)) {
+		c.appendLocalProposals()
 	}
 	if c.storage.hasMissed {
 		c.planLogReads()

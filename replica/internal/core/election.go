@@ -159,6 +159,7 @@ func (c *Core) onLeaderChange(leader Leader, wasLeader bool, appended []raftmsg.
 		c.termLeaderID = 0
 	}
 	c.transfer, c.storage.loaded = transferState{}, nil
+	c.localProposals = localProposals{}
 	c.slowDisk.slowChecks = 0
 	c.resetProbes()
 	if c.isLeader() {

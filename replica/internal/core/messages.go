@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 
+	"github.com/redoubt-db/redoubt/internal/nodeid"
 	"github.com/redoubt-db/redoubt/replica/internal/raftlog"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
@@ -109,7 +110,11 @@ func (c *Core) receive(m *raftmsg.Message) {
 	case raftmsg.Append, raftmsg.Heartbeat:
 		c.receiveFromLeader(m)
 	case raftmsg.Propose:
-		c.receiveProposal(m)
+		if c.isLeader() && nodeid.IsLocal(m.From) {
+			c.localProposals.add(m)
+		} else {
+			c.receiveProposal(m)
+		}
 	case raftmsg.HeartbeatResp:
 		if c.isHeartbeatRespNeeded(m) {
 			c.step(toRaft(m))

@@ -121,6 +121,7 @@ func (c *Core) sendLinkMessage(to uint64, m raftmsg.Message) {
 func (c *Core) receiveLinkMessage(from *peer, m *raftmsg.Message) {
 	switch l := &c.link; m.Hint {
 	case raftmsg.LinkProbe:
+		c.appendLocalProposals() // or their senders would take them for lost
 		c.sendLinkMessage(from.id, raftmsg.Message{Hint: raftmsg.LinkEcho, Index: m.Index, LogTerm: c.state.Term, Commit: c.lastIndex})
 	case raftmsg.LinkEcho:
 		boundProposals(c, m)
