@@ -206,6 +206,12 @@ func (c *Conn) readLine() (string, error) {
 // readText reads a string of n bytes. Memory for a long one is allocated as its bytes arrive,
 // because the peer could announce any length.
 func (c *Conn) readText(n int) (Reply, error) {
+	if size := n + len("\r\n"); size <= c.in.Buffered() { // an answer to RAFT HELLO has hundreds of short strings
+		buffered, _ := c.in.Peek(size)
+		text := string(buffered[:n])
+		_, err := c.in.Discard(size)
+		return Reply{Text: text}, err
+	}
 	var b bytes.Buffer
 	b.Grow(min(n, preallocMax) + bytes.MinRead)
 	if _, err := io.CopyN(&b, c.in, int64(n+len("\r\n"))); err != nil {
