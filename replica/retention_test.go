@@ -166,3 +166,12 @@ func TestSnapshotEndsRetention(t *testing.T) {
 		t.Errorf("Snapshot = %v; the log began at %d, and now at %d", err, retained, r.Info().FirstLogIndex)
 	}
 }
+
+func TestFailedSnapshotRetainsNoLog(t *testing.T) {
+	r, learner := openWithSilentLearner(t)
+	r.compactor.retainFor(learner)
+	r.lock()
+	r.startSnapshot(learner)
+	r.unlock()
+	process.Await(t, "the log is released", func() bool { return r.compactor.firstNeededIndex() > r.Applied() })
+}

@@ -137,9 +137,9 @@ type followerState struct {
 	heartbeatRespAt time.Duration // when Raft last got one of its heartbeat responses
 	healthyAt       time.Duration // when it last answered a heartbeat; 0 if it is recovering, or its disk stalls
 	nextTransferAt  time.Duration // the earliest time of another transfer to it
-	isHeartbeatDue  bool          // it has got none since the last tick
 	hasSaidGoodbye  bool          // and has not answered a heartbeat since
 	report          raftmsg.Report
+	heartbeats      heartbeatWindow
 }
 
 // peer returns nil for a node that is not a member.
@@ -163,6 +163,7 @@ func (c *Core) setMembers(m raftmsg.Membership) {
 	}
 	c.members = m
 	c.peers = peers
+	c.allowHeartbeats()
 	c.Out.MembersChanged = true
 }
 

@@ -22,7 +22,7 @@
 //	slow_link.go      replaces a leader whose link is much slower than another voter's
 //	log_read.go       reads old entries for members that lag
 //	requests.go       proposals, and reads by Raft's ReadIndex; package readindex has the other reads
-//	local_proposals.go lets the proposals of many local members share a broadcast
+//	heartbeats.go     limits the broadcasts for those reads, and local_proposals.go those for writes
 //	snapshot.go       snapshots for members that lack more than the log holds
 //	snapshot_pace.go  says when a local member gets its snapshot
 //	deferred_sync.go  says when syncs may be deferred; lost_tail.go keeps that safe

@@ -107,9 +107,7 @@ func (c *Core) tick() {
 	}
 	c.decideDeferring()
 	c.startSnapshots()
-	for _, p := range c.peers {
-		p.isHeartbeatDue = true
-	}
+	c.allowHeartbeats()
 	c.node.Tick()
 	if c.process(); c.isLeader() && !c.isSilent() {
 		c.tracker.Renew()

@@ -117,6 +117,7 @@ func (c *Core) receive(m *raftmsg.Message) {
 		}
 	case raftmsg.HeartbeatResp:
 		if c.isHeartbeatRespNeeded(m) {
+			c.onHeartbeatAnswered(m)
 			c.step(toRaft(m))
 		}
 	case raftmsg.StaleTerm:
@@ -212,18 +213,6 @@ func (c *Core) sendFromRaft(m *pb.Message) {
 	default:
 		c.send(fromRaft(m, c.cfg.NodeID))
 	}
-}
-
-// sendHeartbeat sends a learner one heartbeat for each tick. The library makes another one for all
-// members with each ReadIndex request, although only the responses of voters confirm a read.
-func (c *Core) sendHeartbeat(m *pb.Message) {
-	if p := c.peer(m.GetTo()); p != nil && !c.members.IsVoter(p.id) {
-		if !p.isHeartbeatDue {
-			return
-		}
-		p.isHeartbeatDue, m.Context = false, nil
-	}
-	c.send(fromRaft(m, c.cfg.NodeID))
 }
 
 // acknowledgement is the content of a successful AppendResp.

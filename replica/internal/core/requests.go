@@ -11,11 +11,9 @@ import (
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
-const (
-	readRetryMin = 30 * time.Millisecond // neither a ReadIndex request nor its answer is sent again
-	// readOverdueHeartbeats is after how long without an answer new reads wait for the next retry.
-	readOverdueHeartbeats = 2
-)
+// readRetryMin is after how long a ReadIndex request is repeated, since the request or its answer
+// may be lost.
+const readRetryMin = 100 * time.Millisecond
 
 // Outcomes of proposals and reads. Package replica documents them.
 var (
@@ -82,8 +80,8 @@ func (c *Core) SetLeases(now time.Duration, on bool) {
 //
 //	reads a and b, request 1; read c, request 2; no answer, request 3; the answer to 2 covers all three
 //
-// A leader that does not answer may be overloaded. So the pause between requests doubles, up to half
-// an election timeout, until there is an answer or another leader.
+// A leader that does not answer may be overloaded. So the pause between requests doubles, up to
+// half an election timeout, and new reads wait for it too. An answer or another leader ends it.
 type raftReads struct {
 	processID       uint64 // distinguishes the requests of this process from all others; never 0
 	lastRequest     uint64
@@ -118,7 +116,7 @@ func (r *raftReads) deadline() time.Duration {
 func (c *Core) readThroughRaft(done func(error)) {
 	r := &c.reads
 	r.pending = append(r.pending, raftRead{firstRequest: r.lastRequest + 1, deadline: c.now + c.cfg.ReadTimeout, done: done})
-	if r.unansweredSince == 0 || c.now-r.unansweredSince < readOverdueHeartbeats*c.cfg.HeartbeatInterval {
+	if r.unansweredSince == 0 || c.now-r.unansweredSince < readRetryMin {
 		r.retryAt = 0
 	}
 }

@@ -1,0 +1,71 @@
+package readindex
+
+import (
+	"testing"
+	"time"
+)
+
+// pass lets time go by with the leader's timers. Member 3 is cut off if it stands still.
+func (g *simGroup) pass(d time.Duration, standsStill bool) {
+	leader := g.members[1]
+	g.cutOff[3] = standsStill
+	for end := g.now + d; g.now < end; g.deliver() {
+		g.now += time.Millisecond
+		if g.now-leader.lastLeadership.newestRoundAt >= heartbeat {
+			leader.Renew()
+		}
+		if leader.wantsPoll && g.now%PollInterval == 0 {
+			leader.wantsPoll = leader.Poll()
+		}
+	}
+	g.cutOff[3] = false
+}
+
+func TestStallsAreJudgedByTheWaitOfWrites(t *testing.T) {
+	const ms, length = time.Millisecond, time.Minute
+	for name, c := range map[string]struct {
+		wait, between                time.Duration
+		isLeaderPaused, wantsBackoff bool
+	}{
+		"a CPU limit of 30 %":        {wait: 70 * ms, between: 30 * ms, wantsBackoff: true},
+		"a CPU limit of 70 %":        {wait: 30 * ms, between: 70 * ms, wantsBackoff: true},
+		"frequent short stalls":      {wait: 70 * ms, between: 175 * ms, wantsBackoff: true},
+		"long stalls":                {wait: 300 * ms, between: 10 * time.Second, wantsBackoff: true},
+		"a single long stall":        {wait: 2 * time.Second, between: length},
+		"rare short stalls":          {wait: 70 * ms, between: 2 * time.Second},
+		"a busy machine":             {wait: 24 * ms, between: 100 * ms},
+		"another zone":               {wait: 4 * ms},
+		"short pauses of the leader": {wait: 40 * ms, between: 60 * ms, isLeaderPaused: true},
+		"long pauses of the leader":  {wait: 200 * ms, between: 500 * ms, isLeaderPaused: true},
+	} {
+		g := newSimGroup(t, true, []uint64{1, 2, 3})
+		index, hadBackoff := uint64(1), false
+		for end := g.now + length; g.now < end; g.pass(c.between, false) {
+			index++
+			g.acknowledge(2, index)
+			if c.isLeaderPaused {
+				g.now += c.wait
+			} else {
+				g.pass(c.wait, c.wait > heartbeat)
+			}
+			g.acknowledge(3, index)
+			hadBackoff = hadBackoff || g.members[1].LeaseWaits(3).Backoff > 0
+			for range 20 { // quick writes keep the average lag low
+				index++
+				g.acknowledge(2, index)
+				g.acknowledge(3, index)
+			}
+		}
+		waits := g.members[1].LeaseWaits(3)
+		if hadBackoff != c.wantsBackoff || c.wantsBackoff && (waits.Total == 0 || waits.Total > length/30) {
+			t.Errorf("%s: backoff %v, want %v; %+v", name, hadBackoff, c.wantsBackoff, waits)
+		}
+		if other := g.members[1].LeaseWaits(2); other != (LeaseWaits{HasLease: true}) {
+			t.Errorf("%s: the member that keeps up has %+v", name, other)
+		}
+		g.pass(stallsReportedFor, false)
+		if waits = g.members[1].LeaseWaits(3); !waits.HasLease || waits.Stalls != 0 {
+			t.Errorf("%s: minutes later, the member has %+v", name, waits)
+		}
+	}
+}
