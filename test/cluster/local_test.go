@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"maps"
 	"os"
@@ -12,20 +11,21 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/redoubt-db/redoubt/internal/nodeid"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
-var localCount = flag.Int("locals", 6, "TestManyLocalMembers: how many there are; half of them start at once")
-
 // formCacheVoters starts three voters with dist/cache.conf.
 func formCacheVoters(t *testing.T, args ...string) *rig {
 	t.Helper()
+	return form(t, 3, cacheVoterArgs(args...)...)
+}
+
+func cacheVoterArgs(args ...string) []string {
 	file, _ := filepath.Abs("../../dist/cache.conf")
 	common := []string{"--include", file, "--shutdown-delay", "0", "--sentinel-port", "0", "--metrics-port", "0", "--ballast-size", "0"}
-	return form(t, 3, append(common, args...)...)
+	return append(common, args...)
 }
 
 // addLocal prepares a member with dist/local.conf.
@@ -268,39 +268,6 @@ func TestLimitOfLocalMembers(t *testing.T) {
 		!strings.Contains(text, "1 of 64 local members answer") {
 		t.Errorf("redoubt status: %v\n%s", err, status)
 	}
-}
-
-// The full size is: make suite NAME=cluster RUN=TestManyLocalMembers ARGS="-locals 32"
-func TestManyLocalMembers(t *testing.T) {
-	r := formCacheVoters(t, "--maxmemory", "8mb", "--no-leader-timeout", "0")
-	voter, page := r.Nodes[0], strings.Repeat("p", 100_000)
-	for i := range 400 { // the cache is full, and its log is trimmed
-		r.expect(voter, "OK", "SET", fmt.Sprint("page", i), page)
-	}
-	for range *localCount / 2 {
-		r.startLocal()
-	}
-	began, longest := time.Now(), time.Duration(0)
-	for len(r.Nodes) < 3+*localCount {
-		r.must(r.addLocal().Launch())
-	}
-	locals := r.Nodes[3:]
-	for _, n := range locals {
-		process.Eventually(t, func() error {
-			sent := time.Now()
-			r.expect(locals[0], "OK", "SET", "k", n.Name)
-			longest = max(longest, time.Since(sent))
-			_, err := n.Do("GET", "k")
-			return err
-		})
-	}
-	t.Logf("all serve after %v; the longest write took %v", time.Since(began), longest)
-	for i, n := range locals {
-		r.expect(n, "OK", "SET", "k", n.Name)
-		r.expectFirstValue(locals[(i+1)%len(locals)], "k", n.Name)
-	}
-	r.awaitLocals(locals[0], locals...)
-	r.must(r.SameState())
 }
 
 func TestJoinAsksOneMemberAndRaisesNoAlarm(t *testing.T) {

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 // TestLongTimeSlices: every thread has the requested slice, and its old nice value.
@@ -43,4 +45,16 @@ func TestLongTimeSlices(t *testing.T) {
 			t.Errorf("thread %d: %+v", tid, *attr)
 		}
 	}
+}
+
+func TestIdleMemberGetsShortTimeSlices(t *testing.T) {
+	hasSlice := func(slice time.Duration) bool {
+		attr, err := unix.SchedGetAttr(0, 0)
+		return err == nil && attr.Runtime == uint64(slice)
+	}
+	if err := UseLongTimeSlices(); err != nil || !hasSlice(longSlice) {
+		t.Skipf("the kernel grants no slices: %v", err)
+	}
+	go TuneTimeSlices(func() int64 { return time.Now().UnixNano() }, t.Context().Done())
+	process.Await(t, "the slices are short", func() bool { return hasSlice(shortSlice) })
 }
