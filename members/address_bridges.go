@@ -10,7 +10,7 @@ import (
 
 // A machine's first address may belong to a bridge for its containers, which no other machine can
 // reach. Such bridges are recognized by their names. The route to the other members would reveal
-// more cases, but would also move nodes whose certificates or firewall rules name the first address.
+// more cases, but would move nodes whose certificates or firewall rules name the first address.
 
 // isContainerBridge knows the interfaces of Docker, Podman, CNI, LXC, LXD, Incus and libvirt.
 func isContainerBridge(name string) bool {

@@ -181,7 +181,8 @@ func TestWaitingProposalsAreNotRepeated(t *testing.T) {
 			if m.Type == raftmsg.Propose {
 				proposals++
 			}
-			if m.Type == raftmsg.Ping && m.Hint == raftmsg.LinkEcho && m.From == a.id && m.Commit < g.history.lastIndex()+size && f.writes == 0 {
+			isEcho := m.Type == raftmsg.Ping && m.Hint == raftmsg.LinkEcho && m.From == a.id
+			if isEcho && m.Commit < g.history.lastIndex()+size && f.writes == 0 {
 				g.Failf("the answer to a probe leaves out waiting proposals")
 			}
 			return false

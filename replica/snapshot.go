@@ -31,7 +31,7 @@ func (r *Replica) startSnapshot(node uint64) {
 	r.workers.Go(func() {
 		r.compactor.retainFor(node)
 		outcome, err := r.sendSnapshot(node)
-		if err != nil && !errors.Is(err, raftwire.ErrConfirmationLate) {
+		if err != nil && !errors.Is(err, raftwire.ErrConfirmationOverdue) {
 			r.compactor.releaseFor(node)
 		}
 		if err != nil && !stopped(r.stop) {

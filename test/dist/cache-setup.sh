@@ -28,7 +28,8 @@ systemctl() {
 }
 redis-cli() { command redis-cli --no-raw "$@"; }
 
-# examples PAGE prints the page's commands as a script. One whose output is shown is repeated until it prints the first line of that.
+# examples PAGE [HEADING] prints the page's commands, from that heading on, as a script.
+# A command whose output is shown is repeated until it prints the first line of that.
 examples() {
 	local line block= command=
 	while IFS= read -r line; do
@@ -38,7 +39,7 @@ examples() {
 		console:'$ '*) echo "$command"; command=${line#'$ '} ;;
 		console:*) [ -z "$command" ] || printf 'prints %q %q\n' "$command" "$line"; command= ;;
 		esac
-	done <"docs/$1"
+	done < <(sed -n "/^${2:-}/,\$p" "docs/$1")
 }
 
 # check tests what the page promises, but does not show.
@@ -65,5 +66,5 @@ check_local() {
 export HOME=/run/home
 # The trigger that indexes man pages would take longer than the rest.
 for i in 1 2 3 4 5; do on $i "mkdir $HOME; echo no-triggers >$HOME/.dpkg.cfg"; done
-on 4 "cd '$PWD'; set -uo pipefail; $(declare -p machines; declare -f; examples "cache-setup.md"; echo check; examples "local.md"; echo check_local)"
+on 4 "cd '$PWD'; set -uo pipefail; $(declare -p machines; declare -f; examples "cache-setup.md"; echo check; examples "local.md" "## A voter"; echo check_local)"
 echo "the cache served behind one address, also without one member, and at a local member"

@@ -18,9 +18,9 @@ const (
 	confirmationBytes      = 32 << 10 // a second is added for each of these
 )
 
-// ErrConfirmationLate says that a snapshot was sent completely, and that its receiver may still be
-// syncing it.
-var ErrConfirmationLate = errors.New("raftwire: the receiver did not confirm the snapshot in time")
+// ErrConfirmationOverdue says that a snapshot was sent completely, and that its receiver may still
+// be syncing it.
+var ErrConfirmationOverdue = errors.New("raftwire: the receiver did not confirm the snapshot in time")
 
 var (
 	errNoAddress = errors.New("raftwire: the address of that node is not known")
@@ -53,7 +53,7 @@ func (t *Transport) SendSnapshot(to uint64, s raftmsg.Snapshot, writeFile func(i
 	}
 	_, err = io.ReadFull(w.conn, make([]byte, magicSize))
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return ErrConfirmationLate
+		return ErrConfirmationOverdue
 	}
 	if err != nil {
 		return fmt.Errorf("raftwire: the receiver did not confirm the snapshot: %w", err)

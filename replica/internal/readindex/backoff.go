@@ -3,7 +3,7 @@ package readindex
 import "time"
 
 // A holder that stands still stops all writes. The averages of its lag have forgotten that a moment
-// later, so a machine that swaps or is throttled would stop the group again and again. Therefore the
+// later, so a machine that swaps or is throttled would stop the group again and again. So the
 // leader adds up the time for which writes have waited for each holder. Two heartbeat intervals of
 // that are a stall, whether at once or in parts, and each further stall doubles the time for which
 // the member gets no lease:
@@ -51,7 +51,7 @@ func (t *Tracker) LeaseWaits(node uint64) (waits LeaseWaits) {
 
 // measureWaits charges the time since its last call to the holders for which writes were waiting.
 //
-// A gap between two calls may also be a pause of the leader itself, with the acknowledgement already
+// A gap between two calls may also be a pause of the leader itself, with the acknowledgement
 // in its socket. So a gap does not count if a timer was due long before its end. Heartbeats are too
 // rare to reveal short pauses, so the tracker polls while it waits for a holder that has a debt.
 func (t *Tracker) measureWaits(now time.Duration) {

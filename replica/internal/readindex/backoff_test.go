@@ -21,7 +21,7 @@ func (g *simGroup) pass(d time.Duration, standsStill bool) {
 	g.cutOff[3] = false
 }
 
-func TestStallsAreJudgedByTheWaitOfWrites(t *testing.T) {
+func TestBackoffFollowsTheWaitsOfWrites(t *testing.T) {
 	const ms, length = time.Millisecond, time.Minute
 	for name, c := range map[string]struct {
 		wait, between                time.Duration
