@@ -113,6 +113,8 @@ type Core struct {
 	restoring restoreState
 	deferring deferredSyncPolicy
 	guard     lostEntriesGuard
+
+	localProposals localProposals
 }
 
 // peer is this member's knowledge of another one.
@@ -120,8 +122,9 @@ type peer struct {
 	id        uint64
 	contactAt time.Duration // of its last message; 0 if there was none
 
-	probes   probeTimes
-	snapshot snapshotTransfer
+	probes          probeTimes
+	snapshot        snapshotTransfer
+	snapshotBackoff snapshotBackoff
 	followerState
 }
 
@@ -136,6 +139,7 @@ type followerState struct {
 	nextTransferAt  time.Duration // the earliest time of another transfer to it
 	hasSaidGoodbye  bool          // and has not answered a heartbeat since
 	report          raftmsg.Report
+	heartbeats      heartbeatWindow
 }
 
 // peer returns nil for a node that is not a member.
@@ -159,6 +163,7 @@ func (c *Core) setMembers(m raftmsg.Membership) {
 	}
 	c.members = m
 	c.peers = peers
+	c.allowHeartbeats()
 	c.Out.MembersChanged = true
 }
 
@@ -235,7 +240,7 @@ func (c *Core) Timer(now time.Duration) {
 	if now >= c.pollAt {
 		c.pollAt = Never
 		if c.tracker.Poll() {
-			c.pollAt = now + pollInterval
+			c.pollAt = now + readindex.PollInterval
 		}
 	}
 	c.expireRequests()
@@ -248,6 +253,9 @@ func (c *Core) process() {
 	for c.node.HasReady() {
 		c.handleReady(c.node.Ready())
 		c.requestReadIndex()
+	}
+	if c.localProposals.isDue(c.state.Commit, c.lastIndex, len(c.peers)) {
+		c.appendLocalProposals()
 	}
 	if c.storage.hasMissed {
 		c.planLogReads()

@@ -107,6 +107,7 @@ func (c *Core) tick() {
 	}
 	c.decideDeferring()
 	c.startSnapshots()
+	c.allowHeartbeats()
 	c.node.Tick()
 	if c.process(); c.isLeader() && !c.isSilent() {
 		c.tracker.Renew()
@@ -156,6 +157,7 @@ func (c *Core) onLeaderChange(leader Leader, wasLeader bool, appended []raftmsg.
 		c.termLeaderID = 0
 	}
 	c.transfer, c.storage.loaded = transferState{}, nil
+	c.localProposals = localProposals{}
 	c.slowDisk.slowChecks = 0
 	c.resetProbes()
 	if c.isLeader() {
@@ -170,7 +172,7 @@ func (c *Core) onLeaderChange(leader Leader, wasLeader bool, appended []raftmsg.
 	if leader.ID != 0 {
 		c.termLeaderID = leader.ID
 		c.guard.onLeader()
-		c.reads.retryAt = 0
+		c.reads.retryAt, c.reads.unansweredSince = 0, 0
 	}
 	c.leader, c.Out.Leaders = leader, append(c.Out.Leaders, leader)
 }

@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 
+	"github.com/redoubt-db/redoubt/internal/nodeid"
 	"github.com/redoubt-db/redoubt/replica/internal/raftlog"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
@@ -109,9 +110,14 @@ func (c *Core) receive(m *raftmsg.Message) {
 	case raftmsg.Append, raftmsg.Heartbeat:
 		c.receiveFromLeader(m)
 	case raftmsg.Propose:
-		c.receiveProposal(m)
+		if c.isLeader() && nodeid.IsLocal(m.From) {
+			c.localProposals.add(m)
+		} else {
+			c.receiveProposal(m)
+		}
 	case raftmsg.HeartbeatResp:
 		if c.isHeartbeatRespNeeded(m) {
+			c.onHeartbeatAnswered(m)
 			c.step(toRaft(m))
 		}
 	case raftmsg.StaleTerm:
@@ -202,6 +208,8 @@ func (c *Core) sendFromRaft(m *pb.Message) {
 		// The votes of others are enough to elect a candidate. If it had not saved its term by
 		// then, it could win that term again after a crash, with other entries.
 		c.afterSaves(m)
+	case pb.MsgHeartbeat:
+		c.sendHeartbeat(m)
 	default:
 		c.send(fromRaft(m, c.cfg.NodeID))
 	}
