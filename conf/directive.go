@@ -133,7 +133,7 @@ func sections() []directiveSection {
 	}
 }
 
-// directiveCatalog finds directives by name. It is built once per Set and never changes.
+// directiveCatalog finds directives by name. It never changes once a View is shared.
 type directiveCatalog struct {
 	directives  []Directive
 	indexByName map[string]int // by name and alias, in lower case

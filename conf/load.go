@@ -91,6 +91,7 @@ func LoadOver(defaults, args []string, stdin io.Reader) (*Set, []Notice, error) 
 		return nil, nil, err
 	}
 	l.sawSave = false
+	l.adoptImageDefaults()
 	var text strings.Builder
 	if line.configFile != "" {
 		abs, err := filepath.Abs(line.configFile)
@@ -127,6 +128,9 @@ func LoadOver(defaults, args []string, stdin io.Reader) (*Set, []Notice, error) 
 	}
 	if line.configFile != "" || line.readsStdin {
 		l.defaultBindToAll()
+	}
+	if l.view.Bool("keep-redis-files") {
+		l.adoptRedisPersistence()
 	}
 	if l.view.read("backup-retention").lacksUnit {
 		l.view.postponeDeletion()

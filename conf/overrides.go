@@ -35,7 +35,7 @@ func overriddenDirectives(text string, v *View) (differ []int, err error) {
 	if !strings.Contains(text, "include") {
 		return nil, nil
 	}
-	s := Default()
+	s := withDefaults(v.catalog)
 	l := configLoader{set: s, view: s.View(), noticedDirectives: make(map[string]bool)}
 	if err := l.load(FileError{}, text, 0); err != nil {
 		return nil, err

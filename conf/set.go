@@ -47,8 +47,9 @@ type View struct {
 }
 
 // Default returns the configuration of a node without options or a file.
-func Default() *Set {
-	c := newCatalog()
+func Default() *Set { return withDefaults(newCatalog()) }
+
+func withDefaults(c *directiveCatalog) *Set {
 	values := make([]directiveValue, len(c.directives))
 	for i := range c.directives {
 		d := &c.directives[i]

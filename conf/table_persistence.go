@@ -7,15 +7,21 @@ import (
 )
 
 const (
-	whyRDB = "No RDB file is written; the Raft log holds every acknowledged write."
-	whyAOF = "There is no append-only file; the Raft log takes its place. It is always on, and `durability` says when it is synced."
+	whyRDB = "RDB files are always written in the same way, and a failed save refuses no write."
+	whyAOF = "No commands are appended to a file of Redis; the Raft log takes its place. It is always on, and " +
+		"`durability` says when it is synced."
 )
 
 // persistenceDirectives have defaults that describe this server: every write is logged and fsynced
 // before it is acknowledged, and no snapshot is due.
 func persistenceDirectives() []Directive {
 	return []Directive{
-		{Name: "save", Kind: SavePoints, Scope: Node, Mutable: true, Meaning: AcceptedWithNotice, Why: whyRDB},
+		{Name: "keep-redis-files", Kind: Bool, Default: "no", Scope: Node, Meaning: Active,
+			Summary: "Whether this node [keeps Redis' files current](from-redis.md), for backup jobs and for the way back. `save` and " +
+				"`appendonly` then apply, with Redis' defaults. If they turn persistence off, a single node defaults to `durability " +
+				"replicated`."},
+		{Name: "save", Kind: SavePoints, Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
+			Why: "Save points apply only with `keep-redis-files yes`; the Raft log holds every acknowledged write."},
 		{Name: "dbfilename", Kind: String, Default: "dump.rdb", Scope: Node, Mutable: true, Protected: true, Meaning: Active,
 			Summary:  "File in `dir` that SAVE and BGSAVE write, and that the first start imports.",
 			validate: baseName("dbfilename can't be a path, just a filename", "")},
@@ -33,12 +39,12 @@ func persistenceDirectives() []Directive {
 		{Name: "stop-writes-on-bgsave-error", Kind: Bool, Default: "yes", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
 			Why: whyRDB},
 		{Name: "appendonly", Kind: Bool, Default: "yes", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
-			Why: "The Raft log is always on. This only chooses what the first start imports: Redis' append-only file with yes, its " +
-				"dump with no, and the newer one if it is not set."},
+			Why: "The Raft log is always on. Without `keep-redis-files yes`, this only chooses what the first start imports: " +
+				"Redis' append-only file with yes, its dump with no, and the newer one if it is not set."},
 		{Name: "appendfsync", Kind: Enum, Values: []string{"everysec", "always", "no"}, Default: "always", Scope: Node, Mutable: true,
 			Meaning: AcceptedWithNotice, Why: whyAOF},
 		{Name: "appendfilename", Kind: String, Default: "appendonly.aof", Scope: Node, Meaning: Active,
-			Summary:  "Name of Redis' append-only file, which the first start imports. None is written.",
+			Summary:  "Name of Redis' append-only file, which the first start imports. Only `keep-redis-files` writes it.",
 			validate: baseName("appendfilename can't be a path, just a filename", "appendfilename can't be empty")},
 		{Name: "appenddirname", Kind: String, Default: "appendonlydir", Scope: Node, Meaning: Active,
 			Summary:  "Folder in `dir` with the parts of that file.",

@@ -124,6 +124,9 @@ func redoubtDirectives() []Directive {
 				"with -NOSPACE; 0 is no quota."},
 		{Name: "ballast-size", Kind: Memory, Max: math.MaxInt64, Default: "64mb", Scope: Node, Meaning: Active,
 			Summary: "Size of a file in `dir` that only reserves space. It is deleted if the disk is full at startup."},
+		{Name: "fit-small-disk", Kind: Bool, Default: "no", Scope: Node, Meaning: Active,
+			Summary: "Whether the Raft log, and the defaults of `free-space-reserve`, `ballast-size` and `history-max-bytes`, " +
+				"[shrink](install.md#small-volumes) on a disk of less than 4 GB."},
 		{Name: "commandlog-request-larger-than", Kind: Integer, Min: -1, Max: math.MaxInt64, Default: "1048576", Scope: Node,
 			Mutable: true, Meaning: Active,
 			Summary: "Bytes from which COMMANDLOG remembers a request; 0 remembers all, -1 none."},

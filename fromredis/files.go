@@ -37,6 +37,14 @@ type fileImport struct {
 	hasExplicitPath bool             // Options.Import of the server names the files; otherwise they were looked for in the data directory
 	startedAt       time.Time
 	pending         atomic.Bool
+	importedPath    string // set when the import is complete
+	hasSkipped      bool
+}
+
+// Imported returns the path of the files that Import has read, or "". It also reports whether they
+// have values or search indexes that this node lacks.
+func (i *Importer) Imported() (path string, hasSkipped bool) {
+	return i.fileImport.importedPath, i.fileImport.hasSkipped
 }
 
 // Importing reports whether an import is pending or running. The node serves no clients until it
@@ -206,6 +214,7 @@ func (i *Importer) Import(persist func() error) error {
 		"commands", report.CommandCount,
 		"functions", report.FunctionCount, "expired", report.ExpiredKeys,
 		"took", time.Since(i.fileImport.startedAt).Round(time.Millisecond))
+	i.fileImport.importedPath, i.fileImport.hasSkipped = source.Path, report.SkippedModuleKeys > 0 || len(report.IndexNames) > 0
 	i.fileImport.pending.Store(false)
 	return datadir.EndImport(i.Conf.String("dir"))
 }

@@ -1,6 +1,9 @@
 package server
 
-import "github.com/redoubt-db/redoubt/server/internal/admin"
+import (
+	"github.com/redoubt-db/redoubt/internal/redisfiles"
+	"github.com/redoubt-db/redoubt/server/internal/admin"
+)
 
 // adminEnv returns what the administrative commands use of the node.
 func (srv *Server) adminEnv() admin.Env {
@@ -13,8 +16,8 @@ func (srv *Server) adminEnv() admin.Env {
 		ShutdownAtNanos: &srv.readiness.shutdownAtNanos,
 
 		Revision: srv.revision, ClientPort: srv.clientPort, Alarms: srv.groupAlarms, ConfigWarnings: srv.configWarnings.text,
-		ReviewConf: srv.reviewConf, WriteDump: srv.writeDump, WriteBackupInfo: srv.continuousBackup.writeInfo,
-		ReleaseMemory: srv.releaseMemory,
+		ReviewConf: srv.reviewConf, WriteDump: srv.redisFiles.save, WriteBackupInfo: srv.continuousBackup.writeInfo,
+		ReleaseMemory: srv.releaseMemory, RewriteAOF: srv.redisFiles.rewriteAOF,
 
 		Stopped:         func() <-chan struct{} { return srv.maintenance.stopping },
 		SetActiveExpire: func(on bool) { srv.maintenance.activeExpireOn.Store(on) },
@@ -23,7 +26,8 @@ func (srv *Server) adminEnv() admin.Env {
 			defer srv.maintenance.pendingProposals.Add(-1)
 			return srv.group.SyncClock()
 		},
-		Shutdown: func(now bool) {
+		Shutdown: func(now bool, mode redisfiles.StopMode) {
+			srv.redisFiles.stopMode.Store(int32(mode))
 			if now {
 				srv.skipsShutdownDelay.Store(true)
 			}

@@ -12,8 +12,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/fromredis"
 	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/internal/redisfiles"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/resp/words"
@@ -34,7 +36,7 @@ func (srv *Server) exitDamaged(reason string) {
 		} else if srv.onRestart != nil && srv.conf.Bool("auto-repair") && datadir.IsMember(dir) {
 			srv.onRestart(reason)
 		}
-		srv.onFatal(datadir.DamageError(dir, reason).Error())
+		srv.onFatal(withImportAdvice(srv.conf, datadir.DamageError(dir, reason)).Error())
 	})
 }
 
@@ -107,6 +109,14 @@ func withOpenAdvice(dir string, err error) error {
 	}
 	return fmt.Errorf("%s; %s could not be opened, but this error does not show that its data are damaged: keep the directory, "+
 		"and remove the cause", text, dir)
+}
+
+// withImportAdvice points to Redis' files if an error reports damage.
+func withImportAdvice(set *conf.Set, err error) error {
+	if !errors.Is(err, datadir.ErrDamaged) {
+		return err
+	}
+	return fmt.Errorf("%w%s", err, redisfiles.DamageAdvice(set))
 }
 
 // reportsDamage reports whether an error says that a file is missing or wrong. It goes by the text

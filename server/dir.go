@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/internal/redisfiles"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/resp/words"
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
@@ -27,6 +28,8 @@ func (srv *Server) openDir(dir string) error {
 		return err
 	}
 	removeLeftovers(dir, srv.conf.String("dbfilename"))
+	redisfiles.RemoveLeftovers(dir, srv.conf.String("appenddirname"))
+	srv.smallDisk = diskspace.FitSmallDisk(srv.conf)
 	err = diskspace.ReleaseBallast(dir, srv.log)
 	if err == nil {
 		err = datadir.FinishDiscard(dir)
@@ -36,6 +39,9 @@ func (srv *Server) openDir(dir string) error {
 	}
 	if err == nil {
 		err = datadir.Check(dir)
+	}
+	if err == nil {
+		srv.redisFiles.keeper, err = redisfiles.Open(srv.conf, srv.log)
 	}
 	if err == nil {
 		err = checkLastPanic(dir)

@@ -10,11 +10,13 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/internal/redisfiles"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
@@ -62,6 +64,7 @@ type runningExports struct {
 	stopped bool           // no export may begin any more
 	done    sync.WaitGroup // counts the active exports
 
+	writtenBytes atomic.Int64 // by all exports; shows Close that the last save makes progress
 }
 
 // rdbExport is a copy of all data, for a client or for writeDump.
@@ -69,6 +72,14 @@ type rdbExport struct {
 	rev      uint64        // the revision being written; 0 before and after that. Guarded by exports.mu
 	stop     chan struct{} // closed by cancel
 	stopOnce sync.Once
+
+	trigger         redisfiles.Trigger // 0 unless it is for keep-redis-files
+	omitsVectorSets bool               // set by write
+}
+
+// isAutomatic reports whether no client has asked for the export. It then takes no client's slot.
+func (e *rdbExport) isAutomatic() bool {
+	return e.trigger == redisfiles.BySavePoint || e.trigger == redisfiles.ByShutdown
 }
 
 // cancel makes the export stop soon. Any goroutine may call it, more than once.
@@ -78,10 +89,16 @@ func (e *rdbExport) cancel() { e.stopOnce.Do(func() { close(e.stop) }) }
 func (e *runningExports) add(x *rdbExport) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	requested := 0
+	for other := range e.active {
+		if !other.isAutomatic() {
+			requested++
+		}
+	}
 	switch {
-	case e.stopped:
+	case e.stopped && x.trigger != redisfiles.ByShutdown:
 		return admin.ErrShuttingDown
-	case len(e.active) == exportsMax:
+	case requested == exportsMax && !x.isAutomatic():
 		return errTooManyExports
 	case e.active == nil:
 		e.active = map[*rdbExport]struct{}{}
@@ -221,9 +238,12 @@ func (e *rdbExport) createOnce(srv *Server, client uint64, o keyspace.ExportOpti
 		return nil, err
 	}
 	began := time.Now()
-	to := &exportWriter{srv: srv, File: file}
+	to := &exportWriter{srv: srv, files: []*os.File{file}}
 	if err := e.write(srv, to, o); err != nil {
 		return nil, err
+	}
+	if keeper := srv.redisFiles.keeper; keeper != nil {
+		keeper.NoteExport(file, to.writtenBytes)
 	}
 	srv.log.Info("A copy for SYNC is made", "client", client, "bytes", to.writtenBytes, "took", time.Since(began))
 	return file, nil
@@ -256,6 +276,7 @@ func (e *rdbExport) write(srv *Server, to *exportWriter, o keyspace.ExportOption
 	if err := srv.machine.Export(to, o, started, e.stop); err != nil {
 		return err
 	}
+	e.omitsVectorSets = omitted > 0
 	if omitted > 0 {
 		srv.log.Warn("Vector sets are left out of the RDB file, because Redis cannot search them without a graph",
 			"keys", omitted, "among them", strings.Join(names, " "))
@@ -264,22 +285,29 @@ func (e *rdbExport) write(srv *Server, to *exportWriter, o keyspace.ExportOption
 	return nil
 }
 
-// exportWriter writes a file without delaying the Raft log. It syncs often, and its writes fail
+// exportWriter writes files without delaying the Raft log. It syncs often, and its writes fail
 // before the disk space that the log needs is used up.
 type exportWriter struct {
-	*os.File
 	srv           *Server
+	files         []*os.File // all get the same bytes
+	freeBytesMin  int64      // raises exportFreeBytesMin
 	writtenBytes  int64
 	unsyncedBytes int    // bytes written since the last sync
 	appliedBytes  uint64 // Replica.AppliedBytes when the export began
 }
 
 func (w *exportWriter) Write(b []byte) (int, error) {
-	n, err := w.File.Write(b)
+	for _, file := range w.files {
+		if n, err := file.Write(b); err != nil {
+			return n, err
+		}
+	}
+	n := len(b)
+	w.srv.exports.writtenBytes.Add(int64(n))
 	w.writtenBytes += int64(n)
-	w.unsyncedBytes += n
-	if err != nil || w.unsyncedBytes < exportSyncBytes {
-		return n, err
+	w.unsyncedBytes += n * len(w.files)
+	if w.unsyncedBytes < exportSyncBytes {
+		return n, nil
 	}
 	w.unsyncedBytes = 0
 	free, err := diskspace.Free(w.srv.conf.String("dir"))
@@ -287,10 +315,13 @@ func (w *exportWriter) Write(b []byte) (int, error) {
 	if w.srv.writer.Evicts() && w.srv.replica.AppliedBytes()-w.appliedBytes > busyCacheBytes {
 		margin = busyCacheFreeBytesMin
 	}
-	if err == nil && free < w.srv.diskSpace.ReserveBytes()+margin {
+	if err == nil && free < w.srv.diskSpace.ReserveBytes()+max(margin, w.freeBytesMin) {
 		err = errExportSpace
 	}
-	return n, errors.Join(err, w.File.Sync())
+	for _, file := range w.files {
+		err = errors.Join(err, file.Sync())
+	}
+	return n, err
 }
 
 // writeDump writes all data as of one revision to dbfilename in the data directory. The old file
@@ -310,7 +341,7 @@ func (srv *Server) writeDump() error {
 		if err != nil {
 			return nil, err
 		}
-		to := &exportWriter{srv: srv, File: file}
+		to := &exportWriter{srv: srv, files: []*os.File{file}}
 		if err := x.write(srv, to, keyspace.ExportOptions{WithFieldDeadlines: fields}); err != nil {
 			return nil, errors.Join(err, file.Close(), os.Remove(file.Name()))
 		}

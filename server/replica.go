@@ -97,6 +97,8 @@ func (srv *Server) openReplica(dir string, o Options) error {
 		IsStopping:           srv.stopping.Load,
 		Machine:              machineAdapter{srv.machine, srv},
 		Logger:               srv.log,
+		CompactAfterBytes:    srv.smallDisk.LogBytes,
+		RetainedLogBytesMax:  srv.smallDisk.LogBytes / 2,
 		DeferSyncs:           admin.MayDeferSyncs(srv.conf),
 		ResumeAfterLoss:      func() bool { return srv.conf.Bool("resume-after-power-loss") },
 		SyncDelay:            o.SyncDelay,

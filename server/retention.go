@@ -52,6 +52,9 @@ func (ma *maintenance) enforceRetention() {
 	current, compacted := store.Revision(), store.Compacted()
 	consumerFloor := store.RevisionBeforeBytes(zeroAsUnlimited(srv.conf.Bytes("history-max-bytes")))
 	target := max(store.RevisionBefore(int(srv.retainedChangesMax())), consumerFloor)
+	if limit := srv.smallDisk.HistoryBytesMax(srv.conf); limit > 0 {
+		target = max(target, store.RevisionBeforeBytes(limit))
+	}
 	consumerFloor = max(consumerFloor, store.RevisionBefore(srv.consumerChangesMax()))
 	exportFloor := store.RevisionBefore(exportHistoryFactor * int(min(srv.retainedChangesMax(), math.MaxInt/exportHistoryFactor)))
 	servesEtcd := len(srv.machine.Space().EtcdURLs()) > 0

@@ -134,11 +134,13 @@ type Server struct {
 	pausedSeconds atomic.Int64 // for how many rounds of housekeeping CLIENT PAUSE has been in force
 
 	diskSpace     diskspace.Disk
+	smallDisk     diskspace.SmallDisk
 	cacheDisk     *cachedisk.Governor
 	diskErrors    diskErrors
 	compactingLog atomic.Bool // the Raft log is being compacted because the disk is full
 	writeErrors   writeErrorThrottle
 	exports       runningExports
+	redisFiles    redisFiles
 
 	stats          diagnostics.Stats
 	outcomes       clientOutcomes
@@ -166,6 +168,7 @@ func Open(o Options) (_ *Server, err error) {
 		newestSemantics: cmp.Or(o.Semantics, sm.NewestSemantics), onShutdown: o.Shutdown, onFatal: o.Fatal, clientCapacity: o.ClientRoom,
 		writeErrors: writeErrorThrottle{log: o.Log}, onRestart: o.Restart}
 	srv.captureLog()
+	srv.redisFiles.srv = srv
 	srv.softMemoryLimitBytes = memory.SoftLimit()
 	srv.conf.SetAvailableMemory(srv.softMemoryLimitBytes)
 	srv.console = console.New(consoleNode{srv}, srv.log)
@@ -203,6 +206,7 @@ func Open(o Options) (_ *Server, err error) {
 	defer func() {
 		if err != nil {
 			srv.group.Stop()
+			err = withImportAdvice(srv.conf, err)
 		}
 	}()
 	if err := srv.openDir(dir); err != nil {
@@ -317,6 +321,7 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	if err := srv.openSentinelPort(); err != nil {
 		return err
 	}
+	srv.redisFiles.start()
 	srv.reviewSettings()
 	warnIfUnprotected(srv.log, srv.conf.View(), srv.users.Default())
 	srv.readiness.startingUp.Store(false)

@@ -26,7 +26,8 @@ var ErrUnflushed = errors.New("ended without flushing the store, as its disk doe
 // After the delay, Close takes at most two seconds, unless the disk is slow, or a surplus voter has
 // to wait for its removal. Flushing only speeds up the next startup. So if the store cannot write,
 // Close returns ErrUnflushed without flushing. Goroutines that still wait for the store then remain
-// until the process exits.
+// until the process exits. With keep-redis-files, Close also waits for the last save, as long as
+// that makes progress.
 func (srv *Server) Close() error {
 	var err error
 	srv.closeOnce.Do(func() {
@@ -40,7 +41,7 @@ func (srv *Server) Close() error {
 }
 
 func (srv *Server) awaitClose(done <-chan error) error {
-	began := time.Now()
+	began, savedBytes := time.Now(), srv.exports.writtenBytes.Load()
 	tick := time.NewTicker(closePollInterval)
 	defer tick.Stop()
 	for {
@@ -48,6 +49,9 @@ func (srv *Server) awaitClose(done <-chan error) error {
 		case err := <-done:
 			return err
 		case <-tick.C:
+		}
+		if bytes := srv.exports.writtenBytes.Load(); bytes != savedBytes {
+			began, savedBytes = time.Now(), bytes
 		}
 		if took := time.Since(began); took > closeTimeout || took > closeTimeoutOnWriteErrors && srv.writeErrors.ongoing() {
 			return ErrUnflushed
@@ -88,6 +92,12 @@ func (srv *Server) close() error {
 		srv.maintenance.stop()
 	}
 	srv.exports.stop()
+	saveRedisFiles := sync.OnceValue(func() error {
+		began := time.Now()
+		err := srv.redisFiles.stop()
+		start = start.Add(time.Since(began)) // the other steps keep their time
+		return err
+	})
 	awaitClients := srv.clients.Close(func() {
 		srv.group.Stop()
 		srv.shards.Stop()
@@ -96,6 +106,9 @@ func (srv *Server) close() error {
 		srv.continuousBackup.stop()
 		srv.writer.Batcher.Close()
 		srv.group.HandOver()
+		if srv.redisFiles.savesBeforeDisconnect() {
+			_ = saveRedisFiles() // the second call returns the error
+		}
 	})
 	srv.closeSentinelPort(start.Add(drainTimeout))
 	srv.clients.Changes().Close()
@@ -107,6 +120,7 @@ func (srv *Server) close() error {
 	srv.shards.Wait()
 	srv.continuousBackup.wait()
 	srv.admin.Stop()
+	saveErr := saveRedisFiles()
 	srv.exports.wait()
 	select {
 	case <-srv.replica.Removed():
@@ -120,7 +134,7 @@ func (srv *Server) close() error {
 	srv.writer.Close()
 	srv.dirLock.Close()
 	srv.log.Info("Redoubt has stopped")
-	return err
+	return errors.Join(err, saveErr)
 }
 
 // awaitWrites returns when the writes in flight are decided and synced, or at the deadline.

@@ -20,6 +20,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/access"
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/descriptors"
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/healthcheck"
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/logfile"
@@ -29,6 +30,7 @@ import (
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/systemd"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/memory"
+	"github.com/redoubt-db/redoubt/internal/redisfiles"
 	"github.com/redoubt-db/redoubt/server"
 )
 
@@ -47,6 +49,9 @@ func main() {
 const logDrainMax = time.Second
 
 func run(args []string, publicPerm os.FileMode) error {
+	if len(args) > 0 && args[0] == "--check-access" {
+		return access.Check(splitDefaults(args[1:]))
+	}
 	commandLine := slices.Clone(args)
 	defaults, args := splitDefaults(args)
 	if args = wordsAsFlags(args); len(args) == 1 {
@@ -71,6 +76,9 @@ func run(args []string, publicPerm os.FileMode) error {
 	set, notices, err := conf.LoadOver(defaults, args, os.Stdin)
 	if err != nil {
 		return withHint(err, args)
+	}
+	if redisfiles.IsPersistenceOff(set) {
+		set.SetDefault("durability", "replicated")
 	}
 	isRestart, err := importDirectives(set)
 	if err != nil {
@@ -191,7 +199,7 @@ func serve(set *conf.Set, logger *slog.Logger, logQueue *logfile.Queue, files de
 	defer tuner.Stop()
 	memory.BoundHeap()
 	debug.FreeOSMemory() // frees the garbage of startup now; the collector would wait until the heap has doubled
-	logger.Info("Ready to accept connections", "addresses", strings.Join(srv.Addresses(), " "))
+	logReady(logger, set, srv.Addresses())
 	manager.Ready()
 	reportHealthy()
 	select {
@@ -205,7 +213,19 @@ func serve(set *conf.Set, logger *slog.Logger, logQueue *logfile.Queue, files de
 		<-signals // a second signal exits immediately
 		os.Exit(1)
 	}()
+	if set.Bool("keep-redis-files") {
+		defer manager.Starting("Ending, and saving Redis' files")() // keeps extending systemd's timeout
+	}
 	return srv.Close()
+}
+
+// logReady adds Redis' own wording for a node that replaces Redis, since test tools wait for it.
+func logReady(logger *slog.Logger, set *conf.Set, addresses []string) {
+	logger = logger.With("addresses", strings.Join(addresses, " "))
+	if set.Bool("keep-redis-files") {
+		logger = logger.With("redis", "* Ready to accept connections tcp")
+	}
+	logger.Info("Ready to accept connections")
 }
 
 // newTuner returns nil if the user has set GOMAXPROCS, or more than one event loop.

@@ -154,14 +154,17 @@ func (s *Settings) proposeDirectives(logged loggedDirectives) (_ loggedDirective
 		}
 	}
 	changes, _ := startup.plan(logged)
+	if i := slices.IndexFunc(changes, func(p [2]string) bool { return p[0] == "databases" }); i >= 0 {
+		_, isGiven := s.history.now["databases"]
+		if err := s.checkDatabaseCount(); err != nil && isGiven {
+			return nil, err
+		} else if err != nil { // the line was removed, but its databases are in use
+			changes = slices.Delete(changes, i, i+1)
+		}
+	}
 	edits := logged.newEdits(&s.history)
 	if len(changes)+len(edits) == 0 {
 		return logged, nil
-	}
-	if slices.ContainsFunc(changes, func(p [2]string) bool { return p[0] == "databases" }) {
-		if err := s.checkDatabaseCount(); err != nil {
-			return nil, err
-		}
 	}
 	next, err := s.logDirectives(append(logged.encodeChange(s.o.Conf.View(), changes), edits...))
 	if err == nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/health"
 	"github.com/redoubt-db/redoubt/internal/memory"
 	"github.com/redoubt-db/redoubt/internal/pool"
+	"github.com/redoubt-db/redoubt/internal/redisfiles"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/replica"
@@ -67,12 +68,13 @@ type Env struct {
 	ConfigWarnings  func() string
 	ReviewConf      func(next *conf.View, changed []string) (culprit string, err error)
 	WriteDump       func() error // writes dbfilename
+	RewriteAOF      func() error // does nothing without keep-redis-files
 	WriteBackupInfo func(field func(name string, value any))
 	ReleaseMemory   func(plan memory.ReleasePlan, stop <-chan struct{})
 	Stopped         func() <-chan struct{} // closed when long work has to be aborted
 	SetActiveExpire func(on bool)
 	SyncClock       func() error
-	Shutdown        func(now bool) // asks the process to exit; now skips shutdown-delay
+	Shutdown        func(now bool, mode redisfiles.StopMode) // asks the process to exit; now skips shutdown-delay
 }
 
 // Node has the state of the commands. Env must be set before any method but Commands is called. It

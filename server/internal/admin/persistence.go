@@ -10,6 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/redisfiles"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/resp/words"
 )
@@ -40,11 +41,11 @@ func (nd *Node) persistenceCommands() []sessionCommand {
 	}
 }
 
-// saveTracker describes the saves that clients have asked for. The node's own saves are not
-// counted.
+// saveTracker describes the saves that clients have asked for, and those of save points.
 type saveTracker struct {
 	mu sync.Mutex
 	saveStatus
+	savePointStartedAt time.Time // zero unless the save of a save point is running
 }
 
 type saveStatus struct {
@@ -74,7 +75,37 @@ func (t *saveTracker) init(revision uint64) {
 func (t *saveTracker) report() saveStatus {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.saveStatus
+	status := t.saveStatus
+	if !t.savePointStartedAt.IsZero() && !status.saveRunning {
+		status.saveRunning, status.startedAt = true, t.savePointStartedAt
+	}
+	return status
+}
+
+// OnSavePoint shows the save of a save point in INFO and LASTSAVE. A client's save is not refused
+// meanwhile, but waits. LASTSAVE then changes only after the client's save, since a backup job
+// takes that change for the end of its BGSAVE.
+func (nd *Node) OnSavePoint() (finish func(error)) {
+	revision, t := nd.Revision(), &nd.saves
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.savePointStartedAt = time.Now()
+	return func(err error) {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if !t.saveRunning {
+			t.recordSave(revision, time.Since(t.savePointStartedAt), err)
+		}
+		t.savePointStartedAt = time.Time{}
+	}
+}
+
+func (s *saveStatus) recordSave(revision uint64, took time.Duration, err error) {
+	s.lastSaveOK, s.lastSaveDuration = err == nil, took
+	s.saveCount++
+	if err == nil {
+		s.lastSuccessAt, s.lastSavedRev = time.Now(), revision
+	}
 }
 
 // changes returns the number of revisions since the last save.
@@ -112,18 +143,16 @@ func (t *saveTracker) finish(revision uint64, err error) {
 			t.rewriteFailures = 0
 		}
 	} else {
-		t.lastSaveOK, t.lastSaveDuration = err == nil, took
-		t.saveCount++
-		if err == nil {
-			t.lastSuccessAt, t.lastSavedRev = time.Now(), revision
-		}
+		t.recordSave(revision, took, err)
 	}
 	t.saveRunning, t.rewriteRunning = false, false
 }
 
 // flush writes everything applied so far to the store's files, and lets the log be shortened. It
 // blocks.
-func (nd *Node) flush() error { return nd.runSave(nd.Replica.Snapshot) }
+func (nd *Node) flush() error {
+	return nd.runSave(func() error { return errors.Join(nd.RewriteAOF(), nd.Replica.Snapshot()) })
+}
 
 // saveDump writes dbfilename, and then does what flush does. It blocks.
 func (nd *Node) saveDump() error {
@@ -183,12 +212,13 @@ func (nd *Node) lastSave(_ *clients.Session, _ [][]byte) resp.Value {
 // exits even if a save fails.
 func (nd *Node) shutDown(s *clients.Session, args [][]byte) resp.Value {
 	var save, noSave, abort, now, other bool
+	mode := redisfiles.StopDefault
 	for _, arg := range args[1:] {
 		switch {
 		case argv.Is(arg, "NOSAVE"):
-			noSave = true
+			noSave, mode = true, redisfiles.StopNoSave
 		case argv.Is(arg, "SAVE"):
-			save = true
+			save, mode = true, redisfiles.StopSave
 		case argv.Is(arg, "NOW"):
 			now, other = true, true
 		case argv.Is(arg, "FORCE"):
@@ -209,7 +239,7 @@ func (nd *Node) shutDown(s *clients.Session, args [][]byte) resp.Value {
 		return resp.Error("ERR No shutdown in progress.")
 	}
 	nd.Log.Warn("Stopping because a client sent SHUTDOWN")
-	nd.Shutdown(now)
+	nd.Shutdown(now, mode)
 	s.Suspend() // never finished
 	return resp.None
 }

@@ -8,14 +8,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// freeBytes multiplies by the fragment size, which is the unit of Bavail. Bsize is the preferred
+func freeBytes(st *unix.Statfs_t) int64  { return int64(st.Bavail) * blockBytes(st) }
+func totalBytes(st *unix.Statfs_t) int64 { return int64(st.Blocks) * blockBytes(st) }
+
+// blockBytes returns the fragment size, which is the unit of the counts. Bsize is the preferred
 // size of a write, and differs from it on some file systems. Old kernels leave Frsize at 0.
-func freeBytes(st *unix.Statfs_t) int64 {
+func blockBytes(st *unix.Statfs_t) int64 {
 	unit := int64(st.Frsize)
 	if unit == 0 {
 		unit = int64(st.Bsize)
 	}
-	return int64(st.Bavail) * unit
+	return unit
 }
 
 // reserveBallast allocates size bytes without writing them, if the file system supports that.

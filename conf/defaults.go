@@ -1,0 +1,61 @@
+package conf
+
+import (
+	"fmt"
+	"slices"
+)
+
+// Some defaults depend on other directives, on the image or on the machine. They replace those of
+// the table in the Set's own catalog, so CONFIG REWRITE does not write them. Otherwise they would
+// outlast their reason, and redis-server would refuse the file.
+
+// RedisSavePoints is the default of save in Redis, and here with keep-redis-files.
+const RedisSavePoints = "3600 1 300 100 60 10000"
+
+// SetDefault replaces the default of a directive of the node, before the node uses it. A value that
+// was given or changed stays in force.
+func (s *Set) SetDefault(name, text string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	next := *s.View()
+	next.values = slices.Clone(next.values)
+	next.setDefault(name, text, s.Given(name))
+	s.publish(&next, nil)
+}
+
+// setDefault changes a view that is not shared yet.
+func (v *View) setDefault(name, text string, isGiven bool) {
+	catalog, i := *v.catalog, v.catalog.indexByName[name]
+	value, err := catalog.directives[i].parseText(text)
+	if err != nil {
+		panic(fmt.Sprintf("conf: default %q of %s: %v", text, name, err))
+	}
+	if !isGiven && v.IsDefault(name) {
+		v.values[i] = value
+	}
+	catalog.directives = slices.Clone(catalog.directives)
+	catalog.directives[i].Default = text
+	v.catalog = &catalog
+}
+
+// adoptImageDefaults is called after the defaults of LoadOver were read. It covers the directives
+// that Redis does not know, and that the image for Redis' users sets.
+func (l *configLoader) adoptImageDefaults() {
+	for _, name := range []string{"keep-redis-files", "fit-small-disk", "reset-removed-directives"} {
+		if l.set.Given(name) {
+			l.view.setDefault(name, l.view.Canonical(name), true)
+			delete(l.set.givenDirectives, name)
+		}
+	}
+}
+
+// adoptRedisPersistence gives the directives that keep-redis-files obeys their meaning and their
+// defaults from Redis.
+func (l *configLoader) adoptRedisPersistence() {
+	for _, pair := range [][2]string{{"save", RedisSavePoints}, {"appendonly", "no"}, {"shutdown-on-sigterm", "default"}} {
+		name := pair[0]
+		l.view.setDefault(name, pair[1], l.set.Given(name))
+		l.view.catalog.directives[l.view.catalog.indexByName[name]].Meaning = Active
+		l.notices = slices.DeleteFunc(l.notices, func(n Notice) bool { return n.Directive == name })
+	}
+}

@@ -1,0 +1,123 @@
+package redisfiles
+
+import (
+	"bytes"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/internal/datadir"
+)
+
+// This file finds Redis' files, and identifies their contents.
+
+// fileVersion is a file with a certain content.
+type fileVersion struct {
+	Name        string `json:"name"`        // relative to the data directory
+	Fingerprint string `json:"fingerprint"` // of the content
+}
+
+// Special fingerprints.
+const (
+	emptyFile      = "empty"
+	unreadableFile = "unreadable"
+)
+
+func (s settings) manifestName() string { return filepath.Join(s.aofDir, s.aofName+".manifest") }
+
+func (s settings) hasAOF() bool {
+	return datadir.Has(s.dir, s.manifestName()) || datadir.Has(s.dir, s.aofName)
+}
+
+// aofRoot returns the folder of the AOF, or the single file that Redis before 7.0 has left. Such a
+// Redis would overlook a folder, and start empty.
+func (s settings) aofRoot() string {
+	if s.hasAOF() && !datadir.Has(s.dir, s.manifestName()) {
+		return s.aofName
+	}
+	return s.aofDir
+}
+
+// partNumber returns 7 for appendonly.aof.7.base.rdb, and 0 for a file that is no part of the AOF.
+func (s settings) partNumber(name string) uint64 {
+	rest, hasPrefix := strings.CutPrefix(filepath.Base(name), s.aofName+".")
+	digits, kind, _ := strings.Cut(rest, ".")
+	number, err := strconv.ParseUint(digits, 10, 62)
+	if !hasPrefix || err != nil || kind != "base.rdb" && kind != "base.aof" && kind != "incr.aof" {
+		return 0
+	}
+	return number
+}
+
+// scan returns the existing files that a save would replace. The manifest precedes its parts.
+func (s settings) scan() (found []fileVersion) {
+	var names []string
+	if s.writesDump {
+		names = append(names, s.dumpName)
+	}
+	if s.writesAOF {
+		names = append(names, s.aofName, s.manifestName())
+		entries, _ := os.ReadDir(s.path(s.aofDir)) // a save fails at a folder that cannot be read
+		for _, e := range entries {
+			if e.Name() == s.aofName || s.partNumber(e.Name()) > 0 {
+				names = append(names, filepath.Join(s.aofDir, e.Name()))
+			}
+		}
+	}
+	for _, name := range names {
+		if info, err := os.Stat(s.path(name)); err == nil && info.Mode().IsRegular() {
+			found = append(found, fileVersion{name, fingerprint(s.path(name))})
+		}
+	}
+	return found
+}
+
+// fingerprint returns the size and a checksum of a file.
+func fingerprint(path string) string {
+	file, err := os.Open(path)
+	if err != nil {
+		return unreadableFile
+	}
+	defer file.Close()
+	info, err := file.Stat()
+	if err != nil {
+		return unreadableFile
+	}
+	if info.Size() == 0 {
+		return emptyFile
+	}
+	if sum, ok := rdbFingerprint(file, info.Size()); ok {
+		return sum
+	}
+	hash := crc32.NewIEEE()
+	size, err := io.Copy(hash, file)
+	if err != nil {
+		return unreadableFile
+	}
+	return fmt.Sprintf("%d/%08x", size, hash.Sum32())
+}
+
+// rdbFingerprint uses the checksum at the end of an RDB file, so that no startup has to read all of
+// it. That checksum is 0 with "rdbchecksum no", and commands may follow it in an AOF.
+func rdbFingerprint(file io.ReaderAt, size int64) (sum string, ok bool) {
+	const endMark = 0xff
+	var tail [9]byte
+	_, err := file.ReadAt(tail[:], size-int64(len(tail)))
+	if err != nil || tail[0] != endMark || [8]byte(tail[1:]) == [8]byte{} || bytes.HasSuffix(tail[:], []byte("\r\n")) {
+		return "", false
+	}
+	return fmt.Sprintf("%d/%x", size, tail[1:]), true
+}
+
+// quoteInManifest leaves usual names as they are, for scripts that read the manifest.
+func quoteInManifest(name string) string {
+	if strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r > '~' || r == '"' || r == '\'' }) {
+		return conf.Quote(name)
+	}
+	return name
+}

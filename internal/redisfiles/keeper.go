@@ -1,0 +1,198 @@
+// Package redisfiles implements keep-redis-files: it keeps Redis' dump and append-only file (AOF)
+// as current as the save points say, and notices when another program has changed them. Backup jobs
+// and a returning redis-server read these files. The node itself reads them only in an import.
+//
+// Two rules protect the user's data:
+//
+//   - A save deletes only files that this node has written for its present group. It sets all other
+//     files aside: see replace.go.
+//   - A node that has data imports nothing unless the operator asks for it: see startup.go.
+//
+// Keeper.Start starts one goroutine, for which Keeper.Stop waits.
+package redisfiles
+
+import (
+	"errors"
+	"io"
+	"log/slog"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/redoubt-db/redoubt/conf"
+)
+
+// checkInterval is the time between two checks of the save points, which are in seconds.
+const checkInterval = 250 * time.Millisecond
+
+// Reasons for which the old files are worth more than new ones.
+var (
+	errIncomplete    = errors.New("this node does not have all data yet")
+	errImportPending = errors.New("the file " + importMarker + " asks the next startup to import Redis' files")
+)
+
+// Trigger says why a save runs.
+type Trigger int
+
+// The triggers.
+const (
+	ByClient    Trigger = iota + 1 // SAVE, BGSAVE or BGREWRITEAOF
+	BySavePoint                    // the directive save
+	ByShutdown                     // the node has stopped serving
+)
+
+// Position identifies a state of the data.
+type Position struct {
+	GroupID       uint64 `json:"group"`
+	Revision      uint64 `json:"revision"`
+	FunctionsHash uint32 `json:"functions"` // functions have no revision
+	ChangeCount   int64  `json:"-"`         // since the process started; a revision may have many
+}
+
+// Node is what a Keeper needs of a running node.
+type Node struct {
+	// Position reports false while a snapshot or the data of a primary are being loaded.
+	Position func() (p Position, isComplete bool)
+	// Export writes the same RDB file to all files. It describes what that lacks, or returns "".
+	Export func(files []*os.File, by Trigger) (omitted string, err error)
+	// OnSavePoint is called when a save point begins a save, and its result when that has ended.
+	OnSavePoint func() (finish func(error))
+}
+
+// Keeper keeps the files of one node. Startup calls Open, and then Start.
+type Keeper struct {
+	conf       *conf.Set
+	log        *slog.Logger
+	dir        string
+	isSingle   bool // at startup
+	isNewNode  bool
+	node       Node
+	stop       chan struct{}
+	done       sync.WaitGroup
+	warnings   atomic.Pointer[[]string]
+	lastExport atomic.Pointer[string] // see NoteExport
+
+	afterStep func() error // lets tests fail or crash after each change of the directory
+
+	mu        sync.Mutex // held during a save; guards the following fields
+	isStarted bool
+	record    record
+	changed   []string // the files that another program has changed, until a save sets them aside
+	omitted   string   // from the last save
+	lastErr   error    // likewise
+	retry     backoff
+}
+
+// Import describes what this startup has imported from the data directory.
+type Import struct {
+	Path       string // "" if there was no import
+	HasSkipped bool   // values or search indexes
+}
+
+// Start must be called before clients can write.
+func (k *Keeper) Start(node Node, imported Import) {
+	k.begin(node, imported)
+	k.done.Go(func() {
+		for {
+			select {
+			case <-time.After(checkInterval):
+				k.saveIfDue(time.Now())
+			case <-k.stop:
+				return
+			}
+		}
+	})
+}
+
+// Save writes the dump, and the AOF if there should be one. It waits for a running save first.
+func (k *Keeper) Save() error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.save(settingsOf(k.conf).withDump(), ByClient)
+}
+
+// RewriteAOF does what a save point does, if there should be an AOF.
+func (k *Keeper) RewriteAOF() error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if s := settingsOf(k.conf); s.writesAOF {
+		return k.save(s, ByClient)
+	}
+	return nil
+}
+
+// NoteExport accepts the copy that a client fetches with SYNC as this node's own work. Otherwise
+// each `redis-cli --rdb dump.rdb` in the data directory would leave a file that is set aside.
+func (k *Keeper) NoteExport(file io.ReaderAt, size int64) {
+	if sum, ok := rdbFingerprint(file, size); ok {
+		k.lastExport.Store(&sum)
+	}
+}
+
+// Stop ends the save points, saves for the last time, and records the clean stop. The caller must
+// have cancelled a running export.
+func (k *Keeper) Stop(mode StopMode) (err error) {
+	close(k.stop)
+	k.done.Wait()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if !k.isStarted {
+		return nil
+	}
+	k.lastErr = nil // the stop itself may have cancelled a save
+	k.publishWarnings()
+	s := settingsOf(k.conf).atStop(mode)
+	k.record.noteMissing(s)
+	if s.writesAny() && (mode == StopSave || !k.hasNothingToAdd(s)) {
+		k.log.Info("Saving Redis' files before the exit")
+		err = k.save(s, ByShutdown)
+	}
+	if errors.Is(err, errIncomplete) || errors.Is(err, errImportPending) {
+		err = nil // a warning is enough
+	}
+	if err == nil {
+		for _, text := range k.Warnings() { // nobody else reports those of the last save
+			k.log.Warn(text)
+		}
+	}
+	k.isStarted = false
+	k.recordStop(s)
+	return err
+}
+
+// hasNothingToAdd reports whether the files are still those of Redis, and no client has written
+// since. They may then have more data than this node.
+func (k *Keeper) hasNothingToAdd(s settings) bool {
+	position, _ := k.node.Position()
+	return (len(k.record.Own) == 0 || len(k.changed) > 0) && k.record.unsavedChanges(position, s) == 0
+}
+
+func (k *Keeper) saveIfDue(now time.Time) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	defer k.publishWarnings()
+	s := settingsOf(k.conf)
+	k.record.noteMissing(s)
+	position, isComplete := k.node.Position()
+	if !isComplete || now.Before(k.retry.notBefore) || !k.record.isDue(position, s, now) {
+		return
+	}
+	finish := k.node.OnSavePoint()
+	finish(k.save(s, BySavePoint))
+}
+
+// save needs mu.
+func (k *Keeper) save(s settings, by Trigger) error {
+	if !k.isStarted {
+		return errIncomplete
+	}
+	began := time.Now()
+	k.lastErr = k.writeFiles(s, by)
+	k.retry.update(k.lastErr, began, time.Now())
+	k.publishWarnings()
+	if k.lastErr == nil {
+		k.log.Info("All data are saved", "file", s.describeTargets(), "took", time.Since(began))
+	}
+	return k.lastErr
+}

@@ -1,0 +1,124 @@
+package redisfiles
+
+import (
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/redoubt-db/redoubt/internal/datadir"
+)
+
+// The record has one of two names, and a clean stop renames it. A flag in the file would not do: a
+// restored archive of the running node's directory would overwrite the flag, and look like a crash.
+const (
+	runningRecord = "REDIS-FILES.running"
+	stoppedRecord = "REDIS-FILES.stopped"
+)
+
+// record is what the node knows about Redis' files. It is stored as JSON.
+type record struct {
+	// Own are the files that this node has written. Invariant: a file is on this list, durably,
+	// before it gets its name.
+	Own []fileVersion `json:"own"`
+	// Inherited are the files that were there when the node began with its present data.
+	Inherited []fileVersion `json:"inherited"`
+
+	Saved     Position  `json:"saved"` // the files have at least this state
+	SavedAt   time.Time `json:"saved_at"`
+	SavedDump string    `json:"saved_dump"` // the name of the dump with that state; "" if there is none
+	SavedAOF  bool      `json:"saved_aof"`  // the AOF has that state
+
+	HasSkipped bool   `json:"skipped"`     // the import has left out a part of Inherited
+	SkippedIn  string `json:"skipped_in"`  // the folder to which those files were moved
+	UnservedIn string `json:"unserved_in"` // the last folder with files that the node has never read
+}
+
+// readRecord returns the name under which it has found the record. A damaged record counts as none,
+// so all files are then preserved.
+func readRecord(dir string) (r record, name string) {
+	for _, name := range []string{stoppedRecord, runningRecord} {
+		var parsed record
+		text, err := os.ReadFile(filepath.Join(dir, name))
+		if err == nil {
+			err = json.Unmarshal(text, &parsed)
+		}
+		if err == nil {
+			return parsed, name
+		}
+	}
+	return record{}, ""
+}
+
+func (r *record) write(dir string) error {
+	text, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	return datadir.WriteAtomic(filepath.Join(dir, runningRecord), append(text, '\n'))
+}
+
+// renameRecord works on a full disk too. The record need not exist.
+func renameRecord(dir, from, to string) error {
+	err := os.Rename(filepath.Join(dir, from), filepath.Join(dir, to))
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	return errors.Join(err, datadir.Sync(dir))
+}
+
+// noteMissing makes the next save point replace a file that somebody has deleted.
+func (r *record) noteMissing(s settings) {
+	r.SavedAOF = r.SavedAOF && s.hasAOF()
+	if !datadir.Has(s.dir, r.SavedDump) {
+		r.SavedDump = ""
+	}
+}
+
+// isOwn reports whether a file may be deleted.
+func (k *Keeper) isOwn(f fileVersion) bool {
+	export := k.lastExport.Load()
+	return f.Fingerprint == emptyFile || slices.Contains(k.record.Own, f) || export != nil && *export == f.Fingerprint
+}
+
+// changedAmong returns the names of the files that may have data which this node has not seen.
+func (k *Keeper) changedAmong(files []fileVersion) (names []string) {
+	for _, f := range files {
+		if !k.isOwn(f) && !slices.Contains(k.record.Inherited, f) && f.Fingerprint != unreadableFile {
+			names = append(names, f.Name)
+		}
+	}
+	return names
+}
+
+// recordStop lets the next startup refuse files that change from now on. If some have changed
+// already, or cannot be compared, that startup only warns.
+func (k *Keeper) recordStop(s settings) {
+	files := s.withDump().scan()
+	if len(k.changedAmong(files)) > 0 || slices.ContainsFunc(files, func(f fileVersion) bool { return f.Fingerprint == unreadableFile }) {
+		return
+	}
+	// The next startup may have appendonly, so an AOF that nobody has used counts as unchanged too.
+	if !s.writesAOF {
+		s.writesDump, s.writesAOF = false, true
+		files = append(files, s.scan()...)
+	}
+	var own, inherited []fileVersion
+	for _, f := range files {
+		if k.isOwn(f) {
+			own = append(own, f)
+		} else {
+			inherited = append(inherited, f)
+		}
+	}
+	k.record.Own, k.record.Inherited = own, inherited
+	err := k.record.write(k.dir)
+	if err == nil {
+		err = renameRecord(k.dir, runningRecord, stoppedRecord)
+	}
+	if err != nil {
+		k.log.Warn("The clean stop was not recorded, so the next startup only warns if Redis' files have changed", "err", err)
+	}
+}

@@ -1,0 +1,281 @@
+package redisfiles
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/redoubt-db/redoubt/internal/datadir"
+)
+
+// A save has these steps. After a crash between any two, Redis finds complete files, old or new.
+//
+//  1. Write the new files under temporary names.
+//  2. Link the old files into a folder, unless this node has written them.
+//  3. Add the new files to the record.
+//  4. Rename them. The manifest is the last, and makes Redis read the new parts of the AOF.
+//  5. Remove the old parts, and take them off the record.
+//
+// The AOF has an RDB file as its base, and no commands. A hard link to the dump would save space,
+// but whoever then overwrites the dump in place would change the base under Redis' later commands.
+
+const (
+	tempPattern = "redis-files-*.unfinished"
+	asidePrefix = "redis-files-"
+)
+
+// newFile is a file that a save writes.
+type newFile struct {
+	name  string
+	isRDB bool
+	text  string // the content of any other file
+	temp  *os.File
+}
+
+// plan returns the files of a save, in the order in which they get their names. The parts of the
+// node's own AOF keep their names, so that a backup job never copies a manifest without its base.
+func (k *Keeper) plan(s settings, old []fileVersion) (files []*newFile) {
+	if s.writesDump {
+		files = append(files, &newFile{name: s.dumpName, isRDB: true})
+	}
+	if !s.writesAOF {
+		return files
+	}
+	if s.aofRoot() != s.aofDir {
+		return append(files, &newFile{name: s.aofName, isRDB: true})
+	}
+	number := uint64(1)
+	for _, f := range old {
+		number = max(number, s.partNumber(f.Name))
+	}
+	if slices.ContainsFunc(old, func(f fileVersion) bool { return f.Name != s.dumpName && !k.isOwn(f) }) {
+		number++
+	}
+	base, incr := fmt.Sprintf("%s.%d.base.rdb", s.aofName, number), fmt.Sprintf("%s.%d.incr.aof", s.aofName, number)
+	manifest := fmt.Sprintf("file %s seq %d type b\nfile %s seq %[2]d type i\n", quoteInManifest(base), number, quoteInManifest(incr))
+	return append(files, &newFile{name: filepath.Join(s.aofDir, base), isRDB: true}, &newFile{name: filepath.Join(s.aofDir, incr)},
+		&newFile{name: s.manifestName(), text: manifest})
+}
+
+func (k *Keeper) writeFiles(s settings, by Trigger) error {
+	position, err := k.checkSavable()
+	if err != nil {
+		return err
+	}
+	files := k.plan(s, s.scan())
+	defer removeTemps(files)
+	omitted, err := k.writeTemps(s, files, by)
+	if err != nil {
+		return err
+	}
+	// Much may have happened during a long export.
+	if _, err := k.checkSavable(); err != nil {
+		return err
+	}
+	old := s.scan()
+	steps := []func() error{
+		func() error { return k.setAside(s, old) },
+		func() error { return k.recordNew(files) },
+	}
+	for _, f := range files {
+		steps = append(steps, func() error { return rename(f.temp.Name(), s.path(f.name)) })
+	}
+	for _, f := range old {
+		if !slices.ContainsFunc(files, func(n *newFile) bool { return n.name == f.Name }) {
+			steps = append(steps, func() error { return datadir.Remove(filepath.Split(s.path(f.Name))) })
+		}
+	}
+	if err := k.run(steps); err != nil {
+		return err
+	}
+	k.omitted = omitted
+	k.forget(old, len(files))
+	k.changed = k.changedAmong(s.withDump().scan())
+	k.record.markSaved(position, s, time.Now())
+	return k.record.write(k.dir)
+}
+
+func (k *Keeper) checkSavable() (Position, error) {
+	position, isComplete := k.node.Position()
+	switch {
+	case !isComplete:
+		return position, errIncomplete
+	case k.isSingle && datadir.Has(k.dir, importMarker):
+		return position, errImportPending
+	}
+	return position, nil
+}
+
+func (k *Keeper) run(steps []func() error) error {
+	for _, step := range steps {
+		err := step()
+		if err == nil && k.afterStep != nil {
+			err = k.afterStep()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (k *Keeper) writeTemps(s settings, files []*newFile, by Trigger) (omitted string, err error) {
+	var rdbFiles []*os.File
+	for _, f := range files {
+		folder := filepath.Dir(s.path(f.name))
+		if err := os.MkdirAll(folder, 0o700); err != nil {
+			return "", err
+		}
+		f.temp, err = os.CreateTemp(folder, tempPattern)
+		if err != nil {
+			return "", err
+		}
+		copyPermissions(f.temp, s.path(f.name), s.path(s.manifestName()))
+		if _, err := f.temp.WriteString(f.text); err != nil {
+			return "", err
+		}
+		if f.isRDB {
+			rdbFiles = append(rdbFiles, f.temp)
+		}
+	}
+	omitted, err = k.node.Export(rdbFiles, by)
+	for _, f := range files {
+		if err == nil {
+			err = f.temp.Sync()
+		}
+	}
+	return omitted, err
+}
+
+// copyPermissions gives a file the owner, group and mode of the first model that exists, as far as
+// this process may. A backup job, or Redis, may run as another user.
+func copyPermissions(file *os.File, models ...string) {
+	for _, path := range models {
+		info, err := os.Stat(path)
+		if err != nil {
+			continue
+		}
+		owner, mode := info.Sys().(*syscall.Stat_t), info.Mode().Perm()|0o600
+		if err := file.Chown(-1, int(owner.Gid)); err != nil {
+			mode &^= 0o070 // meant for another group
+		}
+		_ = file.Chmod(mode)
+		_ = file.Chown(int(owner.Uid), -1)
+		return
+	}
+}
+
+func removeTemps(files []*newFile) {
+	for _, f := range files {
+		if f.temp != nil {
+			f.temp.Close()
+			os.Remove(f.temp.Name())
+		}
+	}
+}
+
+// RemoveLeftovers deletes the temporary files of a save that was interrupted. The caller must have
+// locked the data directory.
+func RemoveLeftovers(dir, aofDir string) {
+	for _, folder := range []string{dir, filepath.Join(dir, aofDir)} {
+		entries, _ := os.ReadDir(folder)
+		for _, e := range entries {
+			if isTemp, _ := filepath.Match(tempPattern, e.Name()); isTemp {
+				_ = os.Remove(filepath.Join(folder, e.Name()))
+			}
+		}
+	}
+}
+
+// setAside preserves the dump and the whole AOF, unless this node has written them. The folder is
+// named after their contents, so a save that keeps failing does not fill the disk with copies.
+func (k *Keeper) setAside(s settings, old []fileVersion) error {
+	files := slices.DeleteFunc(slices.Clone(old), func(f fileVersion) bool {
+		return !slices.ContainsFunc(old, func(o fileVersion) bool { return (o.Name == s.dumpName) == (f.Name == s.dumpName) && !k.isOwn(o) })
+	})
+	if len(files) == 0 {
+		return nil
+	}
+	folder := fmt.Sprintf("%s%.4x", asidePrefix, sha256.Sum256(fmt.Append(nil, files)))
+	for _, f := range files {
+		if err := preserve(s, f, folder); err != nil {
+			return fmt.Errorf("cannot set %q aside: %w", s.path(f.Name), err)
+		}
+	}
+	if len(k.changedAmong(files)) > 0 {
+		k.record.UnservedIn = folder
+	} else if k.record.HasSkipped {
+		k.record.SkippedIn, k.record.HasSkipped = folder, false
+	}
+	k.log.Info("Redis' earlier files are set aside. Delete them when you no longer need them", "folder", s.path(folder))
+	return errors.Join(datadir.Sync(s.path(folder)), datadir.Sync(s.dir))
+}
+
+// preserve links a file into a folder. It copies the file where links do not work.
+func preserve(s settings, f fileVersion, folder string) error {
+	source, err := os.Open(s.path(f.Name))
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	target := filepath.Join(s.dir, folder, f.Name)
+	if err := os.MkdirAll(filepath.Dir(target), 0o700); err != nil {
+		return err
+	}
+	if resolved, err := filepath.EvalSymlinks(source.Name()); err == nil {
+		_ = os.Link(resolved, target)
+	}
+	if fingerprint(target) == f.Fingerprint && f.Fingerprint != unreadableFile {
+		return datadir.Sync(filepath.Dir(target))
+	}
+	if datadir.Has(s.path(folder), f.Name) {
+		return fmt.Errorf("%q has another content; move it away", target)
+	}
+	temp, err := os.CreateTemp(s.dir, tempPattern)
+	if err != nil {
+		return err
+	}
+	defer os.Remove(temp.Name())
+	_, err = io.Copy(temp, source)
+	if err := errors.Join(err, temp.Sync(), temp.Close()); err != nil {
+		return err
+	}
+	return rename(temp.Name(), target)
+}
+
+// recordNew also drops the files that failed saves have recorded, and never renamed.
+func (k *Keeper) recordNew(files []*newFile) error {
+	k.record.Own = slices.DeleteFunc(k.record.Own, func(f fileVersion) bool {
+		return fingerprint(filepath.Join(k.dir, f.Name)) != f.Fingerprint
+	})
+	for _, f := range files {
+		sum := fingerprint(f.temp.Name())
+		if sum == unreadableFile {
+			return fmt.Errorf("cannot read %q back", f.temp.Name())
+		}
+		k.record.Own = append(k.record.Own, fileVersion{f.name, sum})
+	}
+	return k.record.write(k.dir)
+}
+
+// forget takes replaced files off the record, so that they count as changed if they are restored.
+// The last newCount own files stay.
+func (k *Keeper) forget(replaced []fileVersion, newCount int) {
+	isReplaced := func(f fileVersion) bool { return slices.Contains(replaced, f) }
+	own, firstNew := k.record.Own, len(k.record.Own)-newCount
+	k.record.Own = slices.Concat(slices.DeleteFunc(own[:firstNew], isReplaced), own[firstNew:])
+	k.record.Inherited = slices.DeleteFunc(k.record.Inherited, isReplaced)
+}
+
+func rename(from, to string) error {
+	if err := os.Rename(from, to); err != nil {
+		return err
+	}
+	return datadir.Sync(filepath.Dir(to))
+}

@@ -1,0 +1,57 @@
+package diskspace
+
+import (
+	"strconv"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/redoubt-db/redoubt/conf"
+)
+
+// smallDiskBytes is the size from which the usual defaults leave most of a disk to the data.
+const smallDiskBytes = 4 << 30
+
+// SmallDisk has the sizes for fit-small-disk. They are all 0 if the usual ones apply.
+type SmallDisk struct {
+	LogBytes uint64 // between two compactions of the Raft log
+
+	historyBytes, reserveBytes, ballastBytes int64
+}
+
+// FitSmallDisk lowers the defaults of free-space-reserve and ballast-size if fit-small-disk applies.
+// The data directory must exist.
+func FitSmallDisk(set *conf.Set) SmallDisk {
+	var st unix.Statfs_t
+	err := unix.Statfs(set.String("dir"), &st)
+	if err != nil || !set.Bool("fit-small-disk") {
+		return SmallDisk{}
+	}
+	small := smallDiskOf(totalBytes(&st))
+	if small != (SmallDisk{}) {
+		set.SetDefault("free-space-reserve", strconv.FormatInt(small.reserveBytes, 10))
+		set.SetDefault("ballast-size", strconv.FormatInt(small.ballastBytes, 10))
+	}
+	return small
+}
+
+// HistoryBytesMax limits the history that no reader needs, unless it is 0. It does not become the
+// default of history-max-bytes, on which all members must agree.
+func (s SmallDisk) HistoryBytesMax(set *conf.Set) int64 {
+	if set.Given("history-max-bytes") || !set.View().IsDefault("history-max-bytes") {
+		return 0
+	}
+	return s.historyBytes
+}
+
+// smallDiskOf takes 0 for a file system without a limit.
+func smallDiskOf(total int64) SmallDisk {
+	if total <= 0 || total >= smallDiskBytes {
+		return SmallDisk{}
+	}
+	small := SmallDisk{historyBytes: max(total/16, (total-1<<30)/3), LogBytes: uint64(total / 32),
+		reserveBytes: min(max(total/8, StartupBytes), 256<<20)}
+	if total >= 16*StartupBytes { // a smaller ballast would not be enough for a startup
+		small.ballastBytes = min(total/16, 64<<20)
+	}
+	return small
+}

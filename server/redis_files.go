@@ -1,0 +1,144 @@
+package server
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/redoubt-db/redoubt/internal/redisfiles"
+	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/sm"
+)
+
+// redisFiles connects package redisfiles to the node.
+type redisFiles struct {
+	srv      *Server
+	keeper   *redisfiles.Keeper // nil without keep-redis-files
+	stopMode atomic.Int32       // the redisfiles.StopMode of SHUTDOWN; 0 without that command
+
+	// The keeper's calls of position do not overlap.
+	libraries     []keyspace.FunctionLibrary
+	librariesHash uint32
+}
+
+func (f *redisFiles) start() {
+	if f.keeper != nil {
+		path, hasSkipped := f.srv.importer.Imported()
+		f.keeper.Start(redisfiles.Node{Position: f.position, Export: f.export, OnSavePoint: f.srv.admin.OnSavePoint},
+			redisfiles.Import{Path: path, HasSkipped: hasSkipped})
+	}
+}
+
+func (f *redisFiles) save() error {
+	if f.keeper == nil {
+		return f.srv.writeDump()
+	}
+	return f.keeper.Save()
+}
+
+func (f *redisFiles) rewriteAOF() error {
+	if f.keeper == nil {
+		return nil
+	}
+	return f.keeper.RewriteAOF()
+}
+
+func (f *redisFiles) warnings() []string {
+	if f.keeper == nil {
+		return []string{redisfiles.StaleWarning(f.srv.conf)}
+	}
+	return f.keeper.Warnings()
+}
+
+// savesBeforeDisconnect reports whether clients wait for the last save. A script may copy the dump
+// as soon as its SHUTDOWN returns. But the clients of a group should move to another member.
+func (f *redisFiles) savesBeforeDisconnect() bool {
+	return len(f.srv.machine.Members()) <= 1 || redisfiles.StopMode(f.stopMode.Load()) == redisfiles.StopSave
+}
+
+func (f *redisFiles) stop() error {
+	if f.keeper == nil {
+		return nil
+	}
+	if err := f.keeper.Stop(cmp.Or(redisfiles.StopMode(f.stopMode.Load()), redisfiles.StopModeOnSignal(f.srv.conf))); err != nil {
+		return fmt.Errorf("Redis' files were not saved, so Redis would find old data; this node's own data are complete: %w", err)
+	}
+	return nil
+}
+
+func (f *redisFiles) position() (p redisfiles.Position, isComplete bool) {
+	m := f.srv.machine
+	p.GroupID, p.ChangeCount = f.srv.replica.Cluster(), f.srv.writer.Changes()
+	defer m.RUnlock()
+	if !m.RLock() {
+		return p, false
+	}
+	if view := m.View(0, 0, false); !slices.Equal(view.Libraries(), f.libraries) {
+		f.libraries, f.librariesHash = view.Libraries(), 0
+		for _, library := range f.libraries {
+			f.librariesHash = crc32.Update(f.librariesHash, crc32.IEEETable, []byte(library.Code))
+		}
+	}
+	p.Revision, p.FunctionsHash = m.Space().Store.Revision(), f.librariesHash
+	return p, !f.srv.importer.IsReplica() || m.ReplicationSource().Phase == sm.ReplicationStreaming
+}
+
+func (f *redisFiles) export(files []*os.File, by redisfiles.Trigger) (omitted string, err error) {
+	srv := f.srv
+	x := &rdbExport{stop: make(chan struct{}), trigger: by}
+	if err := srv.exports.add(x); err != nil {
+		return "", err
+	}
+	defer srv.exports.remove(x)
+	srv.workerPool.OnHeavyWork(true)
+	defer srv.workerPool.OnHeavyWork(false)
+	_, err = retryExport(func(fields bool) (*os.File, error) {
+		for _, file := range files {
+			_, err := file.Seek(0, io.SeekStart)
+			if err := errors.Join(err, file.Truncate(0)); err != nil {
+				return nil, err
+			}
+		}
+		to := &exportWriter{srv: srv, files: files, freeBytesMin: f.freeBytesMin(by)}
+		return nil, x.write(srv, to, keyspace.ExportOptions{WithFieldDeadlines: fields})
+	})
+	return f.describeOmitted(x), err
+}
+
+// freeBytesMin returns what a save must leave free above free-space-reserve. A save that nobody has
+// asked for leaves as much again, so that it is not the reason why a write is refused. Nothing is
+// written during the last save, so the space of the dump that it replaces counts as free.
+func (f *redisFiles) freeBytesMin(by redisfiles.Trigger) int64 {
+	view := f.srv.conf.View()
+	if by == redisfiles.ByClient || redisfiles.StopMode(f.stopMode.Load()) == redisfiles.StopSave {
+		return 0
+	}
+	bytes := max(view.Bytes("free-space-reserve"), busyCacheFreeBytesMin)
+	if old, err := os.Stat(filepath.Join(view.String("dir"), view.String("dbfilename"))); err == nil && by == redisfiles.ByShutdown {
+		bytes -= old.Size()
+	}
+	return bytes
+}
+
+// describeOmitted has no names of keys, since the warning reaches users who may not read them.
+func (f *redisFiles) describeOmitted(x *rdbExport) string {
+	var kinds []string
+	if x.omitsVectorSets {
+		kinds = append(kinds, "the vector sets")
+	}
+	m := f.srv.machine
+	defer m.RUnlock()
+	if m.RLock() {
+		if view := m.View(0, 0, false); len(view.Indexes()) > 0 {
+			kinds = append(kinds, "the search indexes")
+		}
+	}
+	return strings.Join(kinds, " and ")
+}
