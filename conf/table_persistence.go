@@ -16,10 +16,6 @@ const (
 // before it is acknowledged, and no snapshot is due.
 func persistenceDirectives() []Directive {
 	return []Directive{
-		{Name: "keep-redis-files", Kind: Bool, Default: "no", Scope: Node, Meaning: Active,
-			Summary: "Whether this node [keeps Redis' files current](from-redis.md), for backup jobs and for the way back. `save` and " +
-				"`appendonly` then apply, with Redis' defaults. If they turn persistence off, a single node defaults to `durability " +
-				"replicated`."},
 		{Name: "save", Kind: SavePoints, Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
 			Why: "Save points apply only with `keep-redis-files yes`; the Raft log holds every acknowledged write."},
 		{Name: "dbfilename", Kind: String, Default: "dump.rdb", Scope: Node, Mutable: true, Protected: true, Meaning: Active,

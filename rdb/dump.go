@@ -81,7 +81,8 @@ type encoder struct {
 	lzf           lzfCompressor
 	streamNodeBuf []byte
 
-	noCompression bool // nothing is compressed
+	sampler       *compressionSampler // only a Writer has one
+	noCompression bool                // nothing is compressed
 
 	flushDst func() // empties dst before it grows large; nil if dst is to hold everything at the end
 }
@@ -242,7 +243,7 @@ func (e *encoder) string(s []byte) {
 		}
 	}
 	if !e.noCompression {
-		if compressed := e.lzf.compress(s); compressed != nil {
+		if compressed := e.sampler.compress(&e.lzf, s); compressed != nil {
 			e.dst = append(e.dst, 0xc3)
 			e.length(uint64(len(compressed)))
 			e.length(uint64(len(s)))

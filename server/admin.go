@@ -1,7 +1,7 @@
 package server
 
 import (
-	"github.com/redoubt-db/redoubt/internal/redisfiles"
+	"github.com/redoubt-db/redoubt/fromredis/redisfiles"
 	"github.com/redoubt-db/redoubt/server/internal/admin"
 )
 

@@ -15,8 +15,8 @@ import (
 
 	"github.com/redoubt-db/redoubt/clients"
 	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/fromredis/redisfiles"
 	"github.com/redoubt-db/redoubt/internal/datadir"
-	"github.com/redoubt-db/redoubt/internal/redisfiles"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"

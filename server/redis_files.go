@@ -12,7 +12,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/redoubt-db/redoubt/internal/redisfiles"
+	"github.com/redoubt-db/redoubt/fromredis/redisfiles"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -67,8 +67,13 @@ func (f *redisFiles) stop() error {
 	if f.keeper == nil {
 		return nil
 	}
-	if err := f.keeper.Stop(cmp.Or(redisfiles.StopMode(f.stopMode.Load()), redisfiles.StopModeOnSignal(f.srv.conf))); err != nil {
-		return fmt.Errorf("Redis' files were not saved, so Redis would find old data; this node's own data are complete: %w", err)
+	const failure = "Redis' files were not saved, so Redis would find old data; this node's own data are complete"
+	err := f.keeper.Stop(cmp.Or(redisfiles.StopMode(f.stopMode.Load()), redisfiles.StopModeOnSignal(f.srv.conf)))
+	if err != nil && f.savesBeforeDisconnect() {
+		return fmt.Errorf("%s: %w", failure, err)
+	}
+	if err != nil { // the files of a member are outdated by the next write anyway
+		f.srv.log.Error(failure, "err", err)
 	}
 	return nil
 }

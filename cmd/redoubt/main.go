@@ -29,8 +29,8 @@ import (
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/reload"
 	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/systemd"
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/fromredis/redisfiles"
 	"github.com/redoubt-db/redoubt/internal/memory"
-	"github.com/redoubt-db/redoubt/internal/redisfiles"
 	"github.com/redoubt-db/redoubt/server"
 )
 

@@ -35,7 +35,6 @@ var mayImport = map[string]string{
 	"internal/pemfile":     "",
 	"internal/pool":        "",
 	"internal/proxyheader": "",
-	"internal/redisfiles":  "conf internal/datadir",
 
 	"internal/diagnostics/histogram": "",
 
@@ -107,6 +106,7 @@ var mayImport = map[string]string{
 
 	"fromredis":                    "commit members sm command keyspace mvcc conf conf/tlsconf resp internal/client internal/datadir",
 	"fromredis/redisdir":           "rdb resp/words",
+	"fromredis/redisfiles":         "conf internal/datadir",
 	"fromredis/internal/redisrepl": "fromredis/redisdir resp",
 
 	// The connections, which know nothing of package server.
@@ -173,12 +173,12 @@ var mayImport = map[string]string{
 	"server": `shards clients clients/accounts commit etcd fromredis members members/alarm members/sentinel backup backup/archive
 		internal/objectstore large replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words internal/client
 		internal/budget internal/datadir internal/diagnostics internal/health internal/memory internal/nodeid internal/pool
-		internal/proxyheader internal/redisfiles`,
+		internal/proxyheader fromredis/redisfiles`,
 
 	"server/internal/httpconns": "",
 
 	"server/internal/admin": `acl clients clients/accounts clients/argv clients/declare command commit conf fromredis
-		internal/diagnostics internal/glob internal/health internal/memory internal/pool internal/redisfiles
+		internal/diagnostics internal/glob internal/health internal/memory internal/pool fromredis/redisfiles
 		internal/slot keyspace members mvcc replica resp resp/words server/internal/diskspace
 		server/internal/sentinelport shards sm`,
 
@@ -189,7 +189,7 @@ var mayImport = map[string]string{
 
 	"cmd/redoubt": `command internal/slot server backup etcd/snapshot fromredis/redisdir mvcc conf
 		internal/client internal/datadir internal/health internal/memory
-		backup/archive internal/objectstore/location internal/pemfile internal/redisfiles`,
+		backup/archive internal/objectstore/location internal/pemfile fromredis/redisfiles`,
 
 	"cmd/redoubt/internal/access":      "conf",
 	"cmd/redoubt/internal/descriptors": "",

@@ -18,8 +18,8 @@ type SmallDisk struct {
 	historyBytes, reserveBytes, ballastBytes int64
 }
 
-// FitSmallDisk lowers the defaults of free-space-reserve and ballast-size if fit-small-disk applies.
-// The data directory must exist.
+// FitSmallDisk lowers the defaults of free-space-reserve and ballast-size if fit-small-disk
+// applies. The data directory must exist.
 func FitSmallDisk(set *conf.Set) SmallDisk {
 	var st unix.Statfs_t
 	err := unix.Statfs(set.String("dir"), &st)

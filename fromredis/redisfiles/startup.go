@@ -70,7 +70,7 @@ func (k *Keeper) prepareImport(s settings) error {
 	// An import reads either the dump or the AOF. If only one of them has changed, it must be that.
 	changed := k.changedAmong(files)
 	for _, f := range files {
-		isSameKind := func(name string) bool { return (name == s.dumpName) == (f.Name == s.dumpName) }
+		isSameKind := func(name string) bool { return s.isSameKind(name, f.Name) }
 		if len(changed) > 0 && !slices.ContainsFunc(changed, isSameKind) {
 			names = append(names, f.Name)
 		}

@@ -23,7 +23,7 @@ import (
 //  5. Remove the old parts, and take them off the record.
 //
 // The AOF has an RDB file as its base, and no commands. A hard link to the dump would save space,
-// but whoever then overwrites the dump in place would change the base under Redis' later commands.
+// but a job that overwrites the dump in place would change the base under Redis' later commands.
 
 const (
 	tempPattern = "redis-files-*.unfinished"
@@ -197,7 +197,7 @@ func RemoveLeftovers(dir, aofDir string) {
 // named after their contents, so a save that keeps failing does not fill the disk with copies.
 func (k *Keeper) setAside(s settings, old []fileVersion) error {
 	files := slices.DeleteFunc(slices.Clone(old), func(f fileVersion) bool {
-		return !slices.ContainsFunc(old, func(o fileVersion) bool { return (o.Name == s.dumpName) == (f.Name == s.dumpName) && !k.isOwn(o) })
+		return !slices.ContainsFunc(old, func(o fileVersion) bool { return s.isSameKind(o.Name, f.Name) && !k.isOwn(o) })
 	})
 	if len(files) == 0 {
 		return nil

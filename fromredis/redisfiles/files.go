@@ -43,6 +43,9 @@ func (s settings) aofRoot() string {
 	return s.aofDir
 }
 
+// isSameKind reports whether two files are both the dump, or both belong to the AOF.
+func (s settings) isSameKind(a, b string) bool { return (a == s.dumpName) == (b == s.dumpName) }
+
 // partNumber returns 7 for appendonly.aof.7.base.rdb, and 0 for a file that is no part of the AOF.
 func (s settings) partNumber(name string) uint64 {
 	rest, hasPrefix := strings.CutPrefix(filepath.Base(name), s.aofName+".")

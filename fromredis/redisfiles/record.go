@@ -45,7 +45,7 @@ func readRecord(dir string) (r record, name string) {
 		if err == nil {
 			err = json.Unmarshal(text, &parsed)
 		}
-		if err == nil {
+		if err == nil && !slices.ContainsFunc(parsed.Own, func(f fileVersion) bool { return !filepath.IsLocal(f.Name) }) {
 			return parsed, name
 		}
 	}

@@ -1,0 +1,47 @@
+package conf
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// Redis must be able to read the file again, and find its own meaning in it.
+func TestRewriteLeavesOutDerivedDefaults(t *testing.T) {
+	for change, want := range map[[2]string]string{
+		{"hz", "20"}: "hz 20\n", {"save", ""}: "save \"\"\n", {"appendonly", "yes"}: "appendonly yes\n",
+	} {
+		path := filepath.Join(t.TempDir(), "redis.conf")
+		original := "dir \"/data\"\ninclude /dev/null\n"
+		if err := os.WriteFile(path, []byte(original), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		s, _, err := LoadOver(strings.Fields("--keep-redis-files yes --fit-small-disk yes --reset-removed-directives yes"),
+			[]string{path}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.SetDefault("durability", "replicated")
+		if s.String("durability") != "replicated" || s.String("save") != RedisSavePoints || s.Bool("appendonly") || len(s.Warnings()) > 0 {
+			t.Errorf("the defaults are %q, with the warnings %q",
+				s.Get([]byte("durability"), []byte("save"), []byte("appendonly")), s.Warnings())
+		}
+		err = errors.Join(s.Change([][2]string{change}), s.Rewrite())
+		if text, _ := os.ReadFile(path); err != nil || string(text) != original+rewriteSignature+"\n"+want {
+			t.Errorf("after %q the file is %q, %v", change, text, err)
+		}
+	}
+}
+
+func TestGivenValuesOverrideDerivedDefaults(t *testing.T) {
+	s, notices, err := Load(strings.Fields("--save 5 1 --appendonly yes --durability fsync --keep-redis-files yes"), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.SetDefault("durability", "replicated")
+	if s.String("durability") != "fsync" || s.String("save") != "5 1" || !s.Bool("appendonly") || len(notices)+len(s.Warnings()) > 0 {
+		t.Errorf("got %q, %q, %q", s.Get([]byte("durability"), []byte("save"), []byte("appendonly")), notices, s.Warnings())
+	}
+}

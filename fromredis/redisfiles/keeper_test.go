@@ -1,0 +1,400 @@
+package redisfiles
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/internal/datadir"
+	_ "github.com/redoubt-db/redoubt/test/lib/race"
+)
+
+const manifest = "appendonlydir/appendonly.aof.manifest"
+
+var errInjected = errors.New("injected")
+
+// testNode has data that are only a revision. Its dump is the text "revision N".
+type testNode struct {
+	*Keeper
+	t         *testing.T
+	root      string
+	flags     []string
+	position  Position
+	isLoading bool
+	onExport  func() error
+}
+
+func newNode(t *testing.T, flags string) *testNode {
+	n := &testNode{t: t, root: filepath.Join(t.TempDir(), "it's $(here)"), flags: strings.Fields(flags), position: Position{GroupID: 1}}
+	n.must(os.Mkdir(n.root, 0o700))
+	return n
+}
+
+func (n *testNode) must(err error) {
+	n.t.Helper()
+	if err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+func (n *testNode) load() *conf.Set {
+	set, _, err := conf.Load(append([]string{"--keep-redis-files", "yes", "--dir", n.root}, n.flags...), nil)
+	n.must(err)
+	return set
+}
+
+func (n *testNode) tryOpen() (err error) {
+	n.Keeper, err = Open(n.load(), slog.New(slog.DiscardHandler))
+	return err
+}
+
+// startWith runs no goroutine, so a test calls saveIfDue itself.
+func (n *testNode) startWith(imported Import) {
+	n.t.Helper()
+	n.must(n.tryOpen())
+	n.put("raft/log", "the log", "data/store", "the store")
+	n.begin(Node{
+		Position:    func() (Position, bool) { return n.position, !n.isLoading },
+		OnSavePoint: func() func(error) { return func(error) {} },
+		Export: func(files []*os.File, _ Trigger) (string, error) {
+			for _, f := range files {
+				fmt.Fprint(f, "revision ", n.position.Revision)
+			}
+			if n.onExport != nil {
+				return "", n.onExport()
+			}
+			return "", nil
+		},
+	}, imported)
+}
+
+func (n *testNode) start() { n.t.Helper(); n.startWith(Import{}) }
+
+// put takes pairs of a name and a content.
+func (n *testNode) put(pairs ...string) {
+	for pair := range slices.Chunk(pairs, 2) {
+		path := filepath.Join(n.root, pair[0])
+		n.must(errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(pair[1]), 0o600)))
+	}
+}
+
+func (n *testNode) putRedisFiles() {
+	n.put("dump.rdb", "old dump", "appendonlydir/appendonly.aof.1.base.rdb", "old base",
+		"appendonlydir/appendonly.aof.1.incr.aof", "+commands",
+		manifest, "file appendonly.aof.1.base.rdb seq 1 type b\nfile appendonly.aof.1.incr.aof seq 1 type i\n")
+}
+
+func (n *testNode) read(path ...string) string {
+	text, err := os.ReadFile(filepath.Join(n.root, filepath.Join(path...)))
+	if err != nil {
+		return "missing"
+	}
+	return string(text)
+}
+
+// readAOF joins the parts that the manifest in a folder names.
+func (n *testNode) readAOF(folder string) (text string) {
+	for _, m := range regexp.MustCompile(`file (\S+)`).FindAllStringSubmatch(n.read(folder, manifest), -1) {
+		text += n.read(folder, "appendonlydir", m[1])
+	}
+	return text
+}
+
+func (n *testNode) glob(pattern string) []string {
+	names, _ := fs.Glob(os.DirFS(n.root), pattern)
+	return names
+}
+
+func (n *testNode) want(what string, got any, allowed ...any) {
+	n.t.Helper()
+	if !slices.Contains(allowed, got) {
+		n.t.Fatalf("%s = %v, want one of %v", what, got, allowed)
+	}
+}
+
+func (n *testNode) wantAside(dump string) {
+	n.t.Helper()
+	hasDump := func(folder string) bool { return n.read(folder, "dump.rdb") == dump }
+	n.want(dump+" is set aside", slices.ContainsFunc(n.glob(asidePrefix+"*"), hasDump), true)
+}
+
+func (n *testNode) warns(text string) bool {
+	return strings.Contains(strings.Join(n.Warnings(), "\n"), text)
+}
+
+func failAt(step int) func() error {
+	return func() error {
+		step--
+		if step == 0 {
+			return errInjected
+		}
+		return nil
+	}
+}
+
+// A new Keeper takes over after the failed step, as after a crash.
+func TestCrashAtEachStepOfASave(t *testing.T) {
+	for _, replacesOwn := range []bool{false, true} {
+		for step, err := 1, errInjected; err != nil; step++ {
+			n := newNode(t, "--appendonly yes")
+			n.putRedisFiles()
+			n.put("appendonlydir/notes", "a user's")
+			n.start()
+			if replacesOwn {
+				n.must(n.Save())
+			}
+			oldDump, oldAOF := n.read("dump.rdb"), n.readAOF(".")
+			n.position.Revision, n.afterStep = 1, failAt(step)
+			err = n.Save()
+			n.want("the error", err, nil, errInjected)
+			n.want("the dump", n.read("dump.rdb"), oldDump, "revision 1")
+			n.want("the AOF", n.readAOF("."), oldAOF, "revision 1")
+
+			n.start()
+			n.want("warnings", len(n.Warnings()), 0)
+			n.must(n.Stop(StopDefault))
+			n.want("the files", n.read("dump.rdb")+", "+n.readAOF("."), "revision 1, revision 1")
+			n.want("files of the AOF and the user", len(n.glob("appendonlydir/*")), 4)
+			n.wantAside("old dump")
+			hasAOF := func(folder string) bool { return n.readAOF(folder) == "old base+commands" }
+			n.want("the AOF is set aside", slices.ContainsFunc(n.glob(asidePrefix+"*"), hasAOF), true)
+			n.want("dumps that are set aside", len(n.glob("*/dump.rdb")), 1)
+		}
+	}
+}
+
+func TestFailedSaveChangesNothing(t *testing.T) {
+	for name, interfere := range map[string]func(*testNode) error{
+		"the export fails":       func(*testNode) error { return errInjected },
+		"a full copy begins":     func(n *testNode) error { n.isLoading = true; return nil },
+		"an import is asked for": func(n *testNode) error { n.put(importMarker, ""); return nil },
+		"nothing can be set aside": func(n *testNode) error {
+			n.must(n.setAside(settingsOf(n.conf), settingsOf(n.conf).scan()))
+			dump := n.glob("*/dump.rdb")[0]
+			n.must(os.Remove(filepath.Join(n.root, dump)))
+			n.put(dump, "another")
+			return nil
+		},
+	} {
+		n := newNode(t, "--appendonly yes")
+		n.putRedisFiles()
+		n.start()
+		n.onExport = func() error { return interfere(n) }
+		n.want(name+": failed", n.Save() != nil && n.warns("has failed"), true)
+		n.want(name, n.read("dump.rdb")+", "+n.readAOF("."), "old dump, old base+commands")
+		n.want(name+": temporary files", len(n.glob(tempPattern))+len(n.glob("*/"+tempPattern)), 0)
+	}
+}
+
+func TestChangedDump(t *testing.T) {
+	for _, c := range []struct {
+		name, want string
+		before     func(*testNode)
+	}{
+		{"after a stop", "refusal", func(n *testNode) { n.must(n.Stop(StopDefault)) }},
+		{"after a crash", "warning", func(*testNode) {}},
+		{"after a stop and a crash", "warning", func(n *testNode) { n.must(n.Stop(StopDefault)); n.start() }},
+		{"before the stop", "warning", func(n *testNode) { n.put("dump.rdb", "revision 9"); n.must(n.Stop(StopNoSave)) }},
+		{"in a group", "warning", func(n *testNode) { n.must(n.Stop(StopDefault)); n.put(datadir.Members, "") }},
+		{"without a record", "warning", func(n *testNode) { n.must(datadir.Remove(n.root, runningRecord)) }},
+		{"by an archive of the running node", "refusal", func(n *testNode) {
+			n.position.Revision = 9
+			n.must(n.Save())
+			archived := n.read(runningRecord)
+			n.position.Revision++
+			n.must(n.Stop(StopDefault))
+			n.put(runningRecord, archived)
+		}},
+		{"to the same content", "nothing", func(n *testNode) { n.position.Revision = 9; n.must(n.Stop(StopDefault)) }},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			n := newNode(t, "")
+			n.start()
+			n.must(n.Save())
+			c.before(n)
+			n.put("dump.rdb", "revision 9")
+			err := n.tryOpen()
+			n.want("refused", err != nil, c.want == "refusal")
+			if err != nil {
+				n.want("refused again", n.tryOpen() != nil, true)
+				n.must(exec.Command("sh", "-ec", regexp.MustCompile(`rm -f .*`).FindString(err.Error())).Run())
+			}
+			n.start()
+			n.want("imports", n.isNewNode, false)
+			n.want("warns", n.warns("does not serve"), c.want != "nothing")
+			n.must(n.Save())
+			n.want("warns after a save", n.warns("does not serve"), c.want != "nothing")
+			if c.want != "nothing" {
+				n.wantAside("revision 9")
+			}
+		})
+	}
+}
+
+func TestCrashAtEachStepBeforeAnImport(t *testing.T) {
+	for step, err := 1, errInjected; err != nil; step++ {
+		n := newNode(t, "--appendonly yes")
+		n.start()
+		n.must(n.Stop(StopDefault))
+		n.put("dump.rdb", "restored")
+		n.must(exec.Command("sh", "-ec", importCommand(settingsOf(n.conf))).Run())
+		n.afterStep = failAt(step)
+		err = errors.Unwrap(n.open())
+		n.want("the error", err, nil, errInjected)
+		n.must(n.tryOpen())
+		n.want("imports", n.isNewNode, true)
+		n.want("what is left", n.read("dump.rdb")+", "+n.read(manifest)+", "+n.read(importMarker), "restored, missing, missing")
+		folder := n.glob(replacedPrefix + "*")[0]
+		n.want("set aside", n.read(folder, "raft/log")+", "+n.read(folder, "data/store")+", "+n.readAOF(folder),
+			"the log, the store, revision 0")
+	}
+}
+
+func TestImportThatCannotWorkMovesNothing(t *testing.T) {
+	for flags, dump := range map[string]string{"": "", "--join 127.0.0.1:1": "x", "--replicaof 127.0.0.1 1": "x"} {
+		n := newNode(t, flags)
+		n.start()
+		n.put("dump.rdb", dump, importMarker, "")
+		n.want(flags+": refused", n.tryOpen() != nil, true)
+		n.want("the log", n.read("raft/log"), "the log")
+	}
+}
+
+func TestImportedFilesStayUntilAWrite(t *testing.T) {
+	n := newNode(t, "")
+	n.put("dump.rdb", "with modules")
+	n.must(os.Chmod(filepath.Join(n.root, "dump.rdb"), 0o640))
+	n.startWith(Import{Path: filepath.Join(n.root, "dump.rdb"), HasSkipped: true})
+	n.must(n.Stop(StopDefault))
+	n.want("the dump", n.read("dump.rdb"), "with modules")
+	n.start()
+	n.position.Revision++
+	n.must(n.Stop(StopDefault))
+	n.wantAside("with modules")
+	n.want("warns", n.warns("has skipped"), true)
+	info, err := os.Stat(filepath.Join(n.root, "dump.rdb"))
+	n.must(err)
+	n.want("the mode", info.Mode(), fs.FileMode(0o640))
+}
+
+func TestDumpOfALostGroupIsPreserved(t *testing.T) {
+	n := newNode(t, "")
+	n.start()
+	n.position.Revision = 7
+	n.must(n.Save())
+	n.position = Position{GroupID: 2}
+	n.start()
+	n.must(n.Save())
+	n.wantAside("revision 7")
+}
+
+func TestFetchedCopyIsNotSetAside(t *testing.T) {
+	const fetched = "REDIS0010\xff12345678"
+	n := newNode(t, "")
+	n.start()
+	n.NoteExport(strings.NewReader(fetched), int64(len(fetched)))
+	n.put("dump.rdb", fetched)
+	n.must(n.Save())
+	n.want("folders", len(n.glob(asidePrefix+"*")), 0)
+}
+
+func TestSingleFileAOFStaysOne(t *testing.T) {
+	n := newNode(t, "")
+	n.put("appendonly.aof", "of Redis 6")
+	n.start()
+	n.must(n.Save())
+	n.want("the AOF", n.read("appendonly.aof")+", "+n.read(manifest), "revision 0, missing")
+	n.want("the old AOF", n.read(n.glob("*/appendonly.aof")...), "of Redis 6")
+}
+
+func TestLeftoversAreOnlyTemporaryFiles(t *testing.T) {
+	n := newNode(t, "")
+	n.put("redis-files-1.unfinished", "", "aof/redis-files-2.unfinished", "", "redis-files-3/dump.rdb", "", "upload.unfinished", "")
+	RemoveLeftovers(n.root, "aof")
+	n.want("files", fmt.Sprint(n.glob("*.*"), n.glob("*/*")), "[upload.unfinished] [redis-files-3/dump.rdb]")
+}
+
+func TestSavePoints(t *testing.T) {
+	for _, c := range []struct {
+		flags              string
+		seconds, revisions uint64
+		changes            int64
+		restarts, isDue    bool
+	}{
+		{"", 3599, 99, 0, false, false}, {"", 3600, 1, 0, false, true}, {"", 9999, 0, 0, false, false}, {"", 3600, 1, 0, true, true},
+		{"", 60, 1, 9999, false, false}, {"", 60, 1, 10000, false, true}, {"--save", 9999, 99999, 0, false, false},
+		{"--save 5 2", 5, 2, 0, false, true}, {"--save --appendonly yes", 300, 100, 0, false, true},
+	} {
+		n := newNode(t, c.flags)
+		n.start()
+		n.must(n.Save())
+		savedAt, isDue := n.record.SavedAt, false
+		n.position.Revision, n.position.ChangeCount = c.revisions, c.changes
+		if c.restarts {
+			n.start()
+		}
+		n.onExport = func() error { isDue = true; return nil }
+		n.saveIfDue(savedAt.Add(time.Duration(c.seconds) * time.Second))
+		n.want(fmt.Sprint(c), isDue, c.isDue)
+	}
+}
+
+func TestMissingFilesAreWritten(t *testing.T) {
+	n := newNode(t, "")
+	n.start()
+	n.must(errors.Join(n.Save(), n.conf.Change([][2]string{{"appendonly", "yes"}})))
+	n.saveIfDue(time.Now())
+	n.want("the AOF", n.readAOF("."), "revision 0")
+	n.must(datadir.Remove(n.root, "dump.rdb"))
+	n.saveIfDue(time.Now().Add(time.Minute))
+	n.want("the dump", n.read("dump.rdb"), "revision 0")
+}
+
+func TestFailedSaveIsRetriedAfterAPause(t *testing.T) {
+	n, attempts := newNode(t, "--appendonly yes"), 0
+	n.start()
+	n.onExport = func() error { attempts++; return errInjected }
+	for range 10 {
+		n.saveIfDue(n.retry.notBefore)
+		n.saveIfDue(n.retry.notBefore.Add(-1))
+	}
+	n.want("attempts", attempts, 10)
+	n.want("the pause", n.retry.pause, retryPauseMax)
+}
+
+func TestIsPersistenceOff(t *testing.T) {
+	for flags, want := range map[string]bool{
+		"--save": true, "--save --appendonly no": true, "--appendonly no": false, "--save --appendonly yes": false,
+		"--save --keep-redis-files no": false, "--save --join a:1": false, "--save --initial-cluster a:1": false,
+		"--save --raft-bind *": false, "--save --etcd-port 1": false, "--save --shutdown-on-sigterm save": false,
+	} {
+		n := newNode(t, flags)
+		n.want(flags, IsPersistenceOff(n.load()), want)
+	}
+}
+
+// FuzzRecord checks that no record, and no content of a dump, makes a save destroy that dump.
+func FuzzRecord(f *testing.F) {
+	f.Add(`{"own":[{"name":"dump.rdb","fingerprint":"1/0"}],"saved":{"group":1},"unserved_in":".."}`, "REDIS0010\xff12345678")
+	f.Add(`{"own":`, "x")
+	f.Fuzz(func(t *testing.T, record, dump string) {
+		n := newNode(t, "")
+		n.put(runningRecord, record, "dump.rdb", dump, "raft/log", "")
+		if dump == "" || strings.Contains(record, fingerprint(filepath.Join(n.root, "dump.rdb"))) {
+			return
+		}
+		n.start()
+		n.must(n.Save())
+		n.wantAside(dump)
+	})
+}

@@ -1,0 +1,31 @@
+package diskspace
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/conf"
+)
+
+func TestSmallDiskSizes(t *testing.T) {
+	for total, want := range map[int64][4]int64{ // MB of reserve, ballast, history and log
+		0: {}, 128: {32, 0, 8, 4}, 256: {32, 0, 16, 8}, 1024: {128, 64, 64, 32}, 4095: {256, 64, 1023, 127}, 4096: {},
+	} {
+		s := smallDiskOf(total << 20)
+		if got := [4]int64{s.reserveBytes >> 20, s.ballastBytes >> 20, s.historyBytes >> 20, int64(s.LogBytes >> 20)}; got != want {
+			t.Errorf("a disk of %d MB gets %v, want %v", total, got, want)
+		}
+	}
+}
+
+func TestSmallDiskKeepsChosenHistory(t *testing.T) {
+	for flags, want := range map[string]int64{"": 16 << 20, "--history-max-bytes 1gb": 0, "--history-max-bytes 0": 0} {
+		set, _, err := conf.Load(strings.Fields(flags), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := smallDiskOf(256 << 20).HistoryBytesMax(set); got != want {
+			t.Errorf("%q: the limit is %d, want %d", flags, got, want)
+		}
+	}
+}
