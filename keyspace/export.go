@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/mvcc"
@@ -17,6 +18,9 @@ const (
 	exportBytesMax  = 16 << 10 // for one string; a longer one is read separately
 	exportStepBytes = 1 << 20  // for all strings of a step
 )
+
+// exportReaders is how many cold strings are read at a time with ExportOptions.RunParallel.
+const exportReaders = 4
 
 // ErrFieldDeadlines means that fields of a hash have deadlines, which files of Redis 7.0 cannot
 // hold.
@@ -40,6 +44,7 @@ type RDBExport struct {
 	scanCursor      uint64
 	slotTable       *slot.Table // as of rev; may be nil
 	onOmitted       func(key []byte)
+	runParallel     func(n int, job func(i int))
 
 	smallValues     []exportedValue
 	largeKeys       [][]byte // keys
@@ -67,6 +72,10 @@ type ExportOptions struct {
 	// because Redis cannot search a set without its graph. It runs under the store's read lock, and
 	// must not keep the name.
 	OnOmitted func(key []byte)
+
+	// RunParallel, unless it is nil, runs job(0..n-1) concurrently to read cold strings. That takes
+	// CPUs and disk time from clients.
+	RunParallel func(n int, job func(i int))
 }
 
 // Export begins an export of the newest revision to w. It needs the store's read lock. For a key on
@@ -81,7 +90,7 @@ func (s *Space) Export(w io.Writer, o ExportOptions) (*RDBExport, error) {
 	if o.WithFieldDeadlines {
 		version = rdb.VersionFields
 	}
-	x := &RDBExport{space: s, slotTable: s.slotTable, onOmitted: o.OnOmitted, rev: rev,
+	x := &RDBExport{space: s, slotTable: s.slotTable, onOmitted: o.OnOmitted, runParallel: o.RunParallel, rev: rev,
 		out: rdb.NewWriter(w, version, o.AuxFields(rev)...)}
 	for _, l := range s.scriptStore.libraries {
 		if err := x.out.Function([]byte(l.Code)); err != nil {
@@ -168,6 +177,7 @@ func (r *RDBExport) collect(it mvcc.Item) {
 // Write writes what the last Step has found. It briefly takes the store's read lock where
 // necessary.
 func (r *RDBExport) Write() error {
+	r.preload()
 	for i := range r.smallValues {
 		e := &r.smallValues[i]
 		if e.coldItem.ValueOnDisk {
@@ -188,6 +198,26 @@ func (r *RDBExport) Write() error {
 		}
 	}
 	return nil
+}
+
+// preload reads the short cold strings of a step. Write repeats a read that fails, and reports it.
+func (r *RDBExport) preload() {
+	isWanted := func(e exportedValue) bool { return e.coldItem.ValueOnDisk && e.coldItem.ValueLen <= exportBytesMax }
+	if r.runParallel == nil || !slices.ContainsFunc(r.smallValues, isWanted) {
+		return
+	}
+	r.runParallel(exportReaders, func(first int) {
+		for i := first; i < len(r.smallValues); i += exportReaders {
+			e := &r.smallValues[i]
+			if !isWanted(*e) {
+				continue
+			}
+			value, err := r.view.storeView.Load(e.coldItem)
+			if err == nil {
+				e.value, e.coldItem = value, mvcc.Item{}
+			}
+		}
+	})
 }
 
 func (r *RDBExport) writeKey(name []byte, v *rdb.Value, deadline int64) error {

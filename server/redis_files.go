@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 
 	"github.com/redoubt-db/redoubt/fromredis/redisfiles"
+	"github.com/redoubt-db/redoubt/internal/pool"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -112,7 +113,11 @@ func (f *redisFiles) export(files []*os.File, by redisfiles.Trigger) (omitted st
 			}
 		}
 		to := &exportWriter{srv: srv, files: files, freeBytesMin: f.freeBytesMin(by)}
-		return nil, x.write(srv, to, keyspace.ExportOptions{WithFieldDeadlines: fields})
+		o := keyspace.ExportOptions{WithFieldDeadlines: fields}
+		if by == redisfiles.ByShutdown { // no client is served, and a supervisor may kill the process soon
+			o.RunParallel = pool.Parallel
+		}
+		return nil, x.write(srv, to, o)
 	})
 	return f.describeOmitted(x), err
 }

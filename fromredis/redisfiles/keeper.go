@@ -79,8 +79,7 @@ type Keeper struct {
 	isStarted bool
 	record    record
 	changed   []string // the files that another program has changed, until a save sets them aside
-	omitted   string   // from the last save
-	lastErr   error    // likewise
+	lastErr   error    // of the last save
 	retry     backoff
 }
 
@@ -130,7 +129,7 @@ func (k *Keeper) NoteExport(file io.ReaderAt, size int64) {
 	}
 }
 
-// Stop ends the save points, saves for the last time, and records the clean stop. The caller must
+// Stop ends the save points, saves what the files lack, and records the clean stop. The caller must
 // have cancelled a running export.
 func (k *Keeper) Stop(mode StopMode) (err error) {
 	close(k.stop)
@@ -144,7 +143,8 @@ func (k *Keeper) Stop(mode StopMode) (err error) {
 	k.publishWarnings()
 	s := settingsOf(k.conf).atStop(mode)
 	k.record.noteMissing(s)
-	if s.writesAny() && (mode == StopSave || !k.hasNothingToAdd(s)) {
+	position, _ := k.node.Position()
+	if s.writesAny() && (mode == StopSave || k.record.unsavedChanges(position, s) > 0) {
 		k.log.Info("Saving Redis' files before the exit")
 		err = k.save(s, ByShutdown)
 	}
@@ -159,13 +159,6 @@ func (k *Keeper) Stop(mode StopMode) (err error) {
 	k.isStarted = false
 	k.recordStop(s)
 	return err
-}
-
-// hasNothingToAdd reports whether the files are still those of Redis, and no client has written
-// since. They may then have more data than this node.
-func (k *Keeper) hasNothingToAdd(s settings) bool {
-	position, _ := k.node.Position()
-	return (len(k.record.Own) == 0 || len(k.changed) > 0) && k.record.unsavedChanges(position, s) == 0
 }
 
 func (k *Keeper) saveIfDue(now time.Time) {

@@ -94,7 +94,7 @@ func (k *Keeper) writeFiles(s settings, by Trigger) error {
 	if err := k.run(steps); err != nil {
 		return err
 	}
-	k.omitted = omitted
+	k.record.Omitted = omitted
 	k.forget(old, len(files))
 	k.changed = k.changedAmong(s.withDump().scan())
 	k.record.markSaved(position, s, time.Now())

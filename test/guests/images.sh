@@ -36,3 +36,10 @@ tar -c -C "$(buildah mount "$stage")" redoubt data skeleton THIRD-PARTY-LICENSES
 buildah rm "$stage"
 build redis
 buildah push redis "docker-archive:$VM/redis.tar:redoubt:test-redis"
+
+# The second image of release 0.11.0, which left Redis' files as they were.
+[ ! -e "$VM/redis-0.11.0.tar" ] || exit 0
+mkdir -p "$VM/0.11.0"
+git archive "$(grep -oP '"0.11.0", "\K\w+' test/lib/release/release.go)" | tar -x -C "$VM/0.11.0"
+(cd "$VM/0.11.0" && go mod download && build redis)
+buildah push redis "docker-archive:$VM/redis-0.11.0.tar:redoubt:0.11.0-redis"

@@ -216,15 +216,26 @@ func TestDumpNamesWhatItLacks(t *testing.T) {
 	process.Await(t, "status names it", func() bool { return strings.Contains(c.Run("RAFT INFO"), "vector sets and the search indexes") })
 }
 
-func TestFunctionAloneIsSaved(t *testing.T) {
+// A stop saves only if something has changed, so no kind of change may go unnoticed.
+func TestEachKindOfChangeIsSaved(t *testing.T) {
 	d := newSharedDir(t)
-	s, _ := d.start(plainRedis)
-	must(t, s.Stop(waitMax))
-	s, c := d.start(d.redoubt)
-	c.MustDo(t, "FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function() return 7 end)")
-	must(t, s.Stop(waitMax))
-	_, c = d.start(plainRedis)
-	c.Want("FCALL f 0", "(integer) 7")
+	for _, step := range [][3]string{
+		{"SET cold " + strings.Repeat("x", 300), "DBSIZE", ".?1"},
+		{"XADD s 1 f v", "GET cold", "x{300}"}, // a restart leaves such a string on disk
+		{"XGROUP CREATE s g 0", "XINFO GROUPS s", ".*name g.*"},
+		{"XREADGROUP GROUP g c STREAMS s >", "XPENDING s g", "<.?1 .*"},
+		{"EXPIREAT s 9000000000", "EXPIRETIME s", ".?9000000000"},
+		{`FUNCTION LOAD "#!lua name=l\nredis.register_function('f', function() return 7 end)"`, "FCALL f 0", ".?7"},
+		{"SWAPDB 0 1", "DBSIZE", ".?0"},
+		{"FLUSHALL", "INFO keyspace", `# Keyspace\s*`},
+	} {
+		s, c := d.start(d.redoubt)
+		c.Match(step[0], ".*")
+		must(t, s.Stop(waitMax))
+		s, c = d.start(plainRedis)
+		c.Match(step[1], step[2])
+		s.Kill()
+	}
 }
 
 func TestReplicaWithoutDataKeepsTheDump(t *testing.T) {
