@@ -269,3 +269,17 @@ func TestRemovedArgumentsAreForgotten(t *testing.T) {
 	_, c = d.start(d.redoubt)
 	c.Match("CONFIG GET maxmemory-policy", ".*noeviction>", "SELECT 20", ".?OK", "GET k", "v") // databases that are in use stay
 }
+
+func TestMemberOfAGroupSavesAtItsStop(t *testing.T) {
+	d := newSharedDir(t)
+	leader := process.MustServe(t, "redoubt", "--ballast-size", "0")
+	s, c := d.start(d.redoubt + " --join-as learner --join " + leader.Addr)
+	c.Want("SET k v", "OK")
+	must(t, s.Stop(waitMax))
+	s, c = d.start(plainRedis)
+	c.Want("SET k other GET", `"v"`)
+	must(t, s.Stop(waitMax))
+	_, c = d.start(d.redoubt)
+	c.Want("GET k", `"v"`)
+	c.Contains("RAFT INFO", "does not serve", "redoubt import --to")
+}
