@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -22,6 +23,7 @@ const zoneRoundTrip = 150 * time.Microsecond // between two machines of one zone
 type pageRoute struct {
 	name    string
 	clients []*client
+	reader  *client // sends the GETs instead, if it is not nil
 }
 
 func (b *bench) cacheRig() *cluster.Rig {
@@ -64,20 +66,28 @@ func (b *bench) startRoutes(roundTrip time.Duration) (routes []pageRoute, measur
 		proxy.SetRoundTrip(far)
 		b.onCleanUp(proxy.Close)
 	}
-	at := func(addr string, setting time.Duration) *client {
+	delay := func(addr string, setting time.Duration) (port int) {
 		proxy := must(link.Listen(addr))
 		proxy.SetRoundTrip(setting)
 		b.onCleanUp(proxy.Close)
-		return b.dial(loopback(proxy.Port()))
+		return proxy.Port()
 	}
+	at := func(addr string, setting time.Duration) *client { return b.dial(loopback(delay(addr, setting))) }
 	voters := b.members(rig)
+	source := b.startNode(b.peer + " --save '' --repl-diskless-sync-delay 0").Addr()
+	replica := b.dial(b.startNode(b.peer + " --save ''").Addr())
+	replica.do("REPLICAOF", "127.0.0.1", strconv.Itoa(delay(source, far)))
+	master := at(source, far)
+	master.do("SET", "replicated", "1")
+	master.do("WAIT", "1", "0")
 	return []pageRoute{
-		{name + " in another zone", []*client{at(peer, far)}},
-		{name + " in its zone", []*client{at(peer, near)}},
-		{name + " on its machine", []*client{b.dial(peer)}},
-		{"the voters by round robin", []*client{at(voters[0].Addr, far), at(voters[1].Addr, near), at(voters[2].Addr, far)}},
-		{"a follower in its zone", []*client{at(voters[1].Addr, near)}},
-		{"a local member", []*client{b.dial(local.Addr())}},
+		{name: name + " in another zone", clients: []*client{at(peer, far)}},
+		{name: name + " in its zone", clients: []*client{at(peer, near)}},
+		{name: name + " on its machine", clients: []*client{b.dial(peer)}},
+		{name: name + " in another zone, with a replica on its machine", clients: []*client{master}, reader: replica},
+		{name: "the voters by round robin", clients: []*client{at(voters[0].Addr, far), at(voters[1].Addr, near), at(voters[2].Addr, far)}},
+		{name: "a follower in its zone", clients: []*client{at(voters[1].Addr, near)}},
+		{name: "a local member", clients: []*client{b.dial(local.Addr())}},
 	}, measured
 }
 
@@ -94,7 +104,10 @@ func (b *bench) timeRoutes(routes []pageRoute, gets, sets int) [][]float64 {
 		for i, route := range routes {
 			var byClient []float64
 			for _, c := range route.clients {
-				byClient = append(byClient, float64(medianTime(b.scaled(7), func() { c.page(gets, sets) })))
+				byClient = append(byClient, float64(medianTime(b.scaled(7), func() {
+					cmp.Or(route.reader, c).page(gets, 0)
+					c.page(0, sets)
+				})))
 			}
 			times[i] = append(times[i], mean(byClient))
 		}
