@@ -31,8 +31,10 @@ build: ## Build ./redoubt.
 run: build ## Build ./redoubt, and run a node on 127.0.0.1:6379. ARGS="--port 7000"
 	./redoubt $(ARGS)
 
+# go run would report Ctrl-C as a failure.
 demo: build ## Run a cache of three with a local member in a temporary folder, and kill its leader on a key.
-	@go run ./examples/demo
+	@go build -o examples/demo/demo ./examples/demo
+	@examples/demo/demo
 
 help: ## List the targets.
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-16s %s\n", $$1, $$2 }' Makefile
