@@ -59,7 +59,7 @@ var exceptions = []exception{
 	{"kubernetes", `kubectl exec|apiVersion: cert-manager`, notRun, "test/dist/pods.py"},
 
 	// The source must have everything that these name: see references.
-	{"install|kubernetes", `docker `, notRun, ""},                       // needs a container engine
+	{"README|install|kubernetes", `docker `, notRun, ""},                // needs a container engine
 	{"README", `make demo$`, notRun, ""},                                // waits for keys; examples/demo has its test
 	{"README", `make run$`, notRun, ""},                                 // would take port 6379
 	{"README", `make test$`, notRun, ""},                                // would run itself
