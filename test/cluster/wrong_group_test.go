@@ -140,7 +140,9 @@ func TestJoiningMemberRefusesNoPassword(t *testing.T) {
 	voter.Pause()
 	r.must(n.Launch("--join-as", "local", "--join", voter.Addr(), "--masteruser", "default", "--masterauth", "any"))
 	expectLoading() // it has not found its group
+	n.Kill()
 	voter.Resume()
+	r.must(n.Launch("--join-as", "local", "--join", voter.Addr()))
 	r.awaitLocals(voter, n)
 	expectLoading() // it waits for its copy
 	r.refused(n, "without any password configured", "AUTH", "needless")
