@@ -115,11 +115,8 @@ func advertisedHost(host string, view *conf.View) string {
 	if err != nil {
 		return "127.0.0.1"
 	}
-	own := firstAddress(withoutBridges(all, bridgeAddresses(), knownAddresses(view)), ip.To4() == nil)
-	if own == "127.0.0.1" {
-		return firstAddress(all, ip.To4() == nil)
-	}
-	return own
+	members := func() []net.IP { return knownIPs(view, net.DefaultResolver.LookupIP) }
+	return reachableAddress(all, bridgeAddresses(), ip.To4() == nil, members)
 }
 
 // firstAddress returns the machine's first routable IPv4 address. If there is none and the node

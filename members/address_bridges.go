@@ -1,6 +1,7 @@
 package members
 
 import (
+	"context"
 	"net"
 	"regexp"
 	"slices"
@@ -31,25 +32,43 @@ func bridgeAddresses() (list []net.Addr) {
 	return list
 }
 
-// knownAddresses returns the members' addresses in the configuration and in the file MEMBERS.
-func knownAddresses(view *conf.View) []string {
-	list := slices.Concat(addressList(view.String("join")), addressList(view.String("initial-cluster")))
+// knownIPs returns where the configuration and the file MEMBERS expect members. It leaves out
+// loopback addresses, and names that cannot be resolved now.
+func knownIPs(view *conf.View, lookup func(ctx context.Context, network, host string) ([]net.IP, error)) (list []net.IP) {
+	addresses := slices.Concat(addressList(view.String("join")), addressList(view.String("initial-cluster")))
 	if file, _ := readMembersFile(view.String("dir")); file != nil { // startup reports a damaged file later
 		for _, m := range file.members {
-			list = append(list, m.RaftAddress)
+			addresses = append(addresses, m.RaftAddress)
 		}
 	}
-	return list
+	ctx, cancel := context.WithTimeout(context.Background(), dialMax)
+	defer cancel()
+	for _, address := range addresses {
+		host, _, _ := net.SplitHostPort(address)
+		ips := []net.IP{net.ParseIP(host)}
+		if ips[0] == nil {
+			ips, _ = lookup(ctx, "ip", host)
+		}
+		list = append(list, ips...)
+	}
+	return slices.DeleteFunc(list, net.IP.IsLoopback)
 }
 
-// withoutBridges leaves out the addresses of the bridges in whose network no member is known.
-func withoutBridges(all, bridges []net.Addr, members []string) []net.Addr {
-	return slices.DeleteFunc(slices.Clone(all), func(a net.Addr) bool {
+// reachableAddress is firstAddress, but passes over a bridge if all known members are elsewhere. A
+// node that knows none keeps the bridge, since its members may join from there.
+func reachableAddress(all, bridges []net.Addr, ipv6 bool, members func() []net.IP) string {
+	first := firstAddress(all, ipv6)
+	if len(bridges) == 0 || first != firstAddress(bridges, ipv6) {
+		return first
+	}
+	known := members()
+	others := slices.DeleteFunc(slices.Clone(all), func(a net.Addr) bool {
 		network, isIP := a.(*net.IPNet)
 		isBridge := slices.ContainsFunc(bridges, func(bridge net.Addr) bool { return bridge.String() == a.String() })
-		return isIP && isBridge && !slices.ContainsFunc(members, func(address string) bool {
-			host, _, _ := net.SplitHostPort(address)
-			return network.Contains(net.ParseIP(host))
-		})
+		return isIP && isBridge && !slices.ContainsFunc(known, network.Contains)
 	})
+	if other := firstAddress(others, ipv6); len(known) > 0 && other != "127.0.0.1" {
+		return other
+	}
+	return first
 }

@@ -1,6 +1,7 @@
 package members
 
 import (
+	"context"
 	"net"
 	"strings"
 	"testing"
@@ -8,11 +9,18 @@ import (
 	"github.com/redoubt-db/redoubt/sm"
 )
 
-func TestBridgeIsAnnouncedOnlyToMembersOnIt(t *testing.T) {
+func TestBridgeIsNotAnnouncedToMembersElsewhere(t *testing.T) {
 	bridge := &net.IPNet{IP: net.ParseIP("172.17.0.1"), Mask: net.CIDRMask(16, 32)}
 	all := []net.Addr{bridge, &net.IPNet{IP: net.ParseIP("10.0.0.5"), Mask: net.CIDRMask(24, 32)}}
+	lookup := func(_ context.Context, _, host string) ([]net.IP, error) {
+		return map[string][]net.IP{"vm.example": {net.ParseIP("172.17.0.2")}, "db.example": {net.ParseIP("10.0.1.2")}}[host], nil
+	}
 	for _, c := range []struct{ options, stored, want string }{
-		{"", "", "10.0.0.5"},
+		{"", "", "172.17.0.1"},
+		{"--join vm.example:6379", "", "172.17.0.1"},
+		{"--join unknown.example:6379,127.0.0.1:6380", "", "172.17.0.1"},
+		{"--join db.example:6379", "", "10.0.0.5"},
+		{"--join unknown.example:6379", "10.0.0.5:6379", "10.0.0.5"},
 		{"--join 10.0.1.1:6379,db.example:6379", "10.0.1.1:6379", "10.0.0.5"},
 		{"--join 172.17.0.2:6379", "", "172.17.0.1"},
 		{"--initial-cluster 172.17.0.1:6379,172.17.0.1:6380", "", "172.17.0.1"},
@@ -22,8 +30,8 @@ func TestBridgeIsAnnouncedOnlyToMembersOnIt(t *testing.T) {
 		if err := file.write(dir); err != nil {
 			t.Fatal(err)
 		}
-		known := knownAddresses(viewOf(t, c.options+" --dir "+dir))
-		if got := firstAddress(withoutBridges(all, []net.Addr{bridge}, known), false); got != c.want {
+		known := func() []net.IP { return knownIPs(viewOf(t, c.options+" --dir "+dir), lookup) }
+		if got := reachableAddress(all, []net.Addr{bridge}, false, known); got != c.want {
 			t.Errorf("%+v: got %s", c, got)
 		}
 	}
