@@ -176,7 +176,7 @@ func (m *MemberLatency) leaseFinding() string {
 		backoff = fmt.Sprintf(" It gets no lease for another %v.", max(time.Second, m.LeaseBackoff.Round(time.Second)))
 	}
 	return fmt.Sprintf("Writes waited for the read lease of member %s (recent stalls: %d; all waits under this leader: %s).%s "+
-		"Look for a CPU limit or swapping there, or give it read-consistency linearizable.",
+		"Look for a CPU limit, swapping or a slow link there, or give it read-consistency linearizable.",
 		m.title(), m.LeaseStalls, millis(m.LeaseWait), backoff)
 }
 

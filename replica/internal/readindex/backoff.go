@@ -1,6 +1,11 @@
 package readindex
 
-import "time"
+import (
+	"slices"
+	"time"
+
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
+)
 
 // A holder that stands still stops all writes. The averages of its lag have forgotten that a moment
 // later, so a machine that swaps or is throttled would stop the group again and again. So the
@@ -14,11 +19,15 @@ import "time"
 // Meanwhile the member confirms its reads with the leader, which delays only its own clients.
 //
 // Waits below half an interval do not count, so a member that is busy or in another zone keeps its
-// lease. The sum also shrinks with time, so rare waits never add up to a stall.
+// lease. Large entries raise that threshold by their time on a modest link. The sum also shrinks
+// with time, so rare waits never add up to a stall.
 const (
 	stallHeartbeats = 2
 	// forgivenShare is by how much more slowly the sum shrinks than time passes.
 	forgivenShare = 20
+
+	modestLinkBytesPerSecond = 8 << 20
+	largeEntryBytesMin       = 8 << 10 // a millisecond on that link
 
 	backoffMin = 5 * time.Second
 	backoffMax = 32 * backoffMin
@@ -71,13 +80,39 @@ func (t *Tracker) measureWaits(now time.Duration) {
 			b.wait = holderWait{}
 		}
 		if isHolder && b.wait.index == 0 && p.matchIndex < l.quorumMatchIndex {
-			b.wait.index = l.quorumMatchIndex
+			threshold := heartbeat/2 + l.largeEntries.transferTime(p.matchIndex, l.quorumMatchIndex)
+			b.wait = holderWait{index: l.quorumMatchIndex, threshold: min(threshold, stallHeartbeats*heartbeat)}
 		}
 		l.pollsWaits = l.pollsWaits || b.wait.index != 0 && b.debt > 0
 	}
 	if l.pollsWaits {
 		t.startPolling()
 	}
+}
+
+// largeEntries has the leader's large entries that may be uncommitted.
+type largeEntries []entrySize
+
+type entrySize struct {
+	index uint64
+	bytes int
+}
+
+func (l *largeEntries) observe(e *raftmsg.Entry, commitIndex uint64) {
+	if len(e.Data) >= largeEntryBytesMin {
+		*l = slices.DeleteFunc(*l, func(old entrySize) bool { return old.index <= commitIndex })
+		*l = append(*l, entrySize{e.Index, len(e.Data)})
+	}
+}
+
+// transferTime returns how long a modest link needs for the entries after one index, up to another.
+func (l *largeEntries) transferTime(after, last uint64) (sum time.Duration) {
+	for _, e := range *l {
+		if after < e.index && e.index <= last {
+			sum += time.Duration(e.bytes) * time.Second / modestLinkBytesPerSecond
+		}
+	}
+	return sum
 }
 
 // leaseBackoff is the leader's record of the waits for one member.
@@ -94,7 +129,8 @@ type leaseBackoff struct {
 
 // holderWait is the wait of an entry that a quorum has, and a holder lacks.
 type holderWait struct {
-	index           uint64 // 0 if no entry waits
+	index           uint64        // 0 if no entry waits
+	threshold       time.Duration // the length from which it counts
 	length, charged time.Duration
 	isStall         bool // however long it lasts, it counts once
 }
@@ -110,7 +146,7 @@ func (b *leaseBackoff) advance(now, elapsed, heartbeat time.Duration) {
 	}
 	w.length += elapsed
 	b.totalWait += elapsed
-	if w.isStall || w.length < heartbeat/2 {
+	if w.isStall || w.length < w.threshold {
 		return
 	}
 	b.debt += w.length - w.charged

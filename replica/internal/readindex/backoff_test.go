@@ -3,6 +3,8 @@ package readindex
 import (
 	"testing"
 	"time"
+
+	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
 // pass lets time go by with the leader's timers. Member 3 is cut off if it stands still.
@@ -25,23 +27,28 @@ func TestBackoffFollowsTheWaitsOfWrites(t *testing.T) {
 	const ms, length = time.Millisecond, time.Minute
 	for name, c := range map[string]struct {
 		wait, between                time.Duration
+		entryBytes                   int
 		isLeaderPaused, wantsBackoff bool
 	}{
-		"a CPU limit of 30 %":        {wait: 70 * ms, between: 30 * ms, wantsBackoff: true},
-		"a CPU limit of 70 %":        {wait: 30 * ms, between: 70 * ms, wantsBackoff: true},
-		"frequent short stalls":      {wait: 70 * ms, between: 175 * ms, wantsBackoff: true},
-		"long stalls":                {wait: 300 * ms, between: 10 * time.Second, wantsBackoff: true},
-		"a single long stall":        {wait: 2 * time.Second, between: length},
-		"rare short stalls":          {wait: 70 * ms, between: 2 * time.Second},
-		"a busy machine":             {wait: 24 * ms, between: 100 * ms},
-		"another zone":               {wait: 4 * ms},
-		"short pauses of the leader": {wait: 40 * ms, between: 60 * ms, isLeaderPaused: true},
-		"long pauses of the leader":  {wait: 200 * ms, between: 500 * ms, isLeaderPaused: true},
+		"a CPU limit of 30 %":           {wait: 70 * ms, between: 30 * ms, wantsBackoff: true},
+		"a CPU limit of 70 %":           {wait: 30 * ms, between: 70 * ms, wantsBackoff: true},
+		"frequent short stalls":         {wait: 70 * ms, between: 175 * ms, wantsBackoff: true},
+		"long stalls":                   {wait: 300 * ms, between: 10 * time.Second, wantsBackoff: true},
+		"a single long stall":           {wait: 2 * time.Second, between: length},
+		"rare short stalls":             {wait: 70 * ms, between: 2 * time.Second},
+		"a busy machine":                {wait: 24 * ms, between: 100 * ms},
+		"large values on a slower link": {wait: 45 * ms, between: 300 * ms, entryBytes: 1 << 20},
+		"stalls with large values":      {wait: 150 * ms, between: 300 * ms, entryBytes: 8 << 20, wantsBackoff: true},
+		"another zone":                  {wait: 4 * ms},
+		"short pauses of the leader":    {wait: 40 * ms, between: 60 * ms, isLeaderPaused: true},
+		"long pauses of the leader":     {wait: 200 * ms, between: 500 * ms, isLeaderPaused: true},
 	} {
 		g := newSimGroup(t, true, []uint64{1, 2, 3})
+		data := raftmsg.EntryData(raftmsg.EntryCommand, 0, 0, make([]byte, c.entryBytes))
 		index, hadBackoff := uint64(1), false
 		for end := g.now + length; g.now < end; g.pass(c.between, false) {
 			index++
+			g.lead(index-1, raftmsg.Entry{Term: 1, Index: index, Data: data})
 			g.acknowledge(2, index)
 			if c.isLeaderPaused {
 				g.now += c.wait

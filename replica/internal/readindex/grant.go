@@ -19,6 +19,7 @@ type leaseGrantor struct {
 	transferEndsAt      time.Duration // the end of a transfer of the leadership
 	wantsPromiseRelease bool          // the promises are to be released when no follower has a lease
 	quorumMatchIndex    uint64        // the last entry that a quorum has
+	largeEntries        largeEntries
 	waitsMeasuredAt     time.Duration
 	pollsWaits          bool // see measureWaits
 	peers               []*peerLeaseState

@@ -181,6 +181,7 @@ func (t *Tracker) observeEntries(entries []raftmsg.Entry) {
 	for i := range entries {
 		e := &entries[i]
 		l.lastIndex = e.Index
+		l.largeEntries.observe(e, l.commitIndex)
 		if e.Term == l.term && (l.membershipIndex == 0 || e.Type() == raftmsg.EntryChange) {
 			l.membershipIndex, l.voters = e.Index, nil
 			t.suspendLeases()
