@@ -28,13 +28,13 @@ func (srv *Server) groupLatency() diagnostics.GroupLatency {
 		other := diagnostics.MemberLatency{
 			Name: cmp.Or(m.ClientAddress, members.FormatID(m.NodeID)), IsLeader: leader.Known && leader.ID == m.NodeID,
 			AckMedian: acks.Median, LongestAck: acks.Longest,
-			LeaseStalls: waits.Stalls, LeaseWait: waits.Total, LeaseBackoff: waits.Backoff,
-		}
-		if m.Role == replica.Local { // nobody waits while it starts
-			other.LongestAck = 0
+			LeaseStalls: waits.Stalls, LeaseWait: waits.Total, LeaseBackoff: waits.Backoff, LeaseWaitShare: waits.Share,
 		}
 		if m.ClientAddress != "" { // members without a client port cannot be asked
 			other.SinceLastResponse = srv.group.Silence(m.NodeID)
+		}
+		if m.Role == replica.Local { // nobody waits while it starts, or after it has left
+			other.LongestAck, other.SinceLastResponse = 0, 0
 		}
 		if status, ok := srv.group.RecentStatus(m.NodeID); ok {
 			other.RoundTrip, other.DiskSaveMedian = status.RoundTrip(), time.Duration(status.DiskSaveMicros)*time.Microsecond

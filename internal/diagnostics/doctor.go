@@ -16,6 +16,8 @@ const (
 	largeKey    = 1 << 20                // bytes
 
 	handshakesMany = 100 // that wait
+
+	leaseWaitShareHigh = 0.02 // of the time
 )
 
 // LatencyMeasurements are the measurements from which LATENCY DOCTOR draws its conclusions.
@@ -47,9 +49,10 @@ type MemberLatency struct {
 	LongestAck time.Duration // of the last minutes, including an entry that is still unacknowledged
 
 	// Only the leader knows how the member's read lease delays writes.
-	LeaseStalls  int           // of the last minutes
-	LeaseWait    time.Duration // the total in the leader's term
-	LeaseBackoff time.Duration // for how much longer the member gets no lease
+	LeaseStalls    int           // of the last minutes
+	LeaseWait      time.Duration // the total in the leader's term
+	LeaseWaitShare float64       // of the recent time, without the shortest waits
+	LeaseBackoff   time.Duration // for how much longer the member gets no lease
 }
 
 // SlowCommand summarizes the entries of the slow log that have the same command and first key.
@@ -168,16 +171,16 @@ func (m *MemberLatency) finding() string {
 }
 
 func (m *MemberLatency) leaseFinding() string {
-	if m.LeaseStalls == 0 {
+	if m.LeaseStalls == 0 && m.LeaseWaitShare < leaseWaitShareHigh {
 		return ""
 	}
 	backoff := ""
 	if m.LeaseBackoff > 0 {
 		backoff = fmt.Sprintf(" It gets no lease for another %v.", max(time.Second, m.LeaseBackoff.Round(time.Second)))
 	}
-	return fmt.Sprintf("Writes waited for the read lease of member %s (recent stalls: %d; all waits under this leader: %s).%s "+
+	return fmt.Sprintf("Writes waited for the read lease of member %s (lately %.0f%% of the time; stalls: %d; in this term: %s).%s "+
 		"Look for a CPU limit, swapping or a slow link there, or give it read-consistency linearizable.",
-		m.title(), m.LeaseStalls, millis(m.LeaseWait), backoff)
+		m.title(), 100*m.LeaseWaitShare, m.LeaseStalls, millis(m.LeaseWait), backoff)
 }
 
 func (c *SlowCommand) finding() string {

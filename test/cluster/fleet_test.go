@@ -175,4 +175,9 @@ func TestDoctorAndMetricsNameStallingLocalMember(t *testing.T) {
 			t.Errorf("the metrics lack %s", pattern)
 		}
 	}
+	local.Kill()
+	r.untilReply(leader, []string{"RAFT", "MEMBERS"}, `heard-ms -1 disk-us -1 silent-ms \d{4}`)
+	if report = r.dial(leader).Run("LATENCY DOCTOR"); strings.Contains(report, "Unreachable member "+local.Addr()) {
+		t.Errorf("the doctor misses a local member that has left:\n%s", report)
+	}
 }

@@ -35,12 +35,15 @@ const (
 	stallsForgottenAfter = 30 * time.Second
 	// stallsReportedFor is for how long after a stall LeaseWaits has it.
 	stallsReportedFor = 5 * time.Minute
+	// shareWindow is the time constant of LeaseWaits.Share.
+	shareWindow = 20 * time.Second
 )
 
 // LeaseWaits says how a member's lease has delayed writes in the leader's term.
 type LeaseWaits struct {
 	HasLease bool
 	Total    time.Duration // for which an entry that a quorum had was waiting for this member
+	Share    float64       // of the recent time, in waits beyond a fifth of a heartbeat interval
 	Stalls   int           // of the last minutes
 	Backoff  time.Duration // for how much longer it gets no lease
 }
@@ -52,7 +55,7 @@ func (t *Tracker) LeaseWaits(node uint64) (waits LeaseWaits) {
 	now := t.o.Now()
 	for _, p := range t.lastLeadership.peers {
 		if b := &p.backoff; p.id == node && t.leaderID == t.o.SelfID {
-			waits = LeaseWaits{now < p.mayHoldLeaseUntil, b.totalWait, b.recentStalls(now), max(0, b.until-now)}
+			waits = LeaseWaits{now < p.mayHoldLeaseUntil, b.totalWait, b.share, b.recentStalls(now), max(0, b.until-now)}
 		}
 	}
 	return waits
@@ -120,6 +123,7 @@ type leaseBackoff struct {
 	wait      holderWait
 	debt      time.Duration // the sum of the waits that count
 	totalWait time.Duration
+	share     float64 // only for reports
 
 	stalls    int
 	stalledAt time.Duration
@@ -137,7 +141,8 @@ type holderWait struct {
 
 // advance accounts for the time that has elapsed up to now.
 func (b *leaseBackoff) advance(now, elapsed, heartbeat time.Duration) {
-	w := &b.wait
+	w, weight := &b.wait, min(1, float64(elapsed)/float64(shareWindow))
+	b.share -= b.share * weight
 	if now >= b.until {
 		b.debt = max(0, b.debt-elapsed/forgivenShare)
 	}
@@ -146,6 +151,9 @@ func (b *leaseBackoff) advance(now, elapsed, heartbeat time.Duration) {
 	}
 	w.length += elapsed
 	b.totalWait += elapsed
+	if w.length > heartbeat/5 {
+		b.share += weight
+	}
 	if w.isStall || w.length < w.threshold {
 		return
 	}

@@ -67,11 +67,14 @@ func TestBackoffFollowsTheWaitsOfWrites(t *testing.T) {
 		if hadBackoff != c.wantsBackoff || c.wantsBackoff && (waits.Total == 0 || waits.Total > length/30) {
 			t.Errorf("%s: backoff %v, want %v; %+v", name, hadBackoff, c.wantsBackoff, waits)
 		}
+		if isNoticeable := c.wait > heartbeat/5; !c.isLeaderPaused && waits.Share > 0 != isNoticeable {
+			t.Errorf("%s: %+v", name, waits)
+		}
 		if other := g.members[1].LeaseWaits(2); other != (LeaseWaits{HasLease: true}) {
 			t.Errorf("%s: the member that keeps up has %+v", name, other)
 		}
 		g.pass(stallsReportedFor, false)
-		if waits = g.members[1].LeaseWaits(3); !waits.HasLease || waits.Stalls != 0 {
+		if waits = g.members[1].LeaseWaits(3); !waits.HasLease || waits.Stalls != 0 || waits.Share > 0.001 {
 			t.Errorf("%s: minutes later, the member has %+v", name, waits)
 		}
 	}
