@@ -212,7 +212,8 @@ func (g *Group) Stop() {
 // Context returns a context that Stop cancels.
 func (g *Group) Context() context.Context { return g.ctx }
 
-// RequestRound asks for an immediate round of RAFT HELLO. It does not wait for it.
+// RequestRound asks for an immediate round of RAFT HELLO. It does not wait for it. A local member
+// that serves keeps to its interval, or each join would make a whole fleet call the voters.
 func (g *Group) RequestRound() {
 	select {
 	case g.helloRoundRequests <- struct{}{}:
@@ -224,6 +225,7 @@ func (g *Group) run() {
 	timer, probe := time.NewTimer(0), time.NewTicker(probeInterval)
 	defer timer.Stop()
 	defer probe.Stop()
+	requests := g.helloRoundRequests
 	for {
 		var probes <-chan time.Time                              // nil while all members answer, so that an idle node is not woken
 		if len(g.closedAddresses()) > 0 && !g.JoinPlan.IsLocal { // a whole fleet would probe a voter that is starting
@@ -235,7 +237,7 @@ func (g *Group) run() {
 			if !g.probeClosedPorts() {
 				continue
 			}
-		case <-g.helloRoundRequests:
+		case <-requests:
 		case <-g.ctx.Done():
 			for _, c := range g.connsByAddress {
 				c.Close()
@@ -250,7 +252,12 @@ func (g *Group) run() {
 		g.trackProgress()
 		g.alarmBoard.Update(g.Alarms())
 		g.OnHelloRound()
-		if g.register() || g.JoinPlan.IsLocal { // many of them may be waiting for their data
+		isServing := !g.IsStarting()
+		isRegistered := g.register()
+		if g.JoinPlan.IsLocal && isServing && isRegistered {
+			requests = nil
+		}
+		if isRegistered || g.JoinPlan.IsLocal { // many of them may be waiting for their data
 			timer.Reset(roundInterval)
 		} else {
 			timer.Reset(fastRoundInterval)

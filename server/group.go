@@ -76,9 +76,7 @@ func (srv *Server) tlsPeers() tlsconf.Peers {
 // onMembers adopts the members' addresses from the log. The apply goroutine calls it.
 func (srv *Server) onMembers(list []sm.Member) {
 	srv.group.SetAddresses(list)
-	if !srv.group.JoinPlan.IsLocal { // each join would make a whole fleet call the voters
-		srv.group.RequestRound()
-	}
+	srv.group.RequestRound()
 }
 
 // isLeader reports whether this node is the leader, as far as it knows.
