@@ -16,6 +16,7 @@ type snapshotTransfer struct {
 	active      bool          // from its start until Raft has the report
 	reportAt    time.Duration // 0 until the transfer has ended
 	status      raft.SnapshotStatus
+	sentBytes   int64
 	rate        transferRate
 }
 
@@ -98,7 +99,7 @@ func (c *Core) SnapshotSent(now time.Duration, to uint64, outcome SnapshotOutcom
 		case SnapshotDelivered:
 			p.snapshot.status, p.snapshotBackoff = raft.SnapshotFinish, snapshotBackoff{}
 		case SnapshotFailed:
-			p.snapshotBackoff.onFailure(now, c.cfg.ElectionTimeout)
+			p.snapshotBackoff.onFailure(now, c.cfg.ElectionTimeout, p.snapshot.sentBytes)
 		}
 	}
 }

@@ -24,6 +24,9 @@ const (
 	snapshotWindowTimeouts = 4
 
 	snapshotPauseMax = 2 * time.Minute // after repeated failures
+	// wastedBytesPerSecond is what failed transfers may cost. So cheap attempts stay frequent, as
+	// when a link breaks early.
+	wastedBytesPerSecond = 2 << 20
 )
 
 // maySendSnapshot reports whether a member's transfer may start. A receiver that has fallen silent
@@ -54,6 +57,7 @@ func (c *Core) maySendSnapshot(to *peer) bool {
 func (c *Core) SnapshotProgress(to uint64, bytes int) {
 	if p := c.peer(to); p != nil {
 		p.snapshot.rate.windowBytes += bytes
+		p.snapshot.sentBytes += int64(bytes)
 	}
 }
 
@@ -105,7 +109,7 @@ func (b *snapshotBackoff) onStart() {
 	b.until, b.triedSpaceBytes = 0, max(b.triedSpaceBytes, b.spaceBytes)
 }
 
-func (b *snapshotBackoff) onFailure(now, firstPause time.Duration) {
+func (b *snapshotBackoff) onFailure(now, firstPause time.Duration, sentBytes int64) {
 	b.pause = min(max(2*b.pause, firstPause), snapshotPauseMax)
-	b.until = now + b.pause
+	b.until = now + min(b.pause, time.Duration(sentBytes/wastedBytesPerSecond)*time.Second)
 }

@@ -61,10 +61,12 @@ func TestFailedSnapshotsBackOff(t *testing.T) {
 	c := newSnapshotSender(local, learner)
 	c.SetSnapshotSpace(local, 800)
 	passSecond(c)
+	sentBytes := 1 << 30
 	wantPauses := func(when string, node uint64, outcome SnapshotOutcome, meanwhile func(), want ...int) {
 		t.Helper()
 		got := make([]int, len(want))
 		for i := range got {
+			c.SnapshotProgress(node, sentBytes)
 			c.SnapshotSent(c.now, node, outcome)
 			c.peer(node).snapshot = snapshotTransfer{requestedAt: c.now}
 			meanwhile()
@@ -85,4 +87,6 @@ func TestFailedSnapshotsBackOff(t *testing.T) {
 	wantPauses("a restart", local, SnapshotFailed, func() { c.EndSnapshotPause(local) }, 1)
 	wantPauses("a success", local, SnapshotDelivered, nothing, 1)
 	wantPauses("new failures", local, SnapshotFailed, nothing, 1, 2)
+	sentBytes = 2 * wastedBytesPerSecond
+	wantPauses("a link that breaks early", local, SnapshotFailed, nothing, 2, 2, 2)
 }
