@@ -270,6 +270,17 @@ func TestImportThatCannotWorkMovesNothing(t *testing.T) {
 	}
 }
 
+func TestImportLeavesALinkToAnotherDisk(t *testing.T) {
+	n := newNode(t, "")
+	n.must(os.Symlink(t.TempDir(), filepath.Join(n.root, datadir.Data)))
+	n.start()
+	n.put("dump.rdb", "restored", importMarker, "")
+	n.want("refused", n.tryOpen() != nil, true)
+	n.want("the files", n.read("raft/log")+", "+n.read("data/store"), "the log, the store")
+	n.must(errors.Join(datadir.Remove(n.root, "raft/log", "data/store"), n.tryOpen()))
+	n.want("imports through the link", n.isNewNode && datadir.Has(n.root, datadir.Data), true)
+}
+
 func TestImportedFilesStayUntilAWrite(t *testing.T) {
 	n := newNode(t, "")
 	n.put("dump.rdb", "with modules")

@@ -66,7 +66,14 @@ func (k *Keeper) prepareImport(s settings) error {
 		return errors.New("there are none; remove that file")
 	}
 	folder := replacedPrefix + marker.ModTime().UTC().Format("20060102-150405.000")
-	names := []string{datadir.Raft, datadir.Data, datadir.Directives, datadir.Damaged, datadir.PanicLog}
+	names := []string{datadir.Directives, datadir.Damaged, datadir.PanicLog}
+	if datadir.HasFiles(k.dir) {
+		// After a crash, one of the two may have moved already.
+		if err := datadir.CheckMovable(k.dir); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return fmt.Errorf("%s or %s is a link or a mount point; move everything out of both", datadir.Raft, datadir.Data)
+		}
+		names = append([]string{datadir.Raft, datadir.Data}, names...)
+	}
 	// An import reads either the dump or the AOF. If only one of them has changed, it must be that.
 	changed := k.changedAmong(files)
 	for _, f := range files {
