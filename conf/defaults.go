@@ -52,6 +52,9 @@ func (l *configLoader) adoptImageDefaults() {
 // adoptRedisPersistence gives the directives that keep-redis-files obeys their meaning and their
 // defaults from Redis.
 func (l *configLoader) adoptRedisPersistence() {
+	if l.set.givenAsOption["keep-redis-files"] { // it stays out of the file, to which Redis may return
+		l.view.setDefault("keep-redis-files", "yes", true)
+	}
 	for _, pair := range [][2]string{{"save", RedisSavePoints}, {"appendonly", "no"}, {"shutdown-on-sigterm", "default"}} {
 		name := pair[0]
 		l.view.setDefault(name, pair[1], l.set.Given(name))

@@ -45,3 +45,16 @@ func TestGivenValuesOverrideDerivedDefaults(t *testing.T) {
 		t.Errorf("got %q, %q, %q", s.Get([]byte("durability"), []byte("save"), []byte("appendonly")), notices, s.Warnings())
 	}
 }
+
+func TestRewriteLeavesOutTheFlagForRedisFiles(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "redis.conf")
+	writeErr := os.WriteFile(path, nil, 0o600)
+	s, _, err := Load([]string{path, "--keep-redis-files", "yes"}, nil)
+	if err := errors.Join(writeErr, err); err != nil {
+		t.Fatal(err)
+	}
+	err = s.Rewrite()
+	if text, _ := os.ReadFile(path); err != nil || strings.Contains(string(text), "keep-redis-files") {
+		t.Errorf("the file is %q, %v", text, err)
+	}
+}

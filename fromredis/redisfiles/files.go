@@ -7,8 +7,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/datadir"
@@ -57,9 +59,25 @@ func (s settings) partNumber(name string) uint64 {
 	return number
 }
 
-// scan returns the existing files that a save would replace. The manifest precedes its parts.
-func (s settings) scan() (found []fileVersion) {
-	var names []string
+// isAOFInUse reports whether a Redis still runs in the directory. It would lose all later writes if
+// its files were replaced. Network file systems may claim a writer for every file, even the record.
+func (s settings) isAOFInUse() bool {
+	isInUse := func(name string) bool { return name != s.dumpName && hasWriter(s.path(name)) }
+	return slices.ContainsFunc(s.names(), isInUse) && !hasWriter(s.path(runningRecord))
+}
+
+// dumpStamp changes when the dump is written or replaced, even with the same content.
+func (s settings) dumpStamp() string {
+	info, err := os.Stat(s.path(s.dumpName))
+	if err != nil {
+		return ""
+	}
+	return fmt.Sprint(info.Sys().(*syscall.Stat_t).Ino, info.ModTime().UnixNano())
+}
+
+// names returns the files that a save would replace, if they exist. The manifest precedes its
+// parts.
+func (s settings) names() (names []string) {
 	if s.writesDump {
 		names = append(names, s.dumpName)
 	}
@@ -72,7 +90,12 @@ func (s settings) scan() (found []fileVersion) {
 			}
 		}
 	}
-	for _, name := range names {
+	return names
+}
+
+// scan returns those of names that exist.
+func (s settings) scan() (found []fileVersion) {
+	for _, name := range s.names() {
 		if info, err := os.Stat(s.path(name)); err == nil && info.Mode().IsRegular() {
 			found = append(found, fileVersion{name, fingerprint(s.path(name))})
 		}

@@ -18,6 +18,7 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/redoubt-db/redoubt/conf"
@@ -29,6 +30,7 @@ const checkInterval = 250 * time.Millisecond
 // Reasons for which the old files are worth more than new ones.
 var (
 	errIncomplete    = errors.New("this node does not have all data yet")
+	errInUse         = errors.New("another process, probably a redis-server, is writing to the append-only file")
 	errImportPending = errors.New("the file " + importMarker + " asks the next startup to import Redis' files")
 )
 
@@ -108,7 +110,13 @@ func (k *Keeper) Start(node Node, imported Import) {
 func (k *Keeper) Save() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.save(settingsOf(k.conf).withDump(), ByClient)
+	s := settingsOf(k.conf).withDump()
+	err := k.save(s, ByClient)
+	if err != nil && s.writesAOF { // the client has asked only for the dump, which may fit alone
+		s.writesAOF = false
+		return k.save(s, ByClient)
+	}
+	return err
 }
 
 // RewriteAOF does what a save point does, if there should be an AOF.
@@ -148,7 +156,8 @@ func (k *Keeper) Stop(mode StopMode) (err error) {
 		k.log.Info("Saving Redis' files before the exit")
 		err = k.save(s, ByShutdown)
 	}
-	if errors.Is(err, errIncomplete) || errors.Is(err, errImportPending) {
+	// EBUSY means that the dump is a mount point, which Redis cannot replace either.
+	if errors.Is(err, errIncomplete) || errors.Is(err, errImportPending) || errors.Is(err, errInUse) || errors.Is(err, syscall.EBUSY) {
 		err = nil // a warning is enough
 	}
 	if err == nil {
@@ -157,7 +166,7 @@ func (k *Keeper) Stop(mode StopMode) (err error) {
 		}
 	}
 	k.isStarted = false
-	k.recordStop(s)
+	k.recordStop(s, position)
 	return err
 }
 

@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -155,7 +156,7 @@ func TestCrashAtEachStepOfASave(t *testing.T) {
 			}
 			oldDump, oldAOF := n.read("dump.rdb"), n.readAOF(".")
 			n.position.Revision, n.afterStep = 1, failAt(step)
-			err = n.Save()
+			err = n.RewriteAOF()
 			n.want("the error", err, nil, errInjected)
 			n.want("the dump", n.read("dump.rdb"), oldDump, "revision 1")
 			n.want("the AOF", n.readAOF("."), oldAOF, "revision 1")
@@ -190,7 +191,7 @@ func TestFailedSaveChangesNothing(t *testing.T) {
 		n.putRedisFiles()
 		n.start()
 		n.onExport = func() error { return interfere(n) }
-		n.want(name+": failed", n.Save() != nil && n.warns("has failed"), true)
+		n.want(name+": failed", n.RewriteAOF() != nil && n.warns("has failed"), true)
 		n.want(name, n.read("dump.rdb")+", "+n.readAOF("."), "old dump, old base+commands")
 		n.want(name+": temporary files", len(n.glob(tempPattern))+len(n.glob("*/"+tempPattern)), 0)
 	}
@@ -408,4 +409,62 @@ func FuzzRecord(f *testing.F) {
 		n.must(n.Save())
 		n.wantAside(dump)
 	})
+}
+
+func TestWritesBeforeACrashAreSavedAfterRedisHasRun(t *testing.T) {
+	n := newNode(t, "")
+	n.start()
+	n.must(n.Save())
+	n.position.Revision++
+	n.put("dump.rdb", "by Redis")
+	n.start()
+	n.must(n.Stop(StopDefault))
+	n.want("the dump", n.read("dump.rdb"), "revision 1")
+	n.wantAside("by Redis")
+}
+
+func TestRestoreOfTheLatestDump(t *testing.T) {
+	for _, how := range []string{"alone", "with the marker", "with the node's files deleted"} {
+		n := newNode(t, "--appendonly yes")
+		n.start()
+		n.must(n.Save())
+		n.position.Revision++
+		n.must(n.Stop(StopNoSave))
+		n.put("backup", "revision 0")
+		n.must(os.Rename(filepath.Join(n.root, "backup"), filepath.Join(n.root, "dump.rdb")))
+		switch how {
+		case "alone":
+			n.start()
+			n.want("warns", n.warns("does not serve"), true)
+			n.must(n.Stop(StopDefault))
+			n.wantAside("revision 0")
+			continue
+		case "with the marker":
+			n.put(importMarker, "")
+		default:
+			n.must(datadir.Remove(n.root, datadir.Raft, datadir.Data))
+		}
+		n.must(n.tryOpen())
+		n.want(how, n.read("dump.rdb")+", "+n.read(manifest), "revision 0, missing")
+		n.want("the AOF that is set aside", n.readAOF(n.glob(replacedPrefix + "*")[0]), "revision 1")
+	}
+}
+
+func TestSeedNextToAnAOFRefusesNoStartup(t *testing.T) {
+	n := newNode(t, "--appendonly yes")
+	for range 3 {
+		n.put("dump.rdb", "seed")
+		n.start()
+		n.must(n.Stop(StopDefault))
+		n.want("the dump", n.read("dump.rdb"), "revision 0")
+	}
+	n.want("copies", len(n.glob("*/dump.rdb")), 1)
+}
+
+func TestMountedDumpFailsNoStop(t *testing.T) {
+	n := newNode(t, "")
+	n.start()
+	n.afterStep = func() error { return syscall.EBUSY }
+	n.must(n.Stop(StopDefault))
+	n.want("warns", n.warns("not current"), true)
 }

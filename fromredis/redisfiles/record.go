@@ -25,6 +25,10 @@ type record struct {
 	Own []fileVersion `json:"own"`
 	// Inherited are the files that were there when the node began with its present data.
 	Inherited []fileVersion `json:"inherited"`
+	// Seed is the fingerprint of the dump at the first startup.
+	Seed string `json:"seed"`
+	// OutdatedStamp is the dumpStamp of a dump that lacked changes at the clean stop.
+	OutdatedStamp string `json:"outdated_stamp"`
 
 	Saved     Position  `json:"saved"` // the files have at least this state
 	SavedAt   time.Time `json:"saved_at"`
@@ -96,7 +100,13 @@ func (k *Keeper) changedAmong(files []fileVersion) (names []string) {
 
 // recordStop lets the next startup refuse files that change from now on. If some have changed
 // already, or cannot be compared, that startup only warns.
-func (k *Keeper) recordStop(s settings) {
+func (k *Keeper) recordStop(s settings, position Position) {
+	if s.isAOFInUse() {
+		return
+	}
+	if k.record.unsavedChanges(position, s.withDump()) > 0 {
+		k.record.OutdatedStamp = s.dumpStamp()
+	}
 	files := s.withDump().scan()
 	if len(k.changedAmong(files)) > 0 || slices.ContainsFunc(files, func(f fileVersion) bool { return f.Fingerprint == unreadableFile }) {
 		return

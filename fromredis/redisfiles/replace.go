@@ -64,7 +64,7 @@ func (k *Keeper) plan(s settings, old []fileVersion) (files []*newFile) {
 }
 
 func (k *Keeper) writeFiles(s settings, by Trigger) error {
-	position, err := k.checkSavable()
+	position, err := k.checkSavable(s)
 	if err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func (k *Keeper) writeFiles(s settings, by Trigger) error {
 		return err
 	}
 	// Much may have happened during a long export.
-	if _, err := k.checkSavable(); err != nil {
+	if _, err := k.checkSavable(s); err != nil {
 		return err
 	}
 	old := s.scan()
@@ -101,13 +101,15 @@ func (k *Keeper) writeFiles(s settings, by Trigger) error {
 	return k.record.write(k.dir)
 }
 
-func (k *Keeper) checkSavable() (Position, error) {
+func (k *Keeper) checkSavable(s settings) (Position, error) {
 	position, isComplete := k.node.Position()
 	switch {
 	case !isComplete:
 		return position, errIncomplete
 	case k.isSingle && datadir.Has(k.dir, importMarker):
 		return position, errImportPending
+	case s.isAOFInUse():
+		return position, errInUse
 	}
 	return position, nil
 }

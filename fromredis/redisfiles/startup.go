@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/fromredis/redisdir"
 	"github.com/redoubt-db/redoubt/internal/datadir"
 )
 
@@ -18,6 +19,7 @@ import (
 const (
 	importMarker   = "IMPORT-REDIS-FILES"
 	replacedPrefix = "before-import-"
+	folderTime     = "20060102-150405.000"
 )
 
 // Open compares Redis' files with the record, before the node's data are opened. The caller must
@@ -35,16 +37,70 @@ func (k *Keeper) open() error {
 	s := settingsOf(k.conf).withDump()
 	var recordName string
 	k.record, recordName = readRecord(k.dir)
+	refuses := recordName == stoppedRecord && k.isSingle && k.hasNewContent(s)
+	// A restore of the latest dump shows only in its stamp. So does a copy of the whole volume,
+	// which is why that is no reason to refuse.
+	if r := &k.record; r.OutdatedStamp != "" && r.OutdatedStamp != s.dumpStamp() {
+		r.Own = slices.DeleteFunc(r.Own, func(f fileVersion) bool { return f.Name == s.dumpName })
+	}
 	if err := k.prepareImport(s); err != nil {
 		return fmt.Errorf("cannot import Redis' files as %q asks: %w", s.path(importMarker), err)
 	}
 	k.isNewNode = !datadir.HasFiles(k.dir) || datadir.Has(k.dir, datadir.Importing)
 	if k.isNewNode {
-		return renameRecord(k.dir, stoppedRecord, runningRecord)
+		return errors.Join(k.preferRestoredDump(s), renameRecord(k.dir, stoppedRecord, runningRecord))
 	}
 	k.changed = k.changedAmong(s.scan())
-	if len(k.changed) > 0 && recordName == stoppedRecord && k.isSingle {
+	if refuses {
 		return refusal(s, k.changed)
+	}
+	if k.isSeededAgain(s) {
+		k.record.SavedDump = ""
+	}
+	return nil
+}
+
+// hasNewContent reports whether a file has changed in a way that the node must not ignore.
+func (k *Keeper) hasNewContent(s settings) bool {
+	s.writesDump = !k.isSeededAgain(s)
+	return len(k.changedAmong(s.scan())) > 0
+}
+
+// isSeededAgain reports whether the first dump is back, next to an AOF. Some containers copy it in
+// at each startup, and rely on Redis to ignore it then.
+func (k *Keeper) isSeededAgain(s settings) bool {
+	return s.writesAOF && s.hasAOF() && len(k.record.Own) > 0 && k.record.Seed == fingerprint(s.path(s.dumpName))
+}
+
+// overruled returns the files that an import must not find. It reads either the dump or the AOF, so
+// if only one of the two has changed, the other has to go. Without a record, the AOF may be from
+// before the node's first startup, and the dump from a later SAVE.
+func (k *Keeper) overruled(s settings, files []fileVersion) (names []string) {
+	changed := k.changedAmong(files)
+	layout := redisdir.FileNames{RDBFile: s.dumpName, AppendFile: s.aofName, AppendDir: s.aofDir}
+	if k.record.Saved.GroupID == 0 && redisdir.IsDumpNewer(s.dir, layout) {
+		changed = []string{s.dumpName}
+	}
+	for _, f := range files {
+		isSameKind := func(name string) bool { return s.isSameKind(name, f.Name) }
+		if len(changed) > 0 && !slices.ContainsFunc(changed, isSameKind) {
+			names = append(names, f.Name)
+		}
+	}
+	return names
+}
+
+// preferRestoredDump is for an operator who has deleted the node's files and restored a dump. The
+// AOF that the node has written has the data that were to be given up.
+func (k *Keeper) preferRestoredDump(s settings) error {
+	if !k.isSingle || len(k.record.Own) == 0 {
+		return nil
+	}
+	folder := replacedPrefix + time.Now().UTC().Format(folderTime)
+	for _, name := range k.overruled(s, s.scan()) {
+		if err := moveInto(s, folder, name); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -65,7 +121,7 @@ func (k *Keeper) prepareImport(s settings) error {
 	case !slices.ContainsFunc(files, hasData):
 		return errors.New("there are none; remove that file")
 	}
-	folder := replacedPrefix + marker.ModTime().UTC().Format("20060102-150405.000")
+	folder := replacedPrefix + marker.ModTime().UTC().Format(folderTime)
 	names := []string{datadir.Directives, datadir.Damaged, datadir.PanicLog}
 	if datadir.HasFiles(k.dir) {
 		// After a crash, one of the two may have moved already.
@@ -74,14 +130,7 @@ func (k *Keeper) prepareImport(s settings) error {
 		}
 		names = append([]string{datadir.Raft, datadir.Data}, names...)
 	}
-	// An import reads either the dump or the AOF. If only one of them has changed, it must be that.
-	changed := k.changedAmong(files)
-	for _, f := range files {
-		isSameKind := func(name string) bool { return s.isSameKind(name, f.Name) }
-		if len(changed) > 0 && !slices.ContainsFunc(changed, isSameKind) {
-			names = append(names, f.Name)
-		}
-	}
+	names = append(names, k.overruled(s, files)...)
 	var steps []func() error
 	for _, name := range names {
 		steps = append(steps, func() error { return moveInto(s, folder, name) })
@@ -113,15 +162,13 @@ func (k *Keeper) begin(node Node, imported Import) {
 	if !hasRecord { // the files of an earlier group may be all that is left of it
 		*r = record{Inherited: slices.Concat(r.Inherited, r.Own), Saved: position, SavedAt: time.Now(), HasSkipped: imported.HasSkipped}
 	}
-	switch {
-	case k.isNewNode && !hasRecord:
-		r.Inherited = s.withDump().scan()
+	r.OutdatedStamp = ""
+	if k.isNewNode && !hasRecord {
+		r.Inherited, r.Seed = s.withDump().scan(), fingerprint(s.path(s.dumpName))
 		s.writesDump = imported.Path == s.path(s.dumpName)
 		s.writesAOF = imported.Path == s.path(s.aofRoot())
 		r.markSaved(position, s, time.Now())
-	case hasRecord && len(k.changed) > 0: // they may be newer, so only new writes are a reason to replace them
-		r.markSaved(position, s, time.Now())
-	default:
+	} else {
 		r.Saved.ChangeCount = position.ChangeCount
 	}
 	if err := errors.Join(renameRecord(k.dir, stoppedRecord, runningRecord), r.write(k.dir)); err != nil {

@@ -1,0 +1,32 @@
+package dist
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/test/lib/need"
+)
+
+func TestImageShellRunsScriptsForDebianAndAlpine(t *testing.T) {
+	dash := need.Program(t, "dash")
+	for script, want := range map[string]string{
+		`UID=999; echo $UID redis-server`:              "999 redis-server\n",
+		`echo "a\u0041" redis-server`:                  "a\\u0041 redis-server\n",
+		`echo "a\nb" {c,d} redis-server`:               "a\nb {c,d} redis-server\n",
+		`echo -e "a\nb"`:                               "a\nb\n",
+		`set -o pipefail; false | true || echo failed`: "failed\n",
+	} {
+		file := filepath.Join(t.TempDir(), "start")
+		if err := os.WriteFile(file, []byte(script), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		for _, args := range [][2]string{{"-ec", script}, {"-e", file}} {
+			got, err := exec.Command(dash, "../../dist/container/sh", args[0], args[1]).CombinedOutput()
+			if err != nil || string(got) != want {
+				t.Errorf("sh %s with %s prints %q, %v", args[0], script, got, err)
+			}
+		}
+	}
+}
