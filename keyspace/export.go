@@ -44,6 +44,7 @@ type RDBExport struct {
 	scanCursor      uint64
 	slotTable       *slot.Table // as of rev; may be nil
 	onOmitted       func(key []byte)
+	onModuleValue   func()
 	runParallel     func(n int, job func(i int))
 
 	smallValues     []exportedValue
@@ -73,6 +74,9 @@ type ExportOptions struct {
 	// must not keep the name.
 	OnOmitted func(key []byte)
 
+	// OnModuleValue, unless it is nil, is called for each value that Redis needs a module for.
+	OnModuleValue func()
+
 	// RunParallel, unless it is nil, runs job(0..n-1) concurrently to read cold strings. That takes
 	// CPUs and disk time from clients.
 	RunParallel func(n int, job func(i int))
@@ -91,7 +95,7 @@ func (s *Space) Export(w io.Writer, o ExportOptions) (*RDBExport, error) {
 		version = rdb.VersionFields
 	}
 	x := &RDBExport{space: s, slotTable: s.slotTable, onOmitted: o.OnOmitted, runParallel: o.RunParallel, rev: rev,
-		out: rdb.NewWriter(w, version, o.AuxFields(rev)...)}
+		onModuleValue: o.OnModuleValue, out: rdb.NewWriter(w, version, o.AuxFields(rev)...)}
 	for _, l := range s.scriptStore.libraries {
 		if err := x.out.Function([]byte(l.Code)); err != nil {
 			return nil, err
@@ -159,6 +163,9 @@ func (r *RDBExport) collect(it mvcc.Item) {
 			r.onOmitted(it.Key)
 		}
 		return
+	}
+	if r.onModuleValue != nil && (it.Type == mvcc.JSON || it.Type == mvcc.Bloom) {
+		r.onModuleValue()
 	}
 	if !it.Type.HasValue() || !it.ValueOnDisk && len(it.Value) > exportBytesMax || r.smallValueBytes > exportStepBytes {
 		r.largeKeys = append(r.largeKeys, bytes.Clone(it.Key))

@@ -52,7 +52,7 @@ const (
 // Errors of exports.
 var (
 	errTooManyExports  = fmt.Errorf("%d copies are being made or sent already", exportsMax)
-	errExportSpace     = errors.New("free disk space is at free-space-reserve: there is no room to make the copy in")
+	errExportSpace     = redisfiles.ErrNoSpace
 	errExportCancelled = errors.New("the client has gone")
 	errNoExportQuorum  = errors.New("there is no quorum")
 )
@@ -75,6 +75,8 @@ type rdbExport struct {
 
 	trigger         redisfiles.Trigger // 0 unless it is for keep-redis-files
 	omitsVectorSets bool               // set by write
+	needsModules    bool               // likewise
+	needsRedis74    bool               // likewise
 }
 
 // isAutomatic reports whether no client has asked for the export. It then takes no client's slot.
@@ -266,6 +268,8 @@ func (e *rdbExport) write(srv *Server, to *exportWriter, o keyspace.ExportOption
 		srv.exports.pin(e, rev)
 		srv.writer.Pin(rev)
 	}
+	e.needsRedis74 = o.WithFieldDeadlines
+	o.OnModuleValue = func() { e.needsModules = true }
 	omitted, names := 0, []string(nil)
 	o.OnOmitted = func(key []byte) {
 		omitted++

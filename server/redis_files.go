@@ -32,7 +32,8 @@ type redisFiles struct {
 func (f *redisFiles) start() {
 	if f.keeper != nil {
 		path, hasSkipped := f.srv.importer.Imported()
-		f.keeper.Start(redisfiles.Node{Position: f.position, Export: f.export, OnSavePoint: f.srv.admin.OnSavePoint},
+		f.keeper.Start(redisfiles.Node{IsDiskLow: f.srv.diskSpace.Low,
+			Position: f.position, Export: f.export, OnSavePoint: f.srv.admin.OnSavePoint},
 			redisfiles.Import{Path: path, HasSkipped: hasSkipped})
 	}
 }
@@ -96,7 +97,7 @@ func (f *redisFiles) position() (p redisfiles.Position, isComplete bool) {
 	return p, !f.srv.importer.IsReplica() || m.ReplicationSource().Phase == sm.ReplicationStreaming
 }
 
-func (f *redisFiles) export(files []*os.File, by redisfiles.Trigger) (omitted string, err error) {
+func (f *redisFiles) export(files []*os.File, by redisfiles.Trigger) (caveat string, err error) {
 	srv := f.srv
 	x := &rdbExport{stop: make(chan struct{}), trigger: by}
 	if err := srv.exports.add(x); err != nil {
@@ -119,7 +120,7 @@ func (f *redisFiles) export(files []*os.File, by redisfiles.Trigger) (omitted st
 		}
 		return nil, x.write(srv, to, o)
 	})
-	return f.describeOmitted(x), err
+	return f.caveatOf(x), err
 }
 
 // freeBytesMin returns what a save must leave free above free-space-reserve. A save that nobody has
@@ -135,6 +136,20 @@ func (f *redisFiles) freeBytesMin(by redisfiles.Trigger) int64 {
 		bytes -= old.Size()
 	}
 	return bytes
+}
+
+func (f *redisFiles) caveatOf(x *rdbExport) string {
+	var sentences []string
+	if omitted := f.describeOmitted(x); omitted != "" {
+		sentences = append(sentences, "Redis' files lack "+omitted+". Use redoubt backup for a complete copy")
+	}
+	if x.needsRedis74 {
+		sentences = append(sentences, "Redis' files have deadlines of hash fields, so they need Redis 7.4 or later")
+	}
+	if x.needsModules {
+		sentences = append(sentences, "Redis' files have JSON documents or Bloom filters, so they need a Redis with those modules")
+	}
+	return strings.Join(sentences, ". ")
 }
 
 // describeOmitted has no names of keys, since the warning reaches users who may not read them.

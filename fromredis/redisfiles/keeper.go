@@ -56,10 +56,13 @@ type Position struct {
 type Node struct {
 	// Position reports false while a snapshot or the data of a primary are being loaded.
 	Position func() (p Position, isComplete bool)
-	// Export writes the same RDB file to all files. It describes what that lacks, or returns "".
-	Export func(files []*os.File, by Trigger) (omitted string, err error)
+	// Export writes the same RDB file to all files. It returns a warning about what Redis will miss
+	// or may not load, or "".
+	Export func(files []*os.File, by Trigger) (caveat string, err error)
 	// OnSavePoint is called when a save point begins a save, and its result when that has ended.
 	OnSavePoint func() (finish func(error))
+	// IsDiskLow reports whether writes may soon be refused.
+	IsDiskLow func() bool
 }
 
 // Keeper keeps the files of one node. Startup calls Open, and then Start.
@@ -112,7 +115,7 @@ func (k *Keeper) Save() error {
 	defer k.mu.Unlock()
 	s := settingsOf(k.conf).withDump()
 	err := k.save(s, ByClient)
-	if err != nil && s.writesAOF { // the client has asked only for the dump, which may fit alone
+	if err != nil && s.writesAOF { // the client has asked only for the dump
 		s.writesAOF = false
 		return k.save(s, ByClient)
 	}
@@ -176,6 +179,9 @@ func (k *Keeper) saveIfDue(now time.Time) {
 	defer k.publishWarnings()
 	s := settingsOf(k.conf)
 	k.record.noteMissing(s)
+	if k.node.IsDiskLow() {
+		_ = k.shareBase(s) // not all file systems have links
+	}
 	position, isComplete := k.node.Position()
 	if !isComplete || now.Before(k.retry.notBefore) || !k.record.isDue(position, s, now) {
 		return
@@ -191,6 +197,13 @@ func (k *Keeper) save(s settings, by Trigger) error {
 	}
 	began := time.Now()
 	k.lastErr = k.writeFiles(s, by)
+	if errors.Is(k.lastErr, ErrNoSpace) && s.writesDump && s.writesAOF && s.aofRoot() == s.aofDir {
+		s.sharesBase = true
+		k.lastErr = k.shareBase(s)
+		if k.lastErr == nil {
+			k.lastErr = k.writeFiles(s, by)
+		}
+	}
 	k.retry.update(k.lastErr, began, time.Now())
 	k.publishWarnings()
 	if k.lastErr == nil {

@@ -36,8 +36,8 @@ func (k *Keeper) publishWarnings() {
 		list = append(list, fmt.Sprintf("Redis' files lack the values or indexes that the import has skipped. Only the files in %q have "+
 			"them: move that folder to your backups", s.path(folder)))
 	}
-	if k.record.Omitted != "" {
-		list = append(list, "Redis' files lack "+k.record.Omitted+". Use redoubt backup for a complete copy")
+	if k.record.Caveat != "" {
+		list = append(list, k.record.Caveat)
 	}
 	if k.lastErr != nil {
 		list = append(list, "Redis' files are not current, because the last save has failed: "+k.lastErr.Error())

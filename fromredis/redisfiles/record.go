@@ -34,7 +34,7 @@ type record struct {
 	SavedAt   time.Time `json:"saved_at"`
 	SavedDump string    `json:"saved_dump"` // the name of the dump with that state; "" if there is none
 	SavedAOF  bool      `json:"saved_aof"`  // the AOF has that state
-	Omitted   string    `json:"omitted"`    // see Node.Export
+	Caveat    string    `json:"caveat"`     // see Node.Export
 
 	HasSkipped bool   `json:"skipped"`     // the import has left out a part of Inherited
 	SkippedIn  string `json:"skipped_in"`  // the folder to which those files were moved

@@ -22,8 +22,7 @@ import (
 //  4. Rename them. The manifest is the last, and makes Redis read the new parts of the AOF.
 //  5. Remove the old parts, and take them off the record.
 //
-// The AOF has an RDB file as its base, and no commands. A hard link to the dump would save space,
-// but a job that overwrites the dump in place would change the base under Redis' later commands.
+// The AOF has an RDB file as its base, and no commands.
 
 const (
 	tempPattern = "redis-files-*.unfinished"
@@ -70,7 +69,7 @@ func (k *Keeper) writeFiles(s settings, by Trigger) error {
 	}
 	files := k.plan(s, s.scan())
 	defer removeTemps(files)
-	omitted, err := k.writeTemps(s, files, by)
+	caveat, err := k.writeTemps(s, files, by)
 	if err != nil {
 		return err
 	}
@@ -94,7 +93,7 @@ func (k *Keeper) writeFiles(s settings, by Trigger) error {
 	if err := k.run(steps); err != nil {
 		return err
 	}
-	k.record.Omitted = omitted
+	k.record.Caveat = caveat
 	k.forget(old, len(files))
 	k.changed = k.changedAmong(s.withDump().scan())
 	k.record.markSaved(position, s, time.Now())
@@ -127,7 +126,7 @@ func (k *Keeper) run(steps []func() error) error {
 	return nil
 }
 
-func (k *Keeper) writeTemps(s settings, files []*newFile, by Trigger) (omitted string, err error) {
+func (k *Keeper) writeTemps(s settings, files []*newFile, by Trigger) (caveat string, err error) {
 	var rdbFiles []*os.File
 	for _, f := range files {
 		folder := filepath.Dir(s.path(f.name))
@@ -142,17 +141,21 @@ func (k *Keeper) writeTemps(s settings, files []*newFile, by Trigger) (omitted s
 		if _, err := f.temp.WriteString(f.text); err != nil {
 			return "", err
 		}
-		if f.isRDB {
+		if s.sharesBase && s.isBase(f.name) {
+			if err := replaceWithLink(f.temp.Name(), files[0].temp.Name()); err != nil {
+				return "", err
+			}
+		} else if f.isRDB {
 			rdbFiles = append(rdbFiles, f.temp)
 		}
 	}
-	omitted, err = k.node.Export(rdbFiles, by)
+	caveat, err = k.node.Export(rdbFiles, by)
 	for _, f := range files {
 		if err == nil {
 			err = f.temp.Sync()
 		}
 	}
-	return omitted, err
+	return caveat, err
 }
 
 // copyPermissions gives a file the owner, group and mode of the first model that exists, as far as

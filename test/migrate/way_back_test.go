@@ -212,8 +212,10 @@ func TestDumpThatDoesNotFitRefusesNoWrite(t *testing.T) {
 func TestDumpNamesWhatItLacks(t *testing.T) {
 	d := newSharedDir(t)
 	_, c := d.start(d.redoubt)
+	c.Match("JSON.SET j $ 1", ".?OK", "HSET h f v", ".?1", "HEXPIRE h 9999 FIELDS 1 f", ".*")
 	c.Match("VADD v VALUES 2 1 2 a", ".?1", "FT.CREATE i SCHEMA n NUMERIC", ".?OK", "SAVE", ".?OK")
 	process.Await(t, "status names it", func() bool { return strings.Contains(c.Run("RAFT INFO"), "vector sets and the search indexes") })
+	c.Contains("RAFT INFO", "Redis 7.4", "those modules")
 }
 
 // A stop saves only if something has changed, so no kind of change may go unnoticed.
