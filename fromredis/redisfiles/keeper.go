@@ -18,6 +18,7 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/redoubt-db/redoubt/conf"
@@ -29,6 +30,7 @@ const checkInterval = 250 * time.Millisecond
 // Reasons for which the old files are worth more than new ones.
 var (
 	errIncomplete    = errors.New("this node does not have all data yet")
+	errInUse         = errors.New("another process, probably a redis-server, is writing to the append-only file")
 	errImportPending = errors.New("the file " + importMarker + " asks the next startup to import Redis' files")
 )
 
@@ -54,10 +56,13 @@ type Position struct {
 type Node struct {
 	// Position reports false while a snapshot or the data of a primary are being loaded.
 	Position func() (p Position, isComplete bool)
-	// Export writes the same RDB file to all files. It describes what that lacks, or returns "".
-	Export func(files []*os.File, by Trigger) (omitted string, err error)
+	// Export writes the same RDB file to all files. It returns a warning about what Redis will miss
+	// or may not load, or "".
+	Export func(files []*os.File, by Trigger) (caveat string, err error)
 	// OnSavePoint is called when a save point begins a save, and its result when that has ended.
 	OnSavePoint func() (finish func(error))
+	// IsDiskLow reports whether writes may soon be refused.
+	IsDiskLow func() bool
 }
 
 // Keeper keeps the files of one node. Startup calls Open, and then Start.
@@ -108,7 +113,13 @@ func (k *Keeper) Start(node Node, imported Import) {
 func (k *Keeper) Save() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.save(settingsOf(k.conf).withDump(), ByClient)
+	s := settingsOf(k.conf).withDump()
+	err := k.save(s, ByClient)
+	if err != nil && s.writesAOF { // the client has asked only for the dump
+		s.writesAOF = false
+		return k.save(s, ByClient)
+	}
+	return err
 }
 
 // RewriteAOF does what a save point does, if there should be an AOF.
@@ -148,7 +159,8 @@ func (k *Keeper) Stop(mode StopMode) (err error) {
 		k.log.Info("Saving Redis' files before the exit")
 		err = k.save(s, ByShutdown)
 	}
-	if errors.Is(err, errIncomplete) || errors.Is(err, errImportPending) {
+	// EBUSY means that the dump is a mount point, which Redis cannot replace either.
+	if errors.Is(err, errIncomplete) || errors.Is(err, errImportPending) || errors.Is(err, errInUse) || errors.Is(err, syscall.EBUSY) {
 		err = nil // a warning is enough
 	}
 	if err == nil {
@@ -157,7 +169,7 @@ func (k *Keeper) Stop(mode StopMode) (err error) {
 		}
 	}
 	k.isStarted = false
-	k.recordStop(s)
+	k.recordStop(s, position)
 	return err
 }
 
@@ -167,6 +179,9 @@ func (k *Keeper) saveIfDue(now time.Time) {
 	defer k.publishWarnings()
 	s := settingsOf(k.conf)
 	k.record.noteMissing(s)
+	if k.node.IsDiskLow() {
+		_ = k.shareBase(s) // not all file systems have links
+	}
 	position, isComplete := k.node.Position()
 	if !isComplete || now.Before(k.retry.notBefore) || !k.record.isDue(position, s, now) {
 		return
@@ -182,6 +197,13 @@ func (k *Keeper) save(s settings, by Trigger) error {
 	}
 	began := time.Now()
 	k.lastErr = k.writeFiles(s, by)
+	if errors.Is(k.lastErr, ErrNoSpace) && s.writesDump && s.writesAOF && s.aofRoot() == s.aofDir {
+		s.sharesBase = true
+		k.lastErr = k.shareBase(s)
+		if k.lastErr == nil {
+			k.lastErr = k.writeFiles(s, by)
+		}
+	}
 	k.retry.update(k.lastErr, began, time.Now())
 	k.publishWarnings()
 	if k.lastErr == nil {

@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -31,6 +32,7 @@ type testNode struct {
 	flags     []string
 	position  Position
 	isLoading bool
+	isDiskLow bool // only one file fits
 	onExport  func() error
 }
 
@@ -65,8 +67,12 @@ func (n *testNode) startWith(imported Import) {
 	n.put("raft/log", "the log", "data/store", "the store")
 	n.begin(Node{
 		Position:    func() (Position, bool) { return n.position, !n.isLoading },
+		IsDiskLow:   func() bool { return n.isDiskLow },
 		OnSavePoint: func() func(error) { return func(error) {} },
 		Export: func(files []*os.File, _ Trigger) (string, error) {
+			if n.isDiskLow && len(files) > 1 {
+				return "", ErrNoSpace
+			}
 			for _, f := range files {
 				fmt.Fprint(f, "revision ", n.position.Revision)
 			}
@@ -155,7 +161,7 @@ func TestCrashAtEachStepOfASave(t *testing.T) {
 			}
 			oldDump, oldAOF := n.read("dump.rdb"), n.readAOF(".")
 			n.position.Revision, n.afterStep = 1, failAt(step)
-			err = n.Save()
+			err = n.RewriteAOF()
 			n.want("the error", err, nil, errInjected)
 			n.want("the dump", n.read("dump.rdb"), oldDump, "revision 1")
 			n.want("the AOF", n.readAOF("."), oldAOF, "revision 1")
@@ -190,7 +196,7 @@ func TestFailedSaveChangesNothing(t *testing.T) {
 		n.putRedisFiles()
 		n.start()
 		n.onExport = func() error { return interfere(n) }
-		n.want(name+": failed", n.Save() != nil && n.warns("has failed"), true)
+		n.want(name+": failed", n.RewriteAOF() != nil && n.warns("has failed"), true)
 		n.want(name, n.read("dump.rdb")+", "+n.readAOF("."), "old dump, old base+commands")
 		n.want(name+": temporary files", len(n.glob(tempPattern))+len(n.glob("*/"+tempPattern)), 0)
 	}
@@ -268,6 +274,17 @@ func TestImportThatCannotWorkMovesNothing(t *testing.T) {
 		n.want(flags+": refused", n.tryOpen() != nil, true)
 		n.want("the log", n.read("raft/log"), "the log")
 	}
+}
+
+func TestImportLeavesALinkToAnotherDisk(t *testing.T) {
+	n := newNode(t, "")
+	n.must(os.Symlink(t.TempDir(), filepath.Join(n.root, datadir.Data)))
+	n.start()
+	n.put("dump.rdb", "restored", importMarker, "")
+	n.want("refused", n.tryOpen() != nil, true)
+	n.want("the files", n.read("raft/log")+", "+n.read("data/store"), "the log, the store")
+	n.must(errors.Join(datadir.Remove(n.root, "raft/log", "data/store"), n.tryOpen()))
+	n.want("imports through the link", n.isNewNode && datadir.Has(n.root, datadir.Data), true)
 }
 
 func TestImportedFilesStayUntilAWrite(t *testing.T) {
@@ -397,4 +414,104 @@ func FuzzRecord(f *testing.F) {
 		n.must(n.Save())
 		n.wantAside(dump)
 	})
+}
+
+func TestWritesBeforeACrashAreSavedAfterRedisHasRun(t *testing.T) {
+	n := newNode(t, "")
+	n.start()
+	n.must(n.Save())
+	n.position.Revision++
+	n.put("dump.rdb", "by Redis")
+	n.start()
+	n.must(n.Stop(StopDefault))
+	n.want("the dump", n.read("dump.rdb"), "revision 1")
+	n.wantAside("by Redis")
+}
+
+func TestRestoreOfTheLatestDump(t *testing.T) {
+	for _, how := range []string{"alone", "with the marker", "with the node's files deleted"} {
+		n := newNode(t, "--appendonly yes")
+		n.start()
+		n.must(n.Save())
+		n.position.Revision++
+		n.must(n.Stop(StopNoSave))
+		n.put("backup", "revision 0")
+		n.must(os.Rename(filepath.Join(n.root, "backup"), filepath.Join(n.root, "dump.rdb")))
+		switch how {
+		case "alone":
+			n.start()
+			n.want("warns", n.warns("does not serve"), true)
+			n.must(n.Stop(StopDefault))
+			n.wantAside("revision 0")
+			continue
+		case "with the marker":
+			n.put(importMarker, "")
+		default:
+			n.must(datadir.Remove(n.root, datadir.Raft, datadir.Data))
+		}
+		n.must(n.tryOpen())
+		n.want(how, n.read("dump.rdb")+", "+n.read(manifest), "revision 0, missing")
+		n.want("the AOF that is set aside", n.readAOF(n.glob(replacedPrefix + "*")[0]), "revision 1")
+	}
+}
+
+func TestSeedNextToAnAOFRefusesNoStartup(t *testing.T) {
+	n := newNode(t, "--appendonly yes")
+	for range 3 {
+		n.put("dump.rdb", "seed")
+		n.start()
+		n.must(n.Stop(StopDefault))
+		n.want("the dump", n.read("dump.rdb"), "revision 0")
+	}
+	n.want("copies", len(n.glob("*/dump.rdb")), 1)
+}
+
+func TestMountedDumpFailsNoStop(t *testing.T) {
+	n := newNode(t, "")
+	n.start()
+	n.afterStep = func() error { return syscall.EBUSY }
+	n.must(n.Stop(StopDefault))
+	n.want("warns", n.warns("not current"), true)
+}
+
+func TestBaseSharesTheDumpOnlyOnALowDisk(t *testing.T) {
+	n := newNode(t, "--appendonly yes")
+	isShared := func() bool {
+		n.saveIfDue(time.Now())
+		info, err := os.Stat(filepath.Join(n.root, "dump.rdb"))
+		n.must(err)
+		return info.Sys().(*syscall.Stat_t).Nlink == 2
+	}
+	n.start()
+	n.must(n.Save())
+	n.want("shared with enough space", isShared(), false)
+	n.isDiskLow = true
+	n.put("dump.rdb", "revision 9")
+	n.want("shared with another dump", isShared(), false)
+	n.put("dump.rdb", "revision 0")
+	n.want("shared", isShared(), true)
+	n.position.Revision++
+	n.must(n.Stop(StopDefault))
+	n.want("the files", n.read("dump.rdb")+", "+n.readAOF("."), "revision 1, revision 1")
+}
+
+func TestImportWithoutARecordPrefersALaterDump(t *testing.T) {
+	for lead, want := range map[time.Duration]string{time.Hour: "", -time.Hour: "old base+commands"} {
+		n := newNode(t, "--appendonly yes")
+		n.putRedisFiles()
+		n.put("raft/log", "x", "data/store", "x", importMarker, "")
+		n.must(os.Chtimes(filepath.Join(n.root, "dump.rdb"), time.Time{}, time.Now().Add(lead)))
+		n.must(n.tryOpen())
+		n.want("the AOF", n.readAOF("."), want)
+	}
+}
+
+func TestRewrittenFileKeepsTheFsync(t *testing.T) {
+	for lines, want := range map[string]bool{"": false, "appendonly no": true} {
+		n := newNode(t, "")
+		n.put("redis.conf", "# Generated by CONFIG REWRITE\n"+lines)
+		set, _, err := conf.Load([]string{filepath.Join(n.root, "redis.conf"), "--save", "--keep-redis-files", "yes"}, nil)
+		n.must(err)
+		n.want(lines, IsPersistenceOff(set), want)
+	}
 }

@@ -25,12 +25,16 @@ type record struct {
 	Own []fileVersion `json:"own"`
 	// Inherited are the files that were there when the node began with its present data.
 	Inherited []fileVersion `json:"inherited"`
+	// Seed is the fingerprint of the dump at the first startup.
+	Seed string `json:"seed"`
+	// OutdatedStamp is the dumpStamp of a dump that lacked changes at the clean stop.
+	OutdatedStamp string `json:"outdated_stamp"`
 
 	Saved     Position  `json:"saved"` // the files have at least this state
 	SavedAt   time.Time `json:"saved_at"`
 	SavedDump string    `json:"saved_dump"` // the name of the dump with that state; "" if there is none
 	SavedAOF  bool      `json:"saved_aof"`  // the AOF has that state
-	Omitted   string    `json:"omitted"`    // see Node.Export
+	Caveat    string    `json:"caveat"`     // see Node.Export
 
 	HasSkipped bool   `json:"skipped"`     // the import has left out a part of Inherited
 	SkippedIn  string `json:"skipped_in"`  // the folder to which those files were moved
@@ -96,7 +100,13 @@ func (k *Keeper) changedAmong(files []fileVersion) (names []string) {
 
 // recordStop lets the next startup refuse files that change from now on. If some have changed
 // already, or cannot be compared, that startup only warns.
-func (k *Keeper) recordStop(s settings) {
+func (k *Keeper) recordStop(s settings, position Position) {
+	if s.isAOFInUse() {
+		return
+	}
+	if k.record.unsavedChanges(position, s.withDump()) > 0 {
+		k.record.OutdatedStamp = s.dumpStamp()
+	}
 	files := s.withDump().scan()
 	if len(k.changedAmong(files)) > 0 || slices.ContainsFunc(files, func(f fileVersion) bool { return f.Fingerprint == unreadableFile }) {
 		return
