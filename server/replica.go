@@ -66,7 +66,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 	srv.memory = &memoryGovernor{conf: srv.conf, log: srv.log, clock: srv.clock, machine: srv.machine, writer: srv.writer}
 	srv.memory.enforce() // for the entries that startup applies
 	srv.cacheDisk = &cachedisk.Governor{
-		Conf: srv.conf, Log: srv.log, Machine: srv.machine, Disk: &srv.diskSpace,
+		Conf: srv.conf, Log: srv.log, Machine: srv.machine, Disk: &srv.diskSpace, SmallDisk: srv.smallDisk,
 		Node: func() cachedisk.Node { return diskFacts(srv) }, Repair: func() { repairFullDisk(srv) },
 		CompactLog: srv.compactLog, CompactHistory: func(rev uint64) { srv.maintenance.proposeCompaction(rev) },
 		AbortBackups: func(historyBytesMin int64) { srv.admin.AbortBackups(historyBytesMin) },

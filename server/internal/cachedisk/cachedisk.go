@@ -20,6 +20,7 @@ package cachedisk
 import (
 	"context"
 	"log/slog"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -70,6 +71,7 @@ type Governor struct {
 	CompactHistory func(rev uint64) // likewise
 	AbortBackups   func(historyBytesMin int64)
 	Repair         func()
+	SmallDisk      diskspace.SmallDisk
 	IsFull         atomic.Bool // the disk or the quota refuses writes, also in a store
 
 	last atomic.Pointer[measurement] // not nil after Measure
@@ -184,7 +186,8 @@ func (g *Governor) moveValues(ctx context.Context) {
 func (g *Governor) reclaimGarbage(ctx context.Context) {
 	began, last := time.Now(), g.last.Load()
 	isFull := g.IsFull.Load() && began.After(g.fullAfter)
-	if !isFull && (began.Before(g.reclaimAfter) || !g.reclaim.fires(last.plan.spareBytes, last.facts.garbageMarginBytes())) {
+	spare, margin := garbageSpace(last, g.SmallDisk, g.Disk.LastFree(), g.Disk.ReserveBytes())
+	if !isFull && (began.Before(g.reclaimAfter) || !g.reclaim.fires(spare, margin)) {
 		return
 	}
 	g.logFailure(g.Machine.Reclaim(ctx, func() uint64 {
@@ -198,6 +201,15 @@ func (g *Governor) reclaimGarbage(ctx context.Context) {
 	if isFull {
 		g.fullAfter = time.Now().Add(max(fullPauseMin, fullPauseFactor*time.Since(began)))
 	}
+}
+
+// garbageSpace returns the spare space, and the margin below which garbage is reclaimed. A store
+// has no plan for its space, but garbage alone could fill a small disk. freeBytes is 0 at first.
+func garbageSpace(last *measurement, small diskspace.SmallDisk, freeBytes, reserveBytes int64) (spare, margin int64) {
+	if small.GarbageMarginBytes > 0 && last.plan.spareBytes == math.MaxInt64 && freeBytes > 0 {
+		return freeBytes - reserveBytes, small.GarbageMarginBytes
+	}
+	return last.plan.spareBytes, last.facts.garbageMarginBytes()
 }
 
 // dropRetained also measures for the other steps.

@@ -13,7 +13,8 @@ const smallDiskBytes = 4 << 30
 
 // SmallDisk has the sizes for fit-small-disk. They are all 0 if the usual ones apply.
 type SmallDisk struct {
-	LogBytes uint64 // between two compactions of the Raft log
+	LogBytes           uint64 // between two compactions of the Raft log
+	GarbageMarginBytes int64  // a store reclaims garbage when less than this is free above the reserve
 
 	historyBytes, reserveBytes, ballastBytes int64
 }
@@ -49,7 +50,8 @@ func smallDiskOf(total int64) SmallDisk {
 		return SmallDisk{}
 	}
 	small := SmallDisk{historyBytes: max(total/16, (total-1<<30)/3), LogBytes: uint64(total / 32),
-		reserveBytes: min(max(total/8, StartupBytes), 256<<20)}
+		GarbageMarginBytes: min(total/2, 128<<20),
+		reserveBytes:       min(max(total/8, StartupBytes), 256<<20)}
 	if total >= 16*StartupBytes { // a smaller ballast would not be enough for a startup
 		small.ballastBytes = min(total/16, 64<<20)
 	}
