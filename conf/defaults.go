@@ -12,7 +12,7 @@ import (
 // RedisSavePoints is the default of save in Redis, and here with keep-redis-files.
 const RedisSavePoints = "3600 1 300 100 60 10000"
 
-// SetDefault replaces the default of a directive of the node, before the node uses it. A value that
+// SetDefault replaces the default of a directive of the node, and notifies nobody. A value that
 // was given or changed stays in force.
 func (s *Set) SetDefault(name, text string) {
 	s.mu.Lock()

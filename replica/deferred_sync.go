@@ -17,6 +17,9 @@ func (r *Replica) StartDeferringSyncs() {
 	}
 }
 
+// StopDeferringSyncs makes this member sync all later entries before it acknowledges them.
+func (r *Replica) StopDeferringSyncs() { r.raftLog.AllowDeferredSyncs(func() bool { return false }) }
+
 func (r *Replica) allowDeferredSyncs() {
 	r.mu.Lock()
 	r.core.EnableDeferredSyncs()

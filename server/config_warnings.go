@@ -53,6 +53,7 @@ func (w *warningList) text() (lines string) {
 
 // reviewSettings updates the warnings. It is called at the end of startup, and then once a second.
 func (srv *Server) reviewSettings() {
+	srv.redisFiles.reviewDurability()
 	view, loud, quiet := srv.conf.View(), srv.group.Warnings(), []string(nil)
 	for _, n := range srv.conf.Warnings() {
 		if d, _ := view.Lookup(n.Directive); d.Meaning != conf.Active && srv.readiness.startingUp.Load() {

@@ -35,6 +35,26 @@ func (f *redisFiles) start() {
 		f.keeper.Start(redisfiles.Node{IsDiskLow: f.srv.diskSpace.Low,
 			Position: f.position, Export: f.export, OnSavePoint: f.srv.admin.OnSavePoint},
 			redisfiles.Import{Path: path, HasSkipped: hasSkipped})
+		f.srv.conf.Subscribe(func([]string) { f.syncIfPersistent() })
+	}
+}
+
+// syncIfPersistent ends the default of a node without persistence, once CONFIG SET has turned that
+// on. It reports whether it has.
+func (f *redisFiles) syncIfPersistent() bool {
+	set := f.srv.conf
+	if set.String("durability") == "fsync" || !set.View().IsDefault("durability") || set.Given("durability") ||
+		!redisfiles.WouldRedisSave(set) {
+		return false
+	}
+	f.srv.replica.StopDeferringSyncs()
+	return true
+}
+
+// reviewDurability also updates the directive, which a subscriber of the configuration may not do.
+func (f *redisFiles) reviewDurability() {
+	if f.keeper != nil && f.syncIfPersistent() {
+		f.srv.conf.SetDefault("durability", "fsync")
 	}
 }
 

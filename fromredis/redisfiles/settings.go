@@ -116,5 +116,10 @@ func IsPersistenceOff(set *conf.Set) bool {
 		return false
 	}
 	return set.Bool("keep-redis-files") && isSingleNode(set) && !set.Given("raft-bind") && set.Int("etcd-port") == 0 &&
-		!settingsOf(set).writesAny() && StopModeOnSignal(set) != StopSave
+		!WouldRedisSave(set)
+}
+
+// WouldRedisSave reports whether Redis would store its data with these settings.
+func WouldRedisSave(set *conf.Set) bool {
+	return settingsOf(set).writesAny() || StopModeOnSignal(set) == StopSave
 }

@@ -209,6 +209,15 @@ func TestDumpThatDoesNotFitRefusesNoWrite(t *testing.T) {
 	c.Want("GET k", `"old"`)
 }
 
+func TestPersistenceBringsTheFsyncBack(t *testing.T) {
+	d := newSharedDir(t, "--save", "")
+	_, c := d.start(d.redoubt)
+	process.Await(t, "syncs are deferred", func() bool { return c.Run("SET k v") == "OK" && c.Field("persistence", "syncs_deferred") == 1 })
+	c.Match("CONFIG SET appendonly yes", ".?OK", "SET k v", ".?OK")
+	c.Contains("INFO persistence", "syncs_deferred:0")
+	process.Await(t, "the directive shows it", func() bool { return strings.Contains(c.Run("CONFIG GET durability"), "fsync") })
+}
+
 func TestDumpNamesWhatItLacks(t *testing.T) {
 	d := newSharedDir(t)
 	_, c := d.start(d.redoubt)
