@@ -83,13 +83,15 @@ func redoubtDirectives() []Directive {
 				"the last acknowledged writes may be lost. It continues when all voters are running. With no, it stops and reports that."},
 		{Name: "auto-repair", Kind: Bool, Default: "no", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Whether a member with damaged files sets them aside and [copies the data from its " +
-				"group](members.md#repairing-a-member) again."},
+				"group](members.md#repairing-a-member) again. " +
+				"A cache also does that if history leaves no disk space for a snapshot."},
 		{Name: "resume-after-data-loss", Kind: Bool, Default: "no", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Whether a group [continues with what is left](members.md#what-was-lost) when all voters answer and too few have " +
 				"their data. Acknowledged writes may be lost. Set it on all members of a cache."},
 		{Name: "replace-lost-voters", Kind: Integer, Max: math.MaxInt32, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Unless it is 0, new members [replace](members.md#the-size-of-a-cache) dead voters. It is also the seconds after " +
-				"which a silent member counts as lost for good. Set it on all members."},
+				"which a silent member counts as lost for good. Set it on all members. " +
+				"The leader removes a silent local member after as many seconds, or after 30 if it is 0."},
 		{Name: "expected-voters", Kind: Integer, Max: math.MaxInt32, Default: "0", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "The [number of voters](members.md#the-size-of-a-cache) that `replace-lost-voters` keeps; 0 infers it. A further " +
 				"voter is removed as soon as it stops. Set it on all members."},
@@ -105,7 +107,8 @@ func redoubtDirectives() []Directive {
 		{Name: "content-check-period", Kind: Duration, Max: 1e12, Default: "24h", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Time in which the leader compares the content of all keys on all members once; 0 is never."},
 		{Name: "free-space-reserve", Kind: Memory, Max: math.MaxInt64, Default: "256mb", Scope: Node, Mutable: true, Meaning: Active,
-			Summary: "Writes that need more space are refused with -NOSPACE while the disk has less than this free."},
+			Summary: "Writes that need more space are refused with -NOSPACE while the disk has less than this free. " +
+				"A cache that keeps history for slow readers may use half of the reserve."},
 		{Name: "max-data-size", Kind: Memory, Max: math.MaxInt64, Default: "0", Scope: Cluster, Mutable: true, Meaning: Active,
 			Summary: "Size of the data, in memory and on disk only, beyond which keys are evicted; with noeviction, writes are refused. " +
 				"maxmemory then decides only how much stays in memory. With 0, keys are evicted beyond maxmemory."},
