@@ -80,6 +80,8 @@ type ExportOptions struct {
 	// RunParallel, unless it is nil, runs job(0..n-1) concurrently to read cold strings. That takes
 	// CPUs and disk time from clients.
 	RunParallel func(n int, job func(i int))
+
+	SkipsUselessCompression bool // see rdb.Writer
 }
 
 // Export begins an export of the newest revision to w. It needs the store's read lock. For a key on
@@ -96,6 +98,9 @@ func (s *Space) Export(w io.Writer, o ExportOptions) (*RDBExport, error) {
 	}
 	x := &RDBExport{space: s, slotTable: s.slotTable, onOmitted: o.OnOmitted, runParallel: o.RunParallel, rev: rev,
 		onModuleValue: o.OnModuleValue, out: rdb.NewWriter(w, version, o.AuxFields(rev)...)}
+	if o.SkipsUselessCompression {
+		x.out.SkipUselessCompression()
+	}
 	for _, l := range s.scriptStore.libraries {
 		if err := x.out.Function([]byte(l.Code)); err != nil {
 			return nil, err

@@ -1,13 +1,16 @@
 package rdb
 
 // Compression takes most of the time of a save, even if it gains nothing, as with values that the
-// application has compressed or encrypted. So after a sample that has hardly shrunk, a Writer
-// leaves the next strings as they are. DUMP does not, since its bytes are compared with Redis'.
+// application has compressed or encrypted. So after a sample that has hardly shrunk, a Writer may
+// leave the next strings as they are. DUMP does not, since its bytes are compared with Redis'.
 const (
 	sampleBytes        = 256 << 10
 	sampleGainDivisor  = 16 // a sample must shrink by 1/16
 	skippedBytesPerRun = 15 * sampleBytes
 )
+
+// SkipUselessCompression makes the Writer faster for strings that do not shrink.
+func (w *Writer) SkipUselessCompression() { w.encoder.sampler = &compressionSampler{} }
 
 // compressionSampler decides which strings to compress. A nil sampler chooses all.
 type compressionSampler struct{ triedBytes, gainedBytes, bytesToSkip int }

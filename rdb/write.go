@@ -29,7 +29,6 @@ type Writer struct {
 func NewWriter(w io.Writer, version int, aux ...string) *Writer {
 	out := &Writer{w: w, rdbVersion: version, selectedDB: -1}
 	out.encoder.flushDst = out.flush
-	out.encoder.sampler = &compressionSampler{}
 	out.encoder.dst = fmt.Appendf(nil, "%s%04d", magic, version)
 	for i := 0; i+1 < len(aux); i += 2 {
 		out.encoder.dst = append(out.encoder.dst, byte(opAux))
