@@ -90,8 +90,8 @@ func (k *Keeper) overruled(s settings, files []fileVersion) (names []string) {
 	return names
 }
 
-// preferRestoredDump is for an operator who has deleted the node's files and restored a dump. The
-// AOF that the node has written has the data that were to be given up.
+// preferRestoredDump makes a first startup import a restored dump instead of the node's own AOF.
+// That AOF still has the data that the restore is meant to replace.
 func (k *Keeper) preferRestoredDump(s settings) error {
 	if !k.isSingle || len(k.record.Own) == 0 {
 		return nil
