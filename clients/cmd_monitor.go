@@ -68,7 +68,7 @@ func feedMonitors(s *Session, e *commandEntry, args [][]byte, kinds monitors.Kin
 	s.svc.monitors.Send(line, kinds, func(m *Session, v resp.Value) {
 		switch {
 		case m == s && e.FullName == "reset": // a monitor does not see its own RESET, which ends MONITOR
-		case m.loop == s.loop:
+		case m.loop == s.loop && m.loop.postedMonitorLines.Load() == 0:
 			m.sendMonitorLine(v)
 		default:
 			postMonitorLine(m, v)
@@ -77,7 +77,9 @@ func feedMonitors(s *Session, e *commandEntry, args [][]byte, kinds monitors.Kin
 }
 
 func postMonitorLine(m *Session, line resp.Value) {
+	m.loop.postedMonitorLines.Add(1)
 	m.loop.post(func() {
+		m.loop.postedMonitorLines.Add(-1)
 		if !m.closed && m.info.Flags.Load()&registry.Monitor != 0 {
 			m.sendMonitorLine(line)
 		}

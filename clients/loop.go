@@ -39,6 +39,8 @@ type loop struct {
 	postedPushes    atomic.Int32 // see postPushes
 	admissionPosted atomic.Bool  // see postAdmission
 
+	postedMonitorLines atomic.Int64 // no later line may overtake them
+
 	// Only the loop's goroutine uses the fields below.
 	runningTasks         []func()
 	sessionsByID         map[uint64]*Session

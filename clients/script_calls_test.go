@@ -38,6 +38,15 @@ func TestScriptsShow(t *testing.T) {
 	c.Contains("INFO memory", "number_of_cached_scripts:3\r\nnumber_of_functions:1\r\nnumber_of_libraries:1")
 }
 
+// The line of a script's call is posted to the monitor's loop, which may read a command first.
+func TestMonitorShowsAScriptBeforeTheNextCommand(t *testing.T) {
+	n := startNode(t)
+	monitor := n.stepped(t)
+	monitor.want("MONITOR", "+OK")
+	n.dial(t).Want(`EVAL_RO "return redis.call('GET','a')" 0`, "(nil)")
+	monitor.want("ECHO later", `"EVAL_RO"`, `lua] "GET"`, `"ECHO"`)
+}
+
 // TestNoWritesScripts: a script or function that is declared no-writes runs as a read, which a
 // pause of writes does not stop.
 func TestNoWritesScripts(t *testing.T) {
