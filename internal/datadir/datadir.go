@@ -162,7 +162,13 @@ func UndoImport(dir string) (undone bool, err error) {
 	} else if err != nil {
 		return false, err
 	}
-	if err := Remove(dir, Raft, Data, Members); err != nil {
+	if err := emptyFolders(dir); err != nil {
+		return false, err
+	}
+	for _, name := range []string{Raft, Data} {
+		_ = unix.Rmdir(filepath.Join(dir, name)) // a link or a mount point stays
+	}
+	if err := Remove(dir, Members); err != nil {
 		return false, err
 	}
 	return true, EndImport(dir)

@@ -22,6 +22,14 @@ func FinishDiscard(dir string) error {
 	if !Has(dir, discardingName) {
 		return finishMoveIntact(dir)
 	}
+	if err := emptyFolders(dir); err != nil {
+		return err
+	}
+	return Remove(dir, Damaged, discardingName)
+}
+
+// emptyFolders leaves the folders of the log and the state, which may be links or mount points.
+func emptyFolders(dir string) error {
 	for _, name := range []string{Raft, Data} {
 		folder := filepath.Join(dir, name)
 		entries, err := os.ReadDir(folder)
@@ -34,7 +42,7 @@ func FinishDiscard(dir string) error {
 			return fmt.Errorf("cannot delete the obsolete files: %w", err)
 		}
 	}
-	return Remove(dir, Damaged, discardingName)
+	return nil
 }
 
 // HasFiles reports whether there is any part of a log or a state.

@@ -84,3 +84,14 @@ func TestImportBeginsOnlyWithoutFiles(t *testing.T) {
 		mustSucceed(t, BeginImport(dir))
 	}
 }
+
+func TestUndoneImportLeavesTheLinkToAnotherDisk(t *testing.T) {
+	dir := t.TempDir()
+	mustSucceed(t, os.Symlink(t.TempDir(), filepath.Join(dir, Data)))
+	mustSucceed(t, BeginImport(dir))
+	putInBoth(t, dir, "imported")
+	_, err := UndoImport(dir)
+	mustSucceed(t, err)
+	wantExists(t, dir, true, Data)
+	wantExists(t, dir, false, Raft, "data/imported")
+}
