@@ -118,7 +118,10 @@ func removeRestored(dir string) error {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))
 		}
 	}
-	return errors.Join(err, os.Remove(filepath.Join(dir, datadir.Unfinished)))
+	if err != nil {
+		return err // the marker stays, so that no node starts with the remaining files
+	}
+	return os.Remove(filepath.Join(dir, datadir.Unfinished))
 }
 
 // outermostMissing returns the first missing directory on the path to dir, or "" if dir exists.
