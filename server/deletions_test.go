@@ -60,6 +60,13 @@ func TestOnlyACompleteDumpReplacesTheOldOne(t *testing.T) {
 	if err := n.writeDump(); err == nil || dump() != saved {
 		t.Errorf("on a full disk writeDump = %v, and the old dump stays: %t", err, dump() == saved)
 	}
+
+	c.Want("CONFIG SET free-space-reserve 0", "OK")
+	c.Want("COPY k second", "(integer) 1")                     // for another step of the export
+	n.workerPool.OnHeavyWork = func(bool) { n.exports.stop() } // after the export has begun
+	if err := n.writeDump(); err == nil || dump() != saved {
+		t.Errorf("during a shutdown writeDump = %v, and the old dump stays: %t", err, dump() == saved)
+	}
 }
 
 func TestStartupRemovesOnlyUnfinishedDumps(t *testing.T) {

@@ -295,8 +295,8 @@ func (e *rdbExport) write(srv *Server, to *exportWriter, o keyspace.ExportOption
 // before the disk space that the log needs is used up.
 type exportWriter struct {
 	srv           *Server
-	files         []*os.File // all get the same bytes
-	freeBytesMin  int64      // raises exportFreeBytesMin
+	files         []*os.File         // all get the same bytes
+	trigger       redisfiles.Trigger // 0 unless keep-redis-files writes them
 	writtenBytes  int64
 	unsyncedBytes int    // bytes written since the last sync
 	appliedBytes  uint64 // Replica.AppliedBytes when the export began
@@ -316,18 +316,34 @@ func (w *exportWriter) Write(b []byte) (int, error) {
 		return n, nil
 	}
 	w.unsyncedBytes = 0
-	free, err := diskspace.Free(w.srv.conf.String("dir"))
-	margin := int64(exportFreeBytesMin)
-	if w.srv.writer.Evicts() && w.srv.replica.AppliedBytes()-w.appliedBytes > busyCacheBytes {
-		margin = busyCacheFreeBytesMin
-	}
-	if err == nil && free < w.srv.diskSpace.ReserveBytes()+max(margin, w.freeBytesMin) {
-		err = errExportSpace
-	}
+	err := w.checkSpace()
 	for _, file := range w.files {
 		err = errors.Join(err, file.Sync())
 	}
 	return n, err
+}
+
+func (w *exportWriter) checkSpace() error {
+	free, err := diskspace.Free(w.srv.conf.String("dir"))
+	if err != nil {
+		return err
+	}
+	margin := int64(exportFreeBytesMin)
+	if w.trigger == redisfiles.BySavePoint { // nobody has asked for it, so it stays far from the reserve
+		margin = max(w.srv.conf.Bytes("free-space-reserve"), busyCacheFreeBytesMin)
+	} else if w.srv.writer.Evicts() && w.srv.replica.AppliedBytes()-w.appliedBytes > busyCacheBytes {
+		margin = busyCacheFreeBytesMin
+	}
+	missing := w.srv.diskSpace.ReserveBytes() + margin - free
+	// A client's copy matters more than an automatic dump. A save of two files tries one file next.
+	isRequested := w.trigger == 0 || w.trigger == redisfiles.ByClient
+	if missing > 0 && isRequested && len(w.files) == 1 {
+		missing -= w.srv.redisFiles.release(missing)
+	}
+	if missing > 0 {
+		return errExportSpace
+	}
+	return nil
 }
 
 // writeDump writes all data as of one revision to dbfilename in the data directory. The old file

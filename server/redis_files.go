@@ -7,7 +7,6 @@ import (
 	"hash/crc32"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -36,6 +35,7 @@ func (f *redisFiles) start() {
 			Position: f.position, Export: f.export, OnSavePoint: f.srv.admin.OnSavePoint},
 			redisfiles.Import{Path: path, HasSkipped: hasSkipped})
 		f.srv.conf.Subscribe(func([]string) { f.syncIfPersistent() })
+		f.srv.diskSpace.CheckIfFull() // only now may the keeper release its files
 	}
 }
 
@@ -70,6 +70,14 @@ func (f *redisFiles) rewriteAOF() error {
 		return nil
 	}
 	return f.keeper.RewriteAOF()
+}
+
+// release returns the bytes that it has freed. It deletes no dump for only a few more writes.
+func (f *redisFiles) release(missingBytes int64) int64 {
+	if f.keeper == nil {
+		return 0
+	}
+	return f.keeper.Release(missingBytes + exportSyncBytes)
 }
 
 func (f *redisFiles) warnings() []string {
@@ -133,7 +141,7 @@ func (f *redisFiles) export(files []*os.File, by redisfiles.Trigger) (caveat str
 				return nil, err
 			}
 		}
-		to := &exportWriter{srv: srv, files: files, freeBytesMin: f.freeBytesMin(by)}
+		to := &exportWriter{srv: srv, files: files, trigger: by}
 		o := keyspace.ExportOptions{WithFieldDeadlines: fields}
 		if by == redisfiles.ByShutdown { // no client is served, and a supervisor may kill the process soon
 			o.RunParallel = pool.Parallel
@@ -141,21 +149,6 @@ func (f *redisFiles) export(files []*os.File, by redisfiles.Trigger) (caveat str
 		return nil, x.write(srv, to, o)
 	})
 	return f.caveatOf(x), err
-}
-
-// freeBytesMin returns what a save must leave free above free-space-reserve. A save that nobody has
-// asked for leaves as much again, so that it is not the reason why a write is refused. Nothing is
-// written during the last save, so the space of the dump that it replaces counts as free.
-func (f *redisFiles) freeBytesMin(by redisfiles.Trigger) int64 {
-	view := f.srv.conf.View()
-	if by == redisfiles.ByClient || redisfiles.StopMode(f.stopMode.Load()) == redisfiles.StopSave {
-		return 0
-	}
-	bytes := max(view.Bytes("free-space-reserve"), busyCacheFreeBytesMin)
-	if old, err := os.Stat(filepath.Join(view.String("dir"), view.String("dbfilename"))); err == nil && by == redisfiles.ByShutdown {
-		bytes -= old.Size()
-	}
-	return bytes
 }
 
 func (f *redisFiles) caveatOf(x *rdbExport) string {

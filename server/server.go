@@ -181,6 +181,7 @@ func Open(o Options) (_ *Server, err error) {
 	srv.diskSpace.Conf = srv.conf
 	srv.diskSpace.Log = srv.log
 	srv.diskSpace.OnFull = srv.onDiskFull
+	srv.diskSpace.Release = srv.redisFiles.release
 	srv.runID = fmt.Sprintf("%016x%016x%08x", rand.Uint64(), rand.Uint64(), rand.Uint32())
 	if o.Commands == nil {
 		o.Commands = command.Families()

@@ -5,7 +5,7 @@
 // Two rules protect the user's data:
 //
 //   - A save deletes only files that this node has written for its present group. It sets all other
-//     files aside: see replace.go.
+//     files aside: see replace.go. The same holds on a full disk: see release.go.
 //   - A node that has data imports nothing unless the operator asks for it: see startup.go.
 //
 // Keeper.Start starts one goroutine, for which Keeper.Stop waits.
@@ -78,6 +78,9 @@ type Keeper struct {
 	warnings   atomic.Pointer[[]string]
 	lastExport atomic.Pointer[string] // see NoteExport
 
+	releasable  releasableFiles
+	wasReleased atomic.Bool // since the last complete save
+
 	afterStep func() error // lets tests fail or crash after each change of the directory
 
 	mu        sync.Mutex // held during a save; guards the following fields
@@ -114,6 +117,7 @@ func (k *Keeper) Save() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	s := settingsOf(k.conf).withDump()
+	s.isDumpRequested = true
 	err := k.save(s, ByClient)
 	if err != nil && s.writesAOF { // the client has asked only for the dump
 		s.writesAOF = false

@@ -39,6 +39,9 @@ func (k *Keeper) publishWarnings() {
 	if k.record.Caveat != "" {
 		list = append(list, k.record.Caveat)
 	}
+	if k.wasReleased.Load() {
+		list = append(list, releaseWarning)
+	}
 	if k.lastErr != nil {
 		list = append(list, "Redis' files are not current, because the last save has failed: "+k.lastErr.Error())
 	}

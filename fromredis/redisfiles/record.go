@@ -27,6 +27,8 @@ type record struct {
 	Inherited []fileVersion `json:"inherited"`
 	// Seed is the fingerprint of the dump at the first startup.
 	Seed string `json:"seed"`
+	// AutomaticDump is the fingerprint of the last dump, unless a client has asked for that dump.
+	AutomaticDump string `json:"automatic_dump"`
 	// OutdatedStamp is the dumpStamp of a dump that lacked changes at the clean stop.
 	OutdatedStamp string `json:"outdated_stamp"`
 
@@ -76,7 +78,8 @@ func renameRecord(dir, from, to string) error {
 
 // noteMissing makes the next save point replace a file that somebody has deleted.
 func (r *record) noteMissing(s settings) {
-	r.SavedAOF = r.SavedAOF && s.hasAOF()
+	isMissingBase := func(f fileVersion) bool { return s.isBase(f.Name) && !datadir.Has(s.dir, f.Name) }
+	r.SavedAOF = r.SavedAOF && s.hasAOF() && !slices.ContainsFunc(r.Own, isMissingBase)
 	if !datadir.Has(s.dir, r.SavedDump) {
 		r.SavedDump = ""
 	}

@@ -77,6 +77,8 @@ func (k *Keeper) writeFiles(s settings, by Trigger) error {
 	if _, err := k.checkSavable(s); err != nil {
 		return err
 	}
+	k.releasable.forbid()
+	defer k.allowRelease(s)
 	old := s.scan()
 	steps := []func() error{
 		func() error { return k.setAside(s, old) },
@@ -93,7 +95,13 @@ func (k *Keeper) writeFiles(s settings, by Trigger) error {
 	if err := k.run(steps); err != nil {
 		return err
 	}
+	k.wasReleased.Store(false)
 	k.record.Caveat = caveat
+	if s.isDumpRequested {
+		k.record.AutomaticDump = ""
+	} else if s.writesDump {
+		k.record.AutomaticDump = fingerprint(s.path(s.dumpName))
+	}
 	k.forget(old, len(files))
 	k.changed = k.changedAmong(s.withDump().scan())
 	k.record.markSaved(position, s, time.Now())

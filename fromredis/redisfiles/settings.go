@@ -37,6 +37,7 @@ type settings struct {
 	dir, dumpName, aofName, aofDir string
 	writesDump, writesAOF          bool
 	sharesBase                     bool // see space.go
+	isDumpRequested                bool // by SAVE, BGSAVE or SHUTDOWN SAVE
 	points                         []savePoint
 }
 
@@ -74,6 +75,7 @@ func (s settings) withDump() settings {
 func (s settings) atStop(mode StopMode) settings {
 	if mode != StopDefault {
 		s.writesDump = mode == StopSave
+		s.isDumpRequested = s.writesDump
 	}
 	return s
 }

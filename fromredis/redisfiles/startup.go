@@ -174,5 +174,6 @@ func (k *Keeper) begin(node Node, imported Import) {
 	if err := errors.Join(renameRecord(k.dir, stoppedRecord, runningRecord), r.write(k.dir)); err != nil {
 		k.log.Warn("The record of Redis' files was not written", "err", err)
 	}
+	k.allowRelease(s)
 	k.publishWarnings()
 }

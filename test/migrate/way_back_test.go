@@ -202,6 +202,7 @@ func TestDumpThatDoesNotFitRefusesNoWrite(t *testing.T) {
 	process.Await(t, "the failure is reported", func() bool { return strings.Contains(c.Run("RAFT INFO"), "last save has failed") })
 	c.Contains("INFO persistence", "rdb_last_bgsave_status:err")
 	c.Want("SET k new", "OK")
+	c.Want("CONFIG SET free-space-reserve 1000000gb", "OK") // the last save needs less than a save point
 	if err := s.Stop(waitMax); err == nil || !strings.Contains(s.Tail(), "were not saved") {
 		t.Errorf("the stop reports %v:\n%s", err, s.Tail())
 	}

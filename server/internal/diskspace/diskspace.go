@@ -46,6 +46,8 @@ type Disk struct {
 	// OnFull is called when the free space falls below the reserve, and when it rises above it
 	// again.
 	OnFull func(isFull bool)
+	// Release, if set, is called before the disk counts as full. It returns the freed bytes.
+	Release func(missingBytes int64) int64
 
 	// BorrowedBytes is the part of the reserve that writes may use, since it can be freed again.
 	BorrowedBytes atomic.Int64
@@ -79,6 +81,9 @@ func (d *Disk) Check() {
 	if err != nil {
 		d.bytesUntilCheck.Store(checkBytesMin)
 		return
+	}
+	if missing := d.ReserveBytes() - free; missing > 0 && d.Release != nil {
+		free += d.Release(missing) // some file systems report that space only a moment later
 	}
 	d.freeBytes.Store(free)
 	d.bytesUntilCheck.Store(max(checkBytesMin, (free-d.ReserveBytes())/writeAmplification))

@@ -1,0 +1,104 @@
+package redisfiles
+
+import (
+	"os"
+	"slices"
+	"sync"
+	"syscall"
+
+	"github.com/redoubt-db/redoubt/internal/datadir"
+)
+
+// A dump must not be the reason why a write is refused. So on a full disk, the node deletes the RDB
+// files that it has written without a client's request. Its own files have all data, and save
+// points stopped long before the disk was full.
+//
+// The manifest of the AOF stays. Redis then refuses to start, instead of starting empty.
+
+const releaseWarning = "Redis' files were deleted, because the disk was full. This node's own data are complete, but a backup job or " +
+	"Redis would find none. Add disk space, and run SAVE"
+
+// releasableFiles is a copy of what Release needs, so that a write never waits for a save.
+type releasableFiles struct {
+	mu       sync.Mutex // after Keeper.mu
+	settings settings
+	own      []fileVersion
+	names    []string // the files that Release may delete
+}
+
+// Release deletes the automatic dump and the base of the AOF, if that frees at least bytesMin. It
+// returns the freed bytes. Any goroutine may call it, also during Node.Export.
+func (k *Keeper) Release(bytesMin int64) int64 {
+	r := &k.releasable
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.bytes() < bytesMin { // before any file is read
+		return 0
+	}
+	r.names = slices.DeleteFunc(r.names, r.isNeededByOthers)
+	before := r.bytes()
+	if before < bytesMin {
+		return 0
+	}
+	for _, name := range r.names {
+		path := r.settings.path(name)
+		if os.Remove(path) == nil {
+			k.log.Warn("Deleted a copy of the data, because its disk space is needed", "file", path)
+			k.wasReleased.Store(true)
+		}
+	}
+	return before - r.bytes()
+}
+
+// bytes returns the space that a deletion would free. A file with a link elsewhere frees none.
+func (r *releasableFiles) bytes() (sum int64) {
+	linksByInode := map[uint64]uint64{}
+	for _, name := range r.names {
+		info, err := os.Lstat(r.settings.path(name))
+		if err != nil {
+			continue
+		}
+		stat := info.Sys().(*syscall.Stat_t)
+		linksByInode[stat.Ino]++
+		if linksByInode[stat.Ino] == uint64(stat.Nlink) {
+			sum += info.Size()
+		}
+	}
+	return sum
+}
+
+// isNeededByOthers reports whether another program has changed a file, or is about to read it. The
+// parts of the AOF count as one file, since Redis may have added commands to the node's base.
+func (r *releasableFiles) isNeededByOthers(name string) bool {
+	s := r.settings
+	s.writesDump = name == s.dumpName
+	s.writesAOF = !s.writesDump
+	isForeign := func(f fileVersion) bool { return !slices.Contains(r.own, f) }
+	return datadir.Has(s.dir, importMarker) || s.isAOFInUse() || slices.ContainsFunc(s.scan(), isForeign)
+}
+
+// allowRelease needs mu.
+func (k *Keeper) allowRelease(s settings) {
+	var names []string
+	for _, f := range k.record.Own {
+		// Without appendonly, only the existence of a single file makes the node write an AOF.
+		isSingleAOF := f.Name == s.aofName && k.conf.Bool("appendonly")
+		if f == (fileVersion{s.dumpName, k.record.AutomaticDump}) || s.isBase(f.Name) || isSingleAOF {
+			names = append(names, f.Name)
+		}
+	}
+	slices.Sort(names)
+	r := &k.releasable
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.settings = s
+	r.own = slices.Clone(k.record.Own)
+	r.names = slices.Compact(names)
+}
+
+// forbid protects the files while a save renames new files to their names.
+func (r *releasableFiles) forbid() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.names = nil
+}

@@ -1,0 +1,77 @@
+package redisfiles
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+)
+
+func TestReleaseDeletesOnlyAutomaticCopies(t *testing.T) {
+	const fileBytes, base = int64(len("revision 0")), "appendonlydir/appendonly.aof.1.base.rdb"
+	for _, c := range []struct {
+		name             string
+		hasDump, hasBase bool
+		freedFiles       int64
+		before           func(*testNode)
+	}{
+		{"after a save point", false, false, 2, func(*testNode) {}},
+		{"after a crash", false, false, 2, (*testNode).start},
+		{"after a stop", false, false, 2, func(n *testNode) { n.must(n.Stop(StopDefault)); n.start() }},
+		{"after a failed save", false, false, 2, func(n *testNode) { n.afterStep = failAt(2); _ = n.RewriteAOF() }},
+		{"as links to one file", false, false, 1, func(n *testNode) { n.must(n.shareBase(settingsOf(n.conf))) }},
+		{"after SAVE", true, false, 1, func(n *testNode) { n.must(n.Save()) }},
+		{"after SHUTDOWN SAVE", true, false, 1, func(n *testNode) { n.must(n.Stop(StopSave)); n.start() }},
+		{"as a link to the dump of SAVE", true, true, 0, func(n *testNode) { n.isDiskLow = true; n.must(n.Save()) }},
+		{"with a restored dump", true, false, 1, func(n *testNode) { n.put("dump.rdb", "revision 9") }},
+		{"with commands of Redis", false, true, 1, func(n *testNode) { n.put("appendonlydir/appendonly.aof.1.incr.aof", "SET") }},
+		{"before an import", true, true, 0, func(n *testNode) { n.put(importMarker, "") }},
+		{"of a lost group", true, true, 0, func(n *testNode) { n.position.GroupID++; n.start() }},
+		{"before the data are open", true, true, 0, func(n *testNode) { n.must(n.tryOpen()) }},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			n := newNode(t, "--appendonly yes")
+			n.start()
+			n.saveIfDue(time.Now())
+			c.before(n)
+			n.want("bytes freed in vain", n.Release(c.freedFiles*fileBytes+1), int64(0))
+			n.want("freed bytes", n.Release(1), c.freedFiles*fileBytes)
+			n.want("the dump exists", n.read("dump.rdb") != "missing", c.hasDump)
+			n.want("the base exists", n.read(base) != "missing", c.hasBase)
+			_, err := os.Stat(filepath.Join(n.root, manifest))
+			n.must(err)
+		})
+	}
+}
+
+func TestReleasedFilesAreReportedAndWrittenAgain(t *testing.T) {
+	n := newNode(t, "--save --appendonly yes")
+	n.start()
+	n.saveIfDue(time.Now())
+	n.Release(1)
+	n.onExport = func() error { return ErrNoSpace }
+	n.saveIfDue(time.Now())
+	n.want("warns", n.warns("were deleted"), true)
+	n.onExport = nil
+	n.saveIfDue(n.retry.notBefore)
+	n.want("the AOF", n.readAOF("."), "revision 0")
+	n.want("warnings", len(n.Warnings()), 0)
+}
+
+func TestReleaseDuringASaveLeavesTheNewFiles(t *testing.T) {
+	for _, isDuringExport := range []bool{true, false} {
+		n := newNode(t, "--appendonly yes")
+		n.start()
+		n.saveIfDue(time.Now())
+		release := func() error {
+			n.Release(1)
+			return nil
+		}
+		n.afterStep = release
+		if isDuringExport {
+			n.onExport = release
+		}
+		n.must(n.Save())
+		n.want("the files", n.read("dump.rdb")+", "+n.readAOF("."), "revision 0, revision 0")
+	}
+}

@@ -1,0 +1,34 @@
+package diskfit
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/test/lib/process"
+)
+
+// In each case, the request fits on the disk only without the dump that the last stop has written.
+func TestAutomaticDumpRefusesNoRequest(t *testing.T) {
+	const reserveBytes = 256 << 20
+	for request, freeBytes := range map[string]int64{"SET k v": reserveBytes - 4<<20, "SAVE": reserveBytes + 24<<20} {
+		t.Run(request, func(t *testing.T) {
+			c := newCache(t, 1, 1)
+			c.subject = c.addNode()
+			c.subject.Args = []string{"--keep-redis-files", "yes", "--maxmemory", "0", "--maxmemory-policy", "noeviction"}
+			c.subject.MustStart(t)
+			c.connect(c.subject)
+			c.write(40)
+			c.must(c.subject.Stop(waitMax))
+			c.subject.MustStart(t)
+			c.occupy("other", freeBytes)
+			if request != "SAVE" {
+				process.Await(t, "the dump is deleted", func() bool { return countInLog(c.subject, "were deleted") > 0 })
+			}
+			c.do(c.subject, strings.Fields(request)...)
+			if countInLog(c.subject, "Deleted a copy") != 1 {
+				t.Errorf("the log does not name one deletion:\n%s", c.subject.Srv.Tail())
+			}
+			c.checkPages(c.subject)
+		})
+	}
+}
