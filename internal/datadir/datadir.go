@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -125,13 +126,19 @@ func CheckFormat(dir string) error {
 const RecoverMark = "recover\n"
 
 // BeginImport marks the directory as incomplete until EndImport, since only a part of the imported
-// data is stored there. It refuses a directory with any part of a log or a state, which UndoImport
-// would delete: a single node that has lost its log looks like a new node.
+// data is stored there. The caller has found no completed startup in the log's identity file. But a
+// node that has lost that file looks the same. So BeginImport refuses a directory with a state, or
+// with a log that lacks the file, since UndoImport would delete them.
 func BeginImport(dir string) error {
 	if err := checkLinks(dir); err != nil {
 		return err
 	}
-	if HasFiles(dir) {
+	state, stateErr := findEntries(filepath.Join(dir, Data), isPartOfState)
+	log, logErr := findEntries(filepath.Join(dir, Raft), isNotLostAndFound)
+	if err := errors.Join(stateErr, logErr); err != nil {
+		return err
+	}
+	if len(state) > 0 || len(log) > 0 && !slices.Contains(log, "identity") {
 		return fmt.Errorf("data directory %s has files of an earlier startup but no complete Raft log, and an import of Redis' files "+
 			"would replace them: put the folder %s back; or, to import, move everything out of %[2]s and %s", dir, Raft, Data)
 	}
@@ -162,11 +169,14 @@ func UndoImport(dir string) (undone bool, err error) {
 	} else if err != nil {
 		return false, err
 	}
-	if err := emptyFolders(dir); err != nil {
+	if err := removeEntries(filepath.Join(dir, Raft), isNotLostAndFound); err != nil {
+		return false, err
+	}
+	if err := removeEntries(filepath.Join(dir, Data), isPartOfState); err != nil {
 		return false, err
 	}
 	for _, name := range []string{Raft, Data} {
-		_ = unix.Rmdir(filepath.Join(dir, name)) // a link or a mount point stays
+		_ = unix.Rmdir(filepath.Join(dir, name)) // fails at a link, a mount point or other files
 	}
 	if err := Remove(dir, Members); err != nil {
 		return false, err

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 )
 
 const (
@@ -22,28 +23,48 @@ func FinishDiscard(dir string) error {
 	if !Has(dir, discardingName) {
 		return finishMoveIntact(dir)
 	}
-	if err := emptyFolders(dir); err != nil {
-		return err
+	for _, name := range []string{Raft, Data} {
+		if err := removeEntries(filepath.Join(dir, name), isNotLostAndFound); err != nil {
+			return err
+		}
 	}
 	return Remove(dir, Damaged, discardingName)
 }
 
-// emptyFolders leaves the folders of the log and the state, which may be links or mount points.
-func emptyFolders(dir string) error {
-	for _, name := range []string{Raft, Data} {
-		folder := filepath.Join(dir, name)
-		entries, err := os.ReadDir(folder)
-		for _, e := range entries {
-			if e.Name() != LostAndFound {
-				err = errors.Join(err, Remove(folder, e.Name()))
-			}
-		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("cannot delete the obsolete files: %w", err)
-		}
+// removeEntries leaves the folder itself, which may be a link or a mount point.
+func removeEntries(folder string, matches func(name string) bool) error {
+	names, err := findEntries(folder, matches)
+	if err == nil {
+		err = Remove(folder, names...)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot delete the obsolete files: %w", err)
 	}
 	return nil
 }
+
+// findEntries treats a missing folder as empty.
+func findEntries(folder string, matches func(name string) bool) (names []string, err error) {
+	entries, err := os.ReadDir(folder)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for _, e := range entries {
+		if matches(e.Name()) {
+			names = append(names, e.Name())
+		}
+	}
+	return names, err
+}
+
+func isNotLostAndFound(name string) bool { return name != LostAndFound }
+
+// isPartOfState knows the names of package sm. Redis' directory may have its own folder "data".
+func isPartOfState(name string) bool {
+	return stateName.MatchString(name)
+}
+
+var stateName = regexp.MustCompile(`^(CURRENT(\.new)?|store-\d+)$`)
 
 // HasFiles reports whether there is any part of a log or a state.
 func HasFiles(dir string) bool {

@@ -57,13 +57,13 @@ func TestOnlyAnUnfinishedImportIsUndone(t *testing.T) {
 	for _, isFinished := range []bool{true, false} {
 		dir := t.TempDir()
 		mustSucceed(t, BeginImport(dir))
-		putInBoth(t, dir, "imported")
+		putInBoth(t, dir, "store-1")
 		if isFinished {
 			mustSucceed(t, EndImport(dir))
 		}
 		_, err := UndoImport(dir)
 		mustSucceed(t, err)
-		wantExists(t, dir, isFinished, "raft/imported", "data/imported")
+		wantExists(t, dir, isFinished, "raft/store-1", "data/store-1")
 	}
 }
 
@@ -75,12 +75,12 @@ func TestImportBeginsOnlyWithoutFiles(t *testing.T) {
 		if BeginImport(dir) == nil {
 			t.Errorf("an import begins while the disk of %s is missing", name)
 		}
-		mustSucceed(t, os.MkdirAll(filepath.Join(otherDisk, "old"), 0o700))
+		mustSucceed(t, os.MkdirAll(filepath.Join(otherDisk, "store-1"), 0o700))
 		if BeginImport(dir) == nil {
 			t.Errorf("an import begins with files in %s", name)
 		}
 		wantExists(t, dir, false, Importing)
-		mustSucceed(t, os.Rename(filepath.Join(otherDisk, "old"), filepath.Join(otherDisk, LostAndFound)))
+		mustSucceed(t, os.Rename(filepath.Join(otherDisk, "store-1"), filepath.Join(otherDisk, LostAndFound)))
 		mustSucceed(t, BeginImport(dir))
 	}
 }
@@ -89,9 +89,18 @@ func TestUndoneImportLeavesTheLinkToAnotherDisk(t *testing.T) {
 	dir := t.TempDir()
 	mustSucceed(t, os.Symlink(t.TempDir(), filepath.Join(dir, Data)))
 	mustSucceed(t, BeginImport(dir))
-	putInBoth(t, dir, "imported")
+	putInBoth(t, dir, "store-1")
 	_, err := UndoImport(dir)
 	mustSucceed(t, err)
 	wantExists(t, dir, true, Data)
-	wantExists(t, dir, false, Raft, "data/imported")
+	wantExists(t, dir, false, Raft, "data/store-1")
+}
+
+func TestImportIgnoresAFailedFirstStartupAndUnrelatedFiles(t *testing.T) {
+	dir := t.TempDir()
+	putInBoth(t, dir, "identity")
+	mustSucceed(t, BeginImport(dir))
+	_, err := UndoImport(dir)
+	mustSucceed(t, err)
+	wantExists(t, dir, true, "data/identity")
 }
