@@ -34,49 +34,86 @@ func FindCopies(socket string, set *conf.Set) Copies {
 // that systemd empties, or are the target of an ExecStartPre=. Such a command may have skipped a
 // copy that was up to date.
 func findCopies(files []string, unit string, startNanos int64) Copies {
-	targets := copyTargets(unit)
+	copied, ensured := startTargets(unit)
 	copies := Copies{}
 	for _, path := range files {
 		info, err := os.Stat(path)
 		wasWritten := err == nil && min(info.ModTime().UnixNano(), changeTime(path)) >= startNanos
-		isTarget := slices.ContainsFunc(targets, func(pattern string) bool {
-			matches, _ := filepath.Match(pattern, path)
-			return matches
-		})
 		isTemporary := slices.Contains([]string{os.Getenv("CREDENTIALS_DIRECTORY"), os.Getenv("RUNTIME_DIRECTORY")}, filepath.Dir(path))
-		if wasWritten || isTarget || isTemporary {
+		if wasWritten && !matchesAny(ensured, path) || matchesAny(copied, path) || isTemporary {
 			copies[path] = changeTime(path)
 		}
 	}
 	return copies
 }
 
-// copyTargets returns patterns for the files that the commands of ExecStartPre= may copy to. For
-// `cp /root/*.pem /etc/tls`, they are /etc/tls and /etc/tls/*.pem.
-func copyTargets(unit string) (patterns []string) {
+func matchesAny(patterns []string, path string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
+		matches, _ := filepath.Match(pattern, path)
+		return matches
+	})
+}
+
+// startTargets returns patterns for the files that the commands of ExecStartPre= may overwrite, and
+// for the files that they only create if those are missing.
+func startTargets(unit string) (copied, ensured []string) {
 	for line := range strings.Lines(strings.NewReplacer("\\\n", " ", "'", " ", `"`, " ").Replace(unit)) {
 		commands, isBeforeStart := strings.CutPrefix(strings.TrimSpace(line), "ExecStartPre=")
+		if !isBeforeStart {
+			continue
+		}
+		var tested []string // by the previous command, as in `test -e FILE || cp default FILE`
 		for command := range strings.FieldsFuncSeq(commands, func(r rune) bool { return strings.ContainsRune(";&|", r) }) {
 			words := strings.Fields(command)
-			program := slices.IndexFunc(words, isCopyProgram)
-			if !isBeforeStart || program < 0 {
-				continue
+			ensured = append(ensured, argumentsOf(words, "touch")...)
+			args := argumentsOf(words, "cp", "install", "rsync")
+			targets := copyTargets(args, argumentsOf(words, "rsync") != nil)
+			if containsAny(args, "-n", "--no-clobber", "--ignore-existing") || containsAny(targets, tested...) {
+				ensured = append(ensured, targets...)
+			} else {
+				copied = append(copied, targets...)
 			}
-			target := words[len(words)-1]
-			patterns = append(patterns, filepath.Clean(target))
-			for _, source := range words[program+1:] {
-				if source != target && strings.HasSuffix(source, "/") { // rsync copies the folder's content
-					source += "*"
-				}
-				patterns = append(patterns, filepath.Join(target, filepath.Base(source)))
+			tested = argumentsOf(words, "test", "[")
+			if !containsAny(tested, "-e", "-f", "-s") {
+				tested = nil
 			}
 		}
 	}
-	return patterns
+	return copied, ensured
 }
 
-func isCopyProgram(word string) bool {
-	return slices.Contains([]string{"cp", "install", "rsync"}, filepath.Base(strings.TrimLeft(word, "+-!")))
+func containsAny(words []string, wanted ...string) bool {
+	return slices.ContainsFunc(words, func(word string) bool { return slices.Contains(wanted, word) })
+}
+
+// argumentsOf returns the words that follow one of the programs, or nil.
+func argumentsOf(words []string, programs ...string) []string {
+	for i, word := range words {
+		if slices.Contains(programs, filepath.Base(strings.TrimLeft(word, "+-!"))) {
+			return words[i+1:]
+		}
+	}
+	return nil
+}
+
+// copyTargets returns patterns for the files that a copy may write. For `cp /root/*.pem /etc/tls`,
+// they include /etc/tls and /etc/tls/*.pem.
+func copyTargets(args []string, isRsync bool) []string {
+	if len(args) == 0 {
+		return nil
+	}
+	target := args[len(args)-1]
+	if i := slices.Index(args[:len(args)-1], "-t"); i >= 0 && !isRsync {
+		target = args[i+1]
+	}
+	patterns := []string{filepath.Clean(target)}
+	for _, source := range args {
+		if source != target && strings.HasSuffix(source, "/") { // rsync copies the folder's content
+			source += "*"
+		}
+		patterns = append(patterns, filepath.Join(target, filepath.Base(source)))
+	}
+	return patterns
 }
 
 // MayBeStale reports whether a reload has to restart the service. It need not if a copy was renewed

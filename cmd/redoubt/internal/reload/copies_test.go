@@ -16,16 +16,21 @@ func TestOnlyCopiesNeedARestart(t *testing.T) {
 	}
 	files, writtenNanos := []string{path}, changeTime(path)
 	for unit, want := range map[string]bool{
-		"ExecStartPre=+/usr/bin/install -C /root/node.pem DIR/":         true,
-		"ExecStartPre=+sh -c 'cp -u \\\n  /root/node.pem DIR/node.pem'": true,
-		"#ExecStartPre=cp /root/node.pem DIR":                           false,
-		"ExecStartPre=cp DIR/node.pem /backup":                          false,
-		"ExecStartPre=test -r DIR/node.pem":                             false,
-		"ExecStartPre=sh -c 'cp -u /root/*.pem DIR && echo ok'":         true,
-		"ExecStartPre=rsync -a /root/tls/ DIR":                          true,
-		"ExecStartPre=cp /root/other.pem DIR":                           false,
-		"ExecStartPre=install -d -m 750 DIR/":                           false,
-		"ExecStartPre=":                                                 false,
+		"ExecStartPre=+/usr/bin/install -C /root/node.pem DIR/":            true,
+		"ExecStartPre=+sh -c 'cp -u \\\n  /root/node.pem DIR/node.pem'":    true,
+		"#ExecStartPre=cp /root/node.pem DIR":                              false,
+		"ExecStartPre=cp DIR/node.pem /backup":                             false,
+		"ExecStartPre=test -r DIR/node.pem":                                false,
+		"ExecStartPre=sh -c 'cp -u /root/*.pem DIR && echo ok'":            true,
+		"ExecStartPre=rsync -a /root/tls/ DIR":                             true,
+		"ExecStartPre=cp /root/other.pem DIR":                              false,
+		"ExecStartPre=install -d -m 750 DIR/":                              false,
+		"ExecStartPre=cp -t /backup DIR/node.pem":                          false,
+		"ExecStartPre=cp -t DIR /root/node.pem":                            true,
+		"ExecStartPre=rsync -t /root/node.pem DIR":                         true,
+		"ExecStartPre=sh -c '[ -f /node.pem ] && cp /node.pem DIR'":        true,
+		"ExecStartPre=sh -c '[ DIR/node.pem -nt a ] || cp a DIR/node.pem'": true,
+		"ExecStartPre=": false,
 	} {
 		if got := findCopies(files, strings.ReplaceAll(unit, "DIR", dir), writtenNanos+1).MayBeStale(); got != want {
 			t.Errorf("with %q a reload restarts: %t, want %t", unit, got, want)
@@ -33,6 +38,11 @@ func TestOnlyCopiesNeedARestart(t *testing.T) {
 	}
 	if !findCopies(files, "", writtenNanos).MayBeStale() {
 		t.Error("a file that was written during the start needs no restart")
+	}
+	for _, command := range []string{"touch FILE", "cp -n /default FILE", "sh -c 'test -e FILE || install /dev/null FILE'"} {
+		if findCopies(files, "ExecStartPre="+strings.ReplaceAll(command, "FILE", path), writtenNanos).MayBeStale() {
+			t.Errorf("%q only creates a missing file, and a reload restarts", command)
+		}
 	}
 	if err := os.Chtimes(path, time.Time{}, time.Unix(1, 0)); err != nil {
 		t.Fatal(err)
@@ -53,7 +63,7 @@ func TestOnlyCopiesNeedARestart(t *testing.T) {
 func FuzzCopyTargets(f *testing.F) {
 	f.Add("ExecStartPre=+sh -c 'cp a/ b; install'\n")
 	f.Fuzz(func(t *testing.T, unit string) {
-		if got := copyTargets(unit); len(got) > 0 && !strings.Contains(unit, "ExecStartPre=") {
+		if got, _ := startTargets(unit); len(got) > 0 && !strings.Contains(unit, "ExecStartPre=") {
 			t.Errorf("%q has the targets %q", unit, got)
 		}
 	})
