@@ -29,6 +29,7 @@ type JoinPlan struct {
 	Timing                RaftTiming        // for Raft
 	WantsToVote           bool              // this node wants to vote when it has caught up
 	IsLocal               bool              // this node is a local member, or joins as one
+	WasRemoved            bool              // this local member opens its files only to see whether they are ahead
 	IsInitialMember       bool              // this startup has formed the group together with the others of initial-cluster
 	KeepsSettings         bool              // it proposes no directive and no user: it has restarted itself, or is local
 
@@ -83,6 +84,7 @@ func (l *Lifecycle) find() (JoinPlan, error) {
 				"with an empty directory to join the other group", "address", d.IgnoredContact)
 		}
 		o.GroupID = self.GroupID
+		o.WasRemoved = d.WasRemoved
 		return o, nil
 	case lifecycle.Join:
 		h := l.hellos[d.Via]

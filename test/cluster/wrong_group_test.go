@@ -87,14 +87,15 @@ func TestMembersNoticeRolledBackVoters(t *testing.T) {
 			r.untilContains(voter, "OK", "SET", "price", "new")
 			r.must(stopped.Launch())
 			for _, n := range []*Node{local, stopped, learner, unknown} {
-				if kind == "cache" {
-					r.expectFirstValue(n, "price", "new")
-				} else {
+				if kind == "store" && n == learner {
 					r.expectIntactFiles(n)
+					continue
 				}
-			}
-			if aside, _ := filepath.Glob(learner.Dir + "/set-aside-*"); kind == "cache" && len(aside) != 1 {
-				t.Errorf("the learner has set aside %v", aside)
+				r.expectFirstValue(n, "price", "new")
+				aside, _ := filepath.Glob(n.Dir + "/set-aside-*/data/CURRENT")
+				if keepsFiles := kind == "store" || n == learner; keepsFiles != (len(aside) == 1) {
+					t.Errorf("%s has set aside %v", n.Name, aside)
+				}
 			}
 		})
 	}
@@ -149,4 +150,17 @@ func TestJoiningMemberRefusesNoPassword(t *testing.T) {
 	restore()
 	r.expectFirstValue(n, "k", "")
 	r.dial(n).Match("AUTH shop wrong", "WRONGPASS.*", logins[0], "OK")
+}
+
+func TestRemovedLocalMemberOfAStoreJoinsDespiteDamage(t *testing.T) {
+	t.Parallel()
+	r := form(t, 1, "--ballast-size", "0", "--replace-lost-voters", "3")
+	voter := r.Nodes[0]
+	r.expect(voter, "OK", "SET", "k", "v")
+	local := r.startLocal()
+	r.must(local.Stop(startMax))
+	r.awaitLocals(voter)
+	r.must(os.WriteFile(filepath.Join(local.Dir, "data", "CURRENT"), []byte("damaged"), 0o600))
+	r.must(local.Launch())
+	r.expectFirstValue(local, "k", "v")
 }

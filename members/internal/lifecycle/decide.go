@@ -54,6 +54,7 @@ type Decision struct {
 
 	JoinStatus     JoinStatus // of a local member, when it has carried out the action
 	IgnoredContact string     // of a local member: where its unchanged join leads to another group, or ""
+	WasRemoved     bool       // of a local member that opens its files: its leader does not list it
 
 	// The node reports these to the others.
 	Backs string   // the run ID of the node that may found or resume the group
@@ -121,10 +122,10 @@ func (s *Situation) decide() Decision {
 func (s *Situation) decideAhead() Decision {
 	const reason = "this member has writes that its group has lost, as after a rollback of the voters' disks"
 	switch {
-	case !s.Self.Resumes:
+	case !s.Self.Resumes && !s.Self.IsLocal:
 		return decision(Refuse, reason+": to read them, run redoubt recover on its directory; to join again, start with an empty "+
 			"directory; if the voters have their newer disks back, delete the file AHEAD in its directory")
-	case s.Self.IsLocal:
+	case s.Self.Resumes && s.Self.IsLocal:
 		return decision(Discard, reason)
 	}
 	return decision(SetAside, reason)

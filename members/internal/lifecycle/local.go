@@ -92,7 +92,7 @@ func (s *Situation) decideLocalWith(leader *Answer) Decision {
 	case s.isCopy():
 		d.Reason = "its directory has not served at this address"
 	case s.Self.State == Closed && !s.Self.Resumes: // only the open log shows whether it is ahead
-		return decision(Run, "")
+		return Decision{Action: Run, WasRemoved: !slices.Contains(leader.Locals, s.Self.NodeID)}
 	case !slices.Contains(leader.Locals, s.Self.NodeID):
 		d.Reason = "its group has removed it"
 	default:
