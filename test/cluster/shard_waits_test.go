@@ -223,9 +223,11 @@ func TestWorkersOutlastAPausedLeader(t *testing.T) {
 	leader.Pause()
 	writer.Deadline(time.Now().Add(time.Minute))
 	writer.Match("SET b 2", "(OK|TIMEOUT.*)") // the entry has given up on that leader
+	writer.Match("SET b 3", "OK")
 	leader.Resume()
 	writer.Match("LPUSH {b}jobs job", "1")
 	worker.Match("", "<{b}jobs job>")
+	writer.Match("GET b", "3") // the resumed member has not run the abandoned write
 }
 
 func TestDeadShardFailsNoLaterWait(t *testing.T) {

@@ -43,6 +43,12 @@ type Links struct {
 	loopback *links.Link
 	legacy   map[uint64]*links.Link // by shard: see legacy.go
 
+	// workerPool has the links of clients that use blocking pops. Such a link outlasts the election
+	// of another leader: the member may only be paused, and an error would end a worker's loop.
+	// Other clients cannot share it. They give up sooner, and only a closed socket keeps the member
+	// from running their writes when it resumes.
+	workerPool *links.Pool
+
 	dueFlushes, runningFlushes []func()
 	spareRounds                sync.Pool
 }
@@ -52,24 +58,26 @@ func NewLinks(env Env) *Links {
 	l := &Links{Env: env, legacy: map[uint64]*links.Link{}}
 	l.spareRounds.New = func() any { return &router.Round{} }
 	l.loopback = links.Loopback(env.Accept, l.ScheduleFlush)
-	l.pool = links.New(links.Options{
+	o := links.Options{
 		Addresses: env.Cluster.LinkAddresses, Dial: env.Cluster.DialLink, Timeout: env.Timeout, ServesWithout: env.Cluster.ServesWithout,
-		OnSuspect:  func(s *mux.Stream) { s.Handler().(*stream).onSuspect() },
-		OnReplaced: func(s *mux.Stream) { s.Handler().(*stream).onReplaced() },
-		Go:         env.Cluster.Go, Post: env.Post, ScheduleFlush: l.ScheduleFlush,
-	})
+		OnSuspect: func(s *mux.Stream) { s.Handler().(*stream).onSuspect() },
+		Go:        env.Cluster.Go, Post: env.Post, ScheduleFlush: l.ScheduleFlush,
+	}
+	l.pool = links.New(o)
+	o.ServesWithout = func(uint64, string) bool { return false }
+	l.workerPool = links.New(o)
 	return l
 }
 
 // to returns nil if the shard has no members.
-func (l *Links) to(t *slot.Table, shard uint64) *links.Link {
+func (l *Links) to(t *slot.Table, shard uint64, pool *links.Pool) *links.Link {
 	switch {
 	case shard == t.Self:
 		return l.loopback
-	case l.pool.Healthy(shard) == nil && l.Cluster.LacksLinks(shard):
+	case pool.Healthy(shard) == nil && l.Cluster.LacksLinks(shard):
 		return l.legacyTo(shard)
 	}
-	return l.pool.To(shard)
+	return pool.To(shard)
 }
 
 // ScheduleFlush makes the next Flush call a function.

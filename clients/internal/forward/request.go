@@ -54,12 +54,22 @@ func (r *Sender) Do(q *Request) {
 	if q.IsTransaction || q.Commands[0].Spec.Write != nil {
 		r.ForgetFailedWrites()
 	}
+	if q.Wait != nil && q.Commands[0].Spec.Write != nil {
+		r.isWorker = true
+	}
 	r.open(q.Mode)
 	r.request, r.startedAt = q, max(1, r.links.Now())
 	if r.addRequest(q.Commands); q.Timeout > 0 {
 		q.timer = time.AfterFunc(q.Timeout, func() { r.links.Post(func() { r.expire(q) }) })
 	}
 	r.send()
+}
+
+func (r *Sender) pool() *links.Pool {
+	if r.isWorker {
+		return r.links.workerPool
+	}
+	return r.links.pool
 }
 
 // expire ends the parts of a request that are in flight. The next attempt then gives up. It spares

@@ -143,7 +143,7 @@ func (st *stream) chooseLink(t *slot.Table) *links.Link {
 	if st.isTracking || st.sender.watcher == st && !st.link.IsSuspect() || st.caller.isStale && st.sender.mode.IsStale {
 		return st.link
 	}
-	return st.sender.links.to(t, st.shard)
+	return st.sender.links.to(t, st.shard, st.sender.pool())
 }
 
 // sendHeader opens the stream if necessary, and brings its proxy up to date.
@@ -252,6 +252,7 @@ func (st *stream) isRefusal(reply []byte) bool {
 func (st *stream) avoidMember() {
 	if st.link.Address() != "" {
 		st.sender.links.pool.Avoid(st.link)
+		st.sender.links.workerPool.Avoid(st.link)
 	}
 }
 
@@ -273,14 +274,6 @@ func (st *stream) onSuspect() {
 		st.Closed(links.ErrSilent)
 	} else if st.isTracking {
 		st.sender.invalidate(nil)
-	}
-}
-
-// onReplaced gives up on a silent member whose shard has another leader. A blocking command stays,
-// since the member may only be paused, and an error reply would end a worker's loop.
-func (st *stream) onReplaced() {
-	if st.part == nil || st.sender.wait() == nil {
-		st.Closed(links.ErrSilent)
 	}
 }
 

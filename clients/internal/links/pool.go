@@ -41,8 +41,6 @@ type Options struct {
 	OnSuspect func(*mux.Stream)    // is called for the streams of a silent link, at each heartbeat
 	// ServesWithout reports whether a shard has a leader at another address. It may block.
 	ServesWithout func(shard uint64, address string) bool
-	// OnReplaced is called for the streams of a silent link whose shard has such a leader.
-	OnReplaced func(*mux.Stream)
 
 	Go            func(func()) // starts a goroutine
 	Post          func(func()) // runs a function on the loop; any goroutine may call it
@@ -158,20 +156,13 @@ func (p *Pool) ping(l *Link) {
 // closeIfReplaced gives up on the writes of a silent link when its shard goes on without it. Until
 // then, their clients could do nothing better than wait. It blocks.
 func (p *Pool) closeIfReplaced(l *Link) {
-	if !p.o.ServesWithout(l.shard, l.address) {
-		return
+	if p.o.ServesWithout(l.shard, l.address) {
+		p.o.Post(func() {
+			if l.IsSuspect() {
+				p.close(l, ErrSilent)
+			}
+		})
 	}
-	p.o.Post(func() {
-		if !l.IsSuspect() {
-			return
-		}
-		for _, s := range l.Streams() {
-			p.o.OnReplaced(s)
-		}
-		if len(l.Streams()) == 0 {
-			p.close(l, ErrSilent)
-		}
-	})
 }
 
 func (p *Pool) close(l *Link, why error) {
