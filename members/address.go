@@ -115,7 +115,7 @@ func advertisedHost(host string, view *conf.View) string {
 	if err != nil {
 		return "127.0.0.1"
 	}
-	members := func() []net.IP { return knownIPs(view, net.DefaultResolver.LookupIP) }
+	members := func() []net.IP { return withSources(knownIPs(view, net.DefaultResolver.LookupIP)) }
 	return reachableAddress(all, bridgeAddresses(), ip.To4() == nil, members)
 }
 

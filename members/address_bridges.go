@@ -54,6 +54,20 @@ func knownIPs(view *conf.View, lookup func(ctx context.Context, network, host st
 	return slices.DeleteFunc(list, net.IP.IsLoopback)
 }
 
+// withSources adds the addresses from which this machine reaches the members, since a bridge may be
+// the route to another subnet. Connecting a UDP socket sends nothing.
+func withSources(members []net.IP) []net.IP {
+	list := slices.Clone(members)
+	for _, ip := range members {
+		conn, err := net.DialUDP("udp", nil, &net.UDPAddr{IP: ip, Port: 1})
+		if err == nil {
+			list = append(list, conn.LocalAddr().(*net.UDPAddr).IP)
+			conn.Close()
+		}
+	}
+	return list
+}
+
 // reachableAddress is firstAddress, but passes over a bridge if all known members are elsewhere. A
 // node that knows none keeps the bridge, since its members may join from there.
 func reachableAddress(all, bridges []net.Addr, ipv6 bool, members func() []net.IP) string {

@@ -46,3 +46,10 @@ func TestContainerBridgeNames(t *testing.T) {
 		}
 	}
 }
+
+func TestRouteToAMemberCountsLikeItsAddress(t *testing.T) {
+	list := withSources([]net.IP{net.IPv4(127, 0, 0, 1)})
+	if len(list) != 2 || !list[1].IsLoopback() {
+		t.Errorf("the member and the source of its route are %v", list)
+	}
+}

@@ -110,6 +110,9 @@ func (l *Lifecycle) runningSituation() (s lifecycle.Situation) {
 	}
 	r.LogTerm, r.LogIndex, r.LostTerm = end.Term, end.Index, end.LostTerm
 	r.HasLocals = len(membership.Locals) > 0
+	if table := g.machine.Slots(); table != nil {
+		r.ClusterID = table.Cluster
+	}
 	isMember := slices.ContainsFunc(r.Members, func(m lifecycle.Member) bool { return m.ID == g.replica.ID() })
 	switch {
 	case g.JoinPlan.IsLocal:

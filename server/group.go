@@ -33,7 +33,7 @@ func (srv *Server) newGroup(dir string) *members.Group {
 		MemberPassword:       srv.users.MembersKey,
 		ListenForBootstrap:   srv.listenForMembers,
 		Authenticate:         srv.users.Admits,
-		FreeDiskBytes:        func() int64 { return srv.cacheDisk.FreeBytes() },
+		FreeDiskBytes:        func() int64 { return cmp.Or(srv.cacheDisk.FreeBytes(), srv.diskSpace.LastFree()) },
 		LocalAlarms:          srv.localAlarms,
 		FeedCompactionLimit:  srv.advertisedCompactionLimit,
 		BackupPolicy:         func() string { return srv.continuousBackup.ownSettings().Policy() },

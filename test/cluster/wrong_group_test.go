@@ -164,3 +164,23 @@ func TestRemovedLocalMemberOfAStoreJoinsDespiteDamage(t *testing.T) {
 	r.must(local.Launch())
 	r.expectFirstValue(local, "k", "v")
 }
+
+func TestLocalMemberOfAStoreFollowsItsJoinToAnotherShard(t *testing.T) {
+	t.Parallel()
+	r, one, two := twoShards(t, "--ballast-size", "0")
+	local := r.add()
+	for _, shard := range []*Node{one, two} {
+		r.must(local.Start("--join-as", "local", "--join", shard.Addr()))
+		r.awaitLocals(shard, local)
+		r.expectFirstValue(local, "a", "1")
+		r.must(local.Stop(startMax))
+	}
+}
+
+// The leader ends its pause between failed copies when a member reports more space.
+func TestRunningStoreReportsItsDiskSpace(t *testing.T) {
+	t.Parallel()
+	r := form(t, 1, "--ballast-size", "0")
+	r.untilReply(r.Nodes[0], []string{"INFO", "server"}, `uptime_in_seconds:[2-9]`)
+	r.untilReply(r.Nodes[0], []string{"RAFT", "HELLO"}, `space [1-9]`)
+}

@@ -12,13 +12,14 @@ import (
 // it is not, it deletes its copy and joins again. It does that only for
 //
 //   - its own group, or one that has resumed from it;
-//   - a cache that has taken the place of its cache, or that an edit of join names.
+//   - a cache that has taken the place of its cache, or that an edit of join names;
+//   - another shard of its cluster, which an edit of join names.
 //
 // The copy of a store whose voters are gone may be the last one, so that waits for an operator.
 
 func (s *Situation) decideLocal() Decision {
 	other := s.intendedGroup()
-	if other != nil && s.Self.GroupID != 0 && s.isJoinNew() {
+	if other != nil && s.Self.GroupID != 0 && s.isJoinNew() && !s.isHeldByJoin() {
 		return s.decideLeaving(other)
 	}
 	if s.Self.HasLeader {
@@ -80,7 +81,7 @@ func (s *Situation) decideLocalWith(leader *Answer) Decision {
 		d.Action, d.Reason = Join, "it has no data, and "+leader.Contact+" has a group"
 	case s.Self.State == Empty && isOwn:
 		return decision(Wait, "%s has not added this node yet: %s", leader.Contact, cmp.Or(s.JoinError, "it has not answered"))
-	case s.Self.State != Empty && !isOwn && !s.isSuccessor(leader) && !(s.Self.Resumes && leader.Resumes):
+	case s.Self.State != Empty && !isOwn && !s.isSuccessor(leader) && !s.isOtherShard(leader) && !(s.Self.Resumes && leader.Resumes):
 		return decision(Wait, "%s has another group, and this may be the last copy of the old one: to keep it, run redoubt recover "+
 			"on this directory; to join, start with an empty directory", leader.Contact)
 	case s.Self.State == Damaged && s.RecentRepair != "" && !s.IsManualRepair:

@@ -52,6 +52,22 @@ func (s *Situation) joinNamesOwnGroup() bool {
 	}) != nil
 }
 
+// isHeldByJoin reports whether an edited join still has a member of this node's group, which may be
+// silent. The other addresses may then be outdated, so even a majority of them means nothing.
+func (s *Situation) isHeldByJoin() bool {
+	return !s.isCopy() && slices.ContainsFunc(s.Answers, func(a Answer) bool {
+		isSilentMember := a.State == "" && !a.IsRefusal && memberAt(s.Self.Members, a.Contact).ID != 0
+		isOwn := isSilentMember || a.hasData() && s.isOwnOrSuccessor(&a)
+		return isOwn && a.Contact != s.Self.Address && slices.Contains(s.Join, a.Contact)
+	})
+}
+
+// isOtherShard reports whether a node is in the same cluster as this node's group, which serves.
+func (s *Situation) isOtherShard(other *Answer) bool {
+	own := s.findLeader(s.isOwnOrSuccessor)
+	return own != nil && own.ClusterID != 0 && own.ClusterID == other.ClusterID
+}
+
 // intendedGroup returns an answer from the other group that a new list in join leads to, or nil.
 // One stray address in the list is not enough.
 func (s *Situation) intendedGroup() *Answer {

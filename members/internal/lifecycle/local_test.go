@@ -62,3 +62,22 @@ func TestLocalMemberDecisions(t *testing.T) {
 		}
 	}
 }
+
+// The voters have moved from a and b to c, and a stranger has got their old addresses.
+func TestCorrectedJoinLeadsToNoStranger(t *testing.T) {
+	leader := func(contact string, group uint64) Answer {
+		r := Report{State: Running, HasLeader: true, IsServing: true, Resumes: true, GroupID: group, Address: contact}
+		return Answer{Report: r, Contact: contact, IsLeader: true, AdmitsLocals: true, Locals: []uint64{9}}
+	}
+	for _, settings := range []Settings{{Join: []string{"a", "b", "c"}}, {Join: []string{"c"}, InitialCluster: []string{"a", "b"}}} {
+		for _, own := range []Answer{leader("c", 1), {Contact: "c"}} {
+			s := Situation{Settings: settings, JoinStatus: JoinEdited}
+			s.Answers = []Answer{leader("a", 2), leader("b", 2), own, leader("d", 1)}
+			s.Self = Report{IsLocal: true, State: Closed, RunID: "self", Address: "here", GroupID: 1, NodeID: 9, Resumes: true,
+				Members: []Member{{ID: 9, Address: "here"}, {ID: 1, Address: "c"}, {ID: 2, Address: "d"}}}
+			if d := Decide(&s); d.Action != Run {
+				t.Errorf("with %+v and the state %q at c, it decides %+v", settings, own.State, d)
+			}
+		}
+	}
+}

@@ -42,6 +42,8 @@ type Report struct {
 	IsLocal   bool `json:"local,omitempty"`  // it is a local member, or wants to become one
 	HasLocals bool `json:"locals,omitempty"` // its group has local members, which are not among Members
 
+	ClusterID uint64 `json:"cluster,omitempty"` // 0 without shards, and before release 0.12.0
+
 	ConfigHash string `json:"-"` // see identity.go
 
 	// The end of its log, and the last term of which a power loss may have taken entries.
