@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/replica/internal/core"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
@@ -113,5 +114,21 @@ func TestOneNode(t *testing.T) {
 	}
 	if err := proposeNow(t, r, "late"); err == nil {
 		t.Error("a proposal after Close succeeded")
+	}
+}
+
+type reconnectRecorder struct {
+	transport
+	nodes []uint64
+}
+
+func (r *reconnectRecorder) Reconnect(node uint64) { r.nodes = append(r.nodes, node) }
+
+func TestReconnectReachesTheTransport(t *testing.T) {
+	recorder := &reconnectRecorder{}
+	r := &Replica{transport: recorder, core: &core.Core{}}
+	r.Reconnect(7)
+	if len(recorder.nodes) != 1 || recorder.nodes[0] != 7 {
+		t.Errorf("the transport has reconnected to %v, want 7", recorder.nodes)
 	}
 }

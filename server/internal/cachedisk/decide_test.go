@@ -131,3 +131,12 @@ func TestPropertiesOfPlans(t *testing.T) {
 		}
 	}
 }
+
+func TestSenderNeedsSpaceForExactlyItsState(t *testing.T) {
+	for freeMB, want := range map[int64]bool{256 + 1124: true, 256 + 1123: false} {
+		f := fullCache(freeMB, 0)
+		if got := decide(&f).snapshotFitsSender; got != want {
+			t.Errorf("with %d MB free, a snapshot of 1124 MB fits: %t", freeMB, got)
+		}
+	}
+}
