@@ -335,6 +335,9 @@ func (w *exportWriter) checkSpace() error {
 		margin = busyCacheFreeBytesMin
 	}
 	missing := w.srv.diskSpace.ReserveBytes() + margin - free
+	if w.trigger == redisfiles.ByShutdown {
+		missing -= w.srv.redisFiles.borrowableBytes()
+	}
 	// A client's copy matters more than an automatic dump. A save of two files tries one file next.
 	isRequested := w.trigger == 0 || w.trigger == redisfiles.ByClient
 	if missing > 0 && isRequested && len(w.files) == 1 {

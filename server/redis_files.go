@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -14,6 +15,7 @@ import (
 	"github.com/redoubt-db/redoubt/fromredis/redisfiles"
 	"github.com/redoubt-db/redoubt/internal/pool"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 	"github.com/redoubt-db/redoubt/sm"
 )
 
@@ -149,6 +151,17 @@ func (f *redisFiles) export(files []*os.File, by redisfiles.Trigger) (caveat str
 		return nil, x.write(srv, to, o)
 	})
 	return f.caveatOf(x), err
+}
+
+// borrowableBytes returns how much of the reserve the last save may use. No client writes
+// meanwhile, and the dump that the save replaces returns the space.
+func (f *redisFiles) borrowableBytes() int64 {
+	view := f.srv.conf.View()
+	old, err := os.Stat(filepath.Join(view.String("dir"), view.String("dbfilename")))
+	if err != nil {
+		return 0
+	}
+	return max(0, min(old.Size(), f.srv.diskSpace.ReserveBytes()-diskspace.StartupBytes))
 }
 
 func (f *redisFiles) caveatOf(x *rdbExport) string {

@@ -5,7 +5,7 @@
 // Two rules protect the user's data:
 //
 //   - A save deletes only files that this node has written for its present group. It sets all other
-//     files aside: see replace.go. The same holds on a full disk: see release.go.
+//     files aside: see replace.go. For a full disk, see release.go.
 //   - A node that has data imports nothing unless the operator asks for it: see startup.go.
 //
 // Keeper.Start starts one goroutine, for which Keeper.Stop waits.

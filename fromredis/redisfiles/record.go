@@ -27,8 +27,14 @@ type record struct {
 	Inherited []fileVersion `json:"inherited"`
 	// Seed is the fingerprint of the dump at the first startup.
 	Seed string `json:"seed"`
-	// AutomaticDump is the fingerprint of the last dump, unless a client has asked for that dump.
+	// IsSeedImported says that the node has imported all of that dump.
+	IsSeedImported bool `json:"seed_imported"`
+	// ImportedDump is the name under which such a dump was set aside, or "".
+	ImportedDump string `json:"imported_dump"`
+	// AutomaticDump is the fingerprint of the last dump, if Release may delete it: see noteDump.
 	AutomaticDump string `json:"automatic_dump"`
+	// RequestedBytes is the size of the last dump that a client has asked for.
+	RequestedBytes int64 `json:"requested_bytes"`
 	// OutdatedStamp is the dumpStamp of a dump that lacked changes at the clean stop.
 	OutdatedStamp string `json:"outdated_stamp"`
 

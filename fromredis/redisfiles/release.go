@@ -2,6 +2,7 @@ package redisfiles
 
 import (
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"syscall"
@@ -13,6 +14,9 @@ import (
 // files that it has written without a client's request. Its own files have all data, and save
 // points stopped long before the disk was full.
 //
+// It also deletes a dump that it has imported completely and set aside, once a client has asked to
+// replace that dump.
+//
 // The manifest of the AOF stays. Redis then refuses to start, instead of starting empty.
 
 const releaseWarning = "Redis' files were deleted, because the disk was full. This node's own data are complete, but a backup job or " +
@@ -23,10 +27,11 @@ type releasableFiles struct {
 	mu       sync.Mutex // after Keeper.mu
 	settings settings
 	own      []fileVersion
+	imported fileVersion
 	names    []string // the files that Release may delete
 }
 
-// Release deletes the automatic dump and the base of the AOF, if that frees at least bytesMin. It
+// Release deletes the files that allowRelease has chosen, if that frees at least bytesMin. It
 // returns the freed bytes. Any goroutine may call it, also during Node.Export.
 func (k *Keeper) Release(bytesMin int64) int64 {
 	r := &k.releasable
@@ -44,7 +49,7 @@ func (k *Keeper) Release(bytesMin int64) int64 {
 		path := r.settings.path(name)
 		if os.Remove(path) == nil {
 			k.log.Warn("Deleted a copy of the data, because its disk space is needed", "file", path)
-			k.wasReleased.Store(true)
+			k.wasReleased.CompareAndSwap(false, name != r.imported.Name)
 		}
 	}
 	return before - r.bytes()
@@ -71,10 +76,29 @@ func (r *releasableFiles) bytes() (sum int64) {
 // parts of the AOF count as one file, since Redis may have added commands to the node's base.
 func (r *releasableFiles) isNeededByOthers(name string) bool {
 	s := r.settings
+	if name == r.imported.Name {
+		return fingerprint(s.path(name)) != r.imported.Fingerprint
+	}
 	s.writesDump = name == s.dumpName
 	s.writesAOF = !s.writesDump
 	isForeign := func(f fileVersion) bool { return !slices.Contains(r.own, f) }
 	return datadir.Has(s.dir, importMarker) || s.isAOFInUse() || slices.ContainsFunc(s.scan(), isForeign)
+}
+
+// noteDump is called after a save. The successors of a client's dump stay too, until the data have
+// doubled: the operator wants a dump, and has planned for about that much space.
+func (r *record) noteDump(s settings) {
+	info, err := os.Stat(s.path(s.dumpName))
+	if err != nil || !s.writesDump {
+		return
+	}
+	if s.isDumpRequested {
+		r.RequestedBytes = info.Size()
+	}
+	r.AutomaticDump = ""
+	if info.Size() > 2*r.RequestedBytes {
+		r.AutomaticDump = fingerprint(s.path(s.dumpName))
+	}
 }
 
 // allowRelease needs mu.
@@ -87,12 +111,16 @@ func (k *Keeper) allowRelease(s settings) {
 			names = append(names, f.Name)
 		}
 	}
+	if filepath.IsLocal(k.record.ImportedDump) && k.record.RequestedBytes > 0 && k.record.Caveat == "" {
+		names = append(names, k.record.ImportedDump)
+	}
 	slices.Sort(names)
 	r := &k.releasable
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.settings = s
 	r.own = slices.Clone(k.record.Own)
+	r.imported = fileVersion{k.record.ImportedDump, k.record.Seed}
 	r.names = slices.Compact(names)
 }
 

@@ -1,6 +1,8 @@
 package redisfiles
 
 import (
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -21,6 +23,8 @@ func TestReleaseDeletesOnlyAutomaticCopies(t *testing.T) {
 		{"after a failed save", false, false, 2, func(n *testNode) { n.afterStep = failAt(2); _ = n.RewriteAOF() }},
 		{"as links to one file", false, false, 1, func(n *testNode) { n.must(n.shareBase(settingsOf(n.conf))) }},
 		{"after SAVE", true, false, 1, func(n *testNode) { n.must(n.Save()) }},
+		{"after SAVE and another save", true, false, 1, func(n *testNode) { n.must(errors.Join(n.Save(), n.RewriteAOF())) }},
+		{"after a SAVE of far less data", false, false, 2, func(n *testNode) { n.record.RequestedBytes = 4; n.must(n.RewriteAOF()) }},
 		{"after SHUTDOWN SAVE", true, false, 1, func(n *testNode) { n.must(n.Stop(StopSave)); n.start() }},
 		{"as a link to the dump of SAVE", true, true, 0, func(n *testNode) { n.isDiskLow = true; n.must(n.Save()) }},
 		{"with a restored dump", true, false, 1, func(n *testNode) { n.put("dump.rdb", "revision 9") }},
@@ -35,7 +39,7 @@ func TestReleaseDeletesOnlyAutomaticCopies(t *testing.T) {
 			n.saveIfDue(time.Now())
 			c.before(n)
 			n.want("bytes freed in vain", n.Release(c.freedFiles*fileBytes+1), int64(0))
-			n.want("freed bytes", n.Release(1), c.freedFiles*fileBytes)
+			n.want("freed bytes", n.Release(max(1, c.freedFiles*fileBytes)), c.freedFiles*fileBytes)
 			n.want("the dump exists", n.read("dump.rdb") != "missing", c.hasDump)
 			n.want("the base exists", n.read(base) != "missing", c.hasBase)
 			_, err := os.Stat(filepath.Join(n.root, manifest))
@@ -73,5 +77,29 @@ func TestReleaseDuringASaveLeavesTheNewFiles(t *testing.T) {
 		}
 		n.must(n.Save())
 		n.want("the files", n.read("dump.rdb")+", "+n.readAOF("."), "revision 0, revision 0")
+	}
+}
+
+func TestImportedDumpIsReleasedOnlyIfItIsReplacedInFull(t *testing.T) {
+	for _, obstacle := range []string{"", "skipped values", "not imported", "no SAVE", "another content"} {
+		n := newNode(t, "")
+		n.put("dump.rdb", "by Redis", "data/unrelated", "")
+		imported := Import{Path: filepath.Join(n.root, "dump.rdb"), HasSkipped: obstacle == "skipped values"}
+		if obstacle == "not imported" {
+			imported.Path = filepath.Join(n.root, "appendonlydir")
+		}
+		n.startWith(imported)
+		n.want("warns of the imported dump", n.warns("does not serve"), false)
+		n.position.Revision++
+		n.saveIfDue(time.Now().Add(time.Hour))
+		if obstacle != "no SAVE" {
+			n.must(n.Save())
+		}
+		aside := n.glob("*/dump.rdb")[0]
+		if obstacle == "another content" {
+			n.put(aside, "by a user")
+		}
+		n.Release(1)
+		n.want(fmt.Sprintf("deleted with %q", obstacle), n.read(aside) == "missing", obstacle == "")
 	}
 }

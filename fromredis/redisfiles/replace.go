@@ -97,11 +97,7 @@ func (k *Keeper) writeFiles(s settings, by Trigger) error {
 	}
 	k.wasReleased.Store(false)
 	k.record.Caveat = caveat
-	if s.isDumpRequested {
-		k.record.AutomaticDump = ""
-	} else if s.writesDump {
-		k.record.AutomaticDump = fingerprint(s.path(s.dumpName))
-	}
+	k.record.noteDump(s)
 	k.forget(old, len(files))
 	k.changed = k.changedAmong(s.withDump().scan())
 	k.record.markSaved(position, s, time.Now())
@@ -220,6 +216,10 @@ func (k *Keeper) setAside(s settings, old []fileVersion) error {
 		if err := preserve(s, f, folder); err != nil {
 			return fmt.Errorf("cannot set %q aside: %w", s.path(f.Name), err)
 		}
+	}
+	if k.record.IsSeedImported && slices.Contains(files, fileVersion{s.dumpName, k.record.Seed}) {
+		k.record.ImportedDump = filepath.Join(folder, s.dumpName)
+		k.record.IsSeedImported = false // a later copy is an operator's restore
 	}
 	if len(k.changedAmong(files)) > 0 {
 		k.record.UnservedIn = folder

@@ -163,10 +163,12 @@ func (k *Keeper) begin(node Node, imported Import) {
 		*r = record{Inherited: slices.Concat(r.Inherited, r.Own), Saved: position, SavedAt: time.Now(), HasSkipped: imported.HasSkipped}
 	}
 	r.OutdatedStamp = ""
-	if k.isNewNode && !hasRecord {
+	if (k.isNewNode || imported.Path != "") && !hasRecord {
+		k.changed = nil
 		r.Inherited, r.Seed = s.withDump().scan(), fingerprint(s.path(s.dumpName))
 		s.writesDump = imported.Path == s.path(s.dumpName)
 		s.writesAOF = imported.Path == s.path(s.aofRoot())
+		r.IsSeedImported = s.writesDump && !imported.HasSkipped
 		r.markSaved(position, s, time.Now())
 	} else {
 		r.Saved.ChangeCount = position.ChangeCount

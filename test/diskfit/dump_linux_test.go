@@ -29,6 +29,10 @@ func TestAutomaticDumpRefusesNoRequest(t *testing.T) {
 				t.Errorf("the log does not name one deletion:\n%s", c.subject.Srv.Tail())
 			}
 			c.checkPages(c.subject)
+			if request == "SAVE" { // the last save has no space for a second dump either
+				c.do(c.subject, "SET", "k", "v")
+				c.must(c.subject.Stop(waitMax))
+			}
 		})
 	}
 }
