@@ -19,7 +19,7 @@ import (
 
 func (s *Situation) decideLocal() Decision {
 	other := s.intendedGroup()
-	if other != nil && s.Self.GroupID != 0 && s.isJoinNew() && !s.isHeldByJoin() {
+	if other != nil && s.Self.GroupID != 0 && s.isJoinNew() && !s.joinHasOwnMember() {
 		return s.decideLeaving(other)
 	}
 	if s.Self.HasLeader {

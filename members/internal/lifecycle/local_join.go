@@ -52,9 +52,9 @@ func (s *Situation) joinNamesOwnGroup() bool {
 	}) != nil
 }
 
-// isHeldByJoin reports whether an edited join still has a member of this node's group, which may be
+// joinHasOwnMember reports whether an edited join still has a member of this node's group, which may be
 // silent. The other addresses may then be outdated, so even a majority of them means nothing.
-func (s *Situation) isHeldByJoin() bool {
+func (s *Situation) joinHasOwnMember() bool {
 	return !s.isCopy() && slices.ContainsFunc(s.Answers, func(a Answer) bool {
 		isSilentMember := a.State == "" && !a.IsRefusal && memberAt(s.Self.Members, a.Contact).ID != 0
 		isOwn := isSilentMember || a.hasData() && s.isOwnOrSuccessor(&a)
