@@ -30,6 +30,12 @@ type redisFiles struct {
 	librariesHash uint32
 }
 
+func (f *redisFiles) onGroupOpened() {
+	if f.keeper != nil {
+		f.keeper.OnGroupOpened(f.srv.replica.Cluster())
+	}
+}
+
 func (f *redisFiles) start() {
 	if f.keeper != nil {
 		path, hasSkipped := f.srv.importer.Imported()
@@ -37,7 +43,6 @@ func (f *redisFiles) start() {
 			Position: f.position, Export: f.export, OnSavePoint: f.srv.admin.OnSavePoint},
 			redisfiles.Import{Path: path, HasSkipped: hasSkipped})
 		f.srv.conf.Subscribe(func([]string) { f.syncIfPersistent() })
-		f.srv.diskSpace.CheckIfFull() // only now may the keeper release its files
 	}
 }
 

@@ -78,8 +78,8 @@ func (srv *Server) openReplica(dir string, o Options) error {
 	heartbeat, election := origin.Timing.Ticks()
 	rep, err := replica.Open(replica.Options{
 		AdmitSnapshot:        func(node uint64) error { return admitSnapshot(srv, node) },
-		OnNoSpaceForSnapshot: srv.cacheDisk.OnNoSpaceForSnapshot,
-		BorrowSpace:          srv.diskSpace.BorrowBallast,
+		OnNoSpaceForSnapshot: func() { onNoSpaceForSnapshot(srv) },
+		BorrowSpace:          func() (int64, func()) { return borrowSpace(srv) },
 		TickInterval:         members.Tick,
 		HeartbeatTicks:       heartbeat,
 		ElectionTicks:        election,
@@ -110,6 +110,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 		return err
 	}
 	srv.replica = rep
+	srv.redisFiles.onGroupOpened()
 	rep.SetLeases(srv.conf.String("read-consistency") == "lease")
 	srv.writer.Start(srv.machine, rep)
 	return nil
@@ -188,4 +189,15 @@ func admitSnapshot(srv *Server, node uint64) error {
 	}
 	status, hasAnswered := srv.group.RecentStatus(node)
 	return srv.cacheDisk.AdmitSnapshot(node, status.SnapshotSpaceBytes, hasAnswered)
+}
+
+func onNoSpaceForSnapshot(srv *Server) {
+	srv.redisFiles.release(0)
+	srv.cacheDisk.OnNoSpaceForSnapshot()
+}
+
+// borrowSpace is called when a snapshot does not fit next to the old state.
+func borrowSpace(srv *Server) (bytes int64, giveBack func()) {
+	srv.redisFiles.release(0)
+	return srv.diskSpace.BorrowBallast()
 }

@@ -52,7 +52,7 @@ func (ma *maintenance) enforceRetention() {
 	current, compacted := store.Revision(), store.Compacted()
 	consumerFloor := store.RevisionBeforeBytes(zeroAsUnlimited(srv.conf.Bytes("history-max-bytes")))
 	target := max(store.RevisionBefore(int(srv.retainedChangesMax())), consumerFloor)
-	if limit := srv.smallDisk.HistoryBytesMax(srv.conf); limit > 0 {
+	if limit := srv.smallDisk.HistoryBytesMax(srv.conf, srv.diskSpace.LastFree()); limit > 0 {
 		target = max(target, store.RevisionBeforeBytes(limit))
 	}
 	consumerFloor = max(consumerFloor, store.RevisionBefore(srv.consumerChangesMax()))

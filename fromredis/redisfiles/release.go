@@ -31,6 +31,15 @@ type releasableFiles struct {
 	names    []string // the files that Release may delete
 }
 
+// OnGroupOpened lets Release act before Start, since a member may need the space to catch up.
+func (k *Keeper) OnGroupOpened(groupID uint64) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.record.Saved.GroupID == groupID {
+		k.allowRelease(settingsOf(k.conf))
+	}
+}
+
 // Release deletes the files that allowRelease has chosen, if that frees at least bytesMin. It
 // returns the freed bytes. Any goroutine may call it, also during Node.Export.
 func (k *Keeper) Release(bytesMin int64) int64 {

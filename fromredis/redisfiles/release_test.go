@@ -31,6 +31,8 @@ func TestReleaseDeletesOnlyAutomaticCopies(t *testing.T) {
 		{"with commands of Redis", false, true, 1, func(n *testNode) { n.put("appendonlydir/appendonly.aof.1.incr.aof", "SET") }},
 		{"before an import", true, true, 0, func(n *testNode) { n.put(importMarker, "") }},
 		{"of a lost group", true, true, 0, func(n *testNode) { n.position.GroupID++; n.start() }},
+		{"while a member catches up", false, false, 2, func(n *testNode) { n.must(n.tryOpen()); n.OnGroupOpened(1) }},
+		{"while it joins another group", true, true, 0, func(n *testNode) { n.must(n.tryOpen()); n.OnGroupOpened(2) }},
 		{"before the data are open", true, true, 0, func(n *testNode) { n.must(n.tryOpen()) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {

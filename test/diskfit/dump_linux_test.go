@@ -36,3 +36,21 @@ func TestAutomaticDumpRefusesNoRequest(t *testing.T) {
 		})
 	}
 }
+
+func TestAutomaticDumpKeepsNoMemberFromCatchingUp(t *testing.T) {
+	c := newCache(t, 1, 48)
+	leader := c.subject
+	c.subject = c.addNode()
+	c.subject.Args = []string{"--join", leader.Addr(), "--join-as", "learner", "--ballast-size", "0", "--keep-redis-files", "yes",
+		"--free-space-reserve", "1mb"}
+	c.subject.MustStart(t)
+	c.must(c.subject.Stop(waitMax))
+	c.write(64)
+	c.do(leader, "RAFT", "SNAPSHOT")
+	c.occupy("other", 44<<20)
+	c.subject.MustStart(t)
+	c.checkPages(c.subject)
+	if countInLog(c.subject, "Deleted a copy") == 0 {
+		t.Errorf("the snapshot has fitted next to the dump:\n%s", c.subject.Srv.Tail())
+	}
+}

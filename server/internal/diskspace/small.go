@@ -11,6 +11,10 @@ import (
 // smallDiskBytes is the size from which the usual defaults leave most of a disk to the data.
 const smallDiskBytes = 4 << 30
 
+// tightBytes is the space below which a node gives up what others may need: history, if the free
+// space is that low, and the log for lagging members, if the whole disk is that small.
+const tightBytes = 512 << 20
+
 // SmallDisk has the sizes for fit-small-disk. They are all 0 if the usual ones apply.
 type SmallDisk struct {
 	LogBytes           uint64 // between two compactions of the Raft log
@@ -37,8 +41,8 @@ func FitSmallDisk(set *conf.Set) SmallDisk {
 
 // HistoryBytesMax limits the history that no reader needs, unless it is 0. It does not become the
 // default of history-max-bytes, on which all members must agree.
-func (s SmallDisk) HistoryBytesMax(set *conf.Set) int64 {
-	if set.Given("history-max-bytes") || !set.View().IsDefault("history-max-bytes") {
+func (s SmallDisk) HistoryBytesMax(set *conf.Set, freeBytes int64) int64 {
+	if freeBytes > tightBytes || set.Given("history-max-bytes") || !set.View().IsDefault("history-max-bytes") {
 		return 0
 	}
 	return s.historyBytes
@@ -49,9 +53,12 @@ func smallDiskOf(total int64) SmallDisk {
 	if total <= 0 || total >= smallDiskBytes {
 		return SmallDisk{}
 	}
-	small := SmallDisk{historyBytes: max(total/16, (total-1<<30)/3), LogBytes: uint64(total / 32),
+	small := SmallDisk{historyBytes: max(total/16, (total-1<<30)/3),
 		GarbageMarginBytes: min(total/2, 128<<20),
 		reserveBytes:       min(max(total/8, StartupBytes), 256<<20)}
+	if total <= tightBytes {
+		small.LogBytes = uint64(total / 32)
+	}
 	if total >= 16*StartupBytes { // a smaller ballast would not be enough for a startup
 		small.ballastBytes = min(total/16, 64<<20)
 	}

@@ -9,7 +9,7 @@ import (
 
 func TestSmallDiskSizes(t *testing.T) {
 	for total, want := range map[int64][4]int64{ // MB of reserve, ballast, history and log
-		0: {}, 128: {32, 0, 8, 4}, 256: {32, 0, 16, 8}, 1024: {128, 64, 64, 32}, 4095: {256, 64, 1023, 127}, 4096: {},
+		0: {}, 128: {32, 0, 8, 4}, 256: {32, 0, 16, 8}, 1024: {128, 64, 64, 0}, 4095: {256, 64, 1023, 0}, 4096: {},
 	} {
 		s := smallDiskOf(total << 20)
 		if got := [4]int64{s.reserveBytes >> 20, s.ballastBytes >> 20, s.historyBytes >> 20, int64(s.LogBytes >> 20)}; got != want {
@@ -24,7 +24,10 @@ func TestSmallDiskKeepsChosenHistory(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := smallDiskOf(256 << 20).HistoryBytesMax(set); got != want {
+		if got := smallDiskOf(1<<30).HistoryBytesMax(set, 600<<20); got != 0 {
+			t.Errorf("%q: the limit is %d on a disk with enough free space", flags, got)
+		}
+		if got := smallDiskOf(256<<20).HistoryBytesMax(set, 200<<20); got != want {
 			t.Errorf("%q: the limit is %d, want %d", flags, got, want)
 		}
 	}
