@@ -28,8 +28,8 @@ func TestResumeContinuesAfterACrash(t *testing.T) {
 		wantGroup uint64 // in MEMBERS; the plan remains only with the new one
 	}{
 		{"after the decision", resumeBeginMax, false, oldGroup, datadir.RaftBeforeRecover, true, newGroup},
-		{"long after it", resumeBeginMax + 1, false, oldGroup, "", false, 0},
-		{"after redoubt recover", 0, false, newGroup, "", false, 0},
+		{"long after it", resumeBeginMax + 1, false, oldGroup, datadir.RaftBeforeRecover, false, 0},
+		{"after redoubt recover", 0, false, newGroup, datadir.RaftBeforeRecover, false, 0},
 		{"while the log is applied", time.Hour, true, oldGroup, "", true, newGroup},
 		{"while the new log is made", time.Hour, true, newGroup, datadir.Unfinished, true, newGroup},
 		{"after the recovery", time.Hour, true, newGroup, datadir.RaftBeforeRecover, false, newGroup},
@@ -47,6 +47,9 @@ func TestResumeContinuesAfterACrash(t *testing.T) {
 				recovered = !datadir.Has(dir, datadir.RaftBeforeRecover)
 				return errors.Join(setGroup(newGroup), datadir.Remove(dir, datadir.Unfinished))
 			}))
+		if hasOldLog := datadir.Has(dir, datadir.RaftBeforeRecover); hasOldLog != (test.wantGroup == 0) {
+			t.Errorf("%s: the log of an earlier recovery exists: %t", test.name, hasOldLog)
+		}
 		var group uint64
 		if file, _ := readMembersFile(dir); file != nil {
 			group = file.groupID
