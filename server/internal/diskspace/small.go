@@ -59,8 +59,8 @@ func smallDiskOf(total int64) SmallDisk {
 	if total <= tightBytes {
 		small.LogBytes = uint64(total / 32)
 	}
-	if total >= 16*StartupBytes { // a smaller ballast would not be enough for a startup
-		small.ballastBytes = min(total/16, 64<<20)
+	if total >= 10*StartupBytes { // a smaller ballast would not be enough for a startup
+		small.ballastBytes = min(max(total/16, StartupBytes), 64<<20)
 	}
 	return small
 }
