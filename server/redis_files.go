@@ -7,7 +7,6 @@ import (
 	"hash/crc32"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -161,12 +160,7 @@ func (f *redisFiles) export(files []*os.File, by redisfiles.Trigger) (caveat str
 // borrowableBytes returns how much of the reserve the last save may use. No client writes
 // meanwhile, and the dump that the save replaces returns the space.
 func (f *redisFiles) borrowableBytes() int64 {
-	view := f.srv.conf.View()
-	old, err := os.Stat(filepath.Join(view.String("dir"), view.String("dbfilename")))
-	if err != nil {
-		return 0
-	}
-	return max(0, min(old.Size(), f.srv.diskSpace.ReserveBytes()-diskspace.StartupBytes))
+	return max(0, min(f.keeper.OwnDumpBytes(), f.srv.diskSpace.ReserveBytes()-diskspace.StartupBytes))
 }
 
 func (f *redisFiles) caveatOf(x *rdbExport) string {

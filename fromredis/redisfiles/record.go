@@ -88,6 +88,7 @@ func (r *record) noteMissing(s settings) {
 	r.SavedAOF = r.SavedAOF && s.hasAOF() && !slices.ContainsFunc(r.Own, isMissingBase)
 	if !datadir.Has(s.dir, r.SavedDump) {
 		r.SavedDump = ""
+		r.RequestedBytes = min(r.RequestedBytes, 1) // a dump that was moved away protects no successor
 	}
 }
 

@@ -64,6 +64,19 @@ func (k *Keeper) Release(bytesMin int64) int64 {
 	return before - r.bytes()
 }
 
+// OwnDumpBytes returns the size of the dump if the next save deletes it, and otherwise 0. Any
+// goroutine may call it.
+func (k *Keeper) OwnDumpBytes() int64 {
+	r := &k.releasable
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	info, err := os.Stat(r.settings.path(r.settings.dumpName))
+	if err != nil || !slices.ContainsFunc(r.own, func(f fileVersion) bool { return f.Name == r.settings.dumpName }) {
+		return 0
+	}
+	return info.Size()
+}
+
 // bytes returns the space that a deletion would free. A file with a link elsewhere frees none.
 func (r *releasableFiles) bytes() (sum int64) {
 	linksByInode := map[uint64]uint64{}

@@ -25,6 +25,10 @@ func TestReleaseDeletesOnlyAutomaticCopies(t *testing.T) {
 		{"after SAVE", true, false, 1, func(n *testNode) { n.must(n.Save()) }},
 		{"after SAVE and another save", true, false, 1, func(n *testNode) { n.must(errors.Join(n.Save(), n.RewriteAOF())) }},
 		{"after a SAVE of far less data", false, false, 2, func(n *testNode) { n.record.RequestedBytes = 4; n.must(n.RewriteAOF()) }},
+		{"after a SAVE whose dump was moved away", false, false, 2, func(n *testNode) {
+			n.must(errors.Join(n.Save(), os.Remove(filepath.Join(n.root, "dump.rdb"))))
+			n.saveIfDue(time.Now().Add(time.Hour))
+		}},
 		{"after SHUTDOWN SAVE", true, false, 1, func(n *testNode) { n.must(n.Stop(StopSave)); n.start() }},
 		{"as a link to the dump of SAVE", true, true, 0, func(n *testNode) { n.isDiskLow = true; n.must(n.Save()) }},
 		{"with a restored dump", true, false, 1, func(n *testNode) { n.put("dump.rdb", "revision 9") }},
@@ -92,6 +96,7 @@ func TestImportedDumpIsReleasedOnlyIfItIsReplacedInFull(t *testing.T) {
 		}
 		n.startWith(imported)
 		n.want("warns of the imported dump", n.warns("does not serve"), false)
+		n.want("bytes that the next save frees", n.OwnDumpBytes(), int64(0))
 		n.position.Revision++
 		n.saveIfDue(time.Now().Add(time.Hour))
 		if obstacle != "no SAVE" {
