@@ -219,7 +219,7 @@ func TestWorkersOutlastAPausedLeader(t *testing.T) {
 	r.untilContains(entry, "blocked_clients:1", "INFO", "clients")
 	leader, err := r.Leader()
 	r.must(err)
-	writer.Match("SET b 1", "OK")
+	writer.Match("BRPOP {b}none 0.01", "nil", "SET b 1", "OK") // as on a connection of a pool
 	leader.Pause()
 	writer.Deadline(time.Now().Add(time.Minute))
 	writer.Match("SET b 2", "(OK|TIMEOUT.*)") // the entry has given up on that leader
@@ -228,6 +228,28 @@ func TestWorkersOutlastAPausedLeader(t *testing.T) {
 	writer.Match("LPUSH {b}jobs job", "1")
 	worker.Match("", "<{b}jobs job>")
 	writer.Match("GET b", "3") // the resumed member has not run the abandoned write
+}
+
+func TestPausedLeaderPopsNoJobForAWorkerThatHasLeft(t *testing.T) {
+	t.Parallel()
+	entry, r := shardOfThree(t, append(oneServerArgs, "--write-timeout", "600000", "--io-threads", "1",
+		"--heartbeat-interval", "300", "--election-timeout", "3000")...)
+	r.awaitSplit()
+	staying, leaving := r.dial(entry), r.dial(entry)
+	leaving.Match("LPUSH {b}jobs job", "1")
+	staying.Send("BRPOP", "{b}idle", "0")
+	r.untilContains(entry, "blocked_clients:1", "INFO", "clients")
+	leader, err := r.Leader()
+	r.must(err)
+	leader.Pause()
+	leaving.Send("BRPOP", "{b}jobs", "0")
+	r.untilContains(entry, "OK", "SET", "b", "1") // at the next leader
+	leaving.Close()
+	staying.Deadline(time.Now().Add(time.Minute))
+	staying.Match("", "TIMEOUT.*") // the link is closed
+	leader.Resume()
+	r.untilContains(leader, "OK", "SET", "b", "2")
+	staying.Match("LLEN {b}jobs", "1")
 }
 
 func TestDeadShardFailsNoLaterWait(t *testing.T) {

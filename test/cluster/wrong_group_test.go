@@ -157,7 +157,7 @@ func TestRemovedLocalMemberOfAStoreJoinsDespiteDamage(t *testing.T) {
 	r := form(t, 1, "--ballast-size", "0", "--replace-lost-voters", "3")
 	voter := r.Nodes[0]
 	r.expect(voter, "OK", "SET", "k", "v")
-	local := r.startLocal()
+	local := r.startLocal("--auto-repair", "no")
 	r.must(local.Stop(startMax))
 	r.awaitLocals(voter)
 	r.must(os.WriteFile(filepath.Join(local.Dir, "data", "CURRENT"), []byte("damaged"), 0o600))

@@ -58,7 +58,7 @@ func (r *Sender) WaitsForLink(t *slot.Table, n int) bool {
 }
 
 func (r *Sender) waitsForShard(shard uint64, testsMember bool) bool {
-	link := r.pool().Healthy(shard)
+	link := r.links.pool.Healthy(shard)
 	if link == nil {
 		return false
 	}

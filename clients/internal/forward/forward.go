@@ -43,11 +43,11 @@ type Links struct {
 	loopback *links.Link
 	legacy   map[uint64]*links.Link // by shard: see legacy.go
 
-	// workerPool has the links of clients that use blocking pops. Such a link outlasts the election
-	// of another leader: the member may only be paused, and an error would end a worker's loop.
-	// Other clients cannot share it. They give up sooner, and only a closed socket keeps the member
-	// from running their writes when it resumes.
-	workerPool *links.Pool
+	// popPool has the links for blocking pops. Such a link outlasts the election of another leader:
+	// the member may only be paused, and an error would end a worker's loop. Other writes cannot
+	// share it. They are given up sooner, and only a closed socket keeps the member from running
+	// them when it resumes.
+	popPool *links.Pool
 
 	dueFlushes, runningFlushes []func()
 	spareRounds                sync.Pool
@@ -64,8 +64,8 @@ func NewLinks(env Env) *Links {
 		Go:        env.Cluster.Go, Post: env.Post, ScheduleFlush: l.ScheduleFlush,
 	}
 	l.pool = links.New(o)
-	o.ServesWithout = func(uint64, string) bool { return false }
-	l.workerPool = links.New(o)
+	o.OutlastsLeader = true
+	l.popPool = links.New(o)
 	return l
 }
 

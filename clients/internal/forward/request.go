@@ -54,9 +54,6 @@ func (r *Sender) Do(q *Request) {
 	if q.IsTransaction || q.Commands[0].Spec.Write != nil {
 		r.ForgetFailedWrites()
 	}
-	if q.Wait != nil && q.Commands[0].Spec.Write != nil {
-		r.isWorker = true
-	}
 	r.open(q.Mode)
 	r.request, r.startedAt = q, max(1, r.links.Now())
 	if r.addRequest(q.Commands); q.Timeout > 0 {
@@ -65,11 +62,17 @@ func (r *Sender) Do(q *Request) {
 	r.send()
 }
 
-func (r *Sender) pool() *links.Pool {
-	if r.isWorker {
-		return r.links.workerPool
+// poolFor returns the pool for the current round: see Links.popPool.
+func (r *Sender) poolFor(shard uint64) *links.Pool {
+	l := r.links
+	isPop := r.wait() != nil && r.request.Commands[0].Spec.Write != nil
+	staysOnItsLink := r.tracking.isOn || r.mode.IsStale // so its later writes would use the link too
+	// A member at maxclients refuses the second link.
+	isRefused := r.firstRefusalAt != 0 && l.popPool.Healthy(shard) == nil && l.pool.Healthy(shard) != nil
+	if isPop && !staysOnItsLink && !isRefused {
+		return l.popPool
 	}
-	return r.links.pool
+	return l.pool
 }
 
 // expire ends the parts of a request that are in flight. The next attempt then gives up. It spares
@@ -237,6 +240,7 @@ func (r *Sender) endInput() {
 		if st.part != nil && !st.hasEnded {
 			st.hasEnded = true
 			st.mux.CloseWrite()
+			st.link.NoteAbandonedCommand()
 		}
 	}
 }

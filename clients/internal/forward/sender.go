@@ -63,8 +63,6 @@ type Sender struct {
 	tracking        tracking
 	abandonment     abandonment
 	firstMapVersion uint64
-
-	isWorker bool // it has sent a blocking pop; this lasts, since a change of links costs a new proxy
 }
 
 // roundState is the zero value between rounds. Its times are those of Env.Now.

@@ -143,7 +143,7 @@ func (st *stream) chooseLink(t *slot.Table) *links.Link {
 	if st.isTracking || st.sender.watcher == st && !st.link.IsSuspect() || st.caller.isStale && st.sender.mode.IsStale {
 		return st.link
 	}
-	return st.sender.links.to(t, st.shard, st.sender.pool())
+	return st.sender.links.to(t, st.shard, st.sender.poolFor(st.shard))
 }
 
 // sendHeader opens the stream if necessary, and brings its proxy up to date.
@@ -252,7 +252,7 @@ func (st *stream) isRefusal(reply []byte) bool {
 func (st *stream) avoidMember() {
 	if st.link.Address() != "" {
 		st.sender.links.pool.Avoid(st.link)
-		st.sender.links.workerPool.Avoid(st.link)
+		st.sender.links.popPool.Avoid(st.link)
 	}
 }
 
@@ -309,6 +309,9 @@ func (st *stream) abort(why error, mayBeApplied bool) {
 
 func (st *stream) close() {
 	if st.mux != nil {
+		if st.part != nil {
+			st.link.NoteAbandonedCommand()
+		}
 		st.mux.Close()
 		st.streamState = streamState{}
 	}

@@ -28,6 +28,7 @@ type Link struct {
 	closeConn   func()
 	silence     time.Duration // counted in heartbeats, since this process may have been frozen itself
 	lastInputAt time.Time
+	abandonedAt time.Time
 	waiters     []func()
 
 	mu        sync.Mutex // innermost; guards unsent
@@ -43,6 +44,9 @@ func (l *Link) IsSuspect() bool { return l.silence > SuspectAfter }
 
 // IsHealthy reports whether the link is connected, and not suspect.
 func (l *Link) IsHealthy() bool { return l.isConnected && !l.IsSuspect() }
+
+// NoteAbandonedCommand records that a client no longer waits for a command in flight.
+func (l *Link) NoteAbandonedCommand() { l.abandonedAt = time.Now() }
 
 // IsCongested reports whether a new writer has to wait.
 func (l *Link) IsCongested() bool { return l.Backlog() >= backlogMax }

@@ -41,6 +41,8 @@ type Options struct {
 	OnSuspect func(*mux.Stream)    // is called for the streams of a silent link, at each heartbeat
 	// ServesWithout reports whether a shard has a leader at another address. It may block.
 	ServesWithout func(shard uint64, address string) bool
+	// OutlastsLeader keeps a silent link open despite such a leader, while all its clients wait.
+	OutlastsLeader bool
 
 	Go            func(func()) // starts a goroutine
 	Post          func(func()) // runs a function on the loop; any goroutine may call it
@@ -147,7 +149,7 @@ func (p *Pool) ping(l *Link) {
 			p.o.OnSuspect(s)
 		}
 		l.resumeWaiters()
-		if len(l.Streams()) > 0 {
+		if len(l.Streams()) > 0 && (!p.o.OutlastsLeader || l.abandonedAt.After(l.lastInputAt)) {
 			p.o.Go(func() { p.closeIfReplaced(l) })
 		}
 	}
