@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
@@ -109,7 +110,7 @@ func TestOnlyDamageStartsARepair(t *testing.T) {
 		wantRepair bool
 	}{{"yes", damage, true}, {"no", damage, false}, {"yes", syscall.ENOSPC, false}, {"yes", syscall.EACCES, false}} {
 		set, _ := talk.Configure(t, "--auto-repair", test.autoRepair)
-		srv := &Server{conf: set}
+		srv := &Server{conf: set, group: &members.Group{}}
 		err := srv.repairIfDamaged(dir, test.openErr)
 		if hasTried := err != test.openErr; hasTried != test.wantRepair {
 			t.Errorf("with auto-repair %s, %q becomes %q", test.autoRepair, test.openErr, err)
