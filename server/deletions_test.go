@@ -57,13 +57,13 @@ func TestOnlyACompleteDumpReplacesTheOldOne(t *testing.T) {
 	_, _ = rand.Read(value)                // never fails
 	c.Send("SET", "k", string(value))
 	c.Expect("+ OK")
+	c.Want("COPY k second", "(integer) 1") // for another step of the export
 	c.Want("CONFIG SET free-space-reserve 1000000gb", "OK")
 	if err := n.writeDump(); err == nil || dump() != saved {
 		t.Errorf("on a full disk writeDump = %v, and the old dump stays: %t", err, dump() == saved)
 	}
 
 	c.Want("CONFIG SET free-space-reserve 0", "OK")
-	c.Want("COPY k second", "(integer) 1")                     // for another step of the export
 	n.workerPool.OnHeavyWork = func(bool) { n.exports.stop() } // after the export has begun
 	if err := n.writeDump(); err == nil || dump() != saved {
 		t.Errorf("during a shutdown writeDump = %v, and the old dump stays: %t", err, dump() == saved)

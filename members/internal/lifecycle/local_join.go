@@ -52,8 +52,8 @@ func (s *Situation) joinNamesOwnGroup() bool {
 	}) != nil
 }
 
-// joinHasOwnMember reports whether an edited join still has a member of this node's group, which may be
-// silent. The other addresses may then be outdated, so even a majority of them means nothing.
+// joinHasOwnMember reports whether an edited join still has a member of this node's group, even a
+// silent member. The other addresses may then be outdated, so a majority of them means nothing.
 func (s *Situation) joinHasOwnMember() bool {
 	return !s.isCopy() && slices.ContainsFunc(s.Answers, func(a Answer) bool {
 		isSilentMember := a.State == "" && !a.IsRefusal && memberAt(s.Self.Members, a.Contact).ID != 0
