@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -250,6 +251,39 @@ func TestPausedLeaderPopsNoJobForAWorkerThatHasLeft(t *testing.T) {
 	leader.Resume()
 	r.untilContains(leader, "OK", "SET", "b", "2")
 	staying.Match("LLEN {b}jobs", "1")
+}
+
+func TestPushDoesNotOvertakeTheEndOfAWorker(t *testing.T) {
+	t.Parallel()
+	r, one, two := twoShards(t, append(oneServerArgs, "--write-timeout", "600000", "--io-threads", "1")...)
+	producer, reader := r.dial(one), r.dial(one)
+	for range 10 {
+		worker := r.dial(one)
+		id := worker.MustDo(t, "CLIENT", "ID").Int
+		worker.Send("BLPOP", "{b}jobs", "0")
+		r.untilContains(one, "blocked_clients:1", "INFO", "clients")
+		producer.Match("LLEN {b}jobs", "0")
+		two.Pause()
+		reader.Send("LLEN", "{b}other") // so the member reads this link first when it resumes
+		producer.Match("PING", "PONG", fmt.Sprint("CLIENT KILL ID ", id), "1")
+		producer.Send("RPUSH", "{b}jobs", "job")
+		r.expect(one, "PONG", "PING")
+		two.Resume()
+		producer.Match("", "1", "LPOP {b}jobs", "job")
+		reader.Match("", "0")
+	}
+}
+
+func TestWorkerKeepsItsLinksAtMaxclients(t *testing.T) {
+	t.Parallel()
+	r := form(t, 1, append(oneServerArgs, "--io-threads", "1")...)
+	one, two := r.Nodes[0], form(t, 1, oneServerArgs...).Nodes[0]
+	r.expect(one, "OK", "RAFT", "SHARD", "ADD", two.Addr())
+	r.moveTo(two, "3300")
+	operator, worker := r.dial(two), r.dial(one)
+	worker.Match("BLPOP b 0.5", "nil")
+	operator.Match("CONFIG SET maxclients 1", "OK")
+	worker.Match("SET b done", "OK")
 }
 
 func TestDeadShardFailsNoLaterWait(t *testing.T) {

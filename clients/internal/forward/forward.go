@@ -77,6 +77,9 @@ func (l *Links) to(t *slot.Table, shard uint64, pool *links.Pool) *links.Link {
 	case pool.Healthy(shard) == nil && l.Cluster.LacksLinks(shard):
 		return l.legacyTo(shard)
 	}
+	if pool == l.popPool { // the worker's other commands need a link, which maxclients may refuse later
+		l.pool.To(shard)
+	}
 	return pool.To(shard)
 }
 

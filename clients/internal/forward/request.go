@@ -240,7 +240,7 @@ func (r *Sender) endInput() {
 		if st.part != nil && !st.hasEnded {
 			st.hasEnded = true
 			st.mux.CloseWrite()
-			st.link.NoteAbandonedCommand()
+			st.noteAbandonedPart()
 		}
 	}
 }

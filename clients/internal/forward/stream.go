@@ -309,15 +309,22 @@ func (st *stream) abort(why error, mayBeApplied bool) {
 
 func (st *stream) close() {
 	if st.mux != nil {
-		if st.part != nil {
-			st.link.NoteAbandonedCommand()
-		}
 		st.mux.Close()
+		if st.part != nil {
+			st.noteAbandonedPart()
+		}
 		st.streamState = streamState{}
 	}
 	if st.sender.watcher == st {
 		st.sender.watcher = nil
 	}
+}
+
+// noteAbandonedPart follows the frame that ends the stream. If the part is a pop, no later push may
+// overtake that frame.
+func (st *stream) noteAbandonedPart() {
+	st.link.NoteAbandonedCommand()
+	st.sender.links.pool.Fence(st.link)
 }
 
 func (st *stream) unreachable(why error) []byte {

@@ -31,6 +31,9 @@ type Link struct {
 	abandonedAt time.Time
 	waiters     []func()
 
+	fences     []fence // that hold back this link's output, oldest first
+	fencedLink *Link   // whose fences may wait for this link; or nil
+
 	mu        sync.Mutex // innermost; guards unsent
 	unsent    []byte
 	hasUnsent chan struct{}
@@ -90,7 +93,7 @@ func Loopback(accept func(*mux.Stream) mux.Handler, scheduleFlush func(func())) 
 
 func (p *Pool) connect(shard uint64, address string, notBefore time.Time) *Link {
 	l := &Link{shard: shard, address: address, hasUnsent: make(chan struct{}, 1)}
-	flush := func() { l.Flush(l.send) }
+	flush := func() { l.Flush(l.sendAfterFences) }
 	l.OnOutput = func() { p.o.ScheduleFlush(flush) }
 	p.o.Go(func() {
 		time.Sleep(time.Until(notBefore))
@@ -120,6 +123,7 @@ func (p *Pool) run(l *Link) error {
 			if err := l.Feed(input); err != nil {
 				p.close(l, err)
 			}
+			l.liftFences()
 			l.resumeWaiters()
 		})
 	}

@@ -180,5 +180,6 @@ func (p *Pool) close(l *Link, why error) {
 		p.o.Go(l.closeConn) // with TLS it writes
 	}
 	l.Close(why)
+	l.liftFences()
 	l.resumeWaiters()
 }

@@ -54,6 +54,45 @@ func (s *shard) runFor(d time.Duration) {
 	}
 }
 
+func TestFenceHoldsBackOnlyLaterOutput(t *testing.T) {
+	post := func(f func()) { f() }
+	newLink := func() (*Link, *Pool) {
+		p := New(Options{Go: func(func()) {}, ScheduleFlush: func(func()) {}, Post: post})
+		p.linksByAddress["a"] = p.connect(1, "a", time.Time{})
+		return p.linksByAddress["a"], p
+	}
+	pops, popPool := newLink()
+	writes, pool := newLink()
+	pong := append([]byte{7}, make([]byte, 12)...)
+	want := func(sent string) {
+		t.Helper()
+		if string(writes.unsent) != sent {
+			t.Errorf("the link has sent %q, want %q", writes.unsent, sent)
+		}
+	}
+	answerPing := func() {
+		if err := pops.Feed(pong); err != nil {
+			t.Fatal(err)
+		}
+		pops.liftFences()
+	}
+	pops.Ping() // a heartbeat before the first fence
+	for _, output := range []string{"a", "b", "c", "d"} {
+		writes.sendAfterFences([]byte(output))
+		pool.Fence(pops)
+	}
+	for _, sent := range []string{"a", "ab", "abc"} {
+		answerPing()
+		want(sent)
+	}
+	popPool.close(pops, ErrSilent)
+	want("abcd")
+	pool.Fence(pops)
+	pool.Fence(writes)
+	writes.sendAfterFences([]byte("e"))
+	want("abcde")
+}
+
 func TestMembersFailAndReturn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &shard{addresses: []string{"a", "b"}, posted: make(chan func(), 100)}

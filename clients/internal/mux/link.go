@@ -62,6 +62,7 @@ type Link struct {
 	backlogBytes  int
 	unpingedBytes int   // the part of them after the last ping
 	bytesByPing   []int // the parts before each unanswered ping
+	answeredPings int
 
 	header      []byte // of the frame that is being received
 	payload     []byte // what has arrived of it, unless it is data
@@ -98,6 +99,15 @@ func (l *Link) Ping() {
 	l.writeFrame(framePing, 0, nil)
 	l.bytesByPing, l.unpingedBytes = append(l.bytesByPing, l.unpingedBytes), 0
 }
+
+// Mark sends a ping, and returns its number for HasPassed.
+func (l *Link) Mark() int {
+	l.Ping()
+	return l.answeredPings + len(l.bytesByPing)
+}
+
+// HasPassed reports whether the other end has read all frames before a mark, or the link is closed.
+func (l *Link) HasPassed(mark int) bool { return l.isClosed || l.answeredPings >= mark }
 
 // Backlog returns how much data of an opening end the other end is not known to have read.
 func (l *Link) Backlog() int { return l.backlogBytes }
@@ -178,6 +188,7 @@ func (l *Link) handle(kind frameKind, id uint64, payload []byte) error {
 		l.writeFrame(framePong, 0, nil)
 	case kind == framePong && len(l.bytesByPing) > 0:
 		l.backlogBytes, l.bytesByPing = l.backlogBytes-l.bytesByPing[0], l.bytesByPing[1:]
+		l.answeredPings++
 	case kind == frameGoodbye:
 		return ErrNotAccepted
 	case s == nil: // this end has closed it
