@@ -206,7 +206,7 @@ func (n *Node) Start(more ...string) error {
 // Kill is kill -9.
 func (n *Node) Kill() {
 	if n.Srv != nil {
-		n.Resume()
+		n.paused = false // Resume would let the process run once more
 		n.Srv.Kill()
 		n.Srv = nil
 	}
