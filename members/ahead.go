@@ -26,10 +26,13 @@ func MarkAhead(dir string) error {
 
 // confirmDiscard takes a local member's decision to delete its copy, and returns what the member
 // does.
-func (l *Lifecycle) confirmDiscard(d lifecycle.Decision) lifecycle.Decision {
-	err := l.checkDiscard(d.Via)
+func (l *Lifecycle) confirmDiscard(d lifecycle.Decision, self *lifecycle.Report) lifecycle.Decision {
+	err := l.checkDiscard(d.Via, self)
 	if err == errAhead {
 		d.Action, d.Reason = lifecycle.Restart, err.Error()
+		if !l.g.Running() { // its next decision sees the mark
+			d.Action = lifecycle.Wait
+		}
 		err = MarkAhead(l.g.DataDir)
 	}
 	if err != nil {
@@ -41,14 +44,19 @@ func (l *Lifecycle) confirmDiscard(d lifecycle.Decision) lifecycle.Decision {
 // checkDiscard returns nil if a local member may delete its copy to join the leader at a contact.
 // A leader that was rolled back to before this member joined sends it nothing, so Raft cannot
 // notice that case.
-func (l *Lifecycle) checkDiscard(contact string) error {
+func (l *Lifecycle) checkDiscard(contact string, self *lifecycle.Report) error {
 	g, leader := l.g, l.hellos[contact]
-	if !g.Running() || leader.GroupID != g.replica.Cluster() {
-		return l.commitThrough(contact, leader)
-	}
-	applied := g.replica.Applied()
-	if err := l.commitThrough(contact, leader); err != nil {
+	if err := l.commitThrough(contact, leader); err != nil || leader.GroupID != self.GroupID {
 		return err
+	}
+	var applied uint64
+	if g.Running() {
+		applied = g.replica.Applied()
+	} else if !self.Resumes { // a cache would delete its copy either way
+		applied = replica.ReadCommitIndex(filepath.Join(g.DataDir, datadir.Raft))
+	}
+	if applied == 0 {
+		return nil
 	}
 	// The leader has now applied every entry that its group had committed before.
 	now, err := g.requestHello(g.ctx, leader.member(leader.NodeID).ClientAddress, "RAFT", "HELLO")

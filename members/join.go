@@ -29,7 +29,6 @@ type JoinPlan struct {
 	Timing                RaftTiming        // for Raft
 	WantsToVote           bool              // this node wants to vote when it has caught up
 	IsLocal               bool              // this node is a local member, or joins as one
-	WasRemoved            bool              // this local member opens its files only to see whether they are ahead
 	IsInitialMember       bool              // this startup has formed the group together with the others of initial-cluster
 	KeepsSettings         bool              // it proposes no directive and no user: it has restarted itself, or is local
 
@@ -84,7 +83,6 @@ func (l *Lifecycle) find() (JoinPlan, error) {
 				"with an empty directory to join the other group", "address", d.IgnoredContact)
 		}
 		o.GroupID = self.GroupID
-		o.WasRemoved = d.WasRemoved
 		return o, nil
 	case lifecycle.Join:
 		h := l.hellos[d.Via]
@@ -185,9 +183,9 @@ func (l *Lifecycle) decideRole(id replica.Identity, file *membersFile) (isLocal 
 
 // awaitDecision returns the first decision that is not Wait. Until then it serves the client port.
 func (l *Lifecycle) awaitDecision(o *JoinPlan, self lifecycle.Report) (lifecycle.Decision, error) {
-	isAhead := self.State == lifecycle.Closed && datadir.IsAhead(l.g.DataDir, self.NodeID)
 	for isListening := false; ; {
 		before := l.last
+		isAhead := self.State == lifecycle.Closed && datadir.IsAhead(l.g.DataDir, self.NodeID)
 		d := l.decide(lifecycle.Situation{Self: self, IsAhead: isAhead})
 		if o.IsInitialMember = o.IsInitialMember || d.IsForming; d.Action != lifecycle.Wait {
 			return d, nil

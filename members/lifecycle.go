@@ -161,7 +161,7 @@ func (l *Lifecycle) decide(s lifecycle.Situation) lifecycle.Decision {
 	}
 	d, now := lifecycle.Decide(&s), time.Now()
 	if s.Self.IsLocal && d.Action == lifecycle.Discard && d.Via != "" {
-		d = l.confirmDiscard(d)
+		d = l.confirmDiscard(d, &s.Self)
 	}
 	if d.Action == lifecycle.Run {
 		l.setJoinStatus(d.JoinStatus)

@@ -57,10 +57,7 @@ func Repair(o Options) error {
 // auto-repair it first sets damaged files aside. The node then needs a new process, since the parts
 // of this one have seen the damaged state.
 func (srv *Server) repairIfDamaged(dir string, openErr error) error {
-	if !errors.Is(openErr, datadir.ErrDamaged) {
-		return openErr
-	}
-	if !srv.conf.Bool("auto-repair") && !srv.group.JoinPlan.WasRemoved { // a removed member needs a new copy anyway
+	if !errors.Is(openErr, datadir.ErrDamaged) || !srv.conf.Bool("auto-repair") {
 		return openErr
 	}
 	switch err := srv.awaitRepair(dir, datadir.DamageReason(openErr)); {

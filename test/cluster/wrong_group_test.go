@@ -77,16 +77,16 @@ func TestMembersNoticeRolledBackVoters(t *testing.T) {
 			local, stopped, learner := r.startLocal(), r.startLocal("--join", voter.Addr()), r.add()
 			r.must(learner.Start("--join-as", "learner", "--join", voter.Addr()))
 			rollBack := r.copyDisk(voter)
-			unknown := r.startLocal("--join", voter.Addr())
+			unknown, stoppedUnknown := r.startLocal("--join", voter.Addr()), r.startLocal("--join", voter.Addr())
 			c := r.dial(voter)
 			for range 200 {
 				c.Want("SET price lost", "OK")
 			}
-			r.must(errors.Join(r.SameState(), stopped.Stop(startMax)))
+			r.must(errors.Join(r.SameState(), stopped.Stop(startMax), stoppedUnknown.Stop(startMax)))
 			rollBack()
 			r.untilContains(voter, "OK", "SET", "price", "new")
-			r.must(stopped.Launch())
-			for _, n := range []*Node{local, stopped, learner, unknown} {
+			r.must(errors.Join(stopped.Launch(), stoppedUnknown.Launch()))
+			for _, n := range []*Node{local, stopped, learner, unknown, stoppedUnknown} {
 				if kind == "store" && n == learner {
 					r.expectIntactFiles(n)
 					continue
@@ -158,11 +158,20 @@ func TestRemovedLocalMemberOfAStoreJoinsDespiteDamage(t *testing.T) {
 	voter := r.Nodes[0]
 	r.expect(voter, "OK", "SET", "k", "v")
 	local := r.startLocal("--auto-repair", "no")
-	r.must(local.Stop(startMax))
-	r.awaitLocals(voter)
-	r.must(os.WriteFile(filepath.Join(local.Dir, "data", "CURRENT"), []byte("damaged"), 0o600))
-	r.must(local.Launch())
-	r.expectFirstValue(local, "k", "v")
+	for _, pattern := range []string{"data/CURRENT", "data/*/*.sst", "raft/node/*/log/*"} {
+		r.must(local.Stop(startMax))
+		r.awaitLocals(voter)
+		paths, _ := filepath.Glob(filepath.Join(local.Dir, pattern))
+		if len(paths) == 0 {
+			t.Fatalf("there is no %s", pattern)
+		}
+		for _, path := range paths {
+			text, err := os.ReadFile(path)
+			r.must(errors.Join(err, os.WriteFile(path, make([]byte, len(text)), 0o600)))
+		}
+		r.must(local.Launch())
+		r.expectFirstValue(local, "k", "v")
+	}
 }
 
 func TestLocalMemberOfAStoreFollowsItsJoinToAnotherShard(t *testing.T) {

@@ -54,7 +54,6 @@ type Decision struct {
 
 	JoinStatus     JoinStatus // of a local member, when it has carried out the action
 	IgnoredContact string     // of a local member: where its unchanged join leads to another group, or ""
-	WasRemoved     bool       // of a local member that opens its files: its leader does not list it
 
 	// The node reports these to the others.
 	Backs string   // the run ID of the node that may found or resume the group

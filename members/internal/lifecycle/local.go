@@ -92,8 +92,6 @@ func (s *Situation) decideLocalWith(leader *Answer) Decision {
 		d.Reason = "the group of " + leader.Contact + " has taken the place of its own"
 	case s.isCopy():
 		d.Reason = "its directory has not served at this address"
-	case s.Self.State == Closed && !s.Self.Resumes: // only the open log shows whether it is ahead
-		return Decision{Action: Run, WasRemoved: !slices.Contains(leader.Locals, s.Self.NodeID)}
 	case !slices.Contains(leader.Locals, s.Self.NodeID):
 		d.Reason = "its group has removed it"
 	default:

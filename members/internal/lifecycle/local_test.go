@@ -41,8 +41,7 @@ func TestLocalMemberDecisions(t *testing.T) {
 			s.Answers[i].Contact = s.Join[i]
 			counts[kind]++
 		}
-		// The copy of a store is opened first, since it may be ahead of the leader.
-		mayDiscardFor := map[string]bool{"removed": isCache || !isClosed || hasMoved, "resumed": true, "lists": hasMoved,
+		mayDiscardFor := map[string]bool{"removed": true, "resumed": true, "lists": hasMoved,
 			"cache": isCache && counts["cache"] > 1 && (hasMoved || counts["leaderless"] == 0)}
 		d, problem := Decide(&s), ""
 		switch {

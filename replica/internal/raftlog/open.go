@@ -49,6 +49,19 @@ func Open(o Options) (*Log, error) {
 	return l, nil
 }
 
+// ReadSummary returns what the log in a directory holds. Unlike Open, it changes no file.
+func ReadSummary(dir string, nodeID uint64) (Summary, error) {
+	l := &Log{fs: disk.OS{}, dir: dir, nodeID: nodeID, contents: contents{firstIndex: 1}}
+	r, err := l.list()
+	if err != nil {
+		return Summary{}, err
+	}
+	if _, err := r.read(); err != nil {
+		return Summary{}, err
+	}
+	return l.Summary(), nil
+}
+
 // setDefaultWriter sets the default DirectWriter, if this system has one.
 func (o *Options) setDefaultWriter() error {
 	if o.DirectWriter != nil {
