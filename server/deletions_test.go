@@ -139,8 +139,8 @@ func TestOldDumpDoesNotReplaceAStateWithoutItsLog(t *testing.T) {
 	requireNoError(t, n.Close())
 	log, away := filepath.Join(n.dir, datadir.Raft), filepath.Join(t.TempDir(), "log")
 	requireNoError(t, os.Rename(log, away))
-	for range 2 {
-		set, addr := talk.Configure(t, "--dir", n.dir)
+	for _, dump := range []string{"dump.rdb", "dump.rdb", "missing.rdb", "dump.rdb", "dump.rdb"} {
+		set, addr := talk.Configure(t, "--dir", n.dir, "--dbfilename", dump)
 		srv, err := Open(Options{Conf: set, Log: slog.New(slog.DiscardHandler)})
 		if err == nil {
 			defer srv.Close()
@@ -150,6 +150,19 @@ func TestOldDumpDoesNotReplaceAStateWithoutItsLog(t *testing.T) {
 	requireNoError(t, os.RemoveAll(log))
 	requireNoError(t, os.Rename(away, log))
 	startNode(t, "--dir", n.dir).dial(t).Want("GET k", `"new"`)
+}
+
+func TestDumpIsImportedAfterAFailedFirstStartup(t *testing.T) {
+	t.Parallel()
+	source, dir := startNode(t), t.TempDir()
+	source.dial(t).Match("SET k v", "OK", "SAVE", "OK")
+	set, _ := talk.Configure(t, "--dir", dir, "--raft-port", fmt.Sprint(source.port))
+	if srv, err := Open(Options{Conf: set, Log: slog.New(slog.DiscardHandler)}); err == nil {
+		srv.Close()
+		t.Fatal("the node starts on a port that is in use")
+	}
+	requireNoError(t, os.Rename(filepath.Join(source.dir, "dump.rdb"), filepath.Join(dir, "dump.rdb")))
+	startNode(t, "--dir", dir).dial(t).Want("GET k", `"v"`)
 }
 
 func TestMigrateDeletesOnlyKeysThatTheTargetHasAccepted(t *testing.T) {

@@ -4,6 +4,7 @@ package datadir
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -128,7 +129,8 @@ const RecoverMark = "recover\n"
 // BeginImport marks the directory as incomplete until EndImport, since only a part of the imported
 // data is stored there. The caller has found no completed startup in the log's identity file. But a
 // node that has lost that file looks the same. So BeginImport refuses a directory with a state, or
-// with a log that lacks the file, since UndoImport would delete them.
+// with a log that lacks the file, since UndoImport would delete them. Only the state of a failed
+// first startup may go: such a startup creates its log only next to an empty state.
 func BeginImport(dir string) error {
 	if err := checkLinks(dir); err != nil {
 		return err
@@ -138,7 +140,8 @@ func BeginImport(dir string) error {
 	if err := errors.Join(stateErr, logErr); err != nil {
 		return err
 	}
-	if len(state) > 0 || len(log) > 0 && !slices.Contains(log, "identity") {
+	newLogs, _ := fs.Glob(os.DirFS(filepath.Join(dir, Raft)), "node/*/log") // the pattern is valid
+	if len(state) > 0 && len(newLogs) == 0 || len(log) > 0 && !slices.Contains(log, "identity") {
 		return fmt.Errorf("data directory %s has files of an earlier startup but no complete Raft log, and an import of Redis' files "+
 			"would replace them: put the folder %s back; or, to import, move everything out of %[2]s and %s", dir, Raft, Data)
 	}
