@@ -3,8 +3,13 @@ package rdb
 // Compression takes most of the time of a save, even if it gains nothing, as with values that the
 // application has compressed or encrypted. So after a sample that has hardly shrunk, a Writer may
 // leave the next strings as they are. DUMP does not, since its bytes are compared with Redis'.
+//
+// A few long strings would fill a sample, and say nothing about the others. So each long string is
+// judged by a part of itself.
 const (
 	sampleBytes        = 256 << 10
+	longStringBytes    = 16 << 10
+	probeBytes         = 4 << 10
 	sampleGainDivisor  = 16 // a sample must shrink by 1/16
 	skippedBytesPerRun = 15 * sampleBytes
 )
@@ -18,6 +23,12 @@ type compressionSampler struct{ triedBytes, gainedBytes, bytesToSkip int }
 // compress returns nil if s is to be written as it is.
 func (c *compressionSampler) compress(lzf *lzfCompressor, s []byte) []byte {
 	if c == nil {
+		return lzf.compress(s)
+	}
+	if len(s) >= longStringBytes {
+		if lzf.compress(s[len(s)/2:][:probeBytes]) == nil {
+			return nil
+		}
 		return lzf.compress(s)
 	}
 	if c.bytesToSkip >= len(s) {
