@@ -12,13 +12,15 @@ import (
 func TestImageShellRunsScriptsForDebianAndAlpine(t *testing.T) {
 	dash := need.Program(t, "dash")
 	for script, want := range map[string]string{
-		`UID=999; echo $UID redis-server`:                             "999 redis-server\n",
-		`echo "a\u0041" redis-server`:                                 "a\\u0041 redis-server\n",
-		`echo "a\nb" {c,d} redis-server`:                              "a\nb {c,d} redis-server\n",
-		`export $(echo UID)=9; echo $UID redis-server`:                "9 redis-server\n",
-		`printf %s=9 UID | { . /dev/stdin; echo $UID redis-server; }`: "9 redis-server\n",
-		`echo -e "a\nb"`:                                              "a\nb\n",
-		`set -o pipefail; false | true || echo failed`:                "failed\n",
+		`UID=999; echo $UID redis-server`:                                    "999 redis-server\n",
+		`echo "a\u0041" redis-server`:                                        "a\\u0041 redis-server\n",
+		`echo "a\nb" {c,d} redis-server`:                                     "a\nb {c,d} redis-server\n",
+		`export $(echo UID)=9; echo $UID redis-server`:                       "9 redis-server\n",
+		`printf %s=9 UID | { . /dev/stdin; echo $UID redis-server; }`:        "9 redis-server\n",
+		`echo -e a; eval "$(echo EUID)=9"; UID=8; echo $UID $EUID`:           "a\n8 9\n",
+		`set -o pipefail; echo ${UID-unset}; sh -c 'echo ${BASH_ENV-unset}'`: "unset\nunset\n",
+		`echo -e "a\nb"`: "a\nb\n",
+		`set -o pipefail; false | true || echo failed`: "failed\n",
 	} {
 		file := filepath.Join(t.TempDir(), "start")
 		if err := os.WriteFile(file, []byte(script), 0o600); err != nil {
