@@ -11,9 +11,12 @@ import (
 // smallDiskBytes is the size from which the usual defaults leave most of a disk to the data.
 const smallDiskBytes = 4 << 30
 
-// tightBytes is the space below which a node gives up what others may need: history, if the free
-// space is that low, and the log for lagging members, if the whole disk is that small.
-const tightBytes = 512 << 20
+// shortLogDiskBytes is the size up to which a disk does not keep the usual log for lagging members.
+const shortLogDiskBytes = 512 << 20
+
+// usualReserveBytes is the default of free-space-reserve. Where that would refuse writes, a small
+// disk gives up history instead.
+const usualReserveBytes = 256 << 20
 
 // SmallDisk has the sizes for fit-small-disk. They are all 0 if the usual ones apply.
 type SmallDisk struct {
@@ -32,7 +35,7 @@ func FitSmallDisk(set *conf.Set) SmallDisk {
 		return SmallDisk{}
 	}
 	small := smallDiskOf(totalBytes(&st))
-	if small != (SmallDisk{}) {
+	if small != (SmallDisk{}) && !set.Given("free-space-reserve") { // or the operator has planned for the ballast
 		set.SetDefault("free-space-reserve", strconv.FormatInt(small.reserveBytes, 10))
 		set.SetDefault("ballast-size", strconv.FormatInt(small.ballastBytes, 10))
 	}
@@ -42,7 +45,7 @@ func FitSmallDisk(set *conf.Set) SmallDisk {
 // HistoryBytesMax limits the history that no reader needs, unless it is 0. It does not become the
 // default of history-max-bytes, on which all members must agree.
 func (s SmallDisk) HistoryBytesMax(set *conf.Set, freeBytes int64) int64 {
-	if freeBytes > tightBytes || set.Given("history-max-bytes") || !set.View().IsDefault("history-max-bytes") {
+	if freeBytes > usualReserveBytes || set.Given("history-max-bytes") || !set.View().IsDefault("history-max-bytes") {
 		return 0
 	}
 	return s.historyBytes
@@ -55,8 +58,8 @@ func smallDiskOf(total int64) SmallDisk {
 	}
 	small := SmallDisk{historyBytes: max(total/16, (total-1<<30)/3),
 		GarbageMarginBytes: min(total/2, 128<<20),
-		reserveBytes:       min(max(total/8, StartupBytes), 256<<20)}
-	if total <= tightBytes {
+		reserveBytes:       min(max(total/8, StartupBytes), usualReserveBytes/2)}
+	if total <= shortLogDiskBytes {
 		small.LogBytes = uint64(total / 32)
 	}
 	if total >= 10*StartupBytes { // a smaller ballast would not be enough for a startup
