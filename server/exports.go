@@ -257,6 +257,7 @@ const omittedNamesMax = 100
 // write writes all data as of one revision to a file.
 func (e *rdbExport) write(srv *Server, to *exportWriter, o keyspace.ExportOptions) error {
 	to.appliedBytes = srv.replica.AppliedBytes()
+	to.expectedBytes = srv.redisFiles.estimateDumpBytes()
 	memory, _ := srv.memory.used()
 	now, used := time.Now().Unix(), memory.TotalBytes
 	o.AuxFields = func(rev uint64) []string {
@@ -300,6 +301,9 @@ type exportWriter struct {
 	writtenBytes  int64
 	unsyncedBytes int    // bytes written since the last sync
 	appliedBytes  uint64 // Replica.AppliedBytes when the export began
+
+	expectedBytes   int64 // of each file; 0 if that is not known
+	borrowableBytes int64 // of the reserve
 }
 
 func (w *exportWriter) Write(b []byte) (int, error) {
@@ -334,14 +338,11 @@ func (w *exportWriter) checkSpace() error {
 	} else if w.srv.writer.Evicts() && w.srv.replica.AppliedBytes()-w.appliedBytes > busyCacheBytes {
 		margin = busyCacheFreeBytesMin
 	}
-	missing := w.srv.diskSpace.ReserveBytes() + margin - free
-	if w.trigger == redisfiles.ByShutdown {
-		missing -= w.srv.redisFiles.borrowableBytes()
-	}
+	missing := w.srv.diskSpace.ReserveBytes() - w.borrowableBytes + margin - free
 	// A client's copy matters more than an automatic dump. A save of two files tries one file next.
 	isRequested := w.trigger == 0 || w.trigger == redisfiles.ByClient
 	if missing > 0 && isRequested && len(w.files) == 1 {
-		missing -= w.srv.redisFiles.release(missing)
+		missing -= w.srv.redisFiles.releaseForExport(missing, w.expectedBytes-w.writtenBytes)
 	}
 	if missing > 0 {
 		return errExportSpace

@@ -14,6 +14,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/rdb"
 )
 
 // This file finds Redis' files, and identifies their contents.
@@ -66,9 +67,19 @@ func (s settings) isAOFInUse() bool {
 	return slices.ContainsFunc(s.names(), isInUse) && !hasWriter(s.path(runningRecord))
 }
 
-// dumpStamp changes when the dump is written or replaced, even with the same content.
-func (s settings) dumpStamp() string {
-	info, err := os.Stat(s.path(s.dumpName))
+// fileStamps change when a file is written or replaced, even with the same content.
+type fileStamps struct {
+	Dump string `json:"dump"`
+	AOF  string `json:"aof"`
+}
+
+func (s settings) stamps() fileStamps {
+	return fileStamps{Dump: s.stamp(s.dumpName), AOF: s.stamp(s.manifestName()) + s.stamp(s.aofName)}
+}
+
+// stamp returns "" for a missing file.
+func (s settings) stamp(name string) string {
+	info, err := os.Stat(s.path(name))
 	if err != nil {
 		return ""
 	}
@@ -138,6 +149,21 @@ func rdbFingerprint(file io.ReaderAt, size int64) (sum string, ok bool) {
 		return "", false
 	}
 	return fmt.Sprintf("%d/%x", size, tail[1:]), true
+}
+
+// isWrittenByRedoubt looks at the auxiliary fields with which an RDB file begins.
+func isWrittenByRedoubt(path string) (found bool) {
+	const headBytes = 1024
+	file, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	_ = rdb.ReadFile(io.LimitReader(file, headBytes), rdb.Visitor{Aux: func(name, _ []byte) error { // fails at that limit
+		found = found || string(name) == "redoubt-revision"
+		return nil
+	}})
+	return found
 }
 
 // quoteInManifest leaves usual names as they are, for scripts that read the manifest.

@@ -455,6 +455,35 @@ func TestRestoreOfTheLatestDump(t *testing.T) {
 	}
 }
 
+func TestRestoreOfTheLatestDumpAfterAKill(t *testing.T) {
+	for copied, want := range map[string]string{"dump.rdb": "", "dump.rdb " + manifest: "revision 1", "": "revision 1"} {
+		for restarts := range 2 {
+			n := newNode(t, "--save --appendonly yes")
+			n.start()
+			n.must(n.Save())
+			n.position.Revision++
+			n.must(n.RewriteAOF())
+			for range restarts {
+				n.start()
+			}
+			for name := range strings.FieldsSeq(copied) {
+				n.put("copy", n.read(name))
+				n.must(os.Rename(filepath.Join(n.root, "copy"), filepath.Join(n.root, name)))
+			}
+			n.put(importMarker, "")
+			n.must(n.tryOpen())
+			n.want(fmt.Sprintf("the AOF to import after a copy of %q", copied), n.readAOF("."), want)
+		}
+	}
+}
+
+func TestEmptyDumpNameFailsNoStop(t *testing.T) {
+	n := newNode(t, "")
+	n.flags = []string{"--dbfilename", ""}
+	n.start()
+	n.must(n.Stop(StopDefault))
+}
+
 func TestSeedNextToAnAOFRefusesNoStartup(t *testing.T) {
 	n := newNode(t, "--appendonly yes")
 	for range 3 {

@@ -1,6 +1,7 @@
 package redisfiles
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"os"
@@ -25,18 +26,22 @@ type record struct {
 	Own []fileVersion `json:"own"`
 	// Inherited are the files that were there when the node began with its present data.
 	Inherited []fileVersion `json:"inherited"`
-	// Seed is the fingerprint of the dump at the first startup.
+	// Seed is the fingerprint of the dump at the first startup with keep-redis-files.
 	Seed string `json:"seed"`
-	// IsSeedImported says that the node has imported all of that dump.
-	IsSeedImported bool `json:"seed_imported"`
+	// IsSeedRedundant says that the node has imported all of that dump, or has written it itself.
+	IsSeedRedundant bool `json:"seed_redundant"`
 	// ImportedDump is the name under which such a dump was set aside, or "".
 	ImportedDump string `json:"imported_dump"`
 	// AutomaticDump is the fingerprint of the last dump, if Release may delete it: see noteDump.
 	AutomaticDump string `json:"automatic_dump"`
 	// RequestedBytes is the size of the last dump that a client has asked for.
 	RequestedBytes int64 `json:"requested_bytes"`
-	// OutdatedStamp is the dumpStamp of a dump that lacked changes at the clean stop.
-	OutdatedStamp string `json:"outdated_stamp"`
+	// Outdated has the stamps of the files if the dump lacks changes that the AOF has, or that the
+	// node had at its clean stop. Otherwise it is zero.
+	Outdated fileStamps `json:"outdated"`
+
+	// DumpShare is the size of the last RDB file as a share of Position.DataBytes.
+	DumpShare float64 `json:"dump_share"`
 
 	Saved     Position  `json:"saved"` // the files have at least this state
 	SavedAt   time.Time `json:"saved_at"`
@@ -92,6 +97,19 @@ func (r *record) noteMissing(s settings) {
 	}
 }
 
+// noteOutdatedDump keeps the dump's earlier stamp, since the dump may have been restored already.
+func (r *record) noteOutdatedDump(s settings) {
+	now := s.stamps()
+	r.Outdated = fileStamps{Dump: cmp.Or(r.Outdated.Dump, now.Dump), AOF: now.AOF}
+}
+
+// isDumpRestored reports whether an outdated dump was replaced, if only by a copy of itself. If the
+// AOF was replaced too, somebody has copied the whole volume.
+func (r *record) isDumpRestored(s settings) bool {
+	now := s.stamps()
+	return r.Outdated.Dump != "" && r.Outdated.Dump != now.Dump && (r.Outdated.AOF == now.AOF || now.AOF == "")
+}
+
 // isOwn reports whether a file may be deleted.
 func (k *Keeper) isOwn(f fileVersion) bool {
 	export := k.lastExport.Load()
@@ -115,7 +133,7 @@ func (k *Keeper) recordStop(s settings, position Position) {
 		return
 	}
 	if k.record.unsavedChanges(position, s.withDump()) > 0 {
-		k.record.OutdatedStamp = s.dumpStamp()
+		k.record.noteOutdatedDump(s)
 	}
 	files := s.withDump().scan()
 	if len(k.changedAmong(files)) > 0 || slices.ContainsFunc(files, func(f fileVersion) bool { return f.Fingerprint == unreadableFile }) {

@@ -14,8 +14,8 @@ import (
 // files that it has written without a client's request. Its own files have all data, and save
 // points stopped long before the disk was full.
 //
-// It also deletes a dump that it has imported completely and set aside, once a client has asked to
-// replace that dump.
+// It also deletes its first dump, which it has set aside, once a client has asked to replace that
+// dump. The node must have imported all of that dump, or have written it without keep-redis-files.
 //
 // The manifest of the AOF stays. Redis then refuses to start, instead of starting empty.
 
@@ -29,6 +29,8 @@ type releasableFiles struct {
 	own      []fileVersion
 	imported fileVersion
 	names    []string // the files that Release may delete
+
+	dumpShare float64 // see record
 }
 
 // OnGroupOpened lets Release act before Start, since a member may need the space to catch up.
@@ -46,11 +48,11 @@ func (k *Keeper) Release(bytesMin int64) int64 {
 	r := &k.releasable
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.bytes() < bytesMin { // before any file is read
+	if r.bytes(r.names) < bytesMin { // before any file is read
 		return 0
 	}
 	r.names = slices.DeleteFunc(r.names, r.isNeededByOthers)
-	before := r.bytes()
+	before := r.bytes(r.names)
 	if before < bytesMin {
 		return 0
 	}
@@ -60,27 +62,44 @@ func (k *Keeper) Release(bytesMin int64) int64 {
 			k.log.Warn("Deleted a copy of the data, because its disk space is needed", "file", path)
 			k.wasReleased.CompareAndSwap(false, name != r.imported.Name)
 		}
+		if name == r.imported.Name {
+			_ = os.Remove(filepath.Dir(path)) // fails if the folder has other files
+		}
 	}
-	return before - r.bytes()
+	return before - r.bytes(r.names)
 }
 
-// OwnDumpBytes returns the size of the dump if the next save deletes it, and otherwise 0. Any
+// EstimateDumpBytes returns the likely size of a dump of so much data, or 0 before the first save.
+// Any goroutine may call it.
+func (k *Keeper) EstimateDumpBytes(dataBytes int64) int64 {
+	r := &k.releasable
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return int64(r.dumpShare * float64(dataBytes))
+}
+
+// OwnDumpBytes returns the size of the dump if the next save frees that space, and otherwise 0. Any
 // goroutine may call it.
 func (k *Keeper) OwnDumpBytes() int64 {
 	r := &k.releasable
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	info, err := os.Stat(r.settings.path(r.settings.dumpName))
-	if err != nil || !slices.ContainsFunc(r.own, func(f fileVersion) bool { return f.Name == r.settings.dumpName }) {
+	s := r.settings
+	info, err := os.Stat(s.path(s.dumpName))
+	if err != nil || !slices.Contains(r.own, fileVersion{s.dumpName, fingerprint(s.path(s.dumpName))}) {
 		return 0
 	}
-	return info.Size()
+	names := []string{s.dumpName}
+	if i := slices.IndexFunc(r.own, func(f fileVersion) bool { return s.isBase(f.Name) }); i >= 0 && s.writesAOF {
+		names = append(names, r.own[i].Name) // it may be a link to the dump
+	}
+	return min(info.Size(), r.bytes(names))
 }
 
 // bytes returns the space that a deletion would free. A file with a link elsewhere frees none.
-func (r *releasableFiles) bytes() (sum int64) {
+func (r *releasableFiles) bytes(names []string) (sum int64) {
 	linksByInode := map[uint64]uint64{}
-	for _, name := range r.names {
+	for _, name := range names {
 		info, err := os.Lstat(r.settings.path(name))
 		if err != nil {
 			continue
@@ -123,6 +142,12 @@ func (r *record) noteDump(s settings) {
 	}
 }
 
+func (r *record) noteSize(rdbPath string, position Position) {
+	if info, err := os.Stat(rdbPath); err == nil && position.DataBytes > 0 {
+		r.DumpShare = float64(info.Size()) / float64(position.DataBytes)
+	}
+}
+
 // allowRelease needs mu.
 func (k *Keeper) allowRelease(s settings) {
 	var names []string
@@ -144,6 +169,7 @@ func (k *Keeper) allowRelease(s settings) {
 	r.own = slices.Clone(k.record.Own)
 	r.imported = fileVersion{k.record.ImportedDump, k.record.Seed}
 	r.names = slices.Compact(names)
+	r.dumpShare = k.record.DumpShare
 }
 
 // forbid protects the files while a save renames new files to their names.

@@ -1,12 +1,15 @@
 package redisfiles
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/redoubt-db/redoubt/rdb"
 )
 
 func TestReleaseDeletesOnlyAutomaticCopies(t *testing.T) {
@@ -109,4 +112,32 @@ func TestImportedDumpIsReleasedOnlyIfItIsReplacedInFull(t *testing.T) {
 		n.Release(1)
 		n.want(fmt.Sprintf("deleted with %q", obstacle), n.read(aside) == "missing", obstacle == "")
 	}
+}
+
+func TestDumpFromBeforeTheDirectiveIsReleasedOnlyIfRedoubtHasWrittenIt(t *testing.T) {
+	for field, isReleased := range map[string]bool{"redoubt-revision": true, "redis-ver": false} {
+		var dump bytes.Buffer
+		n := newNode(t, "")
+		n.must(rdb.NewWriter(&dump, rdb.VersionFields, field, "7").Close())
+		n.put("dump.rdb", dump.String(), "raft/log", "", "data/store", "")
+		n.start()
+		n.must(n.Save())
+		n.wantAside(dump.String())
+		n.Release(1)
+		n.want("the folder is deleted after "+field, len(n.glob(asidePrefix+"*")) == 0, isReleased)
+	}
+}
+
+func TestOnlyAnOwnDumpWithoutOtherLinksFreesSpace(t *testing.T) {
+	const fileBytes = int64(len("revision 0"))
+	n := newNode(t, "--appendonly yes")
+	n.start()
+	n.isDiskLow = true
+	n.must(n.Save())
+	n.want("as a link to the base", n.OwnDumpBytes(), fileBytes)
+	n.must(os.Link(filepath.Join(n.root, "dump.rdb"), filepath.Join(n.root, "monday.rdb")))
+	n.want("with the link of a backup job", n.OwnDumpBytes(), int64(0))
+	n.must(n.Save())
+	n.put("dump.rdb", "revision 9")
+	n.want("with another content", n.OwnDumpBytes(), int64(0))
 }

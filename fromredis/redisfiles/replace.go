@@ -82,7 +82,7 @@ func (k *Keeper) writeFiles(s settings, by Trigger) error {
 	old := s.scan()
 	steps := []func() error{
 		func() error { return k.setAside(s, old) },
-		func() error { return k.recordNew(files) },
+		func() error { return k.recordNew(s, files) },
 	}
 	for _, f := range files {
 		steps = append(steps, func() error { return rename(f.temp.Name(), s.path(f.name)) })
@@ -98,6 +98,10 @@ func (k *Keeper) writeFiles(s settings, by Trigger) error {
 	k.wasReleased.Store(false)
 	k.record.Caveat = caveat
 	k.record.noteDump(s)
+	if !s.writesDump {
+		k.record.noteOutdatedDump(s)
+	}
+	k.record.noteSize(s.path(files[0].name), position)
 	k.forget(old, len(files))
 	k.changed = k.changedAmong(s.withDump().scan())
 	k.record.markSaved(position, s, time.Now())
@@ -217,9 +221,9 @@ func (k *Keeper) setAside(s settings, old []fileVersion) error {
 			return fmt.Errorf("cannot set %q aside: %w", s.path(f.Name), err)
 		}
 	}
-	if k.record.IsSeedImported && slices.Contains(files, fileVersion{s.dumpName, k.record.Seed}) {
+	if k.record.IsSeedRedundant && slices.Contains(files, fileVersion{s.dumpName, k.record.Seed}) {
 		k.record.ImportedDump = filepath.Join(folder, s.dumpName)
-		k.record.IsSeedImported = false // a later copy is an operator's restore
+		k.record.IsSeedRedundant = false // a later copy is an operator's restore
 	}
 	if len(k.changedAmong(files)) > 0 {
 		k.record.UnservedIn = folder
@@ -263,7 +267,10 @@ func preserve(s settings, f fileVersion, folder string) error {
 }
 
 // recordNew also drops the files that failed saves have recorded, and never renamed.
-func (k *Keeper) recordNew(files []*newFile) error {
+func (k *Keeper) recordNew(s settings, files []*newFile) error {
+	if s.writesDump { // after a crash, the new dump must not look like a restored one
+		k.record.Outdated = fileStamps{}
+	}
 	k.record.Own = slices.DeleteFunc(k.record.Own, func(f fileVersion) bool {
 		return fingerprint(filepath.Join(k.dir, f.Name)) != f.Fingerprint
 	})

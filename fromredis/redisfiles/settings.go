@@ -47,10 +47,10 @@ func settingsOf(set *conf.Set) settings {
 	view := set.View()
 	s := settings{dir: view.String("dir"), dumpName: view.String("dbfilename"), aofName: view.String("appendfilename"),
 		aofDir: view.String("appenddirname"), points: parsePoints(view.List("save"))}
-	s.writesDump = len(s.points) > 0
+	s.writesDump = len(s.points) > 0 && s.dumpName != ""
 	// Redis may have got appendonly on its command line, and may get it there again.
 	s.writesAOF = view.Bool("appendonly") || !set.Given("appendonly") && s.hasAOF()
-	if s.writesAOF && !s.writesDump {
+	if s.writesAOF && len(s.points) == 0 {
 		s.points = parsePoints(strings.Fields(conf.RedisSavePoints))
 	}
 	return s

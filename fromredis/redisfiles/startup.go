@@ -38,9 +38,9 @@ func (k *Keeper) open() error {
 	var recordName string
 	k.record, recordName = readRecord(k.dir)
 	refuses := recordName == stoppedRecord && k.isSingle && k.hasNewContent(s)
-	// A restore of the latest dump shows only in its stamp. So does a copy of the whole volume,
-	// which is why that is no reason to refuse.
-	if r := &k.record; r.OutdatedStamp != "" && r.OutdatedStamp != s.dumpStamp() {
+	// A restore of the latest dump shows only in its stamp. Without an AOF, a copy of the whole
+	// volume looks the same, which is why that is no reason to refuse.
+	if r := &k.record; r.isDumpRestored(s) {
 		r.Own = slices.DeleteFunc(r.Own, func(f fileVersion) bool { return f.Name == s.dumpName })
 	}
 	if err := k.prepareImport(s); err != nil {
@@ -159,16 +159,22 @@ func (k *Keeper) begin(node Node, imported Import) {
 	s, r := settingsOf(k.conf), &k.record
 	position, _ := node.Position()
 	hasRecord := r.Saved.GroupID == position.GroupID
+	isUpgrade := r.Saved.GroupID == 0 && !k.isNewNode
 	if !hasRecord { // the files of an earlier group may be all that is left of it
 		*r = record{Inherited: slices.Concat(r.Inherited, r.Own), Saved: position, SavedAt: time.Now(), HasSkipped: imported.HasSkipped}
 	}
-	r.OutdatedStamp = ""
+	if isUpgrade && isWrittenByRedoubt(s.path(s.dumpName)) { // without the directive, SAVE would replace it
+		r.Seed, r.IsSeedRedundant = fingerprint(s.path(s.dumpName)), true
+	}
+	if r.Outdated.Dump != "" {
+		r.Outdated = s.stamps()
+	}
 	if (k.isNewNode || imported.Path != "") && !hasRecord {
 		k.changed = nil
 		r.Inherited, r.Seed = s.withDump().scan(), fingerprint(s.path(s.dumpName))
 		s.writesDump = imported.Path == s.path(s.dumpName)
 		s.writesAOF = imported.Path == s.path(s.aofRoot())
-		r.IsSeedImported = s.writesDump && !imported.HasSkipped
+		r.IsSeedRedundant = s.writesDump && !imported.HasSkipped
 		r.markSaved(position, s, time.Now())
 	} else {
 		r.Saved.ChangeCount = position.ChangeCount

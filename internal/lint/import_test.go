@@ -106,7 +106,7 @@ var mayImport = map[string]string{
 
 	"fromredis":                    "commit members sm command keyspace mvcc conf conf/tlsconf resp internal/client internal/datadir",
 	"fromredis/redisdir":           "rdb resp/words",
-	"fromredis/redisfiles":         "conf fromredis/redisdir internal/datadir",
+	"fromredis/redisfiles":         "conf fromredis/redisdir internal/datadir rdb",
 	"fromredis/internal/redisrepl": "fromredis/redisdir resp",
 
 	// The connections, which know nothing of package server.

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // In each case, the request fits on the disk only without the dump that the last stop has written.
@@ -34,6 +35,24 @@ func TestAutomaticDumpRefusesNoRequest(t *testing.T) {
 				c.must(c.subject.Stop(waitMax))
 			}
 		})
+	}
+}
+
+func TestSaveThatCannotFitDeletesNoDump(t *testing.T) {
+	c := newCache(t, 1, 1)
+	c.subject = c.addNode()
+	c.subject.Args = []string{"--keep-redis-files", "yes", "--maxmemory", "0", "--maxmemory-policy", "noeviction"}
+	c.subject.MustStart(t)
+	c.connect(c.subject)
+	c.write(24)
+	c.must(c.subject.Stop(waitMax))
+	c.subject.MustStart(t)
+	c.connect(c.subject)
+	c.write(64)
+	c.occupy("other", 256<<20+24<<20)
+	_, err := wire.MustDial(t, c.subject.Addr()).Do("SAVE")
+	if err != nil && countInLog(c.subject, "Deleted a copy") > 0 {
+		t.Errorf("SAVE has deleted the dump, and has failed: %v", err)
 	}
 }
 
