@@ -216,6 +216,7 @@ func TestWorkersOutlastAPausedLeader(t *testing.T) {
 	entry, r := shardOfThree(t, append(oneServerArgs, "--write-timeout", "600000", "--io-threads", "1")...)
 	r.awaitSplit()
 	worker, writer := r.dial(entry), r.dial(entry)
+	worker.Match("BRPOP {b}none 1", "nil") // a busy host takes its time to connect the links
 	worker.Send("BRPOP", "{b}jobs", "0")
 	r.untilContains(entry, "blocked_clients:1", "INFO", "clients")
 	leader, err := r.Leader()

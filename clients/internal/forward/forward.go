@@ -64,23 +64,52 @@ func NewLinks(env Env) *Links {
 		Go:        env.Cluster.Go, Post: env.Post, ScheduleFlush: l.ScheduleFlush,
 	}
 	l.pool = links.New(o)
-	o.OutlastsLeader = true
+	o.OutlastsLeader, o.Addresses = true, l.healthyAddress
 	l.popPool = links.New(o)
 	return l
 }
 
+// healthyAddress lets the link for pops follow the ordinary link. It connects second, so that it
+// does not take the last connection that maxclients allows.
+func (l *Links) healthyAddress(shard uint64) []string {
+	if link := l.pool.Healthy(shard); link != nil {
+		return []string{link.Address()}
+	}
+	return nil
+}
+
+// popLink returns nil unless both links to a shard work, and lead to the same member.
+func (l *Links) popLink(shard uint64) *links.Link {
+	ordinary, link := l.pool.Healthy(shard), l.popPool.Healthy(shard)
+	if ordinary == nil || link == nil || link.Address() != ordinary.Address() {
+		return nil
+	}
+	return link
+}
+
+// connectForPops opens the next link that a pop lacks, and reports whether that is worth a wait.
+func (l *Links) connectForPops(t *slot.Table, shard uint64) bool {
+	switch {
+	case shard == t.Self || l.popLink(shard) != nil:
+		return false
+	case l.pool.Healthy(shard) == nil:
+		return !l.Cluster.LacksLinks(shard) && l.pool.IsAboutToConnect(shard)
+	}
+	if old := l.popPool.Healthy(shard); old != nil {
+		l.popPool.Avoid(old)
+	}
+	return l.popPool.IsAboutToConnect(shard)
+}
+
 // to returns nil if the shard has no members.
-func (l *Links) to(t *slot.Table, shard uint64, pool *links.Pool) *links.Link {
+func (l *Links) to(t *slot.Table, shard uint64) *links.Link {
 	switch {
 	case shard == t.Self:
 		return l.loopback
-	case pool.Healthy(shard) == nil && l.Cluster.LacksLinks(shard):
+	case l.pool.Healthy(shard) == nil && l.Cluster.LacksLinks(shard):
 		return l.legacyTo(shard)
 	}
-	if pool == l.popPool { // the worker's other commands need a link, which maxclients may refuse later
-		l.pool.To(shard)
-	}
-	return pool.To(shard)
+	return l.pool.To(shard)
 }
 
 // ScheduleFlush makes the next Flush call a function.

@@ -62,17 +62,11 @@ func (r *Sender) Do(q *Request) {
 	r.send()
 }
 
-// poolFor returns the pool for the current round: see Links.popPool.
-func (r *Sender) poolFor(shard uint64) *links.Pool {
-	l := r.links
+// prefersPopLink reports whether the current round is for Links.popPool.
+func (r *Sender) prefersPopLink() bool {
 	isPop := r.wait() != nil && r.request.Commands[0].Spec.Write != nil
 	staysOnItsLink := r.tracking.isOn || r.mode.IsStale // so its later writes would use the link too
-	// A member at maxclients refuses the second link.
-	isRefused := r.firstRefusalAt != 0 && l.popPool.Healthy(shard) == nil && l.pool.Healthy(shard) != nil
-	if isPop && !staysOnItsLink && !isRefused {
-		return l.popPool
-	}
-	return l.pool
+	return isPop && !staysOnItsLink
 }
 
 // expire ends the parts of a request that are in flight. The next attempt then gives up. It spares
@@ -148,6 +142,8 @@ func (r *Sender) prepareAttempt() bool {
 	case w.hasWaited() && q.Commands[0].Spec.Write != nil && r.links.Cluster.LacksLeader(r.owners.Table, r.owner(q.Slot)):
 		r.firstRefusalAt = 0
 		r.retryAfter(retryDelayMax)
+	case r.prefersPopLink() && r.links.connectForPops(r.owners.Table, r.owner(q.Slot)):
+		r.retryAfter(connectPollInterval)
 	default:
 		r.round.Reset()
 		r.addRequest([]router.Command{w.nextAttempt(q.Commands[0])})

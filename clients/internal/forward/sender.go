@@ -12,6 +12,8 @@ import (
 
 const (
 	retryDelayMax = 50 * time.Millisecond
+	// connectPollInterval is the pause of a pop while its links connect.
+	connectPollInterval = 2 * time.Millisecond
 	// roundMemoryUnit keeps short rounds from changing the client's memory, which takes a lock.
 	roundMemoryUnit    = 16 << 10
 	spareRoundBytesMax = 1 << 20 // a larger round is not used again

@@ -143,7 +143,12 @@ func (st *stream) chooseLink(t *slot.Table) *links.Link {
 	if st.isTracking || st.sender.watcher == st && !st.link.IsSuspect() || st.caller.isStale && st.sender.mode.IsStale {
 		return st.link
 	}
-	return st.sender.links.to(t, st.shard, st.sender.poolFor(st.shard))
+	if st.sender.prefersPopLink() {
+		if link := st.sender.links.popLink(st.shard); link != nil {
+			return link
+		}
+	}
+	return st.sender.links.to(t, st.shard)
 }
 
 // sendHeader opens the stream if necessary, and brings its proxy up to date.

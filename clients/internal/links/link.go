@@ -27,6 +27,7 @@ type Link struct {
 	isConnected bool
 	closeConn   func()
 	silence     time.Duration // counted in heartbeats, since this process may have been frozen itself
+	createdAt   time.Time
 	lastInputAt time.Time
 	abandonedAt time.Time
 	waiters     []func()
@@ -92,7 +93,7 @@ func Loopback(accept func(*mux.Stream) mux.Handler, scheduleFlush func(func())) 
 }
 
 func (p *Pool) connect(shard uint64, address string, notBefore time.Time) *Link {
-	l := &Link{shard: shard, address: address, hasUnsent: make(chan struct{}, 1)}
+	l := &Link{shard: shard, address: address, createdAt: time.Now(), hasUnsent: make(chan struct{}, 1)}
 	flush := func() { l.Flush(l.sendAfterFences) }
 	l.OnOutput = func() { p.o.ScheduleFlush(flush) }
 	p.o.Go(func() {

@@ -28,6 +28,8 @@ const (
 	avoidTime = 5 * time.Second
 	// redialDelay keeps the retries of many clients from flooding a member that is down.
 	redialDelay = 20 * time.Millisecond
+	// usualConnectMax is how long a working member takes to accept a link.
+	usualConnectMax = 500 * time.Millisecond
 )
 
 // ErrSilent is the reason for giving up on a member that answers no heartbeat.
@@ -80,6 +82,16 @@ func (p *Pool) To(shard uint64) *Link {
 		}
 	}
 	return p.linksByShard[shard]
+}
+
+// IsAboutToConnect calls To. It reports whether the link has just begun to connect, to a member
+// that has not failed lately.
+func (p *Pool) IsAboutToConnect(shard uint64) bool {
+	l := p.To(shard)
+	if l == nil || l.isConnected {
+		return false
+	}
+	return time.Since(l.createdAt) < usualConnectMax && time.Since(p.failedAtByAddress[l.address]) > avoidTime
 }
 
 // preferred returns a link to the first member that has not failed lately, or else to the one whose
