@@ -5,11 +5,11 @@ package rdb
 // leave the next strings as they are. DUMP does not, since its bytes are compared with Redis'.
 //
 // A few long strings would fill a sample, and say nothing about the others. So each long string is
-// judged by a part of itself.
+// judged by its start, its middle and its end.
 const (
 	sampleBytes        = 256 << 10
 	longStringBytes    = 16 << 10
-	probeBytes         = 4 << 10
+	probeBytes         = 2 << 10
 	sampleGainDivisor  = 16 // a sample must shrink by 1/16
 	skippedBytesPerRun = 15 * sampleBytes
 )
@@ -26,10 +26,12 @@ func (c *compressionSampler) compress(lzf *lzfCompressor, s []byte) []byte {
 		return lzf.compress(s)
 	}
 	if len(s) >= longStringBytes {
-		if lzf.compress(s[len(s)/2:][:probeBytes]) == nil {
-			return nil
+		for _, offset := range []int{0, len(s) / 2, len(s) - probeBytes} {
+			if lzf.compress(s[offset:][:probeBytes]) != nil {
+				return lzf.compress(s)
+			}
 		}
-		return lzf.compress(s)
+		return nil
 	}
 	if c.bytesToSkip >= len(s) {
 		c.bytesToSkip -= len(s)

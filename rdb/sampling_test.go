@@ -37,3 +37,15 @@ func TestLongNoiseKeepsNoOtherStringFromShrinking(t *testing.T) {
 		}
 	}
 }
+
+func TestLongStringShrinksIfAnyThirdDoes(t *testing.T) {
+	var sampler compressionSampler
+	var lzf lzfCompressor
+	for third := range 3 {
+		s := noiseOf(3 * longStringBytes)
+		clear(s[third*longStringBytes:][:longStringBytes])
+		if sampler.compress(&lzf, s) == nil {
+			t.Errorf("a string with zeros in third %d is not compressed", third)
+		}
+	}
+}
