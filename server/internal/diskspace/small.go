@@ -45,7 +45,11 @@ func FitSmallDisk(set *conf.Set) SmallDisk {
 // HistoryBytesMax limits the history that no reader needs, unless it is 0. It does not become the
 // default of history-max-bytes, on which all members must agree.
 func (s SmallDisk) HistoryBytesMax(set *conf.Set, freeBytes int64) int64 {
-	if freeBytes > usualReserveBytes || set.Given("history-max-bytes") || !set.View().IsDefault("history-max-bytes") {
+	lowBytes := int64(usualReserveBytes)
+	if set.Given("free-space-reserve") {
+		lowBytes = set.Bytes("free-space-reserve") + StartupBytes
+	}
+	if freeBytes > lowBytes || set.Given("history-max-bytes") || !set.View().IsDefault("history-max-bytes") {
 		return 0
 	}
 	return s.historyBytes

@@ -20,7 +20,8 @@ func TestSmallDiskSizes(t *testing.T) {
 }
 
 func TestSmallDiskKeepsChosenHistory(t *testing.T) {
-	for flags, want := range map[string]int64{"": 16 << 20, "--history-max-bytes 1gb": 0, "--history-max-bytes 0": 0} {
+	for flags, want := range map[string]int64{"": 16 << 20, "--history-max-bytes 1gb": 0, "--history-max-bytes 0": 0,
+		"--free-space-reserve 32mb": 0, "--free-space-reserve 190mb": 16 << 20} {
 		set, _, err := conf.Load(strings.Fields(flags), nil)
 		if err != nil {
 			t.Fatal(err)
