@@ -53,6 +53,7 @@ const (
 var (
 	errTooManyExports  = fmt.Errorf("%d copies are being made or sent already", exportsMax)
 	errExportSpace     = redisfiles.ErrNoSpace
+	errSpaceReleased   = errors.New("the copy fits now that an automatic dump is deleted")
 	errExportCancelled = errors.New("the client has gone")
 	errNoExportQuorum  = errors.New("there is no quorum")
 )
@@ -197,7 +198,8 @@ func (e *rdbExport) create(srv *Server, to clients.Peer, noKeys bool) (*os.File,
 
 // retryExport calls attempt until it succeeds or fails permanently. It retries, up to
 // exportAttemptsMax attempts, if compaction passed the revision. It also retries, with fields set,
-// if the data needs the newer format that can store deadlines of hash fields.
+// if the data needs the newer format that can store deadlines of hash fields, and after it has
+// freed disk space.
 func retryExport(attempt func(fields bool) (*os.File, error)) (*os.File, error) {
 	fields := false
 	for attempts := 1; ; attempts++ {
@@ -205,6 +207,8 @@ func retryExport(attempt func(fields bool) (*os.File, error)) (*os.File, error) 
 		switch {
 		case errors.Is(err, keyspace.ErrFieldDeadlines) && !fields:
 			fields, attempts = true, attempts-1
+		case errors.Is(err, errSpaceReleased):
+			attempts--
 		case err == nil || attempts == exportAttemptsMax || !errors.Is(err, mvcc.ErrCompacted):
 			return file, err
 		}
@@ -257,7 +261,6 @@ const omittedNamesMax = 100
 // write writes all data as of one revision to a file.
 func (e *rdbExport) write(srv *Server, to *exportWriter, o keyspace.ExportOptions) error {
 	to.appliedBytes = srv.replica.AppliedBytes()
-	to.expectedBytes = srv.redisFiles.estimateDumpBytes()
 	memory, _ := srv.memory.used()
 	now, used := time.Now().Unix(), memory.TotalBytes
 	o.AuxFields = func(rev uint64) []string {
@@ -283,6 +286,12 @@ func (e *rdbExport) write(srv *Server, to *exportWriter, o keyspace.ExportOption
 	if err := srv.machine.Export(to, o, started, e.stop); err != nil {
 		return err
 	}
+	if to.missingBytes > 0 {
+		if srv.redisFiles.keeper.Release(to.missingBytes) == 0 {
+			return errExportSpace
+		}
+		return errSpaceReleased
+	}
 	e.omitsVectorSets = omitted > 0
 	if omitted > 0 {
 		srv.log.Warn("Vector sets are left out of the RDB file, because Redis cannot search them without a graph",
@@ -302,11 +311,18 @@ type exportWriter struct {
 	unsyncedBytes int    // bytes written since the last sync
 	appliedBytes  uint64 // Replica.AppliedBytes when the export began
 
-	expectedBytes   int64 // of each file; 0 if that is not known
 	borrowableBytes int64 // of the reserve
+
+	// If deleting an automatic dump might make the file fit, the writer only counts the rest of the
+	// file. So no dump is deleted for an export that would fail all the same.
+	missingBytes    int64 // 0 unless it counts
+	releasableBytes int64
 }
 
 func (w *exportWriter) Write(b []byte) (int, error) {
+	if w.missingBytes > 0 {
+		return len(b), w.countMissing(int64(len(b)))
+	}
 	for _, file := range w.files {
 		if n, err := file.Write(b); err != nil {
 			return n, err
@@ -339,12 +355,20 @@ func (w *exportWriter) checkSpace() error {
 		margin = busyCacheFreeBytesMin
 	}
 	missing := w.srv.diskSpace.ReserveBytes() - w.borrowableBytes + margin - free
+	if missing <= 0 {
+		return nil
+	}
 	// A client's copy matters more than an automatic dump. A save of two files tries one file next.
 	isRequested := w.trigger == 0 || w.trigger == redisfiles.ByClient
-	if missing > 0 && isRequested && len(w.files) == 1 {
-		missing -= w.srv.redisFiles.releaseForExport(missing, w.expectedBytes-w.writtenBytes)
+	if keeper := w.srv.redisFiles.keeper; keeper != nil && isRequested && len(w.files) == 1 {
+		w.releasableBytes = keeper.ReleasableBytes()
 	}
-	if missing > 0 {
+	return w.countMissing(missing)
+}
+
+func (w *exportWriter) countMissing(bytes int64) error {
+	w.missingBytes += bytes
+	if w.missingBytes > w.releasableBytes {
 		return errExportSpace
 	}
 	return nil

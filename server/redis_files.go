@@ -86,26 +86,6 @@ func (f *redisFiles) release(missingBytes int64) int64 {
 	return f.keeper.Release(missingBytes + exportSyncBytes)
 }
 
-// releaseForExport deletes no dump for an export that would fail all the same.
-func (f *redisFiles) releaseForExport(missingBytes, remainingBytes int64) int64 {
-	return f.release(missingBytes + max(0, remainingBytes-exportSyncBytes))
-}
-
-func (f *redisFiles) estimateDumpBytes() int64 {
-	m := f.srv.machine
-	defer m.RUnlock()
-	if !m.RLock() || f.keeper == nil {
-		return 0
-	}
-	return f.keeper.EstimateDumpBytes(dataBytes(m))
-}
-
-// dataBytes needs the machine's lock.
-func dataBytes(m *sm.Machine) int64 {
-	memory := m.Space().Store.DataMemory()
-	return memory.Size() - memory.HistoryBytes
-}
-
 func (f *redisFiles) warnings() []string {
 	if f.keeper == nil {
 		return []string{redisfiles.StaleWarning(f.srv.conf)}
@@ -148,7 +128,6 @@ func (f *redisFiles) position() (p redisfiles.Position, isComplete bool) {
 		}
 	}
 	p.Revision, p.FunctionsHash = m.Space().Store.Revision(), f.librariesHash
-	p.DataBytes = dataBytes(m)
 	return p, !f.srv.importer.IsReplica() || m.ReplicationSource().Phase == sm.ReplicationStreaming
 }
 

@@ -2,6 +2,7 @@ package redisfiles
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"hash/crc32"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/datadir"
@@ -67,23 +69,31 @@ func (s settings) isAOFInUse() bool {
 	return slices.ContainsFunc(s.names(), isInUse) && !hasWriter(s.path(runningRecord))
 }
 
-// fileStamps change when a file is written or replaced, even with the same content.
+// fileStamp changes when a file is written or replaced, even with the same content. It is zero for
+// a missing file.
+type fileStamp struct {
+	Inode      uint64 `json:"inode"`
+	WriteNanos int64  `json:"written"`
+}
+
+// writeSecond is the part of a stamp that cp -a and tar preserve.
+func (f fileStamp) writeSecond() int64 { return f.WriteNanos / int64(time.Second) }
+
 type fileStamps struct {
-	Dump string `json:"dump"`
-	AOF  string `json:"aof"`
+	Dump fileStamp `json:"dump"`
+	AOF  fileStamp `json:"aof"`
 }
 
 func (s settings) stamps() fileStamps {
-	return fileStamps{Dump: s.stamp(s.dumpName), AOF: s.stamp(s.manifestName()) + s.stamp(s.aofName)}
+	return fileStamps{Dump: s.stamp(s.dumpName), AOF: cmp.Or(s.stamp(s.manifestName()), s.stamp(s.aofName))}
 }
 
-// stamp returns "" for a missing file.
-func (s settings) stamp(name string) string {
+func (s settings) stamp(name string) fileStamp {
 	info, err := os.Stat(s.path(name))
 	if err != nil {
-		return ""
+		return fileStamp{}
 	}
-	return fmt.Sprint(info.Sys().(*syscall.Stat_t).Ino, info.ModTime().UnixNano())
+	return fileStamp{Inode: info.Sys().(*syscall.Stat_t).Ino, WriteNanos: info.ModTime().UnixNano()}
 }
 
 // names returns the files that a save would replace, if they exist. The manifest precedes its

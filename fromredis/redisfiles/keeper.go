@@ -50,7 +50,6 @@ type Position struct {
 	Revision      uint64 `json:"revision"`
 	FunctionsHash uint32 `json:"functions"` // functions have no revision
 	ChangeCount   int64  `json:"-"`         // since the process started; a revision may have many
-	DataBytes     int64  `json:"-"`         // in the node's own format, without history
 }
 
 // Node is what a Keeper needs of a running node.

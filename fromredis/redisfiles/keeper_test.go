@@ -477,10 +477,27 @@ func TestRestoreOfTheLatestDumpAfterAKill(t *testing.T) {
 	}
 }
 
+func TestRestoreIntoACopyOfTheVolume(t *testing.T) {
+	for _, isRestored := range []bool{false, true} {
+		n := newNode(t, "--save --appendonly yes")
+		n.start()
+		n.must(errors.Join(n.Save(), n.RewriteAOF()))
+		n.must(exec.Command("cp", "-pR", n.root, n.root+"2").Run())
+		n.root += "2"
+		if isRestored {
+			n.must(os.Chtimes(filepath.Join(n.root, "dump.rdb"), time.Time{}, time.Now().Add(time.Hour)))
+		}
+		n.put(importMarker, "")
+		n.must(n.tryOpen())
+		n.want("the AOF is set aside", n.readAOF(".") == "", isRestored)
+	}
+}
+
 func TestEmptyDumpNameFailsNoStop(t *testing.T) {
 	n := newNode(t, "")
 	n.flags = []string{"--dbfilename", ""}
 	n.start()
+	n.position.Revision++
 	n.must(n.Stop(StopDefault))
 }
 

@@ -40,9 +40,6 @@ type record struct {
 	// node had at its clean stop. Otherwise it is zero.
 	Outdated fileStamps `json:"outdated"`
 
-	// DumpShare is the size of the last RDB file as a share of Position.DataBytes.
-	DumpShare float64 `json:"dump_share"`
-
 	Saved     Position  `json:"saved"` // the files have at least this state
 	SavedAt   time.Time `json:"saved_at"`
 	SavedDump string    `json:"saved_dump"` // the name of the dump with that state; "" if there is none
@@ -104,10 +101,16 @@ func (r *record) noteOutdatedDump(s settings) {
 }
 
 // isDumpRestored reports whether an outdated dump was replaced, if only by a copy of itself. If the
-// AOF was replaced too, somebody has copied the whole volume.
+// AOF has changed in the same way, somebody has copied the whole volume.
 func (r *record) isDumpRestored(s settings) bool {
-	now := s.stamps()
-	return r.Outdated.Dump != "" && r.Outdated.Dump != now.Dump && (r.Outdated.AOF == now.AOF || now.AOF == "")
+	then, now := r.Outdated, s.stamps()
+	switch {
+	case then.Dump == fileStamp{} || then.Dump == now.Dump:
+		return false
+	case then.AOF == now.AOF || now.AOF == fileStamp{}:
+		return true
+	}
+	return then.Dump.writeSecond() != now.Dump.writeSecond() && then.AOF.writeSecond() == now.AOF.writeSecond()
 }
 
 // isOwn reports whether a file may be deleted.

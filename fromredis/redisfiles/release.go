@@ -29,8 +29,6 @@ type releasableFiles struct {
 	own      []fileVersion
 	imported fileVersion
 	names    []string // the files that Release may delete
-
-	dumpShare float64 // see record
 }
 
 // OnGroupOpened lets Release act before Start, since a member may need the space to catch up.
@@ -69,13 +67,12 @@ func (k *Keeper) Release(bytesMin int64) int64 {
 	return before - r.bytes(r.names)
 }
 
-// EstimateDumpBytes returns the likely size of a dump of so much data, or 0 before the first save.
-// Any goroutine may call it.
-func (k *Keeper) EstimateDumpBytes(dataBytes int64) int64 {
+// ReleasableBytes returns how much Release can free at most. Any goroutine may call it.
+func (k *Keeper) ReleasableBytes() int64 {
 	r := &k.releasable
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return int64(r.dumpShare * float64(dataBytes))
+	return r.bytes(r.names)
 }
 
 // OwnDumpBytes returns the size of the dump if the next save frees that space, and otherwise 0. Any
@@ -142,12 +139,6 @@ func (r *record) noteDump(s settings) {
 	}
 }
 
-func (r *record) noteSize(rdbPath string, position Position) {
-	if info, err := os.Stat(rdbPath); err == nil && position.DataBytes > 0 {
-		r.DumpShare = float64(info.Size()) / float64(position.DataBytes)
-	}
-}
-
 // allowRelease needs mu.
 func (k *Keeper) allowRelease(s settings) {
 	var names []string
@@ -169,7 +160,6 @@ func (k *Keeper) allowRelease(s settings) {
 	r.own = slices.Clone(k.record.Own)
 	r.imported = fileVersion{k.record.ImportedDump, k.record.Seed}
 	r.names = slices.Compact(names)
-	r.dumpShare = k.record.DumpShare
 }
 
 // forbid protects the files while a save renames new files to their names.

@@ -101,7 +101,6 @@ func (k *Keeper) writeFiles(s settings, by Trigger) error {
 	if !s.writesDump {
 		k.record.noteOutdatedDump(s)
 	}
-	k.record.noteSize(s.path(files[0].name), position)
 	k.forget(old, len(files))
 	k.changed = k.changedAmong(s.withDump().scan())
 	k.record.markSaved(position, s, time.Now())

@@ -166,7 +166,7 @@ func (k *Keeper) begin(node Node, imported Import) {
 	if isUpgrade && isWrittenByRedoubt(s.path(s.dumpName)) { // without the directive, SAVE would replace it
 		r.Seed, r.IsSeedRedundant = fingerprint(s.path(s.dumpName)), true
 	}
-	if r.Outdated.Dump != "" {
+	if r.Outdated.Dump != (fileStamp{}) {
 		r.Outdated = s.stamps()
 	}
 	if (k.isNewNode || imported.Path != "") && !hasRecord {
