@@ -1,7 +1,10 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
+	"io"
+	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -272,6 +275,22 @@ func TestPushDoesNotOvertakeTheEndOfAWorker(t *testing.T) {
 		two.Resume()
 		producer.Match("", "1", "LPOP {b}jobs", "job")
 		reader.Match("", "0")
+	}
+}
+
+func TestFirstPopAnswersAClientThatHasStoppedSending(t *testing.T) {
+	t.Parallel()
+	r, one, two := twoShards(t, oneServerArgs...)
+	r.dial(two).Match("RPUSH {b}jobs job", "1")
+	for _, want := range []string{"*2\r\n$7\r\n{b}jobs\r\n$3\r\njob\r\n", ""} { // the second pop finds nothing, and must end
+		conn, err := net.Dial("tcp", one.Addr())
+		r.must(err)
+		defer conn.Close()
+		_, err = conn.Write([]byte("BLPOP {b}jobs 0\r\n"))
+		r.must(errors.Join(err, conn.(*net.TCPConn).CloseWrite(), conn.SetDeadline(time.Now().Add(time.Minute))))
+		if got, err := io.ReadAll(conn); err != nil || !strings.HasPrefix(string(got), want) {
+			t.Errorf("BLPOP = %q, %v; want %q", got, err, want)
+		}
 	}
 }
 

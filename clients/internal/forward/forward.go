@@ -47,7 +47,8 @@ type Links struct {
 	// the member may only be paused, and an error would end a worker's loop. Other writes cannot
 	// share it. They are given up sooner, and only a closed socket keeps the member from running
 	// them when it resumes.
-	popPool *links.Pool
+	popPool    *links.Pool
+	queuedPops map[uint64][]func() // by shard: see queuePop
 
 	dueFlushes, runningFlushes []func()
 	spareRounds                sync.Pool
@@ -55,7 +56,7 @@ type Links struct {
 
 // NewLinks connects to no shard yet.
 func NewLinks(env Env) *Links {
-	l := &Links{Env: env, legacy: map[uint64]*links.Link{}}
+	l := &Links{Env: env, legacy: map[uint64]*links.Link{}, queuedPops: map[uint64][]func(){}}
 	l.spareRounds.New = func() any { return &router.Round{} }
 	l.loopback = links.Loopback(env.Accept, l.ScheduleFlush)
 	o := links.Options{
@@ -67,38 +68,6 @@ func NewLinks(env Env) *Links {
 	o.OutlastsLeader, o.Addresses = true, l.healthyAddress
 	l.popPool = links.New(o)
 	return l
-}
-
-// healthyAddress lets the link for pops follow the ordinary link. It connects second, so that it
-// does not take the last connection that maxclients allows.
-func (l *Links) healthyAddress(shard uint64) []string {
-	if link := l.pool.Healthy(shard); link != nil {
-		return []string{link.Address()}
-	}
-	return nil
-}
-
-// popLink returns nil unless both links to a shard work, and lead to the same member.
-func (l *Links) popLink(shard uint64) *links.Link {
-	ordinary, link := l.pool.Healthy(shard), l.popPool.Healthy(shard)
-	if ordinary == nil || link == nil || link.Address() != ordinary.Address() {
-		return nil
-	}
-	return link
-}
-
-// connectForPops opens the next link that a pop lacks, and reports whether that is worth a wait.
-func (l *Links) connectForPops(t *slot.Table, shard uint64) bool {
-	switch {
-	case shard == t.Self || l.popLink(shard) != nil:
-		return false
-	case l.pool.Healthy(shard) == nil:
-		return !l.Cluster.LacksLinks(shard) && l.pool.IsAboutToConnect(shard)
-	}
-	if old := l.popPool.Healthy(shard); old != nil {
-		l.popPool.Avoid(old)
-	}
-	return l.popPool.IsAboutToConnect(shard)
 }
 
 // to returns nil if the shard has no members.

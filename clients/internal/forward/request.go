@@ -135,7 +135,7 @@ func (r *Sender) prepareAttempt() bool {
 		r.giveUp(shards.Unreachable(q.Shards[len(q.replies)], links.ErrSilent).Encode(resp.RESP2))
 	case w == nil:
 		return true
-	case !w.cancelReply.IsNone():
+	case !w.cancelReply.IsNone() && (w.wasSent || w.hasWaited()): // otherwise there may be an element for it
 		r.answer(w.cancelReply)
 	case w.hasWaited() && !w.Deadline.IsZero() && !time.Now().Before(w.Deadline):
 		r.answer(resp.NullArray())
@@ -143,7 +143,7 @@ func (r *Sender) prepareAttempt() bool {
 		r.firstRefusalAt = 0
 		r.retryAfter(retryDelayMax)
 	case r.prefersPopLink() && r.links.connectForPops(r.owners.Table, r.owner(q.Slot)):
-		r.retryAfter(connectPollInterval)
+		r.links.queuePop(r.owner(q.Slot), r.retry)
 	default:
 		r.round.Reset()
 		r.addRequest([]router.Command{w.nextAttempt(q.Commands[0])})

@@ -12,8 +12,6 @@ import (
 
 const (
 	retryDelayMax = 50 * time.Millisecond
-	// connectPollInterval is the pause of a pop while its links connect.
-	connectPollInterval = 2 * time.Millisecond
 	// roundMemoryUnit keeps short rounds from changing the client's memory, which takes a lock.
 	roundMemoryUnit    = 16 << 10
 	spareRoundBytesMax = 1 << 20 // a larger round is not used again
@@ -164,6 +162,9 @@ func (r *Sender) send() {
 		return
 	}
 	r.sendParts(r.round.Assign(r.owner))
+	if w := r.wait(); w != nil && !w.cancelReply.IsNone() { // it was canceled while its links connected
+		r.endInput()
+	}
 }
 
 func (r *Sender) sendParts(parts []*router.Part) {
@@ -205,13 +206,13 @@ func (r *Sender) advance() {
 }
 
 func (r *Sender) retryAfter(delay time.Duration) {
-	time.AfterFunc(delay, func() {
-		r.links.Post(func() {
-			if r.round != nil { // or the client is closed
-				r.send()
-			}
-		})
-	})
+	time.AfterFunc(delay, func() { r.links.Post(r.retry) })
+}
+
+func (r *Sender) retry() {
+	if r.round != nil { // or the client is closed
+		r.send()
+	}
 }
 
 func (r *Sender) giveUp(reply []byte) {
