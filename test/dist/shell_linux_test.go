@@ -37,7 +37,8 @@ func TestImageShellRunsScriptsForDebianAndAlpine(t *testing.T) {
 
 func TestImageShellStartsNoServerWithoutItsPassword(t *testing.T) {
 	dash := need.Program(t, "dash")
-	for _, load := range []string{". ./missing", "echo -e a && . ./missing", `eval "PASSWORD=("`} {
+	for _, load := range []string{". ./missing", "echo -e a && . ./missing", `eval "PASSWORD=("`,
+		"(set -o pipefail) && set -o pipefail; . ./missing", "echo -e a; export `echo 1=2`", `export "$(echo 1=2)"`} {
 		script, file := load+"; echo redis-server", filepath.Join(t.TempDir(), "start")
 		if err := os.WriteFile(file, []byte(script), 0o600); err != nil {
 			t.Fatal(err)
