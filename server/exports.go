@@ -287,10 +287,12 @@ func (e *rdbExport) write(srv *Server, to *exportWriter, o keyspace.ExportOption
 		return err
 	}
 	if to.missingBytes > 0 {
-		if srv.redisFiles.keeper.Release(to.missingBytes) == 0 {
-			return errExportSpace
+		keeper := srv.redisFiles.keeper
+		keeper.Release(to.missingBytes)
+		if keeper.ReleasableBytes() < to.releasableBytes { // a write may have caused that meanwhile
+			return errSpaceReleased
 		}
-		return errSpaceReleased
+		return errExportSpace
 	}
 	e.omitsVectorSets = omitted > 0
 	if omitted > 0 {
@@ -363,7 +365,10 @@ func (w *exportWriter) checkSpace() error {
 	if keeper := w.srv.redisFiles.keeper; keeper != nil && isRequested && len(w.files) == 1 {
 		w.releasableBytes = keeper.ReleasableBytes()
 	}
-	return w.countMissing(missing)
+	if err := w.countMissing(missing); err != nil {
+		return err
+	}
+	return w.files[0].Truncate(0) // writes need that space while the writer counts
 }
 
 func (w *exportWriter) countMissing(bytes int64) error {

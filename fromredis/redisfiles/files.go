@@ -76,8 +76,10 @@ type fileStamp struct {
 	WriteNanos int64  `json:"written"`
 }
 
-// writeSecond is the part of a stamp that cp -a and tar preserve.
-func (f fileStamp) writeSecond() int64 { return f.WriteNanos / int64(time.Second) }
+// hasTimeOf reports whether a file may be a copy by cp -a, or by tar, which keeps whole seconds.
+func (f fileStamp) hasTimeOf(original fileStamp) bool {
+	return f.WriteNanos == original.WriteNanos || f.WriteNanos == original.WriteNanos-original.WriteNanos%int64(time.Second)
+}
 
 type fileStamps struct {
 	Dump fileStamp `json:"dump"`

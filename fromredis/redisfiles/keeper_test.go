@@ -468,6 +468,7 @@ func TestRestoreOfTheLatestDumpAfterAKill(t *testing.T) {
 			}
 			for name := range strings.FieldsSeq(copied) {
 				n.put("copy", n.read(name))
+				n.must(os.Chtimes(filepath.Join(n.root, "copy"), time.Time{}, time.Now().Add(time.Hour)))
 				n.must(os.Rename(filepath.Join(n.root, "copy"), filepath.Join(n.root, name)))
 			}
 			n.put(importMarker, "")

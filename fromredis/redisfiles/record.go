@@ -110,7 +110,7 @@ func (r *record) isDumpRestored(s settings) bool {
 	case then.AOF == now.AOF || now.AOF == fileStamp{}:
 		return true
 	}
-	return then.Dump.writeSecond() != now.Dump.writeSecond() && then.AOF.writeSecond() == now.AOF.writeSecond()
+	return now.AOF.hasTimeOf(then.AOF) && !now.Dump.hasTimeOf(then.Dump)
 }
 
 // isOwn reports whether a file may be deleted.
