@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -23,8 +24,9 @@ func TestConfigSet(t *testing.T) {
 	c.Want("CONFIG GET timeout", "1) \"timeout\"\n2) \"0\"")
 	_, port, _ := strings.Cut(n.addr(), ":")
 	c.Want("CONFIG SET port "+port, "OK") // it is that already
-	c.Want("CONFIG SET protected-mode no port 1", "(error) ERR CONFIG SET failed (possibly related to argument 'port') - this directive "+
-		"is read when the server starts; change the configuration file and restart")
+	c.Want(fmt.Sprint("CONFIG SET protected-mode no port ", process.MustPort(t)),
+		"(error) ERR CONFIG SET failed (possibly related to argument 'port') - this directive "+
+			"is read when the server starts; change the configuration file and restart")
 	c.Want("CONFIG SET requirepass secret", "OK")
 	w := n.dial(t)
 	w.Send("PING")
