@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/rdb"
@@ -84,10 +86,25 @@ func (f fileStamp) hasTimeOf(original fileStamp) bool {
 type fileStamps struct {
 	Dump fileStamp `json:"dump"`
 	AOF  fileStamp `json:"aof"`
+
+	// These also change with `cp -p` onto the file, and with chown. See changeNanos.
+	DumpChangeNanos int64 `json:"dump_changed"`
+	AOFChangeNanos  int64 `json:"aof_changed"`
 }
 
 func (s settings) stamps() fileStamps {
-	return fileStamps{Dump: s.stamp(s.dumpName), AOF: cmp.Or(s.stamp(s.manifestName()), s.stamp(s.aofName))}
+	return fileStamps{Dump: s.stamp(s.dumpName), AOF: cmp.Or(s.stamp(s.manifestName()), s.stamp(s.aofName)),
+		DumpChangeNanos: s.changeNanos(s.dumpName), AOFChangeNanos: cmp.Or(s.changeNanos(s.manifestName()), s.changeNanos(s.aofName))}
+}
+
+// changeNanos returns a file's ctime. It returns 0 for a file with further links, which change that
+// time as they come and go.
+func (s settings) changeNanos(name string) int64 {
+	var stat unix.Stat_t
+	if unix.Stat(s.path(name), &stat) != nil || stat.Nlink > 1 {
+		return 0
+	}
+	return stat.Ctim.Nano()
 }
 
 func (s settings) stamp(name string) fileStamp {

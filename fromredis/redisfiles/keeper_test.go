@@ -478,6 +478,26 @@ func TestRestoreOfTheLatestDumpAfterAKill(t *testing.T) {
 	}
 }
 
+func TestRestoreThatKeepsTheInodeAndTheTime(t *testing.T) {
+	for command, want := range map[string]string{"cp -p backup dump.rdb": "", "true": "revision 1", "chmod -R g+r .": "revision 1",
+		"ln dump.rdb link": "revision 1"} {
+		n := newNode(t, "--save --appendonly yes")
+		run := func(script string) { n.must(exec.Command("sh", "-ec", `cd "$0"; `+script, n.root).Run()) }
+		n.start()
+		n.must(n.Save())
+		run("cp -p dump.rdb backup")
+		n.position.Revision++
+		n.must(n.Stop(StopDefault))
+		run("sleep 0.02; " + command) // file times may have the resolution of the kernel's tick
+		n.must(datadir.Remove(n.root, datadir.Raft, datadir.Data))
+		var log strings.Builder
+		_, err := Open(n.load(), slog.New(slog.NewTextHandler(&log, nil)))
+		n.must(err)
+		n.want("the AOF to import after "+command, n.readAOF("."), want)
+		n.want("the log says that the dump is ignored", strings.Contains(log.String(), "it is ignored"), want != "")
+	}
+}
+
 func TestRestoreIntoACopyOfTheVolume(t *testing.T) {
 	for _, isRestored := range []bool{false, true} {
 		n := newNode(t, "--save --appendonly yes")

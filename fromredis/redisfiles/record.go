@@ -97,7 +97,8 @@ func (r *record) noteMissing(s settings) {
 // noteOutdatedDump keeps the dump's earlier stamp, since the dump may have been restored already.
 func (r *record) noteOutdatedDump(s settings) {
 	now := s.stamps()
-	r.Outdated = fileStamps{Dump: cmp.Or(r.Outdated.Dump, now.Dump), AOF: now.AOF}
+	now.Dump = cmp.Or(r.Outdated.Dump, now.Dump)
+	r.Outdated = now
 }
 
 // isDumpRestored reports whether an outdated dump was replaced, if only by a copy of itself. If the
@@ -111,6 +112,16 @@ func (r *record) isDumpRestored(s settings) bool {
 		return true
 	}
 	return now.AOF.hasTimeOf(then.AOF) && !now.Dump.hasTimeOf(then.Dump)
+}
+
+// isOnlyDumpTouched reports whether something like `cp -p` has happened to an outdated dump, and
+// nothing to the AOF. That is a weak sign of a restore, so it counts only for an import.
+func (r *record) isOnlyDumpTouched(s settings) bool {
+	then, now := r.Outdated, s.stamps()
+	if then.DumpChangeNanos == 0 || now.DumpChangeNanos == 0 || now.AOFChangeNanos == 0 {
+		return false
+	}
+	return then.DumpChangeNanos != now.DumpChangeNanos && then.AOFChangeNanos == now.AOFChangeNanos
 }
 
 // isOwn reports whether a file may be deleted.

@@ -40,7 +40,8 @@ func (k *Keeper) open() error {
 	refuses := recordName == stoppedRecord && k.isSingle && k.hasNewContent(s)
 	// A restore of the latest dump shows only in its stamp. Without an AOF, a copy of the whole
 	// volume looks the same, which is why that is no reason to refuse.
-	if r := &k.record; r.isDumpRestored(s) {
+	mayImport := datadir.Has(k.dir, importMarker) || !datadir.HasFiles(k.dir)
+	if r := &k.record; r.isDumpRestored(s) || mayImport && r.isOnlyDumpTouched(s) {
 		r.Own = slices.DeleteFunc(r.Own, func(f fileVersion) bool { return f.Name == s.dumpName })
 	}
 	if err := k.prepareImport(s); err != nil {
@@ -97,10 +98,18 @@ func (k *Keeper) preferRestoredDump(s settings) error {
 		return nil
 	}
 	folder := replacedPrefix + time.Now().UTC().Format(folderTime)
-	for _, name := range k.overruled(s, s.scan()) {
+	overruled := k.overruled(s, s.scan())
+	for _, name := range overruled {
 		if err := moveInto(s, folder, name); err != nil {
 			return err
 		}
+	}
+	switch {
+	case len(overruled) > 0:
+		k.log.Warn("Only some of Redis' files were replaced, so the others are set aside", "files", overruled, "folder", s.path(folder))
+	case k.record.Outdated.Dump != (fileStamp{}) && s.writesAOF && s.hasAOF() && datadir.Has(s.dir, s.dumpName):
+		k.log.Warn("The dump is older than the append-only file, so it is ignored, as in Redis. To restore the dump, stop the node, "+
+			"move the append-only file away, and create the file "+importMarker, "append_only_file", s.path(s.aofRoot()))
 	}
 	return nil
 }
