@@ -272,8 +272,6 @@ func (e *rdbExport) write(srv *Server, to *exportWriter, o keyspace.ExportOption
 		srv.exports.pin(e, rev)
 		srv.writer.Pin(rev)
 	}
-	// A faster file would fill the disk of a running cache before the cache has freed space for it.
-	o.SkipsUselessCompression = e.trigger == redisfiles.ByShutdown || e.trigger != 0 && !srv.writer.Evicts()
 	e.needsRedis74 = o.WithFieldDeadlines
 	o.OnModuleValue = func() { e.needsModules = true }
 	omitted, names := 0, []string(nil)

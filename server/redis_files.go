@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"hash/crc32"
 	"io"
 	"os"
@@ -86,6 +85,14 @@ func (f *redisFiles) release(missingBytes int64) int64 {
 	return f.keeper.Release(missingBytes + exportSyncBytes)
 }
 
+// extraBytes returns the disk space that would be free without keep-redis-files.
+func (f *redisFiles) extraBytes() int64 {
+	if f.keeper == nil {
+		return 0
+	}
+	return f.keeper.ReleasableBytes() + f.keeper.UnfinishedBytes()
+}
+
 func (f *redisFiles) warnings() []string {
 	if f.keeper == nil {
 		return []string{redisfiles.StaleWarning(f.srv.conf)}
@@ -99,19 +106,16 @@ func (f *redisFiles) savesBeforeDisconnect() bool {
 	return len(f.srv.machine.Members()) <= 1 || redisfiles.StopMode(f.stopMode.Load()) == redisfiles.StopSave
 }
 
-func (f *redisFiles) stop() error {
+// stop only logs a failure. The node has lost nothing, and a supervisor would restart it after an
+// exit code other than 0.
+func (f *redisFiles) stop() {
 	if f.keeper == nil {
-		return nil
+		return
 	}
-	const failure = "Redis' files were not saved, so Redis would find old data; this node's own data are complete"
 	err := f.keeper.Stop(cmp.Or(redisfiles.StopMode(f.stopMode.Load()), redisfiles.StopModeOnSignal(f.srv.conf)))
-	if err != nil && f.savesBeforeDisconnect() {
-		return fmt.Errorf("%s: %w", failure, err)
+	if err != nil {
+		f.srv.log.Error("Redis' files were not saved, so Redis would find old data; this node's own data are complete", "err", err)
 	}
-	if err != nil { // the files of a member are outdated by the next write anyway
-		f.srv.log.Error(failure, "err", err)
-	}
-	return nil
 }
 
 func (f *redisFiles) position() (p redisfiles.Position, isComplete bool) {
@@ -151,6 +155,7 @@ func (f *redisFiles) export(files []*os.File, by redisfiles.Trigger) (caveat str
 		o := keyspace.ExportOptions{WithFieldDeadlines: fields}
 		if by == redisfiles.ByShutdown { // no client is served, and a supervisor may kill the process soon
 			o.RunParallel = pool.Parallel
+			o.SkipsUselessCompression = redisfiles.StopMode(f.stopMode.Load()) != redisfiles.StopSave
 			to.borrowableBytes = f.borrowableBytes()
 		}
 		return nil, x.write(srv, to, o)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/commit"
+	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 )
 
 // This file decides how much history the group retains. It runs in the leader's housekeeping.
@@ -44,6 +45,7 @@ func (ma *maintenance) enforceRetention() {
 	if l := srv.replica.Leader(); !l.Known || !l.IsSelf {
 		return
 	}
+	smallDiskLimit := ma.smallDiskHistoryBytesMax()
 	if !srv.machine.RLock() {
 		srv.machine.RUnlock()
 		return
@@ -52,8 +54,8 @@ func (ma *maintenance) enforceRetention() {
 	current, compacted := store.Revision(), store.Compacted()
 	consumerFloor := store.RevisionBeforeBytes(zeroAsUnlimited(srv.conf.Bytes("history-max-bytes")))
 	target := max(store.RevisionBefore(int(srv.retainedChangesMax())), consumerFloor)
-	if limit := srv.smallDisk.HistoryBytesMax(srv.conf, srv.diskSpace.LastFree()); limit > 0 {
-		target = max(target, store.RevisionBeforeBytes(limit))
+	if smallDiskLimit > 0 {
+		target = max(target, store.RevisionBeforeBytes(smallDiskLimit))
 	}
 	consumerFloor = max(consumerFloor, store.RevisionBefore(srv.consumerChangesMax()))
 	exportFloor := store.RevisionBefore(exportHistoryFactor * int(min(srv.retainedChangesMax(), math.MaxInt/exportHistoryFactor)))
@@ -73,6 +75,20 @@ func (ma *maintenance) enforceRetention() {
 	if target > compacted && target <= current {
 		ma.proposeCompaction(target)
 	}
+}
+
+// smallDiskHistoryBytesMax returns 0 for no limit. A dump that nobody has asked for must cost no
+// history, so its space counts as free. Both are measured now, since a save changes them quickly.
+func (ma *maintenance) smallDiskHistoryBytesMax() int64 {
+	srv := ma.srv
+	if srv.smallDisk == (diskspace.SmallDisk{}) {
+		return 0
+	}
+	freeBytes, err := diskspace.Free(srv.conf.String("dir"))
+	if err != nil {
+		return 0
+	}
+	return srv.smallDisk.HistoryBytesMax(srv.conf, freeBytes+srv.redisFiles.extraBytes())
 }
 
 func (ma *maintenance) proposeCompaction(rev uint64) {

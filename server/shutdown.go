@@ -92,11 +92,10 @@ func (srv *Server) close() error {
 		srv.maintenance.stop()
 	}
 	srv.exports.stop()
-	saveRedisFiles := sync.OnceValue(func() error {
+	saveRedisFiles := sync.OnceFunc(func() {
 		began := time.Now()
-		err := srv.redisFiles.stop()
+		srv.redisFiles.stop()
 		start = start.Add(time.Since(began)) // the other steps keep their time
-		return err
 	})
 	awaitClients := srv.clients.Close(func() {
 		srv.group.Stop()
@@ -107,7 +106,7 @@ func (srv *Server) close() error {
 		srv.writer.Batcher.Close()
 		srv.group.HandOver()
 		if srv.redisFiles.savesBeforeDisconnect() {
-			_ = saveRedisFiles() // the second call returns the error
+			saveRedisFiles()
 		}
 	})
 	srv.closeSentinelPort(start.Add(drainTimeout))
@@ -120,7 +119,7 @@ func (srv *Server) close() error {
 	srv.shards.Wait()
 	srv.continuousBackup.wait()
 	srv.admin.Stop()
-	saveErr := saveRedisFiles()
+	saveRedisFiles()
 	srv.exports.wait()
 	select {
 	case <-srv.replica.Removed():
@@ -134,7 +133,7 @@ func (srv *Server) close() error {
 	srv.writer.Close()
 	srv.dirLock.Close()
 	srv.log.Info("Redoubt has stopped")
-	return errors.Join(err, saveErr)
+	return err
 }
 
 // awaitWrites returns when the writes in flight are decided and synced, or at the deadline.

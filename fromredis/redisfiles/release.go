@@ -75,6 +75,14 @@ func (k *Keeper) ReleasableBytes() int64 {
 	return r.bytes(r.names)
 }
 
+// UnfinishedBytes returns the space that a running save has taken. Any goroutine may call it.
+func (k *Keeper) UnfinishedBytes() int64 {
+	r := &k.releasable
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.bytes(tempNames(k.dir, r.settings.aofDir))
+}
+
 // OwnDumpBytes returns the size of the dump if the next save frees that space, and otherwise 0. Any
 // goroutine may call it.
 func (k *Keeper) OwnDumpBytes() int64 {

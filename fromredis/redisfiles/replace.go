@@ -195,14 +195,21 @@ func removeTemps(files []*newFile) {
 // RemoveLeftovers deletes the temporary files of a save that was interrupted. The caller must have
 // locked the data directory.
 func RemoveLeftovers(dir, aofDir string) {
-	for _, folder := range []string{dir, filepath.Join(dir, aofDir)} {
-		entries, _ := os.ReadDir(folder)
+	for _, name := range tempNames(dir, aofDir) {
+		_ = os.Remove(filepath.Join(dir, name))
+	}
+}
+
+func tempNames(dir, aofDir string) (names []string) {
+	for _, folder := range []string{".", aofDir} {
+		entries, _ := os.ReadDir(filepath.Join(dir, folder))
 		for _, e := range entries {
 			if isTemp, _ := filepath.Match(tempPattern, e.Name()); isTemp {
-				_ = os.Remove(filepath.Join(folder, e.Name()))
+				names = append(names, filepath.Join(folder, e.Name()))
 			}
 		}
 	}
+	return names
 }
 
 // setAside preserves the dump and the whole AOF, unless this node has written them. The folder is

@@ -1,6 +1,7 @@
 package diskfit
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -33,9 +34,39 @@ func TestAutomaticDumpRefusesNoRequest(t *testing.T) {
 			if request == "SAVE" { // the last save has no space for a second dump either
 				c.do(c.subject, "SET", "k", "v")
 				c.must(c.subject.Stop(waitMax))
+				if countInLog(c.subject, "were not saved") > 0 {
+					t.Errorf("the last save has failed:\n%s", c.subject.Srv.Tail())
+				}
 			}
 		})
 	}
+}
+
+func TestAutomaticDumpCostsNoHistoryOnASmallDisk(t *testing.T) {
+	const usualReserveBytes = 256 << 20
+	c := newCache(t, 1, 1)
+	c.megabytes = 100 // a disk of 1,000 MB, which may keep 62 MB of history
+	c.subject = c.addNode()
+	c.subject.Args = strings.Fields("--keep-redis-files yes --fit-small-disk yes --maxmemory 0 --maxmemory-policy noeviction")
+	c.subject.MustStart(t)
+	for i := range 96 + 80 { // the last 80 writes replace one key
+		c.do(c.subject, "SET", fmt.Sprint(min(i, 95)), c.noise[i<<18:][:1<<20])
+	}
+	lastRevision := c.do(c.subject, "REVISION").Int
+	c.must(c.subject.Stop(waitMax))
+	c.subject.MustStart(t)
+	c.connect(c.subject)
+	hasVersion := func(age int64) bool {
+		return !strings.Contains(c.client.Ask(t, "AT", fmt.Sprint(lastRevision-age), "STRLEN", "95").Text, "COMPACTED")
+	}
+	c.occupy("other", usualReserveBytes-32<<20)
+	c.do(c.subject, "CONFIG", "SET", "history-max-changes", "75") // the step that applies this limit applies all
+	process.Await(t, "history is compacted", func() bool { return !hasVersion(79) })
+	if !hasVersion(70) {
+		t.Error("history was given up for the dump")
+	}
+	c.occupy("more", 100<<20)
+	process.Await(t, "history is given up for writes", func() bool { return !hasVersion(70) })
 }
 
 func TestSaveThatCannotFitDeletesNoDump(t *testing.T) {

@@ -1,7 +1,10 @@
 package migrate
 
 import (
+	"encoding/base64"
 	"fmt"
+	"math/rand/v2"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -12,6 +15,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/lib/need"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/talk"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 const plainRedis = "redis-server --port {port} --dir {dir}"
@@ -203,11 +207,29 @@ func TestDumpThatDoesNotFitRefusesNoWrite(t *testing.T) {
 	c.Contains("INFO persistence", "rdb_last_bgsave_status:err")
 	c.Want("SET k new", "OK")
 	c.Want("CONFIG SET free-space-reserve 1000000gb", "OK") // the last save needs less than a save point
-	if err := s.Stop(waitMax); err == nil || !strings.Contains(s.Tail(), "were not saved") {
+	if err := s.Stop(waitMax); err != nil || !strings.Contains(s.Tail(), "were not saved") {
 		t.Errorf("the stop reports %v:\n%s", err, s.Tail())
 	}
 	_, c = d.start(plainRedis)
 	c.Want("GET k", `"old"`)
+}
+
+func TestRequestedDumpIsCompressedWhereverValuesRepeat(t *testing.T) {
+	for _, request := range []string{"SAVE", "SHUTDOWN SAVE"} {
+		t.Run(request, func(t *testing.T) {
+			d := newSharedDir(t, "--save", "")
+			s, c := d.start(d.redoubt)
+			token := make([]byte, 2250)
+			_, _ = rand.NewChaCha8([32]byte{}).Read(token) // never fails
+			value := strings.Repeat(base64.RawURLEncoding.EncodeToString(token), 20)
+			c.Want("SET k "+value, "OK")
+			_, _ = wire.MustDial(t, s.Addr).Do(strings.Fields(request)...) // SHUTDOWN has no reply
+			dump, err := os.ReadFile(filepath.Join(d.dir, "dump.rdb"))
+			if err != nil || len(dump) > len(value)/2 {
+				t.Errorf("the dump of %d bytes has %d bytes, %v", len(value), len(dump), err)
+			}
+		})
+	}
 }
 
 func TestPersistenceBringsTheFsyncBack(t *testing.T) {
