@@ -278,6 +278,41 @@ func TestPushDoesNotOvertakeTheEndOfAWorker(t *testing.T) {
 	}
 }
 
+func TestPushDoesNotOvertakeAPopThatWaitsForItsLink(t *testing.T) {
+	t.Parallel()
+	r, one, two := twoShards(t, append(oneServerArgs, "--write-timeout", "600000", "--io-threads", "1")...)
+	producer, worker := r.dial(one), r.dial(one)
+	id := fmt.Sprint(worker.MustDo(t, "CLIENT", "ID").Int)
+	producer.Match("LLEN {b}jobs", "0") // opens the ordinary link
+	two.Pause()
+	worker.Send("BLPOP", "{b}jobs", "0")
+	r.untilContains(one, "cmd=blpop", "CLIENT", "LIST", "ID", id)
+	producer.Match("CLIENT KILL ID "+id, "1")
+	producer.Send("RPUSH", "{b}jobs", "job")
+	r.expect(one, "PONG", "PING")
+	two.Resume()
+	producer.Match("", "1", "BLPOP {b}none 0.1", "nil", "LPOP {b}jobs", "job")
+}
+
+// A new stream would repeat the client's state, which is several times as long as these commands.
+func TestWorkerKeepsItsStreamsBetweenPopsAndAcknowledgements(t *testing.T) {
+	t.Parallel()
+	r, one, two := twoShards(t, oneServerArgs...)
+	worker, operator := r.dial(one), r.dial(two)
+	bytesOf := func(pop string) int64 {
+		before := operator.Field("stats", "total_net_input_bytes")
+		for range 200 {
+			worker.Match(pop, "job", "LMOVE {b}busy {b}jobs LEFT LEFT", "job")
+		}
+		return operator.Field("stats", "total_net_input_bytes") - before
+	}
+	worker.Match("RPUSH {b}jobs job", "1")
+	if plain, blocking := bytesOf("RPOPLPUSH {b}jobs {b}busy"), bytesOf("BRPOPLPUSH {b}jobs {b}busy 0"); blocking > 2*plain {
+		t.Errorf("blocking pops took %d bytes, and others %d", blocking, plain)
+	}
+	worker.Match("BLPOP {b}jobs 0", "<{b}jobs job>", "WAIT 0 0", "0")
+}
+
 func TestFirstPopAnswersAClientThatHasStoppedSending(t *testing.T) {
 	t.Parallel()
 	r, one, two := twoShards(t, oneServerArgs...)
@@ -304,6 +339,22 @@ func TestWorkerKeepsItsLinksAtMaxclients(t *testing.T) {
 	worker.Match("BLPOP b 0.5", "nil")
 	operator.Match("CONFIG SET maxclients 1", "OK")
 	worker.Match("SET b done", "OK")
+}
+
+func TestRefusedLinkForPopsIsNotDialedForEachPop(t *testing.T) {
+	t.Parallel()
+	r, one, two := twoShards(t, append(oneServerArgs, "--io-threads", "1")...)
+	operator, worker := r.dial(two), r.dial(one)
+	worker.Match("SET b page", "OK")
+	operator.Match("CONFIG SET maxclients 1", "OK")
+	began := time.Now()
+	for range 50 {
+		worker.Match("BLPOP {b}none 0.03", "nil")
+	}
+	allowed := 10 * (1 + int64(time.Since(began).Seconds())/5) // background jobs dial too
+	if refused := operator.Field("stats", "rejected_connections"); refused > allowed {
+		t.Errorf("%d connections were refused in %v", refused, time.Since(began))
+	}
 }
 
 func TestDeadShardFailsNoLaterWait(t *testing.T) {

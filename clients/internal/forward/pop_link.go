@@ -43,6 +43,9 @@ func (l *Links) connectForPops(t *slot.Table, shard uint64) bool {
 	if old := l.popPool.Healthy(shard); old != nil {
 		l.popPool.Avoid(old)
 	}
+	if l.popPool.HasFailedLately(l.pool.Healthy(shard).Address()) { // each attempt would count as a refused client at maxclients
+		return false
+	}
 	return l.popPool.IsAboutToConnect(shard)
 }
 

@@ -44,6 +44,7 @@ type Wait struct {
 	OnBlocked func()            // is called at each report
 
 	wasSent     bool
+	isQueued    bool       // see Links.queuePop
 	hasReport   bool       // of the current attempt
 	lostAt      string     // the address of a member that may have served the last attempt
 	cancelReply resp.Value // None unless the wait is being canceled
@@ -142,14 +143,22 @@ func (r *Sender) prepareAttempt() bool {
 	case w.hasWaited() && q.Commands[0].Spec.Write != nil && r.links.Cluster.LacksLeader(r.owners.Table, r.owner(q.Slot)):
 		r.firstRefusalAt = 0
 		r.retryAfter(retryDelayMax)
-	case r.prefersPopLink() && r.links.connectForPops(r.owners.Table, r.owner(q.Slot)):
-		r.links.queuePop(r.owner(q.Slot), r.retry)
+	case w.cancelReply.IsNone() && r.prefersPopLink() && r.links.connectForPops(r.owners.Table, r.owner(q.Slot)):
+		w.isQueued = true
+		r.links.queuePop(r.owner(q.Slot), func() { r.sendIfQueued(w) })
 	default:
 		r.round.Reset()
 		r.addRequest([]router.Command{w.nextAttempt(q.Commands[0])})
 		return true
 	}
 	return false
+}
+
+func (r *Sender) sendIfQueued(w *Wait) {
+	if w.isQueued && r.wait() == w {
+		w.isQueued = false
+		r.send()
+	}
 }
 
 // nextAttempt returns the command with the remaining timeout and the resolved IDs.
@@ -226,6 +235,7 @@ func (r *Sender) CancelWait(reply resp.Value) bool {
 	if w != nil && w.cancelReply.IsNone() {
 		w.cancelReply = reply
 		r.endInput()
+		r.sendIfQueued(w) // or it would take the element of a later push
 	}
 	return w != nil
 }

@@ -171,7 +171,7 @@ func (r *Sender) sendParts(parts []*router.Part) {
 	r.isWholePipeline = r.isWholePipeline && len(parts) == 1 && r.firstRefusalAt == 0
 	for _, part := range parts {
 		if !part.IsDone() {
-			r.streamTo(part.Shard).send(r.owners.Table, part)
+			r.streamForRound(part.Shard).send(r.owners.Table, part)
 		}
 	}
 	r.advance()
@@ -290,7 +290,7 @@ func (r *Sender) AdjustFlow() {
 // caller may update that until the client's next command.
 func (r *Sender) WrittenShards() (list []*shards.Acks) {
 	for _, st := range r.streams {
-		if st.acks.Shard != 0 {
+		if st.acks.Shard != 0 && !st.isForPops() {
 			list = append(list, &st.acks)
 		}
 	}

@@ -15,7 +15,8 @@ import (
 )
 
 // A client has one stream to each shard that it uses, with at most one part in flight. So it can
-// change the member between two parts, and no command overtakes another.
+// change the member between two parts, and no command overtakes another. Its blocking pops have a
+// second stream, on their own link. A pop has a round to itself, so the two never overlap.
 //
 // Each part begins with a header: one byte of flags, and a shards.ForwardedClientState if that has
 // changed. The proxy sends replies, invalidations as in RESP3, and at last perhaps a line like
@@ -36,10 +37,16 @@ var errUnexpectedReply = errors.New("the member has sent more replies than it go
 // stream is the forwarding end of a stream.
 type stream struct {
 	sender *Sender
-	shard  uint64
-	source readSource
-	acks   shards.Acks // the zero value before the first write
+	*shardState
 	streamState
+}
+
+// shardState is shared by a client's streams to one shard.
+type shardState struct {
+	shard     uint64
+	source    readSource
+	acks      shards.Acks // the zero value before the first write
+	popStream *stream     // nil before the first pop on Links.popPool
 }
 
 // streamState is the zero value while there is no stream.
@@ -73,16 +80,32 @@ type readSource struct {
 	mapVersion uint64
 }
 
+// streamTo returns the ordinary stream, which precedes that for pops in Sender.streams.
 func (r *Sender) streamTo(shard uint64) *stream {
 	for _, st := range r.streams {
 		if st.shard == shard {
 			return st
 		}
 	}
-	st := &stream{sender: r, shard: shard, source: readSource{mapVersion: r.firstMapVersion}}
+	st := &stream{sender: r, shardState: &shardState{shard: shard, source: readSource{mapVersion: r.firstMapVersion}}}
 	r.streams = append(r.streams, st)
 	return st
 }
+
+// streamForRound returns the stream for the current round's part for a shard.
+func (r *Sender) streamForRound(shard uint64) *stream {
+	st := r.streamTo(shard)
+	if !r.prefersPopLink() || r.watcher == st || r.links.popLink(shard) == nil {
+		return st
+	}
+	if st.popStream == nil {
+		st.popStream = &stream{sender: r, shardState: st.shardState}
+		r.streams = append(r.streams, st.popStream)
+	}
+	return st.popStream
+}
+
+func (st *stream) isForPops() bool { return st == st.popStream }
 
 // send sends the new pieces of a part, or ends it at once.
 func (st *stream) send(t *slot.Table, part *router.Part) {
@@ -143,10 +166,8 @@ func (st *stream) chooseLink(t *slot.Table) *links.Link {
 	if st.isTracking || st.sender.watcher == st && !st.link.IsSuspect() || st.caller.isStale && st.sender.mode.IsStale {
 		return st.link
 	}
-	if st.sender.prefersPopLink() {
-		if link := st.sender.links.popLink(st.shard); link != nil {
-			return link
-		}
+	if st.isForPops() {
+		return st.sender.links.popLink(st.shard)
 	}
 	return st.sender.links.to(t, st.shard)
 }

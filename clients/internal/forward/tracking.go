@@ -67,7 +67,7 @@ func (r *Sender) AwaitBroadcast(done func()) bool {
 }
 
 func (r *Sender) hasUnconfirmedStreams() bool {
-	return slices.ContainsFunc(r.streams, func(st *stream) bool { return st.mux != nil && !st.isConfirmed })
+	return slices.ContainsFunc(r.streams, func(st *stream) bool { return st.mux != nil && !st.isConfirmed && !st.isForPops() })
 }
 
 func (r *Sender) confirmBroadcast() {

@@ -91,7 +91,12 @@ func (p *Pool) IsAboutToConnect(shard uint64) bool {
 	if l == nil || l.isConnected {
 		return false
 	}
-	return time.Since(l.createdAt) < usualConnectMax && time.Since(p.failedAtByAddress[l.address]) > avoidTime
+	return time.Since(l.createdAt) < usualConnectMax && !p.HasFailedLately(l.address)
+}
+
+// HasFailedLately reports whether the other members are preferred to one at an address.
+func (p *Pool) HasFailedLately(address string) bool {
+	return time.Since(p.failedAtByAddress[address]) <= avoidTime
 }
 
 // preferred returns a link to the first member that has not failed lately, or else to the one whose
