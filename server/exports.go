@@ -261,7 +261,8 @@ const omittedNamesMax = 100
 // write writes all data as of one revision to a file.
 func (e *rdbExport) write(srv *Server, to *exportWriter, o keyspace.ExportOptions) error {
 	to.appliedBytes = srv.replica.AppliedBytes()
-	memory, _ := srv.memory.used()
+	memory, data := srv.memory.used()
+	to.dataBytes = data.Size() - data.HistoryBytes
 	now, used := time.Now().Unix(), memory.TotalBytes
 	o.AuxFields = func(rev uint64) []string {
 		return []string{"redis-ver", srv.conf.String("announce-redis-version"), "redis-bits", "64", "ctime", strconv.FormatInt(now, 10),
@@ -312,9 +313,10 @@ type exportWriter struct {
 	appliedBytes  uint64 // Replica.AppliedBytes when the export began
 
 	borrowableBytes int64 // of the reserve
+	dataBytes       int64 // in memory; the file is rarely larger
 
-	// If deleting an automatic dump might make the file fit, the writer only counts the rest of the
-	// file. So no dump is deleted for an export that would fail all the same.
+	// If it is unclear whether deleting an automatic dump makes the file fit, the writer only counts
+	// the rest of the file. So no dump is deleted for an export that is too large all the same.
 	missingBytes    int64 // 0 unless it counts
 	releasableBytes int64
 }
@@ -361,6 +363,9 @@ func (w *exportWriter) checkSpace() error {
 	// A client's copy matters more than an automatic dump. A save of two files tries one file next.
 	isRequested := w.trigger == 0 || w.trigger == redisfiles.ByClient
 	if keeper := w.srv.redisFiles.keeper; keeper != nil && isRequested && len(w.files) == 1 {
+		if keeper.Release(missing+max(0, w.dataBytes-w.writtenBytes)) > 0 { // a second pass would grow by the writes since the first
+			return w.checkSpace()
+		}
 		w.releasableBytes = keeper.ReleasableBytes()
 	}
 	if err := w.countMissing(missing); err != nil {

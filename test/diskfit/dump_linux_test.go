@@ -2,12 +2,22 @@ package diskfit
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
+
+// writtenBytes counts what the subject's process has written.
+func (c *cache) writtenBytes() (written int64) {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", c.subject.Srv.Pid))
+	c.must(err)
+	_, err = fmt.Sscanf(string(text), "rchar: %d\nwchar: %d", new(int64), &written)
+	c.must(err)
+	return written
+}
 
 // In each case, the request fits on the disk only without the dump that the last stop has written.
 func TestAutomaticDumpRefusesNoRequest(t *testing.T) {
@@ -26,7 +36,11 @@ func TestAutomaticDumpRefusesNoRequest(t *testing.T) {
 			if request != "SAVE" {
 				process.Await(t, "the dump is deleted", func() bool { return countInLog(c.subject, "were deleted") > 0 })
 			}
+			before := c.writtenBytes()
 			c.do(c.subject, strings.Fields(request)...)
+			if written := c.writtenBytes() - before; written > 44<<20 { // a second pass would have to fit later writes too
+				t.Errorf("the node has written %d MB for a dump of 40 MB", written>>20)
+			}
 			if countInLog(c.subject, "Deleted a copy") != 1 {
 				t.Errorf("the log does not name one deletion:\n%s", c.subject.Srv.Tail())
 			}
