@@ -315,8 +315,8 @@ type exportWriter struct {
 	borrowableBytes int64 // of the reserve
 	dataBytes       int64 // in memory; the file is rarely larger
 
-	// If it is unclear whether deleting an automatic dump makes the file fit, the writer only counts
-	// the rest of the file. So no dump is deleted for an export that is too large all the same.
+	// If it is unclear whether deleting an automatic dump makes the file fit, the writer only
+	// counts the rest of the file. So no dump is deleted for an export that is too large anyway.
 	missingBytes    int64 // 0 unless it counts
 	releasableBytes int64
 }

@@ -287,7 +287,8 @@ func TestPushDoesNotOvertakeAPopThatWaitsForItsLink(t *testing.T) {
 	two.Pause()
 	worker.Send("BLPOP", "{b}jobs", "0")
 	r.untilContains(one, "cmd=blpop", "CLIENT", "LIST", "ID", id)
-	producer.Match("CLIENT KILL ID "+id, "1")
+	worker.Close()
+	producer.Match("PING", "PONG", "PING", "PONG") // so the node has seen that
 	producer.Send("RPUSH", "{b}jobs", "job")
 	r.expect(one, "PONG", "PING")
 	two.Resume()

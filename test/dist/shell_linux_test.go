@@ -121,7 +121,8 @@ func TestImageShellReadsALongScriptQuickly(t *testing.T) {
 	s := newShells(t)
 	lines := strings.Repeat("# pipefail\n: redis-server --port 1; : 'a line of the configuration'\n", 1000)
 	for _, end := range []string{"redis-server", "exec redis-server", "redis-server 2>&1"} {
-		if got := s.runDash("-c", `ulimit -t 10; exec dash "$@"`, "limit", s.image, "-c", lines+end); !strings.Contains(got.output, "server") {
+		got := s.runDash("-c", `ulimit -t 10; exec dash "$@"`, "limit", s.image, "-c", lines+end)
+		if !strings.Contains(got.output, "server") {
 			t.Errorf("a long script that ends with %s gives %+v", end, got)
 		}
 	}
