@@ -65,7 +65,8 @@ type runningExports struct {
 	stopped bool           // no export may begin any more
 	done    sync.WaitGroup // counts the active exports
 
-	writtenBytes atomic.Int64 // by all exports; shows Close that the last save makes progress
+	writtenBytes  atomic.Int64 // by all exports; shows Close that the last save makes progress
+	sizeEstimator exportSizeEstimator
 }
 
 // rdbExport is a copy of all data, for a client or for writeDump.
@@ -261,8 +262,9 @@ const omittedNamesMax = 100
 // write writes all data as of one revision to a file.
 func (e *rdbExport) write(srv *Server, to *exportWriter, o keyspace.ExportOptions) error {
 	to.appliedBytes = srv.replica.AppliedBytes()
-	memory, data := srv.memory.used()
-	to.dataBytes = data.Size() - data.HistoryBytes
+	dataBytes := srv.memory.dataBytes()
+	to.expectedBytes = srv.exports.sizeEstimator.estimate(dataBytes)
+	memory, _ := srv.memory.used()
 	now, used := time.Now().Unix(), memory.TotalBytes
 	o.AuxFields = func(rev uint64) []string {
 		return []string{"redis-ver", srv.conf.String("announce-redis-version"), "redis-bits", "64", "ctime", strconv.FormatInt(now, 10),
@@ -293,6 +295,9 @@ func (e *rdbExport) write(srv *Server, to *exportWriter, o keyspace.ExportOption
 		}
 		return errExportSpace
 	}
+	if !o.OmitKeys {
+		srv.exports.sizeEstimator.observe(to.writtenBytes, dataBytes)
+	}
 	e.omitsVectorSets = omitted > 0
 	if omitted > 0 {
 		srv.log.Warn("Vector sets are left out of the RDB file, because Redis cannot search them without a graph",
@@ -313,7 +318,7 @@ type exportWriter struct {
 	appliedBytes  uint64 // Replica.AppliedBytes when the export began
 
 	borrowableBytes int64 // of the reserve
-	dataBytes       int64 // in memory; the file is rarely larger
+	expectedBytes   int64 // of the complete file
 
 	// If it is unclear whether deleting an automatic dump makes the file fit, the writer only
 	// counts the rest of the file. So no dump is deleted for an export that is too large anyway.
@@ -363,7 +368,7 @@ func (w *exportWriter) checkSpace() error {
 	// A client's copy matters more than an automatic dump. A save of two files tries one file next.
 	isRequested := w.trigger == 0 || w.trigger == redisfiles.ByClient
 	if keeper := w.srv.redisFiles.keeper; keeper != nil && isRequested && len(w.files) == 1 {
-		if keeper.Release(missing+max(0, w.dataBytes-w.writtenBytes)) > 0 { // a second pass would grow by the writes since the first
+		if keeper.Release(missing+max(0, w.expectedBytes-w.writtenBytes)) > 0 { // a second pass would grow by the writes since the first
 			return w.checkSpace()
 		}
 		w.releasableBytes = keeper.ReleasableBytes()

@@ -40,6 +40,7 @@ func (f *redisFiles) start() {
 		f.keeper.Start(redisfiles.Node{IsDiskLow: f.srv.diskSpace.Low,
 			Position: f.position, Export: f.export, OnSavePoint: f.srv.admin.OnSavePoint},
 			redisfiles.Import{Path: path, HasSkipped: hasSkipped})
+		f.srv.exports.sizeEstimator.observe(f.keeper.OwnDumpBytes(), f.srv.memory.dataBytes())
 		f.srv.conf.Subscribe(func([]string) { f.syncIfPersistent() })
 	}
 }

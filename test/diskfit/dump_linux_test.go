@@ -30,6 +30,7 @@ func TestAutomaticDumpRefusesNoRequest(t *testing.T) {
 			c.subject.MustStart(t)
 			c.connect(c.subject)
 			c.write(40)
+			c.do(c.subject, "SETRANGE", "zeros", "60000000", "x") // the dump is much smaller than the data
 			c.must(c.subject.Stop(waitMax))
 			c.subject.MustStart(t)
 			c.occupy("other", freeBytes)
