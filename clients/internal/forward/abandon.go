@@ -63,12 +63,17 @@ func (r *Sender) waitsForShard(shard uint64, testsMember bool) bool {
 		return false
 	}
 	st := r.streamTo(shard)
-	isIdle := st.mux == nil || r.links.Now()-st.usedAt >= streamIdleAfter
+	isIdle := st.isIdle() && st.popStream.isIdle()
 	if st.part != nil || !link.IsCongested() && !(testsMember && isIdle && link.IsQuiet()) { // a part in flight keeps its position
 		return false
 	}
 	r.awaitLink(link)
 	return true
+}
+
+// isIdle is true for nil.
+func (st *stream) isIdle() bool {
+	return st == nil || st.mux == nil || st.sender.links.Now()-st.usedAt >= streamIdleAfter
 }
 
 func (r *Sender) awaitLink(link *links.Link) {
