@@ -17,7 +17,8 @@ if route == "sentinel":
     sentinels = redis.Sentinel(nodes, sentinel_kwargs=dict(socket_timeout=1, retry=Retry(ConstantBackoff(0), 0)))
     client = sentinels.master_for("mymaster", **retries, **timeouts)
 elif route == "cluster":
-    client = redis.RedisCluster(startup_nodes=[ClusterNode(*node) for node in nodes], retry=retries["retry"], **timeouts)
+    client = redis.RedisCluster(startup_nodes=[ClusterNode(*node) for node in nodes], retry=retries["retry"],
+                                dynamic_startup_nodes=False, **timeouts)
 else:
     client = redis.Redis(*nodes[0], **retries, **timeouts)
 
