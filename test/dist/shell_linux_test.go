@@ -56,7 +56,7 @@ func (s shells) runDash(args ...string) shellRun {
 	cmd.Dir = s.dir
 	cmd.Env = []string{"PATH=" + s.dir + ":/usr/bin:/bin", fmt.Sprint("TEST_PID=", os.Getpid()), "script=kept", "before=kept"}
 	cmd.Env = append(cmd.Env, "POSIXLY_CORRECT=1") // it changes the patterns of sed
-	output, _ := cmd.Output() // the exit code shows a failure
+	output, _ := cmd.Output()                      // the exit code shows a failure
 	return shellRun{string(output), cmd.ProcessState.ExitCode()}
 }
 
