@@ -136,10 +136,15 @@ func TestFollow(t *testing.T) {
 	r.Close()
 
 	r = p.expect(fmt.Sprintf("PSYNC %s %d", second, 1000+len(changes)+1))
-	other := dump(t, "m", "1", "o", "2")
+	other, copyBegan := dump(t, "m", "1", "o", "2"), time.Now()
 	r.send(fmt.Sprintf("+FULLRESYNC %s 5\r\n$%d\r\n%s", third, len(other), other[:len(other)-12]))
 	is("GET n", "LOADING")
-	c.Contains("REPLICAOF NO ONE", "LOADING")
+	// After five seconds without progress, which a busy machine may take, this cancels the copy.
+	if reply := c.Run("REPLICAOF NO ONE"); reply == "OK" && time.Since(copyBegan) >= 5*time.Second {
+		c.Want("REPLICAOF "+host+" "+port, "OK")
+	} else if !strings.Contains(reply, "LOADING") {
+		t.Fatalf("REPLICAOF NO ONE = %s after %v of a copy", reply, time.Since(copyBegan))
+	}
 	r.Close()
 
 	r = p.expect("PSYNC ? -1")
