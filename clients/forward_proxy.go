@@ -35,6 +35,7 @@ func acceptLink(s *Session) {
 	flush := link.flush
 	link.OnOutput = func() { s.loop.links.ScheduleFlush(flush) }
 	s.sharding.link = link
+	s.svc.acceptedLinks.Add(1)
 }
 
 func (a *acceptedLink) flush() {

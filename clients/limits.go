@@ -94,9 +94,15 @@ func (svc *Service) admit(t sockets.Transport, isFull bool) resp.Value {
 	return resp.None
 }
 
+// countedClients returns how many sessions count toward maxclients. Links of other shards count
+// only when they have used up their reserved file descriptors.
+func (svc *Service) countedClients() int64 {
+	return int64(svc.clients.Len()) - min(svc.acceptedLinks.Load(), svc.reservedLinks)
+}
+
 // excessClients is negative below maxclients.
 func (svc *Service) excessClients() int64 {
-	n := int64(svc.clients.Len()) + svc.halfClosedConns.Load() + svc.sockets.SessionlessConns()
+	n := svc.countedClients() + svc.halfClosedConns.Load() + svc.sockets.SessionlessConns()
 	if svc.node.OtherConnCount != nil {
 		n += svc.node.OtherConnCount()
 	}

@@ -62,6 +62,7 @@ type Options struct {
 
 	MemoryLimitBytes int64       // bytes that this process may use; 0 if unknown
 	SocketPerm       os.FileMode // of the unix socket, if unixsocketperm is not set
+	ReservedLinks    int64       // how many links of other shards do not count toward maxclients
 }
 
 // Node is what a Service needs from the node that it runs in.
@@ -103,6 +104,7 @@ type Service struct {
 	memoryLimitBytes int64
 	budget           budget.Limits
 	runID            string
+	reservedLinks    int64
 	forwardsToShards bool // in a shard, clients are not redirected: see forward.go
 
 	commands catalog.Catalog[*Session]
@@ -123,6 +125,7 @@ type Service struct {
 	pause            pause.State[*Session]
 	migrations       migrate.Sender
 	halfClosedConns  atomic.Int64 // drained connections whose sockets are still open
+	acceptedLinks    atomic.Int64 // those of the clients that are links of other shards
 	noLeaderTimedOut atomic.Bool  // this node has had no leader, or has lagged, for no-leader-timeout
 	relayedBytes     atomic.Int64 // of all sessions: see relay.go
 	handOver         handOver
@@ -157,8 +160,8 @@ type Service struct {
 func New(o Options) (*Service, error) {
 	svc := &Service{
 		conf: o.Conf, log: o.Log, clock: o.Clock, writer: o.Writer, pool: o.Pool, stats: o.Stats,
-		runID: o.RunID,
-		node:  o.Node, memoryLimitBytes: o.MemoryLimitBytes, forwardsToShards: !o.Conf.Bool("cluster-enabled"),
+		runID: o.RunID, reservedLinks: o.ReservedLinks,
+		node: o.Node, memoryLimitBytes: o.MemoryLimitBytes, forwardsToShards: !o.Conf.Bool("cluster-enabled"),
 	}
 	svc.ctx, svc.cancel = context.WithCancel(context.Background())
 	svc.budget = budget.For(o.MemoryLimitBytes)

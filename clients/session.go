@@ -523,6 +523,7 @@ func (s *Session) tearDown() {
 	s.sharding.sender.Close()
 	if s.pending.forwarded = 0; s.sharding.link != nil {
 		s.sharding.link.Close(nil)
+		s.svc.acceptedLinks.Add(-1)
 	}
 	s.stopTracking()
 	s.svc.hotKeys.Release(&s.hotKeyCollector)

@@ -95,6 +95,7 @@ type ClientStats struct {
 	ConnectedClients, BlockedClients, PausedClients, TrackingClients int // clients
 	BlockedWithTimeout                                               int
 	PubSubChannels, PubSubPatterns, ShardChannels                    int   // names that have subscribers
+	CountedClients                                                   int64 // toward maxclients
 	MemoryBytes                                                      int64 // memory of all clients
 	LargeRequestsInBackground, LargeRequestsInApply                  int64 // large requests so far
 	Admission                                                        budget.Stats
@@ -112,6 +113,7 @@ type ClientStats struct {
 func (svc *Service) Count() ClientStats {
 	return ClientStats{
 		ConnectedClients: svc.clients.Len(), BlockedClients: int(svc.blockedClients.blockedCount.Load()),
+		CountedClients:  svc.countedClients(),
 		PausedClients:   svc.pause.ParkedCount(),
 		TrackingClients: int(svc.pubSub.clientCaches.Len()),
 		PubSubChannels:  svc.pubSub.len(byChannel), PubSubPatterns: svc.pubSub.len(byPattern), ShardChannels: svc.pubSub.len(byShard),

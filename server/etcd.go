@@ -17,7 +17,7 @@ func (srv *Server) openEtcd() error {
 		DatabaseLocked:    srv.clients.IsDatabaseLocked,
 		CompactableRevMax: srv.compactionMax, AwaitDiskReclaimed: srv.maintenance.freeDiskNow,
 		RedisClientCount: func() int64 {
-			return int64(srv.clients.Count().ConnectedClients) + srv.sentinelPort.Load().Connections()
+			return srv.clients.Count().CountedClients + srv.sentinelPort.Load().Connections()
 		},
 		CountCall: func() {
 			srv.stats.TotalCommands.Add(1)

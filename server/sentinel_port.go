@@ -54,7 +54,7 @@ func (srv *Server) openSentinelPort() error {
 		},
 		OnFailedLogin:    srv.recordFailedLogin,
 		DataHasPassword:  func() bool { return !srv.users.Default().NoPass },
-		OtherClientCount: func() int64 { return int64(srv.clients.Count().ConnectedClients) + srv.etcdConnections() },
+		OtherClientCount: func() int64 { return srv.clients.Count().CountedClients + srv.etcdConnections() },
 	}, listeners))
 	return nil
 }

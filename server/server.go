@@ -76,7 +76,8 @@ type Options struct {
 	// with it.
 	SyncDelay time.Duration
 	// OwnFiles is the number of file descriptors reserved for everything but clients. Half of them
-	// are for the store, and a quarter for connections from other members. 0 means no limit.
+	// are for the store, a quarter for connections from other members, and a sixteenth for links
+	// from other shards. 0 means no limit.
 	OwnFiles int
 	// ClientRoom returns how many of the given number of clients this process has file descriptors
 	// for. Nil means all.

@@ -342,6 +342,24 @@ func TestWorkerKeepsItsLinksAtMaxclients(t *testing.T) {
 	worker.Match("SET b done", "OK")
 }
 
+func TestLinksLeaveMaxclientsToApplications(t *testing.T) {
+	t.Parallel()
+	r, one, two := twoShards(t, append(oneServerArgs, "--io-threads", "1")...)
+	operator, worker := r.dial(two), r.dial(one)
+	admitsOneMore := func() bool {
+		operator.Match(fmt.Sprint("CONFIG SET maxclients ", operator.Field("clients", "connected_clients")), "OK")
+		c := r.dial(two)
+		reply, err := c.Do("PING")
+		return err == nil && reply.Text == "PONG"
+	}
+	worker.Match("BLPOP {b}none 0.5", "nil")
+	for range 5 { // a connection that closes meanwhile makes room only once
+		process.Await(t, "a client is admitted next to the links", admitsOneMore)
+	}
+	one.Kill()
+	process.Await(t, "the closed links no longer raise the limit", func() bool { return !admitsOneMore() })
+}
+
 func TestRefusedLinkForPopsIsNotDialedForEachPop(t *testing.T) {
 	t.Parallel()
 	r, one, two := twoShards(t, append(oneServerArgs, "--io-threads", "1")...)
