@@ -349,7 +349,7 @@ func (st *stream) close() {
 // noteAbandonedPart follows the frame that ends the stream. If the part is a pop, no later push may
 // overtake that frame.
 func (st *stream) noteAbandonedPart() {
-	st.link.NoteAbandonedCommand()
+	st.sender.links.popPool.NoteAbandonedCommand(st.link)
 	st.sender.links.pool.Fence(st.link)
 }
 

@@ -29,8 +29,11 @@ type Link struct {
 	silence     time.Duration // counted in heartbeats, since this process may have been frozen itself
 	createdAt   time.Time
 	lastInputAt time.Time
-	abandonedAt time.Time
 	waiters     []func()
+
+	// These describe the current silence, so any input clears them.
+	isReplaced          bool // the shard has a leader at another address
+	hasAbandonedCommand bool // a client no longer waits for a command in flight
 
 	fences     []fence // that hold back this link's output, oldest first
 	fencedLink *Link   // whose fences may wait for this link; or nil
@@ -48,9 +51,6 @@ func (l *Link) IsSuspect() bool { return l.silence > SuspectAfter }
 
 // IsHealthy reports whether the link is connected, and not suspect.
 func (l *Link) IsHealthy() bool { return l.isConnected && !l.IsSuspect() }
-
-// NoteAbandonedCommand records that a client no longer waits for a command in flight.
-func (l *Link) NoteAbandonedCommand() { l.abandonedAt = time.Now() }
 
 // IsCongested reports whether a new writer has to wait.
 func (l *Link) IsCongested() bool { return l.Backlog() >= backlogMax }
@@ -121,6 +121,7 @@ func (p *Pool) run(l *Link) error {
 		input := bytes.Clone(buf[:n])
 		p.o.Post(func() {
 			l.silence, l.lastInputAt = 0, time.Now()
+			l.isReplaced, l.hasAbandonedCommand = false, false
 			if err := l.Feed(input); err != nil {
 				p.close(l, err)
 			}

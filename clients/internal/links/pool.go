@@ -166,21 +166,37 @@ func (p *Pool) ping(l *Link) {
 			p.o.OnSuspect(s)
 		}
 		l.resumeWaiters()
-		if len(l.Streams()) > 0 && (!p.o.OutlastsLeader || l.abandonedAt.After(l.lastInputAt)) {
-			p.o.Go(func() { p.closeIfReplaced(l) })
+		if len(l.Streams()) > 0 {
+			p.o.Go(func() { p.checkLeader(l) })
 		}
 	}
 }
 
-// closeIfReplaced gives up on the writes of a silent link when its shard goes on without it. Until
-// then, their clients could do nothing better than wait. It blocks.
-func (p *Pool) closeIfReplaced(l *Link) {
+// checkLeader finds out whether the shard of a silent link goes on without its member. It blocks.
+func (p *Pool) checkLeader(l *Link) {
 	if p.o.ServesWithout(l.shard, l.address) {
 		p.o.Post(func() {
-			if l.IsSuspect() {
-				p.close(l, ErrSilent)
-			}
+			l.isReplaced = l.IsSuspect()
+			p.closeIfReplaced(l)
 		})
+	}
+}
+
+// NoteAbandonedCommand records that a client no longer waits for a command in flight. A link to a
+// replaced leader is then closed without waiting for a heartbeat: that member would run an
+// abandoned pop when it resumes, and take a job that was pushed at the new leader meanwhile.
+func (p *Pool) NoteAbandonedCommand(l *Link) {
+	l.hasAbandonedCommand = true
+	if l.isReplaced {
+		p.o.Post(func() { p.closeIfReplaced(l) }) // the caller is still using its stream
+	}
+}
+
+// closeIfReplaced gives up on the writes of a silent link when its shard goes on without it. Until
+// then, their clients could do nothing better than wait.
+func (p *Pool) closeIfReplaced(l *Link) {
+	if l.isReplaced && (!p.o.OutlastsLeader || l.hasAbandonedCommand) {
+		p.close(l, ErrSilent)
 	}
 }
 

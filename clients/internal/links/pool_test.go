@@ -3,7 +3,9 @@ package links
 import (
 	"errors"
 	"net"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -91,6 +93,47 @@ func TestFenceHoldsBackOnlyLaterOutput(t *testing.T) {
 	pool.Fence(writes)
 	writes.sendAfterFences([]byte("e"))
 	want("abcde")
+}
+
+func TestLinkForPopsEndsAsSoonAsAWorkerLeavesAReplacedLeader(t *testing.T) {
+	for steps, wantsClosed := range map[string]bool{
+		"freeze elect wait":                          false,
+		"freeze elect wait leave":                    true,
+		"freeze leave elect wait":                    true,
+		"freeze wait leave wait":                     false,
+		"freeze elect wait resume wait freeze leave": false,
+		"leave wait freeze elect wait":               false,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &shard{addresses: []string{"a"}, posted: make(chan func(), 100)}
+			post := func(f func()) { s.posted <- f }
+			var hasOtherLeader atomic.Bool
+			s.Pool = New(Options{Addresses: func(uint64) []string { return s.addresses }, Dial: s.dial, OutlastsLeader: true,
+				Timeout: func() time.Duration { return time.Minute }, OnSuspect: func(*mux.Stream) {},
+				ServesWithout: func(uint64, string) bool { return hasOtherLeader.Load() },
+				Go:            func(f func()) { go f() }, Post: post, ScheduleFlush: post})
+			var stream closeRecorder
+			link := s.To(1)
+			link.Open(&stream, nil)
+			s.runFor(time.Millisecond)
+			actions := map[string]func(){
+				"freeze": func() { s.states.Store("a", "frozen") },
+				"resume": func() { s.states.Delete("a") },
+				"elect":  func() { hasOtherLeader.Store(true) },
+				"leave":  func() { s.NoteAbandonedCommand(link) },
+				"wait":   func() { s.runFor(2 * SuspectAfter) },
+			}
+			for step := range strings.FieldsSeq(steps) {
+				actions[step]()
+				s.runFor(time.Millisecond)
+			}
+			if isClosed := stream.why != nil; isClosed != wantsClosed {
+				t.Errorf("%s: the stream has %v, want it closed: %t", steps, stream.why, wantsClosed)
+			}
+			s.close(link, mux.ErrClosed)
+			s.runFor(time.Minute)
+		})
+	}
 }
 
 func TestMembersFailAndReturn(t *testing.T) {
