@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"strconv"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/internal/client"
 )
 
 func TestNodeNamesOnlyASourceAtWhichItListens(t *testing.T) {
@@ -42,6 +44,27 @@ func TestGuessLeadsOnlyToTheIntendedNode(t *testing.T) {
 		}
 		if (err == nil) != want {
 			t.Errorf("Dial(%s): %v, want a connection: %t", address, err, want)
+		}
+	}
+}
+
+// A refused login tells the operator to correct masterauth, so a stranger's must not count.
+func TestOnlyTheIntendedNodeRefusesALogin(t *testing.T) {
+	other := unopened(t, io.Discard)
+	port, err := net.Listen("tcp", "127.0.0.1:0")
+	other.g.ListenForBootstrap = func() ([]net.Listener, error) { return []net.Listener{port}, err }
+	listener, err := other.listen()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.close()
+	g := unopened(t, io.Discard, "--masterauth", "wrong").g
+	guessed := net.JoinHostPort("member.onion", strconv.Itoa(port.Addr().(*net.TCPAddr).Port))
+	g.Dialer.NoteCaller(guessed, netip.MustParseAddr("127.0.0.1"))
+	for address, want := range map[string]bool{port.Addr().String(): true, guessed: false} {
+		_, err := g.dial(t.Context(), "", dialTarget{address: address})
+		if err == nil || client.Refused(err) != want {
+			t.Errorf("dial(%s): %v, want a refusal: %t", address, err, want)
 		}
 	}
 }

@@ -69,6 +69,17 @@ func TestOnlyALastingFailureOfSnapshotsCountsAsStuck(t *testing.T) {
 	}
 }
 
+func TestCacheWithoutASlowReaderReturnsTheBorrowedReserve(t *testing.T) {
+	g, _ := newGovernor(t, "")
+	g.Disk.BorrowedBytes.Store(64 * mb)
+	for range time.Minute / checkInterval {
+		g.Measure(false)
+	}
+	if got := g.Disk.BorrowedBytes.Load(); got != 0 {
+		t.Errorf("%d bytes are still borrowed after the checks of a minute", got)
+	}
+}
+
 func TestSettingsThatLeaveNoValuesInTheLog(t *testing.T) {
 	for flags, want := range map[string]int64{"": 32, "--max-data-size 2gb": 0, "--quota-bytes 8gb": 0} {
 		g, _ := newGovernor(t, "--maxmemory 8mb "+flags)
