@@ -50,6 +50,8 @@ type RDBExport struct {
 	smallValues     []exportedValue
 	largeKeys       [][]byte // keys
 	smallValueBytes int      // memory used by smallValues
+
+	collection exportedCollection // of the large key that is being written
 }
 
 // exportedValue is a key with one value, which is in memory or on disk.
@@ -233,7 +235,10 @@ func (r *RDBExport) preload() {
 }
 
 func (r *RDBExport) writeKey(name []byte, v *rdb.Value, deadline int64) error {
-	err := r.out.Key(rdb.Key{DB: int(r.view.db), Name: name, Deadline: deadline, Value: v})
+	return exportError(name, r.out.Key(rdb.Key{DB: int(r.view.db), Name: name, Deadline: deadline, Value: v}))
+}
+
+func exportError(name []byte, err error) error {
 	if errors.Is(err, rdb.ErrVersion) {
 		return fmt.Errorf("key %q: %w", name, ErrFieldDeadlines)
 	}
@@ -244,14 +249,23 @@ func (r *RDBExport) writeKey(name []byte, v *rdb.Value, deadline int64) error {
 // they are written without the lock.
 func (r *RDBExport) writeLarge(name []byte) error {
 	defer r.view.Release()
+	c := &r.collection
+	*c = exportedCollection{view: &r.view}
+	defer c.walk.Release()
 	v, deadline, err := r.readLarge(name)
-	if err != nil || v == nil {
+	switch {
+	case err != nil:
 		return err
+	case v != nil:
+		return r.writeKey(name, v, deadline)
+	case c.isPinned:
+		return exportError(name, c.write(r.out, rdb.Key{DB: int(r.view.db), Name: name, Deadline: deadline}))
 	}
-	return r.writeKey(name, v, deadline)
+	return nil
 }
 
-// readLarge returns the value of a key, or nil if the key does not exist.
+// readLarge returns the value of a key, and pins a collection in r.collection. It returns nil if
+// the key does not exist, or has to be written in parts.
 func (r *RDBExport) readLarge(name []byte) (v *rdb.Value, deadline int64, err error) {
 	r.space.Store.RLock()
 	defer r.space.Store.RUnlock()
@@ -273,11 +287,13 @@ func (r *RDBExport) readLarge(name []byte) (v *rdb.Value, deadline int64, err er
 		}
 		return types[it.Type].dumpValue(stored), deadline, nil
 	}
-	c, err := r.view.pinCollection(it)
-	if err != nil {
+	if err := r.collection.pin(it); err != nil {
 		return nil, 0, err
 	}
-	return r.view.dumpCollection(it, c), deadline, nil
+	if !r.collection.isSmall() {
+		return nil, deadline, nil
+	}
+	return r.view.dumpCollection(it, r.collection.walk.Base), deadline, nil
 }
 
 // Close ends the file. Call it after the last Write.

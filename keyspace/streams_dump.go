@@ -15,15 +15,29 @@ const stepsPerDumpedEntry = 300
 
 // dumpValue returns the stream in the form for dumps and RDB files. Its strings alias the store.
 func (s *StreamReader) dumpValue() *rdb.StreamValue {
-	d := &rdb.StreamValue{
-		Last: rdb.StreamID(s.LastID()), First: rdb.StreamID(s.FirstID()),
-		MaxDeleted: rdb.StreamID(s.MaxDeletedID()), Added: s.Added(),
-	}
+	d := s.dumpHeader(s.FirstID(), s.NewestID(), s.Len())
 	s.view.stepMeter.chargeScriptOnly(s.Len() * stepsPerDumpedEntry)
 	s.view.UnlockedFor(s.Len(), func() { d.Entries = make([]rdb.Entry, 0, s.Len()) })
 	s.Range(StreamID{}, StreamIDMax(), s.Len(), false, func(e *StreamEntry) {
 		d.Entries = append(d.Entries, rdb.Entry{ID: rdb.StreamID(e.ID), Pairs: slices.Clone(e.FieldValuePairs)})
 	})
+	d.Groups = s.dumpGroups()
+	return d
+}
+
+// dumpHeader reads no entry. It takes the first and the last ID of the entries, and their number.
+func (s *StreamReader) dumpHeader(first, last StreamID, count int) *rdb.StreamValue {
+	h := s.head()
+	if h.lastID.Compare(last) > 0 {
+		last = h.lastID
+	}
+	return &rdb.StreamValue{
+		Last: rdb.StreamID(last), First: rdb.StreamID(first),
+		MaxDeleted: rdb.StreamID(h.maxDeletedID), Added: h.removedCount + uint64(count),
+	}
+}
+
+func (s *StreamReader) dumpGroups() (groups []rdb.Group) {
 	for _, g := range s.Groups() {
 		out := rdb.Group{Name: g.Name, Last: rdb.StreamID(g.LastDeliveredID), Read: g.EntriesRead}
 		consumerIndex := map[string]int{}
@@ -42,9 +56,9 @@ func (s *StreamReader) dumpValue() *rdb.StreamValue {
 			})
 			return true
 		})
-		d.Groups = append(d.Groups, out)
+		groups = append(groups, out)
 	}
-	return d
+	return groups
 }
 
 // restore fills an empty stream from a dump.

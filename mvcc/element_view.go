@@ -144,7 +144,7 @@ func (v View) HistoricalCollection(it Item) (Collection, error) {
 	if k.modRevMain <= v.mainRev {
 		return v.store.open(v.store.elementTrees, k, k.elementTree, k.secondaryTree), nil
 	}
-	return v.store.rebuildCollection(it, v.mainRev, nil)
+	return v.store.rebuildCollection(it, v.mainRev, nil, false)
 }
 
 // Collection is View.Collection for the current state.

@@ -57,8 +57,13 @@ type releasedTrees struct {
 // passed the view meanwhile, and ErrRebuildTooLarge if the collection uses too much memory. pinned
 // lists the collections that the caller has not released yet. Only one reader at a time may have
 // large historical collections: others wait in Pin until it has released all of them.
-func (v View) Pin(it Item, pause ReadLockPause, pinned ...Collection) (c Collection, err error) {
-	s := v.store
+func (v View) Pin(it Item, pause ReadLockPause, pinned ...Collection) (Collection, error) {
+	w, err := v.pin(it, pause, false, pinned)
+	return w.Base, err
+}
+
+func (v View) pin(it Item, pause ReadLockPause, mayMerge bool, pinned []Collection) (w PinnedWalk, err error) {
+	s, c := v.store, &w.Base
 	h := &collectionPin{pauseReadLock: pause}
 	if v.needsLargeRebuild(it) && !slices.ContainsFunc(pinned, func(c Collection) bool { return c.pin.holdsRebuildLock }) {
 		it.Key = bytes.Clone(it.Key)
@@ -70,7 +75,7 @@ func (v View) Pin(it Item, pause ReadLockPause, pinned ...Collection) (c Collect
 			}
 		}()
 		if err := v.Err(); err != nil {
-			return Collection{}, err
+			return PinnedWalk{}, err
 		}
 	}
 	k := s.collection(it.collectionHandle)
@@ -78,17 +83,22 @@ func (v View) Pin(it Item, pause ReadLockPause, pinned ...Collection) (c Collect
 		h.diskSnapshot = s.db.NewSnapshot()
 	}
 	if k.modRevMain > v.mainRev {
-		if c, err = s.rebuildCollection(it, v.mainRev, pause); err != nil {
-			return Collection{}, cmp.Or(err, h.end())
+		rebuildsOnlyOld := mayMerge && s.elementTrees.Bytes(k.elementTree) > walkRebuildBytesMax
+		if rebuildsOnlyOld {
+			w.live, w.rev = ElementTree{s.elementTrees, s.elementTrees.Clone(k.elementTree), h}, v.mainRev
+		}
+		if *c, err = s.rebuildCollection(it, v.mainRev, pause, rebuildsOnlyOld); err != nil {
+			s.releaseTrees(w.live.root)
+			return PinnedWalk{}, cmp.Or(err, h.end())
 		}
 	} else {
-		c = s.open(s.elementTrees, k, s.elementTrees.Clone(k.elementTree), s.elementTrees.Clone(k.secondaryTree))
+		*c = s.open(s.elementTrees, k, s.elementTrees.Clone(k.elementTree), s.elementTrees.Clone(k.secondaryTree))
 	}
 	c.pin = h
 	c.ByScore.pin = h
 	c.StreamMeta.pin = h
 	c.ByDeadline.pin = h
-	return c, nil
+	return w, nil
 }
 
 // NeedsRebuild reports whether the item's collection has changed since the view's revision, so that
@@ -216,8 +226,9 @@ func (t ElementTree) walk(rank, step int, fn func(*Element) bool) {
 	}
 }
 
-// rebuildCollection makes the collection as of the end of main, in memory of its own.
-func (s *Store) rebuildCollection(it Item, main uint64, pause ReadLockPause) (Collection, error) {
+// rebuildCollection makes the collection as of the end of main, in memory of its own. With onlyOld,
+// it leaves out the elements that are still live: see PinnedWalk.
+func (s *Store) rebuildCollection(it Item, main uint64, pause ReadLockPause, onlyOld bool) (Collection, error) {
 	r := collectionRebuild{store: s, item: it, targetRev: main, pauseReadLock: pause, index: &keyIndex{
 		indexMemory: indexMemory{elementTrees: newPrivateForest()},
 	}}
@@ -240,15 +251,9 @@ func (s *Store) rebuildCollection(it Item, main uint64, pause ReadLockPause) (Co
 			defer s.releaseTrees(meta.root)
 		}
 	}
-	live.Ascend(0, func(e *Element) bool {
-		if e.RevMain <= main {
-			if e.OrderKey == 0 && !it.Type.IsPositional() { // see Collection.NameHash
-				e.OrderKey = s.keyHasher.name(e.Name)
-			}
-			r.put(e, false)
-		}
-		return !r.tooLarge()
-	})
+	if !onlyOld {
+		r.addUnchanged(live)
+	}
 	if meta.forest != nil {
 		meta.Ascend(0, func(e *Element) bool {
 			if e.RevMain <= main {
@@ -284,6 +289,18 @@ func (r *collectionRebuild) put(e *Element, meta bool) {
 		return
 	}
 	r.index.putElement(&r.result, e, nil, false)
+}
+
+func (r *collectionRebuild) addUnchanged(live ElementTree) {
+	live.Ascend(0, func(e *Element) bool {
+		if e.RevMain <= r.targetRev {
+			if e.OrderKey == 0 && !r.item.Type.IsPositional() { // see Collection.NameHash
+				e.OrderKey = r.store.keyHasher.name(e.Name)
+			}
+			r.put(e, false)
+		}
+		return !r.tooLarge()
+	})
 }
 
 // tooLarge reports whether the collection exceeds its memory limit.

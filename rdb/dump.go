@@ -182,11 +182,7 @@ func (e *encoder) value(v *Value) {
 		e.string(e.listpack.finish())
 	case kindHash:
 		e.length(uint64(len(v.Hash)))
-		for _, f := range v.Hash {
-			e.string(f.Name)
-			e.string(f.Value)
-			e.spill()
-		}
+		e.fields(v.Hash)
 	case kindHashTTL:
 		e.hashTTL(v.Hash)
 	case kindZSetListpack:
@@ -194,8 +190,7 @@ func (e *encoder) value(v *Value) {
 	case kindZSet2: // from last to first, as Redis does, which loads them faster in this order
 		e.length(uint64(len(v.ZSet)))
 		for i := len(v.ZSet) - 1; i >= 0; i-- {
-			e.string(v.ZSet[i].Name)
-			e.fixed(math.Float64bits(v.ZSet[i].Score))
+			e.member(v.ZSet[i])
 			e.spill()
 		}
 	case kindStream2:
@@ -203,6 +198,19 @@ func (e *encoder) value(v *Value) {
 	case kindModule2:
 		e.moduleValue(v)
 	}
+}
+
+func (e *encoder) fields(fields []Field) {
+	for _, f := range fields {
+		e.string(f.Name)
+		e.string(f.Value)
+		e.spill()
+	}
+}
+
+func (e *encoder) member(m Member) {
+	e.string(m.Name)
+	e.fixed(math.Float64bits(m.Score))
 }
 
 // length appends a number in as few bytes as it needs, the most significant first:
@@ -322,6 +330,10 @@ func (e *encoder) hashTTL(fields []Field) {
 	}
 	e.fixed(uint64(earliest))
 	e.length(uint64(len(fields)))
+	e.fieldsWithDeadlines(fields, earliest)
+}
+
+func (e *encoder) fieldsWithDeadlines(fields []Field, earliest int64) {
 	for _, f := range fields {
 		if f.Deadline == 0 {
 			e.length(0)

@@ -36,13 +36,22 @@ func (e *encoder) stream(s *StreamValue) {
 	nodes := splitStream(s.Entries)
 	e.length(uint64(len(nodes)))
 	for _, node := range nodes {
-		e.dst = append(e.dst, streamIDBytes)
-		e.id(node[0].ID)
-		e.listpack.reset()
-		packEntries(&e.listpack, node)
-		e.string(e.listpack.finish())
+		e.streamNode(node)
 	}
-	e.length(uint64(len(s.Entries)))
+	e.streamMeta(s, len(s.Entries))
+}
+
+func (e *encoder) streamNode(node []Entry) {
+	e.dst = append(e.dst, streamIDBytes)
+	e.id(node[0].ID)
+	e.listpack.reset()
+	packEntries(&e.listpack, node)
+	e.string(e.listpack.finish())
+}
+
+// streamMeta appends everything that follows the nodes.
+func (e *encoder) streamMeta(s *StreamValue, entryCount int) {
+	e.length(uint64(entryCount))
 	for _, id := range []StreamID{s.Last, s.First, s.MaxDeleted} {
 		e.length(id.Millis)
 		e.length(id.Seq)
@@ -74,6 +83,7 @@ func (e *encoder) group(g *Group, withActive bool) {
 		e.fixed(uint64(p.Delivered))
 		e.length(p.Deliveries)
 		of[p.Consumer] = append(of[p.Consumer], p.ID)
+		e.spill()
 	}
 	e.length(uint64(len(g.Consumers)))
 	for i, c := range g.Consumers {
@@ -85,6 +95,7 @@ func (e *encoder) group(g *Group, withActive bool) {
 		e.length(uint64(len(of[i])))
 		for _, id := range of[i] {
 			e.id(id)
+			e.spill()
 		}
 	}
 }

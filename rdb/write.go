@@ -58,7 +58,15 @@ func (w *Writer) selectDB(db int) {
 // Key adds a key. The keys of a database should follow each other. ErrVersion means that the file's
 // version has no encoding for the value; the file is useless then.
 func (w *Writer) Key(k Key) error {
-	kind := kindOf(k.Value)
+	if err := w.beginKey(k, kindOf(k.Value)); err != nil {
+		return err
+	}
+	w.encoder.value(k.Value)
+	w.encoder.spill()
+	return w.err
+}
+
+func (w *Writer) beginKey(k Key, kind encodingByte) error {
 	if kind == kindHashTTL && w.rdbVersion < VersionFields {
 		return fmt.Errorf("key %q has fields with deadlines: %w", k.Name, ErrVersion)
 	}
@@ -69,9 +77,7 @@ func (w *Writer) Key(k Key) error {
 	}
 	w.encoder.dst = append(w.encoder.dst, byte(kind))
 	w.encoder.string(k.Name)
-	w.encoder.value(k.Value)
-	w.encoder.spill()
-	return w.err
+	return nil
 }
 
 // Function adds a library of functions. They come before all keys.

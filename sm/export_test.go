@@ -107,7 +107,7 @@ func (r *replicaRig) dumps(t *testing.T) string {
 func exportLine(db int, key []byte, deadline int64, v *rdb.Value) string {
 	slices.SortFunc(v.Set, bytes.Compare)
 	slices.SortFunc(v.Hash, func(a, b rdb.Field) int { return bytes.Compare(a.Name, b.Name) })
-	return fmt.Sprintf("%d %q %d %d %q %q %q %v %v", db, key, deadline, v.Type, v.String, v.List, v.Set, v.Hash, v.ZSet)
+	return fmt.Sprintf("%d %q %d %d %q %q %q %v %v %v", db, key, deadline, v.Type, v.String, v.List, v.Set, v.Hash, v.ZSet, v.Stream)
 }
 
 func keysOf(t *testing.T, file io.Reader) string {
