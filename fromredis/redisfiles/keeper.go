@@ -89,6 +89,8 @@ type Keeper struct {
 	changed   []string // the files that another program has changed, until a save sets them aside
 	lastErr   error    // of the last save
 	retry     backoff
+
+	requestedSaveAt time.Time // when the last SAVE or BGSAVE ended
 }
 
 // Import describes what this startup has imported from the data directory.
@@ -118,6 +120,7 @@ func (k *Keeper) Save() error {
 	defer k.mu.Unlock()
 	s := settingsOf(k.conf).withDump()
 	s.isDumpRequested = true
+	defer func() { k.requestedSaveAt = time.Now() }()
 	err := k.save(s, ByClient)
 	if err != nil && s.writesAOF { // the client has asked only for the dump
 		s.writesAOF = false
@@ -183,7 +186,7 @@ func (k *Keeper) saveIfDue(now time.Time) {
 	defer k.publishWarnings()
 	s := settingsOf(k.conf)
 	k.record.noteMissing(s)
-	if k.node.IsDiskLow() {
+	if k.node.IsDiskLow() && now.Sub(k.requestedSaveAt) >= linkDelay {
 		_ = k.shareBase(s) // not all file systems have links
 	}
 	position, isComplete := k.node.Position()

@@ -543,8 +543,9 @@ func TestMountedDumpFailsNoStop(t *testing.T) {
 
 func TestBaseSharesTheDumpOnlyOnALowDisk(t *testing.T) {
 	n := newNode(t, "--appendonly yes")
+	delay := linkDelay
 	isShared := func() bool {
-		n.saveIfDue(time.Now())
+		n.saveIfDue(time.Now().Add(delay))
 		info, err := os.Stat(filepath.Join(n.root, "dump.rdb"))
 		n.must(err)
 		return info.Sys().(*syscall.Stat_t).Nlink == 2
@@ -556,6 +557,9 @@ func TestBaseSharesTheDumpOnlyOnALowDisk(t *testing.T) {
 	n.put("dump.rdb", "revision 9")
 	n.want("shared with another dump", isShared(), false)
 	n.put("dump.rdb", "revision 0")
+	delay = 0
+	n.want("shared while a backup job reads it", isShared(), false)
+	delay = linkDelay
 	n.want("shared", isShared(), true)
 	n.position.Revision++
 	n.must(n.Stop(StopDefault))

@@ -6,11 +6,16 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 )
 
 // The base of the AOF has the same bytes as the dump. It is a file of its own as long as there is
 // space, because a job that overwrites the dump in place would otherwise change the base under
 // Redis' later commands. A hard link is still better than a failed save or a refused write.
+
+// linkDelay is how long the dump of a SAVE or BGSAVE stays without a second link if the space
+// allows. A backup job may pass it to gzip, which refuses a file with two links.
+const linkDelay = time.Minute
 
 // ErrNoSpace is the error of an export that would use the space which writes need.
 var ErrNoSpace = errors.New("free disk space is at free-space-reserve: there is no room to make the copy in")
