@@ -59,11 +59,15 @@ suite: ## Run one folder of test. NAME=crash RUN=TestKill SKIP=Model ARGS="-roun
 	cd test/$(or $(NAME),$(error NAME must be a folder of test)) && \
 		$(CAMPAIGN) -run '$(value RUN)' -skip '$(value SKIP)' ./... -args $(ARGS)
 
-# test/overload runs alone, since it takes all CPU time that it can get.
+# Suites mostly wait, so the other modules run at the same time. test/overload runs alone, since it takes all CPU time that it can get.
 suites: ## Run all folders of test that `make test` leaves out. LONG=1 adds Pebble's assertions.
-	@code=0; for module in $(MODULES); do (cd $$module && $(TEST) -count=1 -timeout 20m ./...) || code=1; done; \
-		$(TEST) -timeout 20m ./test/cluster $(filter-out ./test/overload,$(SUITES)) || code=1; \
-		$(TEST) -timeout 20m ./test/overload && exit $$code
+	@$(MAKE) -s -k -j 2 suites-main suites-modules; code=$$?; $(TEST) -timeout 20m ./test/overload && exit $$code
+
+suites-main:
+	$(TEST) -timeout 20m ./test/cluster $(filter-out ./test/overload,$(SUITES))
+
+suites-modules:
+	code=0; for module in $(MODULES); do (cd $$module && $(TEST) -count=1 -timeout 20m ./...) || code=1; done; exit $$code
 
 regressions: ## Run the golden states of all releases, and the simulations with all fixed seeds. `make test` has only a few of each.
 	$(TEST) -timeout 1h -run 'TestGolden|TestSimulation$$|TestScenario' ./sm ./replica ./shards
