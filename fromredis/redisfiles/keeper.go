@@ -187,7 +187,7 @@ func (k *Keeper) saveIfDue(now time.Time) {
 	s := settingsOf(k.conf)
 	k.record.noteMissing(s)
 	if k.node.IsDiskLow() && now.Sub(k.requestedSaveAt) >= linkDelay {
-		_ = k.shareBase(s) // not all file systems have links
+		_ = s.shareBase(k.record.Own) // not all file systems have links
 	}
 	position, isComplete := k.node.Position()
 	if !isComplete || now.Before(k.retry.notBefore) || !k.record.isDue(position, s, now) {
@@ -206,7 +206,7 @@ func (k *Keeper) save(s settings, by Trigger) error {
 	k.lastErr = k.writeFiles(s, by)
 	if errors.Is(k.lastErr, ErrNoSpace) && s.writesDump && s.writesAOF && s.aofRoot() == s.aofDir {
 		s.sharesBase = true
-		k.lastErr = k.shareBase(s)
+		k.lastErr = s.shareBase(k.record.Own)
 		if k.lastErr == nil {
 			k.lastErr = k.writeFiles(s, by)
 		}

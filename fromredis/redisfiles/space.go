@@ -25,12 +25,12 @@ func (s settings) isBase(name string) bool {
 }
 
 // shareBase replaces the node's own base with a link to an equal dump.
-func (k *Keeper) shareBase(s settings) error {
-	i := slices.IndexFunc(k.record.Own, func(f fileVersion) bool { return s.isBase(f.Name) })
+func (s settings) shareBase(own []fileVersion) error {
+	i := slices.IndexFunc(own, func(f fileVersion) bool { return s.isBase(f.Name) })
 	if i < 0 {
 		return nil
 	}
-	dump, base, sum := s.path(s.dumpName), s.path(k.record.Own[i].Name), k.record.Own[i].Fingerprint
+	dump, base, sum := s.path(s.dumpName), s.path(own[i].Name), own[i].Fingerprint
 	dumpInfo, dumpErr := os.Lstat(dump)
 	baseInfo, baseErr := os.Lstat(base)
 	if dumpErr != nil || baseErr != nil || os.SameFile(dumpInfo, baseInfo) || dumpInfo.Size() != baseInfo.Size() ||
