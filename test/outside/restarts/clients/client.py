@@ -13,12 +13,17 @@ role, route, key, interval, *addresses = sys.argv[1:]
 nodes = [(host, int(port)) for host, port in (address.split(":") for address in addresses)]
 retries = dict(retry=Retry(ConstantBackoff(0.1), 3), retry_on_error=[redis.ConnectionError])
 timeouts = {} if route in ("haproxy", "local") else dict(socket_connect_timeout=1, socket_timeout=3)
+
+
+def cluster_client():
+    return redis.RedisCluster(startup_nodes=[ClusterNode(*node) for node in nodes], retry=retries["retry"], **timeouts)
+
+
 if route == "sentinel":
     sentinels = redis.Sentinel(nodes, sentinel_kwargs=dict(socket_timeout=1, retry=Retry(ConstantBackoff(0), 0)))
     client = sentinels.master_for("mymaster", **retries, **timeouts)
 elif route == "cluster":
-    client = redis.RedisCluster(startup_nodes=[ClusterNode(*node) for node in nodes], retry=retries["retry"],
-                                dynamic_startup_nodes=False, **timeouts)
+    client = cluster_client()
 else:
     client = redis.Redis(*nodes[0], **retries, **timeouts)
 
@@ -41,9 +46,9 @@ def worker(_):
 
 
 def subscriber(n):
-    if route == "cluster" and n > 0:
-        client.nodes_manager.initialize()  # or it subscribes at the same node again
-    with client.pubsub() as subscription:
+    # The old client would subscribe at the same node again, and may have forgotten the others.
+    current = cluster_client() if route == "cluster" and n > 0 else client
+    with current.pubsub() as subscription:
         subscription.subscribe("news")
         for message in iter(lambda: subscription.get_message(timeout=3), None) if timeouts else subscription.listen():
             if message["type"] == "message":
