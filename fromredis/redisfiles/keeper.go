@@ -89,8 +89,6 @@ type Keeper struct {
 	changed   []string // the files that another program has changed, until a save sets them aside
 	lastErr   error    // of the last save
 	retry     backoff
-
-	requestedSaveAt time.Time // when the last SAVE or BGSAVE ended
 }
 
 // Import describes what this startup has imported from the data directory.
@@ -120,7 +118,6 @@ func (k *Keeper) Save() error {
 	defer k.mu.Unlock()
 	s := settingsOf(k.conf).withDump()
 	s.isDumpRequested = true
-	defer func() { k.requestedSaveAt = time.Now() }()
 	err := k.save(s, ByClient)
 	if err != nil && s.writesAOF { // the client has asked only for the dump
 		s.writesAOF = false
@@ -186,8 +183,8 @@ func (k *Keeper) saveIfDue(now time.Time) {
 	defer k.publishWarnings()
 	s := settingsOf(k.conf)
 	k.record.noteMissing(s)
-	if k.node.IsDiskLow() && now.Sub(k.requestedSaveAt) >= linkDelay {
-		_ = s.shareBase(k.record.Own) // not all file systems have links
+	if k.node.IsDiskLow() {
+		_ = k.shareBase(s) // not all file systems have links
 	}
 	position, isComplete := k.node.Position()
 	if !isComplete || now.Before(k.retry.notBefore) || !k.record.isDue(position, s, now) {
@@ -206,7 +203,7 @@ func (k *Keeper) save(s settings, by Trigger) error {
 	k.lastErr = k.writeFiles(s, by)
 	if errors.Is(k.lastErr, ErrNoSpace) && s.writesDump && s.writesAOF && s.aofRoot() == s.aofDir {
 		s.sharesBase = true
-		k.lastErr = s.shareBase(k.record.Own)
+		k.lastErr = k.shareBase(s)
 		if k.lastErr == nil {
 			k.lastErr = k.writeFiles(s, by)
 		}

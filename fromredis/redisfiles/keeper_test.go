@@ -543,9 +543,8 @@ func TestMountedDumpFailsNoStop(t *testing.T) {
 
 func TestBaseSharesTheDumpOnlyOnALowDisk(t *testing.T) {
 	n := newNode(t, "--appendonly yes")
-	delay := linkDelay
 	isShared := func() bool {
-		n.saveIfDue(time.Now().Add(delay))
+		n.saveIfDue(time.Now())
 		info, err := os.Stat(filepath.Join(n.root, "dump.rdb"))
 		n.must(err)
 		return info.Sys().(*syscall.Stat_t).Nlink == 2
@@ -557,9 +556,6 @@ func TestBaseSharesTheDumpOnlyOnALowDisk(t *testing.T) {
 	n.put("dump.rdb", "revision 9")
 	n.want("shared with another dump", isShared(), false)
 	n.put("dump.rdb", "revision 0")
-	delay = 0
-	n.want("shared while a backup job reads it", isShared(), false)
-	delay = linkDelay
 	n.want("shared", isShared(), true)
 	n.position.Revision++
 	n.must(n.Stop(StopDefault))

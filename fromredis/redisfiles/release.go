@@ -55,9 +55,6 @@ func (k *Keeper) Release(bytesMin int64) int64 {
 		return 0
 	}
 	for _, name := range r.names {
-		if r.linkInstead(name) {
-			continue
-		}
 		path := r.settings.path(name)
 		if os.Remove(path) == nil {
 			k.log.Warn("Deleted a copy of the data, because its disk space is needed", "file", path)
@@ -119,17 +116,6 @@ func (r *releasableFiles) bytes(names []string) (sum int64) {
 		}
 	}
 	return sum
-}
-
-// linkInstead makes the base of the AOF a link to an equal dump that stays, which frees as much
-// space as a deletion. It reports whether the file takes no space of its own afterward.
-func (r *releasableFiles) linkInstead(name string) bool {
-	s := r.settings
-	if !s.isBase(name) || slices.Contains(r.names, s.dumpName) {
-		return false
-	}
-	_ = s.shareBase(r.own) // not all file systems have links
-	return r.bytes([]string{name}) == 0
 }
 
 // isNeededByOthers reports whether another program has changed a file, or is about to read it. The

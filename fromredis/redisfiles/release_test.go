@@ -24,15 +24,15 @@ func TestReleaseDeletesOnlyAutomaticCopies(t *testing.T) {
 		{"after a crash", false, false, 2, (*testNode).start},
 		{"after a stop", false, false, 2, func(n *testNode) { n.must(n.Stop(StopDefault)); n.start() }},
 		{"after a failed save", false, false, 2, func(n *testNode) { n.afterStep = failAt(2); _ = n.RewriteAOF() }},
-		{"as links to one file", false, false, 1, func(n *testNode) { n.must(settingsOf(n.conf).shareBase(n.record.Own)) }},
-		{"after SAVE", true, true, 1, func(n *testNode) { n.must(n.Save()) }},
-		{"after SAVE and another save", true, true, 1, func(n *testNode) { n.must(errors.Join(n.Save(), n.RewriteAOF())) }},
+		{"as links to one file", false, false, 1, func(n *testNode) { n.must(n.shareBase(settingsOf(n.conf))) }},
+		{"after SAVE", true, false, 1, func(n *testNode) { n.must(n.Save()) }},
+		{"after SAVE and another save", true, false, 1, func(n *testNode) { n.must(errors.Join(n.Save(), n.RewriteAOF())) }},
 		{"after a SAVE of far less data", false, false, 2, func(n *testNode) { n.record.RequestedBytes = 4; n.must(n.RewriteAOF()) }},
 		{"after a SAVE whose dump was moved away", false, false, 2, func(n *testNode) {
 			n.must(errors.Join(n.Save(), os.Remove(filepath.Join(n.root, "dump.rdb"))))
 			n.saveIfDue(time.Now().Add(time.Hour))
 		}},
-		{"after SHUTDOWN SAVE", true, true, 1, func(n *testNode) { n.must(n.Stop(StopSave)); n.start() }},
+		{"after SHUTDOWN SAVE", true, false, 1, func(n *testNode) { n.must(n.Stop(StopSave)); n.start() }},
 		{"as a link to the dump of SAVE", true, true, 0, func(n *testNode) { n.isDiskLow = true; n.must(n.Save()) }},
 		{"with a restored dump", true, false, 1, func(n *testNode) { n.put("dump.rdb", "revision 9") }},
 		{"with commands of Redis", false, true, 1, func(n *testNode) { n.put("appendonlydir/appendonly.aof.1.incr.aof", "SET") }},
