@@ -100,12 +100,20 @@ func TestRollingShards(t *testing.T) {
 	becomeOneServer := func() {
 		one.awaitReply(one.Nodes[0], "OK", "CONFIG", "SET", "cross-shard", "split", "client-scope", "group")
 	}
+	awaitOneServer := func() { // the other shard gets the directives in the background
+		for _, n := range slices.Concat(one.Nodes, two.Nodes) {
+			one.awaitReply(n, "split", "CONFIG", "GET", "cross-shard")
+		}
+	}
 	if hasLinks {
 		becomeOneServer()
 	}
 	one.expect(one.Nodes[0], "RAFT|SHARD|ADD|"+two.Nodes[0].Addr(), "OK")
 	one.expect(one.Nodes[0], "RPUSH|{c}moving|a|b", "2")
 	two.fetchSlot("3300") // {b}
+	if hasLinks {
+		awaitOneServer()
+	}
 	one.startLoad("{a}")
 	two.startLoad("{b}")
 	plain := startPipelines(t, slices.Concat(one.Nodes, two.Nodes), "{a}", "{b}", "{c}", "")
@@ -150,9 +158,7 @@ func TestRollingShards(t *testing.T) {
 
 	one.stage("commands are split")
 	becomeOneServer()
-	for _, n := range plain.nodes {
-		one.awaitReply(n, "split", "CONFIG", "GET", "cross-shard")
-	}
+	awaitOneServer()
 	plain.splits.Store(true)
 	one.check(publishers.AwaitProgress())
 	publishers.BeStrict()
