@@ -57,6 +57,19 @@ func TestAutomaticDumpRefusesNoRequest(t *testing.T) {
 	}
 }
 
+func TestSmallDiskGetsASmallReserveUnlessOneIsSet(t *testing.T) {
+	c := newCache(t, 1, 1)
+	c.megabytes = 106 // a disk of 1 GB
+	for args, want := range map[string]string{"": "134217728", "--free-space-reserve 200mb": "209715200"} {
+		n := c.addNode()
+		n.Args = strings.Fields("--fit-small-disk yes " + args)
+		n.MustStart(t)
+		if got := fmt.Sprint(c.do(n, "CONFIG", "GET", "free-space-reserve")); !strings.Contains(got, want) {
+			t.Errorf("with %q the reserve is %s, want %s", args, got, want)
+		}
+	}
+}
+
 func TestAutomaticDumpCostsNoHistoryOnASmallDisk(t *testing.T) {
 	const usualReserveBytes = 256 << 20
 	c := newCache(t, 1, 1)

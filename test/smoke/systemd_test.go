@@ -2,10 +2,12 @@ package smoke
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -25,4 +27,38 @@ func TestServiceFailsSlowlyForAMissingAddress(t *testing.T) {
 	if out, err := cmd.CombinedOutput(); err == nil || time.Since(began) < 2*time.Second {
 		t.Errorf("after %v it has exited with %v:\n%s", time.Since(began), err, out)
 	}
+}
+
+// systemd would otherwise kill a node whose last save takes longer than TimeoutStopSec.
+func TestServiceExtendsItsTimeoutForTheLastSave(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "s")
+	manager, err := net.ListenPacket("unixgram", path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer manager.Close()
+	manager.SetDeadline(time.Now().Add(2 * time.Minute))
+	awaitMessage := func(text string) {
+		for buf := make([]byte, 4096); ; {
+			n, _, err := manager.ReadFrom(buf)
+			if err != nil {
+				t.Fatalf("no message has %q: %v", text, err)
+			}
+			if strings.Contains(string(buf[:n]), text) {
+				return
+			}
+		}
+	}
+	cmd := exec.Command(program, "--dir", t.TempDir(), "--ballast-size", "0", "--keep-redis-files", "yes",
+		"--port", fmt.Sprint(process.MustPort(t)))
+	cmd.Env = append(os.Environ(), "NOTIFY_SOCKET="+path)
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer cmd.Wait()
+	defer cmd.Process.Kill()
+	awaitMessage("READY=1")
+	cmd.Process.Signal(syscall.SIGTERM)
+	awaitMessage("saving Redis' files\nEXTEND_TIMEOUT_USEC=")
 }

@@ -38,6 +38,29 @@ func TestUnansweredReadIndexBacksOff(t *testing.T) {
 	}
 }
 
+func TestOverlappingReadsSendOneRequestEach(t *testing.T) {
+	const reads = 3
+	g := newGroup(t, 1, 3, groupOptions{latency: 10 * ms})
+	reader, requests, waiting := g.member(2), 0, reads
+	g.mustRead(reader)
+	g.onMessage = func(m *raftmsg.Message) {
+		if m.Type == raftmsg.ReadIndex {
+			requests++
+		}
+	}
+	for range reads {
+		reader.do(func(time.Duration) {
+			reader.core.readThroughRaft(func(error) { waiting-- })
+			reader.core.process()
+		})
+		g.run(5 * ms)
+	}
+	g.run(election)
+	if waiting > 0 || requests != reads {
+		t.Errorf("%d reads have sent %d requests, and %d still wait", reads, requests, waiting)
+	}
+}
+
 func TestReadIndexRequestsShareHeartbeats(t *testing.T) {
 	g := newGroup(t, 1, 3, groupOptions{})
 	learner, waiting := g.addMember(), 100

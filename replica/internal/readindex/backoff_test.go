@@ -23,6 +23,20 @@ func (g *simGroup) pass(d time.Duration, standsStill bool) {
 	g.cutOff[3] = false
 }
 
+func TestOnlyUncommittedLargeEntriesExcuseAWait(t *testing.T) {
+	var entries largeEntries
+	data := make([]byte, modestLinkBytesPerSecond)
+	for _, step := range []struct {
+		index, commitIndex uint64
+		want               time.Duration
+	}{{1, 0, time.Second}, {2, 0, 2 * time.Second}, {3, 1, 2 * time.Second}, {4, 3, time.Second}} {
+		entries.observe(&raftmsg.Entry{Index: step.index, Data: data}, step.commitIndex)
+		if got := entries.transferTime(0, step.index); got != step.want {
+			t.Errorf("after entry %d, with %d committed, the transfer may take %v, want %v", step.index, step.commitIndex, got, step.want)
+		}
+	}
+}
+
 func TestBackoffFollowsTheWaitsOfWrites(t *testing.T) {
 	const ms, length = time.Millisecond, time.Minute
 	for name, c := range map[string]struct {
