@@ -328,7 +328,7 @@ type exportWriter struct {
 
 func (w *exportWriter) Write(b []byte) (int, error) {
 	if w.missingBytes > 0 {
-		return len(b), w.countMissing(int64(len(b)))
+		return len(b), w.countUnwritten(len(b))
 	}
 	for _, file := range w.files {
 		if n, err := file.Write(b); err != nil {
@@ -377,6 +377,18 @@ func (w *exportWriter) checkSpace() error {
 		return err
 	}
 	return w.files[0].Truncate(0) // writes need that space while the writer counts
+}
+
+// countUnwritten counts in the steps in which Write checks the space, or it would refuse a file
+// whose last bytes fit into the margin.
+func (w *exportWriter) countUnwritten(bytes int) error {
+	w.unsyncedBytes += bytes
+	if w.unsyncedBytes < exportSyncBytes {
+		return nil
+	}
+	step := w.unsyncedBytes
+	w.unsyncedBytes = 0
+	return w.countMissing(int64(step))
 }
 
 func (w *exportWriter) countMissing(bytes int64) error {

@@ -2,10 +2,26 @@ package main
 
 import (
 	"log/slog"
+	"strings"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/conf"
 )
+
+// Testcontainers and similar tools wait for this line.
+func TestReplacementOfRedisLogsItsReadyLine(t *testing.T) {
+	for keepsFiles, want := range map[string]bool{"yes": true, "no": false} {
+		set, _, err := conf.Load([]string{"--keep-redis-files", keepsFiles}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var log strings.Builder
+		logReady(slog.New(slog.NewTextHandler(&log, nil)), set, nil)
+		if strings.Contains(log.String(), "* Ready to accept connections") != want {
+			t.Errorf("with keep-redis-files %s: %s", keepsFiles, &log)
+		}
+	}
+}
 
 func TestLogLevelFollowsConfigSet(t *testing.T) {
 	set, _, err := conf.Load([]string{"--loglevel", "warning"}, nil)
