@@ -25,10 +25,11 @@ guest() {
 }
 
 # With VIRTUAL_TIME=1, each instruction takes 1 ns of the guest's time, so its timeouts do not see how slow the emulation is.
+# The root disk has no write cache. With one, QEMU's NVMe can lose ext4's last commit at power_off, although `sync` has returned.
 boot() {
 	qemu-system-x86_64 -accel tcg ${VIRTUAL_TIME:+-icount shift=0} -cpu Nehalem -smp 1 -m 4096 -nodefaults -display none \
 		-kernel "$VM/kernel" -append "root=/dev/nvme0n1 rw rootwait console=ttyS0 quiet mitigations=off cryptomgr.notests ${APPEND:-}" \
-		-drive "file=$RUN/disk.qcow2,if=none,id=root" -device nvme,serial=1,drive=root -serial "file:$RUN/console" \
+		-drive "file=$RUN/disk.qcow2,if=none,id=root,cache=unsafe" -device nvme,serial=1,drive=root,write-cache=off -serial "file:$RUN/console" \
 		-drive "file=$RUN/spare.qcow2,if=virtio" \
 		-nic tap,ifname=tap0,script=no,downscript=no,model=virtio-net-pci -daemonize -pidfile "$RUN/pid" "$@" 9>&- || broken "qemu did not start"
 	within 400 guest -n true || broken "the guest did not boot: see $RUN/console"
