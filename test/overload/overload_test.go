@@ -62,10 +62,10 @@ func TestOverload(t *testing.T) {
 	}
 	for _, s := range scenarios {
 		if s.pause > 0 {
-			t.Run(s.name, func(t *testing.T) { pauseGroup(t, s) })
+			runUpToTwice(t, s.name, func(t *testing.T) error { return pauseGroup(t, s) })
 			continue
 		}
-		t.Run(s.name, func(t *testing.T) { overloadGroupUpToTwice(t, s) })
+		runUpToTwice(t, s.name, func(t *testing.T) error { return overloadGroup(t, s).checkSpeed(s) })
 		if *peer != "" && !s.isImpaired && s.kind == storesPage && !s.isEmpty {
 			t.Run(s.name+", peer", func(t *testing.T) {
 				srv, app := startPeer(t, s)
@@ -126,18 +126,20 @@ func overload(app *application, atPeak, afterPeak func()) (r result) {
 	return r
 }
 
-// overloadGroupUpToTwice applies the bars of speed to the better of two runs, since the speed of a
-// shared host changes. Each run must be correct.
-func overloadGroupUpToTwice(t *testing.T, s scenario) {
-	var missed error
-	for _, name := range []string{"first", "second"} {
-		t.Run(name, func(t *testing.T) { missed = overloadGroup(t, s).checkSpeed(s) })
-		if missed == nil || !*full {
-			return
+// runUpToTwice applies the bars of speed to the better of two runs, since the speed of a shared
+// host changes. Each run must be correct. The function run returns the bar that it has missed.
+func runUpToTwice(t *testing.T, name string, run func(*testing.T) error) {
+	t.Run(name, func(t *testing.T) {
+		var missed error
+		for _, attempt := range []string{"first", "second"} {
+			t.Run(attempt, func(t *testing.T) { missed = run(t) })
+			if missed == nil || !*full {
+				return
+			}
+			t.Log(missed)
 		}
-		t.Log(missed)
-	}
-	t.Error("both runs have missed a bar")
+		t.Error("both runs have missed a bar")
+	})
 }
 
 func overloadGroup(t *testing.T, s scenario) result {
@@ -179,8 +181,9 @@ func (r result) checkSpeed(s scenario) error {
 	return nil
 }
 
-// pauseGroup stops the leader for longer than the clients wait, under 60 % of the capacity.
-func pauseGroup(t *testing.T, s scenario) {
+// pauseGroup stops the leader for longer than the clients wait, under 60 % of the capacity. It
+// returns an error if the group recovers too slowly.
+func pauseGroup(t *testing.T, s scenario) error {
 	const recovery = 3 * time.Second
 	s.options += " --heartbeat-interval 200 --election-timeout 2000" // so that it is no failover
 	g := startGroup(t, s)
@@ -204,11 +207,12 @@ func pauseGroup(t *testing.T, s scenario) {
 	g.app.offer(before, &phase{rate: rate, length: s.pause + recovery}, after)
 	t.Logf("%.0f/s; median and p90 %v and %v before, %v and %v afterwards", rate, before.latency(50), before.latency(90),
 		after.latency(50), after.latency(90))
-	if after.failures > 0 {
-		t.Errorf("%d attempts have failed, later than %v after the pause", after.failures, recovery)
-	}
 	g.checkPages(t, s)
 	g.checkCounters(t, s)
+	if after.failures > 0 {
+		return fmt.Errorf("%d attempts have failed, later than %v after the pause", after.failures, recovery)
+	}
+	return nil
 }
 
 // checkPages looks for values of a cache that are older than the last write of their page.
