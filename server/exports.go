@@ -326,7 +326,22 @@ type exportWriter struct {
 	releasableBytes int64
 }
 
+// Write divides a long value, which could otherwise fill the disk between two checks of the space.
+// The last piece is long enough for a check too.
 func (w *exportWriter) Write(b []byte) (int, error) {
+	written := 0
+	for len(b)-written >= 2*exportSyncBytes {
+		n, err := w.writePiece(b[written:][:exportSyncBytes])
+		written += n
+		if err != nil {
+			return written, err
+		}
+	}
+	n, err := w.writePiece(b[written:])
+	return written + n, err
+}
+
+func (w *exportWriter) writePiece(b []byte) (int, error) {
 	if w.missingBytes > 0 {
 		return len(b), w.countUnwritten(len(b))
 	}
@@ -379,8 +394,8 @@ func (w *exportWriter) checkSpace() error {
 	return w.files[0].Truncate(0) // writes need that space while the writer counts
 }
 
-// countUnwritten counts in the steps in which Write checks the space, or it would refuse a file
-// whose last bytes fit into the margin.
+// countUnwritten counts in the steps in which writePiece checks the space, or it would refuse a
+// file whose last bytes fit into the margin.
 func (w *exportWriter) countUnwritten(bytes int) error {
 	w.unsyncedBytes += bytes
 	if w.unsyncedBytes < exportSyncBytes {

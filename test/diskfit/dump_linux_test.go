@@ -3,9 +3,12 @@ package diskfit
 import (
 	"fmt"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/test/lib/need"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
@@ -52,6 +55,32 @@ func TestAutomaticDumpRefusesNoRequest(t *testing.T) {
 				if countInLog(c.subject, "were not saved") > 0 {
 					t.Errorf("the last save has failed:\n%s", c.subject.Srv.Tail())
 				}
+			}
+		})
+	}
+}
+
+// One value is longer than all free space, including the reserve.
+func TestAutomaticDumpRefusesNoExportOfALongValue(t *testing.T) {
+	for _, request := range []string{"SAVE", "SYNC"} {
+		t.Run(request, func(t *testing.T) {
+			c := newCache(t, 1, 1)
+			c.subject = c.addNode()
+			c.subject.Args = strings.Fields("--keep-redis-files yes --free-space-reserve 32mb --ballast-size 0 --maxmemory 0")
+			c.subject.MustStart(t)
+			c.do(c.subject, "SET", "long", c.noise[:60<<20])
+			c.must(c.subject.Stop(waitMax))
+			c.subject.MustStart(t)
+			c.occupy("other", 52<<20)
+			if request == "SAVE" {
+				c.do(c.subject, request)
+				return
+			}
+			host, port, _ := strings.Cut(c.subject.Addr(), ":")
+			copyPath := filepath.Join(t.TempDir(), "copy.rdb")
+			output, err := exec.Command(need.Program(t, "redis-cli"), "-h", host, "-p", port, "--rdb", copyPath).CombinedOutput()
+			if err != nil {
+				t.Errorf("redis-cli --rdb: %v: %s", err, output)
 			}
 		})
 	}
