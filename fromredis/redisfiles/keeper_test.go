@@ -34,6 +34,7 @@ type testNode struct {
 	isLoading bool
 	isDiskLow bool // only one file fits
 	onExport  func() error
+	caveat    string
 }
 
 func newNode(t *testing.T, flags string) *testNode {
@@ -79,7 +80,7 @@ func (n *testNode) startWith(imported Import) {
 			if n.onExport != nil {
 				return "", n.onExport()
 			}
-			return "", nil
+			return n.caveat, nil
 		},
 	}, imported)
 }

@@ -157,7 +157,7 @@ func (k *Keeper) allowRelease(s settings) {
 			names = append(names, f.Name)
 		}
 	}
-	if filepath.IsLocal(k.record.ImportedDump) && k.record.RequestedBytes > 0 && k.record.Caveat == "" {
+	if filepath.IsLocal(k.record.ImportedDump) && k.record.RequestedBytes > 0 {
 		names = append(names, k.record.ImportedDump)
 	}
 	slices.Sort(names)

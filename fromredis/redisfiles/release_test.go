@@ -89,7 +89,7 @@ func TestReleaseDuringASaveLeavesTheNewFiles(t *testing.T) {
 	}
 }
 
-func TestImportedDumpIsReleasedOnlyIfItIsReplacedInFull(t *testing.T) {
+func TestImportedDumpIsReleasedOnlyIfItIsRedundant(t *testing.T) {
 	for _, obstacle := range []string{"", "skipped values", "not imported", "no SAVE", "another content"} {
 		n := newNode(t, "")
 		n.put("dump.rdb", "by Redis", "data/unrelated", "")
@@ -112,6 +112,18 @@ func TestImportedDumpIsReleasedOnlyIfItIsReplacedInFull(t *testing.T) {
 		n.Release(1)
 		n.want(fmt.Sprintf("deleted with %q", obstacle), n.read(aside) == "missing", obstacle == "")
 	}
+}
+
+// One JSON key must not make later saves fail on a disk that has space for two dumps.
+func TestImportedDumpIsReleasedDespiteAWarningAboutTheNewOne(t *testing.T) {
+	n := newNode(t, "")
+	n.caveat = "Redis' files need modules"
+	n.put("dump.rdb", "by Redis", "data/unrelated", "")
+	n.startWith(Import{Path: filepath.Join(n.root, "dump.rdb")})
+	n.must(n.Save())
+	n.wantAside("by Redis")
+	n.want("freed bytes", n.Release(1), int64(len("by Redis")))
+	n.want("warns", n.warns(n.caveat), true)
 }
 
 func TestDumpFromBeforeTheDirectiveIsReleasedOnlyIfRedoubtHasWrittenIt(t *testing.T) {
