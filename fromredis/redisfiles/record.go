@@ -28,7 +28,8 @@ type record struct {
 	Inherited []fileVersion `json:"inherited"`
 	// Seed is the fingerprint of the dump at the first startup with keep-redis-files.
 	Seed string `json:"seed"`
-	// IsSeedRedundant says that the node has imported all of that dump, or has written it itself.
+	// IsSeedRedundant says that the node has written that dump, has imported all of it, or has
+	// imported an AOF instead.
 	IsSeedRedundant bool `json:"seed_redundant"`
 	// ImportedDump is the name under which such a dump was set aside, or "".
 	ImportedDump string `json:"imported_dump"`

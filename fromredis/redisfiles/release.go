@@ -15,7 +15,7 @@ import (
 // points stopped long before the disk was full.
 //
 // It also deletes its first dump, which it has set aside, once a client has asked to replace that
-// dump. The node must have imported all of that dump, or have written it without keep-redis-files.
+// dump. Nothing may depend on that dump alone: see record.IsSeedRedundant.
 //
 // The manifest of the AOF stays. Redis then refuses to start, instead of starting empty.
 

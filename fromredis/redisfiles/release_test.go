@@ -95,7 +95,7 @@ func TestImportedDumpIsReleasedOnlyIfItIsRedundant(t *testing.T) {
 		n.put("dump.rdb", "by Redis", "data/unrelated", "")
 		imported := Import{Path: filepath.Join(n.root, "dump.rdb"), HasSkipped: obstacle == "skipped values"}
 		if obstacle == "not imported" {
-			imported.Path = filepath.Join(n.root, "appendonlydir")
+			imported.Path = filepath.Join(n.root, "other.rdb")
 		}
 		n.startWith(imported)
 		n.want("warns of the imported dump", n.warns("does not serve"), false)
@@ -112,6 +112,18 @@ func TestImportedDumpIsReleasedOnlyIfItIsRedundant(t *testing.T) {
 		n.Release(1)
 		n.want(fmt.Sprintf("deleted with %q", obstacle), n.read(aside) == "missing", obstacle == "")
 	}
+}
+
+// Redis ignores a dump next to its AOF too, and replaces it at the next save.
+func TestDumpNextToAnImportedAOFIsReleased(t *testing.T) {
+	n := newNode(t, "--appendonly yes")
+	n.put("dump.rdb", "by Redis", "appendonly.aof", "commands", "data/unrelated", "")
+	n.startWith(Import{Path: filepath.Join(n.root, "appendonly.aof"), HasSkipped: true})
+	n.must(n.Save())
+	n.wantAside("by Redis")
+	n.Release(1)
+	n.want("dumps that are set aside", len(n.glob(asidePrefix+"*/dump.rdb")), 0)
+	n.want("AOFs that are set aside", len(n.glob(asidePrefix+"*/appendonly.aof")), 1)
 }
 
 // One JSON key must not make later saves fail on a disk that has space for two dumps.
