@@ -29,7 +29,7 @@ type record struct {
 	// Seed is the fingerprint of the dump at the first startup with keep-redis-files.
 	Seed string `json:"seed"`
 	// IsSeedRedundant says that the node has written that dump, has imported all of it, or has
-	// imported an AOF instead.
+	// imported an AOF instead with "appendonly yes". Without that, Redis would have read the dump.
 	IsSeedRedundant bool `json:"seed_redundant"`
 	// ImportedDump is the name under which such a dump was set aside, or "".
 	ImportedDump string `json:"imported_dump"`

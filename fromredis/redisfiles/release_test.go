@@ -114,16 +114,19 @@ func TestImportedDumpIsReleasedOnlyIfItIsRedundant(t *testing.T) {
 	}
 }
 
-// Redis ignores a dump next to its AOF too, and replaces it at the next save.
-func TestDumpNextToAnImportedAOFIsReleased(t *testing.T) {
-	n := newNode(t, "--appendonly yes")
-	n.put("dump.rdb", "by Redis", "appendonly.aof", "commands", "data/unrelated", "")
-	n.startWith(Import{Path: filepath.Join(n.root, "appendonly.aof"), HasSkipped: true})
-	n.must(n.Save())
-	n.wantAside("by Redis")
-	n.Release(1)
-	n.want("dumps that are set aside", len(n.glob(asidePrefix+"*/dump.rdb")), 0)
-	n.want("AOFs that are set aside", len(n.glob(asidePrefix+"*/appendonly.aof")), 1)
+// With appendonly, Redis ignores a dump next to its AOF too, and replaces it at the next save.
+// Without it, the AOF may be stale, and the dump may have the only copy of the data.
+func TestDumpNextToAnImportedAOFIsReleasedOnlyIfRedisIgnoresIt(t *testing.T) {
+	for flags, dumpCount := range map[string]int{"--appendonly yes": 0, "": 1} {
+		n := newNode(t, flags)
+		n.put("dump.rdb", "by Redis", "appendonly.aof", "commands", "data/unrelated", "")
+		n.startWith(Import{Path: filepath.Join(n.root, "appendonly.aof"), HasSkipped: true})
+		n.must(n.Save())
+		n.wantAside("by Redis")
+		n.Release(1)
+		n.want("dumps that are set aside with the flags "+flags, len(n.glob(asidePrefix+"*/dump.rdb")), dumpCount)
+		n.want("AOFs that are set aside", len(n.glob(asidePrefix+"*/appendonly.aof")), 1)
+	}
 }
 
 // One JSON key must not make later saves fail on a disk that has space for two dumps.

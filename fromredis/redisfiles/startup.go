@@ -183,7 +183,8 @@ func (k *Keeper) begin(node Node, imported Import) {
 		r.Inherited, r.Seed = s.withDump().scan(), fingerprint(s.path(s.dumpName))
 		s.writesDump = imported.Path == s.path(s.dumpName)
 		s.writesAOF = imported.Path == s.path(s.aofRoot())
-		r.IsSeedRedundant = s.writesAOF || s.writesDump && !imported.HasSkipped
+		isDumpIgnored := s.writesAOF && k.conf.Bool("appendonly")
+		r.IsSeedRedundant = isDumpIgnored || s.writesDump && !imported.HasSkipped
 		r.markSaved(position, s, time.Now())
 	} else {
 		r.Saved.ChangeCount = position.ChangeCount
