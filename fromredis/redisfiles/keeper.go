@@ -120,8 +120,7 @@ func (k *Keeper) Save() error {
 	s.isDumpRequested = true
 	err := k.save(s, ByClient)
 	if err != nil && s.writesAOF { // the client has asked only for the dump
-		s.writesAOF = false
-		return k.save(s, ByClient)
+		return k.save(s.withoutAOF(), ByClient)
 	}
 	return err
 }
@@ -188,6 +187,10 @@ func (k *Keeper) saveIfDue(now time.Time) {
 	}
 	position, isComplete := k.node.Position()
 	if !isComplete || now.Before(k.retry.notBefore) || !k.record.isDue(position, s, now) {
+		return
+	}
+	if !k.record.isDue(position, s.withoutAOF(), now) { // INFO keeps the result of a client's BGSAVE
+		_ = k.save(s, BySavePoint) // a failure becomes a warning
 		return
 	}
 	finish := k.node.OnSavePoint()

@@ -35,6 +35,7 @@ type testNode struct {
 	isDiskLow bool // only one file fits
 	onExport  func() error
 	caveat    string
+	saveErr   error // of the last save point, as INFO shows it
 }
 
 func newNode(t *testing.T, flags string) *testNode {
@@ -69,7 +70,7 @@ func (n *testNode) startWith(imported Import) {
 	n.begin(Node{
 		Position:    func() (Position, bool) { return n.position, !n.isLoading },
 		IsDiskLow:   func() bool { return n.isDiskLow },
-		OnSavePoint: func() func(error) { return func(error) {} },
+		OnSavePoint: func() func(error) { return func(err error) { n.saveErr = err } },
 		Export: func(files []*os.File, _ Trigger) (string, error) {
 			if n.isDiskLow && len(files) > 1 {
 				return "", ErrNoSpace

@@ -71,6 +71,11 @@ func (s settings) withDump() settings {
 	return s
 }
 
+func (s settings) withoutAOF() settings {
+	s.writesAOF = false
+	return s
+}
+
 // atStop keeps writesAOF, since Redis' AOF has all writes even after SHUTDOWN NOSAVE.
 func (s settings) atStop(mode StopMode) settings {
 	if mode != StopDefault {

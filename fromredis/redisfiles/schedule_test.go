@@ -1,0 +1,27 @@
+package redisfiles
+
+import (
+	"path/filepath"
+	"testing"
+	"time"
+)
+
+// A backup job runs BGSAVE, and then reads rdb_last_bgsave_status. A single-file AOF cannot share
+// its space with the dump.
+func TestAOFThatDoesNotFitFailsNoRequestedSave(t *testing.T) {
+	n := newNode(t, "--appendonly yes")
+	n.put("appendonly.aof", "commands", "data/unrelated", "")
+	n.startWith(Import{Path: filepath.Join(n.root, "appendonly.aof")})
+	n.isDiskLow = true
+	n.position.Revision = 1
+	n.must(n.Save())
+
+	n.position.Revision = 2
+	n.saveIfDue(time.Now())
+	n.want("dump", n.read("dump.rdb"), "revision 1")
+	n.want("status before a save point", n.saveErr, nil)
+	n.want("warns", n.warns("not current"), true)
+
+	n.saveIfDue(time.Now().Add(2 * time.Hour))
+	n.want("status after a save point", n.saveErr, ErrNoSpace)
+}
