@@ -159,7 +159,12 @@ func (k *Keeper) recordStop(s settings, position Position) {
 		s.writesDump, s.writesAOF = false, true
 		files = append(files, s.scan()...)
 	}
-	var own, inherited []fileVersion
+	// The next startup may have another dbfilename, so files of other names stay on the record.
+	isObsolete := func(f fileVersion) bool {
+		return !datadir.Has(s.dir, f.Name) || slices.ContainsFunc(files, func(o fileVersion) bool { return o.Name == f.Name })
+	}
+	own := slices.DeleteFunc(slices.Clone(k.record.Own), isObsolete)
+	inherited := slices.DeleteFunc(k.record.Inherited, isObsolete)
 	for _, f := range files {
 		if k.isOwn(f) {
 			own = append(own, f)
