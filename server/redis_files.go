@@ -78,6 +78,8 @@ func (f *redisFiles) rewriteAOF() error {
 	return f.keeper.RewriteAOF()
 }
 
+func (f *redisFiles) hasAOFFailed() bool { return f.keeper != nil && f.keeper.HasAOFFailed() }
+
 // release returns the bytes that it has freed. It deletes no dump for only a few more writes.
 func (f *redisFiles) release(missingBytes int64) int64 {
 	if f.keeper == nil {

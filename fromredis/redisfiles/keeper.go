@@ -59,8 +59,9 @@ type Node struct {
 	// Export writes the same RDB file to all files. It returns a warning about what Redis will miss
 	// or may not load, or "".
 	Export func(files []*os.File, by Trigger) (caveat string, err error)
-	// OnSavePoint is called when a save point begins a save, and its result when that has ended.
-	OnSavePoint func() (finish func(error))
+	// OnSavePoint is called when an automatic save of the dump begins, and its result when that has
+	// ended. If the dump is not due, the AOF is.
+	OnSavePoint func(isDumpDue bool) (finish func(error))
 	// IsDiskLow reports whether writes may soon be refused.
 	IsDiskLow func() bool
 }
@@ -78,8 +79,9 @@ type Keeper struct {
 	warnings   atomic.Pointer[[]string]
 	lastExport atomic.Pointer[string] // see NoteExport
 
-	releasable  releasableFiles
-	wasReleased atomic.Bool // since the last complete save
+	releasable   releasableFiles
+	wasReleased  atomic.Bool // since the last complete save
+	hasAOFFailed atomic.Bool // its last save has failed
 
 	afterStep func() error // lets tests fail or crash after each change of the directory
 
@@ -133,6 +135,12 @@ func (k *Keeper) RewriteAOF() error {
 		return k.save(s, ByClient)
 	}
 	return nil
+}
+
+// HasAOFFailed reports whether there should be an AOF, and its last save has failed. It does not
+// wait for a save.
+func (k *Keeper) HasAOFFailed() bool {
+	return k.hasAOFFailed.Load() && settingsOf(k.conf).writesAOF
 }
 
 // NoteExport accepts the copy that a client fetches with SYNC as this node's own work. Otherwise
@@ -189,11 +197,12 @@ func (k *Keeper) saveIfDue(now time.Time) {
 	if !isComplete || now.Before(k.retry.notBefore) || !k.record.isDue(position, s, now) {
 		return
 	}
-	if !k.record.isDue(position, s.withoutAOF(), now) { // INFO keeps the result of a client's BGSAVE
-		_ = k.save(s, BySavePoint) // a failure becomes a warning
+	if !s.writesDump {
+		_ = k.save(s, BySavePoint) // a failure shows in Warnings and HasAOFFailed
 		return
 	}
-	finish := k.node.OnSavePoint()
+	isDumpDue := k.record.isDue(position, s.withoutAOF(), now)
+	finish := k.node.OnSavePoint(isDumpDue)
 	finish(k.save(s, BySavePoint))
 }
 
@@ -210,6 +219,9 @@ func (k *Keeper) save(s settings, by Trigger) error {
 		if k.lastErr == nil {
 			k.lastErr = k.writeFiles(s, by)
 		}
+	}
+	if s.writesAOF {
+		k.hasAOFFailed.Store(k.lastErr != nil)
 	}
 	k.retry.update(k.lastErr, began, time.Now())
 	k.publishWarnings()

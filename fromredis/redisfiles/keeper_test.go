@@ -70,7 +70,7 @@ func (n *testNode) startWith(imported Import) {
 	n.begin(Node{
 		Position:    func() (Position, bool) { return n.position, !n.isLoading },
 		IsDiskLow:   func() bool { return n.isDiskLow },
-		OnSavePoint: func() func(error) { return func(err error) { n.saveErr = err } },
+		OnSavePoint: n.onSavePoint,
 		Export: func(files []*os.File, _ Trigger) (string, error) {
 			if n.isDiskLow && len(files) > 1 {
 				return "", ErrNoSpace
@@ -84,6 +84,14 @@ func (n *testNode) startWith(imported Import) {
 			return n.caveat, nil
 		},
 	}, imported)
+}
+
+func (n *testNode) onSavePoint(isDumpDue bool) func(error) {
+	return func(err error) {
+		if isDumpDue || err == nil {
+			n.saveErr = err
+		}
+	}
 }
 
 func (n *testNode) start() { n.t.Helper(); n.startWith(Import{}) }

@@ -204,7 +204,11 @@ func TestDumpThatDoesNotFitRefusesNoWrite(t *testing.T) {
 		`for i = 1, 50 do redis.call('SET', i, t) end return 1" 0`, ".?1")
 	c.Want(fmt.Sprintf(`CONFIG SET save "1 1" free-space-reserve %d`, int64(disk.Bavail)*int64(disk.Bsize)/3*2), "OK")
 	process.Await(t, "the failure is reported", func() bool { return strings.Contains(c.Run("RAFT INFO"), "last save has failed") })
-	c.Contains("INFO persistence", "rdb_last_bgsave_status:err")
+	c.Contains("INFO persistence", "rdb_last_bgsave_status:err", "aof_last_bgrewrite_status:ok")
+	c.Want("CONFIG SET appendonly yes", "OK")
+	process.Await(t, "the AOF fails", func() bool { return strings.Contains(c.Run("INFO persistence"), "aof_last_bgrewrite_status:err") })
+	c.Want("CONFIG SET appendonly no", "OK")
+	c.Contains("INFO persistence", "aof_last_bgrewrite_status:ok")
 	c.Want("SET k new", "OK")
 	c.Want("CONFIG SET free-space-reserve 1000000gb", "OK") // the last save needs less than a save point
 	if err := s.Stop(waitMax); err != nil || !strings.Contains(s.Tail(), "were not saved") {

@@ -68,6 +68,7 @@ type Env struct {
 	ConfigWarnings  func() string
 	ReviewConf      func(next *conf.View, changed []string) (culprit string, err error)
 	WriteDump       func() error // writes dbfilename
+	HasAOFFailed    func() bool  // false without keep-redis-files
 	RewriteAOF      func() error // does nothing without keep-redis-files
 	WriteBackupInfo func(field func(name string, value any))
 	ReleaseMemory   func(plan memory.ReleasePlan, stop <-chan struct{})

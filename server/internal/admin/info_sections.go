@@ -136,7 +136,7 @@ func infoPersistence(nd *Node, w *infoWriter) {
 	w.field("aof_rewrite_scheduled", 0)
 	w.field("aof_last_rewrite_time_sec", seconds(p.rewriteDuration))
 	w.field("aof_current_rewrite_time_sec", p.currentSeconds(p.rewriteRunning))
-	w.field("aof_last_bgrewrite_status", okOrErr(p.lastRewriteOK))
+	w.field("aof_last_bgrewrite_status", okOrErr(p.lastRewriteOK && !nd.HasAOFFailed()))
 	w.field("aof_rewrites", p.rewriteCount)
 	w.field("aof_rewrites_consecutive_failures", p.rewriteFailures)
 	w.field("aof_last_write_status", "ok")

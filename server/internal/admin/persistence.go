@@ -84,8 +84,9 @@ func (t *saveTracker) report() saveStatus {
 
 // OnSavePoint shows the save of a save point in INFO and LASTSAVE. A client's save is not refused
 // meanwhile, but waits. LASTSAVE then changes only after the client's save, since a backup job
-// takes that change for the end of its BGSAVE.
-func (nd *Node) OnSavePoint() (finish func(error)) {
+// takes that change for the end of its BGSAVE. If only the AOF is due, a failure leaves the status
+// of the last dump as it is.
+func (nd *Node) OnSavePoint(isDumpDue bool) (finish func(error)) {
 	revision, t := nd.Revision(), &nd.saves
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -93,7 +94,7 @@ func (nd *Node) OnSavePoint() (finish func(error)) {
 	return func(err error) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		if !t.saveRunning {
+		if !t.saveRunning && (isDumpDue || err == nil) {
 			t.recordSave(revision, time.Since(t.savePointStartedAt), err)
 		}
 		t.savePointStartedAt = time.Time{}
