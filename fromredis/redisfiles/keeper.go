@@ -120,6 +120,10 @@ func (k *Keeper) Save() error {
 	defer k.mu.Unlock()
 	s := settingsOf(k.conf).withDump()
 	s.isDumpRequested = true
+	if k.isStarted && s.dumpName == k.record.UnreadDump { // this save may need its space
+		k.record.UnreadDump = ""
+		k.allowRelease(s)
+	}
 	err := k.save(s, ByClient)
 	if err != nil && s.writesAOF { // the client has asked only for the dump
 		return k.save(s.withoutAOF(), ByClient)

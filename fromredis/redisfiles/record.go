@@ -28,10 +28,13 @@ type record struct {
 	Inherited []fileVersion `json:"inherited"`
 	// Seed is the fingerprint of the dump at the first startup with keep-redis-files.
 	Seed string `json:"seed"`
-	// IsSeedRedundant says that the node has written that dump, has imported all of it, or has
-	// imported an AOF instead with "appendonly yes". Without that, Redis would have read the dump.
-	IsSeedRedundant bool `json:"seed_redundant"`
-	// ImportedDump is the name under which such a dump was set aside, or "".
+	// IsSeedReleasable is false if the import of that dump has skipped values.
+	IsSeedReleasable bool `json:"seed_releasable"`
+	// UnreadDump is the name of that dump if the node has neither imported nor written it, until a
+	// client runs SAVE or BGSAVE under this name. Only those commands overwrite it without
+	// keep-redis-files.
+	UnreadDump string `json:"unread_dump"`
+	// ImportedDump is the name under which a releasable seed was set aside, or "".
 	ImportedDump string `json:"imported_dump"`
 	// AutomaticDump is the fingerprint of the last dump, if Release may delete it: see noteDump.
 	AutomaticDump string `json:"automatic_dump"`
@@ -83,6 +86,14 @@ func renameRecord(dir, from, to string) error {
 		return nil
 	}
 	return errors.Join(err, datadir.Sync(dir))
+}
+
+// noteSeed records the first dump. That is known if the node has imported or written it.
+func (r *record) noteSeed(s settings, isKnown bool) {
+	r.Seed, r.IsSeedReleasable, r.UnreadDump = fingerprint(s.path(s.dumpName)), true, ""
+	if !isKnown {
+		r.UnreadDump = s.dumpName
+	}
 }
 
 // noteMissing makes the next save point replace a file that somebody has deleted.

@@ -15,7 +15,7 @@ import (
 // points stopped long before the disk was full.
 //
 // It also deletes its first dump, which it has set aside, once a client has asked to replace that
-// dump. Nothing may depend on that dump alone: see record.IsSeedRedundant.
+// dump. Redis would have overwritten it then. See record.IsSeedReleasable and record.UnreadDump.
 //
 // The manifest of the AOF stays. Redis then refuses to start, instead of starting empty.
 
@@ -157,7 +157,7 @@ func (k *Keeper) allowRelease(s settings) {
 			names = append(names, f.Name)
 		}
 	}
-	if filepath.IsLocal(k.record.ImportedDump) && k.record.RequestedBytes > 0 {
+	if filepath.IsLocal(k.record.ImportedDump) && k.record.RequestedBytes > 0 && k.record.UnreadDump == "" {
 		names = append(names, k.record.ImportedDump)
 	}
 	slices.Sort(names)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -90,13 +91,10 @@ func TestReleaseDuringASaveLeavesTheNewFiles(t *testing.T) {
 }
 
 func TestImportedDumpIsReleasedOnlyIfItIsRedundant(t *testing.T) {
-	for _, obstacle := range []string{"", "skipped values", "not imported", "no SAVE", "another content"} {
+	for _, obstacle := range []string{"", "skipped values", "no SAVE", "another content"} {
 		n := newNode(t, "")
 		n.put("dump.rdb", "by Redis", "data/unrelated", "")
 		imported := Import{Path: filepath.Join(n.root, "dump.rdb"), HasSkipped: obstacle == "skipped values"}
-		if obstacle == "not imported" {
-			imported.Path = filepath.Join(n.root, "other.rdb")
-		}
 		n.startWith(imported)
 		n.want("warns of the imported dump", n.warns("does not serve"), false)
 		n.want("bytes that the next save frees", n.OwnDumpBytes(), int64(0))
@@ -114,18 +112,48 @@ func TestImportedDumpIsReleasedOnlyIfItIsRedundant(t *testing.T) {
 	}
 }
 
-// With appendonly, Redis ignores a dump next to its AOF too, and replaces it at the next save.
-// Without it, the AOF may be stale, and the dump may have the only copy of the data.
-func TestDumpNextToAnImportedAOFIsReleasedOnlyIfRedisIgnoresIt(t *testing.T) {
-	for flags, dumpCount := range map[string]int{"--appendonly yes": 0, "": 1} {
-		n := newNode(t, flags)
-		n.put("dump.rdb", "by Redis", "appendonly.aof", "commands", "data/unrelated", "")
-		n.startWith(Import{Path: filepath.Join(n.root, "appendonly.aof"), HasSkipped: true})
-		n.must(n.Save())
-		n.wantAside("by Redis")
-		n.Release(1)
-		n.want("dumps that are set aside with the flags "+flags, len(n.glob(asidePrefix+"*/dump.rdb")), dumpCount)
-		n.want("AOFs that are set aside", len(n.glob(asidePrefix+"*/appendonly.aof")), 1)
+// A dump that the node has not read may be the only copy of its data. It goes only after a command
+// that would have overwritten it without keep-redis-files.
+func TestUnreadDumpIsReleasedOnlyAfterAClientHasReplacedIt(t *testing.T) {
+	for _, origin := range []string{"next to an imported AOF", "next to the node's data", "not imported"} {
+		for _, flags := range []string{"", "--appendonly yes"} {
+			t.Run(origin+" "+flags, func(t *testing.T) {
+				n := newNode(t, flags)
+				n.put("dump.rdb", "by Redis", "appendonly.aof", "commands", "data/unrelated", "")
+				var imported Import
+				switch origin {
+				case "next to an imported AOF":
+					imported = Import{Path: filepath.Join(n.root, "appendonly.aof"), HasSkipped: true}
+				case "next to the node's data":
+					n.put("raft/log", "", "data/store", "")
+				}
+				wantDumps := func(after string, count int) {
+					t.Helper()
+					n.Release(1)
+					n.want("dumps that are set aside after "+after, len(n.glob(asidePrefix+"*/dump.rdb")), count)
+					n.want("AOFs that are set aside after "+after, len(n.glob(asidePrefix+"*/appendonly.aof")), 1)
+				}
+				n.startWith(imported)
+				n.must(n.Stop(StopSave))
+				n.start()
+				wantDumps("SHUTDOWN SAVE", 1)
+
+				n.must(n.Stop(StopNoSave))
+				n.flags = append(n.flags, "--dbfilename", "other.rdb")
+				n.start()
+				n.must(n.Save())
+				wantDumps("SAVE under another name", 1)
+
+				n.must(n.Stop(StopNoSave))
+				n.flags = strings.Fields(flags)
+				n.start()
+				n.onExport = func() error { // this save may need the space already
+					wantDumps("SAVE", 0)
+					return nil
+				}
+				n.must(n.Save())
+			})
+		}
 	}
 }
 
@@ -141,14 +169,15 @@ func TestImportedDumpIsReleasedDespiteAWarningAboutTheNewOne(t *testing.T) {
 	n.want("warns", n.warns(n.caveat), true)
 }
 
-func TestDumpFromBeforeTheDirectiveIsReleasedOnlyIfRedoubtHasWrittenIt(t *testing.T) {
+func TestDumpFromBeforeTheDirectiveIsRedundantOnlyIfRedoubtHasWrittenIt(t *testing.T) {
 	for field, isReleased := range map[string]bool{"redoubt-revision": true, "redis-ver": false} {
 		var dump bytes.Buffer
 		n := newNode(t, "")
 		n.must(rdb.NewWriter(&dump, rdb.VersionFields, field, "7").Close())
 		n.put("dump.rdb", dump.String(), "raft/log", "", "data/store", "")
 		n.start()
-		n.must(n.Save())
+		n.must(n.Stop(StopSave))
+		n.start()
 		n.wantAside(dump.String())
 		n.Release(1)
 		n.want("the folder is deleted after "+field, len(n.glob(asidePrefix+"*")) == 0, isReleased)

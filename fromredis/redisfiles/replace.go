@@ -227,9 +227,9 @@ func (k *Keeper) setAside(s settings, old []fileVersion) error {
 			return fmt.Errorf("cannot set %q aside: %w", s.path(f.Name), err)
 		}
 	}
-	if k.record.IsSeedRedundant && slices.Contains(files, fileVersion{s.dumpName, k.record.Seed}) {
+	if k.record.IsSeedReleasable && slices.Contains(files, fileVersion{s.dumpName, k.record.Seed}) {
 		k.record.ImportedDump = filepath.Join(folder, s.dumpName)
-		k.record.IsSeedRedundant = false // a later copy is an operator's restore
+		k.record.IsSeedReleasable = false // a later copy is an operator's restore
 	}
 	if len(k.changedAmong(files)) > 0 {
 		k.record.UnservedIn = folder

@@ -172,19 +172,19 @@ func (k *Keeper) begin(node Node, imported Import) {
 	if !hasRecord { // the files of an earlier group may be all that is left of it
 		*r = record{Inherited: slices.Concat(r.Inherited, r.Own), Saved: position, SavedAt: time.Now(), HasSkipped: imported.HasSkipped}
 	}
-	if isUpgrade && isWrittenByRedoubt(s.path(s.dumpName)) { // without the directive, SAVE would replace it
-		r.Seed, r.IsSeedRedundant = fingerprint(s.path(s.dumpName)), true
+	if isUpgrade {
+		r.noteSeed(s, isWrittenByRedoubt(s.path(s.dumpName)))
 	}
 	if r.Outdated.Dump != (fileStamp{}) {
 		r.Outdated = s.stamps()
 	}
 	if (k.isNewNode || imported.Path != "") && !hasRecord {
 		k.changed = nil
-		r.Inherited, r.Seed = s.withDump().scan(), fingerprint(s.path(s.dumpName))
+		r.Inherited = s.withDump().scan()
 		s.writesDump = imported.Path == s.path(s.dumpName)
 		s.writesAOF = imported.Path == s.path(s.aofRoot())
-		isDumpIgnored := s.writesAOF && k.conf.Bool("appendonly")
-		r.IsSeedRedundant = isDumpIgnored || s.writesDump && !imported.HasSkipped
+		r.noteSeed(s, s.writesDump)
+		r.IsSeedReleasable = !s.writesDump || !imported.HasSkipped
 		r.markSaved(position, s, time.Now())
 	} else {
 		r.Saved.ChangeCount = position.ChangeCount
