@@ -25,6 +25,7 @@ type Link struct {
 	shard       uint64
 	address     string
 	isConnected bool
+	conn        net.Conn
 	closeConn   func()
 	silence     time.Duration // counted in heartbeats, since this process may have been frozen itself
 	createdAt   time.Time
@@ -113,7 +114,7 @@ func (p *Pool) run(l *Link) error {
 	defer closeConn()
 	done := make(chan struct{})
 	defer close(done)
-	p.o.Post(func() { l.isConnected, l.closeConn, l.lastInputAt = true, closeConn, time.Now() })
+	p.o.Post(func() { l.isConnected, l.conn, l.closeConn, l.lastInputAt = true, conn, closeConn, time.Now() })
 	p.o.Go(func() { l.writeLoop(conn, done) })
 	for buf := make([]byte, readBytesMax); err == nil; {
 		var n int
@@ -130,6 +131,20 @@ func (p *Pool) run(l *Link) error {
 		})
 	}
 	return err
+}
+
+// wrappedConn is a connection such as tls.Conn.
+type wrappedConn interface{ NetConn() net.Conn }
+
+// endOutput half-closes the socket. Unlike closeConn, it never blocks.
+func (l *Link) endOutput() {
+	conn := l.conn
+	if wrapped, ok := conn.(wrappedConn); ok {
+		conn = wrapped.NetConn()
+	}
+	if socket, ok := conn.(*net.TCPConn); ok {
+		_ = socket.CloseWrite() // fails if the connection has ended already
+	}
 }
 
 func (l *Link) send(b []byte) {

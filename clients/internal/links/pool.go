@@ -210,6 +210,9 @@ func (p *Pool) close(l *Link, why error) {
 	}
 	if l.isConnected {
 		l.isConnected = false
+		if errors.Is(why, ErrSilent) { // before any client gets its error: the member may resume at any time
+			l.endOutput()
+		}
 		p.o.Go(l.closeConn) // with TLS it writes
 	}
 	l.Close(why)
