@@ -29,23 +29,29 @@ type busyNode struct {
 type halfCloser interface{ CloseWrite() error }
 
 func forEachTransport(t *testing.T, options string, test func(*testing.T, *busyNode)) {
-	for _, kind := range []string{"tcp", "tls", "unix"} {
+	for _, kind := range transports {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
-			authority, port, path := certs.NewAuthority(t), strconv.Itoa(process.MustPort(t)), filepath.Join(t.TempDir(), "s")
-			id := authority.Issue(t, "127.0.0.1")
-			n := &busyNode{t: t, testNode: startNode(t, append(strings.Fields(options), "--io-threads", "2", "--unixsocket", path,
-				"--tls-port", port, "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-auth-clients", "no")...)}
-			n.admin, n.connect = n.dial(t), map[string]func() (net.Conn, error){
-				"tcp":  func() (net.Conn, error) { return net.Dial("tcp", n.addr) },
-				"unix": func() (net.Conn, error) { return net.Dial("unix", path) },
-				"tls": func() (net.Conn, error) {
-					return tls.Dial("tcp", "127.0.0.1:"+port, &tls.Config{RootCAs: authority.Pool})
-				},
-			}[kind]
-			test(t, n)
+			test(t, startBusyNode(t, kind, options))
 		})
 	}
+}
+
+var transports = []string{"tcp", "tls", "unix"}
+
+func startBusyNode(t *testing.T, kind, options string) *busyNode {
+	authority, port, path := certs.NewAuthority(t), strconv.Itoa(process.MustPort(t)), filepath.Join(t.TempDir(), "s")
+	id := authority.Issue(t, "127.0.0.1")
+	n := &busyNode{t: t, testNode: startNode(t, append(strings.Fields(options), "--io-threads", "2", "--unixsocket", path,
+		"--tls-port", port, "--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-auth-clients", "no")...)}
+	n.admin, n.connect = n.dial(t), map[string]func() (net.Conn, error){
+		"tcp":  func() (net.Conn, error) { return net.Dial("tcp", n.addr) },
+		"unix": func() (net.Conn, error) { return net.Dial("unix", path) },
+		"tls": func() (net.Conn, error) {
+			return tls.Dial("tcp", "127.0.0.1:"+port, &tls.Config{RootCAs: authority.Pool})
+		},
+	}[kind]
+	return n
 }
 
 func (n *busyNode) open() (*talk.Client, net.Conn) {
@@ -206,9 +212,11 @@ func TestReadersShareOneValue(t *testing.T) {
 		runtime.ReadMemStats(&stats)
 		return int64(stats.HeapAlloc)
 	}
-	t.Run("all", func(t *testing.T) {
-		before, value := heap(), strings.Repeat("v", size)
-		forEachTransport(t, "", func(t *testing.T, n *busyNode) {
+	value := strings.Repeat("v", size)
+	for _, kind := range transports { // one at a time, since all nodes share the heap
+		t.Run(kind, func(t *testing.T) {
+			n := startBusyNode(t, kind, "")
+			before := heap()
 			n.admin.Ask(t, "SET", "k", value)
 			var all []*talk.Client
 			for i := range readers {
@@ -221,7 +229,7 @@ func TestReadersShareOneValue(t *testing.T) {
 			}
 			n.admin.Ask(t, "PUBLISH", "c", value)
 			process.Await(t, "all replies are built", func() bool { return n.stats.OutputBytes.Load() > readers*size })
-			process.Eventually(t, func() error { // a collection counts what the other two nodes allocate meanwhile
+			process.Eventually(t, func() error { // a collection counts what the node allocates meanwhile
 				if more := heap() - before; more > readers*size/2 {
 					return fmt.Errorf("the heap has grown by %d MB", more>>20)
 				}
@@ -233,7 +241,7 @@ func TestReadersShareOneValue(t *testing.T) {
 				}
 			}
 		})
-	})
+	}
 }
 
 func TestIdleConnectionsKeepNoBuffers(t *testing.T) {
