@@ -18,7 +18,6 @@ import (
 
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/datadir"
-	"github.com/redoubt-db/redoubt/rdb"
 )
 
 // This file finds Redis' files, and identifies their contents.
@@ -178,21 +177,6 @@ func rdbFingerprint(file io.ReaderAt, size int64) (sum string, ok bool) {
 		return "", false
 	}
 	return fmt.Sprintf("%d/%x", size, tail[1:]), true
-}
-
-// isWrittenByRedoubt looks at the auxiliary fields with which an RDB file begins.
-func isWrittenByRedoubt(path string) (found bool) {
-	const headBytes = 1024
-	file, err := os.Open(path)
-	if err != nil {
-		return false
-	}
-	defer file.Close()
-	_ = rdb.ReadFile(io.LimitReader(file, headBytes), rdb.Visitor{Aux: func(name, _ []byte) error { // fails at that limit
-		found = found || string(name) == "redoubt-revision"
-		return nil
-	}})
-	return found
 }
 
 // quoteInManifest leaves usual names as they are, for scripts that read the manifest.

@@ -120,13 +120,18 @@ func (k *Keeper) Save() error {
 	defer k.mu.Unlock()
 	s := settingsOf(k.conf).withDump()
 	s.isDumpRequested = true
-	if k.isStarted && s.dumpName == k.record.UnreadDump { // this save may need its space
+	replacesUnreadDump := k.isStarted && s.dumpName == k.record.UnreadDump
+	if replacesUnreadDump { // this save may need its space
 		k.record.UnreadDump = ""
 		k.allowRelease(s)
 	}
 	err := k.save(s, ByClient)
 	if err != nil && s.writesAOF { // the client has asked only for the dump
-		return k.save(s.withoutAOF(), ByClient)
+		err = k.save(s.withoutAOF(), ByClient)
+	}
+	if err != nil && replacesUnreadDump {
+		k.record.UnreadDump = s.dumpName
+		k.allowRelease(s)
 	}
 	return err
 }
@@ -224,7 +229,7 @@ func (k *Keeper) save(s settings, by Trigger) error {
 			k.lastErr = k.writeFiles(s, by)
 		}
 	}
-	if s.writesAOF {
+	if s.writesAOF && (k.lastErr == nil || !s.isDumpRequested) {
 		k.hasAOFFailed.Store(k.lastErr != nil)
 	}
 	k.retry.update(k.lastErr, began, time.Now())

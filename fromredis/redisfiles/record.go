@@ -26,13 +26,14 @@ type record struct {
 	Own []fileVersion `json:"own"`
 	// Inherited are the files that were there when the node began with its present data.
 	Inherited []fileVersion `json:"inherited"`
+	// StartupDump is the value of dbfilename at the last startup.
+	StartupDump string `json:"startup_dump"`
 	// Seed is the fingerprint of the dump at the first startup with keep-redis-files.
 	Seed string `json:"seed"`
 	// IsSeedReleasable is false if the import of that dump has skipped values.
 	IsSeedReleasable bool `json:"seed_releasable"`
-	// UnreadDump is the name of that dump if the node has neither imported nor written it, until a
-	// client runs SAVE or BGSAVE under this name. Only those commands overwrite it without
-	// keep-redis-files.
+	// UnreadDump is the name of that dump if the node has not imported it, until a client runs SAVE
+	// or BGSAVE under this name. Only those commands overwrite it without keep-redis-files.
 	UnreadDump string `json:"unread_dump"`
 	// ImportedDump is the name under which a releasable seed was set aside, or "".
 	ImportedDump string `json:"imported_dump"`
@@ -88,11 +89,12 @@ func renameRecord(dir, from, to string) error {
 	return errors.Join(err, datadir.Sync(dir))
 }
 
-// noteSeed records the first dump. That is known if the node has imported or written it.
-func (r *record) noteSeed(s settings, isKnown bool) {
-	r.Seed, r.IsSeedReleasable, r.UnreadDump = fingerprint(s.path(s.dumpName)), true, ""
-	if !isKnown {
-		r.UnreadDump = s.dumpName
+// noteSeed records the dump that the first startup with keep-redis-files has found.
+func (r *record) noteSeed(s settings, imported Import) {
+	r.Seed = fingerprint(s.path(s.dumpName))
+	r.IsSeedReleasable, r.UnreadDump = true, s.dumpName
+	if imported.Path == s.path(s.dumpName) {
+		r.IsSeedReleasable, r.UnreadDump = !imported.HasSkipped, ""
 	}
 }
 
@@ -170,10 +172,8 @@ func (k *Keeper) recordStop(s settings, position Position) {
 		s.writesDump, s.writesAOF = false, true
 		files = append(files, s.scan()...)
 	}
-	// The next startup may have another dbfilename, so files of other names stay on the record.
-	isObsolete := func(f fileVersion) bool {
-		return !datadir.Has(s.dir, f.Name) || slices.ContainsFunc(files, func(o fileVersion) bool { return o.Name == f.Name })
-	}
+	// The next startup may undo a CONFIG SET of dbfilename.
+	isObsolete := func(f fileVersion) bool { return f.Name != k.record.StartupDump || f.Name == s.dumpName }
 	own := slices.DeleteFunc(slices.Clone(k.record.Own), isObsolete)
 	inherited := slices.DeleteFunc(k.record.Inherited, isObsolete)
 	for _, f := range files {

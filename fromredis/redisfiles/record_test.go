@@ -1,6 +1,14 @@
 package redisfiles
 
-import "testing"
+import (
+	"testing"
+	"time"
+)
+
+func (n *testNode) setDumpName(name string) {
+	n.t.Helper()
+	n.must(n.conf.Change([][2]string{{"dbfilename", name}}))
+}
 
 // A backup job may set dbfilename for its SAVE. The next startup has the configured name again.
 func TestStopUnderAnotherDumpNameRefusesNoStartup(t *testing.T) {
@@ -11,15 +19,46 @@ func TestStopUnderAnotherDumpNameRefusesNoStartup(t *testing.T) {
 		if isDumpOwn {
 			n.must(n.Save())
 		}
-		n.must(n.Stop(StopNoSave))
-
-		n.flags = []string{"--dbfilename", "other.rdb"}
-		n.start()
+		n.setDumpName("backup.rdb")
 		n.must(n.Stop(StopSave))
 
-		n.flags = nil
 		n.must(n.tryOpen())
 		n.put("dump.rdb", "restored")
 		n.want("refuses a restored dump", n.tryOpen() != nil, true)
 	}
+}
+
+// Redis restores a backup if it starts with the backup's name.
+func TestStartupUnderTheNameOfABackupPreservesIt(t *testing.T) {
+	for _, isCrash := range []bool{false, true} {
+		n := newNode(t, "")
+		n.start()
+		n.setDumpName("backup.rdb")
+		n.must(n.Save())
+		n.setDumpName("dump.rdb")
+		n.position.Revision++
+		n.flags = []string{"--dbfilename", "backup.rdb"}
+		if !isCrash {
+			n.must(n.Stop(StopDefault))
+			n.want("refuses", n.tryOpen() != nil, true)
+			continue
+		}
+		n.start()
+		n.want("warns", n.warns("does not serve"), true)
+		n.saveIfDue(time.Now().Add(2 * time.Hour))
+		n.want("the new dump", n.read("backup.rdb"), "revision 1")
+		n.want("backups that are set aside", len(n.glob(asidePrefix+"*/backup.rdb")), 1)
+	}
+}
+
+func TestAOFUnderAnEarlierNameIsNotReleased(t *testing.T) {
+	n := newNode(t, "--appendonly yes")
+	n.start()
+	n.must(n.Stop(StopDefault))
+	n.flags = append(n.flags, "--appenddirname", "new")
+	n.start()
+	n.must(n.Stop(StopDefault))
+	n.start()
+	n.Release(1)
+	n.want("bases in the earlier folder", len(n.glob("appendonlydir/*.base.rdb")), 1)
 }

@@ -1,16 +1,12 @@
 package redisfiles
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
-
-	"github.com/redoubt-db/redoubt/rdb"
 )
 
 func TestReleaseDeletesOnlyAutomaticCopies(t *testing.T) {
@@ -138,15 +134,15 @@ func TestUnreadDumpIsReleasedOnlyAfterAClientHasReplacedIt(t *testing.T) {
 				n.start()
 				wantDumps("SHUTDOWN SAVE", 1)
 
-				n.must(n.Stop(StopNoSave))
-				n.flags = append(n.flags, "--dbfilename", "other.rdb")
-				n.start()
+				n.setDumpName("other.rdb")
 				n.must(n.Save())
 				wantDumps("SAVE under another name", 1)
 
-				n.must(n.Stop(StopNoSave))
-				n.flags = strings.Fields(flags)
-				n.start()
+				n.setDumpName("dump.rdb")
+				n.onExport = func() error { return ErrNoSpace }
+				n.want("the error of SAVE", n.Save(), ErrNoSpace)
+				wantDumps("a failed SAVE", 1)
+
 				n.onExport = func() error { // this save may need the space already
 					wantDumps("SAVE", 0)
 					return nil
@@ -167,21 +163,6 @@ func TestImportedDumpIsReleasedDespiteAWarningAboutTheNewOne(t *testing.T) {
 	n.wantAside("by Redis")
 	n.want("freed bytes", n.Release(1), int64(len("by Redis")))
 	n.want("warns", n.warns(n.caveat), true)
-}
-
-func TestDumpFromBeforeTheDirectiveIsRedundantOnlyIfRedoubtHasWrittenIt(t *testing.T) {
-	for field, isReleased := range map[string]bool{"redoubt-revision": true, "redis-ver": false} {
-		var dump bytes.Buffer
-		n := newNode(t, "")
-		n.must(rdb.NewWriter(&dump, rdb.VersionFields, field, "7").Close())
-		n.put("dump.rdb", dump.String(), "raft/log", "", "data/store", "")
-		n.start()
-		n.must(n.Stop(StopSave))
-		n.start()
-		n.wantAside(dump.String())
-		n.Release(1)
-		n.want("the folder is deleted after "+field, len(n.glob(asidePrefix+"*")) == 0, isReleased)
-	}
 }
 
 func TestOnlyAnOwnDumpWithoutOtherLinksFreesSpace(t *testing.T) {

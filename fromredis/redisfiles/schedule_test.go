@@ -32,6 +32,7 @@ func TestRetryOfTheAOFCountsAsASaveIfItWritesTheDump(t *testing.T) {
 		n := newNode(t, flags)
 		n.start()
 		n.onExport = func() error { return ErrNoSpace }
+		n.saveIfDue(time.Now())
 		n.saveErr = n.Save()
 		n.want("the AOF has failed", n.HasAOFFailed(), true)
 
@@ -40,4 +41,13 @@ func TestRetryOfTheAOFCountsAsASaveIfItWritesTheDump(t *testing.T) {
 		n.want("status with the flags "+flags, n.saveErr, status)
 		n.want("the AOF has failed after the retry", n.HasAOFFailed(), false)
 	}
+}
+
+func TestFailedSaveOfTheDumpFailsNoAOF(t *testing.T) {
+	n := newNode(t, "--appendonly yes")
+	n.start()
+	n.must(n.RewriteAOF())
+	n.onExport = func() error { return ErrNoSpace }
+	n.want("the error of SAVE", n.Save(), ErrNoSpace)
+	n.want("the AOF has failed", n.HasAOFFailed(), false)
 }

@@ -41,7 +41,9 @@ func (k *Keeper) open() error {
 	// A restore of the latest dump shows only in its stamp. Without an AOF, a copy of the whole
 	// volume looks the same, which is why that is no reason to refuse.
 	mayImport := datadir.Has(k.dir, importMarker) || !datadir.HasFiles(k.dir)
-	if r := &k.record; r.isDumpRestored(s) || mayImport && r.isOnlyDumpTouched(s) {
+	// A dump under another name may be a backup. A clean stop has taken those off the record.
+	mayBeBackup := recordName == runningRecord && k.record.StartupDump != s.dumpName
+	if r := &k.record; mayBeBackup || r.isDumpRestored(s) || mayImport && r.isOnlyDumpTouched(s) {
 		r.Own = slices.DeleteFunc(r.Own, func(f fileVersion) bool { return f.Name == s.dumpName })
 	}
 	if err := k.prepareImport(s); err != nil {
@@ -173,8 +175,9 @@ func (k *Keeper) begin(node Node, imported Import) {
 		*r = record{Inherited: slices.Concat(r.Inherited, r.Own), Saved: position, SavedAt: time.Now(), HasSkipped: imported.HasSkipped}
 	}
 	if isUpgrade {
-		r.noteSeed(s, isWrittenByRedoubt(s.path(s.dumpName)))
+		r.noteSeed(s, imported)
 	}
+	r.StartupDump = s.dumpName
 	if r.Outdated.Dump != (fileStamp{}) {
 		r.Outdated = s.stamps()
 	}
@@ -183,8 +186,7 @@ func (k *Keeper) begin(node Node, imported Import) {
 		r.Inherited = s.withDump().scan()
 		s.writesDump = imported.Path == s.path(s.dumpName)
 		s.writesAOF = imported.Path == s.path(s.aofRoot())
-		r.noteSeed(s, s.writesDump)
-		r.IsSeedReleasable = !s.writesDump || !imported.HasSkipped
+		r.noteSeed(s, imported)
 		r.markSaved(position, s, time.Now())
 	} else {
 		r.Saved.ChangeCount = position.ChangeCount
