@@ -205,7 +205,8 @@ func TestBulkLoadYields(t *testing.T) {
 }
 
 func TestReadersShareOneValue(t *testing.T) {
-	const readers, size = 40, 6 << 20
+	const readers, size = 80, 6 << 20
+	const growthMax = 12 * size // a node needs about 6 copies; without sharing, each reader adds what its socket has not taken
 	heap := func() int64 {
 		var stats runtime.MemStats
 		runtime.GC()
@@ -230,7 +231,7 @@ func TestReadersShareOneValue(t *testing.T) {
 			n.admin.Ask(t, "PUBLISH", "c", value)
 			process.Await(t, "all replies are built", func() bool { return n.stats.OutputBytes.Load() > readers*size })
 			process.Eventually(t, func() error { // a collection counts what the node allocates meanwhile
-				if more := heap() - before; more > readers*size/2 {
+				if more := heap() - before; more > growthMax {
 					return fmt.Errorf("the heap has grown by %d MB", more>>20)
 				}
 				return nil
