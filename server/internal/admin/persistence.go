@@ -51,7 +51,8 @@ type saveTracker struct {
 type saveStatus struct {
 	saveRunning      bool
 	rewriteRunning   bool
-	startedAt        time.Time
+	saveStartedAt    time.Time
+	rewriteStartedAt time.Time
 	lastSuccessAt    time.Time // when a save or a rewrite last succeeded; at first, when the process started
 	lastSavedRev     uint64    // the revision that this save or rewrite covers
 	lastSaveOK       bool
@@ -77,7 +78,7 @@ func (t *saveTracker) report() saveStatus {
 	defer t.mu.Unlock()
 	status := t.saveStatus
 	if !t.savePointStartedAt.IsZero() && !status.saveRunning {
-		status.saveRunning, status.startedAt = true, t.savePointStartedAt
+		status.saveRunning, status.saveStartedAt = true, t.savePointStartedAt
 	}
 	return status
 }
@@ -112,59 +113,62 @@ func (s *saveStatus) recordSave(revision uint64, took time.Duration, err error) 
 // changes returns the number of revisions since the last save.
 func (s *saveStatus) changes(nd *Node) uint64 { return nd.Revision() - s.lastSavedRev }
 
-func (s *saveStatus) currentSeconds(running bool) int64 {
+func currentSeconds(running bool, startedAt time.Time) int64 {
 	if !running {
 		return -1
 	}
-	return int64(time.Since(s.startedAt) / time.Second)
+	return int64(time.Since(startedAt) / time.Second)
 }
 
-// tryStart reports whether the caller may begin a save or a rewrite: only one runs at a time. If
-// so, the caller must call finish.
+// tryStart reports whether the caller may begin a save or a rewrite. If so, the caller must call
+// finish. A save may begin during a rewrite, which takes long with keep-redis-files.
 func (t *saveTracker) tryStart(rewrite bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.saveRunning || t.rewriteRunning {
+	if t.saveRunning || rewrite && t.rewriteRunning {
 		return false
 	}
-	t.startedAt = time.Now()
-	t.saveRunning, t.rewriteRunning = !rewrite, rewrite
+	if rewrite {
+		t.rewriteRunning, t.rewriteStartedAt = true, time.Now()
+	} else {
+		t.saveRunning, t.saveStartedAt = true, time.Now()
+	}
 	return true
 }
 
-func (t *saveTracker) finish(revision uint64, err error) {
+func (t *saveTracker) finish(rewrite bool, revision uint64, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	took := time.Since(t.startedAt)
-	if t.rewriteRunning {
-		t.lastRewriteOK, t.rewriteDuration = err == nil, took
+	if rewrite {
+		t.rewriteRunning = false
+		t.lastRewriteOK, t.rewriteDuration = err == nil, time.Since(t.rewriteStartedAt)
 		t.rewriteCount++
 		t.rewriteFailures++
 		if err == nil {
 			t.rewriteFailures = 0
 		}
 	} else {
-		t.recordSave(revision, took, err)
+		t.saveRunning = false
+		t.recordSave(revision, time.Since(t.saveStartedAt), err)
 	}
-	t.saveRunning, t.rewriteRunning = false, false
 }
 
 // flush writes everything applied so far to the store's files, and lets the log be shortened. It
-// blocks.
-func (nd *Node) flush() error {
-	return nd.runSave(func() error { return errors.Join(nd.RewriteAOF(), nd.Replica.Snapshot()) })
+// blocks. rewrite is the argument of tryStart.
+func (nd *Node) flush(rewrite bool) error {
+	return nd.runSave(rewrite, func() error { return errors.Join(nd.RewriteAOF(), nd.Replica.Snapshot()) })
 }
 
 // saveDump writes dbfilename, and then does what flush does. It blocks.
 func (nd *Node) saveDump() error {
-	return nd.runSave(func() error { return errors.Join(nd.WriteDump(), nd.Replica.Snapshot()) })
+	return nd.runSave(false, func() error { return errors.Join(nd.WriteDump(), nd.Replica.Snapshot()) })
 }
 
 // runSave runs a save that tryStart has allowed, and records its result.
-func (nd *Node) runSave(save func() error) error {
+func (nd *Node) runSave(rewrite bool, save func() error) error {
 	revision := nd.Revision()
 	err := save()
-	nd.saves.finish(revision, err)
+	nd.saves.finish(rewrite, revision, err)
 	if err != nil {
 		nd.Log.Error("save failed", "err", err)
 	}
@@ -200,7 +204,7 @@ func (nd *Node) bgRewrite(_ *clients.Session, _ [][]byte) resp.Value {
 	if !nd.saves.tryStart(true) {
 		return resp.Error("ERR Background append only file rewriting already in progress")
 	}
-	nd.Pool.Run(func() { nd.flush() })
+	nd.Pool.Run(func() { nd.flush(true) })
 	return resp.Simple("Background append only file rewriting started")
 }
 

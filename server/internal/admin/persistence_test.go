@@ -35,3 +35,20 @@ func TestSaveForTheAOFFailsNoDump(t *testing.T) {
 		}
 	}
 }
+
+// With keep-redis-files, a rewrite takes as long as a dump.
+func TestRewriteRefusesNoSave(t *testing.T) {
+	var saves saveTracker
+	saves.init(1)
+	if !saves.tryStart(true) || !saves.tryStart(false) {
+		t.Fatal("BGSAVE is refused during BGREWRITEAOF")
+	}
+	saves.finish(true, 1, errors.New("the disk is full"))
+	if s := saves.report(); !s.saveRunning || s.rewriteRunning || !s.lastSaveOK || s.lastRewriteOK {
+		t.Errorf("after the rewrite: %+v", s)
+	}
+	saves.finish(false, 1, nil)
+	if s := saves.report(); s.saveRunning || s.saveCount != 1 || s.rewriteCount != 1 {
+		t.Errorf("after the save: %+v", s)
+	}
+}
