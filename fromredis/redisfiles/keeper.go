@@ -120,18 +120,9 @@ func (k *Keeper) Save() error {
 	defer k.mu.Unlock()
 	s := settingsOf(k.conf).withDump()
 	s.isDumpRequested = true
-	replacesUnreadDump := k.isStarted && s.dumpName == k.record.UnreadDump
-	if replacesUnreadDump { // this save may need its space
-		k.record.UnreadDump = ""
-		k.allowRelease(s)
-	}
 	err := k.save(s, ByClient)
 	if err != nil && s.writesAOF { // the client has asked only for the dump
-		err = k.save(s.withoutAOF(), ByClient)
-	}
-	if err != nil && replacesUnreadDump {
-		k.record.UnreadDump = s.dumpName
-		k.allowRelease(s)
+		return k.save(s.withoutAOF(), ByClient)
 	}
 	return err
 }

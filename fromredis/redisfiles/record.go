@@ -26,17 +26,17 @@ type record struct {
 	Own []fileVersion `json:"own"`
 	// Inherited are the files that were there when the node began with its present data.
 	Inherited []fileVersion `json:"inherited"`
-	// StartupDump is the value of dbfilename at the last startup.
-	StartupDump string `json:"startup_dump"`
+	// DumpNames has the values of dbfilename at the last startup, and at the clean stop after it.
+	DumpNames []string `json:"dump_names"`
 	// Seed is the fingerprint of the dump at the first startup with keep-redis-files.
 	Seed string `json:"seed"`
 	// IsSeedReleasable is false if the import of that dump has skipped values.
 	IsSeedReleasable bool `json:"seed_releasable"`
-	// UnreadDump is the name of that dump if the node has not imported it, until a client runs SAVE
-	// or BGSAVE under this name. Only those commands overwrite it without keep-redis-files.
-	UnreadDump string `json:"unread_dump"`
 	// ImportedDump is the name under which a releasable seed was set aside, or "".
 	ImportedDump string `json:"imported_dump"`
+	// IsSeedReplaced says that SAVE or BGSAVE has succeeded under the name of that dump. Without
+	// keep-redis-files, only that would have overwritten it.
+	IsSeedReplaced bool `json:"seed_replaced"`
 	// AutomaticDump is the fingerprint of the last dump, if Release may delete it: see noteDump.
 	AutomaticDump string `json:"automatic_dump"`
 	// RequestedBytes is the size of the last dump that a client has asked for.
@@ -92,10 +92,7 @@ func renameRecord(dir, from, to string) error {
 // noteSeed records the dump that the first startup with keep-redis-files has found.
 func (r *record) noteSeed(s settings, imported Import) {
 	r.Seed = fingerprint(s.path(s.dumpName))
-	r.IsSeedReleasable, r.UnreadDump = true, s.dumpName
-	if imported.Path == s.path(s.dumpName) {
-		r.IsSeedReleasable, r.UnreadDump = !imported.HasSkipped, ""
-	}
+	r.IsSeedReleasable = imported.Path != s.path(s.dumpName) || !imported.HasSkipped
 }
 
 // noteMissing makes the next save point replace a file that somebody has deleted.
@@ -104,7 +101,7 @@ func (r *record) noteMissing(s settings) {
 	r.SavedAOF = r.SavedAOF && s.hasAOF() && !slices.ContainsFunc(r.Own, isMissingBase)
 	if !datadir.Has(s.dir, r.SavedDump) {
 		r.SavedDump = ""
-		r.RequestedBytes = min(r.RequestedBytes, 1) // a dump that was moved away protects no successor
+		r.RequestedBytes = 0 // a dump that was moved away protects no successor
 	}
 }
 
@@ -172,8 +169,12 @@ func (k *Keeper) recordStop(s settings, position Position) {
 		s.writesDump, s.writesAOF = false, true
 		files = append(files, s.scan()...)
 	}
-	// The next startup may undo a CONFIG SET of dbfilename.
-	isObsolete := func(f fileVersion) bool { return f.Name != k.record.StartupDump || f.Name == s.dumpName }
+	// The next startup may have another dbfilename, so dumps of other names stay on the record.
+	k.record.DumpNames = append(k.record.DumpNames, s.dumpName)
+	isObsolete := func(f fileVersion) bool {
+		isOtherDump := f.Name != s.dumpName && f.Name != s.aofName && filepath.Dir(f.Name) == "."
+		return !isOtherDump || !datadir.Has(s.dir, f.Name)
+	}
 	own := slices.DeleteFunc(slices.Clone(k.record.Own), isObsolete)
 	inherited := slices.DeleteFunc(k.record.Inherited, isObsolete)
 	for _, f := range files {

@@ -40,8 +40,6 @@ func TestStartupUnderTheNameOfABackupPreservesIt(t *testing.T) {
 		n.flags = []string{"--dbfilename", "backup.rdb"}
 		if !isCrash {
 			n.must(n.Stop(StopDefault))
-			n.want("refuses", n.tryOpen() != nil, true)
-			continue
 		}
 		n.start()
 		n.want("warns", n.warns("does not serve"), true)
@@ -61,4 +59,33 @@ func TestAOFUnderAnEarlierNameIsNotReleased(t *testing.T) {
 	n.start()
 	n.Release(1)
 	n.want("bases in the earlier folder", len(n.glob("appendonlydir/*.base.rdb")), 1)
+}
+
+func TestSaveReplacesItsOwnDumpOfAnotherNameAfterARestart(t *testing.T) {
+	for _, keepsName := range []bool{false, true} { // as after CONFIG REWRITE
+		n := newNode(t, "")
+		for range 3 {
+			n.start()
+			n.position.Revision++
+			n.setDumpName("backup.rdb")
+			n.must(n.Save())
+			if keepsName {
+				n.flags = []string{"--dbfilename", "backup.rdb"}
+			} else {
+				n.setDumpName("dump.rdb")
+			}
+			n.must(n.Stop(StopDefault))
+		}
+		n.want("folders that are set aside", len(n.glob(asidePrefix+"*")), 0)
+	}
+}
+
+func TestRevertedDumpNameRefusesNoStartup(t *testing.T) {
+	n := newNode(t, "")
+	for _, name := range []string{"dump.rdb", "other.rdb", "other.rdb", "dump.rdb"} {
+		n.flags = []string{"--dbfilename", name}
+		n.start()
+		n.position.Revision++
+		n.must(n.Stop(StopDefault))
+	}
 }

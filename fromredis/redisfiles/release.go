@@ -14,8 +14,8 @@ import (
 // files that it has written without a client's request. Its own files have all data, and save
 // points stopped long before the disk was full.
 //
-// It also deletes its first dump, which it has set aside, once a client has asked to replace that
-// dump. Redis would have overwritten it then. See record.IsSeedReleasable and record.UnreadDump.
+// It also deletes its first dump, which it has set aside, once a client has replaced that dump.
+// Redis would have overwritten it then. See record.IsSeedReleasable.
 //
 // The manifest of the AOF stays. Redis then refuses to start, instead of starting empty.
 
@@ -140,6 +140,7 @@ func (r *record) noteDump(s settings) {
 	}
 	if s.isDumpRequested {
 		r.RequestedBytes = info.Size()
+		r.IsSeedReplaced = r.IsSeedReplaced || s.dumpName == filepath.Base(r.ImportedDump)
 	}
 	r.AutomaticDump = ""
 	if info.Size() > 2*r.RequestedBytes {
@@ -157,7 +158,7 @@ func (k *Keeper) allowRelease(s settings) {
 			names = append(names, f.Name)
 		}
 	}
-	if filepath.IsLocal(k.record.ImportedDump) && k.record.RequestedBytes > 0 && k.record.UnreadDump == "" {
+	if filepath.IsLocal(k.record.ImportedDump) && k.record.IsSeedReplaced {
 		names = append(names, k.record.ImportedDump)
 	}
 	slices.Sort(names)

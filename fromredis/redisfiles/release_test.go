@@ -29,7 +29,7 @@ func TestReleaseDeletesOnlyAutomaticCopies(t *testing.T) {
 			n.must(errors.Join(n.Save(), os.Remove(filepath.Join(n.root, "dump.rdb"))))
 			n.saveIfDue(time.Now().Add(time.Hour))
 		}},
-		{"after SHUTDOWN SAVE", true, false, 1, func(n *testNode) { n.must(n.Stop(StopSave)); n.start() }},
+		{"after SHUTDOWN SAVE", false, false, 2, func(n *testNode) { n.must(n.Stop(StopSave)); n.start() }},
 		{"as a link to the dump of SAVE", true, true, 0, func(n *testNode) { n.isDiskLow = true; n.must(n.Save()) }},
 		{"with a restored dump", true, false, 1, func(n *testNode) { n.put("dump.rdb", "revision 9") }},
 		{"with commands of Redis", false, true, 1, func(n *testNode) { n.put("appendonlydir/appendonly.aof.1.incr.aof", "SET") }},
@@ -139,15 +139,16 @@ func TestUnreadDumpIsReleasedOnlyAfterAClientHasReplacedIt(t *testing.T) {
 				wantDumps("SAVE under another name", 1)
 
 				n.setDumpName("dump.rdb")
-				n.onExport = func() error { return ErrNoSpace }
+				n.onExport = func() error {
+					wantDumps("the start of SAVE", 1)
+					return ErrNoSpace
+				}
 				n.want("the error of SAVE", n.Save(), ErrNoSpace)
 				wantDumps("a failed SAVE", 1)
 
-				n.onExport = func() error { // this save may need the space already
-					wantDumps("SAVE", 0)
-					return nil
-				}
+				n.onExport = nil
 				n.must(n.Save())
+				wantDumps("SAVE", 0)
 			})
 		}
 	}

@@ -37,7 +37,7 @@ type settings struct {
 	dir, dumpName, aofName, aofDir string
 	writesDump, writesAOF          bool
 	sharesBase                     bool // see space.go
-	isDumpRequested                bool // by SAVE, BGSAVE or SHUTDOWN SAVE
+	isDumpRequested                bool // by SAVE or BGSAVE
 	points                         []savePoint
 }
 
@@ -80,7 +80,6 @@ func (s settings) withoutAOF() settings {
 func (s settings) atStop(mode StopMode) settings {
 	if mode != StopDefault {
 		s.writesDump = mode == StopSave
-		s.isDumpRequested = s.writesDump
 	}
 	return s
 }

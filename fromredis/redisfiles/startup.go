@@ -41,8 +41,8 @@ func (k *Keeper) open() error {
 	// A restore of the latest dump shows only in its stamp. Without an AOF, a copy of the whole
 	// volume looks the same, which is why that is no reason to refuse.
 	mayImport := datadir.Has(k.dir, importMarker) || !datadir.HasFiles(k.dir)
-	// A dump under another name may be a backup. A clean stop has taken those off the record.
-	mayBeBackup := recordName == runningRecord && k.record.StartupDump != s.dumpName
+	// Redis restores a backup if it starts with the backup's name.
+	mayBeBackup := !slices.Contains(k.record.DumpNames, s.dumpName)
 	if r := &k.record; mayBeBackup || r.isDumpRestored(s) || mayImport && r.isOnlyDumpTouched(s) {
 		r.Own = slices.DeleteFunc(r.Own, func(f fileVersion) bool { return f.Name == s.dumpName })
 	}
@@ -177,7 +177,7 @@ func (k *Keeper) begin(node Node, imported Import) {
 	if isUpgrade {
 		r.noteSeed(s, imported)
 	}
-	r.StartupDump = s.dumpName
+	r.DumpNames = []string{s.dumpName}
 	if r.Outdated.Dump != (fileStamp{}) {
 		r.Outdated = s.stamps()
 	}
