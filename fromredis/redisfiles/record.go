@@ -26,7 +26,8 @@ type record struct {
 	Own []fileVersion `json:"own"`
 	// Inherited are the files that were there when the node began with its present data.
 	Inherited []fileVersion `json:"inherited"`
-	// DumpNames has the values of dbfilename at the last startup, and at the clean stop after it.
+	// DumpNames has dbfilename as of the last startup, and as of the clean stop after it if the
+	// last dump has that name.
 	DumpNames []string `json:"dump_names"`
 	// Seed is the fingerprint of the dump at the first startup with keep-redis-files.
 	Seed string `json:"seed"`
@@ -34,9 +35,9 @@ type record struct {
 	IsSeedReleasable bool `json:"seed_releasable"`
 	// ImportedDump is the name under which a releasable seed was set aside, or "".
 	ImportedDump string `json:"imported_dump"`
-	// IsSeedReplaced says that SAVE or BGSAVE has succeeded under the name of that dump. Without
-	// keep-redis-files, only that would have overwritten it.
-	IsSeedReplaced bool `json:"seed_replaced"`
+	// IsSeedObsolete says that the node has imported that dump, or that SAVE or BGSAVE has
+	// succeeded under its name. Without keep-redis-files, only those commands overwrite it.
+	IsSeedObsolete bool `json:"seed_obsolete"`
 	// AutomaticDump is the fingerprint of the last dump, if Release may delete it: see noteDump.
 	AutomaticDump string `json:"automatic_dump"`
 	// RequestedBytes is the size of the last dump that a client has asked for.
@@ -92,7 +93,8 @@ func renameRecord(dir, from, to string) error {
 // noteSeed records the dump that the first startup with keep-redis-files has found.
 func (r *record) noteSeed(s settings, imported Import) {
 	r.Seed = fingerprint(s.path(s.dumpName))
-	r.IsSeedReleasable = imported.Path != s.path(s.dumpName) || !imported.HasSkipped
+	r.IsSeedObsolete = imported.Path == s.path(s.dumpName)
+	r.IsSeedReleasable = !r.IsSeedObsolete || !imported.HasSkipped
 }
 
 // noteMissing makes the next save point replace a file that somebody has deleted.
@@ -101,7 +103,7 @@ func (r *record) noteMissing(s settings) {
 	r.SavedAOF = r.SavedAOF && s.hasAOF() && !slices.ContainsFunc(r.Own, isMissingBase)
 	if !datadir.Has(s.dir, r.SavedDump) {
 		r.SavedDump = ""
-		r.RequestedBytes = 0 // a dump that was moved away protects no successor
+		r.RequestedBytes = min(r.RequestedBytes, 1) // a dump that was moved away protects no successor
 	}
 }
 
@@ -170,7 +172,9 @@ func (k *Keeper) recordStop(s settings, position Position) {
 		files = append(files, s.scan()...)
 	}
 	// The next startup may have another dbfilename, so dumps of other names stay on the record.
-	k.record.DumpNames = append(k.record.DumpNames, s.dumpName)
+	if k.record.SavedDump == s.dumpName {
+		k.record.DumpNames = append(k.record.DumpNames, s.dumpName)
+	}
 	isObsolete := func(f fileVersion) bool {
 		isOtherDump := f.Name != s.dumpName && f.Name != s.aofName && filepath.Dir(f.Name) == "."
 		return !isOtherDump || !datadir.Has(s.dir, f.Name)

@@ -43,8 +43,9 @@ func TestStartupUnderTheNameOfABackupPreservesIt(t *testing.T) {
 		}
 		n.start()
 		n.want("warns", n.warns("does not serve"), true)
+		n.position.Revision++
 		n.saveIfDue(time.Now().Add(2 * time.Hour))
-		n.want("the new dump", n.read("backup.rdb"), "revision 1")
+		n.want("the new dump", n.read("backup.rdb"), "revision 2")
 		n.want("backups that are set aside", len(n.glob(asidePrefix+"*/backup.rdb")), 1)
 	}
 }
@@ -88,4 +89,24 @@ func TestRevertedDumpNameRefusesNoStartup(t *testing.T) {
 		n.position.Revision++
 		n.must(n.Stop(StopDefault))
 	}
+}
+
+// Redis restores a backup after CONFIG SET dbfilename, SHUTDOWN NOSAVE and a start with that name.
+func TestNewDumpNameAloneOverwritesNoBackup(t *testing.T) {
+	n := newNode(t, "")
+	n.start()
+	for _, name := range []string{"backup.rdb", "dump.rdb"} {
+		n.position.Revision++
+		n.setDumpName(name)
+		n.must(n.Save())
+	}
+	n.setDumpName("backup.rdb")
+	n.saveIfDue(time.Now().Add(2 * time.Hour))
+	n.want("the backup", n.read("backup.rdb"), "revision 1")
+
+	n.must(n.Stop(StopNoSave))
+	n.flags = []string{"--dbfilename", "backup.rdb"}
+	n.start()
+	n.must(n.Stop(StopDefault))
+	n.want("backups that are set aside", len(n.glob(asidePrefix+"*/backup.rdb")), 1)
 }

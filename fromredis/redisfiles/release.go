@@ -15,7 +15,7 @@ import (
 // points stopped long before the disk was full.
 //
 // It also deletes its first dump, which it has set aside, once a client has replaced that dump.
-// Redis would have overwritten it then. See record.IsSeedReleasable.
+// Redis would have overwritten it then. See record.IsSeedReleasable and IsSeedObsolete.
 //
 // The manifest of the AOF stays. Redis then refuses to start, instead of starting empty.
 
@@ -133,14 +133,14 @@ func (r *releasableFiles) isNeededByOthers(name string) bool {
 
 // noteDump is called after a save. The successors of a client's dump stay too, until the data have
 // doubled: the operator wants a dump, and has planned for about that much space.
-func (r *record) noteDump(s settings) {
+func (r *record) noteDump(s settings, by Trigger) {
 	info, err := os.Stat(s.path(s.dumpName))
 	if err != nil || !s.writesDump {
 		return
 	}
 	if s.isDumpRequested {
 		r.RequestedBytes = info.Size()
-		r.IsSeedReplaced = r.IsSeedReplaced || s.dumpName == filepath.Base(r.ImportedDump)
+		r.IsSeedObsolete = r.IsSeedObsolete || by == ByClient && s.dumpName == filepath.Base(r.ImportedDump)
 	}
 	r.AutomaticDump = ""
 	if info.Size() > 2*r.RequestedBytes {
@@ -158,7 +158,7 @@ func (k *Keeper) allowRelease(s settings) {
 			names = append(names, f.Name)
 		}
 	}
-	if filepath.IsLocal(k.record.ImportedDump) && k.record.IsSeedReplaced {
+	if filepath.IsLocal(k.record.ImportedDump) && k.record.IsSeedObsolete && k.record.RequestedBytes > 0 {
 		names = append(names, k.record.ImportedDump)
 	}
 	slices.Sort(names)

@@ -179,3 +179,32 @@ func TestOnlyAnOwnDumpWithoutOtherLinksFreesSpace(t *testing.T) {
 	n.put("dump.rdb", "revision 9")
 	n.want("with another content", n.OwnDumpBytes(), int64(0))
 }
+
+// Without save points, nothing would write that dump again.
+func TestDumpOfShutdownSaveStaysWithoutSavePoints(t *testing.T) {
+	for _, isImported := range []bool{true, false} {
+		n := newNode(t, "--save")
+		n.put("dump.rdb", "by Redis", "data/unrelated", "")
+		var imported Import
+		if isImported {
+			imported.Path = filepath.Join(n.root, "dump.rdb")
+		}
+		n.startWith(imported)
+		n.must(n.Stop(StopSave))
+		n.start()
+		n.Release(1)
+		n.want("the dump", n.read("dump.rdb"), "revision 0")
+		n.want("the first dump is deleted", len(n.glob(asidePrefix+"*")) == 0, isImported)
+	}
+}
+
+func TestImportedDumpIsReleasedAfterASaveUnderAnotherName(t *testing.T) {
+	n := newNode(t, "")
+	n.put("dump.rdb", "by Redis", "data/unrelated", "")
+	n.startWith(Import{Path: filepath.Join(n.root, "dump.rdb")})
+	n.position.Revision++
+	n.saveIfDue(time.Now().Add(time.Hour))
+	n.setDumpName("backup.rdb")
+	n.must(n.Save())
+	n.want("freed bytes", n.Release(1), int64(len("by Redis")))
+}

@@ -97,7 +97,7 @@ func (k *Keeper) writeFiles(s settings, by Trigger) error {
 	}
 	k.wasReleased.Store(false)
 	k.record.Caveat = caveat
-	k.record.noteDump(s)
+	k.record.noteDump(s, by)
 	if !s.writesDump {
 		k.record.noteOutdatedDump(s)
 	}

@@ -32,6 +32,9 @@ func (r *record) unsavedChanges(now Position, s settings) uint64 {
 
 // isDue reports whether a save point is reached. Like Redis, it begins an AOF at once.
 func (r *record) isDue(position Position, s settings, now time.Time) bool {
+	if r.SavedDump != "" { // as in Redis, a new dbfilename is no change; it may name a backup
+		s.dumpName = r.SavedDump
+	}
 	changes := r.unsavedChanges(position, s)
 	seconds := uint64(now.Sub(r.SavedAt).Abs() / time.Second) // the clock may have been set back
 	return s.writesAOF && !r.SavedAOF ||
