@@ -91,6 +91,8 @@ type Keeper struct {
 	changed   []string // the files that another program has changed, until a save sets them aside
 	lastErr   error    // of the last save
 	retry     backoff
+
+	lastDumpName string // of the last dump that this process has written
 }
 
 // Import describes what this startup has imported from the data directory.
@@ -163,7 +165,11 @@ func (k *Keeper) Stop(mode StopMode) (err error) {
 	}
 	k.lastErr = nil // the stop itself may have cancelled a save
 	k.publishWarnings()
-	s := settingsOf(k.conf).atStop(mode)
+	s := settingsOf(k.conf)
+	if k.owesDump(s) {
+		s = s.withDump()
+	}
+	s = s.atStop(mode)
 	k.record.noteMissing(s)
 	position, _ := k.node.Position()
 	if s.writesAny() && (mode == StopSave || k.record.unsavedChanges(position, s) > 0) {
@@ -194,10 +200,12 @@ func (k *Keeper) saveIfDue(now time.Time) {
 		_ = k.shareBase(s) // not all file systems have links
 	}
 	position, isComplete := k.node.Position()
-	if !isComplete || now.Before(k.retry.notBefore) || !k.record.isDue(position, s, now) {
+	owesDump := k.owesDump(s)
+	if !isComplete || now.Before(k.retry.notBefore) || !owesDump && !k.record.isDue(position, s, now) {
 		return
 	}
 	if !s.writesDump {
+		s.writesDump = owesDump
 		_ = k.save(s, BySavePoint) // a failure shows in Warnings and HasAOFFailed
 		return
 	}

@@ -172,7 +172,7 @@ func (k *Keeper) recordStop(s settings, position Position) {
 		files = append(files, s.scan()...)
 	}
 	// The next startup may have another dbfilename, so dumps of other names stay on the record.
-	if k.record.SavedDump == s.dumpName {
+	if k.lastDumpName == s.dumpName {
 		k.record.DumpNames = append(k.record.DumpNames, s.dumpName)
 	}
 	isObsolete := func(f fileVersion) bool {

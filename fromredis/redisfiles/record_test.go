@@ -110,3 +110,15 @@ func TestNewDumpNameAloneOverwritesNoBackup(t *testing.T) {
 	n.must(n.Stop(StopDefault))
 	n.want("backups that are set aside", len(n.glob(asidePrefix+"*/backup.rdb")), 1)
 }
+
+func TestRenamedDumpStaysOwnAfterASaveOfOnlyTheAOF(t *testing.T) {
+	n := newNode(t, "--save --appendonly yes")
+	n.start()
+	n.setDumpName("new.rdb")
+	n.must(n.Save())
+	n.position.Revision++
+	n.must(n.Stop(StopDefault))
+	n.flags = append(n.flags, "--dbfilename", "new.rdb")
+	n.start()
+	n.want("warnings", len(n.Warnings()), 0)
+}

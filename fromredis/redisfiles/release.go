@@ -133,19 +133,25 @@ func (r *releasableFiles) isNeededByOthers(name string) bool {
 
 // noteDump is called after a save. The successors of a client's dump stay too, until the data have
 // doubled: the operator wants a dump, and has planned for about that much space.
-func (r *record) noteDump(s settings, by Trigger) {
+func (r *record) noteDump(s settings) {
 	info, err := os.Stat(s.path(s.dumpName))
 	if err != nil || !s.writesDump {
 		return
 	}
 	if s.isDumpRequested {
 		r.RequestedBytes = info.Size()
-		r.IsSeedObsolete = r.IsSeedObsolete || by == ByClient && s.dumpName == filepath.Base(r.ImportedDump)
+		r.IsSeedObsolete = r.IsSeedObsolete || s.dumpName == filepath.Base(r.ImportedDump)
 	}
 	r.AutomaticDump = ""
 	if info.Size() > 2*r.RequestedBytes {
 		r.AutomaticDump = fingerprint(s.path(s.dumpName))
 	}
+}
+
+// owesDump reports whether Release has deleted a dump that no save point would write again, such as
+// that of SHUTDOWN SAVE. It needs mu.
+func (k *Keeper) owesDump(s settings) bool {
+	return !s.writesDump && k.wasReleased.Load() && k.record.AutomaticDump != "" && !datadir.Has(s.dir, s.dumpName)
 }
 
 // allowRelease needs mu.

@@ -180,21 +180,25 @@ func TestOnlyAnOwnDumpWithoutOtherLinksFreesSpace(t *testing.T) {
 	n.want("with another content", n.OwnDumpBytes(), int64(0))
 }
 
-// Without save points, nothing would write that dump again.
-func TestDumpOfShutdownSaveStaysWithoutSavePoints(t *testing.T) {
-	for _, isImported := range []bool{true, false} {
-		n := newNode(t, "--save")
-		n.put("dump.rdb", "by Redis", "data/unrelated", "")
-		var imported Import
-		if isImported {
-			imported.Path = filepath.Join(n.root, "dump.rdb")
+func TestReleasedDumpIsWrittenAgainWithoutSavePoints(t *testing.T) {
+	for _, flags := range []string{"--save", "--save --appendonly yes"} {
+		for _, isStopping := range []bool{false, true} {
+			n := newNode(t, flags)
+			n.start()
+			n.must(n.Stop(StopSave))
+			n.start()
+			n.Release(1)
+			n.want("the dump on a full disk", n.read("dump.rdb"), "missing")
+			n.position.Revision++
+			if isStopping {
+				n.must(n.Stop(StopDefault))
+			} else {
+				n.saveIfDue(time.Now())
+				n.position.Revision++
+				n.saveIfDue(time.Now().Add(2 * time.Hour))
+			}
+			n.want("the dump with the flags "+flags, n.read("dump.rdb"), "revision 1")
 		}
-		n.startWith(imported)
-		n.must(n.Stop(StopSave))
-		n.start()
-		n.Release(1)
-		n.want("the dump", n.read("dump.rdb"), "revision 0")
-		n.want("the first dump is deleted", len(n.glob(asidePrefix+"*")) == 0, isImported)
 	}
 }
 

@@ -97,8 +97,10 @@ func (k *Keeper) writeFiles(s settings, by Trigger) error {
 	}
 	k.wasReleased.Store(false)
 	k.record.Caveat = caveat
-	k.record.noteDump(s, by)
-	if !s.writesDump {
+	k.record.noteDump(s)
+	if s.writesDump {
+		k.lastDumpName = s.dumpName
+	} else {
 		k.record.noteOutdatedDump(s)
 	}
 	k.forget(old, len(files))

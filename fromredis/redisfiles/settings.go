@@ -37,7 +37,7 @@ type settings struct {
 	dir, dumpName, aofName, aofDir string
 	writesDump, writesAOF          bool
 	sharesBase                     bool // see space.go
-	isDumpRequested                bool // by SAVE or BGSAVE; see also atStop
+	isDumpRequested                bool // by SAVE or BGSAVE
 	points                         []savePoint
 }
 
@@ -79,7 +79,6 @@ func (s settings) withoutAOF() settings {
 // atStop keeps writesAOF, since Redis' AOF has all writes even after SHUTDOWN NOSAVE.
 func (s settings) atStop(mode StopMode) settings {
 	if mode != StopDefault {
-		s.isDumpRequested = mode == StopSave && !s.writesDump // no save point would write it again
 		s.writesDump = mode == StopSave
 	}
 	return s
