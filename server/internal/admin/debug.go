@@ -141,7 +141,7 @@ func (nd debugHandlers) debugFlush(s *clients.Session, _ [][]byte) resp.Value {
 		if !nd.saves.tryStart(false) {
 			return errSaving
 		}
-		if err := nd.flush(false); err != nil {
+		if err := nd.flush(); err != nil {
 			return resp.Error("ERR Error trying to load the RDB dump, check server logs.")
 		}
 		return resp.OK()

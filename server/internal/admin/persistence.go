@@ -46,6 +46,11 @@ type saveTracker struct {
 	mu sync.Mutex
 	saveStatus
 	savePointStartedAt time.Time // zero unless the save of a save point is running
+
+	// With keep-redis-files, a rewrite ends with a long export. Rewrites that arrive meanwhile are
+	// not refused, but share one more run.
+	acceptsRewrites  bool
+	isRewriteWaiting bool
 }
 
 type saveStatus struct {
@@ -121,7 +126,8 @@ func currentSeconds(running bool, startedAt time.Time) int64 {
 }
 
 // tryStart reports whether the caller may begin a save or a rewrite. If so, the caller must call
-// finish. A save may begin during a rewrite, which takes long with keep-redis-files.
+// finishSave or finishRewrite. A save may begin during a rewrite, which takes long with
+// keep-redis-files.
 func (t *saveTracker) tryStart(rewrite bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -136,43 +142,77 @@ func (t *saveTracker) tryStart(rewrite bool) bool {
 	return true
 }
 
-func (t *saveTracker) finish(rewrite bool, revision uint64, err error) {
+func (t *saveTracker) finishSave(revision uint64, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if rewrite {
-		t.rewriteRunning = false
-		t.lastRewriteOK, t.rewriteDuration = err == nil, time.Since(t.rewriteStartedAt)
-		t.rewriteCount++
-		t.rewriteFailures++
-		if err == nil {
-			t.rewriteFailures = 0
-		}
-	} else {
-		t.saveRunning = false
-		t.recordSave(revision, time.Since(t.saveStartedAt), err)
+	t.saveRunning = false
+	t.recordSave(revision, time.Since(t.saveStartedAt), err)
+}
+
+func (t *saveTracker) acceptRewrites() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.acceptsRewrites = true
+}
+
+// tryRepeatRewrite reports whether the running rewrite is going to run once more.
+func (t *saveTracker) tryRepeatRewrite() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.isRewriteWaiting = t.acceptsRewrites
+	return t.isRewriteWaiting
+}
+
+// finishRewrite reports whether the caller must run another rewrite.
+func (t *saveTracker) finishRewrite(err error) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.lastRewriteOK, t.rewriteDuration = err == nil, time.Since(t.rewriteStartedAt)
+	t.rewriteCount++
+	t.rewriteFailures++
+	if err == nil {
+		t.rewriteFailures = 0
 	}
+	t.rewriteRunning, t.acceptsRewrites = t.isRewriteWaiting, t.isRewriteWaiting
+	t.isRewriteWaiting, t.rewriteStartedAt = false, time.Now()
+	return t.rewriteRunning
 }
 
 // flush writes everything applied so far to the store's files, and lets the log be shortened. It
-// blocks. rewrite is the argument of tryStart.
-func (nd *Node) flush(rewrite bool) error {
-	return nd.runSave(rewrite, func() error { return errors.Join(nd.RewriteAOF(), nd.Replica.Snapshot()) })
-}
+// blocks.
+func (nd *Node) flush() error { return nd.runSave(nd.Replica.Snapshot) }
 
 // saveDump writes dbfilename, and then does what flush does. It blocks.
 func (nd *Node) saveDump() error {
-	return nd.runSave(false, func() error { return errors.Join(nd.WriteDump(), nd.Replica.Snapshot()) })
+	return nd.runSave(func() error { return errors.Join(nd.WriteDump(), nd.Replica.Snapshot()) })
 }
 
 // runSave runs a save that tryStart has allowed, and records its result.
-func (nd *Node) runSave(rewrite bool, save func() error) error {
+func (nd *Node) runSave(save func() error) error {
 	revision := nd.Revision()
 	err := save()
-	nd.saves.finish(rewrite, revision, err)
+	nd.saves.finishSave(revision, err)
 	if err != nil {
 		nd.Log.Error("save failed", "err", err)
 	}
 	return err
+}
+
+// rewrite runs a rewrite that tryStart has allowed. It does what flush does, and then writes the
+// append-only file.
+func (nd *Node) rewrite() {
+	for {
+		err := nd.Replica.Snapshot()
+		nd.saves.acceptRewrites()
+		err = errors.Join(err, nd.RewriteAOF())
+		isRepeated := nd.saves.finishRewrite(err)
+		if err != nil {
+			nd.Log.Error("save failed", "err", err)
+		}
+		if !isRepeated {
+			return
+		}
+	}
 }
 
 var errSaving = resp.Error("ERR Background save already in progress")
@@ -201,10 +241,13 @@ func (nd *Node) bgSave(_ *clients.Session, args [][]byte) resp.Value {
 }
 
 func (nd *Node) bgRewrite(_ *clients.Session, _ [][]byte) resp.Value {
-	if !nd.saves.tryStart(true) {
+	switch {
+	case nd.saves.tryRepeatRewrite():
+	case nd.saves.tryStart(true):
+		nd.Pool.Run(nd.rewrite)
+	default:
 		return resp.Error("ERR Background append only file rewriting already in progress")
 	}
-	nd.Pool.Run(func() { nd.flush(true) })
 	return resp.Simple("Background append only file rewriting started")
 }
 

@@ -43,12 +43,32 @@ func TestRewriteRefusesNoSave(t *testing.T) {
 	if !saves.tryStart(true) || !saves.tryStart(false) {
 		t.Fatal("BGSAVE is refused during BGREWRITEAOF")
 	}
-	saves.finish(true, 1, errors.New("the disk is full"))
+	saves.finishRewrite(errors.New("the disk is full"))
 	if s := saves.report(); !s.saveRunning || s.rewriteRunning || !s.lastSaveOK || s.lastRewriteOK {
 		t.Errorf("after the rewrite: %+v", s)
 	}
-	saves.finish(false, 1, nil)
+	saves.finishSave(1, nil)
 	if s := saves.report(); s.saveRunning || s.saveCount != 1 || s.rewriteCount != 1 {
 		t.Errorf("after the save: %+v", s)
+	}
+}
+
+func TestRewritesDuringAnExportShareOneMoreRun(t *testing.T) {
+	var saves saveTracker
+	saves.init(1)
+	if !saves.tryStart(true) || saves.tryRepeatRewrite() || saves.tryStart(true) {
+		t.Fatal("a second BGREWRITEAOF is accepted during the flush")
+	}
+	saves.acceptRewrites()
+	for run := range 2 {
+		if !saves.tryRepeatRewrite() || !saves.tryRepeatRewrite() {
+			t.Fatalf("BGREWRITEAOF is refused during run %d", run)
+		}
+		if !saves.finishRewrite(nil) || !saves.report().rewriteRunning {
+			t.Fatalf("no rewrite follows run %d", run)
+		}
+	}
+	if saves.finishRewrite(nil) || saves.report().rewriteRunning || saves.tryRepeatRewrite() {
+		t.Error("the rewrite does not end")
 	}
 }
