@@ -166,11 +166,11 @@ func (k *Keeper) Stop(mode StopMode) (err error) {
 	k.lastErr = nil // the stop itself may have cancelled a save
 	k.publishWarnings()
 	s := settingsOf(k.conf)
+	k.noteMissing(s)
 	if k.owesDump(s) {
 		s = s.withDump()
 	}
 	s = s.atStop(mode)
-	k.record.noteMissing(s)
 	position, _ := k.node.Position()
 	if s.writesAny() && (mode == StopSave || k.record.unsavedChanges(position, s) > 0) {
 		k.log.Info("Saving Redis' files before the exit")
@@ -195,7 +195,7 @@ func (k *Keeper) saveIfDue(now time.Time) {
 	defer k.mu.Unlock()
 	defer k.publishWarnings()
 	s := settingsOf(k.conf)
-	k.record.noteMissing(s)
+	k.noteMissing(s)
 	if k.node.IsDiskLow() {
 		_ = k.shareBase(s) // not all file systems have links
 	}
@@ -220,6 +220,7 @@ func (k *Keeper) save(s settings, by Trigger) error {
 		return errIncomplete
 	}
 	began := time.Now()
+	k.noteMissing(s)
 	k.lastErr = k.writeFiles(s, by)
 	if errors.Is(k.lastErr, ErrNoSpace) && s.writesDump && s.writesAOF && s.aofRoot() == s.aofDir {
 		s.sharesBase = true

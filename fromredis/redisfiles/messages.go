@@ -22,7 +22,7 @@ func (k *Keeper) Warnings() []string {
 // publishWarnings needs mu.
 func (k *Keeper) publishWarnings() {
 	var list []string
-	s := settings{dir: k.dir}
+	s := settings{dir: k.dir, dumpName: k.conf.String("dbfilename")}
 	if len(k.changed) > 0 && datadir.Has(k.dir, k.changed[0]) {
 		list = append(list, fmt.Sprintf("This node does not serve %s, which may have other data. A save sets such files aside. %s",
 			quotePaths(s, k.changed), k.importAdvice(importCommand(s))))
@@ -39,7 +39,7 @@ func (k *Keeper) publishWarnings() {
 	if k.record.Caveat != "" {
 		list = append(list, k.record.Caveat)
 	}
-	if k.wasReleased.Load() {
+	if k.wasReleased.Load() || k.owesDump(s) {
 		list = append(list, releaseWarning)
 	}
 	if k.lastErr != nil {

@@ -33,15 +33,10 @@ type record struct {
 	Seed string `json:"seed"`
 	// IsSeedReleasable is false if the import of that dump has skipped values.
 	IsSeedReleasable bool `json:"seed_releasable"`
-	// ImportedDump is the name under which a releasable seed was set aside, or "".
-	ImportedDump string `json:"imported_dump"`
-	// IsSeedObsolete says that the node has imported that dump, or that SAVE or BGSAVE has
-	// succeeded under its name. Without keep-redis-files, only those commands overwrite it.
-	IsSeedObsolete bool `json:"seed_obsolete"`
-	// AutomaticDump is the fingerprint of the last dump, if Release may delete it: see noteDump.
-	AutomaticDump string `json:"automatic_dump"`
-	// RequestedBytes is the size of the last dump that a client has asked for.
-	RequestedBytes int64 `json:"requested_bytes"`
+	// SeedCopies lists where a releasable seed was set aside.
+	SeedCopies []seedCopy `json:"seed_copies"`
+	// Dumps has one entry for each name, until somebody moves that dump away.
+	Dumps []ownDump `json:"dumps"`
 	// Outdated has the stamps of the files if the dump lacks changes that the AOF has, or that the
 	// node had at its clean stop. Otherwise it is zero.
 	Outdated fileStamps `json:"outdated"`
@@ -90,20 +85,12 @@ func renameRecord(dir, from, to string) error {
 	return errors.Join(err, datadir.Sync(dir))
 }
 
-// noteSeed records the dump that the first startup with keep-redis-files has found.
-func (r *record) noteSeed(s settings, imported Import) {
-	r.Seed = fingerprint(s.path(s.dumpName))
-	r.IsSeedObsolete = imported.Path == s.path(s.dumpName)
-	r.IsSeedReleasable = !r.IsSeedObsolete || !imported.HasSkipped
-}
-
 // noteMissing makes the next save point replace a file that somebody has deleted.
 func (r *record) noteMissing(s settings) {
 	isMissingBase := func(f fileVersion) bool { return s.isBase(f.Name) && !datadir.Has(s.dir, f.Name) }
 	r.SavedAOF = r.SavedAOF && s.hasAOF() && !slices.ContainsFunc(r.Own, isMissingBase)
 	if !datadir.Has(s.dir, r.SavedDump) {
 		r.SavedDump = ""
-		r.RequestedBytes = min(r.RequestedBytes, 1) // a dump that was moved away protects no successor
 	}
 }
 

@@ -1,6 +1,8 @@
 package redisfiles
 
 import (
+	"fmt"
+	"hash/crc32"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,8 +16,7 @@ import (
 // files that it has written without a client's request. Its own files have all data, and save
 // points stopped long before the disk was full.
 //
-// It also deletes its first dump, which it has set aside, once a client has replaced that dump.
-// Redis would have overwritten it then. See record.IsSeedReleasable and IsSeedObsolete.
+// It also deletes its first dump, which it has set aside, once that is obsolete: see dumps.go.
 //
 // The manifest of the AOF stays. Redis then refuses to start, instead of starting empty.
 
@@ -27,7 +28,9 @@ type releasableFiles struct {
 	mu       sync.Mutex // after Keeper.mu
 	settings settings
 	own      []fileVersion
-	imported fileVersion
+	seed     string   // see record.Seed
+	seeds    []string // the obsolete copies of the seed
+	dumps    []string // the automatic dumps
 	names    []string // the files that Release may delete
 }
 
@@ -55,16 +58,33 @@ func (k *Keeper) Release(bytesMin int64) int64 {
 		return 0
 	}
 	for _, name := range r.names {
-		path := r.settings.path(name)
-		if os.Remove(path) == nil {
+		path, isSeed := r.settings.path(name), slices.Contains(r.seeds, name)
+		if r.remove(name) == nil {
 			k.log.Warn("Deleted a copy of the data, because its disk space is needed", "file", path)
-			k.wasReleased.CompareAndSwap(false, name != r.imported.Name)
+			k.wasReleased.CompareAndSwap(false, !isSeed)
 		}
-		if name == r.imported.Name {
+		if isSeed {
 			_ = os.Remove(filepath.Dir(path)) // fails if the folder has other files
 		}
 	}
 	return before - r.bytes(r.names)
+}
+
+func (r *releasableFiles) remove(name string) error {
+	if slices.Contains(r.dumps, name) && datadir.Has(r.settings.dir, name) {
+		marker := r.settings.path(releaseMarker(name))
+		if os.WriteFile(marker, nil, 0o600) != nil {
+			defer os.WriteFile(marker, nil, 0o600) // the deletion makes space for it
+		}
+	}
+	return os.Remove(r.settings.path(name))
+}
+
+// releaseMarker returns the name of an empty file, which says that Release has deleted a dump, and
+// not another program. Release cannot change the record, since a save may hold the lock for long.
+// The name lacks that of the dump, which the pattern of a backup job might match.
+func releaseMarker(dumpName string) string {
+	return fmt.Sprintf("REDIS-FILES.released-%08x", crc32.ChecksumIEEE([]byte(dumpName)))
 }
 
 // ReleasableBytes returns how much Release can free at most. Any goroutine may call it.
@@ -122,50 +142,45 @@ func (r *releasableFiles) bytes(names []string) (sum int64) {
 // parts of the AOF count as one file, since Redis may have added commands to the node's base.
 func (r *releasableFiles) isNeededByOthers(name string) bool {
 	s := r.settings
-	if name == r.imported.Name {
-		return fingerprint(s.path(name)) != r.imported.Fingerprint
+	if slices.Contains(r.seeds, name) {
+		return fingerprint(s.path(name)) != r.seed
 	}
-	s.writesDump = name == s.dumpName
+	s.writesDump = slices.Contains(r.dumps, name)
 	s.writesAOF = !s.writesDump
+	if s.writesDump {
+		s.dumpName = name
+	}
 	isForeign := func(f fileVersion) bool { return !slices.Contains(r.own, f) }
 	return datadir.Has(s.dir, importMarker) || s.isAOFInUse() || slices.ContainsFunc(s.scan(), isForeign)
 }
 
-// noteDump is called after a save. The successors of a client's dump stay too, until the data have
-// doubled: the operator wants a dump, and has planned for about that much space.
-func (r *record) noteDump(s settings) {
-	info, err := os.Stat(s.path(s.dumpName))
-	if err != nil || !s.writesDump {
-		return
-	}
-	if s.isDumpRequested {
-		r.RequestedBytes = info.Size()
-		r.IsSeedObsolete = r.IsSeedObsolete || s.dumpName == filepath.Base(r.ImportedDump)
-	}
-	r.AutomaticDump = ""
-	if info.Size() > 2*r.RequestedBytes {
-		r.AutomaticDump = fingerprint(s.path(s.dumpName))
+// noteMissing notices files that are gone. It needs mu.
+func (k *Keeper) noteMissing(s settings) {
+	k.record.noteMissing(s)
+	wasReplaced := k.record.noteReplacedDump(s)
+	wasMoved := k.record.noteMovedDumps(k.dir)
+	if wasReplaced || wasMoved {
+		_ = k.record.write(k.dir) // the next save or stop writes it again
+		k.allowRelease(s)
 	}
 }
 
-// owesDump reports whether Release has deleted a dump that no save point would write again, such as
-// that of SHUTDOWN SAVE. It needs mu.
+// owesDump reports whether Release has deleted the dump. The node then writes it again, even if no
+// save point is due. It needs mu.
 func (k *Keeper) owesDump(s settings) bool {
-	return !s.writesDump && k.wasReleased.Load() && k.record.AutomaticDump != "" && !datadir.Has(s.dir, s.dumpName)
+	return k.record.dumpNamed(s.dumpName).Name != "" && !datadir.Has(k.dir, s.dumpName) && datadir.Has(k.dir, releaseMarker(s.dumpName))
 }
 
 // allowRelease needs mu.
 func (k *Keeper) allowRelease(s settings) {
-	var names []string
+	dumps, seeds := k.record.automaticDumpNames(), k.record.obsoleteSeedPaths()
+	names := slices.Concat(dumps, seeds)
 	for _, f := range k.record.Own {
 		// Without appendonly, only the existence of a single file makes the node write an AOF.
 		isSingleAOF := f.Name == s.aofName && k.conf.Bool("appendonly")
-		if f == (fileVersion{s.dumpName, k.record.AutomaticDump}) || s.isBase(f.Name) || isSingleAOF {
+		if s.isBase(f.Name) || isSingleAOF {
 			names = append(names, f.Name)
 		}
-	}
-	if filepath.IsLocal(k.record.ImportedDump) && k.record.IsSeedObsolete && k.record.RequestedBytes > 0 {
-		names = append(names, k.record.ImportedDump)
 	}
 	slices.Sort(names)
 	r := &k.releasable
@@ -173,7 +188,7 @@ func (k *Keeper) allowRelease(s settings) {
 	defer r.mu.Unlock()
 	r.settings = s
 	r.own = slices.Clone(k.record.Own)
-	r.imported = fileVersion{k.record.ImportedDump, k.record.Seed}
+	r.seed, r.seeds, r.dumps = k.record.Seed, seeds, dumps
 	r.names = slices.Compact(names)
 }
 

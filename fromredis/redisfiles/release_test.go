@@ -24,7 +24,10 @@ func TestReleaseDeletesOnlyAutomaticCopies(t *testing.T) {
 		{"as links to one file", false, false, 1, func(n *testNode) { n.must(n.shareBase(settingsOf(n.conf))) }},
 		{"after SAVE", true, false, 1, func(n *testNode) { n.must(n.Save()) }},
 		{"after SAVE and another save", true, false, 1, func(n *testNode) { n.must(errors.Join(n.Save(), n.RewriteAOF())) }},
-		{"after a SAVE of far less data", false, false, 2, func(n *testNode) { n.record.RequestedBytes = 4; n.must(n.RewriteAOF()) }},
+		{"after a SAVE of far less data", false, false, 2, func(n *testNode) {
+			n.record.Dumps[0].RequestedBytes = 4
+			n.must(n.RewriteAOF())
+		}},
 		{"after a SAVE whose dump was moved away", false, false, 2, func(n *testNode) {
 			n.must(errors.Join(n.Save(), os.Remove(filepath.Join(n.root, "dump.rdb"))))
 			n.saveIfDue(time.Now().Add(time.Hour))
@@ -200,15 +203,4 @@ func TestReleasedDumpIsWrittenAgainWithoutSavePoints(t *testing.T) {
 			n.want("the dump with the flags "+flags, n.read("dump.rdb"), "revision 1")
 		}
 	}
-}
-
-func TestImportedDumpIsReleasedAfterASaveUnderAnotherName(t *testing.T) {
-	n := newNode(t, "")
-	n.put("dump.rdb", "by Redis", "data/unrelated", "")
-	n.startWith(Import{Path: filepath.Join(n.root, "dump.rdb")})
-	n.position.Revision++
-	n.saveIfDue(time.Now().Add(time.Hour))
-	n.setDumpName("backup.rdb")
-	n.must(n.Save())
-	n.want("freed bytes", n.Release(1), int64(len("by Redis")))
 }

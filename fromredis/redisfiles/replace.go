@@ -77,6 +77,7 @@ func (k *Keeper) writeFiles(s settings, by Trigger) error {
 	if _, err := k.checkSavable(s); err != nil {
 		return err
 	}
+	k.noteMissing(s)
 	k.releasable.forbid()
 	defer k.allowRelease(s)
 	old := s.scan()
@@ -100,6 +101,7 @@ func (k *Keeper) writeFiles(s settings, by Trigger) error {
 	k.record.noteDump(s)
 	if s.writesDump {
 		k.lastDumpName = s.dumpName
+		_ = os.Remove(s.path(releaseMarker(s.dumpName))) // it exists only after a full disk
 	} else {
 		k.record.noteOutdatedDump(s)
 	}
@@ -230,8 +232,7 @@ func (k *Keeper) setAside(s settings, old []fileVersion) error {
 		}
 	}
 	if k.record.IsSeedReleasable && slices.Contains(files, fileVersion{s.dumpName, k.record.Seed}) {
-		k.record.ImportedDump = filepath.Join(folder, s.dumpName)
-		k.record.IsSeedReleasable = false // a later copy is an operator's restore
+		k.record.noteSeedCopy(filepath.Join(folder, s.dumpName))
 	}
 	if len(k.changedAmong(files)) > 0 {
 		k.record.UnservedIn = folder

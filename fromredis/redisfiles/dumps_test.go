@@ -1,0 +1,223 @@
+package redisfiles
+
+import (
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+const seedText = "Redis' dump" // as long as the node's dumps from revision 10 to 99
+
+// comparison does the same to a node and to a model of a node without keep-redis-files, which
+// writes a dump only at SAVE.
+type comparison struct {
+	*testNode
+	plain    map[string]string // the model's dumps by name
+	wasMoved bool              // a job has moved the model's seed
+}
+
+type action struct {
+	name string
+	run  func(*comparison)
+}
+
+var actions = []action{
+	{"save point", func(c *comparison) { c.saveIfDue(time.Now().Add(2 * time.Hour)) }},
+	{"SAVE", func(c *comparison) { c.saveAs("dump.rdb") }},
+	{"SAVE under another name", func(c *comparison) { c.saveAs("backup.rdb") }},
+	{"failed SAVE", (*comparison).failSave},
+	{"mv", (*comparison).rotate},
+	{"mv during a save point", (*comparison).rotateDuringSave},
+	{"mv while stopped", func(c *comparison) { c.must(c.Stop(StopDefault)); c.rotate(); c.start() }},
+	{"restart", func(c *comparison) { c.must(c.Stop(StopDefault)); c.start() }},
+	{"SHUTDOWN SAVE", func(c *comparison) { c.must(c.Stop(StopSave)); c.start() }},
+	{"crash", func(c *comparison) { c.start() }},
+	{"full disk", func(c *comparison) { c.Release(1) }},
+	{"full disk and crash", func(c *comparison) { c.Release(1); c.start() }},
+}
+
+func (c *comparison) saveAs(name string) {
+	c.setDumpName(name)
+	c.must(c.Save())
+	c.setDumpName("dump.rdb")
+	c.plain[name] = "a client's"
+}
+
+func (c *comparison) failSave() {
+	c.onExport = func() error {
+		c.Release(1)
+		return ErrNoSpace
+	}
+	c.want("the error of SAVE", c.Save(), ErrNoSpace)
+	c.onExport = nil
+}
+
+// rotate does nothing unless both have a dump. Only the node has one after a save point that
+// follows a move, and only the model has one on a full disk.
+func (c *comparison) rotate() {
+	dump, exists := c.plain["dump.rdb"]
+	if !exists || c.read("dump.rdb") == "missing" {
+		return
+	}
+	c.must(os.Rename(filepath.Join(c.root, "dump.rdb"), filepath.Join(c.root, "previous.rdb")))
+	c.plain["previous.rdb"] = dump
+	c.wasMoved = c.wasMoved || dump == seedText
+	delete(c.plain, "dump.rdb")
+}
+
+func (c *comparison) rotateDuringSave() {
+	c.onExport = func() error {
+		c.rotate()
+		return nil
+	}
+	c.saveIfDue(time.Now().Add(2 * time.Hour))
+	c.onExport = nil
+}
+
+// dumps returns the contents of all RDB files.
+func (c *comparison) dumps() (texts []string) {
+	c.must(fs.WalkDir(os.DirFS(c.root), ".", func(path string, _ fs.DirEntry, err error) error {
+		if strings.HasSuffix(path, ".rdb") {
+			texts = append(texts, c.read(path))
+		}
+		return err
+	}))
+	return texts
+}
+
+// checkSpace asserts that the next SAVE has the space that it has in the model.
+func (c *comparison) checkSpace() {
+	c.onExport = func() error {
+		count := len(c.dumps()) - int(c.ReleasableBytes())/len(seedText)
+		c.want(fmt.Sprintf("%d dumps that cannot be deleted fit the model's %v", count, c.plain), count <= len(c.plain), true)
+		return errInjected
+	}
+	c.want("the error of SAVE", c.Save(), errInjected)
+	c.onExport = nil
+}
+
+// checkData asserts that a full disk leaves each dump of the model, or a later one in its place.
+func (c *comparison) checkData() {
+	c.Release(1)
+	for name, text := range c.plain {
+		if text == seedText && !c.wasMoved {
+			c.want("the seed exists", slices.Contains(c.dumps(), seedText), true)
+		} else {
+			c.want(name+" exists", c.read(name) != "missing", true)
+		}
+	}
+	c.saveIfDue(time.Now().Add(2 * time.Hour))
+	if _, exists := c.plain["dump.rdb"]; exists {
+		c.want("dump.rdb exists once there is space", c.read("dump.rdb") != "missing", true)
+	}
+}
+
+func compare(t *testing.T, flags, origin string, steps []action) {
+	name := strings.TrimSpace(origin + " " + flags)
+	for _, step := range steps {
+		name += ", " + step.name
+	}
+	t.Run(name, func(t *testing.T) {
+		t.Parallel()
+		c := &comparison{testNode: newNode(t, flags), plain: map[string]string{"dump.rdb": seedText}}
+		c.position.Revision = 10
+		c.put("dump.rdb", seedText)
+		var imported Import
+		if origin == "import" {
+			imported.Path = filepath.Join(c.root, "dump.rdb")
+		} else {
+			c.put("raft/log", "", "data/store", "")
+		}
+		c.startWith(imported)
+		for _, step := range steps {
+			c.position.Revision++
+			step.run(c)
+		}
+		c.checkSpace()
+		c.checkData()
+	})
+}
+
+// It runs all sequences of up to three actions, or two with -short, and some longer ones.
+func TestFullDiskIsNoWorseThanWithoutKeepRedisFiles(t *testing.T) {
+	lengthMax, randomCount := 3, 500
+	if testing.Short() {
+		lengthMax, randomCount = 2, 30
+	}
+	sequences := [][]action{nil}
+	for i := 0; len(sequences[i]) < lengthMax; i++ {
+		for _, a := range actions {
+			sequences = append(sequences, append(slices.Clone(sequences[i]), a))
+		}
+	}
+	random := rand.New(rand.NewPCG(1, 2))
+	for range randomCount {
+		steps := make([]action, 3+random.IntN(6))
+		for i := range steps {
+			steps[i] = actions[random.IntN(len(actions))]
+		}
+		sequences = append(sequences, steps)
+	}
+	for i, steps := range sequences {
+		for _, flags := range []string{"", "--save", "--appendonly yes"} {
+			compare(t, flags, []string{"import", "upgrade"}[i%2], steps)
+		}
+	}
+}
+
+// Redis started with an empty AOF next to its dump, so only that dump has the data.
+func TestFarLargerSeedOutlastsAMoveOfTheDump(t *testing.T) {
+	large := strings.Repeat("only here ", 3)
+	n := newNode(t, "--appendonly yes")
+	n.put("dump.rdb", large, "appendonly.aof", "", "data/unrelated", "")
+	n.startWith(Import{Path: filepath.Join(n.root, "appendonly.aof")})
+	n.saveIfDue(time.Now().Add(time.Hour))
+	for range 2 {
+		n.must(os.Rename(filepath.Join(n.root, "dump.rdb"), filepath.Join(n.root, "previous.rdb")))
+		n.must(n.Save())
+		n.must(n.Save())
+		n.Release(1)
+		n.wantAside(large)
+	}
+
+	n.position.Revision = 1e9 // the data have grown
+	n.must(n.Save())
+	n.must(os.Remove(filepath.Join(n.root, "dump.rdb")))
+	n.must(n.Save())
+	n.Release(1)
+	n.want("dumps that are set aside", len(n.glob(asidePrefix+"*/dump.rdb")), 0)
+}
+
+func TestSeedIsReleasedAfterAnotherProgramHasOverwrittenTheDump(t *testing.T) {
+	n := newNode(t, "")
+	n.put("dump.rdb", seedText, "data/unrelated", "")
+	n.startWith(Import{Path: filepath.Join(n.root, "dump.rdb")})
+	n.must(n.Stop(StopSave))
+	n.start()
+	n.put("dump.rdb", "by redis-cli --rdb")
+	n.saveIfDue(time.Now())
+	n.want("freed bytes", n.Release(1), int64(len(seedText)))
+	n.want("the dump", n.read("dump.rdb"), "by redis-cli --rdb")
+}
+
+func TestSeedThatIsCopiedInAtEachStartupTakesNoSpaceAfterSave(t *testing.T) {
+	n := newNode(t, "--appendonly yes")
+	n.put("data/unrelated", "")
+	for range 3 {
+		n.put("dump.rdb", seedText)
+		n.start()
+		n.must(n.RewriteAOF())
+		n.Release(1)
+		n.wantAside(seedText)
+		n.must(n.Save())
+		n.Release(1)
+		n.want("dumps that are set aside", len(n.glob(asidePrefix+"*/dump.rdb")), 0)
+		n.must(n.Stop(StopDefault))
+	}
+}
