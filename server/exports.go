@@ -66,6 +66,7 @@ type runningExports struct {
 	done    sync.WaitGroup // counts the active exports
 
 	writtenBytes  atomic.Int64 // by all exports; shows Close that the last save makes progress
+	unsentBytes   atomic.Int64 // see exportedFile
 	sizeEstimator exportSizeEstimator
 }
 
@@ -161,7 +162,7 @@ func (srv *Server) exportFor(ctx context.Context, to clients.Peer, noKeys bool) 
 	srv.stats.FullSyncs.Add(1)
 	file, err := x.create(srv, to, noKeys)
 	if err == nil {
-		return exportedFile{file, func() { srv.exports.remove(x) }}, resp.None
+		return newExportedFile(srv, x, file), resp.None
 	}
 	srv.exports.remove(x)
 	srv.log.Warn("no copy was made for SYNC", "client", to.ClientID, "err", err)
@@ -169,17 +170,6 @@ func (srv *Server) exportFor(ctx context.Context, to clients.Peer, noKeys bool) 
 		return nil, commit.NoQuorum
 	}
 	return nil, resp.Error("ERR " + words.OneLine(err.Error()))
-}
-
-// exportedFile is the file of an export, which counts as active until the file is closed.
-type exportedFile struct {
-	*os.File
-	endExport func()
-}
-
-func (f exportedFile) Close() error {
-	defer f.endExport()
-	return f.File.Close()
 }
 
 func (e *rdbExport) create(srv *Server, to clients.Peer, noKeys bool) (*os.File, error) {
@@ -372,7 +362,7 @@ func (w *exportWriter) checkSpace() error {
 	}
 	margin := int64(exportFreeBytesMin)
 	if w.trigger == redisfiles.BySavePoint { // nobody has asked for it, so it stays far from the reserve
-		margin = max(w.srv.conf.Bytes("free-space-reserve"), busyCacheFreeBytesMin)
+		margin = max(w.srv.conf.Bytes("free-space-reserve"), busyCacheFreeBytesMin) + w.srv.exports.unsentBytes.Load()
 	} else if w.srv.writer.Evicts() && w.srv.replica.AppliedBytes()-w.appliedBytes > busyCacheBytes {
 		margin = busyCacheFreeBytesMin
 	}

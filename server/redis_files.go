@@ -5,6 +5,7 @@ import (
 	"errors"
 	"hash/crc32"
 	"io"
+	"math"
 	"os"
 	"slices"
 	"strings"
@@ -37,7 +38,7 @@ func (f *redisFiles) onGroupOpened() {
 func (f *redisFiles) start() {
 	if f.keeper != nil {
 		path, hasSkipped := f.srv.importer.Imported()
-		f.keeper.Start(redisfiles.Node{IsDiskLow: f.srv.diskSpace.Low,
+		f.keeper.Start(redisfiles.Node{IsDiskLow: f.srv.diskSpace.Low, SpareBytes: f.spareBytes,
 			Position: f.position, Export: f.export, OnSavePoint: f.srv.admin.OnSavePoint},
 			redisfiles.Import{Path: path, HasSkipped: hasSkipped})
 		f.srv.exports.sizeEstimator.observe(f.keeper.OwnDumpBytes(), f.srv.memory.dataBytes())
@@ -86,6 +87,26 @@ func (f *redisFiles) release(missingBytes int64) int64 {
 		return 0
 	}
 	return f.keeper.Release(missingBytes + exportSyncBytes)
+}
+
+func (f *redisFiles) releaseIfFull() {
+	if f.keeper == nil {
+		return
+	}
+	if spare := f.spareBytes(); spare < 0 {
+		f.release(-spare)
+	}
+}
+
+// spareBytes returns the free space beyond the reserve, and may be negative. The reserve counts as
+// at least what the buffers of a client's socket hold.
+func (f *redisFiles) spareBytes() int64 {
+	const socketBytesMax = 16 << 20
+	free, err := diskspace.Free(f.srv.conf.String("dir"))
+	if err != nil {
+		return math.MaxInt64
+	}
+	return free - max(f.srv.diskSpace.ReserveBytes(), socketBytesMax)
 }
 
 // extraBytes returns the disk space that would be free without keep-redis-files.

@@ -11,6 +11,13 @@ import (
 // This file decides which dumps Release may delete. Those are the dumps that take space only
 // because of keep-redis-files. Without it, a node writes a dump only at SAVE and BGSAVE, which
 // overwrite the file of that name.
+//
+// The dump of the first startup is called the seed. A save sets it aside, so that one dump has
+// become two, and a full disk deletes one of them:
+//
+//   - If the node's data have superseded the seed, the seed goes, as in Redis.
+//   - Otherwise the seed may have the only copy of its data, so the new dump goes. That lasts until
+//     the seed would be gone without keep-redis-files too: see seedState.
 
 // ownDump describes the last dump that the node has written under one name.
 type ownDump struct {
@@ -36,18 +43,48 @@ type seedState int
 const (
 	seedInPlace  seedState = iota + 1 // under its name
 	seedArchived                      // moved away by a job, which has got a far smaller dump instead
-	seedObsolete                      // overwritten by a client, or moved away by a job
+	seedObsolete                      // overwritten by a client, moved away by a job, or superseded
 )
 
 // noteSeed records the dump that the first startup with keep-redis-files has found.
-func (r *record) noteSeed(s settings, imported Import) {
-	r.Seed = fingerprint(s.path(s.dumpName))
-	r.IsSeedReleasable = imported.Path != s.path(s.dumpName) || !imported.HasSkipped
+func (r *record) noteSeed(s settings, imported Import, isUpgrade bool) {
+	path := s.path(s.dumpName)
+	r.Seed = fingerprint(path)
+	r.IsSeedReleasable = imported.Path != path || !imported.HasSkipped
+	switch imported.Path {
+	case path:
+		r.IsSeedSuperseded = true
+	case "":
+		r.IsSeedSuperseded = isUpgrade && isWrittenByRedoubt(path)
+	case s.path(s.aofRoot()): // Redis begins an empty AOF if a restart turns appendonly on
+		s.writesDump, s.writesAOF = false, true
+		r.IsSeedSuperseded = !imported.HasSkipped && s.bytes(s.dumpName) <= 2*s.bytes(s.names()...)
+	}
 }
 
 func (r *record) noteSeedCopy(path string) {
+	seed := seedCopy{path, seedInPlace}
+	if r.IsSeedSuperseded {
+		seed.State = seedObsolete
+	}
 	r.SeedCopies = slices.DeleteFunc(r.SeedCopies, func(c seedCopy) bool { return c.Path == path })
-	r.SeedCopies = append(r.SeedCopies, seedCopy{path, seedInPlace})
+	r.SeedCopies = append(r.SeedCopies, seed)
+}
+
+// requestedBytes returns ownDump.RequestedBytes for the dump that is going to replace one of old.
+// A superseded seed counts as a client's dump, so that a full disk deletes the seed and leaves the
+// current dump. So does the file of `redis-cli --rdb`.
+func (k *Keeper) requestedBytes(s settings, old []fileVersion) int64 {
+	r := &k.record
+	last := r.dumpNamed(s.dumpName)
+	i := slices.IndexFunc(old, func(f fileVersion) bool { return f.Name == s.dumpName })
+	if i < 0 || old[i] == last.fileVersion {
+		return last.RequestedBytes
+	}
+	if k.isOwn(old[i]) || old[i].Fingerprint == r.Seed && r.IsSeedReleasable && r.IsSeedSuperseded {
+		return s.bytes(s.dumpName)
+	}
+	return 0
 }
 
 // dumpNamed returns the zero value if there is no such dump.
@@ -61,13 +98,13 @@ func (r *record) dumpNamed(name string) ownDump {
 }
 
 // noteDump is called after a save.
-func (r *record) noteDump(s settings) {
+func (r *record) noteDump(s settings, requestedBytes int64) {
 	info, err := os.Stat(s.path(s.dumpName))
 	if err != nil || !s.writesDump {
 		return
 	}
 	dump := ownDump{fileVersion: fileVersion{s.dumpName, fingerprint(s.path(s.dumpName))}, Bytes: info.Size(),
-		RequestedBytes: r.dumpNamed(s.dumpName).RequestedBytes}
+		RequestedBytes: requestedBytes}
 	if s.isDumpRequested {
 		dump.RequestedBytes = dump.Bytes
 		r.noteOverwritten(dump.Name)
@@ -98,7 +135,7 @@ func (r *record) noteMoved(dir string, dump ownDump) {
 			continue
 		}
 		r.SeedCopies[i].State = seedObsolete
-		if info, err := os.Stat(filepath.Join(dir, c.Path)); err == nil && info.Size() > 2*dump.Bytes {
+		if (settings{dir: dir}).bytes(c.Path) > 2*dump.Bytes {
 			r.SeedCopies[i].State = seedArchived
 		}
 	}

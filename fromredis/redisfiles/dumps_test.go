@@ -20,6 +20,7 @@ type comparison struct {
 	*testNode
 	plain    map[string]string // the model's dumps by name
 	wasMoved bool              // a job has moved the model's seed
+	isUnread bool              // the node has not imported the seed
 }
 
 type action struct {
@@ -59,7 +60,7 @@ func (c *comparison) failSave() {
 }
 
 // rotate does nothing unless both have a dump. Only the node has one after a save point that
-// follows a move, and only the model has one on a full disk.
+// follows a move. Only the model has one if a full disk has left an unread seed instead.
 func (c *comparison) rotate() {
 	dump, exists := c.plain["dump.rdb"]
 	if !exists || c.read("dump.rdb") == "missing" {
@@ -106,7 +107,7 @@ func (c *comparison) checkSpace() {
 func (c *comparison) checkData() {
 	c.Release(1)
 	for name, text := range c.plain {
-		if text == seedText && !c.wasMoved {
+		if text == seedText && c.isUnread && !c.wasMoved {
 			c.want("the seed exists", slices.Contains(c.dumps(), seedText), true)
 		} else {
 			c.want(name+" exists", c.read(name) != "missing", true)
@@ -132,6 +133,7 @@ func compare(t *testing.T, flags, origin string, steps []action) {
 		if origin == "import" {
 			imported.Path = filepath.Join(c.root, "dump.rdb")
 		} else {
+			c.isUnread = true
 			c.put("raft/log", "", "data/store", "")
 		}
 		c.startWith(imported)
@@ -165,10 +167,59 @@ func TestFullDiskIsNoWorseThanWithoutKeepRedisFiles(t *testing.T) {
 		sequences = append(sequences, steps)
 	}
 	for i, steps := range sequences {
-		for _, flags := range []string{"", "--save", "--appendonly yes"} {
-			compare(t, flags, []string{"import", "upgrade"}[i%2], steps)
+		for j, flags := range []string{"", "--save", "--appendonly yes"} {
+			compare(t, flags, []string{"import", "upgrade"}[(i+j)%2], steps)
 		}
 	}
+}
+
+func TestFullDiskLeavesTheCurrentDumpOnlyIfItSupersedesTheSeed(t *testing.T) {
+	const byRedoubt = "REDIS0009\xfa\x0bredoubt-ver"
+	for _, c := range []struct {
+		name, seed, aof, imported string
+		hasSkipped, isUpgrade     bool
+		isSuperseded              bool
+	}{
+		{name: "imported", seed: seedText, imported: "dump.rdb", isSuperseded: true},
+		{name: "imported in part", seed: seedText, imported: "dump.rdb", hasSkipped: true},
+		{name: "next to an imported AOF", seed: seedText, aof: "commands", imported: "appendonly.aof", isSuperseded: true},
+		{name: "next to an AOF imported in part", seed: seedText, aof: "commands", imported: "appendonly.aof", hasSkipped: true},
+		{name: "next to a far smaller AOF", seed: seedText, aof: "SET", imported: "appendonly.aof"},
+		{name: "after an import of other files", seed: seedText, aof: "commands", imported: "other.rdb"},
+		{name: "of an earlier release", seed: byRedoubt, isUpgrade: true, isSuperseded: true},
+		{name: "of Redis at an upgrade", seed: seedText, isUpgrade: true},
+		{name: "of a lost group", seed: byRedoubt},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			n := newNode(t, "")
+			n.put("dump.rdb", c.seed, "appendonly.aof", c.aof)
+			if c.isUpgrade {
+				n.put("raft/log", "", "data/store", "")
+			}
+			imported := Import{HasSkipped: c.hasSkipped}
+			if c.imported != "" {
+				imported.Path = filepath.Join(n.root, c.imported)
+			}
+			n.startWith(imported)
+			n.must(n.Stop(StopSave))
+			n.start()
+			n.Release(1)
+			n.want("the dump exists", n.read("dump.rdb") != "missing", c.isSuperseded)
+			n.want("the seed exists", len(n.glob(asidePrefix+"*/dump.rdb")) == 1, !c.isSuperseded)
+		})
+	}
+}
+
+func TestSuccessorOfAClientsCopyOutlastsAFullDisk(t *testing.T) {
+	const copied = "by redis-cli --rdb\xffchecksum"
+	n := newNode(t, "")
+	n.start()
+	n.NoteExport(strings.NewReader(copied), int64(len(copied)))
+	n.put("dump.rdb", copied)
+	n.must(n.Stop(StopSave))
+	n.start()
+	n.Release(1)
+	n.want("the dump", n.read("dump.rdb"), "revision 0")
 }
 
 // Redis started with an empty AOF next to its dump, so only that dump has the data.
@@ -197,7 +248,7 @@ func TestFarLargerSeedOutlastsAMoveOfTheDump(t *testing.T) {
 func TestSeedIsReleasedAfterAnotherProgramHasOverwrittenTheDump(t *testing.T) {
 	n := newNode(t, "")
 	n.put("dump.rdb", seedText, "data/unrelated", "")
-	n.startWith(Import{Path: filepath.Join(n.root, "dump.rdb")})
+	n.start()
 	n.must(n.Stop(StopSave))
 	n.start()
 	n.put("dump.rdb", "by redis-cli --rdb")

@@ -142,6 +142,27 @@ func (s settings) scan() (found []fileVersion) {
 	return found
 }
 
+// bytes returns the total size of those files that exist.
+func (s settings) bytes(names ...string) (sum int64) {
+	for _, name := range names {
+		if info, err := os.Stat(s.path(name)); err == nil {
+			sum += info.Size()
+		}
+	}
+	return sum
+}
+
+// isWrittenByRedoubt looks for a field that all releases write near the start of an RDB file.
+func isWrittenByRedoubt(path string) bool {
+	file, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	head, _ := io.ReadAll(io.LimitReader(file, 256))
+	return bytes.Contains(head, []byte("\xfa\x0bredoubt-ver"))
+}
+
 // fingerprint returns the size and a checksum of a file.
 func fingerprint(path string) string {
 	file, err := os.Open(path)

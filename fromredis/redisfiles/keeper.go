@@ -64,6 +64,8 @@ type Node struct {
 	OnSavePoint func(isDumpDue bool) (finish func(error))
 	// IsDiskLow reports whether writes may soon be refused.
 	IsDiskLow func() bool
+	// SpareBytes returns how much may be written to the disk before writes are refused.
+	SpareBytes func() int64
 }
 
 // Keeper keeps the files of one node. Startup calls Open, and then Start.
@@ -196,6 +198,7 @@ func (k *Keeper) saveIfDue(now time.Time) {
 	defer k.publishWarnings()
 	s := settingsOf(k.conf)
 	k.noteMissing(s)
+	k.releaseSeedsIfTight(s)
 	if k.node.IsDiskLow() {
 		_ = k.shareBase(s) // not all file systems have links
 	}
@@ -235,6 +238,7 @@ func (k *Keeper) save(s settings, by Trigger) error {
 	k.retry.update(k.lastErr, began, time.Now())
 	k.publishWarnings()
 	if k.lastErr == nil {
+		k.releaseSeedsIfTight(s)
 		k.log.Info("All data are saved", "file", s.describeTargets(), "took", time.Since(began))
 	}
 	return k.lastErr

@@ -70,6 +70,7 @@ func (n *testNode) startWith(imported Import) {
 	n.begin(Node{
 		Position:    func() (Position, bool) { return n.position, !n.isLoading },
 		IsDiskLow:   func() bool { return n.isDiskLow },
+		SpareBytes:  func() int64 { return 1 << 30 },
 		OnSavePoint: n.onSavePoint,
 		Export: func(files []*os.File, _ Trigger) (string, error) {
 			if n.isDiskLow && len(files) > 1 {

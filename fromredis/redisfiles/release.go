@@ -57,7 +57,26 @@ func (k *Keeper) Release(bytesMin int64) int64 {
 	if before < bytesMin {
 		return 0
 	}
-	for _, name := range r.names {
+	k.release(r.names)
+	return before - r.bytes(r.names)
+}
+
+// releaseSeedsIfTight deletes the obsolete copies of the seed if no copy of the dump would fit. A
+// backup job may fill the disk with one faster than the periodic check notices.
+func (k *Keeper) releaseSeedsIfTight(s settings) {
+	r := &k.releasable
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.bytes(r.seeds) == 0 || k.node.SpareBytes() >= s.bytes(s.dumpName) {
+		return
+	}
+	k.release(slices.DeleteFunc(slices.Clone(r.seeds), r.isNeededByOthers))
+}
+
+// release needs releasable.mu.
+func (k *Keeper) release(names []string) {
+	r := &k.releasable
+	for _, name := range names {
 		path, isSeed := r.settings.path(name), slices.Contains(r.seeds, name)
 		if r.remove(name) == nil {
 			k.log.Warn("Deleted a copy of the data, because its disk space is needed", "file", path)
@@ -67,7 +86,6 @@ func (k *Keeper) Release(bytesMin int64) int64 {
 			_ = os.Remove(filepath.Dir(path)) // fails if the folder has other files
 		}
 	}
-	return before - r.bytes(r.names)
 }
 
 func (r *releasableFiles) remove(name string) error {

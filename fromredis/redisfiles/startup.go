@@ -175,7 +175,7 @@ func (k *Keeper) begin(node Node, imported Import) {
 		*r = record{Inherited: slices.Concat(r.Inherited, r.Own), Saved: position, SavedAt: time.Now(), HasSkipped: imported.HasSkipped}
 	}
 	if isUpgrade {
-		r.noteSeed(s, imported)
+		r.noteSeed(s, imported, isUpgrade)
 	}
 	r.DumpNames = []string{s.dumpName}
 	if r.Outdated.Dump != (fileStamp{}) {
@@ -186,7 +186,7 @@ func (k *Keeper) begin(node Node, imported Import) {
 		r.Inherited = s.withDump().scan()
 		s.writesDump = imported.Path == s.path(s.dumpName)
 		s.writesAOF = imported.Path == s.path(s.aofRoot())
-		r.noteSeed(s, imported)
+		r.noteSeed(s, imported, isUpgrade)
 		r.markSaved(position, s, time.Now())
 	} else {
 		r.Saved.ChangeCount = position.ChangeCount

@@ -2,6 +2,7 @@ package diskfit
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -84,6 +85,68 @@ func TestAutomaticDumpRefusesNoExportOfALongValue(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Each copy fits only without a dump that keep-redis-files has added, and takes less time than
+// passes between two checks of the disk.
+func TestAutomaticDumpLeavesSpaceForAJobsCopy(t *testing.T) {
+	const leftBytes = 66 << 20 // a dump has 35 MB
+	for _, job := range []string{"redis-cli --rdb", "SAVE and cp"} {
+		t.Run(job, func(t *testing.T) {
+			c := newCache(t, 1, 1)
+			c.subject = c.addNode()
+			c.subject.Args = strings.Fields("--free-space-reserve 16mb --ballast-size 0 --maxmemory 0")
+			c.subject.MustStart(t)
+			c.connect(c.subject)
+			c.write(40)
+			if job == "SAVE and cp" {
+				c.do(c.subject, "SAVE")
+			}
+			c.must(c.subject.Stop(waitMax))
+			c.subject.Args = append(c.subject.Args, "--keep-redis-files", "yes")
+			c.subject.MustStart(t)
+			copyPath := filepath.Join(c.subject.Dir, "copy.rdb")
+			command := exec.Command("cp", "--reflink=never", filepath.Join(c.subject.Dir, "dump.rdb"), copyPath)
+			if job == "SAVE and cp" {
+				c.do(c.subject, "RAFT", "SNAPSHOT") // or SAVE would free the space of the log
+				c.occupy("other", leftBytes)
+				c.do(c.subject, "SAVE")
+			} else {
+				c.must(c.subject.Stop(waitMax))
+				c.subject.MustStart(t)
+				c.occupy("other", leftBytes)
+				host, port, _ := strings.Cut(c.subject.Addr(), ":")
+				command = exec.Command(need.Program(t, "redis-cli"), "-h", host, "-p", port, "--rdb", copyPath)
+			}
+			if output, err := command.CombinedOutput(); err != nil {
+				t.Errorf("%v: %s", err, output)
+			}
+		})
+	}
+}
+
+// The client may be writing its copy to the same disk.
+func TestSavePointLeavesSpaceForACopyThatIsBeingSent(t *testing.T) {
+	c := newCache(t, 1, 1)
+	c.subject = c.addNode()
+	c.subject.Args = strings.Fields("--keep-redis-files yes --free-space-reserve 16mb --ballast-size 0 --maxmemory 0")
+	c.subject.MustStart(t)
+	c.connect(c.subject)
+	c.write(40)
+	c.do(c.subject, "RAFT", "SNAPSHOT")
+	conn, err := net.Dial("tcp", c.subject.Addr())
+	c.must(err)
+	defer conn.Close()
+	_, err = conn.Write([]byte("SYNC\r\n"))
+	c.must(err)
+	process.Await(t, "the copy is made", func() bool { return countInLog(c.subject, "A copy for SYNC is made") > 0 })
+	c.occupy("other", 110<<20) // a save point needs 35 MB, and leaves 64 MB
+	c.do(c.subject, "CONFIG", "SET", "save", "1 1")
+	process.Await(t, "the save point fails", func() bool {
+		return strings.Contains(c.client.MustDo(c, "INFO", "persistence").Text, "rdb_last_bgsave_status:err")
+	})
+	c.must(conn.Close())
+	process.Await(t, "the save point succeeds", func() bool { return countInLog(c.subject, "All data are saved") > 0 })
 }
 
 func TestSmallDiskGetsASmallReserveUnlessOneIsSet(t *testing.T) {
