@@ -66,7 +66,6 @@ type runningExports struct {
 	done    sync.WaitGroup // counts the active exports
 
 	writtenBytes  atomic.Int64 // by all exports; shows Close that the last save makes progress
-	unsentBytes   atomic.Int64 // see exportedFile
 	sizeEstimator exportSizeEstimator
 }
 
@@ -120,6 +119,12 @@ func (e *runningExports) remove(x *rdbExport) {
 	e.done.Done()
 }
 
+func (e *runningExports) isActive() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return len(e.active) > 0
+}
+
 // pin records the revision that an export is writing, or 0 once the file is written.
 func (e *runningExports) pin(x *rdbExport, rev uint64) {
 	e.mu.Lock()
@@ -162,7 +167,7 @@ func (srv *Server) exportFor(ctx context.Context, to clients.Peer, noKeys bool) 
 	srv.stats.FullSyncs.Add(1)
 	file, err := x.create(srv, to, noKeys)
 	if err == nil {
-		return newExportedFile(srv, x, file), resp.None
+		return exportedFile{file, srv, x}, resp.None
 	}
 	srv.exports.remove(x)
 	srv.log.Warn("no copy was made for SYNC", "client", to.ClientID, "err", err)
@@ -170,6 +175,25 @@ func (srv *Server) exportFor(ctx context.Context, to clients.Peer, noKeys bool) 
 		return nil, commit.NoQuorum
 	}
 	return nil, resp.Error("ERR " + words.OneLine(err.Error()))
+}
+
+// exportedFile is the file of an export, which counts as active until the file is closed.
+type exportedFile struct {
+	io.ReadSeekCloser
+	srv    *Server
+	export *rdbExport
+}
+
+// Read checks the disk, since the client may store its copy there, as `redis-cli --rdb` can. That
+// fills the disk faster than the periodic check deletes automatic dumps.
+func (f exportedFile) Read(b []byte) (int, error) {
+	f.srv.redisFiles.releaseIfFull()
+	return f.ReadSeekCloser.Read(b)
+}
+
+func (f exportedFile) Close() error {
+	defer f.srv.exports.remove(f.export)
+	return f.ReadSeekCloser.Close()
 }
 
 func (e *rdbExport) create(srv *Server, to clients.Peer, noKeys bool) (*os.File, error) {
@@ -279,6 +303,9 @@ func (e *rdbExport) write(srv *Server, to *exportWriter, o keyspace.ExportOption
 	}
 	if to.missingBytes > 0 {
 		keeper := srv.redisFiles.keeper
+		if to.missingBytes > to.releasableBytes && keeper.ReleaseOverwritable() {
+			return errSpaceReleased
+		}
 		keeper.Release(to.missingBytes)
 		if keeper.ReleasableBytes() < to.releasableBytes { // a write may have caused that meanwhile
 			return errSpaceReleased
@@ -312,8 +339,9 @@ type exportWriter struct {
 
 	// If it is unclear whether deleting an automatic dump makes the file fit, the writer only
 	// counts the rest of the file. So no dump is deleted for an export that is too large anyway.
-	missingBytes    int64 // 0 unless it counts
-	releasableBytes int64
+	missingBytes      int64 // 0 unless it counts
+	releasableBytes   int64
+	overwritableBytes int64
 }
 
 // Write divides a long value, which could otherwise fill the disk between two checks of the space.
@@ -362,7 +390,7 @@ func (w *exportWriter) checkSpace() error {
 	}
 	margin := int64(exportFreeBytesMin)
 	if w.trigger == redisfiles.BySavePoint { // nobody has asked for it, so it stays far from the reserve
-		margin = max(w.srv.conf.Bytes("free-space-reserve"), busyCacheFreeBytesMin) + w.srv.exports.unsentBytes.Load()
+		margin = max(w.srv.conf.Bytes("free-space-reserve"), busyCacheFreeBytesMin)
 	} else if w.srv.writer.Evicts() && w.srv.replica.AppliedBytes()-w.appliedBytes > busyCacheBytes {
 		margin = busyCacheFreeBytesMin
 	}
@@ -377,6 +405,9 @@ func (w *exportWriter) checkSpace() error {
 			return w.checkSpace()
 		}
 		w.releasableBytes = keeper.ReleasableBytes()
+		if w.trigger == redisfiles.ByClient {
+			w.overwritableBytes = keeper.OverwritableBytes()
+		}
 	}
 	if err := w.countMissing(missing); err != nil {
 		return err
@@ -398,7 +429,7 @@ func (w *exportWriter) countUnwritten(bytes int) error {
 
 func (w *exportWriter) countMissing(bytes int64) error {
 	w.missingBytes += bytes
-	if w.missingBytes > w.releasableBytes {
+	if w.missingBytes > w.releasableBytes+w.overwritableBytes {
 		return errExportSpace
 	}
 	return nil

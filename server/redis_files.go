@@ -38,7 +38,7 @@ func (f *redisFiles) onGroupOpened() {
 func (f *redisFiles) start() {
 	if f.keeper != nil {
 		path, hasSkipped := f.srv.importer.Imported()
-		f.keeper.Start(redisfiles.Node{IsDiskLow: f.srv.diskSpace.Low, SpareBytes: f.spareBytes,
+		f.keeper.Start(redisfiles.Node{IsDiskLow: f.srv.diskSpace.Low, SpareBytes: f.spareBytes, IsExporting: f.srv.exports.isActive,
 			Position: f.position, Export: f.export, OnSavePoint: f.srv.admin.OnSavePoint},
 			redisfiles.Import{Path: path, HasSkipped: hasSkipped})
 		f.srv.exports.sizeEstimator.observe(f.keeper.OwnDumpBytes(), f.srv.memory.dataBytes())
@@ -98,15 +98,15 @@ func (f *redisFiles) releaseIfFull() {
 	}
 }
 
-// spareBytes returns the free space beyond the reserve, and may be negative. The reserve counts as
-// at least what the buffers of a client's socket hold.
+// spareBytes returns the free space beyond the reserve, or beyond a minimum if the reserve is tiny.
+// It may be negative, but not right after an export. Otherwise releaseIfFull could delete the dump
+// just as a client opens it to write its copy.
 func (f *redisFiles) spareBytes() int64 {
-	const socketBytesMax = 16 << 20
 	free, err := diskspace.Free(f.srv.conf.String("dir"))
 	if err != nil {
 		return math.MaxInt64
 	}
-	return free - max(f.srv.diskSpace.ReserveBytes(), socketBytesMax)
+	return free - max(f.srv.diskSpace.ReserveBytes(), exportSyncBytes)
 }
 
 // extraBytes returns the disk space that would be free without keep-redis-files.

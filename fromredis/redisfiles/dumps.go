@@ -13,11 +13,8 @@ import (
 // overwrite the file of that name.
 //
 // The dump of the first startup is called the seed. A save sets it aside, so that one dump has
-// become two, and a full disk deletes one of them:
-//
-//   - If the node's data have superseded the seed, the seed goes, as in Redis.
-//   - Otherwise the seed may have the only copy of its data, so the new dump goes. That lasts until
-//     the seed would be gone without keep-redis-files too: see seedState.
+// become two. A full disk deletes the new one, until the seed would be gone without
+// keep-redis-files too: see seedState.
 
 // ownDump describes the last dump that the node has written under one name.
 type ownDump struct {
@@ -43,7 +40,7 @@ type seedState int
 const (
 	seedInPlace  seedState = iota + 1 // under its name
 	seedArchived                      // moved away by a job, which has got a far smaller dump instead
-	seedObsolete                      // overwritten by a client, moved away by a job, or superseded
+	seedObsolete                      // overwritten by a client, or moved away by a job
 )
 
 // noteSeed records the dump that the first startup with keep-redis-files has found.
@@ -63,28 +60,19 @@ func (r *record) noteSeed(s settings, imported Import, isUpgrade bool) {
 }
 
 func (r *record) noteSeedCopy(path string) {
-	seed := seedCopy{path, seedInPlace}
-	if r.IsSeedSuperseded {
-		seed.State = seedObsolete
-	}
 	r.SeedCopies = slices.DeleteFunc(r.SeedCopies, func(c seedCopy) bool { return c.Path == path })
-	r.SeedCopies = append(r.SeedCopies, seed)
+	r.SeedCopies = append(r.SeedCopies, seedCopy{path, seedInPlace})
 }
 
 // requestedBytes returns ownDump.RequestedBytes for the dump that is going to replace one of old.
-// A superseded seed counts as a client's dump, so that a full disk deletes the seed and leaves the
-// current dump. So does the file of `redis-cli --rdb`.
+// The file of `redis-cli --rdb` counts as requested.
 func (k *Keeper) requestedBytes(s settings, old []fileVersion) int64 {
-	r := &k.record
-	last := r.dumpNamed(s.dumpName)
-	i := slices.IndexFunc(old, func(f fileVersion) bool { return f.Name == s.dumpName })
-	if i < 0 || old[i] == last.fileVersion {
-		return last.RequestedBytes
-	}
-	if k.isOwn(old[i]) || old[i].Fingerprint == r.Seed && r.IsSeedReleasable && r.IsSeedSuperseded {
+	last := k.record.dumpNamed(s.dumpName)
+	isFetched := func(f fileVersion) bool { return f.Name == s.dumpName && f != last.fileVersion && k.isOwn(f) }
+	if slices.ContainsFunc(old, isFetched) {
 		return s.bytes(s.dumpName)
 	}
-	return 0
+	return last.RequestedBytes
 }
 
 // dumpNamed returns the zero value if there is no such dump.
@@ -126,8 +114,8 @@ func (r *record) noteOverwritten(name string) {
 }
 
 // noteMoved is called when another program has moved, deleted or replaced a dump. Without
-// keep-redis-files, that would have happened to the seed. A seed of more than twice the dump's size
-// stays, since the dump is no substitute for it.
+// keep-redis-files, that would have happened to the seed. An unread seed of more than twice the
+// dump's size stays, since the dump is no substitute for it.
 func (r *record) noteMoved(dir string, dump ownDump) {
 	r.forgetDump(dump.Name)
 	for i, c := range r.SeedCopies {
@@ -135,7 +123,7 @@ func (r *record) noteMoved(dir string, dump ownDump) {
 			continue
 		}
 		r.SeedCopies[i].State = seedObsolete
-		if (settings{dir: dir}).bytes(c.Path) > 2*dump.Bytes {
+		if !r.IsSeedSuperseded && (settings{dir: dir}).bytes(c.Path) > 2*dump.Bytes {
 			r.SeedCopies[i].State = seedArchived
 		}
 	}
@@ -176,9 +164,9 @@ func (r *record) automaticDumpNames() (names []string) {
 	return names
 }
 
-func (r *record) obsoleteSeedPaths() (paths []string) {
+func (r *record) seedPaths(state seedState) (paths []string) {
 	for _, c := range r.SeedCopies {
-		if c.State == seedObsolete && filepath.IsLocal(c.Path) {
+		if c.State == state && filepath.IsLocal(c.Path) {
 			paths = append(paths, c.Path)
 		}
 	}

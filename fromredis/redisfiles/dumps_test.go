@@ -20,7 +20,6 @@ type comparison struct {
 	*testNode
 	plain    map[string]string // the model's dumps by name
 	wasMoved bool              // a job has moved the model's seed
-	isUnread bool              // the node has not imported the seed
 }
 
 type action struct {
@@ -60,7 +59,7 @@ func (c *comparison) failSave() {
 }
 
 // rotate does nothing unless both have a dump. Only the node has one after a save point that
-// follows a move. Only the model has one if a full disk has left an unread seed instead.
+// follows a move. Only the model has one after a full disk: see allowOverwrite.
 func (c *comparison) rotate() {
 	dump, exists := c.plain["dump.rdb"]
 	if !exists || c.read("dump.rdb") == "missing" {
@@ -107,7 +106,7 @@ func (c *comparison) checkSpace() {
 func (c *comparison) checkData() {
 	c.Release(1)
 	for name, text := range c.plain {
-		if text == seedText && c.isUnread && !c.wasMoved {
+		if text == seedText && !c.wasMoved {
 			c.want("the seed exists", slices.Contains(c.dumps(), seedText), true)
 		} else {
 			c.want(name+" exists", c.read(name) != "missing", true)
@@ -133,7 +132,6 @@ func compare(t *testing.T, flags, origin string, steps []action) {
 		if origin == "import" {
 			imported.Path = filepath.Join(c.root, "dump.rdb")
 		} else {
-			c.isUnread = true
 			c.put("raft/log", "", "data/store", "")
 		}
 		c.startWith(imported)
@@ -173,7 +171,7 @@ func TestFullDiskIsNoWorseThanWithoutKeepRedisFiles(t *testing.T) {
 	}
 }
 
-func TestFullDiskLeavesTheCurrentDumpOnlyIfItSupersedesTheSeed(t *testing.T) {
+func TestOnlyASupersededSeedGivesWayToASave(t *testing.T) {
 	const byRedoubt = "REDIS0009\xfa\x0bredoubt-ver"
 	for _, c := range []struct {
 		name, seed, aof, imported string
@@ -191,7 +189,7 @@ func TestFullDiskLeavesTheCurrentDumpOnlyIfItSupersedesTheSeed(t *testing.T) {
 		{name: "of a lost group", seed: byRedoubt},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			n := newNode(t, "")
+			n := newNode(t, "--appendonly yes")
 			n.put("dump.rdb", c.seed, "appendonly.aof", c.aof)
 			if c.isUpgrade {
 				n.put("raft/log", "", "data/store", "")
@@ -204,8 +202,22 @@ func TestFullDiskLeavesTheCurrentDumpOnlyIfItSupersedesTheSeed(t *testing.T) {
 			n.must(n.Stop(StopSave))
 			n.start()
 			n.Release(1)
-			n.want("the dump exists", n.read("dump.rdb") != "missing", c.isSuperseded)
-			n.want("the seed exists", len(n.glob(asidePrefix+"*/dump.rdb")) == 1, !c.isSuperseded)
+			n.onExport = func() error {
+				n.Release(1)
+				n.wantAside(c.seed)
+				n.want("a rewrite may overwrite the seed", n.ReleaseOverwritable(), false)
+				return ErrNoSpace
+			}
+			n.want("the error of the rewrite", n.RewriteAOF(), ErrNoSpace)
+			n.onExport = func() error {
+				n.onExport = nil
+				n.Release(1)
+				n.wantAside(c.seed)
+				n.want("SAVE may overwrite the seed", n.ReleaseOverwritable(), c.isSuperseded)
+				n.want("the seed exists", len(n.glob(asidePrefix+"*/dump.rdb")) == 1, !c.isSuperseded)
+				return nil
+			}
+			n.must(n.Save())
 		})
 	}
 }
@@ -220,6 +232,31 @@ func TestSuccessorOfAClientsCopyOutlastsAFullDisk(t *testing.T) {
 	n.start()
 	n.Release(1)
 	n.want("the dump", n.read("dump.rdb"), "revision 0")
+}
+
+func TestImportedSeedIsReleasedAfterAMoveOfAFarSmallerDump(t *testing.T) {
+	large := strings.Repeat("imported ", 3)
+	n := newNode(t, "")
+	n.put("dump.rdb", large)
+	n.startWith(Import{Path: filepath.Join(n.root, "dump.rdb")})
+	n.must(n.Stop(StopSave))
+	n.start()
+	n.must(os.Remove(filepath.Join(n.root, "dump.rdb")))
+	n.must(n.Save())
+	n.want("freed bytes", n.Release(1), int64(len(large)))
+}
+
+func TestReleasedDumpIsNotWrittenWhileAClientFetchesACopy(t *testing.T) {
+	n := newNode(t, "")
+	n.start()
+	n.must(n.Stop(StopSave))
+	n.start()
+	n.Release(1)
+	for _, want := range []string{"missing", "revision 0"} {
+		n.isSending = want == "missing"
+		n.saveIfDue(time.Now().Add(time.Hour))
+		n.want("the dump", n.read("dump.rdb"), want)
+	}
 }
 
 // Redis started with an empty AOF next to its dump, so only that dump has the data.

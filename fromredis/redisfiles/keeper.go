@@ -66,6 +66,8 @@ type Node struct {
 	IsDiskLow func() bool
 	// SpareBytes returns how much may be written to the disk before writes are refused.
 	SpareBytes func() int64
+	// IsExporting reports whether a client is fetching a copy.
+	IsExporting func() bool
 }
 
 // Keeper keeps the files of one node. Startup calls Open, and then Start.
@@ -204,6 +206,9 @@ func (k *Keeper) saveIfDue(now time.Time) {
 	}
 	position, isComplete := k.node.Position()
 	owesDump := k.owesDump(s)
+	if owesDump && k.node.IsExporting() { // the client may need the space that Release has freed
+		return
+	}
 	if !isComplete || now.Before(k.retry.notBefore) || !owesDump && !k.record.isDue(position, s, now) {
 		return
 	}
@@ -224,6 +229,7 @@ func (k *Keeper) save(s settings, by Trigger) error {
 	}
 	began := time.Now()
 	k.noteMissing(s)
+	k.allowOverwrite(s)
 	k.lastErr = k.writeFiles(s, by)
 	if errors.Is(k.lastErr, ErrNoSpace) && s.writesDump && s.writesAOF && s.aofRoot() == s.aofDir {
 		s.sharesBase = true

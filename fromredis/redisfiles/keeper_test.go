@@ -32,6 +32,7 @@ type testNode struct {
 	flags     []string
 	position  Position
 	isLoading bool
+	isSending bool
 	isDiskLow bool // only one file fits
 	onExport  func() error
 	caveat    string
@@ -71,6 +72,7 @@ func (n *testNode) startWith(imported Import) {
 		Position:    func() (Position, bool) { return n.position, !n.isLoading },
 		IsDiskLow:   func() bool { return n.isDiskLow },
 		SpareBytes:  func() int64 { return 1 << 30 },
+		IsExporting: func() bool { return n.isSending },
 		OnSavePoint: n.onSavePoint,
 		Export: func(files []*os.File, _ Trigger) (string, error) {
 			if n.isDiskLow && len(files) > 1 {

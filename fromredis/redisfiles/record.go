@@ -33,7 +33,8 @@ type record struct {
 	Seed string `json:"seed"`
 	// IsSeedReleasable is false if the import of that dump has skipped values.
 	IsSeedReleasable bool `json:"seed_releasable"`
-	// IsSeedSuperseded says that the dump has an earlier state of this node's data.
+	// IsSeedSuperseded says that the dump has an earlier state of this node's data, as far as the
+	// node can tell.
 	IsSeedSuperseded bool `json:"seed_superseded"`
 	// SeedCopies lists where a releasable seed was set aside.
 	SeedCopies []seedCopy `json:"seed_copies"`

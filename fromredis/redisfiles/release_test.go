@@ -90,7 +90,7 @@ func TestReleaseDuringASaveLeavesTheNewFiles(t *testing.T) {
 }
 
 func TestImportedDumpIsReleasedOnlyIfItIsRedundant(t *testing.T) {
-	for _, obstacle := range []string{"", "skipped values", "another content"} {
+	for _, obstacle := range []string{"", "skipped values", "no SAVE", "another content"} {
 		n := newNode(t, "")
 		n.put("dump.rdb", "by Redis", "data/unrelated", "")
 		imported := Import{Path: filepath.Join(n.root, "dump.rdb"), HasSkipped: obstacle == "skipped values"}
@@ -99,7 +99,9 @@ func TestImportedDumpIsReleasedOnlyIfItIsRedundant(t *testing.T) {
 		n.want("bytes that the next save frees", n.OwnDumpBytes(), int64(0))
 		n.position.Revision++
 		n.saveIfDue(time.Now().Add(time.Hour))
-		n.must(n.Save())
+		if obstacle != "no SAVE" {
+			n.must(n.Save())
+		}
 		aside := n.glob("*/dump.rdb")[0]
 		if obstacle == "another content" {
 			n.put(aside, "by a user")

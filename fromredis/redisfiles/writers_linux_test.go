@@ -21,3 +21,15 @@ func TestAOFOfARunningRedisStays(t *testing.T) {
 	n.want("the files", n.read("copy.rdb")+", "+n.readAOF("."), "revision 0, old base+commands+more")
 	n.start()
 }
+
+// `redis-cli --rdb` overwrites its file in place.
+func TestDumpThatIsOpenForWritingIsNotReleased(t *testing.T) {
+	n := newNode(t, "")
+	n.start()
+	n.must(n.Stop(StopSave))
+	n.start()
+	dump, err := os.OpenFile(filepath.Join(n.root, "dump.rdb"), os.O_WRONLY, 0)
+	n.must(err)
+	defer dump.Close()
+	n.want("freed bytes", n.Release(1), int64(0))
+}

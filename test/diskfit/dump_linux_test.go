@@ -2,7 +2,6 @@ package diskfit
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -125,28 +124,34 @@ func TestAutomaticDumpLeavesSpaceForAJobsCopy(t *testing.T) {
 	}
 }
 
-// The client may be writing its copy to the same disk.
-func TestSavePointLeavesSpaceForACopyThatIsBeingSent(t *testing.T) {
+// The job removes dump.rdb before SAVE. But a full disk has deleted that, and the old dump is in a
+// folder.
+func TestSaveOverwritesTheOldDumpIfItFitsOnlyThen(t *testing.T) {
 	c := newCache(t, 1, 1)
 	c.subject = c.addNode()
-	c.subject.Args = strings.Fields("--keep-redis-files yes --free-space-reserve 16mb --ballast-size 0 --maxmemory 0")
+	c.subject.Args = strings.Fields("--free-space-reserve 16mb --ballast-size 0 --maxmemory 0")
 	c.subject.MustStart(t)
 	c.connect(c.subject)
-	c.write(40)
+	c.write(40) // a dump has 35 MB
+	c.do(c.subject, "SAVE")
+	c.must(c.subject.Stop(waitMax))
+	c.subject.Args = append(c.subject.Args, "--keep-redis-files", "yes")
+	c.subject.MustStart(t)
+	c.must(c.subject.Stop(waitMax))
+	c.subject.MustStart(t)
 	c.do(c.subject, "RAFT", "SNAPSHOT")
-	conn, err := net.Dial("tcp", c.subject.Addr())
-	c.must(err)
-	defer conn.Close()
-	_, err = conn.Write([]byte("SYNC\r\n"))
-	c.must(err)
-	process.Await(t, "the copy is made", func() bool { return countInLog(c.subject, "A copy for SYNC is made") > 0 })
-	c.occupy("other", 110<<20) // a save point needs 35 MB, and leaves 64 MB
-	c.do(c.subject, "CONFIG", "SET", "save", "1 1")
-	process.Await(t, "the save point fails", func() bool {
-		return strings.Contains(c.client.MustDo(c, "INFO", "persistence").Text, "rdb_last_bgsave_status:err")
-	})
-	c.must(conn.Close())
-	process.Await(t, "the save point succeeds", func() bool { return countInLog(c.subject, "All data are saved") > 0 })
+	c.occupy("other", 12<<20)
+	process.Await(t, "the dump is deleted", func() bool { return countInLog(c.subject, "were deleted") > 0 })
+
+	c.occupy("more", 18<<20)
+	if _, err := wire.MustDial(t, c.subject.Addr()).Do("SAVE"); err == nil {
+		t.Fatal("SAVE has succeeded without space")
+	}
+	if old, _ := filepath.Glob(filepath.Join(c.subject.Dir, "redis-files-*/dump.rdb")); len(old) != 1 {
+		t.Fatal("a SAVE that could not fit has deleted the old dump")
+	}
+	c.must(os.Remove(filepath.Join(c.subject.Dir, "more")))
+	c.do(c.subject, "SAVE")
 }
 
 func TestSmallDiskGetsASmallReserveUnlessOneIsSet(t *testing.T) {

@@ -61,8 +61,10 @@ func TestRewritesDuringAnExportShareOneMoreRun(t *testing.T) {
 	}
 	saves.acceptRewrites()
 	for run := range 2 {
-		if !saves.tryRepeatRewrite() || !saves.tryRepeatRewrite() {
-			t.Fatalf("BGREWRITEAOF is refused during run %d", run)
+		for range 2 {
+			if !saves.tryRepeatRewrite() {
+				t.Fatalf("BGREWRITEAOF is refused during run %d", run)
+			}
 		}
 		if !saves.finishRewrite(nil) || !saves.report().rewriteRunning {
 			t.Fatalf("no rewrite follows run %d", run)
