@@ -303,9 +303,6 @@ func (e *rdbExport) write(srv *Server, to *exportWriter, o keyspace.ExportOption
 	}
 	if to.missingBytes > 0 {
 		keeper := srv.redisFiles.keeper
-		if to.missingBytes > to.releasableBytes && keeper.ReleaseOverwritable() {
-			return errSpaceReleased
-		}
 		keeper.Release(to.missingBytes)
 		if keeper.ReleasableBytes() < to.releasableBytes { // a write may have caused that meanwhile
 			return errSpaceReleased
@@ -339,9 +336,8 @@ type exportWriter struct {
 
 	// If it is unclear whether deleting an automatic dump makes the file fit, the writer only
 	// counts the rest of the file. So no dump is deleted for an export that is too large anyway.
-	missingBytes      int64 // 0 unless it counts
-	releasableBytes   int64
-	overwritableBytes int64
+	missingBytes    int64 // 0 unless it counts
+	releasableBytes int64
 }
 
 // Write divides a long value, which could otherwise fill the disk between two checks of the space.
@@ -405,9 +401,6 @@ func (w *exportWriter) checkSpace() error {
 			return w.checkSpace()
 		}
 		w.releasableBytes = keeper.ReleasableBytes()
-		if w.trigger == redisfiles.ByClient {
-			w.overwritableBytes = keeper.OverwritableBytes()
-		}
 	}
 	if err := w.countMissing(missing); err != nil {
 		return err
@@ -429,7 +422,7 @@ func (w *exportWriter) countUnwritten(bytes int) error {
 
 func (w *exportWriter) countMissing(bytes int64) error {
 	w.missingBytes += bytes
-	if w.missingBytes > w.releasableBytes+w.overwritableBytes {
+	if w.missingBytes > w.releasableBytes {
 		return errExportSpace
 	}
 	return nil

@@ -38,7 +38,7 @@ func (f *redisFiles) onGroupOpened() {
 func (f *redisFiles) start() {
 	if f.keeper != nil {
 		path, hasSkipped := f.srv.importer.Imported()
-		f.keeper.Start(redisfiles.Node{IsDiskLow: f.srv.diskSpace.Low, SpareBytes: f.spareBytes, IsExporting: f.srv.exports.isActive,
+		f.keeper.Start(redisfiles.Node{IsDiskLow: f.srv.diskSpace.Low, SpareBytes: f.spareBytes, IsExporting: f.isExporting,
 			Position: f.position, Export: f.export, OnSavePoint: f.srv.admin.OnSavePoint},
 			redisfiles.Import{Path: path, HasSkipped: hasSkipped})
 		f.srv.exports.sizeEstimator.observe(f.keeper.OwnDumpBytes(), f.srv.memory.dataBytes())
@@ -87,6 +87,10 @@ func (f *redisFiles) release(missingBytes int64) int64 {
 		return 0
 	}
 	return f.keeper.Release(missingBytes + exportSyncBytes)
+}
+
+func (f *redisFiles) isExporting() bool {
+	return f.srv.exports.isActive() || f.srv.admin.IsBackupRunning()
 }
 
 func (f *redisFiles) releaseIfFull() {

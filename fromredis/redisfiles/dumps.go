@@ -15,6 +15,10 @@ import (
 // The dump of the first startup is called the seed. A save sets it aside, so that one dump has
 // become two. A full disk deletes the new one, until the seed would be gone without
 // keep-redis-files too: see seedState.
+//
+// After that deletion, `rm -f dump.rdb` frees nothing, and the SAVE after it may lack space. That
+// SAVE could delete the seed first, but it looks the same as a SAVE alone, and would leave no dump
+// at all if it then failed. So the operator gets a warning instead.
 
 // ownDump describes the last dump that the node has written under one name.
 type ownDump struct {
@@ -64,17 +68,6 @@ func (r *record) noteSeedCopy(path string) {
 	r.SeedCopies = append(r.SeedCopies, seedCopy{path, seedInPlace})
 }
 
-// requestedBytes returns ownDump.RequestedBytes for the dump that is going to replace one of old.
-// The file of `redis-cli --rdb` counts as requested.
-func (k *Keeper) requestedBytes(s settings, old []fileVersion) int64 {
-	last := k.record.dumpNamed(s.dumpName)
-	isFetched := func(f fileVersion) bool { return f.Name == s.dumpName && f != last.fileVersion && k.isOwn(f) }
-	if slices.ContainsFunc(old, isFetched) {
-		return s.bytes(s.dumpName)
-	}
-	return last.RequestedBytes
-}
-
 // dumpNamed returns the zero value if there is no such dump.
 func (r *record) dumpNamed(name string) ownDump {
 	for _, d := range r.Dumps {
@@ -86,13 +79,13 @@ func (r *record) dumpNamed(name string) ownDump {
 }
 
 // noteDump is called after a save.
-func (r *record) noteDump(s settings, requestedBytes int64) {
+func (r *record) noteDump(s settings) {
 	info, err := os.Stat(s.path(s.dumpName))
 	if err != nil || !s.writesDump {
 		return
 	}
 	dump := ownDump{fileVersion: fileVersion{s.dumpName, fingerprint(s.path(s.dumpName))}, Bytes: info.Size(),
-		RequestedBytes: requestedBytes}
+		RequestedBytes: r.dumpNamed(s.dumpName).RequestedBytes}
 	if s.isDumpRequested {
 		dump.RequestedBytes = dump.Bytes
 		r.noteOverwritten(dump.Name)
@@ -164,9 +157,9 @@ func (r *record) automaticDumpNames() (names []string) {
 	return names
 }
 
-func (r *record) seedPaths(state seedState) (paths []string) {
+func (r *record) obsoleteSeedPaths() (paths []string) {
 	for _, c := range r.SeedCopies {
-		if c.State == state && filepath.IsLocal(c.Path) {
+		if c.State == seedObsolete && filepath.IsLocal(c.Path) {
 			paths = append(paths, c.Path)
 		}
 	}

@@ -59,7 +59,7 @@ func (c *comparison) failSave() {
 }
 
 // rotate does nothing unless both have a dump. Only the node has one after a save point that
-// follows a move. Only the model has one after a full disk: see allowOverwrite.
+// follows a move. Only the model has one after a full disk, which dumps.go explains.
 func (c *comparison) rotate() {
 	dump, exists := c.plain["dump.rdb"]
 	if !exists || c.read("dump.rdb") == "missing" {
@@ -171,7 +171,8 @@ func TestFullDiskIsNoWorseThanWithoutKeepRedisFiles(t *testing.T) {
 	}
 }
 
-func TestOnlyASupersededSeedGivesWayToASave(t *testing.T) {
+func TestMoveOfAFarSmallerDumpReleasesOnlyASupersededSeed(t *testing.T) {
+	const seedText, commands = "Redis' dump of much more data", "a lot of commands"
 	const byRedoubt = "REDIS0009\xfa\x0bredoubt-ver"
 	for _, c := range []struct {
 		name, seed, aof, imported string
@@ -180,10 +181,10 @@ func TestOnlyASupersededSeedGivesWayToASave(t *testing.T) {
 	}{
 		{name: "imported", seed: seedText, imported: "dump.rdb", isSuperseded: true},
 		{name: "imported in part", seed: seedText, imported: "dump.rdb", hasSkipped: true},
-		{name: "next to an imported AOF", seed: seedText, aof: "commands", imported: "appendonly.aof", isSuperseded: true},
-		{name: "next to an AOF imported in part", seed: seedText, aof: "commands", imported: "appendonly.aof", hasSkipped: true},
+		{name: "next to an imported AOF", seed: seedText, aof: commands, imported: "appendonly.aof", isSuperseded: true},
+		{name: "next to an AOF imported in part", seed: seedText, aof: commands, imported: "appendonly.aof", hasSkipped: true},
 		{name: "next to a far smaller AOF", seed: seedText, aof: "SET", imported: "appendonly.aof"},
-		{name: "after an import of other files", seed: seedText, aof: "commands", imported: "other.rdb"},
+		{name: "after an import of other files", seed: seedText, aof: commands, imported: "other.rdb"},
 		{name: "of an earlier release", seed: byRedoubt, isUpgrade: true, isSuperseded: true},
 		{name: "of Redis at an upgrade", seed: seedText, isUpgrade: true},
 		{name: "of a lost group", seed: byRedoubt},
@@ -201,49 +202,41 @@ func TestOnlyASupersededSeedGivesWayToASave(t *testing.T) {
 			n.startWith(imported)
 			n.must(n.Stop(StopSave))
 			n.start()
-			n.Release(1)
-			n.onExport = func() error {
-				n.Release(1)
-				n.wantAside(c.seed)
-				n.want("a rewrite may overwrite the seed", n.ReleaseOverwritable(), false)
-				return ErrNoSpace
-			}
-			n.want("the error of the rewrite", n.RewriteAOF(), ErrNoSpace)
-			n.onExport = func() error {
-				n.onExport = nil
-				n.Release(1)
-				n.wantAside(c.seed)
-				n.want("SAVE may overwrite the seed", n.ReleaseOverwritable(), c.isSuperseded)
-				n.want("the seed exists", len(n.glob(asidePrefix+"*/dump.rdb")) == 1, !c.isSuperseded)
-				return nil
-			}
+			n.must(os.Remove(filepath.Join(n.root, "dump.rdb")))
 			n.must(n.Save())
+			n.Release(1)
+			n.want("the seed exists", len(n.glob(asidePrefix+"*/dump.rdb")) == 1, !c.isSuperseded)
 		})
 	}
 }
 
-func TestSuccessorOfAClientsCopyOutlastsAFullDisk(t *testing.T) {
-	const copied = "by redis-cli --rdb\xffchecksum"
+func TestSaveWithoutSpaceNamesTheFolderOfTheSeed(t *testing.T) {
 	n := newNode(t, "")
-	n.start()
-	n.NoteExport(strings.NewReader(copied), int64(len(copied)))
-	n.put("dump.rdb", copied)
-	n.must(n.Stop(StopSave))
-	n.start()
-	n.Release(1)
-	n.want("the dump", n.read("dump.rdb"), "revision 0")
-}
-
-func TestImportedSeedIsReleasedAfterAMoveOfAFarSmallerDump(t *testing.T) {
-	large := strings.Repeat("imported ", 3)
-	n := newNode(t, "")
-	n.put("dump.rdb", large)
+	n.put("dump.rdb", seedText)
 	n.startWith(Import{Path: filepath.Join(n.root, "dump.rdb")})
 	n.must(n.Stop(StopSave))
 	n.start()
-	n.must(os.Remove(filepath.Join(n.root, "dump.rdb")))
-	n.must(n.Save())
-	n.want("freed bytes", n.Release(1), int64(len(large)))
+	folder := n.glob(asidePrefix + "*")[0]
+	n.want("warns while there is space", n.warns(folder), false)
+	n.onExport = func() error { return ErrNoSpace }
+	n.want("the error of SAVE", n.Save(), ErrNoSpace)
+	n.want("warns", n.warns(folder), true)
+}
+
+func TestCrashDuringASavePointProtectsNoDump(t *testing.T) {
+	for step, err := 1, errInjected; err != nil; step++ {
+		n := newNode(t, "")
+		n.start()
+		n.saveIfDue(time.Now().Add(2 * time.Hour))
+		n.position.Revision, n.afterStep = 1, failAt(step)
+		n.saveIfDue(time.Now().Add(2 * time.Hour))
+		err = n.saveErr
+		n.start()
+		n.must(n.Stop(StopSave))
+		n.start()
+		n.Release(1)
+		n.want("the dump on a full disk", n.read("dump.rdb"), "missing")
+	}
 }
 
 func TestReleasedDumpIsNotWrittenWhileAClientFetchesACopy(t *testing.T) {

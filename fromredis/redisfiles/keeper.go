@@ -13,7 +13,6 @@ package redisfiles
 
 import (
 	"errors"
-	"io"
 	"log/slog"
 	"os"
 	"sync"
@@ -72,16 +71,16 @@ type Node struct {
 
 // Keeper keeps the files of one node. Startup calls Open, and then Start.
 type Keeper struct {
-	conf       *conf.Set
-	log        *slog.Logger
-	dir        string
-	isSingle   bool // at startup
-	isNewNode  bool
-	node       Node
-	stop       chan struct{}
-	done       sync.WaitGroup
-	warnings   atomic.Pointer[[]string]
-	lastExport atomic.Pointer[string] // see NoteExport
+	conf      *conf.Set
+	log       *slog.Logger
+	dir       string
+	isSingle  bool // at startup
+	isNewNode bool
+	node      Node
+	stop      chan struct{}
+	done      sync.WaitGroup
+	warnings  atomic.Pointer[[]string]
+	fetched   fetchedCopies
 
 	releasable   releasableFiles
 	wasReleased  atomic.Bool // since the last complete save
@@ -147,14 +146,6 @@ func (k *Keeper) RewriteAOF() error {
 // wait for a save.
 func (k *Keeper) HasAOFFailed() bool {
 	return k.hasAOFFailed.Load() && settingsOf(k.conf).writesAOF
-}
-
-// NoteExport accepts the copy that a client fetches with SYNC as this node's own work. Otherwise
-// each `redis-cli --rdb dump.rdb` in the data directory would leave a file that is set aside.
-func (k *Keeper) NoteExport(file io.ReaderAt, size int64) {
-	if sum, ok := rdbFingerprint(file, size); ok {
-		k.lastExport.Store(&sum)
-	}
 }
 
 // Stop ends the save points, saves what the files lack, and records the clean stop. The caller must
@@ -229,7 +220,6 @@ func (k *Keeper) save(s settings, by Trigger) error {
 	}
 	began := time.Now()
 	k.noteMissing(s)
-	k.allowOverwrite(s)
 	k.lastErr = k.writeFiles(s, by)
 	if errors.Is(k.lastErr, ErrNoSpace) && s.writesDump && s.writesAOF && s.aofRoot() == s.aofDir {
 		s.sharesBase = true

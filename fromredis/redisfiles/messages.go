@@ -1,7 +1,9 @@
 package redisfiles
 
 import (
+	"errors"
 	"fmt"
+	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -45,7 +47,21 @@ func (k *Keeper) publishWarnings() {
 	if k.lastErr != nil {
 		list = append(list, "Redis' files are not current, because the last save has failed: "+k.lastErr.Error())
 	}
+	if errors.Is(k.lastErr, ErrNoSpace) {
+		list = append(list, k.seedAdvice(s)...)
+	}
 	k.warnings.Store(&list)
+}
+
+// seedAdvice names the copies of the seed that only the operator may delete.
+func (k *Keeper) seedAdvice(s settings) (list []string) {
+	for _, c := range k.record.SeedCopies {
+		if c.State != seedObsolete && datadir.Has(k.dir, c.Path) {
+			list = append(list, fmt.Sprintf("The folder %q has the dump from before this node's first save. Move it to your backups, "+
+				"so that a save has more space", s.path(filepath.Dir(c.Path))))
+		}
+	}
+	return list
 }
 
 func (k *Keeper) importAdvice(command string) string {

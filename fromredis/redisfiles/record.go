@@ -129,8 +129,7 @@ func (r *record) isOnlyDumpTouched(s settings) bool {
 
 // isOwn reports whether a file may be deleted.
 func (k *Keeper) isOwn(f fileVersion) bool {
-	export := k.lastExport.Load()
-	return f.Fingerprint == emptyFile || slices.Contains(k.record.Own, f) || export != nil && *export == f.Fingerprint
+	return f.Fingerprint == emptyFile || slices.Contains(k.record.Own, f) || k.fetched.has(f.Fingerprint)
 }
 
 // changedAmong returns the names of the files that may have data which this node has not seen.

@@ -32,8 +32,6 @@ type releasableFiles struct {
 	seeds    []string // the obsolete copies of the seed
 	dumps    []string // the automatic dumps
 	names    []string // the files that Release may delete
-
-	overwritable []string // see allowOverwrite
 }
 
 // OnGroupOpened lets Release act before Start, since a member may need the space to catch up.
@@ -177,12 +175,13 @@ func (r *releasableFiles) isNeededByOthers(name string) bool {
 	return s.writesDump && hasWriter(s.path(name)) && !hasWriter(s.path(runningRecord)) // see isAOFInUse
 }
 
-// noteMissing notices files that are gone. It needs mu.
+// noteMissing notices files that other programs have removed or replaced. It needs mu.
 func (k *Keeper) noteMissing(s settings) {
 	k.record.noteMissing(s)
 	wasReplaced := k.record.noteReplacedDump(s)
 	wasMoved := k.record.noteMovedDumps(k.dir)
-	if wasReplaced || wasMoved {
+	wasFetched := k.adoptFetchedDump(s)
+	if wasReplaced || wasMoved || wasFetched {
 		_ = k.record.write(k.dir) // the next save or stop writes it again
 		k.allowRelease(s)
 	}
@@ -196,7 +195,7 @@ func (k *Keeper) owesDump(s settings) bool {
 
 // allowRelease needs mu.
 func (k *Keeper) allowRelease(s settings) {
-	dumps, seeds := k.record.automaticDumpNames(), k.record.seedPaths(seedObsolete)
+	dumps, seeds := k.record.automaticDumpNames(), k.record.obsoleteSeedPaths()
 	names := slices.Concat(dumps, seeds)
 	for _, f := range k.record.Own {
 		// Without appendonly, only the existence of a single file makes the node write an AOF.
@@ -213,40 +212,6 @@ func (k *Keeper) allowRelease(s settings) {
 	r.own = slices.Clone(k.record.Own)
 	r.seed, r.seeds, r.dumps = k.record.Seed, seeds, dumps
 	r.names = slices.Compact(names)
-}
-
-// allowOverwrite lets a client's save delete a superseded seed beforehand, if Release has deleted
-// the dump. A job that removes the dump to make space for its save has then found none. Writes may
-// not delete that seed, since the save may fail. It needs mu.
-func (k *Keeper) allowOverwrite(s settings) {
-	var paths []string
-	if s.isDumpRequested && k.record.IsSeedSuperseded && k.owesDump(s) {
-		paths = slices.DeleteFunc(k.record.seedPaths(seedInPlace), func(path string) bool { return filepath.Base(path) != s.dumpName })
-	}
-	r := &k.releasable
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.overwritable = paths
-}
-
-// OverwritableBytes returns how much ReleaseOverwritable can free. Only Node.Export may call it.
-func (k *Keeper) OverwritableBytes() int64 {
-	r := &k.releasable
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.bytes(r.overwritable)
-}
-
-// ReleaseOverwritable reports whether it has freed space. Only Node.Export may call it, when it
-// knows that its file then fits.
-func (k *Keeper) ReleaseOverwritable() bool {
-	r := &k.releasable
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	paths, before := r.overwritable, r.bytes(r.overwritable)
-	r.seeds, r.overwritable = append(r.seeds, paths...), nil
-	k.release(slices.DeleteFunc(slices.Clone(paths), r.isNeededByOthers))
-	return r.bytes(paths) < before
 }
 
 // forbid protects the files while a save renames new files to their names.

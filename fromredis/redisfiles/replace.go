@@ -81,7 +81,6 @@ func (k *Keeper) writeFiles(s settings, by Trigger) error {
 	k.releasable.forbid()
 	defer k.allowRelease(s)
 	old := s.scan()
-	requestedBytes := k.requestedBytes(s, old)
 	steps := []func() error{
 		func() error { return k.setAside(s, old) },
 		func() error { return k.recordNew(s, files) },
@@ -99,7 +98,7 @@ func (k *Keeper) writeFiles(s settings, by Trigger) error {
 	}
 	k.wasReleased.Store(false)
 	k.record.Caveat = caveat
-	k.record.noteDump(s, requestedBytes)
+	k.record.noteDump(s)
 	if s.writesDump {
 		k.lastDumpName = s.dumpName
 		_ = os.Remove(s.path(releaseMarker(s.dumpName))) // it exists only after a full disk

@@ -89,8 +89,8 @@ func TestAutomaticDumpRefusesNoExportOfALongValue(t *testing.T) {
 // Each copy fits only without a dump that keep-redis-files has added, and takes less time than
 // passes between two checks of the disk.
 func TestAutomaticDumpLeavesSpaceForAJobsCopy(t *testing.T) {
-	const leftBytes = 66 << 20 // a dump has 35 MB
-	for _, job := range []string{"redis-cli --rdb", "SAVE and cp"} {
+	// A dump has 35 MB. SAVE and SYNC first write one themselves.
+	for job, leftBytes := range map[string]int64{"SAVE and cp": 66 << 20, "redis-cli --rdb": 66 << 20, "redoubt backup": 26 << 20} {
 		t.Run(job, func(t *testing.T) {
 			c := newCache(t, 1, 1)
 			c.subject = c.addNode()
@@ -104,54 +104,30 @@ func TestAutomaticDumpLeavesSpaceForAJobsCopy(t *testing.T) {
 			c.must(c.subject.Stop(waitMax))
 			c.subject.Args = append(c.subject.Args, "--keep-redis-files", "yes")
 			c.subject.MustStart(t)
-			copyPath := filepath.Join(c.subject.Dir, "copy.rdb")
-			command := exec.Command("cp", "--reflink=never", filepath.Join(c.subject.Dir, "dump.rdb"), copyPath)
-			if job == "SAVE and cp" {
-				c.do(c.subject, "RAFT", "SNAPSHOT") // or SAVE would free the space of the log
-				c.occupy("other", leftBytes)
-				c.do(c.subject, "SAVE")
-			} else {
+			if job != "SAVE and cp" {
 				c.must(c.subject.Stop(waitMax))
 				c.subject.MustStart(t)
-				c.occupy("other", leftBytes)
+			}
+			c.do(c.subject, "RAFT", "SNAPSHOT") // or the job would free the space of the log
+			c.occupy("other", leftBytes)
+
+			copyPath := filepath.Join(c.subject.Dir, "copy")
+			var command *exec.Cmd
+			switch job {
+			case "SAVE and cp":
+				c.do(c.subject, "SAVE")
+				command = exec.Command("cp", "--reflink=never", filepath.Join(c.subject.Dir, "dump.rdb"), copyPath)
+			case "redis-cli --rdb":
 				host, port, _ := strings.Cut(c.subject.Addr(), ":")
 				command = exec.Command(need.Program(t, "redis-cli"), "-h", host, "-p", port, "--rdb", copyPath)
+			default:
+				command = exec.Command(process.MustBuild(t), "backup", "--from", c.subject.Addr(), "--out", copyPath)
 			}
 			if output, err := command.CombinedOutput(); err != nil {
 				t.Errorf("%v: %s", err, output)
 			}
 		})
 	}
-}
-
-// The job removes dump.rdb before SAVE. But a full disk has deleted that, and the old dump is in a
-// folder.
-func TestSaveOverwritesTheOldDumpIfItFitsOnlyThen(t *testing.T) {
-	c := newCache(t, 1, 1)
-	c.subject = c.addNode()
-	c.subject.Args = strings.Fields("--free-space-reserve 16mb --ballast-size 0 --maxmemory 0")
-	c.subject.MustStart(t)
-	c.connect(c.subject)
-	c.write(40) // a dump has 35 MB
-	c.do(c.subject, "SAVE")
-	c.must(c.subject.Stop(waitMax))
-	c.subject.Args = append(c.subject.Args, "--keep-redis-files", "yes")
-	c.subject.MustStart(t)
-	c.must(c.subject.Stop(waitMax))
-	c.subject.MustStart(t)
-	c.do(c.subject, "RAFT", "SNAPSHOT")
-	c.occupy("other", 12<<20)
-	process.Await(t, "the dump is deleted", func() bool { return countInLog(c.subject, "were deleted") > 0 })
-
-	c.occupy("more", 18<<20)
-	if _, err := wire.MustDial(t, c.subject.Addr()).Do("SAVE"); err == nil {
-		t.Fatal("SAVE has succeeded without space")
-	}
-	if old, _ := filepath.Glob(filepath.Join(c.subject.Dir, "redis-files-*/dump.rdb")); len(old) != 1 {
-		t.Fatal("a SAVE that could not fit has deleted the old dump")
-	}
-	c.must(os.Remove(filepath.Join(c.subject.Dir, "more")))
-	c.do(c.subject, "SAVE")
 }
 
 func TestSmallDiskGetsASmallReserveUnlessOneIsSet(t *testing.T) {

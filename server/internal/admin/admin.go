@@ -62,20 +62,21 @@ type Env struct {
 	DefragRunning   *atomic.Bool
 	ShutdownAtNanos *atomic.Int64 // on the monotonic clock; valid while Stopping
 
-	Revision        func() uint64
-	ClientPort      func(node uint64, port int, secure bool) int // at which a client reaches a member
-	Alarms          func() []health.Alarm
-	ConfigWarnings  func() string
-	ReviewConf      func(next *conf.View, changed []string) (culprit string, err error)
-	WriteDump       func() error // writes dbfilename
-	HasAOFFailed    func() bool  // false without keep-redis-files
-	RewriteAOF      func() error // does nothing without keep-redis-files
-	WriteBackupInfo func(field func(name string, value any))
-	ReleaseMemory   func(plan memory.ReleasePlan, stop <-chan struct{})
-	Stopped         func() <-chan struct{} // closed when long work has to be aborted
-	SetActiveExpire func(on bool)
-	SyncClock       func() error
-	Shutdown        func(now bool, mode redisfiles.StopMode) // asks the process to exit; now skips shutdown-delay
+	Revision           func() uint64
+	ClientPort         func(node uint64, port int, secure bool) int // at which a client reaches a member
+	Alarms             func() []health.Alarm
+	ConfigWarnings     func() string
+	ReviewConf         func(next *conf.View, changed []string) (culprit string, err error)
+	WriteDump          func() error // writes dbfilename
+	HasAOFFailed       func() bool  // false without keep-redis-files
+	RewriteAOF         func() error // does nothing without keep-redis-files
+	ReleaseDumpsIfFull func()       // likewise
+	WriteBackupInfo    func(field func(name string, value any))
+	ReleaseMemory      func(plan memory.ReleasePlan, stop <-chan struct{})
+	Stopped            func() <-chan struct{} // closed when long work has to be aborted
+	SetActiveExpire    func(on bool)
+	SyncClock          func() error
+	Shutdown           func(now bool, mode redisfiles.StopMode) // asks the process to exit; now skips shutdown-delay
 }
 
 // Node has the state of the commands. Env must be set before any method but Commands is called. It

@@ -83,6 +83,7 @@ func (nd backupHandlers) backupRead(s *clients.Session, args [][]byte) resp.Valu
 		return argv.ErrNotInteger
 	}
 	return s.RunOnPool(func() resp.Value {
+		nd.ReleaseDumpsIfFull() // the client may store the backup on this node's disk
 		chunk, err := nd.backups.read(id)
 		switch {
 		case err != nil:
