@@ -119,10 +119,10 @@ func (e *runningExports) remove(x *rdbExport) {
 	e.done.Done()
 }
 
-func (e *runningExports) isActive() bool {
+func (e *runningExports) count() int {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return len(e.active) > 0
+	return len(e.active)
 }
 
 // pin records the revision that an export is writing, or 0 once the file is written.
@@ -264,7 +264,7 @@ func (e *rdbExport) createOnce(srv *Server, client uint64, o keyspace.ExportOpti
 		return nil, err
 	}
 	if keeper := srv.redisFiles.keeper; keeper != nil {
-		keeper.NoteExport(file, to.writtenBytes)
+		keeper.NoteExport(file, to.writtenBytes, srv.exports.count() > 1)
 	}
 	srv.log.Info("A copy for SYNC is made", "client", client, "bytes", to.writtenBytes, "took", time.Since(began))
 	return file, nil

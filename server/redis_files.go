@@ -90,7 +90,7 @@ func (f *redisFiles) release(missingBytes int64) int64 {
 }
 
 func (f *redisFiles) isExporting() bool {
-	return f.srv.exports.isActive() || f.srv.admin.IsBackupRunning()
+	return f.srv.exports.count() > 0 || f.srv.admin.IsBackupRunning()
 }
 
 func (f *redisFiles) releaseIfFull() {

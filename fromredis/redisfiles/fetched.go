@@ -5,48 +5,41 @@ import (
 	"os"
 	"slices"
 	"sync"
-	"time"
 )
 
 // This file accepts the copy that a client fetches with SYNC as the node's own work. Otherwise each
 // `redis-cli --rdb dump.rdb` in the data directory would leave a file that is set aside.
 
-// Several jobs may fetch copies at about the same time. An older copy that appears in the data
-// directory is a restored backup.
-const (
-	fetchedCopiesMax = 16
-	fetchedAgeMax    = time.Hour // before the latest copy
-)
+const fetchedCopiesMax = 16
 
-type fetchedCopy struct {
-	fingerprint string
-	madeAt      time.Time
-}
-
+// fetchedCopies has the latest copy, and those that have overlapped with it. An earlier copy that
+// appears in the data directory is a restored backup.
 type fetchedCopies struct {
-	mu     sync.Mutex
-	copies []fetchedCopy
+	mu           sync.Mutex
+	fingerprints []string
 }
 
-// NoteExport is called with the copy for a client. Any goroutine may call it.
-func (k *Keeper) NoteExport(file io.ReaderAt, size int64) {
-	if sum, ok := rdbFingerprint(file, size); ok {
-		k.fetched.add(fetchedCopy{sum, time.Now()})
+// NoteExport is called with the copy for a client. overlaps says that another export is under way.
+// Any goroutine may call it.
+func (k *Keeper) NoteExport(file io.ReaderAt, size int64, overlaps bool) {
+	sum, ok := rdbFingerprint(file, size)
+	if !ok {
+		return
 	}
-}
-
-func (f *fetchedCopies) add(latest fetchedCopy) {
+	f := &k.fetched
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.copies = slices.DeleteFunc(f.copies, func(c fetchedCopy) bool { return latest.madeAt.Sub(c.madeAt) > fetchedAgeMax })
-	f.copies = append(f.copies, latest)
-	f.copies = f.copies[max(0, len(f.copies)-fetchedCopiesMax):]
+	if !overlaps {
+		f.fingerprints = nil
+	}
+	f.fingerprints = append(f.fingerprints, sum)
+	f.fingerprints = f.fingerprints[max(0, len(f.fingerprints)-fetchedCopiesMax):]
 }
 
 func (f *fetchedCopies) has(fingerprint string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return slices.ContainsFunc(f.copies, func(c fetchedCopy) bool { return c.fingerprint == fingerprint })
+	return slices.Contains(f.fingerprints, fingerprint)
 }
 
 // adoptFetchedDump records a fetched copy under the dump's name as a dump that a client has asked
@@ -67,5 +60,7 @@ func (k *Keeper) adoptFetchedDump(s settings) bool {
 	r.Own = append(r.Own, dump)
 	r.forgetDump(dump.Name)
 	r.Dumps = append(r.Dumps, ownDump{fileVersion: dump, Bytes: size, RequestedBytes: size})
+	r.IsDumpFetched = true
+	_ = os.Remove(s.path(releaseMarker(dump.Name))) // it exists only after a full disk
 	return true
 }

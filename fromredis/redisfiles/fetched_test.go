@@ -2,27 +2,30 @@ package redisfiles
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 )
 
-func (n *testNode) fetch(number int) string {
+func (n *testNode) fetch(number int, overlaps bool) string {
 	text := fmt.Sprintf("by redis-cli --rdb\xffsum %04d", number)
-	n.NoteExport(strings.NewReader(text), int64(len(text)))
+	n.NoteExport(strings.NewReader(text), int64(len(text)), overlaps)
 	return text
 }
 
 func TestFetchedDumpCountsAsRequested(t *testing.T) {
 	for name, afterFetch := range map[string]func(*testNode){
-		"nothing":       func(*testNode) {},
-		"another fetch": func(n *testNode) { n.fetch(2) },
-		"a crash":       func(n *testNode) { n.saveIfDue(time.Now()); n.start() },
+		"nothing":            func(*testNode) {},
+		"another fetch":      func(n *testNode) { n.saveIfDue(time.Now()); n.fetch(2, false) },
+		"a concurrent fetch": func(n *testNode) { n.fetch(2, true) },
+		"a crash":            func(n *testNode) { n.saveIfDue(time.Now()); n.start() },
 	} {
 		t.Run("after "+name, func(t *testing.T) {
 			n := newNode(t, "")
 			n.start()
-			n.put("dump.rdb", n.fetch(1))
+			n.put("dump.rdb", n.fetch(1, false))
 			afterFetch(n)
 			n.must(n.Stop(StopSave))
 			n.start()
@@ -33,18 +36,43 @@ func TestFetchedDumpCountsAsRequested(t *testing.T) {
 	}
 }
 
-func TestOnlyRecentCopiesCountAsFetched(t *testing.T) {
-	var fetched fetchedCopies
-	now := time.Now()
-	fetched.add(fetchedCopy{"yesterday", now.Add(-24 * time.Hour)})
-	fetched.add(fetchedCopy{"first", now})
-	if fetched.has("yesterday") || !fetched.has("first") {
-		t.Errorf("the copies are %v", fetched.copies)
-	}
-	for range fetchedCopiesMax {
-		fetched.add(fetchedCopy{"later", now})
-	}
-	if fetched.has("first") {
-		t.Errorf("there are %d copies", len(fetched.copies))
+func TestEarlierCopyIsARestoredBackup(t *testing.T) {
+	n := newNode(t, "")
+	n.start()
+	backup := n.fetch(1, false)
+	n.fetch(2, false)
+	n.put("dump.rdb", backup)
+	n.must(n.Stop(StopSave))
+	n.wantAside(backup)
+}
+
+func TestRemovalOfAFetchedDumpEndsItsProtection(t *testing.T) {
+	n := newNode(t, "")
+	n.start()
+	n.must(n.Stop(StopSave))
+	n.start()
+	n.Release(1)
+	n.put("dump.rdb", n.fetch(1, false))
+	n.saveIfDue(time.Now())
+	n.must(os.Remove(filepath.Join(n.root, "dump.rdb")))
+	n.must(n.Stop(StopSave))
+	n.start()
+	n.Release(1)
+	n.want("the dump on a full disk", n.read("dump.rdb"), "missing")
+}
+
+func TestImportPrefersAFetchedDumpToAnOlderAOF(t *testing.T) {
+	for _, isAOFNewer := range []bool{false, true} {
+		n := newNode(t, "--save --appendonly yes")
+		n.start()
+		n.must(n.RewriteAOF())
+		n.put("dump.rdb", n.fetch(1, false))
+		n.saveIfDue(time.Now())
+		if isAOFNewer {
+			n.must(n.RewriteAOF())
+		}
+		n.put(importMarker, "")
+		n.must(n.tryOpen())
+		n.want("the import finds the AOF", n.read(manifest) != "missing", isAOFNewer)
 	}
 }

@@ -332,7 +332,7 @@ func TestFetchedCopyIsNotSetAside(t *testing.T) {
 	const fetched = "REDIS0010\xff12345678"
 	n := newNode(t, "")
 	n.start()
-	n.NoteExport(strings.NewReader(fetched), int64(len(fetched)))
+	n.NoteExport(strings.NewReader(fetched), int64(len(fetched)), false)
 	n.put("dump.rdb", fetched)
 	n.must(n.Save())
 	n.want("folders", len(n.glob(asidePrefix+"*")), 0)

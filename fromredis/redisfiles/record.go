@@ -40,6 +40,9 @@ type record struct {
 	SeedCopies []seedCopy `json:"seed_copies"`
 	// Dumps has one entry for each name, until somebody moves that dump away.
 	Dumps []ownDump `json:"dumps"`
+	// IsDumpFetched says that a client has fetched the dump after the last save, so that an import
+	// prefers it to the AOF.
+	IsDumpFetched bool `json:"dump_fetched"`
 	// Outdated has the stamps of the files if the dump lacks changes that the AOF has, or that the
 	// node had at its clean stop. Otherwise it is zero.
 	Outdated fileStamps `json:"outdated"`
