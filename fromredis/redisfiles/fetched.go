@@ -19,14 +19,15 @@ type fetchedCopies struct {
 	fingerprints []string
 }
 
-// NoteExport is called with the copy for a client. overlaps says that another export is under way.
-// Any goroutine may call it.
+// NoteExport is called with the copy for a client. overlaps says that another export is under way,
+// or has just ended. Any goroutine may call it.
 func (k *Keeper) NoteExport(file io.ReaderAt, size int64, overlaps bool) {
-	sum, ok := rdbFingerprint(file, size)
-	if !ok {
-		return
+	if sum, ok := rdbFingerprint(file, size); ok {
+		k.fetched.add(sum, overlaps)
 	}
-	f := &k.fetched
+}
+
+func (f *fetchedCopies) add(sum string, overlaps bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !overlaps {
@@ -40,6 +41,22 @@ func (f *fetchedCopies) has(fingerprint string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.Contains(f.fingerprints, fingerprint)
+}
+
+// notePaddedDump accepts a fetched copy that is followed by the last bytes of a longer dump, since
+// redis-cli may not truncate its file. With more than 8 of them, it has that dump's fingerprint.
+func (k *Keeper) notePaddedDump(s settings) {
+	file, err := os.Open(s.path(s.dumpName))
+	if err != nil {
+		return
+	}
+	defer file.Close()
+	size := s.bytes(s.dumpName)
+	for padding := int64(1); padding <= 8; padding++ {
+		if sum, ok := rdbFingerprint(file, size-padding); ok && k.fetched.has(sum) {
+			k.fetched.add(fingerprint(file.Name()), true)
+		}
+	}
 }
 
 // adoptFetchedDump records a fetched copy under the dump's name as a dump that a client has asked
@@ -63,4 +80,12 @@ func (k *Keeper) adoptFetchedDump(s settings) bool {
 	r.IsDumpFetched = true
 	_ = os.Remove(s.path(releaseMarker(dump.Name))) // it exists only after a full disk
 	return true
+}
+
+// prefersFetchedDump reports whether an import should read a fetched dump instead of the AOF. It
+// should not if somebody has restored Redis' own AOF after the fetch.
+func (r *record) prefersFetchedDump(s settings) bool {
+	isAOF := func(f fileVersion) bool { return f.Name == s.manifestName() || f.Name == s.aofName }
+	now := s.stamps()
+	return r.IsDumpFetched && (slices.ContainsFunc(r.Own, isAOF) || now.Dump.WriteNanos >= now.AOF.WriteNanos)
 }

@@ -36,6 +36,16 @@ func TestFetchedDumpCountsAsRequested(t *testing.T) {
 	}
 }
 
+func TestFetchedDumpWithTheEndOfALongerOneIsNotSetAside(t *testing.T) {
+	for padding := 1; padding <= 8; padding++ {
+		n := newNode(t, "")
+		n.start()
+		n.put("dump.rdb", n.fetch(1, false)+strings.Repeat("x", padding))
+		n.must(n.Stop(StopSave))
+		n.want("folders", len(n.glob(asidePrefix+"*")), 0)
+	}
+}
+
 func TestEarlierCopyIsARestoredBackup(t *testing.T) {
 	n := newNode(t, "")
 	n.start()
@@ -62,17 +72,25 @@ func TestRemovalOfAFetchedDumpEndsItsProtection(t *testing.T) {
 }
 
 func TestImportPrefersAFetchedDumpToAnOlderAOF(t *testing.T) {
-	for _, isAOFNewer := range []bool{false, true} {
+	for event, findsAOF := range map[string]bool{"nothing": false, "a rewrite": true, "a late move": false, "a restore": true} {
 		n := newNode(t, "--save --appendonly yes")
-		n.start()
-		n.must(n.RewriteAOF())
+		if event == "a restore" {
+			n.putRedisFiles()
+			n.startWith(Import{Path: filepath.Join(n.root, "appendonlydir")})
+		} else {
+			n.start()
+			n.must(n.RewriteAOF())
+		}
 		n.put("dump.rdb", n.fetch(1, false))
 		n.saveIfDue(time.Now())
-		if isAOFNewer {
+		switch event {
+		case "a rewrite":
 			n.must(n.RewriteAOF())
+		case "a late move", "a restore": // the dump is older than the AOF
+			n.must(os.Chtimes(filepath.Join(n.root, "dump.rdb"), time.Time{}, time.Now().Add(-time.Hour)))
 		}
 		n.put(importMarker, "")
 		n.must(n.tryOpen())
-		n.want("the import finds the AOF", n.read(manifest) != "missing", isAOFNewer)
+		n.want("the import finds the AOF after "+event, n.read(manifest) != "missing", findsAOF)
 	}
 }

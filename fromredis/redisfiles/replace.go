@@ -78,6 +78,7 @@ func (k *Keeper) writeFiles(s settings, by Trigger) error {
 		return err
 	}
 	k.noteMissing(s)
+	k.notePaddedDump(s)
 	k.releasable.forbid()
 	defer k.allowRelease(s)
 	old := s.scan()

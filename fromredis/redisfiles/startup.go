@@ -43,7 +43,7 @@ func (k *Keeper) open() error {
 	mayImport := datadir.Has(k.dir, importMarker) || !datadir.HasFiles(k.dir)
 	// Redis restores a backup if it starts with the backup's name.
 	mayBeBackup := !slices.Contains(k.record.DumpNames, s.dumpName)
-	if r := &k.record; mayBeBackup || r.isDumpRestored(s) || mayImport && (r.IsDumpFetched || r.isOnlyDumpTouched(s)) {
+	if r := &k.record; mayBeBackup || r.isDumpRestored(s) || mayImport && (r.prefersFetchedDump(s) || r.isOnlyDumpTouched(s)) {
 		r.Own = slices.DeleteFunc(r.Own, func(f fileVersion) bool { return f.Name == s.dumpName })
 	}
 	if err := k.prepareImport(s); err != nil {
