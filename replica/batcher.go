@@ -116,6 +116,7 @@ type Batcher[L any] struct {
 	busy             atomic.Bool
 	appendPace       atomic.Int32
 	firstIncarnation chan struct{} // closed with the first incarnation
+	ready            chan struct{} // see Ready
 	drainWaiters     []chan struct{}
 	stop             chan struct{}
 	tickerDone       sync.WaitGroup
@@ -148,7 +149,22 @@ func NewBatcher[L any](r *Replica, o BatcherOptions[L]) *Batcher[L] {
 	start := time.Now()
 	b := newBatcher(r, o, func() time.Duration { return time.Since(start) + 1 })
 	b.tickerDone.Go(b.run)
+	b.tickerDone.Go(func() { b.becomeReady(r) })
 	return b
+}
+
+// becomeReady waits for the end of the task that has applied the first incarnation. Membership
+// changes before that entry may be in the same task, and take effect only then.
+func (b *Batcher[L]) becomeReady(r *Replica) {
+	select {
+	case <-b.firstIncarnation:
+	case <-b.stop:
+		return
+	}
+	select {
+	case r.applyCalls <- func() { close(b.ready) }:
+	case <-b.stop:
+	}
 }
 
 func newBatcher[L any](to proposer, o BatcherOptions[L], clock func() time.Duration) *Batcher[L] {
@@ -162,7 +178,8 @@ func newBatcher[L any](to proposer, o BatcherOptions[L], clock func() time.Durat
 	if o.NewLocal == nil {
 		o.NewLocal = func() (none L) { return none }
 	}
-	b := &Batcher[L]{o: o, proposer: to, clock: clock, firstIncarnation: make(chan struct{}), stop: make(chan struct{})}
+	b := &Batcher[L]{o: o, proposer: to, clock: clock, stop: make(chan struct{}),
+		firstIncarnation: make(chan struct{}), ready: make(chan struct{})}
 	b.batchDelayer.init(o.BatchDelay, b.wakeUp)
 	b.mu.Lock()
 	b.openBatch = b.newBatch()
@@ -334,8 +351,8 @@ func (b *Batcher[L]) Recovered(incarnation, number uint64) {
 }
 
 // Ready is closed once the first incarnation is known: the group has a leader
-// and this node has applied what was committed before that.
-func (b *Batcher[L]) Ready() <-chan struct{} { return b.firstIncarnation }
+// and this node has applied what was committed before that, also the membership.
+func (b *Batcher[L]) Ready() <-chan struct{} { return b.ready }
 
 // Backlog returns the number of requests that wait or are in flight, and their bytes. A server that
 // may not block refuses writes above some limit.

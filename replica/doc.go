@@ -19,6 +19,7 @@
 //	syncPeriodically  deferred syncs                           StartDeferringSyncs to Close, which waits
 //	startSnapshot     one for each snapshot that is sent       until it is sent; Close waits
 //	Batcher.run       timeouts and retries                     NewBatcher to Close, which waits
+//	becomeReady       closes Batcher.Ready                     until then; Batcher.Close waits
 //
 // The transport has goroutines too. Whichever goroutine brings an event steps the core (driver.go).
 //
