@@ -97,7 +97,9 @@ func newPageStore(t *testing.T, disk *vfs.MemFS, bytesMax int64) *pageStore {
 	var err error
 	p.Store, err = Open(o)
 	check(t, err)
-	check(t, p.SeparateValues())
+	if bytesMax == 0 { // otherwise the first reference does that
+		check(t, p.SeparateValues())
+	}
 	t.Cleanup(func() {
 		p.onOp.Store(nil)
 		p.Close()

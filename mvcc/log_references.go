@@ -115,7 +115,7 @@ func (b *Batch) locateEntry(rev uint64) (f *logFile, offset int64) {
 		return nil, 0
 	}
 	path, offset, ok := o.LocateEntry(b.entry.index)
-	if !ok {
+	if !ok || b.store.SeparateValues() != nil { // only then does Open look for missing segments
 		return nil, 0
 	}
 	if path != b.segment.path {
