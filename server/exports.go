@@ -65,8 +65,6 @@ type runningExports struct {
 	stopped bool           // no export may begin any more
 	done    sync.WaitGroup // counts the active exports
 
-	lastEndedAt time.Time // of an export for SYNC
-
 	writtenBytes  atomic.Int64 // by all exports; shows Close that the last save makes progress
 	sizeEstimator exportSizeEstimator
 }
@@ -81,6 +79,7 @@ type rdbExport struct {
 	omitsVectorSets bool               // set by write
 	needsModules    bool               // likewise
 	needsRedis74    bool               // likewise
+	onSent          func()             // see redisfiles.Keeper.NoteExport; may be nil
 }
 
 // isAutomatic reports whether no client has asked for the export. It then takes no client's slot.
@@ -118,9 +117,6 @@ func (e *runningExports) remove(x *rdbExport) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	delete(e.active, x)
-	if x.trigger == 0 {
-		e.lastEndedAt = time.Now()
-	}
 	e.done.Done()
 }
 
@@ -128,13 +124,6 @@ func (e *runningExports) count() int {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return len(e.active)
-}
-
-// hasJustEnded reports whether the last client of SYNC may still be storing its copy.
-func (e *runningExports) hasJustEnded() bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return time.Since(e.lastEndedAt) < 10*time.Second
 }
 
 // pin records the revision that an export is writing, or 0 once the file is written.
@@ -205,6 +194,9 @@ func (f exportedFile) Read(b []byte) (int, error) {
 
 func (f exportedFile) Close() error {
 	defer f.srv.exports.remove(f.export)
+	if f.export.onSent != nil {
+		f.export.onSent()
+	}
 	return f.ReadSeekCloser.Close()
 }
 
@@ -276,7 +268,7 @@ func (e *rdbExport) createOnce(srv *Server, client uint64, o keyspace.ExportOpti
 		return nil, err
 	}
 	if keeper := srv.redisFiles.keeper; keeper != nil {
-		keeper.NoteExport(file, to.writtenBytes, srv.exports.count() > 1 || srv.exports.hasJustEnded())
+		e.onSent = keeper.NoteExport(file, to.writtenBytes)
 	}
 	srv.log.Info("A copy for SYNC is made", "client", client, "bytes", to.writtenBytes, "took", time.Since(began))
 	return file, nil

@@ -31,24 +31,3 @@ func TestCloseWaitsWhileTheLastSaveMakesProgress(t *testing.T) {
 		}
 	})
 }
-
-// A job may fetch the next copy before the keeper has noticed the file of the last one.
-func TestCopyCountsAsRecentForAWhileAfterItsEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var exports runningExports
-		x := &rdbExport{}
-		if err := exports.add(x); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(time.Hour)
-		exports.remove(x)
-		time.Sleep(time.Second)
-		if !exports.hasJustEnded() {
-			t.Error("the copy is not recent after a second")
-		}
-		time.Sleep(time.Minute)
-		if exports.hasJustEnded() {
-			t.Error("the copy is recent after a minute")
-		}
-	})
-}

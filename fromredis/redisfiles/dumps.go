@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
 )
@@ -14,11 +15,13 @@ import (
 //
 // The dump of the first startup is called the seed. A save sets it aside, so that one dump has
 // become two. A full disk deletes the new one, until the seed would be gone without
-// keep-redis-files too: see seedState.
-//
-// After that deletion, `rm -f dump.rdb` frees nothing, and the SAVE after it may lack space. That
-// SAVE could delete the seed first, but it looks the same as a SAVE alone, and would leave no dump
-// at all if it then failed. So the operator gets a warning instead.
+// keep-redis-files too: see asideState. The same holds for a backup that Redoubt has written, and
+// that somebody has put in place of the dump.
+
+// seedReturnPeriod is how long a full disk moves the seed back to its name. A job that runs
+// `rm -f dump.rdb; SAVE` needs that, or it would free nothing. But a job that only copies the dump
+// then gets old data instead of an error. So it ends when a weekly job would have run.
+const seedReturnPeriod = 8 * 24 * time.Hour
 
 // ownDump describes the last dump that the node has written under one name.
 type ownDump struct {
@@ -31,21 +34,27 @@ type ownDump struct {
 // operator wants a dump, and has planned for about that much space.
 func (d ownDump) isAutomatic() bool { return d.Bytes > 2*d.RequestedBytes }
 
-// seedCopy is the dump of the first startup, which a save has set aside. There may be several,
-// since some containers copy that dump in at each startup.
-type seedCopy struct {
-	Path  string    `json:"path"` // relative to the data directory; it ends with the dump's name
-	State seedState `json:"state"`
+// asideDump is a dump that a save has set aside, and that the node may delete one day. Several may
+// be the seed, since some containers copy that in at each startup.
+type asideDump struct {
+	Path        string     `json:"path"` // relative to the data directory; it ends with the dump's name
+	Fingerprint string     `json:"fingerprint"`
+	Since       time.Time  `json:"since"`
+	State       asideState `json:"state"`
 }
 
-// seedState says where the seed would be without keep-redis-files.
-type seedState int
+// asideState says where a dump would be without keep-redis-files.
+type asideState int
 
 const (
-	seedInPlace  seedState = iota + 1 // under its name
-	seedArchived                      // moved away by a job, which has got a far smaller dump instead
-	seedObsolete                      // overwritten by a client, or moved away by a job
+	asideInPlace  asideState = iota + 1 // under its name
+	asideArchived                       // moved away by a job, which has got a far smaller dump instead
+	asideObsolete                       // overwritten by a client, or moved away by a job
 )
+
+func (d asideDump) isInPlaceOf(name string) bool {
+	return filepath.Base(d.Path) == name && d.State == asideInPlace
+}
 
 // noteSeed records the dump that the first startup with keep-redis-files has found.
 func (r *record) noteSeed(s settings, imported Import, isUpgrade bool) {
@@ -63,9 +72,37 @@ func (r *record) noteSeed(s settings, imported Import, isUpgrade bool) {
 	}
 }
 
-func (r *record) noteSeedCopy(path string) {
-	r.SeedCopies = slices.DeleteFunc(r.SeedCopies, func(c seedCopy) bool { return c.Path == path })
-	r.SeedCopies = append(r.SeedCopies, seedCopy{path, seedInPlace})
+// noteAside is called when a save has linked a dump into a folder.
+func (r *record) noteAside(s settings, dump fileVersion, folder string) {
+	r.forgetDump(dump.Name) // no client has asked for its successor
+	mayDelete := r.IsSeedReleasable
+	if dump.Fingerprint != r.Seed {
+		mayDelete = !slices.Contains(r.Inherited, dump) && isWrittenByRedoubt(s.path(dump.Name))
+	}
+	if !mayDelete {
+		return
+	}
+	path := filepath.Join(folder, dump.Name)
+	r.AsideDumps = slices.DeleteFunc(r.AsideDumps, func(d asideDump) bool { return d.Path == path || !datadir.Has(s.dir, d.Path) })
+	r.AsideDumps = append(r.AsideDumps, asideDump{path, dump.Fingerprint, time.Now(), asideInPlace})
+}
+
+// noteReturnedSeeds reports whether Release has moved the seed back. It then counts as unchanged.
+func (r *record) noteReturnedSeeds(dir string) (wasReturned bool) {
+	for _, d := range r.seedsInPlace() {
+		seed := fileVersion{filepath.Base(d.Path), d.Fingerprint}
+		wasReleased := r.dumpNamed(seed.Name).Name != "" && datadir.Has(dir, releaseMarker(seed.Name))
+		if !wasReleased || datadir.Has(dir, d.Path) || fingerprint(filepath.Join(dir, seed.Name)) != seed.Fingerprint {
+			continue
+		}
+		r.forgetDump(seed.Name)
+		r.Inherited = append(r.Inherited, seed)
+		if r.SavedDump == seed.Name {
+			r.SavedDump = ""
+		}
+		wasReturned = true
+	}
+	return wasReturned
 }
 
 // dumpNamed returns the zero value if there is no such dump.
@@ -99,25 +136,26 @@ func (r *record) forgetDump(name string) {
 }
 
 func (r *record) noteOverwritten(name string) {
-	for i, c := range r.SeedCopies {
-		if filepath.Base(c.Path) == name && c.State == seedInPlace {
-			r.SeedCopies[i].State = seedObsolete
+	for i, d := range r.AsideDumps {
+		if d.isInPlaceOf(name) {
+			r.AsideDumps[i].State = asideObsolete
 		}
 	}
 }
 
 // noteMoved is called when another program has moved, deleted or replaced a dump. Without
-// keep-redis-files, that would have happened to the seed. An unread seed of more than twice the
-// dump's size stays, since the dump is no substitute for it.
+// keep-redis-files, that would have happened to the one that is set aside. That one stays if it is
+// unread and has more than twice the dump's size, since the dump is no substitute for it.
 func (r *record) noteMoved(dir string, dump ownDump) {
 	r.forgetDump(dump.Name)
-	for i, c := range r.SeedCopies {
-		if filepath.Base(c.Path) != dump.Name || c.State == seedObsolete {
+	for i, d := range r.AsideDumps {
+		if filepath.Base(d.Path) != dump.Name || d.State == asideObsolete {
 			continue
 		}
-		r.SeedCopies[i].State = seedObsolete
-		if !r.IsSeedSuperseded && (settings{dir: dir}).bytes(c.Path) > 2*dump.Bytes {
-			r.SeedCopies[i].State = seedArchived
+		r.AsideDumps[i].State = asideObsolete
+		isSuperseded := d.Fingerprint == r.Seed && r.IsSeedSuperseded
+		if !isSuperseded && (settings{dir: dir}).bytes(d.Path) > 2*dump.Bytes {
+			r.AsideDumps[i].State = asideArchived
 		}
 	}
 }
@@ -157,11 +195,21 @@ func (r *record) automaticDumpNames() (names []string) {
 	return names
 }
 
-func (r *record) obsoleteSeedPaths() (paths []string) {
-	for _, c := range r.SeedCopies {
-		if c.State == seedObsolete && filepath.IsLocal(c.Path) {
-			paths = append(paths, c.Path)
+// obsoleteDumps returns the oldest first.
+func (r *record) obsoleteDumps() (dumps []fileVersion) {
+	for _, d := range r.AsideDumps {
+		if d.State == asideObsolete && filepath.IsLocal(d.Path) {
+			dumps = append(dumps, fileVersion{d.Path, d.Fingerprint})
 		}
 	}
-	return paths
+	return dumps
+}
+
+func (r *record) seedsInPlace() (seeds []asideDump) {
+	for _, d := range r.AsideDumps {
+		if d.State == asideInPlace && d.Fingerprint == r.Seed && filepath.IsLocal(d.Path) {
+			seeds = append(seeds, d)
+		}
+	}
+	return seeds
 }

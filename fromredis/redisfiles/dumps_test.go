@@ -32,6 +32,7 @@ var actions = []action{
 	{"SAVE", func(c *comparison) { c.saveAs("dump.rdb") }},
 	{"SAVE under another name", func(c *comparison) { c.saveAs("backup.rdb") }},
 	{"failed SAVE", (*comparison).failSave},
+	{"redis-cli --rdb", (*comparison).fetchDump},
 	{"mv", (*comparison).rotate},
 	{"mv during a save point", (*comparison).rotateDuringSave},
 	{"mv while stopped", func(c *comparison) { c.must(c.Stop(StopDefault)); c.rotate(); c.start() }},
@@ -58,11 +59,20 @@ func (c *comparison) failSave() {
 	c.onExport = nil
 }
 
-// rotate does nothing unless both have a dump. Only the node has one after a save point that
-// follows a move. Only the model has one after a full disk, which dumps.go explains.
+func (c *comparison) fetchDump() {
+	text := fmt.Sprintf("by\xffsum %04d", c.position.Revision)
+	onSent := c.NoteExport(strings.NewReader(text), int64(len(text)))
+	c.put("dump.rdb", text)
+	onSent()
+	c.saveIfDue(time.Now())
+	c.plain["dump.rdb"] = "a client's"
+}
+
+// rotate does nothing unless the model has a dump. Only the node has one after a save point that
+// follows a move.
 func (c *comparison) rotate() {
 	dump, exists := c.plain["dump.rdb"]
-	if !exists || c.read("dump.rdb") == "missing" {
+	if !exists {
 		return
 	}
 	c.must(os.Rename(filepath.Join(c.root, "dump.rdb"), filepath.Join(c.root, "previous.rdb")))
@@ -108,9 +118,8 @@ func (c *comparison) checkData() {
 	for name, text := range c.plain {
 		if text == seedText && !c.wasMoved {
 			c.want("the seed exists", slices.Contains(c.dumps(), seedText), true)
-		} else {
-			c.want(name+" exists", c.read(name) != "missing", true)
 		}
+		c.want(name+" exists", c.read(name) != "missing", true)
 	}
 	c.saveIfDue(time.Now().Add(2 * time.Hour))
 	if _, exists := c.plain["dump.rdb"]; exists {
@@ -210,6 +219,74 @@ func TestMoveOfAFarSmallerDumpReleasesOnlyASupersededSeed(t *testing.T) {
 	}
 }
 
+func TestFullDiskMovesTheSeedBackOnlyInTheFirstWeek(t *testing.T) {
+	for days, want := range map[time.Duration]string{0: seedText, 7: seedText, 9: "missing"} {
+		for _, event := range []string{"a check", "a crash", "a stop"} {
+			n := newNode(t, "")
+			n.put("dump.rdb", seedText)
+			n.startWith(Import{Path: filepath.Join(n.root, "dump.rdb")})
+			n.must(n.Stop(StopSave))
+			n.start()
+			n.record.AsideDumps[0].Since = time.Now().Add(-days * 24 * time.Hour)
+			n.allowRelease(settingsOf(n.conf))
+			n.want("freed bytes", n.Release(1), int64(len("revision 0")))
+			n.want("bytes that are still to free", n.ReleasableBytes(), int64(0))
+			n.onExport = func() error { return ErrNoSpace }
+			if event == "a stop" {
+				n.want("the error of the last save", n.Stop(StopDefault), ErrNoSpace)
+			}
+			if event != "a check" {
+				n.start()
+			}
+			n.saveIfDue(time.Now().Add(time.Minute))
+			n.want("the dump", n.read("dump.rdb"), want)
+			n.want("warns", n.warns("not current"), true)
+			n.want("takes the seed for a restore", n.warns("does not serve"), false)
+
+			n.onExport = nil
+			n.saveIfDue(time.Now().Add(time.Hour))
+			n.want("the dump once there is space", n.read("dump.rdb"), "revision 0")
+			n.want("warnings", len(n.Warnings()), 0)
+			n.wantAside(seedText)
+		}
+	}
+}
+
+func TestSeedThatTheOperatorMovesBackCountsAsChanged(t *testing.T) {
+	n := newNode(t, "")
+	n.put("dump.rdb", seedText)
+	n.startWith(Import{Path: filepath.Join(n.root, "dump.rdb")})
+	n.must(n.Stop(StopSave))
+	n.must(os.Rename(filepath.Join(n.root, n.glob("*/dump.rdb")[0]), filepath.Join(n.root, "dump.rdb")))
+	n.want("refuses", n.tryOpen() != nil, true)
+}
+
+func TestRestoredDumpProtectsNoSuccessor(t *testing.T) {
+	n := newNode(t, "")
+	n.start()
+	n.must(n.Save())
+	n.position.Revision++
+	n.must(n.Stop(StopNoSave))
+	n.must(os.Chtimes(filepath.Join(n.root, "dump.rdb"), time.Time{}, time.Now().Add(time.Hour)))
+	n.start()
+	n.must(n.Stop(StopSave))
+	n.start()
+	n.wantAside("revision 0")
+	n.want("freed bytes", n.Release(1), int64(len("revision 1")))
+}
+
+func TestDumpOfAMembersEarlierGroupIsNeverDeleted(t *testing.T) {
+	n := newNode(t, "")
+	n.dumpEnd = "\xfa\x0bredoubt-ver"
+	n.start()
+	n.must(n.Save())
+	n.position = Position{GroupID: 2, Revision: 1}
+	n.start()
+	n.must(n.Save())
+	n.Release(1)
+	n.wantAside("revision 0" + n.dumpEnd)
+}
+
 func TestSaveWithoutSpaceNamesTheFolderOfTheSeed(t *testing.T) {
 	n := newNode(t, "")
 	n.put("dump.rdb", seedText)
@@ -295,7 +372,7 @@ func TestSeedThatIsCopiedInAtEachStartupTakesNoSpaceAfterSave(t *testing.T) {
 		n.start()
 		n.must(n.RewriteAOF())
 		n.Release(1)
-		n.wantAside(seedText)
+		n.want("the dump on a full disk", n.read("dump.rdb"), seedText)
 		n.must(n.Save())
 		n.Release(1)
 		n.want("dumps that are set aside", len(n.glob(asidePrefix+"*/dump.rdb")), 0)

@@ -9,75 +9,79 @@ import (
 
 // This file accepts the copy that a client fetches with SYNC as the node's own work. Otherwise each
 // `redis-cli --rdb dump.rdb` in the data directory would leave a file that is set aside.
+//
+// A copy counts only if it arrives under the dump's name before a later fetch. After that it may be
+// a restored backup.
 
-const fetchedCopiesMax = 16
-
-// fetchedCopies has the latest copy, and those that have overlapped with it. An earlier copy that
-// appears in the data directory is a restored backup.
-type fetchedCopies struct {
-	mu           sync.Mutex
-	fingerprints []string
+// fetchedCopy is a copy that a client may yet store as the dump.
+type fetchedCopy struct {
+	fingerprint string
+	bytes       int64
+	isSent      bool // guarded by fetchedCopies.mu
 }
 
-// NoteExport is called with the copy for a client. overlaps says that another export is under way,
-// or has just ended. Any goroutine may call it.
-func (k *Keeper) NoteExport(file io.ReaderAt, size int64, overlaps bool) {
-	if sum, ok := rdbFingerprint(file, size); ok {
-		k.fetched.add(sum, overlaps)
-	}
-}
-
-func (f *fetchedCopies) add(sum string, overlaps bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if !overlaps {
-		f.fingerprints = nil
-	}
-	f.fingerprints = append(f.fingerprints, sum)
-	f.fingerprints = f.fingerprints[max(0, len(f.fingerprints)-fetchedCopiesMax):]
-}
-
-func (f *fetchedCopies) has(fingerprint string) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return slices.Contains(f.fingerprints, fingerprint)
-}
-
-// notePaddedDump accepts a fetched copy that is followed by the last bytes of a longer dump, since
-// redis-cli may not truncate its file. With more than 8 of them, it has that dump's fingerprint.
-func (k *Keeper) notePaddedDump(s settings) {
-	file, err := os.Open(s.path(s.dumpName))
+// isIn allows bytes after the copy, since redis-cli does not truncate a longer file.
+func (c *fetchedCopy) isIn(path string) bool {
+	file, err := os.Open(path)
 	if err != nil {
-		return
+		return false
 	}
 	defer file.Close()
-	size := s.bytes(s.dumpName)
-	for padding := int64(1); padding <= 8; padding++ {
-		if sum, ok := rdbFingerprint(file, size-padding); ok && k.fetched.has(sum) {
-			k.fetched.add(fingerprint(file.Name()), true)
+	sum, _ := rdbFingerprint(file, c.bytes)
+	return sum == c.fingerprint
+}
+
+type fetchedCopies struct {
+	mu   sync.Mutex
+	list []*fetchedCopy
+}
+
+// NoteExport is called with the copy for a client, and its result when that has been sent. Any
+// goroutine may call both.
+func (k *Keeper) NoteExport(file io.ReaderAt, size int64) (onSent func()) {
+	sum, ok := rdbFingerprint(file, size)
+	if !ok {
+		return func() {}
+	}
+	s, f, added := settingsOf(k.conf), &k.fetched, &fetchedCopy{fingerprint: sum, bytes: size}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.list = slices.DeleteFunc(f.list, func(c *fetchedCopy) bool { return c.isSent && !c.isIn(s.path(s.dumpName)) })
+	f.list = append(f.list, added)
+	return func() {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		added.isSent = true
+	}
+}
+
+// take removes and returns a copy that is in a file, or nil.
+func (f *fetchedCopies) take(path string) *fetchedCopy {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for i, c := range f.list {
+		if c.isIn(path) {
+			f.list = slices.Delete(f.list, i, i+1)
+			return c
 		}
 	}
+	return nil
 }
 
 // adoptFetchedDump records a fetched copy under the dump's name as a dump that a client has asked
 // for. It reports whether it has. It needs mu.
 func (k *Keeper) adoptFetchedDump(s settings) bool {
-	file, err := os.Open(s.path(s.dumpName))
-	if err != nil {
+	r, fetched := &k.record, k.fetched.take(s.path(s.dumpName))
+	if fetched == nil || slices.Contains(r.Own, fileVersion{s.dumpName, fetched.fingerprint}) { // a save may write the same bytes
 		return false
 	}
-	defer file.Close()
-	size := s.bytes(s.dumpName)
-	sum, _ := rdbFingerprint(file, size)
-	dump, r := fileVersion{s.dumpName, sum}, &k.record
-	if !k.fetched.has(sum) || slices.Contains(r.Own, dump) {
-		return false
-	}
+	dump, size := fileVersion{s.dumpName, fingerprint(s.path(s.dumpName))}, s.bytes(s.dumpName)
 	r.Own = slices.DeleteFunc(r.Own, func(f fileVersion) bool { return f.Name == dump.Name })
 	r.Own = append(r.Own, dump)
+	r.noteOverwritten(dump.Name)
 	r.forgetDump(dump.Name)
 	r.Dumps = append(r.Dumps, ownDump{fileVersion: dump, Bytes: size, RequestedBytes: size})
-	r.IsDumpFetched = true
+	r.IsDumpFetched, r.Outdated = true, fileStamps{}
 	_ = os.Remove(s.path(releaseMarker(dump.Name))) // it exists only after a full disk
 	return true
 }

@@ -9,51 +9,136 @@ import (
 	"time"
 )
 
-func (n *testNode) fetch(number int, overlaps bool) string {
-	text := fmt.Sprintf("by redis-cli --rdb\xffsum %04d", number)
-	n.NoteExport(strings.NewReader(text), int64(len(text)), overlaps)
+func (n *testNode) beginFetch(number int) (text string, onSent func()) {
+	text = fmt.Sprintf("REDIS0009\xfa\x0bredoubt-ver\xffsum %04d", number)
+	return text, n.NoteExport(strings.NewReader(text), int64(len(text)))
+}
+
+func (n *testNode) fetch(number int) string {
+	text, onSent := n.beginFetch(number)
+	onSent()
 	return text
 }
 
 func TestFetchedDumpCountsAsRequested(t *testing.T) {
 	for name, afterFetch := range map[string]func(*testNode){
-		"nothing":            func(*testNode) {},
-		"another fetch":      func(n *testNode) { n.saveIfDue(time.Now()); n.fetch(2, false) },
-		"a concurrent fetch": func(n *testNode) { n.fetch(2, true) },
-		"a crash":            func(n *testNode) { n.saveIfDue(time.Now()); n.start() },
+		"nothing":       func(*testNode) {},
+		"another fetch": func(n *testNode) { n.fetch(2) },
+		"a crash":       func(n *testNode) { n.saveIfDue(time.Now()); n.start() },
 	} {
 		t.Run("after "+name, func(t *testing.T) {
 			n := newNode(t, "")
 			n.start()
-			n.put("dump.rdb", n.fetch(1, false))
+			n.must(n.Save())
+			n.position.Revision++
+			n.must(n.Stop(StopNoSave))
+			n.start()
+			n.put("dump.rdb", n.fetch(1))
 			afterFetch(n)
 			n.must(n.Stop(StopSave))
 			n.start()
 			n.want("folders", len(n.glob(asidePrefix+"*")), 0)
 			n.Release(1)
-			n.want("the dump on a full disk", n.read("dump.rdb"), "revision 0")
+			n.want("the dump on a full disk", n.read("dump.rdb"), "revision 1")
 		})
 	}
 }
 
-func TestFetchedDumpWithTheEndOfALongerOneIsNotSetAside(t *testing.T) {
-	for padding := 1; padding <= 8; padding++ {
-		n := newNode(t, "")
-		n.start()
-		n.put("dump.rdb", n.fetch(1, false)+strings.Repeat("x", padding))
-		n.must(n.Stop(StopSave))
-		n.want("folders", len(n.glob(asidePrefix+"*")), 0)
+func TestCopyThatIsBeingSentOutlastsAnotherFetch(t *testing.T) {
+	n := newNode(t, "")
+	n.start()
+	text, onSent := n.beginFetch(1)
+	n.fetch(2)
+	n.put("dump.rdb", text)
+	onSent()
+	n.must(n.Stop(StopSave))
+	n.want("folders", len(n.glob(asidePrefix+"*")), 0)
+}
+
+// redis-cli leaves the end of a longer dump in place. From 9 bytes on, that has its old checksum.
+func TestFetchedDumpWithTheEndOfALongerOne(t *testing.T) {
+	for padding := 1; padding <= 20; padding++ {
+		for _, event := range []string{"a stop", "a crash and an import"} {
+			n := newNode(t, "--save --appendonly yes")
+			n.put("dump.rdb", seedText)
+			n.startWith(Import{Path: filepath.Join(n.root, "dump.rdb")})
+			n.dumpEnd = strings.Repeat("x", len(n.fetch(1))+padding-len("revision 0\xffchecksum")) + "\xffchecksum"
+			n.must(n.Stop(StopSave))
+			n.start()
+			old := n.read("dump.rdb")
+			text := n.fetch(2)
+			n.put("dump.rdb", text+old[len(text):])
+			n.saveIfDue(time.Now())
+			if event == "a stop" {
+				n.must(n.Stop(StopSave))
+				n.want("folders, with that of the seed", len(n.glob(asidePrefix+"*")), 1)
+				n.start()
+				n.Release(1)
+				n.want("folders on a full disk", len(n.glob(asidePrefix+"*")), 0)
+				n.want("the dump on a full disk", n.read("dump.rdb"), old)
+				continue
+			}
+			n.put(importMarker, "")
+			n.must(n.tryOpen())
+			n.want("the older AOF at the import", n.read(manifest), "missing")
+		}
 	}
 }
 
 func TestEarlierCopyIsARestoredBackup(t *testing.T) {
+	for _, flags := range []string{"", "--save --appendonly yes"} {
+		n := newNode(t, flags)
+		n.start()
+		backup := n.fetch(1)
+		n.fetch(2)
+		n.put("dump.rdb", backup)
+		n.saveIfDue(time.Now())
+		n.position.Revision++
+		n.must(n.Stop(StopDefault))
+		if flags == "" {
+			n.wantAside(backup)
+			continue
+		}
+		n.put(importMarker, "")
+		n.must(n.tryOpen())
+		n.want("the files of the import", n.read("dump.rdb")+", "+n.read(manifest), backup+", missing")
+	}
+}
+
+// A job fetches two copies each night, and then moves the first to the dump's name.
+func TestBackupsInPlaceOfTheDumpDoNotPileUp(t *testing.T) {
+	for _, next := range []string{"a save point", "SAVE"} {
+		n := newNode(t, "")
+		n.start()
+		var backup string
+		for night := range 4 {
+			backup = n.fetch(2 * night)
+			n.fetch(2*night + 1)
+			n.put("dump.rdb", backup)
+			n.position.Revision += 1e15 // so that the node's dump has a similar size
+			if next == "SAVE" {
+				n.must(n.Save())
+			} else {
+				n.saveIfDue(time.Now().Add(2 * time.Hour))
+			}
+			n.want("folders", len(n.glob(asidePrefix+"*")), 1)
+			n.wantAside(backup)
+		}
+		n.Release(1)
+		n.want("the last backup outlasts a full disk after "+next, len(n.glob(asidePrefix+"*")) == 1, next != "SAVE")
+	}
+}
+
+func TestChangedDumpOfRedisIsNeverDeleted(t *testing.T) {
 	n := newNode(t, "")
 	n.start()
-	backup := n.fetch(1, false)
-	n.fetch(2, false)
-	n.put("dump.rdb", backup)
-	n.must(n.Stop(StopSave))
-	n.wantAside(backup)
+	for _, text := range []string{"by Redis 1", "by Redis 2"} {
+		n.put("dump.rdb", text)
+		n.must(n.Save())
+	}
+	n.Release(1)
+	n.wantAside("by Redis 1")
+	n.wantAside("by Redis 2")
 }
 
 func TestRemovalOfAFetchedDumpEndsItsProtection(t *testing.T) {
@@ -62,7 +147,7 @@ func TestRemovalOfAFetchedDumpEndsItsProtection(t *testing.T) {
 	n.must(n.Stop(StopSave))
 	n.start()
 	n.Release(1)
-	n.put("dump.rdb", n.fetch(1, false))
+	n.put("dump.rdb", n.fetch(1))
 	n.saveIfDue(time.Now())
 	n.must(os.Remove(filepath.Join(n.root, "dump.rdb")))
 	n.must(n.Stop(StopSave))
@@ -81,7 +166,7 @@ func TestImportPrefersAFetchedDumpToAnOlderAOF(t *testing.T) {
 			n.start()
 			n.must(n.RewriteAOF())
 		}
-		n.put("dump.rdb", n.fetch(1, false))
+		n.put("dump.rdb", n.fetch(1))
 		n.saveIfDue(time.Now())
 		switch event {
 		case "a rewrite":

@@ -191,7 +191,7 @@ func (k *Keeper) saveIfDue(now time.Time) {
 	defer k.publishWarnings()
 	s := settingsOf(k.conf)
 	k.noteMissing(s)
-	k.releaseSeedsIfTight(s)
+	k.releaseObsoleteIfTight(s)
 	if k.node.IsDiskLow() {
 		_ = k.shareBase(s) // not all file systems have links
 	}
@@ -234,7 +234,8 @@ func (k *Keeper) save(s settings, by Trigger) error {
 	k.retry.update(k.lastErr, began, time.Now())
 	k.publishWarnings()
 	if k.lastErr == nil {
-		k.releaseSeedsIfTight(s)
+		k.releaseEarlierBackups()
+		k.releaseObsoleteIfTight(s)
 		k.log.Info("All data are saved", "file", s.describeTargets(), "took", time.Since(began))
 	}
 	return k.lastErr

@@ -36,7 +36,8 @@ type testNode struct {
 	isDiskLow bool // only one file fits
 	onExport  func() error
 	caveat    string
-	saveErr   error // of the last save point, as INFO shows it
+	dumpEnd   string // follows the revision
+	saveErr   error  // of the last save point, as INFO shows it
 }
 
 func newNode(t *testing.T, flags string) *testNode {
@@ -79,7 +80,7 @@ func (n *testNode) startWith(imported Import) {
 				return "", ErrNoSpace
 			}
 			for _, f := range files {
-				fmt.Fprint(f, "revision ", n.position.Revision)
+				fmt.Fprint(f, "revision ", n.position.Revision, n.dumpEnd)
 			}
 			if n.onExport != nil {
 				return "", n.onExport()
@@ -332,7 +333,7 @@ func TestFetchedCopyIsNotSetAside(t *testing.T) {
 	const fetched = "REDIS0010\xff12345678"
 	n := newNode(t, "")
 	n.start()
-	n.NoteExport(strings.NewReader(fetched), int64(len(fetched)), false)
+	n.NoteExport(strings.NewReader(fetched), int64(len(fetched)))
 	n.put("dump.rdb", fetched)
 	n.must(n.Save())
 	n.want("folders", len(n.glob(asidePrefix+"*")), 0)

@@ -55,8 +55,8 @@ func (k *Keeper) publishWarnings() {
 
 // seedAdvice names the copies of the seed that only the operator may delete.
 func (k *Keeper) seedAdvice(s settings) (list []string) {
-	for _, c := range k.record.SeedCopies {
-		if c.State != seedObsolete && datadir.Has(k.dir, c.Path) {
+	for _, c := range k.record.AsideDumps {
+		if c.Fingerprint == k.record.Seed && c.State != asideObsolete && datadir.Has(k.dir, c.Path) {
 			list = append(list, fmt.Sprintf("The folder %q has the dump from before this node's first save. Move it to your backups, "+
 				"so that a save has more space", s.path(filepath.Dir(c.Path))))
 		}
@@ -93,10 +93,7 @@ func DamageAdvice(set *conf.Set) string {
 	if !set.Bool("keep-redis-files") || !isSingleNode(set) {
 		return ""
 	}
-	var names []string
-	for _, f := range s.scan() {
-		names = append(names, f.Name)
-	}
+	names := namesOf(s.scan())
 	if len(names) == 0 {
 		return ""
 	}

@@ -36,8 +36,8 @@ type record struct {
 	// IsSeedSuperseded says that the dump has an earlier state of this node's data, as far as the
 	// node can tell.
 	IsSeedSuperseded bool `json:"seed_superseded"`
-	// SeedCopies lists where a releasable seed was set aside.
-	SeedCopies []seedCopy `json:"seed_copies"`
+	// AsideDumps has the oldest first.
+	AsideDumps []asideDump `json:"aside_dumps"`
 	// Dumps has one entry for each name, until somebody moves that dump away.
 	Dumps []ownDump `json:"dumps"`
 	// IsDumpFetched says that a client has fetched the dump after the last save, so that an import
@@ -132,7 +132,7 @@ func (r *record) isOnlyDumpTouched(s settings) bool {
 
 // isOwn reports whether a file may be deleted.
 func (k *Keeper) isOwn(f fileVersion) bool {
-	return f.Fingerprint == emptyFile || slices.Contains(k.record.Own, f) || k.fetched.has(f.Fingerprint)
+	return f.Fingerprint == emptyFile || slices.Contains(k.record.Own, f)
 }
 
 // changedAmong returns the names of the files that may have data which this node has not seen.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
 )
@@ -16,22 +17,22 @@ import (
 // files that it has written without a client's request. Its own files have all data, and save
 // points stopped long before the disk was full.
 //
-// It also deletes its first dump, which it has set aside, once that is obsolete: see dumps.go.
+// It also deletes dumps that it has set aside, once they are obsolete: see dumps.go.
 //
 // The manifest of the AOF stays. Redis then refuses to start, instead of starting empty.
 
 const releaseWarning = "Redis' files were deleted, because the disk was full. This node's own data are complete, but a backup job or " +
-	"Redis would find none. Add disk space, and run SAVE"
+	"Redis would find none, or old ones. Add disk space, and run SAVE"
 
 // releasableFiles is a copy of what Release needs, so that a write never waits for a save.
 type releasableFiles struct {
 	mu       sync.Mutex // after Keeper.mu
 	settings settings
 	own      []fileVersion
-	seed     string   // see record.Seed
-	seeds    []string // the obsolete copies of the seed
-	dumps    []string // the automatic dumps
-	names    []string // the files that Release may delete
+	obsolete []fileVersion // the dumps that are set aside and obsolete
+	seeds    []asideDump   // see record.seedsInPlace
+	dumps    []string      // the automatic dumps
+	names    []string      // the files that Release may delete
 }
 
 // OnGroupOpened lets Release act before Start, since a member may need the space to catch up.
@@ -57,32 +58,47 @@ func (k *Keeper) Release(bytesMin int64) int64 {
 	if before < bytesMin {
 		return 0
 	}
-	k.release(r.names)
+	k.release(slices.Clone(r.names), "because its disk space is needed")
 	return before - r.bytes(r.names)
 }
 
-// releaseSeedsIfTight deletes the obsolete copies of the seed if no copy of the dump would fit. A
+// releaseObsoleteIfTight deletes the obsolete dumps if no copy of the current one would fit. A
 // backup job may fill the disk with one faster than the periodic check notices.
-func (k *Keeper) releaseSeedsIfTight(s settings) {
+func (k *Keeper) releaseObsoleteIfTight(s settings) {
 	r := &k.releasable
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.bytes(r.seeds) == 0 || k.node.SpareBytes() >= s.bytes(s.dumpName) {
+	names := namesOf(r.obsolete)
+	if r.bytes(names) == 0 || k.node.SpareBytes() >= s.bytes(s.dumpName) {
 		return
 	}
-	k.release(slices.DeleteFunc(slices.Clone(r.seeds), r.isNeededByOthers))
+	k.release(slices.DeleteFunc(names, r.isNeededByOthers), "because its disk space is needed")
+}
+
+// releaseEarlierBackups deletes the obsolete dumps other than the seed and the last that was set
+// aside. Otherwise a job that moves a backup to the dump's name would add one each night. It needs
+// mu.
+func (k *Keeper) releaseEarlierBackups() {
+	r, aside := &k.releasable, k.record.AsideDumps
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, f := range r.obsolete {
+		if f.Fingerprint != k.record.Seed && f.Name != aside[len(aside)-1].Path && !r.isNeededByOthers(f.Name) {
+			k.release([]string{f.Name}, "because a later one has replaced it")
+		}
+	}
 }
 
 // release needs releasable.mu.
-func (k *Keeper) release(names []string) {
+func (k *Keeper) release(names []string, reason string) {
 	r := &k.releasable
 	for _, name := range names {
-		path, isSeed := r.settings.path(name), slices.Contains(r.seeds, name)
+		path, isAside := r.settings.path(name), slices.Contains(namesOf(r.obsolete), name)
 		if r.remove(name) == nil {
-			k.log.Warn("Deleted a copy of the data, because its disk space is needed", "file", path)
-			k.wasReleased.CompareAndSwap(false, !isSeed)
+			k.log.Warn("Deleted a copy of the data, "+reason, "file", path)
+			k.wasReleased.CompareAndSwap(false, !isAside)
 		}
-		if isSeed {
+		if isAside {
 			_ = os.Remove(filepath.Dir(path)) // fails if the folder has other files
 		}
 	}
@@ -94,8 +110,34 @@ func (r *releasableFiles) remove(name string) error {
 		if os.WriteFile(marker, nil, 0o600) != nil {
 			defer os.WriteFile(marker, nil, 0o600) // the deletion makes space for it
 		}
+		if r.returnSeed(name) {
+			return nil
+		}
 	}
 	return os.Remove(r.settings.path(name))
+}
+
+// returnSeed reports whether it has replaced a dump by the seed: see seedReturnPeriod.
+func (r *releasableFiles) returnSeed(name string) bool {
+	for _, seed := range r.seeds {
+		path := r.settings.path(seed.Path)
+		if !seed.isInPlaceOf(name) || time.Since(seed.Since) > seedReturnPeriod || fingerprint(path) != seed.Fingerprint {
+			continue
+		}
+		if os.Rename(path, r.settings.path(name)) == nil {
+			_ = os.Remove(filepath.Dir(path)) // fails if the folder has other files
+			r.names = slices.DeleteFunc(r.names, func(other string) bool { return other == name })
+			return true
+		}
+	}
+	return false
+}
+
+func namesOf(files []fileVersion) (names []string) {
+	for _, f := range files {
+		names = append(names, f.Name)
+	}
+	return names
 }
 
 // releaseMarker returns the name of an empty file, which says that Release has deleted a dump, and
@@ -160,8 +202,8 @@ func (r *releasableFiles) bytes(names []string) (sum int64) {
 // parts of the AOF count as one file, since Redis may have added commands to the node's base.
 func (r *releasableFiles) isNeededByOthers(name string) bool {
 	s := r.settings
-	if slices.Contains(r.seeds, name) {
-		return fingerprint(s.path(name)) != r.seed
+	if slices.Contains(namesOf(r.obsolete), name) {
+		return !slices.Contains(r.obsolete, fileVersion{name, fingerprint(s.path(name))})
 	}
 	s.writesDump = slices.Contains(r.dumps, name)
 	s.writesAOF = !s.writesDump
@@ -178,10 +220,11 @@ func (r *releasableFiles) isNeededByOthers(name string) bool {
 // noteMissing notices files that other programs have removed or replaced. It needs mu.
 func (k *Keeper) noteMissing(s settings) {
 	k.record.noteMissing(s)
+	wasReturned := k.record.noteReturnedSeeds(k.dir)
 	wasReplaced := k.record.noteReplacedDump(s)
 	wasMoved := k.record.noteMovedDumps(k.dir)
 	wasFetched := k.adoptFetchedDump(s)
-	if wasReplaced || wasMoved || wasFetched {
+	if wasReturned || wasReplaced || wasMoved || wasFetched {
 		_ = k.record.write(k.dir) // the next save or stop writes it again
 		k.allowRelease(s)
 	}
@@ -195,8 +238,8 @@ func (k *Keeper) owesDump(s settings) bool {
 
 // allowRelease needs mu.
 func (k *Keeper) allowRelease(s settings) {
-	dumps, seeds := k.record.automaticDumpNames(), k.record.obsoleteSeedPaths()
-	names := slices.Concat(dumps, seeds)
+	dumps, obsolete := k.record.automaticDumpNames(), k.record.obsoleteDumps()
+	names := slices.Concat(dumps, namesOf(obsolete))
 	for _, f := range k.record.Own {
 		// Without appendonly, only the existence of a single file makes the node write an AOF.
 		isSingleAOF := f.Name == s.aofName && k.conf.Bool("appendonly")
@@ -210,7 +253,7 @@ func (k *Keeper) allowRelease(s settings) {
 	defer r.mu.Unlock()
 	r.settings = s
 	r.own = slices.Clone(k.record.Own)
-	r.seed, r.seeds, r.dumps = k.record.Seed, seeds, dumps
+	r.obsolete, r.seeds, r.dumps = obsolete, k.record.seedsInPlace(), dumps
 	r.names = slices.Compact(names)
 }
 

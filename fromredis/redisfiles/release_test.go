@@ -107,7 +107,8 @@ func TestImportedDumpIsReleasedOnlyIfItIsRedundant(t *testing.T) {
 			n.put(aside, "by a user")
 		}
 		n.Release(1)
-		n.want(fmt.Sprintf("deleted with %q", obstacle), n.read(aside) == "missing", obstacle == "")
+		isDeleted := n.read(aside) == "missing" && n.read("dump.rdb") != "by Redis"
+		n.want(fmt.Sprintf("deleted with %q", obstacle), isDeleted, obstacle == "")
 	}
 }
 
@@ -129,7 +130,11 @@ func TestUnreadDumpIsReleasedOnlyAfterAClientHasReplacedIt(t *testing.T) {
 				wantDumps := func(after string, count int) {
 					t.Helper()
 					n.Release(1)
-					n.want("dumps that are set aside after "+after, len(n.glob(asidePrefix+"*/dump.rdb")), count)
+					copies := len(n.glob(asidePrefix + "*/dump.rdb"))
+					if n.read("dump.rdb") == "by Redis" {
+						copies++
+					}
+					n.want("copies of Redis' dump after "+after, copies, count)
 					n.want("AOFs that are set aside after "+after, len(n.glob(asidePrefix+"*/appendonly.aof")), 1)
 				}
 				n.startWith(imported)

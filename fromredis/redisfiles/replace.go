@@ -78,7 +78,6 @@ func (k *Keeper) writeFiles(s settings, by Trigger) error {
 		return err
 	}
 	k.noteMissing(s)
-	k.notePaddedDump(s)
 	k.releasable.forbid()
 	defer k.allowRelease(s)
 	old := s.scan()
@@ -232,8 +231,8 @@ func (k *Keeper) setAside(s settings, old []fileVersion) error {
 			return fmt.Errorf("cannot set %q aside: %w", s.path(f.Name), err)
 		}
 	}
-	if k.record.IsSeedReleasable && slices.Contains(files, fileVersion{s.dumpName, k.record.Seed}) {
-		k.record.noteSeedCopy(filepath.Join(folder, s.dumpName))
+	if files[0].Name == s.dumpName {
+		k.record.noteAside(s, files[0], folder)
 	}
 	if len(k.changedAmong(files)) > 0 {
 		k.record.UnservedIn = folder

@@ -130,6 +130,27 @@ func TestAutomaticDumpLeavesSpaceForAJobsCopy(t *testing.T) {
 	}
 }
 
+// The disk fills before the job's first run after an upgrade, and has space for only one dump.
+func TestJobThatRemovesTheDumpFirstFreesItsSpace(t *testing.T) {
+	c := newCache(t, 1, 1)
+	c.subject = c.addNode()
+	c.subject.Args = strings.Fields("--free-space-reserve 32mb --ballast-size 0 --maxmemory 0")
+	c.subject.MustStart(t)
+	c.connect(c.subject)
+	c.write(40)
+	c.do(c.subject, "SAVE")
+	c.subject.Args = append(c.subject.Args, "--keep-redis-files", "yes")
+	for range 2 {
+		c.must(c.subject.Stop(waitMax))
+		c.subject.MustStart(t)
+	}
+	c.do(c.subject, "RAFT", "SNAPSHOT") // or the job would free the space of the log
+	c.occupy("other", 20<<20)
+	process.Await(t, "the dump is deleted", func() bool { return countInLog(c.subject, "Deleted a copy") > 0 })
+	c.must(os.Remove(filepath.Join(c.subject.Dir, "dump.rdb")))
+	c.do(c.subject, "SAVE")
+}
+
 func TestSmallDiskGetsASmallReserveUnlessOneIsSet(t *testing.T) {
 	c := newCache(t, 1, 1)
 	c.megabytes = 106 // a disk of 1 GB
