@@ -18,10 +18,10 @@ import (
 // keep-redis-files too: see asideState. The same holds for a backup that Redoubt has written, and
 // that somebody has put in place of the dump.
 
-// seedReturnPeriod is how long a full disk moves the seed back to its name. A job that runs
+// returnPeriod is how long a full disk moves such a dump back to its name. A job that runs
 // `rm -f dump.rdb; SAVE` needs that, or it would free nothing. But a job that only copies the dump
 // then gets old data instead of an error. So it ends when a weekly job would have run.
-const seedReturnPeriod = 8 * 24 * time.Hour
+const returnPeriod = 8 * 24 * time.Hour
 
 // ownDump describes the last dump that the node has written under one name.
 type ownDump struct {
@@ -41,6 +41,9 @@ type asideDump struct {
 	Fingerprint string     `json:"fingerprint"`
 	Since       time.Time  `json:"since"`
 	State       asideState `json:"state"`
+	// IsFresh says that the file was written after the save before. It is then a job's new dump, or
+	// a copy of a backup, but not an old backup that somebody has moved here.
+	IsFresh bool `json:"fresh"`
 }
 
 // asideState says where a dump would be without keep-redis-files.
@@ -84,23 +87,28 @@ func (r *record) noteAside(s settings, dump fileVersion, folder string) {
 	}
 	path := filepath.Join(folder, dump.Name)
 	r.AsideDumps = slices.DeleteFunc(r.AsideDumps, func(d asideDump) bool { return d.Path == path || !datadir.Has(s.dir, d.Path) })
-	r.AsideDumps = append(r.AsideDumps, asideDump{path, dump.Fingerprint, time.Now(), asideInPlace})
+	isFresh := dump.Fingerprint != r.Seed && s.stamp(dump.Name).WriteNanos > r.SavedAt.UnixNano()
+	r.AsideDumps = append(r.AsideDumps, asideDump{path, dump.Fingerprint, time.Now(), asideInPlace, isFresh})
 }
 
-// noteReturnedSeeds reports whether Release has moved the seed back. It then counts as unchanged.
-func (r *record) noteReturnedSeeds(dir string) (wasReturned bool) {
-	for _, d := range r.seedsInPlace() {
-		seed := fileVersion{filepath.Base(d.Path), d.Fingerprint}
-		wasReleased := r.dumpNamed(seed.Name).Name != "" && datadir.Has(dir, releaseMarker(seed.Name))
-		if !wasReleased || datadir.Has(dir, d.Path) || fingerprint(filepath.Join(dir, seed.Name)) != seed.Fingerprint {
+// noteReturnedDumps reports whether Release has moved a dump back. The seed then counts as
+// unchanged again.
+func (r *record) noteReturnedDumps(dir string) (wasReturned bool) {
+	s := settings{dir: dir}
+	for _, d := range r.dumpsInPlace() {
+		dump := fileVersion{filepath.Base(d.Path), d.Fingerprint}
+		wasReleased := r.dumpNamed(dump.Name).Name != "" && datadir.Has(dir, releaseMarker(dump.Name))
+		if !wasReleased || datadir.Has(dir, d.Path) || fingerprint(s.path(dump.Name)) != dump.Fingerprint {
 			continue
 		}
-		r.forgetDump(seed.Name)
-		r.Inherited = append(r.Inherited, seed)
-		if r.SavedDump == seed.Name {
+		r.forgetDump(dump.Name)
+		r.Returned, wasReturned = s.stamp(dump.Name), true
+		if dump.Fingerprint == r.Seed {
+			r.Inherited = append(r.Inherited, dump)
+		}
+		if r.SavedDump == dump.Name {
 			r.SavedDump = ""
 		}
-		wasReturned = true
 	}
 	return wasReturned
 }
@@ -195,7 +203,6 @@ func (r *record) automaticDumpNames() (names []string) {
 	return names
 }
 
-// obsoleteDumps returns the oldest first.
 func (r *record) obsoleteDumps() (dumps []fileVersion) {
 	for _, d := range r.AsideDumps {
 		if d.State == asideObsolete && filepath.IsLocal(d.Path) {
@@ -205,11 +212,11 @@ func (r *record) obsoleteDumps() (dumps []fileVersion) {
 	return dumps
 }
 
-func (r *record) seedsInPlace() (seeds []asideDump) {
+func (r *record) dumpsInPlace() (dumps []asideDump) {
 	for _, d := range r.AsideDumps {
-		if d.State == asideInPlace && d.Fingerprint == r.Seed && filepath.IsLocal(d.Path) {
-			seeds = append(seeds, d)
+		if d.State == asideInPlace && filepath.IsLocal(d.Path) {
+			dumps = append(dumps, d)
 		}
 	}
-	return seeds
+	return dumps
 }

@@ -219,37 +219,55 @@ func TestMoveOfAFarSmallerDumpReleasesOnlyASupersededSeed(t *testing.T) {
 	}
 }
 
-func TestFullDiskMovesTheSeedBackOnlyInTheFirstWeek(t *testing.T) {
-	for days, want := range map[time.Duration]string{0: seedText, 7: seedText, 9: "missing"} {
+func TestFullDiskMovesADumpBackOnlyInTheFirstWeek(t *testing.T) {
+	for _, days := range []time.Duration{0, 7, 9} {
 		for _, event := range []string{"a check", "a crash", "a stop"} {
-			n := newNode(t, "")
-			n.put("dump.rdb", seedText)
-			n.startWith(Import{Path: filepath.Join(n.root, "dump.rdb")})
-			n.must(n.Stop(StopSave))
-			n.start()
-			n.record.AsideDumps[0].Since = time.Now().Add(-days * 24 * time.Hour)
-			n.allowRelease(settingsOf(n.conf))
-			n.want("freed bytes", n.Release(1), int64(len("revision 0")))
-			n.want("bytes that are still to free", n.ReleasableBytes(), int64(0))
-			n.onExport = func() error { return ErrNoSpace }
-			if event == "a stop" {
-				n.want("the error of the last save", n.Stop(StopDefault), ErrNoSpace)
+			for _, flags := range []string{"", "--save"} {
+				for _, text := range []string{seedText, "a backup\xfa\x0bredoubt-ver"} {
+					t.Run(fmt.Sprintf("%q, %d days, %s %s", text, days, event, flags), func(t *testing.T) {
+						checkMoveBack(newNode(t, flags), text, days*24*time.Hour, event)
+					})
+				}
 			}
-			if event != "a check" {
-				n.start()
-			}
-			n.saveIfDue(time.Now().Add(time.Minute))
-			n.want("the dump", n.read("dump.rdb"), want)
-			n.want("warns", n.warns("not current"), true)
-			n.want("takes the seed for a restore", n.warns("does not serve"), false)
-
-			n.onExport = nil
-			n.saveIfDue(time.Now().Add(time.Hour))
-			n.want("the dump once there is space", n.read("dump.rdb"), "revision 0")
-			n.want("warnings", len(n.Warnings()), 0)
-			n.wantAside(seedText)
 		}
 	}
+}
+
+func checkMoveBack(n *testNode, text string, age time.Duration, event string) {
+	if text == seedText {
+		n.put("dump.rdb", text)
+		n.startWith(Import{Path: filepath.Join(n.root, "dump.rdb")})
+	} else {
+		n.start()
+		n.put("dump.rdb", text)
+	}
+	n.must(n.Stop(StopSave))
+	n.start()
+	n.record.AsideDumps[0].Since = time.Now().Add(-age)
+	n.allowRelease(settingsOf(n.conf))
+	n.want("freed bytes", n.Release(1), int64(len("revision 0")))
+	n.want("bytes that are still to free", n.ReleasableBytes(), int64(0))
+	n.onExport = func() error { return ErrNoSpace }
+	if event == "a stop" {
+		n.want("the error of the last save", n.Stop(StopDefault), ErrNoSpace)
+	}
+	if event != "a check" {
+		n.start()
+	}
+	n.saveIfDue(time.Now())
+	if age < 8*24*time.Hour {
+		n.want("the dump", n.read("dump.rdb"), text)
+	} else {
+		n.want("the dump", n.read("dump.rdb"), "missing")
+	}
+	n.want("warns", n.warns("were deleted"), true)
+	n.want("takes the seed for a restore", text == seedText && n.warns("does not serve"), false)
+
+	n.onExport = nil
+	n.saveIfDue(n.retry.notBefore)
+	n.want("the dump once there is space", n.read("dump.rdb"), "revision 0")
+	n.want("still warns", n.warns("were deleted"), false)
+	n.wantAside(text)
 }
 
 func TestSeedThatTheOperatorMovesBackCountsAsChanged(t *testing.T) {

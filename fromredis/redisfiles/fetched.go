@@ -5,30 +5,34 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"time"
 )
 
 // This file accepts the copy that a client fetches with SYNC as the node's own work. Otherwise each
 // `redis-cli --rdb dump.rdb` in the data directory would leave a file that is set aside.
 //
-// A copy counts only if it arrives under the dump's name before a later fetch. After that it may be
-// a restored backup.
+// A copy counts only if it arrives under the dump's name at once, and before a later fetch.
+// Otherwise it may be a restored backup, which a save must not overwrite.
+
+const arrivalDelayMax = 10 * time.Second
 
 // fetchedCopy is a copy that a client may yet store as the dump.
 type fetchedCopy struct {
 	fingerprint string
 	bytes       int64
-	isSent      bool // guarded by fetchedCopies.mu
+	sentAt      time.Time // zero until then; guarded by fetchedCopies.mu
 }
 
-// isIn allows bytes after the copy, since redis-cli does not truncate a longer file.
-func (c *fetchedCopy) isIn(path string) bool {
-	file, err := os.Open(path)
+// hasArrived allows bytes after the copy, since redis-cli does not truncate a longer file.
+func (c *fetchedCopy) hasArrived(s settings) bool {
+	file, err := os.Open(s.path(s.dumpName))
 	if err != nil {
 		return false
 	}
 	defer file.Close()
 	sum, _ := rdbFingerprint(file, c.bytes)
-	return sum == c.fingerprint
+	arrivedAt := time.Unix(0, s.changeNanos(s.dumpName))
+	return sum == c.fingerprint && (c.sentAt.IsZero() || arrivedAt.Sub(c.sentAt) < arrivalDelayMax)
 }
 
 type fetchedCopies struct {
@@ -46,21 +50,21 @@ func (k *Keeper) NoteExport(file io.ReaderAt, size int64) (onSent func()) {
 	s, f, added := settingsOf(k.conf), &k.fetched, &fetchedCopy{fingerprint: sum, bytes: size}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.list = slices.DeleteFunc(f.list, func(c *fetchedCopy) bool { return c.isSent && !c.isIn(s.path(s.dumpName)) })
+	f.list = slices.DeleteFunc(f.list, func(c *fetchedCopy) bool { return !c.sentAt.IsZero() && !c.hasArrived(s) })
 	f.list = append(f.list, added)
 	return func() {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		added.isSent = true
+		added.sentAt = time.Now()
 	}
 }
 
-// take removes and returns a copy that is in a file, or nil.
-func (f *fetchedCopies) take(path string) *fetchedCopy {
+// take removes and returns a copy that has arrived, or nil.
+func (f *fetchedCopies) take(s settings) *fetchedCopy {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for i, c := range f.list {
-		if c.isIn(path) {
+		if c.hasArrived(s) {
 			f.list = slices.Delete(f.list, i, i+1)
 			return c
 		}
@@ -71,7 +75,7 @@ func (f *fetchedCopies) take(path string) *fetchedCopy {
 // adoptFetchedDump records a fetched copy under the dump's name as a dump that a client has asked
 // for. It reports whether it has. It needs mu.
 func (k *Keeper) adoptFetchedDump(s settings) bool {
-	r, fetched := &k.record, k.fetched.take(s.path(s.dumpName))
+	r, fetched := &k.record, k.fetched.take(s)
 	if fetched == nil || slices.Contains(r.Own, fileVersion{s.dumpName, fetched.fingerprint}) { // a save may write the same bytes
 		return false
 	}

@@ -115,7 +115,8 @@ func TestBackupsInPlaceOfTheDumpDoNotPileUp(t *testing.T) {
 			backup = n.fetch(2 * night)
 			n.fetch(2*night + 1)
 			n.put("dump.rdb", backup)
-			n.position.Revision += 1e15 // so that the node's dump has a similar size
+			n.must(os.Chtimes(filepath.Join(n.root, "dump.rdb"), time.Time{}, time.Now())) // the kernel's clock may lag
+			n.position.Revision += 1e15                                                    // so that the node's dump has a similar size
 			if next == "SAVE" {
 				n.must(n.Save())
 			} else {
@@ -125,8 +126,36 @@ func TestBackupsInPlaceOfTheDumpDoNotPileUp(t *testing.T) {
 			n.wantAside(backup)
 		}
 		n.Release(1)
-		n.want("the last backup outlasts a full disk after "+next, len(n.glob(asidePrefix+"*")) == 1, next != "SAVE")
+		n.want("folders on a full disk", len(n.glob(asidePrefix+"*")), 0)
+		n.want("the last backup is the dump after "+next, n.read("dump.rdb") == backup, next != "SAVE")
 	}
+}
+
+func TestLatestCopyIsARestoredBackupAfterAWhile(t *testing.T) {
+	n := newNode(t, "")
+	n.start()
+	backup := n.fetch(1)
+	n.fetched.list[0].sentAt = time.Now().Add(-time.Minute)
+	n.put("dump.rdb", backup)
+	n.must(n.Stop(StopSave))
+	n.wantAside(backup)
+}
+
+// An operator moves each backup to the dump's name, and then what is there back to the archive.
+func TestOldBackupsStayWhileThereIsSpace(t *testing.T) {
+	n := newNode(t, "")
+	n.start()
+	backups := []string{n.fetch(1), n.fetch(2)}
+	n.fetch(3)
+	for _, backup := range backups {
+		n.put("dump.rdb", backup)
+		n.must(os.Chtimes(filepath.Join(n.root, "dump.rdb"), time.Time{}, time.Now().Add(-time.Hour)))
+		n.position.Revision += 1e15
+		n.saveIfDue(time.Now().Add(2 * time.Hour))
+		n.must(os.Rename(filepath.Join(n.root, "dump.rdb"), filepath.Join(n.root, "archive")))
+	}
+	n.wantAside(backups[0])
+	n.wantAside(backups[1])
 }
 
 func TestChangedDumpOfRedisIsNeverDeleted(t *testing.T) {

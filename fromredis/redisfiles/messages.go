@@ -48,17 +48,17 @@ func (k *Keeper) publishWarnings() {
 		list = append(list, "Redis' files are not current, because the last save has failed: "+k.lastErr.Error())
 	}
 	if errors.Is(k.lastErr, ErrNoSpace) {
-		list = append(list, k.seedAdvice(s)...)
+		list = append(list, k.asideAdvice(s)...)
 	}
 	k.warnings.Store(&list)
 }
 
-// seedAdvice names the copies of the seed that only the operator may delete.
-func (k *Keeper) seedAdvice(s settings) (list []string) {
-	for _, c := range k.record.AsideDumps {
-		if c.Fingerprint == k.record.Seed && c.State != asideObsolete && datadir.Has(k.dir, c.Path) {
-			list = append(list, fmt.Sprintf("The folder %q has the dump from before this node's first save. Move it to your backups, "+
-				"so that a save has more space", s.path(filepath.Dir(c.Path))))
+// asideAdvice names the dumps that only the operator may delete.
+func (k *Keeper) asideAdvice(s settings) (list []string) {
+	for _, d := range k.record.AsideDumps {
+		if d.State != asideObsolete && datadir.Has(k.dir, d.Path) {
+			list = append(list, fmt.Sprintf("The folder %q has an earlier dump. Move it to your backups, so that a save has more space",
+				s.path(filepath.Dir(d.Path))))
 		}
 	}
 	return list

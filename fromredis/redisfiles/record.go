@@ -38,6 +38,8 @@ type record struct {
 	IsSeedSuperseded bool `json:"seed_superseded"`
 	// AsideDumps has the oldest first.
 	AsideDumps []asideDump `json:"aside_dumps"`
+	// Returned identifies the last of them that a full disk has moved back.
+	Returned fileStamp `json:"returned"`
 	// Dumps has one entry for each name, until somebody moves that dump away.
 	Dumps []ownDump `json:"dumps"`
 	// IsDumpFetched says that a client has fetched the dump after the last save, so that an import

@@ -30,7 +30,7 @@ type releasableFiles struct {
 	settings settings
 	own      []fileVersion
 	obsolete []fileVersion // the dumps that are set aside and obsolete
-	seeds    []asideDump   // see record.seedsInPlace
+	inPlace  []asideDump   // those that would still have their names
 	dumps    []string      // the automatic dumps
 	names    []string      // the files that Release may delete
 }
@@ -75,16 +75,15 @@ func (k *Keeper) releaseObsoleteIfTight(s settings) {
 	k.release(slices.DeleteFunc(names, r.isNeededByOthers), "because its disk space is needed")
 }
 
-// releaseEarlierBackups deletes the obsolete dumps other than the seed and the last that was set
-// aside. Otherwise a job that moves a backup to the dump's name would add one each night. It needs
-// mu.
+// releaseEarlierBackups deletes the fresh obsolete dumps, except the last that was set aside.
+// Otherwise a job that moves a backup to the dump's name would add one each night. It needs mu.
 func (k *Keeper) releaseEarlierBackups() {
 	r, aside := &k.releasable, k.record.AsideDumps
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, f := range r.obsolete {
-		if f.Fingerprint != k.record.Seed && f.Name != aside[len(aside)-1].Path && !r.isNeededByOthers(f.Name) {
-			k.release([]string{f.Name}, "because a later one has replaced it")
+	for i, d := range aside {
+		if d.IsFresh && i < len(aside)-1 && slices.Contains(namesOf(r.obsolete), d.Path) && !r.isNeededByOthers(d.Path) {
+			k.release([]string{d.Path}, "because a later one has replaced it")
 		}
 	}
 }
@@ -110,18 +109,18 @@ func (r *releasableFiles) remove(name string) error {
 		if os.WriteFile(marker, nil, 0o600) != nil {
 			defer os.WriteFile(marker, nil, 0o600) // the deletion makes space for it
 		}
-		if r.returnSeed(name) {
+		if r.moveBack(name) {
 			return nil
 		}
 	}
 	return os.Remove(r.settings.path(name))
 }
 
-// returnSeed reports whether it has replaced a dump by the seed: see seedReturnPeriod.
-func (r *releasableFiles) returnSeed(name string) bool {
-	for _, seed := range r.seeds {
-		path := r.settings.path(seed.Path)
-		if !seed.isInPlaceOf(name) || time.Since(seed.Since) > seedReturnPeriod || fingerprint(path) != seed.Fingerprint {
+// moveBack reports whether it has replaced a dump by the one that is set aside: see returnPeriod.
+func (r *releasableFiles) moveBack(name string) bool {
+	for _, d := range r.inPlace {
+		path := r.settings.path(d.Path)
+		if !d.isInPlaceOf(name) || time.Since(d.Since) > returnPeriod || fingerprint(path) != d.Fingerprint {
 			continue
 		}
 		if os.Rename(path, r.settings.path(name)) == nil {
@@ -220,7 +219,7 @@ func (r *releasableFiles) isNeededByOthers(name string) bool {
 // noteMissing notices files that other programs have removed or replaced. It needs mu.
 func (k *Keeper) noteMissing(s settings) {
 	k.record.noteMissing(s)
-	wasReturned := k.record.noteReturnedSeeds(k.dir)
+	wasReturned := k.record.noteReturnedDumps(k.dir)
 	wasReplaced := k.record.noteReplacedDump(s)
 	wasMoved := k.record.noteMovedDumps(k.dir)
 	wasFetched := k.adoptFetchedDump(s)
@@ -233,7 +232,13 @@ func (k *Keeper) noteMissing(s settings) {
 // owesDump reports whether Release has deleted the dump. The node then writes it again, even if no
 // save point is due. It needs mu.
 func (k *Keeper) owesDump(s settings) bool {
-	return k.record.dumpNamed(s.dumpName).Name != "" && !datadir.Has(k.dir, s.dumpName) && datadir.Has(k.dir, releaseMarker(s.dumpName))
+	switch {
+	case !datadir.Has(k.dir, releaseMarker(s.dumpName)):
+		return false
+	case datadir.Has(k.dir, s.dumpName):
+		return s.stamp(s.dumpName) == k.record.Returned
+	}
+	return k.record.dumpNamed(s.dumpName).Name != ""
 }
 
 // allowRelease needs mu.
@@ -253,7 +258,7 @@ func (k *Keeper) allowRelease(s settings) {
 	defer r.mu.Unlock()
 	r.settings = s
 	r.own = slices.Clone(k.record.Own)
-	r.obsolete, r.seeds, r.dumps = obsolete, k.record.seedsInPlace(), dumps
+	r.obsolete, r.inPlace, r.dumps = obsolete, k.record.dumpsInPlace(), dumps
 	r.names = slices.Compact(names)
 }
 

@@ -37,7 +37,7 @@ func (k *Keeper) open() error {
 	s := settingsOf(k.conf).withDump()
 	var recordName string
 	k.record, recordName = readRecord(k.dir)
-	k.record.noteReturnedSeeds(k.dir)
+	k.record.noteReturnedDumps(k.dir)
 	refuses := recordName == stoppedRecord && k.isSingle && k.hasNewContent(s)
 	// A restore of the latest dump shows only in its stamp. Without an AOF, a copy of the whole
 	// volume looks the same, which is why that is no reason to refuse.
