@@ -41,9 +41,6 @@ type asideDump struct {
 	Fingerprint string     `json:"fingerprint"`
 	Since       time.Time  `json:"since"`
 	State       asideState `json:"state"`
-	// IsFresh says that the file was written after the save before. It is then a job's new dump, or
-	// a copy of a backup, but not an old backup that somebody has moved here.
-	IsFresh bool `json:"fresh"`
 }
 
 // asideState says where a dump would be without keep-redis-files.
@@ -75,7 +72,7 @@ func (r *record) noteSeed(s settings, imported Import, isUpgrade bool) {
 	}
 }
 
-// noteAside is called when a save has linked a dump into a folder.
+// noteAside is called when a save sets a dump aside.
 func (r *record) noteAside(s settings, dump fileVersion, folder string) {
 	r.forgetDump(dump.Name) // no client has asked for its successor
 	mayDelete := r.IsSeedReleasable
@@ -87,8 +84,7 @@ func (r *record) noteAside(s settings, dump fileVersion, folder string) {
 	}
 	path := filepath.Join(folder, dump.Name)
 	r.AsideDumps = slices.DeleteFunc(r.AsideDumps, func(d asideDump) bool { return d.Path == path || !datadir.Has(s.dir, d.Path) })
-	isFresh := dump.Fingerprint != r.Seed && s.stamp(dump.Name).WriteNanos > r.SavedAt.UnixNano()
-	r.AsideDumps = append(r.AsideDumps, asideDump{path, dump.Fingerprint, time.Now(), asideInPlace, isFresh})
+	r.AsideDumps = append(r.AsideDumps, asideDump{path, dump.Fingerprint, time.Now(), asideInPlace})
 }
 
 // noteReturnedDumps reports whether Release has moved a dump back. The seed then counts as
@@ -177,6 +173,11 @@ func (r *record) noteReplacedDump(s settings) bool {
 	found := fileVersion{dump.Name, fingerprint(s.path(dump.Name))}
 	if found == dump.fileVersion || found.Fingerprint == unreadableFile || slices.Contains(r.Own, found) {
 		return false
+	}
+	for i, d := range r.AsideDumps {
+		if d.isInPlaceOf(dump.Name) && d.Fingerprint != r.Seed { // a job's last backup, whatever its size
+			r.AsideDumps[i].State = asideObsolete
+		}
 	}
 	r.noteMoved(s.dir, dump)
 	return true

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // This file accepts the copy that a client fetches with SYNC as the node's own work. Otherwise each
@@ -31,7 +33,11 @@ func (c *fetchedCopy) hasArrived(s settings) bool {
 	}
 	defer file.Close()
 	sum, _ := rdbFingerprint(file, c.bytes)
-	arrivedAt := time.Unix(0, s.changeNanos(s.dumpName))
+	var stat unix.Stat_t
+	if unix.Stat(file.Name(), &stat) != nil {
+		return false
+	}
+	arrivedAt := time.Unix(stat.Ctim.Unix())
 	return sum == c.fingerprint && (c.sentAt.IsZero() || arrivedAt.Sub(c.sentAt) < arrivalDelayMax)
 }
 

@@ -105,7 +105,8 @@ func TestEarlierCopyIsARestoredBackup(t *testing.T) {
 	}
 }
 
-// A job fetches two copies each night, and then moves the first to the dump's name.
+// A job fetches two copies each night, and moves the first to the dump's name after a save point.
+// The backups are far larger than the node's dumps, as after FLUSHALL.
 func TestBackupsInPlaceOfTheDumpDoNotPileUp(t *testing.T) {
 	for _, next := range []string{"a save point", "SAVE"} {
 		n := newNode(t, "")
@@ -114,9 +115,12 @@ func TestBackupsInPlaceOfTheDumpDoNotPileUp(t *testing.T) {
 		for night := range 4 {
 			backup = n.fetch(2 * night)
 			n.fetch(2*night + 1)
-			n.put("dump.rdb", backup)
-			n.must(os.Chtimes(filepath.Join(n.root, "dump.rdb"), time.Time{}, time.Now())) // the kernel's clock may lag
-			n.position.Revision += 1e15                                                    // so that the node's dump has a similar size
+			n.put("backup", backup)
+			n.must(os.Chtimes(filepath.Join(n.root, "backup"), time.Time{}, time.Now())) // the kernel's clock may lag
+			n.position.Revision++
+			n.saveIfDue(time.Now().Add(2 * time.Hour))
+			n.must(os.Rename(filepath.Join(n.root, "backup"), filepath.Join(n.root, "dump.rdb")))
+			n.position.Revision++
 			if next == "SAVE" {
 				n.must(n.Save())
 			} else {
@@ -132,13 +136,16 @@ func TestBackupsInPlaceOfTheDumpDoNotPileUp(t *testing.T) {
 }
 
 func TestLatestCopyIsARestoredBackupAfterAWhile(t *testing.T) {
-	n := newNode(t, "")
-	n.start()
-	backup := n.fetch(1)
-	n.fetched.list[0].sentAt = time.Now().Add(-time.Minute)
-	n.put("dump.rdb", backup)
-	n.must(n.Stop(StopSave))
-	n.wantAside(backup)
+	for _, restore := range []func(from, to string) error{os.Rename, os.Link} {
+		n := newNode(t, "")
+		n.start()
+		backup := n.fetch(1)
+		n.fetched.list[0].sentAt = time.Now().Add(-time.Minute)
+		n.put("backup", backup)
+		n.must(restore(filepath.Join(n.root, "backup"), filepath.Join(n.root, "dump.rdb")))
+		n.must(n.Stop(StopSave))
+		n.wantAside(backup)
+	}
 }
 
 // An operator moves each backup to the dump's name, and then what is there back to the archive.

@@ -5,7 +5,7 @@
 // Two rules protect the user's data:
 //
 //   - A save deletes only files that this node has written for its present group. It sets all other
-//     files aside: see replace.go. For a full disk, see release.go.
+//     files aside: see aside.go. For a full disk, see release.go.
 //   - A node that has data imports nothing unless the operator asks for it: see startup.go.
 //
 // Keeper.Start starts one goroutine, for which Keeper.Stop waits.
@@ -86,7 +86,8 @@ type Keeper struct {
 	wasReleased  atomic.Bool // since the last complete save
 	hasAOFFailed atomic.Bool // its last save has failed
 
-	afterStep func() error // lets tests fail or crash after each change of the directory
+	afterStep func() error                // lets tests fail or crash after each change of the directory
+	link      func(from, to string) error // os.Link, except in tests
 
 	mu        sync.Mutex // held during a save; guards the following fields
 	isStarted bool
@@ -221,6 +222,9 @@ func (k *Keeper) save(s settings, by Trigger) error {
 	began := time.Now()
 	k.noteMissing(s)
 	k.lastErr = k.writeFiles(s, by)
+	if errors.Is(k.lastErr, ErrNoSpace) && k.releaseObsolete() {
+		k.lastErr = k.writeFiles(s, by)
+	}
 	if errors.Is(k.lastErr, ErrNoSpace) && s.writesDump && s.writesAOF && s.aofRoot() == s.aofDir {
 		s.sharesBase = true
 		k.lastErr = k.shareBase(s)

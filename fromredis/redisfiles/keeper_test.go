@@ -199,7 +199,8 @@ func TestFailedSaveChangesNothing(t *testing.T) {
 		"a full copy begins":     func(n *testNode) error { n.isLoading = true; return nil },
 		"an import is asked for": func(n *testNode) error { n.put(importMarker, ""); return nil },
 		"nothing can be set aside": func(n *testNode) error {
-			n.must(n.setAside(settingsOf(n.conf), settingsOf(n.conf).scan()))
+			_, err := n.setAside(settingsOf(n.conf), settingsOf(n.conf).scan())
+			n.must(err)
 			dump := n.glob("*/dump.rdb")[0]
 			n.must(os.Remove(filepath.Join(n.root, dump)))
 			n.put(dump, "another")

@@ -63,26 +63,39 @@ func (k *Keeper) Release(bytesMin int64) int64 {
 }
 
 // releaseObsoleteIfTight deletes the obsolete dumps if no copy of the current one would fit. A
-// backup job may fill the disk with one faster than the periodic check notices.
+// backup job may fill the disk with one faster than the periodic check notices. It needs mu.
 func (k *Keeper) releaseObsoleteIfTight(s settings) {
+	if s.bytes(namesOf(k.record.obsoleteDumps())...) > 0 && k.node.SpareBytes() < s.bytes(s.dumpName) {
+		k.releaseObsolete()
+	}
+}
+
+// releaseObsolete reports whether it has freed any space.
+func (k *Keeper) releaseObsolete() bool {
 	r := &k.releasable
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	names := namesOf(r.obsolete)
-	if r.bytes(names) == 0 || k.node.SpareBytes() >= s.bytes(s.dumpName) {
-		return
+	if r.bytes(names) == 0 { // before any file is read
+		return false
 	}
-	k.release(slices.DeleteFunc(names, r.isNeededByOthers), "because its disk space is needed")
+	names = slices.DeleteFunc(names, r.isNeededByOthers)
+	before := r.bytes(names)
+	k.release(names, "because its disk space is needed")
+	return r.bytes(names) < before
 }
 
-// releaseEarlierBackups deletes the fresh obsolete dumps, except the last that was set aside.
-// Otherwise a job that moves a backup to the dump's name would add one each night. It needs mu.
+// releaseEarlierBackups deletes an obsolete dump other than the seed, if a dump that was written
+// after it had been set aside has taken its place. Otherwise a job that moves its backup to the
+// dump's name would add one each night. An operator who tries old backups loses none. It needs mu.
 func (k *Keeper) releaseEarlierBackups() {
 	r, aside := &k.releasable, k.record.AsideDumps
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i, d := range aside {
-		if d.IsFresh && i < len(aside)-1 && slices.Contains(namesOf(r.obsolete), d.Path) && !r.isNeededByOthers(d.Path) {
+		isLater := func(next asideDump) bool { return r.settings.stamp(next.Path).WriteNanos > d.Since.UnixNano() }
+		isObsolete := d.Fingerprint != k.record.Seed && slices.Contains(namesOf(r.obsolete), d.Path)
+		if isObsolete && slices.ContainsFunc(aside[i+1:], isLater) && !r.isNeededByOthers(d.Path) {
 			k.release([]string{d.Path}, "because a later one has replaced it")
 		}
 	}

@@ -1,10 +1,7 @@
 package redisfiles
 
 import (
-	"crypto/sha256"
-	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,17 +14,14 @@ import (
 // A save has these steps. After a crash between any two, Redis finds complete files, old or new.
 //
 //  1. Write the new files under temporary names.
-//  2. Link the old files into a folder, unless this node has written them.
+//  2. Link the old files into a folder, unless this node has written them: see aside.go.
 //  3. Add the new files to the record.
 //  4. Rename them. The manifest is the last, and makes Redis read the new parts of the AOF.
 //  5. Remove the old parts, and take them off the record.
 //
 // The AOF has an RDB file as its base, and no commands.
 
-const (
-	tempPattern = "redis-files-*.unfinished"
-	asidePrefix = "redis-files-"
-)
+const tempPattern = "redis-files-*.unfinished"
 
 // newFile is a file that a save writes.
 type newFile struct {
@@ -81,12 +75,21 @@ func (k *Keeper) writeFiles(s settings, by Trigger) error {
 	k.releasable.forbid()
 	defer k.allowRelease(s)
 	old := s.scan()
+	var dumpTarget string
 	steps := []func() error{
-		func() error { return k.setAside(s, old) },
+		func() (err error) {
+			dumpTarget, err = k.setAside(s, old)
+			return err
+		},
 		func() error { return k.recordNew(s, files) },
 	}
 	for _, f := range files {
-		steps = append(steps, func() error { return rename(f.temp.Name(), s.path(f.name)) })
+		steps = append(steps, func() error {
+			if f.name == s.dumpName && dumpTarget != "" {
+				return moveAsideAndRename(f.temp.Name(), s.path(f.name), dumpTarget)
+			}
+			return rename(f.temp.Name(), s.path(f.name))
+		})
 	}
 	for _, f := range old {
 		if !slices.ContainsFunc(files, func(n *newFile) bool { return n.name == f.Name }) {
@@ -214,65 +217,6 @@ func tempNames(dir, aofDir string) (names []string) {
 		}
 	}
 	return names
-}
-
-// setAside preserves the dump and the whole AOF, unless this node has written them. The folder is
-// named after their contents, so a save that keeps failing does not fill the disk with copies.
-func (k *Keeper) setAside(s settings, old []fileVersion) error {
-	files := slices.DeleteFunc(slices.Clone(old), func(f fileVersion) bool {
-		return !slices.ContainsFunc(old, func(o fileVersion) bool { return s.isSameKind(o.Name, f.Name) && !k.isOwn(o) })
-	})
-	if len(files) == 0 {
-		return nil
-	}
-	folder := fmt.Sprintf("%s%.4x", asidePrefix, sha256.Sum256(fmt.Append(nil, files)))
-	for _, f := range files {
-		if err := preserve(s, f, folder); err != nil {
-			return fmt.Errorf("cannot set %q aside: %w", s.path(f.Name), err)
-		}
-	}
-	if files[0].Name == s.dumpName {
-		k.record.noteAside(s, files[0], folder)
-	}
-	if len(k.changedAmong(files)) > 0 {
-		k.record.UnservedIn = folder
-	} else if k.record.HasSkipped {
-		k.record.SkippedIn, k.record.HasSkipped = folder, false
-	}
-	k.log.Info("Redis' earlier files are set aside. Delete them when you no longer need them", "folder", s.path(folder))
-	return errors.Join(datadir.Sync(s.path(folder)), datadir.Sync(s.dir))
-}
-
-// preserve links a file into a folder. It copies the file where links do not work.
-func preserve(s settings, f fileVersion, folder string) error {
-	source, err := os.Open(s.path(f.Name))
-	if err != nil {
-		return err
-	}
-	defer source.Close()
-	target := filepath.Join(s.dir, folder, f.Name)
-	if err := os.MkdirAll(filepath.Dir(target), 0o700); err != nil {
-		return err
-	}
-	if resolved, err := filepath.EvalSymlinks(source.Name()); err == nil {
-		_ = os.Link(resolved, target)
-	}
-	if fingerprint(target) == f.Fingerprint && f.Fingerprint != unreadableFile {
-		return datadir.Sync(filepath.Dir(target))
-	}
-	if datadir.Has(s.path(folder), f.Name) {
-		return fmt.Errorf("%q has another content; move it away", target)
-	}
-	temp, err := os.CreateTemp(s.dir, tempPattern)
-	if err != nil {
-		return err
-	}
-	defer os.Remove(temp.Name())
-	_, err = io.Copy(temp, source)
-	if err := errors.Join(err, temp.Sync(), temp.Close()); err != nil {
-		return err
-	}
-	return rename(temp.Name(), target)
 }
 
 // recordNew also drops the files that failed saves have recorded, and never renamed.

@@ -29,7 +29,7 @@ func Open(set *conf.Set, log *slog.Logger) (*Keeper, error) {
 	if !set.Bool("keep-redis-files") {
 		return nil, renameRecord(dir, stoppedRecord, runningRecord) // SAVE is going to bypass the record
 	}
-	k := &Keeper{conf: set, log: log, dir: dir, isSingle: isSingleNode(set), stop: make(chan struct{})}
+	k := &Keeper{conf: set, log: log, dir: dir, isSingle: isSingleNode(set), stop: make(chan struct{}), link: os.Link}
 	return k, k.open()
 }
 

@@ -1,0 +1,129 @@
+package redisfiles
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/redoubt-db/redoubt/internal/datadir"
+)
+
+// This file preserves the files that a save replaces, unless the node has written them.
+
+const asidePrefix = "redis-files-"
+
+// setAside preserves the dump and the whole AOF. The folder is named after their contents, so a
+// save that keeps failing does not fill the disk with copies.
+//
+// Linux refuses a link to the file of another user, such as a backup job. A copy of the dump might
+// not fit, so the caller must then move it to dumpTarget.
+func (k *Keeper) setAside(s settings, old []fileVersion) (dumpTarget string, err error) {
+	files := slices.DeleteFunc(slices.Clone(old), func(f fileVersion) bool {
+		isForeign := func(o fileVersion) bool { return s.isSameKind(o.Name, f.Name) && !k.isOwn(o) }
+		return !slices.ContainsFunc(old, isForeign) || s.overwritesUnreadable(f)
+	})
+	if len(files) == 0 {
+		return "", nil
+	}
+	folder := fmt.Sprintf("%s%.4x", asidePrefix, sha256.Sum256(fmt.Append(nil, files)))
+	for _, f := range files {
+		source, target := s.path(f.Name), filepath.Join(s.dir, folder, f.Name)
+		isLinked, err := k.linkAside(source, target, f.Fingerprint)
+		switch {
+		case err != nil || isLinked:
+		case f.Name == s.dumpName && isRegular(source):
+			dumpTarget = target
+		default:
+			err = k.copyAside(s, f.Name, target)
+		}
+		if err != nil {
+			return "", fmt.Errorf("cannot set %q aside: %w", source, err)
+		}
+	}
+	if files[0].Name == s.dumpName {
+		k.record.noteAside(s, files[0], folder)
+	}
+	if len(k.changedAmong(files)) > 0 {
+		k.record.UnservedIn = folder
+	} else if k.record.HasSkipped {
+		k.record.SkippedIn, k.record.HasSkipped = folder, false
+	}
+	k.log.Info("Redis' earlier files are set aside. Delete them when you no longer need them", "folder", s.path(folder))
+	return dumpTarget, errors.Join(datadir.Sync(s.path(folder)), datadir.Sync(s.dir))
+}
+
+// overwritesUnreadable reports whether SAVE or BGSAVE replaces a dump that the node may not read,
+// as without keep-redis-files. The node could never tell when to delete it from a folder.
+func (s settings) overwritesUnreadable(f fileVersion) bool {
+	if f.Name != s.dumpName || !s.isDumpRequested || f.Fingerprint != unreadableFile {
+		return false
+	}
+	file, err := os.Open(s.path(f.Name))
+	if err == nil {
+		file.Close()
+	}
+	return errors.Is(err, os.ErrPermission)
+}
+
+func isRegular(path string) bool {
+	info, err := os.Lstat(path)
+	return err == nil && info.Mode().IsRegular()
+}
+
+// linkAside reports whether the target has the content of the source now. Otherwise it is missing.
+func (k *Keeper) linkAside(source, target, sum string) (isLinked bool, err error) {
+	file, err := os.Open(source)
+	if err != nil {
+		return false, err
+	}
+	defer file.Close()
+	if err := os.MkdirAll(filepath.Dir(target), 0o700); err != nil {
+		return false, err
+	}
+	if resolved, err := filepath.EvalSymlinks(source); err == nil {
+		_ = k.link(resolved, target)
+	}
+	if fingerprint(target) == sum && sum != unreadableFile {
+		return true, datadir.Sync(filepath.Dir(target))
+	}
+	if datadir.Has(filepath.Split(target)) {
+		return false, fmt.Errorf("%q has another content; move it away", target)
+	}
+	return false, nil
+}
+
+func (k *Keeper) copyAside(s settings, name, target string) error {
+	if s.bytes(name) > max(0, k.node.SpareBytes()) {
+		return ErrNoSpace
+	}
+	source, err := os.Open(s.path(name))
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	temp, err := os.CreateTemp(s.dir, tempPattern)
+	if err != nil {
+		return err
+	}
+	defer os.Remove(temp.Name())
+	_, err = io.Copy(temp, source)
+	if err := errors.Join(err, temp.Sync(), temp.Close()); err != nil {
+		return err
+	}
+	return rename(temp.Name(), target)
+}
+
+// moveAsideAndRename leaves the name without a file only between two system calls.
+func moveAsideAndRename(temp, path, target string) error {
+	if err := os.Rename(path, target); err != nil {
+		return err
+	}
+	if err := os.Rename(temp, path); err != nil {
+		return errors.Join(err, rename(target, path))
+	}
+	return errors.Join(datadir.Sync(filepath.Dir(target)), datadir.Sync(filepath.Dir(path)))
+}
