@@ -59,10 +59,11 @@ func (k *Keeper) setAside(s settings, old []fileVersion) (dumpTarget string, err
 // overwritesUnreadable reports whether SAVE or BGSAVE replaces a dump that the node may not read,
 // as without keep-redis-files. The node could never tell when to delete it from a folder.
 func (s settings) overwritesUnreadable(f fileVersion) bool {
-	if f.Name != s.dumpName || !s.isDumpRequested || f.Fingerprint != unreadableFile {
-		return false
-	}
-	file, err := os.Open(s.path(f.Name))
+	return f.Name == s.dumpName && s.isDumpRequested && isForbidden(s.path(f.Name))
+}
+
+func isForbidden(path string) bool {
+	file, err := os.Open(path)
 	if err == nil {
 		file.Close()
 	}
@@ -84,8 +85,12 @@ func (k *Keeper) linkAside(source, target, sum string) (isLinked bool, err error
 	if err := os.MkdirAll(filepath.Dir(target), 0o700); err != nil {
 		return false, err
 	}
-	if resolved, err := filepath.EvalSymlinks(source); err == nil {
-		_ = k.link(resolved, target)
+	resolved, err := filepath.EvalSymlinks(source)
+	if err == nil {
+		resolved, err = filepath.Abs(resolved)
+	}
+	if err == nil && k.link(resolved, target) != nil && !isRegular(source) {
+		_ = os.Symlink(resolved, target) // a save replaces only the symbolic link
 	}
 	if fingerprint(target) == sum && sum != unreadableFile {
 		return true, datadir.Sync(filepath.Dir(target))

@@ -70,6 +70,31 @@ func TestOnlyAClientOverwritesAnUnreadableDump(t *testing.T) {
 	n.want("the dump", n.read("dump.rdb"), "revision 0")
 }
 
+func TestUnreadableDumpReplacesTheSeed(t *testing.T) {
+	n := newNode(t, "")
+	heedPermissions(t, n)
+	n.put("dump.rdb", seedText)
+	n.startWith(Import{Path: filepath.Join(n.root, "dump.rdb")})
+	n.must(n.Stop(StopSave))
+	n.start()
+	n.put("dump.rdb", "by root")
+	n.must(os.Chmod(filepath.Join(n.root, "dump.rdb"), 0))
+	n.saveIfDue(time.Now())
+	n.want("freed bytes", n.Release(1), int64(len(seedText)))
+}
+
+func TestDumpOnAnotherVolumeIsSetAsideWithoutACopy(t *testing.T) {
+	n := newNode(t, "")
+	n.start()
+	n.put("volume/dump", "elsewhere")
+	n.must(os.Symlink("volume/dump", filepath.Join(n.root, "dump.rdb")))
+	n.link = refuseLinks
+	n.node.SpareBytes = func() int64 { return 0 }
+	n.must(n.Save())
+	n.wantAside("elsewhere")
+	n.want("the target of the link", n.read("volume/dump"), "elsewhere")
+}
+
 func TestObsoleteDumpMakesNoSavePointFail(t *testing.T) {
 	n := newNode(t, "")
 	n.put("dump.rdb", seedText)

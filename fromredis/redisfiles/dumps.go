@@ -171,11 +171,12 @@ func (r *record) noteReplacedDump(s settings) bool {
 		return false
 	}
 	found := fileVersion{dump.Name, fingerprint(s.path(dump.Name))}
-	if found == dump.fileVersion || found.Fingerprint == unreadableFile || slices.Contains(r.Own, found) {
+	isUnknown := found.Fingerprint == unreadableFile && !isForbidden(s.path(dump.Name))
+	if found == dump.fileVersion || isUnknown || slices.Contains(r.Own, found) {
 		return false
 	}
 	for i, d := range r.AsideDumps {
-		if d.isInPlaceOf(dump.Name) && d.Fingerprint != r.Seed { // a job's last backup, whatever its size
+		if d.isInPlaceOf(dump.Name) && d.Fingerprint != r.Seed { // a full disk may delete it, whatever its size
 			r.AsideDumps[i].State = asideObsolete
 		}
 	}

@@ -165,6 +165,24 @@ func TestOldBackupsStayWhileThereIsSpace(t *testing.T) {
 	n.wantAside(backups[1])
 }
 
+// The node cannot tell whether a job has moved the dump away just before it put its own there.
+func TestFarLargerBackupIsDeletedOnlyOnAFullDisk(t *testing.T) {
+	n := newNode(t, "")
+	n.start()
+	large := n.fetch(1) + strings.Repeat("before FLUSHALL", 10)
+	small := n.fetch(2)
+	n.fetch(3)
+	for _, backup := range []string{large, small} {
+		n.put("dump.rdb", backup)
+		n.must(os.Chtimes(filepath.Join(n.root, "dump.rdb"), time.Time{}, time.Now())) // the kernel's clock may lag
+		n.position.Revision++
+		n.saveIfDue(time.Now().Add(2 * time.Hour))
+	}
+	n.wantAside(large)
+	n.Release(1)
+	n.want("folders on a full disk", len(n.glob(asidePrefix+"*")), 0)
+}
+
 func TestChangedDumpOfRedisIsNeverDeleted(t *testing.T) {
 	n := newNode(t, "")
 	n.start()

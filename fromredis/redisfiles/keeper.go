@@ -238,7 +238,7 @@ func (k *Keeper) save(s settings, by Trigger) error {
 	k.retry.update(k.lastErr, began, time.Now())
 	k.publishWarnings()
 	if k.lastErr == nil {
-		k.releaseEarlierBackups()
+		k.releaseEarlierBackups(s)
 		k.releaseObsoleteIfTight(s)
 		k.log.Info("All data are saved", "file", s.describeTargets(), "took", time.Since(began))
 	}

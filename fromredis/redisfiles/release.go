@@ -85,17 +85,19 @@ func (k *Keeper) releaseObsolete() bool {
 	return r.bytes(names) < before
 }
 
-// releaseEarlierBackups deletes an obsolete dump other than the seed, if a dump that was written
+// releaseEarlierBackups deletes an obsolete dump other than the seed, once a file that was written
 // after it had been set aside has taken its place. Otherwise a job that moves its backup to the
-// dump's name would add one each night. An operator who tries old backups loses none. It needs mu.
-func (k *Keeper) releaseEarlierBackups() {
+// dump's name would add one each night. A far smaller file is no substitute. It needs mu.
+func (k *Keeper) releaseEarlierBackups(s settings) {
 	r, aside := &k.releasable, k.record.AsideDumps
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i, d := range aside {
-		isLater := func(next asideDump) bool { return r.settings.stamp(next.Path).WriteNanos > d.Since.UnixNano() }
+		isSubstitute := func(next asideDump) bool {
+			return s.stamp(next.Path).WriteNanos > d.Since.UnixNano() && 2*s.bytes(next.Path) >= s.bytes(d.Path)
+		}
 		isObsolete := d.Fingerprint != k.record.Seed && slices.Contains(namesOf(r.obsolete), d.Path)
-		if isObsolete && slices.ContainsFunc(aside[i+1:], isLater) && !r.isNeededByOthers(d.Path) {
+		if isObsolete && slices.ContainsFunc(aside[i+1:], isSubstitute) && !r.isNeededByOthers(d.Path) {
 			k.release([]string{d.Path}, "because a later one has replaced it")
 		}
 	}
