@@ -35,7 +35,7 @@ func (k *Keeper) setAside(s settings, old []fileVersion) (dumpTarget string, err
 		isLinked, err := k.linkAside(source, target, f.Fingerprint)
 		switch {
 		case err != nil || isLinked:
-		case f.Name == s.dumpName && isRegular(source):
+		case f.Name == s.dumpName && !isSymlink(source):
 			dumpTarget = target
 		default:
 			err = k.copyAside(s, f.Name, target)
@@ -70,9 +70,9 @@ func isForbidden(path string) bool {
 	return errors.Is(err, os.ErrPermission)
 }
 
-func isRegular(path string) bool {
+func isSymlink(path string) bool {
 	info, err := os.Lstat(path)
-	return err == nil && info.Mode().IsRegular()
+	return err == nil && info.Mode()&os.ModeSymlink != 0
 }
 
 // linkAside reports whether the target has the content of the source now. Otherwise it is missing.
@@ -85,12 +85,11 @@ func (k *Keeper) linkAside(source, target, sum string) (isLinked bool, err error
 	if err := os.MkdirAll(filepath.Dir(target), 0o700); err != nil {
 		return false, err
 	}
-	resolved, err := filepath.EvalSymlinks(source)
-	if err == nil {
-		resolved, err = filepath.Abs(resolved)
+	if isSymlink(target) { // see copyAside; it may lead to other content by now
+		_ = os.Remove(target)
 	}
-	if err == nil && k.link(resolved, target) != nil && !isRegular(source) {
-		_ = os.Symlink(resolved, target) // a save replaces only the symbolic link
+	if resolved, err := filepath.EvalSymlinks(source); err == nil {
+		_ = k.link(resolved, target)
 	}
 	if fingerprint(target) == sum && sum != unreadableFile {
 		return true, datadir.Sync(filepath.Dir(target))
@@ -101,9 +100,14 @@ func (k *Keeper) linkAside(source, target, sum string) (isLinked bool, err error
 	return false, nil
 }
 
+// copyAside makes a symbolic link if the file is one, and no copy fits. A save replaces only the
+// link, and not the file to which it leads.
 func (k *Keeper) copyAside(s settings, name, target string) error {
 	if s.bytes(name) > max(0, k.node.SpareBytes()) {
-		return ErrNoSpace
+		if !isSymlink(s.path(name)) {
+			return ErrNoSpace
+		}
+		return copySymlink(s.path(name), target)
 	}
 	source, err := os.Open(s.path(name))
 	if err != nil {
@@ -120,6 +124,17 @@ func (k *Keeper) copyAside(s settings, name, target string) error {
 		return err
 	}
 	return rename(temp.Name(), target)
+}
+
+func copySymlink(source, target string) error {
+	resolved, err := filepath.EvalSymlinks(source)
+	if err == nil {
+		resolved, err = filepath.Abs(resolved)
+	}
+	if err == nil {
+		err = os.Symlink(resolved, target)
+	}
+	return errors.Join(err, datadir.Sync(filepath.Dir(target)))
 }
 
 // moveAsideAndRename leaves the name without a file only between two system calls.

@@ -70,29 +70,47 @@ func TestOnlyAClientOverwritesAnUnreadableDump(t *testing.T) {
 	n.want("the dump", n.read("dump.rdb"), "revision 0")
 }
 
-func TestUnreadableDumpReplacesTheSeed(t *testing.T) {
-	n := newNode(t, "")
-	heedPermissions(t, n)
-	n.put("dump.rdb", seedText)
-	n.startWith(Import{Path: filepath.Join(n.root, "dump.rdb")})
-	n.must(n.Stop(StopSave))
-	n.start()
-	n.put("dump.rdb", "by root")
-	n.must(os.Chmod(filepath.Join(n.root, "dump.rdb"), 0))
-	n.saveIfDue(time.Now())
-	n.want("freed bytes", n.Release(1), int64(len(seedText)))
+func TestUnreadableDumpReplacesTheSeedOnlyIfItIsAnotherFile(t *testing.T) {
+	for isAnother, want := range map[bool]string{true: "by root", false: seedText} {
+		t.Run(want, func(t *testing.T) {
+			n := newNode(t, "")
+			heedPermissions(t, n)
+			dump := filepath.Join(n.root, "dump.rdb")
+			n.put("dump.rdb", seedText)
+			n.startWith(Import{Path: dump})
+			n.must(n.Stop(StopSave))
+			n.start()
+			if isAnother {
+				n.put("new.rdb", "by root")
+				n.must(os.Rename(filepath.Join(n.root, "new.rdb"), dump))
+			}
+			n.must(os.Chmod(dump, 0))
+			n.saveIfDue(time.Now())
+			n.must(os.Chmod(dump, 0o600))
+			n.Release(1)
+			n.want("the dump on a full disk", n.read("dump.rdb"), want)
+			n.want("folders", len(n.glob(asidePrefix+"*")), 0)
+		})
+	}
 }
 
-func TestDumpOnAnotherVolumeIsSetAsideWithoutACopy(t *testing.T) {
-	n := newNode(t, "")
-	n.start()
-	n.put("volume/dump", "elsewhere")
-	n.must(os.Symlink("volume/dump", filepath.Join(n.root, "dump.rdb")))
-	n.link = refuseLinks
-	n.node.SpareBytes = func() int64 { return 0 }
-	n.must(n.Save())
-	n.wantAside("elsewhere")
-	n.want("the target of the link", n.read("volume/dump"), "elsewhere")
+// The same backup is restored twice, while the file to which the first link leads has changed.
+func TestDumpOnAnotherVolumeIsCopiedOnlyIfItFits(t *testing.T) {
+	for spareBytes, want := range map[int64]string{0: "a later backup", 1000: "a backup"} {
+		n := newNode(t, "")
+		n.start()
+		n.put("volume/dump", "a backup")
+		n.must(os.Symlink("volume/dump", filepath.Join(n.root, "dump.rdb")))
+		n.link = refuseLinks
+		n.node.SpareBytes = func() int64 { return spareBytes }
+		n.must(n.Save())
+		n.wantAside("a backup")
+		n.put("volume/dump", "a later backup")
+		n.wantAside(want)
+		n.put("dump.rdb", "a backup")
+		n.must(n.Save())
+		n.wantAside("a backup")
+	}
 }
 
 func TestObsoleteDumpMakesNoSavePointFail(t *testing.T) {

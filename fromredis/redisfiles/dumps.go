@@ -26,8 +26,9 @@ const returnPeriod = 8 * 24 * time.Hour
 // ownDump describes the last dump that the node has written under one name.
 type ownDump struct {
 	fileVersion
-	Bytes          int64 `json:"bytes"`
-	RequestedBytes int64 `json:"requested_bytes"` // of the last SAVE or BGSAVE under that name
+	Stamp          fileStamp `json:"stamp"`
+	Bytes          int64     `json:"bytes"`
+	RequestedBytes int64     `json:"requested_bytes"` // of the last SAVE or BGSAVE under that name
 }
 
 // isAutomatic is false for the successors of a client's dump too, until the data have doubled: the
@@ -126,7 +127,7 @@ func (r *record) noteDump(s settings) {
 		return
 	}
 	dump := ownDump{fileVersion: fileVersion{s.dumpName, fingerprint(s.path(s.dumpName))}, Bytes: info.Size(),
-		RequestedBytes: r.dumpNamed(s.dumpName).RequestedBytes}
+		RequestedBytes: r.dumpNamed(s.dumpName).RequestedBytes, Stamp: s.stamp(s.dumpName)}
 	if s.isDumpRequested {
 		dump.RequestedBytes = dump.Bytes
 		r.noteOverwritten(dump.Name)
@@ -171,8 +172,10 @@ func (r *record) noteReplacedDump(s settings) bool {
 		return false
 	}
 	found := fileVersion{dump.Name, fingerprint(s.path(dump.Name))}
-	isUnknown := found.Fingerprint == unreadableFile && !isForbidden(s.path(dump.Name))
-	if found == dump.fileVersion || isUnknown || slices.Contains(r.Own, found) {
+	if found.Fingerprint == unreadableFile && (!isForbidden(s.path(dump.Name)) || s.stamp(dump.Name) == dump.Stamp) {
+		return false // it is missing, or may only have got another owner
+	}
+	if found == dump.fileVersion || slices.Contains(r.Own, found) {
 		return false
 	}
 	for i, d := range r.AsideDumps {

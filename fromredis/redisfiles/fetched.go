@@ -90,7 +90,7 @@ func (k *Keeper) adoptFetchedDump(s settings) bool {
 	r.Own = append(r.Own, dump)
 	r.noteOverwritten(dump.Name)
 	r.forgetDump(dump.Name)
-	r.Dumps = append(r.Dumps, ownDump{fileVersion: dump, Bytes: size, RequestedBytes: size})
+	r.Dumps = append(r.Dumps, ownDump{fileVersion: dump, Stamp: s.stamp(dump.Name), Bytes: size, RequestedBytes: size})
 	r.IsDumpFetched, r.Outdated = true, fileStamps{}
 	_ = os.Remove(s.path(releaseMarker(dump.Name))) // it exists only after a full disk
 	return true
