@@ -22,6 +22,15 @@ func (c *cache) writtenBytes() (written int64) {
 	return written
 }
 
+// awaitBallast precedes occupy. A young node could otherwise create its ballast just after occupy
+// has measured the free space.
+func (c *cache) awaitBallast() {
+	process.Await(c, "the ballast exists", func() bool {
+		info, err := os.Stat(filepath.Join(c.subject.Dir, "ballast"))
+		return err == nil && info.Size() > 0
+	})
+}
+
 // In each case, the request fits on the disk only without the dump that the last stop has written.
 func TestAutomaticDumpRefusesNoRequest(t *testing.T) {
 	const reserveBytes = 256 << 20
@@ -36,6 +45,7 @@ func TestAutomaticDumpRefusesNoRequest(t *testing.T) {
 			c.do(c.subject, "SETRANGE", "zeros", "60000000", "x") // the dump is much smaller than the data
 			c.must(c.subject.Stop(waitMax))
 			c.subject.MustStart(t)
+			c.awaitBallast()
 			c.occupy("other", freeBytes)
 			if request != "SAVE" {
 				process.Await(t, "the dump is deleted", func() bool { return countInLog(c.subject, "were deleted") > 0 })
@@ -181,6 +191,7 @@ func TestAutomaticDumpCostsNoHistoryOnASmallDisk(t *testing.T) {
 	hasVersion := func(age int64) bool {
 		return !strings.Contains(c.client.Ask(t, "AT", fmt.Sprint(lastRevision-age), "STRLEN", "95").Text, "COMPACTED")
 	}
+	c.awaitBallast()
 	c.occupy("other", usualReserveBytes-32<<20)
 	c.do(c.subject, "CONFIG", "SET", "history-max-changes", "75") // the step that applies this limit applies all
 	process.Await(t, "history is compacted", func() bool { return !hasVersion(79) })
@@ -202,6 +213,7 @@ func TestSaveThatCannotFitDeletesNoDump(t *testing.T) {
 	c.subject.MustStart(t)
 	c.connect(c.subject)
 	c.write(64)
+	c.awaitBallast()
 	c.occupy("other", 256<<20+24<<20)
 	_, err := wire.MustDial(t, c.subject.Addr()).Do("SAVE")
 	if err != nil && countInLog(c.subject, "Deleted a copy") > 0 {
