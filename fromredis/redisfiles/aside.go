@@ -35,7 +35,7 @@ func (k *Keeper) setAside(s settings, old []fileVersion) (dumpTarget string, err
 		isLinked, err := k.linkAside(source, target, f.Fingerprint)
 		switch {
 		case err != nil || isLinked:
-		case f.Name == s.dumpName && !isSymlink(source):
+		case f.Name == s.dumpName:
 			dumpTarget = target
 		default:
 			err = k.copyAside(s, f.Name, target)
@@ -85,11 +85,13 @@ func (k *Keeper) linkAside(source, target, sum string) (isLinked bool, err error
 	if err := os.MkdirAll(filepath.Dir(target), 0o700); err != nil {
 		return false, err
 	}
-	if isSymlink(target) { // see copyAside; it may lead to other content by now
+	if isSymlink(target) { // it may lead to other content by now
 		_ = os.Remove(target)
 	}
-	if resolved, err := filepath.EvalSymlinks(source); err == nil {
-		_ = k.link(resolved, target)
+	if isSymlink(source) { // a save replaces only the link, so its file takes no space here
+		_ = copySymlink(source, target)
+	} else {
+		_ = k.link(source, target)
 	}
 	if fingerprint(target) == sum && sum != unreadableFile {
 		return true, datadir.Sync(filepath.Dir(target))
@@ -100,14 +102,9 @@ func (k *Keeper) linkAside(source, target, sum string) (isLinked bool, err error
 	return false, nil
 }
 
-// copyAside makes a symbolic link if the file is one, and no copy fits. A save replaces only the
-// link, and not the file to which it leads.
 func (k *Keeper) copyAside(s settings, name, target string) error {
 	if s.bytes(name) > max(0, k.node.SpareBytes()) {
-		if !isSymlink(s.path(name)) {
-			return ErrNoSpace
-		}
-		return copySymlink(s.path(name), target)
+		return ErrNoSpace
 	}
 	source, err := os.Open(s.path(name))
 	if err != nil {
@@ -128,13 +125,14 @@ func (k *Keeper) copyAside(s settings, name, target string) error {
 
 func copySymlink(source, target string) error {
 	resolved, err := filepath.EvalSymlinks(source)
-	if err == nil {
-		resolved, err = filepath.Abs(resolved)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		err = os.Symlink(resolved, target)
+	absolute, err := filepath.Abs(resolved)
+	if err != nil {
+		return err
 	}
-	return errors.Join(err, datadir.Sync(filepath.Dir(target)))
+	return os.Symlink(absolute, target)
 }
 
 // moveAsideAndRename leaves the name without a file only between two system calls.

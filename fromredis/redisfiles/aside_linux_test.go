@@ -95,22 +95,19 @@ func TestUnreadableDumpReplacesTheSeedOnlyIfItIsAnotherFile(t *testing.T) {
 }
 
 // The same backup is restored twice, while the file to which the first link leads has changed.
-func TestDumpOnAnotherVolumeIsCopiedOnlyIfItFits(t *testing.T) {
-	for spareBytes, want := range map[int64]string{0: "a later backup", 1000: "a backup"} {
-		n := newNode(t, "")
-		n.start()
-		n.put("volume/dump", "a backup")
-		n.must(os.Symlink("volume/dump", filepath.Join(n.root, "dump.rdb")))
-		n.link = refuseLinks
-		n.node.SpareBytes = func() int64 { return spareBytes }
-		n.must(n.Save())
-		n.wantAside("a backup")
-		n.put("volume/dump", "a later backup")
-		n.wantAside(want)
-		n.put("dump.rdb", "a backup")
-		n.must(n.Save())
-		n.wantAside("a backup")
-	}
+func TestSymbolicLinkIsSetAsideAsALink(t *testing.T) {
+	n := newNode(t, "")
+	n.start()
+	n.put("volume/dump", "a backup")
+	n.must(os.Symlink("volume/dump", filepath.Join(n.root, "dump.rdb")))
+	n.must(n.Save())
+	n.wantAside("a backup")
+	n.put("volume/next", "a later backup")
+	n.must(os.Rename(filepath.Join(n.root, "volume/next"), filepath.Join(n.root, "volume/dump")))
+	n.wantAside("a later backup")
+	n.put("dump.rdb", "a backup")
+	n.must(n.Save())
+	n.wantAside("a backup")
 }
 
 func TestObsoleteDumpMakesNoSavePointFail(t *testing.T) {

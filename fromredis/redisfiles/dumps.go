@@ -88,6 +88,29 @@ func (r *record) noteAside(s settings, dump fileVersion, folder string) {
 	r.AsideDumps = append(r.AsideDumps, asideDump{path, dump.Fingerprint, time.Now(), asideInPlace})
 }
 
+// asideAfter returns what the record of a new group takes over. An operator who imports another
+// dump has replaced the last one, perhaps each night. Without an import, nothing may be deleted.
+func (r *record) asideAfter(s settings, imported Import) []asideDump {
+	if imported.Path == "" {
+		return nil
+	}
+	isUnread := func(d asideDump) bool {
+		return d.Fingerprint == r.Seed && !r.IsSeedSuperseded && d.State != asideObsolete
+	}
+	r.AsideDumps = slices.DeleteFunc(r.AsideDumps, isUnread) // it then stays for good
+	r.noteMoved(s.dir, ownDump{fileVersion: fileVersion{Name: s.dumpName}, Bytes: s.bytes(s.dumpName)})
+	return r.AsideDumps
+}
+
+// noteOverruled is called when a restored dump has displaced a part of the AOF. The node's own base
+// would not exist without keep-redis-files.
+func (r *record) noteOverruled(s settings, name, folder string) {
+	path := filepath.Join(folder, name)
+	if base := (fileVersion{name, fingerprint(s.path(path))}); s.isBase(name) && slices.Contains(r.Own, base) {
+		r.AsideDumps = append(r.AsideDumps, asideDump{path, base.Fingerprint, time.Now(), asideObsolete})
+	}
+}
+
 // noteReturnedDumps reports whether Release has moved a dump back. The seed then counts as
 // unchanged again.
 func (r *record) noteReturnedDumps(dir string) (wasReturned bool) {

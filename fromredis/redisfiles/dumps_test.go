@@ -305,6 +305,37 @@ func TestDumpOfAMembersEarlierGroupIsNeverDeleted(t *testing.T) {
 	n.wantAside("revision 0" + n.dumpEnd)
 }
 
+// A job resets a staging node each night: it deletes the node's data, and copies a new dump in.
+func TestRepeatedImportsLeaveOneDumpOnAFullDisk(t *testing.T) {
+	for _, flags := range []string{"", "--appendonly yes"} {
+		c := &comparison{testNode: newNode(t, flags)}
+		for night := range uint64(4) {
+			c.must(os.RemoveAll(filepath.Join(c.root, "raft")))
+			c.must(os.RemoveAll(filepath.Join(c.root, "data")))
+			c.put("dump.rdb", fmt.Sprint("of night ", night))
+			c.position = Position{GroupID: 1 + night}
+			c.startWith(Import{Path: filepath.Join(c.root, "dump.rdb")})
+			c.must(c.Stop(StopSave))
+		}
+		c.start()
+		c.Release(1)
+		c.want("the dumps with "+flags, fmt.Sprint(c.dumps()), "[of night 3]")
+	}
+}
+
+func TestUnreadSeedOutlastsALaterImport(t *testing.T) {
+	n := newNode(t, "")
+	n.put("dump.rdb", seedText, "raft/log", "", "data/store", "")
+	n.start()
+	n.must(n.Stop(StopSave))
+	n.put(importMarker, "")
+	n.position.GroupID++
+	n.startWith(Import{Path: filepath.Join(n.root, "dump.rdb")})
+	n.must(n.Save())
+	n.Release(1)
+	n.wantAside(seedText)
+}
+
 func TestSaveWithoutSpaceNamesTheFolderOfTheSeed(t *testing.T) {
 	n := newNode(t, "")
 	n.put("dump.rdb", seedText)

@@ -106,6 +106,7 @@ func (k *Keeper) preferRestoredDump(s settings) error {
 		if err := moveInto(s, folder, name); err != nil {
 			return err
 		}
+		k.record.noteOverruled(s, name, folder)
 	}
 	switch {
 	case len(overruled) > 0:
@@ -173,7 +174,8 @@ func (k *Keeper) begin(node Node, imported Import) {
 	hasRecord := r.Saved.GroupID == position.GroupID
 	isUpgrade := r.Saved.GroupID == 0 && !k.isNewNode
 	if !hasRecord { // the files of an earlier group may be all that is left of it
-		*r = record{Inherited: slices.Concat(r.Inherited, r.Own), Saved: position, SavedAt: time.Now(), HasSkipped: imported.HasSkipped}
+		*r = record{Inherited: slices.Concat(r.Inherited, r.Own), Saved: position, SavedAt: time.Now(), HasSkipped: imported.HasSkipped,
+			AsideDumps: r.asideAfter(s, imported)}
 	}
 	if isUpgrade {
 		r.noteSeed(s, imported, isUpgrade)
