@@ -94,10 +94,13 @@ func (r *record) asideAfter(s settings, imported Import) []asideDump {
 	if imported.Path == "" {
 		return nil
 	}
-	isUnread := func(d asideDump) bool {
-		return d.Fingerprint == r.Seed && !r.IsSeedSuperseded && d.State != asideObsolete
+	dump := fileVersion{s.dumpName, fingerprint(s.path(s.dumpName))}
+	isReplaced := !slices.Contains(r.Own, dump)
+	staysForGood := func(d asideDump) bool {
+		isUnread := d.Fingerprint == r.Seed && !r.IsSeedSuperseded
+		return d.Fingerprint == dump.Fingerprint || d.State != asideObsolete && (isUnread || !isReplaced)
 	}
-	r.AsideDumps = slices.DeleteFunc(r.AsideDumps, isUnread) // it then stays for good
+	r.AsideDumps = slices.DeleteFunc(r.AsideDumps, staysForGood)
 	r.noteMoved(s.dir, ownDump{fileVersion: fileVersion{Name: s.dumpName}, Bytes: s.bytes(s.dumpName)})
 	return r.AsideDumps
 }

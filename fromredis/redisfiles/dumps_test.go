@@ -336,6 +336,27 @@ func TestUnreadSeedOutlastsALaterImport(t *testing.T) {
 	n.wantAside(seedText)
 }
 
+// Neither import is a replacement of the seed.
+func TestSeedOutlastsAnImportOfItselfOrOfTheNodesDump(t *testing.T) {
+	for _, isOfItself := range []bool{false, true} {
+		n := newNode(t, "")
+		imported := Import{Path: filepath.Join(n.root, "dump.rdb")}
+		n.put("dump.rdb", seedText)
+		n.startWith(imported)
+		n.must(n.Stop(StopSave))
+		if isOfItself {
+			n.put("dump.rdb", seedText)
+			imported.HasSkipped = true
+		}
+		n.put(importMarker, "")
+		n.position.GroupID++
+		n.startWith(imported)
+		n.must(n.Save())
+		n.Release(1)
+		n.wantAside(seedText)
+	}
+}
+
 func TestSaveWithoutSpaceNamesTheFolderOfTheSeed(t *testing.T) {
 	n := newNode(t, "")
 	n.put("dump.rdb", seedText)
