@@ -24,7 +24,7 @@ const asidePrefix = "redis-files-"
 func (k *Keeper) setAside(s settings, old []fileVersion) (dumpTarget string, err error) {
 	files := slices.DeleteFunc(slices.Clone(old), func(f fileVersion) bool {
 		isForeign := func(o fileVersion) bool { return s.isSameKind(o.Name, f.Name) && !k.isOwn(o) }
-		return !slices.ContainsFunc(old, isForeign) || s.overwritesUnreadable(f)
+		return !slices.ContainsFunc(old, isForeign) || s.overwrites(f)
 	})
 	if len(files) == 0 {
 		return "", nil
@@ -44,9 +44,12 @@ func (k *Keeper) setAside(s settings, old []fileVersion) (dumpTarget string, err
 			return "", fmt.Errorf("cannot set %q aside: %w", source, err)
 		}
 	}
+	aof := files
 	if files[0].Name == s.dumpName {
 		k.record.noteAside(s, files[0], folder)
+		aof = files[1:]
 	}
+	k.record.noteAsideAOF(s, aof, folder)
 	if len(k.changedAmong(files)) > 0 {
 		k.record.UnservedIn = folder
 	} else if k.record.HasSkipped {
@@ -56,23 +59,12 @@ func (k *Keeper) setAside(s settings, old []fileVersion) (dumpTarget string, err
 	return dumpTarget, errors.Join(datadir.Sync(s.path(folder)), datadir.Sync(s.dir))
 }
 
-// overwritesUnreadable reports whether SAVE or BGSAVE replaces a dump that the node may not read,
-// as without keep-redis-files. The node could never tell when to delete it from a folder.
-func (s settings) overwritesUnreadable(f fileVersion) bool {
-	return f.Name == s.dumpName && s.isDumpRequested && isForbidden(s.path(f.Name))
-}
-
-func isForbidden(path string) bool {
-	file, err := os.Open(path)
-	if err == nil {
-		file.Close()
-	}
-	return errors.Is(err, os.ErrPermission)
-}
-
-func isSymlink(path string) bool {
-	info, err := os.Lstat(path)
-	return err == nil && info.Mode()&os.ModeSymlink != 0
+// overwrites reports whether a save sets no dump aside. The target of a link stays where it is.
+// SAVE and BGSAVE replace a dump that the node may not read, as without keep-redis-files, since the
+// node could never tell when to delete it from a folder.
+func (s settings) overwrites(f fileVersion) bool {
+	path := s.path(f.Name)
+	return f.Name == s.dumpName && (isSymlink(path) || s.isDumpRequested && isForbidden(path))
 }
 
 // linkAside reports whether the target has the content of the source now. Otherwise it is missing.

@@ -2,6 +2,7 @@ package redisfiles
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -9,6 +10,8 @@ import (
 	"testing"
 	"time"
 )
+
+const nobody = 65534
 
 func refuseLinks(string, string) error { return syscall.EPERM }
 
@@ -44,7 +47,6 @@ func TestAOFThatCannotBeLinkedIsCopiedOnlyIfItFits(t *testing.T) {
 
 // heedPermissions makes file modes apply to the rest of a test, also if it runs as root.
 func heedPermissions(t *testing.T, n *testNode) {
-	const nobody = 65534
 	if os.Geteuid() != 0 {
 		return
 	}
@@ -65,9 +67,54 @@ func TestOnlyAClientOverwritesAnUnreadableDump(t *testing.T) {
 	n.put("dump.rdb", "by root")
 	n.must(os.Chmod(filepath.Join(n.root, "dump.rdb"), 0))
 	n.saveIfDue(time.Now().Add(2 * time.Hour))
-	n.want("the save point is refused", errors.Is(n.saveErr, os.ErrPermission), true)
+	n.want("the error of the save point", n.saveErr, nil)
+	n.want("warns", n.warns("may not read"), true)
 	n.must(n.Save())
 	n.want("the dump", n.read("dump.rdb"), "revision 0")
+}
+
+func TestDumpThatAnotherUserHasFetchedStaysThatUsers(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("only root can create the files of two users")
+	}
+	for _, c := range []struct {
+		how    string
+		user   int
+		isLeft bool
+	}{
+		{"fetched", 1000, true}, {"fetched before an upgrade", 1000, true},
+		{"fetched", 0, false}, {"by Redis", 1000, false}, {"by the node as another user", 1000, false},
+	} {
+		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			n := newNode(t, "--appendonly yes")
+			heedPermissions(t, n)
+			n.dumpEnd = "\xfa\x0bredoubt-ver"
+			n.put("raft/log", "")
+			switch c.how {
+			case "fetched":
+				n.start()
+				n.put("dump.rdb", n.fetch(1))
+				n.noteMissing(settingsOf(n.conf))
+			case "fetched before an upgrade":
+				n.put("dump.rdb", n.dumpEnd)
+			case "by Redis":
+				n.put("dump.rdb", seedText)
+			default:
+				n.start()
+				n.must(n.Save())
+			}
+			path, before := filepath.Join(n.root, "dump.rdb"), n.read("dump.rdb")
+			n.must(errors.Join(syscall.Setfsuid(0), os.Chown(path, c.user, 0), os.Chmod(path, 0o644), syscall.Setfsuid(nobody)))
+			for range 2 {
+				n.start()
+				n.position.Revision++
+				n.must(n.Stop(StopDefault))
+				n.want("the dump is unchanged", n.read("dump.rdb") == before, c.isLeft)
+				n.want("warns", n.warns("another user"), c.isLeft)
+				n.want("the AOF", n.readAOF("."), fmt.Sprint("revision ", n.position.Revision, n.dumpEnd))
+			}
+		})
+	}
 }
 
 func TestUnreadableDumpReplacesTheSeedOnlyIfItIsAnotherFile(t *testing.T) {
@@ -92,22 +139,6 @@ func TestUnreadableDumpReplacesTheSeedOnlyIfItIsAnotherFile(t *testing.T) {
 			n.want("folders", len(n.glob(asidePrefix+"*")), 0)
 		})
 	}
-}
-
-// The same backup is restored twice, while the file to which the first link leads has changed.
-func TestSymbolicLinkIsSetAsideAsALink(t *testing.T) {
-	n := newNode(t, "")
-	n.start()
-	n.put("volume/dump", "a backup")
-	n.must(os.Symlink("volume/dump", filepath.Join(n.root, "dump.rdb")))
-	n.must(n.Save())
-	n.wantAside("a backup")
-	n.put("volume/next", "a later backup")
-	n.must(os.Rename(filepath.Join(n.root, "volume/next"), filepath.Join(n.root, "volume/dump")))
-	n.wantAside("a later backup")
-	n.put("dump.rdb", "a backup")
-	n.must(n.Save())
-	n.wantAside("a backup")
 }
 
 func TestObsoleteDumpMakesNoSavePointFail(t *testing.T) {

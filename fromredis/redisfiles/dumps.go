@@ -17,11 +17,14 @@ import (
 // become two. A full disk deletes the new one, until the seed would be gone without
 // keep-redis-files too: see asideState. The same holds for a backup that Redoubt has written, and
 // that somebody has put in place of the dump.
+//
+// Until then, a full disk moves such a dump back to its name, so that the directory is as it would
+// be without keep-redis-files. Otherwise a job that runs `rm -f dump.rdb; SAVE` would free nothing.
 
-// returnPeriod is how long a full disk moves such a dump back to its name. A job that runs
-// `rm -f dump.rdb; SAVE` needs that, or it would free nothing. But a job that only copies the dump
-// then gets old data instead of an error. So it ends when a weekly job would have run.
-const returnPeriod = 8 * 24 * time.Hour
+// seedPeriod is how long a seed that the node's data have superseded stays in place. The next save
+// then counts as its replacement, as the first one would in Redis. Otherwise a full disk could hand
+// data of any age to a job that only copies the dump.
+const seedPeriod = 8 * 24 * time.Hour
 
 // ownDump describes the last dump that the node has written under one name.
 type ownDump struct {
@@ -29,31 +32,35 @@ type ownDump struct {
 	Stamp          fileStamp `json:"stamp"`
 	Bytes          int64     `json:"bytes"`
 	RequestedBytes int64     `json:"requested_bytes"` // of the last SAVE or BGSAVE under that name
+	IsFetched      bool      `json:"fetched"`         // see fetched.go
 }
 
 // isAutomatic is false for the successors of a client's dump too, until the data have doubled: the
 // operator wants a dump, and has planned for about that much space.
 func (d ownDump) isAutomatic() bool { return d.Bytes > 2*d.RequestedBytes }
 
-// asideDump is a dump that a save has set aside, and that the node may delete one day. Several may
-// be the seed, since some containers copy that in at each startup.
-type asideDump struct {
-	Path        string     `json:"path"` // relative to the data directory; it ends with the dump's name
+// asideFile is a dump or a part of an AOF that is set aside, and that the node may delete one day.
+// Several may be the seed, since some containers copy that in at each startup.
+type asideFile struct {
+	Path        string     `json:"path"` // relative to the data directory; it ends with the file's name
 	Fingerprint string     `json:"fingerprint"`
+	Bytes       int64      `json:"bytes"` // of the dump, or of the whole AOF
 	Since       time.Time  `json:"since"`
 	State       asideState `json:"state"`
+	IsUnread    bool       `json:"unread"` // the node may never have had its data
 }
 
-// asideState says where a dump would be without keep-redis-files.
+// asideState says where a file would be without keep-redis-files.
 type asideState int
 
 const (
 	asideInPlace  asideState = iota + 1 // under its name
 	asideArchived                       // moved away by a job, which has got a far smaller dump instead
 	asideObsolete                       // overwritten by a client, or moved away by a job
+	asideSkipped                        // irrelevant, since only this file has the values that its import has skipped
 )
 
-func (d asideDump) isInPlaceOf(name string) bool {
+func (d asideFile) isInPlaceOf(name string) bool {
 	return filepath.Base(d.Path) == name && d.State == asideInPlace
 }
 
@@ -73,45 +80,48 @@ func (r *record) noteSeed(s settings, imported Import, isUpgrade bool) {
 	}
 }
 
-// noteAside is called when a save sets a dump aside.
+func (r *record) isSupersededSeed(d asideFile) bool {
+	return d.Fingerprint == r.Seed && r.IsSeedSuperseded
+}
+
+// noteAside is called when a dump is set aside.
 func (r *record) noteAside(s settings, dump fileVersion, folder string) {
+	isFromBeforeReset := r.dumpNamed(dump.Name).fileVersion == dump
 	r.forgetDump(dump.Name) // no client has asked for its successor
-	mayDelete := r.IsSeedReleasable
-	if dump.Fingerprint != r.Seed {
-		mayDelete = !slices.Contains(r.Inherited, dump) && isWrittenByRedoubt(s.path(dump.Name))
+	r.forgetAside(s, folder, dump)
+	switch {
+	case slices.Contains(r.Leftovers, dump):
+		r.addAside(s, folder, asideFile{State: asideObsolete}, dump)
+	case dump.Fingerprint == r.Seed:
+		r.addAside(s, folder, entryOfFirst(r.IsSeedReleasable, r.IsSeedSuperseded), dump)
+	case isFromBeforeReset || !slices.Contains(r.Inherited, dump) && isWrittenByRedoubt(s.path(dump.Name)):
+		r.addAside(s, folder, asideFile{State: asideInPlace}, dump)
 	}
-	if !mayDelete {
-		return
-	}
-	path := filepath.Join(folder, dump.Name)
-	r.AsideDumps = slices.DeleteFunc(r.AsideDumps, func(d asideDump) bool { return d.Path == path || !datadir.Has(s.dir, d.Path) })
-	r.AsideDumps = append(r.AsideDumps, asideDump{path, dump.Fingerprint, time.Now(), asideInPlace})
 }
 
-// asideAfter returns what the record of a new group takes over. An operator who imports another
-// dump has replaced the last one, perhaps each night. Without an import, nothing may be deleted.
-func (r *record) asideAfter(s settings, imported Import) []asideDump {
-	if imported.Path == "" {
-		return nil
+// entryOfFirst returns the entry for the seed or the first AOF.
+func entryOfFirst(isReleasable, isSuperseded bool) asideFile {
+	if !isReleasable {
+		return asideFile{State: asideSkipped, IsUnread: true}
 	}
-	dump := fileVersion{s.dumpName, fingerprint(s.path(s.dumpName))}
-	isReplaced := !slices.Contains(r.Own, dump)
-	staysForGood := func(d asideDump) bool {
-		isUnread := d.Fingerprint == r.Seed && !r.IsSeedSuperseded
-		return d.Fingerprint == dump.Fingerprint || d.State != asideObsolete && (isUnread || !isReplaced)
-	}
-	r.AsideDumps = slices.DeleteFunc(r.AsideDumps, staysForGood)
-	r.noteMoved(s.dir, ownDump{fileVersion: fileVersion{Name: s.dumpName}, Bytes: s.bytes(s.dumpName)})
-	return r.AsideDumps
+	return asideFile{State: asideInPlace, IsUnread: !isSuperseded}
 }
 
-// noteOverruled is called when a restored dump has displaced a part of the AOF. The node's own base
-// would not exist without keep-redis-files.
-func (r *record) noteOverruled(s settings, name, folder string) {
-	path := filepath.Join(folder, name)
-	if base := (fileVersion{name, fingerprint(s.path(path))}); s.isBase(name) && slices.Contains(r.Own, base) {
-		r.AsideDumps = append(r.AsideDumps, asideDump{path, base.Fingerprint, time.Now(), asideObsolete})
+// addAside takes a dump or the parts of an AOF, which still have their names.
+func (r *record) addAside(s settings, folder string, entry asideFile, files ...fileVersion) {
+	entry.Bytes, entry.Since = s.bytes(namesOf(files)...), time.Now()
+	for _, f := range files {
+		entry.Path, entry.Fingerprint = filepath.Join(folder, f.Name), f.Fingerprint
+		r.AsideFiles = append(r.AsideFiles, entry)
 	}
+}
+
+// forgetAside also drops the files that no longer exist.
+func (r *record) forgetAside(s settings, folder string, files ...fileVersion) {
+	r.AsideFiles = slices.DeleteFunc(r.AsideFiles, func(d asideFile) bool {
+		isSame := func(f fileVersion) bool { return filepath.Join(folder, f.Name) == d.Path }
+		return slices.ContainsFunc(files, isSame) || !datadir.Has(s.dir, d.Path)
+	})
 }
 
 // noteReturnedDumps reports whether Release has moved a dump back. The seed then counts as
@@ -158,6 +168,12 @@ func (r *record) noteDump(s settings) {
 		dump.RequestedBytes = dump.Bytes
 		r.noteOverwritten(dump.Name)
 	}
+	for i, d := range r.AsideFiles {
+		if d.isInPlaceOf(dump.Name) && r.isSupersededSeed(d) && time.Since(d.Since) > seedPeriod {
+			dump.RequestedBytes = s.bytes(d.Path)
+			r.AsideFiles[i].State = asideObsolete
+		}
+	}
 	r.forgetDump(dump.Name)
 	r.Dumps = append(r.Dumps, dump)
 }
@@ -167,9 +183,9 @@ func (r *record) forgetDump(name string) {
 }
 
 func (r *record) noteOverwritten(name string) {
-	for i, d := range r.AsideDumps {
+	for i, d := range r.AsideFiles {
 		if d.isInPlaceOf(name) {
-			r.AsideDumps[i].State = asideObsolete
+			r.AsideFiles[i].State = asideObsolete
 		}
 	}
 }
@@ -179,14 +195,13 @@ func (r *record) noteOverwritten(name string) {
 // unread and has more than twice the dump's size, since the dump is no substitute for it.
 func (r *record) noteMoved(dir string, dump ownDump) {
 	r.forgetDump(dump.Name)
-	for i, d := range r.AsideDumps {
-		if filepath.Base(d.Path) != dump.Name || d.State == asideObsolete {
+	for i, d := range r.AsideFiles {
+		if filepath.Base(d.Path) != dump.Name || d.State == asideObsolete || d.State == asideSkipped {
 			continue
 		}
-		r.AsideDumps[i].State = asideObsolete
-		isSuperseded := d.Fingerprint == r.Seed && r.IsSeedSuperseded
-		if !isSuperseded && (settings{dir: dir}).bytes(d.Path) > 2*dump.Bytes {
-			r.AsideDumps[i].State = asideArchived
+		r.AsideFiles[i].State = asideObsolete
+		if !r.isSupersededSeed(d) && (settings{dir: dir}).bytes(d.Path) > 2*dump.Bytes {
+			r.AsideFiles[i].State = asideArchived
 		}
 	}
 }
@@ -204,9 +219,9 @@ func (r *record) noteReplacedDump(s settings) bool {
 	if found == dump.fileVersion || slices.Contains(r.Own, found) {
 		return false
 	}
-	for i, d := range r.AsideDumps {
+	for i, d := range r.AsideFiles {
 		if d.isInPlaceOf(dump.Name) && d.Fingerprint != r.Seed { // a full disk may delete it, whatever its size
-			r.AsideDumps[i].State = asideObsolete
+			r.AsideFiles[i].State = asideObsolete
 		}
 	}
 	r.noteMoved(s.dir, dump)
@@ -216,8 +231,9 @@ func (r *record) noteReplacedDump(s settings) bool {
 // noteMovedDumps reports whether another program has moved or deleted a dump.
 func (r *record) noteMovedDumps(dir string) (wasMoved bool) {
 	for _, dump := range slices.Clone(r.Dumps) {
-		_, err := os.Lstat(filepath.Join(dir, dump.Name))
-		if os.IsNotExist(err) && !datadir.Has(dir, releaseMarker(dump.Name)) {
+		path := filepath.Join(dir, dump.Name)
+		_, err := os.Lstat(path)
+		if os.IsNotExist(err) && !datadir.Has(dir, releaseMarker(dump.Name)) || isSymlink(path) {
 			r.noteMoved(dir, dump)
 			wasMoved = true
 		}
@@ -234,8 +250,8 @@ func (r *record) automaticDumpNames() (names []string) {
 	return names
 }
 
-func (r *record) obsoleteDumps() (dumps []fileVersion) {
-	for _, d := range r.AsideDumps {
+func (r *record) obsoleteFiles() (dumps []fileVersion) {
+	for _, d := range r.AsideFiles {
 		if d.State == asideObsolete && filepath.IsLocal(d.Path) {
 			dumps = append(dumps, fileVersion{d.Path, d.Fingerprint})
 		}
@@ -243,8 +259,8 @@ func (r *record) obsoleteDumps() (dumps []fileVersion) {
 	return dumps
 }
 
-func (r *record) dumpsInPlace() (dumps []asideDump) {
-	for _, d := range r.AsideDumps {
+func (r *record) dumpsInPlace() (dumps []asideFile) {
+	for _, d := range r.AsideFiles {
 		if d.State == asideInPlace && filepath.IsLocal(d.Path) {
 			dumps = append(dumps, d)
 		}

@@ -2,183 +2,12 @@ package redisfiles
 
 import (
 	"fmt"
-	"io/fs"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 )
-
-const seedText = "Redis' dump" // as long as the node's dumps from revision 10 to 99
-
-// comparison does the same to a node and to a model of a node without keep-redis-files, which
-// writes a dump only at SAVE.
-type comparison struct {
-	*testNode
-	plain    map[string]string // the model's dumps by name
-	wasMoved bool              // a job has moved the model's seed
-}
-
-type action struct {
-	name string
-	run  func(*comparison)
-}
-
-var actions = []action{
-	{"save point", func(c *comparison) { c.saveIfDue(time.Now().Add(2 * time.Hour)) }},
-	{"SAVE", func(c *comparison) { c.saveAs("dump.rdb") }},
-	{"SAVE under another name", func(c *comparison) { c.saveAs("backup.rdb") }},
-	{"failed SAVE", (*comparison).failSave},
-	{"redis-cli --rdb", (*comparison).fetchDump},
-	{"mv", (*comparison).rotate},
-	{"mv during a save point", (*comparison).rotateDuringSave},
-	{"mv while stopped", func(c *comparison) { c.must(c.Stop(StopDefault)); c.rotate(); c.start() }},
-	{"restart", func(c *comparison) { c.must(c.Stop(StopDefault)); c.start() }},
-	{"SHUTDOWN SAVE", func(c *comparison) { c.must(c.Stop(StopSave)); c.start() }},
-	{"crash", func(c *comparison) { c.start() }},
-	{"full disk", func(c *comparison) { c.Release(1) }},
-	{"full disk and crash", func(c *comparison) { c.Release(1); c.start() }},
-}
-
-func (c *comparison) saveAs(name string) {
-	c.setDumpName(name)
-	c.must(c.Save())
-	c.setDumpName("dump.rdb")
-	c.plain[name] = "a client's"
-}
-
-func (c *comparison) failSave() {
-	c.onExport = func() error {
-		c.Release(1)
-		return ErrNoSpace
-	}
-	c.want("the error of SAVE", c.Save(), ErrNoSpace)
-	c.onExport = nil
-}
-
-func (c *comparison) fetchDump() {
-	text := fmt.Sprintf("by\xffsum %04d", c.position.Revision)
-	onSent := c.NoteExport(strings.NewReader(text), int64(len(text)))
-	c.put("dump.rdb", text)
-	onSent()
-	c.saveIfDue(time.Now())
-	c.plain["dump.rdb"] = "a client's"
-}
-
-// rotate does nothing unless the model has a dump. Only the node has one after a save point that
-// follows a move.
-func (c *comparison) rotate() {
-	dump, exists := c.plain["dump.rdb"]
-	if !exists {
-		return
-	}
-	c.must(os.Rename(filepath.Join(c.root, "dump.rdb"), filepath.Join(c.root, "previous.rdb")))
-	c.plain["previous.rdb"] = dump
-	c.wasMoved = c.wasMoved || dump == seedText
-	delete(c.plain, "dump.rdb")
-}
-
-func (c *comparison) rotateDuringSave() {
-	c.onExport = func() error {
-		c.rotate()
-		return nil
-	}
-	c.saveIfDue(time.Now().Add(2 * time.Hour))
-	c.onExport = nil
-}
-
-// dumps returns the contents of all RDB files.
-func (c *comparison) dumps() (texts []string) {
-	c.must(fs.WalkDir(os.DirFS(c.root), ".", func(path string, _ fs.DirEntry, err error) error {
-		if strings.HasSuffix(path, ".rdb") {
-			texts = append(texts, c.read(path))
-		}
-		return err
-	}))
-	return texts
-}
-
-// checkSpace asserts that the next SAVE has the space that it has in the model.
-func (c *comparison) checkSpace() {
-	c.onExport = func() error {
-		count := len(c.dumps()) - int(c.ReleasableBytes())/len(seedText)
-		c.want(fmt.Sprintf("%d dumps that cannot be deleted fit the model's %v", count, c.plain), count <= len(c.plain), true)
-		return errInjected
-	}
-	c.want("the error of SAVE", c.Save(), errInjected)
-	c.onExport = nil
-}
-
-// checkData asserts that a full disk leaves each dump of the model, or a later one in its place.
-func (c *comparison) checkData() {
-	c.Release(1)
-	for name, text := range c.plain {
-		if text == seedText && !c.wasMoved {
-			c.want("the seed exists", slices.Contains(c.dumps(), seedText), true)
-		}
-		c.want(name+" exists", c.read(name) != "missing", true)
-	}
-	c.saveIfDue(time.Now().Add(2 * time.Hour))
-	if _, exists := c.plain["dump.rdb"]; exists {
-		c.want("dump.rdb exists once there is space", c.read("dump.rdb") != "missing", true)
-	}
-}
-
-func compare(t *testing.T, flags, origin string, steps []action) {
-	name := strings.TrimSpace(origin + " " + flags)
-	for _, step := range steps {
-		name += ", " + step.name
-	}
-	t.Run(name, func(t *testing.T) {
-		t.Parallel()
-		c := &comparison{testNode: newNode(t, flags), plain: map[string]string{"dump.rdb": seedText}}
-		c.position.Revision = 10
-		c.put("dump.rdb", seedText)
-		var imported Import
-		if origin == "import" {
-			imported.Path = filepath.Join(c.root, "dump.rdb")
-		} else {
-			c.put("raft/log", "", "data/store", "")
-		}
-		c.startWith(imported)
-		for _, step := range steps {
-			c.position.Revision++
-			step.run(c)
-		}
-		c.checkSpace()
-		c.checkData()
-	})
-}
-
-// It runs all sequences of up to three actions, or two with -short, and some longer ones.
-func TestFullDiskIsNoWorseThanWithoutKeepRedisFiles(t *testing.T) {
-	lengthMax, randomCount := 3, 500
-	if testing.Short() {
-		lengthMax, randomCount = 2, 30
-	}
-	sequences := [][]action{nil}
-	for i := 0; len(sequences[i]) < lengthMax; i++ {
-		for _, a := range actions {
-			sequences = append(sequences, append(slices.Clone(sequences[i]), a))
-		}
-	}
-	random := rand.New(rand.NewPCG(1, 2))
-	for range randomCount {
-		steps := make([]action, 3+random.IntN(6))
-		for i := range steps {
-			steps[i] = actions[random.IntN(len(actions))]
-		}
-		sequences = append(sequences, steps)
-	}
-	for i, steps := range sequences {
-		for j, flags := range []string{"", "--save", "--appendonly yes"} {
-			compare(t, flags, []string{"import", "upgrade"}[(i+j)%2], steps)
-		}
-	}
-}
 
 func TestMoveOfAFarSmallerDumpReleasesOnlyASupersededSeed(t *testing.T) {
 	const seedText, commands = "Redis' dump of much more data", "a lot of commands"
@@ -219,21 +48,19 @@ func TestMoveOfAFarSmallerDumpReleasesOnlyASupersededSeed(t *testing.T) {
 	}
 }
 
-func TestFullDiskMovesADumpBackOnlyInTheFirstWeek(t *testing.T) {
-	for _, days := range []time.Duration{0, 7, 9} {
-		for _, event := range []string{"a check", "a crash", "a stop"} {
-			for _, flags := range []string{"", "--save"} {
-				for _, text := range []string{seedText, "a backup\xfa\x0bredoubt-ver"} {
-					t.Run(fmt.Sprintf("%q, %d days, %s %s", text, days, event, flags), func(t *testing.T) {
-						checkMoveBack(newNode(t, flags), text, days*24*time.Hour, event)
-					})
-				}
+func TestFullDiskMovesADumpBack(t *testing.T) {
+	for _, event := range []string{"a check", "a crash", "a stop"} {
+		for _, flags := range []string{"", "--save"} {
+			for _, text := range []string{seedText, "a backup\xfa\x0bredoubt-ver"} {
+				t.Run(fmt.Sprintf("%q, %s %s", text, event, flags), func(t *testing.T) {
+					checkMoveBack(newNode(t, flags), text, event)
+				})
 			}
 		}
 	}
 }
 
-func checkMoveBack(n *testNode, text string, age time.Duration, event string) {
+func checkMoveBack(n *testNode, text, event string) {
 	if text == seedText {
 		n.put("dump.rdb", text)
 		n.startWith(Import{Path: filepath.Join(n.root, "dump.rdb")})
@@ -243,8 +70,6 @@ func checkMoveBack(n *testNode, text string, age time.Duration, event string) {
 	}
 	n.must(n.Stop(StopSave))
 	n.start()
-	n.record.AsideDumps[0].Since = time.Now().Add(-age)
-	n.allowRelease(settingsOf(n.conf))
 	n.want("freed bytes", n.Release(1), int64(len("revision 0")))
 	n.want("bytes that are still to free", n.ReleasableBytes(), int64(0))
 	n.onExport = func() error { return ErrNoSpace }
@@ -255,11 +80,7 @@ func checkMoveBack(n *testNode, text string, age time.Duration, event string) {
 		n.start()
 	}
 	n.saveIfDue(time.Now())
-	if age < 8*24*time.Hour {
-		n.want("the dump", n.read("dump.rdb"), text)
-	} else {
-		n.want("the dump", n.read("dump.rdb"), "missing")
-	}
+	n.want("the dump", n.read("dump.rdb"), text)
 	n.want("warns", n.warns("were deleted"), true)
 	n.want("takes the seed for a restore", text == seedText && n.warns("does not serve"), false)
 
@@ -305,55 +126,28 @@ func TestDumpOfAMembersEarlierGroupIsNeverDeleted(t *testing.T) {
 	n.wantAside("revision 0" + n.dumpEnd)
 }
 
-// A job resets a staging node each night: it deletes the node's data, and copies a new dump in.
-func TestRepeatedImportsLeaveOneDumpOnAFullDisk(t *testing.T) {
-	for _, flags := range []string{"", "--appendonly yes"} {
-		c := &comparison{testNode: newNode(t, flags)}
-		for night := range uint64(4) {
-			c.must(os.RemoveAll(filepath.Join(c.root, "raft")))
-			c.must(os.RemoveAll(filepath.Join(c.root, "data")))
-			c.put("dump.rdb", fmt.Sprint("of night ", night))
-			c.position = Position{GroupID: 1 + night}
-			c.startWith(Import{Path: filepath.Join(c.root, "dump.rdb")})
-			c.must(c.Stop(StopSave))
-		}
-		c.start()
-		c.Release(1)
-		c.want("the dumps with "+flags, fmt.Sprint(c.dumps()), "[of night 3]")
-	}
-}
-
-func TestUnreadSeedOutlastsALaterImport(t *testing.T) {
-	n := newNode(t, "")
-	n.put("dump.rdb", seedText, "raft/log", "", "data/store", "")
-	n.start()
-	n.must(n.Stop(StopSave))
-	n.put(importMarker, "")
-	n.position.GroupID++
-	n.startWith(Import{Path: filepath.Join(n.root, "dump.rdb")})
-	n.must(n.Save())
-	n.Release(1)
-	n.wantAside(seedText)
-}
-
-// Neither import is a replacement of the seed.
-func TestSeedOutlastsAnImportOfItselfOrOfTheNodesDump(t *testing.T) {
-	for _, isOfItself := range []bool{false, true} {
+func TestSupersededSeedIsReplacedAfterEightDays(t *testing.T) {
+	for _, c := range []struct {
+		days       int
+		isImported bool
+		want       string
+	}{{7, true, seedText}, {9, true, "revision 1"}, {900, false, seedText}} {
 		n := newNode(t, "")
-		imported := Import{Path: filepath.Join(n.root, "dump.rdb")}
 		n.put("dump.rdb", seedText)
-		n.startWith(imported)
-		n.must(n.Stop(StopSave))
-		if isOfItself {
-			n.put("dump.rdb", seedText)
-			imported.HasSkipped = true
+		if c.isImported {
+			n.startWith(Import{Path: filepath.Join(n.root, "dump.rdb")})
+		} else {
+			n.put("raft/log", "")
+			n.start()
 		}
-		n.put(importMarker, "")
-		n.position.GroupID++
-		n.startWith(imported)
-		n.must(n.Save())
-		n.Release(1)
+		n.must(n.Stop(StopSave))
+		n.start()
+		n.record.AsideFiles[0].Since = time.Now().AddDate(0, 0, -c.days)
+		n.position.Revision++
+		n.saveIfDue(time.Now().Add(2 * time.Hour))
 		n.wantAside(seedText)
+		n.Release(1)
+		n.want(fmt.Sprint("the dumps on a full disk after ", c), fmt.Sprint(n.glob("*/dump.rdb"), n.read("dump.rdb")), "[]"+c.want)
 	}
 }
 

@@ -87,10 +87,16 @@ func (k *Keeper) adoptFetchedDump(s settings) bool {
 	}
 	dump, size := fileVersion{s.dumpName, fingerprint(s.path(s.dumpName))}, s.bytes(s.dumpName)
 	r.Own = slices.DeleteFunc(r.Own, func(f fileVersion) bool { return f.Name == dump.Name })
+	for i, f := range r.Own {
+		if s.isBase(f.Name) && s.stamp(f.Name) == s.stamp(dump.Name) { // see space.go
+			r.Own[i].Fingerprint = dump.Fingerprint
+		}
+	}
 	r.Own = append(r.Own, dump)
 	r.noteOverwritten(dump.Name)
 	r.forgetDump(dump.Name)
-	r.Dumps = append(r.Dumps, ownDump{fileVersion: dump, Stamp: s.stamp(dump.Name), Bytes: size, RequestedBytes: size})
+	r.Dumps = append(r.Dumps, ownDump{fileVersion: dump, Stamp: s.stamp(dump.Name), Bytes: size, RequestedBytes: size,
+		IsFetched: true})
 	r.IsDumpFetched, r.Outdated = true, fileStamps{}
 	_ = os.Remove(s.path(releaseMarker(dump.Name))) // it exists only after a full disk
 	return true

@@ -63,6 +63,12 @@ func (s settings) partNumber(name string) uint64 {
 	return number
 }
 
+// isPartOfAOF judges a file in any folder by its name.
+func (s settings) isPartOfAOF(path string) bool {
+	name := filepath.Base(path)
+	return name == s.aofName || name == filepath.Base(s.manifestName()) || s.partNumber(name) > 0
+}
+
 // isAOFInUse reports whether a Redis still runs in the directory. It would lose all later writes if
 // its files were replaced. Network file systems may claim a writer for every file, even the record.
 func (s settings) isAOFInUse() bool {

@@ -4,8 +4,8 @@
 //
 // Two rules protect the user's data:
 //
-//   - A save deletes only files that this node has written for its present group. It sets all other
-//     files aside: see aside.go. For a full disk, see release.go.
+//   - A save deletes only files that this node has written from its present data. It sets other
+//     files aside: see aside.go, which has two exceptions. For a full disk, see release.go.
 //   - A node that has data imports nothing unless the operator asks for it: see startup.go.
 //
 // Keeper.Start starts one goroutine, for which Keeper.Stop waits.
@@ -97,6 +97,7 @@ type Keeper struct {
 	retry     backoff
 
 	lastDumpName string // of the last dump that this process has written
+	aofAtStart   []fileStamp
 }
 
 // Import describes what this startup has imported from the data directory.
@@ -167,7 +168,14 @@ func (k *Keeper) Stop(mode StopMode) (err error) {
 		s = s.withDump()
 	}
 	s = s.atStop(mode)
+	if s.writesDump && mode != StopSave {
+		err = k.checkDumpOwner(s)
+		s.writesDump = err == nil
+	}
 	position, _ := k.node.Position()
+	if s.writesAOF { // Redis ignores the dump
+		err = nil
+	}
 	if s.writesAny() && (mode == StopSave || k.record.unsavedChanges(position, s) > 0) {
 		k.log.Info("Saving Redis' files before the exit")
 		err = k.save(s, ByShutdown)
@@ -198,6 +206,12 @@ func (k *Keeper) saveIfDue(now time.Time) {
 	}
 	position, isComplete := k.node.Position()
 	owesDump := k.owesDump(s)
+	if k.checkDumpOwner(s) != nil {
+		s.writesDump, owesDump = false, false
+	}
+	if !s.writesAny() && !owesDump {
+		return
+	}
 	if owesDump && k.node.IsExporting() { // the client may need the space that Release has freed
 		return
 	}

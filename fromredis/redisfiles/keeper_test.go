@@ -68,6 +68,10 @@ func (n *testNode) tryOpen() (err error) {
 func (n *testNode) startWith(imported Import) {
 	n.t.Helper()
 	n.must(n.tryOpen())
+	n.beginWith(imported)
+}
+
+func (n *testNode) beginWith(imported Import) {
 	n.put("raft/log", "the log", "data/store", "the store")
 	n.begin(Node{
 		Position:    func() (Position, bool) { return n.position, !n.isLoading },
@@ -111,6 +115,11 @@ func (n *testNode) put(pairs ...string) {
 func (n *testNode) putRedisFiles() {
 	n.put("dump.rdb", "old dump", "appendonlydir/appendonly.aof.1.base.rdb", "old base",
 		"appendonlydir/appendonly.aof.1.incr.aof", "+commands",
+		manifest, "file appendonly.aof.1.base.rdb seq 1 type b\nfile appendonly.aof.1.incr.aof seq 1 type i\n")
+}
+
+func (n *testNode) putAOF(base string) {
+	n.put("appendonlydir/appendonly.aof.1.base.rdb", base, "appendonlydir/appendonly.aof.1.incr.aof", "",
 		manifest, "file appendonly.aof.1.base.rdb seq 1 type b\nfile appendonly.aof.1.incr.aof seq 1 type i\n")
 }
 

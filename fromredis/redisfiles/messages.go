@@ -24,7 +24,7 @@ func (k *Keeper) Warnings() []string {
 // publishWarnings needs mu.
 func (k *Keeper) publishWarnings() {
 	var list []string
-	s := settings{dir: k.dir, dumpName: k.conf.String("dbfilename")}
+	s := settingsOf(k.conf)
 	if len(k.changed) > 0 && datadir.Has(k.dir, k.changed[0]) {
 		list = append(list, fmt.Sprintf("This node does not serve %s, which may have other data. A save sets such files aside. %s",
 			quotePaths(s, k.changed), k.importAdvice(importCommand(s))))
@@ -41,6 +41,9 @@ func (k *Keeper) publishWarnings() {
 	if k.record.Caveat != "" {
 		list = append(list, k.record.Caveat)
 	}
+	if err := k.checkDumpOwner(s); err != nil && s.writesDump {
+		list = append(list, err.Error())
+	}
 	if k.wasReleased.Load() || k.owesDump(s) {
 		list = append(list, releaseWarning)
 	}
@@ -55,8 +58,8 @@ func (k *Keeper) publishWarnings() {
 
 // asideAdvice names the dumps that only the operator may delete.
 func (k *Keeper) asideAdvice(s settings) (list []string) {
-	for _, d := range k.record.AsideDumps {
-		if d.State != asideObsolete && datadir.Has(k.dir, d.Path) {
+	for _, d := range k.record.AsideFiles {
+		if d.State != asideObsolete && !s.isPartOfAOF(d.Path) && datadir.Has(k.dir, d.Path) {
 			list = append(list, fmt.Sprintf("The folder %q has an earlier dump. Move it to your backups, so that a save has more space",
 				s.path(filepath.Dir(d.Path))))
 		}

@@ -36,9 +36,16 @@ type record struct {
 	// IsSeedSuperseded says that the dump has an earlier state of this node's data, as far as the
 	// node can tell.
 	IsSeedSuperseded bool `json:"seed_superseded"`
-	// AsideDumps has the oldest first.
-	AsideDumps []asideDump `json:"aside_dumps"`
-	// Returned identifies the last of them that a full disk has moved back.
+	// FirstAOF has the parts of the AOF that the node has imported, or has found next to its data
+	// at the first startup with keep-redis-files. The two flags are like those of the seed.
+	FirstAOF             []fileVersion `json:"first_aof"`
+	IsFirstAOFReleasable bool          `json:"first_aof_releasable"`
+	IsFirstAOFSuperseded bool          `json:"first_aof_superseded"`
+	// Leftovers are automatic copies of the data before a reset, which the node has not imported.
+	Leftovers []fileVersion `json:"leftovers"`
+	// AsideFiles has the oldest first.
+	AsideFiles []asideFile `json:"aside_files"`
+	// Returned identifies the last dump that a full disk has moved back.
 	Returned fileStamp `json:"returned"`
 	// Dumps has one entry for each name, until somebody moves that dump away.
 	Dumps []ownDump `json:"dumps"`
@@ -135,6 +142,10 @@ func (r *record) isOnlyDumpTouched(s settings) bool {
 // isOwn reports whether a file may be deleted.
 func (k *Keeper) isOwn(f fileVersion) bool {
 	return f.Fingerprint == emptyFile || slices.Contains(k.record.Own, f)
+}
+
+func (k *Keeper) areOwn(files []fileVersion) bool {
+	return !slices.ContainsFunc(files, func(f fileVersion) bool { return !k.isOwn(f) })
 }
 
 // changedAmong returns the names of the files that may have data which this node has not seen.

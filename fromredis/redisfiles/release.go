@@ -8,7 +8,6 @@ import (
 	"slices"
 	"sync"
 	"syscall"
-	"time"
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
 )
@@ -30,7 +29,7 @@ type releasableFiles struct {
 	settings settings
 	own      []fileVersion
 	obsolete []fileVersion // the dumps that are set aside and obsolete
-	inPlace  []asideDump   // those that would still have their names
+	inPlace  []asideFile   // those that would still have their names
 	dumps    []string      // the automatic dumps
 	names    []string      // the files that Release may delete
 }
@@ -65,7 +64,7 @@ func (k *Keeper) Release(bytesMin int64) int64 {
 // releaseObsoleteIfTight deletes the obsolete dumps if no copy of the current one would fit. A
 // backup job may fill the disk with one faster than the periodic check notices. It needs mu.
 func (k *Keeper) releaseObsoleteIfTight(s settings) {
-	if s.bytes(namesOf(k.record.obsoleteDumps())...) > 0 && k.node.SpareBytes() < s.bytes(s.dumpName) {
+	if s.bytes(namesOf(k.record.obsoleteFiles())...) > 0 && k.node.SpareBytes() < s.bytes(s.dumpName) {
 		k.releaseObsolete()
 	}
 }
@@ -89,14 +88,14 @@ func (k *Keeper) releaseObsolete() bool {
 // after it had been set aside has taken its place. Otherwise a job that moves its backup to the
 // dump's name would add one each night. A far smaller file is no substitute. It needs mu.
 func (k *Keeper) releaseEarlierBackups(s settings) {
-	r, aside := &k.releasable, k.record.AsideDumps
+	r, aside := &k.releasable, k.record.AsideFiles
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i, d := range aside {
-		isSubstitute := func(next asideDump) bool {
-			return s.stamp(next.Path).WriteNanos > d.Since.UnixNano() && 2*s.bytes(next.Path) >= s.bytes(d.Path)
+		isSubstitute := func(next asideFile) bool {
+			return s.stamp(next.Path).WriteNanos > d.Since.UnixNano() && 2*next.Bytes >= d.Bytes
 		}
-		isObsolete := d.Fingerprint != k.record.Seed && slices.Contains(namesOf(r.obsolete), d.Path)
+		isObsolete := d.Fingerprint != k.record.Seed && !d.IsUnread && slices.Contains(namesOf(r.obsolete), d.Path)
 		if isObsolete && slices.ContainsFunc(aside[i+1:], isSubstitute) && !r.isNeededByOthers(d.Path) {
 			k.release([]string{d.Path}, "because a later one has replaced it")
 		}
@@ -113,8 +112,14 @@ func (k *Keeper) release(names []string, reason string) {
 			k.wasReleased.CompareAndSwap(false, !isAside)
 		}
 		if isAside {
-			_ = os.Remove(filepath.Dir(path)) // fails if the folder has other files
+			removeEmptyFolders(r.settings, filepath.Dir(name))
 		}
+	}
+}
+
+func removeEmptyFolders(s settings, folder string) {
+	for folder != "." && os.Remove(s.path(folder)) == nil {
+		folder = filepath.Dir(folder)
 	}
 }
 
@@ -131,15 +136,15 @@ func (r *releasableFiles) remove(name string) error {
 	return os.Remove(r.settings.path(name))
 }
 
-// moveBack reports whether it has replaced a dump by the one that is set aside: see returnPeriod.
+// moveBack reports whether it has replaced a dump by the one that is set aside: see dumps.go.
 func (r *releasableFiles) moveBack(name string) bool {
 	for _, d := range r.inPlace {
 		path := r.settings.path(d.Path)
-		if !d.isInPlaceOf(name) || time.Since(d.Since) > returnPeriod || fingerprint(path) != d.Fingerprint {
+		if !d.isInPlaceOf(name) || fingerprint(path) != d.Fingerprint {
 			continue
 		}
 		if os.Rename(path, r.settings.path(name)) == nil {
-			_ = os.Remove(filepath.Dir(path)) // fails if the folder has other files
+			removeEmptyFolders(r.settings, filepath.Dir(d.Path))
 			r.names = slices.DeleteFunc(r.names, func(other string) bool { return other == name })
 			return true
 		}
@@ -238,7 +243,8 @@ func (k *Keeper) noteMissing(s settings) {
 	wasReplaced := k.record.noteReplacedDump(s)
 	wasMoved := k.record.noteMovedDumps(k.dir)
 	wasFetched := k.adoptFetchedDump(s)
-	if wasReturned || wasReplaced || wasMoved || wasFetched {
+	wasAOFRemoved := k.record.noteRemovedAOF(s)
+	if wasReturned || wasReplaced || wasMoved || wasFetched || wasAOFRemoved {
 		_ = k.record.write(k.dir) // the next save or stop writes it again
 		k.allowRelease(s)
 	}
@@ -258,7 +264,7 @@ func (k *Keeper) owesDump(s settings) bool {
 
 // allowRelease needs mu.
 func (k *Keeper) allowRelease(s settings) {
-	dumps, obsolete := k.record.automaticDumpNames(), k.record.obsoleteDumps()
+	dumps, obsolete := k.record.automaticDumpNames(), k.record.obsoleteFiles()
 	names := slices.Concat(dumps, namesOf(obsolete))
 	for _, f := range k.record.Own {
 		// Without appendonly, only the existence of a single file makes the node write an AOF.
@@ -275,6 +281,15 @@ func (k *Keeper) allowRelease(s settings) {
 	r.own = slices.Clone(k.record.Own)
 	r.obsolete, r.inPlace, r.dumps = obsolete, k.record.dumpsInPlace(), dumps
 	r.names = slices.Compact(names)
+}
+
+// allowReleaseOfObsolete is for a node that has no data yet. It needs mu.
+func (k *Keeper) allowReleaseOfObsolete(s settings) {
+	r := &k.releasable
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.settings, r.obsolete = s, k.record.obsoleteFiles()
+	r.names = namesOf(r.obsolete)
 }
 
 // forbid protects the files while a save renames new files to their names.

@@ -19,6 +19,8 @@ import (
 //  4. Rename them. The manifest is the last, and makes Redis read the new parts of the AOF.
 //  5. Remove the old parts, and take them off the record.
 //
+// A dump that cannot be linked is moved in step 4, so a crash may leave it only in the folder.
+//
 // The AOF has an RDB file as its base, and no commands.
 
 const tempPattern = "redis-files-*.unfinished"
@@ -57,7 +59,7 @@ func (k *Keeper) plan(s settings, old []fileVersion) (files []*newFile) {
 }
 
 func (k *Keeper) writeFiles(s settings, by Trigger) error {
-	position, err := k.checkSavable(s)
+	position, err := k.checkSavable(s, by)
 	if err != nil {
 		return err
 	}
@@ -68,7 +70,7 @@ func (k *Keeper) writeFiles(s settings, by Trigger) error {
 		return err
 	}
 	// Much may have happened during a long export.
-	if _, err := k.checkSavable(s); err != nil {
+	if _, err := k.checkSavable(s, by); err != nil {
 		return err
 	}
 	k.noteMissing(s)
@@ -114,7 +116,7 @@ func (k *Keeper) writeFiles(s settings, by Trigger) error {
 	return k.record.write(k.dir)
 }
 
-func (k *Keeper) checkSavable(s settings) (Position, error) {
+func (k *Keeper) checkSavable(s settings, by Trigger) (Position, error) {
 	position, isComplete := k.node.Position()
 	switch {
 	case !isComplete:
@@ -123,6 +125,8 @@ func (k *Keeper) checkSavable(s settings) (Position, error) {
 		return position, errImportPending
 	case s.isAOFInUse():
 		return position, errInUse
+	case by != ByClient && k.isAOFReplaced(s):
+		return position, errAOFReplaced
 	}
 	return position, nil
 }

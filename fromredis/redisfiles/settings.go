@@ -76,6 +76,11 @@ func (s settings) withoutAOF() settings {
 	return s
 }
 
+func (s settings) onlyAOF() settings {
+	s.writesDump, s.writesAOF = false, true
+	return s
+}
+
 // atStop keeps writesAOF, since Redis' AOF has all writes even after SHUTDOWN NOSAVE.
 func (s settings) atStop(mode StopMode) settings {
 	if mode != StopDefault {

@@ -42,8 +42,14 @@ func (k *Keeper) open() error {
 	// A restore of the latest dump shows only in its stamp. Without an AOF, a copy of the whole
 	// volume looks the same, which is why that is no reason to refuse.
 	mayImport := datadir.Has(k.dir, importMarker) || !datadir.HasFiles(k.dir)
+	if mayImport || datadir.Has(k.dir, datadir.Importing) {
+		k.noteReset(s)
+	}
 	// Redis restores a backup if it starts with the backup's name.
 	mayBeBackup := !slices.Contains(k.record.DumpNames, s.dumpName)
+	if mayBeBackup {
+		k.record.forgetDump(s.dumpName)
+	}
 	if r := &k.record; mayBeBackup || r.isDumpRestored(s) || mayImport && (r.prefersFetchedDump(s) || r.isOnlyDumpTouched(s)) {
 		r.Own = slices.DeleteFunc(r.Own, func(f fileVersion) bool { return f.Name == s.dumpName })
 	}
@@ -52,7 +58,9 @@ func (k *Keeper) open() error {
 	}
 	k.isNewNode = !datadir.HasFiles(k.dir) || datadir.Has(k.dir, datadir.Importing)
 	if k.isNewNode {
-		return errors.Join(k.preferRestoredDump(s), renameRecord(k.dir, stoppedRecord, runningRecord))
+		err := errors.Join(renameRecord(k.dir, stoppedRecord, runningRecord), k.preferRestoredDump(s))
+		k.allowReleaseOfObsolete(s) // the import may need their space
+		return err
 	}
 	k.changed = k.changedAmong(s.scan())
 	if refuses {
@@ -79,19 +87,22 @@ func (k *Keeper) isSeededAgain(s settings) bool {
 // overruled returns the files that an import must not find. It reads either the dump or the AOF, so
 // if only one of the two has changed, the other has to go. Without a record, the AOF may be from
 // before the node's first startup, and the dump from a later SAVE.
-func (k *Keeper) overruled(s settings, files []fileVersion) (names []string) {
+func (k *Keeper) overruled(s settings, files []fileVersion) (overruled []fileVersion) {
 	changed := k.changedAmong(files)
-	layout := redisdir.FileNames{RDBFile: s.dumpName, AppendFile: s.aofName, AppendDir: s.aofDir}
-	if k.record.Saved.GroupID == 0 && redisdir.IsDumpNewer(s.dir, layout) {
+	if k.record.Saved.GroupID == 0 && s.isDumpNewer() {
 		changed = []string{s.dumpName}
 	}
 	for _, f := range files {
 		isSameKind := func(name string) bool { return s.isSameKind(name, f.Name) }
 		if len(changed) > 0 && !slices.ContainsFunc(changed, isSameKind) {
-			names = append(names, f.Name)
+			overruled = append(overruled, f)
 		}
 	}
-	return names
+	return overruled
+}
+
+func (s settings) isDumpNewer() bool {
+	return redisdir.IsDumpNewer(s.dir, redisdir.FileNames{RDBFile: s.dumpName, AppendFile: s.aofName, AppendDir: s.aofDir})
 }
 
 // preferRestoredDump makes a first startup import a restored dump instead of the node's own AOF.
@@ -102,15 +113,25 @@ func (k *Keeper) preferRestoredDump(s settings) error {
 	}
 	folder := replacedPrefix + time.Now().UTC().Format(folderTime)
 	overruled := k.overruled(s, s.scan())
-	for _, name := range overruled {
-		if err := moveInto(s, folder, name); err != nil {
+	if !k.areOwn(overruled) {
+		overruled = nil
+	}
+	if k.conf.Given("appendonly") || !s.isDumpNewer() { // the import ignores the dump, and a job may expect it
+		overruled = slices.DeleteFunc(overruled, func(f fileVersion) bool { return f.Name == s.dumpName })
+	}
+	if len(overruled) > 0 {
+		k.record.noteOverruled(s, overruled, folder)
+		_ = k.record.write(k.dir) // the import may be interrupted
+	}
+	for _, f := range overruled {
+		if err := moveInto(s, folder, f.Name); err != nil {
 			return err
 		}
-		k.record.noteOverruled(s, name, folder)
 	}
 	switch {
 	case len(overruled) > 0:
-		k.log.Warn("Only some of Redis' files were replaced, so the others are set aside", "files", overruled, "folder", s.path(folder))
+		k.log.Warn("Only some of Redis' files were replaced, so the others are set aside", "files", namesOf(overruled),
+			"folder", s.path(folder))
 	case k.record.Outdated.Dump != (fileStamp{}) && s.writesAOF && s.hasAOF() && datadir.Has(s.dir, s.dumpName):
 		k.log.Warn("The dump is older than the append-only file, so it is ignored, as in Redis. To restore the dump, stop the node, "+
 			"move the append-only file away, and create the file "+importMarker, "append_only_file", s.path(s.aofRoot()))
@@ -143,7 +164,7 @@ func (k *Keeper) prepareImport(s settings) error {
 		}
 		names = append([]string{datadir.Raft, datadir.Data}, names...)
 	}
-	names = append(names, k.overruled(s, files)...)
+	names = append(names, namesOf(k.overruled(s, files))...)
 	var steps []func() error
 	for _, name := range names {
 		steps = append(steps, func() error { return moveInto(s, folder, name) })
@@ -170,12 +191,12 @@ func (k *Keeper) begin(node Node, imported Import) {
 	defer k.mu.Unlock()
 	k.node, k.isStarted = node, true
 	s, r := settingsOf(k.conf), &k.record
+	k.aofAtStart = s.aofStamps()
 	position, _ := node.Position()
 	hasRecord := r.Saved.GroupID == position.GroupID
 	isUpgrade := r.Saved.GroupID == 0 && !k.isNewNode
-	if !hasRecord { // the files of an earlier group may be all that is left of it
-		*r = record{Inherited: slices.Concat(r.Inherited, r.Own), Saved: position, SavedAt: time.Now(), HasSkipped: imported.HasSkipped,
-			AsideDumps: r.asideAfter(s, imported)}
+	if !hasRecord {
+		*r = k.recordOfNewGroup(s, position, imported)
 	}
 	if isUpgrade {
 		r.noteSeed(s, imported, isUpgrade)
@@ -186,10 +207,13 @@ func (k *Keeper) begin(node Node, imported Import) {
 	}
 	if (k.isNewNode || imported.Path != "") && !hasRecord {
 		k.changed = nil
-		r.Inherited = s.withDump().scan()
+		r.Inherited = slices.DeleteFunc(s.withDump().scan(), func(f fileVersion) bool { return slices.Contains(r.Own, f) })
 		s.writesDump = imported.Path == s.path(s.dumpName)
 		s.writesAOF = imported.Path == s.path(s.aofRoot())
-		r.noteSeed(s, imported, isUpgrade)
+		isSeed := func(f fileVersion) bool { return f.Name == s.dumpName && !slices.Contains(r.Leftovers, f) }
+		if slices.ContainsFunc(r.Inherited, isSeed) {
+			r.noteSeed(s, imported, isUpgrade)
+		}
 		r.markSaved(position, s, time.Now())
 	} else {
 		r.Saved.ChangeCount = position.ChangeCount

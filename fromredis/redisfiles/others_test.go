@@ -1,0 +1,79 @@
+package redisfiles
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/redoubt-db/redoubt/internal/datadir"
+)
+
+func TestOnlyAClientReplacesASymbolicLink(t *testing.T) {
+	for _, target := range []string{"volume/dump", "volume/future"} {
+		for _, request := range []string{"SAVE", "SHUTDOWN SAVE"} {
+			n := newNode(t, "")
+			path := filepath.Join(n.root, "dump.rdb")
+			n.put("volume/dump", "a backup")
+			n.must(os.Symlink(target, path))
+			n.start()
+			n.position.Revision++
+			n.saveIfDue(time.Now().Add(2 * time.Hour))
+			n.want("the error of the save point", n.saveErr, nil)
+			n.want("warns", n.warns("symbolic link"), true)
+			n.want("the stop reports a stale dump", n.Stop(StopDefault) != nil, true)
+			n.want("is a link", isSymlink(path), true)
+
+			n.start()
+			if request == "SAVE" {
+				n.must(n.Save())
+			} else {
+				n.must(n.Stop(StopSave))
+			}
+			n.want("the files", n.read("dump.rdb")+", "+n.read("volume/dump"), "revision 1, a backup")
+			n.want("still warns", n.warns("symbolic link"), false)
+			n.want("folders", len(n.glob(asidePrefix+"*")), 0)
+		}
+	}
+}
+
+func TestAOFThatAJobPutsInPlaceOutlastsTheStop(t *testing.T) {
+	for _, wasWrittenAgain := range []bool{false, true} {
+		n := newNode(t, "--appendonly yes")
+		n.start()
+		n.must(n.Save())
+		n.must(datadir.Remove(n.root, "appendonlydir"))
+		if wasWrittenAgain {
+			n.saveIfDue(time.Now())
+		}
+		n.putAOF("restored")
+		n.position.Revision++
+		n.saveIfDue(time.Now().Add(2 * time.Hour))
+		n.want("warns", n.warns("has replaced the append-only file"), true)
+		n.want("the error of the stop", n.Stop(StopDefault), errAOFReplaced)
+		n.want("the AOF", n.readAOF("."), "restored")
+
+		n.start()
+		n.must(n.Stop(StopDefault))
+		n.want("the AOF after a restart", n.readAOF("."), "revision 1")
+		n.want("the AOF that is set aside", n.readAOF(n.glob(asidePrefix + "*")[0]), "restored")
+	}
+}
+
+func TestWriteToADumpThatSharesTheBaseStopsNoSave(t *testing.T) {
+	for _, isFetched := range []bool{false, true} {
+		n := newNode(t, "--appendonly yes")
+		n.isDiskLow = true
+		n.start()
+		n.must(n.Save())
+		if isFetched {
+			n.put("dump.rdb", n.fetch(1))
+		} else {
+			n.put("dump.rdb", "a backup")
+		}
+		n.position.Revision++
+		n.must(n.Stop(StopDefault))
+		n.want("the AOF", n.readAOF("."), "revision 1")
+		n.want("files are set aside", len(n.glob(asidePrefix+"*")) > 0, !isFetched)
+	}
+}

@@ -1,0 +1,116 @@
+package redisfiles
+
+import (
+	"slices"
+	"time"
+
+	"github.com/redoubt-db/redoubt/internal/datadir"
+)
+
+// This file carries the record over a reset: a job deletes the node's data, and may put other files
+// of Redis in their place for an import. It may do so each night, so nothing must pile up.
+
+// noteReset makes obsolete what the job would have replaced without keep-redis-files.
+func (k *Keeper) noteReset(s settings) {
+	r := &k.record
+	r.noteMovedDumps(k.dir)
+	for _, dump := range s.withoutAOF().scan() {
+		if !slices.Contains(r.Own, dump) && r.dumpNamed(dump.Name).fileVersion != dump {
+			r.noteMoved(k.dir, ownDump{fileVersion: dump, Bytes: s.bytes(dump.Name)})
+		}
+	}
+	if aof := s.onlyAOF().scan(); len(aof) == 0 || len(k.changedAmong(aof)) > 0 {
+		r.noteReplacedAOF(s)
+	}
+}
+
+// noteAsideAOF is called when an AOF is set aside. One of unknown origin stays for good.
+func (r *record) noteAsideAOF(s settings, parts []fileVersion, folder string) {
+	areAmong := func(list []fileVersion) bool {
+		return !slices.ContainsFunc(parts, func(f fileVersion) bool { return !slices.Contains(list, f) })
+	}
+	r.forgetAside(s, folder, parts...)
+	switch {
+	case areAmong(r.Leftovers):
+		r.addAside(s, folder, asideFile{State: asideObsolete}, parts...)
+	case areAmong(r.FirstAOF):
+		r.addAside(s, folder, entryOfFirst(r.IsFirstAOFReleasable, r.IsFirstAOFSuperseded), parts...)
+	}
+}
+
+// noteReplacedAOF is called when another program has removed or replaced the AOF.
+func (r *record) noteReplacedAOF(s settings) (hasChanged bool) {
+	for i, d := range r.AsideFiles {
+		if d.State == asideInPlace && s.isPartOfAOF(d.Path) {
+			r.AsideFiles[i].State, hasChanged = asideObsolete, true
+		}
+	}
+	return hasChanged
+}
+
+// noteRemovedAOF relies on the manifest, which Release never deletes.
+func (r *record) noteRemovedAOF(s settings) (hasChanged bool) {
+	manifest := s.manifestName()
+	return slices.Contains(namesOf(r.Own), manifest) && !datadir.Has(s.dir, manifest) && r.noteReplacedAOF(s)
+}
+
+// noteOverruled is called before a reset moves the node's dump or AOF out of the import's way. What
+// it has written without a request would not exist without keep-redis-files.
+func (r *record) noteOverruled(s settings, files []fileVersion, folder string) {
+	state := asideObsolete
+	if name := files[0].Name; name == s.dumpName {
+		if !r.dumpNamed(name).isAutomatic() {
+			state = asideInPlace
+		}
+		r.forgetDump(name) // so that its absence does not look like a job's move
+	} else {
+		r.noteReplacedAOF(s)
+	}
+	r.addAside(s, folder, asideFile{State: state}, files...)
+}
+
+// recordOfNewGroup returns the record for data that are not those of the last run.
+func (k *Keeper) recordOfNewGroup(s settings, position Position, imported Import) record {
+	old := &k.record
+	r := record{Inherited: slices.Concat(old.Inherited, old.Own), Saved: position, SavedAt: time.Now(), HasSkipped: imported.HasSkipped}
+	if !k.isNewNode && old.Saved.GroupID != 0 { // no reset: the files may be all that is left of a lost group
+		return r
+	}
+	r.Seed, r.IsSeedReleasable, r.IsSeedSuperseded = old.Seed, old.IsSeedReleasable, old.IsSeedSuperseded
+	r.AsideFiles = old.AsideFiles
+	for i, d := range r.AsideFiles {
+		if d.State == asideSkipped && imported.HasSkipped { // a job would add one each night
+			r.AsideFiles[i].State = asideObsolete
+		}
+	}
+	r.Dumps = slices.DeleteFunc(slices.Clone(old.Dumps), func(d ownDump) bool { return d.Name == s.dumpName })
+	k.carryDump(&r, s, imported)
+	k.carryAOF(&r, s, imported)
+	return r
+}
+
+// carryDump lets the node's last dump stay its own after an import, so that a save replaces it.
+func (k *Keeper) carryDump(next *record, s settings, imported Import) {
+	dump, path := k.record.dumpNamed(s.dumpName), s.path(s.dumpName)
+	switch {
+	case dump.Fingerprint != fingerprint(path) || imported.Path == path && imported.HasSkipped:
+	case imported.Path != "":
+		next.Own = append(next.Own, dump.fileVersion)
+		next.Dumps = append(next.Dumps, dump)
+	case dump.isAutomatic():
+		next.Leftovers = append(next.Leftovers, dump.fileVersion)
+	}
+}
+
+func (k *Keeper) carryAOF(next *record, s settings, imported Import) {
+	aof, isImported := s.onlyAOF().scan(), imported.Path == s.path(s.aofRoot())
+	switch isOwn := k.areOwn(aof); {
+	case isOwn && !isImported:
+		next.Leftovers = append(next.Leftovers, aof...)
+	case isOwn && !imported.HasSkipped:
+		next.Own = append(next.Own, aof...)
+	case isImported || !k.isNewNode: // an earlier release may have imported it
+		next.FirstAOF = aof
+		next.IsFirstAOFReleasable, next.IsFirstAOFSuperseded = !imported.HasSkipped, isImported
+	}
+}

@@ -1,0 +1,158 @@
+package redisfiles
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/redoubt-db/redoubt/internal/datadir"
+)
+
+// resetAndRun deletes the node's data, starts it, and stops it after a write.
+func (n *testNode) resetAndRun(name string, hasSkipped bool) {
+	n.must(datadir.Remove(n.root, datadir.Raft, datadir.Data))
+	n.position.GroupID++
+	imported := Import{HasSkipped: hasSkipped}
+	if name != "" {
+		imported.Path = filepath.Join(n.root, name)
+	}
+	n.startWith(imported)
+	n.position.Revision++
+	n.must(n.Stop(StopDefault))
+}
+
+func (n *testNode) touch(pattern string) {
+	for _, name := range n.glob(pattern) {
+		n.must(os.Chtimes(filepath.Join(n.root, name), time.Time{}, time.Now())) // the kernel's clock may lag
+	}
+}
+
+func TestNightlyResetsLeaveNoPileWhileThereIsSpace(t *testing.T) {
+	for _, job := range []string{"copies a dump", "copies an AOF", "copies nothing", "resets a member"} {
+		t.Run(job, func(t *testing.T) {
+			n := newNode(t, "--appendonly yes")
+			for night := range 6 {
+				switch {
+				case job == "copies a dump":
+					n.put("dump.rdb", fmt.Sprint("of night ", night))
+					n.touch("dump.rdb")
+					n.resetAndRun("dump.rdb", false)
+				case job == "resets a member":
+					n.put(datadir.Members, "")
+					n.touch("dump.rdb")
+					n.resetAndRun("", false)
+				case job == "copies an AOF" || night == 0:
+					n.must(datadir.Remove(n.root, "appendonlydir"))
+					n.putAOF(fmt.Sprint("of night ", night))
+					n.touch("appendonlydir/*")
+					n.resetAndRun("appendonlydir", false)
+				default:
+					n.resetAndRun("appendonlydir", false)
+				}
+				folders := append(n.glob(asidePrefix+"*"), n.glob(replacedPrefix+"*")...)
+				n.want(fmt.Sprint(folders, " are at most two"), len(folders) <= 2, true)
+			}
+		})
+	}
+}
+
+func TestFileWithSkippedValuesStaysUntilAnotherSuchImport(t *testing.T) {
+	for _, name := range []string{"dump.rdb", "appendonly.aof"} {
+		for _, isSkippedAgain := range []bool{false, true} {
+			n := newNode(t, "")
+			n.put(name, "with modules")
+			n.resetAndRun(name, true)
+			n.put(name, "the next night")
+			n.resetAndRun(name, isSkippedAgain)
+			n.start()
+			n.must(n.Save())
+			n.want("files while there is space", len(n.glob("*/"+name)), 2)
+			n.Release(1)
+			has := map[string]bool{}
+			for _, path := range n.glob("*/" + name) {
+				has[n.read(path)] = true
+			}
+			n.want("the first file stays", has["with modules"], !isSkippedAgain)
+			n.want("the second file stays", has["the next night"] || !isSkippedAgain, true)
+		}
+	}
+}
+
+func TestTouchedDumpIsNoReplacementOfTheSeed(t *testing.T) {
+	n := newNode(t, "--save --appendonly yes")
+	n.put("dump.rdb", seedText)
+	n.startWith(Import{Path: filepath.Join(n.root, "dump.rdb")})
+	n.must(n.Stop(StopSave))
+	n.start()
+	n.position.Revision++
+	n.must(n.Stop(StopDefault))
+	n.must(os.Chtimes(filepath.Join(n.root, "dump.rdb"), time.Time{}, time.Now().Add(time.Hour)))
+	n.resetAndRun("dump.rdb", false)
+	n.start()
+	n.Release(1)
+	n.want("the dump on a full disk", n.read("dump.rdb"), seedText)
+}
+
+func TestImportUnderTheNameOfABackupPreservesIt(t *testing.T) {
+	n := newNode(t, "")
+	n.start()
+	n.setDumpName("backup.rdb")
+	n.must(n.Save())
+	n.flags = []string{"--dbfilename", "backup.rdb"}
+	n.resetAndRun("backup.rdb", false)
+	n.want("the backup", n.read(n.glob(asidePrefix+"*/backup.rdb")...), "revision 0")
+}
+
+// A job resets a staging node each night: it deletes the node's data, and copies a new dump in.
+func TestRepeatedImportsLeaveOneDumpOnAFullDisk(t *testing.T) {
+	for _, flags := range []string{"", "--appendonly yes"} {
+		c := &comparison{testNode: newNode(t, flags)}
+		for night := range uint64(4) {
+			c.must(os.RemoveAll(filepath.Join(c.root, "raft")))
+			c.must(os.RemoveAll(filepath.Join(c.root, "data")))
+			c.put("dump.rdb", fmt.Sprint("of night ", night))
+			c.position = Position{GroupID: 1 + night}
+			c.startWith(Import{Path: filepath.Join(c.root, "dump.rdb")})
+			c.must(c.Stop(StopSave))
+		}
+		c.start()
+		c.Release(1)
+		c.want("the dumps with "+flags, fmt.Sprint(c.dumps()), "[of night 3]")
+	}
+}
+
+func TestUnreadSeedOutlastsALaterImport(t *testing.T) {
+	n := newNode(t, "")
+	n.put("dump.rdb", seedText, "raft/log", "", "data/store", "")
+	n.start()
+	n.must(n.Stop(StopSave))
+	n.put(importMarker, "")
+	n.position.GroupID++
+	n.startWith(Import{Path: filepath.Join(n.root, "dump.rdb")})
+	n.Release(1)
+	n.want("the dump on a full disk", n.read("dump.rdb"), seedText)
+}
+
+// Neither import is a replacement of the seed.
+func TestSeedOutlastsAnImportOfItselfOrOfTheNodesDump(t *testing.T) {
+	for _, isOfItself := range []bool{false, true} {
+		n := newNode(t, "")
+		imported := Import{Path: filepath.Join(n.root, "dump.rdb")}
+		n.put("dump.rdb", seedText)
+		n.startWith(imported)
+		n.must(n.Stop(StopSave))
+		if isOfItself {
+			n.put("dump.rdb", seedText)
+			imported.HasSkipped = true
+		}
+		n.put(importMarker, "")
+		n.position.GroupID++
+		n.startWith(imported)
+		n.position.Revision++
+		n.saveIfDue(time.Now().Add(2 * time.Hour))
+		n.Release(1)
+		n.want("the seed exists", n.read("dump.rdb") == seedText || len(n.glob(asidePrefix+"*/dump.rdb")) == 1, true)
+	}
+}
