@@ -83,7 +83,8 @@ func TestDumpThatAnotherUserHasFetchedStaysThatUsers(t *testing.T) {
 		isLeft bool
 	}{
 		{"fetched", 1000, true}, {"fetched before an upgrade", 1000, true},
-		{"fetched", 0, false}, {"by Redis", 1000, false}, {"by the node as another user", 1000, false},
+		{"fetched", 0, false}, {"by Redis", 1000, false}, {"imported", 1000, false},
+		{"by the node as another user", 1000, false},
 	} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			n := newNode(t, "--appendonly yes")
@@ -97,6 +98,10 @@ func TestDumpThatAnotherUserHasFetchedStaysThatUsers(t *testing.T) {
 				n.noteMissing(settingsOf(n.conf))
 			case "fetched before an upgrade":
 				n.put("dump.rdb", n.dumpEnd)
+			case "imported":
+				n.must(os.RemoveAll(filepath.Join(n.root, "raft")))
+				n.put("dump.rdb", n.dumpEnd)
+				n.startWith(Import{Path: filepath.Join(n.root, "dump.rdb")})
 			case "by Redis":
 				n.put("dump.rdb", seedText)
 			default:

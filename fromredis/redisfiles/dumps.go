@@ -170,7 +170,7 @@ func (r *record) noteDump(s settings) {
 	}
 	for i, d := range r.AsideFiles {
 		if d.isInPlaceOf(dump.Name) && r.isSupersededSeed(d) && time.Since(d.Since) > seedPeriod {
-			dump.RequestedBytes = s.bytes(d.Path)
+			dump.RequestedBytes = s.bytes(d.Path) / 2 // its successors may take its space, and no more
 			r.AsideFiles[i].State = asideObsolete
 		}
 	}

@@ -128,11 +128,12 @@ func TestDumpOfAMembersEarlierGroupIsNeverDeleted(t *testing.T) {
 
 func TestSupersededSeedIsReplacedAfterEightDays(t *testing.T) {
 	for _, c := range []struct {
-		days       int
-		isImported bool
-		want       string
-	}{{7, true, seedText}, {9, true, "revision 1"}, {900, false, seedText}} {
+		days          int
+		isImported    bool
+		dumpEnd, want string
+	}{{7, true, "", seedText}, {9, true, "", "revision 1"}, {9, true, " more", "missing"}, {900, false, "", seedText}} {
 		n := newNode(t, "")
+		n.dumpEnd = c.dumpEnd
 		n.put("dump.rdb", seedText)
 		if c.isImported {
 			n.startWith(Import{Path: filepath.Join(n.root, "dump.rdb")})

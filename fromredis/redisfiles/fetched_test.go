@@ -94,6 +94,7 @@ func TestEarlierCopyIsARestoredBackup(t *testing.T) {
 		n.put("dump.rdb", backup)
 		n.saveIfDue(time.Now())
 		n.position.Revision++
+		n.saveIfDue(time.Now().Add(2 * time.Hour))
 		n.must(n.Stop(StopDefault))
 		if flags == "" {
 			n.wantAside(backup)

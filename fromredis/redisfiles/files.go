@@ -106,7 +106,7 @@ func (s settings) stamps() fileStamps {
 // time as they come and go.
 func (s settings) changeNanos(name string) int64 {
 	var stat unix.Stat_t
-	if unix.Stat(s.path(name), &stat) != nil || stat.Nlink > 1 {
+	if unix.Lstat(s.path(name), &stat) != nil || stat.Nlink > 1 {
 		return 0
 	}
 	return stat.Ctim.Nano()

@@ -96,8 +96,9 @@ type Keeper struct {
 	lastErr   error    // of the last save
 	retry     backoff
 
-	lastDumpName string // of the last dump that this process has written
-	aofAtStart   []fileStamp
+	lastDumpName string    // of the last dump that this process has written
+	dumpStamp    fileStamp // at startup
+	aofStamp     fileStamp // at startup, or after the last save of the AOF
 }
 
 // Import describes what this startup has imported from the data directory.
@@ -139,6 +140,7 @@ func (k *Keeper) RewriteAOF() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if s := settingsOf(k.conf); s.writesAOF {
+		s.writesDump = s.writesDump && k.checkDumpOwner(s) == nil
 		return k.save(s, ByClient)
 	}
 	return nil
@@ -168,8 +170,8 @@ func (k *Keeper) Stop(mode StopMode) (err error) {
 		s = s.withDump()
 	}
 	s = s.atStop(mode)
-	if s.writesDump && mode != StopSave {
-		err = k.checkDumpOwner(s)
+	if s.writesDump {
+		err = k.checkDumpAtStop(s, mode)
 		s.writesDump = err == nil
 	}
 	position, _ := k.node.Position()

@@ -44,9 +44,9 @@ var actions = []action{
 	{"redis-cli --rdb", (*comparison).fetchDump},
 	{"mv", (*comparison).rotate},
 	{"mv during a save point", (*comparison).rotateDuringSave},
-	{"mv while stopped", func(c *comparison) { c.stop(); c.rotate(); c.start() }},
-	{"restart", func(c *comparison) { c.stop(); c.start() }},
-	{"SHUTDOWN SAVE", func(c *comparison) { c.must(c.Stop(StopSave)); c.start() }},
+	{"mv while stopped", func(c *comparison) { c.stop(StopDefault); c.rotate(); c.start() }},
+	{"restart", func(c *comparison) { c.stop(StopDefault); c.start() }},
+	{"SHUTDOWN SAVE", func(c *comparison) { c.stop(StopSave); c.start() }},
 	{"crash", func(c *comparison) { c.start() }},
 	{"full disk", func(c *comparison) { c.Release(1) }},
 	{"full disk and crash", func(c *comparison) { c.Release(1); c.start() }},
@@ -95,7 +95,7 @@ func (c *comparison) copyAOF() {
 
 // reset deletes the node's data, and lets it import what it then finds.
 func (c *comparison) reset(job ...func()) {
-	c.stop()
+	c.stop(StopDefault)
 	c.must(datadir.Remove(c.root, datadir.Raft, datadir.Data))
 	for _, step := range job {
 		step()
@@ -119,8 +119,8 @@ func (c *comparison) reset(job ...func()) {
 }
 
 // stop accepts that a link is not replaced.
-func (c *comparison) stop() {
-	err := c.Stop(StopDefault)
+func (c *comparison) stop(mode StopMode) {
+	err := c.Stop(mode)
 	if !isSymlink(filepath.Join(c.root, "dump.rdb")) {
 		c.must(err)
 	}

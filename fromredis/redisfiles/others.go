@@ -23,14 +23,15 @@ func (k *Keeper) checkDumpOwner(s settings) error {
 	case isForbidden(path):
 		reason = "this node may not read it"
 	case k.isFetchedByAnotherUser(s):
-		reason = "another user has fetched it, and could not overwrite this node's file"
+		reason = "another user has written it, and could not overwrite this node's file"
 	default:
 		return nil
 	}
 	return fmt.Errorf("%q is not kept current, because %s. Run SAVE to replace it", path, reason)
 }
 
-// isFetchedByAnotherUser is false if either user is root, who can write or give away any file.
+// isFetchedByAnotherUser is false if either user is root, who can write or give away any file. The
+// record does not know of a fetch from an earlier release.
 func (k *Keeper) isFetchedByAnotherUser(s settings) bool {
 	path := s.path(s.dumpName)
 	owner, node := ownerOf(path), ownerOf(s.path(runningRecord))
@@ -38,7 +39,8 @@ func (k *Keeper) isFetchedByAnotherUser(s settings) bool {
 		return false
 	}
 	dump := k.record.dumpNamed(s.dumpName)
-	return dump.IsFetched || dump.Name == "" && isWrittenByRedoubt(path)
+	isKnown := dump.Name != "" || slices.Contains(namesOf(k.record.Inherited), s.dumpName)
+	return dump.IsFetched || !isKnown && isWrittenByRedoubt(path)
 }
 
 // ownerOf returns 0 for a missing file.
@@ -67,18 +69,19 @@ func isSymlink(path string) bool {
 // would outlast a stop of Redis too, so a job may rely on that for a restore. It needs mu.
 func (k *Keeper) isAOFReplaced(s settings) bool {
 	s.writesDump = false
-	isNew := func(name string) bool {
-		stamp := s.stamp(name)
-		return !slices.Contains(k.aofAtStart, stamp) && stamp != s.stamp(s.dumpName) // see space.go
-	}
-	return slices.ContainsFunc(s.names(), isNew) && slices.ContainsFunc(k.changedAmong(s.scan()), isNew)
+	return s.stamps().AOF != k.aofStamp && len(k.changedAmong(s.scan())) > 0
 }
 
-// aofStamps includes the zero value, for the files that are missing.
-func (s settings) aofStamps() []fileStamp {
-	stamps := []fileStamp{{}}
-	for _, name := range s.onlyAOF().names() {
-		stamps = append(stamps, s.stamp(name))
+// checkDumpAtStop also leaves a dump alone that has just been put in place, probably for the next
+// startup. It needs mu.
+func (k *Keeper) checkDumpAtStop(s settings, mode StopMode) error {
+	if err := k.checkDumpOwner(s); err != nil || mode == StopSave {
+		return err
 	}
-	return stamps
+	stamp := s.stamp(s.dumpName)
+	isNew := slices.Contains(k.record.DumpNames, s.dumpName) && stamp != k.dumpStamp && stamp != k.record.Returned
+	if isNew && !k.areOwn(s.withoutAOF().scan()) {
+		return fmt.Errorf("another program has replaced %q since the last save", s.path(s.dumpName))
+	}
+	return nil
 }

@@ -11,7 +11,7 @@ import (
 
 func TestOnlyAClientReplacesASymbolicLink(t *testing.T) {
 	for _, target := range []string{"volume/dump", "volume/future"} {
-		for _, request := range []string{"SAVE", "SHUTDOWN SAVE"} {
+		for _, mode := range []StopMode{StopDefault, StopSave} {
 			n := newNode(t, "")
 			path := filepath.Join(n.root, "dump.rdb")
 			n.put("volume/dump", "a backup")
@@ -21,15 +21,11 @@ func TestOnlyAClientReplacesASymbolicLink(t *testing.T) {
 			n.saveIfDue(time.Now().Add(2 * time.Hour))
 			n.want("the error of the save point", n.saveErr, nil)
 			n.want("warns", n.warns("symbolic link"), true)
-			n.want("the stop reports a stale dump", n.Stop(StopDefault) != nil, true)
+			n.want("the stop reports a stale dump", n.Stop(mode) != nil, true)
 			n.want("is a link", isSymlink(path), true)
 
 			n.start()
-			if request == "SAVE" {
-				n.must(n.Save())
-			} else {
-				n.must(n.Stop(StopSave))
-			}
+			n.must(n.Save())
 			n.want("the files", n.read("dump.rdb")+", "+n.read("volume/dump"), "revision 1, a backup")
 			n.want("still warns", n.warns("symbolic link"), false)
 			n.want("folders", len(n.glob(asidePrefix+"*")), 0)
@@ -62,18 +58,54 @@ func TestAOFThatAJobPutsInPlaceOutlastsTheStop(t *testing.T) {
 
 func TestWriteToADumpThatSharesTheBaseStopsNoSave(t *testing.T) {
 	for _, isFetched := range []bool{false, true} {
-		n := newNode(t, "--appendonly yes")
-		n.isDiskLow = true
-		n.start()
-		n.must(n.Save())
-		if isFetched {
-			n.put("dump.rdb", n.fetch(1))
-		} else {
-			n.put("dump.rdb", "a backup")
+		for _, isMovedAway := range []bool{false, true} {
+			n := newNode(t, "--appendonly yes")
+			n.isDiskLow = true
+			n.start()
+			n.must(n.Save())
+			if isFetched {
+				n.put("dump.rdb", n.fetch(1))
+			} else {
+				n.put("dump.rdb", "a backup")
+			}
+			if isMovedAway {
+				n.must(datadir.Remove(n.root, "dump.rdb"))
+			}
+			n.position.Revision++
+			n.saveIfDue(time.Now().Add(2 * time.Hour))
+			n.want("the files", n.read("dump.rdb")+", "+n.readAOF("."), "revision 1, revision 1")
+			n.want("files are set aside", len(n.glob(asidePrefix+"*")) > 0, !isFetched)
+		}
+	}
+}
+
+func TestDumpThatAJobPutsInPlaceOutlastsTheStop(t *testing.T) {
+	for _, wasSaved := range []bool{false, true} {
+		n := newNode(t, "")
+		n.put("dump.rdb", seedText)
+		n.startWith(Import{Path: filepath.Join(n.root, "dump.rdb")})
+		if wasSaved {
+			n.must(n.Save())
 		}
 		n.position.Revision++
+		n.put("copy", seedText)
+		n.must(os.Rename(filepath.Join(n.root, "copy"), filepath.Join(n.root, "dump.rdb")))
+		n.want("the stop reports a stale dump", n.Stop(StopDefault) != nil, true)
+		n.want("the dump", n.read("dump.rdb"), seedText)
+		n.start()
 		n.must(n.Stop(StopDefault))
-		n.want("the AOF", n.readAOF("."), "revision 1")
-		n.want("files are set aside", len(n.glob(asidePrefix+"*")) > 0, !isFetched)
+		n.want("the dump after a restart", n.read("dump.rdb"), "revision 1")
 	}
+}
+
+func TestLinkOutlastsARewriteAndAChangeOfItsTarget(t *testing.T) {
+	n := newNode(t, "--appendonly yes")
+	n.put("volume/dump", "a backup")
+	n.must(os.Symlink("volume/dump", filepath.Join(n.root, "dump.rdb")))
+	n.start()
+	n.must(n.RewriteAOF())
+	n.must(n.Stop(StopDefault))
+	n.put("volume/dump", "a later backup")
+	n.start()
+	n.want("the files", n.read("dump.rdb")+", "+n.readAOF("."), "a later backup, revision 0")
 }

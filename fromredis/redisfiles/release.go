@@ -242,7 +242,7 @@ func (k *Keeper) noteMissing(s settings) {
 	wasReturned := k.record.noteReturnedDumps(k.dir)
 	wasReplaced := k.record.noteReplacedDump(s)
 	wasMoved := k.record.noteMovedDumps(k.dir)
-	wasFetched := k.adoptFetchedDump(s)
+	wasFetched := k.adoptFetchedDump(s) || k.adoptFetchedBase(s)
 	wasAOFRemoved := k.record.noteRemovedAOF(s)
 	if wasReturned || wasReplaced || wasMoved || wasFetched || wasAOFRemoved {
 		_ = k.record.write(k.dir) // the next save or stop writes it again

@@ -76,6 +76,9 @@ func (k *Keeper) writeFiles(s settings, by Trigger) error {
 	k.noteMissing(s)
 	k.releasable.forbid()
 	defer k.allowRelease(s)
+	if s.writesAOF {
+		defer func() { k.aofStamp = s.stamps().AOF }()
+	}
 	old := s.scan()
 	var dumpTarget string
 	steps := []func() error{

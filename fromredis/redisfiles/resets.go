@@ -78,8 +78,12 @@ func (k *Keeper) recordOfNewGroup(s settings, position Position, imported Import
 	}
 	r.Seed, r.IsSeedReleasable, r.IsSeedSuperseded = old.Seed, old.IsSeedReleasable, old.IsSeedSuperseded
 	r.AsideFiles = old.AsideFiles
+	importedBytes := s.bytes(s.onlyAOF().names()...)
+	if imported.Path == s.path(s.dumpName) {
+		importedBytes = s.bytes(s.dumpName)
+	}
 	for i, d := range r.AsideFiles {
-		if d.State == asideSkipped && imported.HasSkipped { // a job would add one each night
+		if d.State == asideSkipped && imported.HasSkipped && 2*importedBytes >= d.Bytes { // a job would add one each night
 			r.AsideFiles[i].State = asideObsolete
 		}
 	}

@@ -3,6 +3,7 @@ package redisfiles
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
@@ -60,12 +61,15 @@ func TestNightlyResetsLeaveNoPileWhileThereIsSpace(t *testing.T) {
 
 func TestFileWithSkippedValuesStaysUntilAnotherSuchImport(t *testing.T) {
 	for _, name := range []string{"dump.rdb", "appendonly.aof"} {
-		for _, isSkippedAgain := range []bool{false, true} {
+		for _, c := range []struct {
+			next                  string
+			hasSkipped, isDeleted bool
+		}{{"the next night", true, true}, {"the next night", false, false}, {"tiny", true, false}} {
 			n := newNode(t, "")
 			n.put(name, "with modules")
 			n.resetAndRun(name, true)
-			n.put(name, "the next night")
-			n.resetAndRun(name, isSkippedAgain)
+			n.put(name, c.next)
+			n.resetAndRun(name, c.hasSkipped)
 			n.start()
 			n.must(n.Save())
 			n.want("files while there is space", len(n.glob("*/"+name)), 2)
@@ -74,8 +78,25 @@ func TestFileWithSkippedValuesStaysUntilAnotherSuchImport(t *testing.T) {
 			for _, path := range n.glob("*/" + name) {
 				has[n.read(path)] = true
 			}
-			n.want("the first file stays", has["with modules"], !isSkippedAgain)
-			n.want("the second file stays", has["the next night"] || !isSkippedAgain, true)
+			n.want("the first file stays", has["with modules"], !c.isDeleted)
+			n.want("the second file stays", has[c.next] || !c.hasSkipped, true)
+		}
+	}
+}
+
+func TestResetImportsTheSameSeedAgainInsteadOfTheAOF(t *testing.T) {
+	for _, command := range []string{"cp seed dump.rdb", "cp -p seed dump.rdb", "rm -f dump.rdb; cp seed dump.rdb",
+		"ln -sf seed dump.rdb"} {
+		n := newNode(t, "--save --appendonly yes")
+		n.put("seed", seedText)
+		for range 3 {
+			// File times may have the resolution of the kernel's tick.
+			n.must(exec.Command("sh", "-ec", `cd "$0"; sleep 0.02; rm -rf raft data; `+command, n.root).Run())
+			n.must(n.tryOpen())
+			n.want("the AOF to import after "+command, n.readAOF("."), "")
+			n.position.GroupID++
+			n.beginWith(Import{Path: filepath.Join(n.root, "dump.rdb")})
+			n.must(n.Stop(StopDefault))
 		}
 	}
 }

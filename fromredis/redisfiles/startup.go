@@ -47,11 +47,15 @@ func (k *Keeper) open() error {
 	}
 	// Redis restores a backup if it starts with the backup's name.
 	mayBeBackup := !slices.Contains(k.record.DumpNames, s.dumpName)
+	isDump := func(f fileVersion) bool { return f.Name == s.dumpName }
 	if mayBeBackup {
 		k.record.forgetDump(s.dumpName)
 	}
 	if r := &k.record; mayBeBackup || r.isDumpRestored(s) || mayImport && (r.prefersFetchedDump(s) || r.isOnlyDumpTouched(s)) {
-		r.Own = slices.DeleteFunc(r.Own, func(f fileVersion) bool { return f.Name == s.dumpName })
+		r.Own = slices.DeleteFunc(r.Own, isDump)
+	}
+	if r := &k.record; mayImport && (r.isDumpRestored(s) || r.isOnlyDumpTouched(s)) {
+		r.Inherited = slices.DeleteFunc(r.Inherited, isDump)
 	}
 	if err := k.prepareImport(s); err != nil {
 		return fmt.Errorf("cannot import Redis' files as %q asks: %w", s.path(importMarker), err)
@@ -74,7 +78,7 @@ func (k *Keeper) open() error {
 
 // hasNewContent reports whether a file has changed in a way that the node must not ignore.
 func (k *Keeper) hasNewContent(s settings) bool {
-	s.writesDump = !k.isSeededAgain(s)
+	s.writesDump = !k.isSeededAgain(s) && !isSymlink(s.path(s.dumpName)) // its target belongs to a job
 	return len(k.changedAmong(s.scan())) > 0
 }
 
@@ -191,7 +195,7 @@ func (k *Keeper) begin(node Node, imported Import) {
 	defer k.mu.Unlock()
 	k.node, k.isStarted = node, true
 	s, r := settingsOf(k.conf), &k.record
-	k.aofAtStart = s.aofStamps()
+	k.dumpStamp, k.aofStamp = s.stamp(s.dumpName), s.stamps().AOF
 	position, _ := node.Position()
 	hasRecord := r.Saved.GroupID == position.GroupID
 	isUpgrade := r.Saved.GroupID == 0 && !k.isNewNode
