@@ -52,6 +52,11 @@ func (s settings) aofRoot() string {
 // isSameKind reports whether two files are both the dump, or both belong to the AOF.
 func (s settings) isSameKind(a, b string) bool { return (a == s.dumpName) == (b == s.dumpName) }
 
+// isSameFormat also tells the single file of an AOF from the parts in its folder.
+func (s settings) isSameFormat(a, b string) bool {
+	return s.isSameKind(a, b) && (a == s.aofName) == (b == s.aofName)
+}
+
 // partNumber returns 7 for appendonly.aof.7.base.rdb, and 0 for a file that is no part of the AOF.
 func (s settings) partNumber(name string) uint64 {
 	rest, hasPrefix := strings.CutPrefix(filepath.Base(name), s.aofName+".")

@@ -12,6 +12,7 @@
 package redisfiles
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"os"
@@ -96,9 +97,8 @@ type Keeper struct {
 	lastErr   error    // of the last save
 	retry     backoff
 
-	lastDumpName string    // of the last dump that this process has written
-	dumpStamp    fileStamp // at startup
-	aofStamp     fileStamp // at startup, or after the last save of the AOF
+	lastDumpName  string // of the last dump that this process has written
+	statesAtStart map[string]fileState
 }
 
 // Import describes what this startup has imported from the data directory.
@@ -175,12 +175,12 @@ func (k *Keeper) Stop(mode StopMode) (err error) {
 		s.writesDump = err == nil
 	}
 	position, _ := k.node.Position()
-	if s.writesAOF { // Redis ignores the dump
+	if s.writesAOF && mode != StopSave { // Redis ignores the dump
 		err = nil
 	}
 	if s.writesAny() && (mode == StopSave || k.record.unsavedChanges(position, s) > 0) {
 		k.log.Info("Saving Redis' files before the exit")
-		err = k.save(s, ByShutdown)
+		err = cmp.Or(k.save(s, ByShutdown), err)
 	}
 	// EBUSY means that the dump is a mount point, which Redis cannot replace either.
 	if errors.Is(err, errIncomplete) || errors.Is(err, errImportPending) || errors.Is(err, errInUse) || errors.Is(err, syscall.EBUSY) {

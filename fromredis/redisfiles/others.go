@@ -6,6 +6,8 @@ import (
 	"os"
 	"slices"
 	"syscall"
+
+	"github.com/redoubt-db/redoubt/internal/datadir"
 )
 
 // This file finds the files that only a client's request may replace, since another program is
@@ -23,7 +25,7 @@ func (k *Keeper) checkDumpOwner(s settings) error {
 	case isForbidden(path):
 		reason = "this node may not read it"
 	case k.isFetchedByAnotherUser(s):
-		reason = "another user has written it, and could not overwrite this node's file"
+		reason = "another user has fetched it, and could not overwrite this node's file"
 	default:
 		return nil
 	}
@@ -67,21 +69,56 @@ func isSymlink(path string) bool {
 
 // isAOFReplaced reports whether another program has put an AOF in place while the node runs. It
 // would outlast a stop of Redis too, so a job may rely on that for a restore. It needs mu.
-func (k *Keeper) isAOFReplaced(s settings) bool {
+func (k *Keeper) isAOFReplaced(s settings, by Trigger) bool {
 	s.writesDump = false
-	return s.stamps().AOF != k.aofStamp && len(k.changedAmong(s.scan())) > 0
+	return slices.ContainsFunc(s.scan(), func(f fileVersion) bool {
+		mayShareDump := s.isBase(f.Name) && (k.node.IsDiskLow() || s.stamp(f.Name) == s.stamp(s.dumpName)) // see space.go
+		isKnown := slices.Contains(k.record.Inherited, f)
+		return !mayShareDump && (!isKnown || by == ByShutdown) && k.isPutInPlace(s, f, by)
+	})
 }
 
-// checkDumpAtStop also leaves a dump alone that has just been put in place, probably for the next
-// startup. It needs mu.
+// isDumpPutInPlace is for a stop. Such a dump is probably meant for the next startup. It needs mu.
+func (k *Keeper) isDumpPutInPlace(s settings) bool {
+	dump := s.withDump().withoutAOF().scan()
+	return len(dump) > 0 && s.stamp(s.dumpName) != k.record.Returned && k.isPutInPlace(s, dump[0], ByShutdown)
+}
+
+// checkDumpAtStop returns an error if a stop must leave the dump alone. It needs mu.
 func (k *Keeper) checkDumpAtStop(s settings, mode StopMode) error {
-	if err := k.checkDumpOwner(s); err != nil || mode == StopSave {
+	if err := k.checkDumpOwner(s); err != nil || mode == StopSave || !k.isDumpPutInPlace(s) {
 		return err
 	}
-	stamp := s.stamp(s.dumpName)
-	isNew := slices.Contains(k.record.DumpNames, s.dumpName) && stamp != k.dumpStamp && stamp != k.record.Returned
-	if isNew && !k.areOwn(s.withoutAOF().scan()) {
-		return fmt.Errorf("another program has replaced %q since the last save", s.path(s.dumpName))
+	return fmt.Errorf("another program has replaced %q since the last save", s.path(s.dumpName))
+}
+
+// fileState changes when a file is written, even by `cp -p` with the same content.
+type fileState struct {
+	stamp       fileStamp
+	changeNanos int64
+}
+
+// states has the dump, the parts of the AOF, and one file that no job writes.
+func (s settings) states() map[string]fileState {
+	states := map[string]fileState{}
+	for _, name := range append(s.onlyAOF().names(), s.dumpName, datadir.LockFile) {
+		states[name] = fileState{s.stamp(name), s.changeNanos(name)}
 	}
-	return nil
+	return states
+}
+
+// isPutInPlace reports whether another program has written a file since the startup. A ctime alone
+// is weak evidence, so it counts only at a stop, and not after something like `chown -R`.
+func (k *Keeper) isPutInPlace(s settings, f fileVersion, by Trigger) bool {
+	then, isWatched := k.statesAtStart[f.Name]
+	switch {
+	case k.isOwn(f) || !isWatched && f.Name == s.dumpName: // dbfilename has changed
+		return false
+	case s.stamp(f.Name) != then.stamp:
+		return true
+	case by != ByShutdown || s.changeNanos(datadir.LockFile) != k.statesAtStart[datadir.LockFile].changeNanos:
+		return false
+	}
+	now := s.changeNanos(f.Name)
+	return now != 0 && then.changeNanos != 0 && now != then.changeNanos
 }

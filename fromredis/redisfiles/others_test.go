@@ -56,6 +56,34 @@ func TestAOFThatAJobPutsInPlaceOutlastsTheStop(t *testing.T) {
 	}
 }
 
+func TestAOFThatAJobRefreshesBeforeTheFirstSaveOutlastsTheStop(t *testing.T) {
+	for script, want := range map[string]string{
+		"cp -pR golden/. appendonlydir":                            "golden",
+		"rm -r appendonlydir; cp -R golden appendonlydir":          "golden",
+		"printf +more >>appendonlydir/appendonly.aof.1.incr.aof":   "golden+more",
+		"printf a-backup >appendonlydir/appendonly.aof.1.base.rdb": "a-backup",
+		"chmod -R g+r .": "revision 1",
+	} {
+		n := newNode(t, "--appendonly yes")
+		n.putAOF("golden")
+		n.put(datadir.LockFile, "")
+		n.shell("cp -pR appendonlydir golden")
+		n.startWith(Import{Path: filepath.Join(n.root, "appendonlydir")})
+		n.position.Revision++
+		n.shell(script)
+		n.want("the stop reports stale files after "+script, n.Stop(StopDefault) != nil, want != "revision 1")
+		n.want("the AOF after "+script, n.readAOF("."), want)
+	}
+}
+
+func TestShutdownSaveReportsALinkNextToAnAOF(t *testing.T) {
+	n := newNode(t, "--save --appendonly yes")
+	n.must(os.Symlink("elsewhere", filepath.Join(n.root, "dump.rdb")))
+	n.start()
+	n.want("the stop reports a stale dump", n.Stop(StopSave) != nil, true)
+	n.want("the AOF", n.readAOF("."), "revision 0")
+}
+
 func TestWriteToADumpThatSharesTheBaseStopsNoSave(t *testing.T) {
 	for _, isFetched := range []bool{false, true} {
 		for _, isMovedAway := range []bool{false, true} {

@@ -37,7 +37,8 @@ type record struct {
 	// node can tell.
 	IsSeedSuperseded bool `json:"seed_superseded"`
 	// FirstAOF has the parts of the AOF that the node has imported, or has found next to its data
-	// at the first startup with keep-redis-files. The two flags are like those of the seed.
+	// at the first startup with keep-redis-files. It is empty once a job has removed or replaced
+	// the AOF. The two flags are like those of the seed.
 	FirstAOF             []fileVersion `json:"first_aof"`
 	IsFirstAOFReleasable bool          `json:"first_aof_releasable"`
 	IsFirstAOFSuperseded bool          `json:"first_aof_superseded"`
@@ -166,6 +167,10 @@ func (k *Keeper) recordStop(s settings, position Position) {
 	}
 	if k.record.unsavedChanges(position, s.withDump()) > 0 {
 		k.record.noteOutdatedDump(s)
+	}
+	if then := k.statesAtStart[s.dumpName]; k.isDumpPutInPlace(s) { // so that an import notices that
+		k.record.noteOutdatedDump(s)
+		k.record.Outdated.Dump, k.record.Outdated.DumpChangeNanos = then.stamp, then.changeNanos
 	}
 	files := s.withDump().scan()
 	if len(k.changedAmong(files)) > 0 || slices.ContainsFunc(files, func(f fileVersion) bool { return f.Fingerprint == unreadableFile }) {

@@ -76,9 +76,6 @@ func (k *Keeper) writeFiles(s settings, by Trigger) error {
 	k.noteMissing(s)
 	k.releasable.forbid()
 	defer k.allowRelease(s)
-	if s.writesAOF {
-		defer func() { k.aofStamp = s.stamps().AOF }()
-	}
 	old := s.scan()
 	var dumpTarget string
 	steps := []func() error{
@@ -128,7 +125,7 @@ func (k *Keeper) checkSavable(s settings, by Trigger) (Position, error) {
 		return position, errImportPending
 	case s.isAOFInUse():
 		return position, errInUse
-	case by != ByClient && k.isAOFReplaced(s):
+	case by != ByClient && k.isAOFReplaced(s, by):
 		return position, errAOFReplaced
 	}
 	return position, nil

@@ -39,34 +39,54 @@ func (r *record) noteAsideAOF(s settings, parts []fileVersion, folder string) {
 }
 
 // noteReplacedAOF is called when another program has removed or replaced the AOF.
-func (r *record) noteReplacedAOF(s settings) (hasChanged bool) {
+func (r *record) noteReplacedAOF(s settings) {
+	r.FirstAOF = nil
 	for i, d := range r.AsideFiles {
 		if d.State == asideInPlace && s.isPartOfAOF(d.Path) {
-			r.AsideFiles[i].State, hasChanged = asideObsolete, true
+			r.AsideFiles[i].State = asideObsolete
 		}
 	}
-	return hasChanged
 }
 
 // noteRemovedAOF relies on the manifest, which Release never deletes.
-func (r *record) noteRemovedAOF(s settings) (hasChanged bool) {
+func (r *record) noteRemovedAOF(s settings) (wasRemoved bool) {
 	manifest := s.manifestName()
-	return slices.Contains(namesOf(r.Own), manifest) && !datadir.Has(s.dir, manifest) && r.noteReplacedAOF(s)
-}
-
-// noteOverruled is called before a reset moves the node's dump or AOF out of the import's way. What
-// it has written without a request would not exist without keep-redis-files.
-func (r *record) noteOverruled(s settings, files []fileVersion, folder string) {
-	state := asideObsolete
-	if name := files[0].Name; name == s.dumpName {
-		if !r.dumpNamed(name).isAutomatic() {
-			state = asideInPlace
-		}
-		r.forgetDump(name) // so that its absence does not look like a job's move
-	} else {
+	wasRemoved = slices.Contains(namesOf(r.FirstAOF), manifest) && !datadir.Has(s.dir, manifest)
+	if wasRemoved {
 		r.noteReplacedAOF(s)
 	}
-	r.addAside(s, folder, asideFile{State: state}, files...)
+	return wasRemoved
+}
+
+// outlastsReset reports whether a file stays although the job has replaced another.
+func (k *Keeper) outlastsReset(s settings, f fileVersion) bool {
+	isChosen := k.conf.Given("appendonly")
+	switch {
+	case f.Name == s.dumpName: // a job may expect it, so it goes only if the import would choose it
+		return !k.isOwn(f) || isChosen || !s.isDumpNewer()
+	case !k.areOwn(slices.DeleteFunc(s.onlyAOF().scan(), func(part fileVersion) bool { return !s.isSameFormat(part.Name, f.Name) })):
+		return true
+	}
+	// Without keep-redis-files, the import would find the first AOF, and prefer it to the dump.
+	return len(k.record.FirstAOF) > 0 && (isChosen || k.record.Seed == fingerprint(s.path(s.dumpName)))
+}
+
+// noteOverruled is called before a reset moves the node's files out of the import's way. What it
+// has written without a request would not exist without keep-redis-files.
+func (r *record) noteOverruled(s settings, files []fileVersion, folder string) {
+	if dump := files[0]; dump.Name == s.dumpName {
+		entry := asideFile{State: asideInPlace}
+		if r.dumpNamed(dump.Name).isAutomatic() {
+			entry.State = asideObsolete
+		}
+		r.addAside(s, folder, entry, dump)
+		r.forgetDump(dump.Name) // so that its absence does not look like a job's move
+		files = files[1:]
+	}
+	if len(files) > 0 {
+		r.noteReplacedAOF(s)
+		r.addAside(s, folder, asideFile{State: asideObsolete}, files...)
+	}
 }
 
 // recordOfNewGroup returns the record for data that are not those of the last run.
@@ -113,6 +133,8 @@ func (k *Keeper) carryAOF(next *record, s settings, imported Import) {
 		next.Leftovers = append(next.Leftovers, aof...)
 	case isOwn && !imported.HasSkipped:
 		next.Own = append(next.Own, aof...)
+		next.FirstAOF = k.record.FirstAOF
+		next.IsFirstAOFReleasable, next.IsFirstAOFSuperseded = k.record.IsFirstAOFReleasable, k.record.IsFirstAOFSuperseded
 	case isImported || !k.isNewNode: // an earlier release may have imported it
 		next.FirstAOF = aof
 		next.IsFirstAOFReleasable, next.IsFirstAOFSuperseded = !imported.HasSkipped, isImported

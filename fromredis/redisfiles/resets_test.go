@@ -1,6 +1,7 @@
 package redisfiles
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -84,21 +85,63 @@ func TestFileWithSkippedValuesStaysUntilAnotherSuchImport(t *testing.T) {
 	}
 }
 
-func TestResetImportsTheSameSeedAgainInsteadOfTheAOF(t *testing.T) {
-	for _, command := range []string{"cp seed dump.rdb", "cp -p seed dump.rdb", "rm -f dump.rdb; cp seed dump.rdb",
-		"ln -sf seed dump.rdb"} {
-		n := newNode(t, "--save --appendonly yes")
-		n.put("seed", seedText)
-		for range 3 {
-			// File times may have the resolution of the kernel's tick.
-			n.must(exec.Command("sh", "-ec", `cd "$0"; sleep 0.02; rm -rf raft data; `+command, n.root).Run())
-			n.must(n.tryOpen())
-			n.want("the AOF to import after "+command, n.readAOF("."), "")
-			n.position.GroupID++
-			n.beginWith(Import{Path: filepath.Join(n.root, "dump.rdb")})
-			n.must(n.Stop(StopDefault))
+func (n *testNode) shell(script string) {
+	// File times may have the resolution of the kernel's tick.
+	n.must(exec.Command("sh", "-ec", `cd "$0"; sleep 0.02; `+script, n.root).Run())
+}
+
+// The model is a node without keep-redis-files: it imports Redis' AOF if there is one, or the seed.
+func TestResetImportsTheSeedOnlyIfTheVolumeHadNoAOF(t *testing.T) {
+	commands := []string{"cp seed dump.rdb", "cp -p seed dump.rdb", "rm -f dump.rdb; cp seed dump.rdb", "ln -sf seed dump.rdb"}
+	for _, flags := range []string{"--appendonly yes", "--save --appendonly yes"} {
+		for _, command := range commands {
+			for _, when := range []string{"before the stop", "before the first save", "after the stop"} {
+				for _, hasAOF := range []bool{false, true} {
+					t.Run(fmt.Sprint(flags, ", ", command, ", ", when, ", ", hasAOF), func(t *testing.T) {
+						t.Parallel()
+						checkResetToSeed(newNode(t, flags), command, when, hasAOF)
+					})
+				}
+			}
 		}
 	}
+}
+
+func checkResetToSeed(n *testNode, command, when string, hasAOF bool) {
+	n.put("seed", seedText)
+	n.shell(command)
+	imported := Import{Path: filepath.Join(n.root, "dump.rdb")}
+	if hasAOF {
+		n.putAOF("Redis' AOF")
+		imported.Path = filepath.Join(n.root, "appendonlydir")
+	}
+	n.must(n.tryOpen())
+	for range 3 {
+		n.position.GroupID++
+		n.beginWith(imported)
+		n.position.Revision++
+		if when != "before the first save" {
+			n.saveIfDue(time.Now().Add(2 * time.Hour))
+		}
+		if when != "after the stop" {
+			n.shell(command)
+		}
+		n.must(n.Stop(StopDefault))
+		if when == "after the stop" {
+			n.shell(command)
+		}
+		n.must(errors.Join(datadir.Remove(n.root, datadir.Raft, datadir.Data), n.tryOpen()))
+		n.want("the dump", n.read("dump.rdb"), seedText)
+		n.want("has an AOF to import", n.readAOF(".") != "", hasAOF)
+	}
+}
+
+func TestResetImportsASingleFileInsteadOfTheNodesAOF(t *testing.T) {
+	n := newNode(t, "--appendonly yes")
+	n.resetAndRun("", false)
+	n.put("appendonly.aof", "of Redis 6")
+	n.must(errors.Join(datadir.Remove(n.root, datadir.Raft, datadir.Data), n.tryOpen()))
+	n.want("the files", n.read("appendonly.aof")+", "+n.read(manifest), "of Redis 6, missing")
 }
 
 func TestTouchedDumpIsNoReplacementOfTheSeed(t *testing.T) {

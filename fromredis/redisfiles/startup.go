@@ -54,7 +54,7 @@ func (k *Keeper) open() error {
 	if r := &k.record; mayBeBackup || r.isDumpRestored(s) || mayImport && (r.prefersFetchedDump(s) || r.isOnlyDumpTouched(s)) {
 		r.Own = slices.DeleteFunc(r.Own, isDump)
 	}
-	if r := &k.record; mayImport && (r.isDumpRestored(s) || r.isOnlyDumpTouched(s)) {
+	if r := &k.record; mayImport && len(r.FirstAOF) == 0 && (r.isDumpRestored(s) || r.isOnlyDumpTouched(s)) {
 		r.Inherited = slices.DeleteFunc(r.Inherited, isDump)
 	}
 	if err := k.prepareImport(s); err != nil {
@@ -97,7 +97,7 @@ func (k *Keeper) overruled(s settings, files []fileVersion) (overruled []fileVer
 		changed = []string{s.dumpName}
 	}
 	for _, f := range files {
-		isSameKind := func(name string) bool { return s.isSameKind(name, f.Name) }
+		isSameKind := func(name string) bool { return s.isSameFormat(name, f.Name) }
 		if len(changed) > 0 && !slices.ContainsFunc(changed, isSameKind) {
 			overruled = append(overruled, f)
 		}
@@ -116,13 +116,7 @@ func (k *Keeper) preferRestoredDump(s settings) error {
 		return nil
 	}
 	folder := replacedPrefix + time.Now().UTC().Format(folderTime)
-	overruled := k.overruled(s, s.scan())
-	if !k.areOwn(overruled) {
-		overruled = nil
-	}
-	if k.conf.Given("appendonly") || !s.isDumpNewer() { // the import ignores the dump, and a job may expect it
-		overruled = slices.DeleteFunc(overruled, func(f fileVersion) bool { return f.Name == s.dumpName })
-	}
+	overruled := slices.DeleteFunc(k.overruled(s, s.scan()), func(f fileVersion) bool { return k.outlastsReset(s, f) })
 	if len(overruled) > 0 {
 		k.record.noteOverruled(s, overruled, folder)
 		_ = k.record.write(k.dir) // the import may be interrupted
@@ -195,7 +189,7 @@ func (k *Keeper) begin(node Node, imported Import) {
 	defer k.mu.Unlock()
 	k.node, k.isStarted = node, true
 	s, r := settingsOf(k.conf), &k.record
-	k.dumpStamp, k.aofStamp = s.stamp(s.dumpName), s.stamps().AOF
+	k.statesAtStart = s.states()
 	position, _ := node.Position()
 	hasRecord := r.Saved.GroupID == position.GroupID
 	isUpgrade := r.Saved.GroupID == 0 && !k.isNewNode

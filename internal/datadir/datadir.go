@@ -47,7 +47,9 @@ const (
 	// LostAndFound belongs to the file system if the directory is the root of a volume.
 	LostAndFound = "lost+found"
 
-	lockName   = "LOCK"
+	// LockFile is locked by the process that uses the directory, and never written.
+	LockFile = "LOCK"
+
 	formatName = "FORMAT"
 )
 
@@ -67,7 +69,7 @@ func Lock(dir string) (*os.File, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("cannot make the data directory: %w; name another with --dir%s", err, ownerAdvice(dir, err))
 	}
-	lock, err := os.OpenFile(filepath.Join(dir, lockName), os.O_CREATE|os.O_RDWR, 0o600)
+	lock, err := os.OpenFile(filepath.Join(dir, LockFile), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("cannot write in the data directory: %w; check its owner and permissions, or name another with --dir%s",
 			err, ownerAdvice(dir, err))
@@ -85,7 +87,7 @@ func Lock(dir string) (*os.File, error) {
 // StillLocked reports whether dir is still the directory that was locked: it has not been removed,
 // moved or replaced.
 func StillLocked(dir string, lock *os.File) bool {
-	current, err := os.Stat(filepath.Join(dir, lockName))
+	current, err := os.Stat(filepath.Join(dir, LockFile))
 	if err != nil {
 		return !errors.Is(err, os.ErrNotExist) // after any other error, the directory may still exist
 	}
@@ -194,7 +196,7 @@ func Empty(dir string) (bool, error) {
 		return false, err
 	}
 	for _, e := range entries {
-		if e.Name() != lockName && e.Name() != LostAndFound {
+		if e.Name() != LockFile && e.Name() != LostAndFound {
 			return false, nil
 		}
 	}

@@ -17,7 +17,7 @@ const nonOwnerBits = 0o077
 // keeps its permissions, because it may contain other things.
 func RestrictPermissions(dir string) error {
 	var all error
-	for _, name := range []string{Raft, Data, Members, Directives, Ballast, Damaged, PanicLog, lockName, formatName} {
+	for _, name := range []string{Raft, Data, Members, Directives, Ballast, Damaged, PanicLog, LockFile, formatName} {
 		root, err := filepath.EvalSymlinks(filepath.Join(dir, name)) // either directory may be a link to another disk
 		if errors.Is(err, os.ErrNotExist) {
 			continue
