@@ -38,7 +38,7 @@ func (f *redisFiles) onGroupOpened() {
 func (f *redisFiles) start() {
 	if f.keeper != nil {
 		path, hasSkipped := f.srv.importer.Imported()
-		f.keeper.Start(redisfiles.Node{IsDiskLow: f.srv.diskSpace.Low, SpareBytes: f.spareBytes, IsExporting: f.isExporting,
+		f.keeper.Start(redisfiles.Node{SpareBytes: f.spareBytes, IsExporting: f.isExporting,
 			Position: f.position, Export: f.export, OnSavePoint: f.srv.admin.OnSavePoint},
 			redisfiles.Import{Path: path, HasSkipped: hasSkipped})
 		f.srv.exports.sizeEstimator.observe(f.keeper.OwnDumpBytes(), f.srv.memory.dataBytes())

@@ -26,8 +26,8 @@ type fetchedCopy struct {
 }
 
 // hasArrived allows bytes after the copy, since redis-cli does not truncate a longer file.
-func (c *fetchedCopy) hasArrived(path string) bool {
-	file, err := os.Open(path)
+func (c *fetchedCopy) hasArrived(s settings) bool {
+	file, err := os.Open(s.path(s.dumpName))
 	if err != nil {
 		return false
 	}
@@ -56,7 +56,7 @@ func (k *Keeper) NoteExport(file io.ReaderAt, size int64) (onSent func()) {
 	s, f, added := settingsOf(k.conf), &k.fetched, &fetchedCopy{fingerprint: sum, bytes: size}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.list = slices.DeleteFunc(f.list, func(c *fetchedCopy) bool { return !c.sentAt.IsZero() && !c.hasArrived(s.path(s.dumpName)) })
+	f.list = slices.DeleteFunc(f.list, func(c *fetchedCopy) bool { return !c.sentAt.IsZero() && !c.hasArrived(s) })
 	f.list = append(f.list, added)
 	return func() {
 		f.mu.Lock()
@@ -65,12 +65,12 @@ func (k *Keeper) NoteExport(file io.ReaderAt, size int64) (onSent func()) {
 	}
 }
 
-// take removes and returns a copy that has arrived, or nil. It ignores the fingerprint except.
-func (f *fetchedCopies) take(path, except string) *fetchedCopy {
+// take removes and returns a copy that has arrived, or nil.
+func (f *fetchedCopies) take(s settings) *fetchedCopy {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for i, c := range f.list {
-		if c.fingerprint != except && c.hasArrived(path) {
+		if c.hasArrived(s) {
 			f.list = slices.Delete(f.list, i, i+1)
 			return c
 		}
@@ -81,17 +81,16 @@ func (f *fetchedCopies) take(path, except string) *fetchedCopy {
 // adoptFetchedDump records a fetched copy under the dump's name as a dump that a client has asked
 // for. It reports whether it has. It needs mu.
 func (k *Keeper) adoptFetchedDump(s settings) bool {
-	r, fetched := &k.record, k.fetched.take(s.path(s.dumpName), "")
-	if fetched == nil || slices.Contains(r.Own, fileVersion{s.dumpName, fetched.fingerprint}) { // a save may write the same bytes
+	r, fetched := &k.record, k.fetched.take(s)
+	if fetched == nil {
+		return false
+	}
+	if slices.Contains(r.Own, fileVersion{s.dumpName, fetched.fingerprint}) { // a save may write the same bytes
+		k.statesAtStart[s.dumpName] = s.state(s.dumpName) // this is no restore
 		return false
 	}
 	dump, size := fileVersion{s.dumpName, fingerprint(s.path(s.dumpName))}, s.bytes(s.dumpName)
 	r.Own = slices.DeleteFunc(r.Own, func(f fileVersion) bool { return f.Name == dump.Name })
-	for i, f := range r.Own {
-		if s.isBase(f.Name) && s.stamp(f.Name) == s.stamp(dump.Name) { // see space.go
-			r.Own[i].Fingerprint = dump.Fingerprint
-		}
-	}
 	r.Own = append(r.Own, dump)
 	r.noteOverwritten(dump.Name)
 	r.forgetDump(dump.Name)
@@ -100,17 +99,6 @@ func (k *Keeper) adoptFetchedDump(s settings) bool {
 	r.IsDumpFetched, r.Outdated = true, fileStamps{}
 	_ = os.Remove(s.path(releaseMarker(dump.Name))) // it exists only after a full disk
 	return true
-}
-
-// adoptFetchedBase is for a copy that has overwritten the base too, because that was a link to the
-// dump, and whose other name the job has removed already. It needs mu.
-func (k *Keeper) adoptFetchedBase(s settings) (wasAdopted bool) {
-	for i, f := range k.record.Own {
-		if path := s.path(f.Name); s.isBase(f.Name) && k.fetched.take(path, f.Fingerprint) != nil {
-			k.record.Own[i].Fingerprint, wasAdopted = fingerprint(path), true
-		}
-	}
-	return wasAdopted
 }
 
 // prefersFetchedDump reports whether an import should read a fetched dump instead of the AOF. It

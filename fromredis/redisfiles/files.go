@@ -68,6 +68,10 @@ func (s settings) partNumber(name string) uint64 {
 	return number
 }
 
+func (s settings) isBase(name string) bool {
+	return s.partNumber(name) > 0 && strings.HasSuffix(name, ".base.rdb")
+}
+
 // isPartOfAOF judges a file in any folder by its name.
 func (s settings) isPartOfAOF(path string) bool {
 	name := filepath.Base(path)

@@ -27,6 +27,9 @@ import (
 // checkInterval is the time between two checks of the save points, which are in seconds.
 const checkInterval = 250 * time.Millisecond
 
+// ErrNoSpace is the error of an export that would use the space which writes need.
+var ErrNoSpace = errors.New("free disk space is at free-space-reserve: there is no room to make the copy in")
+
 // Reasons for which the old files are worth more than new ones.
 var (
 	errIncomplete    = errors.New("this node does not have all data yet")
@@ -62,8 +65,6 @@ type Node struct {
 	// OnSavePoint is called when an automatic save of the dump begins, and its result when that has
 	// ended. If the dump is not due, the AOF is.
 	OnSavePoint func(isDumpDue bool) (finish func(error))
-	// IsDiskLow reports whether writes may soon be refused.
-	IsDiskLow func() bool
 	// SpareBytes returns how much may be written to the disk before writes are refused.
 	SpareBytes func() int64
 	// IsExporting reports whether a client is fetching a copy.
@@ -203,9 +204,6 @@ func (k *Keeper) saveIfDue(now time.Time) {
 	s := settingsOf(k.conf)
 	k.noteMissing(s)
 	k.releaseObsoleteIfTight(s)
-	if k.node.IsDiskLow() {
-		_ = k.shareBase(s) // not all file systems have links
-	}
 	position, isComplete := k.node.Position()
 	owesDump := k.owesDump(s)
 	if k.checkDumpOwner(s) != nil {
@@ -220,12 +218,12 @@ func (k *Keeper) saveIfDue(now time.Time) {
 	if !isComplete || now.Before(k.retry.notBefore) || !owesDump && !k.record.isDue(position, s, now) {
 		return
 	}
-	if !s.writesDump {
+	isDumpDue := k.record.isDue(position, s.withoutAOF(), now)
+	if !s.writesDump || !isDumpDue && k.isDumpPutInPlace(s, BySavePoint) {
 		s.writesDump = owesDump
 		_ = k.save(s, BySavePoint) // a failure shows in Warnings and HasAOFFailed
 		return
 	}
-	isDumpDue := k.record.isDue(position, s.withoutAOF(), now)
 	finish := k.node.OnSavePoint(isDumpDue)
 	finish(k.save(s, BySavePoint))
 }
@@ -241,15 +239,12 @@ func (k *Keeper) save(s settings, by Trigger) error {
 	if errors.Is(k.lastErr, ErrNoSpace) && k.releaseObsolete() {
 		k.lastErr = k.writeFiles(s, by)
 	}
-	if errors.Is(k.lastErr, ErrNoSpace) && s.writesDump && s.writesAOF && s.aofRoot() == s.aofDir {
-		s.sharesBase = true
-		k.lastErr = k.shareBase(s)
-		if k.lastErr == nil {
-			k.lastErr = k.writeFiles(s, by)
-		}
+	aofErr := k.lastErr
+	if errors.Is(k.lastErr, ErrNoSpace) && s.writesDump && s.writesAOF && !s.isDumpRequested {
+		aofErr, k.lastErr = k.writeOneAtATime(s, by)
 	}
-	if s.writesAOF && (k.lastErr == nil || !s.isDumpRequested) {
-		k.hasAOFFailed.Store(k.lastErr != nil)
+	if s.writesAOF && (aofErr == nil || !s.isDumpRequested) {
+		k.hasAOFFailed.Store(aofErr != nil)
 	}
 	k.retry.update(k.lastErr, began, time.Now())
 	k.publishWarnings()

@@ -75,7 +75,6 @@ func (n *testNode) beginWith(imported Import) {
 	n.put("raft/log", "the log", "data/store", "the store")
 	n.begin(Node{
 		Position:    func() (Position, bool) { return n.position, !n.isLoading },
-		IsDiskLow:   func() bool { return n.isDiskLow },
 		SpareBytes:  func() int64 { return 1 << 30 },
 		IsExporting: func() bool { return n.isSending },
 		OnSavePoint: n.onSavePoint,
@@ -565,25 +564,17 @@ func TestMountedDumpFailsNoStop(t *testing.T) {
 	n.want("warns", n.warns("not current"), true)
 }
 
-func TestBaseSharesTheDumpOnlyOnALowDisk(t *testing.T) {
+func TestLowDiskGetsOneFileAtATime(t *testing.T) {
 	n := newNode(t, "--appendonly yes")
-	isShared := func() bool {
-		n.saveIfDue(time.Now())
-		info, err := os.Stat(filepath.Join(n.root, "dump.rdb"))
-		n.must(err)
-		return info.Sys().(*syscall.Stat_t).Nlink == 2
-	}
 	n.start()
-	n.must(n.Save())
-	n.want("shared with enough space", isShared(), false)
 	n.isDiskLow = true
-	n.put("dump.rdb", "revision 9")
-	n.want("shared with another dump", isShared(), false)
-	n.put("dump.rdb", "revision 0")
-	n.want("shared", isShared(), true)
+	n.saveIfDue(time.Now())
+	n.want("the files", n.read("dump.rdb")+", "+n.readAOF("."), "revision 0, revision 0")
+	n.want("another save is due", n.record.isDue(n.position, settingsOf(n.conf), time.Now().Add(2*time.Hour)), false)
 	n.position.Revision++
 	n.must(n.Stop(StopDefault))
-	n.want("the files", n.read("dump.rdb")+", "+n.readAOF("."), "revision 1, revision 1")
+	n.put("dump.rdb", "a seed")
+	n.want("the AOF after a write to the dump", n.readAOF("."), "revision 1")
 }
 
 func TestImportWithoutARecordPrefersALaterDump(t *testing.T) {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"syscall"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/redoubt-db/redoubt/internal/datadir"
 )
 
@@ -72,21 +74,29 @@ func isSymlink(path string) bool {
 func (k *Keeper) isAOFReplaced(s settings, by Trigger) bool {
 	s.writesDump = false
 	return slices.ContainsFunc(s.scan(), func(f fileVersion) bool {
-		mayShareDump := s.isBase(f.Name) && (k.node.IsDiskLow() || s.stamp(f.Name) == s.stamp(s.dumpName)) // see space.go
 		isKnown := slices.Contains(k.record.Inherited, f)
-		return !mayShareDump && (!isKnown || by == ByShutdown) && k.isPutInPlace(s, f, by)
+		return !k.isOwn(f) && (!isKnown || by == ByShutdown) && k.isWrittenSinceStart(s, f.Name, by)
 	})
 }
 
-// isDumpPutInPlace is for a stop. Such a dump is probably meant for the next startup. It needs mu.
-func (k *Keeper) isDumpPutInPlace(s settings) bool {
-	dump := s.withDump().withoutAOF().scan()
-	return len(dump) > 0 && s.stamp(s.dumpName) != k.record.Returned && k.isPutInPlace(s, dump[0], ByShutdown)
+// isDumpPutInPlace reports whether a job has just written a dump, probably for the next startup. It
+// may be a copy of the node's last one. It needs mu.
+func (k *Keeper) isDumpPutInPlace(s settings, by Trigger) bool {
+	_, isWatched := k.statesAtStart[s.dumpName] // false if dbfilename has changed
+	stamp, last := s.stamp(s.dumpName), k.record.dumpNamed(s.dumpName)
+	if !isWatched || s.bytes(s.dumpName) == 0 || stamp == k.record.Returned {
+		return false
+	}
+	isOwn := k.areOwn(s.withDump().withoutAOF().scan())
+	if isOwn && (last.Name == "" || stamp.hasTimeOf(last.Stamp)) { // some file systems change inodes
+		return false
+	}
+	return k.isWrittenSinceStart(s, s.dumpName, by)
 }
 
 // checkDumpAtStop returns an error if a stop must leave the dump alone. It needs mu.
 func (k *Keeper) checkDumpAtStop(s settings, mode StopMode) error {
-	if err := k.checkDumpOwner(s); err != nil || mode == StopSave || !k.isDumpPutInPlace(s) {
+	if err := k.checkDumpOwner(s); err != nil || mode == StopSave || !k.isDumpPutInPlace(s, ByShutdown) {
 		return err
 	}
 	return fmt.Errorf("another program has replaced %q since the last save", s.path(s.dumpName))
@@ -96,29 +106,33 @@ func (k *Keeper) checkDumpAtStop(s settings, mode StopMode) error {
 type fileState struct {
 	stamp       fileStamp
 	changeNanos int64
+	access      string // the mode, owner and group
+}
+
+func (s settings) state(name string) fileState {
+	var stat unix.Stat_t
+	_ = unix.Lstat(s.path(name), &stat) // all is zero for a missing file
+	return fileState{s.stamp(name), s.changeNanos(name), fmt.Sprint(stat.Mode, stat.Uid, stat.Gid)}
 }
 
 // states has the dump, the parts of the AOF, and one file that no job writes.
 func (s settings) states() map[string]fileState {
 	states := map[string]fileState{}
 	for _, name := range append(s.onlyAOF().names(), s.dumpName, datadir.LockFile) {
-		states[name] = fileState{s.stamp(name), s.changeNanos(name)}
+		states[name] = s.state(name)
 	}
 	return states
 }
 
-// isPutInPlace reports whether another program has written a file since the startup. A ctime alone
-// is weak evidence, so it counts only at a stop, and not after something like `chown -R`.
-func (k *Keeper) isPutInPlace(s settings, f fileVersion, by Trigger) bool {
-	then, isWatched := k.statesAtStart[f.Name]
+// isWrittenSinceStart takes a ctime alone as weak evidence. That counts only at a stop, and only if
+// no chmod or chown explains it.
+func (k *Keeper) isWrittenSinceStart(s settings, name string, by Trigger) bool {
+	then, now := k.statesAtStart[name], s.state(name)
 	switch {
-	case k.isOwn(f) || !isWatched && f.Name == s.dumpName: // dbfilename has changed
-		return false
-	case s.stamp(f.Name) != then.stamp:
+	case now.stamp != then.stamp:
 		return true
-	case by != ByShutdown || s.changeNanos(datadir.LockFile) != k.statesAtStart[datadir.LockFile].changeNanos:
+	case by != ByShutdown || now.access != then.access || s.state(datadir.LockFile) != k.statesAtStart[datadir.LockFile]:
 		return false
 	}
-	now := s.changeNanos(f.Name)
-	return now != 0 && then.changeNanos != 0 && now != then.changeNanos
+	return now.changeNanos != 0 && then.changeNanos != 0 && now.changeNanos != then.changeNanos
 }

@@ -1,8 +1,10 @@
 package redisfiles
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -62,7 +64,8 @@ func TestAOFThatAJobRefreshesBeforeTheFirstSaveOutlastsTheStop(t *testing.T) {
 		"rm -r appendonlydir; cp -R golden appendonlydir":          "golden",
 		"printf +more >>appendonlydir/appendonly.aof.1.incr.aof":   "golden+more",
 		"printf a-backup >appendonlydir/appendonly.aof.1.base.rdb": "a-backup",
-		"chmod -R g+r .": "revision 1",
+		"chmod -R g+r appendonlydir":                               "revision 1",
+		"chmod -R u+r .":                                           "revision 1",
 	} {
 		n := newNode(t, "--appendonly yes")
 		n.putAOF("golden")
@@ -84,29 +87,6 @@ func TestShutdownSaveReportsALinkNextToAnAOF(t *testing.T) {
 	n.want("the AOF", n.readAOF("."), "revision 0")
 }
 
-func TestWriteToADumpThatSharesTheBaseStopsNoSave(t *testing.T) {
-	for _, isFetched := range []bool{false, true} {
-		for _, isMovedAway := range []bool{false, true} {
-			n := newNode(t, "--appendonly yes")
-			n.isDiskLow = true
-			n.start()
-			n.must(n.Save())
-			if isFetched {
-				n.put("dump.rdb", n.fetch(1))
-			} else {
-				n.put("dump.rdb", "a backup")
-			}
-			if isMovedAway {
-				n.must(datadir.Remove(n.root, "dump.rdb"))
-			}
-			n.position.Revision++
-			n.saveIfDue(time.Now().Add(2 * time.Hour))
-			n.want("the files", n.read("dump.rdb")+", "+n.readAOF("."), "revision 1, revision 1")
-			n.want("files are set aside", len(n.glob(asidePrefix+"*")) > 0, !isFetched)
-		}
-	}
-}
-
 func TestDumpThatAJobPutsInPlaceOutlastsTheStop(t *testing.T) {
 	for _, wasSaved := range []bool{false, true} {
 		n := newNode(t, "")
@@ -124,6 +104,32 @@ func TestDumpThatAJobPutsInPlaceOutlastsTheStop(t *testing.T) {
 		n.must(n.Stop(StopDefault))
 		n.want("the dump after a restart", n.read("dump.rdb"), "revision 1")
 	}
+}
+
+func TestCopyOfTheLastDumpThatAJobPutsBackOutlastsTheStop(t *testing.T) {
+	for _, flags := range []string{"", "--appendonly yes"} {
+		n := newNode(t, flags)
+		n.start()
+		n.must(n.Save())
+		n.position.Revision++
+		n.shell("cp dump.rdb checkpoint; cp checkpoint dump.rdb")
+		_ = n.Stop(StopDefault) // it fails without an AOF
+		n.must(errors.Join(datadir.Remove(n.root, datadir.Raft, datadir.Data), n.tryOpen()))
+		n.want("the files to import", n.read("dump.rdb")+", "+n.read(manifest), "revision 0, missing")
+	}
+}
+
+func TestFetchOfUnchangedDataIsNoRestore(t *testing.T) {
+	n := newNode(t, "")
+	n.dumpEnd = "\xffchecksum"
+	n.start()
+	n.must(n.Save())
+	text := n.read("dump.rdb")
+	n.NoteExport(strings.NewReader(text), int64(len(text)))()
+	n.shell("cp dump.rdb fetched; cp fetched dump.rdb")
+	n.position.Revision++
+	n.must(n.Stop(StopDefault))
+	n.want("the dump", n.read("dump.rdb"), "revision 1"+n.dumpEnd)
 }
 
 func TestLinkOutlastsARewriteAndAChangeOfItsTarget(t *testing.T) {

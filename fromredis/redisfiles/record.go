@@ -40,6 +40,7 @@ type record struct {
 	// at the first startup with keep-redis-files. It is empty once a job has removed or replaced
 	// the AOF. The two flags are like those of the seed.
 	FirstAOF             []fileVersion `json:"first_aof"`
+	FirstAOFWriteNanos   int64         `json:"first_aof_written"`
 	IsFirstAOFReleasable bool          `json:"first_aof_releasable"`
 	IsFirstAOFSuperseded bool          `json:"first_aof_superseded"`
 	// Leftovers are automatic copies of the data before a reset, which the node has not imported.
@@ -168,9 +169,10 @@ func (k *Keeper) recordStop(s settings, position Position) {
 	if k.record.unsavedChanges(position, s.withDump()) > 0 {
 		k.record.noteOutdatedDump(s)
 	}
-	if then := k.statesAtStart[s.dumpName]; k.isDumpPutInPlace(s) { // so that an import notices that
+	if then := k.statesAtStart[s.dumpName]; k.isDumpPutInPlace(s, ByShutdown) { // so that an import notices that
 		k.record.noteOutdatedDump(s)
-		k.record.Outdated.Dump, k.record.Outdated.DumpChangeNanos = then.stamp, then.changeNanos
+		k.record.Outdated.Dump = cmp.Or(k.record.dumpNamed(s.dumpName).Stamp, then.stamp)
+		k.record.Outdated.DumpChangeNanos = then.changeNanos
 	}
 	files := s.withDump().scan()
 	if len(k.changedAmong(files)) > 0 || slices.ContainsFunc(files, func(f fileVersion) bool { return f.Fingerprint == unreadableFile }) {

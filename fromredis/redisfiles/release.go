@@ -133,6 +133,9 @@ func (r *releasableFiles) remove(name string) error {
 			return nil
 		}
 	}
+	if name == r.settings.aofName {
+		defer os.WriteFile(r.settings.path(releaseMarker(name)), nil, 0o600) // see noteRemovedAOF
+	}
 	return os.Remove(r.settings.path(name))
 }
 
@@ -159,7 +162,7 @@ func namesOf(files []fileVersion) (names []string) {
 	return names
 }
 
-// releaseMarker returns the name of an empty file, which says that Release has deleted a dump, and
+// releaseMarker returns the name of an empty file, which says that Release has deleted a file, and
 // not another program. Release cannot change the record, since a save may hold the lock for long.
 // The name lacks that of the dump, which the pattern of a backup job might match.
 func releaseMarker(dumpName string) string {
@@ -189,15 +192,10 @@ func (k *Keeper) OwnDumpBytes() int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.settings
-	info, err := os.Stat(s.path(s.dumpName))
-	if err != nil || !slices.Contains(r.own, fileVersion{s.dumpName, fingerprint(s.path(s.dumpName))}) {
+	if !slices.Contains(r.own, fileVersion{s.dumpName, fingerprint(s.path(s.dumpName))}) {
 		return 0
 	}
-	names := []string{s.dumpName}
-	if i := slices.IndexFunc(r.own, func(f fileVersion) bool { return s.isBase(f.Name) }); i >= 0 && s.writesAOF {
-		names = append(names, r.own[i].Name) // it may be a link to the dump
-	}
-	return min(info.Size(), r.bytes(names))
+	return r.bytes([]string{s.dumpName})
 }
 
 // bytes returns the space that a deletion would free. A file with a link elsewhere frees none.
@@ -242,7 +240,7 @@ func (k *Keeper) noteMissing(s settings) {
 	wasReturned := k.record.noteReturnedDumps(k.dir)
 	wasReplaced := k.record.noteReplacedDump(s)
 	wasMoved := k.record.noteMovedDumps(k.dir)
-	wasFetched := k.adoptFetchedDump(s) || k.adoptFetchedBase(s)
+	wasFetched := k.adoptFetchedDump(s)
 	wasAOFRemoved := k.record.noteRemovedAOF(s)
 	if wasReturned || wasReplaced || wasMoved || wasFetched || wasAOFRemoved {
 		_ = k.record.write(k.dir) // the next save or stop writes it again

@@ -21,7 +21,6 @@ func TestReleaseDeletesOnlyAutomaticCopies(t *testing.T) {
 		{"after a crash", false, false, 2, (*testNode).start},
 		{"after a stop", false, false, 2, func(n *testNode) { n.must(n.Stop(StopDefault)); n.start() }},
 		{"after a failed save", false, false, 2, func(n *testNode) { n.afterStep = failAt(2); _ = n.RewriteAOF() }},
-		{"as links to one file", false, false, 1, func(n *testNode) { n.must(n.shareBase(settingsOf(n.conf))) }},
 		{"after SAVE", true, false, 1, func(n *testNode) { n.must(n.Save()) }},
 		{"after SAVE and another save", true, false, 1, func(n *testNode) { n.must(errors.Join(n.Save(), n.RewriteAOF())) }},
 		{"after a SAVE of far less data", false, false, 2, func(n *testNode) {
@@ -33,7 +32,7 @@ func TestReleaseDeletesOnlyAutomaticCopies(t *testing.T) {
 			n.saveIfDue(time.Now().Add(time.Hour))
 		}},
 		{"after SHUTDOWN SAVE", false, false, 2, func(n *testNode) { n.must(n.Stop(StopSave)); n.start() }},
-		{"as a link to the dump of SAVE", true, true, 0, func(n *testNode) { n.isDiskLow = true; n.must(n.Save()) }},
+		{"after a SAVE on a low disk", true, false, 1, func(n *testNode) { n.isDiskLow = true; n.must(n.Save()) }},
 		{"with a restored dump", true, false, 1, func(n *testNode) { n.put("dump.rdb", "revision 9") }},
 		{"with commands of Redis", false, true, 1, func(n *testNode) { n.put("appendonlydir/appendonly.aof.1.incr.aof", "SET") }},
 		{"before an import", true, true, 0, func(n *testNode) { n.put(importMarker, "") }},
@@ -178,9 +177,8 @@ func TestOnlyAnOwnDumpWithoutOtherLinksFreesSpace(t *testing.T) {
 	const fileBytes = int64(len("revision 0"))
 	n := newNode(t, "--appendonly yes")
 	n.start()
-	n.isDiskLow = true
 	n.must(n.Save())
-	n.want("as a link to the base", n.OwnDumpBytes(), fileBytes)
+	n.want("without other links", n.OwnDumpBytes(), fileBytes)
 	n.must(os.Link(filepath.Join(n.root, "dump.rdb"), filepath.Join(n.root, "monday.rdb")))
 	n.want("with the link of a backup job", n.OwnDumpBytes(), int64(0))
 	n.must(n.Save())

@@ -116,6 +116,21 @@ func (k *Keeper) writeFiles(s settings, by Trigger) error {
 	return k.record.write(k.dir)
 }
 
+// writeOneAtATime needs space for only one new file. The AOF comes first, since Redis reads that.
+// One file with two names would need less still, but a job that writes to the dump would then
+// destroy the AOF.
+func (k *Keeper) writeOneAtATime(s settings, by Trigger) (aofErr, err error) {
+	if err := k.writeFiles(s.onlyAOF(), by); err != nil {
+		return err, err
+	}
+	position := k.record.Saved
+	if err := k.writeFiles(s.withoutAOF(), by); err != nil {
+		return nil, err
+	}
+	k.record.markSaved(position, s, time.Now())
+	return nil, k.record.write(k.dir)
+}
+
 func (k *Keeper) checkSavable(s settings, by Trigger) (Position, error) {
 	position, isComplete := k.node.Position()
 	switch {
@@ -159,11 +174,7 @@ func (k *Keeper) writeTemps(s settings, files []*newFile, by Trigger) (caveat st
 		if _, err := f.temp.WriteString(f.text); err != nil {
 			return "", err
 		}
-		if s.sharesBase && s.isBase(f.name) {
-			if err := replaceWithLink(f.temp.Name(), files[0].temp.Name()); err != nil {
-				return "", err
-			}
-		} else if f.isRDB {
+		if f.isRDB {
 			rdbFiles = append(rdbFiles, f.temp)
 		}
 	}

@@ -1,7 +1,9 @@
 package redisfiles
 
 import (
+	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
@@ -19,7 +21,8 @@ func (k *Keeper) noteReset(s settings) {
 			r.noteMoved(k.dir, ownDump{fileVersion: dump, Bytes: s.bytes(dump.Name)})
 		}
 	}
-	if aof := s.onlyAOF().scan(); len(aof) == 0 || len(k.changedAmong(aof)) > 0 {
+	r.noteRemovedAOF(s)
+	if len(k.changedAmong(s.onlyAOF().scan())) > 0 {
 		r.noteReplacedAOF(s)
 	}
 }
@@ -48,27 +51,63 @@ func (r *record) noteReplacedAOF(s settings) {
 	}
 }
 
-// noteRemovedAOF relies on the manifest, which Release never deletes.
+// noteRemovedAOF looks at the manifest, which Release never deletes, or at the single file.
 func (r *record) noteRemovedAOF(s settings) (wasRemoved bool) {
-	manifest := s.manifestName()
-	wasRemoved = slices.Contains(namesOf(r.FirstAOF), manifest) && !datadir.Has(s.dir, manifest)
+	wasRemoved = slices.ContainsFunc(namesOf(r.FirstAOF), func(name string) bool {
+		isRoot := name == s.manifestName() || name == s.aofName
+		return isRoot && !datadir.Has(s.dir, name) && !datadir.Has(s.dir, releaseMarker(name))
+	})
 	if wasRemoved {
 		r.noteReplacedAOF(s)
 	}
 	return wasRemoved
 }
 
+// dropReleasedAOF removes the rest of an AOF whose base a full disk has deleted, since no import
+// could read it. The first AOF then gets its names back, unless the node's dump has later data.
+func (k *Keeper) dropReleasedAOF(s settings) error {
+	rest := s.onlyAOF().scan()
+	if !slices.Contains(namesOf(rest), s.manifestName()) || slices.ContainsFunc(namesOf(rest), s.isBase) || !k.areOwn(rest) {
+		return nil
+	}
+	k.log.Warn("A full disk has deleted this node's last append-only file, so an import finds only earlier data")
+	if err := datadir.Remove(s.dir, namesOf(rest)...); err != nil {
+		return err
+	}
+	if k.record.dumpNamed(s.dumpName).Fingerprint == fingerprint(s.path(s.dumpName)) {
+		return nil
+	}
+	for _, d := range k.record.AsideFiles {
+		_, name, _ := strings.Cut(d.Path, string(filepath.Separator))
+		isFirst := slices.Contains(k.record.FirstAOF, fileVersion{name, d.Fingerprint})
+		if !isFirst || !filepath.IsLocal(d.Path) || !filepath.IsLocal(name) || fingerprint(s.path(d.Path)) != d.Fingerprint {
+			continue
+		}
+		if err := rename(s.path(d.Path), s.path(name)); err != nil {
+			return err
+		}
+		removeEmptyFolders(s, filepath.Dir(d.Path))
+		k.record.Inherited = append(k.record.Inherited, fileVersion{name, d.Fingerprint})
+	}
+	return nil
+}
+
 // outlastsReset reports whether a file stays although the job has replaced another.
 func (k *Keeper) outlastsReset(s settings, f fileVersion) bool {
-	isChosen := k.conf.Given("appendonly")
 	switch {
 	case f.Name == s.dumpName: // a job may expect it, so it goes only if the import would choose it
-		return !k.isOwn(f) || isChosen || !s.isDumpNewer()
+		return !k.isOwn(f) || k.conf.Given("appendonly") || !s.isDumpNewer()
 	case !k.areOwn(slices.DeleteFunc(s.onlyAOF().scan(), func(part fileVersion) bool { return !s.isSameFormat(part.Name, f.Name) })):
 		return true
 	}
-	// Without keep-redis-files, the import would find the first AOF, and prefer it to the dump.
-	return len(k.record.FirstAOF) > 0 && (isChosen || k.record.Seed == fingerprint(s.path(s.dumpName)))
+	return k.prefersFirstAOF(s)
+}
+
+// prefersFirstAOF reports whether an import without keep-redis-files would find the first AOF, and
+// choose it instead of the dump.
+func (k *Keeper) prefersFirstAOF(s settings) bool {
+	isDumpNewer := s.stamp(s.dumpName).WriteNanos > k.record.FirstAOFWriteNanos+int64(time.Second)
+	return len(k.record.FirstAOF) > 0 && (k.conf.Given("appendonly") || !isDumpNewer)
 }
 
 // noteOverruled is called before a reset moves the node's files out of the import's way. What it
@@ -133,10 +172,13 @@ func (k *Keeper) carryAOF(next *record, s settings, imported Import) {
 		next.Leftovers = append(next.Leftovers, aof...)
 	case isOwn && !imported.HasSkipped:
 		next.Own = append(next.Own, aof...)
-		next.FirstAOF = k.record.FirstAOF
+		next.FirstAOF, next.FirstAOFWriteNanos = k.record.FirstAOF, k.record.FirstAOFWriteNanos
 		next.IsFirstAOFReleasable, next.IsFirstAOFSuperseded = k.record.IsFirstAOFReleasable, k.record.IsFirstAOFSuperseded
 	case isImported || !k.isNewNode: // an earlier release may have imported it
 		next.FirstAOF = aof
+		for _, part := range aof {
+			next.FirstAOFWriteNanos = max(next.FirstAOFWriteNanos, s.stamp(part.Name).WriteNanos)
+		}
 		next.IsFirstAOFReleasable, next.IsFirstAOFSuperseded = !imported.HasSkipped, isImported
 	}
 }

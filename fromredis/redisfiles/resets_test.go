@@ -136,6 +136,70 @@ func checkResetToSeed(n *testNode, command, when string, hasAOF bool) {
 	}
 }
 
+func TestResetImportsTheSeedOnceTheAOFIsOutOfTheWay(t *testing.T) {
+	for name, c := range map[string]struct{ flags, aof, job string }{
+		"a removed folder":      {"--appendonly yes", "appendonlydir", "rm -r appendonlydir; cp seed dump.rdb"},
+		"a removed single file": {"--appendonly yes", "appendonly.aof", "rm appendonly.aof; cp seed dump.rdb"},
+		"an older AOF":          {"", "appendonlydir", "cp seed dump.rdb"},
+		"the founder's AOF":     {"--appendonly yes", "", "touch " + datadir.Members + "; cp seed dump.rdb"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newNode(t, c.flags)
+			n.put("seed", seedText, "dump.rdb", seedText, "raft/log", "")
+			if c.aof == "appendonlydir" {
+				n.putAOF("Redis' AOF")
+				n.shell("touch -t 202001010000 appendonlydir/*")
+			} else if c.aof != "" {
+				n.put(c.aof, "Redis' AOF")
+			}
+			n.start()
+			n.saveIfDue(time.Now())
+			n.shell(c.job)
+			n.position.Revision++
+			n.saveIfDue(time.Now())
+			n.must(n.Stop(StopDefault))
+			n.must(errors.Join(datadir.Remove(n.root, datadir.Raft, datadir.Data), n.tryOpen()))
+			n.want("the files to import", n.read("dump.rdb")+", "+n.read(manifest), seedText+", missing")
+		})
+	}
+}
+
+func TestResetAfterAFullDiskImportsWhatIsLeft(t *testing.T) {
+	for _, c := range []struct {
+		hasAOF, isSaved bool
+		want            string
+	}{{false, false, "missing, "}, {true, false, "missing, Redis' AOF"}, {true, true, "revision 1, "}} {
+		n := newNode(t, "--appendonly yes")
+		var imported Import
+		if c.hasAOF {
+			n.putAOF("Redis' AOF")
+			imported.Path = filepath.Join(n.root, "appendonlydir")
+		}
+		n.startWith(imported)
+		n.position.Revision++
+		n.must(n.RewriteAOF())
+		if c.isSaved {
+			n.must(n.Save())
+		}
+		n.Release(1)
+		n.must(errors.Join(datadir.Remove(n.root, datadir.Raft, datadir.Data), n.tryOpen()))
+		n.want("the files to import", n.read("dump.rdb")+", "+n.readAOF("."), c.want)
+	}
+}
+
+func TestReleaseOfASingleFileAOFIsNoRemovalByAJob(t *testing.T) {
+	n := newNode(t, "--appendonly yes")
+	n.put("appendonly.aof", "of Redis 6", "raft/log", "")
+	n.start()
+	n.saveIfDue(time.Now())
+	n.onExport = func() error { return ErrNoSpace }
+	for range 2 {
+		n.Release(1)
+		n.saveIfDue(time.Now())
+	}
+	n.want("the files", n.read("appendonly.aof")+", "+n.read(n.glob("*/appendonly.aof")...), "missing, of Redis 6")
+}
+
 func TestResetImportsASingleFileInsteadOfTheNodesAOF(t *testing.T) {
 	n := newNode(t, "--appendonly yes")
 	n.resetAndRun("", false)

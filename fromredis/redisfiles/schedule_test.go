@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// A backup job runs BGSAVE, and then reads rdb_last_bgsave_status. A single-file AOF cannot share
-// its space with the dump.
+// A backup job runs BGSAVE, and then reads rdb_last_bgsave_status.
 func TestAOFThatDoesNotFitFailsNoRequestedSave(t *testing.T) {
 	n := newNode(t, "--appendonly yes")
 	n.put("appendonly.aof", "commands", "data/unrelated", "")
@@ -17,6 +16,7 @@ func TestAOFThatDoesNotFitFailsNoRequestedSave(t *testing.T) {
 	n.must(n.Save())
 
 	n.position.Revision = 2
+	n.onExport = func() error { return ErrNoSpace }
 	n.saveIfDue(time.Now())
 	n.want("dump", n.read("dump.rdb"), "revision 1")
 	n.want("status before a save point", n.saveErr, nil)

@@ -36,7 +36,6 @@ func StopModeOnSignal(set *conf.Set) StopMode {
 type settings struct {
 	dir, dumpName, aofName, aofDir string
 	writesDump, writesAOF          bool
-	sharesBase                     bool // see space.go
 	isDumpRequested                bool // by SAVE or BGSAVE
 	points                         []savePoint
 }
@@ -116,7 +115,12 @@ func mayHaveLostAppendOnly(set *conf.Set) bool {
 }
 
 func isSingleNode(set *conf.Set) bool {
-	return set.String("join") == "" && set.String("initial-cluster") == "" && !datadir.IsMember(set.String("dir"))
+	return !isJoining(set) && !datadir.IsMember(set.String("dir"))
+}
+
+// isJoining reports whether a node gets its first data from a group, and so never imports.
+func isJoining(set *conf.Set) bool {
+	return set.String("join") != "" || set.String("initial-cluster") != ""
 }
 
 // IsPersistenceOff reports whether a single node has keep-redis-files, and settings with which

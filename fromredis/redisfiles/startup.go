@@ -54,7 +54,7 @@ func (k *Keeper) open() error {
 	if r := &k.record; mayBeBackup || r.isDumpRestored(s) || mayImport && (r.prefersFetchedDump(s) || r.isOnlyDumpTouched(s)) {
 		r.Own = slices.DeleteFunc(r.Own, isDump)
 	}
-	if r := &k.record; mayImport && len(r.FirstAOF) == 0 && (r.isDumpRestored(s) || r.isOnlyDumpTouched(s)) {
+	if r := &k.record; mayImport && !k.prefersFirstAOF(s) && (r.isDumpRestored(s) || r.isOnlyDumpTouched(s)) {
 		r.Inherited = slices.DeleteFunc(r.Inherited, isDump)
 	}
 	if err := k.prepareImport(s); err != nil {
@@ -62,7 +62,7 @@ func (k *Keeper) open() error {
 	}
 	k.isNewNode = !datadir.HasFiles(k.dir) || datadir.Has(k.dir, datadir.Importing)
 	if k.isNewNode {
-		err := errors.Join(renameRecord(k.dir, stoppedRecord, runningRecord), k.preferRestoredDump(s))
+		err := errors.Join(renameRecord(k.dir, stoppedRecord, runningRecord), k.dropReleasedAOF(s), k.preferRestoredDump(s))
 		k.allowReleaseOfObsolete(s) // the import may need their space
 		return err
 	}
@@ -112,7 +112,7 @@ func (s settings) isDumpNewer() bool {
 // preferRestoredDump makes a first startup import a restored dump instead of the node's own AOF.
 // That AOF still has the data that the restore is meant to replace.
 func (k *Keeper) preferRestoredDump(s settings) error {
-	if !k.isSingle || len(k.record.Own) == 0 {
+	if isJoining(k.conf) || len(k.record.Own) == 0 {
 		return nil
 	}
 	folder := replacedPrefix + time.Now().UTC().Format(folderTime)
