@@ -130,8 +130,14 @@ func (k *Keeper) Save() error {
 	s := settingsOf(k.conf).withDump()
 	s.isDumpRequested = true
 	err := k.save(s, ByClient)
-	if err != nil && s.writesAOF { // the client has asked only for the dump
-		return k.save(s.withoutAOF(), ByClient)
+	if err == nil || !s.writesAOF {
+		return err
+	}
+	before, hadAOF, isFull := k.record.Saved, k.record.SavedAOF, errors.Is(err, ErrNoSpace)
+	err = k.save(s.withoutAOF(), ByClient) // the client has asked only for the dump
+	after := k.record.Saved
+	if err == nil && isFull && (!hadAOF || after.Revision != before.Revision || after.FunctionsHash != before.FunctionsHash) {
+		k.releaseAOF()
 	}
 	return err
 }

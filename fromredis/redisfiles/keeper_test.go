@@ -577,6 +577,15 @@ func TestLowDiskGetsOneFileAtATime(t *testing.T) {
 	n.want("the AOF after a write to the dump", n.readAOF("."), "revision 1")
 }
 
+func TestRewriteOnALowDiskKeepsItsAOF(t *testing.T) {
+	n := newNode(t, "--appendonly yes")
+	n.start()
+	n.isDiskLow = true
+	n.onExport = func() error { n.Release(1); return nil }
+	n.must(n.RewriteAOF())
+	n.want("the AOF", n.readAOF("."), "revision 0")
+}
+
 func TestImportWithoutARecordPrefersALaterDump(t *testing.T) {
 	for lead, want := range map[time.Duration]string{time.Hour: "", -time.Hour: "old base+commands"} {
 		n := newNode(t, "--appendonly yes")

@@ -244,7 +244,7 @@ func compare(t *testing.T, flags, origin string, steps []action) {
 
 var modelLength = flag.Int("model-length", 2, "the length up to which all sequences of actions run")
 
-// It runs all short sequences of actions, and some longer ones.
+// It runs all short sequences of actions, and some longer ones. -model-length 3 takes minutes.
 func TestFullDiskIsNoWorseThanWithoutKeepRedisFiles(t *testing.T) {
 	lengthMax, randomCount := *modelLength, 700
 	if testing.Short() {

@@ -84,6 +84,20 @@ func (k *Keeper) releaseObsolete() bool {
 	return r.bytes(names) < before
 }
 
+// releaseAOF deletes the node's base after a save of only the dump. Redis or an import would
+// otherwise prefer its older data. It needs mu.
+func (k *Keeper) releaseAOF() {
+	r := &k.releasable
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, name := range slices.Clone(r.names) {
+		isOwnAOF := r.settings.isPartOfAOF(name) && slices.Contains(namesOf(r.own), name)
+		if isOwnAOF && !r.isNeededByOthers(name) {
+			k.release([]string{name}, "because the dump has later data, and both do not fit")
+		}
+	}
+}
+
 // releaseEarlierBackups deletes an obsolete dump other than the seed, once a file that was written
 // after it had been set aside has taken its place. Otherwise a job that moves its backup to the
 // dump's name would add one each night. A far smaller file is no substitute. It needs mu.

@@ -123,6 +123,9 @@ func (k *Keeper) writeOneAtATime(s settings, by Trigger) (aofErr, err error) {
 	if err := k.writeFiles(s.onlyAOF(), by); err != nil {
 		return err, err
 	}
+	if by == ByClient { // the dump of a client's request could take the space of the new AOF
+		return nil, nil
+	}
 	position := k.record.Saved
 	if err := k.writeFiles(s.withoutAOF(), by); err != nil {
 		return nil, err

@@ -67,10 +67,16 @@ func (r *record) noteRemovedAOF(s settings) (wasRemoved bool) {
 // could read it. The first AOF then gets its names back, unless the node's dump has later data.
 func (k *Keeper) dropReleasedAOF(s settings) error {
 	rest := s.onlyAOF().scan()
-	if !slices.Contains(namesOf(rest), s.manifestName()) || slices.ContainsFunc(namesOf(rest), s.isBase) || !k.areOwn(rest) {
+	hasData := func(f fileVersion) bool {
+		return f.Name != s.manifestName() && (f.Fingerprint != emptyFile || !strings.HasSuffix(f.Name, ".incr.aof"))
+	}
+	if !slices.Contains(namesOf(rest), s.manifestName()) || slices.ContainsFunc(rest, hasData) {
 		return nil
 	}
-	k.log.Warn("A full disk has deleted this node's last append-only file, so an import finds only earlier data")
+	if !k.areOwn(rest) && !isWrittenByRedoubt(s.path(s.dumpName)) { // a restored backup has no record
+		return nil
+	}
+	k.log.Warn("The append-only file has no base, as after a full disk, so its manifest is removed. An import may find only earlier data")
 	if err := datadir.Remove(s.dir, namesOf(rest)...); err != nil {
 		return err
 	}
@@ -155,9 +161,11 @@ func (k *Keeper) recordOfNewGroup(s settings, position Position, imported Import
 // carryDump lets the node's last dump stay its own after an import, so that a save replaces it.
 func (k *Keeper) carryDump(next *record, s settings, imported Import) {
 	dump, path := k.record.dumpNamed(s.dumpName), s.path(s.dumpName)
+	isAOFReplaced := len(k.changedAmong(s.onlyAOF().scan())) > 0
+	isLaterThanAOF := k.record.SavedDump == s.dumpName && !k.record.SavedAOF && !isAOFReplaced
 	switch {
 	case dump.Fingerprint != fingerprint(path) || imported.Path == path && imported.HasSkipped:
-	case imported.Path != "":
+	case imported.Path == path || imported.Path != "" && !isLaterThanAOF:
 		next.Own = append(next.Own, dump.fileVersion)
 		next.Dumps = append(next.Dumps, dump)
 	case dump.isAutomatic():

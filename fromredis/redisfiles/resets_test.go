@@ -187,6 +187,39 @@ func TestResetAfterAFullDiskImportsWhatIsLeft(t *testing.T) {
 	}
 }
 
+func TestSaveOfOnlyTheDumpLeavesNoOlderAOFToImport(t *testing.T) {
+	for _, hasRecord := range []bool{false, true} {
+		for _, changes := range []uint64{0, 1} {
+			n := newNode(t, "--appendonly yes")
+			n.dumpEnd = "\xfa\x0bredoubt-ver"
+			n.start()
+			n.saveIfDue(time.Now())
+			n.position.Revision += changes
+			n.isDiskLow = true
+			n.must(n.Save())
+			n.must(datadir.Remove(n.root, datadir.Raft, datadir.Data))
+			if !hasRecord {
+				n.must(datadir.Remove(n.root, runningRecord))
+			}
+			n.must(n.tryOpen())
+			n.want("the dump", n.read("dump.rdb"), fmt.Sprint("revision ", changes, n.dumpEnd))
+			n.want("has an AOF to import", n.read(manifest) != "missing", changes == 0)
+		}
+	}
+}
+
+func TestDumpThatIsLaterThanTheImportedAOFIsSetAside(t *testing.T) {
+	n := newNode(t, "--appendonly yes")
+	n.putAOF("Redis' AOF")
+	n.startWith(Import{Path: filepath.Join(n.root, "appendonlydir")})
+	n.position.Revision++
+	n.isDiskLow = true
+	n.must(n.Save())
+	n.isDiskLow = false
+	n.resetAndRun("appendonlydir", false)
+	n.wantAside("revision 1")
+}
+
 func TestReleaseOfASingleFileAOFIsNoRemovalByAJob(t *testing.T) {
 	n := newNode(t, "--appendonly yes")
 	n.put("appendonly.aof", "of Redis 6", "raft/log", "")
