@@ -135,11 +135,16 @@ func (k *Keeper) Save() error {
 	}
 	before, hadAOF, isFull := k.record.Saved, k.record.SavedAOF, errors.Is(err, ErrNoSpace)
 	err = k.save(s.withoutAOF(), ByClient) // the client has asked only for the dump
+	if err != nil || !isFull {
+		return err
+	}
 	after := k.record.Saved
-	if err == nil && isFull && (!hadAOF || after.Revision != before.Revision || after.FunctionsHash != before.FunctionsHash) {
+	if hadAOF && after.Revision == before.Revision && after.FunctionsHash == before.FunctionsHash {
+		k.record.SavedAOF = true
+	} else {
 		k.releaseAOF()
 	}
-	return err
+	return nil
 }
 
 // RewriteAOF does what a save point does, if there should be an AOF.

@@ -150,8 +150,15 @@ func (r *releasableFiles) remove(name string) error {
 	if name == r.settings.aofName {
 		defer os.WriteFile(r.settings.path(releaseMarker(name)), nil, 0o600) // see noteRemovedAOF
 	}
+	if s := r.settings; s.isBase(name) && filepath.Dir(name) == s.aofDir {
+		defer os.WriteFile(s.path(s.baseMarker()), nil, 0o600)
+	}
 	return os.Remove(r.settings.path(name))
 }
+
+// baseMarker returns the name of an empty file, which says that the node has deleted the base. It
+// is next to the manifest, so that a backup has it too.
+func (s settings) baseMarker() string { return filepath.Join(s.aofDir, "BASE-DELETED-ON-A-FULL-DISK") }
 
 // moveBack reports whether it has replaced a dump by the one that is set aside: see dumps.go.
 func (r *releasableFiles) moveBack(name string) bool {

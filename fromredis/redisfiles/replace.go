@@ -52,10 +52,15 @@ func (k *Keeper) plan(s settings, old []fileVersion) (files []*newFile) {
 	if slices.ContainsFunc(old, func(f fileVersion) bool { return f.Name != s.dumpName && !k.isOwn(f) }) {
 		number++
 	}
+	return append(files, s.planAOF(number)...)
+}
+
+// planAOF returns the base, the file of commands, and the manifest.
+func (s settings) planAOF(number uint64) []*newFile {
 	base, incr := fmt.Sprintf("%s.%d.base.rdb", s.aofName, number), fmt.Sprintf("%s.%d.incr.aof", s.aofName, number)
 	manifest := fmt.Sprintf("file %s seq %d type b\nfile %s seq %[2]d type i\n", quoteInManifest(base), number, quoteInManifest(incr))
-	return append(files, &newFile{name: filepath.Join(s.aofDir, base), isRDB: true}, &newFile{name: filepath.Join(s.aofDir, incr)},
-		&newFile{name: s.manifestName(), text: manifest})
+	return []*newFile{{name: filepath.Join(s.aofDir, base), isRDB: true}, {name: filepath.Join(s.aofDir, incr)},
+		{name: s.manifestName(), text: manifest}}
 }
 
 func (k *Keeper) writeFiles(s settings, by Trigger) error {
@@ -109,6 +114,9 @@ func (k *Keeper) writeFiles(s settings, by Trigger) error {
 		_ = os.Remove(s.path(releaseMarker(s.dumpName))) // it exists only after a full disk
 	} else {
 		k.record.noteOutdatedDump(s)
+	}
+	if s.writesAOF {
+		_ = os.Remove(s.path(s.baseMarker())) // it exists only after a full disk
 	}
 	k.forget(old, len(files))
 	k.changed = k.changedAmong(s.withDump().scan())

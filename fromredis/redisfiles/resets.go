@@ -1,6 +1,7 @@
 package redisfiles
 
 import (
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -67,17 +68,11 @@ func (r *record) noteRemovedAOF(s settings) (wasRemoved bool) {
 // could read it. The first AOF then gets its names back, unless the node's dump has later data.
 func (k *Keeper) dropReleasedAOF(s settings) error {
 	rest := s.onlyAOF().scan()
-	hasData := func(f fileVersion) bool {
-		return f.Name != s.manifestName() && (f.Fingerprint != emptyFile || !strings.HasSuffix(f.Name, ".incr.aof"))
-	}
-	if !slices.Contains(namesOf(rest), s.manifestName()) || slices.ContainsFunc(rest, hasData) {
+	if !s.lacksBase(rest) || !k.areOwn(rest) && !datadir.Has(s.dir, s.baseMarker()) { // a backup has no record
 		return nil
 	}
-	if !k.areOwn(rest) && !isWrittenByRedoubt(s.path(s.dumpName)) { // a restored backup has no record
-		return nil
-	}
-	k.log.Warn("The append-only file has no base, as after a full disk, so its manifest is removed. An import may find only earlier data")
-	if err := datadir.Remove(s.dir, namesOf(rest)...); err != nil {
+	k.log.Warn("A full disk has deleted the base of the append-only file, so an import may find only earlier data")
+	if err := datadir.Remove(s.dir, append(namesOf(rest), s.baseMarker())...); err != nil {
 		return err
 	}
 	if k.record.dumpNamed(s.dumpName).Fingerprint == fingerprint(s.path(s.dumpName)) {
@@ -96,6 +91,18 @@ func (k *Keeper) dropReleasedAOF(s settings) error {
 		k.record.Inherited = append(k.record.Inherited, fileVersion{name, d.Fingerprint})
 	}
 	return nil
+}
+
+// lacksBase reports whether an AOF is as a save leaves it, except that its base is gone.
+func (s settings) lacksBase(aof []fileVersion) bool {
+	if len(aof) != 2 {
+		return false
+	}
+	files := s.planAOF(s.partNumber(aof[1].Name))
+	base, incr, manifest := files[0], files[1], files[2]
+	text, _ := os.ReadFile(s.path(manifest.name))
+	_, err := os.Lstat(s.path(base.name))
+	return string(text) == manifest.text && aof[1] == fileVersion{incr.name, emptyFile} && os.IsNotExist(err)
 }
 
 // outlastsReset reports whether a file stays although the job has replaced another.

@@ -196,7 +196,7 @@ func TestSaveOfOnlyTheDumpLeavesNoOlderAOFToImport(t *testing.T) {
 			n.saveIfDue(time.Now())
 			n.position.Revision += changes
 			n.isDiskLow = true
-			n.must(n.Save())
+			n.must(errors.Join(n.Save(), n.Save()))
 			n.must(datadir.Remove(n.root, datadir.Raft, datadir.Data))
 			if !hasRecord {
 				n.must(datadir.Remove(n.root, runningRecord))
@@ -206,6 +206,36 @@ func TestSaveOfOnlyTheDumpLeavesNoOlderAOFToImport(t *testing.T) {
 			n.want("has an AOF to import", n.read(manifest) != "missing", changes == 0)
 		}
 	}
+}
+
+func TestImportKeepsEveryOtherManifest(t *testing.T) {
+	const base = "appendonlydir/appendonly.aof.1.base.rdb"
+	for name, script := range map[string]string{
+		"written by hand":      "echo 'file backup.rdb seq 1 type b' >" + manifest + "; echo data >appendonlydir/backup.rdb",
+		"with a dangling link": "ln -s /nowhere " + base,
+		"with commands":        "echo SET >appendonlydir/appendonly.aof.1.incr.aof",
+		"of a partial copy":    "rm REDIS-FILES.* appendonlydir/BASE-*",
+	} {
+		n := newNode(t, "--appendonly yes")
+		n.dumpEnd = "\xfa\x0bredoubt-ver"
+		n.start()
+		n.must(n.Save())
+		n.Release(1)
+		n.shell("rm -r raft data; " + script)
+		before := n.read(manifest)
+		n.must(n.tryOpen())
+		n.want("a manifest "+name, n.read(manifest), before)
+	}
+}
+
+func TestSaveRemovesTheMarkerOfADeletedBase(t *testing.T) {
+	n := newNode(t, "--appendonly yes")
+	n.start()
+	n.must(n.Save())
+	n.Release(1)
+	n.want("markers after a full disk", len(n.glob("appendonlydir/BASE-*")), 1)
+	n.must(n.Save())
+	n.want("markers after a save", len(n.glob("appendonlydir/BASE-*")), 0)
 }
 
 func TestDumpThatIsLaterThanTheImportedAOFIsSetAside(t *testing.T) {
