@@ -105,7 +105,8 @@ func renameRecord(dir, from, to string) error {
 // noteMissing makes the next save point replace a file that somebody has deleted.
 func (r *record) noteMissing(s settings) {
 	isMissingBase := func(f fileVersion) bool { return s.isBase(f.Name) && !datadir.Has(s.dir, f.Name) }
-	r.SavedAOF = r.SavedAOF && s.hasAOF() && !slices.ContainsFunc(r.Own, isMissingBase)
+	lacksBase := slices.ContainsFunc(r.Own, isMissingBase) || datadir.Has(s.dir, s.baseMarker()) // a save may have pruned Own
+	r.SavedAOF = r.SavedAOF && s.hasAOF() && !lacksBase
 	if !datadir.Has(s.dir, r.SavedDump) {
 		r.SavedDump = ""
 	}

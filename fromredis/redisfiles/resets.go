@@ -68,7 +68,8 @@ func (r *record) noteRemovedAOF(s settings) (wasRemoved bool) {
 // could read it. The first AOF then gets its names back, unless the node's dump has later data.
 func (k *Keeper) dropReleasedAOF(s settings) error {
 	rest := s.onlyAOF().scan()
-	if !s.lacksBase(rest) || !k.areOwn(rest) && !datadir.Has(s.dir, s.baseMarker()) { // a backup has no record
+	isUsableBackup := datadir.Has(s.dir, s.baseMarker()) && datadir.Has(s.dir, s.dumpName) // it has no record
+	if !s.lacksBase(rest) || !k.areOwn(rest) && !isUsableBackup {
 		return nil
 	}
 	k.log.Warn("A full disk has deleted the base of the append-only file, so an import may find only earlier data")

@@ -211,10 +211,11 @@ func TestSaveOfOnlyTheDumpLeavesNoOlderAOFToImport(t *testing.T) {
 func TestImportKeepsEveryOtherManifest(t *testing.T) {
 	const base = "appendonlydir/appendonly.aof.1.base.rdb"
 	for name, script := range map[string]string{
-		"written by hand":      "echo 'file backup.rdb seq 1 type b' >" + manifest + "; echo data >appendonlydir/backup.rdb",
-		"with a dangling link": "ln -s /nowhere " + base,
-		"with commands":        "echo SET >appendonlydir/appendonly.aof.1.incr.aof",
-		"of a partial copy":    "rm REDIS-FILES.* appendonlydir/BASE-*",
+		"written by hand":            "echo 'file backup.rdb seq 1 type b' >" + manifest + "; echo data >appendonlydir/backup.rdb",
+		"with a dangling link":       "ln -s /nowhere " + base,
+		"with commands":              "echo SET >appendonlydir/appendonly.aof.1.incr.aof",
+		"of a backup without a dump": "rm REDIS-FILES.* dump.rdb",
+		"of a partial copy":          "rm REDIS-FILES.* appendonlydir/BASE-*",
 	} {
 		n := newNode(t, "--appendonly yes")
 		n.dumpEnd = "\xfa\x0bredoubt-ver"
@@ -225,6 +226,25 @@ func TestImportKeepsEveryOtherManifest(t *testing.T) {
 		before := n.read(manifest)
 		n.must(n.tryOpen())
 		n.want("a manifest "+name, n.read(manifest), before)
+	}
+}
+
+func TestStopWritesABaseThatWasDeletedDuringASaveOfTheDump(t *testing.T) {
+	for _, by := range []Trigger{ByClient, BySavePoint} {
+		n := newNode(t, "--appendonly yes")
+		n.start()
+		n.saveIfDue(time.Now())
+		n.isDiskLow = true
+		n.onExport = func() error { n.Release(1); return nil }
+		if by == ByClient {
+			n.must(n.Save())
+		} else {
+			n.position.Revision++
+			n.saveIfDue(time.Now().Add(2 * time.Hour))
+		}
+		n.isDiskLow, n.onExport = false, nil
+		n.must(n.Stop(StopDefault))
+		n.want("the AOF", n.readAOF("."), fmt.Sprint("revision ", n.position.Revision))
 	}
 }
 
