@@ -249,6 +249,11 @@ func TestOverdueWriters(t *testing.T) {
 	n := startNode(t, strings.Fields(cacheOptions+"allkeys-lru")...)
 	const timeout = time.Hour
 	other := n.dial(t)
+	revision := func() uint64 {
+		n.machine.RLock()
+		defer n.machine.RUnlock()
+		return n.machine.Space().Store.Revision()
+	}
 	for _, test := range []struct {
 		name, overdue, later string
 		then                 func(*steppedClient)
@@ -277,25 +282,40 @@ func TestOverdueWriters(t *testing.T) {
 		{"it is killed", "SET k late", "SET other v", (*steppedClient).close, true, `"old"`},
 	} {
 		t.Log(test.name)
-		other.Want("SET k old", "OK")
-		release, overdue := n.saturate(), n.stepped(t)
-		later := overdue.loop.newSession(&fakeSocket{})
-		overdue.receive(test.overdue)
-		later.feed([]byte(strings.ReplaceAll(test.later, "; ", "\r\n") + "\r\n"))
-		makeOverdue(overdue.Session, timeout)
-		n.admission.inFlight.Release(budget.Work{RequestBytes: 1}) // enough for one write
-		n.admission.admitWaiting(overdue.loop)
+		var release func()
+		var overdue *steppedClient
+		var later *Session
+		isDone := func() bool {
+			return n.admission.waiting.Len() == 0 && overdue.pending.writes+later.pending.writes == 0 && n.admission.inFlight.Bytes() == 0
+		}
+		// If the later write commits before the node is full again, the overdue one may follow.
+		process.Await(t, "the node is full before the later write has committed", func() bool {
+			other.Want("SET k old", "OK")
+			before := revision()
+			release, overdue = n.saturate(), n.stepped(t)
+			later = overdue.loop.newSession(&fakeSocket{})
+			overdue.receive(test.overdue)
+			later.feed([]byte(strings.ReplaceAll(test.later, "; ", "\r\n") + "\r\n"))
+			makeOverdue(overdue.Session, timeout)
+			n.admission.inFlight.Release(budget.Work{RequestBytes: 1}) // enough for one write
+			n.admission.admitWaiting(overdue.loop)
+			n.admission.inFlight.Add(budget.Work{RequestBytes: 1})
+			if !test.isPassed || revision() == before {
+				return true
+			}
+			release()
+			overdue.runUntil("both are done", isDone)
+			later.close()
+			return false
+		})
 		if isPassed := overdue.waits.Has(waits.SetAside) && later.pending.writes > 0; isPassed != test.isPassed {
 			t.Errorf("%s: the late client waits for %v, and the later one for %v", test.name, &overdue.waits, &later.waits)
 		}
-		n.admission.inFlight.Add(budget.Work{RequestBytes: 1})
 		if test.then != nil {
 			test.then(overdue)
 		}
 		release()
-		overdue.runUntil("both are done", func() bool {
-			return n.admission.waiting.Len() == 0 && overdue.pending.writes+later.pending.writes == 0 && n.admission.inFlight.Bytes() == 0
-		})
+		overdue.runUntil("both are done", isDone)
 		other.Want("GET k", test.value)
 		if later.close(); n.admission.setAsideBytes.Load() != 0 || n.admission.waiting.HasKeys() {
 			t.Errorf("%s: the queue has not forgotten the late client", test.name)

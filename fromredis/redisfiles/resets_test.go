@@ -91,6 +91,7 @@ func (n *testNode) shell(script string) {
 }
 
 // The model is a node without keep-redis-files: it imports Redis' AOF if there is one, or the seed.
+// The cases run one at a time, since a forked shell would briefly count as a writer of other AOFs.
 func TestResetImportsTheSeedOnlyIfTheVolumeHadNoAOF(t *testing.T) {
 	commands := []string{"cp seed dump.rdb", "cp -p seed dump.rdb", "rm -f dump.rdb; cp seed dump.rdb", "ln -sf seed dump.rdb"}
 	for _, flags := range []string{"--appendonly yes", "--save --appendonly yes"} {
@@ -98,7 +99,6 @@ func TestResetImportsTheSeedOnlyIfTheVolumeHadNoAOF(t *testing.T) {
 			for _, when := range []string{"before the stop", "before the first save", "after the stop"} {
 				for _, hasAOF := range []bool{false, true} {
 					t.Run(fmt.Sprint(flags, ", ", command, ", ", when, ", ", hasAOF), func(t *testing.T) {
-						t.Parallel()
 						checkResetToSeed(newNode(t, flags), command, when, hasAOF)
 					})
 				}
