@@ -118,7 +118,7 @@ func TestIgnoredConfigurationIsLogged(t *testing.T) {
 		{"--requirepass first", ""},
 		{"--requirepass second --history-max-changes 1000000", ""}, // the default, which is new
 		{"--requirepass second --history-max-changes 1000000", ""}, // the same line wins over CONFIG SET
-		{"--requirepass third --user default on nopass +@read", ignored},
+		{"--requirepass third --user default on >other +@read", ignored},
 		{"--user default on nopass +@read", ""},
 	} {
 		var log talk.Log
@@ -133,6 +133,30 @@ func TestIgnoredConfigurationIsLogged(t *testing.T) {
 				t.Errorf("%s: the log is wrong about %q:\n%s", start.options, warning, log.String())
 			}
 		}
+	}
+}
+
+// Redis' CONFIG REWRITE and ACL SAVE write "user default on nopass" next to the other users.
+func TestPasswordClosesOpenDefaultUser(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	const users = "--user default on nopass ~* +@all -keys --user ada on >own"
+	for _, start := range []struct{ options, password, revoked string }{
+		{users, "", ""},
+		{users + " --requirepass first", "first", ""},
+		{users + " --requirepass second", "second", "first"},
+		{users + " --user bob on --requirepass second", "second", "first"},
+	} {
+		n := startNode(t, append(strings.Fields(start.options), "--dir", dir)...)
+		c := n.dial(t)
+		if start.password != "" {
+			c.Contains("GET k", "NOAUTH")
+			c.Contains(`AUTH "`+start.revoked+`"`, "WRONGPASS")
+			c.Want("AUTH "+start.password, "OK")
+		}
+		c.Want("SET k v", "OK")
+		c.Contains("KEYS *", "NOPERM")
+		n.Close()
 	}
 }
 

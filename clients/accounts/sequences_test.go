@@ -346,12 +346,17 @@ func (s *search) markUsed(now *story, reader, kind int, isApplied bool) {
 // inFiles returns the logins of each file of a member. hasDefault says that they include the
 // default user's, so that requirepass does not count.
 func (s *search) inFiles(now story, i int) (logins [2][]string, hasDefault bool) {
+	found := passwordLine.FindStringSubmatch(now.members[i].files[confFile])
+	hasPassword := found != nil && found[1] != ""
 	for _, line := range userLine.FindAllString(now.members[i].files[s.usersFile], -1) {
 		u, err := acl.ParseUser(strings.TrimSpace(strings.TrimPrefix(line, "user ")))
 		s.check(err)
+		if u.Name == acl.Default && u.Open() && hasPassword { // a file with a password never leaves the server open
+			continue
+		}
 		logins[s.usersFile], hasDefault = append(logins[s.usersFile], loginsOf(u)...), hasDefault || u.Name == acl.Default
 	}
-	if found := passwordLine.FindStringSubmatch(now.members[i].files[confFile]); found != nil && found[1] != "" && !hasDefault {
+	if hasPassword && !hasDefault {
 		logins[confFile] = append(logins[confFile], found[1])
 	}
 	return logins, hasDefault
@@ -373,7 +378,9 @@ func (s *search) fail(now story, format string, args ...any) {
 
 // checkLoad: a person has asked for what aclfile says, and for nothing else.
 func (s *search) checkLoad(before, now story, i int) {
-	logins, _ := s.inFiles(now, i)
+	read := now
+	read.members[i].files[confFile] = "requirepass " + now.members[i].source.password + "\n"
+	logins, _ := s.inFiles(read, i)
 	if len(without(logins[aclFile], now.logins())) > 0 || !slices.Equal(namedUsers(now.logins()), namedUsers(logins[aclFile])) {
 		s.fail(now, "the users are not those of the file")
 	}

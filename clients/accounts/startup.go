@@ -22,6 +22,7 @@ type startupUsers struct {
 
 	// How the configuration says it.
 	definesDefault    bool   // otherwise the default user in users comes from requirepass
+	closesDefault     bool   // it defines an open default user, to which requirepass applies all the same
 	hasClearPasswords bool   // in its users, which a member would have written as hashes
 	hasOnlyPassword   bool   // no user line and no aclfile, one of which a rewritten configuration has
 	textHash          string // of its user lines or aclfile
@@ -44,17 +45,24 @@ func (u *startupUsers) hash() string {
 
 // usersHash is hash without the effect of requirepass.
 func (u *startupUsers) usersHash() string {
+	if u.closesDefault {
+		return u.readHashes[len(u.readHashes)-1]
+	}
 	if u.definesDefault {
 		return u.hash()
 	}
 	return hashOf(withDefault(withoutDefault(u.users), ""))
 }
 
-func (u *startupUsers) usesPassword() bool { return u != nil && u.password != "" && !u.definesDefault }
+func (u *startupUsers) usesPassword() bool {
+	return u != nil && u.password != "" && !u.ignoresPassword()
+}
+
+func (u *startupUsers) ignoresPassword() bool { return u.definesDefault && !u.closesDefault }
 
 // passwordValue is what a Record has for requirepass.
 func (u *startupUsers) passwordValue() string {
-	if u.definesDefault {
+	if u.ignoresPassword() {
 		return passwordHash(u.password) + ignoredSuffix
 	}
 	return passwordHash(u.password)
@@ -97,8 +105,8 @@ func (u *Users) LoadConfigured() (err error) {
 		return err
 	}
 	for _, user := range g.users {
-		if u.put(user); user.Name == acl.Default && src.password != "" && (user.NoPass || !user.Admits([]byte(src.password))) {
-			u.Log.Warn("requirepass is ignored, because a user directive or aclfile defines the default user with other passwords or none")
+		if u.put(user); user.Name == acl.Default && src.password != "" && !user.Admits([]byte(src.password)) {
+			u.Log.Warn("requirepass is ignored, because a user line or aclfile turns the default user off, or gives it other passwords")
 		}
 	}
 	if g.users == nil {
@@ -136,6 +144,12 @@ func (u *Users) parse(src source) (*startupUsers, error) {
 	}
 	if g.users == nil && src.password == "" {
 		return nil, nil
+	}
+	for _, user := range g.users {
+		if user.Name == acl.Default && user.Open() && src.password != "" {
+			g.closesDefault = true
+			requirePassword(user, src.password)
+		}
 	}
 	return g, nil
 }

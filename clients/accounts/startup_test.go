@@ -57,12 +57,13 @@ func loadUsers(t *testing.T, text string, space *keyspace.Space) *Users {
 
 func TestPasswordAtStartup(t *testing.T) {
 	for text, want := range map[string]bool{
-		"masterauth secret":                                       true,
-		"masterauth secret\nmasteruser default":                   true,
-		"masterauth secret\nmasteruser ada":                       false,
-		"requirepass secret\nuser ada on":                         true,
-		"requirepass secret\nuser default on nopass ~* &* +@all":  true, // as CONFIG REWRITE of Redis leaves it
-		"requirepass secret\nuser default on nopass ~* &* +@read": false,
+		"masterauth secret":                                                   true,
+		"masterauth secret\nmasteruser default":                               true,
+		"masterauth secret\nmasteruser ada":                                   false,
+		"requirepass secret\nuser ada on":                                     true,
+		"requirepass secret\nuser default on nopass ~* &* +@all":              true, // as CONFIG REWRITE of Redis leaves it
+		"requirepass secret\nuser default on nopass ~* &* +@read":             true,
+		"requirepass secret\nuser default on nopass ~* &* +@all\nuser ada on": true,
 	} {
 		u := loadUsers(t, text, nil)
 		if u.AdoptPassword(); u.NeedsNoPassword() == want || !u.Default().Admits([]byte("secret")) {
