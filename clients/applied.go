@@ -143,7 +143,8 @@ func (svc *Service) commandBlocked(op *sm.LocalOp) {
 // the number of messages that were dropped because there were too many. Apply calls it.
 func (svc *Service) publishCommitted(list []keyspace.PubSubMessage, lost int) {
 	if lost > 0 {
-		svc.log.Warn("too many messages in one batch; some were not delivered to subscribers", "delivered", len(list), "lost", lost)
+		svc.log.Warn("Disconnecting the subscribers, since one log entry has more messages than can be queued", "messages", len(list)+lost)
+		defer svc.pubSub.disconnectAll()
 	}
 	svc.groupScope.publish(list)
 }

@@ -142,10 +142,10 @@ func (h *pubSubHub) publishNonEmpty(list []keyspace.PubSubMessage) {
 	}
 }
 
-// disconnectAll closes the connections of all subscribers of the node. It is called when a snapshot
-// has replaced log entries: the node never sees the messages in those entries, and the protocol has
-// no other way to notify subscribers of the loss. A client that keeps data up to date through
-// messages reads the data again when it reconnects.
+// disconnectAll closes the connections of all subscribers of the node. It is called when they miss
+// messages, as when a snapshot has replaced log entries. The protocol has no other way to notify
+// subscribers of the loss. A client that keeps data up to date through messages reads the data
+// again when it reconnects.
 func (h *pubSubHub) disconnectAll() {
 	h.mu.RLock()
 	defer h.mu.RUnlock()

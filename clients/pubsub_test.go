@@ -26,6 +26,19 @@ func TestSnapshotHangsUpSubscribers(t *testing.T) {
 	c.Want("PING", "PONG")
 }
 
+// Only the end of its connection can tell a subscriber that it has missed a message.
+func TestLostMessagesHangUpSubscribers(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	s := n.dial(t)
+	s.Send("SUBSCRIBE", "a")
+	s.Expect("* subscribe a 1")
+	n.publishCommitted(nil, 1)
+	if r, err := s.Read(); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("the subscriber reads %v, %v, want the end of its connection", r, err)
+	}
+}
+
 // TestSubscriber checks what a subscriber receives and may send, in both protocols.
 func TestSubscriber(t *testing.T) {
 	t.Parallel()

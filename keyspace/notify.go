@@ -63,7 +63,7 @@ const missEvent = "keymiss"
 
 // Limits of the messages between two calls of TakeMessages.
 const (
-	messagesMax        = 1 << 20 // messages; further ones are lost, as they are for a subscriber that is too slow
+	messagesMax        = 1 << 20 // messages; with more, the node disconnects its subscribers, as it does a slow one
 	messageBufferBytes = 64 << 10
 )
 
