@@ -232,13 +232,17 @@ func (i *Importer) checkComplete(report redisdir.Report) error {
 	switch {
 	case i.fileImport.hasExplicitPath:
 	case report.SkippedModuleKeys > 0:
-		return fmt.Errorf("%d keys have values of modules that are not supported, among them %s. To import all other keys, %s",
-			report.SkippedModuleKeys, strings.Join(printableNames(report.ModuleKeyNames), " "), wayOn)
+		return moduleKeysError(report, wayOn)
 	case report.TruncatedAt != "" && !i.Conf.Bool("aof-load-truncated"):
 		return fmt.Errorf("the append-only file ends in the middle of a command (%s). To import the commands before it, remove the line "+
 			"\"aof-load-truncated no\"", report.TruncatedAt)
 	}
 	return nil
+}
+
+func moduleKeysError(report redisdir.Report, wayOn string) error {
+	return fmt.Errorf("%d keys have values of modules that are not supported, among them %s. To import all other keys, %s",
+		report.SkippedModuleKeys, strings.Join(printableNames(report.ModuleKeyNames), " "), wayOn)
 }
 
 func printableNames(names []string) []string {

@@ -157,6 +157,9 @@ func (l *sourceLink) fullSync(ctx context.Context, source string, at redisrepl.P
 		}
 		return l.propose(l.proposedOffset+1, 0, []sm.MultiCommand{{DB: uint32(c.DB), Args: c.Args}}, false)
 	})
+	if err == nil && report.SkippedModuleKeys > 0 {
+		err = errCannotReplicate{moduleKeysError(report, "delete these keys at the source, or use `redoubt import`")}
+	}
 	if err == nil {
 		err = l.copyIndexes(ctx, source, report.IndexNames)
 	}
@@ -171,11 +174,7 @@ func (l *sourceLink) fullSync(ctx context.Context, source string, at redisrepl.P
 	l.proposedOffset = at.Offset
 	l.inFullSync.Store(false)
 	l.requestAck()
-	if report.SkippedModuleKeys > 0 {
-		n.Log.Warn("Skipped values of module types that are not supported",
-			"keys", report.SkippedModuleKeys, "among them", strings.Join(printableNames(report.ModuleKeyNames), " "))
-	}
-	n.Log.Info("Full sync complete; now replicating changes", "server", source, "keys", report.KeyCount-report.SkippedModuleKeys,
+	n.Log.Info("Full sync complete; now replicating changes", "server", source, "keys", report.KeyCount,
 		"functions", report.FunctionCount, "took", time.Since(began).Round(time.Millisecond))
 	return nil
 }
