@@ -10,6 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/rdb"
+	"github.com/redoubt-db/redoubt/search"
 )
 
 // Limits on what one step of an export reads under the lock.
@@ -108,10 +109,31 @@ func (s *Space) Export(w io.Writer, o ExportOptions) (*RDBExport, error) {
 			return nil, err
 		}
 	}
-	if !o.OmitKeys {
-		x.remainingDBs = mv.Databases()
+	if o.OmitKeys {
+		return x, nil
 	}
-	return x, nil
+	x.remainingDBs = mv.Databases()
+	return x, s.indexes.export(x.out)
+}
+
+// export writes the commands that create the indexes and their aliases.
+func (list Indexes) export(out *rdb.Writer) error {
+	for _, name := range list.Names() {
+		definition, _ := list.Definition(name)
+		commands, err := search.Commands(name, definition)
+		if err != nil {
+			return err
+		}
+		for _, alias := range list.Aliases(name) {
+			commands = append(commands, [][]byte{[]byte("FT.ALIASUPDATE"), []byte(alias), []byte(name)})
+		}
+		for _, args := range commands {
+			if err := out.IndexCommand(args); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // Revision returns the revision that is written.
@@ -165,11 +187,8 @@ func (r *RDBExport) collect(it mvcc.Item) {
 	if foreign := r.slotTable.ForeignIn(r.view.db); foreign != nil && foreign.HasKey(it.Key) {
 		return
 	}
-	if it.Type == mvcc.VectorSet {
-		if r.onOmitted != nil {
-			r.onOmitted(it.Key)
-		}
-		return
+	if r.onOmitted != nil && it.Type == mvcc.VectorSet {
+		r.onOmitted(it.Key)
 	}
 	if r.onModuleValue != nil && (it.Type == mvcc.JSON || it.Type == mvcc.Bloom) {
 		r.onModuleValue()
@@ -253,15 +272,20 @@ func (r *RDBExport) writeLarge(name []byte) error {
 	*c = exportedCollection{view: &r.view}
 	defer c.walk.Release()
 	v, deadline, err := r.readLarge(name)
-	switch {
-	case err != nil:
+	if err != nil || v == nil && !c.isPinned {
 		return err
-	case v != nil:
-		return r.writeKey(name, v, deadline)
-	case c.isPinned:
-		return exportError(name, c.write(r.out, rdb.Key{DB: int(r.view.db), Name: name, Deadline: deadline}))
 	}
-	return nil
+	key := rdb.Key{DB: int(r.view.db), Name: name, Deadline: deadline, Value: v}
+	write := func(out *rdb.Writer) error {
+		if v != nil {
+			return out.Key(key)
+		}
+		return c.write(out, key)
+	}
+	if c.keyType == mvcc.VectorSet { // Redis cannot search a set without its graph
+		return r.out.Nested(write)
+	}
+	return exportError(name, write(r.out))
 }
 
 // readLarge returns the value of a key, and pins a collection in r.collection. It returns nil if

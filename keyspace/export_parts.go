@@ -3,6 +3,7 @@ package keyspace
 import (
 	"cmp"
 
+	"github.com/redoubt-db/redoubt/keyspace/vectorset"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/rdb"
 )
@@ -31,7 +32,8 @@ type exportedCollection struct {
 	walk     mvcc.PinnedWalk
 	isPinned bool
 
-	firstID, lastID StreamID // of a stream's entries; set by count
+	firstID, lastID StreamID         // of a stream's entries; set by count
+	vectorFormat    vectorset.Format // of a vector set; set by count
 }
 
 // pin and isSmall need the store's read lock.
@@ -114,6 +116,9 @@ func (c *exportedCollection) count() rdb.Parts {
 			c.lastID = entryID(e)
 			c.firstID = cmp.Or(c.firstID, c.lastID) // no entry has the ID 0-0
 		}
+		if c.keyType == mvcc.VectorSet {
+			c.vectorFormat = vectorset.Unpack(e.OrderKey)
+		}
 	}
 	return p
 }
@@ -126,12 +131,16 @@ func (c *exportedCollection) valueWithoutElements(elementCount int) *rdb.Value {
 		v.Stream = s.dumpHeader(c.firstID, c.lastID, elementCount)
 		v.Stream.Groups = s.dumpGroups()
 	}
+	if c.keyType == mvcc.VectorSet {
+		v.VectorSet = emptyVectorDump(c.vectorFormat)
+	}
 	return v
 }
 
 // parts yields the same Value each time.
 func (c *exportedCollection) parts(yield func(*rdb.Value) bool) {
-	b := partBuilder{source: c, stream: c.view.streamContent(&c.walk.Base), part: rdb.Value{Stream: &rdb.StreamValue{}}}
+	b := partBuilder{source: c, stream: c.view.streamContent(&c.walk.Base)}
+	b.part = rdb.Value{Stream: &rdb.StreamValue{}, VectorSet: &rdb.VectorSetValue{}}
 	hasPart := false
 	for e, beginsPart := range c.elements {
 		if beginsPart && hasPart {
@@ -162,6 +171,7 @@ func (b *partBuilder) reset() {
 	p := &b.part
 	p.List, p.Set, p.Hash, p.ZSet = p.List[:0], p.Set[:0], p.Hash[:0], p.ZSet[:0]
 	p.Stream.Entries, b.pairs = p.Stream.Entries[:0], b.pairs[:0]
+	p.VectorSet.Members = p.VectorSet.Members[:0]
 }
 
 func (b *partBuilder) add(e *mvcc.Element) {
@@ -175,6 +185,10 @@ func (b *partBuilder) add(e *mvcc.Element) {
 		p.Hash = append(p.Hash, rdb.Field{Name: e.Name, Value: c.view.ElementValue(&c.walk.Base, e), Deadline: e.DeadlineMillis})
 	case mvcc.ZSet:
 		p.ZSet = append(p.ZSet, rdb.Member{Name: e.Name, Score: c.score(e)})
+	case mvcc.VectorSet:
+		if stored := c.view.ElementValue(&c.walk.Base, e); stored != nil {
+			p.VectorSet.Members = append(p.VectorSet.Members, dumpOfMember(e.Name, c.vectorFormat.Decode(stored)))
+		}
 	case mvcc.Stream:
 		b.stream.decodeEntry(e, &b.entry)
 		first := len(b.pairs)

@@ -125,15 +125,21 @@ func restoreVectorSet(e *collectionWriter, d *rdb.Value) {
 
 func dumpVectorSet(v *View, c *mvcc.Collection, d *rdb.Value) {
 	f := formatOf(*c)
-	set := &rdb.VectorSetValue{Quantization: uint8(f.Quantization), Dim: f.Dim, InputDim: f.InputDim, Links: f.Links}
+	set := emptyVectorDump(f)
 	d.VectorSet, d.Form = set, 0
 	dumpEach(v, c.ElementTree, &set.Members, func(e *mvcc.Element) {
 		if stored := v.ElementValue(c, e); stored != nil {
-			m := f.Decode(stored)
-			set.Members = append(set.Members,
-				rdb.VectorMember{Name: e.Name, Norm: m.Norm, Range: m.Range, Components: m.Components, Attributes: m.Attributes})
+			set.Members = append(set.Members, dumpOfMember(e.Name, f.Decode(stored)))
 		}
 	})
+}
+
+func emptyVectorDump(f vectorset.Format) *rdb.VectorSetValue {
+	return &rdb.VectorSetValue{Quantization: uint8(f.Quantization), Dim: f.Dim, InputDim: f.InputDim, Links: f.Links}
+}
+
+func dumpOfMember(name []byte, m vectorset.Member) rdb.VectorMember {
+	return rdb.VectorMember{Name: name, Norm: m.Norm, Range: m.Range, Components: m.Components, Attributes: m.Attributes}
 }
 
 // addVectors adds the members of a vector set to the key that was made last.

@@ -58,6 +58,9 @@ type Visitor struct {
 	Module   func(db int, name []byte) error // a key whose value belongs to a module, and is skipped
 	Index    func(name []byte) error         // a search index, whose definition is skipped
 
+	// IndexCommand receives each argument of Writer.IndexCommand.
+	IndexCommand func(args [][]byte) error
+
 	// DecodeModules passes JSON documents, Bloom filters and vector sets to Key instead of Module.
 	DecodeModules bool
 }
@@ -100,8 +103,14 @@ func ReadFileWithin(limits FileLimits, r io.Reader, visit Visitor) error {
 
 // readFile is ReadFileWithin with a limit on the total size to which compressed strings may expand.
 func readFile(limits FileLimits, expands uint64, r io.Reader, visit Visitor) error {
-	s := &byteSource{file: bufio.NewReaderSize(r, 64<<10), expandBytesLeft: expands, itemsLeft: math.MaxUint64,
-		keyMemoryBudget: keyMemoryBudget{limits: limits}}
+	return readParts(newFileSource(limits, expands, bufio.NewReaderSize(r, 64<<10)), &visit)
+}
+
+func newFileSource(limits FileLimits, expands uint64, file *bufio.Reader) *byteSource {
+	return &byteSource{file: file, expandBytesLeft: expands, itemsLeft: math.MaxUint64, keyMemoryBudget: keyMemoryBudget{limits: limits}}
+}
+
+func readParts(s *byteSource, visit *Visitor) error {
 	defer s.advance()
 	version, err := readHead(s)
 	if err != nil {
@@ -133,11 +142,11 @@ func readFile(limits FileLimits, expands uint64, r io.Reader, visit Visitor) err
 				return err
 			}
 		case opFunction, opFunctionOld, opAux:
-			if err := readMetadata(s, encodingByte(k), &visit); err != nil {
+			if err := readMetadata(s, encodingByte(k), visit); err != nil {
 				return err
 			}
 		case opModule:
-			if err := readModuleAux(s, &visit); err != nil {
+			if err := readModuleAux(s, visit); err != nil {
 				return err
 			}
 		case opSlot, opIdle, opFreq, opSize, opEnterprise, opEnterprise2:
@@ -150,9 +159,9 @@ func readFile(limits FileLimits, expands uint64, r io.Reader, visit Visitor) err
 			}
 		default:
 			if encodingByte(k) == kindString && visit.String != nil {
-				err = buffers.read(s, &key, &visit)
+				err = buffers.read(s, &key, visit)
 			} else {
-				err = readKey(s, encodingByte(k), &key, &visit)
+				err = readKey(s, encodingByte(k), &key, visit)
 			}
 			if err != nil {
 				return err
@@ -262,10 +271,7 @@ func readMetadata(s *byteSource, k encodingByte, visit *Visitor) error {
 		return err
 	}
 	if k == opAux {
-		if visit.Aux == nil {
-			return nil
-		}
-		return visit.Aux(name, value)
+		return readAux(s, name, value, visit)
 	}
 	described, err := s.length()
 	if err != nil {

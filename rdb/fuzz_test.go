@@ -103,12 +103,14 @@ func FuzzDecode(f *testing.F) {
 // FuzzFile reads whole files.
 func FuzzFile(f *testing.F) {
 	f.Add(written(f))
+	f.Add(extendedFile(f))
 	f.Add([]byte("REDIS0004\xfd\x00\x00\x00\x01\xf8\x05\xf9\x01\xfb\x01\x01\xf4\x01\x01\x01\x00\x01k\x01v\xff"))
 	f.Add([]byte("REDIS0004\xf7\x01\x02\x01\x01\x05\x02\x05\x03\x00\x00\x00\x00\x04\x00\x00\x00\x00\x00\x00\x00\x00\x05\x01x\x00\xff"))
 	f.Fuzz(func(t *testing.T, file []byte) {
 		var b bytes.Buffer
 		w := NewWriter(&b, VersionFields)
 		keys := 0
+		_, _ = describeFile(file) // must not panic
 		if ReadFile(bytes.NewReader(file), Visitor{Key: func(k Key) error { keys++; return w.Key(k) }}) != nil {
 			return
 		}

@@ -28,6 +28,9 @@ type byteSource struct {
 
 	isValkey bool // the file is Valkey's, whose kinds above kindStream3 are not those of Redis
 
+	isNested     bool          // the file is inside another: see auxNestedFile
+	nestedBuffer *bufio.Reader // reused for each nested file
+
 	expandBytesLeft uint64 // bytes to which compressed strings may still expand
 	itemsLeft       uint64 // how many more elements are allowed
 	keyMemoryBudget

@@ -145,15 +145,23 @@ func isHadamard(matrix []byte, rows, columns int) bool {
 }
 
 func (e *encoder) vectorSet(set *VectorSetValue) {
+	e.vectorSetHeader(set, len(set.Members))
+	e.vectorMembers(set.Members)
+}
+
+func (e *encoder) vectorSetHeader(set *VectorSetValue, memberCount int) {
 	e.length(moduleID(nameBareVectorSet, vectorSetVersion))
-	e.moduleNumbers(uint64(set.Dim), uint64(len(set.Members)), uint64(set.Links)<<8|uint64(set.Quantization))
+	e.moduleNumbers(uint64(set.Dim), uint64(memberCount), uint64(set.Links)<<8|uint64(set.Quantization))
 	if set.InputDim == 0 {
 		e.moduleNumbers(vectorHasAttributes)
 	} else {
 		e.moduleNumbers(vectorHasAttributes|vectorHasProjection, uint64(set.InputDim))
 	}
-	for i := range set.Members {
-		m := &set.Members[i]
+}
+
+func (e *encoder) vectorMembers(members []VectorMember) {
+	for i := range members {
+		m := &members[i]
 		e.moduleString(m.Name)
 		e.moduleString(m.Attributes)
 		e.moduleString(m.Components)

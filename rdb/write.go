@@ -31,9 +31,7 @@ func NewWriter(w io.Writer, version int, aux ...string) *Writer {
 	out.encoder.flushDst = out.flush
 	out.encoder.dst = fmt.Appendf(nil, "%s%04d", magic, version)
 	for i := 0; i+1 < len(aux); i += 2 {
-		out.encoder.dst = append(out.encoder.dst, byte(opAux))
-		out.encoder.string([]byte(aux[i]))
-		out.encoder.string([]byte(aux[i+1]))
+		out.aux(aux[i], []byte(aux[i+1]))
 	}
 	return out
 }

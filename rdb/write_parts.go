@@ -17,8 +17,8 @@ type Parts struct {
 	FirstDeadline           int64 // the earliest of a hash's fields, or 0 if none has a deadline
 }
 
-// KeyInParts is Key for a list, set, hash, sorted set or stream. k.Value has no elements: only the
-// type, and everything else that belongs to a stream.
+// KeyInParts is Key for a collection. k.Value has no elements: only the type, and everything else
+// that belongs to a stream or a vector set.
 func (w *Writer) KeyInParts(k Key, p Parts) error {
 	kind, count := p.header(k.Value.Type)
 	if err := w.beginKey(k, kind); err != nil {
@@ -28,7 +28,11 @@ func (w *Writer) KeyInParts(k Key, p Parts) error {
 	if kind == kindHashTTL {
 		e.fixed(uint64(p.FirstDeadline))
 	}
-	e.length(uint64(count))
+	if kind == kindModule2 {
+		e.vectorSetHeader(k.Value.VectorSet, count)
+	} else {
+		e.length(uint64(count))
+	}
 	for part := range p.Values {
 		p.PartCount--
 		e.part(kind, part, p.FirstDeadline)
@@ -40,8 +44,11 @@ func (w *Writer) KeyInParts(k Key, p Parts) error {
 	if p.PartCount != 0 {
 		return fmt.Errorf("rdb: the number of parts of key %q is wrong by %d", k.Name, p.PartCount)
 	}
-	if kind == kindStream2 {
+	switch kind {
+	case kindStream2:
 		e.streamMeta(k.Value.Stream, p.ElementCount)
+	case kindModule2:
+		e.length(moduleEnd)
 	}
 	return w.err
 }
@@ -57,6 +64,8 @@ func (p *Parts) header(t Type) (kind encodingByte, count int) {
 		return kindSet, p.ElementCount
 	case ZSet:
 		return kindZSet2, p.ElementCount
+	case VectorSet:
+		return kindModule2, p.ElementCount
 	case Hash:
 		if p.FirstDeadline != 0 {
 			return kindHashTTL, p.ElementCount
@@ -68,6 +77,8 @@ func (p *Parts) header(t Type) (kind encodingByte, count int) {
 
 func (e *encoder) part(kind encodingByte, part *Value, firstDeadline int64) {
 	switch kind {
+	case kindModule2:
+		e.vectorMembers(part.VectorSet.Members)
 	case kindQuicklist2:
 		e.listPart(part.List)
 	case kindStream2:

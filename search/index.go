@@ -297,7 +297,33 @@ func (in *Index) Encode() string { return string(in.definition) }
 var errDamaged error = Error("The definition of the index is damaged")
 
 // Decode is the inverse of Encode.
-func Decode(name, definition string) (x *Index, err error) {
+func Decode(name, definition string) (*Index, error) {
+	lists, err := splitDefinition(definition)
+	if err != nil {
+		return nil, err
+	}
+	x, err := parseIndex(name, &arguments{rest: lists[0], isStored: true})
+	for _, args := range lists[1:] {
+		if err == nil {
+			err = x.parseFields(&arguments{rest: args, isStored: true}, args)
+		}
+	}
+	return x, err
+}
+
+// Commands returns the FT.CREATE and FT.ALTER commands that have made an encoded definition.
+func Commands(name, definition string) ([][][]byte, error) {
+	lists, err := splitDefinition(definition)
+	head := [][]byte{[]byte("FT.CREATE"), []byte(name)}
+	for i, args := range lists {
+		lists[i] = slices.Concat(head, args)
+		head = [][]byte{[]byte("FT.ALTER"), []byte(name), []byte("SCHEMA"), []byte("ADD")}
+	}
+	return lists, err
+}
+
+// splitDefinition returns the lists of arguments of an encoded definition. There is at least one.
+func splitDefinition(definition string) (lists [][][]byte, err error) {
 	b := []byte(definition)
 	length := func() int {
 		n, size := binary.Uvarint(b)
@@ -308,19 +334,16 @@ func Decode(name, definition string) (x *Index, err error) {
 		b = b[size:]
 		return int(n)
 	}
-	for err == nil && (x == nil || len(b) > 0) {
+	for lists == nil || len(b) > 0 {
 		args := make([][]byte, length())
 		for i := range args {
 			n := length()
 			args[i], b = b[:n], b[n:]
 		}
-		switch a := (&arguments{rest: args, isStored: true}); {
-		case err != nil:
-		case x == nil:
-			x, err = parseIndex(name, a)
-		default:
-			err = x.parseFields(a, args)
+		if err != nil {
+			return nil, err
 		}
+		lists = append(lists, args)
 	}
-	return x, err
+	return lists, nil
 }

@@ -75,8 +75,8 @@ func largeVectorFile(t *testing.T, hasUnknown bool) []byte {
 
 func TestVectorSetImportAndExport(t *testing.T) {
 	t.Parallel()
-	file, path := largeVectorFile(t, true), filepath.Join(t.TempDir(), "dump.rdb")
-	if err := os.WriteFile(path, largeVectorFile(t, false), 0o600); err != nil {
+	file, path := largeVectorFile(t, false), filepath.Join(t.TempDir(), "dump.rdb")
+	if err := os.WriteFile(path, file, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	var log talk.Log
@@ -95,19 +95,33 @@ func TestVectorSetImportAndExport(t *testing.T) {
 		t.Errorf("the imported set has %q, want %q; the log is\n%s", got, want, log.String())
 	}
 
-	imported.call("SET", "plain", "1")
+	for _, line := range []string{"VADD small VALUES 2 1 2 a", "HSET book:1 title Emma year 1815", "FT.CREATE books SCHEMA title TEXT",
+		"FT.ALTER books SCHEMA ADD year NUMERIC", "FT.ALIASADD library books", "SELECT 3", "VADD small VALUES 2 2 1 b", "SET plain 1"} {
+		imported.call(strings.Fields(line)...)
+	}
 	if err := n.writeDump(); err != nil {
 		t.Fatal(err)
 	}
-	exported, err := os.ReadFile(path)
-	var names []string
-	err = errors.Join(err, rdb.ReadFile(bytes.NewReader(exported), rdb.Visitor{DecodeModules: true, Key: func(k rdb.Key) error {
-		names = append(names, string(k.Name))
-		return nil
-	}}))
-	if err != nil || fmt.Sprint(names) != "[plain]" || !strings.Contains(log.String(), `graph" keys=1 "among them"="\"v\""`) {
-		t.Errorf("the export has %q, %v; the log is\n%s", names, err, log.String())
+	dir := t.TempDir()
+	if err := os.Link(path, filepath.Join(dir, "dump.rdb")); err != nil {
+		t.Fatal(err)
 	}
+	restored := startNode(t, "--dir", dir).dial(t)
+	restored.Contains(`EVAL_RO "`+check+`" 0`, want)
+	restored.Contains(`FT.SEARCH library "@year:[1800 1900]" NOCONTENT`, "book:1")
+	restored.Contains("VRANDMEMBER small", `"a"`)
+	restored.Want("SELECT 3", "OK")
+	restored.Contains("VRANDMEMBER small", `"b"`)
+	restored.Want("GET plain", `"1"`)
+}
+
+// A replica that lacked the keys of an unknown module would lose them when it takes over.
+func TestFollowStopsAtUnknownModule(t *testing.T) {
+	t.Parallel()
+	p, replica, _ := startReplicaOf(t)
+	p.expect("PSYNC ? -1").sendFullCopy(string(largeVectorFile(t, true)))
+	process.Await(t, "the link names the key", func() bool { return strings.Contains(replica.Run("INFO replication"), "skipped") })
+	replica.Contains("INFO replication", "master_link_status:down", "redoubt import")
 }
 
 func TestVectorChunkLimit(t *testing.T) {

@@ -72,7 +72,7 @@ func (r *replicaRig) some(rng *rand.Rand, entries []entry) []entry {
 	return entries[n:]
 }
 
-// dumps returns the current keys with their DUMP payloads, except vector sets, which exports omit.
+// dumps returns the current keys with their DUMP payloads.
 func (r *replicaRig) dumps(t *testing.T) string {
 	t.Helper()
 	var lines []string
@@ -86,9 +86,6 @@ func (r *replicaRig) dumps(t *testing.T) string {
 		}
 		for _, key := range view.Keys([]byte("*")) {
 			it, _ := view.Find(key)
-			if it.Type == mvcc.VectorSet {
-				continue
-			}
 			payload, ok := view.Dump(key)
 			if !ok {
 				t.Fatalf("no dump of key %q", key)
@@ -107,7 +104,8 @@ func (r *replicaRig) dumps(t *testing.T) string {
 func exportLine(db int, key []byte, deadline int64, v *rdb.Value) string {
 	slices.SortFunc(v.Set, bytes.Compare)
 	slices.SortFunc(v.Hash, func(a, b rdb.Field) int { return bytes.Compare(a.Name, b.Name) })
-	return fmt.Sprintf("%d %q %d %d %q %q %q %v %v %v", db, key, deadline, v.Type, v.String, v.List, v.Set, v.Hash, v.ZSet, v.Stream)
+	return fmt.Sprintf("%d %q %d %d %q %q %q %v %v %v %v", db, key, deadline, v.Type, v.String, v.List, v.Set, v.Hash, v.ZSet, v.Stream,
+		v.VectorSet)
 }
 
 func keysOf(t *testing.T, file io.Reader) string {

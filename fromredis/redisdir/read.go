@@ -258,6 +258,12 @@ func (r *sourceReader) readRDB(in *bufio.Reader) error {
 			}
 			return nil
 		},
+		IndexCommand: func(args [][]byte) error {
+			if !ChangesOnlyIndexes(args) {
+				return fmt.Errorf("%w: %.40q defines no index", rdb.ErrCorrupt, args[0])
+			}
+			return r.emitCommand(Command{0, args})
+		},
 		Module: func(db int, name []byte) error {
 			r.report.KeyCount++
 			r.report.SkippedModuleKeys++
