@@ -49,6 +49,26 @@ func (l *configLoader) adoptImageDefaults() {
 	}
 }
 
+// asksForRedisFiles reports whether the configuration tells Redis to write its files.
+func (l *configLoader) asksForRedisFiles() bool {
+	return l.view.String("save") != "" || l.set.Given("appendonly") && l.view.Bool("appendonly")
+}
+
+// KeepRedisFilesByDefault turns keep-redis-files on, unless it is given. It must be called before
+// the Set is shared. It returns those of the notices of Load that still hold.
+func (s *Set) KeepRedisFilesByDefault(notices []Notice) []Notice {
+	l := configLoader{set: s, view: s.View(), notices: notices}
+	l.keepRedisFilesByDefault()
+	return l.notices
+}
+
+func (l *configLoader) keepRedisFilesByDefault() {
+	if !l.set.Given("keep-redis-files") && !l.view.Bool("keep-redis-files") {
+		l.view.setDefault("keep-redis-files", "yes", false)
+		l.adoptRedisPersistence()
+	}
+}
+
 // adoptRedisPersistence gives the directives that keep-redis-files obeys their meaning and their
 // defaults from Redis.
 func (l *configLoader) adoptRedisPersistence() {
@@ -58,6 +78,9 @@ func (l *configLoader) adoptRedisPersistence() {
 	for _, pair := range [][2]string{{"save", RedisSavePoints}, {"appendonly", "no"}, {"shutdown-on-sigterm", "default"}} {
 		name := pair[0]
 		l.view.setDefault(name, pair[1], l.set.Given(name))
+		if _, isInherited := l.set.inherited[name]; isInherited { // Load has recorded the earlier default
+			l.set.inherited[name] = l.view.read(name)
+		}
 		l.view.catalog.directives[l.view.catalog.indexByName[name]].Meaning = Active
 		l.notices = slices.DeleteFunc(l.notices, func(n Notice) bool { return n.Directive == name })
 	}

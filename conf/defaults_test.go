@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -43,6 +44,39 @@ func TestGivenValuesOverrideDerivedDefaults(t *testing.T) {
 	s.SetDefault("durability", "replicated")
 	if s.String("durability") != "fsync" || s.String("save") != "5 1" || !s.Bool("appendonly") || len(notices)+len(s.Warnings()) > 0 {
 		t.Errorf("got %q, %q, %q", s.Get([]byte("durability"), []byte("save"), []byte("appendonly")), notices, s.Warnings())
+	}
+}
+
+func TestKeepRedisFilesIsTheDefaultIfRedisWouldWriteThem(t *testing.T) {
+	for flags, want := range map[string]bool{
+		"": false, "--save": false, "--appendonly no": false, "--save 60 1": true, "--save --appendonly yes": true,
+		"--save 60 1 --keep-redis-files no": false,
+	} {
+		s, _, err := Load(strings.Fields(flags), nil)
+		if err != nil || s.Bool("keep-redis-files") != want {
+			t.Errorf("with %q, keep-redis-files is not %v: %v", flags, want, err)
+		}
+	}
+}
+
+func TestRewriteLeavesOutTheDefaultForRedisFiles(t *testing.T) {
+	for original, want := range map[string]bool{"save 60 1\n": true, "appendonly no\n": true, "keep-redis-files no\n": false} {
+		original = "dir \"/data\"\ninclude /dev/null\n" + original
+		path := filepath.Join(t.TempDir(), "redis.conf")
+		writeErr := os.WriteFile(path, []byte(original), 0o600)
+		s, notices, err := Load([]string{path}, nil)
+		if err := errors.Join(writeErr, err); err != nil {
+			t.Fatal(err)
+		}
+		notices = s.KeepRedisFilesByDefault(notices)
+		hasNotice := slices.ContainsFunc(notices, func(n Notice) bool { return n.Directive == "appendonly" })
+		if s.Bool("keep-redis-files") != want || (s.String("save") != "") != want || hasNotice || len(s.Warnings()) > 0 {
+			t.Errorf("with %q: got %q, %q, %q", original, s.Get([]byte("keep-redis-files"), []byte("save")), notices, s.Warnings())
+		}
+		err = s.Rewrite()
+		if text, _ := os.ReadFile(path); err != nil || string(text) != original {
+			t.Errorf("the file is %q, %v", text, err)
+		}
 	}
 }
 

@@ -131,6 +131,8 @@ func LoadOver(defaults, args []string, stdin io.Reader) (*Set, []Notice, error) 
 	}
 	if l.view.Bool("keep-redis-files") {
 		l.adoptRedisPersistence()
+	} else if l.asksForRedisFiles() {
+		l.keepRedisFilesByDefault()
 	}
 	if err := l.checkSafeguards(); err != nil {
 		return nil, nil, err

@@ -140,7 +140,12 @@ func TestRewriteCorpus(t *testing.T) {
 		if err != nil {
 			t.Fatalf("the rewritten file does not load: %v\n%s", err, text)
 		}
-		if got, want := deviations(again.View()), deviations(s.View()); !slices.Equal(got, want) {
+		hasOtherDefaults := s.Bool("keep-redis-files") != again.Bool("keep-redis-files") // they follow the save points at startup
+		isDerived := func(line string) bool {
+			return hasOtherDefaults && (line == "keep-redis-files yes" || line == "appendonly no")
+		}
+		got, want := slices.DeleteFunc(deviations(again.View()), isDerived), slices.DeleteFunc(deviations(s.View()), isDerived)
+		if !slices.Equal(got, want) {
 			t.Errorf("after a rewrite the file says %q, want %q", got, want)
 		}
 		if left, _ := filepath.Glob(path + ".*"); len(left) > 0 {
@@ -193,7 +198,7 @@ func TestArguments(t *testing.T) {
 		{[]string{"--port", "7000"}, "", "port 7000"},
 		{[]string{"--port 7000", "--timeout 5"}, "", "port 7000, timeout 5"},
 		{[]string{"--requirepass 'a b'"}, "", "requirepass a b"},
-		{[]string{"--save", "3600", "1", "--save", "60", "2"}, "", "save 3600 1 60 2"},
+		{[]string{"--save", "3600", "1", "--save", "60", "2"}, "", "appendonly no, keep-redis-files yes, save 3600 1 60 2"},
 		{[]string{"--save", "3600", "1", "--save", ""}, "", ""},
 		{[]string{"--save", "3600 1", "--save", "--port", "7000"}, "", "port 7000"},
 		{[]string{"--port", "7000", "--save", "3600", "1", "--save"}, "", "port 7000"},

@@ -17,7 +17,8 @@ const (
 func persistenceDirectives() []Directive {
 	return []Directive{
 		{Name: "save", Kind: SavePoints, Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
-			Why: "Save points apply only with `keep-redis-files yes`; the Raft log holds every acknowledged write."},
+			Why: "Save points apply only with `keep-redis-files`, which they turn on at startup; the Raft log holds every acknowledged " +
+				"write."},
 		{Name: "dbfilename", Kind: String, Default: "dump.rdb", Scope: Node, Mutable: true, Protected: true, Meaning: Active,
 			Summary:  "File in `dir` that SAVE and BGSAVE write, and that the first start imports.",
 			validate: baseName("dbfilename can't be a path, just a filename", "")},
@@ -35,8 +36,8 @@ func persistenceDirectives() []Directive {
 		{Name: "stop-writes-on-bgsave-error", Kind: Bool, Default: "yes", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
 			Why: whyRDB},
 		{Name: "appendonly", Kind: Bool, Default: "yes", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
-			Why: "The Raft log is always on. Without `keep-redis-files yes`, this only chooses what the first start imports: " +
-				"Redis' append-only file with yes, its dump with no, and the newer one if it is not set."},
+			Why: "The Raft log is always on. Without `keep-redis-files`, which yes turns on at startup, this only chooses what the first " +
+				"start imports: Redis' append-only file with yes, its dump with no, and the newer one if it is not set."},
 		{Name: "appendfsync", Kind: Enum, Values: []string{"everysec", "always", "no"}, Default: "always", Scope: Node, Mutable: true,
 			Meaning: AcceptedWithNotice, Why: whyAOF},
 		{Name: "appendfilename", Kind: String, Default: "appendonly.aof", Scope: Node, Meaning: Active,

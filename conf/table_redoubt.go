@@ -129,9 +129,10 @@ func redoubtDirectives() []Directive {
 		{Name: "ballast-size", Kind: Memory, Max: math.MaxInt64, Default: "64mb", Scope: Node, Meaning: Active,
 			Summary: "Size of a file in `dir` that only reserves space. It is deleted if the disk is full at startup."},
 		{Name: "keep-redis-files", Kind: Bool, Default: "no", Scope: Node, Meaning: Active,
-			Summary: "Whether this node [keeps Redis' files current](from-redis.md), for backup jobs and for the way back. `save` and " +
-				"`appendonly` then apply, with Redis' defaults. If they turn persistence off, a single node defaults to `durability " +
-				"replicated`."},
+			Summary: "Whether this node [keeps Redis' files current](from-redis.md), for backup jobs and for the way back. The " +
+				"default is `yes` with save points or `appendonly yes`, or if the node has imported Redis' files from `dir`. `save` and " +
+				"`appendonly` then apply, with Redis' defaults. If it is set to `yes` and they turn persistence off, a single node " +
+				"defaults to `durability replicated`."},
 		{Name: "fit-small-disk", Kind: Bool, Default: "no", Scope: Node, Meaning: Active,
 			Summary: "Whether the Raft log, and the defaults of `free-space-reserve`, `ballast-size` and `history-max-bytes`, " +
 				"[shrink](install.md#small-volumes) on a disk of less than 4 GB."},

@@ -57,6 +57,13 @@ func (i *Importer) Importing() bool { return i.fileImport.pending.Load() }
 // in dir. hasData says that the node already has data or belongs to a group, in which case nothing
 // is imported.
 func (i *Importer) Find(dir, given string, hasData bool) error {
+	if err := i.findSource(dir, given, hasData); err != nil || hasData {
+		return err
+	}
+	return redisdir.RecordOrigin(dir, i.fileImport.source, given == "")
+}
+
+func (i *Importer) findSource(dir, given string, hasData bool) error {
 	view := i.Conf.View()
 	if !hasData && view.String("join") == "" {
 		if err := checkClusterFile(view, dir); err != nil {

@@ -23,6 +23,9 @@ const (
 // exportReaders is how many cold strings are read at a time with ExportOptions.RunParallel.
 const exportReaders = 4
 
+// valkeyRelease is the first release of Valkey that reads every file that is written for it.
+const valkeyRelease = "9.0.0"
+
 // ErrFieldDeadlines means that fields of a hash have deadlines, which files of Redis 7.0 cannot
 // hold.
 var ErrFieldDeadlines = errors.New("keyspace: fields with deadlines in an export for Redis 7.0")
@@ -69,6 +72,7 @@ type ExportOptions struct {
 	// write the format of Redis 7.4, which has field deadlines; otherwise that of 7.0, where they
 	// cause ErrFieldDeadlines
 	WithFieldDeadlines bool
+	ForValkey          bool // with WithFieldDeadlines, write the format of Valkey 9 instead
 	OmitKeys           bool
 	AuxFields          func(rev uint64) []string // auxiliary fields: names and values alternate
 
@@ -95,12 +99,18 @@ func (s *Space) Export(w io.Writer, o ExportOptions) (*RDBExport, error) {
 	if err != nil {
 		return nil, err
 	}
-	version := rdb.Version
+	version, aux := rdb.Version, o.AuxFields(rev)
 	if o.WithFieldDeadlines {
 		version = rdb.VersionFields
+		if o.ForValkey {
+			version = rdb.VersionValkey
+		}
+	}
+	if o.ForValkey { // so that an import of this file keeps the format too
+		aux = append([]string{rdb.ValkeyAux, valkeyRelease}, aux...)
 	}
 	x := &RDBExport{space: s, slotTable: s.slotTable, onOmitted: o.OnOmitted, runParallel: o.RunParallel, rev: rev,
-		onModuleValue: o.OnModuleValue, out: rdb.NewWriter(w, version, o.AuxFields(rev)...)}
+		onModuleValue: o.OnModuleValue, out: rdb.NewWriter(w, version, aux...)}
 	if o.SkipsUselessCompression {
 		x.out.SkipUselessCompression()
 	}

@@ -17,6 +17,7 @@ import "errors"
 const (
 	Version       = 10 // written by default: Redis 7.0
 	VersionFields = 12 // written if fields have deadlines: Redis 7.4 to 8.4
+	VersionValkey = 80 // written for Valkey if fields have deadlines: Valkey 9
 	VersionMax    = 80 // the last one that is read in dumps: Valkey 9. All below are Redis'
 )
 

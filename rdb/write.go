@@ -1,6 +1,7 @@
 package rdb
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -24,12 +25,15 @@ type Writer struct {
 	err        error // the first error of w
 }
 
-// NewWriter begins a file. The version is Version or VersionFields. aux holds alternating names and
-// values of Redis' auxiliary fields, such as "redis-ver" and "ctime".
+// NewWriter begins a file. The version is Version, VersionFields or VersionValkey. aux holds
+// alternating names and values of Redis' auxiliary fields, such as "redis-ver" and "ctime".
 func NewWriter(w io.Writer, version int, aux ...string) *Writer {
 	out := &Writer{w: w, rdbVersion: version, selectedDB: -1}
 	out.encoder.flushDst = out.flush
 	out.encoder.dst = fmt.Appendf(nil, "%s%04d", magic, version)
+	if version == VersionValkey {
+		out.encoder.dst = fmt.Appendf(nil, "%s%03d", magicValkey, version)
+	}
 	for i := 0; i+1 < len(aux); i += 2 {
 		out.aux(aux[i], []byte(aux[i+1]))
 	}
@@ -56,12 +60,36 @@ func (w *Writer) selectDB(db int) {
 // Key adds a key. The keys of a database should follow each other. ErrVersion means that the file's
 // version has no encoding for the value; the file is useless then.
 func (w *Writer) Key(k Key) error {
-	if err := w.beginKey(k, kindOf(k.Value)); err != nil {
+	kind := w.kindInFile(kindOf(k.Value))
+	if err := w.beginKey(k, kind); err != nil {
 		return err
 	}
-	w.encoder.value(k.Value)
+	if kind == kindHashValkey {
+		w.encoder.length(uint64(len(k.Value.Hash)))
+		w.encoder.valkeyFields(k.Value.Hash)
+	} else {
+		w.encoder.value(k.Value)
+	}
 	w.encoder.spill()
 	return w.err
+}
+
+// kindInFile replaces the only encoding that differs between the two servers.
+func (w *Writer) kindInFile(kind encodingByte) encodingByte {
+	if kind == kindHashTTL && w.rdbVersion == VersionValkey {
+		return kindHashValkey
+	}
+	return kind
+}
+
+// valkeyFields appends the fields of a kindHashValkey: see readValkey.
+func (e *encoder) valkeyFields(fields []Field) {
+	for _, f := range fields {
+		e.string(f.Name)
+		e.string(f.Value)
+		e.fixed(uint64(cmp.Or(f.Deadline, -1)))
+		e.spill()
+	}
 }
 
 func (w *Writer) beginKey(k Key, kind encodingByte) error {

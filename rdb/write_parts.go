@@ -21,6 +21,7 @@ type Parts struct {
 // that belongs to a stream or a vector set.
 func (w *Writer) KeyInParts(k Key, p Parts) error {
 	kind, count := p.header(k.Value.Type)
+	kind = w.kindInFile(kind)
 	if err := w.beginKey(k, kind); err != nil {
 		return err
 	}
@@ -95,6 +96,8 @@ func (e *encoder) part(kind encodingByte, part *Value, firstDeadline int64) {
 		e.fields(part.Hash)
 	case kindHashTTL:
 		e.fieldsWithDeadlines(part.Hash, firstDeadline)
+	case kindHashValkey:
+		e.valkeyFields(part.Hash)
 	}
 }
 

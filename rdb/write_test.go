@@ -34,6 +34,10 @@ func TestFileBytes(t *testing.T) {
 		{VersionFields, []Key{{Name: []byte("h"), Value: &Value{Type: Hash, Hash: []Field{{[]byte("f"), []byte("v"), 9}}}}},
 			"REDIS0012" + "\xfa\x09redis-ver\x067.0.15" + "\xfe\x00\xfb\x01\x00" +
 				"\x18\x01h\x09\x00\x00\x00\x00\x00\x00\x00\x01\x01\x01f\x01v" + "\xff"},
+		{VersionValkey, []Key{{Name: []byte("h"), Value: &Value{Type: Hash,
+			Hash: []Field{{[]byte("f"), []byte("v"), 9}, {[]byte("g"), []byte("w"), 0}}}}},
+			"VALKEY080" + "\xfa\x09redis-ver\x067.0.15" + "\xfe\x00\xfb\x01\x00" + "\x16\x01h\x02" +
+				"\x01f\x01v\x09\x00\x00\x00\x00\x00\x00\x00" + "\x01g\x01w\xff\xff\xff\xff\xff\xff\xff\xff" + "\xff"},
 	} {
 		var b bytes.Buffer
 		w := NewWriter(&b, c.version, "redis-ver", "7.0.15")

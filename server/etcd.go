@@ -68,9 +68,18 @@ func (srv *Server) localCompactionLimit(compacted uint64) (rev uint64, ok bool) 
 	return rev, ok
 }
 
-// advertisedCompactionLimit returns localCompactionLimit in the form that is sent to other members:
-// see watch.Feed.AnnouncedRetention.
+// advertisedCompactionLimit is consumerCompactionLimit, lowered to the revision of an export.
 func (srv *Server) advertisedCompactionLimit() uint64 {
+	limit := srv.consumerCompactionLimit()
+	if pinned := srv.exports.oldestPinned(); pinned != 0 && (limit == 0 || pinned < limit) {
+		return pinned + 1
+	}
+	return limit
+}
+
+// consumerCompactionLimit returns localCompactionLimit in the form that is sent to other members:
+// see watch.Feed.AnnouncedRetention.
+func (srv *Server) consumerCompactionLimit() uint64 {
 	changes := srv.clients.Changes()
 	if _, hasReplicas := srv.importer.CompactionLimit(0); !hasReplicas && srv.etcd.Load() == nil &&
 		srv.shards.RetainedRevision() == math.MaxUint64 && srv.conf.String("backup-url") == "" {

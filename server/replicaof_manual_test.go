@@ -18,6 +18,6 @@ func TestSkippedIndexIsLoggedAsInManual(t *testing.T) {
 		"FT._LIST":      "books",
 		"FT.INFO books": "index_definition <key_type HASH> attributes <<identifier a attribute a type GEOSHAPE>>",
 	})
-	line := manual.Example(t, "from-redis.md", "level=WARN", "\n  ", " ")
+	line := manual.Example(t, "replica-groups.md", "level=WARN", "\n  ", " ")
 	process.Await(t, "the log has "+line, func() bool { return strings.Contains(log.String(), line) })
 }

@@ -27,7 +27,7 @@ var ErrUnflushed = errors.New("ended without flushing the store, as its disk doe
 // to wait for its removal. Flushing only speeds up the next startup. So if the store cannot write,
 // Close returns ErrUnflushed without flushing. Goroutines that still wait for the store then remain
 // until the process exits. With keep-redis-files, Close also waits for the last save, as long as
-// that makes progress.
+// that makes progress, and returns its error.
 func (srv *Server) Close() error {
 	var err error
 	srv.closeOnce.Do(func() {
@@ -92,9 +92,10 @@ func (srv *Server) close() error {
 		srv.maintenance.stop()
 	}
 	srv.exports.stop()
+	var saveErr error
 	saveRedisFiles := sync.OnceFunc(func() {
 		began := time.Now()
-		srv.redisFiles.stop()
+		saveErr = srv.redisFiles.stop()
 		start = start.Add(time.Since(began)) // the other steps keep their time
 	})
 	awaitClients := srv.clients.Close(func() {
@@ -133,7 +134,7 @@ func (srv *Server) close() error {
 	srv.writer.Close()
 	srv.dirLock.Close()
 	srv.log.Info("Redoubt has stopped")
-	return err
+	return errors.Join(err, saveErr)
 }
 
 // awaitWrites returns when the writes in flight are decided and synced, or at the deadline.

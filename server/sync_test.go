@@ -300,6 +300,29 @@ func TestCopyOfFieldDeadlines(t *testing.T) {
 	}
 }
 
+// The format outlasts a dump without deadlines, and its import by another node.
+func TestCopyHasTheFormatOfTheImportedFile(t *testing.T) {
+	file := []byte("REDIS0011\xfa\x0avalkey-ver\x058.1.0\xff\x00\x00\x00\x00\x00\x00\x00\x00")
+	var n *groupNode
+	for range 2 {
+		dir := t.TempDir()
+		if err := os.WriteFile(filepath.Join(dir, "dump.rdb"), file, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		n = startNode(t, "--dir", dir)
+		file = copyOf(t, n.addr(), "REPLCONF rdb-only 1", "SYNC")
+	}
+	c := n.dial(t)
+	c.Run(`EVAL "for i = 1, 5000 do redis.call('HSET', 'large', i, 'v') end redis.call('HSET', 'small', 1, 'v', 2, 'w')" 0`)
+	c.Run("HPEXPIREAT large 4000000000000 FIELDS 1 1")
+	c.Run("HPEXPIREAT small 4000000000000 FIELDS 1 1")
+	file = copyOf(t, n.addr(), "REPLCONF rdb-only 1", "SYNC")
+	lines, _ := fileLines(t, file)
+	if !bytes.HasPrefix(file, []byte("VALKEY080")) || strings.Count(strings.Join(lines, " "), "4000000000000") != 2 {
+		t.Errorf("the file begins with %q and has %.200q", file[:9], lines)
+	}
+}
+
 // TestSlowCopy: a slow client occupies no memory, and one that disconnects occupies nothing.
 func TestSlowCopy(t *testing.T) {
 	t.Parallel()

@@ -15,10 +15,18 @@ func (m *Machine) Apply(entries iter.Seq2[uint64, []byte]) error {
 	if m.currentStore.Load() == nil {
 		return errClosed
 	}
+	m.pauseMu.Lock()
+	defer m.pauseMu.Unlock()
 	if m.fatalErr == nil {
 		m.fatalErr = m.apply(entries)
 	}
 	return m.fatalErr
+}
+
+// PauseApply makes Apply wait until resume is called. It is for a node that serves no clients.
+func (m *Machine) PauseApply() (resume func()) {
+	m.pauseMu.Lock()
+	return m.pauseMu.Unlock
 }
 
 func (m *Machine) apply(entries iter.Seq2[uint64, []byte]) error {

@@ -167,6 +167,7 @@ type Machine struct {
 	currentStore atomic.Pointer[openStore]
 
 	snapshotLoadMu sync.Mutex  // held while a snapshot replaces the state; taken before mu
+	pauseMu        sync.Mutex  // held during Apply: see PauseApply
 	closing        atomic.Bool // the state is about to be closed, so runs on scratch stores have to abort
 
 	dir           string

@@ -80,6 +80,9 @@ func run(args []string, publicPerm os.FileMode) error {
 	if redisfiles.IsPersistenceOff(set) {
 		set.SetDefault("durability", "replicated")
 	}
+	if redisfiles.IsImportedNode(set) { // after the durability, which a file in the directory must not lower
+		notices = set.KeepRedisFilesByDefault(notices)
+	}
 	isRestart, err := importDirectives(set)
 	if err != nil {
 		return fmt.Errorf("cannot restore the directives of the last process; start this node again: %w", err)

@@ -4,18 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/fromredis/redisdir"
 	"github.com/redoubt-db/redoubt/internal/datadir"
 )
 
@@ -56,11 +53,8 @@ func TestFailedSaveChangesNothing(t *testing.T) {
 		"a full copy begins":     func(n *testNode) error { n.isLoading = true; return nil },
 		"an import is asked for": func(n *testNode) error { n.put(importMarker, ""); return nil },
 		"nothing can be set aside": func(n *testNode) error {
-			_, err := n.setAside(settingsOf(n.conf), settingsOf(n.conf).scan())
-			n.must(err)
-			dump := n.glob("*/dump.rdb")[0]
-			n.must(os.Remove(filepath.Join(n.root, dump)))
-			n.put(dump, "another")
+			s := settingsOf(n.conf)
+			n.put(s.asideFolder(s.scan()), "a file in place of the folder")
 			return nil
 		},
 	} {
@@ -74,68 +68,38 @@ func TestFailedSaveChangesNothing(t *testing.T) {
 	}
 }
 
-func TestChangedDump(t *testing.T) {
-	for _, c := range []struct {
-		name, want string
-		before     func(*testNode)
-	}{
-		{"after a stop", "refusal", func(n *testNode) { n.must(n.Stop(StopDefault)) }},
-		{"after a crash", "warning", func(*testNode) {}},
-		{"after a stop and a crash", "warning", func(n *testNode) { n.must(n.Stop(StopDefault)); n.start() }},
-		{"before the stop", "warning", func(n *testNode) { n.put("dump.rdb", "revision 9"); n.must(n.Stop(StopNoSave)) }},
-		{"in a group", "warning", func(n *testNode) { n.must(n.Stop(StopDefault)); n.put(datadir.Members, "") }},
-		{"without a record", "warning", func(n *testNode) { n.must(datadir.Remove(n.root, runningRecord)) }},
-		{"by an archive of the running node", "refusal", func(n *testNode) {
-			n.position.Revision = 9
-			n.must(n.Save())
-			archived := n.read(runningRecord)
-			n.position.Revision++
-			n.must(n.Stop(StopDefault))
-			n.put(runningRecord, archived)
-		}},
-		{"to the same content", "nothing", func(n *testNode) { n.position.Revision = 9; n.must(n.Stop(StopDefault)) }},
+func TestFailedLastSaveIsAnError(t *testing.T) {
+	for name, interfere := range map[string]func(*testNode){
+		"the export fails":   func(n *testNode) { n.onExport = func() error { return errInjected } },
+		"a rename fails":     func(n *testNode) { n.afterStep = failAt(3) },
+		"only the dump fits": func(n *testNode) { n.isDiskLow = true },
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			n := newNode(t, "")
-			n.start()
-			n.must(n.Save())
-			c.before(n)
-			n.put("dump.rdb", "revision 9")
-			err := n.tryOpen()
-			n.want("refused", err != nil, c.want == "refusal")
-			if err != nil {
-				n.want("refused again", n.tryOpen() != nil, true)
-				n.must(exec.Command("sh", "-ec", regexp.MustCompile(`rm -f .*`).FindString(err.Error())).Run())
-			}
-			n.start()
-			n.want("imports", n.isNewNode, false)
-			n.want("warns", n.warns("does not serve"), c.want != "nothing")
-			n.must(n.Save())
-			n.want("warns after a save", n.warns("does not serve"), c.want != "nothing")
-			if c.want != "nothing" {
-				n.wantAside("revision 9")
-			}
-		})
+		n := newNode(t, "--appendonly yes")
+		n.start()
+		interfere(n)
+		n.want(name+": the stop has failed", n.Stop(StopDefault) != nil, true)
 	}
 }
 
-func TestCrashAtEachStepBeforeAnImport(t *testing.T) {
-	for step, err := 1, errInjected; err != nil; step++ {
-		n := newNode(t, "--appendonly yes")
-		n.start()
-		n.must(n.Stop(StopDefault))
-		n.put("dump.rdb", "restored")
-		n.must(exec.Command("sh", "-ec", importCommand(settingsOf(n.conf))).Run())
-		n.afterStep = failAt(step)
-		err = errors.Unwrap(n.open())
-		n.want("the error", err, nil, errInjected)
-		n.must(n.tryOpen())
-		n.want("imports", n.isNewNode, true)
-		n.want("what is left", n.read("dump.rdb")+", "+n.read(manifest)+", "+n.read(importMarker), "restored, missing, missing")
-		folder := n.glob(replacedPrefix + "*")[0]
-		n.want("set aside", n.read(folder, "raft/log")+", "+n.read(folder, "data/store")+", "+n.readAOF(folder),
-			"the log, the store, revision 0")
-	}
+func TestChangedFolderIsNotTouchedAgain(t *testing.T) {
+	n := newNode(t, "")
+	n.start()
+	n.put("dump.rdb", "seed")
+	n.must(n.Save())
+	n.put(n.glob("*/dump.rdb")[0], "edited", "dump.rdb", "seed")
+	n.must(n.Save())
+	n.wantAside("edited")
+	n.wantAside("seed")
+}
+
+func TestSymbolicLinkIsSetAside(t *testing.T) {
+	n := newNode(t, "")
+	n.put("target", "a job's")
+	n.must(os.Symlink(filepath.Join(n.root, "target"), filepath.Join(n.root, "dump.rdb")))
+	n.start()
+	n.must(n.Stop(StopDefault))
+	n.want("the files", n.read("dump.rdb")+", "+n.read("target"), "revision 0, a job's")
+	n.wantAside("a job's")
 }
 
 func TestImportThatCannotWorkMovesNothing(t *testing.T) {
@@ -185,16 +149,6 @@ func TestDumpOfALostGroupIsPreserved(t *testing.T) {
 	n.start()
 	n.must(n.Save())
 	n.wantAside("revision 7")
-}
-
-func TestFetchedCopyIsNotSetAside(t *testing.T) {
-	const fetched = "REDIS0010\xff12345678"
-	n := newNode(t, "")
-	n.start()
-	n.NoteExport(strings.NewReader(fetched), int64(len(fetched)))
-	n.put("dump.rdb", fetched)
-	n.must(n.Save())
-	n.want("folders", len(n.glob(asidePrefix+"*")), 0)
 }
 
 func TestSingleFileAOFStaysOne(t *testing.T) {
@@ -276,114 +230,18 @@ func TestIsPersistenceOff(t *testing.T) {
 func FuzzRecord(f *testing.F) {
 	f.Add(`{"own":[{"name":"dump.rdb","fingerprint":"1/0"}],"saved":{"group":1},"unserved_in":".."}`, "REDIS0010\xff12345678")
 	f.Add(`{"own":`, "x")
+	f.Add(`[{"fingerprint":"","bytes":-1}]`, "x")
 	f.Fuzz(func(t *testing.T, record, dump string) {
 		n := newNode(t, "")
-		n.put(runningRecord, record, "dump.rdb", dump, "raft/log", "")
-		if dump == "" || strings.Contains(record, fingerprint(filepath.Join(n.root, "dump.rdb"))) {
+		n.put(runningRecord, record, sentRecord, record, "dump.rdb", dump, "raft/log", "")
+		if dump == "" || strings.Contains(record, redisdir.Fingerprint(filepath.Join(n.root, "dump.rdb"))) {
 			return
 		}
+		n.put(ignoreMarker, "")
 		n.start()
 		n.must(n.Save())
 		n.wantAside(dump)
 	})
-}
-
-func TestWritesBeforeACrashAreSavedAfterRedisHasRun(t *testing.T) {
-	n := newNode(t, "")
-	n.start()
-	n.must(n.Save())
-	n.position.Revision++
-	n.put("dump.rdb", "by Redis")
-	n.start()
-	n.must(n.Stop(StopDefault))
-	n.want("the dump", n.read("dump.rdb"), "revision 1")
-	n.wantAside("by Redis")
-}
-
-func TestRestoreOfTheLatestDump(t *testing.T) {
-	for _, how := range []string{"alone", "with the marker", "with the node's files deleted"} {
-		n := newNode(t, "--appendonly yes")
-		n.start()
-		n.must(n.Save())
-		n.position.Revision++
-		n.must(n.Stop(StopNoSave))
-		n.put("backup", "revision 0")
-		n.must(os.Rename(filepath.Join(n.root, "backup"), filepath.Join(n.root, "dump.rdb")))
-		switch how {
-		case "alone":
-			n.start()
-			n.want("warns", n.warns("does not serve"), true)
-			n.must(n.Stop(StopDefault))
-			n.wantAside("revision 0")
-			continue
-		case "with the marker":
-			n.put(importMarker, "")
-		default:
-			n.must(datadir.Remove(n.root, datadir.Raft, datadir.Data))
-		}
-		n.must(n.tryOpen())
-		n.want(how, n.read("dump.rdb")+", "+n.read(manifest), "revision 0, missing")
-		n.want("the AOF that is set aside", n.readAOF(n.glob(replacedPrefix + "*")[0]), "revision 1")
-	}
-}
-
-func TestRestoreOfTheLatestDumpAfterAKill(t *testing.T) {
-	for copied, want := range map[string]string{"dump.rdb": "", "dump.rdb " + manifest: "revision 1", "": "revision 1"} {
-		for restarts := range 2 {
-			n := newNode(t, "--save --appendonly yes")
-			n.start()
-			n.must(n.Save())
-			n.position.Revision++
-			n.must(n.RewriteAOF())
-			for range restarts {
-				n.start()
-			}
-			for name := range strings.FieldsSeq(copied) {
-				n.put("copy", n.read(name))
-				n.must(os.Chtimes(filepath.Join(n.root, "copy"), time.Time{}, time.Now().Add(time.Hour)))
-				n.must(os.Rename(filepath.Join(n.root, "copy"), filepath.Join(n.root, name)))
-			}
-			n.put(importMarker, "")
-			n.must(n.tryOpen())
-			n.want(fmt.Sprintf("the AOF to import after a copy of %q", copied), n.readAOF("."), want)
-		}
-	}
-}
-
-func TestRestoreThatKeepsTheInodeAndTheTime(t *testing.T) {
-	for command, want := range map[string]string{"cp -p backup dump.rdb": "", "true": "revision 1", "chmod -R g+r .": "revision 1",
-		"ln dump.rdb link": "revision 1"} {
-		n := newNode(t, "--save --appendonly yes")
-		run := func(script string) { n.must(exec.Command("sh", "-ec", `cd "$0"; `+script, n.root).Run()) }
-		n.start()
-		n.must(n.Save())
-		run("cp -p dump.rdb backup")
-		n.position.Revision++
-		n.must(n.Stop(StopDefault))
-		run("sleep 0.02; " + command) // file times may have the resolution of the kernel's tick
-		n.must(datadir.Remove(n.root, datadir.Raft, datadir.Data))
-		var log strings.Builder
-		_, err := Open(n.load(), slog.New(slog.NewTextHandler(&log, nil)))
-		n.must(err)
-		n.want("the AOF to import after "+command, n.readAOF("."), want)
-		n.want("the log says that the dump is ignored", strings.Contains(log.String(), "it is ignored"), want != "")
-	}
-}
-
-func TestRestoreIntoACopyOfTheVolume(t *testing.T) {
-	for _, isRestored := range []bool{false, true} {
-		n := newNode(t, "--save --appendonly yes")
-		n.start()
-		n.must(errors.Join(n.Save(), n.RewriteAOF()))
-		n.must(exec.Command("cp", "-pR", n.root, n.root+"2").Run())
-		n.root += "2"
-		if isRestored {
-			n.must(os.Chtimes(filepath.Join(n.root, "dump.rdb"), time.Time{}, time.Now().Add(time.Hour)))
-		}
-		n.put(importMarker, "")
-		n.must(n.tryOpen())
-		n.want("the AOF is set aside", n.readAOF(".") == "", isRestored)
-	}
 }
 
 func TestEmptyDumpNameFailsNoStop(t *testing.T) {
@@ -403,47 +261,6 @@ func TestSeedNextToAnAOFRefusesNoStartup(t *testing.T) {
 		n.want("the dump", n.read("dump.rdb"), "revision 0")
 	}
 	n.want("copies", len(n.glob("*/dump.rdb")), 1)
-}
-
-func TestMountedDumpFailsNoStop(t *testing.T) {
-	n := newNode(t, "")
-	n.start()
-	n.afterStep = func() error { return syscall.EBUSY }
-	n.must(n.Stop(StopDefault))
-	n.want("warns", n.warns("not current"), true)
-}
-
-func TestLowDiskGetsOneFileAtATime(t *testing.T) {
-	n := newNode(t, "--appendonly yes")
-	n.start()
-	n.isDiskLow = true
-	n.saveIfDue(time.Now())
-	n.want("the files", n.read("dump.rdb")+", "+n.readAOF("."), "revision 0, revision 0")
-	n.want("another save is due", n.record.isDue(n.position, settingsOf(n.conf), time.Now().Add(2*time.Hour)), false)
-	n.position.Revision++
-	n.must(n.Stop(StopDefault))
-	n.put("dump.rdb", "a seed")
-	n.want("the AOF after a write to the dump", n.readAOF("."), "revision 1")
-}
-
-func TestRewriteOnALowDiskKeepsItsAOF(t *testing.T) {
-	n := newNode(t, "--appendonly yes")
-	n.start()
-	n.isDiskLow = true
-	n.onExport = func() error { n.Release(1); return nil }
-	n.must(n.RewriteAOF())
-	n.want("the AOF", n.readAOF("."), "revision 0")
-}
-
-func TestImportWithoutARecordPrefersALaterDump(t *testing.T) {
-	for lead, want := range map[time.Duration]string{time.Hour: "", -time.Hour: "old base+commands"} {
-		n := newNode(t, "--appendonly yes")
-		n.putRedisFiles()
-		n.put("raft/log", "x", "data/store", "x", importMarker, "")
-		n.must(os.Chtimes(filepath.Join(n.root, "dump.rdb"), time.Time{}, time.Now().Add(lead)))
-		n.must(n.tryOpen())
-		n.want("the AOF", n.readAOF("."), want)
-	}
 }
 
 func TestRewrittenFileKeepsTheFsync(t *testing.T) {

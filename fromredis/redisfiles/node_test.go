@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -23,17 +24,16 @@ var errInjected = errors.New("injected")
 // testNode has data that are only a revision. Its dump is the text "revision N".
 type testNode struct {
 	*Keeper
-	t         *testing.T
-	root      string
-	flags     []string
-	position  Position
-	isLoading bool
-	isSending bool
-	isDiskLow bool // only one file fits
-	onExport  func() error
-	caveat    string
-	dumpEnd   string // follows the revision
-	saveErr   error  // of the last save point, as INFO shows it
+	t          *testing.T
+	root       string
+	flags      []string
+	position   Position
+	isLoading  bool
+	isDiskLow  bool // only one file fits
+	isDiskFull bool // no file fits
+	onExport   func() error
+	fetchCount int
+	saveErr    error // of the last save point, as INFO shows it
 }
 
 func newNode(t *testing.T, flags string) *testNode {
@@ -71,20 +71,18 @@ func (n *testNode) beginWith(imported Import) {
 	n.put("raft/log", "the log", "data/store", "the store")
 	n.begin(Node{
 		Position:    func() (Position, bool) { return n.position, !n.isLoading },
-		SpareBytes:  func() int64 { return 1 << 30 },
-		IsExporting: func() bool { return n.isSending },
 		OnSavePoint: n.onSavePoint,
 		Export: func(files []*os.File, _ Trigger) (string, error) {
-			if n.isDiskLow && len(files) > 1 {
+			if n.isDiskFull || n.isDiskLow && len(files) > 1 {
 				return "", ErrNoSpace
 			}
 			for _, f := range files {
-				fmt.Fprint(f, "revision ", n.position.Revision, n.dumpEnd)
+				fmt.Fprint(f, "revision ", n.position.Revision)
 			}
 			if n.onExport != nil {
 				return "", n.onExport()
 			}
-			return n.caveat, nil
+			return "", nil
 		},
 	}, imported)
 }
@@ -116,6 +114,20 @@ func (n *testNode) putRedisFiles() {
 func (n *testNode) putAOF(base string) {
 	n.put("appendonlydir/appendonly.aof.1.base.rdb", base, "appendonlydir/appendonly.aof.1.incr.aof", "",
 		manifest, "file appendonly.aof.1.base.rdb seq 1 type b\nfile appendonly.aof.1.incr.aof seq 1 type i\n")
+}
+
+// fetch returns a copy that the node has sent to a client.
+func (n *testNode) fetch() string {
+	n.fetchCount++
+	text := fmt.Sprintf("revision %d \xff%08d", n.position.Revision, n.fetchCount)
+	n.NoteExport(strings.NewReader(text), int64(len(text)))
+	return text
+}
+
+// runAdvice runs the printed command for one of the choices of a refusal.
+func (n *testNode) runAdvice(refusal error, choice string) {
+	command := regexp.MustCompile(choice + `: +(.*)`).FindStringSubmatch(refusal.Error())[1]
+	n.must(exec.Command("sh", "-ec", command).Run())
 }
 
 func (n *testNode) read(path ...string) string {

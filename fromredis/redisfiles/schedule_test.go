@@ -16,7 +16,7 @@ func TestAOFThatDoesNotFitFailsNoRequestedSave(t *testing.T) {
 	n.must(n.Save())
 
 	n.position.Revision = 2
-	n.onExport = func() error { return ErrNoSpace }
+	n.isDiskFull = true
 	n.saveIfDue(time.Now())
 	n.want("dump", n.read("dump.rdb"), "revision 1")
 	n.want("status before a save point", n.saveErr, nil)
@@ -41,13 +41,4 @@ func TestRetryOfTheAOFCountsAsASaveIfItWritesTheDump(t *testing.T) {
 		n.want("status with the flags "+flags, n.saveErr, status)
 		n.want("the AOF has failed after the retry", n.HasAOFFailed(), false)
 	}
-}
-
-func TestFailedSaveOfTheDumpFailsNoAOF(t *testing.T) {
-	n := newNode(t, "--appendonly yes")
-	n.start()
-	n.must(n.RewriteAOF())
-	n.onExport = func() error { return ErrNoSpace }
-	n.want("the error of SAVE", n.Save(), ErrNoSpace)
-	n.want("the AOF has failed", n.HasAOFFailed(), false)
 }

@@ -106,8 +106,8 @@ var mayImport = map[string]string{
 	"members/internal/settings":  "replica sm command keyspace conf internal/datadir internal/edits",
 
 	"fromredis":                    "commit members sm command keyspace mvcc conf conf/tlsconf resp internal/client internal/datadir",
-	"fromredis/redisdir":           "rdb resp/words",
-	"fromredis/redisfiles":         "conf fromredis/redisdir internal/datadir rdb",
+	"fromredis/redisdir":           "internal/datadir rdb resp/words",
+	"fromredis/redisfiles":         "conf fromredis/redisdir internal/datadir",
 	"fromredis/internal/redisrepl": "fromredis/redisdir resp",
 
 	// The connections, which know nothing of package server.
@@ -175,7 +175,7 @@ var mayImport = map[string]string{
 		internal/objectstore large replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words internal/client
 		internal/budget internal/datadir internal/diagnostics internal/health internal/memory internal/nodeid internal/pool
 		internal/unixsocket
-		internal/proxyheader fromredis/redisfiles`,
+		internal/proxyheader fromredis/redisdir fromredis/redisfiles`,
 
 	"server/internal/httpconns": "",
 

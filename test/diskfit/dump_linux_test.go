@@ -99,8 +99,8 @@ func TestAutomaticDumpRefusesNoExportOfALongValue(t *testing.T) {
 // Each copy fits only without a dump that keep-redis-files has added, and takes less time than
 // passes between two checks of the disk.
 func TestAutomaticDumpLeavesSpaceForAJobsCopy(t *testing.T) {
-	// A dump has 35 MB. SAVE and SYNC first write one themselves.
-	for job, leftBytes := range map[string]int64{"SAVE and cp": 66 << 20, "redis-cli --rdb": 66 << 20, "redoubt backup": 26 << 20} {
+	// A dump has 35 MB. SYNC first writes one itself.
+	for job, leftBytes := range map[string]int64{"redis-cli --rdb": 66 << 20, "redoubt backup": 26 << 20} {
 		t.Run(job, func(t *testing.T) {
 			c := newCache(t, 1, 1)
 			c.subject = c.addNode()
@@ -108,25 +108,17 @@ func TestAutomaticDumpLeavesSpaceForAJobsCopy(t *testing.T) {
 			c.subject.MustStart(t)
 			c.connect(c.subject)
 			c.write(40)
-			if job == "SAVE and cp" {
-				c.do(c.subject, "SAVE")
-			}
 			c.must(c.subject.Stop(waitMax))
 			c.subject.Args = append(c.subject.Args, "--keep-redis-files", "yes")
 			c.subject.MustStart(t)
-			if job != "SAVE and cp" {
-				c.must(c.subject.Stop(waitMax))
-				c.subject.MustStart(t)
-			}
+			c.must(c.subject.Stop(waitMax))
+			c.subject.MustStart(t)
 			c.do(c.subject, "RAFT", "SNAPSHOT") // or the job would free the space of the log
 			c.occupy("other", leftBytes)
 
 			copyPath := filepath.Join(c.subject.Dir, "copy")
 			var command *exec.Cmd
 			switch job {
-			case "SAVE and cp":
-				c.do(c.subject, "SAVE")
-				command = exec.Command("cp", "--reflink=never", filepath.Join(c.subject.Dir, "dump.rdb"), copyPath)
 			case "redis-cli --rdb":
 				host, port, _ := strings.Cut(c.subject.Addr(), ":")
 				command = exec.Command(need.Program(t, "redis-cli"), "-h", host, "-p", port, "--rdb", copyPath)
@@ -138,27 +130,6 @@ func TestAutomaticDumpLeavesSpaceForAJobsCopy(t *testing.T) {
 			}
 		})
 	}
-}
-
-// The disk fills before the job's first run after an upgrade, and has space for only one dump.
-func TestJobThatRemovesTheDumpFirstFreesItsSpace(t *testing.T) {
-	c := newCache(t, 1, 1)
-	c.subject = c.addNode()
-	c.subject.Args = strings.Fields("--free-space-reserve 32mb --ballast-size 0 --maxmemory 0")
-	c.subject.MustStart(t)
-	c.connect(c.subject)
-	c.write(40)
-	c.do(c.subject, "SAVE")
-	c.subject.Args = append(c.subject.Args, "--keep-redis-files", "yes")
-	for range 2 {
-		c.must(c.subject.Stop(waitMax))
-		c.subject.MustStart(t)
-	}
-	c.do(c.subject, "RAFT", "SNAPSHOT") // or the job would free the space of the log
-	c.occupy("other", 20<<20)
-	process.Await(t, "the dump is deleted", func() bool { return countInLog(c.subject, "Deleted a copy") > 0 })
-	c.must(os.Remove(filepath.Join(c.subject.Dir, "dump.rdb")))
-	c.do(c.subject, "SAVE")
 }
 
 func TestSmallDiskGetsASmallReserveUnlessOneIsSet(t *testing.T) {
@@ -202,7 +173,7 @@ func TestAutomaticDumpCostsNoHistoryOnASmallDisk(t *testing.T) {
 	process.Await(t, "history is given up for writes", func() bool { return !hasVersion(70) })
 }
 
-func TestSaveThatCannotFitDeletesNoDump(t *testing.T) {
+func TestSaveThatCannotFitLeavesNoOldDump(t *testing.T) {
 	c := newCache(t, 1, 1)
 	c.subject = c.addNode()
 	c.subject.Args = []string{"--keep-redis-files", "yes", "--maxmemory", "0", "--maxmemory-policy", "noeviction"}
@@ -216,8 +187,8 @@ func TestSaveThatCannotFitDeletesNoDump(t *testing.T) {
 	c.awaitBallast()
 	c.occupy("other", 256<<20+24<<20)
 	_, err := wire.MustDial(t, c.subject.Addr()).Do("SAVE")
-	if err != nil && countInLog(c.subject, "Deleted a copy") > 0 {
-		t.Errorf("SAVE has deleted the dump, and has failed: %v", err)
+	if _, statErr := os.Stat(filepath.Join(c.subject.Dir, "dump.rdb")); err == nil || statErr == nil {
+		t.Errorf("SAVE reports %v, and the old dump %v", err, statErr)
 	}
 }
 

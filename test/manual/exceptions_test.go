@@ -44,7 +44,7 @@ var exceptions = []exception{
 	{"cache-setup", ``, inCI, "test/dist/cache-setup.sh"},
 	{"local", `app=|mkdir|openssl|sed|ssh|scp|sudo|\./redoubt status`, inCI, "test/dist/cache-setup.sh"},
 	{"etcd", `etcd3:`, inCI, "test/outside/etcd/programs_test.go"},
-	{"from-redis", `level=WARN`, inCI, "server/replicaof_manual_test.go"},
+	{"replica-groups", `level=WARN`, inCI, "server/replicaof_manual_test.go"},
 	{"recovery", `level=WARN|redoubt recover .*--skip-entry`, inCI, "test/backup/way_out_test.go"},
 
 	{"backups", `AWS_`, byTarget, "test/backup/bucket_test.go"},                                      // make s3

@@ -127,23 +127,24 @@ func (d *sharedDir) thereAndBack(files, end string) {
 	c.Match("LRANGE trail 0 -1", allowed, "RPUSH trail back", ".*")
 	must(t, s.Stop(waitMax))
 
-	if end == "stop" && files != "neither" {
+	if files != "neither" && end == "stop" {
 		d.runAdvice(d.refusal(), `To serve Redis' files: +(.*)`)
 	} else {
+		if files != "neither" {
+			d.runAdvice(d.refusal(), `To keep this node's data: +(.*)`)
+		}
 		s, c = d.start(d.redoubt)
 		c.Match("LRANGE trail 0 -1", own)
-		if d.isSaving() {
-			t.Error("the temporary file is still there")
-		}
 		if files == "neither" {
 			return
 		}
-		c.Contains("RAFT INFO", "does not serve")
-		if end == "kill" { // the stop then sets Redis' files aside
-			c.Match("RPUSH trail unaware", ".*")
-		}
 		must(t, s.Stop(waitMax))
-		d.runAdvice(s.Tail(), "run `(.*)` and restart")
+		if d.isSaving() {
+			t.Error("the temporary file is still there")
+		}
+		_, c = d.start(plainRedis)
+		c.Match("LRANGE trail 0 -1", own)
+		return
 	}
 	_, c = d.start(d.redoubt)
 	c.Match("LRANGE trail 0 -1", strings.TrimSuffix(allowed, ">")+" back>")
@@ -211,11 +212,11 @@ func TestDumpThatDoesNotFitRefusesNoWrite(t *testing.T) {
 	c.Contains("INFO persistence", "aof_last_bgrewrite_status:ok")
 	c.Want("SET k new", "OK")
 	c.Want("CONFIG SET free-space-reserve 1000000gb", "OK") // the last save needs less than a save point
-	if err := s.Stop(waitMax); err != nil || !strings.Contains(s.Tail(), "were not saved") {
+	if err := s.Stop(waitMax); err == nil || !strings.Contains(s.Tail(), "were not saved") {
 		t.Errorf("the stop reports %v:\n%s", err, s.Tail())
 	}
 	_, c = d.start(plainRedis)
-	c.Want("GET k", `"old"`)
+	c.Want("DBSIZE", "(integer) 0")
 }
 
 func TestRequestedDumpIsCompressedWhereverValuesRepeat(t *testing.T) {
@@ -297,6 +298,52 @@ func TestWithoutTheDirectiveTheNodeOnlyWarns(t *testing.T) {
 	must(t, s.Stop(waitMax))
 	_, c = d.start(plainRedis)
 	c.Want("DBSIZE", "(integer) 0")
+}
+
+func TestFilesStayCurrentByDefault(t *testing.T) {
+	for _, flags := range []string{"", "--save 3600 1", "--appendonly yes"} {
+		t.Run(flags, func(t *testing.T) {
+			d := newSharedDir(t, strings.Fields(flags)...)
+			d.redoubt = strings.Replace(d.redoubt, " --keep-redis-files yes", "", 1)
+			if flags == "" { // only the import turns the directive on
+				s, _ := d.start(plainRedis)
+				must(t, s.Stop(waitMax))
+			}
+			for _, count := range []string{"(integer) 1", "(integer) 2"} {
+				s, c := d.start(d.redoubt)
+				c.Want("INCR starts", count)
+				must(t, s.Stop(waitMax))
+			}
+			_, c := d.start(plainRedis)
+			c.Want("GET starts", `"2"`)
+		})
+	}
+}
+
+func TestImportedDumpKeepsTheFsync(t *testing.T) {
+	d := newSharedDir(t, "--save", "")
+	s, c := d.start(plainRedis)
+	c.Want("SAVE", "OK")
+	s.Kill()
+	_, c = d.start(strings.Replace(d.redoubt, " --keep-redis-files yes", "", 1))
+	c.Match("CONFIG GET keep-redis-files", ".*yes>", "CONFIG GET durability", ".*fsync>")
+}
+
+func TestVolumeWithoutARecordStarts(t *testing.T) {
+	d := newSharedDir(t, "--save", "3600 1")
+	s, c := d.start(d.redoubt + " --keep-redis-files no")
+	c.Match("SET k old", ".?OK", "SAVE", ".?OK", "SET k new", ".?OK")
+	s.Kill()
+	for range 2 {
+		s, c = d.start(d.redoubt)
+		c.Want("GET k", `"new"`)
+		s.Kill()
+	}
+	_, c = d.start(d.redoubt)
+	c.Want("SAVE", "OK")
+	if aside, _ := filepath.Glob(filepath.Join(d.dir, "redis-files-*", "dump.rdb")); len(aside) != 1 {
+		t.Errorf("the dumps that are set aside: %q", aside)
+	}
 }
 
 func TestRemovedArgumentsAreForgotten(t *testing.T) {

@@ -257,7 +257,7 @@ func (nd *Node) lastSave(_ *clients.Session, _ [][]byte) resp.Value {
 
 // shutDown asks the process to exit. The connection then closes without a reply. NOSAVE loses no
 // data, since the log has every write. NOW skips shutdown-delay. FORCE has no effect: the server
-// exits even if a save fails.
+// exits even if a save fails, with the code 1.
 func (nd *Node) shutDown(s *clients.Session, args [][]byte) resp.Value {
 	var save, noSave, abort, now, other bool
 	mode := redisfiles.StopDefault

@@ -14,12 +14,11 @@ func TestAOFOfARunningRedisStays(t *testing.T) {
 	defer incr.Close()
 	n.start()
 	n.must(n.Save())
-	n.must(n.Stop(StopDefault))
+	n.want("the error of the stop", n.Stop(StopDefault), errInUse)
 	n.want("warns", n.warns("another process"), true)
 	_, err = incr.WriteString("+more")
 	n.must(err)
 	n.want("the files", n.read("copy.rdb")+", "+n.readAOF("."), "revision 0, old base+commands+more")
-	n.start()
 }
 
 // `redis-cli --rdb` overwrites its file in place.

@@ -1,4 +1,4 @@
-package redisfiles
+package datadir
 
 import (
 	"errors"
@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// hasWriter reports whether a process on this machine, in any container, has a file open for
+// HasWriter reports whether a process on this machine, in any container, has a file open for
 // writing. The kernel then grants no read lease. It tells only the file's owner.
-func hasWriter(path string) bool {
+func HasWriter(path string) bool {
 	file, err := os.Open(path)
 	if err != nil {
 		return false
