@@ -46,7 +46,7 @@ func (w *restoreWriter) awaitFlush() error {
 
 // onError is called on Pebble's goroutines.
 func (w *restoreWriter) onError(err error) {
-	if errors.Is(err, syscall.ENOSPC) {
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		select {
 		case w.noSpace <- struct{}{}:
 		default:

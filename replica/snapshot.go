@@ -124,7 +124,7 @@ func (r *Replica) receiveSnapshot(from uint64, s raftmsg.Snapshot, file io.Reade
 	if fileErr := (*fs.PathError)(nil); errors.As(err, &fileErr) {
 		r.log.Warn("A snapshot could not be stored; the leader sends it again", "err", err)
 	}
-	if errors.Is(err, syscall.ENOSPC) && r.opts.OnNoSpaceForSnapshot != nil {
+	if (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)) && r.opts.OnNoSpaceForSnapshot != nil {
 		r.opts.OnNoSpaceForSnapshot()
 	}
 	if err != nil {

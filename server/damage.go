@@ -96,6 +96,8 @@ func withOpenAdvice(dir string, err error) error {
 	case errors.Is(err, unix.ENOSPC):
 		return fmt.Errorf("%s; the disk is full: free %d MB and start again, nothing acknowledged is lost",
 			text, diskspace.StartupBytes>>20)
+	case errors.Is(err, unix.EDQUOT):
+		return fmt.Errorf("%s; raise the quota by %d MB and start again, nothing acknowledged is lost", text, diskspace.StartupBytes>>20)
 	case errors.As(err, &network):
 		return errors.New(text)
 	case replica.ReportsDamage(text) && !datadir.IsMember(dir):

@@ -30,7 +30,7 @@ func (srv *Server) openDir(dir string) error {
 	removeLeftovers(dir, srv.conf.String("dbfilename"))
 	redisfiles.RemoveLeftovers(dir, srv.conf.String("appenddirname"))
 	srv.smallDisk = diskspace.FitSmallDisk(srv.conf)
-	err = diskspace.ReleaseBallast(dir, srv.log)
+	err = srv.diskSpace.ReleaseBallast()
 	if err == nil {
 		err = datadir.FinishDiscard(dir)
 	}

@@ -109,9 +109,6 @@ var ErrLocked = errors.New("disk: the file is locked")
 
 // FreeBytes implements FS.
 func (OS) FreeBytes(dir string) (uint64, error) {
-	var stat unix.Statfs_t
-	if err := unix.Statfs(dir, &stat); err != nil {
-		return 0, err
-	}
-	return uint64(stat.Bavail) * uint64(stat.Bsize), nil
+	space, err := SpaceOf(dir)
+	return uint64(max(0, space.FreeBytes)), err
 }

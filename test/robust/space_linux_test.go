@@ -251,3 +251,9 @@ func TestFullDiskOfAMember(t *testing.T) {
 	full.MustStart(t)
 	checkFilled(t, talk.Dial(t, full.Addr()), []int64{values})
 }
+
+func TestDiskWithoutSize(t *testing.T) {
+	c := talk.Dial(t, start(t, smallDisk(t, "0")).Addr)
+	c.Want("SET k v", "OK")
+	c.Want("SAVE", "OK")
+}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"log/slog"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -19,24 +18,31 @@ import (
 // borrowedBallastBytesMax is enough for two segments of the log.
 const borrowedBallastBytesMax = 32 << 20
 
-// ReleaseBallast removes the ballast if startup would not have enough space.
-func ReleaseBallast(dir string, log *slog.Logger) error {
+// ReleaseBallast removes the ballast if startup would not have enough space. Call it before the
+// other methods.
+func (d *Disk) ReleaseBallast() error {
+	dir := d.Conf.String("dir")
+	path := filepath.Join(dir, datadir.Ballast)
 	free, err := Free(dir)
-	if err != nil || free >= StartupBytes {
+	d.isAtQuota = free >= StartupBytes && isQuotaUsedUp(path)
+	if err != nil || free >= StartupBytes && !d.isAtQuota {
 		return nil // after an error, startup continues: if the disk is broken, a write fails soon enough
 	}
-	err = os.Remove(filepath.Join(dir, datadir.Ballast))
+	err = os.Remove(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		if free == 0 {
 			return fmt.Errorf("the disk of the data directory %s is full; free %d MB and start again, nothing acknowledged is lost",
 				dir, StartupBytes>>20)
 		}
-		log.Warn("the disk is nearly full and there is no ballast file to delete", "free", free)
+		d.Log.Warn("the disk is nearly full and there is no ballast file to delete", "free", free)
 	case err != nil:
 		return fmt.Errorf("give up the ballast of a full disk: %w; free some space and start again, nothing acknowledged is lost", err)
+	case d.isAtQuota:
+		d.Log.Warn("the disk quota is used up: the ballast file was deleted at startup, and writes that need more space are refused " +
+			"until a restart; raise the quota, or delete keys and compact")
 	default:
-		log.Warn("the disk is full: the ballast file was deleted at startup; delete keys and compact, or free space", "free", free)
+		d.Log.Warn("the disk is full: the ballast file was deleted at startup; delete keys and compact, or free space", "free", free)
 	}
 	return nil
 }
@@ -70,7 +76,7 @@ func (d *Disk) MaintainBallast() {
 	dir := d.Conf.String("dir")
 	path := filepath.Join(dir, datadir.Ballast)
 	info, err := os.Stat(path)
-	if d.borrowerCount > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if d.borrowerCount > 0 || d.isAtQuota || d.ballastExceedsQuota || err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return
 	}
 	if err == nil && !d.ballastChecked && !takesSpace(info) {
@@ -104,15 +110,22 @@ func (d *Disk) MaintainBallast() {
 		}
 		os.Remove(path)
 		if err != nil && !errors.Is(err, unix.EOPNOTSUPP) {
-			d.Log.Warn("the ballast was not made", "err", err)
+			d.reportBallastError(err)
 			return
 		}
 		d.cannotPreallocate = true
 	}
 	if err := growBallast(path, min(size-existing, ballastChunkSize)); err != nil {
 		os.Remove(path)
-		d.Log.Warn("the ballast was not made", "err", err)
+		d.reportBallastError(err)
 	}
+}
+
+// reportBallastError ends the attempts at a quota. Each of them could take the last free bytes, and
+// make a write of the log fail.
+func (d *Disk) reportBallastError(err error) {
+	d.ballastExceedsQuota = errors.Is(err, unix.EDQUOT)
+	d.Log.Warn("the ballast was not made", "err", err)
 }
 
 // growBallast appends bytes that no file system can compress or deduplicate.

@@ -11,9 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/replica/disk"
 )
 
 // Constants for counting disk space.
@@ -59,10 +58,13 @@ type Disk struct {
 	isFull bool
 	isLow  atomic.Bool
 
-	ballastMu         sync.Mutex // guards the file, and these fields
-	borrowerCount     int
-	cannotPreallocate bool // the file system cannot preallocate
-	ballastChecked    bool // the ballast that existed at startup has been examined
+	isAtQuota bool // since startup: see quota.go
+
+	ballastMu           sync.Mutex // guards the file, and these fields
+	borrowerCount       int
+	ballastExceedsQuota bool
+	cannotPreallocate   bool // the file system cannot preallocate
+	ballastChecked      bool // the ballast that existed at startup has been examined
 }
 
 // Spend accounts for bytes that are about to be proposed. Any goroutine may call it.
@@ -92,7 +94,7 @@ func (d *Disk) Check() {
 		warn += reserve / lowHysteresisDivisor
 	}
 	d.isLow.Store(free < warn)
-	if full := free < d.ReserveBytes(); full != d.isFull {
+	if full := free < d.ReserveBytes() || d.isAtQuota; full != d.isFull {
 		d.isFull = full
 		d.OnFull(full)
 	}
@@ -122,9 +124,6 @@ func (d *Disk) LastFree() int64 { return d.freeBytes.Load() }
 
 // Free returns how many bytes an unprivileged process may still write to the file system of dir.
 func Free(dir string) (int64, error) {
-	var st unix.Statfs_t
-	if err := unix.Statfs(dir, &st); err != nil {
-		return 0, err
-	}
-	return freeBytes(&st), nil
+	space, err := disk.SpaceOf(dir)
+	return space.FreeBytes, err
 }

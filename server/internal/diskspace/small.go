@@ -3,9 +3,8 @@ package diskspace
 import (
 	"strconv"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/replica/disk"
 )
 
 // smallDiskBytes is the size from which the usual defaults leave most of a disk to the data.
@@ -29,12 +28,11 @@ type SmallDisk struct {
 // FitSmallDisk lowers the defaults of free-space-reserve and ballast-size if fit-small-disk
 // applies. The data directory must exist.
 func FitSmallDisk(set *conf.Set) SmallDisk {
-	var st unix.Statfs_t
-	err := unix.Statfs(set.String("dir"), &st)
+	space, err := disk.SpaceOf(set.String("dir"))
 	if err != nil || !set.Bool("fit-small-disk") {
 		return SmallDisk{}
 	}
-	small := smallDiskOf(totalBytes(&st))
+	small := smallDiskOf(space.TotalBytes)
 	if small != (SmallDisk{}) && !set.Given("free-space-reserve") { // or the operator has planned for the ballast
 		set.SetDefault("free-space-reserve", strconv.FormatInt(small.reserveBytes, 10))
 		set.SetDefault("ballast-size", strconv.FormatInt(small.ballastBytes, 10))
