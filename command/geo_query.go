@@ -17,6 +17,8 @@ const (
 	errGeoHeight      Error = "ERR need numeric height"
 	errGeoBoxSign     Error = "ERR height or width cannot be negative"
 	errGeoCount       Error = "ERR COUNT must be > 0"
+	errGeoVertexCount Error = "ERR invalid number of vertices"
+	errGeoFewVertices Error = "ERR GEOSEARCH BYPOLYGON must have at least 3 vertices"
 	errGeoAny         Error = "ERR the ANY argument requires COUNT argument"
 	errGeoStore       Error = "ERR STORE option in GEORADIUS is not compatible with WITHDIST, WITHHASH and WITHCOORD options"
 	errGeoSearchStore Error = "ERR GEOSEARCHSTORE is not compatible with WITHDIST, WITHHASH and WITHCOORD options"
@@ -49,6 +51,7 @@ type geoQuery struct {
 	fromPoint   bool
 	byRadius    bool
 	byBox       bool
+	polygon     *geo.SearchArea // of BYPOLYGON, which takes the place of those four
 
 	withDistance, withHash, withPoint bool
 
@@ -132,7 +135,11 @@ func (q *geoQuery) option(a args, i int) (n int, err error) {
 // searchOption parses the option of GEOSEARCH at argument i that gives the center or the shape.
 func (q *geoQuery) searchOption(a args, i int) (n int, err error) {
 	left := len(a) - i - 1
+	hasOtherArea := q.fromMember || q.fromPoint || q.byRadius || q.byBox
 	switch {
+	case a.Is(i, "BYPOLYGON") && left >= 2 && !hasOtherArea && q.view.Since(keyspace.SemanticsOfPolygons):
+		return q.parsePolygon(a, i)
+	case q.polygon != nil:
 	case a.Is(i, "FROMMEMBER") && left >= 1 && !q.fromPoint:
 		q.fromMember = true
 		if q.keyExists {
@@ -194,17 +201,37 @@ func (q *geoQuery) parseBox(a args, i int) (err error) {
 	return err
 }
 
+// parsePolygon reads the option at argument i, and returns how many arguments it takes.
+func (q *geoQuery) parsePolygon(a args, i int) (n int, err error) {
+	count, err := a.Int(i + 1)
+	switch {
+	case err != nil:
+		return 0, errGeoVertexCount
+	case count < 3 || count > int64(len(a)-i-2)/2:
+		return 0, errGeoFewVertices
+	}
+	vertices := make([]geo.Point, count)
+	for j := range vertices {
+		if vertices[j], err = a.point(i + 2 + 2*j); err != nil {
+			return 0, err
+		}
+	}
+	q.view.ChargeGeoEstimates(4 * len(vertices)) // two sines and two cosines
+	q.polygon = new(geo.Polygon(vertices))
+	return 2 + 2*len(vertices), nil
+}
+
 // check reports options that are missing or exclude each other.
 func (q *geoQuery) check(a args) error {
-	searching := q.commandKind == byArea || q.commandKind == byAreaStore
+	needsShape := (q.commandKind == byArea || q.commandKind == byAreaStore) && q.polygon == nil
 	switch {
 	case q.storeKey != nil && (q.withDistance || q.withHash || q.withPoint) && q.commandKind == byAreaStore:
 		return errGeoSearchStore
 	case q.storeKey != nil && (q.withDistance || q.withHash || q.withPoint):
 		return errGeoStore
-	case searching && !q.fromMember && !q.fromPoint:
+	case needsShape && !q.fromMember && !q.fromPoint:
 		return Error(fmt.Sprintf("ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for %s", a[0]))
-	case searching && !q.byRadius && !q.byBox:
+	case needsShape && !q.byRadius && !q.byBox:
 		return Error(fmt.Sprintf("ERR exactly one of BYRADIUS and BYBOX can be specified for %s", a[0]))
 	case q.stopAtCount && q.resultsMax == 0:
 		return errGeoAny
@@ -213,6 +240,9 @@ func (q *geoQuery) check(a args) error {
 }
 
 func (q *geoQuery) area() *geo.SearchArea {
+	if q.polygon != nil {
+		return q.polygon
+	}
 	area := geo.Circle(q.center, q.radius, q.unit)
 	if q.isBox {
 		area = geo.Box(q.center, q.width, q.height, q.unit)

@@ -13,8 +13,8 @@ func geoSearches() []Spec {
 	const (
 		searchCost = "O(log N + C + M log M) for N members, C in the cells that cover the area, and M sorted matches."
 		radiusCost = "O(log N + C + M log M) for N members, C in the cells that cover the area, and M sorted matches."
-		area       = "<FROMMEMBER member | FROMLONLAT longitude latitude> <BYRADIUS radius <M | KM | FT | MI> | BYBOX width height <M | " +
-			"KM | FT | MI>> [ASC | DESC] [COUNT count [ANY]]"
+		area       = "[FROMMEMBER member | FROMLONLAT longitude latitude] <BYRADIUS radius <M | KM | FT | MI> | BYBOX width height <M | " +
+			"KM | FT | MI> | BYPOLYGON num-vertices longitude latitude [longitude latitude ...]> [ASC | DESC] [COUNT count [ANY]]"
 		shown      = " [WITHCOORD] [WITHDIST] [WITHHASH]"
 		radius     = "radius <M | KM | FT | MI>" + shown + " [COUNT count [ANY]] [ASC | DESC]"
 		stored     = " [STORE key] [STOREDIST key]"
@@ -24,7 +24,7 @@ func geoSearches() []Spec {
 	return []Spec{
 		{Name: "GEOSEARCH", SinceVersion: "6.2.0", DocGroup: "geo",
 			Syntax:     "key " + area + shown,
-			Summary:    "Find the members within a circle or a rectangle.",
+			Summary:    "Find the members within a circle, a rectangle or a polygon.",
 			Complexity: searchCost,
 			Arity:      AtLeast(7), Keys: KeyAt(1), ACLCategories: acl.Geo,
 			Read: geoSearch},

@@ -23,7 +23,7 @@ func zSetCombinations() []Spec {
 		interCost      = "O(S*K log N) for K keys, with S members in the smallest and N in the largest."
 		diffCost       = "O(T log T) for T members in all keys together."
 		keys           = "numkeys key [key ...]"
-		weights        = " [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>]"
+		weights        = " [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX | COUNT>]"
 	)
 	read := func(name, syntax, summary, cost string, read func(*ReadCall) (resp.Value, error)) Spec {
 		return Spec{Name: name, SinceVersion: "6.2.0", DocGroup: "sorted-set",
@@ -89,6 +89,7 @@ type zsetCombineArgs struct {
 	op               setOperation
 	sources          []keyspace.ZSetOperand
 	aggregate        keyspace.ScoreAggregate
+	takesCount       bool  // AGGREGATE COUNT exists
 	withScores       bool  // the reply has the scores too
 	cardinalityLimit int64 // where ZINTERCARD stops counting; 0 is no limit
 }
@@ -96,7 +97,7 @@ type zsetCombineArgs struct {
 // combination parses numkeys at argument at, looks up the keys after it, and then parses the
 // options. Redis reports errors in this order.
 func (a args) combination(view *keyspace.View, at int, op setOperation) (c zsetCombineArgs, err error) {
-	c = zsetCombineArgs{op: op, aggregate: keyspace.AggregateSum}
+	c = zsetCombineArgs{op: op, aggregate: keyspace.AggregateSum, takesCount: view.Since(keyspace.SemanticsOfAggregateCount)}
 	n, err := a.Int(at)
 	switch {
 	case err != nil:
@@ -128,7 +129,7 @@ func (c *zsetCombineArgs) options(a args, i int, storing bool) (err error) {
 			}
 			i += 1 + len(c.sources)
 		case weighing && a.Is(i, "AGGREGATE") && i+1 < len(a):
-			c.aggregate, err = a.aggregate(i + 1)
+			err = c.parseAggregate(a, i+1)
 			i += 2
 		case c.op != interCard && !storing && a.Is(i, "WITHSCORES"):
 			c.withScores = true
@@ -143,16 +144,23 @@ func (c *zsetCombineArgs) options(a args, i int, storing bool) (err error) {
 	return err
 }
 
-func (a args) aggregate(i int) (keyspace.ScoreAggregate, error) {
+// parseAggregate takes COUNT for the sum of the weights.
+func (c *zsetCombineArgs) parseAggregate(a args, i int) error {
+	isCount := c.takesCount && a.Is(i, "COUNT")
 	switch {
-	case a.Is(i, "SUM"):
-		return keyspace.AggregateSum, nil
+	case isCount, a.Is(i, "SUM"):
+		c.aggregate = keyspace.AggregateSum
 	case a.Is(i, "MIN"):
-		return keyspace.AggregateMin, nil
+		c.aggregate = keyspace.AggregateMin
 	case a.Is(i, "MAX"):
-		return keyspace.AggregateMax, nil
+		c.aggregate = keyspace.AggregateMax
+	default:
+		return errSyntax
 	}
-	return 0, errSyntax
+	for j := range c.sources {
+		c.sources[j].IgnoresScores = isCount
+	}
+	return nil
 }
 
 // members returns the result.

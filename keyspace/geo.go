@@ -110,13 +110,17 @@ func (s *GeoSearch) Measure(l *GeoMatch) float64 {
 	return float64(l.Distance)
 }
 
-// Nearby returns how many members a search has to look at.
+// verticesPerVisit is how many edges of a polygon are tested in the time of a visit to a member.
+const verticesPerVisit = 16
+
+// Nearby returns how many members a search has to look at. With a large polygon, each counts
+// several times.
 func Nearby(c mvcc.Collection, area *geo.SearchArea) (n int) {
 	for _, r := range area.Ranges() {
 		from, to := scoresOf(r).Ranks(c)
 		n += to - from
 	}
-	return n
+	return n * (1 + area.VertexCount()/verticesPerVisit)
 }
 
 func scoresOf(r geo.ScoreRange) *ScoreRange {

@@ -295,6 +295,12 @@ const (
 	// SemanticsOfDefaultGroupScope puts "client-scope group" in force in a group that has never set
 	// the directive. Before, such a group has the scope node.
 	SemanticsOfDefaultGroupScope = SemanticsOfRelease13
+
+	// SemanticsOfAggregateCount adds AGGREGATE COUNT to unions and intersections of sorted sets.
+	SemanticsOfAggregateCount = SemanticsOfRelease13
+
+	// SemanticsOfPolygons adds BYPOLYGON to GEOSEARCH and GEOSEARCHSTORE.
+	SemanticsOfPolygons = SemanticsOfRelease13
 )
 
 // SemanticsNewest is the newest version that this program knows.

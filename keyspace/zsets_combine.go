@@ -13,11 +13,12 @@ import (
 // ZSetOperand is a sorted set to be combined with others. It may also be a set, whose members all
 // have the score 1. The source of an absent key is empty.
 type ZSetOperand struct {
-	Weight     float64 // factor for the scores
-	collection mvcc.Collection
-	keyExists  bool
-	isPlainSet bool
-	view       *View
+	Weight        float64 // factor for the scores
+	IgnoresScores bool    // each member has the score 1, as in a set
+	collection    mvcc.Collection
+	keyExists     bool
+	isPlainSet    bool
+	view          *View
 }
 
 // ZSource returns the source at key, with weight 1; ErrWrongType if it is neither a sorted set nor
@@ -53,7 +54,7 @@ func (s *ZSetOperand) each(fn func(*mvcc.Element) bool) {
 }
 
 func (s *ZSetOperand) score(e *mvcc.Element) float64 {
-	if s.isPlainSet {
+	if s.isPlainSet || s.IgnoresScores {
 		return 1
 	}
 	return mvcc.Score(e.Value)

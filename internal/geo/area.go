@@ -6,14 +6,15 @@ import (
 	"github.com/redoubt-db/redoubt/internal/exact"
 )
 
-// SearchArea is the region that GEOSEARCH searches: a circle, or a box whose sides go north and
-// east.
+// SearchArea is the region that GEOSEARCH searches: a circle, a polygon, or a box whose sides go
+// north and east.
 type SearchArea struct {
 	center        Point
 	unit          LengthUnit
 	isBox         bool
 	radius        float64 // of a circle, in units
 	width, height float64 // of a box, in units
+	vertices      []Point // of a polygon
 }
 
 // Circle returns a circular area around a point.
@@ -33,6 +34,12 @@ func (a *SearchArea) Unit() LengthUnit { return a.unit }
 // Contains reports whether a point is in the area, and if so estimates its distance from the
 // center. Only the estimate differs between machines.
 func (a *SearchArea) Contains(p Point) (ApproxMeters, bool) {
+	if a.vertices != nil {
+		if !a.polygonContains(p) {
+			return 0, false
+		}
+		return a.estimate(p), true
+	}
 	if !a.isBox {
 		limit, rough := a.radius*float64(a.unit), roughDistance(a.center, p)
 		if rough > limit*(1+roughErrorMax)+roughErrorMax {
@@ -52,10 +59,14 @@ func (a *SearchArea) Contains(p Point) (ApproxMeters, bool) {
 		rough >= limit*(1-roughErrorMax)-roughErrorMax && Distance(p, middle) > limit {
 		return 0, false
 	}
+	return a.estimate(p), true
+}
+
+func (a *SearchArea) estimate(p Point) ApproxMeters {
 	if rough := roughDistance(a.center, p); rough < estimateMax {
-		return ApproxMeters(rough), true
+		return ApproxMeters(rough)
 	}
-	return ApproxMeters(a.Distance(p)), true
+	return ApproxMeters(a.Distance(p))
 }
 
 // Distance returns how far a point is from the center, in meters.
@@ -74,6 +85,9 @@ func (a *SearchArea) DisplayDistance(p Point, e ApproxMeters) float64 {
 // bounds returns the corners of the area as Redis estimates them. The longitudes are those at the
 // side nearer to the pole, where degrees are shorter.
 func (a *SearchArea) bounds() (lo, hi Point) {
+	if a.vertices != nil {
+		return a.polygonBounds()
+	}
 	height, width := float64(a.unit)*a.radius, float64(a.unit)*a.radius
 	if a.isBox {
 		height, width = float64(a.unit)*(a.height/2), float64(a.unit)*(a.width/2)
@@ -90,6 +104,9 @@ func (a *SearchArea) bounds() (lo, hi Point) {
 
 // reach returns the distance from the center to the farthest point, in meters.
 func (a *SearchArea) reach() float64 {
+	if a.vertices != nil {
+		return a.polygonReach()
+	}
 	if !a.isBox {
 		return a.radius * float64(a.unit)
 	}
