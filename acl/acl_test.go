@@ -176,7 +176,7 @@ func TestReadFile(t *testing.T) {
 		t.Errorf("users %v, %v", users, err)
 	}
 	_, err = rules.ReadFile("x", "user a on\n#comment\nuser c on +nosuch ~x ~* ~y foo\nuser d (~x\nfoo\nuser a\nuser\nuser f on \"~x\n")
-	want := "x:2 should start with user keyword followed by the username. x:3: Error in applying operation '+nosuch': Unknown command " +
+	want := "x:3: Error in applying operation '+nosuch': Unknown command " +
 		"or category name in ACL. " +
 		"x:3: " + ErrAllKeys.Error() + ". x:3: Syntax error. x:4: Unmatched parenthesis in selector definition. x:5 should start with " +
 		"user keyword followed by the username. " +

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/redoubt-db/redoubt/internal/textfile"
 )
 
 // The line of a user consists of words with spaces between them. A word that contains a space is in
@@ -102,16 +104,20 @@ func rulesOf(words []ruleWord) (rules []string) {
 	return rules
 }
 
-// ReadFile reads the users of an ACL file, whose lines begin with the word "user". The error lists
-// all invalid lines with Redis' texts, and uses path as the file name.
+// ReadFile reads the users of an ACL file, whose lines begin with the word "user", or with # for a
+// comment. The error lists all invalid lines with Redis' texts, and uses path as the file name.
 func (r Rules) ReadFile(path, text string) ([]*User, error) {
+	text, err := textfile.Decode(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
 	var users []*User
 	var problems strings.Builder
 	seen := map[string]bool{}
 	number := 0
-	for line := range strings.SplitSeq(strings.TrimPrefix(text, "\ufeff"), "\n") {
+	for line := range strings.SplitSeq(text, "\n") {
 		number++
-		if line = strings.Trim(line, " \t\r\n"); line == "" {
+		if line = strings.Trim(line, " \t"); line == "" || line[0] == '#' {
 			continue
 		}
 		name, rules, lineErr := r.parseUserLine(line)

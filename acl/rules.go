@@ -272,10 +272,11 @@ func (s *Selector) setCommand(c *Commands, word string, keepRedundant bool) erro
 		s.Commands = append(s.Commands, word)
 		return nil
 	}
-	if err := c.check(word); err != nil {
+	if err := c.check(word); err != nil && !namesAbsent(word) {
 		return err
 	}
-	if keepRedundant {
+	// A rule without effect here may still deny an absent command elsewhere.
+	if keepRedundant || namesAbsent(word) || slices.ContainsFunc(s.Commands, namesAbsent) {
 		name := word[1:]
 		superseded := func(old string) bool { return old[1:] == name || strings.HasPrefix(old[1:], name+"|") }
 		s.Commands = append(slices.DeleteFunc(s.Commands, superseded), word)

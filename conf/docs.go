@@ -14,9 +14,10 @@ func Markdown() string {
 		"*Cluster*: all nodes agree on the value. *Start*: CONFIG SET cannot change it. " +
 		"*Protected*: CONFIG SET changes it only as `enable-protected-configs` allows.\n\n" +
 		"Also read in files: `include`, `rename-command`, `user`. Accepted without effect: `loadmodule`, and directives that only later " +
-		"versions of Redis, or only Valkey or KeyDB have. Their other names for directives of this table, such as `primaryauth`, work " +
+		"versions of Redis, their bundled modules, Valkey or KeyDB have. A value that asks for a missing safeguard stops the start. " +
+		"Their other names for directives of this table, such as `primaryauth`, work " +
 		"too.\n\nIf a file has no `bind`, the node listens on all addresses, as redis-server does. Without a file it listens on the " +
-		"loopback. Files may be UTF-8 or UTF-16, with LF, CRLF or CR line ends.\n")
+		"loopback. Files may be UTF-8, or UTF-16 with a byte order mark, and have LF, CRLF or CR line ends.\n")
 	title := ""
 	var accepted []Directive
 	for _, d := range Directives() {

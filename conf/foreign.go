@@ -28,6 +28,8 @@ const (
 	whyNewer      = "It tunes a part of the other server that does not exist here."
 	whyOneAddress = "Clients and members get the same address: see cluster-announce-ip and cluster-announce-port."
 	whyXCFGSET    = "XCFGSET sets this for each stream."
+	whyBackup     = "BACKUP is another command here: see backup-url."
+	whySlowlog    = "An entry has at most 32 arguments of 128 bytes."
 	whyRDMA       = "RDMA is not supported."
 )
 
@@ -81,5 +83,21 @@ func foreignDirectives() map[string]unsupportedDirective {
 		"stream-idmp-maxsize":                    {"100", whyXCFGSET},
 		"unixsocketgroup":                        {"", "The socket gets the group of the process, or that of a setgid directory."},
 		"vset-force-single-threaded-execution":   {"no", whyNewer},
+
+		"array-slice-size":                             {"4096", whyNewer},
+		"array-sparse-kmax":                            {"10", whyNewer},
+		"array-sparse-kmin":                            {"5", whyNewer},
+		"backup-sealed-ttl":                            {"0", whyBackup},
+		"backupdirname":                                {"backupdir", whyBackup},
+		"hash-max-template-entries":                    {"0", whyNewer},
+		"hash-min-template-entries":                    {"0", whyNewer},
+		"hash-rdb-load-max-template-entries":           {"0", whyNewer},
+		"hash-rdb-load-min-template-entries":           {"0", whyNewer},
+		"hash-rdb-load-template-disassembly-threshold": {"0", whyNewer},
+		"preload-file":                                 {"", "Only the usual files are imported."},
+		"slowlog-entry-max-argc":                       {"32", whySlowlog},
+		"slowlog-entry-max-string-len":                 {"128", whySlowlog},
+		"tls-expected-peer-name":                       {"", "No connection to another server uses TLS."},
+		"tls-groups":                                   {"", "No connection uses TLS."},
 	}
 }

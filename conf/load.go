@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/redoubt-db/redoubt/internal/textfile"
 )
 
 const (
@@ -256,7 +258,7 @@ func readLimited(r io.Reader) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return decodeFile(text)
+	return textfile.Decode(string(text))
 }
 
 // systemErrorText formats a system error as C does: capitalised, and without operation and path.
@@ -336,6 +338,8 @@ func (l *configLoader) directive(at FileError, name string, args []string, depth
 	case name == "loadmodule" && len(args) >= 1:
 		l.sawLoadModule = true
 		l.notice(name, "Modules cannot be loaded; their commands stay unknown.")
+	case isModuleDirective(name) && len(args) >= 1:
+		l.notice(name, whyModule)
 	case strings.Contains(name, "."):
 		if len(args) == 0 {
 			return errModuleValue

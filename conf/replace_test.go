@@ -77,7 +77,6 @@ func TestFilesOfEditors(t *testing.T) {
 	for name, saved := range map[string]string{
 		"UTF-8": text, "UTF-8 with a mark": "\xef\xbb\xbf" + text,
 		"UTF-16 LE": "\xff\xfe" + low.String(), "UTF-16 BE": "\xfe\xff" + high.String(),
-		"UTF-16 LE without a mark": low.String(), "UTF-16 BE without a mark": high.String(),
 	} {
 		path := filepath.Join(t.TempDir(), "redis.conf")
 		write(t, path, saved)
@@ -92,16 +91,17 @@ func TestFilesOfEditors(t *testing.T) {
 		changeAndRewrite(t, path)
 	}
 	path := filepath.Join(t.TempDir(), "redis.conf")
-	write(t, path, "\xff\xfep\x00o")
-	if _, _, err := Load([]string{path}, nil); err == nil || !strings.Contains(err.Error(), "UTF-16") {
-		t.Errorf("half a character: %v", err)
+	write(t, path, "#\x00\n\x00"+low.String())
+	if _, _, err := Load([]string{path}, nil); err == nil || !strings.Contains(err.Error(), "UTF-8") {
+		t.Errorf("UTF-16 without a mark: %v", err)
 	}
 }
 
 // TestRewriteKeepsLaterDirectives: the file must still work with the server that knows them.
 func TestRewriteKeepsLaterDirectives(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "redis.conf")
-	lines := "log-format legacy\nevents-per-io-thread 4\n"
+	lines := "log-format legacy\nevents-per-io-thread 4\narray-slice-size 4096\nbackupdirname backupdir\nsearch-workers 2\n" +
+		"ts-retention-policy 0\nbf.bloom-capacity 100\n"
 	write(t, path, lines+"maxclients 10\n")
 	changeAndRewrite(t, path)
 	if b, _ := os.ReadFile(path); !strings.HasPrefix(string(b), lines) {
@@ -115,7 +115,8 @@ func TestLineEnds(t *testing.T) {
 		"port 1\n # it's mixed\rrequirepass b\r\n": "b",
 		"requirepass 'c\\''\rport 1":               "c'",
 		"requirepass \"d\\\\\"\rport 1":            `d\`,
-		"requirepass \"e\rf\"\rport 1":             "e\rf",
+		"requirepass \"e\\rf\"\rport 1":            "e\rf",
+		"\ufeffrequirepass gr\xfc\xdf\r\n":         "gr\xfc\xdf",
 	} {
 		path := filepath.Join(t.TempDir(), "redis[1].conf") // not a pattern
 		write(t, path, text)
@@ -126,14 +127,14 @@ func TestLineEnds(t *testing.T) {
 			}
 		}
 	}
-	if _, err := decodeFile([]byte("\xff\xfe\x00\x00#\x00\x00\x00")); err != errUTF32 {
-		t.Errorf("UTF-32: %v", err)
-	}
 }
 
 func TestForeignDirectivesGiveNotices(t *testing.T) {
 	for name, d := range foreignDirectives() {
 		for value, want := range map[string]int{d.defaultValue: 0, "other": 1} {
+			if name == "preload-file" && want == 1 {
+				continue // it stops the start
+			}
 			if _, notices, err := Load([]string{"--" + name, value}, nil); err != nil || len(notices) != want {
 				t.Errorf("%s %q: %v, %v", name, value, notices, err)
 			}

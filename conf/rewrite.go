@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/redoubt-db/redoubt/internal/textfile"
 )
 
 // rewriteSignature precedes the lines that CONFIG REWRITE appended.
@@ -42,7 +44,7 @@ func (s *Set) rewrite(users [][]string) error {
 		_, isInherited := inherited[name]
 		return isInherited && s.givenByInclude[name]
 	}
-	text, err := decodeFile(old)
+	text, err := textfile.Decode(string(old))
 	if err == nil {
 		text, err = overrideIncludes(rewriteTextExcept(text, s.View(), isIncluded, users), s.View(), inherited)
 	}
@@ -125,6 +127,7 @@ func (r *configRewriter) nameOf(line string) (name string, known bool) {
 		return "user", true
 	}
 	_, later := foreignDirectives()[lowerASCII(words[0])]
+	later = later || isModuleDirective(lowerASCII(words[0]))
 	return "", later || slices.Contains([]string{"include", "rename-command", "loadmodule", "sentinel"}, lowerASCII(words[0]))
 }
 

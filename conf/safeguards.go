@@ -30,8 +30,17 @@ func missingSafeguards() []missingSafeguard {
 			"group or put the socket into a setgid directory"},
 		{"import-mode", func(_ *View, value string) bool { return lowerASCII(value) == "yes" },
 			"Expiration and eviction cannot be suspended. Remove this line, and copy the data with REPLICAOF or redoubt import"},
+		{"preload-file", func(_ *View, value string) bool { return value != "" },
+			"The data cannot be loaded from another path. Remove this line, and put the file into dir under its usual name"},
+		{"tls-groups", limitsGroups, "The groups of the key exchange cannot be limited. Remove this line to allow Go's default groups"},
+		{"tls-expected-peer-name", needsPeerName, "The name in the certificate of a primary cannot be checked. Remove this line, and " +
+			"trust only a CA that signs nothing but your servers"},
+		{"bf-error-rate", lowersErrorRate, whyErrorRate},
+		{"bf.bloom-fp-rate", lowersErrorRate, whyErrorRate},
 	}
 }
+
+const whyErrorRate = "A Bloom filter that BF.ADD creates has the error rate 0.01. Remove this line, and create filters with BF.RESERVE"
 
 // givenLine is the last line that has set a directive.
 type givenLine struct {
@@ -87,6 +96,19 @@ func limitsCipherSuites(v *View, value string) bool {
 	isLeftOut := func(suite string) bool { return !slices.Contains(strings.Split(value, ":"), suite) }
 	offered := []string{"TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"}
 	return value != "" && offersTLS(v, "tlsv1.3") && slices.ContainsFunc(offered, isLeftOut)
+}
+
+func limitsGroups(v *View, value string) bool {
+	return value != "" && (offersTLS(v, "tlsv1.2") || offersTLS(v, "tlsv1.3"))
+}
+
+func needsPeerName(v *View, value string) bool {
+	return value != "" && (v.Bool("tls-replication") || v.Bool("tls-cluster"))
+}
+
+func lowersErrorRate(_ *View, value string) bool {
+	rate, err := strconv.ParseFloat(value, 64)
+	return err != nil || rate < 0.01
 }
 
 func needsSync(v *View, value string) bool {

@@ -18,10 +18,15 @@ var harmlessDirectives = map[string]string{
 		active-defrag-max-scan-fields active-defrag-ignore-bytes lazyfree-lazy-eviction lazyfree-lazy-expire lazyfree-lazy-server-del
 		lazyfree-lazy-user-del lazyfree-lazy-user-flush list-compress-depth events-per-io-thread prefetch-batch-max-size lookahead mptcp
 		max-new-connections-per-cycle max-new-tls-connections-per-cycle active-client-balancing replica-weighting-factor
-		vset-force-single-threaded-execution tls-session-cache-size`,
+		vset-force-single-threaded-execution tls-session-cache-size array-slice-size array-sparse-kmax array-sparse-kmin
+		hash-max-template-entries hash-min-template-entries hash-rdb-load-max-template-entries hash-rdb-load-min-template-entries
+		hash-rdb-load-template-disassembly-threshold`,
+	"They belong to commands that are refused here.":                             `backupdirname backup-sealed-ttl ts- cf-`,
+	"They tune an index, or set the limits and defaults of a module's commands.": `search- search. json. bf- bf.`,
 	"They concern the process, its log or its statistics.": `daemonize set-proc-title proc-title-template always-show-logo syslog-enabled
 		syslog-ident syslog-facility oom-score-adj oom-score-adj-values ignore-warnings crash-log-enabled crash-memcheck-enabled
-		use-exit-on-panic watchdog-period log-format log-timestamp-format key-memory-histograms cluster-compatibility-sample-ratio`,
+		use-exit-on-panic watchdog-period log-format log-timestamp-format key-memory-histograms cluster-compatibility-sample-ratio
+		slowlog-entry-max-argc slowlog-entry-max-string-len`,
 	"The log shows no values.": `hide-user-data-from-log`,
 	"The Raft log has every acknowledged write, whether or not Redis' files are written.": `save appendonly stop-writes-on-bgsave-error
 		shutdown-on-sigint shutdown-on-sigterm shutdown-timeout no-appendfsync-on-rewrite`,
@@ -50,8 +55,11 @@ var harmlessDirectives = map[string]string{
 }
 
 func TestIgnoredDirectivesGuardNothing(t *testing.T) {
-	ignored := slices.Collect(maps.Keys(foreignDirectives()))
+	ignored := slices.AppendSeq(modulePrefixes(), maps.Keys(foreignDirectives()))
 	for _, d := range Directives() {
+		if isModuleDirective(d.Name) {
+			t.Errorf("a misspelled %s would be taken for the directive of a module", d.Name)
+		}
 		if d.Meaning == AcceptedWithNotice {
 			ignored = append(ignored, d.Name)
 		}
@@ -66,7 +74,7 @@ func TestIgnoredDirectivesGuardNothing(t *testing.T) {
 		}
 	}
 	for _, name := range listed {
-		if !slices.Contains(ignored, name) {
+		if !slices.Contains(ignored, name) && !isModuleDirective(name) {
 			t.Errorf("%s is listed, but is not accepted without effect", name)
 		}
 	}
@@ -88,6 +96,15 @@ func TestMissingSafeguardsStopTheStart(t *testing.T) {
 		"durability replicated\nappendfsync always":             true,
 		"unixsocketgroup no-such-group":                         false,
 		"unixsocket s\nunixsocketgroup no-such-group":           true,
+		"preload-file rdb:/restore/dump.rdb":                    true,
+		`preload-file ""`:                                       false,
+		"tls-groups X25519":                                     false,
+		tls + "tls-groups X25519":                               true,
+		tls + "tls-expected-peer-name a":                        false,
+		"tls-replication yes\ntls-expected-peer-name a":         true,
+		"bf-error-rate 0.01":                                    false,
+		"bf-error-rate 0.001":                                   true,
+		"bf.bloom-fp-rate 0.001":                                true,
 		"import-mode yes":                                       true,
 		"import-mode yes\nimport-mode no":                       false,
 	}

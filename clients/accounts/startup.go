@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/internal/textfile"
 )
 
 // A configuration defines users with user lines, aclfile or requirepass. This file reads them, and
@@ -156,9 +157,10 @@ func (u *Users) parse(src source) (*startupUsers, error) {
 
 func (src source) hasClearPasswords() bool {
 	isClear := func(word string) bool { return strings.HasPrefix(word, ">") }
-	for line := range strings.Lines(src.aclFile) {
+	text, _ := textfile.Decode(src.aclFile) // ReadFile reports the error
+	for line := range strings.Lines(text) {
 		unquoted, _, _ := strings.Cut(line, `"`)
-		if words := strings.Fields(unquoted); len(words) > 2 && slices.ContainsFunc(words[2:], isClear) {
+		if words := strings.Fields(unquoted); len(words) > 2 && words[0] == "user" && slices.ContainsFunc(words[2:], isClear) {
 			return true
 		}
 	}

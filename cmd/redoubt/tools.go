@@ -139,11 +139,16 @@ func runBackup(args []string) error {
 
 func tlsConfig(ca, cert, key string) (*tls.Config, error) {
 	c := &tls.Config{MinVersion: tls.VersionTLS12}
+	var authorities []*x509.Certificate
 	if ca != "" {
 		text, err := pemfile.Read(ca)
 		if err != nil {
 			return nil, err
 		}
+		if err := pemfile.CheckCertificates(text); err != nil {
+			return nil, fmt.Errorf("%s: %w", ca, err)
+		}
+		authorities = pemfile.Certificates(text)
 		c.RootCAs = x509.NewCertPool()
 		if !c.RootCAs.AppendCertsFromPEM(text) {
 			return nil, fmt.Errorf("%s holds no certificate", ca)
@@ -152,7 +157,7 @@ func tlsConfig(ca, cert, key string) (*tls.Config, error) {
 	if cert != "" {
 		certText, certErr := pemfile.Read(cert)
 		keyText, keyErr := pemfile.Read(key)
-		pair, err := tls.X509KeyPair(certText, keyText)
+		pair, err := pemfile.KeyPair(certText, keyText, authorities)
 		if err := cmp.Or(certErr, keyErr, err); err != nil {
 			return nil, err
 		}

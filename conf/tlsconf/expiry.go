@@ -2,9 +2,10 @@ package tlsconf
 
 import (
 	"crypto/x509"
-	"encoding/pem"
 	"slices"
 	"time"
+
+	"github.com/redoubt-db/redoubt/internal/pemfile"
 )
 
 // A certificate needs renewal in the last 1/renewalDivisor of its validity, but at most
@@ -65,16 +66,11 @@ func (f *files) expiries() (list []CertValidity) {
 }
 
 // certificatesIn skips what it cannot parse.
-func certificatesIn(list []file) []*x509.Certificate {
-	var encoded [][]byte
+func certificatesIn(list []file) (certs []*x509.Certificate) {
 	for _, f := range list {
-		for block, rest := pem.Decode(f.content); block != nil; block, rest = pem.Decode(rest) {
-			if block.Type == "CERTIFICATE" {
-				encoded = append(encoded, block.Bytes)
-			}
-		}
+		certs = append(certs, pemfile.Certificates(f.content)...)
 	}
-	return parseCertificates(encoded)
+	return certs
 }
 
 func parseCertificates(encoded [][]byte) (certs []*x509.Certificate) {

@@ -89,7 +89,7 @@ func (f *files) clientCertificate() (tls.Certificate, error) {
 func (f *files) keyPair(certDirective, keyDirective string) (pair tls.Certificate, err error) {
 	cert, key := f.named[certDirective], f.named[keyDirective]
 	if err = cmp.Or(cert.err, key.err); err == nil {
-		pair, err = tls.X509KeyPair(cert.content, key.content)
+		pair, err = pemfile.KeyPair(cert.content, key.content, certificatesIn(append([]file{f.named["tls-ca-cert-file"]}, f.inCADir...)))
 	}
 	if err != nil {
 		return pair, fmt.Errorf("%s and %s: %w", certDirective, keyDirective, err)
@@ -101,8 +101,8 @@ func (f *files) keyPair(certDirective, keyDirective string) (pair tls.Certificat
 // trust tls-ca-cert-dir among themselves, since it may have the CAs of mere clients.
 func (f *files) memberAuthorities() (*x509.CertPool, error) {
 	ca, pool := f.named["tls-ca-cert-file"], x509.NewCertPool()
-	if ca.err != nil {
-		return nil, fmt.Errorf("tls-ca-cert-file: %w", ca.err)
+	if err := cmp.Or(ca.err, pemfile.CheckCertificates(ca.content)); err != nil {
+		return nil, fmt.Errorf("tls-ca-cert-file: %w", err)
 	}
 	if !pool.AppendCertsFromPEM(ca.content) {
 		return nil, fmt.Errorf("tls-ca-cert-file: %s holds no certificate", f.view.String("tls-ca-cert-file"))
@@ -128,6 +128,11 @@ func (f *files) authorities() (pool *x509.CertPool, err error) {
 		pool.AppendCertsFromPEM(ca.content)
 	}
 	if f.view.String("tls-auth-clients") != "no" && pool.Equal(x509.NewCertPool()) {
+		for _, ca := range f.inCADir {
+			if err := pemfile.CheckCertificates(ca.content); err != nil {
+				return nil, fmt.Errorf("tls-ca-cert-dir: %w", err)
+			}
+		}
 		return nil, errors.New("tls-auth-clients needs certificates of authorities: name them by tls-ca-cert-file or tls-ca-cert-dir, " +
 			"or say tls-auth-clients no")
 	}

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/internal/textfile"
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
@@ -28,7 +29,10 @@ const (
 // ParsePasswords reads lines of the form user:password.
 func ParsePasswords(text string) (map[string]string, error) {
 	passwords := map[string]string{}
-	text = strings.ReplaceAll(strings.TrimPrefix(text, "\ufeff"), "\r\n", "\n")
+	text, err := textfile.Decode(text)
+	if err != nil {
+		return nil, err
+	}
 	for i, line := range strings.Split(text, "\n") {
 		name, password, ok := strings.Cut(line, ":")
 		if ok {

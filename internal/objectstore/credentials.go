@@ -6,6 +6,8 @@ import (
 	"io"
 	"os"
 	"strings"
+
+	"github.com/redoubt-db/redoubt/internal/textfile"
 )
 
 // Credentials come from a file or the environment, unless the address names a role. A chain of
@@ -50,8 +52,11 @@ func parseCredentials(text string) (c staticCredentials, err error) {
 	if len(text) > credentialsFileMax {
 		return c, fmt.Errorf("it has more than %d bytes", credentialsFileMax)
 	}
+	if text, err = textfile.Decode(text); err != nil {
+		return c, err
+	}
 	fields := map[string]*string{accessKeyName: &c.accessKey, secretKeyName: &c.secretKey, sessionTokenName: &c.sessionToken}
-	for line := range strings.FieldsFuncSeq(strings.TrimPrefix(text, "\ufeff"), func(r rune) bool { return r == '\n' || r == '\r' }) {
+	for line := range strings.Lines(text) {
 		name, value, _ := strings.Cut(strings.TrimPrefix(strings.TrimSpace(line), "export "), "=")
 		name = strings.ToUpper(strings.TrimSpace(name))
 		switch field := fields[name]; {

@@ -3,9 +3,12 @@
 package pemfile
 
 import (
+	"fmt"
 	"os"
 	"regexp"
 	"strings"
+
+	"github.com/redoubt-db/redoubt/internal/textfile"
 )
 
 const blockStart = "-----BEGIN"
@@ -14,7 +17,7 @@ const blockStart = "-----BEGIN"
 var joinedBlocks = regexp.MustCompile(`(-----END [^-\n]+-----)[ \t]*-----BEGIN`)
 
 // Read returns the content of a file in the form that package pem expects. The file may be a
-// concatenation of several, each in UTF-8 or UTF-16, and with any kind of line ending.
+// concatenation of several that have the same encoding.
 //
 // An indented block counts only if all are indented. Otherwise it may be a retired certificate,
 // which Redis skips too.
@@ -23,9 +26,11 @@ func Read(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A block is ASCII, so its UTF-16 form differs only by the zero bytes.
-	text := strings.ReplaceAll(string(content), "\x00", "")
-	text = strings.NewReplacer("\xef\xbb\xbf", "\n", "\xff\xfe", "\n", "\xfe\xff", "\n", "\r", "\n").Replace(text)
+	text, err := textfile.Decode(string(content))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	text = strings.ReplaceAll(text, "\ufeff", "\n") // the marks of appended files
 	text = joinedBlocks.ReplaceAllString(text, "$1\n-----BEGIN")
 	hasPlainBlock := strings.Contains("\n"+text, "\n"+blockStart)
 	var clean []byte

@@ -55,6 +55,9 @@ func TestEveryPairOfSavedForms(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "bundle.pem")
 	for firstName, first := range forms {
 		for secondName, second := range forms {
+			if firstName != secondName && strings.Contains(firstName+secondName, "UTF-16") {
+				continue // a file has one encoding
+			}
 			if err := os.WriteFile(path, []byte(first(encode(want[0]))+second(encode(want[1]))), 0o600); err != nil {
 				t.Fatal(err)
 			}

@@ -43,20 +43,26 @@ type Identity struct {
 // NewAuthority returns a new authority, which no other certificate names.
 func NewAuthority(t testing.TB) *Authority {
 	t.Helper()
-	a := &Authority{File: filepath.Join(t.TempDir(), "ca.pem"), Pool: x509.NewCertPool()}
+	return new(Authority).NewIntermediate(t, "authority of a test")
+}
+
+// NewIntermediate returns an authority whose certificate a has signed.
+func (a *Authority) NewIntermediate(t testing.TB, name string) *Authority {
+	t.Helper()
+	child := &Authority{File: filepath.Join(t.TempDir(), "ca.pem"), Pool: x509.NewCertPool()}
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(1), IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
-		Subject: pkix.Name{CommonName: "authority of a test"}, // OpenSSL takes a certificate for its own issuer if neither has a name
+		Subject: pkix.Name{CommonName: name}, // OpenSSL takes a certificate for its own issuer if neither has a name
 	}
 	var der []byte
-	a.key, der = a.sign(t, template)
+	child.key, der = a.sign(t, template)
 	var err error
-	if a.cert, err = x509.ParseCertificate(der); err != nil {
+	if child.cert, err = x509.ParseCertificate(der); err != nil {
 		t.Fatal(err)
 	}
-	a.Pool.AddCert(a.cert)
-	writePEM(t, a.File, "CERTIFICATE", der)
-	return a
+	child.Pool.AddCert(child.cert)
+	writePEM(t, child.File, "CERTIFICATE", der)
+	return child
 }
 
 // sign makes a certificate. It has a new key, or the authority's new key if it is the authority's
