@@ -108,11 +108,17 @@ func kindOf(err error) error {
 		return nil
 	case response.Code == minio.NoSuchKey:
 		return fs.ErrNotExist
-	case response.StatusCode >= 500, response.StatusCode == http.StatusTooManyRequests, response.Code == "RequestTimeout":
+	case isTemporaryStatus(response.StatusCode):
+		return ErrUnavailable
+	}
+	switch response.Code { // CompleteMultipartUpload sends its status 200 before it knows the outcome
+	case "InternalError", "ServiceUnavailable", "SlowDown", "RequestTimeout":
 		return ErrUnavailable
 	}
 	return nil
 }
+
+func isTemporaryStatus(status int) bool { return status >= 500 || status == http.StatusTooManyRequests }
 
 func (s *s3Store) clientFor(c staticCredentials) (*minio.Core, error) {
 	s.mu.Lock()

@@ -2,6 +2,7 @@ package objectstore
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -136,6 +137,49 @@ func TestHosts(t *testing.T) {
 		u, err := client.PresignedGetObject(t.Context(), "bucket", "a", time.Minute, nil)
 		if must(t, err); u.Host+u.Path != want {
 			t.Errorf("%q leads to %s, want %s", parameters, u.Host+u.Path, want)
+		}
+	}
+}
+
+func TestBusyCredentialsAgentIsTemporary(t *testing.T) {
+	token := filepath.Join(t.TempDir(), "token")
+	must(t, os.WriteFile(token, []byte("identity"), 0o600))
+	for status, isTemporary := range map[int]bool{429: true, 500: true, 503: true, 403: false} {
+		agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { refuse(w, status, "Refused") }))
+		t.Cleanup(agent.Close)
+		for _, source := range []string{"web-identity", "container", "instance"} {
+			mockRoles(t, time.Hour)
+			t.Setenv(stsEndpointName, agent.URL)
+			t.Setenv(instanceEndpointName, agent.URL)
+			switch source {
+			case "web-identity":
+				t.Setenv(webIdentityTokenName, token)
+				t.Setenv("AWS_ROLE_ARN", "arn:test")
+			case "container":
+				t.Setenv(containerFullURIName, agent.URL)
+				t.Setenv("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", token)
+			}
+			b := mockBucket(t, "&credentials="+source, func(http.ResponseWriter, *http.Request) {})
+			if err := b.Put(t.Context(), "a", strings.NewReader("b")); err == nil || errors.Is(err, ErrUnavailable) != isTemporary {
+				t.Errorf("%s answers %d: %v, want a temporary error: %t", source, status, err, isTemporary)
+			}
+		}
+	}
+}
+
+func TestErrorAfterStatusOK(t *testing.T) {
+	for code, isTemporary := range map[string]bool{"InternalError": true, "SlowDown": true, "InvalidPart": false} {
+		var completions atomic.Int32
+		serve := multipartServer(map[int]int{})
+		b := mockBucket(t, "&part-size-mb=5", func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPost && r.URL.Query().Has("uploadId") && completions.Add(1) == 1 {
+				refuse(w, http.StatusOK, code)
+				return
+			}
+			serve(w, r)
+		})
+		if err := b.Put(t.Context(), "large", bytes.NewReader(make([]byte, 5<<20+1))); (err == nil) != isTemporary {
+			t.Errorf("%s: %v after %d attempts", code, err, completions.Load())
 		}
 	}
 }

@@ -34,7 +34,7 @@ type roleCredentials struct {
 // the instance's metadata service. That choice must be the one that the operator has asked for.
 func newRoleCredentials(source location.RoleSource) (*roleCredentials, error) {
 	transport := withPrivateCAs(http.DefaultTransport.(*http.Transport).Clone())
-	provider := &credentials.IAM{Client: &http.Client{Transport: transport, Timeout: roleRequestTimeout}}
+	provider := &credentials.IAM{Client: &http.Client{Transport: roleTransport{transport}, Timeout: roleRequestTimeout}}
 	found := location.Instance
 	switch {
 	case os.Getenv(webIdentityTokenName) != "":
@@ -65,4 +65,16 @@ func (r *roleCredentials) load() (staticCredentials, error) {
 		return staticCredentials{}, bucketError{fmt.Sprintf("cannot get the %s credentials: %v", r.source, err), kindOf(err)}
 	}
 	return staticCredentials{v.AccessKeyID, v.SecretAccessKey, v.SessionToken}, nil
+}
+
+// roleTransport reports a temporary refusal as ErrUnavailable. minio-go would keep only its text.
+type roleTransport struct{ http.RoundTripper }
+
+func (t roleTransport) RoundTrip(request *http.Request) (*http.Response, error) {
+	response, err := t.RoundTripper.RoundTrip(request)
+	if err == nil && isTemporaryStatus(response.StatusCode) {
+		response.Body.Close()
+		return nil, fmt.Errorf("%w: %s", ErrUnavailable, response.Status)
+	}
+	return response, err
 }
