@@ -15,8 +15,8 @@ var mayImport = map[string]string{
 	"resp/words":   "",
 	"rdb":          "",
 	"lease":        "",
-	"acl":          "internal/glob",
-	"conf":         "internal/glob internal/objectstore/location resp/words",
+	"acl":          "internal/glob internal/textfile",
+	"conf":         "internal/glob internal/objectstore/location internal/textfile resp/words",
 	"conf/tlsconf": "conf internal/pemfile",
 
 	"internal/budget":      "",
@@ -32,13 +32,15 @@ var mayImport = map[string]string{
 	"internal/invariants":  "",
 	"internal/lint":        "",
 	"internal/memory":      "",
-	"internal/pemfile":     "",
+	"internal/pemfile":     "internal/textfile",
 	"internal/pool":        "",
 	"internal/proxyheader": "",
+	"internal/seccomp":     "",
+	"internal/textfile":    "",
 
 	"internal/diagnostics/histogram": "",
 
-	"internal/objectstore":          "internal/datadir internal/pemfile",
+	"internal/objectstore":          "internal/datadir internal/pemfile internal/textfile",
 	"internal/objectstore/location": "",
 
 	// The core.
@@ -107,7 +109,7 @@ var mayImport = map[string]string{
 
 	"fromredis":                    "commit members sm command keyspace mvcc conf conf/tlsconf resp internal/client internal/datadir",
 	"fromredis/redisdir":           "internal/datadir rdb resp/words",
-	"fromredis/redisfiles":         "conf fromredis/redisdir internal/datadir",
+	"fromredis/redisfiles":         "conf fromredis/redisdir internal/datadir internal/seccomp",
 	"fromredis/internal/redisrepl": "fromredis/redisdir resp",
 
 	// The connections, which know nothing of package server.
@@ -115,7 +117,7 @@ var mayImport = map[string]string{
 		search internal/budget internal/client internal/diagnostics internal/glob internal/invariants internal/pool keyspace/subscribers
 		internal/nodeid internal/proxyheader`,
 
-	"clients/accounts":                   "command keyspace acl conf internal/edits",
+	"clients/accounts":                   "command keyspace acl conf internal/edits internal/textfile",
 	"clients/argv":                       "resp",
 	"clients/declare":                    "command keyspace acl resp",
 	"clients/internal/absent":            "keyspace mvcc",
@@ -167,7 +169,7 @@ var mayImport = map[string]string{
 
 	"etcd/internal/gateway": "",
 	"etcd/internal/lockpb":  "",
-	"etcd/snapshot":         "keyspace mvcc acl internal/datadir",
+	"etcd/snapshot":         "keyspace mvcc acl internal/datadir internal/textfile",
 	"etcd/internal/watches": "sm keyspace mvcc",
 
 	// The node and the program.
@@ -189,7 +191,7 @@ var mayImport = map[string]string{
 	"server/internal/sentinelport": "command conf resp resp/words internal/glob",
 	"server/internal/console":      "internal/client internal/health internal/pool",
 	"server/internal/cachedisk":    "commit conf internal/datadir server/internal/diskspace sm",
-	"server/internal/diskspace":    "conf internal/datadir",
+	"server/internal/diskspace":    "conf internal/datadir replica/disk",
 
 	"cmd/redoubt": `command internal/slot server backup etcd/snapshot fromredis/redisdir mvcc conf
 		internal/client internal/datadir internal/health internal/memory
@@ -200,7 +202,7 @@ var mayImport = map[string]string{
 	"cmd/redoubt/internal/healthcheck": "",
 	"cmd/redoubt/internal/logfile":     "",
 	"cmd/redoubt/internal/pidfile":     "",
-	"cmd/redoubt/internal/procs":       "",
+	"cmd/redoubt/internal/procs":       "internal/seccomp",
 	"cmd/redoubt/internal/reload":      "acl conf",
 	"cmd/redoubt/internal/status":      "internal/client internal/health",
 	"cmd/redoubt/internal/systemd":     "",

@@ -16,7 +16,9 @@ stand_in() {
 	buildah config --env PATH=/usr/local/go/bin:/usr/local/bin:/usr/sbin:/usr/bin "$container"
 	buildah commit --rm "$container" "docker.io/library/$1"
 }
-stand_in debian:bookworm-slim bookworm passwd
+stand_in debian:trixie-slim trixie passwd
+stand_in debian:forky-slim forky passwd
+stand_in debian:bookworm-slim bookworm passwd # for release 0.11.0
 stand_in golang:1.26 bookworm ca-certificates,mawk
 stand_in haproxy:3.0 trixie haproxy
 [ -e "$VM/haproxy.tar" ] || buildah push haproxy:3.0 "docker-archive:$VM/haproxy.tar:haproxy:3.0"

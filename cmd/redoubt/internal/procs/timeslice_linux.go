@@ -8,12 +8,17 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/redoubt-db/redoubt/internal/seccomp"
 )
 
 // setTimeSlices requests a CPU time slice for all current and future threads of this process. It
 // takes effect on Linux 6.12 and later (sched_setattr(2), a runtime with SCHED_OTHER), and needs no
 // privilege. Threads with another policy are not changed.
 func setTimeSlices(slice time.Duration) error {
+	if seccomp.MayKill() {
+		return errors.New("a seccomp filter may kill the process for sched_setattr")
+	}
 	tasks, err := os.ReadDir("/proc/self/task")
 	if err != nil {
 		return err

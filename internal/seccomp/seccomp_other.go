@@ -1,0 +1,5 @@
+//go:build !linux
+
+package seccomp
+
+func hasFilter() bool { return false }
