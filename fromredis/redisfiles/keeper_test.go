@@ -49,9 +49,10 @@ func TestCrashAtEachStepOfASave(t *testing.T) {
 
 func TestFailedSaveChangesNothing(t *testing.T) {
 	for name, interfere := range map[string]func(*testNode) error{
-		"the export fails":       func(*testNode) error { return errInjected },
-		"a full copy begins":     func(n *testNode) error { n.isLoading = true; return nil },
-		"an import is asked for": func(n *testNode) error { n.put(importMarker, ""); return nil },
+		"the export fails":         func(*testNode) error { return errInjected },
+		"a full copy begins":       func(n *testNode) error { n.isLoading = true; return nil },
+		"an import is asked for":   func(n *testNode) error { n.put(importMarker, ""); return nil },
+		"likewise, on a full disk": func(n *testNode) error { n.put(importMarker, ""); return ErrNoSpace },
 		"nothing can be set aside": func(n *testNode) error {
 			s := settingsOf(n.conf)
 			n.put(s.asideFolder(s.scan()), "a file in place of the folder")

@@ -154,6 +154,7 @@ func TestIsImportedNode(t *testing.T) {
 		{"", "", false}, {"", "dump.rdb", true}, {"", manifest, true}, {"--appendonly no", manifest, false},
 		{"--join a:1", "dump.rdb", false}, {"--replicaof a 1", "dump.rdb", false}, {"", "dump.rdb raft/log", false},
 		{"", "raft/log REDIS-FILES.imported", true}, {"", "REDIS-FILES.imported", false}, {"", "dump.rdb raft/log " + importMarker, true},
+		{"", "REDIS-FILES.imported " + datadir.Members, true}, // a member during its repair
 	} {
 		n := newNode(t, c.flags)
 		for name := range strings.FieldsSeq(c.files) {
