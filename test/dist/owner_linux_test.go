@@ -11,7 +11,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/lib/need"
 )
 
-// The server takes the ctime of a dump as a sign of a restore.
+// An incremental backup copies a file again if its ctime has changed.
 func TestImageChangesTheOwnerOfRedisFilesOnlyOnce(t *testing.T) {
 	if _, err := user.Lookup("redis"); err != nil || os.Getuid() != 0 {
 		need.Missing(t, "only root can give files to the user redis, who must exist")
