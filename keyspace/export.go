@@ -18,6 +18,7 @@ const (
 	exportKeys      = 200
 	exportBytesMax  = 16 << 10 // for one string; a longer one is read separately
 	exportStepBytes = 1 << 20  // for all strings of a step
+	longStepScans   = 8        // of exportKeys each
 )
 
 // exportReaders is how many cold strings are read at a time with ExportOptions.RunParallel.
@@ -151,7 +152,12 @@ func (r *RDBExport) Revision() uint64 { return r.rev }
 
 // Step reads some keys and reports whether those were the last. It needs the store's read lock.
 // Call Write after each Step.
-func (r *RDBExport) Step() (done bool, err error) {
+func (r *RDBExport) Step() (done bool, err error) { return r.step(1) }
+
+// LongStep is Step for several times as many keys.
+func (r *RDBExport) LongStep() (done bool, err error) { return r.step(longStepScans) }
+
+func (r *RDBExport) step(scans int) (done bool, err error) {
 	r.smallValues = r.smallValues[:0]
 	r.largeKeys = r.largeKeys[:0]
 	r.smallValueBytes = 0
@@ -166,7 +172,12 @@ func (r *RDBExport) Step() (done bool, err error) {
 	if err := r.view.storeView.Err(); err != nil {
 		return false, err
 	}
-	r.scanCursor = r.view.storeView.Scan(r.view.keyspace, r.scanCursor, exportKeys, r.collect)
+	for range scans {
+		r.scanCursor = r.view.storeView.Scan(r.view.keyspace, r.scanCursor, exportKeys, r.collect)
+		if r.scanCursor == 0 || r.smallValueBytes > exportStepBytes/2 {
+			break
+		}
+	}
 	if r.scanCursor == 0 {
 		r.remainingDBs, r.dbHeaderWritten = r.remainingDBs[1:], false
 	}

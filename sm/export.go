@@ -70,8 +70,14 @@ func (e *runningExport) step() (done bool, err error) {
 	return done, err
 }
 
+// readStep reads more if it has to wait for the lock. A busy follower applies entries without a
+// pause, and would otherwise use up the retained history before the export ends.
 func (e *runningExport) readStep() (bool, error) {
-	e.storeAtStart.store.RLock()
-	defer e.storeAtStart.store.RUnlock()
-	return e.export.Step()
+	store := e.storeAtStart.store
+	defer store.RUnlock()
+	if store.TryRLock() {
+		return e.export.Step()
+	}
+	store.RLock()
+	return e.export.LongStep()
 }
