@@ -21,7 +21,7 @@ var mayImport = map[string]string{
 
 	"internal/budget":      "",
 	"internal/client":      "resp",
-	"internal/datadir":     "",
+	"internal/datadir":     "internal/seccomp",
 	"internal/dial":        "",
 	"internal/diagnostics": "internal/budget internal/slot resp",
 	"internal/dot":         "",
@@ -109,7 +109,7 @@ var mayImport = map[string]string{
 
 	"fromredis":                    "commit members sm command keyspace mvcc conf conf/tlsconf resp internal/client internal/datadir",
 	"fromredis/redisdir":           "internal/datadir rdb resp/words",
-	"fromredis/redisfiles":         "conf fromredis/redisdir internal/datadir internal/seccomp",
+	"fromredis/redisfiles":         "conf fromredis/redisdir internal/datadir",
 	"fromredis/internal/redisrepl": "fromredis/redisdir resp",
 
 	// The connections, which know nothing of package server.
