@@ -160,6 +160,26 @@ func TestPasswordClosesOpenDefaultUser(t *testing.T) {
 	}
 }
 
+// The requirepass that closes an open default user is no newer than its last edit.
+func TestLoadKeepsPasswordOfCommand(t *testing.T) {
+	t.Parallel()
+	dir, file := t.TempDir(), filepath.Join(t.TempDir(), "users.acl")
+	if err := os.WriteFile(file, []byte("user default on nopass ~* &* +@all\nuser ada on >own\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	args := []string{"--dir", dir, "--aclfile", file, "--requirepass", "one"}
+	n := startNode(t, args...)
+	c := n.dial(t)
+	c.Match("AUTH one", "OK", "CONFIG SET requirepass two", "OK", "ACL LOAD", "OK", "AUTH one", ".*WRONGPASS.*", "AUTH two", "OK")
+	c.Match(`CONFIG SET requirepass ""`, "OK", "ACL LOAD", "OK")
+	n.dial(t).Want("SET k v", "OK")
+	n.Close()
+	if err := os.WriteFile(file, []byte("user default on nopass ~* &* +@all -keys\nuser ada on >own\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	startNode(t, args...).dial(t).Match("GET k", ".*NOAUTH.*", "AUTH one", "OK")
+}
+
 func TestRewriteErrorIsNotRepeated(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "redis.conf")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {

@@ -117,6 +117,9 @@ func (u *Users) ImportIntoGroup() error {
 	err := u.change(func(now AppliedUsers) ([]keyspace.User, error) {
 		h := now.history()
 		taken := u.startup.imports(g, h)
+		if _, last := u.startup.Last.settings(); g.closesDefault && last.Value == g.passwordValue()+ignoredSuffix && !taken.users {
+			taken.password = now.User(acl.Default).Open() // a line that an earlier release has ignored is no edit
+		}
 		switch changes = nil; {
 		case g.keepExisting && now.space.UsersSerial() > 0:
 		case taken.users || taken.password || u.startup.removesUsers(h):
@@ -151,6 +154,7 @@ func (a AppliedUsers) startupChanges(s Startup, g *startupUsers, taken selection
 		emptied.users = withDefault(nil, g.password)
 		g, taken.users = &emptied, true
 	}
+	taken.password = taken.password || g.closesDefault && s.isSingleNode(h) && a.User(acl.Default).Open()
 	changes := a.changesBy(g, taken)
 	if !s.isSingleNode(h) {
 		return a.withoutRevoked(changes, g, h)
@@ -190,7 +194,7 @@ func namesOf(changes []keyspace.User) (names []string) {
 
 // changesBy returns the changes by which a startup or ACL LOAD applies a configuration. If its
 // users do not include the default user, and that one needs a login, only a new requirepass changes
-// it.
+// it. The same goes for the password of a default user that they leave open.
 func (a AppliedUsers) changesBy(g *startupUsers, taken selection) []keyspace.User {
 	current, hasNewPassword := a.User(acl.Default), taken.password && g.usesPassword()
 	switch {
@@ -199,6 +203,10 @@ func (a AppliedUsers) changesBy(g *startupUsers, taken selection) []keyspace.Use
 			return nil
 		}
 		return []keyspace.User{Line(requirePassword(current, g.password))}
+	case g.closesDefault && !hasNewPassword:
+		listed := *g.users[slices.IndexFunc(g.users, func(u *acl.User) bool { return u.Name == acl.Default })]
+		listed.NoPass, listed.Passwords = current.NoPass, current.Passwords
+		return a.Replace(append(withoutDefault(g.users), &listed))
 	case g.definesDefault || hasNewPassword || current.Open():
 		return a.Replace(g.users)
 	}

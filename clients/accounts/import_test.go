@@ -258,3 +258,21 @@ func TestFileWithPasswordClosesSingleNode(t *testing.T) {
 		wantLogins(t, now, want)
 	}
 }
+
+// Release 0.12.0 has ignored a requirepass next to an open default user. It is no new edit, so it
+// replaces no password that a command has set meanwhile.
+func TestIgnoredPasswordOnlyClosesOpenDefault(t *testing.T) {
+	const users = ada + "user default on nopass ~* &* +@all\n"
+	for _, layout := range []string{ownFiles, singleNode} {
+		for steps, want := range map[string]string{"toggle bob": "[ada bob first]", "set second": "[ada second]"} {
+			s, now := newSearch(t, [2]string{"", users}, layout)
+			now = s.follow(now, steps)
+			m := &now.members[0]
+			m.files[confFile] = "requirepass first\n"
+			m.record.Parts = strings.Replace(m.record.Parts, passwordHash(""), passwordHash("first"), 1)
+			if after, _ := s.run(now.world, 0, nil); fmt.Sprint(after.logins()) != want {
+				t.Errorf("%s, after %s: the logins are %v, want %s", layout, steps, after.logins(), want)
+			}
+		}
+	}
+}
