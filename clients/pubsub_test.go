@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/race"
 )
 
 // A node that caught up through a snapshot never sees the earlier messages, so its subscribers are
@@ -28,12 +29,14 @@ func TestSnapshotHangsUpSubscribers(t *testing.T) {
 
 // Only the end of its connection can tell a subscriber that it has missed a message.
 func TestLostMessagesHangUpSubscribers(t *testing.T) {
+	race.SkipSlow(t)
 	t.Parallel()
 	n := startNode(t)
 	s := n.dial(t)
 	s.Send("SUBSCRIBE", "a")
 	s.Expect("* subscribe a 1")
-	n.publishCommitted(nil, 1)
+	const script = "for i = 1, 1100000 do redis.call('PUBLISH', 'b', '') end return redis.call('PUBLISH', 'a', '')"
+	n.dial(t).Want(`EVAL "`+script+`" 0`, "(integer) 1")
 	if r, err := s.Read(); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("the subscriber reads %v, %v, want the end of its connection", r, err)
 	}

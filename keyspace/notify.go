@@ -117,6 +117,9 @@ func (s *Space) SetHasSubscribers(hasSubscribers bool) {
 func (s *Space) TakeMessages() (list []PubSubMessage, lost int) {
 	list, lost = s.pendingMessages.messages, s.pendingMessages.droppedCount
 	s.pendingMessages = pubSubQueue{}
+	if len(list) > messagesMax {
+		return list[:messagesMax], lost + len(list) - messagesMax
+	}
 	return list, lost
 }
 
@@ -251,7 +254,7 @@ func (tx *Tx) Publish(channel, payload []byte, sharded bool) {
 
 // add appends a message. Its bytes stay valid when more messages are added.
 func (q *pubSubQueue) add(sharded bool, channel, payload func([]byte) []byte) {
-	if len(q.messages) == messagesMax {
+	if len(q.messages) > messagesMax { // with one too many, the result of a scratch space shows the loss
 		q.droppedCount++
 		return
 	}
