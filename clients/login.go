@@ -90,7 +90,8 @@ func logInWhileLoading(s *Session, args [][]byte, local run) resp.Value {
 		return reply
 	}
 	// Clients tolerate needlessPassword, so it stays unless the group may have a password.
-	groupHasPassword := s.svc.conf.String("masterauth") != "" && s.svc.conf.String("masteruser") == "" || distrustsOpenDefault(s.svc)
+	own := s.svc.conf.View().JoinLogin()
+	groupHasPassword := own.Password != "" && own.User == "" || distrustsOpenDefault(s.svc)
 	if bytes.Equal(reply.Text(), wrongPassword.Text()) || groupHasPassword && bytes.Equal(reply.Text(), needlessPassword.Text()) {
 		return members.UsersLoadingReply
 	}

@@ -24,7 +24,7 @@ func refuseWithoutLogin(s *Session, e *commandEntry, args [][]byte) resp.Value {
 	case s.login.kind == explicitLogin || !svc.users.GroupMayNeedLogin():
 	case s.login.kind == implicitLogin && !isUnconfirmed(s): // no login is confirmed before startup ends
 	case needsNoUser(e, args) || setsContext(e) || e.FullName == "exec" || e.FullName == "discard":
-	case e.FullName == "raft|hello" && svc.conf.String("masterauth") == "": // such nodes form a group without a login
+	case e.FullName == "raft|hello" && svc.conf.View().JoinLogin().Password == "": // such nodes form a group without a login
 	case distrustsOpenDefault(svc) && svc.users.NeedsNoPassword():
 		return svc.node.LoadingReply()
 	case e.Flags&command.Loading != 0 && isRevoked(s): // the password has just arrived, and the review has yet to run
@@ -52,7 +52,7 @@ func isUnprovenLogin(svc *Service, u *acl.User, password []byte) bool {
 	if u.Name != acl.Default || !u.NoPass || !distrustsOpenDefault(svc) {
 		return false
 	}
-	own := svc.conf.String("masterauth")
+	own := svc.conf.View().JoinLogin().Password
 	return own == "" || subtle.ConstantTimeCompare(password, []byte(own)) != 1
 }
 

@@ -29,6 +29,10 @@ func redoubtDirectives() []Directive {
 		{Name: "join-as", Kind: Enum, Values: []string{"voter", "learner", "local"}, Default: "voter", Scope: Node, Meaning: Active,
 			Summary: "What a new node becomes when it has caught up: a voter; a learner, which has all data and counts " +
 				"towards no quorum; or a [local member](local.md), a learner on an application's machine that may come and go."},
+		{Name: "join-user", Kind: String, Unset: true, Scope: Node, Mutable: true, Sensitive: true, Meaning: Active,
+			Summary: "User as which this node [joins its group](users.md#members); none is the default user."},
+		{Name: "join-password", Kind: String, Unset: true, Scope: Node, Mutable: true, Sensitive: true, Meaning: Active,
+			Summary: "Password of `join-user`. If neither is set, `masteruser` and `masterauth` count."},
 		{Name: "initial-cluster", Kind: String, Unset: true, Scope: Node, Meaning: Active,
 			Summary: "Client ports of all first members as host:port, with commas between them. All members must list the same nodes, " +
 				"themselves included, in any order and by any name. When all are there, one of them forms the cluster and the " +

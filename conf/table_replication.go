@@ -10,10 +10,10 @@ func replicationDirectives() []Directive {
 			Summary: "Server from which the group [replicates](from-redis.md#from-a-running-server), until REPLICAOF NO ONE or until the " +
 				"line is removed."},
 		{Name: "masterauth", Kind: String, Unset: true, Scope: Node, Mutable: true, Sensitive: true, Meaning: Active,
-			Summary: "Password with which this node logs in to the client ports of other members, and to the server of `replicaof`."},
+			Summary: "Password with which this node logs in to the server of `replicaof`. It is also the default of `join-password`."},
 		{Name: "masteruser", Kind: String, Unset: true, Scope: Node, Mutable: true, Sensitive: true, Meaning: Active,
-			Summary: "User name with which this node logs in to other members, and to the server of `replicaof`; none is the " +
-				"default user."},
+			Summary: "User name with which this node logs in to the server of `replicaof`; none is the default user. It is also the " +
+				"default of `join-user`."},
 		{Name: "replica-serve-stale-data", Aliases: []string{"slave-serve-stale-data"}, Kind: Bool, Default: "yes", Scope: Node,
 			Mutable: true, Meaning: Active,
 			Summary: "With no, clients get MASTERDOWN while the link to the server of `replicaof` is down. Members other than the leader " +

@@ -36,7 +36,7 @@ func (l *Lifecycle) confirmDiscard(d lifecycle.Decision, self *lifecycle.Report)
 		err = MarkAhead(l.g.DataDir)
 	}
 	if err != nil {
-		d.Action, d.Reason = lifecycle.Wait, d.Reason+", but it could not join again, which needs a valid masterauth: "+err.Error()
+		d.Action, d.Reason = lifecycle.Wait, d.Reason+", but it could not join again, which needs a valid join-password: "+err.Error()
 	}
 	return d
 }

@@ -54,7 +54,7 @@ func (g *Group) openBootstrapListener(reply func(args [][]byte, isMember bool) r
 		refuseLogin: g.Lifecycle.refuseLogin, conns: map[net.Conn]bool{}}
 	a.isOpenTo = func(peer net.Addr) bool {
 		tcp, _ := peer.(*net.TCPAddr)
-		return g.Conf.String("masterauth") == "" && g.Authenticate(nil) &&
+		return g.Conf.View().JoinLogin().Password == "" && g.Authenticate(nil) &&
 			(!g.Conf.Bool("protected-mode") || tcp != nil && tcp.IP.IsLoopback())
 	}
 	a.namesUser = func(c net.Conn) bool { return tlsconf.UserNames(g.Conf.View(), tlsconf.StateOf(c)) != nil }

@@ -44,7 +44,7 @@ func (g *Group) dial(ctx context.Context, key string, to dialTarget) (*client.Co
 	return nil, err
 }
 
-// dialToJoin logs in as masteruser, and makes sure that the expected node answers. A name may lead
+// dialToJoin logs in as join-user, and makes sure that the expected node answers. A name may lead
 // to another node with each connection.
 func (g *Group) dialToJoin(to dialTarget, node uint64) (*client.Conn, error) {
 	c, err := g.dial(g.ctx, "", to)
@@ -67,7 +67,7 @@ func (g *Group) dialToJoin(to dialTarget, node uint64) (*client.Conn, error) {
 }
 
 // logIn authenticates with the members' key. If there is none, or the other node does not know it
-// yet, it authenticates as masteruser.
+// yet, it authenticates as join-user.
 func (g *Group) logIn(c *client.Conn, key string) error {
 	if key != "" {
 		_, err := c.Do(dialMax, "AUTH", g.MemberUser, key)
@@ -75,14 +75,13 @@ func (g *Group) logIn(c *client.Conn, key string) error {
 			return err
 		}
 	}
-	view := g.Conf.View()
-	password := view.String("masterauth")
-	if password == "" { // the default user may need none
+	login := g.Conf.View().JoinLogin()
+	if login.Password == "" { // the default user may need none
 		return nil
 	}
-	args := []string{"AUTH", password}
-	if user := view.String("masteruser"); user != "" {
-		args = []string{"AUTH", user, password}
+	args := []string{"AUTH", login.Password}
+	if login.User != "" {
+		args = []string{"AUTH", login.User, login.Password}
 	}
 	_, err := c.Do(dialMax, args...)
 	return err

@@ -187,7 +187,7 @@ func (l *Lifecycle) setWaitReason(reason string) {
 }
 
 // addCaller records a node of a group that has looked for a member here. This node will send it
-// masterauth, so the caller must have been authenticated.
+// join-password, so the caller must have been authenticated.
 func (l *Lifecycle) addCaller(address string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -205,22 +205,22 @@ func (l *Lifecycle) forgetCallers() {
 // authenticatesCallers reports whether a client that may run RAFT HELLO here counts as a member. It
 // does not if members have a password, and this node does not ask for one yet.
 func (l *Lifecycle) authenticatesCallers() bool {
-	return l.g.Conf.String("masterauth") == "" || !l.g.Authenticate(nil)
+	return l.g.Conf.View().JoinLogin().Password == "" || !l.g.Authenticate(nil)
 }
 
-// namesMemberUser reports whether the arguments of AUTH are for masteruser.
+// namesMemberUser reports whether the arguments of AUTH are for join-user.
 func (l *Lifecycle) namesMemberUser(auth [][]byte) bool {
 	const defaultUser = "default"
 	user := defaultUser
 	if len(auth) > 1 {
 		user = string(auth[0])
 	}
-	return user == cmp.Or(l.g.Conf.String("masteruser"), defaultUser)
+	return user == cmp.Or(l.g.Conf.View().JoinLogin().User, defaultUser)
 }
 
 // isMemberLogin reports whether the arguments of AUTH are those that this node would send.
 func (l *Lifecycle) isMemberLogin(auth [][]byte) bool {
-	password := l.g.Conf.String("masterauth")
+	password := l.g.Conf.View().JoinLogin().Password
 	return password != "" && l.namesMemberUser(auth) && subtle.ConstantTimeCompare(auth[len(auth)-1], []byte(password)) == 1
 }
 

@@ -198,8 +198,8 @@ func (g *Group) logRefusal(address string, err error) {
 	}
 	word, _, _ := strings.Cut(string(refusal), " ")
 	if slices.Contains([]string{"NOAUTH", "WRONGPASS", "NOPERM"}, word) {
-		g.Log.Warn("A member does not let this node in: set masterauth to its requirepass, or masteruser and masterauth to a user "+
-			"that it has", "member", address, "reply", err)
+		g.Log.Warn("A member does not let this node in: set join-user and join-password (by default masteruser and masterauth) "+
+			"to a user that it has", "member", address, "reply", err)
 		return
 	}
 	g.Log.Warn("A member answers this node with an error", "member", address, "reply", err)

@@ -87,7 +87,7 @@ type peerConn struct {
 	ignoreContext func() bool // the end of the context of dial no longer closes it
 }
 
-// dial connects and logs in with the key of the shards. Without a key it logs in as masteruser. The
+// dial connects and logs in with the key of the shards. Without a key it logs in as join-user. The
 // connection is closed when ctx ends.
 func (c *Cluster) dial(ctx context.Context, address, key string) (*peerConn, error) {
 	view := c.o.Conf.View()
@@ -100,8 +100,8 @@ func (c *Cluster) dial(ctx context.Context, address, key string) (*peerConn, err
 	if key != "" {
 		l.SetReplyLimit(responseBytesMax)
 		_, err = l.Do(helloTimeout, "AUTH", keyspace.ShardsUser, key)
-	} else if password := view.String("masterauth"); password != "" {
-		_, err = l.Do(helloTimeout, "AUTH", cmp.Or(view.String("masteruser"), "default"), password)
+	} else if login := view.JoinLogin(); login.Password != "" {
+		_, err = l.Do(helloTimeout, "AUTH", cmp.Or(login.User, "default"), login.Password)
 	}
 	if err != nil {
 		l.close()

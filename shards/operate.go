@@ -160,7 +160,7 @@ func (c *Cluster) databasesToDivide(t *slot.Table, joining *ShardStatus) (databa
 func atAddress(address string, err error) error {
 	text := strings.TrimPrefix(err.Error(), "ERR ")
 	if strings.HasPrefix(text, "NOAUTH") || strings.HasPrefix(text, "WRONGPASS") {
-		text += " The first shard logs in there with masteruser and masterauth."
+		text += " The first shard logs in there with join-user and join-password (by default masteruser and masterauth)."
 	}
 	return errors.New("ERR " + address + ": " + text)
 }

@@ -198,16 +198,17 @@ func (u *Users) setLocalPassword(password string, keepExisting bool) {
 // serving clients without a password before it has the group's users. Until then clients need the
 // password in masterauth, which is in the node's own configuration, so its operator knows it.
 func (u *Users) AdoptPassword() {
-	password := u.Conf.String("masterauth")
+	login := u.Conf.View().JoinLogin()
+	password := login.Password
 	u.groupMayNeedLogin.Store(password != "" || u.Conf.String("tls-auth-clients-user") != "off")
 	if u.configuredUsers.Load() != nil || password == "" {
 		return
 	}
-	if user := u.Conf.String("masteruser"); user != "" && user != acl.Default {
+	if login.User != "" && login.User != acl.Default {
 		return // it is not the password of the default user: see GroupMayNeedLogin
 	}
 	u.Log.Warn("requirepass is not set, and the members authenticate with a password: clients of this node need it, too",
-		"directive", "masterauth")
+		"directive", login.PasswordDirective)
 	u.setLocalPassword(password, true)
 }
 

@@ -69,7 +69,7 @@ func describeError(text string) string {
 	case "LOADING": // two nodes must not quote each other's replies without end
 		return "it is damaged too, or has not joined"
 	case "NOAUTH", "WRONGPASS", "NOPERM":
-		return code + ", so set masterauth, and masteruser if needed, to a user that may run RAFT"
+		return code + ", so set join-user and join-password (by default masteruser and masterauth) to a user that may run RAFT"
 	}
 	return cmp.Or(text, "no answer")
 }
