@@ -199,6 +199,12 @@ func (w *Writer) canEvict() bool {
 	return w.machine.RLock() && !r.evictionExhausted.Load() && w.machine.Space().Evictable(options)
 }
 
+// RefusesForMemory reports whether writes that need more space get OutOfMemory now.
+func (w *Writer) RefusesForMemory() bool {
+	limits := w.admission.limits.Load()
+	return w.GrowthGuard.OverMaxMemory.Load() || limits != nil && !w.machine.IsReplica() && w.measure(limits).excess() > 0 && !w.canEvict()
+}
+
 // EvictionDue reports whether this node is the leader, and should call Evict at once because the
 // data exceeds its limit by more than other members evict.
 func (w *Writer) EvictionDue() bool {

@@ -23,7 +23,8 @@ const (
 )
 
 // buildTrees fills the trees of all keyspaces. It sorts the handles first and appends them in
-// order, since inserts at random positions would take two microseconds each.
+// order, since inserts at random positions would take two microseconds each. It also counts the
+// collections, which a replay has not done.
 func (s *Store) buildTrees() {
 	scratch := slab.New(slab.Options{UseGoHeap: s.o.UseGoHeap})
 	defer scratch.Release()
@@ -31,6 +32,7 @@ func (s *Store) buildTrees() {
 	for ref := s.cellArena.Next(0); ref != 0; ref = s.cellArena.Next(ref) {
 		if c := s.cell(uint32(ref)); c.flags&cellUsed != 0 {
 			words = append(words, entry(c.keyspaceID, uint32(ref)))
+			s.recount(c)
 		}
 	}
 	sortWords(words)

@@ -47,6 +47,7 @@ type collectionHeader struct {
 	historyHandle uint32      // of its collectionHistory; 0 if no old version is retained
 	keyType       uint8
 	flags         uint8
+	countedSize   uint16 // by packSize: its part of liveSizes.collectionBytes
 }
 
 // collectionChange identifies one change of a collection's elements, as its record does.

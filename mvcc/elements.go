@@ -17,7 +17,7 @@ func (tx *Tx) Make(ks KeyspaceID, key []byte, a KeyAttrs) Item {
 	handle := tx.store.newCollection(a.Type, c.mod())
 	c.valueOrHandle, c.valueLen = uint64(handle), 0
 	c.flags &^= cellCold
-	tx.addUndo(undoMake, handle)
+	tx.addUndo(undoMake, ref)
 	tx.writePut(c, c.mod())
 	return tx.store.item(ref, c)
 }

@@ -215,7 +215,7 @@ func (ki *keyIndex) bind(db uint32, ks, dropped KeyspaceID, rev Revision) {
 
 func (ki *keyIndex) markDropped(sp *keyspaceIndex, rev Revision) {
 	sp.droppedAtRev = rev
-	sp.droppedBytes = sp.live.stringBytes + ki.estimateCollectionBytes(sp)
+	sp.droppedBytes = sp.live.stringBytes + sp.live.collectionBytes
 	ki.live.add(&sp.live, -1)
 	ki.droppedKeyspaceBytes += sp.droppedBytes
 	ki.droppedKeyCount += sp.liveKeyCount

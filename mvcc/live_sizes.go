@@ -16,6 +16,8 @@ type liveSizes struct {
 	keys, collections, deadlines int64
 	nameBytes                    int64 // of the cells, and of long names outside of them
 	stringBytes                  int64 // as if all were resident
+	collectionBytes              int64 // the sum of collectionHeader.countedSize
+	volatileKeys, volatileBytes  int64 // of the keys that have a deadline, with names, strings and collections
 }
 
 func (s *liveSizes) add(o *liveSizes, sign int64) {
@@ -24,6 +26,9 @@ func (s *liveSizes) add(o *liveSizes, sign int64) {
 	s.deadlines += sign * o.deadlines
 	s.nameBytes += sign * o.nameBytes
 	s.stringBytes += sign * o.stringBytes
+	s.collectionBytes += sign * o.collectionBytes
+	s.volatileKeys += sign * o.volatileKeys
+	s.volatileBytes += sign * o.volatileBytes
 }
 
 // countLive adds the cell's version to the sums, or removes it if sign is -1.
@@ -35,8 +40,15 @@ func (ki *keyIndex) countLive(c *keyCell, sign int64) {
 	if c.collection() {
 		one.collections = 1
 	}
+	if c.collection() && c.handle() != 0 { // a rollback frees a new collection before its key
+		one.collectionBytes = unpackSize(ki.collection(c.handle()).countedSize)
+	}
 	if c.countsDeadline() {
 		one.deadlines = 1
+	}
+	if c.isVolatile() {
+		one.volatileKeys = 1
+		one.volatileBytes = one.nameBytes + one.stringBytes + one.collectionBytes + one.deadlines*deadlineBytes
 	}
 	ki.keyspacesByID[KeyspaceID(c.keyspaceID)].live.add(&one, sign)
 	ki.live.add(&one, sign)
@@ -55,32 +67,4 @@ func (m *indexMemory) nameBytes(c *keyCell) int64 {
 		n += slab.Size(len(m.key(c)))
 	}
 	return int64(n)
-}
-
-// sizeSampleMax is how many keys of a flushed keyspace are visited to measure its collections.
-const sizeSampleMax = 1024
-
-// estimateCollectionBytes estimates the size of the collections in a keyspace that is being
-// dropped. It is exact if the keyspace is small, or if no other one has collections. Keeping a sum
-// would add work to every change of an element.
-func (ki *keyIndex) estimateCollectionBytes(sp *keyspaceIndex) int64 {
-	if sp.live.collections == 0 {
-		return 0
-	}
-	all := max(0, ki.valuesAndElements()+ki.coldBytes.totalBytes-ki.historyValueBytes()-ki.live.stringBytes-ki.longKeyBytes)
-	if sp.live.collections == ki.live.collections {
-		return all
-	}
-	var visited, count, bytes int64
-	sp.hashTable.ascend(0, func(_ uint64, ref uint32) bool {
-		if c := ki.cell(ref); c.collection() {
-			count, bytes = count+1, bytes+ki.collectionBytes(c.handle())
-		}
-		visited++
-		return visited < sizeSampleMax
-	})
-	if count == 0 {
-		count, bytes = ki.live.collections, all
-	}
-	return min(all, bytes/count*sp.live.collections)
 }

@@ -41,6 +41,7 @@ func checkLiveSizes(t *testing.T, s *Store) {
 	for _, b := range s.View().Databases() {
 		var want liveSizes
 		s.View().Ascend(b.Keyspace, nil, func(it Item) bool {
+			before := want
 			want.keys++
 			want.nameBytes += int64(s.cellArena.Capacity(slab.SlotRef(it.KeyHandle)))
 			if len(it.Key) >= longKeyMin {
@@ -52,10 +53,20 @@ func checkLiveSizes(t *testing.T, s *Store) {
 			switch {
 			case it.Type.HasElements():
 				want.collections++
+				counted := unpackSize(s.collection(it.collectionHandle).countedSize)
+				if counted == 0 {
+					t.Fatalf("the collection %q is not counted", it.Key)
+				}
+				want.collectionBytes += counted
 			case it.ValueLen > inlineMax:
 				want.stringBytes += int64(slab.Size(largePrefix + it.ValueLen))
 			case it.ValueLen > tinyMax:
 				want.stringBytes += int64(slab.Size(it.ValueLen))
+			}
+			if it.DeadlineMillis != 0 {
+				bytes := func(l liveSizes) int64 { return l.nameBytes + l.stringBytes + l.collectionBytes + l.deadlines*deadlineBytes }
+				want.volatileKeys++
+				want.volatileBytes += bytes(want) - bytes(before)
 			}
 			return true
 		})

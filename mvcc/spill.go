@@ -12,6 +12,7 @@ func (tx *Tx) Spill() {
 	if len(tx.pendingRows) > 0 {
 		tx.write()
 	}
+	tx.recountChanged()
 	tx.forgetUndo()
 	allowance, unlisted := tx.allowance, tx.unlistedChangeCount+uint32(len(tx.changes))
 	tx.savedElementBuf = nil // the reply of a pop refers to it

@@ -331,6 +331,7 @@ func (tx *Tx) Commit() (main uint64, changed bool) {
 	if len(tx.pendingRows) > 0 {
 		tx.write()
 	}
+	tx.recountChanged()
 	tx.forgetUndo() // only now, since rows alias superseded values
 	tx.close()
 	if len(tx.changes) == 0 && tx.unlistedChangeCount == 0 {

@@ -21,7 +21,7 @@ const (
 	undoCreate  = iota + 1 // the cell was made
 	undoVersion            // the cell got another version; the previous one is its newest old version
 	undoBind               // ref is a database that got another keyspace
-	undoMake               // ref is a collection that was made
+	undoMake               // ref is a key whose collection was made
 	undoElement            // ref is a collection of which an element changed: see elementUndo
 	undoPatch              // the cell's value was changed in place: see patchUndo
 	undoTrim               // ref is a collection that was trimmed: see trimUndo
@@ -185,7 +185,9 @@ func (tx *Tx) applyUndo(u *undoEntry) {
 	}
 	switch u.kind {
 	case undoMake:
-		s.freeCollection(u.keyHandle)
+		c := s.cell(u.keyHandle)
+		s.freeCollection(c.handle())
+		c.valueOrHandle = 0
 		return
 	case undoElement:
 		tx.rollBackElement(u)

@@ -63,6 +63,7 @@ func (srv *Server) reviewSettings() {
 		}
 	}
 	loud = append(loud, srv.users.Warning(), srv.memoryWarning(), retentionWarning(view), srv.group.KeyWarning(), srv.joinLoginWarning())
+	loud = append(loud, srv.protectedKeysWarning())
 	loud = append(loud, srv.redisFiles.warnings()...)
 	srv.configWarnings.update(srv.log, slices.DeleteFunc(loud, func(text string) bool { return text == "" }), quiet)
 }

@@ -108,13 +108,10 @@ func (srv *Server) lowDiskReason() string {
 }
 
 func (srv *Server) noMemoryReason() string {
-	if !srv.writer.GrowthGuard.OverMaxMemory.Load() {
+	if !srv.writer.RefusesForMemory() {
 		return ""
 	}
-	limit := "maxmemory"
-	if srv.conf.Bytes("max-data-size") > 0 {
-		limit = "maxmemory or max-data-size"
-	}
+	limit := srv.memoryLimitName()
 	return "the data needs more memory than " + limit + ": this member refuses writes that need more space; delete, or raise " + limit
 }
 

@@ -90,11 +90,24 @@ func (g *memoryGovernor) enforce() (again bool) {
 			memory, data = g.used()
 		}
 	}
-	required := memory.KeyRecordBytes + memory.ElementBytes - memory.OffloadableBytes + memory.OrderedIndexBytes + memory.HashIndexBytes +
-		data.SearchBytes + baseMemory
-	g.writer.GrowthGuard.OverMaxMemory.Store(refuses && (limit > 0 && required > limit ||
-		sizeMax > 0 && data.Size()-data.HistoryBytes > sizeMax))
+	g.writer.GrowthGuard.OverMaxMemory.Store(refuses && g.shareOf(memory, data) > 1)
 	return again
+}
+
+// requiredShare returns how much of its limit the data takes under the policy noeviction. Above 1,
+// writes that need more space are refused.
+func (g *memoryGovernor) requiredShare() float64 { return g.shareOf(g.used()) }
+
+func (g *memoryGovernor) shareOf(memory mvcc.MemoryStats, data mvcc.DataMemory) (share float64) {
+	if limit := g.conf.Bytes("maxmemory"); limit > 0 {
+		required := memory.KeyRecordBytes + memory.ElementBytes - memory.OffloadableBytes + memory.OrderedIndexBytes +
+			memory.HashIndexBytes + data.SearchBytes + baseMemory
+		share = float64(required) / float64(limit)
+	}
+	if sizeMax := g.conf.Bytes("max-data-size"); sizeMax > 0 {
+		share = max(share, float64(data.Size()-data.HistoryBytes)/float64(sizeMax))
+	}
+	return share
 }
 
 // warmUp loads the values that a cache was using before its store was opened. It works half of the

@@ -96,7 +96,7 @@ func nodeMetrics() []metricSpec {
 			return float64(len(srv.group.Alarms()))
 		}},
 		{"redoubt_alarm_nomemory", "1 while writes that need more memory are refused.", gauge, func(srv *Server) float64 {
-			return float64(boolNumber(srv.writer.GrowthGuard.OverMaxMemory.Load()))
+			return float64(boolNumber(srv.writer.RefusesForMemory()))
 		}},
 	}
 }
@@ -120,6 +120,7 @@ func (c metricsCollector) Collect(to chan<- prometheus.Metric) {
 	srv.collectRaft(emit)
 	collectAdmission(emit, srv.clients.Count().Admission, srv.stats.AbandonedPipelines.Load())
 	srv.collectData(emit)
+	srv.collectDatabases(to)
 	srv.collectEtcd(emit)
 	srv.continuousBackup.collect(emit)
 	srv.collectCommands(to)

@@ -143,10 +143,11 @@ type Server struct {
 	exports       runningExports
 	redisFiles    redisFiles
 
-	stats          diagnostics.Stats
-	outcomes       clientOutcomes
-	recentLogLines console.RecentLogLines
-	configWarnings warningList
+	stats                diagnostics.Stats
+	outcomes             clientOutcomes
+	recentLogLines       console.RecentLogLines
+	configWarnings       warningList
+	warnsOfProtectedKeys bool // see protectedKeysWarning
 
 	memory      *memoryGovernor
 	accessStats *accessStatsStore

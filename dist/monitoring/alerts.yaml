@@ -64,6 +64,15 @@ groups:
           description: "Free space or enlarge the disk. If history takes the space, compact it; if something else does, give Redoubt a disk of its own."
           runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/alarms.md#a-full-disk
 
+      - alert: RedoubtProtectedKeys
+        expr: max by (job, instance) (redoubt_protected_ratio) > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Keys that cannot be evicted take {{ $value | humanizePercentage }} of the limit of {{ $labels.instance }}"
+          description: "Writes are refused at 100 %. `redoubt status` names the largest database: delete keys there, or raise `maxmemory`."
+          runbook_url: https://github.com/redoubt-db/redoubt/blob/main/docs/memory.md#who-takes-the-memory
+
       - alert: RedoubtSlowDisk
         expr: histogram_quantile(0.99, rate(redoubt_fsync_seconds_bucket[5m])) > 0.1
         for: 10m

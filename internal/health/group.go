@@ -42,6 +42,7 @@ type Member struct {
 	ClientCount     int64
 	MemoryBytes     int64
 	MaxMemoryBytes  int64
+	Databases       []Database
 	DiskBytes       int64
 	DiskFreeBytes   int64 // negative if unknown
 	ReplicationLink ReplicationLink
@@ -96,6 +97,7 @@ func (m *Member) SetInfo(info client.Reply) {
 	m.DiskFreeBytes = client.Number(cmp.Or(f["disk_free_bytes"], "-1"))
 	m.ReplicationLink = ParseLink(f)
 	m.Backup = ParseBackup(f)
+	m.Databases = ParseDatabases(info.Text)
 }
 
 // IsLocal reports whether the member is a local member, whose absence is normal.

@@ -47,6 +47,7 @@ func infoSections() []infoSection {
 		{"cluster", "Cluster", true, infoCluster},
 		{"raft", "Raft", true, infoRaft},
 		{"revisions", "Revisions", true, infoRevisions},
+		{"databases", "Databases", false, infoDatabases},
 		{"keyspace", "Keyspace", true, infoKeyspace},
 	}
 }

@@ -21,6 +21,7 @@ type groupJSON struct {
 	Warnings    []warningJSON    `json:"warnings"`
 	Members     []memberJSON     `json:"members"`
 	Shards      []shardJSON      `json:"shards"`
+	Databases   []databaseJSON   `json:"databases"`
 	Backup      *backupJSON      `json:"backup"`
 	Replication *replicationJSON `json:"replication"`
 }
@@ -59,6 +60,13 @@ type shardJSON struct {
 	Keys   *int64 `json:"keys"`
 }
 
+type databaseJSON struct {
+	Number         uint32 `json:"db"`
+	Keys           int64  `json:"keys"`
+	Bytes          int64  `json:"bytes"`
+	ProtectedBytes int64  `json:"protected_bytes"`
+}
+
 type backupJSON struct {
 	Status    string `json:"status"`
 	AgeMillis *int64 `json:"age_ms"`
@@ -75,7 +83,7 @@ type replicationJSON struct {
 func (g *Group) WriteJSON(w io.Writer) error {
 	summary := g.Summary()
 	out := groupJSON{Health: summary.Severity.String(), Summary: summary.Title, Revision: number(g.Revision), Term: number(g.Term),
-		Alarms: []alarmJSON{}, Warnings: g.warnings(), Members: []memberJSON{}, Shards: []shardJSON{}}
+		Alarms: []alarmJSON{}, Warnings: g.warnings(), Members: []memberJSON{}, Shards: []shardJSON{}, Databases: []databaseJSON{}}
 	for _, a := range g.Alarms {
 		out.Alarms = append(out.Alarms, alarmJSON{a.Name, health.KindOf(a.Name).Severity.String(), a.Member, a.Reason})
 	}
@@ -84,6 +92,9 @@ func (g *Group) WriteJSON(w io.Writer) error {
 	}
 	for _, s := range g.Shards {
 		out.Shards = append(out.Shards, shardJSON{s.ID, s.State, s.Leader, s.Slots, known(s.Keys, s.Keys >= 0)})
+	}
+	for _, d := range g.Databases() {
+		out.Databases = append(out.Databases, databaseJSON(d))
 	}
 	if b := g.Backup(); b.Status != "" {
 		out.Backup = &backupJSON{b.Status, known(b.Age.Milliseconds(), b.Age >= 0), known(b.BaseTime.Unix(), !b.BaseTime.IsZero())}

@@ -20,6 +20,7 @@ const stableJSON = `{"health":"warning","summary":"This replica group serves rea
 	`{"id":"2","name":"b","address":"10.0.0.1:6379","role":"learner","leader":false,"state":"lost","applied_index":null,"version":null,` +
 	`"memory_bytes":null,"disk_bytes":null,"stopping":null}],` +
 	`"shards":[{"id":"7","state":"ok","leader":"10.0.0.1:6379","slots":"0-16383","keys":5}],` +
+	`"databases":[{"db":0,"keys":1,"bytes":2048,"protected_bytes":0},{"db":2,"keys":4,"bytes":3145728,"protected_bytes":3145728}],` +
 	`"backup":{"status":"ok","age_ms":2400,"base_time":1800000000},` +
 	`"replication":{"source":"10.0.0.9:6379","state":"connected","lag_ms":0}}`
 
@@ -30,6 +31,8 @@ func TestJSONAndAgeOfBackup(t *testing.T) {
 	leader.Backup = health.ParseBackup(map[string]string{
 		"backup_uploading": "1", "backup_status": "ok", "backup_lag_ms": "2400", "backup_last_base_time": "1800000000",
 	})
+	leader.Databases = health.ParseDatabases("# Databases\r\ndatabase_0:keys=1,bytes=2048,protected_bytes=0\r\n" +
+		"database_2:keys=4,bytes=3145728,protected_bytes=3145728\r\n")
 	leader.Warnings, lost.Warnings = []string{"x has no effect"}, []string{"x has no effect"}
 	g := Group{Revision: "12", Group: health.Group{Members: []health.Member{leader, lost}, Term: "3", HasLeader: true,
 		Alarms: []health.Alarm{{Name: health.Lost, Node: "2", Member: "b", Reason: "gone"}},
@@ -42,7 +45,7 @@ func TestJSONAndAgeOfBackup(t *testing.T) {
 		t.Errorf("the JSON is\n%s\nwant\n%s", got, stableJSON)
 	}
 	if !strings.Contains(text.String(), "The continuous backup is verified, and 2s old; its base is from 2027-01-15T08:00:00Z.\n"+
-		"WARNING from a, b: x has no effect.\n") {
+		"WARNING from a, b: x has no effect.\nDatabases: db2 3072 kB, db0 2 kB.\n") {
 		t.Errorf("the text is\n%s", &text)
 	}
 }

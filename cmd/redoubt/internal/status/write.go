@@ -15,7 +15,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/health"
 )
 
-// listedMax is the number of local members in the table, and of names in a warning.
+// listedMax is the number of local members in the table, of databases, and of names in a warning.
 const listedMax = 8
 
 // Write writes the summary, the alarms, and tables of the members and the shards.
@@ -44,6 +44,7 @@ func (g *Group) Write(w io.Writer) error {
 	for _, warning := range g.warnings() {
 		fmt.Fprintf(w, "WARNING from %s: %s.\n", printable(g.joinNames(warning.Members)), printable(warning.Text))
 	}
+	g.writeDatabases(w)
 	fmt.Fprintf(w, "Revision %s, term %s, as seen by %s\n\n",
 		printable(cmp.Or(g.Revision, "unknown")), printable(g.Term), printable(g.QueriedAddress))
 	var newest int64
@@ -80,6 +81,22 @@ func (g *Group) Write(w io.Writer) error {
 		return err
 	}
 	return g.writeShards(w)
+}
+
+// writeDatabases writes the sizes of the largest databases.
+func (g *Group) writeDatabases(w io.Writer) {
+	list := slices.Clone(g.Databases())
+	slices.SortStableFunc(list, func(a, b health.Database) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	var parts []string
+	for _, d := range list[:min(len(list), listedMax)] {
+		parts = append(parts, fmt.Sprintf("db%d %s", d.Number, formatSize(d.Bytes)))
+	}
+	if more := len(list) - len(parts); more > 0 {
+		parts = append(parts, fmt.Sprintf("and %d more, which --json lists", more))
+	}
+	if len(parts) > 0 {
+		fmt.Fprintf(w, "Databases: %s.\n", strings.Join(parts, ", "))
+	}
 }
 
 // listedMembers returns the rows of the table. Among many local members it prefers the one that was
