@@ -17,7 +17,7 @@ func (t Tool) Create(dir string, fill func(*mvcc.Store) error) error {
 			return err
 		}
 		var fillErr error // as it is, without the layers that it passes
-		node, err := t.openWith(dir, 0, valuesMemory(), func(store *mvcc.Store) error {
+		node, err := t.openWith(dir, 0, t.valuesMemory(), func(store *mvcc.Store) error {
 			fillErr = fill(store)
 			return fillErr
 		})

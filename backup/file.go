@@ -5,6 +5,7 @@ package backup
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -67,8 +68,23 @@ func (h *Header) text(format int) []byte {
 	return fmt.Appendf(fields, "sum %016x\n\n", xxhash.Sum64(fields))
 }
 
+// Is reports whether a file begins as a backup does.
+func Is(file string) bool {
+	f, err := os.Open(file)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	var format int
+	_, err = fmt.Fscanf(io.LimitReader(f, headerMax), "redoubt-backup %d\n", &format)
+	return err == nil
+}
+
 // readHeader reads the header, and returns the uncompressed state after it.
 func readHeader(in *bufio.Reader) (h Header, state io.Reader, err error) {
+	if head, _ := in.Peek(len("VALKEY")); bytes.HasPrefix(head, []byte("REDIS")) || string(head) == "VALKEY" {
+		return Header{}, nil, fmt.Errorf("%w: it is an RDB file, which redoubt import reads", ErrFile)
+	}
 	var text strings.Builder
 	for !strings.HasSuffix(text.String(), "\n\n") {
 		line, err := in.ReadString('\n')

@@ -19,7 +19,10 @@ const (
 // once, in the order of the key hashes. On disk the values are stored in the order in which they
 // were written, in rows of 64, and a row is read as a whole. Loading the values first ensures that
 // each row is read only once. Long values stay on disk, and the store's cache holds their blocks.
-func valuesMemory() int64 {
+func (t Tool) valuesMemory() int64 {
+	if t.ValuesMemory > 0 {
+		return t.ValuesMemory
+	}
 	meminfo, _ := os.ReadFile("/proc/meminfo") // only Linux has it
 	return valuesMemoryOf(string(meminfo), memory.SoftLimit())
 }

@@ -33,8 +33,7 @@ func (t Tool) Restore(file, dir string, bump uint64) (h Header, err error) {
 	err = t.createDir(dir, "restore", func(stateDir string, o mvcc.Options) error {
 		err := sm.Restore(stateDir, o, state, bump, nil)
 		if err == nil {
-			t.reportProgress("checking the content", 0, 0)
-			err = t.createGroup(dir, valuesMemory(), func(node *offlineNode) error { return node.verifyContent(&h, bump) })
+			err = t.createRestoredGroup(dir, &h, bump)
 		}
 		if err != nil {
 			return fmt.Errorf("restore %s: %w", file, err)
@@ -42,6 +41,15 @@ func (t Tool) Restore(file, dir string, bump uint64) (h Header, err error) {
 		return nil
 	})
 	return h, err
+}
+
+func (t Tool) createRestoredGroup(dir string, h *Header, bump uint64) error {
+	if t.ValuesMemory > 0 {
+		t.reportProgress("loading the restored data", 0, 0)
+		return t.createGroup(dir, 1, func(*offlineNode) error { return nil })
+	}
+	t.reportProgress("checking the content", 0, 0)
+	return t.createGroup(dir, t.valuesMemory(), func(node *offlineNode) error { return node.verifyContent(h, bump) })
 }
 
 // createDir marks dir as unfinished by a tool, and has fill create a state and a log there. dir

@@ -46,6 +46,10 @@ type Tool struct {
 	// LeaveUnopened spares Recover the loading of the new group's state. It is only for a server
 	// that resumes its group, which records the first snapshot itself.
 	LeaveUnopened bool
+	// ValuesMemory is how many bytes of values may be in memory; 0 is half of the free memory. With
+	// a limit, Restore relies on the file's checksum, and does not read each value to compare the
+	// hash of the content.
+	ValuesMemory int64
 
 	isRecovering bool
 }
@@ -108,7 +112,7 @@ type offlineNode struct {
 
 // open opens the state and the log in dir. A state without a log becomes a single-node group.
 func (t Tool) open(dir string, skip uint64) (*offlineNode, error) {
-	return t.openWith(dir, skip, valuesMemory(), nil)
+	return t.openWith(dir, skip, t.valuesMemory(), nil)
 }
 
 // openWith is open with a limit on the memory for values. It calls fill if the state is new.

@@ -2,6 +2,7 @@ package keyspace
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -48,6 +49,7 @@ type RDBExport struct {
 	dbHeaderWritten bool // the header of that database was written
 	scanCursor      uint64
 	slotTable       *slot.Table // as of rev; may be nil
+	includes        func(db uint32, key []byte) bool
 	onOmitted       func(key []byte)
 	onModuleValue   func()
 	runParallel     func(n int, job func(i int))
@@ -55,6 +57,9 @@ type RDBExport struct {
 	smallValues     []exportedValue
 	largeKeys       [][]byte // keys
 	smallValueBytes int      // memory used by smallValues
+
+	isInWriteOrder bool
+	listedKeys     []listedKey // with isInWriteOrder: the rest of the database
 
 	collection exportedCollection // of the large key that is being written
 }
@@ -77,9 +82,15 @@ type ExportOptions struct {
 	OmitKeys           bool
 	AuxFields          func(rev uint64) []string // auxiliary fields: names and values alternate
 
-	// OnOmitted receives the name of each vector set, if it is not nil. These keys are left out,
-	// because Redis cannot search a set without its graph. It runs under the store's read lock, and
-	// must not keep the name.
+	// Includes, unless it is nil, chooses the keys to write.
+	Includes func(db uint32, key []byte) bool
+
+	// InWriteOrder reads the keys of a database in the order of their values on disk, which is much
+	// faster if those are not in memory. It lists all of them in one Step, so it is for tools.
+	InWriteOrder bool
+
+	// OnOmitted receives the name of each vector set, if it is not nil. Redis skips these keys: see
+	// rdb.Writer.Nested. It runs under the store's read lock, and must not keep the name.
 	OnOmitted func(key []byte)
 
 	// OnModuleValue, unless it is nil, is called for each value that Redis needs a module for.
@@ -111,6 +122,7 @@ func (s *Space) Export(w io.Writer, o ExportOptions) (*RDBExport, error) {
 		aux = append([]string{rdb.ValkeyAux, valkeyRelease}, aux...)
 	}
 	x := &RDBExport{space: s, slotTable: s.slotTable, onOmitted: o.OnOmitted, runParallel: o.RunParallel, rev: rev,
+		includes: o.Includes, isInWriteOrder: o.InWriteOrder,
 		onModuleValue: o.OnModuleValue, out: rdb.NewWriter(w, version, aux...)}
 	if o.SkipsUselessCompression {
 		x.out.SkipUselessCompression()
@@ -172,16 +184,55 @@ func (r *RDBExport) step(scans int) (done bool, err error) {
 	if err := r.view.storeView.Err(); err != nil {
 		return false, err
 	}
-	for range scans {
-		r.scanCursor = r.view.storeView.Scan(r.view.keyspace, r.scanCursor, exportKeys, r.collect)
-		if r.scanCursor == 0 || r.smallValueBytes > exportStepBytes/2 {
-			break
-		}
+	if r.isInWriteOrder {
+		r.collectListed()
+	} else {
+		r.collectScanned(scans)
 	}
-	if r.scanCursor == 0 {
+	if r.scanCursor == 0 && len(r.listedKeys) == 0 {
 		r.remainingDBs, r.dbHeaderWritten = r.remainingDBs[1:], false
 	}
 	return false, nil
+}
+
+func (r *RDBExport) collectScanned(scans int) {
+	for range scans {
+		r.scanCursor = r.view.storeView.Scan(r.view.keyspace, r.scanCursor, exportKeys, r.collect)
+		if r.scanCursor == 0 || r.smallValueBytes > exportStepBytes/2 {
+			return
+		}
+	}
+}
+
+// listedKey is a key that an export has yet to write.
+type listedKey struct {
+	name      string
+	writtenAt mvcc.Revision
+}
+
+// collectListed collects the next keys of listedKeys, which it fills at the start of a database.
+func (r *RDBExport) collectListed() {
+	v := &r.view
+	if len(r.listedKeys) == 0 {
+		v.storeView.Ascend(v.keyspace, nil, func(it mvcc.Item) bool {
+			if r.includes == nil || r.includes(v.db, it.Key) {
+				r.listedKeys = append(r.listedKeys, listedKey{string(it.Key), it.ModRev})
+			}
+			return true
+		})
+		slices.SortFunc(r.listedKeys, func(a, b listedKey) int {
+			return cmp.Or(cmp.Compare(a.writtenAt.Main, b.writtenAt.Main), cmp.Compare(a.writtenAt.Sub, b.writtenAt.Sub))
+		})
+	}
+	n := min(len(r.listedKeys), exportKeys)
+	for _, k := range r.listedKeys[:n] {
+		name := []byte(k.name)
+		if it, ok := v.storeView.Lookup(v.keyspace, name); ok {
+			it.Key = name
+			r.collect(it)
+		}
+	}
+	r.listedKeys = r.listedKeys[n:]
 }
 
 // beginDatabase starts the next database. It writes the current number of keys, because counting
@@ -206,6 +257,9 @@ func (r *RDBExport) beginDatabase() (err error) {
 
 func (r *RDBExport) collect(it mvcc.Item) {
 	if foreign := r.slotTable.ForeignIn(r.view.db); foreign != nil && foreign.HasKey(it.Key) {
+		return
+	}
+	if r.includes != nil && !r.includes(r.view.db, it.Key) {
 		return
 	}
 	if r.onOmitted != nil && it.Type == mvcc.VectorSet {

@@ -95,9 +95,6 @@ func parseSecond(text string) (time.Time, error) {
 const restoreGCPercent = 20
 
 func restoreContinuous(from backup.Continuous, dir string, bump uint64) error {
-	if from.Revision != 0 && !from.Time.IsZero() {
-		return errors.New("give either --to-time or --to-revision")
-	}
 	debug.SetGCPercent(restoreGCPercent)
 	h, err := newBackupTool().RestoreContinuous(from, dir, bump)
 	if err != nil {

@@ -17,8 +17,8 @@ func TestHints(t *testing.T) {
 		{[]string{"--port", "many"}, ""},
 		{[]string{"--nothing-like-any", "1"}, ""},
 		{[]string{"/no/such/file.conf"}, ""},
-		{[]string{"statsu"}, `"statsu" is neither a file nor a tool: the tools are status, backup, check, restore, recover, repair, ` +
-			`import, export, add-shards. See redoubt --help`},
+		{[]string{"statsu"}, `"statsu" is neither a file nor a tool: the tools are init, status, backup, check, restore, recover, ` +
+			`repair, import, export, add-shards. See redoubt --help`},
 		{[]string{"--prot=7000"}, "There is no --prot; did you mean --port?"},
 		{[]string{"--port=x"}, ""},
 		{[]string{"-p", "7000"}, "There is no -p; did you mean --port?"},

@@ -59,6 +59,8 @@ func runImport(args []string) error {
 		err = importEtcd(*file, *dir, *passwords, remote)
 	case slices.Contains(datadir.FindEtcd(*file), *file):
 		err = fmt.Errorf("%s is the data directory of an etcd; give --from its URL, or a file of etcdctl snapshot save", *file)
+	case backup.Is(*file):
+		err = fmt.Errorf("%s is a backup of Redoubt, which redoubt restore reads, with the same --to or --dir", *file)
 	case *passwords != "":
 		err = fmt.Errorf("--passwords is for a snapshot of etcd, and %s is not one", *file)
 	case *dir != "":

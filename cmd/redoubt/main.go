@@ -1,5 +1,5 @@
 // Command redoubt is the server, redoubt [redis.conf] [--directive value ...], and its tools:
-// status, backup, check, restore, recover, repair, import, export and add-shards.
+// init, status, backup, check, restore, recover, repair, import, export and add-shards.
 package main
 
 import (
@@ -339,10 +339,11 @@ const usage = `Usage: redoubt [/path/to/redis.conf] [options] [-]
        redoubt TOOL [options]
 
 Tools:
+       init        write the configuration, certificates and passwords of a group
        status      show the health, alarms and members of a running group
        backup      write a backup file, from a running member or a stopped one's directory
        check       verify a backup file or a continuous backup
-       restore     create a new group from a backup
+       restore     create a new group from a backup, or copy its keys into a running one
        recover     turn one member's directory into a new group, after a majority was lost
        repair      let a damaged member copy the data again from its healthy group
        import      load the data of Redis or etcd
@@ -358,6 +359,7 @@ Examples:
        redoubt --port 7001 --dir a --initial-cluster 127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003
                (one of three nodes that form a cluster; start the others with the same list)
        redoubt dist/cache.conf --maxmemory 2gb (a cache: it evicts keys, and syncs in the background)
+       redoubt init --out group 10.0.0.1 10.0.0.2 10.0.0.3 (a group with TLS and a password)
        redoubt backup --from 127.0.0.1:7001 --out monday.backup
        redoubt restore --from monday.backup --dir c (a new group with one member)
        redoubt restore --from s3://bucket/prod --to-time 2027-01-08T17:03:11Z --dir c

@@ -120,10 +120,30 @@ func dialShards(to backup.Remote) (*shardPipes, error) {
 	return p, nil
 }
 
-// Select sets the database of the following commands.
+// Select sets the database of the following commands. It waits for the reply, since they would run
+// in the wrong database after a refusal.
 func (p *shardPipes) Select(db uint32) error {
 	p.db = db
-	return p.Send("SELECT", [][]byte{[]byte("SELECT"), fmt.Append(nil, db)})
+	if err := p.Send(fmt.Sprint("SELECT ", db), [][]byte{[]byte("SELECT"), fmt.Append(nil, db)}); err != nil {
+		return err
+	}
+	return p.Wait()
+}
+
+// PipeOf returns the pipe to the shard of a key.
+func (p *shardPipes) PipeOf(key []byte) *client.Pipe {
+	if p.layout.IsWhole(p.db) {
+		return p.pipes[0]
+	}
+	return p.pipeOfSlot(slot.Of(key))
+}
+
+// FirstPipe returns the pipe to the first shard.
+func (p *shardPipes) FirstPipe() *client.Pipe { return p.pipes[0] }
+
+// pipeOfSlot returns the first shard's pipe if no shard owns the slot. It returns the error.
+func (p *shardPipes) pipeOfSlot(n int) *client.Pipe {
+	return p.pipes[max(0, slices.IndexFunc(p.slotsByShard, func(s slot.Set) bool { return s.Has(n) }))]
 }
 
 // Send sends a command to the shard of its keys. A command without keys goes to all shards, except
@@ -145,11 +165,19 @@ func (p *shardPipes) Send(name string, args [][]byte) error {
 	if n == slot.Whole || spec != nil && spec.CoversDatabase() && p.layout.IsWhole(p.db) {
 		return p.pipes[0].Send(name, args)
 	}
-	if n != slot.None { // if no shard owns the slot, the first one returns the error
-		return p.pipes[max(0, slices.IndexFunc(p.slotsByShard, func(s slot.Set) bool { return s.Has(n) }))].Send(name, args)
+	if n != slot.None {
+		return p.pipeOfSlot(n).Send(name, args)
 	}
 	for _, pipe := range p.pipes {
 		err = cmp.Or(err, pipe.Send(name, args))
+	}
+	return err
+}
+
+// Flush sends the commands that are still buffered.
+func (p *shardPipes) Flush() (err error) {
+	for _, pipe := range p.pipes {
+		err = cmp.Or(err, pipe.Flush())
 	}
 	return err
 }

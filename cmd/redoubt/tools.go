@@ -23,8 +23,8 @@ type subcommand struct {
 }
 
 func tools() []subcommand {
-	return []subcommand{{"status", runStatus}, {"backup", runBackup}, {"check", runCheck}, {"restore", runRestore}, {"recover", runRecover},
-		{"repair", runRepair}, {"import", runImport}, {"export", runExport}, {"add-shards", runAddShards}}
+	return []subcommand{{"init", runInit}, {"status", runStatus}, {"backup", runBackup}, {"check", runCheck}, {"restore", runRestore},
+		{"recover", runRecover}, {"repair", runRepair}, {"import", runImport}, {"export", runExport}, {"add-shards", runAddShards}}
 }
 
 // wordsAsFlags turns "version" into "--version", and "help TOOL" into "TOOL --help". A
@@ -166,8 +166,11 @@ func tlsConfig(ca, cert, key string) (*tls.Config, error) {
 	return c, nil
 }
 
+var errNeedsContinuous = errors.New("these options need a continuous backup, and --from names neither its folder nor an s3:// URL")
+
 func runRestore(args []string) error {
-	flags := toolFlags("restore", "restore --from FILE --dir NEW [--bump-revision N]\n"+
+	flags := toolFlags("restore", "restore --from BACKUP [--to-time T] --to HOST:PORT [--db N] [--prefix P] [--replace] [--dry-run]\n"+
+		"       redoubt restore --from FILE --dir NEW [--bump-revision N]\n"+
 		"       redoubt restore --from URL --dir NEW [--to-time T | --to-revision N] [--group ID] [--bump-revision N]\n"+
 		"       redoubt restore --from URL --dir FOLDER --to-time T --all\n"+
 		"       redoubt restore --from URL --list")
@@ -176,7 +179,7 @@ func runRestore(args []string) error {
 	var continuous backup.Continuous
 	storeFlags(flags, &continuous)
 	targetFlags(flags, &continuous)
-	all := flags.Bool("all", false, "restore all shards, into the subfolders shard-0, shard-1 ... of --dir")
+	all := flags.Bool("all", false, "restore all shards, to --to, or into the subfolders shard-0, shard-1 ... of --dir")
 	var shard, shardCount int
 	flags.Func("shard", "restore only one of those shards, into --dir itself; `N/COUNT` is as in 0/3", func(text string) (err error) {
 		shard, shardCount, err = parseShard(text)
@@ -185,6 +188,9 @@ func runRestore(args []string) error {
 	founders := flags.String("initial-cluster", "", "do nothing unless --self is the first of these `addresses`, has no data, and the "+
 		"others wait to form a group")
 	self := remoteFlagsAs(flags, "self", "", "this member's `address` in --initial-cluster")
+	to := flags.String("to", "", "copy the missing keys into the running group at this client `address`")
+	var keys keyRestore
+	keys.addFlags(flags)
 	dir := flags.String("dir", "", "data `directory` to create; it must be empty or absent")
 	bump := bumpFlag(flags)
 	if err := parseFlags(flags, args); err != nil {
@@ -196,15 +202,25 @@ func runRestore(args []string) error {
 	}
 	url, isContinuous := continuousURL(*file)
 	switch {
-	case *file == "" || *dir == "" && !*list:
-		return errors.New("give --from and --dir; see redoubt restore --help")
+	case *file == "" || *dir == "" && *to == "" && !*list:
+		return errors.New("give --from, and --to or --dir; see redoubt restore --help")
+	case continuous.Revision != 0 && !continuous.Time.IsZero():
+		return errors.New("give either --to-time or --to-revision")
+	case *to == "" && keys != keyRestore{}:
+		return errors.New("--db, --prefix, --replace and --dry-run need --to")
+	case *to != "" && (*dir != "" || *list || shardCount > 0 || *founders != "" || *bump != 0):
+		return errors.New("--to excludes --dir, --list, --shard, --initial-cluster and --bump-revision")
+	case *to != "":
+		keys.to = remote
+		keys.to.Address = *to
+		return restoreKeys(&keys, *file, continuous, *all)
 	case *founders != "" && remote.Address == "" || *all && shardCount > 0:
 		return errors.New("--initial-cluster needs --self, and --all excludes --shard")
 	case *founders != "" && !foundsGroup(remote, strings.Split(*founders, ","), *dir):
 		fmt.Println("Nothing is restored: this member has data, or gets them from the others")
 		return nil
 	case !isContinuous && (*list || *all || shardCount > 0 || continuous != backup.Continuous{}):
-		return errors.New("these options need a continuous backup, and --from names neither a folder nor an s3:// URL")
+		return errNeedsContinuous
 	}
 	switch continuous.URL = url; {
 	case *list:

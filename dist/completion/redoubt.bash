@@ -5,10 +5,11 @@ _redoubt() {
 	COMPREPLY=()
 	case $COMP_CWORD:$tool in
 	1:-*) COMPREPLY=($(compgen -W "--port --bind --dir --join --initial-cluster --requirepass --maxmemory --logfile --metrics-port --help --version" -- "$word")) ;;
-	1:*) COMPREPLY=($(compgen -W "status backup check restore recover repair import export add-shards" -- "$word") $(compgen -f -- "$word")) ;;
+	1:*) COMPREPLY=($(compgen -W "init status backup check restore recover repair import export add-shards" -- "$word") $(compgen -f -- "$word")) ;;
+	*:init) COMPREPLY=($(compgen -W "--out --cache --here --local --name --help" -- "$word")) ;;
 	*:status | *:add-shards) COMPREPLY=($(compgen -W "$remote" -- "$word")) ;;
 	*:backup) COMPREPLY=($(compgen -W "$remote --dir --revision --all --out" -- "$word")) ;;
-	*:restore) COMPREPLY=($(compgen -W "--from --dir --bump-revision --help" -- "$word")) ;;
+	*:restore) COMPREPLY=($(compgen -W "$remote --dir --bump-revision --to-time --to --db --prefix --replace --dry-run" -- "$word")) ;;
 	*:repair) COMPREPLY=($(compgen -W "--dir --help" -- "$word") $(compgen -f -- "$word")) ;;
 	*:recover) COMPREPLY=($(compgen -W "--dir --skip-entry --bump-revision --help" -- "$word")) ;;
 	*:import) COMPREPLY=($(compgen -W "$remote --to --dir --passwords" -- "$word")) ;;

@@ -1,4 +1,5 @@
 # Completion of redoubt for fish.
+complete -c redoubt -n __fish_use_subcommand -a init -d 'Set up a group'
 complete -c redoubt -n __fish_use_subcommand -a status -d 'How the group is'
 complete -c redoubt -n __fish_use_subcommand -a backup -d 'Write a backup'
 complete -c redoubt -n __fish_use_subcommand -a check -d 'Check a backup'
@@ -15,4 +16,4 @@ complete -c redoubt -n '__fish_seen_subcommand_from restore' -l from -r -d 'The 
 complete -c redoubt -n '__fish_seen_subcommand_from import' -l from -r -d 'File of Redis, or snapshot or URL of etcd'
 complete -c redoubt -n '__fish_seen_subcommand_from import' -l passwords -r -d 'Passwords of the users of etcd'
 complete -c redoubt -n '__fish_seen_subcommand_from export' -l from -x -d 'URL of etcd-port'
-complete -c redoubt -n '__fish_seen_subcommand_from import' -l to -x -d 'Client address of a node'
+complete -c redoubt -n '__fish_seen_subcommand_from import restore' -l to -x -d 'Client address of a node'

@@ -49,6 +49,12 @@ func (r *sourceReader) flushSorted() error {
 	return nil
 }
 
+// EmitKey passes the commands that create a key to emit.
+func EmitKey(k rdb.Key, emit func(Command) error) error {
+	r := sourceReader{emitCommand: emit}
+	return r.emitKey(k)
+}
+
 // emitKey emits the commands that create a key.
 func (r *sourceReader) emitKey(k rdb.Key) error {
 	v := k.Value

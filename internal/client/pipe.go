@@ -29,8 +29,8 @@ type Pipe struct {
 }
 
 type pendingCommand struct {
-	name  string
-	bytes int
+	onReply func(Reply, error) error
+	bytes   int
 }
 
 // Pipe begins a Pipe. From now on the connection must not be used for anything else.
@@ -44,6 +44,17 @@ func (conn *Conn) Pipe() *Pipe {
 // Send sends a command. name identifies it in errors. The returned error may belong to an earlier
 // command.
 func (p *Pipe) Send(name string, args [][]byte) error {
+	return p.SendFunc(args, func(_ Reply, err error) error {
+		if err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		return nil
+	})
+}
+
+// SendFunc is Send with a function that receives the reply, or the ErrorReply, on the pipe's
+// goroutine. If that returns an error, the pipe fails with it.
+func (p *Pipe) SendFunc(args [][]byte, onReply func(Reply, error) error) error {
 	p.buf = resp.AppendHeader(p.buf[:0], '*', len(args))
 	for _, a := range args {
 		p.buf = resp.AppendBulk(p.buf, a)
@@ -52,7 +63,10 @@ func (p *Pipe) Send(name string, args [][]byte) error {
 		return err
 	}
 	p.mu.Lock()
-	p.unanswered = append(p.unanswered, pendingCommand{name, len(p.buf)})
+	if len(p.unanswered) == 0 { // the time without commands does not count
+		_ = p.conn.netConn.SetReadDeadline(time.Now().Add(pipeIdleTimeout)) // Write reports a closed connection
+	}
+	p.unanswered = append(p.unanswered, pendingCommand{onReply, len(p.buf)})
 	p.unansweredBytes += len(p.buf)
 	p.mu.Unlock()
 	_, err := p.out.Write(p.buf)
@@ -77,6 +91,9 @@ func (p *Pipe) awaitCapacity(size int) error {
 	return p.err
 }
 
+// Flush sends the commands that are still buffered.
+func (p *Pipe) Flush() error { return p.out.Flush() }
+
 // Wait returns when all commands are answered, with the first error.
 func (p *Pipe) Wait() error {
 	if err := p.out.Flush(); err != nil {
@@ -94,8 +111,9 @@ func (p *Pipe) Wait() error {
 func (p *Pipe) read() {
 	for {
 		err := p.conn.netConn.SetReadDeadline(time.Now().Add(pipeIdleTimeout))
+		var reply Reply
 		if err == nil {
-			_, err = p.conn.Receive()
+			reply, err = p.conn.Receive()
 		}
 		p.mu.Lock()
 		if len(p.unanswered) == 0 {
@@ -109,8 +127,10 @@ func (p *Pipe) read() {
 			}
 			p.err = errors.Join(p.err, err)
 		} else {
-			if err != nil {
-				p.err = fmt.Errorf("%s: %w", p.unanswered[0].name, err)
+			if err == nil || Refused(err) {
+				p.err = p.unanswered[0].onReply(reply, err)
+			} else {
+				p.err = fmt.Errorf("%s does not answer: %w", p.conn.errorPrefix, err)
 			}
 			p.unansweredBytes -= p.unanswered[0].bytes
 			p.unanswered = p.unanswered[1:]

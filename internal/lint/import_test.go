@@ -204,6 +204,9 @@ var mayImport = map[string]string{
 	"cmd/redoubt/internal/pidfile":     "",
 	"cmd/redoubt/internal/procs":       "internal/seccomp",
 	"cmd/redoubt/internal/reload":      "acl conf",
+	"cmd/redoubt/internal/keycopy":     "fromredis/redisdir internal/client internal/slot rdb",
+	"cmd/redoubt/internal/scratch":     "",
+	"cmd/redoubt/internal/setup":       "acl conf resp/words internal/datadir",
 	"cmd/redoubt/internal/status":      "internal/client internal/health",
 	"cmd/redoubt/internal/systemd":     "",
 

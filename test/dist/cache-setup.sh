@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# cache-setup.sh runs the commands of docs/cache-setup.md and docs/local.md on the machines of machines.sh: three voters, a workstation,
-# and the machine of an application.
+# cache-setup.sh runs the commands of docs/cache-setup.md, and of the pages that continue it, on the machines of machines.sh: three voters,
+# a workstation, and the machine of an application.
 # Run `make build package` first. It needs root.
 set -euo pipefail
 [ "${1:-}" = inside ] || exec timeout -s KILL 600 env -i PATH="$PATH" unshare --net --mount --pid --fork --mount-proc --kill-child bash "$0" inside
@@ -28,7 +28,7 @@ systemctl() {
 }
 redis-cli() { command redis-cli --no-raw "$@"; }
 
-# examples PAGE [HEADING] prints the page's commands, from that heading on, as a script.
+# examples PAGE [FIRST [LAST]] prints the page's commands between those headings, as a script.
 # A command whose output is shown is repeated until it prints the first line of that.
 examples() {
 	local line block= command=
@@ -39,7 +39,7 @@ examples() {
 		console:'$ '*) echo "$command"; command=${line#'$ '} ;;
 		console:*) [ -z "$command" ] || printf 'prints %q %q\n' "$command" "$line"; command= ;;
 		esac
-	done < <(sed -n "/^${2:-}/,\$p" "docs/$1")
+	done < <(sed -n "/^${2:-}/,/^${3:-no heading}/p" "docs/$1")
 }
 
 # check tests what the page promises, but does not show.
@@ -52,7 +52,19 @@ check() {
 	for name in "-verify_ip 127.0.0.1" "-verify_hostname localhost"; do
 		prints "openssl s_client -brief -connect 127.0.0.1:6380 -CAfile $setup/ca.crt -x509_strict $name </dev/null" "Verification: OK"
 	done
-	! on 2 "setpriv --reuid nobody cat /etc/redoubt/redoubt.conf" || fail "any user can read the password"
+	for name in redoubt.conf node.key; do
+		! on 2 "setpriv --reuid nobody cat /etc/redoubt/$name" || fail "any user can read $name"
+	done
+	prints "openssl s_client -connect $two:6379 </dev/null | openssl x509 -noout -serial" "$(openssl x509 -in $setup/$two/node.crt -noout -serial)"
+}
+
+# replies ARGUMENTS TEXT is prints for a command at the one address.
+replies() { prints "redis-cli -p 6380 --tls --cacert $setup/ca.crt $1" "$2"; }
+
+check_password() {
+	replies "GET greeting" WRONGPASS
+	export REDISCLI_AUTH=NEW-PASSWORD
+	prints "./redoubt status --from $one:6379 --tls --cacert $setup/ca.crt | grep -c WARNING" 0
 }
 
 check_local() {
@@ -66,5 +78,10 @@ check_local() {
 export HOME=/run/home
 # The trigger that indexes man pages would take longer than the rest.
 for i in 1 2 3 4 5; do on $i "mkdir $HOME; echo no-triggers >$HOME/.dpkg.cfg"; done
-on 4 "cd '$PWD'; set -uo pipefail; $(declare -p machines; declare -f; examples "cache-setup.md"; echo check; examples "local.md" "## A voter"; echo check_local)"
-echo "the cache served behind one address, also without one member, and at a local member"
+on 4 "cd '$PWD'; set -uo pipefail; $(declare -p machines; declare -f; examples "cache-setup.md"; echo check
+	examples "backups.md" "# Backups" "## Undo"; echo replies FLUSHDB OK
+	examples "backups.md" "## Undo" "## Restore"; echo 'replies "GET greeting" hello; replies "SET greeting later" OK'
+	examples "backups.md" "## Restore after" "## Continuous"; echo 'replies "GET greeting" hello'
+	examples "operations.md" "## Changing the password" "### "; echo check_password
+	examples "local.md" "## A voter"; echo check_local)"
+echo "the cache served behind one address, also without one member, after restores, with a new password, and at a local member"

@@ -1,0 +1,43 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/redoubt-db/redoubt/cmd/redoubt/internal/setup"
+)
+
+func runInit(args []string) error {
+	flags := toolFlags("init", "init --out DIR [--cache SIZE] [--here] HOST...\n\n"+
+		"It writes the configuration, certificates and passwords of a group. A HOST is an address or a name.\n"+
+		"Run again on DIR, it adds the hosts that are new, and renews the certificates of the others.")
+	r := setup.Request{Now: time.Now()}
+	flags.StringVar(&r.Dir, "out", "", "`directory` for the files")
+	flags.StringVar(&r.CacheSize, "cache", "", "make a cache of this `size`, such as 1gb; without it, a store")
+	flags.BoolVar(&r.IsHere, "here", false, "for a trial on this machine, with hosts such as 127.0.0.2: all paths point into DIR")
+	flags.BoolVar(&r.AddsLocal, "local", false, "add the new hosts as local members, and not as voters")
+	flags.Func("name", "a further `host` for the voters' certificates, such as a load balancer; may be repeated", func(name string) error {
+		r.Names = append(r.Names, name)
+		return nil
+	})
+	for len(args) > 0 { // options may follow a host
+		if err := parseLeadingFlags(flags, args); err != nil {
+			return err
+		}
+		if args = flags.Args(); len(args) > 0 {
+			r.Hosts, args = append(r.Hosts, args[0]), args[1:]
+		}
+	}
+	if r.Dir == "" || len(r.Hosts) == 0 {
+		return errors.New("give --out and the hosts; see redoubt init --help")
+	}
+	result, err := setup.Run(r)
+	if err != nil {
+		return fmt.Errorf("init: %w", err)
+	}
+	fmt.Printf("Wrote the files to %s.\n", r.Dir)
+	result.PrintSteps(os.Stdout, os.Args[0], r.Dir)
+	return nil
+}

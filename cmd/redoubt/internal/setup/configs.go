@@ -1,0 +1,81 @@
+package setup
+
+import (
+	"bytes"
+	"embed"
+	"net"
+	"path/filepath"
+	"slices"
+	"strings"
+	"text/template"
+
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/resp/words"
+)
+
+// Where the package keeps a member's files.
+const (
+	packageConfDir = "/etc/redoubt"
+	packageDataDir = "/var/lib/redoubt"
+)
+
+const clientPort = "6379"
+
+//go:embed templates
+var templates embed.FS
+
+// configValues fill the templates.
+type configValues struct {
+	Host                                             string
+	IsHere, IsLocal, IsFounder, BindsAll             bool
+	CacheSize                                        string
+	DataDir, CertFile, KeyFile, CACertFile           string
+	Contacts                                         string // the voters at which the member finds its group
+	PasswordHash, MemberPassword, MemberPasswordHash string
+	VoterAddresses                                   []string
+}
+
+func (g *group) memberConfig(host string) ([]byte, error) {
+	confDir, dataDir := packageConfDir, packageDataDir
+	if g.IsHere {
+		confDir = g.files.path(host)
+		dataDir = filepath.Join(confDir, "data")
+	}
+	v := configValues{
+		Host: host, IsHere: g.IsHere, IsLocal: slices.Contains(g.Locals, host), IsFounder: slices.Contains(g.Founders, host),
+		BindsAll:  !g.IsHere && net.ParseIP(host) == nil, // Debian resolves a machine's own name to 127.0.1.1
+		CacheSize: g.CacheSize, DataDir: dataDir,
+		CertFile: filepath.Join(confDir, certFile), KeyFile: filepath.Join(confDir, keyFile),
+		CACertFile:     filepath.Join(confDir, caCertFile),
+		PasswordHash:   acl.HashPassword([]byte(g.password)),
+		MemberPassword: g.memberPassword, MemberPasswordHash: acl.HashPassword([]byte(g.memberPassword)),
+	}
+	contacts := g.Founders
+	if !v.IsFounder {
+		contacts = slices.DeleteFunc(slices.Clone(g.Voters), func(voter string) bool { return voter == host })
+	}
+	v.Contacts = strings.Join(addressesOf(contacts), ",")
+	return fill(confFile, &v)
+}
+
+func (g *group) haproxyConfig() ([]byte, error) {
+	return fill(haproxyFile, &configValues{VoterAddresses: addressesOf(g.Voters)})
+}
+
+func addressesOf(hosts []string) (addresses []string) {
+	for _, host := range hosts {
+		addresses = append(addresses, net.JoinHostPort(host, clientPort))
+	}
+	return addresses
+}
+
+func fill(name string, v *configValues) ([]byte, error) {
+	functions := template.FuncMap{"quote": words.Quote, "number": func(index int) int { return index + 1 }}
+	t, err := template.New(name).Funcs(functions).ParseFS(templates, "templates/"+name)
+	if err != nil {
+		return nil, err
+	}
+	var text bytes.Buffer
+	err = t.Execute(&text, v)
+	return text.Bytes(), err
+}
