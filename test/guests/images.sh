@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds the Containerfile outside the guest, with Buildah. It pulls no image: Debian's packages and this machine's Go stand in for the
-# base images. It leaves the result of the first stage in $VM/build, and archives for `docker load` in $VM.
+# Builds the Containerfile outside the guest, with Buildah. It pulls no image: Debian's packages and this machine's Go and micromamba
+# stand in for the base images. It leaves the result of the first stage in $VM/build, and archives for `docker load` in $VM.
 set -euo pipefail
 source "$(dirname "$0")/guest.sh"
 export BUILDAH_ISOLATION=chroot BUILDAH_FORMAT=docker
@@ -8,16 +8,17 @@ buildah() { command buildah --root "$VM/images" --runroot "$VM/images-run" "$@";
 
 # stand_in NAME SUITE PACKAGES
 stand_in() {
-	! buildah inspect --type image "docker.io/library/$1" >/dev/null 2>&1 || return 0
-	local container
+	local container name=docker.io/$1
+	[[ $1 == */* ]] || name=docker.io/library/$1
+	! buildah inspect --type image "$name" >/dev/null 2>&1 || return 0
 	container=$(buildah from scratch)
 	mmdebstrap --variant=apt --include="$3" --dpkgopt='path-exclude=/usr/share/locale/*' "$2" - "$(debian_mirror)" |
 		tar -x -C "$(buildah mount "$container")"
 	buildah config --env PATH=/usr/local/go/bin:/usr/local/bin:/usr/sbin:/usr/bin "$container"
-	buildah commit --rm "$container" "docker.io/library/$1"
+	buildah commit --rm "$container" "$name"
 }
 stand_in debian:trixie-slim trixie passwd
-stand_in debian:forky-slim forky passwd
+stand_in mambaorg/micromamba:2.3.3 trixie ca-certificates
 stand_in debian:bookworm-slim bookworm passwd # for release 0.11.0
 stand_in golang:1.26 bookworm ca-certificates,mawk
 stand_in haproxy:3.0 trixie haproxy
@@ -27,6 +28,7 @@ go mod download
 build() {
 	buildah build --pull-never --layers -f dist/container/Containerfile --target "$1" -t "$1" \
 		--build-arg BUILDPLATFORM=linux/amd64 --build-arg TARGETARCH=amd64 -v "$(go env GOROOT):/usr/local/go:ro" \
+		-v "$(command -v micromamba):/usr/local/bin/micromamba:ro" -v /etc/ssl/certs:/etc/ssl/certs:ro \
 		-v "$(go env GOMODCACHE):/root/go/pkg/mod" -v "$(go env GOCACHE):/root/.cache/go-build" .
 }
 rm -rf "$VM/build" "$VM/redis.tar"
