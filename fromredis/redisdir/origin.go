@@ -1,6 +1,7 @@
 package redisdir
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 
@@ -20,7 +21,31 @@ func RecordOrigin(dir string, source *Source, isInDir bool) error {
 	if err := setMarker(dir, importedMarker, source != nil && isInDir); err != nil {
 		return err
 	}
-	return setMarker(dir, valkeyMarker, source != nil && source.isFromValkey())
+	return setMarker(dir, valkeyMarker, source != nil && source.begins(rdb.IsValkeyFile))
+}
+
+// FindUnrecordedOrigin returns the file of Redis or Valkey that a single node with data has in its
+// directory, if no import is recorded. Releases before 0.13.0 have recorded none, and have left the
+// file that they imported.
+func FindUnrecordedOrigin(dir string, names FileNames) *Source {
+	if WasImported(dir) {
+		return nil
+	}
+	source, _, err := Find(dir, names)
+	if err != nil || source == nil || source.begins(isByRedoubt) {
+		return nil
+	}
+	return source
+}
+
+// isByRedoubt looks for an auxiliary field that each of our RDB files has.
+func isByRedoubt(file io.Reader) (isFound bool) {
+	const headBytes = 1 << 10
+	_ = rdb.ReadFile(io.LimitReader(file, headBytes), rdb.Visitor{Aux: func(name, _ []byte) error { // it fails where the head ends
+		isFound = isFound || string(name) == "redoubt-ver"
+		return nil
+	}})
+	return isFound
 }
 
 // WasImported reports whether the node in dir has imported files from there.
@@ -39,9 +64,9 @@ func setMarker(dir, name string, isSet bool) error {
 	return datadir.Remove(dir, name)
 }
 
-// isFromValkey opens only a regular file, since a pipe can be read only once. The import reports
-// errors.
-func (s *Source) isFromValkey() bool {
+// begins applies a test to the first file. It opens only a regular file, since a pipe can be read
+// only once. The import reports errors.
+func (s *Source) begins(test func(io.Reader) bool) bool {
 	info, err := os.Stat(s.files[0].path)
 	if err != nil || !info.Mode().IsRegular() {
 		return false
@@ -51,5 +76,5 @@ func (s *Source) isFromValkey() bool {
 		return false
 	}
 	defer file.Close()
-	return rdb.IsValkeyFile(file)
+	return test(file)
 }

@@ -152,8 +152,9 @@ func TestIsImportedNode(t *testing.T) {
 		want         bool
 	}{
 		{"", "", false}, {"", "dump.rdb", true}, {"", manifest, true}, {"--appendonly no", manifest, false},
-		{"--join a:1", "dump.rdb", false}, {"--replicaof a 1", "dump.rdb", false}, {"", "dump.rdb raft/log", false},
+		{"--join a:1", "dump.rdb", false}, {"--replicaof a 1", "dump.rdb", false}, {"", "dump.rdb raft/log", true},
 		{"", "raft/log REDIS-FILES.imported", true}, {"", "REDIS-FILES.imported", false}, {"", "dump.rdb raft/log " + importMarker, true},
+		{"--join a:1", "dump.rdb raft/log", false},
 		{"", "REDIS-FILES.imported " + datadir.Members, true}, // a member during its repair
 	} {
 		n := newNode(t, c.flags)

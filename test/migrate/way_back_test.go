@@ -320,6 +320,38 @@ func TestFilesStayCurrentByDefault(t *testing.T) {
 	}
 }
 
+// Release 0.12.0 has left no record of an import, but it has left the file.
+func TestImportOfEarlierReleaseCounts(t *testing.T) {
+	d := newSharedDir(t)
+	d.redoubt = strings.Replace(d.redoubt, " --keep-redis-files yes", "", 1)
+	s, _ := d.start(plainRedis)
+	must(t, s.Stop(waitMax))
+	s, _ = d.start(d.redoubt + " --keep-redis-files no")
+	must(t, s.Stop(waitMax))
+	must(t, os.Remove(filepath.Join(d.dir, "REDIS-FILES.imported")))
+	for _, count := range []string{"(integer) 1", "(integer) 2"} {
+		s, c := d.start(d.redoubt)
+		c.Want("INCR starts", count)
+		must(t, s.Stop(waitMax))
+	}
+	_, c := d.start(plainRedis)
+	c.Want("GET starts", `"2"`)
+}
+
+func TestAdviceForDumpNamesTheAppendOnlyFile(t *testing.T) {
+	d := newSharedDir(t, "--appendonly", "yes", "--save", "3600", "1")
+	s, c := d.start(d.redoubt)
+	c.Match("SET k backup", ".?OK", "SAVE", ".?OK")
+	dump := filepath.Join(d.dir, "dump.rdb")
+	backup, err := os.ReadFile(dump)
+	must(t, err)
+	c.Match("SET k later", ".?OK")
+	must(t, s.Stop(waitMax))
+	must(t, os.WriteFile(dump, backup, 0o600))
+	_, c = d.start(d.redoubt)
+	c.Contains("RAFT INFO", "does not serve", "appendonlydir", "outranks")
+}
+
 func TestImportedDumpKeepsTheFsync(t *testing.T) {
 	d := newSharedDir(t, "--save", "")
 	s, c := d.start(plainRedis)
