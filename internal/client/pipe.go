@@ -2,6 +2,7 @@ package client
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
@@ -37,6 +38,7 @@ type pendingCommand struct {
 func (conn *Conn) Pipe() *Pipe {
 	p := &Pipe{conn: conn, out: bufio.NewWriterSize(conn.netConn, 256<<10)}
 	p.replyArrived.L = &p.mu
+	_ = conn.ClearDeadline() // of AUTH; the first write reports a closed connection
 	go p.read()
 	return p
 }
@@ -70,7 +72,17 @@ func (p *Pipe) SendFunc(args [][]byte, onReply func(Reply, error) error) error {
 	p.unansweredBytes += len(p.buf)
 	p.mu.Unlock()
 	_, err := p.out.Write(p.buf)
-	return err
+	return p.cause(err)
+}
+
+// cause prefers the reader's error to that of a write, which the reader has then interrupted.
+func (p *Pipe) cause(writeErr error) error {
+	if writeErr == nil {
+		return nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return cmp.Or(p.err, writeErr)
 }
 
 // awaitCapacity waits until a command of this size may be sent.
@@ -79,7 +91,7 @@ func (p *Pipe) awaitCapacity(size int) error {
 	full := p.err == nil && p.unansweredBytes > 0 && p.unansweredBytes+size > pipeBytesMax
 	p.mu.Unlock()
 	if full {
-		if err := p.out.Flush(); err != nil {
+		if err := p.Flush(); err != nil {
 			return err
 		}
 	}
@@ -92,11 +104,11 @@ func (p *Pipe) awaitCapacity(size int) error {
 }
 
 // Flush sends the commands that are still buffered.
-func (p *Pipe) Flush() error { return p.out.Flush() }
+func (p *Pipe) Flush() error { return p.cause(p.out.Flush()) }
 
 // Wait returns when all commands are answered, with the first error.
 func (p *Pipe) Wait() error {
-	if err := p.out.Flush(); err != nil {
+	if err := p.Flush(); err != nil {
 		return err
 	}
 	p.mu.Lock()
@@ -130,7 +142,7 @@ func (p *Pipe) read() {
 			if err == nil || Refused(err) {
 				p.err = p.unanswered[0].onReply(reply, err)
 			} else {
-				p.err = fmt.Errorf("%s does not answer: %w", p.conn.errorPrefix, err)
+				p.err = fmt.Errorf("the connection to %s has failed (%w); redoubt status shows the group's state", p.conn.errorPrefix, err)
 			}
 			p.unansweredBytes -= p.unanswered[0].bytes
 			p.unanswered = p.unanswered[1:]
@@ -139,6 +151,7 @@ func (p *Pipe) read() {
 		p.replyArrived.Broadcast()
 		p.mu.Unlock()
 		if failed {
+			_ = p.conn.netConn.SetWriteDeadline(time.Now()) // a server that has stopped reading must not block the sender
 			return
 		}
 	}
