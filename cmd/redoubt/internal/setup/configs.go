@@ -47,7 +47,7 @@ func (g *group) memberConfig(host string) ([]byte, error) {
 		CacheSize: g.CacheSize, DataDir: dataDir,
 		CertFile: filepath.Join(confDir, certFile), KeyFile: filepath.Join(confDir, keyFile),
 		CACertFile:     filepath.Join(confDir, caCertFile),
-		PasswordHash:   acl.HashPassword([]byte(g.password)),
+		PasswordHash:   g.PasswordHash,
 		MemberPassword: g.memberPassword, MemberPasswordHash: acl.HashPassword([]byte(g.memberPassword)),
 	}
 	contacts := g.Founders

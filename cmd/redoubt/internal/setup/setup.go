@@ -23,6 +23,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/datadir"
 )
@@ -62,23 +63,26 @@ type Result struct {
 
 // record is the content of recordFile.
 type record struct {
-	CacheSize string            `json:"cache,omitempty"`
-	IsHere    bool              `json:"here,omitempty"`
-	Founders  []string          `json:"founders"` // the voters of the first run
-	Voters    []string          `json:"voters"`
-	Locals    []string          `json:"locals,omitempty"`
-	Names     []string          `json:"names,omitempty"`
-	Hashes    map[string]string `json:"hashes"` // of the files that a later run may replace
+	CacheSize string   `json:"cache,omitempty"`
+	IsHere    bool     `json:"here,omitempty"`
+	Founders  []string `json:"founders"` // the voters of the first run
+	Voters    []string `json:"voters"`
+	Locals    []string `json:"locals,omitempty"`
+	Names     []string `json:"names,omitempty"`
+	// PasswordHash is that of the first password. If a later run wrote other user lines, a member
+	// would take them for an edit, and replace all users of the group.
+	PasswordHash string            `json:"password_hash"`
+	Hashes       map[string]string `json:"hashes"` // of the files that a later run may replace
 }
 
 // group is the state of one run.
 type group struct {
 	record
-	request                  Request
-	files                    fileBatch
-	authority                authority
-	password, memberPassword string
-	result                   Result
+	request        Request
+	files          fileBatch
+	authority      authority
+	memberPassword string
+	result         Result
 }
 
 // Run writes the files. After an error, the directory is as it was.
@@ -99,7 +103,7 @@ func Run(r Request) (_ Result, err error) {
 func (g *group) readRecord() error {
 	text, err := g.files.read(recordFile)
 	if err == nil {
-		if err := json.Unmarshal(text, &g.record); err != nil || len(g.Founders) == 0 || g.Hashes == nil {
+		if err := json.Unmarshal(text, &g.record); err != nil || len(g.Founders) == 0 || g.PasswordHash == "" || g.Hashes == nil {
 			return fmt.Errorf("%s is damaged", g.files.path(recordFile))
 		}
 		return nil
@@ -183,8 +187,9 @@ func (g *group) prepareSecrets() (err error) {
 	if !g.result.IsFirstRun {
 		return g.readSecrets()
 	}
-	g.password, g.memberPassword = rand.Text(), rand.Text()
-	g.files.add(passwordFile, []byte(g.password+"\n"), secretMode)
+	password := rand.Text()
+	g.PasswordHash, g.memberPassword = acl.HashPassword([]byte(password)), rand.Text()
+	g.files.add(passwordFile, []byte(password+"\n"), secretMode)
 	g.files.add(memberPasswordFile, []byte(g.memberPassword+"\n"), secretMode)
 	key, keyText, err := newKey()
 	if err != nil {
@@ -197,9 +202,6 @@ func (g *group) prepareSecrets() (err error) {
 }
 
 func (g *group) readSecrets() (err error) {
-	if g.password, err = g.readPassword(passwordFile); err != nil {
-		return err
-	}
 	if g.memberPassword, err = g.readPassword(memberPasswordFile); err != nil {
 		return err
 	}

@@ -110,7 +110,8 @@ func TestTemplatesAgreeWithDist(t *testing.T) {
 func TestLaterRuns(t *testing.T) {
 	dir := t.TempDir()
 	mustRun(t, Request{Dir: dir}, "a", "b", "c")
-	for _, name := range []string{"b/redoubt.conf", "c/node.crt"} {
+	// With other user lines, a restart would replace the group's users.
+	for _, name := range []string{"b/redoubt.conf", "c/node.crt", "password"} {
 		must(t, os.WriteFile(filepath.Join(dir, name), []byte("# mine\n"), 0o600))
 	}
 	before := contents(t, dir)
@@ -154,7 +155,7 @@ func TestRefusalsChangeNothing(t *testing.T) {
 		{reason: "of a store", hosts: "b", request: Request{CacheSize: "1gb"}, isLaterRun: true},
 		{reason: "is a voter", hosts: "a", request: Request{AddsLocal: true}, isLaterRun: true},
 		{reason: "ca.key are needed", hosts: "b", isLaterRun: true, prepare: func(dir string) error { return os.Remove(dir + "/ca.key") }},
-		{reason: "no such file", hosts: "b", isLaterRun: true, prepare: func(dir string) error { return os.Remove(dir + "/password") }},
+		{reason: "no such", hosts: "b", isLaterRun: true, prepare: func(dir string) error { return os.Remove(dir + "/member-password") }},
 		// The last file cannot be written, as on a full disk.
 		{reason: "group.json.tmp", hosts: "a b", isLaterRun: true, prepare: func(dir string) error {
 			return os.MkdirAll(dir+"/group.json.tmp/x", 0o700)
