@@ -45,6 +45,10 @@ func (srv *Server) protectedKeysWarning() string {
 	if !srv.warnsOfProtectedKeys {
 		return ""
 	}
+	if !srv.writer.Evicts() { // the largest database may be one whose values are on disk
+		return fmt.Sprintf("The data has reached %.0f %% of %s, and writes are refused at 100 %%. Names, members of sets and short values "+
+			"cannot leave memory: delete keys, or raise the limit", 100*protectedShareHigh, srv.memoryLimitName())
+	}
 	return fmt.Sprintf("Keys that cannot be evicted have reached %.0f %% of %s, and writes are refused at 100 %%. Database %d has the "+
 		"largest part: delete keys there, or raise the limit", 100*protectedShareHigh, srv.memoryLimitName(), largestDB)
 }

@@ -45,6 +45,21 @@ func TestProtectedKeysWarnBeforeWritesFail(t *testing.T) {
 	}
 }
 
+// Under noeviction long values leave memory, so the largest database may be the wrong one to empty.
+func TestWarningOfStoreNamesNoDatabase(t *testing.T) {
+	t.Parallel()
+	c := startNode(t, "--maxmemory", "4mb").dial(t)
+	for batch := 0; !strings.Contains(c.Run("RAFT INFO"), "80 %"); batch++ {
+		if batch == 30 {
+			process.Await(t, "the warning", func() bool { return strings.Contains(c.Run("RAFT INFO"), "80 %") })
+		}
+		c.Run(fmt.Sprintf(`EVAL "for i = 1, 2000 do redis.call('SET', '%d:' .. i, 1) end" 0`, batch))
+	}
+	if info := c.Run("RAFT INFO"); strings.Contains(info, "Database") {
+		t.Errorf("RAFT INFO has %s", info)
+	}
+}
+
 func (srv *Server) databaseBytes(db uint32) int64 {
 	for _, size := range srv.admin.DatabaseSizes() {
 		if size.Database == db {

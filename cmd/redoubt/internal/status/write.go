@@ -94,8 +94,12 @@ func (g *Group) writeDatabases(w io.Writer) {
 	if more := len(list) - len(parts); more > 0 {
 		parts = append(parts, fmt.Sprintf("and %d more, which --json lists", more))
 	}
+	title := "Databases"
+	if len(g.Shards) > 1 {
+		title = "Databases in this shard"
+	}
 	if len(parts) > 0 {
-		fmt.Fprintf(w, "Databases: %s.\n", strings.Join(parts, ", "))
+		fmt.Fprintf(w, "%s: %s.\n", title, strings.Join(parts, ", "))
 	}
 }
 
