@@ -62,5 +62,6 @@ func onlyGroup(ctx context.Context, reader archive.Reader) (uint64, error) {
 	for _, id := range ids {
 		names = append(names, fmt.Sprintf("%016x", id))
 	}
-	return 0, fmt.Errorf("several groups have a backup there: %s; choose one with --group, and see --list", strings.Join(names, ", "))
+	return 0, fmt.Errorf("several groups have a backup there: %s; choose one with --group, or all shards with --all; see --list",
+		strings.Join(names, ", "))
 }

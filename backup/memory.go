@@ -21,7 +21,7 @@ const (
 // each row is read only once. Long values stay on disk, and the store's cache holds their blocks.
 func (t Tool) valuesMemory() int64 {
 	if t.ValuesMemory > 0 {
-		return t.ValuesMemory
+		return 1
 	}
 	meminfo, _ := os.ReadFile("/proc/meminfo") // only Linux has it
 	return valuesMemoryOf(string(meminfo), memory.SoftLimit())

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,9 +47,8 @@ type Tool struct {
 	// LeaveUnopened spares Recover the loading of the new group's state. It is only for a server
 	// that resumes its group, which records the first snapshot itself.
 	LeaveUnopened bool
-	// ValuesMemory is how many bytes of values may be in memory; 0 is half of the free memory. With
-	// a limit, Restore relies on the file's checksum, and does not read each value to compare the
-	// hash of the content.
+	// ValuesMemory, unless it is 0, leaves all values on disk, and is the size of their cache.
+	// Restore then relies on the file's checksum, and does not read each value to hash the content.
 	ValuesMemory int64
 
 	isRecovering bool
@@ -118,10 +118,11 @@ func (t Tool) open(dir string, skip uint64) (*offlineNode, error) {
 // openWith is open with a limit on the memory for values. It calls fill if the state is new.
 func (t Tool) openWith(dir string, skip uint64, valueBytes int64, fill func(*mvcc.Store) error) (*offlineNode, error) {
 	s := &offlineNode{machine: &offlineMachine{skipIndex: skip}}
+	cacheBytes := cmp.Or(t.ValuesMemory, max(cacheBytesMin, valueBytes/2))
 	s.machine.Machine = sm.New(sm.Options{
 		CommandTable: command.NewTable(command.Families()...),
 		StoreOptions: mvcc.Options{
-			StartupLoadBytesMax: valueBytes, BlockCacheBytes: max(cacheBytesMin, valueBytes/2), OnError: t.failOnWriteErrors(dir, nil),
+			StartupLoadBytesMax: valueBytes, BlockCacheBytes: cacheBytes, OnError: t.failOnWriteErrors(dir, nil),
 			AllowsLostValues: t.TruncateLog && t.isRecovering,
 		},
 		LoadInitialKeys: fill,

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"syscall"
 	"time"
 
 	"github.com/redoubt-db/redoubt/backup"
@@ -21,7 +22,7 @@ import (
 // This file has restore --to. It restores a backup into a temporary directory, exports the chosen
 // keys from there, and passes them to keycopy.
 
-// keyRestoreValuesMemory is the memory for the backup's values. The others stay on disk.
+// keyRestoreValuesMemory is the cache for the backup's values, which stay on disk.
 const keyRestoreValuesMemory = 32 << 20
 
 // keyRestore has the options of restore --to.
@@ -30,6 +31,8 @@ type keyRestore struct {
 	db                 *uint32 // nil stands for all
 	prefix             string
 	replaces, isDryRun bool
+
+	evictedKeys int64 // by the group, while keys were copied
 }
 
 func (r *keyRestore) addFlags(flags *flag.FlagSet) {
@@ -109,6 +112,9 @@ func restoreKeys(r *keyRestore, path string, from backup.Continuous, takesAllSha
 
 func (r *keyRestore) run(backups []restoreFunc) error {
 	clockOffset, err := clockOffsetOf(r.to) // it fails before the long work if the address or the password is wrong
+	if r.to.TLS == nil && (errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)) {
+		return fmt.Errorf("%s has closed the connection; if it serves TLS, give --tls and --cacert", r.to.Address)
+	}
 	if err != nil {
 		return err
 	}
@@ -169,6 +175,10 @@ func (r *keyRestore) copyKeys(tool backup.Tool, dir string, copier *keycopy.Copi
 	}
 	defer pipes.Close()
 	copier.Target = pipes
+	evictedBefore, err := pipes.EvictedKeys()
+	if err != nil {
+		return err
+	}
 	file, w := io.Pipe()
 	exported := make(chan error, 1)
 	go func() {
@@ -185,7 +195,12 @@ func (r *keyRestore) copyKeys(tool backup.Tool, dir string, copier *keycopy.Copi
 		return file.Read(b)
 	}))
 	file.Close() // ends an export that has not finished
-	return cmp.Or(err, <-exported)
+	if err := cmp.Or(err, <-exported); err != nil {
+		return err
+	}
+	evicted, err := pipes.EvictedKeys()
+	r.evictedKeys += max(0, evicted-evictedBefore)
+	return err
 }
 
 type readFunc func([]byte) (int, error)
@@ -198,6 +213,9 @@ func (r *keyRestore) report(c keycopy.Counts) error {
 		verb = "Nothing was written. It would restore"
 	}
 	fmt.Printf("%s %d keys; kept %d that exist; %d had expired\n", verb, c.Restored, c.Existing, c.Expired)
+	if r.evictedKeys > 0 && !r.isDryRun {
+		fmt.Printf("The cache has evicted %d keys meanwhile, which may be restored ones or newer ones\n", r.evictedKeys)
+	}
 	if c.Indexes > 0 {
 		fmt.Printf("Search indexes that were missing: %d\n", c.Indexes)
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/redoubt-db/redoubt/backup"
@@ -172,6 +173,22 @@ func (p *shardPipes) Send(name string, args [][]byte) error {
 		err = cmp.Or(err, pipe.Send(name, args))
 	}
 	return err
+}
+
+// EvictedKeys returns the sum of evicted_keys. It leaves out a shard that refuses INFO.
+func (p *shardPipes) EvictedKeys() (int64, error) {
+	var sum atomic.Int64
+	for _, pipe := range p.pipes {
+		err := pipe.SendFunc([][]byte{[]byte("INFO"), []byte("stats")}, func(r client.Reply, _ error) error {
+			sum.Add(client.Number(client.InfoFields(r.Text)["evicted_keys"]))
+			return nil
+		})
+		if err != nil {
+			return 0, err
+		}
+	}
+	err := p.Wait()
+	return sum.Load(), err
 }
 
 // Flush sends the commands that are still buffered.

@@ -109,6 +109,14 @@ func TestRestoreKeysIntoCluster(t *testing.T) {
 	one.want("LLEN x}{b}", "(integer) 600")
 }
 
+func TestRestoreIntoCacheReportsEvictions(t *testing.T) {
+	t.Parallel()
+	n := start(t, "")
+	n.do("EVAL", "for i = 1, 200 do redis.call('SET', i, string.rep('x', 100000)) end", "0")
+	cache := start(t, "", "--maxmemory", "8mb", "--maxmemory-policy", "allkeys-lru")
+	wantOutput(t, "The cache has evicted", "restore", "--from", n.backUp(), "--to", cache.Addr)
+}
+
 func TestRestoreKeysRefusals(t *testing.T) {
 	t.Parallel()
 	n := start(t, "")
