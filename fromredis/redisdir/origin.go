@@ -31,11 +31,12 @@ func FindUnrecordedOrigin(dir string, names FileNames) *Source {
 	if WasImported(dir) {
 		return nil
 	}
-	source, _, err := Find(dir, names)
-	if err != nil || source == nil || source.begins(isByRedoubt) {
-		return nil
+	for _, names.AppendOnly = range []bool{names.AppendOnly, true} { // SAVE may have written a newer dump
+		if source, _, err := Find(dir, names); err == nil && source != nil && !source.begins(isByRedoubt) {
+			return source
+		}
 	}
-	return source
+	return nil
 }
 
 // isByRedoubt looks for an auxiliary field that each of our RDB files has.

@@ -154,7 +154,7 @@ func TestIsImportedNode(t *testing.T) {
 		{"", "", false}, {"", "dump.rdb", true}, {"", manifest, true}, {"--appendonly no", manifest, false},
 		{"--join a:1", "dump.rdb", false}, {"--replicaof a 1", "dump.rdb", false}, {"", "dump.rdb raft/log", true},
 		{"", "raft/log REDIS-FILES.imported", true}, {"", "REDIS-FILES.imported", false}, {"", "dump.rdb raft/log " + importMarker, true},
-		{"--join a:1", "dump.rdb raft/log", false},
+		{"--join a:1", "dump.rdb raft/log", false}, {"", "dump.rdb raft/log " + stoppedRecord, false},
 		{"", "REDIS-FILES.imported " + datadir.Members, true}, // a member during its repair
 	} {
 		n := newNode(t, c.flags)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/redoubt-db/redoubt/test/lib/need"
 	"github.com/redoubt-db/redoubt/test/lib/process"
@@ -322,19 +323,27 @@ func TestFilesStayCurrentByDefault(t *testing.T) {
 
 // Release 0.12.0 has left no record of an import, but it has left the file.
 func TestImportOfEarlierReleaseCounts(t *testing.T) {
+	t.Run("dump", func(t *testing.T) { checkEarlierImport(t, plainRedis, "PING") })
+	t.Run("append-only file and a later dump", func(t *testing.T) { checkEarlierImport(t, plainRedis+" --appendonly yes", "SAVE") })
+}
+
+func checkEarlierImport(t *testing.T, redis, command string) {
 	d := newSharedDir(t)
 	d.redoubt = strings.Replace(d.redoubt, " --keep-redis-files yes", "", 1)
-	s, _ := d.start(plainRedis)
+	s, _ := d.start(redis)
 	must(t, s.Stop(waitMax))
-	s, _ = d.start(d.redoubt + " --keep-redis-files no")
+	s, c := d.start(d.redoubt + " --keep-redis-files no")
+	c.Run(command)
 	must(t, s.Stop(waitMax))
+	later := time.Now().Add(time.Minute)
+	must(t, os.Chtimes(filepath.Join(d.dir, "dump.rdb"), later, later))
 	must(t, os.Remove(filepath.Join(d.dir, "REDIS-FILES.imported")))
 	for _, count := range []string{"(integer) 1", "(integer) 2"} {
 		s, c := d.start(d.redoubt)
 		c.Want("INCR starts", count)
 		must(t, s.Stop(waitMax))
 	}
-	_, c := d.start(plainRedis)
+	_, c = d.start(redis)
 	c.Want("GET starts", `"2"`)
 }
 
