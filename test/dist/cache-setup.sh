@@ -52,7 +52,7 @@ check() {
 	for name in "-verify_ip 127.0.0.1" "-verify_hostname localhost"; do
 		prints "openssl s_client -brief -connect 127.0.0.1:6380 -CAfile $setup/ca.crt -x509_strict $name </dev/null" "Verification: OK"
 	done
-	for name in redoubt.conf node.key; do
+	for name in redoubt.conf users.acl node.key; do
 		! on 2 "setpriv --reuid nobody cat /etc/redoubt/$name" || fail "any user can read $name"
 	done
 	prints "openssl s_client -connect $two:6379 </dev/null | openssl x509 -noout -serial" "$(openssl x509 -in $setup/$two/node.crt -noout -serial)"
@@ -79,9 +79,9 @@ export HOME=/run/home
 # The trigger that indexes man pages would take longer than the rest.
 for i in 1 2 3 4 5; do on $i "mkdir $HOME; echo no-triggers >$HOME/.dpkg.cfg"; done
 on 4 "cd '$PWD'; set -uo pipefail; $(declare -p machines; declare -f; examples "cache-setup.md"; echo check
-	examples "backups.md" "# Backups" "## Undo"; echo replies FLUSHDB OK
+	echo 'replies "ACL SETUSER shop on" OK'; examples "backups.md" "# Backups" "## Undo"; echo replies FLUSHDB OK
 	examples "backups.md" "## Undo" "## Restore"; echo 'replies "GET greeting" hello; replies "SET greeting later" OK'
-	examples "backups.md" "## Restore after" "## Continuous"; echo 'replies "GET greeting" hello'
+	examples "backups.md" "## Restore after" "## Continuous"; echo 'replies "GET greeting" hello; replies "ACL USERS" shop'
 	examples "operations.md" "## Changing the password" "### "; echo check_password
 	examples "local.md" "## A voter"; echo check_local)"
 echo "the cache served behind one address, also without one member, after restores, with a new password, and at a local member"

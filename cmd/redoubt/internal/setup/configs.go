@@ -30,12 +30,13 @@ type configValues struct {
 	IsHere, IsLocal, IsFounder, BindsAll             bool
 	CacheSize                                        string
 	DataDir, CertFile, KeyFile, CACertFile           string
+	UsersFile                                        string
 	Contacts                                         string // the voters at which the member finds its group
 	PasswordHash, MemberPassword, MemberPasswordHash string
 	VoterAddresses                                   []string
 }
 
-func (g *group) memberConfig(host string) ([]byte, error) {
+func (g *group) memberValues(host string) *configValues {
 	confDir, dataDir := packageConfDir, packageDataDir
 	if g.IsHere {
 		confDir = g.files.path(host)
@@ -46,7 +47,7 @@ func (g *group) memberConfig(host string) ([]byte, error) {
 		BindsAll:  !g.IsHere && net.ParseIP(host) == nil, // Debian resolves a machine's own name to 127.0.1.1
 		CacheSize: g.CacheSize, DataDir: dataDir,
 		CertFile: filepath.Join(confDir, certFile), KeyFile: filepath.Join(confDir, keyFile),
-		CACertFile:     filepath.Join(confDir, caCertFile),
+		CACertFile: filepath.Join(confDir, caCertFile), UsersFile: filepath.Join(confDir, usersFile),
 		PasswordHash:   g.PasswordHash,
 		MemberPassword: g.memberPassword, MemberPasswordHash: acl.HashPassword([]byte(g.memberPassword)),
 	}
@@ -55,7 +56,7 @@ func (g *group) memberConfig(host string) ([]byte, error) {
 		contacts = slices.DeleteFunc(slices.Clone(g.Voters), func(voter string) bool { return voter == host })
 	}
 	v.Contacts = strings.Join(addressesOf(contacts), ",")
-	return fill(confFile, &v)
+	return &v
 }
 
 func (g *group) haproxyConfig() ([]byte, error) {

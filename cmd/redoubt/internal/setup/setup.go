@@ -5,6 +5,7 @@
 //	DIR/password, member-password         of the applications, and of the user that members join as
 //	DIR/haproxy.cfg                       one address for the voters
 //	DIR/HOST/redoubt.conf, ca.crt, node.crt, node.key
+//	DIR/HOST/users.acl                    only for the voters of the first run
 //
 // A later run adds members, and renews the certificates of those that it names. It never replaces
 // the authority, a key or a password, and replaces another file only if that is as a run left it.
@@ -37,6 +38,7 @@ const (
 	memberPasswordFile = "member-password"
 	haproxyFile        = "haproxy.cfg"
 	confFile           = "redoubt.conf"
+	usersFile          = "users.acl"
 	certFile           = "node.crt"
 	keyFile            = "node.key"
 )
@@ -69,7 +71,7 @@ type record struct {
 	Voters    []string `json:"voters"`
 	Locals    []string `json:"locals,omitempty"`
 	Names     []string `json:"names,omitempty"`
-	// PasswordHash is that of the first password. If a later run wrote other user lines, a member
+	// PasswordHash is that of the first password. If a later run wrote other users, a member
 	// would take them for an edit, and replace all users of the group.
 	PasswordHash string            `json:"password_hash"`
 	Hashes       map[string]string `json:"hashes"` // of the files that a later run may replace
@@ -235,12 +237,18 @@ func (g *group) prepareMembers() error {
 }
 
 func (g *group) prepareMember(host string) error {
-	text, err := g.memberConfig(host)
-	if err != nil {
-		return err
+	values, names := g.memberValues(host), []string{confFile}
+	if values.IsFounder { // the users have a file of their own, so that a new copy of confFile leaves them alone
+		names = append(names, usersFile)
 	}
-	if err := g.update(filepath.Join(host, confFile), text, secretMode); err != nil {
-		return err
+	for _, name := range names {
+		text, err := fill(name, values)
+		if err != nil {
+			return err
+		}
+		if err := g.update(filepath.Join(host, name), text, secretMode); err != nil {
+			return err
+		}
 	}
 	if err := g.update(filepath.Join(host, caCertFile), g.authority.certText, publicMode); err != nil {
 		return err

@@ -110,7 +110,7 @@ func TestTemplatesAgreeWithDist(t *testing.T) {
 func TestLaterRuns(t *testing.T) {
 	dir := t.TempDir()
 	mustRun(t, Request{Dir: dir}, "a", "b", "c")
-	// With other user lines, a restart would replace the group's users.
+	// With other users in the files, a restart would replace the group's users.
 	for _, name := range []string{"b/redoubt.conf", "c/node.crt", "password"} {
 		must(t, os.WriteFile(filepath.Join(dir, name), []byte("# mine\n"), 0o600))
 	}
@@ -129,6 +129,17 @@ func TestLaterRuns(t *testing.T) {
 	}
 	if !strings.Contains(after["d/redoubt.conf"], "\njoin a:6379,b:6379,c:6379\n") || !strings.Contains(after["haproxy.cfg"], " d:6379 ") {
 		t.Errorf("the new voter has\n%s\n%s", after["d/redoubt.conf"], after["haproxy.cfg"])
+	}
+}
+
+// A copy of the first users would replace those that the group has by then.
+func TestNewSizeLeavesTheUsersAlone(t *testing.T) {
+	dir := t.TempDir()
+	mustRun(t, Request{Dir: dir, CacheSize: "1gb"}, "a")
+	result := mustRun(t, Request{Dir: dir, CacheSize: "2gb"}, "a")
+	text := contents(t, dir)["a/redoubt.conf"]
+	if !slices.Equal(result.Rewritten, []string{"a/redoubt.conf"}) || !strings.Contains(text, "2gb") || strings.Contains(text, "\nuser ") {
+		t.Errorf("the files to copy are %q, and the configuration is\n%s", result.Rewritten, text)
 	}
 }
 
