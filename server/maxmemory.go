@@ -185,12 +185,6 @@ func (g *memoryGovernor) used() (mvcc.MemoryStats, mvcc.DataMemory) {
 	return store.MemoryUsed(), store.DataMemory()
 }
 
-// dataBytes returns data_size of INFO.
-func (g *memoryGovernor) dataBytes() int64 {
-	_, data := g.used()
-	return data.Size() - data.HistoryBytes
-}
-
 // offload drops values from memory that were not used recently, and returns how many bytes that
 // freed.
 func (g *memoryGovernor) offload(bytes int64) (freed int64) {
