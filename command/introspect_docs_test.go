@@ -77,6 +77,7 @@ func argumentsDiffer() []string {
 		"sort sort_ro " +
 		"bitop geoadd geodist geosearch geosearchstore georadius georadius_ro georadiusbymember georadiusbymember_ro " +
 		"bzmpop zadd zmpop zrandmember zrange zrangestore zrank zrevrank zscan " +
+		"zinter zinterstore zunion zunionstore " + // AGGREGATE COUNT is from Redis 8.8
 		"xadd xtrim xsetid xread xreadgroup xpending xclaim")
 }
 

@@ -36,7 +36,7 @@ func TestRefusalIsLogged(t *testing.T) {
 		for range 2 {
 			g.logRefusal("a:1", fmt.Errorf("a:1: %w", client.ErrorReply(reply)))
 		}
-		if said := log.String(); strings.Count(said, reply) != 1 || !strings.Contains(said, "set masterauth") {
+		if said := log.String(); strings.Count(said, reply) != 1 || !strings.Contains(said, "set join-user and join-password") {
 			t.Errorf("of two times %s the log says\n%s", reply, said)
 		}
 	}

@@ -20,7 +20,7 @@ func TestFailedAddCanBeRepeated(t *testing.T) {
 		first.wantOperation("ADD "+spare.members[1].address, spare.members[1].address+": connection refused")
 		add := "ADD " + spare.address
 		spare.answer("FIT", resp.Error("NOAUTH Authentication required."))
-		first.wantOperation(add, "with masteruser and masterauth")
+		first.wantOperation(add, "with join-user and join-password")
 		spare.answer("JOIN", resp.Error("ERR busy"))
 		first.wantRefusal(add, first, opText(slot.AddShard))
 		first.wantOperation(add, "busy; repeat the command")
