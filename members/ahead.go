@@ -36,7 +36,8 @@ func (l *Lifecycle) confirmDiscard(d lifecycle.Decision, self *lifecycle.Report)
 		err = MarkAhead(l.g.DataDir)
 	}
 	if err != nil {
-		d.Action, d.Reason = lifecycle.Wait, d.Reason+", but it could not join again, which needs a valid join-password: "+err.Error()
+		directive := l.g.Conf.View().JoinLogin().PasswordDirective
+		d.Action, d.Reason = lifecycle.Wait, d.Reason+", but it could not join again, which needs a valid "+directive+": "+err.Error()
 	}
 	return d
 }

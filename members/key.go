@@ -142,8 +142,8 @@ func (g *Group) KeyProblem() string {
 	own := g.replica.Key()
 	if own.State != groupkey.Required {
 		if reason := *cmp.Or(g.keys.requestError.Load(), new("")); reason != "" {
-			return "this member lacks the group's key, and could not get it: set join-user and join-password to a user that may run " +
-				"RAFT ADD; the last reply was: " + oneLine(reason)
+			return "this member lacks the group's key, and could not get it: set join-user and join-password (by default " +
+				"masteruser and masterauth) to a user that may run RAFT ADD; the last reply was: " + oneLine(reason)
 		}
 		return ""
 	}

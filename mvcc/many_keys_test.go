@@ -64,7 +64,9 @@ func checkLiveSizes(t *testing.T, s *Store) {
 				want.stringBytes += int64(slab.Size(it.ValueLen))
 			}
 			if it.DeadlineMillis != 0 {
-				bytes := func(l liveSizes) int64 { return l.nameBytes + l.stringBytes + l.collectionBytes + l.deadlines*deadlineBytes }
+				bytes := func(l liveSizes) int64 {
+					return l.nameBytes + l.stringBytes + l.collectionBytes + l.deadlines*deadlineBytes
+				}
 				want.volatileKeys++
 				want.volatileBytes += bytes(want) - bytes(before)
 			}
