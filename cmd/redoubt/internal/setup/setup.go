@@ -1,6 +1,6 @@
 // Package setup implements redoubt init. It writes all files that the members of a group need:
 //
-//	DIR/group.json                        what earlier runs were given, and what they wrote
+//	DIR/group.json                        the options, the members, and hashes of the files
 //	DIR/ca.crt, ca.key                    the group's certificate authority
 //	DIR/password, member-password         of the applications, and of the user that members join as
 //	DIR/haproxy.cfg                       one address for the voters
@@ -59,7 +59,7 @@ type Result struct {
 	IsFirstRun, IsHere bool
 	Voters             []string // all of them
 	Added, Renewed     []string // hosts
-	Rewritten          []string // files of earlier runs, apart from certificates
+	Rewritten          []string // existing files with new content, apart from certificates
 	Edited             []string // files that stay as they are
 }
 
