@@ -150,9 +150,13 @@ func forwardBlocking(s *Session, n int, e *commandEntry, args [][]byte, w *forwa
 
 // unblockForwarded is waiter.cancel for a session that may have forwarded a blocking command.
 func unblockForwarded(s *Session, reply resp.Value, onDone func(canceled bool)) {
-	if s.sharding.onUnblocked != nil || !s.sharding.sender.CancelWait(reply) {
+	if s.sharding.onUnblocked != nil {
 		onDone(false)
 		return
 	}
 	s.sharding.onUnblocked = func(v resp.Value) { onDone(bytes.Equal(v.Encode(s.proto), reply.Encode(s.proto))) }
+	if !s.sharding.sender.CancelWait(reply) {
+		s.sharding.onUnblocked = nil
+		onDone(false)
+	}
 }

@@ -408,3 +408,27 @@ func TestScriptWalksOverItsTag(t *testing.T) {
 		c.Match(call+"1 b "+pattern, "ERR .*only one shard.*")
 	}
 }
+
+// The worker's slot moves to a shard to which its node has no link yet.
+func TestUnblockRepliesWhileWorkerWaitsForALink(t *testing.T) {
+	t.Parallel()
+	entry, r := shardOfThree(t)
+	r.expect(entry, "OK", "RAFT", "SHARD", "MOVE", "3300,7365", r.Nodes[0].Addr())
+	r.must(entry.AwaitShards(2))
+	leader, err := r.Leader()
+	r.must(err)
+	follower := r.Nodes[(slices.Index(r.Nodes, leader)+1)%3]
+	worker, operator := r.dial(follower), r.dial(follower)
+	id := fmt.Sprint(worker.MustDo(t, "CLIENT", "ID").Int)
+	worker.Send("BLPOP", "{b}jobs", "0")
+	r.untilContains(follower, "flags=b", "CLIENT", "LIST", "ID", id)
+	follower.Pause()
+	r.moveTo(entry, "3300")
+	entry.Pause()
+	follower.Resume()
+	operator.Match("BLPOP {c}pause 0.1", "nil")
+	operator.Send("CLIENT", "UNBLOCK", id)
+	entry.Resume()
+	operator.Match("", "1")
+	worker.Match("", "nil")
+}

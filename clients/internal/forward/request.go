@@ -229,7 +229,7 @@ func (r *Sender) endBlockingAttempt() bool {
 }
 
 // CancelWait ends a blocking command with a reply, unless it has taken elements: these are
-// delivered. It reports whether there is such a command.
+// delivered. It reports whether there is such a command. Request.Done may run before it returns.
 func (r *Sender) CancelWait(reply resp.Value) bool {
 	w := r.wait()
 	if w != nil && w.cancelReply.IsNone() {
