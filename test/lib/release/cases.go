@@ -121,5 +121,5 @@ func Stored(mode Mode, args []string) []string {
 }
 
 // IsHelp reports whether a command is a HELP subcommand. Its reply and its cost are not compared:
-// it is documentation, which each version words for itself. See docs/upgrades.md.
+// it is documentation, which each version words for itself. See CHANGELOG.md.
 func IsHelp(args []string) bool { return len(args) == 2 && strings.EqualFold(args[1], "HELP") }
