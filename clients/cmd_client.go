@@ -110,6 +110,9 @@ func clientSetName(s *Session, args [][]byte) resp.Value {
 		return invalidName
 	}
 	s.info.Name.Store(&name)
+	if name == "console" && s.svc.users.IsMembers(s.user()) { // that of another member
+		s.isConsole = true
+	}
 	return resp.OK()
 }
 

@@ -92,6 +92,7 @@ func (s *Session) authenticate(user string, password []byte, how string) bool {
 	s.isInternal = s.isInternal || isInternalName
 	if a := svc.users.InternalLogin(user, password); a != nil {
 		s.logIn(a)
+		s.isConsole = s.loop == svc.listeners.inProcessLoop
 		return true
 	}
 	if isCurrent, a := hasConfirmedExec(s) || hasCurrentUsers(s.loop), svc.users.Find(user); a != nil {

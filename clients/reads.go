@@ -358,6 +358,7 @@ func (op *readOp) answer(svc *Service, call *command.ReadCall, view *keyspace.Vi
 		return errRightsChanged
 	}
 	call.Reset(op.args, view, op.proto)
+	view.NoStats = op.session.isConsole
 	view.NotifyMisses(svc.pubSub.hasSubscribers(), false)
 	spec := op.cmd.Spec
 	switch call.CachedReads = nil; {
@@ -376,7 +377,7 @@ func (op *readOp) answer(svc *Service, call *command.ReadCall, view *keyspace.Vi
 	if call.Denials != nil {
 		op.session.noteDenials(&call.Caller)
 	}
-	if view.Need() != 0 || op.countedInStats {
+	if view.Need() != 0 || op.countedInStats || view.NoStats {
 		watch.skip(svc)
 		return v
 	}

@@ -74,6 +74,7 @@ type Session struct {
 	login            login
 	precondition     sm.Precondition // of its requests in flight
 	isInternal       bool            // a node or the console has opened it, even if its login has failed
+	isConsole        bool            // the web console's: its commands count in no statistics, which it shows
 	changingUsers    bool            // the suspended command changes users
 	awaitsMembers    bool            // see groupScope.everywhere
 	replyMode        replyMode

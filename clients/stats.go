@@ -16,6 +16,9 @@ import (
 // recordCommand counts one run of a command that took nanos, and adds it to the slow log if it was
 // slow.
 func (svc *Service) recordCommand(s *Session, e *commandEntry, args [][]byte, nanos int64, failed bool) {
+	if s.isConsole {
+		return
+	}
 	svc.countRuns(e, nanos, 1)
 	if failed {
 		e.Stats.FailedCalls.Add(1)

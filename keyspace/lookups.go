@@ -21,7 +21,7 @@ func (l *LookupCounts) add(found bool) {
 func (v *View) TakeLookups() LookupCounts {
 	l := v.lookups
 	v.lookups = LookupCounts{}
-	if v.unmetNeed != 0 || v.historical {
+	if v.unmetNeed != 0 || v.historical || v.NoStats {
 		return LookupCounts{}
 	}
 	return l

@@ -26,6 +26,7 @@ type View struct {
 	DeferDiskReads bool
 
 	NoTouch bool // lookups do not count as accesses
+	NoStats bool // lookups do not count as hits or misses
 
 	space              *Space
 	storeView          mvcc.View
