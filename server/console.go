@@ -95,12 +95,12 @@ func (c consoleNode) CallShard(ctx context.Context, shard string, request []byte
 	return c.srv.shards.CallConsole(ctx, shard, request)
 }
 
-func (c consoleNode) RevisionTime(revision uint64) int64 {
+func (c consoleNode) Origin(revision uint64) console.Origin {
 	defer c.srv.machine.RUnlock()
 	if !c.srv.machine.RLock() {
-		return 0
+		return console.Origin{}
 	}
-	return c.srv.machine.Space().Origin(revision).UnixSecond
+	return console.Origin(c.srv.machine.Space().Origin(revision))
 }
 
 func (c consoleNode) RevisionAt(second int64) uint64 {
@@ -143,7 +143,7 @@ func (c consoleNode) PasswordFingerprint(user string) string {
 	return "one of " + strings.Join(u.Passwords, " ")
 }
 
-func (c consoleNode) MayRun(user, command string, keys ...string) bool {
+func (c consoleNode) MayRun(user string, db uint32, command string, keys ...string) bool {
 	a := c.srv.users.Find(user)
 	id, known := c.srv.users.Commands.ID(command)
 	if a == nil || !known {
@@ -158,7 +158,17 @@ func (c consoleNode) MayRun(user, command string, keys ...string) bool {
 		uses = append(uses, acl.Use{At: len(args), For: acl.ReadKey})
 		args = append(args, []byte(key))
 	}
-	return rights.Judge(id, args, uses).Missing == acl.Nothing
+	return rights.JudgeIn(db, id, args, uses).Missing == acl.Nothing
+}
+
+func (c consoleNode) ReadsAllKeys(user string) bool {
+	a := c.srv.users.Find(user)
+	id, known := c.srv.users.Commands.ID("type")
+	if a == nil || !known {
+		return false
+	}
+	rights := a.Rights()
+	return rights == nil || rights.ReadsAll(id, [][]byte{[]byte("type")}, []byte("*"))
 }
 
 func (c consoleNode) ReportWrongPassword(from string) {

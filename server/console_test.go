@@ -52,17 +52,18 @@ func TestTimesOfRevisionsOutliveARestart(t *testing.T) {
 	dir := t.TempDir()
 	n := startNode(t, "--dir", dir)
 	n.dial(t).Want("SET k v", "OK")
-	made := consoleNode{n.Server}.RevisionTime(1)
+	made := consoleNode{n.Server}.Origin(1).UnixSecond
 	if err := n.Close(); err != nil || made == 0 {
 		t.Fatalf("revision 1 was made in second %d: %v", made, err)
 	}
 	n = startNode(t, "--dir", dir)
 	n.dial(t).Want("SET k w", "OK")
 	node, last := consoleNode{n.Server}, n.revision()
-	if got := node.RevisionTime(1); got != made || node.RevisionTime(2) < made || node.RevisionTime(last+1) != 0 ||
+	if got := node.Origin(1).UnixSecond; got != made || node.Origin(2).UnixSecond < made ||
+		node.Origin(last+1).UnixSecond != 0 ||
 		node.RevisionAt(made-1) != 0 || node.RevisionAt(made+100) != last {
 		t.Errorf("after a restart revision 1 was made in second %d and the next in %d, want %d; %d is the last of that time",
-			got, node.RevisionTime(2), made, node.RevisionAt(made+100))
+			got, node.Origin(2).UnixSecond, made, node.RevisionAt(made+100))
 	}
 }
 

@@ -44,6 +44,7 @@ func TestConsoleCoversAllShards(t *testing.T) {
 	})
 	for _, command := range []string{
 		"SET user:7 near", "SET user far-value", "SET {user}hidden secret", "ACL SETUSER shop on >s ~user* +@read",
+		"ACL SETUSER watcher on >w ~user* +@all",
 	} {
 		c.Want(command, "OK")
 	}
@@ -64,9 +65,12 @@ func TestConsoleCoversAllShards(t *testing.T) {
 		{"group", `{"shard":"1"}`, "Cannot query shard 1", "members"},
 		{"login", `{"user":"shop","password":"s"}`, "200", "error"},
 		{"keys", "{}", `"t":"user"`, "hidden"},
+		{"keys", "{}", `"total":-1`, "hidden"},
 		{"value", `{"key":"{user}hidden"}`, "NOPERM", "secret"},
 		{"download", `q={"key":"{user}hidden"}`, "NOPERM", "secret"},
 		{"group", inSecond, "+raft|members", "leader"},
+		{"login", `{"user":"watcher","password":"w"}`, "200", "error"},
+		{"group", inSecond, `"keys":-1,"bytes":-1`, "databases"},
 	} {
 		if got := ask(step.name, step.request); !strings.Contains(got, step.has) || strings.Contains(got, step.lacks) {
 			t.Errorf("%+v: %.1000s", step, got)

@@ -10,6 +10,7 @@ type Summary struct {
 	Severity     Severity
 	Title        string // what clients can do, and the most urgent problem; a sentence without its period
 	QuorumText   string // a clause on how many voters answer
+	SpareVoters  int    // how many more voters may fail; negative without a quorum
 	CausingAlarm *Alarm // the alarm that Title describes; nil if there is none
 }
 
@@ -18,7 +19,7 @@ func (g *Group) Summary() Summary {
 	reachable, voters := g.CountVoters(func(m *Member) bool { return !m.IsLost() })
 	stalled, _ := g.CountVoters(func(m *Member) bool { return !m.IsLost() && IsRaised(g.Alarms, Stalled, m.ID) })
 	needed := voters/2 + 1
-	s := Summary{Severity: OK, Title: "Reads and writes work"}
+	s := Summary{Severity: OK, Title: "Reads and writes work", SpareVoters: reachable - stalled - needed}
 	s.QuorumText = fmt.Sprintf("%d of %d voters answer, %d are needed", reachable, voters, needed)
 	if stalled > 0 {
 		s.QuorumText = fmt.Sprintf("%d of %d voters replicate, %d are needed", reachable-stalled, voters, needed)

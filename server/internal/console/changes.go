@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,7 +13,6 @@ import (
 const (
 	changesShownMax = 12  // changes of one write
 	changeBytesMax  = 200 // bytes of a value
-	lookupsMax      = 60  // reads of old versions, to find previous values
 )
 
 // KeyRevision is one revision in a key's history.
@@ -23,23 +23,62 @@ type KeyRevision struct {
 	Node      BinarySafeString `json:"node,omitempty"`   // to which the client was connected
 	Changes   []Change         `json:"changes"`
 	More      int              `json:"more,omitempty"`      // changes that are left out
-	Truncated bool             `json:"truncated,omitempty"` // there are further changes, which were not read
+	Truncated bool             `json:"truncated,omitempty"` // there may be further changes, which were not read
+	Compacted bool             `json:"compacted,omitempty"` // some of its changes, and later writes, may be missing
 
 	mainRev uint64
 }
 
+// serverClientPrefix begins the client name of changes that no client requested, such as expiry.
+// All members make them, whichever member proposes them.
+const serverClientPrefix = "server: "
+
+func newKeyRevision(rev uint64, o Origin, compactedRev uint64) KeyRevision {
+	w := KeyRevision{Revision: strconv.FormatUint(rev, 10), mainRev: rev, Client: BinarySafeString(o.ClientName), At: o.UnixSecond,
+		Compacted: rev <= compactedRev}
+	if !strings.HasPrefix(o.ClientName, serverClientPrefix) {
+		w.Node = BinarySafeString(o.NodeName)
+	}
+	return w
+}
+
 // Change is what a write did to the key or to one of its elements.
 type Change struct {
-	Kind            string   `json:"kind"`              // as in HISTORY, or "touch" for a new time to live or a new name
-	Type            string   `json:"type,omitempty"`    // of the key
-	Count           int      `json:"count,omitempty"`   // elements of a collection that was created
-	Element         *Excerpt `json:"element,omitempty"` // the element's name, if it has one
-	Before          *Excerpt `json:"before,omitempty"`  // nil if there was nothing
-	After           *Excerpt `json:"after,omitempty"`
-	BeforeCompacted bool     `json:"compacted,omitempty"` // the previous value is compacted
+	// Kind is as in HISTORY, or "touch" for a collection with a new deadline or a new name, or
+	// "unknown" for a write that HISTORY does not list.
+	Kind            string     `json:"kind"`
+	Type            string     `json:"type,omitempty"`    // of the key
+	Count           int        `json:"count,omitempty"`   // elements that were created or trimmed, or fields that Fields lacks
+	Element         *Excerpt   `json:"element,omitempty"` // the element's name, if it has one
+	Before          *Excerpt   `json:"before,omitempty"`  // nil if there was nothing, or if it is not known
+	After           *Excerpt   `json:"after,omitempty"`
+	Fields          []*Excerpt `json:"fields,omitempty"`    // of a stream entry, with their values
+	Unchanged       bool       `json:"unchanged,omitempty"` // the whole values are equal
+	BeforeCompacted bool       `json:"compacted,omitempty"` // the previous value is compacted
+	BeforeUnread    bool       `json:"unread,omitempty"`    // the previous value was not read
+	// Deadline is the key's new one in milliseconds since 1970, or -1 for none. It is 0 if the
+	// deadline is the same as before, or if it was not read.
+	Deadline int64 `json:"deadline,omitempty"`
 
-	elementName   string // of the element
-	needsOldValue bool   // Before is not known yet
+	elementName   string
+	newValue      *string // all of After
+	needsOldValue bool    // Before is not known yet
+}
+
+// compare sets Before, After and Unchanged, given the whole previous value. old is nil if there was
+// none.
+func (c *Change) compare(old *string) {
+	offset := 0
+	if old != nil && c.newValue != nil {
+		c.Unchanged = *old == *c.newValue
+		offset = differenceOffset(*old, *c.newValue, changeBytesMax)
+	}
+	if old != nil {
+		c.Before = excerptFrom(*old, offset, changeBytesMax)
+	}
+	if c.newValue != nil {
+		c.After = excerptFrom(*c.newValue, offset, changeBytesMax)
+	}
 }
 
 // historyReader replays the rows of HISTORY for a key, oldest first, to find the previous value of
@@ -48,125 +87,138 @@ type Change struct {
 //	create hash, put a 1, put b 1 | put a 2 | remove b
 //	created, a hash of 2 fields   | a 1 -> 2 | b 1 -> removed
 type historyReader struct {
-	keyType         string // type of the key; "" while it is not known
-	knowsAllValues  bool   // valuesByElement has the whole content of the key
-	compactedRev    uint64
-	valuesByElement map[string]*Excerpt // by element, "" for the value of a string; nil if the element does not exist
-	revisions       []KeyRevision       // oldest first
+	typeAt          func(rev uint64) string
+	keyType         string             // type of the key; "" while it is not known
+	knowsAllValues  bool               // valuesByElement has the whole content of the key
+	valuesByElement map[string]*string // by element, "" for the value of a string; nil if the element does not exist
+	revisions       []KeyRevision      // oldest first
 }
 
-// readHistory reads rows of HISTORY, newest first. now is the type that the key has after the
-// newest row. Among rows up to the compacted revision, those of some elements may be missing.
-func readHistory(rows []client.Reply, now string, compacted uint64) *historyReader {
-	h := &historyReader{valuesByElement: map[string]*Excerpt{}, compactedRev: compacted}
+// readHistory reads rows of HISTORY, newest first. now is the key's current type, and typeAt
+// returns that after a revision, or "" if it is not known. Up to the compacted revision, any row
+// may be missing.
+func readHistory(rows []client.Reply, now string, compacted uint64, typeAt func(rev uint64) string) *historyReader {
+	h := &historyReader{typeAt: typeAt, valuesByElement: map[string]*string{}}
 	for i, r := range slices.Backward(rows) {
 		if len(r.List) < 3 {
 			continue
 		}
-		kind, payload := r.List[1].Text, r.List[2]
-		if i == len(rows)-1 && kind != "create" && kind != "set" {
-			h.keyType = now
+		main, _, _ := strings.Cut(r.List[0].Text, "-")
+		rev, kind := uint64(client.Number(main)), r.List[1].Text
+		if i == len(rows)-1 && kind != "create" && kind != "set" && kind != "del" {
+			if h.keyType = typeAt(rev); h.keyType == "none" { // the write has removed the last element
+				h.keyType = typeAt(rev - 1)
+			}
+			h.keyType = cmp.Or(h.keyType, now)
 		}
-		rev, _, _ := strings.Cut(r.List[0].Text, "-")
-		if n := len(h.revisions); n == 0 || h.revisions[n-1].Revision != rev {
-			main, _ := strconv.ParseUint(rev, 10, 64)
-			w := KeyRevision{Revision: rev, mainRev: main}
-			w.readOrigin(r.List)
-			h.revisions = append(h.revisions, w)
+		if n := len(h.revisions); n == 0 || h.revisions[n-1].mainRev != rev {
+			h.revisions = append(h.revisions, newKeyRevision(rev, originOf(r.List), compacted))
 		}
-		h.add(&h.revisions[len(h.revisions)-1], kind, payload)
+		w := &h.revisions[len(h.revisions)-1]
+		if h.add(w, kind, r.List[2]); w.Compacted {
+			h.reset(h.keyType, false)
+		}
 	}
 	return h
 }
 
-// readOrigin reads client, node and second from a row.
-func (r *KeyRevision) readOrigin(row []client.Reply) {
+func originOf(row []client.Reply) Origin {
 	if len(row) < 7 {
-		return
+		return Origin{}
 	}
-	r.Client, r.At = BinarySafeString(row[4].Text), client.Number(row[6].Text)
-	if !strings.HasPrefix(row[4].Text, serverClientPrefix) {
-		r.Node = BinarySafeString(row[5].Text)
-	}
+	return Origin{row[4].Text, row[5].Text, client.Number(row[6].Text)}
 }
 
-// serverClientPrefix begins the client name of changes that no client requested, such as expiry.
-// All members make them, whichever member proposes them.
-const serverClientPrefix = "server: "
+// reset forgets all values.
+func (h *historyReader) reset(keyType string, isEmpty bool) {
+	h.keyType, h.knowsAllValues = keyType, isEmpty
+	clear(h.valuesByElement)
+}
 
 func (h *historyReader) add(w *KeyRevision, kind string, payload client.Reply) {
 	c := Change{Kind: kind}
-	switch kind {
-	case "create":
-		h.keyType = payload.Text
-		h.knowsAllValues = w.mainRev > h.compactedRev
-		h.valuesByElement = map[string]*Excerpt{}
-	case "del":
-		c.Before, c.needsOldValue = h.before("")
-		h.keyType = ""
-		h.knowsAllValues = true
-		h.valuesByElement = map[string]*Excerpt{}
-	case "set":
-		if h.keyType != "" && h.keyType != "string" && payload.Text == h.keyType {
-			c.Kind = "touch"
-			break
-		}
-		c.Before, c.needsOldValue = h.before("")
-		c.After = excerpt(payload.Text, changeBytesMax)
-		h.keyType = "string"
-		h.knowsAllValues = true
-		h.valuesByElement = map[string]*Excerpt{"": c.After}
-	case "put":
+	switch {
+	case kind == "create":
+		h.reset(payload.Text, true)
+	case kind == "set" && h.isTouch(w.mainRev, payload.Text):
+		c.Kind = "touch"
+		h.reset(payload.Text, false) // it may be another key's collection
+	case kind == "set":
+		h.replace(&c, &payload.Text)
+		h.reset("string", true)
+		h.valuesByElement[""] = c.newValue
+	case kind == "del":
+		h.replace(&c, nil)
+		h.reset("", true)
+	case kind == "trim":
+		c.Count = int(client.Number(payload.Text))
+	case kind == "put":
 		h.put(&c, payload)
-		if n := len(w.Changes); n > 0 && w.Changes[0].Kind == "create" && w.Changes[n-1].Kind == "create" {
-			w.Changes[n-1].Count++ // the collection was created with this element
+		if n := len(w.Changes); n > 0 && w.Changes[n-1].Kind == "create" {
+			if c.Before == nil && !w.Compacted {
+				w.Changes[n-1].Count++ // the collection was created with this element
+			}
 			return
 		}
-	case "remove":
-		if payload.Null {
-			break // an item of a list
-		}
+	case kind == "remove" && !payload.Null: // an item of a list has no name
 		c.elementName, c.Element = payload.Text, excerpt(payload.Text, changeBytesMax)
-		if c.Before, c.needsOldValue = h.before(c.elementName); h.keyType == "set" {
-			c.Before, c.needsOldValue = nil, false // a set member has no value
+		if h.keyType != "set" && h.keyType != "stream" {
+			h.write(&c, nil)
 		}
-		h.valuesByElement[c.elementName] = nil
 	}
 	c.Type = h.keyType
 	w.Changes = append(w.Changes, c)
 }
 
+// isTouch reports whether the content of a "set" is the type of a collection, and not a string.
+func (h *historyReader) isTouch(rev uint64, content string) bool {
+	if !isCollection(content) {
+		return false
+	}
+	if after := h.typeAt(rev); after == content || after == "string" {
+		return after == content
+	}
+	return content == h.keyType
+}
+
+func isCollection(keyType string) bool {
+	return slices.Contains([]string{"hash", "list", "set", "zset", "stream", typeVectorSet}, keyType)
+}
+
+// replace is write for the value of the whole key.
+func (h *historyReader) replace(c *Change, value *string) {
+	if isCollection(h.keyType) {
+		h.reset(h.keyType, true)
+	}
+	h.write(c, value)
+}
+
 // put reads an element: field and value, member and score, ID and fields, or just a member or an
 // item.
 func (h *historyReader) put(c *Change, payload client.Reply) {
-	if len(payload.List) < 2 {
-		if h.keyType == "list" {
-			c.After = excerpt(payload.Text, changeBytesMax)
-			return
+	switch {
+	case len(payload.List) >= 2:
+		c.elementName, c.Element = payload.List[0].Text, excerpt(payload.List[0].Text, changeBytesMax)
+		value := payload.List[len(payload.List)-1] // of a vector set, the attributes
+		if len(value.List) > 0 {
+			c.Fields, c.Count = entryExcerpts(textsOf(value.List))
+		} else {
+			h.write(c, &value.Text)
 		}
-		c.elementName, c.Element = payload.Text, excerpt(payload.Text, changeBytesMax)
-		h.valuesByElement[c.elementName] = &Excerpt{}
-		return
+	case h.keyType == "list":
+		c.After = excerpt(payload.Text, changeBytesMax)
+	default:
+		c.Element = excerpt(payload.Text, changeBytesMax)
 	}
-	value := payload.List[len(payload.List)-1] // of a vector set, the attributes
-	text := value.Text
-	for i, part := range value.List {
-		if i > 0 {
-			text += " "
-		}
-		text += part.Text
-	}
-	c.elementName, c.Element = payload.List[0].Text, excerpt(payload.List[0].Text, changeBytesMax)
-	c.Before, c.needsOldValue = h.before(c.elementName)
-	c.After = excerpt(text, changeBytesMax)
-	h.valuesByElement[c.elementName] = c.After
 }
 
-// before returns the previous value of an element. needsOldValue is true if it must be read from an
-// old version.
-func (h *historyReader) before(name string) (was *Excerpt, needsLookup bool) {
-	was, known := h.valuesByElement[name]
-	return was, !known && !h.knowsAllValues
+// write records the new value of c's element, nil if it was removed, and compares it with the
+// previous one.
+func (h *historyReader) write(c *Change, value *string) {
+	old, known := h.valuesByElement[c.elementName]
+	c.newValue, c.needsOldValue = value, !known && !h.knowsAllValues
+	c.compare(old)
+	h.valuesByElement[c.elementName] = value
 }
 
 // writes returns the writes newest first. If older rows follow, the oldest write may lack some of
@@ -185,59 +237,4 @@ func (h *historyReader) writes(more bool) []KeyRevision {
 	}
 	slices.Reverse(list)
 	return list
-}
-
-// lookUpPrevious reads from old versions the previous values that this page of history does not
-// contain.
-func (s *commandSender) lookUpPrevious(key string, list []KeyRevision, compacted uint64) {
-	lookups := 0
-	for i := range list {
-		for j := range list[i].Changes {
-			c := &list[i].Changes[j]
-			if !c.needsOldValue {
-				continue
-			}
-			lookups++
-			if list[i].mainRev <= max(compacted, 1) || lookups > lookupsMax {
-				c.BeforeCompacted = list[i].mainRev > 1
-				continue
-			}
-			var err error
-			if c.Before, err = s.valueAt(key, list[i].mainRev-1, c.elementName); err != nil {
-				c.BeforeCompacted = true
-			}
-		}
-	}
-}
-
-// valueAt returns the value of an element at a revision, or that of a string if element is "". It
-// returns nil if there was none.
-func (s *commandSender) valueAt(key string, at uint64, element string) (*Excerpt, error) {
-	t, err := s.doAt(at, "TYPE", key)
-	if err != nil {
-		return nil, err
-	}
-	var args []string
-	switch t.Text {
-	case "string":
-		args = []string{"GETRANGE", key, "0", strconv.Itoa(changeBytesMax)}
-	case typeJSON:
-		if size, err := s.size(at, typeJSON, key); err != nil || size > pageBytesMax {
-			return nil, err
-		}
-		args = []string{"JSON.GET", key}
-	case "hash":
-		args = []string{"HGET", key, element}
-	case typeVectorSet:
-		args = []string{"VGETATTR", key, element}
-	case "zset":
-		args = []string{"ZSCORE", key, element}
-	default:
-		return nil, nil // a member or an entry has no value
-	}
-	r, err := s.doAt(at, args...)
-	if err != nil || r.Null {
-		return nil, err
-	}
-	return excerpt(r.Text, changeBytesMax), nil
 }

@@ -53,8 +53,7 @@ type Node interface {
 	// CallShard passes a request to Console.ServeShard on a node of another shard.
 	CallShard(ctx context.Context, shard string, request []byte) ([]byte, error)
 
-	// RevisionTime returns the second in which a revision was made, 0 if it is not known.
-	RevisionTime(revision uint64) int64
+	Origin(revision uint64) Origin
 	// RevisionAt returns the last revision made up to a second, 0 if it is not known.
 	RevisionAt(second int64) uint64
 	Journal() []LogLine // newest first
@@ -65,8 +64,10 @@ type Node interface {
 	// CheckPassword reports whether AUTH would accept a password.
 	CheckPassword(user, password string) bool
 	// MayRun reports whether a user may run a command, named as in ACL rules, that reads these
-	// keys. It adds nothing to ACL LOG.
-	MayRun(user, command string, keys ...string) bool
+	// keys of a database. It adds nothing to ACL LOG.
+	MayRun(user string, db uint32, command string, keys ...string) bool
+	// ReadsAllKeys reports whether a user may read every key of every database.
+	ReadsAllKeys(user string) bool
 	// ReportWrongPassword is called with the address of each failed login.
 	ReportWrongPassword(from string)
 	// Trusts reports whether a client at that address is served without a password.
@@ -81,6 +82,13 @@ type Node interface {
 	// Hosts returns the names and addresses of this node, other than those of the loopback
 	// interface.
 	Hosts() []string
+}
+
+// Origin is the client that made a revision. Its fields are zero where that is not known.
+type Origin struct {
+	ClientName string
+	NodeName   string
+	UnixSecond int64
 }
 
 // States of a node that is starting.
@@ -125,7 +133,7 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("Content-Security-Policy", contentSecurityPolicy)
 	h.Set("X-Content-Type-Options", "nosniff")
-	h.Set("Referrer-Policy", "no-referrer")
+	h.Set("Referrer-Policy", "same-origin") // with no-referrer, a browser submits forms with "Origin: null"
 	h.Set("Cache-Control", "no-store")
 	h.Set("Connection", "close") // an idle browser must not occupy connections that probes need
 	if why := c.checkOrigin(r); why != "" {
@@ -211,13 +219,13 @@ func (c *Console) serveAPI(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	certificateUser := c.node.CertificateUser(r.TLS)
-	session, ok := c.session(r, certificateUser)
-	if !ok && c.node.MayLackPassword() {
+	session, whyEnded := c.session(r, certificateUser)
+	if session == nil && c.node.MayLackPassword() {
 		c.reply(w, http.StatusServiceUnavailable, nil, startingMessage)
 		return
 	}
-	if !ok {
-		c.reply(w, http.StatusUnauthorized, nil, "")
+	if session == nil {
+		c.reply(w, http.StatusUnauthorized, nil, whyEnded)
 		return
 	}
 	v := userConsole{Console: c, user: session.user, passwordHash: session.passwordHash[:], tlsState: r.TLS,

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unicode/utf8"
 )
 
 // request sends a request to the machine's own name, after the test has changed it.
@@ -129,19 +130,19 @@ func TestSessionsEnd(t *testing.T) {
 	l.open("a", "u", "p", now)
 	for range 12 {
 		now = now.Add(idleMax - time.Second)
-		if _, ok := l.find("a", password, now); !ok {
+		if s, _ := l.find("a", password, now); s == nil {
 			break
 		}
 	}
 	if age := now.Sub(time.Unix(1e9, 0)); age < sessionAgeMax-idleMax || age > sessionAgeMax {
 		t.Errorf("a session in use lived for %v", age)
 	}
-	if _, ok := l.find("a", password, now.Add(time.Minute)); ok {
+	if s, _ := l.find("a", password, now.Add(time.Minute)); s != nil {
 		t.Error("a session in use lives beyond sessionMax")
 	}
 	l.open("b", "u", "p", now)
-	if _, ok := l.find("b", password, now.Add(idleMax+time.Second)); ok {
-		t.Error("an idle session lives on")
+	if s, why := l.find("b", password, now.Add(idleMax+time.Second)); s != nil || !strings.Contains(why, "has expired") {
+		t.Errorf("an idle session is %v: %s", s, why)
 	}
 	for i := range 2 * sessionsMax {
 		l.open(strings.Repeat("x", i), "u", "p", now)
@@ -226,4 +227,49 @@ func TestAnswersAreBounded(t *testing.T) {
 	if err != nil || !strings.Contains(string(b), "too large") {
 		t.Errorf("%d bytes: %v", len(b), err)
 	}
+}
+
+func FuzzExcerptsAreTheWholeText(f *testing.F) {
+	f.Add("a😀é\xff\x80\x80\x80\x80😀😀b", uint8(1))
+	f.Fuzz(func(t *testing.T, text string, n uint8) {
+		limit, joined := int(n)+utf8.UTFMax, ""
+		for offset := 0; offset < len(text); offset += limit {
+			part := excerptFrom(text, offset, limit)
+			if int(part.From) != len(joined) || utf8.ValidString(text) && !utf8.ValidString(string(part.Text)) {
+				t.Fatalf("the excerpt at %d of %q is %+v", offset, text, part)
+			}
+			joined += string(part.Text)
+		}
+		if joined != text {
+			t.Errorf("the excerpts of %q are %q", text, joined)
+		}
+	})
+}
+
+// TestDownloadMixesNoVersions: without a revision, each chunk is read from the current value.
+func TestDownloadMixesNoVersions(t *testing.T) {
+	n := &fakeNode{replies: map[string]string{"DBSIZE": ":1\r\n", "STRLEN k": wire(downloadChunkSize + 1),
+		"GETRANGE k 0 1048575": wire(strings.Repeat("x", downloadChunkSize)), "REVISION KEY k": wire([]any{"mod_revision", 1})}}
+	w := &afterWrite{httptest.NewRecorder(), func() {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.replies["REVISION KEY k"] = wire([]any{"mod_revision", 2})
+	}}
+	defer func() {
+		if got := recover(); got != http.ErrAbortHandler {
+			t.Errorf("the download ends with %v, want it aborted", got)
+		}
+	}()
+	userConsole{Console: newConsole(t, n)}.download(t.Context(), w, []byte(`q={"key":"k"}`))
+}
+
+// afterWrite calls a function after each write of a response.
+type afterWrite struct {
+	http.ResponseWriter
+	then func()
+}
+
+func (w *afterWrite) Write(b []byte) (int, error) {
+	defer w.then()
+	return w.ResponseWriter.Write(b)
 }

@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -27,6 +28,9 @@ type stringChunkRequest struct {
 type stringChunk struct {
 	Size  int64  `json:"size"` // of the whole string
 	Bytes []byte `json:"bytes"`
+	// ModRevs are the key's mod revisions before and after the chunk was read. They are zero for an
+	// old version.
+	ModRevs [2]uint64 `json:"modRevs"`
 }
 
 func (c userConsole) chunk(ctx context.Context, q stringChunkRequest) (any, error) {
@@ -39,13 +43,23 @@ func (c userConsole) chunk(ctx context.Context, q stringChunkRequest) (any, erro
 		return nil, err
 	}
 	defer a.close()
-	size, err := a.number(at, "STRLEN", string(q.Key))
+	key := string(q.Key)
+	var part stringChunk
+	if part.ModRevs[0], err = c.modRevision(ctx, key); err != nil {
+		return nil, err
+	}
+	if part.Size, err = a.number(at, "STRLEN", key); err != nil {
+		return nil, err
+	}
+	text, err := a.getRange(at, key, min(max(q.Offset, 0), part.Size), downloadChunkSize)
 	if err != nil {
 		return nil, err
 	}
-	first := min(max(q.Offset, 0), size)
-	r, err := a.doAt(at, "GETRANGE", string(q.Key), strconv.FormatInt(first, 10), strconv.FormatInt(first+downloadChunkSize-1, 10))
-	return stringChunk{size, []byte(r.Text)}, err
+	part.Bytes = []byte(text)
+	if part.ModRevs[1], err = c.modRevision(ctx, key); at > 0 {
+		part.ModRevs = [2]uint64{}
+	}
+	return part, err
 }
 
 // download sends a string as a file. The browser submits a form, whose field q is a
@@ -76,13 +90,19 @@ func (c userConsole) download(ctx context.Context, w http.ResponseWriter, body [
 		http.Error(w, errorText(err), http.StatusConflict)
 		return
 	}
-	size, h := part.Size, w.Header()
+	size, modRevs, h := part.Size, part.ModRevs, w.Header()
+	if len(part.Bytes) < downloadChunkSize {
+		size = int64(len(part.Bytes)) // one command has read all of it
+	}
 	h.Set("Content-Type", "application/octet-stream")
 	h.Set("Content-Disposition", `attachment; filename="value.bin"`)
 	h.Set("Content-Length", strconv.FormatInt(size, 10))
 	_, err = w.Write(part.Bytes)
 	for offset := int64(downloadChunkSize); offset < size && err == nil; offset += downloadChunkSize {
-		if part, err = fetch(offset); err == nil {
+		if part, err = fetch(offset); err == nil && part.ModRevs != modRevs {
+			err = errors.New("the value has changed") // the file would mix two versions
+		}
+		if err == nil {
 			_, err = w.Write(part.Bytes)
 		}
 	}

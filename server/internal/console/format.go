@@ -22,19 +22,6 @@ func formatDuration(d time.Duration) string {
 	return fmt.Sprintf("%d s", s)
 }
 
-// formatRoughDuration formats a duration by its largest unit.
-func formatRoughDuration(d time.Duration) string {
-	switch {
-	case d >= 48*time.Hour:
-		return fmt.Sprintf("%d days", d/(24*time.Hour))
-	case d >= 2*time.Hour:
-		return fmt.Sprintf("%d h", d/time.Hour)
-	case d >= 2*time.Minute:
-		return fmt.Sprintf("%d min", d/time.Minute)
-	}
-	return fmt.Sprintf("%d s", d/time.Second)
-}
-
 // formatLatency formats a duration in milliseconds, with more decimals the shorter it is. From one
 // second on it uses seconds.
 func formatLatency(d time.Duration) string {
@@ -50,18 +37,6 @@ func formatLatency(d time.Duration) string {
 		digits = 2
 	}
 	return strconv.FormatFloat(ms, 'f', digits, 64) + " ms"
-}
-
-func formatSize(bytes int64) string {
-	switch {
-	case bytes >= 10<<30:
-		return fmt.Sprintf("%d GB", bytes>>30)
-	case bytes >= 10<<20:
-		return fmt.Sprintf("%d MB", bytes>>20)
-	case bytes >= 10<<10:
-		return fmt.Sprintf("%d kB", bytes>>10)
-	}
-	return fmt.Sprintf("%d bytes", bytes)
 }
 
 // groupDigits puts a narrow space between each three digits of a long number.

@@ -28,6 +28,7 @@ type GroupPage struct {
 	Shards    []ShardRow     `json:"shards,omitempty"`
 	Members   []MemberRow    `json:"members"`
 	Locals    string         `json:"locals,omitempty"` // a clause on the local members
+	Databases []DatabaseRow  `json:"databases,omitempty"`
 	Alarms    []health.Alarm `json:"alarms"`
 	Log       []LogLine      `json:"log"`
 	Span      int64          `json:"span"` // of the charts, in seconds
@@ -41,12 +42,21 @@ type GroupPage struct {
 	group     health.Group // its HasLeader says whether this node can answer a linearizable read
 }
 
+// DatabaseRow is the size of a database that has keys.
+type DatabaseRow struct {
+	Number    uint32 `json:"number"`
+	Keys      int64  `json:"keys"`
+	Size      string `json:"size"`
+	Protected string `json:"protected"` // the part of Size that is never evicted
+}
+
 // MemberRow is a row of the table, and its lines in the charts. Texts are empty where nothing is
 // known.
 type MemberRow struct {
 	Name        string `json:"name"`
+	IsSelf      bool   `json:"self,omitempty"` // the node that was asked
 	Responding  bool   `json:"responding"`
-	Severity    string `json:"severity"` // ok, warn or bad
+	Severity    string `json:"severity"` // ok, warn, bad or note
 	State       string `json:"state"`
 	Role        string `json:"role"`
 	Address     string `json:"address"`
@@ -62,7 +72,6 @@ type MemberRow struct {
 
 	LoadHistory *LoadHistory `json:"load,omitempty"`
 
-	isSelf    bool
 	reachable bool
 }
 
@@ -119,7 +128,10 @@ func (c *Console) readGroup(ctx context.Context, span time.Duration) (*GroupPage
 	}
 	g.group.SetShards(c.queryShards(ctx))
 	g.group.HasLeader = state == ""
-	g.Term, g.Alarms, g.Locals = g.group.Term, g.group.Alarms, g.group.LocalsText()
+	g.Term, g.Alarms, g.Locals = g.group.Term, g.group.Alarms, localsText(g.group)
+	for _, d := range g.group.Databases() {
+		g.Databases = append(g.Databases, DatabaseRow{d.Number, d.Keys, health.FormatSize(d.Bytes), health.FormatSize(d.ProtectedBytes)})
+	}
 	g.Summary = summarize(g)
 	for _, s := range g.group.Shards {
 		g.Shards = append(g.Shards, shardRow(&s))
@@ -128,7 +140,7 @@ func (c *Console) readGroup(ctx context.Context, span time.Duration) (*GroupPage
 		row := c.memberRow(g, &m)
 		row.LoadHistory = loads[i]
 		g.Members = append(g.Members, row)
-		if row.isSelf && m.Responded {
+		if row.IsSelf && m.Responded {
 			g.Revision, g.MaxMemory = strconv.FormatUint(m.Revision, 10), m.MaxMemoryBytes
 		}
 	}
@@ -184,7 +196,7 @@ func (c *Console) queryMembers(ctx context.Context, own *commandSender, g *healt
 
 func queryMember(sender *commandSender, m *health.Member, span time.Duration) (*LoadHistory, error) {
 	// all sections would take several times as long, on the loop of that member's clients
-	info, err := sender.do("INFO", "server", "clients", "memory", "persistence", "replication", "revisions")
+	info, err := sender.do("INFO", "server", "clients", "memory", "persistence", "replication", "revisions", "databases")
 	if err != nil {
 		return nil, err
 	}
@@ -234,7 +246,7 @@ func parseLoadHistory(r client.Reply) *LoadHistory {
 
 func (c *Console) memberRow(g *GroupPage, m *health.Member) MemberRow {
 	row := MemberRow{Name: m.Name, Role: m.Role, Address: m.Address, Responding: m.Responded && m.Err == nil,
-		isSelf: m.ID == g.group.QueriedID, reachable: m.Reachable}
+		IsSelf: m.ID == g.group.QueriedID, reachable: m.Reachable}
 	row.Severity, row.State = memberState(&g.group, m)
 	if m.IsLeader {
 		row.Role = "leader"
@@ -251,13 +263,13 @@ func (c *Console) memberRow(g *GroupPage, m *health.Member) MemberRow {
 		return row
 	}
 	row.Version = m.Version
-	row.Uptime = formatRoughDuration(m.Uptime)
+	row.Uptime = health.FormatDuration(m.Uptime)
 	row.Lag = c.lag(g, m)
 	row.Clients = groupDigits(strconv.FormatInt(m.ClientCount, 10))
-	row.Memory = formatSize(m.MemoryBytes)
-	row.Disk = formatSize(m.DiskBytes)
+	row.Memory = health.FormatSize(m.MemoryBytes)
+	row.Disk = health.FormatSize(m.DiskBytes)
 	if m.DiskFreeBytes >= 0 {
-		row.Free = formatSize(m.DiskFreeBytes)
+		row.Free = health.FormatSize(m.DiskFreeBytes)
 	}
 	return row
 }
@@ -266,7 +278,7 @@ func (c *Console) memberRow(g *GroupPage, m *health.Member) MemberRow {
 // little, since even a healthy member lacks hundreds between two reports.
 func (c *Console) lag(g *GroupPage, m *health.Member) string {
 	if slices.ContainsFunc(g.group.Members, func(other health.Member) bool { return other.Revision > m.Revision }) {
-		missed := c.node.RevisionTime(m.Revision + 1)
+		missed := c.node.Origin(m.Revision + 1).UnixSecond
 		if missed == 0 {
 			return ""
 		}

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"io"
 	"log/slog"
 	"strings"
 	"testing"
@@ -15,14 +16,18 @@ func TestSummary(t *testing.T) {
 	}
 	a, b, c := member("a", "voter", true), member("b", "voter", true), member("c", "voter", true)
 	lostB, lostC, learner := member("b", "voter", false), member("c", "voter", false), member("l", "learner", false)
+	silent := c
+	silent.Err = io.EOF
 	for name, test := range map[string]struct {
 		members     []health.Member
 		alarm       string
 		without     bool // a quorum, as the node found out
 		state, says string
 	}{
-		"all":      {[]health.Member{a, b, c}, "", false, "ok", "Reads and writes work. 3 of 3 voters answer, 2 are needed."},
-		"one node": {[]health.Member{a}, "", false, "ok", "Reads and writes work. The only voter answers"},
+		"all": {[]health.Member{a, b, c}, "", false, "ok", "Reads and writes work. 3 of 3 voters answer, 2 are needed. " +
+			"The group tolerates 1 more failure."},
+		"just failed": {[]health.Member{a, b, silent}, "", false, "warn", "Reads and writes work. c did not answer just now."},
+		"one node":    {[]health.Member{a}, "", false, "ok", "Reads and writes work. The only voter answers"},
 		"one lost": {[]health.Member{a, lostB, c}, "LOST", false, "warn", "Reads and writes work, but b is unreachable. " +
 			"b has been unreachable since 00:00:00, for 10 min 21 s. 2 of 3 voters answer, 2 are needed, so losing one more"},
 		"a lost learner": {[]health.Member{a, b, c, learner}, "", false, "warn", "Reads and writes work. l has been unreachable"},
@@ -73,7 +78,7 @@ func TestSeverities(t *testing.T) {
 func TestReplicaGroupIsNotGreen(t *testing.T) {
 	g, err := newConsole(t, &fakeNode{replies: map[string]string{
 		"RAFT INFO": wire([]any{"node", "1"}), "RAFT MEMBERS": wire([]any{[]any{"node", "1", "role", "voter"}}),
-		"INFO server clients memory persistence replication revisions": wire("slave_read_only:1\r\n"),
+		"INFO server clients memory persistence replication revisions databases": wire("slave_read_only:1\r\n"),
 	}}).readGroup(t.Context(), spanShort)
 	if err != nil || g.Summary.State != "note" || g.Members[0].State != "read-only" {
 		t.Errorf("%+v, %v", g, err)
@@ -111,8 +116,8 @@ func TestFormat(t *testing.T) {
 		formatLatency(412 * time.Microsecond): "0.4 ms", formatLatency(122 * time.Millisecond): "122 ms",
 		formatLatency(1530 * time.Millisecond): "1.5 s", formatLatency(time.Minute): "60 s",
 		formatLatency(41 * time.Microsecond): "0.04 ms",
-		groupDigits("253669"):                "253\u202f669", groupDigits("999"): "999", formatSize(92 << 20): "92 MB",
-		formatSize(3):        "3 bytes",
+		groupDigits("253669"):                "253\u202f669", groupDigits("999"): "999", health.FormatSize(92 << 20): "92 MB",
+		health.FormatSize(3): "3 bytes",
 		printable("a`b\x1b"): `a\u0060b\u001b`,
 	} {
 		if got != want {

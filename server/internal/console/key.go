@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -44,22 +45,29 @@ func (c userConsole) key(ctx context.Context, q keyRequest) (any, error) {
 	if err := a.describe(k, name); err != nil {
 		return nil, err
 	}
-	k.Compacted, k.Since = strconv.FormatUint(a.compactedRev, 10), c.node.RevisionTime(max(a.compactedRev, 1))
+	k.Compacted, k.Since = strconv.FormatUint(a.compactedRev, 10), c.node.Origin(max(a.compactedRev, 1)).UnixSecond
 	k.NoHistory = c.missingPermissions("history", "at")
 	if k.NoHistory != "" {
 		return k, nil
+	}
+	modRev, err := c.modRevision(ctx, name) // before the history, which a write in between only extends
+	if err != nil {
+		return nil, err
 	}
 	rows, more, err := a.history(name, before)
 	if err != nil {
 		return nil, err
 	}
-	h := readHistory(rows, k.Type, a.compactedRev)
-	k.Writes = h.writes(more)
+	old := &oldVersions{sender: a.commandSender, key: name, compactedRev: a.compactedRev, isTooLarge: k.Large}
+	k.Writes = readHistory(rows, k.Type, a.compactedRev, old.typeAt).writes(more)
 	if n := len(k.Writes); more && n > 0 {
 		k.Next = k.Writes[n-1].Revision
 	}
-	if !k.Large {
-		a.lookUpPrevious(name, k.Writes, a.compactedRev)
+	old.complete(k.Writes)
+	if before == 0 && modRev > 0 && (len(k.Writes) == 0 || k.Writes[0].mainRev < modRev) { // its rows are compacted
+		last := newKeyRevision(modRev, c.node.Origin(modRev), a.compactedRev)
+		last.Changes = []Change{{Kind: "unknown"}}
+		k.Writes = slices.Insert(k.Writes, 0, last)
 	}
 	return k, nil
 }
@@ -107,9 +115,12 @@ const (
 // fetches two, to see how large they are: fifty versions of a 10 MB value would take half a
 // gigabyte.
 func (s *commandSender) history(name string, before uint64) (rows []client.Reply, more bool, err error) {
+	if before == 1 {
+		return nil, false, nil
+	}
 	fetch := func(count int) (bool, error) {
 		args := []string{"HISTORY", name, "REV", "WHO", "COUNT", strconv.Itoa(count)}
-		if before > 1 {
+		if before > 0 {
 			args = append(args, "TO", strconv.FormatUint(before-1, 10))
 		}
 		r, err := s.do(args...)

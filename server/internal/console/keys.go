@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -8,39 +9,41 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/client"
+	"github.com/redoubt-db/redoubt/internal/glob"
 )
 
 // Limits of the list of keys.
 const (
-	scanStep      = "1000" // keys that one SCAN looks at: about 2 ms
+	scanStep      = 1000 // keys that one SCAN looks at: about 2 ms
 	scannedMax    = 100_000
 	scanTimeMax   = time.Second
-	foundMax      = 20_000 // names collected per request
-	listedMax     = 300    // lines of the list
-	prefixKeysMin = 20     // keys with the same prefix that become one line
-	nameMax       = 300    // bytes of a name that are shown in the list
+	foundMax      = 20_000    // names collected per request
+	listedMax     = 300       // lines of the list
+	prefixKeysMin = 20        // keys with the same prefix that become one line
+	nameMax       = 32 << 10  // bytes of a name that the page can open
+	listBytesMax  = 128 << 10 // of all names of the list; JSON may take six times as much
 )
 
 // keysRequest asks for key names. An empty Find matches all.
 type keysRequest struct {
-	DB     int              `json:"db"`
-	Find   BinarySafeString `json:"find"`
-	At     string           `json:"at"`     // a revision, or "" for now
-	Ago    int64            `json:"ago"`    // seconds, instead of At
-	Cursor string           `json:"cursor"` // where to continue
+	DB     int               `json:"db"`
+	Find   BinarySafeString  `json:"find"`   // a pattern, or a prefix
+	Name   *BinarySafeString `json:"name"`   // a key to look up besides; Find, if there is none
+	At     string            `json:"at"`     // a revision, or "" for now
+	Ago    int64             `json:"ago"`    // seconds, instead of At
+	Cursor string            `json:"cursor"` // where to continue
 }
 
 // KeyListPage is the list on the second screen.
 type KeyListPage struct {
-	At      string       `json:"at"`
-	Exact   *KeyListRow  `json:"exact,omitempty"`
-	Lines   []KeyListRow `json:"lines"`
-	More    int          `json:"more"`             // lines that are left out
-	Scanned int          `json:"scanned"`          // keys that were scanned
-	Total   int64        `json:"total"`            // -1 if the user may not count keys
-	Stale   bool         `json:"stale,omitempty"`  // there is no quorum
-	NoList  string       `json:"nolist,omitempty"` // why the user gets no list
-	Cursor  string       `json:"cursor,omitempty"` // set if there are more keys to scan
+	At     string       `json:"at"`
+	Exact  *KeyListRow  `json:"exact,omitempty"`
+	Lines  []KeyListRow `json:"lines"`
+	More   int          `json:"more"`             // lines that are left out
+	Total  int64        `json:"total"`            // -1 if the user may not count keys
+	Stale  bool         `json:"stale,omitempty"`  // there is no quorum
+	NoList string       `json:"nolist,omitempty"` // why the user gets no list
+	Cursor string       `json:"cursor,omitempty"` // set if there are more keys to scan
 
 	Missing []string `json:"missing,omitempty"` // a sentence for each shard that could not be searched
 }
@@ -49,8 +52,12 @@ type KeyListPage struct {
 const cursorDone = "done"
 
 func (k *KeyListPage) truncate() {
-	if n := len(k.Lines) - listedMax; n > 0 {
-		k.Lines, k.More = k.Lines[:listedMax], k.More+n
+	bytes := 0
+	for i, l := range k.Lines {
+		if bytes += len(l.Name.Text); i == listedMax || bytes > listBytesMax {
+			k.Lines, k.More = k.Lines[:i], k.More+len(k.Lines)-i
+			return
+		}
 	}
 }
 
@@ -92,20 +99,26 @@ func (c userConsole) keys(ctx context.Context, q keysRequest) (any, error) {
 	if at > 0 {
 		answer.At = strconv.FormatUint(at, 10)
 	}
-	if q.Find != "" && q.Cursor == "" && c.may("type", string(q.Find)) {
-		if answer.Exact, err = a.findExact(at, string(q.Find), c.may("history", string(q.Find))); err != nil {
+	if at > 0 && answer.Total >= 0 {
+		if answer.Total, err = a.number(at, "DBSIZE"); err != nil {
+			return nil, err
+		}
+	}
+	if name := string(*cmp.Or(q.Name, &q.Find)); q.Find != "" && q.Cursor == "" && c.may("type", name) {
+		if answer.Exact, err = a.findExact(at, name, c.may("history", name)); err != nil {
 			return nil, err
 		}
 	}
 	if answer.NoList != "" || q.Cursor == cursorDone {
 		return answer, nil
 	}
-	names, err := a.scan(at, pattern(string(q.Find)), q.Cursor, answer)
+	match := pattern(string(q.Find))
+	names, cursor, err := a.scan(at, match, q.Cursor, func(name string) bool { return c.may("type", name) })
 	if err != nil {
 		return nil, err
 	}
-	names = slices.DeleteFunc(names, func(name string) bool { return !c.may("type", name) })
-	answer.Lines = groupByPrefix(names, literalPrefix(string(q.Find)))
+	beginning, _ := glob.LiteralPrefix([]byte(match))
+	answer.Lines, answer.Cursor = groupByPrefix(names, string(beginning)), cursor
 	answer.truncate()
 	for i := range answer.Lines {
 		l := &answer.Lines[i]
@@ -146,37 +159,38 @@ func (s *commandSender) findExact(at uint64, name string, deleted bool) (*KeyLis
 	if !deleted {
 		return nil, nil
 	}
-	last, err := s.do("HISTORY", name, "REV", "COUNT", "1")
+	args := []string{"HISTORY", name, "REV", "COUNT", "1"}
+	if at > 0 {
+		args = append(args, "TO", strconv.FormatUint(at, 10))
+	}
+	last, err := s.do(args...)
 	if err != nil || len(last.List) == 0 {
 		return nil, err
 	}
 	return &KeyListRow{Name: excerpt(name, nameMax), Type: "deleted"}, nil
 }
 
-// scan returns the matching names, and records its progress in answer.
-func (s *commandSender) scan(at uint64, match, cursor string, answer *KeyListPage) (names []string, err error) {
-	if cursor == "" {
-		cursor = "0"
-	}
-	step, _ := strconv.Atoi(scanStep)
-	for began := time.Now(); ; {
-		r, err := s.doAt(at, "SCAN", cursor, "MATCH", match, "COUNT", scanStep)
+// scan returns the matching names that the user may see. next is "" if the scan is complete.
+func (s *commandSender) scan(at uint64, match, cursor string, maySee func(string) bool) (names []string, next string, err error) {
+	next = cmp.Or(cursor, "0")
+	for began, scanned := time.Now(), scanStep; ; scanned += scanStep {
+		r, err := s.doAt(at, "SCAN", next, "MATCH", match, "COUNT", strconv.Itoa(scanStep))
 		if err != nil {
-			return nil, err
+			return nil, "", err
 		}
 		if len(r.List) != 2 {
-			return nil, httpError{200, "SCAN returned an unexpected reply."}
+			return nil, "", httpError{200, "SCAN returned an unexpected reply."}
 		}
 		for _, name := range r.List[1].List {
-			names = append(names, name.Text)
+			if maySee(name.Text) {
+				names = append(names, name.Text)
+			}
 		}
-		answer.Scanned += step
-		if cursor = r.List[0].Text; cursor == "0" {
-			return names, nil
+		if next = r.List[0].Text; next == "0" {
+			return names, "", nil
 		}
-		if answer.Scanned >= scannedMax || len(names) >= foundMax || time.Since(began) > scanTimeMax {
-			answer.Cursor = cursor
-			return names, nil
+		if scanned >= scannedMax || len(names) >= foundMax || time.Since(began) > scanTimeMax {
+			return names, next, nil
 		}
 	}
 }
@@ -189,14 +203,6 @@ func pattern(find string) string {
 		return find
 	}
 	return find + "*"
-}
-
-// literalPrefix returns the prefix that all matching names share.
-func literalPrefix(find string) string {
-	if end := strings.IndexAny(find, globChars); end >= 0 {
-		return find[:end]
-	}
-	return find
 }
 
 // groupByPrefix sorts names, and collapses many names with the same prefix into one line. The

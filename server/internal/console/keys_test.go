@@ -93,6 +93,8 @@ func formatWrites(list []KeyRevision) string {
 	return strings.Join(out, "; ")
 }
 
+func unknownType(uint64) string { return "" }
+
 func TestHistoryHasPreviousValues(t *testing.T) {
 	for _, test := range []struct {
 		name, rows, now string
@@ -106,14 +108,25 @@ func TestHistoryHasPreviousValues(t *testing.T) {
 		{"one write, two elements", "5 put a 2; 5 put b 2", "hash", false, "5 put a ?>2 put b ?>2"},
 		{"there are more rows", "5 put a 2; 6 put a 3; 6 put b 3", "hash", true, "6 put a 2>3 put b ?>3"},
 		{"one write fills the page", "6 put a 3; 6 put b 3", "hash", true, "6 put a ?>3 put b ?>3 ..."},
-		{"a new deadline", "1 create hash; 1 put a 1; 2 set hash; 3 put a 2", "hash", false, "3 put a 1>2; 2 touch; 1 create1"},
+		{"a new deadline", "1 create hash; 1 put a 1; 2 set hash; 3 put a 2", "hash", false, "3 put a ?>2; 2 touch; 1 create1"},
 		{"a string named as a type", "1 set hash; 2 set hash", "string", false, "2 set hash>hash; 1 set ?>hash"},
 		{"a list", "1 create list; 1 put x; 2 put y; 3 remove", "list", false, "3 remove; 2 put>y; 1 create1"},
 		{"a set", "1 create set; 1 put x; 2 put y; 3 remove x", "set", false, "3 remove x; 2 put y; 1 create1"},
+		{"a field twice", "1 create hash; 1 put a 1; 1 put a 2", "hash", false, "1 create1"},
 		{"another type", "1 create set; 1 put x; 2 del; 2 set a", "string", false, "2 del set>a; 1 create1"},
 	} {
-		if got := formatWrites(readHistory(rows(test.rows), test.now, 0).writes(test.more)); got != test.want {
+		if got := formatWrites(readHistory(rows(test.rows), test.now, 0, unknownType).writes(test.more)); got != test.want {
 			t.Errorf("%s: %s\nwant %s", test.name, got, test.want)
+		}
+	}
+}
+
+// TestTypeOfOldRows: a row does not say to which type of key it belongs.
+func TestTypeOfOldRows(t *testing.T) {
+	list := func(uint64) string { return "list" }
+	for lines, want := range map[string]string{"5 set list; 6 put x": "6 put>x; 5 touch", "5 put x": "5 put>x"} {
+		if got := formatWrites(readHistory(rows(lines), "set", 0, list).writes(false)); got != want {
+			t.Errorf("%s: %s, want %s", lines, got, want)
 		}
 	}
 }
@@ -121,7 +134,7 @@ func TestHistoryHasPreviousValues(t *testing.T) {
 // TestCompactedElementsAreAskedFor: the row of the creation stays in the history when those of its
 // elements are gone.
 func TestCompactedElementsAreAskedFor(t *testing.T) {
-	if got, want := formatWrites(readHistory(rows("1 create hash; 5 put a 5; 6 put a 6"), "hash", 4).writes(false)),
+	if got, want := formatWrites(readHistory(rows("1 create hash; 5 put a 5; 6 put a 6"), "hash", 4, unknownType).writes(false)),
 		"6 put a 5>6; 5 put a ?>5; 1 create"; got != want {
 		t.Errorf("%s, want %s", got, want)
 	}

@@ -22,6 +22,8 @@ const (
 
 const defaultUser = "default"
 
+const revokedMessage = "Your session has ended: the user's password has changed, or the user is disabled."
+
 // browserSession is one browser that has logged in, or one address where no password is set.
 type browserSession struct {
 	requestSemaphore      chan struct{} // holds a value while a request is in progress
@@ -38,24 +40,25 @@ type browserSessions struct {
 }
 
 // session finds the session of a request. A browser that has not logged in is the user of its
-// certificate, or else the default user, if that needs no password.
-func (c *Console) session(r *http.Request, certificateUser string) (*browserSession, bool) {
+// certificate, or else the default user, if that needs no password. Without a session, whyEnded
+// says what became of the one that the cookie names.
+func (c *Console) session(r *http.Request, certificateUser string) (s *browserSession, whyEnded string) {
 	now := time.Now()
 	if cookie, err := r.Cookie(cookieName(r)); err == nil {
-		s, ok := c.sessions.find(cookie.Value, c.node.PasswordFingerprint, now)
-		if ok && (s.hasPassword() || !c.needsPassword(r)) {
-			return s, true
+		s, whyEnded = c.sessions.find(cookie.Value, c.node.PasswordFingerprint, now)
+		if s != nil && (s.hasPassword() || !c.needsPassword(r)) {
+			return s, ""
 		}
 	}
 	if certificateUser != "" {
 		password := c.node.PasswordFingerprint(certificateUser)
 		id := "certificate\x00" + certificateUser + "\x00" + password // no cookie can contain a NUL
-		return c.sessions.open(id, certificateUser, password, now), true
+		return c.sessions.open(id, certificateUser, password, now), ""
 	}
 	if c.node.PasswordFingerprint(defaultUser) != "" || !c.node.Trusts(r.RemoteAddr) || c.needsPassword(r) || c.node.MayLackPassword() {
-		return nil, false
+		return nil, whyEnded
 	}
-	return c.sessions.open("host "+hostOf(r.RemoteAddr), defaultUser, "", now), true
+	return c.sessions.open("host "+hostOf(r.RemoteAddr), defaultUser, "", now), ""
 }
 
 // open returns the session with this ID, and creates it if necessary.
@@ -76,17 +79,23 @@ func (b *browserSessions) open(id, user, password string, now time.Time) *browse
 	return s
 }
 
-// find returns a session that is still valid. A change of its user's passwords invalidates it.
-func (b *browserSessions) find(id string, password func(user string) string, now time.Time) (*browserSession, bool) {
+// find returns a session that is still valid, or else a sentence on why it is not.
+func (b *browserSessions) find(id string, password func(user string) string, now time.Time) (s *browserSession, whyEnded string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	s := b.byID[id]
-	if s == nil || s.expired(now) || s.passwordHash != sha256.Sum256([]byte(password(s.user))) {
-		delete(b.byID, id)
-		return nil, false
+	switch s = b.byID[id]; {
+	case s == nil:
+		whyEnded = "Your session has ended: it expired, or the node has restarted."
+	case s.expired(now):
+		whyEnded = "Your session has expired: it lasts 12 hours, or one hour without use."
+	case s.passwordHash != sha256.Sum256([]byte(password(s.user))):
+		whyEnded = revokedMessage
+	default:
+		s.lastUsedAt = now
+		return s, ""
 	}
-	s.lastUsedAt = now
-	return s, true
+	delete(b.byID, id)
+	return nil, whyEnded
 }
 
 func (s *browserSession) hasPassword() bool { return s.passwordHash != sha256.Sum256(nil) }

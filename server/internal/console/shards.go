@@ -80,7 +80,7 @@ func (c userConsole) runLocally(ctx context.Context, name string, body []byte) s
 	}
 	data, err := handler(c, ctx, body)
 	if c.isRevoked() { // only now are the users as current as the data
-		err = httpError{http.StatusUnauthorized, "The password has changed. Log in again."}
+		err = httpError{http.StatusUnauthorized, revokedMessage}
 	}
 	if err != nil {
 		return failure(c.node.Name(), err)
@@ -173,7 +173,6 @@ func mergeKeys(shards []string, parts []KeyListPage, errs []error) *KeyListPage 
 		all.NoList = cmp.Or(all.NoList, k.NoList)
 		all.Stale = all.Stale || k.Stale
 		all.More += k.More
-		all.Scanned += k.Scanned
 		lines = append(lines, k.Lines...)
 		all.Total += k.Total
 		if k.Total < 0 {

@@ -157,7 +157,7 @@ func (c *Console) querySlowlogs(
 
 func (c *Console) querySlowlog(ctx context.Context, own *commandSender, m *MemberRow) (log []SlowCommand, info string, err error) {
 	a := own
-	if !m.isSelf {
+	if !m.IsSelf {
 		other, err := c.connectMember(ctx, m.Address)
 		if err != nil {
 			return nil, "", err

@@ -57,6 +57,13 @@ func summarize(g *GroupPage) HealthSummary {
 	common, link := g.group.Summary(), g.group.ReplicationLink()
 	s := HealthSummary{State: severityClass(common.Severity), Title: sentence(common.Title),
 		Text: sentence(health.Capitalize(common.QuorumText))}
+	silent := slices.DeleteFunc(slices.Clone(g.group.Members), func(m health.Member) bool { return m.Err == nil || m.IsLocal() })
+	if len(silent) > 0 && common.Severity != health.Outage { // the group takes a few seconds to notice a failure
+		s.State = "warn"
+		s.Text = strings.Join(names(silent), " and ") + " did not answer just now. Until then: " + sentence(common.QuorumText)
+	} else if n := common.SpareVoters; n > 0 {
+		s.Text += fmt.Sprintf(" The group tolerates %d more %s.", n, pluralize(n, "failure", "failures"))
+	}
 	switch cause := common.CausingAlarm; {
 	case common.Severity == health.Outage && cause == nil:
 		s.Text += " The Keys screen shows the last known data."
@@ -93,11 +100,11 @@ func memberState(g *health.Group, m *health.Member) (severity, state string) {
 	own := slices.IndexFunc(g.Alarms, func(a health.Alarm) bool { return a.Node == m.ID && a.Name != health.Slots })
 	switch {
 	case !m.Reachable && m.IsLocal():
-		return "ok", "absent for " + formatDuration(m.UnreachableFor)
+		return "note", "absent for " + formatDuration(m.UnreachableFor)
 	case !m.Reachable:
 		return "warn", "unreachable for " + formatDuration(m.UnreachableFor)
 	case m.Err != nil:
-		return "warn", "running, but the query failed: " + printable(errorText(m.Err))
+		return "warn", "does not answer: " + printable(errorText(m.Err))
 	case !g.HasLeader:
 		return "bad", "running, without a quorum"
 	case has(m, health.Corrupt):
@@ -111,6 +118,15 @@ func memberState(g *health.Group, m *health.Member) (severity, state string) {
 		return "ok", "read-only"
 	}
 	return "ok", "healthy"
+}
+
+// localsText is health.Group.LocalsText. It counts only the members that have answered just now.
+func localsText(g health.Group) string {
+	g.Members = slices.Clone(g.Members)
+	for i := range g.Members {
+		g.Members[i].Reachable = false
+	}
+	return g.LocalsText()
 }
 
 // addLostMembers says since when members are unreachable, and what to do.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/client"
+	"github.com/redoubt-db/redoubt/internal/health"
 )
 
 // userConsole is the console as one user sees it.
@@ -22,6 +23,7 @@ import (
 type userConsole struct {
 	*Console
 	user string
+	db   uint32 // in which the permissions are checked
 	// passwordHash is that of the user's Node.PasswordFingerprint at the login. It is nil in a
 	// request from a release before 0.10.0.
 	passwordHash []byte
@@ -38,7 +40,7 @@ func (c userConsole) isRevoked() bool {
 }
 
 func (c userConsole) may(command string, keys ...string) bool {
-	return c.node.MayRun(c.user, command, keys...)
+	return c.node.MayRun(c.user, c.db, command, keys...)
 }
 
 // missingPermissions returns a sentence that names the commands which the user may not run, or ""
@@ -61,8 +63,9 @@ type userDBConn struct {
 	historyRetention string // how long history is retained; "" if there is no time limit
 }
 
-// open connects for a request about keys.
-func (c userConsole) open(ctx context.Context, db int) (d *userDBConn, err error) {
+// open connects for a request about keys, and sets c.db.
+func (c *userConsole) open(ctx context.Context, db int) (d *userDBConn, err error) {
+	c.db = uint32(db)
 	d = &userDBConn{readsAreStale: c.node.State(ctx) != ""}
 	if d.commandSender, err = c.connect(ctx, db, d.readsAreStale); err != nil {
 		return nil, err
@@ -77,7 +80,7 @@ func (c userConsole) open(ctx context.Context, db int) (d *userDBConn, err error
 		d.close()
 		return nil, err
 	}
-	if !c.may("dbsize") {
+	if !c.may("dbsize") || !c.node.ReadsAllKeys(c.user) {
 		d.keyCount = -1
 	}
 	return d, nil
@@ -95,11 +98,24 @@ func (d *userDBConn) readState() (err error) {
 	}
 	r, _ := d.do("CONFIG", "GET", "history-max-age") // CONFIG may be renamed; a broken connection fails the next command
 	if age := time.Duration(client.Number(r.Pairs()["history-max-age"])) * time.Millisecond; age > 0 {
-		d.historyRetention = formatRoughDuration(age)
+		d.historyRetention = health.FormatDuration(age)
 	}
 	info, err := d.do("INFO", "revisions")
 	d.compactedRev = uint64(client.Number(client.InfoFields(info.Text)["revision_compacted"]))
 	return err
+}
+
+// modRevision returns the revision of a key's last change, or 0 if it does not exist. It has its
+// own connection, since the user needs no permission for REVISION KEY. Call it after the user has
+// read the key.
+func (c userConsole) modRevision(ctx context.Context, key string) (uint64, error) {
+	own, err := c.connect(ctx, int(c.db), true)
+	if err != nil {
+		return 0, err
+	}
+	defer own.close()
+	r, err := own.do("REVISION", "KEY", key)
+	return uint64(client.Number(r.Pairs()["mod_revision"])), err
 }
 
 // filterByPermissions returns the parts of a GroupPage that the user may see. The original is
@@ -116,6 +132,12 @@ func (c userConsole) filterByPermissions(all *GroupPage) *GroupPage {
 	}
 	if c.missingPermissions("raft|shard") != "" {
 		g.Shards = nil
+	}
+	if !c.node.ReadsAllKeys(c.user) {
+		g.Databases, g.Shards = nil, slices.Clone(g.Shards)
+		for i := range g.Shards {
+			g.Shards[i].Keys, g.Shards[i].Bytes = -1, -1
+		}
 	}
 	g.NoLog = c.missingPermissions("monitor")
 	if g.NoLog != "" { // the log may name any key and any client, as MONITOR does

@@ -1,8 +1,8 @@
 package console
 
 import (
+	"cmp"
 	"context"
-	"encoding/hex"
 	"strconv"
 	"strings"
 
@@ -14,11 +14,10 @@ const (
 	// size of the largest collection whose old versions are shown, since the store may have to
 	// rebuild them
 	oldVersionElementsMax = 1_000_000
-	elementsMax           = 100     // at a time
-	elementShownBytesMax  = 400     // bytes that are shown of an element
-	textMax               = 4096    // bytes that are shown of a string at a time
-	documentMax           = 100_000 // bytes of a string that may be JSON, which is shown as a whole
-	pageBytesMax          = 2 << 20 // that a page of elements may take, if all are as large as the average
+	textMax               = 4096     // bytes that are shown of a string or an open element at a time
+	documentMax           = 100_000  // bytes of a string that may be JSON, which is shown as a whole
+	pageBytesMax          = 2 << 20  // that a page of elements may take, if all are as large as the average
+	comparedBytesMax      = 32 << 20 // of two strings, in search of their first difference
 )
 
 type valueRequest struct {
@@ -26,6 +25,11 @@ type valueRequest struct {
 	Key  BinarySafeString `json:"key"`
 	At   string           `json:"at"`   // the revision of a write: its value, and the one before it; "" is now
 	From string           `json:"from"` // a position in the value: an offset, or a scan cursor
+
+	// Open is the ElementRow.ID of an element of this page. Then only that is shown, with textMax
+	// bytes from Offset on.
+	Open   string `json:"open"`
+	Offset int    `json:"offset"`
 }
 
 // ValuePage is the value of a key after a write, and before it.
@@ -35,8 +39,16 @@ type ValuePage struct {
 	Stale           bool          `json:"stale,omitempty"` // there is no quorum
 	After           *ValueExcerpt `json:"after"`
 	Before          *ValueExcerpt `json:"before,omitempty"`
-	BeforeCompacted bool          `json:"compacted,omitempty"` // the previous value is compacted
-	Large           bool          `json:"large,omitempty"`     // too large to show an old version
+	BeforeCompacted bool          `json:"compacted,omitempty"`  // the previous value is compacted
+	Large           bool          `json:"large,omitempty"`      // too large to show an old version
+	Superseded      bool          `json:"superseded,omitempty"` // the key has changed since
+
+	// Of two strings or documents, one of these is set, unless they are too large to be compared.
+	Equal     bool   `json:"equal,omitempty"`
+	DiffersAt string `json:"differsAt,omitempty"` // the offset of the first difference
+
+	Rows       []ElementRow `json:"rows,omitempty"`       // of a collection
+	NextOffset int          `json:"nextOffset,omitempty"` // set if the open element has more bytes
 }
 
 // ValueExcerpt is a part of a value.
@@ -47,6 +59,9 @@ type ValueExcerpt struct {
 	Items [][]*Excerpt `json:"items,omitempty"` // of a collection: names and values
 	From  int64        `json:"from"`            // offset of the first byte or item
 	Next  string       `json:"next,omitempty"`  // there is more
+
+	document string    // all of a JSON document
+	elements []element // of this part
 }
 
 func (c userConsole) value(ctx context.Context, q valueRequest) (any, error) {
@@ -71,18 +86,77 @@ func (c userConsole) value(ctx context.Context, q valueRequest) (any, error) {
 	if at > 0 && at < a.compactedRev {
 		at, v.Oldest = a.compactedRev, strconv.FormatUint(a.compactedRev, 10)
 	}
-	if v.After, err = a.view(at, key, q.From); err != nil || at <= 1 {
-		return v, err
+	r := valueReader{commandSender: a.commandSender, key: key, from: q.From, count: a.pageSize(key, now.Size)}
+	if err := r.fill(v, at); err != nil {
+		return nil, err
 	}
-	if v.Before, err = a.view(at-1, key, q.From); client.Refused(err) {
-		v.BeforeCompacted, err = true, nil
+	v.showElements(q.Open, max(q.Offset, 0))
+	if at == 0 {
+		return v, nil
 	}
+	modRev, err := c.modRevision(ctx, key)
+	v.Superseded = modRev > at || modRev == 0 && v.After.Type != "none"
 	return v, err
 }
 
-// view reads a part of a value as of a revision; 0 is now.
-func (s *commandSender) view(at uint64, key, from string) (v *ValueExcerpt, err error) {
-	t, err := s.doAt(at, "TYPE", key)
+// valueReader reads one part of a key's value, as of any revision. Revision 0 is now.
+type valueReader struct {
+	*commandSender
+	key   string
+	from  string // see valueRequest
+	count int64  // elements of a page
+}
+
+// fill reads the values after and before a write, and compares them.
+func (r *valueReader) fill(v *ValuePage, at uint64) (err error) {
+	if v.After, err = r.read(at, "none"); err != nil || at <= 1 {
+		return err
+	}
+	v.Before, err = r.read(at-1, v.After.Type)
+	switch {
+	case client.Refused(err) && strings.HasPrefix(errorText(err), "COMPACTED"):
+		v.Before, v.BeforeCompacted = nil, true
+		return nil
+	case err != nil || v.Before.Type != v.After.Type:
+		return err
+	case v.After.Type == "string":
+		return r.compareStrings(v, at)
+	case v.After.Text != nil && v.Before.Text != nil:
+		if v.Equal = v.Before.document == v.After.document; !v.Equal {
+			v.DiffersAt = strconv.Itoa(runeEnd(v.After.document, commonPrefixLen(v.Before.document, v.After.document)))
+		}
+		return nil
+	}
+	return r.alignElements(v.Before, v.After, at)
+}
+
+func (r *valueReader) compareStrings(v *ValuePage, at uint64) error {
+	for offset := int64(0); offset < comparedBytesMax; offset += downloadChunkSize {
+		before, errBefore := r.getRange(at-1, r.key, offset, downloadChunkSize)
+		after, errAfter := r.getRange(at, r.key, offset, downloadChunkSize)
+		if err := cmp.Or(errBefore, errAfter); err != nil {
+			return err
+		}
+		if before != after {
+			v.DiffersAt = strconv.FormatInt(offset+int64(runeEnd(after, commonPrefixLen(before, after))), 10)
+			return nil
+		}
+		if v.Equal = len(after) < downloadChunkSize; v.Equal {
+			return nil
+		}
+	}
+	return nil
+}
+
+func (s *commandSender) getRange(at uint64, key string, offset, count int64) (string, error) {
+	r, err := s.doAt(at, "GETRANGE", key, strconv.FormatInt(offset, 10), strconv.FormatInt(offset+count-1, 10))
+	return r.Text, err
+}
+
+// read reads the type and the size of the value. It reads the content too if that has the type
+// comparedType, in which from is a position, or if comparedType is "none".
+func (r *valueReader) read(at uint64, comparedType string) (v *ValueExcerpt, err error) {
+	t, err := r.doAt(at, "TYPE", r.key)
 	if err != nil {
 		return nil, err
 	}
@@ -90,171 +164,62 @@ func (s *commandSender) view(at uint64, key, from string) (v *ValueExcerpt, err 
 	if v.Type == "none" {
 		return v, nil
 	}
-	if v.Size, err = s.size(at, v.Type, key); err != nil {
-		return nil, err
+	if v.Size, err = r.size(at, v.Type, r.key); err != nil || comparedType != "none" && v.Type != comparedType {
+		return v, err
 	}
-	v.From, _ = strconv.ParseInt(from, 10, 64)
 	switch v.Type {
 	case "string":
-		return v, s.readString(at, key, v)
+		return v, r.readString(at, v)
 	case typeJSON:
-		return v, s.readDocument(at, key, v)
+		return v, r.readDocument(at, v)
 	case typeBloom:
-		r, err := s.doAt(at, "BF.INFO", key)
-		v.addItems(r.List, 2)
+		info, err := r.doAt(at, "BF.INFO", r.key)
+		v.addElements(info.List, 2)
 		return v, err
 	case typeVectorSet:
-		return v, s.readVectorSet(at, key, v, from)
+		return v, r.readVectorSet(at, v)
 	case "hash", "set":
-		return v, s.readByScan(at, key, v, from)
+		return v, r.readByScan(at, v)
 	case "list", "zset":
-		return v, s.readByRange(at, key, v)
+		return v, r.readByRange(at, v)
 	case "stream":
-		return v, s.readStream(at, key, v, from)
+		return v, r.readStream(at, v)
 	}
 	return v, nil
 }
 
-func (s *commandSender) readString(at uint64, key string, v *ValueExcerpt) error {
-	read := func(n int64) (string, error) {
-		r, err := s.doAt(at, "GETRANGE", key, strconv.FormatInt(v.From, 10), strconv.FormatInt(v.From+n-1, 10))
-		return r.Text, err
-	}
-	text, err := read(textMax)
+// offset returns from as an offset in a value of that size.
+func (r *valueReader) offset(size int64) int64 { return max(0, min(client.Number(r.from), size)) }
+
+func (r *valueReader) readString(at uint64, v *ValueExcerpt) error {
+	v.From = r.offset(v.Size)
+	text, err := r.getRange(at, r.key, v.From, textMax+1) // one more shows whether a character ends
 	document := v.From == 0 && v.Size <= documentMax && (strings.HasPrefix(text, "{") || strings.HasPrefix(text, "["))
 	if err == nil && document && v.Size > textMax {
-		text, err = read(documentMax)
+		text, err = r.getRange(at, r.key, 0, documentMax)
 	}
-	if err != nil {
-		return err
-	}
-	if end := v.From + int64(len(text)); end < v.Size {
-		text = text[:runeEnd(text, len(text)-1)]
-		v.Next = strconv.FormatInt(v.From+int64(len(text)), 10)
-	}
-	v.Text = &Excerpt{Text: BinarySafeString(text)}
-	return nil
+	v.setText(text, document)
+	return err
 }
 
 // readDocument reads a JSON document. No command returns a range of its text, so a very large one
 // is not shown.
-func (s *commandSender) readDocument(at uint64, key string, v *ValueExcerpt) error {
+func (r *valueReader) readDocument(at uint64, v *ValueExcerpt) error {
 	if v.Size > pageBytesMax {
 		return nil
 	}
-	r, err := s.doAt(at, "JSON.GET", key)
-	v.From = max(0, min(v.From, int64(len(r.Text))))
-	text := r.Text[v.From:]
-	if v.Size > documentMax && len(text) > textMax {
+	reply, err := r.doAt(at, "JSON.GET", r.key)
+	v.document, v.Size = reply.Text, int64(len(reply.Text))
+	v.From = r.offset(v.Size)
+	v.setText(v.document[v.From:], v.Size <= documentMax)
+	return err
+}
+
+// setText sets Text and Next, given the bytes from From on.
+func (v *ValueExcerpt) setText(text string, showAll bool) {
+	if len(text) > textMax && !showAll {
 		text = text[:runeEnd(text, textMax)]
 		v.Next = strconv.FormatInt(v.From+int64(len(text)), 10)
 	}
 	v.Text = &Excerpt{Text: BinarySafeString(text)}
-	return err
-}
-
-// pageSize returns how many elements to ask for at a time: fewer if they are large.
-func (s *commandSender) pageSize(key string, size int64) int64 {
-	bytes, err := s.number(0, "MEMORY", "USAGE", key)
-	if err != nil {
-		return elementsMax // the key does not exist any more; a broken connection fails the next command
-	}
-	return max(1, min(elementsMax, pageBytesMax/(bytes/max(size, 1)+1)))
-}
-
-func (s *commandSender) readByScan(at uint64, key string, v *ValueExcerpt, cursor string) error {
-	if cursor == "" {
-		cursor = "0"
-	}
-	command, width := "HSCAN", 2
-	if v.Type == "set" {
-		command, width = "SSCAN", 1
-	}
-	r, err := s.doAt(at, command, key, cursor, "COUNT", strconv.FormatInt(s.pageSize(key, v.Size), 10))
-	if err != nil || len(r.List) < 2 {
-		return err
-	}
-	v.addItems(r.List[1].List, width)
-	v.From = 0
-	if r.List[0].Text != "0" {
-		v.Next = r.List[0].Text
-	}
-	return nil
-}
-
-func (s *commandSender) readByRange(at uint64, key string, v *ValueExcerpt) error {
-	count := s.pageSize(key, v.Size)
-	v.From = max(0, min(v.From, v.Size-1))
-	args := []string{"LRANGE", key, strconv.FormatInt(v.From, 10), strconv.FormatInt(v.From+count-1, 10)}
-	width := 1
-	if v.Type == "zset" {
-		args[0], width = "ZRANGE", 2
-		args = append(args, "WITHSCORES")
-	}
-	r, err := s.doAt(at, args...)
-	if err != nil {
-		return err
-	}
-	v.addItems(r.List, width)
-	if next := v.From + count; next < v.Size {
-		v.Next = strconv.FormatInt(next, 10)
-	}
-	return nil
-}
-
-func (s *commandSender) readStream(at uint64, key string, v *ValueExcerpt, from string) error {
-	start := "-"
-	if from != "" {
-		start = "(" + from
-	}
-	r, err := s.doAt(at, "XRANGE", key, start, "+", "COUNT", strconv.Itoa(elementsMax))
-	if err != nil {
-		return err
-	}
-	v.From = 0
-	for _, e := range r.List {
-		if len(e.List) == 2 {
-			fields := make([]string, len(e.List[1].List))
-			for i := range fields {
-				fields[i] = e.List[1].List[i].Text
-			}
-			v.Items = append(v.Items, []*Excerpt{
-				excerpt(e.List[0].Text, elementShownBytesMax), excerpt(strings.Join(fields, " "), elementShownBytesMax),
-			})
-		}
-	}
-	if len(r.List) == elementsMax {
-		v.Next = r.List[elementsMax-1].List[0].Text
-	}
-	return nil
-}
-
-// readVectorSet reads members with their attributes. from is the lowest name of the page, in
-// hexadecimal.
-func (s *commandSender) readVectorSet(at uint64, key string, v *ValueExcerpt, from string) error {
-	start, count := "-", s.pageSize(key, v.Size)
-	if name, _ := hex.DecodeString(from); len(name) > 0 {
-		start = "[" + string(name)
-	}
-	r, err := s.doAt(at, "VRANGE", key, start, "+", strconv.FormatInt(count+1, 10))
-	v.From = 0
-	if int64(len(r.List)) > count {
-		r.List, v.Next = r.List[:count], hex.EncodeToString([]byte(r.List[count].Text))
-	}
-	for i := 0; i < len(r.List) && err == nil; i++ {
-		var attributes client.Reply
-		attributes, err = s.doAt(at, "VGETATTR", key, r.List[i].Text)
-		v.addItems([]client.Reply{r.List[i], attributes}, 2)
-	}
-	return err
-}
-
-func (v *ValueExcerpt) addItems(list []client.Reply, width int) {
-	for ; len(list) >= width; list = list[width:] {
-		row := make([]*Excerpt, width)
-		for i := range row {
-			row[i] = excerpt(list[i].Text, elementShownBytesMax)
-		}
-		v.Items = append(v.Items, row)
-	}
 }

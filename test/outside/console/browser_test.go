@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	cdpbrowser "github.com/chromedp/cdproto/browser"
 	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/input"
@@ -23,6 +24,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/redoubt-db/redoubt/test/lib/need"
+	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
 const (
@@ -51,9 +53,9 @@ func open(t *testing.T) *browser {
 	}
 	allocator, stop := chromedp.NewExecAllocator(context.Background(), append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.ExecPath(programs[0]), chromedp.DisableGPU, chromedp.WSURLReadTimeout(actionTimeout),
-		chromedp.Flag("disable-component-update", true),
+		chromedp.Flag("disable-component-update", true), chromedp.Flag("no-proxy-server", true),
 		chromedp.Flag("allow-pre-commit-input", true), // or the first click on a new page may be lost
-		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND , EXCLUDE localhost , EXCLUDE 127.0.0.1"))...)
+		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND , EXCLUDE localhost , EXCLUDE 127.0.0.1 , EXCLUDE "+farHost))...)
 	t.Cleanup(stop)
 	b := &browser{t: t}
 	b.tab, stop = chromedp.NewContext(allocator, chromedp.WithListener(b.recordProblem))
@@ -99,9 +101,9 @@ func run[T any](b *browser, action chromedp.Action[T]) T {
 }
 
 // call sends a command of the DevTools protocol.
-func call[P, R any](b *browser, command cdp.Command[P, R], params P) {
+func call[P, R any](b *browser, command cdp.Command[P, R], params P) R {
 	b.t.Helper()
-	run(b, func(ctx context.Context, _ *chromedp.Target) (R, error) { return chromedp.Call(ctx, command, params) })
+	return run(b, func(ctx context.Context, _ *chromedp.Target) (R, error) { return chromedp.Call(ctx, command, params) })
 }
 
 // eval runs an expression in the page, waits for it if it is a promise, and returns its value.
@@ -118,7 +120,7 @@ func (b *browser) until(expression string) {
 		const look = () => {
 			let holds = false;
 			try { holds = %s; } catch {}
-			if (holds || performance.now() > end) done(!!holds); else setTimeout(look, 30);
+			if (holds || performance.now() > end) done(!!holds); else setTimeout(look, 10);
 		};
 		look();
 	})`, expression))
@@ -131,8 +133,7 @@ func (b *browser) until(expression string) {
 // sees waits for a text on the page.
 func (b *browser) sees(text string) {
 	b.t.Helper()
-	quoted, _ := json.Marshal(text) // a string can always be written
-	b.until(fmt.Sprintf("document.body.innerText.replace(/\\s+/g, ' ').includes(%s)", quoted))
+	b.until(has(text))
 }
 
 // lacks fails if a text is on the page.
@@ -200,6 +201,90 @@ func (b *browser) clickWhile(expression, happens string) {
 func (b *browser) mouse(kind input.DispatchMouseEventType, x, y float64) {
 	b.t.Helper()
 	run(b, chromedp.MouseEvent(kind, x, y, chromedp.ButtonLeft, chromedp.ClickCount(1)))
+}
+
+// redraws runs act, and waits until the page has replaced the screen.
+func (b *browser) redraws(act func()) {
+	b.t.Helper()
+	b.awaitDrawn()
+	b.eval("void (window.previous = document.querySelector('main > *'))")
+	act()
+	b.until("!previous?.isConnected && !document.querySelector('[aria-busy=true]')")
+}
+
+// follow clicks the link with that text, and waits for the next screen.
+func (b *browser) follow(text string) {
+	b.t.Helper()
+	b.redraws(func() { b.click(link(text)) })
+}
+
+// load opens a URL in a new document, and waits for its first screen.
+func (b *browser) load(url string) {
+	b.t.Helper()
+	run(b, chromedp.Navigate("about:blank"))
+	run(b, chromedp.Navigate(url))
+	b.until("document.querySelector('main').className && !document.querySelector('[aria-busy=true]')")
+}
+
+// search types into the field for finding keys.
+func (b *browser) search(text string) {
+	b.t.Helper()
+	b.redraws(func() {
+		b.eval("document.getElementById('find').focus(), document.getElementById('find').select()")
+		b.write(text)
+		b.press(kb.Enter)
+	})
+}
+
+// refreshUntil is until for a screen that refreshes itself. It does not wait for the page's timer:
+// the page also refreshes when its tab becomes visible.
+func (b *browser) refreshUntil(expression string) {
+	b.t.Helper()
+	b.until(fmt.Sprintf("(%s) || !document.querySelector('[aria-busy=true]') && performance.now() > (window.due ?? 0) && "+
+		"(window.due = performance.now() + 250, !document.dispatchEvent(new Event('visibilitychange')))", expression))
+}
+
+// has is the expression for whether a text is on the page.
+func has(text string) string {
+	quoted, _ := json.Marshal(text) // a string can always be written
+	return fmt.Sprintf("document.body.innerText.replace(/\\s+/g, ' ').includes(%s)", quoted)
+}
+
+// want fails unless an expression has that value.
+func (b *browser) want(expression string, want any) {
+	b.t.Helper()
+	if got := b.eval(expression); got != want {
+		b.t.Errorf("%s = %.1000q, want %.1000q", expression, fmt.Sprint(got), fmt.Sprint(want))
+	}
+}
+
+// copied clicks a button, and returns what it has put into the clipboard.
+func (b *browser) copied(button string) string {
+	b.t.Helper()
+	b.eval(`window.isCopied = false, new MutationObserver(([change]) => { isCopied ||= change.target.innerText === 'Copied'; })
+		.observe(` + link(button) + `, { childList: true })`)
+	b.click(link(button))
+	b.until("isCopied")
+	b.eval(`window.pasted = null, document.getElementById('find').focus(),
+		addEventListener('paste', e => { pasted = e.clipboardData.getData('text/plain'); e.preventDefault(); }, { once: true })`)
+	call(b, input.DispatchKeyEvent, input.DispatchKeyEventParams{Type: "keyDown", Commands: []string{"paste"}})
+	b.until("pasted !== null")
+	return fmt.Sprint(b.eval("pasted"))
+}
+
+// downloads clicks Download, and fails unless the browser saves these bytes.
+func (b *browser) downloads(want string) {
+	b.t.Helper()
+	dir := b.t.TempDir()
+	call(b, cdpbrowser.SetDownloadBehavior, cdpbrowser.SetDownloadBehaviorParams{Behavior: "allow", DownloadPath: dir})
+	b.click(link("Download"))
+	process.Eventually(b.t, func() error {
+		got, err := os.ReadFile(filepath.Join(dir, "value.bin"))
+		if err == nil && string(got) != want {
+			return fmt.Errorf("the file has %d bytes, want %d: %.100q", len(got), len(want), got)
+		}
+		return err
+	})
 }
 
 // link is the expression for a link or button with that text.

@@ -68,6 +68,20 @@ func TestConsole(t *testing.T) {
 	t.Run("a group with users", func(t *testing.T) { b.t = t; withUsers(t, b, command) })
 	t.Run("shards", func(t *testing.T) { b.t = t; withShards(t, b, command) })
 	t.Run("module types", func(t *testing.T) { b.t = t; withModuleTypes(t, b, command) })
+	for _, test := range []struct {
+		name string
+		run  func(t *testing.T, b *browser, command string)
+	}{
+		{"keys", withKeys}, {"an outage", withOutage}, {"a local member", withLocalMember}, {"an idle cache", withIdleCache},
+		{"a limited user", withLimitedUser}, {"sessions", withEndingSessions}, {"TLS", withTLS}, {"names", namesRoundTrip},
+		{"random walk", walkAtRandom},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			b.t = t
+			b.resize(widths[0], false)
+			test.run(t, b, command)
+		})
+	}
 	b.t = t
 }
 
@@ -101,7 +115,6 @@ func oneNode(t *testing.T, b *browser, command string) {
 	for i := range 60 {
 		c.do("SET", fmt.Sprintf("session:%d", i), "x")
 	}
-	c.do("CONFIG", "SET", "slowlog-log-slower-than", "1000000") // or most would be the console's own
 	for _, width := range widths {
 		t.Run(strconv.Itoa(width), func(t *testing.T) {
 			b.t = t

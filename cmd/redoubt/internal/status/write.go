@@ -71,8 +71,8 @@ func (g *Group) Write(w io.Writer) error {
 			state = "STOPPING"
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n",
-			printable(m.Version), formatDuration(m.Uptime), formatLag(newest, m.AppliedIndex), formatSyncTime(m.LogSyncTime),
-			m.ClientCount, formatSize(m.MemoryBytes), formatSize(m.DiskBytes), state)
+			printable(m.Version), health.FormatDuration(m.Uptime), formatLag(newest, m.AppliedIndex), formatSyncTime(m.LogSyncTime),
+			m.ClientCount, health.FormatSize(m.MemoryBytes), health.FormatSize(m.DiskBytes), state)
 	}
 	if more := len(g.Members) - len(listed); more > 0 {
 		fmt.Fprintf(table, "... and %d more local members, which --json lists\n", more)
@@ -89,7 +89,7 @@ func (g *Group) writeDatabases(w io.Writer) {
 	slices.SortStableFunc(list, func(a, b health.Database) int { return cmp.Compare(b.Bytes, a.Bytes) })
 	var parts []string
 	for _, d := range list[:min(len(list), listedMax)] {
-		parts = append(parts, fmt.Sprintf("db%d %s", d.Number, formatSize(d.Bytes)))
+		parts = append(parts, fmt.Sprintf("db%d %s", d.Number, health.FormatSize(d.Bytes)))
 	}
 	if more := len(list) - len(parts); more > 0 {
 		parts = append(parts, fmt.Sprintf("and %d more, which --json lists", more))
@@ -154,7 +154,7 @@ func failure(m *health.Member) string {
 		return "works, but gave no answer here: " + printable(err.Error())
 	}
 	if m.IsLocal() {
-		return "absent for " + formatDuration(m.UnreachableFor)
+		return "absent for " + health.FormatDuration(m.UnreachableFor)
 	}
 	return "LOST: " + printable(err.Error())
 }
@@ -177,29 +177,6 @@ func formatSyncTime(d time.Duration) string {
 		return "-"
 	}
 	return d.Round(10 * time.Microsecond).String()
-}
-
-// formatDuration formats a duration in the largest unit that gives a number of at least two.
-func formatDuration(d time.Duration) string {
-	switch {
-	case d >= 48*time.Hour:
-		return fmt.Sprintf("%d days", d/(24*time.Hour))
-	case d >= 2*time.Hour:
-		return fmt.Sprintf("%d h", d/time.Hour)
-	case d >= 2*time.Minute:
-		return fmt.Sprintf("%d min", d/time.Minute)
-	}
-	return fmt.Sprintf("%d s", d/time.Second)
-}
-
-func formatSize(bytes int64) string {
-	switch {
-	case bytes >= 10<<30:
-		return fmt.Sprintf("%d GB", bytes>>30)
-	case bytes >= 10<<20:
-		return fmt.Sprintf("%d MB", bytes>>20)
-	}
-	return fmt.Sprintf("%d kB", bytes>>10)
 }
 
 // printable escapes control characters. Names come from other machines, and a terminal would

@@ -1,20 +1,23 @@
 // The frame of the page: which screen is open, when it refreshes, and the keyboard.
 import { request, NoSession, NoResponse } from './api.js';
 import { drawAll } from './chart.js';
-import { clock, el, mark, show as shown } from './dom.js';
+import { clock, el, mark, unbroken } from './dom.js';
 import { group } from './group.js';
 import * as keys from './keys.js';
+import { go, stateOf, up } from './location.js';
+import { show as shown } from './names.js';
+import { saveSelection } from './selection.js';
 import { slow } from './slow.js';
 
-const refreshInterval = 5000, retries = [5000, 10000, 20000, 30000];
+const refreshInterval = 5000, retries = [5000, 10000, 20000, 30000], pressMax = 10000;
 const screens = { group, keys: keys.keys, slow };
 const $ = id => document.getElementById(id);
 const main = $('screen');
-const state = { paused: false, generation: 0, timer: 0, failed: 0, last: null, search: false, pressed: null };
+const state = { paused: false, generation: 0, timer: 0, failed: 0, last: null, search: false, pressed: null, rendered: null, members: null };
 
 // params parses the URL fragment: #keys&key=...&at=...
 const params = () => new URLSearchParams(location.hash.slice(1));
-const nameOf = p => p.has('slow') ? 'slow' : p.has('keys') || p.has('key') || p.has('key64') ? 'keys' : 'group';
+const nameOf = p => p.has('slow') ? 'slow' : p.has('keys') || p.has('key') ? 'keys' : 'group';
 
 async function show(refresh = false) {
 	const generation = ++state.generation, p = params(), name = nameOf(p);
@@ -25,13 +28,13 @@ async function show(refresh = false) {
 		const view = await screens[name](p, refresh);
 		await state.pressed;
 		if (generation !== state.generation) return;
-		if (!refresh || !selected()) render(name, view);
+		render(name, view, refresh);
 		answered(view);
 	} catch (error) {
 		await state.pressed;
 		if (generation !== state.generation) return;
 		main.removeAttribute('aria-busy');
-		if (error instanceof NoSession) return login(); // no refresh may replace the form while the password is typed
+		if (error instanceof NoSession) return login(error); // no refresh may replace the form while the password is typed
 		fail(error);
 	}
 	main.removeAttribute('aria-busy');
@@ -44,8 +47,10 @@ const releases = ['pointerup', 'pointercancel', 'blur'];
 
 // delayRedraw keeps the screen as it is until a press has become a click. A redraw in between would replace the link under the pointer,
 // and a press on one element with a release on another is not a click.
-function delayRedraw() {
+function delayRedraw(press) {
+	if (press.button !== 0) return; // a context menu takes the release
 	state.pressed = new Promise(done => {
+		setTimeout(done, pressMax);
 		const release = event => {
 			if (event.type === 'blur' && event.target !== window) return; // the press itself takes the focus from another element
 			for (const name of releases) removeEventListener(name, release, true);
@@ -55,17 +60,17 @@ function delayRedraw() {
 	});
 }
 
-// selected reports whether the user has selected text, which a refresh would deselect.
-const selected = () => !getSelection().isCollapsed && main.contains(getSelection().anchorNode);
-
-function render(name, view) {
+function render(name, view, refresh) {
 	const focus = main.contains(document.activeElement) && document.activeElement.id;
+	const restoreSelection = refresh && saveSelection(main);
+	state.rendered = location.hash;
 	main.className = name;
 	main.replaceChildren(...view.parts.flat().filter(Boolean));
 	drawAll(main);
 	if (state.search) keys.find();
 	else if (focus) $(focus)?.focus({ preventScroll: true });
 	state.search = false;
+	if (refresh) restoreSelection();
 }
 
 function answered({ answer, state: found }) {
@@ -76,24 +81,55 @@ function answered({ answer, state: found }) {
 	$('asof').textContent = `as of ${clock(answer.at, answer.at)} UTC`;
 	$('account').textContent = `${shown(answer.user)}: change user`;
 	$('account').hidden = false;
+	noteMembers(answer);
 	if (found) {
 		$('mark').replaceChildren(...(found === 'ok' ? [] : [mark(found)].filter(Boolean)));
 		document.title = `${found === 'warn' || found === 'bad' ? '▲ ' : ''}Redoubt ${answer.node}`;
 	}
 }
 
+// noteMembers remembers the other members of this node's group, for the time when the node does not respond.
+function noteMembers(answer) {
+	if (answer.data?.members && answer.source === answer.node) {
+		state.members = answer.data.members.filter(m => !m.self && m.role !== 'local' && m.address);
+	} else if (!state.members) {
+		state.members = [];
+		request('group', {}).then(group => state.members && noteMembers(group), () => { state.members = null; });
+	}
+}
+
+// forgetState removes from the frame what it says about the group.
+function forgetState() {
+	$('mark').replaceChildren();
+	document.title = 'Redoubt';
+}
+
+// fail shows an error. What is on the screen stays only if it belongs to this URL, and then without its claims about the present.
 function fail(error) {
+	forgetState();
+	if (state.rendered !== location.hash) main.replaceChildren();
+	main.classList.add('outdated');
+	for (const e of main.querySelectorAll('.top, .current')) e.remove();
+	for (const e of main.querySelectorAll('td.state')) e.replaceChildren('unknown');
+	for (const e of main.querySelectorAll('.mark.ok')) e.parentElement.replaceChildren('unknown');
+	const age = main.hasChildNodes() && state.last && ` The data below is from ${clock(state.last.at)}.`;
 	if (!(error instanceof NoResponse)) {
-		$('error').replaceChildren(el('p', { class: 'summary bad' }, mark('bad'), ` ${error.message}`));
+		$('error').replaceChildren(el('p', { class: 'summary bad' }, mark('bad'), ` ${error.message}`, age));
 		return;
 	}
 	const wait = retries[Math.min(state.failed++, retries.length - 1)] / 1000;
 	const since = state.last ? `${state.last.node} has not responded since ${clock(state.last.at)}.` : 'The node does not respond.';
-	$('error').replaceChildren(el('p', { class: 'summary warn' }, mark('warn'), el('b', {}, ` ${since}`),
-		`${state.last ? ' The data shown is from that time.' : ''} ${state.paused ? '' : `Retrying every ${wait} s.`}`));
+	document.title = '▲ Redoubt';
+	$('error').replaceChildren(el('div', { class: 'summary bad' }, el('h1', {}, mark('bad'), ` ${since}`),
+		el('p', {}, 'The state of the group is unknown.', age, !state.paused && ` Retrying every ${wait} s.`),
+		state.members?.length > 0 && el('p', {}, 'Ask another member: ', state.members.map((m, i) => [i > 0 && ', ', `${m.name} at `, unbroken(el('code', {}, m.address))]), '.')));
 }
 
-function login() {
+function login(ended) {
+	const reason = ended && (ended.message || state.last && 'Your session has expired.');
+	state.last = state.members = state.rendered = null;
+	forgetState();
+	$('asof').textContent = '';
 	state.generation++;
 	clearTimeout(state.timer);
 	keys.forget();
@@ -115,7 +151,8 @@ function login() {
 	};
 	const local = ['localhost', '127.0.0.1', '[::1]'].includes(location.hostname);
 	main.className = 'login';
-	main.replaceChildren(el('form', { submit: enter }, el('label', { for: 'user' }, 'User'), user,
+	main.replaceChildren(el('form', { submit: enter }, reason && el('p', { class: 'summary note', role: 'status' }, `${reason} Log in again.`),
+		el('label', { for: 'user' }, 'User'), user,
 		el('label', { for: 'password' }, 'Password (', el('code', {}, 'requirepass'), ' for the default user)'), field, el('button', {}, 'Log in'), message,
 		location.protocol === 'http:' && !local && el('p', { class: 'summary warn' }, mark('warn'), ' This page uses plain HTTP, so the password can be intercepted. Use a tunnel, such as ',
 			el('code', {}, `ssh -L ${location.port}:localhost:${location.port} ${location.hostname}`), '.')));
@@ -147,16 +184,17 @@ function press(event) {
 	}
 	if (event.key === '?') return $('help').showModal();
 	if (!shortcutsEnabled()) return;
-	const go = { 1: '#group', 2: '#keys', 3: '#slow' }[event.key];
-	if (go) location.hash = go;
+	const screen = { 1: '#group', 2: '#keys', 3: '#slow' }[event.key];
+	if (screen) go(screen);
 	else if (event.key === '/') search();
-	else if (event.key === 'Escape') location.hash = keys.up(params()) ?? location.hash;
+	else if (event.key === 'Escape') location.hash = up(stateOf(params())) ?? location.hash;
 	else if (event.key === ' ' && !event.target.closest('a, button')) pause();
 	else if (!keys.press(event.key)) return;
 	event.preventDefault();
 }
 
 addEventListener('hashchange', () => show());
+addEventListener('click', event => { if (event.target.closest('a')?.href === location.href) show(); });
 addEventListener('keydown', press);
 addEventListener('pointerdown', delayRedraw, true);
 addEventListener('resize', () => drawAll(main));
@@ -164,7 +202,7 @@ document.addEventListener('visibilitychange', () => {
 	clearTimeout(state.timer);
 	if (!document.hidden && !state.paused && main.className !== 'login' && (state.failed || nameOf(params()) !== 'keys')) show(true);
 });
-$('account').addEventListener('click', () => request('logout', {}).then(login, fail));
+$('account').addEventListener('click', () => request('logout', {}).then(() => login(), fail));
 $('pause').addEventListener('click', () => pause());
 $('shortcuts').checked = shortcutsEnabled();
 $('shortcuts').addEventListener('change', event => { try { localStorage.setItem('shortcuts', event.target.checked ? 'on' : 'off'); } catch { /* the setting lasts until the page is closed */ } });

@@ -1,4 +1,5 @@
 // Building blocks of all screens. Names and values are untrusted, so they are only ever set as text.
+import { bytesOf, show } from './names.js';
 
 const svgNames = new Set(['svg', 'g', 'path', 'line', 'circle', 'rect', 'text', 'title', 'pattern', 'defs']);
 
@@ -18,37 +19,20 @@ export function sentence(text) {
 	return text.split('`').map((part, i) => i % 2 ? el('code', {}, part) : part);
 }
 
-const hidden = /[\p{Cc}\p{Cf}\p{Cn}\p{Co}\p{Cs}\p{Zl}\p{Zp}]|(?! )\p{Zs}/gu;
-
-// readable escapes invisible characters, and those that change the direction of the text.
-export function readable(text, lines = false) {
-	return text.replace(hidden, c => {
-		if (c === '\n') return lines ? c : '\\n';
-		if (c === '\t' && lines) return c;
-		const code = c.codePointAt(0).toString(16);
-		return code.length > 4 ? `\\u{${code}}` : '\\u' + code.padStart(4, '0');
-	});
-}
-
-// bytesOf returns the bytes of a text as the node sends it: a string, or an object with base64 where it is not UTF-8.
-export function bytesOf(text) {
-	if (typeof text === 'string') return new TextEncoder().encode(text);
-	return Uint8Array.from(atob(text.b64), c => c.charCodeAt(0));
-}
-
-// show returns a short text for display.
-export function show(text) {
-	if (typeof text === 'string') return text === '' ? '""' : readable(text);
-	let out = '';
-	for (const b of bytesOf(text)) out += b >= 32 && b < 127 ? String.fromCharCode(b) : '\\x' + b.toString(16).padStart(2, '0');
-	return out;
-}
-
-// excerpt is show for a text that may be truncated.
+// excerpt shows a text that may be only a part, and says so then.
 export function excerpt(p) {
-	const text = show(p.t);
-	return p.size ? [text, el('span', { class: 'dim' }, ` … ${bytes(p.size)}`)] : [text];
+	const text = el('span', { class: 'bytes' }, show(p.t));
+	if (!p.size) return text;
+	const from = p.from ?? 0, end = from + bytesOf(p.t).length, dim = note => el('span', { class: 'dim' }, note);
+	return [from > 0 && dim('… '), end > from && text, dim(`${end < p.size ? ' …' : ''} (${bytes(p.size)})`)];
 }
+
+// word is excerpt for one of several texts in a row. Its frame shows where it ends.
+export const word = p => el('span', { class: 'word' }, excerpt(p));
+
+// fields shows the fields and values of a stream entry. more is the number of fields that are left out.
+export const fields = (list, more) => [list.map((p, i) => [word(p), i % 2 && i < list.length - 1 ? ', ' : ' ']),
+	more > 0 && el('span', { class: 'dim' }, `and ${grouped(more)} more field${more === 1 ? '' : 's'}`)];
 
 export const same = (a, b) => JSON.stringify(a) === JSON.stringify(b);
 

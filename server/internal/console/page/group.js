@@ -2,6 +2,7 @@
 import { request } from './api.js';
 import { chart, lines } from './chart.js';
 import { bytes, clock, el, grouped, heading, mark, sentence, table, unbroken, summary, forbidden } from './dom.js';
+import { toList } from './location.js';
 
 export async function group(params) {
 	const long = params.has('long');
@@ -12,6 +13,7 @@ export async function group(params) {
 		v.help && el('dl', { class: 'help' }, v.help.map(h => el('div', {}, el('dt', {}, h.case), el('dd', {}, sentence(h.do))))))];
 	if (g.shards) parts.push(shards(g.shards, answer.shard));
 	if (g.members) parts.push(members(g, answer.shard), g.nocharts ? forbidden('Load', g.nocharts) : charts(g, answer, long));
+	if (g.databases) parts.push(databases(g.databases, answer.shard));
 	parts.push(el('div', { class: 'halves' }, g.members && alarms(g), g.nolog ? forbidden('Log', g.nolog) : log(g, answer)));
 	if (g.members?.some(isLocal)) parts.push(el('section', {}, heading('Local members', g.locals), memberTable(g.members.filter(isLocal))));
 	return { answer, state: v.state, parts };
@@ -25,6 +27,12 @@ function shards(list, current) {
 			s.keys >= 0 && grouped(s.keys), s.bytes >= 0 && bytes(s.bytes), s.notes?.join('; ')].map(c => c || '–'),
 	}));
 	return el('section', {}, heading('Shards', 'choose one to see its nodes'), table('nodes shards', columns, rows));
+}
+
+function databases(list, shard) {
+	const columns = [['Database', 'node'], ['Keys', 'r'], ['Size', 'r'], ['Never evicted', 'r']];
+	const rows = list.map(d => ({ cells: [el('a', { href: toList({ db: d.number }), id: `db-${d.number}` }, `db${d.number}`), grouped(d.keys), d.size, d.protected] }));
+	return el('section', {}, heading('Databases', `those that have keys${shard ? `, in shard ${shard}` : ''}`), table('nodes databases', columns, rows));
 }
 
 const isLocal = m => m.role === 'local';
@@ -103,7 +111,7 @@ function spans(long, shard) {
 
 function alarms(g) {
 	if (!g.alarms?.length) {
-		return el('section', {}, heading('Alarms'), el('p', {}, mark('ok'), ' No alarm is raised.'));
+		return el('section', {}, heading('Alarms'), el('p', {}, g.summary.state === 'ok' && mark('ok'), ' No alarm is raised.'));
 	}
 	return el('section', {}, heading('Alarms'), el('ul', { class: 'rows' }, g.alarms.map(a => el('li', {}, el('b', {}, mark('warn'), ' ', a.alarm), ` ${a.member}: ${a.reason}.`))));
 }

@@ -1,7 +1,8 @@
 // The third screen: which commands are slow, since when, and which clients send them.
 import { request } from './api.js';
 import { chart, dots } from './chart.js';
-import { clock, el, grouped, heading, excerpt, sentence, shardLinks, table, unbroken, summary, forbidden } from './dom.js';
+import { clock, el, grouped, heading, excerpt, sentence, shardLinks, table, unbroken, summary, forbidden, word } from './dom.js';
+import { show } from './names.js';
 
 const coloured = 3; // clients with a colour of their own; the others are grey
 
@@ -29,7 +30,7 @@ function log(s, now, dot) {
 	const columns = [['Time', 'time'], ['Duration', 'took r'], ['Command', 'command code'], ['Client', 'client'], ['Node', 'through']];
 	const rows = list.map(e => {
 		const [number, unit] = e.took.split(' ');
-		return { cells: [clock(e.at * 1000, now), [el('b', {}, number), ` ${unit}`], [e.args.map((a, i) => [i ? ' ' : '', excerpt(a)]), e.more && ` … ${e.more} more`], unbroken(dot(e.client), ` ${e.client}`), unbroken(e.node)] };
+		return { cells: [clock(e.at * 1000, now), [el('b', {}, number), ` ${unit}`], [e.args.map((a, i) => [i ? ' ' : '', show(a.t).includes(' ') ? word(a) : excerpt(a)]), e.more > 0 && ` … ${e.more} more`], unbroken(dot(e.client), ` ${e.client}`), unbroken(e.node)] };
 	});
 	return el('section', {}, heading('Slow log', s.total > list.length ? `newest ${list.length} of ${s.total}` : `${s.total}, newest first`),
 		list.length ? table('slow', columns, rows) : el('p', { class: 'dim' }, 'The slow log is empty.'));

@@ -1,61 +1,86 @@
 // The value of a key, next to its value before the selected write.
 import { request } from './api.js';
-import { bytes, bytesOf, el, grouped, heading, excerpt, readable, same, unbroken } from './dom.js';
+import { bytes, el, fields, grouped, heading, excerpt, same, unbroken } from './dom.js';
+import { go, toPart } from './location.js';
+import { bytesOf, escaped, invisible, show } from './names.js';
 
-export async function valueOf(p, db, key, { at, newest, exists, large, link, step }) {
+const units = { hash: ['field', 'fields'], list: ['item', 'items'], 'MBbloom--': ['item', 'items'], stream: ['entry', 'entries'] };
+export const elements = (type, n) => `${grouped(n)} ${(units[type] ?? ['member', 'members'])[n === 1 ? 0 : 1]}`;
+
+const isText = view => ['string', 'ReJSON-RL'].includes(view.type);
+const note = (...text) => el('p', { class: 'dim' }, text);
+
+// valueOf returns the node's answer, and what shows the value after the write at. If at is '', it shows the current value by itself.
+export async function valueOf(s, { at, newest, exists, large, step }) {
 	const title = el('div', { class: 'title' }, el('h2', {}, 'Value'), el('div', { class: 'buttons' }, button('‹ Older', step.older, 'older'), button('Newer ›', step.newer, 'newer')));
-	const currentOnly = large || !at;
-	if (currentOnly && !exists) return [null, title, el('p', { class: 'dim' }, 'No value.')];
-	const from = p.get('from') ?? '';
-	const answer = await request('value', { db, key, at: currentOnly ? '' : at, from });
+	if (!at && !exists) return [null, title, note('No value.')];
+	const answer = await request('value', { db: s.db, key: s.key, at, from: s.from, open: s.open, offset: +s.offset });
 	const v = answer.data;
-	const before = v.before?.type === 'none' ? null : v.before, after = v.after?.type === 'none' ? null : v.after;
-	const present = currentOnly && (v.stale ? 'Last known' : 'Now');
+	const [before, after] = [v.before, v.after].map(view => view?.type === 'none' ? null : view), main = after ?? before;
+	const tooLarge = (large || v.large) && note('The key is too large to show old versions; its history is still available.');
+	if (!main) return [answer, title, tooLarge || note('No value.')];
 	at = v.oldest ?? at;
-	const body = after?.text || before?.text ? texts(before, after, at, present) : elements(before, after, at, present, v.compacted);
-	const more = after && [
-		after.next && el('a', { class: 'button', id: 'next', href: link({ from: after.next }) }, after.text ? 'Next 4 kB' : `Next ${after.items?.length ?? ''}`),
-		from && el('a', { class: 'button', href: link({ from: null }) }, 'From the beginning'),
-		['list', 'zset'].includes(after.type) && after.size > 100 && offsetForm(link, after),
-		after.type === 'string' && after.text && after.size > 0 && download(db, key, currentOnly ? '' : at)];
-	const notes = [v.compacted && 'The previous value is compacted.', large && 'The key is too large to show old versions; its history is still available.',
-		newest && exists && !large && !v.stale && (currentOnly ? 'This is the current value.' : 'No later write: this is the current value.')].filter(Boolean);
-	return [answer, title, body, el('div', { class: 'more' }, more), notes.length > 0 && el('p', { class: 'dim' }, notes.join(' '))];
+	const isCompared = before?.type === main.type;
+	const titles = { after: at ? `After, ${grouped(at)}` : v.stale ? 'Last known' : 'Now', before: `Before, ${grouped(at - 1)}` };
+	const isPart = !s.open && (s.from || main.next || isCompared && before.next);
+	const more = s.open ? [link('next', 'Next 4 kB', v.nextOffset && toPart(s, { from: s.from, open: s.open, offset: v.nextOffset })), link('close', 'Back to the elements', toPart(s, { from: s.from }))] : [
+		link('next', isText(main) ? 'Next 4 kB' : 'Next part', main.next && toPart(s, { from: main.next })), link('beginning', 'From the beginning', s.from && toPart(s, {})),
+		isPart && ['list', 'zset'].includes(main.type) && offsetForm(s, main), after?.type === 'string' && after.size > 0 && download(s, at)];
+	const isCurrent = newest && exists && !v.stale && !v.superseded;
+	return [answer, title, isText(main) ? texts(s, v, isCompared && before, after, titles) : rows(s, v, isCompared && before, after, titles),
+		isPart && !isText(main) && note(`This is a part of ${elements(main.type, main.size)}.${isCompared ? ' Changes outside this part are not shown here.' : ''}`),
+		el('div', { class: 'more' }, more), before && !isCompared && note(`Before, the key was a ${before.type}.`), v.compacted && note('The previous value is compacted.'),
+		main.type === 'vectorset' && note('Vectors are not shown or compared.'), tooLarge,
+		isCurrent && el('p', { class: 'dim current' }, `${at ? 'No later write: this' : 'This'} is ${isPart || s.open ? 'a part of ' : ''}the current value.`)];
 }
 
-const button = (title, href, id) => href ? el('a', { class: 'button', href, id }, title) : el('span', { class: 'button off', 'aria-disabled': 'true' }, title);
+const link = (id, title, href) => href ? el('a', { class: 'button', href, id }, title) : null;
+const button = (title, href, id) => link(id, title, href) ?? el('span', { class: 'button off', 'aria-disabled': 'true' }, title);
 
-function offsetForm(link, view) {
+function offsetForm(s, view) {
 	const field = el('input', { type: 'number', id: 'from', min: 0, max: view.size - 1, value: view.from });
-	return el('form', { submit: e => { e.preventDefault(); location.hash = link({ from: field.value }); } }, el('label', { for: 'from' }, 'from item '), field);
+	return el('form', { submit: e => { e.preventDefault(); go(toPart(s, { from: field.value })); } }, el('label', { for: 'from' }, 'from item '), field);
 }
 
 // download is a form, so that the browser saves the response.
-function download(db, key, at) {
+function download({ db, key }, at) {
 	return el('form', { method: 'post', action: 'download' }, el('input', { type: 'hidden', name: 'q', value: JSON.stringify({ db, key, at }) }), el('button', {}, 'Download'));
 }
 
-// present is the title of a value that is shown by itself, and false if the previous value is shown too.
-function texts(before, after, at, present) {
-	const text = view => view?.text ? view.text.t : null;
-	const a = text(before), b = text(after);
-	const one = (view, other, title, tag) => view && [heading(title, bytes(view.size)), view.text ? shown(view, other, tag) : el('p', {}, `a ${view.type}`)];
-	if (present) return one(after, null, present, 'ins');
-	return [one(after, a, `After, ${grouped(at)}`, 'ins'), same(a, b) ? null : one(before, b, `Before, ${grouped(at - 1)}`, 'del')];
+// texts shows a part of a string or a document, and the same part before the write. Only the node can tell whether the whole values differ.
+function texts(s, v, before, after, titles) {
+	const one = (view, other, side, tag) => {
+		if (!view) return null;
+		if (!view.text) return [heading(titles[side], bytes(view.size)), note('The document is too large to be shown.')];
+		const length = bytesOf(view.text.t).length;
+		const extent = length === view.size || !length ? bytes(view.size) : `bytes ${grouped(view.from)} to ${grouped(view.from + length - 1)} of ${grouped(view.size)}`;
+		return el('div', { class: side }, heading(titles[side], extent), shown(view, other?.text?.t, tag));
+	};
+	if (!before || !after) return [one(after, null, 'after'), one(before, null, 'before')];
+	if (v.equal) return [one(after, null, 'after'), note('This write did not change the value.')];
+	if (!same(before.text, after.text)) return [one(after, before, 'after', 'ins'), one(before, after, 'before', 'del')];
+	return [one(after, null, 'after'), v.differsAt ? note('This part is the same as before, but the value has changed. ',
+		link('difference', 'Show the first difference', toPart(s, { from: v.differsAt }))) : note('The value is too large to be compared as a whole.')];
 }
+
+// readable shows invisible characters as escapes, which look different from the same text in the value.
+const readable = characters => characters.join('').split(new RegExp(`((?![\\n\\t])(?:${invisible.source}))`, 'u'))
+	.map((text, i) => i % 2 ? el('span', { class: 'escape' }, escaped(text)) : text);
 
 function shown(view, other, tag) {
 	const text = view.text.t;
 	if (typeof text !== 'string') return el('pre', { class: 'hex' }, dump(bytesOf(text), view.from));
-	if (text === '') return el('p', { class: 'dim' }, 'The string is empty.');
-	const laid = t => typeof t === 'string' ? layOut(t) : '';
-	const own = laid(text), previous = laid(other);
-	if (!previous || own === previous) return el('pre', {}, readable(own, true));
+	if (text === '') return note(view.size ? `The value ends before this part: it has ${bytes(view.size)}.` : 'The string is empty.');
+	const hasOther = typeof other === 'string' && other !== '';
+	const lay = hasOther && layOut(text) === layOut(other) ? t => t : layOut; // indentation must not hide the only difference
+	const own = [...lay(text)], indented = lay(text) !== text && note('The JSON is indented for display.');
+	if (!hasOther) return [el('pre', {}, readable(own)), indented];
+	const previous = [...lay(other)];
 	let start = 0, end = 0;
 	while (start < own.length && own[start] === previous[start]) start++;
 	while (end < own.length - start && end < previous.length - start && own.at(-1 - end) === previous.at(-1 - end)) end++;
-	const part = (i, j) => readable(own.slice(i, j), true);
-	return el('pre', {}, part(0, start), el(tag, {}, part(start, own.length - end)), part(own.length - end));
+	const part = (i, j) => readable(own.slice(i, j));
+	return [el('pre', {}, part(0, start), start + end < own.length && el(tag, {}, part(start, own.length - end)), part(own.length - end)), indented];
 }
 
 // dump formats bytes in hexadecimal, with their text on the right.
@@ -87,30 +112,26 @@ export function layOut(text) {
 	return out;
 }
 
-// elements lists the old and the new elements in one table, and marks what differs.
-function elements(before, after, at, present, compacted) {
-	const old = before?.items ?? [], now = after?.items ?? [], type = after?.type ?? before?.type;
-	const isList = type === 'list', wide = ['hash', 'zset', 'stream', 'MBbloom--', 'vectorset'].includes(type);
-	const both = !present && !compacted && before;
-	const head = { hash: 'Field', zset: 'Member', set: 'Member', vectorset: 'Member', stream: 'ID', list: 'Item', 'MBbloom--': 'Property' }[type];
-	const name = (row, view, i) => isList ? grouped((view?.from ?? 0) + i) : row[0];
-	const rows = new Map();
-	const add = (list, view, column) => list.forEach((row, i) => {
-		const id = JSON.stringify(name(row, view, i));
-		if (!rows.has(id)) rows.set(id, { name: name(row, view, i) });
-		rows.get(id)[column] = isList ? row[0] : wide ? row[1] : row[0];
+// rows lists the old and the new elements in one table. The node has paired them, and says which have changed.
+function rows(s, v, before, after, titles) {
+	const type = (after ?? before).type, isNamed = !['list', 'set'].includes(type);
+	const head = { hash: 'Field', stream: 'ID', list: 'Item', 'MBbloom--': 'Property' }[type] ?? 'Member';
+	const sides = [v.rows && before && ['before', before, 'del'], ['after', after, 'ins']].filter(Boolean);
+	const list = (v.rows ?? after?.items?.map((_, i) => ({ after: i })) ?? []) // a shard of an older version pairs nothing
+		.map(row => ({ ...row, first: (after?.items?.[row.after] ?? before.items[row.before])[0] }));
+	if (!list.length) return note(s.open ? 'The element is no longer in this part.' : (after ?? before).size ? 'This part has no elements.' : 'There are no elements.');
+	if (['hash', 'set'].includes(type)) list.sort((a, b) => show(a.first.t) < show(b.first.t) ? -1 : 1);
+	const body = list.map(row => {
+		const cell = ([side, view, tag]) => {
+			const item = view?.items?.[row[side]];
+			const content = item && (type === 'stream' ? fields(item.slice(1), row.more) : excerpt(item.at(-1)));
+			return el('td', { role: 'cell', class: `code ${side}` }, !item ? el('span', { class: 'dim' }, '–') : row.changed ? el(tag, {}, content) : content,
+				row.id && !s.open && side === 'after' && [' ', el('a', { href: toPart(s, { from: s.from, open: row.id }), class: 'open' }, 'Show all')]);
+		};
+		return el('tr', { role: 'row', 'aria-current': !!row.changed },
+			type !== 'set' && el('td', { role: 'rowheader', class: 'code' }, isNamed ? unbroken(excerpt(row.first)) : grouped(row.index ?? after.from + row.after)), sides.map(cell));
 	});
-	add(now, after, 'after');
-	if (both) add(old, before, 'before');
-	const cell = (value, tag, marked) => el('td', { role: 'cell', class: 'code' }, value ? marked ? el(tag, {}, excerpt(value)) : excerpt(value) : el('span', { class: 'dim' }, '–'));
-	const body = [...rows.values()].map(r => {
-		const differs = both && !same(r.before, r.after);
-		return el('tr', { role: 'row', 'aria-current': differs }, (wide || isList) && el('td', { role: 'rowheader', class: 'code' }, isList ? r.name : unbroken(excerpt(r.name))),
-			both && cell(r.before, 'del', differs), cell(r.after, 'ins', differs));
-	});
-	if (type === 'hash') body.sort((x, y) => x.textContent < y.textContent ? -1 : 1);
-	const titles = [(wide || isList) && head, both && `Before, ${grouped(at - 1)}`, present ? wide || isList ? 'Value' : head : `After, ${grouped(at)}`].filter(Boolean);
-	if (!body.length) return el('p', { class: 'dim' }, type === 'ReJSON-RL' ? 'The document is too large to be shown.' : 'No value.');
-	return el('table', { role: 'table', class: 'elements', 'aria-label': 'Value' }, el('thead', { role: 'rowgroup' }, el('tr', { role: 'row' }, titles.map(t => el('th', { role: 'columnheader', scope: 'col' }, t)))),
+	const columns = [type !== 'set' && head, ...sides.map(([side]) => titles[side])].filter(Boolean);
+	return el('table', { role: 'table', class: 'elements', 'aria-label': 'Value' }, el('thead', { role: 'rowgroup' }, el('tr', { role: 'row' }, columns.map(t => el('th', { role: 'columnheader', scope: 'col' }, t)))),
 		el('tbody', { role: 'rowgroup' }, body));
 }

@@ -1,0 +1,106 @@
+package console
+
+import (
+	"errors"
+	"strconv"
+)
+
+// lookupsMax limits the reads of old versions for one page of history.
+const lookupsMax = 150
+
+var errNotRead = errors.New("the old version is not read")
+
+// oldVersions reads from old versions of a key what the rows of HISTORY do not say.
+type oldVersions struct {
+	sender       *commandSender
+	key          string
+	compactedRev uint64
+	isTooLarge   bool // see oldVersionElementsMax
+	lookups      int
+	bytes        int64 // of the values that were read
+}
+
+// typeAt returns the key's type after a revision, or "" if it cannot be read. For a compacted
+// revision it returns the type in the oldest one that can.
+func (o *oldVersions) typeAt(rev uint64) string {
+	if rev == 0 {
+		return "none"
+	}
+	if o.lookups++; o.isTooLarge || o.lookups > lookupsMax {
+		return ""
+	}
+	t, err := o.sender.doAt(max(rev, o.compactedRev), "TYPE", o.key)
+	if err != nil {
+		return ""
+	}
+	return t.Text
+}
+
+// complete adds the previous values that this page of history does not contain, and the deadlines
+// of the writes that changed no value.
+func (o *oldVersions) complete(writes []KeyRevision) {
+	for i := range writes {
+		w := &writes[i]
+		for j := range w.Changes {
+			c := &w.Changes[j]
+			if w.Compacted {
+				c.BeforeCompacted = c.needsOldValue && w.mainRev > 1
+				continue
+			}
+			if c.needsOldValue {
+				old, err := o.valueAt(w.mainRev-1, c)
+				c.BeforeUnread = err != nil
+				c.compare(old)
+			}
+			if c.Kind == "touch" || c.Kind == "set" && c.Unchanged {
+				c.Deadline = o.newDeadline(w.mainRev)
+			}
+		}
+	}
+}
+
+// valueAt returns the whole value that a change has replaced, or nil if there was none.
+func (o *oldVersions) valueAt(rev uint64, c *Change) (*string, error) {
+	keyType := o.typeAt(rev)
+	var args []string
+	switch isElement := c.Element != nil; {
+	case keyType == "" || keyType == typeBloom || o.bytes > historyBytesMax:
+		return nil, errNotRead
+	case !isElement && (keyType == "string" || keyType == typeJSON):
+		size, err := o.sender.size(rev, keyType, o.key)
+		if err != nil || size > historyBytesMax {
+			return nil, errNotRead
+		}
+		if args = []string{"JSON.GET", o.key}; keyType == "string" {
+			args = []string{"GETRANGE", o.key, "0", strconv.FormatInt(size, 10)}
+		}
+	case isElement && keyType == "hash":
+		args = []string{"HGET", o.key, c.elementName}
+	case isElement && keyType == "zset":
+		args = []string{"ZSCORE", o.key, c.elementName}
+	case isElement && keyType == typeVectorSet:
+		args = []string{"VGETATTR", o.key, c.elementName}
+	default:
+		return nil, nil
+	}
+	r, err := o.sender.doAt(rev, args...)
+	if err != nil || r.Null {
+		return nil, err
+	}
+	o.bytes += int64(len(r.Text))
+	return &r.Text, nil
+}
+
+// newDeadline returns Change.Deadline for a revision.
+func (o *oldVersions) newDeadline(rev uint64) int64 {
+	if o.lookups++; o.isTooLarge || rev == 1 || o.lookups > lookupsMax {
+		return 0
+	}
+	const noKey = -2
+	before, errBefore := o.sender.number(rev-1, "PEXPIRETIME", o.key)
+	after, errAfter := o.sender.number(rev, "PEXPIRETIME", o.key)
+	if errBefore != nil || errAfter != nil || before == after || before == noKey || after == noKey {
+		return 0
+	}
+	return after
+}

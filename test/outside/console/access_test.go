@@ -1,0 +1,130 @@
+package console
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"runtime"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/chromedp/cdproto/network"
+	"github.com/chromedp/cdproto/security"
+
+	"github.com/redoubt-db/redoubt/test/lib/certs"
+	"github.com/redoubt-db/redoubt/test/lib/need"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+)
+
+// sessionCookie returns the cookie of a node's console.
+func (b *browser) sessionCookie(n *node) *network.Cookie {
+	b.t.Helper()
+	for _, cookie := range call(b, network.GetCookies, network.GetCookiesParams{}).Cookies {
+		if strings.Contains(n.console, ":"+strings.TrimPrefix(cookie.Name, "redoubt-")+"/") {
+			return cookie
+		}
+	}
+	b.t.Fatal("the browser has no session")
+	return nil
+}
+
+// withEndingSessions ends a session in each way. The node's own limits of time are tested with its
+// sessions.
+func withEndingSessions(t *testing.T, b *browser, command string) {
+	n := start(t, command, "ams-1", "--requirepass", "secret")
+	c := n.dial(t)
+	c.do("AUTH", "secret")
+	c.do("ACL", "SETUSER", "ada", "on", ">first", "~*", "+@all")
+	b.load(n.console)
+	b.lacks("Your session")
+	b.logIn("ada", "first")
+
+	cookie := b.sessionCookie(n)
+	call(b, network.SetCookie, network.SetCookieParams{Name: cookie.Name, Value: cookie.Value, URL: n.console, Path: cookie.Path,
+		HTTPOnly: &cookie.HTTPOnly, Expires: 1})
+	b.refreshUntil(has("Your session has expired. Log in again."))
+	b.lacks("Reads and writes work")
+	b.shot("expired", widths[0])
+
+	b.logIn("ada", "first")
+	c.do("ACL", "SETUSER", "ada", "resetpass", ">second")
+	b.refreshUntil(has("the user's password has changed"))
+
+	b.logIn("ada", "second")
+	n.Kill()
+	n.MustRestart(t)
+	b.refreshUntil(has("the node has restarted"))
+}
+
+func withTLS(t *testing.T, b *browser, command string) {
+	id := certs.NewAuthority(t).Issue(t, "127.0.0.1")
+	n := start(t, command, "ams-1", "--requirepass", "secret", "--tls-port", strconv.Itoa(process.MustPort(t)),
+		"--tls-cert-file", id.CertFile, "--tls-key-file", id.KeyFile, "--tls-ca-cert-file", id.By.File, "--tls-auth-clients", "no")
+	c := n.dial(t)
+	c.do("AUTH", "secret")
+	c.do("SET", "greeting", "hello")
+	call(b, security.SetIgnoreCertificateErrors, security.SetIgnoreCertificateErrorsParams{Ignore: true}) // the authority is the test's
+	b.load(strings.Replace(n.console, "http:", "https:", 1) + "#keys")
+	b.logIn("default", "secret")
+	if !b.sessionCookie(n).Secure {
+		t.Error("the browser would send the session's cookie without TLS")
+	}
+	b.follow("greeting")
+	b.downloads("hello")
+	b.checkPage("with TLS")
+}
+
+// The addresses of the browser and of the node in TestFromAnotherNetworkNamespace.
+const nearHost, farHost = "198.18.0.1", "198.18.0.2"
+
+// TestFromAnotherNetworkNamespace opens the console as from another machine: by an address that is
+// not the loopback interface's, where the browser has no secure context. The test runs itself again
+// in a namespace that is connected only to the node's, so it needs no root.
+func TestFromAnotherNetworkNamespace(t *testing.T) {
+	const inside = "CONSOLE_TEST_COMMAND"
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux has network namespaces")
+	}
+	command := os.Getenv(inside)
+	if command == "" {
+		need.Program(t, "chromium")
+		child := exec.Command(need.Program(t, "unshare"), "--map-root-user", "--net", os.Args[0], "-test.run=^"+t.Name()+"$")
+		child.Env = append(os.Environ(), inside+"="+build(t), "PATH="+os.Getenv("PATH")+":/usr/sbin")
+		if output, err := child.CombinedOutput(); err != nil {
+			t.Fatalf("%v\n%s", err, output)
+		}
+		return
+	}
+	shell := func(script string) {
+		t.Helper()
+		if output, err := exec.Command("sh", "-ec", script).CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v\n%s", script, err, output)
+		}
+	}
+	shell("ip link set lo up")
+	n := start(t, "unshare --net "+command, "ams-1", "--bind", "0.0.0.0", "--requirepass", "secret")
+	shell(fmt.Sprintf(`ip link add near type veth peer name far netns %[1]d; ip addr add %[2]s/24 dev near; ip link set near up
+		nsenter -t %[1]d -n sh -ec 'ip link set lo up; ip addr add %[3]s/24 dev far; ip link set far up'`, n.Pid, nearHost, farHost))
+	n.Addr = strings.Replace(n.Addr, "127.0.0.1", farHost, 1)
+	c := n.dial(t)
+	const value = "one\r\ntwo"
+	c.do("AUTH", "secret")
+	c.do("SET", "greeting", value)
+
+	b := open(t)
+	b.resize(widths[0], false)
+	b.load(strings.Replace(n.console, "localhost", farHost, 1) + "#keys")
+	b.sees("This page uses plain HTTP")
+	b.logIn("default", "secret")
+	b.follow("greeting")
+	if got := b.copied("Copy value"); got != value {
+		t.Errorf("Copy value gives %q, want %q", got, value)
+	}
+	b.downloads(value)
+
+	c.do("CONFIG", "SET", "requirepass", "")
+	b.click(link("Group"))
+	b.sees("protected mode")
+	b.lacks("Reads and writes work")
+}
