@@ -167,26 +167,23 @@ func (r StringReader) Digest() []byte {
 // while it reads. Pass the result to View.Reuse of a view that is created afterwards. That view
 // reloads any value that has changed or could not be read.
 func (s *Space) Fetch(db uint32, args [][]byte, positions []int, limit int64) []mvcc.LoadedValue {
-	var values loadedValues
+	var cold []mvcc.Item
+	var coldBytes int64
+	mv := s.Store.View()
+	ks := mv.Keyspace(db)
 	for _, at := range positions {
-		mv := s.Store.View()
-		it, _ := mv.Lookup(mv.Keyspace(db), args[at])
-		if !it.ValueOnDisk || int64(it.ValueLen) > limit || !values.accepts(&it) {
+		it, _ := mv.Lookup(ks, args[at])
+		if !it.ValueOnDisk || coldBytes+int64(it.ValueLen) > limit || !mayKeepLoaded(&it, len(cold), coldBytes) {
 			continue
 		}
-		if _, duplicate := values.find(&it); duplicate {
-			continue
-		}
-		limit -= int64(it.ValueLen)
-		if b, err := s.loadUnlocked(it); err == nil {
-			values.add(&it, b)
+		if !slices.ContainsFunc(cold, func(c mvcc.Item) bool { return c.KeyHandle == it.KeyHandle }) {
+			cold, coldBytes = append(cold, it), coldBytes+int64(it.ValueLen)
 		}
 	}
-	return values
-}
-
-func (s *Space) loadUnlocked(it mvcc.Item) ([]byte, error) {
+	if len(cold) == 0 {
+		return nil
+	}
 	s.Store.RUnlock()
 	defer s.Store.RLock()
-	return s.Store.View().Load(it)
+	return s.Store.LoadAll(cold)
 }

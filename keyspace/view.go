@@ -293,14 +293,20 @@ func (l loadedValues) find(it *mvcc.Item) (value []byte, ok bool) {
 // cached. The garbage collector counts gaps as memory in use.
 const sparseLoadedBytesMax = StringBytesMax + 64<<20
 
-func (l loadedValues) accepts(it *mvcc.Item) bool {
+// mayKeepLoaded reports whether a read that keeps count loaded values of that many bytes may keep
+// the item's too.
+func mayKeepLoaded(it *mvcc.Item, count int, bytes int64) bool {
 	switch {
-	case it.KeyHandle == 0 || len(l) >= loadedSmallMax:
+	case it.KeyHandle == 0 || count >= loadedSmallMax:
 		return false
-	case len(l) >= loadedMax:
-		return l.bytes()+int64(it.ValueLen) <= loadedSmallBytes
+	case count >= loadedMax:
+		return bytes+int64(it.ValueLen) <= loadedSmallBytes
 	}
-	return !it.MayHaveGaps() || l.bytes()+int64(it.ValueLen) <= sparseLoadedBytesMax
+	return !it.MayHaveGaps() || bytes+int64(it.ValueLen) <= sparseLoadedBytesMax
+}
+
+func (l loadedValues) accepts(it *mvcc.Item) bool {
+	return len(l) < loadedSmallMax && mayKeepLoaded(it, len(l), l.bytes()) // the first condition saves the sum
 }
 
 func (l *loadedValues) add(it *mvcc.Item, value []byte) {

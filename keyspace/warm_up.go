@@ -21,7 +21,7 @@ type WarmUp struct {
 const (
 	warmUpSamples   = 2048      // keys from which the cutoff is estimated
 	warmUpStepBytes = 256 << 10 // a step ends when it has found this much,
-	warmUpStepItems = 32        // or this many values
+	warmUpStepItems = 256       // or this many values
 )
 
 // BeginWarmUp returns a WarmUp for data that may take residentMax bytes; 0 means that all fits.

@@ -110,18 +110,23 @@ func (g *memoryGovernor) shareOf(memory mvcc.MemoryStats, data mvcc.DataMemory) 
 	return share
 }
 
-// warmUp loads the values that a cache was using before its store was opened. It works half of the
-// time, until it is done or stop is closed.
-func (g *memoryGovernor) warmUp(stop <-chan struct{}) {
+// warmUp loads the values that were in use before the store was opened. It works half of the time,
+// until it is done or stop is closed. Even without maxmemory it loads no more than suits a process
+// of processBytes, which is 0 if unknown: the data may come from a larger machine.
+func (g *memoryGovernor) warmUp(processBytes int64, stop <-chan struct{}) {
+	var bytesMax int64
+	if g.conf.Bytes("maxmemory") == 0 && processBytes > 0 {
+		bytesMax = max(1, memory.ChangingSizesInBulkLoad.Maxmemory(processBytes))
+	}
 	resumed := time.Now()
-	g.machine.WarmUp(g.clock.Estimate, func() bool {
+	g.machine.WarmUp(bytesMax, g.clock.Estimate, func() bool {
 		var pause time.Duration
 		if worked := time.Since(resumed); worked > warmUpSliceTime {
 			pause, resumed = worked, time.Now().Add(worked)
 		}
 		select {
 		case <-time.After(pause):
-			return g.writer.Evicts()
+			return true
 		case <-stop:
 			return false
 		}

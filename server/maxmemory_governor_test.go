@@ -73,9 +73,33 @@ func TestGovernorWarmsUpWithinTheLimit(t *testing.T) {
 	g.offload(1 << 30)
 	g.limit("allkeys-lru", 2<<20, 0)
 	g.enforce()
-	g.warmUp(nil)
+	g.warmUp(0, nil)
 	if _, data := g.used(); data.UsedBytes < 1<<20 || data.UsedBytes > 2<<20 {
 		t.Errorf("the data is %+v", data)
+	}
+}
+
+func TestGovernorWarmsUpAStoreAsFarAsItFits(t *testing.T) {
+	t.Parallel()
+	const half = 2 << 20
+	for _, c := range []struct {
+		maxmemory, processBytes int64
+		loadsAll                bool
+	}{
+		{0, 0, true},
+		{0, 1 << 30, true},
+		{1 << 30, 0, true},
+		{half + baseMemory, 0, false},
+		{0, memory.ChangingSizesInBulkLoad.ProcessBytes(half), false},
+	} {
+		g := newTestGovernor(t)
+		g.offload(1 << 30)
+		g.limit("noeviction", c.maxmemory, 0)
+		g.enforce()
+		g.warmUp(c.processBytes, nil)
+		if _, data := g.used(); data.ColdBytes == 0 != c.loadsAll || !c.loadsAll && data.UsedBytes > half+baseMemory {
+			t.Errorf("%+v: the data is %+v", c, data)
+		}
 	}
 }
 

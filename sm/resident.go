@@ -5,9 +5,9 @@ import (
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
-// After startup all values except the shortest are only on disk. A value that is read becomes
-// resident in memory, where a GET takes a fraction of the time. If memory is full, it displaces
-// values that were not used recently. So do the values that are written.
+// Until WarmUp has run, all strings except the shortest are only on disk. A value that is read
+// becomes resident in memory, where a GET takes a fraction of the time. If memory is full, it
+// displaces values that were not used recently. So do the values that are written.
 
 const (
 	// displaceDivisor limits a value that displaces others to 1/displaceDivisor of the limit.
@@ -44,11 +44,12 @@ func (m *Machine) MakeResident(loaded []mvcc.LoadedValue) {
 }
 
 // WarmUp loads the values that were in use before the store was opened: see keyspace.WarmUp. It
-// calls proceed between its steps, without any lock, and ends early if that returns false or a
-// snapshot replaces the store. now returns the estimated log time.
-func (m *Machine) WarmUp(now func() int64, proceed func() bool) {
+// calls proceed between its steps, without any lock. It ends early if that returns false, if a
+// snapshot replaces the store, or when the data takes bytesMax of memory, unless that is 0. now
+// returns the estimated log time.
+func (m *Machine) WarmUp(bytesMax int64, now func() int64, proceed func() bool) {
 	var walk *keyspace.WarmUp
-	var residentMax int64
+	residentMax := bytesMax
 	if limit := m.residentLimit.Load(); limit != nil && limit.OffloadsValues {
 		residentMax = limit.BytesMax
 	}
@@ -63,26 +64,17 @@ func (m *Machine) WarmUp(now func() int64, proceed func() bool) {
 			if walk == nil {
 				walk = opened.space.BeginWarmUp(residentMax, now())
 			}
-			cold, done = walk.Step(now())
+			if bytesMax == 0 || store.DataMemory().UsedBytes < bytesMax {
+				cold, done = walk.Step(now())
+			}
 			store.RUnlock()
-			m.loadItems(store, cold)
+			if loaded := store.LoadAll(cold); len(loaded) > 0 {
+				store.Lock()
+				defer store.Unlock()
+				m.makeResident(store, loaded, false)
+			}
 			return nil
 		})
-	}
-}
-
-// loadItems makes cold strings resident. It skips those that have changed or cannot be read.
-func (m *Machine) loadItems(store *mvcc.Store, cold []mvcc.Item) {
-	var loaded []mvcc.LoadedValue
-	for _, it := range cold {
-		if value, err := store.View().Load(it); err == nil {
-			loaded = append(loaded, mvcc.LoadedValue{KeyHandle: it.KeyHandle, ModRev: it.ModRev, Value: value})
-		}
-	}
-	if len(loaded) > 0 {
-		store.Lock()
-		defer store.Unlock()
-		m.makeResident(store, loaded, false)
 	}
 }
 

@@ -174,8 +174,8 @@ func TestBlobFiles(t *testing.T) {
 			t.Errorf("the startup says %q", said)
 		}
 	})
-	// A cache would load its values in the background, and find the damage before the test does.
-	noWarmUp := append(cacheArgs(), "--maxmemory-policy", "noeviction")
+	// With memory for values, a node would load them in the background, and find the damage first.
+	noWarmUp := append(cacheArgs(), "--maxmemory-policy", "noeviction", "--maxmemory", "1")
 	if err := start(t, intact, noWarmUp...).Stop(startMax); err != nil {
 		t.Fatal(err)
 	}
