@@ -278,7 +278,7 @@ func (l *loop) runUnderLock(t *readBatch, ops []readOp) int {
 		s, before := op.session, op.session.replies.BufferedBytes()
 		if s.pending.deferredReads != nil || s.outputFull() || t.stopwatch.slowLapsNanos > slowReadsMax || !s.runRead(t, op) {
 			s.pending.deferredReads = append(s.pending.deferredReads, detach(op))
-			s.resumeDeferredReads()
+			l.markDirty(s) // flush starts them, together with the rest of the pipeline
 		}
 		if replyBytes += s.replies.BufferedBytes() - before; replyBytes >= readFlushBytes {
 			// If the time went into copying values, the pool would not help: the loop copies its

@@ -158,3 +158,23 @@ func TestScriptOnThePoolWaitsForTheLimiter(t *testing.T) {
 		t.Errorf("got %v, %v; another script had ended: %v", r, err, isReleased.Load())
 	}
 }
+
+func TestReadsAfterALongOneShareSocketWrites(t *testing.T) {
+	const reads = 600
+	node := startNode(t)
+	c := dialPlain(t, node)
+	pipelined(t, c, longKeys())
+	lines := []string{"LPOS list m4199"}
+	for i := range reads {
+		lines = append(lines, fmt.Sprint("HGET hash ", i))
+	}
+	before := node.stats.SocketWrites.Load()
+	for i, r := range pipelined(t, c, lines)[1:] {
+		if r.Text != fmt.Sprint("m", i) {
+			t.Fatalf("%s = %v", lines[i+1], r)
+		}
+	}
+	if writes := node.stats.SocketWrites.Load() - before; writes > reads/10 {
+		t.Errorf("%d replies took %d writes", reads, writes)
+	}
+}

@@ -50,56 +50,93 @@ func (s *Session) readLongNoCopy(op readOp) {
 	})
 }
 
+// deferredBatchTime is the time after which the pool passes the replies that it has to the loop.
+const deferredBatchTime = int64(time.Millisecond)
+
 // runDeferredReads runs on the pool the reads that the loop could not answer: values on disk, keys
 // whose expiry needs a tick of log time, and scans of many keys. To preserve their order, all later
-// reads of the session take the same path until these are done.
+// reads of the session take the same path until these are done. They go there in batches, since a
+// trip to the pool and a write to the socket cost more than most reads.
 func (s *Session) runDeferredReads() {
 	s.pending.deferredReadsRunning = true
-	op, isLast := s.pending.deferredReads[0], len(s.pending.deferredReads) == 1
+	ops := s.pending.deferredReads // the loop only appends to them until it has their replies
 	more := make(chan bool, 1)
 	s.svc.pool.Run(func() {
+		state, ok := s.svc.poolReadStates.Get().(*poolReadState)
+		if !ok {
+			state = &poolReadState{}
+		}
 		for proceed := true; proceed; proceed = <-more {
-			flags, reply := s.info.Flags.Load(), [][]byte{nil}
-			if flags&registry.Closed != 0 && op.pinnedKeys == nil {
+			replies, isLong := s.answerDeferred(ops, state)
+			if len(replies) == 0 {
 				return
 			}
-			if flags&registry.Gone == 0 || op.pinnedKeys != nil || op.cmd == nil || op.onReply != nil { // or it only builds a reply
-				reply = s.svc.answerOnPool(&op)
-			}
 			// The goroutine exits at once, instead of being woken to learn that nothing follows.
-			// With a long reply it keeps its slot, so that the pool builds replies no faster than
+			// With long replies it keeps its slot, so that the pool builds replies no faster than
 			// the loop takes them.
-			if isLast && len(reply) == 1 && len(reply[0]) < readFlushBytes {
+			if len(replies) == len(ops) && !isLong {
 				s.loop.post(func() {
-					if s.deferredReadDone(&op, reply) {
+					proceed := s.deferredReadsDone(replies)
+					s.svc.poolReadStates.Put(state)
+					if proceed {
 						s.runDeferredReads()
 					}
 				})
 				return
 			}
-			s.loop.post(func() { more <- s.deferredReadDone(&op, reply) })
+			s.loop.post(func() {
+				proceed := s.deferredReadsDone(replies)
+				ops = s.pending.deferredReads
+				more <- proceed
+			})
 		}
+		s.svc.poolReadStates.Put(state)
 	})
 }
 
-// deferredReadDone takes the reply to op, the first deferred read. It replaces op with the next
-// one, or returns false if none should run now.
-func (s *Session) deferredReadDone(op *readOp, reply [][]byte) bool {
-	s.popDeferredRead()
-	if first := reply[0]; len(first) > 0 && first[0] == '-' && !op.discardReply && !op.replyIsReady {
-		s.countError(op.spec(), first[1:])
+// answerDeferred runs on the pool, and returns the replies to a prefix of ops. There are none if
+// the session is closed.
+func (s *Session) answerDeferred(ops []readOp, state *poolReadState) (replies [][][]byte, isLong bool) {
+	replyBytes, endNanos := 0, s.svc.mono()+deferredBatchTime
+	state.shortReplies = state.shortReplies[:0]
+	defer state.forgetReads()
+	for i := range ops {
+		op, flags, reply := &ops[i], s.info.Flags.Load(), [][]byte{nil}
+		if flags&registry.Closed != 0 && op.pinnedKeys == nil {
+			break
+		}
+		if flags&registry.Gone == 0 || op.pinnedKeys != nil || op.cmd == nil || op.onReply != nil { // or it only builds a reply
+			reply = s.svc.answerOnPool(op, state)
+		}
+		replies = append(replies, reply)
+		replyBytes += len(reply[0])
+		isLong = len(reply) > 1 || replyBytes >= readFlushBytes
+		if isLong || op.onReply != nil || s.svc.mono() > endNanos { // onReply may change what the next read has to do
+			break
+		}
 	}
-	s.readDoneInPieces(op, reply)
+	return replies, isLong
+}
+
+// deferredReadsDone takes the replies to the first deferred reads. It reports whether the next ones
+// should run now.
+func (s *Session) deferredReadsDone(replies [][][]byte) bool {
+	for _, reply := range replies {
+		op := s.popDeferredRead()
+		if first := reply[0]; len(first) > 0 && first[0] == '-' && !op.discardReply && !op.replyIsReady {
+			s.countError(op.spec(), first[1:])
+		}
+		s.readDoneInPieces(&op, reply)
+	}
 	for len(s.pending.deferredReads) > 0 && s.pending.deferredReads[0].replyIsReady &&
 		s.replies.BufferedBytes() < readFlushBytes && !s.closed && !s.outputFull() && s.sharding.awaitedRelays == 0 {
-		*op = s.popDeferredRead()
-		s.readDone(op, resp.Raw(op.readyReply))
+		op := s.popDeferredRead()
+		s.readDone(&op, resp.Raw(op.readyReply))
 	}
 	if s.closed {
 		return false
 	}
 	if len(s.pending.deferredReads) > 0 && !s.outputFull() && s.sharding.awaitedRelays == 0 {
-		*op = s.pending.deferredReads[0]
 		return true
 	}
 	if len(s.pending.deferredReads) == 0 {
@@ -118,7 +155,7 @@ func (s *Session) popDeferredRead() readOp {
 }
 
 // answerOnPool returns the encoded reply to a read, in pieces. It may read the disk.
-func (svc *Service) answerOnPool(op *readOp) [][]byte {
+func (svc *Service) answerOnPool(op *readOp, state *poolReadState) [][]byte {
 	if op.replyIsReady {
 		return [][]byte{op.readyReply}
 	}
@@ -128,14 +165,15 @@ func (svc *Service) answerOnPool(op *readOp) [][]byte {
 	if e := op.cmd; e != nil && e.ScriptSource != 0 {
 		return svc.runReadOnlyScript(op)
 	}
-	return svc.readOnPool(op, op.session.protoOf(op), nil)
+	return svc.readOnPool(op, op.session.protoOf(op), nil, state)
 }
 
 // readOnPool runs a read. timed is nil unless the read is a script.
-func (svc *Service) readOnPool(op *readOp, p resp.Protocol, timed *command.ScriptTimeLimit) [][]byte {
-	call := command.ReadCall{TimeLimit: timed}
+func (svc *Service) readOnPool(op *readOp, p resp.Protocol, timed *command.ScriptTimeLimit, state *poolReadState) [][]byte {
+	call, view := &state.call, &state.view
+	call.TimeLimit = timed
 	if op.isHistorical || op.pinnedKeys != nil || op.logPosition != (sm.ReadPosition{}) {
-		return svc.readHistorical(op, &call, p)
+		return svc.readHistorical(op, state, p)
 	}
 	// Keys that expire after the read has started need no tick. Otherwise a read of many keys, of
 	// which some expire every millisecond, would be repeated forever.
@@ -146,10 +184,10 @@ func (svc *Service) readOnPool(op *readOp, p resp.Protocol, timed *command.Scrip
 			return errNoState.Pieces(p)
 		}
 		fetched := svc.fetch(op)
-		view := svc.machine.View(op.db, min(started, svc.clock.Estimate()), true)
+		*view = svc.machine.View(op.db, min(started, svc.clock.Estimate()), true)
 		view.Reuse(fetched)
 		view.MayReleaseLock = true
-		v := op.answerUnbatched(svc, &call, &view)
+		v := op.answerUnbatched(svc, call, view)
 		need := view.Need()
 		// log time does not advance without a leader: keys that are due by this node's estimate
 		// count as expired
@@ -158,7 +196,7 @@ func (svc *Service) readOnPool(op *readOp, p resp.Protocol, timed *command.Scrip
 		}
 		var reply [][]byte
 		if need&keyspace.NeedTick == 0 {
-			view.UnlockedIfPinned(func() { reply = v.Pieces(p) })
+			view.UnlockedIfPinned(func() { reply = state.encode(v, p) })
 		}
 		view.Release()
 		svc.machine.RUnlock()
@@ -195,7 +233,7 @@ func (svc *Service) fetch(op *readOp) (values []mvcc.LoadedValue) {
 }
 
 // readHistorical runs a read as of its revision, or of its position in the log.
-func (svc *Service) readHistorical(op *readOp, call *command.ReadCall, p resp.Protocol) [][]byte {
+func (svc *Service) readHistorical(op *readOp, state *poolReadState, p resp.Protocol) [][]byte {
 	var view keyspace.View
 	if op.pinnedKeys != nil {
 		defer func() { svc.machine.MakeResident(view.Loaded()) }() // after RUnlock
@@ -221,9 +259,9 @@ func (svc *Service) readHistorical(op *readOp, call *command.ReadCall, p resp.Pr
 	if err != nil {
 		return command.ErrorReply(err).Pieces(p)
 	}
-	v := op.answerUnbatched(svc, call, &view)
+	v := op.answerUnbatched(svc, &state.call, &view)
 	var reply [][]byte
-	view.UnlockedIfPinned(func() { reply = v.Pieces(p) })
+	view.UnlockedIfPinned(func() { reply = state.encode(v, p) })
 	view.Release()
 	return reply
 }
@@ -248,12 +286,12 @@ func (svc *Service) runReadOnlyScript(op *readOp) [][]byte {
 		}
 		return nil
 	}}
-	reply := svc.readOnPool(op, op.session.protoOf(op), &timed)
+	reply := svc.readOnPool(op, op.session.protoOf(op), &timed, new(poolReadState))
 	timed.MemoryLimitBytes = large.ScriptBytesMax(svc.memoryLimitBytes)
 	if !timed.ExceededMemory || timed.MemoryLimitBytes <= keyspace.DefaultScriptBytes || svc.conf.Bytes("script-memory-max") > 0 {
 		return reply
 	}
 	svc.pool.WaitWithoutSlot(svc.scriptLimiter.OversizedScriptMu.Lock)
 	defer svc.scriptLimiter.OversizedScriptMu.Unlock()
-	return svc.readOnPool(op, op.session.protoOf(op), &timed)
+	return svc.readOnPool(op, op.session.protoOf(op), &timed, new(poolReadState))
 }

@@ -157,6 +157,7 @@ type Service struct {
 	largeWriteRunner   *large.Runner
 	keyLocks           large.KeyLocks
 	scriptLimiter      scriptlimit.Limiter
+	poolReadStates     sync.Pool // of *poolReadState
 	searchCursors      command.Cursors
 	leaderSeenAtNanos  int64 // monotonic nanoseconds; when this node last knew a leader. Only Maintain uses it
 }

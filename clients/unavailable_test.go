@@ -59,7 +59,7 @@ func TestReadOfDueKeyNeedsQuorum(t *testing.T) {
 func TestReadOfKeysPinnedInReplacedState(t *testing.T) {
 	t.Parallel()
 	svc := &Service{machine: simulate.NewStandalone(t).Machine}
-	got := svc.readOnPool(&readOp{pinnedKeys: &keyspace.PinnedKeys{}}, resp.RESP2, nil)
+	got := svc.readOnPool(&readOp{pinnedKeys: &keyspace.PinnedKeys{}}, resp.RESP2, nil, new(poolReadState))
 	if !bytes.Equal(got[0], errNoState.Encode(resp.RESP2)) {
 		t.Errorf("got %q", got)
 	}
