@@ -218,11 +218,10 @@ func (m *indexMemory) setValue(c *keyCell, value []byte, rev Revision) {
 		copy(m.valueArena.Bytes(slot, n), value)
 		field = uint64(slot)
 	default:
-		slot := m.allocValue(n)
-		b := m.valueArena.Bytes(slot, largePrefix+n)
+		slot := m.allocCopy(value)
+		b := m.valueArena.Bytes(slot, largePrefix)
 		putRevision(b, rev)
 		putUint32(b[patchesAt:], 0)
-		copySparse(b[largePrefix:], value)
 		field = uint64(slot)
 	}
 	c.valueOrHandle, c.valueLen = field, uint32(n)

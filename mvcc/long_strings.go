@@ -20,9 +20,22 @@ const (
 // place.
 func (m *indexMemory) allocValue(n int) slab.SlotRef {
 	if n < LongString {
-		return m.valueArena.Alloc(largePrefix + n)
+		return m.valueArena.AllocZeroed(largePrefix + n)
 	}
 	return m.valueArena.AllocGrowing(largePrefix+n, largePrefix+stringMax)
+}
+
+// allocCopy returns a slot with a large value after its prefix.
+func (m *indexMemory) allocCopy(value []byte) slab.SlotRef {
+	size := largePrefix + len(value)
+	if len(value) >= LongString || slab.Zeroed(size) && hasZeroPage(value) {
+		slot := m.allocValue(len(value))
+		copySparse(m.valueArena.Bytes(slot, size)[largePrefix:], value)
+		return slot
+	}
+	slot := m.valueArena.Alloc(size)
+	copy(m.valueArena.Bytes(slot, size)[largePrefix:], value)
+	return slot
 }
 
 // MakeResidentLong is MakeResident for a long value. It releases the lock while it copies, so the

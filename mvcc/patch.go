@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -189,6 +190,16 @@ func copySparse(slot, value []byte) {
 			copy(slot[at:], page)
 		}
 	}
+}
+
+// hasZeroPage reports whether copySparse would skip a whole page.
+func hasZeroPage(value []byte) bool {
+	for page := range slices.Chunk(value, sparsePage) {
+		if bytes.Equal(page, zeros[:]) {
+			return true
+		}
+	}
+	return false
 }
 
 // sparsePage is how many bytes copySparse compares at once: a page of most systems.

@@ -2,15 +2,15 @@ package slab
 
 import "unsafe"
 
-// AllocGrowing is Alloc for a slot that Grow may enlarge to limit bytes. It reserves address space
-// for all of them, but no memory.
+// AllocGrowing is AllocZeroed for a slot that Grow may enlarge to limit bytes. It reserves address
+// space for all of them, but no memory.
 func (a *Arena) AllocGrowing(n, limit int) SlotRef {
 	if n <= classMax || n >= limit || a.o.UseGoHeap || a.o.Temporary || a.growableSlotCount == growingMax {
-		return a.Alloc(n)
+		return a.AllocZeroed(n)
 	}
 	mem := reserve(Size(n), Size(limit))
 	if mem == nil {
-		return a.Alloc(n)
+		return a.AllocZeroed(n)
 	}
 	id := a.allocChunkID()
 	a.chunks[id] = chunk{baseAddress: unsafe.Pointer(unsafe.SliceData(mem)), capacityBytes: len(mem), sizeClass: large, usedSlots: 1,

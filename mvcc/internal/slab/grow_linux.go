@@ -27,3 +27,12 @@ func reserve(size, limit int) []byte {
 
 // allowAccess allows the use of reserved addresses.
 func allowAccess(mem []byte) bool { return unix.Mprotect(mem, unix.PROT_READ|unix.PROT_WRITE) == nil }
+
+// remap gives a mapping another size, and may move it. If it returns nil, nothing has changed.
+func remap(mapping []byte, size int) []byte {
+	resized, err := unix.Mremap(mapping, size, unix.MREMAP_MAYMOVE)
+	if err != nil {
+		return nil
+	}
+	return resized
+}

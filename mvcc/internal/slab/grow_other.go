@@ -2,5 +2,6 @@
 
 package slab
 
-func reserve(int, int) []byte { return nil }
-func allowAccess([]byte) bool { return false }
+func reserve(int, int) []byte  { return nil }
+func allowAccess([]byte) bool  { return false }
+func remap([]byte, int) []byte { return nil }

@@ -5,7 +5,7 @@
 // its last slot is freed, the chunk's memory is returned to the system. One empty chunk per class
 // is kept, up to a few MiB in total, so that a slot count that oscillates around a chunk boundary
 // does not release and acquire memory each time; see unpairedChunks. A slot that is larger than the
-// largest class has its own mapping.
+// largest class has its own mapping; see spareMappings.
 //
 // Chunks are allocated from regions that request huge pages. Otherwise random lookups in gigabytes
 // of data spend half their time on the page tables. But the first chunk of a class uses small
@@ -21,6 +21,7 @@ package slab
 import (
 	"fmt"
 	"math/bits"
+	"slices"
 	"sync/atomic"
 	"unsafe"
 
@@ -113,6 +114,7 @@ type Arena struct {
 	smallPagePool     fixedSizePool   // of chunks in small pages
 	hugePagePool      fixedSizePool   // of pairs of chunks in huge ones
 	unpaired          unpairedChunks
+	spares            spareMappings
 	stats             Stats
 
 	growableSlotCount  int      // large slots that can grow
@@ -133,10 +135,11 @@ func (a *Arena) setChunks(chunks []chunk) {
 	a.publishedChunks.Store(&all)
 }
 
-// Alloc returns a slot of at least n bytes, n > 0. Its content is undefined.
+// Alloc returns a slot of at least n bytes, n > 0. Those bytes are undefined. If Zeroed(n), the
+// rest of the slot is zero.
 func (a *Arena) Alloc(n int) SlotRef {
 	if n > classMax {
-		return a.allocLarge(n)
+		return a.allocLarge(n, a.spares.take(n))
 	}
 	c := classOf(n)
 	id := a.nonFullChunkByClass[c]
@@ -169,6 +172,15 @@ func (a *Arena) Alloc(n int) SlotRef {
 		a.unlink(id)
 	}
 	return SlotRef(id)<<chunkBits | SlotRef(at)
+}
+
+// AllocZeroed is Alloc for a slot that may be filled only in part. If Zeroed(n), the slot is zero,
+// and its pages take no memory until they are written to.
+func (a *Arena) AllocZeroed(n int) SlotRef {
+	if n > classMax {
+		return a.allocLarge(n, nil)
+	}
+	return a.Alloc(n)
 }
 
 // markFreed records that the slot at a granule enters or leaves the free list. It panics if a slot
@@ -273,7 +285,7 @@ func (a *Arena) Bytes(r SlotRef, n int) []byte {
 // Capacity returns the size of a slot in bytes.
 func (a *Arena) Capacity(r SlotRef) int { return a.chunks[r>>chunkBits].slotBytes }
 
-// Zeroed reports whether a slot of n bytes is all zeros when Alloc returns it.
+// Zeroed reports whether a slot of n bytes is all zeros when AllocZeroed returns it.
 func Zeroed(n int) bool { return n > classMax }
 
 // Size returns the bytes that a slot for n bytes takes.
@@ -330,14 +342,15 @@ func (a *Arena) Release() {
 			unmapLarge(k.mapping(), k.slotBytes)
 		}
 	}
-	for _, region := range append(a.smallPagePool.mappedRegions, a.hugePagePool.mappedRegions...) {
+	for _, region := range slices.Concat(a.smallPagePool.mappedRegions, a.hugePagePool.mappedRegions, a.spares.mappings) {
 		unmapMemory(region)
 	}
 	*a = Arena{o: a.o}
 	a.setChunks(make([]chunk, 1, 4))
 }
 
-func (a *Arena) allocLarge(n int) SlotRef {
+// allocLarge makes a slot of a spare mapping, or of a new one if that is nil.
+func (a *Arena) allocLarge(n int, spare []byte) SlotRef {
 	size := Size(n)
 	id := a.allocChunkID()
 	k := &a.chunks[id]
@@ -345,7 +358,9 @@ func (a *Arena) allocLarge(n int) SlotRef {
 	k.sizeClass = large
 	k.usedSlots = 1
 	k.touchedSlots = 1
-	a.mapChunk(k, size)
+	if k.baseAddress = unsafe.Pointer(unsafe.SliceData(spare)); spare == nil {
+		a.mapChunk(k, size)
+	}
 	a.stats.UsedBytes += int64(size)
 	a.stats.MappedBytes += int64(size)
 	a.stats.UsedSlots++
@@ -420,6 +435,7 @@ func (a *Arena) unmapChunk(k *chunk) {
 	case k.goHeapBacking != nil:
 	case k.sizeClass != large:
 		a.putBack(k.baseAddress, k.usesHugePages)
+	case k.capacityBytes == 0 && a.spares.keep(k.mapping()):
 	case k.slotBytes > unmapPiece && a.o.RunInBackground != nil:
 		mapping, size := k.mapping(), k.slotBytes
 		a.o.RunInBackground(func() { unmapLarge(mapping, size) })
