@@ -35,3 +35,11 @@ func CacheID(dir string) string {
 	}
 	return id
 }
+
+// DropCached advises the kernel to free its cached pages of a synced range of a file. It does
+// nothing for a file that has no descriptor.
+func DropCached(file any, offset, length int64) {
+	if f, ok := file.(interface{ Fd() uintptr }); ok {
+		_ = unix.Fadvise(int(f.Fd()), offset, length, unix.FADV_DONTNEED) // the pages are reclaimed later otherwise
+	}
+}

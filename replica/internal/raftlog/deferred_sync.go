@@ -173,6 +173,9 @@ func (l *Log) syncWritten() error {
 		err = l.extent.storeIfGrown(extent)
 	}
 	l.syncTimes.observe(time.Since(start))
+	if err == nil {
+		s.cached.dropBefore(extent.endOffset)
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.err = err

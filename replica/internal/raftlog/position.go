@@ -10,7 +10,7 @@ import (
 
 // BodyPosition returns the file and the offset at which the body of a saved entry is stored. Those
 // bytes never change, but they may not be synced yet, and the log may remove the file's name at any
-// time.
+// time. The segment stays in the kernel's cache from then on.
 //
 // It returns false if the log does not have the entry, or was opened without Options.DeferSyncs.
 // Such a log writes with direct I/O, and may report an entry as saved before it is in the file.
@@ -21,6 +21,7 @@ func (l *Log) BodyPosition(e *raftmsg.Entry) (path string, offset int64, ok bool
 	if !l.deferSyncs || s == nil || l.contents.terms.At(e.Index) != e.Term {
 		return "", 0, false
 	}
+	s.segment.cached.isReadLater.Store(true)
 	var header [entryHeaderMax]byte
 	headerLen := itemHeaderLen + len(appendEntryHeader(header[:0], e))
 	return s.segment.path, int64(s.entryOffsets[e.Index-s.firstIndex]) + int64(headerLen), true

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/redoubt-db/redoubt/replica/aio"
 	"github.com/redoubt-db/redoubt/replica/disk"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
@@ -198,7 +199,9 @@ func (l *Log) createNext() (s *segment, path string, err error) {
 			return nil, "", err
 		}
 	}
-	s.syncFile = s.writeFile.SyncData
+	file := s.writeFile
+	s.cached.drop = func(offset, length int64) { aio.DropCached(file, offset, length) }
+	s.syncFile = file.SyncData
 	if sync := s.syncFile; l.syncDelay > 0 {
 		s.syncFile = func() error {
 			time.Sleep(l.syncDelay)

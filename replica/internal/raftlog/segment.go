@@ -38,6 +38,7 @@ type segment struct {
 	syncFile         func() error    // fdatasync, where the system has it
 	directIOBuf      *directIOBuffer // nil if it is written through the kernel's cache
 	zeroedUpToOffset int64           // the file has been filled with zeros up to here
+	cached           cachedRecords
 
 	readMu   sync.Mutex
 	readFile disk.File // opened by the first read
