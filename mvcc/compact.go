@@ -265,8 +265,18 @@ func (m *indexMemory) offloadValue(c *keyCell) {
 	}
 }
 
-// Garbage returns how many items CompactStep could free now. It needs RLock.
+// Garbage returns how many items CompactStep could free now. The elements of a dropped keyspace
+// count until all of it is freed. It needs RLock.
 func (s *Store) Garbage() int {
+	n := s.queuedGarbage()
+	for i := 0; i < s.droppedKeyspaces.len && s.droppedKeyspaces.at(i).dueAtRev <= s.compactedRev; i++ {
+		n += s.keyspacesByID[s.droppedKeyspaces.at(i).keyspace].droppedElementCount
+	}
+	return n
+}
+
+// queuedGarbage is Garbage without the elements of keys that are still in a dropped keyspace.
+func (s *Store) queuedGarbage() int {
 	n := s.oldVersions.before(func(ref uint32) bool { return s.oldVersion(ref).toRevMain > s.compactedRev })
 	n += len(s.unneededRows) + s.unreachableColls.len + s.unreachableElements + s.deletedElementsUpTo(s.compactedRev)
 	n += s.tombstones.before(func(t tombstone) bool { return t.revMain >= s.compactedRev })
@@ -282,10 +292,10 @@ func (s *Store) Garbage() int {
 	return n
 }
 
-// FreeableGarbage is Garbage without the items that free no memory: the collections and tiny
+// FreeableGarbage is queuedGarbage without the items that free no memory: the collections and tiny
 // strings of dropped keyspaces, which offloadSpace only visits. It needs RLock.
 func (s *Store) FreeableGarbage() int {
-	n := s.Garbage()
+	n := s.queuedGarbage()
 	for i := range s.keyspacesToOffload.len {
 		sp := s.keyspacesByID[s.keyspacesToOffload.at(i)]
 		offloadable := min(sp.live.keys-sp.live.collections, sp.live.stringBytes/tinyMax) // an upper bound

@@ -348,6 +348,10 @@ func TestFlushedElementsAreHistory(t *testing.T) {
 	if rev := s.RevisionBefore(200); rev != flushed {
 		t.Errorf("compaction to %d leaves 200 versions, want %d", rev, flushed)
 	}
+	apply(t, s, func(tx *Tx) { tx.Compact(flushed) })
+	if got := s.Garbage(); got < 303 {
+		t.Errorf("garbage %d after a compaction, want the keys with their elements", got)
+	}
 	s = reopen(t, s, o)
 	compact(t, s, flushed+1)
 	if h := s.History(); h.VersionCount != 0 || h.DiskBytes != 0 {
