@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+
+	"github.com/cockroachdb/pebble/v2"
 )
 
 // BulkLoader writes the initial content of a new store, such as the data of another server.
@@ -97,7 +99,7 @@ func (l *BulkLoader) run(produce func(f *BulkLoader) error) (err error) {
 func (l *BulkLoader) flushPage() error {
 	l.batch.closeChunk()
 	rows := l.batch.pebbleBatch
-	l.batch.pebbleBatch = l.store.db.NewBatch()
+	l.batch.pebbleBatch = l.store.db.NewBatch(pebble.WithMaxRetainedSizeBytes(2 * blockBytes))
 	if err := l.batch.commitRows(rows); err != nil {
 		return err
 	}

@@ -154,7 +154,7 @@ func (b *recordBlock) fill(rows *recordRowIterator, ok bool) bool {
 }
 
 func (b *recordBlock) add(rev Revision, record []byte) {
-	b.buf = binary.NativeEndian.AppendUint64(b.buf, rev.Main)
+	b.buf = binary.NativeEndian.AppendUint64(ensureCapacity(b.buf, blockHead+len(record)), rev.Main)
 	b.buf = binary.NativeEndian.AppendUint32(b.buf, rev.Sub)
 	b.buf = binary.NativeEndian.AppendUint32(b.buf, uint32(len(record)))
 	b.buf = append(b.buf, record...)

@@ -207,7 +207,7 @@ func (in *snapshotReader) rows(db *pebble.DB, out *restoreWriter, stop <-chan st
 				return err
 			}
 			b.Close()
-			b = db.NewBatch()
+			b = db.NewBatchWithSize(restoreBatch + readPiece) // growing would copy it, and take twice the memory
 		}
 	}
 	want := in.checksum.Sum64()
