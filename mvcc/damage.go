@@ -37,6 +37,31 @@ func (o *Options) reportIfDamage(err error) {
 	}
 }
 
+// damageMarker is an empty file in the directory of a store in which corruption was ever found.
+const damageMarker = "WAS-DAMAGED"
+
+// markDamageFirst makes OnCorruption leave the marker, since the process may exit in that call.
+func (o *Options) markDamageFirst() {
+	report := o.OnCorruption
+	if report == nil {
+		return
+	}
+	files, marker := o.FS, o.FS.PathJoin(o.Dir, damageMarker)
+	o.OnCorruption = func(path string, err error) {
+		if f, err := files.Create(marker, vfs.WriteCategoryUnspecified); err == nil { // the report matters more
+			_ = f.Close() // nothing was written
+		}
+		report(path, err)
+	}
+}
+
+// WasDamaged reports whether corruption was ever found in the store. An operator may be salvaging
+// it then, and a read that nobody has asked for could end that.
+func (s *Store) WasDamaged() bool {
+	_, err := s.o.FS.Stat(s.o.FS.PathJoin(s.o.Dir, damageMarker))
+	return err == nil
+}
+
 func (o *Options) reportFileError(err error) {
 	if err != nil && o.OnFileError != nil {
 		o.OnFileError(err)

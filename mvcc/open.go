@@ -82,6 +82,7 @@ func Open(o Options) (*Store, error) {
 	if o.FS == nil {
 		o.FS = vfs.Default
 	}
+	o.markDamageFirst()
 	files := &logFiles{o: &o, readersByMove: map[uint64]int{}, snapshots: map[*pebble.Snapshot]snapshotPin{}}
 	db, err := openEngineWith(o, cache, files)
 	if err != nil {

@@ -46,7 +46,7 @@ func (m *Machine) MakeResident(loaded []mvcc.LoadedValue) {
 // WarmUp loads the values that were in use before the store was opened: see keyspace.WarmUp. It
 // calls proceed between its steps, without any lock. It ends early if that returns false, if a
 // snapshot replaces the store, or when the data takes bytesMax of memory, unless that is 0. now
-// returns the estimated log time.
+// returns the estimated log time. A store that was found damaged is not warmed up.
 func (m *Machine) WarmUp(bytesMax int64, now func() int64, proceed func() bool) {
 	var walk *keyspace.WarmUp
 	residentMax := bytesMax
@@ -56,7 +56,7 @@ func (m *Machine) WarmUp(bytesMax int64, now func() int64, proceed func() bool) 
 	for opened, done := m.currentStore.Load(), false; !done && proceed(); {
 		done = true
 		_ = m.withStore(func(store *mvcc.Store) error { // the only error is that there is no store
-			if opened == nil || store != opened.store {
+			if opened == nil || store != opened.store || walk == nil && store.WasDamaged() {
 				return nil
 			}
 			var cold []mvcc.Item

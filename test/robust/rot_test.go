@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
 
@@ -47,7 +48,7 @@ func rotting(t *testing.T) (dir string) {
 func TestRotEndsANode(t *testing.T) {
 	t.Parallel()
 	dir := rotting(t)
-	srv := start(t, dir)
+	srv := start(t, dir, "--maxmemory", "1") // or the warm-up would read the value first
 	c := talk.Dial(t, srv.Addr)
 	var err error
 	for i := 0; i < rotKeys && err == nil; i++ {
@@ -72,4 +73,28 @@ func TestRotEndsANode(t *testing.T) {
 	}
 	remove(t, filepath.Join(dir, "DAMAGED"))
 	talk.Dial(t, start(t, dir).Addr).Want("DBSIZE", "(integer) 200")
+}
+
+// The warm-up reports damage once. It must not end the node that an operator starts for a salvage.
+func TestRotFoundByTheWarmUpAllowsASalvage(t *testing.T) {
+	t.Parallel()
+	dir := rotting(t)
+	srv, err := process.Launch(command(), process.MustPort(t), dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer srv.Kill()
+	awaitExit(t, srv)
+	wantFoundDamaged(t, dir)
+	remove(t, filepath.Join(dir, "DAMAGED"))
+	c := talk.Dial(t, start(t, dir).Addr)
+	c.Want("SET timer x PX 300", "OK") // maintenance, which removes it, begins with the warm-up
+	process.Await(t, "maintenance has run", func() bool { return c.Field("stats", "expired_keys") == 1 })
+	for _, key := range []string{"k0", fmt.Sprint("k", rotKeys-1)} {
+		c.Want("STRLEN "+key, "(integer) 4000")
+		c.MustDo(t, "GET", key)
+	}
+	if reads := c.Field("memory", "data_disk_reads"); reads != 2 {
+		t.Errorf("%d values were read from disk, want those of the two GETs", reads)
+	}
 }
