@@ -17,6 +17,7 @@ type client struct {
 	pending int        // commands that are queued
 	args    []string   // reused by queueFor
 	replies []wire.Reply
+	prose   string // from which expandSize takes its values
 }
 
 func (b *bench) dial(addr string) *client { return b.newClient(must(wire.Dial(addr, waitMax))) }

@@ -48,6 +48,8 @@ var benchmarks = []benchmark{
 	{"sizing", "peak memory and disk space of full caches (not in all)", (*bench).cacheSizing, false},
 	{"many-keys", "the life of a cache of millions of small keys, compared with -peer (not in all)", (*bench).manyKeys, false},
 	{"commands", "CPU time of every data command, compared with -peer (not in all)", (*bench).commands, false},
+	{"breadth", "CPU time of many kinds of work, compared with -peer and -a (not in all)", (*bench).breadth, false},
+	{"growth", "JSON, Bloom filters, search and the tools, at two sizes (not in all)", (*bench).growth, false},
 	{"tls", "the cost of TLS, for a cache and for -peer (not in all)", (*bench).tlsCost, false},
 	{"queues", "BullMQ and Sidekiq, compared with -peer; needs npm and ruby-sidekiq (not in all)", (*bench).queues, false},
 	{"shards", "CPU time per request of plain and cluster clients, with 1 to 4 shards (not in all)", (*bench).shards, false},
@@ -79,19 +81,20 @@ type options struct {
 func (o *options) flags() *flag.FlagSet {
 	f := flag.NewFlagSet("bench", flag.ExitOnError)
 	f.StringVar(&o.program, "program", "", "path of a prebuilt redoubt; by default it is built")
-	f.TextVar(&o.only, "only", regexp.MustCompile(""), "`regexp` that selects workloads in tables of throughput, and rows of commands")
+	f.TextVar(&o.only, "only", regexp.MustCompile(""), "`regexp` that selects workloads in tables of throughput, rows of commands, "+
+		"and kinds of breadth and growth")
 	f.IntVar(&o.rounds, "rounds", 12, "how often each of two servers is under load")
 	f.DurationVar(&o.slice, "slice", 200*time.Millisecond, "how long a server is under load in each round")
 	f.Float64Var(&o.scale, "scale", 1, "factor for the amounts of data, and for the times to warm up, settle and replay")
 	f.StringVar(&o.redis8, "redis8", "", "vector-sets: path of a redis-server 8")
-	f.StringVar(&o.peer, "peer", "redis-server", "commands, distance, many-keys, tls, queues, write-cost: path of a valkey-server or "+
-		"redis-server; many-keys may have none")
-	f.StringVar(&o.conf, "conf", "dist/cache.conf", "commands, distance, tls, queues, write-cost: the configuration file")
+	f.StringVar(&o.peer, "peer", "redis-server", "breadth, commands, distance, many-keys, tls, queues, write-cost: path of a "+
+		"valkey-server or redis-server; many-keys may have none")
+	f.StringVar(&o.conf, "conf", "dist/cache.conf", "breadth, commands, distance, tls, queues, write-cost: the configuration file")
 	f.IntVar(&o.precision, "precision", 1, "commands: factor for the number of samples; above 1, slow calls run in every context too")
 	f.StringVar(&o.keys, "keys", "1000000,10000000", "many-keys: the numbers of keys")
 	f.StringVar(&o.traces, "traces", "", "cache-misses: pattern of trace files, plain or .xz; by default a Zipf trace")
 	f.StringVar(&o.baseline, "a", "redoubt", "compare, latency: a program and its arguments; the word redoubt stands for -program; "+
-		"write-cost: another build of redoubt")
+		"breadth, write-cost: another build of redoubt")
 	f.StringVar(&o.candidate, "b", "redoubt", "compare, latency: the other program and its arguments")
 	f.IntVar(&o.nodes, "nodes", 1, "compare: members of each group")
 	f.IntVar(&o.clients, "clients", 0, "compare: number of clients, instead of the workload's")

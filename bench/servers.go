@@ -124,6 +124,16 @@ func (g group) writtenBytes() int64 {
 	return g.sumProc("io", "write_bytes:") - g.sumProc("io", "cancelled_write_bytes:")
 }
 
+// wakeups returns how often a thread has gone to sleep.
+func (g group) wakeups() (sum int64) {
+	for _, srv := range g {
+		for _, thread := range must(os.ReadDir(fmt.Sprintf("/proc/%d/task", srv.Pid))) {
+			sum += group{srv}.sumProc("task/"+thread.Name()+"/status", "voluntary_ctxt_switches:")
+		}
+	}
+	return sum
+}
+
 // sumProc adds up a field of a file in /proc/PID.
 func (g group) sumProc(file, label string) (sum int64) {
 	for _, srv := range g {
