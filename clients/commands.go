@@ -57,6 +57,7 @@ func (svc *Service) diagnosticCommands() []sessionCommand {
 
 type diagnosingSession struct{ *Session }
 
+func (s diagnosingSession) Proto() resp.Protocol          { return s.proto }
 func (s diagnosingSession) Rights() *acl.Rights           { return s.rights() }
 func (s diagnosingSession) Collector() *hotkeys.Collector { return &s.hotKeyCollector }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/command"
+	"github.com/redoubt-db/redoubt/internal/tick"
 	"github.com/redoubt-db/redoubt/replica"
 )
 
@@ -67,7 +68,7 @@ func (svc *Service) watchLeader() {
 		}
 		select {
 		case <-changed:
-		case <-time.After(interval - time.Duration(time.Now().UnixNano())%interval): // together with the node's other timers
+		case <-tick.After(interval):
 		case <-svc.ctx.Done():
 			return
 		}

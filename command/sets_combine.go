@@ -65,12 +65,34 @@ func setCombinations() []Spec {
 	}
 }
 
-func sInter(c *ReadCall) (resp.Value, error) { return combinedSetsReply(c, keyspace.Inter) }
-func sUnion(c *ReadCall) (resp.Value, error) { return combinedSetsReply(c, keyspace.Union) }
-func sDiff(c *ReadCall) (resp.Value, error)  { return combinedSetsReply(c, keyspace.Diff) }
+func sInter(c *ReadCall) (resp.Value, error) {
+	return combinedSetsReply(c, keyspace.Inter, smallestLen)
+}
+func sUnion(c *ReadCall) (resp.Value, error) { return combinedSetsReply(c, keyspace.Union, totalLen) }
+func sDiff(c *ReadCall) (resp.Value, error)  { return combinedSetsReply(c, keyspace.Diff, firstLen) }
 
-func combinedSetsReply(c *ReadCall, combine keyspace.SetCombiner) (resp.Value, error) {
-	sets, ok, err := readSets(c, c.From(1))
+// setWork returns how many members a combination of sets visits at most.
+type setWork func(sets []keyspace.SetReader) int
+
+func totalLen(sets []keyspace.SetReader) (n int) {
+	for i := range sets {
+		n += sets[i].Len()
+	}
+	return n
+}
+
+func firstLen(sets []keyspace.SetReader) int { return min(sets[0].Len()*len(sets), totalLen(sets)) }
+
+func smallestLen(sets []keyspace.SetReader) int {
+	smallest := sets[0].Len()
+	for i := range sets {
+		smallest = min(smallest, sets[i].Len())
+	}
+	return smallest * len(sets)
+}
+
+func combinedSetsReply(c *ReadCall, combine keyspace.SetCombiner, work setWork) (resp.Value, error) {
+	sets, ok, err := readSets(c, c.From(1), work)
 	if !ok {
 		return resp.Set(), err
 	}
@@ -87,18 +109,17 @@ func combinedSetsReply(c *ReadCall, combine keyspace.SetCombiner) (resp.Value, e
 
 // readSets returns the sets at keys; missing ones are empty. ok is false after an error, or if the
 // read has to move to the worker pool.
-func readSets(c *ReadCall, keys [][]byte) (sets []keyspace.SetReader, ok bool, err error) {
-	sets, total := make([]keyspace.SetReader, 0, len(keys)), 0
+func readSets(c *ReadCall, keys [][]byte, work setWork) (sets []keyspace.SetReader, ok bool, err error) {
+	sets = make([]keyspace.SetReader, 0, len(keys))
 	for _, key := range keys {
 		s, err := c.View.SetAt(key)
 		if err != nil {
 			return nil, false, err
 		}
 		sets = append(sets, s)
-		total += s.Len()
 	}
 	c.View.ChargeSources(len(keys)) // after the sets have raised the budget
-	return sets, !c.View.DeferIfLong(total), nil
+	return sets, !c.View.DeferIfLong(work(sets)), nil
 }
 
 func sInterStore(c *WriteCall) (resp.Value, error) {
@@ -125,13 +146,15 @@ func storeSets(c *WriteCall, combine keyspace.SetCombiner, event string) (resp.V
 	return resp.Int(int64(len(names))), nil
 }
 
-func sInterCard(c *ReadCall) (resp.Value, error) { return countSets(c, keyspace.Inter, false) }
-func sUnionCard(c *ReadCall) (resp.Value, error) { return countSets(c, keyspace.Union, true) }
-func sDiffCard(c *ReadCall) (resp.Value, error)  { return countSets(c, keyspace.Diff, false) }
+func sInterCard(c *ReadCall) (resp.Value, error) {
+	return countSets(c, keyspace.Inter, smallestLen, false)
+}
+func sUnionCard(c *ReadCall) (resp.Value, error) { return countSets(c, keyspace.Union, totalLen, true) }
+func sDiffCard(c *ReadCall) (resp.Value, error)  { return countSets(c, keyspace.Diff, firstLen, false) }
 
 // countSets counts the members of a combination. approx allows the option APPROX, which changes
 // nothing: the count is always exact.
-func countSets(c *ReadCall, combine keyspace.SetCombiner, approx bool) (resp.Value, error) {
+func countSets(c *ReadCall, combine keyspace.SetCombiner, work setWork, approx bool) (resp.Value, error) {
 	n, err := c.Int(1)
 	switch {
 	case err != nil || n < 1:
@@ -152,7 +175,7 @@ func countSets(c *ReadCall, combine keyspace.SetCombiner, approx bool) (resp.Val
 			return resp.None, errSyntax
 		}
 	}
-	sets, ok, err := readSets(c, c.From(2)[:n])
+	sets, ok, err := readSets(c, c.From(2)[:n], work)
 	if !ok {
 		return resp.Int(0), err
 	}

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"math"
 	"fmt"
 
 	"github.com/redoubt-db/redoubt/keyspace"
@@ -74,17 +75,17 @@ func xPending(c *ReadCall) (resp.Value, error) {
 		}
 		return pendingSummary(&s, c.At(2)), nil
 	}
-	runsMax := s.MetaLen()
-	if c.Len() == at+3 && idle <= 0 { // no filter, so each run adds to the reply
-		runsMax = int(min(count, int64(runsMax)))
-	}
 	var consumer []byte
 	if c.Len() > at+3 {
 		if consumer = c.At(at + 3); s.IsKnownIdle(c.At(2), consumer) {
 			return resp.Array(), nil
 		}
 	}
-	if s.DeferPendingRead(runsMax) {
+	entriesMax := count
+	if idle > 0 { // it may pass any number of entries
+		entriesMax = math.MaxInt64
+	}
+	if s.DeferPendingRead(c.At(2), consumer, entriesMax) {
 		return resp.None, nil
 	}
 	now := c.View.Clock()

@@ -2,7 +2,9 @@ package keyspace
 
 import (
 	"bytes"
+	"crypto/subtle"
 	"encoding/binary"
+	"math"
 	"math/bits"
 
 	"github.com/redoubt-db/redoubt/mvcc"
@@ -239,26 +241,35 @@ func combine(op BitOp, dst, s []byte) {
 		clear(dst[len(s):])
 	}
 	dst = dst[:len(s)]
-	for len(s) >= 8 {
-		a, b := binary.LittleEndian.Uint64(dst), binary.LittleEndian.Uint64(s)
-		binary.LittleEndian.PutUint64(dst, op.word(a, b))
-		dst, s = dst[8:], s[8:]
-	}
-	for i := range s {
-		dst[i] = byte(op.word(uint64(dst[i]), uint64(s[i])))
+	const ones = math.MaxUint64
+	switch op {
+	case BitAnd, BitAndOr:
+		andInverted(dst, s, 0, 0, 0)
+	case BitOr:
+		andInverted(dst, s, ones, ones, ones)
+	case BitDiff:
+		andInverted(dst, s, ones, 0, 0)
+	case BitDiff1:
+		andInverted(dst, s, 0, ones, 0)
+	default:
+		subtle.XORBytes(dst, dst, s)
 	}
 }
 
-func (op BitOp) word(a, b uint64) uint64 {
-	switch op {
-	case BitAnd, BitAndOr:
-		return a & b
-	case BitOr:
-		return a | b
-	case BitDiff:
-		return b &^ a
-	case BitDiff1:
-		return a &^ b
+// andInverted sets dst to the AND of dst and s, which have the same length. The masks invert the
+// two operands and the result, which gives all operations but XOR without a branch in the loop.
+func andInverted(dst, s []byte, dstMask, sMask, resultMask uint64) {
+	word := func(dst, s []byte) {
+		a, b := binary.LittleEndian.Uint64(dst), binary.LittleEndian.Uint64(s)
+		binary.LittleEndian.PutUint64(dst, (a^dstMask)&(b^sMask)^resultMask)
 	}
-	return a ^ b
+	for ; len(dst) >= 32 && len(s) >= 32; dst, s = dst[32:], s[32:] {
+		word(dst[:8], s[:8])
+		word(dst[8:16], s[8:16])
+		word(dst[16:24], s[16:24])
+		word(dst[24:32], s[24:32])
+	}
+	for i := range s {
+		dst[i] = (dst[i]^byte(dstMask))&(s[i]^byte(sMask)) ^ byte(resultMask)
+	}
 }

@@ -68,6 +68,9 @@ type ExpiredKeys struct {
 // again. Keys whose lease does not exist are also returned, up to max per database in addition.
 func (s *Space) Due(now int64, max int) []ExpiredKeys {
 	out := s.dueKeys(&s.keyDeadlines, now, max)
+	if len(s.orphanedLeaseKeys) == 0 {
+		return out
+	}
 	for _, b := range s.Store.View().Databases() {
 		if keys := s.orphanedLeaseKeys.keys(s, b.Keyspace, max); len(keys) > 0 {
 			out = append(out, ExpiredKeys{b.Database, keys})
@@ -77,6 +80,9 @@ func (s *Space) Due(now int64, max int) []ExpiredKeys {
 }
 
 func (s *Space) dueKeys(due *deadlineIndex, now int64, max int) []ExpiredKeys {
+	if len(due.queuesByKeyspace) == 0 {
+		return nil
+	}
 	var databases []mvcc.DatabaseBinding
 	for _, b := range s.Store.View().DatabasesWithStaging() {
 		if q := due.queuesByKeyspace[b.Keyspace]; q != nil {

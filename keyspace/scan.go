@@ -84,8 +84,10 @@ func (v *View) keysInSteps(prefix, pattern []byte) (keys [][]byte, ok bool) {
 func (v *View) eachWithPrefix(prefix []byte, fn func(it *mvcc.Item) bool) {
 	for from, more := prefix, true; more && v.storeView.Err() == nil; v.pause() {
 		var last []byte
+		var it mvcc.Item // one for all keys, since its address escapes
 		steps := 0
-		v.storeView.Ascend(v.keyspace, from, func(it mvcc.Item) bool {
+		v.storeView.Ascend(v.keyspace, from, func(next mvcc.Item) bool {
+			it = next
 			v.ChargeWalk(1)
 			v.stepMeter.chargeBudgeted(stepsPerKeyVisit)
 			if !bytes.HasPrefix(it.Key, prefix) || !fn(&it) {

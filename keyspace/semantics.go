@@ -301,6 +301,17 @@ const (
 
 	// SemanticsOfPolygons adds BYPOLYGON to GEOSEARCH and GEOSEARCHSTORE.
 	SemanticsOfPolygons = SemanticsOfRelease13
+
+	// SemanticsOfSetFilters sorts only the result of an intersection or difference of integers.
+	// With a LIMIT, that takes other steps.
+	SemanticsOfSetFilters = SemanticsOfRelease13
+
+	// SemanticsOfPendingIndex lets a read of one consumer's pending entries pass over those of the
+	// others without steps.
+	SemanticsOfPendingIndex = SemanticsOfRelease13
+
+	// SemanticsOfSingleNodeTime lets a batch of a group's only member move log time any distance.
+	SemanticsOfSingleNodeTime = SemanticsOfRelease13
 )
 
 // SemanticsNewest is the newest version that this program knows.

@@ -1,8 +1,9 @@
 package keyspace
 
 import (
-	"cmp"
+	"iter"
 	"slices"
+	"strconv"
 
 	"github.com/redoubt-db/redoubt/mvcc"
 )
@@ -95,7 +96,8 @@ func (s *SetWriter) Members() SetReader {
 	}
 	return SetReader{collection: s.collectionForScan(), keyExists: true, allIntegers: s.item.EncodingHint == HintCompact,
 		stepMeter:            s.tx.stepMeter,
-		usesLinearAlgorithms: s.tx.Since(SemanticsOfWork), showsWriteOrder: s.tx.Since(SemanticsOfSetOrder)}
+		usesLinearAlgorithms: s.tx.Since(SemanticsOfWork), showsWriteOrder: s.tx.Since(SemanticsOfSetOrder),
+		sortsAfterFiltering: s.tx.Since(SemanticsOfSetFilters)}
 }
 
 // StoreSet replaces the value of key by a set of those members, and raises the event. The names
@@ -123,6 +125,7 @@ type SetReader struct {
 	allIntegers          bool // all are integers, and Redis would return them in numerical order
 	usesLinearAlgorithms bool // use the algorithms of SemanticsOfWork, which give the same results in fewer steps
 	showsWriteOrder      bool // if it is small
+	sortsAfterFiltering  bool // see SemanticsOfSetFilters
 	stepMeter            stepMeter
 }
 
@@ -137,7 +140,8 @@ func (v *View) SetAt(key []byte) (SetReader, error) {
 		return SetReader{}, ErrWrongType
 	}
 	return SetReader{collection: v.openCollection(it), keyExists: true, allIntegers: it.EncodingHint == HintCompact,
-		stepMeter: v.stepMeter, usesLinearAlgorithms: v.Since(SemanticsOfWork), showsWriteOrder: v.Since(SemanticsOfSetOrder)}, nil
+		stepMeter: v.stepMeter, usesLinearAlgorithms: v.Since(SemanticsOfWork), showsWriteOrder: v.Since(SemanticsOfSetOrder),
+		sortsAfterFiltering: v.Since(SemanticsOfSetFilters)}, nil
 }
 
 // Exists reports whether the key exists.
@@ -156,13 +160,17 @@ func (r *SetReader) Has(name []byte) bool {
 	if !r.keyExists {
 		return false
 	}
-	r.stepMeter.chargeLookups(1)
-	r.stepMeter.chargeName(name)
-	if r.collection.Len() >= longMin { // the tree is deeper, and not in the CPU cache
-		r.stepMeter.chargeBudgeted(stepsPerLookup)
-	}
+	r.chargeLookup(name, r.collection.Len())
 	_, ok := r.collection.Lookup(name)
 	return ok
+}
+
+func (r *SetReader) chargeLookup(name []byte, setLen int) {
+	r.stepMeter.chargeLookups(1)
+	r.stepMeter.chargeName(name)
+	if setLen >= longMin { // the tree is deeper, and not in the CPU cache
+		r.stepMeter.chargeBudgeted(stepsPerLookup)
+	}
 }
 
 // At returns the member with index i, which must be below Len.
@@ -176,12 +184,7 @@ func (r *SetReader) All(fn func(name []byte) bool) {
 	switch {
 	case !r.keyExists:
 	case r.allIntegers:
-		list := make([][]byte, 0, r.Len())
-		r.each(func(name []byte) bool {
-			list = append(list, name)
-			return true
-		})
-		inOrder(list, fn)
+		inNumericalOrder(r.each, r.Len(), fn)
 	case r.hasWriteOrder():
 		r.eachInWriteOrder(fn)
 	default:
@@ -190,11 +193,15 @@ func (r *SetReader) All(fn func(name []byte) bool) {
 }
 
 func (r *SetReader) each(fn func(name []byte) bool) {
+	r.eachElement(func(e *mvcc.Element) bool { return fn(e.Name) })
+}
+
+func (r *SetReader) eachElement(fn func(*mvcc.Element) bool) {
 	if r.keyExists {
 		r.collection.Ascend(0, func(e *mvcc.Element) bool {
 			r.stepMeter.chargeWalk(1)
 			r.stepMeter.chargeName(e.Name)
-			return fn(e.Name)
+			return fn(e)
 		})
 	}
 }
@@ -204,40 +211,37 @@ func (r *SetReader) hasWriteOrder() bool {
 }
 
 func (r *SetReader) eachInWriteOrder(fn func(name []byte) bool) {
-	var names [mvcc.OrderedMembersMax][]byte
-	var revisions [mvcc.OrderedMembersMax]mvcc.Revision
-	order := make([]uint8, 0, mvcc.OrderedMembersMax)
+	var buf [mvcc.OrderedMembersMax]mvcc.Element
+	list := buf[:0]
 	r.collection.Ascend(0, func(e *mvcc.Element) bool {
 		r.stepMeter.chargeWalk(2) // once for sorting
 		r.stepMeter.chargeName(e.Name)
-		i := uint8(len(order))
-		names[i] = e.Name
-		revisions[i] = mvcc.Revision{Main: e.RevMain, Sub: e.RevSub}
-		order = append(order, i)
+		list = append(list, *e)
 		return true
 	})
-	slices.SortFunc(order, func(a, b uint8) int { return cmp.Or(revisions[a].Compare(revisions[b]), cmp.Compare(a, b)) })
-	for _, i := range order {
-		if !fn(names[i]) {
+	mvcc.SortByRevision(list)
+	for i := range list {
+		if !fn(list[i].Name) {
 			return
 		}
 	}
 }
 
-// inOrder calls fn with integers in numerical order.
-func inOrder(names [][]byte, fn func(name []byte) bool) {
-	type numbered struct {
-		n    int64
-		name []byte
-	}
-	list := make([]numbered, len(names))
-	for i, name := range names {
-		n, _ := ParseInt(name)
-		list[i] = numbered{n, name}
-	}
-	slices.SortFunc(list, func(a, b numbered) int { return cmp.Compare(a.n, b.n) })
-	for _, m := range list {
-		if !fn(m.name) {
+// inNumericalOrder calls fn with about n integers, until fn returns false. An integer has only one
+// spelling, so it sorts numbers and spells them again. The names stay valid.
+func inNumericalOrder(names iter.Seq[[]byte], n int, fn func(name []byte) bool) {
+	numbers, textLen := make([]int64, 0, n), 0
+	names(func(name []byte) bool {
+		number, _ := ParseInt(name)
+		numbers, textLen = append(numbers, number), textLen+len(name)
+		return true
+	})
+	slices.Sort(numbers)
+	text := make([]byte, 0, textLen)
+	for _, number := range numbers {
+		start := len(text)
+		text = strconv.AppendInt(text, number, 10)
+		if !fn(slices.Clip(text[start:])) {
 			return
 		}
 	}

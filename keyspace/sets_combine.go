@@ -1,6 +1,7 @@
 package keyspace
 
 import (
+	"iter"
 	"slices"
 
 	"github.com/redoubt-db/redoubt/mvcc"
@@ -13,14 +14,63 @@ type SetCombiner func(sets []SetReader, fn func(name []byte) bool)
 func Inter(sets []SetReader, fn func(name []byte) bool) {
 	sets = distinct(sets)
 	slices.SortStableFunc(sets, func(a, b SetReader) int { return a.Len() - b.Len() })
-	sets[0].All(func(name []byte) bool {
-		for i := range sets[1:] {
-			if !sets[i+1].Has(name) {
+	sets[0].filter(setFilter{sets: sets[1:], wantsMembers: true}, fn)
+}
+
+// setFilter passes the names that all its sets have, or that none of them has.
+type setFilter struct {
+	sets         []SetReader
+	wantsMembers bool
+	excluded     map[string]bool // names that never pass
+}
+
+func (f *setFilter) passes(name []byte) bool {
+	if f.excluded[string(name)] {
+		return false
+	}
+	for i := range f.sets {
+		if f.sets[i].Has(name) != f.wantsMembers {
+			return false
+		}
+	}
+	return true
+}
+
+// filter is All for the members that pass.
+func (r *SetReader) filter(f setFilter, fn func(name []byte) bool) {
+	switch {
+	case r.allIntegers && r.sortsAfterFiltering:
+		inNumericalOrder(r.filterInHashOrder(f), 0, fn)
+	case r.allIntegers || r.hasWriteOrder():
+		r.All(func(name []byte) bool { return !f.passes(name) || fn(name) })
+	default:
+		r.filterInHashOrder(f)(fn)
+	}
+}
+
+// filterInHashOrder yields the members that pass. All sets have that order, so it can merge them.
+func (r *SetReader) filterInHashOrder(f setFilter) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		if !r.keyExists {
+			return
+		}
+		lookups, lens := make([]mvcc.MergeLookup, len(f.sets)), make([]int, len(f.sets))
+		for i := range f.sets { // they exist: an absent one would be the smallest, or was removed
+			lookups[i], lens[i] = f.sets[i].collection.MergeLookup(r.Len()), f.sets[i].Len()
+		}
+		r.eachElement(func(e *mvcc.Element) bool {
+			if f.excluded[string(e.Name)] {
 				return true
 			}
-		}
-		return fn(name)
-	})
+			for i := range lookups {
+				f.sets[i].chargeLookup(e.Name, lens[i])
+				if lookups[i].Has(r.collection.NameHash(e), e.Name) != f.wantsMembers {
+					return true
+				}
+			}
+			return yield(e.Name)
+		})
+	}
 }
 
 // distinct returns a copy of sets without those that were named before.
@@ -52,17 +102,7 @@ func Diff(sets []SetReader, fn func(name []byte) bool) {
 		})
 		others = others[:n-1]
 	}
-	sets[0].All(func(name []byte) bool {
-		if excluded[string(name)] {
-			return true
-		}
-		for i := range others {
-			if others[i].Has(name) {
-				return true
-			}
-		}
-		return fn(name)
-	})
+	sets[0].filter(setFilter{sets: others, excluded: excluded}, fn)
 }
 
 // unionLookups is the largest number of sets in which Union looks each member up. If there are
@@ -76,37 +116,29 @@ func Union(sets []SetReader, fn func(name []byte) bool) {
 		unionEach(sets, fn)
 		return
 	}
-	var list [][]byte
-	unionEach(sets, func(name []byte) bool {
-		list = append(list, name)
-		return true
-	})
-	inOrder(list, fn)
+	inNumericalOrder(func(yield func([]byte) bool) { unionEach(sets, yield) }, 0, fn)
 }
 
 func unionEach(sets []SetReader, fn func(name []byte) bool) {
 	slices.SortStableFunc(sets, func(a, b SetReader) int { return b.Len() - a.Len() })
-	seen := map[string]bool{}
+	seen := map[string]bool{} // the members of the sets after the first unionLookups+1
 	more := true
-	for i := range sets {
+	for i := 0; i < len(sets) && more; i++ {
+		f := setFilter{sets: sets[:min(i, unionLookups+1)]}
+		if i <= unionLookups {
+			sets[i].filterInHashOrder(f)(func(name []byte) bool {
+				more = fn(name)
+				return more
+			})
+			continue
+		}
 		sets[i].each(func(name []byte) bool {
-			if i > unionLookups {
-				if seen[string(name)] {
-					return true
-				}
+			if !seen[string(name)] {
 				seen[string(name)] = true
+				more = !f.passes(name) || fn(name)
 			}
-			for j := range min(i, unionLookups+1) {
-				if sets[j].Has(name) {
-					return true
-				}
-			}
-			more = fn(name)
 			return more
 		})
-		if !more {
-			return
-		}
 	}
 }
 

@@ -57,7 +57,7 @@ func TestPop(t *testing.T) {
 
 // slow computes a combination of sets from how many of them have each name.
 func slow(how string, sets []map[string]bool) (list []string) {
-	for i := range 40 {
+	for i := range 2000 {
 		name := member(i)
 		in := 0
 		for _, s := range sets {
@@ -82,7 +82,7 @@ func slow(how string, sets []map[string]bool) (list []string) {
 
 // member returns a name that may be an integer.
 func member(i int) string {
-	if i < 20 {
+	if i < 20 || 40 <= i && i < 500 {
 		return strconv.Itoa(i - 5)
 	}
 	return fmt.Sprint("m", i)
@@ -97,9 +97,12 @@ func TestCombinations(t *testing.T) {
 			for i := range models {
 				s, _ := tx.SetAt(fmt.Appendf(nil, "s%d", i))
 				models[i] = map[string]bool{}
-				of := 20 + 20*rnd.IntN(2)
-				for range rnd.IntN(60) {
-					name := member(rnd.IntN(of))
+				first, of, count := 0, 20+20*rnd.IntN(2), rnd.IntN(60)
+				if seed%2 == 1 && rnd.IntN(4) > 0 { // large enough for a merge; up to 500, these are integers
+					first, of, count = 40, []int{460, 1960}[rnd.IntN(2)], rnd.IntN(3000)
+				}
+				for range count {
+					name := member(first + rnd.IntN(of))
 					if s.Add([]byte(name)) == models[i][name] {
 						t.Fatalf("seed %d: adding %s", seed, name)
 					}

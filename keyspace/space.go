@@ -192,28 +192,12 @@ func (s *Space) Defragment(steps int) (freed int64, done bool) {
 	})
 }
 
-// dropUnbound drops all deadlines in keyspaces to which no database is bound any more. No client
-// sees their keys, and compaction frees them.
-func (s *Space) dropUnbound() {
-	bound := map[mvcc.KeyspaceID]bool{}
-	for _, b := range s.Store.View().DatabasesWithStaging() {
-		bound[b.Keyspace] = true
-	}
-	for ks := range s.keyDeadlines.queuesByKeyspace {
-		if !bound[ks] {
-			delete(s.keyDeadlines.queuesByKeyspace, ks)
-		}
-	}
-	for ks := range s.fieldDeadlines.queuesByKeyspace {
-		if !bound[ks] {
-			s.fieldDeadlines.drop(ks)
-		}
-	}
-	for _, group := range s.Leases.Groups() {
-		if !bound[mvcc.KeyspaceID(group)] {
-			s.Leases.Drop(group)
-		}
-	}
+// dropDeadlines drops all deadlines in a keyspace that was flushed. No client sees its keys, and
+// compaction frees them.
+func (s *Space) dropDeadlines(ks mvcc.KeyspaceID) {
+	delete(s.keyDeadlines.queuesByKeyspace, ks)
+	s.fieldDeadlines.drop(ks)
+	s.Leases.Drop(uint32(ks))
 }
 
 // isExpired reports whether an item's own deadline has passed, or its lease no longer exists.

@@ -11,7 +11,7 @@ func (s *StreamReader) hasPendingCounts() bool {
 	return enabled && s.collection.HasMetaCounts()
 }
 
-func (s *StreamReader) pendingCounts(group []byte) map[string]*int {
+func (s *StreamReader) pendingCounts(group []byte) map[string]*mvcc.MetaShare {
 	s.work().chargeBudgeted(stepsPerLookup + len(group)/bytesPerStep)
 	return s.collection.MetaCounts(countPending, group)
 }
@@ -23,13 +23,43 @@ func (s *StreamReader) IsKnownIdle(group, consumer []byte) bool {
 }
 
 // countPending is an mvcc.MetaCounter.
-func countPending(e mvcc.Element) (group, consumer []byte, n int) {
+func countPending(e mvcc.Element) (group, consumer []byte, at mvcc.MetaPosition, n int) {
 	if e.OrderKey != metaRun {
-		return nil, nil, 0
+		return nil, nil, at, 0
 	}
 	name := streamMetaDecoder{e.Name}
 	consumer, n = countPendingRun(e.Value)
-	return name.bytes(), consumer, n
+	group = name.bytes()
+	return group, consumer, mvcc.MetaPosition(runID(name.unread)), n
+}
+
+// hasPendingIndex reports whether runsOf may be called. In apply, all members agree on it.
+func (s *StreamReader) hasPendingIndex() bool {
+	enabled := s.tx != nil && s.tx.Since(SemanticsOfPendingIndex) || s.view != nil && s.view.Since(SemanticsOfPendingIndex)
+	return enabled && s.collection.HasMetaCounts()
+}
+
+// runsOf is storedRuns for the runs of one consumer.
+func (s *StreamReader) runsOf(share *mvcc.MetaShare, group []byte, from StreamID, fn func(name, value []byte) bool) {
+	name := appendSized(nil, group)
+	prefixLen := len(name)
+	share.Ascend(mvcc.MetaPosition(from), func(at mvcc.MetaPosition) bool {
+		s.work().chargeBudgeted(stepsPerSortedItem + len(group)/bytesCopiedPerStep)
+		name = appendRunName(name[:prefixLen], StreamID(at))
+		e, _ := s.collection.StreamMeta.Find(metaRun, name)
+		return fn(e.Name[prefixLen:], e.Value)
+	})
+}
+
+// runsVisited returns how many runs PendingOf visits at most, and whether all are the consumer's.
+func (s *StreamReader) runsVisited(group, consumer []byte) (n int, areOwn bool) {
+	if consumer == nil || !s.hasPendingIndex() {
+		return s.MetaLen(), consumer == nil
+	}
+	if share := s.pendingCounts(group)[string(consumer)]; share != nil {
+		n = share.Len()
+	}
+	return n, true
 }
 
 // SummaryLen returns how many meta elements a read may visit that lists no pending entries.
@@ -44,9 +74,9 @@ func (s *StreamReader) SummaryLen() int {
 func (s *StreamReader) summaryFromCounts(group []byte) PendingSummary {
 	counts, steps := s.pendingCounts(group), 2*stepsPerRunRead
 	sum := PendingSummary{CountByConsumer: make(map[string]int, len(counts))}
-	for consumer, count := range counts { // the order does not matter
-		sum.CountByConsumer[consumer] = *count
-		sum.Count += *count
+	for consumer, share := range counts { // the order does not matter
+		sum.CountByConsumer[consumer] = share.Count
+		sum.Count += share.Count
 		steps += stepsPerVisit + len(consumer)/bytesPerStep
 	}
 	if s.work().chargeBudgeted(steps); sum.Count == 0 {

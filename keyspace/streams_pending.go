@@ -124,15 +124,16 @@ func (s *StreamReader) Pending(group []byte, from, to StreamID, fn func(*Pending
 // that is nil. It is charged for those that it passes.
 func (s *StreamReader) PendingOf(group, consumer []byte, from, to StreamID, fn func(*PendingEntry) bool) {
 	remaining := math.MaxInt // entries of the consumer that have not been visited
+	var share *mvcc.MetaShare
 	if consumer != nil && s.hasPendingCounts() {
-		count := s.pendingCounts(group)[string(consumer)]
-		if count == nil {
+		share = s.pendingCounts(group)[string(consumer)]
+		if share == nil {
 			return
 		}
-		remaining = *count
+		remaining = share.Count
 	}
-	list := make([]PendingEntry, 0, runMax)
-	s.storedRuns(group, from, func(name, value []byte) bool {
+	var list []PendingEntry
+	visit := func(name, value []byte) bool {
 		owner, n := countPendingRun(value)
 		s.chargeRun(n, owner)
 		if string(owner) == string(consumer) {
@@ -149,15 +150,24 @@ func (s *StreamReader) PendingOf(group, consumer []byte, from, to StreamID, fn f
 			}
 		}
 		return remaining > 0
-	})
+	}
+	if share != nil && s.hasPendingIndex() {
+		s.runsOf(share, group, from, visit)
+	} else {
+		s.storedRuns(group, from, visit)
+	}
 }
 
-// DeferPendingRead is View.DeferLongRead for a read of at most that many runs. The charge is that
-// for all of them.
-func (s *StreamReader) DeferPendingRead(runsMax int) bool {
-	s.view.ChargeWalk(s.MetaLen())
-	s.view.stepMeter.budget.spend(int64(s.MetaLen()) * stepsPerReplyItem)
-	return s.view.DeferIfLong(min(runsMax, s.MetaLen()))
+// DeferPendingRead is View.DeferLongRead for a call of PendingOf that ends after that many entries
+// of the consumer. The charge is that for all runs that it could visit.
+func (s *StreamReader) DeferPendingRead(group, consumer []byte, entriesMax int64) bool {
+	runs, areOwn := s.runsVisited(group, consumer)
+	s.view.ChargeWalk(runs)
+	s.view.stepMeter.budget.spend(int64(runs) * stepsPerReplyItem)
+	if areOwn {
+		runs = int(min(entriesMax, int64(runs)))
+	}
+	return s.view.DeferIfLong(runs)
 }
 
 // PendingSummary summarizes the entries that a group has not acknowledged.

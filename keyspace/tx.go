@@ -316,17 +316,14 @@ func (tx *Tx) SpillPeriodically(notify func([]mvcc.Change)) {
 // store.
 func (tx *Tx) finalizeChanges() {
 	tx.track()
-	changes, binds := tx.storeTx.Changes(), false
+	changes := tx.storeTx.Changes()
 	for i := range changes {
 		switch c := &changes[i]; {
-		case c.Kind == mvcc.ChangeBind:
-			binds = true
+		case c.DroppedKeyspace != 0:
+			tx.space.dropDeadlines(c.DroppedKeyspace)
 		case c.Kind == mvcc.ChangeDelete && c.OldAttrs.Type.HasElements():
 			tx.space.DeletedCollections++
 		}
-	}
-	if binds {
-		tx.space.dropUnbound()
 	}
 	if len(tx.space.databaseLocks) > 0 {
 		tx.breakLocksBy(changes)

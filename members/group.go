@@ -68,6 +68,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/internal/dial"
+	"github.com/redoubt-db/redoubt/internal/tick"
 	"github.com/redoubt-db/redoubt/members/alarm"
 	"github.com/redoubt-db/redoubt/members/internal/settings"
 	"github.com/redoubt-db/redoubt/replica"
@@ -279,7 +280,7 @@ func (g *Group) run() {
 			requests = nil
 		}
 		if isRegistered || g.JoinPlan.IsLocal { // many of them may be waiting for their data
-			timer.Reset(roundInterval)
+			timer.Reset(tick.Near(roundInterval))
 		} else {
 			timer.Reset(fastRoundInterval)
 		}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/redoubt-db/redoubt/internal/tick"
 )
 
 // membershipWatch logs the changes of the membership, and lets a leader record its members'
@@ -38,7 +40,7 @@ func (w *membershipWatch) run() {
 		select {
 		case <-changed:
 		case <-g.voterRequests:
-		case <-time.After(interval):
+		case <-time.After(tick.Near(interval)):
 		case <-g.ctx.Done():
 			return
 		}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/redoubt-db/redoubt/internal/tick"
 )
 
 // The alarm CORRUPT is not enough for a repair. It names all members if there is no majority, and
@@ -40,7 +42,7 @@ func (g *Group) WatchForCorruption(onOutvoted func(reason string)) {
 					g.recordOutvoted(g.replica.ID(), true)
 				}
 			}
-			timer.Reset(max(roundInterval, corruptRecheckFactor*time.Since(began)))
+			timer.Reset(tick.Near(max(roundInterval, corruptRecheckFactor*time.Since(began))))
 		}
 	})
 }

@@ -7,9 +7,10 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/redoubt-db/redoubt/internal/tick"
 )
 
 // A backup that is restored on one machine of a group becomes a second group at a member's address.
@@ -40,7 +41,7 @@ func (g *Group) WatchForSplit() {
 	g.done.Go(func() {
 		for {
 			select {
-			case <-time.After(roundInterval - time.Duration(time.Now().UnixNano())%roundInterval): // with the node's other timers
+			case <-tick.After(roundInterval):
 				w.check()
 			case <-g.ctx.Done():
 				return

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/tick"
 	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
 	"github.com/redoubt-db/redoubt/replica"
 )
@@ -28,7 +29,7 @@ func (l *Lifecycle) Watch(restart, exit func(reason string)) {
 		hadLeaderAt := time.Now()
 		for interval := time.Duration(0); ; {
 			select {
-			case <-time.After(interval):
+			case <-time.After(tick.Near(interval)):
 			case <-g.replica.Changed():
 			case <-g.ctx.Done():
 				return

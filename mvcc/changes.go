@@ -371,7 +371,9 @@ func (c *ChangeReader) resolve() error {
 				break
 			}
 		}
-		if p != nil && p.to() != l.Rev {
+		isInRun := p != nil && p.flags == oldInsertFlags && at < s.oldVersions.len &&
+			s.oldElement(s.oldVersions.at(at)).first().Compare(l.Rev) <= 0
+		if p != nil && p.to() != l.Rev && !isInRun {
 			// it has no old version: see FillStaged
 			if l.record.isElementChange() && p.toRevMain == l.Rev.Main && s.isStagedElement(s.oldVersions.at(at)) {
 				l.Database = StagingDatabase

@@ -24,6 +24,7 @@ type oldElementVersion struct {
 	oldVersion
 	changeNumber    uint64 // of that change: see collectionChange
 	keyCellAtChange uint32 // the key that owned the collection then; 0 if startup found the change below the compacted revision
+	earlierInserts  uint32 // the number of changes directly before to that it also stands for: see insert_runs.go
 }
 
 func (m *indexMemory) oldElement(ref uint32) *oldElementVersion {
@@ -64,7 +65,7 @@ func (m *indexMemory) dropHistory(k *collectionHeader) {
 // superseded above the compacted revision. Below that, startup may have found only some of the
 // changes (see chunks.go), so the version before p may be gone.
 func (m *indexMemory) older(k *collectionHeader, p *oldElementVersion) uint32 {
-	if _, base := m.base(k); p.changeNumber-1 > base {
+	if _, base := m.base(k); p.changeNumber-uint64(p.earlierInserts)-1 > base {
 		return p.olderVersion
 	}
 	return 0
@@ -91,6 +92,9 @@ func (ki *keyIndex) supersedeElementAt(handle uint32, k *collectionHeader, from 
 	}
 	if from.IsZero() {
 		flags |= oldAbsent
+	}
+	if flags == oldInsertFlags && ki.extendRun(k, change) {
+		return
 	}
 	made := uint32(ki.oldVersionArena.Alloc(int(unsafe.Sizeof(oldElementVersion{}))))
 	ki.addOldElement(made, handle, k, flags, from, recordOverhead+size, change)
@@ -177,5 +181,6 @@ func (b *Batch) freeOldElement(ref uint32) {
 	if p.flags&oldIsTrim != 0 {
 		b.freeTrimmed(ref)
 	}
+	s.forgetRun(p)
 	s.keyIndex.freeOldVersion(ref)
 }

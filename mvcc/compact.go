@@ -185,6 +185,7 @@ func (b *Batch) emptySpace(max int) (done int) {
 			}
 			s.droppedElementCount -= sp.droppedElementCount
 			s.releaseDroppedBytes(sp, sp.droppedBytes)
+			s.directoryBytes -= sp.tombstoneTable.directoryBytes()
 			delete(s.keyspacesByID, sp.id)
 			s.droppedKeyspaces.pop()
 			return done + 1
@@ -320,7 +321,7 @@ func (s *Store) HistoryDiskBytes() int64 {
 func (s *Store) retainedAfter(rev uint64) int {
 	n := s.oldVersions.len - s.oldVersions.before(func(ref uint32) bool { return s.oldVersion(ref).toRevMain > rev })
 	n += s.tombstones.len - s.tombstones.before(func(t tombstone) bool { return t.revMain >= rev })
-	n += s.droppedKeyCount + s.droppedElementCount + s.deletedElementsAfter(rev)
+	n += s.insertRuns.after(rev) + s.droppedKeyCount + s.droppedElementCount + s.deletedElementsAfter(rev)
 	for i := 0; i < s.droppedKeyspaces.len && s.droppedKeyspaces.at(i).dueAtRev <= rev; i++ {
 		sp := s.keyspacesByID[s.droppedKeyspaces.at(i).keyspace]
 		n -= sp.liveKeyCount + sp.droppedElementCount

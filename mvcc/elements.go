@@ -216,7 +216,12 @@ func (tx *Tx) unrecordChange(k *collectionHeader, mod Revision) {
 	s := tx.store
 	l := s.collectionLineage(k)
 	s.setNewestChange(k, &collectionChange{rev: mod, collectionID: l.create, number: l.version - 1})
-	made, h := s.oldVersions.popBack(), s.historyOf(k)
+	h := s.historyOf(k)
+	if p := s.oldElement(h.newestOldElement); p.earlierInserts > 0 {
+		s.shortenRun(p)
+		return
+	}
+	made := s.oldVersions.popBack()
 	if h.newestOldElement = s.oldElement(made).olderVersion; h.newestOldElement == 0 {
 		s.dropHistory(k)
 	}

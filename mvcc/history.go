@@ -156,24 +156,37 @@ func (v View) ElementChanges(it Item, from, to Revision, newestFirst bool, fn fu
 		from = Revision{Main: s.compactedRev + 1}
 	}
 	for from.Compare(to) <= 0 {
-		var p *oldElementVersion
-		if newestFirst {
-			_, p = s.changesAround(k, to.Next())
-		} else {
-			p, _ = s.changesAround(k, from)
-		}
-		if p == nil || p.to().Compare(from) < 0 || p.to().Compare(to) > 0 {
+		rev, found := s.outermostChange(k, from, to, newestFirst)
+		if !found {
 			return
 		}
 		if newestFirst {
-			to = p.to().Previous()
+			to = rev.Previous()
 		} else {
-			from = p.to().Next()
+			from = rev.Next()
 		}
-		if e, shown := s.elementEvent(it.Key, p.to()); shown && !fn(&e) {
+		if e, shown := s.elementEvent(it.Key, rev); shown && !fn(&e) {
 			return
 		}
 	}
+}
+
+// outermostChange returns the oldest or the newest change of a collection's elements at from..to.
+func (s *Store) outermostChange(k *collectionHeader, from, to Revision, newest bool) (rev Revision, found bool) {
+	rev = from
+	if newest {
+		rev = to
+	}
+	switch later, before := s.changesAround(k, rev); {
+	case later != nil && later.first().Compare(rev) <= 0:
+	case newest && before != nil:
+		rev = before.to()
+	case !newest && later != nil:
+		rev = later.first()
+	default:
+		return rev, false
+	}
+	return rev, from.Compare(rev) <= 0 && rev.Compare(to) <= 0
 }
 
 // elementEvent reads a change of elements. It returns false for a change of stream metadata.
@@ -190,9 +203,8 @@ func (s *Store) elementEvent(key []byte, rev Revision) (ElementEvent, bool) {
 	return e, !r.isStreamMeta()
 }
 
-// changesAround returns the old versions left by the oldest element change at or after rev, and by
-// the newest one before rev. Each is nil if there is none. rev must be above the compacted
-// revision.
+// changesAround returns the oldest old version of an element whose last change is at or after rev,
+// and the one before it. Each is nil if there is none. rev must be above the compacted revision.
 func (s *Store) changesAround(k *collectionHeader, rev Revision) (later, before *oldElementVersion) {
 	for ref := s.newestOldElement(k); ref != 0; {
 		p := s.oldElement(ref)

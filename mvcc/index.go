@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/google/btree"
 )
@@ -16,6 +17,8 @@ type keyIndex struct {
 	btreeFreeList *btree.FreeListG[uint32]
 
 	bindingsByDB       map[uint32][]keyspaceBinding // by database, ascending; a database that was never bound has its original keyspace
+	databaseNumbers    []uint32                     // those with a binding or with their original keyspace, ascending
+	directoryBytes     int64                        // memory of the tables without their segments
 	flushKeyspaceCount uint32                       // number of keyspaces created by flushes
 	bulkLoadKeys       *bulkLoadKeys                // non-nil only while a new store is being filled
 	live               liveSizes                    // of the keyspaces that are not dropped
@@ -23,6 +26,7 @@ type keyIndex struct {
 	scratch            *ScratchStore                // nil for a real store
 
 	oldVersions        queue[uint32]             // all old versions, ordered by to
+	insertRuns         insertRuns                // those of them that stand for several changes
 	tombstones         queue[tombstone]          // every tombstone whose row is on disk, in order
 	droppedKeyspaces   queue[droppedKeyspace]    // dropped keyspaces that are not freed yet, in order
 	oldBindings        queue[oldKeyspaceBinding] // superseded bindings whose row is on disk, in order
@@ -115,11 +119,20 @@ func (ki *keyIndex) ensureSpace(ks KeyspaceID) *keyspaceIndex {
 		if ks == 0 {
 			panic("mvcc: a change in keyspace 0, which is none")
 		}
-		sp = &keyspaceIndex{id: ks, hashTable: newTable(ki.hashTableArena), tombstoneTable: newTable(ki.hashTableArena),
+		sp = &keyspaceIndex{id: ks, hashTable: ki.newTable(), tombstoneTable: ki.newTable(),
 			orderedKeys: newTree(&ki.indexMemory, ki.btreeFreeList)}
 		ki.keyspacesByID[ks] = sp
+		if ks < StagingSpace {
+			ki.addDatabase(uint32(ks - 1))
+		}
 	}
 	return sp
+}
+
+func (ki *keyIndex) addDatabase(db uint32) {
+	if at, found := slices.BinarySearch(ki.databaseNumbers, db); !found {
+		ki.databaseNumbers = slices.Insert(ki.databaseNumbers, at, db)
+	}
 }
 
 // find returns the cell of a key, which may be a tombstone.
@@ -208,6 +221,7 @@ func (ki *keyIndex) bind(db uint32, ks, dropped KeyspaceID, rev Revision) {
 		ki.oldBindings.push(oldKeyspaceBinding{rev, list[len(list)-1].sinceRev, db})
 	}
 	ki.bindingsByDB[db] = append(ki.bindingsByDB[db], keyspaceBinding{rev, ks})
+	ki.addDatabase(db)
 	if dropped != 0 {
 		ki.markDropped(ki.ensureSpace(dropped), rev)
 	}
@@ -246,6 +260,9 @@ func (ki *keyIndex) unbind(db uint32, dropped KeyspaceID) {
 		ki.oldBindings.popBack()
 	} else {
 		delete(ki.bindingsByDB, db)
+		if ki.keyspacesByID[originalKeyspace(db)] == nil {
+			ki.databaseNumbers = slices.DeleteFunc(ki.databaseNumbers, func(other uint32) bool { return other == db })
+		}
 	}
 	if dropped != 0 {
 		sp := ki.keyspacesByID[dropped]

@@ -91,7 +91,7 @@ func (s *Store) MemoryUsed() MemoryStats {
 	colls, leaves := s.collectionArena.Stats(), s.leafArena.Stats()
 	nodes := s.elementTrees.Heap()
 	queues := s.queueBytes()
-	directories := s.directoryBytes()
+	directories := s.directoryBytes
 	m := MemoryStats{
 		KeyRecordBytes: cells.UsedBytes + colls.UsedBytes, ValueBytes: values.UsedBytes, ElementBytes: leaves.UsedBytes + nodes,
 		HistoryBytes: history.UsedBytes + queues + s.lineageArena.Stats().UsedBytes, HashIndexBytes: tables.UsedBytes + directories,
@@ -117,15 +117,7 @@ func (s *Store) MemoryUsed() MemoryStats {
 // queueBytes returns the memory of the queues of garbage.
 func (ki *keyIndex) queueBytes() int64 {
 	return ki.oldVersions.bytes() + ki.tombstones.bytes() + ki.unreachableColls.bytes() + ki.deletedColls.bytes() +
-		int64(cap(ki.unneededRows))*int64(unsafe.Sizeof(Revision{}))
-}
-
-// directoryBytes returns the memory of the tables without their segments.
-func (ki *keyIndex) directoryBytes() (n int64) {
-	for _, sp := range ki.keyspacesByID {
-		n += sp.hashTable.directoryBytes() + sp.tombstoneTable.directoryBytes()
-	}
-	return n
+		ki.insertRuns.runs.bytes() + int64(cap(ki.unneededRows))*int64(unsafe.Sizeof(Revision{}))
 }
 
 // DiskUsed returns the size of the store's files in bytes.

@@ -86,7 +86,8 @@ type Change struct {
 	Kind               ChangeKind
 	Rev                Revision
 	Keyspace           KeyspaceID
-	Database           uint32 // ChangeBind only
+	Database           uint32     // ChangeBind only
+	DroppedKeyspace    KeyspaceID // ChangeBind only: that which the database had, if it was flushed
 	KeyHandle          KeyHandle
 	Key                []byte // aliases the store
 	ExistedBefore      bool   // the key was live before; OldAttrs is then its attributes

@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"iter"
 	"math"
 	"runtime"
 
@@ -196,6 +197,48 @@ func (m *indexMemory) prefetchCells(words []uint64) {
 	for _, word := range words {
 		c := m.cell(uint32(word))
 		sink += c.deadlineOrLeaseID + uint64(c.flags)
+	}
+	runtime.KeepAlive(sink)
+}
+
+// prefetching passes the hashes and handles of a walk on to fn, until fn returns false. It runs
+// ahead of fn, so that the cache misses of several keys overlap. It begins with one key, since
+// many callers want few.
+func (m *indexMemory) prefetching(walk iter.Seq2[uint64, uint32], fn func(hash uint64, ref uint32) bool) {
+	var batch struct {
+		hashes, handles [PrefetchMax]uint64
+		len, max        int
+	}
+	pass := func() bool {
+		handles := batch.handles[:batch.len]
+		batch.len, batch.max = 0, min(2*len(handles), PrefetchMax)
+		m.prefetchCells(handles)
+		m.prefetchValues(handles)
+		for i, ref := range handles {
+			if !fn(batch.hashes[i], uint32(ref)) {
+				return false
+			}
+		}
+		return true
+	}
+	walk(func(hash uint64, ref uint32) bool {
+		batch.hashes[batch.len], batch.handles[batch.len] = hash, uint64(ref)
+		batch.len++
+		return batch.len < batch.max || pass()
+	})
+	pass()
+}
+
+// prefetchValues follows prefetchCells. It reads what else an Item of each cell needs.
+func (m *indexMemory) prefetchValues(words []uint64) {
+	var sink uint64
+	for _, word := range words {
+		switch c := m.cell(uint32(word)); {
+		case c.collection():
+			sink += m.collection(c.handle()).modRevMain
+		case c.large():
+			sink += uint64(*(*byte)(m.valueArena.Pointer(slab.SlotRef(c.valueOrHandle))))
+		}
 	}
 	runtime.KeepAlive(sink)
 }

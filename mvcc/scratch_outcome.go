@@ -3,7 +3,6 @@ package mvcc
 import (
 	"bytes"
 	"encoding/binary"
-	"slices"
 )
 
 const (
@@ -257,11 +256,6 @@ func (k StagedKey) Cost(e *ElementEdit) int {
 // OrderedFieldsMax is the size up to which the fields of a hash keep the order of their revisions.
 // Small hashes are shown in that order.
 const OrderedFieldsMax = 4096
-
-// SortByRevision sorts elements by their last writes, oldest first.
-func SortByRevision(list []Element) {
-	slices.SortFunc(list, func(a, b Element) int { return Revision{a.RevMain, a.RevSub}.Compare(Revision{b.RevMain, b.RevSub}) })
-}
 
 // Edits yields the changes that fill an empty collection. It reuses one ElementEdit for all of
 // them.

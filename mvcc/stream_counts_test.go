@@ -21,8 +21,10 @@ func pendingCount(c Collection) int {
 	if !c.HasMetaCounts() {
 		return c.StreamMeta.Len()
 	}
-	counter := func(e Element) (group, consumer []byte, n int) { return e.Name, e.Value, 1 }
-	return *c.MetaCounts(counter, []byte("group"))["ada"]
+	counter := func(e Element) (group, consumer []byte, at MetaPosition, n int) {
+		return e.Name, e.Value, MetaPosition{Millis: e.OrderKey}, 1
+	}
+	return c.MetaCounts(counter, []byte("group"))["ada"].Count
 }
 
 func streamOf(v View) Collection { return v.Collection(must3(v.Lookup(1, []byte("s")))) }

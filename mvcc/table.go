@@ -22,6 +22,7 @@ type keyHashTable struct {
 	arena           *slab.Arena
 	rootDirectories [1 << rootBits]*hashDirectory
 	keyCount        int
+	directoryTotal  *int64 // keyIndex.directoryBytes
 }
 
 type hashDirectory struct {
@@ -49,7 +50,13 @@ const (
 	pickAttempts    = 256
 )
 
-func newTable(mem *slab.Arena) *keyHashTable { return &keyHashTable{arena: mem} }
+func (ki *keyIndex) newTable() *keyHashTable {
+	return &keyHashTable{arena: ki.hashTableArena, directoryTotal: &ki.directoryBytes}
+}
+
+func (t *keyHashTable) countDirectorySlots(n int) {
+	*t.directoryTotal += int64(n) * int64(unsafe.Sizeof(hashSegment{}))
+}
 
 func entry(tag, ref uint32) uint64 { return uint64(tag)<<32 | uint64(ref) }
 
@@ -109,6 +116,7 @@ func (t *keyHashTable) insert(hash uint64, ref uint32) {
 	if d == nil {
 		d = &hashDirectory{segments: make([]hashSegment, 1)}
 		t.rootDirectories[hash>>tagBits] = d
+		t.countDirectorySlots(1)
 	}
 	tag := uint32(hash)
 	s := d.at(tag)
@@ -177,6 +185,7 @@ func (t *keyHashTable) merge(d *hashDirectory, tag uint32) bool {
 	d.set(tag, t.part(list, depth-1))
 	if !slices.ContainsFunc(d.segments, func(s hashSegment) bool { return s.depthBits == d.depthBits }) {
 		d.halve()
+		t.countDirectorySlots(-len(d.segments))
 	}
 	return true
 }
@@ -243,6 +252,7 @@ func (d *hashDirectory) set(tag uint32, s hashSegment) {
 func (t *keyHashTable) split(d *hashDirectory, tag uint32) {
 	s := *d.at(tag)
 	if s.depthBits == d.depthBits {
+		t.countDirectorySlots(len(d.segments))
 		d.double()
 	}
 	list := t.entries(&s)
@@ -430,6 +440,7 @@ func (t *keyHashTable) drop() int {
 			}
 		}
 		t.rootDirectories[i] = nil
+		t.countDirectorySlots(-len(d.segments))
 		t.keyCount -= n
 		return n
 	}

@@ -10,7 +10,7 @@ import (
 // TestTableAgainstMap grows and shrinks a table, and compares it with a map.
 func TestTableAgainstMap(t *testing.T) {
 	x := newIndex(3, &Options{UseGoHeap: true})
-	tab := newTable(x.hashTableArena)
+	tab := x.newTable()
 	rnd := rand.New(rand.NewPCG(9, 9))
 	refs := map[string]uint32{}
 	var keys []string
@@ -33,6 +33,9 @@ func TestTableAgainstMap(t *testing.T) {
 		}
 	}
 	checkTable(t, x, tab, refs)
+	if x.directoryBytes != tab.directoryBytes() {
+		t.Errorf("the directories are counted with %d bytes, and have %d", x.directoryBytes, tab.directoryBytes())
+	}
 	freed := 0
 	for n := tab.drop(); n >= 0; n = tab.drop() {
 		freed += n
@@ -81,7 +84,7 @@ func checkTable(t *testing.T, x *keyIndex, tab *keyHashTable, refs map[string]ui
 // Keys whose hashes are all the same still work, only slowly.
 func TestTableOfEqualHashes(t *testing.T) {
 	x := newIndex(3, &Options{UseGoHeap: true})
-	tab := newTable(x.hashTableArena)
+	tab := x.newTable()
 	var refs []uint32
 	for i := range 2000 {
 		ref, _ := x.newCell(1, fmt.Append(nil, i))
@@ -105,7 +108,7 @@ func TestTableOfEqualHashes(t *testing.T) {
 func TestTablePickIsUniform(t *testing.T) {
 	for _, n := range []int{3, 700, 3 * pickWalkMax} {
 		x := newIndex(1, &Options{UseGoHeap: true})
-		tab := newTable(x.hashTableArena)
+		tab := x.newTable()
 		count := map[uint32]int{}
 		for i := range n {
 			key := fmt.Append(nil, "k", i)

@@ -47,7 +47,8 @@ func (t *orderedKeyTree) ascendAt(main uint64, from []byte, fn func(ref uint32) 
 	}
 	for skipped := true; skipped; {
 		skipped = false
-		t.ascend(from, func(ref uint32) bool {
+		walk := func(yield func(uint64, uint32) bool) { t.ascend(from, func(ref uint32) bool { return yield(0, ref) }) }
+		t.memory.prefetching(walk, func(_ uint64, ref uint32) bool {
 			c := t.memory.cell(ref)
 			if c.live() || c.modRevMain > main {
 				endRun()

@@ -294,7 +294,8 @@ func (tx *Tx) bind(db uint32, ks, dropped KeyspaceID) {
 	rev := tx.Revision()
 	tx.addUndo(undoBind, db).droppedKeyspace = dropped
 	tx.store.bind(db, ks, dropped, rev)
-	tx.addChange(ChangeBind, ks).Database = db
+	change := tx.addChange(ChangeBind, ks)
+	change.Database, change.DroppedKeyspace = db, dropped
 	tx.writeBind(db, ks, dropped, rev)
 }
 

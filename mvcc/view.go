@@ -53,17 +53,15 @@ func (v View) Keyspace(db uint32) KeyspaceID { return v.store.keyspace(db, v.mai
 // Databases returns the databases that may have keys, by number. Some of them may have none.
 func (v View) Databases() []DatabaseBinding {
 	var out []DatabaseBinding
-	for db := range v.store.bindingsByDB {
+	out = slices.Grow(out, len(v.store.databaseNumbers))
+	for _, db := range v.store.databaseNumbers {
 		out = append(out, DatabaseBinding{db, v.Keyspace(db)})
 	}
-	for ks := range v.store.keyspacesByID {
-		if db := uint32(ks - 1); ks < StagingSpace && len(v.store.bindingsByDB[db]) == 0 {
-			out = append(out, DatabaseBinding{db, ks})
-		}
-	}
-	slices.SortFunc(out, func(a, b DatabaseBinding) int { return int(int64(a.Database) - int64(b.Database)) })
 	return out
 }
+
+// LiveKeyCount returns the number of keys in all databases. It needs RLock.
+func (s *Store) LiveKeyCount() int64 { return s.live.keys - int64(s.View().Len(StagingSpace)) }
 
 // KeyspaceBinding says from when on a database was bound to a keyspace. SinceRev is zero for its
 // original keyspace.
@@ -252,7 +250,8 @@ func (v View) Scan(ks KeyspaceID, cursor uint64, count int, fn func(Item)) (next
 	shown := 0
 	seen := 0
 	last := uint64(0)
-	sp.ascendHashesAt(v.mainRev, cursor, func(hash uint64, ref uint32) bool {
+	walk := func(yield func(hash uint64, ref uint32) bool) { sp.ascendHashesAt(v.mainRev, cursor, yield) }
+	v.store.prefetching(walk, func(hash uint64, ref uint32) bool {
 		if seen > 0 && hash != last && (shown >= count || seen >= count*scanDeadMax) {
 			next = hash
 			return false
@@ -303,7 +302,8 @@ func (v View) ascendByHash(sp *keyspaceIndex, from uint64, fn func(hash uint64, 
 		f.walk(sp, true, nil, from, fn)
 		return
 	}
-	sp.ascendHashesAt(v.mainRev, from, func(hash uint64, ref uint32) bool {
+	walk := func(yield func(hash uint64, ref uint32) bool) { sp.ascendHashesAt(v.mainRev, from, yield) }
+	v.store.prefetching(walk, func(hash uint64, ref uint32) bool {
 		it, ok := v.see(ref)
 		return !ok || fn(hash, it)
 	})

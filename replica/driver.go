@@ -72,6 +72,9 @@ func (r *Replica) publishStatus() {
 	if s.MayDeferUntil != last.MayDeferUntil {
 		r.mayDeferUntil.Store(int64(s.MayDeferUntil))
 	}
+	if s.MayDeferUntil < last.MayDeferUntil {
+		signal(r.syncWake)
+	}
 	if s.FirstIndex != last.FirstIndex || s.LastIndex != last.LastIndex {
 		r.firstIndex.Store(s.FirstIndex)
 		r.lastIndex.Store(s.LastIndex)
@@ -153,6 +156,7 @@ func (r *Replica) save(update raftlog.Update) {
 	if err := r.raftLog.Save(update); err != nil {
 		r.fatalLogError(err)
 	}
+	signal(r.syncWake)
 	if len(update.Entries) > 0 && !r.opts.DeferSyncs { // otherwise see OnSync
 		ended := time.Now()
 		r.diskSaveTimes.record(saveTiming{ended, ended.Sub(start)})

@@ -48,6 +48,7 @@ func newReplica(opts Options, env environment) (*Replica, error) {
 	r := &Replica{
 		opts: opts, log: opts.Logger, dir: dir, env: env, clientID: env.newID(),
 		timer: time.NewTimer(core.Never), timerAt: core.Never, logReadWake: make(chan struct{}, 1),
+		syncWake: make(chan struct{}, 1),
 		saveWake: make(chan struct{}, 1), applyWake: make(chan struct{}, 1), applyCalls: make(chan func()),
 		announcements: announcements{wake: make(chan struct{}, 1), changed: make(chan struct{})},
 		stop:          make(chan struct{}), removedFromGroup: make(chan struct{}),

@@ -3,6 +3,8 @@ package replica
 import (
 	"slices"
 	"time"
+
+	"github.com/redoubt-db/redoubt/internal/tick"
 )
 
 // This file decides when a Batcher proposes a batch, and when it abandons one. The caller of a
@@ -238,9 +240,7 @@ func (b *Batcher[L]) run() {
 			if b.tick() {
 				timer.Reset(batcherTick)
 			} else {
-				// At a multiple of the interval, so that an idle process wakes once for all its
-				// timers.
-				timer.Reset(batcherIdleTick - time.Duration(time.Now().UnixNano())%batcherIdleTick)
+				timer.Reset(tick.Until(batcherIdleTick))
 			}
 		case <-b.stop:
 			return

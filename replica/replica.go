@@ -208,6 +208,7 @@ type Replica struct {
 	ackTimes             ackTimeTracker
 
 	saveWake, applyWake chan struct{}
+	syncWake            chan struct{} // see syncPeriodically
 	logReadWake         chan struct{}
 	applyCalls          chan func() // see betweenApplies
 	stop                chan struct{}

@@ -9,6 +9,7 @@ import (
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/internal/memory"
+	"github.com/redoubt-db/redoubt/internal/tick"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -84,15 +85,12 @@ func (ma *maintenance) wait() { ma.done.Wait() }
 // run calls task at each tick, and whenever wakeup receives a signal. It returns after stop.
 func (ma *maintenance) run(interval time.Duration, wakeup <-chan struct{}, task func()) {
 	defer ma.done.Done()
-	// Ticks fall on multiples of the interval, so that an idle process wakes once for all its
-	// timers.
-	untilTick := func() time.Duration { return interval - time.Duration(time.Now().UnixNano())%interval }
-	timer := time.NewTimer(untilTick())
+	timer := time.NewTimer(tick.Until(interval))
 	defer timer.Stop()
 	for {
 		select {
 		case <-timer.C:
-			timer.Reset(untilTick())
+			timer.Reset(tick.Until(interval))
 			task()
 		case <-wakeup:
 			task()
@@ -136,9 +134,19 @@ func (ma *maintenance) step() {
 	if ma.compactStep() {
 		return
 	}
-	if ma.srv.clock.Estimate()-ma.srv.machine.LogTime() > logTimeLagMax.Milliseconds() {
+	if ma.srv.logTimeLag() > logTimeLagMax {
 		ma.propose(0, []byte(sm.ClockCommand), strconv.AppendInt(nil, ma.srv.clock.Estimate(), 10))
 	}
+}
+
+// logTimeLag returns how far log time is behind this node's estimate, or 0 if the next write will
+// make up for any lag. So an idle single node writes nothing. A continuous backup still needs
+// entries, which show how recent it is.
+func (srv *Server) logTimeLag() time.Duration {
+	if srv.machine.SetsTimeAlone(srv.replica.ID()) && srv.conf.String("backup-url") == "" {
+		return 0
+	}
+	return time.Duration(srv.clock.Estimate()-srv.machine.LogTime()) * time.Millisecond
 }
 
 // ensureTakeover reports whether this leader has completed Group.TakeOver for its term. If not, it

@@ -86,7 +86,7 @@ func nodeMetrics() []metricSpec {
 			return float64(srv.machine.Stats().HandlerPanics)
 		}},
 		{"redoubt_log_time_lag_seconds", "How far applied log time is behind this node's estimate.", gauge, func(srv *Server) float64 {
-			return float64(srv.clock.Estimate()-srv.machine.LogTime()) / 1000
+			return srv.logTimeLag().Seconds()
 		}},
 		{"redoubt_alarm_nospace", "1 while writes that need more disk space are refused.", gauge, func(srv *Server) float64 {
 			return float64(boolNumber(srv.writer.GrowthGuard.DiskSpaceLow.Load() || srv.writer.GrowthGuard.OverQuota.Load() ||

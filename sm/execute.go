@@ -107,7 +107,11 @@ func (e *batchExecutor) run(h BatchHeader, local *LocalBatch) error {
 	e.proposerName = e.machine.nameOf(h.Node)
 	e.skippingChain = false
 	e.lock()
-	e.machine.advanceLogTime(h.Now, clockStepMax)
+	if e.machine.SetsTimeAlone(h.Node) && h.Now <= wallMax {
+		e.machine.advanceLogTime(h.Now, wallMax)
+	} else {
+		e.machine.advanceLogTime(h.Now, clockStepMax)
+	}
 	e.hasSubscribers = e.machine.o.HasSubscribers != nil && e.machine.o.HasSubscribers()
 	e.space.SetHasSubscribers(e.hasSubscribers)
 	e.storeLock.opCount, e.storeLock.bytesAtStart = 0, e.bytesProduced()

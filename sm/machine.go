@@ -22,7 +22,8 @@ import (
 // Limits of apply.
 const (
 	// clockStepMax is how far one batch may move log time, in milliseconds. So a proposer whose
-	// clock is wrong does not expire all keys at once. Only ClockCommand may move it further.
+	// clock is wrong does not expire all keys at once. Only ClockCommand may move it further, and
+	// a single node: see SetsTimeAlone.
 	clockStepMax = 15_000
 
 	// lockRequestsMax is how many ops run before the store's lock is released for readers.

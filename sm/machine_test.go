@@ -302,6 +302,30 @@ func TestLogTime(t *testing.T) {
 	}
 }
 
+func TestOnlyASingleMemberMovesLogTimeAnyDistance(t *testing.T) {
+	r := newRig(t, vfs.NewMem())
+	step := func() int64 {
+		before := r.m.LogTime()
+		r.now = before + 100*clockStepMax
+		r.do("NOW")
+		return r.m.LogTime() - before
+	}
+	r.do(fmt.Sprint(SemanticsCommand, " ", NewestSemantics))
+	for _, c := range []struct {
+		member string
+		want   int64
+	}{
+		{fmt.Sprint(testNode+1, " a b c"), clockStepMax}, // the proposer is not that member
+		{fmt.Sprint(testNode, " d e f"), clockStepMax},
+		{fmt.Sprint(testNode + 1), 100 * clockStepMax},
+	} {
+		r.expect(r.do(MemberCommand+" "+c.member), "+OK|")
+		if got := step(); got != c.want {
+			t.Errorf("with the members %v, a batch moves log time by %d ms, want %d", r.m.Members(), got, c.want)
+		}
+	}
+}
+
 func TestDamagedEntryIsNamed(t *testing.T) {
 	good := SealBatch(nil, BatchHeader{Node: testNode, Incarnation: 1, Number: 1, Count: 1}, AppendCommand(nil, 0, words("COUNT n")))
 	with := func(at int, b byte) []byte {

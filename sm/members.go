@@ -46,6 +46,13 @@ func (m *Machine) Members() []Member {
 	return nil
 }
 
+// SetsTimeAlone reports whether a node's batches may move log time any distance. No other clock
+// could correct that of a group's only member.
+func (m *Machine) SetsTimeAlone(node uint64) bool {
+	list := m.Members()
+	return len(list) == 1 && list[0].NodeID == node && m.Semantics() >= uint64(keyspace.SemanticsOfSingleNodeTime)
+}
+
 // setMembers replaces the Machine's members, and calls Options.OnMembersChanged.
 func (m *Machine) setMembers(list []Member) {
 	m.members.Store(&list)

@@ -92,3 +92,24 @@ func TestMonitoringVisitsNoPendingEntries(t *testing.T) {
 		}
 	}
 }
+
+// The worker's entries lie at both ends, and between those of the others.
+func TestWorkerVisitsOnlyItsOwnPendingEntries(t *testing.T) {
+	for _, semantics := range []keyspace.SemanticsVersion{keyspace.SemanticsOfPendingIndex - 1, keyspace.SemanticsOfPendingIndex} {
+		r := newScratchRig(newReplicaOf(t, program{knows: uint64(semantics)}))
+		r.propose(evalRequest(fillPending, "0 2000"), nil)
+		r.do("XCLAIM s g0 worker 0 0-1 0-1000 0-2000")
+		for _, c := range [][2]string{
+			{"#redis.call('XPENDING', 's', 'g0', '-', '+', 10, 'worker')", ":3"},
+			{"#redis.call('XPENDING', 's', 'g0', '0-2', '0-1999', 10, 'worker')", ":1"},
+			{"#redis.call('XREADGROUP', 'GROUP', 'g0', 'worker', 'STREAMS', 's', '0-1')[1][2]", ":2"},
+			{"redis.call('XGROUP', 'DELCONSUMER', 's', 'g0', 'worker')", ":3"},
+		} {
+			reply, undone := r.propose(append(AppendAttempt(nil, 100, 20_000), evalRequest("return "+c[0], "0")...), nil)
+			if undone != (semantics < keyspace.SemanticsOfPendingIndex) || !undone && !strings.HasPrefix(reply, c[1]) {
+				t.Errorf("version %d, %s: more than 10 steps for each pending entry: %t; reply %q, want %s",
+					semantics, c[0], undone, reply, c[1])
+			}
+		}
+	}
+}

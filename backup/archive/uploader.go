@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/objectstore"
+	"github.com/redoubt-db/redoubt/internal/tick"
 	"github.com/redoubt-db/redoubt/sm"
 )
 
@@ -128,7 +129,7 @@ func (u *Uploader) run(ctx context.Context) {
 	defer u.resign()
 	for {
 		u.step(ctx)
-		pause := pollInterval
+		pause := tick.Near(pollInterval)
 		if u.settings.URL != "" {
 			pause = min(pause, time.Until(u.nextAttemptAt))
 		}

@@ -37,6 +37,7 @@ var mayImport = map[string]string{
 	"internal/proxyheader": "",
 	"internal/seccomp":     "",
 	"internal/textfile":    "",
+	"internal/tick":        "",
 
 	"internal/diagnostics/histogram": "",
 
@@ -73,7 +74,7 @@ var mayImport = map[string]string{
 	"sm": "internal/nodeid internal/slot command keyspace mvcc lease acl resp",
 
 	// Raft treats entries as opaque bytes.
-	"replica":                    "internal/nodeid internal/dial",
+	"replica":                    "internal/nodeid internal/dial internal/tick",
 	"replica/aio":                "",
 	"replica/disk":               "",
 	"replica/groupkey":           "",
@@ -96,11 +97,11 @@ var mayImport = map[string]string{
 	"backup":                 "replica sm command conf keyspace mvcc resp internal/client internal/datadir internal/memory",
 	"large":                  "commit sm command keyspace mvcc conf resp internal/memory",
 
-	"backup/archive":           "backup/internal/compress sm mvcc internal/objectstore internal/slot",
+	"backup/archive":           "backup/internal/compress sm mvcc internal/objectstore internal/slot internal/tick",
 	"backup/internal/compress": "",
 
 	"members": "replica sm command keyspace mvcc conf conf/tlsconf resp internal/client internal/datadir internal/dial " +
-		"internal/health internal/nodeid replica/groupkey",
+		"internal/health internal/nodeid internal/tick replica/groupkey",
 	"members/alarm":    "",
 	"members/sentinel": "keyspace",
 
@@ -114,7 +115,7 @@ var mayImport = map[string]string{
 
 	// The connections, which know nothing of package server.
 	"clients": `shards shards/router internal/slot commit large watch members replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words
-		search internal/budget internal/client internal/diagnostics internal/glob internal/invariants internal/pool keyspace/subscribers
+		internal/tick search internal/budget internal/client internal/diagnostics internal/glob internal/invariants internal/pool keyspace/subscribers
 		internal/nodeid internal/proxyheader`,
 
 	"clients/accounts":                   "command keyspace acl conf internal/edits internal/textfile",
@@ -149,7 +150,7 @@ var mayImport = map[string]string{
 	"clients/internal/diagnose": "acl clients/argv clients/declare command conf keyspace resp resp/words " +
 		"clients/internal/grouplog internal/budget internal/diagnostics internal/slot",
 	"clients/internal/waitqueue": "clients/argv clients/internal/peers clients/internal/waitorder " +
-		"internal/invariants keyspace mvcc resp",
+		"internal/invariants internal/tick keyspace mvcc resp",
 	"clients/internal/replyqueue":   "clients/internal/pieces resp",
 	"clients/internal/clientmemory": "",
 	"clients/internal/pause":        "",
@@ -174,7 +175,7 @@ var mayImport = map[string]string{
 
 	// The node and the program.
 	"server": `shards clients clients/accounts commit etcd fromredis members members/alarm members/sentinel backup backup/archive
-		internal/objectstore large replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words internal/client
+		internal/tick internal/objectstore large replica sm command keyspace mvcc acl conf conf/tlsconf resp resp/words internal/client
 		internal/budget internal/datadir internal/diagnostics internal/health internal/memory internal/nodeid internal/pool
 		internal/unixsocket
 		internal/proxyheader fromredis/redisdir fromredis/redisfiles`,
@@ -190,7 +191,7 @@ var mayImport = map[string]string{
 
 	"server/internal/sentinelport": "command conf resp resp/words internal/glob",
 	"server/internal/console":      "internal/client internal/glob internal/health internal/pool",
-	"server/internal/cachedisk":    "commit conf internal/datadir server/internal/diskspace sm",
+	"server/internal/cachedisk":    "commit conf internal/datadir internal/tick server/internal/diskspace sm",
 	"server/internal/diskspace":    "conf internal/datadir replica/disk",
 
 	"cmd/redoubt": `command internal/slot server backup etcd/snapshot fromredis/redisdir mvcc conf
@@ -202,7 +203,7 @@ var mayImport = map[string]string{
 	"cmd/redoubt/internal/healthcheck": "",
 	"cmd/redoubt/internal/logfile":     "",
 	"cmd/redoubt/internal/pidfile":     "",
-	"cmd/redoubt/internal/procs":       "internal/seccomp",
+	"cmd/redoubt/internal/procs":       "internal/seccomp internal/tick",
 	"cmd/redoubt/internal/reload":      "acl conf",
 	"cmd/redoubt/internal/keycopy":     "fromredis/redisdir internal/client internal/slot rdb",
 	"cmd/redoubt/internal/scratch":     "",

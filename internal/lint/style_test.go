@@ -16,6 +16,7 @@ const linesMax = 999 // of a file; a good file is much shorter, as it has one jo
 
 // stateful are the package-level variables that change, by folder and name, each with the reason.
 var stateful = map[string]string{
+	"internal/memory.openStatm":  "the file describes the whole process",
 	"internal/memory.heap":       "the limit of the collector is one for the process",
 	"test/lib/process.isBuilt":   "the tests of one process share the program",
 	"internal/invariants.linked": "only the linker sets it",
@@ -60,6 +61,7 @@ var maySleep = map[string]string{
 	"test/cluster/workers_test.go":        "waits for reports between members, which no command shows",
 	"test/cluster/blocking_test.go":       "pauses a process for longer than its peers wait",
 	"test/cluster/clock_test.go":          "spreads clock jumps over the lifetime of a key",
+	"test/cluster/idle_test.go":           "leaves a node idle for a fixed time",
 	"test/cluster/snapshot_test.go":       "kills a process at an arbitrary moment",
 	"test/outside/goredis/caches_test.go": "runs a load for a fixed time around a failover",
 	"test/outside/goredis/shards_test.go": "paces the load",

@@ -6,6 +6,8 @@ import (
 	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/resp"
+	"slices"
+	"sync"
 )
 
 // Command declares COMMAND. Its replies are derived from the table of commands: see
@@ -39,25 +41,25 @@ func (env *Env) Command() []sessionCommand {
 		)))}
 }
 
-func (env *Env) commandAll(_ Session, args [][]byte) resp.Value {
+func (env *Env) commandAll(s Session, args [][]byte) resp.Value {
 	if len(args) > 1 {
 		return argv.UnknownSubcommand("command", args[1])
 	}
-	return command.InfoAll(env.Table())
+	return env.infoOfAll.get(s.Proto(), env.Table(), command.InfoAll)
 }
 
 func (env *Env) commandCount(_ Session, _ [][]byte) resp.Value { return command.Count(env.Table()) }
 
-func (env *Env) commandInfo(_ Session, args [][]byte) resp.Value {
+func (env *Env) commandInfo(s Session, args [][]byte) resp.Value {
 	if len(args) == 2 {
-		return command.InfoAll(env.Table())
+		return env.infoOfAll.get(s.Proto(), env.Table(), command.InfoAll)
 	}
 	return command.InfoOf(env.Table(), args[2:])
 }
 
-func (env *Env) commandDocs(_ Session, args [][]byte) resp.Value {
+func (env *Env) commandDocs(s Session, args [][]byte) resp.Value {
 	if len(args) == 2 {
-		return command.DocsAll(env.Table())
+		return env.docsOfAll.get(s.Proto(), env.Table(), command.DocsAll)
 	}
 	return command.DocsOf(env.Table(), args[2:])
 }
@@ -72,4 +74,23 @@ func (env *Env) commandGetKeys(_ Session, args [][]byte) resp.Value {
 
 func (env *Env) commandGetKeysAndFlags(_ Session, args [][]byte) resp.Value {
 	return command.GetKeysAndFlags(env.Table(), args[2:])
+}
+
+// tableReply is a reply that depends only on the table, which never changes. Many clients ask for
+// it on each new connection.
+type tableReply struct {
+	mu      sync.Mutex
+	encoded map[resp.Protocol][]byte
+}
+
+func (r *tableReply) get(proto resp.Protocol, table *command.Table, build func(*command.Table) resp.Value) resp.Value {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.encoded == nil {
+		r.encoded = map[resp.Protocol][]byte{}
+	}
+	if r.encoded[proto] == nil {
+		r.encoded[proto] = slices.Clip(build(table).Encode(proto))
+	}
+	return resp.Raw(r.encoded[proto])
 }

@@ -33,11 +33,14 @@ type Env struct {
 	KeyBytes     func(db uint32, key []byte) int64 // takes the store's lock
 
 	logIDs [3]grouplog.Numbering // of the command logs
+
+	infoOfAll, docsOfAll tableReply
 }
 
 // Session is the connection that has sent a command.
 type Session interface {
 	grouplog.Session
+	Proto() resp.Protocol
 	RunOnPool(work func() resp.Value) resp.Value
 	Rights() *acl.Rights // nil if its user may do everything
 }

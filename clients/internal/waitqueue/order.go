@@ -9,6 +9,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/argv"
 	"github.com/redoubt-db/redoubt/clients/internal/peers"
 	"github.com/redoubt-db/redoubt/clients/internal/waitorder"
+	"github.com/redoubt-db/redoubt/internal/tick"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -174,7 +175,7 @@ func (set *Set[C]) Receive(args [][]byte) resp.Value {
 // Run sends reports until the context of Options.Peers ends.
 func (set *Set[C]) Run() {
 	o := set.order
-	refresh := time.NewTicker(waitorder.RefreshInterval)
+	refresh := time.NewTimer(waitorder.RefreshInterval)
 	defer refresh.Stop()
 	for {
 		all := false
@@ -182,6 +183,7 @@ func (set *Set[C]) Run() {
 		case <-o.Peers.Context.Done():
 			return
 		case <-refresh.C:
+			refresh.Reset(tick.Near(waitorder.RefreshInterval))
 			all = true
 			o.sender.Peers.Prune(o.sender.Peers.Others())
 		case <-o.urgent:
@@ -194,7 +196,9 @@ func (set *Set[C]) Run() {
 		if report := o.collect(all); o.MayReport() {
 			o.sender.Send(report)
 		}
-		time.Sleep(urgentReportInterval)
+		if !all {
+			time.Sleep(urgentReportInterval)
+		}
 	}
 }
 

@@ -14,8 +14,11 @@ type Union [registerCount]byte
 // Merge raises the registers to those of h. It returns false if h is corrupted.
 func (all *Union) Merge(h HLL) bool {
 	if !h.Sparse() {
-		for i := 0; i < len(all); i += 8 {
-			binary.LittleEndian.PutUint64(all[i:], maxOfBytes(binary.LittleEndian.Uint64(all[i:]), h.eightRegisters(i)))
+		packed := (*[registerCount/8*registerBits + 2]byte)(h[headerBytes-2:]) // arrays save the checks of bounds
+		for i := range registerCount / 8 {
+			from, to := packed[i*registerBits:i*registerBits+8], all[i*8:i*8+8]
+			registers := spread(binary.LittleEndian.Uint64(from) >> 16)
+			binary.LittleEndian.PutUint64(to, maxOfBytes(binary.LittleEndian.Uint64(to), registers))
 		}
 		return true
 	}
@@ -29,8 +32,9 @@ func (all *Union) Merge(h HLL) bool {
 // maxOfBytes returns the larger one of each pair of bytes, which must be below 128.
 func maxOfBytes(a, b uint64) uint64 {
 	const topBits = 0x8080808080808080
-	takeA := (((a | topBits) - b) & topBits >> 7) * 0xff
-	return a&takeA | b&^takeA
+	excess := (a | topBits) - b // has its top bit where a is not smaller
+	isExcess := excess & topBits
+	return b + excess&(isExcess-isExcess>>7)
 }
 
 // Count estimates how many different elements were counted.

@@ -90,6 +90,7 @@ type Node struct {
 	trafficRates   diagnostics.TrafficRates
 	loadHistory    diagnostics.LoadHistory
 	peakMemory     peakMemoryBytes
+	process        processFacts
 	lastRemovals   atomic.Pointer[keyspace.Counters]
 }
 

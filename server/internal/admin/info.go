@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"sync"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/redoubt-db/redoubt/acl"
@@ -52,15 +54,32 @@ func infoSections() []infoSection {
 	}
 }
 
+const sectionBytesUsual = 700
+
 // infoWriter collects the lines of the reply.
 type infoWriter struct {
 	strings.Builder
 	client    clients.Peer // that has sent INFO
 	keyCounts func() []shards.KeyCounts
+	diskUsed  func() uint64 // measures once for all sections
 }
 
 func (w *infoWriter) field(name string, value any) {
-	fmt.Fprintf(w, "%s:%v\r\n", name, value)
+	var buf [128]byte
+	line := append(append(buf[:0], name...), ':')
+	switch v := value.(type) { // fmt takes four times as long
+	case string:
+		line = append(line, v...)
+	case int:
+		line = strconv.AppendInt(line, int64(v), 10)
+	case int64:
+		line = strconv.AppendInt(line, v, 10)
+	case uint64:
+		line = strconv.AppendUint(line, v, 10)
+	default:
+		line = append(line, fmt.Sprint(v)...)
+	}
+	w.Write(append(line, "\r\n"...))
 }
 
 // size writes a number of bytes, and the same in readable form in a second field.
@@ -71,7 +90,7 @@ func (w *infoWriter) size(name string, n int64) {
 
 func (nd *Node) info(s *clients.Session, args [][]byte) resp.Value {
 	wanted := wantedSections(args[1:])
-	w := infoWriter{client: s.Peer()}
+	w := infoWriter{client: s.Peer(), diskUsed: sync.OnceValue(nd.DiskUsed)}
 	t := nd.Machine.Slots()
 	if t == nil || !wanted["keyspace"] || !w.client.SpansShards {
 		w.keyCounts = nd.Shards.OwnKeyCounts
@@ -87,6 +106,7 @@ func (nd *Node) info(s *clients.Session, args [][]byte) resp.Value {
 }
 
 func (nd *Node) infoReply(w *infoWriter, wanted map[string]bool) resp.Value {
+	w.Grow(len(wanted) * sectionBytesUsual)
 	for _, section := range infoSections() {
 		if !wanted[section.name] {
 			continue

@@ -51,10 +51,7 @@ func (nd *Node) MemoryReport() (r MemoryReport) {
 		r.scriptCount, r.libraryCount, r.scriptBytes = space.ScriptsInUse()
 		r.functionCount, r.indexesBuilding = nd.Machine.Functions(), space.IndexesBuilding()
 		r.DiskReads = space.Store.DiskReads()
-		view := space.Store.View()
-		for _, db := range view.Databases() {
-			r.KeyCount += int64(view.Len(view.Keyspace(db.Database)))
-		}
+		r.KeyCount = space.Store.LiveKeyCount()
 	}
 	nd.Machine.RUnlock()
 	samples := []metrics.Sample{

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -23,21 +24,19 @@ func infoServer(nd *Node, w *infoWriter) {
 	if port == 0 {
 		port = view.Int("tls-port")
 	}
-	var uts unix.Utsname
-	// If Uname fails, the fields stay empty.
-	_ = unix.Uname(&uts)
+	process := nd.process.describe()
 	w.field("redis_version", view.String("announce-redis-version"))
 	w.field("redoubt_version", nd.Version)
-	w.field("redis_git_sha1", buildRevision())
+	w.field("redis_git_sha1", process.revision)
 	w.field("redis_git_dirty", 0)
 	w.field("redis_build_id", "0")
 	w.field("redis_mode", nd.RedisMode())
-	w.field("os", fmt.Sprintf("%s %s %s", cString(uts.Sysname[:]), cString(uts.Release[:]), cString(uts.Machine[:])))
+	w.field("os", process.system)
 	w.field("arch_bits", 64)
 	w.field("monotonic_clock", "POSIX clock_gettime")
 	w.field("multiplexing_api", "epoll")
 	w.field("go_version", runtime.Version())
-	w.field("process_id", os.Getpid())
+	w.field("process_id", process.id)
 	w.field("process_supervised", supervisor())
 	if w.client.SeesOneServer {
 		w.field("run_id", nd.replIDFor(w.client))
@@ -51,14 +50,31 @@ func infoServer(nd *Node, w *infoWriter) {
 	w.field("hz", view.Int("hz"))
 	w.field("configured_hz", view.Int("hz"))
 	w.field("lru_clock", nd.Clock.Nanos()/int64(time.Second)&(1<<24-1))
-	executable, _ := os.Executable()
-	w.field("executable", executable)
+	w.field("executable", process.executable)
 	w.field("config_file", nd.Conf.File())
 	w.field("io_threads_active", boolNumber(nd.Conf.Int("io-threads") > 1))
 	if nd.Stopping.Load() {
 		w.field("shutdown_in_milliseconds", max(0, nd.ShutdownAtNanos.Load()-nd.Clock.Mono())/int64(time.Millisecond))
 	}
 	w.field("availability_zone", strings.NewReplacer("\r", "_", "\n", "_").Replace(view.String("availability-zone")))
+}
+
+// processFacts are those of INFO that never change, and are slow to find.
+type processFacts struct {
+	once                         sync.Once
+	id                           int
+	revision, system, executable string
+}
+
+func (p *processFacts) describe() *processFacts {
+	p.once.Do(func() {
+		var uts unix.Utsname
+		_ = unix.Uname(&uts) // if it fails, the fields stay empty
+		p.system = fmt.Sprintf("%s %s %s", cString(uts.Sysname[:]), cString(uts.Release[:]), cString(uts.Machine[:]))
+		p.id, p.revision = os.Getpid(), buildRevision()
+		p.executable, _ = os.Executable()
+	})
+	return p
 }
 
 // supervisor returns what INFO calls the service manager that this process reports to.
@@ -140,7 +156,7 @@ func infoPersistence(nd *Node, w *infoWriter) {
 	w.field("aof_rewrites", p.rewriteCount)
 	w.field("aof_rewrites_consecutive_failures", p.rewriteFailures)
 	w.field("aof_last_write_status", "ok")
-	storeBytes := int64(nd.DiskUsed())
+	storeBytes := int64(w.diskUsed())
 	_, backlogBytes := nd.Writer.Batcher.Backlog()
 	w.field("aof_current_size", storeBytes+nd.Replica.LogBytes())
 	w.field("aof_base_size", storeBytes)
@@ -315,6 +331,7 @@ func infoRaft(nd *Node, w *infoWriter) {
 }
 
 func infoRevisions(nd *Node, w *infoWriter) {
+	diskBytes := w.diskUsed() // it takes the lock itself
 	if !nd.Machine.RLock() {
 		nd.Machine.RUnlock()
 		return
@@ -328,7 +345,7 @@ func infoRevisions(nd *Node, w *infoWriter) {
 	w.field("revision_garbage", store.Garbage())
 	w.field("history_versions", history.VersionCount)
 	w.field("history_bytes", history.DiskBytes)
-	w.field("disk_bytes", store.DiskUsed())
+	w.field("disk_bytes", diskBytes)
 	w.field("disk_free_bytes", nd.Disk.LastFree())
 	w.field("log_time_msec", nd.Machine.LogTime())
 }

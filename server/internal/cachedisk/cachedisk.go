@@ -28,6 +28,7 @@ import (
 	"github.com/redoubt-db/redoubt/commit"
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/internal/tick"
 	"github.com/redoubt-db/redoubt/server/internal/diskspace"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -97,8 +98,8 @@ func (g *Governor) Start(ctx context.Context) {
 	for _, step := range []func(context.Context){g.moveValues, g.reclaimGarbage, g.dropRetained} {
 		g.done.Go(func() {
 			for {
-				select { // at multiples of the interval, so that an idle process wakes once for all its timers
-				case <-time.After(checkInterval - time.Duration(time.Now().UnixNano())%checkInterval):
+				select {
+				case <-tick.After(checkInterval):
 					step(ctx)
 				case <-ctx.Done():
 					return

@@ -22,6 +22,7 @@ const (
 	intervalMin    = 50
 	intervalMax    = 1000           // windows between experiments once they have long confirmed the choice
 	idleWindowsMin = 50             // consecutive windows without a request after which the node is idle
+	idleRepliesMax = 2              // per idle window: the other members call each second
 	idleCPUTimeMax = windowTime / 4 // CPU time per idle window: a node that catches up or compacts is not idle
 	mismatchesMax  = 3              // consecutive windows with another kind of load after which the decider resets
 
@@ -104,7 +105,7 @@ func (d *processorCountDecider) observe(l windowLoad) (one bool) {
 		return d.next()
 	case l.throughput() < repliesMin:
 		idle := d.idleWindows + 1
-		if l.replies > 0 || l.cpuTime > idleCPUTimeMax {
+		if l.replies > idleRepliesMax || l.cpuTime > idleCPUTimeMax {
 			idle = 0
 		}
 		*d = processorCountDecider{idleWindows: idle, useOneProcessor: l.isLight()}

@@ -13,6 +13,8 @@ import (
 	"runtime"
 	"sync"
 	"time"
+
+	"github.com/redoubt-db/redoubt/internal/tick"
 )
 
 const (
@@ -160,9 +162,7 @@ func (t *Tuner) run(counts func() LoadCounters) {
 		}
 		t.setChoice(d.observe(l))
 		if d.isIdle() {
-			// The server's maintenance runs at the same multiples, so the process wakes once for
-			// both.
-			timer.Reset(idleWindowTime - time.Duration(now.UnixNano())%idleWindowTime)
+			timer.Reset(tick.Until(idleWindowTime))
 		} else {
 			timer.Reset(windowTime)
 		}

@@ -105,17 +105,17 @@ func TestMemberThatOnlyReplicates(t *testing.T) {
 }
 
 // TestIdleNode: a node without requests has one processor, and is idle after a second,
-// until the first request.
+// until more requests arrive than those of the other members.
 func TestIdleNode(t *testing.T) {
 	var d processorCountDecider
-	quiet := windowLoad{memberMessages: 2, fitsOneProcessor: true}
+	quiet := windowLoad{memberMessages: 2, replies: idleRepliesMax, fitsOneProcessor: true}
 	for round := range 3 {
 		for i := range 2 * idleWindowsMin {
 			if one, want := d.observe(quiet), i >= idleWindowsMin-1; !one || d.isIdle() != want {
 				t.Fatalf("round %d, quiet window %d: one = %v, rests = %v", round, i+1, one, d.isIdle())
 			}
 		}
-		work := []windowLoad{{replies: 1, socketReads: 1}, {memberMessages: 2, cpuTime: windowTime}}[round%2]
+		work := []windowLoad{{replies: idleRepliesMax + 1, socketReads: 1}, {memberMessages: 2, cpuTime: windowTime}}[round%2]
 		if d.observe(work) || d.isIdle() {
 			t.Fatalf("round %d: the node rests with %+v", round, work)
 		}
