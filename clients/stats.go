@@ -16,7 +16,7 @@ import (
 // recordCommand counts one run of a command that took nanos, and adds it to the slow log if it was
 // slow.
 func (svc *Service) recordCommand(s *Session, e *commandEntry, args [][]byte, nanos int64, failed bool) {
-	if s.isConsole {
+	if s.isConsole || s.isInternal && e.FullName == "auth" && s.svc.users.IsMembers(s.user()) { // it may be another console
 		return
 	}
 	svc.countRuns(e, nanos, 1)

@@ -12,7 +12,9 @@ import (
 	"github.com/redoubt-db/redoubt/clients/accounts"
 	"github.com/redoubt-db/redoubt/conf/tlsconf"
 	"github.com/redoubt-db/redoubt/internal/client"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
+	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/server/internal/console"
 )
 
@@ -101,6 +103,25 @@ func (c consoleNode) Origin(revision uint64) console.Origin {
 		return console.Origin{}
 	}
 	return console.Origin(c.srv.machine.Space().Origin(revision))
+}
+
+func (c consoleNode) HasSameCollection(db uint32, key string, revision uint64) (isSame bool, err error) {
+	var ids [2]mvcc.Revision
+	err = c.srv.machine.WithSpace(func(s *keyspace.Space) error {
+		s.Store.RLock()
+		defer s.Store.RUnlock()
+		for i := range ids {
+			view, err := s.Store.At(revision - uint64(i))
+			if err != nil {
+				return err
+			}
+			if it, ok := view.Lookup(view.Keyspace(db), []byte(key)); ok && it.Type.HasElements() {
+				ids[i] = view.CollectionID(it)
+			}
+		}
+		return nil
+	})
+	return ids[0] == ids[1], err
 }
 
 func (c consoleNode) RevisionAt(second int64) uint64 {

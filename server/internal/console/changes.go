@@ -44,8 +44,8 @@ func newKeyRevision(rev uint64, o Origin, compactedRev uint64) KeyRevision {
 
 // Change is what a write did to the key or to one of its elements.
 type Change struct {
-	// Kind is as in HISTORY, or "touch" for a collection with a new deadline or a new name, or
-	// "unknown" for a write that HISTORY does not list.
+	// Kind is as in HISTORY, or "unknown" for a write that HISTORY does not list. A "set" of a
+	// collection is "replace" if the key is known to have got another one, and otherwise "touch".
 	Kind            string     `json:"kind"`
 	Type            string     `json:"type,omitempty"`    // of the key
 	Count           int        `json:"count,omitempty"`   // elements that were created or trimmed, or fields that Fields lacks

@@ -54,6 +54,8 @@ type Node interface {
 	CallShard(ctx context.Context, shard string, request []byte) ([]byte, error)
 
 	Origin(revision uint64) Origin
+	// HasSameCollection reports whether a key had one collection before and after a revision.
+	HasSameCollection(db uint32, key string, revision uint64) (bool, error)
 	// RevisionAt returns the last revision made up to a second, 0 if it is not known.
 	RevisionAt(second int64) uint64
 	Journal() []LogLine // newest first

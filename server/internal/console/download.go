@@ -3,7 +3,6 @@ package console
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -23,15 +22,18 @@ type stringChunkRequest struct {
 	Key    BinarySafeString `json:"key"`
 	At     string           `json:"at"` // a revision; "" is now
 	Offset int64            `json:"offset"`
+	// ModRev is that of the version. While the key has it, At may be compacted. 0 with an empty At
+	// stands for any version.
+	ModRev uint64 `json:"modRev,string"`
 }
 
 type stringChunk struct {
-	Size  int64  `json:"size"` // of the whole string
-	Bytes []byte `json:"bytes"`
-	// ModRevs are the key's mod revisions before and after the chunk was read. They are zero for an
-	// old version.
-	ModRevs [2]uint64 `json:"modRevs"`
+	Size   int64  `json:"size"` // of the whole string
+	Bytes  []byte `json:"bytes"`
+	ModRev uint64 `json:"modRev,string"` // for the request of the next chunk
 }
+
+var errValueChanged = httpError{200, "The key has changed or expired since it was shown. Reload the page."}
 
 func (c userConsole) chunk(ctx context.Context, q stringChunkRequest) (any, error) {
 	at, err := parseRevision(q.At)
@@ -44,22 +46,35 @@ func (c userConsole) chunk(ctx context.Context, q stringChunkRequest) (any, erro
 	}
 	defer a.close()
 	key := string(q.Key)
-	var part stringChunk
-	if part.ModRevs[0], err = c.modRevision(ctx, key); err != nil {
-		return nil, err
+	part := stringChunk{ModRev: q.ModRev}
+	if at == 0 && q.ModRev == 0 {
+		if part.ModRev, err = c.modRevision(ctx, key); err != nil {
+			return nil, err
+		}
 	}
-	if part.Size, err = a.number(at, "STRLEN", key); err != nil {
-		return nil, err
+	if at == 0 || part.ModRev != 0 {
+		err = part.read(a.commandSender, 0, key, q.Offset)
+		modRev, errAfter := c.modRevision(ctx, key)
+		switch {
+		case errAfter != nil:
+			return nil, errAfter
+		case modRev != 0 && modRev == part.ModRev || at == 0 && err != nil:
+			return part, err
+		case at == 0:
+			return nil, errValueChanged
+		}
 	}
-	text, err := a.getRange(at, key, min(max(q.Offset, 0), part.Size), downloadChunkSize)
-	if err != nil {
-		return nil, err
-	}
-	part.Bytes = []byte(text)
-	if part.ModRevs[1], err = c.modRevision(ctx, key); at > 0 {
-		part.ModRevs = [2]uint64{}
-	}
+	err = part.read(a.commandSender, at, key, q.Offset)
 	return part, err
+}
+
+func (p *stringChunk) read(s *commandSender, at uint64, key string, offset int64) (err error) {
+	if p.Size, err = s.number(at, "STRLEN", key); err != nil {
+		return err
+	}
+	text, err := s.getRange(at, key, min(max(offset, 0), p.Size), downloadChunkSize)
+	p.Bytes = []byte(text)
+	return err
 }
 
 // download sends a string as a file. The browser submits a form, whose field q is a
@@ -90,19 +105,14 @@ func (c userConsole) download(ctx context.Context, w http.ResponseWriter, body [
 		http.Error(w, errorText(err), http.StatusConflict)
 		return
 	}
-	size, modRevs, h := part.Size, part.ModRevs, w.Header()
-	if len(part.Bytes) < downloadChunkSize {
-		size = int64(len(part.Bytes)) // one command has read all of it
-	}
+	size, h := part.Size, w.Header()
+	q.ModRev = part.ModRev
 	h.Set("Content-Type", "application/octet-stream")
 	h.Set("Content-Disposition", `attachment; filename="value.bin"`)
 	h.Set("Content-Length", strconv.FormatInt(size, 10))
 	_, err = w.Write(part.Bytes)
 	for offset := int64(downloadChunkSize); offset < size && err == nil; offset += downloadChunkSize {
-		if part, err = fetch(offset); err == nil && part.ModRevs != modRevs {
-			err = errors.New("the value has changed") // the file would mix two versions
-		}
-		if err == nil {
+		if part, err = fetch(offset); err == nil {
 			_, err = w.Write(part.Bytes)
 		}
 	}

@@ -35,17 +35,18 @@ func (n *fakeNode) State(context.Context) string { return n.state }
 func (n *fakeNode) DialMember(context.Context, string) (*client.Conn, error) {
 	return n.Dial()
 }
-func (n *fakeNode) Origin(revision uint64) Origin         { return Origin{UnixSecond: 1000 + int64(revision)} }
-func (n *fakeNode) RevisionAt(second int64) uint64        { return 7 }
-func (n *fakeNode) Journal() []LogLine                    { return nil }
-func (n *fakeNode) PasswordFingerprint(string) string     { return n.password }
-func (n *fakeNode) CheckPassword(_, password string) bool { return password == n.password }
-func (n *fakeNode) SwitchUser(*client.Conn, string) error { return nil }
-func (n *fakeNode) ReadsAllKeys(string) bool              { return true }
-func (n *fakeNode) Trusts(string) bool                    { return n.trusts }
-func (n *fakeNode) HasPlainPort() bool                    { return !n.noPort }
-func (n *fakeNode) Hosts() []string                       { return []string{"10.0.0.1", "db.example"} }
-func (n *fakeNode) ReportWrongPassword(from string)       { n.wrong = append(n.wrong, from) }
+func (n *fakeNode) Origin(revision uint64) Origin                          { return Origin{UnixSecond: 1000 + int64(revision)} }
+func (n *fakeNode) HasSameCollection(uint32, string, uint64) (bool, error) { return true, nil }
+func (n *fakeNode) RevisionAt(second int64) uint64                         { return 7 }
+func (n *fakeNode) Journal() []LogLine                                     { return nil }
+func (n *fakeNode) PasswordFingerprint(string) string                      { return n.password }
+func (n *fakeNode) CheckPassword(_, password string) bool                  { return password == n.password }
+func (n *fakeNode) SwitchUser(*client.Conn, string) error                  { return nil }
+func (n *fakeNode) ReadsAllKeys(string) bool                               { return true }
+func (n *fakeNode) Trusts(string) bool                                     { return n.trusts }
+func (n *fakeNode) HasPlainPort() bool                                     { return !n.noPort }
+func (n *fakeNode) Hosts() []string                                        { return []string{"10.0.0.1", "db.example"} }
+func (n *fakeNode) ReportWrongPassword(from string)                        { n.wrong = append(n.wrong, from) }
 
 func (n *fakeNode) MayRun(string, uint32, string, ...string) bool { return true }
 

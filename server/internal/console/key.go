@@ -59,6 +59,7 @@ func (c userConsole) key(ctx context.Context, q keyRequest) (any, error) {
 		return nil, err
 	}
 	old := &oldVersions{sender: a.commandSender, key: name, compactedRev: a.compactedRev, isTooLarge: k.Large}
+	old.hasSameCollection = func(rev uint64) (bool, error) { return c.node.HasSameCollection(c.db, name, rev) }
 	k.Writes = readHistory(rows, k.Type, a.compactedRev, old.typeAt).writes(more)
 	if n := len(k.Writes); more && n > 0 {
 		k.Next = k.Writes[n-1].Revision

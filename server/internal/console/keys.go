@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -96,6 +97,9 @@ func (c userConsole) keys(ctx context.Context, q keysRequest) (any, error) {
 	}
 	defer a.close()
 	answer := &KeyListPage{Total: a.keyCount, Stale: a.readsAreStale, NoList: c.missingPermissions("scan", "type")}
+	if answer.NoList != "" { // the user may have them in another
+		answer.NoList = fmt.Sprintf("%s in database %d.", strings.TrimSuffix(answer.NoList, "."), q.DB)
+	}
 	if at > 0 {
 		answer.At = strconv.FormatUint(at, 10)
 	}

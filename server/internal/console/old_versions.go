@@ -12,12 +12,13 @@ var errNotRead = errors.New("the old version is not read")
 
 // oldVersions reads from old versions of a key what the rows of HISTORY do not say.
 type oldVersions struct {
-	sender       *commandSender
-	key          string
-	compactedRev uint64
-	isTooLarge   bool // see oldVersionElementsMax
-	lookups      int
-	bytes        int64 // of the values that were read
+	sender            *commandSender
+	key               string
+	compactedRev      uint64
+	isTooLarge        bool // see oldVersionElementsMax
+	hasSameCollection func(rev uint64) (bool, error)
+	lookups           int
+	bytes             int64 // of the values that were read
 }
 
 // typeAt returns the key's type after a revision, or "" if it cannot be read. For a compacted
@@ -52,10 +53,23 @@ func (o *oldVersions) complete(writes []KeyRevision) {
 				c.BeforeUnread = err != nil
 				c.compare(old)
 			}
-			if c.Kind == "touch" || c.Kind == "set" && c.Unchanged {
+			if c.Kind == "touch" {
+				o.explainTouch(c, w.mainRev)
+			} else if c.Kind == "set" && c.Unchanged {
 				c.Deadline = o.newDeadline(w.mainRev)
 			}
 		}
+	}
+}
+
+// explainTouch tells a new deadline from a new collection, which HISTORY shows alike.
+func (o *oldVersions) explainTouch(c *Change, rev uint64) {
+	switch isSame, err := o.hasSameCollection(rev); {
+	case err != nil:
+	case isSame:
+		c.Deadline = o.newDeadline(rev)
+	default:
+		c.Kind = "replace"
 	}
 }
 

@@ -42,6 +42,9 @@ type ValuePage struct {
 	BeforeCompacted bool          `json:"compacted,omitempty"`  // the previous value is compacted
 	Large           bool          `json:"large,omitempty"`      // too large to show an old version
 	Superseded      bool          `json:"superseded,omitempty"` // the key has changed since
+	// ModRev is the key's mod revision, unless After is an old version. If the key has changed
+	// while it was read, it is the earlier one.
+	ModRev uint64 `json:"modRev,string,omitempty"`
 
 	// Of two strings or documents, one of these is set, unless they are too large to be compared.
 	Equal     bool   `json:"equal,omitempty"`
@@ -86,6 +89,11 @@ func (c userConsole) value(ctx context.Context, q valueRequest) (any, error) {
 	if at > 0 && at < a.compactedRev {
 		at, v.Oldest = a.compactedRev, strconv.FormatUint(a.compactedRev, 10)
 	}
+	if at == 0 {
+		if v.ModRev, err = c.modRevision(ctx, key); err != nil {
+			return nil, err
+		}
+	}
 	r := valueReader{commandSender: a.commandSender, key: key, from: q.From, count: a.pageSize(key, now.Size)}
 	if err := r.fill(v, at); err != nil {
 		return nil, err
@@ -96,6 +104,9 @@ func (c userConsole) value(ctx context.Context, q valueRequest) (any, error) {
 	}
 	modRev, err := c.modRevision(ctx, key)
 	v.Superseded = modRev > at || modRev == 0 && v.After.Type != "none"
+	if !v.Superseded {
+		v.ModRev = modRev
+	}
 	return v, err
 }
 

@@ -19,6 +19,7 @@ func withKeys(t *testing.T, b *browser, command string) {
 		{"the end of a long field", endOfLongField}, {"copy", copyValueAndCommand}, {"a member that moves", memberThatMoves},
 		{"the end of a long string", endOfLongString}, {"download", download}, {"odd names", oddNames}, {"odd values", oddValues},
 		{"newer after a write", newerAfterWrite}, {"expiry", expiry}, {"a trimmed list", trimmedList}, {"compaction", compaction},
+		{"download after compaction", downloadAfterCompaction}, {"a replaced collection", replacedCollection},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			b.t = t
@@ -141,6 +142,38 @@ func download(k keysScreen) {
 	k.c.do("SET", "image", value)
 	k.openKey("image")
 	k.downloads(value)
+	k.c.do("SET", "image", "a later version")
+	k.downloads(value)
+}
+
+func downloadAfterCompaction(k keysScreen) {
+	compact := func() {
+		k.c.do("INCR", "other")
+		k.c.do("COMPACT", fmt.Sprint(k.c.MustDo(k.t, "REVISION").Int))
+	}
+	k.c.do("SET", "image", "unchanged")
+	k.openKey("image")
+	compact()
+	k.downloads("unchanged")
+	for _, change := range [][]string{{"SET", "image", "newer"}, {"DEL", "image"}} {
+		k.openKey("image")
+		k.c.do(change...)
+		k.click(link("Download"))
+		k.sees("The key has changed or expired since it was shown")
+		compact()
+	}
+}
+
+func replacedCollection(k keysScreen) {
+	for _, replace := range [][]string{{"RENAME", "new", "board"}, {"ZUNIONSTORE", "board", "1", "new"}} {
+		k.c.do("ZADD", "board", "1", "a")
+		k.c.do("EXPIRE", "board", "9000")
+		k.c.do("ZADD", "new", "9", "z")
+		k.c.do("EXPIRE", "new", "600")
+		k.c.do(replace...)
+		k.openKey("board")
+		k.want(headline+".startsWith('replaced as a whole')", true)
+	}
 }
 
 func oddNames(k keysScreen) {
@@ -183,7 +216,7 @@ func copyValueAndCommand(k keysScreen) {
 		k.t.Errorf("Copy value gives %q, want %q", got, value)
 	}
 	k.openKey("my motd")
-	if got, want := k.copied("Copy command"), "SELECT 3\n"+`GET "my\x20motd"`; got != want {
+	if got, want := k.copied("Copy command"), `redis-cli -n 3 --quoted-input GET '"my\x20motd"'`; got != want {
 		k.t.Errorf("Copy command gives %q, want %q", got, want)
 	}
 }

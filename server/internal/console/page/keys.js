@@ -134,7 +134,8 @@ function describe(c, write) {
 	switch (c.kind) {
 	case 'unknown': return ['changed', dim(write.compacted ? ' (the details are compacted)' : ' (the history has no details)')];
 	case 'create': return `created, a ${c.type}${c.count ? ` of ${elements(c.type, c.count)}` : ''}`;
-	case 'touch': return expiry || 'renamed to this name, or its expiry was set';
+	case 'touch': return expiry || 'replaced, or its expiry was set';
+	case 'replace': return `replaced as a whole, now a ${c.type}`;
 	case 'trim': return `${elements(c.type, c.count)} removed`;
 	case 'del': return c.before ? ['deleted, was ', was(c.before)] : ['deleted', unknown];
 	case 'remove': return name ? [name, before, dim('removed'), unknown] : 'an item was removed';
@@ -211,17 +212,19 @@ function quoted(name) {
 	return out.includes('\\') || out === '' ? `"${out}"` : out;
 }
 
-// copyButtons copies the value that is shown, if it is whole and a clipboard can hold it, or the commands that read it. at is '' for now.
+// copyButtons copies the value that is shown, if it is whole and a clipboard can hold it, or the command that reads it. at is '' for now.
 function copyButtons({ db, key }, at, value) {
 	const copy = text => async event => {
 		const button = event.currentTarget, title = button.textContent;
 		button.textContent = await toClipboard(text) ? 'Copied' : 'Copy failed';
 		setTimeout(() => { button.textContent = title; }, 1500);
 	};
-	const command = reads[value?.type]?.(quoted(key)), text = value?.text?.t;
+	// redis-cli drops the second of two pasted lines, so another database than 0 needs a line for the shell
+	const [program, name] = db ? [`redis-cli -n ${db} --quoted-input `, `'${quoted(key)}'`] : ['', quoted(key)];
+	const command = reads[value?.type] && `${program}${at && `AT ${at} `}${reads[value.type](name)}`, text = value?.text?.t;
 	return el('div', { class: 'buttons' },
 		typeof text === 'string' && !text.includes('\0') && !value.from && !value.next && el('button', { id: 'copy-value', click: copy(text) }, 'Copy value'),
-		command && el('button', { id: 'copy-command', click: copy(`${db ? `SELECT ${db}\n` : ''}${at && `AT ${at} `}${command}`) }, 'Copy command'));
+		command && el('button', { id: 'copy-command', click: copy(command) }, 'Copy command'));
 }
 
 async function toClipboard(text) {

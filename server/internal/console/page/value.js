@@ -25,7 +25,7 @@ export async function valueOf(s, { at, newest, exists, large, step }) {
 	const isPart = !s.open && (s.from || main.next || isCompared && before.next);
 	const more = s.open ? [link('next', 'Next 4 kB', v.nextOffset && toPart(s, { from: s.from, open: s.open, offset: v.nextOffset })), link('close', 'Back to the elements', toPart(s, { from: s.from }))] : [
 		link('next', isText(main) ? 'Next 4 kB' : 'Next part', main.next && toPart(s, { from: main.next })), link('beginning', 'From the beginning', s.from && toPart(s, {})),
-		isPart && ['list', 'zset'].includes(main.type) && offsetForm(s, main), after?.type === 'string' && after.size > 0 && download(s, at)];
+		isPart && ['list', 'zset'].includes(main.type) && offsetForm(s, main), after?.type === 'string' && after.size > 0 && download(s, at, v)];
 	const isCurrent = newest && exists && !v.stale && !v.superseded;
 	return [answer, title, isText(main) ? texts(s, v, isCompared && before, after, titles) : rows(s, v, isCompared && before, after, titles),
 		isPart && !isText(main) && note(`This is a part of ${elements(main.type, main.size)}.${isCompared ? ' Changes outside this part are not shown here.' : ''}`),
@@ -42,9 +42,20 @@ function offsetForm(s, view) {
 	return el('form', { submit: e => { e.preventDefault(); go(toPart(s, { from: field.value })); } }, el('label', { for: 'from' }, 'from item '), field);
 }
 
-// download is a form, so that the browser saves the response.
-function download({ db, key }, at) {
-	return el('form', { method: 'post', action: 'download' }, el('input', { type: 'hidden', name: 'q', value: JSON.stringify({ db, key, at }) }), el('button', {}, 'Download'));
+// download is a form, so that the browser saves the response. It first asks whether the version still exists, since an error would replace the page.
+function download({ db, key }, at, v) {
+	const q = { db, key, at, modRev: v.modRev }, problem = el('span', { class: 'bad', role: 'alert' });
+	const submit = async event => {
+		const form = event.currentTarget;
+		event.preventDefault();
+		try {
+			await request('chunk', { ...q, offset: v.after.size });
+			form.submit();
+		} catch (error) {
+			problem.textContent = ` ${error.message}`;
+		}
+	};
+	return el('form', { method: 'post', action: 'download', submit }, el('input', { type: 'hidden', name: 'q', value: JSON.stringify(q) }), el('button', {}, 'Download'), problem);
 }
 
 // texts shows a part of a string or a document, and the same part before the write. Only the node can tell whether the whole values differ.
