@@ -14,6 +14,10 @@ import (
 // the log is limited.
 const pieceBytes = 1 << 20
 
+// pieceArgsMax keeps such a command well below large-request-changes. A background request works on
+// a copy of its collection, so the time would grow with the square of the size.
+const pieceArgsMax = 4000
+
 // wholeStreamMax is the size up to which a stream is sent as one command. It is larger than
 // pieceBytes, because XADD adds only one entry.
 const wholeStreamMax = 16 << 20
@@ -212,7 +216,7 @@ func (b *commandBuilder) add(element ...[]byte) error {
 	for _, e := range element {
 		b.argsBytes += len(e) + 8
 	}
-	if b.argsBytes < pieceBytes {
+	if b.argsBytes < pieceBytes && len(b.args) < pieceArgsMax {
 		return nil
 	}
 	return b.flush()

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/rdb"
 )
 
@@ -75,5 +76,24 @@ func TestReadKeys(t *testing.T) {
 		if want := int64(len(c.keys)); c.name == "preamble" && report.KeyCount != want {
 			t.Errorf("%s: %d keys are reported, want %d", c.name, report.KeyCount, want)
 		}
+	}
+}
+
+// A background request would copy the whole collection for each piece.
+func TestPiecesOfACollectionAreNoLargeRequests(t *testing.T) {
+	set, members := &rdb.Value{Type: rdb.Set}, 0
+	for i := range 200_000 {
+		set.Set = append(set.Set, decimal(int64(i)))
+	}
+	err := EmitKey(rdb.Key{Name: []byte("k"), Value: set}, func(c Command) error {
+		n := len(c.Args) - 2
+		if int64(n) > conf.Default().Int("large-request-changes") {
+			t.Errorf("%s has %d members", c.Args[0], n)
+		}
+		members += n
+		return nil
+	})
+	if err != nil || members != len(set.Set) {
+		t.Errorf("%d of %d members were sent: %v", members, len(set.Set), err)
 	}
 }
