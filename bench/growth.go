@@ -37,8 +37,8 @@ var growthCases = []growthCase{
 	}},
 	{"a search index", "FT.CREATE index SCHEMA text TEXT body TEXT n NUMERIC SORTABLE",
 		"HSET doc:# text all~w# body <200B> n #", 5000, []string{
-			"FT.SEARCH index w7", "FT.SEARCH index all", "FT.SEARCH index all SORTBY n DESC", "FT.SEARCH index @n:[10~20]",
-			"FT.SEARCH index w12*", "FT.AGGREGATE index all GROUPBY 1 @n REDUCE COUNT 0 LIMIT 0 10", "HSET doc:<old> text all~<new>",
+			"FT.SEARCH index w7", "FT.SEARCH index all", "FT.SEARCH index all SORTBY n DESC", "FT.SEARCH index * FILTER n 10 20",
+			"FT.SEARCH index w12*", "FT.AGGREGATE index all GROUPBY 0 REDUCE COUNT 0", "HSET doc:<old> text all~<new>",
 		}},
 }
 
@@ -73,7 +73,7 @@ func (b *bench) growthRows(data string, measure func(factor int) []timedWork) {
 }
 
 func (b *bench) timeCalls(g growthCase, factor int) (list []timedWork) {
-	const width, calls = 100, 100
+	const width, calls = 100, 400
 	servers, n := b.start(redoubt+" --durability replicated", 1), g.n*factor
 	c := b.dial(servers[0].Addr)
 	c.do(words(strings.ReplaceAll(g.setUp, "<n>", fmt.Sprint(b.scaled(n))))...)
