@@ -101,7 +101,7 @@ golden-released: ## Record those states for each release, with its own source.
 
 # OLD is the release's program; by default it is built. CHANGED is the number of rounds with random arguments.
 upgrade: ## Test a rolling upgrade from the last release. OLD=/usr/bin/redoubt
-	$(CAMPAIGN) ./test/upgrade -args -previous $(or $(PREVIOUS),last) -old "$(OLD)" -changed $(or $(CHANGED),20) -seed $(SEED)
+	$(CAMPAIGN) ./test/upgrade -args -previous last -old "$(OLD)" -changed $(or $(CHANGED),20) -seed $(SEED)
 
 # Histories are checked after each ROUND, and those that fail are kept in FOLDER.
 # ONLY="kill,power" chooses faults and WORK="queues,leases" workloads, by parts of their names.

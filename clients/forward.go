@@ -10,7 +10,6 @@ import (
 	"github.com/redoubt-db/redoubt/clients/internal/forward"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/slot"
-	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/mvcc"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/shards"
@@ -76,7 +75,7 @@ func (s *Session) forward(t *slot.Table, n int, e *commandEntry, args [][]byte) 
 	if isExec && s.transaction.hasQueued(s.preventsForwarding) { // it was queued before the group became a shard
 		return s.reject(e, s.refusalReply(args, errForwardedMulti))
 	}
-	if (e.Write != nil || isExec) && s.svc.hasSemantics(keyspace.SemanticsOfReplicaAcks) {
+	if e.Write != nil || isExec {
 		s.lastWriteRev = math.MaxUint64 // it is unknown, even within this shard
 	}
 	switch {

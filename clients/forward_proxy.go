@@ -170,16 +170,8 @@ func (c *proxyConn) Remote() string                       { return c.clientAddr 
 func (c *proxyConn) Local() string                        { return "" }
 func (c *proxyConn) Kind() sockets.Kind                   { return sockets.TCP }
 
-// actFor makes the session one that runs the commands of another node's client, with the rights of
-// that client's user.
-func (s *Session) actFor(t *slot.Table, text []byte) resp.Value {
-	var c shards.ForwardedClientState
-	if json.Unmarshal(text, &c) != nil {
-		return errCannotAct
-	}
-	return adoptCaller(s, t, &c)
-}
-
+// adoptCaller makes the session one that runs the commands of another node's client, with the
+// rights of that client's user.
 func adoptCaller(s *Session, t *slot.Table, c *shards.ForwardedClientState) resp.Value {
 	if c.Shard != t.Self || c.Proto != resp.RESP2 && c.Proto != resp.RESP3 || int64(c.DB) >= s.svc.conf.Int("databases") {
 		return errCannotAct

@@ -2,6 +2,7 @@ package clients
 
 import (
 	"bytes"
+	"encoding/json"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/resp"
+	"github.com/redoubt-db/redoubt/shards"
 	"github.com/redoubt-db/redoubt/test/lib/simulate"
 )
 
@@ -24,7 +26,11 @@ func TestForwardedIdentityIsChecked(t *testing.T) {
 		`{"shard":1,"proto":2,"user":"YQ=="}`: "does not know the user",
 		`{"shard":1,"proto":2,"group":` + string(slot.Encode(slot.GroupIdentity{Group: 9, Generation: 1})) + `}`: "has replaced this one",
 	} {
-		if got := string(s.actFor(&slot.Table{Self: 1}, []byte(caller)).Text()); !strings.Contains(got, want) {
+		var state shards.ForwardedClientState
+		if err := json.Unmarshal([]byte(caller), &state); err != nil {
+			t.Fatal(err)
+		}
+		if got := string(adoptCaller(s, &slot.Table{Self: 1}, &state).Text()); !strings.Contains(got, want) {
 			t.Errorf("%s: %s, want %q", caller, got, want)
 		}
 	}

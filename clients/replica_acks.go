@@ -8,7 +8,6 @@ import (
 	"github.com/redoubt-db/redoubt/clients/internal/acks"
 	"github.com/redoubt-db/redoubt/clients/internal/peers"
 	"github.com/redoubt-db/redoubt/commit"
-	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -62,14 +61,11 @@ func (svc *Service) AwaitReplicas(s *Session, nodes []uint64, wanted int, onDisk
 			s.onDrain()
 		}
 	})
-	switch a := svc.groupScope.acks; {
-	case !svc.hasSemantics(keyspace.SemanticsOfReplicaAcks):
-		done(0)
-	case onDisk:
-		a.synced.Await(nodes, wanted, timeout, done)
-	default:
-		a.applied.Await(nodes, wanted, timeout, done)
+	counter := &svc.groupScope.acks.applied
+	if onDisk {
+		counter = &svc.groupScope.acks.synced
 	}
+	counter.Await(nodes, wanted, timeout, done)
 }
 
 // awaitsReplicas reports whether a command is WAIT or WAITAOF.

@@ -13,7 +13,6 @@ import (
 	"github.com/redoubt-db/redoubt/clients/internal/reporter"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/client"
-	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/keyspace/subscribers"
 	"github.com/redoubt-db/redoubt/resp"
 )
@@ -197,11 +196,8 @@ func (g *groupScope) dial(ctx context.Context, address string) (*client.Conn, er
 // outlast the upgrade that puts it in force.
 func (g *groupScope) newClientID() uint64 {
 	serial := g.svc.clientIDCounter.Add(1)
-	switch {
-	case !g.inForce() && g.svc.conf.String("client-scope") != "group":
+	if !g.inForce() && g.svc.conf.String("client-scope") != "group" {
 		return serial
-	case g.svc.hasSemantics(keyspace.SemanticsOfClientScope) && !g.svc.hasSemantics(keyspace.SemanticsOfShortClientIDs):
-		return peers.LongID(g.svc.replica.ID(), g.firstSerial+serial)
 	}
 	return peers.ShortID(g.svc.replica.ID(), g.firstSerial+serial)
 }
@@ -252,7 +248,7 @@ func isInternalLogin(args [][]byte) bool {
 // command reaches the log, so the reply waits for the other members: see awaitMembers.
 func (g *groupScope) everywhere(s *Session, args [][]byte, local run) resp.Value {
 	v := local(s, args)
-	s.awaitsMembers = s.waits.HasStartedCommand() && g.svc.hasSemantics(keyspace.SemanticsOfCatchUpCalls)
+	s.awaitsMembers = s.waits.HasStartedCommand()
 	return v
 }
 

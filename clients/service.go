@@ -185,10 +185,9 @@ func New(o Options) (*Service, error) {
 	}
 	svc.groupScope = newGroupScope(svc)
 	svc.blockedClients.Init(waitqueue.Options{
-		Peers:     peers.Options{Context: svc.ctx, Others: svc.groupScope.otherMembers, Dial: svc.node.DialMember},
-		Self:      func() uint64 { return svc.replica.ID() },
-		MayReport: func() bool { return svc.hasSemantics(keyspace.SemanticsOfWaitOrder) },
-		Check:     svc.checkQueues,
+		Peers: peers.Options{Context: svc.ctx, Others: svc.groupScope.otherMembers, Dial: svc.node.DialMember},
+		Self:  func() uint64 { return svc.replica.ID() },
+		Check: svc.checkQueues,
 	})
 	svc.searchCursors.Now = func() time.Duration { return time.Duration(svc.mono()) }
 	svc.searchCursors.Random = svc.groupScope.newCursorBits

@@ -89,9 +89,6 @@ func (s *Session) routeBySlot(t *slot.Table, e *commandEntry, args [][]byte) slo
 		return s.rejectOrDeny(e, args, command.ErrorReply(err))
 	case e.InShards == command.FirstShard:
 		return s.changeFunctions(e, args)
-	case e.FullName == "raft|shard-call" && argv.Is(args[2], "AS") && (s.sharding.servesForwarded || s.user() == s.svc.users.ShardsAccount):
-		s.reply(s.actFor(t, args[3]))
-		return routeAnswered
 	case e.FullName == "raft|shard-call" && argv.Is(args[2], "LINK") && s.user() == s.svc.users.ShardsAccount:
 		s.reply(resp.OK())
 		acceptLink(s)

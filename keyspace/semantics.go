@@ -230,18 +230,6 @@ const (
 	// SemanticsOfScriptFootprints lets a request declare which keys its scripts may change.
 	SemanticsOfScriptFootprints = SemanticsOfRelease8
 
-	// SemanticsOfShortClientIDs gives connections IDs of 14 digits, whose owner older members would
-	// not find.
-	SemanticsOfShortClientIDs = SemanticsOfRelease8
-
-	// SemanticsOfWaitOrder lets members report their blocked clients to each other. Older members
-	// do not know that call.
-	SemanticsOfWaitOrder = SemanticsOfRelease8
-
-	// SemanticsOfCatchUpCalls lets a member wait until the others have applied a change of users or
-	// directives. Older members do not know that request.
-	SemanticsOfCatchUpCalls = SemanticsOfRelease8
-
 	// SemanticsOfCommonRevocations lets a shard copy the lists of revoked passwords from the first.
 	SemanticsOfCommonRevocations = SemanticsOfRelease9
 
@@ -250,12 +238,8 @@ const (
 	SemanticsOfWholeDatabases = SemanticsOfRelease9
 
 	// SemanticsOfSharedLinks lets a first shard that still has all slots apply requests with keys
-	// of several, if they would be split. It also shows other shards that all members accept links.
+	// of several, if they would be split.
 	SemanticsOfSharedLinks = SemanticsOfRelease9
-
-	// SemanticsOfReplicaAcks lets WAIT and WAITAOF ask the other members. Older members do not know
-	// those requests.
-	SemanticsOfReplicaAcks = SemanticsOfRelease9
 
 	// SemanticsOfPubSubInScripts lets scripts call PUBSUB while "client-scope group" is in force.
 	SemanticsOfPubSubInScripts = SemanticsOfRelease9
@@ -272,8 +256,7 @@ const (
 	SemanticsOfLocalMembers = SemanticsOfRelease11
 
 	// SemanticsOfOneServer lets a shard publish relayed messages exactly once, and refuse scripts
-	// that walk over the keys of a divided database. Older members also lack the requests for the
-	// subscribers, scripts and connections of their shard.
+	// that walk over the keys of a divided database.
 	SemanticsOfOneServer = SemanticsOfRelease10
 
 	// SemanticsOfValuesInLog lets a cache leave long strings in its log. That changes no entry's

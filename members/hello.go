@@ -60,7 +60,7 @@ type HelloReply struct {
 	NewestSemantics    uint64              // the newest version that the node knows
 	GroupSemantics     uint64              // the group's version, as far as the node has applied the log
 	DiskSaveMicros     int64               // microseconds that saving a batch took recently; 0 if unknown
-	SnapshotSpaceBytes int64               // free disk space and the state's size; 0 if unknown, as before release 0.11.0
+	SnapshotSpaceBytes int64               // free disk space and the state's size; 0 if unknown
 	RevisionHashes     []mvcc.RevisionHash // the newest, for compare
 	Members            []Member            // see Group.Members
 	Locals             []LocalStatus       // not for voters and learners, which ask the local members themselves
@@ -79,10 +79,10 @@ type HelloReply struct {
 	// a sample of the keys that the node's clients have read since its last answer to the
 	// requesting member: see reads.go
 	SampledReadKeys   string
-	BackupPolicy      string      // see Options.BackupPolicy; "" before release 0.5.0
-	UniformDirectives [][2]string // see Settings.Uniform; none before release 0.6.0
-	ConfigHash        string      // see Lifecycle.configHash; "" before release 0.8.0
-	ManagesVoters     bool        // it has replace-lost-voters, and its release is 0.9.0 or later
+	BackupPolicy      string      // see Options.BackupPolicy
+	UniformDirectives [][2]string // see Settings.Uniform
+	ConfigHash        string      // see Lifecycle.configHash
+	ManagesVoters     bool        // it has replace-lost-voters
 	Report            string      // an encoded lifecycle.Report, if the request has asked for one
 	Key               KeyStatus   // zero before release 0.13.0
 }
@@ -114,7 +114,7 @@ type helloRequest struct {
 	raftAddress, clientAddress string
 	runID                      string            // of this process
 	expectedMemberID           uint64            // the member that is expected to answer; 0 for any
-	request                    lifecycle.Request // to the leader; releases before 0.9.0 ignore it
+	request                    lifecycle.Request // to the leader
 	sourceAddress              string            // of the connection, if the sender listens there; or ""
 	boundHosts                 []string          // of the sender; not sent
 }

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
-	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/sm"
 )
@@ -115,7 +114,7 @@ func (l *Lifecycle) settings() lifecycle.Settings {
 		ResumesAfterPowerLoss: view.Bool("resume-after-power-loss"), ExpectedVoters: int(view.Int("expected-voters"))}
 	s.Join, s.InitialCluster = g.others(join), g.others(initial)
 	if len(join) == 0 && len(initial) > 0 { // join takes precedence
-		s.IsListed, s.IsListedFirst = slices.ContainsFunc(initial, g.isSelf), g.isSelf(slices.Min(initial))
+		s.IsListed = slices.ContainsFunc(initial, g.isSelf)
 		s.IsUnlisted = !slices.ContainsFunc(initial, g.mayBeSelf)
 	}
 	return s
@@ -270,12 +269,6 @@ func (l *Lifecycle) answerBeforeOpening(args [][]byte, isMember bool) resp.Value
 		Report: l.answerSurvey(args[2:], isMember)}
 	if h.Report == "" && (r.State != lifecycle.Empty || len(r.Found) == 0) {
 		return l.LoadingReply()
-	}
-	// Releases before 0.7.0 read the nodes of initial-cluster here, with this one first.
-	for i, address := range append([]string{r.Address}, r.Found...) {
-		if i == 0 || address != r.Address {
-			h.Members = append(h.Members, Member{Member: sm.Member{ClientAddress: address}, Role: replica.Voter})
-		}
 	}
 	return h.Value()
 }

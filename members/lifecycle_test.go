@@ -88,12 +88,11 @@ func TestWaitIsExplained(t *testing.T) {
 	})
 }
 
-func TestReportsOfOlderReleases(t *testing.T) {
+func TestNodeWithoutAReportCountsAsStarting(t *testing.T) {
 	at := func(address string) (m Member) { m.ClientAddress = address; return m }
 	for want, h := range map[string]HelloReply{
-		fmt.Sprint(lifecycle.Empty, " b:1 [a:1 b:1] 0"):   {State: stateForming, Members: []Member{at("b:1"), at("a:1")}},
 		fmt.Sprint(lifecycle.Starting, " b:1 [] 2"):       {State: stateMember, Members: []Member{at("b:1"), at("a:1")}},
-		fmt.Sprint(lifecycle.Starting, " contact:1 [] 0"): {State: stateJoining},
+		fmt.Sprint(lifecycle.Starting, " contact:1 [] 0"): {State: stateForming},
 	} {
 		r, err := reportOf(&h, "contact:1")
 		expect(t, "error", err, nil)

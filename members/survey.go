@@ -21,7 +21,7 @@ import (
 
 const (
 	// reportWord makes RAFT HELLO include a lifecycle.Report. The address of a requester that
-	// expects a member there may follow. Releases before 0.7.0 ignore both.
+	// expects a member there may follow.
 	reportWord  = "report"
 	contactsMax = 256 // of one survey; further ones count as silent
 )
@@ -113,7 +113,8 @@ func (l *Lifecycle) ask(self *lifecycle.Report, contact string) (a lifecycle.Ans
 	return a, h, err
 }
 
-// reportOf returns the report in an answer. For an older release it derives one.
+// reportOf returns the report in an answer. A node that sends none counts as starting, so that it
+// is neither taken for lost nor left out of a new group.
 func reportOf(h *HelloReply, contact string) (r lifecycle.Report, err error) {
 	switch {
 	case h.Report != "":
@@ -123,15 +124,9 @@ func reportOf(h *HelloReply, contact string) (r lifecycle.Report, err error) {
 		if !slices.Contains([]lifecycle.State{lifecycle.Empty, lifecycle.Damaged, lifecycle.Removed, lifecycle.Running}, r.State) {
 			r.State = lifecycle.Starting // an unknown state must not count as a loss
 		}
-	case h.State == stateForming:
-		r = lifecycle.Report{State: lifecycle.Empty, Address: contact, RunID: h.RunID, IsLegacy: true, MayFound: true}
-		for _, m := range h.Members {
-			r.Address, r.Found = h.Members[0].ClientAddress, append(r.Found, m.ClientAddress)
-		}
-		slices.Sort(r.Found)
 	default:
 		r = lifecycle.Report{State: lifecycle.Starting, Address: cmp.Or(h.member(h.NodeID).ClientAddress, contact),
-			RunID: cmp.Or(h.RunID, contact), GroupID: h.GroupID, NodeID: h.NodeID, IsLegacy: true}
+			RunID: cmp.Or(h.RunID, contact), GroupID: h.GroupID, NodeID: h.NodeID}
 	}
 	r.HasLeader, r.IsServing = h.LeaderID != 0, h.KnowsCluster()
 	if r.HasLeader && r.State == lifecycle.Empty && h.AppliedIndex > 0 { // the data has arrived since the report was made

@@ -52,10 +52,6 @@ func startProbes(srv *Server) (*monitoringServer, error) {
 	}
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	// Releases up to 0.6.0 have this metric. The library has dropped it, as it is always 0.
-	registry.MustRegister(prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "go_memstats_lookups_total", Help: "Always 0: Go does not count pointer lookups.",
-	}))
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok\n") })
 	mux.HandleFunc("GET /readyz", srv.readiness.serveReadyz)

@@ -117,7 +117,6 @@ type Cluster struct {
 	logReplayed    atomic.Bool                // the log has been replayed, so requests of other shards are answered
 	claimedReply   atomic.Pointer[resp.Value] // see ClaimedReply; stored with mu held
 	splitsCommands atomic.Bool                // cross-shard is split
-	hasOlderShard  atomic.Bool                // another shard is known to have members of 0.9.0 or earlier
 
 	incarnation uint64 // see keyspace.RelayID
 	relaySerial atomic.Uint64

@@ -60,26 +60,20 @@ func TestConsoleOfUnavailableShard(t *testing.T) {
 		ctx, cancel := context.WithTimeout(first.ctx, time.Second)
 		defer cancel()
 		second.answer("CONSOLE", ErrorReply(errBadRequest), silence)
-		first.want(errOf(first.CallConsole(ctx, second.address, nil)), "a version before 0.4.0")
+		first.want(errOf(first.CallConsole(ctx, second.address, nil)), errBadRequest.Error())
 		first.want(errOf(first.CallConsole(ctx, second.address, nil)), context.DeadlineExceeded.Error())
 		first.markSilent(second.id)
 		first.want(errOf(first.CallConsole(ctx, second.address, nil)), errSilent.Error())
 	})
 }
 
-// A request is repeated until it is too old, but only if the shard can tell that it is the same.
-func TestRelayIsRepeatedOnlyIfSafe(t *testing.T) {
-	playSteps(t, func(first, second, spare stepNode) {
-		first.wantOperation("ADD "+spare.address, "+OK")
-		for i, n := range []stepNode{second, spare} {
-			want := []time.Duration{relayAgeMax, retryEvery}[i]
-			first.succeeds(first.pollPeer(n.id, false))
-			n.answer("RELAY", refused)
-			began := time.Now()
-			first.sendRelayed(n.id, []keyspace.PubSubMessage{{Channel: []byte("channel")}}, began)
-			if took := time.Since(began); took < want || took > want+time.Second {
-				t.Errorf("it has tried for %v, want %v", took, want)
-			}
+func TestRelayIsRepeatedUntilItIsTooOld(t *testing.T) {
+	playSteps(t, func(first, second, _ stepNode) {
+		second.answer("RELAY", refused)
+		began := time.Now()
+		first.sendRelayed(second.id, []keyspace.PubSubMessage{{Channel: []byte("channel")}}, began)
+		if took := time.Since(began); took < relayAgeMax || took > relayAgeMax+time.Second {
+			t.Errorf("it has tried for %v, want %v", took, relayAgeMax)
 		}
 	})
 }

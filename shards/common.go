@@ -30,8 +30,6 @@ type clusterWideSnapshot struct {
 	encoded []byte
 	hash    uint64
 
-	encodedPreRelease4 []byte // for a shard with members of a release before 0.4.0: see members.ValueBefore4
-
 	usersSerial uint64
 	libraries   []keyspace.FunctionLibrary
 	directives  [][2]string
@@ -93,11 +91,6 @@ func (s *clusterWideSnapshot) encode(users []keyspace.User) {
 	}
 	s.encoded = slot.Encode(&all)
 	s.hash = xxhash.Sum64(s.encoded)
-	for i, d := range all.Directives {
-		all.Directives[i][1] = []byte(members.ValueBefore4(string(d[0]), string(d[1])))
-	}
-	all.Indexes = nil
-	s.encodedPreRelease4 = slot.Encode(&all)
 }
 
 // commonDirectives returns the directives that were set, and after them the client-scope of a group

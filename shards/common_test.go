@@ -1,7 +1,6 @@
 package shards
 
 import (
-	"encoding/json"
 	"fmt"
 	"testing"
 	"time"
@@ -49,22 +48,6 @@ func TestChangeOfOutdatedUsersConflicts(t *testing.T) {
 		reply, err := second.ProposeUsers(simulate.Args(command.ChangeUsers, "99", "u", "user u on"))
 		second.succeeds(err)
 		second.want(reply, usersConflictReply)
-	})
-}
-
-func TestOldShardGetsNoIndexes(t *testing.T) {
-	playSteps(t, func(first, second, spare stepNode) {
-		const create = "FT.CREATE i SCHEMA f TAG"
-		first.wantOperation("ADD "+spare.address, "+OK")
-		first.want(first.forwarder().UseDefinitions(first.table(), requestOf(create)), string(command.NotEnabled("ft.create").Text()))
-		first.succeeds(errOf(first.submit(0, argsOf(create)...)))
-		for indexes, n := range []stepNode{spare, second} {
-			var a peerResponse
-			var common keyspace.ClusterWideState
-			first.succeeds(first.serve("COMMON", &peerRequest{Semantics: n.machine.Semantics()}, &a))
-			first.succeeds(json.Unmarshal(a.Data, &common))
-			first.want(len(common.Indexes), fmt.Sprint(indexes))
-		}
 	})
 }
 

@@ -2,7 +2,6 @@ package shards
 
 import (
 	"context"
-	"errors"
 
 	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/members"
@@ -59,9 +58,7 @@ func (c *Cluster) CallConsole(ctx context.Context, shard string, data []byte) ([
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	case o := <-done:
-		if isError(o.err, errBadRequest) {
-			return nil, errors.New("it runs a version before 0.4.0")
-		} else if o.err != nil {
+		if o.err != nil {
 			return nil, o.err
 		}
 		return o.a.Data, nil

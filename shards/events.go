@@ -136,7 +136,7 @@ func (x *EventExchange) read(id uint64, next *eventsRequest) {
 			return
 		}
 		a, err := c.call(id, helloTimeout, "EVENTS", peerRequest{Events: next})
-		if err != nil || a.Events == nil { // the shard is down, or the member runs a release before 0.9.0
+		if err != nil || a.Events == nil { // the shard is down
 			c.sleep(jobEvery)
 			continue
 		}

@@ -87,12 +87,6 @@ func ForwardingRefusal(t *slot.Table) resp.Value {
 	return resp.None
 }
 
-// LacksLinks reports whether another shard is known to have members of release 0.8.0 or earlier.
-func (c *Cluster) LacksLinks(id uint64) bool {
-	h, _ := c.lastHello(id)
-	return h.Table != nil && h.Semantics < uint64(keyspace.SemanticsOfSharedLinks)
-}
-
 // KnowsSequences reports whether all members of a shard keep the order of a router.Round that is a
 // sequence.
 func (c *Cluster) KnowsSequences(t *slot.Table, id uint64) bool {
@@ -160,17 +154,6 @@ func (c *Cluster) LinkAddresses(id uint64) []string {
 // DialLink connects to a member, and makes the connection a shared link. Stop closes it too.
 func (c *Cluster) DialLink(address string) (conn net.Conn, closeConn func(), err error) {
 	return c.dialFor(address, "LINK", "{}")
-}
-
-// DialAs connects to any member of a shard that LacksLinks. The connection acts for one client.
-func (c *Cluster) DialAs(id uint64, caller []byte) (conn net.Conn, closeConn func(), address string, err error) {
-	err = errNoShard
-	for _, address = range c.LinkAddresses(id) {
-		if conn, closeConn, err = c.dialFor(address, "AS", string(caller)); err == nil {
-			break
-		}
-	}
-	return conn, closeConn, address, err
 }
 
 func (c *Cluster) dialFor(address, verb, request string) (conn net.Conn, closeConn func(), err error) {

@@ -20,7 +20,7 @@ import (
 // A blocking command is sent again when its slot moves or its member fails. Sent unchanged, it
 // would restart its timeout, queue behind later clients, and skip the entries added since it
 // resolved "$". So the member reports a WaitStatus before the reply: when the command begins to
-// wait, and then every ReportEvery. Release 0.3.0 neither asks for reports nor sends them.
+// wait, and then every ReportEvery.
 //
 // A member may die after taking an element for the client. The command is then sent again only if
 // the shard confirms that nothing was taken from its keys since the last report.
@@ -71,8 +71,7 @@ func (c *Cluster) LacksLeader(t *slot.Table, id uint64) bool {
 	return fresh && !h.HasLeader
 }
 
-// Ping reports whether a node of this cluster serves at an address. Release 0.3.0 answers with an
-// error. It blocks.
+// Ping reports whether a node of this cluster serves at an address. It blocks.
 func (c *Cluster) Ping(address string) bool {
 	_, sent, err := c.callAddress(address, helloTimeout, "PING", &peerRequest{})
 	return err == nil || sent && client.Refused(err) && !strings.HasPrefix(err.Error(), "LOADING")

@@ -62,9 +62,7 @@ func (c *Cluster) handle(verb string, q *peerRequest) (a *peerResponse, err erro
 	case verb == "HELLO":
 		c.recordSender(t, q)
 	case verb == "CHANGE" && q.Change != nil:
-		if err = c.identifyRejoiner(t, q.Change); err == nil {
-			err = c.change(*q.Change, nil)
-		}
+		err = c.change(*q.Change, nil)
 	case t.Suspended:
 		err = slot.ErrSuspended
 	default:
@@ -91,9 +89,6 @@ func (c *Cluster) serve(verb string, q *peerRequest, a *peerResponse) (err error
 		var now clusterWideSnapshot
 		now, err = c.ownCommon()
 		a.Data, a.Serial = now.encoded, now.usersSerial
-		if q.Semantics < uint64(keyspace.SemanticsOfBackgroundLimits) {
-			a.Data = now.encodedPreRelease4
-		}
 	case "RUN":
 		a.Data, err = c.runCommon(q.Args)
 	case "COPY":

@@ -46,7 +46,7 @@ func (c *Cluster) IsIntendedGroup(t *slot.Table, want slot.GroupIdentity) bool {
 }
 
 // fromReplacedGroup reports whether a request must be refused because of its sender. A replaced
-// group may only learn of its replacement, or rejoin. Release 0.3.0 does not name its group.
+// group may only learn of its replacement, or rejoin. This shard's own requests name no group.
 func fromReplacedGroup(t *slot.Table, verb string, q *peerRequest) bool {
 	rejoins := verb == "CHANGE" && q.Change != nil && (q.Change.Op == slot.Fence || q.Change.Op == slot.SetAddresses)
 	return verb != "HELLO" && !rejoins && q.Sender.Group != 0 && t.IdentityOf(q.From).Excludes(q.Sender)
@@ -195,25 +195,5 @@ func (c *Cluster) recordLocation(t *slot.Table, address string, h *ShardStatus) 
 		return err
 	}
 	_, err = c.fetchHello(id, true)
-	return err
-}
-
-// identifyRejoiner completes the SetAddresses of a group that rejoins with release 0.3.0. Without
-// an identity it would be mistaken for a group that the recorded one has replaced.
-func (c *Cluster) identifyRejoiner(t *slot.Table, change *slot.Change) error {
-	recorded := t.IdentityOf(change.Shard)
-	if change.Op != slot.SetAddresses || change.Generation > 0 || recorded.Generation == 0 {
-		return nil
-	}
-	err := errNoShard
-	for _, address := range change.Addresses {
-		var a *peerResponse
-		if a, _, err = c.callAddress(address, helloTimeout, "HELLO", &peerRequest{Cluster: t.Cluster, To: change.Shard}); err == nil {
-			if a.Hello.ID != recorded.Group {
-				change.GroupIdentity = slot.GroupIdentity{Group: a.Hello.ID, Generation: recorded.Generation + 1}
-			}
-			return nil
-		}
-	}
 	return err
 }

@@ -7,16 +7,6 @@ import (
 	"github.com/redoubt-db/redoubt/resp"
 )
 
-// A group of release 0.3.0 answers requests that are meant for its replacement.
-func TestReplacedGroupIsNotBelieved(t *testing.T) {
-	playSteps(t, func(first, second, _ stepNode) {
-		restored := ShardStatus{Group: Group{ID: 99}, Table: second.tableWith(second.id, slot.GroupIdentity{Group: 99, Generation: 1})}
-		second.answer("HELLO", helloReply(restored), helloReply(ShardStatus{Group: Group{ID: second.id}, Table: second.table()}))
-		first.succeeds(errOf(first.fetchHello(second.id, false)))
-		first.want(errOf(first.fetchHello(second.id, false)), errOtherShard.Error())
-	})
-}
-
 func TestGroupThatRejoinsWithoutIdentityGetsOne(t *testing.T) {
 	playSteps(t, func(first, second, _ stepNode) {
 		group := second.o.DescribeGroup()
@@ -27,13 +17,6 @@ func TestGroupThatRejoinsWithoutIdentityGetsOne(t *testing.T) {
 		first.want(first.recordPeerState(first.table()), "refused")
 		first.succeeds(first.recordPeerState(first.table()))
 		first.want(first.table().IdentityOf(second.id), "{98 1}")
-
-		group.ID = 99
-		rejoin := slot.Change{Op: slot.SetAddresses, Shard: second.id, Addresses: group.addresses()}
-		for range 2 {
-			second.succeeds(errOf(second.changeAt(first.id, rejoin)))
-			first.want(first.table().IdentityOf(second.id), "{99 2}")
-		}
 	})
 }
 

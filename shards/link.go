@@ -45,7 +45,7 @@ type peerRequest struct {
 	Receiver  slot.GroupIdentity `json:"receiver,omitzero"`  // the group that it expects
 	Addresses []string           `json:"addresses,omitzero"` // HELLO: of the sender's members, unless it was restored. CLAIM: of shard To
 
-	Semantics uint64 `json:"semantics,omitzero"` // COMMON: the version in force in the sending shard; 0 before release 0.4.0
+	Semantics uint64 `json:"semantics,omitzero"` // COMMON: the sending shard's version, without which 0.12.0 omits the indexes
 
 	KnownTableHash uint64       `json:"have,omitzero"` // ShardStatus.TableHash of the table that the sender has
 	Linearizable   bool         `json:"sure,omitzero"` // the response must reflect everything that was committed before
@@ -134,7 +134,7 @@ func (c *Cluster) callAddress(address string, within time.Duration, verb string,
 	if l := c.takeIdleConn(address); l != nil {
 		a, err = l.call(within, verb, q)
 		c.releaseConn(address, l, err)
-		if err == nil || client.Refused(err) || os.IsTimeout(err) || !isRepeatable(verb, q) { // otherwise the node may have restarted
+		if err == nil || client.Refused(err) || os.IsTimeout(err) { // otherwise the node may have restarted
 			return a, true, err
 		}
 	}
@@ -176,7 +176,7 @@ func (c *Cluster) takeIdleConn(address string) (l *peerConn) {
 }
 
 // call sends a request to a shard, which may be this one. It tries one member after the other, the
-// leader first. So a request may arrive twice: see isRepeatable.
+// leader first. So a request may arrive twice.
 func (c *Cluster) call(id uint64, within time.Duration, verb string, q peerRequest) (*peerResponse, error) {
 	t := c.machine.Slots()
 	if t == nil {
@@ -207,14 +207,11 @@ func (c *Cluster) call(id uint64, within time.Duration, verb string, q peerReque
 				restored = cmp.Or(restored, a)
 				continue
 			}
-			if h.Table != nil && q.Receiver.Excludes(h.identity()) { // release 0.3.0 does not check that itself
-				err = errOtherShard
-			}
 		}
 		if verb == "EVENTS" && err == nil { // it is repeated all the time, and would keep other requests from the leader
 			return a, nil
 		}
-		if err == nil || sent && (!isRepeatable(verb, &q) || isFinalError(err)) {
+		if err == nil || sent && isFinalError(err) {
 			c.withPeer(id, func(p *peerShard) { p.preferredAddress = address })
 			return a, err
 		}

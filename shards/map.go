@@ -113,7 +113,6 @@ type ShardStatus struct {
 	ReplicaOf  string      `json:"follows"`
 	LastError  string      `json:"fault"`
 
-	// Releases before 0.4.0 do not send these.
 	LinkState string         `json:"link,omitzero"` // of the link to ReplicaOf
 	LagMillis int64          `json:"lag,omitzero"`
 	MoveTotal int            `json:"assigned,omitzero"` // slots of the current move, including those that have arrived
@@ -197,16 +196,6 @@ func (c *Cluster) forgetPeers(old, t *slot.Table) {
 		}
 	}
 	c.mergePeerSpans()
-	c.checkPeerVersions()
-}
-
-// checkPeerVersions recomputes hasOlderShard. The caller holds mu.
-func (c *Cluster) checkPeerVersions() {
-	isOlder := false
-	for _, p := range c.peersByShardID {
-		isOlder = isOlder || p.lastStatus.Table != nil && p.lastStatus.Semantics < uint64(keyspace.SemanticsOfOneServer)
-	}
-	c.hasOlderShard.Store(isOlder)
 }
 
 // mergePeerSpans recomputes slotOwnersFromPeers. The caller holds mu.
@@ -366,10 +355,7 @@ func (c *Cluster) fetchHello(id uint64, linearizable bool) (*ShardStatus, error)
 		if h.HasLeader && !h.Table.Suspended {
 			p.hadLeaderAt = asked
 		}
-		isNewVersion := h.Semantics != p.lastStatus.Semantics
-		if p.lastStatus, p.statusRequestedAt = *h, asked; isNewVersion {
-			c.checkPeerVersions()
-		}
+		p.lastStatus, p.statusRequestedAt = *h, asked
 		if old == nil || !slices.Equal(old.Spans, h.Table.Spans) {
 			c.mergePeerSpans()
 		}

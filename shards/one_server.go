@@ -25,22 +25,22 @@ import (
 // keyCountsWaitMax is short, because health checks send INFO.
 const keyCountsWaitMax = 250 * time.Millisecond
 
-// IsOneServer reports whether those directives are in force, and all shards know what they ask for.
+// IsOneServer reports whether those directives are in force.
 func (c *Cluster) IsOneServer() bool {
 	t, space := c.machine.Slots(), c.machine.Space()
 	return t != nil && !t.Suspended && space != nil && space.Subscribers.InUse.Load() && c.splitsCommands.Load() &&
-		c.machine.Semantics() >= uint64(keyspace.SemanticsOfOneServer) && !c.hasOlderShard.Load()
+		c.machine.Semantics() >= uint64(keyspace.SemanticsOfOneServer)
 }
 
 // OtherNodes returns the client addresses of the other shards' members, with their IDs. It leaves
-// out those that are down, and shards with members of an older release.
+// out those that are down.
 func (c *Cluster) OtherNodes() (ids []uint64, addresses []string) {
 	t := c.machine.Slots()
 	for i := 0; t != nil && !t.Suspended && i < len(t.Shards); i++ {
 		if id := t.Shards[i].ID; id != t.Self && !c.isSilent(id) {
 			h, _ := c.lastHello(id)
 			for _, n := range h.Nodes {
-				if n.Up && n.Port != 0 && h.Semantics >= uint64(keyspace.SemanticsOfOneServer) {
+				if n.Up && n.Port != 0 {
 					ids, addresses = append(ids, n.ID), append(addresses, n.address())
 				}
 			}

@@ -74,53 +74,30 @@ func (c *Cluster) sendRelayed(id uint64, list []keyspace.PubSubMessage, since ti
 	}
 	relayID := keyspace.RelayID{Node: own.selfID(), Incarnation: c.incarnation, Serial: c.relaySerial.Add(1)}
 	within := attemptTimeMin
+	q := peerRequest{Data: relayID.Append(nil)}
 	for _, m := range list {
 		within += time.Duration(len(m.Payload)) * attemptTimePerByte
+		isSharded := byte(0)
+		if m.Sharded {
+			isSharded = 1
+		}
+		q.Data = append(q.Data, isSharded)
+		q.Args = append(q.Args, m.Channel, m.Payload)
 	}
 	for ; time.Since(since) < relayAgeMax && c.ctx.Err() == nil; within = min(within+within/4, callTimeout) {
-		h, _ := c.lastHello(id)
-		if h.Table == nil { // its version is not known yet
-			c.sleep(retryEvery)
-			continue
-		}
-		var q peerRequest
-		if h.Semantics >= uint64(keyspace.SemanticsOfOneServer) {
-			q.Data = relayID.Append(nil)
-		} else {
-			within = callTimeout // it is the only attempt
-		}
-		for _, m := range list {
-			switch {
-			case q.Data != nil && m.Sharded:
-				q.Data, q.Args = append(q.Data, 1), append(q.Args, m.Channel, m.Payload)
-			case q.Data != nil:
-				q.Data, q.Args = append(q.Data, 0), append(q.Args, m.Channel, m.Payload)
-			case !m.Sharded:
-				q.Args = append(q.Args, m.Channel, m.Payload)
-			}
-		}
 		a, err := c.call(id, min(within, callTimeout), "RELAY", q)
 		if err == nil {
 			return a.Counts
 		}
-		if c.sleep(retryEvery); q.Data == nil {
-			break
-		}
+		c.sleep(retryEvery)
 	}
 	c.o.Log.Warn("Subscribers of another shard may have missed messages", "shard", members.FormatID(id), "messages", len(list))
 	return nil
 }
 
-// isRepeatable reports whether a request may arrive twice. A shard with members of 0.9.0 would
-// publish the messages twice.
-func isRepeatable(verb string, q *peerRequest) bool { return verb != "RELAY" || q.Data != nil }
-
 // serveRelay answers RELAY.
 func (c *Cluster) serveRelay(q *peerRequest) (receivers []int64, err error) {
-	args := append([][]byte{[]byte(sm.RelayedCommand)}, q.Args...)
-	if q.Data != nil {
-		args = append([][]byte{[]byte(sm.RelayedOnceCommand), q.Data}, q.Args...)
-	}
+	args := append([][]byte{[]byte(sm.RelayedOnceCommand), q.Data}, q.Args...)
 	replies := make(chan []byte, 1)
 	c.o.Writer.Submit(0, args, func(reply []byte, _ bool) { replies <- bytes.Clone(reply) })
 	reply := <-replies

@@ -9,7 +9,6 @@ import (
 
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/internal/slot"
-	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 	"github.com/redoubt-db/redoubt/resp/words"
@@ -179,8 +178,6 @@ func (f *Forwarder) sendToAll(t *slot.Table, e *Request, copyFirst bool) []resp.
 func (f *Forwarder) UseDefinitions(t *slot.Table, e *Request) resp.Value {
 	args, hasDeleted := e.Args, false
 	switch name := strings.ToUpper(string(args[0])); {
-	case name == "FT.CREATE" && f.cluster.hasShardWithoutSearch(t):
-		return command.NotEnabled("ft.create")
 	case name == "FT.DROPINDEX" && len(args) == 3 && strings.EqualFold(string(args[2]), command.DeleteShardDocuments):
 		return resp.Error("Unknown argument")
 	case name == "FT.DROPINDEX" && len(args) == 3 && strings.EqualFold(string(args[2]), "DD"):
@@ -198,17 +195,6 @@ func (f *Forwarder) UseDefinitions(t *slot.Table, e *Request) resp.Value {
 		f.cluster.propagateCommon(t)
 	}
 	return reply
-}
-
-// hasShardWithoutSearch reports whether a shard is known to have members of an older release.
-func (c *Cluster) hasShardWithoutSearch(t *slot.Table) bool {
-	return slices.ContainsFunc(t.Shards, func(s slot.Shard) bool {
-		if h, _ := c.lastHello(s.ID); s.ID == t.Self || h.Semantics >= uint64(keyspace.SemanticsOfDocuments) || c.isSilent(s.ID) {
-			return false
-		}
-		h, err := c.fetchHello(s.ID, false)
-		return err == nil && h.Semantics < uint64(keyspace.SemanticsOfDocuments)
-	})
 }
 
 // deleteDocuments repeats a command.DeleteShardDocuments until it has been applied to each slot.

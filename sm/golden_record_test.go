@@ -20,7 +20,7 @@ func TestGoldenRecord(t *testing.T) {
 		t.Skip("it compiles the releases: `make golden-released` runs it")
 	}
 	for _, r := range release.All() {
-		if !r.NeedsBuilder() {
+		if !r.IsFrozen() {
 			t.Run(r.Version, func(t *testing.T) { record(t, r) })
 		}
 	}

@@ -83,7 +83,7 @@ func TestGoldenReleased(t *testing.T) {
 		}
 		t.Run(r.Version, func(t *testing.T) {
 			t.Parallel()
-			checkGolden(t, r.Semantics, r.NeedsBuilder(), "This program would diverge from release "+r.Version+". Make the change "+
+			checkGolden(t, r.Semantics, r.IsFrozen(), "This program would diverge from release "+r.Version+". Make the change "+
 				"depend on the newest semantics version: see keyspace/semantics.go. "+
 				"For the last release, `make upgrade` shows the replies that differ.")
 		})

@@ -65,7 +65,6 @@ var maySleep = map[string]string{
 	"test/cluster/snapshot_test.go":       "kills a process at an arbitrary moment",
 	"test/outside/goredis/caches_test.go": "runs a load for a fixed time around a failover",
 	"test/outside/goredis/shards_test.go": "paces the load",
-	"test/upgrade/rolling_test.go":        "waits as docs/upgrades.md tells the operator to",
 
 	"test/roundtrips/network_linux_test.go":       "polls the states of other processes' threads",
 	"test/outside/restarts/silent_faults_test.go": "keeps a machine off or frozen for a fixed time",

@@ -4,7 +4,6 @@ import (
 	"flag"
 	"slices"
 
-	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/test/cluster"
 	"github.com/redoubt-db/redoubt/test/lib/release"
 )
@@ -12,7 +11,7 @@ import (
 // With -mixed, members change between an earlier release and this program. At least one voter
 // always runs the release. Otherwise the upgrade would be complete, and there would be no way back.
 var (
-	mixed      = flag.String("mixed", "", `a release, such as 0.4.0 or "last", that some members run`)
+	mixed      = flag.String("mixed", "", `"last", or the number of that release, lets some members run it`)
 	oldProgram = flag.String("old", "", "the program of that release; by default it is built")
 )
 
@@ -25,8 +24,8 @@ func (tr *harness) mixPrograms() {
 	switch {
 	case err != nil:
 		tr.Fatal(err)
-	case r.Semantics < uint64(keyspace.SemanticsOfRelease4):
-		tr.Fatalf("release %s lacks commands that the workloads use: `make upgrade` covers it", r.Version)
+	case r != release.Last():
+		tr.Fatalf("release %s cannot be in a group with this program", r.Version)
 	case *sharded || *replicated:
 		tr.Fatal("-mixed works with one group only: `make upgrade` covers shards")
 	}

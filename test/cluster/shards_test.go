@@ -85,7 +85,7 @@ func TestShardsHaveInCommon(t *testing.T) {
 	c.Match(load, "lib", strings.Replace(load, "7", "8", 1), "ERR .*already exists", "FCALL f 1 a", "7", "HSET {a}h a 1 b 2",
 		"2", "OBJECT ENCODING {a}h", "hashtable",
 		"FUNCTION DELETE lib", "OK", "FUNCTION DELETE lib", "OK")
-	r.dial(one).Match("GET b", "NOAUTH.*", "AUTH ada pw", "OK", "GET a", "1", "SET b 1", "NOPERM.*", "RAFT SHARD-CALL AS {}", "NOPERM.*")
+	r.dial(one).Match("GET b", "NOAUTH.*", "AUTH ada pw", "OK", "GET a", "1", "SET b 1", "NOPERM.*", "RAFT SHARD-CALL LINK {}", "NOPERM.*")
 	two.Kill()
 	c.Match("ACL DELUSER ada", "1")
 	r.must(two.Launch())

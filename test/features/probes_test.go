@@ -51,7 +51,7 @@ func TestProbesAndMetrics(t *testing.T) {
 	a.want(t, "/livez", 200, "ok")
 	a.want(t, "/readyz", 200, "ok")
 	a.want(t, "/other", 404, "")
-	a.want(t, "/metrics", 200, "\ngo_memstats_lookups_total 0\n")
+	a.want(t, "/metrics", 200, "\ngo_goroutines ")
 	c := wire.MustDial(t, a.Addr)
 	for _, line := range []string{"SET k v", "GET k", "GET k", "INCR k", "GET", "SUBSCRIBE c"} {
 		c.Ask(t, strings.Fields(line)...)

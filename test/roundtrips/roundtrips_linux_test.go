@@ -16,9 +16,8 @@ import (
 )
 
 var (
-	program   = flag.String("program", "", "the server; by default it is built")
-	record    = flag.String("record", "", "write testdata/NAME.txt instead of comparing")
-	localRole = flag.String("local", "local", "the value of join-as for the local member")
+	program = flag.String("program", "", "the server; by default it is built")
+	record  = flag.String("record", "", "write testdata/NAME.txt instead of comparing")
 )
 
 const (

@@ -58,7 +58,7 @@ func startGroup(t *testing.T, suffix, flags string) []column {
 	follower := startNode(t, r, net, "--join", leader.Addr())
 	startNode(t, r, net, "--join", leader.Addr())
 	must(t, r.AwaitVoters(3))
-	local, keys := startNode(t, r, net, "--join", leader.Addr(), "--join-as", *localRole), keysIn(0)
+	local, keys := startNode(t, r, net, "--join", leader.Addr(), "--join-as", "local"), keysIn(0)
 	columns := []column{{"leader" + suffix, net, leader, follower, keys, leader},
 		{"follower" + suffix, net, follower, leader, keys, leader},
 		{"local" + suffix, net, local, leader, keys, leader}}

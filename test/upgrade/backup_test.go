@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/test/cluster"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 )
@@ -17,7 +16,6 @@ import (
 func TestBackupsDuringUpgrade(t *testing.T) {
 	g := newGroup(t, "--election-timeout", "5000") // the test chooses the leaders
 	old, upgraded, folder := g.Nodes[0], g.Nodes[2], t.TempDir()
-	hasContinuousBackup := g.from.Semantics >= uint64(keyspace.SemanticsOfRelease4)
 	g.lead(old)
 	g.keepData(old)
 	upgraded.Kill()
@@ -32,14 +30,7 @@ func TestBackupsDuringUpgrade(t *testing.T) {
 		g.checkRestore(g.old, byOld)
 		g.checkRestore(g.new, byOld)
 		g.checkRestore(g.new, byNew)
-		if hasContinuousBackup {
-			g.checkRestore(g.old, byNew)
-			continue
-		}
-		out, err := exec.Command(g.old, "restore", "--from", byNew, "--dir", t.TempDir()).CombinedOutput()
-		if err == nil || !strings.Contains(string(out), "use a newer redoubt") {
-			t.Errorf("the release restores a compressed backup: %v, %s", err, out)
-		}
+		g.checkRestore(g.old, byNew)
 	}
 
 	g.stage("a leader without backup-url uploads nothing, which raises the alarm")

@@ -1,4 +1,4 @@
-// Package upgrade tests a rolling upgrade from a real earlier release to this program: `make
+// Package upgrade tests a rolling upgrade from the last release to this program: `make
 // upgrade`.
 //
 // Three members of the release are replaced one at a time. At each stage, clients send every

@@ -17,7 +17,6 @@ import (
 	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
-// electionTimeout is set explicitly, since the way back to a release without leases waits for it.
 const electionTimeout = time.Second
 
 // setup is a configuration of the members.
@@ -37,7 +36,7 @@ type rolling struct {
 }
 
 // TestRolling follows docs/upgrades.md under load: two members are upgraded and go back, and then
-// all are upgraded. Read leases and deferred syncs are set on every member whose program has them.
+// all are upgraded.
 func TestRolling(t *testing.T) {
 	for _, s := range []setup{
 		{name: "all options", tls: true, leases: true, deferred: true},
@@ -92,32 +91,18 @@ func TestRollingShards(t *testing.T) {
 	}
 	s := setup{leases: true, deferred: true}
 	one := newRolling(t, s)
-	if one.from.Semantics < uint64(keyspace.SemanticsOfShards) {
-		t.Skipf("release %s has no shards", one.from.Version)
-	}
 	two := newRolling(t, s)
-	hasLinks := one.from.Semantics >= uint64(keyspace.SemanticsOfSharedLinks)
-	becomeOneServer := func() {
-		one.awaitReply(one.Nodes[0], "OK", "CONFIG", "SET", "cross-shard", "split", "client-scope", "group")
-	}
-	awaitOneServer := func() { // the other shard gets the directives in the background
-		for _, n := range slices.Concat(one.Nodes, two.Nodes) {
-			one.awaitReply(n, "split", "CONFIG", "GET", "cross-shard")
-		}
-	}
-	if hasLinks {
-		becomeOneServer()
-	}
+	one.awaitReply(one.Nodes[0], "OK", "CONFIG", "SET", "cross-shard", "split", "client-scope", "group")
 	one.expect(one.Nodes[0], "RAFT|SHARD|ADD|"+two.Nodes[0].Addr(), "OK")
 	one.expect(one.Nodes[0], "RPUSH|{c}moving|a|b", "2")
-	two.fetchSlot("3300") // {b}
-	if hasLinks {
-		awaitOneServer()
+	two.fetchSlot("3300")                                   // {b}
+	for _, n := range slices.Concat(one.Nodes, two.Nodes) { // the other shard gets the directives in the background
+		one.awaitReply(n, "split", "CONFIG", "GET", "cross-shard")
 	}
 	one.startLoad("{a}")
 	two.startLoad("{b}")
 	plain := startPipelines(t, slices.Concat(one.Nodes, two.Nodes), "{a}", "{b}", "{c}", "")
-	plain.splits.Store(hasLinks)
+	plain.splits.Store(true)
 	published := messages.Options{Tags: []string{"{a}", "{b}", "{c}"}, Channel: "{c}news"}
 	for _, n := range plain.nodes {
 		published.Nodes = append(published.Nodes, n.Addr)
@@ -156,10 +141,7 @@ func TestRollingShards(t *testing.T) {
 	}
 	moveToAndFro()
 
-	one.stage("commands are split")
-	becomeOneServer()
-	awaitOneServer()
-	plain.splits.Store(true)
+	one.stage("no message may be lost")
 	one.check(publishers.AwaitProgress())
 	publishers.BeStrict()
 	moveToAndFro()
@@ -176,25 +158,6 @@ func TestRollingShards(t *testing.T) {
 	plain.finish()
 	one.finish()
 	two.finish()
-}
-
-// TestWholeDatabasesNeedTheUpgrade: a group of the release would divide all databases.
-func TestWholeDatabasesNeedTheUpgrade(t *testing.T) {
-	g := newEmptyGroup(t)
-	if v := keyspace.SemanticsVersion(g.from.Semantics); v < keyspace.SemanticsOfShards || v >= keyspace.SemanticsOfWholeDatabases {
-		t.Skipf("release %s has no shards, or has shard-databases", g.from.Version)
-	}
-	for _, program := range []string{g.new, g.old} {
-		n, err := g.Add()
-		g.check(err)
-		g.start(n, program)
-	}
-	first, second := g.Nodes[0], g.Nodes[1]
-	g.expect(first, "CONFIG|SET|shard-databases|0", "OK")
-	g.expect(first, "RAFT|SHARD|ADD|"+second.Addr(), "needs release 0.9.0")
-	g.check(second.Stop(waitMax))
-	g.start(second, g.new)
-	g.awaitReply(first, "OK", "RAFT", "SHARD", "ADD", second.Addr())
 }
 
 // newRolling forms a group of the release.
@@ -226,18 +189,13 @@ func newRolling(t *testing.T, s setup) *rolling {
 	return r
 }
 
-// hasOptions reports whether a program has read leases and deferred syncs.
-func (r *rolling) hasOptions(program string) bool {
-	return program == r.new || r.from.Semantics >= uint64(keyspace.SemanticsOfRelease4)
-}
-
 // configure chooses the program and the arguments for the next start of a member.
 func (r *rolling) configure(n *cluster.Node, program string) {
 	n.Binary, n.Args = program, slices.Clone(r.memberArgs[n])
-	if r.leases && r.hasOptions(program) {
+	if r.leases {
 		n.Args = append(n.Args, "--read-consistency", "lease")
 	}
-	if r.deferred && r.hasOptions(program) {
+	if r.deferred {
 		n.Args = append(n.Args, "--durability", "replicated")
 	}
 }
@@ -253,9 +211,6 @@ func (r *rolling) startLoad(prefix string) {
 func (r *rolling) replace(n *cluster.Node, program string) {
 	r.t.Helper()
 	r.check(n.Stop(waitMax))
-	if r.leases && !r.hasOptions(program) {
-		time.Sleep(electionTimeout) // required by docs/upgrades.md: the old program would vote during a lease
-	}
 	r.configure(n, program)
 	r.check(n.Start())
 	r.check(r.load.awaitProgress())

@@ -96,7 +96,7 @@ func (g *group) sendEverything(n *cluster.Node) {
 				name, sent.direct[name], sent.scripted[name])
 		}
 	}
-	g.sendArities(n, c, names)
+	g.sendArities(c, names)
 	g.sendCategories(n, names)
 	g.sendDirectives(c)
 }
@@ -187,16 +187,12 @@ func (g *group) sendSessionCases(n *cluster.Node, sent coverage) {
 
 // sendArities has scripts call each command with each number of arguments. A script can tell an
 // unknown command from a forbidden one.
-func (g *group) sendArities(n *cluster.Node, c client, names []string) {
+func (g *group) sendArities(c client, names []string) {
 	g.t.Helper()
-	used, known := g.semantics(n)
 	for arguments := range 8 {
 		var lines [][]string
 		for _, name := range names {
-			switch {
-			case strings.HasPrefix(name, "flush"): // they would remove the replies
-			case name == "memory|usage" && arguments == 1 && used < known: // up to 0.3.0, its reply differs between members
-			default:
+			if !strings.HasPrefix(name, "flush") { // they would remove the replies
 				lines = append(lines, append(strings.Split(name, "|"), slices.Repeat([]string{"1"}, arguments)...))
 			}
 		}

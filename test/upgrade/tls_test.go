@@ -7,8 +7,8 @@ import (
 	"github.com/redoubt-db/redoubt/test/lib/certs"
 )
 
-// TestRollingWithTLSDirectives upgrades groups with directives that the Raft port of releases up to
-// 0.7.0 ignores. Each member leads once next to old members or new ones, and is killed.
+// TestRollingWithTLSDirectives upgrades groups with TLS directives that apply to the Raft port.
+// Each member leads once next to old members or new ones, and is killed.
 func TestRollingWithTLSDirectives(t *testing.T) {
 	shows := func(id *certs.Identity, more ...string) []string {
 		return append(more, "--tls-client-cert-file", id.CertFile, "--tls-client-key-file", id.KeyFile)

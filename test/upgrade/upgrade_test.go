@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	previous = flag.String("previous", "", `the release to upgrade from, such as 0.3.0, or "last"`)
+	previous = flag.String("previous", "", `the release to upgrade from, which is "last" or its number`)
 	oldPath  = flag.String("old", "", "the program of that release; by default it is built")
 	program  = flag.String("program", "", "the program to upgrade to; by default it is built")
 	changed  = flag.Int("changed", 0, "how often the cases are repeated with random changes of their arguments")
@@ -48,7 +48,6 @@ func TestUpgrade(t *testing.T) {
 
 	g.stage("one new member, and an old leader")
 	g.lead(a)
-	g.checkSearchRefused(c)
 	g.sendEverything(c)
 	g.sendChanged(c)
 	g.sendCosts(c)
@@ -70,7 +69,6 @@ func TestUpgrade(t *testing.T) {
 		g.catchUpBySnapshot(b, g.new, a)
 		g.killUnderWrites(a, g.old, b)
 	}
-	g.checkSearchRefused(b)
 	if used, _ := g.semantics(c); used != g.from.Semantics {
 		t.Fatalf("semantics version %d is in force while a member knows only %d", used, g.from.Semantics)
 	}
@@ -109,8 +107,8 @@ func newEmptyGroup(t *testing.T, args ...string) *group {
 	var err error
 	g.from, err = release.Named(*previous)
 	g.check(err)
-	if g.from == release.All()[0] {
-		t.Fatalf("release %s has neither scripts nor streams, which this test needs; sm's golden test covers its log", g.from.Version)
+	if g.from != release.Last() {
+		t.Fatalf("there is no rolling upgrade from release %s; sm's golden test covers its log", g.from.Version)
 	}
 	if g.old == "" {
 		g.old, err = g.from.Program()

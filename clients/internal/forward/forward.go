@@ -41,7 +41,6 @@ type Links struct {
 	Env
 	pool     *links.Pool
 	loopback *links.Link
-	legacy   map[uint64]*links.Link // by shard: see legacy.go
 
 	// popPool has the links for blocking pops. Such a link outlasts the election of another leader:
 	// the member may only be paused, and an error would end a worker's loop. Other writes cannot
@@ -56,7 +55,7 @@ type Links struct {
 
 // NewLinks connects to no shard yet.
 func NewLinks(env Env) *Links {
-	l := &Links{Env: env, legacy: map[uint64]*links.Link{}, queuedPops: map[uint64][]func(){}}
+	l := &Links{Env: env, queuedPops: map[uint64][]func(){}}
 	l.spareRounds.New = func() any { return &router.Round{} }
 	l.loopback = links.Loopback(env.Accept, l.ScheduleFlush)
 	o := links.Options{
@@ -72,11 +71,8 @@ func NewLinks(env Env) *Links {
 
 // to returns nil if the shard has no members.
 func (l *Links) to(t *slot.Table, shard uint64) *links.Link {
-	switch {
-	case shard == t.Self:
+	if shard == t.Self {
 		return l.loopback
-	case l.pool.Healthy(shard) == nil && l.Cluster.LacksLinks(shard):
-		return l.legacyTo(shard)
 	}
 	return l.pool.To(shard)
 }

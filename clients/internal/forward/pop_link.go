@@ -38,7 +38,7 @@ func (l *Links) connectForPops(t *slot.Table, shard uint64) bool {
 	case shard == t.Self || l.popLink(shard) != nil:
 		return false
 	case l.pool.Healthy(shard) == nil:
-		return !l.Cluster.LacksLinks(shard) && l.pool.IsAboutToConnect(shard)
+		return l.pool.IsAboutToConnect(shard)
 	}
 	if old := l.popPool.Healthy(shard); old != nil {
 		l.popPool.Avoid(old)

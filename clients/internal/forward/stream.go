@@ -109,7 +109,7 @@ func (st *stream) isForPops() bool { return st == st.popStream }
 
 // send sends the new pieces of a part, or ends it at once.
 func (st *stream) send(t *slot.Table, part *router.Part) {
-	r, mayWrite := st.sender, part.MayWrite()
+	mayWrite := part.MayWrite()
 	if mayWrite {
 		st.acks = shards.Acks{Shard: st.shard, IsInDoubt: st.acks.IsInDoubt && st.part == part}
 	}
@@ -124,8 +124,6 @@ func (st *stream) send(t *slot.Table, part *router.Part) {
 		part.Fail(st.unreachable(shards.ErrDown))
 	case link.IsSuspect():
 		part.Refuse(st.unreachable(links.ErrSilent))
-	case link == r.links.legacy[st.shard] && r.tracking.isOn:
-		part.Fail([]byte(legacyTrackingReply))
 	default:
 		st.sendHeader(t, link)
 		st.begin(part)
@@ -193,7 +191,7 @@ func (st *stream) sendHeader(t *slot.Table, link *links.Link) {
 		now.request = q
 	}
 	isNew := now != st.caller || now.request != nil
-	if st.link != link || isNew && link == r.links.legacy[st.shard] {
+	if st.link != link {
 		st.close()
 	}
 	if isNew || st.mux == nil {

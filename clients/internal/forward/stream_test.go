@@ -1,8 +1,6 @@
 package forward
 
 import (
-	"io"
-	"net"
 	"testing"
 	"time"
 
@@ -48,50 +46,6 @@ func TestWriteEndsWithItsProxy(t *testing.T) {
 		}
 		if want := string(commit.OutcomeUnknown.Text()); got != want {
 			t.Errorf("after %s the client gets %q, want %q", name, got, want)
-		}
-	}
-}
-
-// A member of 0.8.0 ends a blocking command when it sees the end of the input.
-func TestLegacyMemberSeesTheEndOfInput(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer listener.Close()
-	for _, isWriting := range []bool{false, true} {
-		conn, err := net.Dial("tcp", listener.Addr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer conn.Close()
-		member, err := listener.Accept()
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer member.Close()
-		posted := make(chan func(), 2)
-		env := Env{Cluster: shards.New(shards.Options{}), Post: func(f func()) { posted <- f }}
-		runPosted := func() {
-			select {
-			case f := <-posted:
-				f()
-			case <-time.After(30 * time.Second):
-				t.Fatal("nothing is written")
-			}
-		}
-		c := &legacyConn{links: &Links{Env: env}, ctx: t.Context()}
-		c.Received([]byte("BLPOP k 0\r\n")) // before the connection is there
-		go c.serve(conn)
-		if runPosted(); isWriting {
-			c.InputEnded()
-		}
-		if runPosted(); !isWriting {
-			c.InputEnded()
-		}
-		_ = member.SetDeadline(time.Now().Add(30 * time.Second))
-		if got, err := io.ReadAll(member); err != nil || string(got) != "BLPOP k 0\r\n" {
-			t.Errorf("during a write: %v: the member reads %q, %v", isWriting, got, err)
 		}
 	}
 }

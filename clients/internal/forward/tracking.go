@@ -45,7 +45,7 @@ func (r *Sender) SetTracking(isOn bool) {
 func (r *Sender) Broadcast(t *slot.Table) {
 	for _, shard := range t.Shards {
 		if st := r.streamTo(shard.ID); st.part == nil {
-			if link := st.chooseLink(t); link != nil && link != r.links.legacy[shard.ID] {
+			if link := st.chooseLink(t); link != nil {
 				st.sendHeader(t, link)
 			}
 		}

@@ -1,7 +1,7 @@
 // Package grouplog joins the logs that each node keeps of its own clients, such as the slow log,
 // for a connection that sees one server. It starts no goroutine.
 //
-//	LOG name count     the newest entries and, since 0.11.0, the givenIDs, encoded with gob
+//	LOG name count     the newest entries and the givenIDs, encoded with gob
 //	LOG name RESET
 package grouplog
 

@@ -17,8 +17,7 @@ const (
 // ShortID returns the ID that a member gives to a connection.
 func ShortID(node, serial uint64) uint64 { return newID(node, serial, shortSerialBits) }
 
-// LongID returns the ID of a cursor. Version 0.7.0 gives it to connections too, and finds the owner
-// of no other.
+// LongID returns the ID of a cursor.
 func LongID(node, serial uint64) uint64 { return newID(node, serial, longSerialBits) }
 
 func newID(node, serial uint64, serialBits int) uint64 {

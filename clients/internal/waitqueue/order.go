@@ -193,9 +193,7 @@ func (set *Set[C]) Run() {
 			case <-time.After(reportInterval):
 			}
 		}
-		if report := o.collect(all); o.MayReport() {
-			o.sender.Send(report)
-		}
+		o.sender.Send(o.collect(all))
 		if !all {
 			time.Sleep(urgentReportInterval)
 		}

@@ -59,9 +59,8 @@ const retriesPerWriteMax = 1024
 
 // Options are what a Set needs from its node.
 type Options struct {
-	Peers     peers.Options // its Context ends Run
-	Self      func() uint64 // the id of this member
-	MayReport func() bool   // whether all members understand reports
+	Peers peers.Options // its Context ends Run
+	Self  func() uint64 // the id of this member
 	// Check counts the elements of some queues, and passes them to RetriesFor. No lock is held.
 	Check func([]Key)
 }

@@ -198,15 +198,9 @@ func MayFound(r *Report) bool {
 // decideFounding is for nodes of which none has data. That with the lowest address founds a group.
 func (s *Situation) decideFounding(nodes []*Report) (d Decision) {
 	defer func() { d.IsForming = true }()
-	if slices.ContainsFunc(nodes, func(r *Report) bool { return r.RunID == "" }) { // 0.1.0 goes by the list alone
-		if s.IsListedFirst {
-			return decision(s.afterClearing(Found), "no node has data")
-		}
-		return decision(Wait, "another node of initial-cluster is about to form the group")
-	}
 	own := s.foundNodes()
 	for _, r := range nodes {
-		if r != &s.Self && slices.Contains(own, r.Address) && (len(r.Found) > 0 || r.IsLegacy) && !slices.Equal(r.Found, own) {
+		if r != &s.Self && slices.Contains(own, r.Address) && len(r.Found) > 0 && !slices.Equal(r.Found, own) {
 			return decision(Wait, "the nodes of initial-cluster do not agree: %s has found %s, and this node %s",
 				r.Address, strings.Join(r.Found, " "), strings.Join(own, " "))
 		}
@@ -254,7 +248,7 @@ func (s *Situation) decideResuming(nodes []*Report, best *Report) Decision {
 func (s *Situation) back(chosen *Report, nodes []*Report, d Decision) Decision {
 	if chosen != &s.Self {
 		d = decision(Wait, "%s, so it waits for %s to begin a new group", d.Reason, chosen.Address)
-	} else if i := slices.IndexFunc(nodes, func(r *Report) bool { return r.Backs != chosen.RunID && !r.IsLegacy }); i >= 0 {
+	} else if i := slices.IndexFunc(nodes, func(r *Report) bool { return r.Backs != chosen.RunID }); i >= 0 {
 		d = decision(Wait, "%s, but %s has not agreed to a new group yet", d.Reason, nodes[i].Address)
 	}
 	d.Backs = chosen.RunID

@@ -38,7 +38,7 @@ type Report struct {
 	IsLocal   bool `json:"local,omitempty"`  // it is a local member, or wants to become one
 	HasLocals bool `json:"locals,omitempty"` // its group has local members, which are not among Members
 
-	ClusterID uint64 `json:"cluster,omitempty"` // 0 without shards, and before release 0.12.0
+	ClusterID uint64 `json:"cluster,omitempty"` // 0 without shards
 
 	ConfigHash string `json:"-"` // see identity.go
 
@@ -58,7 +58,6 @@ type Report struct {
 	// These come from the rest of the answer to RAFT HELLO.
 	HasLeader    bool     `json:"-"`
 	IsServing    bool     `json:"-"` // it is a member, and has completed its startup
-	IsLegacy     bool     `json:"-"` // its release is older than 0.7.0, and backs nobody
 	Predecessors []uint64 `json:"-"` // the groups from which its group has resumed
 	Inherited    []LogEnd `json:"-"` // of those, unless release 0.7.0 has resumed
 	KnownConfigs []string `json:"-"` // the ConfigHash of its group's recent members
@@ -92,7 +91,6 @@ type Settings struct {
 	Join, InitialCluster []string
 	IsListed             bool // initial-cluster has an address that is certainly this node's
 	IsUnlisted           bool // it has none that may be
-	IsListedFirst        bool // the lowest address in it is this node's
 
 	AutoRepair, ReplacesLostVoters, ResumesAfterPowerLoss bool
 

@@ -105,10 +105,10 @@ func raftChangesGroup(args [][]byte) bool {
 	return true
 }
 
-// shardCallChangesGroup leaves out the verb that changes the session, and those that a new group
-// answers without a quorum, before it has the key of the shards.
+// shardCallChangesGroup leaves out the verbs that a new group answers without a quorum, before it
+// has the key of the shards.
 func shardCallChangesGroup(args [][]byte) bool {
-	return !slices.Contains([]string{"AS", "CLAIM", "FIT", "SUCCEED"}, string(args[2]))
+	return !slices.Contains([]string{"CLAIM", "FIT", "SUCCEED"}, string(args[2]))
 }
 
 func (nd raftHandlers) raftInfo(_ *clients.Session, _ [][]byte) resp.Value {

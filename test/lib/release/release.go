@@ -37,9 +37,9 @@ func All() []Release {
 	}
 }
 
-// NeedsBuilder reports whether the release cannot be built from the repository alone: see
-// BuilderVariable. Its golden file is frozen.
-func (r Release) NeedsBuilder() bool { return r.Semantics <= 27 }
+// IsFrozen reports whether the release pins modules that can no longer be downloaded. It cannot be
+// built, so its golden file stays as it is.
+func (r Release) IsFrozen() bool { return r.Semantics <= 27 }
 
 // Last returns the newest release.
 func Last() Release { return All()[len(All())-1] }
@@ -53,12 +53,6 @@ func Named(version string) (Release, error) {
 	}
 	return Release{}, fmt.Errorf("there is no release %q; the newest is %s", version, Last().Version)
 }
-
-// BuilderVariable names the environment variable with a command that builds a release. Releases up
-// to 0.4.0 need one, because they pin modules that can no longer be downloaded. The command runs in
-// the root of the repository, with three more arguments: the commit, the program to write, and an
-// empty folder in which it leaves source that compiles.
-const BuilderVariable = "REDOUBT_BUILD_RELEASE"
 
 // Source returns a folder with the source of the release, in the user's cache. It works from any
 // folder of the repository.
@@ -89,16 +83,11 @@ func (r Release) build(dir string) error {
 		return fmt.Errorf("release %s is built from commit %.7s, which the history of this checkout lacks. "+
 			"Use a full clone, or run `git fetch --unshallow`.\n%w", r.Version, r.Commit, err)
 	}
-	if builder := strings.Fields(os.Getenv(BuilderVariable)); len(builder) > 0 && r.NeedsBuilder() {
-		_, err := run(root, nil, builder[0], append(builder[1:], r.Commit, program, source)...)
-		return err
-	}
 	if _, err := run(source, archive, "tar", "-x"); err != nil {
 		return err
 	}
 	if _, err := run(source, nil, "go", "build", "-buildvcs=false", "-o", program, "./cmd/redoubt"); err != nil {
-		return fmt.Errorf("release %s does not build. Set %s to a command that builds it: see docs/design/releases.md.\n%w",
-			r.Version, BuilderVariable, err)
+		return fmt.Errorf("release %s does not build: %w", r.Version, err)
 	}
 	return nil
 }
