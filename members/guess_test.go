@@ -1,6 +1,7 @@
 package members
 
 import (
+	"fmt"
 	"io"
 	"net"
 	"net/netip"
@@ -44,6 +45,38 @@ func TestGuessLeadsOnlyToTheIntendedNode(t *testing.T) {
 		}
 		if (err == nil) != want {
 			t.Errorf("Dial(%s): %v, want a connection: %t", address, err, want)
+		}
+	}
+}
+
+// A node that waits for its first group has the group ID 0, like a member that has lost its disk.
+func TestStrangerWithoutAGroupIsNotTheIntendedNode(t *testing.T) {
+	own := newNodeSite(t).open(t)
+	defer own.close()
+	for announced, want := range map[string]error{"member.onion": nil, "stranger.onion": errStrangerAtGuess} {
+		port, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		number := strconv.Itoa(port.Addr().(*net.TCPAddr).Port)
+		other := unopened(t, io.Discard)
+		other.g.Authenticate = func([][]byte) bool { return true }
+		other.g.OwnAddresses.ClientAddress = net.JoinHostPort(announced, number)
+		other.g.ListenForBootstrap = func() ([]net.Listener, error) { return []net.Listener{port}, nil }
+		listener, err := other.listen()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer listener.close()
+
+		guessed := net.JoinHostPort("member.onion", number)
+		own.Dialer.NoteCaller(guessed, netip.MustParseAddr("127.0.0.1"))
+		c, err := own.dial(t.Context(), "", dialTarget{address: guessed})
+		if err == nil {
+			c.Close()
+		}
+		if fmt.Sprint(err) != fmt.Sprint(want) {
+			t.Errorf("the node announces %s: dial = %v, want %v", announced, err, want)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -174,6 +175,33 @@ func TestMigrateDeletesOnlyKeysThatTheTargetHasAccepted(t *testing.T) {
 	source.Want(fmt.Sprintf("MIGRATE 127.0.0.1 %d accepted 0 60000", target.port), "OK")
 	source.Want("EXISTS refused", "(integer) 1")
 	source.Want("EXISTS accepted", "(integer) 0")
+}
+
+func TestRetentionStopsAtTheConsumerOfAFollower(t *testing.T) {
+	t.Parallel()
+	nodes := openThree(t)
+	leader := leaderOf(t, nodes)
+	follower := nodes[(slices.Index(nodes, leader)+1)%len(nodes)]
+	c, consumer := leader.dial(t), follower.dial(t)
+	for range 10 {
+		c.Want("SET k read", "OK")
+	}
+	position := leader.do(t, "REVISION").Int
+	for range 50 {
+		c.Want("SET k unread", "OK")
+	}
+	read := func() { consumer.Run(fmt.Sprint("XREAD COUNT 1 STREAMS __changes__ ", position)) }
+	process.Await(t, "the leader knows of the consumer", func() bool {
+		read()
+		_, ok := leader.groupCompactionLimit(0)
+		return ok
+	})
+	c.Want("CONFIG SET history-max-changes 10", "OK")
+	process.Await(t, "older history is compacted", func() bool {
+		read()
+		return strings.Contains(consumer.Run(fmt.Sprint("AT ", position-5, " GET k")), "COMPACTED")
+	})
+	consumer.Want(fmt.Sprint("AT ", position+1, " GET k"), `"unread"`)
 }
 
 func TestRetentionStopsAtTheOldestConsumer(t *testing.T) {

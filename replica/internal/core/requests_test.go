@@ -85,3 +85,43 @@ func TestReadIndexRequestsShareHeartbeats(t *testing.T) {
 		t.Errorf("%d reads wait for the next tick; heartbeats by member: %v", waiting, heartbeats)
 	}
 }
+
+// The answer to a request from before a read may lack a write that was acknowledged before it.
+func TestReadDuringBackOffNeedsALaterRequest(t *testing.T) {
+	g := newGroup(t, 1, 3, groupOptions{})
+	reader, finished := g.member(2), ""
+	read := func(name string) {
+		reader.do(func(time.Duration) {
+			reader.core.readThroughRaft(func(err error) {
+				reader.must(err)
+				finished += name
+			})
+			reader.core.process()
+		})
+	}
+	var answers []raftmsg.Message
+	g.onMessage = func(m *raftmsg.Message) {
+		if m.Type == raftmsg.ReadIndexResp {
+			answers = append(answers, *m)
+		}
+	}
+	g.cut[[2]uint64{1, 2}] = true
+	read("a")
+	g.run(readRetryMin * 5 / 4)
+	g.mustWrite(g.member(1))
+	read("b")
+	g.run(5 * ms)
+	if len(answers) != 2 {
+		t.Fatalf("%d requests were answered, want the two from before b", len(answers))
+	}
+
+	reader.do(func(now time.Duration) { reader.core.Receive(now, answers) })
+	g.run(5 * ms)
+	if finished != "a" {
+		t.Fatalf("the late answers finish %q, want only a", finished)
+	}
+	clear(g.cut)
+	if !g.runUntil(election, func() bool { return finished == "ab" }) {
+		t.Error("b still waits after the link is back")
+	}
+}

@@ -55,6 +55,21 @@ func TestGovernorActsOnceAsTheDiskFills(t *testing.T) {
 	}
 }
 
+func TestDiskThatCannotBeMeasuredIsNotFull(t *testing.T) {
+	g, actions := newGovernor(t, "")
+	if err := os.Remove(g.Conf.String("dir")); err != nil { // statfs fails from now on
+		t.Fatal(err)
+	}
+	g.Measure(false)
+	f := g.last.Load().facts
+	f.historyBytesMax = 1
+	p := decide(&f)
+	g.carryOut(f, p)
+	if len(*actions) > 0 || p.reclaimsGarbage || p.deletesDamagedCopy {
+		t.Errorf("it frees space: %q, by the plan %+v", *actions, p)
+	}
+}
+
 func TestOnlyALastingFailureOfSnapshotsCountsAsStuck(t *testing.T) {
 	g, _ := newGovernor(t, "")
 	for i, step := range []struct{ fails, want bool }{{true, false}, {false, false}, {true, true}} {
