@@ -25,10 +25,10 @@ package keyspace
 // the version, so it reports arguments that write in any version.
 type SemanticsVersion uint64
 
-// The versions, oldest first. A new one is added at the end, with a comment on what it changes. A
-// new command names its version in command.Spec.SemanticsMin. Versions are never removed or
-// reordered. internal/lint enforces these rules, and sm's golden test fixes what a log means at
-// each version.
+// The versions, oldest first. A new one is added at the end together with its first gate, so a
+// release may have none. A new command names its version in command.Spec.SemanticsMin. Versions
+// are never removed or reordered. internal/lint enforces these rules, and sm's golden test fixes
+// what a log means at each version.
 const (
 	SemanticsFirst     SemanticsVersion = iota + 9 // the first release; no data from earlier versions exists
 	SemanticsOfStreams                             // streams: their commands, and RESTORE of them
@@ -110,7 +110,7 @@ const (
 	// SemanticsOfRelease11 has all changes between the releases 0.10.0 and 0.11.0.
 	SemanticsOfRelease11
 
-	// SemanticsOfRelease12 has all changes between the releases 0.11.0 and 0.12.0.
+	// SemanticsOfRelease12 has no gate, but release 0.12.0 has stored it.
 	SemanticsOfRelease12
 
 	// SemanticsOfRelease13 has all changes between the releases 0.12.0 and 0.13.0.

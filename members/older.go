@@ -15,7 +15,7 @@ import (
 // Only an answer shows that a member is older. A group whose members were all stopped must start
 // with the new program even if one of them never comes back.
 
-// previousRelease is the release whose semantics version precedes that of this program.
+// previousRelease is the first release with the semantics version before that of this program.
 const previousRelease = "0.12.0"
 
 func (g *Group) isOlder(semantics uint64) bool { return semantics+1 < g.NewestSemantics }

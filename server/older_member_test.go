@@ -28,16 +28,17 @@ func tryCommand(address string, args ...string) string {
 // one answers. test/upgrade does the same with the real programs.
 func TestOlderMemberStopsService(t *testing.T) {
 	t.Parallel()
-	older := release.Last().Semantics - 1
+	previous := release.FirstWith(sm.NewestSemantics - 1)
+	older := previous.Semantics - 1
 	nodes := openThreeAs(t, older)
 	upgraded, other, old := nodes[0], nodes[1], nodes[2]
 	upgraded.dial(t).Want("SET k v", "OK")
-	reason := "member " + members.FormatID(old.replica.ID()) + " at " + old.addr() + " runs a release before " + release.Last().Version
+	reason := "member " + members.FormatID(old.replica.ID()) + " at " + old.addr() + " runs a release before " + previous.Version
 	if err := newGroupNode(t).openAs(t, sm.NewestSemantics, "--join", old.addr()); err == nil || !strings.Contains(err.Error(), reason) {
 		t.Errorf("joining through an older member = %v, want %q", err, reason)
 	}
 	other.Close()
-	if err := other.openAs(t, release.Last().Semantics); err != nil {
+	if err := other.openAs(t, previous.Semantics); err != nil {
 		t.Fatal(err)
 	}
 

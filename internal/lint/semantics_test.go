@@ -20,12 +20,13 @@ const (
 	semanticsNeeds   = "SemanticsMin"
 	semanticsPut     = "SetSemantics"
 	semanticsRelease = "SemanticsOfRelease"
+	semanticsNoGate  = "SemanticsOfRelease12" // it was released without one
 )
 
 // semanticsRules validates the checks for semantics versions. A check names a listed version, but
 // not the first, which is always in force. Each version documents what it changed, and is checked
-// somewhere. The version of a release is checked only through aliases that name its changes. Only
-// the state machine puts a version in force.
+// somewhere. The version of a release is checked only through aliases that name its changes, and
+// needs at least one. Only the state machine puts a version in force.
 type semanticsRules struct {
 	listed []string
 	used   map[string]bool
@@ -48,7 +49,9 @@ func (r *semanticsRules) list(s *source) (wrong []string) {
 				if v.Doc == nil && v.Comment == nil {
 					wrong = append(wrong, s.at(name)+": "+name.Name+" does not say what it changed")
 				}
-				if len(r.listed) > 1 && len(v.Values) > 0 && !namesRelease(v.Values[0]) {
+				if len(v.Values) > 0 && namesRelease(v.Values[0]) {
+					r.used[v.Values[0].(*ast.Ident).Name] = true
+				} else if len(r.listed) > 1 && len(v.Values) > 0 {
 					wrong = append(wrong, s.at(name)+": "+name.Name+" has a number of its own; it is the list that counts")
 				}
 			}
@@ -111,7 +114,7 @@ func (r *semanticsRules) checkFile(s *source) (wrong []string) {
 
 func (r *semanticsRules) unused() (wrong []string) {
 	for _, name := range r.listed {
-		if name != semanticsFirst && !strings.HasPrefix(name, semanticsRelease) && !r.used[name] {
+		if name != semanticsFirst && name != semanticsNoGate && !r.used[name] {
 			wrong = append(wrong, semanticsFile+": nobody asks for "+name)
 		}
 	}
@@ -149,7 +152,8 @@ func (r *semanticsRules) check(files []*source) (wrong []string) {
 // TestSemanticsRules tries the rules on code that they must reject.
 func TestSemanticsRules(t *testing.T) {
 	const list = "const (\n\tSemanticsFirst Semantics = iota + 1 // the first\n\tSemanticsOfTries // tries are counted\n" +
-		"\tSemanticsOfRelease2 // the next release\n\tend\n)\nconst SemanticsNewest = end - 1\n"
+		"\tend\n)\nconst SemanticsNewest = end - 1\n"
+	withRelease := strings.Replace(list, "\tend", "\tSemanticsOfRelease2 // the next release\n\tend", 1)
 	const asked = "func f() { c.Tx.Since(keyspace.SemanticsOfTries) }\n"
 	for _, c := range []struct{ list, code, wrong string }{
 		{list, asked, ""},
@@ -161,8 +165,9 @@ func TestSemanticsRules(t *testing.T) {
 		{list, asked + "var s = Spec{SemanticsMin: 2}\n", "a gate names a version"},
 		{list, asked + "func g() { space.SetSemantics(2) }\n", "only the state machine"},
 		{list, asked + "var old = version < keyspace.SemanticsOfRelease2\n", "name the change"},
-		{list + "const SemanticsOfX = SemanticsOfRelease2 // x\n", asked + "func g() { v.Since(SemanticsOfX) }\n", ""},
-		{list + "const SemanticsOfX = SemanticsOfRelease2 // x\n", asked, "nobody asks for SemanticsOfX"},
+		{withRelease + "const SemanticsOfX = SemanticsOfRelease2 // x\n", asked + "func g() { v.Since(SemanticsOfX) }\n", ""},
+		{withRelease + "const SemanticsOfX = SemanticsOfRelease2 // x\n", asked, "nobody asks for SemanticsOfX"},
+		{withRelease, asked, "nobody asks for SemanticsOfRelease2"},
 		{list, "", "nobody asks for SemanticsOfTries"},
 		{strings.Replace(list, " // tries are counted", "", 1), asked, "does not say what it changed"},
 		{strings.Replace(list, "SemanticsOfTries", "SemanticsOfTries Semantics = 7", 1), asked, "has a number of its own"},

@@ -120,8 +120,8 @@ func (g *group) checkStranger(n *cluster.Node, wantAdmitted bool) {
 // go back. With the new program on all members, the group has its data and gets a key.
 func TestReleaseBeforeTheLast(t *testing.T) {
 	g := newEmptyGroup(t)
-	all := release.All()
-	older, err := all[len(all)-2].Program()
+	previous := release.FirstWith(uint64(keyspace.SemanticsNewest) - 1)
+	older, err := release.FirstWith(previous.Semantics - 1).Program()
 	g.check(err)
 	g.Binary = older
 	g.check(g.Form(3))
@@ -137,7 +137,7 @@ func TestReleaseBeforeTheLast(t *testing.T) {
 			t.Fatalf("next to older members, GET = %s", reply)
 		}
 		for _, text := range []string{err.Error(), c.Srv.Tail()} {
-			if !strings.Contains(text, "runs a release before "+release.Last().Version) || !strings.Contains(text, "stop all members") {
+			if !strings.Contains(text, "runs a release before "+previous.Version) || !strings.Contains(text, "stop all members") {
 				return fmt.Errorf("no reason in %s", text)
 			}
 		}

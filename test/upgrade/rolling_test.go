@@ -74,8 +74,10 @@ func TestRolling(t *testing.T) {
 			r.checkLeases()
 			r.finish()
 
-			r.stage("the backup is the only way back now")
-			r.checkOldProgramRefused(b)
+			r.stage("after a new semantics version, the backup is the only way back")
+			if r.from.Semantics < uint64(keyspace.SemanticsNewest) {
+				r.checkOldProgramRefused(b)
+			}
 			r.checkRestore(r.old, backup)
 		})
 		if testing.Short() {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -43,6 +44,11 @@ func (r Release) IsFrozen() bool { return r.Semantics <= 27 }
 
 // Last returns the newest release.
 func Last() Release { return All()[len(All())-1] }
+
+// FirstWith returns the oldest release that knows a semantics version, which must be released.
+func FirstWith(semantics uint64) Release {
+	return All()[slices.IndexFunc(All(), func(r Release) bool { return r.Semantics >= semantics })]
+}
 
 // Named returns the release with a version number, or the newest one for "last".
 func Named(version string) (Release, error) {
