@@ -23,7 +23,7 @@ func TestShorterRetentionWaits(t *testing.T) {
 		{"30d", "30", "yes", 0, 7 * day}, {"604800", "604800", "no", 0, 7 * day}, {"3600000", "1h", "no", time.Hour, time.Hour},
 	} {
 		set := loadNewFile(t, "backup-retention "+c.from+"\nenable-protected-configs "+c.enabled)
-		if err := errors.Join(set.ChangeAs(true, [][2]string{{"backup-retention", c.to}}, nil), set.Rewrite()); err != nil {
+		if err := errors.Join(set.ChangeAs(true, [][2]string{{"backup-retention", c.to}}, nil), set.Rewrite(nil)); err != nil {
 			t.Fatalf("%+v: %v", c, err)
 		}
 		restarted, _, err := Load([]string{set.File()}, nil)
@@ -49,7 +49,7 @@ func TestRewriteKeepsUnitOfRetention(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := set.Rewrite(); err != nil || set.Int("backup-retention") != 90_000 {
+		if err := set.Rewrite(nil); err != nil || set.Int("backup-retention") != 90_000 {
 			t.Fatalf("Rewrite: %v, with a retention of %d ms", err, set.Int("backup-retention"))
 		}
 	}

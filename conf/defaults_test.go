@@ -29,7 +29,7 @@ func TestRewriteLeavesOutDerivedDefaults(t *testing.T) {
 			t.Errorf("the defaults are %q, with the warnings %q",
 				s.Get([]byte("durability"), []byte("save"), []byte("appendonly")), s.Warnings())
 		}
-		err = errors.Join(s.Change([][2]string{change}), s.Rewrite())
+		err = errors.Join(s.Change([][2]string{change}), s.Rewrite(nil))
 		if text, _ := os.ReadFile(path); err != nil || string(text) != original+rewriteSignature+"\n"+want {
 			t.Errorf("after %q the file is %q, %v", change, text, err)
 		}
@@ -73,7 +73,7 @@ func TestRewriteLeavesOutTheDefaultForRedisFiles(t *testing.T) {
 		if s.Bool("keep-redis-files") != want || (s.String("save") != "") != want || hasNotice || len(s.Warnings()) > 0 {
 			t.Errorf("with %q: got %q, %q, %q", original, s.Get([]byte("keep-redis-files"), []byte("save")), notices, s.Warnings())
 		}
-		err = s.Rewrite()
+		err = s.Rewrite(nil)
 		if text, _ := os.ReadFile(path); err != nil || string(text) != original {
 			t.Errorf("the file is %q, %v", text, err)
 		}
@@ -87,7 +87,7 @@ func TestRewriteLeavesOutTheFlagForRedisFiles(t *testing.T) {
 	if err := errors.Join(writeErr, err); err != nil {
 		t.Fatal(err)
 	}
-	err = s.Rewrite()
+	err = s.Rewrite(nil)
 	if text, _ := os.ReadFile(path); err != nil || strings.Contains(string(text), "keep-redis-files") {
 		t.Errorf("the file is %q, %v", text, err)
 	}

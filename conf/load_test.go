@@ -126,7 +126,7 @@ func TestRewriteCorpus(t *testing.T) {
 		if err := s.Change(pairs); err != nil {
 			t.Fatal(err)
 		}
-		if err := s.Rewrite(); err != nil {
+		if err := s.Rewrite(nil); err != nil {
 			t.Fatal(err)
 		}
 		text, err := os.ReadFile(path)
@@ -162,7 +162,7 @@ func withoutDir(text string) string {
 }
 
 func TestRewriteWithoutFile(t *testing.T) {
-	if err := Default().Rewrite(); err != ErrNoFile {
+	if err := Default().Rewrite(nil); err != ErrNoFile {
 		t.Errorf("Rewrite = %v, want %v", err, ErrNoFile)
 	}
 }
@@ -183,7 +183,7 @@ func TestRewriteError(t *testing.T) {
 		t.Fatal(err)
 	}
 	const want = "Rewriting config file: No such file or directory"
-	if err := s.Rewrite(); err == nil || err.Error() != want {
+	if err := s.Rewrite(nil); err == nil || err.Error() != want {
 		t.Errorf("Rewrite = %v, want %s", err, want)
 	}
 }

@@ -32,7 +32,7 @@ func TestRewriteLeavesIncludedFileInForce(t *testing.T) {
 		for step := range strings.SplitSeq(c.steps+", restart", ", ") {
 			switch verb, rest, _ := strings.Cut(step, " "); verb {
 			case "rewrite":
-				err = errors.Join(err, s.Rewrite())
+				err = errors.Join(err, s.Rewrite(nil))
 			case "include":
 				err = errors.Join(err, os.WriteFile(included, []byte(rest), 0o600))
 			case "set":
@@ -58,10 +58,10 @@ func TestRewriteOfIncludedUsersAndSource(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := loadNewFile(t, "include "+included)
-	if err := s.RewriteUsers([][]string{{"ada", "on"}}); err == nil || !strings.Contains(err.Error(), "defines the user ada") {
+	if err := s.Rewrite([][]string{{"ada", "on"}}); err == nil || !strings.Contains(err.Error(), "defines the user ada") {
 		t.Errorf("a second line for a user: %v", err)
 	}
-	if err := errors.Join(s.Adopt([][2]string{{"replicaof", "no one"}}), s.Rewrite()); err != nil {
+	if err := errors.Join(s.Adopt([][2]string{{"replicaof", "no one"}}), s.Rewrite(nil)); err != nil {
 		t.Fatal(err)
 	}
 	if next, _, err := Load([]string{s.File()}, nil); err != nil || next.String("replicaof") != "" || len(next.Users()) != 1 {

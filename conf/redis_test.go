@@ -364,7 +364,7 @@ shutdown-on-sigterm now nosave
 	if _, err := r.do("CONFIG", "REWRITE"); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Rewrite(); err != nil {
+	if err := s.Rewrite(nil); err != nil {
 		t.Fatal(err)
 	}
 	var heads, tails [2]string

@@ -18,7 +18,7 @@ func changeAndRewrite(t *testing.T, path string) {
 	if err := s.Change([][2]string{{"maxclients", "500"}}); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Rewrite(); err != nil {
+	if err := s.Rewrite(nil); err != nil {
 		t.Fatal(err)
 	}
 	again, _, err := Load([]string{path}, nil)
@@ -122,7 +122,7 @@ func TestLineEnds(t *testing.T) {
 		write(t, path, text)
 		for range 2 { // the second time after CONFIG REWRITE
 			s, _, err := Load([]string{path}, nil)
-			if err != nil || s.String("requirepass") != password || s.Rewrite() != nil {
+			if err != nil || s.String("requirepass") != password || s.Rewrite(nil) != nil {
 				t.Fatalf("%q: %v, or the password is not %q", text, err, password)
 			}
 		}

@@ -23,9 +23,9 @@ var ErrNoFile = errors.New("The server is running without a config file")
 // of a directive are reused from the top. A directive that the file does not mention is appended if
 // it differs from its default. An unknown line becomes a comment. A value that an included file has
 // set, and that has not changed since, is left to that file.
-func (s *Set) Rewrite() error { return s.rewrite(nil) }
-
-func (s *Set) rewrite(users [][]string) error {
+//
+// Each user is given as the arguments of its user directive. With nil, the file keeps its users.
+func (s *Set) Rewrite(users [][]string) error {
 	if s.filePath == "" {
 		return ErrNoFile
 	}

@@ -5,10 +5,6 @@ import (
 	"strings"
 )
 
-// RewriteUsers is Rewrite that also replaces the user lines of the file. Each user is given as the
-// arguments of its user directive.
-func (s *Set) RewriteUsers(users [][]string) error { return s.rewrite(users) }
-
 // WriteUsers replaces the file of users, atomically and durably, as Rewrite does with the
 // configuration.
 func (s *Set) WriteUsers(path, text string) error {

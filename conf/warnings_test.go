@@ -47,7 +47,7 @@ func TestWarnings(t *testing.T) {
 			if (got == "[]") != (want == "") || !strings.Contains(got, want) || strings.Contains(got, "secret") {
 				t.Errorf("%+v: %s, want %q", c, got, want)
 			}
-			if err := set.Rewrite(); err != nil {
+			if err := set.Rewrite(nil); err != nil {
 				t.Fatal(err)
 			}
 		}

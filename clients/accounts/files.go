@@ -159,7 +159,7 @@ func (u *Users) RewriteConf() (c FileCommand) {
 			if lines != nil {
 				src.lines = lines
 			}
-			err := u.Conf.RewriteUsers(lines)
+			err := u.Conf.Rewrite(lines)
 			written := u.Conf.Written()
 			src.password, src.allChannels = written["requirepass"], written["acl-pubsub-default"] == "allchannels"
 			return err

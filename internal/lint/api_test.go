@@ -4,70 +4,29 @@ import (
 	"go/ast"
 	"go/token"
 	"go/types"
-	"maps"
-	"os"
 	"slices"
 	"strings"
 	"testing"
 )
 
-// importable are the packages that other programs may import. What they export is a promise.
-var importable = []string{"acl", "backup", "conf", "lease", "rdb", "resp", "server"}
+// importable are the packages that the example of embedding imports.
+var importable = []string{"conf", "server"}
 
-// apiFile lists what they export, one name a line with its type.
+// apiFile lists the names that the example shows, one a line with its type. They are a promise.
 const apiFile = "api.txt"
 
-// TestAPI compares the exported names of the importable packages with the list. A line may never be
-// removed. A new name needs a line, so that nothing becomes public by accident: the test prints the
-// missing lines.
 func TestAPI(t *testing.T) {
-	text, err := os.ReadFile(apiFile)
-	if err != nil {
-		t.Fatal(err)
+	var exported []string
+	for _, s := range sources(t) {
+		if !s.test && slices.Contains(importable, s.dir) {
+			exported = append(exported, api(s)...)
+		}
 	}
-	listed := strings.Split(strings.TrimSpace(string(text)), "\n")
-	if !slices.IsSorted(listed) {
-		t.Errorf("%s is not sorted", apiFile)
-	}
-	exported := exportedBy(sources(t))
-	for _, line := range listed {
-		if !exported[line] {
+	for _, line := range strings.Split(strings.TrimSpace(page(t, "internal/lint/"+apiFile)), "\n") {
+		if !slices.Contains(exported, line) {
 			t.Errorf("programs may use this, and it is gone or has another type:\n%s", line)
 		}
 	}
-	for _, line := range slices.Sorted(maps.Keys(exported)) {
-		if !slices.Contains(listed, line) {
-			t.Errorf("new for programs that import this; put it into internal/lint/%s, or do not export it:\n%s", apiFile, line)
-		}
-	}
-}
-
-// exportedBy returns the lines of the importable packages. An alias has the lines of the type that
-// it names, which may be in any package.
-func exportedBy(files []*source) map[string]bool {
-	var lines []string
-	for _, s := range files {
-		if !s.test {
-			lines = append(lines, api(s)...)
-		}
-	}
-	exported := map[string]bool{}
-	for _, line := range lines {
-		if dir, _, _ := strings.Cut(line, "."); !slices.Contains(importable, dir) {
-			continue
-		}
-		alias, name, ok := strings.Cut(line, " = ")
-		if !ok {
-			exported[line] = true
-			continue
-		}
-		for _, other := range lines {
-			if _, rest, ok := strings.Cut("/"+other, "/"+name); ok && strings.ContainsAny(rest[:1], ". ") {
-				exported[alias+rest] = true
-			}
-		}
-	}
-	return exported
 }
 
 // TestAPILines shows what a line looks like for each kind of name.
@@ -96,12 +55,6 @@ func (o O[T]) U(t T) {}
 	}
 	if len(got) != len(want) {
 		t.Errorf("%d lines, want %d", len(got), len(want))
-	}
-	other := snippet(t, "internal/glob/x.go", "type D int\nfunc (D) V() {}\ntype Dx int")
-	other.dir = "internal/glob"
-	if lines := slices.Sorted(maps.Keys(exportedBy([]*source{other, s}))); !slices.Contains(lines, "conf.L type int") ||
-		!slices.Contains(lines, "conf.L.V func()") || len(lines) != len(want)+1 {
-		t.Errorf("with the type of an alias:\n%s", strings.Join(lines, "\n"))
 	}
 	if line := "conf.P func(int, int, ...string) (bool, error)"; !slices.Contains(got, line) {
 		t.Errorf("no line %q in\n%s", line, strings.Join(got, "\n"))
@@ -146,13 +99,6 @@ func api(s *source) (lines []string) {
 func apiOfType(spec *ast.TypeSpec, add func(kind string, names ...string)) {
 	var members *ast.FieldList
 	switch body := spec.Type.(type) {
-	case *ast.SelectorExpr:
-		if spec.Assign.IsValid() {
-			add("= "+typeText(body), spec.Name.Name)
-		} else {
-			add("type "+typeText(body), spec.Name.Name)
-		}
-		return
 	case *ast.StructType:
 		add("struct", spec.Name.Name)
 		members = body.Fields

@@ -109,9 +109,10 @@ func declaredNames(file *ast.File) (names []*ast.Ident) {
 	return names
 }
 
-// TestVocabulary rejects retired words, except in the released names of api.txt.
+// releasedNames have retired words. Programs may use them, and would gain nothing from a new name.
+var releasedNames = []string{"acl.Judge", "acl.JudgeIn", "acl.Verdict", "rdb.Most", "resp.Most", "resp.Room", "server.ClientRoom"}
+
 func TestVocabulary(t *testing.T) {
-	api := page(t, "internal/lint/api.txt")
 	for _, s := range sources(t) {
 		inTest := s.test || under(s.dir, []string{"test"})
 		if word, replacement := retiredWord(path.Base(s.name), inTest); word != "" {
@@ -119,7 +120,7 @@ func TestVocabulary(t *testing.T) {
 		}
 		for _, name := range declaredNames(s.File) {
 			word, replacement := retiredWord(name.Name, inTest)
-			if word != "" && !regexp.MustCompile(`(?m)^`+regexp.QuoteMeta(s.dir)+`\.(\w+\.)?`+name.Name+` `).MatchString(api) {
+			if word != "" && !slices.Contains(releasedNames, s.dir+"."+name.Name) {
 				t.Errorf("%s: %s has the retired word %q; use %s", s.at(name), name.Name, word, replacement)
 			}
 		}

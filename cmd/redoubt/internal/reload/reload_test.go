@@ -23,6 +23,7 @@ func TestOnlyValidEditsRestartTheService(t *testing.T) {
 		return func(*conf.Set) error { return os.Setenv(name, "new") }
 	}
 	const original = "dir .\naclfile users.acl\ninclude *.inc\n"
+	rewrite := func(s *conf.Set) error { return s.Rewrite(nil) }
 	set := func(s *conf.Set) error { return s.Change([][2]string{{"timeout", "7"}}) }
 	save := func(s *conf.Set) error { return s.WriteUsers(filepath.Join(s.String("dir"), "users.acl"), "user b\n") }
 	type steps = []func(*conf.Set) error
@@ -33,12 +34,12 @@ func TestOnlyValidEditsRestartTheService(t *testing.T) {
 		"same text":          {steps{write("main.conf", original)}, "reload"},
 		"certificate":        {steps{write("node.pem", "new")}, "reload"},
 		"CONFIG SET":         {steps{set}, "reload"},
-		"CONFIG REWRITE":     {steps{set, (*conf.Set).Rewrite}, "reload"},
+		"CONFIG REWRITE":     {steps{set, rewrite}, "reload"},
 		"ACL SAVE":           {steps{save}, "reload"},
 		"edit":               {steps{write("main.conf", original+"port 7\n")}, "restart"},
 		"edit, ACL SAVE":     {steps{write("main.conf", original+"port 7\n"), save}, "restart"},
-		"edit, rewrite":      {steps{write("main.conf", original+"rename-command keys k\n"), (*conf.Set).Rewrite}, "restart"},
-		"rewrite undone":     {steps{set, (*conf.Set).Rewrite, write("main.conf", original)}, "restart"},
+		"edit, rewrite":      {steps{write("main.conf", original+"rename-command keys k\n"), rewrite}, "restart"},
+		"rewrite undone":     {steps{set, rewrite, write("main.conf", original)}, "restart"},
 		"included file":      {steps{write("a.inc", "port 7\n")}, "restart"},
 		"new file":           {steps{write("b.inc", "port 7\n")}, "restart"},
 		"removed file":       {steps{remove("a.inc")}, "restart"},
