@@ -85,7 +85,7 @@ const streamOfRedis88 = "" +
 
 func TestRestoreOfRedis88(t *testing.T) {
 	dump, _ := hex.DecodeString(streamOfRedis88)
-	v, err := rdb.Decode(dump)
+	v, err := rdb.DecodeUpTo(rdb.VersionMax, dump, 1<<30)
 	if err != nil {
 		t.Fatal(err)
 	}

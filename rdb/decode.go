@@ -14,13 +14,11 @@ import (
 // deadlineMax is the largest deadline of a field, in Unix milliseconds, as in Redis.
 const deadlineMax = 1<<48 - 1
 
-// Decode reads a payload of DUMP. RESTORE answers ErrVersion and ErrChecksum with one text, and all
-// other errors with another.
-func Decode(payload []byte) (*Value, error) { return DecodeUpTo(VersionMax, payload, math.MaxUint64) }
-
-// DecodeUpTo is Decode with limits. It accepts format versions up to newest, and compressed strings
-// may expand to expandedMax bytes in total. Without such a limit they can expand to 88 times the
-// length of the payload.
+// DecodeUpTo reads a payload of DUMP. RESTORE answers ErrVersion and ErrChecksum with one text, and
+// all other errors with another.
+//
+// It accepts format versions up to newest, and compressed strings may expand to expandedMax bytes
+// in total. Without such a limit they can expand to 88 times the length of the payload.
 func DecodeUpTo(newest int, payload []byte, expandedMax uint64) (*Value, error) {
 	return DecodeWithin(Limits{newest, expandedMax, math.MaxUint64}, payload)
 }
@@ -36,7 +34,7 @@ type Limits struct {
 // ErrLimit means that a payload exceeds its Limits.
 var ErrLimit = fmt.Errorf("%w: it is larger than it may be", ErrCorrupt)
 
-// DecodeWithin is Decode of a payload within limits.
+// DecodeWithin is DecodeUpTo with further limits.
 func DecodeWithin(limits Limits, payload []byte) (*Value, error) {
 	return decode(limits, payload, false)
 }

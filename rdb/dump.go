@@ -35,17 +35,14 @@ const intTextMax = 11
 // footerBytes are the version and the checksum at the end of a payload.
 const footerBytes = 2 + 8
 
-// AppendDump appends the payload that DUMP replies for v. If hashes and sets are in the same order,
-// it equals the payload of Redis 7.0 with default settings, byte for byte. Redis 7.0 has no hashes
-// with deadlines; they are written as Redis 7.4 does. v must meet the conditions in the comments of
-// Value.
-func AppendDump(dst []byte, v *Value) []byte { return appendDump(dst, v, &encoder{}) }
-
 // Dumper reuses the compression table across payloads, because allocating it takes far longer than
 // encoding a short payload. The zero value is ready for use, by one goroutine at a time.
 type Dumper struct{ lzf lzfCompressor }
 
-// Append is AppendDump.
+// Append appends the payload that DUMP replies for v. If hashes and sets are in the same order,
+// it equals the payload of Redis 7.0 with default settings, byte for byte. Redis 7.0 has no hashes
+// with deadlines; they are written as Redis 7.4 does. v must meet the conditions in the comments of
+// Value.
 func (d *Dumper) Append(dst []byte, v *Value) []byte {
 	e := encoder{lzf: d.lzf}
 	dst = appendDump(dst, v, &e)
@@ -53,7 +50,7 @@ func (d *Dumper) Append(dst []byte, v *Value) []byte {
 	return dst
 }
 
-// AppendPlainDump is AppendDump without compression, for a payload that is read again soon:
+// AppendPlainDump is Dumper.Append without compression, for a payload that is read again soon:
 // compression takes many times as long as the rest. A stream that has a StreamOnce is written as
 // Redis 8.6 does.
 func AppendPlainDump(dst []byte, v *Value) []byte {

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
-	"math"
 )
 
 // errFunctions: a payload of FUNCTION DUMP holds something other than libraries.
@@ -23,12 +22,7 @@ func AppendFunctions(dst []byte, codes []string) []byte {
 	return binary.LittleEndian.AppendUint64(e.dst, checksum(0, e.dst[start:]))
 }
 
-// DecodeFunctions reads such a payload.
-func DecodeFunctions(payload []byte) (codes []string, err error) {
-	return DecodeFunctionsWithin(math.MaxUint64, payload)
-}
-
-// DecodeFunctionsWithin is DecodeFunctions for an untrusted payload. It returns ErrLimit if the
+// DecodeFunctionsWithin reads such a payload. It returns ErrLimit if the
 // libraries take more than limit bytes in total.
 func DecodeFunctionsWithin(limit uint64, payload []byte) (codes []string, err error) {
 	if len(payload) < footerBytes {

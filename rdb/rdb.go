@@ -7,7 +7,7 @@
 // It writes the format of Redis 7.0. It reads every encoding that Redis had from its first release
 // to 8.8, except for arrays, also in dumps of later releases: the number of an encoding never
 // changes its meaning, and an unknown one is an error. It checks everything that it reads, as Redis
-// does under sanitize-dump-payload. So callers can rely on the result of Decode, and the memory
+// does under sanitize-dump-payload. So callers can rely on the decoded value, and the memory
 // that it allocates is proportional to the payload.
 package rdb
 
@@ -71,7 +71,7 @@ type Form uint8
 
 const (
 	Packed Form = iota + 1 // as a listpack, a ziplist or an intset
-	Table                  // as a table or a skip list; AppendDump writes it like that, however small it is
+	Table                  // as a table or a skip list; a Dumper writes it like that, however small it is
 )
 
 // Field is one field of a hash.

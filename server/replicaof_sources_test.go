@@ -44,7 +44,7 @@ func TestAllThatRedisLogs(t *testing.T) {
 		"EXEC",
 		"XADD s 1 a b", "XADD s NOMKSTREAM MAXLEN = 1 LIMIT 5 2 LIMIT 7", "XTRIM s MINID = 2 LIMIT 5", "XIDMPRECORD s p 1 2",
 		"XADD once IDMP p 1 1 a b", "XADD once IDMP p 1 * a b", "XADD once IDMP p 1 2 a b"))
-	log = wire.AppendCommand(log, "RESTORE-ASKING", "moved", "0", string(rdb.AppendDump(nil, &rdb.Value{
+	log = wire.AppendCommand(log, "RESTORE-ASKING", "moved", "0", string(new(rdb.Dumper).Append(nil, &rdb.Value{
 		Type: rdb.String, String: []byte("2"),
 	})))
 	log = wire.AppendCommand(log, "FUNCTION", "LOAD", "LUA", "lib", "DESCRIPTION", "text",

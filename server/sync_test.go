@@ -107,7 +107,7 @@ func walk(t *testing.T, c *wire.Conn) (lines []string) {
 	for db := range 16 {
 		do("SELECT", strconv.Itoa(db))
 		for _, key := range do("KEYS", "*").Elems {
-			v, err := rdb.Decode([]byte(do("DUMP", key.Text).Text))
+			v, err := rdb.DecodeUpTo(rdb.VersionMax, []byte(do("DUMP", key.Text).Text), 1<<30)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -134,7 +134,7 @@ func TestVectorChunkLimit(t *testing.T) {
 	all := set.Members
 	for i, want := range []string{"1999", "1", "ERR a chunk may have at most 2000 members: use RESTORE for a whole set"} {
 		set.Members = all[:1999+i]
-		dump := rdb.AppendDump(nil, &rdb.Value{Type: rdb.VectorSet, VectorSet: set})
+		dump := new(rdb.Dumper).Append(nil, &rdb.Value{Type: rdb.VectorSet, VectorSet: set})
 		c.Send("VLOADCHUNK", "v", string(dump))
 		if got := c.Next(); got[len(": "):] != want {
 			t.Errorf("VLOADCHUNK with %d members = %s, want %s", len(set.Members), got, want)
