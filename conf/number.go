@@ -5,6 +5,8 @@ import (
 	"math"
 	"strconv"
 	"strings"
+
+	"github.com/redoubt-db/redoubt/resp/integer"
 )
 
 // The texts are Redis', except the last.
@@ -19,17 +21,6 @@ var (
 
 // memoryDigitsMax is the longest run of digits Redis reads as a number of bytes.
 const memoryDigitsMax = 127
-
-// parseInteger parses a number as strictly as Redis does: no blanks, no plus sign, no leading
-// zeros.
-func parseInteger(s string) (int64, bool) {
-	digits := strings.TrimPrefix(s, "-")
-	if digits == "" || (digits[0] == '0' && s != "0") || digits[0] < '0' || digits[0] > '9' {
-		return 0, false
-	}
-	n, err := strconv.ParseInt(s, 10, 64)
-	return n, err == nil
-}
 
 // parseStrtoll reads a number as strtoll does, for directives where Redis does: leading blanks and
 // a sign are allowed, an empty text is zero, and a number that is too large becomes the largest.
@@ -112,7 +103,7 @@ func parseDuration(s string) (int64, bool) {
 	for digits < len(s) && '0' <= s[digits] && s[digits] <= '9' {
 		digits++
 	}
-	n, ok := parseInteger(s[:digits])
+	n, ok := integer.Parse([]byte(s[:digits]))
 	if !ok {
 		return 0, false
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/redoubt-db/redoubt/internal/textfile"
+	"github.com/redoubt-db/redoubt/resp/integer"
 )
 
 // rewriteSignature precedes the lines that CONFIG REWRITE appended.
@@ -276,7 +277,7 @@ func (d *Directive) limitLines(v, standard directiveValue) []fileLine {
 }
 
 func shortMemory(text string) string {
-	if n, ok := parseInteger(text); ok {
+	if n, ok := integer.Parse([]byte(text)); ok {
 		return formatMemory(n)
 	}
 	return text

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/redoubt-db/redoubt/resp/integer"
 )
 
 const (
@@ -96,7 +98,7 @@ func parseBool(s string) (directiveValue, error) {
 
 func (d *Directive) parseNumber(s string) (directiveValue, error) {
 	if digits, found := strings.CutSuffix(s, "%"); found && d.allowsPercent {
-		if percent, ok := parseInteger(digits); ok && percent >= 1 && percent <= 100 {
+		if percent, ok := integer.Parse([]byte(digits)); ok && percent >= 1 && percent <= 100 {
 			return directiveValue{canonicalText: s, percent: percent}, nil
 		}
 	}
@@ -124,7 +126,7 @@ func (d *Directive) readNumber(s string) (int64, error) {
 			return 0, errNotMemory
 		}
 		if percent, found := strings.CutSuffix(s, "%"); found {
-			if n, ok := parseInteger(percent); ok && n >= 0 {
+			if n, ok := integer.Parse([]byte(percent)); ok && n >= 0 {
 				return -n, nil
 			}
 		}
@@ -140,7 +142,7 @@ func (d *Directive) readNumber(s string) (int64, error) {
 		}
 		return 0, errNotDuration
 	}
-	if n, ok := parseInteger(s); ok {
+	if n, ok := integer.Parse([]byte(s)); ok {
 		return n, nil
 	}
 	return 0, errNotInteger

@@ -8,6 +8,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/keyspace/internal/number"
 	"github.com/redoubt-db/redoubt/mvcc"
+	"github.com/redoubt-db/redoubt/resp/integer"
 )
 
 const (
@@ -386,26 +387,4 @@ func stringEncoding(hint uint8, value []byte) string {
 
 // ParseInt reads a 64-bit integer in the form that Redis writes: no plus sign, no leading zeros, no
 // spaces.
-func ParseInt(b []byte) (int64, bool) {
-	digits, negative := b, false
-	if len(b) > 1 && b[0] == '-' {
-		digits, negative = b[1:], true
-	}
-	if len(b) > intBytesMax || len(digits) == 0 || len(digits) > 19 || digits[0] == '0' && len(b) > 1 {
-		return 0, false
-	}
-	var n uint64
-	for _, c := range digits {
-		if c < '0' || c > '9' {
-			return 0, false
-		}
-		n = n*10 + uint64(c-'0')
-	}
-	switch {
-	case negative && n <= math.MaxInt64+1:
-		return -int64(n), true
-	case !negative && n <= math.MaxInt64:
-		return int64(n), true
-	}
-	return 0, false
-}
+func ParseInt(b []byte) (int64, bool) { return integer.Parse(b) }

@@ -9,6 +9,8 @@ import (
 	"math"
 	"slices"
 	"strconv"
+
+	"github.com/redoubt-db/redoubt/resp/integer"
 )
 
 // deadlineMax is the largest deadline of a field, in Unix milliseconds, as in Redis.
@@ -352,7 +354,7 @@ func readHashPackTTL(s *byteSource) ([]Field, error) {
 	}
 	out := make([]Field, len(all)/3)
 	for i := range out {
-		deadline, ok := parseInt(all[3*i+2])
+		deadline, ok := integer.Parse(all[3*i+2])
 		if !ok || deadline < 0 || deadline > deadlineMax {
 			return nil, corrupt("a field ends at %.200q", all[3*i+2])
 		}

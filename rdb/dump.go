@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math"
 	"strconv"
+
+	"github.com/redoubt-db/redoubt/resp/integer"
 )
 
 // Collections up to these sizes are written in their compact encodings. The limits are Redis'
@@ -145,7 +147,7 @@ func numbers(set [][]byte) ([]int64, bool) {
 	}
 	out := make([]int64, len(set))
 	for i, s := range set {
-		v, ok := parseInt(s)
+		v, ok := integer.Parse(s)
 		if !ok {
 			return nil, false
 		}
@@ -238,7 +240,7 @@ func (e *encoder) fixed(n uint64) {
 //	length                       the bytes
 func (e *encoder) string(s []byte) {
 	if len(s) <= intTextMax {
-		if v, ok := parseInt(s); ok && fits(v, 4) {
+		if v, ok := integer.Parse(s); ok && fits(v, 4) {
 			log := 0
 			for !fits(v, 1<<log) {
 				log++

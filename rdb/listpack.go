@@ -3,6 +3,8 @@ package rdb
 import (
 	"encoding/binary"
 	"strconv"
+
+	"github.com/redoubt-db/redoubt/resp/integer"
 )
 
 // A listpack is
@@ -43,7 +45,7 @@ func (w *listpackWriter) size() int { return len(w.buf) + 1 }
 
 // add adds a string, as a number if it is the decimal form of one.
 func (w *listpackWriter) add(s []byte) {
-	if v, ok := parseInt(s); ok {
+	if v, ok := integer.Parse(s); ok {
 		w.addInt(v)
 		return
 	}
@@ -127,7 +129,7 @@ func (it listpackItem) int() (int64, bool) {
 	if it.isInt {
 		return it.number, true
 	}
-	return parseInt(it.text)
+	return integer.Parse(it.text)
 }
 
 // listpackReader parses a listpack.

@@ -8,6 +8,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"github.com/redoubt-db/redoubt/resp/integer"
 )
 
 // Writers of encodings that this package only reads.
@@ -28,7 +30,7 @@ func ziplist(items ...[]byte) []byte {
 		} else {
 			b = appendLittleEndian(append(b, zipBig), int64(before), 4)
 		}
-		if v, ok := parseInt(s); ok {
+		if v, ok := integer.Parse(s); ok {
 			b = ziplistInt(b, v)
 		} else {
 			switch n := len(s); {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"unsafe"
 
+	"github.com/redoubt-db/redoubt/resp/integer"
 	"github.com/redoubt-db/redoubt/resp/words"
 )
 
@@ -254,7 +255,7 @@ func (r *Reader) count(buf []byte, lim *Limits, authenticated bool) (count int, 
 	if !ok || err != nil {
 		return 0, false, err
 	}
-	n, ok := parseCount(line[1:])
+	n, ok := integer.Parse(line[1:])
 	switch {
 	case !ok || n > int64(lim.multibulk()):
 		return 0, false, errCount
@@ -275,7 +276,7 @@ func (r *Reader) length(buf []byte, lim *Limits, authenticated bool) (ok bool, e
 	if len(line) == 0 || line[0] != '$' {
 		return false, ProtocolError("ERR Protocol error: expected '$', got '" + string(buf[start:start+1]) + "'")
 	}
-	n, ok := parseCount(line[1:])
+	n, ok := integer.Parse(line[1:])
 	switch {
 	case !ok || n < 0 || n > lim.bulk():
 		return false, errLength
@@ -357,32 +358,4 @@ func (r *Reader) inline(buf []byte, lim *Limits) ([][]byte, int, error) {
 	}
 	r.args = args
 	return args, r.finish(), nil
-}
-
-// parseCount reads what Redis' string2ll reads: an optional minus, no plus, no leading zeros, no
-// spaces.
-func parseCount(b []byte) (int64, bool) {
-	const digitsMax = 19 // an int64 has no more, and a uint64 holds any number with as many
-	negative := len(b) > 1 && b[0] == '-'
-	digits := b
-	if negative {
-		digits = b[1:]
-	}
-	if len(digits) == 0 || len(digits) > digitsMax || digits[0] == '0' && len(b) > 1 {
-		return 0, false
-	}
-	var n uint64
-	for _, c := range digits {
-		if c < '0' || c > '9' {
-			return 0, false
-		}
-		n = n*10 + uint64(c-'0')
-	}
-	if n > 1<<63-1 {
-		return -1 << 63, negative && n == 1<<63
-	}
-	if negative {
-		return -int64(n), true
-	}
-	return int64(n), true
 }

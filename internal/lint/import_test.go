@@ -13,10 +13,11 @@ import (
 var mayImport = map[string]string{
 	"resp":         "",
 	"resp/words":   "",
-	"rdb":          "",
+	"resp/integer": "",
+	"rdb":          "resp/integer",
 	"lease":        "",
 	"acl":          "internal/glob internal/textfile",
-	"conf":         "internal/glob internal/objectstore/location internal/textfile resp/words",
+	"conf":         "internal/glob internal/objectstore/location internal/textfile resp/integer resp/words",
 	"conf/tlsconf": "conf internal/pemfile",
 
 	"internal/budget":      "",
@@ -52,7 +53,8 @@ var mayImport = map[string]string{
 	"mvcc/internal/slab":   "internal/invariants",
 	"mvcc/internal/ranked": "mvcc/internal/slab internal/invariants",
 
-	"keyspace":                  "internal/slot mvcc lease rdb internal/glob internal/exact internal/geo internal/jsondoc search",
+	"keyspace": "internal/slot mvcc lease rdb internal/glob internal/exact internal/geo internal/jsondoc search " +
+		"resp/integer",
 	"keyspace/subscribers":      "mvcc internal/glob",
 	"keyspace/vectorset":        "internal/dot internal/exact",
 	"internal/jsondoc":          "internal/exact",
@@ -270,6 +272,7 @@ func TestImports(t *testing.T) {
 // core is what must be a pure function of the log.
 var core = []string{
 	"mvcc", "lease", "keyspace", "script", "txn", "command", "sm", "search", "internal/slot", "internal/geo", "internal/jsondoc",
+	"resp/integer",
 }
 
 // impureImports are what the core may not even import.
