@@ -12,7 +12,6 @@ import (
 	"hash"
 	"io"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
@@ -190,8 +189,8 @@ func (t Tool) write(from backupSource, file string, w io.Writer) error {
 
 // outputFile is a file that is being written.
 type outputFile interface {
-	io.WriteCloser
-	Sync() error
+	io.Writer
+	datadir.TempFile
 }
 
 func createFile(name string) (outputFile, error) {
@@ -209,26 +208,18 @@ func (t Tool) writeFile(from backupSource, file string, create func(name string)
 	if err != nil {
 		return err
 	}
-	buf := bufio.NewWriterSize(f, 1<<20)
-	err = t.writeChecked(from, buf)
-	if err == nil {
-		err = buf.Flush()
+	write := func() error {
+		buf := bufio.NewWriterSize(f, 1<<20)
+		if err := t.writeChecked(from, buf); err != nil {
+			return err
+		}
+		return buf.Flush()
 	}
-	if err == nil {
-		err = f.Sync()
-	}
-	err = errors.Join(err, f.Close())
-	if err == nil {
+	return datadir.Replace(file, f, write, func() error {
 		t.reportProgress("checking the file", 0, 0)
-		_, err = Check(partial)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(partial))
-	}
-	if err := os.Rename(partial, file); err != nil {
+		_, err := Check(partial)
 		return err
-	}
-	return datadir.Sync(filepath.Dir(file))
+	})
 }
 
 func (t Tool) writeChecked(from backupSource, w io.Writer) error {

@@ -3,6 +3,8 @@ package conf
 import (
 	"os"
 	"path/filepath"
+
+	"github.com/redoubt-db/redoubt/internal/datadir"
 )
 
 // replaceFile writes text to a temporary file and renames that to path, so that a crash leaves
@@ -22,35 +24,20 @@ func replaceFile(path, text string) error {
 	return nil
 }
 
-func writeAndRename(path, text string) (err error) {
+func writeAndRename(path, text string) error {
 	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".rewrite-*")
 	if err != nil {
 		return err
 	}
-	defer func() {
-		if err != nil {
-			os.Remove(f.Name())
+	return datadir.Replace(path, f, func() error {
+		if info, err := os.Stat(path); err == nil {
+			if err := f.Chmod(info.Mode().Perm()); err != nil {
+				return err
+			}
 		}
-	}()
-	if info, statErr := os.Stat(path); statErr == nil {
-		err = f.Chmod(info.Mode().Perm())
-	}
-	if err == nil {
-		_, err = f.WriteString(text)
-	}
-	if err == nil {
-		err = f.Sync()
-	}
-	if closeErr := f.Close(); err == nil {
-		err = closeErr
-	}
-	if err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
+		_, err := f.WriteString(text)
 		return err
-	}
-	return syncDir(filepath.Dir(path))
+	}, nil)
 }
 
 // overwrite writes the new text before it truncates the file, so that the end of the old text
@@ -70,13 +57,4 @@ func overwrite(path, text string) (err error) {
 		err = closeErr
 	}
 	return err
-}
-
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	return dir.Sync()
 }

@@ -41,13 +41,17 @@ func (r *Remote) Export(path string, progress func(step string, done, total int6
 	if err != nil {
 		return report, err
 	}
-	defer partial.Close()
-	defer os.Remove(partial.Name()) // does nothing after the rename
-	db, err := bbolt.Open(partial.Name(), 0o600, &bbolt.Options{NoSync: true, FreelistType: bbolt.FreelistMapType})
+	x := &exporter{onProgress: progress, ttlSecondsByLease: map[int64]int64{}}
+	err = datadir.Replace(path, partial, func() error { return r.exportTo(x, partial) }, nil)
+	return x.Report, err
+}
+
+// exportTo fills an empty file.
+func (r *Remote) exportTo(x *exporter, file *os.File) (err error) {
+	x.db, err = bbolt.Open(file.Name(), 0o600, &bbolt.Options{NoSync: true, FreelistType: bbolt.FreelistMapType})
 	if err != nil {
-		return report, err
+		return err
 	}
-	x := &exporter{db: db, onProgress: progress, ttlSecondsByLease: map[int64]int64{}}
 	err = r.session(func(ctx context.Context, alive func()) error {
 		if err := x.copyKeys(ctx, pb.NewKVClient(r.conn), alive); err != nil {
 			return err
@@ -55,18 +59,12 @@ func (r *Remote) Export(path string, progress func(step string, done, total int6
 		return x.readLeases(ctx, pb.NewLeaseClient(r.conn), alive)
 	})
 	if err == nil {
-		err = db.Update(x.finish)
+		err = x.db.Update(x.finish)
 	}
-	if err = errors.Join(err, db.Close()); err == nil {
-		err = appendChecksum(partial)
+	if err = errors.Join(err, x.db.Close()); err != nil {
+		return err
 	}
-	if err == nil {
-		err = os.Rename(partial.Name(), path)
-	}
-	if err == nil {
-		err = datadir.Sync(filepath.Dir(path))
-	}
-	return x.Report, err
+	return appendChecksum(file)
 }
 
 type exporter struct {
@@ -150,14 +148,12 @@ func (e *exporter) finish(tx *bbolt.Tx) (err error) {
 	return errors.Join(meta.Put([]byte(scheduledCompaction), compacted), meta.Put([]byte(finishedCompaction), compacted))
 }
 
-// appendChecksum appends the hash of a file that is open at its beginning, and syncs the file.
+// appendChecksum appends the hash of a file that is open at its beginning.
 func appendChecksum(f *os.File) error {
 	sum := sha256.New()
 	if _, err := io.Copy(sum, f); err != nil {
 		return err
 	}
-	if _, err := f.Write(sum.Sum(nil)); err != nil {
-		return err
-	}
-	return f.Sync()
+	_, err := f.Write(sum.Sum(nil))
+	return err
 }

@@ -207,29 +207,6 @@ func Empty(dir string) (bool, error) {
 	return true, nil
 }
 
-// WriteAtomic writes a file. After a crash it has either the new or the old content, never a part.
-func WriteAtomic(file string, text []byte) error {
-	tmp := file + ".tmp"
-	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err2 := f.Close(); err == nil {
-		err = err2
-	}
-	if err == nil {
-		err = os.Rename(tmp, file)
-	}
-	if err == nil {
-		err = Sync(filepath.Dir(file))
-	}
-	return err
-}
-
 // Sync makes the names in a directory durable.
 func Sync(dir string) error {
 	d, err := os.Open(dir)

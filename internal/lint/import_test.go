@@ -17,7 +17,7 @@ var mayImport = map[string]string{
 	"rdb":          "resp/integer",
 	"lease":        "",
 	"acl":          "internal/glob internal/textfile",
-	"conf":         "internal/glob internal/objectstore/location internal/textfile resp/integer resp/words",
+	"conf":         "internal/datadir internal/glob internal/objectstore/location internal/textfile resp/integer resp/words",
 	"conf/tlsconf": "conf internal/pemfile",
 
 	"internal/budget":      "",

@@ -34,17 +34,10 @@ func (f folderStore) Put(ctx context.Context, name string, r io.Reader) error {
 	if err != nil {
 		return err
 	}
-	if _, err = io.Copy(file, r); err == nil {
-		err = file.Sync()
-	}
-	if err = errors.Join(err, file.Close(), ctx.Err()); err == nil {
-		err = os.Rename(file.Name(), f.path(name))
-	}
-	if err != nil {
-		_ = os.Remove(file.Name()) // otherwise DeleteUnfinished removes it
+	return datadir.Replace(f.path(name), file, func() error {
+		_, err := io.Copy(file, r)
 		return err
-	}
-	return datadir.Sync(dir)
+	}, ctx.Err)
 }
 
 // makeFolder creates a folder below the root, durably.

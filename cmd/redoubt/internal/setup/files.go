@@ -54,10 +54,7 @@ func (b *fileBatch) commit() error {
 		}
 	}
 	for _, f := range b.pending {
-		if err := os.Rename(f.path+temporarySuffix, f.path); err != nil {
-			return err
-		}
-		if err := datadir.Sync(filepath.Dir(f.path)); err != nil {
+		if err := datadir.Rename(f.path+temporarySuffix, f.path); err != nil {
 			return err
 		}
 	}
