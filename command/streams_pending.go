@@ -1,8 +1,8 @@
 package command
 
 import (
-	"math"
 	"fmt"
+	"math"
 
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"

@@ -14,8 +14,11 @@ import (
 type WarmUp struct {
 	space        *Space
 	cutoffSecond int64 // keys are in use if they were accessed after this second of log time
-	marking      bool  // this is the first walk
-	cursor       mvcc.KeyHandle
+	// tiedShare is that of the keys accessed in the second of the cutoff which are in use too. A
+	// store saves no times of access, so all its keys are tied.
+	tiedShare float64
+	marking   bool // this is the first walk
+	cursor    mvcc.KeyHandle
 }
 
 const (
@@ -45,13 +48,28 @@ func (s *Space) BeginWarmUp(residentMax, now int64) *WarmUp {
 	slices.SortFunc(samples, func(a, b sample) int { return cmp.Compare(a.second, b.second) })
 	stayCold := float64(total) * float64(data.Size()-residentMax) / float64(max(1, data.OffloadableBytes+data.ColdBytes))
 	w.marking, w.cutoffSecond = true, math.MaxInt64
-	for _, one := range samples {
-		if stayCold -= float64(one.bytes); stayCold <= 0 {
-			w.cutoffSecond = one.second
+	var tiedBytes float64
+	for i, one := range samples {
+		tiedBytes += float64(one.bytes)
+		if i+1 < len(samples) && samples[i+1].second == one.second {
+			continue
+		}
+		if stayCold <= tiedBytes {
+			w.cutoffSecond, w.tiedShare = one.second, 1-stayCold/max(tiedBytes, 1)
 			break
 		}
+		stayCold, tiedBytes = stayCold-tiedBytes, 0
 	}
 	return w
+}
+
+// isInUse gives the same answer in both walks, unless the key is accessed in between.
+func (w *WarmUp) isInUse(ref mvcc.KeyHandle, now int64) bool {
+	if second := w.lastAccess(ref, now); second != w.cutoffSecond {
+		return second > w.cutoffSecond
+	}
+	lot := rng{uint64(ref)}
+	return float64(lot.next()) < w.tiedShare*math.MaxUint64
 }
 
 func (w *WarmUp) lastAccess(ref mvcc.KeyHandle, now int64) (second int64) {
@@ -70,7 +88,7 @@ func (w *WarmUp) Step(now int64) (cold []mvcc.Item, done bool) {
 			done, w.marking = !w.marking, false
 			break
 		}
-		inUse := w.lastAccess(w.cursor, now) > w.cutoffSecond
+		inUse := w.isInUse(w.cursor, now)
 		if w.marking {
 			store.SetOffloadable(w.cursor, !inUse)
 		} else if _, it, ok := store.ByRef(w.cursor); ok && inUse && it.ValueOnDisk && it.ValueLen < mvcc.LongString {

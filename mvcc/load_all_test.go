@@ -15,7 +15,9 @@ func TestLoadAllLeavesOutOnlyWhatIsGone(t *testing.T) {
 		want[key] = strings.Repeat(key[:1], []int{inlineMax + 1, inlineMax, 8000, 500, 100_000}[i])
 		apply(t, s, put(key, want[key]))
 	}
-	apply(t, s, func(tx *Tx) { tx.Patch(1, []byte("patched"), KeyAttrs{Type: String}, []byte(want["patched"]), 0, []byte("!")) })
+	apply(t, s, func(tx *Tx) {
+		tx.Patch(1, []byte("patched"), KeyAttrs{Type: String}, []byte(want["patched"]), 0, []byte("!"))
+	})
 	want["patched"] = "!" + want["patched"][1:]
 	s.Offload(1<<40, 100)
 	var items []Item

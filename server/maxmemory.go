@@ -111,11 +111,11 @@ func (g *memoryGovernor) shareOf(memory mvcc.MemoryStats, data mvcc.DataMemory) 
 }
 
 // warmUp loads the values that were in use before the store was opened. It works half of the time,
-// until it is done or stop is closed. Even without maxmemory it loads no more than suits a process
-// of processBytes, which is 0 if unknown: the data may come from a larger machine.
+// until it is done or stop is closed. If maxmemory is unset or too high, it loads no more than
+// suits a process of processBytes, which is 0 if unknown: the data may come from a larger machine.
 func (g *memoryGovernor) warmUp(processBytes int64, stop <-chan struct{}) {
 	var bytesMax int64
-	if g.conf.Bytes("maxmemory") == 0 && processBytes > 0 {
+	if limit := g.conf.Bytes("maxmemory"); processBytes > 0 && (limit == 0 || limit > memory.StableSizes.Maxmemory(processBytes)) {
 		bytesMax = max(1, memory.ChangingSizesInBulkLoad.Maxmemory(processBytes))
 	}
 	resumed := time.Now()

@@ -90,6 +90,7 @@ func TestGovernorWarmsUpAStoreAsFarAsItFits(t *testing.T) {
 		{0, 1 << 30, true},
 		{1 << 30, 0, true},
 		{half + baseMemory, 0, false},
+		{1 << 30, memory.ChangingSizesInBulkLoad.ProcessBytes(half), false},
 		{0, memory.ChangingSizesInBulkLoad.ProcessBytes(half), false},
 	} {
 		g := newTestGovernor(t)
@@ -97,7 +98,8 @@ func TestGovernorWarmsUpAStoreAsFarAsItFits(t *testing.T) {
 		g.limit("noeviction", c.maxmemory, 0)
 		g.enforce()
 		g.warmUp(c.processBytes, nil)
-		if _, data := g.used(); data.ColdBytes == 0 != c.loadsAll || !c.loadsAll && data.UsedBytes > half+baseMemory {
+		_, data := g.used()
+		if data.ColdBytes == 0 != c.loadsAll || !c.loadsAll && (data.UsedBytes > half*5/4 || data.UsedBytes < half/2) {
 			t.Errorf("%+v: the data is %+v", c, data)
 		}
 	}

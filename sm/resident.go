@@ -50,7 +50,7 @@ func (m *Machine) MakeResident(loaded []mvcc.LoadedValue) {
 func (m *Machine) WarmUp(bytesMax int64, now func() int64, proceed func() bool) {
 	var walk *keyspace.WarmUp
 	residentMax := bytesMax
-	if limit := m.residentLimit.Load(); limit != nil && limit.OffloadsValues {
+	if limit := m.residentLimit.Load(); limit != nil && limit.OffloadsValues && (bytesMax == 0 || limit.BytesMax < bytesMax) {
 		residentMax = limit.BytesMax
 	}
 	for opened, done := m.currentStore.Load(), false; !done && proceed(); {

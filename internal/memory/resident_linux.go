@@ -1,10 +1,10 @@
 package memory
 
 import (
-	"sync"
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 // openStatm keeps the file open, since opening it takes longer than most of INFO.

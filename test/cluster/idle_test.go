@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"strconv"
 	"regexp"
 	"testing"
 	"time"
@@ -22,6 +23,10 @@ func TestIdleSingleNodeWritesNothingAndKeepsTime(t *testing.T) {
 	time.Sleep(pause)
 	if after := applied(); after != before || after == "" {
 		t.Errorf("an idle node has gone from entry %q to %q", before, after)
+	}
+	header := writer.dial(writer.Nodes[0]).MustDo(t, "BACKUP", "START").Fields()
+	if asOf, _ := strconv.ParseInt(header["logtime"], 10, 64); time.Since(time.UnixMilli(asOf)) > pause/2 {
+		t.Errorf("a backup is as of %v, want now", time.UnixMilli(asOf))
 	}
 	joiner := joined.add()
 	joined.must(joiner.Start("--join", joined.Nodes[0].Addr()))

@@ -52,6 +52,10 @@ func (nd backupHandlers) backupStart(s *clients.Session, args [][]byte) resp.Val
 			return commit.NoQuorum
 		}
 		nd.Machine.AwaitPublished()
+		asOfMillis := nd.Machine.LogTime()
+		if !stale { // the log of an idle node may end long ago
+			asOfMillis = max(asOfMillis, nd.Clock.Estimate())
+		}
 		id, b, err := nd.startBackup(rev)
 		if err != nil {
 			return backupErrorReply(err)
@@ -62,7 +66,7 @@ func (nd backupHandlers) backupStart(s *clients.Session, args [][]byte) resp.Val
 			text(members.FormatID(nd.Replica.ID())),
 			text("revision"), number(b.rev), text("compacted"), number(b.snapshotInfo.CompactedRev), text("applied"),
 			number(b.snapshotInfo.AppliedIndex),
-			text("logtime"), number(uint64(nd.Machine.LogTime())), text("content"), text(fmt.Sprintf("%016x", b.contentHash)),
+			text("logtime"), number(uint64(asOfMillis)), text("content"), text(fmt.Sprintf("%016x", b.contentHash)),
 		)
 	})
 }

@@ -1,10 +1,10 @@
 package admin
 
 import (
-	"sync"
 	"fmt"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/redoubt-db/redoubt/acl"
 	"github.com/redoubt-db/redoubt/clients"
