@@ -1,8 +1,8 @@
 package cluster
 
 import (
-	"strconv"
 	"regexp"
+	"strconv"
 	"testing"
 	"time"
 )
