@@ -101,12 +101,6 @@ func (h HLL) setRegister(i int, value byte) {
 	}
 }
 
-// eightRegisters returns the registers of the dense form from i on, which is a multiple of 8, each
-// in one byte.
-func (h HLL) eightRegisters(i int) uint64 {
-	return spread(binary.LittleEndian.Uint64(h[headerBytes+i/8*registerBits-2:]) >> 16)
-}
-
 // spread gives each of eight packed registers a byte.
 func spread(w uint64) uint64 {
 	w = w&0xffffff | w>>24<<32
