@@ -108,7 +108,7 @@ func (ma *maintenance) step() {
 	}
 	ma.srv.memory.defragment()
 	if !ma.srv.memory.isWarm.Swap(true) {
-		ma.done.Go(func() { ma.srv.memory.warmUp(ma.srv.softMemoryLimitBytes, ma.stopping) })
+		ma.done.Go(func() { ma.srv.memory.warmUp(ma.stopping) })
 	}
 	ma.srv.group.SampleReads()
 	ma.pinHistory()

@@ -42,6 +42,8 @@ type memoryGovernor struct {
 	machine *sm.Machine
 	writer  *commit.Writer
 
+	processBytes int64 // see memory.SoftLimit; 0 if unknown
+
 	enforceMu     sync.Mutex  // so that enforce with old limits cannot finish after a call with new ones
 	defragRunning atomic.Bool // a pass of defragment is under way
 	defrag        memoryDefragState
@@ -66,7 +68,7 @@ func (g *memoryGovernor) enforce() (again bool) {
 	limit := g.conf.Bytes("maxmemory")
 	sizeMax := g.conf.Bytes("max-data-size")
 	offloads := offloads(g.conf.View())
-	g.machine.SetCacheBytes(cacheBytes(g.conf.View()))
+	g.machine.SetCacheBytes(cacheBytes(g.conf.View(), g.processBytes))
 	if g.writer.Evicts() && g.machine.Semantics() >= uint64(keyspace.SemanticsOfCacheStorage) { // no older program will open the store
 		if err := g.machine.SeparateValues(); err != nil {
 			g.log.Debug("could not enable blob files; the next step tries again", "err", err)
@@ -112,11 +114,11 @@ func (g *memoryGovernor) shareOf(memory mvcc.MemoryStats, data mvcc.DataMemory) 
 
 // warmUp loads the values that were in use before the store was opened. It works half of the time,
 // until it is done or stop is closed. If maxmemory is unset or too high, it loads no more than
-// suits a process of processBytes, which is 0 if unknown: the data may come from a larger machine.
-func (g *memoryGovernor) warmUp(processBytes int64, stop <-chan struct{}) {
+// suits the process: the data may come from a larger machine.
+func (g *memoryGovernor) warmUp(stop <-chan struct{}) {
 	var bytesMax int64
-	if limit := g.conf.Bytes("maxmemory"); processBytes > 0 && (limit == 0 || limit > memory.StableSizes.Maxmemory(processBytes)) {
-		bytesMax = max(1, memory.ChangingSizesInBulkLoad.Maxmemory(processBytes))
+	if limit := g.conf.Bytes("maxmemory"); g.processBytes > 0 && (limit == 0 || limit > memory.StableSizes.Maxmemory(g.processBytes)) {
+		bytesMax = max(1, memory.ChangingSizesInBulkLoad.Maxmemory(g.processBytes))
 	}
 	resumed := time.Now()
 	g.machine.WarmUp(bytesMax, g.clock.Estimate, func() bool {
@@ -222,8 +224,13 @@ func (srv *Server) memTableBytes() uint64 {
 
 // cacheBytes returns the memory for the engine's cache of disk blocks; 0 is the store's default. A
 // node with values on disk needs the indexes of its files there. Other nodes rarely read the disk.
-func cacheBytes(view *conf.View) int64 {
-	switch limit := view.Bytes("maxmemory"); {
+// A maxmemory above processBytes, which is 0 if unknown, counts as that.
+func cacheBytes(view *conf.View, processBytes int64) int64 {
+	limit := view.Bytes("maxmemory")
+	if processBytes > 0 {
+		limit = min(limit, processBytes)
+	}
+	switch {
 	case limit == 0:
 		return 0
 	case offloads(view):

@@ -73,7 +73,7 @@ func TestGovernorWarmsUpWithinTheLimit(t *testing.T) {
 	g.offload(1 << 30)
 	g.limit("allkeys-lru", 2<<20, 0)
 	g.enforce()
-	g.warmUp(0, nil)
+	g.warmUp(nil)
 	if _, data := g.used(); data.UsedBytes < 1<<20 || data.UsedBytes > 2<<20 {
 		t.Errorf("the data is %+v", data)
 	}
@@ -97,11 +97,20 @@ func TestGovernorWarmsUpAStoreAsFarAsItFits(t *testing.T) {
 		g.offload(1 << 30)
 		g.limit("noeviction", c.maxmemory, 0)
 		g.enforce()
-		g.warmUp(c.processBytes, nil)
+		g.processBytes = c.processBytes
+		g.warmUp(nil)
 		_, data := g.used()
 		if data.ColdBytes == 0 != c.loadsAll || !c.loadsAll && (data.UsedBytes > half*5/4 || data.UsedBytes < half/2) {
 			t.Errorf("%+v: the data is %+v", c, data)
 		}
+	}
+}
+
+func TestEngineCacheSuitsTheProcess(t *testing.T) {
+	g := testGovernor{&memoryGovernor{conf: conf.Default()}, t}
+	g.limit("noeviction", 4<<30, 0)
+	if got := [2]int64{cacheBytes(g.conf.View(), 0), cacheBytes(g.conf.View(), 256<<20)}; got != [2]int64{256 << 20, 16 << 20} {
+		t.Errorf("the cache has %d bytes without a known limit, and %d in a process of 256 MiB", got[0], got[1])
 	}
 }
 

@@ -31,7 +31,7 @@ func (srv *Server) openReplica(dir string, o Options) error {
 			StartupLoadLimit: srv.limitStartup,
 			RebuildBytesMax:  srv.memoryLimitBytes / oldVersionMemoryDivisor,
 			MemTableBytes:    srv.memTableBytes(),
-			BlockCacheBytes:  cacheBytes(srv.conf.View()),
+			BlockCacheBytes:  cacheBytes(srv.conf.View(), srv.softMemoryLimitBytes),
 			KeyHashSeed:      origin.ScanSeed,
 			ReseedIfUnused:   origin.IsFirstStartup,
 			RunParallel:      pool.Parallel,
@@ -64,7 +64,8 @@ func (srv *Server) openReplica(dir string, o Options) error {
 		ScriptLog:        srv.logScriptMessage,
 	}))
 	srv.accessStats = &accessStatsStore{conf: srv.conf, log: srv.log, clock: srv.clock, machine: srv.machine}
-	srv.memory = &memoryGovernor{conf: srv.conf, log: srv.log, clock: srv.clock, machine: srv.machine, writer: srv.writer}
+	srv.memory = &memoryGovernor{processBytes: srv.softMemoryLimitBytes,
+		conf: srv.conf, log: srv.log, clock: srv.clock, machine: srv.machine, writer: srv.writer}
 	srv.memory.enforce() // for the entries that startup applies
 	srv.cacheDisk = &cachedisk.Governor{
 		Conf: srv.conf, Log: srv.log, Machine: srv.machine, Disk: &srv.diskSpace, SmallDisk: srv.smallDisk,

@@ -51,7 +51,8 @@ func (m *Machine) WarmUp(bytesMax int64, now func() int64, proceed func() bool) 
 	var walk *keyspace.WarmUp
 	residentMax := bytesMax
 	if limit := m.residentLimit.Load(); limit != nil && limit.OffloadsValues && (bytesMax == 0 || limit.BytesMax < bytesMax) {
-		residentMax = limit.BytesMax
+		// The engine grows meanwhile, and would displace values regardless of their use.
+		residentMax = limit.BytesMax - limit.BytesMax/5
 	}
 	for opened, done := m.currentStore.Load(), false; !done && proceed(); {
 		done = true
