@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -194,8 +193,8 @@ func copySparse(slot, value []byte) {
 
 // hasZeroPage reports whether copySparse would skip a whole page.
 func hasZeroPage(value []byte) bool {
-	for page := range slices.Chunk(value, sparsePage) {
-		if bytes.Equal(page, zeros[:]) {
+	for ; len(value) >= sparsePage; value = value[sparsePage:] { // with slices.Chunk, every value would escape to the heap
+		if bytes.Equal(value[:sparsePage], zeros[:]) {
 			return true
 		}
 	}

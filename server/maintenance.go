@@ -66,6 +66,9 @@ func startMaintenance(srv *Server) *maintenance {
 	if !srv.group.JoinPlan.IsFirstStartup && len(srv.machine.Members()) > 1 {
 		c.recentPins.add(0, srv.mono(), false) // the others have not reported their readers yet
 	}
+	if _, data := srv.memory.used(); data.ColdBytes == 0 { // or the warm-up would load what is offloaded before the first step
+		srv.memory.isWarm.Store(true)
+	}
 	c.pinHistory()
 	c.done.Go(c.serveDefrags)
 	c.done.Add(4)
