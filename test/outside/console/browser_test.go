@@ -126,7 +126,8 @@ func (b *browser) until(expression string) {
 	})`, expression))
 	if ok != true {
 		b.screenshot("failed")
-		b.t.Fatalf("%s does not come true; the page says\n%.3000s", expression, b.eval("document.body.innerText"))
+		b.t.Fatalf("%s does not come true; the browser reports %q, and the page says\n%.3000s", expression, b.takeProblems(),
+			b.eval("document.body.innerText"))
 	}
 }
 
