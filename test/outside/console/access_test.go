@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/chromedp/cdproto/network"
-	"github.com/chromedp/cdproto/security"
 
 	"github.com/redoubt-db/redoubt/test/lib/certs"
 	"github.com/redoubt-db/redoubt/test/lib/need"
@@ -64,7 +63,6 @@ func withTLS(t *testing.T, b *browser, command string) {
 	c := n.dial(t)
 	c.do("AUTH", "secret")
 	c.do("SET", "greeting", "hello")
-	call(b, security.SetIgnoreCertificateErrors, security.SetIgnoreCertificateErrorsParams{Ignore: true}) // the authority is the test's
 	b.load(strings.Replace(n.console, "http:", "https:", 1) + "#keys")
 	b.logIn("default", "secret")
 	if !b.sessionCookie(n).Secure {

@@ -37,8 +37,9 @@ type browser struct {
 	t   *testing.T
 	tab context.Context
 
-	mu       sync.Mutex
-	problems []string // exceptions of scripts, and what the browser refused to load or run
+	mu          sync.Mutex
+	problems    []string // exceptions of scripts, and what the browser refused to load or run
+	lostScripts []string // why scripts did not arrive, since the last load began
 }
 
 // open starts a browser that can reach only this machine.
@@ -54,7 +55,8 @@ func open(t *testing.T) *browser {
 	allocator, stop := chromedp.NewExecAllocator(context.Background(), append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.ExecPath(programs[0]), chromedp.DisableGPU, chromedp.WSURLReadTimeout(actionTimeout),
 		chromedp.Flag("disable-component-update", true), chromedp.Flag("no-proxy-server", true),
-		chromedp.Flag("allow-pre-commit-input", true), // or the first click on a new page may be lost
+		chromedp.Flag("ignore-certificate-errors", true), // the authorities are the tests'
+		chromedp.Flag("allow-pre-commit-input", true),    // or the first click on a new page may be lost
 		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND , EXCLUDE localhost , EXCLUDE 127.0.0.1 , EXCLUDE "+farHost))...)
 	t.Cleanup(stop)
 	b := &browser{t: t}
@@ -76,6 +78,8 @@ func (b *browser) recordProblem(event any) {
 	case *log.EventEntryAdded:
 		if !strings.Contains(e.Entry.Text, "Failed to load resource") {
 			b.problems = append(b.problems, e.Entry.Text)
+		} else if strings.Contains(e.Entry.Text, "net::") && strings.HasSuffix(e.Entry.URL, ".js") {
+			b.lostScripts = append(b.lostScripts, e.Entry.Text)
 		}
 	}
 }
@@ -219,11 +223,29 @@ func (b *browser) follow(text string) {
 	b.redraws(func() { b.click(link(text)) })
 }
 
-// load opens a URL in a new document, and waits for its first screen.
-func (b *browser) load(url string) {
+// navigate opens a URL in a new document, and returns why any of its scripts did not arrive.
+func (b *browser) navigate(url string) (lostScripts []string) {
 	b.t.Helper()
 	run(b, chromedp.Navigate("about:blank"))
 	run(b, chromedp.Navigate(url))
+	b.eval("true") // the browser's log entries precede its reply
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	lostScripts, b.lostScripts = b.lostScripts, nil
+	return lostScripts
+}
+
+// load opens a URL in a new document, and waits for its first screen. It reloads once if a script
+// was lost: Chromium aborts its requests when the machine's interfaces or its own certificate
+// verifier change.
+func (b *browser) load(url string) {
+	b.t.Helper()
+	if lost := b.navigate(url); lost != nil {
+		b.t.Logf("reloading %s after %q", url, lost)
+		if lost = b.navigate(url); lost != nil {
+			b.t.Fatalf("%s loses its scripts again: %q", url, lost)
+		}
+	}
 	b.until("document.querySelector('main').className && !document.querySelector('[aria-busy=true]')")
 }
 
