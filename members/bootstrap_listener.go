@@ -5,6 +5,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/redoubt-db/redoubt/conf/tlsconf"
 	"github.com/redoubt-db/redoubt/resp"
@@ -19,6 +20,7 @@ type bootstrapListener struct {
 	isOpenTo      func(net.Addr) bool                           // whether a peer counts as a member without a login
 	namesUser     func(net.Conn) bool                           // whether the certificate of a connection offers a user
 	handleCommand func(args [][]byte, isMember bool) resp.Value // answers the commands of authenticated connections
+	closingReply  []byte                                        // for a connection that would end without any reply
 	listeners     []net.Listener
 	done          sync.WaitGroup
 
@@ -36,6 +38,8 @@ type bootstrapLogin struct {
 const (
 	bootstrapReadBytes  = 4 << 10 // bytes that are read at a time
 	bootstrapCommandMax = 1 << 20 // bytes of one command
+
+	bootstrapLastReplyMax = 100 * time.Millisecond // for which closing waits to send a reply
 )
 
 // LoadingReply answers commands that need the data before it is available: while the log is
@@ -67,7 +71,7 @@ func (g *Group) openBootstrapListener(reply func(args [][]byte, isMember bool) r
 }
 
 // AnswerLoading answers all commands at some listeners with LOADING, apart from a valid login,
-// until closeAll is called.
+// until closeAll is called. A connection that has had no reply by then gets LOADING too.
 func (g *Group) AnswerLoading(listeners []net.Listener) (closeAll func()) {
 	b := &bootstrapListener{
 		authenticate:  func(auth [][]byte) bool { return len(auth) == 0 || g.Authenticate(auth) }, // LOADING needs no login
@@ -76,6 +80,7 @@ func (g *Group) AnswerLoading(listeners []net.Listener) (closeAll func()) {
 		isOpenTo:      func(net.Addr) bool { return false },
 		namesUser:     func(net.Conn) bool { return false },
 		handleCommand: func([][]byte, bool) resp.Value { return dataLoadingReply },
+		closingReply:  dataLoadingReply.Append(nil, resp.RESP2),
 		conns:         map[net.Conn]bool{},
 	}
 	b.start(listeners)
@@ -95,25 +100,35 @@ func (b *bootstrapListener) accept(l net.Listener) {
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err == nil && b.addConn(c) {
+		if err == nil {
+			b.addConn(c)
 			b.done.Go(func() { b.serve(c) })
 		}
 	}
 }
 
-func (b *bootstrapListener) addConn(c net.Conn) bool {
+func (b *bootstrapListener) addConn(c net.Conn) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.conns == nil {
-		c.Close()
-		return false
+		stopReading(c)
+		return
 	}
 	b.conns[c] = true
-	return true
+}
+
+// stopReading makes serve close a connection after its last reply.
+func stopReading(c net.Conn) {
+	_ = c.SetWriteDeadline(time.Now().Add(bootstrapLastReplyMax))
+	_ = c.SetReadDeadline(time.Now())
 }
 
 func (b *bootstrapListener) serve(c net.Conn) {
+	closingReply := b.closingReply
 	defer func() {
+		if closingReply != nil {
+			_, _ = c.Write(closingReply)
+		}
 		b.mu.Lock()
 		delete(b.conns, c)
 		b.mu.Unlock()
@@ -141,6 +156,7 @@ func (b *bootstrapListener) serve(c net.Conn) {
 			}
 			reply := b.answer(args, &login)
 			buf = buf[used:]
+			closingReply = nil
 			if _, err := c.Write(reply.Append(nil, resp.RESP2)); err != nil {
 				return
 			}
@@ -179,7 +195,7 @@ func (b *bootstrapListener) close() {
 	}
 	b.mu.Lock()
 	for c := range b.conns {
-		c.Close()
+		stopReading(c)
 	}
 	b.conns = nil
 	b.mu.Unlock()
