@@ -72,16 +72,16 @@ func TestPortsAnswerWhileDataLoad(t *testing.T) {
 			conn.Close()
 		}
 	}
-	var late net.Conn // its first command comes after the data have loaded
+	var silent net.Conn // its first command comes after the data have loaded
 	process.Eventually(t, func() (err error) {
-		late, err = dialers[0]()
+		silent, err = dialers[0]()
 		return err
 	})
-	defer late.Close()
+	defer silent.Close()
 	atEachPort("PING", "LOADING .*", "AUTH other", "LOADING .*", "AUTH secret", "OK", "GET k", "LOADING .*", "RAFT HELLO", "LOADING .*")
 
 	close(log.resume)
 	requireNoError(t, <-opened)
-	talk.New(t, late).Match("PING", "LOADING .*")
+	talk.New(t, silent).Match("PING", "LOADING .*")
 	atEachPort("GET k", "NOAUTH .*", "AUTH secret", "OK", "GET k", "v")
 }
