@@ -9,7 +9,7 @@ import (
 )
 
 // This file reads many cold strings at once. Each Get of Pebble opens the tables and finds the
-// block anew. One iterator that visits the rows in their order keeps both.
+// block again. One iterator that visits the rows in their order keeps both.
 
 // LoadAll reads cold strings from disk, and leaves out those that cannot be read. It reorders
 // items, and needs no lock.
