@@ -89,6 +89,9 @@ func (r *Replica) AddLearner(ctx context.Context, node uint64) error {
 	if !raftmsg.ValidNode(node) {
 		return fmt.Errorf("replica: %x cannot be the id of a node", node)
 	}
+	if err := r.Listen(); err != nil { // now, or the node's first answers and proposals would be refused
+		return err
+	}
 	return r.changeMembership(ctx, raftmsg.AddLearner, node, func(m *raftmsg.Membership) (bool, error) {
 		if slices.Contains(m.Removed, node) {
 			return false, ErrRemoved
