@@ -68,7 +68,8 @@ func (g *memoryGovernor) enforce() (again bool) {
 	limit := g.conf.Bytes("maxmemory")
 	sizeMax := g.conf.Bytes("max-data-size")
 	offloads := offloads(g.conf.View())
-	g.machine.SetCacheBytes(cacheBytes(g.conf.View(), g.processBytes))
+	blockCacheBytes := cacheBytes(g.conf.View(), g.processBytes)
+	g.machine.SetCacheBytes(blockCacheBytes)
 	if g.writer.Evicts() && g.machine.Semantics() >= uint64(keyspace.SemanticsOfCacheStorage) { // no older program will open the store
 		if err := g.machine.SeparateValues(); err != nil {
 			g.log.Debug("could not enable blob files; the next step tries again", "err", err)
@@ -84,8 +85,11 @@ func (g *memoryGovernor) enforce() (again bool) {
 	}
 	memory, data := g.used()
 	if offloads {
-		resident := limit - min(memory.TotalBytes-data.UsedBytes, limit/2) // the rest is the engine and fragmentation
-		g.machine.SetResidentLimit(sm.ResidentLimit{BytesMax: max(1, resident), OffloadsValues: true})
+		overhead := memory.TotalBytes - data.UsedBytes // the engine and fragmentation
+		resident := limit - min(overhead, limit/2)
+		withFullCache := limit - min(overhead+blockCacheBytes, limit/2)
+		warmUpBytes := withFullCache - withFullCache/8 // a margin, since the warm-up estimates from samples
+		g.machine.SetResidentLimit(sm.ResidentLimit{BytesMax: max(1, resident), OffloadsValues: true, WarmUpBytes: max(1, warmUpBytes)})
 		if target := min(data.UsedBytes-resident, offloadBytesMax); target > 0 && data.OffloadableBytes > 0 {
 			freed := g.offload(target)
 			again = freed < target && freed >= offloadRepeatBytesMin

@@ -27,6 +27,9 @@ const (
 type ResidentLimit struct {
 	BytesMax       int64 // 0 means no limit
 	OffloadsValues bool  // values leave memory to meet the limit; otherwise it only stops values from being loaded
+	// WarmUpBytes is how much WarmUp fills if OffloadsValues is set. Its reads make the engine grow,
+	// which lowers BytesMax. Whatever exceeds that then is displaced regardless of its use.
+	WarmUpBytes int64
 }
 
 // SetResidentLimit sets the limit. Any goroutine may call it.
@@ -51,8 +54,7 @@ func (m *Machine) WarmUp(bytesMax int64, now func() int64, proceed func() bool) 
 	var walk *keyspace.WarmUp
 	residentMax := bytesMax
 	if limit := m.residentLimit.Load(); limit != nil && limit.OffloadsValues && (bytesMax == 0 || limit.BytesMax < bytesMax) {
-		// The engine grows meanwhile, and would displace values regardless of their use.
-		residentMax = limit.BytesMax - limit.BytesMax/5
+		residentMax = limit.WarmUpBytes
 	}
 	for opened, done := m.currentStore.Load(), false; !done && proceed(); {
 		done = true
