@@ -74,7 +74,8 @@ func (t *Transport) connect(address string) (frameWriter, error) {
 		return frameWriter{}, err
 	}
 	w := frameWriter{conn: conn, raw: conn, groupID: t.o.GroupID, sentBytes: &t.sentBytes}
-	w.encrypted = t.o.TLS != nil || key.State == groupkey.Required
+	w.isProved = key.State == groupkey.Required
+	w.encrypted = t.o.TLS != nil || w.isProved
 	w.stopWatchingCtx = context.AfterFunc(t.ctx, func() { _ = conn.Close() })
 	if w.encrypted {
 		if w.conn, err = clientHandshake(t.ctx, conn, t.tls.Dial(hostOf(address)), key); err != nil {

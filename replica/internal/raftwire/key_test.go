@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/replica/groupkey"
@@ -155,4 +156,17 @@ func TestKeyBecomesRequired(t *testing.T) {
 		return strings.Contains(b.log.String(), errNoProof.Error())
 	})
 	deliver(t, a, b, 4, 5<<20)
+}
+
+// TestEndOfUnprovedConnectionIsReported: a listener that requires the key drops what it has not read
+// yet. Without a report, a forwarded write would wait for its timeout.
+func TestEndOfUnprovedConnectionIsReported(t *testing.T) {
+	key := groupkey.New(groupkey.Offered)
+	var drops atomic.Int32
+	dialer := withKey(plain(), key)
+	dialer.OnDropped = func(uint64) { drops.Add(1) }
+	a, b := openPair(t, dialer, withKey(plain(), key))
+	deliver(t, a, b, 1)
+	a.SetKey(key.In(groupkey.Required))
+	process.Await(t, "the report", func() bool { return drops.Load() > 0 })
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/redoubt-db/redoubt/replica/groupkey"
 	"github.com/redoubt-db/redoubt/replica/internal/raftmsg"
 )
 
@@ -290,7 +291,8 @@ func (p *peer) connect() error {
 // election needs.
 func (p *peer) watch(c *messageConn) {
 	err := c.readReceipts()
-	isExpected := c.isClosing.Load()
+	// A member that requires the key does not read to the end of a connection without a proof.
+	isExpected := c.isClosing.Load() && (c.isProved || p.transport.key.Load().State != groupkey.Required)
 	if c.close(); isExpected {
 		return
 	}

@@ -28,6 +28,7 @@ type frameWriter struct {
 	groupID         uint64
 	sentBytes       *atomic.Int64 // counts the bytes of frames
 	encrypted       bool
+	isProved        bool        // both sides have proved the group's key
 	stopWatchingCtx func() bool // stops watching the context that conn was made with
 	buf             []byte
 }
