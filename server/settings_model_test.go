@@ -28,17 +28,24 @@ type settingModel struct {
 	hasEdit    bool
 	hadEdit    [3]bool   // the member has read or written lastEdit
 	objection  [3]string // the unchanged line with which the member has restarted since the last change
+
+	statesDefault [3]bool // a rewrite has left a line with the default in the file
+	hadLine       [3]bool // the member has last read or written a line, also one with the default
+	isAdded       [3]bool // only a rewrite has put the line there
+	hasLostAdded  bool    // the member that has just restarted had such a line, with the value in force
 }
 
 func (m *settingModel) set(value string) { m.inForce, m.objection = value, [3]string{} }
 
 func (m *settingModel) note(i int) {
-	m.read[i] = m.file[i]
+	m.read[i], m.hadLine[i] = m.file[i], m.file[i] != "" || m.statesDefault[i]
 	m.hadEdit[i] = m.hadEdit[i] || m.read[i] == m.lastEdit
 }
 
 func (m *settingModel) save(i int) {
+	m.statesDefault[i] = m.inForce == "" && (m.file[i] != "" || m.statesDefault[i])
 	m.file[i] = m.inForce // a line with the default acts like none
+	m.isAdded[i] = (m.file[i] != "" || m.statesDefault[i]) && (m.isAdded[i] || !m.hadLine[i])
 	m.note(i)
 }
 
@@ -53,8 +60,15 @@ func (m *settingModel) load(i int) {
 }
 
 func (m *settingModel) restart(i, voters int) {
+	isLost := m.isAdded[i] && m.file[i] == "" && !m.statesDefault[i]
+	m.hasLostAdded = isLost && m.read[i] == m.inForce && m.inForce != ""
+	m.isAdded[i] = m.isAdded[i] && !isLost && m.file[i] == m.read[i]
 	switch line := m.file[i]; {
 	case line == m.read[i]:
+	case isLost:
+		if voters == 1 {
+			m.set("")
+		}
 	case line == "" && m.read[i] != m.inForce && m.read[i] != m.lastEdit: // the removed line had no effect
 		if voters == 1 {
 			m.set("")
@@ -67,9 +81,9 @@ func (m *settingModel) restart(i, voters int) {
 
 // object is the rule that only directives have: an unchanged line wins when all voters have it.
 func (m *settingModel) object(i, voters int) {
-	if m.objection[i] = ""; m.file[i] != m.inForce && m.file[i] != "" {
-		m.objection[i] = m.file[i]
-		if !slices.ContainsFunc(m.objection[:voters], func(line string) bool { return line != m.file[i] }) {
+	if m.objection[i] = ""; m.file[i] != m.inForce && (m.file[i] != "" || m.hasLostAdded) {
+		m.objection[i] = cmp.Or(m.file[i], "no line")
+		if !slices.ContainsFunc(m.objection[:voters], func(line string) bool { return line != m.objection[i] }) {
 			m.set(m.file[i])
 		}
 	}
@@ -100,7 +114,7 @@ func (g *modelGroup) edit(path, name, value string) {
 
 func (g *modelGroup) editLimit(i int, value string) {
 	g.edit(g.nodes[i].file, "history-max-changes", value)
-	g.limit.file[i] = value
+	g.limit.file[i], g.limit.statesDefault[i] = value, false
 }
 
 func (g *modelGroup) join(limit string) {

@@ -193,6 +193,58 @@ func TestRulesForEveryDirective(t *testing.T) {
 	g.step("lines are changed to the defaults", 1, defaultValue, defaultValue)
 }
 
+// A template that replaces a rewritten file removes lines that no operator has written.
+func TestLossOfRewrittenLines(t *testing.T) {
+	race.SkipSlow(t)
+	t.Parallel()
+	g := &settingsGroup{t: t}
+	rewrite := func(members ...int) {
+		for _, i := range members {
+			if got := g.nodes[i].do(t, "CONFIG REWRITE").Text; got != "OK" {
+				t.Fatal(got)
+			}
+		}
+	}
+	restart := func(what string, i int, want variant) {
+		t.Helper()
+		g.start(i, "")
+		g.catchUp()
+		for _, d := range sharedDirectives() {
+			if got, value := g.nodes[0].conf.View().Canonical(d.Name), sampleValue(t, d, want); got != value {
+				t.Fatalf("%s: %s is %q, want %q", what, d.Name, got, value)
+			}
+		}
+	}
+	g.step("a new group", 0, firstValue, firstValue)
+	restart("a voter joins", 1, firstValue)
+	rewrite(1)
+	restart("it loses what it has written", 1, firstValue)
+	rewrite(1)
+	g.step("it restarts with what it has written", 1, firstValue, firstValue)
+	restart("it loses that later", 1, firstValue)
+	restart("the operator's lines are removed", 0, defaultValue)
+
+	g.set(firstValue)
+	rewrite(0, 1)
+	restart("one voter loses the values of CONFIG SET", 0, firstValue)
+	restart("all voters have lost them", 1, defaultValue)
+}
+
+func TestRewriteKeepsPromotion(t *testing.T) {
+	t.Parallel()
+	source := startNode(t)
+	source.dial(t).Want("SET old 1", "OK")
+	g, template := &settingsGroup{t: t}, "replicaof "+strings.Replace(source.addr(), ":", " ", 1)
+	g.start(0, template)
+	n := g.nodes[0]
+	process.Await(t, "the copy is complete", func() bool { return n.do(t, "GET old").Text == "1" })
+	talk.Dial(t, n.addr()).Match("REPLICAOF NO ONE", "OK", "SET new 2", "OK", "CONFIG REWRITE", "OK", "CONFIG REWRITE", "OK")
+	for range 2 {
+		g.start(0, template)
+		talk.Dial(t, n.addr()).Match("GET new", "2", "SET new 2", "OK")
+	}
+}
+
 func TestSingleNodeObeysEveryLine(t *testing.T) {
 	race.SkipSlow(t)
 	t.Parallel()

@@ -75,11 +75,11 @@ func (u *Users) MayRevoke(args [][]byte) bool {
 func (s Startup) isSingleNode(h history) bool { return s.IsAlone && !h.hasHadPeers }
 
 // removesUsers reports whether the loss of all user lines is an edit to apply. In a group, they
-// must have been the last edit: an old copy of the file also lacks the lines of CONFIG REWRITE, and
-// those of a joining node have never counted.
+// must have been the last edit, since those of a joining node have never counted. And no member may
+// have written them, since an old copy of the file also lacks the lines of CONFIG REWRITE.
 func (s Startup) removesUsers(h history) bool {
 	wereLastEdit := isLastEdit(h.lastEdit, s.Last.Hash) && s.Last.HadEdit == h.lastEdit
-	return s.hasLostUsers && (s.isSingleNode(h) || wereLastEdit)
+	return s.hasLostUsers && (s.isSingleNode(h) || wereLastEdit && !mayContain(h.saved, s.Last.Hash))
 }
 
 // imports returns the settings of a configuration that replace those of the group.
@@ -152,6 +152,9 @@ func (a AppliedUsers) startupChanges(s Startup, g *startupUsers, taken selection
 	if s.removesUsers(h) {
 		emptied := *g
 		emptied.users = withDefault(nil, g.password)
+		if !g.usesPassword() { // a lost file must not give more rights to clients without a login
+			emptied.users = []*acl.User{a.User(acl.Default)}
+		}
 		g, taken.users = &emptied, true
 	}
 	taken.password = taken.password || g.closesDefault && s.isSingleNode(h) && a.User(acl.Default).Open()

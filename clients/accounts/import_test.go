@@ -230,6 +230,36 @@ func TestLossOfRewrittenUserLines(t *testing.T) {
 	}
 }
 
+// TestRewriteAtJoinerIsNoEdit: the users are still those of the last edit when they are written.
+func TestRewriteAtJoinerIsNoEdit(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		s := newStage(t, false)
+		var now story
+		now.members[0].files[confFile] = "user default on >first +@all\n" + ada
+		now.world, _ = s.run(now.world, 0, nil)
+		now.world, _ = s.run(now.world, 1, nil)
+		now.world, _ = s.run(now.world, 1, runFile((*Users).RewriteConf))
+		if restarts {
+			now.world, _ = s.run(now.world, 1, nil)
+		}
+		now.members[1].files[confFile], now.steps = "", []string{fmt.Sprint("restarts ", restarts)}
+		now.world, _ = s.run(now.world, 1, nil)
+		wantLogins(t, now, "ada first")
+	}
+}
+
+func TestLossOfAllUserLinesGrantsNothing(t *testing.T) {
+	for _, layout := range []string{singleNode, ownFiles} {
+		s, now := newSearch(t, [2]string{"user default on nopass -@all +ping\n" + ada}, layout)
+		want := now.lines[acl.Default]
+		now.members[0].files[confFile], now.steps = "", []string{layout}
+		now.world, _ = s.run(now.world, 0, nil)
+		if wantLogins(t, now, "open"); now.lines[acl.Default] != want {
+			t.Errorf("%s: the default user is %q, want %q", layout, now.lines[acl.Default], want)
+		}
+	}
+}
+
 func TestGroupRemovesTheLastUserLineOnce(t *testing.T) {
 	s, first := newSearch(t, [2]string{"requirepass first\n" + ada}, ownFiles)
 	for steps, want := range map[string]string{

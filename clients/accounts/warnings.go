@@ -43,16 +43,20 @@ func (u *Users) notInForce(written *startupUsers) string {
 	switch {
 	case written.users == nil || hashOf(asRead(u.Rules(), inFile)) == hashOf(asRead(u.Rules(), all)):
 	case u.File() != "":
-		remedies = append(remedies, "To apply aclfile, run ACL LOAD on this member; an old copy has to be updated first.")
+		remedies = append(remedies, "To apply aclfile, run ACL LOAD on this member, which deletes all other users.")
 	default:
 		remedies = append(remedies, "To apply the user lines, make their changes with ACL SETUSER and ACL DELUSER.")
 	}
 	if len(remedies) == 0 {
 		return ""
 	}
+	saveCommand := "CONFIG REWRITE"
+	if u.File() != "" {
+		saveCommand = "ACL SAVE"
+	}
 	return "The password or the users in this node's configuration (requirepass, user, aclfile) are not in force, since a start " +
-		"applies only new edits, and in a group nothing that a command has revoked. " + strings.Join(remedies, " ") +
-		" CONFIG REWRITE or ACL SAVE writes the group's users to the file instead"
+		"applies only new edits, and in a group nothing that a command has revoked. To keep the group's users, write them to the " +
+		"file with " + saveCommand + ". " + strings.Join(remedies, " ")
 }
 
 // keepsRemoved reports whether the group still has users or a password that the configuration had

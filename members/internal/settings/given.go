@@ -25,10 +25,12 @@ type givenDirectives map[string]string
 const (
 	rewrittenPrefix = "rewritten/" // before the name of a directive: what CONFIG REWRITE of release 0.6.0 wrote
 	passedPrefix    = "passed/"    // before the name of a directive: the newest edit that its line has had and lost
+	addedPrefix     = "added/"     // before the name of a directive: present if only CONFIG REWRITE has put its line there
 	usersEntry      = "node/users" // see accounts.Record
 	usersEditEntry  = "node/users-edit"
 	usersPartsEntry = "node/users-parts"
 	sourceEntry     = "node/replicaof" // empty without a line; absent before release 0.13.0
+	endedEntry      = "node/promoted"  // the replicaof line that CONFIG REWRITE has removed since the last startup
 	joiningEntry    = "node/joining"   // present until the first startup in a group is complete
 )
 
@@ -144,7 +146,19 @@ func (h *configHistory) isNewEdit(name string, logged loggedDirectives) bool {
 	if _, isGiven := h.now[name]; !isGiven && logged[name] != last && !logged.isLastEdit(name, last) {
 		return false
 	}
+	if h.hasLostRewrite(name) {
+		return false
+	}
 	return h.isEdited(name) && edits.IsNew(line, edits.Record{Value: last, HadEdit: h.last[passedPrefix+name]}, logged[editPrefix+name])
+}
+
+// hasLostRewrite reports whether a line is gone that no operator may have written. That happens
+// whenever a template replaces the file. Records before release 0.13.0 do not say who wrote a line.
+func (h *configHistory) hasLostRewrite(name string) bool {
+	_, isGiven := h.now[name]
+	_, wasGiven := h.last[name]
+	_, knowsWriters := h.last[sourceEntry]
+	return !isGiven && wasGiven && (h.last[addedPrefix+name] != "" || !knowsWriters)
 }
 
 // isRemoved reports whether the last startup had a line with this value, and this one has none.
@@ -194,30 +208,36 @@ func (s *Settings) RecordUsers(hash, hadEdit, parts string) {
 }
 
 // SourceLines returns the values of replicaof at this startup and at the last one. They are equal
-// if the last one is not known.
+// if the last one is not known, or if a template has put back the line that CONFIG REWRITE removed.
 func (s *Settings) SourceLines() (now, last string) {
 	now = s.history.now[sourceEntry]
-	if last, isKnown := s.history.last[sourceEntry]; isKnown {
+	isPutBack := now != "" && now == s.history.last[endedEntry]
+	if last, isKnown := s.history.last[sourceEntry]; isKnown && !isPutBack {
 		return now, last
 	}
 	return now, now
 }
 
 // RecordStartup records this startup's directives, after the group has taken the edited ones.
-func (s *Settings) RecordStartup() { s.recordLines(s.history.now) }
+func (s *Settings) RecordStartup() { s.recordLines(s.history.now, false) }
 
 // RecordRewrite records the lines that CONFIG REWRITE has written, so that the next startup does
 // not take them for edits.
 func (s *Settings) RecordRewrite() {
 	lines := maps.Clone(s.o.Conf.Written())
 	lines[sourceEntry] = lines["replicaof"]
-	s.recordLines(lines)
+	s.recordLines(lines, true)
 }
 
-func (s *Settings) recordLines(lines map[string]string) {
+func (s *Settings) recordLines(lines map[string]string, isRewrite bool) {
 	logged, defaults := s.logged(), conf.Default().View()
 	s.record(func(entries givenDirectives) {
 		delete(entries, joiningEntry)
+		if !isRewrite {
+			delete(entries, endedEntry)
+		} else if lines[sourceEntry] == "" && entries[sourceEntry] != "" {
+			entries[endedEntry] = entries[sourceEntry]
+		}
 		if source, isKnown := lines[sourceEntry]; isKnown {
 			entries[sourceEntry] = source
 		}
@@ -229,6 +249,11 @@ func (s *Settings) recordLines(lines map[string]string) {
 			}
 			if (wasGiven && !isGiven || isGiven && old != value) && logged.isLastEdit(d.Name, old) {
 				entries[passedPrefix+d.Name] = logged[editPrefix+d.Name]
+			}
+			if !isGiven || !isRewrite && old != value {
+				delete(entries, addedPrefix+d.Name)
+			} else if isRewrite && !wasGiven && IsShared(&d) {
+				entries[addedPrefix+d.Name] = "yes"
 			}
 			delete(entries, rewrittenPrefix+d.Name)
 			if delete(entries, d.Name); isGiven && IsShared(&d) {

@@ -25,7 +25,8 @@ import (
 // note also has the value that it would replace.
 //
 // Stock files list the defaults, so in a group an unchanged line with the default value never
-// counts. On a single node every line counts, as in Redis.
+// counts. The loss of a line that CONFIG REWRITE has added is only noted too, since another voter's
+// file may state that value. On a single node every line counts, as in Redis.
 
 func restartNotePrefix(name string) string { return "restarted/" + name + "/" }
 
@@ -113,6 +114,8 @@ func (s *directiveStartup) plan(logged loggedDirectives) (changes, notes [][2]st
 		note := ""
 		if isGiven && given != value && given != standard {
 			note = fmt.Sprintf("%q instead of %q", given, value)
+		} else if asks && wanted != value && s.history.hasLostRewrite(name) && s.history.isRemoved(name, value) {
+			note = fmt.Sprintf("%q instead of %q", wanted, value)
 		}
 		disagrees := func(voter uint64) bool { return voter != s.node && logged[restartNoteName(name, voter)] != note }
 		switch {
