@@ -181,7 +181,7 @@ func (srv *Server) limitStartup(store *mvcc.Store) int64 {
 		return own
 	}
 	if stored > 0 {
-		srv.machine.SetResidentLimit(sm.ResidentLimit{BytesMax: stored, OffloadsValues: true})
+		srv.machine.SetResidentLimit(sm.ResidentLimit{BytesMax: stored, OffloadsValues: true, WarmUpBytes: stored - stored/5})
 	}
 	return stored
 }

@@ -81,7 +81,8 @@ func (m *settingModel) restart(i, voters int) {
 
 // object is the rule that only directives have: an unchanged line wins when all voters have it.
 func (m *settingModel) object(i, voters int) {
-	if m.objection[i] = ""; m.file[i] != m.inForce && (m.file[i] != "" || m.hasLostAdded) {
+	agreesToRemoval := m.hasLostAdded || !m.statesDefault[i] && slices.Contains(m.objection[:voters], "no line")
+	if m.objection[i] = ""; m.file[i] != m.inForce && (m.file[i] != "" || agreesToRemoval) {
 		m.objection[i] = cmp.Or(m.file[i], "no line")
 		if !slices.ContainsFunc(m.objection[:voters], func(line string) bool { return line != m.objection[i] }) {
 			m.set(m.file[i])

@@ -228,6 +228,12 @@ func TestLossOfRewrittenLines(t *testing.T) {
 	rewrite(0, 1)
 	restart("one voter loses the values of CONFIG SET", 0, firstValue)
 	restart("all voters have lost them", 1, defaultValue)
+
+	g.set(firstValue)
+	rewrite(0)
+	restart("the only voter that has written them loses them", 0, firstValue)
+	restart("it restarts again", 0, firstValue)
+	restart("the other voter has restarted too", 1, defaultValue)
 }
 
 func TestRewriteKeepsPromotion(t *testing.T) {

@@ -25,7 +25,7 @@ type givenDirectives map[string]string
 const (
 	rewrittenPrefix = "rewritten/" // before the name of a directive: what CONFIG REWRITE of release 0.6.0 wrote
 	passedPrefix    = "passed/"    // before the name of a directive: the newest edit that its line has had and lost
-	addedPrefix     = "added/"     // before the name of a directive: present if only CONFIG REWRITE has put its line there
+	addedPrefix     = "added/"     // before the name of a directive: present if CONFIG REWRITE may have added its line
 	usersEntry      = "node/users" // see accounts.Record
 	usersEditEntry  = "node/users-edit"
 	usersPartsEntry = "node/users-parts"
@@ -74,6 +74,7 @@ func (h *configHistory) load(dir string, set *conf.Set) error {
 		err = json.Unmarshal(text, &last)
 	}
 	if err == nil {
+		last.markUnknownWriters()
 		h.last, h.saved = maps.Clone(last), last
 		for entry, value := range last {
 			if name, ok := strings.CutPrefix(entry, rewrittenPrefix); ok {
@@ -82,6 +83,19 @@ func (h *configHistory) load(dir string, set *conf.Set) error {
 		}
 	}
 	return err
+}
+
+// markUnknownWriters completes a record from before release 0.13.0, which does not say whether
+// CONFIG REWRITE has added a line.
+func (g givenDirectives) markUnknownWriters() {
+	if _, knowsWriters := g[sourceEntry]; knowsWriters {
+		return
+	}
+	for _, d := range conf.Directives() {
+		if _, isGiven := g[d.Name]; isGiven {
+			g[addedPrefix+d.Name] = "yes"
+		}
+	}
 }
 
 // save changes the file.
@@ -153,12 +167,10 @@ func (h *configHistory) isNewEdit(name string, logged loggedDirectives) bool {
 }
 
 // hasLostRewrite reports whether a line is gone that no operator may have written. That happens
-// whenever a template replaces the file. Records before release 0.13.0 do not say who wrote a line.
+// whenever a template replaces the file.
 func (h *configHistory) hasLostRewrite(name string) bool {
 	_, isGiven := h.now[name]
-	_, wasGiven := h.last[name]
-	_, knowsWriters := h.last[sourceEntry]
-	return !isGiven && wasGiven && (h.last[addedPrefix+name] != "" || !knowsWriters)
+	return !isGiven && h.last[addedPrefix+name] != ""
 }
 
 // isRemoved reports whether the last startup had a line with this value, and this one has none.

@@ -114,8 +114,8 @@ func (s *directiveStartup) plan(logged loggedDirectives) (changes, notes [][2]st
 		note := ""
 		if isGiven && given != value && given != standard {
 			note = fmt.Sprintf("%q instead of %q", given, value)
-		} else if asks && wanted != value && s.history.hasLostRewrite(name) && s.history.isRemoved(name, value) {
-			note = fmt.Sprintf("%q instead of %q", wanted, value)
+		} else if !isGiven && value != standard {
+			wanted, note = standard, s.removalNote(logged, name, value, standard)
 		}
 		disagrees := func(voter uint64) bool { return voter != s.node && logged[restartNoteName(name, voter)] != note }
 		switch {
@@ -127,6 +127,18 @@ func (s *directiveStartup) plan(logged loggedDirectives) (changes, notes [][2]st
 		}
 	}
 	return changes, notes
+}
+
+// removalNote returns the note of a node whose file lacks a line. It has one only if it has lost a
+// rewritten line with the group's value, or if a voter has noted such a loss.
+func (s *directiveStartup) removalNote(logged loggedDirectives, name, value, standard string) string {
+	note := fmt.Sprintf("%q instead of %q", standard, value)
+	hasNoted := func(voter uint64) bool { return logged[restartNoteName(name, voter)] == note }
+	hasLost := s.history.hasLostRewrite(name) && s.history.isRemoved(name, value)
+	if s.history.resetsRemoved && (hasLost || slices.ContainsFunc(s.voters, hasNoted)) {
+		return note
+	}
+	return ""
 }
 
 // Load reconciles this node's configuration with the log's at startup.
