@@ -81,6 +81,9 @@ func (m *settingModel) restart(i, voters int) {
 
 // object is the rule that only directives have: an unchanged line wins when all voters have it.
 func (m *settingModel) object(i, voters int) {
+	if voters == 1 && m.statesDefault[i] { // on a single node, that line wins too
+		m.set("")
+	}
 	agreesToRemoval := m.hasLostAdded || !m.statesDefault[i] && slices.Contains(m.objection[:voters], "no line")
 	if m.objection[i] = ""; m.file[i] != m.inForce && (m.file[i] != "" || agreesToRemoval) {
 		m.objection[i] = cmp.Or(m.file[i], "no line")
