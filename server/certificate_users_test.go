@@ -192,8 +192,8 @@ func TestCertificateUserAtMemberThatIsBehind(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Cleanup(proxy.Close)
-			// The member must keep its leader, or it would refuse an unknown user at once. With the scope group, ACL SETUSER
-			// would wait for that member.
+			// The member must keep its leader, or it would refuse an unknown user at once. With the
+			// scope group, ACL SETUSER would wait for that member.
 			first := a.start("--election-timeout", "50000", "--client-scope", "node")
 			far := a.start("--join", first.addr(), "--join-as", "learner", "--write-timeout", "60000", "--raft-port", raftPort,
 				"--cluster-announce-bus-port", strconv.Itoa(proxy.Port()), "--etcd-port", etcdPort, "--etcd-tls", "yes")

@@ -27,8 +27,8 @@ const (
 type ResidentLimit struct {
 	BytesMax       int64 // 0 means no limit
 	OffloadsValues bool  // values leave memory to meet the limit; otherwise it only stops values from being loaded
-	// WarmUpBytes is how much WarmUp fills if OffloadsValues is set. Its reads make the engine grow,
-	// which lowers BytesMax. Whatever exceeds that then is displaced regardless of its use.
+	// WarmUpBytes is how much WarmUp fills if OffloadsValues is set. Its reads make the engine
+	// grow, which lowers BytesMax. Whatever exceeds that then is displaced regardless of its use.
 	WarmUpBytes int64
 }
 

@@ -158,8 +158,8 @@ func TestKeyBecomesRequired(t *testing.T) {
 	deliver(t, a, b, 4, 5<<20)
 }
 
-// TestEndOfUnprovedConnectionIsReported: a listener that requires the key drops what it has not read
-// yet. Without a report, a forwarded write would wait for its timeout.
+// TestEndOfUnprovedConnectionIsReported: a listener that requires the key drops what it has not
+// read yet. Without a report, a forwarded write would wait for its timeout.
 func TestEndOfUnprovedConnectionIsReported(t *testing.T) {
 	key := groupkey.New(groupkey.Offered)
 	var drops atomic.Int32
