@@ -116,7 +116,7 @@ chaos: ## Inject faults of processes, networks, disks and clocks into real nodes
 
 # ONLY chooses scenarios by a regular expression. PEER is a Valkey or Redis; PLOT=FILE measures five loads, and draws them.
 overload: ASSERTIONS =
-overload: ## Offer three times their capacity to three members, and to another server. ONLY=TLS PEER=valkey-server PLOT=docs/overload.svg
+overload: ## Offer three times their capacity to three members, and to another server. ONLY=TLS PEER=valkey-server PLOT=plot.svg
 	$(CAMPAIGN) ./test/overload -run '$(if $(PLOT),TestPlot,TestOverload/($(ONLY)))' \
 		-args -full -peer "$(PEER)" -plot "$(abspath $(PLOT))" $(ARGS)
 
