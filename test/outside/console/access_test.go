@@ -2,8 +2,6 @@ package console
 
 import (
 	"fmt"
-	"os"
-	"os/exec"
 	"runtime"
 	"strconv"
 	"strings"
@@ -12,7 +10,6 @@ import (
 	"github.com/chromedp/cdproto/network"
 
 	"github.com/redoubt-db/redoubt/test/lib/certs"
-	"github.com/redoubt-db/redoubt/test/lib/need"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
@@ -77,32 +74,18 @@ func withTLS(t *testing.T, b *browser, command string) {
 const nearHost, farHost = "198.18.0.1", "198.18.0.2"
 
 // TestFromAnotherNetworkNamespace opens the console as from another machine: by an address that is
-// not the loopback interface's, where the browser has no secure context. The test runs itself again
-// in a namespace that is connected only to the node's, so it needs no root.
+// not the loopback interface's, where the browser has no secure context. The test's own namespace is
+// connected only to the node's.
 func TestFromAnotherNetworkNamespace(t *testing.T) {
-	const inside = "CONSOLE_TEST_COMMAND"
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux has network namespaces")
 	}
-	command := os.Getenv(inside)
-	if command == "" {
-		need.Program(t, "chromium")
-		child := exec.Command(need.Program(t, "unshare"), "--map-root-user", "--net", os.Args[0], "-test.run=^"+t.Name()+"$")
-		child.Env = append(os.Environ(), inside+"="+build(t), "PATH="+os.Getenv("PATH")+":/usr/sbin")
-		if output, err := child.CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, output)
-		}
+	command, isInside := inOwnNetwork(t)
+	if !isInside {
 		return
 	}
-	shell := func(script string) {
-		t.Helper()
-		if output, err := exec.Command("sh", "-ec", script).CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v\n%s", script, err, output)
-		}
-	}
-	shell("ip link set lo up")
 	n := start(t, "unshare --net "+command, "ams-1", "--bind", "0.0.0.0", "--requirepass", "secret")
-	shell(fmt.Sprintf(`ip link add near type veth peer name far netns %[1]d; ip addr add %[2]s/24 dev near; ip link set near up
+	shell(t, fmt.Sprintf(`ip link add near type veth peer name far netns %[1]d; ip addr add %[2]s/24 dev near; ip link set near up
 		nsenter -t %[1]d -n sh -ec 'ip link set lo up; ip addr add %[3]s/24 dev far; ip link set far up'`, n.Pid, nearHost, farHost))
 	n.Addr = strings.Replace(n.Addr, "127.0.0.1", farHost, 1)
 	c := n.dial(t)

@@ -42,8 +42,7 @@ type browser struct {
 	lostScripts []string // why scripts did not arrive, since the last load began
 }
 
-// open starts a browser that can reach only this machine.
-func open(t *testing.T) *browser {
+func mustFindBrowser(t *testing.T) (program string) {
 	t.Helper()
 	programs := slices.DeleteFunc([]string{"chromium", "chromium-browser", "google-chrome"}, func(name string) bool {
 		_, err := exec.LookPath(name)
@@ -52,8 +51,14 @@ func open(t *testing.T) *browser {
 	if len(programs) == 0 {
 		need.Missing(t, "chromium is not installed")
 	}
+	return programs[0]
+}
+
+// open starts a browser that can reach only this machine.
+func open(t *testing.T) *browser {
+	t.Helper()
 	allocator, stop := chromedp.NewExecAllocator(context.Background(), append(chromedp.DefaultExecAllocatorOptions[:],
-		chromedp.ExecPath(programs[0]), chromedp.DisableGPU, chromedp.WSURLReadTimeout(actionTimeout),
+		chromedp.ExecPath(mustFindBrowser(t)), chromedp.DisableGPU, chromedp.WSURLReadTimeout(actionTimeout),
 		chromedp.Flag("disable-component-update", true), chromedp.Flag("no-proxy-server", true),
 		chromedp.Flag("ignore-certificate-errors", true), // the authorities are the tests'
 		chromedp.Flag("allow-pre-commit-input", true),    // or the first click on a new page may be lost

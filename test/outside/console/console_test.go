@@ -60,8 +60,11 @@ func (c client) do(args ...string) {
 var widths = []int{1280, 390}
 
 func TestConsole(t *testing.T) {
+	command, isInside := inOwnNetwork(t)
+	if !isInside {
+		return
+	}
 	b := open(t)
-	command := build(t)
 	t.Run("one node", func(t *testing.T) { b.t = t; oneNode(t, b, command) })
 	t.Run("a password", func(t *testing.T) { b.t = t; password(t, b, command) })
 	t.Run("without a quorum", func(t *testing.T) { b.t = t; withoutQuorum(t, b, command) })
