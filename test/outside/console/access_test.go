@@ -74,8 +74,8 @@ func withTLS(t *testing.T, b *browser, command string) {
 const nearHost, farHost = "198.18.0.1", "198.18.0.2"
 
 // TestFromAnotherNetworkNamespace opens the console as from another machine: by an address that is
-// not the loopback interface's, where the browser has no secure context. The test's own namespace is
-// connected only to the node's.
+// not the loopback interface's, where the browser has no secure context. The test's own namespace
+// is connected only to the node's.
 func TestFromAnotherNetworkNamespace(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux has network namespaces")
