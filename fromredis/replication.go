@@ -137,7 +137,11 @@ func (i *Importer) StartReplication(address string) error {
 
 // StopReplication makes the group stop replicating, and waits until this is applied.
 func (i *Importer) StopReplication() error {
-	i.overrideDirective()
+	if first := i.overrideDirective(); first != nil && i.machine.ReplicationSource().Phase == sm.ReplicationNone {
+		// Only a replication that has begun can be recorded as ended, and only that keeps the next
+		// startup from following the line. If this fails, END reports what matters.
+		_ = i.control("BEGIN", *first)
+	}
 	err := i.control("END")
 	if !errors.Is(err, commit.ErrUndecided) && !i.machine.IsReplica() { // it may never have begun
 		return nil
@@ -146,11 +150,11 @@ func (i *Importer) StopReplication() error {
 }
 
 // overrideDirective keeps a replicaof directive that has not taken effect yet from undoing a
-// command.
-func (i *Importer) overrideDirective() {
+// command. It returns that directive's address, or nil.
+func (i *Importer) overrideDirective() *string {
 	i.directiveMu.Lock()
 	defer i.directiveMu.Unlock()
-	i.initialSourceAddress.Store(nil)
+	return i.initialSourceAddress.Swap(nil)
 }
 
 // replicateLoop replicates until ctx is canceled, and reconnects after errors. It gives up at a

@@ -183,6 +183,17 @@ func TestCommandRightAfterStartupOverridesReplicaOf(t *testing.T) {
 	c.Match("SLAVEOF NO ONE", "OK", "BLPOP pause 0.3", "nil", "SET k v", "OK", "ROLE", "<master .*")
 }
 
+func TestPromotionRightAfterStartupOutlastsRestart(t *testing.T) {
+	t.Parallel()
+	line, n := []string{"--replicaof", loopbackIP, freePort(t)}, newGroupNode(t)
+	n.open(t, line...)
+	n.dial(t).Want("REPLICAOF NO ONE", "OK")
+	n.Close()
+	n.open(t, line...)
+	defer n.Close()
+	n.dial(t).Want("SET k v", "OK")
+}
+
 func TestRestartAppliesEditsOfReplicaOf(t *testing.T) {
 	t.Parallel()
 	host, port, _ := net.SplitHostPort(newPrimary(t).Addr().String())
