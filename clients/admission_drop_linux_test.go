@@ -5,6 +5,7 @@ import (
 	"net"
 	"reflect"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -360,6 +361,9 @@ func makeOverdue(s *Session, timeout time.Duration) {
 	a.waiting.GaveUp(timeout, now+int64(timeout))
 	field := reflect.ValueOf(&a.waiting).Elem().FieldByName("forecast")
 	forecast := reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Interface()
+	mu := fieldOf[sync.Mutex](&a.waiting, "mu") // the end of any batch reads the forecast
+	mu.Lock()
+	defer mu.Unlock()
 	*fieldOf[time.Duration](forecast, "busy"), *fieldOf[float64](forecast, "servedCount") = 1000*timeout, 1
 }
 

@@ -183,12 +183,11 @@ func TestWaitForAnotherLoginIsAnOutage(t *testing.T) {
 // addBacklog queues more writes than fit in flight, after that of an unconfirmed login.
 func addBacklog(t *testing.T, first *steppedClient) (writers []*steppedClient) {
 	a := &first.svc.admission
-	a.inFlight.BytesMax = 10_000
 	for range 4 {
-		socket := &fakeSocket{}
+		socket := &fakeSocket{unreadBytes: int(a.inFlight.Limit() / 3)}
 		c := &steppedClient{first.loop.newSession(socket), t, socket}
 		t.Cleanup(c.close)
-		c.receive("SET k " + strings.Repeat("x", 4000))
+		c.receive("SET k v")
 		c.admission.sinceNanos -= int64(time.Second)
 		c.admission.earlierLoginWaits -= time.Second
 		a.checkWait(c.Session)

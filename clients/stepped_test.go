@@ -25,6 +25,7 @@ type steppedClient struct {
 type fakeSocket struct {
 	bytes.Buffer
 	unsentBytes int
+	unreadBytes int
 	closeCount  int
 	writeClosed bool
 	isPaused    bool
@@ -36,7 +37,7 @@ func (f *fakeSocket) Give(piece []byte)    { f.Write(piece) }
 func (f *fakeSocket) Buffered() int        { return f.unsentBytes }
 func (f *fakeSocket) Flush()               {}
 func (f *fakeSocket) PauseReading(on bool) { f.isPaused = on }
-func (f *fakeSocket) UnreadBytes() int     { return 0 }
+func (f *fakeSocket) UnreadBytes() int     { return f.unreadBytes }
 func (f *fakeSocket) ReadNow() bool        { return false }
 func (f *fakeSocket) PeerHasClosed() (bool, time.Duration) {
 	return f.silenceBeforeClose > 0, f.silenceBeforeClose
