@@ -42,7 +42,7 @@ func transactions() []sessionCommand {
 			Syntax:  "key [key ...]",
 			Summary: "Makes the next EXEC fail if one of these keys changes before it.", SinceVersion: "2.2.0",
 			DocGroup:   "transactions",
-			Complexity: "O(K) for K keys.", Arity: command.AtLeast(2), Keys: command.KeysFromTo(1, -1, 1),
+			Complexity: "O(K) for K keys.", Arity: command.AtLeast(2), Keys: command.KeysFromTo(1, -1, 1).As("RO"),
 			Flags: quick | command.NotQueued, ACLCategories: acl.Transaction}, Run: watchKeys},
 		{Spec: command.Spec{Name: "WATCHREV", Scope: command.ConnectionScope,
 			Syntax:  "key revision [key revision ...]",

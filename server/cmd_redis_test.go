@@ -11,6 +11,7 @@ import (
 	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/race"
 	"github.com/redoubt-db/redoubt/test/lib/talk"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 // sameAsRedis are commands about connection and node whose replies must be Redis' to the letter,
@@ -109,5 +110,34 @@ func TestDeclarationsAreRedis(t *testing.T) {
 		if want, got := normal(real, name), normal(ours, name); got != want {
 			t.Errorf("COMMAND INFO %s = %s, want %s", name, got, want)
 		}
+	}
+}
+
+// The flags of a command's keys decide which of %R~ and %W~ allow it.
+func TestKeyFlagsAreRedis(t *testing.T) {
+	t.Parallel()
+	real, ours := startRedis(t), startNode(t).dial(t)
+	flagsOf := func(c *testClient, name string) (flags []string, isKnown bool) {
+		info := c.Ask(t, "COMMAND", "INFO", name).Elems[0].Elems
+		if len(info) == 0 {
+			return nil, false
+		}
+		for _, spec := range info[8].Elems {
+			i := slices.IndexFunc(spec.Elems, func(field wire.Reply) bool { return field.Text == "flags" })
+			flags = append(flags, spec.Elems[i+1].String())
+		}
+		return flags, true
+	}
+	compared := 0
+	for _, name := range real.Ask(t, "COMMAND", "LIST").Elems {
+		want, _ := flagsOf(real, name.Text)
+		got, isKnown := flagsOf(ours, name.Text)
+		if isKnown && !slices.Equal(got, want) {
+			t.Errorf("the keys of %s have the flags %v, want %v", name.Text, got, want)
+		}
+		compared += len(got)
+	}
+	if compared < 100 {
+		t.Errorf("only %d key specifications were compared", compared)
 	}
 }
