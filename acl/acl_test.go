@@ -288,3 +288,27 @@ func BenchmarkCheck(b *testing.B) {
 		}
 	}
 }
+
+// The group stores a user as its line. Each sequence of up to four rules must give one that can be
+// read again.
+func TestLineOfAnyPatternsIsReadable(t *testing.T) {
+	words := strings.Fields("~* %R~* %W~* ~a %R~a %W~a %R~b resetkeys &* &a resetchannels")
+	rules := Rules{Commands: smallTable()}
+	var extend func(given []string)
+	extend = func(given []string) {
+		u, err := rules.Set(rules.NewUser("u"), append(given, "("+strings.Join(given, " ")+")"))
+		if err != nil {
+			return
+		}
+		if again, err := ParseUser(u.String()); err != nil || again.String() != u.String() {
+			t.Fatalf("%q gives %q, which is read as %v, %v", given, u, again, err)
+		}
+		if len(given) == 4 {
+			return
+		}
+		for _, word := range words {
+			extend(append(slices.Clip(given), word))
+		}
+	}
+	extend(nil)
+}

@@ -64,6 +64,9 @@ func (r Rules) Set(u *User, words []string) (*User, error) {
 			return nil, &RuleError{word, err}
 		}
 	}
+	for i := range u.Selectors {
+		u.Selectors[i].joinAllKeys()
+	}
 	return u, nil
 }
 
@@ -226,12 +229,21 @@ func (s *Selector) addKeys(word string) error {
 	case s.allKeys():
 		return ErrAllKeys
 	}
-	if at := slices.IndexFunc(s.Keys, func(k KeyPattern) bool { return k.Pattern == pattern }); at >= 0 {
+	merges := func(k KeyPattern) bool { return k.Pattern == pattern && (pattern != "*" || k.Access == access) }
+	if at := slices.IndexFunc(s.Keys, merges); at >= 0 {
 		s.Keys[at].Access |= access
 		return nil
 	}
 	s.Keys = append(s.Keys, KeyPattern{pattern, access})
 	return nil
+}
+
+// joinAllKeys replaces all patterns by ~* if they include both %R~* and %W~*. A line with a pattern
+// after ~* could not be read again. It comes last, since Redis accepts patterns after those two.
+func (s *Selector) joinAllKeys() {
+	if slices.Contains(s.Keys, KeyPattern{"*", ReadKey}) && slices.Contains(s.Keys, KeyPattern{"*", WriteKey}) {
+		s.Keys = []KeyPattern{{"*", ReadKey | WriteKey}}
+	}
 }
 
 func (s *Selector) addChannel(pattern string) error {
