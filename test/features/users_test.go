@@ -30,8 +30,7 @@ func newEndpoint(t *testing.T, command string) *endpoint {
 	return &endpoint{wire.MustDial(t, addr), wire.MustDial(t, addr)}
 }
 
-// words of rules. %R, %RW~* and patterns with spaces are not among them: there the servers differ,
-// as docs/compatibility.md says.
+// words of rules. %R, %RW~* and patterns with spaces are not among them: there the servers differ.
 var words = strings.Fields(`
 	+@all -@all allcommands nocommands +get -get +set -set +config -config +config|get -config|get +config|set +client +client|id -client|id +select|0 +select|1
 	+@read +@write +@string +@list +@hash +@set +@sortedset +@keyspace +@fast +@slow +@dangerous +@admin +@pubsub +@scripting +@connection +@stream +@geo +@bitmap +@transaction +@blocking
