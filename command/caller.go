@@ -133,21 +133,19 @@ func (c *aclCheckedCommands) decide(name string, spec *Spec, argv [][]byte) acl.
 	if spec != nil {
 		uses = spec.Uses(nil, argv)
 	}
+	if name == "watch" && c.semantics() < keyspace.SemanticsOfWatchPermission {
+		for i := range uses {
+			uses[i].For = acl.ReadKey
+		}
+	}
 	rights := c.caller.Rights
-	if spec != nil && spec.Permissions.ReadsHistory && c.knowsHistoryPermission() {
+	if spec != nil && spec.Permissions.ReadsHistory && c.semantics() >= keyspace.SemanticsOfHistoryPermission {
 		rights = rights.ForHistory()
 	}
 	if c.Tx != nil {
 		return rights.JudgeIn(c.Tx.Database(), id, argv, uses)
 	}
 	return rights.JudgeIn(c.View.Database(), id, argv, uses)
-}
-
-func (c *aclCheckedCommands) knowsHistoryPermission() bool {
-	if c.Tx != nil {
-		return c.Tx.Since(keyspace.SemanticsOfHistoryPermission)
-	}
-	return c.View.Since(keyspace.SemanticsOfHistoryPermission)
 }
 
 // fullNameOf returns the full name of a command that a script calls.

@@ -295,6 +295,10 @@ const (
 
 	// SemanticsOfSingleNodeTime lets a batch of a group's only member move log time any distance.
 	SemanticsOfSingleNodeTime = SemanticsOfRelease13
+
+	// SemanticsOfWatchPermission lets redis.acl_check_cmd allow WATCH of a key that the user may
+	// only write.
+	SemanticsOfWatchPermission = SemanticsOfRelease13
 )
 
 // SemanticsNewest is the newest version that this program knows.

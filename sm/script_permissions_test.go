@@ -34,6 +34,19 @@ func TestScriptsKeepTheirAnswerAboutHistory(t *testing.T) {
 	wantAnswer("false")
 }
 
+func TestScriptsKeepTheirAnswerAboutWatch(t *testing.T) {
+	r := newRig(t, vfs.NewMem())
+	r.o.CommandTable = command.NewTable(append(command.Families(), []command.Spec{
+		{Name: "WATCH", Arity: command.AtLeast(2), Keys: command.KeysFromTo(1, -1, 1).As("RO"), Flags: command.NoScript}})...)
+	r.reopen()
+	const ask = command.RunAs + " writer EVAL return(tostring(redis.acl_check_cmd('WATCH','k'))) 0"
+	r.do(fmt.Sprint(SemanticsCommand, " ", keyspace.SemanticsOfRelease12))
+	r.expect(r.doArgs(append(words(command.ChangeUsers+" 0 writer"), []byte("writer on nopass %W~* +@all"))), ":1|")
+	r.expect(r.do(ask), "$5|false|")
+	r.do(fmt.Sprint(SemanticsCommand, " ", keyspace.SemanticsOfWatchPermission))
+	r.expect(r.do(ask), "$4|true|")
+}
+
 func (r *rig) doArgs(args [][]byte) string {
 	b := &batch{}
 	b.add(AppendCommand(nil, 0, args), LocalOp{})
