@@ -25,10 +25,7 @@ func (s *Session) clientName() string {
 
 // hostOf returns an address without its port, as the name of a client.
 func hostOf(address string) string {
-	host := address
-	if port := strings.LastIndexByte(host, ':'); port >= 0 {
-		host = host[:port]
-	}
+	host, _, _ := strings.CutLast(address, ":")
 	return keyspace.ClientName(strings.Trim(host, "[]"))
 }
 

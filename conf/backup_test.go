@@ -56,6 +56,7 @@ func TestRewriteKeepsUnitOfRetention(t *testing.T) {
 }
 
 func TestRecipientsAreValidated(t *testing.T) {
+	//lint:ignore SA1019 This is the kind of key that users have.
 	identity, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)

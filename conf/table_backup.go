@@ -50,6 +50,7 @@ func validRecipients(value string) error {
 	if value == "" || value == "none" {
 		return nil
 	}
+	//lint:ignore SA1019 Users have X25519 keys, and Debian's age-keygen makes no others.
 	keys, err := age.ParseRecipients(strings.NewReader(strings.Join(strings.Fields(value), "\n")))
 	if err == nil {
 		_, err = age.Encrypt(io.Discard, keys...) // it refuses to mix post-quantum keys with others

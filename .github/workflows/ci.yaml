@@ -17,7 +17,7 @@ jobs:
     timeout-minutes: 120
     container:
       # The tests compare with the Redis 7.0 of Debian 12, and create namespaces and mounts.
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init --volume /dev:/dev
     steps:
       - uses: actions/checkout@v5
@@ -25,6 +25,9 @@ jobs:
           fetch-depth: 0 # the upgrade test builds the last release
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/setup-node@v6
+        with:
+          node-version: "26"
       - uses: mamba-org/setup-micromamba@v2 # for the later versions of Redis
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
@@ -40,6 +43,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true
-      - run: go run golang.org/x/vuln/cmd/govulncheck@v1.10.0 ./...
+      - run: go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...

@@ -36,6 +36,7 @@ func recipientsDigest(recipients string) string {
 }
 
 func writeEncrypted(w io.Writer, recipients string, level compress.Level, body func(io.Writer) error) error {
+	//lint:ignore SA1019 Users have X25519 keys, and Debian's age-keygen makes no others.
 	keys, err := age.ParseRecipients(strings.NewReader(strings.Join(strings.Fields(recipients), "\n")))
 	if err != nil {
 		return err

@@ -18,6 +18,7 @@ import (
 const secretText = "a value that must not leave the node"
 
 func newIdentity(t testing.TB) *age.X25519Identity {
+	//lint:ignore SA1019 This is the kind of key that users have.
 	identity, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)

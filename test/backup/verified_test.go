@@ -105,6 +105,7 @@ func TestCopiesUploadAtTheSameTime(t *testing.T) {
 
 // newKey returns a public key, and a file with its private key.
 func newKey(t *testing.T) (recipient, file string) {
+	//lint:ignore SA1019 This is the kind of key that users have.
 	identity, err := age.GenerateX25519Identity()
 	must(t, err)
 	file = filepath.Join(t.TempDir(), "key")

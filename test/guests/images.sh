@@ -20,7 +20,8 @@ stand_in() {
 stand_in debian:trixie-slim trixie passwd
 stand_in mambaorg/micromamba:2.3.3 trixie ca-certificates
 stand_in debian:bookworm-slim bookworm passwd # for release 0.11.0
-stand_in golang:1.26 bookworm ca-certificates,mawk
+stand_in golang:1.26 bookworm ca-certificates,mawk # for release 0.11.0
+stand_in golang:1.27 bookworm ca-certificates,mawk
 stand_in haproxy:3.0 trixie haproxy
 [ -e "$VM/haproxy.tar" ] || buildah push haproxy:3.0 "docker-archive:$VM/haproxy.tar:haproxy:3.0"
 

@@ -3,7 +3,6 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 packages="haproxy nginx-light libnginx-mod-stream nftables redis-server python3-redis ruby-redis php-cli php-redis iproute2"
-command -v npm >/dev/null || packages+=" nodejs npm"
 if ! dpkg -s $packages >/dev/null 2>&1; then
 	apt-get update -qq
 	DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $packages
