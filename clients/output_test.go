@@ -299,8 +299,9 @@ func TestTimeoutSparesWaitingClients(t *testing.T) {
 	t.Parallel()
 	const large = 64 << 20
 	n := startNode(t, "--timeout", "3600")
-	c, w := n.dial(t), n.dial(t)
+	c, sleeper, reader := n.dial(t), n.dial(t), n.dial(t)
 	c.Want("SETRANGE big "+strconv.Itoa(large-1)+" x", fmt.Sprintf("(integer) %d", large))
+	isListed := func(text string) bool { return strings.Contains(c.Run("CLIENT LIST"), text) }
 	hourLater := func() {
 		for _, s := range n.clients.All() {
 			if stringOr(s.info.Name.Load(), "") == "late" {
@@ -310,23 +311,21 @@ func TestTimeoutSparesWaitingClients(t *testing.T) {
 		n.closeIdle()
 		c.Run("CLIENT LIST") // runs after what that call has posted to the loop
 	}
-	w.Send("CLIENT", "SETNAME", "late")
-	w.Expect("+ OK")
-	w.Send("DEBUG", "SLEEP", "0.2")
-	process.Await(t, "it waits", func() bool {
-		return strings.Contains(c.Run("CLIENT LIST"), "name=late") && strings.Contains(c.Run("CLIENT LIST"), "cmd=debug")
-	})
+	sleeper.Want("CLIENT SETNAME late", "OK")
+	reader.Want("CLIENT SETNAME late", "OK")
+	sleeper.Send("DEBUG", "SLEEP", "3600")
+	reader.Send("GET", "big")
+	process.Await(t, "both wait", func() bool { return isListed("cmd=debug") && isListed("cmd=get") })
 	hourLater()
-	w.Expect("+ OK")
-	w.Send("GET", "big")
-	process.Await(t, "it has a reply to take", func() bool { return strings.Contains(c.Run("CLIENT LIST"), "cmd=get") })
-	hourLater()
-	if r, err := w.Read(); err != nil || len(r.Text) != large {
+	if r, err := reader.Read(); err != nil || len(r.Text) != large {
 		t.Fatalf("%d bytes came, %v", len(r.Text), err)
 	}
-	hourLater()
-	if r, err := w.Read(); err == nil {
-		t.Errorf("an idle client got %s", r)
+	process.Await(t, "the idle client is closed", func() bool {
+		hourLater()
+		return !isListed("cmd=get")
+	})
+	if !isListed("cmd=debug") {
+		t.Error("a client was closed while its command ran")
 	}
 }
 
