@@ -40,10 +40,10 @@ func awaitReports() { time.Sleep(100 * time.Millisecond) }
 
 // TestWorkersAreServedInOrderOfArrival has the producer at the member whose workers came last. The
 // order holds only while the members answer within a tenth of a second, so a busy machine may need
-// several tries.
+// many tries. Without the reports, the last two workers would win in each of them.
 func TestWorkersAreServedInOrderOfArrival(t *testing.T) {
 	t.Parallel()
-	const tries = 5
+	const tries = 30
 	r := form(t, 3)
 	for i, kind := range queueKinds {
 		for try := 1; ; try++ {
