@@ -148,18 +148,27 @@ func TestClientCaches(t *testing.T) {
 	close(read)
 	readers.Wait()
 	t.Logf("%d reads, %d from the cache; the latest was %s behind", reads.Load(), hits.Load(), time.Duration(worst.Load()))
-	if hits.Load() < reads.Load()/4 {
-		t.Errorf("%d of %d reads came from the cache: the clients keep nothing", hits.Load(), reads.Load())
+	// Their share depends on the machine: if reads are slower than writes, most of them miss.
+	if hits.Load() == 0 {
+		t.Errorf("none of %d reads came from the cache: the clients keep nothing", reads.Load())
 	}
-	process.Eventually(t, func() error { // now each cache converges on the last value
+	process.Eventually(t, func() error { // now each cache converges on the last value, and keeps it
+		misses := 0
 		for i := range all {
 			for n, client := range clients {
 				c := all[i].Load()
-				value, err := client.DoCache(ctx, client.B().Get().Key(c.name).Cache(), time.Hour).AsInt64()
+				reply := client.DoCache(ctx, client.B().Get().Key(c.name).Cache(), time.Hour)
+				value, err := reply.AsInt64()
 				if last := c.acked[len(c.acked)-1].value; err != nil || value != last {
 					return fmt.Errorf("%s on node %d = %d, %v, want %d", strings.Trim(c.name, "'"), n, value, err, last)
 				}
+				if !reply.IsCacheHit() {
+					misses++
+				}
 			}
+		}
+		if misses > 0 {
+			return fmt.Errorf("%d reads of unchanged counters missed the cache", misses)
 		}
 		return nil
 	})
