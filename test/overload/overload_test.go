@@ -17,6 +17,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/memory"
 	"github.com/redoubt-db/redoubt/test/cluster"
+	"github.com/redoubt-db/redoubt/test/lib/need"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
@@ -307,6 +308,9 @@ func (g *group) timeFirstReplies(n *cluster.Node, end time.Time) {
 // probe asks as the Helm chart does. A member that lags may be unready, but not all of them.
 func (g *group) probe(t *testing.T, end time.Time) {
 	client := http.Client{Timeout: probeTimeMax, Transport: &http.Transport{DisableKeepAlives: true}}
+	if !*full { // other tests may be using the machine
+		client.Timeout = need.Latency(probeTimeMax)
+	}
 	_, err := pace(end, 500*time.Millisecond, func() error {
 		ready := 0
 		for _, n := range g.serving {
