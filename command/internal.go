@@ -1,6 +1,7 @@
 package command
 
 import (
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -13,6 +14,8 @@ const (
 	ExtendLease = " EXTEND"       // from id [id ...]: restarts the time to live of unexpired leases at the log time from
 	Configure   = " CONFIG"       // name value [name value ...]: sets replicated directives
 	CompactStep = " COMPACT-STEP" // max: one compaction step of at most max items; must be the only command of its request
+
+	DeleteRecords = " CONFIG-DELETE" // name [name ...]: deletes records that members have stored among the directives
 )
 
 // Internals are the commands that nodes propose by themselves.
@@ -47,6 +50,12 @@ func Internals() []Spec {
 			Complexity: "O(M) for M directives.",
 			Arity:      AtLeast(3), Flags: Internal | RealStoreOnly,
 			Write: configure},
+		{Name: DeleteRecords, SinceVersion: "redoubt", DocGroup: "redoubt",
+			Syntax:     "name [name ...]",
+			Summary:    "Delete records among the directives.",
+			Complexity: "O(M) for M records.",
+			Arity:      AtLeast(2), Flags: Internal | RealStoreOnly, SemanticsMin: keyspace.SemanticsOfRecordDeletion,
+			Write: deleteRecords},
 		{Name: CompactStep, SinceVersion: "redoubt", DocGroup: "redoubt",
 			Syntax:     "max",
 			Summary:    "Free some of what compaction passed.",
@@ -98,6 +107,13 @@ func configure(c *WriteCall) (resp.Value, error) {
 	}
 	for i := 1; i < c.Len(); i += 2 {
 		c.Tx.Configure(string(c.At(i)), string(c.At(i+1)))
+	}
+	return resp.OK(), nil
+}
+
+func deleteRecords(c *WriteCall) (resp.Value, error) {
+	for _, name := range c.From(1) {
+		c.Tx.DeleteConfigRecord(string(name))
 	}
 	return resp.OK(), nil
 }

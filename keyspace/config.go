@@ -29,6 +29,20 @@ func (s *Space) Config() [][2]string {
 
 // Configure sets a directive for the whole group. It is stored as metadata and takes no revision.
 func (tx *Tx) Configure(name, value string) {
+	tx.beginConfigChange(name)
+	tx.space.groupDirectives[name] = value
+	tx.space.applyConfig(name, value)
+}
+
+// DeleteConfigRecord deletes a record that a member has stored among the directives. No command on
+// keys may depend on it.
+func (tx *Tx) DeleteConfigRecord(name string) {
+	tx.beginConfigChange(name)
+	delete(tx.space.groupDirectives, name)
+}
+
+// beginConfigChange prepares the rollback of a change of one directive.
+func (tx *Tx) beginConfigChange(name string) {
 	s := tx.space
 	old, existed := s.groupDirectives[name]
 	databases := s.DatabaseCount
@@ -50,8 +64,6 @@ func (tx *Tx) Configure(name, value string) {
 		s.etcd = parseEtcdState(s.groupDirectives)
 		s.updateClientScope()
 	})
-	s.groupDirectives[name] = value
-	s.applyConfig(name, value)
 	tx.configChanged = true
 }
 

@@ -116,6 +116,9 @@ const (
 	// SemanticsOfRelease13 has all changes between the releases 0.12.0 and 0.13.0.
 	SemanticsOfRelease13
 
+	// SemanticsOfRelease14 has all changes between the releases 0.13.0 and 0.14.0.
+	SemanticsOfRelease14
+
 	semanticsEnd
 )
 
@@ -299,6 +302,9 @@ const (
 	// SemanticsOfWatchPermission lets redis.acl_check_cmd allow WATCH of a key that the user may
 	// only write.
 	SemanticsOfWatchPermission = SemanticsOfRelease13
+
+	// SemanticsOfRecordDeletion lets members delete their records among the group's directives.
+	SemanticsOfRecordDeletion = SemanticsOfRelease14
 )
 
 // SemanticsNewest is the newest version that this program knows.

@@ -16,7 +16,7 @@ import (
 // with the new program even if one of them never comes back.
 
 // previousRelease is the first release with the semantics version before that of this program.
-const previousRelease = "0.12.0"
+const previousRelease = "0.13.0"
 
 func (g *Group) isOlder(semantics uint64) bool { return semantics+1 < g.NewestSemantics }
 
