@@ -45,7 +45,8 @@ package: ## Build a .deb and a tarball in dist/out. ARCHS="amd64 arm64"
 release: ## Build all files that a release publishes in dist/out, with their checksums. It needs helm.
 	bash dist/release.sh
 
-docs: ## Generate docs/commands.md, docs/configuration.md and docs/metrics.md.
+docs: ## Generate docs/commands.md, docs/configuration.md, docs/metrics.md and dist/haproxy.cfg.
+	$(TEST) ./cmd/redoubt/internal/setup -run TestHAProxyFileOfDist -args -rewrite
 	$(TEST) ./conf -run TestDocumentation -args -rewrite
 	$(TEST) ./server -run TestCommandsPage -args -rewrite
 	$(TEST) ./test/dist -run TestMonitoringNamesRealMetrics -args -rewrite

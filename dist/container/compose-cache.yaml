@@ -29,12 +29,13 @@ services:
     image: haproxy:3.0
     restart: on-failure
     # dist/haproxy.cfg, with the names of the nodes. A node may get another address when it restarts.
+    # The clients get 10,000 connections, and the checks the rest.
     command:
       - sh
       - -ec
       - |
-        sed -E 's/127.0.0.1:6380/:6379/; s/10.0.0.(.:6379)/node\1 resolvers default init-addr libc,none/' /haproxy.cfg >/tmp/haproxy.cfg
-        exec haproxy -W -db -n 10000 -f /tmp/haproxy.cfg
+        sed -E 's/127.0.0.1:6380/:6379 maxconn 10000/; s/10.0.0.(.:6379)/node\1 resolvers default/' /haproxy.cfg >/tmp/haproxy.cfg
+        exec haproxy -W -db -n 10100 -f /tmp/haproxy.cfg
     volumes: ["../haproxy.cfg:/haproxy.cfg:ro"]
     ports: ["127.0.0.1:6380:6379"]
     depends_on: [node1, node2, node3]

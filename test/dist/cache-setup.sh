@@ -22,9 +22,25 @@ scp() {
 sudo() { "$@"; }
 make() { command make --dry-run "$@" >/dev/null; }
 apt-get() { dpkg -s "${@:2}" >/dev/null; }
+# It does what Debian's haproxy.service does. Clients write during each reload, over one connection and over new ones.
 systemctl() {
-	[ "$*" = "restart haproxy" ] && mkdir -p /run/haproxy &&
-		haproxy -D -n 100 -f /etc/haproxy/haproxy.cfg -p /run/haproxy/pid -st $(cat /run/haproxy/pid 2>/dev/null)
+	local CONFIG=/etc/haproxy/haproxy.cfg pid=/run/haproxy/pid writers
+	source /etc/default/haproxy
+	case $* in
+	"restart haproxy") mkdir -p /run/haproxy && haproxy -W -D -n 100 -f $CONFIG -p $pid -st $(cat $pid 2>/dev/null) ;;
+	"reload haproxy")
+		haproxy -c -q -n 100 -f $CONFIG
+		replies "SET reloads 0" OK
+		redis-cli -e -p 6380 --tls --cacert $setup/ca.crt -r 100 -i 0.01 INCR reloads >/dev/null &
+		writers=$!
+		for _ in $(seq 20); do redis-cli -e -p 6380 --tls --cacert $setup/ca.crt INCR reloads >/dev/null || exit; done &
+		writers+=" $!"
+		until [ "$(redis-cli -p 6380 --tls --cacert $setup/ca.crt GET reloads)" != '"0"' ]; do sleep 0.01; done
+		kill -USR2 "$(cat $pid)"
+		for pid in $writers; do wait $pid || fail "a request has failed during a reload of HAProxy"; done
+		;;
+	*) return 1 ;;
+	esac
 }
 redis-cli() { command redis-cli --no-raw "$@"; }
 

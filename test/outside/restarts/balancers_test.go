@@ -8,30 +8,49 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/redoubt-db/redoubt/test/lib/need"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 )
 
-const haproxyCheckForRedis = `option tcp-check
+const haproxyConnsMax = 400
+
+// haproxyForRedis has the addresses of dist/haproxy.cfg. Only a master accepts writes, so clients
+// must be disconnected when that changes.
+const haproxyForRedis = `listen redis
+    bind 127.0.0.1:6380
+    timeout connect 1s
+    timeout client 1h
+    timeout server 1h
+    option redispatch 1
+    option tcp-check
     tcp-check send "INFO replication\r\n"
-    tcp-check expect string role:master`
+    tcp-check expect string role:master
+    timeout check 1300ms
+    default-server check inter 500ms fall 1 rise 1 on-marked-down shutdown-sessions
+    option srvtcpka
+    srvtcpka-idle 5s
+    srvtcpka-intvl 1s
+    srvtcpka-cnt 10
+    server n1 10.0.0.1:6379
+    server n2 10.0.0.2:6379
+    server n3 10.0.0.3:6379
+`
 
 func (d *deployment) startHAProxy() (address string) {
-	var changes []string
-	if d.isRedis { // only its master accepts writes, so clients must be disconnected when that changes
-		changes = []string{"option httpchk GET /readyz?exclude=brief", haproxyCheckForRedis, "http-check", "# http-check",
-			"inter 1s fastinter 500ms fall 4", "inter 500ms fall 1", " send-proxy-v2\n", "\n"}
+	example := haproxyForRedis
+	if !d.isRedis {
+		example = readExample(d.t, "haproxy.cfg")
 	}
+	changes := []string{"6389", fmt.Sprint(process.MustPort(d.t))}
 	for i, m := range d.machines {
-		server := m.address(m.port)
-		if !d.isRedis {
-			server += fmt.Sprint(" port ", m.metricsPort)
-		}
-		changes = append(changes, fmt.Sprintf("10.0.0.%d:6379 port 9121", i+1), server)
+		old, server := fmt.Sprintf("10.0.0.%d:6379", i+1), m.address(m.port)
+		changes = append(changes, old+" port 9121", fmt.Sprint(server, " port ", m.metricsPort), old, server)
 	}
-	return d.startProxy("haproxy.cfg", "", changes, need.Program(d.t, "haproxy")+" -db -n 400 -f haproxy.cfg")
+	command := fmt.Sprint(need.Program(d.t, "haproxy"), " -db -f haproxy.cfg -n ", haproxyConnsMax)
+	return d.startProxy("haproxy.cfg", example, changes, command)
 }
 
 func (d *deployment) startNginx() (address string) {
@@ -41,19 +60,24 @@ func (d *deployment) startNginx() (address string) {
 	for i, m := range d.machines {
 		changes = append(changes, fmt.Sprintf("10.0.0.%d:6379", i+1), m.address(m.port))
 	}
-	return d.startProxy("nginx.conf", preamble, changes, need.Program(d.t, "nginx")+" -e stderr -p {dir} -c nginx.conf")
+	example := preamble + readExample(d.t, "nginx.conf")
+	return d.startProxy("nginx.conf", example, changes, need.Program(d.t, "nginx")+" -e stderr -p {dir} -c nginx.conf")
 }
 
-// startProxy runs a command on a file of dist. changes are pairs of an old and a new text.
-func (d *deployment) startProxy(file, preamble string, changes []string, command string) (address string) {
+func readExample(t *testing.T, file string) string {
+	text, err := os.ReadFile("../../../dist/" + file)
+	check(t, err)
+	return string(text)
+}
+
+// startProxy runs a command on a file with the example. changes are pairs of an old and a new text.
+func (d *deployment) startProxy(file, example string, changes []string, command string) (address string) {
 	proxy := &machine{host: "127.0.0.1", port: process.MustPort(d.t), dir: d.t.TempDir()}
-	example, err := os.ReadFile("../../../dist/" + file)
-	check(d.t, err)
-	config := strings.NewReplacer(append(changes, "127.0.0.1:6380", proxy.address(proxy.port))...).Replace(string(example))
+	config := strings.NewReplacer(append(changes, "127.0.0.1:6380", proxy.address(proxy.port))...).Replace(example)
 	if strings.Contains(config, "10.0.0.") {
 		d.t.Fatalf("an address of the example was not replaced:\n%s", config)
 	}
-	check(d.t, os.WriteFile(filepath.Join(proxy.dir, file), []byte(preamble+config), 0o600))
+	check(d.t, os.WriteFile(filepath.Join(proxy.dir, file), []byte(config), 0o600))
 	proxy.launch(d.t, command)
 	process.Await(d.t, file+" serves", func() bool { return proxy.ask(proxy.port, "SET probe 1").Text == "OK" })
 	return proxy.address(proxy.port)

@@ -1,12 +1,17 @@
 package restarts
 
 import (
+	"errors"
 	"fmt"
+	"regexp"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/redoubt-db/redoubt/test/lib/need"
+	"github.com/redoubt-db/redoubt/test/lib/process"
+	"github.com/redoubt-db/redoubt/test/lib/wire"
 )
 
 const (
@@ -62,30 +67,72 @@ func TestSilentFaults(t *testing.T) {
 	}
 }
 
-// TestHAProxyKeepsClientsOfLiveMember stalls a member briefly, drops its packets to the balancer
-// briefly, and then lets it answer 503 for longer than the checks wait for a silent one.
+// TestHAProxyKeepsClientsOfLiveMember stalls a member briefly, drops all packets of the balancer,
+// takes all its connections, and then lets the member answer 503. An overloaded machine may prolong
+// the stall or cause another, so each fault has three attempts.
 func TestHAProxyKeepsClientsOfLiveMember(t *testing.T) {
 	t.Parallel()
 	d := &deployment{t: t, options: "--no-leader-timeout 0", routes: []string{viaHAProxy}, machines: separateMachines(t)}
-	d.start(goLibraries()[:1])
+	d.startServers()
+	address := d.startHAProxy()
 	m, others := d.machines[0], d.machines[1:]
-	d.gatherClientsAt(m)
-	from := time.Now()
-	d.inflict(frozen, m, nil, func() { pass(2 * time.Second) })
-	d.mustServeClients()
-	m.nft(t, "table ip gap { chain i { type filter hook input priority 0; ip saddr "+m.hostAt(254)+" drop; }; }")
-	pass(3 * time.Second)
-	m.nft(t, "delete table ip gap")
-	d.mustServeClients()
-	m.changeBlackholes(t, "add", others)
-	pass(8 * time.Second)
-	m.changeBlackholes(t, "del", others)
-	d.settle()
-	for i, o := range d.report("stalled, unreachable, and cut off", from) {
-		if c := d.clients[i]; o.errors > 0 && !slices.Contains([]string{"NOQUORUM", "TIMEOUT"}, strings.Fields(o.firstError)[0]) {
-			t.Errorf("%s: %s", c.key(), o.firstError)
+	for title, fault := range map[string]func(){
+		"a stall": func() { d.inflict(frozen, m, nil, func() { pass(200 * time.Millisecond) }) },
+		"a gap at the balancer": func() {
+			nft := need.Program(t, "nft")
+			run(t, nft, fmt.Sprintf("table ip %s { chain i { type filter hook input priority 0; iifname %[1]s drop; }; }", m.bridge))
+			pass(3 * time.Second)
+			run(t, nft, "delete table ip "+m.bridge)
+		},
+		"too many clients": func() {
+			for range haproxyConnsMax {
+				c, err := wire.Dial(address, time.Minute)
+				check(t, err)
+				defer c.Close()
+			}
+			pass(2 * time.Second)
+		},
+		"a member without a leader": func() {
+			m.changeBlackholes(t, "add", others)
+			pass(7 * time.Second)
+			m.changeBlackholes(t, "del", others)
+		},
+	} {
+		for attempt := 1; ; attempt++ {
+			err := connectionsSurvive(t, address, fault)
+			if d.awaitHealthy(); err == nil {
+				break
+			}
+			if attempt == 3 {
+				t.Fatalf("%s has disconnected a client: %v", title, err)
+			}
 		}
 	}
+}
+
+// connectionsSurvive returns an error if the fault ends the connection to any of three members.
+func connectionsSurvive(t *testing.T, address string, fault func()) (err error) {
+	conns := map[string]*wire.Conn{}
+	process.Await(t, "the balancer uses all members", func() bool {
+		c, err := wire.Dial(address, time.Minute)
+		check(t, err)
+		c.Deadline(time.Now().Add(2 * time.Minute))
+		reply, _ := c.Do("CLIENT", "INFO")
+		if member := regexp.MustCompile(`laddr=\S+`).FindString(reply.Text); member != "" && conns[member] == nil {
+			conns[member] = c
+		} else {
+			c.Close()
+		}
+		return len(conns) == 3
+	})
+	fault()
+	pass(time.Second) // HAProxy acts on its last checks
+	for _, c := range conns {
+		_, pingErr := c.Do("PING")
+		err = errors.Join(err, pingErr)
+		c.Close()
+	}
+	return err
 }
 
 // measureSilentFault prints the outcome, and returns the clients that waited too long.

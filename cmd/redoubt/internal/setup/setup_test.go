@@ -92,10 +92,6 @@ func TestTemplatesAgreeWithDist(t *testing.T) {
 	dir, dist := t.TempDir(), contents(t, "../../../../dist")
 	mustRun(t, Request{Dir: dir, CacheSize: "1gb"}, "10.0.0.1", "10.0.0.2", "10.0.0.3")
 	mustRun(t, Request{Dir: dir, AddsLocal: true}, "10.0.0.5")
-	files := contents(t, dir)
-	if got, want := directives(files["haproxy.cfg"]), directives(dist["haproxy.cfg"]); !slices.Equal(got, want) {
-		t.Errorf("haproxy.cfg has %q, want %q", got, want)
-	}
 	for host, example := range map[string]string{"10.0.0.1": "cache.conf", "10.0.0.5": "local.conf"} {
 		got, want := load(t, filepath.Join(dir, host, "redoubt.conf")), load(t, "../../../../dist/"+example)
 		for _, line := range directives(dist[example]) {

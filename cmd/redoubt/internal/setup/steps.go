@@ -10,6 +10,9 @@ import (
 	"strings"
 )
 
+// installedHAProxyFile is read after haproxy.cfg, if HAProxy is given the whole folder.
+const installedHAProxyFile = "/etc/haproxy/redoubt.cfg"
+
 // PrintSteps says what a run has done, and which commands come next. program and dir are as the
 // operator has typed them.
 func (r *Result) PrintSteps(w io.Writer, program, dir string) {
@@ -18,13 +21,19 @@ func (r *Result) PrintSteps(w io.Writer, program, dir string) {
 		fmt.Fprintf(w, "%s was edited, so it stays as it is.\n", p.path(name))
 	}
 	for _, name := range r.Rewritten {
-		fmt.Fprintf(w, "%s has changed. Copy it to where it is in use.\n", p.path(name))
+		if name != haproxyFile {
+			fmt.Fprintf(w, "%s has changed. Copy it to where it is in use.\n", p.path(name))
+		}
 	}
 	if len(r.Renewed) > 0 {
 		p.printRenewal(r)
 	}
 	if len(r.Added) > 0 {
 		p.printStart(r)
+	}
+	if slices.Contains(r.Rewritten, haproxyFile) {
+		p.heading("Give each HAProxy the new file. A reload fails no request:")
+		p.command("sudo cp", p.path(haproxyFile), installedHAProxyFile, "&& sudo systemctl reload haproxy")
 	}
 	if r.IsFirstRun {
 		p.printConnection(r)
@@ -81,7 +90,8 @@ func (p *stepPrinter) printConnection(r *Result) {
 	p.command("export REDISCLI_AUTH=$(cat " + p.path(passwordFile) + ")")
 	p.command(p.program, "status --from", shellWord(address), "--tls --cacert", p.path(caCertFile))
 	p.heading("Put one address in front, on each machine that runs an application:")
-	p.command("sudo tee -a /etc/haproxy/haproxy.cfg <", p.path(haproxyFile), "&& sudo systemctl restart haproxy")
+	p.command("sudo cp", p.path(haproxyFile), installedHAProxyFile)
+	p.command("echo CONFIG=/etc/haproxy | sudo tee -a /etc/default/haproxy && sudo systemctl restart haproxy")
 	p.heading("Give the applications " + p.path(caCertFile) + ", and this URL with the password from " + p.path(passwordFile) + ":")
 	p.command("rediss://:PASSWORD@127.0.0.1:6380")
 	p.heading("Keep " + p.path() + " and keep it secret. You need it to add members, and to renew the certificates within two years.")
