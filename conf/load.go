@@ -84,6 +84,7 @@ func Load(args []string, stdin io.Reader) (*Set, []Notice, error) { return LoadO
 func LoadOver(defaults, args []string, stdin io.Reader) (*Set, []Notice, error) {
 	line := parseArgs(args)
 	s := Default()
+	s.input = &loadInput{defaults: defaults, args: args}
 	l := configLoader{set: s, view: s.View(), noticedDirectives: make(map[string]bool), lastLines: map[string]givenLine{}}
 	defaultArgs := parseArgs(defaults)
 	if defaultArgs.configFile != "" || defaultArgs.readsStdin {
@@ -101,6 +102,7 @@ func LoadOver(defaults, args []string, stdin io.Reader) (*Set, []Notice, error) 
 			return nil, nil, err
 		}
 		s.filePath = abs
+		s.input.patterns = append(s.input.patterns, abs)
 		files, err := readFiles(abs)
 		if err != nil {
 			return nil, nil, err
@@ -118,6 +120,7 @@ func LoadOver(defaults, args []string, stdin io.Reader) (*Set, []Notice, error) 
 		if err != nil {
 			return nil, nil, fmt.Errorf("Reading config from stdin: %w", err)
 		}
+		s.input.stdin = input
 		appendLines(&text, input)
 	}
 	l.firstOptionLine = strings.Count(text.String(), "\n") + 2
@@ -417,6 +420,9 @@ func (l *configLoader) include(path string, depth int) error {
 	files, err := readFiles(path)
 	if err != nil {
 		return includeError{err}
+	}
+	if l.set.input != nil {
+		l.set.input.patterns = append(l.set.input.patterns, path)
 	}
 	for _, f := range files {
 		l.set.files.record(f.path, f.text)

@@ -21,6 +21,7 @@ const raftPortOffset = 10000
 type Set struct {
 	currentView     atomic.Pointer[View]
 	files           fileHashes
+	input           *loadInput // nil unless Load has made the Set
 	filePath        string     // absolute path of the configuration file, empty without one
 	commandRenames  []Rename   // of rename-command, in order
 	userDirectives  [][]string // the words of each user directive, in order

@@ -16,9 +16,6 @@ func redoubtDirectives() []Directive {
 		{Name: "raft-bind", Kind: Addresses, Scope: Node, Meaning: Active,
 			Summary: "Address to listen on for the other members. If it is not set, that is 127.0.0.1, which other machines cannot " +
 				"reach. `*` is all IPv4 addresses, and also all IPv6 addresses unless the node announces an IPv4 address."},
-		{Name: "reset-removed-directives", Kind: Bool, Default: "yes", Scope: Node, Meaning: Active,
-			Summary: "Whether removing a line from this node's configuration is [an edit](operations.md#settings-of-a-group) like " +
-				"any other. With no, the group keeps what the line has set."},
 		{Name: "metrics-port", Kind: Integer, Max: portMax, Default: "0", Scope: Node, Meaning: Active,
 			Summary: "HTTP port on the addresses of `bind`; 0 is none. It serves `/livez`, `/readyz`, Prometheus' `/metrics`, the [web " +
 				"console](monitoring.md#the-web-console) at `/console/`, and `/debug/pprof/` if `enable-debug-command` allows it. Only " +

@@ -8,16 +8,23 @@ import (
 
 // Warnings returns a sentence, with its remedy, for each directive whose value differs from the
 // configuration, has no effect, or probably lacks a unit. It includes the notices of Load.
-func (s *Set) Warnings() (list []Notice) {
-	view, written := s.View(), s.Written()
+func (s *Set) Warnings() []Notice { return s.WarningsWith(s) }
+
+// WarningsWith is Warnings for the configuration that Reread has returned.
+func (s *Set) WarningsWith(files *Set) (list []Notice) {
+	view, written, before := s.View(), files.Written(), s.Written()
 	for i := range view.catalog.directives {
 		d, value := &view.catalog.directives[i], view.values[i]
 		warn := func(text string) { list = append(list, Notice{d.Name, text}) }
-		switch given, isGiven := written[d.Name]; {
+		given, isGiven := written[d.Name]
+		_, wasGiven := before[d.Name]
+		switch {
 		case d.Meaning == AcceptedWithNotice && !view.IsDefault(d.Name):
 			warn(noEffect(d.Name, d.Why) + removeAdvice)
 		case d.Meaning == Active && isGiven && given != view.Canonical(d.Name):
 			warn(d.differenceWarning(given, view.Canonical(d.Name)))
+		case d.Meaning == Active && d.Scope == Node && wasGiven && !isGiven && !view.IsDefault(d.Name):
+			warn(d.Name + " was removed from this node's configuration, and stays in force until a restart")
 		}
 		if value.lacksUnit {
 			warn(fmt.Sprintf("%[1]s %[2]d has no unit, so it means milliseconds. Write %[2]ds, %[2]dm, %[2]dh, %[2]dd or %[2]dms",
@@ -49,7 +56,7 @@ func (d *Directive) differenceWarning(given, inForce string) string {
 	if d.Mutable {
 		return text + " To change it, use CONFIG SET"
 	}
-	return text + " To change it, edit the line on a member that has the group's value, and restart that member"
+	return text + " An edit takes effect at a restart"
 }
 
 // prerequisites returns the directives of which at least one must be set for this one to have an

@@ -15,19 +15,19 @@ import (
 
 // Restart describes the replicaof line of a node that restarts. Lines are "host port", or "".
 type Restart struct {
-	Line, LastLine string // of this startup and of the last one; equal if the last one is not known
+	Line, LastLine string // of this startup and of the last one; equal unless an operator has edited it
 	IsGiven        bool   // there is a line, which may say "no one"
 	IsSingleNode   bool
 }
 
 // sourceAfter returns the address from which the group replicates after the restart, or "" for
 // none. isEdit says that an operator has just asked for that source.
-func (r Restart) sourceAfter(now sm.ReplicationSource, resetsRemoved bool) (address string, isEdit bool) {
+func (r Restart) sourceAfter(now sm.ReplicationSource) (address string, isEdit bool) {
 	current, wanted, last := "", addressOf(r.Line), addressOf(r.LastLine)
 	if now.Active() {
 		current = now.Address
 	}
-	isEdit = wanted != last && (r.IsGiven || resetsRemoved)
+	isEdit = wanted != last
 	switch {
 	case r.IsSingleNode && isEdit:
 		return wanted, true
@@ -50,7 +50,7 @@ func addressOf(line string) string {
 // which would connect to the old source. It fails if a new line would replace the group's own data.
 func (i *Importer) ApplyRestart(r Restart) error {
 	now := i.machine.ReplicationSource()
-	address, isEdit := r.sourceAfter(now, i.Conf.Bool("reset-removed-directives"))
+	address, isEdit := r.sourceAfter(now)
 	var err error
 	switch {
 	case address == "" && !now.Active(), now.Active() && address == now.Address:

@@ -35,12 +35,9 @@ func TestSourceAfterRestart(t *testing.T) {
 	} {
 		for isSingle, want := range map[bool]string{true: c.single, false: c.group} {
 			r := Restart{Line: c.line, LastLine: c.last, IsGiven: c.line != "", IsSingleNode: isSingle}
-			if got, _ := r.sourceAfter(c.now, true); got != want {
+			if got, _ := r.sourceAfter(c.now); got != want {
 				t.Errorf("%+v with %+v: %q, want %q", r, c.now, got, want)
 			}
 		}
-	}
-	if got, _ := (Restart{LastLine: "a 1", IsSingleNode: true}).sourceAfter(follows("a"), false); got != "a:1" {
-		t.Errorf("with reset-removed-directives no, the source is %q", got)
 	}
 }

@@ -21,9 +21,10 @@ func ValueBefore4(name, value string) string { return settings.ValueBefore4(name
 // ConfigRequest is settings.ConfigRequest.
 func ConfigRequest(pairs [][2]string) [][]byte { return settings.ConfigRequest(pairs) }
 
-// Warnings adds to conf.Set.Warnings those that depend on the group.
-func (g *Group) Warnings() []string {
-	list, members := g.Settings.Warnings(), g.Members()
+// Warnings adds to conf.Set.Warnings those that depend on the group. files is the configuration as
+// it is on disk.
+func (g *Group) Warnings(files *conf.Set) []string {
+	list, members := g.Settings.Warnings(files.Written()), g.Members()
 	if t := g.JoinPlan.Timing; t != timingOf(g.Conf.View()) && len(members) > 1 {
 		list = append(list, fmt.Sprintf("This member still uses heartbeat-interval %d and election-timeout %d. Restart it to use the "+
 			"group's values", t.HeartbeatInterval.Milliseconds(), t.ElectionTimeout.Milliseconds()))

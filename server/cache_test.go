@@ -130,7 +130,7 @@ func TestMaxMemoryPercentage(t *testing.T) {
 		}
 	}
 	n.Close()
-	n.open(t, "--reset-removed-directives", "no") // so the percentage comes from the log
+	n.open(t, "--maxmemory", "100%", "--join", "127.0.0.1:1") // as a member, it takes the percentage from the log
 	defer n.Close()
 	if err := n.writer.Await(0, members.ConfigRequest([][2]string{{keyspace.MemberMemoryDirective(99), "100000000"}})...); err != nil {
 		t.Fatal(err)

@@ -54,8 +54,9 @@ func (w *warningList) text() (lines string) {
 // reviewSettings updates the warnings. It is called at the end of startup, and then once a second.
 func (srv *Server) reviewSettings() {
 	srv.redisFiles.reviewDurability()
-	view, loud, quiet := srv.conf.View(), srv.group.Warnings(), []string(nil)
-	for _, n := range srv.conf.Warnings() {
+	files, filesWarning := srv.configFiles.current(srv.conf)
+	view, loud, quiet := srv.conf.View(), append(srv.group.Warnings(files), filesWarning), []string(nil)
+	for _, n := range srv.conf.WarningsWith(files) {
 		if d, _ := view.Lookup(n.Directive); d.Meaning != conf.Active && srv.readiness.startingUp.Load() {
 			quiet = append(quiet, n.Text) // the caller of conf.Load has logged its notices
 		} else {

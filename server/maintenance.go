@@ -297,6 +297,7 @@ func (ma *maintenance) housekeeping() {
 	if !srv.readiness.startingUp.Load() {
 		srv.importer.SyncDirective()
 		srv.reviewSettings()
+		srv.reviewFiles()
 	}
 	srv.reportIndexMemory()
 	ma.releaseMemoryWhenIdle()

@@ -146,6 +146,7 @@ type Server struct {
 	stats                diagnostics.Stats
 	outcomes             clientOutcomes
 	recentLogLines       console.RecentLogLines
+	configFiles          configFiles
 	configWarnings       warningList
 	warnsOfProtectedKeys bool // see protectedKeysWarning
 
@@ -287,11 +288,7 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	}
 	srv.clock.Observe(srv.machine.LogTime())
 	srv.admin.Start()
-	loadSettings, startUsers := srv.group.Settings.Load, srv.users.Start
-	if srv.group.JoinPlan.KeepsSettings {
-		loadSettings, startUsers = srv.group.Settings.LoadUnchanged, srv.users.StartUnchanged
-	}
-	if err := loadSettings(); err != nil {
+	if err := srv.group.Settings.Load(); err != nil {
 		return err
 	}
 	if err := srv.group.StartClock(); err != nil {
@@ -316,7 +313,7 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	if err := srv.group.DropKeysAfterPowerLoss(lifecycleSteps{srv}.dropEvictableKeysUntil); err != nil {
 		return err
 	}
-	if err := startUsers(usersStartup(srv.group)); err != nil {
+	if err := srv.users.Start(usersStartup(srv.group)); err != nil {
 		return err
 	}
 	srv.group.Settings.RecordStartup()

@@ -19,77 +19,71 @@ import (
 
 var settingsSeeds = flag.Uint64("settings-seeds", 1, "random sequences for each case of TestFilesFollowModel")
 
-// settingModel has the rules of docs/operations.md for one setting. The value "" is a missing line,
-// or the default.
+// settingModel has the rules of docs/operations.md for one setting. The value "" is the default.
 type settingModel struct {
-	inForce    string
-	file, read [3]string // what each member's file has, and what the member last read or wrote
-	lastEdit   string
-	hasEdit    bool
-	hadEdit    [3]bool   // the member has read or written lastEdit
-	objection  [3]string // the unchanged line with which the member has restarted since the last change
-
-	statesDefault [3]bool // a rewrite has left a line with the default in the file
-	hadLine       [3]bool // the member has last read or written a line, also one with the default
-	isAdded       [3]bool // only a rewrite has put the line there
-	hasLostAdded  bool    // the member that has just restarted had such a line, with the value in force
+	inForce string
+	edits   []string // the founder's line, which is no edit, and the values of all edits so far
+	members [3]memberModel
 }
 
-func (m *settingModel) set(value string) { m.inForce, m.objection = value, [3]string{} }
+// memberModel has the line of one member.
+type memberModel struct {
+	file, read string // what the file has, and what the member last read or wrote; noValue without a line
+	isAdded    bool   // no operator has asked for the line: a rewrite or a join has brought it
+	hadEdits   int    // the line has had the last of that many edits
+}
 
-func (m *settingModel) note(i int) {
-	m.read[i], m.hadLine[i] = m.file[i], m.file[i] != "" || m.statesDefault[i]
-	m.hadEdit[i] = m.hadEdit[i] || m.read[i] == m.lastEdit
+const noValue = "none"
+
+func valueOf(line string) string { return strings.TrimPrefix(line, noValue) }
+
+func (m *settingModel) isLastEdit(line string) bool {
+	return len(m.edits) > 0 && m.edits[len(m.edits)-1] == valueOf(line)
+}
+
+func (m *settingModel) note(n *memberModel) {
+	if m.isLastEdit(n.file) {
+		n.hadEdits = len(m.edits)
+	}
+	n.read = n.file
 }
 
 func (m *settingModel) save(i int) {
-	m.statesDefault[i] = m.inForce == "" && (m.file[i] != "" || m.statesDefault[i])
-	m.file[i] = m.inForce // a line with the default acts like none
-	m.isAdded[i] = (m.file[i] != "" || m.statesDefault[i]) && (m.isAdded[i] || !m.hadLine[i])
-	m.note(i)
-}
-
-func (m *settingModel) load(i int) {
-	m.hasEdit = true
-	if m.lastEdit, m.read[i] = m.file[i], m.file[i]; m.lastEdit != m.inForce {
-		m.set(m.lastEdit)
+	n := &m.members[i]
+	if n.file != noValue || m.inForce != "" {
+		n.file = m.inForce
 	}
-	for j := range m.read {
-		m.hadEdit[j] = m.read[j] == m.lastEdit
+	if n.file != n.read {
+		n.isAdded = n.isAdded || n.read == noValue
+		m.note(n)
 	}
 }
 
-func (m *settingModel) restart(i, voters int) {
-	isLost := m.isAdded[i] && m.file[i] == "" && !m.statesDefault[i]
-	m.hasLostAdded = isLost && m.read[i] == m.inForce && m.inForce != ""
-	m.isAdded[i] = m.isAdded[i] && !isLost && m.file[i] == m.read[i]
-	switch line := m.file[i]; {
-	case line == m.read[i]:
-	case isLost:
-		if voters == 1 {
-			m.set("")
-		}
-	case line == "" && m.read[i] != m.inForce && m.read[i] != m.lastEdit: // the removed line had no effect
-		if voters == 1 {
-			m.set("")
-		}
-	case line != m.lastEdit || !m.hasEdit || m.hadEdit[i]:
-		m.load(i)
+func (n *memberModel) isEdited() bool { return n.file != n.read && !(n.isAdded && n.file == noValue) }
+
+// restart has the first three rules. A value that has been an edit applies again only as a
+// rollback, by a member whose line has had the last one.
+func (m *settingModel) restart(i int, isSingle bool) {
+	n := &m.members[i]
+	hadLastEdit := n.hadEdits == len(m.edits) || len(m.edits) == 1 || n.read != noValue && m.isLastEdit(n.read) && !m.isLastEdit(n.file)
+	applies := n.isEdited() && (hadLastEdit || !slices.Contains(m.edits, valueOf(n.file)))
+	if isSingle {
+		applies = n.file != noValue || n.read != noValue
 	}
-	m.note(i)
+	if applies {
+		m.inForce = valueOf(n.file)
+	}
+	if applies && n.file != n.read {
+		m.edits = append(m.edits, m.inForce)
+	}
+	n.isAdded = n.isAdded && n.file == n.read
+	m.note(n)
 }
 
-// object is the rule that only directives have: an unchanged line wins when all voters have it.
-func (m *settingModel) object(i, voters int) {
-	if voters == 1 && m.statesDefault[i] { // on a single node, that line wins too
-		m.set("")
-	}
-	agreesToRemoval := m.hasLostAdded || !m.statesDefault[i] && slices.Contains(m.objection[:voters], "no line")
-	if m.objection[i] = ""; m.file[i] != m.inForce && (m.file[i] != "" || agreesToRemoval) {
-		m.objection[i] = cmp.Or(m.file[i], "no line")
-		if !slices.ContainsFunc(m.objection[:voters], func(line string) bool { return line != m.objection[i] }) {
-			m.set(m.file[i])
-		}
+// review: an edit that the group has by a command counts as applied.
+func (m *settingModel) review(i int) {
+	if n := &m.members[i]; n.isEdited() && valueOf(n.file) == m.inForce {
+		m.restart(i, false)
 	}
 }
 
@@ -118,7 +112,7 @@ func (g *modelGroup) edit(path, name, value string) {
 
 func (g *modelGroup) editLimit(i int, value string) {
 	g.edit(g.nodes[i].file, "history-max-changes", value)
-	g.limit.file[i], g.limit.statesDefault[i] = value, false
+	g.limit.members[i].file = cmp.Or(value, noValue)
 }
 
 func (g *modelGroup) join(limit string) {
@@ -126,12 +120,15 @@ func (g *modelGroup) join(limit string) {
 	g.nodes = append(g.nodes, n)
 	n.file = g.writeFile(filepath.Join(g.t.TempDir(), "redoubt.conf"), "ballast-size 0")
 	g.editLimit(i, limit)
+	m := &g.limit.members[i]
+	m.read = noValue
 	if i == 0 {
-		g.limit.set(limit)
+		g.limit.restart(0, true)
 	} else {
 		g.edit(n.file, "join", g.nodes[0].addr())
+		m.isAdded = limit != g.limit.inForce && !slices.Contains(g.limit.edits, limit)
+		g.limit.note(m)
 	}
-	g.limit.note(i)
 	g.open(n)
 	process.Await(g.t, "the member votes", func() bool { return len(n.replica.Membership().Voters) == i+1 })
 }
@@ -154,8 +151,8 @@ func (g *modelGroup) step(r *rand.Rand, size int) string {
 	i, what := r.IntN(len(g.nodes)), ""
 	switch choice := r.IntN(10); {
 	case choice < 3:
-		if choice == 0 && g.limit.lastEdit != "" {
-			limit = g.limit.lastEdit
+		if choice == 0 {
+			limit = g.limit.edits[len(g.limit.edits)-1]
 		} else if r.IntN(6) == 0 {
 			limit = ""
 		}
@@ -163,9 +160,8 @@ func (g *modelGroup) step(r *rand.Rand, size int) string {
 		g.editLimit(i, limit)
 	case choice < 5:
 		what = "CONFIG SET history-max-changes " + limit
-		if g.do(i, what); limit != g.limit.inForce {
-			g.limit.set(limit)
-		}
+		g.do(i, what)
+		g.limit.inForce = limit
 	case choice == 5:
 		what = "CONFIG REWRITE"
 		g.do(i, what)
@@ -174,8 +170,7 @@ func (g *modelGroup) step(r *rand.Rand, size int) string {
 		what = "restart"
 		g.nodes[i].Close()
 		g.open(g.nodes[i])
-		g.limit.restart(i, len(g.nodes))
-		g.limit.object(i, len(g.nodes))
+		g.limit.restart(i, len(g.nodes) == 1)
 	}
 	return fmt.Sprintf("member %d: %s", i, what)
 }
@@ -193,6 +188,8 @@ func TestFilesFollowModel(t *testing.T) {
 				t.Log(g.step(r, size))
 				g.catchUp()
 				for i, n := range g.nodes {
+					g.review(n)
+					g.limit.review(i)
 					if limit := n.conf.View().Canonical("history-max-changes"); limit != cmp.Or(g.limit.inForce, standard) {
 						t.Fatalf("member %d has %s, want %s", i, limit, g.limit.inForce)
 					}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/test/lib/process"
@@ -103,6 +104,18 @@ func (g *settingsGroup) catchUp() {
 	}
 }
 
+// review does at once what a node does each second.
+func (g *settingsGroup) review(n *groupNode) {
+	files, err := n.conf.Reread(nil)
+	if err == nil {
+		err = n.group.Settings.Review(files)
+	}
+	if err != nil {
+		g.t.Fatal(err)
+	}
+	g.catchUp()
+}
+
 func (g *settingsGroup) lines(v variant) (text string) {
 	for _, d := range sharedDirectives() {
 		if v != noLine {
@@ -170,13 +183,7 @@ func TestRulesForEveryDirective(t *testing.T) {
 	g.set(secondValue)
 	g.step("one voter restarts", 1, firstValue, secondValue)
 	g.step("two voters have restarted", 2, firstValue, secondValue)
-	g.set(firstValue)
-	g.set(secondValue)
-	g.step("restarts before CONFIG SET do not count", 0, firstValue, secondValue)
-	g.step("two voters have restarted since", 1, firstValue, secondValue)
-	g.step("all voters have restarted", 2, firstValue, firstValue)
-	g.set(secondValue)
-	g.step("earlier restarts count only once", 2, firstValue, secondValue)
+	g.step("all voters have restarted", 0, firstValue, secondValue)
 
 	if got := g.nodes[2].do(t, "CONFIG REWRITE").Text; got != "OK" {
 		t.Fatal(got)
@@ -185,12 +192,11 @@ func TestRulesForEveryDirective(t *testing.T) {
 	g.step("a rewritten line is no edit", 2, secondValue, firstValue)
 	g.step("lines are changed", 1, secondValue, secondValue)
 	g.step("lines are changed back", 1, firstValue, firstValue)
-	g.step("lines are removed, and kept", 1, noLine, firstValue, "reset-removed-directives no")
 	g.step("lines are removed", 3, noLine, defaultValue)
 	g.set(secondValue)
 	g.step("the same removal reaches another member", 0, noLine, secondValue)
-	g.step("lines are added again", 1, firstValue, firstValue)
-	g.step("lines are changed to the defaults", 1, defaultValue, defaultValue)
+	g.step("lines are added again", 0, firstValue, firstValue)
+	g.step("lines are changed to the defaults", 0, defaultValue, defaultValue)
 }
 
 // A template that replaces a rewritten file removes lines that no operator has written.
@@ -227,13 +233,91 @@ func TestLossOfRewrittenLines(t *testing.T) {
 	g.set(firstValue)
 	rewrite(0, 1)
 	restart("one voter loses the values of CONFIG SET", 0, firstValue)
-	restart("all voters have lost them", 1, defaultValue)
+	restart("all voters have lost them", 1, firstValue)
+}
 
-	g.set(firstValue)
-	rewrite(0)
-	restart("the only voter that has written them loses them", 0, firstValue)
-	restart("it restarts again", 0, firstValue)
-	restart("the other voter has restarted too", 1, defaultValue)
+// A limit and a policy that each keep all keys must not be mixed into a pair that evicts.
+func TestRestartMixesNoLimits(t *testing.T) {
+	race.SkipSlow(t)
+	t.Parallel()
+	const chosen, limit, policy = "<maxmemory 209715200 maxmemory-policy allkeys-lru>", "maxmemory 10mb", "maxmemory-policy noeviction"
+	for _, c := range []struct {
+		name, file string
+		members    int
+		rewrites   bool
+		want       string
+	}{
+		{"a group", limit + "\n" + policy, 2, false, chosen},
+		{"a template replaces the rewritten files of a group", limit, 2, true, chosen},
+		{"a single node with a limit", limit, 1, false, "<maxmemory 10485760 maxmemory-policy noeviction>"},
+		{"a single node with a policy", "maxmemory-policy allkeys-lfu", 1, false, "<maxmemory 0 maxmemory-policy allkeys-lfu>"},
+		{"a single node with neither", "", 1, false, chosen},
+		{"the only member of a larger group", limit + "\njoin 127.0.0.1:1", 1, false, chosen},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			g := &settingsGroup{t: t}
+			for i := range c.members {
+				g.start(i, strings.TrimSuffix(c.file, "\njoin 127.0.0.1:1"))
+			}
+			talk.Dial(t, g.nodes[0].addr()).Want("CONFIG SET maxmemory 200mb maxmemory-policy allkeys-lru", "OK")
+			g.catchUp()
+			for i, n := range g.nodes {
+				if c.rewrites {
+					talk.Dial(t, n.addr()).Want("CONFIG REWRITE", "OK")
+				}
+				g.start(i, c.file)
+				talk.Dial(t, n.addr()).Match("CONFIG GET maxmemory maxmemory-policy", c.want)
+			}
+		})
+	}
+}
+
+// TestEditThenConfigSet follows the manual. The warnings go by the file as it is on disk, and the
+// edit does not undo a later CONFIG SET.
+func TestEditThenConfigSet(t *testing.T) {
+	race.SkipSlow(t)
+	t.Parallel()
+	g := &settingsGroup{t: t}
+	g.start(0, "maxmemory 64mb")
+	g.start(1, "maxmemory 64mb")
+	n := g.nodes[0]
+	awaitWarning := func(text, want string) {
+		t.Helper()
+		g.writeFile(n.file, text+"\nballast-size 0")
+		process.Await(t, "the warning "+want, func() bool {
+			got := n.configWarnings.text()
+			return strings.Contains(got, want) && (want != "" || got == "")
+		})
+	}
+	awaitWarning("maxmemory 128mb", `maxmemory is "67108864", but this node's configuration says "134217728"`)
+	awaitWarning("maxmemory 128 mb", "could not start")
+	awaitWarning("", `The group has maxmemory "67108864"`)
+	talk.Dial(t, n.addr()).Want("CONFIG SET maxmemory 128mb", "OK")
+	awaitWarning("maxmemory 128mb", "")
+	process.Await(t, "the member has noticed the edit", func() bool {
+		record, _ := os.ReadFile(filepath.Join(n.conf.String("dir"), datadir.Directives))
+		return strings.Contains(string(record), `"maxmemory":"134217728"`)
+	})
+	talk.Dial(t, n.addr()).Want("CONFIG SET maxmemory 256mb", "OK")
+	for _, i := range []int{1, 0} {
+		g.start(i, "maxmemory 128mb")
+		talk.Dial(t, g.nodes[i].addr()).Match("CONFIG GET maxmemory", "<maxmemory 268435456>")
+	}
+}
+
+func TestObsoleteRecordsAreDeleted(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	obsolete := [][2]string{{"restarted/maxmemory/7", "note"}, {keyspace.MemberMemoryDirective(7), "0"}}
+	if err := n.writer.Await(0, members.ConfigRequest(obsolete)...); err != nil {
+		t.Fatal(err)
+	}
+	process.Await(t, "only the node's own memory is left", func() bool {
+		hello := n.do(t, "RAFT HELLO").String()
+		return !strings.Contains(hello, obsolete[0][0]) && !strings.Contains(hello, obsolete[1][0]+`"`) &&
+			strings.Contains(hello, keyspace.MemberMemoryDirective(n.replica.ID()))
+	})
 }
 
 func TestRewriteKeepsPromotion(t *testing.T) {

@@ -35,16 +35,15 @@ func (srv *Server) reportStartup(done <-chan struct{}) {
 
 // usersStartup lets package accounts keep its record in the file DIRECTIVES.
 func usersStartup(g *members.Group) accounts.Startup {
-	s := accounts.Startup{IsJoining: g.Settings.IsJoining(), IsRestart: g.Settings.HasRecord(), IsAlone: len(g.Members()) == 1,
-		Save: func(r accounts.Record) { g.Settings.RecordUsers(r.Hash, r.HadEdit, r.Parts) }}
-	s.Last.Hash, s.Last.HadEdit, s.Last.Parts = g.Settings.LastUsers()
+	s := accounts.Startup{IsJoining: g.Settings.IsJoining(), IsRestart: g.Settings.IsRestart(), IsAlone: len(g.Members()) == 1,
+		IsAutomatic: g.JoinPlan.KeepsSettings, Save: g.Settings.RecordUsers}
+	s.Record, s.Hashes = g.Settings.LastUsers()
 	return s
 }
 
 // expectEditOfUsers leaves out members of a group, which log in to each other while they start.
 func expectEditOfUsers(srv *Server) {
 	if plan := &srv.group.JoinPlan; len(plan.RaftAddressesByNode) <= 1 && len(plan.MemberClientAddresses) == 0 {
-		lastHash, _, _ := srv.group.Settings.LastUsers()
-		srv.users.ExpectEdit(lastHash)
+		srv.users.ExpectEdit(srv.group.Settings.LastUsers())
 	}
 }

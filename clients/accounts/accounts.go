@@ -5,8 +5,8 @@
 // holds its account, so a change applies to all of a user's sessions at once, and a command of an
 // unrestricted user costs one comparison.
 //
-// While the group has no users, each node uses those in its own configuration. They are imported
-// into the group when they were edited (import.go).
+// While the group has no users, each node uses those in its own configuration. A startup changes
+// the users whose lines were edited (import.go).
 package accounts
 
 import (
@@ -64,17 +64,17 @@ type Users struct {
 	ConsolePassword string   // password of the web console, which has a session of its own on this node
 
 	membersAccount, consoleAccount *Account
-	defaultAccount                 atomic.Pointer[Account]      // the default user's account
-	configuredUsers                atomic.Pointer[startupUsers] // the configured users, until the group has seen them
-	reviewRunning                  atomic.Bool                  // Review is running
-	groupMayNeedLogin              atomic.Bool                  // see GroupMayNeedLogin
-	hasPendingEdit                 atomic.Bool                  // see ExpectEdit
-	usesGroupUsers                 atomic.Bool                  // the accounts are the group's, not the configuration's
+	defaultAccount                 atomic.Pointer[Account]       // the default user's account
+	configuredUsers                atomic.Pointer[configuration] // the configured users, until the group has seen them
+	reviewRunning                  atomic.Bool                   // Review is running
+	groupMayNeedLogin              atomic.Bool                   // see GroupMayNeedLogin
+	hasPendingEdit                 atomic.Bool                   // see ExpectEdit
+	usesGroupUsers                 atomic.Bool                   // the accounts are the group's, not the configuration's
 
 	startup          Startup // set by Start
 	files            fileState
-	writtenUsers     atomic.Pointer[startupUsers] // what the configuration defines; nil if nothing
-	warning          string                       // the last result of Warning
+	onDisk           atomic.Pointer[configuration] // what the files said when they were last looked at
+	warning          string                        // the last result of Warning
 	warningIsCurrent atomic.Bool
 
 	mu               sync.RWMutex // held for a few instructions

@@ -64,6 +64,12 @@ func (a AppliedUsers) Replace(list []*acl.User) (changes []keyspace.User) {
 	return changes
 }
 
+// WithPassword returns the change by CONFIG SET requirepass, which gives the default user of the
+// whole group another password.
+func (a AppliedUsers) WithPassword(password string) ([]keyspace.User, error) {
+	return []keyspace.User{Line(requirePassword(a.User(acl.Default), password))}, nil
+}
+
 // Change puts a command's change of users into the log. It returns when the change is in effect on
 // this node, for all of its sessions. build may be called several times.
 func (u *Users) Change(build func(now AppliedUsers) ([]keyspace.User, error)) error {

@@ -4,12 +4,10 @@ import (
 	"fmt"
 	"maps"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/redoubt-db/redoubt/acl"
-	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
@@ -40,7 +38,7 @@ func TestRollbacksApply(t *testing.T) {
 func TestVeryOldSavedFileIsNoEdit(t *testing.T) {
 	s, now := newSearch(t, [2]string{"requirepass first\n", ada}, ownFiles)
 	now = s.follow(now, "toggle bob, save at 0, copy to 1, toggle bob")
-	for i := range historyMax + 1 {
+	for i := range filesMax + 1 {
 		for _, change := range []func(*Users) error{
 			func(u *Users) error { return u.Change(toggle(fmt.Sprint("tenant", i))) }, runFile((*Users).SaveFile),
 			func(u *Users) error { return u.Change(toggle(fmt.Sprint("tenant", i))) },
@@ -50,47 +48,6 @@ func TestVeryOldSavedFileIsNoEdit(t *testing.T) {
 	}
 	wantLogins(t, s.follow(now, "restart 1"), "ada first")
 	wantLogins(t, s.follow(now, "restart 1, edit ada at 1, edit ada at 1, edit bob at 1, restart 1"), "ada first")
-}
-
-// TestUpgradeImportsNoOldCopy removes from the group and from the records what release 0.7.0 lacks.
-func TestUpgradeImportsNoOldCopy(t *testing.T) {
-	s, first := newSearch(t, [2]string{"requirepass first\n", ada}, ownFiles)
-	for steps, want := range map[string]string{
-		"toggle bob, save at 0, copy to 1, toggle bob":                  "ada first",
-		"edit bob at 0, load at 0, copy to 1, edit bob at 0, load at 0": "ada first",
-		"edit password at 0, restart 0, copy to 1, set third":           "ada third",
-		"toggle ada, set third":                                         "third",
-		"edit bob at 1":                                                 "ada bob first",
-	} {
-		now := s.follow(first, steps)
-		now.lines = maps.Clone(now.lines)
-		maps.DeleteFunc(now.lines, func(name, _ string) bool { return name == editsLine || name == savedLine || name == passwordEditLine })
-		now.members[1].record.Parts = ""
-		wantLogins(t, s.follow(now, "restart 1"), want)
-	}
-}
-
-// TestStartKnowsTheHashOfEarlierReleases: they dropped +history after +@read. If the file counted
-// as new for that, a start would undo what commands have changed.
-func TestStartKnowsTheHashOfEarlierReleases(t *testing.T) {
-	set, _, err := conf.Load(nil, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	u := &Users{}
-	u.Conf = set
-	u.Commands = acl.NewCommands([]acl.Command{{Name: "get", Categories: acl.Read}, {Name: acl.History, Categories: acl.Dangerous}})
-	parse := func(rules string) *startupUsers {
-		g, err := u.parse(source{lines: [][]string{strings.Fields("ada on " + rules)}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return g
-	}
-	earlier, now := parse("+@read").hash(), parse("+@read +history")
-	if now.hash() == earlier || !slices.Contains(now.readHashes, earlier) {
-		t.Errorf("the file has the hash %s and was read as %v; earlier releases recorded %s", now.hash(), now.readHashes, earlier)
-	}
 }
 
 func TestOtherLinesBringNoUserBack(t *testing.T) {
@@ -108,7 +65,7 @@ func TestOtherLinesBringNoUserBack(t *testing.T) {
 	now, _ := restartWith(s.follow(first, "toggle ada"), allChannels)
 	wantLogins(t, now, "first")
 	now, warning := restartWith(first, "")
-	if wantLogins(t, now, "ada first"); !strings.Contains(warning, "the group keeps them") {
+	if wantLogins(t, now, "ada first"); !strings.Contains(warning, "in the users default") {
 		t.Errorf("without requirepass the warning is %q", warning)
 	}
 }
@@ -135,19 +92,13 @@ func TestRevocationsHold(t *testing.T) {
 	}
 }
 
-func TestRevocationsOfEarlierReleasesAndOfSurvivors(t *testing.T) {
+func TestRevocationsHoldAtSurvivor(t *testing.T) {
 	s, first := newSearch(t, [2]string{"requirepass first\n", ada}, ownFiles)
-	for name, change := range map[string]func(lines map[string]string){
-		"0.8.0 has kept no list":   func(lines map[string]string) { delete(lines, revokedLineOf(acl.Default)) },
-		"the other member is gone": func(lines map[string]string) { lines[MembersUser], s.isSingle = "key", true },
-	} {
-		s.isSingle = false
-		now := s.follow(first, "set second, follow at 0, set third")
-		now.steps, now.lines = append(now.steps, name), maps.Clone(now.lines)
-		change(now.lines)
-		now.world, _ = s.run(now.world, 0, nil)
-		wantLogins(t, now, "ada third")
-	}
+	now := s.follow(first, "set second, follow at 0, set third")
+	now.lines = maps.Clone(now.lines)
+	now.lines[MembersUser], s.isSingle = "key", true
+	now.world, _ = s.run(now.world, 0, nil)
+	wantLogins(t, now, "ada third")
 }
 
 func TestEditAppliesWithoutItsRevokedPassword(t *testing.T) {
@@ -167,8 +118,8 @@ func TestEditAppliesWithoutItsRevokedPassword(t *testing.T) {
 
 func TestOnlyTheOldestRevocationsAreForgotten(t *testing.T) {
 	s, now := newSearch(t, [2]string{"requirepass first\n", ada}, ownFiles)
-	now = s.follow(now, "set second, follow at 1, set third, toggle ada, edit bob at 1")
-	for count, want := range map[int]string{revokedMax - 1: "bob third", revokedMax: "ada bob third"} {
+	now = s.follow(now, "set second, follow at 1, set third, toggle bob, toggle bob, edit bob at 1")
+	for count, want := range map[int]string{revokedMax - 1: "ada third", revokedMax: "ada bob third"} {
 		tenant, after := &acl.User{Name: "tenant", On: true, Selectors: acl.NewDefault().Selectors}, now
 		for i := range count {
 			tenant.Passwords = append(tenant.Passwords, acl.HashPassword(fmt.Append(nil, i)))
@@ -207,7 +158,6 @@ func TestRemovalOfTheLastUserLineIsAnEdit(t *testing.T) {
 			{"requirepass first\n" + ada, "", "first"},
 			{"user default on >first +@all\n" + ada, "", "first"},
 			{ada, "", "open"},
-			{ada, "reset-removed-directives no\n", "ada open"},
 		} {
 			s, now := newSearch(t, [2]string{c.before}, layout)
 			now.members[0].files[confFile], now.steps = c.after, []string{layout, c.before, c.after}
@@ -265,7 +215,7 @@ func TestGroupRemovesTheLastUserLineOnce(t *testing.T) {
 	for steps, want := range map[string]string{
 		"edit ada at 0, restart 0, toggle bob, edit ada at 1, restart 1": "bob first",
 		"edit ada at 0, restart 0, toggle bob, restart 0":                "bob first",
-		"edit bob at 0, restart 0, edit ada at 1, restart 1":             "ada bob first",
+		"edit bob at 0, restart 0, edit ada at 1, restart 1":             "bob first",
 	} {
 		wantLogins(t, s.follow(first, steps), want)
 	}
@@ -286,23 +236,5 @@ func TestFileWithPasswordClosesSingleNode(t *testing.T) {
 		now.world, _ = s.run(now.world, 0, nil)
 		now.steps = []string{text}
 		wantLogins(t, now, want)
-	}
-}
-
-// Release 0.12.0 has ignored a requirepass next to an open default user. It is no new edit, so it
-// replaces no password that a command has set meanwhile.
-func TestIgnoredPasswordOnlyClosesOpenDefault(t *testing.T) {
-	const users = ada + "user default on nopass ~* &* +@all\n"
-	for _, layout := range []string{ownFiles, singleNode} {
-		for steps, want := range map[string]string{"toggle bob": "[ada bob first]", "set second": "[ada second]"} {
-			s, now := newSearch(t, [2]string{"", users}, layout)
-			now = s.follow(now, steps)
-			m := &now.members[0]
-			m.files[confFile] = "requirepass first\n"
-			m.record.Parts = strings.Replace(m.record.Parts, passwordHash(""), passwordHash("first"), 1)
-			if after, _ := s.run(now.world, 0, nil); fmt.Sprint(after.logins()) != want {
-				t.Errorf("%s, after %s: the logins are %v, want %s", layout, steps, after.logins(), want)
-			}
-		}
 	}
 }

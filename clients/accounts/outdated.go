@@ -25,64 +25,40 @@ var errOutdatedFile = errors.New("this member's aclfile is out of date: the grou
 
 // isOutdated reports whether a file is an old copy. lastRead is what this member last read or
 // wrote. A single node has no other files to agree with.
-func (u *Users) isOutdated(h history, file, lastRead source) bool {
-	if !h.hasHadPeers || h.lastEdit == "" && len(h.files) == 0 {
+func (u *Users) isOutdated(now AppliedUsers, file, lastRead *configuration) bool {
+	files, seen := now.list(filesLine), now.list(seenLine)
+	if !now.hasHadPeers() || len(files) == 0 {
 		return false
 	}
-	readings := u.readings(file)
-	isOld := file.aclFile == lastRead.aclFile || slices.ContainsFunc(readings, h.knows)
-	return isOld && !slices.ContainsFunc(readings, h.isNewest) && !slices.ContainsFunc(u.readings(lastRead), h.isNewest)
-}
-
-// readings returns the users of an aclfile for both values of acl-pubsub-default, which may have
-// changed since the group got the file.
-func (u *Users) readings(src source) (list []*startupUsers) {
-	for _, src.allChannels = range []bool{false, true} {
-		if g, _ := u.parse(src); g != nil {
-			list = append(list, g)
-		}
+	wasInForce := func(g *configuration) bool {
+		return slices.ContainsFunc(files, func(entry string) bool { return strings.HasPrefix(entry, g.usersHash()+"/") })
 	}
-	return list
-}
-
-// knows reports whether any member has read or written these users.
-func (h history) knows(g *startupUsers) bool {
-	return h.hasFile(g.usersHash()) || slices.Contains(h.edited, g.usersHash()) || h.hasSeen(g.hash(), g.hash()+joinedSuffix)
-}
-
-// isNewest reports whether no other file has replaced these users.
-func (h history) isNewest(g *startupUsers) bool {
-	switch {
-	case h.isSeenSinceLastEdit(g.hash()+joinedSuffix) && !h.hasFile(g.usersHash()):
-		return true // a joining node has brought it, and it was never applied
-	case len(h.files) > 0:
-		return h.isNewestFile(g.usersHash())
+	isKnown := func(g *configuration) bool { return wasInForce(g) || now.hasSeen(g) }
+	isNewest := func(g *configuration) bool {
+		since := slices.Index(seen, g.hash()+joinedSuffix) // a joining node has brought it, and no other file was applied since
+		isApplied := func(hash string) bool { return !strings.HasSuffix(hash, joinedSuffix) }
+		return now.isNewestFile(g) || since >= 0 && !wasInForce(g) && !slices.ContainsFunc(seen[since:], isApplied)
 	}
-	return h.isSeenSinceLastEdit(g.hash()) || isLastEdit(h.lastEdit, g.hash()) // before release 0.13.0
-}
-
-func (h history) hasFile(hash string) bool {
-	return slices.ContainsFunc(h.files, func(file string) bool { return strings.HasPrefix(file, hash+"/") })
-}
-
-func (h history) isNewestFile(hash string) bool {
-	return len(h.files) > 0 && slices.Contains(strings.Split(h.files[len(h.files)-1], "/"), hash)
-}
-
-// recordFile returns the line that makes a file the newest, unless it says the same as that one.
-func (a AppliedUsers) recordFile(usersHash, hash string) []keyspace.User {
-	if a.history().isNewestFile(usersHash) {
-		return nil
+	// acl-pubsub-default may have changed since the group got a file.
+	holds := func(g *configuration, test func(*configuration) bool) bool {
+		other := g.source
+		other.allChannels = !other.allChannels
+		reading, _ := u.parse(other)
+		return test(g) || test(reading)
 	}
-	return []keyspace.User{a.remember(filesLine, usersHash+"/"+hash)}
+	return (file.aclFile == lastRead.aclFile || holds(file, isKnown)) && !holds(file, isNewest) && !holds(lastRead, isNewest)
 }
 
-// recordStartupFile is recordFile for an edit that a startup has found. A shard judges edits by its
-// own history, so it may take a file for new that another shard has replaced since.
-func (a AppliedUsers) recordStartupFile(g *startupUsers, taken selection, last Record) []keyspace.User {
-	h := a.history()
-	if !taken.users || g.users == nil || h.hasFile(g.usersHash()) && !h.isNewestFile(last.Hash) {
-		return nil
+func (a AppliedUsers) isNewestFile(g *configuration) bool {
+	files := a.list(filesLine)
+	return len(files) > 0 && slices.Contains(strings.Split(files[len(files)-1], "/"), g.usersHash())
+}
+
+// recordFile returns the lines that make a file the newest.
+func (a AppliedUsers) recordFile(g *configuration) []keyspace.User {
+	lines := a.remember(seenLine, filesMax, g.hash())
+	if g.users == nil || a.isNewestFile(g) {
+		return lines
 	}
-	return a.recordFile(g.usersHash(), g.hash())
+	return append(lines, a.remember(filesLine, filesMax, g.usersHash()+"/"+g.hash())...)
 }

@@ -23,9 +23,7 @@ func TestLoadRefusesOnlyOldCopies(t *testing.T) {
 		"B at 0, load 0, B at 1, load 1, C at 0, load 0, A at 1": false,
 		"J at 1, join 1, B at 0, load 0":                         false,
 		"B at 0, load 0, join 1":                                 false,
-		"B at 0, load 0, downgrade":                              false,
 		"toggle bob":                                             true,
-		"toggle bob, downgrade":                                  true,
 		"toggle bob, save 0":                                     false,
 		"toggle bob, save 1, toggle bob":                         true,
 		"B at 1, load 1, save 0, A at 1":                         true,
@@ -66,7 +64,7 @@ func (s *stage) play(w world, step string) world {
 	case "toggle":
 		w, _ = s.run(w, 0, func(u *Users) error { return u.Change(toggle(words[1])) })
 	case "join":
-		w.members[i].record = Record{}
+		w.members[i].record = ""
 		w, _ = s.run(w, i, nil)
 	case "restart":
 		w, _ = s.run(w, i, nil)
@@ -75,9 +73,6 @@ func (s *stage) play(w world, step string) world {
 	case "move": // to another shard, which has only the common lines
 		w.lines = maps.Clone(w.lines)
 		maps.DeleteFunc(w.lines, func(name, _ string) bool { return !keyspace.IsCommonUser(name) && name != MembersUser })
-	case "downgrade": // as if release 0.12.0 had made the edits
-		w.lines = maps.Clone(w.lines)
-		delete(w.lines, filesLine)
 	default:
 		w.members[i].files[aclFile] = "user shop on >" + words[0] + "\n"
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/internal/edits"
 	"github.com/redoubt-db/redoubt/keyspace"
 )
 
@@ -26,7 +27,7 @@ func revokedLineOf(user string) string {
 }
 
 // credential takes "" as the hash of nopass.
-func credential(user, passwordHash string) string { return shortHash(user + " " + passwordHash) }
+func credential(user, passwordHash string) string { return edits.Digest(user + " " + passwordHash) }
 
 // credentialsOf accepts nil.
 func credentialsOf(u *acl.User) (list []string) {
@@ -72,39 +73,39 @@ func (a AppliedUsers) recordRevocations(changes []keyspace.User, isCommand bool)
 	return lines
 }
 
-// withoutRevoked returns the changes of a startup without the credentials that commands have
-// revoked. The rest still applies, since it may revoke others. A user who is left without any keeps
-// those that the group has, or stays deleted.
-func (a AppliedUsers) withoutRevoked(changes []keyspace.User, g *startupUsers, h history) (allowed []keyspace.User) {
-	isListed := map[string]bool{}
-	for c := range strings.FieldsSeq(a.space.UserLine(revokedLineOf("")) + " " + a.space.UserLine(revokedLineOf(acl.Default))) {
-		isListed[c] = true
+// listedCredentials returns the content of both lists.
+func (a AppliedUsers) listedCredentials() []string {
+	return strings.Fields(a.space.UserLine(revokedLineOf("")) + " " + a.space.UserLine(revokedLineOf(acl.Default)))
+}
+
+// withoutRevoked returns an edited user without the revoked credentials that the current one lacks.
+// The rest still applies, since it may revoke others. A user who is left without any keeps those
+// that the group has, or stays deleted.
+func withoutRevoked(edited acl.User, current *acl.User, revoked []string) *acl.User {
+	isRevoked := func(hash string) bool {
+		return slices.Contains(revoked, credential(edited.Name, hash)) && !AdmitsHash(current, hash)
 	}
-	// Releases before 0.9.0 keep no list. But if CONFIG SET has set a password since the last edit,
-	// only a command can have removed it.
-	if g.usesPassword() && h.isSeenSinceLastEdit(passwordHash(g.password)) {
-		isListed[credential(acl.Default, acl.HashPassword([]byte(g.password)))] = true
+	if !edited.On || !(edited.NoPass && isRevoked("") || slices.ContainsFunc(edited.Passwords, isRevoked)) {
+		return &edited
 	}
-	for _, c := range changes {
-		u, current := userAfter(c), a.User(c.Name)
-		isRevoked := func(hash string) bool {
-			return isListed[credential(c.Name, hash)] && !AdmitsHash(current, hash)
-		}
-		if u == nil || !u.On || !(u.NoPass && isRevoked("") || slices.ContainsFunc(u.Passwords, isRevoked)) {
-			allowed = append(allowed, c)
-			continue
-		}
-		if u.Passwords = slices.DeleteFunc(u.Passwords, isRevoked); len(u.Passwords) == 0 {
-			if current == nil {
-				continue
-			}
-			u.On, u.NoPass, u.Passwords = current.On, current.NoPass, current.Passwords
-		}
-		if line := Line(u); line.ACLLine != a.space.UserLine(c.Name) {
-			allowed = append(allowed, line)
-		}
+	if edited.Passwords = slices.DeleteFunc(slices.Clone(edited.Passwords), isRevoked); len(edited.Passwords) > 0 {
+		return &edited
 	}
-	return allowed
+	return withLoginOf(edited, current)
+}
+
+// withLoginOf returns a user with the state and the passwords of another, or nil for nil.
+func withLoginOf(user acl.User, other *acl.User) *acl.User {
+	if other == nil {
+		return nil
+	}
+	user.On, user.NoPass, user.Passwords = other.On, other.NoPass, other.Passwords
+	return &user
+}
+
+func hasSameLogin(a, b *acl.User) bool {
+	return a.On == b.On && a.NoPass == b.NoPass &&
+		slices.Equal(slices.Sorted(slices.Values(a.Passwords)), slices.Sorted(slices.Values(b.Passwords)))
 }
 
 // AdmitsHash is acl.User.Admits for the hash of a password. Its time depends on the hash, so that

@@ -3,7 +3,6 @@ package accounts
 import (
 	"flag"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -44,15 +43,16 @@ type version struct {
 // story is a world, and what has led to it.
 type story struct {
 	world
-	steps     []string
-	versions  [2][2]version // by member and kind of file
-	applied   [2]string     // the files that the group has applied last
-	hasRead   [2][2]bool    // the member has read that file, so a person who puts it there again rolls back
-	revoked   []string
-	byCommand []string     // those of revoked that a command has revoked last, and that are not back
-	lastRead  [2][2]string // the files as each member has last read or written them
-	earlier   [2][2]string // its files before they last changed
-	known     []string     // every password and list of logins that has occurred
+	steps       []string
+	versions    [2][2]version // by member and kind of file
+	applied     [2]string     // the files that the group has applied last
+	hasRead     [2][2]bool    // the member has read that file, so a person who puts it there again rolls back
+	revoked     []string
+	byCommand   []string     // those of revoked that a command has revoked last, and that are not back
+	lastRead    [2][2]string // the files as each member has last read or written them
+	earlier     [2][2]string // its files before they last changed
+	hasReviewed [2]bool      // the member has looked at its files since its last start
+	known       []string     // every password and list of logins that has occurred
 }
 
 type search struct {
@@ -131,7 +131,7 @@ func (s *search) explore(first story) {
 	}
 	steps := []string{"toggle ada", "toggle bob", "set second", "set third"}
 	for _, form := range []string{"edit ada at ", "edit bob at ", "edit password at ", "save at ", "copy to ", "follow at ", "put back at ",
-		"crash before saving ", "crash after saving ", "load at ", "restart "} {
+		"review ", "crash before saving ", "crash after saving ", "load at ", "restart "} {
 		steps = append(steps, form+"0", form+"1")
 	}
 	visited := map[string]bool{}
@@ -147,7 +147,7 @@ func (s *search) explore(first story) {
 				}
 				after := s.step(now, step)
 				if key := after.key() + fmt.Sprint(after.versions, after.applied, after.hasRead, after.revoked, after.byCommand,
-					after.lastRead, after.earlier); !visited[key] {
+					after.lastRead, after.earlier, after.hasReviewed); !visited[key] {
 					visited[key], next = true, append(next, after)
 				}
 			}
@@ -182,6 +182,11 @@ func (s *search) step(before story, step string) story {
 		now.lastRead[i], now.hasRead[i] = [2]string{unknown, unknown}, [2]bool{}
 		now.versions[i][confFile].isNovel, now.versions[i][aclFile].isNovel = false, false
 		return s.step(now, fmt.Sprint("restart ", i))
+	case "review":
+		if now.world, _ = s.review(now.world, i); !slices.Equal(now.logins(), before.logins()) {
+			s.fail(now, "a look at the files has changed the users")
+		}
+		now.hasReviewed[i] = true
 	case "toggle":
 		now.world, _ = s.run(now.world, 0, func(u *Users) error { return u.Change(toggle(words[1])) })
 	case "set":
@@ -226,7 +231,7 @@ func (s *search) step(before story, step string) story {
 		now.world, warning = s.run(now.world, i, nil)
 		s.checkStart(before, now, i, warning)
 		s.checkRevocations(before, now, i)
-		now.lastRead[i] = now.members[i].files
+		now.lastRead[i], now.hasReviewed[i] = now.members[i].files, false
 		logins, _ := s.inFiles(now, i)
 		for kind := range logins {
 			changesUsers := kind == s.usersFile && !slices.Equal(namedUsers(before.logins()), namedUsers(now.logins()))
@@ -271,8 +276,8 @@ func toggle(name string) func(AppliedUsers) ([]keyspace.User, error) {
 }
 
 var (
-	passwordLine = regexp.MustCompile(`(?m)^requirepass "?(\w*)"?\n`)
-	userLine     = regexp.MustCompile(`(?m)^user (\w+) .*\n`)
+	requirepassLine = regexp.MustCompile(`(?m)^requirepass "?(\w*)"?\n`)
+	userLine        = regexp.MustCompile(`(?m)^user (\w+) .*\n`)
 )
 
 // edit adds or removes the line of a user, or changes requirepass.
@@ -280,7 +285,7 @@ func (s *search) edit(now *story, i int, what string) {
 	kind, line, novelty := s.usersFile, regexp.MustCompile("(?m)^user "+what+" .*\n"), ""
 	added := "user " + what + " on >word\n"
 	if what == "password" {
-		kind, line, novelty = confFile, passwordLine, "second"
+		kind, line, novelty = confFile, requirepassLine, "second"
 		if strings.Contains(now.members[i].files[kind], "second") {
 			novelty = "first"
 		}
@@ -313,7 +318,7 @@ func (s *search) generate(now *story, i int) {
 	case hasDefault:
 		files[s.usersFile] += "user default on >" + password[0] + " ~* &* +@all\n"
 	default:
-		files[confFile] = "requirepass " + password[0] + "\n" + passwordLine.ReplaceAllString(files[confFile], "")
+		files[confFile] = "requirepass " + password[0] + "\n" + requirepassLine.ReplaceAllString(files[confFile], "")
 	}
 	for kind, text := range files {
 		if text != now.members[i].files[kind] {
@@ -346,7 +351,7 @@ func (s *search) markUsed(now *story, reader, kind int, isApplied bool) {
 // inFiles returns the logins of each file of a member. hasDefault says that they include the
 // default user's, so that requirepass does not count.
 func (s *search) inFiles(now story, i int) (logins [2][]string, hasDefault bool) {
-	found := passwordLine.FindStringSubmatch(now.members[i].files[confFile])
+	found := requirepassLine.FindStringSubmatch(now.members[i].files[confFile])
 	hasPassword := found != nil && found[1] != ""
 	for _, line := range userLine.FindAllString(now.members[i].files[s.usersFile], -1) {
 		u, err := acl.ParseUser(strings.TrimSpace(strings.TrimPrefix(line, "user ")))
@@ -410,7 +415,15 @@ func (s *search) checkRevocations(before, now story, i int) {
 	users := namedUsers(logins[s.usersFile])
 	// In a group, the person must have edited the file that was in force.
 	isInForce := before.hasRead[i][s.usersFile] && before.lastRead[i][s.usersFile] == before.applied[s.usersFile]
-	if before.lastRead[i][s.usersFile] == unknown || !s.isSingle && (!isInForce || before.versions[i][s.usersFile].byMember) {
+	if before.lastRead[i][s.usersFile] == unknown || before.hasReviewed[i] {
+		return
+	}
+	for _, name := range []string{"ada", "bob"} {
+		if slices.Contains(old[s.usersFile], name) == slices.Contains(users, name) && before.lines[name] != now.lines[name] {
+			s.fail(now, "%s has changed, and its line has not", name)
+		}
+	}
+	if !s.isSingle && (!isInForce || before.versions[i][s.usersFile].byMember) {
 		return
 	}
 	for _, deleted := range without(namedUsers(old[s.usersFile]), users) {
@@ -443,7 +456,7 @@ func (s *search) checkStart(before, now story, i int, warning string) {
 	usersApply := slices.Equal(namedUsers(now.logins()), namedUsers(logins[s.usersFile]))
 	hasUsers := s.hasACL || hasDefault || len(namedUsers(logins[confFile])) > 0
 	if hasUsers && !usersApply && !strings.Contains(warning, map[bool]string{true: "run ACL LOAD", false: "ACL SETUSER"}[s.hasACL]) ||
-		len(without(slices.Concat(logins[:]...), now.logins())) > 0 && !strings.Contains(warning, "To apply") {
+		len(without(slices.Concat(logins[:]...), now.logins())) > 0 && !strings.Contains(warning, "To apply the configuration") {
 		s.fail(now, "the files are not in force, and the warning is %q", warning)
 	}
 	if !s.hasACL {
@@ -452,15 +465,9 @@ func (s *search) checkStart(before, now story, i int, warning string) {
 	if versions[confFile].isNovel && len(without(logins[confFile], now.logins())) > 0 {
 		s.fail(now, "a new password is not in force")
 	}
-	hasRevoked := !s.isSingle && len(without(logins[aclFile], before.byCommand)) < len(logins[aclFile])
-	if versions[aclFile].isNovel && versions[confFile].wasUsed && !hasRevoked &&
-		before.members[i].source.password == now.members[i].source.password {
-		loaded, _ := s.run(before.world, i, runFile((*Users).LoadFile))
-		isInternal := func(name, _ string) bool { return strings.HasPrefix(name, " ") }
-		started := maps.Clone(now.lines)
-		maps.DeleteFunc(started, isInternal)
-		if maps.DeleteFunc(loaded.lines, isInternal); !maps.Equal(started, loaded.lines) {
-			s.fail(now, "ACL LOAD would have made %q, and not %q", loaded.lines, started)
+	for _, name := range without(namedUsers(logins[aclFile]), slices.Concat(before.revoked, now.logins())) {
+		if versions[aclFile].isNovel {
+			s.fail(now, "the new user %s is not in force", name)
 		}
 	}
 }

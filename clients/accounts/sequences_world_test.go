@@ -28,7 +28,8 @@ type world struct {
 // memberState is the files of a member, and what its process remembers.
 type memberState struct {
 	files       [2]string // the configuration and aclfile
-	record      Record
+	record      string
+	hashes      string // the record of release 0.13.0
 	source      source
 	requirepass string // as CONFIG GET has it
 }
@@ -85,14 +86,18 @@ func (s *stage) run(w world, i int, f func(u *Users) error) (world, string) {
 		}
 	}
 	u := s.newUsers()
-	start := Startup{IsJoining: m.record == Record{} && i > 0, IsRestart: m.record != Record{}, IsAlone: s.isSingle, Last: m.record,
-		Save: func(r Record) { m.record = r }}
+	isRestart := m.record != "" || m.hashes != ""
+	start := Startup{IsJoining: !isRestart && i > 0, IsRestart: isRestart, IsAlone: s.isSingle, Record: m.record, Hashes: m.hashes,
+		Save: func(record string) { m.record = record }}
 	if f == nil {
 		s.check(u.LoadConfigured())
 		s.publish(u)
 		s.check(u.Start(start))
 	} else {
-		u.files.source, u.files.record, u.files.save = m.source, m.record, start.Save
+		read, err := u.parse(m.source)
+		s.check(err)
+		u.files.read, u.files.record, u.startup = read, decodeRecord(m.record), start
+		u.onDisk.Store(read)
 		s.check(u.Conf.Change([][2]string{{"requirepass", m.requirepass}}))
 		s.publish(u)
 		s.check(f(u))
@@ -102,7 +107,7 @@ func (s *stage) run(w world, i int, f func(u *Users) error) (world, string) {
 		s.check(err)
 		m.files[kind] = string(text)
 	}
-	s.onDisk, m.source, m.requirepass, w.lines = m.files, u.files.source, u.Conf.String("requirepass"), s.lines()
+	s.onDisk, m.source, m.requirepass, w.lines = m.files, u.files.read.source, u.Conf.String("requirepass"), s.lines()
 	return w, u.Warning()
 }
 
@@ -165,34 +170,29 @@ func (s *stage) load(w world, i int) (after world, isLoaded bool) {
 
 // crashWhileSaving ends the process before or after the file is replaced.
 func (s *stage) crashWhileSaving(w world, i int, isReplaced bool) world {
-	var records []Record
 	after, _ := s.run(w, i, func(u *Users) error {
-		u.files.save = func(r Record) { records = append(records, r) }
 		if s.hasACL {
 			return runFile((*Users).SaveFile)(u)
 		}
 		return runFile((*Users).RewriteConf)(u)
 	})
-	if after.members[i].record = records[0]; !isReplaced {
+	if after.members[i].record = w.members[i].record; !isReplaced {
 		after.members[i].files = w.members[i].files
 	}
 	return after
 }
 
-// key is equal for worlds that differ only in the numbers of their edits.
-func (w world) key() string {
-	lines := maps.Clone(w.lines)
-	for _, name := range []string{editLine, passwordEditLine} {
-		lines[name], _, _ = strings.Cut(lines[name], " ")
-	}
-	for i := range w.members {
-		r := &w.members[i].record
-		users, password := r.settings()
-		r.HadEdit = fmt.Sprint(users.HadEdit == w.lines[editLine], password.HadEdit == w.lines[passwordEditLine])
-		r.Parts = users.Value + password.Value
-	}
-	return fmt.Sprint(lines, w.members)
+// review lets a running member look at its files.
+func (s *stage) review(w world, i int) (world, string) {
+	return s.run(w, i, func(u *Users) error {
+		files, err := u.Conf.Reread(nil)
+		s.check(err)
+		_, err = u.Reread(files)
+		return errors.Join(err, u.ReviewEdits())
+	})
 }
+
+func (w world) key() string { return fmt.Sprint(w.lines, w.members) }
 
 // logins lists the ways in: the names of users, the passwords of the default user, or "open".
 func (w world) logins() (list []string) {

@@ -9,71 +9,80 @@ import (
 	"strings"
 
 	"github.com/redoubt-db/redoubt/acl"
-	"github.com/redoubt-db/redoubt/internal/textfile"
+	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/internal/edits"
 )
 
 // A configuration defines users with user lines, aclfile or requirepass. This file reads them, and
-// import.go decides whether the group takes them.
+// import.go decides what the group takes.
 
-// startupUsers is the users or the password that this node was started with.
-type startupUsers struct {
-	users        []*acl.User // all of them; nil if only a password was given
-	password     string      // requirepass
-	keepExisting bool        // do not change the group's existing users: the password is masterauth, see AdoptPassword
+// passwordLine is the name of requirepass among the lines of a configuration.
+const passwordLine = " requirepass"
 
-	// How the configuration says it.
-	definesDefault    bool   // otherwise the default user in users comes from requirepass
-	closesDefault     bool   // it defines an open default user, to which requirepass applies all the same
-	hasClearPasswords bool   // in its users, which a member would have written as hashes
-	hasOnlyPassword   bool   // no user line and no aclfile, one of which a rewritten configuration has
-	textHash          string // of its user lines or aclfile
+const aclErrors = "Aborting Redoubt startup because of ACL errors: %w"
 
-	// Other hashes under which seenLine may list the same configuration.
-	readHashes    []string // by the startup of any release
-	commandHashes []string // by ACL LOAD or CONFIG SET, if requirepass supplies the default user
+// source is the part of a configuration that defines users.
+type source struct {
+	path        string     // of aclfile
+	aclFile     string     // its content
+	lines       [][]string // the arguments of the user directives
+	password    string     // requirepass
+	allChannels bool       // acl-pubsub-default
 }
 
-// hash is equal for two startups with the same users and password.
-func (u *startupUsers) hash() string {
-	if u == nil || u.users == nil && u.password == "" {
-		return noUsersHash
+// configuration is a source after parsing. It never changes.
+type configuration struct {
+	source
+	users           []*acl.User // as they are written; nil without user lines and aclfile
+	isFromJoinLogin bool        // the password is masterauth: see AdoptPassword
+}
+
+// values returns the lines for package edits. They do not depend on the notation.
+func (g *configuration) values() map[string]string {
+	values := map[string]string{}
+	for _, user := range g.users {
+		values[user.Name] = user.String()
 	}
-	if u.users == nil {
-		return passwordHash(u.password)
+	if g.password != "" {
+		values[passwordLine] = acl.HashPassword([]byte(g.password))
 	}
-	return hashOf(u.users)
+	return values
+}
+
+func isDefault(user *acl.User) bool { return user.Name == acl.Default }
+
+// usesPassword is false if a line turns the default user off, or gives it passwords.
+func (g *configuration) usesPassword() bool {
+	return g.password != "" && !slices.ContainsFunc(g.users, func(user *acl.User) bool { return isDefault(user) && !user.Open() })
+}
+
+// defaultUser returns a new copy of the default user, with the effect of requirepass.
+func (g *configuration) defaultUser() *acl.User {
+	user := acl.NewDefault()
+	if i := slices.IndexFunc(g.users, isDefault); i >= 0 {
+		*user = *g.users[i]
+	}
+	if g.usesPassword() {
+		requirePassword(user, g.password)
+	}
+	return user
+}
+
+// withDefault returns the users with another default user.
+func (g *configuration) withDefault(user *acl.User) []*acl.User {
+	return append(slices.DeleteFunc(slices.Clone(g.users), isDefault), user)
+}
+
+// hash is equal for two configurations with the same users and password.
+func (g *configuration) hash() string {
+	if g.users == nil {
+		return edits.Digest("requirepass " + acl.HashPassword([]byte(g.password)))
+	}
+	return hashOf(g.withDefault(g.defaultUser()))
 }
 
 // usersHash is hash without the effect of requirepass.
-func (u *startupUsers) usersHash() string {
-	if u.closesDefault {
-		return u.readHashes[len(u.readHashes)-1]
-	}
-	if u.definesDefault {
-		return u.hash()
-	}
-	return hashOf(withDefault(withoutDefault(u.users), ""))
-}
-
-func (u *startupUsers) usesPassword() bool {
-	return u != nil && u.password != "" && !u.ignoresPassword()
-}
-
-func (u *startupUsers) ignoresPassword() bool { return u.definesDefault && !u.closesDefault }
-
-// passwordValue is what a Record has for requirepass.
-func (u *startupUsers) passwordValue() string {
-	if u.ignoresPassword() {
-		return passwordHash(u.password) + ignoredSuffix
-	}
-	return passwordHash(u.password)
-}
-
-func shortHash(text string) string { return acl.HashPassword([]byte(text))[:seenHashSize] }
-
-func passwordHash(password string) string {
-	return shortHash("requirepass " + acl.HashPassword([]byte(password)))
-}
+func (g *configuration) usersHash() string { return (&configuration{users: g.users}).hash() }
 
 func hashOf(list []*acl.User) string {
 	var lines []string
@@ -81,155 +90,53 @@ func hashOf(list []*acl.User) string {
 		lines = append(lines, u.String())
 	}
 	slices.Sort(lines)
-	return shortHash(strings.Join(lines, "\n"))
-}
-
-// source is the part of a configuration that defines users.
-type source struct {
-	aclFile     string     // the content of aclfile
-	lines       [][]string // the arguments of the user directives
-	password    string     // requirepass
-	allChannels bool       // acl-pubsub-default
+	return edits.Digest(strings.Join(lines, "\n"))
 }
 
 // LoadConfigured reads the configuration. Until the group has users, this node uses the configured
 // ones.
-func (u *Users) LoadConfigured() (err error) {
-	src := source{lines: u.Conf.Users(), password: u.Conf.String("requirepass"), allChannels: u.Rules().Channels}
-	if u.File() != "" && len(src.lines) == 0 {
-		if src.aclFile, err = readFile(u.File()); err != nil {
-			return fmt.Errorf(aclErrors, err)
-		}
+func (u *Users) LoadConfigured() error {
+	src, err := readSource(u.Conf)
+	if err != nil {
+		return fmt.Errorf(aclErrors, err)
 	}
 	g, err := u.parse(src)
-	if u.files.source = src; g == nil {
+	if err != nil {
 		return err
 	}
-	for _, user := range g.users {
-		if u.put(user); user.Name == acl.Default && src.password != "" && !user.Admits([]byte(src.password)) {
-			u.Log.Warn("requirepass is ignored, because a user line or aclfile turns the default user off, or gives it other passwords")
-		}
+	u.files.read = g
+	if u.onDisk.Store(g); g.users == nil && g.password == "" {
+		return nil
 	}
-	if g.users == nil {
-		u.SetLocalPassword(g.password)
+	if g.password != "" && !g.defaultUser().Admits([]byte(g.password)) {
+		u.Log.Warn("requirepass is ignored, because a user line or aclfile turns the default user off, or gives it other passwords")
+	}
+	for _, user := range g.withDefault(g.defaultUser()) {
+		u.put(user)
 	}
 	u.configuredUsers.Store(g)
-	u.writtenUsers.Store(g)
 	return nil
 }
 
-const aclErrors = "Aborting Redoubt startup because of ACL errors: %w"
-
-// parse returns what a startup makes of a source, or nil if that defines no users.
-func (u *Users) parse(src source) (*startupUsers, error) {
-	g := &startupUsers{password: src.password, hasOnlyPassword: u.File() == "" && len(src.lines) == 0,
-		textHash: shortHash(fmt.Sprintf("%q %q", src.aclFile, src.lines)), hasClearPasswords: src.hasClearPasswords()}
-	earlier := u.Commands.WithHistoryInRead()
-	for _, rules := range []acl.Rules{ // releases differ in the rules that they drop as redundant
-		{Commands: earlier, Channels: src.allChannels},                    // before 0.6.0
-		{Commands: earlier, Channels: src.allChannels, KeepWithTxn: true}, // before 0.13.0
-		{Commands: u.Commands, Channels: src.allChannels, KeepWithTxn: true},
-	} {
-		list, err := u.configured(src, rules)
-		if err != nil {
-			return nil, err
-		}
-		if g.users = list; list == nil {
-			continue
-		}
-		g.users = withDefault(list, src.password)
-		g.readHashes = append(g.readHashes, hashOf(g.users))
-		if g.definesDefault = len(g.users) == len(list); !g.definesDefault {
-			g.commandHashes = append(g.commandHashes, g.usersHash(), passwordHash(src.password))
-		}
+func readSource(set *conf.Set) (src source, err error) {
+	src = source{path: pathOfFile(set), lines: set.Users(), password: set.String("requirepass"),
+		allChannels: set.String("acl-pubsub-default") == "allchannels"}
+	if src.path != "" && len(src.lines) == 0 {
+		src.aclFile, err = readFile(src.path)
 	}
-	if g.users == nil && src.password == "" {
-		return nil, nil
-	}
-	for _, user := range g.users {
-		if user.Name == acl.Default && user.Open() && src.password != "" {
-			g.closesDefault = true
-			requirePassword(user, src.password)
-		}
-	}
-	return g, nil
+	return src, err
 }
 
-func (src source) hasClearPasswords() bool {
-	isClear := func(word string) bool { return strings.HasPrefix(word, ">") }
-	text, _ := textfile.Decode(src.aclFile) // ReadFile reports the error
-	for line := range strings.Lines(text) {
-		unquoted, _, _ := strings.Cut(line, `"`)
-		if words := strings.Fields(unquoted); len(words) > 2 && words[0] == "user" && slices.ContainsFunc(words[2:], isClear) {
-			return true
-		}
-	}
-	return slices.ContainsFunc(src.lines, func(words []string) bool { return slices.ContainsFunc(words[1:], isClear) })
-}
-
-func withoutDefault(list []*acl.User) []*acl.User {
-	return slices.DeleteFunc(slices.Clone(list), func(user *acl.User) bool { return user.Name == acl.Default })
-}
-
-// withDefault adds the default user to a list that lacks it.
-func withDefault(list []*acl.User, password string) []*acl.User {
-	if slices.ContainsFunc(list, func(user *acl.User) bool { return user.Name == acl.Default }) {
-		return list
-	}
-	return append(slices.Clip(list), requirePassword(acl.NewDefault(), password))
-}
-
-// SetLocalPassword sets or removes the default user's password on this node, until the group has
-// users.
-func (u *Users) SetLocalPassword(password string) { u.setLocalPassword(password, false) }
-
-func (u *Users) setLocalPassword(password string, keepExisting bool) {
-	if u.Shared() {
-		return
-	}
-	u.put(requirePassword(acl.NewDefault(), password))
-	u.OnUsersChanged(nil)
-	if u.configuredUsers.Store(nil); password != "" {
-		u.configuredUsers.Store(&startupUsers{password: password, keepExisting: keepExisting})
-	}
-}
-
-// AdoptPassword is called on a node that joins a group, or restarts in one. It keeps the node from
-// serving clients without a password before it has the group's users. Until then clients need the
-// password in masterauth, which is in the node's own configuration, so its operator knows it.
-func (u *Users) AdoptPassword() {
-	login := u.Conf.View().JoinLogin()
-	password := login.Password
-	u.groupMayNeedLogin.Store(password != "" || u.Conf.String("tls-auth-clients-user") != "off")
-	if u.configuredUsers.Load() != nil || password == "" {
-		return
-	}
-	if login.User != "" && login.User != acl.Default {
-		return // it is not the password of the default user: see GroupMayNeedLogin
-	}
-	u.Log.Warn("requirepass is not set, and the members authenticate with a password: clients of this node need it, too",
-		"directive", login.PasswordDirective)
-	u.setLocalPassword(password, true)
-}
-
-// GroupMayNeedLogin reports whether this node has started with a way to log in to its group. Its
-// default user may then be open only because the log is not applied yet. Having some of the group's
-// users proves nothing, since a later entry may set the password.
-func (u *Users) GroupMayNeedLogin() bool { return u.groupMayNeedLogin.Load() }
-
-// requirePassword changes u as requirepass does, and returns it.
-func requirePassword(u *acl.User, password string) *acl.User {
-	u.NoPass, u.Passwords = password == "", nil
-	if password != "" {
-		u.Passwords = []string{acl.HashPassword([]byte(password))}
-	}
-	return u
+func (u *Users) parse(src source) (*configuration, error) {
+	list, err := u.configured(src)
+	return &configuration{source: src, users: list}, err
 }
 
 // configured returns the users of user lines or aclfile. It returns nil if there are none, or only
 // the usual default user that CONFIG REWRITE leaves in every file of Redis.
-func (u *Users) configured(src source, rules acl.Rules) (list []*acl.User, err error) {
-	lines, path := src.lines, u.File()
+func (u *Users) configured(src source) (list []*acl.User, err error) {
+	lines, path, rules := src.lines, src.path, u.Rules()
+	rules.Channels = src.allChannels
 	switch {
 	case path != "" && len(lines) > 0:
 		return nil, errors.New("Configuring Redoubt with users defined in the configuration file and at the same setting an ACL file " +
@@ -266,14 +173,16 @@ func (u *Users) configured(src source, rules acl.Rules) (list []*acl.User, err e
 	return list, nil
 }
 
-// File returns the path of the file of users, or "". A relative one is in the data directory, as
-// with Redis.
-func (u *Users) File() string {
-	path := u.Conf.String("aclfile")
+// File returns the path of the file of users, or "".
+func (u *Users) File() string { return pathOfFile(u.Conf) }
+
+// pathOfFile looks for a relative path in the data directory, as Redis does.
+func pathOfFile(set *conf.Set) string {
+	path := set.String("aclfile")
 	if path == "" || filepath.IsAbs(path) {
 		return path
 	}
-	return filepath.Join(u.Conf.String("dir"), path)
+	return filepath.Join(set.String("dir"), path)
 }
 
 func readFile(path string) (string, error) {

@@ -121,7 +121,7 @@ func TestKeyForTokensKeepsANodeSingle(t *testing.T) {
 		return ":1", nil
 	}
 	u.OnUsersChanged, u.AwaitSessionsClosed = func([]string) {}, func() {}
-	hasHadPeers := func() bool { return AppliedUsers{space: m.Space()}.history().hasHadPeers }
+	hasHadPeers := func() bool { return AppliedUsers{space: m.Space()}.hasHadPeers() }
 	u.CreateKey()
 	key := u.MembersKey()
 	if key == "" || hasHadPeers() {
@@ -132,37 +132,9 @@ func TestKeyForTokensKeepsANodeSingle(t *testing.T) {
 	}
 }
 
-// TestFileKeepsRulesAboutSteps also checks that an upgrade does not take such a file for a new one.
 func TestFileKeepsRulesAboutSteps(t *testing.T) {
 	u := loadUsers(t, "user ada on -del +txn", nil)
 	if got := u.Find("ada").User().String(); !strings.HasSuffix(got, "-del +txn") {
 		t.Errorf("the user is %q", got)
-	}
-	seenBefore := loadUsers(t, "user ada on +txn", nil).configuredUsers.Load().hash()
-	if (Startup{}).imports(u.configuredUsers.Load(), history{seen: []string{seenBefore}}).users {
-		t.Error("the unchanged file is imported again")
-	}
-}
-
-// A release before 0.7.0 did not record what it wrote to a file, nor does a node that crashes
-// during the write. Only a file that no member can have written counts as edited then.
-func TestInexactRecordChangesNoUser(t *testing.T) {
-	hashOfConf := func(text string) string { return loadUsers(t, text, nil).configuredUsers.Load().hash() }
-	g := loadUsers(t, "user ada on\nrequirepass secret", nil).configuredUsers.Load()
-	for name, c := range map[string]struct {
-		seen []string
-		want bool
-	}{
-		"saved before another member saved the old users": {[]string{g.hash(), "old"}, false},
-		"saved too long ago":                              {strings.Fields(strings.Repeat("other ", historyMax)), false},
-		"loaded without the default user":                 {[]string{"old", hashOfConf("user ada on")}, false},
-		"rewritten with another password":                 {[]string{"old", hashOfConf("requirepass secret")}, false},
-		"edited together with the upgrade":                {[]string{"old"}, true},
-	} {
-		for release, last := range map[string]Record{"0.5.0": {}, "0.6.0": {Hash: "old"}} {
-			if got := (Startup{IsRestart: true, Last: last}).imports(g, history{seen: c.seen}).users; got != c.want {
-				t.Errorf("%s, by %s: imports = %t", name, release, got)
-			}
-		}
 	}
 }

@@ -1,75 +1,131 @@
 package accounts
 
-import "strings"
+import (
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
 
-// setWritten records that this node's configuration defines these users now.
-func (u *Users) setWritten(g *startupUsers) {
-	u.writtenUsers.Store(g)
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/keyspace"
+)
+
+// This file compares the users in force with the files as they are on disk now.
+
+func (u *Users) setOnDisk(g *configuration) {
+	u.onDisk.Store(g)
 	u.warningIsCurrent.Store(false)
 }
 
-// Warning says that the users in force differ from this node's configuration, or returns "". One
-// goroutine at a time may call it, after Start.
+// Reread looks at the users of a configuration from conf.Set.Reread, and reports whether they have
+// changed since the last look.
+func (u *Users) Reread(files *conf.Set) (hasChanged bool, err error) {
+	if info, err := os.Stat(pathOfFile(files)); err == nil && !info.Mode().IsRegular() {
+		return false, nil // a pipe can be read only once
+	}
+	src, err := readSource(files)
+	old := u.onDisk.Load()
+	if err != nil || src.aclFile == old.aclFile && src.path == old.path && src.password == old.password &&
+		src.allChannels == old.allChannels && slices.EqualFunc(src.lines, old.lines, slices.Equal) {
+		return false, err
+	}
+	g, err := u.parse(src)
+	if err == nil {
+		u.setOnDisk(g)
+	}
+	return true, err
+}
+
+// ReviewEdits takes the edits on disk for applied if the group has them, as after an edit and the
+// same change by a command. Otherwise the next startup would undo any command that comes later. It
+// blocks.
+func (u *Users) ReviewEdits() error {
+	g := u.onDisk.Load()
+	_, last := u.files.current()
+	c := compare(last, g, "")
+	names := slices.DeleteFunc(c.Changed(), func(name string) bool { return !c.IsEdited(name) || !u.isInForce(name, c.Value(name)) })
+	if last.lines == nil || len(names) == 0 {
+		return nil
+	}
+	err := u.change(func(now AppliedUsers) ([]keyspace.User, error) {
+		c := now.compare(last, g)
+		return now.recordEdits(c, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !c.IsNew(name) })), nil
+	}, false)
+	u.files.mu.Lock()
+	defer u.files.mu.Unlock()
+	if last = u.files.record; err == nil && g == u.onDisk.Load() {
+		last.lines = compare(last, g, u.internalLine(editsLine)).Read(names)
+		u.setRecord(last)
+	}
+	return err
+}
+
+// isInForce takes the name and the value of a line.
+func (u *Users) isInForce(name, value string) bool {
+	if name == passwordLine {
+		return slices.Equal(u.Default().Passwords, []string{value})
+	}
+	var current *acl.User
+	if a := u.Find(name); a != nil {
+		current = a.User()
+	}
+	written := userOf(value)
+	if written == nil || current == nil {
+		return written == current
+	}
+	return hasSameLogin(written, current) && u.Commands.AllowEqually(written, current)
+}
+
+// Warning names the users that differ from this node's configuration, or returns "". One goroutine
+// at a time may call it, after Start.
 func (u *Users) Warning() string {
 	if u.Shared() && !u.warningIsCurrent.Swap(true) { // the comparison takes long with many users
-		u.warning = u.compareWithWritten()
+		u.warning = u.describeDifferences()
 	}
 	return u.warning
 }
 
-func (u *Users) compareWithWritten() string {
-	written := u.writtenUsers.Load()
-	warning := u.notInForce(written)
-	if warning == "" && u.keepsRemoved(written) {
-		return "The password or the users were removed from this node's configuration, but the group keeps them. CONFIG SET " +
-			"requirepass and ACL DELUSER remove them, and CONFIG REWRITE writes them to the file"
+// describeDifferences leaves out what the configuration says nothing about, and did not at the last
+// startup either.
+func (u *Users) describeDifferences() string {
+	g, names := u.onDisk.Load(), []string(nil)
+	u.files.mu.Lock()
+	values, mentioned := g.values(), slices.AppendSeq(slices.Clone(u.files.lastNames), maps.Keys(u.files.record.lines))
+	u.files.mu.Unlock()
+	hasUsers := g.users != nil || slices.ContainsFunc(mentioned, func(name string) bool { return name != passwordLine })
+	user := g.defaultUser()
+	if values[acl.Default] == "" {
+		user.Selectors = u.Default().Selectors
 	}
-	return warning
-}
-
-// notInForce says how to apply what the configuration has and the group lacks.
-func (u *Users) notInForce(written *startupUsers) string {
-	if written == nil {
+	if (hasUsers || g.password != "" || len(mentioned) > 0) && !u.isInForce(acl.Default, user.String()) {
+		names = append(names, acl.Default)
+	}
+	for _, user := range slices.DeleteFunc(slices.Concat(g.users, u.All()), isDefault) {
+		if value, hasLine := values[user.Name]; hasLine && !u.isInForce(user.Name, value) || !hasLine && hasUsers {
+			names = append(names, user.Name)
+		}
+	}
+	if len(names) == 0 {
 		return ""
 	}
-	var remedies []string
-	if written.usesPassword() && (u.Default().NoPass || !u.Default().Admits([]byte(written.password))) {
-		remedies = append(remedies, "To apply requirepass, run CONFIG SET requirepass.")
+	slices.Sort(names)
+	remedy := "CONFIG REWRITE. To apply the configuration, use CONFIG SET requirepass, ACL SETUSER and ACL DELUSER"
+	if g.path != "" {
+		remedy = "ACL SAVE. To apply the configuration, use CONFIG SET requirepass, or run ACL LOAD on this member, which deletes " +
+			"all other users"
 	}
-	inFile, all := written.users, u.All()
-	if !written.definesDefault {
-		inFile, all = withoutDefault(inFile), withoutDefault(all)
-	}
-	switch {
-	case written.users == nil || hashOf(asRead(u.Rules(), inFile)) == hashOf(asRead(u.Rules(), all)):
-	case u.File() != "":
-		remedies = append(remedies, "To apply aclfile, run ACL LOAD on this member, which deletes all other users.")
-	default:
-		remedies = append(remedies, "To apply the user lines, make their changes with ACL SETUSER and ACL DELUSER.")
-	}
-	if len(remedies) == 0 {
-		return ""
-	}
-	saveCommand := "CONFIG REWRITE"
-	if u.File() != "" {
-		saveCommand = "ACL SAVE"
-	}
-	return "The password or the users in this node's configuration (requirepass, user, aclfile) are not in force, since a start " +
-		"applies only new edits, and in a group nothing that a command has revoked. To keep the group's users, write them to the " +
-		"file with " + saveCommand + ". " + strings.Join(remedies, " ")
+	return "This node's configuration (requirepass, user, aclfile) differs from the group in the users " + listOf(slices.Compact(names)) +
+		". A restart applies only new edits, and nothing that a command has revoked. To keep the group's users, write them to the " +
+		"file with " + remedy
 }
 
-// keepsRemoved reports whether the group still has users or a password that the configuration had
-// at the last startup, and has lost altogether.
-func (u *Users) keepsRemoved(written *startupUsers) bool {
-	last := u.startup.Last
-	if written == nil {
-		return last.Hash != "" && last.Hash != noUsersHash && (len(u.All()) > 1 || !u.NeedsNoPassword())
+// listOf names the first few.
+func listOf(names []string) string {
+	const namesMax = 20
+	if len(names) > namesMax {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:namesMax], ", "), len(names)-namesMax)
 	}
-	users, password := last.settings()
-	if written.users == nil && users.Value != "" && users.Value != written.textHash && len(u.All()) > 1 {
-		return true
-	}
-	return !written.definesDefault && written.password == "" && password.Value != "" && password.Value != written.passwordValue() &&
-		!u.NeedsNoPassword()
+	return strings.Join(names, ", ")
 }

@@ -9,13 +9,11 @@ func TestDirectiveBackToDefault(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	n := r.add()
-	const keeps = "--reset-removed-directives no"
 	for i, step := range []struct{ args, want, thenSet string }{
 		{"--maxmemory-policy allkeys-lru", "allkeys-lru", ""},
 		{"--maxmemory-policy noeviction", "noeviction", "volatile-ttl"},
 		{"--maxmemory-policy noeviction", "noeviction", ""},
 		{"--maxmemory-policy allkeys-lru", "allkeys-lru", ""},
-		{keeps, "allkeys-lru", ""},
 		{"--maxmemory-policy allkeys-lfu", "allkeys-lfu", ""},
 		{"", "noeviction", ""},
 		{"--maxmemory-policy allkeys-lfu", "allkeys-lfu", "volatile-ttl"},

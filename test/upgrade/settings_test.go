@@ -41,4 +41,14 @@ func TestSettingsSurviveUpgrade(t *testing.T) {
 		g.awaitReply(n, "100", "DBSIZE")
 		g.awaitReply(n, `"first" "second" "third"`, "ACL", "USERS")
 	}
+
+	g.stage("an edit changes only its own user")
+	g.awaitReply(last, "OK", "ACL", "SETUSER", "first", "off")
+	const edited = "bind 127.0.0.1\nmaxmemory 5mb\nmaxmemory-policy allkeys-lru\nuser first on nopass ~* +txn -del\nuser fourth on\n"
+	for _, n := range []*cluster.Node{g.Nodes[0], last} { // the last one loses what it has written
+		g.check(os.WriteFile(filepath.Join(dir, n.Name), []byte(edited), 0o600))
+		restart(n, g.new)
+		g.awaitReply(n, `"first" "fourth" "second" "third"`, "ACL", "USERS")
+		g.awaitReply(n, `"off"`, "ACL", "GETUSER", "first")
+	}
 }

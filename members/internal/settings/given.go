@@ -15,268 +15,189 @@ import (
 	"github.com/redoubt-db/redoubt/internal/edits"
 )
 
-// The file DIRECTIVES records what the node last read from its configuration or wrote to it, for
-// package edits.
-
-// givenDirectives has the shared directives of a node's configuration, with canonical values.
-type givenDirectives map[string]string
-
-// Further entries of the file, which release 0.5.0 ignores.
+// The file DIRECTIVES has the node's edits.Record, as a JSON object. It has the value of each line
+// under the name of its directive, and these further entries.
 const (
-	rewrittenPrefix = "rewritten/" // before the name of a directive: what CONFIG REWRITE of release 0.6.0 wrote
-	passedPrefix    = "passed/"    // before the name of a directive: the newest edit that its line has had and lost
-	addedPrefix     = "added/"     // before the name of a directive: present if CONFIG REWRITE may have added its line
-	usersEntry      = "node/users" // see accounts.Record
-	usersEditEntry  = "node/users-edit"
-	usersPartsEntry = "node/users-parts"
-	sourceEntry     = "node/replicaof" // empty without a line; absent before release 0.13.0
-	endedEntry      = "node/promoted"  // the replicaof line that CONFIG REWRITE has removed since the last startup
-	joiningEntry    = "node/joining"   // present until the first startup in a group is complete
+	passedPrefix     = "passed/"    // before a name: edits.Line.HadEdit
+	originalPrefix   = "original/"  // before a name: edits.Line.Original, if CONFIG REWRITE has changed the line
+	addedPrefix      = "added/"     // before a name: the loss of the line is no edit
+	rewrittenPrefix  = "rewritten/" // before a name: what CONFIG REWRITE of release 0.6.0 wrote
+	sourceEntry      = "node/replicaof"
+	promotedEntry    = "node/promoted" // the Original of sourceEntry in release 0.13.0
+	joiningEntry     = "node/joining"  // present until the first startup in a group is complete
+	usersEntry       = "node/user-lines"
+	usersHashesEntry = "node/users-parts" // what releases up to 0.13.0 have instead of usersEntry
 )
 
-// noLine stands for a missing line, since a directive may have an empty value.
-const noLine = "\x00"
-
-// givenIn must be called before the configuration adopts any value of the group.
-func givenIn(set *conf.Set) givenDirectives {
-	given := givenDirectives{sourceEntry: set.String("replicaof")}
-	for _, d := range conf.Directives() {
-		if IsShared(&d) && (set.Given(d.Name) || !set.View().IsDefault(d.Name)) {
-			given[d.Name] = set.View().Canonical(d.Name)
-		}
-	}
-	return given
-}
-
-// configHistory is what this startup and the last one were given.
-type configHistory struct {
-	// These do not change after Settings.Plan.
-	now  givenDirectives
-	last givenDirectives // nil if it is not known
+// recordFile is the file DIRECTIVES.
+type recordFile struct {
 	path string
 
-	resetsRemoved bool // reset-removed-directives
-
-	mu    sync.Mutex
-	saved givenDirectives // the content of the file
+	mu      sync.Mutex
+	entries map[string]string // nil if there is no file; never changed in place
 }
 
-// load reads the file. A missing one is no error.
-func (h *configHistory) load(dir string, set *conf.Set) error {
-	h.now, h.path = givenIn(set), filepath.Join(dir, datadir.Directives)
-	h.resetsRemoved = set.Bool("reset-removed-directives")
-	text, err := os.ReadFile(h.path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+// lineNames returns the names of all lines that the record may have.
+func lineNames() []string {
+	names := []string{sourceEntry}
+	for _, p := range loggedDirectives(nil).inForce() {
+		names = append(names, p[0])
 	}
-	var last givenDirectives
-	if err == nil {
-		err = json.Unmarshal(text, &last)
-	}
-	if err == nil {
-		last.markUnknownWriters()
-		h.last, h.saved = maps.Clone(last), last
-		for entry, value := range last {
-			if name, ok := strings.CutPrefix(entry, rewrittenPrefix); ok {
-				h.last[name] = value
-			}
+	return names
+}
+
+// linesOf takes the result of conf.Set.Written.
+func linesOf(written map[string]string) map[string]string {
+	lines := map[string]string{}
+	for _, name := range lineNames() {
+		if value, ok := written[name]; ok {
+			lines[name] = value
 		}
 	}
-	return err
+	if source := written["replicaof"]; source != "" {
+		lines[sourceEntry] = source
+	}
+	return lines
 }
 
-// markUnknownWriters completes a record from before release 0.13.0, which does not say whether
-// CONFIG REWRITE has added a line.
-func (g givenDirectives) markUnknownWriters() {
-	if _, knowsWriters := g[sourceEntry]; knowsWriters {
-		return
+// decodeRecord takes the lines of this startup for what earlier releases have not recorded.
+func decodeRecord(entries, now map[string]string) edits.Record {
+	_, isSince13 := entries[sourceEntry]
+	record := edits.Record{}
+	for _, name := range lineNames() {
+		value, hasLine := entries[rewrittenPrefix+name]
+		if !hasLine {
+			value, hasLine = entries[name]
+		}
+		if name == sourceEntry && !isSince13 {
+			value = now[name]
+		}
+		if name == sourceEntry && value == "" || name != sourceEntry && !hasLine {
+			value = edits.Missing
+		}
+		original, isRewritten := entries[originalPrefix+name]
+		switch {
+		case name == sourceEntry && entries[promotedEntry] != "":
+			original = entries[promotedEntry]
+		case entries[addedPrefix+name] != "", !isSince13 && name != sourceEntry: // CONFIG REWRITE may have added it
+			original = edits.Missing
+		case !isRewritten:
+			original = value
+		}
+		if value != edits.Missing || original != edits.Missing || entries[passedPrefix+name] != "" {
+			record[name] = edits.Line{Value: value, Original: original, HadEdit: entries[passedPrefix+name]}
+		}
 	}
-	for _, d := range conf.Directives() {
-		if _, isGiven := g[d.Name]; isGiven {
-			g[addedPrefix+d.Name] = "yes"
+	return record
+}
+
+func encodeRecord(entries map[string]string, record edits.Record) {
+	maps.DeleteFunc(entries, func(entry, _ string) bool { return !strings.HasPrefix(entry, "node/user") && entry != joiningEntry })
+	entries[sourceEntry] = ""
+	for name, line := range record {
+		if line.Value != edits.Missing {
+			entries[name] = line.Value
+		}
+		if line.HadEdit != "" {
+			entries[passedPrefix+name] = line.HadEdit
+		}
+		switch line.Original {
+		case line.Value:
+		case edits.Missing:
+			entries[addedPrefix+name] = "yes"
+		default:
+			entries[originalPrefix+name] = line.Original
 		}
 	}
 }
 
-// save changes the file.
-func (h *configHistory) save(change func(entries givenDirectives)) error {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	entries := givenDirectives{}
-	if maps.Copy(entries, h.saved); h.saved == nil {
-		maps.Copy(entries, h.now) // or the next startup would take all lines for added ones
+func (f *recordFile) current() map[string]string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.entries
+}
+
+// change writes the file. A new one begins with the lines of this startup, or the next startup
+// would take them all for added ones.
+func (f *recordFile) change(now map[string]string, change func(entries map[string]string)) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	entries := map[string]string{}
+	if maps.Copy(entries, f.entries); f.entries == nil {
+		c := edits.Comparison{Now: now}
+		encodeRecord(entries, c.Read(c.Changed()))
 	}
-	if change(entries); h.saved != nil && maps.Equal(entries, h.saved) {
+	if change(entries); f.entries != nil && maps.Equal(entries, f.entries) {
 		return nil
 	}
 	text, _ := json.Marshal(entries)
-	if err := datadir.WriteAtomic(h.path, append(text, '\n')); err != nil {
+	if err := datadir.WriteAtomic(f.path, append(text, '\n')); err != nil {
 		return err
 	}
-	h.saved = entries
+	f.entries = entries
 	return nil
 }
 
-// beginJoin marks the node as joining, also for a startup that resumes an interrupted one.
-func (h *configHistory) beginJoin() error {
-	h.last = givenDirectives{joiningEntry: "yes"}
-	return h.save(func(entries givenDirectives) {
-		clear(entries)
-		maps.Copy(entries, h.last)
-	})
-}
-
-func (h *configHistory) isJoining() bool { return h.last[joiningEntry] != "" }
-
-// line returns the value that this startup's configuration asks for. A removed line asks for the
-// default.
-func (h *configHistory) line(name string) (value string, asks bool) {
-	if value, isGiven := h.now[name]; isGiven {
-		return value, true
-	}
-	if _, wasGiven := h.last[name]; wasGiven && h.resetsRemoved {
-		return conf.Default().View().Canonical(name), true
-	}
-	return "", false
-}
-
-// isEdited reports whether an operator has added, changed or removed a line since the last startup.
-func (h *configHistory) isEdited(name string) bool {
-	value, asks := h.line(name)
-	old, wasGiven := h.last[name]
-	return asks && h.last != nil && !h.isJoining() && (!wasGiven || old != value)
-}
-
-// isNewEdit is isEdited, except for an edit that the group has applied already. For a directive it
-// remembers only the last one.
-func (h *configHistory) isNewEdit(name string, logged loggedDirectives) bool {
-	value, _ := h.line(name)
-	line := edits.Setting{Value: value, WasEdit: logged.isLastEdit(name, value)}
-	last, wasGiven := h.last[name]
-	if !wasGiven {
-		last = noLine
-	}
-	// A joining node may have had a line that never counted. Its removal asks for nothing.
-	if _, isGiven := h.now[name]; !isGiven && logged[name] != last && !logged.isLastEdit(name, last) {
-		return false
-	}
-	if h.hasLostRewrite(name) {
-		return false
-	}
-	return h.isEdited(name) && edits.IsNew(line, edits.Record{Value: last, HadEdit: h.last[passedPrefix+name]}, logged[editPrefix+name])
-}
-
-// hasLostRewrite reports whether a line is gone that no operator may have written. That happens
-// whenever a template replaces the file.
-func (h *configHistory) hasLostRewrite(name string) bool {
-	_, isGiven := h.now[name]
-	return !isGiven && h.last[addedPrefix+name] != ""
-}
-
-// isRemoved reports whether the last startup had a line with this value, and this one has none.
-func (h *configHistory) isRemoved(name, value string) bool {
-	_, isGiven := h.now[name]
-	old, wasGiven := h.last[name]
-	return !isGiven && wasGiven && old == value
-}
-
-// ReadRecord reads the file DIRECTIVES of a data directory.
+// ReadRecord reads the file DIRECTIVES of a data directory. It must be called before the
+// configuration adopts any value of the group.
 func (s *Settings) ReadRecord(dir string) {
-	if err := s.history.load(dir, s.o.Conf); err != nil {
-		s.o.Log.Warn("The file DIRECTIVES cannot be read, so all lines of the configuration count as unchanged", "err", err)
+	given, view := map[string]string{}, s.o.Conf.View()
+	for _, d := range conf.Directives() {
+		if s.o.Conf.Given(d.Name) || !view.IsDefault(d.Name) {
+			given[d.Name] = view.Canonical(d.Name)
+		}
 	}
+	s.now, s.file.path = linesOf(given), filepath.Join(dir, datadir.Directives)
+	text, err := os.ReadFile(s.file.path)
+	if err == nil {
+		err = json.Unmarshal(text, &s.last)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		s.o.Log.Warn("The file DIRECTIVES cannot be read, so this start cannot tell which lines were edited", "err", err)
+		s.last = nil
+	}
+	s.file.entries = s.last
 }
 
 // ForgetRecord ignores what ReadRecord has read.
-func (s *Settings) ForgetRecord() { s.history.last = nil }
+func (s *Settings) ForgetRecord() { s.last, s.file.entries = nil, nil }
 
-// Plan records how the node starts.
+// Plan records how the node starts. A join is marked, for a startup that resumes an interrupted
+// one.
 func (s *Settings) Plan(n Node) error {
-	if s.node = n; n.IsJoining {
-		return s.history.beginJoin()
+	if s.node = n; !n.IsJoining {
+		return nil
 	}
-	return nil
+	s.ForgetRecord()
+	s.last = map[string]string{joiningEntry: "yes"}
+	return s.file.change(s.now, func(entries map[string]string) { maps.Copy(entries, s.last) })
 }
-
-// IsEdited reports whether an operator has added, changed or removed the line of a directive.
-func (s *Settings) IsEdited(name string) bool { return !s.node.IsLocal && s.history.isEdited(name) }
 
 // IsJoining reports whether this is the node's first startup in a group that existed without it.
-func (s *Settings) IsJoining() bool { return s.history.isJoining() && !s.node.IsInitialMember }
+func (s *Settings) IsJoining() bool { return s.last[joiningEntry] != "" && !s.node.IsInitialMember }
 
-// HasRecord reports whether an earlier startup has left the file DIRECTIVES.
-func (s *Settings) HasRecord() bool { return s.history.last != nil }
+// IsRestart reports whether an earlier startup has recorded its lines.
+func (s *Settings) IsRestart() bool { return s.last != nil && s.last[joiningEntry] == "" }
 
-// LastUsers returns what the last process has passed to RecordUsers.
-func (s *Settings) LastUsers() (hash, hadEdit, parts string) {
-	return s.history.last[usersEntry], s.history.last[usersEditEntry], s.history.last[usersPartsEntry]
+// LastUsers returns what the last process has passed to RecordUsers. Releases up to 0.13.0 have
+// left only hashes.
+func (s *Settings) LastUsers() (record, hashes string) {
+	return s.last[usersEntry], s.last[usersHashesEntry]
 }
 
-// RecordUsers stores an accounts.Record.
-func (s *Settings) RecordUsers(hash, hadEdit, parts string) {
-	s.record(func(entries givenDirectives) {
-		entries[usersEntry], entries[usersEditEntry], entries[usersPartsEntry] = hash, hadEdit, parts
-	})
+// RecordUsers stores the record of package accounts.
+func (s *Settings) RecordUsers(record string) {
+	s.record(func(entries map[string]string) { entries[usersEntry] = record })
 }
 
-// SourceLines returns the values of replicaof at this startup and at the last one. They are equal
-// if the last one is not known, or if a template has put back the line that CONFIG REWRITE removed.
-func (s *Settings) SourceLines() (now, last string) {
-	now = s.history.now[sourceEntry]
-	isPutBack := now != "" && now == s.history.last[endedEntry]
-	if last, isKnown := s.history.last[sourceEntry]; isKnown && !isPutBack {
-		return now, last
-	}
-	return now, now
+// recordLines replaces the record by the result of comparing it with some lines.
+func (s *Settings) recordLines(now map[string]string, next func(edits.Comparison) edits.Record) {
+	logged := s.logged()
+	s.record(func(entries map[string]string) { encodeRecord(entries, next(s.compare(entries, now, logged))) })
 }
 
-// RecordStartup records this startup's directives, after the group has taken the edited ones.
-func (s *Settings) RecordStartup() { s.recordLines(s.history.now, false) }
-
-// RecordRewrite records the lines that CONFIG REWRITE has written, so that the next startup does
-// not take them for edits.
-func (s *Settings) RecordRewrite() {
-	lines := maps.Clone(s.o.Conf.Written())
-	lines[sourceEntry] = lines["replicaof"]
-	s.recordLines(lines, true)
-}
-
-func (s *Settings) recordLines(lines map[string]string, isRewrite bool) {
-	logged, defaults := s.logged(), conf.Default().View()
-	s.record(func(entries givenDirectives) {
-		delete(entries, joiningEntry)
-		if !isRewrite {
-			delete(entries, endedEntry)
-		} else if lines[sourceEntry] == "" && entries[sourceEntry] != "" {
-			entries[endedEntry] = entries[sourceEntry]
-		}
-		if source, isKnown := lines[sourceEntry]; isKnown {
-			entries[sourceEntry] = source
-		}
-		for _, d := range conf.Directives() {
-			value, isGiven := lines[d.Name]
-			old, wasGiven := entries[d.Name]
-			if !wasGiven {
-				old = defaults.Canonical(d.Name) // the last edit may have removed the line
-			}
-			if (wasGiven && !isGiven || isGiven && old != value) && logged.isLastEdit(d.Name, old) {
-				entries[passedPrefix+d.Name] = logged[editPrefix+d.Name]
-			}
-			if !isGiven || !isRewrite && old != value {
-				delete(entries, addedPrefix+d.Name)
-			} else if isRewrite && !wasGiven && IsShared(&d) {
-				entries[addedPrefix+d.Name] = "yes"
-			}
-			delete(entries, rewrittenPrefix+d.Name)
-			if delete(entries, d.Name); isGiven && IsShared(&d) {
-				entries[d.Name] = value
-			}
-		}
-	})
-}
-
-func (s *Settings) record(change func(entries givenDirectives)) {
-	if err := s.history.save(change); err != nil {
+func (s *Settings) record(change func(entries map[string]string)) {
+	if err := s.file.change(s.now, change); err != nil {
 		s.o.Log.Warn("The file DIRECTIVES was not written, so the next start may propose the same lines again", "err", err)
 	}
 }

@@ -1,34 +1,36 @@
 package settings
 
 import (
-	"os"
-	"path/filepath"
+	"encoding/json"
+	"maps"
 	"testing"
 
-	"github.com/redoubt-db/redoubt/conf"
-	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/internal/edits"
 )
 
-// TestOldRecordsMayHaveRewrittenLines: that must still be known after the first startup has saved
-// the record in today's form.
-func TestOldRecordsMayHaveRewrittenLines(t *testing.T) {
-	for record, want := range map[string]bool{`{"maxmemory":"1"}`: true, `{"maxmemory":"1","node/replicaof":""}`: false} {
-		dir := t.TempDir()
-		if err := os.WriteFile(filepath.Join(dir, datadir.Directives), []byte(record), 0o600); err != nil {
+// TestRecordsOfEarlierReleases also checks that they mean the same in today's form.
+func TestRecordsOfEarlierReleases(t *testing.T) {
+	const missing = edits.Missing
+	for text, want := range map[string]edits.Record{
+		`{"maxmemory":"1"}`:                           {"maxmemory": {Value: "1", Original: missing}},
+		`{"maxmemory":"1","rewritten/maxmemory":"2"}`: {"maxmemory": {Value: "2", Original: missing}},
+		`{"maxmemory":"1","passed/maxmemory":"1 2","node/replicaof":"a 1"}`: {
+			"maxmemory": {Value: "1", Original: "1", HadEdit: "1 2"}, sourceEntry: {Value: "a 1", Original: "a 1"},
+		},
+		`{"maxmemory":"1","added/maxmemory":"yes","node/replicaof":"","node/promoted":"a 1"}`: {
+			"maxmemory": {Value: "1", Original: missing}, sourceEntry: {Value: missing, Original: "a 1"},
+		},
+	} {
+		var entries map[string]string
+		if err := json.Unmarshal([]byte(text), &entries); err != nil {
 			t.Fatal(err)
 		}
-		var first, second configHistory
-		if err := first.load(dir, conf.Default()); err != nil {
-			t.Fatal(err)
-		}
-		if err := first.save(func(entries givenDirectives) { entries[sourceEntry] = "" }); err != nil {
-			t.Fatal(err)
-		}
-		if err := second.load(dir, conf.Default()); err != nil {
-			t.Fatal(err)
-		}
-		if a, b := first.hasLostRewrite("maxmemory"), second.hasLostRewrite("maxmemory"); a != want || b != want {
-			t.Errorf("%s: hasLostRewrite = %v, and then %v; want %v", record, a, b, want)
+		for range 2 {
+			got := decodeRecord(entries, nil)
+			if !maps.Equal(got, want) {
+				t.Errorf("%s, as %q: got %q, want %q", text, entries, got, want)
+			}
+			encodeRecord(entries, got)
 		}
 	}
 }

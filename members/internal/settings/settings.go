@@ -35,10 +35,15 @@ type Options struct {
 // Settings reconciles a node's configuration with the directives in the log. Startup calls
 // ReadRecord, Plan, Start, Load and RecordStartup, in this order. Any goroutine may call the rest.
 type Settings struct {
-	o       Options
-	history configHistory
-	node    Node       // set by Plan
-	syncMu  sync.Mutex // so that Sync cannot adopt older values after newer ones
+	o      Options
+	file   recordFile
+	syncMu sync.Mutex // so that Sync cannot adopt older values after newer ones
+
+	// These do not change after Start.
+	now         map[string]string // the lines of this startup
+	last        map[string]string // the entries that the last process has left in the file; nil if not known
+	node        Node
+	isPostponed bool
 
 	// These are set by Start.
 	replica *replica.Replica
@@ -86,7 +91,7 @@ func ConfigRequest(pairs [][2]string) [][]byte {
 
 // EncodeChange returns the pairs with which CONFIG SET writes directives to the log.
 func (s *Settings) EncodeChange(changes [][2]string) [][2]string {
-	return s.logged().encodeChange(s.o.Conf.View(), changes)
+	return encodeDirectives(s.o.Conf.View(), changes)
 }
 
 // logged returns nil while a snapshot replaces the state.
@@ -106,6 +111,7 @@ func (s *Settings) Sync() {
 	if len(logged) > 0 {
 		s.o.Conf.SetAvailableMemory(s.percentageBase(logged))
 		s.clearObsoleteMark(logged)
+		s.deleteObsoleteRecords(logged)
 	}
 	view := s.o.Conf.View()
 	for _, name := range slices.Sorted(maps.Keys(logged)) {

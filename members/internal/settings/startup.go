@@ -1,157 +1,128 @@
 package settings
 
 import (
+	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/redoubt-db/redoubt/conf"
+	"github.com/redoubt-db/redoubt/internal/edits"
 )
 
-// A joining node adopts the group's directives. A restart proposes the lines that were edited,
-// unless another member has done that. An unchanged line that differs from the group's value is
-// only noted in the log, and takes effect when every voter has such a note. With maxmemory 10 in
-// all files:
-//
-//	CONFIG SET maxmemory 100
-//	member 1 restarts            restarted/maxmemory/1 = "10" instead of "100"
-//	member 2 restarts            restarted/maxmemory/2 = "10" instead of "100"
-//	member 3 restarts            maxmemory = 10, and the notes are cleared
-//
-// Each member logs its note before it reads those of the others, so the last one sees them all.
-// Any change of the directive clears its notes. Older members do not clear them, which is why a
-// note also has the value that it would replace.
-//
-// Stock files list the defaults, so in a group an unchanged line with the default value never
-// counts. The loss of a line that CONFIG REWRITE has added is only noted too, since another voter's
-// file may state that value. On a single node every line counts, as in Redis.
+// A joining node adopts the group's directives. A restart proposes the lines that package edits
+// takes for new. On a single node every line counts, as in Redis.
 
-func restartNotePrefix(name string) string { return "restarted/" + name + "/" }
+// The group's records of a directive have these prefixes before its name.
+const (
+	editPrefix    = "edited/"  // the number of its edits, a space, and the value of the last one
+	earlierPrefix = "earlier/" // the digests of its first line and of the edits before that
 
-func restartNoteName(name string, node uint64) string {
-	return restartNotePrefix(name) + strconv.FormatUint(node, 10)
-}
+	earlierMax = 8 // digests; all records travel in each RAFT HELLO
+)
 
-// loggedDirectives has the decoded pairs of the log.
-type loggedDirectives map[string]string
+// limits are the directives that decide together whether keys are evicted.
+func limits() []string { return []string{"maxmemory", "maxmemory-policy", "max-data-size"} }
 
-func newLoggedDirectives(pairs [][2]string) loggedDirectives {
-	logged := loggedDirectives{}
-	for _, p := range decodeDirectives(pairs) {
-		logged[p[0]] = p[1]
-	}
-	return logged
-}
-
-// editPrefix comes before the name of a directive. The value is its last edit: the number of its
-// edits, a space, and the value of the line.
-const editPrefix = "edited/"
-
-func (l loggedDirectives) isLastEdit(name, value string) bool {
-	_, edited, found := strings.Cut(l[editPrefix+name], " ")
-	return found && edited == value
-}
-
-// newEdits returns the pairs that record this node's edits as the group's last ones.
-func (l loggedDirectives) newEdits(h *configHistory) (pairs [][2]string) {
-	for _, p := range l.inForce() {
-		if name := p[0]; h.isNewEdit(name, l) {
-			value, _ := h.line(name)
-			number, _, _ := strings.Cut(l[editPrefix+name], " ")
-			count, _ := strconv.Atoi(number)
-			pairs = append(pairs, [2]string{editPrefix + name, strconv.Itoa(count+1) + " " + value})
+// compare compares lines with the record in the entries of the file DIRECTIVES.
+func (s *Settings) compare(entries, now map[string]string, logged loggedDirectives) edits.Comparison {
+	c := edits.Comparison{Last: decodeRecord(entries, s.now), Now: now, History: map[string][]edits.Edit{},
+		Defaults: map[string]string{sourceEntry: ""}}
+	for _, p := range loggedDirectives(nil).inForce() {
+		name := p[0]
+		c.Defaults[name] = p[1]
+		for digest := range strings.FieldsSeq(logged[earlierPrefix+name]) {
+			c.History[name] = append(c.History[name], edits.Edit{Digest: digest})
 		}
+		_, isGiven := now[name]
+		line, lastEdit := c.Last.Line(name), logged[editPrefix+name]
+		if _, value, found := strings.Cut(lastEdit, " "); found {
+			c.History[name] = append(c.History[name], edits.Edit{ID: lastEdit, Digest: edits.Digest(value)})
+			if value == line.Value && value != c.Value(name) { // the line had that value before another member's edit
+				c.Last[name] = edits.Line{Value: line.Value, Original: line.Original, HadEdit: lastEdit}
+			}
+		}
+		c.IsReplaced = c.IsReplaced || !isGiven && line.Value != edits.Missing && line.Original == edits.Missing
+	}
+	return c
+}
+
+// recordEdit returns the pairs that make a line the group's last edit.
+func (l loggedDirectives) recordEdit(c edits.Comparison, name string) [][2]string {
+	number, _, _ := strings.Cut(l[editPrefix+name], " ")
+	count, _ := strconv.Atoi(number)
+	pairs := [][2]string{{editPrefix + name, strconv.Itoa(count+1) + " " + c.Value(name)}}
+	var earlier []string
+	for _, e := range c.History[name] {
+		earlier = append(earlier, e.Digest)
+	}
+	if len(earlier) > 0 {
+		pairs = append(pairs, [2]string{earlierPrefix + name, strings.Join(earlier[max(0, len(earlier)-earlierMax):], " ")})
 	}
 	return pairs
 }
 
-// inForce returns the group's value of each shared directive.
-func (l loggedDirectives) inForce() (pairs [][2]string) {
-	defaults := conf.Default().View()
-	for _, d := range conf.Directives() {
-		if value, isLogged := l[d.Name]; IsShared(&d) && isLogged {
-			pairs = append(pairs, [2]string{d.Name, value})
-		} else if IsShared(&d) {
-			pairs = append(pairs, [2]string{d.Name, defaults.Canonical(d.Name)})
-		}
-	}
-	return pairs
-}
-
-// encodeChange returns the pairs that set directives and clear their notes.
-func (l loggedDirectives) encodeChange(view *conf.View, changes [][2]string) [][2]string {
-	pairs := encodeDirectives(view, changes)
-	for _, entry := range slices.Sorted(maps.Keys(l)) {
-		isNoteOf := func(p [2]string) bool { return strings.HasPrefix(entry, restartNotePrefix(p[0])) }
-		if l[entry] != "" && slices.ContainsFunc(changes, isNoteOf) {
-			pairs = append(pairs, [2]string{entry, ""})
-		}
-	}
-	return pairs
-}
-
-// directiveStartup decides what one startup writes to the log.
-type directiveStartup struct {
-	history  *configHistory
-	node     uint64
-	voters   []uint64
-	isSingle bool // there is no other member or shard
-}
-
-// plan returns the directives to change for the whole group, and this node's notes that the log
-// lacks.
-func (s *directiveStartup) plan(logged loggedDirectives) (changes, notes [][2]string) {
-	if s.history.isJoining() {
-		return nil, nil
-	}
-	defaults := conf.Default().View()
+// plan returns the directives that this startup changes for the whole group, and the records of
+// its edits.
+func (s *Settings) plan(logged loggedDirectives, isSingle bool) (changes, records [][2]string) {
+	c := s.compare(s.last, s.now, logged)
+	isGiven := func(name string) bool { _, ok := s.now[name]; return ok }
 	for _, p := range logged.inForce() {
-		name, value, standard := p[0], p[1], defaults.Canonical(p[0])
-		given, isGiven := s.history.now[name]
-		wanted, asks := s.history.line(name)
-		note := ""
-		if isGiven && given != value && given != standard {
-			note = fmt.Sprintf("%q instead of %q", given, value)
-		} else if !isGiven && value != standard {
-			wanted, note = standard, s.removalNote(logged, name, value, standard)
-		}
-		disagrees := func(voter uint64) bool { return voter != s.node && logged[restartNoteName(name, voter)] != note }
+		name := p[0]
+		_, isLogged := logged[name]
+		applies := c.IsNew(name)
 		switch {
-		case asks && wanted != value && (s.isSingle || s.history.isNewEdit(name, logged)),
-			note != "" && slices.Contains(s.voters, s.node) && !slices.ContainsFunc(s.voters, disagrees):
-			changes = append(changes, [2]string{name, wanted})
-		case logged[restartNoteName(name, s.node)] != note:
-			notes = append(notes, [2]string{restartNoteName(name, s.node), note})
+		case isSingle:
+			isLimit := slices.Contains(limits(), name) && slices.ContainsFunc(limits(), isGiven)
+			applies = isGiven(name) || c.Last.Line(name).Value != edits.Missing || isLimit
+		case s.last == nil: // the founder of a group, or a member that has lost its record
+			applies = isGiven(name) && !isLogged
+		}
+		differs := c.Value(name) != p[1]
+		if applies && differs {
+			changes = append(changes, [2]string{name, c.Value(name)})
+		}
+		if applies && s.last != nil && c.IsEdited(name) {
+			records = append(records, logged.recordEdit(c, name)...)
+		} else if applies && differs && len(c.History[name]) == 0 { // no edit, but joining nodes can see that the line has counted
+			records = append(records, [2]string{earlierPrefix + name, edits.Digest(c.Value(name))})
 		}
 	}
-	return changes, notes
+	return changes, records
 }
 
-// removalNote returns the note of a node whose file lacks a line. It has one only if it has lost a
-// rewritten line with the group's value, or if a voter has noted such a loss.
-func (s *directiveStartup) removalNote(logged loggedDirectives, name, value, standard string) string {
-	note := fmt.Sprintf("%q instead of %q", standard, value)
-	hasNoted := func(voter uint64) bool { return logged[restartNoteName(name, voter)] == note }
-	hasLost := s.history.hasLostRewrite(name) && s.history.isRemoved(name, value)
-	if s.history.resetsRemoved && (hasLost || slices.ContainsFunc(s.voters, hasNoted)) {
-		return note
-	}
-	return ""
+// PostponeEdits is for a restart that the program orders itself. It changes no directive, and an
+// edit still counts as one when an operator restarts the node.
+func (s *Settings) PostponeEdits() { s.isPostponed = true }
+
+// IsEdited reports whether an operator has added, changed or removed the line of a directive.
+func (s *Settings) IsEdited(name string) bool {
+	return s.IsRestart() && !s.node.IsLocal && !s.isPostponed && s.compare(s.last, s.now, nil).IsEdited(name)
+}
+
+// IsSingleNode reports whether this node has no other member or shard to agree with, and expects
+// none. The survivor of a group is alone only until the others have joined again.
+func (s *Settings) IsSingleNode() bool {
+	m := s.replica.Membership()
+	expectsOthers := s.o.Conf.String("join") != "" || strings.Contains(s.o.Conf.String("initial-cluster"), ",")
+	return len(m.Voters)+len(m.Learners) == 1 && s.machine.Slots() == nil && !expectsOthers
+}
+
+// proposes is false in other shards than the first, since they copy its directives.
+func (s *Settings) proposes() bool {
+	t := s.machine.Slots()
+	return !s.node.IsLocal && (t == nil || t.Suspended || t.Self == t.First())
 }
 
 // Load reconciles this node's configuration with the log's at startup.
 func (s *Settings) Load() error {
 	logged, err := s.awaitLogged()
+	if err == nil && s.proposes() && !s.isPostponed && s.last[joiningEntry] == "" {
+		logged, err = s.proposeDirectives(logged)
+	}
 	if err != nil {
 		return err
-	}
-	// Other shards copy the directives of the first, so a change here would last only for a moment.
-	if t := s.machine.Slots(); t == nil || t.Suspended || t.Self == t.First() {
-		if logged, err = s.proposeDirectives(logged); err != nil {
-			return err
-		}
 	}
 	if updates := s.memoryUpdates(logged); len(updates) > 0 {
 		s.o.Submit(ConfigRequest(updates), nil) // startup does not wait for it
@@ -160,66 +131,93 @@ func (s *Settings) Load() error {
 	return s.adopt(logged)
 }
 
-// IsSingleNode reports whether this node has no other member or shard to agree with.
-func (s *Settings) IsSingleNode() bool {
-	m := s.replica.Membership()
-	return len(m.Voters)+len(m.Learners) == 1 && s.machine.Slots() == nil
-}
-
 // proposeDirectives writes the plan of this startup to the log, and returns the result.
-func (s *Settings) proposeDirectives(logged loggedDirectives) (_ loggedDirectives, err error) {
-	startup := directiveStartup{history: &s.history, node: s.replica.ID(), voters: s.replica.Membership().Voters,
-		isSingle: s.IsSingleNode()}
-	if _, notes := startup.plan(logged); len(notes) > 0 {
-		if logged, err = s.logDirectives(notes); err != nil {
-			return nil, err
-		}
-	}
-	changes, _ := startup.plan(logged)
+func (s *Settings) proposeDirectives(logged loggedDirectives) (loggedDirectives, error) {
+	isFounder := s.last == nil && len(s.replica.Membership().Voters) == 1
+	changes, records := s.plan(logged, isFounder || s.IsSingleNode())
 	if i := slices.IndexFunc(changes, func(p [2]string) bool { return p[0] == "databases" }); i >= 0 {
-		_, isGiven := s.history.now["databases"]
-		isMeant := isGiven && (s.history.isEdited("databases") || !s.o.Conf.View().IsDefault("databases"))
+		_, isGiven := s.now["databases"]
+		isMeant := isGiven && (s.IsEdited("databases") || !s.o.Conf.View().IsDefault("databases"))
 		if err := s.checkDatabaseCount(); err != nil && isMeant {
 			return nil, err
 		} else if err != nil { // the line was removed or is that of a stock file, but more databases are in use
 			changes = slices.Delete(changes, i, i+1)
 		}
 	}
-	edits := logged.newEdits(&s.history)
-	if len(changes)+len(edits) == 0 {
+	if len(changes)+len(records) == 0 {
 		return logged, nil
 	}
-	next, err := s.logDirectives(append(logged.encodeChange(s.o.Conf.View(), changes), edits...))
+	next, err := s.logDirectives(append(s.EncodeChange(changes), records...))
 	if err == nil {
 		s.logChanged(changes, logged)
 	}
 	return next, err
 }
 
-func (s *Settings) logDirectives(pairs [][2]string) (loggedDirectives, error) {
-	if err := s.o.SubmitAndWait(ConfigRequest(pairs)...); err != nil {
-		return nil, err
+// SourceLines returns the values of replicaof at this startup and at the last one. They are equal
+// unless an operator has edited the line. Undoing CONFIG REWRITE is no edit in a group, and undoes
+// no promotion of a single node.
+func (s *Settings) SourceLines() (now, last string) {
+	c := s.compare(s.last, s.now, nil)
+	last = strings.TrimPrefix(c.Last.Line(sourceEntry).Value, edits.Missing)
+	c.IsReplaced = last == "" || !s.IsSingleNode()
+	if now = c.Value(sourceEntry); s.IsRestart() && c.IsEdited(sourceEntry) {
+		return now, last
 	}
-	return s.awaitLogged()
+	return now, now
 }
 
-func (s *Settings) awaitLogged() (loggedDirectives, error) {
-	defer s.machine.RUnlock()
-	if !s.machine.AwaitRLock() { // the leader may be sending a snapshot just now
-		return nil, errNoState
+// RecordStartup records this startup's lines, after the group has taken the edited ones.
+func (s *Settings) RecordStartup() {
+	if s.isPostponed && s.IsRestart() {
+		return
 	}
-	return newLoggedDirectives(s.machine.Space().Config()), nil
+	logged := s.logged()
+	s.recordLines(s.now, func(c edits.Comparison) edits.Record {
+		record := c.Read(lineNames())
+		for name, line := range record {
+			isEdit := func(e edits.Edit) bool { return e.Digest == edits.Digest(line.Value) }
+			hasCounted := line.Value == cmp.Or(logged[name], c.Defaults[name]) || slices.ContainsFunc(c.History[name], isEdit)
+			if s.IsJoining() && !hasCounted && name != sourceEntry { // so its removal asks for nothing
+				record[name] = edits.Line{Value: line.Value, Original: edits.Missing}
+			}
+		}
+		return record
+	})
+	s.record(func(entries map[string]string) { delete(entries, joiningEntry) })
 }
 
-// Adopt gives a joining node the pairs of another member's log.
-func (s *Settings) Adopt(pairs [][2]string) error { return s.adopt(newLoggedDirectives(pairs)) }
+// RecordRewrite records the lines that CONFIG REWRITE has written, so that the next startup does
+// not take them for edits.
+func (s *Settings) RecordRewrite() {
+	s.recordLines(linesOf(s.o.Conf.Written()), func(c edits.Comparison) edits.Record { return c.Written(c.Changed()) })
+}
 
-// adopt gives this node's configuration the group's values.
-func (s *Settings) adopt(logged loggedDirectives) error {
-	view := s.o.Conf.View()
-	differing := slices.DeleteFunc(logged.inForce(), func(p [2]string) bool { return view.Canonical(p[0]) == p[1] })
-	if err := s.o.Conf.Adopt(differing); err != nil {
-		return fmt.Errorf("directives kept in the log do not fit this version: %w", err)
+// Review takes the edits of the files for applied if the group has their values, as after an edit
+// and a CONFIG SET. Otherwise the next startup would undo any CONFIG SET that comes later. It
+// blocks.
+func (s *Settings) Review(files *conf.Set) error {
+	logged := s.logged()
+	if logged == nil || !s.proposes() {
+		return nil
+	}
+	c := s.compare(s.file.current(), linesOf(files.Written()), logged)
+	var names []string
+	var records [][2]string
+	for _, p := range logged.inForce() {
+		if name := p[0]; c.IsEdited(name) && c.Value(name) == p[1] {
+			if names = append(names, name); c.IsNew(name) {
+				records = append(records, logged.recordEdit(c, name)...)
+			}
+		}
+	}
+	if len(records) > 0 {
+		if _, err := s.logDirectives(records); err != nil {
+			return err
+		}
+	}
+	if len(names) > 0 {
+		s.recordLines(c.Now, func(c edits.Comparison) edits.Record { return c.Read(names) })
 	}
 	return nil
 }

@@ -2,8 +2,6 @@ package settings
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/redoubt-db/redoubt/conf"
 )
@@ -22,13 +20,16 @@ func (s *Settings) Uniform() [][2]string {
 	return pairs
 }
 
-// Warnings names the removed lines whose values the group keeps.
-func (s *Settings) Warnings() (list []string) {
+// Warnings names the group's directives for which the files have no line. written is the result of
+// conf.Set.Written.
+func (s *Settings) Warnings(written map[string]string) (list []string) {
 	view := s.o.Conf.View()
-	for _, name := range slices.Sorted(maps.Keys(s.history.last)) {
-		if d, ok := view.Lookup(name); ok && s.keepsRemovedLine(view, d.Name) {
-			list = append(list, fmt.Sprintf("%s was removed from this node's configuration, but the group keeps %q. To go back to the "+
-				"default, add the line with %q and restart", name, view.Canonical(d.Name), d.Default))
+	for _, d := range conf.Directives() {
+		_, isWritten := written[d.Name]
+		_, hadLine := s.last[d.Name]
+		if IsShared(&d) && !isWritten && !view.IsDefault(d.Name) && !s.node.IsLocal && (hadLine || s.o.Conf.File() != "") {
+			list = append(list, fmt.Sprintf("The group has %s %q, but this node's configuration has no such line. To keep the value, "+
+				"add the line, for example with CONFIG REWRITE", d.Name, view.Canonical(d.Name)))
 		}
 	}
 	return list
@@ -45,9 +46,4 @@ func (s *Settings) PeerWarnings(address string, uniform [][2]string) (list []str
 		}
 	}
 	return list
-}
-
-func (s *Settings) keepsRemovedLine(view *conf.View, name string) bool {
-	_, isWritten := s.o.Conf.Written()[name]
-	return !isWritten && s.history.isRemoved(name, view.Canonical(name)) && !view.IsDefault(name)
 }

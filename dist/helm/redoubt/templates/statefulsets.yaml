@@ -119,7 +119,6 @@ spec:
             --requirepass, "$(REDISCLI_AUTH)",
             --masterauth, "$(REDISCLI_AUTH)",
             {{- if not (regexMatch `^v?0\.[1-4]\.` $.Values.image.tag) }}
-            --reset-removed-directives, "yes",
             {{- end }}
             {{- if not (regexMatch `^v?0\.[1-5]\.` $.Values.image.tag) }}
             --shutdown-delay, "10",

@@ -1,0 +1,121 @@
+package accounts
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/internal/edits"
+	"github.com/redoubt-db/redoubt/internal/textfile"
+)
+
+// record is what a node remembers about the users of its configuration.
+type record struct {
+	lines edits.Record // nil if it is not known
+
+	// written has the digests of the texts that this node has put into the file. An operator who
+	// edits that file leaves some of them, and a template that replaces it leaves none.
+	written []string
+
+	// lastEdit was the newest entry of editsLine when the node last read or wrote all lines.
+	lastEdit string
+}
+
+func (r record) encode() string {
+	var text strings.Builder
+	text.WriteString(r.lastEdit + "," + strings.Join(r.written, " ") + "\n")
+	for _, name := range slices.Sorted(maps.Keys(r.lines)) {
+		line := r.lines[name]
+		fmt.Fprintf(&text, "%q %q %q %q\n", name, line.Value, line.Original, line.HadEdit)
+	}
+	return text.String()
+}
+
+func decodeRecord(text string) record {
+	head, lines, isKnown := strings.Cut(text, "\n")
+	lastEdit, written, _ := strings.Cut(head, ",")
+	r := record{lines: edits.Record{}, written: strings.Fields(written), lastEdit: lastEdit}
+	for text := range strings.Lines(lines) {
+		var name string
+		var line edits.Line
+		_, err := fmt.Sscanf(text, "%q %q %q %q", &name, &line.Value, &line.Original, &line.HadEdit)
+		r.lines[name], isKnown = line, isKnown && err == nil
+	}
+	if !isKnown {
+		return record{}
+	}
+	return r
+}
+
+// texts returns the digests of the lines that define users.
+func (g *configuration) texts() map[string]bool {
+	digests := map[string]bool{}
+	text, _ := textfile.Decode(g.aclFile) // parse has reported the error
+	for line := range strings.Lines(text) {
+		digests[edits.Digest(strings.TrimSpace(line))] = true
+	}
+	for _, words := range g.lines {
+		digests[edits.Digest("user "+strings.Join(words, " "))] = true
+	}
+	return digests
+}
+
+// writtenIn returns those of r.written that a configuration still has.
+func (r record) writtenIn(g *configuration) []string {
+	texts := g.texts()
+	return slices.DeleteFunc(slices.Clone(r.written), func(digest string) bool { return !texts[digest] })
+}
+
+// afterRead returns the record of a node that has read a configuration.
+func (r record) afterRead(g *configuration, history string) record {
+	c := compare(r, g, history)
+	return newRecord(c.Read(c.Changed()), r.writtenIn(g), history)
+}
+
+// newRecord leaves out the users without a line, for which lastEdit says enough.
+func newRecord(lines edits.Record, written []string, history string) record {
+	maps.DeleteFunc(lines, func(_ string, line edits.Line) bool {
+		return line.Value == edits.Missing && line.Original == edits.Missing
+	})
+	return record{lines: lines, written: written, lastEdit: history[strings.LastIndexByte(history, ' ')+1:]}
+}
+
+// afterWrite returns the record of a node that has replaced one configuration by another.
+func (r record) afterWrite(before, g *configuration, history string) record {
+	c, written, old := compare(r, g, history), g.texts(), before.texts()
+	for _, digest := range r.written {
+		delete(old, digest)
+	}
+	maps.DeleteFunc(written, func(digest string, _ bool) bool { return old[digest] })
+	return newRecord(c.Written(c.Changed()), slices.Sorted(maps.Keys(written)), history)
+}
+
+// lastRecord returns the record of a startup. Without one, it tells what the configuration was from
+// the hashes that releases up to 0.13.0 have kept, and from what the group has seen.
+func (a AppliedUsers) lastRecord(s Startup, g *configuration) record {
+	if r := decodeRecord(s.Record); r.lines != nil {
+		return r
+	}
+	empty, users := record{lines: edits.Record{}}, a.all()
+	hashes := strings.Split(s.Hashes, ",") // of the configuration, of its users' text, and of requirepass
+	switch {
+	case len(users)+len(a.list(seenLine)) == 0, !s.IsRestart && !a.hasSeen(g):
+		return empty
+	case len(hashes) < 3, !s.isSingleNode(a) && a.hasSeen(g) && hashes[0] != g.hash():
+		return empty.afterRead(g, "")
+	}
+	last, wasSaved := *g, !s.isSingleNode(a) && slices.Contains(a.list(savedLine), hashes[0])
+	if !strings.HasPrefix(hashes[2], (&configuration{source: g.source}).hash()) {
+		last.password = ""
+	}
+	if hashes[1] != edits.Digest(fmt.Sprintf("%q %q", g.aclFile, g.lines)) && hashes[0] != g.hash() {
+		hadAllLines, now := hashes[0] == hashOf(users) && !wasSaved, g.values()
+		hadNoLine := func(user *acl.User) bool { return now[user.Name] == "" && (!hadAllLines || isDefault(user)) }
+		last.users = slices.DeleteFunc(users, hadNoLine)
+	} else if wasSaved {
+		return empty.afterWrite(&configuration{}, &last, "")
+	}
+	return empty.afterRead(&last, "")
+}
