@@ -10,6 +10,7 @@ import (
 	"github.com/redoubt-db/redoubt/clients/declare"
 	"github.com/redoubt-db/redoubt/command"
 	"github.com/redoubt-db/redoubt/keyspace"
+	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -90,13 +91,18 @@ func (s *Session) authenticate(user string, password []byte, how string) bool {
 	svc := s.svc
 	isInternalName := strings.HasPrefix(user, " ")
 	s.isInternal = s.isInternal || isInternalName
-	if a := svc.users.InternalLogin(user, password); a != nil {
+	var caller members.Caller
+	if user == accounts.MembersUser {
+		password, caller = members.ParseCaller(password)
+	}
+	if a := svc.users.InternalLogin(user, password); a != nil && !lacksCertificate(s, a) {
 		s.logIn(a)
+		s.login.caller = caller
 		s.isConsole = s.loop == svc.listeners.inProcessLoop
 		return true
 	}
 	if isCurrent, a := hasConfirmedExec(s) || hasCurrentUsers(s.loop), svc.users.Find(user); a != nil {
-		if u := a.User(); u != nil && u.Admits(password) && !isUnprovenLogin(svc, u, password) {
+		if u := a.User(); u != nil && u.Admits(password) && !isUnprovenLogin(svc, u, password) && !lacksCertificate(s, a) {
 			if s.logIn(a); !isCurrent {
 				s.loop.logins.confirmLater(s, acl.HashPassword(password))
 			}

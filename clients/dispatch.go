@@ -305,6 +305,9 @@ func (s *Session) checkAllowed(e *commandEntry, args [][]byte) resp.Value {
 		if r := s.checkACL(rights, e, args); !r.IsNone() {
 			return r
 		}
+		if r := refuseFormerMember(s, e); !r.IsNone() {
+			return r
+		}
 	}
 	if svc.node.Loading.Load() && e.Flags&command.Loading == 0 && !(s.allowsStaleReads && e.Read != nil && e.Write == nil) {
 		return svc.node.LoadingReply()

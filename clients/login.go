@@ -34,6 +34,9 @@ type login struct {
 	passwordHash string // with serial: that of the password, or noPasswordHash; "" if only a queued login is unconfirmed
 
 	certificateNames []string // the users that the client's certificate offers: see login_certificate.go
+
+	caller            members.Caller // of the last login with the members' key
+	hasCalledAsMember bool           // with a command that only a member may run: see member_logins.go
 }
 
 func (l *login) set(a *accounts.Account, kind loginKind) {

@@ -94,6 +94,7 @@ func (g *groupScope) handlers() map[string]groupHandler {
 		"client|pause": g.pauseClients, "client|unpause": g.pauseClients, "client|tracking": g.track,
 
 		"acl|setuser": g.everywhere, "acl|deluser": g.everywhere, "acl|load": g.everywhere, "config|set": g.everywhere,
+		"raft|revoke": g.everywhere,
 
 		"config|get":  g.afterCatchUp,
 		"acl|getuser": g.afterCatchUp, "acl|list": g.afterCatchUp, "acl|users": g.afterCatchUp, "acl|dryrun": g.afterCatchUp,

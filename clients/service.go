@@ -100,6 +100,7 @@ type Service struct {
 	// These belong to the node.
 	conf             *conf.Set
 	log              *slog.Logger
+	tls              *tlsconf.ActiveConfig
 	clock            *members.LogClock
 	writer           *commit.Writer
 	pool             *pool.Pool
@@ -167,7 +168,7 @@ type Service struct {
 func New(o Options) (*Service, error) {
 	svc := &Service{
 		conf: o.Conf, log: o.Log, clock: o.Clock, writer: o.Writer, pool: o.Pool, stats: o.Stats,
-		runID: o.RunID, reservedLinks: o.ReservedLinks,
+		runID: o.RunID, reservedLinks: o.ReservedLinks, tls: o.TLS,
 		node: o.Node, memoryLimitBytes: o.MemoryLimitBytes, forwardsToShards: !o.Conf.Bool("cluster-enabled"),
 	}
 	svc.ctx, svc.cancel = context.WithCancel(context.Background())
@@ -196,6 +197,7 @@ func New(o Options) (*Service, error) {
 	svc.writer.DeliverReplies = svc.deliver
 	svc.applyConf(nil)
 	svc.conf.Subscribe(svc.applyConf)
+	svc.tls.OnTrustChange(svc.closeDistrusted)
 	return svc, nil
 }
 
@@ -216,6 +218,7 @@ func (svc *Service) Listen(rep *replica.Replica) (addresses []string, err error)
 		return nil, err
 	}
 	go svc.watchLeader()
+	go svc.closeFormerMembers()
 	go svc.groupScope.run()
 	go svc.blockedClients.Run()
 	if svc.conf.Int("sentinel-port") != 0 {

@@ -27,7 +27,7 @@ func (svc *Service) newUsers() *accounts.Users {
 			return open
 		},
 		Propose:             svc.node.Shards.ProposeUsers,
-		OnUsersChanged:      svc.reviewSessions,
+		OnUsersChanged:      svc.onUsersChanged,
 		AwaitSessionsClosed: svc.syncLoops,
 	})
 }

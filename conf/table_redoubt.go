@@ -166,6 +166,9 @@ func redoubtDirectives() []Directive {
 		{Name: "tls-cluster-allowed-names", Kind: String, Unset: true, Scope: Node, Meaning: Active,
 			Summary: "Names and IP addresses, separated by spaces. The Raft port accepts only certificates with one of them. If it is " +
 				"not set, it accepts every certificate of tls-ca-cert-file. A member needs the group's key in either case."},
+		{Name: "tls-revoked-keys", Kind: String, Unset: true, Scope: Node, Meaning: Active,
+			Summary: "SHA-256 hashes of public keys, separated by spaces. The node treats them like those of RAFT REVOKE, even when it " +
+				"has no data."},
 		{Name: "max-request-size", Kind: Memory, Min: 1 << 20, Max: math.MaxInt64, Default: "64mb", Scope: Node, Mutable: true,
 			Meaning: Active,
 			Summary: "Largest write, or whole MULTI block. A larger one is refused before it is proposed."},

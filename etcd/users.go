@@ -159,7 +159,7 @@ func (s *Service) checkLogin(c *caller) error {
 func (s *Service) accountOf(token string) *accounts.Account {
 	encoded, _, _ := strings.Cut(token, ".")
 	name, err := base64.RawURLEncoding.DecodeString(encoded)
-	account, key := s.o.Users.Find(string(name)), s.o.Users.MembersKey()
+	account, key := s.o.Users.FindForPassword(string(name)), s.o.Users.TokenKey()
 	if err != nil || account == nil || key == "" {
 		return nil
 	}
@@ -187,7 +187,7 @@ func (a *grpcAPI) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (
 	}
 	users := a.o.Users
 	var user *acl.User
-	if account := users.Find(r.Name); account != nil {
+	if account := users.FindForPassword(r.Name); account != nil {
 		user = account.User()
 	}
 	switch {
@@ -205,7 +205,7 @@ func (a *grpcAPI) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (
 	if err != nil {
 		return nil, err
 	}
-	return &pb.AuthenticateResponse{Header: a.currentHeader(), Token: tokenOf(user, users.MembersKey())}, nil
+	return &pb.AuthenticateResponse{Header: a.currentHeader(), Token: tokenOf(user, users.TokenKey())}, nil
 }
 
 // AuthStatus reports whether clients must log in.

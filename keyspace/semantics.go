@@ -305,6 +305,9 @@ const (
 
 	// SemanticsOfRecordDeletion lets members delete their records among the group's directives.
 	SemanticsOfRecordDeletion = SemanticsOfRelease14
+
+	// SemanticsOfLockOut adds RAFT REVOKE. From then on a member's login needs its IDs.
+	SemanticsOfLockOut = SemanticsOfRelease14
 )
 
 // SemanticsNewest is the newest version that this program knows.

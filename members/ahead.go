@@ -27,6 +27,9 @@ func MarkAhead(dir string) error {
 // confirmDiscard takes a local member's decision to delete its copy, and returns what the member
 // does.
 func (l *Lifecycle) confirmDiscard(d lifecycle.Decision, self *lifecycle.Report) lifecycle.Decision {
+	if hasRemovedLocal(l.hellos[d.Via].SharedDirectives, self.NodeID) {
+		return lifecycle.Decision{Action: lifecycle.Refuse, Reason: lifecycle.RemovedReason}
+	}
 	err := l.checkDiscard(d.Via, self)
 	if err == errAhead {
 		d.Action, d.Reason = lifecycle.Restart, err.Error()

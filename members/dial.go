@@ -69,9 +69,8 @@ func (g *Group) dialToJoin(to dialTarget, node uint64) (*client.Conn, error) {
 // logIn authenticates with the members' key. If there is none, or the other node does not know it
 // yet, it authenticates as join-user.
 func (g *Group) logIn(c *client.Conn, key string) error {
-	if key != "" {
-		_, err := c.Do(dialMax, "AUTH", g.MemberUser, key)
-		if !client.Refused(err) {
+	for _, password := range g.memberPasswords(key) {
+		if _, err := c.Do(dialMax, "AUTH", g.MemberUser, password); !client.Refused(err) {
 			return err
 		}
 	}
@@ -113,7 +112,7 @@ func (g *Group) connect(ctx context.Context, to dialTarget) (_ net.Conn, err err
 		conn.Close()
 		return nil, err
 	}
-	return secure, nil
+	return g.watchTrust(secure), nil
 }
 
 // requestHello sends a form of RAFT HELLO to a client address over a new connection.

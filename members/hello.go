@@ -85,6 +85,7 @@ type HelloReply struct {
 	ManagesVoters     bool        // it has replace-lost-voters
 	Report            string      // an encoded lifecycle.Report, if the request has asked for one
 	Key               KeyStatus   // zero before release 0.13.0
+	CertificateKeys   []string    // see Group.CertificateKeys
 }
 
 // KnowsCluster reports whether another node can join based on this answer. A node that is still
@@ -239,6 +240,7 @@ func (h *HelloReply) Value() resp.Value {
 		text("key-fingerprint"), text(h.Key.Fingerprint),
 		text("key-recipient"), text(h.Key.Recipient),
 		text("key-offer"), text(h.Key.SealedOffer),
+		text("certificate-keys"), text(strings.Join(h.CertificateKeys, " ")),
 	)
 }
 
@@ -313,6 +315,9 @@ func parseHello(r client.Reply) (*HelloReply, error) {
 	h.ConfigHash, h.Report = fields["config"].Text, fields[reportWord].Text
 	h.Key = KeyStatus{State: groupkey.State(fields["key-state"].Text), Fingerprint: fields["key-fingerprint"].Text,
 		Recipient: fields["key-recipient"].Text, SealedOffer: fields["key-offer"].Text}
+	if keys := fields["certificate-keys"].Text; keys != "" {
+		h.CertificateKeys = strings.Fields(keys)
+	}
 	return h, bad
 }
 
@@ -381,7 +386,7 @@ func (g *Group) hello(requester uint64) *HelloReply {
 	if !g.JoinPlan.IsLocal && (requester == 0 || nodeid.IsLocal(requester)) {
 		h.Locals = g.locals.statuses(membership.Locals)
 	}
-	h.UniformDirectives = g.Settings.Uniform()
+	h.UniformDirectives, h.CertificateKeys = g.Settings.Uniform(), g.CertificateKeys(h.NodeID)
 	h.ScanSeed, _ = g.machine.Seed()
 	role, isMember := membership.Role(requester)
 	h.Key = g.keys.status(requester, isMember)
@@ -399,6 +404,9 @@ func (g *Group) hello(requester uint64) *HelloReply {
 		}
 		h.Revision = space.Store.Revision()
 		h.RevisionHashes = space.Store.Milestones(milestonesPerHello)
+	}
+	if !isMember && hasRemovedLocal(h.SharedDirectives, requester) {
+		h.RequesterRole = roleRemoved
 	}
 	return h
 }

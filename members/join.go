@@ -144,6 +144,8 @@ func (l *Lifecycle) inspect() (o JoinPlan, self lifecycle.Report, err error) {
 	o.MemberClientAddresses = g.others(o.MemberClientAddresses)
 	self = lifecycle.Report{State: lifecycle.Closed, GroupID: id.GroupID, NodeID: id.NodeID, Members: file.lifecycleMembers()}
 	switch {
+	case id.IsRemoved && o.IsLocal: // only an operator's removal leaves that mark there
+		return o, self, errRemoved
 	case id.IsRemoved:
 		self.State = lifecycle.Removed
 	case !id.IsFirstStartup:

@@ -31,7 +31,7 @@ func (j *joinRequests) onAnswer(address string, h *HelloReply) {
 	if h.RequesterRole != roleUnknown || g.replica.Info().LastLogIndex > 0 {
 		j.wasAdded.Store(true)
 	}
-	// The group keeps no list of removed local members, so they must not use their IDs again.
+	// Raft keeps no list of removed local members, so they must not use their IDs again.
 	isNew := h.RequesterRole == roleUnknown && g.role() == 0 && !(g.JoinPlan.IsLocal && j.wasAdded.Load())
 	isMember := h.RequesterRole == roleVoter || h.RequesterRole == roleLearner || h.RequesterRole == roleLocal
 	if !isNew && !(isMember && g.keys.isMissing(h)) || h.State != stateMember || h.LeaderID == 0 {

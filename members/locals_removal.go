@@ -44,7 +44,7 @@ func (r *localRemover) step() error {
 		}
 	}
 	if r.absentFor = absentFor; gone == 0 {
-		return r.disarmFormer()
+		return cmp.Or(r.forgetRemoved(), r.disarmFormer())
 	}
 	g.Log.Info("Removing a local member, since it has been silent", "member", FormatID(gone), "for", limit)
 	ctx, cancel := context.WithTimeout(g.ctx, ChangeMax)

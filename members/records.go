@@ -132,6 +132,9 @@ func (l *Lifecycle) forgetForeignConfigs() error {
 
 // recordRemoval comes before the removal, so a member that has applied the removal knows why.
 func (l *Lifecycle) recordRemoval(node uint64, isReplaced bool) error {
+	if nodeid.IsLocal(node) && !isReplaced {
+		return l.recordLocalRemoval(node)
+	}
 	r, ok := l.records()
 	var removed lifecycle.Member
 	for _, m := range r.former {

@@ -52,6 +52,9 @@ func (g *Group) Repair(reason string, isManual bool) error {
 			return errors.New(d.Reason)
 		case lifecycle.Repair:
 			if h := l.hellos[d.Via]; d.Via != "" {
+				if hasRemovedLocal(h.SharedDirectives, s.Self.NodeID) {
+					return errRemoved
+				}
 				if err := l.commitThrough(d.Via, h); err != nil {
 					l.setWaitReason("the group has committed nothing without it: " + d.Via + ": " + err.Error())
 					continue

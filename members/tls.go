@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"net"
 	"slices"
 
 	"github.com/redoubt-db/redoubt/conf"
@@ -35,7 +36,35 @@ func (g *Group) RaftTLS() *replica.TLS {
 	if !g.Conf.Bool("tls-cluster") {
 		return nil
 	}
-	return &replica.TLS{Accept: g.TLS.RaftPort, Dial: func(host string) *tls.Config { return g.locals.adaptTLS(g.TLS.ToRaftPort(host)) }}
+	return &replica.TLS{Accept: g.TLS.RaftPort, Watch: g.TLS.WatchMember,
+		Dial: func(host string) *tls.Config { return g.locals.adaptTLS(g.TLS.ToRaftPort(host)) }}
+}
+
+// watchedConn is a connection to a client port that is closed when its certificate loses its trust.
+type watchedConn struct {
+	*tls.Conn
+	stopWatching func()
+}
+
+func (g *Group) watchTrust(secure *tls.Conn) net.Conn {
+	return watchedConn{secure, g.TLS.WatchMember(secure.ConnectionState(), func() { secure.NetConn().Close() })}
+}
+
+func (c watchedConn) Close() error {
+	c.stopWatching()
+	return c.Conn.Close()
+}
+
+// CertificateKeys returns the fingerprints of the keys that a member has last reported.
+func (g *Group) CertificateKeys(node uint64) []string {
+	if node != g.replica.ID() {
+		h, _ := g.LastStatus(node)
+		return h.CertificateKeys
+	}
+	if !g.Conf.Bool("tls-cluster") {
+		return nil
+	}
+	return g.TLS.OwnKeys()
 }
 
 // adaptTLS lets a local member at the host of a connection present a certificate without that host.

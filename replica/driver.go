@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -97,6 +98,7 @@ func (r *Replica) send(messages []raftmsg.Message) {
 
 // receive is called by the transport.
 func (r *Replica) receive(messages []raftmsg.Message) {
+	messages = slices.DeleteFunc(messages, func(m raftmsg.Message) bool { return r.Refuses(m.From) })
 	for i := range messages {
 		if m := &messages[i]; m.Type == raftmsg.AppendResp && !m.Reject {
 			r.compactor.recordProgress(m.From, m.Index)

@@ -31,6 +31,7 @@ type transport interface {
 	SetAddress(node uint64, address string)
 	Address(node uint64) string
 	Reconnect(node uint64)
+	Disconnect(matches func(node uint64) bool)
 	Received() int64
 	Bytes() (in, out int64)
 	Refusals() []TLSRefusal

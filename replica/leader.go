@@ -78,8 +78,9 @@ func (r *Replica) reportChanges() {
 		}
 		r.reportLeader(leader, hooks)
 	}
-	if membersChanged { // the log has added a member that Open did not know of yet
-		if err := r.listenIfNeeded(); err != nil {
+	if membersChanged {
+		r.transport.Disconnect(r.Refuses)
+		if err := r.listenIfNeeded(); err != nil { // the log has added a member that Open did not know of yet
 			r.fatal(err.Error())
 		}
 	}

@@ -68,6 +68,17 @@ func (r *Replica) Membership() Membership {
 	return byRole
 }
 
+// Refuses reports whether this node takes nothing from another, since that is no member. An unknown
+// voter is not refused: it may be the leader, while this node is behind. A local member never is,
+// and leaves no trace when it is removed.
+func (r *Replica) Refuses(node uint64) bool {
+	m := r.members.Load()
+	if nodeid.IsLocal(node) {
+		return !m.IsMember(node)
+	}
+	return slices.Contains(m.Removed, node)
+}
+
 // LocalsMax returns how many local members this node can lead. Each has two connections to Raft's
 // port, and must leave enough for the voters.
 func (r *Replica) LocalsMax() int {

@@ -141,7 +141,7 @@ func (c consoleNode) SwitchUser(conn *client.Conn, user string) error {
 
 // user returns the user of that name, or a disabled user if there is none.
 func (c consoleNode) user(name string) *acl.User {
-	if a := c.srv.users.Find(name); a != nil {
+	if a := c.srv.users.FindForPassword(name); a != nil {
 		if u := a.User(); u != nil {
 			return u
 		}

@@ -46,7 +46,7 @@ func (srv *Server) openSentinelPort() error {
 		Log: srv.log, Commands: srv.clients.Table(), DownAfter: members.StatusAgeMax, ElectionTimeout: electionTimeout(srv.group),
 		Term: func() uint64 { return srv.replica.Leader().Term },
 		Admits: func(name, password string, needsPassword bool) bool {
-			a := srv.users.Find(name)
+			a := srv.users.FindForPassword(name)
 			if a == nil {
 				return false
 			}

@@ -64,6 +64,7 @@ var tlsCases = []tlsCase{
 	{options: "--tls-auth-clients optional", want: map[string]string{clientPorts: "server 1.2 1.3 any-name anonymous resumes"}},
 	{options: "--tls-auth-clients no", want: map[string]string{clientPorts: "server 1.2 1.3 ca-dir any-name anonymous resumes"}},
 	{options: "--tls-auth-clients-user CN"},
+	{options: "--tls-revoked-keys " + strings.Repeat("0", 64)}, // test/cluster has a key that is in use
 	{options: "--tls-protocols TLSv1.3", want: map[string]string{
 		clientPorts: "server 1.3 any-name resumes", "raft-port to-source": "server 1.3 any-name"}},
 	{options: "--tls-protocols TLSv1.2", want: map[string]string{

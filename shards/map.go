@@ -163,6 +163,19 @@ func (c *Cluster) lastHello(id uint64) (h ShardStatus, fresh bool) {
 	return h, fresh
 }
 
+// HasShardBefore reports whether another shard has last reported an earlier semantics version.
+func (c *Cluster) HasShardBefore(version uint64) bool {
+	t := c.machine.Slots()
+	for i := 0; t != nil && i < len(t.Shards); i++ {
+		if id := t.Shards[i].ID; id != t.Self {
+			if h, _ := c.lastHello(id); h.Semantics != 0 && h.Semantics < version {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // isSilent reports whether another shard has not responded for some time.
 func (c *Cluster) isSilent(id uint64) (is bool) {
 	c.withPeer(id, func(p *peerShard) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -22,6 +23,8 @@ type ActiveConfig struct {
 
 	atStartup *loadedConfig
 	startedAt time.Time
+
+	trust trustState
 }
 
 // loadedConfig has the configurations that were built from one reading of the files.
@@ -32,6 +35,8 @@ type loadedConfig struct {
 	source    *tls.Config   // nil without tls-replication
 	sourceErr error
 	expiries  []CertValidity
+
+	revokedKeys []string // tls-revoked-keys
 }
 
 // Open reads the files. It fails if a port cannot use them. What only a dialer needs is no reason
@@ -46,7 +51,8 @@ func Open(view *conf.View) (*ActiveConfig, error) {
 
 func newActiveConfig(l *loadedConfig) *ActiveConfig {
 	c := &ActiveConfig{prepared: l, atStartup: l, startedAt: time.Now()}
-	c.Use()
+	c.addPeerChecks(l)
+	c.active.Store(l)
 	return c
 }
 
@@ -70,6 +76,9 @@ func load(view *conf.View, f *files) (l *loadedConfig, err error) {
 			errors.New("tls-cluster needs tls-port, tls-cert-file, tls-key-file and tls-ca-cert-file: members show each other certificates")
 	}
 	l = &loadedConfig{files: f, expiries: f.expiries()}
+	if l.revokedKeys, err = ParseFingerprints(strings.Fields(view.String("tls-revoked-keys"))); err != nil {
+		return nil, fmt.Errorf("tls-revoked-keys: %w", err)
+	}
 	if listens(view) {
 		l.clients, err = f.forClients()
 	}
@@ -101,13 +110,18 @@ func (c *ActiveConfig) Prepare(view *conf.View) error {
 		_, err = l.files.clientCertificate()
 	}
 	if err == nil {
+		c.addPeerChecks(l)
 		c.prepared = l
 	}
 	return err
 }
 
 // Use puts the configurations that Prepare has built in force for new connections.
-func (c *ActiveConfig) Use() { c.active.Store(c.prepared) }
+func (c *ActiveConfig) Use() {
+	if c.active.Swap(c.prepared) != c.prepared {
+		c.closeWatched(c.distrustsMember)
+	}
+}
 
 // IsUsed reports whether any listener or dialer uses TLS.
 func (c *ActiveConfig) IsUsed() bool { return c.active.Load().files != nil }
@@ -134,7 +148,15 @@ func (c *ActiveConfig) Reload(peers Peers) (bool, error) {
 	if now := time.Now(); err == nil && !old.hasExpired(now) { // or there is nothing to keep
 		err = next.verifyAsMember(peers, now).firstNew(old.verifyAsMember(peers, now))
 	}
-	return err == nil && c.active.CompareAndSwap(old, next), err
+	if err != nil {
+		return false, err
+	}
+	c.addPeerChecks(next)
+	if !c.active.CompareAndSwap(old, next) {
+		return false, nil
+	}
+	c.closeWatched(c.distrustsMember)
+	return true, nil
 }
 
 // Config returns the configuration for accepting a client. The caller must not change it.

@@ -11,7 +11,7 @@ import (
 // UserNames returns the names that a client's certificate offers for its user, in order of
 // preference, as tls-auth-clients-user says. It returns nil without a verified certificate.
 func UserNames(view *conf.View, state tls.ConnectionState) (names []string) {
-	if len(state.VerifiedChains) == 0 {
+	if len(state.VerifiedChains) == 0 || view.String("tls-auth-clients") == "no" { // members show one even then
 		return nil
 	}
 	cert := state.VerifiedChains[0][0]

@@ -21,6 +21,7 @@ func TestCertificateOfLocalMember(t *testing.T) {
 		{own, "192.0.2.2", "", false}, {own, "192.0.2.2", "other.example", false}, {other, host, "localhost", false},
 	} {
 		members := &memberConfig{authorities: own.Pool, allowedNames: strings.Fields(c.allowedNames)}
+		members.client.Leaf = &x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}
 		active := newActiveConfig(&loadedConfig{members: members})
 		config, _ := active.ToClientPort(host, "")
 		active.AcceptAllowedNames(config)

@@ -37,7 +37,6 @@ func (f *files) forMembers(clients *tls.Config) (*memberConfig, error) {
 	m.raftPort = &tls.Config{
 		Certificates: clients.Certificates, MinVersion: clients.MinVersion, MaxVersion: clients.MaxVersion,
 		ClientCAs: pool, ClientAuth: tls.RequireAndVerifyClientCert, SessionTicketsDisabled: true,
-		VerifyConnection: func(state tls.ConnectionState) error { return m.checkName(state.PeerCertificates[0]) },
 	}
 	return m, nil
 }
@@ -51,7 +50,9 @@ func OpenForTool(view *conf.View) (*ActiveConfig, error) {
 	f := readFiles(view)
 	pool, caErr := f.memberAuthorities()
 	cert, err := f.clientCertificate()
-	return newActiveConfig(&loadedConfig{members: &memberConfig{authorities: pool, client: cert}}), cmp.Or(err, caErr)
+	revoked, keysErr := ParseFingerprints(strings.Fields(view.String("tls-revoked-keys")))
+	l := &loadedConfig{members: &memberConfig{authorities: pool, client: cert}, revokedKeys: revoked}
+	return newActiveConfig(l), cmp.Or(err, caErr, keysErr)
 }
 
 // checkName returns an error that lists the certificate's names, unless one of them is allowed.
@@ -70,8 +71,9 @@ func (m *memberConfig) checkName(cert *x509.Certificate) error {
 
 // dialer offers both versions of TLS, and leaves the choice to the tls-protocols of the member that
 // accepts. So the directive can be changed one member at a time.
-func (m *memberConfig) dialer(cert tls.Certificate, host string) *tls.Config {
-	return &tls.Config{ServerName: host, Certificates: []tls.Certificate{cert}, RootCAs: m.authorities, MinVersion: tls.VersionTLS12}
+func (c *ActiveConfig) dialer(m *memberConfig, cert tls.Certificate, host string) *tls.Config {
+	return &tls.Config{ServerName: host, Certificates: []tls.Certificate{cert}, RootCAs: m.authorities, MinVersion: tls.VersionTLS12,
+		VerifyPeerCertificate: c.refuseRevokedServer}
 }
 
 // raftCertificate returns the certificate to present at another member's Raft port: the server's,
@@ -103,7 +105,7 @@ func (c *ActiveConfig) RaftPort() *tls.Config { return c.active.Load().members.r
 // ToRaftPort returns a new configuration for a connection to the Raft port of a host.
 func (c *ActiveConfig) ToRaftPort(host string) *tls.Config {
 	m := c.active.Load().members
-	return m.dialer(m.raftCertificate(), host)
+	return c.dialer(m, m.raftCertificate(), host)
 }
 
 // ToClientPort returns the configuration for a connection to the client port of a member or of
@@ -114,7 +116,10 @@ func (c *ActiveConfig) ToClientPort(host, name string) (*tls.Config, error) {
 	if m.clientErr != nil {
 		return nil, m.clientErr
 	}
-	config := m.dialer(m.client, cmp.Or(name, host))
+	config := c.dialer(m, m.client, cmp.Or(name, host))
+	if verifyOwn(m.client, m.authorities, x509.ExtKeyUsageClientAuth, time.Now()) == nil { // a port that asks for none admits the rest
+		config.NextProtos = []string{memberProtocol}
+	}
 	if name != "" {
 		config.InsecureSkipVerify = true // Go verifies only one name
 		config.VerifyConnection = func(state tls.ConnectionState) error { return m.verifyServer(state.PeerCertificates, host, name) }

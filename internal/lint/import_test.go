@@ -186,7 +186,7 @@ var mayImport = map[string]string{
 
 	"server/internal/optionaltls": "",
 
-	"server/internal/admin": `acl clients clients/accounts clients/argv clients/declare command commit conf fromredis
+	"server/internal/admin": `acl clients clients/accounts clients/argv clients/declare command commit conf conf/tlsconf fromredis
 		internal/diagnostics internal/glob internal/health internal/memory internal/pool fromredis/redisfiles
 		internal/slot keyspace members mvcc replica resp resp/words server/internal/diskspace
 		server/internal/sentinelport shards sm`,
@@ -209,7 +209,7 @@ var mayImport = map[string]string{
 	"cmd/redoubt/internal/reload":      "acl conf",
 	"cmd/redoubt/internal/keycopy":     "fromredis/redisdir internal/client internal/slot rdb",
 	"cmd/redoubt/internal/scratch":     "",
-	"cmd/redoubt/internal/setup":       "acl conf resp/words internal/datadir",
+	"cmd/redoubt/internal/setup":       "acl conf conf/tlsconf resp/words internal/datadir",
 	"cmd/redoubt/internal/status":      "internal/client internal/health",
 	"cmd/redoubt/internal/systemd":     "",
 

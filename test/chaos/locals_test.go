@@ -82,14 +82,14 @@ func localFaults() []fault {
 			other.Resume()
 			return errors.Join(err, exec.Command("sync", "-f", n.Dir).Run(), n.Start()) // a power loss may follow
 		})},
-		{"a local member is removed, and returns", nothing, ofLocal(func(group, l *lane, n, _ *cluster.Node) error {
+		{"a local member is removed, and returns with an empty directory", nothing, ofLocal(func(group, l *lane, n, _ *cluster.Node) error {
 			if l.rng.IntN(2) == 0 {
 				n.Pause()
 			}
 			_, _ = group.any().Do("RAFT", "REMOVE", n.Addr()) // another lane may have taken the quorum
 			l.sleepUpTo(l.faultMax)
-			n.Resume()
-			return awaitWrite(n)
+			n.Kill()
+			return errors.Join(os.RemoveAll(n.Dir), os.Mkdir(n.Dir, 0o700), n.Start(), awaitWrite(n))
 		})},
 	}
 }

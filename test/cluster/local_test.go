@@ -153,9 +153,6 @@ func TestLocalMemberLeavesNoTraceAndComesBack(t *testing.T) {
 	killed.Kill()
 	r.must(killed.Launch())
 	r.expectFirstValue(killed, "k", "new")
-	r.expect(voter, "OK", "RAFT", "REMOVE", frozen.Addr())
-	r.expect(voter, "OK", "SET", "k", "newer")
-	r.expectFirstValue(frozen, "k", "newer")
 	r.awaitLocals(killed, frozen, killed)
 }
 

@@ -82,6 +82,7 @@ func (t *Transport) connect(address string) (frameWriter, error) {
 			w.close()
 			return frameWriter{}, err
 		}
+		w.stopWatchingTLS = t.watchTrust(w.conn, conn)
 	}
 	return w, nil
 }

@@ -17,6 +17,17 @@ const handshakeMax = 5 * time.Second
 type TLS struct {
 	Accept func() *tls.Config
 	Dial   func(host string) *tls.Config
+	// Watch calls closeConn if the peer's certificate loses its trust before stop. It may be nil.
+	Watch func(state tls.ConnectionState, closeConn func()) (stop func())
+}
+
+// watchTrust applies TLS.Watch to a connection whose handshake is complete.
+func (t *Transport) watchTrust(conn, raw net.Conn) (stop func()) {
+	secure, ok := conn.(interface{ ConnectionState() tls.ConnectionState })
+	if !ok || t.tls.Watch == nil {
+		return func() {}
+	}
+	return t.tls.Watch(secure.ConnectionState(), func() { _ = raw.Close() })
 }
 
 // coalescingConn puts the records of one message, 16 KiB each, into one write. TLS would write each

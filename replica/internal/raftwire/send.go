@@ -30,11 +30,15 @@ type frameWriter struct {
 	encrypted       bool
 	isProved        bool        // both sides have proved the group's key
 	stopWatchingCtx func() bool // stops watching the context that conn was made with
+	stopWatchingTLS func()      // see TLS.Watch; may be nil
 	buf             []byte
 }
 
 func (w *frameWriter) close() {
 	w.stopWatchingCtx()
+	if w.stopWatchingTLS != nil {
+		w.stopWatchingTLS()
+	}
 	_ = w.raw.Close()
 }
 

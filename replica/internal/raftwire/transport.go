@@ -68,7 +68,7 @@ type Transport struct {
 
 	mu            sync.Mutex
 	listeners     []net.Listener
-	acceptedConns map[net.Conn]struct{}
+	acceptedConns map[net.Conn]uint64 // with the sender of the first message, or 0
 	closed        bool
 
 	peersMu   sync.Mutex // is taken before peer.mu
@@ -90,7 +90,7 @@ func New(o Options) *Transport {
 		o.Network = tcpNetwork{cmp.Or(o.Dialer, &dial.Dialer{})}
 	}
 	t := &Transport{
-		o: o, log: o.Logger, acceptedConns: map[net.Conn]struct{}{}, addresses: map[uint64]string{}, peers: map[route]*peer{},
+		o: o, log: o.Logger, acceptedConns: map[net.Conn]uint64{}, addresses: map[uint64]string{}, peers: map[route]*peer{},
 	}
 	t.tls = o.TLS
 	if t.tls == nil {
@@ -185,7 +185,7 @@ func (t *Transport) add(conn net.Conn) error {
 	case len(t.acceptedConns) >= t.o.ConnectionsMax:
 		return errFull
 	}
-	t.acceptedConns[conn] = struct{}{}
+	t.acceptedConns[conn] = 0
 	t.workers.Go(func() {
 		defer t.remove(conn)
 		from := conn.RemoteAddr().String()
@@ -230,6 +230,7 @@ func (t *Transport) serve(raw net.Conn) error {
 	if err != nil {
 		return err
 	}
+	defer t.watchTrust(conn, raw)()
 	if !isProved {
 		if err := t.unprovedError(); err != nil {
 			return err
@@ -243,6 +244,7 @@ func (t *Transport) serve(raw net.Conn) error {
 	ended := make(chan struct{})
 	defer close(ended)
 	var messages []raftmsg.Message
+	noteSender := t.senderRecorder(raw)
 	for isFirst := true; ; isFirst = false {
 		method, payload, err := in.read()
 		switch {
@@ -255,7 +257,7 @@ func (t *Transport) serve(raw net.Conn) error {
 		case method == methodChunk:
 			return t.receiveSnapshot(conn, in, payload)
 		}
-		if messages, err = t.receiveMessages(messages[:0], payload); err != nil {
+		if messages, err = t.receiveMessages(messages[:0], payload, noteSender); err != nil {
 			return err
 		}
 		if isFirst {
@@ -266,7 +268,7 @@ func (t *Transport) serve(raw net.Conn) error {
 
 // receiveMessages delivers a batch, and returns buf for the next one. A message for another node
 // ends the connection, so that its sender resolves the address again.
-func (t *Transport) receiveMessages(buf []raftmsg.Message, payload []byte) ([]raftmsg.Message, error) {
+func (t *Transport) receiveMessages(buf []raftmsg.Message, payload []byte, noteSender func(uint64)) ([]raftmsg.Message, error) {
 	t.receivedBytes.Add(int64(headerSize + len(payload)))
 	messages, groupID, err := raftmsg.DecodeBatch(buf, payload)
 	if err != nil {
@@ -277,10 +279,44 @@ func (t *Transport) receiveMessages(buf []raftmsg.Message, payload []byte) ([]ra
 		return nil, errOtherNode
 	}
 	if len(messages) > 0 {
+		noteSender(messages[0].From)
 		t.o.OnMessages(messages)
 	}
 	clear(messages)
 	return messages, nil
+}
+
+// senderRecorder returns a function whose first call records who sends on an accepted connection.
+func (t *Transport) senderRecorder(conn net.Conn) func(node uint64) {
+	isKnown := false
+	return func(node uint64) {
+		if isKnown {
+			return
+		}
+		isKnown = true
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.acceptedConns[conn] = node
+	}
+}
+
+// Disconnect closes the connections with some nodes. What was sent to them still leaves, since it
+// may tell them of their removal.
+func (t *Transport) Disconnect(matches func(node uint64) bool) {
+	t.peersMu.Lock()
+	for to := range t.peers {
+		if matches(to.nodeID) {
+			t.retire(to)
+		}
+	}
+	t.peersMu.Unlock()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for conn, sender := range t.acceptedConns {
+		if sender != 0 && matches(sender) {
+			_ = conn.Close()
+		}
+	}
 }
 
 // Bytes returns how many bytes of messages and snapshots were received and sent.

@@ -56,6 +56,9 @@ func (nd raftHandlers) commands() []sessionCommand {
 		group("PROMOTE", "node", "Makes a learner a voter.", command.Exactly(3), 0, nd.raftPromote),
 		group("REMOVE", "node [FORCE]", "Removes a member permanently; with FORCE, even if too few of the others answer.",
 			command.Between(3, 4), 0, nd.raftRemove),
+		declare.Added(keyspace.SemanticsOfLockOut, group("REVOKE", "node key-hash [key-hash ...]",
+			"Removes a member, and locks its machine out by revoking the keys of its certificates.", command.AtLeast(4),
+			command.NoMulti, nd.raftRevoke)),
 		group("TRANSFER", "[node]", "Hands the leadership to a voter, by default to any other one.", command.Between(2, 3), 0,
 			nd.raftTransfer),
 		one("SNAPSHOT", "", "Makes this node's state durable and drops the log before it.", command.Exactly(2), 0, nd.raftSnapshot),
@@ -276,15 +279,17 @@ func (nd raftHandlers) raftRemove(s *clients.Session, args [][]byte) resp.Value 
 		return resp.Error("ERR of the " + strconv.Itoa(voters) + " voters that would be left only " + strconv.Itoa(reachable) +
 			" answer: they could not write any more. Add FORCE if that is what you want")
 	}
-	return nd.changeMembership(s, func(ctx context.Context) error {
-		if node == nd.Replica.Leader().ID && nd.SentinelPort.Load() != nil && nd.hasReachableSuccessor() {
-			// The removal itself also replaces the leader, but cannot wait for its clients.
-			handOver, cancel := context.WithTimeout(ctx, members.ChangeMax/3)
-			defer cancel()
-			_ = nd.Replica.TransferToAny(handOver)
-		}
-		return nd.Group.Remove(ctx, node)
-	})
+	return nd.changeMembership(s, func(ctx context.Context) error { return nd.removeMember(ctx, node) })
+}
+
+func (nd raftHandlers) removeMember(ctx context.Context, node uint64) error {
+	if node == nd.Replica.Leader().ID && nd.SentinelPort.Load() != nil && nd.hasReachableSuccessor() {
+		// The removal itself also replaces the leader, but cannot wait for its clients.
+		handOver, cancel := context.WithTimeout(ctx, members.ChangeMax/3)
+		defer cancel()
+		_ = nd.Replica.TransferToAny(handOver)
+	}
+	return nd.Group.Remove(ctx, node)
 }
 
 func (nd raftHandlers) raftTransfer(s *clients.Session, args [][]byte) resp.Value {
