@@ -10,7 +10,8 @@ import (
 )
 
 func runInit(args []string) error {
-	flags := toolFlags("init", "init --out DIR [--cache SIZE] [--here] HOST...\n\n"+
+	flags := toolFlags("init", "init --out DIR [--cache SIZE] [--here] HOST...\n"+
+		"       redoubt init --out DIR --remove HOST\n       redoubt init --out DIR --new-ca STEP\n\n"+
 		"It writes the configuration, certificates and passwords of a group. A HOST is an address or a name.\n"+
 		"Run again on DIR, it adds the hosts that are new, and renews the certificates of the others.")
 	r := setup.Request{Now: time.Now()}
@@ -22,6 +23,14 @@ func runInit(args []string) error {
 		r.Names = append(r.Names, name)
 		return nil
 	})
+	flags.Func("remove", "write the files without this `host`, and print the command that locks it out", func(host string) error {
+		if r.Remove != "" {
+			return errors.New("remove one host at a time")
+		}
+		r.Remove = host
+		return nil
+	})
+	flags.IntVar(&r.CAStep, "new-ca", 0, "`step` toward a new CA: 1 trusts both, 2 renews all keys and certificates, 3 drops the old CA")
 	for len(args) > 0 { // options may follow a host
 		if err := parseLeadingFlags(flags, args); err != nil {
 			return err
@@ -30,7 +39,7 @@ func runInit(args []string) error {
 			r.Hosts, args = append(r.Hosts, args[0]), args[1:]
 		}
 	}
-	if r.Dir == "" || len(r.Hosts) == 0 {
+	if r.Dir == "" || len(r.Hosts) == 0 && r.Remove == "" && r.CAStep == 0 {
 		return errors.New("give --out and the hosts; see redoubt init --help")
 	}
 	result, err := setup.Run(r)

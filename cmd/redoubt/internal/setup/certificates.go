@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -9,9 +10,11 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"net"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 )
@@ -70,13 +73,29 @@ func newAuthority(key crypto.Signer, now time.Time) (a authority, err error) {
 	return authority{cert: cert, certText: certificateText(encoded), key: key}, err
 }
 
+// readAuthority finds the certificate of a key. The file has two while the authority is replaced.
 func readAuthority(certPath, keyPath string) (authority, error) {
-	pair, err := tls.LoadX509KeyPair(certPath, keyPath)
-	if err != nil {
-		return authority{}, fmt.Errorf("the group's %s and %s are needed: %w", caCertFile, caKeyFile, err)
+	text, certErr := os.ReadFile(certPath)
+	keyText, err := os.ReadFile(keyPath)
+	if err = cmp.Or(certErr, err); err == nil {
+		err = errors.New("there is no certificate")
+		for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+			var pair tls.Certificate
+			if pair, err = tls.X509KeyPair(pem.EncodeToMemory(block), keyText); err == nil {
+				return authority{cert: pair.Leaf, certText: text, key: pair.PrivateKey}, nil
+			}
+		}
 	}
-	text, err := os.ReadFile(certPath)
-	return authority{cert: pair.Leaf, certText: text, key: pair.PrivateKey}, err
+	return authority{}, fmt.Errorf("the group's %s and %s are needed: %w", caCertFile, filepath.Base(keyPath), err)
+}
+
+// normalPEM returns the blocks of a file as this package writes them, whatever an editor has done
+// to the ends of its lines.
+func normalPEM(text []byte) (blocks []byte) {
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		blocks = append(blocks, pem.EncodeToMemory(block)...)
+	}
+	return blocks
 }
 
 // issue makes a certificate for these addresses and names. Members also use it as clients.

@@ -2,6 +2,7 @@ package setup
 
 import (
 	"bytes"
+	"cmp"
 	"embed"
 	"net"
 	"path/filepath"
@@ -21,18 +22,22 @@ const (
 
 const clientPort = "6379"
 
+// memberRules are the permissions that joining and repairing need.
+const memberRules = "+raft|hello +raft|add +raft|info +raft|members +raft|alarm"
+
 //go:embed templates
 var templates embed.FS
 
 // configValues fill the templates.
 type configValues struct {
 	Host                                             string
-	IsHere, IsLocal, IsFounder, BindsAll             bool
+	IsHere, IsLocal, BindsAll                        bool
 	CacheSize                                        string
 	DataDir, CertFile, KeyFile, CACertFile           string
 	UsersFile                                        string
 	Contacts                                         string // the voters at which the member finds its group
 	PasswordHash, MemberPassword, MemberPasswordHash string
+	MemberRules, RevokedKeys                         string
 	VoterAddresses                                   []string
 }
 
@@ -43,19 +48,16 @@ func (g *group) memberValues(host string) *configValues {
 		dataDir = filepath.Join(confDir, "data")
 	}
 	v := configValues{
-		Host: host, IsHere: g.IsHere, IsLocal: slices.Contains(g.Locals, host), IsFounder: slices.Contains(g.Founders, host),
+		Host: host, IsHere: g.IsHere, IsLocal: slices.Contains(g.Locals, host),
 		BindsAll:  !g.IsHere && net.ParseIP(host) == nil, // Debian resolves a machine's own name to 127.0.1.1
 		CacheSize: g.CacheSize, DataDir: dataDir,
 		CertFile: filepath.Join(confDir, certFile), KeyFile: filepath.Join(confDir, keyFile),
 		CACertFile: filepath.Join(confDir, caCertFile), UsersFile: filepath.Join(confDir, usersFile),
 		PasswordHash:   g.PasswordHash,
 		MemberPassword: g.memberPassword, MemberPasswordHash: acl.HashPassword([]byte(g.memberPassword)),
+		MemberRules: cmp.Or(g.MemberRules, "+raft"), RevokedKeys: strings.Join(g.RevokedKeys, " "),
+		Contacts: strings.Join(addressesOf(g.Voters), ","),
 	}
-	contacts := g.Founders
-	if !v.IsFounder {
-		contacts = slices.DeleteFunc(slices.Clone(g.Voters), func(voter string) bool { return voter == host })
-	}
-	v.Contacts = strings.Join(addressesOf(contacts), ",")
 	return &v
 }
 

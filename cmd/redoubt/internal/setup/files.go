@@ -25,6 +25,7 @@ const (
 type fileBatch struct {
 	dir     string
 	pending []pendingFile
+	removed []string // files that are deleted after the last rename
 	created []string // folders and temporary files, in the order of their creation
 }
 
@@ -44,6 +45,8 @@ func (b *fileBatch) add(name string, text []byte, mode fs.FileMode) {
 	b.pending = append(b.pending, pendingFile{b.path(name), text, mode})
 }
 
+func (b *fileBatch) remove(name string) { b.removed = append(b.removed, b.path(name)) }
+
 func (b *fileBatch) commit() error {
 	for _, f := range b.pending {
 		if err := b.writeTemporary(f); err != nil {
@@ -57,6 +60,12 @@ func (b *fileBatch) commit() error {
 		if err := datadir.Rename(f.path+temporarySuffix, f.path); err != nil {
 			return err
 		}
+	}
+	for _, path := range b.removed {
+		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		_ = os.Remove(filepath.Dir(path)) // it fails unless the folder is empty
 	}
 	return nil
 }

@@ -4,11 +4,13 @@
 //	DIR/ca.crt, ca.key                    the group's certificate authority
 //	DIR/password, member-password         of the applications, and of the user that members join as
 //	DIR/haproxy.cfg                       one address for the voters
+//	DIR/revoked-keys                      of the removed members, for RAFT REVOKE
 //	DIR/HOST/redoubt.conf, ca.crt, node.crt, node.key
-//	DIR/HOST/users.acl                    only for the voters of the first run
+//	DIR/HOST/users.acl                    only for voters
 //
-// A later run adds members, and renews the certificates of those that it names. It never replaces
-// the authority, a key or a password, and replaces another file only if that is as a run left it.
+// A later run adds members, renews the certificates of those that it names, removes one
+// (removal.go), or does a step toward a new authority (new_ca.go). Only that replaces a key. No run
+// replaces a password, or a member's file that somebody has edited.
 // The package starts no goroutine.
 package setup
 
@@ -34,6 +36,8 @@ const (
 	recordFile         = "group.json"
 	caCertFile         = "ca.crt"
 	caKeyFile          = "ca.key"
+	nextCAKeyFile      = "next-ca.key"
+	revokedKeysFile    = "revoked-keys"
 	passwordFile       = "password"
 	memberPasswordFile = "member-password"
 	haproxyFile        = "haproxy.cfg"
@@ -51,15 +55,19 @@ type Request struct {
 	IsHere    bool     // the paths point into Dir
 	AddsLocal bool     // new hosts become local members
 	Names     []string // further names for the certificates of voters, such as a load balancer's
+	Remove    string   // a host, or ""
+	CAStep    int      // toward a new authority, from 1 to 3; or 0
 	Now       time.Time
 }
 
 // Result says what a run has done.
 type Result struct {
 	IsFirstRun, IsHere bool
-	Voters             []string // all of them
+	Voters, Locals     []string // all of them
 	Added, Renewed     []string // hosts
-	Rewritten          []string // existing files with new content, apart from certificates
+	Removed            string   // a host, or ""
+	CAStep             int      // see Request
+	Rewritten          []string // files that a running member or balancer needs, apart from certificates
 	Edited             []string // files that stay as they are
 }
 
@@ -67,15 +75,22 @@ type Result struct {
 type record struct {
 	CacheSize string   `json:"cache,omitempty"`
 	IsHere    bool     `json:"here,omitempty"`
-	Founders  []string `json:"founders"` // the voters of the first run
 	Voters    []string `json:"voters"`
 	Locals    []string `json:"locals,omitempty"`
 	Names     []string `json:"names,omitempty"`
-	// PasswordHash is that of the first password. If a later run wrote other users, a member
-	// would take them for an edit, and replace all users of the group.
-	PasswordHash string            `json:"password_hash"`
-	Hashes       map[string]string `json:"hashes"` // of the files that a later run may replace
+
+	PasswordHash string            `json:"password_hash"`          // of the first password
+	MemberRules  string            `json:"member_rules,omitempty"` // "" in a group of release 0.13.0
+	Hashes       map[string]string `json:"hashes"`                 // of the files that a later run may replace
+
+	Removed     []string            `json:"removed,omitempty"`      // hosts, which may have been added again
+	RevokedKeys []string            `json:"revoked_keys,omitempty"` // fingerprints
+	FormerKeys  map[string][]string `json:"former_keys,omitempty"`  // by host; they are revoked with its current key
+	CAStep      int                 `json:"ca_step,omitempty"`      // the last one that was done
+	OldCA       string              `json:"old_ca,omitempty"`       // in PEM, until it is dropped
 }
+
+func (r *record) hosts() []string { return slices.Concat(r.Voters, r.Locals) }
 
 // group is the state of one run.
 type group struct {
@@ -84,6 +99,7 @@ type group struct {
 	files          fileBatch
 	authority      authority
 	memberPassword string
+	replacesKeys   bool
 	result         Result
 }
 
@@ -93,19 +109,21 @@ func Run(r Request) (_ Result, err error) {
 		return Result{}, err
 	}
 	g := &group{request: r, files: fileBatch{dir: r.Dir}}
-	for _, step := range []func() error{g.readRecord, g.applyOptions, g.addHosts, g.prepareSecrets, g.prepareMembers, g.commit} {
+	for _, step := range []func() error{
+		g.readRecord, g.applyOptions, g.addHosts, g.removeHost, g.prepareSecrets, g.advanceAuthority, g.prepareMembers, g.commit,
+	} {
 		if err := step(); err != nil {
 			return Result{}, err
 		}
 	}
-	g.result.IsHere, g.result.Voters = g.IsHere, g.Voters
+	g.result.IsHere, g.result.Voters, g.result.Locals = g.IsHere, g.Voters, g.Locals
 	return g.result, nil
 }
 
 func (g *group) readRecord() error {
 	text, err := g.files.read(recordFile)
 	if err == nil {
-		if err := json.Unmarshal(text, &g.record); err != nil || len(g.Founders) == 0 || g.PasswordHash == "" || g.Hashes == nil {
+		if err := json.Unmarshal(text, &g.record); err != nil || len(g.Voters) == 0 || g.PasswordHash == "" || g.Hashes == nil {
 			return fmt.Errorf("%s is damaged", g.files.path(recordFile))
 		}
 		return nil
@@ -120,7 +138,7 @@ func (g *group) readRecord() error {
 	if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != datadir.LostAndFound }) {
 		return fmt.Errorf("%s is not empty, and has no %s of an earlier run; name a new directory", g.request.Dir, recordFile)
 	}
-	g.record = record{CacheSize: g.request.CacheSize, IsHere: g.request.IsHere, Hashes: map[string]string{}}
+	g.record = record{CacheSize: g.request.CacheSize, IsHere: g.request.IsHere, MemberRules: memberRules, Hashes: map[string]string{}}
 	g.result.IsFirstRun = true
 	return nil
 }
@@ -141,7 +159,7 @@ func (g *group) applyOptions() error {
 		}
 	}
 	names, err := parseHosts(r.Names)
-	g.Names = slices.Compact(slices.Sorted(slices.Values(append(g.Names, names...))))
+	g.Names = union(g.Names, names)
 	return err
 }
 
@@ -178,9 +196,6 @@ func (g *group) addHosts() (err error) {
 		if err := checkMemberHost(host, g.IsHere); err != nil {
 			return err
 		}
-	}
-	if g.result.IsFirstRun {
-		g.Founders = g.Voters
 	}
 	return nil
 }
@@ -221,72 +236,6 @@ func (g *group) readPassword(name string) (string, error) {
 		return "", fmt.Errorf("%s must have one line, with the password", g.files.path(name))
 	}
 	return password, nil
-}
-
-func (g *group) prepareMembers() error {
-	for _, host := range g.request.Hosts {
-		if err := g.prepareMember(host); err != nil {
-			return err
-		}
-	}
-	text, err := g.haproxyConfig()
-	if err == nil {
-		err = g.update(haproxyFile, text, publicMode)
-	}
-	return err
-}
-
-func (g *group) prepareMember(host string) error {
-	values, names := g.memberValues(host), []string{confFile}
-	if values.IsFounder { // the users have a file of their own, so that a new copy of confFile leaves them alone
-		names = append(names, usersFile)
-	}
-	for _, name := range names {
-		text, err := fill(name, values)
-		if err != nil {
-			return err
-		}
-		if err := g.update(filepath.Join(host, name), text, secretMode); err != nil {
-			return err
-		}
-	}
-	if err := g.update(filepath.Join(host, caCertFile), g.authority.certText, publicMode); err != nil {
-		return err
-	}
-	return g.prepareCertificate(host)
-}
-
-// prepareCertificate keeps a member's key, so that a renewal replaces only one file.
-func (g *group) prepareCertificate(host string) error {
-	certName, keyName := filepath.Join(host, certFile), filepath.Join(host, keyFile)
-	if _, isEdited, err := g.current(certName); err != nil || isEdited {
-		return err
-	}
-	key, err := readKey(g.files.path(keyName))
-	if errors.Is(err, fs.ErrNotExist) {
-		var text []byte
-		key, text, err = newKey()
-		g.files.add(keyName, text, secretMode)
-		if !slices.Contains(g.result.Added, host) {
-			g.result.Rewritten = append(g.result.Rewritten, keyName)
-		}
-	}
-	if err != nil {
-		return err
-	}
-	names := []string{host}
-	if slices.Contains(g.Voters, host) {
-		names = slices.Concat(names, g.Names)
-	}
-	text, err := g.authority.issue(key, append(names, "127.0.0.1", "localhost"), g.request.Now) // of HAProxy on an application's machine
-	if err != nil {
-		return err
-	}
-	g.write(certName, text, publicMode)
-	if !slices.Contains(g.result.Added, host) {
-		g.result.Renewed = append(g.result.Renewed, host)
-	}
-	return nil
 }
 
 // current returns the content of a file, or nil if there is none. It notes an edited one in the

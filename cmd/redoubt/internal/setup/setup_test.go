@@ -119,11 +119,13 @@ func TestLaterRuns(t *testing.T) {
 			changed = append(changed, name)
 		}
 	}
-	want := "a/node.crt b/node.crt d/ca.crt d/node.crt d/node.key d/redoubt.conf group.json haproxy.cfg"
+	want := "a/node.crt a/redoubt.conf b/node.crt c/redoubt.conf d/ca.crt d/node.crt d/node.key d/redoubt.conf d/users.acl " +
+		"group.json haproxy.cfg"
 	if got := strings.Join(changed, " "); got != want || !slices.Equal(result.Edited, []string{"b/redoubt.conf", "c/node.crt"}) {
 		t.Errorf("the run has changed %s, want %s; its result is %+v", got, want, result)
 	}
-	if !strings.Contains(after["d/redoubt.conf"], "\njoin a:6379,b:6379,c:6379\n") || !strings.Contains(after["haproxy.cfg"], " d:6379 ") {
+	if !strings.Contains(after["d/redoubt.conf"], "\ninitial-cluster a:6379,b:6379,c:6379,d:6379\n") ||
+		!strings.Contains(after["d/users.acl"], hashOf([]byte("# mine"))) || !strings.Contains(after["haproxy.cfg"], " d:6379 ") {
 		t.Errorf("the new voter has\n%s\n%s", after["d/redoubt.conf"], after["haproxy.cfg"])
 	}
 }
@@ -163,6 +165,14 @@ func TestRefusalsChangeNothing(t *testing.T) {
 		{reason: "is a voter", hosts: "a", request: Request{AddsLocal: true}, isLaterRun: true},
 		{reason: "ca.key are needed", hosts: "b", isLaterRun: true, prepare: func(dir string) error { return os.Remove(dir + "/ca.key") }},
 		{reason: "no such", hosts: "b", isLaterRun: true, prepare: func(dir string) error { return os.Remove(dir + "/member-password") }},
+		{reason: "has no member b", request: Request{Remove: "b"}},
+		{reason: "has no member b", request: Request{Remove: "b"}, isLaterRun: true},
+		{reason: "last voter", request: Request{Remove: "a"}, isLaterRun: true},
+		{reason: "last voter", hosts: "b", request: Request{Remove: "a"}, isLaterRun: true},
+		{reason: "twice", hosts: "b", request: Request{Remove: "b"}, isLaterRun: true},
+		{reason: "first run", request: Request{CAStep: 1}},
+		{reason: "--new-ca 1", request: Request{CAStep: 2}, isLaterRun: true},
+		{reason: "--new-ca 1", request: Request{CAStep: -1}, isLaterRun: true},
 		// The last file cannot be written, as on a full disk.
 		{reason: "group.json.tmp", hosts: "a b", isLaterRun: true, prepare: func(dir string) error {
 			return os.MkdirAll(dir+"/group.json.tmp/x", 0o700)

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -20,13 +21,12 @@ func (r *Result) PrintSteps(w io.Writer, program, dir string) {
 	for _, name := range r.Edited {
 		fmt.Fprintf(w, "%s was edited, so it stays as it is.\n", p.path(name))
 	}
-	for _, name := range r.Rewritten {
-		if name != haproxyFile {
-			fmt.Fprintf(w, "%s has changed. Copy it to where it is in use.\n", p.path(name))
-		}
+	if r.Removed != "" {
+		p.printLockOut(r)
 	}
-	if len(r.Renewed) > 0 {
-		p.printRenewal(r)
+	p.printCopies(r)
+	if r.CAStep != 0 {
+		p.printCAStep(r)
 	}
 	if len(r.Added) > 0 {
 		p.printStart(r)
@@ -56,15 +56,65 @@ func (p *stepPrinter) command(words ...string) {
 	fmt.Fprintf(p.w, "    %s\n", strings.Join(words, " "))
 }
 
-func (p *stepPrinter) printRenewal(r *Result) {
-	if r.IsHere {
-		p.heading("The certificates are renewed. Running members use them within five seconds.")
+func (p *stepPrinter) printLockOut(r *Result) {
+	p.heading("Remove " + r.Removed + " from the group, and lock it out. Any other member can do that:")
+	p.command("export REDISCLI_AUTH=$(cat " + p.path(passwordFile) + ")")
+	p.command("redis-cli -h", r.Voters[0], "--tls --cacert", p.path(caCertFile), "RAFT REVOKE",
+		shellWord(net.JoinHostPort(r.Removed, clientPort)), "$(cat "+p.path(revokedKeysFile)+")")
+	p.heading("If you do not trust that machine, also change the passwords that its applications know.")
+	if slices.ContainsFunc(r.Edited, func(name string) bool { return filepath.Base(name) == confFile }) {
+		p.heading("In each edited " + confFile + ", take it out of initial-cluster or join, and give tls-revoked-keys the lines of " +
+			p.path(revokedKeysFile) + " as one quoted value.")
+	}
+}
+
+// changedFiles returns the names of the files that a running member needs.
+func (r *Result) changedFiles(host string) (files []string) {
+	for _, file := range []string{usersFile, confFile, caCertFile, keyFile, certFile} {
+		name := filepath.Join(host, file)
+		isOfCAStep := r.CAStep != 0 && (file == caCertFile) == (r.CAStep != caRenew) && file != usersFile && file != confFile
+		if isOfCAStep || slices.Contains(r.Rewritten, name) || file == certFile && slices.Contains(r.Renewed, host) {
+			files = append(files, file)
+		}
+	}
+	return files
+}
+
+func (p *stepPrinter) printCopies(r *Result) {
+	hosts := slices.DeleteFunc(slices.Concat(r.Voters, r.Locals), func(host string) bool {
+		return slices.Contains(r.Added, host) || len(r.changedFiles(host)) == 0
+	})
+	if len(hosts) == 0 {
 		return
 	}
-	p.heading("The certificates are renewed. Copy them; the members need no restart:")
-	for _, host := range r.Renewed {
-		p.command("scp", p.path(host, certFile), remotePath(host, packageConfDir+"/"))
+	const effect = "A member uses new certificates within five seconds, and a new " + confFile + " from its next start on"
+	if r.IsHere {
+		p.heading("Files of the members have changed. " + effect + ".")
+		return
 	}
+	p.heading("Copy the changed files. " + effect + ":")
+	for _, host := range hosts {
+		words, files := []string{"scp"}, r.changedFiles(host)
+		for _, file := range files {
+			words = append(words, p.path(host, file))
+		}
+		p.command(append(words, remotePath(host, packageConfDir+"/"))...)
+		if slices.Contains(files, usersFile) { // a new file belongs to root
+			p.command("ssh -n root@"+host, "chown redoubt:", packageConfDir+"/"+usersFile)
+		}
+	}
+}
+
+func (p *stepPrinter) printCAStep(r *Result) {
+	switch r.CAStep {
+	case caTrustBoth:
+		p.heading("Give all applications the new " + p.path(caCertFile) + ", which has both CAs.")
+	case caDropOld:
+		p.heading("Give the applications the new " + p.path(caCertFile) + ", which no longer has the old CA.")
+		return
+	}
+	p.heading("When every member has logged that the TLS files have changed:")
+	p.command(p.program, "init --out", p.path(), "--new-ca", strconv.Itoa(r.CAStep+1))
 }
 
 func (p *stepPrinter) printStart(r *Result) {
@@ -93,8 +143,8 @@ func (p *stepPrinter) printConnection(r *Result) {
 	p.command("sudo cp", p.path(haproxyFile), installedHAProxyFile)
 	p.command("echo CONFIG=/etc/haproxy | sudo tee -a /etc/default/haproxy && sudo systemctl restart haproxy")
 	p.heading("Give the applications " + p.path(caCertFile) + ", and this URL with the password from " + p.path(passwordFile) + ":")
-	p.command("rediss://:PASSWORD@127.0.0.1:6380")
-	p.heading("Keep " + p.path() + " and keep it secret. You need it to add members, and to renew the certificates within two years.")
+	p.command("rediss://default:PASSWORD@127.0.0.1:6380")
+	p.heading("Keep " + p.path() + " and keep it secret. You need it to change members, and to renew the certificates within two years.")
 }
 
 func remotePath(host, path string) string {
