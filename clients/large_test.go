@@ -391,3 +391,24 @@ func TestClientClosedByItsReplyIsUnblockedOnce(t *testing.T) {
 		t.Errorf("closed is %v, and %d clients are blocked", c.closed, blocked)
 	}
 }
+
+// A transaction runs in the background if it has many commands, or if its attempt is rolled back.
+func TestSlowLogNamesTheSlowCommandOfLargeTransaction(t *testing.T) {
+	n := startWithLowThreshold(t, "--slowlog-log-slower-than", "0", "--slowlog-max-len", "1000")
+	c := n.dial(t)
+	for _, gets := range []int{2, 9, 200} {
+		c.Match("SLOWLOG RESET", "OK", "MULTI", "OK")
+		for range gets {
+			c.Want("GET k", "QUEUED")
+		}
+		c.MustDo(t, "EVAL", "for i = 1, 5e6 do end return redis.call('SET', 'k', 1)", "0")
+		c.MustDo(t, "EXEC")
+		micros := map[string]int64{}
+		for _, e := range c.MustDo(t, "SLOWLOG", "GET", "-1").Elems {
+			micros[e.Elems[3].Elems[0].Text] += e.Elems[2].Int
+		}
+		if micros["EVAL"] <= micros["GET"] {
+			t.Errorf("with %d GETs, the microseconds are %v", gets, micros)
+		}
+	}
+}

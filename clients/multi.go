@@ -384,7 +384,7 @@ func (s *Session) multiDone(op *sm.LocalOp, reply []byte) {
 }
 
 // queuedNanos returns the duration of the i-th of a transaction's n commands on keys. They get
-// equal shares if they were not all timed, as in a transaction that ran in the background.
+// equal shares if they were not all timed, as when the user has just lost a permission.
 func queuedNanos(op *sm.LocalOp, i, n int) int64 {
 	if len(op.MultiCommandNanos) == n {
 		return op.MultiCommandNanos[i]

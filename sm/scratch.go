@@ -176,8 +176,8 @@ func (m *Machine) RunOnScratch(j *BackgroundJob, a ScratchRunOptions) (*ScratchR
 func (sr *ScratchRun) run(parent *Machine) (err error) {
 	m := &Machine{scripting: parent.scripting, runsOnScratchStore: true, o: Options{
 		CommandTable: parent.o.CommandTable, RedirectReply: parent.o.RedirectReply, ReplyBytesMax: parent.o.ReplyBytesMax,
-		CountSubscribers: parent.o.CountSubscribers,
-		RightsOfOp:       parent.o.RightsOfOp, LongDoubles: parent.o.LongDoubles,
+		CountSubscribers: parent.o.CountSubscribers, MonotonicNanos: parent.o.MonotonicNanos,
+		RightsOfOp: parent.o.RightsOfOp, LongDoubles: parent.o.LongDoubles,
 	}}
 	m.o.OnACLDenied = func(_ *LocalOp, denials []command.ACLDenial) {
 		sr.localSideEffects = append(sr.localSideEffects, func(op *LocalOp) {
@@ -201,9 +201,13 @@ func (sr *ScratchRun) run(parent *Machine) (err error) {
 			err = parent.scratchPanicError(reason)
 		}
 	}()
+	op.MultiCommandNanos = nil
+	x.startStopwatch()
 	if err := x.transact(sr.scratch.Tx, &op); err != nil {
 		return mvcc.ErrNeedsRealStore
 	}
+	commandNanos := op.MultiCommandNanos
+	sr.localSideEffects = append(sr.localSideEffects, func(op *LocalOp) { op.MultiCommandNanos = commandNanos })
 	sr.reply = x.local.EncodedReplies
 	sr.longReply = op.LongReply
 	sr.blocked = op.Blocked
