@@ -71,7 +71,8 @@ func (svc *Service) Attach(m *sm.Machine) {
 	svc.planSlots()
 	svc.largeWriteRunner = large.New(large.Options{
 		Context: svc.ctx, Conf: svc.conf, MemoryLimitBytes: svc.memoryLimitBytes, Machine: m, Writer: svc.writer, KeyLocks: &svc.keyLocks,
-		EstimateLogTime: svc.clock.Estimate, RunCPUBound: svc.pool.Run, RunID: svc.runID, OnRun: svc.stats.LongRequests.Begin,
+		EstimateLogTime: svc.clock.Estimate, RunCPUBound: svc.pool.Run, RunID: svc.runID,
+		OnRun: func(name string, c large.Client) func() { return c.(*largeWriteJob).session.beginLongRequest(name) },
 	})
 	m.ObserveScripts(scriptObserver{svc})
 }

@@ -213,10 +213,11 @@ func clientPause(s *Session, args [][]byte) resp.Value {
 }
 
 // pauseStops reports whether a command must wait for the end of the pause, and parks its session if
-// so.
+// so. The console, which only reads, has to show the pause.
 func pauseStops(s *Session, e *commandEntry) bool {
 	writes := mayWrite(e) || e.FullName == "exec" && s.transaction.hasQueued(func(q queuedCommand) bool { return mayWrite(q.cmd) })
-	return !reportsHealth(e) && s.svc.pause.Stops(s, s.svc.mono(), writes)
+	isConsole := s.isConsole || e.FullName == "client|setname" && s.svc.users.IsMembers(s.user()) // see clientSetName
+	return !reportsHealth(e) && !isConsole && s.svc.pause.Stops(s, s.svc.mono(), writes)
 }
 
 // reportsHealth reports whether members, shards or redoubt status need a command during a pause.

@@ -3,6 +3,7 @@ package clients
 import (
 	"cmp"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/redoubt-db/redoubt/clients/argv"
@@ -279,7 +280,7 @@ func (svc *Service) runReadOnlyScript(op *readOp) [][]byte {
 	defer func() { end() }()
 	timed := command.ScriptTimeLimit{CheckTime: func() error {
 		if began.IsZero() {
-			began, end = time.Now(), svc.stats.LongRequests.Begin("a read-only script")
+			began, end = time.Now(), op.session.beginLongRequest(strings.ToUpper(op.cmd.FullName))
 		}
 		if limit := large.TimeLimit(svc.conf.View()); time.Since(began) > limit || svc.ctx.Err() != nil {
 			return command.TimeLimitError(limit.Milliseconds())

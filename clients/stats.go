@@ -16,7 +16,7 @@ import (
 // recordCommand counts one run of a command that took nanos, and adds it to the slow log if it was
 // slow.
 func (svc *Service) recordCommand(s *Session, e *commandEntry, args [][]byte, nanos int64, failed bool) {
-	if s.isConsole || s.isInternal && e.FullName == "auth" && s.svc.users.IsMembers(s.user()) { // it may be another console
+	if isCallOfNode(s, e, args) {
 		return
 	}
 	svc.countRuns(e, nanos, 1)
@@ -26,6 +26,24 @@ func (svc *Service) recordCommand(s *Session, e *commandEntry, args [][]byte, na
 	if svc.wantsSample(&svc.stats.SlowLog, int(nanos)) {
 		s.noteTime(e, args, nanos)
 	}
+}
+
+// isCallOfNode reports whether a member, a shard or the console has sent a command for its own
+// purposes. Such calls count in no statistics of commands.
+func isCallOfNode(s *Session, e *commandEntry, args [][]byte) bool {
+	switch e.FullName {
+	case "raft|hello", "raft|member-call", "raft|shard-call": // a node that joins has no login of its own yet
+		return true
+	case "auth":
+		return isInternalLogin(args)
+	}
+	return s.isConsole || s.svc.users.IsMembers(s.user()) || s.user() == s.svc.users.ShardsAccount && !s.sharding.servesForwarded
+}
+
+// beginLongRequest lists a command of the session as running, until end is called. Any goroutine
+// may call it.
+func (s *Session) beginLongRequest(command string) (end func()) {
+	return s.svc.stats.LongRequests.Begin(command, s.info.RemoteAddr, stringOr(s.info.Name.Load(), ""))
 }
 
 // countRuns adds runs of a command that took nanos each.

@@ -61,6 +61,7 @@ type replicationState struct {
 	link                 atomic.Pointer[sourceLink]
 	lastError            atomic.Pointer[string] // the last error of the link; nil after a successful connection
 	lastLinkUpNanos      atomic.Int64           // when a link was last found not to be missing, in monotonic nanoseconds
+	lastStreamingNanos   atomic.Int64           // see ReplicationStatus.SinceStreaming; in monotonic nanoseconds
 	lag                  lagTracker
 }
 
@@ -75,16 +76,22 @@ func (i *Importer) IsReplica() bool {
 // through run; they exit when stop is closed.
 func (i *Importer) Tick(isLeader bool, run func(func()), stop <-chan struct{}) {
 	now := i.machine.ReplicationSource()
-	if isNew := now.Address != i.lastSource.Address || !now.Active(); isNew || !isLeader {
+	isNew := now.Address != i.lastSource.Address || !now.Active()
+	if isNew || !isLeader {
 		i.lastLinkUpNanos.Store(i.Clock.Mono())
 		i.lag.reset(i.Clock.Mono())
 	} else if i.link.Load() != nil {
 		i.lastLinkUpNanos.Store(i.Clock.Mono())
 	}
 	i.lastSource.LeaderRunNumber = now.LeaderRunNumber // each attempt to connect is a new run, which is not progress
-	if received := i.machine.SourceRequests(); now != i.lastSource || received != i.lastReceivedCount {
+	received := i.machine.SourceRequests()
+	hasProgressed := now != i.lastSource || received != i.lastReceivedCount
+	if hasProgressed {
 		i.lastSource, i.lastReceivedCount = now, received
 		i.lastActivityNanos.Store(i.Clock.Mono())
+	}
+	if isNew || now.Phase == sm.ReplicationStreaming && (hasProgressed || i.link.Load() != nil) {
+		i.lastStreamingNanos.Store(i.Clock.Mono())
 	}
 	i.applyReplicaOf(&now, isLeader)
 	// during an import, the source is a file
@@ -291,6 +298,10 @@ type ReplicationStatus struct {
 	LastError    string        // on the leader: why it has no link
 	LinkDownFor  time.Duration // on the leader: how long it has had no link
 	Lag          time.Duration // on the leader: see lag.go. On other nodes, or if the source reports no offset, it is LinkIdleTime
+
+	// SinceStreaming is the time since this node last saw the link connected, or else since it
+	// learned of the source. It keeps growing during a full sync.
+	SinceStreaming time.Duration
 }
 
 // State returns the current ReplicationStatus.
@@ -303,6 +314,7 @@ func (i *Importer) State(isLeader bool) ReplicationStatus {
 	}
 	f.LinkIdleTime = i.IdleTime()
 	up, now := i.link.Load() != nil, i.Clock.Mono()
+	f.SinceStreaming = time.Duration(now - i.lastStreamingNanos.Load())
 	lag, known := i.lag.lag(now, uint64(f.StreamOffset()))
 	f.Lag = f.LinkIdleTime
 	if isLeader && known {

@@ -50,9 +50,10 @@ type Options struct {
 	Machine          *sm.Machine
 	Writer           *commit.Writer
 	KeyLocks         *KeyLocks
-	EstimateLogTime  func() int64                      // returns the estimated current log time
-	RunCPUBound      func(work func())                 // starts work that needs a lot of CPU time
-	OnRun            func(command string) (end func()) // is called when a job begins to run
+	EstimateLogTime  func() int64      // returns the estimated current log time
+	RunCPUBound      func(work func()) // starts work that needs a lot of CPU time
+
+	OnRun func(command string, c Client) (end func()) // is called when a job begins to run
 }
 
 // Client is the sender of a large request. Its methods run on a goroutine of the job.
@@ -153,7 +154,7 @@ func (j *job) runInSlot() error {
 	if j.Command != nil {
 		name = j.Command.Name
 	}
-	defer j.o.OnRun(name)()
+	defer j.o.OnRun(name, j.client)()
 	number, others := j.jobsStarted.Add(1), len(j.jobSemaphore) > 1
 	j.exclusiveRunMu.RLock()
 	err := j.runWithLocks()

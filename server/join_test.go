@@ -5,14 +5,12 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
-	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/sm"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/talk"
@@ -26,15 +24,13 @@ func TestJoinAwaitsStart(t *testing.T) {
 	first.open(t, "--databases", "32")
 	t.Cleanup(func() { first.Close() })
 	first.readiness.startingUp.Store(true)
-	hello := first.stats.ByCommand
-	hello = hello[slices.IndexFunc(hello, func(c *diagnostics.CommandStats) bool { return c.Name == "raft|hello" }):]
-	before := hello[0].Calls.Load()
+	before := first.stats.SocketWrites.Load()
 	opened := make(chan struct{})
 	go func() {
 		defer close(opened)
 		second.open(t, "--databases", "32", "--join", first.addr())
 	}()
-	process.Await(t, "the second asks", func() bool { return hello[0].Calls.Load() > before+1 })
+	process.Await(t, "the second asks", func() bool { return first.stats.SocketWrites.Load() > before+1 })
 	if _, err := os.Stat(filepath.Join(second.dir, datadir.Members)); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a node has taken the word of one that is starting: %v", err)
 	}

@@ -1,6 +1,7 @@
 package diagnostics
 
 import (
+	"slices"
 	"sync"
 	"time"
 )
@@ -14,13 +15,15 @@ type LongRequests struct {
 
 // LongRequest is one of them.
 type LongRequest struct {
-	Command string
-	Began   time.Time
+	Command    string
+	ClientAddr string
+	ClientName string // as set with CLIENT SETNAME
+	Began      time.Time
 }
 
 // Begin adds a request, and returns the function that removes it.
-func (l *LongRequests) Begin(command string) (end func()) {
-	r := &LongRequest{command, time.Now()}
+func (l *LongRequests) Begin(command, clientAddr, clientName string) (end func()) {
+	r := &LongRequest{command, clientAddr, clientName, time.Now()}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.running == nil {
@@ -34,14 +37,21 @@ func (l *LongRequests) Begin(command string) (end func()) {
 	}
 }
 
-// Oldest returns false if none is running.
-func (l *LongRequests) Oldest() (oldest LongRequest, ok bool) {
+// All returns the running requests, the oldest first.
+func (l *LongRequests) All() (list []LongRequest) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for r := range l.running {
-		if !ok || r.Began.Before(oldest.Began) {
-			oldest, ok = *r, true
-		}
+		list = append(list, *r)
 	}
-	return oldest, ok
+	slices.SortFunc(list, func(a, b LongRequest) int { return a.Began.Compare(b.Began) })
+	return list
+}
+
+// Oldest returns false if none is running.
+func (l *LongRequests) Oldest() (oldest LongRequest, ok bool) {
+	if list := l.All(); len(list) > 0 {
+		return list[0], true
+	}
+	return LongRequest{}, false
 }

@@ -3,6 +3,7 @@ package admin
 import (
 	"fmt"
 	"maps"
+	"net/url"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -134,11 +135,16 @@ func infoClients(nd *Node, w *infoWriter) {
 	w.field("clients_waiting_for_handshake", n.Admission.WaitingHandshakes)
 	w.field("write_budget_used", n.Admission.WriteBytes)
 	w.field("write_budget", n.Admission.WriteBytesMax)
+	for i, r := range nd.Stats.LongRequests.All() {
+		w.field(fmt.Sprintf("long_request%d", i), fmt.Sprintf("command=%s,msec=%d,addr=%s,name=%s",
+			r.Command, time.Since(r.Began).Milliseconds(), url.QueryEscape(r.ClientAddr), url.QueryEscape(r.ClientName)))
+	}
 }
 
 func infoPersistence(nd *Node, w *infoWriter) {
 	p := nd.saves.report()
-	w.field("loading", boolNumber(nd.StartingUp.Load()))
+	isLoading := nd.StartingUp.Load()
+	w.field("loading", boolNumber(isLoading))
 	w.field("async_loading", 0)
 	w.field("rdb_changes_since_last_save", p.changes(nd))
 	w.field("rdb_bgsave_in_progress", boolNumber(p.saveRunning))
@@ -164,8 +170,22 @@ func infoPersistence(nd *Node, w *infoWriter) {
 	w.field("aof_buffer_length", backlogBytes)
 	w.field("aof_pending_bio_fsync", 0)
 	w.field("aof_delayed_fsync", nd.Stats.DelayedSyncs.Load())
+	if isLoading {
+		infoLoading(nd, w)
+	}
 	nd.WriteBackupInfo(w.field)
 	nd.infoDurability(w)
+}
+
+// infoLoading writes the progress of startup. Its size is not known, so the fields are those that
+// Redis shows while it loads a stream of unknown length.
+func infoLoading(nd *Node, w *infoWriter) {
+	w.field("loading_start_time", time.Unix(0, nd.Clock.Nanos()).Add(-nd.Clock.Up()).Unix())
+	w.field("loading_total_bytes", 0)
+	w.field("loading_rdb_used_mem", 0)
+	w.field("loading_loaded_bytes", 0)
+	w.field("loading_loaded_perc", "0.00")
+	w.field("loading_eta_seconds", 1)
 }
 
 func okOrErr(ok bool) string {

@@ -135,6 +135,9 @@ func (nd *Node) infoReplicaGroup(w *infoWriter) {
 	w.field("master_sync_in_progress", boolNumber(f.Phase == sm.ReplicationCopying))
 	w.field("slave_read_repl_offset", f.StreamOffset())
 	w.field("slave_repl_offset", f.StreamOffset())
+	if f.LinkState != "connected" {
+		w.field("master_link_down_since_seconds", seconds(f.SinceStreaming))
+	}
 	w.field("master_lag_msec", f.Lag.Milliseconds())
 	if f.LinkState == "sync" {
 		w.field("master_sync_keys", f.ReplicationOffset)

@@ -50,13 +50,12 @@ type replicationView struct {
 	leaderHost         string
 	leaderPort         int
 	sinceLeaderContact time.Duration   // since the leader last answered on its client port; negative: it never has
-	replicas           []replicaStatus // empty unless this node is the leader
+	replicas           []replicaStatus // the members that answer; empty unless this node is the leader
 }
 
 type replicaStatus struct {
 	host            string
 	port            int
-	online          bool
 	appliedIndex    uint64
 	sinceLastAnswer time.Duration
 }
@@ -79,10 +78,8 @@ func (nd *Node) replicationView(client clients.Peer) (l replicationView) {
 		leaderPort = nd.ClientPort(m.NodeID, leaderPort, client.UsesTLS)
 		h, known := nd.Group.LastStatus(m.NodeID)
 		switch {
-		case l.isLeader:
-			l.replicas = append(l.replicas, replicaStatus{
-				leaderHost, leaderPort, known && h.Age < members.StatusAgeMax, h.AppliedIndex, h.Age,
-			})
+		case l.isLeader && known && h.Age < members.StatusAgeMax:
+			l.replicas = append(l.replicas, replicaStatus{leaderHost, leaderPort, h.AppliedIndex, h.Age})
 		case leader.Known && m.NodeID == leader.ID:
 			l.leaderHost, l.leaderPort = leaderHost, leaderPort
 			if known {
@@ -145,18 +142,17 @@ func infoReplication(nd *Node, w *infoWriter) {
 		w.field("master_sync_in_progress", boolNumber(nd.Machine.Space() == nil))
 		w.field("slave_read_repl_offset", nd.Replica.Applied())
 		w.field("slave_repl_offset", nd.Replica.Applied())
+		if !l.leaderKnown {
+			w.field("master_link_down_since_seconds", seconds(nd.Group.Staleness()))
+		}
 		w.field("slave_priority", nd.Conf.Int("replica-priority"))
 		w.field("slave_read_only", 0)
 		w.field("replica_announced", boolNumber(nd.Conf.Bool("replica-announced")))
 	}
 	w.field("connected_slaves", len(l.replicas))
 	for i, r := range l.replicas {
-		state := "online"
-		if !r.online {
-			state = "offline"
-		}
-		w.field(fmt.Sprintf("slave%d", i), fmt.Sprintf("ip=%s,port=%d,state=%s,offset=%d,lag=%d",
-			r.host, r.port, state, r.appliedIndex, seconds(r.sinceLastAnswer)))
+		w.field(fmt.Sprintf("slave%d", i), fmt.Sprintf("ip=%s,port=%d,state=online,offset=%d,lag=%d",
+			r.host, r.port, r.appliedIndex, seconds(r.sinceLastAnswer)))
 	}
 	w.field("master_failover_state", "no-failover")
 	if f := nd.Machine.ReplicationSource(); f.Phase == sm.ReplicationStreaming {
