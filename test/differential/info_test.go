@@ -159,9 +159,9 @@ func compareInfo(t *testing.T, theirs, ours *process.Server, name, value string,
 // client sends commands whose names it knows.
 func TestCallsOfNodesAreNoCommands(t *testing.T) {
 	program := process.MustResolve(t, "redoubt")
-	first := process.MustServe(t, program, "--requirepass", "secret")
-	nodes := []*process.Server{first, process.MustServe(t, program, "--requirepass", "secret", "--join", first.Addr),
-		process.MustServe(t, program, "--requirepass", "secret")}
+	program += " --requirepass secret --masterauth secret"
+	first := process.MustServe(t, program)
+	nodes := []*process.Server{first, process.MustServe(t, program, "--join", first.Addr), process.MustServe(t, program)}
 	var clients []*talk.Client
 	for _, n := range nodes {
 		c := talk.Dial(t, n.Addr)

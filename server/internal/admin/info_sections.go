@@ -142,7 +142,7 @@ func infoClients(nd *Node, w *infoWriter) {
 }
 
 func infoPersistence(nd *Node, w *infoWriter) {
-	p := nd.saves.report()
+	p := nd.reportSaves()
 	isLoading := nd.StartingUp.Load()
 	w.field("loading", boolNumber(isLoading))
 	w.field("async_loading", 0)
@@ -180,7 +180,7 @@ func infoPersistence(nd *Node, w *infoWriter) {
 // infoLoading writes the progress of startup. Its size is not known, so the fields are those that
 // Redis shows while it loads a stream of unknown length.
 func infoLoading(nd *Node, w *infoWriter) {
-	w.field("loading_start_time", time.Unix(0, nd.Clock.Nanos()).Add(-nd.Clock.Up()).Unix())
+	w.field("loading_start_time", time.Now().Add(-nd.Clock.Up()).Unix())
 	w.field("loading_total_bytes", 0)
 	w.field("loading_rdb_used_mem", 0)
 	w.field("loading_loaded_bytes", 0)

@@ -73,9 +73,21 @@ type saveStatus struct {
 func (t *saveTracker) init(revision uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.saveStatus = saveStatus{
-		lastSuccessAt: time.Now(), lastSavedRev: revision, lastSaveOK: true, lastRewriteOK: true, lastSaveDuration: -1, rewriteDuration: -1,
+	t.saveStatus = statusWithoutSaves(revision, time.Now())
+}
+
+func statusWithoutSaves(revision uint64, since time.Time) saveStatus {
+	return saveStatus{
+		lastSuccessAt: since, lastSavedRev: revision, lastSaveOK: true, lastRewriteOK: true, lastSaveDuration: -1, rewriteDuration: -1,
 	}
+}
+
+// reportSaves is saveTracker.report, also before init: no save has failed while the node starts.
+func (nd *Node) reportSaves() saveStatus {
+	if status := nd.saves.report(); !status.lastSuccessAt.IsZero() {
+		return status
+	}
+	return statusWithoutSaves(nd.Revision(), time.Now().Add(-nd.Clock.Up()))
 }
 
 func (t *saveTracker) report() saveStatus {
@@ -252,7 +264,7 @@ func (nd *Node) bgRewrite(_ *clients.Session, _ [][]byte) resp.Value {
 }
 
 func (nd *Node) lastSave(_ *clients.Session, _ [][]byte) resp.Value {
-	return resp.Int(nd.saves.report().lastSuccessAt.Unix())
+	return resp.Int(nd.reportSaves().lastSuccessAt.Unix())
 }
 
 // shutDown asks the process to exit. The connection then closes without a reply. NOSAVE loses no

@@ -77,9 +77,9 @@ func (nd *Node) replicationView(client clients.Peer) (l replicationView) {
 		leaderHost, leaderPort := SplitAddress(m.ClientAddress)
 		leaderPort = nd.ClientPort(m.NodeID, leaderPort, client.UsesTLS)
 		h, known := nd.Group.LastStatus(m.NodeID)
-		switch {
-		case l.isLeader && known && h.Age < members.StatusAgeMax:
-			l.replicas = append(l.replicas, replicaStatus{leaderHost, leaderPort, h.AppliedIndex, h.Age})
+		switch silence := nd.Group.Silence(m.NodeID); {
+		case l.isLeader && silence < members.StatusAgeMax:
+			l.replicas = append(l.replicas, replicaStatus{leaderHost, leaderPort, h.AppliedIndex, silence})
 		case leader.Known && m.NodeID == leader.ID:
 			l.leaderHost, l.leaderPort = leaderHost, leaderPort
 			if known {
