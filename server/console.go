@@ -124,6 +124,17 @@ func (c consoleNode) HasSameCollection(db uint32, key string, revision uint64) (
 	return ids[0] == ids[1], err
 }
 
+func (c consoleNode) BindingRevision(db uint32) (revision uint64, err error) {
+	err = c.srv.machine.WithSpace(func(s *keyspace.Space) error {
+		s.Store.RLock()
+		defer s.Store.RUnlock()
+		view := s.Store.View()
+		revision = view.Bindings(db, view.Revision())[0].SinceRev.Main
+		return nil
+	})
+	return revision, err
+}
+
 func (c consoleNode) RevisionAt(second int64) uint64 {
 	defer c.srv.machine.RUnlock()
 	if !c.srv.machine.RLock() {

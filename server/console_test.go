@@ -127,7 +127,7 @@ func TestConsoleEnforcesPermissions(t *testing.T) {
 		{"+monitor +config|get", "group", "{}", `"load"`, `"free":""`},
 		{"-scan -dbsize", "keys", `{"find":"open:1"}`, `"exact"`, `"total":3`},
 		{"-history", "key", `{"key":"open:1"}`, "+history", "plain"},
-		{"off", "keys", "{}", `"user":"default"`, "shop"},
+		{"off", "keys", "{}", "the user is disabled", "open:1"},
 		{"", "login", `{"user":"shop","password":"s"}`, "403", "true"},
 	} {
 		c.Want("ACL SETUSER shop "+step.rules, "OK")

@@ -90,6 +90,19 @@ func (g *Group) selfID() uint64 {
 	return 0
 }
 
+// countVoters returns the number of voters, and of those that answer.
+func (g *Group) countVoters() (all, up int64) {
+	for _, n := range g.Nodes {
+		if n.IsVoter {
+			all++
+		}
+		if n.IsVoter && n.Up {
+			up++
+		}
+	}
+	return all, up
+}
+
 func (g *Group) addresses() (list []string) {
 	for i := range g.Nodes {
 		if g.Nodes[i].Port != 0 && !nodeid.IsLocal(g.Nodes[i].ID) {

@@ -303,6 +303,7 @@ func (c *Cluster) list(t *slot.Table) resp.Value {
 		if h.LinkState != "" {
 			lag = h.LagMillis
 		}
+		voters, votersUp := h.countVoters()
 		rows[i] = resp.Map(
 			text("shard"), text(members.FormatID(id)), text("state"), text(state), text("leader"), text(leader),
 			text("members"), text(strings.Join(t.Shards[i].Addresses, " ")), text("slots"), text(h.Table.Spans.Of(id).String()),
@@ -312,6 +313,7 @@ func (c *Cluster) list(t *slot.Table) resp.Value {
 			text("epochs"), resp.Int(epochs(h.Table.Spans, id)),
 			text("progress"), text(progress), text("link"), text(h.LinkState), text("lag-ms"), resp.Int(lag),
 			text("alarms"), health.AlarmsReply(h.Alarms), text("databases"), text(slot.FormatDatabases(t.DividedDatabases)),
+			text("voters"), resp.Int(voters), text("voters-up"), resp.Int(votersUp),
 		)
 		return nil
 	})

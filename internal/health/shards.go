@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/client"
@@ -54,6 +55,10 @@ type Shard struct {
 	Keys, Bytes              int64 // -1 if the shard does not answer
 	Link                     ReplicationLink
 	Alarms                   []Alarm
+	Addresses                []string // of its members
+	Voters, VotersUp         int      // 0 if the shard does not answer
+	// WholeExcept is set in the first shard if databases stay whole there. It lists the others.
+	WholeExcept string
 
 	wantedSlots, copyingSlots, moveProgress, lostSlots, lastError string
 }
@@ -68,6 +73,11 @@ func ParseShards(r client.Reply) (list []Shard) {
 				f["follows"], f["link"], parseLag(f["lag-ms"]),
 			},
 			wantedSlots: f["wanted"], copyingSlots: f["copying"], moveProgress: f["progress"], lostSlots: f["lost"], lastError: f["fault"],
+		}
+		s.Addresses = strings.Fields(f["members"])
+		s.Voters, s.VotersUp = int(client.Number(f["voters"])), int(client.Number(f["voters-up"]))
+		if len(list) == 0 {
+			s.WholeExcept = f["databases"]
 		}
 		for i := 0; i+1 < len(row.List); i += 2 {
 			if row.List[i].Text == "alarms" {
@@ -92,6 +102,17 @@ func (s *Shard) Problem() string {
 		return "the keys of slots " + s.lostSlots + " are lost"
 	}
 	return ""
+}
+
+// SpareVoters returns how many more voters of the shard may fail. It is negative without a quorum.
+func (s *Shard) SpareVoters() int {
+	spare := s.VotersUp - (s.Voters/2 + 1)
+	for _, a := range s.Alarms {
+		if a.Name == Stalled {
+			spare--
+		}
+	}
+	return spare
 }
 
 // Notes describes the moves, the replication link and the last error of the shard.

@@ -192,7 +192,7 @@ var mayImport = map[string]string{
 		server/internal/sentinelport shards sm`,
 
 	"server/internal/sentinelport": "command conf resp resp/words internal/glob",
-	"server/internal/console":      "internal/client internal/glob internal/health internal/pool",
+	"server/internal/console":      "internal/client internal/diagnostics internal/glob internal/health internal/pool",
 	"server/internal/cachedisk":    "commit conf internal/datadir internal/tick server/internal/diskspace sm",
 	"server/internal/diskspace":    "conf internal/datadir replica/disk",
 

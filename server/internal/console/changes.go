@@ -50,6 +50,7 @@ type Change struct {
 	Type            string     `json:"type,omitempty"`    // of the key
 	Count           int        `json:"count,omitempty"`   // elements that were created or trimmed, or fields that Fields lacks
 	Element         *Excerpt   `json:"element,omitempty"` // the element's name, if it has one
+	Index           string     `json:"index,omitempty"`   // of a list's item that was overwritten, if it was found
 	Before          *Excerpt   `json:"before,omitempty"`  // nil if there was nothing, or if it is not known
 	After           *Excerpt   `json:"after,omitempty"`
 	Fields          []*Excerpt `json:"fields,omitempty"`    // of a stream entry, with their values
@@ -206,7 +207,7 @@ func (h *historyReader) put(c *Change, payload client.Reply) {
 			h.write(c, &value.Text)
 		}
 	case h.keyType == "list":
-		c.After = excerpt(payload.Text, changeBytesMax)
+		c.newValue, c.After = &payload.Text, excerpt(payload.Text, changeBytesMax)
 	default:
 		c.Element = excerpt(payload.Text, changeBytesMax)
 	}

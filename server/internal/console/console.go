@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"net/http"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -56,6 +57,8 @@ type Node interface {
 	Origin(revision uint64) Origin
 	// HasSameCollection reports whether a key had one collection before and after a revision.
 	HasSameCollection(db uint32, key string, revision uint64) (bool, error)
+	// BindingRevision returns the revision at which a database was last swapped or flushed, or 0.
+	BindingRevision(db uint32) (uint64, error)
 	// RevisionAt returns the last revision made up to a second, 0 if it is not known.
 	RevisionAt(second int64) uint64
 	Journal() []LogLine // newest first
@@ -158,12 +161,13 @@ type apiHandler func(c userConsole, ctx context.Context, body []byte) (any, erro
 // apiHandlers returns the handlers by the last element of the path.
 func apiHandlers() map[string]apiHandler {
 	return map[string]apiHandler{
-		"group": jsonHandler(userConsole.group),
-		"slow":  jsonHandler(userConsole.slow),
-		"keys":  jsonHandler(userConsole.keys),
-		"key":   jsonHandler(userConsole.key),
-		"value": jsonHandler(userConsole.value),
-		"chunk": jsonHandler(userConsole.chunk),
+		"group":       jsonHandler(userConsole.group),
+		"slow":        jsonHandler(userConsole.slow),
+		"slow-report": jsonHandler(userConsole.slowReport),
+		"keys":        jsonHandler(userConsole.keys),
+		"key":         jsonHandler(userConsole.key),
+		"value":       jsonHandler(userConsole.value),
+		"chunk":       jsonHandler(userConsole.chunk),
 	}
 }
 
@@ -196,6 +200,9 @@ type responseEnvelope struct {
 	Error string           `json:"error,omitempty"`
 	Data  any              `json:"data,omitempty"`
 
+	// WithoutLogin is set if a session has ended: the user that the browser is once it logs out.
+	WithoutLogin BinarySafeString `json:"withoutLogin,omitempty"`
+
 	Source string   `json:"source,omitempty"` // the node that the data comes from
 	Shard  string   `json:"shard,omitempty"`  // its shard
 	Shards []string `json:"shards,omitempty"` // all shards of the cluster
@@ -227,7 +234,7 @@ func (c *Console) serveAPI(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if session == nil {
-		c.reply(w, http.StatusUnauthorized, nil, whyEnded)
+		c.send(w, http.StatusUnauthorized, responseEnvelope{Error: whyEnded, WithoutLogin: c.userWithoutLogin(r, certificateUser)})
 		return
 	}
 	v := userConsole{Console: c, user: session.user, passwordHash: session.passwordHash[:], tlsState: r.TLS,
@@ -303,6 +310,9 @@ func errorText(err error) string {
 	var refused client.ErrorReply
 	if errors.As(err, &refused) {
 		return string(refused)
+	}
+	if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded) {
+		return "no reply came in time"
 	}
 	return cmp.Or(err.Error(), "unknown error")
 }

@@ -117,7 +117,15 @@ func TestLogin(t *testing.T) {
 	if got := login("").StatusCode; got != 403 {
 		t.Errorf("an empty password where there is none: %d", got)
 	}
-	n.trusts = true
+	n.trusts, n.password = true, "secret"
+	if got := keys(); got != 401 {
+		t.Errorf("after the old password was set again: %d", got)
+	}
+	n.password = ""
+	if got := keys(); got != 401 {
+		t.Errorf("with an ended session, where others need no password: %d", got)
+	}
+	cookie = nil
 	if got := keys(); got != 200 {
 		t.Errorf("without a password: %d", got)
 	}

@@ -1,8 +1,10 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -13,10 +15,11 @@ import (
 // takes it within chunkWriteTimeout.
 const (
 	downloadChunkSize = 1 << 20
+	documentChunkSize = 16 << 20 // no command reads a range of a document, so each chunk reads all of it
 	chunkWriteTimeout = 30 * time.Second
 )
 
-// stringChunkRequest asks for the bytes of a string from an offset on.
+// stringChunkRequest asks for the bytes of a string or a JSON document from an offset on.
 type stringChunkRequest struct {
 	DB     int              `json:"db"`
 	Key    BinarySafeString `json:"key"`
@@ -31,6 +34,7 @@ type stringChunk struct {
 	Size   int64  `json:"size"` // of the whole string
 	Bytes  []byte `json:"bytes"`
 	ModRev uint64 `json:"modRev,string"` // for the request of the next chunk
+	IsJSON bool   `json:"json,omitempty"`
 }
 
 var errValueChanged = httpError{200, "The key has changed or expired since it was shown. Reload the page."}
@@ -69,6 +73,17 @@ func (c userConsole) chunk(ctx context.Context, q stringChunkRequest) (any, erro
 }
 
 func (p *stringChunk) read(s *commandSender, at uint64, key string, offset int64) (err error) {
+	keyType, err := s.doAt(at, "TYPE", key)
+	if err != nil {
+		return err
+	}
+	if p.IsJSON = keyType.Text == typeJSON; p.IsJSON {
+		document, err := s.doAt(at, "JSON.GET", key)
+		p.Size = int64(len(document.Text))
+		offset = min(max(offset, 0), p.Size)
+		p.Bytes = []byte(document.Text[offset:min(offset+documentChunkSize, p.Size)])
+		return err
+	}
 	if p.Size, err = s.number(at, "STRLEN", key); err != nil {
 		return err
 	}
@@ -77,8 +92,8 @@ func (p *stringChunk) read(s *commandSender, at uint64, key string, offset int64
 	return err
 }
 
-// download sends a string as a file. The browser submits a form, whose field q is a
-// stringChunkRequest in JSON.
+// download sends a string or a document as a file, whose name has the revision. The browser
+// submits a form, whose field q is a stringChunkRequest in JSON.
 func (c userConsole) download(ctx context.Context, w http.ResponseWriter, body []byte) {
 	var q stringChunkRequest
 	form, err := url.ParseQuery(string(body))
@@ -108,11 +123,15 @@ func (c userConsole) download(ctx context.Context, w http.ResponseWriter, body [
 	size, h := part.Size, w.Header()
 	q.ModRev = part.ModRev
 	h.Set("Content-Type", "application/octet-stream")
-	h.Set("Content-Disposition", `attachment; filename="value.bin"`)
+	revision, _ := parseRevision(q.At) // fetch has checked it
+	extension := map[bool]string{false: "bin", true: "json"}[part.IsJSON]
+	h.Set("Content-Disposition", fmt.Sprintf(`attachment; filename="value-%d.%s"`, cmp.Or(revision, part.ModRev), extension))
 	h.Set("Content-Length", strconv.FormatInt(size, 10))
 	_, err = w.Write(part.Bytes)
-	for offset := int64(downloadChunkSize); offset < size && err == nil; offset += downloadChunkSize {
-		if part, err = fetch(offset); err == nil {
+	for offset := int64(len(part.Bytes)); offset < size && err == nil; offset += int64(len(part.Bytes)) {
+		if part, err = fetch(offset); err == nil && len(part.Bytes) == 0 {
+			err = errValueChanged
+		} else if err == nil {
 			_, err = w.Write(part.Bytes)
 		}
 	}

@@ -37,6 +37,7 @@ func (n *fakeNode) DialMember(context.Context, string) (*client.Conn, error) {
 }
 func (n *fakeNode) Origin(revision uint64) Origin                          { return Origin{UnixSecond: 1000 + int64(revision)} }
 func (n *fakeNode) HasSameCollection(uint32, string, uint64) (bool, error) { return true, nil }
+func (n *fakeNode) BindingRevision(uint32) (uint64, error)                 { return 0, nil }
 func (n *fakeNode) RevisionAt(second int64) uint64                         { return 7 }
 func (n *fakeNode) Journal() []LogLine                                     { return nil }
 func (n *fakeNode) PasswordFingerprint(string) string                      { return n.password }

@@ -38,8 +38,11 @@ type GroupPage struct {
 	NoLog     string         `json:"nolog,omitempty"`    // why the user does not get the log
 	NoCharts  string         `json:"nocharts,omitempty"` // why the user does not get the charts
 
-	queriedAt time.Time
-	group     health.Group // its HasLeader says whether this node can answer a linearizable read
+	nodeName   string // of the node whose view this is
+	shardID    string // of its shard
+	shardCount int    // of its cluster, whether or not group lists them
+	queriedAt  time.Time
+	group      health.Group // its HasLeader says whether this node can answer a linearizable read
 }
 
 // DatabaseRow is the size of a database that has keys.
@@ -117,9 +120,11 @@ func (c *Console) readGroup(ctx context.Context, span time.Duration) (*GroupPage
 		return g, nil
 	}
 	g := &GroupPage{queriedAt: time.Now(), Span: int64(span / time.Second), Log: c.node.Journal()}
+	own, shards := c.node.Shards()
+	g.nodeName, g.shardID, g.shardCount = printable(c.node.Name()), own, len(shards)
 	state := c.node.State(ctx)
 	if state == Loading || state == Waiting || state == Stopped {
-		g.Summary = startupSummary(printable(c.node.Name()), state)
+		g.Summary = startupSummary(g.nodeName, state)
 		return g, nil
 	}
 	loads, err := c.queryGroup(ctx, g, span)
@@ -139,6 +144,9 @@ func (c *Console) readGroup(ctx context.Context, span time.Duration) (*GroupPage
 	for i, m := range g.group.Members {
 		row := c.memberRow(g, &m)
 		row.LoadHistory = loads[i]
+		if !g.group.HasLeader { // this node may be the one that lags
+			row.Lag = ""
+		}
 		g.Members = append(g.Members, row)
 		if row.IsSelf && m.Responded {
 			g.Revision, g.MaxMemory = strconv.FormatUint(m.Revision, 10), m.MaxMemoryBytes

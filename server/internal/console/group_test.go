@@ -1,12 +1,16 @@
 package console
 
 import (
+	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/client"
+	"github.com/redoubt-db/redoubt/internal/diagnostics"
 	"github.com/redoubt-db/redoubt/internal/health"
 )
 
@@ -32,15 +36,15 @@ func TestSummary(t *testing.T) {
 			"b has been unreachable since 00:00:00, for 10 min 21 s. 2 of 3 voters answer, 2 are needed, so losing one more"},
 		"a lost learner": {[]health.Member{a, b, c, learner}, "", false, "warn", "Reads and writes work. l has been unreachable"},
 		"two lost": {[]health.Member{a, lostB, lostC}, "LOST", true, "bad",
-			"The group has lost its quorum, so only READONLY reads work. 1 of 3 voters answer, 2 are needed. The Keys screen"},
-		"no leader": {[]health.Member{a, b, c}, "", true, "bad", "The group has no leader now"},
+			"a cannot reach a quorum, so it serves only READONLY reads. It reaches 1 of 3 voters, and needs 2. The others may still"},
+		"no leader": {[]health.Member{a, b, c}, "", true, "bad", "a reaches no leader now"},
 		"a full disk": {[]health.Member{a, b, lostC}, "FULLDISK", false, "bad",
 			"b refuses writes that need more space, because its disk is full. FULLDISK, raised by b: why."},
 		"above the quota": {[]health.Member{a, b, c}, "NOSPACE", false, "bad", "Writes that need more space are refused"},
 		"a slow link": {[]health.Member{a, b, c}, "SLOWLINK", false, "warn",
 			"Reads and writes work, but the network link to b is slow. SLOWLINK, raised by b: why."},
 	} {
-		g := &GroupPage{queriedAt: time.Unix(621, 0), group: health.Group{Members: test.members, HasLeader: !test.without}}
+		g := &GroupPage{nodeName: "a", queriedAt: time.Unix(621, 0), group: health.Group{Members: test.members, HasLeader: !test.without}}
 		if test.alarm != "" {
 			g.group.Alarms = []health.Alarm{{Name: test.alarm, Member: "b", Reason: "why"}}
 		}
@@ -126,32 +130,106 @@ func TestFormat(t *testing.T) {
 	}
 }
 
+// slowEntry returns an entry of a slow log.
+func slowEntry(id, at, micros int, name string, args ...string) client.Reply {
+	e := client.Reply{List: []client.Reply{{Text: fmt.Sprint(id)}, {Text: fmt.Sprint(at)}, {Text: fmt.Sprint(micros)}, {},
+		{Text: "10.0.0.7:1"}, {Text: name}}}
+	for _, arg := range args {
+		e.List[3].List = append(e.List[3].List, client.Reply{Text: arg})
+	}
+	return e
+}
+
 func TestSlow(t *testing.T) {
-	entry := func(client string, at, us int64, name string) SlowCommand {
-		return SlowCommand{Client: client, At: at, durationMicros: us, Took: formatLatency(time.Duration(us) * time.Microsecond),
-			commandName: name}
+	one := reportOfEntries("n1", []client.Reply{slowEntry(3, 100, 9e3, "a", "GET"), slowEntry(2, 95, 515e3, "b", "lrange"),
+		slowEntry(1, 90, 12e3, "b", "SORT"), slowEntry(0, 10, 1e6, "a", "OLD")}, 50)
+	other := reportOfEntries("n2", []client.Reply{slowEntry(0, 96, 20e3, "b", "SORT")}, 50)
+	short := reportOfEntries("n3", []client.Reply{slowEntry(7, 61, 3e6, "", "KEYS")}, 50)
+	running := &slowReport{Running: parseRunning("n1", map[string]string{"long_request0": "command=EVAL,msec=3000,addr=h%3A1,name=a%2Cb"})}
+	for want, reports := range map[string][]*slowReport{
+		"547 ms of 556 ms in slow commands came from b: `LRANGE` 515 ms in 1 call, `SORT` 32 ms in 2 calls. " +
+			"The longest took 515 ms, at 00:01:35. (last 15 minutes, 2 nodes; 4 of 5)": {one, other},
+		"3 s of 3 s in slow commands came from 10.0.0.7: `KEYS` 3 s in 1 call. The longest took 3 s, at 00:01:01. This leaves out " +
+			"entries of n3 up to 00:01:01, which were dropped or are too many: see `slowlog-max-len`. " +
+			"(complete only since 00:01:01, 2 nodes; 2 of 2)": {other, short},
+		"`EVAL` from a,b has been running on n1 for 3 s: No slow command of the last 15 minutes is logged on 1 node. Nothing is " +
+			"known of n2. (last 15 minutes, 1 node, without n2; 0 of 0)": {running, {NodeCount: 1, Missing: []string{"n2"}}},
+	} {
+		all := &slowReport{Threshold: "10 ms"}
+		for _, r := range reports {
+			all.add(r)
+		}
+		s := all.page("", "")
+		if got := fmt.Sprintf("%s: %s (%s; %d of %d)", s.Title, s.Text, s.Covers, len(s.Dots), s.Total); got != want {
+			t.Errorf("%s\nwant %s", got, want)
+		}
 	}
-	s := &SlowCommandsPage{}
-	s.rank([]SlowCommand{entry("a", 100, 9e3, "GET"), entry("b", 90, 12e3, "SORT"), entry("b", 95, 515e3, "LRANGE"),
-		entry("b", 96, 20e3, "SORT"), entry("a", 10, 1e6, "OLD")}, 50)
-	if s.Title != "547 ms of 556 ms in slow commands came from b" ||
-		s.Text != "`LRANGE` 515 ms in 1 call, `SORT` 32 ms in 2 calls. The longest took 515 ms, at 00:01:35." || s.Total != 5 ||
-		len(s.Dots) != 4 {
-		t.Errorf("%s %s; %d in all, %d dots", s.Title, s.Text, s.Total, len(s.Dots))
+}
+
+func TestUsage(t *testing.T) {
+	all := &slowReport{}
+	for _, info := range []string{
+		"cmdstat_get:calls=3,usec=300,usec_per_call=100.00,rejected_calls=1,failed_calls=1\r\n" +
+			"latency_percentiles_usec_get:p50=4.0,p99=2500.5\r\ncmdstat_raft|hello:calls=9,usec=900\r\n",
+		"cmdstat_get:calls=1000,usec=100\r\ncmdstat_config|get:calls=1,usec=100\r\nlatency_percentiles_usec_get:p50=3.0,p99=9000\r\n",
+	} {
+		all.add(&slowReport{Usage: parseUsage(client.InfoFields(info))})
 	}
-	s.rank([]SlowCommand{entry("often", 90, 11e3, "GET"), entry("often", 91, 11e3, "GET"), entry("once", 92, 3e6, "KEYS")}, 50)
-	if !strings.HasSuffix(s.Title, "came from once") {
-		t.Error(s.Title)
+	if u := usageTable(all.Usage); len(u) != 2 || u[0].Command != "GET" || u[0].Share != 0.8 || u[0].Calls != "1\u202f003" ||
+		u[0].P99 != "9.00" || u[0].Failed != "2" || u[1].Command != "CONFIG GET" {
+		t.Errorf("%+v", u)
 	}
-	usage := map[string]*CommandUsage{}
-	addUsage(usage, "cmdstat_get:calls=3,usec=300,usec_per_call=100.00,rejected_calls=1,failed_calls=1\r\n"+
-		"latency_percentiles_usec_get:p50=4.0,p99=2500.5\r\ncmdstat_raft|hello:calls=9,usec=900\r\n")
-	addUsage(usage,
-		"cmdstat_get:calls=1000,usec=100\r\ncmdstat_config|get:calls=1,usec=100\r\nlatency_percentiles_usec_get:p50=3.0,p99=9000\r\n")
-	s.fillUsage(usage)
-	if len(s.Usage) != 2 || s.Usage[0].Command != "GET" || s.Usage[0].Share != 0.8 || s.Usage[0].Calls != "1\u202f003" ||
-		s.Usage[0].P99 != "9.00" || s.Usage[0].Failed != "2" || s.Usage[1].Command != "CONFIG GET" {
-		t.Errorf("%+v", s.Usage)
+}
+
+// TestLoggedArgsHaveTheirSizes reads back what the slow log keeps, around each of its limits.
+func TestLoggedArgsHaveTheirSizes(t *testing.T) {
+	var log diagnostics.CommandLog
+	log.Configure(0, 1)
+	for _, count := range []int{1, 8, 9, 31, 32, 33, 100_001} {
+		for _, size := range []int{argMax + 1, 127, 128, 129, 5000} {
+			log.Record(diagnostics.LoggedCommand{Args: slices.Repeat([][]byte{make([]byte, size)}, count)})
+			var logged []string
+			for _, arg := range log.Newest(1)[0].Args {
+				logged = append(logged, string(arg))
+			}
+			if shown, more := loggedArgs(logged); len(shown)+more != count || shown[0].Size != int64(size) {
+				t.Errorf("%d arguments of %d bytes are shown as %d of %d bytes", count, size, len(shown)+more, shown[0].Size)
+			}
+		}
+	}
+}
+
+func TestAdviceCountsTheVotersToStart(t *testing.T) {
+	for states, want := range map[string]string{
+		"+--": "Start b or c.", "---": "Start 2 of a, b and c.", "--": "Start a and b.", "+-": "Start b.", "-": "Start a.",
+		"+----": "Start 2 of b, c, d and e.", "++---": "Start c, d or e.",
+	} {
+		g := &GroupPage{}
+		for i, state := range states {
+			g.group.Members = append(g.group.Members, health.Member{Name: string(rune('a' + i)), Role: "voter", Reachable: state == '+'})
+		}
+		if help := summarize(g).Help; !slices.Contains(help, Advice{"If they can run again", want}) {
+			t.Errorf("%s: %q, want %s", states, help, want)
+		}
+	}
+}
+
+func TestSummaryCoversAllShards(t *testing.T) {
+	three := health.Shard{ID: "1", Leader: "a", Voters: 3, VotersUp: 3}
+	for want, shards := range map[string][]health.Shard{
+		"ok: Each shard tolerates at least 1 more failure.":          {three, {ID: "2", Leader: "d", Voters: 5, VotersUp: 5}},
+		"ok: no failure in shard 2, which has only one voter.":       {three, {ID: "2", Leader: "d", Voters: 1, VotersUp: 1}},
+		"ok: no failure in shard 2, which has no voter to spare.":    {three, {ID: "2", Leader: "d", Voters: 3, VotersUp: 2}},
+		"bad: holds all databases except 0, so they are unavailable": {{ID: "2", State: "silent", WholeExcept: "0"}, three},
+		"warn: Not all shards answered just now.":                    nil,
+	} {
+		g := &GroupPage{shardCount: 2, group: health.Group{HasLeader: true,
+			Members: slices.Repeat([]health.Member{{Role: "voter", Reachable: true}}, 3)}}
+		g.group.SetShards(shards)
+		state, text, _ := strings.Cut(want, ": ")
+		if s := summarize(g); s.State != state || !strings.Contains(s.Text, text) || strings.Contains(s.Text, "The group tolerates") {
+			t.Errorf("%s: %s\nwant %s", s.State, s.Text, want)
+		}
 	}
 }
 

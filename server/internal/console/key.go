@@ -47,6 +47,9 @@ func (c userConsole) key(ctx context.Context, q keyRequest) (any, error) {
 	}
 	k.Compacted, k.Since = strconv.FormatUint(a.compactedRev, 10), c.node.Origin(max(a.compactedRev, 1)).UnixSecond
 	k.NoHistory = c.missingPermissions("history", "at")
+	if k.NoHistory == "" && !c.may("history", name) {
+		k.NoHistory = "The user " + printable(c.user) + " lacks `+history` for this key."
+	}
 	if k.NoHistory != "" {
 		return k, nil
 	}

@@ -30,6 +30,7 @@ type keysRequest struct {
 	DB     int               `json:"db"`
 	Find   BinarySafeString  `json:"find"`   // a pattern, or a prefix
 	Name   *BinarySafeString `json:"name"`   // a key to look up besides; Find, if there is none
+	Under  BinarySafeString  `json:"under"`  // a prefix that the names must have as well
 	At     string            `json:"at"`     // a revision, or "" for now
 	Ago    int64             `json:"ago"`    // seconds, instead of At
 	Cursor string            `json:"cursor"` // where to continue
@@ -108,7 +109,7 @@ func (c userConsole) keys(ctx context.Context, q keysRequest) (any, error) {
 			return nil, err
 		}
 	}
-	if name := string(*cmp.Or(q.Name, &q.Find)); q.Find != "" && q.Cursor == "" && c.may("type", name) {
+	if name := string(*cmp.Or(q.Name, &q.Find)); q.Find != "" && q.Cursor == "" && q.Under == "" && c.may("type", name) {
 		if answer.Exact, err = a.findExact(at, name, c.may("history", name)); err != nil {
 			return nil, err
 		}
@@ -117,11 +118,16 @@ func (c userConsole) keys(ctx context.Context, q keysRequest) (any, error) {
 		return answer, nil
 	}
 	match := pattern(string(q.Find))
-	names, cursor, err := a.scan(at, match, q.Cursor, func(name string) bool { return c.may("type", name) })
+	names, cursor, err := a.scan(at, match, q.Cursor, func(name string) bool {
+		return strings.HasPrefix(name, string(q.Under)) && c.may("type", name)
+	})
 	if err != nil {
 		return nil, err
 	}
 	beginning, _ := glob.LiteralPrefix([]byte(match))
+	if len(q.Under) > len(beginning) {
+		beginning = []byte(q.Under)
+	}
 	answer.Lines, answer.Cursor = groupByPrefix(names, string(beginning)), cursor
 	answer.truncate()
 	for i := range answer.Lines {

@@ -2,11 +2,19 @@ package console
 
 import (
 	"errors"
+	"slices"
 	"strconv"
+	"time"
 )
 
 // lookupsMax limits the reads of old versions for one page of history.
 const lookupsMax = 150
+
+// Limits of the search for the items that LSET has overwritten, for one page of history.
+const (
+	indexSearchTimeMax = time.Second // an old version of a long list has to be rebuilt
+	equalItemsMax      = "1000"
+)
 
 var errNotRead = errors.New("the old version is not read")
 
@@ -40,8 +48,12 @@ func (o *oldVersions) typeAt(rev uint64) string {
 // complete adds the previous values that this page of history does not contain, and the deadlines
 // of the writes that changed no value.
 func (o *oldVersions) complete(writes []KeyRevision) {
+	began := time.Now()
 	for i := range writes {
 		w := &writes[i]
+		if time.Since(began) < indexSearchTimeMax {
+			o.findOverwrittenItems(w)
+		}
 		for j := range w.Changes {
 			c := &w.Changes[j]
 			if w.Compacted {
@@ -60,6 +72,45 @@ func (o *oldVersions) complete(writes []KeyRevision) {
 			}
 		}
 	}
+}
+
+// findOverwrittenItems adds the indexes and the previous values to a write that has only
+// overwritten items of a list. HISTORY shows those like new items.
+func (o *oldVersions) findOverwrittenItems(w *KeyRevision) {
+	isOther := func(c Change) bool { return c.Kind != "put" || c.Type != "list" || c.newValue == nil }
+	if o.isTooLarge || w.Compacted || w.Truncated || w.More > 0 || w.mainRev == 1 || slices.ContainsFunc(w.Changes, isOther) {
+		return
+	}
+	before, errBefore := o.sender.number(w.mainRev-1, "LLEN", o.key)
+	after, errAfter := o.sender.number(w.mainRev, "LLEN", o.key)
+	if errBefore != nil || errAfter != nil || before != after {
+		return
+	}
+	for i := range w.Changes {
+		c := &w.Changes[i]
+		for _, index := range o.newIndexesOf(*c.newValue, w.mainRev) {
+			if slices.ContainsFunc(w.Changes[:i], func(earlier Change) bool { return earlier.Index == index }) {
+				continue
+			}
+			if old, err := o.sender.doAt(w.mainRev-1, "LINDEX", o.key, index); err == nil {
+				c.Index = index
+				c.compare(&old.Text)
+			}
+			break
+		}
+	}
+}
+
+// newIndexesOf returns where a list has an item after a revision, but not before it.
+func (o *oldVersions) newIndexesOf(item string, rev uint64) []string {
+	args := []string{"LPOS", o.key, item, "COUNT", equalItemsMax, "MAXLEN", strconv.Itoa(oldVersionElementsMax)}
+	before, errBefore := o.sender.doAt(rev-1, args...)
+	after, errAfter := o.sender.doAt(rev, args...)
+	if errBefore != nil || errAfter != nil {
+		return nil
+	}
+	old := textsOf(before.List)
+	return slices.DeleteFunc(textsOf(after.List), func(index string) bool { return slices.Contains(old, index) })
 }
 
 // explainTouch tells a new deadline from a new collection, which HISTORY shows alike.

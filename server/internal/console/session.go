@@ -30,6 +30,7 @@ type browserSession struct {
 	user                  string
 	passwordHash          [sha256.Size]byte
 	createdAt, lastUsedAt time.Time
+	isRevoked             bool // it stays so, even if the old password is set again
 }
 
 // browserSessions are identified by a random cookie, or by the client's host if no password is set.
@@ -39,15 +40,14 @@ type browserSessions struct {
 	lastFailedLoginByHost map[string]time.Time // the last wrong password, by host
 }
 
-// session finds the session of a request. A browser that has not logged in is the user of its
-// certificate, or else the default user, if that needs no password. Without a session, whyEnded
-// says what became of the one that the cookie names.
+// session finds the session of a request. A browser whose session has ended gets none, and whyEnded
+// says why: it must not become another user unnoticed.
 func (c *Console) session(r *http.Request, certificateUser string) (s *browserSession, whyEnded string) {
 	now := time.Now()
 	if cookie, err := r.Cookie(cookieName(r)); err == nil {
 		s, whyEnded = c.sessions.find(cookie.Value, c.node.PasswordFingerprint, now)
-		if s != nil && (s.hasPassword() || !c.needsPassword(r)) {
-			return s, ""
+		if s == nil || s.hasPassword() || !c.needsPassword(r) {
+			return s, whyEnded
 		}
 	}
 	if certificateUser != "" {
@@ -55,10 +55,22 @@ func (c *Console) session(r *http.Request, certificateUser string) (s *browserSe
 		id := "certificate\x00" + certificateUser + "\x00" + password // no cookie can contain a NUL
 		return c.sessions.open(id, certificateUser, password, now), ""
 	}
-	if c.node.PasswordFingerprint(defaultUser) != "" || !c.node.Trusts(r.RemoteAddr) || c.needsPassword(r) || c.node.MayLackPassword() {
-		return nil, whyEnded
+	if c.userWithoutLogin(r, "") == "" {
+		return nil, ""
 	}
 	return c.sessions.open("host "+hostOf(r.RemoteAddr), defaultUser, "", now), ""
+}
+
+// userWithoutLogin returns the user of a browser that has not logged in: that of its certificate,
+// or else the default user, if that needs no password, or else "".
+func (c *Console) userWithoutLogin(r *http.Request, certificateUser string) BinarySafeString {
+	switch {
+	case certificateUser != "":
+		return BinarySafeString(certificateUser)
+	case c.node.PasswordFingerprint(defaultUser) != "", !c.node.Trusts(r.RemoteAddr), c.needsPassword(r), c.node.MayLackPassword():
+		return ""
+	}
+	return defaultUser
 }
 
 // open returns the session with this ID, and creates it if necessary.
@@ -79,23 +91,22 @@ func (b *browserSessions) open(id, user, password string, now time.Time) *browse
 	return s
 }
 
-// find returns a session that is still valid, or else a sentence on why it is not.
+// find returns a session that is still valid, or else a sentence on why it is not. A session that
+// has ended stays in the table, so that a reload gets the same sentence.
 func (b *browserSessions) find(id string, password func(user string) string, now time.Time) (s *browserSession, whyEnded string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch s = b.byID[id]; {
 	case s == nil:
-		whyEnded = "Your session has ended: it expired, or the node has restarted."
-	case s.expired(now):
-		whyEnded = "Your session has expired: it lasts 12 hours, or one hour without use."
-	case s.passwordHash != sha256.Sum256([]byte(password(s.user))):
-		whyEnded = revokedMessage
-	default:
-		s.lastUsedAt = now
-		return s, ""
+		return nil, "Your session has ended: it expired, or the node has restarted."
+	case s.expired(now) && !s.isRevoked:
+		return nil, "Your session has expired: it lasts 12 hours, or one hour without use."
+	case s.isRevoked || s.passwordHash != sha256.Sum256([]byte(password(s.user))):
+		s.isRevoked = true
+		return nil, revokedMessage
 	}
-	delete(b.byID, id)
-	return nil, whyEnded
+	s.lastUsedAt = now
+	return s, ""
 }
 
 func (s *browserSession) hasPassword() bool { return s.passwordHash != sha256.Sum256(nil) }

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/redoubt-db/redoubt/internal/health"
 	"github.com/redoubt-db/redoubt/internal/pool"
 )
 
@@ -107,8 +106,8 @@ func (c userConsole) runIn(ctx context.Context, shard, name string, body []byte)
 	return r
 }
 
-// route runs a request in the shard of its key, in the shard that it names, or in all shards if it
-// is a search.
+// route runs a request in the shard of its key, in the shard that it names, or else in all shards
+// if it is about keys or slow commands.
 func (c userConsole) route(ctx context.Context, name string, body []byte) (r shardResponse, shard string) {
 	var q struct {
 		Shard string            `json:"shard"`
@@ -121,6 +120,10 @@ func (c userConsole) route(ctx context.Context, name string, body []byte) (r sha
 		return c.runLocally(ctx, name, body), ""
 	case name == "keys":
 		return c.searchShards(ctx, all, body), ""
+	case name == "slow" && q.Shard == "":
+		return c.slowOfAllShards(ctx, all), ""
+	case name == "group":
+		return c.groupOfShard(ctx, q.Shard, body), cmp.Or(q.Shard, own)
 	case q.Key != nil:
 		q.Shard = c.node.ShardOf(q.DB, string(*q.Key))
 	}
@@ -194,47 +197,4 @@ func mergeKeys(shards []string, parts []KeyListPage, errs []error) *KeyListPage 
 	}
 	all.truncate()
 	return all
-}
-
-// ShardRow is a row of the table of shards.
-type ShardRow struct {
-	ID       string   `json:"id"`
-	State    string   `json:"state"`
-	Severity string   `json:"severity"` // ok, warn or bad
-	Leader   string   `json:"leader"`
-	Slots    string   `json:"slots"`
-	Keys     int64    `json:"keys"` // -1 if unknown
-	Bytes    int64    `json:"bytes"`
-	Notes    []string `json:"notes"`
-}
-
-// queryShards returns the shards of the cluster, or none if the group is not a shard. The rest of
-// the screen does not wait long for them.
-func (c *Console) queryShards(ctx context.Context) []health.Shard {
-	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
-	defer cancel()
-	a, err := c.connect(ctx, 0, true)
-	if err != nil {
-		return nil
-	}
-	defer a.close()
-	list, _ := a.do("RAFT", "SHARD", "LIST")
-	return health.ParseShards(list)
-}
-
-func shardRow(s *health.Shard) ShardRow {
-	severity := health.OK
-	for _, a := range s.Alarms {
-		if a.Name != health.Slots { // which may be about another shard
-			severity = max(severity, health.KindOf(a.Name).Severity)
-		}
-	}
-	if s.Problem() != "" {
-		severity = health.Outage
-	}
-	row := ShardRow{s.ID, s.State, severityClass(severity), s.Leader, strings.ReplaceAll(s.Slots, ",", ", "), s.Keys, s.Bytes, nil}
-	for _, note := range s.Notes() {
-		row.Notes = append(row.Notes, printable(note))
-	}
-	return row
 }

@@ -4,41 +4,37 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
-	"strconv"
 	"strings"
-	"sync"
 	"time"
 
-	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/internal/pool"
 )
 
 // Limits of the third screen.
 const (
-	slowlogCount  = "128" // entries of each node's slow log
-	slowShown     = 20    // lines of the list
-	dotsMax       = 600   // in the chart
-	argMax        = 100   // bytes of an argument
-	argsShown     = 8
-	usageShown    = 10 // commands in the table of time
 	slowChartSpan = spanShort
+	clientsShown  = 20
+	commandsShown = 5 // in the sentence on one client
+	// shardReportTimeout leaves a shard time to ask its members twice: for the group, and for their
+	// logs.
+	shardReportTimeout = 4 * memberTimeout
 )
 
 // SlowCommandsPage is the content of the third screen.
 type SlowCommandsPage struct {
 	Title     string           `json:"title"`
 	Text      string           `json:"text"`
-	Threshold string           `json:"threshold"` // the duration from which a command counts as slow; "" if the slow log is disabled
-	Total     int              `json:"total"`     // entries of the logs
-	Recent    int              `json:"recent"`    // entries of the chart
-	Entries   []SlowCommand    `json:"entries"`   // the newest
-	Dots      []SlowChartPoint `json:"dots"`
+	Covers    string           `json:"covers"`            // a phrase on the time and the nodes that were read
+	Threshold string           `json:"threshold"`         // from which a command counts as slow; "" if the slow log is disabled
+	Total     int              `json:"total"`             // entries that were read
+	Recent    int              `json:"recent"`            // those of the span
+	Entries   []SlowCommand    `json:"entries"`           // the newest
+	Dots      []SlowChartPoint `json:"dots"`              // the longest of the span
 	Clients   []SlowClient     `json:"clients"`           // by the total time of their slow commands, descending
 	NoUsage   string           `json:"nousage,omitempty"` // why the user gets no Usage
 	Usage     []CommandUsage   `json:"usage"`
-	Missing   []string         `json:"missing"` // members that gave no answer
+	Missing   []string         `json:"missing"` // members and shards that gave no answer
 	Lost      []MemberRow      `json:"unreachable"`
 	Span      int64            `json:"span"` // of the chart, in seconds
 }
@@ -51,10 +47,6 @@ type SlowCommand struct {
 	More   int        `json:"more,omitempty"` // arguments that are left out
 	Client string     `json:"client"`
 	Node   string     `json:"node"`
-
-	commandName    string // of the command
-	durationMicros int64
-	slowLogID      int64
 }
 
 // SlowChartPoint is a slow command in the chart.
@@ -69,258 +61,121 @@ type SlowClient struct {
 	Name  string `json:"name"`
 	Count int    `json:"count"`
 	Took  string `json:"took"`
-
-	totalMicros int64
 }
 
-// CommandUsage is what a command took since each node was started, or since CONFIG RESETSTAT.
-type CommandUsage struct {
-	Command string  `json:"command"`
-	Share   float64 `json:"share"` // of the time of all commands
-	Calls   string  `json:"calls"`
-	Median  string  `json:"median"` // of the slowest node, in milliseconds
-	P99     string  `json:"p99"`
-	Failed  string  `json:"failed"`
-
-	callCount, failedCount, totalMicros int64
-	median, p99                         float64
-}
-
-// memberCommand is the command that members send each other.
-const memberCommand = "raft"
-
+// slow returns the screen for this group.
 func (c userConsole) slow(ctx context.Context, _ struct{}) (any, error) {
 	if why := c.missingPermissions("slowlog|get"); why != "" {
 		return &SlowCommandsPage{Title: "Slow commands are not shown.", Text: why}, nil
 	}
-	g, err := c.readGroup(ctx, spanShort)
+	r, err := c.readSlowReport(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if g.Members == nil {
-		return nil, httpError{200, g.Summary.Title}
+	scope := ""
+	if _, shards := c.node.Shards(); len(shards) > 1 {
+		scope = " of this shard"
 	}
-	own, err := c.connect(ctx, 0, true)
-	if err != nil {
-		return nil, err
-	}
-	defer own.close()
-	s := &SlowCommandsPage{Span: int64(slowChartSpan / time.Second)}
-	limit, err := own.do("CONFIG", "GET", "slowlog-log-slower-than")
-	if err != nil {
-		return nil, err
-	}
-	if us := client.Number(limit.Pairs()["slowlog-log-slower-than"]); us >= 0 {
-		s.Threshold = formatLatency(time.Duration(us) * time.Microsecond)
-	}
-	logs, usage := c.querySlowlogs(ctx, own, g, s)
-	s.rank(logs, time.Now().Unix()-s.Span)
-	s.NoUsage = c.missingPermissions("info")
-	if s.NoUsage == "" {
-		s.fillUsage(usage)
-	}
-	return s, nil
+	return r.page(scope, c.missingPermissions("info")), nil
 }
 
-// querySlowlogs queries all reachable members concurrently.
-func (c *Console) querySlowlogs(
-	ctx context.Context, own *commandSender, g *GroupPage, s *SlowCommandsPage,
-) (logs []SlowCommand, usage map[string]*CommandUsage) {
-	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
+// slowOfAllShards returns the screen for a cluster.
+func (c userConsole) slowOfAllShards(ctx context.Context, shards []string) shardResponse {
+	if len(shards) == 1 || c.missingPermissions("slowlog|get") != "" {
+		return c.runLocally(ctx, "slow", []byte("{}"))
+	}
+	ctx, cancel := context.WithTimeout(ctx, shardReportTimeout)
 	defer cancel()
-	var mu sync.Mutex
+	reports, errs := make([]slowReport, len(shards)), make([]error, len(shards))
 	var wg pool.Group
-	usage = map[string]*CommandUsage{}
-	for _, m := range g.Members {
-		if !m.reachable {
-			mu.Lock()
-			s.Lost, s.Missing = append(s.Lost, MemberRow{Name: m.Name, LastContact: m.LastContact}), append(s.Missing, m.Name)
-			mu.Unlock()
-			continue
-		}
+	for i, shard := range shards {
 		wg.Go(func() {
-			log, info, err := c.querySlowlog(ctx, own, &m)
-			mu.Lock()
-			defer mu.Unlock()
-			if err != nil {
-				s.Missing = append(s.Missing, m.Name)
-				return
-			}
-			logs = append(logs, log...)
-			addUsage(usage, info)
+			r := c.runIn(ctx, shard, "slow-report", []byte("{}"))
+			errs[i] = r.decode(&reports[i])
 		})
 	}
 	wg.Wait()
-	slices.Sort(s.Missing)
-	return logs, usage
+	if !slices.Contains(errs, nil) {
+		return failure(c.node.Name(), errs[0])
+	}
+	all := &slowReport{}
+	for i, shard := range shards {
+		if errs[i] != nil {
+			reports[i] = slowReport{Missing: []string{"shard " + shard}}
+		}
+		all.add(&reports[i])
+	}
+	return success(c.node.Name(), all.page("", c.missingPermissions("info")))
 }
 
-func (c *Console) querySlowlog(ctx context.Context, own *commandSender, m *MemberRow) (log []SlowCommand, info string, err error) {
-	a := own
-	if !m.IsSelf {
-		other, err := c.connectMember(ctx, m.Address)
-		if err != nil {
-			return nil, "", err
-		}
-		defer other.close()
-		a = other
+// page returns the screen for a report. scope follows the number of its nodes.
+func (r *slowReport) page(scope, noUsage string) *SlowCommandsPage {
+	s := &SlowCommandsPage{Threshold: r.Threshold, Total: r.Total, Entries: r.Newest, Dots: r.Dots, NoUsage: noUsage,
+		Usage: usageTable(r.Usage), Missing: r.Missing, Lost: r.Lost, Span: int64(slowChartSpan / time.Second)}
+	byClient := slices.Clone(r.Sums)
+	for i := range byClient {
+		s.Recent += byClient[i].Count
+		byClient[i].Command = ""
 	}
-	r, err := a.do("SLOWLOG", "GET", slowlogCount)
-	if err != nil {
-		return nil, "", err
+	byClient = combineSums(byClient)
+	for _, sum := range byClient[:min(len(byClient), clientsShown)] {
+		s.Clients = append(s.Clients, SlowClient{sum.Client, sum.Count, formatMicros(sum.Micros)})
 	}
-	for _, e := range r.List {
-		if entry, ok := readSlow(e); ok {
-			entry.Node = m.Name
-			log = append(log, entry)
-		}
+	period, nodes := "last 15 minutes", fmt.Sprintf("%d %s%s", r.NodeCount, pluralize(r.NodeCount, "node", "nodes"), scope)
+	if len(r.ShortLogs) > 0 {
+		period = "complete only since " + timeOfDay(r.Since)
 	}
-	text, err := a.do("INFO", "commandstats", "latencystats")
-	return log, text.Text, err
+	if s.Covers = period + ", " + nodes; len(r.Missing) > 0 {
+		s.Covers += ", without " + listed(r.Missing, "and")
+	}
+	sentences := slices.Concat(r.describeRunning(), r.describeLogged(byClient, nodes), r.describeGaps())
+	s.Title, s.Text = strings.TrimSuffix(sentences[0], "."), strings.Join(sentences[1:], " ")
+	return s
 }
 
-// readSlow parses an entry of a slow log. ok is false for commands between members.
-func readSlow(r client.Reply) (e SlowCommand, ok bool) {
-	if len(r.List) < 6 || len(r.List[3].List) == 0 {
-		return e, false
+// describeRunning returns a sentence on each command that still runs, the longest first.
+func (r *slowReport) describeRunning() (sentences []string) {
+	slices.SortStableFunc(r.Running, func(a, b runningCommand) int { return cmp.Compare(b.Millis, a.Millis) })
+	for _, c := range r.Running[:min(len(r.Running), commandsShown)] {
+		sentences = append(sentences, fmt.Sprintf("`%s` from %s has been running on %s for %s.",
+			c.Command, c.Client, c.Node, formatMicros(1000*c.Millis)))
 	}
-	args := r.List[3].List
-	e = SlowCommand{slowLogID: client.Number(r.List[0].Text), At: client.Number(r.List[1].Text),
-		durationMicros: client.Number(r.List[2].Text),
-		commandName:    printable(strings.ToUpper(args[0].Text))}
-	e.Took = formatLatency(time.Duration(e.durationMicros) * time.Microsecond)
-	e.Client = printable(cmp.Or(r.List[5].Text, hostOf(r.List[4].Text)))
-	for _, a := range args[:min(len(args), argsShown)] {
-		e.Args = append(e.Args, excerpt(a.Text, argMax))
-	}
-	e.Args[0].Text = BinarySafeString(strings.ToUpper(string(e.Args[0].Text)))
-	e.More = len(args) - len(e.Args)
-	return e, !strings.EqualFold(args[0].Text, memberCommand)
+	return sentences
 }
 
-// rank sorts the entries, newest first, and writes the title, which names the client whose recent
-// entries took the most time.
-func (s *SlowCommandsPage) rank(logs []SlowCommand, since int64) {
-	slices.SortFunc(logs, func(a, b SlowCommand) int {
-		return cmp.Or(cmp.Compare(b.At, a.At), strings.Compare(a.Node, b.Node), cmp.Compare(b.slowLogID, a.slowLogID))
-	})
-	s.Total = len(logs)
-	s.Entries = logs[:min(len(logs), slowShown)]
-	recent, total := 0, int64(0)
-	for recent < len(logs) && logs[recent].At >= since {
-		total += logs[recent].durationMicros
-		recent++
+// describeLogged names the client whose entries in the span took the most time.
+func (r *slowReport) describeLogged(byClient []slowSum, nodes string) []string {
+	if len(byClient) == 0 && r.Threshold == "" {
+		return []string{"The slow log is disabled.", "`slowlog-log-slower-than` is negative."}
 	}
-	s.Recent = recent
-	for _, e := range logs[:min(recent, dotsMax)] {
-		s.Dots = append(s.Dots, SlowChartPoint{e.At, e.durationMicros, e.Client})
+	if len(byClient) == 0 {
+		return []string{"No slow command of the last 15 minutes is logged on " + nodes + "."}
 	}
-	s.Clients = sumByName(logs[:recent], func(e SlowCommand) string { return e.Client })
-	if recent == 0 {
-		s.Title = "No command was slow in the last 15 minutes"
-		if s.Threshold == "" {
-			s.Title, s.Text = "The slow log is disabled", "`slowlog-log-slower-than` is negative."
-		}
-		return
-	}
-	first := s.Clients[0]
-	clientEntries := slices.DeleteFunc(slices.Clone(logs[:recent]), func(e SlowCommand) bool { return e.Client != first.Name })
-	longest := slices.MaxFunc(clientEntries, func(a, b SlowCommand) int { return cmp.Compare(a.durationMicros, b.durationMicros) })
-	s.Title = fmt.Sprintf("%s of %s in slow commands came from %s", first.Took, formatLatency(time.Duration(total)*time.Microsecond),
-		first.Name)
+	first, total := byClient[0], int64(0)
 	var parts []string
-	for _, command := range sumByName(clientEntries, func(e SlowCommand) string { return e.commandName }) {
-		parts = append(parts, fmt.Sprintf("`%s` %s in %d %s",
-			command.Name, command.Took, command.Count, pluralize(command.Count, "call", "calls")))
-	}
-	s.Text = strings.Join(parts[:min(len(parts), 5)], ", ") + ". The longest took " + longest.Took + ", at " +
-		time.Unix(longest.At, 0).UTC().Format(time.TimeOnly) + "."
-}
-
-// sumByName adds up the entries that have the same name, and returns the sums with the longest
-// first.
-func sumByName(entries []SlowCommand, name func(SlowCommand) string) []SlowClient {
-	sums := map[string]SlowClient{}
-	for _, e := range entries {
-		sum := sums[name(e)]
-		us := sum.totalMicros + e.durationMicros
-		sums[name(e)] = SlowClient{
-			Name: name(e), Count: sum.Count + 1, Took: formatLatency(time.Duration(us) * time.Microsecond), totalMicros: us,
+	for _, sum := range r.Sums {
+		if total += sum.Micros; sum.Client == first.Client && len(parts) < commandsShown {
+			parts = append(parts, fmt.Sprintf("`%s` %s in %d %s", sum.Command, formatMicros(sum.Micros), sum.Count,
+				pluralize(sum.Count, "call", "calls")))
 		}
 	}
-	return slices.SortedFunc(maps.Values(sums), func(a, b SlowClient) int {
-		return cmp.Or(cmp.Compare(b.totalMicros, a.totalMicros), strings.Compare(a.Name, b.Name))
-	})
-}
-
-// addUsage reads lines such as
-//
-//	cmdstat_get:calls=3,usec=12,usec_per_call=4.00,rejected_calls=0,failed_calls=0
-//	latency_percentiles_usec_get:p50=4.015,p99=6.015,p99.9=6.015
-func addUsage(all map[string]*CommandUsage, info string) {
-	for name, value := range client.InfoFields(info) {
-		command, counts := strings.CutPrefix(name, "cmdstat_")
-		if !counts {
-			var ok bool
-			if command, ok = strings.CutPrefix(name, "latency_percentiles_usec_"); !ok {
-				continue
-			}
-		}
-		if container, _, _ := strings.Cut(command, "|"); container == memberCommand {
-			continue
-		}
-		u := all[command]
-		if u == nil {
-			u = &CommandUsage{Command: strings.ToUpper(strings.ReplaceAll(command, "|", " "))}
-			all[command] = u
-		}
-		fields := map[string]string{}
-		for part := range strings.SplitSeq(value, ",") {
-			key, v, _ := strings.Cut(part, "=")
-			fields[key] = v
-		}
-		if counts {
-			u.callCount += client.Number(fields["calls"])
-			u.totalMicros += client.Number(fields["usec"])
-			u.failedCount += client.Number(fields["failed_calls"]) + client.Number(fields["rejected_calls"])
-			continue
-		}
-		u.median = max(u.median, parseFloat(fields["p50"]))
-		u.p99 = max(u.p99, parseFloat(fields["p99"]))
+	return []string{
+		fmt.Sprintf("%s of %s in slow commands came from %s.", formatMicros(first.Micros), formatMicros(total), first.Client),
+		strings.Join(parts, ", ") + ".",
+		"The longest took " + formatMicros(first.LongestMicros) + ", at " + timeOfDay(first.LongestAt) + ".",
 	}
 }
 
-// parseFloat returns 0 for text that is no number.
-func parseFloat(text string) float64 {
-	f, _ := strconv.ParseFloat(text, 64)
-	return f
+// describeGaps says what was not read.
+func (r *slowReport) describeGaps() (sentences []string) {
+	if len(r.ShortLogs) > 0 {
+		sentences = append(sentences, "This leaves out entries of "+listed(r.ShortLogs, "and")+" up to "+timeOfDay(r.Since)+
+			", which were dropped or are too many: see `slowlog-max-len`.")
+	}
+	if len(r.Missing) > 0 {
+		sentences = append(sentences, "Nothing is known of "+listed(r.Missing, "and")+".")
+	}
+	return sentences
 }
 
-// fillUsage fills in the table of time, with the commands that took the most first.
-func (s *SlowCommandsPage) fillUsage(usage map[string]*CommandUsage) {
-	var total int64
-	for _, name := range slices.Sorted(maps.Keys(usage)) {
-		total += usage[name].totalMicros
-		s.Usage = append(s.Usage, *usage[name])
-	}
-	slices.SortStableFunc(s.Usage, func(a, b CommandUsage) int { return cmp.Compare(b.totalMicros, a.totalMicros) })
-	s.Usage = s.Usage[:min(len(s.Usage), usageShown)]
-	for i := range s.Usage {
-		u := &s.Usage[i]
-		u.Share = float64(u.totalMicros) / float64(max(total, 1))
-		u.Calls, u.Failed = groupDigits(strconv.FormatInt(u.callCount, 10)), groupDigits(strconv.FormatInt(u.failedCount, 10))
-		u.Median, u.P99 = milliseconds(u.median), milliseconds(u.p99)
-	}
-}
-
-// milliseconds writes microseconds as milliseconds, with two decimals below 100 ms.
-func milliseconds(us float64) string {
-	if us == 0 {
-		return ""
-	}
-	digits := 2
-	if us >= 100_000 {
-		digits = 0
-	}
-	return strconv.FormatFloat(us/1000, 'f', digits, 64)
-}
+func timeOfDay(second int64) string { return time.Unix(second, 0).UTC().Format(time.TimeOnly) }

@@ -57,23 +57,27 @@ func summarize(g *GroupPage) HealthSummary {
 	common, link := g.group.Summary(), g.group.ReplicationLink()
 	s := HealthSummary{State: severityClass(common.Severity), Title: sentence(common.Title),
 		Text: sentence(health.Capitalize(common.QuorumText))}
+	if g.shardCount > 1 {
+		s.Text = sentence("In shard " + g.shardID + ", " + common.QuorumText)
+	}
 	silent := slices.DeleteFunc(slices.Clone(g.group.Members), func(m health.Member) bool { return m.Err == nil || m.IsLocal() })
-	if len(silent) > 0 && common.Severity != health.Outage { // the group takes a few seconds to notice a failure
-		s.State = "warn"
-		s.Text = strings.Join(names(silent), " and ") + " did not answer just now. Until then: " + sentence(common.QuorumText)
-	} else if n := common.SpareVoters; n > 0 {
-		s.Text += fmt.Sprintf(" The group tolerates %d more %s.", n, pluralize(n, "failure", "failures"))
+	switch {
+	case len(silent) > 0 && common.Severity != health.Outage: // the group takes a few seconds to notice a failure
+		s.State = severityClass(max(common.Severity, health.Warning))
+		s.Text = listed(names(silent), "and") + " did not answer just now. Until then: " + sentence(common.QuorumText)
+	case g.shardCount > 1 && len(g.group.Shards) == 0:
+		if common.Severity == health.OK {
+			s.State, s.Title = "warn", "This shard works, but the state of the others is unknown."
+		}
+		s.Text += " Not all shards answered just now."
+	case len(g.group.Shards) > 1:
+		s.Text += " " + clusterTolerance(g.group.Shards)
+	case common.SpareVoters > 0:
+		s.Text += " The group tolerates " + moreFailures(common.SpareVoters) + "."
 	}
 	switch cause := common.CausingAlarm; {
 	case common.Severity == health.Outage && cause == nil:
-		s.Text += " The Keys screen shows the last known data."
-		if lost, voters := g.group.CountVoters((*health.Member).IsLost); voters-lost <= voters/2 {
-			unreachableVoters := slices.DeleteFunc(unreachable, func(m health.Member) bool { return m.Role != "voter" })
-			s.Help = []Advice{
-				{"If they can run again", "Start " + strings.Join(names(unreachableVoters), " or ") + "."},
-				{"If they are lost permanently", "Run `redoubt recover` on the node with the newest data."},
-			}
-		}
+		s.explainNoQuorum(g, unreachable)
 	case cause != nil && (cause.Name != health.Lost || len(unreachable) == 0):
 		s.Text = cause.Name + ", " + health.Attribution(cause.Name) + " " + printable(cause.Member) + ": " +
 			sentence(cause.Reason) + " " + s.Text
@@ -82,6 +86,11 @@ func summarize(g *GroupPage) HealthSummary {
 	case link.Source != "":
 		s.State = "note"
 	}
+	for _, shard := range g.group.Shards {
+		if shard.Problem() != "" && g.group.HasLeader {
+			s.addShardOutage(&shard)
+		}
+	}
 	if link.Source != "" {
 		s.Text += " Replica of " + sentence(link.String())
 	}
@@ -89,6 +98,55 @@ func summarize(g *GroupPage) HealthSummary {
 		s.Text += " " + sentence(backup.String())
 	}
 	return s
+}
+
+func moreFailures(n int) string {
+	return fmt.Sprintf("%d more %s", n, pluralize(n, "failure", "failures"))
+}
+
+// explainNoQuorum speaks only for this node. It cannot tell members that have stopped from a
+// healthy majority on the other side of a broken network.
+func (s *HealthSummary) explainNoQuorum(g *GroupPage, unreachable []health.Member) {
+	const lastKnown = " The Keys screen shows the last known data."
+	reached, voters := g.group.CountVoters(func(m *health.Member) bool { return !m.IsLost() })
+	needed := voters/2 + 1
+	if reached >= needed {
+		s.Title = g.nodeName + " reaches no leader now, so its reads and writes wait."
+		s.Text += lastKnown
+		return
+	}
+	lost := slices.DeleteFunc(unreachable, func(m health.Member) bool { return m.Role != "voter" })
+	s.Title = g.nodeName + " cannot reach a quorum, so it serves only READONLY reads."
+	s.Text = fmt.Sprintf("It reaches %d of %d voters, and needs %d.", reached, voters, needed)
+	if len(lost) >= needed {
+		s.Text += " The others may still serve clients."
+		s.Help = []Advice{{"If they are running", "The network has cut this node off. Check from their side with `redoubt status --from " +
+			printable(lost[0].Address) + "`."}}
+	}
+	s.Text += lastKnown
+	s.Help = append(s.Help, Advice{"If they can run again", "Start " + someOf(needed-reached, names(lost)) + "."},
+		Advice{"If they are lost permanently", "Make sure that none of them runs. " +
+			"Then run `redoubt recover` on the node with the newest data."})
+}
+
+// someOf returns "a or b", "a and b" or "2 of a, b and c".
+func someOf(count int, names []string) string {
+	switch {
+	case count >= len(names):
+		return listed(names, "and")
+	case count == 1:
+		return listed(names, "or")
+	}
+	return fmt.Sprintf("%d of %s", count, listed(names, "and"))
+}
+
+// listed returns "a, b and c".
+func listed(names []string, conjunction string) string {
+	last := len(names) - 1
+	if last < 1 {
+		return strings.Join(names, "")
+	}
+	return strings.Join(names[:last], ", ") + " " + conjunction + " " + names[last]
 }
 
 // memberState returns a member's severity, and its worst problem. A member that responds may still
@@ -105,6 +163,8 @@ func memberState(g *health.Group, m *health.Member) (severity, state string) {
 		return "warn", "unreachable for " + formatDuration(m.UnreachableFor)
 	case m.Err != nil:
 		return "warn", "does not answer: " + printable(errorText(m.Err))
+	case !g.HasLeader && m.ID != g.QueriedID:
+		return "warn", "running; its quorum is unknown"
 	case !g.HasLeader:
 		return "bad", "running, without a quorum"
 	case has(m, health.Corrupt):
@@ -135,7 +195,7 @@ func (s *HealthSummary) addLostMembers(g *GroupPage, unreachable []health.Member
 	since := g.queriedAt.Add(-first.UnreachableFor).UTC().Format(time.TimeOnly)
 	text := fmt.Sprintf("%s has been unreachable since %s, for %s. ", first.Name, since, formatDuration(first.UnreachableFor))
 	if len(unreachable) > 1 {
-		text = strings.Join(names(unreachable), " and ") + " are unreachable, the first since " + since + ". "
+		text = listed(names(unreachable), "and") + " are unreachable, the first since " + since + ". "
 	}
 	join := ""
 	for _, m := range g.group.Members {

@@ -105,9 +105,11 @@ func (d *userDBConn) readState() (err error) {
 	return err
 }
 
-// modRevision returns the revision of a key's last change, or 0 if it does not exist. It has its
-// own connection, since the user needs no permission for REVISION KEY. Call it after the user has
-// read the key.
+// modRevision returns the revision since which a name has had its value, or 0 if the key does not
+// exist. That is the key's mod revision, unless SWAPDB has brought the key here later.
+//
+// It has its own connection, since the user needs no permission for REVISION KEY. Call it after the
+// user has read the key.
 func (c userConsole) modRevision(ctx context.Context, key string) (uint64, error) {
 	own, err := c.connect(ctx, int(c.db), true)
 	if err != nil {
@@ -115,7 +117,12 @@ func (c userConsole) modRevision(ctx context.Context, key string) (uint64, error
 	}
 	defer own.close()
 	r, err := own.do("REVISION", "KEY", key)
-	return uint64(client.Number(r.Pairs()["mod_revision"])), err
+	modRev := uint64(client.Number(r.Pairs()["mod_revision"]))
+	if err != nil || modRev == 0 {
+		return 0, err
+	}
+	bindingRev, err := c.node.BindingRevision(c.db)
+	return max(modRev, bindingRev), err
 }
 
 // filterByPermissions returns the parts of a GroupPage that the user may see. The original is

@@ -46,11 +46,43 @@ func withEndingSessions(t *testing.T, b *browser, command string) {
 	b.logIn("ada", "first")
 	c.do("ACL", "SETUSER", "ada", "resetpass", ">second")
 	b.refreshUntil(has("the user's password has changed"))
+	b.load(n.console)
+	b.sees("the user's password has changed")
+	b.lacks("Continue as")
 
 	b.logIn("ada", "second")
 	n.Kill()
 	n.MustRestart(t)
 	b.refreshUntil(has("the node has restarted"))
+}
+
+// withChangedUser has an open default user, who must never take the place of another unnoticed.
+func withChangedUser(t *testing.T, b *browser, command string) {
+	n := start(t, command, "ams-1")
+	c := n.dial(t)
+	c.do("MSET", "app:1", "x", "shared:1", "visible", "payroll", "4711")
+	c.do("ACL", "SETUSER", "app", "on", ">first", "~app:*", "~shared:*", "+@read", "(~app:* +@read +history)")
+	b.load(n.console + "#keys")
+	b.sees("payroll")
+	b.eval(`fetch('login', { method: 'POST', body: '{"user":"app","password":"first"}' }).then(r => r.status)`) // as another tab does
+	b.follow("app:1")
+	b.sees("You are now app, and no longer default.")
+	b.lacks("payroll")
+	b.sees("1 write, newest first")
+
+	b.follow("shared:1")
+	b.want(shownString, "visible")
+	b.sees("The user app lacks +history for this key.")
+
+	c.do("ACL", "SETUSER", "app", "resetpass", ">second")
+	b.follow("Keys")
+	b.sees("the user's password has changed")
+	b.load(n.console + "#keys")
+	b.sees("the user's password has changed")
+	b.lacks("payroll")
+	b.shot("revoked", widths[0])
+	b.follow("Continue as default")
+	b.sees("payroll")
 }
 
 func withTLS(t *testing.T, b *browser, command string) {

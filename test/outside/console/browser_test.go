@@ -300,14 +300,20 @@ func (b *browser) copied(button string) string {
 	return fmt.Sprint(b.eval("pasted"))
 }
 
-// downloads clicks Download, and fails unless the browser saves these bytes.
+// downloads clicks Download, and fails unless the browser saves these bytes, under the revision
+// that the button names.
 func (b *browser) downloads(want string) {
 	b.t.Helper()
 	dir := b.t.TempDir()
 	call(b, cdpbrowser.SetDownloadBehavior, cdpbrowser.SetDownloadBehaviorParams{Behavior: "allow", DownloadPath: dir})
 	b.click(link("Download"))
+	revision := fmt.Sprint(b.eval(link("Download revision") + `.innerText.replace(/\D/g, '')`))
 	process.Eventually(b.t, func() error {
-		got, err := os.ReadFile(filepath.Join(dir, "value.bin"))
+		files, _ := filepath.Glob(filepath.Join(dir, "value-"+revision+".*")) // the pattern is valid
+		if len(files) != 1 {
+			return fmt.Errorf("the files of revision %s are %q", revision, files)
+		}
+		got, err := os.ReadFile(files[0])
 		if err == nil && string(got) != want {
 			return fmt.Errorf("the file has %d bytes, want %d: %.100q", len(got), len(want), got)
 		}
@@ -381,7 +387,7 @@ const findLayoutProblems = `(() => {
 			const c = contrast(rgb(e instanceof SVGElement ? style.fill : style.color), behind(e));
 			if (c < 4.5) found.add(name + ' has a contrast of ' + c.toFixed(2));
 		}
-		for (const text of e.closest('table, .names') ? [...e.childNodes].filter(n => n.nodeType === 3) : []) {
+		for (const text of e.closest('table, .names, .help') ? [...e.childNodes].filter(n => n.nodeType === 3) : []) {
 			for (const word of text.data.matchAll(/(?<!\S)[\w:.]{2,16}(?!\S)/g)) {
 				const range = new Range();
 				range.setStart(text, word.index);

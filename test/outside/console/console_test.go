@@ -77,7 +77,9 @@ func TestConsole(t *testing.T) {
 	}{
 		{"keys", withKeys}, {"an outage", withOutage}, {"a local member", withLocalMember}, {"an idle cache", withIdleCache},
 		{"a limited user", withLimitedUser}, {"sessions", withEndingSessions}, {"TLS", withTLS}, {"names", namesRoundTrip},
-		{"random walk", walkAtRandom},
+		{"random walk", walkAtRandom}, {"a changed user", withChangedUser}, {"slow commands", withSlowCommands},
+		{"a pause and a freeze", withPauseAndFreeze}, {"unequal shards", withUnequalShards}, {"no voter", withoutVoters},
+		{"a node that is cut off", withNodeCutOff},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			b.t = t
@@ -177,7 +179,7 @@ func byMouse(b *browser, width int) {
 	choose("config:checkout", "hash, 3 fields, no expiry, database 0")
 	b.sees("retries 2 → 5")
 	b.sees("created, a hash of 4 fields")
-	b.sees("No later write: this is the current value.")
+	b.sees("this was the latest value.")
 	b.sees("deploy-bot through ams-1 at ")
 	b.until("document.querySelectorAll('.history td.by').length === 4")
 	b.shot("key", width)
@@ -228,7 +230,7 @@ func byKeyboard(b *browser, width int) {
 	b.press("[")
 	b.until("document.querySelector('.old-revision') !== null")
 	b.press("]")
-	b.sees("No later write")
+	b.sees("this was the latest value")
 	b.press(" ")
 	b.until("document.getElementById('pause').innerText === 'Resume'")
 	b.press(" ", "?")
@@ -310,7 +312,7 @@ func withoutQuorum(t *testing.T, b *browser, command string) {
 	b.sees("unreachable for")
 	b.shot("lost", 1280)
 	second.Kill()
-	b.sees("The group has lost its quorum")
+	b.sees("ams-1 cannot reach a quorum")
 	for _, width := range widths {
 		b.resize(width, width < 700)
 		b.shot("quorum", width)
@@ -320,10 +322,10 @@ func withoutQuorum(t *testing.T, b *browser, command string) {
 	b.click(link("greeting"))
 	b.sees("string, 5 bytes")
 	b.sees("This is the last known data of ams-1")
-	b.lacks("current value")
+	b.lacks("latest value")
 	b.shot("stale", 1280)
 	b.click(link("Group"))
-	b.sees("lost its quorum")
+	b.sees("so it serves only READONLY reads")
 	b.click(link("Keys"))
 	b.until(link("greeting")) // right after a click, the page is not marked as busy yet
 	first.Kill()

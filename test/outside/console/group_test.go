@@ -1,7 +1,10 @@
 package console
 
 import (
+	"fmt"
+	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -103,4 +106,88 @@ func withLimitedUser(t *testing.T, b *browser, command string) {
 		b.load(n.console + "#keys&db=3")
 		b.want(has("report string"), user == "tenant")
 	}
+}
+
+// withPauseAndFreeze has a node that does not answer its clients, and then one that answers nobody.
+func withPauseAndFreeze(t *testing.T, b *browser, command string) {
+	paused := start(t, command, "ams-1")
+	other := start(t, command, "ams-2", "--join", paused.Addr)
+	paused.dial(t).do("CLIENT", "PAUSE", "300000")
+
+	frozen := start(t, command, "fra-1")
+	b.load(frozen.console)
+	b.sees("Reads and writes work")
+	if err := syscall.Kill(frozen.Pid, syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	b.until(greenCount + " === 0")
+	b.want(has("Waiting for fra-1")+" && !"+has("Reads and writes work"), true) // long before the request fails
+	b.screenshot("frozen")
+	if err := syscall.Kill(frozen.Pid, syscall.SIGCONT); err != nil {
+		t.Fatal(err)
+	}
+	b.sees("Reads and writes work")
+
+	for _, n := range []*node{paused, other} {
+		b.load(n.console)
+		b.refreshUntil(has("makes its clients wait, because of CLIENT PAUSE") + " && " + has("ams-1 ✕ alarm PAUSED"))
+	}
+	b.shot("paused", widths[0])
+}
+
+// withoutVoters is served by a learner.
+func withoutVoters(t *testing.T, b *browser, command string) {
+	first := start(t, command, "ams-1")
+	voters := []*node{first, start(t, command, "ams-2", "--join", first.Addr), start(t, command, "ams-3", "--join", first.Addr)}
+	b.load(start(t, command, "fra-1", "--join", first.Addr, "--join-as", "learner").console)
+	b.refreshUntil(has("3 of 3 voters answer"))
+	for _, n := range voters {
+		n.Kill()
+	}
+	b.refreshUntil(has("Start 2 of ams-1, ams-2 and ams-3."))
+}
+
+// withNodeCutOff gives the node of the page a network namespace of its own. The browser reaches it
+// by one address, and the other members by another, to which the route is then removed.
+func withNodeCutOff(t *testing.T, b *browser, command string) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux has network namespaces")
+	}
+	const majorityHost, minorityHost = "198.18.1.1", "198.18.1.2"
+	at := func(host string, more ...string) []string {
+		return append(more, "--bind", "0.0.0.0", "--raft-bind", "0.0.0.0", "--protected-mode", "no", "--cluster-announce-ip", host)
+	}
+	cutOff := start(t, "unshare --net "+command, "ams-1", at(minorityHost)...)
+	shell(t, fmt.Sprintf(`ip link add near type veth peer name far netns %[1]d
+		ip addr add %[2]s/24 dev near; ip addr add %[4]s/24 dev near; ip link set near up
+		nsenter -t %[1]d -n sh -ec 'ip link set lo up; ip addr add %[3]s/24 dev far; ip addr add %[5]s/24 dev far; ip link set far up'`,
+		cutOff.Pid, nearHost, farHost, majorityHost, minorityHost))
+	join := at(majorityHost, "--join", fmt.Sprint(minorityHost, ":", cutOff.Port))
+	second := start(t, command, "ams-2", join...)
+	start(t, command, "ams-3", join...)
+	c := second.dial(t)
+	c.do("SET", "price", "before the cut")
+	b.load(strings.Replace(cutOff.console, "localhost", farHost, 1))
+	b.refreshUntil(has("3 of 3 voters answer"))
+
+	shell(t, "ip route add blackhole "+minorityHost)
+	b.refreshUntil(has("ams-1 cannot reach a quorum"))
+	c.awaits("OK", "SET", "price", "after the cut")
+	b.want(greenCount, 0.0)
+	b.want("document.querySelector('.top').innerText.includes('The group')", false)
+	b.lacks("No alarm is raised")
+	b.sees("The others may still serve clients.")
+	b.sees(fmt.Sprintf("Check from their side with redoubt status --from %s:%d", majorityHost, second.Port))
+	b.lacks("under 1 s")
+	b.shot("cut-off", widths[0])
+	b.follow("Keys")
+	b.follow("price")
+	b.want(shownString, "before the cut")
+	b.sees("there may be newer writes")
+	b.lacks("latest value")
+	b.follow("Slow")
+	b.sees("Nothing is known of ams-2 and ams-3.")
+
+	b.load(second.console)
+	b.refreshUntil(has("Reads and writes work") + " && " + has("ams-1 has been unreachable"))
 }

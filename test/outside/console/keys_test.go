@@ -5,11 +5,13 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/chromedp/chromedp/kb"
 )
 
 // withKeys runs each case of the Keys screen in a database of its own.
 func withKeys(t *testing.T, b *browser, command string) {
-	n := start(t, command, "ams-1")
+	n := start(t, command, "ams-1", "--databases", "32")
 	b.load(n.console + "#keys")
 	for db, test := range []struct {
 		name string
@@ -20,6 +22,9 @@ func withKeys(t *testing.T, b *browser, command string) {
 		{"the end of a long string", endOfLongString}, {"download", download}, {"odd names", oddNames}, {"odd values", oddValues},
 		{"newer after a write", newerAfterWrite}, {"expiry", expiry}, {"a trimmed list", trimmedList}, {"compaction", compaction},
 		{"download after compaction", downloadAfterCompaction}, {"a replaced collection", replacedCollection},
+		{"swapped databases", swappedDatabases}, {"a group of a pattern", groupOfPattern}, {"a key left open", keyLeftOpen},
+		{"a long client name", longClientName}, {"typing", typingDuringRedraw}, {"a document", downloadDocument},
+		{"overwritten items", overwrittenItems},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			b.t = t
@@ -82,7 +87,7 @@ func positionsStayWithTheirKey(k keysScreen) {
 	for _, links := range [][2]string{{"long", "Next 4 kB"}, {"busy", "Older writes"}} {
 		k.openKey(links[0])
 		k.follow(links[1])
-		k.lacks("this is the current value")
+		k.lacks("this was the latest value")
 		k.follow("short")
 		k.want(shownString, "from the start")
 		k.want("document.querySelectorAll('.history tbody tr').length", 1.0)
@@ -229,7 +234,7 @@ func newerAfterWrite(k keysScreen) {
 	k.c.do("SET", "price", "third")
 	k.follow("Newer")
 	k.want(shownString, "third")
-	k.sees("this is the current value")
+	k.sees("this was the latest value")
 }
 
 func expiry(k keysScreen) {
@@ -249,6 +254,82 @@ func trimmedList(k keysScreen) {
 	k.c.do("LTRIM", "log", "-1", "-1")
 	k.openKey("log")
 	k.want(headline, "999 items removed")
+}
+
+// swappedDatabases brings in a key that is older than the one that it replaces.
+func swappedDatabases(k keysScreen) {
+	const otherDB = "31"
+	k.c.do("SET", "motd", "of the other database")
+	k.c.do("MOVE", "motd", otherDB)
+	k.c.do("SET", "motd", "of this database")
+	k.c.do("SWAPDB", strconv.Itoa(k.db), otherDB)
+	k.openKey("motd")
+	k.downloads("of the other database")
+	k.follow("‹ Older")
+	k.want(shownString, "of this database")
+	k.downloads("of this database")
+}
+
+func groupOfPattern(k keysScreen) {
+	k.c.repeat(800, "redis.call('SET', 'user:' .. i .. (i % 10 == 0 and ':email' or ':name'), 1)")
+	k.c.do("SET", "admin:email", "1")
+	k.openList()
+	k.search("*:email")
+	k.sees("user:* 80")
+	k.follow("user:")
+	const isGroup = "(names => names.length === 80 && names.every(e => /^user:.*:email$/.test(e.innerText)))" +
+		"([...document.querySelectorAll('.names .name')])"
+	k.want(isGroup, true)
+	k.follow("user:10:email")
+	k.want(isGroup, true)
+}
+
+func keyLeftOpen(k keysScreen) {
+	k.c.do("SET", "price", "old")
+	k.openKey("price")
+	k.c.do("SET", "price", "new")
+	k.want(`/\b(current|now|ago)\b/i.exec(document.querySelector('article').innerText)?.[0] ?? ''`, "")
+	k.want(`/At \d\d:\d\d:\d\d this was the latest value/.test(document.querySelector('.value').innerText)`, true)
+	k.follow("Read again")
+	k.want(shownString, "new")
+}
+
+func longClientName(k keysScreen) {
+	k.c.do("CLIENT", "SETNAME", "checkout-service-7d9f8b6c5d-x2k4p")
+	k.c.do("HSET", "cart", "shipping_address", "Herengracht 1, Amsterdam")
+	k.c.do("HSET", "cart", "shipping_address", "Zeil 106, Frankfurt am Main")
+	k.openKey("cart")
+	k.want("document.querySelector('.history td.change').offsetWidth > document.querySelector('.history td.by').offsetWidth", true)
+}
+
+func typingDuringRedraw(k keysScreen) {
+	k.openList()
+	k.click("document.getElementById('find')")
+	k.write("ssion")
+	k.press(kb.Home, "s")
+	k.redraws(func() { k.eval("dispatchEvent(new Event('hashchange'))") })
+	k.press("e")
+	k.want("document.getElementById('find').value", "session")
+}
+
+func downloadDocument(k keysScreen) {
+	document := `{"text":"` + strings.Repeat("x", 146_000) + `"}`
+	k.c.do("JSON.SET", "order", "$", document)
+	k.c.do("JSON.SET", "order", "$.text", `"short"`)
+	k.openKey("order")
+	k.downloads(`{"text":"short"}`)
+	k.follow("‹ Older")
+	k.downloads(document)
+}
+
+func overwrittenItems(k keysScreen) {
+	k.c.repeat(300, "redis.call('RPUSH', 'slots', i % 2 == 0 and 'free' or 'taken')")
+	k.c.do("LSET", "slots", "250", "free")
+	k.openKey("slots")
+	k.want(headline, "item 250: taken → free")
+	k.c.do("RPUSH", "slots", "free")
+	k.openKey("slots")
+	k.want(headline, "item free")
 }
 
 // namesRoundTrip checks on random bytes that the page reads back what it shows, and that the text

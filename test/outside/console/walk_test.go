@@ -275,7 +275,7 @@ func (w *walk) openListed(key string) {
 		at = 0
 	}
 	w.redraws(func() { w.eval(fmt.Sprintf("document.querySelectorAll('.names a')[%d].click()", at)) })
-	if s := w.screen(); unescape(s.Key) != key || s.IsFrom || !strings.Contains(s.Value, "the current value") {
+	if s := w.screen(); unescape(s.Key) != key || s.IsFrom || !strings.Contains(s.Value, "the latest value") {
 		w.t.Errorf("the link to %q shows %q, or not its current value from the start", key, s.Key)
 	}
 }
@@ -290,10 +290,10 @@ func (w *walk) checkKey(s screen) {
 	} else if regexp.MustCompile("no longer in this part|This part has no elements").MatchString(s.Value) && (s.IsOpen || s.IsFrom) {
 		return // a write has changed the part since the link was made
 	} else {
-		after = w.content(key, "") // by itself, as "Now"
+		after = w.content(key, "") // by itself, as of the time of reading
 	}
 	w.checked[after.keyType]++
-	if strings.Contains(s.Value, "the current value") && !after.equals(w.content(key, "")) {
+	if strings.Contains(s.Value, "the latest value") && !after.equals(w.content(key, "")) {
 		w.t.Errorf("revision %d is not the current value", revision)
 	}
 	isOneChange := !strings.Contains(s.Headline, "\n")
@@ -354,7 +354,7 @@ func (w *walk) checkText(s screen, after, before content) {
 		shown = compact.String()
 	}
 	want := after.text
-	if m := regexp.MustCompile(`(?:After, \d+|Now) bytes (\d+) to (\d+) of`).FindStringSubmatch(
+	if m := regexp.MustCompile(`(?:After, \d+|At [\d:]+) bytes (\d+) to (\d+) of`).FindStringSubmatch(
 		strings.ReplaceAll(s.Value, "\u202f", "")); m != nil {
 		first, _ := strconv.Atoi(m[1])
 		last, _ := strconv.Atoi(m[2])

@@ -11,7 +11,7 @@ export async function request(name, body) {
 	} catch (error) {
 		throw new NoResponse(error.message);
 	}
-	if (response.status === 401) throw new NoSession(answer.error);
+	if (response.status === 401) throw Object.assign(new NoSession(answer.error), { withoutLogin: answer.withoutLogin });
 	if (answer.error) throw Object.assign(new Error(answer.error), { answer });
 	return answer;
 }

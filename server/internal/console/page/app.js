@@ -1,19 +1,21 @@
 // The frame of the page: which screen is open, when it refreshes, and the keyboard.
 import { request, NoSession, NoResponse } from './api.js';
 import { drawAll } from './chart.js';
-import { clock, el, mark, unbroken } from './dom.js';
+import { clock, el, mark, same, summary, unbroken } from './dom.js';
 import { group } from './group.js';
 import * as keys from './keys.js';
 import { go, stateOf, up } from './location.js';
 import { show as shown } from './names.js';
 import { saveSelection } from './selection.js';
 import { slow } from './slow.js';
+import { saveTyping } from './typing.js';
 
-const refreshInterval = 5000, retries = [5000, 10000, 20000, 30000], pressMax = 10000;
+const refreshIntervals = { group: 3000, slow: 5000 }, retries = [5000, 10000, 20000, 30000], pressMax = 10000;
+const overdueAfter = 2000; // without an answer by then, the page no longer claims that anything works
 const screens = { group, keys: keys.keys, slow };
 const $ = id => document.getElementById(id);
 const main = $('screen');
-const state = { paused: false, generation: 0, timer: 0, failed: 0, last: null, search: false, pressed: null, rendered: null, members: null };
+const state = { paused: false, generation: 0, timer: 0, failed: 0, last: null, search: false, pressed: null, rendered: null, members: null, user: null };
 
 // params parses the URL fragment: #keys&key=...&at=...
 const params = () => new URLSearchParams(location.hash.slice(1));
@@ -24,8 +26,9 @@ async function show(refresh = false) {
 	clearTimeout(state.timer);
 	for (const tab of Object.keys(screens)) tab === name ? $(`tab-${tab}`).setAttribute('aria-current', 'page') : $(`tab-${tab}`).removeAttribute('aria-current');
 	main.setAttribute('aria-busy', 'true');
+	const overdue = setTimeout(() => generation === state.generation && awaitAnswer(), overdueAfter);
 	try {
-		const view = await screens[name](p, refresh);
+		const view = await screens[name](p, refresh).finally(() => clearTimeout(overdue));
 		await state.pressed;
 		if (generation !== state.generation) return;
 		render(name, view, refresh);
@@ -39,7 +42,7 @@ async function show(refresh = false) {
 	}
 	main.removeAttribute('aria-busy');
 	if (!state.paused && !document.hidden && (name !== 'keys' || state.failed)) {
-		state.timer = setTimeout(() => show(true), state.failed ? retries[Math.min(state.failed, retries.length) - 1] : refreshInterval);
+		state.timer = setTimeout(() => show(true), state.failed ? retries[Math.min(state.failed, retries.length) - 1] : refreshIntervals[name]);
 	}
 }
 
@@ -62,13 +65,14 @@ function delayRedraw(press) {
 
 function render(name, view, refresh) {
 	const focus = main.contains(document.activeElement) && document.activeElement.id;
-	const restoreSelection = refresh && saveSelection(main);
+	const restoreSelection = refresh && saveSelection(main), restoreTyping = saveTyping(main, refresh);
 	state.rendered = location.hash;
 	main.className = name;
 	main.replaceChildren(...view.parts.flat().filter(Boolean));
 	drawAll(main);
+	if (focus) $(focus)?.focus({ preventScroll: true });
+	restoreTyping();
 	if (state.search) keys.find();
-	else if (focus) $(focus)?.focus({ preventScroll: true });
 	state.search = false;
 	if (refresh) restoreSelection();
 }
@@ -77,15 +81,25 @@ function answered({ answer, state: found }) {
 	state.failed = 0;
 	state.last = answer;
 	$('error').replaceChildren();
+	if (answer.user !== undefined) noteUser(answer.user);
 	$('through').textContent = `read-only, through ${answer.node}`;
 	$('asof').textContent = `as of ${clock(answer.at, answer.at)} UTC`;
-	$('account').textContent = `${shown(answer.user)}: change user`;
-	$('account').hidden = false;
 	noteMembers(answer);
 	if (found) {
 		$('mark').replaceChildren(...(found === 'ok' ? [] : [mark(found)].filter(Boolean)));
 		document.title = `${found === 'warn' || found === 'bad' ? '▲ ' : ''}Redoubt ${answer.node}`;
 	}
+}
+
+// noteUser shows whose data the page has, and says so if that has changed without a login in this tab.
+function noteUser(user) {
+	if (state.user !== null && !same(state.user, user)) {
+		state.members = null;
+		$('error').append(el('p', { class: 'summary note' }, `You are now ${shown(user)}, and no longer ${shown(state.user)}.`));
+	}
+	state.user = user;
+	$('account').textContent = `${shown(user)}: change user`;
+	$('account').hidden = false;
 }
 
 // noteMembers remembers the other members of this node's group, for the time when the node does not respond.
@@ -104,6 +118,20 @@ function forgetState() {
 	document.title = 'Redoubt';
 }
 
+// withdrawGreen replaces each claim that something works.
+function withdrawGreen() {
+	for (const e of main.querySelectorAll('td.state:has(.ok)')) e.replaceChildren('unknown');
+	for (const e of main.querySelectorAll('.mark.ok')) e.parentElement.replaceChildren('unknown');
+}
+
+// awaitAnswer is called when an answer is overdue. A node that is frozen closes no connection, so the request fails only much later.
+function awaitAnswer() {
+	if (!state.last) return;
+	const { node, at } = state.last;
+	main.querySelector('.top .summary.ok')?.replaceWith(summary('wait', `Waiting for ${node}.`, `The present state is unknown. The data below is from ${clock(at)}.`));
+	withdrawGreen();
+}
+
 // fail shows an error. What is on the screen stays only if it belongs to this URL, and then without its claims about the present.
 function fail(error) {
 	forgetState();
@@ -111,7 +139,7 @@ function fail(error) {
 	main.classList.add('outdated');
 	for (const e of main.querySelectorAll('.top, .current')) e.remove();
 	for (const e of main.querySelectorAll('td.state')) e.replaceChildren('unknown');
-	for (const e of main.querySelectorAll('.mark.ok')) e.parentElement.replaceChildren('unknown');
+	withdrawGreen();
 	const age = main.hasChildNodes() && state.last && ` The data below is from ${clock(state.last.at)}.`;
 	if (!(error instanceof NoResponse)) {
 		$('error').replaceChildren(el('p', { class: 'summary bad' }, mark('bad'), ` ${error.message}`, age));
@@ -127,7 +155,7 @@ function fail(error) {
 
 function login(ended) {
 	const reason = ended && (ended.message || state.last && 'Your session has expired.');
-	state.last = state.members = state.rendered = null;
+	state.last = state.members = state.rendered = state.user = null;
 	forgetState();
 	$('asof').textContent = '';
 	state.generation++;
@@ -154,6 +182,7 @@ function login(ended) {
 	main.replaceChildren(el('form', { submit: enter }, reason && el('p', { class: 'summary note', role: 'status' }, `${reason} Log in again.`),
 		el('label', { for: 'user' }, 'User'), user,
 		el('label', { for: 'password' }, 'Password (', el('code', {}, 'requirepass'), ' for the default user)'), field, el('button', {}, 'Log in'), message,
+		ended?.withoutLogin && el('button', { type: 'button', click: () => request('logout', {}).then(() => show(), fail) }, `Continue as ${shown(ended.withoutLogin)}`),
 		location.protocol === 'http:' && !local && el('p', { class: 'summary warn' }, mark('warn'), ' This page uses plain HTTP, so the password can be intercepted. Use a tunnel, such as ',
 			el('code', {}, `ssh -L ${location.port}:localhost:${location.port} ${location.hostname}`), '.')));
 	field.focus();

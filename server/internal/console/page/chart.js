@@ -37,7 +37,7 @@ function lostLines(lost, from, x, height, named) {
 	return lost.filter(m => m.at > from).map((m, i) => {
 		const before = x(m.at) > left + 70;
 		return el('g', { class: 'lost' }, el('line', { x1: x(m.at), x2: x(m.at), y1: top, y2: height - bottom }),
-			named && el('text', { x: x(m.at) + (before ? -4 : 4), y: top + 7 + 11 * i, 'text-anchor': before ? 'end' : 'start' }, `${m.name} down`));
+			named && el('text', { x: x(m.at) + (before ? -4 : 4), y: top + 7 + 11 * i, 'text-anchor': before ? 'end' : 'start' }, `${m.name} silent`));
 	});
 }
 

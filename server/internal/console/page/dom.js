@@ -58,6 +58,7 @@ export function duration(s) {
 
 // clock is the time of day in UTC, with the date if that is not today.
 export function clock(ms, now = Date.now()) {
+	if (ms >= Date.UTC(10000, 0)) return 'after the year 9999';
 	const iso = new Date(ms).toISOString();
 	const time = iso.slice(11, 19);
 	return iso.slice(0, 10) === new Date(now).toISOString().slice(0, 10) ? time : `${iso.slice(0, 10)} ${time}`;
@@ -97,4 +98,5 @@ export const forbidden = (title, why) => el('section', {}, heading(title), el('p
 
 // shardLinks lets the user choose the shard that a screen shows. It returns nothing outside a cluster.
 export const shardLinks = (screen, answer) => answer.shards?.length > 1 && el('nav', { class: 'shard-links', 'aria-label': 'Shards' }, el('span', { class: 'dim' }, 'Shard'),
+	answer.shard ? el('a', { href: `#${screen}`, id: 'all-shards' }, 'all') : el('b', { 'aria-current': true }, 'all'),
 	answer.shards.map(id => id === answer.shard ? el('b', { 'aria-current': true }, id) : el('a', { href: `#${screen}&shard=${id}`, id: `shard-${id}` }, id)));

@@ -14,7 +14,7 @@ export async function group(params) {
 	if (g.shards) parts.push(shards(g.shards, answer.shard));
 	if (g.members) parts.push(members(g, answer.shard), g.nocharts ? forbidden('Load', g.nocharts) : charts(g, answer, long));
 	if (g.databases) parts.push(databases(g.databases, answer.shard));
-	parts.push(el('div', { class: 'halves' }, g.members && alarms(g), g.nolog ? forbidden('Log', g.nolog) : log(g, answer)));
+	parts.push(el('div', { class: 'halves' }, g.members && alarms(g, answer.source), g.nolog ? forbidden('Log', g.nolog) : log(g, answer)));
 	if (g.members?.some(isLocal)) parts.push(el('section', {}, heading('Local members', g.locals), memberTable(g.members.filter(isLocal))));
 	return { answer, state: v.state, parts };
 }
@@ -109,9 +109,9 @@ function spans(long, shard) {
 	return long ? [el('a', { href: here, id: 'short' }, short), ' ', far] : [short, ' ', el('a', { href: `${here}&long`, id: 'long' }, far)];
 }
 
-function alarms(g) {
+function alarms(g, source) {
 	if (!g.alarms?.length) {
-		return el('section', {}, heading('Alarms'), el('p', {}, g.summary.state === 'ok' && mark('ok'), ' No alarm is raised.'));
+		return el('section', {}, heading('Alarms'), el('p', {}, g.summary.state === 'ok' && mark('ok'), g.summary.state === 'bad' ? `${source} knows of no alarm.` : ' No alarm is raised.'));
 	}
 	return el('section', {}, heading('Alarms'), el('ul', { class: 'rows' }, g.alarms.map(a => el('li', {}, el('b', {}, mark('warn'), ' ', a.alarm), ` ${a.member}: ${a.reason}.`))));
 }

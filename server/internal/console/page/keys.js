@@ -3,7 +3,7 @@ import { request } from './api.js';
 import { chart } from './chart.js';
 import { bytes, clock, duration, el, fields, grouped, heading, breakable, mark, excerpt, same, sentence, table, unbroken, forbidden } from './dom.js';
 import { go, stateOf, toKey, toList, toWrite } from './location.js';
-import { bytesOf, escapedByte, pattern, read, show } from './names.js';
+import { bytesOf, escapedByte, isPrefix, pattern, read, show } from './names.js';
 import { elements, valueOf } from './value.js';
 
 const listedNameMax = 300; // characters of a name in the list
@@ -29,11 +29,12 @@ export async function keys(p, refresh) {
 	const [listAnswer, ...lines] = await part(() => names(s, shown, refresh));
 	const [answer, ...view] = s.key !== null ? await part(() => key(s, shown))
 		: [listAnswer, listAnswer.data?.stale && stale(listAnswer), el('p', { class: 'dim' }, 'Choose a key, or find one by its name.')];
+	if (!refresh && answer.user !== undefined && !same(answer.user, listAnswer.user)) return keys(p, true); // another tab has changed the user
 	const back = s.key !== null && el('p', { class: 'phone' }, el('a', { href: toList(s) }, '‹ Keys'));
 	return { answer, parts: [el('aside', { class: s.key === null ? '' : 'secondary' }, back, finder(s), lines), el('article', {}, view)] };
 }
 
-const stale = answer => el('p', { class: 'summary warn stale' }, mark('warn'), el('b', {}, ' There is no quorum.'), ` This is the last known data${answer.shards && !answer.shard ? '' : ` of ${answer.source}`}; there may be newer writes.`);
+const stale = answer => el('p', { class: 'summary warn stale' }, mark('warn'), el('b', {}, ` ${answer.shards && !answer.shard ? 'A node' : answer.source} cannot reach a quorum.`), ` This is the last known data${answer.shards && !answer.shard ? '' : ` of ${answer.source}`}; there may be newer writes.`);
 
 function finder({ db, find, as }) {
 	const field = el('input', { id: 'find', type: 'search', placeholder: 'name, or pattern: config:*', value: find, autocomplete: 'off', spellcheck: 'false' });
@@ -50,8 +51,8 @@ function finder({ db, find, as }) {
 }
 
 async function names(s, shown, refresh) {
-	const { db, find, as } = s;
-	const body = { db, find: find && pattern(find), name: read(find), ago: +as || 0, cursor: s.cursor };
+	const { db, find, as, under } = s;
+	const body = { db, find: find && pattern(find), name: read(find), under: read(under), ago: +as || 0, cursor: s.cursor };
 	const isReused = !refresh && s.key !== null && same(list?.body, body);
 	const answer = isReused ? list.answer : await request('keys', body);
 	list = { body, answer };
@@ -63,14 +64,17 @@ async function names(s, shown, refresh) {
 		const text = [el('span', { class: 'name' }, breakable(whole.slice(0, listedNameMax).join('')), isCut && el('i', {}, ` … (${bytes(l.name.size ?? bytesOf(l.name.t).length)})`), l.count ? '*' : ''),
 			el('span', { class: 'dim' }, l.count ? `${isPart || k.more ? '≥ ' : ''}${grouped(l.count)} ▸` : l.name.size ? 'too long to open' : l.type)];
 		if (l.name.size) return el('li', {}, el('span', {}, text));
-		const href = l.count ? toList({ db, as, find: `${whole.join('')}*` }) : toKey(s, l.name.t);
+		const group = isPrefix(find) ? { find: `${whole.join('')}*` } : { find, under: show(l.name.t) };
+		const href = l.count ? toList({ db, as, ...group }) : toKey(s, l.name.t);
 		return el('li', {}, el('a', { href, id: `key ${show(l.name.t)}`, 'aria-current': same(l.name.t, s.key) && !l.count }, text));
 	};
-	return [answer, (k.missing ?? []).map(text => el('p', { class: 'summary warn' }, mark('warn'), ` ${text}`)), el('ul', { class: 'names' }, lines.map(item)),
-		!lines.length && find && !k.nolist && el('p', {}, `No key${isPart ? ' in this part' : k.total < 0 ? ' that you may read' : ''} matches `, el('code', { class: 'bytes' }, find), '.'),
+	return [answer, (k.missing ?? []).map(text => el('p', { class: 'summary warn' }, mark('warn'), ` ${text}`)),
+		under && el('p', {}, 'Only those that begin with ', el('code', { class: 'bytes' }, under), '. ', el('a', { href: toList({ db, find, as }) }, 'All matches')),
+		el('ul', { class: 'names' }, lines.map(item)),
+		!lines.length && find && !k.nolist && el('p', {}, `No key${isPart || under ? ' in this part' : k.total < 0 ? ' that you may read' : ''} matches `, el('code', { class: 'bytes' }, find), '.'),
 		el('p', { class: 'dim extent' }, k.more > 0 && `${grouped(k.more)} more lines are omitted: search for a longer prefix. `, extent(s, k), ' ',
-			isReused && `The list is from ${clock(answer.at)}. `, k.cursor && [el('a', { href: toList({ db, find, as, cursor: k.cursor }) }, 'Continue the scan'), ' '],
-			s.cursor && el('a', { href: toList({ db, find, as }) }, 'Scan from the start'))];
+			isReused && `The list is from ${clock(answer.at)}. `, k.cursor && [el('a', { href: toList({ db, find, as, under, cursor: k.cursor }) }, 'Continue the scan'), ' '],
+			s.cursor && el('a', { href: toList({ db, find, as, under }) }, 'Scan from the start'))];
 }
 
 // extent says which keys a search has covered.
@@ -98,18 +102,18 @@ async function key(s, shown) {
 	const oldest = k.since ? ` of ${clock(k.since * 1000, answer.at)}` : '';
 	const gone = readAt && +at < +k.compacted && el('div', { class: 'summary note' }, el('b', {}, `Revision ${grouped(at)} is compacted. `),
 		`The oldest readable revision is ${grouped(k.compacted)}${oldest}, and the value is shown as of then.`);
-	const isLast = newest && !value?.data?.superseded;
+	const isLast = newest && !value?.data?.superseded, readTime = clock(answer.at, answer.at); // the screen does not refresh itself
 	return [answer, k.stale && stale(answer),
-		el('div', { class: 'title' }, el('h1', {}, el('code', { class: 'bytes' }, breakable(show(s.key))), ' ', el('span', { class: 'dim' }, isLast ? about : `now: ${about}`)),
+		el('div', { class: 'title' }, el('h1', {}, el('code', { class: 'bytes' }, breakable(show(s.key))), ' ', el('span', { class: 'dim' }, isLast ? `${about}, as of ${readTime}` : `at ${readTime}: ${about}`)),
 			copyButtons(s, isLast ? '' : value?.data?.oldest ?? readAt, value?.data?.after)),
 		!isLast && el('p', { class: 'old-revision' }, `This is revision ${grouped(at)}${write?.at ? `, of ${clock(write.at * 1000, answer.at)}` : ''}. `, el('a', { class: 'button', id: 'now', href: toKey(s, s.key) }, 'Back to now')),
-		gone, write && change(write, isLast ? `Last ${k.stale ? 'known ' : ''}change` : 'This change', answer.at), writes.length > 0 && strip(s, k, writes, at, answer.at),
+		gone, write && change(write, isLast ? `Last ${k.stale ? 'known ' : ''}change up to ${readTime}` : 'This change', isLast, answer.at), writes.length > 0 && strip(s, k, writes, at, answer.at),
 		el('div', { class: 'halves' }, k.nohistory ? forbidden('History', k.nohistory) : history(s, k, writes, at, answer.at), el('section', { class: 'value' }, valueParts))];
 }
 
 // change is the headline of the screen.
-function change(write, title, now) {
-	const ago = write.at ? `, ${duration(now / 1000 - write.at)} ago` : '';
+function change(write, title, isLast, now) {
+	const ago = write.at ? `, ${duration(now / 1000 - write.at)} before ${isLast ? 'that' : clock(now, now)}` : '';
 	const by = write.client && [el('b', {}, show(write.client)), write.node && ` through ${show(write.node)}`, write.at ? ' ' : ', '];
 	return el('div', { class: 'summary change' }, el('p', { class: 'dim' }, `${title}${ago}`), el('div', { class: 'large' }, changes(write, 4)),
 		el('p', {}, by, write.at ? `at ${clock(write.at * 1000, now)}, ` : '', `revision ${grouped(write.rev)}`));
@@ -144,7 +148,7 @@ function describe(c, write) {
 		return [before || (unknown ? '' : 'set to '), is(c.after), unknown];
 	}
 	if (c.fields) return [name, fields(c.fields, c.count)];
-	if (!name) return ['item ', is(c.after)];
+	if (!name) return [c.index ? `item ${grouped(c.index)}: ` : 'item ', before, is(c.after)];
 	if (!c.after) return [name, el('ins', {}, 'added')];
 	if (c.unchanged) return [name, excerpt(c.after), dim(c.type === 'vectorset' ? ' written, attributes unchanged' : ' written, value unchanged')];
 	return [name, before, is(c.after), unknown];
@@ -163,12 +167,12 @@ function strip(s, k, writes, at, now) {
 		const step = [10, 60, 120, 300, 600, 1800, 3600, 21600, 86400].find(seconds => x(from + seconds) > 70) ?? 604800;
 		const labels = [];
 		for (let t = Math.ceil(from / step) * step; t < end; t += step) {
-			if (x(t) > 100 && x(t) < width - 55) labels.push(el('text', { x: x(t), y: 28, 'text-anchor': 'middle' }, clock(t * 1000, t * 1000).slice(0, step < 60 ? 8 : 5)));
+			if (x(t) > 100 && x(t) < width - 90) labels.push(el('text', { x: x(t), y: 28, 'text-anchor': 'middle' }, clock(t * 1000, t * 1000).slice(0, step < 60 ? 8 : 5)));
 		}
 		return [el('rect', { class: 'track', x: .5, y: .5, width: width - 1, height: 14 }),
 			hatched > 0 && el('g', { class: 'hatched' }, [2, 6, 10].map(d => el('line', { x1: d, x2: d + 4, y1: 14, y2: 1 })), el('title', {}, 'older writes are not shown')),
 			timed.map(w => el('rect', { class: w.rev === at ? 'tick picked' : 'tick', x: x(w.at), y: 1, width: w.rev === at ? 4 : 2, height: 13 })), labels,
-			el('text', { x: 0, y: 28 }, `${clock(from * 1000, from * 1000).slice(0, 5)}${created && from === writes.at(-1).at ? ' created' : ''}`), el('text', { x: width, y: 28, 'text-anchor': 'end' }, 'now')];
+			el('text', { x: 0, y: 28 }, `${clock(from * 1000, from * 1000).slice(0, 5)}${created && from === writes.at(-1).at ? ' created' : ''}`), el('text', { x: width, y: 28, 'text-anchor': 'end' }, clock(now, now))];
 	};
 	draw.height = 32;
 	const element = chart(draw, `${timed.length} writes since ${clock(from * 1000, now)}`);

@@ -1,7 +1,7 @@
 // The URL holds the whole state of the Keys screen. The state has levels, and each link is built from nothing: it keeps the levels above
 // its own, and drops those below. So a position in one list, history or value never reaches another.
 //
-//	list    db, find, as; then cursor
+//	list    db, find, as; then under, a prefix of the names that match; then cursor
 //	key     key, as names.js shows it
 //	write   before, a page of the history; at, a revision. Without both, the current value
 //	part    from, a position in the value; then open, an element of that part, and offset
@@ -9,13 +9,13 @@ import { read, show } from './names.js';
 
 // stateOf returns the state in the parameters of a URL. key is null if none is open, and the rest is '' where it is not set.
 export function stateOf(p) {
-	const texts = ['find', 'as', 'cursor', 'before', 'at', 'from', 'open', 'offset'].map(name => [name, p.get(name) ?? '']);
+	const texts = ['find', 'as', 'under', 'cursor', 'before', 'at', 'from', 'open', 'offset'].map(name => [name, p.get(name) ?? '']);
 	return { ...Object.fromEntries(texts), db: +p.get('db') || 0, key: p.has('key') ? read(p.get('key')) : null };
 }
 
 const append = (url, values) => [url, new URLSearchParams(Object.entries(values).filter(([, value]) => value)).toString()].filter(Boolean).join('&');
 
-export const toList = ({ db, find, as, cursor }) => append('#keys', { db, find, as, cursor });
+export const toList = ({ db, find, as, under, cursor }) => append('#keys', { db, find, as, under, cursor });
 export const toKey = (s, key) => append(toList(s), { key: show(key) });
 export const toWrite = (s, { before, at }) => append(toKey(s, s.key), { before, at });
 export const toPart = (s, { from, open, offset }) => append(toWrite(s, s), { from, open, offset });

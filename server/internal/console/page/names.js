@@ -62,6 +62,9 @@ const tokensOf = shown => shown === '""' ? [] : shown.match(tokens) ?? [];
 // read is the inverse of show.
 export const read = shown => textOf(tokensOf(shown).flatMap(token => [...bytesOfToken(token)]));
 
+// isPrefix reports whether what the user has typed asks only for the beginning of a name.
+export const isPrefix = shown => tokensOf(shown).every((token, i, all) => !'*?['.includes(token) || token === '*' && i === all.length - 1);
+
 // pattern returns the pattern for SCAN of what the user has typed. Text without wildcards is a prefix.
 export function pattern(shown) {
 	const list = tokensOf(shown), special = encoder.encode('*?[]\\');

@@ -14,11 +14,12 @@ export async function slow(params) {
 	const dot = client => el('span', { class: `spot c${of(client)}`, 'aria-hidden': 'true' }, '●');
 	const from = answer.at - s.span * 1000;
 	const lost = (s.unreachable ?? []).map(m => ({ name: m.name, at: m.lastContact }));
-	const missing = s.missing?.length ? `all nodes except ${s.missing.join(', ')}` : 'all nodes';
+	const drawn = s.dots?.length < s.recent ? `the longest ${s.dots.length} of ${grouped(s.recent)} have a dot` : 'one dot is one command';
+	const covers = s.covers ?? 'the newest entries of this shard'; // a shard of an older version does not say
 	const parts = [shardLinks('slow', answer), el('div', { class: 'top' }, summary('note', sentence(s.title), sentence(s.text)))];
 	if (!s.span) return { answer, parts };
 	parts.push(el('section', {},
-		el('div', { class: 'legend' }, heading('Slow commands', `${s.threshold ? `over ${s.threshold}, ` : ''}last 15 minutes, ${missing}; one dot is one command`),
+		el('div', { class: 'legend' }, heading('Slow commands', `${s.threshold ? `over ${s.threshold}, ` : ''}${covers}; ${drawn}`),
 			el('ul', {}, clients.slice(0, coloured).map(c => el('li', {}, dot(c.name), ` ${c.name} ${c.took}`)))),
 		chart(dots({ from, to: answer.at, list: (s.dots ?? []).map(d => ({ at: d.at * 1000, us: d.us, colour: of(d.client) })), lost }), `${s.recent} slow commands by time and duration`)));
 	parts.push(el('div', { class: 'halves' }, log(s, answer.at, dot), s.nousage ? forbidden('Time by command', s.nousage) : usage(s)));
@@ -30,9 +31,9 @@ function log(s, now, dot) {
 	const columns = [['Time', 'time'], ['Duration', 'took r'], ['Command', 'command code'], ['Client', 'client'], ['Node', 'through']];
 	const rows = list.map(e => {
 		const [number, unit] = e.took.split(' ');
-		return { cells: [clock(e.at * 1000, now), [el('b', {}, number), ` ${unit}`], [e.args.map((a, i) => [i ? ' ' : '', show(a.t).includes(' ') ? word(a) : excerpt(a)]), e.more > 0 && ` … ${e.more} more`], unbroken(dot(e.client), ` ${e.client}`), unbroken(e.node)] };
+		return { cells: [clock(e.at * 1000, now), [el('b', {}, number), ` ${unit}`], [e.args.map((a, i) => [i ? ' ' : '', show(a.t).includes(' ') ? word(a) : excerpt(a)]), e.more > 0 && ` … ${grouped(e.more)} more`], unbroken(dot(e.client), ` ${e.client}`), unbroken(e.node)] };
 	});
-	return el('section', {}, heading('Slow log', s.total > list.length ? `newest ${list.length} of ${s.total}` : `${s.total}, newest first`),
+	return el('section', {}, heading('Slow log', s.total > list.length ? `newest ${list.length} of the ${grouped(s.total)} that were read` : `${s.total}, newest first`),
 		list.length ? table('slow', columns, rows) : el('p', { class: 'dim' }, 'The slow log is empty.'));
 }
 

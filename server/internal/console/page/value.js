@@ -1,7 +1,7 @@
 // The value of a key, next to its value before the selected write.
 import { request } from './api.js';
-import { bytes, el, fields, grouped, heading, excerpt, same, unbroken } from './dom.js';
-import { go, toPart } from './location.js';
+import { bytes, clock, el, fields, grouped, heading, excerpt, same, unbroken } from './dom.js';
+import { go, toKey, toPart } from './location.js';
 import { bytesOf, escaped, invisible, show } from './names.js';
 
 const units = { hash: ['field', 'fields'], list: ['item', 'items'], 'MBbloom--': ['item', 'items'], stream: ['entry', 'entries'] };
@@ -20,18 +20,18 @@ export async function valueOf(s, { at, newest, exists, large, step }) {
 	const tooLarge = (large || v.large) && note('The key is too large to show old versions; its history is still available.');
 	if (!main) return [answer, title, tooLarge || note('No value.')];
 	at = v.oldest ?? at;
-	const isCompared = before?.type === main.type;
-	const titles = { after: at ? `After, ${grouped(at)}` : v.stale ? 'Last known' : 'Now', before: `Before, ${grouped(at - 1)}` };
+	const isCompared = before?.type === main.type, readTime = clock(answer.at, answer.at);
+	const titles = { after: at ? `After, ${grouped(at)}` : v.stale ? 'Last known' : `At ${readTime}`, before: `Before, ${grouped(at - 1)}` };
 	const isPart = !s.open && (s.from || main.next || isCompared && before.next);
 	const more = s.open ? [link('next', 'Next 4 kB', v.nextOffset && toPart(s, { from: s.from, open: s.open, offset: v.nextOffset })), link('close', 'Back to the elements', toPart(s, { from: s.from }))] : [
 		link('next', isText(main) ? 'Next 4 kB' : 'Next part', main.next && toPart(s, { from: main.next })), link('beginning', 'From the beginning', s.from && toPart(s, {})),
-		isPart && ['list', 'zset'].includes(main.type) && offsetForm(s, main), after?.type === 'string' && after.size > 0 && download(s, at, v)];
+		isPart && ['list', 'zset'].includes(main.type) && offsetForm(s, main), after && isText(after) && after.size > 0 && download(s, at, v)];
 	const isCurrent = newest && exists && !v.stale && !v.superseded;
 	return [answer, title, isText(main) ? texts(s, v, isCompared && before, after, titles) : rows(s, v, isCompared && before, after, titles),
 		isPart && !isText(main) && note(`This is a part of ${elements(main.type, main.size)}.${isCompared ? ' Changes outside this part are not shown here.' : ''}`),
 		el('div', { class: 'more' }, more), before && !isCompared && note(`Before, the key was a ${before.type}.`), v.compacted && note('The previous value is compacted.'),
 		main.type === 'vectorset' && note('Vectors are not shown or compared.'), tooLarge,
-		isCurrent && el('p', { class: 'dim current' }, `${at ? 'No later write: this' : 'This'} is ${isPart || s.open ? 'a part of ' : ''}the current value.`)];
+		isCurrent && el('p', { class: 'dim current' }, `At ${readTime} this was ${isPart || s.open ? 'a part of ' : ''}the latest value. `, el('a', { href: toKey(s, s.key), id: 'again' }, 'Read again'))];
 }
 
 const link = (id, title, href) => href ? el('a', { class: 'button', href, id }, title) : null;
@@ -49,13 +49,13 @@ function download({ db, key }, at, v) {
 		const form = event.currentTarget;
 		event.preventDefault();
 		try {
-			await request('chunk', { ...q, offset: v.after.size });
+			await request('chunk', { ...q, offset: Number.MAX_SAFE_INTEGER });
 			form.submit();
 		} catch (error) {
 			problem.textContent = ` ${error.message}`;
 		}
 	};
-	return el('form', { method: 'post', action: 'download', submit }, el('input', { type: 'hidden', name: 'q', value: JSON.stringify(q) }), el('button', {}, 'Download'), problem);
+	return el('form', { method: 'post', action: 'download', submit }, el('input', { type: 'hidden', name: 'q', value: JSON.stringify(q) }), el('button', {}, `Download revision ${grouped(at || v.modRev)}`), problem);
 }
 
 // texts shows a part of a string or a document, and the same part before the write. Only the node can tell whether the whole values differ.
