@@ -82,8 +82,12 @@ func evictionRule(store *mvcc.Store) (func(mvcc.LostKey) bool, error) {
 		return nil, err
 	}
 	policy, databases := set.String("maxmemory-policy"), set.View().EvictDatabases()
+	hasLimit := slices.ContainsFunc([]string{"maxmemory", "max-data-size"}, func(name string) bool {
+		value := keyspace.StoredDirective(store, name)
+		return value != "" && value != "0"
+	})
 	return func(k mvcc.LostKey) bool {
-		return policy != "noeviction" && (len(databases) == 0 || slices.Contains(databases, k.Database)) &&
+		return hasLimit && policy != "noeviction" && (len(databases) == 0 || slices.Contains(databases, k.Database)) &&
 			(!keyspace.ParsePolicy(policy).Volatile() || k.LeaseID == 0 && k.DeadlineMillis != 0)
 	}, nil
 }

@@ -33,18 +33,19 @@ func refuseWithoutLogin(s *Session, e *commandEntry, args [][]byte) resp.Value {
 	return resp.None
 }
 
-// introduceJoiner answers a plain RAFT HELLO of a client that cannot log in, while this node joins.
+// introduceJoiner answers RAFT HELLO of a client that cannot log in, while this node joins.
 // Otherwise it returns None. The node may have the address of a member that has lost its disk. The
-// group replaces that member only if another ID answers there, and no login of the group works yet.
+// group replaces that member, or resumes without it, only if it gets an answer from there, and no
+// login of the group works yet.
 func introduceJoiner(s *Session, e *commandEntry, args [][]byte) resp.Value {
 	svc := s.svc
-	if !svc.node.Loading.Load() || e.FullName != "raft|hello" || len(args) != 2 || s.transaction.queued != nil {
+	if !svc.node.Loading.Load() || e.FullName != "raft|hello" || s.transaction.queued != nil {
 		return resp.None
 	}
 	if s.login.kind == explicitLogin || !svc.users.GroupMayNeedLogin() && svc.users.NeedsNoPassword() {
 		return resp.None
 	}
-	return svc.node.JoinerHello()
+	return svc.node.JoinerHello(args[2:])
 }
 
 // isUnprovenLogin reports whether u admits a password only because it is the open default user.

@@ -70,7 +70,7 @@ type Node struct {
 	Shards         *shards.Cluster
 	Loading        *atomic.Bool               // the node has not finished starting
 	LoadingReply   func() resp.Value          // says what it waits for then
-	JoinerHello    func() resp.Value          // see members.Group.JoinerHello
+	JoinerHello    func([][]byte) resp.Value  // see members.Group.JoinerHello
 	IsReplica      func() bool                // whether the group replicates from a source, so that clients may not write
 	Role           func() (mode, role string) // as HELLO shows them
 	OtherConnCount func() int64               // how many connections of other protocols count towards maxclients; may be nil

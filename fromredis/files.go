@@ -36,10 +36,17 @@ const (
 type fileImport struct {
 	source          *redisdir.Source // nil if there is nothing to import
 	hasExplicitPath bool             // Options.Import of the server names the files; otherwise they were looked for in the data directory
+	primaryAddress  string           // of replicaof, whose data replace the imported ones when it answers; or ""
 	startedAt       time.Time
 	pending         atomic.Bool
 	importedPath    string // set when the import is complete
 	hasSkipped      bool
+}
+
+// isReplicated reports whether the group is a replica of the file during the import. That keeps
+// keys from expiring, and lets a group that has data go on to replicate from a server.
+func (f *fileImport) isReplicated(source *redisdir.Source) bool {
+	return source.HasAOF() || f.primaryAddress != ""
 }
 
 // Imported returns the path of the files that Import has read, or "". It also reports whether they
@@ -60,7 +67,8 @@ func (i *Importer) Find(dir, given string, hasData bool) error {
 	if err := i.findSource(dir, given, hasData); err != nil || hasData {
 		return err
 	}
-	return redisdir.RecordOrigin(dir, i.fileImport.source, given == "")
+	// A replica does not take Redis' place in its directory: see redisfiles.IsImportedNode.
+	return redisdir.RecordOrigin(dir, i.fileImport.source, given == "" && i.fileImport.primaryAddress == "")
 }
 
 func (i *Importer) findSource(dir, given string, hasData bool) error {
@@ -70,20 +78,14 @@ func (i *Importer) findSource(dir, given string, hasData bool) error {
 			return err
 		}
 	}
-	primary := view.List("replicaof")
-	replicates := len(primary) == 2 && !hasData && view.String("join") == ""
-	if replicates {
-		address := net.JoinHostPort(primary[0], primary[1])
-		i.initialSourceAddress.Store(&address)
+	if primary := view.List("replicaof"); len(primary) == 2 && !hasData && view.String("join") == "" {
+		i.initialSourceAddress.Store(new(net.JoinHostPort(primary[0], primary[1])))
 	}
-	names := redisdir.FileNames{
-		RDBFile: view.String("dbfilename"), AppendFile: view.String("appendfilename"), AppendDir: view.String("appenddirname"),
-		AppendOnly: view.Bool("appendonly"),
-	}
-	shared := view.String("join") != "" || view.String("initial-cluster") != ""
+	shared := isOneOfSeveral(view)
+	names := i.fileNames(dir)
 	why := "appendonly says so, as for redis-server"
-	if !i.Conf.Given("appendonly") { // redis-server may have got it on its command line, or by CONFIG SET
-		names.AppendOnly = !hasData && !shared && !replicates && !redisdir.IsDumpNewer(dir, names)
+	if !i.Conf.Given("appendonly") {
+		names.AppendOnly = names.AppendOnly && !hasData && !shared
 		why = "they are not newer; set appendonly to choose"
 	}
 	var source *redisdir.Source
@@ -106,14 +108,12 @@ func (i *Importer) findSource(dir, given string, hasData bool) error {
 		return nil
 	}
 	switch {
-	case hasData || shared || replicates || source == nil:
+	case hasData || shared || source == nil:
 		if source != nil {
 			ignored = append(ignored, source.Path)
 		}
 		if hasData {
 			why = "the data directory has data of its own"
-		} else if replicates {
-			why = "the data come from the server of replicaof"
 		} else if shared {
 			why = "this node is one of several; `redoubt import` brings them into the running cluster"
 		}
@@ -127,7 +127,42 @@ func (i *Importer) findSource(dir, given string, hasData bool) error {
 	source.CommandRenames = i.renames()
 	i.fileImport.source = source
 	i.fileImport.pending.Store(true)
+	if address := i.initialSourceAddress.Swap(nil); address != nil { // it may be down, and this node promoted
+		i.fileImport.primaryAddress = *address
+	}
 	return datadir.BeginImport(dir)
+}
+
+func isOneOfSeveral(view *conf.View) bool {
+	return view.String("join") != "" || view.String("initial-cluster") != ""
+}
+
+// fileNames says which files in dir an import would read.
+func (i *Importer) fileNames(dir string) redisdir.FileNames {
+	view := i.Conf.View()
+	names := redisdir.FileNames{
+		RDBFile: view.String("dbfilename"), AppendFile: view.String("appendfilename"), AppendDir: view.String("appenddirname"),
+		AppendOnly: view.Bool("appendonly"),
+	}
+	if !i.Conf.Given("appendonly") { // redis-server may have got it on its command line, or by CONFIG SET
+		names.AppendOnly = !redisdir.IsDumpNewer(dir, names)
+	}
+	return names
+}
+
+// CheckEmptyGroup is called before a new node forms or joins a group that has never had a key. It
+// fails if the node would ignore keys in dir. Importing them is no way out: the directories of a
+// primary and its replicas would become three groups.
+func (i *Importer) CheckEmptyGroup(dir string) error {
+	if !isOneOfSeveral(i.Conf.View()) {
+		return nil
+	}
+	source, _, err := redisdir.Find(dir, i.fileNames(dir))
+	if err != nil || source == nil || source.IsEmpty() {
+		return err
+	}
+	return fmt.Errorf("%s has data, and this node's group would start without them. To keep them, start one such node without join "+
+		"and initial-cluster, and then start the others; otherwise move that away", source.Path)
 }
 
 // ImportError is the error of a failed import. The node then does not start, because it must never
@@ -182,7 +217,7 @@ func (i *Importer) Fill() func(*mvcc.Store) error {
 			report, err := source.ReadKeys(now, i.progress(), redisdir.KeyReceiver{OnKey: f.Key, OnString: f.String})
 			return cmp.Or(err, i.checkComplete(report))
 		})
-		if err == nil && source.HasAOF() {
+		if err == nil && i.fileImport.isReplicated(source) {
 			err = sm.ReplicateFromFile(store, source.Path)
 		}
 		if err != nil {
@@ -202,9 +237,13 @@ func (i *Importer) Import(persist func() error) error {
 	}
 	i.fileImport.source = nil
 	proposer := newCommandProposer(i)
-	proposer.includesPosition = source.HasAOF()
+	proposer.includesPosition = i.fileImport.isReplicated(source)
 	report, err := source.Read(i.Clock.Estimate(), i.progress(), proposer.send)
-	if err = cmp.Or(errors.Join(err, proposer.wait()), i.checkComplete(report)); err == nil && proposer.includesPosition {
+	switch err = cmp.Or(errors.Join(err, proposer.wait()), i.checkComplete(report)); {
+	case err != nil:
+	case i.fileImport.primaryAddress != "":
+		err = i.control("BEGIN", i.fileImport.primaryAddress)
+	case proposer.includesPosition:
 		err = i.control("END")
 	}
 	if err != nil {

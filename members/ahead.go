@@ -12,7 +12,7 @@ import (
 // A member is ahead if it has applied entries that its leader lacks, because the voters' disks were
 // rolled back. It marks its directory and restarts, and lifecycle.Decide says what follows.
 
-var errAhead = errors.New("this member has applied more entries than its leader, which does not know it")
+var errAhead = errors.New("this member has applied entries that its leader lacks")
 
 // MarkAhead records in a data directory that its member is ahead. It takes no lock, since Raft may
 // call it.
@@ -52,6 +52,9 @@ func (l *Lifecycle) checkDiscard(contact string, self *lifecycle.Report) error {
 	g, leader := l.g, l.hellos[contact]
 	if err := l.commitThrough(contact, leader); err != nil || leader.GroupID != self.GroupID {
 		return err
+	}
+	if g.keys.isRolledBack(leader) { // however many entries the leader has applied since
+		return errAhead
 	}
 	var applied uint64
 	if g.Running() {

@@ -1,6 +1,8 @@
 package members
 
 import (
+	"cmp"
+	"container/list"
 	"errors"
 	"net"
 	"strings"
@@ -14,18 +16,24 @@ import (
 // bootstrapListener serves the client port while a node waits before it opens its files. It has no
 // data and no Raft yet, so it only answers other nodes.
 type bootstrapListener struct {
-	authenticate  func(auth [][]byte) bool
-	isMemberLogin func(auth [][]byte) bool
-	refuseLogin   func(auth [][]byte) resp.Value
-	isOpenTo      func(net.Addr) bool                           // whether a peer counts as a member without a login
-	namesUser     func(net.Conn) bool                           // whether the certificate of a connection offers a user
-	handleCommand func(args [][]byte, isMember bool) resp.Value // answers the commands of authenticated connections
-	closingReply  []byte                                        // for a connection that would end without any reply
-	listeners     []net.Listener
-	done          sync.WaitGroup
+	authenticate    func(auth [][]byte) bool
+	isMemberLogin   func(auth [][]byte) bool
+	refuseLogin     func(auth [][]byte) resp.Value
+	isOpenTo        func(net.Addr) bool                           // whether a peer counts as a member without a login
+	namesUser       func(net.Conn) bool                           // whether the certificate of a connection offers a user
+	handleCommand   func(args [][]byte, isMember bool) resp.Value // answers the commands of authenticated connections
+	anonymousReport func(args [][]byte) resp.Value                // see Lifecycle.AnonymousReport; may be nil
+	closingReply    []byte                                        // for a connection that would end without any reply
+	listeners       []net.Listener
+	done            sync.WaitGroup
 
-	mu    sync.Mutex
-	conns map[net.Conn]bool // nil once it is closed
+	// slots has an element for each open connection. When it is full, the oldest connection gives
+	// way: other nodes ask over new connections, so idle clients cannot keep them out.
+	slots chan struct{}
+
+	mu       sync.Mutex
+	conns    list.List // of net.Conn, oldest first; without those that are being closed
+	isClosed bool
 }
 
 // bootstrapLogin is what a connection has proved. The listener knows no permissions, so only
@@ -40,6 +48,9 @@ const (
 	bootstrapCommandMax = 1 << 20 // bytes of one command
 
 	bootstrapLastReplyMax = 100 * time.Millisecond // for which closing waits to send a reply
+	bootstrapAcceptPause  = 50 * time.Millisecond  // after an error, such as a lack of descriptors
+
+	bootstrapConnsDefault = 10000 // see Options.BootstrapConnsMax
 )
 
 // LoadingReply answers commands that need the data before it is available: while the log is
@@ -55,7 +66,7 @@ var wrongPasswordReply = resp.Error("WRONGPASS invalid username-password pair or
 
 func (g *Group) openBootstrapListener(reply func(args [][]byte, isMember bool) resp.Value) (*bootstrapListener, error) {
 	a := &bootstrapListener{authenticate: g.Authenticate, isMemberLogin: g.Lifecycle.isMemberLogin, handleCommand: reply,
-		refuseLogin: g.Lifecycle.refuseLogin, conns: map[net.Conn]bool{}}
+		refuseLogin: g.Lifecycle.refuseLogin, anonymousReport: g.Lifecycle.AnonymousReport}
 	a.isOpenTo = func(peer net.Addr) bool {
 		tcp, _ := peer.(*net.TCPAddr)
 		return g.Conf.View().JoinLogin().Password == "" && g.Authenticate(nil) &&
@@ -66,7 +77,7 @@ func (g *Group) openBootstrapListener(reply func(args [][]byte, isMember bool) r
 	if err != nil {
 		return nil, err
 	}
-	a.start(listeners)
+	a.start(listeners, g.BootstrapConnsMax)
 	return a, nil
 }
 
@@ -81,14 +92,14 @@ func (g *Group) AnswerLoading(listeners []net.Listener) (closeAll func()) {
 		namesUser:     func(net.Conn) bool { return false },
 		handleCommand: func([][]byte, bool) resp.Value { return dataLoadingReply },
 		closingReply:  dataLoadingReply.Append(nil, resp.RESP2),
-		conns:         map[net.Conn]bool{},
 	}
-	b.start(listeners)
+	b.start(listeners, g.BootstrapConnsMax)
 	return b.close
 }
 
-func (b *bootstrapListener) start(listeners []net.Listener) {
+func (b *bootstrapListener) start(listeners []net.Listener, connsMax int) {
 	b.listeners = listeners
+	b.slots = make(chan struct{}, cmp.Or(connsMax, bootstrapConnsDefault))
 	for _, l := range listeners {
 		b.done.Go(func() { b.accept(l) })
 	}
@@ -100,24 +111,41 @@ func (b *bootstrapListener) accept(l net.Listener) {
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err == nil {
-			b.addConn(c)
-			b.done.Go(func() { b.serve(c) })
+		if err != nil {
+			time.Sleep(bootstrapAcceptPause)
+			continue
 		}
+		entry := b.addConn(c)
+		b.slots <- struct{}{}
+		b.done.Go(func() {
+			b.serve(c)
+			b.removeConn(entry)
+			c.Close()
+			<-b.slots
+		})
 	}
 }
 
-func (b *bootstrapListener) addConn(c net.Conn) {
+// addConn makes sure that a slot is free, or will be soon.
+func (b *bootstrapListener) addConn(c net.Conn) *list.Element {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.conns == nil {
+	if b.isClosed {
 		stopReading(c)
-		return
 	}
-	b.conns[c] = true
+	if b.conns.Len() == cap(b.slots) {
+		stopReading(b.conns.Remove(b.conns.Front()).(net.Conn))
+	}
+	return b.conns.PushBack(c)
 }
 
-// stopReading makes serve close a connection after its last reply.
+func (b *bootstrapListener) removeConn(entry *list.Element) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.conns.Remove(entry) // does nothing if addConn has removed it
+}
+
+// stopReading makes serve return after its last reply.
 func stopReading(c net.Conn) {
 	_ = c.SetWriteDeadline(time.Now().Add(bootstrapLastReplyMax))
 	_ = c.SetReadDeadline(time.Now())
@@ -129,10 +157,6 @@ func (b *bootstrapListener) serve(c net.Conn) {
 		if closingReply != nil {
 			_, _ = c.Write(closingReply)
 		}
-		b.mu.Lock()
-		delete(b.conns, c)
-		b.mu.Unlock()
-		c.Close()
 	}()
 	var in resp.Reader
 	var limits resp.Limits
@@ -165,6 +189,11 @@ func (b *bootstrapListener) serve(c net.Conn) {
 }
 
 func (b *bootstrapListener) answer(args [][]byte, login *bootstrapLogin) resp.Value {
+	if isRaft(args, "HELLO") && b.anonymousReport != nil {
+		if report := b.anonymousReport(args[2:]); !report.IsNone() {
+			return report
+		}
+	}
 	switch {
 	case len(args) >= 2 && strings.EqualFold(string(args[0]), "AUTH"):
 		login.isMember = login.isMember || b.isMemberLogin(args[1:])
@@ -194,10 +223,10 @@ func (b *bootstrapListener) close() {
 		l.Close()
 	}
 	b.mu.Lock()
-	for c := range b.conns {
-		stopReading(c)
+	for entry := b.conns.Front(); entry != nil; entry = entry.Next() {
+		stopReading(entry.Value.(net.Conn))
 	}
-	b.conns = nil
+	b.isClosed = true
 	b.mu.Unlock()
 	b.done.Wait()
 }

@@ -54,9 +54,11 @@ func (g *Group) FormedNewGroup() bool {
 // handleForeignClaim is called when a member of another group expects one of its own members here.
 // by is that member's client address.
 func (g *Group) handleForeignClaim(by string) {
-	g.split.wasClaimed.Store(true)
-	if g.Lifecycle.authenticatesCallers() {
+	if g.Lifecycle.authenticatesCallers() && checkAddresses("", []string{by}, 1) == nil {
 		g.Lifecycle.addCaller(by)
+		g.split.onClaim(by)
+	} else {
+		g.split.onClaim("")
 	}
 	if !g.FormedNewGroup() {
 		return

@@ -118,9 +118,15 @@ type Options struct {
 	// ListenForBootstrap opens the client port for other members, while a group forms and no client
 	// is served.
 	ListenForBootstrap func() ([]net.Listener, error)
+	// BootstrapConnsMax limits the connections before the node has opened its files. 0 means the
+	// default of maxclients.
+	BootstrapConnsMax int
 	// Authenticate reports whether the arguments of AUTH are valid for a user. Without arguments it
 	// reports whether clients need no password.
 	Authenticate func(auth [][]byte) bool
+	// CheckEmptyGroup returns an error if a new node must not form or join a group that has never
+	// had a key. It may be nil.
+	CheckEmptyGroup func() error
 	// FreeDiskBytes returns the free space in the data directory; 0 if it is not known.
 	FreeDiskBytes func() int64
 	// LocalAlarms lists this node's own alarms.
@@ -199,7 +205,7 @@ func New(o Options) *Group {
 	g.Settings = settings.New(settings.Options{Conf: o.Conf, Log: o.Log, MemoryLimitBytes: o.MemoryLimitBytes,
 		SoftMemoryLimitBytes: o.SoftMemoryLimitBytes,
 		EstimateLogTime:      o.Clock.Estimate, Submit: o.Submit, SubmitAndWait: o.SubmitAndWait})
-	g.split.g = g
+	g.split.g, g.split.claims = g, make(chan string, callersMax)
 	g.Lifecycle = newLifecycle(g)
 	g.pendingLoss.wakeup = make(chan struct{}, 1)
 	g.ctx, g.cancel = context.WithCancel(context.Background())

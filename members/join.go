@@ -57,6 +57,7 @@ func (g *Group) Find(isAutomatic bool) (err error) {
 	o.Timing = startTiming(g.Conf.View(), o.Timing, g.Settings.IsEdited)
 	o.isJoining = o.IsFirstStartup && o.GroupID != 0 || g.Settings.IsJoining()
 	g.JoinPlan = o
+	g.pendingLoss.editsEviction.Store(!o.KeepsSettings && slices.ContainsFunc(evictionDirectives, g.Settings.IsEdited))
 	if err == nil && g.Lifecycle.joinStatus() == lifecycle.JoinEdited {
 		g.Log.Warn("No group answers at the addresses in join. This member serves its previous group until one does",
 			"join", g.Conf.String("join"))
@@ -189,6 +190,9 @@ func (l *Lifecycle) awaitDecision(o *JoinPlan, self lifecycle.Report) (lifecycle
 		before := l.last
 		isAhead := self.State == lifecycle.Closed && datadir.IsAhead(l.g.DataDir, self.NodeID)
 		d := l.decide(lifecycle.Situation{Self: self, IsAhead: isAhead})
+		if err := l.checkEmptyGroup(d, &self); err != nil {
+			return d, err
+		}
 		if o.IsInitialMember = o.IsInitialMember || d.IsForming; d.Action != lifecycle.Wait {
 			return d, nil
 		}
@@ -204,6 +208,16 @@ func (l *Lifecycle) awaitDecision(o *JoinPlan, self lifecycle.Report) (lifecycle
 			time.Sleep(l.interval())
 		}
 	}
+}
+
+// checkEmptyGroup applies Options.CheckEmptyGroup to a decision. A node that has lost the data of
+// a group that it knows is not new, and returns without an operator.
+func (l *Lifecycle) checkEmptyGroup(d lifecycle.Decision, self *lifecycle.Report) error {
+	isEmptyGroup := d.IsForming || d.Action == lifecycle.Found || d.Action == lifecycle.Join && l.hellos[d.Via].Revision == 0
+	if !isEmptyGroup || self.State != lifecycle.Empty || self.GroupID != 0 || l.g.CheckEmptyGroup == nil {
+		return nil
+	}
+	return l.g.CheckEmptyGroup()
 }
 
 // refusal returns the error with which the node exits.

@@ -34,6 +34,9 @@ func (j *joinRequests) onAnswer(address string, h *HelloReply) {
 	// Raft keeps no list of removed local members, so they must not use their IDs again.
 	isNew := h.RequesterRole == roleUnknown && g.role() == 0 && !(g.JoinPlan.IsLocal && j.wasAdded.Load())
 	isMember := h.RequesterRole == roleVoter || h.RequesterRole == roleLearner || h.RequesterRole == roleLocal
+	if isMember && g.keys.isMissing(h) && h.LeaderID == 0 && !g.JoinPlan.IsLocal {
+		g.keys.requestWithoutLeader(address, h)
+	}
 	if !isNew && !(isMember && g.keys.isMissing(h)) || h.State != stateMember || h.LeaderID == 0 {
 		return
 	}
@@ -67,8 +70,12 @@ func (j *joinRequests) onAnswer(address string, h *HelloReply) {
 }
 
 // JoinerHello returns an answer to RAFT HELLO that has nothing but IDs and the release, and so
-// needs no login. It returns None unless this node waits to be added.
-func (g *Group) JoinerHello() resp.Value {
+// needs no login. It returns None unless this node waits to be added. With arguments after these
+// two words, it is Lifecycle.AnonymousReport.
+func (g *Group) JoinerHello(args [][]byte) resp.Value {
+	if len(args) > 0 {
+		return g.Lifecycle.AnonymousReport(args)
+	}
 	if !g.JoinPlan.isJoining || g.role() != 0 {
 		return resp.None
 	}

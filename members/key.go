@@ -4,16 +4,21 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"sync/atomic"
 
+	"github.com/redoubt-db/redoubt/internal/client"
 	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/replica/groupkey"
+	"github.com/redoubt-db/redoubt/resp"
 )
 
 // The Raft port admits only those who prove the group's key. The founder makes it, and a node that
-// lacks it gets it with the reply to RAFT ADD (join_requests.go). Nothing else hands out a key that
-// is required. In particular the members' password does not, since it goes to guessed addresses.
+// lacks it gets it with the reply to RAFT ADD (join_requests.go). That needs a leader, and a voter
+// whose disk is older than the key may be needed to elect one. So a member without a leader answers
+// RAFT HELLO key instead. Both need the permission to run RAFT ADD. The members' password is not
+// enough, since it goes to guessed addresses.
 //
 // A group from an earlier release gets its key when all members run 0.13.0:
 //
@@ -30,6 +35,9 @@ import (
 //
 // Why not through the log? A member that catches up by a snapshot would need the key in the state,
 // and so every backup would have it.
+
+// keyWord, followed by the ID of a member, makes RAFT HELLO return the key for that member.
+const keyWord = "key"
 
 // KeyStatus is what an answer to RAFT HELLO says about the key. It has no secret in clear.
 type KeyStatus struct {
@@ -123,6 +131,54 @@ func (k *keyExchange) adopt(sealed string) error {
 		return err
 	}
 	return k.g.replica.ChangeKey(func(groupkey.Key) groupkey.Key { return key })
+}
+
+// requestWithoutLeader gets the key from the member that has given an answer, and has no leader.
+func (k *keyExchange) requestWithoutLeader(address string, h *HelloReply) {
+	g := k.g
+	c, err := g.dialToJoin(dialTarget{address: address}, h.NodeID)
+	var reply client.Reply
+	if err == nil {
+		defer c.Close()
+		reply, err = c.Do(dialMax, "RAFT", "HELLO", keyWord, FormatID(g.replica.ID()))
+	}
+	if isPermanent(err) {
+		k.requestError.Store(new(err.Error()))
+	}
+	if err == nil {
+		_ = k.adopt(reply.Text) // the next round tries again
+	}
+}
+
+// IsKeyRequest reports whether the arguments after RAFT HELLO ask for the group's key.
+func IsKeyRequest(args [][]byte) bool { return len(args) == 2 && string(args[0]) == keyWord }
+
+// AnswerKeyRequest answers such arguments. No leader can confirm that the caller's login is still
+// valid. So the key is sealed for the process that answers at the member's address, like an offer.
+func (g *Group) AnswerKeyRequest(args [][]byte) resp.Value {
+	node, _ := strconv.ParseUint(string(args[1]), 16, 64)
+	membership := g.replica.Membership()
+	_, isMember := membership.Role(node)
+	status, isRecent := g.RecentStatus(node)
+	if !isMember || !isRecent || g.replica.Leader().Known {
+		return resp.Error("LOADING this member has a leader, or has not heard from that member")
+	}
+	sealed, err := g.SealKey(status.Key.Recipient)
+	if err != nil {
+		return resp.Error("LOADING " + err.Error())
+	}
+	return resp.BulkString(sealed)
+}
+
+// isRolledBack reports whether the leader of this member's group lacks the key that this member
+// requires. All members had stored that key, so the voters' disks were rolled back since.
+func (k *keyExchange) isRolledBack(h *HelloReply) bool {
+	g := k.g
+	if !g.Running() || h.GroupID != g.replica.Cluster() || h.LeaderID != h.NodeID {
+		return false
+	}
+	own := g.replica.Key()
+	return own.State == groupkey.Required && h.Key.Fingerprint != own.Fingerprint()
 }
 
 // SealKey returns the group's key in a form that only the owner of a public key can open.

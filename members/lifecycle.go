@@ -42,6 +42,8 @@ type Lifecycle struct {
 	hasVoted       atomic.Bool                      // see wantsToVote
 	confirmedJoin  atomic.Pointer[string]           // see join_record.go; never nil
 
+	isRestored bool // a restore or a recovery may have preceded this startup; it belongs to startup's goroutine
+
 	mu      sync.Mutex
 	callers []string
 
@@ -135,6 +137,7 @@ func (l *Lifecycle) currentReport() lifecycle.Report {
 	r.Address, r.RunID = g.OwnAddresses.ClientAddress, g.RunID
 	r.Resumes, r.ConfigHash = g.Conf.Bool("resume-after-data-loss"), l.configHash()
 	r.IsLocal = l.isLocal.Load()
+	r.EditsEviction = g.pendingLoss.editsEviction.Load()
 	if g.Running() {
 		r.GroupID, r.NodeID, r.HasLeader = g.replica.Cluster(), g.replica.ID(), g.replica.Leader().Known
 		r.IsNew = g.FormedNewGroup()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/conf"
 	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
 	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
@@ -130,8 +131,9 @@ func testActions(o *observer) {
 	if err != nil {
 		o.t.Fatal(err)
 	}
-	expect(o.t, "the reason names the dropped keys", strings.Contains(p.Loss.Reason, "dropped"), true)
-	expect(o.t, "a failure to drop keys is an error", l.FinishResume(func() error { return io.EOF }) != nil, true)
+	expect(o.t, "the reason names dropped keys without maxmemory", strings.Contains(p.Loss.Reason, "dropped"), false)
+	expect(o.t, "a failure to drop keys is an error", l.FinishResume(
+		func(keyspace.EvictOptions, func() bool) error { return io.EOF }) != nil, true)
 	expect(o.t, "the plan remains", datadir.Has(o.DataDir, datadir.Resuming), true)
 	o.wantRequests()
 }

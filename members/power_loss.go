@@ -7,13 +7,15 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/keyspace"
 )
 
 // After a power loss, Raft may elect a leader that lacks acknowledged writes. Any key may then have
-// a value that was deleted or replaced, so a cache drops its evictable keys.
+// a value that was deleted or replaced, so a cache drops its evictable keys: see droppable.go.
 //
 // Each voter learns of the loss before it votes. It writes the file LOST-WRITES, and is out of
 // service until the log has a record that the keys are gone. Each voter works toward that record,
@@ -24,10 +26,24 @@ const droppedRecord = "members/dropped"
 
 const staleKeysReason = "the group has lost writes in a power loss, and drops the keys that may be evicted"
 
+var (
+	errStateClosed = errors.New("the state of this node is not open")
+	errPendingEdit = errors.New("a member has yet to apply an edit of what may be evicted")
+)
+
+// DropKeysFunc deletes the keys that a Policy may evict from some Databases. It stops early when
+// isDone returns true.
+type DropKeysFunc func(which keyspace.EvictOptions, isDone func() bool) error
+
 // powerLoss identifies an election that has given up writes. The zero value is none.
 type powerLoss struct{ groupID, term uint64 }
 
 func (p powerLoss) String() string { return fmt.Sprintln(p.groupID, p.term) }
+
+// covers reports whether dropping the keys after p has made up for another loss too.
+func (p powerLoss) covers(other powerLoss) bool {
+	return p.groupID == other.groupID && p.term >= other.term
+}
 
 func parsePowerLoss(text string) (p powerLoss) {
 	if _, err := fmt.Sscan(text, &p.groupID, &p.term); err != nil {
@@ -41,6 +57,14 @@ type pendingLoss struct {
 	mu     sync.Mutex // also orders the changes of the file; Raft's lock may be held
 	loss   powerLoss
 	wakeup chan struct{}
+
+	editsEviction atomic.Bool // see lifecycle.Report
+}
+
+func (p *pendingLoss) current() powerLoss {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.loss
 }
 
 // OnPowerLoss is replica.Options.OnLoss.
@@ -60,11 +84,9 @@ func (g *Group) OnPowerLoss(groupID, term uint64) {
 }
 
 // DropKeysAfterPowerLoss returns when no loss is pending, and handles later ones until Stop.
-// dropKeys deletes the keys that may be evicted, and stops early when isDone returns true.
-func (g *Group) DropKeysAfterPowerLoss(dropKeys func(isDone func() bool) error) error {
-	if err := g.loadPendingLoss(); err != nil {
-		return err
-	}
+// It follows RecordEvictionBeforeEdits, and the edits.
+func (g *Group) DropKeysAfterPowerLoss(dropKeys DropKeysFunc) {
+	g.pendingLoss.editsEviction.Store(false)
 	g.settlePendingLoss(dropKeys)
 	g.done.Go(func() {
 		for {
@@ -76,7 +98,6 @@ func (g *Group) DropKeysAfterPowerLoss(dropKeys func(isDone func() bool) error) 
 			}
 		}
 	})
-	return nil
 }
 
 // loadPendingLoss continues the work of an earlier process.
@@ -100,12 +121,9 @@ func (g *Group) loadPendingLoss() error {
 }
 
 // settlePendingLoss returns when no loss is pending, or after Stop.
-func (g *Group) settlePendingLoss(dropKeys func(isDone func() bool) error) {
-	p := &g.pendingLoss
+func (g *Group) settlePendingLoss(dropKeys DropKeysFunc) {
 	for g.ctx.Err() == nil {
-		p.mu.Lock()
-		loss := p.loss
-		p.mu.Unlock()
+		loss := g.pendingLoss.current()
 		if loss.term == 0 {
 			return
 		}
@@ -118,42 +136,39 @@ func (g *Group) settlePendingLoss(dropKeys func(isDone func() bool) error) {
 	}
 }
 
-func (g *Group) dropKeysOnce(loss powerLoss, dropKeys func(isDone func() bool) error) error {
+func (g *Group) dropKeysOnce(loss powerLoss, dropKeys DropKeysFunc) error {
 	isDone := func() bool {
-		last := g.lastDroppedAfter()
-		return last.groupID == loss.groupID && last.term >= loss.term
+		state, _ := g.evictionState()
+		return state.droppedAfter.covers(loss)
 	}
-	// Once an entry of this node is applied, so is all that the new leader has inherited.
+	if !isDone() && g.hasPendingEdit() {
+		return errPendingEdit
+	}
+	// Once an entry of this node is applied, so are the edits and all that the leader inherited.
 	if err := g.Lifecycle.submit(clockRequest(g.machine.LogTime())); err != nil || isDone() {
 		return err
 	}
+	state, isOpen := g.evictionState()
+	if !isOpen {
+		return errStateClosed
+	}
+	which := state.droppable()
+	dropsKeys := which.Policy != keyspace.NoEviction && !g.machine.IsReplica() // a replica gets the lost writes again
 	// A write that was under way may change a key between its scan and its eviction.
-	for range 2 {
-		if g.machine.IsReplica() { // it gets the lost writes from its source again
-			break
-		}
-		if err := dropKeys(isDone); err != nil || isDone() {
+	for pass := 0; pass < 2 && dropsKeys; pass++ {
+		if err := dropKeys(which, isDone); err != nil || isDone() {
 			return err
 		}
 	}
 	if err := g.Lifecycle.record(droppedRecord, []byte(loss.String())); err != nil {
 		return err
 	}
-	g.Log.Warn("The last writes before a power loss may be lost, so the keys that maxmemory-policy may evict were dropped")
+	if dropsKeys {
+		g.Log.Warn("The last writes before a power loss may be lost, so the keys that maxmemory-policy may evict were dropped")
+	} else {
+		g.Log.Warn("The last writes before a power loss may be lost. No key was dropped")
+	}
 	return nil
-}
-
-func (g *Group) lastDroppedAfter() powerLoss {
-	defer g.machine.RUnlock()
-	if !g.machine.RLock() {
-		return powerLoss{}
-	}
-	for _, p := range g.machine.Space().Config() {
-		if p[0] == droppedRecord {
-			return parsePowerLoss(p[1])
-		}
-	}
-	return powerLoss{}
 }
 
 // clearPendingLoss does nothing if a later loss has been reported.

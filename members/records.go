@@ -127,6 +127,7 @@ func (l *Lifecycle) forgetForeignConfigs() error {
 	if records.addTo(&r); !r.HasForeignConfigs() {
 		return nil
 	}
+	l.isRestored = true
 	return l.record(configsRecord, nil)
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/internal/health"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
 	"github.com/redoubt-db/redoubt/replica"
 	"github.com/redoubt-db/redoubt/sm"
@@ -93,7 +94,7 @@ func (l *Lifecycle) beginResume(d lifecycle.Decision, self *lifecycle.Report) er
 	p.Loss.Reason = fmt.Sprintf("too few voters had all their data, so the group resumed at %s with that of %s: writes after revision %d "+
 		"(%s) may be lost",
 		now.UTC().Format(time.RFC3339), g.OwnAddresses.ClientAddress, g.revision(), lastWrite.UTC().Format(time.RFC3339))
-	if p.DropsKeys {
+	if state, _ := g.evictionState(); p.DropsKeys && state.droppable().Policy != keyspace.NoEviction {
 		p.Loss.Reason += "; all keys that may be evicted were dropped"
 	}
 	return p.write(g.DataDir)
@@ -166,9 +167,8 @@ func advanceResume(dir string, now time.Time) (*resumePlan, error) {
 	return nil, errors.Join(p.writeMembers(dir, id.GroupID), datadir.Remove(dir, datadir.RaftBeforeRecover))
 }
 
-// FinishResume completes the first startup of a new group, however that has begun. dropKeys
-// deletes the keys that may be evicted.
-func (l *Lifecycle) FinishResume(dropKeys func() error) error {
+// FinishResume completes the first startup of a new group, however that has begun.
+func (l *Lifecycle) FinishResume(dropKeys DropKeysFunc) error {
 	g := l.g
 	p, err := readResumePlan(g.DataDir)
 	if p == nil && err == nil {
@@ -183,7 +183,11 @@ func (l *Lifecycle) FinishResume(dropKeys func() error) error {
 		return err
 	}
 	if p.DropsKeys {
-		if err := dropKeys(); err != nil {
+		state, isOpen := g.evictionState()
+		if !isOpen {
+			return errStateClosed
+		}
+		if err := dropKeys(state.droppable(), func() bool { return false }); err != nil {
 			return fmt.Errorf("drop the keys that may be out of date: %w", err)
 		}
 	}

@@ -17,12 +17,16 @@ import (
 	"github.com/redoubt-db/redoubt/internal/nodeid"
 	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
 	"github.com/redoubt-db/redoubt/replica"
+	"github.com/redoubt-db/redoubt/resp"
 )
 
 const (
 	// reportWord makes RAFT HELLO include a lifecycle.Report. The address of a requester that
 	// expects a member there may follow.
-	reportWord  = "report"
+	reportWord = "report"
+	// anonymousWord asks a node without data for its report, and needs no login.
+	anonymousWord = "report-without-login"
+
 	contactsMax = 256 // of one survey; further ones count as silent
 )
 
@@ -42,7 +46,7 @@ func (l *Lifecycle) survey(s *lifecycle.Situation) {
 			all.Go(func() {
 				var err error
 				if answers[i], hellos[i], err = l.ask(&s.Self, contact); err != nil {
-					answers[i] = failedAnswer(err)
+					answers[i], hellos[i] = l.askWithoutLogin(&s.Self, contact, hellos[i], err)
 				}
 				answers[i].Contact = contact
 			})
@@ -100,6 +104,7 @@ func (l *Lifecycle) ask(self *lifecycle.Report, contact string) (a lifecycle.Ans
 	if err == nil {
 		a.Report, err = reportOf(h, contact)
 		a.IsLeader, a.AdmitsLocals = h.LeaderID == h.NodeID, admitsLocals(h.GroupSemantics)
+		a.LacksKey = g.keys.isRolledBack(h)
 		for _, local := range h.Locals {
 			a.Locals = append(a.Locals, local.NodeID)
 		}
@@ -111,6 +116,59 @@ func (l *Lifecycle) ask(self *lifecycle.Report, contact string) (a lifecycle.Ans
 		err = addRepairDetails(&a, do)
 	}
 	return a, h, err
+}
+
+// askWithoutLogin follows a failure of ask, and returns that failure unless a node without data
+// answers. Such a node lacks the group's users, and each member may have a login of its own. Only
+// nodes that form their first group must agree on a login, so that they exit if they do not.
+func (l *Lifecycle) askWithoutLogin(self *lifecycle.Report, contact string, h *HelloReply, err error) (lifecycle.Answer, *HelloReply) {
+	failed := failedAnswer(err)
+	if h != nil || !client.Refused(err) || failed.IsRefusal && self.GroupID == 0 || self.IsLocal {
+		return failed, h
+	}
+	target, _ := l.sharedName.target(contact) // ask has got past that error
+	target.skip = l.skipsByContact[contact]
+	h, err = l.g.requestAnonymousReport(target)
+	if err != nil {
+		return failed, nil
+	}
+	r, err := reportOf(h, contact)
+	if err != nil || r.IsLocal || !r.LacksData() {
+		return failed, nil
+	}
+	return lifecycle.Answer{Report: r, IsQueued: failed.IsQueued}, h
+}
+
+func (g *Group) requestAnonymousReport(target dialTarget) (*HelloReply, error) {
+	conn, err := g.connect(g.ctx, target)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	if g.Dialer.IsGuess(target.address, conn) {
+		return nil, errStrangerAtGuess
+	}
+	reply, err := client.NewConn(conn).Do(dialMax, "RAFT", "HELLO", anonymousWord)
+	if err != nil {
+		return nil, err
+	}
+	return parseHello(reply)
+}
+
+// AnonymousReport answers the arguments after RAFT HELLO if they are anonymousWord, and this node
+// has neither data nor a leader that is sending them. Otherwise it returns None. The answer has
+// only IDs and addresses.
+func (l *Lifecycle) AnonymousReport(args [][]byte) resp.Value {
+	if len(args) != 1 || string(args[0]) != anonymousWord {
+		return resp.None
+	}
+	r := l.currentReport()
+	if !r.LacksData() || r.HasLeader {
+		return resp.None
+	}
+	text, _ := json.Marshal(r)
+	h := HelloReply{State: stateForming, RequesterRole: roleUnknown, RunID: r.RunID, ConfigHash: r.ConfigHash, Report: string(text)}
+	return h.Value()
 }
 
 // reportOf returns the report in an answer. A node that sends none counts as starting, so that it

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redoubt-db/redoubt/internal/datadir"
 	"github.com/redoubt-db/redoubt/internal/tick"
 	"github.com/redoubt-db/redoubt/members/internal/lifecycle"
 	"github.com/redoubt-db/redoubt/replica"
@@ -107,6 +108,8 @@ func (l *Lifecycle) runningSituation() (s lifecycle.Situation) {
 			IsPromoting: isLearner && slices.Contains(end.Voters, id)})
 	}
 	r.LogTerm, r.LogIndex, r.LostTerm = end.Term, end.Index, end.LostTerm
+	r.LedTerm = end.LedTerm
+	r.HasStaleKeys = !r.HasLeader && datadir.Has(g.DataDir, datadir.LostWrites)
 	r.HasLocals = len(membership.Locals) > 0
 	if table := g.machine.Slots(); table != nil {
 		r.ClusterID = table.Cluster

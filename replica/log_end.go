@@ -6,6 +6,7 @@ import "github.com/redoubt-db/redoubt/replica/internal/core"
 type LogEnd struct {
 	Term, Index uint64
 	LostTerm    uint64   // the last term of which a power loss may have taken entries, or 0
+	LedTerm     uint64   // the last term that this process has led, or 0
 	Voters      []uint64 // if the whole log were committed
 }
 
@@ -16,7 +17,7 @@ func ReadLogEnd(r *Replica, withVoters bool) (end LogEnd, isApplied bool) {
 	status := r.core.Status()
 	r.mu.Unlock()
 	s := r.raftLog.Summary()
-	end = LogEnd{Term: s.Snapshot.Term, Index: s.Snapshot.Index, LostTerm: r.raftLog.LostTerm()}
+	end = LogEnd{Term: s.Snapshot.Term, Index: s.Snapshot.Index, LostTerm: r.raftLog.LostTerm(), LedTerm: status.LedTerm}
 	if s.LastIndex > end.Index {
 		end.Term, end.Index = s.Terms.At(s.LastIndex), s.LastIndex
 	}

@@ -22,7 +22,7 @@ func (srv *Server) newClients(o Options) (*clients.Service, error) {
 			Shards:           srv.shards,
 			Loading:          &srv.readiness.startingUp,
 			LoadingReply:     func() resp.Value { return srv.group.Lifecycle.LoadingReply() },
-			JoinerHello:      func() resp.Value { return srv.group.JoinerHello() },
+			JoinerHello:      func(args [][]byte) resp.Value { return srv.group.JoinerHello(args) },
 			IsReplica:        func() bool { return srv.importer.IsReplica() },
 			Role:             srv.helloRole,
 			OtherConnCount:   func() int64 { return srv.etcdConnections() + srv.sentinelPort.Load().Connections() },

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/members"
 	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/talk"
@@ -121,11 +122,12 @@ func TestOnlyDamageStartsARepair(t *testing.T) {
 
 func TestResumeDropsOnlyEvictableKeys(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, "--maxmemory-policy", "volatile-lru", "--evict-databases", "0")
+	n := startNode(t)
 	c := n.dial(t)
 	c.Match("SET page v EX 100000", "OK", "SET order v", "OK")
 	c.Match("SELECT 1", "OK", "SET session v EX 100000", "OK")
-	requireNoError(t, lifecycleSteps{n.Server}.dropEvictableKeys())
+	which := keyspace.EvictOptions{Policy: keyspace.VolatileLRU, Databases: []uint32{0}}
+	requireNoError(t, lifecycleSteps{n.Server}.dropKeys(which, func() bool { return false }))
 	c.Want("EXISTS session", "(integer) 1")
 	c.Want("SELECT 0", "OK")
 	c.Want("EXISTS order", "(integer) 1")

@@ -20,6 +20,19 @@ import (
 // loadingPortsAfter spares the clients of a small node those closed connections.
 const loadingPortsAfter = 250 * time.Millisecond
 
+// bootstrapConnsMin leaves other members some connections if maxclients is tiny.
+const bootstrapConnsMin = 64
+
+// bootstrapConnsMax keeps the clients of those listeners from taking the descriptors with which the
+// node reaches other members and opens its files.
+func (srv *Server) bootstrapConnsMax() int {
+	limit := max(srv.conf.Int("maxclients"), bootstrapConnsMin)
+	if srv.clientCapacity != nil {
+		limit = srv.clientCapacity(limit)
+	}
+	return int(limit)
+}
+
 // answerWhileLoading opens the client ports if loading takes long. stop frees them again.
 func (srv *Server) answerWhileLoading(socketPerm os.FileMode) (stop func()) {
 	isLoaded := make(chan struct{})

@@ -60,18 +60,10 @@ func (s lifecycleSteps) recoverForResume(dir string) error {
 	})
 }
 
-// dropEvictableKeys evicts all that maxmemory-policy and evict-databases allow. Nothing else may
-// write meanwhile.
-func (s lifecycleSteps) dropEvictableKeys() error {
-	return s.dropEvictableKeysUntil(func() bool { return false })
-}
-
-// dropEvictableKeysUntil evicts no key that was written after isDone has become true.
-func (s lifecycleSteps) dropEvictableKeysUntil(isDone func() bool) error {
-	view := s.conf.View()
-	o := keyspace.EvictOptions{
-		Policy: keyspace.ParsePolicy(view.String("maxmemory-policy")), Databases: view.EvictDatabases(), KeysMax: droppedKeysMax,
-	}
+// dropKeys is a members.DropKeysFunc. It evicts no key that was written after isDone has become
+// true.
+func (s lifecycleSteps) dropKeys(o keyspace.EvictOptions, isDone func() bool) error {
+	o.KeysMax = droppedKeysMax
 	var databases []uint32
 	err := s.read(func(space *keyspace.Space) { databases = keyspace.EvictableDatabases(space, o) })
 	for cursor := uint64(0); len(databases) > 0 && err == nil; {

@@ -87,8 +87,7 @@ type Options struct {
 	SocketPerm os.FileMode
 	// Import is the path of a redis-server's data that a new node loads: an RDB file, an
 	// append-only file, or the folder of an append-only file. By default the node looks for such
-	// files in its own directory. It ignores them if it has data already, joins other nodes, or has
-	// replicaof set.
+	// files in its own directory. It ignores them if it has data already, or joins other nodes.
 	Import string
 }
 
@@ -279,7 +278,7 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	}
 	go srv.exitWhenRemoved()
 	srv.group.Lifecycle.Watch(lifecycleSteps{srv}.restart, srv.onFatal)
-	recognized := time.After(recognition)
+	portOpenedAt, recognized := time.Now(), time.After(recognition)
 	<-srv.writer.Batcher.Ready()
 	srv.group.AwaitOlderMembers()
 	if srv.group.FormedNewGroup() {
@@ -288,6 +287,9 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	}
 	srv.clock.Observe(srv.machine.LogTime())
 	srv.admin.Start()
+	if err := srv.group.RecordEvictionBeforeEdits(); err != nil {
+		return err
+	}
 	if err := srv.group.Settings.Load(); err != nil {
 		return err
 	}
@@ -307,12 +309,10 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	srv.group.AwaitTime()
 	srv.group.RaiseSemanticsIfSingleNode()
 	srv.group.AnnounceAndWait()
-	if err := srv.group.Lifecycle.FinishResume(lifecycleSteps{srv}.dropEvictableKeys); err != nil {
+	if err := srv.group.Lifecycle.FinishResume(lifecycleSteps{srv}.dropKeys); err != nil {
 		return err
 	}
-	if err := srv.group.DropKeysAfterPowerLoss(lifecycleSteps{srv}.dropEvictableKeysUntil); err != nil {
-		return err
-	}
+	srv.group.DropKeysAfterPowerLoss(lifecycleSteps{srv}.dropKeys)
 	if err := srv.users.Start(usersStartup(srv.group)); err != nil {
 		return err
 	}
@@ -320,7 +320,7 @@ func (srv *Server) beginServing(recognition time.Duration) error {
 	if err := srv.importer.Import(srv.replica.Base); err != nil {
 		return err
 	}
-	srv.group.WatchForSplit()
+	srv.group.WatchForSplit(portOpenedAt, recognition)
 	srv.startContinuousBackup()
 	srv.shards.CheckMembership()
 	srv.shards.Start()

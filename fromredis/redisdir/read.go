@@ -75,6 +75,13 @@ func (s *Source) Read(now int64, progress func(Report), emit func(Command) error
 	return r.report, nil
 }
 
+// IsEmpty reports whether the source can be read, and has no key, function or command. It stops
+// at the first one.
+func (s *Source) IsEmpty() bool {
+	report, err := s.Read(0, nil, func(Command) error { return errors.New("the source is not empty") })
+	return err == nil && report.SkippedModuleKeys == 0
+}
+
 // KeyReceiver receives the keys of an RDB file. The name and value of a string are valid until
 // OnString returns.
 type KeyReceiver struct {

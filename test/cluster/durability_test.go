@@ -167,8 +167,9 @@ func TestCacheDropsItsKeysAfterPowerLoss(t *testing.T) {
 	}{{1, 1, 1}, {3, 3, 0}, {3, 2, 0}, {3, 1, 1}} {
 		t.Run(fmt.Sprint(test.crashed, " of ", test.voters), func(t *testing.T) {
 			r := form(t, test.voters, "--durability", "replicated", "--election-timeout", "1000", "--resume-after-power-loss", "yes",
-				"--maxmemory-policy", "volatile-lru")
+				"--maxmemory", "64mb", "--maxmemory-policy", "volatile-lru")
 			crashed := r.Nodes[test.voters-test.crashed:]
+			r.lead(crashed[0])
 			r.dial(r.Nodes[0]).Match("SET cached v EX 1000", "OK", "SET protected v", "OK")
 			var tails []logPosition
 			for _, n := range crashed {

@@ -23,7 +23,7 @@ func (r *rig) loseDisks(nodes ...*Node) {
 
 func TestSurvivorResumesOnlyWithTheDirective(t *testing.T) {
 	t.Parallel()
-	r := form(t, 3, "--maxmemory-policy", "volatile-lru").makeRepairable()
+	r := form(t, 3, "--maxmemory", "64mb", "--maxmemory-policy", "volatile-lru").makeRepairable()
 	survivor, lost := r.Nodes[0], r.Nodes[1:]
 	r.dial(survivor).Match("SET cached v EX 1000", "OK", "ACL SETUSER app on >pw", "OK", "CONFIG SET hash-max-listpack-entries 7", "OK")
 	survivor.Kill()
@@ -58,7 +58,7 @@ func TestResumeChangesNoSettingAndNoUser(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "redoubt.conf")
 	write := func(lines string) error {
-		return os.WriteFile(file, []byte("maxmemory-policy allkeys-lru\n"+lines), 0o600)
+		return os.WriteFile(file, []byte("maxmemory 64mb\nmaxmemory-policy allkeys-lru\n"+lines), 0o600)
 	}
 	if err := write("user old on >pw\n"); err != nil {
 		t.Fatal(err)

@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -10,6 +11,12 @@ import (
 )
 
 func TestRestoredMemberServesOnlyWithoutItsOldGroup(t *testing.T) {
+	t.Parallel()
+	t.Run("with initial-cluster", func(t *testing.T) { checkRestoredMember(t, true) })
+	t.Run("without any list", func(t *testing.T) { checkRestoredMember(t, false) })
+}
+
+func checkRestoredMember(t *testing.T, hasList bool) {
 	t.Parallel()
 	r := form(t, 3)
 	old, restored := r.Nodes[:2], r.Nodes[2]
@@ -21,7 +28,9 @@ func TestRestoredMemberServesOnlyWithoutItsOldGroup(t *testing.T) {
 		reply, _ := old[1].Do("GET", "k")
 		return reply.Text == "later"
 	})
-	restored.Args = []string{"--initial-cluster", strings.Join([]string{old[0].Addr(), old[1].Addr(), restored.Addr()}, ",")}
+	if hasList {
+		restored.Args = []string{"--initial-cluster", strings.Join([]string{old[0].Addr(), old[1].Addr(), restored.Addr()}, ",")}
+	}
 	r.must(restored.Launch())
 	expectRefusals := func() {
 		t.Helper()
@@ -44,4 +53,24 @@ func TestRestoredMemberServesOnlyWithoutItsOldGroup(t *testing.T) {
 
 	old[1].Kill()
 	r.untilContains(restored, "in the backup", "GET", "k")
+}
+
+func TestStrangerAtTheAddressOfADeadMemberServes(t *testing.T) {
+	t.Parallel()
+	r := form(t, 3)
+	dead, stranger := r.Nodes[2], r.add()
+	stranger.MustStart(t)
+	r.expect(stranger, "OK", "SET", "k", "own")
+	dead.Kill()
+	stranger.Kill()
+	stranger.Port = dead.Port
+	stranger.MustStart(t)
+	r.untilContains(r.Nodes[0], "FOREIGN", "RAFT", "ALARM", "LIST")
+	process.Await(t, "both members have called it twice", func() bool {
+		reply, _ := stranger.Do("INFO", "commandstats")
+		_, calls, _ := strings.Cut(reply.Text, "cmdstat_raft|hello:calls=")
+		count, _ := strconv.Atoi(strings.Split(calls, ",")[0])
+		return count >= 4
+	})
+	r.expect(stranger, `"own"`, "GET", "k")
 }

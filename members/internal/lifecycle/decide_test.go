@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 	"time"
@@ -89,6 +90,39 @@ func TestResuming(t *testing.T) {
 			b.State, b.GroupID, b.HasLeader, b.IsServing = Running, 8, true, true
 		}, Wait, "another group"},
 	})
+}
+
+// TestWhichResumesDropKeys: c has lost its disk, and a has the longest log, which ends in term 5.
+func TestWhichResumesDropKeys(t *testing.T) {
+	for name, test := range map[string]struct {
+		a, b  Report
+		drops bool
+	}{
+		"b has lost power":                   {Report{}, Report{LostTerm: 5}, true},
+		"while a was the leader":             {Report{LedTerm: 5}, Report{LostTerm: 5}, false},
+		"after a was the leader":             {Report{LedTerm: 4}, Report{LostTerm: 5}, true},
+		"a has lost power, and b has led":    {Report{LostTerm: 5}, Report{LedTerm: 5}, false},
+		"an earlier loss is not made up for": {Report{LedTerm: 5}, Report{LostTerm: 5, HasStaleKeys: true}, true},
+		"a has led, and b has lost its disk": {Report{LedTerm: 5}, Report{State: Empty}, true},
+	} {
+		for _, r := range []*Report{&test.a, &test.b} {
+			r.State, r.LogTerm, r.Resumes, r.Backs = cmp.Or(r.State, Running), 5, true, "a"
+		}
+		s := threeNodes(test.a, test.b)
+		s.Answers[1].Report = Report{Address: "c", RunID: "c", State: Empty, Resumes: true, Backs: "a"}
+		if d := Decide(s); d.Action != Resume || d.DropsKeys != test.drops {
+			t.Errorf("%s: %+v", name, d)
+		}
+	}
+}
+
+func TestOldPowerLossDropsNoKeys(t *testing.T) {
+	s := threeNodes(Report{State: Running, LogTerm: 5, LostTerm: 2, Resumes: true, Backs: "a"},
+		Report{State: Empty, Resumes: true, Backs: "a"})
+	s.Self.Members, s.Answers = s.Self.Members[:2], s.Answers[:1]
+	if d := Decide(s); d.Action != Resume || d.DropsKeys {
+		t.Errorf("one of two voters has lost its disk: %+v", d)
+	}
 }
 
 func TestGivingWayToAnotherGroup(t *testing.T) {

@@ -237,10 +237,24 @@ func (s *Situation) decideResuming(nodes []*Report, best *Report) Decision {
 	}
 	d := decision(Resume, "too few voters have all their data, and %s has the most recent", best.Address)
 	d.After = resumeAfter
-	// Unless the lost voters were a quorum, each write reached another one. Only a crash loses it
-	// there.
-	d.DropsKeys = len(lost) > len(voters) || slices.ContainsFunc(nodes, func(r *Report) bool { return r.LostTerm > 0 })
+	d.DropsKeys = mayLackWrites(best, voters, len(lost)) || slices.ContainsFunc(nodes, func(r *Report) bool { return r.HasStaleKeys })
 	return s.back(best, nodes, d)
+}
+
+// mayLackWrites reports whether an acknowledged write may be missing from the most recent log. A
+// quorum had each write, so that takes a quorum that has lost its disks or the ends of its logs.
+//
+// The leader of the log's last term has all writes of that term while its process runs. A later
+// term has left its first entry on the disks of a quorum, so only their loss can hide one.
+func mayLackWrites(best *Report, remaining []*Report, lostDisks int) bool {
+	size, lostEnds, hasLastLeader := len(remaining)+lostDisks, 0, false
+	for _, r := range remaining {
+		if r.LostTerm >= best.LogTerm {
+			lostEnds++
+		}
+		hasLastLeader = hasLastLeader || r.LedTerm == best.LogTerm
+	}
+	return lostDisks > size/2 || lostDisks+lostEnds > size/2 && !hasLastLeader
 }
 
 // back returns d if this node is the chosen one and all back it, and otherwise waits for that one.

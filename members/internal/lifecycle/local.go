@@ -92,6 +92,8 @@ func (s *Situation) decideLocalWith(leader *Answer) Decision {
 		d.Reason = "the group of " + leader.Contact + " has taken the place of its own"
 	case s.isCopy():
 		d.Reason = "its directory has not served at this address"
+	case leader.LacksKey:
+		d.Reason = "its leader lacks the group's key, as after a rollback of the voters' disks"
 	case !slices.Contains(leader.Locals, s.Self.NodeID):
 		d.Reason = "its group has removed it"
 	default:

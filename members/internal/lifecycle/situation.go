@@ -46,6 +46,10 @@ type Report struct {
 	LogTerm  uint64 `json:"log_term"`
 	LogIndex uint64 `json:"log_index"`
 	LostTerm uint64 `json:"lost_term"`
+	LedTerm  uint64 `json:"led_term,omitempty"` // the last term that its process has led
+
+	HasStaleKeys  bool `json:"stale_keys,omitempty"`     // its group has yet to drop keys after a power loss
+	EditsEviction bool `json:"edits_eviction,omitempty"` // its startup has yet to apply an edit of what may be evicted
 
 	IsNew     bool `json:"new"`       // this process has founded a group, and is its only member
 	IsClaimed bool `json:"claimed"`   // its group has the alarm FOREIGN
@@ -66,6 +70,11 @@ type Report struct {
 
 func (r *Report) hasData() bool { return r.State == Running || r.State == Starting }
 
+// LacksData reports whether the node is known to have no data that it could use.
+func (r *Report) LacksData() bool {
+	return r.State == Empty || r.State == Damaged || r.State == Removed
+}
+
 func (r *Report) isJoinable() bool { return r.HasLeader && r.IsServing && !r.IsClaimed }
 
 // Answer is the result of a request to one address.
@@ -78,6 +87,7 @@ type Answer struct {
 	// Only a local member needs these.
 	IsLeader     bool
 	AdmitsLocals bool     // all members of its group know local members
+	LacksKey     bool     // it leads this node's group, and lacks the key that this node requires
 	Locals       []uint64 // the IDs of its group's local members
 
 	// Only a damaged node needs these.

@@ -180,6 +180,7 @@ type Status struct {
 	// writes then, after applying them, so its machine is always current.
 	IsSingleNode  bool
 	MayDeferUntil time.Duration // until then, entries may be acknowledged before they are synced
+	LedTerm       uint64        // the last term in which this process has sent entries as the leader, or 0
 }
 
 // Status returns the member's state.
@@ -188,6 +189,7 @@ func (c *Core) Status() Status {
 		FirstIndex: c.storage.baseIndex + 1, LastIndex: c.storage.lastIndex, CommitIndex: c.state.Commit, AppliedIndex: c.appliedIndex,
 		IsSingleNode: c.isLeader() && len(c.peers) == 0 && !c.hadPeers && c.appliedIndex >= c.termStart && !c.closed,
 	}
+	s.LedTerm = c.guard.ledTerm
 	s.MayDeferUntil = c.mayDeferUntil(s.IsSingleNode)
 	return s
 }

@@ -35,11 +35,17 @@ const (
 // has lost entries, that log may still lack acknowledged ones. The candidate knows that from the
 // pre-votes, and says so in its requests. So every voter learns it before there is a leader.
 //
+// Nothing is missing if the process that has led the last term of that log is among the voters. It
+// has all entries of its term, and the first entry of a later term would be on a quorum's disks. A
+// leader that has restarted is not enough: its followers may have acknowledged entries before it
+// had saved them.
+//
 // Candidates enforce the rules, by withholding from Raft the votes that do not count. So they also
 // learn who is recovering. lost_tail_model_test.go checks the rules.
 type lostEntriesGuard struct {
 	selfID             uint64
 	lostEntriesTerm    uint64 // 0: this member never lost entries
+	ledTerm            uint64 // the last term in which this process has sent entries as the leader
 	recovering         bool
 	mayResumeAfterLoss func() bool
 	members            *raftmsg.Membership
@@ -64,6 +70,7 @@ type electionCampaign struct {
 	withheldVotes    []raftmsg.Message // votes that count only if all voters grant theirs
 	lossyVoters      []uint64          // those of grantingVoters that may have lost entries which this log lacks
 	recoveringVoters []uint64          // other voters that have said so
+	hasLastLeader    bool              // one of grantingVoters has led lastLogTerm, and has not restarted since
 }
 
 func newLostEntriesGuard(cfg *Config, members *raftmsg.Membership, lastLogTerm uint64) lostEntriesGuard {
@@ -102,8 +109,11 @@ func (g *lostEntriesGuard) beforeSend(m *raftmsg.Message) {
 	case raftmsg.PreVoteResp, raftmsg.VoteResp:
 		// The lost term is sent even after the recovery: Raft may have decided before it.
 		m.LostTerm = g.lostEntriesTerm
+		m.LedTerm = g.ledTerm
 		m.Recovering = g.recovering
 		m.Resumes = g.lostEntriesTerm > 0 && g.mayResumeAfterLoss()
+	case raftmsg.Append:
+		g.ledTerm = m.Term
 	case raftmsg.HeartbeatResp, raftmsg.StaleTerm:
 		m.Recovering = m.Recovering || g.recovering
 	}
@@ -154,12 +164,13 @@ func (g *lostEntriesGuard) onVoteResponse(now time.Duration, m raftmsg.Message) 
 	}
 	if !slices.Contains(c.grantingVoters, m.From) {
 		c.grantingVoters = append(c.grantingVoters, m.From)
+		c.hasLastLeader = c.hasLastLeader || m.LedTerm == c.lastLogTerm
 		if !coversLostTail(c.lastLogTerm, m.LostTerm) {
 			c.lossyVoters = append(c.lossyVoters, m.From)
 		}
 	}
 	if len(c.withheldVotes) > 0 && g.isUnanimous() {
-		if g.hasLossyQuorum() {
+		if g.hasLossyQuorum() && !c.hasLastLeader && g.ledTerm != c.lastLogTerm {
 			g.lossyTerm = c.term
 		}
 		c.lossyVoters = nil

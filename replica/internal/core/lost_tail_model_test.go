@@ -27,6 +27,9 @@ type lossRules struct {
 	syncFirst      bool // the first entry of a term is synced before it is acknowledged
 
 	resumeVotes int // with this many votes a candidate wins in spite of the checks; 0: never
+
+	// A group that resumes announces no loss if this holds for a voter and the candidate's log.
+	isComplete func(voter lossMember, log lossLog) bool
 }
 
 // lossLog has the term of each entry, and zeros after the last one.
@@ -54,6 +57,7 @@ func (l lossLog) upToDate(other lossLog) bool {
 
 type lossMember struct {
 	term, lostTerm int8
+	ledTerm        int8 // since its last crash; kept only with isComplete
 	voted, leads   bool // in term
 	log            lossLog
 	synced         int8             // entries on disk
@@ -94,12 +98,14 @@ func (m *lossModel) elect(s lossState, candidate int) {
 			if voters&(1<<candidate) == 0 {
 				continue
 			}
-			next, votes, counted := s, 0, 0
+			next, votes, counted, isComplete := s, 0, 0, false
 			for i, v := range s.members {
 				if voters&(1<<i) == 0 || v.term > term || v.term == term && v.voted || !c.log.upToDate(v.log) {
 					continue
 				}
-				next.members[i] = lossMember{term: term, lostTerm: v.lostTerm, voted: true, log: v.log, synced: v.log.length()}
+				next.members[i] = lossMember{term: term, lostTerm: v.lostTerm, ledTerm: v.ledTerm, voted: true, log: v.log,
+					synced: v.log.length()}
+				isComplete = isComplete || m.isComplete != nil && m.isComplete(v, c.log)
 				votes++
 				if i == candidate || !m.checkVoter || covers(c.log, v) {
 					counted++
@@ -117,6 +123,9 @@ func (m *lossModel) elect(s lossState, candidate int) {
 			case m.resumeVotes > 0 && votes >= m.resumeVotes:
 				if next.members[candidate].leads = true; !c.log.contains(s.durable) && !s.stale(term) {
 					violation = "the group resumes without a committed entry that a member has synced"
+				}
+				if isComplete && !c.log.contains(s.committed) && !s.stale(term) {
+					violation = "the group resumes without a committed entry, and announces no loss"
 				}
 				for !c.log.contains(next.committed) && !s.stale(term) {
 					next.committed = next.committed.prefix(next.committed.length() - 1) // the accepted loss
@@ -159,6 +168,9 @@ func (m *lossModel) lead(s lossState, leader int) {
 	if n < lossEntries {
 		next := s
 		next.members[leader].log[n] = l.term
+		if m.isComplete != nil {
+			next.members[leader].ledTerm = l.term
+		}
 		next.members[leader].match[leader] = n + 1
 		m.syncFirstEntry(&next.members[leader], l.log)
 		m.step(next, "", "append", leader)
@@ -174,7 +186,7 @@ func (m *lossModel) lead(s lossState, leader int) {
 			next := s
 			to := &next.members[i]
 			if f.term < l.term {
-				*to = lossMember{term: l.term, lostTerm: f.lostTerm, log: f.log, synced: f.log.length()}
+				*to = lossMember{term: l.term, lostTerm: f.lostTerm, ledTerm: f.ledTerm, log: f.log, synced: f.log.length()}
 			}
 			if sent := l.log.prefix(upTo); !f.log.contains(sent) {
 				for to.log = sent; !sent.contains(f.log.prefix(to.synced)); {
@@ -258,7 +270,14 @@ func TestLossModel(t *testing.T) {
 		safe   bool
 	}{
 		{"all rules", func(*lossRules) {}, true},
-		{"resuming with all votes", func(r *lossRules) { r.resumeVotes = lossVoters }, true},
+		{"resuming with all votes", func(r *lossRules) {
+			r.resumeVotes = lossVoters
+			r.isComplete = func(voter lossMember, log lossLog) bool { return voter.ledTerm > 0 && voter.ledTerm == log.lastTerm() }
+		}, true},
+		{"any survivor has all entries", func(r *lossRules) {
+			r.resumeVotes = lossVoters
+			r.isComplete = func(voter lossMember, _ lossLog) bool { return voter.lostTerm == 0 }
+		}, false},
 		{"resuming with a majority", func(r *lossRules) { r.resumeVotes = lossVoters - 1 }, false},
 		{"any vote counts", func(r *lossRules) { r.checkVoter = false }, false},
 		{"any member may lead", func(r *lossRules) { r.checkCandidate = false }, false},

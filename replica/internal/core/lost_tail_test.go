@@ -75,6 +75,36 @@ func TestCandidateAnnouncesALoss(t *testing.T) {
 	}
 }
 
+// TestSurvivingLeaderAnnouncesNoLoss: the two other voters have lost power, and member 1 wins the
+// pre-votes with a log that ends in term 5.
+func TestSurvivingLeaderAnnouncesNoLoss(t *testing.T) {
+	for survivor := range 3 {
+		for ledTerm, want := range map[uint64]bool{4: true, 5: false} {
+			var members []*lostEntriesGuard
+			for i := range 3 {
+				members = append(members, &lostEntriesGuard{selfID: uint64(i + 1), lostEntriesTerm: 5,
+					mayResumeAfterLoss: func() bool { return true }, members: &raftmsg.Membership{Voters: []uint64{1, 2, 3}}})
+			}
+			members[survivor].lostEntriesTerm = 0
+			members[survivor].beforeSend(&raftmsg.Message{Type: raftmsg.Append, Term: ledTerm})
+			members[0].beforeSend(&raftmsg.Message{Type: raftmsg.PreVote, Term: 7, LogTerm: 5})
+			for _, voter := range members[1:] {
+				vote := raftmsg.Message{Type: raftmsg.PreVoteResp, From: voter.selfID, To: 1, Term: 7}
+				voter.beforeSend(&vote)
+				received, _, err := raftmsg.DecodeBatch(nil, raftmsg.AppendBatch(nil, 1, []raftmsg.Message{vote}))
+				if err != nil {
+					t.Fatal(err)
+				}
+				members[0].onVoteResponse(1, received[0])
+			}
+			request := raftmsg.Message{Type: raftmsg.Vote, Term: 7, LogTerm: 5}
+			if members[0].beforeSend(&request); request.AcceptsLoss != want {
+				t.Errorf("member %d has led term %d, and the request announces a loss: %t", survivor+1, ledTerm, request.AcceptsLoss)
+			}
+		}
+	}
+}
+
 func TestOlderCandidateGetsNoUnsafeVote(t *testing.T) {
 	voter := lostEntriesGuard{lostEntriesTerm: 5}
 	for logTerm, want := range map[uint64]bool{5: false, 6: true} {

@@ -61,6 +61,7 @@ type Message struct {
 
 	// The rules of deferred syncs. These travel in the fields that Raft leaves unused in each type.
 	LostTerm       uint64 // in vote responses: the last term in which the voter may have lost entries
+	LedTerm        uint64 // in vote responses: the last term that the voter's process has led; 0 before release 0.14.0
 	MayDefer       bool   // in Heartbeat: the receiver may acknowledge entries before it has synced them
 	ChecksLostTerm bool   // in vote requests: the candidate respects LostTerm
 	AcceptsLoss    bool   // in vote requests: the candidate may lack acknowledged entries; never before release 0.13.0
@@ -114,6 +115,7 @@ func (m *Message) pack() {
 		m.HintHigh = flag(m.ChecksLostTerm, flagChecksLostTerm) | flag(m.AcceptsLoss, flagAcceptsLoss)
 	case VoteResp, PreVoteResp:
 		m.Hint, m.HintHigh = m.LostTerm, flag(m.Recovering, flagRecovering)|flag(m.Resumes, flagResumes)
+		m.LogTerm = m.LedTerm
 	case Append:
 		m.Hint, m.HintHigh = m.TermStart, m.LeaderProcess
 	case Heartbeat:
@@ -137,6 +139,7 @@ func (m *Message) unpack() {
 		m.ChecksLostTerm, m.HintHigh = m.HintHigh&flagChecksLostTerm != 0, 0
 	case VoteResp, PreVoteResp:
 		m.LostTerm = m.Hint
+		m.LedTerm, m.LogTerm = m.LogTerm, 0
 		m.Recovering = m.HintHigh&flagRecovering != 0
 		m.Resumes = m.HintHigh&flagResumes != 0
 		m.Hint, m.HintHigh = 0, 0

@@ -64,8 +64,8 @@ func (nd raftHandlers) commands() []sessionCommand {
 		one("SNAPSHOT", "", "Makes this node's state durable and drops the log before it.", command.Exactly(2), 0, nd.raftSnapshot),
 		declare.Added(keyspace.SemanticsOfGroupCommands, group("SYNC-CLOCK", "", "Advances the group's clock to the voters' wall clocks.",
 			command.Exactly(2), command.NoMulti, nd.raftSyncClock)),
-		one("HELLO", "[cluster node raft-address client-address [run]]", "Acquaints nodes with each other.", command.AtLeast(2),
-			declare.Anytime|command.Fast, nd.raftHello),
+		handsOutKey(one("HELLO", "[cluster node raft-address client-address [run]]", "Acquaints nodes with each other.", command.AtLeast(2),
+			declare.Anytime|command.Fast, nd.raftHello)),
 		one("HASH", "revision part bits", "Returns the content hash of one of 2^bits parts of the keys as of a revision.",
 			command.Exactly(5), 0, nd.raftHash),
 		declare.Added(keyspace.SemanticsOfShards,
@@ -94,6 +94,17 @@ func (nd raftHandlers) commands() []sessionCommand {
 			declare.Anytime|command.NoMulti|command.SkipSlowlog, nil)),
 		declare.Help[*clients.Session]("redoubt", acl.Slow),
 	))}
+}
+
+// handsOutKey makes a request for the group's key need the permission to run RAFT ADD.
+func handsOutKey(hello sessionCommand) sessionCommand {
+	hello.Permissions.Commands = func(args [][]byte) []string {
+		if members.IsKeyRequest(args[2:]) {
+			return []string{"raft|add"}
+		}
+		return nil
+	}
+	return hello
 }
 
 // raftChangesGroup is command.Spec.ChangesGroup of the subcommands about the group. The alarm
@@ -178,6 +189,9 @@ func (nd raftHandlers) raftMembers(_ *clients.Session, _ [][]byte) resp.Value {
 // raftHello runs RAFT HELLO. It returns the identity and state of this node, and records those of
 // the caller.
 func (nd raftHandlers) raftHello(s *clients.Session, args [][]byte) resp.Value {
+	if members.IsKeyRequest(args[2:]) {
+		return nd.Group.AnswerKeyRequest(args[2:])
+	}
 	return nd.Group.AnswerHello(args[2:], s.Peer().RemoteAddr)
 }
 

@@ -1,0 +1,68 @@
+package members
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/redoubt-db/redoubt/keyspace"
+)
+
+// TestDroppableKeys tries each pair of settings, before the outage and after it.
+func TestDroppableKeys(t *testing.T) {
+	var all []map[string]string
+	for _, limits := range [][2]string{{"", ""}, {"0", "0"}, {"100", "0"}, {"0", "100"}} {
+		for _, policy := range []string{"", "noeviction", "volatile-ttl", "allkeys-lru"} {
+			for _, databases := range []string{"", "0", "1", "0,1"} {
+				all = append(all, map[string]string{
+					"maxmemory": limits[0], "max-data-size": limits[1], "maxmemory-policy": policy, "evict-databases": databases,
+				})
+			}
+		}
+	}
+	mayEvict := func(d map[string]string, db string, hasTTL bool) bool {
+		return strings.Contains(d["maxmemory"]+d["max-data-size"], "1") &&
+			(d["maxmemory-policy"] == "allkeys-lru" || d["maxmemory-policy"] == "volatile-ttl" && hasTTL) &&
+			(d["evict-databases"] == "" || strings.Contains(d["evict-databases"], db))
+	}
+	var parsed []keyspace.EvictOptions
+	for _, directives := range all {
+		parsed = append(parsed, evictableBy(directives))
+	}
+	for i, before := range all {
+		for j, now := range all {
+			o := evictableByBoth(parsed[i], parsed[j])
+			for db, name := range []string{"0", "1", "2"} {
+				for _, hasTTL := range []bool{false, true} {
+					drops := o.Policy != keyspace.NoEviction && (hasTTL || !o.Policy.Volatile()) &&
+						(len(o.Databases) == 0 || slices.Contains(o.Databases, uint32(db)))
+					if drops != (mayEvict(before, name, hasTTL) && mayEvict(now, name, hasTTL)) {
+						t.Fatalf("%v, then %v: a key of database %d with a TTL (%t) is dropped: %t", before, now, db, hasTTL, drops)
+					}
+				}
+			}
+		}
+	}
+}
+
+func TestEvictionBeforeALossCountsUntilItsKeysAreDropped(t *testing.T) {
+	const groupID = 7
+	for _, test := range []struct {
+		recorded, dropped powerLoss
+		counts            bool
+	}{
+		{powerLoss{groupID, 5}, powerLoss{}, true},
+		{powerLoss{groupID, 5}, powerLoss{groupID, 4}, true},
+		{powerLoss{groupID, 5}, powerLoss{groupID - 1, 9}, true},
+		{powerLoss{groupID, 5}, powerLoss{groupID, 5}, false},
+		{powerLoss{groupID - 1, 5}, powerLoss{}, false},
+	} {
+		record, _ := json.Marshal(evictionBeforeLoss{Loss: test.recorded.String(), Directives: map[string]string{}})
+		state := parseEvictionState([][2]string{{"maxmemory", "100"}, {"maxmemory-policy", "allkeys-lru"},
+			{evictableRecord, string(record)}, {droppedRecord, test.dropped.String()}}, groupID)
+		if counts := state.droppable().Policy == keyspace.NoEviction; counts != test.counts {
+			t.Errorf("%+v: the record counts: %t", test, counts)
+		}
+	}
+}
