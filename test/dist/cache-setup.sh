@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # cache-setup.sh runs the commands of docs/cache-setup.md, and of the pages that continue it, on the machines of machines.sh: three voters,
-# a workstation, and the machine of an application.
+# a workstation, the machine of an application, and a later voter.
 # Run `make build package` first. It needs root.
 set -euo pipefail
 [ "${1:-}" = inside ] || exec timeout -s KILL 600 env -i PATH="$PATH" unshare --net --mount --pid --fork --mount-proc --kill-child bash "$0" inside
 cd "$(dirname "$0")/../.."
 source test/dist/machines.sh
-create_machines 5
+create_machines 6
 
 # These stand in for programs of the workstation.
 ssh() {
@@ -88,16 +88,62 @@ check_local() {
 	prints "echo \"<\$($members)>\"" "<$two:6379>"
 	on 2 "systemctl stop redoubt"
 	prints "echo \"<\$($members)>\"" "<$one:6379 $three:6379>"
+}
+
+check_socket() {
 	prints "on 5 'env -u REDISCLI_AUTH setpriv --reuid nobody redis-cli -s /run/redoubt/redoubt.sock GET greeting'" NOAUTH
+}
+
+# Clients write through the one address, over one connection and over new ones. No request may fail until stop_writers.
+start_writers() {
+	local cli=(command redis-cli -e -p 6380 --tls --cacert $setup/ca.crt)
+	replies "SET writes 0" OK
+	rm -f /run/stop-writers
+	"${cli[@]}" -r -1 -i 0.05 INCR writes >/dev/null &
+	lasting_writer=$!
+	until [ -e /run/stop-writers ]; do "${cli[@]}" INCR writes >/dev/null && sleep 0.1 || exit; done &
+	brief_writers=$!
+}
+stop_writers() {
+	touch /run/stop-writers
+	wait $brief_writers && kill $lasting_writer || fail "a write has failed while the group was changed"
+}
+
+# voters N waits until the group has that many voters.
+voters() { prints "./redoubt status --from $one:6379 --tls --cacert $setup/ca.crt" "$1 of $1 voters answer"; }
+
+# check_locked_out HOST tries the login for joining that the machine still has.
+check_locked_out() {
+	local login="--user member --pass $(ssh root@$1 sed -n "'s/^join-password //p'" /etc/redoubt/redoubt.conf | tr -d '"')"
+	[[ $login == *"$(cat $setup/member-password)" ]] || fail "$1 has no login for joining"
+	prints "redis-cli -h $three --tls --cacert $setup/ca.crt $login RAFT MEMBERS" WRONGPASS
+	prints "redis-cli -h $three --tls --cacert $setup/ca.crt RAFT MEMBERS | grep -c $1: | sed 's/.*/<&>/'" "<0>"
+}
+
+# await_tls_files stands in for an operator who watches the logs. A member names its CAs when another one connects.
+await_tls_files() {
+	local host handshake
+	for host in $one $two $three; do ssh root@$host 'kill -ALRM $(cat /run/pid)'; done
+	for host in $one $two $three; do
+		handshake="openssl s_client -connect $host:6379 -alpn redoubt-member-1 </dev/null 2>/dev/null"
+		prints "$handshake | grep -c '^CN *= *Redoubt group'" "$(grep -c BEGIN $setup/ca.crt)"
+		prints "$handshake | openssl x509 -noout -serial" "$(openssl x509 -in $setup/$host/node.crt -noout -serial)"
+	done
 }
 
 export HOME=/run/home
 # The trigger that indexes man pages would take longer than the rest.
-for i in 1 2 3 4 5; do on $i "mkdir $HOME; echo no-triggers >$HOME/.dpkg.cfg"; done
-on 4 "cd '$PWD'; set -uo pipefail; $(declare -p machines; declare -f; examples "cache-setup.md"; echo check
+for i in 1 2 3 4 5 6; do on $i "mkdir $HOME; echo no-triggers >$HOME/.dpkg.cfg"; done
+on 4 "cd '$PWD'; set -uo pipefail; $(declare -p machines; declare -f; examples "cache-setup.md" "# Set up" "## Add members"
+	echo start_writers; examples "cache-setup.md" "## Add members" "## Remove"; echo voters 4
+	examples "cache-setup.md" "## Remove" "## Replace"; echo 'voters 3; check_locked_out $new; read() { await_tls_files; }'
+	examples "cache-setup.md" "## Replace"; echo 'unset -f read; stop_writers; check'
 	echo 'replies "ACL SETUSER shop on" OK'; examples "backups.md" "# Backups" "## Undo"; echo replies FLUSHDB OK
 	examples "backups.md" "## Undo" "## Restore"; echo 'replies "GET greeting" hello; replies "SET greeting later" OK'
 	examples "backups.md" "## Restore after" "## Continuous"; echo 'replies "GET greeting" hello; replies "ACL USERS" shop'
 	examples "operations.md" "## Changing the password" "### "; echo check_password
-	examples "local.md" "## A voter"; echo check_local)"
-echo "the cache served behind one address, also without one member, after restores, with a new password, and at a local member"
+	examples "local.md" "## A voter" "## Locking"; echo check_socket
+	echo start_writers; examples "local.md" "## Locking" "## When one"; echo 'check_locked_out $app; stop_writers'
+	examples "local.md" "## When one"; echo check_local)"
+echo "the cache served behind one address: without one member, while machines and the CA changed, after restores, with a new password,"
+echo "and at a local member"

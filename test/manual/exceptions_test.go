@@ -42,7 +42,7 @@ var exceptions = []exception{
 
 	{"README|install|tutorial", `make (build|package)$|sudo dpkg`, inCI, "test/dist/install.sh"},
 	{"cache-setup", ``, inCI, "test/dist/cache-setup.sh"},
-	{"local", `app=|ssh|scp|sudo|\./redoubt (init|status)`, inCI, "test/dist/cache-setup.sh"},
+	{"local", `app=|ssh|scp|sudo|\./redoubt (init|status)|.*\$setup`, inCI, "test/dist/cache-setup.sh"},
 	{"backups|operations", `.*\$(one|setup)`, inCI, "test/dist/cache-setup.sh"},
 	{"etcd", `etcd3:`, inCI, "test/outside/etcd/programs_test.go"},
 	{"replica-groups", `level=WARN`, inCI, "server/replicaof_manual_test.go"},
