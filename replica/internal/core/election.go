@@ -15,8 +15,9 @@ import (
 //
 // Only a leader ticks, once per heartbeat, and only if it has peers. A follower sets a timer
 // instead: after one election timeout of silence it forgets its leader, so that it may vote, and up
-// to half a timeout later it campaigns. So an idle follower does not wake up, and the library's own
-// random timeout, which cannot be seeded, is never consulted.
+// to half a timeout later it campaigns: first in its turn, and then at random times. So an idle
+// follower does not wake up, and the library's own random timeout, which cannot be seeded, is never
+// consulted.
 type electionState struct {
 	tickAt               time.Duration
 	forgetAt, campaignAt time.Duration
@@ -41,6 +42,26 @@ func (c *Core) restartElectionTimer() {
 	e, timeout := &c.election, c.cfg.ElectionTimeout
 	e.forgetAt, e.hadGrace = c.now+timeout, false
 	e.campaignAt = e.forgetAt + time.Duration(c.rand.Int64N(int64(timeout/2)))
+}
+
+// campaignDelay returns how long after forgetting its leader this member campaigns. Random delays
+// are sometimes within a round trip of each other, and split the vote. So the other voters divide
+// half a timeout among them, in the order of their IDs after the leader's, and each takes the
+// middle of its part: with three voters and 500 ms, 62 and 187 ms. Even the first one waits, since
+// the others ignore it until they have forgotten the leader too.
+func (c *Core) campaignDelay() time.Duration {
+	self, leader := c.cfg.NodeID, c.leader.ID
+	earlier, count := 0, 1
+	for _, id := range c.members.Voters {
+		if id == self || id == leader {
+			continue
+		}
+		if count++; id-leader < self-leader { // the differences wrap around
+			earlier++
+		}
+	}
+	part := c.cfg.ElectionTimeout / 2 / time.Duration(count)
+	return time.Duration(earlier)*part + part/2
 }
 
 func (c *Core) electionDeadline() time.Duration {
@@ -68,6 +89,7 @@ func (c *Core) onElectionTimer() {
 		e.campaignAt += grace
 		e.hadGrace = true
 	case c.leader.ID != 0:
+		e.campaignAt = e.forgetAt + c.campaignDelay()
 		_ = c.node.ForgetLeader() // it has no error for a follower
 	case c.role == raft.StateCandidate && len(e.unanswered) > 0 && c.now-e.candidateSince < hungAfter:
 		// The voters may still be saving their votes. In a new term they would have to start again.

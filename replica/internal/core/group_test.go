@@ -26,6 +26,7 @@ const (
 type groupOptions struct {
 	leases, deferSyncs bool
 	latency, diskTime  time.Duration
+	hasExactClocks     bool
 }
 
 // group is the members, their network, and what is known to be true of all of them.

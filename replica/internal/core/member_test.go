@@ -45,6 +45,9 @@ func (g *group) addMember() *member {
 		group: g, id: uint64(len(g.members) + 1), disk: memdisk.New(),
 		clockRate: 0.86 + 0.28*g.rand.Float64(), // no clock runs a quarter slower than another
 	}
+	if g.hasExactClocks {
+		m.clockRate = 1
+	}
 	g.members = append(g.members, m)
 	m.start()
 	return m
