@@ -137,9 +137,10 @@ func (a *writeAdmission) drop(s *Session, p *waitingPipeline) {
 	if len(keys) > 0 && a.waiting.BeforeWrite(a.keyHashes(keys), true, s.admission.sinceNanos) {
 		return
 	}
-	now := a.svc.mono()
-	if a.longWaitAtNanos.Store(now); a.waiting.Timeout(now) == 0 { // it has left some time ago
-		a.waiting.GaveUp(time.Duration(now-s.admission.sinceNanos), now)
+	if now := a.svc.mono(); !s.admission.leftInStandstill { // which is no overload
+		if a.longWaitAtNanos.Store(now); a.waiting.Timeout(now) == 0 { // it has left some time ago
+			a.waiting.GaveUp(time.Duration(now-s.admission.sinceNanos), now)
+		}
 	}
 	a.svc.stats.AbandonedPipelines.Add(1)
 	a.svc.stats.Failures.Count(diagnostics.ClientGaveUp)

@@ -181,7 +181,7 @@ func (a *writeAdmission) mayDrop(s *Session) bool {
 	st := &s.admission
 	mayEvict := a.drops() && (s.precondition.ChecksLogin || !isUnconfirmed(s))
 	return !st.hasBegun && !st.mustRun && s.replyMode != replyOff && (mayEvict || !a.svc.writer.Evicts()) &&
-		a.shedsLoad(a.waitedForCapacity(s, a.svc.mono()))
+		(st.leftInStandstill || a.shedsLoad(a.waitedForCapacity(s, a.svc.mono())))
 }
 
 // dropsAtOnce drops the commands of a waiting session before it is the next, and reports whether it

@@ -55,6 +55,7 @@ type loop struct {
 	lastCommand          *commandEntry // the command that was looked up last
 	lastCommandName      []byte        // the name that its client used
 	currentRequestBytes  int           // size of the request that is being dispatched
+	inputGap             inputGap
 	writeTally           commandStatsTally
 	spareReplyBuffers    replyqueue.Spares
 	spareInputBuffers    replyqueue.Spares

@@ -158,14 +158,19 @@ func (s *Session) feed(b []byte) {
 		s.sharding.link.feed(b)
 		return
 	}
-	s.info.LastUsedNanos.Store(s.svc.mono())
+	now := s.svc.mono()
+	s.info.LastUsedNanos.Store(now)
 	if s.drain.phase != notDraining && !s.finishesPipeline() && !s.drain.isTemporary {
 		return
 	}
 	s.svc.stats.SocketReads.Add(1)
 	s.readConfirmation.receivedOffset += int64(len(b))
-	if len(s.input.buf) == 0 && !s.mustWait() {
+	isParsedAtOnce := len(s.input.buf) == 0 && !s.mustWait()
+	if isParsedAtOnce {
 		s.admission.onNewInput(s.pending.writes+s.pending.forwarded == 0 && s.transaction.queued == nil)
+	}
+	s.svc.admission.checkStandstill(s, now)
+	if isParsedAtOnce {
 		rest := b[s.parse(b):]
 		if len(rest) > max(cap(s.input.buf), replyqueue.KeepMax) && !s.admission.isWaiting {
 			s.input.buf = s.loop.spareInputBuffers.Get()

@@ -146,6 +146,7 @@ type socket interface {
 	ReadNow() bool
 	UnreadBytes() int
 	PeerHasClosed() (closed bool, silence time.Duration)
+	InputEnd() (age, silence time.Duration, isReset bool)
 	CloseWrite()
 	Close()
 	Fd() int

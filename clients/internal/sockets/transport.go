@@ -35,6 +35,16 @@ const (
 	Unix
 )
 
+// InputEndOf is evloop.Conn.InputEnd. It returns zeros if the transport does not know.
+func InputEndOf(t Transport) (age, silence time.Duration, isReset bool) {
+	if t, ok := t.(interface {
+		InputEnd() (age, silence time.Duration, isReset bool)
+	}); ok {
+		return t.InputEnd()
+	}
+	return 0, 0, false
+}
+
 // FDOf returns the file descriptor of a transport's socket, for CLIENT LIST. It returns 0 if the
 // transport does not know it.
 func FDOf(t Transport) int {

@@ -3,6 +3,7 @@ package restarts
 import (
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -197,6 +198,7 @@ func (d *deployment) report(title string, from time.Time) (outcomes []outcome) {
 	var text strings.Builder
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "client\toperations\terrors\tdoubled\tlost\tlongest pause\tfirst error")
+	pauses := map[string][]time.Duration{}
 	for _, c := range d.clients {
 		var stored wire.Reply
 		process.Await(d.t, "the list is read", func() bool {
@@ -212,9 +214,14 @@ func (d *deployment) report(title string, from time.Time) (outcomes []outcome) {
 		if o.lost > 0 && !d.isRedis {
 			d.t.Errorf("%s: %s has lost %d acknowledged writes", title, c.key(), o.lost)
 		}
-		outcomes = append(outcomes, o)
+		outcomes, pauses[c.route] = append(outcomes, o), append(pauses[c.route], o.longestPause)
 	}
 	table.Flush()
+	for _, route := range slices.Sorted(maps.Keys(pauses)) {
+		sorted := slices.Sorted(slices.Values(pauses[route]))
+		fmt.Fprintf(&text, "%s, via %s: median pause %.2f s, worst %.2f s\n", title, route, sorted[len(sorted)/2].Seconds(),
+			sorted[len(sorted)-1].Seconds())
+	}
 	d.t.Logf("%s:\n%s", title, &text)
 	return outcomes
 }

@@ -15,8 +15,10 @@ import (
 )
 
 const (
-	// pauseMaxBehindHAProxy is what docs/connecting.md promises.
-	pauseMaxBehindHAProxy = 10 * time.Second
+	// pauseMaxBehindHAProxy allows a split vote, and the delay with which a library reconnects.
+	pauseMaxBehindHAProxy = 5 * time.Second
+	// keepaliveMax is added after an instant reboot, which an idle connection notices that late.
+	keepaliveMax = 5 * time.Second
 	// silenceMax is how long a fault lasts if some client is not served. On the other routes, each
 	// must be served before that.
 	silenceMax = 30 * time.Second
@@ -145,8 +147,12 @@ func (d *deployment) measureSilentFault(f silentFault) (overdue []string) {
 	from := time.Now()
 	d.inflict(f.kind, victim, func() { d.startServer(victim, d.awaitLeader(victim)) }, func() { _ = d.awaitClients(silenceMax) })
 	d.settle()
+	pauseMax := pauseMaxBehindHAProxy
+	if f.kind == instantReboot {
+		pauseMax += keepaliveMax
+	}
 	for i, o := range d.report(f.title(), from) {
-		if c := d.clients[i]; o.longestPause >= silenceMax || c.route == viaHAProxy && o.longestPause > pauseMaxBehindHAProxy {
+		if c := d.clients[i]; o.longestPause >= silenceMax || c.route == viaHAProxy && o.longestPause > pauseMax {
 			overdue = append(overdue, c.key())
 		}
 	}

@@ -143,6 +143,24 @@ func (c *Conn) PeerHasClosed() (closed bool, silence time.Duration) {
 	return info.State != unix.BPF_TCP_ESTABLISHED, time.Duration(int64(info.Last_data_recv)-int64(info.Last_ack_recv)) * time.Millisecond
 }
 
+// InputEnd describes a TCP connection that its peer has ended, and returns zeros for any other. age
+// is the time since its last bytes arrived. silence is the time between them and the end, or 0 if
+// that is unknown.
+func (c *Conn) InputEnd() (age, silence time.Duration, isReset bool) {
+	if c.closed {
+		return 0, 0, false
+	}
+	info, err := unix.GetsockoptTCPInfo(c.fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+	if err != nil || info.State == unix.BPF_TCP_ESTABLISHED {
+		return 0, 0, false
+	}
+	age = time.Duration(info.Last_data_recv) * time.Millisecond
+	if info.Last_data_sent >= info.Last_data_recv { // or the last acknowledgement may be that of a reply
+		silence = max(0, age-time.Duration(info.Last_ack_recv)*time.Millisecond)
+	}
+	return age, silence, info.State == unix.BPF_TCP_CLOSE
+}
+
 // handleRead passes bytes that were read to the owner.
 func (c *Conn) handleRead(buf []byte, n int, err syscall.Errno) {
 	switch {
