@@ -21,9 +21,16 @@ const absentCommands = `arcount ardel ardelrange arget argetrange argrep arinfo 
 	himport himport|discard himport|discardall himport|help himport|prepare himport|set
 	backup|abort backup|cleanup backup|list backup|seal backup|status client|import-source
 	cluster|cancelslotmigrations cluster|flushslot cluster|getslotmigrations cluster|migrateslots cluster|migration cluster|syncslots
+	acl|delrole acl|digest acl|getrole acl|roles acl|setrole config|info
+	phdel phget phgetall phmget phmset phpathcount phpathdel phpathscan phprefixes phset
 	bf.load ft.add ft.del ft.get ft.mget ft.drop ft.dictadd ft.dictdel ft.dictdump ft.profile ft.spellcheck ft.sugadd ft.sugdel
 	ft.sugget ft.suglen ft.synadd ft.syndump ft.synupdate ft.debug _ft.debug _ft.config ft._debug ft._createifnx ft._alterifnx
 	ft._dropifx ft._dropindexifx ft._aliasaddifnx ft._aliasdelifx search.clusterinfo search.clusterrefresh search.clusterset`
+
+var (
+	absentNames    = slices.Sorted(strings.FieldsSeq(absentCategories + " " + absentCommands))
+	absentPrefixes = strings.Fields(absentFamilies)
+)
 
 // namesAbsent reports whether a rule such as "-@timeseries" or "+arget" is of that kind.
 func namesAbsent(rule string) bool {
@@ -32,6 +39,6 @@ func namesAbsent(rule string) bool {
 		rest, ok := strings.CutPrefix(name, prefix)
 		return ok && rest != "" && strings.Trim(rest, "abcdefghijklmnopqrstuvwxyz_") == ""
 	}
-	return slices.Contains(strings.Fields(absentCategories), name) || slices.Contains(strings.Fields(absentCommands), name) ||
-		slices.ContainsFunc(strings.Fields(absentFamilies), isInFamily)
+	_, isListed := slices.BinarySearch(absentNames, name)
+	return isListed || slices.ContainsFunc(absentPrefixes, isInFamily)
 }

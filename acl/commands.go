@@ -2,6 +2,7 @@ package acl
 
 import (
 	"maps"
+	"math/bits"
 	"slices"
 	"strings"
 )
@@ -18,6 +19,7 @@ type Command struct {
 type Commands struct {
 	entries   []commandEntry
 	idsByName map[string]int
+	sets      map[string]bitset // by the name in a rule, such as "@read" or "config": the commands that it names
 }
 
 // commandEntry is a command with its full name. Its subcommands follow it in the table.
@@ -38,7 +40,25 @@ func NewCommands(list []Command) *Commands {
 			c.add(command.Name+"|"+sub.Name, sub.Categories, 0)
 		}
 	}
+	c.buildSets()
 	return c
+}
+
+func (c *Commands) buildSets() {
+	c.sets = map[string]bitset{"@all": c.emptySet().commands}
+	for _, name := range categoryNames {
+		c.sets["@"+name] = c.emptySet().commands
+	}
+	for id, entry := range c.entries {
+		c.sets["@all"].add(id)
+		for _, name := range entry.categories.Names() {
+			c.sets["@"+name].add(id)
+		}
+		c.sets[entry.name] = c.emptySet().commands
+		for i := range entry.subcommandCount + 1 {
+			c.sets[entry.name].add(id + i)
+		}
+	}
 }
 
 func (c *Commands) add(name string, categories Category, subs int) {
@@ -84,60 +104,67 @@ func (b bitset) has(id int) bool { return b[id/64]>>(id%64)&1 != 0 }
 func (b bitset) add(id int)      { b[id/64] |= 1 << (id % 64) }
 func (b bitset) remove(id int)   { b[id/64] &^= 1 << (id % 64) }
 
+// hasAny reports whether one of the commands passes a test.
+func (b bitset) hasAny(test func(id int) bool) bool {
+	for i, word := range b {
+		for ; word != 0; word &= word - 1 {
+			if test(64*i + bits.TrailingZeros64(word)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 func (s *commandSet) equal(t *commandSet) bool {
 	return slices.Equal(s.commands, t.commands) && maps.Equal(s.firstArgs, t.firstArgs) && s.historyDeniedBy == t.historyDeniedBy
 }
 
 func (c *Commands) emptySet() commandSet {
-	return commandSet{commands: make(bitset, (len(c.entries)+63)/64), firstArgs: map[commandWithFirstArg]bool{}}
+	return commandSet{commands: make(bitset, (len(c.entries)+63)/64)}
 }
 
 // apply applies a command rule to s, such as "+@all", "-config|set" or "+select|0".
 func (c *Commands) apply(s *commandSet, rule string) {
 	allow := rule[0] == '+'
-	ids, arg := c.resolve(rule[1:])
-	if arg != "" {
-		if allow && !s.commands.has(ids[0]) {
-			s.firstArgs[commandWithFirstArg{ids[0], arg}] = true
+	named, first := c.resolve(rule[1:])
+	if first.arg != "" {
+		if allow && !s.commands.has(first.commandID) {
+			if s.firstArgs == nil {
+				s.firstArgs = map[commandWithFirstArg]bool{}
+			}
+			s.firstArgs[first] = true
 		}
 		return
 	}
-	for _, id := range ids {
+	for i, word := range named {
 		if allow {
-			s.commands.add(id)
+			s.commands[i] |= word
 		} else {
-			s.commands.remove(id)
+			s.commands[i] &^= word
 		}
-		for f := range s.firstArgs {
-			if f.commandID == id {
-				delete(s.firstArgs, f)
-			}
-		}
+	}
+	if named != nil {
+		maps.DeleteFunc(s.firstArgs, func(f commandWithFirstArg, _ bool) bool { return named.has(f.commandID) })
 	}
 }
 
-// resolve returns the commands that a rule names after its sign. If arg is not empty, the rule
-// applies only to calls with this first argument. A newer version may have written the rule, so an
-// unknown name matches no command.
-func (c *Commands) resolve(name string) (ids []int, arg string) {
-	if category, ok := strings.CutPrefix(name, "@"); ok {
-		want, _ := CategoryNamed(category)
-		for id := range c.entries {
-			if category == "all" || c.entries[id].categories&want != 0 {
-				ids = append(ids, id)
-			}
-		}
-		return ids, ""
+// resolve returns the commands that a rule names after its sign, for reading only. If first.arg is
+// not empty, the rule applies only to calls with this first argument. A newer version may have
+// written the rule, so an unknown name gives nil.
+func (c *Commands) resolve(name string) (named bitset, first commandWithFirstArg) {
+	if named, ok := c.sets[name]; ok {
+		return named, first
 	}
-	if id, ok := c.idsByName[name]; ok {
-		for i := range c.entries[id].subcommandCount + 1 {
-			ids = append(ids, id+i)
+	if text, ok := strings.CutPrefix(name, "@"); ok {
+		if category, ok := CategoryNamed(text); ok { // it folds case by Unicode
+			named = c.sets["@"+category.Names()[0]]
 		}
-		return ids, ""
+		return named, first
 	}
-	name, arg, _ = strings.Cut(name, "|")
+	name, arg, _ := strings.Cut(name, "|")
 	if id, ok := c.idsByName[name]; ok && c.entries[id].subcommandCount == 0 {
-		return []int{id}, arg
+		return c.sets[name], commandWithFirstArg{id, arg}
 	}
-	return nil, ""
+	return nil, first
 }

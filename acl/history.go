@@ -63,5 +63,6 @@ func (c *Commands) WithHistoryInRead() *Commands {
 	if id, ok := c.idsByName[History]; ok {
 		earlier.entries[id].categories = Keyspace | Read | Slow
 	}
+	earlier.buildSets()
 	return earlier
 }

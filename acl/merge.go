@@ -106,7 +106,7 @@ func (c *Commands) mergeCommands(before, current, after *Selector) []string {
 		}
 	}
 	for _, rule := range denials { // those of the commands come first, since they may name whole categories
-		if ids, _ := c.resolve(rule[1:]); slices.ContainsFunc(ids, isRevoked) {
+		if named, _ := c.resolve(rule[1:]); named.hasAny(isRevoked) {
 			merged.Commands = append(merged.Commands, rule)
 			will = c.allowed(&merged)
 		}

@@ -342,12 +342,17 @@ func (c *Commands) check(rule string) error {
 
 // supersedes reports whether a newer rule makes an older one redundant.
 func (c *Commands) supersedes(newer, older string) bool {
-	all, arg := c.resolve(newer[1:])
+	all, first := c.resolve(newer[1:])
 	old, _ := c.resolve(older[1:])
-	for _, id := range old {
-		if _, found := slices.BinarySearch(all, id); !found {
+	if all == nil || first.arg != "" {
+		return false
+	}
+	isEmpty := true
+	for i, word := range old {
+		if word&^all[i] != 0 {
 			return false
 		}
+		isEmpty = isEmpty && word == 0
 	}
-	return arg == "" && len(old) > 0
+	return !isEmpty
 }
