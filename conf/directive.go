@@ -80,6 +80,8 @@ type Directive struct {
 	// Redis 7.0.
 	newerValues int
 
+	valkeyValues []string // the words besides yes and no that Valkey accepts for a Bool without effect
+
 	Scope     Scope
 	Mutable   bool // CONFIG SET may change it
 	StartOnly bool // although Mutable, as in Redis, a running server accepts only the present value

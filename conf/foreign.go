@@ -13,6 +13,7 @@ func foreignAliases() map[string]string {
 		"bgsave-cpulist":                    "bgsave_cpulist",
 		"commandlog-execution-slower-than":  "slowlog-log-slower-than",
 		"commandlog-slow-execution-max-len": "slowlog-max-len",
+		"lua-enable-insecure-api":           "lua-enable-deprecated-api",
 		"server-threads":                    "io-threads",
 	}
 }
@@ -30,6 +31,10 @@ const (
 	whyXCFGSET    = "XCFGSET sets this for each stream."
 	whyBackup     = "BACKUP is another command here: see backup-url."
 	whySlowlog    = "An entry has at most 32 arguments of 128 bytes."
+	whyNoChild    = "This server never forks."
+	whyHotkeys    = "HOTKEYS START takes these settings as arguments."
+	whyPriority   = "Clients of all addresses share maxclients."
+	whyOneCert    = "All clients get the certificate of tls-cert-file."
 	whyRDMA       = "RDMA is not supported."
 )
 
@@ -99,5 +104,29 @@ func foreignDirectives() map[string]unsupportedDirective {
 		"slowlog-entry-max-string-len":                 {"128", whySlowlog},
 		"tls-expected-peer-name":                       {"", "No connection to another server uses TLS."},
 		"tls-groups":                                   {"", "No connection uses TLS."},
+
+		"cluster-message-gossip-perc":               {"10", whyCluster},
+		"cluster-ping-interval":                     {"0", whyCluster},
+		"cluster-replica-priority":                  {"0", whyCluster},
+		"debug-context":                             {"", whyNewer},
+		"enable-debug-assert":                       {"no", whyNewer},
+		"forkless-infrastructure-enabled":           {"no", whyNoChild},
+		"forkless-policy":                           {"require-fork", whyNoChild},
+		"hotkeys-sampling-percentage":               {"1", whyHotkeys},
+		"hotkeys-top-k":                             {"0", whyHotkeys},
+		"hotkeys-window-seconds":                    {"1", whyHotkeys},
+		"io-threads-always-active":                  {"no", whyNewer},
+		"maxclients-reserved":                       {"0", whyPriority},
+		"maxmemory-scripts":                         {"0", "The stored scripts have a limit of their own."},
+		"min-io-threads-avoid-copy-reply":           {"7", whyNewer},
+		"min-string-size-avoid-copy-reply":          {"16384", whyNewer},
+		"min-string-size-avoid-copy-reply-threaded": {"65536", whyNewer},
+		"priority-preemptive-poll-interval-us":      {"2000", whyNewer},
+		"priority-subnets":                          {"", whyPriority},
+		"repl-compression":                          {"no", whyReplication},
+		"repl-throttling-enabled":                   {"no", whyReplication},
+		"tls-alt-cert-file":                         {"", whyOneCert},
+		"tls-alt-key-file":                          {"", whyOneCert},
+		"tls-alt-key-file-pass":                     {"", whyOneCert},
 	}
 }

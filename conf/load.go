@@ -21,6 +21,7 @@ const (
 // The texts are Redis', except the last two.
 var (
 	errBadDirective   = errors.New("Bad directive or wrong number of arguments")
+	errRole           = errors.New("Valkey's roles are not supported. Give each user the rules of its roles, as selectors in parentheses")
 	errSentinel       = errors.New("sentinel directive while not in sentinel mode")
 	errModuleValue    = errors.New("Module config specified without value")
 	errModuleConfig   = errors.New("Module Configuration detected without loadmodule directive or no ApplyConfig call: aborting")
@@ -353,11 +354,13 @@ func (l *configLoader) directive(at FileError, name string, args []string, depth
 		}
 	case name == "sentinel":
 		return errSentinel
+	case name == "role":
+		return errRole
 	case slices.Contains(deprecatedNames(), name) && len(args) == 1:
 		l.notice(name, "Redis itself ignores it.")
 	default:
 		other, known := foreignDirectives()[name]
-		if !known || len(args) == 0 || len(args) > 1 && name != "rdma-bind" {
+		if !known || len(args) == 0 || len(args) > 1 && name != "rdma-bind" && name != "priority-subnets" {
 			return errBadDirective
 		}
 		if args[0] != other.defaultValue {

@@ -20,13 +20,16 @@ var harmlessDirectives = map[string]string{
 		max-new-connections-per-cycle max-new-tls-connections-per-cycle active-client-balancing replica-weighting-factor
 		vset-force-single-threaded-execution tls-session-cache-size array-slice-size array-sparse-kmax array-sparse-kmin
 		hash-max-template-entries hash-min-template-entries hash-rdb-load-max-template-entries hash-rdb-load-min-template-entries
-		hash-rdb-load-template-disassembly-threshold`,
+		hash-rdb-load-template-disassembly-threshold forkless-infrastructure-enabled forkless-policy io-threads-always-active
+		maxmemory-scripts min-io-threads-avoid-copy-reply min-string-size-avoid-copy-reply min-string-size-avoid-copy-reply-threaded
+		priority-preemptive-poll-interval-us`,
 	"They belong to commands that are refused here.":                             `backupdirname backup-sealed-ttl ts- cf-`,
 	"They tune an index, or set the limits and defaults of a module's commands.": `search- search. json. bf- bf.`,
 	"They concern the process, its log or its statistics.": `daemonize set-proc-title proc-title-template always-show-logo syslog-enabled
 		syslog-ident syslog-facility oom-score-adj oom-score-adj-values ignore-warnings crash-log-enabled crash-memcheck-enabled
 		use-exit-on-panic watchdog-period log-format log-timestamp-format key-memory-histograms cluster-compatibility-sample-ratio
-		slowlog-entry-max-argc slowlog-entry-max-string-len`,
+		slowlog-entry-max-argc slowlog-entry-max-string-len debug-context enable-debug-assert hotkeys-top-k
+		hotkeys-sampling-percentage hotkeys-window-seconds`,
 	"The log shows no values.": `hide-user-data-from-log`,
 	"The Raft log has every acknowledged write, whether or not Redis' files are written.": `save appendonly stop-writes-on-bgsave-error
 		shutdown-on-sigint shutdown-on-sigterm shutdown-timeout no-appendfsync-on-rewrite`,
@@ -38,18 +41,21 @@ var harmlessDirectives = map[string]string{
 		replica-ignore-maxmemory rdb-del-sync-files`,
 	"They tune the transport of Redis' replication.": `replica-announce-ip replica-lazy-flush repl-diskless-sync repl-diskless-sync-delay
 		repl-diskless-sync-max-replicas repl-diskless-load repl-disable-tcp-nodelay repl-ping-replica-period repl-backlog-size
-		repl-backlog-ttl dual-channel-replication-enabled repl-mptcp replica-full-sync-buffer-limit`,
+		repl-backlog-ttl dual-channel-replication-enabled repl-mptcp replica-full-sync-buffer-limit repl-compression
+		repl-throttling-enabled`,
 	"They steer the failovers and slot moves of the cluster bus; those of Raft lose no write.": `cluster-node-timeout cluster-port
 		cluster-replica-validity-factor cluster-migration-barrier cluster-allow-replica-migration cluster-replica-no-failover
 		cluster-allow-pubsubshard-when-down cluster-link-sendbuf-limit cluster-blacklist-ttl cluster-config-save-behavior
 		cluster-manual-failover-timeout cluster-slot-migration-handoff-max-lag-bytes cluster-slot-migration-log-max-len
-		cluster-slot-migration-write-pause-timeout slot-migration-max-failover-repl-bytes`,
+		cluster-slot-migration-write-pause-timeout slot-migration-max-failover-repl-bytes cluster-replica-priority
+		cluster-message-gossip-perc cluster-ping-interval`,
 	"They choose addresses or routes, and admit no client.": `bind-source-addr socket-mark-id cluster-announce-tls-port
 		cluster-announce-client-ipv4 cluster-announce-client-ipv6 cluster-announce-client-port cluster-announce-client-tls-port
 		cluster-announce-human-nodename rdma-bind rdma-completion-vector rdma-port rdma-rx-size`,
 	"They choose among safe handshakes, and admit no other client.": `tls-prefer-server-ciphers tls-dh-params-file
-		tls-session-cache-timeout`,
-	"A key that needs the passphrase stops the start.": `tls-key-file-pass tls-client-key-file-pass`,
+		tls-session-cache-timeout tls-alt-cert-file tls-alt-key-file tls-alt-key-file-pass`,
+	"They favor some clients when the server is full, and admit no other client.": `maxclients-reserved priority-subnets`,
+	"A key that needs the passphrase stops the start.":                            `tls-key-file-pass tls-client-key-file-pass`,
 	"They set an order, a name, or the default of a command's option.": `locale-collate hash-seed extended-redis-compatibility
 		cluster-databases stream-idmp-duration stream-idmp-maxsize`,
 }

@@ -32,7 +32,7 @@ func clusterDirectives() []Directive {
 		{Name: "cluster-require-full-coverage", Kind: Bool, Default: "yes", Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Whether `cluster_state` is `fail` while slots of any shard are not served. The other slots are served either way."},
 		{Name: "cluster-replica-no-failover", Aliases: []string{"cluster-slave-no-failover"}, Kind: Bool, Default: "no", Scope: Node,
-			Mutable: true, Meaning: AcceptedWithNotice, Why: whyCluster},
+			valkeyValues: []string{"if-empty"}, Mutable: true, Meaning: AcceptedWithNotice, Why: whyCluster},
 		{Name: "cluster-allow-reads-when-down", Kind: Bool, Default: "no", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,
 			Why: "READONLY and read-consistency allow reads without a quorum."},
 		{Name: "cluster-allow-pubsubshard-when-down", Kind: Bool, Default: "yes", Scope: Node, Mutable: true, Meaning: AcceptedWithNotice,

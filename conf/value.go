@@ -52,6 +52,9 @@ func (d *Directive) parse(words []string, old directiveValue) (directiveValue, e
 	}
 	switch d.Kind {
 	case Bool:
+		if word := lowerASCII(words[0]); slices.Contains(d.valkeyValues, word) {
+			return directiveValue{canonicalText: word, number: 1}, nil
+		}
 		return parseBool(words[0])
 	case Integer, Octal, Memory, MemoryShare, Duration:
 		return d.parseNumber(words[0])
