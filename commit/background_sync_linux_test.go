@@ -17,6 +17,7 @@ import (
 
 // TestStartWithoutAsynchronousIO refuses io_setup on the test's thread, as some containers do.
 func TestStartWithoutAsynchronousIO(t *testing.T) {
+	t.Setenv("REDOUBT_SECCOMP_RETURNS_ERRORS", "1")
 	runtime.LockOSThread() // never unlocked, so the thread and its filter end with the test
 	filter := []unix.SockFilter{
 		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // the number of the system call

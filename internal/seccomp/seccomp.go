@@ -2,7 +2,7 @@
 //
 // A filter may kill the process for a call instead of returning an error, and a process cannot read
 // its filter. Debian's unit for Redis does so for systemd's groups @privileged and @resources,
-// which have fchown and sched_setattr.
+// which have fchown and sched_setattr. Stricter units add @aio, with io_setup and io_uring_setup.
 package seccomp
 
 import "os"

@@ -7,6 +7,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/redoubt-db/redoubt/internal/seccomp"
 )
 
 // Constants from linux/aio_abi.h.
@@ -51,6 +53,9 @@ type Syncer struct {
 
 // New returns a Syncer, or an error if the kernel has no asynchronous IO.
 func New() (*Syncer, error) {
+	if seccomp.MayKill() {
+		return nil, fmt.Errorf("%w: a seccomp filter may kill the process for io_setup", ErrUnsupported)
+	}
 	s := &Syncer{}
 	if _, _, errno := unix.Syscall(unix.SYS_IO_SETUP, queueDepth, uintptr(unsafe.Pointer(&s.aioContext)), 0); errno != 0 {
 		return nil, fmt.Errorf("%w: io_setup: %w", ErrUnsupported, errno)

@@ -34,10 +34,11 @@ func filterCalls(t *testing.T, action uint32, calls ...uint32) {
 	}
 }
 
-// Debian's unit for Redis kills a process for these calls, among others.
+// Debian's unit for Redis kills a process for most of these calls, and one with ~@aio for the rest.
 func TestFilterThatKills(t *testing.T) {
 	filterCalls(t, unix.SECCOMP_RET_KILL_PROCESS, unix.SYS_SCHED_SETATTR, unix.SYS_SCHED_SETAFFINITY, unix.SYS_SCHED_SETSCHEDULER,
-		unix.SYS_SETPRIORITY, unix.SYS_IOPRIO_SET, unix.SYS_MBIND, unix.SYS_FCHOWN, unix.SYS_FCHOWNAT, unix.SYS_QUOTACTL)
+		unix.SYS_SETPRIORITY, unix.SYS_IOPRIO_SET, unix.SYS_MBIND, unix.SYS_FCHOWN, unix.SYS_FCHOWNAT, unix.SYS_QUOTACTL,
+		unix.SYS_IO_SETUP, unix.SYS_IO_DESTROY, unix.SYS_IO_SUBMIT, unix.SYS_IO_URING_SETUP, unix.SYS_IO_URING_ENTER)
 	dir := t.TempDir()
 	srv := start(t, dir, "--keep-redis-files", "yes")
 	c, dump := talk.Dial(t, srv.Addr), filepath.Join(dir, "dump.rdb")

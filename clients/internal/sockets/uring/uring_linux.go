@@ -7,6 +7,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/redoubt-db/redoubt/internal/seccomp"
 )
 
 // From linux/io_uring.h.
@@ -74,6 +76,9 @@ type Ring struct {
 
 // New returns a ring for capacity operations, which must be a power of two.
 func New(capacity int) (*Ring, error) {
+	if seccomp.MayKill() {
+		return nil, fmt.Errorf("%w: a seccomp filter may kill the process for io_uring_setup", ErrUnsupported)
+	}
 	var p setupParams
 	fd, _, errno := syscall.Syscall(unix.SYS_IO_URING_SETUP, uintptr(capacity), uintptr(unsafe.Pointer(&p)), 0)
 	if errno != 0 {
