@@ -5,7 +5,6 @@ package backup
 
 import (
 	"bufio"
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/redoubt-db/redoubt/backup/internal/compress"
 	"github.com/redoubt-db/redoubt/internal/datadir"
+	"github.com/redoubt-db/redoubt/rdb"
 )
 
 // A backup file consists of a header in text, an empty line, and the state as mvcc.Snapshot writes
@@ -81,7 +81,7 @@ func Is(file string) bool {
 
 // readHeader reads the header, and returns the uncompressed state after it.
 func readHeader(in *bufio.Reader) (h Header, state io.Reader, err error) {
-	if head, _ := in.Peek(len("VALKEY")); bytes.HasPrefix(head, []byte("REDIS")) || string(head) == "VALKEY" {
+	if head, _ := in.Peek(len("VALKEY")); rdb.HasMagic(head) {
 		return Header{}, nil, fmt.Errorf("%w: it is an RDB file, which redoubt import reads", ErrFile)
 	}
 	var text strings.Builder

@@ -1,7 +1,10 @@
 package command
 
 import (
+	"errors"
+
 	"github.com/redoubt-db/redoubt/acl"
+	"github.com/redoubt-db/redoubt/keyspace"
 	"github.com/redoubt-db/redoubt/resp"
 )
 
@@ -30,7 +33,7 @@ func Dumps() []Spec {
 			Summary:    "Import a value that DUMP has exported.",
 			Complexity: "O(B + N log N) for B bytes and N elements.",
 			Arity:      AtLeast(4), Keys: KeyAt(1).As("OW update"), Flags: DenyOOM | AnyType, ACLCategories: acl.Keyspace | acl.Dangerous,
-			Write: restore, WriteSize: RestoresDump(3)},
+			Write: restore, WriteSize: RestoresDump(3), IsIdempotent: withAnyArgs},
 	}
 }
 
@@ -96,6 +99,9 @@ func restore(c *WriteCall) (resp.Value, error) {
 		return resp.None, errRestoreTTL
 	}
 	d, err := c.Tx.ParseDump(c.At(3))
+	if unknown, ok := errors.AsType[*keyspace.UnknownTypeError](err); ok {
+		return resp.None, errDumpFormat + Error(": "+unknown.Error())
+	}
 	if err != nil {
 		return resp.None, err
 	}

@@ -38,9 +38,19 @@ const dumpItemBytes = 1024
 // dumpItemScratchBytes is the memory that an element takes while it is decoded on a scratch store.
 const dumpItemScratchBytes = 128
 
+// UnknownTypeError replaces ErrDump for a type that a later format has added.
+type UnknownTypeError = rdb.UnknownKindError
+
+func (tx *Tx) newestDumpVersion() int {
+	if tx.Since(SemanticsOfNewerDumps) {
+		return rdb.VersionMax
+	}
+	return rdb.VersionValkey
+}
+
 // ParseDump reads a payload that Dump or Redis wrote. The result aliases payload.
 func (tx *Tx) ParseDump(payload []byte) (DecodedDump, error) {
-	limits := rdb.Limits{Version: rdb.VersionMax, Expanded: dumpBytesMax, Items: math.MaxUint64}
+	limits := rdb.Limits{Version: tx.newestDumpVersion(), Expanded: dumpBytesMax, Items: math.MaxUint64}
 	left := uint64(tx.memoryAllowance.Remaining())
 	if tx.Since(SemanticsOfBounds) {
 		limits.Expanded, limits.Items = min(dumpBytesMax, left), left/dumpItemBytes
@@ -61,7 +71,9 @@ func (tx *Tx) ParseDump(payload []byte) (DecodedDump, error) {
 	if rdb.IsNewerStream(payload) && !tx.Since(SemanticsOfRedis8) && (err == nil || errors.Is(err, rdb.ErrLimit)) {
 		err = rdb.ErrCorrupt
 	}
-	switch {
+	switch unknown, isUnknown := errors.AsType[*UnknownTypeError](err); {
+	case isUnknown && unknown.Version > rdb.VersionFields && tx.Since(SemanticsOfNewerDumps):
+		return DecodedDump{}, unknown
 	case errors.Is(err, rdb.ErrLimit) && tx.Since(SemanticsOfBounds) && left < dumpBytesMax:
 		if tx.Since(SemanticsOfAtomicLimits) { // a script must not catch it
 			panic(mvcc.ErrAllowance)

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc64"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -45,14 +46,29 @@ func TestRestoreRefusesLargeContent(t *testing.T) {
 
 // TestNewerDumps: RESTORE accepts dumps of newer versions of Redis, and of Valkey.
 func TestNewerDumps(t *testing.T) {
+	const text, valkeyHash, functions = "\x00\x01x", "\x16\x01\x01f\x01v\xff\xff\xff\xff\xff\xff\xff\xff", "\xf5\x01x"
 	r := newRig(t, 1)
-	for dump, want := range map[uint16]error{
-		rdb.VersionFields: nil, rdb.VersionFields + 1: nil, rdb.VersionMax: nil, rdb.VersionMax + 1: ErrDumpSum,
+	for _, c := range []struct {
+		version     uint16
+		body        string
+		before, now error // SemanticsOfNewerDumps
+	}{
+		{12, text, nil, nil}, {13, text, nil, nil}, {80, text, nil, nil}, {81, text, ErrDumpSum, nil}, {999, text, ErrDumpSum, nil},
+		{1000, text, ErrDumpSum, ErrDumpSum}, {6, valkeyHash, ErrDump, nil}, {81, functions, ErrDumpSum, nil},
+		{10, "\x63", ErrDump, ErrDump}, {17, "\x63", ErrDump, &UnknownTypeError{Kind: 99, Version: 17}},
+		{81, "\x17", ErrDumpSum, &UnknownTypeError{Kind: 23, Version: 81}},
 	} {
-		r.apply(1000, func(tx *Tx) {
-			if _, err := tx.ParseDump(withDumpFooter([]byte("\x00\x01x"), dump)); err != want {
-				t.Errorf("a dump of version %d: %v, want %v", dump, err, want)
-			}
-		})
+		for semantics, want := range map[SemanticsVersion]error{SemanticsOfNewerDumps - 1: c.before, SemanticsOfNewerDumps: c.now} {
+			r.space.SetSemantics(semantics)
+			r.apply(1000, func(tx *Tx) {
+				_, err := tx.ParseDump(withDumpFooter([]byte(c.body), c.version))
+				if c.body == functions {
+					_, err = tx.ParseLibraries(withDumpFooter([]byte(c.body), c.version))
+				}
+				if !reflect.DeepEqual(err, want) {
+					t.Errorf("%q of version %d, with semantics %d: %v, want %v", c.body, c.version, semantics, err, want)
+				}
+			})
+		}
 	}
 }

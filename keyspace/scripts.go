@@ -142,16 +142,16 @@ func (v *View) DumpLibraries() []byte {
 // ParseLibraries reads a payload that DumpLibraries or Redis wrote. It returns ErrScriptsFull if
 // the libraries are more than can be stored.
 func ParseLibraries(payload []byte) (codes []string, err error) {
-	return parseLibraries(payload, scriptsBytesMax)
+	return parseLibraries(payload, rdb.VersionMax, scriptsBytesMax)
 }
 
 // ParseLibraries is like the function ParseLibraries, and charges the texts to the request's
 // budget. A short payload may expand to long texts.
 func (tx *Tx) ParseLibraries(payload []byte) (codes []string, err error) {
 	if !tx.Since(SemanticsOfWork) {
-		return parseLibraries(payload, math.MaxUint64)
+		return parseLibraries(payload, tx.newestDumpVersion(), math.MaxUint64)
 	}
-	codes, err = ParseLibraries(payload)
+	codes, err = parseLibraries(payload, tx.newestDumpVersion(), scriptsBytesMax)
 	bytes := 0
 	for _, code := range codes {
 		bytes += len(code)
@@ -166,8 +166,8 @@ func (tx *Tx) ParseLibraries(payload []byte) (codes []string, err error) {
 // expansionMax is how many bytes one byte of a compressed text can stand for.
 const expansionMax = 88
 
-func parseLibraries(payload []byte, limit uint64) (codes []string, err error) {
-	codes, err = rdb.DecodeFunctionsWithin(limit, payload)
+func parseLibraries(payload []byte, newest int, limit uint64) (codes []string, err error) {
+	codes, err = rdb.DecodeFunctionsWithin(newest, limit, payload)
 	switch {
 	case errors.Is(err, rdb.ErrLimit):
 		return nil, ErrScriptsFull

@@ -308,6 +308,18 @@ const (
 
 	// SemanticsOfLockOut adds RAFT REVOKE. From then on a member's login needs its IDs.
 	SemanticsOfLockOut = SemanticsOfRelease14
+
+	// SemanticsOfNewerDumps accepts the payloads of Valkey 9.2 and later, and Valkey's hashes as
+	// RedisShake sends them. The error for an unknown type names it.
+	SemanticsOfNewerDumps = SemanticsOfRelease14
+
+	// SemanticsOfNoReplicaScripts adds the names under which scripts run while their node lacks
+	// the replicas of min-replicas-to-write.
+	SemanticsOfNoReplicaScripts = SemanticsOfRelease14
+
+	// SemanticsOfLayoutCursors changes no entry. It shows that all members of a shard understand
+	// the cursors of package shards.
+	SemanticsOfLayoutCursors = SemanticsOfRelease14
 )
 
 // SemanticsNewest is the newest version that this program knows.

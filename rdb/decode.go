@@ -22,13 +22,13 @@ const deadlineMax = 1<<48 - 1
 // It accepts format versions up to newest, and compressed strings may expand to expandedMax bytes
 // in total. Without such a limit they can expand to 88 times the length of the payload.
 func DecodeUpTo(newest int, payload []byte, expandedMax uint64) (*Value, error) {
-	return DecodeWithin(Limits{newest, expandedMax, math.MaxUint64}, payload)
+	return DecodeWithin(Limits{Version: newest, Expanded: expandedMax, Items: math.MaxUint64}, payload)
 }
 
 // Limits bound a payload. One that exceeds Expanded or Items gives an error that is both ErrLimit
 // and ErrCorrupt.
 type Limits struct {
-	Version  int    // the newest version of the format that is accepted
+	Version  int    // the newest version of the format that is accepted; see also isValkeyHash
 	Expanded uint64 // bytes of the compressed strings after decompression, together
 	Items    uint64 // elements of a collection
 }
@@ -69,8 +69,11 @@ func decodeBody(version int, body []byte, limits Limits, modules bool) (*Value, 
 	if err != nil {
 		return nil, err
 	}
+	if err := checkKind(encodingByte(k), version); err != nil {
+		return nil, err
+	}
 	read := readValue
-	if version == VersionMax && encodingByte(k) > kindStream3 {
+	if isValkeyHash(encodingByte(k), version, limits) {
 		read = readValkey
 	} else if modules && encodingByte(k) == kindModule2 {
 		read = readModuleValue
@@ -85,6 +88,14 @@ func decodeBody(version int, body []byte, limits Limits, modules bool) (*Value, 
 	return v, nil
 }
 
+// isValkeyHash reports whether a payload has Valkey's hash with deadlines. RedisShake writes the
+// version 6 into all payloads. Redis has used the same kind only in release candidates, and with
+// VersionFields. Readers that stop at VersionValkey take it for that one.
+func isValkeyHash(k encodingByte, version int, limits Limits) bool {
+	return k == kindHashValkey && (version >= VersionValkey || version < VersionFields && limits.Version > VersionValkey)
+}
+
+// readValue reads a value of a kind that checkKind accepts.
 func readValue(s *byteSource, k encodingByte) (v *Value, err error) {
 	v = &Value{}
 	switch k {
@@ -109,8 +120,6 @@ func readValue(s *byteSource, k encodingByte) (v *Value, err error) {
 	case kindStream, kindStream2, kindStream3, kindStream4, kindStream5:
 		v.Type = Stream
 		v.Stream, err = readStream(s, k)
-	case kindArray:
-		err = corrupt("it is an array of Redis 8.8, a type that does not exist here")
 	case kindModule, kindModule2:
 		err = ErrModule
 	default:
@@ -365,10 +374,7 @@ func readHashPackTTL(s *byteSource) ([]Field, error) {
 
 // readValkey reads a type that only Valkey writes: a hash with a deadline after each field, where
 // -1 means none.
-func readValkey(s *byteSource, k encodingByte) (*Value, error) {
-	if k != kindHashValkey {
-		return nil, corrupt("no value of Valkey is of the kind %d", k)
-	}
+func readValkey(s *byteSource, _ encodingByte) (*Value, error) {
 	n, err := s.count()
 	if err != nil {
 		return nil, err

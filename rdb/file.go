@@ -2,6 +2,7 @@ package rdb
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -23,6 +24,7 @@ const versionChecksum = 5
 const (
 	opEnterprise   encodingByte = 107 // Redis Enterprise: a number that means nothing elsewhere
 	opEnterprise2  encodingByte = 121 // the same
+	opUpdate       encodingByte = 242 // Valkey 9.2: a command in the copy for a replica, which is not read
 	opVendor       encodingByte = 243 // Redis 8.6: module metadata for the next key. Valkey 9: slots that the node is importing
 	opSlot         encodingByte = 244 // a slot of a cluster: its number, keys, and keys with a deadline
 	opFunction     encodingByte = 245 // a library of functions
@@ -63,6 +65,9 @@ type Visitor struct {
 
 	// DecodeModules passes JSON documents, Bloom filters and vector sets to Key instead of Module.
 	DecodeModules bool
+
+	// ChecksEnd says that other data may follow the file, and that the caller knows where it ends.
+	ChecksEnd bool
 }
 
 // readHead reads the name and the version of a file.
@@ -73,10 +78,10 @@ func readHead(s *byteSource) (version int, err error) {
 	}
 	name := magic
 	first := 1
-	last := VersionMax - 1
+	last := VersionValkey - 1
 	if string(head[:len(magicValkey)]) == magicValkey {
 		name = magicValkey
-		first = VersionMax
+		first = VersionValkey
 		last = VersionMax
 	}
 	version, err = strconv.Atoi(string(head[len(name):]))
@@ -84,7 +89,7 @@ func readHead(s *byteSource) (version int, err error) {
 		return 0, corrupt("the file begins with %.200q", head)
 	}
 	if version < first || version > last {
-		return 0, fmt.Errorf("%w: it is %d, the last one known is %d", ErrVersion, version, last)
+		return 0, fmt.Errorf("%w: %s has no version %d", ErrVersion, name, version)
 	}
 	return version, nil
 }
@@ -92,7 +97,7 @@ func readHead(s *byteSource) (version int, err error) {
 // ReadFile reads a file. If the RDB file is the preamble of an AOF, commands follow it. ReadFile
 // may consume some of them too, unless r is a bufio.Reader with a buffer of 64 KiB or more. Like
 // Redis it skips empty collections. A value of a module causes an error if the visitor has no
-// Module.
+// Module. A compressed file takes the whole input.
 func ReadFile(r io.Reader, visit Visitor) error { return ReadFileWithin(FileLimits{}, r, visit) }
 
 // ReadFileWithin is ReadFile for input of unbounded size. It returns ErrLimit for a key that
@@ -103,7 +108,12 @@ func ReadFileWithin(limits FileLimits, r io.Reader, visit Visitor) error {
 
 // readFile is ReadFileWithin with a limit on the total size to which compressed strings may expand.
 func readFile(limits FileLimits, expands uint64, r io.Reader, visit Visitor) error {
-	return readParts(newFileSource(limits, expands, bufio.NewReaderSize(r, 64<<10)), &visit)
+	read := func(in *bufio.Reader) error { return readParts(newFileSource(limits, expands, in), &visit) }
+	in := bufio.NewReaderSize(r, 64<<10)
+	if isCompressed(in) {
+		return readCompressed(in, read)
+	}
+	return read(in)
 }
 
 func newFileSource(limits FileLimits, expands uint64, file *bufio.Reader) *byteSource {
@@ -116,7 +126,7 @@ func readParts(s *byteSource, visit *Visitor) error {
 	if err != nil {
 		return err
 	}
-	s.isValkey = version == VersionMax
+	s.version = version
 	var key Key
 	var buffers stringBuffers
 	for {
@@ -127,7 +137,7 @@ func readParts(s *byteSource, visit *Visitor) error {
 		}
 		switch encodingByte(k) {
 		case opEnd:
-			return readEnd(s, version)
+			return readEnd(s, visit)
 		case opDB:
 			n, err := s.length()
 			if err != nil {
@@ -154,7 +164,7 @@ func readParts(s *byteSource, visit *Visitor) error {
 				return err
 			}
 		case opVendor:
-			if err := skipVendorPart(s, version); err != nil {
+			if err := skipVendorPart(s); err != nil {
 				return err
 			}
 		default:
@@ -192,9 +202,16 @@ func (b *stringBuffers) read(s *byteSource, key *Key, visit *Visitor) (err error
 }
 
 func readKey(s *byteSource, k encodingByte, key *Key, visit *Visitor) error {
+	kindErr := checkKind(k, s.version)
+	if kindErr != nil && k >= opEnterprise { // no name follows an opcode
+		return kindErr
+	}
 	name, err := s.string()
-	if err != nil {
-		return err
+	switch {
+	case err != nil:
+		return cmp.Or(kindErr, err)
+	case kindErr != nil:
+		return fmt.Errorf("key %.200q: %w", name, kindErr)
 	}
 	if k == kindModule2 && visit.Module != nil && !visit.DecodeModules {
 		if _, err := s.length(); err != nil { // which module it is
@@ -206,7 +223,7 @@ func readKey(s *byteSource, k encodingByte, key *Key, visit *Visitor) error {
 		return visit.Module(key.DB, name)
 	}
 	read := readValue
-	if s.isValkey && k > kindStream3 {
+	if s.isValkey() && k == kindHashValkey {
 		read = readValkey
 	} else if k == kindModule2 && visit.DecodeModules {
 		read = readModuleValue
@@ -241,17 +258,22 @@ func readDeadline(s *byteSource, k encodingByte) (int64, error) {
 }
 
 // readEnd checks the checksum. Redis writes 0 when it is told not to compute one.
-func readEnd(s *byteSource, version int) error {
-	if version < versionChecksum {
+func readEnd(s *byteSource, visit *Visitor) error {
+	if s.version < versionChecksum {
 		return nil
 	}
 	s.advance()
 	got := s.checksum
 	want, err := s.fixed()
-	if err == nil && want != 0 && want != got {
-		err = ErrChecksum
+	switch {
+	case err != nil:
+		return err
+	case want == 0 && isNewer(s.version) && !visit.ChecksEnd:
+		return checkUnsummedEnd(s)
+	case want != 0 && want != got:
+		return ErrChecksum
 	}
-	return err
+	return nil
 }
 
 // readMetadata reads a library of functions or an auxiliary field.
@@ -306,18 +328,18 @@ func skipPart(s *byteSource, k encodingByte) error {
 
 // skipVendorPart reads and drops the part opVendor. Valkey writes a name and ranges of slots. Redis
 // writes metadata items: each is four bytes that name its class, and data of a module.
-func skipVendorPart(s *byteSource, version int) error {
-	if version < versionOnce {
-		return corrupt("no value is of the kind %d", opVendor)
+func skipVendorPart(s *byteSource) error {
+	if s.version < versionOnce {
+		return &UnknownKindError{int(opVendor), s.version}
 	}
-	if s.isValkey {
+	if s.isValkey() {
 		if _, err := s.string(); err != nil {
 			return err
 		}
 	}
 	n, err := s.length()
 	for ; n > 0 && err == nil; n-- {
-		if s.isValkey {
+		if s.isValkey() {
 			err = s.lengths(new(uint64), new(uint64))
 		} else if _, err = s.takeSmall(4); err == nil {
 			err = skipModuleData(s)

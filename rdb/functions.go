@@ -22,14 +22,14 @@ func AppendFunctions(dst []byte, codes []string) []byte {
 	return binary.LittleEndian.AppendUint64(e.dst, checksum(0, e.dst[start:]))
 }
 
-// DecodeFunctionsWithin reads such a payload. It returns ErrLimit if the
+// DecodeFunctionsWithin reads such a payload, of a version up to newest. It returns ErrLimit if the
 // libraries take more than limit bytes in total.
-func DecodeFunctionsWithin(limit uint64, payload []byte) (codes []string, err error) {
+func DecodeFunctionsWithin(newest int, limit uint64, payload []byte) (codes []string, err error) {
 	if len(payload) < footerBytes {
 		return nil, ErrVersion
 	}
 	body, footer := payload[:len(payload)-footerBytes], payload[len(payload)-footerBytes:]
-	if binary.LittleEndian.Uint16(footer) > VersionMax {
+	if int(binary.LittleEndian.Uint16(footer)) > newest {
 		return nil, ErrVersion
 	}
 	if checksum(0, payload[:len(payload)-8]) != binary.LittleEndian.Uint64(footer[2:]) {

@@ -33,10 +33,10 @@ func TestFunctionsWithinLimit(t *testing.T) {
 		{string(make([]byte, 10_000))}, make([]string, 200), slices.Repeat([]string{string(make([]byte, 1000))}, 10),
 	} {
 		payload := AppendFunctions(nil, codes)
-		if _, err := DecodeFunctionsWithin(9000, payload); !errors.Is(err, ErrLimit) {
+		if _, err := DecodeFunctionsWithin(VersionMax, 9000, payload); !errors.Is(err, ErrLimit) {
 			t.Errorf("%d libraries of %d bytes within 9000: %v", len(codes), len(codes[0]), err)
 		}
-		if got, err := DecodeFunctionsWithin(20_000, payload); err != nil || !slices.Equal(got, codes) {
+		if got, err := DecodeFunctionsWithin(VersionMax, 20_000, payload); err != nil || !slices.Equal(got, codes) {
 			t.Errorf("%d libraries of %d bytes within 20000: %v", len(codes), len(codes[0]), err)
 		}
 	}

@@ -323,8 +323,8 @@ func TestValkey(t *testing.T) {
 		{"a field twice", VersionMax, "\x16\x02\x01a\x01x" + end + "\x01a\x01y" + end, nil, ErrCorrupt},
 		{"a field without a deadline", VersionMax, "\x16\x01\x01a\x01x", nil, ErrCorrupt},
 		{"a kind of Redis", VersionMax, "\x18" + end + "\x01\x01\x01a\x01x", nil, ErrCorrupt},
-		{"the same in Redis", VersionMax - 1, "\x18" + end + "\x01\x01\x01a\x01x", &Value{Type: Hash, Hash: fields.Hash[:1]}, nil},
-		{"a kind of Valkey in Redis", VersionMax - 1, "\x16\x01\x01a\x01x" + end, nil, ErrCorrupt},
+		{"the same in Redis", VersionValkey - 1, "\x18" + end + "\x01\x01\x01a\x01x", &Value{Type: Hash, Hash: fields.Hash[:1]}, nil},
+		{"a kind of Valkey in Redis", VersionValkey - 1, "\x16\x01\x01a\x01x" + end, nil, ErrCorrupt},
 	} {
 		got, err := Decode(sealed(c.version, []byte(c.body)))
 		if !errors.Is(err, c.err) || c.err == nil && !same(got, c.want, true) {

@@ -5,24 +5,13 @@
 //	file    = "REDIS0010", keys (expiry if any, type byte, name, value), 0xFF, CRC-64
 //
 // It writes the format of Redis 7.0. It reads every encoding that Redis had from its first release
-// to 8.8, except for arrays, also in dumps of later releases: the number of an encoding never
-// changes its meaning, and an unknown one is an error. It checks everything that it reads, as Redis
-// does under sanitize-dump-payload. So callers can rely on the decoded value, and the memory
-// that it allocates is proportional to the payload.
+// to 8.8 and Valkey to 9.2, except for arrays and path hashes, also in dumps of later releases: see
+// versions.go. It checks everything that it reads, as Redis does under sanitize-dump-payload. So
+// callers can rely on the decoded value, and the memory that it allocates is proportional to the
+// payload.
 package rdb
 
 import "errors"
-
-// Versions of the format.
-const (
-	Version       = 10 // written by default: Redis 7.0
-	VersionFields = 12 // written if fields have deadlines: Redis 7.4 to 8.4
-	VersionValkey = 80 // written for Valkey if fields have deadlines: Valkey 9
-	VersionMax    = 80 // the last one that is read in dumps: Valkey 9. All below are Redis'
-)
-
-// versionOnce is the format of Redis 8.6, whose streams have a StreamOnce.
-const versionOnce = 13
 
 // Errors of reading. They are returned wrapped, with the details.
 var (
@@ -164,9 +153,10 @@ const (
 	kindSet           encodingByte = 2
 	kindZSet          encodingByte = 3 // with scores in text
 	kindHash          encodingByte = 4
-	kindZSet2         encodingByte = 5  // 8: with binary scores
-	kindModule        encodingByte = 6  // 8
-	kindModule2       encodingByte = 7  // 8
+	kindZSet2         encodingByte = 5 // 8: with binary scores
+	kindModule        encodingByte = 6 // 8
+	kindModule2       encodingByte = 7 // 8
+	kindUnused        encodingByte = 8
 	kindZipmap        encodingByte = 9  // 2
 	kindListZiplist   encodingByte = 10 // 2
 	kindIntset        encodingByte = 11 // 2
@@ -189,6 +179,8 @@ const (
 	kindArray         encodingByte = 28 // 14: a type that is not read
 )
 
-// kindHashValkey is a hash with deadlines in a dump of Valkey, where kinds are those of Redis up to
-// kindStream3.
-const kindHashValkey encodingByte = 22
+// The kinds of Valkey, which has those of Redis up to kindStream3.
+const (
+	kindHashValkey encodingByte = 22 // 80: a hash with deadlines
+	kindPathHash   encodingByte = 23 // 81: a type that is not read
+)

@@ -26,7 +26,7 @@ type byteSource struct {
 	checksum       uint64        // checksum of the file's bytes before bufferedWindow
 	err            error
 
-	isValkey bool // the file is Valkey's, whose kinds above kindStream3 are not those of Redis
+	version int // of a file
 
 	isNested     bool          // the file is inside another: see auxNestedFile
 	nestedBuffer *bufio.Reader // reused for each nested file
@@ -38,6 +38,9 @@ type byteSource struct {
 
 // fileChunk is how much memory is allocated for a length in a file before its bytes have been read.
 const fileChunk = 1 << 20
+
+// isValkey reports whether the file's kinds above kindStream3 are Valkey's.
+func (s *byteSource) isValkey() bool { return s.version >= VersionValkey }
 
 // advance moves the reader of a file past the bytes that were taken, and adds them to the checksum.
 func (s *byteSource) advance() {

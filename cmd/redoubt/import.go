@@ -81,6 +81,9 @@ func importToNode(remote backup.Remote, file string, renames redisdir.CommandRen
 		return err
 	}
 	source.CommandRenames = renames
+	if err := source.CheckKeys(); err != nil {
+		return err
+	}
 	pipe, err := dialShards(remote)
 	if err != nil {
 		return err

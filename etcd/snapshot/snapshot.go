@@ -24,6 +24,8 @@ import (
 	"path/filepath"
 
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/redoubt-db/redoubt/rdb"
 )
 
 const (
@@ -65,7 +67,7 @@ func Is(path string) bool {
 	if _, err := f.ReadAt(head, 0); err != nil && err != io.EOF {
 		return false
 	}
-	ofRedis := bytes.HasPrefix(head, []byte("REDIS")) || bytes.HasPrefix(head, []byte("VALKEY")) || head[0] == '*' || head[0] == '#'
+	ofRedis := rdb.HasMagic(head) || head[0] == '*' || head[0] == '#'
 	return !ofRedis && (string(head[magicOffset:]) == boltMagic || filepath.Ext(path) == ".db")
 }
 

@@ -55,6 +55,7 @@ type sourceReader struct {
 	selectedDB       int
 	commandRenames   CommandRenames
 	limits           rdb.FileLimits
+	isFullSync       bool // the link knows where the RDB file ends
 }
 
 // Read reads the whole source and passes it to emit, command by command. now is the time in Unix
@@ -108,6 +109,20 @@ func (s *Source) ReadKeys(now int64, progress func(Report), keys KeyReceiver) (R
 	end, err := r.readPreamble(s.files[0])
 	s.files[0].resumeOffset, s.report = end, r.report
 	return r.report, err
+}
+
+// CheckKeys returns the error that Read would get for the RDB file at the start of the source. It
+// is for a receiver that cannot undo an import. It skips a pipe, which can be read only once.
+func (s *Source) CheckKeys() error {
+	if info, err := os.Stat(s.files[0].path); err != nil || !info.Mode().IsRegular() {
+		return err
+	}
+	r := sourceReader{emitCommand: func(Command) error { return nil }, keyReceiver: &KeyReceiver{
+		OnKey:    func(rdb.Key) error { return nil },
+		OnString: func(int, []byte, int64, []byte) error { return nil },
+	}}
+	_, err := r.readPreamble(s.files[0])
+	return err
 }
 
 // HasAOF reports, after ReadKeys, whether commands may follow that depend on expired keys.
@@ -208,7 +223,7 @@ func (r *sourceReader) readPart(p sourceFile) error {
 // A string may have limit bytes, and a key with its elements keySizeFactor times as many. Anything
 // larger is ErrLarge.
 func ReadDump(in *bufio.Reader, limit int64, progress func(Report), emit func(Command) error) (Report, error) {
-	r := sourceReader{emitCommand: emit, onProgress: progress}
+	r := sourceReader{emitCommand: emit, onProgress: progress, isFullSync: true}
 	r.limits = rdb.FileLimits{String: uint64(limit), Key: keySizeFactor * uint64(min(limit, math.MaxInt64/keySizeFactor))}
 	err := r.readRDB(in)
 	if errors.Is(err, rdb.ErrLimit) {
@@ -235,6 +250,7 @@ const progressKeys = 1 << 16
 func (r *sourceReader) readRDB(in *bufio.Reader) error {
 	visit := rdb.Visitor{
 		DecodeModules: true,
+		ChecksEnd:     r.isFullSync,
 		Key: func(k rdb.Key) error {
 			if !r.countKey(k.Deadline) {
 				return nil

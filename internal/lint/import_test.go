@@ -77,7 +77,7 @@ var mayImport = map[string]string{
 
 	// Raft treats entries as opaque bytes.
 	"replica":                    "internal/nodeid internal/dial internal/tick",
-	"replica/aio":                "",
+	"replica/aio":                "internal/seccomp",
 	"replica/disk":               "",
 	"replica/groupkey":           "",
 	"test/lib/memdisk":           "replica/disk",
@@ -96,7 +96,7 @@ var mayImport = map[string]string{
 		"internal/nodeid internal/pool keyspace/subscribers",
 	"shards/internal/events": "keyspace",
 	"shards/internal/outbox": "keyspace",
-	"backup":                 "replica sm command conf keyspace mvcc resp internal/client internal/datadir internal/memory",
+	"backup":                 "replica sm command conf keyspace mvcc rdb resp internal/client internal/datadir internal/memory",
 	"large":                  "commit sm command keyspace mvcc conf resp internal/memory",
 
 	"backup/archive":           "backup/internal/compress sm mvcc internal/objectstore internal/slot internal/tick",
@@ -136,7 +136,7 @@ var mayImport = map[string]string{
 	"clients/internal/stores":            "command resp",
 	"clients/internal/waits":             "",
 	"clients/internal/waitorder":         "clients/internal/peers",
-	"clients/internal/sockets/uring":     "",
+	"clients/internal/sockets/uring":     "internal/seccomp",
 
 	"clients/internal/unapplied": "",
 	"clients/internal/grouplog":  "resp",
@@ -172,7 +172,7 @@ var mayImport = map[string]string{
 
 	"etcd/internal/gateway": "",
 	"etcd/internal/lockpb":  "",
-	"etcd/snapshot":         "keyspace mvcc acl internal/datadir internal/textfile",
+	"etcd/snapshot":         "keyspace mvcc rdb acl internal/datadir internal/textfile",
 	"etcd/internal/watches": "sm keyspace mvcc",
 
 	// The node and the program.
