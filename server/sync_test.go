@@ -462,6 +462,9 @@ func TestRedisReplicasAreRefused(t *testing.T) {
 		{"REPLCONF listening-port 6379|REPLCONF capa eof|SYNC", "- ERR " + noStream},
 		{"PSYNC ? -1|SYNC", "- ERR " + noStream},
 		{"REPLCONF rdb-filter-only functions|SYNC", "- ERR Filtered replica requires EOF capability"},
+		{"REPLCONF listening-port 0|REPLCONF rdb-only 1|PSYNC ? -1", "+ FULLRESYNC"}, // as RedisShake sends it
+		{"REPLCONF rdb-only 1|REPLCONF listening-port 0|PSYNC ? -1", "+ FULLRESYNC"},
+		{"REPLCONF listening-port 0|REPLCONF rdb-only 0|SYNC", "- ERR " + noStream},
 		{"REPLCONF ack 0|PING", "+ PONG"},
 	} {
 		client := n.dial(t)
@@ -482,7 +485,7 @@ func TestRedisReplicasAreRefused(t *testing.T) {
 			}
 			last = string(r.Kind) + " " + r.Text
 		}
-		if last != c.want {
+		if last != c.want && !strings.HasPrefix(last, c.want+" ") {
 			t.Errorf("%s: %s, want %s", c.line, last, c.want)
 		}
 	}

@@ -22,6 +22,7 @@ type sessionCommand = declare.Command[Session]
 //	redis-cli --rdb         REPLCONF capa eof, REPLCONF rdb-only 1, SYNC                    gets the file
 //	its older versions      SYNC                                                            get the file
 //	redis-cli --replica     REPLCONF capa eof, REPLCONF rdb-filter-only "", SYNC            refused, since it wants only the stream
+//	RedisShake              REPLCONF listening-port, REPLCONF rdb-only 1, PSYNC             ignores the first refusal, and gets the file
 //	redis-server            REPLCONF listening-port, REPLCONF capa, PSYNC                   all refused but REPLCONF capa
 func (env *Env) Commands() []sessionCommand {
 	replconf := declare.WithScope(command.ConnectionScope,
@@ -64,7 +65,7 @@ var (
 
 // replicaConf runs REPLCONF, which has the options of Redis.
 func replicaConf(s Session, args [][]byte) resp.Value {
-	o := s.Replconf()
+	o, hasAddress := s.Replconf(), false
 	if len(args)%2 == 0 {
 		return argv.ErrSyntax
 	}
@@ -75,11 +76,9 @@ func replicaConf(s Session, args [][]byte) resp.Value {
 			if _, ok := keyspace.ParseInt(value); !ok {
 				return argv.ErrNotInteger
 			}
-			o.wantsCommandStream = true
-			return errNoStream
+			fallthrough
 		case argv.Is(option, "IP-ADDRESS"):
-			o.wantsCommandStream = true
-			return errNoStream
+			o.wantsCommandStream, hasAddress = !o.rdbOnly, true
 		case argv.Is(option, "CAPA"):
 			o.supportsEOFMarker = o.supportsEOFMarker || argv.Is(value, "EOF")
 		case argv.Is(option, "ACK"), argv.Is(option, "GETACK"):
@@ -92,7 +91,9 @@ func replicaConf(s Session, args [][]byte) resp.Value {
 			case n < 0 || n > 1:
 				return resp.Error("ERR value is out of range, value must between 0 and 1")
 			}
-			o.rdbOnly = n == 1
+			if o.rdbOnly = n == 1; o.rdbOnly {
+				o.wantsCommandStream = false
+			}
 		case argv.Is(option, "RDB-FILTER-ONLY"):
 			if errReply := o.filter(value); !errReply.IsNone() {
 				return errReply
@@ -100,6 +101,9 @@ func replicaConf(s Session, args [][]byte) resp.Value {
 		default:
 			return resp.Error("ERR Unrecognized REPLCONF option: " + argv.Clip(option, 128))
 		}
+	}
+	if o.wantsCommandStream && hasAddress {
+		return errNoStream
 	}
 	return resp.OK()
 }
