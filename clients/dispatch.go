@@ -167,6 +167,7 @@ func (l *loop) runAllowed(s *Session, e *commandEntry, args [][]byte) waits.Reas
 		}
 	}
 	if !isQueued && (e.ScriptSource != 0 || e.FullName == "exec") {
+		restrictScripts(s, e, args)
 		if r := l.storeNewScripts(s, e, args); r != waits.None || runsScriptInVain(s, e, args) {
 			return r
 		}

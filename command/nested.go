@@ -120,7 +120,7 @@ func (c *ScriptCalls) admit(argv [][]byte) (*Spec, error) {
 		return spec, errNestedWrite
 	case c.Tx.ReadOnly() && spec.Writes():
 		return spec, errNestedReplica
-	case c.oomErr != "" && spec.Flags&DenyOOM != 0:
+	case c.oomErr != "" && spec.Flags&DenyOOM != 0, c.oomErr == ErrNoReplicas && spec.Writes():
 		return spec, c.oomErr
 	}
 	return spec, nil
@@ -192,7 +192,7 @@ func (c *ScriptCalls) runWrite(spec *Spec, argv [][]byte, p resp.Protocol) resp.
 	if err != nil && !spec.KeepsChanges(c.Tx, err) {
 		c.Tx.Rollback(mark)
 	}
-	if err == nil {
+	if err == nil && c.oomErr != ErrNoReplicas {
 		c.oomErr = "" // a script that has started to write may finish its work
 	}
 	if err != nil && err != ErrBlocked { // a command that would block replies at once

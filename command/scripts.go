@@ -202,10 +202,12 @@ func evalSHA(c *WriteCall) (resp.Value, error) {
 // runWithFlags runs a script or function according to its flags.
 func (c *WriteCall) runWithFlags(r script.RunRequest, flags script.Flags, history *runHistory) (resp.Value, error) {
 	oomErr := c.oomErr
-	if flags&(script.AllowOOM|script.NoWrites) != 0 {
+	switch {
+	case flags&script.NoWrites != 0, flags&script.AllowOOM != 0 && oomErr != ErrNoReplicas:
 		oomErr = ""
-	}
-	if oomErr != "" && flags&script.Shebang != 0 {
+	case flags&script.Shebang != 0 && oomErr == ErrNoReplicas:
+		return resp.None, oomErr
+	case flags&script.Shebang != 0 && oomErr != "":
 		return resp.None, errScriptOOM
 	}
 	db := c.Tx.Database()

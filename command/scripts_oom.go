@@ -10,7 +10,13 @@ import (
 // A script may release a lock or fill the store, and it is not known which before it runs. Only the
 // node that proposes the script knows whether memory or disk space is low. It records that in the
 // log by using a different command name. Under that name, commands that may add data fail on every
-// node, until the script has written something.
+// node, until the script has written something. Under the name for min-replicas-to-write, all
+// writes fail.
+
+// ErrNoReplicas refuses a write while the node has fewer replicas than min-replicas-to-write.
+const ErrNoReplicas Error = "NOREPLICAS Not enough good replicas to write."
+
+const noReplicasPrefix = "   "
 
 // oomVariants lists the errors, each with the prefix that selects it in a command name.
 var oomVariants = []struct {
@@ -19,7 +25,11 @@ var oomVariants = []struct {
 }{
 	{" ", "OOM command not allowed when used memory > 'maxmemory'."},
 	{"  ", "NOSPACE command not allowed while a disk is full"},
+	{noReplicasPrefix, ErrNoReplicas},
 }
+
+// NoReplicasName returns the name under which a script is proposed when it must not write.
+func (s *Spec) NoReplicasName() string { return noReplicasPrefix + s.Name }
 
 // OOMName returns the name under which a script is proposed when a disk is full or, if onDiskFull
 // is false, when memory is low.
@@ -51,6 +61,9 @@ func oomScripts() (list []Spec) {
 					defer func() { c.oomErr = "" }()
 					return run(c)
 				}})
+			if variant.reason == ErrNoReplicas {
+				list[len(list)-1].SemanticsMin = keyspace.SemanticsOfNoReplicaScripts
+			}
 		}
 	}
 	return list

@@ -58,8 +58,8 @@ func replicationDirectives() []Directive {
 			Meaning: AcceptedWithNotice, Why: whyReplication},
 		{Name: "min-replicas-to-write", Aliases: []string{"min-slaves-to-write"}, Kind: Integer, Max: math.MaxInt32, Default: "0",
 			Scope: Node, Mutable: true, Meaning: Active,
-			Summary: "Writes, EVAL and FCALL get NOREPLICAS while this node has fewer replicas. The other members count, except local " +
-				"ones, and so do groups that replicate from this node. A write always needs a quorum too."},
+			Summary: "Writes, also those of scripts, get NOREPLICAS while this node has fewer replicas. The other members count, " +
+				"except local ones, and so do groups that replicate from this node. A write always needs a quorum too."},
 		{Name: "min-replicas-max-lag", Aliases: []string{"min-slaves-max-lag"}, Kind: Integer, Max: math.MaxInt32, Default: "10",
 			Scope: Node, Mutable: true, Meaning: Active,
 			Summary: "Seconds of silence, at least 3, after which a replica no longer counts; 0 turns `min-replicas-to-write` off."},

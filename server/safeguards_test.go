@@ -19,6 +19,9 @@ func TestWritesNeedTheirReplicas(t *testing.T) {
 	for _, write := range []string{"SET k v", "DEL k", "FLUSHALL", "BLPOP l 1", `EVAL "return redis.call('SET', 'k', 1)" 0`} {
 		c.Contains(write, "NOREPLICAS")
 	}
+	const read, publishAndWrite = `"return redis.call('EXISTS', 'k')" 0`, `"redis.call('PUBLISH', 'c', 1) redis.call('DEL', 'k')" 0`
+	c.Match("EVAL "+read, "0", "EVAL "+publishAndWrite, "NOREPLICAS.*", `EVAL "#!lua flags=allow-oom\nreturn 1" 0`, "NOREPLICAS.*",
+		"MULTI", "OK", "EVAL "+read, "QUEUED", "EVAL "+publishAndWrite, "QUEUED", "EXEC", "<0 NOREPLICAS.*>")
 	c.Match("GET k", "nil", `EVAL_RO "return 1" 0`, ".?1", "CONFIG SET min-replicas-max-lag 0", "OK", "MULTI", "OK", "SET k v", "QUEUED")
 	n.do(t, "CONFIG SET min-replicas-max-lag 10")
 	c.Contains("EXEC", "EXECABORT", "NOREPLICAS")

@@ -119,6 +119,9 @@ func TestGoldenHasEveryWrite(t *testing.T) {
 			missing[spec.Name+" "+sub.Name] = sub.Write != nil
 		}
 	}
+	for _, spec := range table.List() {
+		delete(missing, spec.NoReplicasName()) // all its writes fail
+	}
 	// These change nothing that goldenState shows. For them it is enough to occur.
 	stateless := []string{
 		"PUBLISH", "SPUBLISH", RelayedCommand, RelayedOnceCommand, command.Tick, command.CompactStep, "COMPACT",
