@@ -31,7 +31,7 @@ func objects() []Spec {
 	}
 	return []Spec{
 		object("ENCODING", "2.2.3", "Name the encoding that Redis would use for the value.", objectEncoding),
-		perMember(object("FREQ", "4.0.0", "Read the usage counter by which LFU policies rank the key.", objectFreq)),
+		perMember(object("FREQ", "4.0.0", "Read the usage counter by which LFU and adaptive policies rank the key.", objectFreq)),
 		perMember(object("IDLETIME", "2.2.3", "Tell how many seconds ago the key was last used.", objectIdleTime)),
 		object("REFCOUNT", "2.2.3", "Answer 1, or the count that Redis shows for a shared integer.", objectRefCount),
 		{Name: "HELP", SinceVersion: "6.2.0", DocGroup: "generic",
@@ -52,10 +52,10 @@ func objectEncoding(c *ReadCall) (resp.Value, error) {
 
 func objectFreq(c *ReadCall) (resp.Value, error) {
 	it, ok := c.View.Find(c.At(2))
-	switch {
+	switch policy := c.View.AccessSettings().Policy; {
 	case !ok:
 		return resp.Null(), nil
-	case !c.View.AccessSettings().Policy.LFU():
+	case !policy.LFU() && !policy.Adaptive():
 		return resp.None, errNoLFU
 	}
 	return resp.Int(int64(c.View.Frequency(it))), nil

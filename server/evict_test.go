@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redoubt-db/redoubt/test/lib/process"
 	"github.com/redoubt-db/redoubt/test/lib/race"
 	"github.com/redoubt-db/redoubt/test/lib/talk"
 )
@@ -363,6 +364,15 @@ func TestNoTouch(t *testing.T) {
 		}
 	}
 	c.Want("OBJECT FREQ k", "(integer) 8")
+}
+
+// redis-cli --hotkeys ranks the keys by OBJECT FREQ.
+func TestAdaptivePolicyShowsFrequency(t *testing.T) {
+	t.Parallel()
+	c := startNode(t, "--maxmemory-policy", "allkeys-adaptive").dial(t)
+	c.Match("MSET hot 1 cold 1", "OK", "OBJECT FREQ cold", "5", "OBJECT IDLETIME cold", `\d+`)
+	process.Await(t, "the counter rises", func() bool { return c.Run("GET hot") != "" && c.Run("OBJECT FREQ hot") != "(integer) 5" })
+	c.Match("OBJECT FREQ cold", "5")
 }
 
 // TestHistoryUnderMaxmemory overwrites one key until its old versions alone would fill maxmemory.
