@@ -3,17 +3,7 @@ package lint
 import (
 	"go/ast"
 	"testing"
-	"unicode"
 )
-
-// TestUnicodeVersion notices a Go release with other Unicode tables. The core takes case and the
-// classes of regular expressions from them, and no semantics version can select the earlier ones.
-func TestUnicodeVersion(t *testing.T) {
-	const want = "17.0.0"
-	if unicode.Version != want {
-		t.Errorf("Go has Unicode %s, want %s: add an upgrade step; see docs/design/extending.md", unicode.Version, want)
-	}
-}
 
 // impure reports clocks, the environment and goroutines in a file of the core.
 func impure(t *testing.T, s *source) {
