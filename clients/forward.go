@@ -140,25 +140,6 @@ func fitsRound(s *Session, n int, e *commandEntry, args [][]byte) bool {
 	return n != slot.None && !e.IsSession() && !(e.Flags&command.Blocking != 0 && e.Blocks(args))
 }
 
-// maySplit reports whether a command, or the transaction of EXEC, may have keys of several slots.
-func maySplit(s *Session, e *commandEntry, args [][]byte) bool {
-	if !s.shouldForward() || !s.svc.limits.Load().SplitsCommands || s.transaction.queued != nil && len(s.transaction.watchedKeys) > 0 {
-		return false
-	}
-	if e.FullName != "exec" {
-		return e.MaySplit(args)
-	}
-	return fitsRound(s, router.Several, e, args) && !s.transaction.hasQueued(func(q queuedCommand) bool {
-		switch routed(s, q).Slot {
-		case router.Several:
-			return !q.cmd.MaySplit(q.args)
-		case slot.None: // PUBLISH would have to wait for all parts
-			return q.cmd.Flags&command.Inert == 0
-		}
-		return false
-	})
-}
-
 func routed(s *Session, q queuedCommand) router.Command {
 	n, err := s.slotWith(s.db, q.cmd, q.args, slot.None)
 	if err != nil {
@@ -283,7 +264,9 @@ func forwardToShards(s *Session, t *slot.Table, e *commandEntry, args [][]byte) 
 			list = append(list, &shards.Acks{Shard: t.Self})
 		}
 		work = func() resp.Value { return f.Wait(request, t.Self, list) }
-	case e.CoversDatabase() || e.FullName == "flushall" || !spansShards(s):
+	case e.CoversDatabase() || e.FullName == "flushall":
+		work = func() resp.Value { return f.DoOnAllKeys(e.InShards, request) }
+	case !spansShards(s):
 	case isWhole:
 		work = func() resp.Value { return f.ChangeScripts(t.First(), request) }
 	case e.FullName == "script|load":
@@ -314,5 +297,7 @@ func newForwarder(s *Session, e *commandEntry, args [][]byte) (*shards.Forwarder
 			return withdrawn
 		}
 	}
-	return cluster.NewForwarder(send), &shards.Request{Args: argv.Clone(args), Proto: s.proto, ReadOnly: e.Write == nil}
+	isRead := e.Write == nil
+	return cluster.NewForwarder(send),
+		&shards.Request{Args: argv.Clone(args), Proto: s.proto, ReadOnly: isRead, IsStale: isRead && s.allowsStaleReads}
 }

@@ -115,5 +115,5 @@ func needsOneShard(s *Session, e *commandEntry, args [][]byte) bool {
 		return true
 	}
 	_, err := s.slotOf(e, args)
-	return err != nil && !maySplit(s, e, args) && !(isOneServer && changesSubscriptions(e))
+	return err != nil && splitError(s, e, args) != nil && !(isOneServer && changesSubscriptions(e))
 }

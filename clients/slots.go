@@ -80,9 +80,12 @@ func (s *Session) routeBySlot(t *slot.Table, e *commandEntry, args [][]byte) slo
 	if err == nil && (n == slot.None || e.Keys.FindPositions != nil) { // these may reach beyond their keys
 		_, err = e.SlotInShard(t, s.nextDB(), args, n)
 	}
+	if err == command.ErrCrossSlot {
+		if err = splitError(s, e, args); err == nil {
+			return s.forward(t, router.Several, e, args)
+		}
+	}
 	switch {
-	case err == command.ErrCrossSlot && maySplit(s, e, args):
-		return s.forward(t, router.Several, e, args)
 	case err == command.ErrMoving:
 		return s.awaitSlot(e, args)
 	case err != nil:

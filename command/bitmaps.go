@@ -28,7 +28,7 @@ func Bitmaps() []Spec {
 			Summary:    "Write one bit of a string, and return the bit that was there.",
 			Complexity: "O(1)",
 			Arity:      Exactly(4), Keys: KeyAt(1).As("RW access update"), Flags: DenyOOM, ACLCategories: acl.Bitmap,
-			Write: setBit, WriteSize: Bounded()},
+			Write: setBit, WriteSize: Bounded(), IsIdempotent: withAnyArgs},
 		{Name: "GETBIT", SinceVersion: "2.2.0", DocGroup: "bitmap",
 			Syntax:     "key offset",
 			Summary:    "Read one bit of a string; bits past its end are 0.",

@@ -24,7 +24,7 @@ func Expires() []Spec {
 			Summary:    summary,
 			Complexity: "O(1)",
 			Arity:      AtLeast(3), Keys: KeyAt(1), Flags: Fast, ACLCategories: acl.Keyspace,
-			StoreKind: storeOfExpire, Write: write, WriteSize: Bounded()}
+			StoreKind: storeOfExpire, Write: write, WriteSize: Bounded(), IsIdempotent: withAnyArgs}
 	}
 	get := func(name, since, summary string, tips []string, read func(*ReadCall) (resp.Value, error)) Spec {
 		return Spec{Name: name, SinceVersion: since, DocGroup: "generic",
@@ -50,7 +50,7 @@ func Expires() []Spec {
 			Summary:    "Keep a key from expiring.",
 			Complexity: "O(1)",
 			Arity:      Exactly(2), Keys: KeyAt(1), Flags: Fast, ACLCategories: acl.Keyspace,
-			Write: persist, WriteSize: Bounded()},
+			Write: persist, WriteSize: Bounded(), IsIdempotent: withAnyArgs},
 	}
 }
 

@@ -22,7 +22,7 @@ func Geos() []Spec {
 			Summary:    "Store named positions in a sorted set, with their geohashes as scores.",
 			Complexity: "O(M log N) for M given members, of N in the key.",
 			Arity:      AtLeast(5), Keys: KeyAt(1).As("RW update"), Flags: DenyOOM, ACLCategories: acl.Geo,
-			Write: geoAdd, WriteSize: PerElement(3), PushedElements: pushesMembers(3)},
+			Write: geoAdd, WriteSize: PerElement(3), PushedElements: pushesMembers(3), IsIdempotent: withAnyArgs},
 		{Name: "GEODIST", SinceVersion: "3.2.0", DocGroup: "geo",
 			Syntax:     "key member1 member2 [M | KM | FT | MI]",
 			Summary:    "Measure how far apart two members are.",

@@ -36,7 +36,7 @@ func FieldTTLs() []Spec {
 			Summary:    summary,
 			Complexity: each,
 			Arity:      AtLeast(6), Keys: KeyAt(1), Flags: Fast, ACLCategories: acl.Hash,
-			Write: write, WriteSize: PerElement(1)}
+			Write: write, WriteSize: PerElement(1), IsIdempotent: withAnyArgs}
 	}
 	get := func(name, summary string, read func(*ReadCall) (resp.Value, error), tips ...string) Spec {
 		return Spec{Name: name, SinceVersion: "7.4.0", DocGroup: "hash",
@@ -61,7 +61,7 @@ func FieldTTLs() []Spec {
 			Summary:    "Keep fields from expiring.",
 			Complexity: each,
 			Arity:      AtLeast(5), Keys: KeyAt(1), Flags: Fast, ACLCategories: acl.Hash,
-			Write: hPersist, WriteSize: PerElement(1)},
+			Write: hPersist, WriteSize: PerElement(1), IsIdempotent: withAnyArgs},
 	}
 	return append(specs, fieldValues()...)
 }

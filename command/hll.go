@@ -26,7 +26,7 @@ func HyperLogLogs() []Spec {
 			Summary:    "Record elements in a HyperLogLog.",
 			Complexity: "O(M) for M elements.",
 			Arity:      AtLeast(2), Keys: KeyAt(1).As("RW insert"), Flags: DenyOOM | Fast, ACLCategories: acl.HyperLogLog,
-			Write: pfAdd, WriteSize: PerElement(1)},
+			Write: pfAdd, WriteSize: PerElement(1), IsIdempotent: withAnyArgs},
 		{Name: "PFCOUNT", SinceVersion: "2.8.9", DocGroup: "hyperloglog",
 			Syntax:          "key [key ...]",
 			Summary:         "Estimate how many different elements the HyperLogLogs have seen together.",

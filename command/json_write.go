@@ -25,15 +25,17 @@ func jsonWrites() []Spec {
 	mSet := write("JSON.MSET", "key path value [key path value ...]", "Write JSON values in several documents, atomically.", AtLeast(4),
 		DenyOOM, jsonMSet)
 	mSet.Keys = KeysFromTo(1, -1, 3).As("RW access update")
+	set.IsIdempotent, mSet.IsIdempotent, merge.IsIdempotent = withAnyArgs, withAnyArgs, withAnyArgs
+	del := write("JSON.DEL", "key [path]", "Remove the matches of a path; the key goes with the root.", Between(2, 3), 0, jsonDel)
+	forget := write("JSON.FORGET", "key [path]", "Act as JSON.DEL.", Between(2, 3), 0, jsonDel)
+	del.IsIdempotent, forget.IsIdempotent = withRootPath, withRootPath
 	arithmetic := func(name, summary, event string, op jsondoc.Operator) Spec {
 		return write(name, "key path value", summary, Exactly(4), 0, func(c *WriteCall) (resp.Value, error) {
 			return jsonCompute(c, op, event)
 		})
 	}
 	return []Spec{
-		set, mSet, merge,
-		write("JSON.DEL", "key [path]", "Remove the matches of a path; the key goes with the root.", Between(2, 3), 0, jsonDel),
-		write("JSON.FORGET", "key [path]", "Act as JSON.DEL.", Between(2, 3), 0, jsonDel),
+		set, mSet, merge, del, forget,
 		write("JSON.CLEAR", "key [path]", "Empty the matching arrays and objects, and make the matching numbers 0.", Between(2, 3), 0,
 			jsonClear),
 		write("JSON.TOGGLE", "key path", "Invert each matching boolean.", Exactly(3), 0, jsonToggle),

@@ -71,7 +71,7 @@ func Lists() []Spec {
 			Summary:    "Overwrite the item at one position of a list.",
 			Complexity: "O(log N) for N items.",
 			Arity:      Exactly(4), Keys: KeyAt(1).As("RW update"), Flags: DenyOOM, ACLCategories: acl.List,
-			Write: lSet, WriteSize: Bounded(), PushedElements: pushesNone},
+			Write: lSet, WriteSize: Bounded(), PushedElements: pushesNone, IsIdempotent: withAnyArgs},
 		{Name: "LRANGE", SinceVersion: "1.0.0", DocGroup: "list",
 			Syntax:     "key start stop",
 			Summary:    "Read the items between two positions of a list.",

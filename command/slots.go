@@ -11,6 +11,12 @@ import (
 // ErrCrossSlot refuses a command, or a transaction, with keys of several slots.
 const ErrCrossSlot Error = "CROSSSLOT Keys in request don't hash to the same slot"
 
+// ErrNotIdempotent is the ErrCrossSlot of a transaction that is not split because of this command.
+func (s *Spec) ErrNotIdempotent() Error {
+	return ErrCrossSlot + Error(", and a transaction with "+s.Name+" is not split: give its keys one {hash tag}, or keep their "+
+		"database whole with shard-databases")
+}
+
 // InShards says where a command without keys runs in a cluster of several shards. A command with
 // the flag SingleShardOnly runs nowhere, and need not declare it.
 type InShards uint8

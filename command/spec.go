@@ -79,6 +79,10 @@ type Spec struct {
 
 	// Split says how a command with keys of several slots is divided among shards.
 	Split Split
+	// IsIdempotent reports whether a client may repeat the write: it then changes nothing more, and
+	// has lost no data with the first reply. The arity of argv has been checked. It is nil if that
+	// is never certain.
+	IsIdempotent func(argv [][]byte) bool
 
 	// WriteSize says when a write is large. It is required for every write that clients may send.
 	WriteSize WriteSize

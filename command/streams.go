@@ -49,7 +49,7 @@ func Streams() []Spec {
 			Summary:    "Delete stream entries by ID.",
 			Complexity: "O(M log N) for M given IDs, of N entries.",
 			Arity:      AtLeast(3), Keys: KeyAt(1).As("RW delete"), Flags: Fast | OnlyRemoves,
-			Write: xDel, WriteSize: PerElement(1)},
+			Write: xDel, WriteSize: PerElement(1), IsIdempotent: withAnyArgs},
 		{Name: "XTRIM",
 			Syntax:     "key <MAXLEN | MINID> [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]",
 			Summary:    "Drop a stream's oldest entries, down to a length or up to an ID.",

@@ -97,7 +97,7 @@ func streamGroups() []Spec {
 			Summary:    "Confirm entries, so that they are no longer pending in a group.",
 			Complexity: "O(M log N) for M given IDs, of N entries.",
 			Arity:      AtLeast(4), Keys: KeyAt(1).As("RW update"), Flags: Fast,
-			Write: xAck, WriteSize: PerElement(1)},
+			Write: xAck, WriteSize: PerElement(1), IsIdempotent: withAnyArgs},
 	}
 }
 

@@ -26,13 +26,13 @@ func ConditionalStrings() []Spec {
 			Complexity: "O(1), or O(B) to compare or hash B bytes.",
 			Arity:      AtLeast(2), Keys: KeyAt(1).As("RW delete variable_flags").WithAccessFunc(delexAccess), Flags: Fast,
 			ACLCategories: acl.String,
-			Write:         delex, WriteSize: Bounded()},
+			Write:         delex, WriteSize: Bounded(), IsIdempotent: withAnyArgs},
 		{Name: "DELIFEQ", SinceVersion: "9.0.0", DocGroup: "string",
 			Syntax:     "key value",
 			Summary:    "Remove a string if it equals the argument.",
 			Complexity: "O(1)",
 			Arity:      Exactly(3), Keys: KeyAt(1).As("RM delete"), Flags: Fast, ACLCategories: acl.String,
-			Write: delIfEq, WriteSize: Bounded()},
+			Write: delIfEq, WriteSize: Bounded(), IsIdempotent: withAnyArgs},
 		{Name: "DIGEST", SinceVersion: "8.4.0", DocGroup: "string",
 			Syntax:     "key",
 			Summary:    "Hash a string, for the conditions IFDEQ and IFDNE.",
@@ -56,7 +56,7 @@ func ConditionalStrings() []Spec {
 			}),
 			Split: Split{Join: JoinEqual, ValuesPerKey: 1, CountsKeys: true, Conditions: []string{"NX", "XX"}},
 			Flags: DenyOOM, ACLCategories: acl.String, Tips: []string{"request_policy:multi_shard", "response_policy:all_succeeded"},
-			Write: mSetEX, WriteSize: PerElement(2)},
+			Write: mSetEX, WriteSize: PerElement(2), IsIdempotent: withAnyArgs},
 	}
 }
 

@@ -53,6 +53,10 @@ func zSetRanges() []Spec {
 			Arity:      Exactly(4), Keys: KeyAt(1).As("RW delete"), Flags: OnlyRemoves, ACLCategories: acl.SortedSet,
 			Write: write, WriteSize: DataDependent()}
 	}
+	idempotent := func(s Spec) Spec {
+		s.IsIdempotent = withAnyArgs
+		return s
+	}
 	return []Spec{
 		byIndex(read("ZRANGE", "1.2.0", "key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]",
 			"Read the members between two positions, scores or names.", rankCost, zRange)),
@@ -81,9 +85,9 @@ func zSetRanges() []Spec {
 		count("ZLEXCOUNT", "2.8.9", "Tell how many members lie between two names.", zLexCount),
 		remove("ZREMRANGEBYRANK", "2.0.0", "key start stop", "Delete the members between two positions.",
 			zRemRangeByRank),
-		remove("ZREMRANGEBYSCORE", "1.2.0", "key min max", "Delete the members between two scores.", zRemRangeByScore),
-		remove("ZREMRANGEBYLEX", "2.8.9", "key min max", "Delete the members between two names.",
-			zRemRangeByLex),
+		idempotent(remove("ZREMRANGEBYSCORE", "1.2.0", "key min max", "Delete the members between two scores.", zRemRangeByScore)),
+		idempotent(remove("ZREMRANGEBYLEX", "2.8.9", "key min max", "Delete the members between two names.",
+			zRemRangeByLex)),
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/redoubt-db/redoubt/internal/glob"
+	"github.com/redoubt-db/redoubt/internal/slot"
 	"github.com/redoubt-db/redoubt/mvcc"
 )
 
@@ -127,6 +128,9 @@ func (v *View) Scan(cursor uint64, count int, pattern []byte, fn func(mvcc.Item)
 	if count > scanCountMax && !v.mayReadDisk {
 		v.unmetNeed |= NeedLong
 		return 0
+	}
+	if slot.IsClusterCursor(cursor) && !v.resultsMayBeStored { // the group has left its cluster, so the scan starts again
+		cursor = 0
 	}
 	v.grantKeyScan()
 	if cursor == 0 && v.scanPrefix(count, pattern, fn) {

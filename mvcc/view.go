@@ -235,10 +235,16 @@ func (v View) Ascend(ks KeyspaceID, from []byte, fn func(Item) bool) {
 // asked for.
 const scanDeadMax = 10
 
+// The cursors of Scan have few bits, so that a cluster can add its own to them.
+const (
+	CursorEnd  = 1 << hashBits
+	CursorStep = 1 << 8
+)
+
 // Scan calls fn with about count live keys from the cursor on, which is 0 at first. It returns the
 // next cursor, or 0 at the end. The cursor is a position in the order of name hashes, so no state
 // is needed between calls. A key that exists during the whole scan is returned exactly once,
-// whatever else changes. Keys with equal hashes are returned together.
+// whatever else changes. The next cursor is a multiple of CursorStep.
 func (v View) Scan(ks KeyspaceID, cursor uint64, count int, fn func(Item)) (next uint64) {
 	sp := v.space(ks)
 	if sp == nil {
@@ -252,8 +258,8 @@ func (v View) Scan(ks KeyspaceID, cursor uint64, count int, fn func(Item)) (next
 	last := uint64(0)
 	walk := func(yield func(hash uint64, ref uint32) bool) { sp.ascendHashesAt(v.mainRev, cursor, yield) }
 	v.store.prefetching(walk, func(hash uint64, ref uint32) bool {
-		if seen > 0 && hash != last && (shown >= count || seen >= count*scanDeadMax) {
-			next = hash
+		if seen > 0 && hash/CursorStep != last/CursorStep && (shown >= count || seen >= count*scanDeadMax) {
+			next = hash - hash%CursorStep
 			return false
 		}
 		seen, last = seen+1, hash

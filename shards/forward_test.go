@@ -12,6 +12,7 @@ import (
 // the second.
 func TestFanOutAdmitsPartialEffect(t *testing.T) {
 	playSteps(t, func(first, second, _ stepNode) {
+		(&movingKeys{nodes: [2]stepNode{first, second}}).move("b")
 		for _, line := range []string{"FLUSHALL", "FLUSHDB", "DELPREFIX", "SCRIPT LOAD", "SCRIPT FLUSH"} {
 			word, sub, _ := strings.Cut(line, " ")
 			spec := first.machine.Scripting().CommandTable.Lookup([]byte(word))
@@ -19,6 +20,9 @@ func TestFanOutAdmitsPartialEffect(t *testing.T) {
 				spec = spec.Lookup([]byte(sub))
 			}
 			run := func() resp.Value {
+				if sub == "" {
+					return first.forwarder().DoOnAllKeys(spec.InShards, requestOf(line+" k"))
+				}
 				return first.forwarder().DoInAll(spec.InShards, first.machine.Slots(), requestOf(line+" k"))
 			}
 			first.answer(word, commit.NoQuorum)

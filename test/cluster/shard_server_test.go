@@ -194,7 +194,7 @@ func TestCrossSlotCounterPredictsFailures(t *testing.T) {
 	for _, db := range []string{"SELECT 0", "SELECT 1"} {
 		for _, request := range []string{"MGET a b", "MSETNX a 1 b 2", "SINTER {a}s {b}s", "SINTER {a}s {a}t", "KEYS *", "SWAPDB 4 5",
 			"WATCH a b;UNWATCH", "MULTI;DEL a b;EXEC", "MULTI;DEL a b;PUBLISH c m;EXEC", "MULTI;DBSIZE;EXEC",
-			"MULTI;GET a;CLIENT ID;EXEC", "MULTI;SINTER {a}s {b}s;EXEC",
+			"MULTI;GET a;CLIENT ID;EXEC", "MULTI;SINTER {a}s {b}s;EXEC", "MULTI;INCR a;INCR b;EXEC", "MULTI;INCR a;GET b;EXEC",
 			"EVAL return 2 a b", "EVAL return 0", `EVAL "redis.call('GET', 'a')" 0`, `EVAL "redis.call('GET', 'a')" 1 a`,
 			`EVAL "redis.call('DEL', 'a')" 1 b`, `EVAL "redis.call('DBSIZE')" 1 a`, `EVAL "redis.call('KEYS', '{a}*')" 1 a`,
 		} {

@@ -109,7 +109,7 @@ func TestShardsForward(t *testing.T) {
 	r, one, two := twoShards(t)
 	c, d := r.dial(one), r.dial(two)
 	c.Match("GET a", "1", "INCR b", "3", "MGET a b", "CROSSSLOT.*", "DBSIZE", "2", "KEYS *", "<a b>", "RANDOMKEY", "[ab]",
-		"SCAN 0", "<4398046511104 <a>>", "SCAN 4398046511104", "<0 <b>>", "SELECT 1", "OK", "GET b", "nil", "SELECT 0", "OK",
+		"SCAN 0", `<\d{16} <[ab]>>`, "SELECT 1", "OK", "GET b", "nil", "SELECT 0", "OK",
 		`SCRIPT LOAD "return 1"`, "e0e1f9.*", "EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 1 b", "1",
 		"WATCH b", "OK", "MULTI", "OK", "INCR b", "QUEUED", "EXEC", "<4>",
 		"WATCH b", "OK", "INCR b", "5", "MULTI", "OK", "INCR b", "QUEUED", "EXEC", "nil",

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -24,6 +25,11 @@ var shardCommands = strings.Split("GET @|SET @ #|SET @ # GET|SETEX @ 9000 #|APPE
 	"MGET @ @ @ @ @|MSET @ # @ # @ #|MSET @ # @|DEL @ @ @|UNLINK @ @|EXISTS @ @ @|TOUCH @ @|MSETEX 2 @ # @ # EX 9000|"+
 	"MSETEX 2 @ # @ # EX x|JSON.SET @ $ [#]|JSON.MGET @ @ @ $[0]|RENAME & &|MSETNX & # & #|LMOVE & & LEFT RIGHT|"+
 	"EVAL return(redis.pcall('INCR',KEYS[1])) 1 @|EVAL_RO return(redis.pcall('GET',KEYS[1])) 1 @|PING|ECHO #|GET", "|")
+
+var (
+	readCommand   = regexp.MustCompile(`^(GET|TYPE|LRANGE|HGETALL|ZRANGE|MGET|EXISTS|JSON.MGET|EVAL_RO) `)
+	notIdempotent = regexp.MustCompile(`^(SET .* GET$|(APPEND|INCR|GETDEL|RPUSH|LPOP|RENAME|LMOVE|EVAL) )`)
+)
 
 // TestShardsAreOneServer sends the same pipelines to one group, and to one that grows to three
 // shards and moves their slots meanwhile.
@@ -89,8 +95,15 @@ func randomShardPipeline(r *rand.Rand, client int) (lines []string) {
 			add("PUBLISH channel #")
 		case 2, 3:
 			add("MULTI")
+			// Either all writes are idempotent, or they have one slot.
+			tag, isSplit := fmt.Sprintf("{%d:%d}0", client, r.IntN(20)), r.IntN(2) == 0
 			for range r.IntN(6) {
-				add(shardCommands[r.IntN(len(shardCommands))])
+				switch line := shardCommands[r.IntN(len(shardCommands))]; {
+				case readCommand.MatchString(line), isSplit && !notIdempotent.MatchString(line):
+					add(line)
+				case !isSplit:
+					add(strings.NewReplacer("@", tag, "&", tag).Replace(line))
+				}
 			}
 			add("EXEC")
 		case 4, 5, 6, 7, 8, 9, 10, 11:
